@@ -2,8 +2,8 @@ package mount
 
 import "testing"
 
-// profile has the rules that Ubuntu brings.
-const profile = `abi <abi/5.0>,
+// ubuntuProfile has the rules that Ubuntu brings.
+const ubuntuProfile = `abi <abi/5.0>,
 @{fuse_types} = {fuse,fuse.*,fuseblk,fusectl}
 profile fusermount3 /usr/bin/fusermount3 {
   mount fstype=@{fuse_types} options=(nosuid,nodev) options in (ro,rw,noatime) -> @{HOME}/**/,
@@ -19,7 +19,7 @@ func TestWhereAppArmorLetsUsersMount(t *testing.T) {
 		"/home/ann/dfs": true, "/home/ann/a/b": true, "/home/ann": false, "/home/bob/dfs": false, "/mnt": true,
 		"/mnt/dfs": true, "/run/user/1000/dfs": true, "/run/user/1001/dfs": false, "/srv/dfs": false, "/dfs": false,
 	} {
-		if got := profileAllows(profile, point, "/home/ann", 1000); got != want {
+		if got := profileAllows(ubuntuProfile, point, "/home/ann", 1000); got != want {
 			t.Errorf("%s: %v", point, got)
 		}
 	}
@@ -29,7 +29,7 @@ func TestWhereAppArmorLetsUsersMount(t *testing.T) {
 	}
 
 	const own = "mount fstype=@{fuse_types} options=(nosuid,nodev) options in (ro,rw) -> /dfs/, umount /dfs/,\n"
-	if !profileAllows(profile+own, "/dfs", "/home/ann", 1000) {
+	if !profileAllows(ubuntuProfile+own, "/dfs", "/home/ann", 1000) {
 		t.Error("the rule that the advice adds has no effect")
 	}
 }

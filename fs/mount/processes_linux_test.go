@@ -29,17 +29,17 @@ func TestProcessesKnowHeirsAndStarts(t *testing.T) {
 	f.Close()
 
 	p := ProcessInspector{Point: "/proc"}
-	heir := uint32(child.Process.Pid)
-	if at := p.StartTime(heir); at < before-10*time.Millisecond || at > clock.Boot() {
+	childPID := uint32(child.Process.Pid)
+	if at := p.StartTime(childPID); at < before-10*time.Millisecond || at > clock.Boot() {
 		t.Errorf("it began at %v, not just after %v", at, before)
 	}
 
 	if text, _ := os.ReadFile("/proc/self/fdinfo/0"); infoField(text, "ino") == "" {
 		t.Skip("needs Linux 5.14")
 	}
-	inherited, _ := p.HasOpen(heir, ino)
+	inherited, _ := p.HasOpen(childPID, ino)
 	closed, known := p.HasOpen(uint32(os.Getpid()), ino)
-	elsewhere, _ := ProcessInspector{Point: "/"}.HasOpen(heir, ino)
+	elsewhere, _ := ProcessInspector{Point: "/"}.HasOpen(childPID, ino)
 	if !inherited || closed || !known || elsewhere {
 		t.Errorf("inherited: %v, closed: %v (known: %v), on another mount: %v", inherited, closed, known, elsewhere)
 	}

@@ -17,11 +17,11 @@ import (
 func TestSmallSavesOvertakeLargeFiles(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	for _, tc := range []struct{ servers, photos, size int }{{1, 1, 10 * miB}, {1, 9, 4 * miB}, {2, 2, 10 * miB}} {
-		runFarCase(t, tc.servers, func(c *farCase) {
+		runWithServers(t, tc.servers, func(c *homeFixture) {
 			laptop := c.join(slowLaptop)
 			c.awaitHealth()
 
-			photo := c.dice.bytes(tc.size)
+			photo := c.rng.bytes(tc.size)
 			var copies sync.WaitGroup
 			var copied atomic.Bool
 			copyPhoto := func(i int) {
@@ -33,7 +33,7 @@ func TestSmallSavesOvertakeLargeFiles(t *testing.T) {
 
 			c.Must(laptop.Use(func(d Mount) error {
 				c.Must(cmp.Or(d.Mkdir("/photos"), d.Mkdir("/letters")))
-				c.closeFile(d, "/letters/before", 3000)
+				c.writeWithoutSync(d, "/letters/before", 3000)
 				for i := range tc.photos {
 					copies.Go(func() { copyPhoto(i) })
 				}
@@ -41,11 +41,11 @@ func TestSmallSavesOvertakeLargeFiles(t *testing.T) {
 				time.Sleep(time.Second)
 				for i, size := range []int{3000, 3000, 100_000} {
 					began := time.Now()
-					c.closeFile(d, fmt.Sprint("/letters/", i), size)
+					c.writeWithoutSync(d, fmt.Sprint("/letters/", i), size)
 					t.Logf("%+v: %d bytes took %v", tc, size, time.Since(began))
 				}
 
-				c.closeFile(d, "/in an old folder", 50_000)
+				c.writeWithoutSync(d, "/in an old folder", 50_000)
 				time.Sleep(time.Second)
 				if copied.Load() {
 					t.Errorf("%+v: the letters have waited for a photo", tc)
@@ -55,7 +55,7 @@ func TestSmallSavesOvertakeLargeFiles(t *testing.T) {
 
 			c.CutPower(laptop)
 			copies.Wait()
-			c.checkSaved(c.a)
+			c.checkSaved(c.first)
 		})
 	}
 }

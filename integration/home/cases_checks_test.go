@@ -19,7 +19,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func giveLayout(m *Machine, dir, layout string) error {
+func setLayoutOn(m *Machine, dir, layout string) error {
 	return m.Ctl(func(ctx context.Context, n *node.Node) error {
 		_, err := n.SetLayout(ctx, dir, layout)
 		return err
@@ -30,13 +30,13 @@ func giveLayout(m *Machine, dir, layout string) error {
 func TestFsckTellsAllOfALoss(t *testing.T) {
 	Run(t, func(h *Home) {
 		const files, blocks = 8, 25
-		m := h.Add(Hardware{Capacity: roomy / 16, Disk: roomy, Link: server.Link}, nil)
-		s := &story{Home: h, dice: newDice(1), members: []*Machine{m}}
-		h.Must(giveLayout(m, "/", "unit=512"))
+		m := h.Add(Hardware{Capacity: roomyCapacity / 16, Disk: roomyCapacity, Link: serverHardware.Link}, nil)
+		s := &scenario{Home: h, rng: newRandomSource(1), members: []*Machine{m}}
+		h.Must(setLayoutOn(m, "/", "unit=512"))
 		path := func(i int) string { return fmt.Sprintf("/%d/f", i) }
 		h.Must(m.Use(func(d Mount) (err error) {
 			for i := 0; i < files && err == nil; i++ {
-				err = cmp.Or(d.Mkdir(fmt.Sprint("/", i)), d.SaveFile(path(i), s.dice.bytes(blocks*blockstore.Size)))
+				err = cmp.Or(d.Mkdir(fmt.Sprint("/", i)), d.SaveFile(path(i), s.rng.bytes(blocks*blockstore.Size)))
 			}
 			return err
 		}))
@@ -51,7 +51,7 @@ func TestFsckTellsAllOfALoss(t *testing.T) {
 				}
 			}
 		}
-		h.Must(unless(len(want) > 2)) // by chance, the first disk takes one file in seventeen
+		h.Must(errUnless(len(want) > 2)) // by chance, the first disk takes one file in seventeen
 		h.Must(m.Use(func(d Mount) error { return cmp.Or(d.Unlink(path(0)), d.Unlink(path(1)), d.SyncDir("/1")) }))
 
 		for _, tiny := range []bool{false, true} {
@@ -83,7 +83,7 @@ func TestFsckTellsAllOfALoss(t *testing.T) {
 
 // scanAndWalk returns whether the drive is durable, and fails if the scan and the walk disagree about one view.
 func scanAndWalk(m *Machine) bool {
-	return ask(m, func(ctx context.Context, n *node.Node) (bool, error) {
+	return mustCtl(m, func(ctx context.Context, n *node.Node) (bool, error) {
 		in := n.FileAdminService
 		c := check.Checker{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs}
 		mounts := check.UnflushedChangeProbes{Unflushed: in.FS.Unflushed,
@@ -105,50 +105,50 @@ func scanAndWalk(m *Machine) bool {
 // One file at a time asks for more copies than there are peers, and takes a random way out of the drive.
 func TestDurableScanAgreesWithWalk(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runFarCase(t, 2, func(c *farCase) {
-		use := func(program func(Mount) error) { c.Must(c.a.Use(program)) }
+	runWithServers(t, 2, func(c *homeFixture) {
+		use := func(program func(Mount) error) { c.Must(c.first.Use(program)) }
 		use(func(d Mount) (err error) {
 			for i := 0; i < 250 && err == nil; i++ { // the further files lie around the end of a page of the scan
-				err = d.SaveFile(fmt.Sprint("/", i), c.dice.bytes(pick(c.dice, 0, 100, kiB)))
+				err = d.SaveFile(fmt.Sprint("/", i), c.rng.bytes(pick(c.rng, 0, 100, kiB)))
 			}
 			return err
 		})
 
 		answers := map[bool]int{}
 		compare := func() {
-			time.Sleep(pick(c.dice, 0, 0, 3*time.Second))
-			answers[scanAndWalk(pick(c.dice, c.members...))]++
+			time.Sleep(pick(c.rng, 0, 0, 3*time.Second))
+			answers[scanAndWalk(pick(c.rng, c.members...))]++
 		}
 
 		for range testenv.ByTier(30, 60, 300) {
 			dir := c.newName("/d")
 			f := dir + "/f"
-			snapshot := pick(c.dice, true, false)
+			snapshot := pick(c.rng, true, false)
 			use(func(d Mount) error { return d.Mkdir(dir) })
-			c.Must(giveLayout(c.a, dir, pick(c.dice, "copies=1", "copies=2", "copies=3", "copies=3")))
-			use(func(d Mount) error { return d.SaveFile(f, c.dice.bytes(pick(c.dice, 0, 100, kiB, 40*kiB))) })
+			c.Must(setLayoutOn(c.first, dir, pick(c.rng, "copies=1", "copies=2", "copies=3", "copies=3")))
+			use(func(d Mount) error { return d.SaveFile(f, c.rng.bytes(pick(c.rng, 0, 100, kiB, 40*kiB))) })
 			compare()
 
-			c.Must(giveLayout(c.a, dir, pick(c.dice, "copies=2", "copies=3")))
+			c.Must(setLayoutOn(c.first, dir, pick(c.rng, "copies=2", "copies=3")))
 			compare()
 			if snapshot {
-				ask(c.a, func(ctx context.Context, n *node.Node) (admin.SnapshotTaken, error) {
+				mustCtl(c.first, func(ctx context.Context, n *node.Node) (admin.SnapshotTaken, error) {
 					return n.CreateSnapshot(ctx, dir, "s", false)
 				})
 			}
-			use(func(d Mount) error { return d.Truncate(f, pick(c.dice, 0, 600, miB)) })
+			use(func(d Mount) error { return d.Truncate(f, pick(c.rng, 0, 600, miB)) })
 			compare()
 			use(func(d Mount) error { return cmp.Or(d.Unlink(f), d.SyncDir(dir)) })
 			compare()
-			emptyTrash(c.a, dir)
+			emptyTrash(c.first, dir)
 			compare()
 
 			if snapshot {
-				ask(c.a, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
+				mustCtl(c.first, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
 					return n.DeleteSnapshots(ctx, dir, []string{"s"}, false)
 				})
 			}
-			c.Await("the drive is durable", func() error { return unless(scanAndWalk(c.a)) })
+			c.Await("the drive is durable", func() error { return errUnless(scanAndWalk(c.first)) })
 		}
 
 		t.Log(answers)
@@ -160,37 +160,37 @@ func TestDurableScanAgreesWithWalk(t *testing.T) {
 
 func TestDurableCountsNoCopyOnAnAbsentDisk(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 1, func(c *farCase) {
-		b := c.join(shelf)
+	runWithServers(t, 1, func(c *homeFixture) {
+		b := c.join(extraDiskServer)
 		c.awaitHealth()
-		c.Must(giveLayout(c.a, "/", "unit=512"))
-		c.Must(c.a.Use(func(d Mount) error { return d.SaveFile("/f", c.dice.bytes(40*kiB)) }))
-		c.Await("the drive is durable", func() error { return unless(scanAndWalk(c.a)) })
+		c.Must(setLayoutOn(c.first, "/", "unit=512"))
+		c.Must(c.first.Use(func(d Mount) error { return d.SaveFile("/f", c.rng.bytes(40*kiB)) }))
+		c.Await("the drive is durable", func() error { return errUnless(scanAndWalk(c.first)) })
 
 		plugIn := b.UnplugDisk()
 		time.Sleep(noticedWithin)
-		if scanAndWalk(c.a) || scanAndWalk(b) {
+		if scanAndWalk(c.first) || scanAndWalk(b) {
 			c.Failf("the drive is durable without the disk")
 		}
 
 		plugIn()
-		c.Await("the drive is durable again", func() error { return unless(scanAndWalk(c.a)) })
+		c.Await("the drive is durable again", func() error { return errUnless(scanAndWalk(c.first)) })
 	})
 }
 
 func TestDurableScanKnowsStripesAndAbsentPeers(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 3, func(c *farCase) {
-		c.Must(c.a.Use(func(d Mount) error { return d.SaveFile("/film", c.dice.bytes(miB)) }))
+	runWithServers(t, 3, func(c *homeFixture) {
+		c.Must(c.first.Use(func(d Mount) error { return d.SaveFile("/film", c.rng.bytes(miB)) }))
 		c.convertToStripes("/")
 		c.Await("the stripes are durable", func() error {
-			return unless(len(extentsOf(c.a, "/film")[0].Replicas) == 3 && scanAndWalk(c.a))
+			return errUnless(len(extentsOf(c.first, "/film")[0].Replicas) == 3 && scanAndWalk(c.first))
 		})
 
 		for i, m := range c.members[1:] {
 			m.Crash()
 			time.Sleep(noticedWithin)
-			if scanAndWalk(c.a) != (i == 0) {
+			if scanAndWalk(c.first) != (i == 0) {
 				c.Failf("a wrong answer without %d peers", i+1)
 			}
 		}

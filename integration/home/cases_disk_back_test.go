@@ -19,9 +19,9 @@ import (
 	"dfs/net/testenv"
 )
 
-// diskCase is a home in which nas has nearly all its data on a further disk, and no room to replace it.
-type diskCase struct {
-	*farCase
+// diskFixture is a home in which nas has nearly all its data on a further disk, and no room to replace it.
+type diskFixture struct {
+	*homeFixture
 	nas, other *Machine
 }
 
@@ -30,32 +30,34 @@ const (
 	diskBytes = 24 * miB // at least so much is saved
 )
 
-// runDiskCase saves whole extents, pieces, clones, and bytes that only a snapshot has.
-func runDiskCase(t *testing.T, nasLeads bool, play func(diskCase)) {
-	dice := newDice(testenv.Seed(t))
-	nas := Hardware{Capacity: miB, Disk: 1 << 30, Link: server.Link}
+// runDiskFixture saves whole extents, pieces, clones, and bytes that only a snapshot has.
+func runDiskFixture(t *testing.T, nasLeads bool, play func(diskFixture)) {
+	rng := newRandomSource(testenv.Seed(t))
+	nas := Hardware{Capacity: miB, Disk: 1 << 30, Link: serverHardware.Link}
 	Run(t, func(h *Home) {
 		h.Configure = func(c *node.Config) { c.Grace.Vanished = diskGrace }
-		c := diskCase{farCase: &farCase{story: &story{Home: h, dice: dice}, saved: map[string][]byte{}}}
+		c := diskFixture{homeFixture: &homeFixture{scenario: &scenario{Home: h, rng: rng}, saved: map[string][]byte{}}}
 
 		if nasLeads {
-			c.a = c.join(nas)
-			c.nas, c.other = c.a, c.join(server)
+			c.first = c.join(nas)
+			c.nas, c.other = c.first, c.join(serverHardware)
 		} else {
-			c.a = c.join(server)
-			c.other, c.nas = c.a, c.join(nas)
+			c.first = c.join(serverHardware)
+			c.other, c.nas = c.first, c.join(nas)
 		}
 		c.awaitHealth()
 
-		c.save(c.a, "/film", diskBytes)
+		c.save(c.first, "/film", diskBytes)
 		for i := range 20 {
-			c.save(c.a, fmt.Sprint("/photo", i), 200*kiB)
+			c.save(c.first, fmt.Sprint("/photo", i), 200*kiB)
 		}
-		c.Must(c.a.Use(func(d Mount) error { return d.CopyFile("/photo0", "/clone") }))
+		c.Must(c.first.Use(func(d Mount) error { return d.CopyFile("/photo0", "/clone") }))
 		c.saved["/clone"] = c.saved["/photo0"]
-		ask(c.a, func(ctx context.Context, n *node.Node) (any, error) { return n.CreateSnapshot(ctx, "/", "s", false) })
+		mustCtl(c.first, func(ctx context.Context, n *node.Node) (any, error) {
+			return n.CreateSnapshot(ctx, "/", "s", false)
+		})
 		c.saved["/.snapshots/s/film"] = append([]byte(nil), c.saved["/film"]...)
-		c.scatter("/film", 3)
+		c.overwriteScattered("/film", 3)
 
 		c.awaitHealth()
 		play(c)
@@ -63,17 +65,17 @@ func runDiskCase(t *testing.T, nasLeads bool, play func(diskCase)) {
 }
 
 // unplug takes the disk away until its copies do not count any more.
-func (c diskCase) unplug() (plugIn func()) {
+func (c diskFixture) unplug() (plugIn func()) {
 	plugIn = c.nas.UnplugDisk()
 	time.Sleep(2 * diskGrace)
-	if durable(c.a, "/film") || c.a.Healthy() == nil {
+	if isDurable(c.first, "/film") || c.first.Healthy() == nil {
 		c.Failf("the copies on an absent disk count")
 	}
 	return plugIn
 }
 
-// wantNothingSent brings the disk back, and waits until all data is safe.
-func (c diskCase) wantNothingSent(back func()) {
+// requireNoTransfer brings the disk back, and waits until all data is safe.
+func (c diskFixture) requireNoTransfer(back func()) {
 	sent := func() (bytes int) { return c.nas.host.Traffic(0) }
 	before := sent()
 	back()
@@ -83,7 +85,7 @@ func (c diskCase) wantNothingSent(back func()) {
 	}
 
 	time.Sleep(20 * time.Second) // the disk carries out the deletes that it has missed
-	if found := c.fsck(); found.Bad > 0 || len(found.Damaged) > 0 || !durable(c.a, "/") {
+	if found := c.fsck(); found.Bad > 0 || len(found.Damaged) > 0 || !isDurable(c.first, "/") {
 		c.Failf("the drive is not durable: %+v", found)
 	}
 	c.checkSaved(c.nas)
@@ -92,52 +94,52 @@ func (c diskCase) wantNothingSent(back func()) {
 func TestReturnedDiskIsNotFilledAgain(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	caps.Shrink(t)
-	runDiskCase(t, false, func(c diskCase) {
-		c.wantNothingSent(c.unplug())
+	runDiskFixture(t, false, func(c diskFixture) {
+		c.requireNoTransfer(c.unplug())
 		plugIn := c.unplug()
 		c.nas.Stop()
-		c.wantNothingSent(func() { plugIn(); c.nas.Start() })
+		c.requireNoTransfer(func() { plugIn(); c.nas.Start() })
 	})
 }
 
 // The disk is back before the peer has got the deletes of the copies that it has given up.
 func TestDiskReturnsWhileItsCopiesAreGivenUp(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runDiskCase(t, false, func(c diskCase) {
+	runDiskFixture(t, false, func(c diskFixture) {
 		plugIn := c.nas.UnplugDisk()
-		for time.Sleep(diskGrace - time.Second); c.holders("/film") == 2; {
+		for time.Sleep(diskGrace - time.Second); c.replicaCount("/film") == 2; {
 			time.Sleep(10 * time.Millisecond)
 		}
 		c.nas.Crash()
-		c.wantNothingSent(func() { plugIn(); c.nas.Start() })
+		c.requireNoTransfer(func() { plugIn(); c.nas.Start() })
 	})
 }
 
 func TestReturnedDiskKeepsItsShards(t *testing.T) {
 	testenv.NeedAll(t, "it converts a file to stripes")
-	runDiskCase(t, true, func(c diskCase) {
-		c.join(server)
+	runDiskFixture(t, true, func(c diskFixture) {
+		c.join(serverHardware)
 
-		c.Must(c.a.Use(func(d Mount) error { return d.Mkdir("/wide") }))
-		c.save(c.a, "/wide/film", diskBytes)
-		c.until("the film is in stripes", func() bool {
+		c.Must(c.first.Use(func(d Mount) error { return d.Mkdir("/wide") }))
+		c.save(c.first, "/wide/film", diskBytes)
+		c.waitUntil("the film is in stripes", func() bool {
 			c.convertToStripes("/wide")
-			return len(extentsOf(c.a, "/wide/film")[0].Replicas) != 2
+			return len(extentsOf(c.first, "/wide/film")[0].Replicas) != 2
 		})
 		c.awaitHealth()
 
 		plugIn := c.nas.UnplugDisk()
 		time.Sleep(4 * diskGrace)
-		if durable(c.a, "/wide") {
+		if isDurable(c.first, "/wide") {
 			c.Failf("the shards on an absent disk count")
 		}
-		c.wantNothingSent(plugIn)
+		c.requireNoTransfer(plugIn)
 	})
 }
 
 func TestReturnedDiskServesBeforeItIsVerified(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runDiskCase(t, true, func(c diskCase) {
+	runDiskFixture(t, true, func(c diskFixture) {
 		plugIn := c.unplug()
 		c.other.Stop()
 
@@ -155,13 +157,13 @@ func TestReturnedDiskServesBeforeItIsVerified(t *testing.T) {
 		c.CutPower(c.nas)
 		c.nas.Start()
 		c.Await("the peer serves", c.nas.Ready)
-		c.wantOtherKept()
+		c.requireRemovalRefused()
 		c.removeOtherAfterScrub()
 	})
 }
 
 // readsDuring counts the reads of the further disk.
-func (c diskCase) readsDuring(fn func()) int64 {
+func (c diskFixture) readsDuring(fn func()) int64 {
 	var reads atomic.Int64
 	end := c.nas.FurtherDisk().OnRequest(func(call disk.Syscall) error {
 		if call.Op == disk.OpRead {
@@ -174,12 +176,12 @@ func (c diskCase) readsDuring(fn func()) int64 {
 	return reads.Load()
 }
 
-func (c diskCase) scrubNAS(verb string) {
-	ask(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.Scrub(ctx, verb) })
+func (c diskFixture) scrubNAS(verb string) {
+	mustCtl(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.Scrub(ctx, verb) })
 }
 
-// wantOtherKept tries to remove the other peer, which is off.
-func (c diskCase) wantOtherKept() {
+// requireRemovalRefused tries to remove the other peer, which is off.
+func (c diskFixture) requireRemovalRefused() {
 	time.Sleep(30 * time.Second)
 	if err := c.nas.Ctl(func(ctx context.Context, n *node.Node) error {
 		_, err := n.RemovePeer(ctx, admin.RemoveAsk{Peer: c.other.Name})
@@ -189,9 +191,9 @@ func (c diskCase) wantOtherKept() {
 	}
 }
 
-func (c diskCase) removeOtherAfterScrub() {
+func (c diskFixture) removeOtherAfterScrub() {
 	c.scrubNAS("start")
-	c.members = c.allBut(c.other)
+	c.members = c.membersExcept(c.other)
 	c.removePeer(admin.RemoveAsk{Peer: c.other.Name})
 	c.checkSaved(c.nas)
 }
@@ -199,18 +201,18 @@ func (c diskCase) removeOtherAfterScrub() {
 // The other peer is off first, so the maps never stop naming the copies of the disk.
 func TestReturnedDiskIsVerifiedThoughItStayedInTheMaps(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runDiskCase(t, true, func(c diskCase) {
+	runDiskFixture(t, true, func(c diskFixture) {
 		c.other.Stop()
 		c.scrubNAS("pause")
 		c.unplug()()
-		c.wantOtherKept()
+		c.requireRemovalRefused()
 		c.removeOtherAfterScrub()
 	})
 }
 
 func TestReturnedDiskIsNotVerifiedInItsAbsence(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runDiskCase(t, true, func(c diskCase) {
+	runDiskFixture(t, true, func(c diskFixture) {
 		plugIn := c.unplug()
 		c.other.Stop()
 		c.scrubNAS("pause")
@@ -224,36 +226,36 @@ func TestReturnedDiskIsNotVerifiedInItsAbsence(t *testing.T) {
 		c.scrubNAS("pause")
 		plugIn()
 
-		c.wantOtherKept()
+		c.requireRemovalRefused()
 		c.removeOtherAfterScrub()
 	})
 }
 
 func TestReturnedDiskWithRotStaysUnverifiedAfterARestart(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runDiskCase(t, true, func(c diskCase) {
-		for _, e := range extentsOf(c.a, "/.snapshots/s/film") {
+	runDiskFixture(t, true, func(c diskFixture) {
+		for _, e := range extentsOf(c.first, "/.snapshots/s/film") {
 			c.nas.Rot(e.ID)
 		}
 
 		plugIn := c.unplug()
 		c.other.Stop()
 		plugIn()
-		c.wantOtherKept()
+		c.requireRemovalRefused()
 
 		c.nas.Stop()
 		c.nas.Start()
 		c.Await("the peer serves", c.nas.Ready)
-		c.wantOtherKept()
+		c.requireRemovalRefused()
 	})
 }
 
 func TestNobodyVouchesForAnUnreadDisk(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runDiskCase(t, false, func(c diskCase) {
+	runDiskFixture(t, false, func(c diskFixture) {
 		c.scrubNAS("pause")
-		c.save(c.a, "/rotten", 2*miB)
-		c.Must(unless(c.nas.Rot(extentsOf(c.a, "/rotten")[0].ID)))
+		c.save(c.first, "/rotten", 2*miB)
+		c.Must(errUnless(c.nas.Rot(extentsOf(c.first, "/rotten")[0].ID)))
 
 		wantNamed := func() {
 			time.Sleep(30 * time.Second)
@@ -271,7 +273,7 @@ func TestNobodyVouchesForAnUnreadDisk(t *testing.T) {
 		c.nas.Start()
 		wantNamed()
 
-		c.until("the file is durable without the scrub", func() bool { return durable(c.a, "/rotten") })
+		c.waitUntil("the file is durable without the scrub", func() bool { return isDurable(c.first, "/rotten") })
 		if found := c.fsck(); found.Bad > 0 {
 			c.Failf("a rotten copy counted as durable: %+v", found)
 		}
@@ -283,12 +285,12 @@ func TestNobodyVouchesForAnUnreadDisk(t *testing.T) {
 
 func TestWaitDurableReadsAnUnverifiedDiskOnce(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runDiskCase(t, false, func(c diskCase) {
+	runDiskFixture(t, false, func(c diskFixture) {
 		c.scrubNAS("pause")
 		c.unplug()()
 		time.Sleep(30 * time.Second)
 
-		waitForFilm := func() { c.Must(unless(durable(c.other, "/film") && durable(c.nas, "/film"))) }
+		waitForFilm := func() { c.Must(errUnless(isDurable(c.other, "/film") && isDurable(c.nas, "/film"))) }
 		waitForAll := func() {
 			err := c.other.Ctl(func(ctx context.Context, n *node.Node) error {
 				_, err := n.Durable(ctx, "/")
@@ -313,21 +315,21 @@ func TestWaitDurableReadsAnUnverifiedDiskOnce(t *testing.T) {
 		}
 
 		c.scrubNAS("start")
-		c.until("the drive is durable", func() bool { return durable(c.other, "/") })
+		c.waitUntil("the drive is durable", func() bool { return isDurable(c.other, "/") })
 	})
 }
 
 // A peer's report tells of its returned disk only a moment later.
 func TestWaitDurableKnowsOfADiskThatHasJustReturned(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runDiskCase(t, false, func(c diskCase) {
+	runDiskFixture(t, false, func(c diskFixture) {
 		c.scrubNAS("pause")
 		c.unplug()()
 
 		unverified := func(_ context.Context, n *node.Node) (bool, error) {
 			return n.FileAdminService.Upkeep.Unverified(), nil
 		}
-		for end := time.Now().Add(time.Minute); !ask(c.nas, unverified) && time.Now().Before(end); {
+		for end := time.Now().Add(time.Minute); !mustCtl(c.nas, unverified) && time.Now().Before(end); {
 			time.Sleep(time.Millisecond)
 		}
 
@@ -346,29 +348,29 @@ func TestWaitDurableKnowsOfADiskThatHasJustReturned(t *testing.T) {
 // The maps never stop naming shards, so nothing but the opening of the disk can ask for the scrub.
 func TestDiskThatIsAddedAgainIsScrubbed(t *testing.T) {
 	testenv.NeedAll(t, "it converts a file to stripes")
-	runDiskCase(t, true, func(c diskCase) {
-		c.join(server)
-		c.Must(c.a.Use(func(d Mount) error { return d.Mkdir("/wide") }))
-		c.save(c.a, "/wide/film", diskBytes)
-		c.until("the film is in stripes", func() bool {
+	runDiskFixture(t, true, func(c diskFixture) {
+		c.join(serverHardware)
+		c.Must(c.first.Use(func(d Mount) error { return d.Mkdir("/wide") }))
+		c.save(c.first, "/wide/film", diskBytes)
+		c.waitUntil("the film is in stripes", func() bool {
 			c.convertToStripes("/wide")
-			return len(extentsOf(c.a, "/wide/film")[0].Replicas) != 2
+			return len(extentsOf(c.first, "/wide/film")[0].Replicas) != 2
 		})
 		c.awaitHealth()
 
 		plugIn := c.nas.UnplugDisk()
 		time.Sleep(4 * diskGrace)
 		at := admin.DiskAsk{Path: c.nas.furtherDiskDir(), Bytes: 1 << 30, ForceLost: true}
-		ask(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.RemoveDisk(ctx, at) })
+		mustCtl(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.RemoveDisk(ctx, at) })
 
 		rotten := false
-		for _, e := range extentsOf(c.a, "/wide/film") {
+		for _, e := range extentsOf(c.first, "/wide/film") {
 			rotten = c.nas.Rot(e.ID[:16]) || rotten // the shards of a stripe begin alike
 		}
-		c.Must(unless(rotten))
+		c.Must(errUnless(rotten))
 
 		plugIn()
-		ask(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.AddDisk(ctx, at) })
+		mustCtl(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.AddDisk(ctx, at) })
 		c.awaitHealth()
 		if found := c.fsck(); found.Bad > 0 {
 			c.Failf("the drive was healthy with rotten shards: %+v", found)

@@ -28,15 +28,15 @@ func expectBytes(m *Machine, path string, want []byte) {
 func TestFailedSavesKeepTheirOldTexts(t *testing.T) {
 	const docs = 3
 	Run(t, func(h *Home) {
-		a := h.Add(Hardware{Capacity: 60 * miB, Link: server.Link}, nil)
-		laptop := h.Add(Hardware{Link: server.Link}, a)
+		a := h.Add(Hardware{Capacity: 60 * miB, Link: serverHardware.Link}, nil)
+		laptop := h.Add(Hardware{Link: serverHardware.Link}, a)
 		text := func(i int) []byte { return bytes.Repeat([]byte{byte('a' + i)}, 100*kiB) }
 		h.Must(laptop.Use(func(d Mount) error { return d.SaveFile("/note", text(docs)) }))
 		for i := range docs {
 			h.Must(laptop.Use(func(d Mount) error { return d.SaveFile(fmt.Sprint("/doc", i), text(i)) }))
 		}
 
-		fillUp(laptop)
+		writeUntilFull(laptop)
 		h.Must(laptop.Use(func(d Mount) error { return d.Unlink("/note") })) // too small for a compaction
 
 		for i := range docs {
@@ -51,19 +51,21 @@ func TestFailedSavesKeepTheirOldTexts(t *testing.T) {
 		}
 
 		time.Sleep(2 * time.Minute)
-		events := ask(laptop, func(ctx context.Context, n *node.Node) (admin.Events, error) { return n.Events(ctx, 0) })
+		events := mustCtl(laptop, func(ctx context.Context, n *node.Node) (admin.Events, error) {
+			return n.Events(ctx, 0)
+		})
 		if !slices.ContainsFunc(events.Events, func(e admin.Event) bool { return e.Kind == "save failed" }) {
 			h.Failf("no event tells of the saves")
 		}
 
-		emptied := ask(a, func(ctx context.Context, n *node.Node) (admin.Emptied, error) {
+		emptied := mustCtl(a, func(ctx context.Context, n *node.Node) (admin.Emptied, error) {
 			return n.EmptyTrash(ctx, admin.TrashAsk{Path: "/", Yes: true})
 		})
 		if emptied.Entries != 1 || emptied.Held.Count != docs {
 			h.Failf("emptying gave %+v", emptied)
 		}
 		h.Must(laptop.Use(func(d Mount) error { return d.Unlink("/film") }))
-		fillUp(laptop)
+		writeUntilFull(laptop)
 
 		s, err := a.Status()
 		if err != nil || len(s.FailedSaves.Files) != docs {
@@ -71,7 +73,7 @@ func TestFailedSavesKeepTheirOldTexts(t *testing.T) {
 		}
 
 		for _, f := range s.FailedSaves.Files {
-			done := ask(laptop, func(ctx context.Context, n *node.Node) (admin.VersionsRestored, error) {
+			done := mustCtl(laptop, func(ctx context.Context, n *node.Node) (admin.VersionsRestored, error) {
 				return n.RestoreVersions(ctx, admin.VersionAsk{Path: f.Path, ID: f.ID})
 			})
 			if len(done.Files) != 1 || done.Files[0].Aside != "" {

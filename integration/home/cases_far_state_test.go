@@ -20,86 +20,87 @@ import (
 )
 
 // rewrite saves other bytes in place.
-func (c *farCase) rewrite(path string) {
-	data := c.dice.bytes(len(c.saved[path]))
+func (c *homeFixture) rewrite(path string) {
+	data := c.rng.bytes(len(c.saved[path]))
 	c.saved[path] = data
-	c.Must(c.a.Use(func(d Mount) error {
+	c.Must(c.first.Use(func(d Mount) error {
 		return d.Edit(path, func(f File) error { return cmp.Or(f.WriteAt(data, 0), f.Sync()) })
 	}))
 }
 
-// discard removes a file for good.
-func (c *farCase) discard(path string) {
+// discardFile removes a file for good.
+func (c *homeFixture) discardFile(path string) {
 	delete(c.saved, path)
-	c.Must(c.a.Use(func(d Mount) error { return cmp.Or(d.Unlink(path), d.SyncDir("/")) }))
-	emptyTrash(c.a, "/")
+	c.Must(c.first.Use(func(d Mount) error { return cmp.Or(d.Unlink(path), d.SyncDir("/")) }))
+	emptyTrash(c.first, "/")
 }
 
-// loseHome burns the home, and expects the given files in the state that the recovery offers. It returns its path.
-func (c *farCase) loseHome(files map[string][]byte) string {
+// loseHomeAndCheck burns the home, and expects the given files in the state that the recovery offers. It returns its
+// path.
+func (c *homeFixture) loseHomeAndCheck(files map[string][]byte) string {
 	if listed := c.snapshots().Snapshots; len(listed) > 0 {
 		c.Failf("far states are listed before the loss: %+v", listed)
 	}
-	top := c.burnLosing(peerStatus(c.a, c.those((*Machine).Far)[0]).Far.BehindBytes > 0)
-	c.a = c.members[0]
-	c.a.Move(0)
+	top := c.loseHomeSiteWithLag(peerStatus(c.first, c.membersWhere((*Machine).Far)[0]).Far.BehindBytes > 0)
+	c.first = c.members[0]
+	c.first.Move(0)
 	c.saved = map[string][]byte{}
 	for path, data := range files {
 		c.saved[top+path] = data
 	}
-	c.checkSaved(c.a)
+	c.checkSaved(c.first)
 	return top
 }
 
-func (c *farCase) checkUnreadable(path string) {
-	if c.a.Use(func(d Mount) error { _, err := d.ReadFile(path); return err }) == nil {
+func (c *homeFixture) checkUnreadable(path string) {
+	if c.first.Use(func(d Mount) error { _, err := d.ReadFile(path); return err }) == nil {
 		c.Failf("%s can be read", path)
 	}
 }
 
-func (c *farCase) storedAtHome() (bytes int64) {
+func (c *homeFixture) storedAtHome() (bytes int64) {
 	for _, m := range c.servers() {
 		bytes += peerStatus(m, m).StoredBytes
 	}
 	return bytes
 }
 
-// anHourLater lets the time pass while all are off, because idle minutes are costly.
-func (c *farCase) anHourLater() {
+// restartAnHourLater lets the time pass while all are off, because idle minutes are costly.
+func (c *homeFixture) restartAnHourLater() {
 	for _, m := range slices.Backward(c.members) {
 		m.Stop()
 	}
 	time.Sleep(time.Hour)
 	c.startAll()
-	c.Await("the drive works", c.a.Healthy)
+	c.Await("the drive works", c.first.Healthy)
 }
 
 func TestHomeIsLostWhileFarCopyIsBehind(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 1, func(c *farCase) {
-		slow := farAway
+	runWithServers(t, 1, func(c *homeFixture) {
+		slow := farHardware
 		slow.CopyLater = 64 * kiB
 		far := c.join(slow)
-		c.save(c.a, "/thesis", 200*kiB)
-		c.save(c.a, "/tiny", 100)
-		c.save(c.a, "/draft", 100*kiB)
+		c.save(c.first, "/thesis", 200*kiB)
+		c.save(c.first, "/tiny", 100)
+		c.save(c.first, "/draft", 100*kiB)
 		c.awaitHealth()
 		earlier := maps.Clone(c.saved)
 
 		for i := range 8 {
-			c.save(c.a, fmt.Sprint("/photo", i), miB)
+			c.save(c.first, fmt.Sprint("/photo", i), miB)
 		}
 		time.Sleep(15 * time.Second)
 		c.rewrite("/thesis")
 		c.rewrite("/tiny")
-		c.discard("/draft")
+		c.discardFile("/draft")
 		time.Sleep(40 * time.Second)
 
-		if s := peerStatus(c.a, far).Far; s.State == nil || s.StateCurrent || s.BehindBytes == 0 {
+		if s := peerStatus(c.first, far).Far; s.State == nil || s.StateCurrent || s.BehindBytes == 0 {
 			c.Failf("the status is %+v", s)
 		}
 
-		top := c.loseHome(earlier)
+		top := c.loseHomeAndCheck(earlier)
 		for _, path := range []string{"/thesis", "/draft", top + "/photo0"} { // the states are not mixed
 			c.checkUnreadable(path)
 		}
@@ -109,15 +110,15 @@ func TestHomeIsLostWhileFarCopyIsBehind(t *testing.T) {
 // The program writes twice as fast as the far peer copies, and overwrites parts of the state before they are sent.
 func TestFarStateAdvancesUnderSteadyWrites(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
-	runFarCase(t, 1, func(c *farCase) {
-		far := c.join(farAway)
-		c.save(c.a, "/database", 200*kiB)
+	runWithServers(t, 1, func(c *homeFixture) {
+		far := c.join(farHardware)
+		c.save(c.first, "/database", 200*kiB)
 		c.awaitHealth()
-		first := *peerStatus(c.a, far).Far.State
+		first := *peerStatus(c.first, far).Far.State
 
-		c.anHourLater()
+		c.restartAnHourLater()
 		time.Sleep(10 * time.Second)
-		if !peerStatus(c.a, far).Far.State.Equal(first) {
+		if !peerStatus(c.first, far).Far.State.Equal(first) {
 			c.Failf("a state was taken without a change")
 		}
 
@@ -126,82 +127,84 @@ func TestFarStateAdvancesUnderSteadyWrites(t *testing.T) {
 		c.saved["/database"] = slices.Clone(second["/database"])
 		time.Sleep(3 * time.Second) // the state is taken
 		for i := range 30 {
-			c.scatter("/database", 1+i%4)
-			c.save(c.a, fmt.Sprint("/recording", i), miB)
+			c.overwriteScattered("/database", 1+i%4)
+			c.save(c.first, fmt.Sprint("/recording", i), miB)
 			time.Sleep(time.Second)
 		}
 
-		c.loseHome(second)
+		c.loseHomeAndCheck(second)
 	})
 }
 
 func TestOldBytesOfFarStateLeaveHome(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
-	runFarCase(t, 2, func(c *farCase) {
-		far := c.join(farAway)
-		c.save(c.a, "/film", 2*miB)
+	runWithServers(t, 2, func(c *homeFixture) {
+		far := c.join(farHardware)
+		c.save(c.first, "/film", 2*miB)
 		earlier := maps.Clone(c.saved)
-		c.Must(c.a.Use(func(d Mount) error { return cmp.Or(d.Mkdir("/scratch"), d.SyncDir("/")) }))
-		ask(c.a, func(ctx context.Context, n *node.Node) (admin.Layout, error) {
+		c.Must(c.first.Use(func(d Mount) error { return cmp.Or(d.Mkdir("/scratch"), d.SyncDir("/")) }))
+		mustCtl(c.first, func(ctx context.Context, n *node.Node) (admin.Layout, error) {
 			return n.SetLayout(ctx, "/scratch", "copies=1")
 		})
-		c.save(c.a, "/scratch/file", 2*miB)
+		c.save(c.first, "/scratch/file", 2*miB)
 		c.awaitHealth()
 
-		c.discard("/film")
-		c.discard("/scratch/file")
-		c.until("the room is free", func() bool { return c.storedAtHome() == 0 })
-		c.Must(c.a.Healthy())
+		c.discardFile("/film")
+		c.discardFile("/scratch/file")
+		c.waitUntil("the room is free", func() bool { return c.storedAtHome() == 0 })
+		c.Must(c.first.Healthy())
 		if f := c.fsck(); len(f.Damaged) > 0 {
 			c.Failf("fsck finds %+v", f)
 		}
 
-		excluded := c.loseHome(earlier) + "/scratch/file"
+		excluded := c.loseHomeAndCheck(earlier) + "/scratch/file"
 		c.checkUnreadable(excluded)
-		if c.a.Use(func(d Mount) error { return d.CopyFile(excluded, "/scratch/copy") }) == nil {
+		if c.first.Use(func(d Mount) error { return d.CopyFile(excluded, "/scratch/copy") }) == nil {
 			c.Failf("a file without bytes can be copied")
 		}
 
-		next := c.join(server)
+		next := c.join(serverHardware)
 		c.awaitHealth()
-		c.until("the offered state has two copies", func() bool { return peerStatus(far, next).StoredBytes >= 2*miB })
+		c.waitUntil("the offered state has two copies", func() bool {
+			return peerStatus(far, next).StoredBytes >= 2*miB
+		})
 		c.checkAllIsFreed()
 	})
 }
 
 func TestStripesHaveFarCopy(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
-	runFarCase(t, 3, func(c *farCase) {
+	runWithServers(t, 3, func(c *homeFixture) {
 		stripe := func(path string) {
-			c.save(c.a, path, miB)
+			c.save(c.first, path, miB)
 			c.awaitHealth()
 			c.convertToStripes("/")
-			c.until(path+" is in a stripe", func() bool { return len(extentsOf(c.a, path)) == 2 })
+			c.waitUntil(path+" is in a stripe", func() bool { return len(extentsOf(c.first, path)) == 2 })
 		}
 
 		stripe("/before")
 		stripe("/removed")
-		far := c.join(farAway)
+		far := c.join(farHardware)
 		stripe("/after")
-		if s := peerStatus(c.a, far).Far; s.BehindBytes+s.ExcludedBytes > 0 || s.State == nil {
+		if s := peerStatus(c.first, far).Far; s.BehindBytes+s.ExcludedBytes > 0 || s.State == nil {
 			c.Failf("the conversion has taken bytes from the far peer: %+v", s)
 		}
 
-		if !far.Rot(extentsOf(c.a, "/before")[0].ID) || c.fsck().Bad == 0 {
+		if !far.Rot(extentsOf(c.first, "/before")[0].ID) || c.fsck().Bad == 0 {
 			c.Failf("fsck finds no rot in the far copy")
 		}
-		c.until("the far copy is healed", func() bool { return c.fsck().Bad == 0 })
+		c.waitUntil("the far copy is healed", func() bool { return c.fsck().Bad == 0 })
 
 		earlier := maps.Clone(c.saved)
-		c.discard("/removed")
+		c.discardFile("/removed")
 		newest := c.saved
-		c.until("the room is free", func() bool { return c.storedAtHome() < 4*miB })
+		c.waitUntil("the room is free", func() bool { return c.storedAtHome() < 4*miB })
 
-		c.loseHome(earlier)
+		c.loseHomeAndCheck(earlier)
 		maps.Copy(c.saved, newest)
 		c.checkSaved(far)
 
-		next := c.join(server)
+		next := c.join(serverHardware)
 		c.awaitHealth()
 		c.checkSaved(next)
 		c.checkAllIsFreed()
@@ -210,34 +213,34 @@ func TestStripesHaveFarCopy(t *testing.T) {
 
 func TestUnfinishedFarStateYieldsBeforeTrash(t *testing.T) {
 	testenv.NeedAll(t, "it fills a drive")
-	runFarCase(t, 1, func(c *farCase) {
-		c.a.Stop()
-		c.a.Capacity = 64 * miB
-		c.a.Start()
+	runWithServers(t, 1, func(c *homeFixture) {
+		c.first.Stop()
+		c.first.Capacity = 64 * miB
+		c.first.Start()
 		c.awaitHealth()
 
-		c.save(c.a, "/film", 32*miB)
-		slow := farAway
+		c.save(c.first, "/film", 32*miB)
+		slow := farHardware
 		slow.CopyLater = 64 * kiB
 		far := c.join(slow)
 		time.Sleep(5 * time.Second) // the state is taken
 
-		c.discard("/film")
-		c.save(c.a, "/letters", 12*miB)
-		c.Must(c.a.Use(func(d Mount) error { return d.Unlink("/letters") }))
-		c.save(c.a, "/other film", 24*miB)
+		c.discardFile("/film")
+		c.save(c.first, "/letters", 12*miB)
+		c.Must(c.first.Use(func(d Mount) error { return d.Unlink("/letters") }))
+		c.save(c.first, "/other film", 24*miB)
 
-		s, err := c.a.Status()
+		s, err := c.first.Status()
 		c.Must(err)
-		if why := peerStatus(c.a, far).Far.NoState; s.Trash.Entries != 1 || !strings.Contains(why, "given way") {
+		if why := peerStatus(c.first, far).Far.NoState; s.Trash.Entries != 1 || !strings.Contains(why, "given way") {
 			c.Failf("the trash has %d entries, and of the far state the status says %q", s.Trash.Entries, why)
 		}
 	})
 }
 
 // dropState expects a kind of error, or nil.
-func (c *farCase) dropState(ask admin.DropStateAsk, want error) {
-	err := c.a.Ctl(func(ctx context.Context, n *node.Node) error { _, err := n.DropFarState(ctx, ask); return err })
+func (c *homeFixture) dropState(ask admin.DropStateAsk, want error) {
+	err := c.first.Ctl(func(ctx context.Context, n *node.Node) error { _, err := n.DropFarState(ctx, ask); return err })
 	if !errors.Is(err, want) {
 		c.Failf("%+v: %v, want %v", ask, err, want)
 	}
@@ -245,56 +248,56 @@ func (c *farCase) dropState(ask admin.DropStateAsk, want error) {
 
 func TestFullFarPeerGoesOnWithoutItsState(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 1, func(c *farCase) {
-		small := farAway
+	runWithServers(t, 1, func(c *homeFixture) {
+		small := farHardware
 		small.Capacity = 20 * miB
 		small.CopyLater = 8 * miB
-		small.Link = server.Link
+		small.Link = serverHardware.Link
 		far := c.join(small)
-		c.save(c.a, "/old film", 12*miB)
+		c.save(c.first, "/old film", 12*miB)
 		c.awaitHealth()
 
-		c.save(c.a, "/new film", 12*miB)
+		c.save(c.first, "/new film", 12*miB)
 		far.Stop()
-		c.a.Stop()
+		c.first.Stop()
 		time.Sleep(time.Hour) // the next state has both films
 		c.startAll()
 		time.Sleep(10 * time.Second)
-		c.until("the status names the command", func() bool {
-			return strings.Contains(fmt.Sprint(c.a.Healthy()), "dfsctl peer drop-state "+far.Name)
+		c.waitUntil("the status names the command", func() bool {
+			return strings.Contains(fmt.Sprint(c.first.Healthy()), "dfsctl peer drop-state "+far.Name)
 		})
 
-		c.discard("/old film")
-		c.dropState(admin.DropStateAsk{Peer: c.a.Name, Yes: true}, fault.NotExist)
+		c.discardFile("/old film")
+		c.dropState(admin.DropStateAsk{Peer: c.first.Name, Yes: true}, fault.NotExist)
 		c.dropState(admin.DropStateAsk{Peer: far.Name}, fault.Refused)
 		c.dropState(admin.DropStateAsk{Peer: far.Name, Force: true}, fault.Refused)
 		time.Sleep(20 * time.Second)
-		if s := peerStatus(c.a, far).Far; !s.Full || s.State == nil {
+		if s := peerStatus(c.first, far).Far; !s.Full || s.State == nil {
 			c.Failf("the far peer is not stuck: %+v", s)
 		}
 
 		c.dropState(admin.DropStateAsk{Peer: far.Name, Yes: true}, nil)
-		c.until("the next state has arrived", func() bool { return peerStatus(c.a, far).Far.StateCurrent })
-		c.loseHome(c.saved)
+		c.waitUntil("the next state has arrived", func() bool { return peerStatus(c.first, far).Far.StateCurrent })
+		c.loseHomeAndCheck(c.saved)
 	})
 }
 
 func TestFarStateStaysWhileHomeLacksData(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
-	runFarCase(t, 1, func(c *farCase) {
-		far := c.join(farAway)
-		c.save(c.a, "/thesis", 200*kiB)
+	runWithServers(t, 1, func(c *homeFixture) {
+		far := c.join(farHardware)
+		c.save(c.first, "/thesis", 200*kiB)
 		c.awaitHealth()
 
 		c.rewrite("/thesis")
-		if !c.a.Rot(extentsOf(c.a, "/thesis")[0].ID) || len(c.fsck().Damaged) == 0 {
+		if !c.first.Rot(extentsOf(c.first, "/thesis")[0].ID) || len(c.fsck().Damaged) == 0 {
 			c.Failf("fsck finds no damage")
 		}
-		c.until("the status warns", func() bool { return c.a.Healthy() != nil })
+		c.waitUntil("the status warns", func() bool { return c.first.Healthy() != nil })
 
 		c.dropState(admin.DropStateAsk{Peer: far.Name, Yes: true}, fault.Refused)
 		c.dropState(admin.DropStateAsk{Peer: far.Name, Yes: true, Force: true}, nil)
-		if s := peerStatus(c.a, far).Far; s.State != nil {
+		if s := peerStatus(c.first, far).Far; s.State != nil {
 			c.Failf("the status still claims a state: %+v", s)
 		}
 	})

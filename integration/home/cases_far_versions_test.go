@@ -16,11 +16,11 @@ import (
 const paperSize = 512 * kiB
 
 // saveOver saves a file again and again, by turns with a rename and a truncation.
-func (c *farCase) saveOver(path string, times int) {
+func (c *homeFixture) saveOver(path string, times int) {
 	for i := range times {
-		data := c.dice.bytes(paperSize)
+		data := c.rng.bytes(paperSize)
 		c.saved[path] = data
-		c.Must(c.a.Use(func(d Mount) error {
+		c.Must(c.first.Use(func(d Mount) error {
 			if i%2 == 0 {
 				return cmp.Or(d.SaveFile(path+".new", data), d.Rename(path+".new", path, 0))
 			}
@@ -32,14 +32,14 @@ func (c *farCase) saveOver(path string, times int) {
 
 func TestVersionsStayAtHome(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 1, func(c *farCase) {
-		far := c.join(farAway)
+	runWithServers(t, 1, func(c *homeFixture) {
+		far := c.join(farHardware)
 		c.saveOver("/paper", 1)
 		c.awaitHealth()
 
 		c.saveOver("/paper", 2)
 		c.saved["/.snapshots/s/paper"] = c.saved["/paper"]
-		c.Must(c.a.Ctl(func(ctx context.Context, n *node.Node) error {
+		c.Must(c.first.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.CreateSnapshot(ctx, "/", "s", false)
 			return err
 		}))
@@ -49,17 +49,18 @@ func TestVersionsStayAtHome(t *testing.T) {
 		c.saveOver("/paper", 1)
 		c.awaitHealth()
 
-		if got, s := traffic(far, "received"), peerStatus(c.a, far).Far; got > 5*paperSize || s.BehindBytes > 0 {
+		if got, s := linkTraffic(far, "received"), peerStatus(c.first, far).Far; got > 5*paperSize ||
+			s.BehindBytes > 0 {
 			c.Failf("the far peer has received %d bytes for three texts, and lacks %d", got, s.BehindBytes)
 		}
 
-		c.Must(c.a.Ctl(func(ctx context.Context, n *node.Node) error {
+		c.Must(c.first.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.RestoreTrash(ctx, admin.TrashAsk{Path: "/paper", To: "/restored"})
 			return err
 		}))
 		c.awaitHealth()
 
-		c.burn()
+		c.loseHomeSite()
 		far.Move(0)
 		c.checkSaved(far)
 		c.awaitHealth()
@@ -68,8 +69,8 @@ func TestVersionsStayAtHome(t *testing.T) {
 
 func TestAServerLeavesBesideVersionsWithoutAFarCopy(t *testing.T) {
 	testenv.NeedAll(t, "it plays a minute of a home")
-	runFarCase(t, 2, func(c *farCase) {
-		c.join(farAway)
+	runWithServers(t, 2, func(c *homeFixture) {
+		c.join(farHardware)
 		c.saveOver("/paper", 4)
 		c.awaitHealth()
 		c.removePeer(admin.RemoveAsk{Peer: c.members[1].Name, Yes: true})
@@ -79,12 +80,12 @@ func TestAServerLeavesBesideVersionsWithoutAFarCopy(t *testing.T) {
 // The maps go on naming a server that has left. No copy of a version takes its place, and none is missing.
 func TestFsckMissesNoFarCopyOfAVersion(t *testing.T) {
 	testenv.NeedAll(t, "it plays a minute of a home")
-	runFarCase(t, 2, func(c *farCase) {
-		c.join(farAway)
+	runWithServers(t, 2, func(c *homeFixture) {
+		c.join(farHardware)
 		c.saveOver("/paper", 4)
 		c.awaitHealth()
 
-		c.letLeave(c.members[1])
+		c.leaveCluster(c.members[1])
 		c.awaitHealth()
 		if found := c.fsck(); found.Bad > 0 || len(found.Damaged) > 0 {
 			c.Failf("all is well, but fsck finds %+v", found)

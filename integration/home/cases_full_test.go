@@ -18,8 +18,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// fillUp writes /film until a write fails.
-func fillUp(m *Machine) {
+// writeUntilFull writes /film until a write fails.
+func writeUntilFull(m *Machine) {
 	m.home.Must(m.Use(func(d Mount) error {
 		return d.Create("/film", func(f File) error {
 			for off, part := 0, make([]byte, miB); ; off += miB {
@@ -48,7 +48,7 @@ func strandPages(m *Machine, path string, pages []byte) {
 }
 
 func lostWrites(m *Machine) (paths []string) {
-	doc := ask(m, func(ctx context.Context, n *node.Node) (admin.Events, error) { return n.Events(ctx, 0) })
+	doc := mustCtl(m, func(ctx context.Context, n *node.Node) (admin.Events, error) { return n.Events(ctx, 0) })
 	for _, e := range doc.Events {
 		if e.Kind == admin.WritesLost && e.With["file"] != "" {
 			paths = append(paths, e.With["file"])
@@ -60,11 +60,11 @@ func lostWrites(m *Machine) (paths []string) {
 func TestAcceptedBytesWaitForRoom(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
-		a := h.Add(Hardware{Capacity: 30 * miB, Link: server.Link}, nil)
-		laptop := h.Add(Hardware{Link: server.Link}, a)
+		a := h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil)
+		laptop := h.Add(Hardware{Link: serverHardware.Link}, a)
 		pages := bytes.Repeat([]byte("ab"), miB)
 
-		fillUp(laptop)
+		writeUntilFull(laptop)
 		strandPages(laptop, "/notes", pages)
 		time.Sleep(5 * time.Minute)
 
@@ -98,8 +98,8 @@ func TestAcceptedBytesWaitForRoom(t *testing.T) {
 
 func TestBytesThatEndWithTheirPeerAreNamed(t *testing.T) {
 	Run(t, func(h *Home) {
-		m := h.Add(Hardware{Capacity: 30 * miB, Link: server.Link}, nil)
-		fillUp(m)
+		m := h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil)
+		writeUntilFull(m)
 		m.Luck = 0
 		cutPower := func() { h.CutPower(m) }
 		var want []string
@@ -122,7 +122,8 @@ func TestBytesThatEndWithTheirPeerAreNamed(t *testing.T) {
 
 func TestAnAbsentServerIsNotAFullDrive(t *testing.T) {
 	Run(t, func(h *Home) {
-		laptop := h.Add(Hardware{Link: server.Link}, h.Add(Hardware{Capacity: 30 * miB, Link: server.Link}, nil))
+		laptop := h.Add(Hardware{Link: serverHardware.Link},
+			h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil))
 		err := laptop.Use(func(d Mount) error {
 			return d.Create("/notes", func(f File) error {
 				laptop.Move(1)
@@ -139,9 +140,9 @@ func TestAnAbsentServerIsNotAFullDrive(t *testing.T) {
 
 func TestLostWritesOfARemovedFileKeepItsPath(t *testing.T) {
 	Run(t, func(h *Home) {
-		a := h.Add(Hardware{Capacity: 30 * miB, Link: server.Link}, nil)
-		laptop := h.Add(Hardware{Link: server.Link}, a)
-		fillUp(a)
+		a := h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil)
+		laptop := h.Add(Hardware{Link: serverHardware.Link}, a)
+		writeUntilFull(a)
 		strandPages(laptop, "/notes", make([]byte, 2*miB))
 
 		laptop.Stop()

@@ -19,8 +19,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// lateFiles returns the files that m's events name as kept, and the texts of these events.
-func lateFiles(m *Machine) map[string]string {
+// rescuedFiles returns the files that m's events name as kept, and the texts of these events.
+func rescuedFiles(m *Machine) map[string]string {
 	texts := map[string]string{}
 	m.home.Must(m.Ctl(func(ctx context.Context, n *node.Node) error {
 		doc, err := n.Events(ctx, 0)
@@ -38,10 +38,10 @@ func lateFiles(m *Machine) map[string]string {
 // directory of their owner, however far they had come.
 func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runFarCase(t, 1, func(c *farCase) {
-		laptop := c.join(Hardware{Link: server.Link})
-		lost := fmt.Sprint("/lost+found-", user.UID)
-		c.Must(c.a.Use(func(d Mount) error { return d.Mkdir(lost) })) // others can read this one
+	runWithServers(t, 1, func(c *homeFixture) {
+		laptop := c.join(Hardware{Link: serverHardware.Link})
+		lost := fmt.Sprint("/lost+found-", currentUser.UID)
+		c.Must(c.first.Use(func(d Mount) error { return d.Mkdir(lost) })) // others can read this one
 		lost += "-2"
 
 		for i := range 8 {
@@ -50,7 +50,7 @@ func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
 			at := func(name string) string { return fmt.Sprint(dir, "/", name, i) }
 			want := map[string][]byte{}
 			write := func(name string, off, size int) func(File) error {
-				data := c.dice.bytes(size)
+				data := c.rng.bytes(size)
 				data[size-1] = 1
 				want[path.Base(at(name))] = append(make([]byte, off), data...)
 				return func(f File) error { return f.WriteAt(data, off) }
@@ -78,9 +78,9 @@ func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
 			} else {
 				back = laptop.Sleep(false, 0)
 			}
-			c.Must(c.a.Use(func(d Mount) error { return cmp.Or(removeBelow(d, dir), d.Rmdir(dir)) }))
+			c.Must(c.first.Use(func(d Mount) error { return cmp.Or(removeBelow(d, dir), d.Rmdir(dir)) }))
 			if !trashed {
-				emptyTrash(c.a, "/")
+				emptyTrash(c.first, "/")
 			}
 
 			time.Sleep(time.Minute)
@@ -89,15 +89,15 @@ func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
 			c.awaitHealth()
 			time.Sleep(10 * time.Second)
 
-			events := lateFiles(laptop)
-			c.Must(c.a.Use(func(d Mount) error {
-				if st, err := d.Stat(lost); err != nil || st.Mode != 0o700 || st.UID != user.UID {
+			events := rescuedFiles(laptop)
+			c.Must(c.first.Use(func(d Mount) error {
+				if st, err := d.Stat(lost); err != nil || st.Mode != 0o700 || st.UID != currentUser.UID {
 					c.Failf("%s: %s has the mode %o and the owner %d (%v)", dir, lost, st.Mode, st.UID, err)
 				}
-				return each(d, lost, func(p string, _ meta.Inode) error {
+				return forEachEntry(d, lost, func(p string, _ meta.Inode) error {
 					got, err := d.ReadFile(p)
 					if data, ok := want[path.Base(p)]; !ok || !bytes.Equal(got, data) {
-						c.Failf("%s: %s has %v, want %v", dir, p, file{data: got}, file{data: data})
+						c.Failf("%s: %s has %v, want %v", dir, p, fileModel{data: got}, fileModel{data: data})
 					}
 					text, told := events[p]
 					if !told || strings.Contains(text, "partial") != strings.Contains(p, "partial") {
@@ -118,10 +118,10 @@ func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
 // A laptop sleeps with unflushed bytes in a file, which leaves the tree and the trash meanwhile.
 func TestUnflushedBytesOutlastTheirFile(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runFarCase(t, 1, func(c *farCase) {
-		laptop := c.join(Hardware{Link: server.Link})
+	runWithServers(t, 1, func(c *homeFixture) {
+		laptop := c.join(Hardware{Link: serverHardware.Link})
 		for _, name := range []string{"/temporary", "/deleted", "/still read"} {
-			c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(name, []byte("old")) }))
+			c.Must(c.first.Use(func(d Mount) error { return d.SaveFile(name, []byte("old")) }))
 			err := laptop.Use(func(d Mount) error {
 				return d.Edit(name, func(f File) error {
 					if name == "/temporary" {
@@ -129,13 +129,13 @@ func TestUnflushedBytesOutlastTheirFile(t *testing.T) {
 					}
 					c.Must(f.WriteAt([]byte("unflushed"), 0))
 					wake := laptop.Sleep(false, 0)
-					return c.a.Use(func(other Mount) error {
+					return c.first.Use(func(other Mount) error {
 						deleteAndWake := func(File) error {
 							if name != "/temporary" {
 								c.Must(other.Unlink(name))
 							}
 
-							emptyTrash(c.a, "/")
+							emptyTrash(c.first, "/")
 							time.Sleep(drive.SessionExpiry + time.Minute)
 							wake()
 							c.awaitHealth()
@@ -156,10 +156,10 @@ func TestUnflushedBytesOutlastTheirFile(t *testing.T) {
 				c.Failf("the close of %s has succeeded", name)
 			}
 
-			kept := fmt.Sprint("/lost+found-", user.UID, name)
-			c.Must(c.a.Use(func(d Mount) error {
+			kept := fmt.Sprint("/lost+found-", currentUser.UID, name)
+			c.Must(c.first.Use(func(d Mount) error {
 				got, err := d.ReadFile(kept)
-				_, told := lateFiles(laptop)[kept]
+				_, told := rescuedFiles(laptop)[kept]
 				if want := name != "/temporary"; told != want || (string(got) == "unflushed") != want {
 					c.Failf("%s has %q (%v); an event names it: %v", kept, got, err, told)
 				}
@@ -171,15 +171,15 @@ func TestUnflushedBytesOutlastTheirFile(t *testing.T) {
 
 func TestSleeperWithoutWritersHoldsNothingBack(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runFarCase(t, 1, func(c *farCase) {
-		laptop := c.join(Hardware{Link: server.Link})
-		c.Must(c.a.Use(func(d Mount) error { return d.SaveFile("/f", nil) }))
+	runWithServers(t, 1, func(c *homeFixture) {
+		laptop := c.join(Hardware{Link: serverHardware.Link})
+		c.Must(c.first.Use(func(d Mount) error { return d.SaveFile("/f", nil) }))
 
 		sleep := func(announced bool, length time.Duration, want string) func(File) error {
 			return func(File) error {
 				defer laptop.Sleep(announced, time.Second)()
 				defer time.Sleep(length)
-				return c.a.Ctl(func(ctx context.Context, n *node.Node) error {
+				return c.first.Ctl(func(ctx context.Context, n *node.Node) error {
 					got, err := n.Writers(ctx, []string{"/f"})
 					if err == nil && got[0].State != want {
 						c.Failf("the writer is %v, want %s", got[0], want)

@@ -25,30 +25,30 @@ import (
 
 var slowLaptop = Hardware{Link: memnet.Link{Rate: 10 * mbit, Delay: 5 * time.Millisecond}}
 
-// closeFile writes a new file without an fsync.
-func (c *farCase) closeFile(d Mount, path string, size int) {
-	c.saved[path] = c.dice.bytes(size)
+// writeWithoutSync writes a new file without an fsync.
+func (c *homeFixture) writeWithoutSync(d Mount, path string, size int) {
+	c.saved[path] = c.rng.bytes(size)
 	c.Must(d.Create(path, func(f File) error { return f.WriteAt(c.saved[path], 0) }))
 }
 
 func TestClosedFilesCrossSlowLinkInAboutASecond(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	for _, size := range []int{20_000, 200_000} {
-		runFarCase(t, 1, func(c *farCase) {
+		runWithServers(t, 1, func(c *homeFixture) {
 			laptop := c.join(slowLaptop)
 			c.awaitHealth()
 
 			c.Must(laptop.Use(func(d Mount) error {
 				c.Must(d.Mkdir("/new"))
 				for i := range 5_000_000 / size {
-					c.closeFile(d, fmt.Sprint("/new/", i), size)
+					c.writeWithoutSync(d, fmt.Sprint("/new/", i), size)
 				}
 				return nil
 			}))
 
 			time.Sleep(1500 * time.Millisecond)
 			c.CutPower(laptop)
-			c.checkSaved(c.a)
+			c.checkSaved(c.first)
 		})
 	}
 }
@@ -56,7 +56,7 @@ func TestClosedFilesCrossSlowLinkInAboutASecond(t *testing.T) {
 // The machine goes down while its daemon still waits for the network.
 func TestStopSealsJournalWithoutNetwork(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runFarCase(t, 1, func(c *farCase) {
+	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.join(slowLaptop)
 		c.awaitHealth()
 
@@ -64,11 +64,11 @@ func TestStopSealsJournalWithoutNetwork(t *testing.T) {
 		c.Must(laptop.Use(func(d Mount) error {
 			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/first", nil)))
 			files = d.enterKernel().fs
-			_, open, err := files.Create(d.ctx, user, meta.Root, "open", 0o600, vfs.OpenMode{Write: true}, nil)
+			_, open, err := files.Create(d.ctx, currentUser, meta.Root, "open", 0o600, vfs.OpenMode{Write: true}, nil)
 			c.Must(err)
 			laptop.Move(1)
 			for i := range 10 {
-				c.closeFile(d, fmt.Sprint("/new/", i), 20_000)
+				c.writeWithoutSync(d, fmt.Sprint("/new/", i), 20_000)
 			}
 			_, err = files.Write(d.ctx, open.Handle, 0, make([]byte, kiB), false)
 			return err
@@ -89,25 +89,25 @@ func TestStopSealsJournalWithoutNetwork(t *testing.T) {
 		laptop.Start()
 		c.awaitHealth()
 
-		c.checkSaved(c.a)
+		c.checkSaved(c.first)
 	})
 }
 
-var lostFound = fmt.Sprint("/lost+found-", user.UID)
+var lostFound = fmt.Sprint("/lost+found-", currentUser.UID)
 
-// runFlat closes files on a laptop without a network, which then sleeps until its battery is empty. c.saved has the
-// bytes that must be rescued.
-func (c *farCase) runFlat(laptop *Machine) {
+// losePowerWithUnsentFiles closes files on a laptop without a network, which then sleeps until its battery is empty.
+// c.saved has the bytes that must be rescued.
+func (c *homeFixture) losePowerWithUnsentFiles(laptop *Machine) {
 	c.awaitHealth()
 	c.Must(laptop.Use(func(d Mount) error {
 		write := func(name string, size int) func(File) error {
-			data := c.dice.bytes(size)
+			data := c.rng.bytes(size)
 			c.saved[lostFound+name] = data
 			return func(f File) error { return f.WriteAt(data, 0) }
 		}
 
 		c.Must(d.Mkdir("/new"))
-		c.closeFile(d, "/new/sent", 3*kiB)
+		c.writeWithoutSync(d, "/new/sent", 3*kiB)
 		c.Must(cmp.Or(d.SaveFile("/new/known", nil), d.SyncDir("/new")))
 		c.saved["/new/known"] = nil
 
@@ -134,14 +134,14 @@ func (c *farCase) runFlat(laptop *Machine) {
 	laptop.Move(0)
 }
 
-func (c *farCase) checkRescued(laptop *Machine, want ...string) {
+func (c *homeFixture) checkRescued(laptop *Machine, want ...string) {
 	c.Await("the laptop serves", laptop.Ready)
-	c.until("the rescue has ended", func() bool {
+	c.waitUntil("the rescue has ended", func() bool {
 		left, err := filepath.Glob(filepath.Join(laptop.dir, "data", "journal", "unsealed.*"))
 		return err == nil && len(left) == 0
 	})
-	c.checkSaved(c.a)
-	c.Must(c.a.Use(func(d Mount) error {
+	c.checkSaved(c.first)
+	c.Must(c.first.Use(func(d Mount) error {
 		names, err := d.List(lostFound)
 		slices.Sort(names)
 		if !slices.Equal(names, want) {
@@ -154,9 +154,9 @@ func (c *farCase) checkRescued(laptop *Machine, want ...string) {
 // The power fails again after the second copy has got its name. The owner has removed the first one by the next start.
 func TestPowerCutDuringARescueOfUnsealedBytes(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runFarCase(t, 1, func(c *farCase) {
-		laptop := c.join(Hardware{Link: server.Link})
-		c.runFlat(laptop)
+	runWithServers(t, 1, func(c *homeFixture) {
+		laptop := c.join(Hardware{Link: serverHardware.Link})
+		c.losePowerWithUnsentFiles(laptop)
 
 		marks := map[string]bool{}
 		disarm := laptop.CutPowerAt(func(call disk.Syscall) bool {
@@ -168,28 +168,28 @@ func TestPowerCutDuringARescueOfUnsealedBytes(t *testing.T) {
 
 		laptop.Start()
 		c.Await("the first copy is removed", func() error {
-			return c.a.Use(func(d Mount) error { return d.Unlink(lostFound + "/known") })
+			return c.first.Use(func(d Mount) error { return d.Unlink(lostFound + "/known") })
 		})
 		delete(c.saved, lostFound+"/known")
 
 		time.Sleep(2 * time.Minute)
 		c.checkRescued(laptop, "large", "letter", "tiny")
-		text := lateFiles(laptop)[lostFound+"/letter"]
+		text := rescuedFiles(laptop)[lostFound+"/letter"]
 		if !disarm() || text == "" || strings.Contains(text, "partial") {
 			c.Failf("the event is %q, after %d marks", text, len(marks))
 		}
 	})
 }
 
-func (c *farCase) fillWithFilms() {
-	a := c.a
+func (c *homeFixture) fillWithFilms() {
+	a := c.first
 	a.Stop()
 	a.Capacity = 8 * miB // only now, because closes are not delayed on a small drive
 	a.Start()
 	c.Await("the server serves", a.Ready)
 	c.Must(a.Use(func(d Mount) error {
 		c.Must(d.Mkdir("/films"))
-		for i := 0; d.SaveFile(fmt.Sprint("/films/", i), c.dice.bytes(100*kiB)) == nil; i++ {
+		for i := 0; d.SaveFile(fmt.Sprint("/films/", i), c.rng.bytes(100*kiB)) == nil; i++ {
 		}
 		return nil
 	}))
@@ -197,10 +197,10 @@ func (c *farCase) fillWithFilms() {
 
 func TestUnsealedBytesWaitForRoom(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runFarCase(t, 1, func(c *farCase) {
-		a := c.a
-		laptop := c.join(Hardware{Link: server.Link})
-		c.runFlat(laptop)
+	runWithServers(t, 1, func(c *homeFixture) {
+		a := c.first
+		laptop := c.join(Hardware{Link: serverHardware.Link})
+		c.losePowerWithUnsentFiles(laptop)
 		c.fillWithFilms()
 
 		laptop.Start()
@@ -231,9 +231,9 @@ func TestUnsealedBytesWaitForRoom(t *testing.T) {
 // The start cannot send the sealed bytes, and moves them into its own journal. Then the power fails.
 func TestPowerCutBeforeSealedBytesAreSent(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 1, func(c *farCase) {
-		laptop := c.join(Hardware{Link: server.Link})
-		letter := c.stopWithLetter(laptop)
+	runWithServers(t, 1, func(c *homeFixture) {
+		laptop := c.join(Hardware{Link: serverHardware.Link})
+		letter := c.stopWithUnsentFile(laptop)
 		c.fillWithFilms()
 
 		laptop.Move(0)
@@ -241,8 +241,8 @@ func TestPowerCutBeforeSealedBytesAreSent(t *testing.T) {
 		c.Await("the laptop serves", laptop.Ready)
 		c.CutPower(laptop)
 
-		c.Must(c.a.Use(func(d Mount) error { return removeBelow(d, "/films") }))
-		emptyTrash(c.a, "/")
+		c.Must(c.first.Use(func(d Mount) error { return removeBelow(d, "/films") }))
+		emptyTrash(c.first, "/")
 		laptop.Start()
 		c.saved[lostFound+"/letter"] = letter
 		c.checkRescued(laptop, "letter")
@@ -251,23 +251,24 @@ func TestPowerCutBeforeSealedBytesAreSent(t *testing.T) {
 
 // Each flush waits for several round trips and syncs, so the time of a stop does not suffice for one after the other.
 func TestStopSendsManyOpenFiles(t *testing.T) {
-	runFarCase(t, 1, func(c *farCase) {
+	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.join(Hardware{Link: memnet.Link{Rate: 100 * mbit, Delay: 25 * time.Millisecond}})
 		c.awaitHealth()
 		for i := range 80 {
-			c.save(c.a, fmt.Sprint("/", i), 0)
+			c.save(c.first, fmt.Sprint("/", i), 0)
 		}
 
 		c.Must(laptop.Use(func(d Mount) error {
 			files := d.enterKernel().fs
 			open := map[string]vfs.Handle{}
 			for path := range c.saved {
-				_, o, err := files.Create(d.ctx, user, meta.Root, path[1:], 0o600, vfs.OpenMode{Write: true}, nil)
+				_, o, err := files.Create(d.ctx, currentUser, meta.Root, path[1:], 0o600,
+					vfs.OpenMode{Write: true}, nil)
 				c.Must(err)
 				open[path] = o.Handle
 			}
 			for path, h := range open {
-				c.saved[path] = c.dice.bytes(40 * kiB)
+				c.saved[path] = c.rng.bytes(40 * kiB)
 				_, err := files.Write(d.ctx, h, 0, c.saved[path], false)
 				c.Must(err)
 			}
@@ -277,6 +278,6 @@ func TestStopSendsManyOpenFiles(t *testing.T) {
 		laptop.stop()
 		time.Sleep(3 * time.Second)
 		c.CutPower(laptop)
-		c.checkSaved(c.a)
+		c.checkSaved(c.first)
 	})
 }

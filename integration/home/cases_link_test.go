@@ -21,7 +21,7 @@ import (
 // linkBytes returns how many bytes m has "sent" or "received".
 func linkBytes(m *Machine, direction string) (sum float64) {
 	metrics := func(_ context.Context, n *node.Node) ([]admin.Metric, error) { return n.Metrics(), nil }
-	for _, x := range ask(m, metrics) {
+	for _, x := range mustCtl(m, metrics) {
 		if x.Name == "dfs_link_"+direction+"_bytes_total" {
 			sum += x.Value
 		}
@@ -32,11 +32,11 @@ func linkBytes(m *Machine, direction string) (sum float64) {
 func TestBytesCrossLinkOfLaptopOnce(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
-		a := h.Add(server, nil)
-		h.Add(server, a)
-		laptop := h.Add(Hardware{Link: server.Link}, a)
+		a := h.Add(serverHardware, nil)
+		h.Add(serverHardware, a)
+		laptop := h.Add(Hardware{Link: serverHardware.Link}, a)
 		h.Await("the drive is healthy", laptop.Healthy)
-		film := newDice(1).bytes(24 * miB)
+		film := newRandomSource(1).bytes(24 * miB)
 
 		once := func(direction string, program func(Mount) error) {
 			before := linkBytes(laptop, direction)
@@ -73,14 +73,14 @@ func TestBytesCrossLinkOfLaptopOnce(t *testing.T) {
 func TestForwardingHolderCrashes(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
-		a := h.Add(server, nil)
-		servers := []*Machine{a, h.Add(server, a), h.Add(server, a)}
+		a := h.Add(serverHardware, nil)
+		servers := []*Machine{a, h.Add(serverHardware, a), h.Add(serverHardware, a)}
 		laptop := h.Add(Hardware{Link: memnet.Link{Rate: 10 * mbit}}, a)
 		h.Await("the drive is healthy", laptop.Healthy)
 
 		saved := make(chan error, 1)
 		go func() {
-			saved <- laptop.Use(func(d Mount) error { return d.SaveFile("/photo", newDice(1).bytes(4*miB)) })
+			saved <- laptop.Use(func(d Mount) error { return d.SaveFile("/photo", newRandomSource(1).bytes(4*miB)) })
 		}()
 
 		var first *Machine
@@ -108,7 +108,7 @@ func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	for _, rate := range []int64{100 * mbit, 1000 * mbit} {
 		Run(t, func(h *Home) {
-			fast, thin := server, server
+			fast, thin := serverHardware, serverHardware
 			fast.Link.Rate, thin.Link.Rate = rate, rate/10
 			a := h.Add(fast, nil)
 			h.Add(fast, a)
@@ -120,7 +120,7 @@ func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 			for _, writer := range []*Machine{a, laptop} {
 				h.Await("the drive is healthy", writer.Healthy)
 				path := "/" + writer.Name
-				h.Must(writer.Use(func(d Mount) error { return d.SaveFile(path, newDice(1).bytes(16*miB)) }))
+				h.Must(writer.Use(func(d Mount) error { return d.SaveFile(path, newRandomSource(1).bytes(16*miB)) }))
 				for _, e := range extentsOf(writer, path) {
 					if r := e.Replicas; len(r) != 2 || r[0].Peer == its.Self.ID || r[1].Peer == its.Self.ID {
 						t.Errorf("%d Mbit: %s has written %+v", rate/mbit, writer, e)
@@ -139,18 +139,18 @@ func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 func TestLeaveToASlowPeerThatHasRestarted(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
-		thin := server
+		thin := serverHardware
 		thin.Link.Rate = 2 * mbit
-		leader := h.Add(server, nil)
+		leader := h.Add(serverHardware, nil)
 		slow := h.Add(thin, leader)
-		s := &story{Home: h, dice: newDice(1), members: []*Machine{leader, slow}}
+		s := &scenario{Home: h, rng: newRandomSource(1), members: []*Machine{leader, slow}}
 		save := func(path string, size int) {
-			s.Must(leader.Use(func(d Mount) error { return d.SaveFile(path, s.dice.bytes(size)) }))
+			s.Must(leader.Use(func(d Mount) error { return d.SaveFile(path, s.rng.bytes(size)) }))
 		}
 
 		s.awaitHealth()
 		save("/photo", miB)
-		leaver := h.Add(server, leader)
+		leaver := h.Add(serverHardware, leader)
 		s.members = append(s.members, leaver)
 		s.awaitHealth()
 
@@ -159,7 +159,7 @@ func TestLeaveToASlowPeerThatHasRestarted(t *testing.T) {
 		slow.Start()
 		s.awaitHealth()
 
-		s.letLeave(leaver)
+		s.leaveCluster(leaver)
 		s.awaitHealth()
 	})
 }
@@ -171,7 +171,7 @@ func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
 	for _, size := range []int{400 << 10, miB} {
 		for phase := time.Duration(0); phase < 100*time.Millisecond; phase += 25 * time.Millisecond {
 			Run(t, func(h *Home) {
-				thin := server
+				thin := serverHardware
 				thin.Link = memnet.Link{Rate: 2 * mbit, Delay: 10 * time.Millisecond}
 				a := h.Add(thin, nil)
 				for range 3 {
@@ -183,7 +183,7 @@ func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
 					err := a.Use(func(d Mount) error {
 						return d.Create(path, func(f File) error {
 							time.Sleep(after)
-							return cmp.Or(f.WriteAt(newDice(1).bytes(size), 0), f.Sync())
+							return cmp.Or(f.WriteAt(newRandomSource(1).bytes(size), 0), f.Sync())
 						})
 					})
 					if extents := extentsOf(a, path); err != nil || len(extents[0].Replicas) != 2 {
@@ -204,13 +204,13 @@ func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
 func TestWaitingProgramsOutlastALongCut(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
-		_, laptop := homeAndHotel(h, 20*mbit)
+		_, laptop := startRemoteLaptopHome(h, 20*mbit)
 		laptop.Configure = func(c *node.Config) { c.WhenCutOff = "wait" }
 		laptop.Stop()
 		laptop.Start()
 		h.Await("the drive is healthy", laptop.Healthy)
 
-		save := func(d Mount) error { return d.SaveFile("/film", newDice(1).bytes(4*miB)) }
+		save := func(d Mount) error { return d.SaveFile("/film", newRandomSource(1).bytes(4*miB)) }
 		read := func(d Mount) error { _, err := d.ReadFile("/film"); return err }
 		for i, program := range []func(Mount) error{save, read} {
 			began := time.Now()
@@ -228,8 +228,8 @@ func TestWaitingProgramsOutlastALongCut(t *testing.T) {
 func TestProgramsOutlastAShortCut(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
-		_, laptop := homeAndHotel(h, 20*mbit)
-		photo := newDice(1).bytes(miB)
+		_, laptop := startRemoteLaptopHome(h, 20*mbit)
+		photo := newRandomSource(1).bytes(miB)
 		saved := 0
 		save := func(d Mount) error { saved++; return d.SaveFile(fmt.Sprint("/photo", saved), photo) }
 		read := func(d Mount) error { _, err := d.ReadFile("/photo1"); return err }

@@ -23,8 +23,8 @@ func overwrite(d Mount, path string) error {
 }
 
 // locksInLog counts the locks of all sessions. With evict it ends the sessions that have some.
-func (c *farCase) locksInLog(evict bool) (locks uint64) {
-	c.Must(c.a.Ctl(func(ctx context.Context, n *node.Node) error {
+func (c *homeFixture) locksInLog(evict bool) (locks uint64) {
+	c.Must(c.first.Ctl(func(ctx context.Context, n *node.Node) error {
 		doc, err := n.Sessions(ctx)
 		for _, s := range doc.Sessions {
 			locks += s.Locks
@@ -37,7 +37,7 @@ func (c *farCase) locksInLog(evict bool) (locks uint64) {
 	return locks
 }
 
-func (c *farCase) wantLocks(when string, want uint64) {
+func (c *homeFixture) requireLockCount(when string, want uint64) {
 	if got := c.locksInLog(false); got != want {
 		c.Failf("%s: the log has %d locks, want %d", when, got, want)
 	}
@@ -64,12 +64,12 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 		{"evicted", "", time.Second, nil, "old", "own"},
 	}
 
-	runFarCase(t, 1, func(c *farCase) {
-		laptop := c.join(Hardware{Link: server.Link})
+	runWithServers(t, 1, func(c *homeFixture) {
+		laptop := c.join(Hardware{Link: serverHardware.Link})
 		for _, tc := range cases {
 			path := func(file string) string { return "/" + tc.name + " " + file }
 			for _, file := range []string{"first", "second", "third", "other"} {
-				c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(path(file), []byte("old")) }))
+				c.Must(c.first.Use(func(d Mount) error { return d.SaveFile(path(file), []byte("old")) }))
 			}
 
 			nap := func() {
@@ -78,10 +78,10 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 				if tc.meanwhile == nil {
 					c.locksInLog(true)
 				} else {
-					c.Must(c.a.Use(func(d Mount) error { return tc.meanwhile(d, path(tc.file)) }))
+					c.Must(c.first.Use(func(d Mount) error { return tc.meanwhile(d, path(tc.file)) }))
 				}
 				time.Sleep(10 * time.Second)
-				c.wantLocks(tc.name+", asleep", 0)
+				c.requireLockCount(tc.name+", asleep", 0)
 			}
 
 			program := func(first, second, third File) error {
@@ -95,10 +95,10 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 					c.Failf("%s: a read under the rest of the lock ends with %v", tc.name, err)
 				}
 				if err := first.Sync(); err != nil {
-					c.wantLocks(tc.name, 0)
+					c.requireLockCount(tc.name, 0)
 					return err
 				}
-				c.wantLocks(tc.name, 2)
+				c.requireLockCount(tc.name, 2)
 				return nil
 			}
 
@@ -117,8 +117,8 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 			if tc.third == "new" {
 				c.saved[path("third.conflict-1")] = []byte("own")
 			}
-			c.checkSaved(c.a)
-			c.wantLocks(tc.name+", closed", 0)
+			c.checkSaved(c.first)
+			c.requireLockCount(tc.name+", closed", 0)
 		}
 	})
 }
@@ -126,8 +126,8 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 // The drive deletes a temporary file when the session of its machine ends. That costs no other lock.
 func TestLocksReturnWithoutATemporaryFile(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 1, func(c *farCase) {
-		laptop := c.join(Hardware{Link: server.Link})
+	runWithServers(t, 1, func(c *homeFixture) {
+		laptop := c.join(Hardware{Link: serverHardware.Link})
 		c.Must(laptop.Use(func(d Mount) error {
 			return d.Create("/kept", func(kept File) error {
 				return d.Create("/temporary", func(temporary File) error {
@@ -146,8 +146,8 @@ func TestLocksReturnWithoutATemporaryFile(t *testing.T) {
 // A laptop that is cut off grants shared locks. It keeps them on its return unless another machine has used the file.
 func TestSharedLocksWhileCutOff(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runFarCase(t, 1, func(c *farCase) {
-		laptop := c.join(Hardware{Link: server.Link})
+	runWithServers(t, 1, func(c *homeFixture) {
+		laptop := c.join(Hardware{Link: serverHardware.Link})
 		laptop.Stop()
 		laptop.Configure = func(cfg *node.Config) {
 			cfg.WhenCutOff = "read"
@@ -158,12 +158,12 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 		for i, meanwhile := range []func(Mount, string) error{nil, overwrite, lockBriefly} {
 			path := fmt.Sprint("/f", i)
 			c.awaitHealth()
-			c.save(c.a, path, 10)
+			c.save(c.first, path, 10)
 			c.checkSaved(laptop)
 			clear(c.saved)
 
 			last := path + ".d/last"
-			c.saved[last] = c.dice.bytes(5 * kiB)
+			c.saved[last] = c.rng.bytes(5 * kiB)
 			c.Must(laptop.Use(func(d Mount) error { // its flush is delayed, and the network goes first
 				return cmp.Or(d.Mkdir(path+".d"), d.Create(last, func(f File) error {
 					return cmp.Or(d.SyncDir(path+".d"), f.WriteAt(c.saved[last], 0))
@@ -182,7 +182,7 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 					_, err := f.ReadAll()
 					c.Must(err)
 					if meanwhile != nil {
-						c.Must(c.a.Use(func(d Mount) error { return meanwhile(d, path) }))
+						c.Must(c.first.Use(func(d Mount) error { return meanwhile(d, path) }))
 					}
 
 					c.Must(d.Open(last, func(saved File) error {
@@ -191,7 +191,7 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 						return saved.LockShared()
 					}))
 					if _, err = f.ReadAll(); err == nil {
-						c.wantLocks("back", 1)
+						c.requireLockCount("back", 1)
 					}
 					return err
 				})
@@ -200,8 +200,8 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 			if (meanwhile == nil && err != nil) || (meanwhile != nil && !errors.Is(err, fault.Ended)) {
 				c.Failf("case %d: the reader ends with %v", i, err)
 			}
-			c.wantLocks("closed", 0)
-			c.checkSaved(c.a)
+			c.requireLockCount("closed", 0)
+			c.checkSaved(c.first)
 		}
 	})
 }

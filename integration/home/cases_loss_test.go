@@ -15,31 +15,31 @@ import (
 	"dfs/net/testenv"
 )
 
-// largeLoss plays a story with a server and a desktop. A film with two copies has more extents than a healer's table.
-// Only long runs have the time for the shipped caps.
-func largeLoss(t *testing.T, play func(s *story, nas, desktop *Machine)) {
+// runLargeLoss plays a story with a server and a desktop. A film with two copies has more extents than a healer's
+// table. Only long runs have the time for the shipped caps.
+func runLargeLoss(t *testing.T, play func(s *scenario, nas, desktop *Machine)) {
 	extents := testenv.ByTier(300, 300, 80_000)
 	if extents < 1000 {
 		caps.Shrink(t)
 	}
 	Run(t, func(h *Home) {
-		w := server
+		w := serverHardware
 		w.Capacity = 8 * miB
-		w.Disk = vast
-		s := storyOf(h, newDice(1), w, server)
+		w.Disk = vastCapacity
+		s := newScenario(h, newRandomSource(1), w, serverHardware)
 		nas := s.members[0]
 
 		s.Must(nas.Use(func(d Mount) error { return cmp.Or(d.Mkdir("/films"), d.Mkdir("/single")) }))
-		s.giveLayout("/films", "unit=512")
-		s.giveLayout("/single", "copies=1")
-		s.Must(nas.Use(func(d Mount) error { return d.SaveFile("/films/film", s.dice.bytes(extents*512)) }))
+		s.mustSetLayout("/films", "unit=512")
+		s.mustSetLayout("/single", "copies=1")
+		s.Must(nas.Use(func(d Mount) error { return d.SaveFile("/films/film", s.rng.bytes(extents*512)) }))
 		s.awaitHealth()
 		play(s, nas, s.members[1])
 	})
 }
 
 // awaitLoss waits until a machine counts exactly the extents of the film that it lacks.
-func (s *story) awaitLoss(m *Machine, extents int) {
+func (s *scenario) awaitLoss(m *Machine, extents int) {
 	s.Await("status tells the whole loss", func() error {
 		status, err := m.Status()
 		if r := status.Repair; err != nil || r.Here.Waiting != extents || r.UnreadableBytes < int64(extents)*512 {
@@ -50,7 +50,7 @@ func (s *story) awaitLoss(m *Machine, extents int) {
 }
 
 // loseDisk unplugs a disk while the other copies are out of reach, and returns the number of its extents.
-func (s *story) loseDisk(nas, desktop *Machine) (extents int, plugIn func()) {
+func (s *scenario) loseDisk(nas, desktop *Machine) (extents int, plugIn func()) {
 	desktop.Stop()
 	plugIn = nas.UnplugDisk()
 	time.Sleep(10 * time.Second)
@@ -71,11 +71,11 @@ func (s *story) loseDisk(nas, desktop *Machine) (extents int, plugIn func()) {
 
 func TestWritesBecomeDurableAfterLargeLoss(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	largeLoss(t, func(s *story, nas, desktop *Machine) {
+	runLargeLoss(t, func(s *scenario, nas, desktop *Machine) {
 		extents, plugIn := s.loseDisk(nas, desktop)
 
-		s.Must(nas.Use(func(d Mount) error { return d.SaveFile("/single/new", s.dice.bytes(100*kiB)) }))
-		s.Await("the new file is durable", func() error { return unless(durable(nas, "/single/new")) })
+		s.Must(nas.Use(func(d Mount) error { return d.SaveFile("/single/new", s.rng.bytes(100*kiB)) }))
+		s.Await("the new file is durable", func() error { return errUnless(isDurable(nas, "/single/new")) })
 		s.awaitLoss(nas, extents)
 
 		plugIn()
@@ -87,23 +87,23 @@ func TestWritesBecomeDurableAfterLargeLoss(t *testing.T) {
 
 func TestRotHealsAfterLargeLoss(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	largeLoss(t, func(s *story, nas, desktop *Machine) {
+	runLargeLoss(t, func(s *scenario, nas, desktop *Machine) {
 		extents, _ := s.loseDisk(nas, desktop)
-		s.members = s.allBut(desktop)
+		s.members = s.membersExcept(desktop)
 		s.removePeer(admin.RemoveAsk{Peer: desktop.Name, ForceLost: true})
-		ask(nas, func(ctx context.Context, n *node.Node) (admin.Disk, error) {
+		mustCtl(nas, func(ctx context.Context, n *node.Node) (admin.Disk, error) {
 			return n.RemoveDisk(ctx, admin.DiskAsk{Path: nas.furtherDiskDir(), ForceLost: true})
 		})
 
-		s.Add(server, nas)
-		s.Must(nas.Use(func(d Mount) error { return d.SaveFile("/photo", s.dice.bytes(100*kiB)) }))
-		s.Await("the photo is durable", func() error { return unless(durable(nas, "/photo")) })
+		s.Add(serverHardware, nas)
+		s.Must(nas.Use(func(d Mount) error { return d.SaveFile("/photo", s.rng.bytes(100*kiB)) }))
+		s.Await("the photo is durable", func() error { return errUnless(isDurable(nas, "/photo")) })
 
-		s.Must(unless(nas.Rot(extentsOf(nas, "/photo")[0].ID)))
+		s.Must(errUnless(nas.Rot(extentsOf(nas, "/photo")[0].ID)))
 		s.fsck()
 		s.Await("the photo is healed", func() error {
 			status, err := nas.Status()
-			return cmp.Or(err, unless(status.Repair.Here.Healed == 1))
+			return cmp.Or(err, errUnless(status.Repair.Here.Healed == 1))
 		})
 		s.awaitLoss(nas, extents)
 	})

@@ -40,8 +40,8 @@ func expectInTrash(m *Machine, path, to string, want []byte) {
 func TestQuickSavesInANewFolderAreKept(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
-		a := h.Add(server, nil)
-		laptop := h.Add(Hardware{Link: server.Link}, a)
+		a := h.Add(serverHardware, nil)
+		laptop := h.Add(Hardware{Link: serverHardware.Link}, a)
 		for _, size := range []int{10, 5000, 100_000} {
 			dir := fmt.Sprint("/", size)
 			contents := func(save int) []byte { return bytes.Repeat([]byte{byte('0' + save)}, size) }
@@ -64,7 +64,7 @@ func TestQuickSavesInANewFolderAreKept(t *testing.T) {
 func TestTightLoopKeepsItsFirstAndLastSaves(t *testing.T) {
 	const saves, first = 150, 10
 	Run(t, func(h *Home) {
-		laptop := h.Add(Hardware{Link: server.Link}, h.Add(server, nil))
+		laptop := h.Add(Hardware{Link: serverHardware.Link}, h.Add(serverHardware, nil))
 		h.Must(laptop.Use(func(d Mount) error { return d.Mkdir("/d") }))
 		h.Must(laptop.Use(func(d Mount) error { return d.Create("/d/f", func(File) error { return nil }) }))
 
@@ -75,7 +75,7 @@ func TestTightLoopKeepsItsFirstAndLastSaves(t *testing.T) {
 
 		time.Sleep(200 * time.Millisecond)
 		saveOver(laptop, "/d/f", nil)
-		list := ask(laptop, func(ctx context.Context, n *node.Node) (admin.FileVersions, error) {
+		list := mustCtl(laptop, func(ctx context.Context, n *node.Node) (admin.FileVersions, error) {
 			return n.Versions(ctx, admin.VersionAsk{Path: "/d/f"})
 		})
 
@@ -93,7 +93,7 @@ func TestTightLoopKeepsItsFirstAndLastSaves(t *testing.T) {
 func TestVersionsUseOnlyFreeSpace(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
-		m := h.Add(Hardware{Capacity: 30 * miB, Link: server.Link}, nil)
+		m := h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil)
 		photo := bytes.Repeat([]byte("p"), 2*miB)
 		h.Must(m.Use(func(d Mount) error { return d.SaveFile("/photo", photo) }))
 		h.Must(m.Use(func(d Mount) error { return d.SaveFile("/busy", nil) }))
@@ -105,7 +105,7 @@ func TestVersionsUseOnlyFreeSpace(t *testing.T) {
 		}
 		expectInTrash(m, "/photo", "/back", photo)
 
-		fillUp(m)
+		writeUntilFull(m)
 		saveOver(m, "/film", nil)
 		time.Sleep(time.Minute) // the store compacts
 		saveOver(m, "/film", make([]byte, 10*miB))

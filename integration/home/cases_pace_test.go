@@ -16,7 +16,7 @@ import (
 // The laptop keeps its connections while it leaves home, as in a VPN.
 func TestRoundTripsOfSavesSoonAfterAMove(t *testing.T) {
 	const documents = 5
-	runOneVote(t, func(c *oneVote) {
+	runWithOneVoter(t, func(c *oneVoterFixture) {
 		defer c.voter.SystemDisk().Slow(time.Millisecond)()
 		defer c.second.SystemDisk().Slow(2 * time.Millisecond)()
 		c.laptop.host.SetDelay(0)
@@ -25,7 +25,7 @@ func TestRoundTripsOfSavesSoonAfterAMove(t *testing.T) {
 			c.Must(c.second.Use(func(d Mount) error { return d.SaveFile(fmt.Sprint("/", i), make([]byte, 8000)) }))
 		}
 		time.Sleep(time.Second)
-		c.laptop.host.SetDelay(laptopTrip / 2)
+		c.laptop.host.SetDelay(laptopRoundTrip / 2)
 
 		var took time.Duration
 		for i := range documents {
@@ -38,7 +38,7 @@ func TestRoundTripsOfSavesSoonAfterAMove(t *testing.T) {
 			took += time.Since(began)
 		}
 
-		trips := float64(took) / float64(documents*laptopTrip)
+		trips := float64(took) / float64(documents*laptopRoundTrip)
 		t.Logf("%.2f round trips", trips)
 		if trips > 3 {
 			t.Fail()
@@ -46,8 +46,8 @@ func TestRoundTripsOfSavesSoonAfterAMove(t *testing.T) {
 	})
 }
 
-// trickle syncs a small write to /note after each second.
-func (c *oneVote) trickle(times int) {
+// trickleFsyncs syncs a small write to /note after each second.
+func (c *oneVoterFixture) trickleFsyncs(times int) {
 	for range times {
 		time.Sleep(time.Second)
 		c.Must(c.voter.Use(func(d Mount) error {
@@ -59,9 +59,9 @@ func (c *oneVote) trickle(times int) {
 func TestTrickleOfFsyncsSharesItsUpkeep(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	const times = 10
-	runOneVote(t, func(c *oneVote) {
+	runWithOneVoter(t, func(c *oneVoterFixture) {
 		c.Must(c.voter.Use(saveNote))
-		c.trickle(4)
+		c.trickleFsyncs(4)
 
 		var syncs atomic.Int64
 		defer c.voter.BeforeCalls(func(call disk.Syscall) {
@@ -70,7 +70,7 @@ func TestTrickleOfFsyncsSharesItsUpkeep(t *testing.T) {
 			}
 		})()
 
-		c.trickle(times)
+		c.trickleFsyncs(times)
 		t.Logf("%d syncs for %d fsyncs", syncs.Load(), times)
 		if syncs.Load() > 3*times {
 			t.Fail()
@@ -78,32 +78,32 @@ func TestTrickleOfFsyncsSharesItsUpkeep(t *testing.T) {
 	})
 }
 
-// duringPause plays while both servers have just begun to gather a trickle. The file /large has 2 MiB.
-func duringPause(t *testing.T, play func(c *oneVote)) {
-	runOneVote(t, func(c *oneVote) {
+// runDuringFsyncBatching plays while both servers have just begun to gather a trickle. The file /large has 2 MiB.
+func runDuringFsyncBatching(t *testing.T, play func(c *oneVoterFixture)) {
+	runWithOneVoter(t, func(c *oneVoterFixture) {
 		c.Must(c.voter.Use(func(d Mount) error {
-			return cmp.Or(saveNote(d), d.SaveFile("/large", newDice(2).bytes(2048*kiB)))
+			return cmp.Or(saveNote(d), d.SaveFile("/large", newRandomSource(2).bytes(2048*kiB)))
 		}))
-		c.trickle(4)
+		c.trickleFsyncs(4)
 		play(c)
 	})
 }
 
 func TestWaitDurableEndsThePauseOfATrickle(t *testing.T) {
-	duringPause(t, func(c *oneVote) {
+	runDuringFsyncBatching(t, func(c *oneVoterFixture) {
 		time.Sleep(time.Second)
-		if durable(c.laptop, "/note") {
+		if isDurable(c.laptop, "/note") {
 			c.Failf("the servers have not paused")
 		}
 		time.Sleep(time.Second)
-		if !durable(c.laptop, "/note") {
+		if !isDurable(c.laptop, "/note") {
 			c.Failf("the servers still pause")
 		}
 	})
 }
 
 func TestTrickleDoesNotHoldBackFreedSpace(t *testing.T) {
-	duringPause(t, func(c *oneVote) {
+	runDuringFsyncBatching(t, func(c *oneVoterFixture) {
 		store := c.voter.daemon.Load().node.FileAdminService.Upkeep.Blocks
 		before := store.Usage().Live
 		c.Must(c.voter.Use(func(d Mount) error { return d.Truncate("/large", 1) })) // 0 would leave a version
@@ -116,7 +116,7 @@ func TestTrickleDoesNotHoldBackFreedSpace(t *testing.T) {
 
 func TestGatheredFsyncsOutliveAPowerCutAndTheVoter(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	duringPause(t, func(c *oneVote) {
+	runDuringFsyncBatching(t, func(c *oneVoterFixture) {
 		c.saved.save(c.voter, 10*kiB, 20*kiB)
 		time.Sleep(2 * time.Second)
 
@@ -125,6 +125,6 @@ func TestGatheredFsyncsOutliveAPowerCutAndTheVoter(t *testing.T) {
 		c.members = []*Machine{c.second}
 		c.recoverFrom(c.members)
 		c.Await("it serves", c.second.Ready)
-		c.Must(readBack(c.second, c.saved.soFar()))
+		c.Must(checkFilesReadable(c.second, c.saved.list()))
 	})
 }

@@ -26,21 +26,21 @@ import (
 func oldBytes(n int) []byte { return bytes.Repeat([]byte("o"), n) }
 func newBytes(n int) []byte { return bytes.Repeat([]byte("n"), n) }
 
-// writes returns a program that writes new bytes, and does not sync them.
-func writes(off, n int) func(File) error {
+// writeNewBytes returns a program that writes new bytes, and does not sync them.
+func writeNewBytes(off, n int) func(File) error {
 	return func(f File) error { return f.WriteAt(newBytes(n), off) }
 }
 
-// serversOnOneFuse returns the voter and the other server of a healthy drive. Their link takes no time, so
+// startTwoServers returns the voter and the other server of a healthy drive. Their link takes no time, so
 // no background sync falls between a close and the cut.
-func serversOnOneFuse(h *Home) (a, b *Machine) {
+func startTwoServers(h *Home) (a, b *Machine) {
 	a = h.Add(Hardware{Capacity: 1 << 30}, nil)
 	b = h.Add(a.Hardware, a)
 	h.Await("the drive is healthy", b.Healthy)
 	return a, b
 }
 
-func powerReturns(h *Home, machines ...*Machine) {
+func startAndAwaitReady(h *Home, machines ...*Machine) {
 	for _, m := range machines {
 		m.Start()
 	}
@@ -74,31 +74,32 @@ func TestPowerCutLeavesOldOrNewBytes(t *testing.T) {
 		change func(Mount) error
 		want   []byte
 	}{
-		"overwrite": {2 * n, func(d Mount) error { return d.Edit(file, writes(n, n)) },
+		"overwrite": {2 * n, func(d Mount) error { return d.Edit(file, writeNewBytes(n, n)) },
 			slices.Concat(oldBytes(n), newBytes(n))},
-		"append": {n, func(d Mount) error { return d.Edit(file, writes(n, n)) },
+		"append": {n, func(d Mount) error { return d.Edit(file, writeNewBytes(n, n)) },
 			slices.Concat(oldBytes(n), newBytes(n))},
 		"append of 0.5.0": {n, func(d Mount) error { return d.appendUnsynced(file, n) }, oldBytes(n)},
-		"append to a partial block": {1000, func(d Mount) error { return d.Edit(file, writes(1000, 9)) },
+		"append to a partial block": {1000, func(d Mount) error { return d.Edit(file, writeNewBytes(1000, 9)) },
 			slices.Concat(oldBytes(1000), newBytes(9))},
 		"logged append behind a lost one": {n, func(d Mount) error {
-			return cmp.Or(d.appendUnsynced(file, 1000), d.Edit(file, writes(n+1000, 9)))
+			return cmp.Or(d.appendUnsynced(file, 1000), d.Edit(file, writeNewBytes(n+1000, 9)))
 		}, oldBytes(n)},
-		"hole": {0, func(d Mount) error { return cmp.Or(d.Truncate(file, 2*n), d.Edit(file, writes(0, n))) },
+		"hole": {0, func(d Mount) error { return cmp.Or(d.Truncate(file, 2*n), d.Edit(file, writeNewBytes(0, n))) },
 			slices.Concat(newBytes(n), make([]byte, n))},
-		"rename": {n, func(d Mount) error { return cmp.Or(d.Create("/new", writes(0, n)), d.Rename("/new", file, 0)) },
-			newBytes(n)},
+		"rename": {n, func(d Mount) error {
+			return cmp.Or(d.Create("/new", writeNewBytes(0, n)), d.Rename("/new", file, 0))
+		}, newBytes(n)},
 		"clone": {16 * n, func(d Mount) error {
-			return cmp.Or(d.Create("/new", writes(0, 16*n)), d.Open("/new", func(from File) error {
+			return cmp.Or(d.Create("/new", writeNewBytes(0, 16*n)), d.Open("/new", func(from File) error {
 				return d.Edit(file, func(to File) error { return to.CopyFrom(from) })
 			}))
 		}, newBytes(16 * n)},
 		"new file of a new directory": {0, func(d Mount) error {
-			return cmp.Or(d.Unlink(file), d.Mkdir("/dir"), d.Create("/dir/new", writes(0, n)), d.SyncDir("/dir"),
+			return cmp.Or(d.Unlink(file), d.Mkdir("/dir"), d.Create("/dir/new", writeNewBytes(0, n)), d.SyncDir("/dir"),
 				d.Link("/dir/new", file))
 		}, newBytes(n)},
 		"new file that ends with a window": {0, func(d Mount) error {
-			return cmp.Or(d.Unlink(file), d.Create(file, writes(0, 64*n)))
+			return cmp.Or(d.Unlink(file), d.Create(file, writeNewBytes(0, 64*n)))
 		}, newBytes(64 * n)},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -106,12 +107,12 @@ func TestPowerCutLeavesOldOrNewBytes(t *testing.T) {
 				testenv.NeedAll(t, "starts four daemons")
 			}
 			Run(t, func(h *Home) {
-				a, b := serversOnOneFuse(h)
+				a, b := startTwoServers(h)
 				h.Must(b.Use(func(d Mount) error { return d.SaveFile(file, oldBytes(c.old)) }))
 				h.Must(b.Use(c.change))
 
 				h.CutPower(a, b)
-				powerReturns(h, a, b)
+				startAndAwaitReady(h, a, b)
 				a.mustHave(file, c.want)
 				b.mustHave(file, c.want)
 				h.Await("the drive is healthy", a.Healthy)
@@ -158,7 +159,7 @@ func TestLostEndWaitsForAnAbsentHolder(t *testing.T) {
 	for name, kept := range map[string]int{"it lacks the bytes": 0, "it has them": 64 * kiB} {
 		t.Run(name, func(t *testing.T) {
 			Run(t, func(h *Home) {
-				a, b := serversOnOneFuse(h)
+				a, b := startTwoServers(h)
 				if kept == 0 {
 					appendAndLosePower(a, a, b)
 				} else {
@@ -167,14 +168,14 @@ func TestLostEndWaitsForAnAbsentHolder(t *testing.T) {
 				}
 
 				a.Configure = func(c *node.Config) { c.Grace = absence.GraceTimes{Vanished: time.Minute} }
-				powerReturns(h, a)
+				startAndAwaitReady(h, a)
 				time.Sleep(3 * time.Minute)
 				a.mustFailToRead("/file")
 				if a.Use(func(d Mount) error { return d.Edit("/file", File.Sync) }) == nil {
 					h.Failf("an fsync succeeds for bytes that may be lost")
 				}
 
-				powerReturns(h, b)
+				startAndAwaitReady(h, b)
 				b.mustHave("/file", slices.Concat(oldBytes(64*kiB), newBytes(kept)))
 			})
 		})
@@ -185,7 +186,7 @@ func TestLostEndWaitsForAnAbsentHolder(t *testing.T) {
 func TestMissingSyncedBytesStayAnError(t *testing.T) {
 	testenv.NeedAll(t, "starts four daemons")
 	Run(t, func(h *Home) {
-		a, b := serversOnOneFuse(h)
+		a, b := startTwoServers(h)
 		h.Must(a.Use(func(d Mount) error {
 			return cmp.Or(d.SaveFile("/file", nil), d.appendUnsynced("/file", 64*kiB), d.Edit("/file", File.Sync))
 		}))
@@ -198,7 +199,7 @@ func TestMissingSyncedBytesStayAnError(t *testing.T) {
 			}
 		}
 
-		powerReturns(h, a, b)
+		startAndAwaitReady(h, a, b)
 		h.Await("the status names the damage", func() error {
 			s, err := a.Status()
 			if err == nil && s.Repair.DamagedReplicas == 0 {
@@ -214,10 +215,10 @@ func TestMissingSyncedBytesStayAnError(t *testing.T) {
 func TestWriterThatOutlivesAPowerCutGetsErrors(t *testing.T) {
 	testenv.NeedAll(t, "starts six daemons")
 	Run(t, func(h *Home) {
-		a, b := serversOnOneFuse(h)
+		a, b := startTwoServers(h)
 		laptop := h.Add(Hardware{}, a)
 		appendAndLosePower(laptop, a, b)
-		powerReturns(h, a, b)
+		startAndAwaitReady(h, a, b)
 
 		h.Await("the laptop is back", laptop.Ready)
 		b.mustFailToRead("/file")
@@ -228,7 +229,7 @@ func TestWriterThatOutlivesAPowerCutGetsErrors(t *testing.T) {
 		}
 
 		laptop.Stop()
-		powerReturns(h, laptop)
+		startAndAwaitReady(h, laptop)
 		laptop.mustHave("/file", oldBytes(64*kiB))
 		h.Await("the drive is healthy", a.Healthy)
 	})
@@ -240,7 +241,7 @@ func TestLostEndOfAFileInUse(t *testing.T) {
 	const n, file = 64 * kiB, "/file"
 	old := oldBytes(n)
 	hole := make([]byte, n)
-	appends := func(d Mount) error { return d.Edit(file, writes(2*n, n)) }
+	appends := func(d Mount) error { return d.Edit(file, writeNewBytes(2*n, n)) }
 
 	for name, c := range map[string]struct {
 		use  func(Mount) error
@@ -250,10 +251,10 @@ func TestLostEndOfAFileInUse(t *testing.T) {
 		"snapshot alone":      {func(Mount) error { return nil }, 0, old},
 		"append":              {appends, 3 * time.Minute, slices.Concat(old, hole, newBytes(n))},
 		"append, a short gap": {appends, 0, slices.Concat(old, hole, newBytes(n))},
-		"overwrite": {func(d Mount) error { return d.Edit(file, writes(n+n/4, n/4)) }, 0,
+		"overwrite": {func(d Mount) error { return d.Edit(file, writeNewBytes(n+n/4, n/4)) }, 0,
 			slices.Concat(old, hole[:n/4], newBytes(n/4), hole[:n/2])},
 		"overwrite and fsync": {func(d Mount) error {
-			return cmp.Or(d.Edit(file, writes(n, n)), d.Edit(file, File.Sync))
+			return cmp.Or(d.Edit(file, writeNewBytes(n, n)), d.Edit(file, File.Sync))
 		}, 0, slices.Concat(old, newBytes(n))},
 		"replace": {func(d Mount) error {
 			return cmp.Or(d.SaveFile("/new", newBytes(n)), d.Rename("/new", file, 0))
@@ -261,19 +262,19 @@ func TestLostEndOfAFileInUse(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			Run(t, func(h *Home) {
-				a, b := serversOnOneFuse(h)
+				a, b := startTwoServers(h)
 				appendAndLosePower(a, a, b)
 				a.Configure = func(c *node.Config) { c.Grace = absence.GraceTimes{Vanished: time.Minute} }
-				powerReturns(h, a)
+				startAndAwaitReady(h, a)
 
-				ask(a, func(ctx context.Context, n *node.Node) (any, error) {
+				mustCtl(a, func(ctx context.Context, n *node.Node) (any, error) {
 					return n.CreateSnapshot(ctx, "/", "hourly", false)
 				})
 				h.Must(a.Use(c.use))
 				time.Sleep(c.away)
 				a.mustFailToRead("/.snapshots/hourly/file")
 
-				powerReturns(h, b)
+				startAndAwaitReady(h, b)
 				for _, m := range []*Machine{b, a} {
 					m.mustHave(file, c.want)
 					m.mustHave("/.snapshots/hourly/file", slices.Concat(old, hole))
@@ -290,16 +291,16 @@ func TestLostEndOfAFileInUse(t *testing.T) {
 func TestLineBehindALostEnd(t *testing.T) {
 	testenv.NeedAll(t, "starts four daemons")
 	Run(t, func(h *Home) {
-		a, b := serversOnOneFuse(h)
+		a, b := startTwoServers(h)
 		h.Must(a.Use(func(d Mount) error { return cmp.Or(d.SaveFile("/log", nil), d.appendUnsynced("/log", 1000)) }))
 		h.CutPower(a, b)
-		powerReturns(h, a)
+		startAndAwaitReady(h, a)
 
-		if a.Use(func(d Mount) error { return d.Edit("/log", writes(1000, 9)) }) == nil {
+		if a.Use(func(d Mount) error { return d.Edit("/log", writeNewBytes(1000, 9)) }) == nil {
 			h.Failf("the program has got no error")
 		}
 
-		powerReturns(h, b)
+		startAndAwaitReady(h, b)
 		h.Await("the line is rescued", func() error {
 			if got, err := b.contentOf("/log.conflict-1"); err != nil || !bytes.HasSuffix(got, newBytes(9)) {
 				return cmp.Or(err, os.ErrNotExist)

@@ -21,37 +21,37 @@ import (
 	"dfs/net/testenv"
 )
 
-const hotelTrip = 40 * time.Millisecond
+const remoteRoundTrip = 40 * time.Millisecond
 
-// homeAndHotel returns one of two servers, and a laptop that is a hotelTrip away from them.
-func homeAndHotel(h *Home, rate int64) (pc, laptop *Machine) {
-	fast := server
+// startRemoteLaptopHome returns one of two servers, and a laptop that is a remoteRoundTrip away from them.
+func startRemoteLaptopHome(h *Home, rate int64) (pc, laptop *Machine) {
+	fast := serverHardware
 	fast.Link.Rate = 1000 * mbit
 	pc = h.Add(fast, nil)
 	h.Add(fast, pc)
-	laptop = h.Add(Hardware{Link: memnet.Link{Rate: rate, Delay: hotelTrip/2 - fast.Link.Delay}}, pc)
+	laptop = h.Add(Hardware{Link: memnet.Link{Rate: rate, Delay: remoteRoundTrip/2 - fast.Link.Delay}}, pc)
 	h.Await("the drive is healthy", laptop.Healthy)
 	return pc, laptop
 }
 
 const letterBytes = 4000
 
-func letter(name string) []byte { return bytes.Repeat([]byte(name), letterBytes)[:letterBytes] }
+func letterContent(name string) []byte { return bytes.Repeat([]byte(name), letterBytes)[:letterBytes] }
 
-// packedLetters writes small files into /letters, and waits until they share extents.
-func packedLetters(m *Machine, count int) (names []string) {
+// writePackedLetters writes small files into /letters, and waits until they share extents.
+func writePackedLetters(m *Machine, count int) (names []string) {
 	m.home.Must(m.Use(func(d Mount) error {
 		err := d.Mkdir("/letters")
 		for i := 0; i < count && err == nil; i++ {
 			names = append(names, fmt.Sprint(i*7919%count, ".txt"))
-			err = d.Create("/letters/"+names[i], func(f File) error { return f.WriteAt(letter(names[i]), 0) })
+			err = d.Create("/letters/"+names[i], func(f File) error { return f.WriteAt(letterContent(names[i]), 0) })
 		}
 		return err
 	}))
 
 	time.Sleep(5 * time.Second)
 	m.home.Await("the letters are packed", func() error {
-		ask(m, func(ctx context.Context, n *node.Node) (admin.Conversion, error) {
+		mustCtl(m, func(ctx context.Context, n *node.Node) (admin.Conversion, error) {
 			return n.ConvertLayout(ctx, "/letters")
 		})
 		if a, b := extentsOf(m, "/letters/"+names[0]), extentsOf(m, "/letters/"+names[1]); a[0].ID != b[0].ID {
@@ -65,19 +65,20 @@ func packedLetters(m *Machine, count int) (names []string) {
 func TestSmallFilesInARowShareRoundTrips(t *testing.T) {
 	testenv.NeedAll(t, "it writes 1,000 files")
 	Run(t, func(h *Home) {
-		pc, laptop := homeAndHotel(h, 50*mbit)
-		created := packedLetters(pc, 1000)
+		pc, laptop := startRemoteLaptopHome(h, 50*mbit)
+		created := writePackedLetters(pc, 1000)
 
 		h.Must(laptop.Use(func(d Mount) error {
 			listed, err := d.List("/letters")
 			for i, names := range [][]string{created, listed, slices.Sorted(slices.Values(listed))} {
 				began := time.Now()
 				for _, name := range names {
-					if got, err := d.ReadFile("/letters/" + name); err != nil || !bytes.Equal(got, letter(name)) {
+					if got, err := d.ReadFile("/letters/" + name); err != nil ||
+						!bytes.Equal(got, letterContent(name)) {
 						h.Failf("%s has other bytes: %v", name, err)
 					}
 				}
-				trips := float64(time.Since(began)) / float64(hotelTrip) / float64(len(names))
+				trips := float64(time.Since(began)) / float64(remoteRoundTrip) / float64(len(names))
 				t.Logf("order %d: %.3f round trips for each file", i, trips)
 				if trips > 0.15 {
 					t.Fail()
@@ -93,7 +94,7 @@ func TestReadAheadFitsTheLink(t *testing.T) {
 	testenv.NeedAll(t, "it sends 100 MiB")
 	for _, rate := range []int64{50 * mbit, 500 * mbit} {
 		Run(t, func(h *Home) {
-			pc, laptop := homeAndHotel(h, rate)
+			pc, laptop := startRemoteLaptopHome(h, rate)
 			h.Must(pc.Use(func(d Mount) error { return d.SaveFile("/film", make([]byte, 64*miB)) }))
 			part := make([]byte, 128<<10)
 			onLink := func(n int) time.Duration { return time.Duration(n) * 8 * time.Second / time.Duration(rate) }
@@ -115,10 +116,10 @@ func TestReadAheadFitsTheLink(t *testing.T) {
 				return d.Open("/film", func(f File) error {
 					play(f, 63*miB, len(part), time.Second) // opens the connections
 					for _, off := range []int{48, 58, 53} {
-						play(f, off*miB, 4*len(part), 5*hotelTrip)
+						play(f, off*miB, 4*len(part), 5*remoteRoundTrip)
 					}
 					before := linkBytes(laptop, "received")
-					play(f, 0, 40*miB, 15*hotelTrip+onLink(5*miB)) // bytes beyond its end share the link
+					play(f, 0, 40*miB, 15*remoteRoundTrip+onLink(5*miB)) // bytes beyond its end share the link
 					time.Sleep(5 * time.Second)
 					if more := linkBytes(laptop, "received") - before - 40*miB; more > float64(rate/8) {
 						t.Errorf("%.0f further bytes were on their way, which take more than a second", more)
@@ -132,8 +133,8 @@ func TestReadAheadFitsTheLink(t *testing.T) {
 
 func TestChecksReadEachExtentOnce(t *testing.T) {
 	Run(t, func(h *Home) {
-		m := h.Add(server, nil)
-		s := &story{Home: h, members: []*Machine{m}}
+		m := h.Add(serverHardware, nil)
+		s := &scenario{Home: h, members: []*Machine{m}}
 
 		var read atomic.Int64
 		defer m.SystemDisk().OnRequest(func(c disk.Syscall) error {
@@ -153,7 +154,7 @@ func TestChecksReadEachExtentOnce(t *testing.T) {
 			}
 		}
 
-		letters := packedLetters(m, 100)
+		letters := writePackedLetters(m, 100)
 		once("fsck of a pack", len(letters)*letterBytes, func() { s.fsck() })
 
 		h.Must(m.Use(func(d Mount) error {
@@ -183,10 +184,10 @@ func TestChecksReadEachExtentOnce(t *testing.T) {
 
 func TestWritersAvoidAESForAMemberThatIsOff(t *testing.T) {
 	Run(t, func(h *Home) {
-		pc := h.Add(server, nil)
+		pc := h.Add(serverHardware, nil)
 
 		expect := func(path string, chaCha bool) {
-			h.Must(pc.Use(func(d Mount) error { return d.SaveFile(path, letter(path)) }))
+			h.Must(pc.Use(func(d Mount) error { return d.SaveFile(path, letterContent(path)) }))
 			h.Must(pc.Ctl(func(ctx context.Context, n *node.Node) error {
 				return n.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, st meta.Inode) error {
 					m, err := v.Extents(st.Ino, 0, st.Size)
@@ -198,7 +199,7 @@ func TestWritersAvoidAESForAMemberThatIsOff(t *testing.T) {
 			}))
 		}
 
-		board := h.Build(server, pc)
+		board := h.Build(serverHardware, pc)
 		start := func(noAES bool) {
 			board.Configure = func(c *node.Config) { c.Machine.NoAES = noAES }
 			board.Start()
@@ -221,8 +222,8 @@ func TestWritersAvoidAESForAMemberThatIsOff(t *testing.T) {
 // Programs and defragmentation change a large file during every check of it.
 func TestFsckFindsDamageInAFileThatChanges(t *testing.T) {
 	Run(t, func(h *Home) {
-		pc := h.Add(server, nil)
-		laptop := h.Add(Hardware{Link: memnet.Link{Rate: 50 * mbit, Delay: hotelTrip}}, pc)
+		pc := h.Add(serverHardware, nil)
+		laptop := h.Add(Hardware{Link: memnet.Link{Rate: 50 * mbit, Delay: remoteRoundTrip}}, pc)
 		h.Await("the laptop serves", laptop.Ready)
 
 		overwrite := func(from, to int) error {
@@ -241,17 +242,17 @@ func TestFsckFindsDamageInAFileThatChanges(t *testing.T) {
 			h.Must(overwrite(i, i+1))
 		}
 		time.Sleep(5 * time.Second)
-		h.Must(unless(pc.Rot(extentsOf(pc, "/image")[0].ID)))
+		h.Must(errUnless(pc.Rot(extentsOf(pc, "/image")[0].ID)))
 		defer pc.SystemDisk().OnRequest(func(c disk.Syscall) error {
 			if c.Op == disk.OpRead {
-				time.Sleep(hotelTrip)
+				time.Sleep(remoteRoundTrip)
 			}
 			return nil
 		})()
 
 		written := make(chan error, 1)
-		time.AfterFunc(10*hotelTrip, func() { written <- overwrite(0, 40) }) // also divides the damaged piece
-		found := ask(laptop, func(ctx context.Context, n *node.Node) (admin.Fsck, error) {
+		time.AfterFunc(10*remoteRoundTrip, func() { written <- overwrite(0, 40) }) // also divides the damaged piece
+		found := mustCtl(laptop, func(ctx context.Context, n *node.Node) (admin.Fsck, error) {
 			return n.Fsck(ctx, "/image", false)
 		})
 		if len(written) == 0 {

@@ -17,17 +17,17 @@ import (
 	"dfs/net/testenv"
 )
 
-// goOnWithout cuts a survivor off, recovers the drive there, and removes the others, which still run.
-func (c *farCase) goOnWithout(survivor *Machine, others ...*Machine) {
+// recoverWithout cuts a survivor off, recovers the drive there, and removes the others, which still run.
+func (c *homeFixture) recoverWithout(survivor *Machine, others ...*Machine) {
 	survivor.Move(1)
 	c.members = []*Machine{survivor}
 	c.recoverFrom(c.members)
 	for _, m := range others {
-		c.expel(survivor, m)
+		c.removePeerFrom(survivor, m)
 	}
 }
 
-func (c *farCase) expel(by, m *Machine) {
+func (c *homeFixture) removePeerFrom(by, m *Machine) {
 	c.Await(by.Name+" removes "+m.Name, func() error {
 		return by.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.RemovePeer(ctx, admin.RemoveAsk{Peer: m.Name})
@@ -36,7 +36,7 @@ func (c *farCase) expel(by, m *Machine) {
 	})
 }
 
-func (c *farCase) awaitReason(m *Machine, text string) {
+func (c *homeFixture) awaitReason(m *Machine, text string) {
 	c.Await(m.Name+" says "+text, func() error {
 		s, err := m.Status()
 		if err == nil && !strings.Contains(s.Cluster.Reason, text) {
@@ -46,7 +46,7 @@ func (c *farCase) awaitReason(m *Machine, text string) {
 	})
 }
 
-func (c *farCase) checkUnsentFiles(m *Machine, want ...string) {
+func (c *homeFixture) checkUnsentFiles(m *Machine, want ...string) {
 	c.Must(m.Ctl(func(ctx context.Context, n *node.Node) error {
 		u, err := n.UnsentFiles(ctx)
 		slices.Sort(u.Paths)
@@ -59,12 +59,12 @@ func (c *farCase) checkUnsentFiles(m *Machine, want ...string) {
 
 func TestRemovedServerBecomesReadOnly(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 2, func(c *farCase) {
-		old := c.a
+	runWithServers(t, 2, func(c *homeFixture) {
+		old := c.first
 		desktop := c.members[1]
 		c.save(old, "/before", 10*kiB)
 
-		c.goOnWithout(desktop, old)
+		c.recoverWithout(desktop, old)
 		c.save(old, "/apart", 10*kiB)
 		desktop.Move(0)
 		c.awaitReason(old, "has removed this peer")
@@ -93,7 +93,7 @@ func TestRemovedServerBecomesReadOnly(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		check()
 
-		c.expel(old, desktop) // its owner wants two drives
+		c.removePeerFrom(old, desktop) // its owner wants two drives
 		c.Await("it serves again", old.Ready)
 		c.save(old, "/own", kiB)
 	})
@@ -101,27 +101,27 @@ func TestRemovedServerBecomesReadOnly(t *testing.T) {
 
 func TestRemovedVotersServeWhileTheyAreTogether(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runFarCase(t, 3, func(c *farCase) {
+	runWithServers(t, 3, func(c *homeFixture) {
 		second, third := c.members[1], c.members[2]
-		c.goOnWithout(third, c.a, second)
+		c.recoverWithout(third, c.first, second)
 		third.Move(0)
-		c.awaitReason(c.a, "has removed this peer")
+		c.awaitReason(c.first, "has removed this peer")
 		time.Sleep(20 * time.Second)
-		c.save(c.a, "/a", kiB)
+		c.save(c.first, "/a", kiB)
 		c.save(second, "/b", kiB)
 
 		second.Move(2)
-		c.awaitReason(c.a, "takes no more changes")
+		c.awaitReason(c.first, "takes no more changes")
 
 		second.Move(0)
-		c.Await("it serves again", c.a.Ready)
-		c.save(c.a, "/c", kiB)
+		c.Await("it serves again", c.first.Ready)
+		c.save(c.first, "/c", kiB)
 	})
 }
 
 func TestUnsentFilesAreNamedWithoutTheOthers(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 1, func(c *farCase) {
+	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.join(slowLaptop)
 		c.awaitHealth()
 
@@ -130,8 +130,8 @@ func TestUnsentFilesAreNamedWithoutTheOthers(t *testing.T) {
 			c.checkUnsentFiles(laptop)
 			laptop.Move(1)
 			c.Must(d.Mkdir("/new/deep"))
-			c.closeFile(d, "/new/deep/letter", 20_000)
-			c.closeFile(d, "/new/note", 10)
+			c.writeWithoutSync(d, "/new/deep/letter", 20_000)
+			c.writeWithoutSync(d, "/new/note", 10)
 			return nil
 		}))
 

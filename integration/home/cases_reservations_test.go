@@ -44,42 +44,42 @@ func flockStep(write, wait bool) lockStep {
 	}
 }
 
-// lockHome is a server, and two laptops at the same distance from it.
-type lockHome struct {
-	*farCase
+// lockFixture is a server, and two laptops at the same distance from it.
+type lockFixture struct {
+	*homeFixture
 	one, two *Machine
 }
 
-const lockTrip = 20 * time.Millisecond
+const lockRoundTrip = 20 * time.Millisecond
 
-func runLockHome(t *testing.T, play func(*lockHome)) {
+func runLockFixture(t *testing.T, play func(*lockFixture)) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 1, func(c *farCase) {
-		laptop := Hardware{Link: memnet.Link{Delay: lockTrip / 2}}
-		play(&lockHome{c, c.join(laptop), c.join(laptop)})
+	runWithServers(t, 1, func(c *homeFixture) {
+		laptop := Hardware{Link: memnet.Link{Delay: lockRoundTrip / 2}}
+		play(&lockFixture{c, c.join(laptop), c.join(laptop)})
 	})
 }
 
-// oldFile returns a file that no machine has a delegation of.
-func (c *lockHome) oldFile(suffix string) string {
+// newUndelegatedFile returns a file that no machine has a delegation of.
+func (c *lockFixture) newUndelegatedFile(suffix string) string {
 	path := c.newName("/file") + suffix
-	c.save(c.a, path, 10)
+	c.save(c.first, path, 10)
 	c.Must(c.one.Use(func(d Mount) error { return errorOf(d.ReadFile(path)) }))
 	c.Must(c.two.Use(func(d Mount) error { return errorOf(d.ReadFile(path)) }))
 	time.Sleep(3 * time.Second)
 	return path
 }
 
-func (c *lockHome) repeat(times int, m *Machine, step lockStep, path string) {
+func (c *lockFixture) repeat(times int, m *Machine, step lockStep, path string) {
 	for range times {
 		c.Must(m.Use(func(d Mount) error { return step(d, path) }))
 	}
 }
 
 // measure returns the entries of the log, and the time on the fake clock, which passes only in round trips.
-func (c *lockHome) measure(work func()) (entries uint64, took time.Duration) {
+func (c *lockFixture) measure(work func()) (entries uint64, took time.Duration) {
 	index := func() uint64 {
-		status, err := c.a.Status()
+		status, err := c.first.Status()
 		c.Must(err)
 		return status.Cluster.Index
 	}
@@ -89,8 +89,8 @@ func (c *lockHome) measure(work func()) (entries uint64, took time.Duration) {
 	return index() - first, time.Since(began)
 }
 
-func (c *lockHome) listLocks(path string) (held []admin.Lock) {
-	doc := ask(c.a, func(ctx context.Context, n *node.Node) (admin.Locks, error) { return n.Locks(ctx, path) })
+func (c *lockFixture) listLocks(path string) (held []admin.Lock) {
+	doc := mustCtl(c.first, func(ctx context.Context, n *node.Node) (admin.Locks, error) { return n.Locks(ctx, path) })
 	for _, f := range doc.Files {
 		held = append(held, f.Held...)
 	}
@@ -98,7 +98,7 @@ func (c *lockHome) listLocks(path string) (held []admin.Lock) {
 }
 
 func TestLocksOfOneMachineCostNoEntry(t *testing.T) {
-	runLockHome(t, func(c *lockHome) {
+	runLockFixture(t, func(c *lockFixture) {
 		for _, tc := range []struct {
 			name     string
 			step     lockStep
@@ -110,7 +110,7 @@ func TestLocksOfOneMachineCostNoEntry(t *testing.T) {
 			{"flock", flockStep(true, true), []*Machine{c.one}},
 			{"shared flocks of two machines", flockStep(false, false), []*Machine{c.one, c.two}},
 		} {
-			path := c.oldFile("")
+			path := c.newUndelegatedFile("")
 
 			rounds := func(times int) {
 				for range times {
@@ -125,9 +125,9 @@ func TestLocksOfOneMachineCostNoEntry(t *testing.T) {
 				c.Failf("%s: %d entries, and %v", tc.name, entries, took)
 			}
 
-			c.wantLocks(tc.name, uint64(len(tc.machines)))
+			c.requireLockCount(tc.name, uint64(len(tc.machines)))
 			time.Sleep(1300 * time.Millisecond)
-			c.wantLocks(tc.name+", after an idle second", 0)
+			c.requireLockCount(tc.name+", after an idle second", 0)
 
 			rounds(5)
 			if held := c.listLocks(""); len(held) > 0 {
@@ -135,26 +135,26 @@ func TestLocksOfOneMachineCostNoEntry(t *testing.T) {
 			}
 		}
 
-		path := c.oldFile("-shm")
+		path := c.newUndelegatedFile("-shm")
 		c.repeat(20, c.one, queryDatabase, path)
-		c.wantLocks("a map file", 0)
+		c.requireLockCount("a map file", 0)
 	})
 }
 
 // The holder would also notice a waiting request in the log, but only at its next tick.
 func TestReservedLockIsFreeAtOnce(t *testing.T) {
-	runLockHome(t, func(c *lockHome) {
+	runLockFixture(t, func(c *lockFixture) {
 		steps := []lockStep{flockStep(true, false), flockStep(true, true), flockStep(false, true), lockForCommit}
 		earners := []lockStep{flockStep(true, true), flockStep(false, true), flockStep(true, true), queryDatabase}
 		for i := range 5 * len(steps) {
-			path := c.oldFile("")
-			time.Sleep(c.dice.upTo(time.Second))
+			path := c.newUndelegatedFile("")
+			time.Sleep(c.rng.upTo(time.Second))
 			c.repeat(10, c.one, earners[i%len(steps)], path)
-			c.wantLocks("reserved", 1)
+			c.requireLockCount("reserved", 1)
 
 			_, first := c.measure(func() { c.repeat(1, c.two, steps[i%len(steps)], path) })
 			_, usual := c.measure(func() { c.repeat(1, c.one, steps[i%len(steps)], path) })
-			if first > usual+8*lockTrip {
+			if first > usual+8*lockRoundTrip {
 				c.Failf("step %d takes %v instead of %v", i, first, usual)
 			}
 		}
@@ -163,11 +163,11 @@ func TestReservedLockIsFreeAtOnce(t *testing.T) {
 
 // Without reservations, each flock and each close would cost an entry and a round trip.
 func TestTurnsCostNoMoreThanWithoutReservations(t *testing.T) {
-	runLockHome(t, func(c *lockHome) {
+	runLockFixture(t, func(c *lockFixture) {
 		step := flockStep(true, false)
 		for _, pause := range []time.Duration{0, 11 * time.Second} {
 			for _, turn := range []int{1, 5, 7, 13, 30} {
-				path := c.oldFile("")
+				path := c.newUndelegatedFile("")
 				var entries uint64
 				var took time.Duration
 				const learning, rounds = 3, 3
@@ -186,7 +186,7 @@ func TestTurnsCostNoMoreThanWithoutReservations(t *testing.T) {
 				}
 
 				plain := uint64(4 * turn * rounds)
-				trips := uint64(took / lockTrip)
+				trips := uint64(took / lockRoundTrip)
 				if entries > plain || trips > plain+plain/50 { // the server's own link adds a little
 					c.t.Errorf("turns of %d with pauses of %v: %d entries and %d round trips, instead of %d",
 						turn, pause, entries, trips, plain)
@@ -198,19 +198,19 @@ func TestTurnsCostNoMoreThanWithoutReservations(t *testing.T) {
 
 // Nobody can tell which locks a silent machine has granted.
 func TestReservationOfASleeper(t *testing.T) {
-	runLockHome(t, func(c *lockHome) {
+	runLockFixture(t, func(c *lockFixture) {
 		try := func(write bool, path string) error {
 			return c.two.Use(func(d Mount) error { return flockStep(write, false)(d, path) })
 		}
 
-		path := c.oldFile("")
+		path := c.newUndelegatedFile("")
 		c.repeat(10, c.one, flockStep(true, true), path)
 		wake := c.one.Sleep(true, 0)
 		c.Must(try(true, path))
 		wake()
 		c.awaitHealth()
 
-		path = c.oldFile("")
+		path = c.newUndelegatedFile("")
 		sleepBesideWaiter := func(early File) error {
 			c.repeat(10, c.one, flockStep(true, true), path)
 			for range 20 { // afterwards its last exclusive lock is more than a second old
@@ -242,16 +242,16 @@ func TestReservationOfASleeper(t *testing.T) {
 
 // A lock under a reservation returns after an absence like any other.
 func TestReservationOfAReaderThatIsCutOff(t *testing.T) {
-	runLockHome(t, func(c *lockHome) {
+	runLockFixture(t, func(c *lockFixture) {
 		laptop := c.joinWithPins()
 		for _, meanwhile := range []lockStep{nil, lockForCommit} {
-			path := c.oldFile("")
+			path := c.newUndelegatedFile("")
 			c.repeat(10, laptop, queryDatabase, path)
 
 			err := laptop.Use(func(d Mount) error {
 				return d.Open(path, func(f File) error {
 					c.Must(beginQuery(f))
-					c.wantLocks("reserved", 1)
+					c.requireLockCount("reserved", 1)
 					laptop.Move(memnet.Unplugged)
 					time.Sleep(noticedWithin)
 					c.Must(d.Open(path, beginQuery))
@@ -267,7 +267,7 @@ func TestReservationOfAReaderThatIsCutOff(t *testing.T) {
 			if (meanwhile == nil && err != nil) || (meanwhile != nil && !errors.Is(err, fault.Ended)) {
 				c.Failf("the reader ends with %v", err)
 			}
-			c.wantLocks("closed", 0)
+			c.requireLockCount("closed", 0)
 		}
 	})
 }

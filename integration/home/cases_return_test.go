@@ -14,11 +14,11 @@ import (
 	"dfs/net/testenv"
 )
 
-// wantFile checks the bytes of a file. nil stands for no file.
-func (c *farCase) wantFile(m *Machine, p string, want []byte) {
+// requireFileContent checks the bytes of a file. nil stands for no file.
+func (c *homeFixture) requireFileContent(m *Machine, p string, want []byte) {
 	c.Must(m.Use(func(d Mount) error {
 		if got, err := d.ReadFile(p); (err == nil) != (want != nil) || !bytes.Equal(got, want) {
-			c.Failf("%s: %s has %v (%v), want %v", m.Name, p, file{data: got}, err, file{data: want})
+			c.Failf("%s: %s has %v (%v), want %v", m.Name, p, fileModel{data: got}, err, fileModel{data: want})
 		}
 		return nil
 	}))
@@ -28,13 +28,13 @@ func (c *farCase) wantFile(m *Machine, p string, want []byte) {
 // already on its way then.
 func TestFailedDraftYieldsToANewerVersion(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 1, func(c *farCase) {
-		laptop := c.join(Hardware{Link: server.Link})
+	runWithServers(t, 1, func(c *homeFixture) {
+		laptop := c.join(Hardware{Link: serverHardware.Link})
 		for _, size := range []int{4 * kiB, 7 << 20} {
 			name := fmt.Sprint("/", size)
-			draft := c.dice.bytes(size)
-			newer := c.dice.bytes(size)
-			c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(name, []byte("old")) }))
+			draft := c.rng.bytes(size)
+			newer := c.rng.bytes(size)
+			c.Must(c.first.Use(func(d Mount) error { return d.SaveFile(name, []byte("old")) }))
 
 			if laptop.Use(func(d Mount) error {
 				return d.open(name, vfs.OpenMode{Write: true, Trunc: true}, func(f File) error {
@@ -45,7 +45,7 @@ func TestFailedDraftYieldsToANewerVersion(t *testing.T) {
 				c.Failf("%s was saved without a link", name)
 			}
 
-			c.Must(c.a.Use(func(d Mount) error {
+			c.Must(c.first.Use(func(d Mount) error {
 				return d.open(name, vfs.OpenMode{Write: true, Trunc: true}, func(f File) error {
 					return cmp.Or(f.WriteAt(newer, 0), f.Sync())
 				})
@@ -55,11 +55,11 @@ func TestFailedDraftYieldsToANewerVersion(t *testing.T) {
 			c.awaitHealth()
 			time.Sleep(20 * time.Second)
 
-			c.wantFile(c.a, name, newer)
-			c.wantFile(laptop, name, newer)
-			c.wantFile(c.a, name+".conflict-1", draft)
-			c.wantFile(c.a, name+".conflict-2", nil)
-			if _, told := lateFiles(laptop)[name+".conflict-1"]; !told {
+			c.requireFileContent(c.first, name, newer)
+			c.requireFileContent(laptop, name, newer)
+			c.requireFileContent(c.first, name+".conflict-1", draft)
+			c.requireFileContent(c.first, name+".conflict-2", nil)
+			if _, told := rescuedFiles(laptop)[name+".conflict-1"]; !told {
 				c.Failf("no event names the copy of %s", name)
 			}
 
@@ -102,9 +102,9 @@ func TestUnflushedBytesAfterAnAbsence(t *testing.T) {
 			if away.length >= time.Minute {
 				testenv.NeedAll(t, "waits for a minute or more")
 			}
-			runFarCase(t, 1, func(c *farCase) {
-				laptop := c.join(Hardware{Link: server.Link})
-				story := func(Mount) error {
+			runWithServers(t, 1, func(c *homeFixture) {
+				laptop := c.join(Hardware{Link: serverHardware.Link})
+				action := func(Mount) error {
 					back := func() { laptop.Move(0) }
 					if away.sleeps {
 						back = laptop.Sleep(false, 0)
@@ -114,7 +114,7 @@ func TestUnflushedBytesAfterAnAbsence(t *testing.T) {
 
 					over := time.After(away.length)
 					for _, k := range cases {
-						c.Must(c.a.Use(func(d Mount) error { return d.Edit(k.name, k.server) }))
+						c.Must(c.first.Use(func(d Mount) error { return d.Edit(k.name, k.server) }))
 					}
 					<-over
 					back()
@@ -124,9 +124,9 @@ func TestUnflushedBytesAfterAnAbsence(t *testing.T) {
 				}
 
 				for _, k := range cases {
-					c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(k.name, []byte("........")) }))
-					inner := story
-					story = func(d Mount) error {
+					c.Must(c.first.Use(func(d Mount) error { return d.SaveFile(k.name, []byte("........")) }))
+					inner := action
+					action = func(d Mount) error {
 						err := d.Edit(k.name, func(f File) error {
 							c.Must(cmp.Or(k.laptop(f), inner(d)))
 							_ = f.Sync() // it reports the flushes that have failed
@@ -142,10 +142,10 @@ func TestUnflushedBytesAfterAnAbsence(t *testing.T) {
 					}
 				}
 
-				c.Must(laptop.Use(story))
+				c.Must(laptop.Use(action))
 				for _, k := range cases {
-					c.wantFile(c.a, k.name, []byte(k.want))
-					c.wantFile(c.a, k.name+".conflict-1", k.copy)
+					c.requireFileContent(c.first, k.name, []byte(k.want))
+					c.requireFileContent(c.first, k.name+".conflict-1", k.copy)
 				}
 			})
 		})

@@ -16,7 +16,7 @@ import (
 
 func TestTrashGivesWayToADiskRemoval(t *testing.T) {
 	Run(t, func(h *Home) {
-		m := h.Add(Hardware{Capacity: 30 << 20, Disk: 60 << 20, Link: server.Link}, nil)
+		m := h.Add(Hardware{Capacity: 30 << 20, Disk: 60 << 20, Link: serverHardware.Link}, nil)
 		for i := range 40 {
 			name := fmt.Sprint("/", i)
 			h.Must(m.Use(func(d Mount) error { return cmp.Or(d.SaveFile(name, make([]byte, 1<<20)), d.Unlink(name)) }))
@@ -24,7 +24,7 @@ func TestTrashGivesWayToADiskRemoval(t *testing.T) {
 
 		began := time.Now()
 		m.RemoveDisk()
-		s := ask(m, func(ctx context.Context, n *node.Node) (admin.Status, error) { return n.Status(ctx) })
+		s := mustCtl(m, func(ctx context.Context, n *node.Node) (admin.Status, error) { return n.Status(ctx) })
 		if s.Trash.Entries < 15 {
 			h.Failf("%d entries are left after %v", s.Trash.Entries, time.Since(began))
 		}
@@ -43,7 +43,7 @@ func TestNoWriteCountsOnTrashThatGivesNoRoom(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			Run(t, func(h *Home) {
-				m := h.Add(Hardware{Capacity: 40 * miB, Link: server.Link}, nil)
+				m := h.Add(Hardware{Capacity: 40 * miB, Link: serverHardware.Link}, nil)
 				for i := range files {
 					h.Must(m.Use(func(d Mount) error {
 						return cmp.Or(d.SaveFile(fmt.Sprint("/removed", i), make([]byte, c.removed)),
@@ -63,7 +63,7 @@ func TestNoWriteCountsOnTrashThatGivesNoRoom(t *testing.T) {
 				for i := range files {
 					h.Must(m.Use(func(d Mount) error { return d.Unlink(fmt.Sprint("/removed", i)) }))
 				}
-				fillUp(m)
+				writeUntilFull(m)
 			})
 		})
 	}

@@ -24,26 +24,26 @@ func TestLeaveAfterRotAndRemoval(t *testing.T) {
 }
 
 func leaveAfterRotAndRemoval(h *Home, servers, holders, rotten int) {
-	s := &story{Home: h, dice: newDice(1), members: []*Machine{h.Add(server, nil)}}
+	s := &scenario{Home: h, rng: newRandomSource(1), members: []*Machine{h.Add(serverHardware, nil)}}
 	for len(s.members) < servers {
-		s.members = append(s.members, h.Add(server, s.members[0]))
+		s.members = append(s.members, h.Add(serverHardware, s.members[0]))
 	}
 	s.awaitHealth()
 
-	film := s.dice.bytes(miB)
-	s.Must(s.fastest().Use(func(d Mount) error { return d.SaveFile("/film", film) }))
+	film := s.rng.bytes(miB)
+	s.Must(s.fastestServer().Use(func(d Mount) error { return d.SaveFile("/film", film) }))
 	if holders == 3 {
 		s.convertToStripes("/")
 	}
 	s.Await("the film has its layout", func() error {
-		if e := extentsOf(s.fastest(), "/film")[0]; len(e.Replicas) != holders {
+		if e := extentsOf(s.fastestServer(), "/film")[0]; len(e.Replicas) != holders {
 			return fmt.Errorf("%+v", e)
 		}
 		return nil
 	})
 	s.awaitHealth()
 
-	extent := extentsOf(s.fastest(), "/film")[0]
+	extent := extentsOf(s.fastestServer(), "/film")[0]
 	byID := map[string]*Machine{}
 	for _, m := range s.members {
 		status, err := m.Status()
@@ -56,25 +56,25 @@ func leaveAfterRotAndRemoval(h *Home, servers, holders, rotten int) {
 	}
 
 	holder(0).Crash()
-	s.members = s.allBut(holder(0))
+	s.members = s.membersExcept(holder(0))
 	s.removePeer(admin.RemoveAsk{Peer: holder(0).Name, ForceLost: true})
-	s.letLeave(holder(holders - 1))
+	s.leaveCluster(holder(holders - 1))
 
 	// The heir has no rotten block, but a gap. It must be able to leave as well.
-	extent = extentsOf(s.fastest(), "/film")[0]
-	s.members = append(s.members, h.Add(server, s.members[0]))
-	s.letLeave(holder(len(extent.Replicas) - 1))
+	extent = extentsOf(s.fastestServer(), "/film")[0]
+	s.members = append(s.members, h.Add(serverHardware, s.members[0]))
+	s.leaveCluster(holder(len(extent.Replicas) - 1))
 	s.checkLosesOneBlock("/film", film)
 }
 
 // checkLosesOneBlock: fsck names the file, whose other bytes can be read.
-func (s *story) checkLosesOneBlock(path string, data []byte) {
+func (s *scenario) checkLosesOneBlock(path string, data []byte) {
 	if found := s.fsck().Damaged; len(found) != 1 {
 		s.Failf("fsck names %+v", found)
 	}
 
 	lost := 0
-	s.Must(s.fastest().Use(func(d Mount) error {
+	s.Must(s.fastestServer().Use(func(d Mount) error {
 		return d.Open(path, func(f File) error {
 			for off, part := 0, make([]byte, 64*kiB); off < len(data); off += len(part) {
 				if _, err := f.ReadAt(part, off); err != nil {

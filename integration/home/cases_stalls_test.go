@@ -20,8 +20,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// shelf is a server whose blocks are on its further disk.
-var shelf = Hardware{Capacity: 1, Disk: 1 << 30, Link: server.Link}
+// extraDiskServer is a server whose blocks are on its further disk.
+var extraDiskServer = Hardware{Capacity: 1, Disk: 1 << 30, Link: serverHardware.Link}
 
 func mustStatus(m *Machine) admin.Status {
 	s, err := m.Status()
@@ -40,8 +40,8 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	const promised = 2 * time.Second
 	Run(t, func(h *Home) {
-		first := h.Add(server, nil)
-		all := []*Machine{first, h.Add(server, first), h.Add(server, first)}
+		first := h.Add(serverHardware, nil)
+		all := []*Machine{first, h.Add(serverHardware, first), h.Add(serverHardware, first)}
 		saved := new(savedFiles)
 		h.Await("all vote", func() error {
 			if slices.ContainsFunc(mustStatus(first).Peers, func(p admin.PeerStatus) bool { return !p.Voter }) {
@@ -80,11 +80,11 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 					return nil
 				})
 			}
-			h.Must(readBack(well[0], saved.soFar()))
+			h.Must(checkFilesReadable(well[0], saved.list()))
 
 			answer()
 			awaitAllHealthy(h)
-			h.Must(readBack(sick, saved.soFar()))
+			h.Must(checkFilesReadable(sick, saved.list()))
 			saved.save(sick, 100*kiB)
 		}
 	})
@@ -94,8 +94,8 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 func TestFurtherDiskHangs(t *testing.T) {
 	testenv.NeedAll(t, "lets minutes pass")
 	Run(t, func(h *Home) {
-		a := h.Add(Hardware{Capacity: roomy, Disk: 1 << 30, Link: server.Link}, nil)
-		b := h.Add(server, a)
+		a := h.Add(Hardware{Capacity: roomyCapacity, Disk: 1 << 30, Link: serverHardware.Link}, nil)
+		b := h.Add(serverHardware, a)
 		saved := new(savedFiles)
 		state := func() string { return mustStatus(a).Self.Disks[1].State }
 		saved.save(a, 100*kiB, 100*kiB, 100*kiB)
@@ -114,7 +114,7 @@ func TestFurtherDiskHangs(t *testing.T) {
 		if a.Healthy() == nil {
 			h.Failf("the status hides the disk")
 		}
-		h.Must(readBack(b, saved.soFar()))
+		h.Must(checkFilesReadable(b, saved.list()))
 
 		answer()
 		awaitAllHealthy(h)
@@ -122,21 +122,23 @@ func TestFurtherDiskHangs(t *testing.T) {
 			h.Failf("the disk is %s", state())
 		}
 
-		found := ask(a, func(ctx context.Context, n *node.Node) (admin.Fsck, error) { return n.Fsck(ctx, "/", false) })
+		found := mustCtl(a, func(ctx context.Context, n *node.Node) (admin.Fsck, error) {
+			return n.Fsck(ctx, "/", false)
+		})
 		if found.Bad > 0 || len(found.Damaged) > 0 {
 			h.Failf("fsck finds %+v", found)
 		}
 	})
 }
 
-// motor is a sleeping disk, which needs ten seconds to wake up.
-type motor struct {
+// sleepingDisk is a sleeping disk, which needs ten seconds to wake up.
+type sleepingDisk struct {
 	start                   sync.Once
 	up                      time.Time
 	requests, read, written atomic.Int64
 }
 
-func (m *motor) request(c disk.Syscall) error {
+func (m *sleepingDisk) request(c disk.Syscall) error {
 	m.start.Do(func() { m.up = time.Now().Add(10 * time.Second) })
 	m.requests.Add(1)
 	if c.Op == disk.OpRead {
@@ -153,13 +155,13 @@ func (m *motor) request(c disk.Syscall) error {
 func TestFurtherDisksSleepAndWake(t *testing.T) {
 	testenv.NeedAll(t, "lets minutes pass")
 	Run(t, func(h *Home) {
-		a := h.Add(shelf, nil)
-		servers := map[*Machine]*motor{a: {}, h.Add(shelf, a): {}}
-		laptop := h.Add(Hardware{Link: server.Link}, a)
+		a := h.Add(extraDiskServer, nil)
+		servers := map[*Machine]*sleepingDisk{a: {}, h.Add(extraDiskServer, a): {}}
+		laptop := h.Add(Hardware{Link: serverHardware.Link}, a)
 		saved := new(savedFiles)
 		awaitAllHealthy(h)
 		saved.save(laptop, miB)
-		old := saved.soFar()
+		old := saved.list()
 
 		time.Sleep(150 * time.Second)
 		for m, motor := range servers {
@@ -178,7 +180,7 @@ func TestFurtherDisksSleepAndWake(t *testing.T) {
 		var programs sync.WaitGroup
 		for _, m := range h.machines {
 			programs.Go(func() { saved.save(m, miB) })
-			programs.Go(func() { h.Must(readBack(m, old)) })
+			programs.Go(func() { h.Must(checkFilesReadable(m, old)) })
 		}
 		programs.Wait()
 
@@ -187,7 +189,7 @@ func TestFurtherDisksSleepAndWake(t *testing.T) {
 				h.Failf("the disk of %s was left out: it has read %d bytes, and written %d", m, read, written)
 			}
 		}
-		for _, f := range saved.soFar() {
+		for _, f := range saved.list() {
 			if e := extentsOf(laptop, f.path)[0]; len(e.Replicas) != 2 {
 				h.Failf("%s has %+v", f.path, e)
 			}

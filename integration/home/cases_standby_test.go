@@ -21,46 +21,48 @@ import (
 	"dfs/net/testenv"
 )
 
-// standbyCase is the guide's home: two servers with one vote, and a laptop that stores nothing.
-type standbyCase struct {
-	*farCase
-	b, laptop *Machine
+// standbyFixture is the guide's home: two servers with one vote, and a laptop that stores nothing.
+type standbyFixture struct {
+	*homeFixture
+	second, laptop *Machine
 }
 
-// soon replaces the five minutes before a rest in the cases that need many rests.
-const soon = 5 * time.Second
+// shortRestDelay replaces the five minutes before a rest in the cases that need many rests.
+const shortRestDelay = 5 * time.Second
 
-func runStandbyCase(t *testing.T, restAfter time.Duration, play func(*standbyCase)) {
+func runStandbyFixture(t *testing.T, restAfter time.Duration, play func(*standbyFixture)) {
 	testenv.NeedAll(t, "its machines idle for minutes")
-	runFarCase(t, 2, func(f *farCase) {
+	runWithServers(t, 2, func(f *homeFixture) {
 		f.Configure = func(c *node.Config) {
 			c.RestAfter = restAfter
 			c.Cache = 64 * miB
 		}
-		c := &standbyCase{f, f.members[1], f.join(Hardware{Link: server.Link})}
+		c := &standbyFixture{f, f.members[1], f.join(Hardware{Link: serverHardware.Link})}
 		c.awaitHealth()
-		c.put("/file", "old")
+		c.saveText("/file", "old")
 		play(c)
 	})
 }
 
-func (c *standbyCase) put(path, text string) {
-	c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(path, []byte(text)) }))
+func (c *standbyFixture) saveText(path, text string) {
+	c.Must(c.first.Use(func(d Mount) error { return d.SaveFile(path, []byte(text)) }))
 }
 
-// info returns what the leader knows of the laptop.
-func (c *standbyCase) info() admin.PeerInfo {
-	return ask(c.a, func(ctx context.Context, n *node.Node) (admin.PeerInfo, error) {
+// laptopInfo returns what the leader knows of the laptop.
+func (c *standbyFixture) laptopInfo() admin.PeerInfo {
+	return mustCtl(c.first, func(ctx context.Context, n *node.Node) (admin.PeerInfo, error) {
 		return n.PeerInfo(ctx, c.laptop.Name)
 	})
 }
 
-func (c *standbyCase) awaitStandby() {
-	c.within(coherence.IdleAfter+time.Minute, "the laptop is on standby", func() bool { return c.info().Batched })
+func (c *standbyFixture) awaitStandby() {
+	c.requireWithin(coherence.IdleAfter+time.Minute, "the laptop is on standby", func() bool {
+		return c.laptopInfo().Batched
+	})
 	time.Sleep(2 * time.Second)
 }
 
-func (c *standbyCase) within(limit time.Duration, what string, done func() bool) {
+func (c *standbyFixture) requireWithin(limit time.Duration, what string, done func() bool) {
 	for began := time.Now(); !done(); time.Sleep(min(limit/50, time.Second)) {
 		if time.Since(began) > limit {
 			c.Failf("not within %v: %s", limit, what)
@@ -68,19 +70,19 @@ func (c *standbyCase) within(limit time.Duration, what string, done func() bool)
 	}
 }
 
-// seen returns what m thinks of another machine. Unlike a command, it disturbs neither.
-func seen(m, other *Machine) cluster.State {
+// livenessOf returns what m thinks of another machine. Unlike a command, it disturbs neither.
+func livenessOf(m, other *Machine) cluster.State {
 	p, err := m.daemon.Load().node.ClusterStatusReporter.Roster.Find("test", other.Name)
 	m.home.Must(err)
 	return p.Seen
 }
 
-// allSeen lets the time pass, and fails if any machine misses another meanwhile.
-func (c *standbyCase) allSeen(last time.Duration) {
+// requireAllAliveFor lets the time pass, and fails if any machine misses another meanwhile.
+func (c *standbyFixture) requireAllAliveFor(last time.Duration) {
 	for began := time.Now(); time.Since(began) < last; time.Sleep(50 * time.Millisecond) {
 		for _, m := range c.members {
 			for _, other := range c.members {
-				if state := seen(m, other); state != cluster.Alive {
+				if state := livenessOf(m, other); state != cluster.Alive {
 					c.Failf("%s sees %s as %v", m, other, state)
 				}
 			}
@@ -88,20 +90,20 @@ func (c *standbyCase) allSeen(last time.Duration) {
 	}
 }
 
-func (c *standbyCase) wantText(f File, want string) {
+func (c *standbyFixture) requireText(f File, want string) {
 	if got, err := f.ReadAll(); err != nil || string(got) != want {
 		c.Failf("the laptop reads %q instead of %q: %v", got, want, err)
 	}
 }
 
-func (c *standbyCase) withFile(use func(File)) {
+func (c *standbyFixture) withFile(use func(File)) {
 	c.Must(c.laptop.Use(func(d Mount) error { return d.Edit("/file", func(f File) error { use(f); return nil }) }))
 }
 
-func (c *standbyCase) wantLittleTraffic(last time.Duration) {
+func (c *standbyFixture) requireLittleTraffic(last time.Duration) {
 	const headers = 2 * 52 // of a TCP packet and of its acknowledgement
 	before := c.laptop.host.Traffic(headers)
-	c.allSeen(last)
+	c.requireAllAliveFor(last)
 	if mb := (c.laptop.host.Traffic(headers) - before) * int(24*time.Hour/last) / 1e6; mb > 35 {
 		c.Failf("%d MB a day", mb)
 	}
@@ -110,39 +112,43 @@ func (c *standbyCase) wantLittleTraffic(last time.Duration) {
 // In the smallest home, the laptop has the only other log, and only it can tell of the server's death.
 func TestStandbyBesideOneServer(t *testing.T) {
 	testenv.NeedAll(t, "its machines idle for minutes")
-	runFarCase(t, 1, func(f *farCase) {
-		f.Configure = func(c *node.Config) { c.RestAfter = soon }
-		c := &standbyCase{farCase: f, laptop: f.join(Hardware{Link: server.Link})}
+	runWithServers(t, 1, func(f *homeFixture) {
+		f.Configure = func(c *node.Config) { c.RestAfter = shortRestDelay }
+		c := &standbyFixture{homeFixture: f, laptop: f.join(Hardware{Link: serverHardware.Link})}
 		logged := func(m *Machine) uint64 {
 			return m.daemon.Load().node.ClusterStatusReporter.Store.Group.Status().Last
 		}
 
-		c.put("/file", "old")
+		c.saveText("/file", "old")
 		time.Sleep(time.Minute)
 
 		for i := range 4 { // at several moments between two reports
-			c.put(fmt.Sprint("/new", i), "text")
-			last := logged(c.a)
-			c.within(10*time.Millisecond, "the laptop has the entry", func() bool { return logged(c.laptop) >= last })
-			c.allSeen(7 * time.Second)
+			c.saveText(fmt.Sprint("/new", i), "text")
+			last := logged(c.first)
+			c.requireWithin(10*time.Millisecond, "the laptop has the entry", func() bool {
+				return logged(c.laptop) >= last
+			})
+			c.requireAllAliveFor(7 * time.Second)
 		}
-		c.allSeen(20 * time.Second)
-		c.wantLittleTraffic(time.Minute) // although the server's mount is in use
+		c.requireAllAliveFor(20 * time.Second)
+		c.requireLittleTraffic(time.Minute) // although the server's mount is in use
 
-		c.a.Move(1)
-		c.within(20*time.Second, "the server is missed", func() bool { return seen(c.laptop, c.a) == cluster.Dead })
-		c.a.Move(0)
-		c.withFile(func(f File) { c.wantText(f, "old") })
+		c.first.Move(1)
+		c.requireWithin(20*time.Second, "the server is missed", func() bool {
+			return livenessOf(c.laptop, c.first) == cluster.Dead
+		})
+		c.first.Move(0)
+		c.withFile(func(f File) { c.requireText(f, "old") })
 	})
 }
 
 func TestIdleLaptopIsCheap(t *testing.T) {
-	runStandbyCase(t, 0, func(c *standbyCase) {
-		c.put("/trashed", "the trash needs no reports")
+	runStandbyFixture(t, 0, func(c *standbyFixture) {
+		c.saveText("/trashed", "the trash needs no reports")
 		c.withFile(func(f File) {
-			c.wantText(f, "old")
+			c.requireText(f, "old")
 			c.awaitStandby()
-			c.wantLittleTraffic(time.Minute)
+			c.requireLittleTraffic(time.Minute)
 
 			var syncs atomic.Int64
 			stop := c.laptop.BeforeCalls(func(call disk.Syscall) {
@@ -150,11 +156,11 @@ func TestIdleLaptopIsCheap(t *testing.T) {
 					syncs.Add(1)
 				}
 			})
-			c.Must(c.a.Use(func(d Mount) error { return d.Unlink("/trashed") }))
+			c.Must(c.first.Use(func(d Mount) error { return d.Unlink("/trashed") }))
 			text := "old"
 			for range 60 {
 				time.Sleep(time.Second)
-				c.Must(c.a.Use(func(d Mount) error {
+				c.Must(c.first.Use(func(d Mount) error {
 					return d.Edit("/file", func(f File) error { return f.WriteAt([]byte("a line\n"), len(text)) })
 				}))
 				text += "a line\n"
@@ -166,7 +172,7 @@ func TestIdleLaptopIsCheap(t *testing.T) {
 			}
 
 			began := time.Now()
-			c.wantText(f, text)
+			c.requireText(f, text)
 			if time.Since(began) > 100*time.Millisecond {
 				c.Failf("the first call has waited %v for a timer", time.Since(began))
 			}
@@ -176,16 +182,16 @@ func TestIdleLaptopIsCheap(t *testing.T) {
 
 // No machine seems to fail because of a standby, even if that ends at once or another machine restarts.
 func TestStandbyLooksLikeNoFailure(t *testing.T) {
-	runStandbyCase(t, soon, func(c *standbyCase) {
+	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
 		for _, last := range []time.Duration{0, 100 * time.Millisecond, time.Second, 40 * time.Second} {
-			for began := time.Now(); !c.info().Batched; c.allSeen(time.Millisecond) {
+			for began := time.Now(); !c.laptopInfo().Batched; c.requireAllAliveFor(time.Millisecond) {
 				if time.Since(began) > time.Minute {
 					c.Failf("the laptop does not go on standby")
 				}
 			}
-			c.allSeen(last)
+			c.requireAllAliveFor(last)
 			c.Must(c.laptop.Healthy())
-			c.allSeen(time.Second)
+			c.requireAllAliveFor(time.Second)
 		}
 
 		c.awaitStandby()
@@ -193,32 +199,32 @@ func TestStandbyLooksLikeNoFailure(t *testing.T) {
 		c.laptop.Start()
 		c.awaitHealth()
 
-		c.join(Hardware{Link: server.Link})
+		c.join(Hardware{Link: serverHardware.Link})
 		c.awaitStandby()
-		c.allSeen(30 * time.Second)
+		c.requireAllAliveFor(30 * time.Second)
 
 		c.members[3].Stop()
 		c.members[3].Start()
 		time.Sleep(3 * time.Second)
-		c.allSeen(20 * time.Second)
+		c.requireAllAliveFor(20 * time.Second)
 	})
 }
 
 func TestDeathsAreNoticedDespiteStandby(t *testing.T) {
 	const usual = 3 * time.Second
-	runStandbyCase(t, soon, func(c *standbyCase) {
+	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
 		unplug := func(m *Machine) {
 			m.Move(1)
-			c.within(usual, "all miss "+m.Name, func() bool {
-				others := c.allBut(m)
-				return seen(others[0], m) == cluster.Dead && seen(others[1], m) == cluster.Dead
+			c.requireWithin(usual, "all miss "+m.Name, func() bool {
+				others := c.membersExcept(m)
+				return livenessOf(others[0], m) == cluster.Dead && livenessOf(others[1], m) == cluster.Dead
 			})
 		}
 
-		for _, m := range []*Machine{c.a, c.b} {
+		for _, m := range []*Machine{c.first, c.second} {
 			c.awaitStandby()
 			unplug(m)
-			if m == c.b && c.info().Batched {
+			if m == c.second && c.laptopInfo().Batched {
 				c.Failf("the only other copy of the log gets batches")
 			}
 			m.Move(0)
@@ -227,10 +233,12 @@ func TestDeathsAreNoticedDespiteStandby(t *testing.T) {
 
 		c.awaitStandby()
 		c.laptop.Move(1)
-		if _, err := c.b.Status(); err != nil || seen(c.b, c.laptop) != cluster.Dead {
-			c.Failf("status shows an absent laptop as %v: %v", seen(c.b, c.laptop), err)
+		if _, err := c.second.Status(); err != nil || livenessOf(c.second, c.laptop) != cluster.Dead {
+			c.Failf("status shows an absent laptop as %v: %v", livenessOf(c.second, c.laptop), err)
 		}
-		c.within(30*time.Second, "it is missed unasked", func() bool { return seen(c.a, c.laptop) == cluster.Dead })
+		c.requireWithin(30*time.Second, "it is missed unasked", func() bool {
+			return livenessOf(c.first, c.laptop) == cluster.Dead
+		})
 		c.laptop.Move(0)
 		c.awaitHealth()
 
@@ -238,7 +246,9 @@ func TestDeathsAreNoticedDespiteStandby(t *testing.T) {
 		c.laptop.Move(1)
 		called := make(chan error, 1)
 		go func() { called <- c.laptop.Use(func(d Mount) error { _, err := d.Stat("/file"); return err }) }()
-		c.within(usual, "its first call probes", func() bool { return seen(c.laptop, c.b) != cluster.Alive })
+		c.requireWithin(usual, "its first call probes", func() bool {
+			return livenessOf(c.laptop, c.second) != cluster.Alive
+		})
 		c.laptop.Move(0)
 		c.Must(<-called)
 
@@ -254,11 +264,11 @@ func TestDeathsAreNoticedDespiteStandby(t *testing.T) {
 }
 
 func TestWhichOpenFilesPreventRest(t *testing.T) {
-	runStandbyCase(t, soon, func(c *standbyCase) {
+	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
 		staysAwake := func(why string) {
 			for range 20 {
 				time.Sleep(time.Second)
-				if !c.info().Lease {
+				if !c.laptopInfo().Lease {
 					c.Failf("the laptop rests with %s", why)
 				}
 			}
@@ -273,10 +283,10 @@ func TestWhichOpenFilesPreventRest(t *testing.T) {
 				c.Must(f.WriteAt([]byte("one"), 0))
 				c.awaitStandby()
 				c.Must(f.WriteAt([]byte("two"), 3))
-				if !c.info().Lease {
+				if !c.laptopInfo().Lease {
 					return errors.New("a write was answered without a lease")
 				}
-				c.wantText(f, "onetwo")
+				c.requireText(f, "onetwo")
 				return nil
 			}))
 		}))
@@ -286,40 +296,40 @@ func TestWhichOpenFilesPreventRest(t *testing.T) {
 			staysAwake("a lock")
 		})
 
-		text := string(c.dice.bytes(100 * kiB))
-		c.Must(c.a.Use(func(d Mount) error { return d.Unlink("/file") }))
-		c.put("/file", text)
+		text := string(c.rng.bytes(100 * kiB))
+		c.Must(c.first.Use(func(d Mount) error { return d.Unlink("/file") }))
+		c.saveText("/file", text)
 		c.withFile(func(f File) {
 			c.awaitStandby()
-			c.Must(c.a.Use(func(d Mount) error { return d.Unlink("/file") }))
-			emptyTrash(c.a, "/")
-			c.within(5*time.Second, "the laptop wakes", func() bool { return c.info().Lease })
+			c.Must(c.first.Use(func(d Mount) error { return d.Unlink("/file") }))
+			emptyTrash(c.first, "/")
+			c.requireWithin(5*time.Second, "the laptop wakes", func() bool { return c.laptopInfo().Lease })
 			staysAwake("a file without a name")
-			c.wantText(f, text)
+			c.requireText(f, text)
 		})
 	})
 }
 
 // These calls depend on the file's map, and the kernel need not ask for attributes before them.
 func TestFirstCallOnOpenFileIsFresh(t *testing.T) {
-	runStandbyCase(t, soon, func(c *standbyCase) {
+	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
 		c.withFile(func(f File) {
 			writeElsewhere := func(data []byte) {
 				c.awaitStandby()
-				c.Must(c.a.Use(func(d Mount) error {
+				c.Must(c.first.Use(func(d Mount) error {
 					return d.Edit("/file", func(f File) error { return f.WriteAt(data, len("old")) })
 				}))
 			}
 
 			writeElsewhere([]byte(" and new"))
 			c.Must(f.m.enterKernel().fs.Fallocate(f.m.ctx, f.handle, vfs.Punch, 4, 3, true, false))
-			c.wantText(f, "old \x00\x00\x00 new")
+			c.requireText(f, "old \x00\x00\x00 new")
 
-			writeElsewhere(c.dice.bytes(miB))
+			writeElsewhere(c.rng.bytes(miB))
 			applied := func(m *Machine) uint64 {
 				return m.daemon.Load().node.ClusterStatusReporter.Store.Machine.Applied()
 			}
-			written := applied(c.a)
+			written := applied(c.first)
 			c.Must(f.Sync())
 			if applied(c.laptop) < written {
 				c.Failf("fsync has succeeded without knowing the bytes of another mount")
@@ -329,37 +339,37 @@ func TestFirstCallOnOpenFileIsFresh(t *testing.T) {
 }
 
 func TestOpenFileOutlastsShortAbsenceOnStandby(t *testing.T) {
-	runStandbyCase(t, soon, func(c *standbyCase) {
+	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
 		c.withFile(func(f File) {
 			c.awaitStandby()
 			time.Sleep(12 * time.Second) // its last report grows old
 			c.laptop.Move(1)
 			back := time.After(28 * time.Second)
 
-			c.Must(c.a.Use(func(d Mount) error { return d.Unlink("/file") }))
-			emptyTrash(c.a, "/")
+			c.Must(c.first.Use(func(d Mount) error { return d.Unlink("/file") }))
+			emptyTrash(c.first, "/")
 			<-back
 
 			c.laptop.Move(0)
 			c.awaitHealth()
-			c.wantText(f, "old")
+			c.requireText(f, "old")
 		})
 	})
 }
 
 func TestRoomDoesNotWaitForStandby(t *testing.T) {
-	runStandbyCase(t, soon, func(c *standbyCase) {
+	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
 		c.awaitStandby()
 		for range 4 { // at several moments between two reports
-			c.save(c.a, "/large", miB)
+			c.save(c.first, "/large", miB)
 			var st meta.Inode
-			c.Must(c.a.Use(func(d Mount) (err error) {
+			c.Must(c.first.Use(func(d Mount) (err error) {
 				st, err = d.Stat("/large")
 				return cmp.Or(err, d.Unlink("/large"))
 			}))
-			emptyTrash(c.a, "/")
-			c.within(4*time.Second, "the file is deleted", func() bool {
-				v := c.a.daemon.Load().node.ClusterStatusReporter.Store.FullView(0)
+			emptyTrash(c.first, "/")
+			c.requireWithin(4*time.Second, "the file is deleted", func() bool {
+				v := c.first.daemon.Load().node.ClusterStatusReporter.Store.FullView(0)
 				defer v.Close()
 				_, err := v.Stat(st.Ino)
 				return err != nil
@@ -369,15 +379,15 @@ func TestRoomDoesNotWaitForStandby(t *testing.T) {
 }
 
 func TestPinsFollowOnStandby(t *testing.T) {
-	runStandbyCase(t, soon, func(c *standbyCase) {
-		ask(c.laptop, func(ctx context.Context, n *node.Node) (admin.Pins, error) {
+	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
+		mustCtl(c.laptop, func(ctx context.Context, n *node.Node) (admin.Pins, error) {
 			return n.Pin(ctx, admin.PinAsk{Do: admin.PinAdd, Path: "/"})
 		})
 		for i := range 3 {
 			c.awaitStandby()
 			before := c.laptop.host.Traffic(0)
-			c.save(c.a, fmt.Sprint("/pinned", i), 100*kiB)
-			c.within(1200*time.Millisecond, "the file is fetched", func() bool {
+			c.save(c.first, fmt.Sprint("/pinned", i), 100*kiB)
+			c.requireWithin(1200*time.Millisecond, "the file is fetched", func() bool {
 				return c.laptop.host.Traffic(0)-before > 100*kiB
 			})
 		}
@@ -386,16 +396,16 @@ func TestPinsFollowOnStandby(t *testing.T) {
 
 // Each command changes the pace of a resting leader's ticks twice. Its heartbeats must go on.
 func TestCommandsInARowDoNotSilenceARestingLeader(t *testing.T) {
-	runStandbyCase(t, soon, func(c *standbyCase) {
+	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
 		time.Sleep(coherence.IdleAfter) // the servers rest, too
 		c.awaitStandby()
 		for i := range 400 {
-			c.Must(c.a.Ctl(func(context.Context, *node.Node) error {
+			c.Must(c.first.Ctl(func(context.Context, *node.Node) error {
 				time.Sleep(time.Millisecond)
 				return nil
 			}))
 			time.Sleep(20 * time.Millisecond)
-			if i%50 == 0 && !c.info().Batched {
+			if i%50 == 0 && !c.laptopInfo().Batched {
 				c.Failf("after %d commands, the leader has lost touch with the others", i)
 			}
 		}

@@ -14,11 +14,11 @@ import (
 	"dfs/net/testenv"
 )
 
-const restSoon = 15 * time.Second
+const pinnedRestDelay = 15 * time.Second
 
 // joinWithPins adds a laptop that has pinned the whole drive.
-func (c *farCase) joinWithPins() *Machine {
-	link := server.Link
+func (c *homeFixture) joinWithPins() *Machine {
+	link := serverHardware.Link
 	link.Rate = 1e6
 	laptop := c.join(Hardware{Link: link})
 
@@ -26,7 +26,7 @@ func (c *farCase) joinWithPins() *Machine {
 	laptop.Configure = func(cfg *node.Config) {
 		cfg.WhenCutOff = "read"
 		cfg.Cache = 64 << 20
-		cfg.RestAfter = restSoon
+		cfg.RestAfter = pinnedRestDelay
 	}
 	laptop.Start()
 	c.awaitHealth()
@@ -39,26 +39,26 @@ func (c *farCase) joinWithPins() *Machine {
 
 func errorOf[T any](_ T, err error) error { return err }
 
-// useDatabase leaves a closed file that the server has reserved.
-func (c *farCase) useDatabase(dir string) {
-	c.Must(c.a.Use(func(d Mount) error { return d.Mkdir(dir) }))
-	c.save(c.a, dir+"/db", 10)
-	c.Must(c.a.Use(func(d Mount) error { return lockBriefly(d, dir+"/db") }))
-	c.save(c.a, dir+".next", 10) // a resting peer learns of a commit with the next entry
+// leaveReservedFile leaves a closed file that the server has reserved.
+func (c *homeFixture) leaveReservedFile(dir string) {
+	c.Must(c.first.Use(func(d Mount) error { return d.Mkdir(dir) }))
+	c.save(c.first, dir+"/db", 10)
+	c.Must(c.first.Use(func(d Mount) error { return lockBriefly(d, dir+"/db") }))
+	c.save(c.first, dir+".next", 10) // a resting peer learns of a commit with the next entry
 	time.Sleep(200 * time.Millisecond)
-	c.wantLocks("just closed", 1)
+	c.requireLockCount("just closed", 1)
 }
 
 func TestStoppedServerLeavesNoReservation(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 1, func(c *farCase) {
+	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.joinWithPins()
-		for _, idle := range []time.Duration{0, 2 * restSoon} {
+		for _, idle := range []time.Duration{0, 2 * pinnedRestDelay} {
 			dir := "/" + idle.String()
 			time.Sleep(idle)
-			c.useDatabase(dir)
+			c.leaveReservedFile(dir)
 
-			c.a.Stop()
+			c.first.Stop()
 			time.Sleep(20 * time.Second)
 			c.Must(laptop.Use(func(d Mount) error { return d.Open(dir+"/db", File.LockShared) }))
 			c.checkSaved(laptop)
@@ -69,7 +69,7 @@ func TestStoppedServerLeavesNoReservation(t *testing.T) {
 				t.Errorf("du on a read-only laptop: %v", err)
 			}
 
-			c.a.Start()
+			c.first.Start()
 			c.awaitHealth()
 		}
 	})
@@ -78,11 +78,11 @@ func TestStoppedServerLeavesNoReservation(t *testing.T) {
 // Nobody can end the delegations and reservations of a dead server, so commands must not wait for that.
 func TestQuestionsEndWhileCutOff(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 1, func(c *farCase) {
+	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.joinWithPins()
-		time.Sleep(2 * restSoon) // a resting mount does not count as cut off
-		c.useDatabase("/d")
-		c.a.Crash()
+		time.Sleep(2 * pinnedRestDelay) // a resting mount does not count as cut off
+		c.leaveReservedFile("/d")
+		c.first.Crash()
 		time.Sleep(time.Minute)
 
 		c.Must(laptop.Ctl(func(ctx context.Context, n *node.Node) error {
@@ -118,6 +118,6 @@ func TestQuestionsEndWhileCutOff(t *testing.T) {
 			}
 			return cmp.Or(err, ctx.Err())
 		}))
-		c.a.Start()
+		c.first.Start()
 	})
 }

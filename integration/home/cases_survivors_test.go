@@ -21,19 +21,20 @@ import (
 	"dfs/net/testenv"
 )
 
-// bereaved is the home of the guide, which is about to lose its server.
-type bereaved struct {
-	*story
+// recoveryFixture is the home of the guide, which is about to lose its server.
+type recoveryFixture struct {
+	*scenario
 	server, desktop, laptop *Machine
 	saved                   savedFiles
 }
 
-func playBereaved(t *testing.T, play func(*bereaved)) {
+func runRecoveryFixture(t *testing.T, play func(*recoveryFixture)) {
 	Run(t, func(h *Home) {
-		b := &bereaved{server: h.Add(server, nil)}
-		b.desktop = h.Add(Hardware{Capacity: server.Capacity, Link: server.Link, Vote: cluster.VoteNo}, b.server)
-		b.laptop = h.Add(Hardware{Link: server.Link, Vote: cluster.VoteNo}, b.server)
-		b.story = &story{Home: h, members: slices.Clone(h.machines)}
+		b := &recoveryFixture{server: h.Add(serverHardware, nil)}
+		b.desktop = h.Add(Hardware{Capacity: serverHardware.Capacity, Link: serverHardware.Link, Vote: cluster.VoteNo},
+			b.server)
+		b.laptop = h.Add(Hardware{Link: serverHardware.Link, Vote: cluster.VoteNo}, b.server)
+		b.scenario = &scenario{Home: h, members: slices.Clone(h.machines)}
 
 		b.awaitHealth()
 		b.saved.save(b.desktop, 100*kiB)
@@ -46,7 +47,7 @@ func playBereaved(t *testing.T, play func(*bereaved)) {
 }
 
 // awaitRecovery repeats dfsctl cluster recover until its answer is the wanted one.
-func (b *bereaved) awaitRecovery(m *Machine, yes bool, wanted func(admin.Recovery) bool) {
+func (b *recoveryFixture) awaitRecovery(m *Machine, yes bool, wanted func(admin.Recovery) bool) {
 	b.Await("the answer of "+m.Name, func() error {
 		return m.Ctl(func(ctx context.Context, n *node.Node) error {
 			r, err := n.Recover(ctx, yes)
@@ -58,20 +59,20 @@ func (b *bereaved) awaitRecovery(m *Machine, yes bool, wanted func(admin.Recover
 	})
 }
 
-func (b *bereaved) recoverOn(m *Machine) {
+func (b *recoveryFixture) recoverOn(m *Machine) {
 	b.awaitRecovery(m, true, func(r admin.Recovery) bool { return r.Begun })
 	b.awaitRecovered(m)
 }
 
-// recoverAtNight recovers on the laptop, which was on later than the desktop. The desktop stays off.
-func (b *bereaved) recoverAtNight() {
+// recoverWhileDesktopIsOff recovers on the laptop, which was on later than the desktop. The desktop stays off.
+func (b *recoveryFixture) recoverWhileDesktopIsOff() {
 	b.desktop.Stop()
 	b.saved.save(b.laptop, 100)
 	b.CutPower(b.server)
 	b.recoverOn(b.laptop)
 }
 
-func (b *bereaved) awaitRecovered(m *Machine) {
+func (b *recoveryFixture) awaitRecovered(m *Machine) {
 	b.Await(m.Name+" serves the recovered drive", func() error {
 		s, err := m.Status()
 		if err == nil && (s.Cluster.Epoch == "0" || !s.Self.Ready) {
@@ -81,34 +82,36 @@ func (b *bereaved) awaitRecovered(m *Machine) {
 	})
 }
 
-func (b *bereaved) awaitFiles() {
+func (b *recoveryFixture) awaitFiles() {
 	for _, m := range []*Machine{b.desktop, b.laptop} {
 		b.awaitRecovered(m)
-		b.Await("the files are back", func() error { return readBack(m, b.saved.soFar()) })
+		b.Await("the files are back", func() error { return checkFilesReadable(m, b.saved.list()) })
 	}
 }
 
-func (b *bereaved) rejoin(m *Machine, epoch string, yes bool) admin.Rejoin {
-	return ask(m, func(ctx context.Context, n *node.Node) (admin.Rejoin, error) { return n.Rejoin(ctx, epoch, yes) })
+func (b *recoveryFixture) rejoin(m *Machine, epoch string, yes bool) admin.Rejoin {
+	return mustCtl(m, func(ctx context.Context, n *node.Node) (admin.Rejoin, error) {
+		return n.Rejoin(ctx, epoch, yes)
+	})
 }
 
-// mustWait requires that m stays on the old drive, and says why.
-func (b *bereaved) mustWait(m *Machine, why string) {
+// requireRejoinBlocked requires that m stays on the old drive, and says why.
+func (b *recoveryFixture) requireRejoinBlocked(m *Machine, why string) {
 	time.Sleep(30 * time.Second)
 	if r := b.rejoin(m, "", false); r.Epoch != "0" || !strings.Contains(r.Obstacle, why) {
 		b.Failf("%s should wait, because of %q: %+v", m, why, r)
 	}
 }
 
-// mustDoubt is mustWait for a reason that also keeps setup from proposing the rejoin.
-func (b *bereaved) mustDoubt(m *Machine, why string) {
-	b.mustWait(m, why)
+// requireRejoinDoubted is requireRejoinBlocked for a reason that also keeps setup from proposing the rejoin.
+func (b *recoveryFixture) requireRejoinDoubted(m *Machine, why string) {
+	b.requireRejoinBlocked(m, why)
 	if r := b.rejoin(m, "", false); !strings.Contains(r.Doubt, why) {
 		b.Failf("%s should doubt the recovered drive, because of %q: %+v", m, why, r)
 	}
 }
 
-func (b *bereaved) removeServer(alsoLost ...string) error {
+func (b *recoveryFixture) removeServer(alsoLost ...string) error {
 	return b.laptop.Ctl(func(ctx context.Context, n *node.Node) error {
 		_, err := n.RemovePeer(ctx, admin.RemoveAsk{Peer: b.server.Name, AlsoLost: alsoLost})
 		return err
@@ -117,7 +120,7 @@ func (b *bereaved) removeServer(alsoLost ...string) error {
 
 func TestSurvivorsActTogether(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	playBereaved(t, func(b *bereaved) {
+	runRecoveryFixture(t, func(b *recoveryFixture) {
 		b.desktop.Stop()
 		b.saved.save(b.laptop, 100)
 		b.CutPower(b.server)
@@ -136,13 +139,13 @@ func TestSurvivorsActTogether(t *testing.T) {
 
 func TestASurvivorRejoinsByItself(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	for name, play := range map[string]func(*bereaved){
-		"while it runs": func(b *bereaved) {
+	for name, play := range map[string]func(*recoveryFixture){
+		"while it runs": func(b *recoveryFixture) {
 			b.saved.save(b.laptop, 100)
 			b.CutPower(b.server)
 			b.recoverOn(b.laptop)
 		},
-		"after a power cut": func(b *bereaved) {
+		"after a power cut": func(b *recoveryFixture) {
 			time.Sleep(time.Minute)
 			b.CutPower(b.desktop)
 			b.saved.save(b.laptop, 100)
@@ -150,8 +153,8 @@ func TestASurvivorRejoinsByItself(t *testing.T) {
 			b.recoverOn(b.laptop)
 			b.desktop.Start()
 		},
-		"and nothing is called lost before": func(b *bereaved) {
-			b.recoverAtNight()
+		"and nothing is called lost before": func(b *recoveryFixture) {
+			b.recoverWhileDesktopIsOff()
 			time.Sleep(30 * time.Second)
 			next := fault.NextStep(b.removeServer())
 			if !strings.Contains(next, "start "+b.desktop.Name) || strings.Contains(next, "--force-lost") {
@@ -161,7 +164,7 @@ func TestASurvivorRejoinsByItself(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			playBereaved(t, func(b *bereaved) {
+			runRecoveryFixture(t, func(b *recoveryFixture) {
 				play(b)
 				b.awaitFiles()
 			})
@@ -171,23 +174,23 @@ func TestASurvivorRejoinsByItself(t *testing.T) {
 
 func TestASurvivorWaitsForAPerson(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	for name, play := range map[string]func(*bereaved){
-		"newer changes":      (*bereaved).newerChanges,
-		"another history":    (*bereaved).anotherHistory,
-		"unsent bytes":       (*bereaved).unsentBytes,
-		"a sealed journal":   (*bereaved).sealedJournal,
-		"no admin":           (*bereaved).noAdmin,
-		"never an admin":     (*bereaved).neverAnAdmin,
-		"given up by name":   (*bereaved).givenUpByName,
-		"the server is back": (*bereaved).serverIsBack,
-		"undone by hand":     (*bereaved).undoneByHand,
-		"undone by a rejoin": (*bereaved).undoneByARejoin,
+	for name, play := range map[string]func(*recoveryFixture){
+		"newer changes":      (*recoveryFixture).newerChanges,
+		"another history":    (*recoveryFixture).anotherHistory,
+		"unsent bytes":       (*recoveryFixture).unsentBytes,
+		"a sealed journal":   (*recoveryFixture).sealedJournal,
+		"no admin":           (*recoveryFixture).noAdmin,
+		"never an admin":     (*recoveryFixture).neverAnAdmin,
+		"given up by name":   (*recoveryFixture).givenUpByName,
+		"the server is back": (*recoveryFixture).serverIsBack,
+		"undone by hand":     (*recoveryFixture).undoneByHand,
+		"undone by a rejoin": (*recoveryFixture).undoneByARejoin,
 	} {
-		t.Run(name, func(t *testing.T) { playBereaved(t, play) })
+		t.Run(name, func(t *testing.T) { runRecoveryFixture(t, play) })
 	}
 }
 
-func (b *bereaved) newerChanges() {
+func (b *recoveryFixture) newerChanges() {
 	b.laptop.Stop()
 	b.Must(b.desktop.Use(func(d Mount) error { return d.SaveFile("/newer", []byte("newer")) }))
 	b.CutPower(b.server)
@@ -196,7 +199,7 @@ func (b *bereaved) newerChanges() {
 
 	b.recoverOn(b.laptop)
 	b.desktop.Move(0)
-	b.mustWait(b.desktop, "changes that the recovered drive lacks")
+	b.requireRejoinBlocked(b.desktop, "changes that the recovered drive lacks")
 	b.awaitRecovery(b.desktop, true, func(r admin.Recovery) bool {
 		return strings.Contains(r.Refused, "recovered already")
 	})
@@ -206,7 +209,7 @@ func (b *bereaved) newerChanges() {
 }
 
 // anotherHistory sets the server back, so that the desktop only seems to be behind.
-func (b *bereaved) anotherHistory() {
+func (b *recoveryFixture) anotherHistory() {
 	b.laptop.Stop()
 	earlier := b.server.Backup()
 	b.saved.save(b.desktop, 100)
@@ -223,13 +226,13 @@ func (b *bereaved) anotherHistory() {
 	b.recoverOn(b.laptop)
 	b.desktop.Start()
 
-	b.mustWait(b.desktop, "changes that the recovered drive lacks")
+	b.requireRejoinBlocked(b.desktop, "changes that the recovered drive lacks")
 	if r := b.rejoin(b.desktop, "", false); r.Entries > 0 {
 		b.Failf("its log is longer: %+v", r)
 	}
 }
 
-func (b *bereaved) unsentBytes() {
+func (b *recoveryFixture) unsentBytes() {
 	waited := false
 	err := b.desktop.Use(func(d Mount) error {
 		return d.Create("/open", func(f File) error {
@@ -237,7 +240,7 @@ func (b *bereaved) unsentBytes() {
 			b.Must(f.WriteAt([]byte("only in memory"), 0))
 			b.CutPower(b.server)
 			b.recoverOn(b.laptop)
-			b.mustWait(b.desktop, "not sent yet")
+			b.requireRejoinBlocked(b.desktop, "not sent yet")
 			if r := b.rejoin(b.desktop, "", false); !slices.Equal(r.Open, []string{"/open"}) {
 				b.Failf("the preview names %q", r.Open)
 			}
@@ -250,36 +253,36 @@ func (b *bereaved) unsentBytes() {
 	}
 }
 
-func (b *bereaved) sealedJournal() {
+func (b *recoveryFixture) sealedJournal() {
 	b.Must(b.desktop.Use(func(d Mount) error {
 		b.Must(errors.Join(d.Mkdir("/new"), d.SaveFile("/new/first", []byte("sent"))))
 		b.desktop.Move(1)
 		return d.Create("/new/second", func(f File) error { return f.WriteAt([]byte("unsent"), 0) })
 	}))
 
-	b.recoverAtNight()
+	b.recoverWhileDesktopIsOff()
 	b.desktop.Move(0)
 	b.desktop.Start()
-	b.mustWait(b.desktop, "not sent yet")
+	b.requireRejoinBlocked(b.desktop, "not sent yet")
 }
 
 // noAdmin cuts the desktop's power, so that only its log may know the laptop's role.
-func (b *bereaved) noAdmin() {
+func (b *recoveryFixture) noAdmin() {
 	b.desktop.Stop()
 	b.desktop.Start()
 	b.awaitHealth()
 
-	ask(b.server, func(ctx context.Context, n *node.Node) (admin.PeerRole, error) {
+	mustCtl(b.server, func(ctx context.Context, n *node.Node) (admin.PeerRole, error) {
 		return n.SetRole(ctx, admin.PeerRole{Peer: b.laptop.Name, Role: "user"})
 	})
 	b.recoverAsUser(b.laptop)
 }
 
-func (b *bereaved) neverAnAdmin() {
+func (b *recoveryFixture) neverAnAdmin() {
 	b.laptop.Stop()
 
-	guest := b.Build(Hardware{Link: server.Link}, b.server)
-	guest.token = ask(b.server, func(ctx context.Context, n *node.Node) (string, error) {
+	guest := b.Build(Hardware{Link: serverHardware.Link}, b.server)
+	guest.token = mustCtl(b.server, func(ctx context.Context, n *node.Node) (string, error) {
 		t, err := n.CreateToken(ctx, admin.TokenAsk{Uses: 1, Role: "user"})
 		return t.Text, err
 	})
@@ -290,7 +293,7 @@ func (b *bereaved) neverAnAdmin() {
 	b.recoverAsUser(guest)
 }
 
-func (b *bereaved) recoverAsUser(m *Machine) {
+func (b *recoveryFixture) recoverAsUser(m *Machine) {
 	b.saved.save(b.server, 100, 100)
 	b.CutPower(b.desktop)
 	b.saved.save(b.server, 100)
@@ -299,11 +302,11 @@ func (b *bereaved) recoverAsUser(m *Machine) {
 	b.CutPower(b.server)
 	b.recoverOn(m)
 	b.desktop.Start()
-	b.mustDoubt(b.desktop, "admin")
+	b.requireRejoinDoubted(b.desktop, "admin")
 }
 
-func (b *bereaved) givenUpByName() {
-	b.recoverAtNight()
+func (b *recoveryFixture) givenUpByName() {
+	b.recoverWhileDesktopIsOff()
 	time.Sleep(30 * time.Second)
 	if next := fault.NextStep(b.removeServer(b.desktop.Name)); !strings.Contains(next, "--force-lost") {
 		b.Failf("the advice is %q", next)
@@ -311,22 +314,22 @@ func (b *bereaved) givenUpByName() {
 	b.laptop.Stop()
 	b.laptop.Start()
 	b.desktop.Start()
-	b.mustWait(b.desktop, "it was given up")
+	b.requireRejoinBlocked(b.desktop, "it was given up")
 }
 
-func (b *bereaved) serverIsBack() {
-	b.recoverAtNight()
+func (b *recoveryFixture) serverIsBack() {
+	b.recoverWhileDesktopIsOff()
 	b.server.Start()
-	b.mustWait(b.server, "it was given up")
+	b.requireRejoinBlocked(b.server, "it was given up")
 	b.desktop.Start()
-	b.mustDoubt(b.desktop, "still runs")
+	b.requireRejoinDoubted(b.desktop, "still runs")
 	b.rejoin(b.server, "", true)
 	b.awaitFiles()
 }
 
 // undoneByHand follows cluster/recovery/DESIGN.md.
-func (b *bereaved) undoneByHand() {
-	b.recoverAtNight()
+func (b *recoveryFixture) undoneByHand() {
+	b.recoverWhileDesktopIsOff()
 	b.desktop.Start()
 	b.awaitFiles()
 
@@ -345,26 +348,26 @@ func (b *bereaved) undoneByHand() {
 	b.desktop.Restore(disks)
 	b.desktop.RemoveAside()
 	b.desktop.Start()
-	b.mustDoubt(b.desktop, "undone")
+	b.requireRejoinDoubted(b.desktop, "undone")
 }
 
-func (b *bereaved) undoneByARejoin() {
+func (b *recoveryFixture) undoneByARejoin() {
 	b.saved.save(b.laptop, 100)
 	b.server.Move(1)
 	b.recoverOn(b.laptop)
 	b.awaitFiles()
 
 	b.server.Move(0)
-	b.mustWait(b.server, "it was given up")
+	b.requireRejoinBlocked(b.server, "it was given up")
 	if r := b.rejoin(b.desktop, "0", true); !slices.Equal(r.Followers, []string{b.laptop.Name}) {
 		b.Failf("it waits for %q", r.Followers)
 	}
 
-	b.mustDoubt(b.desktop, "undone")
+	b.requireRejoinDoubted(b.desktop, "undone")
 	if s, err := b.desktop.Status(); err != nil || !strings.Contains(s.Self.Reason, "--epoch 0") {
 		b.Failf("its status says %q, %v", s.Self.Reason, err)
 	}
 
 	b.rejoin(b.laptop, "", true)
-	b.Await("the old drive works", func() error { return readBack(b.desktop, b.saved.soFar()) })
+	b.Await("the old drive works", func() error { return checkFilesReadable(b.desktop, b.saved.list()) })
 }

@@ -33,7 +33,7 @@ type savedFile struct {
 func (s *savedFiles) save(m *Machine, sizes ...int) {
 	for _, size := range sizes {
 		n := s.names.Add(1)
-		f := savedFile{fmt.Sprint("/saved", n), newDice(n).bytes(size)}
+		f := savedFile{fmt.Sprint("/saved", n), newRandomSource(n).bytes(size)}
 		m.home.Must(m.Use(func(d Mount) error { return d.SaveFile(f.path, f.data) }))
 		s.mu.Lock()
 		s.all = append(s.all, f)
@@ -41,13 +41,13 @@ func (s *savedFiles) save(m *Machine, sizes ...int) {
 	}
 }
 
-func (s *savedFiles) soFar() []savedFile {
+func (s *savedFiles) list() []savedFile {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.all)
 }
 
-func readBack(m *Machine, files []savedFile) error {
+func checkFilesReadable(m *Machine, files []savedFile) error {
 	return m.Use(func(d Mount) error {
 		for _, f := range files {
 			if got, err := d.ReadFile(f.path); err != nil || !bytes.Equal(got, f.data) {
@@ -58,22 +58,22 @@ func readBack(m *Machine, files []savedFile) error {
 	})
 }
 
-// moment has the disks that a blackout would have left, and the files that must be on them.
-type moment struct {
+// powerCutPoint has the disks that a blackout would have left, and the files that must be on them.
+type powerCutPoint struct {
 	name  string
 	disks []DiskImage
 	saved []savedFile
 }
 
-// moments plays a story, and returns the moments before each sync and at the end. Those in between add nothing: with
-// some luck, the next one leaves the same disks.
-func moments(h *Home, saved *savedFiles, lucks func() []float64, story func()) (all []moment) {
+// recordPowerCutPoints plays a story, and returns the moments before each sync and at the end. Those in between add
+// nothing: with some luck, the next one leaves the same disks.
+func recordPowerCutPoints(h *Home, saved *savedFiles, lucks func() []float64, action func()) (all []powerCutPoint) {
 	var mu sync.Mutex // holds the syncs of the other machines
 	note := func(name string, lucks func() []float64) {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, luck := range lucks() {
-			at := moment{name: fmt.Sprintf("%s, with a luck of %v", name, luck), saved: saved.soFar()}
+			at := powerCutPoint{name: fmt.Sprintf("%s, with a luck of %v", name, luck), saved: saved.list()}
 			for _, m := range h.machines {
 				at.disks = append(at.disks, m.AfterPowerCut(luck))
 			}
@@ -89,33 +89,33 @@ func moments(h *Home, saved *savedFiles, lucks func() []float64, story func()) (
 		})()
 	}
 
-	story()
-	note("at the end", everyMoment)
+	action()
+	note("at the end", everyCutPoint)
 	return
 }
 
-// everyMoment returns the lucks with which a moment of a short story is tried.
-func everyMoment() []float64 { return []float64{0, 0.5, 0.9, 1}[:testenv.ByTier(1, 1, 4)] }
+// everyCutPoint returns the lucks with which a moment of a short story is tried.
+func everyCutPoint() []float64 { return []float64{0, 0.5, 0.9, 1}[:testenv.ByTier(1, 1, 4)] }
 
-// someMoments is everyMoment for a long story. Only a long run tries all its moments.
-func someMoments(t *testing.T) func() []float64 {
-	d := newDice(testenv.Seed(t))
+// someCutPoints is everyCutPoint for a long story. Only a long run tries all its moments.
+func someCutPoints(t *testing.T) func() []float64 {
+	d := newRandomSource(testenv.Seed(t))
 	return func() []float64 {
 		if !d.oneIn(testenv.ByTier(5, 5, 1)) {
 			return nil
 		}
-		return []float64{d.luck()}
+		return []float64{d.survivalChance()}
 	}
 }
 
-// cutDuringStory starts the machines from each moment of a story. They must become healthy, with all saved files.
-func cutDuringStory(h *Home, saved *savedFiles, lucks func() []float64, story func()) {
+// cutPowerAtEachSync starts the machines from each moment of a story. They must become healthy, with all saved files.
+func cutPowerAtEachSync(h *Home, saved *savedFiles, lucks func() []float64, action func()) {
 	tokens := map[*Machine]string{}
 	for _, m := range h.machines {
 		tokens[m] = m.token
 	}
 
-	for i, at := range moments(h, saved, lucks, story) {
+	for i, at := range recordPowerCutPoints(h, saved, lucks, action) {
 		h.Logf("======== moment %d: the power fails %s", i, at.name)
 		for _, m := range slices.Backward(h.machines) {
 			m.halt()
@@ -130,7 +130,7 @@ func cutDuringStory(h *Home, saved *savedFiles, lucks func() []float64, story fu
 			h.Await(m.Name+" serves", m.Ready)
 		}
 		for _, m := range h.machines {
-			h.Must(readBack(m, at.saved))
+			h.Must(checkFilesReadable(m, at.saved))
 			m.RemoveAside()
 		}
 		awaitAllHealthy(h)
@@ -138,14 +138,14 @@ func cutDuringStory(h *Home, saved *savedFiles, lucks func() []float64, story fu
 }
 
 // Sizes of files whose bytes are in their op, in the log for a while, and in the stores at once.
-var eachWay = []int{100, 10 * kiB, 100 * kiB}
+var sizesOfEachStoragePath = []int{100, 10 * kiB, 100 * kiB}
 
 func TestPowerCutWhileFilesAreSaved(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
-		m := h.Add(server, nil)
+		m := h.Add(serverHardware, nil)
 		saved := new(savedFiles)
-		cutDuringStory(h, saved, everyMoment, func() {
+		cutPowerAtEachSync(h, saved, everyCutPoint, func() {
 			saved.save(m, 100*kiB, 10*kiB)
 			time.Sleep(3 * time.Second)
 		})
@@ -155,21 +155,21 @@ func TestPowerCutWhileFilesAreSaved(t *testing.T) {
 func TestPowerCutWhileADiskIsRemoved(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
-		m := h.Add(Hardware{Capacity: roomy, Disk: 1 << 30}, nil)
+		m := h.Add(Hardware{Capacity: roomyCapacity, Disk: 1 << 30}, nil)
 		saved := new(savedFiles)
 		for mustStatus(m).Self.Disks[1].StoredBytes == 0 {
 			saved.save(m, 100*kiB)
 		}
-		cutDuringStory(h, saved, everyMoment, m.RemoveDisk)
+		cutPowerAtEachSync(h, saved, everyCutPoint, m.RemoveDisk)
 	})
 }
 
 func TestPowerCutWhileADriveIsCreated(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
-		m := h.Build(shelf, nil)
+		m := h.Build(extraDiskServer, nil)
 		saved := new(savedFiles)
-		cutDuringStory(h, saved, someMoments(t), func() {
+		cutPowerAtEachSync(h, saved, someCutPoints(t), func() {
 			m.Start()
 			h.Await("it serves", m.Ready)
 			saved.save(m, 100*kiB)
@@ -180,10 +180,10 @@ func TestPowerCutWhileADriveIsCreated(t *testing.T) {
 func TestPowerCutDuringARestart(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
-		m := h.Add(shelf, nil)
+		m := h.Add(extraDiskServer, nil)
 		saved := new(savedFiles)
-		saved.save(m, eachWay...)
-		cutDuringStory(h, saved, someMoments(t), func() {
+		saved.save(m, sizesOfEachStoragePath...)
+		cutPowerAtEachSync(h, saved, someCutPoints(t), func() {
 			m.Stop()
 			m.Start()
 			h.Await("it serves", m.Ready)
@@ -194,11 +194,11 @@ func TestPowerCutDuringARestart(t *testing.T) {
 func TestPowerCutWhileAMachineJoins(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
-		a := h.Add(server, nil)
+		a := h.Add(serverHardware, nil)
 		saved := new(savedFiles)
-		saved.save(a, eachWay...)
-		b := h.Build(server, a)
-		cutDuringStory(h, saved, someMoments(t), func() {
+		saved.save(a, sizesOfEachStoragePath...)
+		b := h.Build(serverHardware, a)
+		cutPowerAtEachSync(h, saved, someCutPoints(t), func() {
 			b.Start()
 			h.Await("it serves", b.Ready)
 			saved.save(b, 100*kiB)
@@ -210,21 +210,21 @@ func TestPowerCutWhileAMachineJoins(t *testing.T) {
 func TestPowerCutAfterALeave(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
-		a := h.Add(server, nil)
+		a := h.Add(serverHardware, nil)
 		saved := new(savedFiles)
 		h.Must(a.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.SetLayout(ctx, "/", "copies=1")
 			return err
 		}))
 
-		saved.save(a, eachWay...)
-		b := h.Add(server, a)
+		saved.save(a, sizesOfEachStoragePath...)
+		b := h.Add(serverHardware, a)
 		h.Must(a.Ctl(func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) }))
 
 		h.CutPower(a, b)
 		b.Start()
 		h.Await("it serves", b.Ready)
-		h.Must(readBack(b, saved.soFar()))
+		h.Must(checkFilesReadable(b, saved.list()))
 	})
 }
 
@@ -242,7 +242,7 @@ func TestPowerCutAfterAPromise(t *testing.T) {
 			}))
 		},
 		"wait durable": func(m *Machine, path string) {
-			for end := time.Now().Add(time.Minute); !durable(m, path); time.Sleep(10 * time.Millisecond) {
+			for end := time.Now().Add(time.Minute); !isDurable(m, path); time.Sleep(10 * time.Millisecond) {
 				if time.Now().After(end) {
 					m.home.Failf("%s does not become durable", path)
 				}
@@ -251,9 +251,9 @@ func TestPowerCutAfterAPromise(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			Run(t, func(h *Home) {
-				a := h.Add(shelf, nil)
-				laptop := h.Add(Hardware{Link: server.Link}, a)
-				f := savedFile{"/closed", newDice(1).bytes(100 * kiB)}
+				a := h.Add(extraDiskServer, nil)
+				laptop := h.Add(Hardware{Link: serverHardware.Link}, a)
+				f := savedFile{"/closed", newRandomSource(1).bytes(100 * kiB)}
 				awaitAllHealthy(h)
 
 				end := a.FurtherDisk().Slow(3 * time.Second) // or a regular sync could come first
@@ -266,7 +266,7 @@ func TestPowerCutAfterAPromise(t *testing.T) {
 				h.CutPower(laptop, a)
 				a.Start()
 				h.Await("it serves", a.Ready)
-				h.Must(readBack(a, []savedFile{f}))
+				h.Must(checkFilesReadable(a, []savedFile{f}))
 			})
 		})
 	}
@@ -276,16 +276,16 @@ func TestPowerCutAfterAPromise(t *testing.T) {
 func TestPowerCutAfterARecovery(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
-		a := h.Add(server, nil)
+		a := h.Add(serverHardware, nil)
 		saved := new(savedFiles)
-		b := h.Add(server, a)
-		saved.save(a, eachWay...)
+		b := h.Add(serverHardware, a)
+		saved.save(a, sizesOfEachStoragePath...)
 		awaitAllHealthy(h)
 
 		a.Stop()
-		s := &story{Home: h, members: []*Machine{b}}
+		s := &scenario{Home: h, members: []*Machine{b}}
 		s.recoverFrom(s.members)
-		saved.save(b, eachWay...)
+		saved.save(b, sizesOfEachStoragePath...)
 
 		h.CutPower(b)
 		a.Start()
@@ -299,7 +299,7 @@ func TestPowerCutAfterARecovery(t *testing.T) {
 		})
 
 		slices.Reverse(h.machines) // the voter starts first
-		cutDuringStory(h, saved, someMoments(t), func() {
+		cutPowerAtEachSync(h, saved, someCutPoints(t), func() {
 			time.Sleep(2 * time.Second)
 			h.Await("it serves", a.Ready)
 			saved.save(a, 100*kiB)

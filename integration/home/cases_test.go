@@ -16,12 +16,12 @@ import (
 
 // These tests tell one fixed story each.
 
-var server = Hardware{Capacity: 1 << 30, Link: memnet.Link{Rate: 100e6, Delay: time.Millisecond}}
+var serverHardware = Hardware{Capacity: 1 << 30, Link: memnet.Link{Rate: 100e6, Delay: time.Millisecond}}
 
 func TestFileOutlivesCrash(t *testing.T) {
 	Run(t, func(h *Home) {
-		a := h.Add(server, nil)
-		b := h.Add(server, a)
+		a := h.Add(serverHardware, nil)
+		b := h.Add(serverHardware, a)
 		letter := bytes.Repeat([]byte("dear all "), 50_000)
 		h.Must(a.Use(func(d Mount) error { return d.SaveFile("/letter", letter) }))
 
@@ -50,8 +50,8 @@ func TestStopJustAfterLossOfVoter(t *testing.T) {
 
 func stopJustAfterLossOfVoter(t *testing.T, whenCutOff string) {
 	Run(t, func(h *Home) {
-		voter := h.Add(server, nil)
-		other := h.Add(server, voter)
+		voter := h.Add(serverHardware, nil)
+		other := h.Add(serverHardware, voter)
 		other.Stop()
 		other.Configure = func(c *node.Config) { c.WhenCutOff = whenCutOff }
 		other.Start()
@@ -85,8 +85,8 @@ func TestStopJustAfterStopOfVoter(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			Run(t, func(h *Home) {
-				voter := h.Add(server, nil)
-				other := h.Add(server, voter)
+				voter := h.Add(serverHardware, nil)
+				other := h.Add(serverHardware, voter)
 				h.Must(voter.Use(func(d Mount) error { return d.SaveFile("/letter", []byte("dear all")) }))
 				h.Must(other.Use(last))
 
@@ -105,8 +105,8 @@ func TestStopJustAfterStopOfVoter(t *testing.T) {
 // A change returns once the other mounts have dropped their caches. Their peers may apply it later.
 func TestCommandFindsNewDirectoryOfAnotherPeer(t *testing.T) {
 	Run(t, func(h *Home) {
-		a := h.Add(server, nil)
-		others := []*Machine{h.Add(server, a), h.Add(server, a)}
+		a := h.Add(serverHardware, nil)
+		others := []*Machine{h.Add(serverHardware, a), h.Add(serverHardware, a)}
 		h.Await("the drive is healthy", a.Healthy)
 		for i := range 40 {
 			dir := fmt.Sprint("/", i)

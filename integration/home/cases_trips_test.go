@@ -19,30 +19,30 @@ import (
 	"dfs/net/testenv"
 )
 
-const laptopTrip = 40 * time.Millisecond
+const laptopRoundTrip = 40 * time.Millisecond
 
-// oneVote is two servers with one vote, and a distant laptop that stores nothing.
-type oneVote struct {
-	*story
+// oneVoterFixture is two servers with one vote, and a distant laptop that stores nothing.
+type oneVoterFixture struct {
+	*scenario
 	voter, second, laptop *Machine
 	saved                 savedFiles
 }
 
-func runOneVote(t *testing.T, play func(*oneVote)) {
+func runWithOneVoter(t *testing.T, play func(*oneVoterFixture)) {
 	Run(t, func(h *Home) {
-		w := Hardware{Capacity: server.Capacity, Link: memnet.Link{Delay: 50 * time.Microsecond}}
-		c := &oneVote{voter: h.Add(w, nil)}
+		w := Hardware{Capacity: serverHardware.Capacity, Link: memnet.Link{Delay: 50 * time.Microsecond}}
+		c := &oneVoterFixture{voter: h.Add(w, nil)}
 		w.Vote = cluster.VoteSpare
 		c.second = h.Add(w, c.voter)
-		c.laptop = h.Add(Hardware{Link: memnet.Link{Delay: laptopTrip / 2}}, c.voter)
-		c.story = &story{Home: h, members: slices.Clone(h.machines)}
+		c.laptop = h.Add(Hardware{Link: memnet.Link{Delay: laptopRoundTrip / 2}}, c.voter)
+		c.scenario = &scenario{Home: h, members: slices.Clone(h.machines)}
 		c.awaitHealth()
 		play(c)
 	})
 }
 
 // restServers lets the mounts of the servers give up their leases, so that no release waits for their logs.
-func (c *oneVote) restServers() {
+func (c *oneVoterFixture) restServers() {
 	for _, m := range []*Machine{c.voter, c.second} {
 		m.Configure = func(cfg *node.Config) { cfg.RestAfter = time.Second }
 		m.Stop()
@@ -54,14 +54,14 @@ func (c *oneVote) restServers() {
 
 // checkTrips repeats a step. The clock is fake, so its time counts round trips. The count is a little low, because
 // bytes join those that are already in transit.
-func (c *oneVote) checkTrips(what string, most float64, step func() error) {
+func (c *oneVoterFixture) checkTrips(what string, most float64, step func() error) {
 	const times = 30
 	c.Must(step())
 	began := time.Now()
 	for range times {
 		c.Must(step())
 	}
-	trips := float64(time.Since(began)) / float64(times*laptopTrip)
+	trips := float64(time.Since(began)) / float64(times*laptopRoundTrip)
 	c.t.Logf("%s: %.2f round trips", what, trips)
 	if trips > most {
 		c.t.Errorf("%s may take %v round trips", what, most)
@@ -69,12 +69,12 @@ func (c *oneVote) checkTrips(what string, most float64, step func() error) {
 }
 
 func writeAndSync(f File, size int) error {
-	return cmp.Or(f.WriteAt(newDice(1).bytes(size), 0), f.Sync())
+	return cmp.Or(f.WriteAt(newRandomSource(1).bytes(size), 0), f.Sync())
 }
 
 func TestRoundTripsWithOneVote(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runOneVote(t, func(c *oneVote) {
+	runWithOneVoter(t, func(c *oneVoterFixture) {
 		c.Must(c.voter.Use(saveNote))
 		defer c.voter.SystemDisk().Slow(time.Millisecond)()
 		defer c.second.SystemDisk().Slow(2 * time.Millisecond)()
@@ -99,7 +99,7 @@ func TestRoundTripsWithOneVote(t *testing.T) {
 
 func TestSmallFsyncOfTheOnlyVoterSyncsOnce(t *testing.T) {
 	const times = 50
-	runOneVote(t, func(c *oneVote) {
+	runWithOneVoter(t, func(c *oneVoterFixture) {
 		c.Must(c.voter.Use(saveNote))
 
 		var syncs atomic.Int64
@@ -125,13 +125,13 @@ func TestSmallFsyncOfTheOnlyVoterSyncsOnce(t *testing.T) {
 // The power fails as a small fsync returns, and only one server comes back. It has the slower disk.
 func TestSmallFsyncOutlivesEitherServer(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	for name, roles := range map[string]func(*oneVote) (writer, survivor *Machine){
-		"from laptop to voter":  func(c *oneVote) (_, _ *Machine) { return c.laptop, c.voter },
-		"from laptop to second": func(c *oneVote) (_, _ *Machine) { return c.laptop, c.second },
-		"from voter to second":  func(c *oneVote) (_, _ *Machine) { return c.voter, c.second },
+	for name, roles := range map[string]func(*oneVoterFixture) (writer, survivor *Machine){
+		"from laptop to voter":  func(c *oneVoterFixture) (_, _ *Machine) { return c.laptop, c.voter },
+		"from laptop to second": func(c *oneVoterFixture) (_, _ *Machine) { return c.laptop, c.second },
+		"from voter to second":  func(c *oneVoterFixture) (_, _ *Machine) { return c.voter, c.second },
 	} {
 		t.Run(name, func(t *testing.T) {
-			runOneVote(t, func(c *oneVote) {
+			runWithOneVoter(t, func(c *oneVoterFixture) {
 				writer, survivor := roles(c)
 				c.Must(c.voter.Use(saveNote))
 				c.restServers()
@@ -152,7 +152,7 @@ func TestSmallFsyncOutlivesEitherServer(t *testing.T) {
 				}
 
 				c.Await("it serves", survivor.Ready)
-				c.Must(readBack(survivor, []savedFile{{"/note", newDice(1).bytes(10 * kiB)}}))
+				c.Must(checkFilesReadable(survivor, []savedFile{{"/note", newRandomSource(1).bytes(10 * kiB)}}))
 			})
 		})
 	}
@@ -160,8 +160,8 @@ func TestSmallFsyncOutlivesEitherServer(t *testing.T) {
 
 func TestPowerCutDuringSmallFsyncsWithOneVote(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	runOneVote(t, func(c *oneVote) {
-		cutDuringStory(c.Home, &c.saved, someMoments(t), func() {
+	runWithOneVoter(t, func(c *oneVoterFixture) {
+		cutPowerAtEachSync(c.Home, &c.saved, someCutPoints(t), func() {
 			c.saved.save(c.laptop, 10*kiB)
 			c.saved.save(c.voter, 10*kiB)
 			time.Sleep(2 * time.Second)
@@ -171,10 +171,10 @@ func TestPowerCutDuringSmallFsyncsWithOneVote(t *testing.T) {
 
 func TestSmallFsyncsWhileTheVoteMoves(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	runOneVote(t, func(c *oneVote) {
+	runWithOneVoter(t, func(c *oneVoterFixture) {
 		var stop sync.WaitGroup
 		stop.Go(func() {
-			time.Sleep(10 * laptopTrip)
+			time.Sleep(10 * laptopRoundTrip)
 			c.voter.Stop()
 		})
 		c.saved.save(c.laptop, slices.Repeat([]int{10 * kiB}, 20)...)
@@ -183,7 +183,7 @@ func TestSmallFsyncsWhileTheVoteMoves(t *testing.T) {
 		c.CutPower(c.laptop, c.second)
 		c.second.Start()
 		c.Await("the heir serves", c.second.Ready)
-		c.Must(readBack(c.second, c.saved.soFar()))
+		c.Must(checkFilesReadable(c.second, c.saved.list()))
 	})
 }
 
@@ -195,7 +195,7 @@ func TestLoggedCopyCountsOnlyOnceItHasArrived(t *testing.T) {
 		"no network":   func(m *Machine) func() { m.Move(1); return func() { m.Move(0) } },
 	} {
 		t.Run(name, func(t *testing.T) {
-			runOneVote(t, func(c *oneVote) {
+			runWithOneVoter(t, func(c *oneVoterFixture) {
 				c.Must(c.voter.Use(saveNote))
 				end := trouble(c.second)
 				defer end()
@@ -204,7 +204,7 @@ func TestLoggedCopyCountsOnlyOnceItHasArrived(t *testing.T) {
 					return d.Edit("/note", func(f File) error { return writeAndSync(f, 10*kiB) })
 				}))
 
-				if e := extentsOf(c.voter, "/note")[0]; e.Safe || durable(c.voter, "/note") {
+				if e := extentsOf(c.voter, "/note")[0]; e.Safe || isDurable(c.voter, "/note") {
 					c.Failf("one copy passes for two: %+v", e)
 				}
 				c.Await("status names the risk", func() error {

@@ -16,10 +16,10 @@ import (
 	"dfs/net/testenv"
 )
 
-// stopWithLetter closes /new/letter on a laptop without a network, and stops that laptop.
-func (c *farCase) stopWithLetter(laptop *Machine) (letter []byte) {
+// stopWithUnsentFile closes /new/letter on a laptop without a network, and stops that laptop.
+func (c *homeFixture) stopWithUnsentFile(laptop *Machine) (letter []byte) {
 	c.awaitHealth()
-	letter = c.dice.bytes(200 * kiB)
+	letter = c.rng.bytes(200 * kiB)
 	c.Must(laptop.Use(func(d Mount) error {
 		c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/letter", nil)))
 		laptop.Move(1)
@@ -31,9 +31,9 @@ func (c *farCase) stopWithLetter(laptop *Machine) (letter []byte) {
 
 // The laptop stores the bytes itself, so its journal has only their commit.
 func TestStopCountsBytesOfQueuedCommits(t *testing.T) {
-	runFarCase(t, 1, func(c *farCase) {
-		laptop := c.join(server)
-		letter := c.stopWithLetter(laptop)
+	runWithServers(t, 1, func(c *homeFixture) {
+		laptop := c.join(serverHardware)
+		letter := c.stopWithUnsentFile(laptop)
 		for stop := range 2 {
 			if r := laptop.newest.Load().node.UnsentAtStop(); !r.Sealed || r.Bytes != int64(len(letter)) {
 				c.Failf("stop %d leaves %+v", stop, r)
@@ -48,12 +48,12 @@ func TestStopCountsBytesOfQueuedCommits(t *testing.T) {
 // The bytes of a small fsync travel in their commit, so no store has them when the log refuses it.
 func TestRefusedCommitThatCarriesItsBytes(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runOneVote(t, func(c *oneVote) {
+	runWithOneVoter(t, func(c *oneVoterFixture) {
 		c.Must(c.laptop.Use(func(d Mount) error {
 			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/letter", nil), d.SyncDir("/new")))
 			c.laptop.Move(1)
 			c.Must(d.Mkdir("/new/sub")) // the commit must queue behind it
-			return unless(d.Edit("/new/letter", func(f File) error { return writeAndSync(f, 3*kiB) }) != nil)
+			return errUnless(d.Edit("/new/letter", func(f File) error { return writeAndSync(f, 3*kiB) }) != nil)
 		}))
 
 		c.laptop.Stop()
@@ -67,17 +67,17 @@ func TestRefusedCommitThatCarriesItsBytes(t *testing.T) {
 
 		c.Must(c.voter.Use(func(d Mount) error {
 			got, err := d.ReadFile("/new/letter.conflict-1")
-			return cmp.Or(err, unless(bytes.Equal(got, newDice(1).bytes(3*kiB))))
+			return cmp.Or(err, errUnless(bytes.Equal(got, newRandomSource(1).bytes(3*kiB))))
 		}))
 	})
 }
 
 func TestConflictCopyWithoutRoomKeepsPeerFromLeaving(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 1, func(c *farCase) {
-		laptop := c.join(Hardware{Link: server.Link})
-		c.saved["/new/letter.conflict-1"] = c.stopWithLetter(laptop)
-		c.Must(c.a.Use(func(d Mount) error {
+	runWithServers(t, 1, func(c *homeFixture) {
+		laptop := c.join(Hardware{Link: serverHardware.Link})
+		c.saved["/new/letter.conflict-1"] = c.stopWithUnsentFile(laptop)
+		c.Must(c.first.Use(func(d Mount) error {
 			return d.Edit("/new/letter", func(f File) error { return f.WriteAt([]byte("newer"), 0) })
 		}))
 
@@ -95,13 +95,13 @@ func TestConflictCopyWithoutRoomKeepsPeerFromLeaving(t *testing.T) {
 
 		c.Must(laptop.Ctl(func(ctx context.Context, n *node.Node) error {
 			ok, err := n.Durable(ctx, "/new")
-			return unless(!ok && errors.Is(err, fault.Busy) && strings.Contains(err.Error(), "have room"))
+			return errUnless(!ok && errors.Is(err, fault.Busy) && strings.Contains(err.Error(), "have room"))
 		}))
 
-		c.Must(c.a.Use(func(d Mount) error { return removeBelow(d, "/films") }))
-		emptyTrash(c.a, "/")
+		c.Must(c.first.Use(func(d Mount) error { return removeBelow(d, "/films") }))
+		emptyTrash(c.first, "/")
 		c.awaitHealth()
 		c.Must(laptop.Ctl(leave))
-		c.checkSaved(c.a)
+		c.checkSaved(c.first)
 	})
 }

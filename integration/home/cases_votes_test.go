@@ -15,20 +15,20 @@ import (
 	"dfs/net/testenv"
 )
 
-func serverAndSpare(h *Home) (s *story, holder, spare *Machine) {
-	w := server
+func startServerAndSpare(h *Home) (s *scenario, holder, spare *Machine) {
+	w := serverHardware
 	w.Vote = cluster.VoteSpare
-	holder = h.Add(server, nil)
+	holder = h.Add(serverHardware, nil)
 	spare = h.Add(w, holder)
-	s = &story{Home: h, members: []*Machine{holder, spare}}
+	s = &scenario{Home: h, members: []*Machine{holder, spare}}
 	s.awaitHealth()
 	return s, holder, spare
 }
 
 func saveNote(d Mount) error { return d.SaveFile("/note", []byte("buy milk")) }
 
-// checkWaitsFor checks that m stays cut off, names the voter, and does not urge a recovery.
-func (s *story) checkWaitsFor(m, voter *Machine, wait time.Duration) {
+// checkWaitsForVoter checks that m stays cut off, names the voter, and does not urge a recovery.
+func (s *scenario) checkWaitsForVoter(m, voter *Machine, wait time.Duration) {
 	time.Sleep(wait)
 	st, err := m.Status()
 	s.Must(err)
@@ -41,9 +41,9 @@ func (s *story) checkWaitsFor(m, voter *Machine, wait time.Duration) {
 func TestSilenceMovesNoVote(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
-		s, holder, spare := serverAndSpare(h)
+		s, holder, spare := startServerAndSpare(h)
 		holder.Crash()
-		s.checkWaitsFor(spare, holder, 6*time.Minute)
+		s.checkWaitsForVoter(spare, holder, 6*time.Minute)
 		holder.Start()
 		s.awaitHealth()
 
@@ -51,13 +51,13 @@ func TestSilenceMovesNoVote(t *testing.T) {
 		holder.Stop()
 		holder.Start()
 		h.Await("the holder serves alone", holder.Ready)
-		s.checkWaitsFor(spare, holder, noticedWithin)
+		s.checkWaitsForVoter(spare, holder, noticedWithin)
 	})
 }
 
 func TestVoteMovesBeforeSleep(t *testing.T) {
 	Run(t, func(h *Home) {
-		s, holder, spare := serverAndSpare(h)
+		s, holder, spare := startServerAndSpare(h)
 		began := time.Now()
 		wake := holder.Sleep(true, 0)
 		if took := time.Since(began); took >= stage.CheckInterval {
@@ -67,11 +67,11 @@ func TestVoteMovesBeforeSleep(t *testing.T) {
 
 		spare.Stop()
 		wake()
-		s.checkWaitsFor(holder, spare, 2*time.Minute)
+		s.checkWaitsForVoter(holder, spare, 2*time.Minute)
 
 		spare.Start()
 		s.awaitHealth()
-		if !s.votesAlone(holder) {
+		if !s.isOnlyVoter(holder) {
 			h.Failf("the vote has not gone back")
 		}
 	})
@@ -81,22 +81,22 @@ func TestVoteMovesBeforeSleep(t *testing.T) {
 func TestVoteStaysWhereTheServerFindsIt(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
-		s, holder, spare := serverAndSpare(h)
+		s, holder, spare := startServerAndSpare(h)
 		holder.Stop()
-		stranger := h.Add(server, spare)
+		stranger := h.Add(serverHardware, spare)
 		s.members = append(s.members, stranger)
 
 		spare.Crash() // it forgets how far the server's log goes
 		spare.Start()
 		time.Sleep(noticedWithin)
-		if st, _ := stranger.Status(); !s.votesAlone(spare) || !strings.Contains(st.Cluster.VoteAdvice, holder.Name) {
-			h.Failf("the spare votes: %v; advice: %q", s.votesAlone(spare), st.Cluster.VoteAdvice)
+		if st, _ := stranger.Status(); !s.isOnlyVoter(spare) || !strings.Contains(st.Cluster.VoteAdvice, holder.Name) {
+			h.Failf("the spare votes: %v; advice: %q", s.isOnlyVoter(spare), st.Cluster.VoteAdvice)
 		}
 
 		spare.Stop()
 		stranger.Stop()
 		holder.Start()
-		s.checkWaitsFor(holder, spare, noticedWithin)
+		s.checkWaitsForVoter(holder, spare, noticedWithin)
 
 		spare.Start()
 		h.Await("the machine that the server has named is enough", holder.Ready)
@@ -115,7 +115,7 @@ func TestVoteStaysWhereTheServerFindsIt(t *testing.T) {
 func TestBothStopAtOnce(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
-		s, holder, spare := serverAndSpare(h)
+		s, holder, spare := startServerAndSpare(h)
 		for pause := time.Duration(0); pause < 600*time.Millisecond; pause += 61 * time.Millisecond {
 			var both sync.WaitGroup
 			both.Go(holder.Stop)
@@ -141,7 +141,7 @@ func TestBothStopAtOnce(t *testing.T) {
 func TestRottenLogBesideSpare(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
-		s, holder, spare := serverAndSpare(h)
+		s, holder, spare := startServerAndSpare(h)
 		spare.Stop()
 		h.Must(holder.Use(saveNote))
 		holder.Stop()
@@ -168,9 +168,9 @@ func TestRottenLogBesideSpare(t *testing.T) {
 // Only the witness has the last entry, so it wins the election.
 func TestWitnessPassesLeadershipOn(t *testing.T) {
 	Run(t, func(h *Home) {
-		a := h.Add(server, nil)
-		b := h.Add(server, a)
-		witness := h.Add(Hardware{Link: server.Link, Vote: cluster.VoteYes}, a)
+		a := h.Add(serverHardware, nil)
+		b := h.Add(serverHardware, a)
+		witness := h.Add(Hardware{Link: serverHardware.Link, Vote: cluster.VoteYes}, a)
 		h.Await("all vote", witness.Healthy)
 
 		b.Crash()
@@ -179,7 +179,7 @@ func TestWitnessPassesLeadershipOn(t *testing.T) {
 		b.Start()
 		h.Await("the server leads", func() error {
 			st, err := b.Status()
-			return unless(err == nil && st.Cluster.Leader == st.Self.ID)
+			return errUnless(err == nil && st.Cluster.Leader == st.Self.ID)
 		})
 	})
 }

@@ -14,8 +14,9 @@ import (
 	"dfs/net/testenv"
 )
 
-// vouchers are the calls after which a program counts on the bytes of dir/new. Each returns where they must be then.
-var vouchers = map[string]func(d Mount, dir string) (path string, err error){
+// durabilityCalls are the calls after which a program counts on the bytes of dir/new. Each returns where they must be
+// then.
+var durabilityCalls = map[string]func(d Mount, dir string) (path string, err error){
 	"fsync":  func(d Mount, dir string) (string, error) { return dir + "/new", d.Edit(dir+"/new", File.Sync) },
 	"rename": func(d Mount, dir string) (string, error) { return dir + "/doc", d.Rename(dir+"/new", dir+"/doc", 0) },
 	"exchange": func(d Mount, dir string) (string, error) {
@@ -41,20 +42,20 @@ func TestCallsAroundAPowerCutFailOrKeepTheirBytes(t *testing.T) {
 			t.Run(who+" "+moment, func(t *testing.T) {
 				testenv.NeedAll(t, "cuts the power six times")
 				Run(t, func(h *Home) {
-					a, b := serversOnOneFuse(h)
+					a, b := startTwoServers(h)
 					writer := h.Add(Hardware{}, a)
 					caller := writer
 					if who == "other" {
 						caller = h.Add(Hardware{}, a)
 					}
 
-					for name, call := range vouchers {
+					for name, call := range durabilityCalls {
 						h.Logf("%s", name)
 						dir := "/" + name
 						h.Must(a.Use(func(d Mount) error {
 							return cmp.Or(d.Mkdir(dir), d.SaveFile(dir+"/doc", oldBytes(kiB)))
 						}))
-						h.Must(writer.Use(func(d Mount) error { return d.Create(dir+"/new", writes(0, size)) }))
+						h.Must(writer.Use(func(d Mount) error { return d.Create(dir+"/new", writeNewBytes(0, size)) }))
 
 						var path string
 						var err error
@@ -89,7 +90,7 @@ func aroundPowerCut(moment string, servers []*Machine, call func()) {
 	}
 
 	time.Sleep(10 * time.Second)
-	powerReturns(h, servers...)
+	startAndAwaitReady(h, servers...)
 	during.Wait()
 	for _, m := range h.machines {
 		h.Await(m.Name+" is back", func() error { return cmp.Or(m.Ready(), m.Healthy()) })

@@ -17,9 +17,9 @@ import (
 func TestWitnessStoresTwoCopiesAfterBothServersReturn(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
-		a := h.Add(server, nil)
-		b := h.Add(server, a)
-		witness := h.Add(Hardware{Link: server.Link, Vote: cluster.VoteYes}, a)
+		a := h.Add(serverHardware, nil)
+		b := h.Add(serverHardware, a)
+		witness := h.Add(Hardware{Link: serverHardware.Link, Vote: cluster.VoteYes}, a)
 		h.Await("the drive is healthy", witness.Healthy)
 
 		letter := make([]byte, 100_000)

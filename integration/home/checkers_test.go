@@ -17,31 +17,31 @@ import (
 
 // checkers run after each event, when all machines say that the drive is healthy and durable. The functions below them
 // in this file run at other moments.
-var checkers = []func(*story){
-	(*story).checkFilesStay,
-	(*story).checkMountsAgree,
-	(*story).checkAllHasItsCopies,
-	(*story).checkFarHasAll,
-	(*story).checkLocksExclude,
-	(*story).checkTrashLasts,
-	(*story).checkSnapshotsLast,
-	(*story).checkFoldersSync,
+var checkers = []func(*scenario){
+	(*scenario).checkFilesMatchModel,
+	(*scenario).checkMountsAgree,
+	(*scenario).checkReplicaCounts,
+	(*scenario).checkFarPeerHasAllData,
+	(*scenario).checkLocksExclude,
+	(*scenario).checkTrashLasts,
+	(*scenario).checkSnapshotsLast,
+	(*scenario).checkFoldersSync,
 }
 
-// checkFilesStay: every change that has succeeded is there. Where the outcome was open, the model learns it.
-func (s *story) checkFilesStay() {
-	m := s.fastest()
+// checkFilesMatchModel: every change that has succeeded is there. Where the outcome was open, the model learns it.
+func (s *scenario) checkFilesMatchModel() {
+	m := s.fastestServer()
 	for _, f := range s.folders() {
-		seen, err := read(m, f.path)
+		seen, err := readDirFiles(m, f.path)
 		s.Must(err)
-		err = f.mayEndAs(seen)
+		err = f.checkFinalState(seen)
 		if f.unsure {
 			f.files = seen
 		}
-		if f.crossed {
+		if f.unordered {
 			s.takeFsyncErrors(f)
 		}
-		f.synced()
+		f.markSynced()
 		if err != nil {
 			s.Failf("files do not stay: %s on %s: %v", f.path, m, err)
 		}
@@ -49,18 +49,18 @@ func (s *story) checkFilesStay() {
 }
 
 // takeFsyncErrors syncs each file once on each machine. That fails where late bytes have gone into a conflict copy.
-func (s *story) takeFsyncErrors(f *folder) {
+func (s *scenario) takeFsyncErrors(f *folderModel) {
 	for _, m := range s.members {
 		for _, name := range f.files.names() {
-			if err := m.Use(func(d Mount) error { return d.Open(f.at(name), File.Sync) }); err != nil {
-				s.Logf("    %s: %s: %v", m, f.at(name), err)
+			if err := m.Use(func(d Mount) error { return d.Open(f.pathOf(name), File.Sync) }); err != nil {
+				s.Logf("    %s: %s: %v", m, f.pathOf(name), err)
 			}
 		}
 	}
 }
 
 // checkMountsAgree: all mounts show the same names, inodes and attributes.
-func (s *story) checkMountsAgree() {
+func (s *scenario) checkMountsAgree() {
 	for _, f := range s.folders() {
 		if f.files == nil {
 			continue
@@ -75,15 +75,15 @@ func (s *story) checkMountsAgree() {
 	}
 }
 
-// checkAllHasItsCopies: "healthy" and "durable" are true, because the stores have each extent often enough.
-func (s *story) checkAllHasItsCopies() {
+// checkReplicaCounts: "healthy" and "durable" are true, because the stores have each extent often enough.
+func (s *scenario) checkReplicaCounts() {
 	for _, f := range s.folders() {
 		for name := range f.files {
-			for _, e := range extentsOf(s.fastest(), f.at(name)) {
+			for _, e := range extentsOf(s.fastestServer(), f.pathOf(name)) {
 				good := slices.DeleteFunc(slices.Clone(e.Replicas),
 					func(r admin.Replica) bool { return r.State != "ok" })
-				if len(e.Replicas) > 0 && len(good) < s.copies() {
-					s.Failf("the drive is called healthy and durable, but %s has %+v", f.at(name), e)
+				if len(e.Replicas) > 0 && len(good) < s.promisedCopies() {
+					s.Failf("the drive is called healthy and durable, but %s has %+v", f.pathOf(name), e)
 				}
 			}
 		}
@@ -91,8 +91,8 @@ func (s *story) checkAllHasItsCopies() {
 }
 
 // checkLocksExclude: no count was lost, as it would be if two people had held the lock.
-func (s *story) checkLocksExclude() {
-	s.Must(s.fastest().Use(func(d Mount) error {
+func (s *scenario) checkLocksExclude() {
+	s.Must(s.fastestServer().Use(func(d Mount) error {
 		st, err := d.Stat(counterPath)
 		if want := s.counter.synced.Swap(st.Size); err == nil && st.Size < want {
 			return fmt.Errorf("locks do not exclude: the counter is %d after %d counts", st.Size, want)
@@ -103,12 +103,12 @@ func (s *story) checkLocksExclude() {
 
 // checkTrashLasts: removed files are found by their paths until they expire. People restore some, which checks their
 // bytes. The list of the whole drive may show a file that was moved aside as a version of its successor.
-func (s *story) checkTrashLasts() {
+func (s *scenario) checkTrashLasts() {
 	all := s.trashAt("/")
 	for _, f := range s.folders() {
 		f.expireTrash()
 		for _, t := range f.trash {
-			path := f.at(t.name)
+			path := f.pathOf(t.name)
 			found := s.trashAt(path)
 			i := slices.IndexFunc(found, func(e admin.TrashEntry) bool { return e.Path == path })
 			if i < 0 {
@@ -125,18 +125,18 @@ func (s *story) checkTrashLasts() {
 	}
 }
 
-func (s *story) trashAt(path string) []admin.TrashEntry {
-	return ask(s.fastest(), func(ctx context.Context, n *node.Node) (admin.TrashList, error) {
+func (s *scenario) trashAt(path string) []admin.TrashEntry {
+	return mustCtl(s.fastestServer(), func(ctx context.Context, n *node.Node) (admin.TrashList, error) {
 		return n.ListTrash(ctx, admin.TrashAsk{Path: admin.Path(path)})
 	}).Entries
 }
 
 // checkSnapshotsLast: snapshots keep their contents, and scheduled ones stay.
-func (s *story) checkSnapshotsLast() {
+func (s *scenario) checkSnapshotsLast() {
 	for _, f := range s.folders() {
 		for name, want := range f.snapshots {
-			seen, err := read(s.fastest(), f.at(".snapshots/"+name))
-			if err = cmp.Or(err, seen.explainedBy(want)); err != nil {
+			seen, err := readDirFiles(s.fastestServer(), f.pathOf(".snapshots/"+name))
+			if err = cmp.Or(err, seen.checkExplainedBy(want)); err != nil {
 				s.Failf("snapshot %s of %s does not last: %v", name, f.path, err)
 			}
 		}
@@ -158,24 +158,24 @@ func (s *story) checkSnapshotsLast() {
 
 // checkNotStale runs after programs: a mount that answers shows the last change. Only during trouble may it lack
 // changes that were not synced. It returns the error of a mount that does not answer.
-func (s *story) checkNotStale(m *Machine, f *folder) error {
+func (s *scenario) checkNotStale(m *Machine, f *folderModel) error {
 	s.Logf("    %s: read %s", m, f.path)
-	seen, err := read(m, f.path)
-	states := []files{f.files}
-	if !s.certain(f) {
+	seen, err := readDirFiles(m, f.path)
+	states := []dirContents{f.files}
+	if !s.isCertain(f) {
 		states = append(f.earlier, f.files)
 	} else if errors.Is(err, fs.ErrNotExist) {
 		s.Failf("a stale read: %s lists a name that it does not find: %v", m, err)
 	}
-	if wrong := seen.explainedBy(states...); err == nil && wrong != nil {
+	if wrong := seen.checkExplainedBy(states...); err == nil && wrong != nil {
 		s.Failf("a stale read: %s on %s: %v", f.path, m, wrong)
 	}
 	return err
 }
 
 // checkSyncedHasCopies runs after the sync of a new file: without trouble it has its copies, however slow the links.
-func (p *person) checkSyncedHasCopies(m *Machine, path string, weather int64) {
-	if !p.weather.calmSince(weather) {
+func (p *simulatedUser) checkSyncedHasCopies(m *Machine, path string, phase int64) {
+	if !p.trouble.noneSince(phase) {
 		return
 	}
 	err := m.Ctl(func(ctx context.Context, n *node.Node) error {
@@ -187,25 +187,25 @@ func (p *person) checkSyncedHasCopies(m *Machine, path string, weather int64) {
 		}
 		return err
 	})
-	if p.weather.calmSince(weather) {
+	if p.trouble.noneSince(phase) {
 		p.Must(err)
 	}
 }
 
 // checkDurableIsTrue runs then too: the file is not durable if only one of several servers has run since its birth.
-func (p *person) checkDurableIsTrue(m *Machine, path string, born time.Time) {
+func (p *simulatedUser) checkDurableIsTrue(m *Machine, path string, born time.Time) {
 	alone := func() bool { return len(slices.DeleteFunc(p.knownServers(), p.offSince(born))) < 2 }
-	if len(p.knownServers()) > 1 && alone() && durable(m, path) && alone() {
+	if len(p.knownServers()) > 1 && alone() && isDurable(m, path) && alone() {
 		p.Failf("%s calls %s durable, which only one server can have", m, path)
 	}
 	for _, far := range p.machines {
-		if off := p.offSince(born); far.Far() && off(far) && durable(m, path) && off(far) {
+		if off := p.offSince(born); far.Far() && off(far) && isDurable(m, path) && off(far) {
 			p.Failf("%s calls %s durable, which %s cannot have", m, path, far)
 		}
 	}
 }
 
-func (s *story) offSince(t time.Time) func(*Machine) bool {
+func (s *scenario) offSince(t time.Time) func(*Machine) bool {
 	return func(m *Machine) bool {
 		since, off := s.off.Load(m)
 		return off && since.(time.Time).Before(t)
@@ -216,7 +216,7 @@ func (s *story) offSince(t time.Time) func(*Machine) bool {
 const noticedWithin = 40 * time.Second
 
 // checkStatusWarns runs when some machines have missed a server, a disk or data for noticedWithin.
-func (s *story) checkStatusWarns(machines []*Machine) {
+func (s *scenario) checkStatusWarns(machines []*Machine) {
 	for _, m := range machines {
 		if m.Healthy() == nil {
 			s.Failf("%s calls the drive healthy, although a part of it is missing", m)
@@ -225,21 +225,21 @@ func (s *story) checkStatusWarns(machines []*Machine) {
 }
 
 // checkAllIsFreed runs at the end: without files, snapshots and trash, no machine stores anything.
-func (s *story) checkAllIsFreed() {
+func (s *scenario) checkAllIsFreed() {
 	s.Logf("======== everything is removed")
-	m := s.fastest()
+	m := s.fastestServer()
 	for _, plan := range s.snapshots().Schedules {
-		s.schedule(string(plan.Dir), "off")
+		s.setSnapshotSchedule(string(plan.Dir), "off")
 	}
 	for _, snapshot := range s.snapshots().Snapshots {
-		ask(m, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
+		mustCtl(m, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
 			return n.DeleteSnapshots(ctx, string(snapshot.Dir), []string{snapshot.Name}, false)
 		})
 	}
 
 	s.Must(m.Use(func(d Mount) error { return cmp.Or(removeBelow(d, "/"), d.SyncDir("/")) }))
 	emptyTrash(m, "/")
-	if len(s.those((*Machine).Far)) > 0 {
+	if len(s.membersWhere((*Machine).Far)) > 0 {
 		s.awaitHealth() // asks for a far state without the files
 	}
 	if s.freesAllWithin(15 * time.Second) {
@@ -250,22 +250,22 @@ func (s *story) checkAllIsFreed() {
 	for _, m := range s.members { // an idle hour would cost more than the whole story
 		m.Configure = func(c *node.Config) { c.SweepEvery = 5 * time.Second }
 	}
-	night(s)
+	restartAllOvernight(s)
 	s.awaitHealth()
 	if !s.freesAllWithin(3 * time.Minute) {
 		s.Failf("space is not freed: %v", s.disksInUse())
 	}
 }
 
-func (s *story) freesAllWithin(limit time.Duration) bool {
+func (s *scenario) freesAllWithin(limit time.Duration) bool {
 	for end := time.Now().Add(limit); len(s.disksInUse()) > 0 && time.Now().Before(end); {
 		time.Sleep(time.Second)
 	}
 	return len(s.disksInUse()) == 0
 }
 
-func (s *story) disksInUse() (used []string) {
-	for _, m := range s.those((*Machine).Stores) {
+func (s *scenario) disksInUse() (used []string) {
+	for _, m := range s.membersWhere((*Machine).Stores) {
 		status, err := m.Status()
 		s.Must(err)
 		for _, disk := range status.Self.Disks {

@@ -17,9 +17,9 @@ import (
 func TestConversionFillsTheLink(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
-		a := h.Add(server, nil)
-		h.Add(server, a)
-		c := h.Add(server, a)
+		a := h.Add(serverHardware, nil)
+		h.Add(serverHardware, a)
+		c := h.Add(serverHardware, a)
 		h.Await("the drive is healthy", a.Healthy)
 
 		film := make([]byte, 48<<20)
@@ -35,7 +35,7 @@ func TestConversionFillsTheLink(t *testing.T) {
 			for ; err == nil && done.Running; done, err = n.Conversion(ctx, "/") {
 				time.Sleep(10 * time.Millisecond)
 			}
-			share := float64(done.Bytes*8) / time.Since(began).Seconds() / float64(server.Link.Rate)
+			share := float64(done.Bytes*8) / time.Since(began).Seconds() / float64(serverHardware.Link.Rate)
 			t.Logf("%.2f of the link", share)
 			if done.Bytes != int64(len(film)) || share < 0.8 {
 				h.Failf("%+v", done)

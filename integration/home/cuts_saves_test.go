@@ -16,61 +16,63 @@ import (
 	"dfs/fs/vfs"
 )
 
-// save has the system calls with which a program changes a folder.
-type save struct {
+// saveSequence has the system calls with which a program changes a folder.
+type saveSequence struct {
 	name   string
-	before texts
+	before treeContents
 	target string // the file that the other machine saves too
-	calls  []call
+	calls  []fileCall
 }
 
-var saves = []save{
-	{"cp", texts{"doc": "old"}, "doc", script("truncate doc; write doc draft; close doc")},
-	{"append", texts{"doc": "old"}, "doc", script("extend doc; write doc draft; close doc")},
-	{"vim", texts{"doc": "old"}, "doc",
-		script("rename doc doc~; create doc; write doc draft; fsync doc; close doc; unlink doc~")},
-	{"rename", texts{"doc": "old"}, "doc", script("create tmp; write tmp draft; close tmp; rename tmp doc")},
-	{"rm", texts{"tree/": "", "tree/a": "old", "tree/doc": "old", "tree/z": "old"}, "tree/doc",
-		script("unlink tree/a; unlink tree/doc; unlink tree/z; rmdir tree/")},
-	{"sqlite", texts{dbName: "old"}, dbName, script("lock db; " + commitOf("old", "draft") + "; close db")},
+var saveSequences = []saveSequence{
+	{"cp", treeContents{"doc": "old"}, "doc", parseCalls("truncate doc; write doc draft; close doc")},
+	{"append", treeContents{"doc": "old"}, "doc", parseCalls("extend doc; write doc draft; close doc")},
+	{"vim", treeContents{"doc": "old"}, "doc",
+		parseCalls("rename doc doc~; create doc; write doc draft; fsync doc; close doc; unlink doc~")},
+	{"rename", treeContents{"doc": "old"}, "doc", parseCalls("create tmp; write tmp draft; close tmp; rename tmp doc")},
+	{"rm", treeContents{"tree/": "", "tree/a": "old", "tree/doc": "old", "tree/z": "old"}, "tree/doc",
+		parseCalls("unlink tree/a; unlink tree/doc; unlink tree/z; rmdir tree/")},
+	{"sqlite", treeContents{dbName: "old"}, dbName,
+		parseCalls("lock db; " + commitCalls("old", "draft") + "; close db")},
 }
 
 const dbName, dbJournal = "db", "db-journal"
 
-// commitOf returns the calls with which SQLite adds a row under synchronous=NORMAL. The unlink commits it.
-func commitOf(rows, row string) string {
+// commitCalls returns the calls with which SQLite adds a row under synchronous=NORMAL. The unlink commits it.
+func commitCalls(rows, row string) string {
 	return fmt.Sprintf("create db-journal; write db-journal %s; fsync db-journal; write db %[1]s %s; fsync db; "+
 		"close db-journal; unlink db-journal", rows, row)
 }
 
-// call is a system call. The verbs truncate, extend and create open a file with O_TRUNC, O_APPEND and O_CREAT, and lock
-// opens and locks it.
-type call struct{ verb, name, arg string }
+// fileCall is a system call. The verbs truncate, extend and create open a file with O_TRUNC, O_APPEND and O_CREAT, and
+// lock opens and locks it.
+type fileCall struct{ verb, name, arg string }
 
-func script(text string) (calls []call) {
+func parseCalls(text string) (calls []fileCall) {
 	for line := range strings.SplitSeq(text, ";") {
 		words := strings.Fields(line)
-		calls = append(calls, call{words[0], words[1], strings.Join(words[2:], " ")})
+		calls = append(calls, fileCall{words[0], words[1], strings.Join(words[2:], " ")})
 	}
 	return calls
 }
 
-func (c call) is(verbs ...string) bool { return slices.Contains(verbs, c.verb) }
+func (c fileCall) is(verbs ...string) bool { return slices.Contains(verbs, c.verb) }
 
-// texts are the contents of a tree, by path. Paths of directories end with a slash. Each word stands for wordBytes.
-type texts map[string]string
+// treeContents are the contents of a tree, by path. Paths of directories end with a slash. Each word stands for
+// wordBytes.
+type treeContents map[string]string
 
 const wordBytes = 3000
 
-func spell(text string) (data []byte) {
+func encodeWords(text string) (data []byte) {
 	for word := range strings.FieldsSeq(text) {
 		data = fmt.Appendf(data, "%-*s", wordBytes, word)
 	}
 	return data
 }
 
-// wordsOf is the inverse of spell. Other bytes, such as holes, become a question mark.
-func wordsOf(data []byte) string {
+// decodeWords is the inverse of spell. Other bytes, such as holes, become a question mark.
+func decodeWords(data []byte) string {
 	var words []string
 	for part := range slices.Chunk(data, wordBytes) {
 		word := strings.TrimRight(string(part), " ")
@@ -82,19 +84,19 @@ func wordsOf(data []byte) string {
 	return strings.Join(words, " ")
 }
 
-func (t texts) String() string {
+func (t treeContents) String() string {
 	return strings.TrimPrefix(fmt.Sprintf("%q", map[string]string(t)), "map")
 }
 
 // pathsWith returns the files that contain a word.
-func (t texts) pathsWith(word string) []string {
+func (t treeContents) pathsWith(word string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(t)), func(p string) bool { return !strings.Contains(t[p], word) })
 }
 
-// after returns the folder that a local disk shows after the first n calls.
-func (s save) after(n int) texts {
+// stateAfter returns the folder that a local disk shows after the first n calls.
+func (s saveSequence) stateAfter(n int) treeContents {
 	t := maps.Clone(s.before)
-	kept := texts{}
+	kept := treeContents{}
 	for _, c := range s.calls[:n] {
 		switch c.verb {
 		case "create", "truncate":
@@ -113,8 +115,8 @@ func (s save) after(n int) texts {
 	return t
 }
 
-// saver is a process that makes calls in a folder.
-type saver struct {
+// savingProcess is a process that makes calls in a folder.
+type savingProcess struct {
 	drive Mount
 	dir   string
 	files map[string]File // open ones
@@ -124,9 +126,9 @@ type saver struct {
 const saverID = 1 << 23
 
 // runSaver runs a process, and closes the files that it leaves open.
-func runSaver(m *Machine, dir string, program func(saver) error) error {
+func runSaver(m *Machine, dir string, program func(savingProcess) error) error {
 	return m.Use(func(d Mount) error {
-		p := saver{d.AsProcess(saverID), dir, map[string]File{}}
+		p := savingProcess{d.AsProcess(saverID), dir, map[string]File{}}
 		err := program(p)
 		for _, name := range slices.Backward(slices.Sorted(maps.Keys(p.files))) {
 			err = cmp.Or(err, p.files[name].close())
@@ -135,22 +137,22 @@ func runSaver(m *Machine, dir string, program func(saver) error) error {
 	})
 }
 
-func (p saver) run(text string) error {
-	for _, c := range script(text) {
-		if err := p.do(c); err != nil {
+func (p savingProcess) runCalls(text string) error {
+	for _, c := range parseCalls(text) {
+		if err := p.runCall(c); err != nil {
 			return fmt.Errorf("%s %s: %w", c.verb, c.name, err)
 		}
 	}
 	return nil
 }
 
-func (p saver) do(c call) error {
+func (p savingProcess) runCall(c fileCall) error {
 	at := path.Join(p.dir, c.name)
 	switch c.verb {
 	case "create", "truncate", "extend", "lock":
 		return p.open(c, at)
 	case "write":
-		return p.files[c.name].WriteAt(spell(c.arg), 0)
+		return p.files[c.name].WriteAt(encodeWords(c.arg), 0)
 	case "fsync":
 		return p.files[c.name].Sync()
 	case "close":
@@ -168,7 +170,7 @@ func (p saver) do(c call) error {
 	panic("unknown call " + c.verb)
 }
 
-func (p saver) open(c call, at string) error {
+func (p savingProcess) open(c fileCall, at string) error {
 	mode := vfs.OpenMode{Read: true, Write: true, Trunc: c.is("truncate"), Append: c.is("extend")}
 	f, err := p.drive.openFile(at, mode)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -184,42 +186,42 @@ func (p saver) open(c call, at string) error {
 	return nil
 }
 
-// put saves a file in place, and syncs it.
-func (p saver) put(name, text string) error {
+// saveInPlace saves a file in place, and syncs it.
+func (p savingProcess) saveInPlace(name, text string) error {
 	if _, err := p.drive.Stat(path.Join(p.dir, path.Dir(name))); errors.Is(err, fs.ErrNotExist) {
-		if err := p.run("mkdir " + path.Dir(name)); err != nil {
+		if err := p.runCalls("mkdir " + path.Dir(name)); err != nil {
 			return err
 		}
 	}
-	return p.run(fmt.Sprintf("truncate %s; write %[1]s %s; fsync %[1]s; close %[1]s", name, text))
+	return p.runCalls(fmt.Sprintf("truncate %s; write %[1]s %s; fsync %[1]s; close %[1]s", name, text))
 }
 
 // readTree adds the files below the folder's subdirectory sub to t.
-func (p saver) readTree(sub string, t texts) error {
-	return each(p.drive, path.Join(p.dir, sub), func(at string, st meta.Inode) error {
+func (p savingProcess) readTree(sub string, t treeContents) error {
+	return forEachEntry(p.drive, path.Join(p.dir, sub), func(at string, st meta.Inode) error {
 		name := sub + path.Base(at)
 		if st.Type == meta.Dir {
 			t[name+"/"] = ""
 			return p.readTree(name+"/", t)
 		}
 		data, err := p.drive.ReadFile(at)
-		t[name] = wordsOf(data)
+		t[name] = decodeWords(data)
 		return err
 	})
 }
 
 // query locks the database and returns its rows. Like SQLite, it first rolls back a journal that is not empty.
-func (p saver) query() (rows string, err error) {
-	t := texts{}
-	if err := cmp.Or(p.run("lock db"), p.readTree("", t)); err != nil {
+func (p savingProcess) query() (rows string, err error) {
+	t := treeContents{}
+	if err := cmp.Or(p.runCalls("lock db"), p.readTree("", t)); err != nil {
 		return "", err
 	}
 	rows = t[dbJournal]
 	if rows == "" {
 		return t[dbName], nil
 	}
-	if err := p.drive.Truncate(path.Join(p.dir, dbName), len(spell(rows))); err != nil {
+	if err := p.drive.Truncate(path.Join(p.dir, dbName), len(encodeWords(rows))); err != nil {
 		return "", err
 	}
-	return rows, p.run("write db " + rows + "; fsync db; unlink db-journal")
+	return rows, p.runCalls("write db " + rows + "; fsync db; unlink db-journal")
 }

@@ -23,11 +23,11 @@ import (
 	"dfs/net/testenv"
 )
 
-var onlyCuts = flag.String("cuts", "", "play the cuts whose names match this regular expression, in any tier")
+var cutFilter = flag.String("cuts", "", "play the cuts whose names match this regular expression, in any tier")
 
-// cut is one way in which a laptop loses its link during a save.
-type cut struct {
-	save
+// linkCut is one way in which a laptop loses its link during a save.
+type linkCut struct {
+	saveSequence
 	folder    string
 	moment    string
 	at        int // the index of the call
@@ -59,7 +59,7 @@ const (
 	backStopped = "stopped" // after that, and a clean stop
 )
 
-func (c cut) String() string {
+func (c linkCut) String() string {
 	at := c.calls[c.at]
 	return fmt.Sprintf("%s,%s,%s-%s-%s,%s,%s",
 		c.name, c.folder, c.moment, at.verb, path.Base(at.name), c.meanwhile, c.back)
@@ -86,23 +86,23 @@ var sampleCuts = []string{
 }
 
 // cutsOf returns the cuts of a save in a folder that this run plays.
-func cutsOf(s save, folder string) (all []cut) {
+func cutsOf(s saveSequence, folder string) (all []linkCut) {
 	for at := range s.calls {
 		for _, moment := range []string{beforeCall, duringCall, afterCall} {
 			for _, meanwhile := range []string{serverIdles, serverReads, serverSaves, serverReplaces} {
 				for _, back := range []string{backSoon, backLate, backStopped} {
-					all = append(all, cut{s, folder, moment, at, meanwhile, back})
+					all = append(all, linkCut{s, folder, moment, at, meanwhile, back})
 				}
 			}
 		}
 	}
 
-	wanted := regexp.MustCompile(*onlyCuts)
-	return slices.DeleteFunc(all, func(c cut) bool {
+	wanted := regexp.MustCompile(*cutFilter)
+	return slices.DeleteFunc(all, func(c linkCut) bool {
 		switch {
 		case c.target == dbName && c.meanwhile == serverReplaces:
 			return true
-		case *onlyCuts != "":
+		case *cutFilter != "":
 			return !wanted.MatchString(c.String())
 		}
 		basic := folder != editedFolder && c.moment != duringCall && c.meanwhile != serverReplaces &&
@@ -114,22 +114,22 @@ func cutsOf(s save, folder string) (all []cut) {
 // TestCutsDuringSaves cuts a laptop's link at each call of each save. The cuts of one save in one kind of folder share
 // a home.
 func TestCutsDuringSaves(t *testing.T) {
-	for _, s := range saves {
+	for _, s := range saveSequences {
 		for _, folder := range []string{newFolder, oldFolder, acquiredFolder, editedFolder} {
 			if cuts := cutsOf(s, folder); len(cuts) > 0 {
-				t.Run(s.name+","+folder, func(t *testing.T) { playCuts(t, cuts) })
+				t.Run(s.name+","+folder, func(t *testing.T) { runCuts(t, cuts) })
 			}
 		}
 	}
 }
 
-func playCuts(t *testing.T, cuts []cut) {
+func runCuts(t *testing.T, cuts []linkCut) {
 	Run(t, func(h *Home) {
-		big := server
-		big.Capacity = vast
+		big := serverHardware
+		big.Capacity = vastCapacity
 		a := h.Add(big, nil)
-		b := h.Add(Hardware{Link: server.Link}, a)
-		s := &story{Home: h, members: []*Machine{a, b}}
+		b := h.Add(Hardware{Link: serverHardware.Link}, a)
+		s := &scenario{Home: h, members: []*Machine{a, b}}
 		s.awaitHealth()
 
 		var failures []error // a home that has failed does not go on
@@ -140,9 +140,9 @@ func playCuts(t *testing.T, cuts []cut) {
 		}()
 
 		for _, c := range cuts {
-			p := cutPlay{s: s, server: a, laptop: b, aftermath: aftermath{cut: c, dir: s.newName("/cut")}}
+			p := cutRunner{s: s, server: a, laptop: b, cutOutcome: cutOutcome{linkCut: c, dir: s.newName("/cut")}}
 			h.Logf("======== %v in %s", c, p.dir)
-			p.play()
+			p.run()
 			if err := p.judge(); err != nil {
 				h.Logf("FAILURE: %v", err)
 				failures = append(failures, fmt.Errorf("-cuts %v: %w (%d calls succeeded; seen %v; end %v)",
@@ -152,10 +152,10 @@ func playCuts(t *testing.T, cuts []cut) {
 	})
 }
 
-// cutPlay plays a cut, and records its aftermath.
-type cutPlay struct {
-	aftermath
-	s              *story
+// cutRunner plays a cut, and records its aftermath.
+type cutRunner struct {
+	cutOutcome
+	s              *scenario
 	server, laptop *Machine
 	began          time.Time
 	returned       atomic.Bool
@@ -166,7 +166,7 @@ const (
 	shortestCut = 8 * time.Second         // ends a session, but fails no call
 )
 
-func (p *cutPlay) play() {
+func (p *cutRunner) run() {
 	p.began = time.Now()
 	p.prepare()
 
@@ -195,14 +195,14 @@ func (p *cutPlay) play() {
 	p.laptop.Move(0)
 	program.Wait()
 	p.s.awaitHealth()
-	p.inspect()
+	p.recordOutcome()
 }
 
 // prepare makes the folder, and checks that it is of the wanted kind.
-func (p *cutPlay) prepare() {
-	fill := func(s saver) (err error) {
+func (p *cutRunner) prepare() {
+	fill := func(s savingProcess) (err error) {
 		for _, name := range p.before.pathsWith("old") {
-			err = cmp.Or(err, s.put(name, p.before[name]))
+			err = cmp.Or(err, s.saveInPlace(name, p.before[name]))
 		}
 		return err
 	}
@@ -212,41 +212,41 @@ func (p *cutPlay) prepare() {
 	} else {
 		p.s.Must(p.server.Use(func(d Mount) error { return d.Mkdir(p.dir) }))
 		p.s.Must(runSaver(p.server, p.dir, fill))
-		p.read(p.laptop)
+		p.readFolder(p.laptop)
 	}
 	if p.folder == newFolder || p.folder == editedFolder {
 		p.s.Must(runSaver(p.laptop, p.dir, fill))
 	}
 
 	p.s.Await("the folder is "+p.folder, func() error {
-		return runSaver(p.laptop, p.dir, func(s saver) error {
+		return runSaver(p.laptop, p.dir, func(s savingProcess) error {
 			if p.folder == acquiredFolder || p.folder == editedFolder {
-				p.s.Must(s.run("mkdir a; rename a b; rename b c"))
+				p.s.Must(s.runCalls("mkdir a; rename a b; rename b c"))
 				time.Sleep(sentWithin)
-				p.s.Must(s.run("rmdir c")) // the first change under a delegation needs the log
+				p.s.Must(s.runCalls("rmdir c")) // the first change under a delegation needs the log
 			}
 			p.s.Must(s.drive.SyncDir(p.dir))
 			return s.drive.withInode(path.Join(p.dir, p.target), func(ino meta.Ino) error {
 				st, err := s.drive.d.fs.Getattr(s.drive.ctx, ino)
-				return cmp.Or(err, unless((st.Inode.DelegatedTo == 0) == (p.folder == oldFolder)))
+				return cmp.Or(err, errUnless((st.Inode.DelegatedTo == 0) == (p.folder == oldFolder)))
 			})
 		})
 	})
 }
 
 // saveOnLaptop makes the calls until one fails.
-func (p *cutPlay) saveOnLaptop(cutLink func()) {
+func (p *cutRunner) saveOnLaptop(cutLink func()) {
 	defer cutLink()
-	err := runSaver(p.laptop, p.dir, func(s saver) error {
+	err := runSaver(p.laptop, p.dir, func(s savingProcess) error {
 		for i, c := range p.calls {
 			switch {
 			case i == p.at && p.moment == beforeCall:
 				time.Sleep(sentWithin)
 				cutLink()
 			case i == p.at && p.moment == duringCall:
-				time.AfterFunc(3*server.Link.Delay, cutLink)
+				time.AfterFunc(3*serverHardware.Link.Delay, cutLink)
 			}
-			err := s.do(c)
+			err := s.runCall(c)
 			p.s.Logf("    %s: %s %s: %v", p.laptop, c.verb, c.name, err)
 			if err != nil {
 				return err
@@ -267,27 +267,27 @@ func (p *cutPlay) saveOnLaptop(cutLink func()) {
 	p.s.Logf("    %s: the program has ended: %v", p.laptop, err)
 }
 
-func (p *cutPlay) useServer(s saver) (err error) {
+func (p *cutRunner) useServer(s savingProcess) (err error) {
 	if p.meanwhile == serverIdles {
 		return nil
 	}
 	time.Sleep(time.Second) // the last packets arrive
-	p.seen, err = p.look(s)
+	p.seen, err = p.readContents(s)
 	p.s.Logf("    %s: sees %v, and %s", p.server, p.seen, p.meanwhile)
 	switch {
 	case err != nil || p.meanwhile == serverReads:
 		return err
 	case p.target == dbName:
-		return s.run(commitOf(p.seen[dbName], "theirs"))
+		return s.runCalls(commitCalls(p.seen[dbName], "theirs"))
 	case p.meanwhile == serverSaves:
-		return s.put(p.target, "theirs")
+		return s.saveInPlace(p.target, "theirs")
 	}
-	return cmp.Or(s.put(p.target+".new", "theirs"), s.do(call{"rename", p.target + ".new", p.target}))
+	return cmp.Or(s.saveInPlace(p.target+".new", "theirs"), s.runCall(fileCall{"rename", p.target + ".new", p.target}))
 }
 
-// look returns the files of the folder, or the rows of its database.
-func (p *cutPlay) look(s saver) (t texts, err error) {
-	t = texts{}
+// readContents returns the files of the folder, or the rows of its database.
+func (p *cutRunner) readContents(s savingProcess) (t treeContents, err error) {
+	t = treeContents{}
 	if p.target == dbName {
 		t[dbName], err = s.query()
 		return t, err
@@ -295,33 +295,33 @@ func (p *cutPlay) look(s saver) (t texts, err error) {
 	return t, s.readTree("", t)
 }
 
-func (p *cutPlay) read(m *Machine) texts {
-	t := texts{}
-	p.s.Must(runSaver(m, p.dir, func(s saver) error { return s.readTree("", t) }))
+func (p *cutRunner) readFolder(m *Machine) treeContents {
+	t := treeContents{}
+	p.s.Must(runSaver(m, p.dir, func(s savingProcess) error { return s.readTree("", t) }))
 	return t
 }
 
-// inspect records the end, and empties lost+found for the next cut.
-func (p *cutPlay) inspect() {
+// recordOutcome records the end, and empties lost+found for the next cut.
+func (p *cutRunner) recordOutcome() {
 	time.Sleep(sentWithin)
-	if here, there := p.read(p.laptop), p.read(p.server); here.String() != there.String() {
-		p.s.Failf("-cuts %v: the laptop shows %v, and the server %v", p.cut, here, there)
+	if here, there := p.readFolder(p.laptop), p.readFolder(p.server); here.String() != there.String() {
+		p.s.Failf("-cuts %v: the laptop shows %v, and the server %v", p.linkCut, here, there)
 	}
 
-	p.s.Must(runSaver(p.server, p.dir, func(s saver) (err error) {
-		p.end, err = p.look(s)
+	p.s.Must(runSaver(p.server, p.dir, func(s savingProcess) (err error) {
+		p.end, err = p.readContents(s)
 		return err
 	}))
 
-	p.found = texts{}
-	p.s.Must(runSaver(p.server, lostFound, func(s saver) error {
+	p.lostAndFound = treeContents{}
+	p.s.Must(runSaver(p.server, lostFound, func(s savingProcess) error {
 		if _, err := s.drive.Stat(lostFound); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
-		return cmp.Or(s.readTree("", p.found), removeBelow(s.drive, lostFound))
+		return cmp.Or(s.readTree("", p.lostAndFound), removeBelow(s.drive, lostFound))
 	}))
 
-	doc := ask(p.laptop, func(ctx context.Context, n *node.Node) (admin.Events, error) { return n.Events(ctx, 0) })
+	doc := mustCtl(p.laptop, func(ctx context.Context, n *node.Node) (admin.Events, error) { return n.Events(ctx, 0) })
 	for _, e := range doc.Events {
 		if e.Time.After(p.began) {
 			p.events += fmt.Sprintln(e.Text, e.With)

@@ -38,10 +38,10 @@ func transact(f File) error {
 
 // databaseChangesHands takes a machine away that grants the locks of a database by itself. If another machine gets the
 // database meanwhile, the first must grant no further lock.
-func databaseChangesHands(s *story) {
-	m := s.anyone()
+func databaseChangesHands(s *scenario) {
+	m := s.randomMember()
 	dir := s.newName("/data")
-	other := pick(s.dice, s.allBut(m)...)
+	other := pick(s.rng, s.membersExcept(m)...)
 	path := dir + "/db-shm"
 	s.Must(other.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SaveFile(path, nil)) }))
 
@@ -51,9 +51,9 @@ func databaseChangesHands(s *story) {
 			s.Failf("%s opens the database of %s: %v", other, m, err)
 		}
 
-		s.weather.trouble()
-		_, end := pick(s.dice, sleep, partition)(s, []*Machine{m})
-		time.Sleep(s.absence())
+		s.trouble.begin()
+		_, end := pick(s.rng, suspendMachine, partitionMachine)(s, []*Machine{m})
+		time.Sleep(s.randomAbsence())
 		taken := useDatabase(other, path, transact) == nil
 		end()
 		err := transact(f)
@@ -66,16 +66,16 @@ func databaseChangesHands(s *story) {
 	s.Logf("%s has closed the database: %v", m, err)
 	s.awaitHealth()
 	s.Await(other.Name+" uses the database", func() error { return useDatabase(other, path, transact) })
-	s.discard(dir)
+	s.discardDir(dir)
 }
 
 // The fake clock advances with each round trip. The locks of an open database need none, and nothing outlasts them.
 func TestDatabaseLocksNeedNoRoundTrip(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runFarCase(t, 2, func(c *farCase) {
+	runWithServers(t, 2, func(c *homeFixture) {
 		const path = "/db-shm"
-		laptop := c.join(Hardware{Link: server.Link})
-		c.save(c.a, path, 10)
+		laptop := c.join(Hardware{Link: serverHardware.Link})
+		c.save(c.first, path, 10)
 
 		c.Must(useDatabase(laptop, path, func(f File) error {
 			check := func(when string) {
@@ -92,11 +92,13 @@ func TestDatabaseLocksNeedNoRoundTrip(t *testing.T) {
 
 			wake := laptop.Sleep(false, 0)
 			time.Sleep(time.Second)
-			doc := ask(c.a, func(ctx context.Context, n *node.Node) (admin.Locks, error) { return n.Locks(ctx, path) })
+			doc := mustCtl(c.first, func(ctx context.Context, n *node.Node) (admin.Locks, error) {
+				return n.Locks(ctx, path)
+			})
 			if len(doc.Files[0].Held) != 1 {
 				c.Failf("the sleeper is not listed: %+v", doc)
 			}
-			c.wantLocks("listed", 1)
+			c.requireLockCount("listed", 1)
 
 			time.Sleep(40 * time.Second)
 			wake()
@@ -107,6 +109,6 @@ func TestDatabaseLocksNeedNoRoundTrip(t *testing.T) {
 		}))
 
 		defer laptop.Sleep(false, 0)()
-		c.Must(useDatabase(c.a, path, transact))
+		c.Must(useDatabase(c.first, path, transact))
 	})
 }

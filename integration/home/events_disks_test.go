@@ -12,29 +12,29 @@ import (
 	"dfs/net/fault"
 )
 
-// withSpareDisks returns the machines that have room for all files without their further disks.
-func (s *story) withSpareDisks() []*Machine {
-	return s.those(func(m *Machine) bool { return m.Disk > 0 && m.Capacity >= roomy })
+// membersWithSpareDisk returns the machines that have room for all files without their further disks.
+func (s *scenario) membersWithSpareDisk() []*Machine {
+	return s.membersWhere(func(m *Machine) bool { return m.Disk > 0 && m.Capacity >= roomyCapacity })
 }
 
-func diskDies(s *story) {
-	m := pick(s.dice, s.withSpareDisks()...)
-	s.busy(func() {
-		s.weather.trouble()
-		s.victim([]*Machine{m}).UnplugDisk()
-		time.Sleep(s.absence())
+func diskDies(s *scenario) {
+	m := pick(s.rng, s.membersWithSpareDisk()...)
+	s.runUnderLoad(func() {
+		s.trouble.begin()
+		s.pickVictim([]*Machine{m}).UnplugDisk()
+		time.Sleep(s.randomAbsence())
 		m.RemoveDisk()
 	})
 }
 
-func diskIsRemoved(s *story) { s.busy(pick(s.dice, s.withSpareDisks()...).RemoveDisk) }
+func diskIsRemoved(s *scenario) { s.runUnderLoad(pick(s.rng, s.membersWithSpareDisk()...).RemoveDisk) }
 
-// rotSome damages some of a machine's extents.
-func (s *story) rotSome(m *Machine) {
+// corruptSomeExtents damages some of a machine's extents.
+func (s *scenario) corruptSomeExtents(m *Machine) {
 	rotten := map[string]bool{}
 	for _, f := range s.folders() {
 		for _, name := range f.files.names() {
-			for _, e := range extentsOf(m, f.at(name)) {
+			for _, e := range extentsOf(m, f.pathOf(name)) {
 				if len(rotten) < 4 && len(e.Replicas) > 0 && !rotten[e.ID] && m.Rot(e.ID) {
 					rotten[e.ID] = true
 				}
@@ -43,8 +43,8 @@ func (s *story) rotSome(m *Machine) {
 	}
 }
 
-// healRot finds all rot, as the scrub would within two weeks, and waits until it is healed.
-func (s *story) healRot() {
+// awaitCorruptionHealed finds all rot, as the scrub would within two weeks, and waits until it is healed.
+func (s *scenario) awaitCorruptionHealed() {
 	s.Await("all rot is healed", func() error {
 		switch found := s.fsck(); {
 		case len(found.Damaged) > 0:
@@ -56,27 +56,27 @@ func (s *story) healRot() {
 	})
 }
 
-func oneCopyRots(s *story) {
-	s.rotSome(pick(s.dice, s.those((*Machine).Stores)...))
-	ordinaryDay(s)
-	s.healRot()
+func corruptOneCopy(s *scenario) {
+	s.corruptSomeExtents(pick(s.rng, s.membersWhere((*Machine).Stores)...))
+	runNormalLoad(s)
+	s.awaitCorruptionHealed()
 }
 
-// allCopiesRot is more than a layout survives. The file is lost, but not silently.
-func allCopiesRot(s *story) {
+// corruptAllCopies is more than a layout survives. The file is lost, but not silently.
+func corruptAllCopies(s *scenario) {
 	dir := s.newName("/doomed")
-	data := s.dice.bytes(100 * kiB)
+	data := s.rng.bytes(100 * kiB)
 	path := dir + "/file"
-	s.Must(s.anyone().Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SaveFile(path, data)) }))
+	s.Must(s.randomMember().Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SaveFile(path, data)) }))
 
 	s.awaitHealth()
-	extent := extentsOf(s.fastest(), path)[0].ID
-	for _, m := range s.those((*Machine).Stores) {
+	extent := extentsOf(s.fastestServer(), path)[0].ID
+	for _, m := range s.membersWhere((*Machine).Stores) {
 		m.Rot(extent)
 	}
 
 	for _, m := range s.members {
-		if seen, err := read(m, dir); err == nil && !bytes.Equal(seen["file"].data, data) {
+		if seen, err := readDirFiles(m, dir); err == nil && !bytes.Equal(seen["file"].data, data) {
 			s.Failf("%s reads rotten bytes without an error", m)
 		}
 	}
@@ -86,20 +86,20 @@ func allCopiesRot(s *story) {
 	}
 	time.Sleep(noticedWithin)
 	s.checkStatusWarns(s.members)
-	s.discard(dir)
+	s.discardDir(dir)
 }
 
-// fill writes until the drive is full. Only the trash may give way.
-func fill(s *story) {
+// fillUntilFull writes until the drive is full. Only the trash may give way.
+func fillUntilFull(s *scenario) {
 	dir := s.newName("/films")
-	data := s.dice.bytes(4 * miB)
-	s.busy(func() {
-		s.weather.trouble()
+	data := s.rng.bytes(4 * miB)
+	s.runUnderLoad(func() {
+		s.trouble.begin()
 		s.saveUntilFull(dir, data)
 		time.Sleep(5 * time.Second)
 	})
 
-	s.discard(dir)
+	s.discardDir(dir)
 	s.awaitRoom()
 	for _, f := range s.folders() {
 		f.trash = nil
@@ -108,8 +108,8 @@ func fill(s *story) {
 }
 
 // saveUntilFull saves equal files in a new directory until the drive refuses one.
-func (s *story) saveUntilFull(dir string, data []byte) {
-	err := s.fastest().Use(func(d Mount) error {
+func (s *scenario) saveUntilFull(dir string, data []byte) {
+	err := s.fastestServer().Use(func(d Mount) error {
 		err := d.Mkdir(dir)
 		for err == nil {
 			err = d.SaveFile(s.newName(dir+"/"), data)
@@ -122,7 +122,7 @@ func (s *story) saveUntilFull(dir string, data []byte) {
 	}
 }
 
-func (s *story) awaitRoom() {
+func (s *scenario) awaitRoom() {
 	s.Await("there is room again", func() error {
 		for _, m := range s.members {
 			if status, err := m.Status(); err != nil || status.Space == nil || status.Space.FreeBytes < 8*miB {
@@ -133,14 +133,15 @@ func (s *story) awaitRoom() {
 	})
 }
 
-// download lets another program fill a server's disks for a while. Nobody waits for room, so the trash must stay.
-func download(s *story) {
-	m := pick(s.dice, s.servers()...)
-	s.weather.trouble()
+// fillDisksExternally lets another program fill a server's disks for a while. Nobody waits for room, so the trash must
+// stay.
+func fillDisksExternally(s *scenario) {
+	m := pick(s.rng, s.servers()...)
+	s.trouble.begin()
 	s.Logf("a download fills the disks of %s", m)
 	emptySystem := m.disks.Fill(m.SystemDisk().dir, 120*miB) // with less than 96 MiB, the daemon stops
-	emptyFurther := m.disks.Fill(m.FurtherDisk().dir, pick[int64](s.dice, 0, miB, 100*miB))
-	time.Sleep(pick(s.dice, 10*time.Second, noticedWithin))
+	emptyFurther := m.disks.Fill(m.FurtherDisk().dir, pick[int64](s.rng, 0, miB, 100*miB))
+	time.Sleep(pick(s.rng, 10*time.Second, noticedWithin))
 
 	s.Logf("the download is deleted")
 	emptySystem()

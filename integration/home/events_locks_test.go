@@ -23,7 +23,7 @@ import (
 // lockedFile is a file in an old folder that programs on several machines lock, and the judge of their locks. Each of
 // its cells has a counter. An exclusive holder raises it, and copies it into a second file that nobody locks.
 type lockedFile struct {
-	*story
+	*scenario
 	path  string
 	whole bool // programs use flock
 
@@ -44,10 +44,10 @@ type lockClaim struct {
 	overtaken bool      // another machine has got the lock during an absence
 }
 
-func (s *story) newLockedFile(dir string, whole bool) *lockedFile {
-	f := &lockedFile{story: s, path: s.newName(dir + "/f"), whole: whole}
+func (s *scenario) newLockedFile(dir string, whole bool) *lockedFile {
+	f := &lockedFile{scenario: s, path: s.newName(dir + "/f"), whole: whole}
 	zeros := make([]byte, lockedCells*cellBytes)
-	s.Must(s.fastest().Use(func(d Mount) error {
+	s.Must(s.fastestServer().Use(func(d Mount) error {
 		return cmp.Or(d.SaveFile(f.path, zeros), d.SaveFile(f.path+".copy", zeros))
 	}))
 	for _, m := range s.members { // this ends the delegations
@@ -77,7 +77,7 @@ func (f *lockedFile) endClaim(claim *lockClaim) {
 	f.claims = slices.DeleteFunc(f.claims, func(c *lockClaim) bool { return c == claim })
 }
 
-func (f *lockedFile) isCalm() bool { return f.weather.calmSince(f.weather.now()) }
+func (f *lockedFile) isCalm() bool { return f.trouble.noneSince(f.trouble.phase()) }
 
 // hasEnded reports whether the daemon of a claim has crashed or stops.
 func (c *lockClaim) hasEnded() bool { return c.drive.d.killed.Load() || c.drive.ctx.Err() != nil }
@@ -177,7 +177,7 @@ func (f *lockedFile) count(claim *lockClaim, file, copied File, cell uint64) (ui
 	return count + 1, err
 }
 
-func (f *lockedFile) drawHoldTime(d dice) time.Duration {
+func (f *lockedFile) drawHoldTime(d randomSource) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if left := time.Until(f.backAt); left > 0 && left < 500*time.Millisecond {
@@ -190,7 +190,7 @@ func (f *lockedFile) drawHoldTime(d dice) time.Duration {
 }
 
 // useLock takes one lock, works under it, and gives it up.
-func (f *lockedFile) useLock(d dice, file, copied File, write bool) error {
+func (f *lockedFile) useLock(d randomSource, file, copied File, write bool) error {
 	cell := d.Uint64N(lockedCells)
 	l := file.rangeLock(cell*cellBytes, (cell+1)*cellBytes, write)
 	if f.whole {
@@ -230,7 +230,7 @@ func (f *lockedFile) useLock(d dice, file, copied File, write bool) error {
 }
 
 // runLocker runs a program until ctx ends. It asks for an exclusive lock in writes of four times.
-func (f *lockedFile) runLocker(ctx context.Context, d dice, m *Machine, writes int) {
+func (f *lockedFile) runLocker(ctx context.Context, d randomSource, m *Machine, writes int) {
 	program := func(file, copied File) error {
 		for range 1 + d.IntN(8) {
 			if err := f.useLock(d, file, copied, d.IntN(4) < writes); err != nil {
@@ -260,8 +260,8 @@ func (f *lockedFile) runLocker(ctx context.Context, d dice, m *Machine, writes i
 	}
 }
 
-// playRound lets one machine lock the file alone for a while. Then others join, perhaps after a mishap.
-func (f *lockedFile) playRound(accident mishap) {
+// runRound lets one machine lock the file alone for a while. Then others join, perhaps after a mishap.
+func (f *lockedFile) runRound(accident outageFunc) {
 	ctx, stop := context.WithCancel(context.Background())
 	var programs sync.WaitGroup
 	defer func() {
@@ -275,36 +275,36 @@ func (f *lockedFile) playRound(accident mishap) {
 		}
 	}()
 	start := func(ctx context.Context, m *Machine) {
-		dice := f.dice.fork()
-		writes := pick(dice, 0, 0, 1, 4)
+		rng := f.rng.fork()
+		writes := pick(rng, 0, 0, 1, 4)
 		f.Logf("%s locks %s, flock: %v, %d of 4 exclusively", m, f.path, f.whole, writes)
-		programs.Go(func() { f.runLocker(ctx, dice, m, writes) })
+		programs.Go(func() { f.runLocker(ctx, rng, m, writes) })
 	}
 
-	first := f.anyone()
+	first := f.randomMember()
 	firstCtx, stopFirst := context.WithCancel(ctx)
 	defer stopFirst()
 	start(firstCtx, first)
-	if f.dice.oneIn(3) {
-		start(firstCtx, f.anyone())
+	if f.rng.oneIn(3) {
+		start(firstCtx, f.randomMember())
 	}
-	time.Sleep(time.Second + f.dice.upTo(2*time.Second))
-	if f.dice.oneIn(4) {
+	time.Sleep(time.Second + f.rng.upTo(2*time.Second))
+	if f.rng.oneIn(4) {
 		stopFirst()
-		time.Sleep(f.dice.upTo(1500 * time.Millisecond))
+		time.Sleep(f.rng.upTo(1500 * time.Millisecond))
 	}
 
 	end := func() {}
 	away := time.Duration(0)
 	if accident != nil {
-		f.weather.trouble()
-		_, end = accident(f.story, []*Machine{first})
-		away = pick(f.dice, f.dice.upTo(2*time.Second), 8*time.Second, 8*time.Second, noticedWithin)
+		f.trouble.begin()
+		_, end = accident(f.scenario, []*Machine{first})
+		away = pick(f.rng, f.rng.upTo(2*time.Second), 8*time.Second, 8*time.Second, noticedWithin)
 	}
 
-	for range 1 + f.dice.IntN(2) {
-		start(ctx, pick(f.dice, f.allBut(first)...))
-		time.Sleep(f.dice.upTo(time.Second))
+	for range 1 + f.rng.IntN(2) {
+		start(ctx, pick(f.rng, f.membersExcept(first)...))
+		time.Sleep(f.rng.upTo(time.Second))
 	}
 
 	f.mu.Lock()
@@ -318,27 +318,30 @@ func (f *lockedFile) playRound(accident mishap) {
 	time.Sleep(time.Second)
 }
 
-// freeze is a sleep without notice, which leaves the reservations in the log.
-func freeze(s *story, among []*Machine) (*Machine, func()) {
-	m := pick(s.dice, among...)
-	return m, m.Sleep(false, s.dice.upTo(time.Second))
+// freezeMachine is a sleep without notice, which leaves the reservations in the log.
+func freezeMachine(s *scenario, among []*Machine) (*Machine, func()) {
+	m := pick(s.rng, among...)
+	return m, m.Sleep(false, s.rng.upTo(time.Second))
 }
 
 // locksChangeHands plays some calm rounds, and one with a mishap. Afterwards the log must have no lock on their files.
-func locksChangeHands(s *story) {
+func locksChangeHands(s *scenario) {
 	dir := s.newName("/locks")
-	s.Must(s.fastest().Use(func(d Mount) error { return d.Mkdir(dir) }))
+	s.Must(s.fastestServer().Use(func(d Mount) error { return d.Mkdir(dir) }))
 	var files []*lockedFile
-	for _, accident := range []mishap{nil, nil, nil, pick(s.dice, crash, stop, sleep, partition, freeze, freeze)} {
-		f := s.newLockedFile(dir, s.dice.oneIn(2))
+	for _, accident := range []outageFunc{
+		nil, nil, nil,
+		pick(s.rng, crashMachine, stopMachine, suspendMachine, partitionMachine, freezeMachine, freezeMachine),
+	} {
+		f := s.newLockedFile(dir, s.rng.oneIn(2))
 		files = append(files, f)
-		f.playRound(accident)
+		f.runRound(accident)
 	}
 
 	s.awaitHealth()
 	for _, f := range files {
 		s.Await(f.path+" has no locks", func() error {
-			return s.fastest().Use(func(d Mount) error {
+			return s.fastestServer().Use(func(d Mount) error {
 				return d.Open(f.path, func(file File) error {
 					if table, err := d.d.fs.Locks().Table(file.ino); err != nil || !table.Empty() {
 						return fmt.Errorf("%+v, %v", table, err)
@@ -348,22 +351,22 @@ func locksChangeHands(s *story) {
 			})
 		})
 	}
-	s.discard(dir)
+	s.discardDir(dir)
 }
 
 // TestDaysOfLocks plays only locksChangeHands, in homes of two to four machines.
 func TestDaysOfLocks(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	dice := newDice(testenv.Seed(t))
+	rng := newRandomSource(testenv.Seed(t))
 	for i := range testenv.ByTier(0, 3, 30) {
-		dice := dice.fork()
+		rng := rng.fork()
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			Run(t, func(h *Home) {
-				s := newStory(h, dice, 2+i%3)
+				s := newRandomScenario(h, rng, 2+i%3)
 				for range 4 {
 					locksChangeHands(s)
 					s.awaitHealth()
-					s.weather.clear()
+					s.trouble.clear()
 				}
 			})
 		})

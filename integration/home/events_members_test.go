@@ -12,68 +12,68 @@ import (
 	"dfs/cmd/dfsd/node"
 )
 
-func join(s *story) { s.busy(s.add) }
+func joinMachine(s *scenario) { s.runUnderLoad(s.addRandomMachine) }
 
-// leave lets a machine leave, which may have the only good copy of some extents.
-func leave(s *story) {
-	m := s.anyone()
-	s.members = s.allBut(m)
-	s.rotSome(pick(s.dice, s.servers()...))
-	s.busy(func() { s.letLeave(m) })
-	s.healRot()
+// leaveMachine lets a machine leave, which may have the only good copy of some extents.
+func leaveMachine(s *scenario) {
+	m := s.randomMember()
+	s.members = s.membersExcept(m)
+	s.corruptSomeExtents(pick(s.rng, s.servers()...))
+	s.runUnderLoad(func() { s.leaveCluster(m) })
+	s.awaitCorruptionHealed()
 }
 
-// moveOut lets one of two servers leave with the only good copy of a file that nobody reads. No repair reads it either,
-// because no further copy can be made.
-func moveOut(s *story) {
-	m := pick(s.dice, s.servers()...)
-	data := s.dice.bytes(50 * kiB)
+// leaveWithOnlyGoodCopy lets one of two servers leave with the only good copy of a file that nobody reads. No repair
+// reads it either, because no further copy can be made.
+func leaveWithOnlyGoodCopy(s *scenario) {
+	m := pick(s.rng, s.servers()...)
+	data := s.rng.bytes(50 * kiB)
 	var path string
-	s.Must(s.guest().session(m, s.album, true, func(e editor) error {
+	s.Must(s.newGuest().editFolder(m, s.album, true, func(e folderEditor) error {
 		path = e.newFile(data)
 		return e.drive.SaveFile(path, data)
 	}))
-	s.members = s.allBut(m)
-	s.fastest().Rot(extentsOf(m, path)[0].ID)
-	s.letLeave(m)
+	s.members = s.membersExcept(m)
+	s.fastestServer().Rot(extentsOf(m, path)[0].ID)
+	s.leaveCluster(m)
 }
 
-func (s *story) letLeave(m *Machine) {
+func (s *scenario) leaveCluster(m *Machine) {
 	s.Logf("%s leaves", m)
-	s.members = s.allBut(m)
+	s.members = s.membersExcept(m)
 	s.Must(m.Ctl(func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) }))
 	m.Stop()
 }
 
-func death(s *story) { s.destroy(s.anyone()) }
+func destroyRandomMachine(s *scenario) { s.destroy(s.randomMember()) }
 
 // destroy ends a machine with its disks.
-func (s *story) destroy(m *Machine) {
-	alone := s.votesAlone(m)
-	s.busy(func() {
-		s.weather.trouble()
-		s.victim([]*Machine{m}).Crash()
+func (s *scenario) destroy(m *Machine) {
+	alone := s.isOnlyVoter(m)
+	s.runUnderLoad(func() {
+		s.trouble.begin()
+		s.pickVictim([]*Machine{m}).Crash()
 	})
 	s.Logf("%s will not come back", m)
-	s.members = s.allBut(m)
-	s.doubtEarly(m)
+	s.members = s.membersExcept(m)
+	s.allowLossOfEarlyChanges(m)
 	if alone {
-		s.doubtUnsynced()
+		s.allowLossOfUnsyncedChanges()
 		s.recoverFrom(s.members)
 	}
 	s.removePeer(admin.RemoveAsk{Peer: m.Name})
 }
 
-// olderCopy starts a machine from a backup. The only voter then begins another history, which all must notice.
-func olderCopy(s *story) {
-	m := s.anyone()
+// restartFromBackup starts a machine from a backup. The only voter then begins another history, which all must notice.
+func restartFromBackup(s *scenario) {
+	m := s.randomMember()
 	s.Logf("%s is backed up", m)
 	backup := m.Backup()
-	others := s.allBut(m)
-	ordinaryDay(s)
-	s.settle()
+	others := s.membersExcept(m)
+	runNormalLoad(s)
+	s.settleAndCheck()
 
-	alone := s.votesAlone(m)
+	alone := s.isOnlyVoter(m)
 	if alone {
 		for _, other := range others {
 			other.Stop()
@@ -89,8 +89,8 @@ func olderCopy(s *story) {
 	}
 
 	s.Await(m.Name+" serves alone", m.Ready)
-	for range pick(s.dice, 1, 100) { // its history becomes the shorter or the longer one
-		s.Must(m.Use(func(d Mount) error { return d.SaveFile(s.newName("/other"), s.dice.bytes(kiB)) }))
+	for range pick(s.rng, 1, 100) { // its history becomes the shorter or the longer one
+		s.Must(m.Use(func(d Mount) error { return d.SaveFile(s.newName("/other"), s.rng.bytes(kiB)) }))
 	}
 	for _, other := range others {
 		other.Start()

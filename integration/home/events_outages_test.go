@@ -11,13 +11,13 @@ import (
 )
 
 // A mishap takes one of some machines away, or a part of it, until end is called.
-type mishap func(s *story, among []*Machine) (victim *Machine, end func())
+type outageFunc func(s *scenario, among []*Machine) (victim *Machine, end func())
 
-// victim chooses a machine and a moment: often in the middle of its changes, or just after them.
-func (s *story) victim(among []*Machine) *Machine {
-	m := pick(s.dice, among...)
-	editor := s.dice.oneIn(2)
-	pause := s.dice.upTo(pick(s.dice, 3*time.Millisecond, 30*time.Millisecond, 300*time.Millisecond))
+// pickVictim chooses a machine and a moment: often in the middle of its changes, or just after them.
+func (s *scenario) pickVictim(among []*Machine) *Machine {
+	m := pick(s.rng, among...)
+	editor := s.rng.oneIn(2)
+	pause := s.rng.upTo(pick(s.rng, 3*time.Millisecond, 30*time.Millisecond, 300*time.Millisecond))
 	select {
 	case on := <-s.editing:
 		if editor && slices.Contains(among, on) {
@@ -29,33 +29,33 @@ func (s *story) victim(among []*Machine) *Machine {
 	return m
 }
 
-func crash(s *story, among []*Machine) (*Machine, func()) {
-	m := s.victim(among)
+func crashMachine(s *scenario, among []*Machine) (*Machine, func()) {
+	m := s.pickVictim(among)
 	m.Crash()
-	return m, s.isOff(m, m.Start)
+	return m, s.markOff(m, m.Start)
 }
 
-func stop(s *story, among []*Machine) (*Machine, func()) {
-	m := s.victim(among)
+func stopMachine(s *scenario, among []*Machine) (*Machine, func()) {
+	m := s.pickVictim(among)
 	m.Stop()
-	return m, s.isOff(m, m.Start)
+	return m, s.markOff(m, m.Start)
 }
 
-func sleep(s *story, among []*Machine) (*Machine, func()) {
-	m := s.victim(among)
+func suspendMachine(s *scenario, among []*Machine) (*Machine, func()) {
+	m := s.pickVictim(among)
 	return m, s.suspend(m)
 }
 
-// isOff notes that a machine is off until the result is called.
-func (s *story) isOff(m *Machine, start func()) func() {
+// markOff notes that a machine is off until the result is called.
+func (s *scenario) markOff(m *Machine, start func()) func() {
 	s.off.Store(m, time.Now())
 	return func() { s.off.Delete(m); start() }
 }
 
-func partition(s *story, among []*Machine) (*Machine, func()) {
-	apart := []*Machine{s.victim(among)}
+func partitionMachine(s *scenario, among []*Machine) (*Machine, func()) {
+	apart := []*Machine{s.pickVictim(among)}
 	if len(among) > 3 {
-		apart = append(apart, pick(s.dice, among...))
+		apart = append(apart, pick(s.rng, among...))
 	}
 	move := func(side int) {
 		for _, m := range apart {
@@ -66,30 +66,32 @@ func partition(s *story, among []*Machine) (*Machine, func()) {
 	return apart[0], func() { move(0) }
 }
 
-func unplugDisk(s *story, _ []*Machine) (*Machine, func()) {
-	m := pick(s.dice, s.withDisks()...)
+func unplugDisk(s *scenario, _ []*Machine) (*Machine, func()) {
+	m := pick(s.rng, s.membersWithExtraDisk()...)
 	return m, m.UnplugDisk()
 }
 
-// absence draws a time on either side of the limits for leases, for waiting programs, for locks and, seldom because it
-// is costly, for the grace before a repair.
-func (s *story) absence() time.Duration {
-	if s.dice.oneIn(8*len(s.members)) && testenv.All() {
+// randomAbsence draws a time on either side of the limits for leases, for waiting programs, for locks and, seldom
+// because it is costly, for the grace before a repair.
+func (s *scenario) randomAbsence() time.Duration {
+	if s.rng.oneIn(8*len(s.members)) && testenv.All() {
 		return 11 * time.Minute
 	}
-	return pick(s.dice, s.dice.upTo(2*time.Second), 6*time.Second, 20*time.Second, noticedWithin)
+	return pick(s.rng, s.rng.upTo(2*time.Second), 6*time.Second, 20*time.Second, noticedWithin)
 }
 
-// outage lets a mishap last for a while.
-func outage(begin mishap) func(*story) {
-	return func(s *story) {
-		s.busy(func() {
-			s.weather.trouble()
+// withOutage lets a mishap last for a while.
+func withOutage(begin outageFunc) func(*scenario) {
+	return func(s *scenario) {
+		s.runUnderLoad(func() {
+			s.trouble.begin()
 			m, end := begin(s, s.members)
-			away := s.absence()
+			away := s.randomAbsence()
 			time.Sleep(away)
 			if m.Stores() && away >= noticedWithin {
-				s.checkStatusWarns(s.those(func(o *Machine) bool { return o != m && (m.side == 0 || o.side == 0) }))
+				s.checkStatusWarns(s.membersWhere(func(o *Machine) bool {
+					return o != m && (m.side == 0 || o.side == 0)
+				}))
 			}
 			end()
 			time.Sleep(3 * time.Second)
@@ -97,35 +99,35 @@ func outage(begin mishap) func(*story) {
 	}
 }
 
-// noteOnOneServer saves a tiny file and a larger one, while the server without the vote is off.
-func noteOnOneServer(s *story) {
-	s.weather.trouble()
-	off, end := stop(s, slices.DeleteFunc(s.servers(), s.votesAlone))
-	time.Sleep(time.Second + s.absence())
-	s.Must(s.guest().session(pick(s.dice, s.allBut(off)...), s.album, true, func(e editor) error {
-		return cmp.Or(e.createWith([]byte("buy milk")), e.createWith(e.dice.bytes(50*kiB)))
+// saveWhileServerIsOff saves a tiny file and a larger one, while the server without the vote is off.
+func saveWhileServerIsOff(s *scenario) {
+	s.trouble.begin()
+	off, end := stopMachine(s, slices.DeleteFunc(s.servers(), s.isOnlyVoter))
+	time.Sleep(time.Second + s.randomAbsence())
+	s.Must(s.newGuest().editFolder(pick(s.rng, s.membersExcept(off)...), s.album, true, func(e folderEditor) error {
+		return cmp.Or(e.createWith([]byte("buy milk")), e.createWith(e.rng.bytes(50*kiB)))
 	}))
 	end()
 }
 
-// twoOutages lets two mishaps overlap. Files may be out of reach then, but none is lost.
-func twoOutages(s *story) {
-	s.busy(func() {
-		s.weather.trouble()
-		m, endFirst := pick(s.dice, crash, stop, sleep, partition)(s, s.members)
-		time.Sleep(s.absence())
-		_, endSecond := pick(s.dice, crash, stop, sleep)(s, s.allBut(m))
-		time.Sleep(s.dice.upTo(5 * time.Second))
+// overlapTwoOutages lets two mishaps overlap. Files may be out of reach then, but none is lost.
+func overlapTwoOutages(s *scenario) {
+	s.runUnderLoad(func() {
+		s.trouble.begin()
+		m, endFirst := pick(s.rng, crashMachine, stopMachine, suspendMachine, partitionMachine)(s, s.members)
+		time.Sleep(s.randomAbsence())
+		_, endSecond := pick(s.rng, crashMachine, stopMachine, suspendMachine)(s, s.membersExcept(m))
+		time.Sleep(s.rng.upTo(5 * time.Second))
 		endFirst()
-		time.Sleep(s.absence())
+		time.Sleep(s.randomAbsence())
 		endSecond()
 	})
 }
 
-func allCrash(s *story) {
-	s.busy(func() {
-		s.weather.trouble()
-		for _, i := range s.dice.Perm(len(s.members)) {
+func allCrash(s *scenario) {
+	s.runUnderLoad(func() {
+		s.trouble.begin()
+		for _, i := range s.rng.Perm(len(s.members)) {
 			s.members[i].Crash()
 		}
 		s.startAll()
@@ -133,12 +135,12 @@ func allCrash(s *story) {
 }
 
 // chmodBeforeReplay lets a daemon crash with a chmod in its journal. Its replay must not undo a later one.
-func chmodBeforeReplay(s *story) {
-	m := pick(s.dice, s.those(func(m *Machine) bool { return !s.votesAlone(m) })...)
-	other := slices.MinFunc(s.allBut(m), func(a, b *Machine) int { return cmp.Compare(a.Skew, b.Skew) })
+func chmodBeforeReplay(s *scenario) {
+	m := pick(s.rng, s.membersWhere(func(m *Machine) bool { return !s.isOnlyVoter(m) })...)
+	other := slices.MinFunc(s.membersExcept(m), func(a, b *Machine) int { return cmp.Compare(a.Skew, b.Skew) })
 	f := s.people[0].newFolder()
-	data := s.dice.bytes(kiB)
-	path := f.at("secret")
+	data := s.rng.bytes(kiB)
+	path := f.pathOf("secret")
 
 	s.Must(m.Use(func(d Mount) error { return cmp.Or(d.Mkdir(f.path), d.SaveFile(path, data), d.Chmod(path, 0o640)) }))
 	m.Crash()
@@ -146,20 +148,20 @@ func chmodBeforeReplay(s *story) {
 		return other.Use(func(d Mount) error { return d.Chmod(path, 0o600) })
 	})
 
-	f.files = files{"secret": {id: path, data: data, mode: 0o600, born: time.Now()}}
+	f.files = dirContents{"secret": {id: path, data: data, mode: 0o600, born: time.Now()}}
 	m.Start()
 }
 
 // crashAfterClose kills a daemon whose journal alone has some changes.
-func crashAfterClose(s *story) {
-	m := s.anyone()
+func crashAfterClose(s *scenario) {
+	m := s.randomMember()
 	f := s.people[0].newFolder()
-	s.Must(s.guest().session(m, f, false, func(e editor) error {
-		data := e.dice.bytes(5 * kiB)
-		return cmp.Or(e.create(""), e.change(), e.change(),
+	s.Must(s.newGuest().editFolder(m, f, false, func(e folderEditor) error {
+		data := e.rng.bytes(5 * kiB)
+		return cmp.Or(e.create(""), e.randomChange(), e.randomChange(),
 			e.drive.Create(e.newFile(data), func(f File) error { return f.WriteAt(data, 0) }))
 	}))
-	s.weather.trouble()
+	s.trouble.begin()
 	m.Crash()
 	m.Start()
 }

@@ -13,39 +13,40 @@ import (
 	"dfs/net/clock"
 )
 
-// plugIsPulled cuts the power of one machine. The others have the bytes that it has not synced, but not its journal.
-func plugIsPulled(s *story) {
-	m := s.anyone()
-	m.Luck = s.dice.luck()
-	s.busy(func() {
-		s.weather.trouble()
-		s.victim([]*Machine{m})
+// cutPowerOfOneMachine cuts the power of one machine. The others have the bytes that it has not synced, but not its
+// journal.
+func cutPowerOfOneMachine(s *scenario) {
+	m := s.randomMember()
+	m.Luck = s.rng.survivalChance()
+	s.runUnderLoad(func() {
+		s.trouble.begin()
+		s.pickVictim([]*Machine{m})
 		s.CutPower(m)
-		start := s.isOff(m, m.Start)
-		time.Sleep(s.absence())
+		start := s.markOff(m, m.Start)
+		time.Sleep(s.randomAbsence())
 		start()
 	})
-	s.doubtEarly(m)
+	s.allowLossOfEarlyChanges(m)
 }
 
-// blackout cuts all power after a sync and a close. The closed file is whole, unless it was closed just then in a
-// new directory.
-func blackout(s *story) {
-	m := s.anyone()
+// cutAllPowerAfterClose cuts all power after a sync and a close. The closed file is whole, unless it was closed just
+// then in a new directory.
+func cutAllPowerAfterClose(s *scenario) {
+	m := s.randomMember()
 	dir := s.newName("/unsaved")
-	data := s.dice.bytes(50 * kiB)
-	maker := s.anyone()
+	data := s.rng.bytes(50 * kiB)
+	maker := s.randomMember()
 	path := dir + "/file"
 	s.Must(maker.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SyncDir(dir)) }))
 
-	create := func(e editor) error { return e.createWith(e.dice.bytes(50 * kiB)) }
+	create := func(e folderEditor) error { return e.createWith(e.rng.bytes(50 * kiB)) }
 	for range 3 {
-		s.Must(s.guest().session(m, s.fullestFolder(), true, pick(s.dice, create, editor.change)))
+		s.Must(s.newGuest().editFolder(m, s.fullestFolder(), true, pick(s.rng, create, folderEditor.randomChange)))
 	}
 
 	s.Must(m.Use(func(d Mount) error { return d.Create(path, func(f File) error { return f.WriteAt(data, 0) }) }))
 	safe := maker != m
-	if !safe && s.dice.oneIn(2) {
+	if !safe && s.rng.oneIn(2) {
 		time.Sleep(5 * time.Second) // "about a second", on a thin link that may be busy
 		safe = true
 	}
@@ -56,7 +57,7 @@ func blackout(s *story) {
 	}
 
 	s.Await(path+" can be read", func() error {
-		seen, err := read(s.fastest(), dir)
+		seen, err := readDirFiles(s.fastestServer(), dir)
 		if err == nil && !bytes.HasPrefix(data, seen["file"].data) {
 			s.Failf("%s has bytes that were never written", path)
 		}
@@ -65,45 +66,45 @@ func blackout(s *story) {
 		}
 		return err
 	})
-	s.discard(dir)
+	s.discardDir(dir)
 }
 
-// luck draws the chance of unsynced sectors and names.
-func (d dice) luck() float64 { return pick(d, 0, 0, 0.5, 0.9) }
+// survivalChance draws the chance of unsynced sectors and names.
+func (d randomSource) survivalChance() float64 { return pick(d, 0, 0, 0.5, 0.9) }
 
-// cutDuring lets a machine lose power at some call to its disks while an event goes on. It starts again by itself.
-func (s *story) cutDuring(m *Machine, play func(*story)) {
-	calls := s.dice.IntN(pick(s.dice, 20, 60, 150))
-	m.Luck = s.dice.luck()
-	s.weather.trouble()
+// cutPowerDuring lets a machine lose power at some call to its disks while an event goes on. It starts again by itself.
+func (s *scenario) cutPowerDuring(m *Machine, play func(*scenario)) {
+	calls := s.rng.IntN(pick(s.rng, 20, 60, 150))
+	m.Luck = s.rng.survivalChance()
+	s.trouble.begin()
 	disarm := m.CutPowerAt(func(c disk.Syscall) bool {
 		if c.Op != disk.OpRead {
 			calls--
 		}
 		return calls < 0
-	}, s.dice.upTo(6*time.Second))
+	}, s.rng.upTo(6*time.Second))
 	play(s)
 	if disarm() {
-		s.doubtEarly(m)
+		s.allowLossOfEarlyChanges(m)
 	}
 }
 
 // powerFailsDuring adds a power cut to an event, which must repeat the commands that fail.
-func powerFailsDuring(play func(*story)) func(*story) {
-	return func(s *story) { s.cutDuring(s.anyone(), play) }
+func powerFailsDuring(play func(*scenario)) func(*scenario) {
+	return func(s *scenario) { s.cutPowerDuring(s.randomMember(), play) }
 }
 
-func powerFailsDuringRemoval(s *story) {
-	m := pick(s.dice, s.withSpareDisks()...)
-	s.cutDuring(m, func(*story) { m.RemoveDisk() })
+func powerFailsDuringRemoval(s *scenario) {
+	m := pick(s.rng, s.membersWithSpareDisk()...)
+	s.cutPowerDuring(m, func(*scenario) { m.RemoveDisk() })
 }
 
 // powerFailsDuringLeave hits a server that stays.
-func powerFailsDuringLeave(s *story) {
-	m := s.anyone()
+func powerFailsDuringLeave(s *scenario) {
+	m := s.randomMember()
 	s.Logf("%s leaves", m)
-	s.members = s.allBut(m)
-	s.cutDuring(pick(s.dice, s.servers()...), func(*story) {
+	s.members = s.membersExcept(m)
+	s.cutPowerDuring(pick(s.rng, s.servers()...), func(*scenario) {
 		s.Await(m.Name+" has left", func() error {
 			if clock.IsClosed(m.stopped) {
 				return nil
@@ -114,32 +115,37 @@ func powerFailsDuringLeave(s *story) {
 	})
 }
 
-// blackoutDuringWork cuts all power while programs write.
-func blackoutDuringWork(s *story) {
-	s.busy(func() {
-		s.weather.trouble()
-		s.victim(s.members)
+// cutAllPowerUnderLoad cuts all power while programs write.
+func cutAllPowerUnderLoad(s *scenario) {
+	s.runUnderLoad(func() {
+		s.trouble.begin()
+		s.pickVictim(s.members)
 		s.cutAllPower()
 	})
-	s.doubtEarly(s.members...)
+	s.allowLossOfEarlyChanges(s.members...)
 }
 
-func (s *story) cutAllPower() {
+func (s *scenario) cutAllPower() {
 	for _, m := range s.members {
-		m.Luck = s.dice.luck()
+		m.Luck = s.rng.survivalChance()
 	}
 	s.CutPower(s.members...)
 	s.startAll()
 }
 
-// upToTwoServers reports whether every writer has a copy of its own. Otherwise a power cut beside another outage can
-// take all copies of a closed file from a writer that goes on, and reading the file then fails.
-func upToTwoServers(s *story) bool { return len(s.members) <= 2 && len(s.servers()) == len(s.members) }
+// hasOnlyOneOrTwoServers reports whether every writer has a copy of its own. Otherwise a power cut beside another
+// outage can take all copies of a closed file from a writer that goes on, and reading the file then fails.
+func hasOnlyOneOrTwoServers(s *scenario) bool {
+	return len(s.members) <= 2 && len(s.servers()) == len(s.members)
+}
 
-func powerFailsDuringTrouble(s *story) {
-	troubles := []func(*story){outage(crash), outage(stop), outage(sleep), allCrash, disksAreSlow, diskHangs, download}
-	if twoMachines(s) {
-		troubles = append(troubles, outage(partition), twoOutages)
+func powerFailsDuringTrouble(s *scenario) {
+	troubles := []func(*scenario){
+		withOutage(crashMachine), withOutage(stopMachine), withOutage(suspendMachine),
+		allCrash, disksAreSlow, diskHangs, fillDisksExternally,
 	}
-	s.cutDuring(s.anyone(), pick(s.dice, troubles...))
+	if hasSeveralMachines(s) {
+		troubles = append(troubles, withOutage(partitionMachine), overlapTwoOutages)
+	}
+	s.cutPowerDuring(s.randomMember(), pick(s.rng, troubles...))
 }

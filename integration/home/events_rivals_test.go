@@ -20,53 +20,53 @@ import (
 // In these events two machines change one folder. Their changes have no order, so the model of a folder does not apply.
 // The promise is that the bytes of each closed file keep some name, unless somebody has seen and then removed them.
 
-// twoWriters lets two machines create files in one new folder, often under the same names, while one has a mishap.
-func twoWriters(s *story) {
-	first := s.anyone()
+// runTwoWriters lets two machines create files in one new folder, often under the same names, while one has a mishap.
+func runTwoWriters(s *scenario) {
+	first := s.randomMember()
 	dir := s.newName("/shared")
-	both := []*Machine{first, pick(s.dice, s.allBut(first)...)}
+	both := []*Machine{first, pick(s.rng, s.membersExcept(first)...)}
 	s.Must(first.Use(func(d Mount) error { return d.Mkdir(dir) }))
 
-	s.weather.trouble()
+	s.trouble.begin()
 	ctx, done := context.WithCancel(context.Background())
 	defer done()
 	var writers sync.WaitGroup
 	var closed [2][][]byte
 	for i, m := range both {
-		dice := s.dice.fork()
+		rng := s.rng.fork()
 		writers.Go(func() {
-			time.Sleep(time.Duration(i) * dice.upTo(6*time.Second)) // until then the folder stays delegated
-			for n := 1; clock.Sleep(ctx, dice.upTo(time.Duration(n)*100*time.Millisecond)); n++ {
+			time.Sleep(time.Duration(i) * rng.upTo(6*time.Second)) // until then the folder stays delegated
+			for n := 1; clock.Sleep(ctx, rng.upTo(time.Duration(n)*100*time.Millisecond)); n++ {
 				path := fmt.Sprint(dir, "/scan", n)
-				data := dice.bytes(pick(dice, 100, 3*kiB, 40*kiB))
-				err := m.Use(func(d Mount) error { return closeNew(d, path, data) })
-				s.Logf("    %s: create %s with %v: %v", m, path, file{data: data}, err)
+				data := rng.bytes(pick(rng, 100, 3*kiB, 40*kiB))
+				err := m.Use(func(d Mount) error { return createWithoutSync(d, path, data) })
+				s.Logf("    %s: create %s with %v: %v", m, path, fileModel{data: data}, err)
 				if err == nil {
 					closed[i] = append(closed[i], data)
-					s.announce(m)
+					s.announceEditing(m)
 				}
 			}
 		})
 	}
 
-	time.Sleep(s.dice.upTo(3 * time.Second))
-	_, end := pick(s.dice, crash, stop, sleep, partition)(s, both)
-	time.Sleep(s.absence())
+	time.Sleep(s.rng.upTo(3 * time.Second))
+	_, end := pick(s.rng, crashMachine, stopMachine, suspendMachine, partitionMachine)(s, both)
+	time.Sleep(s.randomAbsence())
 	end()
 	time.Sleep(3 * time.Second)
 	done()
 	writers.Wait()
 
-	s.awaitNamesFor(slices.Concat(closed[:]...)...)
-	s.discard(dir)
+	s.awaitFilesWithContents(slices.Concat(closed[:]...)...)
+	s.discardDir(dir)
 }
 
-func closeNew(d Mount, path string, data []byte) error {
+func createWithoutSync(d Mount, path string, data []byte) error {
 	return d.Create(path, func(f File) error { return f.WriteAt(data, 0) })
 }
 
-// rivalries are changes of dir/work/letter, which the rival may repeat.
-var rivalries = map[string]func(d Mount, work string) error{
+// conflictingChanges are changes of dir/work/letter, which the rival may repeat.
+var conflictingChanges = map[string]func(d Mount, work string) error{
 	"leaves it alone": func(Mount, string) error { return nil },
 	"overwrites it": func(d Mount, work string) error {
 		return d.Edit(work+"/letter", func(f File) error { return f.WriteAt([]byte("mine"), 0) })
@@ -79,28 +79,28 @@ var rivalries = map[string]func(d Mount, work string) error{
 	},
 }
 
-// lateLetter takes a machine away just after a close, so that only its journal has the bytes. Another machine changes
-// the folder meanwhile.
-func lateLetter(s *story) {
-	m := pick(s.dice, s.those(func(m *Machine) bool { return !s.votesAlone(m) })...)
+// conflictWithJournaledFile takes a machine away just after a close, so that only its journal has the bytes. Another
+// machine changes the folder meanwhile.
+func conflictWithJournaledFile(s *scenario) {
+	m := pick(s.rng, s.membersWhere(func(m *Machine) bool { return !s.isOnlyVoter(m) })...)
 	dir := s.newName("/desk")
-	rival := pick(s.dice, s.allBut(m)...)
+	rival := pick(s.rng, s.membersExcept(m)...)
 	work := dir + "/work"
-	data := s.dice.bytes(pick(s.dice, 100, 3*kiB, 100*kiB))
+	data := s.rng.bytes(pick(s.rng, 100, 3*kiB, 100*kiB))
 	s.Must(m.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.Mkdir(work), d.SyncDir(work)) }))
 
-	s.weather.trouble()
+	s.trouble.begin()
 	err := m.Use(func(d Mount) error {
 		return d.Create(work+"/letter", func(f File) error {
-			time.Sleep(pick(s.dice, 0, 500*time.Millisecond)) // the name may reach the log
+			time.Sleep(pick(s.rng, 0, 500*time.Millisecond)) // the name may reach the log
 			m.Move(1)
 			return f.WriteAt(data, 0)
 		})
 	})
-	s.Logf("%s has closed %s/letter with %v: %v", m, work, file{data: data}, err)
+	s.Logf("%s has closed %s/letter with %v: %v", m, work, fileModel{data: data}, err)
 
 	back := m.Start
-	if s.dice.oneIn(2) {
+	if s.rng.oneIn(2) {
 		m.Crash()
 		m.Move(0)
 	} else {
@@ -108,26 +108,26 @@ func lateLetter(s *story) {
 		back = m.Sleep(false, 0)
 	}
 
-	deed := pick(s.dice, slices.Sorted(maps.Keys(rivalries))...)
+	deed := pick(s.rng, slices.Sorted(maps.Keys(conflictingChanges))...)
 	s.Logf("%s %s", rival, deed)
 	s.Await(rival.Name+" "+deed, func() error {
-		return except(rival.Use(func(d Mount) error { return rivalries[deed](d, work) }), fs.ErrNotExist)
+		return ignoreErr(rival.Use(func(d Mount) error { return conflictingChanges[deed](d, work) }), fs.ErrNotExist)
 	})
 
-	time.Sleep(s.absence())
+	time.Sleep(s.randomAbsence())
 	back()
 	if err == nil {
-		s.awaitNamesFor(data)
+		s.awaitFilesWithContents(data)
 	}
 	s.awaitHealth()
-	s.discard(dir)
+	s.discardDir(dir)
 }
 
-// awaitNamesFor waits until the drive has a file with each of the contents, wherever that is.
-func (s *story) awaitNamesFor(contents ...[]byte) {
+// awaitFilesWithContents waits until the drive has a file with each of the contents, wherever that is.
+func (s *scenario) awaitFilesWithContents(contents ...[]byte) {
 	var search func(d Mount, dir string) error
 	search = func(d Mount, dir string) error {
-		return each(d, dir, func(path string, st meta.Inode) error {
+		return forEachEntry(d, dir, func(path string, st meta.Inode) error {
 			if st.Type == meta.Dir {
 				return search(d, path)
 			}
@@ -142,9 +142,9 @@ func (s *story) awaitNamesFor(contents ...[]byte) {
 
 	s.awaitHealth()
 	s.Await("all closed files have names", func() error {
-		err := s.fastest().Use(func(d Mount) error { return search(d, "/") })
+		err := s.fastestServer().Use(func(d Mount) error { return search(d, "/") })
 		if err == nil && len(contents) > 0 {
-			return fmt.Errorf("%d are missing, such as %v", len(contents), file{data: contents[0]})
+			return fmt.Errorf("%d are missing, such as %v", len(contents), fileModel{data: contents[0]})
 		}
 		return err
 	})

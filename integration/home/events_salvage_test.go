@@ -17,11 +17,11 @@ import (
 	"dfs/fs/salvage"
 )
 
-// salvageDrill stops all machines, and copies the files out of their disks. Of a server with a further disk, sometimes
-// only that disk's checkpoint supplies the names.
-func salvageDrill(s *story) {
-	ordinaryDay(s)
-	s.settle()
+// salvageAllDisks stops all machines, and copies the files out of their disks. Of a server with a further disk,
+// sometimes only that disk's checkpoint supplies the names.
+func salvageAllDisks(s *scenario) {
+	runNormalLoad(s)
+	s.settleAndCheck()
 
 	opts := salvage.Options{To: filepath.Join(s.dir, s.newName("salvaged")), Parts: node.StateParts()}
 	for _, m := range s.members { // the voter often goes first, and the others wait for it
@@ -31,7 +31,7 @@ func salvageDrill(s *story) {
 		opts.Data = append(opts.Data, filepath.Join(m.dir, "data"))
 		if m.Disk > 0 {
 			opts.Data = append(opts.Data, m.furtherDiskDir())
-			opts.MetadataFrom = pick(s.dice, opts.MetadataFrom, m.furtherDiskDir(), m.furtherDiskDir())
+			opts.MetadataFrom = pick(s.rng, opts.MetadataFrom, m.furtherDiskDir(), m.furtherDiskDir())
 		}
 	}
 
@@ -47,8 +47,8 @@ func salvageDrill(s *story) {
 	}
 
 	for _, f := range s.folders() {
-		seen, err := readLocal(opts.To + f.path)
-		if err = cmp.Or(err, seen.isOneOf(f.files)); err != nil {
+		seen, err := readLocalDirFiles(opts.To + f.path)
+		if err = cmp.Or(err, seen.checkIsOneOf(f.files)); err != nil {
 			s.Failf("salvage does not give %s: %v; %+v", f.path, err, report)
 		}
 	}
@@ -57,19 +57,19 @@ func salvageDrill(s *story) {
 	s.startAll()
 }
 
-// readLocal is read for a directory outside the drive.
-func readLocal(dir string) (files, error) {
+// readLocalDirFiles is read for a directory outside the drive.
+func readLocalDirFiles(dir string) (dirContents, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, except(err, fs.ErrNotExist)
+		return nil, ignoreErr(err, fs.ErrNotExist)
 	}
-	seen := files{}
+	seen := dirContents{}
 	for _, e := range entries {
 		if path := filepath.Join(dir, e.Name()); !e.IsDir() {
 			var st syscall.Stat_t
 			data, readErr := os.ReadFile(path)
 			err = errors.Join(err, readErr, syscall.Stat(path, &st))
-			seen[e.Name()] = file{id: fmt.Sprint(st.Ino), data: data, mode: st.Mode & 0o7777}
+			seen[e.Name()] = fileModel{id: fmt.Sprint(st.Ino), data: data, mode: st.Mode & 0o7777}
 		}
 	}
 	return seen, err

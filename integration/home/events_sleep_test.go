@@ -12,19 +12,20 @@ import (
 )
 
 // suspend lets a machine sleep. Some machines do not announce that, and Wi-Fi takes a while to come back.
-func (s *story) suspend(m *Machine) (wake func()) {
-	return m.Sleep(!s.dice.oneIn(3), pick(s.dice, 0, s.dice.upTo(4*time.Second)))
+func (s *scenario) suspend(m *Machine) (wake func()) {
+	return m.Sleep(!s.rng.oneIn(3), pick(s.rng, 0, s.rng.upTo(4*time.Second)))
 }
 
-// lidCloses suspends a program that holds the counter's lock, has unflushed bytes in a draft, and has a page open that
-// another machine rewrites. Afterwards it must not read the old page, nor count with a lost lock, nor lose the draft.
-func lidCloses(s *story) {
-	m := s.anyone()
-	p := s.guest()
-	other := pick(s.dice, s.allBut(m)...)
+// suspendWithOpenFiles suspends a program that holds the counter's lock, has unflushed bytes in a draft, and has a page
+// open that another machine rewrites. Afterwards it must not read the old page, nor count with a lost lock, nor lose
+// the draft.
+func suspendWithOpenFiles(s *scenario) {
+	m := s.randomMember()
+	p := s.newGuest()
+	other := pick(s.rng, s.membersExcept(m)...)
 	dir := s.newName("/desk")
-	alone := s.votesAlone(m)
-	text := s.dice.bytes(5 * kiB)
+	alone := s.isOnlyVoter(m)
+	text := s.rng.bytes(5 * kiB)
 	s.Must(other.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SaveFile(dir+"/page", text)) }))
 
 	checkPage := func(page File) error {
@@ -36,26 +37,26 @@ func lidCloses(s *story) {
 	}
 
 	nap := func() {
-		s.weather.trouble()
+		s.trouble.begin()
 		defer s.suspend(m)()
-		time.Sleep(s.absence())
+		time.Sleep(s.randomAbsence())
 		if alone {
 			return
 		}
-		text = s.dice.bytes(pick(s.dice, 5*kiB, 6*kiB))
+		text = s.rng.bytes(pick(s.rng, 5*kiB, 6*kiB))
 		s.Await(other.Name+" has rewritten the page", func() error {
 			return other.Use(func(d Mount) error {
 				return d.Edit(dir+"/page", func(f File) error { return cmp.Or(f.WriteAt(text, 0), f.Sync()) })
 			})
 		})
-		s.Await(other.Name+" has counted", func() error { return p.count(other, nil) })
+		s.Await(other.Name+" has counted", func() error { return p.incrementCounter(other, nil) })
 	}
 
-	s.Must(p.session(m, s.album, true, func(e editor) error {
-		data := e.content()
+	s.Must(p.editFolder(m, s.album, true, func(e folderEditor) error {
+		data := e.randomContent()
 		return e.drive.Open(dir+"/page", func(page File) error {
 			return e.drive.Create(e.newFile(data), func(draft File) error {
-				err := p.countAfter(m, func() {
+				err := p.incrementCounterAfter(m, func() {
 					s.Must(cmp.Or(checkPage(page), draft.WriteAt(data, 0)))
 					nap()
 					e.log("the first read: %v", checkPage(page))
@@ -70,17 +71,18 @@ func lidCloses(s *story) {
 	}))
 
 	s.awaitHealth()
-	s.discard(dir)
+	s.discardDir(dir)
 }
 
-// nobodyIsHome leaves the machines idle until their mounts rest, or in long runs sometimes until their hourly work.
-func nobodyIsHome(s *story) {
+// leaveMachinesIdle leaves the machines idle until their mounts rest, or in long runs sometimes until their hourly
+// work.
+func leaveMachinesIdle(s *scenario) {
 	time.Sleep(coherence.IdleAfter + 30*time.Second)
-	if s.dice.oneIn(6) && testenv.Soak() {
+	if s.rng.oneIn(6) && testenv.Soak() {
 		for range 12 {
 			s.Logf("still nobody") // or a slow processor would look like a stuck clock
 			time.Sleep(5 * time.Minute)
 		}
 	}
-	pick(s.dice, ordinaryDay, outage(sleep))(s)
+	pick(s.rng, runNormalLoad, withOutage(suspendMachine))(s)
 }

@@ -21,7 +21,7 @@ func TestHomesCrossEachCap(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	for i := range testenv.ByTier(1, 1, 10) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			dice := newDice(testenv.Seed(t))
+			rng := newRandomSource(testenv.Seed(t))
 			caps.Shrink(t)
 			Run(t, func(h *Home) {
 				h.Configure = func(cfg *node.Config) {
@@ -31,15 +31,15 @@ func TestHomesCrossEachCap(t *testing.T) {
 
 				w := plainServer
 				w.Capacity = 8 * miB
-				w.Disk = roomy
-				s := storyOf(h, dice, w, w)
+				w.Disk = roomyCapacity
+				s := newScenario(h, rng, w, w)
 
-				s.play(opening[0])
-				for _, e := range crowding {
-					s.play(e)
+				s.runEvent(openingEvents[0])
+				for _, e := range capOverflowEvents {
+					s.runEvent(e)
 				}
 				for range 2 {
-					s.play(s.drawEvent(regexp.MustCompile(*only)))
+					s.runEvent(s.drawEvent(regexp.MustCompile(*eventFilter)))
 				}
 				s.checkAllIsFreed()
 			})
@@ -53,19 +53,19 @@ func TestHomesCrossEachCap(t *testing.T) {
 	}
 }
 
-var crowding = []event{
+var capOverflowEvents = []scenarioEvent{
 	{"a full disk goes and returns", always, fullDiskReturns}, // first, while new copies mostly go to that disk
 	{"the drive fills over a large trash", always, fillOverTrash},
 	{"many files expire", always, manyFilesExpire},
 	{"many clones move", always, manyClonesMove},
-	{"many files rot", always, manyFilesRot},
+	{"many files rot", always, corruptManyFiles},
 }
 
 // saveMany fills a new directory with equal files.
-func (s *story) saveMany(layout string, files int, data []byte) (dir string, paths []string) {
+func (s *scenario) saveMany(layout string, files int, data []byte) (dir string, paths []string) {
 	dir = s.newName("/many")
 	s.Must(s.members[0].Use(func(d Mount) error { return d.Mkdir(dir) }))
-	s.giveLayout(dir, layout)
+	s.mustSetLayout(dir, layout)
 	for i := range files {
 		paths = append(paths, s.newName(dir+"/"))
 		s.Must(s.members[0].Use(func(d Mount) error { return d.SaveFile(paths[i], data) }))
@@ -74,10 +74,10 @@ func (s *story) saveMany(layout string, files int, data []byte) (dir string, pat
 	return dir, paths
 }
 
-func (s *story) checkMany(dir string, files int, data []byte) {
-	seen, err := read(s.anyone(), dir)
+func (s *scenario) checkMany(dir string, files int, data []byte) {
+	seen, err := readDirFiles(s.randomMember(), dir)
 	s.Must(err)
-	s.Must(unless(len(seen) == files))
+	s.Must(errUnless(len(seen) == files))
 	for name, f := range seen {
 		if !bytes.Equal(f.data, data) {
 			s.Failf("%s/%s has other bytes", dir, name)
@@ -87,30 +87,30 @@ func (s *story) checkMany(dir string, files int, data []byte) {
 
 // fillOverTrash makes the trash give way in many batches, while earlier deletions are still under way. Whether
 // two batches overlap depends on the disks that random IDs choose, so it may take several tries.
-func fillOverTrash(s *story) {
+func fillOverTrash(s *scenario) {
 	for range 5 {
 		fillOverTrashOnce(s)
 		if caps.Reached()["unconfirmed deletions in memory"] {
 			return
 		}
-		s.settle()
+		s.settleAndCheck()
 	}
 }
 
-func fillOverTrashOnce(s *story) {
+func fillOverTrashOnce(s *scenario) {
 	dir := s.newName("/removed")
-	s.weather.trouble()
-	s.saveUntilFull(dir, s.dice.bytes(miB))
-	s.Must(s.fastest().Use(func(d Mount) error { return removeBelow(d, dir) }))
+	s.trouble.begin()
+	s.saveUntilFull(dir, s.rng.bytes(miB))
+	s.Must(s.fastestServer().Use(func(d Mount) error { return removeBelow(d, dir) }))
 	endSlowness := s.members[1].FurtherDisk().Slow(3 * time.Second) // longer than the pause between two batches
-	fill(s)
+	fillUntilFull(s)
 	endSlowness()
-	s.discard(dir)
+	s.discardDir(dir)
 }
 
 // saveOnFurtherDisk saves a file in many pieces, and returns its new directory. The pieces share one extent, whose
 // random ID chooses the disk. So it tries again until the first member has them on its further disk.
-func (s *story) saveOnFurtherDisk(data []byte) (dir string) {
+func (s *scenario) saveOnFurtherDisk(data []byte) (dir string) {
 	stored := func() int64 {
 		status, err := s.members[0].Status()
 		s.Must(err)
@@ -123,39 +123,39 @@ func (s *story) saveOnFurtherDisk(data []byte) (dir string) {
 		if stored()-before >= int64(len(data)) {
 			return dir
 		}
-		s.discard(dir)
+		s.discardDir(dir)
 	}
 	s.Failf("no file goes to the further disk")
 	return ""
 }
 
-func fullDiskReturns(s *story) {
-	data := s.dice.bytes(40 * kiB)
+func fullDiskReturns(s *scenario) {
+	data := s.rng.bytes(40 * kiB)
 	kept := s.saveOnFurtherDisk(data)
 	removed := s.saveOnFurtherDisk(data)
 
-	s.weather.trouble()
+	s.trouble.begin()
 	s.members[1].Stop()
 	plugIn := s.members[0].UnplugDisk()
 	time.Sleep(15 * time.Second)
 
 	s.members[1].Start()
 	s.Await("the second server is back", s.members[1].Ready)
-	s.discard(removed)
+	s.discardDir(removed)
 	time.Sleep(11 * time.Minute) // beyond the grace time
 
 	plugIn()
 	s.awaitHealth()
 	s.checkMany(kept, 1, data)
-	s.discard(kept)
+	s.discardDir(kept)
 }
 
-func manyFilesExpire(s *story) {
-	dir, _ := s.saveMany("copies=2", 12, s.dice.bytes(40*kiB))
-	s.Must(s.anyone().Use(func(d Mount) error { return removeBelow(d, dir) }))
+func manyFilesExpire(s *scenario) {
+	dir, _ := s.saveMany("copies=2", 12, s.rng.bytes(40*kiB))
+	s.Must(s.randomMember().Use(func(d Mount) error { return removeBelow(d, dir) }))
 	s.fsck()
 
-	s.weather.trouble()
+	s.trouble.begin()
 	for _, m := range s.members {
 		m.Stop()
 	}
@@ -166,17 +166,17 @@ func manyFilesExpire(s *story) {
 
 	s.awaitHealth()
 	time.Sleep(11 * time.Minute) // the ten minutes of short-lived files count only while the drive runs
-	left := ask(s.fastest(), func(ctx context.Context, n *node.Node) (admin.TrashList, error) {
+	left := mustCtl(s.fastestServer(), func(ctx context.Context, n *node.Node) (admin.TrashList, error) {
 		return n.ListTrash(ctx, admin.TrashAsk{Path: admin.Path(dir)})
 	})
 	if len(left.Entries) > 0 {
 		s.Failf("these entries have not expired: %+v", left.Entries)
 	}
-	s.discard(dir)
+	s.discardDir(dir)
 }
 
-func manyClonesMove(s *story) {
-	data := s.dice.bytes(miB + kiB) // a smaller copy shares no blocks
+func manyClonesMove(s *scenario) {
+	data := s.rng.bytes(miB + kiB) // a smaller copy shares no blocks
 	dir, paths := s.saveMany("copies=2", 10, data)
 	for _, path := range paths {
 		s.Must(s.members[0].Use(func(d Mount) error { return d.CopyFile(path, s.newName(dir+"/z")) }))
@@ -185,35 +185,35 @@ func manyClonesMove(s *story) {
 	s.members = append(s.members, s.Add(plainServer, s.members[0]))
 	s.Await("the new server has its share", func() error {
 		status, err := s.members[2].Status()
-		return unless(err == nil && status.Self.Disks[0].StoredBytes > 5*miB)
+		return errUnless(err == nil && status.Self.Disks[0].StoredBytes > 5*miB)
 	})
 
 	time.Sleep(2 * time.Minute) // a request passes over clones whose names are still following a move
 	s.convertToStripes(dir)
 	for _, path := range paths {
 		s.Await(path+" is in a stripe", func() error {
-			return unless(len(extentsOf(s.members[0], path)[0].Replicas) == 3)
+			return errUnless(len(extentsOf(s.members[0], path)[0].Replicas) == 3)
 		})
 	}
 	s.checkMany(dir, 2*len(paths), data)
-	s.discard(dir)
+	s.discardDir(dir)
 }
 
-// manyFilesRot loses more files than any table holds. Their holder must still be able to leave.
-func manyFilesRot(s *story) {
-	dir, paths := s.saveMany("copies=3", 6, s.dice.bytes(40*kiB))
+// corruptManyFiles loses more files than any table holds. Their holder must still be able to leave.
+func corruptManyFiles(s *scenario) {
+	dir, paths := s.saveMany("copies=3", 6, s.rng.bytes(40*kiB))
 
 	for _, path := range paths {
 		id := extentsOf(s.members[0], path)[0].ID
 		for _, m := range s.members {
-			s.Must(unless(m.Rot(id)))
+			s.Must(errUnless(m.Rot(id)))
 		}
-		s.Must(unless(s.members[1].Use(func(d Mount) error { _, err := d.ReadFile(path); return err }) != nil))
+		s.Must(errUnless(s.members[1].Use(func(d Mount) error { _, err := d.ReadFile(path); return err }) != nil))
 	}
 
 	if found := s.fsck().Damaged; len(found) != len(paths) {
 		s.Failf("fsck names %+v", found)
 	}
-	s.letLeave(s.members[2])
-	s.discard(dir)
+	s.leaveCluster(s.members[2])
+	s.discardDir(dir)
 }

@@ -21,25 +21,25 @@ import (
 func TestHomesWithFarPeer(t *testing.T) {
 	testenv.NeedAll(t, "it plays random homes")
 	sizes := []int{2, 1, 3, 2}
-	wanted := regexp.MustCompile(*only)
+	wanted := regexp.MustCompile(*eventFilter)
 	for i := range testenv.ByTier(1, 3, 40) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			dice := newDice(testenv.Seed(t))
+			rng := newRandomSource(testenv.Seed(t))
 			Run(t, func(h *Home) {
-				s := newStory(h, dice, sizes[i%len(sizes)])
-				for _, e := range slices.Insert(slices.Clone(opening), 1, farPeerJoins) {
-					s.play(e)
+				s := newRandomScenario(h, rng, sizes[i%len(sizes)])
+				for _, e := range slices.Insert(slices.Clone(openingEvents), 1, farPeerJoins) {
+					s.runEvent(e)
 				}
 				for range 4 {
-					s.play(s.drawEvent(wanted))
+					s.runEvent(s.drawEvent(wanted))
 				}
 
-				if fire.fits(s) && i%3 == 1 {
-					fireWhileBehind(s)
+				if siteLoss.fits(s) && i%3 == 1 {
+					loseSiteWhileFarPeerLags(s)
 					return
 				}
-				if fire.fits(s) {
-					s.play(fire)
+				if siteLoss.fits(s) {
+					s.runEvent(siteLoss)
 				}
 				s.checkAllIsFreed()
 			})
@@ -47,75 +47,78 @@ func TestHomesWithFarPeer(t *testing.T) {
 	}
 }
 
-var farPeerJoins = event{"a far peer joins", always, func(s *story) {
-	w := s.dice.hardware(true)
-	w.Zone = farAway.Zone
-	w.CopyLater = pick[int64](s.dice, 256*kiB, miB, 10*miB)
-	w.Link = farAway.Link
+var farPeerJoins = scenarioEvent{"a far peer joins", always, func(s *scenario) {
+	w := s.rng.hardware(true)
+	w.Zone = farHardware.Zone
+	w.CopyLater = pick[int64](s.rng, 256*kiB, miB, 10*miB)
+	w.Link = farHardware.Link
 	s.members = append(s.members, s.Add(w, s.members[0]))
 }}
 
-// fire destroys all machines at home, as soon as the drive is called durable.
-var fire = event{"a fire", allIsFar, func(s *story) {
-	s.busy(func() { time.Sleep(3 * time.Second) })
+// siteLoss destroys all machines at home, as soon as the drive is called durable.
+var siteLoss = scenarioEvent{"a fire", hasFarPeer, func(s *scenario) {
+	s.runUnderLoad(func() { time.Sleep(3 * time.Second) })
 	s.awaitHealth()
 
-	offered := s.burnLosing(false)
+	offered := s.loseHomeSiteWithLag(false)
 	for _, f := range s.folders() {
-		newest, err := read(s.fastest(), f.path)
-		earlier, earlierErr := read(s.fastest(), offered+f.path)
+		newest, err := readDirFiles(s.fastestServer(), f.path)
+		earlier, earlierErr := readDirFiles(s.fastestServer(), offered+f.path)
 		if err = cmp.Or(err, earlierErr); err != nil || !maps.EqualFunc(newest, earlier, sameContent) {
-			s.Failf("%s was durable, but differs in %s: %v", f.path, offered, cmp.Or(err, earlier.explainedBy(newest)))
+			s.Failf("%s was durable, but differs in %s: %v", f.path, offered,
+				cmp.Or(err, earlier.checkExplainedBy(newest)))
 		}
 	}
 
 	if s.striped { // such a layout asks for two copies at least, so one machine stays degraded
 		s.members[0].Move(0)
-		s.members = append(s.members, s.Add(server, s.members[0]))
+		s.members = append(s.members, s.Add(serverHardware, s.members[0]))
 	}
 }}
 
-// fireWhileBehind destroys the home while photos and changes of durable files wait for the line. The far state must be
-// the last durable one. The newest state has lost bytes, so the story ends here.
-func fireWhileBehind(s *story) {
+// loseSiteWhileFarPeerLags destroys the home while photos and changes of durable files wait for the line. The far state
+// must be the last durable one. The newest state has lost bytes, so the story ends here.
+func loseSiteWhileFarPeerLags(s *scenario) {
 	s.Logf("======== a fire while the far copy is behind")
-	m := s.fastest()
-	guest := s.guest()
-	s.Must(m.Use(func(d Mount) error { return d.SaveFile("/diary", s.dice.bytes(kiB)) }))
+	m := s.fastestServer()
+	guest := s.newGuest()
+	s.Must(m.Use(func(d Mount) error { return d.SaveFile("/diary", s.rng.bytes(kiB)) }))
 	s.awaitHealth() // takes a far state, so the next one is due in an hour
 
-	durable := map[*folder]files{}
+	durable := map[*folderModel]dirContents{}
 	for _, f := range s.folders() {
-		seen, err := read(m, f.path)
+		seen, err := readDirFiles(m, f.path)
 		s.Must(err)
 		durable[f] = seen
 	}
 
-	s.Must(m.Use(func(d Mount) error { return d.SaveFile("/photos", s.dice.bytes(4*miB)) }))
+	s.Must(m.Use(func(d Mount) error { return d.SaveFile("/photos", s.rng.bytes(4*miB)) }))
 	for range 12 {
-		s.Must(guest.session(m, pick(s.dice, s.folders()...), false, editor.change))
+		s.Must(guest.editFolder(m, pick(s.rng, s.folders()...), false, folderEditor.randomChange))
 	}
-	time.Sleep(s.dice.upTo(pick(s.dice, 3*time.Second, 40*time.Second)))
+	time.Sleep(s.rng.upTo(pick(s.rng, 3*time.Second, 40*time.Second)))
 
-	offered := s.burnLosing(true)
+	offered := s.loseHomeSiteWithLag(true)
 	for f, want := range durable {
-		if seen, err := read(s.fastest(), offered+f.path); err != nil || !maps.EqualFunc(seen, want, sameContent) {
+		if seen, err := readDirFiles(s.fastestServer(), offered+f.path); err != nil ||
+			!maps.EqualFunc(seen, want, sameContent) {
 			s.Failf("%s differs between the last durable state and the far state: %v", f.path, err)
 		}
 	}
 }
 
-func sameContent(a, b file) bool { return a.mode == b.mode && bytes.Equal(a.data, b.data) }
+func sameContent(a, b fileModel) bool { return a.mode == b.mode && bytes.Equal(a.data, b.data) }
 
-func allIsFar(s *story) bool { return len(s.those((*Machine).Far)) > 0 }
+func hasFarPeer(s *scenario) bool { return len(s.membersWhere((*Machine).Far)) > 0 }
 
-// burn follows docs/network.md after the loss of all near machines.
-func (s *story) burn() { s.burnLosing(false) }
+// loseHomeSite follows docs/network.md after the loss of all near machines.
+func (s *scenario) loseHomeSite() { s.loseHomeSiteWithLag(false) }
 
-// burnLosing is burn, which accepts the loss of data if the far peer is behind. It returns the path of the far state.
-func (s *story) burnLosing(behind bool) (offered string) {
-	far := s.those((*Machine).Far)[0]
-	lost := s.allBut(far)
+// loseHomeSiteWithLag is burn, which accepts the loss of data if the far peer is behind. It returns the path of the far
+// state.
+func (s *scenario) loseHomeSiteWithLag(behind bool) (offered string) {
+	far := s.membersWhere((*Machine).Far)[0]
+	lost := s.membersExcept(far)
 	before := s.snapshots().Snapshots // an earlier recovery may have offered a state too
 
 	far.Move(1)
@@ -139,23 +142,23 @@ func (s *story) burnLosing(behind bool) (offered string) {
 				offered = "/.snapshots/" + snapshot.Name
 			}
 		}
-		return unless(offered != "")
+		return errUnless(offered != "")
 	})
 	return offered
 }
 
-// checkFarHasAll: a far peer has all replicated data, beside the copies at home, and has no vote.
-func (s *story) checkFarHasAll() {
-	for _, far := range s.those((*Machine).Far) {
-		p := peerStatus(s.fastest(), far)
-		s.Await(far.Name+" has no vote", func() error { return unless(!peerStatus(s.fastest(), far).Voter) })
+// checkFarPeerHasAllData: a far peer has all replicated data, beside the copies at home, and has no vote.
+func (s *scenario) checkFarPeerHasAllData() {
+	for _, far := range s.membersWhere((*Machine).Far) {
+		p := peerStatus(s.fastestServer(), far)
+		s.Await(far.Name+" has no vote", func() error { return errUnless(!peerStatus(s.fastestServer(), far).Voter) })
 		for _, f := range s.folders() {
 			for name := range f.files {
-				for _, e := range extentsOf(s.fastest(), f.at(name)) {
+				for _, e := range extentsOf(s.fastestServer(), f.pathOf(name)) {
 					stripe := s.striped && len(e.Replicas) == 3
 					has := slices.Contains(e.Replicas, admin.Replica{Peer: p.ID, State: "ok"})
-					if len(e.Replicas) > 0 && !stripe && (!has || len(e.Replicas) <= s.copies()) {
-						s.Failf("the drive is called durable with %s, but %s has %+v", far, f.at(name), e)
+					if len(e.Replicas) > 0 && !stripe && (!has || len(e.Replicas) <= s.promisedCopies()) {
+						s.Failf("the drive is called durable with %s, but %s has %+v", far, f.pathOf(name), e)
 					}
 				}
 			}

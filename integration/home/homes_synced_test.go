@@ -30,33 +30,33 @@ func TestHomesWithSyncedFolders(t *testing.T) {
 		t.Skip(err)
 	}
 
-	wanted := regexp.MustCompile(*only)
+	wanted := regexp.MustCompile(*eventFilter)
 	for i := range testenv.ByTier(1, 4, 40) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			dice := newDice(testenv.Seed(t))
+			rng := newRandomSource(testenv.Seed(t))
 			Run(t, func(h *Home) {
-				s := storyOf(h, dice, dice.hardware(true), dice.hardware(i%2 == 1))
+				s := newScenario(h, rng, rng.hardware(true), rng.hardware(i%2 == 1))
 				if i%4 > 1 {
-					s.members = append(s.members, s.Add(dice.hardware(false), s.members[0]))
+					s.members = append(s.members, s.Add(rng.hardware(false), s.members[0]))
 					s.awaitHealth()
 				}
 
-				s.Must(s.anyone().Use(func(d Mount) error { return cmp.Or(d.Mkdir(syncedDir), d.SyncDir("/")) }))
-				s.addLaptop("ann", s.members[len(s.members)-1])
-				s.addLaptop("ben", s.members[len(s.members)-2])
+				s.Must(s.randomMember().Use(func(d Mount) error { return cmp.Or(d.Mkdir(syncedDir), d.SyncDir("/")) }))
+				s.addSyncedFolder("ann", s.members[len(s.members)-1])
+				s.addSyncedFolder("ben", s.members[len(s.members)-2])
 
-				s.play(opening[0])
+				s.runEvent(openingEvents[0])
 				s.checkOpenFileStays()
 				s.checkLargeFileIsPatched()
 				for range testenv.ByTier(1, 2, 3) {
-					s.play(s.drawEvent(wanted))
-					s.play(powerFailsDuringSync)
+					s.runEvent(s.drawEvent(wanted))
+					s.runEvent(powerFailsDuringSync)
 				}
 
 				if voterDies.fits(s) {
-					s.play(voterDies)
+					s.runEvent(voterDies)
 				} else {
-					s.play(driveGoesBack)
+					s.runEvent(driveIsRolledBack)
 				}
 				s.checkAllIsFreed()
 			})
@@ -65,46 +65,46 @@ func TestHomesWithSyncedFolders(t *testing.T) {
 }
 
 // checkOpenFileStays checks that a laptop does not replace a file while a program writes it through a mount.
-func (s *story) checkOpenFileStays() {
-	l := s.desks.laptops[0]
+func (s *scenario) checkOpenFileStays() {
+	l := s.syncedFolders.folders[0]
 	l.save("held", "held", "x\n")
 	s.checkFoldersSync()
 	s.Must(s.members[0].Use(func(d Mount) error {
-		return d.Edit(inSynced("held"), func(File) error {
+		return d.Edit(syncedPath("held"), func(File) error {
 			l.save("held", "held", "x\ny\n")
-			waits := l.round() != nil
-			return unless(waits && s.documentsOnDrive()["held"] == "x\n")
+			waits := l.syncRound() != nil
+			return errUnless(waits && s.documentsOnDrive()["held"] == "x\n")
 		})
 	}))
 	s.checkFoldersSync()
 }
 
-// desks have the work in the synced folder. Documents consist of lines, each of which is written only once.
-type desks struct {
-	laptops  []*laptop
+// syncedFolderState have the work in the synced folder. Documents consist of lines, each of which is written only once.
+type syncedFolderState struct {
+	folders  []*syncedFolder
 	wanted   sync.Map // true for a line that was saved, and false once a user has overwritten or removed it
 	wentBack bool     // the drive was restored since the last check
 }
 
-func (s *story) newLine(d dice) string {
+func (s *scenario) newLine(d randomSource) string {
 	return s.newName("line") + strings.Repeat(" ", pick(d, 0, 2*kiB, 40*kiB)) + "\n"
 }
 
 // newLongLine is long enough to be cloned, and differs from others in few chunks.
-func (s *story) newLongLine(d dice) string {
+func (s *scenario) newLongLine(d randomSource) string {
 	before := pick(d, 0, 100, 500, 1100) * kiB
 	after := pick(d, 1150, 1150, 1200, 1280)*kiB - before
 	return s.newName("line") + strings.Repeat(" ", before) + "\t" + strings.Repeat(" ", after) + "\n"
 }
 
 // checkLargeFileIsPatched saves a large file twice in calm weather, so that the later events meet a clone.
-func (s *story) checkLargeFileIsPatched() {
-	l := s.desks.laptops[0]
+func (s *scenario) checkLargeFileIsPatched() {
+	l := s.syncedFolders.folders[0]
 	clones := l.clones.Load()
 	for range 2 {
 		line := s.newName("line") + strings.Repeat(" ", 1200*kiB) + "\n"
 		l.save("large", "large", line)
-		s.desks.wanted.Delete(line) // all sides must still end equal
+		s.syncedFolders.wanted.Delete(line) // all sides must still end equal
 		s.checkFoldersSync()
 	}
 	if l.clones.Load() == clones {
@@ -112,19 +112,19 @@ func (s *story) checkLargeFileIsPatched() {
 	}
 }
 
-// workAtDesks starts the laptops and their users. It throws no dice in a home without them.
-func (s *story) workAtDesks(ctx context.Context, programs *sync.WaitGroup) {
-	if len(s.desks.laptops) == 0 {
+// startSyncedFolderUsers starts the laptops and their users. It throws no dice in a home without them.
+func (s *scenario) startSyncedFolderUsers(ctx context.Context, programs *sync.WaitGroup) {
+	if len(s.syncedFolders.folders) == 0 {
 		return
 	}
-	for _, l := range s.desks.laptops {
-		syncs, edits := s.dice.fork(), s.dice.fork()
+	for _, l := range s.syncedFolders.folders {
+		syncs, edits := s.rng.fork(), s.rng.fork()
 		programs.Go(func() { l.keepSyncing(ctx, syncs) })
 		programs.Go(func() { l.keepEditing(ctx, edits) })
 	}
 
-	m := s.anyone()
-	d := s.dice.fork()
+	m := s.randomMember()
+	d := s.rng.fork()
 	programs.Go(func() {
 		for began := time.Now(); clock.Sleep(ctx, d.upTo(2*time.Second+time.Since(began)/4)); {
 			s.appendOnDrive(m, d)
@@ -135,12 +135,12 @@ func (s *story) workAtDesks(ctx context.Context, programs *sync.WaitGroup) {
 
 // appendOnDrive keeps a document open for a while before it writes. During trouble its machine may count as absent, and
 // then the line may reach only a file in the trash.
-func (s *story) appendOnDrive(m *Machine, d dice) {
-	name := d.document("both")
+func (s *scenario) appendOnDrive(m *Machine, d randomSource) {
+	name := d.documentPath("both")
 	line := s.newLine(d)
-	weather := s.weather.now()
+	phase := s.trouble.phase()
 	err := m.Use(func(drive Mount) error {
-		return drive.Edit(inSynced(name), func(f File) error {
+		return drive.Edit(syncedPath(name), func(f File) error {
 			s.Logf("    %s: open %s", m, name)
 			clock.Sleep(drive.ctx, d.upTo(8*time.Second))
 			old, err := f.ReadAll()
@@ -151,22 +151,22 @@ func (s *story) appendOnDrive(m *Machine, d dice) {
 		})
 	})
 	s.Logf("    %s: append %s to %s: %v", m, strings.Fields(line), name, err)
-	if err == nil && s.weather.calmSince(weather) {
-		s.desks.wanted.LoadOrStore(line, true)
+	if err == nil && s.trouble.noneSince(phase) {
+		s.syncedFolders.wanted.LoadOrStore(line, true)
 	}
 }
 
 // powerFailsDuringSync cuts the power of all machines or of one, just after a laptop has begun a rename on the drive.
-var powerFailsDuringSync = event{"the power fails during a sync", always, func(s *story) {
+var powerFailsDuringSync = scenarioEvent{"the power fails during a sync", always, func(s *scenario) {
 	ctx, stop := context.WithCancel(context.Background())
 	var programs sync.WaitGroup
 	defer programs.Wait()
 	defer stop()
 
-	s.workAtDesks(ctx, &programs)
-	time.Sleep(s.dice.upTo(3 * time.Second))
-	s.weather.trouble()
-	if m := s.victim(s.members); s.dice.oneIn(2) {
+	s.startSyncedFolderUsers(ctx, &programs)
+	time.Sleep(s.rng.upTo(3 * time.Second))
+	s.trouble.begin()
+	if m := s.pickVictim(s.members); s.rng.oneIn(2) {
 		s.CutPower(m)
 		m.Start()
 	} else {
@@ -174,51 +174,51 @@ var powerFailsDuringSync = event{"the power fails during a sync", always, func(s
 	}
 }}
 
-var voterDies = event{"the only voter dies",
-	func(s *story) bool { return spareServer(s) && slices.ContainsFunc(s.members, s.votesAlone) },
-	func(s *story) { s.destroy(s.those(s.votesAlone)[0]) }}
+var voterDies = scenarioEvent{"the only voter dies",
+	func(s *scenario) bool { return hasSpareServer(s) && slices.ContainsFunc(s.members, s.isOnlyVoter) },
+	func(s *scenario) { s.destroy(s.membersWhere(s.isOnlyVoter)[0]) }}
 
-// driveGoesBack restores all machines from backups of one moment. Only the laptops have the later work then.
-var driveGoesBack = event{"the drive goes back in time", always, func(s *story) {
+// driveIsRolledBack restores all machines from backups of one moment. Only the laptops have the later work then.
+var driveIsRolledBack = scenarioEvent{"the drive goes back in time", always, func(s *scenario) {
 	var backups []DiskImage
 	for _, m := range s.members {
 		backups = append(backups, m.Backup())
 	}
 
-	for _, l := range s.desks.laptops {
-		l.edit(s.dice)
-		l.save(l.name+".txt", l.name+".txt", s.newLine(s.dice))
+	for _, l := range s.syncedFolders.folders {
+		l.edit(s.rng)
+		l.save(l.name+".txt", l.name+".txt", s.newLine(s.rng))
 	}
 	s.checkFoldersSync()
 
-	s.weather.trouble()
+	s.trouble.begin()
 	for i, m := range s.members {
 		m.Stop()
 		m.Restore(backups[i])
 	}
-	s.desks.wentBack = true
+	s.syncedFolders.wentBack = true
 	s.startAll()
 }}
 
 // checkFoldersSync: all sides become equal and stay so, and every wanted line has a name. The directory of a lone
 // writer is as she left it, unless the sides had to be united.
-func (s *story) checkFoldersSync() {
-	if len(s.desks.laptops) == 0 {
+func (s *scenario) checkFoldersSync() {
+	if len(s.syncedFolders.folders) == 0 {
 		return
 	}
 
 	united := false
 	var agreed documents
-	for _, l := range s.desks.laptops {
+	for _, l := range s.syncedFolders.folders {
 		if !slices.Contains(s.members, l.machine) {
-			l.machine = s.anyone() // she takes her disk along
+			l.machine = s.randomMember() // she takes her disk along
 			l.restart()
 		}
 	}
 
 	s.Await("further rounds change nothing", func() (err error) {
-		for _, l := range s.desks.laptops {
-			err = cmp.Or(err, l.round())
+		for _, l := range s.syncedFolders.folders {
+			err = cmp.Or(err, l.syncRound())
 			if l.pair.Report().State == synced.Paused {
 				l.resume()
 				united = true
@@ -229,10 +229,10 @@ func (s *story) checkFoldersSync() {
 		if err == nil {
 			agreed = s.documentsOnDrive()
 		}
-		return cmp.Or(err, unless(before != nil && maps.Equal(before, agreed)))
+		return cmp.Or(err, errUnless(before != nil && maps.Equal(before, agreed)))
 	})
 
-	for _, l := range s.desks.laptops {
+	for _, l := range s.syncedFolders.folders {
 		if local := l.documents(); !maps.Equal(local, agreed) {
 			s.Failf("%s's folder is called equal, but has:%v\nand the drive:%v", l.name, local, agreed)
 		}
@@ -244,34 +244,35 @@ func (s *story) checkFoldersSync() {
 	}
 
 	all := strings.Join(slices.Collect(maps.Values(agreed)), "")
-	for line, wanted := range s.desks.wanted.Range {
+	for line, wanted := range s.syncedFolders.wanted.Range {
 		if wanted.(bool) && !strings.Contains(all, line.(string)) {
 			s.Failf("%s was saved, and is in no document:%v", strings.Fields(line.(string)), agreed)
 		}
 	}
 
-	s.desks.wentBack = false
+	s.syncedFolders.wentBack = false
 	s.awaitHealth()
 }
 
 // resume is dfsctl sync resume --keep. No crash or power cut may make it necessary.
-func (l *laptop) resume() {
+func (l *syncedFolder) resume() {
 	status, err := l.machine.Status()
 	l.Must(err)
-	if r := l.pair.Report(); r.Cause != synced.TooManyRemovals && !l.desks.wentBack && status.Cluster.Epoch == l.epoch {
+	if r := l.pair.Report(); r.Cause != synced.TooManyRemovals && !l.syncedFolders.wentBack &&
+		status.Cluster.Epoch == l.epoch {
 		l.Failf("%s's folder pauses without need: %s", l.name, r.Reason)
 	}
 	l.Logf("%s: sync resume --keep", l.name)
 	l.Must(l.unite())
 }
 
-func (s *story) documentsOnDrive() documents {
+func (s *scenario) documentsOnDrive() documents {
 	found := documents{}
-	s.Must(s.fastest().Use(func(d Mount) error { return found.read(driveTree{m: d}, ".") }))
+	s.Must(s.fastestServer().Use(func(d Mount) error { return found.read(driveTree{m: d}, ".") }))
 	return found
 }
 
-func (l *laptop) documents() documents {
+func (l *syncedFolder) documents() documents {
 	found := documents{}
 	t, err := l.openLocal(context.Background())
 	l.Must(err)

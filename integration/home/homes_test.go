@@ -17,31 +17,31 @@ import (
 	"dfs/net/testenv"
 )
 
-var only = flag.String("events", "", "play only the events whose names match this regular expression")
+var eventFilter = flag.String("events", "", "play only the events whose names match this regular expression")
 
 // TestHomes draws homes, and lets things happen to them while programs use the drive. After each event the drive must
 // become healthy by itself or as the manual says, and all checkers must be content.
 func TestHomes(t *testing.T) {
 	sizes := []int{2, 3, 1, 2, 5, 2, 3, 4}
-	wanted := regexp.MustCompile(*only)
+	wanted := regexp.MustCompile(*eventFilter)
 	for i := range testenv.ByTier(1, 12, 120) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			dice := newDice(testenv.Seed(t))
+			rng := newRandomSource(testenv.Seed(t))
 			if i%4 == 1 {
 				caps.Shrink(t)
 			}
 			Run(t, func(h *Home) {
 				size := sizes[i%len(sizes)]
-				s := newStory(h, dice, size)
-				for _, e := range opening {
-					s.play(e)
+				s := newRandomScenario(h, rng, size)
+				for _, e := range openingEvents {
+					s.runEvent(e)
 				}
 				for range min(8, 20/size) {
-					s.play(s.drawEvent(wanted))
+					s.runEvent(s.drawEvent(wanted))
 				}
 
-				if ending.fits(s) && dice.oneIn(3) {
-					s.play(ending)
+				if endingEvent.fits(s) && rng.oneIn(3) {
+					s.runEvent(endingEvent)
 				}
 				s.checkAllIsFreed()
 			})
@@ -53,50 +53,50 @@ func TestHomes(t *testing.T) {
 func TestEachEvent(t *testing.T) {
 	testenv.NeedAll(t, "it plays a home for each event")
 	withDisk, spare := plainServer, plainServer
-	withDisk.Capacity = roomy
-	withDisk.Disk = roomy
+	withDisk.Capacity = roomyCapacity
+	withDisk.Disk = roomyCapacity
 	spare.Vote = cluster.VoteSpare
 
 	for _, e := range events {
-		if _, done := everPlayed.Load(e.name); done {
+		if _, done := eventsRun.Load(e.name); done {
 			continue
 		}
 		t.Run(e.name, func(t *testing.T) {
-			dice := newDice(testenv.Seed(t))
+			rng := newRandomSource(testenv.Seed(t))
 			Run(t, func(h *Home) {
-				s := storyOf(h, dice, withDisk)
-				s.play(opening[0])
+				s := newScenario(h, rng, withDisk)
+				s.runEvent(openingEvents[0])
 
 				for _, w := range []Hardware{spare, plainServer} {
 					if !e.fits(s) {
 						s.members = append(s.members, s.Add(w, s.members[0]))
-						s.settle()
+						s.settleAndCheck()
 					}
 				}
 
 				if !e.fits(s) {
 					s.Failf("the event fits none of the homes")
 				}
-				s.play(e)
+				s.runEvent(e)
 			})
 		})
 	}
 }
 
-// everPlayed has the names of the events of all homes so far.
-var everPlayed sync.Map
+// eventsRun has the names of the events of all homes so far.
+var eventsRun sync.Map
 
 const (
 	kiB  = 1 << 10
 	miB  = 1 << 20
 	mbit = 1_000_000
 
-	roomy = 40 * miB   // holds all that the people of a story write
-	vast  = 2048 * miB // only so large a drive does not count as nearly full, and delays the flushes of closed files
+	roomyCapacity = 40 * miB   // holds all that the people of a story write
+	vastCapacity  = 2048 * miB // only a drive this large is not nearly full, and so delays flushes of closed files
 )
 
 // hardware draws a machine.
-func (d dice) hardware(stores bool) Hardware {
+func (d randomSource) hardware(stores bool) Hardware {
 	w := Hardware{
 		Link: memnet.Link{
 			Rate:  pick[int64](d, 2*mbit, 10*mbit, 40*mbit, 100*mbit, 1000*mbit),
@@ -105,27 +105,29 @@ func (d dice) hardware(stores bool) Hardware {
 		Skew: pick(d, 0, 0, 5*time.Second, -5*time.Second, 25*time.Second),
 	}
 	if stores {
-		w.Capacity = pick[int64](d, roomy, 64*miB, vast, vast)
+		w.Capacity = pick[int64](d, roomyCapacity, 64*miB, vastCapacity, vastCapacity)
 		if d.oneIn(2) {
-			w.Capacity, w.Disk = pick[int64](d, 8*miB, 11*miB, roomy, roomy), w.Capacity
+			w.Capacity, w.Disk = pick[int64](d, 8*miB, 11*miB, roomyCapacity, roomyCapacity), w.Capacity
 		}
 	}
 	return w
 }
 
-// dice make the choices of one goroutine.
-type dice struct{ *rand.Rand }
+// randomSource make the choices of one goroutine.
+type randomSource struct{ *rand.Rand }
 
-func newDice(seed uint64) dice { return dice{rand.New(rand.NewPCG(seed, 0))} }
+func newRandomSource(seed uint64) randomSource { return randomSource{rand.New(rand.NewPCG(seed, 0))} }
 
 // fork returns dice whose use does not change the later choices of d.
-func (d dice) fork() dice { return newDice(d.Uint64()) }
+func (d randomSource) fork() randomSource { return newRandomSource(d.Uint64()) }
 
-func (d dice) oneIn(n int) bool { return d.IntN(n) == 0 }
+func (d randomSource) oneIn(n int) bool { return d.IntN(n) == 0 }
 
-func (d dice) upTo(most time.Duration) time.Duration { return time.Duration(d.Int64N(int64(most))) }
+func (d randomSource) upTo(most time.Duration) time.Duration {
+	return time.Duration(d.Int64N(int64(most)))
+}
 
-func (d dice) bytes(n int) []byte {
+func (d randomSource) bytes(n int) []byte {
 	var seed [32]byte
 	copy(seed[:], fmt.Sprint(d.Uint64()))
 	p := make([]byte, n)
@@ -133,4 +135,4 @@ func (d dice) bytes(n int) []byte {
 	return p
 }
 
-func pick[T any](d dice, from ...T) T { return from[d.IntN(len(from))] }
+func pick[T any](d randomSource, from ...T) T { return from[d.IntN(len(from))] }

@@ -19,18 +19,18 @@ import (
 func TestHomesWithVotes(t *testing.T) {
 	testenv.NeedAll(t, "it plays random homes")
 	homes := []string{"auto spare", "auto auto witness", "spare spare", "no yes no", "spare spare auto"}
-	wanted := regexp.MustCompile(*only)
+	wanted := regexp.MustCompile(*eventFilter)
 	for i := range testenv.ByTier(1, 3, 40) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			dice := newDice(testenv.Seed(t))
+			rng := newRandomSource(testenv.Seed(t))
 			Run(t, func(h *Home) {
-				s := storyWithVotes(h, dice, homes[i%len(homes)])
-				for _, e := range opening {
-					s.play(e)
+				s := newScenarioWithVotes(h, rng, homes[i%len(homes)])
+				for _, e := range openingEvents {
+					s.runEvent(e)
 				}
 				for range 3 {
-					s.play(s.drawEvent(regexp.MustCompile("vote")))
-					s.play(s.drawEvent(wanted))
+					s.runEvent(s.drawEvent(regexp.MustCompile("vote")))
+					s.runEvent(s.drawEvent(wanted))
 				}
 				s.checkAllIsFreed()
 			})
@@ -38,9 +38,9 @@ func TestHomesWithVotes(t *testing.T) {
 	}
 }
 
-// storyWithVotes has a machine for each word, which is "witness" or its --vote.
-func storyWithVotes(h *Home, d dice, words string) *story {
-	s := newStory(h, d, 1)
+// newScenarioWithVotes has a machine for each word, which is "witness" or its --vote.
+func newScenarioWithVotes(h *Home, d randomSource, words string) *scenario {
+	s := newRandomScenario(h, d, 1)
 	for i, word := range strings.Fields(words) {
 		vote, err := cluster.ParseVote(strings.Replace(word, "witness", "yes", 1))
 		h.Must(err)
@@ -56,7 +56,7 @@ func storyWithVotes(h *Home, d dice, words string) *story {
 	return s
 }
 
-func (s *story) setVote(m *Machine, vote cluster.Vote) {
+func (s *scenario) setVote(m *Machine, vote cluster.Vote) {
 	m.Stop()
 	s.Logf("%s gets --vote %s", m, vote)
 	m.Vote = vote
@@ -64,16 +64,16 @@ func (s *story) setVote(m *Machine, vote cluster.Vote) {
 	s.Await(m.Name+" serves", m.Ready)
 }
 
-func voteIsChanged(s *story) {
-	s.busy(func() {
-		s.weather.trouble()
-		s.setVote(s.anyone(), pick(s.dice, cluster.VoteAuto, cluster.VoteYes, cluster.VoteSpare, cluster.VoteNo))
+func voteIsChanged(s *scenario) {
+	s.runUnderLoad(func() {
+		s.trouble.begin()
+		s.setVote(s.randomMember(), pick(s.rng, cluster.VoteAuto, cluster.VoteYes, cluster.VoteSpare, cluster.VoteNo))
 	})
 }
 
-// partners returns the only voter and a storing spare, or nils.
-func (s *story) partners() (holder, spare *Machine) {
-	if i := slices.IndexFunc(s.members, s.votesAlone); i >= 0 {
+// voterAndSpare returns the only voter and a storing spare, or nils.
+func (s *scenario) voterAndSpare() (holder, spare *Machine) {
+	if i := slices.IndexFunc(s.members, s.isOnlyVoter); i >= 0 {
 		for _, m := range s.servers() {
 			if m != s.members[i] && m.Vote == cluster.VoteSpare {
 				return s.members[i], m
@@ -83,48 +83,48 @@ func (s *story) partners() (holder, spare *Machine) {
 	return nil, nil
 }
 
-func hasPartners(s *story) bool {
-	_, spare := s.partners()
+func hasVoterAndSpare(s *scenario) bool {
+	_, spare := s.voterAndSpare()
 	return spare != nil
 }
 
 // switchOff stops a machine, or lets it sleep with notice.
-func (s *story) switchOff(m *Machine, sleeps bool) (on func()) {
+func (s *scenario) switchOff(m *Machine, sleeps bool) (on func()) {
 	if sleeps {
 		return m.Sleep(true, 0)
 	}
 	m.Stop()
-	return s.isOff(m, m.Start)
+	return s.markOff(m, m.Start)
 }
 
 // voteMoves switches the only voter off. The spare must take a new file without an error, also after its own crash.
-func voteMoves(s *story) {
-	holder, spare := s.partners()
-	s.weather.trouble()
-	on := s.switchOff(holder, s.dice.oneIn(2))
+func voteMoves(s *scenario) {
+	holder, spare := s.voterAndSpare()
+	s.trouble.begin()
+	on := s.switchOff(holder, s.rng.oneIn(2))
 
-	if s.dice.oneIn(2) {
+	if s.rng.oneIn(2) {
 		spare.Crash()
 		spare.Start()
 		s.Await(spare.Name+" serves", spare.Ready)
 	}
 
-	time.Sleep(s.absence())
-	create := func(e editor) error { return e.createWith(e.dice.bytes(50 * kiB)) }
-	s.Must(s.guest().session(spare, s.album, true, create))
+	time.Sleep(s.randomAbsence())
+	create := func(e folderEditor) error { return e.createWith(e.rng.bytes(50 * kiB)) }
+	s.Must(s.newGuest().editFolder(spare, s.album, true, create))
 	on()
 }
 
-// voteIsDropped takes the spare away while the vote moves to it, or back.
-func voteIsDropped(s *story) {
-	holder, spare := s.partners()
-	s.busy(func() {
-		s.weather.trouble()
+// disturbVoteHandOver takes the spare away while the vote moves to it, or back.
+func disturbVoteHandOver(s *scenario) {
+	holder, spare := s.voterAndSpare()
+	s.runUnderLoad(func() {
+		s.trouble.begin()
 
 		var on func()
 		var going sync.WaitGroup
 		defer going.Wait()
-		sleeps, back := s.dice.oneIn(2), s.dice.oneIn(3)
+		sleeps, back := s.rng.oneIn(2), s.rng.oneIn(3)
 		going.Go(func() { on = s.switchOff(holder, sleeps) })
 		if back {
 			going.Wait()
@@ -132,9 +132,9 @@ func voteIsDropped(s *story) {
 			s.Await(holder.Name+" serves", holder.Ready)
 		}
 
-		time.Sleep(s.dice.upTo(700 * time.Millisecond))
+		time.Sleep(s.rng.upTo(700 * time.Millisecond))
 		end := spare.Start
-		switch s.dice.IntN(3) {
+		switch s.rng.IntN(3) {
 		case 0:
 			spare.Crash()
 		case 1:
@@ -145,7 +145,7 @@ func voteIsDropped(s *story) {
 		}
 
 		going.Wait()
-		time.Sleep(s.dice.upTo(6 * time.Second))
+		time.Sleep(s.rng.upTo(6 * time.Second))
 		end()
 		if !back {
 			on()

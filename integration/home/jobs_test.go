@@ -19,17 +19,17 @@ import (
 )
 
 // A chore gives work to some background jobs. Random homes are too short for most of them.
-type chore struct {
+type jobWorkload struct {
 	name    string
 	servers int // 0: one, with a drive of the first release
 	jobs    []string
-	play    func(*story)
+	run     func(*scenario)
 }
 
-var chores = []chore{
+var chores = []jobWorkload{
 	{"files are removed", 1, []string{"size of the trash", "trash", "orphans"}, filesExpire},
 	{"snapshots come and go", 1, []string{"snapshots", "size of snapshots", "history"}, snapshotsComeAndGo},
-	{"the drive fills", 1, []string{"alerts about room"}, func(s *story) { scheduleSnapshots(s); fill(s) }},
+	{"the drive fills", 1, []string{"alerts about room"}, func(s *scenario) { scheduleSnapshots(s); fillUntilFull(s) }},
 	{"a quota is set", 1, []string{"quotas"}, quotaIsSet},
 	{"a file is patched", 1, []string{"fragmented windows", "defragmentation"}, fileIsPatched},
 	{"a backup is forgotten", 2, []string{"overdue backups", "passwords of backups"}, backupIsForgotten},
@@ -48,7 +48,7 @@ func TestEachJobWorks(t *testing.T) {
 	testenv.NeedAll(t, "it plays a home for each chore")
 	for _, c := range chores {
 		t.Run(c.name, func(t *testing.T) {
-			dice := newDice(testenv.Seed(t))
+			rng := newRandomSource(testenv.Seed(t))
 			Run(t, func(h *Home) {
 				h.Configure = func(cfg *node.Config) { // idle hours would cost more than all stories
 					cfg.StripeAfter = time.Minute
@@ -61,10 +61,10 @@ func TestEachJobWorks(t *testing.T) {
 					}
 				}
 
-				s := storyOf(h, dice, slices.Repeat([]Hardware{plainServer}, max(1, c.servers))...)
-				s.album = s.guest().newFolder()
+				s := newScenario(h, rng, slices.Repeat([]Hardware{plainServer}, max(1, c.servers))...)
+				s.album = s.newGuest().newFolder()
 				s.addToAlbum(12, 512*kiB)
-				s.play(event{c.name, always, func(s *story) { c.play(s); s.awaitWork(c.jobs...) }})
+				s.runEvent(scenarioEvent{c.name, always, func(s *scenario) { c.run(s); s.awaitJobWork(c.jobs...) }})
 			})
 		})
 	}
@@ -72,14 +72,14 @@ func TestEachJobWorks(t *testing.T) {
 
 // TestReplayWorks fails if the event no longer reaches the replay of files, or if that loses one.
 func TestReplayWorks(t *testing.T) {
-	dice := newDice(testenv.Seed(t))
+	rng := newRandomSource(testenv.Seed(t))
 	Run(t, func(h *Home) {
 		w := plainServer
-		w.Capacity = vast
-		s := storyOf(h, dice, w, w)
-		s.album = s.guest().newFolder()
+		w.Capacity = vastCapacity
+		s := newScenario(h, rng, w, w)
+		s.album = s.newGuest().newFolder()
 
-		s.play(event{"a crash after a close", always, crashAfterClose})
+		s.runEvent(scenarioEvent{"a crash after a close", always, crashAfterClose})
 		var history strings.Builder
 		s.print(&history)
 		if !regexp.MustCompile(`had journaled" ops=\d+ files=[1-9]`).MatchString(history.String()) {
@@ -90,7 +90,7 @@ func TestReplayWorks(t *testing.T) {
 
 func TestEachJobHasAChore(t *testing.T) {
 	Run(t, func(h *Home) {
-		work := storyOf(h, newDice(0), plainServer).work()
+		work := newScenario(h, newRandomSource(0), plainServer).jobWork()
 		for _, c := range chores {
 			for _, name := range c.jobs {
 				if _, ok := work[name]; !ok {
@@ -108,8 +108,8 @@ func TestEachJobHasAChore(t *testing.T) {
 // A plainServer is small, but has the 64 MiB of room that logged extents need beside its reserves and an album.
 var plainServer = Hardware{Capacity: 99 * miB, Link: memnet.Link{Rate: 100 * mbit, Delay: time.Millisecond}}
 
-// work returns how much each job has worked in the present daemons.
-func (s *story) work() map[string]int64 {
+// jobWork returns how much each job has worked in the present daemons.
+func (s *scenario) jobWork() map[string]int64 {
 	sum := map[string]int64{}
 	for _, m := range s.members {
 		for name, n := range m.daemon.Load().node.JobWork() {
@@ -119,77 +119,77 @@ func (s *story) work() map[string]int64 {
 	return sum
 }
 
-func (s *story) awaitWork(jobs ...string) {
+func (s *scenario) awaitJobWork(jobs ...string) {
 	for _, name := range jobs {
-		s.Await("the job for "+name+" has worked", func() error { return unless(s.work()[name] > 0) })
+		s.Await("the job for "+name+" has worked", func() error { return errUnless(s.jobWork()[name] > 0) })
 	}
 }
 
-func (s *story) editAlbum(change func(editor) error) {
-	s.Must(s.guest().session(s.members[0], s.album, true, change))
+func (s *scenario) editAlbum(change func(folderEditor) error) {
+	s.Must(s.newGuest().editFolder(s.members[0], s.album, true, change))
 }
 
-func (s *story) addToAlbum(files, size int) {
+func (s *scenario) addToAlbum(files, size int) {
 	for range files {
-		s.editAlbum(func(e editor) error { return e.createWith(e.dice.bytes(size)) })
+		s.editAlbum(func(e folderEditor) error { return e.createWith(e.rng.bytes(size)) })
 	}
 }
 
-func (s *story) giveLayout(dir, layout string) {
+func (s *scenario) mustSetLayout(dir, layout string) {
 	s.Logf("layout set %s %s", dir, layout)
-	ask(s.members[0], func(ctx context.Context, n *node.Node) (admin.Layout, error) {
+	mustCtl(s.members[0], func(ctx context.Context, n *node.Node) (admin.Layout, error) {
 		return n.SetLayout(ctx, dir, layout)
 	})
 }
 
 // moveAlbumBelow moves the album into a new directory with a layout.
-func (s *story) moveAlbumBelow(layout string) {
+func (s *scenario) moveAlbumBelow(layout string) {
 	dir := s.newName("/safe")
 	from := s.album.path
 	s.album.path = dir + "/album"
 	s.Must(s.members[0].Use(func(d Mount) error { return d.Mkdir(dir) }))
-	s.giveLayout(dir, layout)
-	s.Must(s.anyone().Use(func(d Mount) error { return d.Rename(from, s.album.path, 0) }))
+	s.mustSetLayout(dir, layout)
+	s.Must(s.randomMember().Use(func(d Mount) error { return d.Rename(from, s.album.path, 0) }))
 }
 
-func filesExpire(s *story) {
-	s.editAlbum(func(e editor) error { return e.remove(e.files.names()[0]) })
-	night(s)
+func filesExpire(s *scenario) {
+	s.editAlbum(func(e folderEditor) error { return e.remove(e.files.names()[0]) })
+	restartAllOvernight(s)
 	s.awaitHealth()
-	s.editAlbum(func(e editor) error { return e.remove(e.files.names()[0]) })
+	s.editAlbum(func(e folderEditor) error { return e.remove(e.files.names()[0]) })
 }
 
-func snapshotsComeAndGo(s *story) {
+func snapshotsComeAndGo(s *scenario) {
 	for _, name := range []string{"kept", "deleted"} {
-		s.Must(s.guest().takeNamedSnapshot(s.anyone(), s.album, name))
-		s.editAlbum(func(e editor) error { return e.overwrite(e.files.names()[0]) })
+		s.Must(s.newGuest().takeNamedSnapshot(s.randomMember(), s.album, name))
+		s.editAlbum(func(e folderEditor) error { return e.overwrite(e.files.names()[0]) })
 	}
 	delete(s.album.snapshots, "deleted")
-	ask(s.anyone(), func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
+	mustCtl(s.randomMember(), func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
 		return n.DeleteSnapshots(ctx, s.album.path, []string{"deleted"}, false)
 	})
 	scheduleSnapshots(s)
 }
 
 // quotaIsSet limits a tree that is too large for one op.
-func quotaIsSet(s *story) {
-	s.Must(s.anyone().Use(func(d Mount) error {
+func quotaIsSet(s *scenario) {
+	s.Must(s.randomMember().Use(func(d Mount) error {
 		err := d.Mkdir("/tree")
 		for i := 0; i < 1500 && err == nil; i++ {
 			err = d.Mkdir(s.newName("/tree/"))
 		}
 		return err
 	}))
-	ask(s.anyone(), func(ctx context.Context, n *node.Node) (admin.DirQuotas, error) {
+	mustCtl(s.randomMember(), func(ctx context.Context, n *node.Node) (admin.DirQuotas, error) {
 		return n.SetQuota(ctx, "/tree", admin.QuotaLimits{Files: new(int64(5000))})
 	})
 }
 
 // fileIsPatched changes every other block of one file, and fewer of a second one, which only the leader's walk finds.
-func fileIsPatched(s *story) {
+func fileIsPatched(s *scenario) {
 	for _, patches := range []int{1500, 300} {
-		s.editAlbum(func(e editor) error {
-			old := e.dice.bytes(patches * kiB)
+		s.editAlbum(func(e folderEditor) error {
+			old := e.rng.bytes(patches * kiB)
 			patched := bytes.Clone(old)
 			for i := range patches {
 				patched[i*kiB]++
@@ -205,61 +205,63 @@ func fileIsPatched(s *story) {
 	}
 }
 
-func backupIsForgotten(s *story) {
-	b := ask(s.members[0], func(ctx context.Context, n *node.Node) (admin.Backup, error) {
+func backupIsForgotten(s *scenario) {
+	b := mustCtl(s.members[0], func(ctx context.Context, n *node.Node) (admin.Backup, error) {
 		return n.SetBackup(ctx, admin.BackupPlan{Path: "/", Repository: "/usb", Every: time.Second})
 	})
-	s.awaitWork("overdue backups")
+	s.awaitJobWork("overdue backups")
 	s.Must(s.members[1].Ctl(func(ctx context.Context, n *node.Node) error { return n.RemoveBackup(ctx, b.ID) }))
 }
 
 // serverIsLost destroys a machine that has not stored the last small files yet.
-func serverIsLost(s *story) {
+func serverIsLost(s *scenario) {
 	large := plainServer
 	large.Capacity = 1024 * miB // it gets a copy of each new file
 	m := s.Add(large, s.members[0])
 	time.Sleep(5 * time.Second)
 	s.addToAlbum(6, 512*kiB)
 	for range 3 {
-		s.Must(s.members[0].Use(func(d Mount) error { return d.SaveFile(s.newName("/note"), s.dice.bytes(4*kiB)) }))
+		s.Must(s.members[0].Use(func(d Mount) error { return d.SaveFile(s.newName("/note"), s.rng.bytes(4*kiB)) }))
 	}
 	m.Crash()
 	s.removePeer(admin.RemoveAsk{Peer: m.Name})
 }
 
-func serverIsAdded(s *story) {
+func serverIsAdded(s *scenario) {
 	s.addToAlbum(12, 512*kiB)
 	s.members = append(s.members, s.Add(plainServer, s.members[0]))
-	s.busy(func() { s.awaitWork("balancing") })
+	s.runUnderLoad(func() { s.awaitJobWork("balancing") })
 }
 
-func copiesChange(s *story) {
+func copiesChange(s *scenario) {
 	s.moveAlbumBelow("copies=3")
-	s.awaitWork("moved files")
-	s.settle()
-	s.giveLayout(s.album.path, "copies=2")
+	s.awaitJobWork("moved files")
+	s.settleAndCheck()
+	s.mustSetLayout(s.album.path, "copies=2")
 }
 
-func stripesChange(s *story) {
+func stripesChange(s *scenario) {
 	s.convertToStripes("/")
-	s.awaitWork("requested conversions")
+	s.awaitJobWork("requested conversions")
 	time.Sleep(10 * time.Second) // the request ends, and leaves the next files to the leader's walk
 	s.addToAlbum(2, 512*kiB)
-	s.awaitWork("conversion")
+	s.awaitJobWork("conversion")
 	s.moveAlbumBelow("ec=2+2")
 }
 
-func farPeerLags(s *story) {
+func farPeerLags(s *scenario) {
 	w := plainServer
-	w.Zone = farAway.Zone
+	w.Zone = farHardware.Zone
 	w.CopyLater = 64 * kiB
 	s.members = append(s.members, s.Add(w, s.members[0]))
-	s.settle()
-	s.editAlbum(func(e editor) error { return e.truncate(e.files.names()[0]) })
-	s.editAlbum(func(e editor) error { return e.overwrite(e.files.names()[1]) })
+	s.settleAndCheck()
+	s.editAlbum(func(e folderEditor) error { return e.truncate(e.files.names()[0]) })
+	s.editAlbum(func(e folderEditor) error { return e.overwrite(e.files.names()[1]) })
 }
 
-func oldDriveIsEncrypted(s *story) {
-	s.awaitWork("backlinks")
-	ask(s.anyone(), func(ctx context.Context, n *node.Node) (admin.Encryption, error) { return n.Encrypt(ctx, false) })
+func oldDriveIsEncrypted(s *scenario) {
+	s.awaitJobWork("backlinks")
+	mustCtl(s.randomMember(), func(ctx context.Context, n *node.Node) (admin.Encryption, error) {
+		return n.Encrypt(ctx, false)
+	})
 }

@@ -12,35 +12,35 @@ import (
 	"testing"
 )
 
-// mayEndAs returns an error unless a settled drive may show these files in the folder.
-func (f *folder) mayEndAs(seen files) error {
+// checkFinalState returns an error unless a settled drive may show these files in the folder.
+func (f *folderModel) checkFinalState(seen dirContents) error {
 	states := append(slices.Clip(f.earlier), f.files)
 	switch {
 	case !f.unsure:
-		return seen.isOneOf(f.files)
-	case f.crossed:
-		return errors.Join(seen.explainedBy(states...), seen.keepsFilesOf(states))
+		return seen.checkIsOneOf(f.files)
+	case f.unordered:
+		return errors.Join(seen.checkExplainedBy(states...), seen.checkKeepsFilesOf(states))
 	}
 
 	rest := maps.Clone(seen)
 	for _, name := range slices.Backward(f.revivable) {
-		if rest.isOneOf(states[f.confirmed:]...) == nil {
+		if rest.checkIsOneOf(states[f.confirmed:]...) == nil {
 			break
 		}
 		if len(rest[name].origins(name, states)) > 0 {
 			delete(rest, name)
 		}
 	}
-	return rest.isOneOf(states[f.confirmed:]...)
+	return rest.checkIsOneOf(states[f.confirmed:]...)
 }
 
-// isOneOf returns an error unless the names and hard links are those of one state. Each file may have its own bytes and
-// mode from other states, because a disk writes names and contents independently.
-func (fs files) isOneOf(states ...files) error {
+// checkIsOneOf returns an error unless the names and hard links are those of one state. Each file may have its own
+// bytes and mode from other states, because a disk writes names and contents independently.
+func (fs dirContents) checkIsOneOf(states ...dirContents) error {
 	err := fmt.Errorf("the names %q never existed; the last were %q", fs.names(), states[len(states)-1].names())
 	for _, state := range states {
 		if (fs == nil) == (state == nil) && slices.Equal(fs.names(), state.names()) {
-			if err = fs.hasFilesOf(state, states); err == nil {
+			if err = fs.checkHasFilesOf(state, states); err == nil {
 				break
 			}
 		}
@@ -48,10 +48,10 @@ func (fs files) isOneOf(states ...files) error {
 	return err
 }
 
-func (fs files) hasFilesOf(state files, states []files) error {
+func (fs dirContents) checkHasFilesOf(state dirContents, states []dirContents) error {
 	for name, f := range fs {
 		id := state[name].id
-		if all := versions(id, states); !f.mixOf(all) {
+		if all := versionsOf(id, states); !f.isMixOf(all) {
 			return fmt.Errorf("%s is %v, and should be of %v", name, f, all)
 		}
 		if got, want := fs.links(f.id), state.links(id); got != want {
@@ -61,14 +61,14 @@ func (fs files) hasFilesOf(state files, states []files) error {
 	return nil
 }
 
-// explainedBy judges each name alone, for changes without an order and for reads during changes. It returns an error
-// unless each name leads to one file that had this name, or to a conflict copy of one.
-func (fs files) explainedBy(states ...files) error {
+// checkExplainedBy judges each name alone, for changes without an order and for reads during changes. It returns an
+// error unless each name leads to one file that had this name, or to a conflict copy of one.
+func (fs dirContents) checkExplainedBy(states ...dirContents) error {
 	if fs == nil && states[0] != nil {
 		return errors.New("the directory is missing")
 	}
 	for name := range states[0] {
-		lacks := func(state files) bool { return state[name].id == "" }
+		lacks := func(state dirContents) bool { return state[name].id == "" }
 		if lacks(fs) && !slices.ContainsFunc(states, lacks) {
 			return fmt.Errorf("%s is missing", name)
 		}
@@ -81,14 +81,14 @@ func (fs files) explainedBy(states ...files) error {
 	return nil
 }
 
-// keepsFilesOf returns an error if a file that all states have is under none of its names.
-func (fs files) keepsFilesOf(states []files) error {
+// checkKeepsFilesOf returns an error if a file that all states have is under none of its names.
+func (fs dirContents) checkKeepsFilesOf(states []dirContents) error {
 	var present []string
 	for name, f := range fs {
 		present = append(present, f.origins(name, states)...)
 	}
 	for name, f := range states[0] {
-		removed := slices.ContainsFunc(states, func(state files) bool { return state.links(f.id) == 0 })
+		removed := slices.ContainsFunc(states, func(state dirContents) bool { return state.links(f.id) == 0 })
 		if !removed && !slices.Contains(present, f.id) {
 			return fmt.Errorf("the file that was %s has lost all its names", name)
 		}
@@ -97,13 +97,14 @@ func (fs files) keepsFilesOf(states []files) error {
 }
 
 // origins returns the ids of the files that f can be under that name.
-func (f file) origins(name string, states []files) (ids []string) {
+func (f fileModel) origins(name string, states []dirContents) (ids []string) {
 	const mark = ".conflict-"
 	stem, _, isCopy := strings.Cut(name, mark)
 	for _, state := range states {
 		for at, was := range state {
 			copied := isCopy && len(states) > 1 && (at == stem || strings.HasPrefix(at, stem+mark))
-			if (at == name && f.mixOf(versions(was.id, states))) || (copied && f.partOf(versions(was.id, states))) {
+			if (at == name && f.isMixOf(versionsOf(was.id, states))) ||
+				(copied && f.isPartOf(versionsOf(was.id, states))) {
 				ids = append(ids, was.id)
 			}
 		}
@@ -111,8 +112,8 @@ func (f file) origins(name string, states []files) (ids []string) {
 	return ids
 }
 
-// versions follows a file through the states, whatever its names are.
-func versions(id string, states []files) (all []file) {
+// versionsOf follows a file through the states, whatever its names are.
+func versionsOf(id string, states []dirContents) (all []fileModel) {
 	for _, state := range states {
 		for _, f := range state {
 			if f.id == id {
@@ -124,39 +125,43 @@ func versions(id string, states []files) (all []file) {
 	return all
 }
 
-// mixOf reports whether f is one of the versions, or can come from a write between them that is partly done.
-func (f file) mixOf(versions []file) bool {
-	some := func(fits func(v file) bool) bool { return slices.ContainsFunc(versions, fits) }
-	if !some(func(v file) bool { return v.mode == f.mode }) {
+// isMixOf reports whether f is one of the versions, or can come from a write between them that is partly done.
+func (f fileModel) isMixOf(versions []fileModel) bool {
+	some := func(fits func(v fileModel) bool) bool { return slices.ContainsFunc(versions, fits) }
+	if !some(func(v fileModel) bool { return v.mode == f.mode }) {
 		return false
 	}
-	if some(func(v file) bool { return bytes.Equal(v.data, f.data) }) {
+	if some(func(v fileModel) bool { return bytes.Equal(v.data, f.data) }) {
 		return true
 	}
 	for i, b := range f.data {
-		if !some(func(v file) bool { return (i < len(v.data) && v.data[i] == b) || (i >= len(v.data) && b == 0) }) {
+		if !some(func(v fileModel) bool {
+			return (i < len(v.data) && v.data[i] == b) || (i >= len(v.data) && b == 0)
+		}) {
 			return false
 		}
 	}
-	return some(func(v file) bool { return len(v.data) <= len(f.data) }) &&
-		some(func(v file) bool { return len(v.data) >= len(f.data) })
+	return some(func(v fileModel) bool { return len(v.data) <= len(f.data) }) &&
+		some(func(v fileModel) bool { return len(v.data) >= len(f.data) })
 }
 
-// partOf is mixOf for a conflict copy, which has its own mode, and zeros for the bytes that came in time.
-func (f file) partOf(versions []file) bool { return f.mixOf(append(versions, file{mode: f.mode})) }
+// isPartOf is isMixOf for a conflict copy, which has its own mode, and zeros for the bytes that came in time.
+func (f fileModel) isPartOf(versions []fileModel) bool {
+	return f.isMixOf(append(versions, fileModel{mode: f.mode}))
+}
 
 // parseFiles reads words of the form NAME=BYTES. A dot is a zero, and the first letter tells which file it is.
-func parseFiles(text string) files {
-	fs := files{}
+func parseFiles(text string) dirContents {
+	fs := dirContents{}
 	for word := range strings.FieldsSeq(text) {
 		name, data, _ := strings.Cut(word, "=")
-		fs[name] = file{id: strings.ToLower(data[:1]), data: []byte(strings.ReplaceAll(data, ".", "\x00"))}
+		fs[name] = fileModel{id: strings.ToLower(data[:1]), data: []byte(strings.ReplaceAll(data, ".", "\x00"))}
 	}
 	return fs
 }
 
 func TestModel(t *testing.T) {
-	doubts := map[string]folder{"failed": {confirmed: 1}, "lost": {}, "crossed": {crossed: true}}
+	doubts := map[string]folderModel{"failed": {confirmed: 1}, "lost": {}, "crossed": {unordered: true}}
 	for _, c := range []struct{ name, states, seen, acceptedIf string }{
 		{"a rename is done", "x=aa > y=aa", "y=aa", "crossed failed lost"},
 		{"a confirmed rename is undone", "x=aa > y=aa", "x=aa", "crossed lost"},
@@ -176,12 +181,12 @@ func TestModel(t *testing.T) {
 		for _, doubt := range slices.Sorted(maps.Keys(doubts)) {
 			f := doubts[doubt]
 			for state := range strings.SplitSeq(c.states, ">") {
-				f.next()
+				f.pushState()
 				f.files = parseFiles(state)
 			}
 			f.earlier = f.earlier[1:]
 			f.unsure = true
-			if f.mayEndAs(parseFiles(c.seen)) == nil {
+			if f.checkFinalState(parseFiles(c.seen)) == nil {
 				accepted = append(accepted, doubt)
 			}
 		}
@@ -195,7 +200,7 @@ func TestModel(t *testing.T) {
 // A machine has removed x, and then overwritten y.
 func TestModelOfPowerCuts(t *testing.T) {
 	writer, other := &Machine{}, &Machine{}
-	inOld, inNew := earlyChange{by: writer, removed: "x"}, earlyChange{by: writer}
+	inOldDir, inNewDir := earlyChange{by: writer, removed: "x"}, earlyChange{by: writer}
 	for _, c := range []struct {
 		name         string
 		early        earlyChange
@@ -203,18 +208,18 @@ func TestModelOfPowerCuts(t *testing.T) {
 		seen         string
 		accepted     bool
 	}{
-		{"a removal is lost", inOld, writer, writer, "x=aa y=BB", true},
-		{"the name returns with other bytes", inOld, writer, writer, "x=a. y=BB", false},
-		{"a close in an older directory is lost", inOld, writer, writer, "x=aa y=bb", false},
-		{"a close in a new directory is lost", inNew, writer, writer, "x=aa y=bb", true},
-		{"another machine has lost power", inNew, writer, other, "y=bb", false},
-		{"another machine has seen the close", inNew, other, writer, "y=bb", false},
+		{"a removal is lost", inOldDir, writer, writer, "x=aa y=BB", true},
+		{"the name returns with other bytes", inOldDir, writer, writer, "x=a. y=BB", false},
+		{"a close in an older directory is lost", inOldDir, writer, writer, "x=aa y=bb", false},
+		{"a close in a new directory is lost", inNewDir, writer, writer, "x=aa y=bb", true},
+		{"another machine has lost power", inNewDir, writer, other, "y=bb", false},
+		{"another machine has seen the close", inNewDir, other, writer, "y=bb", false},
 	} {
-		f := folder{earlier: []files{parseFiles("x=aa y=bb"), parseFiles("y=bb")}, files: parseFiles("y=BB"),
+		f := folderModel{earlier: []dirContents{parseFiles("x=aa y=bb"), parseFiles("y=bb")}, files: parseFiles("y=BB"),
 			confirmed: 2, early: []earlyChange{c.early}}
-		f.seenBy(c.reader)
-		f.doubtEarly(c.dark)
-		if err := f.mayEndAs(parseFiles(c.seen)); (err == nil) != c.accepted {
+		f.markSeenBy(c.reader)
+		f.allowLossOfEarlyChanges(c.dark)
+		if err := f.checkFinalState(parseFiles(c.seen)); (err == nil) != c.accepted {
 			t.Errorf("%s: the verdict is %v", c.name, err)
 		}
 	}

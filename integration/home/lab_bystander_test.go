@@ -26,18 +26,18 @@ const (
 
 func groupOf(m *Machine) *raft.Group { return m.daemon.Load().node.ClusterStatusReporter.Store.Group }
 
-func (l *lab) leadingServer() *Machine {
-	return l.those(func(m *Machine) bool { return groupOf(m).Status().Leading })[0]
+func (l *labFixture) leadingServer() *Machine {
+	return l.membersWhere(func(m *Machine) bool { return groupOf(m).Status().Leading })[0]
 }
 
 // timeSaves lets the first two workstations save in turn, so that neither gets a delegation. A save is a new file, an
 // fsync and a rename. The times are sorted.
-func (l *lab) timeSaves(n int, pause time.Duration) (times []time.Duration) {
+func (l *labFixture) timeSaves(n int, pause time.Duration) (times []time.Duration) {
 	for i := range n {
 		name := l.newName("/doc")
 		began := time.Now()
 		l.Must(l.workstations[i%2].Use(func(d Mount) error {
-			return cmp.Or(d.SaveFile(name+".tmp", newDice(1).bytes(saveBytes)), d.Rename(name+".tmp", name, 0))
+			return cmp.Or(d.SaveFile(name+".tmp", newRandomSource(1).bytes(saveBytes)), d.Rename(name+".tmp", name, 0))
 		}))
 		times = append(times, time.Since(began))
 		time.Sleep(pause)
@@ -50,7 +50,7 @@ func (l *lab) timeSaves(n int, pause time.Duration) (times []time.Duration) {
 func TestSavesInALab(t *testing.T) {
 	testenv.NeedAll(t, "starts 30 daemons")
 	const saves = 60
-	runLab(t, labWorkstations, func(l *lab) {
+	runLab(t, labWorkstations, func(l *labFixture) {
 		leader := l.leadingServer()
 		before := leader.host.Traffic(0)
 		times := l.timeSaves(saves, 0)
@@ -73,8 +73,9 @@ func TestSavesInALab(t *testing.T) {
 	})
 }
 
-// saveBeside makes a save that a workstation applies and does not sync. It returns the index of that machine's state.
-func (l *lab) saveBeside(m *Machine) (applied uint64) {
+// saveUntilUnsyncedOn makes a save that a workstation applies and does not sync. It returns the index of that machine's
+// state.
+func (l *labFixture) saveUntilUnsyncedOn(m *Machine) (applied uint64) {
 	l.Await(m.Name+" has applied unsynced entries", func() error {
 		l.timeSaves(1, 2*raft.MaxDelay)
 		applied = groupOf(m).Status().Applied
@@ -88,7 +89,7 @@ func (l *lab) saveBeside(m *Machine) (applied uint64) {
 
 func TestPowerCutOfABystander(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runLab(t, 3, func(l *lab) {
+	runLab(t, 3, func(l *labFixture) {
 		m := l.workstations[2]
 		ctx := context.Background()
 		for _, c := range []struct {
@@ -104,7 +105,7 @@ func TestPowerCutOfABystander(t *testing.T) {
 			{"a saved commit", true, func() error { return groupOf(m).SaveCommit(ctx) }},
 			{"a stop", true, func() error { m.Stop(); return nil }},
 		} {
-			applied := l.saveBeside(m)
+			applied := l.saveUntilUnsyncedOn(m)
 			l.Must(c.do())
 			l.CutPower(m)
 			left, err := raft.Salvage(filepath.Join(m.SystemDisk().dir, "log"))
@@ -123,14 +124,14 @@ func TestPowerCutOfABystander(t *testing.T) {
 
 func TestRecoveryFromABystanderWarns(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	runLab(t, 3, func(l *lab) {
+	runLab(t, 3, func(l *labFixture) {
 		preview := func(ctx context.Context, n *node.Node) (admin.Recovery, error) { return n.Recover(ctx, false) }
-		if r := ask(l.members[0], preview); r.Warning() != "" {
+		if r := mustCtl(l.members[0], preview); r.Warning() != "" {
 			l.Failf("a server warns: %s", r.Warning())
 		}
 
 		m := l.workstations[2]
-		l.saveBeside(m)
+		l.saveUntilUnsyncedOn(m)
 		l.CutPower(l.members...)
 		m.Start()
 
@@ -150,7 +151,7 @@ func TestRecoveryFromABystanderWarns(t *testing.T) {
 
 func TestStatusNamesASlowMount(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	runLab(t, 3, func(l *lab) {
+	runLab(t, 3, func(l *labFixture) {
 		expect := func(want string) {
 			l.timeSaves(40, 200*time.Millisecond)
 			for _, m := range l.members {
@@ -163,13 +164,13 @@ func TestStatusNamesASlowMount(t *testing.T) {
 		defer l.workstations[2].SystemDisk().Slow(slowSync)()
 		expect("")
 
-		follower := l.allBut(l.leadingServer())[0]
+		follower := l.membersExcept(l.leadingServer())[0]
 		end := follower.SystemDisk().Slow(100 * time.Millisecond)
 		expect(follower.Name)
 		end()
 		expect("")
 
-		distant := l.Add(Hardware{Link: memnet.Link{Delay: laptopTrip / 2}}, follower)
+		distant := l.Add(Hardware{Link: memnet.Link{Delay: laptopRoundTrip / 2}}, follower)
 		expect(distant.Name)
 		distant.Stop()
 		expect("")

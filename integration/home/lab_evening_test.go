@@ -18,8 +18,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// workday has the files that people have saved. Any error of theirs fails the test.
-type workday struct {
+// officeWorkload has the files that people have saved. Any error of theirs fails the test.
+type officeWorkload struct {
 	*Home
 
 	mu           sync.Mutex
@@ -37,7 +37,7 @@ func documentAt(path string) []byte {
 }
 
 // save saves a new file as an editor does.
-func (w *workday) save(m *Machine) {
+func (w *officeWorkload) save(m *Machine) {
 	w.mu.Lock()
 	path := fmt.Sprint("/document-", w.begun)
 	w.begun++
@@ -60,7 +60,7 @@ func (w *workday) save(m *Machine) {
 }
 
 // readNewest reads the last n saved files.
-func (w *workday) readNewest(m *Machine, n int) {
+func (w *officeWorkload) readNewest(m *Machine, n int) {
 	w.mu.Lock()
 	paths := w.saved[max(0, len(w.saved)-n):]
 	w.reads += len(paths)
@@ -75,8 +75,9 @@ func (w *workday) readNewest(m *Machine, n int) {
 	}))
 }
 
-// work saves and reads on the machines until meanwhile has returned. Then each saves again, and one reads all files.
-func (w *workday) work(machines []*Machine, meanwhile func()) {
+// runDuring saves and reads on the machines until meanwhile has returned. Then each saves again, and one reads all
+// files.
+func (w *officeWorkload) runDuring(machines []*Machine, meanwhile func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	var people sync.WaitGroup
 	finish := func() {
@@ -85,15 +86,15 @@ func (w *workday) work(machines []*Machine, meanwhile func()) {
 	}
 	defer finish() // meanwhile may fail the test
 	for _, m := range machines {
-		people.Go(func() { w.workOn(ctx, m) })
+		people.Go(func() { w.runOn(ctx, m) })
 	}
 	meanwhile()
 	finish()
 	w.readNewest(machines[len(machines)-1], len(w.saved))
 }
 
-// workOn slows down with time, because saves in a long night would cost much and show little.
-func (w *workday) workOn(ctx context.Context, m *Machine) {
+// runOn slows down with time, because saves in a long night would cost much and show little.
+func (w *officeWorkload) runOn(ctx context.Context, m *Machine) {
 	for pause := time.Second; ctx.Err() == nil; pause = min(pause+pause/2, time.Minute) {
 		w.save(m)
 		w.readNewest(m, 5)
@@ -102,7 +103,7 @@ func (w *workday) workOn(ctx context.Context, m *Machine) {
 	w.save(m)
 }
 
-func together(machines []*Machine, do func(*Machine)) {
+func runInParallel(machines []*Machine, do func(*Machine)) {
 	var all sync.WaitGroup
 	for _, m := range machines {
 		all.Go(func() { do(m) })
@@ -110,7 +111,7 @@ func together(machines []*Machine, do func(*Machine)) {
 	all.Wait()
 }
 
-func (w *workday) switchOn(machines ...*Machine) {
+func (w *officeWorkload) switchOn(machines ...*Machine) {
 	for _, m := range machines {
 		m.Start()
 	}
@@ -119,22 +120,22 @@ func (w *workday) switchOn(machines ...*Machine) {
 	}
 }
 
-// reboot restarts the servers one after another, while people work on the other servers and on the desks.
-func (w *workday) reboot(servers, desks []*Machine) {
+// rebootInTurn restarts the servers one after another, while people work on the other servers and on the desks.
+func (w *officeWorkload) rebootInTurn(servers, desks []*Machine) {
 	for i, m := range servers {
 		others := slices.Concat(servers[:i], servers[i+1:], desks)
-		w.work(others, func() {
+		w.runDuring(others, func() {
 			m.Stop()
 			time.Sleep(10 * time.Second)
-			w.Must(allVote(others[0], servers))
+			w.Must(checkAllVote(others[0], servers))
 		})
-		w.work(others, func() { w.switchOn(m) })
+		w.runDuring(others, func() { w.switchOn(m) })
 		w.Await("the drive is healthy", m.Healthy)
 	}
 }
 
-// allVote returns nil if the status of m says that the machines vote.
-func allVote(m *Machine, machines []*Machine) error {
+// checkAllVote returns nil if the status of m says that the machines vote.
+func checkAllVote(m *Machine, machines []*Machine) error {
 	for _, voter := range machines {
 		if !peerStatus(m, voter).Voter {
 			return fmt.Errorf("%s has no vote", voter)
@@ -143,18 +144,18 @@ func allVote(m *Machine, machines []*Machine) error {
 	return nil
 }
 
-// morning starts only the servers after a night without any machine, and then the desks.
-func (w *workday) morning(servers, desks []*Machine) {
-	together(servers, (*Machine).Stop)
+// restartAfterNight starts only the servers after a night without any machine, and then the desks.
+func (w *officeWorkload) restartAfterNight(servers, desks []*Machine) {
+	runInParallel(servers, (*Machine).Stop)
 	time.Sleep(10 * time.Hour)
 	w.switchOn(servers...)
-	w.work(servers, func() {})
-	w.work(servers, func() { w.switchOn(desks...) })
-	w.work(desks, func() {})
+	w.runDuring(servers, func() {})
+	w.runDuring(servers, func() { w.switchOn(desks...) })
+	w.runDuring(desks, func() {})
 }
 
 // awaitAdvice waits until the status of m advises exactly these of the settings that an office needs.
-func (w *workday) awaitAdvice(m *Machine, want ...string) {
+func (w *officeWorkload) awaitAdvice(m *Machine, want ...string) {
 	w.Await(fmt.Sprintf("the status advises %q", want), func() error {
 		s, err := m.Status()
 		advice := s.Cluster.VoteAdvice + "; " + s.Cluster.Note
@@ -170,8 +171,8 @@ func (w *workday) awaitAdvice(m *Machine, want ...string) {
 // The leader is the last voter with --vote auto, so it must give up its own vote.
 func TestLeaderGivesItsVoteToAServer(t *testing.T) {
 	Run(t, func(h *Home) {
-		desktop := h.Add(server, nil)
-		servers := []*Machine{h.Add(server, desktop), h.Add(server, desktop)}
+		desktop := h.Add(serverHardware, nil)
+		servers := []*Machine{h.Add(serverHardware, desktop), h.Add(serverHardware, desktop)}
 
 		for _, m := range servers {
 			h.Await("the drive is healthy", m.Healthy)
@@ -184,10 +185,10 @@ func TestLeaderGivesItsVoteToAServer(t *testing.T) {
 			h.Failf("the desktop does not lead: %v", err)
 		}
 
-		(&workday{Home: h}).work([]*Machine{desktop}, func() {
+		(&officeWorkload{Home: h}).runDuring([]*Machine{desktop}, func() {
 			servers = append(servers, h.Add(labServer, desktop))
 			h.Await("only the servers vote", func() error {
-				return unless(allVote(desktop, servers) == nil && !peerStatus(desktop, desktop).Voter)
+				return errUnless(checkAllVote(desktop, servers) == nil && !peerStatus(desktop, desktop).Voter)
 			})
 		})
 	})
@@ -197,16 +198,16 @@ func TestLeaderGivesItsVoteToAServer(t *testing.T) {
 func TestFaultyServerTakesNoVoteDuringAReboot(t *testing.T) {
 	testenv.NeedAll(t, "it simulates four machines")
 	Run(t, func(h *Home) {
-		w := &workday{Home: h}
+		w := &officeWorkload{Home: h}
 		first := h.Add(labServer, nil)
 		rebooting := h.Add(labServer, first)
 		faulty := h.Add(labServer, first)
-		desktop := h.Add(server, first)
+		desktop := h.Add(serverHardware, first)
 		h.Await("the drive is healthy", first.Healthy)
 
 		faulty.Stop()
 		time.Sleep(voters.Grace + time.Minute)
-		w.Must(allVote(first, []*Machine{first, rebooting, desktop}))
+		w.Must(checkAllVote(first, []*Machine{first, rebooting, desktop}))
 
 		rebooting.Stop()
 		time.Sleep(10 * time.Second)
@@ -221,19 +222,19 @@ func TestFaultyServerTakesNoVoteDuringAReboot(t *testing.T) {
 func TestEveningOfDesktopsThatJoinedFirst(t *testing.T) {
 	testenv.NeedAll(t, "it simulates ten machines")
 	Run(t, func(h *Home) {
-		w := &workday{Home: h}
-		desks := []*Machine{h.Add(server, nil)}
+		w := &officeWorkload{Home: h}
+		desks := []*Machine{h.Add(serverHardware, nil)}
 		for range 6 {
-			desks = append(desks, h.Add(server, desks[0]))
+			desks = append(desks, h.Add(serverHardware, desks[0]))
 		}
 
 		w.awaitAdvice(desks[0], "vote yes", "vote no")
 		var servers []*Machine
-		w.work(desks, func() {
+		w.runDuring(desks, func() {
 			for range labServers {
 				servers = append(servers, h.Add(labServer, desks[0]))
 			}
-			h.Await("the servers vote", func() error { return allVote(desks[0], servers) })
+			h.Await("the servers vote", func() error { return checkAllVote(desks[0], servers) })
 		})
 
 		w.awaitAdvice(servers[0], "zone desks")
@@ -245,45 +246,45 @@ func TestEveningOfDesktopsThatJoinedFirst(t *testing.T) {
 		w.awaitAdvice(servers[0])
 		h.Await("the copies have moved", servers[0].Healthy)
 
-		w.reboot(servers, desks[:1])
+		w.rebootInTurn(servers, desks[:1])
 		servers[2].Stop() // for so long that a desktop gets its vote
 		time.Sleep(10 * time.Minute)
-		w.Must(unless(!peerStatus(servers[0], servers[2]).Voter))
+		w.Must(errUnless(!peerStatus(servers[0], servers[2]).Voter))
 		w.switchOn(servers[2])
 		time.Sleep(10 * time.Second)
-		w.work(servers, func() {
-			together(desks, (*Machine).Stop)
+		w.runDuring(servers, func() {
+			runInParallel(desks, (*Machine).Stop)
 			time.Sleep(voters.Grace + time.Minute)
 		})
-		w.morning(servers, desks)
-		w.work(servers, func() { h.CutPower(desks...) })
+		w.restartAfterNight(servers, desks)
+		w.runDuring(servers, func() { h.CutPower(desks...) })
 	})
 }
 
 // Programs on the running machines of a lab see no error, however the others go off and on.
 func TestLabGoesOffAndOn(t *testing.T) {
 	testenv.NeedAll(t, "it simulates thirty machines")
-	runLab(t, labWorkstations, func(l *lab) {
-		w := &workday{Home: l.Home}
+	runLab(t, labWorkstations, func(l *labFixture) {
+		w := &officeWorkload{Home: l.Home}
 		servers := l.members[:labServers]
 		desks := l.workstations
 		late, stopped, unplugged := desks[:3], desks[3:15], desks[15:]
-		w.work(desks, func() {})
-		w.reboot(servers, late)
+		w.runDuring(desks, func() {})
+		w.rebootInTurn(servers, late)
 
-		w.work(slices.Concat(late, unplugged), func() { together(stopped, (*Machine).Stop) })
-		w.work(late, func() {
+		w.runDuring(slices.Concat(late, unplugged), func() { runInParallel(stopped, (*Machine).Stop) })
+		w.runDuring(late, func() {
 			l.CutPower(unplugged...)
 			time.Sleep(testenv.ByTier(0, 20*time.Second, AwaitTimeout)) // the longest time lets them be declared dead
 		})
 		for _, m := range servers {
-			w.work(late, func() { l.CutPower(m) })
-			w.work(late, func() { w.switchOn(m) })
+			w.runDuring(late, func() { l.CutPower(m) })
+			w.runDuring(late, func() { w.switchOn(m) })
 			l.Await("the drive is healthy", m.Healthy)
 		}
-		w.work(servers, func() { together(late, (*Machine).Stop) })
+		w.runDuring(servers, func() { runInParallel(late, (*Machine).Stop) })
 
-		w.morning(servers, desks)
+		w.restartAfterNight(servers, desks)
 		l.awaitHealth()
 		w.awaitAdvice(desks[0])
 		t.Logf("%d saves and %d reads", len(w.saved), w.reads)

@@ -24,20 +24,20 @@ var (
 	labWorkstation = Hardware{Link: labLink}
 )
 
-// lab is three servers that store and vote, and workstations that do neither. All machines mount the drive.
-type lab struct {
-	*story
+// labFixture is three servers that store and vote, and workstations that do neither. All machines mount the drive.
+type labFixture struct {
+	*scenario
 	workstations []*Machine
 }
 
 // runLab calls play with a healthy lab.
-func runLab(t *testing.T, workstations int, play func(*lab)) {
+func runLab(t *testing.T, workstations int, play func(*labFixture)) {
 	Run(t, func(h *Home) {
 		first := h.Add(labServer, nil)
 		for range labServers - 1 {
 			h.Add(labServer, first)
 		}
-		l := &lab{story: &story{Home: h, members: slices.Clone(h.machines)}}
+		l := &labFixture{scenario: &scenario{Home: h, members: slices.Clone(h.machines)}}
 		l.Await("the servers vote", l.serversVote)
 
 		for range workstations {
@@ -50,7 +50,7 @@ func runLab(t *testing.T, workstations int, play func(*lab)) {
 }
 
 // serversVote returns nil if all servers have a vote.
-func (l *lab) serversVote() error {
+func (l *labFixture) serversVote() error {
 	if s := l.members[0].daemon.Load().node.ClusterStatusReporter.Store.Group.Status(); len(s.Voters) != labServers ||
 		s.Joint {
 		return fmt.Errorf("%d voters", len(s.Voters))

@@ -10,28 +10,28 @@ import (
 	"time"
 )
 
-// folder is the model of a directory. One person uses it, on one machine at a time, so its changes have an order.
-type folder struct {
+// folderModel is the model of a directory. One person uses it, on one machine at a time, so its changes have an order.
+type folderModel struct {
 	path  string
-	files files // after the last change
+	files dirContents // after the last change
 
 	// Changes that are not synced.
-	earlier []files // the states since the last sync; a mount may show them during trouble
-	since   int64   // the weather at the first of these changes
-	unsure  bool    // a change has failed, or a machine is lost: earlier states may stay for good
-	removed []trashed
+	earlier []dirContents // the states since the last sync; a mount may show them during trouble
+	since   int64         // the weather at the first of these changes
+	unsure  bool          // a change has failed, or a machine is lost: earlier states may stay for good
+	removed []trashedFile
 
 	// These say which earlier states may stay.
 	confirmed int      // so many changes have succeeded, and must survive
 	revivable []string // names whose confirmed removals may be lost, in their order
-	crossed   bool     // a machine may have made changes without knowing the earlier ones
+	unordered bool     // a machine may have made changes without knowing the earlier ones
 
 	// These say which confirmed changes a machine can lose with its power, according to docs/files.md.
 	newFor []*Machine // they have made the directory or one in it, and no other machine has looked since
 	early  []earlyChange
 
-	trash     []trashed
-	snapshots map[string]files
+	trash     []trashedFile
+	snapshots map[string]dirContents
 }
 
 // earlyChange is a change whose call need not wait for the log.
@@ -41,46 +41,46 @@ type earlyChange struct {
 	removed string // its name, if it is a removal in an older directory
 }
 
-// files are the contents of a directory, by name. Nil stands for a directory that does not exist.
-type files map[string]file
+// dirContents are the contents of a directory, by name. Nil stands for a directory that does not exist.
+type dirContents map[string]fileModel
 
-// file is never changed in place.
-type file struct {
+// fileModel is never changed in place.
+type fileModel struct {
 	id   string // the same for hard links
 	data []byte
 	mode uint32
 	born time.Time
 }
 
-// trashed is a file that the trash must have until some time.
-type trashed struct {
-	file
+// trashedFile is a file that the trash must have until some time.
+type trashedFile struct {
+	fileModel
 	name  string
 	until time.Time
 }
 
-func (f *folder) at(name string) string { return f.path + "/" + name }
+func (f *folderModel) pathOf(name string) string { return f.path + "/" + name }
 
-// next keeps the present state as an earlier one, and returns a copy to change.
-func (f *folder) next() files {
+// pushState keeps the present state as an earlier one, and returns a copy to change.
+func (f *folderModel) pushState() dirContents {
 	f.earlier = append(f.earlier, f.files)
 	f.files = maps.Clone(f.files)
 	return f.files
 }
 
 // update changes a file under all its names.
-func (f *folder) update(name string, change func(*file)) {
+func (f *folderModel) update(name string, change func(*fileModel)) {
 	changed := f.files[name]
 	change(&changed)
-	for name, link := range f.next() {
+	for name, link := range f.pushState() {
 		if link.id == changed.id {
 			f.files[name] = changed
 		}
 	}
 }
 
-// synced forgets the earlier states.
-func (f *folder) synced() {
+// markSynced forgets the earlier states.
+func (f *folderModel) markSynced() {
 	if !f.unsure {
 		f.trash = append(f.trash, f.removed...)
 	}
@@ -89,18 +89,18 @@ func (f *folder) synced() {
 	f.unsure = false
 	f.confirmed = 0
 	f.revivable = nil
-	f.crossed = false
+	f.unordered = false
 	f.early = nil
 }
 
-// seenBy notes that a machine has seen the last state of all files. So the log has the changes of the others.
-func (f *folder) seenBy(m *Machine) {
+// markSeenBy notes that a machine has seen the last state of all files. So the log has the changes of the others.
+func (f *folderModel) markSeenBy(m *Machine) {
 	f.newFor = slices.DeleteFunc(f.newFor, func(maker *Machine) bool { return maker != m })
 	f.early = slices.DeleteFunc(f.early, func(c earlyChange) bool { return c.by != m })
 }
 
-// doubtEarly allows that the early changes of these machines are lost for good.
-func (f *folder) doubtEarly(machines ...*Machine) {
+// allowLossOfEarlyChanges allows that the early changes of these machines are lost for good.
+func (f *folderModel) allowLossOfEarlyChanges(machines ...*Machine) {
 	for _, c := range f.early {
 		if !slices.Contains(machines, c.by) {
 			continue
@@ -114,9 +114,9 @@ func (f *folder) doubtEarly(machines ...*Machine) {
 	}
 }
 
-func (fs files) names() []string { return slices.Sorted(maps.Keys(fs)) }
+func (fs dirContents) names() []string { return slices.Sorted(maps.Keys(fs)) }
 
-func (fs files) links(id string) (n int) {
+func (fs dirContents) links(id string) (n int) {
 	for _, f := range fs {
 		if f.id == id {
 			n++
@@ -125,6 +125,6 @@ func (fs files) links(id string) (n int) {
 	return n
 }
 
-func (f file) String() string {
+func (f fileModel) String() string {
 	return fmt.Sprintf("(%d bytes, sum %08x, mode %o)", len(f.data), crc32.ChecksumIEEE(f.data), f.mode)
 }

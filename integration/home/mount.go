@@ -53,7 +53,7 @@ func (m Mount) enterKernel() *kernel {
 	return m.d.kernel
 }
 
-var user = vfs.Caller{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}
+var currentUser = vfs.Caller{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}
 
 type userKey struct{}
 
@@ -66,7 +66,7 @@ func (m Mount) caller() vfs.Caller {
 	if c, is := m.ctx.Value(userKey{}).(vfs.Caller); is {
 		return c
 	}
-	return user
+	return currentUser
 }
 
 // withInode calls fn with the inode of a path.

@@ -14,8 +14,8 @@ import (
 // A machine falls silent just after a close in a new directory, for longer than its lease.
 func TestClosedFileIsWholeAfterPause(t *testing.T) {
 	Run(t, func(h *Home) {
-		reader := h.Add(server, nil)
-		writer := h.Add(server, reader)
+		reader := h.Add(serverHardware, nil)
+		writer := h.Add(serverHardware, reader)
 		h.Await("the drive is healthy", reader.Healthy)
 		letter := bytes.Repeat([]byte("dear all "), 100)
 
@@ -57,8 +57,8 @@ func TestClosedFileIsWholeAfterPause(t *testing.T) {
 // A machine is cut off for long just after two closes. Another one writes the same files.
 func TestBothVersionsStayAfterAbsence(t *testing.T) {
 	Run(t, func(h *Home) {
-		stays := h.Add(server, nil)
-		goes := h.Add(server, stays)
+		stays := h.Add(serverHardware, nil)
+		goes := h.Add(serverHardware, stays)
 		h.Await("the drive is healthy", stays.Healthy)
 
 		older := bytes.Repeat([]byte("older "), 200)

@@ -31,30 +31,30 @@ func copyWithMode(d Mount, from, to string) error {
 }
 
 // restore brings back a file of a snapshot, and sets the present version aside. Without one, it copies a file.
-func (e editor) restore(name string) error {
-	snapshots := slices.DeleteFunc(slices.Sorted(maps.Keys(e.folder.snapshots)),
-		func(s string) bool { return len(e.folder.snapshots[s]) == 0 })
+func (e folderEditor) restore(name string) error {
+	snapshots := slices.DeleteFunc(slices.Sorted(maps.Keys(e.folderModel.snapshots)),
+		func(s string) bool { return len(e.folderModel.snapshots[s]) == 0 })
 	if len(snapshots) == 0 {
 		return e.copy(name)
 	}
 
-	snapshot := pick(e.dice, snapshots...)
-	stage := e.at(e.newName(cluster.RestorePrefix))
-	name = pick(e.dice, e.folder.snapshots[snapshot].names()...)
-	e.log("snapshot restore %s %s", e.at(name), snapshot)
+	snapshot := pick(e.rng, snapshots...)
+	stage := e.pathOf(e.newName(cluster.RestorePrefix))
+	name = pick(e.rng, e.folderModel.snapshots[snapshot].names()...)
+	e.log("snapshot restore %s %s", e.pathOf(name), snapshot)
 
-	old := e.folder.snapshots[snapshot][name]
+	old := e.folderModel.snapshots[snapshot][name]
 	old.id = stage
 	old.born = time.Now()
 	e.forgetRemoved(name)
-	e.newFor = append(e.newFor, e.on)
+	e.newFor = append(e.newFor, e.machine)
 
 	err := e.drive.Mkdir(stage)
 	if err == nil {
-		err = copyWithMode(e.drive, e.at(".snapshots/"+snapshot+"/"+name), stage+"/"+name)
+		err = copyWithMode(e.drive, e.pathOf(".snapshots/"+snapshot+"/"+name), stage+"/"+name)
 	}
 	if err == nil {
-		err = e.moveIn(stage+"/"+name, name, old)
+		err = e.moveIntoPlace(stage+"/"+name, name, old)
 	}
 	if err != nil {
 		return err
@@ -62,37 +62,37 @@ func (e editor) restore(name string) error {
 	return e.drive.Rmdir(stage)
 }
 
-// moveIn gives a name to the file f, which is at the path made.
-func (e editor) moveIn(made, name string, f file) error {
+// moveIntoPlace gives a name to the file f, which is at the path made.
+func (e folderEditor) moveIntoPlace(made, name string, f fileModel) error {
 	present, taken := e.files[name]
 	if !taken {
-		e.next()[name] = f
-		return e.drive.Rename(made, e.at(name), meta.RenameNoReplace)
+		e.pushState()[name] = f
+		return e.drive.Rename(made, e.pathOf(name), meta.RenameNoReplace)
 	}
 
 	aside := e.newName("before-restore")
-	e.movedTo.Store(e.at(aside), true)
-	e.next()[aside] = f
-	if err := e.drive.Rename(made, e.at(aside), meta.RenameNoReplace); err != nil {
+	e.movedTo.Store(e.pathOf(aside), true)
+	e.pushState()[aside] = f
+	if err := e.drive.Rename(made, e.pathOf(aside), meta.RenameNoReplace); err != nil {
 		return err
 	}
 
-	e.next()
+	e.pushState()
 	e.files[name] = f
 	e.files[aside] = present
-	return e.drive.Rename(e.at(aside), e.at(name), meta.RenameExchange)
+	return e.drive.Rename(e.pathOf(aside), e.pathOf(name), meta.RenameExchange)
 }
 
 // forgetRemoved expects no file of that name from the trash any more, because its place is taken.
-func (f *folder) forgetRemoved(name string) {
-	named := func(t trashed) bool { return t.name == name }
+func (f *folderModel) forgetRemoved(name string) {
+	named := func(t trashedFile) bool { return t.name == name }
 	f.trash, f.removed = slices.DeleteFunc(f.trash, named), slices.DeleteFunc(f.removed, named)
 }
 
-// refill gives a directory the files of its snapshot, and moves the present ones to a new directory.
-func refill(d Mount, dir, snapshot, stage, aside string) error {
+// restoreDirFromSnapshot gives a directory the files of its snapshot, and moves the present ones to a new directory.
+func restoreDirFromSnapshot(d Mount, dir, snapshot, stage, aside string) error {
 	moveAll := func(from, to string) error {
-		return eachFile(d, from, func(p string, _ meta.Inode) error {
+		return forEachFile(d, from, func(p string, _ meta.Inode) error {
 			return d.Rename(p, to+"/"+path.Base(p), meta.RenameNoReplace)
 		})
 	}
@@ -108,43 +108,43 @@ func refill(d Mount, dir, snapshot, stage, aside string) error {
 	}
 
 	inside := dir + "/before-restore-dir"
-	return cmp.Or(d.Mkdir(stage), eachFile(d, dir+"/.snapshots/"+snapshot, copyOne), d.Mkdir(inside),
+	return cmp.Or(d.Mkdir(stage), forEachFile(d, dir+"/.snapshots/"+snapshot, copyOne), d.Mkdir(inside),
 		moveAll(dir, inside), moveAll(stage, dir), d.Rmdir(stage), d.Rename(inside, aside, meta.RenameNoReplace))
 }
 
 // folderIsRestored spoils a folder, and restores it from a snapshot after a crash. Then the snapshot and the spoilt
 // files go, which must not free the blocks that the restored files share with them.
-func folderIsRestored(s *story) {
+func folderIsRestored(s *scenario) {
 	f := s.fullestFolder()
-	p := s.guest()
+	p := s.newGuest()
 	name := s.newName("s")
 
-	s.Must(p.takeNamedSnapshot(s.anyone(), f, name))
-	s.Must(p.session(s.anyone(), f, true, func(e editor) error {
-		return cmp.Or(e.overwrite(pick(e.dice, e.files.names()...)), e.change(), e.change())
+	s.Must(p.takeNamedSnapshot(s.randomMember(), f, name))
+	s.Must(p.editFolder(s.randomMember(), f, true, func(e folderEditor) error {
+		return cmp.Or(e.overwrite(pick(e.rng, e.files.names()...)), e.randomChange(), e.randomChange())
 	}))
 
-	outage(crash)(s)
-	s.settle()
+	withOutage(crashMachine)(s)
+	s.settleAndCheck()
 
-	spoilt := &folder{path: s.newName(f.path + ".before-restore-"), files: f.files}
-	s.Must(p.session(s.anyone(), f, true, func(e editor) error {
+	spoilt := &folderModel{path: s.newName(f.path + ".before-restore-"), files: f.files}
+	s.Must(p.editFolder(s.randomMember(), f, true, func(e folderEditor) error {
 		e.log("snapshot restore %s %s", f.path, name)
-		clear(e.next())
+		clear(e.pushState())
 		for at, old := range f.snapshots[name] {
 			old.id = name + "/" + old.id
 			old.born = time.Now()
 			f.files[at] = old
 			f.forgetRemoved(at)
 		}
-		return refill(e.drive, f.path, name, f.at(s.newName(cluster.RestorePrefix)), spoilt.path)
+		return restoreDirFromSnapshot(e.drive, f.path, name, f.pathOf(s.newName(cluster.RestorePrefix)), spoilt.path)
 	}))
 
-	s.Must(s.checkNotStale(s.anyone(), spoilt))
-	s.discard(spoilt.path)
+	s.Must(s.checkNotStale(s.randomMember(), spoilt))
+	s.discardDir(spoilt.path)
 	delete(f.snapshots, name)
-	ask(s.anyone(), func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
+	mustCtl(s.randomMember(), func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
 		return n.DeleteSnapshots(ctx, f.path, []string{name}, false)
 	})
-	ordinaryDay(s)
+	runNormalLoad(s)
 }

@@ -32,18 +32,18 @@ type driveTree struct {
 
 var _ synced.Tree = driveTree{}
 
-func (l *laptop) openDrive(ctx context.Context) (synced.Tree, error) {
+func (l *syncedFolder) openDrive(ctx context.Context) (synced.Tree, error) {
 	status, err := l.mount.d.machine.Status()
 	if err == nil && !status.Self.Ready {
 		err = errors.New(status.Self.Reason)
 	}
 	era := synced.Era(status.Cluster.ID, status.Cluster.Epoch, status.Cluster.Losses)
-	return driveTree{Mount{ctx, l.mount.d}, era, func() { l.announce(l.machine) }, &l.clones}, err
+	return driveTree{Mount{ctx, l.mount.d}, era, func() { l.announceEditing(l.machine) }, &l.clones}, err
 }
 
 func (driveTree) Denied(string) (uint16, error) { return 0, nil } // these files have no ACLs
 
-func inSynced(p string) string { return path.Join(syncedDir, p) }
+func syncedPath(p string) string { return path.Join(syncedDir, p) }
 
 // treeError translates the errors that synced.Tree defines.
 func treeError(err error) error {
@@ -58,11 +58,11 @@ func treeError(err error) error {
 
 func (t driveTree) Era() string           { return t.era }
 func (t driveTree) Close() error          { return nil }
-func (t driveTree) Unlink(p string) error { return treeError(t.m.Unlink(inSynced(p))) }
-func (t driveTree) Rmdir(p string) error  { return treeError(t.m.Rmdir(inSynced(p))) }
+func (t driveTree) Unlink(p string) error { return treeError(t.m.Unlink(syncedPath(p))) }
+func (t driveTree) Rmdir(p string) error  { return treeError(t.m.Rmdir(syncedPath(p))) }
 
 func (t driveTree) Stat(p string) (synced.FileInfo, error) {
-	st, err := t.m.Stat(inSynced(p))
+	st, err := t.m.Stat(syncedPath(p))
 	if err != nil {
 		return synced.FileInfo{Kind: synced.Unknown}, treeError(err)
 	}
@@ -75,7 +75,7 @@ func (t driveTree) Stat(p string) (synced.FileInfo, error) {
 }
 
 func (t driveTree) List(dir string) (map[string]synced.FileInfo, error) {
-	names, err := t.m.List(inSynced(dir))
+	names, err := t.m.List(syncedPath(dir))
 	if err != nil {
 		return nil, treeError(err)
 	}
@@ -87,7 +87,7 @@ func (t driveTree) List(dir string) (map[string]synced.FileInfo, error) {
 }
 
 func (t driveTree) Read(p string, use func(io.Reader) error) error {
-	data, err := t.m.ReadFile(inSynced(p))
+	data, err := t.m.ReadFile(syncedPath(p))
 	if err != nil {
 		return treeError(err)
 	}
@@ -108,7 +108,7 @@ func (t driveTree) Versions(paths []string) (versions []uint64) {
 func (t driveTree) askWriters(paths []string) ([]admin.Writing, error) {
 	var whole []string
 	for _, p := range paths {
-		whole = append(whole, inSynced(p))
+		whole = append(whole, syncedPath(p))
 	}
 	t.m.enterKernel()
 	return t.m.d.node.Writers(t.m.ctx, whole)
@@ -133,9 +133,9 @@ func (t driveTree) Writers(paths []string) []error {
 
 func (t driveTree) Create(p string, as synced.FileInfo, _ string, content io.Reader) error {
 	if as.Kind == synced.Dir {
-		return treeError(t.m.Mkdir(inSynced(p)))
+		return treeError(t.m.Mkdir(syncedPath(p)))
 	}
-	return treeError(t.m.Create(inSynced(p), func(f File) error {
+	return treeError(t.m.Create(syncedPath(p), func(f File) error {
 		data, err := io.ReadAll(content)
 		return cmp.Or(err, f.WriteAt(data, 0), t.SetAttrs(p, as.Perm, as.Mtime))
 	}))
@@ -143,7 +143,7 @@ func (t driveTree) Create(p string, as synced.FileInfo, _ string, content io.Rea
 
 func (t driveTree) CloneSource(p, draft string) synced.ContentID {
 	t.m.enterKernel()
-	source, err := t.m.d.node.CloneSource(t.m.ctx, inSynced(p), inSynced(draft))
+	source, err := t.m.d.node.CloneSource(t.m.ctx, syncedPath(p), syncedPath(draft))
 	status, statusErr := t.m.d.machine.Status()
 	if err != nil || statusErr != nil || source.Written == 0 {
 		return synced.ContentID{}
@@ -153,8 +153,8 @@ func (t driveTree) CloneSource(p, draft string) synced.ContentID {
 }
 
 func (t driveTree) CreateInParts(p string, as synced.FileInfo, replaces string, fill func(synced.Draft) error) error {
-	return treeError(t.m.Create(inSynced(p), func(f File) error {
-		return cmp.Or(fill(driveDraft{f, inSynced(replaces), t.clones}), t.SetAttrs(p, as.Perm, as.Mtime))
+	return treeError(t.m.Create(syncedPath(p), func(f File) error {
+		return cmp.Or(fill(driveDraft{f, syncedPath(replaces), t.clones}), t.SetAttrs(p, as.Perm, as.Mtime))
 	}))
 }
 
@@ -191,12 +191,12 @@ func (d driveDraft) Clone(ino uint64, off, bytes int64) error {
 }
 
 func (t driveTree) WriteAt(p string, data []byte, off int64) error {
-	return treeError(t.m.Edit(inSynced(p), func(f File) error { return f.WriteAt(data, int(off)) }))
+	return treeError(t.m.Edit(syncedPath(p), func(f File) error { return f.WriteAt(data, int(off)) }))
 }
 
 func (t driveTree) SetAttrs(p string, perm uint16, mtime int64) error {
 	attrs := meta.SetAttr{Mask: meta.SetMode | meta.SetMtime, Mode: uint32(perm), Mtime: meta.Time(mtime)}
-	return treeError(t.m.setattr(inSynced(p), attrs))
+	return treeError(t.m.setattr(syncedPath(p), attrs))
 }
 
 func (t driveTree) Sync(paths []string) []error {
@@ -205,9 +205,9 @@ func (t driveTree) Sync(paths []string) []error {
 		info, err := t.Stat(paths[i])
 		switch info.Kind {
 		case synced.Dir:
-			err = t.m.SyncDir(inSynced(paths[i]))
+			err = t.m.SyncDir(syncedPath(paths[i]))
 		case synced.File:
-			err = t.m.Open(inSynced(paths[i]), File.Sync)
+			err = t.m.Open(syncedPath(paths[i]), File.Sync)
 		}
 		errs[i] = treeError(err)
 	})
@@ -217,7 +217,7 @@ func (t driveTree) Sync(paths []string) []error {
 func (t driveTree) Rename(from, to string, how synced.RenameMode) error {
 	t.changing()
 	defer t.m.d.attrs.dropAll() // a kernel knows that the ctimes have moved
-	err := t.m.Rename(inSynced(from), inSynced(to), uint32(how))
+	err := t.m.Rename(syncedPath(from), syncedPath(to), uint32(how))
 	t.m.d.machine.home.Logf("    %s: sync renames %s to %s: %v", t.m.d.machine, from, to, err)
 	return treeError(err)
 }

@@ -21,10 +21,10 @@ import (
 	"dfs/net/clock"
 )
 
-// laptop is a local folder with dfsctl sync, and its user. She shares the directory "both", and alone changes the one
-// that has her name.
-type laptop struct {
-	*story
+// syncedFolder is a local folder with dfsctl sync, and its user. She shares the directory "both", and alone changes the
+// one that has her name.
+type syncedFolder struct {
+	*scenario
 	name, path string
 	machine    *Machine
 	own        documents // the model of her directory
@@ -38,19 +38,19 @@ type laptop struct {
 	clones   atomic.Int64
 }
 
-func (s *story) addLaptop(name string, m *Machine) {
-	l := &laptop{story: s, name: name, path: filepath.Join(s.dir, name), machine: m, own: documents{},
+func (s *scenario) addSyncedFolder(name string, m *Machine) {
+	l := &syncedFolder{scenario: s, name: name, path: filepath.Join(s.dir, name), machine: m, own: documents{},
 		id: synced.NewID()}
 	s.Must(os.Mkdir(l.path, 0o755))
 	l.restart()
 	s.Must(l.unite())
-	s.desks.laptops = append(s.desks.laptops, l)
+	s.syncedFolders.folders = append(s.syncedFolders.folders, l)
 }
 
-func (l *laptop) at(name string) string { return filepath.Join(l.path, name) }
+func (l *syncedFolder) localPath(name string) string { return filepath.Join(l.path, name) }
 
 // restart begins a new process after a power cut.
-func (l *laptop) restart() {
+func (l *syncedFolder) restart() {
 	l.Logf("%s's sync starts on %s", l.name, l.machine)
 	l.loseUnsynced()
 	pair, err := synced.New(synced.Options{ID: l.id, Local: l.openLocal, Drive: l.openDrive, Now: l.machine.Now})
@@ -59,8 +59,8 @@ func (l *laptop) restart() {
 	l.boot = l.machine.boots.Load()
 }
 
-// use calls a method of the pair.
-func (l *laptop) use(method func(*synced.FolderPair, context.Context) error) error {
+// callPair calls a method of the pair.
+func (l *syncedFolder) callPair(method func(*synced.FolderPair, context.Context) error) error {
 	return l.machine.Use(func(d Mount) error {
 		l.mount = d
 		if l.boot != l.machine.boots.Load() {
@@ -70,18 +70,18 @@ func (l *laptop) use(method func(*synced.FolderPair, context.Context) error) err
 	})
 }
 
-func (l *laptop) unite() error {
+func (l *syncedFolder) unite() error {
 	status, err := l.machine.Status()
-	if err = cmp.Or(err, l.use((*synced.FolderPair).Unite)); err == nil {
+	if err = cmp.Or(err, l.callPair((*synced.FolderPair).Unite)); err == nil {
 		l.epoch = status.Cluster.Epoch
 	}
 	return err
 }
 
-// round scans everything. It fails unless the pair calls itself equal.
-func (l *laptop) round() error {
+// syncRound scans everything. It fails unless the pair calls itself equal.
+func (l *syncedFolder) syncRound() error {
 	l.pair.Hint(".")
-	err := l.use((*synced.FolderPair).Round)
+	err := l.callPair((*synced.FolderPair).Round)
 	r := l.pair.Report()
 	l.Logf("    %s: %s's round: %v, %+v", l.machine, l.name, err, r)
 	if err == nil && r.State != synced.Equal {
@@ -90,25 +90,25 @@ func (l *laptop) round() error {
 	return err
 }
 
-func (l *laptop) keepSyncing(ctx context.Context, d dice) {
+func (l *syncedFolder) keepSyncing(ctx context.Context, d randomSource) {
 	for began := time.Now(); clock.Sleep(ctx, d.upTo(time.Second+time.Since(began)/8)); {
-		_ = l.round() // the checker demands that it succeeds in the end
+		_ = l.syncRound() // the checker demands that it succeeds in the end
 	}
 }
 
 // keepEditing goes on without the drive. No fake time passes in an edit, so the pair's calls come before or after it.
-func (l *laptop) keepEditing(ctx context.Context, d dice) {
+func (l *syncedFolder) keepEditing(ctx context.Context, d randomSource) {
 	for began := time.Now(); clock.Sleep(ctx, d.upTo(time.Second+time.Since(began)/4)); {
 		l.edit(d)
 	}
 }
 
-func (d dice) document(dir string) string {
+func (d randomSource) documentPath(dir string) string {
 	return path.Join(dir, pick(d, "a", "b", "c.txt", "old/a", "old/b"))
 }
 
 // edit changes a document, and syncs the change.
-func (l *laptop) edit(d dice) {
+func (l *syncedFolder) edit(d randomSource) {
 	dir := l.name
 	model := l.own
 	if d.oneIn(2) {
@@ -116,18 +116,19 @@ func (l *laptop) edit(d dice) {
 		model = documents{}
 	}
 
-	name, other := d.document(dir), d.document(dir)
-	old, err := os.ReadFile(l.at(name))
-	l.Must(except(err, fs.ErrNotExist))
+	name, other := d.documentPath(dir), d.documentPath(dir)
+	old, err := os.ReadFile(l.localPath(name))
+	l.Must(ignoreErr(err, fs.ErrNotExist))
 	switch exists := err == nil; {
 	case exists && d.oneIn(5):
 		l.Logf("    %s removes %s", l.name, name)
-		l.Must(os.Remove(l.at(name)))
-		_ = os.Remove(l.at(dir + "/old")) // if it is empty
+		l.Must(os.Remove(l.localPath(name)))
+		_ = os.Remove(l.localPath(dir + "/old")) // if it is empty
 		delete(model, name)
-	case exists && d.oneIn(3) && inodeOf(l.at(other)) == 0:
+	case exists && d.oneIn(3) && inodeOf(l.localPath(other)) == 0:
 		l.Logf("    %s renames %s to %s", l.name, name, other)
-		l.Must(cmp.Or(os.MkdirAll(path.Dir(l.at(other)), 0o755), os.Rename(l.at(name), l.at(other))))
+		l.Must(cmp.Or(os.MkdirAll(path.Dir(l.localPath(other)), 0o755),
+			os.Rename(l.localPath(name), l.localPath(other))))
 		model[other] = model[name]
 		delete(model, name)
 		return
@@ -140,19 +141,19 @@ func (l *laptop) edit(d dice) {
 	}
 
 	for line := range strings.Lines(string(old)) {
-		l.desks.wanted.Store(line, false)
+		l.syncedFolders.wanted.Store(line, false)
 	}
 }
 
 // save writes to a draft and renames it, or in place if both names are the same.
-func (l *laptop) save(name, draft, line string) {
+func (l *syncedFolder) save(name, draft, line string) {
 	l.Logf("    %s saves %s in %s", l.name, strings.Fields(line), draft)
-	draft = l.at(draft)
+	draft = l.localPath(draft)
 	now := l.machine.Now()
 	l.Must(cmp.Or(os.MkdirAll(path.Dir(draft), 0o755), os.WriteFile(draft, []byte(line), 0o644),
-		os.Chtimes(draft, now, now), os.Rename(draft, l.at(name))))
-	l.unsynced.Delete(inodeOf(l.at(name)))
-	l.desks.wanted.Store(line, true)
+		os.Chtimes(draft, now, now), os.Rename(draft, l.localPath(name))))
+	l.unsynced.Delete(inodeOf(l.localPath(name)))
+	l.syncedFolders.wanted.Store(line, true)
 }
 
 // documents are the texts of files by their paths. A directory has the text "/".

@@ -17,10 +17,10 @@ import (
 // localTree is a laptop's real folder. Nothing changes in it while the machine sleeps, or after its daemon was killed.
 type localTree struct {
 	synced.Tree
-	l *laptop
+	l *syncedFolder
 }
 
-func (l *laptop) openLocal(ctx context.Context) (synced.Tree, error) {
+func (l *syncedFolder) openLocal(ctx context.Context) (synced.Tree, error) {
 	t, err := realfolder.Local(l.path)(ctx)
 	return localTree{t, l}, err
 }
@@ -48,7 +48,7 @@ func (t localTree) Create(p string, as synced.FileInfo, replaces string, content
 	return t.change(func() error {
 		err := t.Tree.Create(p, as, replaces, content)
 		if err == nil {
-			t.l.unsynced.Store(inodeOf(t.l.at(p)), int64(0))
+			t.l.unsynced.Store(inodeOf(t.l.localPath(p)), int64(0))
 		}
 		return err
 	})
@@ -57,7 +57,7 @@ func (t localTree) Create(p string, as synced.FileInfo, replaces string, content
 // WriteAt is used only to append to the base.
 func (t localTree) WriteAt(p string, data []byte, off int64) error {
 	return t.change(func() error {
-		t.l.unsynced.LoadOrStore(inodeOf(t.l.at(p)), off)
+		t.l.unsynced.LoadOrStore(inodeOf(t.l.localPath(p)), off)
 		return t.Tree.WriteAt(p, data, off)
 	})
 }
@@ -81,7 +81,7 @@ func inodeOf(path string) uint64 {
 }
 
 // loseUnsynced is the effect of a power cut on the folder: all names stay, and bytes only if they were synced.
-func (l *laptop) loseUnsynced() {
+func (l *syncedFolder) loseUnsynced() {
 	defer l.unsynced.Clear()
 	l.Must(filepath.WalkDir(l.path, func(p string, e fs.DirEntry, err error) error {
 		if size, is := l.unsynced.Load(inodeOf(p)); is && err == nil && !e.IsDir() {

@@ -19,13 +19,13 @@ import (
 
 // This file has the commands that events and checkers type.
 
-// fastest returns the server that reads the whole drive in the least time.
-func (s *story) fastest() *Machine { return slices.MaxFunc(s.servers(), byRate) }
+// fastestServer returns the server that reads the whole drive in the least time.
+func (s *scenario) fastestServer() *Machine { return slices.MaxFunc(s.servers(), byRate) }
 
 func byRate(a, b *Machine) int { return cmp.Compare(a.Link.Rate, b.Link.Rate) }
 
-// each calls fn for the names in a directory.
-func each(d Mount, dir string, fn func(path string, st meta.Inode) error) error {
+// forEachEntry calls fn for the names in a directory.
+func forEachEntry(d Mount, dir string, fn func(path string, st meta.Inode) error) error {
 	names, err := d.List(dir)
 	for i := 0; i < len(names) && err == nil; i++ {
 		var st meta.Inode
@@ -36,9 +36,9 @@ func each(d Mount, dir string, fn func(path string, st meta.Inode) error) error 
 	return err
 }
 
-// eachFile is each without directories, such as the stage of a restore that has failed.
-func eachFile(d Mount, dir string, fn func(path string, st meta.Inode) error) error {
-	return each(d, dir, func(p string, st meta.Inode) error {
+// forEachFile is each without directories, such as the stage of a restore that has failed.
+func forEachFile(d Mount, dir string, fn func(path string, st meta.Inode) error) error {
+	return forEachEntry(d, dir, func(p string, st meta.Inode) error {
 		if st.Type == meta.Dir {
 			return nil
 		}
@@ -46,19 +46,19 @@ func eachFile(d Mount, dir string, fn func(path string, st meta.Inode) error) er
 	})
 }
 
-// read returns all files of a directory, or nil if it does not exist.
-func read(m *Machine, dir string) (seen files, err error) {
+// readDirFiles returns all files of a directory, or nil if it does not exist.
+func readDirFiles(m *Machine, dir string) (seen dirContents, err error) {
 	err = m.Use(func(d Mount) error {
 		if _, err := d.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
-		seen = files{}
-		return eachFile(d, dir, func(p string, st meta.Inode) error {
+		seen = dirContents{}
+		return forEachFile(d, dir, func(p string, st meta.Inode) error {
 			data, err := d.ReadFile(p)
 			if err != nil {
 				return fmt.Errorf("read %s on %s: %w", p, m, err)
 			}
-			seen[path.Base(p)] = file{id: fmt.Sprint(st.Ino), data: data, mode: st.Mode, born: time.Now()}
+			seen[path.Base(p)] = fileModel{id: fmt.Sprint(st.Ino), data: data, mode: st.Mode, born: time.Now()}
 			return nil
 		})
 	})
@@ -66,9 +66,9 @@ func read(m *Machine, dir string) (seen files, err error) {
 }
 
 // longListing is ls -li.
-func (s *story) longListing(m *Machine, dir string) (text string) {
+func (s *scenario) longListing(m *Machine, dir string) (text string) {
 	s.Must(m.Use(func(d Mount) error {
-		return each(d, dir, func(p string, st meta.Inode) error {
+		return forEachEntry(d, dir, func(p string, st meta.Inode) error {
 			text += fmt.Sprintf("%d %o %d %d %s\n", st.Ino, st.Mode, st.Size, st.Mtime, p)
 			return nil
 		})
@@ -78,7 +78,7 @@ func (s *story) longListing(m *Machine, dir string) (text string) {
 
 // removeBelow is rm -r dir/*.
 func removeBelow(d Mount, dir string) error {
-	return each(d, dir, func(p string, st meta.Inode) error {
+	return forEachEntry(d, dir, func(p string, st meta.Inode) error {
 		if st.Type == meta.Dir {
 			return cmp.Or(removeBelow(d, p), d.Rmdir(p))
 		}
@@ -86,45 +86,49 @@ func removeBelow(d Mount, dir string) error {
 	})
 }
 
-// discard removes a directory that the model does not know, also from the trash.
-func (s *story) discard(dir string) {
-	s.Must(s.fastest().Use(func(d Mount) error { return cmp.Or(removeBelow(d, dir), d.Rmdir(dir), d.SyncDir("/")) }))
-	emptyTrash(s.fastest(), dir)
+// discardDir removes a directory that the model does not know, also from the trash.
+func (s *scenario) discardDir(dir string) {
+	s.Must(s.fastestServer().Use(func(d Mount) error {
+		return cmp.Or(removeBelow(d, dir), d.Rmdir(dir), d.SyncDir("/"))
+	}))
+	emptyTrash(s.fastestServer(), dir)
 }
 
 func emptyTrash(m *Machine, dir string) {
-	ask(m, func(ctx context.Context, n *node.Node) (admin.Emptied, error) {
+	mustCtl(m, func(ctx context.Context, n *node.Node) (admin.Emptied, error) {
 		return n.EmptyTrash(ctx, admin.TrashAsk{Path: admin.Path(dir), Yes: true})
 	})
 }
 
 func extentsOf(m *Machine, path string) []admin.Extent {
-	return ask(m, func(ctx context.Context, n *node.Node) (admin.Where, error) { return n.Where(ctx, path) }).Extents
+	return mustCtl(m, func(ctx context.Context, n *node.Node) (admin.Where, error) {
+		return n.Where(ctx, path)
+	}).Extents
 }
 
-func (s *story) fsck() admin.Fsck {
-	return ask(s.fastest(), func(ctx context.Context, n *node.Node) (admin.Fsck, error) {
+func (s *scenario) fsck() admin.Fsck {
+	return mustCtl(s.fastestServer(), func(ctx context.Context, n *node.Node) (admin.Fsck, error) {
 		return n.Fsck(ctx, "/", false)
 	})
 }
 
-func (s *story) snapshots() admin.Snapshots {
-	return ask(s.fastest(), func(ctx context.Context, n *node.Node) (admin.Snapshots, error) {
+func (s *scenario) snapshots() admin.Snapshots {
+	return mustCtl(s.fastestServer(), func(ctx context.Context, n *node.Node) (admin.Snapshots, error) {
 		return n.Snapshots(ctx, "/")
 	})
 }
 
-func (s *story) schedule(dir, keep string) {
+func (s *scenario) setSnapshotSchedule(dir, keep string) {
 	s.Logf("snapshot schedule %s %s", dir, keep)
-	ask(s.fastest(), func(ctx context.Context, n *node.Node) (admin.SnapshotSchedule, error) {
+	mustCtl(s.fastestServer(), func(ctx context.Context, n *node.Node) (admin.SnapshotSchedule, error) {
 		return n.ScheduleSnapshots(ctx, dir, keep)
 	})
 }
 
-func (s *story) convertToStripes(dir string) {
+func (s *scenario) convertToStripes(dir string) {
 	s.striped = true
 	s.Logf("layout set %s ec=2+1, and layout convert", dir)
-	ask(s.anyone(), func(ctx context.Context, n *node.Node) (admin.Conversion, error) {
+	mustCtl(s.randomMember(), func(ctx context.Context, n *node.Node) (admin.Conversion, error) {
 		if _, err := n.SetLayout(ctx, dir, "ec=2+1"); err != nil {
 			return admin.Conversion{}, err
 		}
@@ -132,24 +136,24 @@ func (s *story) convertToStripes(dir string) {
 	})
 }
 
-func (s *story) removePeer(who admin.RemoveAsk) {
+func (s *scenario) removePeer(who admin.RemoveAsk) {
 	s.Await(who.Peer+" is removed", func() error {
-		return s.fastest().Ctl(func(ctx context.Context, n *node.Node) error {
+		return s.fastestServer().Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.RemovePeer(ctx, who)
 			return err
 		})
 	})
 }
 
-// votesAlone reports whether m is the only voter.
-func (s *story) votesAlone(m *Machine) bool {
+// isOnlyVoter reports whether m is the only voter.
+func (s *scenario) isOnlyVoter(m *Machine) bool {
 	status, err := m.Status()
 	s.Must(err)
 	return !slices.ContainsFunc(status.Peers, func(p admin.PeerStatus) bool { return p.Voter != (p.Name == m.Name) })
 }
 
 // recoverFrom follows docs/recovery.md: the first of the survivors that may recovers the drive, and all others rejoin.
-func (s *story) recoverFrom(survivors []*Machine) {
+func (s *scenario) recoverFrom(survivors []*Machine) {
 	var first *Machine
 	s.Await("a survivor recovers the drive", func() (refusals error) {
 		for _, first = range survivors {
@@ -169,7 +173,7 @@ func (s *story) recoverFrom(survivors []*Machine) {
 	})
 
 	s.Logf("%s recovers the drive", first)
-	for _, m := range s.allBut(first) {
+	for _, m := range s.membersExcept(first) {
 		s.Await(m.Name+" rejoins", func() error {
 			return m.Ctl(func(ctx context.Context, n *node.Node) error {
 				_, err := n.Rejoin(ctx, "", true)

@@ -16,15 +16,15 @@ import (
 // A laptop vanishes with unflushed bytes in a file, which the server then restores.
 func TestAnAbsentWriterBlocksNoRestore(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runFarCase(t, 1, func(c *farCase) {
-		laptop := c.join(Hardware{Link: server.Link})
+	runWithServers(t, 1, func(c *homeFixture) {
+		laptop := c.join(Hardware{Link: serverHardware.Link})
 		for _, away := range []time.Duration{0, time.Minute} {
 			name := fmt.Sprint("/away for ", away)
-			c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(name, []byte("good")) }))
+			c.Must(c.first.Use(func(d Mount) error { return d.SaveFile(name, []byte("good")) }))
 			time.Sleep(time.Second)
 			undo := admin.VersionAsk{Path: admin.Path(name), At: time.Now()}
 			time.Sleep(time.Second)
-			c.Must(c.a.Use(func(d Mount) error {
+			c.Must(c.first.Use(func(d Mount) error {
 				return d.overwrite(name, func(f File) error { return f.WriteAt([]byte("bad"), 0) })
 			}))
 			// A write in the moment in which the laptop applies that change would count as a conflict with it.
@@ -35,7 +35,7 @@ func TestAnAbsentWriterBlocksNoRestore(t *testing.T) {
 					c.Must(f.WriteAt([]byte("unflushed"), 0))
 					wake := laptop.Sleep(false, 0)
 					time.Sleep(away)
-					done := ask(c.a, func(ctx context.Context, n *node.Node) (admin.VersionsRestored, error) {
+					done := mustCtl(c.first, func(ctx context.Context, n *node.Node) (admin.VersionsRestored, error) {
 						return n.RestoreVersions(ctx, undo)
 					})
 					c.Logf("%+v", done)
@@ -45,8 +45,8 @@ func TestAnAbsentWriterBlocksNoRestore(t *testing.T) {
 				})
 			})
 			c.Logf("the close returns %v", err)
-			c.a.mustHave(name, []byte("good"))
-			c.a.mustHave(lostFound+name, []byte("unflushed"))
+			c.first.mustHave(name, []byte("good"))
+			c.first.mustHave(lostFound+name, []byte("unflushed"))
 		}
 	})
 }

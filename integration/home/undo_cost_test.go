@@ -20,19 +20,19 @@ type saveCost struct{ trips, flushes float64 }
 // costOfSaves lets the distant laptop overwrite a file, in a home with this rule for the trash.
 func costOfSaves(t *testing.T, keep string, size int, newFolder bool) (cost saveCost) {
 	const times = 30
-	runOneVote(t, func(c *oneVote) {
+	runWithOneVoter(t, func(c *oneVoterFixture) {
 		c.Must(c.voter.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.SetLayout(ctx, "/", "trash="+keep)
 			return err
 		}))
 
-		dice := newDice(1)
+		rng := newRandomSource(1)
 		creator := c.voter
 		if newFolder {
 			creator = c.laptop
 		}
 		c.Must(creator.Use(func(d Mount) error { return d.Mkdir("/d") }))
-		c.Must(creator.Use(func(d Mount) error { return d.SaveFile("/d/note", dice.bytes(size)) }))
+		c.Must(creator.Use(func(d Mount) error { return d.SaveFile("/d/note", rng.bytes(size)) }))
 
 		var flushes atomic.Int64
 		defer c.voter.BeforeCalls(func(call disk.Syscall) {
@@ -45,14 +45,14 @@ func costOfSaves(t *testing.T, keep string, size int, newFolder bool) (cost save
 		for range times {
 			began := time.Now()
 			c.Must(c.laptop.Use(func(d Mount) error {
-				return d.overwrite("/d/note", func(f File) error { return f.WriteAt(dice.bytes(size), 0) })
+				return d.overwrite("/d/note", func(f File) error { return f.WriteAt(rng.bytes(size), 0) })
 			}))
 			took += time.Since(began)
 			time.Sleep(time.Second / 2)
 		}
 
-		cost = saveCost{float64(took) / float64(times*laptopTrip), float64(flushes.Load()) / times}
-		list := ask(c.laptop, func(ctx context.Context, n *node.Node) (admin.FileVersions, error) {
+		cost = saveCost{float64(took) / float64(times*laptopRoundTrip), float64(flushes.Load()) / times}
+		list := mustCtl(c.laptop, func(ctx context.Context, n *node.Node) (admin.FileVersions, error) {
 			return n.Versions(ctx, admin.VersionAsk{Path: "/d/note"})
 		})
 		if keep != "off" && list.Total != times {

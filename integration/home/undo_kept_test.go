@@ -16,201 +16,201 @@ import (
 // This file has the steps of a study that ask which versions stay.
 
 // versioningStyle draws a style that replaces a file by other bytes, and leaves a version at once.
-func (s *study) versioningStyle() style {
-	return pick(s.dice, slices.DeleteFunc(slices.Clone(styles), func(how style) bool {
+func (s *undoFixture) versioningStyle() saveStyle {
+	return pick(s.rng, slices.DeleteFunc(slices.Clone(saveStyles), func(how saveStyle) bool {
 		return how.fate == changedInPlace || how.fate == movedAside || how.name == ": >"
 	})...)
 }
 
-// saveNote saves a few bytes, and returns the draft that they have replaced.
-func (s *study) saveNote(p *paper, how style) *draft {
-	old := p.present()
+// saveSmallDraft saves a few bytes, and returns the draft that they have replaced.
+func (s *undoFixture) saveSmallDraft(p *trackedFile, how saveStyle) *contentDraft {
+	old := p.currentDraft()
 	s.saveBytes(p, how, 3000)
 	s.pause()
 	return old
 }
 
 // saveBytes saves so many random bytes.
-func (s *study) saveBytes(p *paper, how style, size int) {
-	next := &draft{data: s.dice.bytes(size), mode: p.modeOfNextSave()}
-	if p.present() == nil {
+func (s *undoFixture) saveBytes(p *trackedFile, how saveStyle, size int) {
+	next := &contentDraft{data: s.rng.bytes(size), mode: p.modeOfNextSave()}
+	if p.currentDraft() == nil {
 		how = firstSave
 	}
 
-	next.saved = s.program(func(m Mount) error { return how.save(saving{m.As(p.owner), p, next, p}) })
+	next.saved = s.runProgram(func(m Mount) error { return how.save(saveOperation{m.As(p.owner), p, next, p}) })
 	s.Logf("%s: %s saves %v", p.path, how.name, next)
 	p.save(next, how.fate)
 }
 
 // autosave saves every ten seconds, and then pauses. The contents of each full minute must get the full time, and so
 // must those that the last save has replaced.
-func (s *study) autosave() {
-	p := s.existing()
+func (s *undoFixture) autosave() {
+	p := s.pickExistingFile()
 	how := s.versioningStyle()
 
-	s.saveNote(p, how)
-	for left := 8 + s.dice.IntN(6); left > 0; left-- {
+	s.saveSmallDraft(p, how)
+	for left := 8 + s.rng.IntN(6); left > 0; left-- {
 		time.Sleep(10 * time.Second)
-		d := s.saveNote(p, how)
+		d := s.saveSmallDraft(p, how)
 		if left == 1 || d.ended.from.Truncate(time.Minute).After(d.saved.to) {
-			d.promised = d.ended.from.Add(fullTime)
+			d.promised = d.ended.from.Add(fullRetention)
 		}
 	}
 
-	s.idle(2*settled + 5*time.Second)
-	s.checkPapers()
+	s.idle(2*settledAge + 5*time.Second)
+	s.checkTrackedFiles()
 }
 
 // saveAmidTrash saves while deleted recordings fill the free room. These are older than the versions, and go first.
-func (s *study) saveAmidTrash() {
+func (s *undoFixture) saveAmidTrash() {
 	const size = 2 * miB
 	gaveWay := func() time.Time {
-		status, err := s.desk.Status()
+		status, err := s.activeMachine.Status()
 		s.Must(err)
 		return *cmp.Or(status.Trash.GaveWay, &time.Time{})
 	}
 	record := func() {
 		name := s.newName("/recordings/r")
-		s.program(func(m Mount) error { return cmp.Or(m.SaveFile(name, make([]byte, size)), m.Unlink(name)) })
+		s.runProgram(func(m Mount) error { return cmp.Or(m.SaveFile(name, make([]byte, size)), m.Unlink(name)) })
 	}
 
-	p := s.existing()
-	s.saveNote(p, s.versioningStyle())
+	p := s.pickExistingFile()
+	s.saveSmallDraft(p, s.versioningStyle())
 	s.Logf("deleted recordings fill the drive")
-	s.program(func(m Mount) error { return m.Mkdir("/recordings") })
+	s.runProgram(func(m Mount) error { return m.Mkdir("/recordings") })
 
-	for range roomy/size + 2 {
+	for range roomyCapacity/size + 2 {
 		record()
 	}
 
 	// One batch may take half of so small a drive. So only the last saves before it are sure to be young enough.
 	for before := gaveWay(); gaveWay().Equal(before); record() {
-		for _, p := range s.papers {
-			p.giveWay(allFates...)
+		for _, p := range s.trackedFiles {
+			p.allowEviction(trashEnds...)
 		}
-		s.saveNote(p, styles[0])
-		s.saveNote(p, s.versioningStyle())
+		s.saveSmallDraft(p, saveStyles[0])
+		s.saveSmallDraft(p, s.versioningStyle())
 	}
 
-	s.checkPapers()
-	emptyTrash(s.desk, "/recordings")
+	s.checkTrackedFiles()
+	emptyTrash(s.activeMachine, "/recordings")
 	s.idle(10 * time.Second)
 }
 
 // overwriteTwice lets a faulty job overwrite old files twice. The versions then exceed their ceiling, although no write
 // lacks room. The originals must outlast the job's first pass.
-func (s *study) overwriteTwice() {
+func (s *undoFixture) overwriteTwice() {
 	const files = 6
 	s.Logf("trash empty, and a job overwrites %d files twice", files)
-	emptyTrash(s.desk, "/")
-	for _, p := range s.papers {
+	emptyTrash(s.activeMachine, "/")
+	for _, p := range s.trackedFiles {
 		p.forgetTrash()
 	}
-	s.idle(settled)
+	s.idle(settledAge)
 
 	var space vfs.DriveSpace
-	s.program(func(m Mount) (err error) {
+	s.runProgram(func(m Mount) (err error) {
 		space, err = m.enterKernel().fs.Statfs(m.ctx, meta.Root)
 		return cmp.Or(err, m.Mkdir("/job"), m.Chmod("/job", 0o777))
 	})
 	size := int(space.Free * 23 / 100 / files) // two versions then take more than half of the remaining room
 
-	var job []*paper
+	var job []*trackedFile
 	for range files {
-		job = append(job, &paper{path: s.newName("/job/f"), owner: annID})
+		job = append(job, &trackedFile{path: s.newName("/job/f"), owner: annID})
 	}
-	runPass := func(how style) {
+	runPass := func(how saveStyle) {
 		for _, p := range job {
 			s.saveBytes(p, how, size)
 		}
 	}
 
 	runPass(firstSave)
-	s.idle(2 * settled)
+	s.idle(2 * settledAge)
 	before := time.Now()
 	s.pause()
-	runPass(styles[0])
-	runPass(styles[0])
-	s.idle(settled)
+	runPass(saveStyles[0])
+	runPass(saveStyles[0])
+	s.idle(settledAge)
 
-	others := s.papers
-	s.papers = job
+	others := s.trackedFiles
+	s.trackedFiles = job
 	for _, p := range job {
 		p.drafts[1].promised = time.Time{}
 	}
 	s.restoreAt(0, "/job", before, job...)
-	s.papers = others
+	s.trackedFiles = others
 
 	for _, p := range job {
-		s.program(func(m Mount) error { return m.Unlink(p.path) })
+		s.runProgram(func(m Mount) error { return m.Unlink(p.path) })
 	}
-	emptyTrash(s.desk, "/job")
+	emptyTrash(s.activeMachine, "/job")
 	s.idle(10 * time.Second)
 }
 
-// fillGap writes a file until not even a small write finds room.
-func (s *study) fillGap(path string) {
-	s.program(func(m Mount) error {
+// fillRemainingSpace writes a file until not even a small write finds room.
+func (s *undoFixture) fillRemainingSpace(path string) {
+	s.runProgram(func(m Mount) error {
 		return m.Create(path, func(f File) (err error) {
 			part := make([]byte, 64*kiB)
 			for off := 0; err == nil; off += len(part) {
 				err = f.WriteAt(part, off)
 			}
-			return except(err, fault.NoSpace)
+			return ignoreErr(err, fault.NoSpace)
 		})
 	})
 }
 
 // failToSave rewrites papers on a full drive, each time longer. The old texts must stay while other writes wait for
 // room, and must come back while the drive is still full.
-func (s *study) failToSave() {
+func (s *undoFixture) failToSave() {
 	const size = 200 * kiB
-	papers := []*paper{s.paperNamed("letter"), s.paperNamed("list"), s.paperNamed("pay")}
+	papers := []*trackedFile{s.fileNamed("letter"), s.fileNamed("list"), s.fileNamed("pay")}
 	for _, p := range papers {
-		s.saveBytes(p, styles[0], size)
+		s.saveBytes(p, saveStyles[0], size)
 	}
 
 	s.Logf("films fill the drive")
-	fillUp(s.desk)
-	s.fillGap("/short")
+	writeUntilFull(s.activeMachine)
+	s.fillRemainingSpace("/short")
 	before := time.Now()
 	s.pause()
 
 	s.saveOnFullDrive(papers[0], size+size/50)
 	s.saveOnFullDrive(papers[1], size+size/50)
 	s.saveOnFullDrive(papers[2], size+4*miB)
-	s.idle(settled)
-	s.fillGap("/shorter")
+	s.idle(settledAge)
+	s.fillRemainingSpace("/shorter")
 	s.idle(15 * time.Second) // no write waits any more
-	for _, p := range s.papers {
-		p.giveWay(allFates...)
+	for _, p := range s.trackedFiles {
+		p.allowEviction(trashEnds...)
 	}
 
-	s.checkPapers()
+	s.checkTrackedFiles()
 	for _, p := range papers {
 		s.restoreAt(p.owner, p.path, before, p)
 	}
 	for _, p := range papers {
 		p.endFallbacks()
-		p.giveWay(allFates...)
+		p.allowEviction(trashEnds...)
 	}
 	s.makeRoom("/film", "/short", "/shorter")
 }
 
 // saveOnFullDrive is a save in place that may fail. The paper then has some first bytes of it.
-func (s *study) saveOnFullDrive(p *paper, size int) {
-	old := p.present()
-	next := &draft{data: s.dice.bytes(size), mode: old.mode}
+func (s *undoFixture) saveOnFullDrive(p *trackedFile, size int) {
+	old := p.currentDraft()
+	next := &contentDraft{data: s.rng.bytes(size), mode: old.mode}
 	var failure error
-	next.saved = s.program(func(m Mount) error {
-		failure = saving{m.As(p.owner), p, next, p}.redirect()
-		return except(failure, fault.NoSpace)
+	next.saved = s.runProgram(func(m Mount) error {
+		failure = saveOperation{m.As(p.owner), p, next, p}.redirect()
+		return ignoreErr(failure, fault.NoSpace)
 	})
 
 	if failure != nil {
-		_, data := s.look(p.path)
+		_, data := s.statAndRead(p.path)
 		if !bytes.HasPrefix(next.data, data) {
-			s.mismatch("%s has %s, which the failed save has not written", p.path, sketch(data))
+			s.reportMismatch("%s has %s, which the failed save has not written", p.path, describeBytes(data))
 		}
 		next.data = data
 		old.fallback = true

@@ -12,65 +12,65 @@ import (
 	"dfs/fs/vfs"
 )
 
-// saving is one save of a paper. next has random bytes, and a style that saves others corrects it.
-type saving struct {
+// saveOperation is one save of a paper. next has random bytes, and a style that saves others corrects it.
+type saveOperation struct {
 	Mount
-	*paper
-	next  *draft
-	other *paper // exists too
+	*trackedFile
+	next  *contentDraft
+	other *trackedFile // exists too
 }
 
-// style is the way in which a program saves a file that exists.
-type style struct {
+// saveStyle is the way in which a program saves a file that exists.
+type saveStyle struct {
 	name string
-	fate fate
-	save func(saving) error
+	fate draftEnd
+	save func(saveOperation) error
 }
 
-var styles = []style{
-	{">", truncated, saving.redirect},
-	{"> and fsync", truncated, func(s saving) error {
+var saveStyles = []saveStyle{
+	{">", truncated, saveOperation.redirect},
+	{"> and fsync", truncated, func(s saveOperation) error {
 		return s.overwrite(s.path, func(f File) error { return cmp.Or(s.write(f), f.Sync()) })
 	}},
-	{"truncate, then write", truncated, func(s saving) error {
+	{"truncate, then write", truncated, func(s saveOperation) error {
 		return cmp.Or(s.Truncate(s.path, 0), s.Edit(s.path, s.write))
 	}},
-	{": >", truncated, func(s saving) error {
+	{": >", truncated, func(s saveOperation) error {
 		s.next.data = nil
 		return s.redirect()
 	}},
-	{"cp -p", truncated, func(s saving) error {
+	{"cp -p", truncated, func(s saveOperation) error {
 		s.next.stamp = time.Now().Add(-1000 * time.Hour)
 		stamp := meta.SetAttr{Mask: meta.SetMtime, Mtime: meta.Time(s.next.stamp.UnixNano())}
 		return cmp.Or(s.redirect(), s.setattr(s.path, stamp))
 	}},
-	{"cp within the drive", truncated, func(s saving) error {
-		if s.other == s.paper {
+	{"cp within the drive", truncated, func(s saveOperation) error {
+		if s.other == s.trackedFile {
 			return s.redirect()
 		}
-		s.next.data = s.other.present().data
+		s.next.data = s.other.currentDraft().data
 		return s.Open(s.other.path, func(from File) error {
 			return s.overwrite(s.path, func(f File) error { return f.CopyFrom(from) })
 		})
 	}},
 	sedInPlace,
-	{"vim", renamedOver, func(s saving) error {
+	{"vim", renamedOver, func(s saveOperation) error {
 		return cmp.Or(s.Rename(s.path, s.path+"~", 0), s.create(s.path), s.Unlink(s.path+"~"))
 	}},
-	blender,
-	{"sed -i.bak", movedAside, saving.moveAside},
-	{">>", changedInPlace, func(s saving) error { return s.patch(len(s.present().data)) }},
-	{"dd conv=notrunc", changedInPlace, func(s saving) error { return s.patch(len(s.present().data) / 3) }},
-	tagEditor,
+	blenderStyle,
+	{"sed -i.bak", movedAside, saveOperation.moveAside},
+	{">>", changedInPlace, func(s saveOperation) error { return s.patch(len(s.currentDraft().data)) }},
+	{"dd conv=notrunc", changedInPlace, func(s saveOperation) error { return s.patch(len(s.currentDraft().data) / 3) }},
+	tagEditorStyle,
 }
 
-var sedInPlace = style{"sed -i", renamedOver, func(s saving) error {
+var sedInPlace = saveStyle{"sed -i", renamedOver, func(s saveOperation) error {
 	temporary := path.Dir(s.path) + "/sedAb12Cd"
 	return cmp.Or(s.create(temporary), s.Rename(temporary, s.path, 0))
 }}
 
-// tagEditor writes in place, and sets the mtime back to its value before the write.
-var tagEditor = style{"a tag editor", changedInPlace, func(s saving) error {
+// tagEditorStyle writes in place, and sets the mtime back to its value before the write.
+var tagEditorStyle = saveStyle{"a tag editor", changedInPlace, func(s saveOperation) error {
 	before, err := s.Stat(s.path)
 	if err != nil {
 		return err
@@ -81,21 +81,21 @@ var tagEditor = style{"a tag editor", changedInPlace, func(s saving) error {
 	return cmp.Or(s.patch(0), s.setattr(s.path, stamp))
 }}
 
-var firstSave = style{name: "create", save: func(s saving) error { return s.create(s.path) }}
+var firstSave = saveStyle{name: "create", save: func(s saveOperation) error { return s.create(s.path) }}
 
 func (m Mount) overwrite(p string, use func(File) error) error {
 	return m.open(p, vfs.OpenMode{Write: true, Trunc: true}, use)
 }
 
-func (s saving) write(f File) error { return f.WriteAt(s.next.data, 0) }
-func (s saving) redirect() error    { return s.overwrite(s.path, s.write) }
+func (s saveOperation) write(f File) error { return f.WriteAt(s.next.data, 0) }
+func (s saveOperation) redirect() error    { return s.overwrite(s.path, s.write) }
 
-func (s saving) create(p string) error {
+func (s saveOperation) create(p string) error {
 	return s.Create(p, func(f File) error { return cmp.Or(s.Chmod(p, s.next.mode), s.write(f)) })
 }
 
-func (s saving) patch(off int) error {
-	old := s.present().data
+func (s saveOperation) patch(off int) error {
+	old := s.currentDraft().data
 	part := s.next.data[:min(len(s.next.data), 5000)]
 	s.next.data = slices.Concat(old[:off], part, old[min(len(old), off+len(part)):])
 	return s.Edit(s.path, func(f File) error { return f.WriteAt(part, off) })

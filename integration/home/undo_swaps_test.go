@@ -17,14 +17,14 @@ import (
 
 // This file has the steps of a study that change a paper's name or attributes, but write nothing.
 
-// swap is a way in which NAME.new takes the place of NAME.
-type swap struct {
+// swapMethod is a way in which NAME.new takes the place of NAME.
+type swapMethod struct {
 	name   string
 	folder bool // NAME is the folder of the paper
 	run    func(m Mount, name string) error
 }
 
-var swaps = []swap{
+var swapMethods = []swapMethod{
 	{"two renames", false, renameTwice(0)},
 	{"two slow renames", false, renameTwice(7 * time.Second)},
 	{"an exchange", false, exchange},
@@ -45,77 +45,77 @@ func exchange(m Mount, name string) error {
 }
 
 // swapAndRestore swaps a paper or its folder after a snapshot, and returns to the times after and before the swap.
-func (s *study) swapAndRestore(how swap) {
+func (s *undoFixture) swapAndRestore(how swapMethod) {
 	top := s.newName("/web")
-	p := &paper{path: top + "/site/index", owner: annID}
+	p := &trackedFile{path: top + "/site/index", owner: annID}
 	name, prepared := p.path, p.path+".new"
 	if how.folder {
 		name, prepared = top+"/site", top+"/site.new/index"
 	}
 
-	others := s.papers
-	s.papers = []*paper{p}
-	defer func() { s.papers = others }()
+	others := s.trackedFiles
+	s.trackedFiles = []*trackedFile{p}
+	defer func() { s.trackedFiles = others }()
 
-	s.program(func(m Mount) error {
+	s.runProgram(func(m Mount) error {
 		return cmp.Or(m.Mkdir(top), m.Chmod(top, 0o777), m.As(annID).Mkdir(top+"/site"))
 	})
-	s.saveNote(p, firstSave)
+	s.saveSmallDraft(p, firstSave)
 
-	next := &draft{data: s.dice.bytes(3000), mode: NewMode}
+	next := &contentDraft{data: s.rng.bytes(3000), mode: NewMode}
 	prepare := func() {
-		s.program(func(m Mount) error {
-			err := except(m.As(annID).Mkdir(path.Dir(prepared)), fault.Exist)
+		s.runProgram(func(m Mount) error {
+			err := ignoreErr(m.As(annID).Mkdir(path.Dir(prepared)), fault.Exist)
 			return cmp.Or(err, m.As(annID).SaveFile(prepared, next.data))
 		})
 	}
 	snapshot := func() {
-		s.Must(s.desk.Ctl(func(ctx context.Context, n *node.Node) error {
+		s.Must(s.activeMachine.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.CreateSnapshot(ctx, top, "before", false)
 			return err
 		}))
-		p.present().snapshots["before"] = NewMode
+		p.currentDraft().snapshots["before"] = NewMode
 	}
-	for _, step := range pick(s.dice, []func(){prepare, snapshot}, []func(){snapshot, prepare}) {
+	for _, step := range pick(s.rng, []func(){prepare, snapshot}, []func(){snapshot, prepare}) {
 		step()
 		s.pause()
 	}
 
-	before := s.moment()
+	before := s.markMoment()
 	s.Logf("%s: %s put %v in place", name, how.name, next)
-	next.saved = s.program(func(m Mount) error { return how.run(m.As(annID), name) })
+	next.saved = s.runProgram(func(m Mount) error { return how.run(m.As(annID), name) })
 	p.save(next, swappedOut)
-	after := s.moment()
-	if s.dice.oneIn(2) {
+	after := s.markMoment()
+	if s.rng.oneIn(2) {
 		s.flipMode(p)
 		s.pause()
 	}
 
-	target := pick(s.dice, p.path, path.Dir(p.path), top)
+	target := pick(s.rng, p.path, path.Dir(p.path), top)
 	s.restoreAt(annID, target, after, p)
 	s.restoreAt(annID, target, before, p)
 
-	ask(s.desk, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
+	mustCtl(s.activeMachine, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
 		return n.DeleteSnapshots(ctx, top, []string{"before"}, false)
 	})
 }
 
-// moment returns a time between two programs.
-func (s *study) moment() time.Time {
+// markMoment returns a time between two programs.
+func (s *undoFixture) markMoment() time.Time {
 	s.pause()
 	return s.moments[len(s.moments)-1]
 }
 
-func (s *study) setMtime(p *paper) {
+func (s *undoFixture) setMtime(p *trackedFile) {
 	s.Logf("%s: touch", p.path)
 	now := time.Now()
 	s.touch(p, func(m Mount) error {
 		return m.setattr(p.path, meta.SetAttr{Mask: meta.SetMtime, Mtime: meta.Time(now.UnixNano())})
 	})
-	p.present().stamp = cmp.Or(p.present().stamp, now)
+	p.currentDraft().stamp = cmp.Or(p.currentDraft().stamp, now)
 }
 
-func (s *study) setXattr(p *paper) {
+func (s *undoFixture) setXattr(p *trackedFile) {
 	s.Logf("%s: setfattr", p.path)
 	s.touch(p, func(m Mount) error {
 		return m.withInode(p.path, func(ino meta.Ino) error {
@@ -127,7 +127,7 @@ func (s *study) setXattr(p *paper) {
 }
 
 // whileLinked gives a paper a further name for the time of a call.
-func (s *study) whileLinked(p *paper, call func()) {
+func (s *undoFixture) whileLinked(p *trackedFile, call func()) {
 	link := "/link"
 	if p.shared {
 		link = teamCopies + "/link"
@@ -137,27 +137,27 @@ func (s *study) whileLinked(p *paper, call func()) {
 	s.touch(p, func(m Mount) error { return m.Link(p.path, link) })
 	call()
 	s.touch(p, func(m Mount) error { return m.Unlink(link) })
-	emptyTrash(s.desk, link)
+	emptyTrash(s.activeMachine, link)
 }
 
-func (s *study) linkBriefly(p *paper) { s.whileLinked(p, func() {}) }
+func (s *undoFixture) linkBriefly(p *trackedFile) { s.whileLinked(p, func() {}) }
 
 // copyAfterChange changes the attributes of a paper, and asks for a copy of the time before. That must have its bytes.
-func (s *study) copyAfterChange(change func(*paper)) {
-	p := s.existing()
-	then := s.moment()
+func (s *undoFixture) copyAfterChange(change func(*trackedFile)) {
+	p := s.pickExistingFile()
+	then := s.markMoment()
 	change(p)
 	s.pause()
 
 	to := s.newName("/copies/copy")
 	s.restore(p.owner, admin.VersionAsk{Path: admin.Path(p.path), At: then, To: admin.Path(to)})
 
-	st, data := s.look(to)
-	if st.Ino == 0 || !bytes.Equal(data, p.present().data) {
-		s.mismatch("%s has %s, but %s had %v", to, sketch(data), p.path, p.present())
+	st, data := s.statAndRead(to)
+	if st.Ino == 0 || !bytes.Equal(data, p.currentDraft().data) {
+		s.reportMismatch("%s has %s, but %s had %v", to, describeBytes(data), p.path, p.currentDraft())
 		return
 	}
 	s.checkReaders(p, to, data)
-	s.program(func(m Mount) error { return m.Unlink(to) })
-	emptyTrash(s.desk, to)
+	s.runProgram(func(m Mount) error { return m.Unlink(to) })
+	emptyTrash(s.activeMachine, to)
 }

@@ -6,7 +6,7 @@ import (
 	"dfs/fs/meta"
 )
 
-func writeOf(ino meta.Ino, index, session uint64) *meta.Change {
+func newWriteChange(ino meta.Ino, index, session uint64) *meta.Change {
 	return &meta.Change{Index: index, Session: session, Data: []meta.DataChange{{Ino: ino}},
 		Events: []meta.FileChangeEvent{{Kind: meta.EventChange, Type: meta.File, Ino: ino}}}
 }
@@ -14,11 +14,13 @@ func writeOf(ino meta.Ino, index, session uint64) *meta.Change {
 func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
 	q := NewQueue()
 	q.startAccepting(false)
-	chmod := writeOf(7, 3, 2)
+	chmod := newWriteChange(7, 3, 2)
 	chmod.Data = nil
 
 	var handled latestInodeChange
-	for i, c := range []*meta.Change{writeOf(7, 1, 1), writeOf(7, 2, 1), chmod, writeOf(7, 4, 2), writeOf(7, 5, 2)} {
+	for i, c := range []*meta.Change{
+		newWriteChange(7, 1, 1), newWriteChange(7, 2, 1), chmod, newWriteChange(7, 4, 2), newWriteChange(7, 5, 2),
+	} {
 		q.Add(c)
 		q.finish(q.byInode[7], handled) // this change has overtaken the step
 		events, _ := q.pendingEvents()
@@ -76,19 +78,19 @@ func TestQueueReportsEachLossOnce(t *testing.T) {
 		}
 	}
 
-	q.Add(writeOf(1, 1, 1))
+	q.Add(newWriteChange(1, 1, 1))
 	q.NoteLoss()
 	expect(0, false)
 	q.startAccepting(true)
 	expect(0, true)
 
 	for ino := range meta.Ino(queueMax) {
-		q.Add(writeOf(ino, 1, 1))
+		q.Add(newWriteChange(ino, 1, 1))
 	}
-	q.Add(writeOf(1, 2, 1))
+	q.Add(newWriteChange(1, 2, 1))
 	expect(queueMax, false)
 
-	q.Add(writeOf(queueMax, 3, 1))
+	q.Add(newWriteChange(queueMax, 3, 1))
 	expect(queueMax, true)
 	expect(queueMax, false)
 }

@@ -22,32 +22,32 @@ import (
 	"dfs/net/fault"
 )
 
-// rig is the world of a Replayer, on a fake clock. The root is watched at first.
-type rig struct {
+// replayFixture is the world of a Replayer, on a fake clock. The root is watched at first.
+type replayFixture struct {
 	fstest.Tree
 	t        *testing.T
 	drive    *fstest.Drive
 	replayer Replayer
 
-	mu         sync.Mutex // the test holds it unless it waits
-	marks      map[meta.Ino]bool
-	searchCost time.Duration
-	stepCost   time.Duration
-	searches   int
-	unreleased error
-	closed     func() (bool, error) // answers for all files; nil: they are closed
-	redone     uint64
-	refusals   map[CallKind]error
-	steps      []string
+	mu            sync.Mutex // the test holds it unless it waits
+	watched       map[meta.Ino]bool
+	searchCost    time.Duration
+	stepCost      time.Duration
+	searches      int
+	releaseErr    error
+	onClosedFiles func() (bool, error) // answers for all files; nil: they are closed
+	redoneIndex   uint64
+	refusals      map[CallKind]error
+	steps         []string
 }
 
-func replaying(t *testing.T, test func(*rig)) {
+func runWithReplayer(t *testing.T, test func(*replayFixture)) {
 	clocktest.RunFor(t, 2*clock.Day, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		if _, err := d.Meta.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest})); err != nil {
 			t.Fatal(err)
 		}
-		r := &rig{Tree: fstest.Paths(d.FS), t: t, drive: d, marks: map[meta.Ino]bool{meta.Root: true}}
+		r := &replayFixture{Tree: fstest.Paths(d.FS), t: t, drive: d, watched: map[meta.Ino]bool{meta.Root: true}}
 
 		r.replayer = Replayer{Queue: NewQueue(), Mount: r, State: r, Writers: r, Counts: &ReplayCounts{},
 			Log: slog.New(slog.DiscardHandler)}
@@ -60,40 +60,45 @@ func replaying(t *testing.T, test func(*rig)) {
 	})
 }
 
-func (r *rig) lock() (unlock func()) {
+func (r *replayFixture) lock() (unlock func()) {
 	r.mu.Lock()
 	return r.mu.Unlock
 }
 
-func (r *rig) Applied(a state.AppliedEntry) { r.replayer.Queue.Add(new(meta.ChangeOf(a))) }
-func (r *rig) Reset(uint64)                 {}
-func (r *rig) Has(meta.Ino) bool            { defer r.lock()(); return true }
-func (r *rig) KnownInodes() []meta.Ino      { return nil }
+func (r *replayFixture) Applied(a state.AppliedEntry) { r.replayer.Queue.Add(new(meta.ChangeOf(a))) }
+func (r *replayFixture) Reset(uint64)                 {}
+func (r *replayFixture) Has(meta.Ino) bool            { defer r.lock()(); return true }
+func (r *replayFixture) KnownInodes() []meta.Ino      { return nil }
 
-func (r *rig) Released(context.Context, uint64) error { defer r.lock()(); return r.unreleased }
+func (r *replayFixture) Released(context.Context, uint64) error {
+	defer r.lock()()
+	return r.releaseErr
+}
 
-func (r *rig) NewestFullView() (*meta.MaintenanceQueryView, error) {
+func (r *replayFixture) NewestFullView() (*meta.MaintenanceQueryView, error) {
 	defer r.lock()()
 	return meta.NewView(r.drive.Meta.Machine().At(0)), nil
 }
 
-func (r *rig) Watches() (map[meta.Ino]bool, time.Duration) {
+func (r *replayFixture) Watches() (map[meta.Ino]bool, time.Duration) {
 	defer r.lock()()
 	r.searches++
-	return maps.Clone(r.marks), r.searchCost
+	return maps.Clone(r.watched), r.searchCost
 }
 
-func (r *rig) ClosedFiles(_ context.Context, _ FileWriterSessions, inos []meta.Ino) ([]meta.Ino, uint64, error) {
+func (r *replayFixture) ClosedFiles(
+	_ context.Context, _ FileWriterSessions, inos []meta.Ino,
+) ([]meta.Ino, uint64, error) {
 	defer r.lock()()
-	if r.closed != nil {
-		if closed, err := r.closed(); !closed {
+	if r.onClosedFiles != nil {
+		if closed, err := r.onClosedFiles(); !closed {
 			return nil, 0, err
 		}
 	}
-	return inos, r.redone, nil
+	return inos, r.redoneIndex, nil
 }
 
-func (r *rig) Repeat(_ context.Context, s Step) error {
+func (r *replayFixture) Repeat(_ context.Context, s Step) error {
 	unlock := r.lock()
 	cost := r.stepCost
 	unlock()
@@ -111,15 +116,15 @@ func (r *rig) Repeat(_ context.Context, s Step) error {
 }
 
 // wait ends just after a round time, so that no search has the same instant as the next change.
-func (r *rig) wait(d time.Duration) {
+func (r *replayFixture) wait(d time.Duration) {
 	r.mu.Unlock()
 	defer r.mu.Lock()
 	time.Sleep(d + 1)
 	synctest.Wait()
 }
 
-// expect checks the results of some changes, and the steps of the next minute.
-func (r *rig) expect(want string, changes ...error) {
+// expectSteps checks the results of some changes, and the steps of the next minute.
+func (r *replayFixture) expectSteps(want string, changes ...error) {
 	r.t.Helper()
 	r.wait(time.Minute)
 	if got, err := strings.Join(r.steps, ", "), errors.Join(changes...); got != want || err != nil {
@@ -128,7 +133,7 @@ func (r *rig) expect(want string, changes ...error) {
 	r.steps = nil
 }
 
-func (r *rig) append(name string) error {
+func (r *replayFixture) appendToFile(name string) error {
 	f, err := r.Open(name, fstest.Log)
 	if err != nil {
 		return err
@@ -137,12 +142,12 @@ func (r *rig) append(name string) error {
 }
 
 func TestOnlyWatchedEventsAreRepeatedAndThenNoTimerRuns(t *testing.T) {
-	replaying(t, func(r *rig) {
-		r.expect("create d", r.Mkdir("d"), r.append("d/f"))
-		r.expect("move f g", r.Rename("d/f", "g"))
-		r.expect("close g", r.append("g"))
-		r.expect("touch g", r.Chmod("g", 0o755))
-		r.expect("remove g", r.Remove("g"))
+	runWithReplayer(t, func(r *replayFixture) {
+		r.expectSteps("create d", r.Mkdir("d"), r.appendToFile("d/f"))
+		r.expectSteps("move f g", r.Rename("d/f", "g"))
+		r.expectSteps("close g", r.appendToFile("g"))
+		r.expectSteps("touch g", r.Chmod("g", 0o755))
+		r.expectSteps("remove g", r.Remove("g"))
 		r.replayer.postponedDirs = nil // each pass sets it
 		r.wait(24 * time.Hour)
 		if r.replayer.postponedDirs != nil || len(r.replayer.Queue.events) > 1 {
@@ -152,14 +157,14 @@ func TestOnlyWatchedEventsAreRepeatedAndThenNoTimerRuns(t *testing.T) {
 }
 
 func TestAnEventIsDiscardedOnlyAfterALaterSearch(t *testing.T) {
-	replaying(t, func(r *rig) {
-		r.marks[meta.Root] = false
+	runWithReplayer(t, func(r *replayFixture) {
+		r.watched[meta.Root] = false
 		r.searchCost = searchBurst + 150*time.Second/searchTimeDivisor
-		r.expect("", r.Mkdir("early"))
-		r.marks[meta.Root] = true
-		r.expect("", r.Mkdir("late"))
-		r.expect("create late")
-		r.expect("create known", r.Mkdir("known"))
+		r.expectSteps("", r.Mkdir("early"))
+		r.watched[meta.Root] = true
+		r.expectSteps("", r.Mkdir("late"))
+		r.expectSteps("create late")
+		r.expectSteps("create known", r.Mkdir("known"))
 		if r.searches != 2 {
 			t.Errorf("%d searches", r.searches)
 		}
@@ -167,8 +172,8 @@ func TestAnEventIsDiscardedOnlyAfterALaterSearch(t *testing.T) {
 }
 
 func TestSearchesKeepToTheirShare(t *testing.T) {
-	replaying(t, func(r *rig) {
-		r.marks = nil
+	runWithReplayer(t, func(r *replayFixture) {
+		r.watched = nil
 		r.searchCost = 20 * time.Millisecond
 
 		began := time.Now()
@@ -188,7 +193,7 @@ func TestSearchesKeepToTheirShare(t *testing.T) {
 }
 
 func TestAFloodInBurstsIsFollowedFromBehind(t *testing.T) {
-	replaying(t, func(r *rig) {
+	runWithReplayer(t, func(r *replayFixture) {
 		const events = 3 * floodEvents
 		r.stepCost = time.Millisecond
 
@@ -210,52 +215,52 @@ func TestAFloodInBurstsIsFollowedFromBehind(t *testing.T) {
 }
 
 func TestEventsWaitForARecursiveWatcher(t *testing.T) {
-	replaying(t, func(r *rig) {
-		made := errors.Join(r.Mkdir("d"), r.Mkdir("d/e"))
+	runWithReplayer(t, func(r *replayFixture) {
+		mkdirErr := errors.Join(r.Mkdir("d"), r.Mkdir("d/e"))
 		r.wait(watchDelayMax / 2)
 		d, err := r.Stat("d")
-		r.marks[meta.Ino(d.Ino)] = true
-		r.expect("create d, create e", made, err)
+		r.watched[meta.Ino(d.Ino)] = true
+		r.expectSteps("create d, create e", mkdirErr, err)
 	})
 }
 
 func TestEventsWaitForTheirRelease(t *testing.T) {
-	replaying(t, func(r *rig) {
-		r.unreleased = fault.CutOff
-		r.expect("", r.append("f"))
-		r.unreleased = nil
-		r.expect("create f, close f")
+	runWithReplayer(t, func(r *replayFixture) {
+		r.releaseErr = fault.CutOff
+		r.expectSteps("", r.appendToFile("f"))
+		r.releaseErr = nil
+		r.expectSteps("create f, close f")
 	})
 }
 
 // Rule 6.
 func TestACommitIsNoClose(t *testing.T) {
-	replaying(t, func(r *rig) {
-		open := func(err error) { r.closed = func() (bool, error) { return false, err } }
-		open(nil)
-		r.expect("create f, touch f", r.append("f"))
-		open(fault.Timeout)
-		r.expect("")
-		r.closed = func() (bool, error) { // the next writer begins while the answer is on its way
-			open(nil)
-			return true, r.append("f")
+	runWithReplayer(t, func(r *replayFixture) {
+		reportOpen := func(err error) { r.onClosedFiles = func() (bool, error) { return false, err } }
+		reportOpen(nil)
+		r.expectSteps("create f, touch f", r.appendToFile("f"))
+		reportOpen(fault.Timeout)
+		r.expectSteps("")
+		r.onClosedFiles = func() (bool, error) { // the next writer begins while the answer is on its way
+			reportOpen(nil)
+			return true, r.appendToFile("f")
 		}
-		r.expect("touch f")
-		r.closed = nil
-		r.expect("close f")
-		open(fault.Ended)
-		r.expect("touch f", r.append("f"))
-		r.closed = nil
-		r.expect("")
+		r.expectSteps("touch f")
+		r.onClosedFiles = nil
+		r.expectSteps("close f")
+		reportOpen(fault.Ended)
+		r.expectSteps("touch f", r.appendToFile("f"))
+		r.onClosedFiles = nil
+		r.expectSteps("")
 	})
 }
 
 func TestFilesThatAPowerCutHasLeftAreNotClosed(t *testing.T) {
-	replaying(t, func(r *rig) {
-		err := r.append("f")
-		r.redone = r.drive.Meta.Index()
-		r.expect("create f, touch f", err)
-		r.expect("close f", r.append("f"))
+	runWithReplayer(t, func(r *replayFixture) {
+		err := r.appendToFile("f")
+		r.redoneIndex = r.drive.Meta.Index()
+		r.expectSteps("create f, touch f", err)
+		r.expectSteps("close f", r.appendToFile("f"))
 	})
 
 	for dataGen, want := range map[uint64]bool{5: false, 6: true} {
@@ -268,38 +273,38 @@ func TestFilesThatAPowerCutHasLeftAreNotClosed(t *testing.T) {
 }
 
 func TestRefusedStepsGiveWayToWeakerOnes(t *testing.T) {
-	replaying(t, func(r *rig) {
-		r.expect("create a", r.Mkdir("a"))
+	runWithReplayer(t, func(r *replayFixture) {
+		r.expectSteps("create a", r.Mkdir("a"))
 		r.refusals = map[CallKind]error{Move: Outdated, Remove: Outdated}
-		r.expect("create b", r.Rename("a", "b"))
+		r.expectSteps("create b", r.Rename("a", "b"))
 		r.refusals = map[CallKind]error{Move: InUse, Create: InUse}
-		r.expect("touch ., touch c", r.Rename("b", "c"))
+		r.expectSteps("touch ., touch c", r.Rename("b", "c"))
 		r.refusals = map[CallKind]error{Remove: errForbidden}
-		r.expect("touch .", r.Rmdir("c"))
+		r.expectSteps("touch .", r.Rmdir("c"))
 		r.refusals = map[CallKind]error{Close: InUse}
-		r.expect("create f, touch f", r.append("f"))
+		r.expectSteps("create f, touch f", r.appendToFile("f"))
 		r.refusals = map[CallKind]error{Touch: errForbidden}
-		r.expect("", r.Chmod("f", 0o600))
-		r.hasGaps(4)
+		r.expectSteps("", r.Chmod("f", 0o600))
+		r.expectGaps(4)
 	})
 }
 
 func TestWatchedDirectoriesHearOfAGap(t *testing.T) {
-	replaying(t, func(r *rig) {
+	runWithReplayer(t, func(r *replayFixture) {
 		r.replayer.Queue.NoteLoss()
-		r.expect("touch .")
+		r.expectSteps("touch .")
 		r.refusals = map[CallKind]error{Create: fault.Timeout}
-		r.expect("touch .", r.Mkdir("d"))
-		r.marks = nil
+		r.expectSteps("touch .", r.Mkdir("d"))
+		r.watched = nil
 		r.replayer.Queue.NoteLoss()
-		r.expect("")
+		r.expectSteps("")
 		if r.replayer.Counts.Gaps.Load() != 2 {
 			t.Errorf("%d gaps", r.replayer.Counts.Gaps.Load())
 		}
 	})
 }
 
-func (r *rig) hasGaps(want uint64) {
+func (r *replayFixture) expectGaps(want uint64) {
 	r.t.Helper()
 	if got := r.replayer.Counts.Gaps.Load(); got != want {
 		r.t.Errorf("%d gaps, want %d", got, want)
@@ -307,36 +312,36 @@ func (r *rig) hasGaps(want uint64) {
 }
 
 func TestEventsWaitForABusyDirectory(t *testing.T) {
-	replaying(t, func(r *rig) {
+	runWithReplayer(t, func(r *replayFixture) {
 		busy := map[CallKind]error{Create: Busy, Move: Busy}
 		r.refusals = busy
 		err := r.Mkdir("a")
 		r.wait(gapTimeout / 2)
 		r.refusals = nil
-		r.expect("create a", err)
-		r.hasGaps(0)
+		r.expectSteps("create a", err)
+		r.expectGaps(0)
 
 		for wait, want := range map[time.Duration]string{0: "move a b", busyTimeout: ""} {
 			r.refusals = busy
-			r.expect("touch ., touch b", r.Rename("a", "b"))
+			r.expectSteps("touch ., touch b", r.Rename("a", "b"))
 			r.wait(wait)
 			r.refusals = nil
-			r.expect(want)
-			r.expect("move b a", r.Rename("b", "a"))
+			r.expectSteps(want)
+			r.expectSteps("move b a", r.Rename("b", "a"))
 		}
-		r.hasGaps(2)
+		r.expectGaps(2)
 	})
 }
 
 func TestTwoRenamesAreNoRemoval(t *testing.T) {
-	replaying(t, func(r *rig) {
-		r.expect("create a", r.Mkdir("a"))
-		r.expect("move a b, move passing b", r.Rename("a", "passing"), r.Rename("passing", "b"))
+	runWithReplayer(t, func(r *replayFixture) {
+		r.expectSteps("create a", r.Mkdir("a"))
+		r.expectSteps("move a b, move passing b", r.Rename("a", "passing"), r.Rename("passing", "b"))
 	})
 }
 
 func TestOnlyAFileThatStaysEmptyIsAGap(t *testing.T) {
-	replaying(t, func(r *rig) {
+	runWithReplayer(t, func(r *replayFixture) {
 		for _, name := range []string{"empty", "filled"} {
 			f, err := r.Open(name, fstest.Log)
 			if err != nil || f.Sync() != nil || f.Close() != nil {
@@ -344,7 +349,7 @@ func TestOnlyAFileThatStaysEmptyIsAGap(t *testing.T) {
 			}
 		}
 		r.wait(time.Second)
-		r.expect("create empty, create filled, close filled", r.append("filled"))
-		r.hasGaps(1)
+		r.expectSteps("create empty, create filled, close filled", r.appendToFile("filled"))
+		r.expectGaps(1)
 	})
 }

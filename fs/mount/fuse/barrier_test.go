@@ -22,13 +22,13 @@ import (
 	"dfs/net/clock"
 )
 
-// slowLookups is a driver whose look-ups wait until the test lets them go on.
-type slowLookups struct {
+// blockingLookupDriver is a driver whose look-ups wait until the test lets them go on.
+type blockingLookupDriver struct {
 	*coherence.Driver
 	arrived, proceed chan struct{}
 }
 
-func (s slowLookups) Hold(exclusive bool, dirs ...meta.Ino) func() {
+func (s blockingLookupDriver) Hold(exclusive bool, dirs ...meta.Ino) func() {
 	end := s.Driver.Hold(exclusive, dirs...)
 	clock.Wake(s.arrived)
 	<-s.proceed
@@ -59,7 +59,7 @@ func TestNamesOfALateListingAreNotUsed(t *testing.T) {
 		must(err)
 
 		rejoined := make(chan struct{}, 1)
-		driver := slowLookups{coherence.NewDriver(0, coherence.Options{
+		driver := blockingLookupDriver{coherence.NewDriver(0, coherence.Options{
 			Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
 			Acked: func(lease.LogIndexSet) {}, Rejoin: func() { clock.Wake(rejoined) }, Now: clock.Boot,
 		}), make(chan struct{}, 1), make(chan struct{})}
@@ -81,7 +81,7 @@ func TestNamesOfALateListingAreNotUsed(t *testing.T) {
 		must(err)
 		defer unix.Close(dir)
 		programs.Go(func() { _, _ = unix.Getdents(dir, make([]byte, 4096)) })
-		until(t, "the listing", func() bool { return (&listed{s: s}).requests("readdirplus") > 0 })
+		waitUntil(t, "the listing", func() bool { return (&listingFixture{s: s}).countRequests("readdirplus") > 0 })
 
 		driver.SetLease(0)
 		<-rejoined
@@ -97,14 +97,14 @@ func TestNamesOfALateListingAreNotUsed(t *testing.T) {
 	}
 }
 
-// slowReads is a driver whose reads of one file wait until the test lets them go on.
-type slowReads struct {
+// blockingReadDriver is a driver whose reads of one file wait until the test lets them go on.
+type blockingReadDriver struct {
 	*coherence.Driver
 	file             meta.Ino
 	arrived, proceed chan struct{}
 }
 
-func (s slowReads) Read(
+func (s blockingReadDriver) Read(
 	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
 	if o == coherence.Bytes(s.file) {
@@ -118,17 +118,20 @@ func (s slowReads) Read(
 func TestNamesBehindALockedPageAreNotUsed(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	t.Run("listing", func(t *testing.T) {
-		askBehindPage(t, Options{}, func(dir int, _ string) { _, _ = unix.Getdents(dir, make([]byte, 4096)) })
+		checkRequestBehindLockedPage(t, Options{}, func(dir int, _ string) {
+			_, _ = unix.Getdents(dir, make([]byte, 4096))
+		})
 	})
 	t.Run("look-up", func(t *testing.T) {
-		askBehindPage(t, Options{NoExpiry: true}, func(dir int, name string) {
+		checkRequestBehindLockedPage(t, Options{NoExpiry: true}, func(dir int, name string) {
 			_ = unix.Fstatat(dir, name, new(unix.Stat_t), 0)
 		})
 	})
 }
 
-// askBehindPage reads a file by its first name, and calls ask with its second name, which it then removes.
-func askBehindPage(t *testing.T, opts Options, ask func(dir int, name string)) {
+// checkRequestBehindLockedPage reads a file by its first name, and calls ask with its second name, which it then
+// removes.
+func checkRequestBehindLockedPage(t *testing.T, opts Options, ask func(dir int, name string)) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -150,7 +153,7 @@ func askBehindPage(t *testing.T, opts Options, ask func(dir int, name string)) {
 	must(err)
 
 	rejoined := make(chan struct{}, 1)
-	driver := slowReads{coherence.NewDriver(0, coherence.Options{
+	driver := blockingReadDriver{coherence.NewDriver(0, coherence.Options{
 		Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
 		Acked: func(lease.LogIndexSet) {}, Rejoin: func() { clock.Wake(rejoined) }, Now: clock.Boot,
 	}), ino, make(chan struct{}, 1), make(chan struct{})}
@@ -182,7 +185,7 @@ func askBehindPage(t *testing.T, opts Options, ask func(dir int, name string)) {
 		answered.Store(true)
 	})
 
-	until(t, "the reply", func() bool {
+	waitUntil(t, "the reply", func() bool {
 		var st unix.Statx_t
 		must(unix.Statx(file, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_MTIME, &st))
 		return st.Mtime.Sec == 0 || answered.Load()

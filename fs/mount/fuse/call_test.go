@@ -78,7 +78,7 @@ func TestCtrlC(t *testing.T) {
 	asked, answer := make(chan struct{}, 1), make(chan struct{})
 	release := sync.OnceFunc(func() { close(answer) })
 	defer release()
-	s, _ := mountedWith(t, Options{}, func(d *fstest.Drive) {
+	s, _ := mountDriveWith(t, Options{}, func(d *fstest.Drive) {
 		d.Blocks.OnWrite = func([]byte) error {
 			select {
 			case asked <- struct{}{}:
@@ -111,7 +111,7 @@ func TestCtrlC(t *testing.T) {
 	waits, ended := start(`trap : INT; echo hello >"$1"x`)
 	<-asked
 	waits.Process.Signal(syscall.SIGINT)
-	if !waitsOn(t, s, waits.Process.Pid) {
+	if !stillWaitsForReply(t, s, waits.Process.Pid) {
 		t.Error("with a handler: close returned before the bytes were written")
 	}
 
@@ -130,7 +130,7 @@ func TestExitWaitsForWrittenFiles(t *testing.T) {
 	asked, answer := make(chan struct{}, 2), make(chan struct{})
 	release := sync.OnceFunc(func() { close(answer) })
 	defer release()
-	s, _ := mountedWith(t, Options{}, func(d *fstest.Drive) {
+	s, _ := mountDriveWith(t, Options{}, func(d *fstest.Drive) {
 		d.Blocks.OnWrite = func([]byte) error {
 			asked <- struct{}{}
 			<-answer
@@ -165,16 +165,16 @@ func TestExitWaitsForWrittenFiles(t *testing.T) {
 	}
 }
 
-// waitsOn reports whether a process still waits for its reply after the daemon got the kernel's INTERRUPT. After a
-// signal the process waits for nothing else, and the kernel sends INTERRUPT before other requests.
-func waitsOn(t *testing.T, s *Server, pid int) bool {
+// stillWaitsForReply reports whether a process still waits for its reply after the daemon got the kernel's INTERRUPT.
+// After a signal the process waits for nothing else, and the kernel sends INTERRUPT before other requests.
+func stillWaitsForReply(t *testing.T, s *Server, pid int) bool {
 	t.Helper()
-	alone := func() (yes, gone bool) {
+	processState := func() (yes, gone bool) {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 		return strings.Contains(string(text), "State:\tD"), err != nil || strings.Contains(string(text), "State:\tZ")
 	}
 
-	for yes, gone := alone(); !yes; yes, gone = alone() {
+	for yes, gone := processState(); !yes; yes, gone = processState() {
 		if gone {
 			return false
 		}
@@ -185,6 +185,6 @@ func waitsOn(t *testing.T, s *Server, pid int) bool {
 			t.Fatal(err)
 		}
 	}
-	yes, _ := alone()
+	yes, _ := processState()
 	return yes
 }

@@ -16,18 +16,18 @@ import (
 
 // TestConformance runs the conformance cases through the kernel.
 func TestConformance(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	fstest.RunDir(t, "mount", s.Point())
 }
 
 // TestRandom runs random operations through the kernel.
 func TestRandom(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	fstest.RunRandom(t, testenv.ByTier(1000, 5000, 5000), s.Point(), s.Point())
 }
 
-// not lists the tests of go-fuse that do not hold here, with the reason.
-var not = map[string]string{
+// skippedPosixTests lists the tests of go-fuse that do not hold here, with the reason.
+var skippedPosixTests = map[string]string{
 	"FcntlFlockLocksFile": "it expects that a POSIX lock blocks its own process; ext4 grants that lock, too",
 }
 
@@ -35,14 +35,14 @@ var not = map[string]string{
 func TestPosix(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o022)) // the suite expects it
 	for _, name := range slices.Sorted(maps.Keys(posixtest.All)) {
-		if not[name] != "" {
+		if skippedPosixTests[name] != "" {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
 			if name == "OpenSymlinkRace" {
 				testenv.NeedAll(t, "it races for seconds")
 			}
-			s, _ := mounted(t, Options{})
+			s, _ := mountDrive(t, Options{})
 			posixtest.All[name](t, s.Point())
 		})
 	}

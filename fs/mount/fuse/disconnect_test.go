@@ -18,7 +18,7 @@ import (
 
 // A severed mount stays in place, and programs get errors there, even if its server is told to end at the same moment.
 func TestDisconnectedMountStaysInPlace(t *testing.T) {
-	needsAbort(t)
+	skipUnlessAbortable(t)
 	d := fstest.NewDrive(t, vfs.Options{})
 	for range 20 {
 		point := filepath.Join(t.TempDir(), "drive")
@@ -58,7 +58,7 @@ func TestDisconnectedMountStaysInPlace(t *testing.T) {
 
 // A user cannot abort a connection without fusectl. Writes must fail all the same, because nothing would flush them.
 func TestConnectionThatOutlivesItsEndRefusesWrites(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	f, err := os.Create(filepath.Join(s.Point(), "f"))
 	if err != nil {
 		t.Fatal(err)

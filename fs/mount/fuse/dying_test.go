@@ -24,17 +24,17 @@ import (
 )
 
 const (
-	dyingVar = "DYING_DAEMON"
-	oldVar   = "DYING_ON_OLD_KERNEL"
+	dyingVar     = "DYING_DAEMON"
+	oldKernelVar = "DYING_ON_OLD_KERNEL"
 )
 
-// deaf is metadata that never creates anything.
-type deaf struct {
+// hangingCreateStore is metadata that never creates anything.
+type hangingCreateStore struct {
 	meta.Store
 	asked chan struct{}
 }
 
-func (d deaf) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (d hangingCreateStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	if _, ok := op.(meta.Create); ok {
 		close(d.asked)
 		<-ctx.Done()
@@ -42,19 +42,19 @@ func (d deaf) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return d.Store.Apply(ctx, op)
 }
 
-// dyingDaemon serves a drive at point. When a request creates a directory there, the daemon makes the kernel drop
-// another name of the root. That waits for the root's lock, which the kernel holds until the directory is created.
-func dyingDaemon(point string) error {
+// runDeadlockingDaemon serves a drive at point. When a request creates a directory there, the daemon makes the kernel
+// drop another name of the root. That waits for the root's lock, which the kernel holds until the directory is created.
+func runDeadlockingDaemon(point string) error {
 	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: fstest.Me.UID})
 	if err != nil {
 		return err
 	}
-	store := deaf{m, make(chan struct{})}
+	store := hangingCreateStore{m, make(chan struct{})}
 	fs := fstest.NewFS(m.Machine(), store, fstest.NewBlocks(), coherencetest.SingleMount{Store: m},
 		vfs.Options{Session: m.Session()})
 
 	s, err := Mount(context.Background(), point, fs,
-		Options{Guard: []string{"/proc/self/exe", guardArg}, NoExpiry: os.Getenv(oldVar) == "true"})
+		Options{Guard: []string{"/proc/self/exe", guardArg}, NoExpiry: os.Getenv(oldKernelVar) == "true"})
 	if err != nil {
 		return err
 	}
@@ -66,8 +66,8 @@ func dyingDaemon(point string) error {
 	return s.Run(context.Background())
 }
 
-// stuck reports whether a thread of the process waits for a lock in the kernel to drop a name.
-func stuck(pid int) bool {
+// isStuckInInvalidation reports whether a thread of the process waits for a lock in the kernel to drop a name.
+func isStuckInInvalidation(pid int) bool {
 	tasks, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/wchan", pid))
 	for _, t := range tasks {
 		if at, err := os.ReadFile(t); err == nil && string(at) == "fuse_reverse_inval_entry" {
@@ -81,15 +81,15 @@ func stuck(pid int) bool {
 // daemon. The guard ends both waits. The mount stays and returns errors, so that programs do not write into the
 // directory below it.
 func TestKilledDaemonEnds(t *testing.T) {
-	t.Run("this kernel", func(t *testing.T) { killStuck(t, false) })
-	t.Run("old kernel", func(t *testing.T) { killStuck(t, true) })
+	t.Run("this kernel", func(t *testing.T) { killStuckDaemon(t, false) })
+	t.Run("old kernel", func(t *testing.T) { killStuckDaemon(t, true) })
 }
 
-func killStuck(t *testing.T, old bool) {
-	needsAbort(t)
+func killStuckDaemon(t *testing.T, old bool) {
+	skipUnlessAbortable(t)
 	point := t.TempDir()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), dyingVar+"="+point, fmt.Sprintf("%s=%v", oldVar, old), "TMPDIR="+t.TempDir())
+	cmd.Env = append(os.Environ(), dyingVar+"="+point, fmt.Sprintf("%s=%v", oldKernelVar, old), "TMPDIR="+t.TempDir())
 	cmd.Stderr = os.Stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -108,7 +108,7 @@ func killStuck(t *testing.T, old bool) {
 
 	made := make(chan error, 1)
 	go func() { made <- exec.Command("mkdir", filepath.Join(point, "d")).Run() }()
-	for !stuck(cmd.Process.Pid) {
+	for !isStuckInInvalidation(cmd.Process.Pid) {
 		time.Sleep(time.Millisecond)
 	}
 

@@ -28,11 +28,11 @@ import (
 	"dfs/net/testenv"
 )
 
-// lifeVar has the echoLife of a process that is a daemon.
-const lifeVar = "ECHO_LIFE"
+// daemonPlanVar has the daemonPlan of a process that is a daemon.
+const daemonPlanVar = "ECHO_LIFE"
 
-// echoLife is the plan of one daemon. It outlives the dfs-echo of the last daemon, and then ends within a step.
-type echoLife struct {
+// daemonPlan is the plan of one daemon. It outlives the dfs-echo of the last daemon, and then ends within a step.
+type daemonPlan struct {
 	Point  string
 	Call   int    // in echoCalls
 	Orphan uint32 // the thread of that dfs-echo; 0: the mount is new
@@ -50,16 +50,16 @@ const (
 
 // Lines that a daemon prints.
 const (
-	threadLine  = "dfs-echo is %d\n"
-	orphansLine = "the orphan has sent request %d\n"
-	beyondLine  = "the step has no such request\n"
+	threadLine        = "dfs-echo is %d\n"
+	orphanRequestLine = "the orphan has sent request %d\n"
+	pastEndLine       = "the step has no such request\n"
 )
 
 // Rule 1.
 func TestEchoChangesNothingWhenItsDaemonEnds(t *testing.T) {
-	var life echoLife
-	if json.Unmarshal([]byte(os.Getenv(lifeVar)), &life) == nil {
-		life.live(newEchoRig(t))
+	var plan daemonPlan
+	if json.Unmarshal([]byte(os.Getenv(daemonPlanVar)), &plan) == nil {
+		plan.runDaemon(newEchoRig(t))
 		return
 	}
 
@@ -67,42 +67,44 @@ func TestEchoChangesNothingWhenItsDaemonEnds(t *testing.T) {
 	var calls sync.WaitGroup // they mostly wait
 	for i, c := range echoCalls {
 		if c.opcode == opUnlink || (!testenv.OnlyQuick() && !strings.HasSuffix(c.events, "/")) || testenv.Soak() {
-			calls.Go(func() { t.Run(c.name, func(t *testing.T) { endAtEachRequest(t, i) }) })
+			calls.Go(func() { t.Run(c.name, func(t *testing.T) { endDaemonAtEachRequest(t, i) }) })
 		}
 	}
 	calls.Wait()
 }
 
-func endAtEachRequest(t *testing.T, call int) {
+func endDaemonAtEachRequest(t *testing.T, call int) {
 	h := holder.New(time.Hour, slog.Default())
-	life := echoLife{Point: t.TempDir(), Call: call}
-	defer mount.Detach(life.Point, true)
+	plan := daemonPlan{Point: t.TempDir(), Call: call}
+	defer mount.Detach(plan.Point, true)
 	defer h.Drop()
 
-	for _, round := range []echoLife{{End: killedBefore, At: 1}, {End: killedAfter}, {End: killedAfter, On: true},
-		{End: reloaded}} {
-		var said string
-		for life.End, life.On, life.At = round.End, round.On, round.At; !strings.Contains(said, beyondLine); life.At++ {
-			said += life.run(t, h)
-			if life.End != reloaded && h.Format() == ledger.Format {
+	for _, round := range []daemonPlan{
+		{End: killedBefore, At: 1}, {End: killedAfter}, {End: killedAfter, On: true}, {End: reloaded},
+	} {
+		var out string
+		for plan.End, plan.On, plan.At = round.End, round.On, round.At; !strings.Contains(out, pastEndLine); plan.At++ {
+			out += plan.spawnDaemon(t, h)
+			if plan.End != reloaded && h.Format() == ledger.Format {
 				t.Fatal("0.4.0 would take the mount over")
 			}
 		}
-		if life.End == killedAfter && !strings.Contains(said, fmt.Sprintf(orphansLine, echoCalls[call].opcode)) {
-			t.Errorf("no daemon has inherited the change:\n%s", said)
+		if plan.End == killedAfter &&
+			!strings.Contains(out, fmt.Sprintf(orphanRequestLine, echoCalls[call].opcode)) {
+			t.Errorf("no daemon has inherited the change:\n%s", out)
 		}
 	}
 
-	life.End = ""
-	life.run(t, h)
+	plan.End = ""
+	plan.spawnDaemon(t, h)
 }
 
-// run returns the output of a daemon that has ended as planned, and notes its orphan.
-func (l *echoLife) run(t *testing.T, h *holder.Holder) string {
+// spawnDaemon returns the output of a daemon that has ended as planned, and notes its orphan.
+func (l *daemonPlan) spawnDaemon(t *testing.T, h *holder.Holder) string {
 	plan, _ := json.Marshal(l)
 	test, _, _ := strings.Cut(t.Name(), "/")
 	cmd := exec.Command(os.Args[0], "-test.run=^"+test+"$", "-test.timeout=2m")
-	cmd.Env = append(os.Environ(), lifeVar+"="+string(plan), "TMPDIR="+t.TempDir())
+	cmd.Env = append(os.Environ(), daemonPlanVar+"="+string(plan), "TMPDIR="+t.TempDir())
 
 	defer h.Connect(cmd)()
 	out, err := cmd.CombinedOutput()
@@ -115,12 +117,12 @@ func (l *echoLife) run(t *testing.T, h *holder.Holder) string {
 	return string(out)
 }
 
-// live is the daemon. All daemons build the same drive.
-func (l echoLife) live(r *echoRig) {
+// runDaemon is the daemon. All daemons build the same drive.
+func (l daemonPlan) runDaemon(r *echoRig) {
 	c := echoCalls[l.Call]
-	step := r.step(c.call, c.from, c.to)
-	redo := r.undo()
-	check := r.unchanged()
+	step := r.newStep(c.call, c.from, c.to)
+	redo := r.undoEchoCalls()
+	check := r.watchLogGrowth()
 
 	r.mount(l.Point, Options{Holder: holder.Dial()})
 	if r.Ledger().Inherited() != (l.Orphan != 0) {
@@ -132,7 +134,7 @@ func (l echoLife) live(r *echoRig) {
 
 	r.setHook(func(x *requestBuffer) []byte {
 		if h := requestAs[fuse.InHeader](x); h.Pid == l.Orphan && h.Pid != 0 {
-			fmt.Printf(orphansLine, h.Opcode)
+			fmt.Printf(orphanRequestLine, h.Opcode)
 		}
 		return r.intercept(x)
 	})
@@ -145,21 +147,21 @@ func (l echoLife) live(r *echoRig) {
 	if l.On && r.Repeat(r.t.Context(), step) == nil {
 		r.t.Fatal("an outdated step has succeeded")
 	}
-	awaitEndOf(r.t, l.Orphan)
+	waitForThreadExit(r.t, l.Orphan)
 	check()
 	if l.End == "" {
-		until(r.t, "a ledger without threads", func() bool { return !r.Ledger().Any(ledger.Echo) })
+		waitUntil(r.t, "a ledger without threads", func() bool { return !r.Ledger().Any(ledger.Echo) })
 		return
 	}
 
 	redo()
 	r.must(r.repeat(echo.Touch, "", "."))
 	fmt.Printf(threadLine, r.thread.Load())
-	l.endWithin(r, step)
+	l.endDuringStep(r, step)
 }
 
-func (l echoLife) endWithin(r *echoRig, step echo.Step) {
-	check := r.unchanged()
+func (l daemonPlan) endDuringStep(r *echoRig, step echo.Step) {
+	check := r.watchLogGrowth()
 	reached := make(chan struct{})
 	reply := make(chan struct{})
 	var requests, held atomic.Int32
@@ -183,7 +185,7 @@ func (l echoLife) endWithin(r *echoRig, step echo.Step) {
 		case err := <-result:
 			r.must(err)
 			result <- nil
-			fmt.Print(beyondLine)
+			fmt.Print(pastEndLine)
 		}
 	}
 
@@ -198,7 +200,7 @@ func (l echoLife) endWithin(r *echoRig, step echo.Step) {
 		close(reply)
 		r.awaitHalt(0)
 		begin()
-		until(r.t, "the next request", func() bool { return r.loop.hasPending() || len(result) > 0 })
+		waitUntil(r.t, "the next request", func() bool { return r.loop.hasPending() || len(result) > 0 })
 	}
 
 	check()
@@ -210,7 +212,7 @@ func (l echoLife) endWithin(r *echoRig, step echo.Step) {
 
 // awaitHalt waits until no worker reads, and only so many have a request.
 func (r *echoRig) awaitHalt(busy int32) {
-	until(r.t, "the workers to halt", func() bool {
+	waitUntil(r.t, "the workers to halt", func() bool {
 		h := r.loop.pauseGate.Load()
 		return h != nil && int(h.parkedWorkers.Load()+busy) == r.loop.workers.count()
 	})
@@ -222,7 +224,7 @@ func TestEchoChangesNothingWhenItsMountEnds(t *testing.T) {
 		return
 	}
 
-	needsAbort(t)
+	skipUnlessAbortable(t)
 	r := newEchoRig(t)
 	r.mount(t.TempDir(), Options{})
 	stop := sync.OnceFunc(r.serve())
@@ -239,12 +241,12 @@ func TestEchoChangesNothingWhenItsMountEnds(t *testing.T) {
 		return r.intercept(x)
 	})
 
-	r.refused(r.Repeat(ctx, r.step(echo.Remove, "d/old", "")), os.ErrClosed)
-	r.undo()
-	defer r.unchanged()()
+	r.expectError(r.Repeat(ctx, r.newStep(echo.Remove, "d/old", "")), os.ErrClosed)
+	r.undoEchoCalls()
+	defer r.watchLogGrowth()()
 
 	r.must(r.Unmount())
-	until(t, "the daemon to notice the end of dfs-echo", func() bool {
+	waitUntil(t, "the daemon to notice the end of dfs-echo", func() bool {
 		stacks := make([]byte, 4<<20)
 		return !strings.Contains(string(stacks[:runtime.Stack(stacks, true)]), "(*HelperRunner).launch")
 	})

@@ -26,15 +26,15 @@ import (
 )
 
 func (r *echoRig) repeatOnceVacant(call echo.CallKind, from, to string) (err error) {
-	until(r.t, "a vacant directory", func() bool {
+	waitUntil(r.t, "a vacant directory", func() bool {
 		err = r.repeat(call, from, to)
 		return err != echo.Busy
 	})
 	return err
 }
 
-// hide keeps a descriptor in a socket, where /proc does not show it, until the returned function is called.
-func (r *echoRig) hide(f *os.File) func() *os.File {
+// hideDescriptor keeps a descriptor in a socket, where /proc does not show it, until the returned function is called.
+func (r *echoRig) hideDescriptor(f *os.File) func() *os.File {
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	r.must(err)
 	rights := unix.UnixRights(int(f.Fd()))
@@ -50,22 +50,22 @@ func (r *echoRig) hide(f *os.File) func() *os.File {
 
 // Rule 5.
 func TestEchoWaitsOnlyForProgramsInTheDirectory(t *testing.T) {
-	r := echoing(t, Options{})
-	r.queue("d/dir")
-	expect := r.watch(r.path("d"), r.path("d/dir"))
-	place := r.hide(r.open("d/dir", unix.O_PATH))
+	r := startEchoRig(t, Options{})
+	r.queueCreateEvent("d/dir")
+	expect := r.watchEvents(r.path("d"), r.path("d/dir"))
+	place := r.hideDescriptor(r.open("d/dir", unix.O_PATH))
 
 	shell := exec.CommandContext(t.Context(), "sh", "-c", `cd "$0"; echo; exec sleep 600`, r.path("d/dir"))
 	entered, err := shell.StdoutPipe()
 	r.must(err, shell.Start())
 	_, err = entered.Read(make([]byte, 1))
-	r.refused(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
+	r.expectError(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
 	r.must(err, shell.Process.Kill())
 	_ = shell.Wait()
 
 	r.must(r.repeatOnceVacant(echo.Create, "", "d/dir"), r.repeatOnceVacant(echo.Move, "d/olddir", "d/dir"))
 	expect("CREATE dir/, FROM olddir/, TO dir/")
-	r.keepsName(place())
+	r.expectNameKept(place())
 
 	r.setHook(func(x *requestBuffer) []byte { // as for a program outside the daemon's container
 		if h := requestAs[fuse.InHeader](x); h.Pid != r.thread.Load() {
@@ -74,19 +74,19 @@ func TestEchoWaitsOnlyForProgramsInTheDirectory(t *testing.T) {
 		return r.intercept(x)
 	})
 	r.must(unix.Access(r.path("d/dir"), unix.F_OK))
-	r.refused(r.repeat(echo.Create, "", "d/dir"), echo.InUse)
+	r.expectError(r.repeat(echo.Create, "", "d/dir"), echo.InUse)
 }
 
 // Rule 5. Neither fchdir nor "cd .." asks the daemon for the name.
 func TestEchoWaitsForProgramsThatNeedNoLookUp(t *testing.T) {
-	r := echoing(t, Options{})
-	r.queue("d/dir")
+	r := startEchoRig(t, Options{})
+	r.queueCreateEvent("d/dir")
 	r.must(os.Mkdir(r.path("d/dir/sub"), 0o755), os.Mkdir(r.path("dir"), 0o755))
 	r.open("dir", unix.O_PATH) // a namesake does not count
 
 	for _, name := range []string{"d/dir", "d/dir/sub"} {
 		f := r.open(name, unix.O_PATH)
-		r.refused(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
+		r.expectError(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
 		r.must(f.Close())
 	}
 
@@ -94,7 +94,7 @@ func TestEchoWaitsForProgramsThatNeedNoLookUp(t *testing.T) {
 	entered, err := shell.StdoutPipe()
 	r.must(err, shell.Start())
 	_, err = entered.Read(make([]byte, 1))
-	r.refused(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
+	r.expectError(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
 	r.must(err, shell.Process.Kill())
 	_ = shell.Wait()
 	r.must(r.repeatOnceVacant(echo.Create, "", "d/dir"))
@@ -102,8 +102,8 @@ func TestEchoWaitsForProgramsThatNeedNoLookUp(t *testing.T) {
 
 // Rule 5. A shell enters and leaves the directory all the time.
 func TestEchoTakesNoPathFromAProgramThatEnters(t *testing.T) {
-	r := echoing(t, Options{})
-	r.queue("d/dir")
+	r := startEchoRig(t, Options{})
+	r.queueCreateEvent("d/dir")
 	var wrong strings.Builder
 	shell := exec.CommandContext(t.Context(), "sh", "-c",
 		`while cd -P "$0"; do [ "$PWD" = "$0" ] || echo "in $PWD"; cd /; done`, r.path("d/dir"))
@@ -123,7 +123,7 @@ func TestEchoTakesNoPathFromAProgramThatEnters(t *testing.T) {
 
 // Rule 7.
 func TestEchoClosesExecutableFilesThatAreNoPrograms(t *testing.T) {
-	r := echoing(t, Options{})
+	r := startEchoRig(t, Options{})
 	zip := "PK\x03\x04" + string(make([]byte, 26))
 	r.must(r.remote.Chmod("d/file", 0o755))
 
@@ -131,21 +131,23 @@ func TestEchoClosesExecutableFilesThatAreNoPrograms(t *testing.T) {
 		"ID3\x04": nil, "%PDF-1.7": nil, "\x00\x00\x00\x20ftypM4A ": nil, zip + "mimetype": nil,
 		"\x7fELF": echo.InUse, "MZ": echo.InUse, "cat ftypes": echo.InUse, zip + "META-INF/": echo.InUse,
 	} {
-		writeFile(t, r.other, "d/file", head)
-		check := r.unchanged()
-		r.refused(r.repeat(echo.Close, "", "d/file"), want)
+		writeFile(t, r.remoteFS, "d/file", head)
+		check := r.watchLogGrowth()
+		r.expectError(r.repeat(echo.Close, "", "d/file"), want)
 		check()
 	}
 }
 
-// cutOff lets reads wait once it is set.
-type cutOff struct {
+// stallingDriver lets reads wait once it is set.
+type stallingDriver struct {
 	coherencetest.SingleMount
-	set *atomic.Bool
+	stalled *atomic.Bool
 }
 
-func (c cutOff) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
-	if c.set.Load() {
+func (c stallingDriver) Read(
+	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
+	if c.stalled.Load() {
 		<-ctx.Done()
 		return 0, fault.Canceled
 	}
@@ -158,7 +160,7 @@ func TestEchoThatWaitsBlocksNoReload(t *testing.T) {
 	r := newEchoRig(t)
 	cut := new(atomic.Bool)
 	d := r.drive
-	d.FS = d.BareOn(d.Meta, d.Blocks, cutOff{coherencetest.SingleMount{Store: d.Meta}, cut}, vfs.Options{})
+	d.FS = d.BareOn(d.Meta, d.Blocks, stallingDriver{coherencetest.SingleMount{Store: d.Meta}, cut}, vfs.Options{})
 
 	r.mount(t.TempDir(), Options{})
 	defer r.serve()()
@@ -168,9 +170,9 @@ func TestEchoThatWaitsBlocksNoReload(t *testing.T) {
 
 	r.must(r.repeat(echo.Touch, "", "."))
 	cut.Store(true)
-	go r.Repeat(ctx, r.step(echo.Create, "", "d/dir"))
-	until(t, "the step to wait", func() bool { return len(r.raw.waitingRequests.all()) > 0 })
+	go r.Repeat(ctx, r.newStep(echo.Create, "", "d/dir"))
+	waitUntil(t, "the step to wait", func() bool { return len(r.raw.waitingRequests.all()) > 0 })
 
 	quiet := os.ErrProcessDone // ends the hand-over when no request is left
-	r.refused(r.HandOver(ctx, func(context.Context) error { return quiet }), quiet)
+	r.expectError(r.HandOver(ctx, func(context.Context) error { return quiet }), quiet)
 }

@@ -30,25 +30,25 @@ import (
 // echoRig is a mount with a dfs-echo. Its drive begins with d/file, d/dir and e.
 type echoRig struct {
 	*Server
-	t      *testing.T
-	drive  *fstest.Drive
-	other  *vfs.FS     // the kernel does not notice its changes
-	remote fstest.Tree // of other
+	t        *testing.T
+	drive    *fstest.Drive
+	remoteFS *vfs.FS     // the kernel does not notice its changes
+	remote   fstest.Tree // of other
 
 	thread atomic.Uint32                               // of the latest step
 	hook   atomic.Pointer[func(*requestBuffer) []byte] // replaces Server.intercept
 }
 
-// echoing returns a rig that serves, and whose kernel caches all replies.
-func echoing(t *testing.T, opts Options) *echoRig {
+// startEchoRig returns a rig that serves, and whose kernel caches all replies.
+func startEchoRig(t *testing.T, opts Options) *echoRig {
 	mounttest.NeedFUSE(t)
 	r := newEchoRig(t)
-	r.drive.FS = r.drive.BareOn(r.drive.Meta, r.drive.Blocks, keeps{coherencetest.SingleMount{Store: r.drive.Meta}},
-		vfs.Options{})
+	r.drive.FS = r.drive.BareOn(r.drive.Meta, r.drive.Blocks,
+		cachingCoherence{coherencetest.SingleMount{Store: r.drive.Meta}}, vfs.Options{})
 	r.mount(t.TempDir(), opts)
 	r.openQueue()
 	t.Cleanup(r.serve())
-	touch(t, r.point, r.drive.FS)
+	disableKernelPoll(t, r.point, r.drive.FS)
 	r.must(r.repeat(echo.Touch, "", "."))
 	return r
 }
@@ -57,9 +57,9 @@ func newEchoRig(t *testing.T) *echoRig {
 	d := fstest.NewDrive(t, vfs.Options{})
 	// Without delegations, each remote change is in the log when its call returns.
 	d.FS = d.Bare(vfs.Options{})
-	r := &echoRig{t: t, drive: d, other: d.FS, remote: fstest.Paths(d.FS)}
+	r := &echoRig{t: t, drive: d, remoteFS: d.FS, remote: fstest.Paths(d.FS)}
 	r.must(r.remote.Mkdir("d"), r.remote.Mkdir("d/dir"), r.remote.Mkdir("e"))
-	writeFile(t, r.other, "d/file", "whole")
+	writeFile(t, r.remoteFS, "d/file", "whole")
 	return r
 }
 
@@ -98,9 +98,9 @@ func (r *echoRig) openQueue() {
 	r.must((&echo.Replayer{Queue: r.raw.events, Mount: r, Counts: &echo.ReplayCounts{}}).Run(ctx))
 }
 
-// queue adds the event that has created a name.
-func (r *echoRig) queue(name string) {
-	s := r.step(echo.Create, "", name)
+// queueCreateEvent adds the event that has created a name.
+func (r *echoRig) queueCreateEvent(name string) {
+	s := r.newStep(echo.Create, "", name)
 	r.raw.events.Add(
 		&meta.Change{Events: []meta.FileChangeEvent{{Kind: meta.EventCreate, Ino: s.Ino, To: s.To.NameInDir}}})
 }
@@ -112,7 +112,7 @@ func (r *echoRig) must(errs ...error) {
 	}
 }
 
-func (r *echoRig) refused(err, want error) {
+func (r *echoRig) expectError(err, want error) {
 	r.t.Helper()
 	if !errors.Is(err, want) {
 		r.t.Errorf("the result is %v, want: %v", err, want)
@@ -133,13 +133,13 @@ func (r *echoRig) inode(name string) meta.Inode {
 	r.t.Helper()
 	st, err := r.remote.Stat(path.Join("/", name)[1:])
 	r.must(err)
-	n, _, err := r.other.Access(r.t.Context(), meta.Ino(st.Ino))
+	n, _, err := r.remoteFS.Access(r.t.Context(), meta.Ino(st.Ino))
 	r.must(err)
 	return n
 }
 
-// step describes a change that has led to the present state. The names of directories end with "dir".
-func (r *echoRig) step(call echo.CallKind, from, to string) echo.Step {
+// newStep describes a change that has led to the present state. The names of directories end with "dir".
+func (r *echoRig) newStep(call echo.CallKind, from, to string) echo.Step {
 	place := func(name string) echo.StepLocation {
 		dir := path.Dir(name)
 		return echo.StepLocation{NameInDir: meta.NameInDir{Dir: r.inode(dir).Ino, Name: path.Base(name)}, Path: dir}
@@ -159,13 +159,13 @@ func (r *echoRig) step(call echo.CallKind, from, to string) echo.Step {
 }
 
 func (r *echoRig) repeat(call echo.CallKind, from, to string) error {
-	return r.Repeat(r.t.Context(), r.step(call, from, to))
+	return r.Repeat(r.t.Context(), r.newStep(call, from, to))
 }
 
 func (r *echoRig) setHook(hook func(*requestBuffer) []byte) { r.hook.Store(&hook) }
 
-// during runs a step, and calls fn while the reply to its first request with this code is held back.
-func (r *echoRig) during(s echo.Step, opcode uint32, fn func()) error {
+// repeatWithHeldReply runs a step, and calls fn while the reply to its first request with this code is held back.
+func (r *echoRig) repeatWithHeldReply(s echo.Step, opcode uint32, fn func()) error {
 	r.t.Helper()
 	held, result := make(chan struct{}), make(chan error, 1)
 	holding, release := context.WithCancel(r.t.Context())
@@ -191,8 +191,8 @@ func (r *echoRig) during(s echo.Step, opcode uint32, fn func()) error {
 	return <-result
 }
 
-// unchanged returns a check that the drive's log has not grown since this call.
-func (r *echoRig) unchanged() (check func()) {
+// watchLogGrowth returns a check that the drive's log has not grown since this call.
+func (r *echoRig) watchLogGrowth() (check func()) {
 	index := func() uint64 {
 		r.drive.FS.FlushAll(context.Background())
 		v, _ := r.drive.Meta.At(0)
@@ -214,8 +214,8 @@ var eventNames = map[uint32]string{
 	unix.IN_MOVE_SELF: "MOVED",
 }
 
-// watch returns a check of the events since the last check. A slash marks directories.
-func (r *echoRig) watch(paths ...string) (expect func(events string)) {
+// watchEvents returns a check of the events since the last check. A slash marks directories.
+func (r *echoRig) watchEvents(paths ...string) (expect func(events string)) {
 	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
 	r.must(err)
 	r.t.Cleanup(func() { unix.Close(fd) })
@@ -247,16 +247,16 @@ func (r *echoRig) watch(paths ...string) (expect func(events string)) {
 	}
 }
 
-// cover mounts a directory or file over another one.
-func (r *echoRig) cover(point, with string) {
+// bindMount mounts a directory or file over another one.
+func (r *echoRig) bindMount(point, with string) {
 	testenv.Need(r.t, testenv.Mounts)
 	r.must(unix.Mount(with, point, "", unix.MS_BIND, ""))
 	r.t.Cleanup(func() { _ = unix.Unmount(point, unix.MNT_DETACH) }) // a failed test may have detached it
 }
 
-func awaitEndOf(t *testing.T, thread uint32) {
+func waitForThreadExit(t *testing.T, thread uint32) {
 	t.Helper()
-	until(t, "the end of dfs-echo", func() bool {
+	waitUntil(t, "the end of dfs-echo", func() bool {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", thread))
 		return err != nil || bytes.Contains(stat, []byte(") Z "))
 	})
@@ -280,8 +280,9 @@ var echoCalls = []struct {
 	{"close", echo.Close, "", "d/file", opFallocate, "ATTRIB file, MODIFY file, CLOSE file"},
 }
 
-// undo gives the old names of echoCalls to real files, and frees the new ones. So the calls would succeed for real.
-func (r *echoRig) undo() (redo func()) {
+// undoEchoCalls gives the old names of echoCalls to real files, and frees the new ones. So the calls would succeed for
+// real.
+func (r *echoRig) undoEchoCalls() (redo func()) {
 	r.must(r.remote.Rename("d/file", "d/old"), r.remote.Rename("d/dir", "e/olddir"))
 	return func() { r.must(r.remote.Rename("d/old", "d/file"), r.remote.Rename("e/olddir", "d/dir")) }
 }

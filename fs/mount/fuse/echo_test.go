@@ -28,8 +28,8 @@ import (
 // The numbers of the rules are those in DESIGN.md of fs/mount/echo. echo_crash_test.go has rule 1.
 
 func (r *echoRig) repeatEachCall() {
-	defer r.unchanged()()
-	expect := r.watch(r.path("d"), r.path("e"))
+	defer r.watchLogGrowth()()
+	expect := r.watchEvents(r.path("d"), r.path("e"))
 	for _, c := range echoCalls {
 		r.must(r.repeat(c.call, c.from, c.to))
 		expect(c.events)
@@ -37,15 +37,15 @@ func (r *echoRig) repeatEachCall() {
 }
 
 func TestEchoCausesEventsAndNoChange(t *testing.T) {
-	r := echoing(t, Options{})
+	r := startEchoRig(t, Options{})
 	r.repeatEachCall()
 	if got, _ := r.Watches(); !maps.Equal(got, map[meta.Ino]bool{r.inode("d").Ino: true, r.inode("e").Ino: true}) {
 		t.Errorf("the watches are %v", got)
 	}
 
-	expect := r.watch(r.point)
+	expect := r.watchEvents(r.point)
 	for _, name := range []string{phantomName, "a\n\xff b", strings.Repeat("n", 255)} {
-		writeFile(t, r.other, name, "x")
+		writeFile(t, r.remoteFS, name, "x")
 		r.must(r.repeat(echo.Create, "", name), r.repeat(echo.Touch, "", name))
 		expect("CREATE " + name + ", ATTRIB " + name)
 	}
@@ -53,26 +53,26 @@ func TestEchoCausesEventsAndNoChange(t *testing.T) {
 
 func TestEchoOpensNothingForASquashedRoot(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	r := echoing(t, Options{Squash: func() bool { return true }})
+	r := startEchoRig(t, Options{Squash: func() bool { return true }})
 	r.must(r.remote.Chmod("d", 0o700), r.remote.Chmod("d/file", 0o600))
 	r.repeatEachCall()
-	r.refused(unix.Stat(r.path("d/file"), &unix.Stat_t{}), unix.EACCES)
+	r.expectError(unix.Stat(r.path("d/file"), &unix.Stat_t{}), unix.EACCES)
 }
 
 // The requests of this test get the thread of dfs-echo, between two steps and within each.
 func TestEchoCannotMakeOtherChanges(t *testing.T) {
-	r := echoing(t, Options{})
-	writeFile(t, r.other, "d/own", "bytes")
+	r := startEchoRig(t, Options{})
+	writeFile(t, r.remoteFS, "d/own", "bytes")
 	own, dir, free := r.path("d/own"), r.path("d/owndir"), r.path("d/free")
 	r.must(unix.Mkdir(dir, 0o755), unix.Setxattr(own, "user.a", nil, 0))
 	fd := int(r.open("d/own", os.O_RDWR).Fd())
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	self := uint32(unix.Gettid())
-	failure := func(_ int, err error) error { return err }
+	onlyError := func(_ int, err error) error { return err }
 
-	try := func() {
-		defer r.unchanged()()
+	tryChanges := func() {
+		defer r.watchLogGrowth()()
 		defer r.hook.Store(nil)
 		r.setHook(func(x *requestBuffer) []byte {
 			if h := requestAs[fuse.InHeader](x); h.Pid == self && h.Opcode != opLookup {
@@ -84,8 +84,8 @@ func TestEchoCannotMakeOtherChanges(t *testing.T) {
 		for i, err := range []error{
 			unix.Chmod(own, 0o600), unix.Truncate(own, 1), unix.Utimes(own, nil), unix.Fallocate(fd, 0, 0, 99),
 			unix.Setxattr(own, "user.b", nil, 0), unix.Removexattr(own, "user.a"),
-			failure(unix.Write(fd, []byte("x"))), opened(own, unix.O_WRONLY|unix.O_TRUNC, 0, ""),
-			opened(free, unix.O_CREAT, 0o644, ""), unix.Mkfifo(free, 0o644), unix.Mkdir(free, 0o755),
+			onlyError(unix.Write(fd, []byte("x"))), openAndWrite(own, unix.O_WRONLY|unix.O_TRUNC, 0, ""),
+			openAndWrite(free, unix.O_CREAT, 0o644, ""), unix.Mkfifo(free, 0o644), unix.Mkdir(free, 0o755),
 			unix.Symlink("x", free), unix.Link(own, free), unix.Rename(own, free),
 			unix.Renameat2(0, own, 0, dir, unix.RENAME_EXCHANGE), unix.Unlink(own), unix.Rmdir(dir),
 		} {
@@ -95,31 +95,31 @@ func TestEchoCannotMakeOtherChanges(t *testing.T) {
 		}
 	}
 
-	try()
+	tryChanges()
 	for _, c := range echoCalls {
-		r.must(r.during(r.step(c.call, c.from, c.to), opStatfs, try))
+		r.must(r.repeatWithHeldReply(r.newStep(c.call, c.from, c.to), opStatfs, tryChanges))
 	}
 }
 
 // Rule 2.
 func TestEchoReachesNoOtherFileSystem(t *testing.T) {
 	for name, divert := range map[string]func(r *echoRig, to string){
-		"over the mount": func(r *echoRig, to string) { r.cover(r.point, to) },
-		"inside":         func(r *echoRig, to string) { r.cover(r.path("d"), to+"/d") },
+		"over the mount": func(r *echoRig, to string) { r.bindMount(r.point, to) },
+		"inside":         func(r *echoRig, to string) { r.bindMount(r.path("d"), to+"/d") },
 		"behind a link": func(r *echoRig, to string) {
 			r.must(r.remote.Rename("d", "away"), r.remote.Symlink(to+"/d", "d"))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			newer, _ := mounted(t, Options{})
+			newer, _ := mountDrive(t, Options{})
 			for _, outside := range []string{t.TempDir(), newer.point} {
-				r := echoing(t, Options{})
+				r := startEchoRig(t, Options{})
 				r.must(os.Mkdir(outside+"/d", 0o755), os.WriteFile(outside+"/d/old", nil, 0o644),
 					os.WriteFile(outside+"/d/file", nil, 0o644))
 
-				steps := []echo.Step{r.step(echo.Create, "", "d/dir"), r.step(echo.Move, "d/file", "d/dir"),
-					r.step(echo.Remove, "d/old", ""), r.step(echo.Close, "", "d/file")}
-				expect := r.watch(outside + "/d")
+				steps := []echo.Step{r.newStep(echo.Create, "", "d/dir"), r.newStep(echo.Move, "d/file", "d/dir"),
+					r.newStep(echo.Remove, "d/old", ""), r.newStep(echo.Close, "", "d/file")}
+				expect := r.watchEvents(outside + "/d")
 
 				divert(r, outside)
 				for _, s := range steps {
@@ -134,23 +134,23 @@ func TestEchoReachesNoOtherFileSystem(t *testing.T) {
 }
 
 func TestEchoTouchesALinkAndNotItsTarget(t *testing.T) {
-	r := echoing(t, Options{})
-	expect := r.watch(r.path("d"), r.path("e"))
+	r := startEchoRig(t, Options{})
+	expect := r.watchEvents(r.path("d"), r.path("e"))
 	r.must(r.remote.Symlink("../d/file", "e/link"), r.repeat(echo.Touch, "", "e/link"))
-	r.refused(r.repeat(echo.Close, "", "e/link"), echo.InUse)
+	r.expectError(r.repeat(echo.Close, "", "e/link"), echo.InUse)
 	expect("ATTRIB link")
 }
 
 // Rule 3. The kernel still has the old name of a directory.
 func TestEchoRemovesAndRenamesOnlyGhosts(t *testing.T) {
-	r := echoing(t, Options{})
-	writeFile(t, r.other, "d/dir/inside", "x")
-	dir, expect := r.open("d/dir", os.O_RDONLY), r.watch(r.path("d"), r.path("d/dir"))
+	r := startEchoRig(t, Options{})
+	writeFile(t, r.remoteFS, "d/dir/inside", "x")
+	dir, expect := r.open("d/dir", os.O_RDONLY), r.watchEvents(r.path("d"), r.path("d/dir"))
 	r.must(r.remote.Rename("d/dir", "d/newdir"))
-	r.queue("d/newdir")
+	r.queueCreateEvent("d/newdir")
 
-	r.refused(r.repeat(echo.Remove, "d/dir", ""), unix.EAGAIN)
-	r.refused(r.repeat(echo.Move, "d/dir", "d/newdir"), unix.EAGAIN)
+	r.expectError(r.repeat(echo.Remove, "d/dir", ""), unix.EAGAIN)
+	r.expectError(r.repeat(echo.Move, "d/dir", "d/newdir"), unix.EAGAIN)
 	r.must(r.InvalEntry(r.inode("d").Ino, "dir"), r.repeat(echo.Remove, "d/dir", ""))
 	expect("DELETE dir/")
 	if names, err := dir.Readdirnames(0); len(names) != 1 {
@@ -160,43 +160,45 @@ func TestEchoRemovesAndRenamesOnlyGhosts(t *testing.T) {
 
 // Rule 4. The drive changes when the daemon has already agreed to the step.
 func TestEchoReportsOnlyTrueEvents(t *testing.T) {
-	r := echoing(t, Options{})
-	expect := r.watch(r.path("d"), r.path("e"))
+	r := startEchoRig(t, Options{})
+	expect := r.watchEvents(r.path("d"), r.path("e"))
 	for _, c := range echoCalls {
 		if c.call != echo.Touch && c.call != echo.Close {
 			var redo func()
-			r.refused(r.during(r.step(c.call, c.from, c.to), opStatfs, func() { redo = r.undo() }), echo.Outdated)
+			r.expectError(r.repeatWithHeldReply(r.newStep(c.call, c.from, c.to), opStatfs, func() {
+				redo = r.undoEchoCalls()
+			}), echo.Outdated)
 			redo()
 		}
 	}
 
-	create, move := r.step(echo.Create, "", "d/dir"), r.step(echo.Move, "d/olddir", "d/dir")
+	create, move := r.newStep(echo.Create, "", "d/dir"), r.newStep(echo.Move, "d/olddir", "d/dir")
 	r.must(r.remote.Rmdir("d/dir"), r.remote.Mkdir("d/dir"))
 	successor := r.open("d/dir", os.O_RDONLY)
 
-	r.refused(r.Repeat(t.Context(), create), echo.Outdated)
-	r.refused(r.Repeat(t.Context(), move), echo.Outdated)
-	r.keepsName(successor)
+	r.expectError(r.Repeat(t.Context(), create), echo.Outdated)
+	r.expectError(r.Repeat(t.Context(), move), echo.Outdated)
+	r.expectNameKept(successor)
 	expect("")
 }
 
 // Rule 4. A program here uses a removed name again, so the kernel caches it, and sends no look-up.
 func TestEchoLeavesAReusedNameAlone(t *testing.T) {
-	r := echoing(t, Options{})
-	for _, s := range []echo.Step{r.step(echo.Remove, "e/olddir", ""), r.step(echo.Move, "e/olddir", "d/dir")} {
+	r := startEchoRig(t, Options{})
+	for _, s := range []echo.Step{r.newStep(echo.Remove, "e/olddir", ""), r.newStep(echo.Move, "e/olddir", "d/dir")} {
 		var dir *os.File
-		r.refused(r.during(s, opStatfs, func() {
+		r.expectError(r.repeatWithHeldReply(s, opStatfs, func() {
 			r.must(os.Mkdir(r.path("e/olddir"), 0o755))
 			dir = r.open("e/olddir", os.O_RDONLY)
 		}), unix.EAGAIN)
-		r.keepsName(dir)
-		r.refused(r.Repeat(t.Context(), s), echo.Outdated)
+		r.expectNameKept(dir)
+		r.expectError(r.Repeat(t.Context(), s), echo.Outdated)
 		r.must(os.Remove(dir.Name()))
 	}
 }
 
-// keepsName checks that the kernel has not dropped the name of an open file.
-func (r *echoRig) keepsName(f *os.File) {
+// expectNameKept checks that the kernel has not dropped the name of an open file.
+func (r *echoRig) expectNameKept(f *os.File) {
 	r.t.Helper()
 	if name, err := os.Readlink(fmt.Sprint("/proc/self/fd/", f.Fd())); name != f.Name() {
 		r.t.Errorf("%s has become %q: %v", f.Name(), name, err)
@@ -208,56 +210,58 @@ func TestEchoDropsNoNameInUse(t *testing.T) {
 	for kind, name := range map[string]string{"directory": "d/dir", "program": "d/file", "mount": "d/file",
 		"volume": "d/dir"} {
 		t.Run(kind, func(t *testing.T) {
-			r := echoing(t, Options{})
-			r.queue(name)
+			r := startEchoRig(t, Options{})
+			r.queueCreateEvent(name)
 			want := echo.InUse
 			switch kind {
 			case "directory":
 				want = echo.Busy
 			case "volume":
-				r.cover(t.TempDir(), r.path(name))
-				r.refused(r.repeatOnceVacant(echo.Create, "", name), want)
+				r.bindMount(t.TempDir(), r.path(name))
+				r.expectError(r.repeatOnceVacant(echo.Create, "", name), want)
 				return
 			case "program":
 				r.must(r.remote.Chmod(name, 0o755))
 			case "mount":
-				r.cover(r.path(name), os.DevNull)
+				r.bindMount(r.path(name), os.DevNull)
 			}
 
 			f := r.open(name, os.O_RDONLY)
-			r.refused(r.repeat(echo.Create, "", name), want)
-			r.refused(r.repeat(echo.Move, "e/old", name), want)
-			r.keepsName(f)
+			r.expectError(r.repeat(echo.Create, "", name), want)
+			r.expectError(r.repeat(echo.Move, "e/old", name), want)
+			r.expectNameKept(f)
 		})
 	}
 }
 
 func TestEchoOfADirectorySurvivesListingsAndStepsBelow(t *testing.T) {
-	r := echoing(t, Options{})
-	r.queue("d/dir")
+	r := startEchoRig(t, Options{})
+	r.queueCreateEvent("d/dir")
 	if names, err := os.ReadDir(r.path("d")); len(names) != 2 {
 		t.Errorf("the listing is %v: %v", names, err)
 	}
-	r.refused(r.repeat(echo.Remove, "d/dir/old", ""), echo.Early)
+	r.expectError(r.repeat(echo.Remove, "d/dir/old", ""), echo.Early)
 	r.must(r.repeat(echo.Create, "", "d/dir"))
 }
 
 // Rule 6, as far as this mount can tell.
 func TestEchoClosesNoFileThatIsWrittenAgain(t *testing.T) {
-	r := echoing(t, Options{})
-	expect := r.watch(r.path("d"))
-	closeAfter := func(fn func()) error { return r.during(r.step(echo.Close, "", "d/file"), opStatfs, fn) }
-	r.refused(closeAfter(func() { writeFile(t, r.other, "d/file", "ha") }), echo.Outdated)
-	r.refused(closeAfter(func() { r.open("d/file", os.O_WRONLY) }), echo.InUse)
-	writeFile(t, r.other, "d/empty", "")
-	r.refused(r.repeat(echo.Close, "", "d/empty"), echo.InUse)
+	r := startEchoRig(t, Options{})
+	expect := r.watchEvents(r.path("d"))
+	closeAfter := func(fn func()) error {
+		return r.repeatWithHeldReply(r.newStep(echo.Close, "", "d/file"), opStatfs, fn)
+	}
+	r.expectError(closeAfter(func() { writeFile(t, r.remoteFS, "d/file", "ha") }), echo.Outdated)
+	r.expectError(closeAfter(func() { r.open("d/file", os.O_WRONLY) }), echo.InUse)
+	writeFile(t, r.remoteFS, "d/empty", "")
+	r.expectError(r.repeat(echo.Close, "", "d/empty"), echo.InUse)
 	expect("")
 }
 
 // Rule 7. The program starts at each request of the step.
 func TestEchoNeverBlocksTheStartOfAProgram(t *testing.T) {
-	r := echoing(t, Options{})
-	writeFile(t, r.other, "d/file", "#!/bin/sh\n")
+	r := startEchoRig(t, Options{})
+	writeFile(t, r.remoteFS, "d/file", "#!/bin/sh\n")
 	r.must(r.remote.Chmod("d/file", 0o755), unix.Access(r.path("d/file"), unix.X_OK))
 
 	r.setHook(func(x *requestBuffer) []byte {
@@ -268,11 +272,11 @@ func TestEchoNeverBlocksTheStartOfAProgram(t *testing.T) {
 		}
 		return r.intercept(x)
 	})
-	r.refused(r.repeat(echo.Close, "", "d/file"), echo.InUse)
+	r.expectError(r.repeat(echo.Close, "", "d/file"), echo.InUse)
 }
 
 func TestEchoLeavesCachedPagesAlone(t *testing.T) {
-	r := echoing(t, Options{})
+	r := startEchoRig(t, Options{})
 	f := r.open("d/file", os.O_RDONLY)
 	got := make([]byte, 5)
 	_, err := f.ReadAt(got, 0)
@@ -292,9 +296,9 @@ func TestEchoLeavesCachedPagesAlone(t *testing.T) {
 
 // A program maps the file just after the daemon's last check for writers.
 func TestEchoLosesNoDirtyPage(t *testing.T) {
-	r := echoing(t, Options{})
+	r := startEchoRig(t, Options{})
 	var page []byte
-	r.must(r.during(r.step(echo.Close, "", "d/file"), opOpen, func() {
+	r.must(r.repeatWithHeldReply(r.newStep(echo.Close, "", "d/file"), opOpen, func() {
 		var err error
 		page, err = unix.Mmap(int(r.open("d/file", os.O_RDWR).Fd()), 0, 5, unix.PROT_WRITE, unix.MAP_SHARED)
 		r.must(err)
@@ -309,15 +313,15 @@ func TestEchoLosesNoDirtyPage(t *testing.T) {
 }
 
 func TestEchoShowsNoGhostToOtherPrograms(t *testing.T) {
-	r := echoing(t, Options{})
-	writeFile(t, r.other, "d/dir/program", "#!/bin/sh\nexec env pwd -P\n")
+	r := startEchoRig(t, Options{})
+	writeFile(t, r.remoteFS, "d/dir/program", "#!/bin/sh\nexec env pwd -P\n")
 	r.must(r.remote.Chmod("d/dir/program", 0o755))
-	redo := r.undo()
-	r.queue("d/old")
-	r.queue("e/olddir")
+	redo := r.undoEchoCalls()
+	r.queueCreateEvent("d/old")
+	r.queueCreateEvent("e/olddir")
 	redo()
-	r.queue("d/dir")
-	program := r.step(echo.Close, "", "d/dir/program")
+	r.queueCreateEvent("d/dir")
+	program := r.newStep(echo.Close, "", "d/dir/program")
 	program.Insist = true
 
 	ctx, stop := context.WithCancel(t.Context())
@@ -347,24 +351,24 @@ func TestEchoShowsNoGhostToOtherPrograms(t *testing.T) {
 		return exec.Command("sh", "-c", `cd "$0" && exec ./program`, r.path("d/dir")).CombinedOutput()
 	})
 
-	defer r.unchanged()()
+	defer r.watchLogGrowth()()
 	for i := 0; ctx.Err() == nil && (i < testenv.ByTier(4, 10, 300) || starts.Load() < 10); i++ {
 		for _, c := range echoCalls {
 			if err := r.repeat(c.call, c.from, c.to); c.to != "d/dir" || err != echo.Busy {
 				r.must(err)
 			}
 		}
-		r.refused(r.Repeat(t.Context(), program), echo.InUse)
+		r.expectError(r.Repeat(t.Context(), program), echo.InUse)
 	}
 }
 
 func TestEchoProcessLastsAndIsReplaced(t *testing.T) {
-	r := echoing(t, Options{})
+	r := startEchoRig(t, Options{})
 	first := r.thread.Load()
 
 	long := echo.Step{Call: echo.Touch, To: echo.StepLocation{Path: strings.Repeat("n", 1<<20)}}
 	for range 8 { // enough garbage for several collections
-		r.refused(r.Repeat(t.Context(), long), unix.ENAMETOOLONG)
+		r.expectError(r.Repeat(t.Context(), long), unix.ENAMETOOLONG)
 	}
 
 	r.repeatEachCall()
@@ -379,12 +383,14 @@ func TestEchoProcessLastsAndIsReplaced(t *testing.T) {
 		}
 	}
 
-	defer r.unchanged()()
-	err := r.during(r.step(echo.Close, "", "d/file"), opOpen, func() { r.must(unix.Kill(int(first), unix.SIGKILL)) })
+	defer r.watchLogGrowth()()
+	err := r.repeatWithHeldReply(r.newStep(echo.Close, "", "d/file"), opOpen, func() {
+		r.must(unix.Kill(int(first), unix.SIGKILL))
+	})
 	if !errors.Is(err, io.EOF) {
 		t.Errorf("the step of a killed process: %v", err)
 	}
 
 	r.must(r.repeat(echo.Remove, "d/old", ""))
-	until(t, "the old thread to be forgotten", func() bool { return !r.echoRunner.Threads.Has(first) })
+	waitUntil(t, "the old thread to be forgotten", func() bool { return !r.echoRunner.Threads.Has(first) })
 }

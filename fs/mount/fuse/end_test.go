@@ -21,30 +21,30 @@ import (
 	"dfs/fs/vfs"
 )
 
-// strict is the connection to a kernel that refuses notifies after the connection has ended, as Linux 7 does.
-type strict struct {
+// strictKernelConn is the connection to a kernel that refuses notifies after the connection has ended, as Linux 7 does.
+type strictKernelConn struct {
 	kernelConn
-	expiring func() // called before names are expired on a live connection
+	onExpire func() // called before names are expired on a live connection
 }
 
-func (s strict) ExpireNames() error {
+func (s strictKernelConn) ExpireNames() error {
 	if s.HasEnded() {
 		return mount.ErrEnded
 	}
-	s.expiring()
+	s.onExpire()
 	return s.kernelConn.ExpireNames()
 }
 
-// kernels runs test on this kernel, and on one that refuses notifies after the end.
-func kernels(t *testing.T, test func(t *testing.T, opts Options)) {
+// runOnBothKernels runs test on this kernel, and on one that refuses notifies after the end.
+func runOnBothKernels(t *testing.T, test func(t *testing.T, opts Options)) {
 	t.Run("this kernel", func(t *testing.T) { test(t, Options{}) })
 	t.Run("Linux 7", func(t *testing.T) {
-		test(t, Options{wrapConn: func(l kernelConn) kernelConn { return strict{l, func() {}} }})
+		test(t, Options{wrapConn: func(l kernelConn) kernelConn { return strictKernelConn{l, func() {}} }})
 	})
 }
 
-// insider keeps a working directory inside the mount. look asks for a name there.
-func insider(t *testing.T, s *Server) (look func(name string) error) {
+// openMountRoot keeps a working directory inside the mount. look asks for a name there.
+func openMountRoot(t *testing.T, s *Server) (look func(name string) error) {
 	t.Helper()
 	if !s.CanExpire() {
 		t.Skip("needs Linux 6.16")
@@ -62,15 +62,15 @@ func insider(t *testing.T, s *Server) (look func(name string) error) {
 
 // The kernel answers from its cache even after the connection has ended. So names must be expired at the end.
 func TestNamesExpireAtTheEnd(t *testing.T) {
-	needsAbort(t)
+	skipUnlessAbortable(t)
 	for name, end := range map[string]func(*Server) error{
 		"unmounted": (*Server).Unmount, "disconnected": (*Server).Disconnect,
 	} {
 		t.Run(name, func(t *testing.T) {
-			kernels(t, func(t *testing.T, opts Options) {
-				s, other := cached(t, opts)
+			runOnBothKernels(t, func(t *testing.T, opts Options) {
+				s, other := mountCached(t, opts)
 				t.Cleanup(func() { _ = mount.Detach(s.Point(), true) }) // Disconnect leaves the mount in place
-				look := insider(t, s)
+				look := openMountRoot(t, s)
 				writeFile(t, other, "f", "x")
 				if err := errors.Join(look("f"), end(s)); err != nil {
 					t.Fatal(err)
@@ -86,13 +86,13 @@ func TestNamesExpireAtTheEnd(t *testing.T) {
 // A daemon ends while a program is inside its mount. Names are expired before the connection ends, and no reply after
 // that may be cached.
 func TestCleanStopExpiresNamesFirst(t *testing.T) {
-	needsAbort(t)
+	skipUnlessAbortable(t)
 	point := filepath.Join(t.TempDir(), "drive")
 	if err := os.Mkdir(point, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	d := fstest.NewDrive(t, vfs.Options{})
-	d.FS = d.BareOn(d.Meta, d.Blocks, keeps{coherencetest.SingleMount{Store: d.Meta}}, vfs.Options{})
+	d.FS = d.BareOn(d.Meta, d.Blocks, cachingCoherence{coherencetest.SingleMount{Store: d.Meta}}, vfs.Options{})
 	writeFile(t, d.FS, "f", "x")
 
 	var s *Server
@@ -109,7 +109,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 
 	var expired atomic.Int32
 	s, err := Mount(t.Context(), point, d.FS, Options{wrapConn: func(l kernelConn) kernelConn {
-		return strict{l, func() {
+		return strictKernelConn{l, func() {
 			expired.Add(1)
 			if entry, attr := answer(); entry != 0 || attr != 0 {
 				t.Errorf("valid for %v and %v when names are expired", entry, attr)
@@ -125,7 +125,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 	go func() { ended <- d.FS.Run(ctx) }()
 	go func() { ended <- s.Run(ctx) }()
 
-	look := insider(t, s)
+	look := openMountRoot(t, s)
 	if err := look("f"); err != nil {
 		t.Error(err)
 	}
@@ -149,7 +149,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 
 // A notify that is refused because the connection has ended is no error. One that is refused before is an error.
 func TestNotifiesAfterTheEnd(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	refusals := []error{unix.ENOSYS, unix.EINVAL}
 	for _, st := range refusals {
 		if s.wrapNotifyErr("x", st) == nil {

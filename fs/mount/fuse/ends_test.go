@@ -21,10 +21,10 @@ import (
 func TestNoZerosBeyondTheNewEnd(t *testing.T) {
 	for name, off := range map[string]int64{"bytes": 0, "attributes": -1} {
 		t.Run(name, func(t *testing.T) {
-			st := &stalls{obj: make(chan coherence.CachedObject, 1), read: make(chan struct{}),
+			st := &stallingCoherence{obj: make(chan coherence.CachedObject, 1), read: make(chan struct{}),
 				pass: make(chan struct{})}
-			s, d := mountedWith(t, Options{}, func(d *fstest.Drive) {
-				st.keeps = keeps{coherencetest.SingleMount{Store: d.Meta}}
+			s, d := mountDriveWith(t, Options{}, func(d *fstest.Drive) {
+				st.cachingCoherence = cachingCoherence{coherencetest.SingleMount{Store: d.Meta}}
 				d.FS = d.BareOn(d.Meta, d.Blocks, st, vfs.Options{})
 			})
 
@@ -50,7 +50,7 @@ func TestNoZerosBeyondTheNewEnd(t *testing.T) {
 			other.FlushAll(context.Background())
 
 			st.obj <- coherence.Bytes(ino)
-			got, told := make(chan string, 1), make(chan error, 1)
+			got, notified := make(chan string, 1), make(chan error, 1)
 			go func() {
 				p := make([]byte, 5000)
 				n, err := f.ReadAt(p, 0)
@@ -62,22 +62,22 @@ func TestNoZerosBeyondTheNewEnd(t *testing.T) {
 				t.Fatalf("read %s without a request", got)
 			}
 
-			go func() { told <- s.InvalInode(ino, off, 0) }()
-			for len(told) == 0 && waiting() < 2 { // the read, and the notify that waits for its page
+			go func() { notified <- s.InvalInode(ino, off, 0) }()
+			for len(notified) == 0 && countBlockedThreads() < 2 { // the read, and the notify that waits for its page
 			}
 			close(st.pass)
 			if got := <-got; got != `"", EOF` {
 				t.Errorf("read %s", got)
 			}
-			if err := <-told; err != nil {
+			if err := <-notified; err != nil {
 				t.Error(err)
 			}
 		})
 	}
 }
 
-// waiting returns the number of threads of this process that wait in the kernel for an event.
-func waiting() (n int) {
+// countBlockedThreads returns the number of threads of this process that wait in the kernel for an event.
+func countBlockedThreads() (n int) {
 	all, _ := filepath.Glob("/proc/self/task/*/status")
 	for _, path := range all {
 		if text, err := os.ReadFile(path); err == nil && strings.Contains(string(text), "State:\tD") {

@@ -13,7 +13,7 @@ import (
 
 // NFS servers keep handles for days. They open files whose inodes the kernel has long forgotten.
 func TestHandlesOutliveTheKernelsCache(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	dir := filepath.Join(s.Point(), "d", "e")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
@@ -27,7 +27,7 @@ func TestHandlesOutliveTheKernelsCache(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ofDir, _, err := unix.NameToHandleAt(unix.AT_FDCWD, dir, 0)
+	dirHandle, _, err := unix.NameToHandleAt(unix.AT_FDCWD, dir, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func TestHandlesOutliveTheKernelsCache(t *testing.T) {
 	unix.Close(fd)
 
 	forget()
-	if fd, err = unix.OpenByHandleAt(at, ofDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC); err != nil {
+	if fd, err = unix.OpenByHandleAt(at, dirHandle, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC); err != nil {
 		t.Fatalf("a directory that is there: %v", err)
 	}
 	// The kernel finds the way from the root by "..", and the names by listing.

@@ -22,13 +22,13 @@ import (
 	"dfs/net/testenv"
 )
 
-// cutAtName is the coherence of a mount that is cut off just when the name "in" is looked up.
-type cutAtName struct {
+// cutOffAtLookup is the coherence of a mount that is cut off just when the name "in" is looked up.
+type cutOffAtLookup struct {
 	coherencetest.SingleMount
 	cut atomic.Bool
 }
 
-func (c *cutAtName) Read(
+func (c *cutOffAtLookup) Read(
 	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
 	if obj == coherence.Entry(meta.Root, "in") && c.cut.Swap(false) {
@@ -40,7 +40,7 @@ func (c *cutAtName) Read(
 func TestInnerMountOutlivesALateNotifyAndAFailedLookup(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	d := fstest.NewDrive(t, vfs.Options{})
-	coh := &cutAtName{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	coh := &cutOffAtLookup{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	s, err := Mount(t.Context(), t.TempDir(), d.BareOn(d.Meta, d.Blocks, coh, vfs.Options{}), Options{})
 	if err != nil {
 		t.Fatal(err)

@@ -55,22 +55,28 @@ func TestErrno(t *testing.T) {
 	}
 }
 
-// keeps is a Coherence with a validity of one minute for everything, so that the kernel asks again only after a notify.
-type keeps struct{ coherencetest.SingleMount }
+// cachingCoherence is a Coherence with a validity of one minute for everything, so that the kernel asks again only
+// after a notify.
+type cachingCoherence struct{ coherencetest.SingleMount }
 
-func (k keeps) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
+func (k cachingCoherence) Read(
+	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	_, err := k.SingleMount.Read(ctx, o, fn)
 	return time.Minute, err
 }
 
-// cached mounts a drive whose kernel caches all replies. It also returns a second file system on the same metadata and
-// blocks. The kernel does not notice its changes.
-func cached(t *testing.T, opts Options) (*Server, *vfs.FS) { return cachedAt(t, opts, nil) }
+// mountCached mounts a drive whose kernel caches all replies. It also returns a second file system on the same metadata
+// and blocks. The kernel does not notice its changes.
+func mountCached(t *testing.T, opts Options) (*Server, *vfs.FS) {
+	return mountCachedWithClock(t, opts, nil)
+}
 
-// cachedAt is cached with another clock for the daemon.
-func cachedAt(t *testing.T, opts Options, boot func() time.Duration) (*Server, *vfs.FS) {
-	s, d := mountedWith(t, opts, func(d *fstest.Drive) {
-		d.FS = d.BareOn(d.Meta, d.Blocks, keeps{coherencetest.SingleMount{Store: d.Meta}}, vfs.Options{Boot: boot})
+// mountCachedWithClock is cached with another clock for the daemon.
+func mountCachedWithClock(t *testing.T, opts Options, boot func() time.Duration) (*Server, *vfs.FS) {
+	s, d := mountDriveWith(t, opts, func(d *fstest.Drive) {
+		d.FS = d.BareOn(d.Meta, d.Blocks, cachingCoherence{coherencetest.SingleMount{Store: d.Meta}},
+			vfs.Options{Boot: boot})
 	})
 	return s, d.Bare(vfs.Options{})
 }
@@ -94,7 +100,7 @@ func writeFile(t *testing.T, fs *vfs.FS, name, data string) meta.Ino {
 
 // The kernel caches attributes and pages until a notify drops them.
 func TestInvalidateInode(t *testing.T) {
-	s, other := cached(t, Options{})
+	s, other := mountCached(t, Options{})
 	ino := writeFile(t, other, "f", "old")
 	path := filepath.Join(s.Point(), "f")
 	f, err := os.Open(path)
@@ -134,7 +140,7 @@ func TestInvalidateInode(t *testing.T) {
 
 // Opening a file again finds its pages in the kernel's cache until they are invalidated.
 func TestOpenKeepsPages(t *testing.T) {
-	s, other := cached(t, Options{})
+	s, other := mountCached(t, Options{})
 	ino := writeFile(t, other, "f", "old")
 	path := filepath.Join(s.Point(), "f")
 
@@ -161,16 +167,18 @@ func TestOpenKeepsPages(t *testing.T) {
 	}
 }
 
-// stalls is keeps, but holds back one answer about one object after the state was read.
-type stalls struct {
-	keeps
+// stallingCoherence is keeps, but holds back one answer about one object after the state was read.
+type stallingCoherence struct {
+	cachingCoherence
 	obj  chan coherence.CachedObject // the object; received once
 	read chan struct{}               // closed when the state has been read
 	pass chan struct{}               // close it to release the answer
 }
 
-func (s *stalls) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
-	valid, err := s.keeps.Read(ctx, o, fn)
+func (s *stallingCoherence) Read(
+	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
+	valid, err := s.cachingCoherence.Read(ctx, o, fn)
 	select {
 	case x := <-s.obj:
 		if x != o {
@@ -187,9 +195,13 @@ func (s *stalls) Read(ctx context.Context, o coherence.CachedObject, fn func(met
 // A notify does not return before the kernel has taken an earlier reply that is in flight. Then it drops that reply's
 // content.
 func TestInvalidateReplyInFlight(t *testing.T) {
-	st := &stalls{obj: make(chan coherence.CachedObject, 1), read: make(chan struct{}), pass: make(chan struct{})}
-	s, d := mountedWith(t, Options{}, func(d *fstest.Drive) {
-		st.keeps = keeps{coherencetest.SingleMount{Store: d.Meta}}
+	st := &stallingCoherence{
+		obj:  make(chan coherence.CachedObject, 1),
+		read: make(chan struct{}),
+		pass: make(chan struct{}),
+	}
+	s, d := mountDriveWith(t, Options{}, func(d *fstest.Drive) {
+		st.cachingCoherence = cachingCoherence{coherencetest.SingleMount{Store: d.Meta}}
 		d.FS = d.BareOn(d.Meta, d.Blocks, st, vfs.Options{})
 	})
 
@@ -198,20 +210,20 @@ func TestInvalidateReplyInFlight(t *testing.T) {
 	path := filepath.Join(s.Point(), "f")
 
 	st.obj <- coherence.Attr(ino)
-	looked, told := make(chan error, 1), make(chan error, 1)
+	looked, notified := make(chan error, 1), make(chan error, 1)
 	go func() { _, err := os.Stat(path); looked <- err }()
 	<-st.read
 
 	writeFile(t, other, "f", "newer")
-	go func() { told <- s.InvalInode(ino, -1, 0) }()
+	go func() { notified <- s.InvalInode(ino, -1, 0) }()
 	select {
-	case <-told:
+	case <-notified:
 		t.Error("the notify returned before the reply was sent")
 	case <-time.After(20 * time.Millisecond):
 	}
 
 	close(st.pass)
-	if err := errors.Join(<-looked, <-told); err != nil {
+	if err := errors.Join(<-looked, <-notified); err != nil {
 		t.Fatal(err)
 	}
 	if fi, err := os.Stat(path); err != nil || fi.Size() != 5 {
@@ -221,7 +233,7 @@ func TestInvalidateReplyInFlight(t *testing.T) {
 
 // Cached names, and cached absences, are dropped by a notify and by ExpireNames.
 func TestInvalidateNames(t *testing.T) {
-	s, other := cached(t, Options{})
+	s, other := mountCached(t, Options{})
 	exists := func(name string) bool {
 		_, err := os.Stat(filepath.Join(s.Point(), name))
 		return err == nil
@@ -269,7 +281,7 @@ func TestInvalidateNames(t *testing.T) {
 
 // A mount on a kernel without the notify that expires names reports that.
 func TestOldKernel(t *testing.T) {
-	s, _ := mounted(t, Options{NoExpiry: true})
+	s, _ := mountDrive(t, Options{NoExpiry: true})
 	if err := s.ExpireNames(); s.CanExpire() || !errors.Is(err, fault.Unsupported) {
 		t.Fatalf("%v, %v", s.CanExpire(), err)
 	}
@@ -277,7 +289,7 @@ func TestOldKernel(t *testing.T) {
 
 // FORGET requests shrink the inode table.
 func TestReferencesForgotten(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	before := s.InodeCount()
 
 	for i := range 50 {
@@ -299,12 +311,12 @@ func TestReferencesForgotten(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	forgotten(t, s, before)
+	waitForForgets(t, s, before)
 }
 
 // A listing counts one reference for each entry that the kernel got, and none for entries that did not fit.
 func TestListedInodesAreForgotten(t *testing.T) {
-	s, other := cached(t, Options{})
+	s, other := mountCached(t, Options{})
 	before := s.InodeCount()
 	for i := range 300 {
 		writeFile(t, other, fmt.Sprintf("%03d%s", i, strings.Repeat("x", i%60)), "")
@@ -331,12 +343,12 @@ func TestListedInodesAreForgotten(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	forgotten(t, s, before)
+	waitForForgets(t, s, before)
 }
 
-// forgotten waits until the table has no more inodes than before. FORGET requests come after the unlinks return. The
-// reply to a statfs that is queued after them proves that they were read.
-func forgotten(t *testing.T, s *Server, before int) {
+// waitForForgets waits until the table has no more inodes than before. FORGET requests come after the unlinks return.
+// The reply to a statfs that is queued after them proves that they were read.
+func waitForForgets(t *testing.T, s *Server, before int) {
 	t.Helper()
 	for range 1000 {
 		var st unix.Statfs_t
@@ -352,7 +364,7 @@ func forgotten(t *testing.T, s *Server, before int) {
 
 // A point that is mounted already is refused.
 func TestRefusedPoints(t *testing.T) {
-	s, d := mounted(t, Options{})
+	s, d := mountDrive(t, Options{})
 	if _, err := Mount(context.Background(), s.Point(), d.FS, Options{}); !errors.Is(err, fault.Busy) {
 		t.Fatalf("mounted twice: %v", err)
 	}
@@ -361,7 +373,7 @@ func TestRefusedPoints(t *testing.T) {
 // The mount of a dead daemon is replaced. If root does that, programs never see the directory below it meanwhile. A
 // user is told what they have put there. The mount of a living daemon is not taken for dead.
 func TestDeadMount(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	if dead, err := mount.IsDead(s.Point(), Subtype); dead || err != nil {
 		t.Fatalf("a living mount: %v, %v", dead, err)
 	}
@@ -430,7 +442,7 @@ func TestDeadMount(t *testing.T) {
 
 // A program that stays inside the mount does not keep the daemon from ending.
 func TestBusyUnmount(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	f, err := os.Create(filepath.Join(s.Point(), "f"))
 	if err != nil {
 		t.Fatal(err)
@@ -449,7 +461,7 @@ func TestBusyUnmount(t *testing.T) {
 // successful rename.
 func TestRenameThatAnotherMountHasDone(t *testing.T) {
 	for _, over := range []bool{false, true} { // replace an existing file
-		s, other := cached(t, Options{})
+		s, other := mountCached(t, Options{})
 		ino := writeFile(t, other, "job", "x")
 		at := func(name string) string { return filepath.Join(s.Point(), name) }
 		if over {
@@ -479,7 +491,7 @@ func TestRenameThatAnotherMountHasDone(t *testing.T) {
 
 // A file that others have renamed can be renamed again at once, repeatedly. It keeps its inode number.
 func TestRenameAfterRenamesByOthers(t *testing.T) {
-	s, other := cached(t, Options{})
+	s, other := mountCached(t, Options{})
 	tree := fstest.Paths(other)
 	at := func(name string) string { return filepath.Join(s.Point(), name) }
 	if err := tree.Mkdir("dir"); err != nil {
@@ -518,7 +530,7 @@ func TestRenameAfterRenamesByOthers(t *testing.T) {
 // Opening a file shows all bytes that others had appended before, even if they go on appending. The kernel ignores a
 // reply with attributes that the next notify overtakes, and would use its old size.
 func TestReadAfterAppendsByOthers(t *testing.T) {
-	s, other := cached(t, Options{})
+	s, other := mountCached(t, Options{})
 	if !s.raw.canMapDirect {
 		t.Skip("needs Linux 6.6, to map files that are read with direct I/O")
 	}
@@ -531,7 +543,7 @@ func TestReadAfterAppendsByOthers(t *testing.T) {
 	defer f.Close()
 
 	size := testenv.ByTier[int64](600, 3000, 3000)
-	var told atomic.Int64 // bytes of which every kernel got a notify
+	var notified atomic.Int64 // bytes of which every kernel got a notify
 	var writing sync.WaitGroup
 	writing.Go(func() {
 		for end := int64(1); end < size; end++ {
@@ -544,13 +556,13 @@ func TestReadAfterAppendsByOthers(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			told.Store(end + 1)
+			notified.Store(end + 1)
 		}
 	})
 	defer writing.Wait()
 
 	for have := int64(0); have < size && !t.Failed(); {
-		have = told.Load()
+		have = notified.Load()
 		if b, err := os.ReadFile(filepath.Join(s.Point(), "log")); err != nil || int64(len(b)) < have {
 			t.Fatalf("%d bytes, want the %d from before the open: %v", len(b), have, err)
 		}
@@ -559,7 +571,7 @@ func TestReadAfterAppendsByOthers(t *testing.T) {
 
 // A rename finds its path through directories that others have just renamed.
 func TestRenameBelowRenamedDirectories(t *testing.T) {
-	s, other := cached(t, Options{})
+	s, other := mountCached(t, Options{})
 	tree := fstest.Paths(other)
 	at := func(name string) string { return filepath.Join(s.Point(), name) }
 	if err := tree.Mkdir("d"); err != nil {
@@ -586,7 +598,7 @@ func TestRenameBelowRenamedDirectories(t *testing.T) {
 
 // A rename between two names of one file does nothing, even if others have just created one of the names.
 func TestRenameBetweenLinksDoesNothing(t *testing.T) {
-	s, other := cached(t, Options{})
+	s, other := mountCached(t, Options{})
 	tree := fstest.Paths(other)
 	at := func(name string) string { return filepath.Join(s.Point(), name) }
 	ino := writeFile(t, other, "a", "x")
@@ -618,7 +630,7 @@ func inoOf(t *testing.T, path string) meta.Ino {
 
 // A path is found after others have just renamed all its parts.
 func TestLookupOfAFullyRenamedPath(t *testing.T) {
-	s, other := cached(t, Options{})
+	s, other := mountCached(t, Options{})
 	tree := fstest.Paths(other)
 	for _, dir := range []string{"a", "a/b"} {
 		if err := tree.Mkdir(dir); err != nil {

@@ -23,8 +23,8 @@ import (
 	"dfs/fs/vfs"
 )
 
-// listed is a directory on a mount whose kernel caches all replies.
-type listed struct {
+// listingFixture is a directory on a mount whose kernel caches all replies.
+type listingFixture struct {
 	*testing.T
 	s     *Server
 	other *vfs.FS
@@ -32,10 +32,12 @@ type listed struct {
 	now   *atomic.Int64 // the clock of the daemon
 }
 
-func newListed(t *testing.T) *listed {
+func newListingFixture(t *testing.T) *listingFixture {
 	now := new(atomic.Int64)
 	// On new kernels, an expiry of names would also drop the listings.
-	s, other := cachedAt(t, Options{NoExpiry: true}, func() time.Duration { return time.Duration(now.Load()) })
+	s, other := mountCachedWithClock(t, Options{NoExpiry: true}, func() time.Duration {
+		return time.Duration(now.Load())
+	})
 	if !s.raw.cachesListings {
 		t.Skip("Linux 6.9 to 6.13 cache no listings")
 	}
@@ -43,11 +45,12 @@ func newListed(t *testing.T) *listed {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &listed{t, s, other, e.Inode.Ino, now}
+	return &listingFixture{t, s, other, e.Inode.Ino, now}
 }
 
-// change adds and removes a name, unless it is empty, and sets the directory's mtime back. The kernel gets no notify.
-func (l *listed) change(add, remove string) {
+// changeEntries adds and removes a name, unless it is empty, and sets the directory's mtime back. The kernel gets no
+// notify.
+func (l *listingFixture) changeEntries(add, remove string) {
 	l.Helper()
 	ctx := context.Background()
 	var errs [3]error
@@ -64,7 +67,7 @@ func (l *listed) change(add, remove string) {
 }
 
 // notify does what coherence.Driver does after a change of the directory.
-func (l *listed) notify() {
+func (l *listingFixture) notify() {
 	l.Helper()
 	if !l.s.InvalAttrNow(l.dir) {
 		if err := l.s.InvalInode(l.dir, -1, 0); err != nil {
@@ -73,7 +76,7 @@ func (l *listed) notify() {
 	}
 }
 
-func (l *listed) open() *os.File {
+func (l *listingFixture) open() *os.File {
 	l.Helper()
 	f, err := os.Open(filepath.Join(l.s.Point(), "d"))
 	if err != nil {
@@ -84,7 +87,7 @@ func (l *listed) open() *os.File {
 }
 
 // close returns when the daemon knows of the close, which the kernel reports in the background.
-func (l *listed) close(f *os.File) {
+func (l *listingFixture) close(f *os.File) {
 	l.Helper()
 	f.Close()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
@@ -98,7 +101,7 @@ func (l *listed) close(f *os.File) {
 	}
 }
 
-func (l *listed) requests(kind string) (n uint64) {
+func (l *listingFixture) countRequests(kind string) (n uint64) {
 	for _, k := range l.s.RequestStats().Kinds {
 		if k.Name == kind {
 			n += k.Count()
@@ -107,70 +110,70 @@ func (l *listed) requests(kind string) (n uint64) {
 	return n
 }
 
-// expect lists f from its start.
-func (l *listed) expect(f *os.File, fromCache bool, want ...string) {
+// expectListing lists f from its start.
+func (l *listingFixture) expectListing(f *os.File, fromCache bool, want ...string) {
 	l.Helper()
-	before := l.requests("readdirplus")
+	before := l.countRequests("readdirplus")
 	_, err := f.Seek(0, io.SeekStart)
 	got, err2 := f.Readdirnames(0)
 	slices.Sort(got)
 	if !slices.Equal(got, want) || err != nil || err2 != nil {
 		l.Fatalf("the listing is %q, want %q: %v, %v", got, want, err, err2)
 	}
-	if asked := l.requests("readdirplus") - before; fromCache != (asked == 0) {
+	if asked := l.countRequests("readdirplus") - before; fromCache != (asked == 0) {
 		l.Fatalf("the listing %q took %d requests", want, asked)
 	}
 }
 
 func TestOpenKeepsOnlyTheCurrentListing(t *testing.T) {
-	l := newListed(t)
-	l.change("a", "")
+	l := newListingFixture(t)
+	l.changeEntries("a", "")
 	for _, fromCache := range []bool{false, true, true} {
 		f := l.open()
-		l.expect(f, fromCache, "a")
+		l.expectListing(f, fromCache, "a")
 		l.close(f)
 	}
 
-	l.change("b", "a")
+	l.changeEntries("b", "a")
 	l.notify()
 	f := l.open()
-	l.expect(f, false, "b")
+	l.expectListing(f, false, "b")
 	second := l.open()
-	l.expect(second, false, "b")
-	l.expect(f, true, "b")
+	l.expectListing(second, false, "b")
+	l.expectListing(f, true, "b")
 }
 
 // A listing from the cache would leave a walk with one look-up for each name.
 func TestListingEndsWithItsNames(t *testing.T) {
-	l := newListed(t)
-	l.change("a", "")
+	l := newListingFixture(t)
+	l.changeEntries("a", "")
 	for range 2 {
 		f := l.open()
-		l.expect(f, false, "a")
+		l.expectListing(f, false, "a")
 		l.close(f)
 		l.now.Add(int64(coherence.NameValidity))
 	}
 }
 
 func TestNotifyDropsTheListingOfAnOpenDirectory(t *testing.T) {
-	l := newListed(t)
-	l.change("a", "")
+	l := newListingFixture(t)
+	l.changeEntries("a", "")
 	f := l.open()
-	l.expect(f, false, "a")
-	l.change("b", "a")
-	l.expect(f, true, "a")
+	l.expectListing(f, false, "a")
+	l.changeEntries("b", "a")
+	l.expectListing(f, true, "a")
 	l.notify()
-	l.expect(f, false, "b")
-	l.change("c", "b") // as if the last listing had come from the state before the notified change
-	l.expect(f, false, "c")
+	l.expectListing(f, false, "b")
+	l.changeEntries("c", "b") // as if the last listing had come from the state before the notified change
+	l.expectListing(f, false, "c")
 }
 
 // As for NFS, a listing continues through another handle, after its last entry was removed. With 126 short names the
 // cached listing fills exactly one page of 4 KiB.
 func TestListingContinuesAfterARemovedEntry(t *testing.T) {
-	l := newListed(t)
+	l := newListingFixture(t)
 	for i := range 127 {
-		l.change(fmt.Sprint(i), "")
+		l.changeEntries(fmt.Sprint(i), "")
 	}
 
 	const dirent = 24 // the size of each entry in the buffer
@@ -185,7 +188,7 @@ func TestListingContinuesAfterARemovedEntry(t *testing.T) {
 
 	third := buf[2*dirent:]
 	next := int64(binary.NativeEndian.Uint64(third[8:]))
-	l.change("", unix.ByteSliceToString(third[19:]))
+	l.changeEntries("", unix.ByteSliceToString(third[19:]))
 	l.notify()
 	l.close(f)
 
@@ -206,11 +209,11 @@ func TestListingContinuesAfterARemovedEntry(t *testing.T) {
 
 // The kernel would list an open directory from its cache even after the connection has ended.
 func TestListingsExpireAtTheEnd(t *testing.T) {
-	l := newListed(t)
-	l.change("a", "")
+	l := newListingFixture(t)
+	l.changeEntries("a", "")
 	f := l.open()
-	l.expect(f, false, "a")
-	l.expect(f, true, "a")
+	l.expectListing(f, false, "a")
+	l.expectListing(f, true, "a")
 	_, err := f.Seek(0, io.SeekStart)
 	if err = errors.Join(err, l.s.Unmount()); err != nil {
 		t.Fatal(err)
@@ -222,8 +225,8 @@ func TestListingsExpireAtTheEnd(t *testing.T) {
 
 // The guard could not expire a listing that it does not know.
 func TestDirectoryWithoutRoomInTheGuardIsNotCached(t *testing.T) {
-	l := newListed(t)
-	l.change("a", "")
+	l := newListingFixture(t)
+	l.changeEntries("a", "")
 	l.close(l.open())
 	for i := range l.s.raw.kernelCachedDirs {
 		if !l.s.raw.kernelCachedDirs[i].CompareAndSwap(0, 1<<39) {
@@ -231,8 +234,8 @@ func TestDirectoryWithoutRoomInTheGuardIsNotCached(t *testing.T) {
 		}
 	}
 	f := l.open()
-	l.expect(f, false, "a")
-	l.expect(f, false, "a")
+	l.expectListing(f, false, "a")
+	l.expectListing(f, false, "a")
 }
 
 // A kernel that keeps a listing although an open tells it not to is never allowed to cache one.
@@ -247,14 +250,14 @@ func TestFaultyKernelsCacheNoListings(t *testing.T) {
 }
 
 func TestKernelCachesLinks(t *testing.T) {
-	l := newListed(t)
-	l.change("a", "")
+	l := newListingFixture(t)
+	l.changeEntries("a", "")
 	for range 3 {
 		if to, err := os.Readlink(filepath.Join(l.s.Point(), "d", "a")); to != "target" {
 			t.Fatal(to, err)
 		}
 	}
-	if n := l.requests("readlink"); n != 1 {
+	if n := l.countRequests("readlink"); n != 1 {
 		t.Errorf("%d requests", n)
 	}
 }

@@ -21,18 +21,18 @@ import (
 	"dfs/net/testenv"
 )
 
-// program is another process that locks files on command, because the owner of a POSIX lock is a process.
-type program struct {
+// lockClient is another process that locks files on command, because the owner of a POSIX lock is a process.
+type lockClient struct {
 	t   *testing.T
 	cmd *exec.Cmd
 	in  io.WriteCloser
 	out *bufio.Reader
 }
 
-// start starts a program whose working directory is dir.
-func start(t *testing.T, dir string) *program {
+// startLockClient starts a program whose working directory is dir.
+func startLockClient(t *testing.T, dir string) *lockClient {
 	t.Helper()
-	p := &program{t: t, cmd: exec.Command(os.Args[0])}
+	p := &lockClient{t: t, cmd: exec.Command(os.Args[0])}
 	p.cmd.Env = append(os.Environ(), "LOCK_PROGRAM="+dir)
 	p.cmd.Stderr = os.Stderr
 
@@ -50,25 +50,25 @@ func start(t *testing.T, dir string) *program {
 	}
 
 	p.out = bufio.NewReader(out)
-	t.Cleanup(p.end)
+	t.Cleanup(p.stop)
 	return p
 }
 
-// end lets the program exit by itself.
-func (p *program) end() {
+// stop lets the program exit by itself.
+func (p *lockClient) stop() {
 	p.in.Close()
 	p.cmd.Wait()
 }
 
-// tell sends a line to carry out; hear returns the result.
-func (p *program) tell(line string, a ...any) {
+// send sends a line to carry out; hear returns the result.
+func (p *lockClient) send(line string, a ...any) {
 	p.t.Helper()
 	if _, err := fmt.Fprintf(p.in, line+"\n", a...); err != nil {
 		p.t.Fatal(err)
 	}
 }
 
-func (p *program) hear() string {
+func (p *lockClient) receive() string {
 	p.t.Helper()
 	s, err := p.out.ReadString('\n')
 	if err != nil {
@@ -77,18 +77,18 @@ func (p *program) hear() string {
 	return strings.TrimSpace(s)
 }
 
-// do carries out a line and fails the test unless the result is want.
-func (p *program) do(want, line string, a ...any) {
+// requireResult carries out a line and fails the test unless the result is want.
+func (p *lockClient) requireResult(want, line string, a ...any) {
 	p.t.Helper()
-	p.tell(line, a...)
-	if got := p.hear(); got != want {
+	p.send(line, a...)
+	if got := p.receive(); got != want {
 		p.t.Fatalf("%s: %s, want %s", fmt.Sprintf(line, a...), got, want)
 	}
 }
 
-// lockProgram is the main function of a program. Lines: open N FILE r|rw, close N, posix|ofd N r|w|u FROM LEN [wait],
+// runLockClient is the main function of a program. Lines: open N FILE r|rw, close N, posix|ofd N r|w|u FROM LEN [wait],
 // flock N r|w|u [wait], get N r|w FROM LEN, fork N.
-func lockProgram(dir string) {
+func runLockClient(dir string) {
 	if err := os.Chdir(dir); err != nil {
 		fmt.Println(err)
 		os.Exit(1)
@@ -97,13 +97,13 @@ func lockProgram(dir string) {
 	fds := map[string]int{}
 	in := bufio.NewScanner(os.Stdin)
 	for in.Scan() {
-		fmt.Println(lockStep(fds, strings.Fields(in.Text())))
+		fmt.Println(runLockCommand(fds, strings.Fields(in.Text())))
 	}
 }
 
-var forked []*os.File
+var inheritedFiles []*os.File
 
-func lockStep(fds map[string]int, w []string) string {
+func runLockCommand(fds map[string]int, w []string) string {
 	fd := fds[w[1]]
 	wait := w[len(w)-1] == "wait"
 	var err error
@@ -115,8 +115,8 @@ func lockStep(fds map[string]int, w []string) string {
 		err = unix.Close(fd)
 	case "fork": // a child that also has the descriptor, until its input ends with this program
 		cmd := exec.Command("cat")
-		forked = append(forked, os.NewFile(uintptr(fd), "f")) // or the garbage collector would close it
-		cmd.ExtraFiles = forked[len(forked)-1:]
+		inheritedFiles = append(inheritedFiles, os.NewFile(uintptr(fd), "f")) // or the garbage collector would close it
+		cmd.ExtraFiles = inheritedFiles[len(inheritedFiles)-1:]
 		if _, err = cmd.StdinPipe(); err == nil {
 			err = cmd.Start()
 		}
@@ -148,8 +148,8 @@ func lockStep(fds map[string]int, w []string) string {
 	return "ok"
 }
 
-// waits returns the number of requests that wait for a lock of the file name.
-func waits(t *testing.T, d *fstest.Drive, name string) int {
+// countLockWaiters returns the number of requests that wait for a lock of the file name.
+func countLockWaiters(t *testing.T, d *fstest.Drive, name string) int {
 	t.Helper()
 	v, err := d.Meta.At(0)
 	if err != nil {
@@ -167,152 +167,152 @@ func waits(t *testing.T, d *fstest.Drive, name string) int {
 	return len(tab.Waits)
 }
 
-// queue sends p a line that must wait, and returns when its request is queued.
-func (p *program) queue(d *fstest.Drive, name, line string) {
+// sendAndAwaitQueued sends p a line that must wait, and returns when its request is queued.
+func (p *lockClient) sendAndAwaitQueued(d *fstest.Drive, name, line string) {
 	p.t.Helper()
-	n := waits(p.t, d, name)
-	p.tell(line)
-	for waits(p.t, d, name) == n {
+	n := countLockWaiters(p.t, d, name)
+	p.send(line)
+	for countLockWaiters(p.t, d, name) == n {
 		time.Sleep(time.Millisecond)
 	}
 }
 
 func TestLocksOfPrograms(t *testing.T) {
-	s, d := mountedWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(hears{d}) })
-	three := func(t *testing.T, name string) (a, b, c *program) {
-		a = start(t, s.Point())
-		b = start(t, s.Point())
-		c = start(t, s.Point())
-		for _, p := range []*program{a, b, c} {
-			p.do("ok", "open f %s rw", name)
+	s, d := mountDriveWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(changeForwarder{d}) })
+	startClients := func(t *testing.T, name string) (a, b, c *lockClient) {
+		a = startLockClient(t, s.Point())
+		b = startLockClient(t, s.Point())
+		c = startLockClient(t, s.Point())
+		for _, p := range []*lockClient{a, b, c} {
+			p.requireResult("ok", "open f %s rw", name)
 		}
 		return a, b, c
 	}
 
 	t.Run("posix", func(t *testing.T) {
-		a, b, _ := three(t, "posix")
-		a.do("ok", "posix f w 0 10")
-		a.do("ok", "posix f r 4 2") // splits
-		b.do("EAGAIN", "posix f w 0 1")
-		b.do("ok", "posix f r 4 2")
-		b.do("ok", "posix f w 10 0") // to the end of the file
-		a.do(fmt.Sprint("w 10 0 ", b.cmd.Process.Pid), "get f r 5 1000")
-		b.do(fmt.Sprint("w 0 4 ", a.cmd.Process.Pid), "get f w 0 4")
-		a.do("EAGAIN", "posix f w 4 1")
-		b.do("ok", "posix f u 0 0")
-		a.do("ok", "posix f w 4 2") // the parts merge again
-		b.do(fmt.Sprint("w 0 10 ", a.cmd.Process.Pid), "get f r 4 1")
-		a.end() // exit(2) closes its files
-		b.do("ok", "get f w 0 0")
+		a, b, _ := startClients(t, "posix")
+		a.requireResult("ok", "posix f w 0 10")
+		a.requireResult("ok", "posix f r 4 2") // splits
+		b.requireResult("EAGAIN", "posix f w 0 1")
+		b.requireResult("ok", "posix f r 4 2")
+		b.requireResult("ok", "posix f w 10 0") // to the end of the file
+		a.requireResult(fmt.Sprint("w 10 0 ", b.cmd.Process.Pid), "get f r 5 1000")
+		b.requireResult(fmt.Sprint("w 0 4 ", a.cmd.Process.Pid), "get f w 0 4")
+		a.requireResult("EAGAIN", "posix f w 4 1")
+		b.requireResult("ok", "posix f u 0 0")
+		a.requireResult("ok", "posix f w 4 2") // the parts merge again
+		b.requireResult(fmt.Sprint("w 0 10 ", a.cmd.Process.Pid), "get f r 4 1")
+		a.stop() // exit(2) closes its files
+		b.requireResult("ok", "get f w 0 0")
 	})
 
 	t.Run("close", func(t *testing.T) {
-		a, b, _ := three(t, "close")
-		a.do("ok", "open g close r")
-		a.do("ok", "posix f w 0 10")
-		a.do("ok", "open h close r")
-		a.do("ok", "close h") // closing any descriptor of the file ends its POSIX locks
-		b.do("ok", "posix f w 0 10")
-		b.do("ok", "posix f u 0 0")
-		a.do("ok", "posix g r 0 10") // its close sends no FLUSH
-		b.do("EAGAIN", "posix f w 0 10")
-		a.do("ok", "close g")
-		b.do("ok", "posix f w 0 10 wait")
+		a, b, _ := startClients(t, "close")
+		a.requireResult("ok", "open g close r")
+		a.requireResult("ok", "posix f w 0 10")
+		a.requireResult("ok", "open h close r")
+		a.requireResult("ok", "close h") // closing any descriptor of the file ends its POSIX locks
+		b.requireResult("ok", "posix f w 0 10")
+		b.requireResult("ok", "posix f u 0 0")
+		a.requireResult("ok", "posix g r 0 10") // its close sends no FLUSH
+		b.requireResult("EAGAIN", "posix f w 0 10")
+		a.requireResult("ok", "close g")
+		b.requireResult("ok", "posix f w 0 10 wait")
 	})
 
 	t.Run("fork", func(t *testing.T) {
-		a, b, _ := three(t, "fork")
-		a.do("ok", "posix f w 0 10")
-		a.do("ok", "fork f") // the child holds no locks, so closing its files ends none
-		b.do("EAGAIN", "posix f w 0 10")
-		a.do("ok", "close f") // though the child still has it open
-		b.do("ok", "posix f w 0 10")
+		a, b, _ := startClients(t, "fork")
+		a.requireResult("ok", "posix f w 0 10")
+		a.requireResult("ok", "fork f") // the child holds no locks, so closing its files ends none
+		b.requireResult("EAGAIN", "posix f w 0 10")
+		a.requireResult("ok", "close f") // though the child still has it open
+		b.requireResult("ok", "posix f w 0 10")
 	})
 
 	t.Run("ofd", func(t *testing.T) {
-		a, b, _ := three(t, "ofd")
-		a.do("ok", "open g ofd rw")
-		a.do("ok", "ofd f w 0 10")
-		a.do("EAGAIN", "ofd g w 5 10") // of the same process
-		b.do("EAGAIN", "posix f r 9 1")
-		a.do("ok", "close g") // another open of the file, which holds no lock
-		b.do("EAGAIN", "ofd f r 9 1")
-		b.tell("ofd f r 9 1 wait")
-		a.do("ok", "close f")
-		if got := b.hear(); got != "ok" {
+		a, b, _ := startClients(t, "ofd")
+		a.requireResult("ok", "open g ofd rw")
+		a.requireResult("ok", "ofd f w 0 10")
+		a.requireResult("EAGAIN", "ofd g w 5 10") // of the same process
+		b.requireResult("EAGAIN", "posix f r 9 1")
+		a.requireResult("ok", "close g") // another open of the file, which holds no lock
+		b.requireResult("EAGAIN", "ofd f r 9 1")
+		b.send("ofd f r 9 1 wait")
+		a.requireResult("ok", "close f")
+		if got := b.receive(); got != "ok" {
 			t.Fatal(got)
 		}
 	})
 
 	t.Run("flock", func(t *testing.T) {
-		a, b, c := three(t, "flock")
-		a.do("ok", "flock f r")
-		b.do("ok", "flock f r")
-		c.do("EAGAIN", "flock f w")
-		c.do("ok", "posix f w 0 0") // the two kinds are independent
-		c.queue(d, "flock", "flock f w wait")
-		a.do("ok", "flock f u")
-		b.end() // without an explicit unlock
-		if got := c.hear(); got != "ok" {
+		a, b, c := startClients(t, "flock")
+		a.requireResult("ok", "flock f r")
+		b.requireResult("ok", "flock f r")
+		c.requireResult("EAGAIN", "flock f w")
+		c.requireResult("ok", "posix f w 0 0") // the two kinds are independent
+		c.sendAndAwaitQueued(d, "flock", "flock f w wait")
+		a.requireResult("ok", "flock f u")
+		b.stop() // without an explicit unlock
+		if got := c.receive(); got != "ok" {
 			t.Fatal(got)
 		}
-		a.do("EAGAIN", "flock f r")
-		c.end()
-		a.do("ok", "flock f w wait")
+		a.requireResult("EAGAIN", "flock f r")
+		c.stop()
+		a.requireResult("ok", "flock f w wait")
 	})
 
 	t.Run("wait", func(t *testing.T) {
-		a, b, c := three(t, "wait")
-		a.do("ok", "posix f w 0 10")
-		b.queue(d, "wait", "posix f w 0 1 wait")
-		c.queue(d, "wait", "posix f w 0 1 wait")
+		a, b, c := startClients(t, "wait")
+		a.requireResult("ok", "posix f w 0 10")
+		b.sendAndAwaitQueued(d, "wait", "posix f w 0 1 wait")
+		c.sendAndAwaitQueued(d, "wait", "posix f w 0 1 wait")
 		for range 5 { // Go's runtime handles it, like a program with SA_RESTART
 			b.cmd.Process.Signal(unix.SIGURG)
 		}
 		c.cmd.Process.Kill()
-		for waits(t, d, "wait") != 1 {
+		for countLockWaiters(t, d, "wait") != 1 {
 			time.Sleep(time.Millisecond)
 		}
-		a.do("ok", "posix f u 0 0")
-		if got := b.hear(); got != "ok" {
+		a.requireResult("ok", "posix f u 0 0")
+		if got := b.receive(); got != "ok" {
 			t.Fatal(got)
 		}
 	})
 
 	t.Run("interrupt", func(t *testing.T) {
-		a, _, _ := three(t, "interrupt")
-		a.do("ok", "flock f w")
+		a, _, _ := startClients(t, "interrupt")
+		a.requireResult("ok", "flock f w")
 		began := time.Now()
 		// The alarm of flock ends its wait.
 		err := exec.Command("flock", "-w", "0.1", filepath.Join(s.Point(), "interrupt"), "true").Run()
 		if exit, ok := err.(*exec.ExitError); !ok || exit.ExitCode() != 1 {
 			t.Fatalf("%v after %v", err, time.Since(began))
 		}
-		if n := waits(t, d, "interrupt"); n != 0 {
+		if n := countLockWaiters(t, d, "interrupt"); n != 0 {
 			t.Fatalf("%d requests still wait", n)
 		}
 	})
 
 	t.Run("deadlock", func(t *testing.T) {
-		a, b, _ := three(t, "deadlock")
-		a.do("ok", "posix f w 0 1")
-		b.do("ok", "posix f w 1 1")
-		a.queue(d, "deadlock", "posix f w 1 1 wait")
-		b.do("EDEADLK", "posix f w 0 1 wait")
-		b.do("ok", "posix f u 1 1")
-		if got := a.hear(); got != "ok" {
+		a, b, _ := startClients(t, "deadlock")
+		a.requireResult("ok", "posix f w 0 1")
+		b.requireResult("ok", "posix f w 1 1")
+		a.sendAndAwaitQueued(d, "deadlock", "posix f w 1 1 wait")
+		b.requireResult("EDEADLK", "posix f w 0 1 wait")
+		b.requireResult("ok", "posix f u 1 1")
+		if got := a.receive(); got != "ok" {
 			t.Fatal(got)
 		}
 	})
 
 	t.Run("bounds", func(t *testing.T) {
 		testenv.NeedAll(t, "it takes all locks that a file may have")
-		a, _, _ := three(t, "bounds")
+		a, _, _ := startClients(t, "bounds")
 		for i := range meta.FileLocksMax {
-			a.do("ok", "posix f w %d 1", 2*i)
+			a.requireResult("ok", "posix f w %d 1", 2*i)
 		}
-		a.do("ENOLCK", "posix f w 100000 1")
-		a.do("ok", "posix f u 0 0")
-		a.do("ok", "posix f w 100000 1")
+		a.requireResult("ENOLCK", "posix f w 100000 1")
+		a.requireResult("ok", "posix f u 0 0")
+		a.requireResult("ok", "posix f w 100000 1")
 	})
 }

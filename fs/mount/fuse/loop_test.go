@@ -18,7 +18,7 @@ import (
 
 func TestNameOfThePhantomFileIsOrdinary(t *testing.T) {
 	var squashed atomic.Bool
-	s, _ := mounted(t, Options{Squash: squashed.Load})
+	s, _ := mountDrive(t, Options{Squash: squashed.Load})
 	name, other := filepath.Join(s.Point(), phantomName), filepath.Join(s.Point(), "other")
 	err := errors.Join(os.Chmod(s.Point(), 0o777), os.WriteFile(other, nil, 0o666), os.Chmod(other, 0o666))
 	if err != nil {
@@ -61,7 +61,7 @@ func TestAbortDuringAReadEndsTheConnection(t *testing.T) {
 }
 
 func TestRefusedReplyIsLoggedOnceForEachKind(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	var log bytes.Buffer
 	l := &requestLoop{device: s.deviceFD, log: slog.New(slog.NewTextHandler(&log, nil))}
 	l.logRefusedReply(opRead, unix.ENOENT)

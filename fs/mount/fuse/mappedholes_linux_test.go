@@ -13,7 +13,7 @@ import (
 // The byte that a program changes through its map is in a hole. The cases differ in how its page got into the cache.
 func TestDirtyPageIsNoHole(t *testing.T) {
 	const changed, size = 3000, 1 << 30
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	write := func(f *os.File, off int64, length int) error {
 		_, err := f.WriteAt(bytes.Repeat([]byte{1}, length), off)
 		return err

@@ -27,16 +27,16 @@ const guardArg, echoArg = "guard", "echo"
 func TestMain(m *testing.M) {
 	fstest.RunIfChild()
 	if len(os.Args) > 1 && os.Args[1] == guardArg {
-		end(guard.Main(os.Args[1:]))
+		exitHelper(guard.Main(os.Args[1:]))
 	}
 	if len(os.Args) > 1 && os.Args[1] == echoArg {
-		end(echo.Main())
+		exitHelper(echo.Main())
 	}
 	if point := os.Getenv(dyingVar); point != "" {
-		end(dyingDaemon(point))
+		exitHelper(runDeadlockingDaemon(point))
 	}
 	if dir := os.Getenv("LOCK_PROGRAM"); dir != "" {
-		lockProgram(dir)
+		runLockClient(dir)
 		os.Exit(0)
 	}
 	if at := os.Getenv("TOUCH_MOUNT"); at != "" {
@@ -53,8 +53,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// end exits a helper process.
-func end(err error) {
+// exitHelper exits a helper process.
+func exitHelper(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
@@ -62,10 +62,10 @@ func end(err error) {
 	os.Exit(0)
 }
 
-// touch makes another process open a file of the mount. Go polls every file that it opens, in a system call that its
-// scheduler does not know to block. After the reply to the first poll (there is none), the kernel never sends POLL
-// again. Then this process may use its own mount, but must not map its files.
-func touch(t *testing.T, point string, fs *vfs.FS) {
+// disableKernelPoll makes another process open a file of the mount. Go polls every file that it opens, in a system call
+// that its scheduler does not know to block. After the reply to the first poll (there is none), the kernel never sends
+// POLL again. Then this process may use its own mount, but must not map its files.
+func disableKernelPoll(t *testing.T, point string, fs *vfs.FS) {
 	t.Helper()
 	ctx := context.Background()
 	_, o, err := fs.Create(ctx, vfs.Caller{}, meta.Root, ".touch", 0o644, vfs.OpenMode{Write: true}, nil)
@@ -85,8 +85,8 @@ func touch(t *testing.T, point string, fs *vfs.FS) {
 	}
 }
 
-// needsAbort skips the test if this user cannot mount, or cannot end the connection of a mount that is in use.
-func needsAbort(t *testing.T) {
+// skipUnlessAbortable skips the test if this user cannot mount, or cannot end the connection of a mount that is in use.
+func skipUnlessAbortable(t *testing.T) {
 	t.Helper()
 	mounttest.NeedFUSE(t)
 	if at, _ := mount.TopMountAt("/sys/fs/fuse/connections"); at == nil || at.Type != "fusectl" {
@@ -94,14 +94,15 @@ func needsAbort(t *testing.T) {
 	}
 }
 
-// mounted mounts a new drive for the length of a test. It skips the test if /dev/fuse is missing or must not be used.
-func mounted(t *testing.T, opts Options) (*Server, *fstest.Drive) {
+// mountDrive mounts a new drive for the length of a test. It skips the test if /dev/fuse is missing or must not be
+// used.
+func mountDrive(t *testing.T, opts Options) (*Server, *fstest.Drive) {
 	t.Helper()
-	return mountedWith(t, opts, func(*fstest.Drive) {})
+	return mountDriveWith(t, opts, func(*fstest.Drive) {})
 }
 
-// mountedWith is mounted after change has modified the drive.
-func mountedWith(t *testing.T, opts Options, change func(*fstest.Drive)) (*Server, *fstest.Drive) {
+// mountDriveWith is mounted after change has modified the drive.
+func mountDriveWith(t *testing.T, opts Options, change func(*fstest.Drive)) (*Server, *fstest.Drive) {
 	t.Helper()
 	mounttest.NeedFUSE(t)
 	point := filepath.Join(t.TempDir(), "drive")
@@ -132,14 +133,14 @@ func mountedWith(t *testing.T, opts Options, change func(*fstest.Drive)) (*Serve
 		}
 	})
 
-	touch(t, point, d.FS)
+	disableKernelPoll(t, point, d.FS)
 	return s, d
 }
 
 // TestContract runs the contract through the kernel.
 func TestContract(t *testing.T) {
 	fstest.Run(t, func(t *testing.T) fstest.Tree {
-		s, _ := mounted(t, Options{})
+		s, _ := mountDrive(t, Options{})
 		return fstest.Dir(s.Point())
 	})
 }

@@ -23,13 +23,13 @@ import (
 	"dfs/net/fault"
 )
 
-// unreleased is metadata that applies ops, but returns only after the caller's context has ended.
-type unreleased struct {
+// neverReleasingStore is metadata that applies ops, but returns only after the caller's context has ended.
+type neverReleasingStore struct {
 	meta.Store
 	done chan meta.Op
 }
 
-func (u unreleased) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (u neverReleasingStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	r, err := u.Store.Apply(ctx, op)
 	if err != nil || ctx.Done() == nil {
 		return r, err
@@ -39,10 +39,10 @@ func (u unreleased) Apply(ctx context.Context, op meta.Op) (meta.Result, error) 
 	return meta.Result{}, fault.WrapKind("change", fault.Canceled, ctx.Err())
 }
 
-// keeping gives every answer a long validity.
-type keeping struct{ coherencetest.SingleMount }
+// hourCachingCoherence gives every answer a long validity.
+type hourCachingCoherence struct{ coherencetest.SingleMount }
 
-func (k keeping) Read(
+func (k hourCachingCoherence) Read(
 	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
 	_, err := k.SingleMount.Read(ctx, obj, fn)
@@ -57,9 +57,9 @@ func TestNamesChangedByAKilledProgram(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	store := unreleased{m, make(chan meta.Op, 1)}
-	fs := fstest.NewFS(m.Machine(), store, fstest.NewBlocks(), keeping{coherencetest.SingleMount{Store: m}},
-		vfs.Options{Session: m.Session()})
+	store := neverReleasingStore{m, make(chan meta.Op, 1)}
+	fs := fstest.NewFS(m.Machine(), store, fstest.NewBlocks(),
+		hourCachingCoherence{coherencetest.SingleMount{Store: m}}, vfs.Options{Session: m.Session()})
 
 	point := t.TempDir()
 	s, err := Mount(context.Background(), point, fs, Options{})
@@ -80,7 +80,7 @@ func TestNamesChangedByAKilledProgram(t *testing.T) {
 		}
 	})
 
-	there := func(name string) bool {
+	exists := func(name string) bool {
 		_, err := os.Stat(filepath.Join(point, name))
 		return err == nil
 	}
@@ -93,8 +93,8 @@ func TestNamesChangedByAKilledProgram(t *testing.T) {
 		{args: []string{"mv", "-T", "a", "b"}, gone: "a", made: "b"},
 		{args: []string{"rmdir", "b"}, gone: "b"},
 	} {
-		there("a") // so that the kernel caches it
-		there("b")
+		exists("a") // so that the kernel caches it
+		exists("b")
 		cmd := exec.Command(c.args[0], c.args[1:]...)
 		cmd.Dir = point
 		if err := cmd.Start(); err != nil {
@@ -113,8 +113,8 @@ func TestNamesChangedByAKilledProgram(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-over
-		until(t, fmt.Sprint("the names show ", c.args), func() bool { // the kernel would keep them for an hour
-			return (c.made == "" || there(c.made)) && (c.gone == "" || !there(c.gone))
+		waitUntil(t, fmt.Sprint("the names show ", c.args), func() bool { // the kernel would keep them for an hour
+			return (c.made == "" || exists(c.made)) && (c.gone == "" || !exists(c.gone))
 		})
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // This fails if Linux changes the order in which it sets the size and copies the bytes of a notify.
 func TestStoredSizeChangesNoCachedByte(t *testing.T) {
-	s, _ := mountedWith(t, Options{}, func(*fstest.Drive) {})
+	s, _ := mountDriveWith(t, Options{}, func(*fstest.Drive) {})
 	path := filepath.Join(s.Point(), "data")
 	if err := os.WriteFile(path, []byte("old"), 0o600); err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 )
 
 func TestWhiteoutMarksTheMountWhileItsDirectoryIsKnown(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	work := filepath.Join(s.Point(), "work")
 	a, b := filepath.Join(work, "a"), filepath.Join(work, "b")
 	if err := errors.Join(os.Mkdir(work, 0o755), os.WriteFile(b, nil, 0o644), os.Rename(b, a)); err != nil {

@@ -32,10 +32,10 @@ func TestPanicInARequestEndsTheDaemon(t *testing.T) {
 		s, err := Mount(context.Background(), point, fstest.NewDrive(t, vfs.Options{Space: buggyStatfs}).FS,
 			Options{Log: slog.New(slog.NewTextHandler(os.Stderr, nil))})
 		if err != nil {
-			end(err)
+			exitHelper(err)
 		}
 		fmt.Println("mounted")
-		end(s.Run(context.Background()))
+		exitHelper(s.Run(context.Background()))
 	}
 
 	mounttest.NeedFUSE(t)

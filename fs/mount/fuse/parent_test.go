@@ -15,15 +15,15 @@ import (
 // parentModel is a directory with the kernel's cache of its attributes. Threads stat it and change names in it.
 type parentModel struct {
 	dirReplyTracker
-	now           time.Time
-	state         int // counts the changes
-	answered      int // the last change that the kernel has the reply to
-	locked        bool
-	version       int // like fuse_inode.attr_version
-	mode, times   bool
-	shown         int // the state that the cached times show
-	skips, checks int
-	stale         bool
+	now                     time.Time
+	state                   int // counts the changes
+	answered                int // the last change that the kernel has the reply to
+	locked                  bool
+	version                 int // like fuse_inode.attr_version
+	modeCached, timesCached bool
+	shown                   int // the state that the cached times show
+	skips, checks           int
+	stale                   bool
 }
 
 // getattr asks for the attributes. Other threads run at each call of pause.
@@ -38,16 +38,16 @@ func (m *parentModel) getattr(thread uint32, pause func()) {
 	pause()
 	if m.version == version {
 		m.version++
-		m.mode = valid
-		m.times = valid
+		m.modeCached = valid
+		m.timesCached = valid
 		m.shown = state
 	}
 }
 
-// step is one system call.
-func (m *parentModel) step(thread uint32, change bool, pause func()) {
+// runSyscall is one system call.
+func (m *parentModel) runSyscall(thread uint32, change bool, pause func()) {
 	if !change {
-		if !m.times {
+		if !m.timesCached {
 			m.getattr(thread, pause)
 			return
 		}
@@ -62,7 +62,7 @@ func (m *parentModel) step(thread uint32, change bool, pause func()) {
 		pause()
 	}
 	m.locked = true
-	if !m.mode {
+	if !m.modeCached {
 		m.getattr(thread, pause)
 	}
 
@@ -72,26 +72,26 @@ func (m *parentModel) step(thread uint32, change bool, pause func()) {
 	if m.noteChange(thread, m.now) {
 		pause()
 		m.version++
-		m.mode = false
-		m.times = false
+		m.modeCached = false
+		m.timesCached = false
 	} else {
 		m.skips++
 	}
 
 	pause()
-	m.times = false
+	m.timesCached = false
 	m.answered = m.state
 	m.locked = false
 }
 
-// play runs the threads in a random order.
-func (m *parentModel) play(seed uint64, threads int) {
+// runThreads runs the threads in a random order.
+func (m *parentModel) runThreads(seed uint64, threads int) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	var next []func() (struct{}, bool)
 	for i := range threads {
 		resume, stop := iter.Pull(func(yield func(struct{}) bool) {
 			for range 30 {
-				m.step(uint32(i+1), rng.IntN(2) == 0, func() { yield(struct{}{}) })
+				m.runSyscall(uint32(i+1), rng.IntN(2) == 0, func() { yield(struct{}{}) })
 				yield(struct{}{})
 			}
 		})
@@ -117,7 +117,7 @@ func TestParentWithoutNotifyShowsNoOldTimes(t *testing.T) {
 		checks := 0
 		for seed := range testenv.Seeds(t, 200) {
 			var m parentModel
-			m.play(seed, threads)
+			m.runThreads(seed, threads)
 			if m.stale {
 				t.Fatalf("%d threads, seed %d: stat shows the times from before a change", threads, seed)
 			}

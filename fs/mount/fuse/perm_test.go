@@ -63,7 +63,7 @@ func TestXattrRules(t *testing.T) {
 		root get p user.a               -> ENODATA
 		root set p trusted.a 1
 		root acl l                      -> ENOENT
-	`).both(t)
+	`).runOnMountAndHost(t)
 }
 
 // TestACLRules checks POSIX ACLs and their effect on modes.
@@ -106,7 +106,7 @@ func TestACLRules(t *testing.T) {
 		alice fifo p 600
 		alice acl p u::rw-,u:1002:rw-,g::---,m::rw-,o::---
 		bob may p rw
-	`).both(t)
+	`).runOnMountAndHost(t)
 }
 
 // TestDefaultACLRules checks files created in a directory with a default ACL.
@@ -146,7 +146,7 @@ func TestDefaultACLRules(t *testing.T) {
 		root default d none
 		root create d/i 666
 		root stat d/i                   -> 600 0 0
-	`).both(t)
+	`).runOnMountAndHost(t)
 }
 
 // Setuid, setgid and capabilities end when a user writes, truncates or gives away a file.
@@ -209,7 +209,7 @@ func TestPrivilegesEnd(t *testing.T) {
 		root chown cap 1001 1001
 		root list cap                   -> .
 		alice setcap cap x              -> EPERM
-	`).both(t)
+	`).runOnMountAndHost(t)
 }
 
 // TestGroups checks setgid directories, supplementary groups, and who may keep setgid.
@@ -239,7 +239,7 @@ func TestGroups(t *testing.T) {
 		bob stat shared/t               -> 2770 1002 500
 		root default shared u::rwx,g::rwx,o::rwx
 		root stat shared                -> 2777 0 500
-	`).both(t)
+	`).runOnMountAndHost(t)
 }
 
 // In a sticky directory only the owner of a file may rename or remove it.
@@ -265,20 +265,20 @@ func TestSticky(t *testing.T) {
 		alice mkdir tmp/d/e 700
 		bob read tmp/d/e                -> EACCES
 		bob create tmp/d/e/f 600        -> EACCES
-	`).both(t)
+	`).runOnMountAndHost(t)
 }
 
 // A program opens a name to create a file, and another machine has just created it. The program gets the file only if
 // it has the permission.
 func TestOpenOfAFileCreatedElsewhere(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	s, other := cached(t, Options{AllowOther: true})
-	reachable(t, s.Point())
+	s, other := mountCached(t, Options{AllowOther: true})
+	makeReachable(t, s.Point())
 	script(`
 		root chmod . 777
 		alice stat f                    -> ENOENT          # which the kernel keeps
 		alice stat l                    -> ENOENT
-	`).play(t, s.Point())
+	`).run(t, s.Point())
 	writeFile(t, other, "f", "root's")
 	if _, err := other.Symlink(context.Background(), vfs.Caller{}, meta.Root, "l", "new", nil); err != nil {
 		t.Fatal(err)
@@ -288,5 +288,5 @@ func TestOpenOfAFileCreatedElsewhere(t *testing.T) {
 		alice read f
 		alice open l 644
 		alice stat new                  -> 644 1001 1001
-	`).play(t, s.Point())
+	`).run(t, s.Point())
 }

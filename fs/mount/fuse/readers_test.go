@@ -10,32 +10,32 @@ import (
 	"dfs/net/testenv"
 )
 
-// crew plays the workers and the timer of a loop.
-type crew struct {
+// simulatedWorkers plays the workers and the timer of a loop.
+type simulatedWorkers struct {
 	*workerScheduler
 	idle, busy int  // workers that read; workers that answer
 	timer      bool // a check is due
 	now        time.Time
 }
 
-func newCrew(processors int) *crew {
-	return &crew{workerScheduler: newWorkerScheduler(processors), idle: 1}
+func newSimulatedWorkers(processors int) *simulatedWorkers {
+	return &simulatedWorkers{workerScheduler: newWorkerScheduler(processors), idle: 1}
 }
 
-func (c *crew) start(another, check bool) {
+func (c *simulatedWorkers) applyDecision(another, check bool) {
 	if another {
 		c.idle++
 	}
 	c.timer = c.timer || check
 }
 
-func (c *crew) request(from requestOrigin) {
+func (c *simulatedWorkers) receiveRequest(from requestOrigin) {
 	c.idle--
 	c.busy++
-	c.start(c.noteReceived(from))
+	c.applyDecision(c.noteReceived(from))
 }
 
-func (c *crew) reply(from requestOrigin, took time.Duration) workerNextReadMode {
+func (c *simulatedWorkers) reply(from requestOrigin, took time.Duration) workerNextReadMode {
 	c.busy--
 	c.now = c.now.Add(took)
 	next := c.noteAnswered(from, c.now.Add(-took), c.now)
@@ -45,24 +45,24 @@ func (c *crew) reply(from requestOrigin, took time.Duration) workerNextReadMode 
 	return next
 }
 
-func (c *crew) tick() {
+func (c *simulatedWorkers) tick() {
 	if c.timer {
 		c.timer = false
-		c.start(c.checkStall())
+		c.applyDecision(c.checkStall())
 	}
 }
 
-// play plays one request with its reply. It reports whether the worker answered without another one reading.
-func (c *crew) play(from requestOrigin, took time.Duration) (alone bool, next workerNextReadMode) {
-	c.request(from)
+// serveRequest plays one request with its reply. It reports whether the worker answered without another one reading.
+func (c *simulatedWorkers) serveRequest(from requestOrigin, took time.Duration) (alone bool, next workerNextReadMode) {
+	c.receiveRequest(from)
 	alone = c.idle == 0
 	return alone, c.reply(from, took)
 }
 
-// quick plays n quick requests of thread 7, and returns the step after the last.
-func (c *crew) quick(n int) (next workerNextReadMode) {
+// serveQuickRequests plays n quick requests of thread 7, and returns the step after the last.
+func (c *simulatedWorkers) serveQuickRequests(n int) (next workerNextReadMode) {
 	for range n {
-		_, next = c.play(requestOrigin{thread: 7}, 0)
+		_, next = c.serveRequest(requestOrigin{thread: 7}, 0)
 	}
 	return next
 }
@@ -79,13 +79,13 @@ func TestWhichRequestsAreAnsweredAlone(t *testing.T) {
 		"a bulk transfer": {requestOrigin{thread: 7, parallel: true}, 0, false, false},
 		"a slow answer":   {requestOrigin{thread: 7}, quickAnswerMax + 1, true, false},
 	} {
-		w := newCrew(4)
-		if next := w.quick(2 * serialStreakMin); next != stepPoll || w.idle != 1 {
+		w := newSimulatedWorkers(4)
+		if next := w.serveQuickRequests(2 * serialStreakMin); next != stepPoll || w.idle != 1 {
 			t.Fatalf("after quick requests: step %d, %d workers", next, w.idle)
 		}
-		alone, _ := w.play(c.from, c.took)
-		w.quick(2)
-		if goesOn, _ := w.play(requestOrigin{thread: 7}, 0); alone != c.alone || goesOn != c.goesOn {
+		alone, _ := w.serveRequest(c.from, c.took)
+		w.serveQuickRequests(2)
+		if goesOn, _ := w.serveRequest(requestOrigin{thread: 7}, 0); alone != c.alone || goesOn != c.goesOn {
 			t.Errorf("%s: alone %v, afterwards %v", name, alone, goesOn)
 		}
 	}
@@ -93,7 +93,7 @@ func TestWhichRequestsAreAnsweredAlone(t *testing.T) {
 
 func TestOnlyOverloadNeedsSeveralWorkers(t *testing.T) {
 	const took = 20 * time.Microsecond
-	w := newCrew(8)
+	w := newSimulatedWorkers(8)
 	for _, c := range []struct {
 		threads uint32
 		pause   time.Duration
@@ -101,7 +101,7 @@ func TestOnlyOverloadNeedsSeveralWorkers(t *testing.T) {
 	}{{8, took, true}, {8, took / 4, false}, {1, 0, true}, {2, 0, false}, {2, 10 * took, true}} {
 		for i := range uint32(3000) {
 			w.now = w.now.Add(c.pause)
-			if alone, _ := w.play(requestOrigin{thread: 1 + i%c.threads}, took); i > 2000 && alone != c.alone {
+			if alone, _ := w.serveRequest(requestOrigin{thread: 1 + i%c.threads}, took); i > 2000 && alone != c.alone {
 				t.Fatalf("%+v: request %d was answered alone: %v", c, i, alone)
 			}
 		}
@@ -110,9 +110,10 @@ func TestOnlyOverloadNeedsSeveralWorkers(t *testing.T) {
 
 func TestChangesOfOneDirectoryNeedOneWorker(t *testing.T) {
 	for _, dirs := range []uint32{1, 2} {
-		w := newCrew(8)
+		w := newSimulatedWorkers(8)
 		for i := range uint32(3000) {
-			alone, _ := w.play(requestOrigin{thread: 1 + i%8, lockedDir: uint64(1 + i%dirs)}, 20*time.Microsecond)
+			alone, _ := w.serveRequest(requestOrigin{thread: 1 + i%8, lockedDir: uint64(1 + i%dirs)},
+				20*time.Microsecond)
 			if i > 2000 && alone != (dirs == 1) {
 				t.Fatalf("%d directories: request %d was answered alone: %v", dirs, i, alone)
 			}
@@ -121,20 +122,20 @@ func TestChangesOfOneDirectoryNeedOneWorker(t *testing.T) {
 }
 
 func TestOneSlowAnswerAmongManyKeepsTheMode(t *testing.T) {
-	w := newCrew(2)
-	w.quick(trustedStreak)
+	w := newSimulatedWorkers(2)
+	w.serveQuickRequests(trustedStreak)
 	for i, want := range []bool{true, true, false} {
-		if alone, _ := w.play(requestOrigin{thread: 7}, quickAnswerMax+1); alone != want {
+		if alone, _ := w.serveRequest(requestOrigin{thread: 7}, quickAnswerMax+1); alone != want {
 			t.Errorf("after %d slow answers: alone %v", i, alone)
 		}
 	}
 }
 
 func TestPollsThatFailEveryThirdTimeStayRare(t *testing.T) {
-	w := newCrew(2)
+	w := newSimulatedWorkers(2)
 	polls := 0
 	for range 1000 {
-		if w.quick(1) == stepPoll {
+		if w.serveQuickRequests(1) == stepPoll {
 			polls++
 			w.notePoll(polls > 4 && polls%3 != 0)
 		}
@@ -147,13 +148,13 @@ func TestPollsThatFailEveryThirdTimeStayRare(t *testing.T) {
 // Many quick threads may begin to wait at the same moment. Only the first of them may stall the mount.
 func TestStallsDoNotAddUp(t *testing.T) {
 	const threads = 60
-	w := newCrew(2)
+	w := newSimulatedWorkers(2)
 	for i := range uint32(2 * serialStreakMin * threads) {
-		w.play(requestOrigin{thread: 1 + i%threads}, 0)
+		w.serveRequest(requestOrigin{thread: 1 + i%threads}, 0)
 	}
 	stalls := 0
 	for i := range uint32(threads) {
-		w.request(requestOrigin{thread: 1 + i})
+		w.receiveRequest(requestOrigin{thread: 1 + i})
 		if w.idle == 0 {
 			stalls++
 			w.tick()
@@ -166,23 +167,23 @@ func TestStallsDoNotAddUp(t *testing.T) {
 }
 
 func TestVainPollsBecomeRare(t *testing.T) {
-	polls := func(w *crew, found bool) (n int) {
+	polls := func(w *simulatedWorkers, found bool) (n int) {
 		for range 1000 {
-			if w.quick(1) == stepPoll {
+			if w.serveQuickRequests(1) == stepPoll {
 				w.notePoll(found)
 				n++
 			}
 		}
 		return n
 	}
-	w := newCrew(2)
+	w := newSimulatedWorkers(2)
 	if n := polls(w, false); n > 25 {
 		t.Errorf("%d polls in vain", n)
 	}
 	if n := polls(w, true); n < 1000-pauseMax {
 		t.Errorf("%d polls after they began to succeed", n)
 	}
-	if n := polls(newCrew(1), true); n > 0 {
+	if n := polls(newSimulatedWorkers(1), true); n > 0 {
 		t.Errorf("%d polls on one processor", n)
 	}
 }
@@ -191,14 +192,14 @@ func TestVainPollsBecomeRare(t *testing.T) {
 func TestSomebodyAlwaysReads(t *testing.T) {
 	for seed := range testenv.Seeds(t, 500) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		w := newCrew(1 + rng.IntN(20))
+		w := newSimulatedWorkers(1 + rng.IntN(20))
 		rare := 2 + rng.IntN(60)
 		for range rng.IntN(300) {
 			switch odd := rng.IntN(rare) == 0; {
 			case rng.IntN(10) == 0:
 				w.tick()
 			case w.idle > 0 && (w.busy == 0 || rng.IntN(3) == 0):
-				w.request(requestOrigin{thread: 6 + rng.Uint32N(2), parallel: odd})
+				w.receiveRequest(requestOrigin{thread: 6 + rng.Uint32N(2), parallel: odd})
 			case odd:
 				w.reply(requestOrigin{thread: 7}, time.Second)
 			default:

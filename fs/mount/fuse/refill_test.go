@@ -57,7 +57,7 @@ func TestMapShowsAWriteWhosePagesWereRefilled(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var duringWrite atomic.Pointer[func()]
-			s, _ := mountedWith(t, Options{}, func(d *fstest.Drive) {
+			s, _ := mountDriveWith(t, Options{}, func(d *fstest.Drive) {
 				d.Remount(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{
 					Leaving: func() error {
 						if fn := duringWrite.Swap(nil); fn != nil {

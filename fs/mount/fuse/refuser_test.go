@@ -33,7 +33,7 @@ func TestMountBeforeItsFileSystem(t *testing.T) {
 	if err := killed.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(killed.Process.Signal(os.Interrupt), ignore(killed.Wait())); err != nil {
+	if err := errors.Join(killed.Process.Signal(os.Interrupt), ignoreExitStatus(killed.Wait())); err != nil {
 		t.Error(err)
 	}
 	if took := time.Since(began); took >= patience {
@@ -72,8 +72,8 @@ func TestMountBeforeItsFileSystem(t *testing.T) {
 	}
 }
 
-// ignore drops the exit status of a program.
-func ignore(err error) error {
+// ignoreExitStatus drops the exit status of a program.
+func ignoreExitStatus(err error) error {
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
 		return nil

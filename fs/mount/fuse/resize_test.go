@@ -24,20 +24,20 @@ func TestSizeSettles(t *testing.T) {
 		"unknown threads": {{0, ms}, {0, 2 * ms}, {0, 3 * ms}, {0, settleTime}, {0, 2 * settleTime}},
 	} {
 		zero := time.Unix(1000, 0)
-		var z kernelFileSizeTracker
-		z.notifyBegins()
-		if z.mustSkipNotify(zero) || z.noteReply(requestThreadAndTime{7, zero}, zero) {
+		var tracker kernelFileSizeTracker
+		tracker.notifyBegins()
+		if tracker.mustSkipNotify(zero) || tracker.noteReply(requestThreadAndTime{7, zero}, zero) {
 			t.Errorf("%s: during the notify, another one is skipped or a reply is cached", name)
 		}
-		z.notifyEnded(zero)
+		tracker.notifyEnded(zero)
 
 		for i, r := range requests {
 			now := zero.Add(r.at)
 			last := i == len(requests)-1
-			if cached := z.noteReply(requestThreadAndTime{r.thread, now}, now); cached != last {
+			if cached := tracker.noteReply(requestThreadAndTime{r.thread, now}, now); cached != last {
 				t.Errorf("%s: reply %d is cached: %v", name, i, cached)
 			}
-			if skipped := z.mustSkipNotify(now); skipped == last {
+			if skipped := tracker.mustSkipNotify(now); skipped == last {
 				t.Errorf("%s: the notify after reply %d is skipped: %v", name, i, skipped)
 			}
 		}
@@ -46,12 +46,13 @@ func TestSizeSettles(t *testing.T) {
 
 func TestReplyFromBeforeASkippedNotifyIsNotCached(t *testing.T) {
 	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
-	var z kernelFileSizeTracker
-	z.notifyBegins()
-	z.notifyEnded(at(10))
-	z.noteReply(requestThreadAndTime{7, at(20)}, at(20))
-	z.mustSkipNotify(at(22))
-	if !z.noteReply(requestThreadAndTime{7, at(23)}, at(23)) || z.noteReply(requestThreadAndTime{8, at(21)}, at(24)) {
-		t.Errorf("%+v", z)
+	var tracker kernelFileSizeTracker
+	tracker.notifyBegins()
+	tracker.notifyEnded(at(10))
+	tracker.noteReply(requestThreadAndTime{7, at(20)}, at(20))
+	tracker.mustSkipNotify(at(22))
+	if !tracker.noteReply(requestThreadAndTime{7, at(23)}, at(23)) ||
+		tracker.noteReply(requestThreadAndTime{8, at(21)}, at(24)) {
+		t.Errorf("%+v", tracker)
 	}
 }

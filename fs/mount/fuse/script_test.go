@@ -21,21 +21,21 @@ import (
 	"dfs/net/testenv"
 )
 
-// user is the identity under which a step of a script runs.
-type user struct {
+// scriptUser is the identity under which a step of a script runs.
+type scriptUser struct {
 	uid, gid int
 	groups   []int
 }
 
-var users = map[string]user{
+var scriptUsers = map[string]scriptUser{
 	"root":  {0, 0, nil},
 	"alice": {1001, 1001, nil},
 	"bob":   {1002, 1002, []int{500}},
 	"carol": {1003, 1003, nil},
 }
 
-// as runs fn on a thread of its own with exactly the identity of u, and with umask.
-func (u user) as(umask int, fn func() string) (answer string) {
+// runAs runs fn on a thread of its own with exactly the identity of u, and with umask.
+func (u scriptUser) runAs(umask int, fn func() string) (answer string) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -83,14 +83,14 @@ func (u user) as(umask int, fn func() string) (answer string) {
 // root umask 22 sets the umask of later steps.
 type script string
 
-// play runs the script below dir and fails the test at a step with another result.
-func (s script) play(t *testing.T, dir string) {
+// run runs the script below dir and fails the test at a step with another result.
+func (s script) run(t *testing.T, dir string) {
 	t.Helper()
-	s.playWith(t, dir, func(string) {})
+	s.runWithHook(t, dir, func(string) {})
 }
 
-// playWith is play. It calls before with the user of each step.
-func (s script) playWith(t *testing.T, dir string, before func(who string)) {
+// runWithHook is play. It calls before with the user of each step.
+func (s script) runWithHook(t *testing.T, dir string, before func(who string)) {
 	t.Helper()
 	umask := 0o022
 	for line := range strings.Lines(string(s)) {
@@ -106,22 +106,22 @@ func (s script) playWith(t *testing.T, dir string, before func(who string)) {
 		}
 
 		if words[1] == "umask" {
-			umask = octal(words[2])
+			umask = parseOctal(words[2])
 			continue
 		}
-		u, known := users[words[0]]
+		u, known := scriptUsers[words[0]]
 		if !known || len(words) < 3 {
 			t.Fatalf("invalid step: %q", line)
 		}
 
 		before(words[0])
-		if got := u.as(umask, func() string { return do(dir, words[1], words[2], words[3:]) }); got != want {
+		if got := u.runAs(umask, func() string { return runStep(dir, words[1], words[2], words[3:]) }); got != want {
 			t.Errorf("%s: %s", line, got)
 		}
 	}
 }
 
-func octal(s string) int {
+func parseOctal(s string) int {
 	n, err := strconv.ParseInt(s, 8, 32)
 	if err != nil {
 		panic(err)
@@ -129,7 +129,7 @@ func octal(s string) int {
 	return int(n)
 }
 
-func number(s string) int {
+func parseInt(s string) int {
 	n, err := strconv.Atoi(s)
 	if err != nil {
 		panic(err)
@@ -137,8 +137,8 @@ func number(s string) int {
 	return n
 }
 
-// answer returns the result of a step: the name of an errno, or text.
-func answer(text string, err error) string {
+// formatResult returns the result of a step: the name of an errno, or text.
+func formatResult(text string, err error) string {
 	if no, ok := err.(syscall.Errno); ok {
 		return unix.ErrnoName(no)
 	}
@@ -151,8 +151,8 @@ func answer(text string, err error) string {
 	return text
 }
 
-// opened opens a file and writes data to it.
-func opened(path string, flags int, mode uint32, data string) error {
+// openAndWrite opens a file and writes data to it.
+func openAndWrite(path string, flags int, mode uint32, data string) error {
 	fd, err := unix.Open(path, flags, mode)
 	if err != nil {
 		return err
@@ -166,119 +166,120 @@ func opened(path string, flags int, mode uint32, data string) error {
 	return err
 }
 
-func do(dir, what, name string, args []string) string {
+func runStep(dir, what, name string, args []string) string {
 	path := filepath.Join(dir, name)
 	arg := func(i int) string { return slices.Concat(args, make([]string, i+1))[i] }
 	switch what {
 	case "create":
-		return answer("", opened(path, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY, uint32(octal(arg(0))), ""))
+		return formatResult("",
+			openAndWrite(path, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY, uint32(parseOctal(arg(0))), ""))
 	case "open":
-		return answer("", opened(path, unix.O_CREAT|unix.O_RDWR, uint32(octal(arg(0))), ""))
+		return formatResult("", openAndWrite(path, unix.O_CREAT|unix.O_RDWR, uint32(parseOctal(arg(0))), ""))
 	case "tmpfile":
-		fd, err := unix.Open(path, unix.O_TMPFILE|unix.O_WRONLY, uint32(octal(arg(0))))
+		fd, err := unix.Open(path, unix.O_TMPFILE|unix.O_WRONLY, uint32(parseOctal(arg(0))))
 		if err != nil {
-			return answer("", err)
+			return formatResult("", err)
 		}
 		defer unix.Close(fd)
 		var st unix.Stat_t
 		err = unix.Fstat(fd, &st)
-		return answer(fmt.Sprintf("%o", st.Mode&0o7777), err)
+		return formatResult(fmt.Sprintf("%o", st.Mode&0o7777), err)
 	case "write":
-		return answer("", opened(path, unix.O_WRONLY, 0, "abc"))
+		return formatResult("", openAndWrite(path, unix.O_WRONLY, 0, "abc"))
 	case "append":
-		return answer("", opened(path, unix.O_WRONLY|unix.O_APPEND, 0, "abc"))
+		return formatResult("", openAndWrite(path, unix.O_WRONLY|unix.O_APPEND, 0, "abc"))
 	case "cut":
-		return answer("", opened(path, unix.O_WRONLY|unix.O_TRUNC, 0, ""))
+		return formatResult("", openAndWrite(path, unix.O_WRONLY|unix.O_TRUNC, 0, ""))
 	case "read":
-		return answer("", opened(path, unix.O_RDONLY, 0, ""))
+		return formatResult("", openAndWrite(path, unix.O_RDONLY, 0, ""))
 	case "truncate":
-		return answer("", unix.Truncate(path, int64(number(arg(0)))))
+		return formatResult("", unix.Truncate(path, int64(parseInt(arg(0)))))
 	case "mkdir":
-		return answer("", unix.Mkdir(path, uint32(octal(arg(0)))))
+		return formatResult("", unix.Mkdir(path, uint32(parseOctal(arg(0)))))
 	case "fifo":
-		return answer("", unix.Mkfifo(path, uint32(octal(arg(0)))))
+		return formatResult("", unix.Mkfifo(path, uint32(parseOctal(arg(0)))))
 	case "link":
-		return answer("", unix.Symlink(arg(0), path))
+		return formatResult("", unix.Symlink(arg(0), path))
 	case "chmod":
-		return answer("", unix.Chmod(path, uint32(octal(arg(0)))))
+		return formatResult("", unix.Chmod(path, uint32(parseOctal(arg(0)))))
 	case "chown":
-		return answer("", unix.Lchown(path, number(arg(0)), number(arg(1))))
+		return formatResult("", unix.Lchown(path, parseInt(arg(0)), parseInt(arg(1))))
 	case "unlink":
-		return answer("", unix.Unlink(path))
+		return formatResult("", unix.Unlink(path))
 	case "rmdir":
-		return answer("", unix.Rmdir(path))
+		return formatResult("", unix.Rmdir(path))
 	case "rename":
-		return answer("", unix.Rename(path, filepath.Join(dir, arg(0))))
+		return formatResult("", unix.Rename(path, filepath.Join(dir, arg(0))))
 	case "stat":
 		var st unix.Stat_t
 		err := unix.Lstat(path, &st)
-		return answer(fmt.Sprintf("%o %d %d", st.Mode&0o7777, st.Uid, st.Gid), err)
+		return formatResult(fmt.Sprintf("%o %d %d", st.Mode&0o7777, st.Uid, st.Gid), err)
 	case "may":
 		mode := uint32(strings.Count(arg(0), "r")*unix.R_OK | strings.Count(arg(0), "w")*unix.W_OK |
 			strings.Count(arg(0), "x")*unix.X_OK)
-		return answer("", unix.Access(path, mode))
+		return formatResult("", unix.Access(path, mode))
 	}
 
-	return doXattr(path, what, arg)
+	return runXattrStep(path, what, arg)
 }
 
-func doXattr(path, what string, arg func(int) string) string {
+func runXattrStep(path, what string, arg func(int) string) string {
 	value := make([]byte, 1<<17)
 	flags := map[string]int{"": 0, "new": unix.XATTR_CREATE, "old": unix.XATTR_REPLACE}
 	switch what {
 	case "setcap": // to bind low ports
-		return answer("",
+		return formatResult("",
 			unix.Setxattr(path, "security.capability", append([]byte{0, 0, 0, 2, 0, 4}, make([]byte, 14)...), 0))
 	case "set":
-		return answer("", unix.Setxattr(path, arg(0), []byte(arg(1)), flags[arg(2)]))
+		return formatResult("", unix.Setxattr(path, arg(0), []byte(arg(1)), flags[arg(2)]))
 	case "lset":
-		return answer("", unix.Lsetxattr(path, arg(0), []byte(arg(1)), flags[arg(2)]))
+		return formatResult("", unix.Lsetxattr(path, arg(0), []byte(arg(1)), flags[arg(2)]))
 	case "get":
 		n, err := unix.Getxattr(path, arg(0), value)
-		return answer(strconv.Quote(string(value[:max(n, 0)])), err)
+		return formatResult(strconv.Quote(string(value[:max(n, 0)])), err)
 	case "lget":
 		n, err := unix.Lgetxattr(path, arg(0), value)
-		return answer(strconv.Quote(string(value[:max(n, 0)])), err)
+		return formatResult(strconv.Quote(string(value[:max(n, 0)])), err)
 	case "list":
 		n, err := unix.Listxattr(path, value)
 		names := strings.FieldsFunc(string(value[:max(n, 0)]), func(r rune) bool { return r == 0 })
 		slices.Sort(names)
-		return answer(strings.Join(append(names, "."), " "), err)
+		return formatResult(strings.Join(append(names, "."), " "), err)
 	case "remove":
-		return answer("", unix.Removexattr(path, arg(0)))
+		return formatResult("", unix.Removexattr(path, arg(0)))
 	case "acl", "default":
 		name := map[string]string{"acl": "system.posix_acl_access", "default": "system.posix_acl_default"}[what]
 		if arg(0) == "none" {
-			return answer("", unix.Removexattr(path, name))
+			return formatResult("", unix.Removexattr(path, name))
 		}
 		if arg(0) != "" {
-			return answer("", unix.Setxattr(path, name, readACL(arg(0)).Append(nil), 0))
+			return formatResult("", unix.Setxattr(path, name, parseACL(arg(0)).Append(nil), 0))
 		}
 
 		n, err := unix.Getxattr(path, name, value)
 		if err != nil {
-			return answer("", err)
+			return formatResult("", err)
 		}
 		list, err := acl.Parse(value[:n])
-		return answer(textOf(list), err)
+		return formatResult(formatACL(list), err)
 	}
 
 	return "no such step"
 }
 
-var tags = map[string][2]acl.Tag{
+var aclTags = map[string][2]acl.Tag{
 	"u": {acl.UserObj, acl.User}, "g": {acl.GroupObj, acl.Group}, "m": {acl.Mask, acl.Mask},
 	"o": {acl.Other, acl.Other},
 }
 
-// readACL reads a list such as u::rwx,u:5:r--,g::---,m::rwx,o::---.
-func readACL(text string) (a acl.ACL) {
+// parseACL reads a list such as u::rwx,u:5:r--,g::---,m::rwx,o::---.
+func parseACL(text string) (a acl.ACL) {
 	for part := range strings.SplitSeq(text, ",") {
 		f := strings.Split(part, ":")
-		e := acl.Entry{Tag: tags[f[0]][0], ID: acl.NoID}
+		e := acl.Entry{Tag: aclTags[f[0]][0], ID: acl.NoID}
 		if f[1] != "" {
-			e.Tag = tags[f[0]][1]
-			e.ID = uint32(number(f[1]))
+			e.Tag = aclTags[f[0]][1]
+			e.ID = uint32(parseInt(f[1]))
 		}
 		for i, c := range f[2] {
 			if c != '-' {
@@ -290,10 +291,10 @@ func readACL(text string) (a acl.ACL) {
 	return a
 }
 
-func textOf(a acl.ACL) string {
+func formatACL(a acl.ACL) string {
 	var parts []string
 	for _, e := range a {
-		for letter, t := range tags {
+		for letter, t := range aclTags {
 			if e.Tag != t[0] && e.Tag != t[1] {
 				continue
 			}
@@ -313,23 +314,23 @@ func textOf(a acl.ACL) string {
 	return strings.Join(parts, ",")
 }
 
-// both runs a script on a mount. To check the script itself, it also runs it on the file system of the temporary
-// directory, if that supports extended attributes and ACLs.
-func (s script) both(t *testing.T) {
+// runOnMountAndHost runs a script on a mount. To check the script itself, it also runs it on the file system of the
+// temporary directory, if that supports extended attributes and ACLs.
+func (s script) runOnMountAndHost(t *testing.T) {
 	t.Helper()
 	testenv.Need(t, testenv.OtherUsers, testenv.Mounts) // as needs unshare, which Docker allows only with mounts
 	t.Run("mount", func(t *testing.T) {
-		srv, _ := mounted(t, Options{AllowOther: true})
-		reachable(t, srv.Point())
-		s.play(t, srv.Point())
+		srv, _ := mountDrive(t, Options{AllowOther: true})
+		makeReachable(t, srv.Point())
+		s.run(t, srv.Point())
 	})
 
 	// The same holds for users on a machine whose root has no rights. Here root keeps them, to prepare the files.
 	t.Run("squash", func(t *testing.T) {
 		var on atomic.Bool
-		srv, _ := mounted(t, Options{AllowOther: true, Squash: on.Load})
-		reachable(t, srv.Point())
-		s.playWith(t, srv.Point(), func(who string) { on.Store(who != "root") })
+		srv, _ := mountDrive(t, Options{AllowOther: true, Squash: on.Load})
+		makeReachable(t, srv.Point())
+		s.runWithHook(t, srv.Point(), func(who string) { on.Store(who != "root") })
 	})
 
 	t.Run("judge", func(t *testing.T) {
@@ -337,17 +338,17 @@ func (s script) both(t *testing.T) {
 		if err := os.Mkdir(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		reachable(t, dir)
+		makeReachable(t, dir)
 		if err := unix.Setxattr(dir, "system.posix_acl_access",
-			readACL("u::rwx,g::r-x,o::r-x").Append(nil), 0); err != nil {
+			parseACL("u::rwx,g::r-x,o::r-x").Append(nil), 0); err != nil {
 			t.Skipf("%s has no ACLs: %v", dir, err)
 		}
-		s.play(t, dir)
+		s.run(t, dir)
 	})
 }
 
-// reachable lets every user through to path, which lies in a temporary directory of this test.
-func reachable(t *testing.T, path string) {
+// makeReachable lets every user through to path, which lies in a temporary directory of this test.
+func makeReachable(t *testing.T, path string) {
 	t.Helper()
 	for dir := filepath.Dir(path); len(dir) > len(os.TempDir()); dir = filepath.Dir(dir) {
 		if err := os.Chmod(dir, 0o755); err != nil {

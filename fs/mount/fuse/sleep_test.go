@@ -24,14 +24,14 @@ import (
 	"dfs/net/fault"
 )
 
-// awayBlocks makes reads wait until back is closed.
-type awayBlocks struct {
+// stalledBlockPool makes reads wait until back is closed.
+type stalledBlockPool struct {
 	vfs.BlockPool
-	back chan struct{}
+	resume chan struct{}
 }
 
-func (b awayBlocks) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
-	if !clock.Await(ctx, b.back) {
+func (b stalledBlockPool) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
+	if !clock.Await(ctx, b.resume) {
 		return fault.WrapKind("read", fault.KindOfContext(ctx), ctx.Err())
 	}
 	return b.BlockPool.Read(ctx, s, l, p)
@@ -48,7 +48,7 @@ func TestEndWaitsSparesPageFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks := awayBlocks{fstest.NewBlocks(), make(chan struct{})}
+	blocks := stalledBlockPool{fstest.NewBlocks(), make(chan struct{})}
 	fs := fstest.NewFS(m.Machine(), m, blocks, coherencetest.SingleMount{Store: m}, vfs.Options{Session: m.Session()})
 	s, err := Mount(context.Background(), t.TempDir(), fs, Options{})
 	if err != nil {
@@ -58,7 +58,7 @@ func TestEndWaitsSparesPageFaults(t *testing.T) {
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() { _ = s.Run(t.Context()) })
-	back := sync.OnceFunc(func() { close(blocks.back) })
+	back := sync.OnceFunc(func() { close(blocks.resume) })
 	defer back()
 
 	start := func(name, use string) chan error {
@@ -73,7 +73,7 @@ os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED)
 
 		before := s.raw.waitingRequests.all()
 		go func() { ended <- cmd.Run() }()
-		until(t, "the read", func() bool {
+		waitUntil(t, "the read", func() bool {
 			return slices.ContainsFunc(s.raw.waitingRequests.all(), func(c *requestCtx) bool {
 				return c.opcode == opRead && !slices.Contains(before, c)
 			})
@@ -83,7 +83,7 @@ os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED)
 
 	mapped := start("mapped", "assert mmap.mmap(f, 0)[0] == 120")
 	read := start("read", "try: os.pread(f, 1, 0); sys.exit(1)\nexcept OSError as e: assert e.errno == 5")
-	until(t, "the end of the read", func() bool { s.EndWaits(time.Now()); return len(read) > 0 })
+	waitUntil(t, "the end of the read", func() bool { s.EndWaits(time.Now()); return len(read) > 0 })
 	back()
 	if read, mapped := <-read, <-mapped; read != nil || mapped != nil {
 		t.Errorf("read: %v; mapped: %v", read, mapped)

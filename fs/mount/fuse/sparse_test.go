@@ -20,7 +20,7 @@ import (
 // TestHoles runs the contract of holes through the kernel.
 func TestHoles(t *testing.T) {
 	fstest.RunSparse(t, 512, false, func(t *testing.T) fstest.Tree {
-		s, _ := mounted(t, Options{})
+		s, _ := mountDrive(t, Options{})
 		return fstest.Dir(s.Point())
 	})
 }
@@ -28,7 +28,7 @@ func TestHoles(t *testing.T) {
 // TestCopies runs the contract of copies through the kernel.
 func TestCopies(t *testing.T) {
 	fstest.RunCopies(t, func(t *testing.T) fstest.Tree {
-		s, _ := mounted(t, Options{})
+		s, _ := mountDrive(t, Options{})
 		return fstest.Dir(s.Point())
 	})
 }
@@ -40,7 +40,7 @@ func TestCpReadsAndWritesNoBlocks(t *testing.T) {
 		t.Skip("needs cp, of coreutils 9 or newer")
 	}
 
-	s, d := mounted(t, Options{})
+	s, d := mountDrive(t, Options{})
 	size := testenv.ByTier[int64](32<<20, 256<<20, 256<<20)
 	f, err := os.Create(filepath.Join(s.Point(), "a"))
 	if err != nil {
@@ -83,19 +83,19 @@ func TestCpReadsAndWritesNoBlocks(t *testing.T) {
 	}
 }
 
-// refusal is a call and its expected error.
-type refusal struct {
+// errnoCase is a call and its expected error.
+type errnoCase struct {
 	name string
 	call func(dir string) error
 	want unix.Errno
 	ext4 unix.Errno // 0 if ext4 returns the same; it supports more calls and has higher limits
 }
 
-// okay is the error number of a successful call.
-const okay = unix.Errno(1 << 16)
+// noErrno is the error number of a successful call.
+const noErrno = unix.Errno(1 << 16)
 
-// onFile opens a file of 10,000 bytes in dir and calls fn with its descriptor.
-func onFile(dir, name string, flags int, fn func(fd int) error) error {
+// withOpenFile opens a file of 10,000 bytes in dir and calls fn with its descriptor.
+func withOpenFile(dir, name string, flags int, fn func(fd int) error) error {
 	path := filepath.Join(dir, name)
 	if err := os.WriteFile(path, make([]byte, 10000), 0o644); err != nil {
 		return err
@@ -108,15 +108,15 @@ func onFile(dir, name string, flags int, fn func(fd int) error) error {
 	return fn(fd)
 }
 
-func fallocate(flags int, mode uint32, off, n int64) func(string) error {
+func fallocateCall(flags int, mode uint32, off, n int64) func(string) error {
 	return func(dir string) error {
-		return onFile(dir, "f", flags, func(fd int) error { return unix.Fallocate(fd, mode, off, n) })
+		return withOpenFile(dir, "f", flags, func(fd int) error { return unix.Fallocate(fd, mode, off, n) })
 	}
 }
 
-func copyRange(flags int, off, at int64, n, how int) func(string) error {
+func copyRangeCall(flags int, off, at int64, n, how int) func(string) error {
 	return func(dir string) error {
-		return onFile(dir, "f", flags, func(fd int) error {
+		return withOpenFile(dir, "f", flags, func(fd int) error {
 			_, err := unix.CopyFileRange(fd, &off, fd, &at, n, how)
 			return err
 		})
@@ -124,39 +124,39 @@ func copyRange(flags int, off, at int64, n, how int) func(string) error {
 }
 
 const (
-	keepSize = unix.FALLOC_FL_KEEP_SIZE
-	punch    = unix.FALLOC_FL_PUNCH_HOLE
-	zero     = unix.FALLOC_FL_ZERO_RANGE
+	keepSize  = unix.FALLOC_FL_KEEP_SIZE
+	punchHole = unix.FALLOC_FL_PUNCH_HOLE
+	zeroRange = unix.FALLOC_FL_ZERO_RANGE
 )
 
-var refusals = []refusal{
-	{"allocate nothing", fallocate(unix.O_RDWR, 0, 0, 0), unix.EINVAL, 0},
-	{"allocate less than nothing", fallocate(unix.O_RDWR, 0, 0, -1), unix.EINVAL, 0},
-	{"allocate before the start", fallocate(unix.O_RDWR, 0, -1, 10), unix.EINVAL, 0},
-	{"allocate beyond all offsets", fallocate(unix.O_RDWR, 0, 1<<62, 1<<62), unix.EFBIG, 0},
-	{"allocate beyond the largest file", fallocate(unix.O_RDWR, 0, 1<<60, 4096), unix.EFBIG, 0},
-	{"punch beyond the largest file", fallocate(unix.O_RDWR, punch|keepSize, 1<<60, 4096), unix.EFBIG, 0},
-	{"allocate read-only", fallocate(unix.O_RDONLY, 0, 0, 10), unix.EBADF, 0},
-	{"punch read-only", fallocate(unix.O_RDONLY, punch|keepSize, 0, 10), unix.EBADF, 0},
-	{"punch and grow", fallocate(unix.O_RDWR, punch, 0, 10), unix.EOPNOTSUPP, 0},
-	{"punch and zero", fallocate(unix.O_RDWR, punch|zero|keepSize, 0, 10), unix.EOPNOTSUPP, 0},
-	{"an unknown mode", fallocate(unix.O_RDWR, 0x8000, 0, 10), unix.EOPNOTSUPP, 0},
-	{"collapse", fallocate(unix.O_RDWR, unix.FALLOC_FL_COLLAPSE_RANGE, 0, 4096), unix.EOPNOTSUPP, okay},
-	{"insert", fallocate(unix.O_RDWR, unix.FALLOC_FL_INSERT_RANGE, 4096, 4096), unix.EOPNOTSUPP, okay},
+var errnoCases = []errnoCase{
+	{"allocate nothing", fallocateCall(unix.O_RDWR, 0, 0, 0), unix.EINVAL, 0},
+	{"allocate less than nothing", fallocateCall(unix.O_RDWR, 0, 0, -1), unix.EINVAL, 0},
+	{"allocate before the start", fallocateCall(unix.O_RDWR, 0, -1, 10), unix.EINVAL, 0},
+	{"allocate beyond all offsets", fallocateCall(unix.O_RDWR, 0, 1<<62, 1<<62), unix.EFBIG, 0},
+	{"allocate beyond the largest file", fallocateCall(unix.O_RDWR, 0, 1<<60, 4096), unix.EFBIG, 0},
+	{"punch beyond the largest file", fallocateCall(unix.O_RDWR, punchHole|keepSize, 1<<60, 4096), unix.EFBIG, 0},
+	{"allocate read-only", fallocateCall(unix.O_RDONLY, 0, 0, 10), unix.EBADF, 0},
+	{"punch read-only", fallocateCall(unix.O_RDONLY, punchHole|keepSize, 0, 10), unix.EBADF, 0},
+	{"punch and grow", fallocateCall(unix.O_RDWR, punchHole, 0, 10), unix.EOPNOTSUPP, 0},
+	{"punch and zero", fallocateCall(unix.O_RDWR, punchHole|zeroRange|keepSize, 0, 10), unix.EOPNOTSUPP, 0},
+	{"an unknown mode", fallocateCall(unix.O_RDWR, 0x8000, 0, 10), unix.EOPNOTSUPP, 0},
+	{"collapse", fallocateCall(unix.O_RDWR, unix.FALLOC_FL_COLLAPSE_RANGE, 0, 4096), unix.EOPNOTSUPP, noErrno},
+	{"insert", fallocateCall(unix.O_RDWR, unix.FALLOC_FL_INSERT_RANGE, 4096, 4096), unix.EOPNOTSUPP, noErrno},
 	{
-		"collapse less than a block", fallocate(unix.O_RDWR, unix.FALLOC_FL_COLLAPSE_RANGE, 1, 100), unix.EOPNOTSUPP,
-		unix.EINVAL,
+		"collapse less than a block", fallocateCall(unix.O_RDWR, unix.FALLOC_FL_COLLAPSE_RANGE, 1, 100),
+		unix.EOPNOTSUPP, unix.EINVAL,
 	},
-	{"append and punch", fallocate(unix.O_WRONLY|unix.O_APPEND, punch|keepSize, 0, 4096), okay, 0},
-	{"append and allocate", fallocate(unix.O_WRONLY|unix.O_APPEND, 0, 0, 20000), okay, 0},
-	{"copy with flags", copyRange(unix.O_RDWR, 0, 5000, 100, 1), unix.EINVAL, 0},
-	{"copy onto itself", copyRange(unix.O_RDWR, 0, 50, 100, 0), unix.EINVAL, 0},
-	{"copy read-only", copyRange(unix.O_RDONLY, 0, 5000, 100, 0), unix.EBADF, 0},
-	{"copy write-only", copyRange(unix.O_WRONLY, 0, 5000, 100, 0), unix.EBADF, 0},
-	{"copy to an appending file", copyRange(unix.O_RDWR|unix.O_APPEND, 0, 5000, 100, 0), unix.EBADF, 0},
-	{"copy beyond the largest file", copyRange(unix.O_RDWR, 0, 1<<60, 100, 0), unix.EFBIG, 0},
-	{"copy from beyond the end", copyRange(unix.O_RDWR, 10000, 20000, 100, 0), okay, 0},
-	{"copy within", copyRange(unix.O_RDWR, 0, 5000, 100, 0), okay, 0},
+	{"append and punch", fallocateCall(unix.O_WRONLY|unix.O_APPEND, punchHole|keepSize, 0, 4096), noErrno, 0},
+	{"append and allocate", fallocateCall(unix.O_WRONLY|unix.O_APPEND, 0, 0, 20000), noErrno, 0},
+	{"copy with flags", copyRangeCall(unix.O_RDWR, 0, 5000, 100, 1), unix.EINVAL, 0},
+	{"copy onto itself", copyRangeCall(unix.O_RDWR, 0, 50, 100, 0), unix.EINVAL, 0},
+	{"copy read-only", copyRangeCall(unix.O_RDONLY, 0, 5000, 100, 0), unix.EBADF, 0},
+	{"copy write-only", copyRangeCall(unix.O_WRONLY, 0, 5000, 100, 0), unix.EBADF, 0},
+	{"copy to an appending file", copyRangeCall(unix.O_RDWR|unix.O_APPEND, 0, 5000, 100, 0), unix.EBADF, 0},
+	{"copy beyond the largest file", copyRangeCall(unix.O_RDWR, 0, 1<<60, 100, 0), unix.EFBIG, 0},
+	{"copy from beyond the end", copyRangeCall(unix.O_RDWR, 10000, 20000, 100, 0), noErrno, 0},
+	{"copy within", copyRangeCall(unix.O_RDWR, 0, 5000, 100, 0), noErrno, 0},
 	{"allocate a directory", func(dir string) error {
 		fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
 		if err != nil {
@@ -181,16 +181,16 @@ var refusals = []refusal{
 
 // TestRefusals checks the error numbers of calls with ranges, and compares them with those of ext4.
 func TestRefusals(t *testing.T) {
-	s, _ := mounted(t, Options{})
-	refuse(t, s.Point(), func(r refusal) unix.Errno { return r.want })
+	s, _ := mountDrive(t, Options{})
+	checkErrnoCases(t, s.Point(), func(r errnoCase) unix.Errno { return r.want })
 
-	judge := t.TempDir()
+	hostDir := t.TempDir()
 	var st unix.Statfs_t
-	if err := unix.Statfs(judge, &st); err != nil || st.Type != unix.EXT4_SUPER_MAGIC {
-		t.Logf("%s is not on ext4: no comparison", judge)
+	if err := unix.Statfs(hostDir, &st); err != nil || st.Type != unix.EXT4_SUPER_MAGIC {
+		t.Logf("%s is not on ext4: no comparison", hostDir)
 		return
 	}
-	refuse(t, judge, func(r refusal) unix.Errno {
+	checkErrnoCases(t, hostDir, func(r errnoCase) unix.Errno {
 		if r.ext4 != 0 {
 			return r.ext4
 		}
@@ -198,14 +198,14 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
-func refuse(t *testing.T, root string, want func(refusal) unix.Errno) {
-	for i, r := range refusals {
+func checkErrnoCases(t *testing.T, root string, want func(errnoCase) unix.Errno) {
+	for i, r := range errnoCases {
 		dir := filepath.Join(root, string(rune('a'+i)))
 		if err := os.Mkdir(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
 		err := r.call(dir)
-		got := okay
+		got := noErrno
 		if err != nil && !errors.As(err, &got) {
 			t.Errorf("%s: %v", r.name, err)
 		}
@@ -218,9 +218,9 @@ func refuse(t *testing.T, root string, want func(refusal) unix.Errno) {
 // A file loses its setuid bit when an unprivileged user punches, zeroes, allocates or copies to a range of it.
 func TestRangeCallsRemoveSetuid(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	s, d := mounted(t, Options{})
+	s, d := mountDrive(t, Options{})
 	const copies = 1 << 31
-	for i, mode := range []uint32{0, keepSize, punch | keepSize, zero, copies} {
+	for i, mode := range []uint32{0, keepSize, punchHole | keepSize, zeroRange, copies} {
 		name := string(rune('a' + i))
 		ino := writeFile(t, d.FS, name, "data")
 		path := filepath.Join(s.Point(), name)
@@ -233,7 +233,7 @@ func TestRangeCallsRemoveSetuid(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		asNobody(t, func() error {
+		runAsNobody(t, func() error {
 			if mode != copies {
 				return unix.Fallocate(fd, mode, 0, 2)
 			}
@@ -250,8 +250,8 @@ func TestRangeCallsRemoveSetuid(t *testing.T) {
 	}
 }
 
-// asNobody calls fn on a thread of another user. The thread ends with the call.
-func asNobody(t *testing.T, fn func() error) {
+// runAsNobody calls fn on a thread of another user. The thread ends with the call.
+func runAsNobody(t *testing.T, fn func() error) {
 	t.Helper()
 	done := make(chan error)
 	go func() {

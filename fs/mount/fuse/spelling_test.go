@@ -12,8 +12,8 @@ import (
 func TestSpellingForSamba(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	var squashed atomic.Bool
-	srv, _ := mounted(t, Options{AllowOther: true, Squash: squashed.Load})
-	reachable(t, srv.Point())
+	srv, _ := mountDrive(t, Options{AllowOther: true, Squash: squashed.Load})
+	makeReachable(t, srv.Point())
 	script(`
 		root umask 0
 		root mkdir d 711
@@ -29,7 +29,7 @@ func TestSpellingForSamba(t *testing.T) {
 		root get d/Été glusterfs.get_real_filename:a        -> ENOTDIR
 		root set d glusterfs.get_real_filename:a A          -> ENOTSUP
 		alice get d glusterfs.get_real_filename:éTÉ         -> EACCES
-	`).play(t, srv.Point())
+	`).run(t, srv.Point())
 	squashed.Store(true)
-	script(`root get d glusterfs.get_real_filename:éTÉ -> EACCES`).play(t, srv.Point())
+	script(`root get d glusterfs.get_real_filename:éTÉ -> EACCES`).run(t, srv.Point())
 }

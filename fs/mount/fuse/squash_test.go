@@ -15,8 +15,8 @@ import (
 func TestRootIsNobody(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	var on atomic.Bool
-	srv, _ := mounted(t, Options{AllowOther: true, Squash: on.Load})
-	reachable(t, srv.Point())
+	srv, _ := mountDrive(t, Options{AllowOther: true, Squash: on.Load})
+	makeReachable(t, srv.Point())
 
 	script(`
 		root umask 0
@@ -32,7 +32,7 @@ func TestRootIsNobody(t *testing.T) {
 		alice create tmp/hers 600
 		alice create tmp/open 644
 		alice set tmp/open user.a 1
-	`).play(t, srv.Point())
+	`).run(t, srv.Point())
 
 	on.Store(true)
 	script(`
@@ -76,10 +76,10 @@ func TestRootIsNobody(t *testing.T) {
 		root unlink open/dir/it
 		alice write home/f
 		alice unlink tmp/hers
-	`).play(t, srv.Point())
+	`).run(t, srv.Point())
 
-	device := users["root"].as(0, func() string {
-		return answer("", unix.Mknod(srv.Point()+"/open/null", unix.S_IFCHR|0o666, int(unix.Mkdev(1, 3))))
+	device := scriptUsers["root"].runAs(0, func() string {
+		return formatResult("", unix.Mknod(srv.Point()+"/open/null", unix.S_IFCHR|0o666, int(unix.Mkdev(1, 3))))
 	})
 	if device != "EPERM" {
 		t.Errorf("a device was made: %s", device)

@@ -12,9 +12,9 @@ import (
 	"dfs/net/testenv"
 )
 
-// asUser runs the test program $0 as nobody, who may open /dev/fuse. $1 is the type of the file system at
+// runAsUserScript runs the test program $0 as nobody, who may open /dev/fuse. $1 is the type of the file system at
 // /sys/fs/fuse/connections, and $2 selects the tests. It needs a mount namespace of its own.
-const asUser = `exec <"$0"
+const runAsUserScript = `exec <"$0"
 mount -t tmpfs none /tmp
 cd /tmp
 cat >test
@@ -41,7 +41,7 @@ func TestEndsAsUser(t *testing.T) {
 		"tmpfs": {"TestBusyUnmount", "TestListingsExpireAtTheEnd"}, // no connection can be aborted
 	} {
 		t.Run(control, func(t *testing.T) {
-			out, err := exec.Command("unshare", "--mount", "--propagation", "private", "sh", "-ec", asUser,
+			out, err := exec.Command("unshare", "--mount", "--propagation", "private", "sh", "-ec", runAsUserScript,
 				os.Args[0], control, "^("+strings.Join(tests, "|")+")$").CombinedOutput()
 			if err != nil || !strings.Contains(string(out), "--- PASS: TestBusyUnmount") ||
 				strings.Count(string(out), "\n--- ") != len(tests) {

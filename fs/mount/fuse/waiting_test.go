@@ -19,9 +19,9 @@ import (
 	"dfs/net/testenv"
 )
 
-// lockers holds a lock on a new file, and starts n calls that wait for it. Each gives the lock back at once. It returns
-// when the mount has all their requests.
-func lockers(t *testing.T, s *Server, n int) (holder int, ended chan error) {
+// startLockWaiters holds a lock on a new file, and starts n calls that wait for it. Each gives the lock back at once.
+// It returns when the mount has all their requests.
+func startLockWaiters(t *testing.T, s *Server, n int) (holder int, ended chan error) {
 	t.Helper()
 	open := func() int {
 		fd, err := unix.Open(filepath.Join(s.Point(), "locked"), unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC, 0o644)
@@ -51,20 +51,20 @@ func lockers(t *testing.T, s *Server, n int) (holder int, ended chan error) {
 			ended <- err
 		}()
 	}
-	awaitLockers(t, n)
+	awaitLockWaiters(t, n)
 	return holder, ended
 }
 
-// awaitLockers returns when the mount has n requests that wait for a lock.
-func awaitLockers(t *testing.T, n int) {
+// awaitLockWaiters returns when the mount has n requests that wait for a lock.
+func awaitLockWaiters(t *testing.T, n int) {
 	t.Helper()
-	until(t, "all requests to arrive", func() bool {
+	waitUntil(t, "all requests to arrive", func() bool {
 		stacks := make([]byte, 4<<20)
 		return bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte(".SetLkw(")) >= n
 	})
 }
 
-func until(t *testing.T, what string, done func() bool) {
+func waitUntil(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	for began := time.Now(); !done(); time.Sleep(time.Millisecond) {
 		if time.Since(began) > time.Minute {
@@ -79,8 +79,8 @@ func TestWaitingRequestsHoldUpNoOthers(t *testing.T) {
 	}
 
 	const n = 100
-	s, _ := mountedWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(hears{d}) })
-	holder, ended := lockers(t, s, n)
+	s, _ := mountDriveWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(changeForwarder{d}) })
+	holder, ended := startLockWaiters(t, s, n)
 
 	if err := os.WriteFile(filepath.Join(s.Point(), "other"), make([]byte, 3<<20), 0o644); err != nil {
 		t.Error(err)
@@ -101,8 +101,8 @@ func TestWaitingRequestInSerialMode(t *testing.T) {
 		return
 	}
 
-	s, _ := mountedWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(hears{d}) })
-	holder, _ := lockers(t, s, 0)
+	s, _ := mountDriveWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(changeForwarder{d}) })
+	holder, _ := startLockWaiters(t, s, 0)
 	waiter, err := unix.Open(filepath.Join(s.Point(), "locked"), unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -123,10 +123,10 @@ func TestWaitingRequestInSerialMode(t *testing.T) {
 		locked <- err
 	}()
 
-	awaitLockers(t, 1)
+	awaitLockWaiters(t, 1)
 	go func() { unlocked <- unix.Flock(holder, unix.LOCK_UN) }()
 	defer s.Unmount() // frees both calls if the test fails
-	until(t, "the lock", func() bool { return len(locked) > 0 })
+	waitUntil(t, "the lock", func() bool { return len(locked) > 0 })
 	if err := errors.Join(<-unlocked, <-locked); err != nil {
 		t.Error(err)
 	}
@@ -137,7 +137,7 @@ func TestMountEndsWhileALockIsAwaited(t *testing.T) {
 		return
 	}
 
-	needsAbort(t)
+	skipUnlessAbortable(t)
 	d := fstest.NewDrive(t, vfs.Options{})
 	s, err := Mount(context.Background(), t.TempDir(), d.FS, Options{})
 	if err != nil {
@@ -147,13 +147,13 @@ func TestMountEndsWhileALockIsAwaited(t *testing.T) {
 
 	served := make(chan error, 1)
 	go func() { served <- s.Run(context.Background()) }()
-	_, ended := lockers(t, s, 3)
+	_, ended := startLockWaiters(t, s, 3)
 
 	if err := s.Unmount(); err != nil {
 		t.Fatal(err)
 	}
 
-	until(t, "the end of Run", func() bool { return len(served) > 0 })
+	waitUntil(t, "the end of Run", func() bool { return len(served) > 0 })
 	if err := <-served; err != nil {
 		t.Error(err)
 	}

@@ -50,13 +50,13 @@ func TestXattrErrno(t *testing.T) {
 
 // TestXattrSizes checks the limits of names and values, and the errors for buffers that are too small.
 func TestXattrSizes(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	path := filepath.Join(s.Point(), "f")
 	if err := os.WriteFile(path, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 
-	no := func(what string, err, want error) {
+	expectErr := func(what string, err, want error) {
 		t.Helper()
 		if !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", what, err, want)
@@ -64,11 +64,11 @@ func TestXattrSizes(t *testing.T) {
 	}
 
 	big := bytes.Repeat([]byte("x"), meta.XattrValueMax)
-	no("a value of 64 KiB", unix.Setxattr(path, "user.big", big, 0), nil)
-	no("a larger value", unix.Setxattr(path, "user.bigger", append(big, 1), 0), unix.E2BIG)
-	no("a name of 255 bytes", unix.Setxattr(path, "user."+strings.Repeat("n", 250), nil, 0), nil)
-	no("a longer name", unix.Setxattr(path, "user."+strings.Repeat("n", 251), nil, 0), unix.ERANGE)
-	no("no name", unix.Setxattr(path, "", nil, 0), unix.ERANGE)
+	expectErr("a value of 64 KiB", unix.Setxattr(path, "user.big", big, 0), nil)
+	expectErr("a larger value", unix.Setxattr(path, "user.bigger", append(big, 1), 0), unix.E2BIG)
+	expectErr("a name of 255 bytes", unix.Setxattr(path, "user."+strings.Repeat("n", 250), nil, 0), nil)
+	expectErr("a longer name", unix.Setxattr(path, "user."+strings.Repeat("n", 251), nil, 0), unix.ERANGE)
+	expectErr("no name", unix.Setxattr(path, "", nil, 0), unix.ERANGE)
 
 	buf := make([]byte, meta.XattrValueMax)
 	if n, err := unix.Getxattr(path, "user.big", buf); n != len(big) || !bytes.Equal(buf, big) {
@@ -78,13 +78,13 @@ func TestXattrSizes(t *testing.T) {
 		t.Errorf("size of the value: %d, %v", n, err)
 	}
 	_, err := unix.Getxattr(path, "user.big", buf[:100])
-	no("a buffer too small", err, unix.ERANGE)
+	expectErr("a buffer too small", err, unix.ERANGE)
 
 	if n, err := unix.Listxattr(path, nil); n != 256+9 || err != nil {
 		t.Errorf("size of the list: %d, %v", n, err)
 	}
 	_, err = unix.Listxattr(path, buf[:10])
-	no("a list too small", err, unix.ERANGE)
+	expectErr("a list too small", err, unix.ERANGE)
 	if n, err := unix.Getxattr(path, "user."+strings.Repeat("n", 250), nil); n != 0 || err != nil {
 		t.Errorf("an empty value: %d, %v", n, err)
 	}
@@ -93,12 +93,12 @@ func TestXattrSizes(t *testing.T) {
 	for i := 0; full == nil; i++ {
 		full = unix.Setxattr(path, fmt.Sprintf("user.%d", i), big, 0)
 	}
-	no("more attributes than fit", full, unix.ENOSPC)
+	expectErr("more attributes than fit", full, unix.ENOSPC)
 }
 
 // A directory's layout is an attribute. It is read and set in the syntax of dfsctl, and not listed.
 func TestLayoutXattr(t *testing.T) {
-	s, d := mounted(t, Options{})
+	s, d := mountDrive(t, Options{})
 	dir := filepath.Join(s.Point(), "d")
 	if err := errors.Join(os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777), os.WriteFile(dir+"/f", nil, 0o644)); err != nil {
 		t.Fatal(err)
@@ -157,20 +157,20 @@ func TestLayoutXattr(t *testing.T) {
 	}
 
 	testenv.Need(t, testenv.OtherUsers)
-	reachable(t, s.Point())
-	script("alice set d user.dfs.layout copies=1 -> EPERM").play(t, s.Point())
+	makeReachable(t, s.Point())
+	script("alice set d user.dfs.layout copies=1 -> EPERM").run(t, s.Point())
 }
 
 // The kernel caches an ACL until a notify about the inode's attributes.
 func TestInvalidateACL(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	s, other := cached(t, Options{AllowOther: true})
-	reachable(t, s.Point())
+	s, other := mountCached(t, Options{AllowOther: true})
+	makeReachable(t, s.Point())
 	ino := writeFile(t, other, "f", "x")
 
 	set := func(text string) {
 		t.Helper()
-		op := meta.SetXattr{Name: meta.AccessACL, Value: readACL(text).Append(nil)}
+		op := meta.SetXattr{Name: meta.AccessACL, Value: parseACL(text).Append(nil)}
 		if err := other.Setxattr(context.Background(), vfs.Caller{}, ino, op); err != nil {
 			t.Fatal(err)
 		}
@@ -180,10 +180,10 @@ func TestInvalidateACL(t *testing.T) {
 	script(`
 		bob may f rw
 		carol may f r -> EACCES
-	`).play(t, s.Point())
+	`).run(t, s.Point())
 
 	set("u::rw-,u:1003:rw-,g::---,m::rw-,o::---") // the same mode: only the ACL differs
-	script("bob may f rw").play(t, s.Point())     // the kernel caches it
+	script("bob may f rw").run(t, s.Point())      // the kernel caches it
 
 	if err := s.InvalInode(ino, -1, 0); err != nil {
 		t.Fatal(err)
@@ -192,27 +192,27 @@ func TestInvalidateACL(t *testing.T) {
 		bob may f r -> EACCES
 		carol may f rw
 		root acl f  -> u::rw-,u:1003:rw-,g::---,m::rw-,o::---
-	`).play(t, s.Point())
+	`).run(t, s.Point())
 }
 
-// counts counts requests by name. It reads the log of a mount that logs every request.
-type counts struct {
+// requestCounter counts requests by name. It reads the log of a mount that logs every request.
+type requestCounter struct {
 	mu sync.Mutex
 	n  map[string]int
 }
 
-var received = regexp.MustCompile(`rx \d+: ([A-Z_]+) `)
+var requestLogPattern = regexp.MustCompile(`rx \d+: ([A-Z_]+) `)
 
-func (c *counts) Write(p []byte) (int, error) {
+func (c *requestCounter) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, m := range received.FindAllSubmatch(p, -1) {
+	for _, m := range requestLogPattern.FindAllSubmatch(p, -1) {
 		c.n[string(m[1])]++
 	}
 	return len(p), nil
 }
 
-func (c *counts) take() map[string]int {
+func (c *requestCounter) take() map[string]int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n := c.n
@@ -223,8 +223,8 @@ func (c *counts) take() map[string]int {
 // Extended attributes and ACLs cost no requests where there are none, except one for capabilities before the first
 // write to a file.
 func TestXattrRequests(t *testing.T) {
-	c := &counts{n: map[string]int{}}
-	s, _ := cached(t, Options{
+	c := &requestCounter{n: map[string]int{}}
+	s, _ := mountCached(t, Options{
 		Debug: true, Log: slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
 
@@ -274,7 +274,7 @@ func TestXattrRequests(t *testing.T) {
 // cp -a and rsync -aHAX copy all attributes. A program that is not installed is skipped.
 func TestCopyKeepsAttributes(t *testing.T) {
 	testenv.Need(t, testenv.Mounts)
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	from := filepath.Join(s.Point(), "from")
 	if err := os.Mkdir(from, 0o755); err != nil {
 		t.Fatal(err)
@@ -290,7 +290,7 @@ func TestCopyKeepsAttributes(t *testing.T) {
 		root mkdir from/d 750
 		root default from/d u::rwx,u:1002:rwx,g::r-x,m::rwx,o::---
 		root set from/d user.c 2
-	`).play(t, s.Point())
+	`).run(t, s.Point())
 
 	for _, how := range [][]string{{"cp", "-a"}, {"rsync", "-aHAX"}} {
 		t.Run(how[0], func(t *testing.T) {
@@ -310,7 +310,7 @@ func TestCopyKeepsAttributes(t *testing.T) {
 				root list to/f    -> security.capability system.posix_acl_access trusted.b user.a .
 				root default to/d -> u::rwx,u:1002:rwx,g::r-x,m::rwx,o::---
 				root list to/d    -> system.posix_acl_default user.c .
-			`, "to/", to+"/")).play(t, s.Point())
+			`, "to/", to+"/")).run(t, s.Point())
 		})
 	}
 }

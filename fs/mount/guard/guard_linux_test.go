@@ -14,13 +14,13 @@ import (
 	"dfs/fs/coherence"
 )
 
-// collecting makes the guard process collect garbage continuously.
-const collecting = "--collecting"
+// collectGarbageArg makes the guard process collect garbage continuously.
+const collectGarbageArg = "--collecting"
 
 // TestMain also runs the guard process.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "guard" {
-		if slices.Contains(os.Args, collecting) {
+		if slices.Contains(os.Args, collectGarbageArg) {
 			go func() { // ends with the process
 				for {
 					runtime.GC()
@@ -36,8 +36,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// fakeDevice replaces a FUSE device by a socket. The test reads the guard's writes from the other end.
-func fakeDevice(t *testing.T) (guards int, read func(within time.Duration) bool) {
+// newFakeDevice replaces a FUSE device by a socket. The test reads the guard's writes from the other end.
+func newFakeDevice(t *testing.T) (guards int, read func(within time.Duration) bool) {
 	t.Helper()
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -71,7 +71,7 @@ func fakeDevice(t *testing.T) (guards int, read func(within time.Duration) bool)
 	}
 }
 
-func now(t *testing.T) time.Duration {
+func bootTimeNow(t *testing.T) time.Duration {
 	t.Helper()
 	now, err := boottime()
 	if err != nil {
@@ -80,8 +80,8 @@ func now(t *testing.T) time.Duration {
 	return now
 }
 
-// start starts a guard and runs it until stop is called. stop returns after Run has.
-func start(t *testing.T, m GuardedMount, args ...string) (g *Guard, stop func()) {
+// startGuard starts a guard and runs it until stop is called. stop returns after Run has.
+func startGuard(t *testing.T, m GuardedMount, args ...string) (g *Guard, stop func()) {
 	t.Helper()
 	m.Point = t.TempDir() // an empty path would match every overlay of this machine
 	g, err := New(m, slog.New(slog.DiscardHandler), append([]string{os.Args[0], "guard"}, args...)...)
@@ -107,33 +107,33 @@ func start(t *testing.T, m GuardedMount, args ...string) (g *Guard, stop func())
 }
 
 func TestGuardExpiresNamesBeforeTheLeaseEnds(t *testing.T) {
-	fd, expired := fakeDevice(t)
+	fd, expired := newFakeDevice(t)
 	defer unix.Close(fd)
-	g, _ := start(t, GuardedMount{Device: fd, Names: true})
+	g, _ := startGuard(t, GuardedMount{Device: fd, Names: true})
 	if expired(2 * coherence.GuardMargin) {
 		t.Fatal("names were expired without a lease")
 	}
 
-	end := now(t) + 3*coherence.GuardMargin
+	end := bootTimeNow(t) + 3*coherence.GuardMargin
 	g.Watch(end)
 	if !expired(time.Minute) {
 		t.Fatal("names were not expired")
 	}
-	if at := now(t); at < end-coherence.GuardMargin {
+	if at := bootTimeNow(t); at < end-coherence.GuardMargin {
 		t.Fatalf("names were expired %v before the end of the lease", end-at)
 	}
 	if !expired(time.Minute) {
 		t.Fatal("names were expired only once")
 	}
 
-	g.Watch(now(t) + time.Hour)
+	g.Watch(bootTimeNow(t) + time.Hour)
 	for expired(4 * coherence.DeliverySlack) { // replies in flight
 	}
 }
 
 func TestGuardEndsWithTheDaemon(t *testing.T) {
-	fd, expired := fakeDevice(t)
-	g, stop := start(t, GuardedMount{Device: fd, Names: true})
+	fd, expired := newFakeDevice(t)
+	g, stop := startGuard(t, GuardedMount{Device: fd, Names: true})
 	if !g.Working() {
 		t.Fatal("the guard does not work")
 	}
@@ -150,11 +150,11 @@ func TestGuardEndsWithTheDaemon(t *testing.T) {
 	if began := time.Now(); expired(time.Minute) || time.Since(began) > 30*time.Second {
 		t.Fatal("the guard process still has the device open")
 	}
-	g.Watch(now(t)) // late, but harmless
+	g.Watch(bootTimeNow(t)) // late, but harmless
 }
 
 func TestBeginRefusesAProgramThatIsNoGuard(t *testing.T) {
-	fd, _ := fakeDevice(t)
+	fd, _ := newFakeDevice(t)
 	defer unix.Close(fd)
 	for _, program := range []string{"/bin/false", "/nowhere/guard"} {
 		g, err := New(GuardedMount{Device: fd, Names: true}, slog.New(slog.DiscardHandler), program)
@@ -173,9 +173,9 @@ func TestBeginRefusesAProgramThatIsNoGuard(t *testing.T) {
 // The garbage collector must not close the guard's descriptors. poll(2) would then report an error for the socket to
 // the daemon, which must not be taken for the end of the daemon.
 func TestGuardSurvivesGarbageCollections(t *testing.T) {
-	fd, expired := fakeDevice(t)
+	fd, expired := newFakeDevice(t)
 	defer unix.Close(fd)
-	g, _ := start(t, GuardedMount{Device: fd, Names: true}, collecting)
+	g, _ := startGuard(t, GuardedMount{Device: fd, Names: true}, collectGarbageArg)
 	first := g.pid.Load()
 	if expired(time.Second) {
 		t.Error("names were expired without a lease")
@@ -184,7 +184,7 @@ func TestGuardSurvivesGarbageCollections(t *testing.T) {
 		t.Fatal("the guard ended by itself")
 	}
 
-	g.Watch(now(t))
+	g.Watch(bootTimeNow(t))
 	if !expired(time.Minute) {
 		t.Error("names were not expired")
 	}
@@ -192,11 +192,11 @@ func TestGuardSurvivesGarbageCollections(t *testing.T) {
 
 // A killed guard is replaced. The new one knows the lease without another call of Watch.
 func TestKilledGuardIsReplaced(t *testing.T) {
-	fd, expired := fakeDevice(t)
+	fd, expired := newFakeDevice(t)
 	defer unix.Close(fd)
-	g, _ := start(t, GuardedMount{Device: fd, Names: true})
+	g, _ := startGuard(t, GuardedMount{Device: fd, Names: true})
 	first := g.pid.Load()
-	end := now(t) + 2*time.Second
+	end := bootTimeNow(t) + 2*time.Second
 	g.Watch(end)
 
 	if err := unix.Kill(int(first), unix.SIGKILL); err != nil {
@@ -211,7 +211,7 @@ func TestKilledGuardIsReplaced(t *testing.T) {
 	if !expired(time.Minute) {
 		t.Error("the new guard does not expire names")
 	}
-	if at := now(t); at < end-coherence.GuardMargin {
+	if at := bootTimeNow(t); at < end-coherence.GuardMargin {
 		t.Errorf("names were expired %v before the end of the lease", end-at)
 	}
 }

@@ -15,34 +15,34 @@ import (
 	"dfs/net/clock"
 )
 
-// strict is a connection that refuses to expire names after its end, as Linux 7 does. It records the guard's calls.
-type strict struct {
-	did   []string
+// strictConn is a connection that refuses to expire names after its end, as Linux 7 does. It records the guard's calls.
+type strictConn struct {
+	calls []string
 	ended bool
 }
 
-func (s *strict) ExpireNames() error {
+func (s *strictConn) ExpireNames() error {
 	if s.ended {
 		return mount.ErrEnded
 	}
-	s.did = append(s.did, "expire")
+	s.calls = append(s.calls, "expire")
 	return nil
 }
 
-func (*strict) ExpireLongNames() {}
+func (*strictConn) ExpireLongNames() {}
 
-func (*strict) HasNestedMounts(time.Duration) bool { return false }
+func (*strictConn) HasNestedMounts(time.Duration) bool { return false }
 
-func (s *strict) Abort() error {
+func (s *strictConn) Abort() error {
 	if !s.ended {
-		s.did = append(s.did, "abort")
+		s.calls = append(s.calls, "abort")
 	}
 	s.ended = true
 	return nil
 }
 
-// life returns the two ends of a socket between a daemon and its guard.
-func life(t *testing.T) (daemons, guards int) {
+// newLifeSocket returns the two ends of a socket between a daemon and its guard.
+func newLifeSocket(t *testing.T) (daemons, guards int) {
 	t.Helper()
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -65,37 +65,37 @@ func TestNamesOfADyingDaemonExpireBeforeTheAbort(t *testing.T) {
 		}
 	}
 
-	daemon, guard := life(t)
+	daemon, guard := newLifeSocket(t)
 	defer unix.Close(daemon)
-	var k strict
+	var k strictConn
 	if err := watchLease(new(atomic.Int64), guardedDaemon{cmd.Process.Pid, GuardedMount{Names: true}}, guard,
 		&k); err != nil {
 		t.Error(err)
 	}
-	if !slices.Equal(k.did, []string{"expire", "abort"}) {
-		t.Errorf("calls %q", k.did)
+	if !slices.Equal(k.calls, []string{"expire", "abort"}) {
+		t.Errorf("calls %q", k.calls)
 	}
 }
 
 // The kernel ends the connection when the guard closes the device, so the names are expired before that.
 func TestNamesExpireWhenTheDaemonHasEnded(t *testing.T) {
-	daemon, guard := life(t)
+	daemon, guard := newLifeSocket(t)
 	unix.Close(daemon)
-	var k strict
+	var k strictConn
 	if err := watchLease(new(atomic.Int64), guardedDaemon{os.Getpid(), GuardedMount{Names: true}}, guard,
 		&k); err != nil {
 		t.Error(err)
 	}
-	if !slices.Equal(k.did, []string{"expire"}) {
-		t.Errorf("calls %q", k.did)
+	if !slices.Equal(k.calls, []string{"expire"}) {
+		t.Errorf("calls %q", k.calls)
 	}
 }
 
 // On a clean stop the connection ends before the guard. Then there is nothing to expire, and that is no error.
 func TestGuardEndsWithTheConnection(t *testing.T) {
-	daemon, guard := life(t)
+	daemon, guard := newLifeSocket(t)
 	defer unix.Close(daemon)
-	k := strict{ended: true}
+	k := strictConn{ended: true}
 	var lease atomic.Int64
 	now, err := boottime()
 	if err != nil {
@@ -110,7 +110,7 @@ func TestGuardEndsWithTheConnection(t *testing.T) {
 
 // A guard without a lease sleeps for longer than a lease lasts, so the daemon must wake it for the next one.
 func TestALeaseAfterAPauseWakesTheGuard(t *testing.T) {
-	daemon, guard := life(t)
+	daemon, guard := newLifeSocket(t)
 	g := &Guard{leaseEnd: new(atomic.Int64)}
 	g.lifeSocket.Store(os.NewFile(uintptr(daemon), "life"))
 	defer g.lifeSocket.Load().Close()
@@ -137,7 +137,7 @@ func TestGuardExpiresTheListingsOfOpenDirectories(t *testing.T) {
 	kernel := os.NewFile(uintptr(pair[1]), "kernel")
 	defer kernel.Close()
 
-	g, stop := start(t, GuardedMount{Device: pair[0], Names: true})
+	g, stop := startGuard(t, GuardedMount{Device: pair[0], Names: true})
 	const open = mount.ListedDirsMax - 1
 	closed := g.CachedDirs().Add(open + mount.ListedDirsMax)
 	g.CachedDirs().Add(open)

@@ -28,85 +28,85 @@ func TestArgumentsOnWindows(t *testing.T) {
 	}
 }
 
-func (f forest) chmod(path string, mode uint32) {
+func (f pathFixture) chmod(path string, mode uint32) {
 	f.t.Helper()
-	f.ok("chmod", f.setAttr(path, noHandle, meta.SetAttr{Mask: meta.SetMode, Mode: mode}))
+	f.must("chmod", f.setAttr(path, noHandle, meta.SetAttr{Mask: meta.SetMode, Mode: mode}))
 }
 
-func (f forest) attrs(path string) *meta.Inode {
+func (f pathFixture) attrs(path string) *meta.Inode {
 	f.t.Helper()
 	st, err := f.stat(path, noHandle)
-	f.ok("stat "+path, err)
+	f.must("stat "+path, err)
 	return &st
 }
 
 func TestNewFilesInSharedDirectories(t *testing.T) {
-	f := newForest(t, true)
+	f := newPathFixture(t, true)
 	for dir, want := range map[uint32]uint32{0o755: 0o644, 0o770: 0o664, 0o777: 0o666, 0o1777: 0o644} {
 		f.chmod("/", dir)
-		f.write("/f", "")
+		f.writeFile("/f", "")
 		if got := f.attrs("/f").Mode; got != want {
 			t.Errorf("in a directory with mode %o: %o, want %o", dir, got, want)
 		}
-		f.ok("unlink", f.unlink("/f"))
+		f.must("unlink", f.unlink("/f"))
 	}
 }
 
 func TestProtectedFilesAreReadOnly(t *testing.T) {
-	f := newForest(t, true)
-	f.write("/f", "")
+	f := newPathFixture(t, true)
+	f.writeFile("/f", "")
 	f.chmod("/f", 0o444)
-	f.ok("hide", f.setFlags("/f", f.shownFlags(f.attrs("/f"))|meta.Hidden))
+	f.must("hide", f.setFlags("/f", f.shownFlags(f.attrs("/f"))|meta.Hidden))
 	if st := f.attrs("/f"); f.shownFlags(st) != meta.ReadOnly|meta.Hidden || st.Flags != meta.Hidden ||
 		st.Mode != 0o444 {
 		t.Errorf("hidden: %+v", st)
 	}
 
-	f.ok("clear", f.setFlags("/f", 0))
+	f.must("clear", f.setFlags("/f", 0))
 	if st := f.attrs("/f"); f.shownFlags(st) != 0 || st.Mode != 0o644 {
 		t.Errorf("cleared: %+v", st)
 	}
 }
 
 func TestOnlyAdminsHaveTheRightsOfRoot(t *testing.T) {
-	f := newForest(t, true)
-	other := forest{newPathFS(f.ctx, f.fs, false), t}
-	other.write("/secret", "x") // mode 600
-	other.ok("mkdir", other.mkdir(vfs.Caller{}, "/root", 0o700))
-	other.ok("mkdir", other.mkdir(vfs.Caller{}, "/tmp", 0o1777))
-	other.ok("mkdir", other.mkdir(vfs.Caller{UID: 1000, GID: 100}, "/home", 0o700))
-	f.write("/root/f", "x")
-	f.write("/public", "x")
-	f.write("/tmp/root's", "x")
+	f := newPathFixture(t, true)
+	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
+	other.writeFile("/secret", "x") // mode 600
+	other.must("mkdir", other.mkdir(vfs.Caller{}, "/root", 0o700))
+	other.must("mkdir", other.mkdir(vfs.Caller{}, "/tmp", 0o1777))
+	other.must("mkdir", other.mkdir(vfs.Caller{UID: 1000, GID: 100}, "/home", 0o700))
+	f.writeFile("/root/f", "x")
+	f.writeFile("/public", "x")
+	f.writeFile("/tmp/root's", "x")
 
 	f.squash = func() bool { return true }
 	for path, m := range map[string]vfs.OpenMode{
 		"/secret": {Read: true}, "/root/f": {Read: true}, "/public": {Write: true},
 	} {
 		_, _, err := f.open(path, m)
-		f.want("open "+path, err, fault.Permission)
+		f.requireKind("open "+path, err, fault.Permission)
 	}
 	_, err := f.opendir("/root")
-	f.want("opendir", err, fault.Permission)
-	f.want("delete", f.checkDeletable("/public"), fault.Permission)
-	f.want("delete in a sticky directory", f.checkDeletable("/tmp/root's"), fault.Permission)
+	f.requireKind("opendir", err, fault.Permission)
+	f.requireKind("delete", f.checkDeletable("/public"), fault.Permission)
+	f.requireKind("delete in a sticky directory", f.checkDeletable("/tmp/root's"), fault.Permission)
 
-	f.read("/public")
-	f.write("/home/f", "x")
-	f.ok("delete", f.checkDeletable("/home/f"))
-	f.write("/tmp/f", "x")
+	f.readFile("/public")
+	f.writeFile("/home/f", "x")
+	f.must("delete", f.checkDeletable("/home/f"))
+	f.writeFile("/tmp/f", "x")
 	if st := f.attrs("/tmp/f"); st.UID != nobody || st.GID != nobody {
 		t.Errorf("a new file belongs to %d:%d", st.UID, st.GID)
 	}
 }
 
 func TestDirectoriesAreInCapitals(t *testing.T) {
-	f := newForest(t, true)
-	other := forest{newPathFS(f.ctx, f.fs, false), t}
+	f := newPathFixture(t, true)
+	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
 	for _, dir := range []string{"/Über", "/Über/Sub", "/twin", "/TWIN"} {
-		other.ok("mkdir", other.mkdir(vfs.Caller{}, dir, 0o755))
+		other.must("mkdir", other.mkdir(vfs.Caller{}, dir, 0o755))
 	}
-	other.write("/Über/Sub/File", "")
+	other.writeFile("/Über/Sub/File", "")
 
 	for _, c := range []struct {
 		path string
@@ -122,23 +122,23 @@ func TestDirectoriesAreInCapitals(t *testing.T) {
 	}
 
 	_, err := f.normalizePath("/über/none", true)
-	f.want("a missing name", err, fault.NotExist)
+	f.requireKind("a missing name", err, fault.NotExist)
 	if got := strings.Map(upper, "aß😀"); got != "Aß😀" {
 		t.Errorf("capitals: %q", got)
 	}
 }
 
 func TestLongPathsAreNotCutOff(t *testing.T) {
-	f := newForest(t, true)
+	f := newPathFixture(t, true)
 	path := ""
 	for len(path) < pathBytes {
 		path += "/" + strings.Repeat("文", 85)
-		f.ok("mkdir", f.mkdir(vfs.Caller{}, path, 0))
+		f.must("mkdir", f.mkdir(vfs.Caller{}, path, 0))
 	}
 
 	_, err := f.normalizePath(path, true)
-	f.want("the spelling", err, fault.NameTooLong)
-	f.ok("symlink", f.symlink(vfs.Caller{}, "."+path, "/link"))
+	f.requireKind("the spelling", err, fault.NameTooLong)
+	f.must("symlink", f.symlink(vfs.Caller{}, "."+path, "/link"))
 	_, err = f.readlink("/link")
-	f.want("the target", err, fault.NameTooLong)
+	f.requireKind("the target", err, fault.NameTooLong)
 }

@@ -9,8 +9,8 @@ import (
 	"dfs/net/fault"
 )
 
-// kinds returns all kinds of failures.
-func kinds() (all []fault.Kind) {
+// allFaultKinds returns all kinds of failures.
+func allFaultKinds() (all []fault.Kind) {
 	for k := fault.Kind(0); !strings.HasPrefix(k.String(), "fault kind"); k++ {
 		all = append(all, k)
 	}
@@ -18,18 +18,18 @@ func kinds() (all []fault.Kind) {
 }
 
 func TestEveryKindHasANumber(t *testing.T) {
-	for _, k := range kinds() {
+	for _, k := range allFaultKinds() {
 		if _, ok := errnos[k]; !ok {
 			t.Errorf("%v has no number", k)
 		}
 	}
-	if n := len(kinds()); n != len(errnos) {
+	if n := len(allFaultKinds()); n != len(errnos) {
 		t.Errorf("%d kinds, %d numbers", n, len(errnos))
 	}
 }
 
-// ucrt is errno.h of Microsoft's C library.
-var ucrt = map[string]int{
+// ucrtErrnos is errno.h of Microsoft's C library.
+var ucrtErrnos = map[string]int{
 	"EPERM": 1, "ENOENT": 2, "EINTR": 4, "EIO": 5, "EACCES": 13, "EBUSY": 16, "EEXIST": 17, "EXDEV": 18, "ENOTDIR": 20,
 	"EISDIR": 21, "EINVAL": 22, "EFBIG": 27, "ENOSPC": 28, "EROFS": 30, "EMLINK": 31, "EDEADLK": 36, "ENAMETOOLONG": 38,
 	"ENOLCK": 39, "ENOSYS": 40,
@@ -51,8 +51,8 @@ func TestNumbersOnWindows(t *testing.T) {
 		fault.NotLeader: "EIO", fault.Ended: "EIO", fault.Locked: "ENOLCK", fault.Deadlock: "EDEADLK",
 		fault.TooManyLocks: "ENOLCK",
 	} {
-		if got := errnoOf(k, true); got != ucrt[name] {
-			t.Errorf("%v: %d, want %s, %d", k, got, name, ucrt[name])
+		if got := errnoOf(k, true); got != ucrtErrnos[name] {
+			t.Errorf("%v: %d, want %s, %d", k, got, name, ucrtErrnos[name])
 		}
 	}
 }

@@ -37,9 +37,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// touch makes another process open a file of the mount, so that the kernel learns that polling is not supported; see
-// the tests of fs/mount/fuse.
-func touch(t *testing.T, point string, fs *vfs.FS) {
+// disableKernelPoll makes another process open a file of the mount, so that the kernel learns that polling is not
+// supported; see the tests of fs/mount/fuse.
+func disableKernelPoll(t *testing.T, point string, fs *vfs.FS) {
 	t.Helper()
 	ctx := context.Background()
 	_, o, err := fs.Create(ctx, vfs.Caller{}, meta.Root, ".touch", 0o644, vfs.OpenMode{Write: true}, nil)
@@ -58,8 +58,8 @@ func touch(t *testing.T, point string, fs *vfs.FS) {
 	}
 }
 
-// mounted mounts a new drive through libfuse for the length of a test.
-func mounted(t *testing.T, opts Options) (*Server, *fstest.Drive) {
+// mountDrive mounts a new drive through libfuse for the length of a test.
+func mountDrive(t *testing.T, opts Options) (*Server, *fstest.Drive) {
 	t.Helper()
 	mounttest.NeedFUSE(t)
 	point := filepath.Join(t.TempDir(), "drive")
@@ -89,23 +89,23 @@ func mounted(t *testing.T, opts Options) (*Server, *fstest.Drive) {
 		}
 	})
 
-	touch(t, point, d.FS)
+	disableKernelPoll(t, point, d.FS)
 	return s, d
 }
 
 // TestLibfuseContract runs the contract through libfuse and the kernel.
 func TestLibfuseContract(t *testing.T) {
 	fstest.Run(t, func(t *testing.T) fstest.Tree {
-		s, _ := mounted(t, Options{})
+		s, _ := mountDrive(t, Options{})
 		return fstest.Dir(s.Point())
 	})
 }
 
 // TestLibfuseConformance runs the conformance cases through libfuse and the kernel.
 func TestLibfuseConformance(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	fstest.RunDir(t, "libfuse", s.Point(), func(name string) string {
-		for _, e := range exceptions {
+		for _, e := range conformanceExceptions {
 			if strings.Contains(name, e.part) {
 				return e.why
 			}
@@ -114,9 +114,9 @@ func TestLibfuseConformance(t *testing.T) {
 	})
 }
 
-// exceptions are cases that fail because of libfuse's path interface or of cgofuse. The key is a part of the case's
-// name.
-var exceptions = []struct{ part, why string }{
+// conformanceExceptions are cases that fail because of libfuse's path interface or of cgofuse. The key is a part of the
+// case's name.
+var conformanceExceptions = []struct{ part, why string }{
 	{"mkdir in a removed directory", "a removed directory has no path"},
 	{"rmdir of a working directory", "a removed directory has no path"},
 	{"rmdir of an open directory", "a removed directory has no path"},
@@ -137,34 +137,34 @@ var exceptions = []struct{ part, why string }{
 
 // TestLibfuseWindows mounts the drive with the rules of Windows. The kernel asks for names as programs spell them.
 func TestLibfuseWindows(t *testing.T) {
-	s, _ := mounted(t, Options{Windows: true})
+	s, _ := mountDrive(t, Options{Windows: true})
 	at := func(p string) string { return filepath.Join(s.Point(), p) }
-	ok := func(err error) {
+	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	ok(os.Mkdir(at("Dir"), 0o755))
-	ok(os.WriteFile(at("DIR/File\uf03aname"), []byte("text"), 0o644))
+	must(os.Mkdir(at("Dir"), 0o755))
+	must(os.WriteFile(at("DIR/File\uf03aname"), []byte("text"), 0o644))
 	got, err := os.ReadFile(at("dir/FILE:NAME"))
-	ok(err)
+	must(err)
 	if string(got) != "text" {
 		t.Fatalf("read %q", got)
 	}
 
 	ls, err := os.ReadDir(at("dIR"))
-	ok(err)
+	must(err)
 	if len(ls) != 1 || ls[0].Name() != "File\uf03aname" {
 		t.Fatalf("listed %v", ls)
 	}
 
-	ok(os.Rename(at("dir/file:name"), at("DIR/Other")))
-	ok(os.Remove(at("dir/OTHER")))
-	ok(os.Remove(at("DIR")))
+	must(os.Rename(at("dir/file:name"), at("DIR/Other")))
+	must(os.Remove(at("dir/OTHER")))
+	must(os.Remove(at("DIR")))
 	ls, err = os.ReadDir(s.Point())
-	ok(err)
+	must(err)
 	if len(ls) != 0 {
 		t.Fatalf("left: %v", ls)
 	}
@@ -198,7 +198,7 @@ func TestLibfuseDeleteOnClose(t *testing.T) {
 	var cut error
 	d := fstest.NewDrive(t, vfs.Options{CutOff: func() error { return cut }})
 	h := &cgofuseHost{pathFS: newPathFS(context.Background(), d.FS, true)}
-	forest{h.pathFS, t}.write("/File", "text")
+	pathFixture{h.pathFS, t}.writeFile("/File", "text")
 	no, fh := h.Open("/file", fuse.O_RDONLY)
 	if no != 0 {
 		t.Fatal(no)
@@ -229,7 +229,7 @@ func TestLibfuseDeleteOnClose(t *testing.T) {
 
 // What programs ask is counted in the same way as on Linux.
 func TestLibfuseFigures(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	f := filepath.Join(s.Point(), "f")
 	if err := os.WriteFile(f, []byte("hello"), 0o644); err != nil {
 		t.Fatal(err)
@@ -255,7 +255,7 @@ func TestLibfuseFigures(t *testing.T) {
 }
 
 func TestLibfuseXattrs(t *testing.T) {
-	s, _ := mounted(t, Options{})
+	s, _ := mountDrive(t, Options{})
 	f := filepath.Join(s.Point(), "f")
 	if err := os.WriteFile(f, nil, 0o644); err != nil {
 		t.Fatal(err)

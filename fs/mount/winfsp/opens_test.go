@@ -13,34 +13,34 @@ import (
 )
 
 func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
-	f := newForest(t, true)
-	other := forest{newPathFS(f.ctx, f.fs, false), t}
-	f.write("/a", "open")
+	f := newPathFixture(t, true)
+	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
+	f.writeFile("/a", "open")
 	fh, _, err := f.open("/a", vfs.OpenMode{Read: true})
-	f.ok("open", err)
+	f.must("open", err)
 
-	f.ok("rename", f.rename(vfs.Caller{}, "/a", "/b", meta.RenameNoReplace))
-	other.write("/a", "new")
-	f.ok("hide", f.setFlags("/a", meta.Hidden))
+	f.must("rename", f.rename(vfs.Caller{}, "/a", "/b", meta.RenameNoReplace))
+	other.writeFile("/a", "new")
+	f.must("hide", f.setFlags("/a", meta.Hidden))
 	if other.attrs("/a").Flags != 0 || other.attrs("/b").Flags != meta.Hidden {
 		t.Error("the wrong file was hidden")
 	}
 
-	f.ok("rename again", f.rename(vfs.Caller{}, "/a", "/c", meta.RenameNoReplace))
-	f.ok("rename to the same name", f.rename(vfs.Caller{}, "/a", "/c", meta.RenameNoReplace))
-	f.ok("unlink", f.unlink("/a"))
-	if got := f.names("/"); !slices.Equal(got, []string{"a"}) {
+	f.must("rename again", f.rename(vfs.Caller{}, "/a", "/c", meta.RenameNoReplace))
+	f.must("rename to the same name", f.rename(vfs.Caller{}, "/a", "/c", meta.RenameNoReplace))
+	f.must("unlink", f.unlink("/a"))
+	if got := f.listNames("/"); !slices.Equal(got, []string{"a"}) {
 		t.Fatalf("listed %q", got)
 	}
 
-	other.write("/c", "new, too")
-	f.want("unlink of a replaced file", f.unlink("/a"), fault.Stale)
-	f.want("rename of a replaced file", f.rename(vfs.Caller{}, "/a", "/d", 0), fault.Stale)
+	other.writeFile("/c", "new, too")
+	f.requireKind("unlink of a replaced file", f.unlink("/a"), fault.Stale)
+	f.requireKind("rename of a replaced file", f.rename(vfs.Caller{}, "/a", "/d", 0), fault.Stale)
 
 	second, _, err := f.open("/a", vfs.OpenMode{Read: true})
-	f.ok("open", err)
-	f.ok("unlink of the file that has the name", f.unlink("/a"))
-	f.want("two files were opened under the path", f.setFlags("/a", 0), fault.Stale)
+	f.must("open", err)
+	f.must("unlink of the file that has the name", f.unlink("/a"))
+	f.requireKind("two files were opened under the path", f.setFlags("/a", 0), fault.Stale)
 
 	f.release(fh)
 	f.release(second)
@@ -50,14 +50,14 @@ func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
 }
 
 func TestPathsOfWatchedDirectoriesAreKept(t *testing.T) {
-	f := newForest(t, true)
-	other := forest{newPathFS(f.ctx, f.fs, false), t}
-	other.ok("mkdir", other.mkdir(vfs.Caller{}, "/Dir", 0o755))
-	other.write("/Dir/File", "")
+	f := newPathFixture(t, true)
+	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
+	other.must("mkdir", other.mkdir(vfs.Caller{}, "/Dir", 0o755))
+	other.writeFile("/Dir/File", "")
 	fh, err := f.opendir("/dir")
-	f.ok("opendir", err)
+	f.must("opendir", err)
 	defer f.release(fh)
-	f.names("/dir")
+	f.listNames("/dir")
 	if got, _ := f.paths.path(other.attrs("/Dir/File").Ino); got != "/Dir/File" {
 		t.Errorf("a listed file is at %q", got)
 	}
@@ -71,8 +71,8 @@ func TestPathsOfWatchedDirectoriesAreKept(t *testing.T) {
 }
 
 func TestChangesOfKnownPathsAreQueued(t *testing.T) {
-	f := newForest(t, true)
-	f.write("/f", "")
+	f := newPathFixture(t, true)
+	f.writeFile("/f", "")
 	ino := f.attrs("/f").Ino
 	n := newChangeNotifier(f.pathFS, nil)
 	n.enqueueChange(&meta.Change{Attrs: []meta.Ino{1 << 40, ino},
@@ -113,34 +113,34 @@ func TestFlagsFromTheDriversRequest(t *testing.T) {
 // A program renames a document, puts a new one in its place, and deletes the old one through its handle. Meanwhile a
 // virus scanner has opened the new one.
 func TestDeletionThroughARenamedHandleKeepsTheNewFile(t *testing.T) {
-	f := newForest(t, true)
-	other := forest{newPathFS(f.ctx, f.fs, false), t}
-	f.write("/doc", "old")
+	f := newPathFixture(t, true)
+	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
+	f.writeFile("/doc", "old")
 	_, _, err := f.open("/doc", vfs.OpenMode{Read: true})
-	f.ok("open", err)
-	f.ok("rename", f.rename(vfs.Caller{}, "/doc", "/backup", 0))
-	f.write("/doc", "new")
+	f.must("open", err)
+	f.must("rename", f.rename(vfs.Caller{}, "/doc", "/backup", 0))
+	f.writeFile("/doc", "new")
 	_, _, err = f.open("/doc", vfs.OpenMode{Read: true})
-	f.ok("open", err)
+	f.must("open", err)
 
 	f.driverPath = func() string { return "/backup" }
-	f.ok("unlink", f.unlink("/doc"))
-	if got := f.names("/"); !slices.Equal(got, []string{"doc"}) {
+	f.must("unlink", f.unlink("/doc"))
+	if got := f.listNames("/"); !slices.Equal(got, []string{"doc"}) {
 		t.Fatalf("listed %q", got)
 	}
-	other.write("/backup", "another")
-	f.want("unlink of a replaced file", f.unlink("/doc"), fault.Stale)
+	other.writeFile("/backup", "another")
+	f.requireKind("unlink of a replaced file", f.unlink("/doc"), fault.Stale)
 }
 
 func TestMappedPagesAreWrittenThroughAReadersHandle(t *testing.T) {
-	f := newForest(t, true)
-	f.write("/f", "old")
+	f := newPathFixture(t, true)
+	f.writeFile("/f", "old")
 	fh, _, err := f.open("/f", vfs.OpenMode{Read: true})
-	f.ok("open", err)
+	f.must("open", err)
 	defer f.release(fh)
 	_, err = f.writeAt(fh, 0, []byte("new"), true)
-	f.ok("write", err)
-	if got := f.read("/f"); got != "new" {
+	f.must("write", err)
+	if got := f.readFile("/f"); got != "new" {
 		t.Errorf("read %q", got)
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// mountedForLinux mounts a new drive as a Linux peer does.
-func mountedForLinux(t *testing.T) (string, *fstest.Drive) {
+// mountLinuxDrive mounts a new drive as a Linux peer does.
+func mountLinuxDrive(t *testing.T) (string, *fstest.Drive) {
 	point := t.TempDir()
 	d := fstest.NewDrive(t, vfs.Options{})
 	s, err := fuse.Mount(context.Background(), point, d.FS, fuse.Options{AllowOther: true})
@@ -40,8 +40,8 @@ func mountedForLinux(t *testing.T) (string, *fstest.Drive) {
 	return point, d
 }
 
-// inThread runs do in a thread that works in dir, as Ann or as root. The thread ends with it.
-func inThread(dir string, asAnn bool, do func()) error {
+// runInThread runs do in a thread that works in dir, as Ann or as root. The thread ends with it.
+func runInThread(dir string, asAnn bool, do func()) error {
 	prepare := func() error {
 		if err := unix.Unshare(unix.CLONE_FS); err != nil {
 			return err
@@ -51,7 +51,7 @@ func inThread(dir string, asAnn bool, do func()) error {
 			return err
 		}
 
-		groups := annsMount.Groups
+		groups := annIdentity.Groups
 		_, _, no := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0)
 		for _, call := range []uintptr{unix.SYS_SETRESGID, unix.SYS_SETRESUID} {
 			if no == 0 {
@@ -69,7 +69,7 @@ func inThread(dir string, asAnn bool, do func()) error {
 		runtime.LockOSThread()
 		if unix.Gettid() == unix.Getpid() { // the main thread never ends
 			defer runtime.UnlockOSThread()
-			ended <- inThread(dir, asAnn, do)
+			ended <- runInThread(dir, asAnn, do)
 			return
 		}
 		err := prepare()
@@ -82,8 +82,8 @@ func inThread(dir string, asAnn bool, do func()) error {
 	return <-ended
 }
 
-// tryEverything makes each kind of call in a directory of answersOf.
-func tryEverything(dir string, note func(call string, answer any)) {
+// tryAllCalls makes each kind of call in a directory of collectPermissionResults.
+func tryAllCalls(dir string, note func(call string, answer any)) {
 	open := func(path string, flags int) error {
 		fd, err := unix.Open(path, flags, 0o666)
 		if err != nil {
@@ -113,16 +113,19 @@ func tryEverything(dir string, note func(call string, answer any)) {
 	note("rmdir", unix.Rmdir(dir+"/empty"))
 }
 
-// answersOf fills a drive with directories and files of many rights. It returns the answers of its mount, and the
-// rights of all files afterwards.
-func answersOf(t *testing.T, point string, d *fstest.Drive, asAnn bool) (answers []string) {
+// collectPermissionResults fills a drive with directories and files of many rights. It returns the answers of its
+// mount, and the rights of all files afterwards.
+func collectPermissionResults(t *testing.T, point string, d *fstest.Drive, asAnn bool) (answers []string) {
 	rights := []acl.FilePerms{
-		owned(bob, bob, 0o777), owned(bob, bob, 0o1777), owned(ann, ann, 0o1700), owned(ann, family, 0o577),
-		owned(bob, bob, 0o700), owned(0, 0, 0o755), owned(bob, bob, 0o733), owned(bob, bob, 0o766),
-		owned(bob, family, 0o2770), owned(bob, family, 0o707), owned(bob, guests, 0o771),
-		naming(owned(bob, bob, 0o770), acl.User, ann, 7), naming(owned(bob, bob, 0o750), acl.User, ann, 7),
-		naming(owned(bob, bob, 0o777), acl.User, ann, 0), naming(owned(bob, bob, 0o705), acl.User, ann, 7),
-		naming(owned(bob, bob, 0o770), acl.Group, family, 7), naming(owned(bob, family, 0o770), acl.Group, guests, 7),
+		ownedBy(bob, bob, 0o777), ownedBy(bob, bob, 0o1777), ownedBy(ann, ann, 0o1700), ownedBy(ann, family, 0o577),
+		ownedBy(bob, bob, 0o700), ownedBy(0, 0, 0o755), ownedBy(bob, bob, 0o733), ownedBy(bob, bob, 0o766),
+		ownedBy(bob, family, 0o2770), ownedBy(bob, family, 0o707), ownedBy(bob, guests, 0o771),
+		withNamedACLEntry(ownedBy(bob, bob, 0o770), acl.User, ann, 7),
+		withNamedACLEntry(ownedBy(bob, bob, 0o750), acl.User, ann, 7),
+		withNamedACLEntry(ownedBy(bob, bob, 0o777), acl.User, ann, 0),
+		withNamedACLEntry(ownedBy(bob, bob, 0o705), acl.User, ann, 7),
+		withNamedACLEntry(ownedBy(bob, bob, 0o770), acl.Group, family, 7),
+		withNamedACLEntry(ownedBy(bob, family, 0o770), acl.Group, guests, 7),
 	}
 
 	var pairs [][2]acl.FilePerms // a directory, and its entries
@@ -131,28 +134,28 @@ func answersOf(t *testing.T, point string, d *fstest.Drive, asAnn bool) (answers
 			[2]acl.FilePerms{rights[1], r})
 	}
 
-	f := forest{newPathFS(context.Background(), d.FS, false), t}
-	f.plant("/own", meta.Dir, owned(ann, ann, 0o700))
+	f := pathFixture{newPathFS(context.Background(), d.FS, false), t}
+	f.createRemotely("/own", meta.Dir, ownedBy(ann, ann, 0o700))
 	for i, pair := range pairs {
 		dir := fmt.Sprint("/", i)
-		f.plant(dir, meta.Dir, pair[0])
-		f.plant("/own"+dir, meta.File, owned(ann, ann, 0o600))
+		f.createRemotely(dir, meta.Dir, pair[0])
+		f.createRemotely("/own"+dir, meta.File, ownedBy(ann, ann, 0o600))
 		for _, name := range []string{"/file", "/a", "/b", "/c"} {
-			f.plant(dir+name, meta.File, pair[1])
+			f.createRemotely(dir+name, meta.File, pair[1])
 		}
-		f.plant(dir+"/sub", meta.Dir, pair[1])
-		f.plant(dir+"/empty", meta.Dir, pair[1])
+		f.createRemotely(dir+"/sub", meta.Dir, pair[1])
+		f.createRemotely(dir+"/empty", meta.Dir, pair[1])
 		if list := pair[0].List; list != nil {
-			f.setList(dir, meta.DefaultACL, list)
+			f.setACL(dir, meta.DefaultACL, list)
 		}
 
 		note := func(call string, answer any) {
 			answers = append(answers, fmt.Sprintf("%s %o in %o: %s: %v", dir, pair[1].Mode, pair[0].Mode, call, answer))
 		}
-		f.ok("become the user", inThread(point, asAnn, func() { tryEverything(dir[1:], note) }))
+		f.must("become the user", runInThread(point, asAnn, func() { tryAllCalls(dir[1:], note) }))
 
 		left := map[string]acl.FilePerms{}
-		for _, name := range f.names(dir) {
+		for _, name := range f.listNames(dir) {
 			left[name] = f.rights(dir + "/" + name)
 		}
 		note("afterwards", left)
@@ -163,10 +166,10 @@ func answersOf(t *testing.T, point string, d *fstest.Drive, asAnn bool) (answers
 // Root uses the adapter, so the kernel refuses nothing there.
 func TestLibfusePersonGetsTheAnswersOfLinux(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	s, d := mounted(t, Options{Windows: true, Person: annsMount})
-	got := answersOf(t, s.Point(), d, false)
-	point, d := mountedForLinux(t)
-	for i, want := range answersOf(t, point, d, true) {
+	s, d := mountDrive(t, Options{Windows: true, Person: annIdentity})
+	got := collectPermissionResults(t, s.Point(), d, false)
+	point, d := mountLinuxDrive(t)
+	for i, want := range collectPermissionResults(t, point, d, true) {
 		if got[i] != want {
 			t.Errorf("the answers differ:\nadapter %s\nLinux   %s", got[i], want)
 		}

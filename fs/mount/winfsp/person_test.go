@@ -12,44 +12,46 @@ import (
 
 const ann, bob, family, guests = 1000, 1001, 2000, 2001
 
-var annsMount = &mount.WindowsUserIdentity{UID: ann, Groups: []uint32{ann, family}}
+var annIdentity = &mount.WindowsUserIdentity{UID: ann, Groups: []uint32{ann, family}}
 
-// linux returns a tree of the same drive that checks nothing.
-func (f forest) linux() forest { return forest{newPathFS(f.ctx, f.fs, false), f.t} }
+// linuxView returns a tree of the same drive that checks nothing.
+func (f pathFixture) linuxView() pathFixture { return pathFixture{newPathFS(f.ctx, f.fs, false), f.t} }
 
-// plant creates a file or a directory as another machine would.
-func (f forest) plant(path string, typ meta.InodeType, r acl.FilePerms) {
+// createRemotely creates a file or a directory as another machine would.
+func (f pathFixture) createRemotely(path string, typ meta.InodeType, r acl.FilePerms) {
 	f.t.Helper()
-	f = f.linux()
+	f = f.linuxView()
 	if typ == meta.Dir {
-		f.ok("mkdir", f.mkdir(vfs.Caller{}, path, 0))
+		f.must("mkdir", f.mkdir(vfs.Caller{}, path, 0))
 	} else {
-		f.write(path, "old")
+		f.writeFile(path, "old")
 	}
-	f.ok("chown", f.setAttr(path, noHandle,
+	f.must("chown", f.setAttr(path, noHandle,
 		meta.SetAttr{Mask: meta.SetUID | meta.SetGID | meta.SetMode, UID: r.UID, GID: r.GID, Mode: r.Mode}))
 	if r.List != nil {
-		f.setList(path, meta.AccessACL, r.List)
+		f.setACL(path, meta.AccessACL, r.List)
 	}
 }
 
-func (f forest) setList(path, name string, list acl.ACL) {
+func (f pathFixture) setACL(path, name string, list acl.ACL) {
 	f.t.Helper()
-	f.ok("set the ACL",
+	f.must("set the ACL",
 		f.fs.Setxattr(f.ctx, vfs.Caller{}, f.attrs(path).Ino, meta.SetXattr{Name: name, Value: list.Append(nil)}))
 }
 
-func (f forest) rights(path string) acl.FilePerms {
+func (f pathFixture) rights(path string) acl.FilePerms {
 	f.t.Helper()
-	st, list, err := f.fs.Access(f.ctx, f.linux().attrs(path).Ino)
-	f.ok("rights of "+path, err)
+	st, list, err := f.fs.Access(f.ctx, f.linuxView().attrs(path).Ino)
+	f.must("rights of "+path, err)
 	return acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}
 }
 
-func owned(uid, gid, mode uint32) acl.FilePerms { return acl.FilePerms{UID: uid, GID: gid, Mode: mode} }
+func ownedBy(uid, gid, mode uint32) acl.FilePerms {
+	return acl.FilePerms{UID: uid, GID: gid, Mode: mode}
+}
 
-// naming returns r with an ACL that names one user or group, and gives the owning group nothing.
-func naming(r acl.FilePerms, tag acl.Tag, id uint32, perm uint16) acl.FilePerms {
+// withNamedACLEntry returns r with an ACL that names one user or group, and gives the owning group nothing.
+func withNamedACLEntry(r acl.FilePerms, tag acl.Tag, id uint32, perm uint16) acl.FilePerms {
 	r.List = acl.ACL{
 		{Tag: acl.UserObj, ID: acl.NoID}, {Tag: tag, ID: id, Perm: perm}, {Tag: acl.GroupObj, ID: acl.NoID},
 		{Tag: acl.Mask, ID: acl.NoID}, {Tag: acl.Other, ID: acl.NoID},
@@ -61,52 +63,52 @@ func naming(r acl.FilePerms, tag acl.Tag, id uint32, perm uint16) acl.FilePerms 
 }
 
 func TestPersonOpensForAttributesOnly(t *testing.T) {
-	f := newForest(t, true)
-	f.plant("/f", meta.File, owned(bob, bob, 0o600))
-	f.plant("/d", meta.Dir, owned(bob, bob, 0o711))
-	f.person = annsMount
+	f := newPathFixture(t, true)
+	f.createRemotely("/f", meta.File, ownedBy(bob, bob, 0o600))
+	f.createRemotely("/d", meta.Dir, ownedBy(bob, bob, 0o711))
+	f.person = annIdentity
 	for _, access := range []uint32{readData, execute, anyAccess} {
 		f.driverReads = driverRequest{kind: openRequest, access: access}.readsContents
 		_, _, err := f.open("/f", vfs.OpenMode{Read: true})
-		f.want("open for the contents", err, fault.Permission)
+		f.requireKind("open for the contents", err, fault.Permission)
 	}
 
 	f.driverReads = driverRequest{kind: openRequest}.readsContents
 	fh, _, err := f.open("/f", vfs.OpenMode{Read: true})
-	f.ok("open", err)
+	f.must("open", err)
 	defer f.release(fh)
 	_, err = f.readAt(fh, 0, make([]byte, 1))
-	f.want("read", err, fault.Permission)
-	f.want("overwrite", f.truncate("/f", fh, 0, true), fault.Permission)
+	f.requireKind("read", err, fault.Permission)
+	f.requireKind("overwrite", f.truncate("/f", fh, 0, true), fault.Permission)
 
 	f.driverReads = driverRequest{kind: openRequest, access: execute}.readsContents
 	dir, err := f.opendir("/d")
-	f.ok("pass through", err)
+	f.must("pass through", err)
 	defer f.release(dir)
-	f.want("list", f.list("/d", dir, 0, func(string, *meta.Inode, int64) bool { return true }), fault.Permission)
+	f.requireKind("list", f.list("/d", dir, 0, func(string, *meta.Inode, int64) bool { return true }), fault.Permission)
 }
 
 func TestPersonInCallsThatLinuxLacks(t *testing.T) {
-	f := newForest(t, true)
+	f := newPathFixture(t, true)
 	f.chmod("/", 0o1777)
-	f.plant("/shared", meta.File, owned(bob, family, 0o664))
-	f.plant("/public", meta.File, owned(bob, bob, 0o644))
-	f.plant("/protected", meta.File, owned(bob, bob, 0o444))
-	f.person = annsMount
+	f.createRemotely("/shared", meta.File, ownedBy(bob, family, 0o664))
+	f.createRemotely("/public", meta.File, ownedBy(bob, bob, 0o644))
+	f.createRemotely("/protected", meta.File, ownedBy(bob, bob, 0o444))
+	f.person = annIdentity
 
-	f.ok("flags of a writable file", f.setFlags("/shared", meta.Archive))
-	f.want("flags of another file", f.setFlags("/public", meta.Hidden), fault.Permission)
-	f.want("clear read-only", f.setFlags("/protected", 0), fault.Refused)
-	f.want("ask to delete", f.checkDeletable("/shared"), fault.Refused)
+	f.must("flags of a writable file", f.setFlags("/shared", meta.Archive))
+	f.requireKind("flags of another file", f.setFlags("/public", meta.Hidden), fault.Permission)
+	f.requireKind("clear read-only", f.setFlags("/protected", 0), fault.Refused)
+	f.requireKind("ask to delete", f.checkDeletable("/shared"), fault.Refused)
 	_, _, err := f.create(vfs.Caller{}, "/PUBLIC", 0, vfs.OpenMode{Write: true, Trunc: true})
-	f.want("create over a file", err, fault.Permission)
+	f.requireKind("create over a file", err, fault.Permission)
 
 	fh, _, err := f.create(vfs.Caller{}, "/own", 0, vfs.OpenMode{Write: true})
-	f.ok("create", err)
+	f.must("create", err)
 	defer f.release(fh)
-	f.ok("ask to delete", f.checkDeletable("/own"))
-	f.ok("rename", f.rename(vfs.Caller{}, "/own", "/moved", 0))
-	f.ok("delete under the old path", f.unlink("/own"))
+	f.must("ask to delete", f.checkDeletable("/own"))
+	f.must("rename", f.rename(vfs.Caller{}, "/own", "/moved", 0))
+	f.must("delete under the old path", f.unlink("/own"))
 }
 
 func TestPersonClearsAttributesToDelete(t *testing.T) {
@@ -119,25 +121,25 @@ func TestPersonClearsAttributesToDelete(t *testing.T) {
 		"no attributes": {0o644, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newForest(t, true)
-			f.plant("/d", meta.Dir, owned(bob, family, 0o775))
-			f.plant("/d/f", meta.File, owned(bob, family, c.mode))
-			f.ok("Bob's attributes", f.linux().setFlags("/d/f", c.flags))
-			f.person = annsMount
+			f := newPathFixture(t, true)
+			f.createRemotely("/d", meta.Dir, ownedBy(bob, family, 0o775))
+			f.createRemotely("/d/f", meta.File, ownedBy(bob, family, c.mode))
+			f.must("Bob's attributes", f.linuxView().setFlags("/d/f", c.flags))
+			f.person = annIdentity
 
 			before := f.shownFlags(f.attrs("/d/f"))
 			for _, want := range []meta.WindowsFlags{0, before, 0} {
-				f.ok("set attributes", f.setFlags("/d/f", want))
+				f.must("set attributes", f.setFlags("/d/f", want))
 				if st := f.attrs("/d/f"); f.shownFlags(st) != want || st.Flags != c.flags || st.Mode != c.mode {
 					t.Errorf("shown with %v, want %v; on the drive: %+v", f.shownFlags(st), want, st)
 				}
 			}
 
-			f.want("add an attribute", f.setFlags("/d/f", before|meta.System), fault.Permission)
+			f.requireKind("add an attribute", f.setFlags("/d/f", before|meta.System), fault.Permission)
 			_, _, err := f.open("/d/f", vfs.OpenMode{Write: true})
-			f.want("write", err, fault.Permission)
+			f.requireKind("write", err, fault.Permission)
 
-			f.linux().chmod("/d/f", c.mode&^mayRead)
+			f.linuxView().chmod("/d/f", c.mode&^mayRead)
 			if got := f.shownFlags(f.attrs("/d/f")); got != before {
 				t.Errorf("after Bob's change: %v, want %v", got, before)
 			}
@@ -146,24 +148,24 @@ func TestPersonClearsAttributesToDelete(t *testing.T) {
 }
 
 func TestPersonLearnsNothingOfClosedDirectories(t *testing.T) {
-	f := newForest(t, true)
-	f.person = annsMount
+	f := newPathFixture(t, true)
+	f.person = annIdentity
 	for dir, mode := range map[string]uint32{"/closed": 0o700, "/listed": 0o744} {
-		f.plant(dir, meta.Dir, owned(bob, bob, mode))
-		f.plant(dir+"/f", meta.File, owned(bob, bob, 0o644))
-		told := false
+		f.createRemotely(dir, meta.Dir, ownedBy(bob, bob, mode))
+		f.createRemotely(dir+"/f", meta.File, ownedBy(bob, bob, 0o644))
+		notified := false
 		newChangeNotifier(f.pathFS, func(string, eventKind) {
-			told = true
+			notified = true
 		}).handle(f.ctx, changeEvent{f.attrs(dir).Ino, "f"})
-		if told != (dir == "/listed") {
-			t.Errorf("%s: notified: %v", dir, told)
+		if notified != (dir == "/listed") {
+			t.Errorf("%s: notified: %v", dir, notified)
 		}
 	}
 
 	fh, err := f.opendir("/listed")
-	f.ok("opendir", err)
+	f.must("opendir", err)
 	defer f.release(fh)
-	f.ok("list", f.list("/listed", fh, afterDotDot, func(name string, st *meta.Inode, _ int64) bool {
+	f.must("list", f.list("/listed", fh, afterDotDot, func(name string, st *meta.Inode, _ int64) bool {
 		if st.Size != 0 {
 			t.Errorf("the listing has the size of %s", name)
 		}
@@ -172,31 +174,31 @@ func TestPersonLearnsNothingOfClosedDirectories(t *testing.T) {
 }
 
 func TestPersonHearsNoNamesBelowClosedDirectories(t *testing.T) {
-	f := newForest(t, true)
-	f.person = annsMount
-	f.plant("/bob", meta.Dir, owned(bob, bob, 0o700))
-	f.plant("/plans", meta.Dir, owned(bob, bob, 0o755))
+	f := newPathFixture(t, true)
+	f.person = annIdentity
+	f.createRemotely("/bob", meta.Dir, ownedBy(bob, bob, 0o700))
+	f.createRemotely("/plans", meta.Dir, ownedBy(bob, bob, 0o755))
 	plans := f.attrs("/plans").Ino
-	f.linux().move("/plans", "/bob/plans")
-	f.plant("/bob/plans/secret", meta.File, owned(bob, bob, 0o644))
+	f.linuxView().move("/plans", "/bob/plans")
+	f.createRemotely("/bob/plans/secret", meta.File, ownedBy(bob, bob, 0o644))
 
-	tell := func(path string, _ eventKind) { t.Errorf("notified of %s", path) }
-	newChangeNotifier(f.pathFS, tell).handle(f.ctx, changeEvent{plans, "secret"})
+	notify := func(path string, _ eventKind) { t.Errorf("notified of %s", path) }
+	newChangeNotifier(f.pathFS, notify).handle(f.ctx, changeEvent{plans, "secret"})
 }
 
 func TestPersonWritesThroughReadingHandle(t *testing.T) {
-	f := newForest(t, true)
-	f.plant("/f", meta.File, owned(bob, bob, 0o644))
-	f.person = annsMount
+	f := newPathFixture(t, true)
+	f.createRemotely("/f", meta.File, ownedBy(bob, bob, 0o644))
+	f.person = annIdentity
 	fh, _, err := f.open("/f", vfs.OpenMode{Read: true})
-	f.ok("open", err)
+	f.must("open", err)
 	defer f.release(fh)
 	_, err = f.writeAt(fh, 0, []byte("new"), true)
-	f.want("write without the right", err, fault.Permission)
+	f.requireKind("write without the right", err, fault.Permission)
 
-	f.linux().chmod("/f", 0o666)
-	f.write("/f", "old")
-	f.linux().chmod("/f", 0o644)
+	f.linuxView().chmod("/f", 0o666)
+	f.writeFile("/f", "old")
+	f.linuxView().chmod("/f", 0o644)
 	_, err = f.writeAt(fh, 0, []byte("new"), true)
-	f.ok("write the pages of an earlier writer", err)
+	f.must("write the pages of an earlier writer", err)
 }

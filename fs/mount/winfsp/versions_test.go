@@ -12,19 +12,19 @@ import (
 // WinFsp overwrites a file by a truncation through a new handle.
 func TestOnlyTheFirstTruncationOfAHandleKeepsAVersion(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	f := forest{newPathFS(t.Context(), d.FS, true), t}
+	f := pathFixture{newPathFS(t.Context(), d.FS, true), t}
 	_, err := d.Meta.Apply(f.ctx, meta.SetTrashRetention{Dir: meta.Root, Keep: 3600})
-	f.ok("set the trash", err)
-	f.write("/f", "first")
+	f.must("set the trash", err)
+	f.writeFile("/f", "first")
 	fh, _, err := f.open("/f", vfs.OpenMode{Write: true})
-	f.ok("open", err)
+	f.must("open", err)
 	defer f.release(fh)
 
 	for range 3 {
-		f.ok("truncate", f.truncate("/f", fh, 0, false))
+		f.must("truncate", f.truncate("/f", fh, 0, false))
 		_, err = f.fs.Write(f.ctx, vfs.Handle(fh), 0, []byte("next"), false)
-		f.ok("write", err)
-		f.ok("sync", f.fs.Fsync(f.ctx, vfs.Handle(fh)))
+		f.must("write", err)
+		f.must("sync", f.fs.Fsync(f.ctx, vfs.Handle(fh)))
 	}
 
 	v := meta.NewView(d.Meta.Machine().At(0))
@@ -36,30 +36,30 @@ func TestOnlyTheFirstTruncationOfAHandleKeepsAVersion(t *testing.T) {
 
 // Without a person, the owner of new files says nothing about the caller.
 func TestTheTrashNamesOnlyAPerson(t *testing.T) {
-	actors := map[*mount.WindowsUserIdentity]meta.Actor{nil: 0, annsMount: meta.ActorOf(annsMount.UID)}
+	actors := map[*mount.WindowsUserIdentity]meta.Actor{nil: 0, annIdentity: meta.ActorOf(annIdentity.UID)}
 	for person, want := range actors {
 		d := fstest.NewDrive(t, vfs.Options{})
-		f := forest{newPathFS(t.Context(), d.FS, true), t}
-		f.ok("open the drive", f.setAttr("/", noHandle, meta.SetAttr{Mask: meta.SetMode, Mode: 0o777}))
+		f := pathFixture{newPathFS(t.Context(), d.FS, true), t}
+		f.must("open the drive", f.setAttr("/", noHandle, meta.SetAttr{Mask: meta.SetMode, Mode: 0o777}))
 		_, err := d.Meta.Apply(f.ctx, meta.SetTrashRetention{Dir: meta.Root, Keep: 3600})
-		f.ok("set the trash", err)
+		f.must("set the trash", err)
 
 		f.person = person
-		f.write("/f", "first")
-		f.write("/f", "second")
-		f.write("/g", "third")
-		f.ok("truncate", f.truncate("/f", noHandle, 0, false))
-		f.ok("rename", f.rename(vfs.Caller{}, "/g", "/f", 0))
-		f.ok("unlink", f.unlink("/f"))
-		f.ok("mkdir", f.mkdir(vfs.Caller{}, "/d", 0o755))
-		f.ok("rmdir", f.rmdir("/d"))
+		f.writeFile("/f", "first")
+		f.writeFile("/f", "second")
+		f.writeFile("/g", "third")
+		f.must("truncate", f.truncate("/f", noHandle, 0, false))
+		f.must("rename", f.rename(vfs.Caller{}, "/g", "/f", 0))
+		f.must("unlink", f.unlink("/f"))
+		f.must("mkdir", f.mkdir(vfs.Caller{}, "/d", 0o755))
+		f.must("rmdir", f.rmdir("/d"))
 
 		v := meta.NewView(d.Meta.Machine().At(0))
 		defer v.Close()
 		var entries []meta.TrashEntry
 		for _, keep := range []meta.TrashRetention{meta.BriefRetention, 3600} {
 			list, err := v.TrashAfter(meta.TrashKey{Keep: keep}, 10)
-			f.ok("list the trash", err)
+			f.must("list the trash", err)
 			entries = append(entries, list...)
 		}
 
