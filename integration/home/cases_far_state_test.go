@@ -35,8 +35,8 @@ func (c *homeFixture) discardFile(path string) {
 	emptyTrash(c.first, "/")
 }
 
-// loseHomeAndCheck burns the home, and expects the given files in the state that the recovery offers. It returns its
-// path.
+// loseHomeAndCheck destroys all machines at home, and expects the given files in the state that the recovery offers. It
+// returns its path.
 func (c *homeFixture) loseHomeAndCheck(files map[string][]byte) string {
 	if listed := c.snapshots().Snapshots; len(listed) > 0 {
 		c.Failf("far states are listed before the loss: %+v", listed)

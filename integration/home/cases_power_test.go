@@ -21,7 +21,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// These stories cut the power of both servers, just after a close.
+// These scenarios cut the power of both servers, just after a close.
 
 func oldBytes(n int) []byte { return bytes.Repeat([]byte("o"), n) }
 func newBytes(n int) []byte { return bytes.Repeat([]byte("n"), n) }

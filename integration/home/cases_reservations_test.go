@@ -196,7 +196,7 @@ func TestTurnsCostNoMoreThanWithoutReservations(t *testing.T) {
 	})
 }
 
-// Nobody can tell which locks a silent machine has granted.
+// The other peers cannot tell which locks a silent machine has granted.
 func TestReservationOfASleeper(t *testing.T) {
 	runLockFixture(t, func(c *lockFixture) {
 		try := func(write bool, path string) error {

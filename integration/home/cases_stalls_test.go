@@ -131,7 +131,7 @@ func TestFurtherDiskHangs(t *testing.T) {
 	})
 }
 
-// sleepingDisk is a sleeping disk, which needs ten seconds to wake up.
+// sleepingDisk counts requests, and needs ten seconds to spin up.
 type sleepingDisk struct {
 	start                   sync.Once
 	up                      time.Time

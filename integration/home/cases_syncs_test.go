@@ -65,7 +65,7 @@ type powerCutPoint struct {
 	saved []savedFile
 }
 
-// recordPowerCutPoints plays a story, and returns the moments before each sync and at the end. Those in between add
+// recordPowerCutPoints plays a scenario, and returns the moments before each sync and at the end. Those in between add
 // nothing: with some luck, the next one leaves the same disks.
 func recordPowerCutPoints(h *Home, saved *savedFiles, lucks func() []float64, action func()) (all []powerCutPoint) {
 	var mu sync.Mutex // holds the syncs of the other machines
@@ -94,10 +94,10 @@ func recordPowerCutPoints(h *Home, saved *savedFiles, lucks func() []float64, ac
 	return
 }
 
-// everyCutPoint returns the lucks with which a moment of a short story is tried.
+// everyCutPoint returns the lucks with which a moment of a short scenario is tried.
 func everyCutPoint() []float64 { return []float64{0, 0.5, 0.9, 1}[:testenv.ByTier(1, 1, 4)] }
 
-// someCutPoints is everyCutPoint for a long story. Only a long run tries all its moments.
+// someCutPoints is everyCutPoint for a long scenario. Only a long run tries all its moments.
 func someCutPoints(t *testing.T) func() []float64 {
 	d := newRandomSource(testenv.Seed(t))
 	return func() []float64 {
@@ -108,7 +108,8 @@ func someCutPoints(t *testing.T) func() []float64 {
 	}
 }
 
-// cutPowerAtEachSync starts the machines from each moment of a story. They must become healthy, with all saved files.
+// cutPowerAtEachSync starts the machines from each moment of a scenario. They must become healthy, with all saved
+// files.
 func cutPowerAtEachSync(h *Home, saved *savedFiles, lucks func() []float64, action func()) {
 	tokens := map[*Machine]string{}
 	for _, m := range h.machines {

@@ -14,7 +14,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// These tests tell one fixed story each.
+// These tests tell one fixed scenario each.
 
 var serverHardware = Hardware{Capacity: 1 << 30, Link: memnet.Link{Rate: 100e6, Delay: time.Millisecond}}
 

@@ -247,7 +247,7 @@ func (s *scenario) checkAllIsFreed() {
 	}
 
 	s.Logf("left for the sweep: %v", s.disksInUse())
-	for _, m := range s.members { // an idle hour would cost more than the whole story
+	for _, m := range s.members { // an idle hour would cost more than the whole scenario
 		m.Configure = func(c *node.Config) { c.SweepEvery = 5 * time.Second }
 	}
 	restartAllOvernight(s)

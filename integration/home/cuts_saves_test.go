@@ -71,7 +71,7 @@ func encodeWords(text string) (data []byte) {
 	return data
 }
 
-// decodeWords is the inverse of spell. Other bytes, such as holes, become a question mark.
+// decodeWords is the inverse of encodeWords. Other bytes, such as holes, become a question mark.
 func decodeWords(data []byte) string {
 	var words []string
 	for part := range slices.Chunk(data, wordBytes) {
@@ -122,7 +122,7 @@ type savingProcess struct {
 	files map[string]File // open ones
 }
 
-// saverID is above the ids of Linux, so that no real process is taken for a saver.
+// saverID is above the ids of Linux, so that no real process is taken for a savingProcess.
 const saverID = 1 << 23
 
 // runSaver runs a process, and closes the files that it leaves open.

@@ -152,7 +152,7 @@ func runCuts(t *testing.T, cuts []linkCut) {
 	})
 }
 
-// cutRunner plays a cut, and records its aftermath.
+// cutRunner runs a cut, and records its outcome.
 type cutRunner struct {
 	cutOutcome
 	s              *scenario

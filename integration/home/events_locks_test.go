@@ -28,7 +28,7 @@ type lockedFile struct {
 	whole bool // programs use flock
 
 	mu     sync.Mutex
-	backAt time.Time // the end of a mishap; locks of the last half second before it are held beyond it
+	backAt time.Time // the end of an outage; locks of the last half second before it are held beyond it
 	claims []*lockClaim
 	counts [lockedCells]struct{ written, confirmed uint64 }
 }
@@ -260,7 +260,7 @@ func (f *lockedFile) runLocker(ctx context.Context, d randomSource, m *Machine, 
 	}
 }
 
-// runRound lets one machine lock the file alone for a while. Then others join, perhaps after a mishap.
+// runRound lets one machine lock the file alone for a while. Then others join, perhaps after an outage.
 func (f *lockedFile) runRound(accident outageFunc) {
 	ctx, stop := context.WithCancel(context.Background())
 	var programs sync.WaitGroup
@@ -324,7 +324,7 @@ func freezeMachine(s *scenario, among []*Machine) (*Machine, func()) {
 	return m, m.Sleep(false, s.rng.upTo(time.Second))
 }
 
-// locksChangeHands plays some calm rounds, and one with a mishap. Afterwards the log must have no lock on their files.
+// locksChangeHands plays some calm rounds, and one with an outage. Afterwards the log must have no lock on their files.
 func locksChangeHands(s *scenario) {
 	dir := s.newName("/locks")
 	s.Must(s.fastestServer().Use(func(d Mount) error { return d.Mkdir(dir) }))

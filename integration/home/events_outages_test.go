@@ -10,7 +10,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// A mishap takes one of some machines away, or a part of it, until end is called.
+// An outageFunc takes one of some machines away, or a part of it, until end is called.
 type outageFunc func(s *scenario, among []*Machine) (victim *Machine, end func())
 
 // pickVictim chooses a machine and a moment: often in the middle of its changes, or just after them.
@@ -80,7 +80,7 @@ func (s *scenario) randomAbsence() time.Duration {
 	return pick(s.rng, s.rng.upTo(2*time.Second), 6*time.Second, 20*time.Second, noticedWithin)
 }
 
-// withOutage lets a mishap last for a while.
+// withOutage lets an outage last for a while.
 func withOutage(begin outageFunc) func(*scenario) {
 	return func(s *scenario) {
 		s.runUnderLoad(func() {
@@ -110,7 +110,7 @@ func saveWhileServerIsOff(s *scenario) {
 	end()
 }
 
-// overlapTwoOutages lets two mishaps overlap. Files may be out of reach then, but none is lost.
+// overlapTwoOutages lets two outages overlap. Files may be out of reach then, but none is lost.
 func overlapTwoOutages(s *scenario) {
 	s.runUnderLoad(func() {
 		s.trouble.begin()

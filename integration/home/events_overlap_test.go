@@ -14,12 +14,12 @@ import (
 	"dfs/net/fault"
 )
 
-// overlappingOutages is a time in which mishaps and commands begin and end in any order. The drive does not settle in
+// overlappingOutages is a time in which outages and commands begin and end in any order. The drive does not settle in
 // between.
 type overlappingOutages struct {
 	*scenario
-	healthy  []*Machine // they run, and may have the next mishap
-	ends     []func()   // of the mishaps that last
+	healthy  []*Machine // they run, and may have the next outage
+	ends     []func()   // of the outages that last
 	commands sync.WaitGroup
 }
 
@@ -32,7 +32,7 @@ var adminCommands = []func(*overlappingOutages){
 	(*overlappingOutages).dropSnapshots,
 }
 
-// runOverlappingOutages lets mishaps overlap with each other, with their recovery, and with one undertaking.
+// runOverlappingOutages lets outages overlap with each other, with their recovery, and with one admin command.
 func runOverlappingOutages(s *scenario) {
 	p := &overlappingOutages{scenario: s, healthy: slices.Clone(s.members)}
 	steps := []func(*overlappingOutages){
@@ -73,7 +73,7 @@ func (p *overlappingOutages) beginOutage() {
 	p.ends = append(p.ends, func() { end(); p.healthy = append(p.healthy, m) })
 }
 
-// excludeFromOutages keeps further mishaps from a machine.
+// excludeFromOutages keeps further outages from a machine.
 func (p *overlappingOutages) excludeFromOutages(m *Machine) {
 	p.healthy = slices.DeleteFunc(p.healthy, func(other *Machine) bool { return other == m })
 }

@@ -20,7 +20,7 @@ import (
 // In these events two machines change one folder. Their changes have no order, so the model of a folder does not apply.
 // The promise is that the bytes of each closed file keep some name, unless somebody has seen and then removed them.
 
-// runTwoWriters lets two machines create files in one new folder, often under the same names, while one has a mishap.
+// runTwoWriters lets two machines create files in one new folder, often under the same names, while one has an outage.
 func runTwoWriters(s *scenario) {
 	first := s.randomMember()
 	dir := s.newName("/shared")

@@ -57,7 +57,7 @@ func salvageAllDisks(s *scenario) {
 	s.startAll()
 }
 
-// readLocalDirFiles is read for a directory outside the drive.
+// readLocalDirFiles is readDirFiles for a directory outside the drive.
 func readLocalDirFiles(dir string) (dirContents, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

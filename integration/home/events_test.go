@@ -15,21 +15,21 @@ import (
 )
 
 // scenarioEvent is something that happens in a home. It begins with a healthy drive, and ends with all members running.
-// Programs must not notice it, unless it calls weather.trouble.
+// Programs must not notice it, unless it calls trouble.begin.
 type scenarioEvent struct {
 	name string
 	fits func(*scenario) bool
 	run  func(*scenario)
 }
 
-// openingEvents begins each story. It leaves files in the trash that must stay for days.
+// openingEvents begin each scenario. They leave files in the trash that must stay for days.
 var openingEvents = []scenarioEvent{
 	{"moving in", always, copyAlbumIn},
 	{"a night", always, restartAllOvernight},
 	{"tidying up", always, removeAlbumFiles},
 }
 
-// endingEvent ends some stories. It would leave too little for further events.
+// endingEvent ends some scenarios. It would leave too little for further events.
 var endingEvent = scenarioEvent{
 	"moving out",
 	func(s *scenario) bool { return len(s.servers()) == 2 && !s.striped },

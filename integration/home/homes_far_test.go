@@ -77,7 +77,7 @@ var siteLoss = scenarioEvent{"a fire", hasFarPeer, func(s *scenario) {
 }}
 
 // loseSiteWhileFarPeerLags destroys the home while photos and changes of durable files wait for the line. The far state
-// must be the last durable one. The newest state has lost bytes, so the story ends here.
+// must be the last durable one. The newest state has lost bytes, so the scenario ends here.
 func loseSiteWhileFarPeerLags(s *scenario) {
 	s.Logf("======== a fire while the far copy is behind")
 	m := s.fastestServer()
@@ -114,8 +114,8 @@ func hasFarPeer(s *scenario) bool { return len(s.membersWhere((*Machine).Far)) >
 // loseHomeSite follows docs/network.md after the loss of all near machines.
 func (s *scenario) loseHomeSite() { s.loseHomeSiteWithLag(false) }
 
-// loseHomeSiteWithLag is burn, which accepts the loss of data if the far peer is behind. It returns the path of the far
-// state.
+// loseHomeSiteWithLag is loseHomeSite, but accepts the loss of data if the far peer is behind. It returns the path of
+// the far state.
 func (s *scenario) loseHomeSiteWithLag(behind bool) (offered string) {
 	far := s.membersWhere((*Machine).Far)[0]
 	lost := s.membersExcept(far)

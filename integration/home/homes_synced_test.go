@@ -79,7 +79,7 @@ func (s *scenario) checkOpenFileStays() {
 	s.checkFoldersSync()
 }
 
-// syncedFolderState have the work in the synced folder. Documents consist of lines, each of which is written only once.
+// syncedFolderState tracks the synced folders. Documents consist of lines, each of which is written only once.
 type syncedFolderState struct {
 	folders  []*syncedFolder
 	wanted   sync.Map // true for a line that was saved, and false once a user has overwritten or removed it
@@ -97,7 +97,7 @@ func (s *scenario) newLongLine(d randomSource) string {
 	return s.newName("line") + strings.Repeat(" ", before) + "\t" + strings.Repeat(" ", after) + "\n"
 }
 
-// checkLargeFileIsPatched saves a large file twice in calm weather, so that the later events meet a clone.
+// checkLargeFileIsPatched saves a large file twice without any trouble, so that the later events meet a clone.
 func (s *scenario) checkLargeFileIsPatched() {
 	l := s.syncedFolders.folders[0]
 	clones := l.clones.Load()
@@ -112,7 +112,7 @@ func (s *scenario) checkLargeFileIsPatched() {
 	}
 }
 
-// startSyncedFolderUsers starts the laptops and their users. It throws no dice in a home without them.
+// startSyncedFolderUsers starts the laptops and their users. It draws no random numbers in a home without them.
 func (s *scenario) startSyncedFolderUsers(ctx context.Context, programs *sync.WaitGroup) {
 	if len(s.syncedFolders.folders) == 0 {
 		return

@@ -20,7 +20,7 @@ import (
 var eventFilter = flag.String("events", "", "play only the events whose names match this regular expression")
 
 // TestHomes draws homes, and lets things happen to them while programs use the drive. After each event the drive must
-// become healthy by itself or as the manual says, and all checkers must be content.
+// become healthy by itself or as the manual says, and all checkers must pass.
 func TestHomes(t *testing.T) {
 	sizes := []int{2, 3, 1, 2, 5, 2, 3, 4}
 	wanted := regexp.MustCompile(*eventFilter)
@@ -91,7 +91,7 @@ const (
 	miB  = 1 << 20
 	mbit = 1_000_000
 
-	roomyCapacity = 40 * miB   // holds all that the people of a story write
+	roomyCapacity = 40 * miB   // holds all that the people of a scenario write
 	vastCapacity  = 2048 * miB // only a drive this large is not nearly full, and so delays flushes of closed files
 )
 
@@ -113,12 +113,12 @@ func (d randomSource) hardware(stores bool) Hardware {
 	return w
 }
 
-// randomSource make the choices of one goroutine.
+// randomSource makes the choices of one goroutine.
 type randomSource struct{ *rand.Rand }
 
 func newRandomSource(seed uint64) randomSource { return randomSource{rand.New(rand.NewPCG(seed, 0))} }
 
-// fork returns dice whose use does not change the later choices of d.
+// fork returns a source whose use does not change the later choices of d.
 func (d randomSource) fork() randomSource { return newRandomSource(d.Uint64()) }
 
 func (d randomSource) oneIn(n int) bool { return d.IntN(n) == 0 }

@@ -18,7 +18,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// A chore gives work to some background jobs. Random homes are too short for most of them.
+// A jobWorkload gives work to some background jobs. Random homes are too short for most of them.
 type jobWorkload struct {
 	name    string
 	servers int // 0: one, with a drive of the first release
@@ -43,14 +43,14 @@ var chores = []jobWorkload{
 	{"an old drive is encrypted", 0, []string{"backlinks", "encryption"}, oldDriveIsEncrypted},
 }
 
-// TestEachJobWorks plays each chore until its jobs have worked. Then all checkers must be content.
+// TestEachJobWorks plays each workload until its jobs have worked. Then all checkers must pass.
 func TestEachJobWorks(t *testing.T) {
 	testenv.NeedAll(t, "it plays a home for each chore")
 	for _, c := range chores {
 		t.Run(c.name, func(t *testing.T) {
 			rng := newRandomSource(testenv.Seed(t))
 			Run(t, func(h *Home) {
-				h.Configure = func(cfg *node.Config) { // idle hours would cost more than all stories
+				h.Configure = func(cfg *node.Config) { // idle hours would cost more than all scenarios
 					cfg.StripeAfter = time.Minute
 					cfg.SurplusAfter = 20 * time.Second
 					cfg.BalanceAfter = 20 * time.Second

@@ -17,7 +17,7 @@ type folderModel struct {
 
 	// Changes that are not synced.
 	earlier []dirContents // the states since the last sync; a mount may show them during trouble
-	since   int64         // the weather at the first of these changes
+	since   int64         // the trouble phase at the first of these changes
 	unsure  bool          // a change has failed, or a machine is lost: earlier states may stay for good
 	removed []trashedFile
 

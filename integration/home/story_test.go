@@ -153,7 +153,7 @@ func (s *scenario) runUnderLoad(meanwhile func()) {
 	meanwhile()
 }
 
-// announceEditing tells a mishap that waits for a victim that a machine makes changes.
+// announceEditing tells an outage that waits in pickVictim that a machine makes changes.
 func (s *scenario) announceEditing(m *Machine) {
 	select {
 	case s.editing <- m:
@@ -238,12 +238,12 @@ type troubleTracker struct {
 	counter atomic.Int64 // odd during trouble
 }
 
-// begin allows errors until the story has settled.
+// begin allows errors until the scenario has settled.
 func (w *troubleTracker) begin() { w.counter.Or(1) }
 
 func (w *troubleTracker) clear() { w.counter.Add(w.phase() & 1) }
 
 func (w *troubleTracker) phase() int64 { return w.counter.Load() }
 
-// noneSince reports whether there was no trouble at or after an earlier call of now.
+// noneSince reports whether there was no trouble at or after an earlier call of phase.
 func (w *troubleTracker) noneSince(then int64) bool { return then&1 == 0 && then == w.phase() }

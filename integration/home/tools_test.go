@@ -36,7 +36,7 @@ func forEachEntry(d Mount, dir string, fn func(path string, st meta.Inode) error
 	return err
 }
 
-// forEachFile is each without directories, such as the stage of a restore that has failed.
+// forEachFile is forEachEntry without directories, such as the stage of a restore that has failed.
 func forEachFile(d Mount, dir string, fn func(path string, st meta.Inode) error) error {
 	return forEachEntry(d, dir, func(p string, st meta.Inode) error {
 		if st.Type == meta.Dir {

@@ -10,7 +10,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-// This file has the programs of a study that keep the previous contents beside the file.
+// This file has the programs of undoFixture that keep the previous contents beside the file.
 
 func (p *trackedFile) backupPath() string { return p.path + ".bak" }
 

@@ -12,7 +12,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-// addReadOnlyFolder adds a paper in a folder that Bob may only read.
+// addReadOnlyFolder adds a file in a folder that Bob may only read.
 func (s *undoFixture) addReadOnlyFolder() {
 	s.trackedFiles = append(s.trackedFiles, &trackedFile{path: "/study/board/notice", owner: annID, readOnly: true})
 	s.runProgram(func(m Mount) error {
@@ -36,7 +36,7 @@ func (p *trackedFile) mayPublish(uid uint32, data []byte) bool {
 	return writable.mayShowBytes(uid, data)
 }
 
-// modeOnPath returns a mode without the rights that the paper's folders deny now.
+// modeOnPath returns a mode without the rights that the file's folders deny now.
 func (p *trackedFile) modeOnPath(mode uint32) uint32 {
 	if p.private {
 		return mode & 0o700

@@ -25,7 +25,7 @@ type shownVersion struct {
 	data []byte
 }
 
-// reportMismatch notes a broken promise. The story goes on, so that one run shows all of them.
+// reportMismatch notes a broken promise. The scenario goes on, so that one run shows all of them.
 func (s *undoFixture) reportMismatch(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(s.mismatches, text) {
 		s.Logf("MISMATCH: %s", text)
@@ -212,7 +212,7 @@ func (s *undoFixture) noteRestored(uid uint32, p *trackedFile, f admin.RestoredF
 	}
 }
 
-// moveOutOfFolder takes a file that a restore has set aside out of the paper's folder.
+// moveOutOfFolder takes a file that a restore has set aside out of the file's folder.
 func (s *undoFixture) moveOutOfFolder(p *trackedFile, file string) {
 	to := "/aside"
 	if p.shared {
@@ -302,7 +302,7 @@ func (s *undoFixture) restoreAt(uid uint32, path string, at time.Time, papers ..
 	}
 }
 
-// restoreInUse tries to restore a paper that is open for writing, and one with a further name.
+// restoreInUse tries to restore a file that is open for writing, and one with a further name.
 func (s *undoFixture) restoreInUse() {
 	p := s.pickExistingFile()
 	shown := slices.DeleteFunc(s.versions(p.owner, p), func(v shownVersion) bool { return p.hasContent(v.data) })

@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-// This file has the steps of a study that ask which versions stay.
+// This file has the steps of undoFixture that ask which versions stay.
 
 // versioningStyle draws a style that replaces a file by other bytes, and leaves a version at once.
 func (s *undoFixture) versioningStyle() saveStyle {
@@ -161,7 +161,7 @@ func (s *undoFixture) fillRemainingSpace(path string) {
 	})
 }
 
-// failToSave rewrites papers on a full drive, each time longer. The old texts must stay while other writes wait for
+// failToSave rewrites files on a full drive, each time longer. The old texts must stay while other writes wait for
 // room, and must come back while the drive is still full.
 func (s *undoFixture) failToSave() {
 	const size = 200 * kiB
@@ -197,7 +197,7 @@ func (s *undoFixture) failToSave() {
 	s.makeRoom("/film", "/short", "/shorter")
 }
 
-// saveOnFullDrive is a save in place that may fail. The paper then has some first bytes of it.
+// saveOnFullDrive is a save in place that may fail. The file then has some first bytes of it.
 func (s *undoFixture) saveOnFullDrive(p *trackedFile, size int) {
 	old := p.currentDraft()
 	next := &contentDraft{data: s.rng.bytes(size), mode: old.mode}

@@ -42,10 +42,10 @@ const (
 	swappedOut // it stays under another name, and an older file takes its path
 )
 
-// trashEnds are those that lead into the trash.
+// trashEnds are the ends that lead into the trash.
 var trashEnds = []draftEnd{truncated, renamedOver, unlinked, restoredOver, movedAside}
 
-// contentDraft is the contents of a paper between two changes.
+// contentDraft is the contents of a file between two changes.
 type contentDraft struct {
 	data     []byte
 	mode     uint32
@@ -101,7 +101,7 @@ func (p *trackedFile) modeOfNextSave() uint32 {
 	return NewMode
 }
 
-// currentDraft returns nil if the paper is gone.
+// currentDraft returns nil if the file is gone.
 func (p *trackedFile) currentDraft() *contentDraft {
 	if n := len(p.drafts); n > 0 && p.drafts[n-1].fate == stillThere {
 		return p.drafts[n-1]
@@ -136,7 +136,7 @@ func (p *trackedFile) endDraft(how draftEnd, during timeSpan) {
 	}
 }
 
-// endBackup follows the removal of the paper's backup. Its time in the trash counts from now.
+// endBackup follows the removal of the file's backup. Its time in the trash counts from now.
 func (p *trackedFile) endBackup(during timeSpan) {
 	d := p.backup
 	if d == nil {
@@ -153,7 +153,7 @@ func (p *trackedFile) endBackup(during timeSpan) {
 	}
 }
 
-// save gives the paper a new draft.
+// save gives the file a new draft.
 func (p *trackedFile) save(d *contentDraft, how draftEnd) {
 	if p.currentDraft() == nil {
 		p.born, p.created = d.saved.to, d.saved.to
@@ -167,7 +167,7 @@ func (p *trackedFile) save(d *contentDraft, how draftEnd) {
 	p.drafts = append(p.drafts, d)
 }
 
-// allowEviction withdraws the promises for the drafts with these fates.
+// allowEviction withdraws the promises for the drafts that have ended in these ways.
 func (p *trackedFile) allowEviction(fates ...draftEnd) {
 	for _, d := range p.drafts {
 		if slices.Contains(fates, d.fate) && !d.fallback {

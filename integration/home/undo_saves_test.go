@@ -12,7 +12,7 @@ import (
 	"dfs/fs/vfs"
 )
 
-// saveOperation is one save of a paper. next has random bytes, and a style that saves others corrects it.
+// saveOperation is one save of a file. next has random bytes, and a style that saves others corrects it.
 type saveOperation struct {
 	Mount
 	*trackedFile

@@ -16,7 +16,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// This file has the shared folder of a study, and the steps that ask who can read the results of a restore.
+// This file has the shared folder of undoFixture, and the steps that ask who can read the results of a restore.
 
 const (
 	teamID     = 41000 // the group of Ann and Bob
@@ -24,7 +24,7 @@ const (
 	teamCopies = teamFolder + "/copies"
 )
 
-// addPayroll adds a paper in a shared folder. Only the ACL of its directory keeps Bob out.
+// addPayroll adds a file in a shared folder. Only the ACL of its directory keeps Bob out.
 func (s *undoFixture) addPayroll() {
 	p := &trackedFile{path: teamFolder + "/hr/pay", owner: annID, private: true, shared: true}
 	s.trackedFiles = append(s.trackedFiles, p)
@@ -104,7 +104,7 @@ func (s *undoFixture) checkReaders(p *trackedFile, restored string, data []byte)
 	}
 }
 
-// restoreCopy restores a paper, or its folder, into a folder that both users can read.
+// restoreCopy restores a file, or its folder, into a folder that both users can read.
 func (s *undoFixture) restoreCopy(p *trackedFile, into string, withFolder bool) {
 	s.save(p, saveStyles[0])
 	s.pause()

@@ -15,12 +15,12 @@ import (
 	"dfs/net/fault"
 )
 
-// This file has the steps of a study that change a paper's name or attributes, but write nothing.
+// This file has the steps of undoFixture that change a file's name or attributes, but write nothing.
 
 // swapMethod is a way in which NAME.new takes the place of NAME.
 type swapMethod struct {
 	name   string
-	folder bool // NAME is the folder of the paper
+	folder bool // NAME is the folder of the file
 	run    func(m Mount, name string) error
 }
 
@@ -44,7 +44,7 @@ func exchange(m Mount, name string) error {
 	return cmp.Or(m.Rename(name+".new", name, meta.RenameExchange), m.Rename(name+".new", name+".old", 0))
 }
 
-// swapAndRestore swaps a paper or its folder after a snapshot, and returns to the times after and before the swap.
+// swapAndRestore swaps a file or its folder after a snapshot, and returns to the times after and before the swap.
 func (s *undoFixture) swapAndRestore(how swapMethod) {
 	top := s.newName("/web")
 	p := &trackedFile{path: top + "/site/index", owner: annID}
@@ -126,7 +126,7 @@ func (s *undoFixture) setXattr(p *trackedFile) {
 	})
 }
 
-// whileLinked gives a paper a further name for the time of a call.
+// whileLinked gives a file a further name for the time of a call.
 func (s *undoFixture) whileLinked(p *trackedFile, call func()) {
 	link := "/link"
 	if p.shared {
@@ -142,7 +142,7 @@ func (s *undoFixture) whileLinked(p *trackedFile, call func()) {
 
 func (s *undoFixture) linkBriefly(p *trackedFile) { s.whileLinked(p, func() {}) }
 
-// copyAfterChange changes the attributes of a paper, and asks for a copy of the time before. That must have its bytes.
+// copyAfterChange changes the attributes of a file, and asks for a copy of the time before. That must have its bytes.
 func (s *undoFixture) copyAfterChange(change func(*trackedFile)) {
 	p := s.pickExistingFile()
 	then := s.markMoment()

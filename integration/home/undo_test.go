@@ -18,7 +18,7 @@ import (
 
 const annID, bobID uint32 = 41001, 41002
 
-// undoFixture is a home in which two people save a few papers again and again, and undo that.
+// undoFixture is a home in which two people save a few files again and again, and undo that.
 type undoFixture struct {
 	*scenario
 	activeMachine *Machine // runs the programs
@@ -147,7 +147,7 @@ func (s *undoFixture) switchActiveMachine() {
 	s.Logf("programs run on %s", s.activeMachine)
 }
 
-// pickExistingFile draws a paper, and creates it if it is gone.
+// pickExistingFile draws a file, and creates it if it is gone.
 func (s *undoFixture) pickExistingFile() *trackedFile {
 	p := pick(s.rng, s.trackedFiles...)
 	if p.currentDraft() == nil {
@@ -176,7 +176,7 @@ func (s *undoFixture) save(p *trackedFile, how saveStyle) {
 	p.save(next, how.fate)
 }
 
-// editKeepingMtime changes a paper without a trace in its mtime, and returns to the time before that. In between, end
+// editKeepingMtime changes a file without a trace in its mtime, and returns to the time before that. In between, end
 // takes the file's name, which overwrites its ctime.
 func (s *undoFixture) editKeepingMtime(end func(*trackedFile)) {
 	p := s.pickExistingFile()
@@ -210,7 +210,7 @@ func (s *undoFixture) flipMode(p *trackedFile) {
 	s.touch(p, func(m Mount) error { return m.Chmod(p.path, p.currentDraft().mode) })
 }
 
-// emptyTrashOfFile empties the trash for a paper.
+// emptyTrashOfFile empties the trash for a file.
 func (s *undoFixture) emptyTrashOfFile() {
 	p := s.pickExistingFile()
 	s.Logf("%s: trash empty", p.path)

@@ -22,7 +22,7 @@ import (
 	"dfs/net/fault"
 )
 
-// replayFixture is the world of a Replayer, on a fake clock. The root is watched at first.
+// replayFixture fakes all dependencies of a Replayer, on a fake clock. The root is watched at first.
 type replayFixture struct {
 	fstest.Tree
 	t        *testing.T

@@ -138,7 +138,7 @@ func TestEchoClosesExecutableFilesThatAreNoPrograms(t *testing.T) {
 	}
 }
 
-// stallingDriver lets reads wait once it is set.
+// stallingDriver blocks reads while stalled is set.
 type stallingDriver struct {
 	coherencetest.SingleMount
 	stalled *atomic.Bool

@@ -43,7 +43,7 @@ func runOnBothKernels(t *testing.T, test func(t *testing.T, opts Options)) {
 	})
 }
 
-// openMountRoot keeps a working directory inside the mount. look asks for a name there.
+// openMountRoot keeps a working directory inside the mount. The returned function looks a name up there.
 func openMountRoot(t *testing.T, s *Server) (look func(name string) error) {
 	t.Helper()
 	if !s.CanExpire() {

@@ -72,7 +72,7 @@ func mountCached(t *testing.T, opts Options) (*Server, *vfs.FS) {
 	return mountCachedWithClock(t, opts, nil)
 }
 
-// mountCachedWithClock is cached with another clock for the daemon.
+// mountCachedWithClock is mountCached with another clock for the daemon.
 func mountCachedWithClock(t *testing.T, opts Options, boot func() time.Duration) (*Server, *vfs.FS) {
 	s, d := mountDriveWith(t, opts, func(d *fstest.Drive) {
 		d.FS = d.BareOn(d.Meta, d.Blocks, cachingCoherence{coherencetest.SingleMount{Store: d.Meta}},
@@ -167,7 +167,7 @@ func TestOpenKeepsPages(t *testing.T) {
 	}
 }
 
-// stallingCoherence is keeps, but holds back one answer about one object after the state was read.
+// stallingCoherence is cachingCoherence, but holds back one answer about one object after the state was read.
 type stallingCoherence struct {
 	cachingCoherence
 	obj  chan coherence.CachedObject // the object; received once

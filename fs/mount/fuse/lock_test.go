@@ -29,7 +29,7 @@ type lockClient struct {
 	out *bufio.Reader
 }
 
-// startLockClient starts a program whose working directory is dir.
+// startLockClient starts a lockClient whose working directory is dir.
 func startLockClient(t *testing.T, dir string) *lockClient {
 	t.Helper()
 	p := &lockClient{t: t, cmd: exec.Command(os.Args[0])}
@@ -54,13 +54,13 @@ func startLockClient(t *testing.T, dir string) *lockClient {
 	return p
 }
 
-// stop lets the program exit by itself.
+// stop lets the process exit by itself.
 func (p *lockClient) stop() {
 	p.in.Close()
 	p.cmd.Wait()
 }
 
-// send sends a line to carry out; hear returns the result.
+// send sends a command; receive returns the result.
 func (p *lockClient) send(line string, a ...any) {
 	p.t.Helper()
 	if _, err := fmt.Fprintf(p.in, line+"\n", a...); err != nil {
@@ -86,8 +86,8 @@ func (p *lockClient) requireResult(want, line string, a ...any) {
 	}
 }
 
-// runLockClient is the main function of a program. Lines: open N FILE r|rw, close N, posix|ofd N r|w|u FROM LEN [wait],
-// flock N r|w|u [wait], get N r|w FROM LEN, fork N.
+// runLockClient is the main function of a lockClient. Lines: open N FILE r|rw, close N, posix|ofd N r|w|u FROM LEN
+// [wait], flock N r|w|u [wait], get N r|w FROM LEN, fork N.
 func runLockClient(dir string) {
 	if err := os.Chdir(dir); err != nil {
 		fmt.Println(err)

@@ -23,7 +23,7 @@ import (
 // These arguments make this program the guard of a mount, or its dfs-echo.
 const guardArg, echoArg = "guard", "echo"
 
-// TestMain also runs the helper processes that touch and start create.
+// TestMain also runs the helper processes that disableKernelPoll and startLockClient create.
 func TestMain(m *testing.M) {
 	fstest.RunIfChild()
 	if len(os.Args) > 1 && os.Args[1] == guardArg {
@@ -101,7 +101,7 @@ func mountDrive(t *testing.T, opts Options) (*Server, *fstest.Drive) {
 	return mountDriveWith(t, opts, func(*fstest.Drive) {})
 }
 
-// mountDriveWith is mounted after change has modified the drive.
+// mountDriveWith is mountDrive, but lets change modify the drive first.
 func mountDriveWith(t *testing.T, opts Options, change func(*fstest.Drive)) (*Server, *fstest.Drive) {
 	t.Helper()
 	mounttest.NeedFUSE(t)

@@ -40,7 +40,7 @@ func TestWhiteoutMarksTheMountWhileItsDirectoryIsKnown(t *testing.T) {
 	}
 }
 
-// Nobody calls IsOverlayUpper on a kernel that cannot expire names.
+// IsOverlayUpper is never called on a kernel that cannot expire names.
 func TestForgottenDirectoriesOfWhiteoutsDoNotPileUp(t *testing.T) {
 	const work = meta.Root + 1
 	r := newRawFS(nil)

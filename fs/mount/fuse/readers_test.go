@@ -10,7 +10,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// simulatedWorkers plays the workers and the timer of a loop.
+// simulatedWorkers simulates the workers and the timer of a loop.
 type simulatedWorkers struct {
 	*workerScheduler
 	idle, busy int  // workers that read; workers that answer
@@ -52,14 +52,15 @@ func (c *simulatedWorkers) tick() {
 	}
 }
 
-// serveRequest plays one request with its reply. It reports whether the worker answered without another one reading.
+// serveRequest simulates one request with its reply. It reports whether the worker answered without another one
+// reading.
 func (c *simulatedWorkers) serveRequest(from requestOrigin, took time.Duration) (alone bool, next workerNextReadMode) {
 	c.receiveRequest(from)
 	alone = c.idle == 0
 	return alone, c.reply(from, took)
 }
 
-// serveQuickRequests plays n quick requests of thread 7, and returns the step after the last.
+// serveQuickRequests simulates n quick requests of thread 7, and returns the step after the last.
 func (c *simulatedWorkers) serveQuickRequests(n int) (next workerNextReadMode) {
 	for range n {
 		_, next = c.serveRequest(requestOrigin{thread: 7}, 0)

@@ -89,7 +89,7 @@ func (s script) run(t *testing.T, dir string) {
 	s.runWithHook(t, dir, func(string) {})
 }
 
-// runWithHook is play. It calls before with the user of each step.
+// runWithHook is run, but calls before with the user of each step.
 func (s script) runWithHook(t *testing.T, dir string, before func(who string)) {
 	t.Helper()
 	umask := 0o022
@@ -318,7 +318,7 @@ func formatACL(a acl.ACL) string {
 // temporary directory, if that supports extended attributes and ACLs.
 func (s script) runOnMountAndHost(t *testing.T) {
 	t.Helper()
-	testenv.Need(t, testenv.OtherUsers, testenv.Mounts) // as needs unshare, which Docker allows only with mounts
+	testenv.Need(t, testenv.OtherUsers, testenv.Mounts) // runAs needs unshare, which Docker allows only with mounts
 	t.Run("mount", func(t *testing.T) {
 		srv, _ := mountDrive(t, Options{AllowOther: true})
 		makeReachable(t, srv.Point())

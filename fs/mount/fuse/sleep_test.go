@@ -24,7 +24,7 @@ import (
 	"dfs/net/fault"
 )
 
-// stalledBlockPool makes reads wait until back is closed.
+// stalledBlockPool makes reads wait until resume is closed.
 type stalledBlockPool struct {
 	vfs.BlockPool
 	resume chan struct{}

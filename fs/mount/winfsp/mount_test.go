@@ -22,7 +22,7 @@ import (
 	"dfs/net/fault"
 )
 
-// TestMain also runs the helper process of touch.
+// TestMain also runs the helper process of disableKernelPoll.
 func TestMain(m *testing.M) {
 	fstest.RunIfChild()
 	if at := os.Getenv("TOUCH_MOUNT"); at != "" {
@@ -227,7 +227,7 @@ func TestLibfuseDeleteOnClose(t *testing.T) {
 	}
 }
 
-// What programs ask is counted in the same way as on Linux.
+// Requests are counted in the same way as on Linux.
 func TestLibfuseFigures(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	f := filepath.Join(s.Point(), "f")

@@ -367,7 +367,6 @@ func TestNotifications(t *testing.T) {
 	}
 }
 
-// seen is bounded and keeps the newest paths.
 func TestSeen(t *testing.T) {
 	s := newPathCache()
 	for i := range 5 * pathCacheMax {
