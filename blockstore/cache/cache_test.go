@@ -106,11 +106,13 @@ func TestPiecesAreJoinedEncryptedAndSurvive(t *testing.T) {
 	if r.has(span(1, 3, 18)) || r.has(span(1, 2, 2)) || r.has(span(2, 3, 1)) {
 		t.Error("a hit for blocks that were never added")
 	}
+
 	r.add(span(1, 0, blockstore.MaxBlocks))
 	r.restart(8 << 20)
 	if !r.has(span(1, 0, blockstore.MaxBlocks)) || !r.has(span(1, 11, 11)) || !r.has(span(1, 8191, 1)) {
 		t.Error("a miss after the restart")
 	}
+
 	paths, _ := r.files()
 	for _, path := range paths {
 		p, _ := parseName(filepath.Base(path))
@@ -118,6 +120,7 @@ func TestPiecesAreJoinedEncryptedAndSurvive(t *testing.T) {
 			t.Errorf("%s has plain bytes", path)
 		}
 	}
+
 	r.opts.Key = crypt.Key{2}
 	r.restart(8 << 20)
 	if r.has(span(1, 3, 1)) {
@@ -135,11 +138,13 @@ func TestLeastRecentlyReadGoesUnlessHeld(t *testing.T) {
 	if r.has(c) || !r.has(a) || !r.has(b) || !r.has(d) {
 		t.Error("the wrong extent was evicted")
 	}
+
 	r.restart(three)
 	r.add(e)
 	if r.has(e) {
 		t.Error("an extent was evicted before the holds were known")
 	}
+
 	for _, s := range []blockstore.Span{a, b, d, e} {
 		r.Hold(s.Extent)
 	}
@@ -147,8 +152,10 @@ func TestLeastRecentlyReadGoesUnlessHeld(t *testing.T) {
 	if err := r.keep(e); err != ErrFull || r.fetched.Load() != 0 {
 		t.Errorf("a full cache: %v, and %d blocks were fetched", err, r.fetched.Load())
 	}
+
 	r.Release(b.Extent)
 	must(t, r.keep(e))
+
 	r.restart(pageBytes)
 	r.Hold(a.Extent)
 	r.Hold(d.Extent)
@@ -164,10 +171,12 @@ func TestCacheGivesWayOnFullDisk(t *testing.T) {
 	r.opts.Spare = func() int64 { _, size := r.files(); return disk - size }
 	held, more := span(1, 0, 7), span(9, 0, 7)
 	r.Hold(held.Extent)
+
 	r.add(held, span(2, 0, 7), span(3, 0, 7), span(4, 0, 7))
 	if _, size := r.files(); size != three || !r.has(span(4, 0, 7)) {
 		t.Errorf("%d bytes on a disk with room for %d", size, three)
 	}
+
 	disk = 0
 	r.trim()
 	r.Hold(more.Extent)
@@ -229,15 +238,18 @@ func TestKeepFetchesOnlyMissingBlocks(t *testing.T) {
 	r := newRig(t, 1<<20)
 	s := span(1, 0, 30)
 	r.add(span(1, 5, 10))
+
 	must(t, r.keep(s))
 	if r.fetched.Load() != 0 {
 		t.Error("an extent without a hold was fetched")
 	}
+
 	r.Hold(s.Extent)
 	err := r.Ensure(t.Context(), s, func(context.Context, blockstore.Span, []byte) error { return fault.Unreachable })
 	if present, _ := r.Has(s); err != fault.Unreachable || present != 10 {
 		t.Errorf("a failed fetch: %v, %d blocks", err, present)
 	}
+
 	must(t, r.keep(s))
 	r.ReverifyAll()
 	must(t, r.keep(s))
@@ -273,6 +285,7 @@ func TestConcurrentUseKeepsBytesAndBounds(t *testing.T) {
 	const size = 40 * pageBytes
 	r := newRig(t, size)
 	seed := testenv.Seed(t)
+
 	var all sync.WaitGroup
 	for n := range uint64(4) {
 		all.Go(func() {
@@ -291,6 +304,7 @@ func TestConcurrentUseKeepsBytesAndBounds(t *testing.T) {
 			}
 		})
 	}
+
 	all.Wait()
 	u := r.Usage()
 	if _, onDisk := r.files(); onDisk != u.Used || u.Used > size || u.Held != 0 || u.Damaged != 0 || u.Hit == 0 {

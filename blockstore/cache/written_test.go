@@ -20,6 +20,7 @@ func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
 		}
 		pinned, oversized := span(1, 0, 7), span(2, 0, 14)
 		saved, stray, read := span(3, 0, 7), span(4, 0, 7), span(5, 0, 7)
+
 		r.Hold(pinned.Extent)
 		r.HoldLoosely(oversized.Extent)
 		r.add(pinned, oversized, read)
@@ -27,16 +28,19 @@ func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
 		if !r.has(oversized) {
 			t.Error("a read or a loose write has evicted a loose hold")
 		}
+
 		write(saved, false)
 		write(stray, false)
 		r.add(read)
 		if r.keep(oversized) != ErrFull || !r.has(saved) || !r.has(stray) || len(r.Unverified()) == 0 {
 			t.Error("written extents do not come before loose holds and reads")
 		}
+
 		r.Hold(saved.Extent)
 		if r.keep(saved) != nil || !r.sound(saved) || r.fetched.Load() != 0 {
 			t.Error("a written extent is not kept without a fetch")
 		}
+
 		for i := range byte(10) {
 			write(span(10+i, 0, 7), false)
 		}

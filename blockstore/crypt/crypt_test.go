@@ -47,6 +47,7 @@ func TestSpans(t *testing.T) {
 			if len(sums) != blocks || blockstore.Verify(sealed, sums) != nil {
 				t.Fatalf("%d blocks: %d sums, %v", blocks, len(sums), blockstore.Verify(sealed, sums))
 			}
+
 			for first := range uint32(blocks) {
 				for count := uint32(1); first+count <= uint32(blocks); count++ {
 					s := blockstore.Span{Extent: id, First: first, Count: count}
@@ -71,8 +72,10 @@ func TestForgeriesAreRefused(t *testing.T) {
 	cipherOf(t, k, 2, id).Seal(sealed, plainOf(16))
 	half := len(sealed) / 2
 	s := blockstore.Span{Extent: id, Count: 16}
+
 	changed := bytes.Clone(sealed)
 	changed[half+5000-len(sealed)/2] ^= 1
+
 	for name, c := range map[string]struct {
 		x    *ExtentCipher
 		data []byte
@@ -87,6 +90,7 @@ func TestForgeriesAreRefused(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	if err := cipherOf(t, k, 2, id).Open(make([]byte, s.Bytes()), s, sealed[:half]); err == nil {
 		t.Error("half of the runs were enough")
 	}

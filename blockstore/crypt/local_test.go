@@ -22,6 +22,7 @@ func TestLocalRecords(t *testing.T) {
 	if !l.Enabled() {
 		t.Error("records are not encrypted after Begin")
 	}
+
 	plain, place := []byte("a name"), []byte("entry 7")
 	one := l.Seal([]byte("head"), plain, place)
 	if !bytes.HasPrefix(one, []byte("head")) || len(one) != 4+len(plain)+LocalOverhead || bytes.Contains(one, plain) {
@@ -31,9 +32,11 @@ func TestLocalRecords(t *testing.T) {
 	if two := l.Seal(nil, plain, place); bytes.Equal(one[:24], two[:24]) {
 		t.Error("a nonce was used twice")
 	}
+
 	if got, err := again.Open([]byte("x"), one, place); err != nil || string(got) != "xa name" {
 		t.Errorf("after a restart: %q, %v", got, err)
 	}
+
 	changed := bytes.Clone(one)
 	changed[30] ^= 1
 	for name, c := range map[string]struct {

@@ -15,12 +15,14 @@ func TestOneHolder(t *testing.T) {
 	if _, err := Acquire(dir); fault.KindOf(err) != fault.Busy {
 		t.Fatalf("second: %v, want busy", err)
 	}
+
 	if err := first.Release(); err != nil {
 		t.Fatal(err)
 	}
 	if err := first.Release(); err != nil {
 		t.Fatal(err)
 	}
+
 	second, err := Acquire(dir)
 	if err != nil {
 		t.Fatal(err)

@@ -27,6 +27,7 @@ func TestBootNeedsUniqueMountID(t *testing.T) {
 			t.Errorf("%s: %q", name, b)
 		}
 	}
+
 	one := answer(basic|unix.STATX_MNT_ID_UNIQUE, 31, nil)
 	if one == UnknownMount || !one.SameAs(one) {
 		t.Errorf("a unique id gives %q", one)
@@ -50,6 +51,7 @@ func TestPinProvesThatAMountLasted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	replug := func() {
 		must(unix.Unmount(dir, unix.MNT_DETACH))
 		must(unix.Mount("none", dir, "tmpfs", 0, ""))
@@ -68,10 +70,12 @@ func TestPinProvesThatAMountLasted(t *testing.T) {
 	if b := with(MountPin{Mount: pin.Mount}); b != UnknownMount {
 		t.Errorf("an id without a token gives %q", b)
 	}
+
 	replug()
 	if b := with(pin); b != UnknownMount {
 		t.Errorf("a new mount under the old pin is %q", b)
 	}
+
 	release()
 	replug() // the kernel may use the first id again
 	pin, release = PinMount(dir)

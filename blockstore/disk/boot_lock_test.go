@@ -20,6 +20,7 @@ func TestBootLastsWhileTheLockIsHeld(t *testing.T) {
 	if runtime.GOOS == "linux" && mountIDByLock("/proc", &pin) != UnknownMount {
 		t.Error("a boot is known outside the pin's file system")
 	}
+
 	files := t.TempDir() // the files as a disk has them that comes back
 	for name, text := range map[string]string{"LOCK": "", pinToken: pin.Token} {
 		if err := os.WriteFile(filepath.Join(files, name), []byte(text), 0o600); err != nil {
@@ -29,10 +30,12 @@ func TestBootLastsWhileTheLockIsHeld(t *testing.T) {
 	if got := mountIDByLock(dir, &MountPin{Dir: files, Token: pin.Token}); got != UnknownMount {
 		t.Errorf("boot %q without the lock", got)
 	}
+
 	release()
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
 		t.Errorf("%v is left", left)
 	}
+
 	next, release := pinByLock(dir)
 	defer release()
 	if mountIDByLock(dir, &pin).SameAs(was) || mountIDByLock(dir, &next).SameAs(was) {

@@ -44,6 +44,7 @@ func TestHeldFileIsWaitedFor(t *testing.T) {
 	if err != nil || calls != 3 {
 		t.Errorf("%v after %d calls", err, calls)
 	}
+
 	f = create(t)
 	if err := Rename(f.Name(), f.Name()+".new"); !oserr.Is(err, syscall.EBUSY) {
 		t.Errorf("a file that stays open: %v", err)
@@ -83,10 +84,12 @@ func TestReadDoesNotWaitForAWrite(t *testing.T) {
 	if err := f.WriteAll(far, []byte("bytes")); err != nil {
 		t.Fatal(err)
 	}
+
 	raw, err := f.(file).SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b := make([]byte, 8)
 	err = raw.Write(func(uintptr) bool {
 		if n, err := f.ReadAt(b, far+1); string(b[:n]) != "ytes" || err != io.EOF {
@@ -94,6 +97,7 @@ func TestReadDoesNotWaitForAWrite(t *testing.T) {
 		}
 		return true
 	})
+
 	if err := errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -36,12 +36,14 @@ func TestPowerCutLeavesTheOldFileOrTheNewOne(t *testing.T) {
 			}
 		})
 	}
+
 	must(t, disk.MkdirAll(dir))
 	step("f", "none", "old", func() error { return disk.Replace(dir, "f", []byte("old")) })
 	step("f", "old", "new", func() error { return disk.Replace(dir, "f", []byte("new")) })
 	step("damaged-1/f", "none", "new", func() error { _, err := disk.Quarantine(dir, "f"); return err })
 	step("kept-1/f", "none", "new", func() error { return disk.KeepQuarantined(dir) })
 	step("kept-1/f", "new", "none", func() error { return disk.RemoveSynced(dir + "/kept-1/f") })
+
 	for _, sync := range []func(disk.File) error{disk.File.Sync, disk.File.Refresh} {
 		step("g", "none", "new", func() error {
 			d := &disk.HangDetectingDir{Dir: disk.Dir(dir)}
@@ -62,6 +64,7 @@ func TestNoRenameFollowsAFailedSync(t *testing.T) {
 		}
 		return nil
 	})
+
 	err := disk.Replace(m.Root(), "f", []byte("new"))
 	names, _ := disk.Dir(m.Root()).Names()
 	if got := text(m.Root() + "/f"); !errors.Is(err, syscall.EIO) || got != "old" || len(names) != 1 {

@@ -128,6 +128,7 @@ func TestRunningPeerOpensNoCopy(t *testing.T) {
 	r.fill()
 	r.setMedium(r.b, "", "old")
 	r.reopen()
+
 	for name, meanwhile := range map[string]func(){"while it runs": func() {}, "after a start": r.reopen} {
 		r.whileAway(meanwhile)
 		r.setMedium(r.b, "", name)

@@ -159,6 +159,7 @@ func TestMissingDiskCostsOnlyItsShare(t *testing.T) {
 	if share < 10 || share > 30 {
 		t.Fatalf("%d of 60 extents are on one of three equal disks", share)
 	}
+
 	_, before, _ := r.Measure()
 	away := r.unmount(r.b)
 	r.lookAtAll()
@@ -167,6 +168,7 @@ func TestMissingDiskCostsOnlyItsShare(t *testing.T) {
 		!r.IsAwaitingDisk() {
 		t.Errorf("capacity %d of %d, %d losses, %+v", now, before, r.Losses(), r.info(r.b))
 	}
+
 	r.fill()
 	r.reopen()
 	r.fill()
@@ -176,6 +178,7 @@ func TestMissingDiskCostsOnlyItsShare(t *testing.T) {
 	if left, _ := os.ReadDir(r.b); len(left) > 0 {
 		t.Errorf("the empty mount point has got %v", left)
 	}
+
 	r.later.Store(int64(time.Hour))
 	if r.IsAwaitingDisk() {
 		t.Error("the disk is awaited after its grace time")
@@ -183,6 +186,7 @@ func TestMissingDiskCostsOnlyItsShare(t *testing.T) {
 	if left, err := r.Purge(t.Context()); err != nil || left == 0 {
 		t.Errorf("nothing is left to purge while a disk is away: %v", err)
 	}
+
 	r.move(away, r.b)
 	r.lookAtAll()
 	r.lacks(0)
@@ -195,19 +199,23 @@ func TestReturnedDiskCatchesUp(t *testing.T) {
 	r.fill()
 	away := r.unmount(r.b)
 	r.lookAtAll()
+
 	gone := r.lacking()
 	freed, again, elsewhere, twice := gone[0], gone[1], gone[2], gone[3]
 	must(t, r.Delete(ctx, whole(freed), whole(again), whole(elsewhere)))
 	must(t, r.Put(ctx, elsewhere, twice))
+
 	r.unsound.Store(true)
 	r.move(away, r.b)
 	r.lookAtAll()
 	r.runMoves(ctx)
 	r.lacks(0) // it may be the last copy
+
 	must(t, r.Put(ctx, again))
 	if r.count(r.b) != len(gone)-2 { // another disk has two of them
 		t.Fatalf("the disk has %d of its %d extents", r.count(r.b), len(gone))
 	}
+
 	r.reopen()
 	r.unsound.Store(false)
 	if !r.runMoves(ctx) {
@@ -226,6 +234,7 @@ func TestSwappedClonedAndForeignDisks(t *testing.T) {
 	r := newRig(t)
 	other := t.TempDir()
 	r.fill()
+
 	b := r.info(r.b)
 	away := r.unmount(r.b)
 	r.move(r.c, r.b)
@@ -241,6 +250,7 @@ func TestSwappedClonedAndForeignDisks(t *testing.T) {
 	if _, err := r.Add(DiskSpec{clone, limit}); !errors.Is(err, fault.Conflict) {
 		t.Errorf("adding a clone: %v", err)
 	}
+
 	// The clone and the original each get extents that the other lacks. The original's stream is the longer one.
 	before := r.count(r.b)
 	r.fill()
@@ -250,6 +260,7 @@ func TestSwappedClonedAndForeignDisks(t *testing.T) {
 	r.move(clone, r.b)
 	r.lookAtAll()
 	r.lacks(onlyOriginal)
+
 	r.fill()
 	onlyClone := r.count(r.b) - before
 	r.unmount(r.b)
@@ -263,6 +274,7 @@ func TestSwappedClonedAndForeignDisks(t *testing.T) {
 	if _, err := r.Add(DiskSpec{other, limit}); !errors.Is(err, fault.Conflict) {
 		t.Errorf("adding another peer's disk: %v", err)
 	}
+
 	r.unmount(r.b)
 	r.move(other, r.b)
 	r.lookAtAll()
@@ -276,6 +288,7 @@ func TestRefusedDirectories(t *testing.T) {
 	r := newRig(t)
 	file := filepath.Join(r.b, "file")
 	must(t, os.WriteFile(file, nil, 0o600))
+
 	for at, want := range map[DiskSpec]fault.Kind{
 		{t.TempDir(), 0}:                 fault.Refused, // the same file system
 		{t.TempDir(), 1 << 50}:           fault.Refused,
@@ -289,6 +302,7 @@ func TestRefusedDirectories(t *testing.T) {
 			t.Errorf("%+v: %v and %v, want %v", at, err, checked, want)
 		}
 	}
+
 	if err := r.Remove(r.Disks()[0].ID, true); !errors.Is(err, fault.Refused) {
 		t.Errorf("removing the data directory: %v", err)
 	}
@@ -316,6 +330,7 @@ func TestFailedDisk(t *testing.T) {
 		r.all = append(r.all, storetest.Extent(n, 20))
 		must(t, r.Put(ctx, r.all[len(r.all)-1]))
 	}
+
 	r.loseDisk(r.openDiskOf(r.memberAt(r.b)), Failed, syscall.EIO.Error())
 	must(t, r.Sync(ctx))
 	r.lookAtAll()
@@ -324,14 +339,17 @@ func TestFailedDisk(t *testing.T) {
 		r.Usage().Live > int64(len(r.all)-synced)*20*blockstore.Size {
 		t.Errorf("%d losses, %v: %+v", r.Losses(), r.Failed(), r.Disks())
 	}
+
 	for _, b := range r.all {
 		must(t, r.Rescue(ctx, b.ID))
 	}
+
 	must(t, r.Remove(r.info(r.b).ID, false))
 	r.lacks(1)
 	if used, err := segment.HasSegments(filepath.Join(r.b, Folder)); err != nil || !used {
 		t.Errorf("the files of a disk that was given up are gone: %v", err)
 	}
+
 	_, err := r.Add(DiskSpec{r.b, limit})
 	must(t, err)
 	r.lacks(0)
@@ -345,6 +363,7 @@ func TestHungDiskIsLost(t *testing.T) {
 	defer close(release)
 	wait := r.startUnlessLost(t.Context(), d, func() error { <-release; return nil })
 	d.checkSeq.Add(1)
+
 	var hangs map[*diskWithOpenStore]hangState
 	for range loseAfterChecks + 1 {
 		if !r.AllDisksInUse() {
@@ -352,6 +371,7 @@ func TestHungDiskIsLost(t *testing.T) {
 		}
 		hangs = r.loseHungDisks(hangs)
 	}
+
 	if i := r.info(r.b); i.State != Missing || r.info(r.c).State != OK {
 		t.Fatalf("%+v", r.Disks())
 	}
@@ -363,6 +383,7 @@ func TestRemoval(t *testing.T) {
 	r := newRig(t)
 	ctx := t.Context()
 	r.fill()
+
 	var partly []blockstore.Span
 	for n := range uint64(12) {
 		b := storetest.Sealed(1000+n, 20)
@@ -371,16 +392,19 @@ func TestRemoval(t *testing.T) {
 	}
 	must(t, r.Delete(ctx, partly...))
 	live := r.Usage().Live
+
 	must(t, r.Remove(r.info(r.b).ID, false))
 	d := r.openDiskOf(r.memberAt(r.b))
 	list, err := listPage(ctx, d.Store, blockstore.ID{})
 	must(t, err)
 	_, err = r.copyExtent(ctx, d, list[0].id, false) // the process ends before the old copy is deleted
 	must(t, err)
+
 	r.reopen()
 	if !r.runMoves(ctx) || r.Usage().Live != live {
 		t.Fatalf("%d of %d bytes: %+v", r.Usage().Live, live, r.Disks())
 	}
+
 	r.reopen()
 	must(t, r.Apply([]DiskSpec{{r.b, limit}, {r.c, limit}}))
 	r.lacks(0)
@@ -390,6 +414,7 @@ func TestRemoval(t *testing.T) {
 	if note, blocks, err := r.OwnerOf(ctx, list[0].id); err != nil || blocks != 20 || note.Session != 3 {
 		t.Errorf("the note of a moved extent: %+v, %d blocks, %v", note, blocks, err)
 	}
+
 	r.o.First.Capacity = r.info(r.o.Data).Stored + 1<<17
 	r.reopen()
 	if err := r.Remove(r.info(r.c).ID, false); !errors.Is(err, fault.NoSpace) || r.info(r.c).State != OK {
@@ -407,11 +432,13 @@ func TestRemovalWaitsForRottenExtent(t *testing.T) {
 	must(t, err)
 	_, err = f.WriteAt([]byte("rot"), 2000)
 	must(t, errors.Join(err, f.Close()))
+
 	id := r.info(r.b).ID
 	must(t, r.Remove(id, false))
 	if r.runMoves(ctx) || r.count(r.b) != 1 || r.bad.Load() == 0 || r.info(r.b).Problem == "" {
 		t.Fatalf("%+v", r.Disks())
 	}
+
 	must(t, r.Remove(id, true))
 	if !r.runMoves(ctx) || r.Usage().Live < (60*20-blockstore.RunBlocks)*blockstore.Size {
 		t.Errorf("%+v", r.Disks())
@@ -423,17 +450,20 @@ func TestRemovalUnderLoad(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.fill()
+
 	var doomed []blockstore.Span
 	for n := range uint64(200) {
 		b := storetest.Extent(1000+n, 4)
 		must(t, r.Put(t.Context(), b))
 		doomed = append(doomed, whole(b))
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	var running, deleting sync.WaitGroup
 	running.Go(func() { _ = r.Run(ctx) })
 	defer running.Wait()
 	defer cancel()
+
 	must(t, r.Remove(r.info(r.b).ID, false))
 	must(t, r.Remove(r.info(r.c).ID, false))
 	deleting.Go(func() {
@@ -443,6 +473,7 @@ func TestRemovalUnderLoad(t *testing.T) {
 			}
 		}
 	})
+
 	for len(r.Disks()) > 1 {
 		r.lacks(0)
 		time.Sleep(time.Millisecond) // leaves the processor to the mover

@@ -24,6 +24,7 @@ func TestNoDiskInsideAnother(t *testing.T) {
 			t.Errorf("adding %s: %v", path, err)
 		}
 	}
+
 	must(t, r.Remove(r.info(r.b).ID, false))
 	if !r.runMoves(t.Context()) {
 		t.Fatalf("%+v", r.Disks())
@@ -39,10 +40,12 @@ func TestMissedDeletesAreCanceled(t *testing.T) {
 	r := newRig(t)
 	ctx := t.Context()
 	r.fill()
+
 	r.loseDisk(r.first.openDisk, Failed, "a test")
 	for _, b := range r.all {
 		must(t, r.Delete(ctx, whole(b)))
 	}
+
 	r.unsound.Store(true)
 	r.reopen()
 	must(t, r.Remove(r.info(r.b).ID, false))
@@ -53,12 +56,14 @@ func TestMissedDeletesAreCanceled(t *testing.T) {
 	if len(list) < 3 || len(r.Disks()) != 1 {
 		t.Fatalf("%d extents: %+v", len(list), r.Disks())
 	}
+
 	must(t, r.CancelDeletes(ctx, list[0].id))
 	for _, b := range r.all {
 		if b.ID == list[1].id {
 			must(t, r.Put(ctx, b))
 		}
 	}
+
 	r.unsound.Store(false)
 	r.runMoves(ctx)
 	r.lacks(len(r.all) - 2)
@@ -70,10 +75,12 @@ func TestDiskThatWasGivenUpDropsItsDuplicates(t *testing.T) {
 	ctx := t.Context()
 	r.fill()
 	live := r.Usage().Live
+
 	away := r.unmount(r.b)
 	r.lookAtAll()
 	must(t, r.Remove(r.info(r.b).ID, true))
 	must(t, r.Put(ctx, r.lacking()...))
+
 	_, err := r.Add(DiskSpec{away, limit})
 	must(t, err)
 	if !r.runMoves(ctx) || r.Usage().Live != live {
@@ -94,6 +101,7 @@ func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 			Note: b.Note,
 			Data: b.Data[first*blockstore.Size : end*blockstore.Size], Sums: b.Sums[first:end]})
 	}
+
 	must(t, heal(0, 10))
 	must(t, r.Remove(r.info(r.b).ID, false))
 	_, err := r.moveAll(ctx, from, func() bool { return true }, func(id blockstore.ID) (*diskWithOpenStore, error) {
@@ -101,6 +109,7 @@ func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 		return to, errors.Join(err, heal(10, 20))
 	})
 	must(t, err)
+
 	if !r.runMoves(ctx) || len(r.Disks()) != 2 {
 		t.Fatalf("%+v", r.Disks())
 	}
@@ -130,6 +139,7 @@ func TestDiskThatIsTakenBackKeepsItsLimit(t *testing.T) {
 			t.Errorf("the limit is %d, want %d", got, want)
 		}
 	}
+
 	moved := r.unmount(r.b)
 	r.lookAtAll()
 	add(moved, limit)

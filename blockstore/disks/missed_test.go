@@ -42,6 +42,7 @@ func TestMissedDeletesComeInPages(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(dir, missedDeletesFile), append([]byte("cut short"), freed...), 0o600))
 	must(t, os.WriteFile(filepath.Join(dir, legacyCanceledFile), appendSpan(nil, blockstore.Span{Extent: onB[0].id}),
 		0o600))
+
 	r.o.Outdated = func(_ context.Context, list []blockstore.Span, drop func([]blockstore.Span) error) (bool, error) {
 		if len(list) > missedDeletesPerPage.Max() {
 			t.Errorf("%d spans at once", len(list))
@@ -49,6 +50,7 @@ func TestMissedDeletesComeInPages(t *testing.T) {
 		must(t, r.CancelDeletes(t.Context(), onB[1].id, onB[5].id, onB[len(onB)-1].id))
 		return true, drop(list)
 	}
+
 	r.reopen()
 	r.reopen()
 	r.runMoves(t.Context())
@@ -75,12 +77,14 @@ func TestReturningDiskDeletesLater(t *testing.T) {
 	r.loseDisk(r.openDiskOf(r.memberAt(r.b)), Missing, "a test")
 	onB := r.lacking()
 	must(t, r.RecordAbsentDisks())
+
 	r.o.Reclaims = true
 	r.reopen()
 	must(t, r.Delete(ctx, whole(onB[2]), whole(onB[1]), whole(onB[0])))
 	must(t, r.Put(ctx, onB[2]))
 	r.runMoves(ctx)
 	r.lacks(0)
+
 	r.BeginReclaim()()
 	r.runMoves(ctx)
 	r.lacks(2)
@@ -93,6 +97,7 @@ func TestLossOfADiskOutlastsARestart(t *testing.T) {
 	r.o.Reclaims = true
 	r.o.Grace = time.Hour
 	r.reopen()
+
 	for _, state := range []DiskState{Failed, Missing} { // the second one is within its grace time
 		r.loseDisk(r.openDiskOf(r.memberAt(r.c)), Missing, "a test") // its grace time does not cover the other disk
 		r.loseDisk(r.openDiskOf(r.memberAt(r.b)), state, "a test")

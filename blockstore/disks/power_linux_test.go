@@ -76,10 +76,12 @@ func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
 	d := r.openDiskOf(r.memberAt(r.b))
 	list, err := listPage(ctx, d.Store, blockstore.ID{})
 	must(t, err)
+
 	r.loseDisk(d, Failed, "a test")
 	for _, b := range r.all {
 		must(t, r.Delete(ctx, whole(b)))
 	}
+
 	r.reopen()
 	must(t, r.CancelDeletes(ctx, list[0].id))
 	cut()
@@ -119,12 +121,14 @@ func TestChangeOfMediumOutlastsAPowerCut(t *testing.T) {
 	if r.MayHaveChanged() {
 		t.Fatal("a power cut alone asks for a scrub")
 	}
+
 	r.startOn(r.b, "A", "B")
 	err := r.OrderScrub(func() error { return os.ErrPermission })
 	cut()
 	if err == nil || !r.MayHaveChanged() {
 		t.Fatalf("the scrub is forgotten: %v", err)
 	}
+
 	must(t, r.OrderScrub(func() error { return nil }))
 	cut()
 	if r.MayHaveChanged() {

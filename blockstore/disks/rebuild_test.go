@@ -16,11 +16,13 @@ func TestDiskIsAwaitedWhileItsIndexIsRebuilt(t *testing.T) {
 	r.o.First.SegmentBytes = 1 << 16
 	r.reopen()
 	r.fill()
+
 	away := r.unmount(r.b)
 	r.lookAtAll()
 	must(t, os.RemoveAll(filepath.Join(r.stateDir(r.memberAt(r.b).id), "index")))
 	r.later.Add(int64(r.o.Grace))
 	r.move(away, r.b)
+
 	reports := 0
 	r.opened.Store(false) // so that the test hears of the progress
 	r.Store.opts.First.OnReplay = func(segment.ReplayProgress) bool {
@@ -35,10 +37,12 @@ func TestDiskIsAwaitedWhileItsIndexIsRebuilt(t *testing.T) {
 		reports++
 		return reports > 1
 	}
+
 	r.pollDisk(r.memberAt(r.b))
 	if r.info(r.b).State != Missing {
 		t.Errorf("after a stopped rebuild: %+v", r.info(r.b))
 	}
+
 	r.lookAtAll()
 	r.lacks(0)
 	if reports < 2 || !r.AllDisksInUse() {

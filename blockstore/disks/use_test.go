@@ -9,6 +9,7 @@ func TestOnlyTheDiskOfAReadIsInUse(t *testing.T) {
 	r.fill()
 	usable := r.layout.Load().usable
 	usable[2].fileSystem = "another one"
+
 	counts := map[int]int{}
 	for _, b := range r.all {
 		for _, d := range usable {
@@ -24,6 +25,7 @@ func TestOnlyTheDiskOfAReadIsInUse(t *testing.T) {
 			t.Fatalf("after a read from disk %d: %v, %v", disk, r.InUse(0), r.InUse(2))
 		}
 	}
+
 	if counts[1] != 0 || counts[2] != r.count(r.c) {
 		t.Errorf("extents by disk: %v", counts)
 	}

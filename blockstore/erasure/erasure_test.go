@@ -38,6 +38,7 @@ func stripe(t testing.TB, data, parity, size int) (*Code, [][]byte) {
 func TestRebuildFromAnyShards(t *testing.T) {
 	for _, s := range []shardCounts{{2, 1}, {3, 2}, {4, 2}, {8, 3}} {
 		c, shards := stripe(t, s.data, s.parity, 3*512)
+
 		for lost := range 1 << len(shards) {
 			left := make([][]byte, len(shards))
 			n := 0

@@ -32,10 +32,12 @@ func TestRules(t *testing.T) {
 			t.Errorf("put %d: %v, want %v", i+1, err, want)
 		}
 	}
+
 	s.Set(faulty.Rule{Method: faulty.Get, Flip: 2})
 	if err := s.Get(ctx, span, p); err != nil || fault.KindOf(blockstore.Verify(p, b.Sums)) != fault.Corrupt {
 		t.Errorf("flip: %v, %v", err, blockstore.Verify(p, b.Sums))
 	}
+
 	s.Set(faulty.Rule{Method: faulty.Delete, Drop: true})
 	if err := s.Delete(ctx, span); err != nil {
 		t.Error(err)
@@ -43,6 +45,7 @@ func TestRules(t *testing.T) {
 	if err := s.Get(ctx, span, p); err != nil || !bytes.Equal(p, b.Data) {
 		t.Errorf("after a dropped delete: %v", err)
 	}
+
 	s.Set(faulty.Rule{Method: faulty.Delete, Lost: true})
 	if err := s.Delete(ctx, span); fault.KindOf(err) != fault.Timeout {
 		t.Errorf("lost answer: %v", err)
@@ -59,6 +62,7 @@ func TestRules(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
+
 	s.Set(faulty.Rule{Method: faulty.Sync, Delay: make(chan struct{})})
 	ended, cancel := context.WithCancel(ctx)
 	cancel()

@@ -43,9 +43,11 @@ func TestCrashUndoesUnsyncedChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if s.Mark() != 2 || s.SyncedThrough() != 1 {
 		t.Fatalf("mark %d, synced through %d", s.Mark(), s.SyncedThrough())
 	}
+
 	s.Crash()
 	p := make([]byte, 2*blockstore.Size)
 	if err := s.Get(ctx, blockstore.Span{Extent: a.ID, Count: 2}, p); err != nil {

@@ -17,6 +17,7 @@ func TestPeerInMaintenanceGetsOnlyWhatWouldBeLessSafe(t *testing.T) {
 		v.Peers[1].Stored, v.Peers[2].Stored = 50*gib, 50*gib
 		return v
 	}
+
 	for _, c := range []struct {
 		name   string
 		v      cluster.View

@@ -68,6 +68,7 @@ func TestEachFilterHasItsReason(t *testing.T) {
 			t.Errorf("%q: picked %v, error %v", c.want, got, err)
 		}
 	}
+
 	_, why, err := PolicyFor(Balanced, rng(1)).Pick(view(healthy(1)), 1, 8, []cluster.PeerID{id(1)})
 	if why[0].Filter != FilterAvoid || !errors.Is(err, fault.NoSpace) {
 		t.Error(why, err)
@@ -132,6 +133,7 @@ func TestZones(t *testing.T) {
 		}
 		peers = append(peers, p)
 	}
+
 	zones := func(picked []cluster.PeerID) int {
 		seen := map[string]bool{}
 		for _, id := range picked {
@@ -140,6 +142,7 @@ func TestZones(t *testing.T) {
 		}
 		return len(seen)
 	}
+
 	for _, c := range []struct{ zones, n, want int }{{0, 3, 3}, {2, 3, 2}, {1, 3, 1}, {3, 3, 3}, {9, 3, 3}} {
 		for seed := range uint64(20) {
 			opts := Options{Name: LeastStored, Goal: RedundancyGoal{Zones: uint8(c.zones)}}
@@ -250,6 +253,7 @@ func TestSharesEvenOut(t *testing.T) {
 		p.Capacity = int64(i+1) * 2 * gib
 		peers = append(peers, p)
 	}
+
 	v := view(peers...)
 	p := PolicyFor(Balanced, rng(7))
 	for range 1000 {
@@ -257,6 +261,7 @@ func TestSharesEvenOut(t *testing.T) {
 			v.Find(id).Stored += 4 << 20
 		}
 	}
+
 	low := 1.0
 	high := 0.0
 	for i := range v.Peers {
@@ -275,12 +280,14 @@ func TestLeastStoredCountsBytes(t *testing.T) {
 	a.Stored = gib
 	b.Stored = gib
 	large.Stored = 2 * gib
+
 	p := PolicyFor(LeastStored, rng(1))
 	for _, copies := range []int{1, 2} {
 		if got := pick(t, p, view(a, b, large), copies); slices.Contains(got, large.ID) {
 			t.Errorf("the peer with the most data got one of %d copies", copies)
 		}
 	}
+
 	a.Capacity = a.Stored
 	if got := pick(t, p, view(a, b, large), 2); !slices.Equal(got, []cluster.PeerID{b.ID, large.ID}) {
 		t.Errorf("beside a full peer: %v", got)
@@ -321,6 +328,7 @@ func TestLocalCopyUntilPeerIsFuller(t *testing.T) {
 		}
 		return n
 	}
+
 	balanced := PolicyFor(Balanced, rng(5))
 	for _, c := range []struct {
 		stored, inFlight int64
@@ -331,6 +339,7 @@ func TestLocalCopyUntilPeerIsFuller(t *testing.T) {
 				c.stored, c.inFlight, n)
 		}
 	}
+
 	later := New(Options{Name: Balanced, Have: []cluster.PeerID{id(9)}}, rng(5))
 	if n := here(later, gib, 0); n == 100 {
 		t.Error("every copy made by repair is here")

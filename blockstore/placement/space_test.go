@@ -66,6 +66,7 @@ func TestDfCountsStripes(t *testing.T) {
 		}
 		return list
 	}
+
 	for _, c := range []struct {
 		what        string
 		peers       []cluster.Peer
@@ -94,6 +95,7 @@ func TestFitting(t *testing.T) {
 		for i := range rooms {
 			rooms[i] = r.Int64N(20)
 		}
+
 		copies := 1 + r.IntN(len(rooms))
 		left := slices.Clone(rooms)
 		want := int64(0)
@@ -107,6 +109,7 @@ func TestFitting(t *testing.T) {
 			}
 			want++
 		}
+
 		if got := bytesThatFit(slices.Sorted(slices.Values(rooms)), copies); got != want {
 			t.Fatalf("%d copies into %v: %d, want %d", copies, rooms, got, want)
 		}

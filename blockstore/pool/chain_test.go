@@ -106,12 +106,14 @@ func (e meshEnd) Call(ctx context.Context, id cluster.PeerID, req, reply wire.Me
 	if b, ok := req.(wire.BulkMessage); ok {
 		body.Payload = bytes.Join(b.Payload(), nil)
 	}
+
 	time.Sleep(10 * time.Millisecond)
 	if e.onWay != nil {
 		if err := e.onWay(ctx, e.self, to, body); err != nil {
 			return err
 		}
 	}
+
 	e.sent[e.self].Add(int64(len(body.Payload)))
 	answer, err := e.handlers[to].Load().(peer.Handler)(ctx, e.ids[e.self], req.Kind(), body)
 	if err != nil {

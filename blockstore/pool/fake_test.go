@@ -178,6 +178,7 @@ func newRig(n int, seed uint64, change ...func(*Options)) *rig {
 			notes: map[blockstore.ID]blockstore.ExtentOwner{}, calls: map[string]int{}})
 		r.peers = append(r.peers, cluster.Peer{Member: cluster.Member{ID: id, Host: fmt.Sprint(i), Capacity: 1 << 30}})
 	}
+
 	opts := Options{
 		Self: r.ids[0],
 		View: func() cluster.View {
@@ -199,6 +200,7 @@ func newRig(n int, seed uint64, change ...func(*Options)) *rig {
 		Silent: func(id cluster.PeerID) bool { return r.silent.Load() && id == r.ids[1] },
 		Random: &seeded{r: rand.New(rand.NewPCG(seed, 2))},
 	}
+
 	for _, f := range change {
 		f(&opts)
 	}

@@ -29,6 +29,7 @@ func TestWastedExtentsAreDeleted(t *testing.T) {
 				return named, nil
 			}
 		})
+
 		note := blockstore.ExtentOwner{Ino: 7}
 		for i := range uint64(3) {
 			x, err := r.Write(t.Context(), blocks(8, i), note, placement.Layout{Copies: 1})
@@ -39,6 +40,7 @@ func TestWastedExtentsAreDeleted(t *testing.T) {
 			r.Discard(x[0].Span, note, x[0].Location.Peers)
 			time.Sleep(time.Second)
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 		defer cancel()
 		r.Run(ctx)

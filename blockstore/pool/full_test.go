@@ -95,6 +95,7 @@ func TestStrictWriteWaitsForCompaction(t *testing.T) {
 			}
 			return nil
 		})
+
 		x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 		if err != nil || x[0].Degraded || r.stores[0].count("put") != 1 || r.forgetting() != 0 {
 			t.Error(x, err, r.stores[0].count("put"), r.forgetting())
@@ -119,6 +120,7 @@ func TestWriteAwaitsTheFirstReportOfASmallPeer(t *testing.T) {
 				}
 				return v
 			}
+
 			x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 			if err != nil || len(x[0].Location.Peers) != 2 {
 				t.Errorf("with a report after %d looks: %v, %v", before, x, err)

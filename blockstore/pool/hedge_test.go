@@ -29,6 +29,7 @@ func TestNoHedgeOnFullLink(t *testing.T) {
 				}
 			})
 			r.downloadRate.add(100e6, time.Second, began)
+
 			x, err := r.WriteTo(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, r.ids[1:])
 			if err != nil {
 				t.Fatal(err)
@@ -36,6 +37,7 @@ func TestNoHedgeOnFullLink(t *testing.T) {
 			for _, s := range r.stores {
 				s.set(takes("get", 900*time.Millisecond))
 			}
+
 			r.whole(t, []WrittenExtent{x})
 			if n := r.stores[1].count("get") + r.stores[2].count("get"); n != c.gets {
 				t.Errorf("%s: %d gets", name, n)

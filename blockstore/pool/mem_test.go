@@ -182,11 +182,13 @@ func testRot(t *testing.T, keys uint32) {
 	for _, id := range r.ids {
 		stores[id] = mem.New()
 	}
+
 	data := blocks(100, 7)
 	pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2, UnitBlocks: 128})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	x := pieces[0]
 	for _, b := range []uint32{0, 1, 50, 99} {
 		stores[x.Location.Peers[b%2]].Rot(x.Span.Extent, b)
@@ -194,6 +196,7 @@ func testRot(t *testing.T, keys uint32) {
 	if !bytes.Equal(r.whole(t, pieces), data) {
 		t.Fatal("other bytes")
 	}
+
 	stores[x.Location.Peers[0]].Rot(x.Span.Extent, 99)
 	err = r.Read(t.Context(), x.Span, x.Location, make([]byte, x.Span.Bytes()))
 	if fault.KindOf(err) != fault.Damaged {

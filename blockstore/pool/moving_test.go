@@ -34,6 +34,7 @@ func TestMovingRequestsHaveNoTimeLimit(t *testing.T) {
 		for _, s := range r.stores[1:] {
 			s.set(crawls(10 * time.Minute))
 		}
+
 		for i := range uint64(3) {
 			x, err := r.Write(t.Context(), blocks(64, i), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 			if err != nil || x[0].Degraded {
@@ -44,6 +45,7 @@ func TestMovingRequestsHaveNoTimeLimit(t *testing.T) {
 			}
 			r.whole(t, x)
 		}
+
 		if n := r.stores[1].count("put") + r.stores[2].count("put") + r.stores[3].count("put"); n != 6 {
 			t.Errorf("%d puts for 6 replicas", n)
 		}
@@ -66,6 +68,7 @@ func TestMuchSlowerPeerIsBypassed(t *testing.T) {
 			r.peers[3].Stored = 1 << 29
 			r.stores[1].set(crawls(time.Minute))
 			c.change(r)
+
 			for i := range uint64(2) {
 				x, err := r.Write(t.Context(), blocks(64, i), blockstore.ExtentOwner{},
 					placement.Layout{Copies: 2, Policy: placement.LeastStored})
@@ -100,6 +103,7 @@ func TestPutsOverThinLink(t *testing.T) {
 				return takes("put", each)(ctx, "put")
 			})
 		}
+
 		var wg sync.WaitGroup
 		for i := range 8 {
 			wg.Go(func() {
@@ -110,6 +114,7 @@ func TestPutsOverThinLink(t *testing.T) {
 			})
 		}
 		wg.Wait()
+
 		for _, s := range r.stores[1:] {
 			s.set(hangs("put"))
 		}

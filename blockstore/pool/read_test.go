@@ -44,6 +44,7 @@ func TestReadPrefersTheLocalReplica(t *testing.T) {
 		r.stores[1].count("get")+r.stores[2].count("get") != 0 {
 		t.Error("not read here")
 	}
+
 	part := make([]byte, 2*blockstore.Size)
 	if err := r.Read(t.Context(), blockstore.Span{Extent: x.Span.Extent, First: 3, Count: 2}, x.Location,
 		part); err != nil || !bytes.Equal(part, data[3*512:5*512]) {
@@ -85,6 +86,7 @@ func TestReadVerdict(t *testing.T) {
 			t.Errorf("%v and %v: %v, want %v", c.a, c.b, err, c.want)
 		}
 	}
+
 	r := newRig(1, 1)
 	x, _ := kept(t, r)
 	if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096)); !errors.Is(err, fault.Damaged) {
@@ -107,6 +109,7 @@ func TestHedge(t *testing.T) {
 		r := newRig(3, 1)
 		x, data := kept(t, r, 1, 2)
 		r.stores[1].set(hangs("get"))
+
 		start := time.Now()
 		if !bytes.Equal(r.whole(t, []WrittenExtent{x}), data) {
 			t.Error("other bytes")
@@ -114,6 +117,7 @@ func TestHedge(t *testing.T) {
 		if d := time.Since(start); d != hedgeDelayMin {
 			t.Errorf("took %v, want %v", d, hedgeDelayMin)
 		}
+
 		start = time.Now()
 		r.whole(t, []WrittenExtent{x})
 		if time.Since(start) != 0 || r.stores[1].count("get") != 1 {
@@ -132,9 +136,11 @@ func TestSlowIsNotDead(t *testing.T) {
 		r.stores[2].set(takes("get", 40*time.Millisecond))
 		r.whole(t, []WrittenExtent{x})
 		r.whole(t, []WrittenExtent{x})
+
 		for _, s := range r.stores[1:] {
 			s.set(takes("get", 100*time.Millisecond))
 		}
+
 		start := time.Now()
 		if !bytes.Equal(r.whole(t, []WrittenExtent{x}), data) {
 			t.Error("other bytes")
@@ -151,11 +157,13 @@ func TestAllHang(t *testing.T) {
 		x, _ := kept(t, r, 1, 2)
 		r.stores[1].set(hangs("get"))
 		r.stores[2].set(hangs("get"))
+
 		start := time.Now()
 		err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096))
 		if d := time.Since(start); !errors.Is(err, fault.Unreachable) || d > 1100*time.Millisecond {
 			t.Error(d, err)
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
 		if err := r.Read(ctx, x.Span, x.Location, make([]byte, 4096)); !errors.Is(err, fault.Timeout) {
@@ -174,14 +182,17 @@ func TestCopy(t *testing.T) {
 	if !bytes.Equal(r.stores[2].extents[x.Span.Extent], data) || r.stores[2].notes[x.Span.Extent] != note {
 		t.Error("not the same extent")
 	}
+
 	if err := r.Copy(t.Context(), x.Span, note, x.Location, r.ids[2]); err != nil {
 		t.Error("a second time:", err)
 	}
+
 	r.stores[1].set(fails("get", fault.Corrupt))
 	if err := r.Copy(t.Context(), x.Span, note, x.Location, r.ids[0]); !errors.Is(err, fault.Damaged) ||
 		r.stores[0].len() != 0 {
 		t.Error(err)
 	}
+
 	if err := r.Delete(t.Context(), r.ids[2], x.Span); err != nil || r.stores[2].len() != 0 {
 		t.Error(err)
 	}
@@ -203,6 +214,7 @@ func TestTheReceiverPullsALargeCopy(t *testing.T) {
 			}
 			return receiver.Pull(ctx, o)
 		}
+
 		err := r.Copy(t.Context(), s, blockstore.ExtentOwner{}, placement.ExtentLocation{Data: 1, Peers: r.ids[1:2]},
 			r.ids[2])
 		readHere := r.Stats(r.ids[1]).Get > 0
@@ -239,6 +251,7 @@ func TestSyncIsShared(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			return nil
 		})
+
 		var wg sync.WaitGroup
 		for i := range 20 {
 			wg.Go(func() {
@@ -257,6 +270,7 @@ func TestSyncIsShared(t *testing.T) {
 				}
 			})
 		}
+
 		wg.Wait()
 		if len(began) != 2 {
 			t.Errorf("%d syncs for 20 callers, want 2", len(began))
@@ -271,6 +285,7 @@ func TestSyncSurvivesCanceledCaller(t *testing.T) {
 		var wg sync.WaitGroup
 		wg.Go(func() { r.Sync(t.Context(), r.ids) })
 		synctest.Wait()
+
 		short, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
 		if err := r.Sync(short, r.ids); !errors.Is(err, fault.Timeout) {
@@ -279,6 +294,7 @@ func TestSyncSurvivesCanceledCaller(t *testing.T) {
 		if err := r.Sync(t.Context(), r.ids); err != nil {
 			t.Error(err)
 		}
+
 		wg.Wait()
 		if err := r.Sync(t.Context(), r.ids); err != nil || r.stores[0].count("sync") != 3 {
 			t.Error(err, r.stores[0].count("sync"))
@@ -306,6 +322,7 @@ func TestSyncLocationsNeedsOneReplicaOfEach(t *testing.T) {
 		}
 		return l
 	}
+
 	r.stores[2].set(fails("sync", fault.Unreachable))
 	for _, c := range []struct {
 		layouts []placement.ExtentLocation
@@ -327,6 +344,7 @@ func TestSyncLocationsNeedsOneReplicaOfEach(t *testing.T) {
 	if r.stores[0].count("sync") != 3 {
 		t.Error("a peer asked more than once a call")
 	}
+
 	r.stores[2].set(fails("sync", fault.ReadOnly)) // as after a failure of its disk
 	if _, err := r.SyncLocations(t.Context(),
 		[]placement.ExtentLocation{on(2)}); fault.KindOf(err) != fault.Unreachable {

@@ -36,6 +36,7 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 				r.peers[i].Stored = 1 << 29 // makes peer 1 the better choice
 			}
 			hush(r, "put", 300*time.Millisecond)
+
 			start := time.Now()
 			x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{},
 				placement.Layout{Copies: uint8(c.copies), Policy: placement.LeastStored})
@@ -50,6 +51,7 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 			if d := time.Since(start); d > 300*time.Millisecond+2*silentPollInterval {
 				t.Errorf("waited %v", d)
 			}
+
 			// The next write does not even try peer 1.
 			start = time.Now()
 			if _, err := r.Write(t.Context(), blocks(8, 2), blockstore.ExtentOwner{},

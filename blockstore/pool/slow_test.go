@@ -28,6 +28,7 @@ func TestReadWaitsForASlowPeer(t *testing.T) {
 			if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096)); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
+
 			r.stores[1].set(hangs("get"))
 			began := time.Now()
 			err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096))
@@ -73,6 +74,7 @@ func TestHedgeWaitsForRoom(t *testing.T) {
 			t.Fatal("the pool is not idle")
 		}
 		time.AfterFunc(time.Second/2, func() { r.memoryBudget.Release(r.opts.Bytes) })
+
 		began := time.Now()
 		err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096))
 		if took := time.Since(began); err != nil || took < time.Second/2 || took > time.Second {

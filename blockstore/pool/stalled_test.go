@@ -26,6 +26,7 @@ func TestSyncWaitsForAStalledDiskOnlyIfItMust(t *testing.T) {
 		if err != nil || !slices.Equal(failed, []cluster.PeerID{r.ids[1]}) || time.Since(began) > 0 {
 			t.Errorf("two replicas: %v, %v after %v", failed, err, time.Since(began))
 		}
+
 		failed, err = r.SyncLocations(t.Context(), []placement.ExtentLocation{both, alone})
 		if err != nil || len(failed) > 0 || time.Since(began) != stall {
 			t.Errorf("one replica: %v, %v after %v", failed, err, time.Since(began))

@@ -39,6 +39,7 @@ func TestRestartedStoreIsDetected(t *testing.T) {
 	v := cluster.NewView(cluster.PeerID{1}, 1, []cluster.Peer{{Member: cluster.Member{ID: id, Capacity: 1 << 30}}})
 	p = New(Options{Self: cluster.PeerID{1}, View: func() cluster.View { return v },
 		Store: func(cluster.PeerID) blockstore.Store { return store }})
+
 	for i, c := range []struct{ before, between bool }{{false, false}, {false, true}, {false, false}, {true, false},
 		{false, false}} {
 		restart := func(yes bool) {
@@ -46,11 +47,13 @@ func TestRestartedStoreIsDetected(t *testing.T) {
 				there.Handler = remote.Handler(mem.New())
 			}
 		}
+
 		restart(c.before)
 		at := p.RestartMark()
 		if _, err := p.Write(t.Context(), blocks(3, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
 			t.Fatal(err)
 		}
+
 		restart(c.between)
 		if err := p.Sync(t.Context(), []cluster.PeerID{id}); err != nil {
 			t.Fatal(err)

@@ -52,6 +52,7 @@ func TestStripeIsReadWithoutLostPeers(t *testing.T) {
 		if got := slices.Clone(s.Peers); len(got) != n {
 			t.Fatalf("%d peers", len(got))
 		}
+
 		reads := func() (all int) {
 			for _, st := range r.stores {
 				all += st.count("get")
@@ -63,6 +64,7 @@ func TestStripeIsReadWithoutLostPeers(t *testing.T) {
 		if all := reads() - before; all != 2*int(w.Data) {
 			t.Errorf("%+v: a healthy read asks %d peers for %d spans", w, all, 2*w.Data)
 		}
+
 		for lost := range 1 << n {
 			gone := 0
 			for i, p := range s.Peers {
@@ -103,12 +105,14 @@ func TestStripeDoesNotWaitForSilentPeer(t *testing.T) {
 		if i > 1 {
 			t.Fatal("both data shards are here")
 		}
+
 		r.at(s.Peers[i]).set(hangs("get"))
 		began := time.Now()
 		r.wantShards(t, s, l, data)
 		if took := time.Since(began); took > 900*time.Millisecond {
 			t.Errorf("two reads took %v while a peer hung", took)
 		}
+
 		asked := r.at(s.Peers[i]).count("get")
 		r.mu.Lock()
 		for k := range r.peers {
@@ -184,11 +188,13 @@ func TestStripesNeedTheirPeers(t *testing.T) {
 		fault.NoSpace) {
 		t.Errorf("three shards on two peers: %v", err)
 	}
+
 	r = newRig(4, 3)
 	if _, err := r.WriteStripe(t.Context(), blocks(3, 1), blockstore.ExtentOwner{}, twoAndOne); !errors.Is(err,
 		fault.Invalid) {
 		t.Errorf("shards of unequal length: %v", err)
 	}
+
 	// A peer that fails is replaced. If no other peer is left, the written shards are deleted later.
 	r.stores[1].set(fails("put", fault.NoSpace))
 	s, l, data := r.stripeOf(t, twoAndOne, 3)
@@ -196,6 +202,7 @@ func TestStripesNeedTheirPeers(t *testing.T) {
 		t.Error("a peer without room has a shard")
 	}
 	r.wantShards(t, s, l, data)
+
 	r.stores[2].set(fails("sync", fault.ReadOnly))
 	waiting := r.forgetting()
 	_, err := r.WriteStripe(t.Context(), blocks(4, 1), blockstore.ExtentOwner{}, twoAndOne)

@@ -58,6 +58,7 @@ func TestWriteAll(t *testing.T) {
 		data = append(data, blocks(i%7+1, uint64(i)))
 		notes = append(notes, blockstore.ExtentOwner{Ino: uint64(i), Off: 512})
 	}
+
 	all, err := r.WriteAll(t.Context(), data, notes, placement.Layout{UnitBlocks: 3})
 	if err != nil || len(all) != len(data) {
 		t.Fatal(len(all), err)
@@ -77,6 +78,7 @@ func TestWriteAll(t *testing.T) {
 			t.Errorf("%d requests to peer %d", n, i)
 		}
 	}
+
 	data[20] = data[20][:100]
 	if all, err := r.WriteAll(t.Context(), data, notes, placement.Layout{}); all != nil ||
 		!errors.Is(err, fault.Invalid) {
@@ -171,6 +173,7 @@ func TestWriteFailsByKind(t *testing.T) {
 			t.Errorf("%v: %v, %v", c.each, x, err)
 		}
 	}
+
 	r := newRig(2, 1)
 	r.peers[0].Capacity = 100
 	r.peers[1].State = cluster.Draining
@@ -267,6 +270,7 @@ func TestForgottenExtentsAreDeleted(t *testing.T) {
 			}
 			return nil
 		})
+
 		ctx, cancel := context.WithCancel(t.Context())
 		var run sync.WaitGroup
 		run.Go(func() { r.Run(ctx) })
@@ -274,6 +278,7 @@ func TestForgottenExtentsAreDeleted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r.DeleteLater(x[0].Span, x[0].Location.Peers...)
 		time.Sleep(2 * time.Minute)
 		if r.stores[0].len() != 0 || r.forgetting() != 0 {
@@ -306,6 +311,7 @@ func TestBytesAreBounded(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(1, 1, func(opts *Options) { opts.Bytes = 10 * blockstore.Size })
 		r.stores[0].set(takes("put", 100*time.Millisecond))
+
 		start := time.Now()
 		var wg sync.WaitGroup
 		for range 4 {
@@ -320,6 +326,7 @@ func TestBytesAreBounded(t *testing.T) {
 		if d := time.Since(start); d != 200*time.Millisecond {
 			t.Errorf("4 writes, two at a time: %v", d)
 		}
+
 		if _, err := r.Write(t.Context(), blocks(50, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
 			t.Error("a write larger than the bound goes alone:", err)
 		}
@@ -333,6 +340,7 @@ func TestWritersAtOnceUseAllPeers(t *testing.T) {
 		for _, s := range r.stores {
 			s.set(takes("put", 10*time.Millisecond))
 		}
+
 		var wg sync.WaitGroup
 		for i := range 40 {
 			time.Sleep(time.Millisecond)
@@ -344,6 +352,7 @@ func TestWritersAtOnceUseAllPeers(t *testing.T) {
 			})
 		}
 		wg.Wait()
+
 		for i, s := range r.stores {
 			if n := s.len(); n < 6 || n > 14 {
 				t.Errorf("%d of 40 extents on peer %d of 4", n, i)
@@ -366,6 +375,7 @@ func TestInFlightUntilReported(t *testing.T) {
 				t.Errorf("report %d: %d in flight, want %d", c.report, inFlight(), c.want)
 			}
 		}
+
 		if _, err := r.Write(t.Context(), blocks(2, 2), blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
 			t.Fatal(err)
 		}
@@ -454,6 +464,7 @@ func TestIDsSortByTimeAndDiffer(t *testing.T) {
 		last = id
 		now = now.Add(time.Millisecond)
 	}
+
 	a, _ := r.newID()
 	b, _ := r.newID()
 	if a == b || !bytes.Equal(a[:6], b[:6]) {

@@ -30,6 +30,7 @@ func TestMemoryOfTransfersIsBoundedAndFreed(t *testing.T) {
 				t.Fatalf("abandoned transfer %d: %v", i, err)
 			}
 		}
+
 		time.Sleep(2 * transferIdleTimeout)
 		for i := range transfersMax + 1 {
 			c := chainTo(h, 1)
@@ -56,6 +57,7 @@ func TestBadRequestsOfChains(t *testing.T) {
 	}
 	small := chainedPutHeader{payloadBytes: 1}
 	one := [][]byte{{0}}
+
 	if err := call(&uploadPartRequest{small, 0, one}); err != nil {
 		t.Fatal(err)
 	}
@@ -71,6 +73,7 @@ func TestBadRequestsOfChains(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	h = Guard(h, func(cluster.PeerID) error { return fault.ReadOnly }, nil)
 	for _, m := range []wireMessage{&uploadPartRequest{}, &relayToNextPeerRequest{}, &completeUploadRequest{},
 		&bandwidthProbeRequest{}} {

@@ -102,12 +102,14 @@ func TestRequests(t *testing.T) {
 		extents = append(extents, b)
 		spans = append(spans, blockstore.Span{Extent: b.ID, Count: 1})
 	}
+
 	if err := s.Put(context.Background(), extents[:blockstore.MaxBlocks]...); err != nil || l.calls != 1 {
 		t.Fatalf("%d requests, %v", l.calls, err)
 	}
 	if err := s.Put(context.Background(), extents...); err != nil || l.calls != 3 {
 		t.Fatalf("%d requests, %v", l.calls, err)
 	}
+
 	n := 0
 	err := s.List(context.Background(), blockstore.ID{}, func(blockstore.ID, uint32) bool { n++; return true })
 	if err != nil || n != len(extents) {
@@ -131,6 +133,7 @@ func TestCallerSetsDeadline(t *testing.T) {
 		}
 		return safe{handle}.Call(ctx, cluster.PeerID{2}, req, reply)
 	}), cluster.PeerID{2}, Options{})
+
 	b := storetest.Extent(1, 1)
 	for _, err := range []error{s.Put(ctx, b), s.PutSynced(ctx, b), s.Sync(ctx),
 		s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 1}, make([]byte, blockstore.Size))} {
@@ -150,12 +153,14 @@ func TestReaderVerifies(t *testing.T) {
 	if err := s.Put(ctx, b); err != nil {
 		t.Fatal(err)
 	}
+
 	p := make([]byte, 4*blockstore.Size)
 	span := blockstore.Span{Extent: b.ID, First: 2, Count: 4}
 	l.spoil = func(payload []byte) { payload[700] ^= 1 }
 	if err := s.Get(ctx, span, p); fault.KindOf(err) != fault.Corrupt {
 		t.Errorf("spoilt by the network: %v", err)
 	}
+
 	l.spoil = nil
 	store.Rot(b.ID, 3)
 	if err := s.Get(ctx, span, p); fault.KindOf(err) != fault.Corrupt {

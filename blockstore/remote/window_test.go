@@ -38,6 +38,7 @@ func TestPartsFillLinkButNotItsQueue(t *testing.T) {
 				time.Sleep(wait + each + c.trip)
 				return nil
 			}), cluster.PeerID{2}, Options{})
+
 			for range 2 {
 				gaps = -1 // before the first part
 				if err := NewReplicationChain(cluster.PeerID{1}, []*Store{s}, extents).Feed(t.Context(),

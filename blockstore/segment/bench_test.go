@@ -58,6 +58,7 @@ func benchGet(b *testing.B, extents, blocks int) {
 	if err := s.Sync(ctx); err != nil {
 		b.Fatal(err)
 	}
+
 	p := make([]byte, 4096)
 	b.SetBytes(4096)
 	b.ReportAllocs()

@@ -149,6 +149,7 @@ func TestCompactionKeepsRot(t *testing.T) {
 	d.Flip(segmentName(1), h.dataOffset()+3*512, 0)
 	ok(t, s.Put(ctx, storetest.Extent(3, 1))) // goes to the next segment
 	ok(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
+
 	if did, err := s.Compact(ctx); !did || err != nil {
 		t.Fatal(did, err)
 	}
@@ -158,6 +159,7 @@ func TestCompactionKeepsRot(t *testing.T) {
 	if !slices.Equal(reported, []blockstore.ID{b.ID}) {
 		t.Errorf("reported %v", reported)
 	}
+
 	for i := range uint32(8) {
 		err := s.Get(ctx, blockstore.Span{Extent: b.ID, First: i, Count: 1}, make([]byte, 512))
 		if rotten := fault.KindOf(err) == fault.Corrupt; rotten != (i == 3) || (!rotten && err != nil) {
@@ -209,6 +211,7 @@ func TestCompactionRetriesMisread(t *testing.T) {
 	ok(t, s.Delete(ctx, all(filler)))
 	h := recordHeader{heldBlocks: 8}
 	d.at = h.dataOffset() + 3*blockstore.Size
+
 	if did, err := s.Compact(ctx); !did || err != nil || exists(t, d, segmentName(1)) {
 		t.Fatal(did, err)
 	}
@@ -226,6 +229,7 @@ func TestCompactionLeavesUnreadableSegment(t *testing.T) {
 	d.Flip(segmentName(1), 80, 0) // the header of b
 	ok(t, s.Put(ctx, storetest.Extent(3, 1)))
 	ok(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
+
 	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt {
 		t.Fatalf("%v, want corrupt", err)
 	}
@@ -323,6 +327,7 @@ func TestUnreadableSegmentIsTriedOnce(t *testing.T) {
 		ok(t, s.Put(ctx, b))
 		ok(t, s.Delete(ctx, all(b)))
 	}
+
 	d.to = 4 << 20
 	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt {
 		t.Fatal(err)
@@ -342,6 +347,7 @@ func TestRun(t *testing.T) {
 		ok(t, s.Put(ctx, b))
 		ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 8}))
 	}
+
 	before := s.Usage().Disk
 	run, cancel := context.WithCancel(ctx)
 	done := make(chan error)
@@ -360,6 +366,7 @@ func TestStoreAtRestIsCompacted(t *testing.T) {
 		run, cancel := context.WithCancel(ctx)
 		done := make(chan error)
 		go func() { done <- s.Run(run) }()
+
 		for i := range uint64(100) {
 			b := storetest.Extent(i+1, 64)
 			ok(t, s.Put(ctx, b))
@@ -371,10 +378,12 @@ func TestStoreAtRestIsCompacted(t *testing.T) {
 		if u := s.Usage(); u.Disk < u.Live*13/10 {
 			t.Errorf("a busy store was compacted: %+v", u)
 		}
+
 		time.Sleep(3 * compactCheckInterval)
 		if u := s.Usage(); u.Live != 75*64*blockstore.Size || u.Disk > u.Live*113/100 {
 			t.Errorf("at rest: %+v", u)
 		}
+
 		for i := uint64(1); i < 100; i += 4 { // an overwrite leaves the live bytes as they are
 			ok(t, s.Put(ctx, storetest.Extent(1000+i, 64)))
 			ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i+1, 64).ID, Count: 64}))
@@ -383,6 +392,7 @@ func TestStoreAtRestIsCompacted(t *testing.T) {
 		if u := s.Usage(); u.Live != 75*64*blockstore.Size || u.Disk > u.Live*113/100 {
 			t.Errorf("at rest after an overwrite: %+v", u)
 		}
+
 		cancel()
 		ok(t, <-done)
 	})
@@ -413,6 +423,7 @@ func TestGroupCommit(t *testing.T) {
 		}
 		return nil
 	})
+
 	s := open(t, "", Options{Disk: gate, KV: mem.New()})
 	ok(t, s.Put(ctx, storetest.Extent(1, 1)))
 	on.Store(true)
@@ -420,11 +431,13 @@ func TestGroupCommit(t *testing.T) {
 	wg.Go(func() { ok(t, s.Sync(ctx)) })
 	<-entered // the first sync is in progress
 	ok(t, s.Put(ctx, storetest.Extent(2, 1)))
+
 	for range 20 {
 		wg.Go(func() { ok(t, s.Sync(ctx)) })
 	}
 	close(release)
 	wg.Wait()
+
 	if n := 1 + len(entered); n != 2 {
 		t.Fatalf("%d disk syncs for 21 callers, want 2", n)
 	}

@@ -16,12 +16,14 @@ func TestPowerCutUndoesNoOpeningOrCompaction(t *testing.T) {
 	old := storetest.Extent(1, 100)
 	ok(t, s.Put(ctx, old))
 	ok(t, s.Close())
+
 	m.Unsync()
 	s = open(t, m.Root(), Options{KV: mem.New(), SegmentBytes: 64 << 10})
 	m.MustBeDurable()
 	for i := range uint64(2) {
 		ok(t, s.Put(ctx, storetest.Extent(2+i, 40)))
 	}
+
 	ok(t, s.Delete(ctx, blockstore.Span{Extent: old.ID, Count: 100}))
 	if did, err := s.Compact(ctx); !did || err != nil {
 		t.Fatalf("no compaction: %v", err)

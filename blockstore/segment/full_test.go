@@ -89,12 +89,14 @@ func TestDeletesMakeRoomOnFullDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	run, cancel := context.WithCancel(ctx)
 	done := make(chan error)
 	go func() { done <- s.Run(run) }()
 	for i := uint64(0); i < n; i += 4 {
 		ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, 500).ID, Count: 500}))
 	}
+
 	again := uint64(0)
 	for i := 0; again < n/5 && i < 5000; i++ {
 		if s.Put(ctx, storetest.Extent(n+again, 500)) == nil {
@@ -102,6 +104,7 @@ func TestDeletesMakeRoomOnFullDisk(t *testing.T) {
 		}
 		tick <- time.Time{}
 	}
+
 	cancel()
 	ok(t, <-done)
 	if again < n/5 {
@@ -121,6 +124,7 @@ func TestNoRoomForInterruptedCompaction(t *testing.T) {
 	s := open(t, "", opts)
 	moved, left, filler, more := storetest.Extent(1, 400), storetest.Extent(2, 400), storetest.Extent(3, 1400),
 		storetest.Extent(4, 1000)
+
 	remove := func(b blockstore.Extent) { ok(t, s.Delete(ctx, all(b))) }
 	ok(t, s.Put(ctx, moved, left, filler))
 	ok(t, s.Put(ctx, more)) // goes to the next segment
@@ -129,6 +133,7 @@ func TestNoRoomForInterruptedCompaction(t *testing.T) {
 		context.Canceled) {
 		t.Fatal(err)
 	}
+
 	remove(moved)
 	remove(more)
 	free = 1<<20 + 100<<10
@@ -139,6 +144,7 @@ func TestNoRoomForInterruptedCompaction(t *testing.T) {
 	if !exists(t, d, segmentName(1)) || exists(t, d, segmentName(2)) {
 		t.Error("the segment with nothing alive is still there, or the one with something is not")
 	}
+
 	ok(t, s.Close())
 	free = 1 << 30
 	opts.KV = mem.New()
@@ -157,6 +163,7 @@ func TestCompactionNeedsRoom(t *testing.T) {
 	ok(t, s.Put(ctx, b, filler))
 	ok(t, s.Put(ctx, storetest.Extent(3, 1)))
 	ok(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 1400}))
+
 	free = 1<<20 + 300<<10
 	if did, err := s.Compact(ctx); did || err != nil {
 		t.Fatal(did, err)

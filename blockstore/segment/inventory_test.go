@@ -97,6 +97,7 @@ func TestARemovedSegmentStopsTheStore(t *testing.T) {
 		done := make(chan error)
 		go func() { done <- s.Run(run) }()
 		defer func() { cancel(); <-done }()
+
 		for i := range uint64(9) {
 			ok(t, s.Put(ctx, storetest.Extent(i+1, 50)))
 		}
@@ -107,6 +108,7 @@ func TestARemovedSegmentStopsTheStore(t *testing.T) {
 		if _, err := os.Stat(filepath.Join(dir, segmentName(1))); err == nil || s.Failed() != nil {
 			t.Fatalf("after compaction: %v, %v", err, s.Failed())
 		}
+
 		ok(t, os.Remove(filepath.Join(dir, segmentName(2))))
 		time.Sleep(time.Minute)
 		if err := s.Failed(); err == nil || !strings.Contains(err.Error(), segmentName(2)) {

@@ -24,6 +24,7 @@ func TestKill(t *testing.T) {
 	if found.Usage().Live != s.Usage().Live {
 		t.Fatalf("usage %+v, was %+v", found.Usage(), s.Usage())
 	}
+
 	for range 50 {
 		m.Step(t, rng, found, 20)
 	}

@@ -143,6 +143,7 @@ func TestMisdirectedBlocksAreDetected(t *testing.T) {
 	s := open(t, "", Options{Disk: d, KV: mem.New()})
 	a, b := storetest.Extent(1, 4), storetest.Extent(2, 4)
 	ok(t, s.Put(ctx, a, b))
+
 	f, err := d.Open(segmentName(1), false)
 	ok(t, err)
 	misdirect := func(to, from, n int64) {
@@ -151,6 +152,7 @@ func TestMisdirectedBlocksAreDetected(t *testing.T) {
 		ok(t, err)
 		ok(t, f.WriteAll(to, p))
 	}
+
 	h := recordHeader{heldBlocks: 4}
 	misdirect(h.size()+h.dataOffset(), h.dataOffset(), 512) // writes a's first block over b's
 	c, err := s.Examine(ctx, b.ID)
@@ -158,12 +160,14 @@ func TestMisdirectedBlocksAreDetected(t *testing.T) {
 	if !slices.Equal(c.Bad, blockset.Of(0, 1)) {
 		t.Fatalf("a misdirected block: %+v", c)
 	}
+
 	misdirect(h.size(), 0, h.size()) // writes a's whole record over b's
 	c, err = s.Examine(ctx, b.ID)
 	ok(t, err)
 	if !slices.Equal(c.Bad, blockset.Of(0, 4)) || c.Noted {
 		t.Fatalf("a misdirected record: %+v", c)
 	}
+
 	ok(t, s.Mend(ctx, patchOf(b, c.Bad)))
 	if err := s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 4}, make([]byte, 4*512)); err != nil {
 		t.Fatal(err)
@@ -206,6 +210,7 @@ func TestMendRestoresLostButNotDeletedBlocks(t *testing.T) {
 	if !slices.Equal(c.Live, blockset.Of(2, 4)) || c.Blocks != 8 || c.Note != b.Note {
 		t.Fatalf("%+v", c)
 	}
+
 	ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 3, Count: 1}))
 	ok(t, s.Mend(ctx, patchOf(b, blockset.Of(0, 8))))
 	c, err = s.Examine(ctx, b.ID)
@@ -213,6 +218,7 @@ func TestMendRestoresLostButNotDeletedBlocks(t *testing.T) {
 	if !slices.Equal(c.Live, blockset.Of(0, 8).Minus(blockset.Of(3, 1))) {
 		t.Fatalf("%+v", c)
 	}
+
 	bad := patchOf(b, blockset.Of(0, 1))
 	bad.Data[0] ^= 1
 	if err := s.Mend(ctx, bad); fault.KindOf(err) != fault.Corrupt {
@@ -232,9 +238,11 @@ func TestMendFreesStuckSegment(t *testing.T) {
 	d.Flip(segmentName(1), 80, 0) // the header of b
 	ok(t, s.Put(ctx, storetest.Extent(3, 1)))
 	ok(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
+
 	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt || !slices.Equal(reported, []blockstore.ID{b.ID}) {
 		t.Fatalf("%v, told %v", err, reported)
 	}
+
 	ok(t, s.Mend(ctx, patchOf(b, blockset.Of(0, 4))))
 	if did, err := s.Compact(ctx); !did || err != nil || exists(t, d, segmentName(1)) {
 		t.Fatal(did, err)

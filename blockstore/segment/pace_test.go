@@ -148,6 +148,7 @@ func TestStreamSharesItsSyncs(t *testing.T) {
 					<-time.After(250 * time.Millisecond)
 				}
 			}()
+
 			for n := range uint64(50) {
 				ok(t, s.Put(ctx, storetest.Extent(n+1, 512)))
 				if behind := s.Mark() - s.SyncedThrough(); behind > 11 {

@@ -34,6 +34,7 @@ func TestExamineReadsEachByteOnce(t *testing.T) {
 			ids = append(ids, b.ID)
 		}
 		ok(t, s.endActive())
+
 		before := fromDisk()
 		for _, id := range ids {
 			if c, err := s.Examine(ctx, id); err != nil || len(c.Bad) > 0 {
@@ -61,12 +62,14 @@ func TestStartAfterAPowerCutAtRestReadsNoRecords(t *testing.T) {
 		for n := range uint64(extents) {
 			ok(t, s.Put(ctx, storetest.Extent(n+1, 16)))
 		}
+
 		time.Sleep(3 * persistCheckInterval)
 		stop()
 		run.Wait()
 		ok(t, os.CopyFS(afterCut, os.DirFS(dir)))
 		ok(t, os.WriteFile(filepath.Join(afterCut, "index", "BOOT"), []byte("an earlier boot"), 0o600))
 		ok(t, s.Close())
+
 		reads := 0
 		again := open(t, afterCut, Options{Disk: disktest.Faulty(platter, func(op disktest.Op, _ string) error {
 			if op == disktest.Read {

@@ -247,6 +247,7 @@ func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
 		if _, err := Open("", opts); err == nil || last.String() != "50 %, about 3 min left" {
 			t.Fatalf("%v at %v", err, last)
 		}
+
 		d.cut()
 		opts.KV, opts.Disk = index.CloneAt(index.version), onRead(d, func(name string) {
 			if n, is := parseSegmentName(name); is && n <= 5 {
@@ -275,6 +276,7 @@ func TestResumedRebuildKeepsItsFindings(t *testing.T) {
 			}
 			return opts
 		}
+
 		away := contentOf(t, d, segmentName(2))
 		ok(t, d.Remove(segmentName(2)))
 		opts := stopHalfway(listOptions(d))

@@ -23,6 +23,7 @@ func TestHeader(t *testing.T) {
 	if int64(len(enc)) != h.dataOffset() || h.size() != h.dataOffset()+40*512 || h.dataOffset()%alignment != 0 {
 		t.Fatalf("%d bytes encoded, data at %d, size %d", len(enc), h.dataOffset(), h.size())
 	}
+
 	got, err := decodeHeader(storeID, enc)
 	if err != nil || got != h {
 		t.Fatalf("%+v, %v; want %+v", got, err, h)
@@ -31,6 +32,7 @@ func TestHeader(t *testing.T) {
 	if err != nil || !slices.Equal(gotSet, set) || !slices.Equal(sums, b.Sums) {
 		t.Fatalf("%v, %v", gotSet, err)
 	}
+
 	for i := range enc[:headerSize+h.metaLen()] { // every flipped bit is detected
 		flipped := bytes.Clone(enc)
 		flipped[i] ^= 0x20

@@ -36,6 +36,7 @@ func TestRoomCanBeFilled(t *testing.T) {
 			n++
 		}
 	}
+
 	fill("empty", 3<<20)
 	for i := uint64(0); i < n; i += 3 {
 		ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, blocks).ID, Count: blocks}))
@@ -57,6 +58,7 @@ func TestDeletesInTheLastSegmentGiveRoom(t *testing.T) {
 	if deleted < 2 {
 		t.Fatalf("the last segment has only %d bytes", s.active.size)
 	}
+
 	for i := n - uint64(deleted); i < n; i++ {
 		ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, blocks).ID, Count: blocks}))
 	}
@@ -103,6 +105,7 @@ func TestSavesBorrowTheAllowanceButNotTheRoomOfCompaction(t *testing.T) {
 			t.Errorf("puts with the flag %d leave %d bytes, want %d", flag, free, leaves)
 		}
 	}
+
 	fill(0, 3*capacity/16)
 	fill(blockstore.FlagUseAllowance, 2*capacity/16)
 	if note, _, err := s.OwnerOf(ctx, storetest.Extent(n-1, blocks).ID); err != nil || note.Off != 0 {

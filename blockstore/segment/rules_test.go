@@ -46,14 +46,17 @@ func TestRestOfFailedWriteIsIgnored(t *testing.T) {
 			ok(t, s.Put(ctx, kept))
 			spans = append(spans, all(kept))
 		}
+
 		fail = true
 		if err := s.Delete(ctx, spans...); fault.KindOf(err) != fault.NoSpace {
 			t.Fatal(err)
 		}
+
 		fail = false
 		ok(t, s.Put(ctx, storetest.Extent(random.Uint64(), 1))) // overwrites some of the first tombstones
 		ok(t, s.Sync(ctx))
 		ok(t, get(s, kept))
+
 		m.Cut(nil)
 		s = open(t, "", Options{Disk: d, KV: index})
 		if err := get(s, kept); err != nil {
@@ -143,6 +146,7 @@ func TestNameOfNewSegmentIsSynced(t *testing.T) {
 			}
 			return nil
 		})
+
 		opts := Options{Disk: d, KV: index, SegmentBytes: 8 << 10}
 		s := open(t, "", opts)
 		armed = true
@@ -150,11 +154,13 @@ func TestNameOfNewSegmentIsSynced(t *testing.T) {
 		if err := s.Put(ctx, b); fault.KindOf(err) != fault.ReadOnly {
 			t.Fatal(err)
 		}
+
 		armed = false
 		m.Cut(nil)
 		s = open(t, "", opts)
 		ok(t, s.Put(ctx, b))
 		ok(t, s.Sync(ctx))
+
 		m.Cut(rand.New(rand.NewPCG(seed, 1)))
 		s = open(t, "", opts)
 		ok(t, get(s, b))
@@ -197,6 +203,7 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 			ended, cancel := context.WithCancel(ctx)
 			cancel()
 			ok(t, s.Run(ended))
+
 			for _, b := range kept {
 				e := places[b.ID]
 				h := e.header()
@@ -224,6 +231,7 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 					t.Errorf("page %d: told of %v: %v", at/pageSize, b.ID, !bad)
 				}
 			}
+
 			later := storetest.Extent(1000, 3)
 			ok(t, s.Put(ctx, later))
 			ok(t, s.Sync(ctx))
@@ -261,11 +269,13 @@ func TestOpeningNeedsReadableDisk(t *testing.T) {
 	ok(t, s.Put(ctx, b))
 	ok(t, s.Sync(ctx))
 	m.Cut(nil)
+
 	d.name = segmentName(1)
 	d.to = 4 << 20
 	if _, err := Open("", opts); !errors.Is(err, syscall.EIO) {
 		t.Fatalf("it opens: %v", err)
 	}
+
 	d.name = ""
 	ok(t, get(open(t, "", opts), b))
 }
@@ -348,6 +358,7 @@ func TestTombstoneAffectsOnlyEarlierRecords(t *testing.T) {
 		opts.KV = mem.New()
 		s = open(t, "", opts)
 	}
+
 	ok(t, s.Put(ctx, b, stays))
 	ok(t, s.nextSegment())
 	ok(t, s.Delete(ctx, all(b)))
@@ -355,6 +366,7 @@ func TestTombstoneAffectsOnlyEarlierRecords(t *testing.T) {
 	filler(3)
 	withoutIndex()
 	ok(t, get(s, b))
+
 	ok(t, s.Delete(ctx, all(b)))
 	filler(4)
 	withoutIndex()
@@ -373,6 +385,7 @@ func TestRecordsComeBackWhenAReadErrorPasses(t *testing.T) {
 	b := storetest.Extent(1, 6)
 	ok(t, s.Put(ctx, b))
 	ok(t, s.Sync(ctx))
+
 	opts.KV = mem.New()
 	d.name = segmentName(1)
 	d.to = pageSize
@@ -384,6 +397,7 @@ func TestRecordsComeBackWhenAReadErrorPasses(t *testing.T) {
 		_, err := s.Compact(ctx)
 		ok(t, err)
 	}
+
 	m.Cut(nil)
 	d.name = ""
 	ok(t, get(open(t, "", opts), b))

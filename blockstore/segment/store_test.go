@@ -134,6 +134,7 @@ func TestReopen(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		live := s.Usage()
 		ok(t, s.Close())
 		if i%3 == 2 {
@@ -230,6 +231,7 @@ func TestCapacity(t *testing.T) {
 	if fault.KindOf(err) != fault.NoSpace || len(all) < 80 {
 		t.Fatalf("after %d extents of 32 KiB in 4 MiB: %v", len(all), err)
 	}
+
 	var freed []blockstore.Span
 	for i, span := range all {
 		if i%5 != 0 {
@@ -241,9 +243,11 @@ func TestCapacity(t *testing.T) {
 		did, err = s.Compact(ctx)
 		ok(t, err)
 	}
+
 	if u := s.Usage(); u.Disk > 2<<20 || u.Disk > u.Capacity {
 		t.Fatalf("after freeing four fifths: %+v", u)
 	}
+
 	for i := range uint64(30) {
 		ok(t, s.Put(ctx, storetest.Extent(5000+i, 64)))
 	}
@@ -267,6 +271,7 @@ func TestPutsLeaveTheReserve(t *testing.T) {
 	if err := s.Put(t.Context(), first); err != nil {
 		t.Fatal(err)
 	}
+
 	free = 1 << 19
 	if err := s.Put(t.Context(), second); !errors.Is(err, fault.NoSpace) {
 		t.Fatalf("a put into the reserve: %v", err)

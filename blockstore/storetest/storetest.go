@@ -171,6 +171,7 @@ func testInvalid(t *testing.T, s blockstore.Store) {
 			t.Errorf("%s: %v, want invalid", name, err)
 		}
 	}
+
 	wantMissing(t, s, b, 0, 1)
 	must(t, s.Put(ctx, b))
 	wantKind(t, s.Get(ctx, span(b, 0, 1), make([]byte, 511)), fault.Invalid)
@@ -186,6 +187,7 @@ func testAgain(t *testing.T, s blockstore.Store) {
 	must(t, s.Put(ctx, b))
 	must(t, s.Put(ctx, b))
 	must(t, s.Put(ctx, b, b))
+
 	other := Extent(2, 20)
 	other.ID = b.ID
 	wantKind(t, s.Put(ctx, other), fault.Exist)
@@ -244,6 +246,7 @@ func testMany(t *testing.T, s blockstore.Store) {
 func testPartialDelete(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 10)
 	must(t, s.Put(ctx, b))
+
 	must(t, s.Delete(ctx, span(b, 3, 2)))
 	wantMissing(t, s, b, 3, 1)
 	wantMissing(t, s, b, 4, 1)
@@ -251,6 +254,7 @@ func testPartialDelete(t *testing.T, s blockstore.Store) {
 	wantMissing(t, s, b, 2, 2)
 	wantBlocks(t, s, b, 0, 3)
 	wantBlocks(t, s, b, 5, 5)
+
 	must(t, s.Delete(ctx, span(b, 2, 4), span(b, 9, 100))) // overlapping, and beyond the end
 	wantBlocks(t, s, b, 0, 2)
 	wantBlocks(t, s, b, 6, 3)

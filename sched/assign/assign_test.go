@@ -65,6 +65,7 @@ func TestTerminalsTakeNoSlot(t *testing.T) {
 	if len(given) != 6 || given[6] {
 		t.Errorf("%v", given)
 	}
+
 	full := peer("a", 0, 0)
 	full.Terminals = terminalsMax
 	if !full.Refuses(work[0]) || full.Refuses(work[3]) {
@@ -78,6 +79,7 @@ func TestPlanFillsEveryRoom(t *testing.T) {
 	for id := uint64(2); id < 20; id++ {
 		work = append(work, plane.Ready{ID: id, Runtime: "auto"})
 	}
+
 	count := map[string]int{}
 	plan := Plan(work, []CandidatePeer{peer("a", 0, 0), peer("b", 0, 0), peer("c", 1, 0)}, nil)
 	for i, c := range plan {

@@ -51,9 +51,11 @@ func TestMembersShareTheSlots(t *testing.T) {
 		for _, task := range tasksOf(x.ready) {
 			ready = append(ready, task.Ready())
 		}
+
 		p := peer("host-a", 0, 0)
 		p.Runtimes |= plane.WholeSandbox
 		p.Capacity = uint64(len(x.want))
+
 		var got []uint64
 		for _, c := range Plan(ready, []CandidatePeer{p}, nil, turns...) {
 			got = append(got, c.Task)

@@ -55,6 +55,7 @@ func newDoor(t *testing.T, members func() []cluster.PeerID) *door {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := &door{t: t}
 	lock := keylock.NewKey()
 	d.self, d.ca, err = identity.Create(key, nil)
@@ -64,6 +65,7 @@ func newDoor(t *testing.T, members func() []cluster.PeerID) *door {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d.service = serve(t, newLog(t))
 	d.Gate, err = d.service.NewGate(data, false, func() string { return "" })
 	if err != nil {
@@ -71,11 +73,13 @@ func newDoor(t *testing.T, members func() []cluster.PeerID) *door {
 	}
 	d.Lock = lock
 	d.listAdmins = func(context.Context) ([]cluster.PeerID, error) { return members(), nil }
+
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	d.addr = l.Addr().String()
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() { ended <- d.Serve(ctx, l) }()
@@ -135,6 +139,7 @@ func ask(t *testing.T, conn net.Conn, m map[string]any) string {
 	if _, err := conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...)); err != nil {
 		return "closed"
 	}
+
 	var head [4]byte
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
 		return "closed"
@@ -208,6 +213,7 @@ func TestARemovedPeerIsRefused(t *testing.T) {
 	if err := d.admit(t.Context(), who, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	members = nil
 	if err := d.admit(t.Context(), who, nil); err != nil {
 		t.Errorf("it was asked again at once: %v", err)

@@ -39,6 +39,7 @@ func TestFirstFramesThatAreWrong(t *testing.T) {
 	frame := func(s string) string { return string(framed(len(s), s)) }
 	good := `{"type": "GET_MEM", "key": "é", "token": "` + d.token + `\r\n"}` // the token as it stands in its file
 	conn := d.connect()
+
 	for _, x := range []struct{ text, want string }{
 		{frame(`{"type": "STATUS",}`), `not a JSON object: invalid character '}' looking for beginning of object key`},
 		{frame(`{"type": "STATUS",}`), `at byte 19`},
@@ -53,10 +54,12 @@ func TestFirstFramesThatAreWrong(t *testing.T) {
 			t.Errorf("%q: %s, want %s", x.text, got, x.want)
 		}
 	}
+
 	characters := string(framed(len([]rune(good)), good))
 	if got := sends(t, d.connect(), characters); !strings.Contains(got, `it ends in the middle`) {
 		t.Error(got)
 	}
+
 	for _, size := range []uint32{100, 0x105} { // the first looks like a text, the second like a long frame
 		little := d.connect()
 		little.Write(binary.LittleEndian.AppendUint32(nil, size))

@@ -37,6 +37,7 @@ func TestClientsBeginWithALargeMessage(t *testing.T) {
 	if err := (&client.Error{Text: "too big"}); err.Error() != "too big" {
 		t.Errorf("%q", err.Error())
 	}
+
 	out, err := python(t, d.addr, "-c", `
 import sys, dfs
 with dfs.Client(token=sys.argv[1]) as c:
@@ -62,6 +63,7 @@ func TestPythonClientShowsFailedPrograms(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, x := range []struct {
 		answer map[string]any
 		out    string
@@ -98,6 +100,7 @@ func TestPythonClientFindsTheTokenOfAMovedService(t *testing.T) {
 	t.Setenv("DFS_DATA", "")
 	t.Setenv("XDG_DATA_HOME", home)
 	t.Setenv("XDG_CONFIG_HOME", home)
+
 	for name, text := range map[string]string{
 		`100% "new"/plane.token`:                         "moved",
 		"systemd/user/dfsd.service":                      `RequiresMountsFor="` + home + `/100%% \"new\""`,
@@ -130,6 +133,7 @@ func answerer(t *testing.T, answer map[string]any) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
+
 	go func() {
 		conn, err := l.Accept()
 		if err != nil {

@@ -91,6 +91,7 @@ func TestPermitsThatAreUsedUp(t *testing.T) {
 	for range 3 {
 		producer.says(`{"type": "SIGNAL_SEMAPHORE", "name": "full"}`)
 	}
+
 	consumer.wants(`{"type": "WAIT_SEMAPHORE", "name": "full", "undo": false}`, `"grant":`)
 	consumer.wants(`{"type": "WAIT_SEMAPHORE", "name": "full"}`, `"grant":`)
 	producer.wants(`{"type": "LIST_SEMAPHORES"}`, `"value":1`)
@@ -110,6 +111,7 @@ func TestGrantsOfConnections(t *testing.T) {
 		`"next":"LIST_SEMAPHORES"`)
 	ann.conn.Close()
 	bob.wants(`{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 30}`, `"grant":`)
+
 	// With a time of its own a grant belongs to no connection.
 	bob.says(`{"type": "SIGNAL_SEMAPHORE", "name": "s"}`)
 	var grant struct{ Grant int64 }
@@ -128,12 +130,14 @@ func TestDeadlocksOfCallers(t *testing.T) {
 	ann.says(`{"type": "SET_RESOURCE", "resource": "tape", "total": 1}`)
 	ann.wants(`{"type": "WAIT_SEMAPHORE", "name": "a", "process": "ann"}`, `"grant":`)
 	bob.wants(`{"type": "REQUEST_RESOURCE", "resource": "tape"}`, `"granted":true`)
+
 	ann.conn.Write([]byte(`{"type": "REQUEST_RESOURCE", "resource": "tape", "process": "ann", "wait": true}`))
 	carl := d.person()
 	carl.wants(`{"type": "DEADLOCK_CHECK"}`, `"deadlock":false`)
 	bob.conn.Write([]byte(`{"type": "WAIT_SEMAPHORE", "name": "a"}`))
 	eventually(t, func() bool { return strings.Contains(carl.says(`{"type": "DEADLOCK_CHECK"}`), `"deadlock":true`) })
 	carl.wants(`{"type": "DEADLOCK_CHECK"}`, `"ann"`, `"host-a/127.0.0.1:`)
+
 	bob.conn.Close() // it gives back what only it held
 	if got := ann.hears(); !strings.Contains(got, `"granted":true`) {
 		t.Error(got)
@@ -147,6 +151,7 @@ func TestBroadcasts(t *testing.T) {
 	ann.says(`{"type": "CREATE_QUEUE", "name": "news"}`)
 	bob.wants(`{"type": "RECEIVE_MESSAGE", "queue": "news"}`, `"message":null`)
 	carl.wants(`{"type": "RECEIVE_MESSAGE", "receiver": "carl"}`, `"message":null`)
+
 	ann.wants(`{"type": "SEND_MESSAGE", "queue": "news", "receiver": "*", "message": "one"}`, `"copies":1`)
 	ann.wants(`{"type": "SEND_MESSAGE", "receiver": "*", "message": "two"}`, `"copies":2`)
 	ann.wants(`{"type": "SEND_MESSAGE", "receiver": "carl", "message": "three"}`, `"number":`)

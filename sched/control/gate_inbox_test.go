@@ -73,11 +73,13 @@ func TestTextsThatEnd(t *testing.T) {
 	if err := bob.conn.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, func() bool { return strings.Contains(ann.says(`{"type": "LIST_QUEUES"}`), `"subscribers":1`) })
 	ann.says(`{"type": "SEND_MESSAGE", "queue": "q", "message": "hello"}`)
 	if got := bob.hears(); !strings.Contains(got, `"message":"hello"`) {
 		t.Error(got)
 	}
+
 	carl := d.person()
 	carl.conn.Write([]byte(`{"type": "RECEIVE_MESSAGE", "queue": "q", "timeout": 600}`))
 	eventually(t, func() bool { return strings.Contains(ann.says(`{"type": "LIST_QUEUES"}`), `"subscribers":1`) })

@@ -37,6 +37,7 @@ func TestAmongEarlierVersions(t *testing.T) {
 	go func() { ended <- s.Run(ctx) }()
 	t.Cleanup(func() { cancel(); <-ended })
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
+
 	for _, x := range []struct{ message, want string }{
 		{`{"type": "ALLOCATE_MEMORY", "process": "ann", "size": 100, "strategy": "best"}`, `"address":0`},
 		{`{"type": "ALLOCATE_MEMORY", "process": "bob", "size": 100}`, `"address":100`},

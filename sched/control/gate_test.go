@@ -67,6 +67,7 @@ func TestLargeMessagesOnSlowLines(t *testing.T) {
 		here, there := net.Pipe()
 		box := &jsonRequestStreamReader{conn: here, in: bufio.NewReader(here),
 			largeSlots: make(chan struct{}, largeMessagesMax)}
+
 		var sender sync.WaitGroup
 		defer sender.Wait()
 		sender.Go(func() {
@@ -80,6 +81,7 @@ func TestLargeMessagesOnSlowLines(t *testing.T) {
 		if x, err := box.read(true, false); err != nil || len(x.values["data"].(string)) != 3*partBytes {
 			t.Error(err)
 		}
+
 		sender.Go(func() { there.Write(framed(len(text), text[:2*partBytes])) })
 		began := time.Now()
 		if _, err := box.read(true, false); fault.KindOf(err) != fault.Other || time.Since(began) != partTimeout {
@@ -98,6 +100,7 @@ func TestMessagesAreBounded(t *testing.T) {
 		return m
 	}
 	stranger, client := d.connect(), d.connect()
+
 	for _, x := range []struct {
 		who   string
 		conn  net.Conn
@@ -115,6 +118,7 @@ func TestMessagesAreBounded(t *testing.T) {
 			t.Errorf("%s: %s, want %s", x.who, got, x.want)
 		}
 	}
+
 	if _, err := client.Write(framed(frameMax+1, "")); err != nil {
 		t.Fatal(err)
 	}

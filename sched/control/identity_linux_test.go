@@ -26,12 +26,14 @@ func TestTasksBelongToTheCaller(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	s := serve(t, newLog(t))
 	op, err := s.submitter.buildSubmitOp(Caller(t.Context(), conn), TaskAsk{Command: []string{"true"},
 		Env: []string{"DFS_TASK_AS=7:7", "A=b"}, Array: &Array{First: 1, Last: 2}}, s.submitter.newLanguageChooser())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, x := range op.Tasks {
 		orders, env := x.RunOptions()
 		if orders.As == nil || int(orders.As.UID) != os.Getuid() || int(orders.As.GID) != os.Getgid() || len(env) != 2 {
@@ -49,6 +51,7 @@ func TestProtocolTasksAreNeverRoots(t *testing.T) {
 	if id := protocolIdentity(data); int(id.UID) != want {
 		t.Errorf("%+v", id)
 	}
+
 	if os.Getuid() != 0 {
 		return
 	}

@@ -30,6 +30,7 @@ func TestResultsOfTasks(t *testing.T) {
 	s.outputs.taskIO = printer{}
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	session := do(t, l, &plane.Open{TTL: int64(time.Hour)}).ID
+
 	for _, x := range []struct {
 		ending plane.Ending
 		want   string

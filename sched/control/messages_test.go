@@ -60,6 +60,7 @@ func TestClientsThatHaveGoneGetNothing(t *testing.T) {
 		}
 		return answer
 	}
+
 	says(`{"type": "CREATE_QUEUE", "name": "q"}`)
 	says(`{"type": "CREATE_SEMAPHORE", "name": "s", "value": 0}`)
 	for _, text := range []string{`{"type": "RECEIVE_MESSAGE", "queue": "q", "timeout": 3600}`,
@@ -72,6 +73,7 @@ func TestClientsThatHaveGoneGetNothing(t *testing.T) {
 			t.Errorf("%s: %v", text, answer)
 		}
 	}
+
 	says(`{"type": "SEND_MESSAGE", "queue": "q", "message": "hello"}`)
 	if a := says(`{"type": "RECEIVE_MESSAGE", "queue": "q"}`); a["message"] != "hello" {
 		t.Error(a)
@@ -240,6 +242,7 @@ func TestUnwrittenAnswersAreTakenBack(t *testing.T) {
 		<-ended
 		return answer
 	}
+
 	talk(false, `{"type": "CREATE_QUEUE", "name": "q"}`)
 	talk(false, `{"type": "CREATE_SEMAPHORE", "name": "s"}`)
 	talk(false, `{"type": "SEND_MESSAGE", "queue": "q", "message": "hello"}`)

@@ -24,6 +24,7 @@ func TestStatesOfProcesses(t *testing.T) {
 		unmarshal(t, ann.wants(text, `"pid":`), &pids)
 		return pids.PID
 	}
+
 	parent := create(`{"type": "CREATE_PROCESS", "name": "parent"}`)
 	child := create(fmt.Sprintf(`{"type": "CREATE_PROCESS", "name": "child", "parent": %d}`, parent))
 	ann.wants(`{"type": "PROCESS_TREE"}`, `parent RUNNING`, `child RUNNING`)
@@ -34,6 +35,7 @@ func TestStatesOfProcesses(t *testing.T) {
 	ann.says(`{"type": "SIGNAL_SEMAPHORE", "name": "s"}`)
 	bob.hears()
 	eventually(t, has("child RUNNING"))
+
 	bob.conn.Write([]byte(fmt.Sprintf(`{"type": "WAIT_PROCESS", "pid": %d}`, parent)))
 	eventually(t, has("parent WAITING"))
 	ann.wants(fmt.Sprintf(`{"type": "SIGNAL_PROCESS", "pid": %d, "signal": "STOP"}`, child), `"pids":[`)
@@ -44,6 +46,7 @@ func TestStatesOfProcesses(t *testing.T) {
 	if got := bob.hears(); !strings.Contains(got, `"status":143`) {
 		t.Error(got)
 	}
+
 	child = create(fmt.Sprintf(`{"type": "CREATE_PROCESS", "name": "second", "parent": %d}`, parent))
 	ann.says(fmt.Sprintf(`{"type": "TERMINATE_PROCESS", "pid": %d}`, child))
 	ann.wants(`{"type": "PROCESS_TREE"}`, `second ZOMBIE`)
@@ -58,6 +61,7 @@ func TestStatesOfProcesses(t *testing.T) {
 	must[Submitted](t)(d.service.submitter.submit(t.Context(), TaskAsk{Name: "then", Program: []byte("x"),
 		After: []string{task.ID}}))
 	ann.wants(`{"type": "PROCESS_TREE"}`, `then NEW`)
+
 	var id uint64
 	fmt.Sscan(task.ID, &id)
 	ann.wants(fmt.Sprintf(`{"type": "TERMINATE_PROCESS", "pid": %d}`, pendingPIDBase+id), `"pids":[`)
@@ -73,21 +77,25 @@ func TestProcessesOfADeadMachine(t *testing.T) {
 	if id == 0 {
 		t.Fatal("there is no session")
 	}
+
 	s.processes.unbindIfUnused(t.Context())
 	if s.processes.machineSession() != id {
 		t.Error("the session has ended before the process")
 	}
+
 	do(t, l, &plane.Close{Session: id}) // the machine was silent for too long
 	info := must[ProcessInfo](t)(s.processes.info(t.Context(), ProcessAsk{PID: made.PID}))
 	if info.State != "TERMINATED" || info.Status != 137 {
 		t.Errorf("%+v", info)
 	}
+
 	s.sessions.renewAll(t.Context())
 	must[ProcessDone](t)(s.processes.change(t.Context(), plane.ProcessCreate, ProcessAsk{Name: "bob"}))
 	again := s.processes.machineSession()
 	if again == 0 || again == id {
 		t.Error("the new process is not bound")
 	}
+
 	all := must[ProcessList](t)(s.processes.list(t.Context(), struct{}{}))
 	must[ProcessDone](t)(s.processes.change(t.Context(), plane.ProcessTerminate,
 		ProcessAsk{PID: all.Processes[len(all.Processes)-1].PID}))

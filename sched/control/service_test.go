@@ -53,6 +53,7 @@ func TestAHundredClientsOfASemaphore(t *testing.T) {
 	l := newLog(t)
 	s := serve(t, l)
 	do(t, l, &plane.CreateSemaphore{Name: "s", Permits: permits})
+
 	var holding, most, newest atomic.Int64
 	var wg sync.WaitGroup
 	for i := range 100 {
@@ -77,6 +78,7 @@ func TestAHundredClientsOfASemaphore(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	info := must[SemaphoreInfo](t)(s.semaphores.info(t.Context(), SemaphoreAsk{Name: "s"}))
 	if info.Free != permits || len(info.Waiters) > 0 || most.Load() < 1 {
@@ -90,6 +92,7 @@ func TestGivingUpAWait(t *testing.T) {
 	s := serve(t, l)
 	do(t, l, &plane.CreateSemaphore{Name: "s", Permits: 1})
 	first := must[Grant](t)(s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{TTL: time.Hour}}))
+
 	ctx, cancel := context.WithCancel(t.Context())
 	gone := make(chan error)
 	go func() {
@@ -101,6 +104,7 @@ func TestGivingUpAWait(t *testing.T) {
 		return len(info.Waiters)
 	}
 	eventually(t, func() bool { return waiters() == 1 })
+
 	cancel()
 	if err := <-gone; !errors.Is(err, fault.Canceled) {
 		t.Fatal(err)
@@ -108,10 +112,12 @@ func TestGivingUpAWait(t *testing.T) {
 	if waiters() != 0 {
 		t.Fatal("a client that has gone still waits")
 	}
+
 	if _, err := s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{PID: os.Getpid()},
 		Timeout: time.Millisecond}); !errors.Is(err, fault.Timeout) {
 		t.Fatal(err)
 	}
+
 	do(t, l, &plane.Signal{Name: "s", Token: first.Token})
 	l.LoseAnswers(2) // the op is carried out, its answer is lost, and it is repeated
 	g := must[Grant](t)(s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{PID: os.Getpid()}}))
@@ -131,6 +137,7 @@ func TestGrantsEndWithTheirProcess(t *testing.T) {
 		t.Skip("no sleep here: ", err)
 	}
 	must[Grant](t)(s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{PID: child.Process.Pid}}))
+
 	again := serve(t, l)
 	eventually(t, func() bool {
 		again.sessions.mu.Lock()
@@ -141,6 +148,7 @@ func TestGrantsEndWithTheirProcess(t *testing.T) {
 	if len(info.Holders) != 1 || info.Holders[0].Process != fmt.Sprintf("host-a/%d", child.Process.Pid) {
 		t.Fatalf("%+v", info)
 	}
+
 	if err := child.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -161,9 +169,11 @@ func TestMessagesOfACrashedReceiver(t *testing.T) {
 	if err := child.Start(); err != nil {
 		t.Skip("no sleep here: ", err)
 	}
+
 	first := must[Message](t)(s.queues.receive(t.Context(), QueueAsk{Name: "q", Hold: &Hold{PID: child.Process.Pid}}))
 	_ = child.Process.Kill()
 	_ = child.Wait()
+
 	second := must[Message](t)(s.queues.receive(t.Context(), QueueAsk{Name: "q", Timeout: 30 * time.Second}))
 	if second.Value != "work" || second.Number != first.Number || second.Tries != 2 || second.Receipt <= first.Receipt {
 		t.Fatalf("%+v, first %+v", second, first)

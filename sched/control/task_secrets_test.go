@@ -32,6 +32,7 @@ func TestSecretsAreForgotten(t *testing.T) {
 	hide := func() string { return must[string](t)(s.tasks.secrets.SaveSecret(worker.Secret{Program: []byte("x")})) }
 	known, gone := hide(), hide()
 	do(t, l, &plane.Submit{Owner: "ann", Tasks: []plane.Spec{{Home: "host-a", Private: known}}})
+
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() {
@@ -44,6 +45,7 @@ func TestSecretsAreForgotten(t *testing.T) {
 		}
 		time.Sleep(time.Millisecond)
 	}
+
 	cancel()
 	<-ended
 	if _, err := s.tasks.secrets.Secret(known); err != nil {

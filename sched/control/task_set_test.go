@@ -42,6 +42,7 @@ func TestCancelAll(t *testing.T) {
 		}
 		ids := must[Submitted](t)(s.submitter.batch(t.Context(), b)).IDs
 		l.ops.Store(0)
+
 		stranger := asMember(t.Context(), plane.MemberOwner(1000))
 		must[Done](t)(s.tasks.cancelAll(stranger, TaskSet{IDs: ids}))
 		must[Done](t)(s.tasks.cancelAll(t.Context(), TaskSet{IDs: ids[:c.tasks]}))
@@ -62,10 +63,12 @@ func TestClosedBatchGetsNoMoreTasks(t *testing.T) {
 		env := plane.RunOptions{Batch: plane.BatchName{Random: name, Size: 9}}.Variables(nil)
 		return Batch{Tasks: []BatchTask{{TaskAsk: TaskAsk{Command: []string{"true"}, Env: env}}}}
 	}
+
 	one := TaskName{ID: must[Submitted](t)(s.submitter.batch(ctx, part(1))).IDs[0]}
 	if _, err := s.tasks.closeBatch(asMember(ctx, plane.MemberOwner(1000)), one); err == nil {
 		t.Error("a member has closed the batch of another")
 	}
+
 	op := must[*plane.Submit](t)(s.submitter.buildSubmitOp(ctx, part(1).Tasks[0].TaskAsk,
 		s.submitter.newLanguageChooser()))
 	late := must[Submitted](t)(s.tasks.submitUnlessClosed(ctx, op,
@@ -73,6 +76,7 @@ func TestClosedBatchGetsNoMoreTasks(t *testing.T) {
 			must[Done](t)(s.tasks.closeBatch(ctx, one))
 			return s.submitter.propose(ctx, op)
 		}))
+
 	if x := must[plane.Task](t)(s.tasks.find(ctx, late.IDs[0])); x.State != plane.TaskCancelled {
 		t.Errorf("a part that was under way is %s", x.State)
 	}

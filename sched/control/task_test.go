@@ -67,11 +67,13 @@ func TestHistoryFindsOldTasks(t *testing.T) {
 		do(t, l, &plane.Finish{ID: id, Token: token, NoRetry: true,
 			Ending: plane.Ending{Cause: plane.Exited, ExitCode: code}})
 	}
+
 	run("a", 1)
 	run("b", 1)
 	for range defaultHistoryLimit {
 		run("c", 0)
 	}
+
 	for _, x := range []struct {
 		f    TaskFilter
 		want string
@@ -88,6 +90,7 @@ func TestHistoryFindsOldTasks(t *testing.T) {
 			t.Errorf("%+v: %q, want %q: %v", x.f, got, x.want, err)
 		}
 	}
+
 	if _, err := s.tasks.history(t.Context(), TaskFilter{State: "over"}); fault.KindOf(err) != fault.Invalid {
 		t.Error(err)
 	}
@@ -118,6 +121,7 @@ func TestWaitForAnEndedTask(t *testing.T) {
 		must[plane.Result](t)(l.Propose(t.Context(), &plane.Finish{ID: id, Token: taken.Tokens[0],
 			Ending: plane.Ending{Cause: plane.Exited, ExitCode: int64(i)}}))
 	}
+
 	alone := taskHandler{log: stateClient{State: cutOff{l}}, topics: s.tasks.topics}
 	for _, w := range []*taskHandler{s.tasks, &alone} {
 		if x := must[TaskInfo](t)(w.wait(t.Context(), TaskName{ID: ids[0]})); x.State != "done" {

@@ -20,6 +20,7 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 	if err := registry.ServeDir(data); err != nil {
 		t.Fatal(err)
 	}
+
 	cluster := linktest.New(t)
 	others := t.Context()
 	s := serve(t, cluster.Peer("dev"))
@@ -28,6 +29,7 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 	s.feeder.trust = s.trust
 	s.submitter.abilities = func() uint64 { return plane.RuntimesOf("native" + plane.ForTrusting) }
 	owner := s.withTrust(t.Context(), true)
+
 	submit := func(ctx context.Context, key string) uint64 {
 		return must[Submitted](t)(s.submitter.submit(ctx, TaskAsk{Command: []string{"sh"}, Key: key})).firstID
 	}
@@ -39,11 +41,13 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 		}
 		return r.Tasks[0]
 	}
+
 	own := check("the owner's task", submit(owner, ""), true)
 	foreign := check("another caller's task", submit(others, ""), false)
 	copied := do(t, stranger, &plane.Submit{Key: "key", Tasks: []plane.Spec{own.Spec}}).ID
 	check("another machine's copy", copied, false)
 	check("that copy, found by the owner's key", submit(owner, "key"), false)
+
 	for _, parent := range []bool{true, false} {
 		host := s.NewHost(worker.Job{Task: own, Trusted: parent})
 		id := must[any](t)(host.spawn(owner, hostCallArgs{Program: "#!/bin/sh"}))

@@ -15,6 +15,7 @@ func TestManyWaitForMessages(t *testing.T) {
 	s := serve(t, l)
 	do(t, l, &plane.CreateQueue{Name: "q"})
 	entries := func() uint64 { return do(t, l, &plane.Open{TTL: int64(time.Hour)}).ID } // grows with the log
+
 	got := make(chan uint64, callers)
 	var wg sync.WaitGroup
 	for range callers {
@@ -32,6 +33,7 @@ func TestManyWaitForMessages(t *testing.T) {
 		return s.queues.waitingReceivers.byName["q"] != nil &&
 			s.queues.waitingReceivers.byName["q"].waiterCount == callers
 	})
+
 	before := entries()
 	for range callers {
 		do(t, l, &plane.Send{Name: "q", Body: []byte("x")})
@@ -40,6 +42,7 @@ func TestManyWaitForMessages(t *testing.T) {
 	if took := entries() - before; took > 4*callers {
 		t.Errorf("%d entries for %d messages", took, callers)
 	}
+
 	seen := map[uint64]bool{}
 	for range callers {
 		seen[<-got] = true

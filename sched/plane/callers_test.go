@@ -33,6 +33,7 @@ func TestProcessesEndWithTheirMachine(t *testing.T) {
 	w.ok(&Processes{Do: ProcessCreate, Node: "a", Name: "child", PID: ann})
 	w.ok(&Processes{Do: ProcessCreate, Node: "b", Name: "remote", PID: ann})
 	w.ok(&Processes{Do: ProcessBind, Node: "a", Other: machine})
+
 	w.ok(&Processes{Do: ProcessPause, PID: ann, Status: 1})
 	w.ok(&Processes{Do: ProcessPause, PID: ann, Status: 1})
 	if got := w.states("a")["ann"]; got != proc.Waiting {
@@ -42,6 +43,7 @@ func TestProcessesEndWithTheirMachine(t *testing.T) {
 	if got := w.states("a")["ann"]; got != proc.Running {
 		t.Error(got)
 	}
+
 	w.fails(fault.NotExist, &Processes{Do: ProcessPause, PID: 99})
 	w.ring(machine)
 	for name, want := range map[string]proc.State{"init": proc.Terminated, "ann": proc.Terminated,

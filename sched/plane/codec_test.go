@@ -64,6 +64,7 @@ func encodings() map[string]string {
 		name := fmt.Sprintf("%T", m)
 		all[cmp.Or(releasedTypeNames[name], name)] = hex.EncodeToString(encode(m))
 	}
+
 	for _, fresh := range opsByNumber {
 		if fresh != nil {
 			add(fresh())
@@ -95,6 +96,7 @@ var releasedTypeNames = map[string]string{
 // Stored and sent types keep the encoding of the released version, byte for byte.
 func TestEncodingsStay(t *testing.T) {
 	all := encodings()
+
 	if *update {
 		var b bytes.Buffer
 		for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -107,6 +109,7 @@ func TestEncodingsStay(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	f, err := os.Open(goldenEncodings)
 	if err != nil {
 		t.Fatal(err)

@@ -60,6 +60,7 @@ func newPeers(t *testing.T) *peers {
 		c.all = append(c.all, r)
 		c.start(r, i == 0)
 	}
+
 	ids := []cluster.PeerID{c.all[0].id, c.all[1].id, c.all[2].id}
 	c.insist("members", func(ctx context.Context) error { return c.all[0].group.SetMembers(ctx, ids, nil) })
 	for _, r := range c.all {
@@ -96,6 +97,7 @@ func (c *peers) start(r *replica, first bool) {
 		c.t.Fatal(err)
 	}
 	r.session++
+
 	port := c.net.NewEndpoint(r.id)
 	g, err := raft.Open(raft.Options{
 		Self: r.id, Cluster: "test", Disk: r.disk, Transport: port, Machine: m, Session: r.session, Bootstrap: first,
@@ -106,6 +108,7 @@ func (c *peers) start(r *replica, first bool) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	netCtx, netCancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -115,6 +118,7 @@ func (c *peers) start(r *replica, first bool) {
 		g.Run(ctx)
 		close(ended)
 	})
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.group = g
@@ -178,6 +182,7 @@ func (r *replica) Ask(ctx context.Context, a plane.Ask, _ bool) (reply plane.Rep
 	if err != nil {
 		return reply, 0, err
 	}
+
 	for {
 		_, _, next := r.now()
 		if g.Status().Applied >= index && m.Applied() > 0 {
@@ -189,6 +194,7 @@ func (r *replica) Ask(ctx context.Context, a plane.Ask, _ bool) (reply plane.Rep
 			return reply, 0, ctx.Err()
 		}
 	}
+
 	rd, _ := m.At(0)
 	defer rd.Close()
 	reply, err = plane.NewView(rd).Answer(a)

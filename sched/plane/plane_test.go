@@ -91,6 +91,7 @@ func TestTheSharedMemory(t *testing.T) {
 	if es, _ := w.view().List("x", "", 2); es != nil {
 		t.Fatalf("%+v", es)
 	}
+
 	r := w.ok(&Commit{Txn: kv.Txn{
 		If: []kv.Condition{{Key: "k0", Field: kv.Version, Number: 1}},
 		Then: []kv.Step{{Do: kv.Set, Key: "k0", Value: []byte("w")}, {Do: kv.Delete, Key: "k1"},
@@ -104,6 +105,7 @@ func TestTheSharedMemory(t *testing.T) {
 	if err != nil || len(events) != 2 || !events[1].Deleted || w.change.Topics[0] != TopicKeys {
 		t.Fatalf("%+v %v", events, err)
 	}
+
 	w.fails(fault.Invalid, set("", ""))
 	w.fails(fault.Invalid, set(string(make([]byte, KeyMax+1)), ""))
 	w.fails(fault.TooBig, set("k", string(make([]byte, ValueMax+1))))
@@ -187,6 +189,7 @@ func TestAPanicStopsThePlaneAlone(t *testing.T) {
 	w.ok(set("k", "v"))
 	opsByNumber = append(opsByNumber, func() Op { return &broken{} })
 	defer func() { opsByNumber = opsByNumber[:len(opsByNumber)-1] }()
+
 	w.fails(fault.Closed, &broken{})
 	if w.get("half") != "-" || w.get("k") != "v" {
 		t.Fatal("what the panic had written is kept")
@@ -194,6 +197,7 @@ func TestAPanicStopsThePlaneAlone(t *testing.T) {
 	if w.change == nil || w.change.Topics[0] != TopicPlane {
 		t.Fatal("nobody is told")
 	}
+
 	w.fails(fault.Closed, set("k", "w"))
 	w.index++
 	w.seq++
@@ -203,6 +207,7 @@ func TestAPanicStopsThePlaneAlone(t *testing.T) {
 	} else if _, err := state.DecodeResult(rs[0]); err != nil {
 		t.Fatal("the facts stopped: ", err)
 	}
+
 	w.ok(&Resume{})
 	w.ok(set("k", "w"))
 }
@@ -217,6 +222,7 @@ func TestFencing(t *testing.T) {
 		c.Fences = []Fence{{"s", token}}
 		return c
 	}
+
 	first := w.ok(&Wait{Name: "s", Session: paused, Ask: 1, Permits: 1})
 	if r := w.ok(under(first.ID, "first")); !r.KV.Held {
 		t.Fatal("the holder is fenced off")
@@ -224,6 +230,7 @@ func TestFencing(t *testing.T) {
 	if r := w.ok(&Wait{Name: "s", Session: other, Ask: 1, Permits: 1}); r.Outcome != Waits {
 		t.Fatalf("%+v", r)
 	}
+
 	w.ring(paused)
 	second := w.ok(&Wait{Name: "s", Session: other, Ask: 1, Permits: 1})
 	if second.Outcome != Done || second.ID <= first.ID {
@@ -265,6 +272,7 @@ func TestWhoWaitsIsServedInOrder(t *testing.T) {
 	if r := w.ok(&Wait{Name: "s", Session: s, Ask: 3, Permits: 1}); r.Outcome != Waits {
 		t.Fatal("one that needs little overtakes")
 	}
+
 	w.ok(&Signal{Name: "s", Token: first.ID})
 	sem, _ := w.view().Semaphore("s")
 	if len(sem.Holders) != 1 || sem.Holders[0].Ask != 2 || len(sem.Waiters) != 1 {

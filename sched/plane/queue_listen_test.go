@@ -79,6 +79,7 @@ func TestWaitingForALentMessage(t *testing.T) {
 	scanner := w.ok(&Receive{Name: "scanners", Session: b})
 	w.ok(&Listen{Name: "scanners", Session: a, Ask: 1})
 	w.ok(&Listen{Name: "printers", Session: b, Ask: 1})
+
 	if d := w.deadlock(); len(d.Deadlocked) != 2 {
 		t.Fatalf("%+v", d)
 	}
@@ -93,12 +94,14 @@ func TestWaitsForMessagesEnd(t *testing.T) {
 	w.ok(&CreateQueue{Name: "q"})
 	s := w.session("p")
 	left := func() int { r, _ := w.view().Answer(Ask{What: AskGraph}); return len(r.Listeners) }
+
 	w.ok(&Listen{Name: "q", Session: s, Ask: 1, From: []string{"x"}})
 	w.ok(&Listen{Name: "q", Session: s, Ask: 1, Stop: true})
 	w.fails(fault.Stale, &Listen{Name: "q", Session: s, Ask: 1, From: []string{"x"}}) // the first one arrives late
 	if left() != 0 {
 		t.Fatal("it was taken back")
 	}
+
 	w.ok(&Listen{Name: "q", Session: s, Ask: 2, From: []string{"x"}})
 	w.ok(&Listen{Name: "q", Session: s, Ask: 1, Stop: true})
 	if left() != 1 {

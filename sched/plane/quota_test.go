@@ -42,6 +42,7 @@ func TestTaskQuotas(t *testing.T) {
 		}
 		return op
 	}
+
 	w.ok(submit("ann", 5))
 	w.ok(&SetQuota{Account: "user:*", Limits: []Limit{{OfTasks, 3, int64(time.Second)}}})
 	w.ok(&SetQuota{Account: "user:bob", Limits: []Limit{{OfTasks, 0, int64(time.Second)}}})
@@ -51,10 +52,12 @@ func TestTaskQuotas(t *testing.T) {
 	w.refuses("quota user:ann tasks: ", submit("ann", 1))
 	w.refuses("quota user:bob tasks: ", submit("bob", 1))
 	w.ok(submit("eve", 3))
+
 	w.index += 1_000_000
 	w.ok(submit("ann", 3))
 	w.ok(&SetQuota{Account: "user:*", Lift: []string{OfTasks}})
 	w.ok(submit("ann", 4))
+
 	w.ok(&SetQuota{Account: "peer:host-a", Limits: []Limit{{OfTasks, 1, int64(time.Second)}}})
 	w.ok(submit("ann", 1))
 	w.refuses("quota peer:host-a tasks: ", submit("eve", 1))
@@ -69,6 +72,7 @@ func TestMemoryQuotas(t *testing.T) {
 		op.Peer = "host-a"
 		return op
 	}
+
 	w.ok(&SetQuota{Account: "user:ann", Limits: []Limit{{Of: OfKeys, Most: 2}, {Of: OfBytes, Most: 10}}})
 	w.ok(by("ann", "a", "1"))
 	w.ok(by("ann", "b", "1"))
@@ -80,6 +84,7 @@ func TestMemoryQuotas(t *testing.T) {
 		p.Bytes != 14 {
 		t.Fatalf("%+v %+v", a, p)
 	}
+
 	w.ok(&SetQuota{Account: "user:ann", Limits: []Limit{{Of: OfKeys, Most: 1}}})
 	w.ok(by("ann", "c", "2")) // existing keys may stay and change
 	s := w.session("bob")
@@ -91,6 +96,7 @@ func TestMemoryQuotas(t *testing.T) {
 	if b, p := w.account("user:bob"), w.account("peer:host-a"); b.Name != "" || p.Keys != 2 {
 		t.Fatalf("%+v %+v", b, p)
 	}
+
 	w.fails(fault.Invalid, &SetQuota{Account: "ann"})
 	w.fails(fault.Invalid, &SetQuota{Account: "user:ann", Lift: []string{"disks"}})
 	w.fails(fault.Invalid, &SetQuota{Account: "user:ann",

@@ -16,6 +16,7 @@ func TestReplayMakesTheSameBytes(t *testing.T) {
 	seed := testenv.Seed(t)
 	a, b := newWorld(t), newWorld(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
+
 	for range 1200 {
 		body := Encode(randomOp(rng, a))
 		ra, ea := a.raw(body)
@@ -150,6 +151,7 @@ func FuzzOps(f *testing.F) {
 		w.do(op)
 		f.Add(Encode(op))
 	}
+
 	f.Fuzz(func(t *testing.T, body []byte) {
 		op, err := Decode(body)
 		if err == nil {

@@ -69,10 +69,12 @@ func TestSubmitAll(t *testing.T) {
 	if len(res.Tokens) != 2 || res.Tokens[1] != res.Tokens[0]+2 {
 		t.Fatal(res.Tokens)
 	}
+
 	r, err := w.view().Answer(Ask{What: AskTask, Number: res.Tokens[1], Variant: true})
 	if err != nil || r.Tasks[0].Name != "c" || r.Tasks[0].Owner != "bob" || string(r.Program) != "y" {
 		t.Error(r.Tasks, string(r.Program), err)
 	}
+
 	lost := program("d")
 	lost.After = []uint64{999}
 	w.fails(fault.NotExist, &SubmitAll{All: []Submit{one, {Program: []byte("x"), Tasks: []Spec{lost}}}})

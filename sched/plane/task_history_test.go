@@ -18,6 +18,7 @@ func TestHistoryHasPages(t *testing.T) {
 		w.ok(ended(id, w.take(s, id), 0))
 		want = append(want, id)
 	}
+
 	for before, more := uint64(0), true; more; {
 		var page []Task
 		var err error
@@ -113,10 +114,12 @@ func TestConfidential(t *testing.T) {
 	} {
 		w.fails(fault.Invalid, bad)
 	}
+
 	id := w.ok(&Submit{Owner: "ann", Tasks: []Spec{secret}}).ID
 	if w.take(s, id) != 0 { // as host-a
 		t.Fatal("another peer has it")
 	}
+
 	token := w.ok(&Take{Session: s, Peer: "host-b", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
 	told := ended(id, token, 0)
 	told.Result = []byte("1")
@@ -135,6 +138,7 @@ func TestExpectedTimesOfSimilarTasks(t *testing.T) {
 	w.ok(&SetDiscipline{Discipline: "sjf"})
 	spec := program("sq.py")
 	spec.Like = []uint64{1, 100}
+
 	var expected []int64
 	for _, took := range []int64{10, 6, 4, 6, 4, 13, 13, 13} {
 		id := w.submit(spec)
@@ -146,6 +150,7 @@ func TestExpectedTimesOfSimilarTasks(t *testing.T) {
 	if want := []int64{0, 10, 8, 6, 6, 5, 9, 11}; !slices.Equal(expected, want) {
 		t.Errorf("%v, want %v", expected, want)
 	}
+
 	unknown, alike, quick := program("new.py"), program("sq.py"), program("quick")
 	alike.Like = []uint64{2, 100}
 	quick.Estimate = 3
@@ -161,6 +166,7 @@ func TestOldTasksAreForgotten(t *testing.T) {
 	for i := range specs {
 		specs[i] = program("a")
 	}
+
 	var first uint64
 	for n := 0; n <= TasksRemembered; n += len(specs) {
 		op := &Submit{Key: fmt.Sprint(n), Program: []byte("x"), Tasks: specs}
@@ -172,6 +178,7 @@ func TestOldTasksAreForgotten(t *testing.T) {
 			w.ok(&Cancel{id + uint64(i)})
 		}
 	}
+
 	if _, err := w.view().Task(first); fault.KindOf(err) != fault.NotExist {
 		t.Fatal(err)
 	}

@@ -31,6 +31,7 @@ func TestTaskWaitsForItsChosenPeer(t *testing.T) {
 				t.Errorf("level %d, after %s: %v for %q, want %q", format, after, x.State, x.OnlyPeer, want)
 			}
 		}
+
 		check("the submission")
 		s := w.session("host-a")
 		w.take(s, id)
@@ -40,6 +41,7 @@ func TestTaskWaitsForItsChosenPeer(t *testing.T) {
 		w.ok(&Retry{ID: id})
 		check("a retry")
 	}
+
 	op := &Submit{Tasks: []Spec{program("any"), programWith(RunOptions{Peer: "host-a"})}}
 	if got := op.level(); got != level.Everyday {
 		t.Errorf("a chosen peer is admitted at level %d, which ignores it", got)

@@ -56,6 +56,7 @@ func TestTaskRunsOnce(t *testing.T) {
 	if token == 0 || w.take(s, id) != 0 {
 		t.Fatal("it was given twice, or never")
 	}
+
 	done := ended(id, token, 0)
 	done.Result = []byte("25")
 	w.ok(done)
@@ -75,6 +76,7 @@ func TestLateAttemptIsRefused(t *testing.T) {
 	if w.take(b, id) != 0 {
 		t.Fatal("taken from a living peer")
 	}
+
 	w.ring(a)
 	if x := w.task(id); x.State != TaskPending || x.Lost != 1 {
 		t.Fatalf("%+v", x)
@@ -100,6 +102,7 @@ func TestRetriesBackOff(t *testing.T) {
 	spec := program("flaky")
 	spec.Retries = 2
 	id := w.submit(spec)
+
 	for range 2 {
 		w.ok(ended(id, w.take(s, id), 1))
 		if len(w.work()) != 0 || w.take(s, id) != 0 {
@@ -107,6 +110,7 @@ func TestRetriesBackOff(t *testing.T) {
 		}
 		w.ring(id)
 	}
+
 	w.ok(ended(id, w.take(s, id), 3))
 	if x := w.task(id); x.State != TaskFailed || x.ExitCode != 3 || x.Attempt != 3 {
 		t.Fatalf("%+v", x)
@@ -123,12 +127,14 @@ func TestCancel(t *testing.T) {
 	s := w.session("host-a")
 	waiting, running := w.submit(program("a")), w.submit(program("b"))
 	token := w.take(s, running)
+
 	if r := w.ok(&Cancel{waiting}); r.Outcome != Done || w.take(s, waiting) != 0 {
 		t.Fatalf("%+v", r)
 	}
 	if r := w.ok(&Cancel{running}); r.Outcome != Waits {
 		t.Fatalf("%+v", r)
 	}
+
 	w.ok(&Finish{ID: running, Token: token, Ending: Ending{Cause: "killed"}})
 	if x := w.task(running); x.State != TaskCancelled {
 		t.Fatalf("%+v", x)
@@ -191,10 +197,12 @@ func TestClaimsAreHeldWhileTasksRun(t *testing.T) {
 	w.fails(fault.Refused, &Submit{Program: []byte("x"), Tasks: []Spec{spec}})
 	spec.Claims = []Amount{{"gpu", 2}}
 	a, b := w.submit(spec), w.submit(spec)
+
 	token := w.take(s, a)
 	if token == 0 || w.take(s, b) != 0 {
 		t.Fatal("four of three are held")
 	}
+
 	w.ok(ended(a, token, 0))
 	if w.take(s, b) == 0 {
 		t.Fatal("the first one's were not given back")
@@ -211,15 +219,18 @@ func TestMove(t *testing.T) {
 	s := w.session("host-a")
 	id := w.submit(program("long"))
 	token := w.take(s, id)
+
 	w.ok(&Keep{ID: id, Token: token, State: []byte("7")})
 	w.ok(&Move{ID: id, Peer: "host-b"})
 	if as, _ := w.view().Attempts(); !as[0].Cancelled {
 		t.Fatalf("%+v", as)
 	}
+
 	w.ok(&Finish{ID: id, Token: token, Ending: Ending{Cause: "killed"}})
 	if w.take(s, id) != 0 {
 		t.Fatal("the first peer has it again")
 	}
+
 	token = w.ok(&Take{Session: s, Peer: "host-b", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
 	r, err := w.view().Answer(Ask{What: AskTask, Number: id, Variant: true})
 	if err != nil || string(r.Checkpoint) != "7" || r.Tasks[0].Failures != 0 || token == 0 {
@@ -271,11 +282,13 @@ func TestTasksAreProcesses(t *testing.T) {
 	token := w.take(s, id)
 	pid := w.task(id).PID
 	child := w.ok(&Processes{Do: ProcessCreate, PID: pid, Node: "host-a", Name: "child"}).ID
+
 	w.ok(&Processes{Do: ProcessSignal, PID: pid, Signal: "STOP"})
 	if as, _ := w.view().Attempts(); !as[0].Stopped || as[0].Cancelled {
 		t.Fatalf("%+v", as)
 	}
 	w.fails(fault.Refused, &Processes{Do: ProcessExit, PID: pid})
+
 	if r := w.ok(&Processes{Do: ProcessTerminate, PID: pid}); !slices.Equal(r.Gone, []uint64{child, pid}) {
 		t.Fatalf("%+v", r)
 	}
@@ -286,6 +299,7 @@ func TestTasksAreProcesses(t *testing.T) {
 	if x := w.task(id); x.State != TaskCancelled {
 		t.Fatalf("%+v", x)
 	}
+
 	parent := w.ok(&Processes{Do: ProcessCreate, Node: "host-a", Name: "parent"}).ID
 	child = w.ok(&Processes{Do: ProcessCreate, PID: parent, Node: "host-a", Name: "child"}).ID
 	if r := w.ok(&Processes{Do: ProcessWait, PID: parent}); r.Outcome != Waits {
@@ -302,6 +316,7 @@ func TestDisciplinesOrderWhatWaits(t *testing.T) {
 	specs := []Spec{program("a"), program("b"), program("c")}
 	specs[0].Estimate, specs[1].Priority, specs[2].Estimate = int64(time.Minute), 1, int64(time.Second)
 	a := w.submit(specs...)
+
 	for _, x := range []struct {
 		op   SetDiscipline
 		want []uint64

@@ -139,6 +139,7 @@ func TestProgramsEndInTheirOwnWay(t *testing.T) {
 		"signal.signal(signal.SIGTERM, bye)\nprint('hi', flush=True)\nwhile True: time.sleep(0.01)"
 	polite := []string{"sh", "-c", "trap 'echo bye; exit 5' TERM; echo hi; while :; do sleep 0.01; done"}
 	stubborn := []string{"sh", "-c", "trap '' TERM; echo hi; while :; do sleep 0.01; done"}
+
 	for _, c := range []struct {
 		job   Job
 		stop  time.Duration // 0: it is stopped by its limit of time
@@ -252,10 +253,12 @@ func TestRoundRobin(t *testing.T) {
 		}
 		all = append(all, p)
 	}
+
 	frozenAt := make([]time.Duration, len(all))
 	for i, p := range all {
 		frozenAt[i] = p.CPU()
 	}
+
 	var stolen time.Duration // a turn may be long on a busy machine, so only the time between turns is checked
 	for range 5 {
 		for i, p := range all {
@@ -268,6 +271,7 @@ func TestRoundRobin(t *testing.T) {
 			frozenAt[i] = p.CPU()
 		}
 	}
+
 	for _, p := range all {
 		p.Kill()
 	}

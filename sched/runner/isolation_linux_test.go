@@ -34,6 +34,7 @@ func TestLinksDoNotWidenDirectories(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, runtime := range []string{Starlark, Native} {
 		for _, binds := range [][]Bind{
 			{{Host: filepath.Join(drive, "abs"), Inside: "/d"}},
@@ -200,9 +201,11 @@ func TestWorkersCloseDirectories(t *testing.T) {
 	j := Job{Runtime: Starlark,
 		Code:               Code{Program: []byte("def main(): return files.list()"), Function: "main"},
 		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d"}}}}
+
 	if out := run(t, r, j); out.Cause != Refused {
 		t.Errorf("a directory that is not there: %+v", out)
 	}
+
 	for i := range 3 { // a different directory each time
 		os.RemoveAll(dir)
 		os.Mkdir(dir, 0o755)
@@ -224,6 +227,7 @@ func TestWorkersCloseDirectories(t *testing.T) {
 		}
 		r.pool.mu.Unlock()
 	}
+
 	r.pool.mu.Lock()
 	r.pool.idleWorkers[0].cmd.Process.Kill()
 	<-r.pool.idleWorkers[0].exited
@@ -363,6 +367,7 @@ func again(t *testing.T, user *syscall.Credential, namespaces uintptr) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	here, _ := os.Readlink("/proc/self/ns/mnt")
 	cmd := exec.Command(binary, "-test.run=^"+t.Name()+"$", "-test.v")
 	cmd.Dir = dir

@@ -55,6 +55,7 @@ func TestProgramsThatCannotStart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, c := range []struct {
 		command, dir string
 		code         int
@@ -111,6 +112,7 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 			t.Errorf("%s: %q %v", runtime, b, err)
 		}
 		os.RemoveAll(filepath.Join(drive, "d"))
+
 		out = run(t, r, Job{Runtime: runtime,
 			Code:               Code{Program: []byte("files.write('/home/ann/dfs/in', 'x')")},
 			ProgramEnvironment: ProgramEnvironment{Binds: binds}})
@@ -149,6 +151,7 @@ func TestAuto(t *testing.T) {
 			t.Errorf("%s: %s %+v", c.program, out.Result, out)
 		}
 	}
+
 	r.python = ""
 	for program, unfit := range map[string]bool{"import math": true, "print(1)\n[c for c in 'a']": false,
 		"fail('no')": false} {
@@ -172,10 +175,12 @@ func TestTerminal(t *testing.T) {
 		<-p.done
 		keys.Close()
 	}()
+
 	await(t, "its size", func() bool { return strings.Contains(screen.String(), "25 80") })
 	if err := p.Resize(TerminalSize{132, 50}); err != nil {
 		t.Fatal(err)
 	}
+
 	io.WriteString(keyboard, "line\n")
 	await(t, "an answer", func() bool { return strings.Contains(screen.String(), "got line\r\n50 132") })
 	await(t, "its end", func() bool {

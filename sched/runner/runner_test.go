@@ -130,6 +130,7 @@ func (p *plane) Call(ctx context.Context, name string, args json.RawMessage) (js
 	if err := json.Unmarshal(args, &a); err != nil {
 		return nil, err
 	}
+
 	switch name {
 	case "kv.set":
 		p.values[a.Key] = a.Value
@@ -192,6 +193,7 @@ func TestErrorsHaveATraceback(t *testing.T) {
 				t.Errorf("%q is not in %s", want, out.Err)
 			}
 		}
+
 		for _, program := range []string{"def main(: return 1", "x = 1", "def main(): return main"} {
 			out := run(t, r, Job{Runtime: runtime,
 				Code: Code{Program: []byte(program), Function: "main"}})
@@ -209,11 +211,13 @@ func TestExitCodeAndOutput(t *testing.T) {
 			Code: Code{Program: []byte("print('one', 1)\ntime.sleep(3600)")}, Stdout: &text})
 		await(t, "output while it runs", func() bool { return text.String() == "one 1\n" })
 		p.Kill()
+
 		if out := run(t, r, Job{Runtime: runtime,
 			Code: Code{Program: []byte("exit(7)")}}); out.Cause != Exited ||
 			out.ExitCode != 7 {
 			t.Errorf("%+v", out)
 		}
+
 		text = buffer{}
 		flood := "while True:\n  print('0123456789')\n"
 		out := run(t, r, Job{Runtime: runtime, Code: Code{Program: []byte(flood)}, Stdout: &text,
@@ -261,6 +265,7 @@ func TestHost(t *testing.T) {
 		host := &plane{values: map[string]json.RawMessage{}}
 		program := "def main():\n  kv.set('k', {'n': 1})\n  checkpoint(state=[1, 2])\n" +
 			"  return [kv.get('k'), kv.get('none'), restored]"
+
 		out := run(t, r, Job{Runtime: runtime,
 			Code: Code{Program: []byte(program), Function: "main",
 				Restored: json.RawMessage(`[1]`)}, Host: host})
@@ -270,17 +275,20 @@ func TestHost(t *testing.T) {
 		if got := string(host.values["checkpoint"]); strings.ReplaceAll(got, " ", "") != "[1,2]" {
 			t.Errorf("the checkpoint kept %s", got)
 		}
+
 		for _, program := range []string{"queue.send('q', 1)", "kv.get('a', 'b')", "kv.get(nokey=1)"} {
 			if out := run(t, r, Job{Runtime: runtime,
 				Code: Code{Program: []byte(program)}, Host: host}); out.ExitCode != 1 {
 				t.Errorf("%s: %+v", program, out)
 			}
 		}
+
 		if out := run(t, r, Job{Runtime: runtime,
 			Code: Code{Program: []byte("kv.get('k')")}}); !strings.Contains(out.Err,
 			"no control plane") {
 			t.Errorf("%+v", out)
 		}
+
 		p := begin(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("sem.wait('s')")},
 			Host: host})
 		await(t, "the call", func() bool {
@@ -321,10 +329,12 @@ func TestFreeze(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := frozenCPU(t, p)
+
 		if err := p.Thaw(); err != nil {
 			t.Fatal(err)
 		}
 		await(t, "work after thaw", func() bool { return p.CPU() > before })
+
 		if err := p.Signal(STOP); err != nil {
 			t.Fatal(err)
 		}
@@ -370,6 +380,7 @@ func TestWorkersAreNotSharedBetweenUsers(t *testing.T) {
 	hello("ann")
 	hello("ann")
 	hello("bob")
+
 	r.pool.mu.Lock()
 	defer r.pool.mu.Unlock()
 	tasks := map[string]int{}
@@ -394,6 +405,7 @@ func TestJobsThatMakeNoSense(t *testing.T) {
 			t.Errorf("%+v: %v", j, err)
 		}
 	}
+
 	p, err := r.Start(t.Context(), Job{ID: "twice", Runtime: Starlark,
 		Code: Code{Program: []byte("time.sleep(3600)")}})
 	if err != nil {

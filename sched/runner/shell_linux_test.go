@@ -37,6 +37,7 @@ func TestTheSubmittedTextRunsAsItsFile(t *testing.T) {
 def show(): print(__file__, both.at, here.at, *sys.argv)
 if __name__ == "__main__": multiprocessing.get_context("spawn").Process(target=show).start()`
 	const ofPython = "/d/src/x beside here src/x a b\n"
+
 	for _, c := range [][2]string{
 		{python, ofPython},
 		{"#!/usr/bin/env -S A=b python3 -u\n" + python, ofPython},

@@ -63,6 +63,7 @@ func TestWasm(t *testing.T) {
 			t.Errorf("wrote %q", text.String())
 		}
 	}
+
 	if out := run(t, r, Job{Code: Code{Program: sample, Function: "spin"},
 		Limits: Limits{Time: 50 * time.Millisecond}}); out.Cause != TimedOut {
 		t.Errorf("%+v", out)

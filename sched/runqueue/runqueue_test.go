@@ -57,6 +57,7 @@ func TestRealTasksRunInTheSimulatorsOrder(t *testing.T) {
 				Priority: r.IntN(4)})
 			at += r.Int64N(4)
 		}
+
 		result, err := cpu.Simulate(ps, cpu.Options{Options: opts})
 		if err != nil {
 			t.Fatal(err)
@@ -67,6 +68,7 @@ func TestRealTasksRunInTheSimulatorsOrder(t *testing.T) {
 				want = append(want, s.ID)
 			}
 		}
+
 		if got := drive(t, opts, ps); !slices.Equal(got, want) {
 			t.Fatalf("seed %d: %+v\n%+v\ngot  %q\nwant %q", seed, opts, ps, got, want)
 		}
@@ -151,6 +153,7 @@ func push(t *testing.T, q *Queue, tasks ...Task) {
 func TestRoundRobinOfRealTasks(t *testing.T) {
 	q, c := newQueue(t, Options{Discipline: discipline.Options{Name: discipline.RR, Quantum: 20}})
 	push(t, q, Task{ID: "a"}, Task{ID: "b"}, Task{ID: "c"})
+
 	var order []string
 	for range 5 {
 		id, slice, ok := q.Pop()
@@ -162,6 +165,7 @@ func TestRoundRobinOfRealTasks(t *testing.T) {
 		q.Charge(id, slice)
 		q.Return(id)
 	}
+
 	if got := strings.Join(order, ""); got != "abcab" {
 		t.Error(got)
 	}
@@ -186,6 +190,7 @@ func TestTheDisciplineChangesLive(t *testing.T) {
 	if id, _, _ := q.Pop(); id != "a" {
 		t.Fatal(id)
 	}
+
 	if err := q.Switch(discipline.Options{Name: discipline.Priority, Preemptive: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -198,6 +203,7 @@ func TestTheDisciplineChangesLive(t *testing.T) {
 	if id, _, _ := q.Pop(); id != "c" || q.Len() != 2 {
 		t.Error(id, q.Waiting())
 	}
+
 	if err := q.Switch(discipline.Options{Name: "?"}); !errors.Is(err, fault.Invalid) {
 		t.Error(err)
 	}

@@ -16,6 +16,7 @@ func TestADrainLetsAtMostOnceTasksFinish(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		once := l.submit(plane.Spec{Once: true, Estimate: int64(time.Minute)}, sleep(10*time.Second))
 		time.Sleep(time.Second)
+
 		other.log.Drain(false)
 		drained.log.Drain(true)
 		if x := l.wait(once + 1); x.State != plane.TaskDone || x.Peer != other.m.peer || x.Attempt != 2 {
@@ -45,6 +46,7 @@ func TestUnstartedTasksAreGivenBack(t *testing.T) {
 					leaving.worker.recordDuration(10 * time.Millisecond)
 				}
 				time.Sleep(2 * time.Second)
+
 				l.submit(sleep(time.Minute), sleep(time.Minute)) // they fill its slots
 				time.Sleep(giveBackAfter / 5)
 				id := l.submit(plane.Spec{Once: true, Estimate: int64(time.Second)})
@@ -52,6 +54,7 @@ func TestUnstartedTasksAreGivenBack(t *testing.T) {
 				if x := l.task(id); x.Peer != leaving.m.peer {
 					t.Fatalf("not taken in advance: %+v", x)
 				}
+
 				other.log.Drain(false)
 				leave(leaving)
 				leaving.worker.requestStep()

@@ -25,12 +25,14 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	dir := t.TempDir()
 	cipher := crypt.NewLocalCipher(crypt.Key{1})
 	text := []byte("an old text")
 	w := New(Options{Dir: dir, Cipher: func(context.Context) (*crypt.LocalCipher, error) { return cipher, nil }})
 	must(w.outputs.open())
 	t.Cleanup(w.outputs.close)
+
 	write := func(o *Output, stream byte, b []byte) {
 		t.Helper()
 		_, err := o.Writer(stream).Write(b)
@@ -82,6 +84,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 	write(running, Stderr, []byte("a new text"))
 	must(running.Close())
 	before = append(before, reads(3))
+
 	w.encryptOldFiles(t.Context())
 	if _, err := os.Stat(filepath.Join(dir, link.EncryptedFile)); err != nil || plainFiles() != 0 {
 		t.Errorf("%d plain files, %v", plainFiles(), err)
@@ -94,6 +97,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 	if s, err := w.Secret(name); err != nil || s.Spec.Command[0] != string(text) {
 		t.Errorf("the secret is %+v, %v", s, err)
 	}
+
 	cipher = crypt.NewLocalCipher(crypt.Key{2})
 	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.Corrupt) {
 		t.Errorf("with another key: %v", err)

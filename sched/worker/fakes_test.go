@@ -93,6 +93,7 @@ func (p *sleeper) run() {
 	if p.j.Task.Name == "fail" || (p.j.Task.Name == "picky" && p.m.peer != "host-b") {
 		p.end.ExitCode = 1
 	}
+
 	for left := p.left(); left > 0; left = p.left() {
 		t := time.NewTimer(left)
 		select {
@@ -106,6 +107,7 @@ func (p *sleeper) run() {
 			break
 		}
 	}
+
 	p.end.Used = int64(p.CPU())
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -224,12 +226,14 @@ func newLab(t *testing.T, n int) *lab {
 	ctx, cancel := context.WithCancel(context.Background())
 	rung := make(chan struct{})
 	go func() { defer close(rung); l.c.Ring(ctx) }()
+
 	for i := range n {
 		name := fmt.Sprintf("host-%c", 'a'+i)
 		h := &host{log: l.c.Peer(name), m: fakeMachine{l.m, name}, dir: t.TempDir()}
 		h.start()
 		l.hosts = append(l.hosts, h)
 	}
+
 	t.Cleanup(func() {
 		for _, h := range l.hosts {
 			h.stop()

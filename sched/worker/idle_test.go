@@ -45,6 +45,7 @@ func TestAnUnusedWorkerSleeps(t *testing.T) {
 			opts.Gate = func() string { return gate.Load().(string) }
 		}
 		h.start()
+
 		for _, address := range []string{"host-a:1", "host-a:2"} {
 			time.Sleep(sessionIdleTimeout + 10*time.Second)
 			before := calls.Load()
@@ -52,6 +53,7 @@ func TestAnUnusedWorkerSleeps(t *testing.T) {
 			if n := calls.Load() - before; n != 0 {
 				t.Errorf("%d calls in a minute without tasks", n)
 			}
+
 			gate.Store(address)
 			h.worker.Changed()
 			time.Sleep(time.Minute)
@@ -59,6 +61,7 @@ func TestAnUnusedWorkerSleeps(t *testing.T) {
 			if err != nil || !r.Reports[0].Available || r.Reports[0].Gate != address {
 				t.Errorf("%+v, %v", r.Reports, err)
 			}
+
 			id := l.submit(sleep(10 * time.Second)) // longer than a session without renewals
 			time.Sleep(takeTimeout)
 			if x := l.task(id); x.State != plane.TaskRunning {

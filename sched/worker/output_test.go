@@ -33,6 +33,7 @@ func TestSilentAttempts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for range 2 {
 		if ps, _, ended, err := w.Read(t.Context(), 1, 1, 0); len(ps) > 0 || !ended || err != nil {
 			t.Error(ps, ended, err)

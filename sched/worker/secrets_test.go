@@ -20,6 +20,7 @@ func TestConfidentialCheckpoints(t *testing.T) {
 	if err := w.saveSecretCheckpoint(name, tooBig); !errors.Is(err, fault.TooBig) {
 		t.Error(err)
 	}
+
 	if err := w.saveSecretCheckpoint(name, &plane.Keep{State: []byte(`"half"`)}); err != nil {
 		t.Fatal(err)
 	}

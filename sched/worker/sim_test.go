@@ -24,11 +24,13 @@ func TestTasksSpread(t *testing.T) {
 		for i := range specs {
 			specs[i] = sleep(time.Second)
 		}
+
 		first := l.submit(specs...)
 		begun := time.Now()
 		for i := range specs {
 			l.wait(first + uint64(i))
 		}
+
 		if took := time.Since(begun); took > 8*time.Second {
 			t.Errorf("30 seconds of work on 6 slots took %v", took)
 		}
@@ -53,10 +55,12 @@ func TestTasksBehindLongOnesAreGivenBack(t *testing.T) {
 		for i := range short {
 			l.wait(first + uint64(i))
 		}
+
 		time.Sleep(2 * time.Second) // the other peers hear of it
 		if room := l.hosts[0].worker.capacity(); room != 2*(1+prefetchMax) {
 			t.Errorf("room for %d", room)
 		}
+
 		long := make([]plane.Spec, 12)
 		for i := range long {
 			long[i] = sleep(10 * time.Second)
@@ -80,6 +84,7 @@ func TestAbsentPeersArePassedOver(t *testing.T) {
 		l := newLab(t, 2)
 		time.Sleep(2 * time.Second)
 		l.hosts[1].crash() // its last report is valid for some seconds
+
 		begun := time.Now()
 		first := l.submit(sleep(0), sleep(0), sleep(0), sleep(0))
 		for i := range uint64(4) {
@@ -99,6 +104,7 @@ func TestTasksWithAMissingRuntimeGoToOtherPeers(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		l := newLab(t, 3)
 		time.Sleep(2 * time.Second)
+
 		picky := plane.Spec{Name: "picky"}
 		first := l.submit(picky, picky, picky, picky, picky, picky)
 		for id := first; id < first+6; id++ {
@@ -106,6 +112,7 @@ func TestTasksWithAMissingRuntimeGoToOtherPeers(t *testing.T) {
 				t.Errorf("%d: %v on %s in attempt %d", id, x.State, x.Peer, x.Attempt)
 			}
 		}
+
 		l.hosts[1].log.Drain(true)
 		time.Sleep(time.Second)
 		begun := time.Now()
@@ -126,6 +133,7 @@ func TestTasksOnTheDrive(t *testing.T) {
 		b.mount = "/home/ann/dfs"
 		b.start()
 		time.Sleep(2 * time.Second)
+
 		there := plane.Spec{Dir: "/films"}
 		run := func(first uint64) {
 			t.Helper()
@@ -136,6 +144,7 @@ func TestTasksOnTheDrive(t *testing.T) {
 			}
 		}
 		run(l.submit(there, there, there, there, there, there))
+
 		b.stop()
 		time.Sleep(2 * time.Second)
 		waits := l.submit(there, there, there, there, there, there)
@@ -157,6 +166,7 @@ func TestImpossibleTasksHideNoOthers(t *testing.T) {
 			huge[i].Memory = 1 << 60
 		}
 		l.submit(huge...)
+
 		begun := time.Now()
 		first := l.submit(make([]plane.Spec, 40)...)
 		for id := first; id < first+40; id++ {
@@ -175,12 +185,14 @@ func TestTasksOfADeadPeerRunElsewhere(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		id := l.submit(sleep(time.Minute))
 		time.Sleep(10 * time.Second)
+
 		dead := l.hosts[0]
 		other := "host-b"
 		if l.task(id).Peer == other {
 			dead = l.hosts[1]
 			other = "host-a"
 		}
+
 		dead.crash()
 		begun := time.Now()
 		for l.task(id).Peer != other {
@@ -202,6 +214,7 @@ func TestAShortOutageCostsNoAttempt(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		id := l.submit(sleep(10 * time.Second))
 		time.Sleep(2 * time.Second)
+
 		l.hosts[0].log.Cut(true)
 		time.Sleep(sessionTTL - freezeMargin + time.Second)
 		w := l.hosts[0].worker
@@ -211,6 +224,7 @@ func TestAShortOutageCostsNoAttempt(t *testing.T) {
 		if !halted {
 			t.Error("it goes on, and may soon be another's")
 		}
+
 		l.hosts[0].log.Cut(false)
 		if x := l.wait(id); x.State != plane.TaskDone || x.Attempt != 1 {
 			t.Errorf("%+v", x)
@@ -246,6 +260,7 @@ func TestAPeerThatEndsWaitsForItsPrograms(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		time.Sleep(time.Second)
+
 		for _, h := range l.hosts {
 			if h.m.peer != l.task(id).Peer {
 				continue
@@ -256,6 +271,7 @@ func TestAPeerThatEndsWaitsForItsPrograms(t *testing.T) {
 				t.Errorf("a program that does not end holds the worker for %v", took)
 			}
 		}
+
 		if x := l.wait(id); x.State != plane.TaskDone || x.Attempt != 2 || x.Lost != 0 {
 			t.Errorf("%+v", x)
 		}
@@ -269,6 +285,7 @@ func TestOnlyCrashesCountAsLostAttempts(t *testing.T) {
 		once := sleep(time.Hour)
 		once.Once = true
 		id := l.submit(sleep(time.Hour), once)
+
 		interrupt := func(end func()) plane.Task {
 			for range plane.LostMax {
 				time.Sleep(10 * time.Second)
@@ -278,6 +295,7 @@ func TestOnlyCrashesCountAsLostAttempts(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			return l.task(id)
 		}
+
 		if x := interrupt(func() { h.stop() }); x.State != plane.TaskRunning || x.Attempt != plane.LostMax+1 {
 			t.Errorf("after clean stops: %+v", x)
 		}
@@ -298,11 +316,13 @@ func TestTasksOfADrainedPeerRunElsewhere(t *testing.T) {
 		lingers := plane.Spec{Name: "linger", Estimate: int64(30 * time.Second)}
 		first := l.submit(lingers, lingers, lingers, lingers)
 		time.Sleep(time.Second)
+
 		drained, other := l.hosts[0], l.hosts[1]
 		before := map[uint64]string{}
 		for id := first; id < first+4; id++ {
 			before[id] = l.task(id).Peer
 		}
+
 		drained.log.Drain(true)
 		for id, peer := range before {
 			x := l.wait(id)
@@ -313,6 +333,7 @@ func TestTasksOfADrainedPeerRunElsewhere(t *testing.T) {
 				t.Errorf("%d ran on %s first, and then in attempt %d", id, peer, x.Attempt)
 			}
 		}
+
 		drained.log.Drain(false)
 		other.log.Drain(true)
 		if x := l.wait(l.submit(sleep(time.Second))); x.Peer != drained.m.peer {
@@ -334,6 +355,7 @@ func TestOpenShellsTakeNoSlot(t *testing.T) {
 				time.Sleep(10 * time.Millisecond)
 			}
 		}
+
 		begun := time.Now()
 		if x := l.wait(l.submit(sleep(time.Second))); x.State != plane.TaskDone || time.Since(begun) > 3*time.Second {
 			t.Errorf("%+v after %v", x, time.Since(begun))
@@ -353,6 +375,7 @@ func TestOutputIsReadWhileItRuns(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		time.Sleep(time.Second)
+
 		w := l.hosts[0].worker
 		ps, next, ended, err := w.Read(t.Context(), id, 1, 0)
 		if err != nil || ended || len(ps) != 1 || string(ps[0].Data) != "attempt 1\n" || ps[0].Stream != Stdout {
@@ -405,6 +428,7 @@ func TestRoundRobinShares(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(2 * time.Second)
+
 			specs := make([]plane.Spec, 8) // they run on two slots
 			for i := range specs {
 				specs[i] = sleep(time.Second)
@@ -414,6 +438,7 @@ func TestRoundRobinShares(t *testing.T) {
 			for !l.anyEnded(first, 8) {
 				time.Sleep(10 * time.Millisecond)
 			}
+
 			if took := time.Since(begun); took < want-300*time.Millisecond || took > want+300*time.Millisecond {
 				t.Errorf("%s: the first ended after %v, want %v", discipline, took, want)
 			}

@@ -60,6 +60,7 @@ func TestSlowRenewalsFailNoTask(t *testing.T) {
 				}
 			}
 			h.start()
+
 			id := l.submit(sleepOnce(time.Minute), sleep(time.Minute))
 			time.Sleep(5 * time.Second)
 			d.takes.Store(int64(takes))
@@ -80,12 +81,14 @@ func TestLostTaskNeverContinues(t *testing.T) {
 			h := l.hosts[0]
 			id := l.submit(sleepOnce(time.Hour))
 			time.Sleep(5 * time.Second)
+
 			h.log.Cut(true)
 			time.Sleep(freezeMargin + renewInterval)
 			l.m.runs(id, "nobody", true) // fails the test if the program runs from now on
 			time.Sleep(sessionTTL)
 			h.log.Cut(!returns)
 			time.Sleep(frozenWaitMax)
+
 			if x := l.task(id); x.State != plane.TaskFailed || x.Attempt != 1 || h.worker.cpuTime() != 0 {
 				t.Errorf("%v in attempt %d; CPU time of programs: %v", x.State, x.Attempt, h.worker.cpuTime())
 			}

@@ -30,11 +30,13 @@ func TestFeedIsReadOnceAndWhole(t *testing.T) {
 			}
 			f.appendChunk(t.Context(), StdinChunk{From: int64(len(sent)), End: true})
 		}()
+
 		time.Sleep(10 * time.Second)
 		got, err := io.ReadAll(f)
 		if err != nil || !bytes.Equal(got, sent) {
 			t.Errorf("%d bytes of %d, %v", len(got), len(sent), err)
 		}
+
 		if _, err := f.appendChunk(t.Context(),
 			StdinChunk{From: int64(len(sent)) + 1}); fault.KindOf(err) != fault.Invalid {
 			t.Error(err)

@@ -112,16 +112,19 @@ func TestCut(t *testing.T) {
 		ok(t, f.WriteAll(0, young))
 		_, err = m.Open("g", true)
 		ok(t, err)
+
 		m.Cut(rand.New(rand.NewPCG(seed, 1)))
 		if err := f.Sync(); !errors.Is(err, os.ErrClosed) {
 			t.Fatalf("a file opened before the cut: %v", err)
 		}
+
 		f, err = m.Open("f", false)
 		ok(t, err)
 		got := content(t, f)
 		if len(got) != 3*Sector || !bytes.Equal(got[2*Sector:], old[2*Sector:]) {
 			t.Fatal("synced bytes are gone")
 		}
+
 		outcome := []byte{got[0], got[Sector], '-'}
 		if _, err := m.Open("g", false); err == nil {
 			outcome[2] = 'g'
@@ -142,12 +145,14 @@ func TestKill(t *testing.T) {
 	ok(t, f.Sync())
 	ok(t, m.Sync())
 	ok(t, f.WriteAll(0, bytes.Repeat([]byte{7}, Sector)))
+
 	m.Cut(nil)
 	f, err = m.Open("f", false)
 	ok(t, err)
 	if content(t, f)[0] != 7 {
 		t.Fatal("a killed process lost its bytes")
 	}
+
 	lost := false
 	for seed := range uint64(20) {
 		c := &Memory{visible: map[string]*inode{"f": m.visible["f"]}, synced: map[string]*inode{"f": m.visible["f"]}}
@@ -172,21 +177,25 @@ func TestFailedSync(t *testing.T) {
 		}
 		return nil
 	})
+
 	f, err := d.Open("f", true)
 	ok(t, err)
 	ok(t, f.WriteAll(0, make([]byte, 100)))
 	ok(t, f.Sync())
 	ok(t, d.Sync())
 	ok(t, f.WriteAll(0, []byte("written")))
+
 	bad = true
 	if err := f.Sync(); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
+
 	bad = false
 	ok(t, f.Sync())
 	if got := content(t, f); string(got[:7]) != "written" {
 		t.Errorf("it reads %q", got[:7])
 	}
+
 	ok(t, f.Refresh())
 	if got := content(t, f); got[0] != 0 {
 		t.Errorf("refreshed it reads %q", got[:7])
@@ -202,6 +211,7 @@ func TestShortWrite(t *testing.T) {
 		}
 		return nil
 	})
+
 	var sizes []int
 	for range 4 {
 		f, err := d.Open("f", true)
@@ -213,6 +223,7 @@ func TestShortWrite(t *testing.T) {
 		}
 		sizes = append(sizes, len(content(t, f)))
 	}
+
 	slices.Sort(sizes)
 	if !slices.Equal(sizes, []int{0, 10, 20, 30}) {
 		t.Errorf("it wrote %v of 30 bytes", sizes)

@@ -82,9 +82,11 @@ func TestTooBig(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := x.Commit(); fault.KindOf(err) != fault.TooBig {
 		t.Fatalf("%v, want too big", err)
 	}
+
 	x.Close()
 	commit(t, s, 1) // the failed commit has left the store usable and changed nothing
 	if v, found := get(t, s, 1, "0"); found {
@@ -126,6 +128,7 @@ func get(t *testing.T, s *Store, version uint64, key string) (string, bool) {
 func copyDir(t *testing.T, from string) (string, bool) {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "copy")
+
 	var manifests, others []string
 	err := filepath.WalkDir(from, func(path string, d os.DirEntry, err error) error {
 		switch {
@@ -150,6 +153,7 @@ func copyDir(t *testing.T, from string) (string, bool) {
 			err = readErr
 		}
 	}
+
 	if errors.Is(err, os.ErrNotExist) {
 		return "", false
 	}
@@ -378,6 +382,7 @@ func TestHeldReader(t *testing.T) {
 	s := open(t, t.TempDir(), Options{})
 	commit(t, s, 7)
 	r := s.At(7)
+
 	if err := s.Wipe(); err != nil {
 		t.Fatal(err)
 	}
@@ -385,6 +390,7 @@ func TestHeldReader(t *testing.T) {
 		t.Fatalf("after wipe: %q, %v, %v", v, found, err)
 	}
 	r.Close()
+
 	commit(t, s, 1)
 	r = s.At(1)
 	if err := s.Close(); err != nil {
@@ -406,9 +412,11 @@ func TestFloorFreesSpace(t *testing.T) {
 		commit(t, s, v)
 		s.SetFloor(v)
 	}
+
 	if err := s.generation.db.Flatten(1); err != nil {
 		t.Fatal(err)
 	}
+
 	var bytes int64
 	for _, table := range s.generation.db.Tables() {
 		bytes += int64(table.OnDiskSize)

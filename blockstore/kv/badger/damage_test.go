@@ -72,6 +72,7 @@ func killedImage(t *testing.T, opts Options) image {
 	dir := t.TempDir()
 	logs := image{}
 	var files image
+
 	for part := range uint64(3) {
 		s := open(t, dir, opts)
 		for v := part*imageVersions/3 + 1; v <= (part+1)*imageVersions/3; v++ {
@@ -91,6 +92,7 @@ func killedImage(t *testing.T, opts Options) image {
 			t.Fatal(err)
 		}
 	}
+
 	maps.Copy(files, logs)
 	return files
 }
@@ -106,10 +108,12 @@ func reopen(t *testing.T, dir string, files image, opts Options) (uint64, error)
 			t.Fatal(err)
 		}
 	}
+
 	s, err := Open(dir, opts)
 	if err != nil {
 		return 0, err
 	}
+
 	newest := s.Newest()
 	for v := uint64(1); v <= imageVersions; v++ {
 		if got, found := get(t, s, newest, fmt.Sprint(v)); found != (v <= newest) || (found && got != valueOf(v)) {
@@ -161,6 +165,7 @@ func TestDamageAnywhere(t *testing.T) {
 		if newest, err := reopen(t, dir, files, opts); newest != imageVersions || err != nil {
 			t.Fatalf("without damage: version %d, %v", newest, err)
 		}
+
 		for _, name := range files.named("") {
 			whole := files[name]
 			try := func(what string, content []byte) {
@@ -174,6 +179,7 @@ func TestDamageAnywhere(t *testing.T) {
 					t.Errorf("%s of %d bytes, %s: %d MiB allocated", name, len(whole), what, n>>20)
 				}
 			}
+
 			if !strings.HasSuffix(name, ".mem") {
 				try("missing", nil)
 				try("empty", []byte{})
@@ -253,6 +259,7 @@ func TestInterruptedWritesAreNoDamage(t *testing.T) {
 		if newest != imageVersions/3 || err != nil {
 			t.Errorf("a torn manifest: version %d, %v", newest, err)
 		}
+
 		for name, content := range map[string][]byte{
 			"00000.mem": {}, "00003.mem": {}, "00004.mem": make([]byte, 4096), "000009.vlog": {},
 		} {
@@ -275,6 +282,7 @@ func TestStrayDirectoryIsNoWipe(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if !opens {
 			if _, err := Open(dir, Options{}); err == nil || errors.Is(err, fault.Corrupt) {
 				t.Fatalf("beside %s: %v", name, err)

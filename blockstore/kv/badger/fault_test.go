@@ -15,6 +15,7 @@ func TestSpare(t *testing.T) {
 	free := int64(10 << 20)
 	s := open(t, t.TempDir(), Options{Free: func() (int64, error) { return free, nil }, Spare: 8 << 20})
 	commit(t, s, 1)
+
 	free = 8<<20 - 1
 	x := s.Begin(2)
 	if err := x.Set([]byte("k"), []byte("v")); err != nil {
@@ -27,6 +28,7 @@ func TestSpare(t *testing.T) {
 	if s.Newest() != 1 {
 		t.Fatalf("newest %d", s.Newest())
 	}
+
 	free++
 	commit(t, s, 2)
 }
@@ -86,11 +88,13 @@ func TestNoNewMemtable(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir) // badger may still write there
+
 	s := open(t, dir, Options{MemtableBytes: 1 << 20})
 	commit(t, s, 1)
 	if err := os.Mkdir(filepath.Join(s.generation.dir, "00002.mem"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	flush := s.Flush(t.Context())
 	x := s.Begin(2)
 	_, _, get := x.Get([]byte("k"))
@@ -100,6 +104,7 @@ func TestNoNewMemtable(t *testing.T) {
 			t.Errorf("%s: %v, want read-only", call, err)
 		}
 	}
+
 	x.Close()
 	s.generation.idlePauser.pauseIfIdle()
 	s.generation.idlePauser.pauseIfIdle()

@@ -19,6 +19,7 @@ func TestFlushMakesVersionsDurable(t *testing.T) {
 	if d := s.Durable(); d != 0 {
 		t.Fatalf("%d versions are durable before the flush", d)
 	}
+
 	flushed := make(chan error, 1)
 	go func() { flushed <- s.Flush(t.Context()) }()
 	for v, done := uint64(11), false; !done; v++ {
@@ -32,9 +33,11 @@ func TestFlushMakesVersionsDurable(t *testing.T) {
 		default:
 		}
 	}
+
 	if d := s.Durable(); d < 10 {
 		t.Errorf("only %d versions are durable", d)
 	}
+
 	cut := open(t, killed(t, s), Options{Boot: onBoot("two")})
 	n := cut.Newest()
 	if n < 10 {
@@ -115,6 +118,7 @@ func TestVerifyWhileTablesAreWritten(t *testing.T) {
 		}
 		over <- nil
 	}()
+
 	for {
 		select {
 		case err := <-over:
@@ -139,6 +143,7 @@ func TestLargeValuesAreFlushedEarly(t *testing.T) {
 	s := open(t, t.TempDir(), Options{})
 	first, err := s.generation.activeMemtable()
 	value := func(v uint64) string { return fmt.Sprintf("%0*d", valueBytes, v) }
+
 	for v := uint64(1); v <= versions && err == nil; v++ {
 		txn := s.Begin(v)
 		err = errors.Join(txn.Set(fmt.Append(nil, v), []byte(value(v))), txn.Commit())
@@ -146,6 +151,7 @@ func TestLargeValuesAreFlushedEarly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if last, err := s.generation.activeMemtable(); err != nil || last == first {
 		t.Errorf("the memtable is still %s: %v", last, err)
 	}

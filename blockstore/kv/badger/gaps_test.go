@@ -75,17 +75,20 @@ func TestGaps(t *testing.T) {
 			}
 		}
 	}
+
 	change(t, s, 1, "q1 q2 q3 q5 r1", "")
 	expect(1, "q1", "")
 	change(t, s, 2, "", "q1 q2 q3")
 	expect(1, "q1", "") // a reader of an older version learns nothing about a newer one
 	expect(2, "q5", "q-q5")
 	expect(1, "q1", "q-q5")
+
 	change(t, s, 3, "q2", "")
 	expect(3, "q2", "q-q2")
 	expect(2, "q5", "q-q2")
 	change(t, s, 4, "", "q2 q5")
 	expect(4, "", "q-r")
+
 	x := s.Begin(5)
 	if err := x.Set([]byte("q4"), nil); err != nil {
 		t.Fatal(err)
@@ -123,6 +126,7 @@ func TestGapsBetweenKeys(t *testing.T) {
 				c.from, got, gapsOf(s.Store), c.first, c.gaps)
 		}
 	}
+
 	change(t, s, 3, "x8", "x6")
 	if got := strings.Join(keysOf(t, s, 3, "x", "", 9), " "); got != "x4 x8" ||
 		gapsOf(s.Store) != "x2-x4 x4+-x8 x8+-y" {
@@ -182,6 +186,7 @@ func TestGapsModel(t *testing.T) {
 		}
 		return b.String()
 	}
+
 	for version := uint64(1); version <= testenv.ByTier[uint64](400, 1500, 1500); version++ {
 		set, gone := keys(rng.IntN(3)), keys(rng.IntN(8))
 		change(t, s, version, set, gone)

@@ -50,6 +50,7 @@ func TestIdlePause(t *testing.T) {
 		t.Fatal("no compactor is seen")
 	}
 	await(t, "the compactors end", func() bool { return compactors() == 0 })
+
 	for v := uint64(2); v <= 3; v++ {
 		if got, _ := get(t, s, v-1, "applied"); got != fmt.Sprint(v-1) {
 			t.Fatalf("version %d reads as %q", v-1, got)
@@ -61,6 +62,7 @@ func TestIdlePause(t *testing.T) {
 		}
 		rested(t, s)
 	}
+
 	if n := s.generation.db.Levels()[0].NumTables; n != 0 {
 		t.Errorf("the store rests with %d tables that are due for compaction", n)
 	}
@@ -77,11 +79,13 @@ func TestIdlePauseAfterOpening(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	s = open(t, dir, opts)
 	rested(t, s)
 	if n := s.generation.db.Levels()[0].NumTables; n != 1 {
 		t.Errorf("%d tables at level 0 instead of the one that Close wrote", n)
 	}
+
 	left := killed(t, s)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)

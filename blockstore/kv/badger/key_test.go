@@ -50,6 +50,7 @@ func TestAnOldStoreIsEncrypted(t *testing.T) {
 		t.Fatal(err)
 	}
 	last++
+
 	content := func(s *Store) (all string) {
 		r := s.At(last)
 		defer r.Close()
@@ -61,6 +62,7 @@ func TestAnOldStoreIsEncrypted(t *testing.T) {
 		}
 		return all
 	}
+
 	want := content(s)
 	s.Close()
 	if !shows(t, dir, "a secret key") || !shows(t, dir, "a secret value") {
@@ -75,6 +77,7 @@ func TestAnOldStoreIsEncrypted(t *testing.T) {
 		t.Error("without room for a copy, the store did not stay as it was")
 	}
 	s.Close()
+
 	if err := os.MkdirAll(filepath.Join(dir, "000002.new", "left by a crash"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -108,10 +111,12 @@ func TestKeysOfStores(t *testing.T) {
 			t.Fatal("no commit")
 		}
 	}
+
 	write(1)
 	if !shows(t, dir, "a secret") {
 		t.Error("encrypted too early")
 	}
+
 	on = true
 	if err := s.Wipe(); err != nil {
 		t.Fatal(err)
@@ -131,6 +136,7 @@ func TestKeysOfStores(t *testing.T) {
 	if _, err := Open(mustCopy(t, left), other); fault.KindOf(err) != fault.Refused {
 		t.Errorf("with another key: %v", err)
 	}
+
 	for _, name := range []string{"000002/KEYREGISTRY", "KEY"} { // one is damaged, then both
 		path := filepath.Join(left, filepath.FromSlash(name))
 		b, err := os.ReadFile(path)
@@ -229,6 +235,7 @@ func TestEncryptedRotIsFoundAtTheStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	x := s.Begin(1)
 	for i := range 2000 {
 		x.Set(fmt.Appendf(nil, "key %d", i), bytes.Repeat(fmt.Append(nil, i), 50))
@@ -236,6 +243,7 @@ func TestEncryptedRotIsFoundAtTheStart(t *testing.T) {
 	if err := errors.Join(x.Commit(), s.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	tables, err := filepath.Glob(filepath.Join(dir, "*", "*.sst"))
 	if err != nil || len(tables) == 0 {
 		t.Fatal("no tables", err)
@@ -244,6 +252,7 @@ func TestEncryptedRotIsFoundAtTheStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for at := 0; at < len(whole); at += len(whole)/25 + 1 {
 		rotten := bytes.Clone(whole)
 		rotten[at] ^= 0x55

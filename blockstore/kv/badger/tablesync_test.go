@@ -70,9 +70,11 @@ func TestTablesAreSyncedBeforeTheyCount(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("no output of a compaction was synced")
 	}
+
 	if err := errors.Join(s.Verify(), s.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	tableSyncs(t, func(string) error { return errors.New("the disk has failed") })
 	if s, err := Open(dir, opts); err == nil {
 		s.Close()

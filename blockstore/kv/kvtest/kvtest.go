@@ -144,6 +144,7 @@ func testVersions(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 3, "a", "3")
 	commitPairs(t, s, 5, "a", "5", "b", "5")
 	commitPairs(t, s, 9, "a", "")
+
 	for _, c := range []struct {
 		version uint64
 		what    string
@@ -153,6 +154,7 @@ func testVersions(t *testing.T, s kv.Store) {
 	if n := s.Newest(); n != 9 {
 		t.Fatalf("Newest %d, want 9", n)
 	}
+
 	future := s.At(1 << 40) // reads the newest version of the moment it was made
 	defer future.Close()
 	commitPairs(t, s, 10, "a", "10")
@@ -166,6 +168,7 @@ func testFloor(t *testing.T, s kv.Store) {
 	for v := uint64(2); v <= 40; v++ {
 		commitPairs(t, s, v, "a", fmt.Sprint(v))
 	}
+
 	s.SetFloor(30)
 	s.SetFloor(20) // a lower floor changes nothing
 	wantAt(t, s, 30, "a=30 b=1")
@@ -217,6 +220,7 @@ func testScanMerges(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 1, "b", "1", "d", "1", "f", "1")
 	x := s.Begin(2)
 	defer x.Close()
+
 	for _, k := range []string{"a", "c", "d", "g"} {
 		must(t, x.Set([]byte(k), []byte("2")))
 	}
@@ -225,6 +229,7 @@ func testScanMerges(t *testing.T, s kv.Store) {
 	must(t, x.Set([]byte("e"), []byte("3"))) // set again after its delete
 	must(t, x.Set([]byte("h"), []byte("3")))
 	must(t, x.Delete([]byte("h")))
+
 	wantContents(t, x, "a=2 c=2 d=2 e=3 f=1 g=2")
 	if got := dump(t, x, "", "d"); got != "d=2 e=3 f=1 g=2" {
 		t.Fatalf("from d: %q", got)
@@ -304,6 +309,7 @@ func testCopies(t *testing.T, s kv.Store) {
 	k[0], v[0] = 'x', 'x'
 	must(t, x.Commit())
 	x.Close()
+
 	r := s.At(1)
 	got, _, err := r.Get([]byte("a"))
 	must(t, err)
@@ -365,6 +371,7 @@ func testLarge(t *testing.T, s kv.Store) {
 	}
 	must(t, x.Commit())
 	x.Close()
+
 	r := s.At(1)
 	defer r.Close()
 	got := 0
@@ -381,10 +388,12 @@ func testWipe(t *testing.T, s kv.Store) {
 		t.Fatalf("Newest %d after Wipe", n)
 	}
 	wantAt(t, s, 50, "")
+
 	commitPairs(t, s, 7, "c", "3") // a wiped store accepts lower versions than before
 	wantAt(t, s, 7, "c=3")
 	commitPairs(t, s, 80, "c", "4")
 	wantAt(t, s, 60, "c=3")
+
 	if re, can := s.(Reopener); can {
 		s = re.Reopen(t)
 		wantAt(t, s, 80, "c=4")
@@ -396,6 +405,7 @@ func testReopen(t *testing.T, s kv.Store) {
 	re := s.(Reopener)
 	commitPairs(t, s, 3, "a", "3")
 	commitPairs(t, s, 8, "a", "8", "b", "8")
+
 	s = re.Reopen(t)
 	if n := s.Newest(); n != 8 {
 		t.Fatalf("Newest %d, want 8", n)
@@ -405,6 +415,7 @@ func testReopen(t *testing.T, s kv.Store) {
 	if d := s.Durable(); d != 8 {
 		t.Fatalf("Durable %d after a clean stop at 8", d)
 	}
+
 	commitPairs(t, s, 9, "b", "")
 	wantAt(t, s, 9, "a=8")
 }

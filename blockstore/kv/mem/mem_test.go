@@ -21,9 +21,11 @@ func TestClone(t *testing.T) {
 	if d := s.Durable(); d != 1 {
 		t.Fatalf("Durable %d", d)
 	}
+
 	crashed := s.CloneAt(s.Durable())
 	whole := s.Clone()
 	commit(t, s, 3, "c")
+
 	for _, c := range []struct {
 		s      *mem.Store
 		newest uint64

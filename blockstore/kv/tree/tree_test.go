@@ -120,6 +120,7 @@ func TestEditModel(t *testing.T) {
 		want []string
 	}
 	var olds []old
+
 	for i := range 5000 {
 		k, v := fmt.Appendf(nil, "%d", rng.IntN(300)), fmt.Appendf(nil, "%d", i)
 		plain = plain.Set(k, v)
@@ -141,6 +142,7 @@ func TestEditModel(t *testing.T) {
 			e.Delete(k)
 		}
 	}
+
 	olds = append(olds, old{e.Tree(), contents(plain, "")})
 	for i, o := range olds {
 		if !slices.Equal(contents(o.tree, ""), o.want) || o.tree.Len() != len(o.want) {

@@ -14,6 +14,7 @@ func TestCachedValuesBelongToTheirVersion(t *testing.T) {
 	defer s.Close()
 	values := []string{"none", "a", "", "none", "b"} // by version
 	var readers []kv.Reader
+
 	for version, value := range values {
 		if version > 0 {
 			x := s.Begin(uint64(version))
@@ -37,6 +38,7 @@ func TestCachedValuesBelongToTheirVersion(t *testing.T) {
 			}
 		}
 	}
+
 	if err := s.Wipe(); err != nil {
 		t.Fatal(err)
 	}

@@ -22,6 +22,7 @@ func TestStoreBelowStaysBehindTheLog(t *testing.T) {
 	log := &lateLog{synced: 2}
 	s := New(below, Options{FlushVersions: 2, MaxVersions: 10, LargeBytes: 500})
 	s.GateOnLog(log)
+
 	commit := func(times, bytes int) (err error) {
 		for range times {
 			s.SetFloor(s.Newest())
@@ -36,6 +37,7 @@ func TestStoreBelowStaysBehindTheLog(t *testing.T) {
 			t.Fatalf("%s: %d is below and %d is synced, want %d: %v", what, below.Newest(), log.synced, want, err)
 		}
 	}
+
 	check("small transactions", commit(11, 1), 2)
 	check("a full buffer", commit(1, 1), 7)
 	check("a large transaction", commit(1, 1000), 13)

@@ -164,6 +164,7 @@ func TestTransactionsAreMerged(t *testing.T) {
 			s.SetFloor(v)
 		}
 	}
+
 	if s.flushedTxns > 10 {
 		t.Errorf("%d transactions below for 1000 here", s.flushedTxns)
 	}
@@ -181,6 +182,7 @@ func TestFlushDuringCommits(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	v := uint64(0)
 	for range 3 {
 		for range 100 {
@@ -206,6 +208,7 @@ func TestFlushDuringCommits(t *testing.T) {
 			t.Errorf("%d of %d versions are durable, at least %d were flushed", d, v, before)
 		}
 	}
+
 	r := s.At(v)
 	defer r.Close()
 	if got, _, err := r.Get([]byte("applied")); err != nil || string(got) != fmt.Sprint(v) {
@@ -263,6 +266,7 @@ func TestDrainsDuringTransactions(t *testing.T) {
 			t.Fatalf("version %d: %v", v, err)
 		}
 	}
+
 	r := s.At(versions)
 	defer r.Close()
 	if n := len(contents(t, r)); n != versions {

@@ -140,6 +140,7 @@ func TestCombineOpsWithAProposerThatGivesUp(t *testing.T) {
 		log := link.CombineOps(s)
 		short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
+
 		var all sync.WaitGroup
 		for i := range 4 {
 			all.Go(func() {
@@ -153,6 +154,7 @@ func TestCombineOpsWithAProposerThatGivesUp(t *testing.T) {
 				}
 			})
 		}
+
 		all.Wait()
 		synctest.Wait()
 		r, _, err := log.Ask(t.Context(), plane.Ask{What: plane.AskTasks}, false)

@@ -20,6 +20,7 @@ func TestAReportLastsUntilTasksChange(t *testing.T) {
 			l.meter.readAt -= 2 * ReportTTL
 		}
 		const impossible = 1 << 60
+
 		go l.Rest(t.Context(), plane.Report{Slots: 2, OtherLoad: impossible, Memory: impossible}, &hub)
 		synctest.Wait()
 		hub.Publish([]string{"another topic"})
@@ -27,6 +28,7 @@ func TestAReportLastsUntilTasksChange(t *testing.T) {
 		if r := l.Get(); r.Slots != 2 || r.OtherLoad == impossible || r.Memory == impossible {
 			t.Errorf("during the rest: %+v", r)
 		}
+
 		hub.Publish([]string{plane.TopicTasks})
 		synctest.Wait()
 		if r := l.Get(); r.Slots != 2 {

@@ -49,6 +49,7 @@ func TestWhereGroupsGo(t *testing.T) {
 	bare := made(t, map[string]string{"": "busy"})
 	os.WriteFile(filepath.Join(bare, "cgroup.controllers"), []byte("hugetlb"), 0o644)
 	memory, pids := made(t, map[string]string{"own": ""}), made(t, map[string]string{"": ""})
+
 	for _, c := range []struct {
 		name, self, mounts string
 		want               cgroupHierarchy
@@ -117,11 +118,13 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 	h.pidsDir = ""
 	ownHierarchy = func() cgroupHierarchy { return h }
 	defer func() { ownHierarchy = was }()
+
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer null.Close()
+
 	b, err := Start("/proc/self/exe", Spec{Argv: []string{"sleep", "1000"},
 		ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20,
 		Scratch:   1 << 20,
@@ -134,6 +137,7 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 	if !b.group.startedInside || err != nil || strings.Fields(string(in))[0] != strconv.Itoa(b.pid1.Pid) {
 		t.Errorf("born %v; the group has %q, want %d, %v", b.group.startedInside, in, b.pid1.Pid, err)
 	}
+
 	b.Kill()
 	if end := b.Wait(); end.Refused != "" {
 		t.Error(end)
@@ -166,6 +170,7 @@ func TestARemovedGroupIsMadeAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
+
 	for removed := false; !removed; {
 		started, over := make(chan struct{}), make(chan struct{})
 		go func() {
@@ -181,6 +186,7 @@ func TestARemovedGroupIsMadeAgain(t *testing.T) {
 				removed = len(all) > 0 && os.Remove(all[0]) == nil
 			}
 		}()
+
 		b, err := Start("/proc/self/exe", Spec{Argv: []string{"true"},
 			ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20,
 			Scratch:   1 << 20,
@@ -261,6 +267,7 @@ func TestASandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
+
 	usual := sandboxProcessMax
 	defer func() { sandboxProcessMax = usual }()
 	for share, refused := range map[int]bool{8: true, 128: false} {

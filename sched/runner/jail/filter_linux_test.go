@@ -116,6 +116,7 @@ func judge(t *testing.T, raw []bpf.RawInstruction, arch uint32, nr int, args [3]
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	data := make([]byte, 64)
 	binary.BigEndian.PutUint32(data[offsetNr:], uint32(nr))
 	binary.BigEndian.PutUint32(data[offsetArch:], arch)

@@ -33,6 +33,7 @@ func startShell(t *testing.T) *shell {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	env := []string{"PATH=" + Path, "SHELL=/bin/sh", "HOME=/tmp"} // so that bash does not look up its user
 	b, err := Start("/proc/self/exe", Spec{Argv: []string{"bash", "--norc"},
 		ProgramEnvironment: ProgramEnvironment{Env: env, Dir: "/tmp"},
@@ -82,6 +83,7 @@ func TestASandboxAtItsLimitOfProcesses(t *testing.T) {
 	if !s.group.hasLimits {
 		testenv.Lacks(t, testenv.ControlGroups, "the sandbox got none")
 	}
+
 	limit := func(processes int) {
 		dir := s.group.pidsDir
 		if dir == "" {
@@ -91,6 +93,7 @@ func TestASandboxAtItsLimitOfProcesses(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if late := len(processTree(s.pid1.Pid)) == 2; late {
 		for _, processes := range []int{2, 3} { // no room for the connector, or for its threads
 			limit(processes)
@@ -99,6 +102,7 @@ func TestASandboxAtItsLimitOfProcesses(t *testing.T) {
 		limit(100)
 		s.expect(connect, "Connection refused")
 	}
+
 	limit(1)
 	if err := s.Signal("TERM"); err != nil {
 		t.Fatal(err)
@@ -117,6 +121,7 @@ func TestTheSpawnerMayEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
+
 	spawner := spawnerOf("/proc/self/exe")
 	for _, end := range []func(){func() { spawner.cmd.Process.Kill() }, spawner.stop} {
 		end()

@@ -30,6 +30,7 @@ func TestTheConnectorMayDieDuringACall(t *testing.T) {
 l, a, b = (socket(AF_UNIX) for _ in "lab")
 l.bind("/tmp/s"); l.listen(0); a.connect("/tmp/s")
 print("full\nEND"); print("errno", b.connect_ex("/tmp/s"))'`, "full")
+
 		for began := time.Now(); ; time.Sleep(time.Millisecond) {
 			all := processTree(s.pid1.Pid)
 			if i := slices.IndexFunc(all, connectsForAProgram); i >= 0 {
@@ -64,6 +65,7 @@ func TestATinyLimitOfMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
+
 	b, err := Start("/proc/self/exe", Spec{Argv: []string{"/bin/true"},
 		ProgramEnvironment: ProgramEnvironment{Dir: "/tmp"},
 		Memory:             512,
@@ -88,6 +90,7 @@ func TestAnInterruptedStepIsRepeated(t *testing.T) {
 	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_UNBLOCK, urgent, 0, 8)
 	s.call(stopStep)
 	steps := bytesOf(s.stepList...)
+
 	memory, err := unix.Mmap(-1, 0, len(steps)+len(s.data), unix.PROT_READ|unix.PROT_WRITE,
 		unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
@@ -97,6 +100,7 @@ func TestAnInterruptedStepIsRepeated(t *testing.T) {
 	copy(memory, slices.Concat(steps, s.data))
 	pid1.stepsAddr = uintptr(unsafe.Pointer(&memory[0]))
 	pid1.dataAddr = pid1.stepsAddr + uintptr(len(steps))
+
 	runSteps(0)
 	if *cellValue(ready) != 0 {
 		t.Error("the interrupted call was not repeated")

@@ -37,6 +37,7 @@ func TestOwnNamesAreComplete(t *testing.T) {
 	if err != nil {
 		t.Skip("needs python3")
 	}
+
 	names := starlark.Universe.Keys()
 	for owner, v := range map[string]starlark.Value{
 		"json": sharedGlobals["json"], "math": sharedGlobals["math"], "str": starlark.String(""),
@@ -47,12 +48,14 @@ func TestOwnNamesAreComplete(t *testing.T) {
 			names = append(names, owner+"."+member)
 		}
 	}
+
 	const program = `import json, math, re, sys
 for name in sys.argv[1:]:
     try:
         eval(name)
     except (NameError, AttributeError):
         print(re.sub(r"^(str|bytes|list|dict|set)\.", ".", name))`
+
 	out, err := exec.Command(python, append([]string{"-c", program}, names...)...).Output()
 	lacked := slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
 	if err != nil || !slices.Equal(lacked, slices.Sorted(slices.Values(starlarkOnlyNames))) {

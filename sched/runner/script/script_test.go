@@ -89,6 +89,7 @@ func TestRepeatableResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tree.Close()
+
 	for body, same := range map[string]bool{
 		"json.dumps([math.sqrt(2), hashing.sha256('a'), {'b': 4}])": true,
 		"time.time()": false, "time.sleep(0)": false, "print(1)": false, "files.exists('a')": false,

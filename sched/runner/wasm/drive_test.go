@@ -34,6 +34,7 @@ func TestDrive(t *testing.T) {
 		t.Error(e)
 	}
 	f.Write([]byte("!"))
+
 	b := make([]byte, 10)
 	if n, e := f.Pread(b, 1); string(b[:n]) != "ello!" || e != 0 {
 		t.Errorf("%q %v", b[:n], e)
@@ -44,6 +45,7 @@ func TestDrive(t *testing.T) {
 	if e := f.Close(); e != 0 {
 		t.Error(e)
 	}
+
 	for what, c := range map[string]struct{ got, want esys.Errno }{
 		"an error of the disk":         {d.toErrno(&os.PathError{Op: "read", Err: syscall.EIO}), esys.EIO},
 		"rename":                       {d.Rename("new", "drive/out/b"), 0},
@@ -64,9 +66,11 @@ func TestDrive(t *testing.T) {
 			t.Errorf("%s: %v, want %v", what, c.got, c.want)
 		}
 	}
+
 	if st, e := d.Stat("b"); st.Mtim != 5e9 || e != 0 {
 		t.Error(st, e)
 	}
+
 	dir, e := d.OpenFile("drive", esys.O_DIRECTORY, 0)
 	if e != 0 {
 		t.Fatal(e)
