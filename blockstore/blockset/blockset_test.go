@@ -10,7 +10,7 @@ import (
 
 const limit = 64
 
-func bits(s Set) (m uint64) {
+func bitMask(s Set) (m uint64) {
 	for _, r := range s {
 		for b := r.First; b < r.End; b++ {
 			m |= 1 << b
@@ -19,7 +19,7 @@ func bits(s Set) (m uint64) {
 	return m
 }
 
-func random(rng *rand.Rand) Set {
+func randomSet(rng *rand.Rand) Set {
 	var s Set
 	for range rng.IntN(8) {
 		first := rng.Uint32N(limit)
@@ -28,7 +28,7 @@ func random(rng *rand.Rand) Set {
 	return s
 }
 
-func check(t *testing.T, s Set) {
+func requireWellFormed(t *testing.T, s Set) {
 	t.Helper()
 	for i, r := range s {
 		if r.First >= r.End || (i > 0 && s[i-1].End >= r.First) {
@@ -41,13 +41,17 @@ func check(t *testing.T, s Set) {
 func TestModel(t *testing.T) {
 	rng := testenv.PCG(t, 3, 4)
 	for range 20000 {
-		a, b := random(rng), random(rng)
+		a, b := randomSet(rng), randomSet(rng)
 		for _, c := range []struct {
 			got  Set
 			want uint64
-		}{{a.Union(b), bits(a) | bits(b)}, {a.Minus(b), bits(a) &^ bits(b)}, {a.Intersect(b), bits(a) & bits(b)}} {
-			check(t, c.got)
-			if bits(c.got) != c.want {
+		}{
+			{a.Union(b), bitMask(a) | bitMask(b)},
+			{a.Minus(b), bitMask(a) &^ bitMask(b)},
+			{a.Intersect(b), bitMask(a) & bitMask(b)},
+		} {
+			requireWellFormed(t, c.got)
+			if bitMask(c.got) != c.want {
 				t.Fatalf("%v, %v: %v", a, b, c.got)
 			}
 		}
@@ -55,20 +59,20 @@ func TestModel(t *testing.T) {
 		unit := 1 + rng.Uint32N(9)
 		whole := uint64(0)
 		for b := range uint32(limit) {
-			if bits(a)&(1<<b) != 0 {
+			if bitMask(a)&(1<<b) != 0 {
 				from := b - b%unit
-				whole |= bits(Set{{from, min(from+unit, limit)}})
+				whole |= bitMask(Set{{from, min(from+unit, limit)}})
 			}
 		}
-		check(t, a.RoundOut(unit, limit))
-		if bits(a.RoundOut(unit, limit)) != whole {
+		requireWellFormed(t, a.RoundOut(unit, limit))
+		if bitMask(a.RoundOut(unit, limit)) != whole {
 			t.Fatalf("%v in units of %d: %v", a, unit, a.RoundOut(unit, limit))
 		}
 
 		first := rng.Uint32N(limit)
 		r := Run{first, first + 1 + rng.Uint32N(limit-first)}
-		mask := bits(Set{r})
-		if a.Overlaps(r) != (bits(a)&mask != 0) || a.Covers(r) != (bits(a)&mask == mask) {
+		mask := bitMask(Set{r})
+		if a.Overlaps(r) != (bitMask(a)&mask != 0) || a.Covers(r) != (bitMask(a)&mask == mask) {
 			t.Fatalf("%v against %v: meets %v, covers %v", a, r, a.Overlaps(r), a.Covers(r))
 		}
 		if want := (Set)(a.Intersect(Of(0, first))).Len(); a.Rank(first) != want {
@@ -77,7 +81,7 @@ func TestModel(t *testing.T) {
 
 		rd := wire.NewReader(a.Append(nil))
 		back, err := Read(rd, limit)
-		if err != nil || rd.Done() != nil || bits(back) != bits(a) {
+		if err != nil || rd.Done() != nil || bitMask(back) != bitMask(a) {
 			t.Fatalf("%v decodes as %v, %v", a, back, err)
 		}
 	}
@@ -88,7 +92,7 @@ func FuzzRead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := Read(wire.NewReader(b), 8192)
 		if err == nil {
-			check(t, s)
+			requireWellFormed(t, s)
 		}
 	})
 }

@@ -23,8 +23,8 @@ func span(extent byte, first, count uint32) blockstore.Span {
 	return blockstore.Span{Extent: blockstore.ID{extent}, First: first, Count: count}
 }
 
-// truth returns the bytes that the peers have for s.
-func truth(s blockstore.Span) []byte {
+// peerBytes returns the bytes that the peers have for s.
+func peerBytes(s blockstore.Span) []byte {
 	data := make([]byte, s.Bytes())
 	for i := range s.Count {
 		b := s.First + i
@@ -33,55 +33,58 @@ func truth(s blockstore.Span) []byte {
 	return data
 }
 
-type rig struct {
+type cacheFixture struct {
 	*Cache
 	t       *testing.T
 	fetched atomic.Int64 // blocks
 }
 
-func newRig(t *testing.T, size int64) *rig {
-	r := &rig{t: t, Cache: Open(Options{Dir: filepath.Join(t.TempDir(), "cache"), Size: size, Key: crypt.Key{1}})}
+func newFixture(t *testing.T, size int64) *cacheFixture {
+	r := &cacheFixture{
+		t:     t,
+		Cache: Open(Options{Dir: filepath.Join(t.TempDir(), "cache"), Size: size, Key: crypt.Key{1}}),
+	}
 	r.BeginEvicting()
 	return r
 }
 
-func (r *rig) restart(size int64) {
+func (r *cacheFixture) restart(size int64) {
 	opts := r.opts
 	opts.Size = size
 	r.Cache = Open(opts)
 }
 
-func (r *rig) add(spans ...blockstore.Span) {
+func (r *cacheFixture) addSpans(spans ...blockstore.Span) {
 	for _, s := range spans {
-		r.Add(s, truth(s))
+		r.Add(s, peerBytes(s))
 	}
 }
 
-// has reads s, and checks the bytes of a hit.
-func (r *rig) has(s blockstore.Span) bool {
+// readHits reads s, and checks the bytes of a hit.
+func (r *cacheFixture) readHits(s blockstore.Span) bool {
 	r.t.Helper()
 	got := make([]byte, s.Bytes())
 	hit := r.Read(s, got)
-	if hit && !bytes.Equal(got, truth(s)) {
+	if hit && !bytes.Equal(got, peerBytes(s)) {
 		r.t.Errorf("wrong bytes for %v", s)
 	}
 	return hit
 }
 
-func (r *rig) keep(s blockstore.Span) error {
+func (r *cacheFixture) ensureCached(s blockstore.Span) error {
 	return r.Ensure(r.t.Context(), s, func(_ context.Context, s blockstore.Span, dst []byte) error {
 		r.fetched.Add(int64(s.Count))
-		copy(dst, truth(s))
+		copy(dst, peerBytes(s))
 		return nil
 	})
 }
 
-func (r *rig) sound(s blockstore.Span) bool {
+func (r *cacheFixture) isVerified(s blockstore.Span) bool {
 	_, sound := r.Has(s)
 	return sound == s.Count
 }
 
-func (r *rig) files() (paths []string, size int64) {
+func (r *cacheFixture) filesOnDisk() (paths []string, size int64) {
 	paths, _ = filepath.Glob(filepath.Join(r.opts.Dir, "*"))
 	for _, path := range paths {
 		info, err := os.Stat(path)
@@ -98,50 +101,50 @@ func must(t *testing.T, err error) {
 	}
 }
 
-const three = 3 * pageBytes // room for three pieces of up to seven blocks
+const threePages = 3 * pageBytes // room for three pieces of up to seven blocks
 
 func TestPiecesAreJoinedEncryptedAndSurvive(t *testing.T) {
-	r := newRig(t, 8<<20)
-	r.add(span(1, 3, 10), span(1, 20, 1))
-	if r.has(span(1, 3, 18)) || r.has(span(1, 2, 2)) || r.has(span(2, 3, 1)) {
+	r := newFixture(t, 8<<20)
+	r.addSpans(span(1, 3, 10), span(1, 20, 1))
+	if r.readHits(span(1, 3, 18)) || r.readHits(span(1, 2, 2)) || r.readHits(span(2, 3, 1)) {
 		t.Error("a hit for blocks that were never added")
 	}
 
-	r.add(span(1, 0, blockstore.MaxBlocks))
+	r.addSpans(span(1, 0, blockstore.MaxBlocks))
 	r.restart(8 << 20)
-	if !r.has(span(1, 0, blockstore.MaxBlocks)) || !r.has(span(1, 11, 11)) || !r.has(span(1, 8191, 1)) {
+	if !r.readHits(span(1, 0, blockstore.MaxBlocks)) || !r.readHits(span(1, 11, 11)) || !r.readHits(span(1, 8191, 1)) {
 		t.Error("a miss after the restart")
 	}
 
-	paths, _ := r.files()
+	paths, _ := r.filesOnDisk()
 	for _, path := range paths {
 		p, _ := parseName(filepath.Base(path))
-		if file, _ := os.ReadFile(path); bytes.Contains(file, truth(p.span)[:16]) {
+		if file, _ := os.ReadFile(path); bytes.Contains(file, peerBytes(p.span)[:16]) {
 			t.Errorf("%s has plain bytes", path)
 		}
 	}
 
 	r.opts.Key = crypt.Key{2}
 	r.restart(8 << 20)
-	if r.has(span(1, 3, 1)) {
+	if r.readHits(span(1, 3, 1)) {
 		t.Error("another key reads the cache")
 	}
 }
 
 func TestLeastRecentlyReadGoesUnlessHeld(t *testing.T) {
-	r := newRig(t, three)
+	r := newFixture(t, threePages)
 	a, b, c, d, e := span(1, 0, 7), span(2, 0, 7), span(3, 0, 7), span(4, 0, 7), span(5, 0, 7)
 	r.Hold(a.Extent)
-	r.add(a, b, c)
-	r.has(b)
-	r.add(d)
-	if r.has(c) || !r.has(a) || !r.has(b) || !r.has(d) {
+	r.addSpans(a, b, c)
+	r.readHits(b)
+	r.addSpans(d)
+	if r.readHits(c) || !r.readHits(a) || !r.readHits(b) || !r.readHits(d) {
 		t.Error("the wrong extent was evicted")
 	}
 
-	r.restart(three)
-	r.add(e)
-	if r.has(e) {
+	r.restart(threePages)
+	r.addSpans(e)
+	if r.readHits(e) {
 		t.Error("an extent was evicted before the holds were known")
 	}
 
@@ -149,45 +152,45 @@ func TestLeastRecentlyReadGoesUnlessHeld(t *testing.T) {
 		r.Hold(s.Extent)
 	}
 	r.BeginEvicting()
-	if err := r.keep(e); err != ErrFull || r.fetched.Load() != 0 {
+	if err := r.ensureCached(e); err != ErrFull || r.fetched.Load() != 0 {
 		t.Errorf("a full cache: %v, and %d blocks were fetched", err, r.fetched.Load())
 	}
 
 	r.Release(b.Extent)
-	must(t, r.keep(e))
+	must(t, r.ensureCached(e))
 
 	r.restart(pageBytes)
 	r.Hold(a.Extent)
 	r.Hold(d.Extent)
 	r.BeginEvicting()
-	if _, size := r.files(); size != pageBytes || r.has(e) {
-		t.Errorf("a smaller cache keeps %d bytes; the extent without a hold: %v", size, r.has(e))
+	if _, size := r.filesOnDisk(); size != pageBytes || r.readHits(e) {
+		t.Errorf("a smaller cache keeps %d bytes; the extent without a hold: %v", size, r.readHits(e))
 	}
 }
 
 func TestCacheGivesWayOnFullDisk(t *testing.T) {
-	r := newRig(t, 1<<20)
-	disk := int64(three)
-	r.opts.Spare = func() int64 { _, size := r.files(); return disk - size }
+	r := newFixture(t, 1<<20)
+	disk := int64(threePages)
+	r.opts.Spare = func() int64 { _, size := r.filesOnDisk(); return disk - size }
 	held, more := span(1, 0, 7), span(9, 0, 7)
 	r.Hold(held.Extent)
 
-	r.add(held, span(2, 0, 7), span(3, 0, 7), span(4, 0, 7))
-	if _, size := r.files(); size != three || !r.has(span(4, 0, 7)) {
-		t.Errorf("%d bytes on a disk with room for %d", size, three)
+	r.addSpans(held, span(2, 0, 7), span(3, 0, 7), span(4, 0, 7))
+	if _, size := r.filesOnDisk(); size != threePages || !r.readHits(span(4, 0, 7)) {
+		t.Errorf("%d bytes on a disk with room for %d", size, threePages)
 	}
 
 	disk = 0
 	r.trim()
 	r.Hold(more.Extent)
-	if paths, _ := r.files(); len(paths) != 1 || !r.has(held) || r.keep(more) != ErrDiskFull {
-		t.Errorf("a full disk: %d files, %v", len(paths), r.keep(more))
+	if paths, _ := r.filesOnDisk(); len(paths) != 1 || !r.readHits(held) || r.ensureCached(more) != ErrDiskFull {
+		t.Errorf("a full disk: %d files, %v", len(paths), r.ensureCached(more))
 	}
 }
 
 func TestDamageIsAMissAndIsMended(t *testing.T) {
 	s, other := span(1, 0, 20), span(2, 0, 20)
-	for name, harm := range map[string]func(path, otherPath string) error{
+	for name, damage := range map[string]func(path, otherPath string) error{
 		"removed":           func(path, _ string) error { return os.Remove(path) },
 		"directory removed": func(path, _ string) error { return os.RemoveAll(filepath.Dir(path)) },
 		"empty":             func(path, _ string) error { return os.Truncate(path, 0) },
@@ -200,18 +203,18 @@ func TestDamageIsAMissAndIsMended(t *testing.T) {
 		},
 	} {
 		for _, finder := range []string{"read", "restart", "look", "doubt"} {
-			r := newRig(t, 1<<20)
+			r := newFixture(t, 1<<20)
 			r.Hold(s.Extent)
-			must(t, r.keep(s))
-			r.add(other)
+			must(t, r.ensureCached(s))
+			r.addSpans(other)
 
-			paths, _ := r.files()
-			must(t, harm(paths[0], paths[1]))
+			paths, _ := r.filesOnDisk()
+			must(t, damage(paths[0], paths[1]))
 			_ = os.Chtimes(paths[0], time.Time{}, time.Unix(5, 0)) // the clock of files may be coarse
 
 			switch finder {
 			case "read":
-				if r.has(s) {
+				if r.readHits(s) {
 					t.Errorf("%s: a hit", name)
 				}
 			case "restart":
@@ -222,12 +225,12 @@ func TestDamageIsAMissAndIsMended(t *testing.T) {
 			case "doubt":
 				r.ReverifyAll()
 			}
-			if r.sound(s) || (finder != "restart" && !clock.IsClosed(r.Unverified())) {
+			if r.isVerified(s) || (finder != "restart" && !clock.IsClosed(r.Unverified())) {
 				t.Errorf("%s, %s: it counts as sound, or nobody was told", name, finder)
 			}
 
-			must(t, r.keep(s))
-			if !r.sound(s) || !r.has(s) || r.fetched.Load() != 40 {
+			must(t, r.ensureCached(s))
+			if !r.isVerified(s) || !r.readHits(s) || r.fetched.Load() != 40 {
 				t.Errorf("%s, %s: not mended; %d blocks were fetched", name, finder, r.fetched.Load())
 			}
 		}
@@ -235,11 +238,11 @@ func TestDamageIsAMissAndIsMended(t *testing.T) {
 }
 
 func TestKeepFetchesOnlyMissingBlocks(t *testing.T) {
-	r := newRig(t, 1<<20)
+	r := newFixture(t, 1<<20)
 	s := span(1, 0, 30)
-	r.add(span(1, 5, 10))
+	r.addSpans(span(1, 5, 10))
 
-	must(t, r.keep(s))
+	must(t, r.ensureCached(s))
 	if r.fetched.Load() != 0 {
 		t.Error("an extent without a hold was fetched")
 	}
@@ -250,19 +253,19 @@ func TestKeepFetchesOnlyMissingBlocks(t *testing.T) {
 		t.Errorf("a failed fetch: %v, %d blocks", err, present)
 	}
 
-	must(t, r.keep(s))
+	must(t, r.ensureCached(s))
 	r.ReverifyAll()
-	must(t, r.keep(s))
-	if r.fetched.Load() != 20 || !r.sound(s) {
+	must(t, r.ensureCached(s))
+	if r.fetched.Load() != 20 || !r.isVerified(s) {
 		t.Errorf("%d blocks were fetched", r.fetched.Load())
 	}
 }
 
 func TestSmallReadsOfOnePieceStartReadAhead(t *testing.T) {
-	r := newRig(t, 1<<20)
-	r.add(span(1, 0, 1024), span(2, 0, 8))
+	r := newFixture(t, 1<<20)
+	r.addSpans(span(1, 0, 1024), span(2, 0, 8))
 	for i := range uint32(hotReads + hotRepeatReads) {
-		if !r.has(span(1, i, 1)) || !r.has(span(2, 0, 1)) ||
+		if !r.readHits(span(1, i, 1)) || !r.readHits(span(2, 0, 1)) ||
 			len(r.readAheadQueue) != int(i+1+hotRepeatReads-hotReads)/hotRepeatReads {
 			t.Fatalf("%d pieces are queued after read %d", len(r.readAheadQueue), i)
 		}
@@ -270,20 +273,20 @@ func TestSmallReadsOfOnePieceStartReadAhead(t *testing.T) {
 }
 
 func TestUnwritableCacheOnlyMisses(t *testing.T) {
-	r := newRig(t, 1<<20)
+	r := newFixture(t, 1<<20)
 	must(t, os.WriteFile(r.opts.Dir, nil, 0o600))
 	r.restart(1 << 20)
 	s := span(1, 0, 8)
-	r.add(s)
+	r.addSpans(s)
 	r.Hold(s.Extent)
-	if r.has(s) || r.keep(s) == nil || r.Usage().Used != 0 || r.Usage().Failed != 2 {
+	if r.readHits(s) || r.ensureCached(s) == nil || r.Usage().Used != 0 || r.Usage().Failed != 2 {
 		t.Errorf("%+v", r.Usage())
 	}
 }
 
 func TestConcurrentUseKeepsBytesAndBounds(t *testing.T) {
 	const size = 40 * pageBytes
-	r := newRig(t, size)
+	r := newFixture(t, size)
 	seed := testenv.Seed(t)
 
 	var all sync.WaitGroup
@@ -294,12 +297,12 @@ func TestConcurrentUseKeepsBytesAndBounds(t *testing.T) {
 				s := span(byte(rnd.IntN(12)), rnd.Uint32N(40), 1+rnd.Uint32N(24))
 				if rnd.IntN(30) == 0 {
 					r.Hold(s.Extent)
-					if err := r.keep(s); err != ErrFull && (err != nil || !r.has(s)) {
+					if err := r.ensureCached(s); err != ErrFull && (err != nil || !r.readHits(s)) {
 						t.Errorf("a kept span is missing: %v", err)
 					}
 					r.Release(s.Extent)
-				} else if !r.has(s) {
-					r.add(s)
+				} else if !r.readHits(s) {
+					r.addSpans(s)
 				}
 			}
 		})
@@ -307,7 +310,7 @@ func TestConcurrentUseKeepsBytesAndBounds(t *testing.T) {
 
 	all.Wait()
 	u := r.Usage()
-	if _, onDisk := r.files(); onDisk != u.Used || u.Used > size || u.Held != 0 || u.Damaged != 0 || u.Hit == 0 {
+	if _, onDisk := r.filesOnDisk(); onDisk != u.Used || u.Used > size || u.Held != 0 || u.Damaged != 0 || u.Hit == 0 {
 		t.Errorf("%d bytes on the disk, %+v", onDisk, u)
 	}
 }

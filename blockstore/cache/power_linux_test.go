@@ -8,16 +8,16 @@ import (
 )
 
 func TestSoundPiecesOutlastAPowerCut(t *testing.T) {
-	r := newRig(t, three)
+	r := newFixture(t, threePages)
 	s := span(1, 0, 7)
 	m := disktest.Attach(t, filepath.Dir(r.opts.Dir))
 	r.Hold(s.Extent)
-	r.add(span(1, 0, 3))
-	must(t, r.keep(s))
+	r.addSpans(span(1, 0, 3))
+	must(t, r.ensureCached(s))
 	must(t, r.Sync(t.Context()))
 	m.CutPower(func() {})
-	r.restart(three)
-	if !r.has(s) {
+	r.restart(threePages)
+	if !r.readHits(s) {
 		t.Error("the blocks are lost")
 	}
 }

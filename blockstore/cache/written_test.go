@@ -11,33 +11,34 @@ import (
 
 func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, 3*pageBytes)
+		r := newFixture(t, 3*pageBytes)
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		write := func(s blockstore.Span, loosely bool) {
-			r.AddWritten(t.Context(), s, truth(s), loosely)
+			r.AddWritten(t.Context(), s, peerBytes(s), loosely)
 			r.storeQueued(ended)
 		}
 		pinned, oversized := span(1, 0, 7), span(2, 0, 14)
-		saved, stray, read := span(3, 0, 7), span(4, 0, 7), span(5, 0, 7)
+		saved, orphaned, read := span(3, 0, 7), span(4, 0, 7), span(5, 0, 7)
 
 		r.Hold(pinned.Extent)
 		r.HoldLoosely(oversized.Extent)
-		r.add(pinned, oversized, read)
+		r.addSpans(pinned, oversized, read)
 		write(span(6, 0, 7), true)
-		if !r.has(oversized) {
+		if !r.readHits(oversized) {
 			t.Error("a read or a loose write has evicted a loose hold")
 		}
 
 		write(saved, false)
-		write(stray, false)
-		r.add(read)
-		if r.keep(oversized) != ErrFull || !r.has(saved) || !r.has(stray) || len(r.Unverified()) == 0 {
+		write(orphaned, false)
+		r.addSpans(read)
+		if r.ensureCached(oversized) != ErrFull || !r.readHits(saved) || !r.readHits(orphaned) ||
+			len(r.Unverified()) == 0 {
 			t.Error("written extents do not come before loose holds and reads")
 		}
 
 		r.Hold(saved.Extent)
-		if r.keep(saved) != nil || !r.sound(saved) || r.fetched.Load() != 0 {
+		if r.ensureCached(saved) != nil || !r.isVerified(saved) || r.fetched.Load() != 0 {
 			t.Error("a written extent is not kept without a fetch")
 		}
 
@@ -45,8 +46,8 @@ func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
 			write(span(10+i, 0, 7), false)
 		}
 		time.Sleep(pinWaitMax)
-		r.add(read)
-		if !r.has(read) || !r.has(pinned) || !r.has(saved) {
+		r.addSpans(read)
+		if !r.readHits(read) || !r.readHits(pinned) || !r.readHits(saved) {
 			t.Error("bulk writes have evicted a hold, or keep their room")
 		}
 	})
@@ -54,7 +55,7 @@ func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
 
 func TestStalledDiskDelaysOneWrite(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, 1<<30)
+		r := newFixture(t, 1<<30)
 		began := time.Now()
 		data := make([]byte, blockstore.Size)
 		for i := range cap(r.fillQueue) + 5 {

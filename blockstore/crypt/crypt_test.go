@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-func plainOf(blocks int) []byte {
+func randomPlaintext(blocks int) []byte {
 	b := make([]byte, blocks*blockstore.Size)
 	rng := rand.New(rand.NewPCG(uint64(blocks), 1))
 	for i := range b {
@@ -26,7 +26,7 @@ func plainOf(blocks int) []byte {
 	return b
 }
 
-func cipherOf(t testing.TB, k Key, n KeyNumber, id blockstore.ID) *ExtentCipher {
+func newTestCipher(t testing.TB, k Key, n KeyNumber, id blockstore.ID) *ExtentCipher {
 	t.Helper()
 	x, err := k.ExtentCipher(n, id)
 	if err != nil {
@@ -41,9 +41,9 @@ func TestSpans(t *testing.T) {
 	id := blockstore.ID{1, 2}
 	for _, n := range []KeyNumber{2, 3} {
 		for _, blocks := range []int{1, 7, 8, 9, 27} {
-			plain := plainOf(blocks)
+			plain := randomPlaintext(blocks)
 			sealed := make([]byte, blockstore.SealedBytes(uint32(blocks)))
-			sums := cipherOf(t, k, n, id).Seal(sealed, plain)
+			sums := newTestCipher(t, k, n, id).Seal(sealed, plain)
 			if len(sums) != blocks || blockstore.Verify(sealed, sums) != nil {
 				t.Fatalf("%d blocks: %d sums, %v", blocks, len(sums), blockstore.Verify(sealed, sums))
 			}
@@ -54,7 +54,7 @@ func TestSpans(t *testing.T) {
 					r := s.Runs(uint32(blocks))
 					from := blockstore.SealedBytes(r.First)
 					got := make([]byte, s.Bytes())
-					err := cipherOf(t, k, n, id).Open(got, s, sealed[from:from+blockstore.SealedBytes(r.Count)])
+					err := newTestCipher(t, k, n, id).Open(got, s, sealed[from:from+blockstore.SealedBytes(r.Count)])
 					if err != nil || !bytes.Equal(got, plain[first*blockstore.Size:][:len(got)]) {
 						t.Fatalf("cipher %d, %d blocks, %d+%d: %v", n, blocks, first, count, err)
 					}
@@ -69,7 +69,7 @@ func TestForgeriesAreRefused(t *testing.T) {
 	k := NewKey()
 	id := blockstore.ID{1}
 	sealed := make([]byte, blockstore.SealedBytes(16))
-	cipherOf(t, k, 2, id).Seal(sealed, plainOf(16))
+	newTestCipher(t, k, 2, id).Seal(sealed, randomPlaintext(16))
 	half := len(sealed) / 2
 	s := blockstore.Span{Extent: id, Count: 16}
 
@@ -80,18 +80,18 @@ func TestForgeriesAreRefused(t *testing.T) {
 		x    *ExtentCipher
 		data []byte
 	}{
-		"changed":        {cipherOf(t, k, 2, id), changed},
-		"swapped":        {cipherOf(t, k, 2, id), append(bytes.Clone(sealed[half:]), sealed[:half]...)},
-		"another extent": {cipherOf(t, k, 2, blockstore.ID{2}), sealed},
-		"another cipher": {cipherOf(t, k, 3, id), sealed},
-		"another key":    {cipherOf(t, NewKey(), 2, id), sealed},
+		"changed":        {newTestCipher(t, k, 2, id), changed},
+		"swapped":        {newTestCipher(t, k, 2, id), append(bytes.Clone(sealed[half:]), sealed[:half]...)},
+		"another extent": {newTestCipher(t, k, 2, blockstore.ID{2}), sealed},
+		"another cipher": {newTestCipher(t, k, 3, id), sealed},
+		"another key":    {newTestCipher(t, NewKey(), 2, id), sealed},
 	} {
 		if err := c.x.Open(make([]byte, s.Bytes()), s, c.data); fault.KindOf(err) != fault.Corrupt {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 
-	if err := cipherOf(t, k, 2, id).Open(make([]byte, s.Bytes()), s, sealed[:half]); err == nil {
+	if err := newTestCipher(t, k, 2, id).Open(make([]byte, s.Bytes()), s, sealed[:half]); err == nil {
 		t.Error("half of the runs were enough")
 	}
 }
@@ -100,7 +100,7 @@ func TestForgeriesAreRefused(t *testing.T) {
 func TestFormat(t *testing.T) {
 	sealed := make([]byte, blockstore.SealedBytes(1))
 	for n, want := range map[KeyNumber]string{2: golden2, 3: golden3} {
-		cipherOf(t, Key{1, 2, 3}, n, blockstore.ID{4, 5, 6}).Seal(sealed, make([]byte, blockstore.Size))
+		newTestCipher(t, Key{1, 2, 3}, n, blockstore.ID{4, 5, 6}).Seal(sealed, make([]byte, blockstore.Size))
 		if got := fmt.Sprintf("%x", sealed[len(sealed)-24:]); got != want {
 			t.Errorf("number %d: the last bytes are %s, want %s", n, got, want)
 		}
@@ -187,24 +187,24 @@ func TestRing(t *testing.T) {
 func BenchmarkSeal(b *testing.B) {
 	for _, n := range []KeyNumber{2, 3} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			plain := plainOf(blockstore.MaxBlocks)
+			plain := randomPlaintext(blockstore.MaxBlocks)
 			sealed := make([]byte, blockstore.SealedBytes(blockstore.MaxBlocks))
 			b.SetBytes(int64(len(plain)))
 			for b.Loop() {
-				cipherOf(b, Key{1}, n, blockstore.ID{1}).Seal(sealed, plain)
+				newTestCipher(b, Key{1}, n, blockstore.ID{1}).Seal(sealed, plain)
 			}
 		})
 	}
 }
 
 func BenchmarkOpen(b *testing.B) {
-	plain := plainOf(blockstore.MaxBlocks)
+	plain := randomPlaintext(blockstore.MaxBlocks)
 	sealed := make([]byte, blockstore.SealedBytes(blockstore.MaxBlocks))
-	cipherOf(b, Key{1}, 2, blockstore.ID{1}).Seal(sealed, plain)
+	newTestCipher(b, Key{1}, 2, blockstore.ID{1}).Seal(sealed, plain)
 	s := blockstore.Span{Extent: blockstore.ID{1}, Count: blockstore.MaxBlocks}
 	b.SetBytes(int64(len(plain)))
 	for b.Loop() {
-		if err := cipherOf(b, Key{1}, 2, blockstore.ID{1}).Open(plain, s, sealed); err != nil {
+		if err := newTestCipher(b, Key{1}, 2, blockstore.ID{1}).Open(plain, s, sealed); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 // Only an id that is never reused tells a mount from a later one.
 func TestBootNeedsUniqueMountID(t *testing.T) {
-	answer := func(mask uint32, id uint64, err error) MountID {
+	idFromStatx := func(mask uint32, id uint64, err error) MountID {
 		return mountIDOf("/", nil, func(_ int, _ string, _, _ int, x *unix.Statx_t) error {
 			x.Mask = mask
 			x.Mnt_id = id
@@ -19,20 +19,20 @@ func TestBootNeedsUniqueMountID(t *testing.T) {
 	}
 	const basic = unix.STATX_BASIC_STATS
 	for name, b := range map[string]MountID{
-		"Linux 5.8 to 6.7": answer(basic|unix.STATX_MNT_ID, 31, nil),
-		"before Linux 5.8": answer(basic, 0, nil),
-		"no answer":        answer(0, 0, unix.EIO),
+		"Linux 5.8 to 6.7": idFromStatx(basic|unix.STATX_MNT_ID, 31, nil),
+		"before Linux 5.8": idFromStatx(basic, 0, nil),
+		"no answer":        idFromStatx(0, 0, unix.EIO),
 	} {
 		if b != UnknownMount || b.SameAs(b) {
 			t.Errorf("%s: %q", name, b)
 		}
 	}
 
-	one := answer(basic|unix.STATX_MNT_ID_UNIQUE, 31, nil)
+	one := idFromStatx(basic|unix.STATX_MNT_ID_UNIQUE, 31, nil)
 	if one == UnknownMount || !one.SameAs(one) {
 		t.Errorf("a unique id gives %q", one)
 	}
-	if other := answer(basic|unix.STATX_MNT_ID_UNIQUE, 32, nil); other.SameAs(one) {
+	if other := idFromStatx(basic|unix.STATX_MNT_ID_UNIQUE, 32, nil); other.SameAs(one) {
 		t.Errorf("two mounts are both %q", one)
 	}
 }
@@ -56,23 +56,23 @@ func TestPinProvesThatAMountLasted(t *testing.T) {
 		must(unix.Unmount(dir, unix.MNT_DETACH))
 		must(unix.Mount("none", dir, "tmpfs", 0, ""))
 	}
-	with := func(p MountPin) MountID {
+	idWithPin := func(p MountPin) MountID {
 		return mountIDOf(dir, &p, func(fd int, path string, flags, mask int, x *unix.Statx_t) error {
 			return unix.Statx(fd, path, flags, mask&^unix.STATX_MNT_ID_UNIQUE, x)
 		})
 	}
 
 	pin, release := PinMount(dir)
-	first := with(pin)
-	if !with(pin).SameAs(first) {
+	first := idWithPin(pin)
+	if !idWithPin(pin).SameAs(first) {
 		t.Errorf("the pinned mount has not lasted: %q", first)
 	}
-	if b := with(MountPin{Mount: pin.Mount}); b != UnknownMount {
+	if b := idWithPin(MountPin{Mount: pin.Mount}); b != UnknownMount {
 		t.Errorf("an id without a token gives %q", b)
 	}
 
 	replug()
-	if b := with(pin); b != UnknownMount {
+	if b := idWithPin(pin); b != UnknownMount {
 		t.Errorf("a new mount under the old pin is %q", b)
 	}
 
@@ -80,7 +80,7 @@ func TestPinProvesThatAMountLasted(t *testing.T) {
 	replug() // the kernel may use the first id again
 	pin, release = PinMount(dir)
 	defer release()
-	if b := with(pin); b == UnknownMount || b.SameAs(first) {
+	if b := idWithPin(pin); b == UnknownMount || b.SameAs(first) {
 		t.Errorf("the first mount was %q, and a new one with a new pin is %q", first, b)
 	}
 }

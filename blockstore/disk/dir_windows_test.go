@@ -15,7 +15,7 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-func create(t *testing.T) *os.File {
+func createTempFile(t *testing.T) *os.File {
 	t.Helper()
 	f, err := os.Create(filepath.Join(t.TempDir(), "file"))
 	if err != nil {
@@ -32,7 +32,7 @@ func TestFullDiskOfWindows(t *testing.T) {
 }
 
 func TestHeldFileIsWaitedFor(t *testing.T) {
-	f := create(t)
+	f := createTempFile(t)
 	calls := 0
 	err := retryWhileBusy(func() error {
 		calls++
@@ -45,14 +45,14 @@ func TestHeldFileIsWaitedFor(t *testing.T) {
 		t.Errorf("%v after %d calls", err, calls)
 	}
 
-	f = create(t)
+	f = createTempFile(t)
 	if err := Rename(f.Name(), f.Name()+".new"); !oserr.Is(err, syscall.EBUSY) {
 		t.Errorf("a file that stays open: %v", err)
 	}
 }
 
 func TestSharedFileCanBeRemoved(t *testing.T) {
-	f := create(t)
+	f := createTempFile(t)
 	f.Close()
 	shared, err := OpenShared(f.Name())
 	if err != nil {

@@ -18,7 +18,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func text(path string) string {
+func contentOrNone(path string) string {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return "none"
@@ -29,23 +29,23 @@ func text(path string) string {
 func TestPowerCutLeavesTheOldFileOrTheNewOne(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
 	dir := filepath.Join(m.Root(), "a", "b")
-	step := func(file, before, after string, change func() error) {
+	requireAtomic := func(file, before, after string, change func() error) {
 		m.CutEverywhere(func() { must(t, change()) }, func(left string, done bool) {
-			if got := text(filepath.Join(left, "a", "b", file)); got != after && (done || got != before) {
+			if got := contentOrNone(filepath.Join(left, "a", "b", file)); got != after && (done || got != before) {
 				t.Fatalf("%s is %q on its way from %q to %q; done: %v", file, got, before, after, done)
 			}
 		})
 	}
 
 	must(t, disk.MkdirAll(dir))
-	step("f", "none", "old", func() error { return disk.Replace(dir, "f", []byte("old")) })
-	step("f", "old", "new", func() error { return disk.Replace(dir, "f", []byte("new")) })
-	step("damaged-1/f", "none", "new", func() error { _, err := disk.Quarantine(dir, "f"); return err })
-	step("kept-1/f", "none", "new", func() error { return disk.KeepQuarantined(dir) })
-	step("kept-1/f", "new", "none", func() error { return disk.RemoveSynced(dir + "/kept-1/f") })
+	requireAtomic("f", "none", "old", func() error { return disk.Replace(dir, "f", []byte("old")) })
+	requireAtomic("f", "old", "new", func() error { return disk.Replace(dir, "f", []byte("new")) })
+	requireAtomic("damaged-1/f", "none", "new", func() error { _, err := disk.Quarantine(dir, "f"); return err })
+	requireAtomic("kept-1/f", "none", "new", func() error { return disk.KeepQuarantined(dir) })
+	requireAtomic("kept-1/f", "new", "none", func() error { return disk.RemoveSynced(dir + "/kept-1/f") })
 
 	for _, sync := range []func(disk.File) error{disk.File.Sync, disk.File.Refresh} {
-		step("g", "none", "new", func() error {
+		requireAtomic("g", "none", "new", func() error {
 			d := &disk.HangDetectingDir{Dir: disk.Dir(dir)}
 			f, err := d.Open("h", true)
 			must(t, err)
@@ -67,7 +67,7 @@ func TestNoRenameFollowsAFailedSync(t *testing.T) {
 
 	err := disk.Replace(m.Root(), "f", []byte("new"))
 	names, _ := disk.Dir(m.Root()).Names()
-	if got := text(m.Root() + "/f"); !errors.Is(err, syscall.EIO) || got != "old" || len(names) != 1 {
+	if got := contentOrNone(m.Root() + "/f"); !errors.Is(err, syscall.EIO) || got != "old" || len(names) != 1 {
 		t.Errorf("%v; the file is %q among %v", err, got, names)
 	}
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // setMedium puts one disk of the rig on a medium. The others have no serial.
-func (r *rig) setMedium(path, serial, fileSystem string) {
-	r.o.Medium = func(dir string) disk.MediumID {
+func (r *disksFixture) setMedium(path, serial, fileSystem string) {
+	r.options.Medium = func(dir string) disk.MediumID {
 		switch {
 		case filepath.Dir(dir) != path:
 			return disk.MediumID{}
@@ -22,87 +22,87 @@ func (r *rig) setMedium(path, serial, fileSystem string) {
 		}
 		return disk.MediumID{Devices: []disk.SerialNumbers{{Unit: serial}}, FileSystem: fileSystem}
 	}
-	r.Store.opts.Medium = r.o.Medium
+	r.Store.opts.Medium = r.options.Medium
 }
 
-// startOn starts the store with a disk on each of some devices in turn.
-func (r *rig) startOn(path string, serials ...string) {
+// restartWithSerials starts the store with a disk on each of some devices in turn.
+func (r *disksFixture) restartWithSerials(path string, serials ...string) {
 	for _, serial := range serials {
 		r.setMedium(path, serial, "")
 		r.reopen()
 	}
 }
 
-func (r *rig) whileAway(fn func()) {
-	away := r.unmount(r.b)
-	r.lookAtAll()
+func (r *disksFixture) whileDiskBIsAway(fn func()) {
+	away := r.unmount(r.diskB)
+	r.pollAllDisks()
 	fn()
-	r.move(away, r.b)
+	r.moveStoreFolder(away, r.diskB)
 }
 
-func (r *rig) whileOff(fn func() error) {
+func (r *disksFixture) whileClosed(fn func() error) {
 	must(r.t, errors.Join(r.Close(), fn()))
 	r.Store = nil
 	r.reopen()
 }
 
-func (r *rig) addB() {
-	_, err := r.Add(DiskSpec{r.b, limit})
+func (r *disksFixture) addDiskB() {
+	_, err := r.Add(DiskSpec{r.diskB, diskLimit})
 	must(r.t, err)
 }
 
 func TestWhichDisksMayHaveChanged(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.fill()
-	home, firstHome := r.stateDir(r.memberAt(r.b).id), r.stateDir(r.first.id)
-	fail := func() { r.loseDisk(r.openDiskOf(r.memberAt(r.b)), Failed, "a test") }
+	r := newFixture(t)
+	r.putExtents()
+	stateDirB, firstStateDir := r.stateDir(r.memberAt(r.diskB).id), r.stateDir(r.first.id)
+	fail := func() { r.loseDisk(r.openDiskOf(r.memberAt(r.diskB)), Failed, "a test") }
 
 	for _, c := range []struct {
 		name    string
 		changed bool
-		play    func()
+		act     func()
 	}{
 		{"a restart", false, r.reopen},
-		{"a new size", false, r.addB},
-		{"a short absence", false, func() { r.whileAway(func() {}) }},
-		{"a late mount", false, func() { r.whileAway(r.reopen) }},
-		{"a long absence", true, func() { r.whileAway(func() { r.later.Add(int64(time.Hour)) }) }},
+		{"a new size", false, r.addDiskB},
+		{"a short absence", false, func() { r.whileDiskBIsAway(func() {}) }},
+		{"a late mount", false, func() { r.whileDiskBIsAway(r.reopen) }},
+		{"a long absence", true, func() { r.whileDiskBIsAway(func() { r.clockOffset.Add(int64(time.Hour)) }) }},
 		{"a failure", true, func() {
 			fail()
-			r.whileAway(func() {})
+			r.whileDiskBIsAway(func() {})
 		}},
 		{"a failure just before a stop", true, func() {
 			fail()
 			r.reopen()
 		}},
 		{"added again", true, func() {
-			r.whileAway(func() {})
-			r.addB()
+			r.whileDiskBIsAway(func() {})
+			r.addDiskB()
 		}},
 		{"removed and added", true, func() {
-			r.whileAway(func() { must(t, r.Remove(r.info(r.b).ID, true)) })
-			r.addB()
+			r.whileDiskBIsAway(func() { must(t, r.Remove(r.diskInfo(r.diskB).ID, true)) })
+			r.addDiskB()
 		}},
 		{"another stamp", true, func() {
-			r.whileOff(func() error { return os.Remove(filepath.Join(home, stampFile)) })
+			r.whileClosed(func() error { return os.Remove(filepath.Join(stateDirB, stampFile)) })
 		}},
 		{"a short segment", true, func() {
-			files, _ := filepath.Glob(filepath.Join(r.b, Folder, "*.seg"))
-			r.whileOff(func() error { return os.Truncate(files[0], 50_000) })
+			files, _ := filepath.Glob(filepath.Join(r.diskB, Folder, "*.seg"))
+			r.whileClosed(func() error { return os.Truncate(files[0], 50_000) })
 		}},
 		{"an update", false, func() {
-			must(t, os.RemoveAll(filepath.Join(home, mediumFile)))
-			must(t, os.RemoveAll(firstHome))
-			r.startOn(r.b, "A")
+			must(t, os.RemoveAll(filepath.Join(stateDirB, mediumFile)))
+			must(t, os.RemoveAll(firstStateDir))
+			r.restartWithSerials(r.diskB, "A")
 		}},
-		{"a hidden serial", false, func() { r.startOn(r.b, "", "A", "") }},
-		{"another serial", true, func() { r.startOn(r.b, "B") }},
-		{"a cloned data directory", true, func() { r.startOn(r.o.Data, "C", "D") }},
+		{"a hidden serial", false, func() { r.restartWithSerials(r.diskB, "", "A", "") }},
+		{"another serial", true, func() { r.restartWithSerials(r.diskB, "B") }},
+		{"a cloned data directory", true, func() { r.restartWithSerials(r.options.Data, "C", "D") }},
 		{"a restart after all that", false, r.reopen},
 	} {
-		c.play()
-		r.lookAtAll()
+		c.act()
+		r.pollAllDisks()
 		if !r.AllDisksInUse() || r.MayHaveChanged() != c.changed {
 			t.Fatalf("%s: changed is %v: %+v", c.name, r.MayHaveChanged(), r.Disks())
 		}
@@ -115,8 +115,8 @@ func TestWhichDisksMayHaveChanged(t *testing.T) {
 
 func TestEmptyDiskNeedsNoScrub(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.startOn(r.b, "A", "B")
+	r := newFixture(t)
+	r.restartWithSerials(r.diskB, "A", "B")
 	if r.MayHaveChanged() {
 		t.Error("a scrub is wanted")
 	}
@@ -124,19 +124,20 @@ func TestEmptyDiskNeedsNoScrub(t *testing.T) {
 
 func TestRunningPeerOpensNoCopy(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.fill()
-	r.setMedium(r.b, "", "old")
+	r := newFixture(t)
+	r.putExtents()
+	r.setMedium(r.diskB, "", "old")
 	r.reopen()
 
 	for name, meanwhile := range map[string]func(){"while it runs": func() {}, "after a start": r.reopen} {
-		r.whileAway(meanwhile)
-		r.setMedium(r.b, "", name)
-		r.lookAtAll()
-		if i := r.info(r.b); i.State != Missing || !strings.Contains(i.ProblemText(r.b), "dfsctl disk add") {
+		r.whileDiskBIsAway(meanwhile)
+		r.setMedium(r.diskB, "", name)
+		r.pollAllDisks()
+		if i := r.diskInfo(r.diskB); i.State != Missing ||
+			!strings.Contains(i.ProblemText(r.diskB), "dfsctl disk add") {
 			t.Fatalf("%s: %+v", name, i)
 		}
-		r.addB()
-		r.lacks(0)
+		r.addDiskB()
+		r.requireMissing(0)
 	}
 }

@@ -16,16 +16,16 @@ import (
 // The removal of a disk must not take another one with it.
 func TestNoDiskInsideAnother(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	inner := filepath.Join(r.b, Folder, "inner")
+	r := newFixture(t)
+	inner := filepath.Join(r.diskB, Folder, "inner")
 	must(t, os.Mkdir(inner, 0o700))
-	for _, path := range []string{filepath.Dir(inner), inner, filepath.Join(r.o.Data, "disks")} {
-		if _, err := r.Add(DiskSpec{path, limit}); !errors.Is(err, fault.Invalid) {
+	for _, path := range []string{filepath.Dir(inner), inner, filepath.Join(r.options.Data, "disks")} {
+		if _, err := r.Add(DiskSpec{path, diskLimit}); !errors.Is(err, fault.Invalid) {
 			t.Errorf("adding %s: %v", path, err)
 		}
 	}
 
-	must(t, r.Remove(r.info(r.b).ID, false))
+	must(t, r.Remove(r.diskInfo(r.diskB).ID, false))
 	if !r.runMoves(t.Context()) {
 		t.Fatalf("%+v", r.Disks())
 	}
@@ -37,19 +37,19 @@ func TestNoDiskInsideAnother(t *testing.T) {
 // A returned disk does not delete an extent that is needed again, also if it is the only disk by then.
 func TestMissedDeletesAreCanceled(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := newFixture(t)
 	ctx := t.Context()
-	r.fill()
+	r.putExtents()
 
 	r.loseDisk(r.first.openDisk, Failed, "a test")
-	for _, b := range r.all {
-		must(t, r.Delete(ctx, whole(b)))
+	for _, b := range r.extents {
+		must(t, r.Delete(ctx, wholeSpan(b)))
 	}
 
-	r.unsound.Store(true)
+	r.stateIsStale.Store(true)
 	r.reopen()
-	must(t, r.Remove(r.info(r.b).ID, false))
-	must(t, r.Remove(r.info(r.c).ID, false))
+	must(t, r.Remove(r.diskInfo(r.diskB).ID, false))
+	must(t, r.Remove(r.diskInfo(r.diskC).ID, false))
 	r.runMoves(ctx)
 	list, err := listPage(ctx, r.first.openDisk.Store, [16]byte{})
 	must(t, err)
@@ -58,44 +58,44 @@ func TestMissedDeletesAreCanceled(t *testing.T) {
 	}
 
 	must(t, r.CancelDeletes(ctx, list[0].id))
-	for _, b := range r.all {
+	for _, b := range r.extents {
 		if b.ID == list[1].id {
 			must(t, r.Put(ctx, b))
 		}
 	}
 
-	r.unsound.Store(false)
+	r.stateIsStale.Store(false)
 	r.runMoves(ctx)
-	r.lacks(len(r.all) - 2)
+	r.requireMissing(len(r.extents) - 2)
 }
 
 func TestDiskThatWasGivenUpDropsItsDuplicates(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := newFixture(t)
 	ctx := t.Context()
-	r.fill()
+	r.putExtents()
 	live := r.Usage().Live
 
-	away := r.unmount(r.b)
-	r.lookAtAll()
-	must(t, r.Remove(r.info(r.b).ID, true))
-	must(t, r.Put(ctx, r.lacking()...))
+	away := r.unmount(r.diskB)
+	r.pollAllDisks()
+	must(t, r.Remove(r.diskInfo(r.diskB).ID, true))
+	must(t, r.Put(ctx, r.missingExtents()...))
 
-	_, err := r.Add(DiskSpec{away, limit})
+	_, err := r.Add(DiskSpec{away, diskLimit})
 	must(t, err)
 	if !r.runMoves(ctx) || r.Usage().Live != live {
 		t.Errorf("%d bytes are stored, want %d", r.Usage().Live, live)
 	}
-	r.lacks(0)
+	r.requireMissing(0)
 }
 
 func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := newFixture(t)
 	ctx := t.Context()
 	b := storetest.Extent(1, 20)
 	from := r.Store.allMembers()[1].openDisk
-	r.all = append(r.all, b)
+	r.extents = append(r.extents, b)
 	heal := func(first, end uint32) error {
 		return from.Mend(ctx, blockstore.RepairPatch{ID: b.ID, Blocks: 20, Set: blockset.Of(first, end-first),
 			Note: b.Note,
@@ -103,7 +103,7 @@ func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 	}
 
 	must(t, heal(0, 10))
-	must(t, r.Remove(r.info(r.b).ID, false))
+	must(t, r.Remove(r.diskInfo(r.diskB).ID, false))
 	_, err := r.moveAll(ctx, from, func() bool { return true }, func(id blockstore.ID) (*diskWithOpenStore, error) {
 		to, err := r.copyExtent(ctx, from, id, false)
 		return to, errors.Join(err, heal(10, 20))
@@ -113,37 +113,37 @@ func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 	if !r.runMoves(ctx) || len(r.Disks()) != 2 {
 		t.Fatalf("%+v", r.Disks())
 	}
-	r.lacks(0)
+	r.requireMissing(0)
 }
 
 func TestRemovalWithoutRoomNamesTheTrash(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.fill()
-	r.loseDisk(r.openDiskOf(r.memberAt(r.c)), Missing, "a test")
+	r := newFixture(t)
+	r.putExtents()
+	r.loseDisk(r.openDiskOf(r.memberAt(r.diskC)), Missing, "a test")
 	r.loseDisk(r.first.openDisk, Failed, "a test")
-	if err := r.Remove(r.info(r.b).ID, false); !strings.Contains(fault.NextStep(err), "dfsctl trash empty") {
+	if err := r.Remove(r.diskInfo(r.diskB).ID, false); !strings.Contains(fault.NextStep(err), "dfsctl trash empty") {
 		t.Errorf("the refusal: %v", err)
 	}
 }
 
 func TestDiskThatIsTakenBackKeepsItsLimit(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.fill()
+	r := newFixture(t)
+	r.putExtents()
 	add := func(path string, want int64) {
 		t.Helper()
 		_, err := r.Add(DiskSpec{Path: path})
 		must(t, err)
-		if got := r.info(path).Limit; got != want {
+		if got := r.diskInfo(path).Limit; got != want {
 			t.Errorf("the limit is %d, want %d", got, want)
 		}
 	}
 
-	moved := r.unmount(r.b)
-	r.lookAtAll()
-	add(moved, limit)
-	must(t, r.Remove(r.info(r.c).ID, false))
-	add(r.c, limit)
-	add(r.c, 0) // for a disk in use, the call can only mean the size
+	moved := r.unmount(r.diskB)
+	r.pollAllDisks()
+	add(moved, diskLimit)
+	must(t, r.Remove(r.diskInfo(r.diskC).ID, false))
+	add(r.diskC, diskLimit)
+	add(r.diskC, 0) // for a disk in use, the call can only mean the size
 }

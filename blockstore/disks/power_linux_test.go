@@ -12,12 +12,12 @@ import (
 	"dfs/blockstore/storetest"
 )
 
-// rigWithPlug returns a filled rig, and a function that cuts its power and starts it again.
-func rigWithPlug(t *testing.T) (r *rig, cut func()) {
+// newPowerCutFixture returns a filled rig, and a function that cuts its power and starts it again.
+func newPowerCutFixture(t *testing.T) (r *disksFixture, cut func()) {
 	t.Parallel()
 	m := disktest.Attach(t, filepath.Dir(t.TempDir()))
-	r = newRig(t)
-	r.fill()
+	r = newFixture(t)
+	r.putExtents()
 	return r, func() {
 		m.CutPower(func() { must(t, r.Close()) })
 		r.Store = nil
@@ -26,60 +26,62 @@ func rigWithPlug(t *testing.T) (r *rig, cut func()) {
 }
 
 func TestRemovalOutlastsAPowerCut(t *testing.T) {
-	r, cut := rigWithPlug(t)
-	must(t, r.Remove(r.info(r.b).ID, false))
+	r, cut := newPowerCutFixture(t)
+	must(t, r.Remove(r.diskInfo(r.diskB).ID, false))
 	r.runMoves(t.Context())
 	cut()
-	if left, _ := os.ReadDir(r.b); len(left) > 0 || len(r.Disks()) != 2 {
+	if left, _ := os.ReadDir(r.diskB); len(left) > 0 || len(r.Disks()) != 2 {
 		t.Errorf("the disk has %v: %+v", left, r.Disks())
 	}
-	r.lacks(0)
+	r.requireMissing(0)
 }
 
 func TestRescueOutlastsAPowerCut(t *testing.T) {
-	r, cut := rigWithPlug(t)
-	r.loseDisk(r.openDiskOf(r.memberAt(r.b)), Failed, "a test")
-	for _, b := range r.all {
+	r, cut := newPowerCutFixture(t)
+	r.loseDisk(r.openDiskOf(r.memberAt(r.diskB)), Failed, "a test")
+	for _, b := range r.extents {
 		must(t, r.Rescue(t.Context(), b.ID))
 	}
 	cut()
-	r.unmount(r.b)
-	r.lookAtAll()
-	r.lacks(0)
+	r.unmount(r.diskB)
+	r.pollAllDisks()
+	r.requireMissing(0)
 }
 
 func TestEachKindOfSyncOutlastsAPowerCut(t *testing.T) {
-	r, cut := rigWithPlug(t)
-	keep := func(s *Store, ctx context.Context) error { return s.CancelDeletes(ctx, r.all[len(r.all)-1].ID) }
-	for i, sync := range []func(*Store, context.Context) error{(*Store).SyncDeferred, keep} {
-		r.all = append(r.all, storetest.Extent(uint64(100+i), 20))
-		must(t, r.Put(t.Context(), r.all[len(r.all)-1]))
+	r, cut := newPowerCutFixture(t)
+	cancelDeletes := func(s *Store, ctx context.Context) error {
+		return s.CancelDeletes(ctx, r.extents[len(r.extents)-1].ID)
+	}
+	for i, sync := range []func(*Store, context.Context) error{(*Store).SyncDeferred, cancelDeletes} {
+		r.extents = append(r.extents, storetest.Extent(uint64(100+i), 20))
+		must(t, r.Put(t.Context(), r.extents[len(r.extents)-1]))
 		must(t, sync(r.Store, t.Context()))
 		cut()
-		r.lacks(0)
+		r.requireMissing(0)
 	}
 }
 
 // With another stamp, the disk would pass for a clone, and all of it would be read for a new index.
 func TestIndexOutlastsAPowerCut(t *testing.T) {
-	r, cut := rigWithPlug(t)
+	r, cut := newPowerCutFixture(t)
 	r.reopen()
-	witness := filepath.Join(r.stateDir(r.memberAt(r.b).id), "index", "witness")
+	witness := filepath.Join(r.stateDir(r.memberAt(r.diskB).id), "index", "witness")
 	must(t, os.WriteFile(witness, nil, 0o600))
 	cut()
 	must(t, os.Remove(witness))
 }
 
 func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
-	r, cut := rigWithPlug(t)
+	r, cut := newPowerCutFixture(t)
 	ctx := t.Context()
-	d := r.openDiskOf(r.memberAt(r.b))
+	d := r.openDiskOf(r.memberAt(r.diskB))
 	list, err := listPage(ctx, d.Store, blockstore.ID{})
 	must(t, err)
 
 	r.loseDisk(d, Failed, "a test")
-	for _, b := range r.all {
-		must(t, r.Delete(ctx, whole(b)))
+	for _, b := range r.extents {
+		must(t, r.Delete(ctx, wholeSpan(b)))
 	}
 
 	r.reopen()
@@ -87,42 +89,42 @@ func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
 	cut()
 	r.runMoves(ctx)
 	cut()
-	r.lacks(len(r.all) - 1)
+	r.requireMissing(len(r.extents) - 1)
 }
 
 // A start removes the legacyCanceledFile of an old version. The deletes that this file has canceled must not come back.
 func TestExtentKeptByAnOldVersionOutlastsAPowerCut(t *testing.T) {
-	r, cut := rigWithPlug(t)
-	onB, dir := r.missAll()
-	must(t, r.memberAt(r.b).missedDeletes.withFile(disk.File.Sync))
+	r, cut := newPowerCutFixture(t)
+	onB, dir := r.deleteAllWithoutDiskB()
+	must(t, r.memberAt(r.diskB).missedDeletes.withFile(disk.File.Sync))
 	must(t, os.WriteFile(filepath.Join(dir, legacyCanceledFile), appendSpan(nil, blockstore.Span{Extent: onB[0].id}),
 		0o600))
 	r.reopen()
 	cut()
 	r.runMoves(t.Context())
-	r.lacks(len(r.all) - 1)
+	r.requireMissing(len(r.extents) - 1)
 }
 
 // Keep cancels all missed deletes if their file is damaged.
 func TestKeepAmongDamagedDeletesOutlastsAPowerCut(t *testing.T) {
-	r, cut := rigWithPlug(t)
-	onB, dir := r.missAll()
+	r, cut := newPowerCutFixture(t)
+	onB, dir := r.deleteAllWithoutDiskB()
 	r.reopen()
 	rotMissedDelete(t, dir, len(onB)/2)
 	must(t, r.CancelDeletes(t.Context(), onB[0].id))
 	cut()
 	r.runMoves(t.Context())
-	r.lacks(len(r.all) - len(onB))
+	r.requireMissing(len(r.extents) - len(onB))
 }
 
 func TestChangeOfMediumOutlastsAPowerCut(t *testing.T) {
-	r, cut := rigWithPlug(t)
+	r, cut := newPowerCutFixture(t)
 	cut()
 	if r.MayHaveChanged() {
 		t.Fatal("a power cut alone asks for a scrub")
 	}
 
-	r.startOn(r.b, "A", "B")
+	r.restartWithSerials(r.diskB, "A", "B")
 	err := r.OrderScrub(func() error { return os.ErrPermission })
 	cut()
 	if err == nil || !r.MayHaveChanged() {

@@ -12,39 +12,39 @@ import (
 
 func TestDiskIsAwaitedWhileItsIndexIsRebuilt(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.o.First.SegmentBytes = 1 << 16
+	r := newFixture(t)
+	r.options.First.SegmentBytes = 1 << 16
 	r.reopen()
-	r.fill()
+	r.putExtents()
 
-	away := r.unmount(r.b)
-	r.lookAtAll()
-	must(t, os.RemoveAll(filepath.Join(r.stateDir(r.memberAt(r.b).id), "index")))
-	r.later.Add(int64(r.o.Grace))
-	r.move(away, r.b)
+	away := r.unmount(r.diskB)
+	r.pollAllDisks()
+	must(t, os.RemoveAll(filepath.Join(r.stateDir(r.memberAt(r.diskB).id), "index")))
+	r.clockOffset.Add(int64(r.options.Grace))
+	r.moveStoreFolder(away, r.diskB)
 
 	reports := 0
 	r.opened.Store(false) // so that the test hears of the progress
 	r.Store.opts.First.OnReplay = func(segment.ReplayProgress) bool {
-		if i := r.info(r.b); !r.IsAwaitingDisk() || r.AllDisksInUse() ||
-			!strings.Contains(i.ProblemText(r.b), "being rebuilt") {
+		if i := r.diskInfo(r.diskB); !r.IsAwaitingDisk() || r.AllDisksInUse() ||
+			!strings.Contains(i.ProblemText(r.diskB), "being rebuilt") {
 			t.Errorf("during the rebuild: awaited %t, %+v", r.IsAwaitingDisk(), i)
 		}
-		r.later.Add(int64(r.o.Grace + time.Second))
-		if r.IsAwaitingDisk() || r.info(r.b).Rebuilds {
+		r.clockOffset.Add(int64(r.options.Grace + time.Second))
+		if r.IsAwaitingDisk() || r.diskInfo(r.diskB).Rebuilds {
 			t.Error("a rebuild that stands still is awaited beyond the grace time")
 		}
 		reports++
 		return reports > 1
 	}
 
-	r.pollDisk(r.memberAt(r.b))
-	if r.info(r.b).State != Missing {
-		t.Errorf("after a stopped rebuild: %+v", r.info(r.b))
+	r.pollDisk(r.memberAt(r.diskB))
+	if r.diskInfo(r.diskB).State != Missing {
+		t.Errorf("after a stopped rebuild: %+v", r.diskInfo(r.diskB))
 	}
 
-	r.lookAtAll()
-	r.lacks(0)
+	r.pollAllDisks()
+	r.requireMissing(0)
 	if reports < 2 || !r.AllDisksInUse() {
 		t.Errorf("%d reports, %+v", reports, r.Disks())
 	}
@@ -52,12 +52,12 @@ func TestDiskIsAwaitedWhileItsIndexIsRebuilt(t *testing.T) {
 
 func TestRebuildDoesNotDelayTheRepairOfAnotherDisk(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.unmount(r.b)
-	r.unmount(r.c)
-	r.lookAtAll()
-	r.later.Add(int64(r.o.Grace))
-	r.onReplay(r.memberAt(r.b), segment.ReplayProgress{})
+	r := newFixture(t)
+	r.unmount(r.diskB)
+	r.unmount(r.diskC)
+	r.pollAllDisks()
+	r.clockOffset.Add(int64(r.options.Grace))
+	r.onReplay(r.memberAt(r.diskB), segment.ReplayProgress{})
 	if r.IsAwaitingDisk() {
 		t.Error("a missing disk is awaited beyond its grace time")
 	}

@@ -12,8 +12,8 @@ import (
 	"dfs/net/fault"
 )
 
-// stripe returns random data shards and their parity.
-func stripe(t testing.TB, data, parity, size int) (*Code, [][]byte) {
+// randomStripe returns random data shards and their parity.
+func randomStripe(t testing.TB, data, parity, size int) (*Code, [][]byte) {
 	t.Helper()
 	c, err := CodeFor(data, parity)
 	if err != nil {
@@ -37,7 +37,7 @@ func stripe(t testing.TB, data, parity, size int) (*Code, [][]byte) {
 // range.
 func TestRebuildFromAnyShards(t *testing.T) {
 	for _, s := range []shardCounts{{2, 1}, {3, 2}, {4, 2}, {8, 3}} {
-		c, shards := stripe(t, s.data, s.parity, 3*512)
+		c, shards := randomStripe(t, s.data, s.parity, 3*512)
 
 		for lost := range 1 << len(shards) {
 			left := make([][]byte, len(shards))
@@ -95,7 +95,7 @@ func TestInvalidShapes(t *testing.T) {
 func BenchmarkErasure(b *testing.B) {
 	const size = 1 << 20
 	for _, s := range []shardCounts{{2, 1}, {4, 2}, {8, 3}} {
-		c, shards := stripe(b, s.data, s.parity, size)
+		c, shards := randomStripe(b, s.data, s.parity, size)
 		plain, err := reedsolomon.New(s.data, s.parity)
 		if err != nil {
 			b.Fatal(err)

@@ -10,11 +10,11 @@ import (
 	"dfs/net/testenv"
 )
 
-// peersIn returns peers 1, 2, ... from a text such as "house/a house/b garage/c": a zone and a machine for each. A
+// parsePeers returns peers 1, 2, ... from a text such as "house/a house/b garage/c": a zone and a machine for each. A
 // trailing "!" marks a member that was declared dead.
-func peersIn(text string) (peers []cluster.Peer) {
+func parsePeers(text string) (peers []cluster.Peer) {
 	for i, place := range strings.Fields(text) {
-		p := healthy(i + 1)
+		p := healthyPeer(i + 1)
 		place, dead := strings.CutSuffix(place, "!")
 		p.Zone, p.Host, _ = strings.Cut(place, "/")
 		if dead {
@@ -25,9 +25,9 @@ func peersIn(text string) (peers []cluster.Peer) {
 	return peers
 }
 
-func idsOf(numbers ...int) (ids []cluster.PeerID) {
+func peerIDs(numbers ...int) (ids []cluster.PeerID) {
 	for _, n := range numbers {
-		ids = append(ids, id(n))
+		ids = append(ids, peerID(n))
 	}
 	return ids
 }
@@ -61,7 +61,7 @@ func TestVerdicts(t *testing.T) {
 		{"four shards in one zone", threeZones, wide, []int{1, 2, 3, 4, 5, 7}, 2, false, true},
 		{"two zones cannot do better", "x/a x/b x/c x/d x/e y/f y/g", wide, []int{1, 2, 3, 4, 5, 6}, 0, true, false},
 	} {
-		got := RedundancyCheckerFor(view(peersIn(c.members)...)).Verdict(c.goal, idsOf(c.on...))
+		got := RedundancyCheckerFor(viewOf(parsePeers(c.members)...)).Verdict(c.goal, peerIDs(c.on...))
 		if got.Crowded != c.crowded || got.Safe() != c.safe || got.Repairable != c.repairable {
 			t.Errorf("%s: %+v", c.name, got)
 		}
@@ -72,7 +72,7 @@ func TestVerdicts(t *testing.T) {
 // result is the best of all placements, and the policy finds such a one at once.
 func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 	for seed := range testenv.Seeds(t, 2000) {
-		r := rng(seed)
+		r := seededRand(seed)
 		nested := seed%4 > 0
 		var places []string
 		for range 3 + r.IntN(6) {
@@ -83,7 +83,7 @@ func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 			places = append(places, fmt.Sprintf("%d/%d", zone, host))
 		}
 
-		v := view(peersIn(strings.Join(places, " "))...)
+		v := viewOf(parsePeers(strings.Join(places, " "))...)
 		n := 2 + r.IntN(len(places)-1)
 		w := Layout{Copies: uint8(n), Zones: uint8(r.IntN(4))}
 		if parity := 1 + r.IntN(2); n-parity >= 2 && r.IntN(2) == 0 {
@@ -94,7 +94,7 @@ func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 		g := w.Options(nil).Goal
 		var on []cluster.PeerID
 		for _, i := range r.Perm(len(places))[:n] {
-			on = append(on, id(i+1))
+			on = append(on, peerID(i+1))
 		}
 
 		for moves := 0; !j.Verdict(g, on).Safe(); moves++ {
@@ -108,22 +108,22 @@ func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 		if !nested {
 			continue
 		}
-		if picked := pick(t, New(w.Options(nil), r), v, n); !j.Verdict(g, picked).Safe() {
+		if picked := mustPick(t, New(w.Options(nil), r), v, n); !j.Verdict(g, picked).Safe() {
 			t.Fatalf("seed %d: %v in %v: the policy chose %v", seed, w, places, picked)
 		}
 
-		got := survives(v, g, on)
+		got := survivableLosses(v, g, on)
 		for set := range 1 << len(places) {
 			var other []cluster.PeerID
 			for i := range places {
 				if set>>i&1 == 1 {
-					other = append(other, id(i+1))
+					other = append(other, peerID(i+1))
 				}
 			}
 			if len(other) != n {
 				continue
 			}
-			if better := survives(v, g, other); (better.host && !got.host) ||
+			if better := survivableLosses(v, g, other); (better.host && !got.host) ||
 				(better.zone && !got.zone && g.Zones != 1) {
 				t.Fatalf("seed %d: %v in %v: %v survives more than %v", seed, w, places, other, on)
 			}
@@ -131,9 +131,9 @@ func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 	}
 }
 
-// survives tells, without a RedundancyChecker, whether data can be read after the loss of any one machine, and of any
-// one zone.
-func survives(v cluster.View, g RedundancyGoal, on []cluster.PeerID) (s struct{ host, zone bool }) {
+// survivableLosses tells, without a RedundancyChecker, whether data can be read after the loss of any one machine, and
+// of any one zone.
+func survivableLosses(v cluster.View, g RedundancyGoal, on []cluster.PeerID) (s struct{ host, zone bool }) {
 	hosts, zones := map[string]int{}, map[string]int{}
 	s.host = true
 	s.zone = true
@@ -149,9 +149,9 @@ func survives(v cluster.View, g RedundancyGoal, on []cluster.PeerID) (s struct{ 
 }
 
 func TestDrainedMembersAreNeededUntilOthersCanReplaceThem(t *testing.T) {
-	replicas := func(on ...int) ExtentLocation { return ExtentLocation{Data: 1, Peers: idsOf(on...)} }
+	replicas := func(on ...int) ExtentLocation { return ExtentLocation{Data: 1, Peers: peerIDs(on...)} }
 	coded := Layout{Data: 2, Parity: 1}
-	stripe := ExtentLocation{Data: 2, Parity: 1, Peers: idsOf(1, 2, 3)}
+	stripe := ExtentLocation{Data: 2, Parity: 1, Peers: peerIDs(1, 2, 3)}
 	for _, c := range []struct {
 		name, members string
 		drained       int // so many of the first members
@@ -168,11 +168,11 @@ func TestDrainedMembersAreNeededUntilOthersCanReplaceThem(t *testing.T) {
 		{"two replicas are as safe as the stripe", "/a /b /c", 1, coded, stripe, false},
 		{"one replica is not", "/a /b /c", 2, coded, stripe, true},
 	} {
-		peers := peersIn(c.members)
+		peers := parsePeers(c.members)
 		for i := range c.drained {
 			peers[i].State = cluster.Draining
 		}
-		if got := RedundancyCheckerFor(view(peers...)).NeedsDrained(c.layout, c.at); got != c.needed {
+		if got := RedundancyCheckerFor(viewOf(peers...)).NeedsDrained(c.layout, c.at); got != c.needed {
 			t.Errorf("%s: needed is %v", c.name, got)
 		}
 	}

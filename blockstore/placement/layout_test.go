@@ -96,7 +96,7 @@ func TestTarget(t *testing.T) {
 }
 
 func TestLocationRoundTrip(t *testing.T) {
-	l := ExtentLocation{Data: 1, Peers: []cluster.PeerID{id(1), id(2)}}
+	l := ExtentLocation{Data: 1, Peers: []cluster.PeerID{peerID(1), peerID(2)}}
 	r := wire.NewReader(l.Append(nil))
 	got := ReadLocation(r)
 	if err := r.Done(); err != nil || !bytes.Equal(got.Append(nil), l.Append(nil)) {

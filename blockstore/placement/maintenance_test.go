@@ -10,7 +10,7 @@ import (
 // Peer 1 is the writer, the emptiest and the fastest, and in maintenance.
 func TestPeerInMaintenanceGetsOnlyWhatWouldBeLessSafe(t *testing.T) {
 	peers := func(zone string) cluster.View {
-		v := view(healthy(1), healthy(2), healthy(3))
+		v := viewOf(healthyPeer(1), healthyPeer(2), healthyPeer(3))
 		v.Peers[0].InMaintenance = true
 		v.Peers[0].Zone = zone
 		v.Peers[0].Latency = 1
@@ -31,8 +31,9 @@ func TestPeerInMaintenanceGetsOnlyWhatWouldBeLessSafe(t *testing.T) {
 		{"the data can wait", ExcludeMaintenance(peers("garage")), 3, false},
 	} {
 		for _, name := range []PolicyName{Balanced, LeastStored, LowestLatency, LocalFirst} {
-			got, why, err := PolicyFor(name, rng(1)).Pick(c.v, c.copies, 8, nil)
-			if err != nil || slices.Contains(got, id(1)) != c.gets || (why[0].Filter == FilterMaintenance) == c.gets {
+			got, why, err := PolicyFor(name, seededRand(1)).Pick(c.v, c.copies, 8, nil)
+			if err != nil || slices.Contains(got, peerID(1)) != c.gets ||
+				(why[0].Filter == FilterMaintenance) == c.gets {
 				t.Errorf("%s, %s: %v, %+v, %v", c.name, name, got, why[0], err)
 			}
 		}

@@ -16,21 +16,21 @@ import (
 
 const gib = 1 << 30
 
-func id(i int) cluster.PeerID { return cluster.PeerID{byte(i)} }
+func peerID(i int) cluster.PeerID { return cluster.PeerID{byte(i)} }
 
-// healthy returns a peer that every policy would choose, on a host of its own.
-func healthy(i int) cluster.Peer {
+// healthyPeer returns a peer that every policy would choose, on a host of its own.
+func healthyPeer(i int) cluster.Peer {
 	return cluster.Peer{
-		Member:  cluster.Member{ID: id(i), Host: fmt.Sprint("host", i), Capacity: 100 * gib},
+		Member:  cluster.Member{ID: peerID(i), Host: fmt.Sprint("host", i), Capacity: 100 * gib},
 		Latency: time.Millisecond,
 	}
 }
 
-func rng(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 1)) }
+func seededRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 1)) }
 
-func view(peers ...cluster.Peer) cluster.View { return cluster.NewView(id(1), 1, peers) }
+func viewOf(peers ...cluster.Peer) cluster.View { return cluster.NewView(peerID(1), 1, peers) }
 
-func pick(t *testing.T, p Policy, v cluster.View, n int, avoid ...cluster.PeerID) []cluster.PeerID {
+func mustPick(t *testing.T, p Policy, v cluster.View, n int, avoid ...cluster.PeerID) []cluster.PeerID {
 	t.Helper()
 	got, _, err := p.Pick(v, n, 8, avoid)
 	if err != nil {
@@ -58,9 +58,9 @@ func TestEachFilterHasItsReason(t *testing.T) {
 		{"", func(p *cluster.Peer) { p.Seen = cluster.Suspect }},
 		{"", func(p *cluster.Peer) { p.Errors = 0.4 }},
 	} {
-		p := healthy(1)
+		p := healthyPeer(1)
 		c.change(&p)
-		got, why, err := PolicyFor(Balanced, rng(1)).Pick(view(p), 1, 8, nil)
+		got, why, err := PolicyFor(Balanced, seededRand(1)).Pick(viewOf(p), 1, 8, nil)
 		if why[0].Filter != c.want {
 			t.Errorf("filter %q, want %q", why[0].Filter, c.want)
 		}
@@ -69,14 +69,14 @@ func TestEachFilterHasItsReason(t *testing.T) {
 		}
 	}
 
-	_, why, err := PolicyFor(Balanced, rng(1)).Pick(view(healthy(1)), 1, 8, []cluster.PeerID{id(1)})
+	_, why, err := PolicyFor(Balanced, seededRand(1)).Pick(viewOf(healthyPeer(1)), 1, 8, []cluster.PeerID{peerID(1)})
 	if why[0].Filter != FilterAvoid || !errors.Is(err, fault.NoSpace) {
 		t.Error(why, err)
 	}
 }
 
 func TestPoliciesFollowTheirNames(t *testing.T) {
-	full, slow, fine := healthy(1), healthy(2), healthy(3)
+	full, slow, fine := healthyPeer(1), healthyPeer(2), healthyPeer(3)
 	full.Stored = 90 * gib
 	slow.Latency = 100 * time.Millisecond
 	for _, c := range []struct {
@@ -92,33 +92,33 @@ func TestPoliciesFollowTheirNames(t *testing.T) {
 		{LocalFirst, []cluster.Peer{slow, fine}, 3},
 		{"", []cluster.Peer{full, slow, fine}, 3},
 	} {
-		if got := pick(t, PolicyFor(c.name, rng(1)), view(c.peers...), 1); got[0] != id(c.want) {
-			t.Errorf("%s: %v, want %v", c.name, got[0], id(c.want))
+		if got := mustPick(t, PolicyFor(c.name, seededRand(1)), viewOf(c.peers...), 1); got[0] != peerID(c.want) {
+			t.Errorf("%s: %v, want %v", c.name, got[0], peerID(c.want))
 		}
 	}
 }
 
 func TestDistinctHostsBeforeScore(t *testing.T) {
-	a, b, c := healthy(1), healthy(2), healthy(3)
+	a, b, c := healthyPeer(1), healthyPeer(2), healthyPeer(3)
 	b.Host = a.Host
 	c.Stored = 90 * gib
 	for seed := range uint64(20) {
-		got := pick(t, PolicyFor(LeastStored, rng(seed)), view(a, b, c), 2)
+		got := mustPick(t, PolicyFor(LeastStored, seededRand(seed)), viewOf(a, b, c), 2)
 		if !slices.Contains(got, c.ID) {
 			t.Fatalf("both copies on one host: %v", got)
 		}
 	}
-	if got := pick(t, PolicyFor(LeastStored, rng(1)), view(a, b, c), 3); len(got) != 3 {
+	if got := mustPick(t, PolicyFor(LeastStored, seededRand(1)), viewOf(a, b, c), 3); len(got) != 3 {
 		t.Errorf("want all three when three are asked for: %v", got)
 	}
 }
 
 func TestOneMachineStillGetsItsCopies(t *testing.T) {
-	a, b, c := healthy(1), healthy(2), healthy(3)
+	a, b, c := healthyPeer(1), healthyPeer(2), healthyPeer(3)
 	a.Host = "h"
 	b.Host = "h"
 	c.Host = "h"
-	if got := pick(t, PolicyFor(Balanced, rng(1)), view(a, b, c), 2); len(got) != 2 {
+	if got := mustPick(t, PolicyFor(Balanced, seededRand(1)), viewOf(a, b, c), 2); len(got) != 2 {
 		t.Error(got)
 	}
 }
@@ -126,7 +126,7 @@ func TestOneMachineStillGetsItsCopies(t *testing.T) {
 func TestZones(t *testing.T) {
 	var peers []cluster.Peer
 	for i := range 6 {
-		p := healthy(i + 1)
+		p := healthyPeer(i + 1)
 		p.Zone = []string{"x", "x", "x", "y", "y", "z"}[i]
 		if i > 2 {
 			p.Stored = 50 * gib
@@ -137,7 +137,7 @@ func TestZones(t *testing.T) {
 	zones := func(picked []cluster.PeerID) int {
 		seen := map[string]bool{}
 		for _, id := range picked {
-			v := view(peers...)
+			v := viewOf(peers...)
 			seen[v.Find(id).Zone] = true
 		}
 		return len(seen)
@@ -146,7 +146,7 @@ func TestZones(t *testing.T) {
 	for _, c := range []struct{ zones, n, want int }{{0, 3, 3}, {2, 3, 2}, {1, 3, 1}, {3, 3, 3}, {9, 3, 3}} {
 		for seed := range uint64(20) {
 			opts := Options{Name: LeastStored, Goal: RedundancyGoal{Zones: uint8(c.zones)}}
-			got := pick(t, New(opts, rng(seed)), view(peers...), c.n)
+			got := mustPick(t, New(opts, seededRand(seed)), viewOf(peers...), c.n)
 			if n := zones(got); n < c.want {
 				t.Fatalf("zones=%d: %d distinct, want %d", c.zones, n, c.want)
 			}
@@ -155,20 +155,20 @@ func TestZones(t *testing.T) {
 }
 
 func TestAliveBeforeSuspect(t *testing.T) {
-	a, b, c := healthy(1), healthy(2), healthy(3)
+	a, b, c := healthyPeer(1), healthyPeer(2), healthyPeer(3)
 	a.Seen = cluster.Suspect
-	if got := pick(t, PolicyFor(LocalFirst, rng(1)), view(b, c, a), 3); !slices.Contains(got, a.ID) {
+	if got := mustPick(t, PolicyFor(LocalFirst, seededRand(1)), viewOf(b, c, a), 3); !slices.Contains(got, a.ID) {
 		t.Errorf("a suspect peer is taken when nothing else is left: %v", got)
 	}
 	b.Stored = 90 * gib
 	c.Stored = 90 * gib
-	if got := pick(t, PolicyFor(LeastStored, rng(1)), view(a, b, c), 2); slices.Contains(got, a.ID) {
+	if got := mustPick(t, PolicyFor(LeastStored, seededRand(1)), viewOf(a, b, c), 2); slices.Contains(got, a.ID) {
 		t.Errorf("a suspect peer was preferred: %v", got)
 	}
 }
 
 func TestRelayedPeersOnlyForAnotherHost(t *testing.T) {
-	a, b, c := healthy(1), healthy(2), healthy(3)
+	a, b, c := healthyPeer(1), healthyPeer(2), healthyPeer(3)
 	a.Relayed = true
 	b.Stored = 90 * gib
 	c.Stored = 90 * gib
@@ -179,17 +179,19 @@ func TestRelayedPeersOnlyForAnotherHost(t *testing.T) {
 		a.Host = p.hosts[0]
 		b.Host = p.hosts[1]
 		c.Host = p.hosts[2]
-		if got := pick(t, PolicyFor(LeastStored, rng(1)), view(a, b, c), 2); slices.Contains(got, a.ID) != p.want {
+		if got := mustPick(t, PolicyFor(LeastStored, seededRand(1)),
+			viewOf(a, b, c), 2); slices.Contains(got, a.ID) != p.want {
 			t.Errorf("hosts %v: %v", p.hosts, got)
 		}
 	}
 }
 
 func TestHaveCountsAsUsed(t *testing.T) {
-	a, b, c := healthy(1), healthy(2), healthy(3)
+	a, b, c := healthyPeer(1), healthyPeer(2), healthyPeer(3)
 	b.Host = a.Host
 	c.Stored = 90 * gib
-	got := pick(t, New(Options{Name: LeastStored, Have: []cluster.PeerID{a.ID}}, rng(1)), view(a, b, c), 1, a.ID)
+	got := mustPick(t, New(Options{Name: LeastStored, Have: []cluster.PeerID{a.ID}}, seededRand(1)),
+		viewOf(a, b, c), 1, a.ID)
 	if got[0] != c.ID {
 		t.Error("second copy on the host that has the first")
 	}
@@ -199,10 +201,10 @@ func TestHaveCountsAsUsed(t *testing.T) {
 // returns as many as there are. The same seed gives the same choice, and the explanation agrees with it.
 func TestPickProperties(t *testing.T) {
 	for seed := range testenv.Seeds(t, 500) {
-		r := rng(seed)
+		r := seededRand(seed)
 		var peers []cluster.Peer
 		for i := range 1 + r.IntN(8) {
-			p := healthy(i + 1)
+			p := healthyPeer(i + 1)
 			p.Host, p.Zone = fmt.Sprint(r.IntN(4)), fmt.Sprint(r.IntN(3))
 			p.State, p.Seen = cluster.State(r.IntN(4)), []cluster.State{
 				cluster.Alive, cluster.Alive, cluster.Suspect, cluster.Dead,
@@ -213,12 +215,12 @@ func TestPickProperties(t *testing.T) {
 			peers = append(peers, p)
 		}
 
-		v := view(peers...)
+		v := viewOf(peers...)
 		n := 1 + r.IntN(4)
-		avoid := []cluster.PeerID{id(r.IntN(9))}
+		avoid := []cluster.PeerID{peerID(r.IntN(9))}
 		opts := Options{Name: PolicyNames[r.IntN(len(PolicyNames))], Goal: RedundancyGoal{Zones: uint8(r.IntN(4))}}
-		got, why, err := New(opts, rng(seed)).Pick(v, n, 8, avoid)
-		again, _, _ := New(opts, rng(seed)).Pick(v, n, 8, avoid)
+		got, why, err := New(opts, seededRand(seed)).Pick(v, n, 8, avoid)
+		again, _, _ := New(opts, seededRand(seed)).Pick(v, n, 8, avoid)
 		if !slices.Equal(got, again) {
 			t.Fatalf("seed %d: %v then %v", seed, got, again)
 		}
@@ -249,15 +251,15 @@ func TestPickProperties(t *testing.T) {
 func TestSharesEvenOut(t *testing.T) {
 	var peers []cluster.Peer
 	for i := range 5 {
-		p := healthy(i + 1)
+		p := healthyPeer(i + 1)
 		p.Capacity = int64(i+1) * 2 * gib
 		peers = append(peers, p)
 	}
 
-	v := view(peers...)
-	p := PolicyFor(Balanced, rng(7))
+	v := viewOf(peers...)
+	p := PolicyFor(Balanced, seededRand(7))
 	for range 1000 {
-		for _, id := range pick(t, p, v, 2) {
+		for _, id := range mustPick(t, p, v, 2) {
 			v.Find(id).Stored += 4 << 20
 		}
 	}
@@ -273,7 +275,7 @@ func TestSharesEvenOut(t *testing.T) {
 }
 
 func TestLeastStoredCountsBytes(t *testing.T) {
-	a, b, large := healthy(1), healthy(2), healthy(3)
+	a, b, large := healthyPeer(1), healthyPeer(2), healthyPeer(3)
 	a.Capacity = 5 * gib
 	b.Capacity = 5 * gib
 	large.Capacity = 20 * gib
@@ -281,15 +283,15 @@ func TestLeastStoredCountsBytes(t *testing.T) {
 	b.Stored = gib
 	large.Stored = 2 * gib
 
-	p := PolicyFor(LeastStored, rng(1))
+	p := PolicyFor(LeastStored, seededRand(1))
 	for _, copies := range []int{1, 2} {
-		if got := pick(t, p, view(a, b, large), copies); slices.Contains(got, large.ID) {
+		if got := mustPick(t, p, viewOf(a, b, large), copies); slices.Contains(got, large.ID) {
 			t.Errorf("the peer with the most data got one of %d copies", copies)
 		}
 	}
 
 	a.Capacity = a.Stored
-	if got := pick(t, p, view(a, b, large), 2); !slices.Equal(got, []cluster.PeerID{b.ID, large.ID}) {
+	if got := mustPick(t, p, viewOf(a, b, large), 2); !slices.Equal(got, []cluster.PeerID{b.ID, large.ID}) {
 		t.Errorf("beside a full peer: %v", got)
 	}
 }
@@ -297,13 +299,13 @@ func TestLeastStoredCountsBytes(t *testing.T) {
 // Reports do not change while 100 extents are sent, so bytes in flight must count.
 func TestWritersAtOnceSpread(t *testing.T) {
 	for _, name := range []PolicyName{LeastStored, Balanced, LowestLatency} {
-		fast := healthy(1)
+		fast := healthyPeer(1)
 		fast.Latency = 900 * time.Microsecond
-		v := view(fast, healthy(2), healthy(3), healthy(4), healthy(5))
-		p := PolicyFor(name, rng(3))
+		v := viewOf(fast, healthyPeer(2), healthyPeer(3), healthyPeer(4), healthyPeer(5))
+		p := PolicyFor(name, seededRand(3))
 		v.Self = cluster.PeerID{} // this peer is not among them
 		for range 100 {
-			v.Find(pick(t, p, v, 1)[0]).InFlight += 4 << 20
+			v.Find(mustPick(t, p, v, 1)[0]).InFlight += 4 << 20
 		}
 		for _, peer := range v.Peers {
 			if n := peer.InFlight / (4 << 20); n < 10 || n > 35 {
@@ -316,45 +318,45 @@ func TestWritersAtOnceSpread(t *testing.T) {
 // One of two copies of a new extent is on this peer, even with much in flight, until this peer is a tenth fuller than
 // the others. Later copies, such as those of repair, need not be here.
 func TestLocalCopyUntilPeerIsFuller(t *testing.T) {
-	here := func(p Policy, stored int64, inFlight int64) (n int) {
-		self := healthy(1)
+	countLocalCopies := func(p Policy, stored int64, inFlight int64) (n int) {
+		self := healthyPeer(1)
 		self.Stored = stored
 		self.InFlight = inFlight
-		v := view(self, healthy(2), healthy(3))
+		v := viewOf(self, healthyPeer(2), healthyPeer(3))
 		for range 100 {
-			if slices.Contains(pick(t, p, v, 2), self.ID) {
+			if slices.Contains(mustPick(t, p, v, 2), self.ID) {
 				n++
 			}
 		}
 		return n
 	}
 
-	balanced := PolicyFor(Balanced, rng(5))
+	balanced := PolicyFor(Balanced, seededRand(5))
 	for _, c := range []struct {
 		stored, inFlight int64
 		all              bool
 	}{{0, 0, true}, {0, 1 << 20, true}, {9 * gib, 0, true}, {11 * gib, 0, false}} {
-		if n := here(balanced, c.stored, c.inFlight); (n == 100) != c.all {
+		if n := countLocalCopies(balanced, c.stored, c.inFlight); (n == 100) != c.all {
 			t.Errorf("with %d bytes more here and %d in flight, %d of 100 extents have a copy here",
 				c.stored, c.inFlight, n)
 		}
 	}
 
-	later := New(Options{Name: Balanced, Have: []cluster.PeerID{id(9)}}, rng(5))
-	if n := here(later, gib, 0); n == 100 {
+	later := New(Options{Name: Balanced, Have: []cluster.PeerID{peerID(9)}}, seededRand(5))
+	if n := countLocalCopies(later, gib, 0); n == 100 {
 		t.Error("every copy made by repair is here")
 	}
 }
 
 // Peers of similar speed share new extents, even if one is a little faster.
 func TestBalancedSpreadsOverSimilarPeers(t *testing.T) {
-	v := view(healthy(1), healthy(2), healthy(3))
+	v := viewOf(healthyPeer(1), healthyPeer(2), healthyPeer(3))
 	// the first is this peer
 	v.Peers[0].Latency = 50 * time.Microsecond
 	v.Peers[1].Latency = 1500 * time.Microsecond
-	p := PolicyFor(Balanced, rng(1))
+	p := PolicyFor(Balanced, seededRand(1))
 	for range 100 {
-		for _, id := range pick(t, p, v, 2) {
+		for _, id := range mustPick(t, p, v, 2) {
 			v.Find(id).Stored += 4 << 20
 		}
 	}

@@ -14,12 +14,12 @@ import (
 func TestPromisedSpaceCanBeWritten(t *testing.T) {
 	var promisedAll, writtenAll int64
 	for seed := range testenv.Seeds(t, 500) {
-		r := rng(seed)
+		r := seededRand(seed)
 		peers := make([]cluster.Peer, 2+r.IntN(7))
 		zones := 1 + r.IntN(4)
 		hosts := r.IntN(2) * (1 + r.IntN(4))
 		for i := range peers {
-			p := healthy(i + 1)
+			p := healthyPeer(i + 1)
 			p.Capacity = 1<<20 + r.Int64N(20<<20<<r.IntN(6))
 			p.Latency = time.Duration(1+r.IntN(8)) * time.Millisecond
 			p.Stored = r.Int64N(p.Capacity) * r.Int64N(2)
@@ -31,7 +31,7 @@ func TestPromisedSpaceCanBeWritten(t *testing.T) {
 			peers[i] = p
 		}
 
-		v := view(peers...)
+		v := viewOf(peers...)
 		w := Layout{Copies: uint8(1 + r.IntN(4)), Policy: PolicyNames[r.IntN(len(PolicyNames))],
 			Zones: uint8(r.IntN(4))}
 		if seed%5 == 0 {

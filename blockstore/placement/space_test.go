@@ -17,13 +17,13 @@ func TestDf(t *testing.T) {
 		return p
 	}
 	away := func(p *cluster.Peer) { p.Seen = cluster.Dead }
-	leaves := func(p *cluster.Peer) { p.State = cluster.Draining }
+	draining := func(p *cluster.Peer) { p.State = cluster.Draining }
 	lost := func(p *cluster.Peer) {
 		p.State = cluster.Lost
 		p.Seen = cluster.Dead
 	}
 	failed := func(p *cluster.Peer) { p.Trouble = "its block store has stopped" }
-	writes := func(p *cluster.Peer) {
+	writing := func(p *cluster.Peer) {
 		p.InFlight = 5
 		p.Reserve = 10
 	}
@@ -37,7 +37,7 @@ func TestDf(t *testing.T) {
 		{"one peer", []cluster.Peer{peer(100, 30)}, 1, 100, 70},
 		{"more copies than peers", []cluster.Peer{peer(100, 30)}, 3, 100, 70},
 		{"bytes that are stored twice count once", []cluster.Peer{peer(100, 30), peer(100, 30)}, 2, 100, 70},
-		{"what is on its way, and the reserve", []cluster.Peer{peer(100, 30, writes)}, 1, 85, 55},
+		{"what is on its way, and the reserve", []cluster.Peer{peer(100, 30, writing)}, 1, 85, 55},
 		{"two copies are on two peers", []cluster.Peer{peer(1000, 0), peer(10, 0)}, 2, 10, 10},
 		{"of three, the large one can have one of each", []cluster.Peer{peer(1000, 0), peer(10, 0), peer(20, 0)}, 2, 30,
 			30},
@@ -46,7 +46,7 @@ func TestDf(t *testing.T) {
 		{"the only other one is full", []cluster.Peer{peer(100, 20), peer(20, 20)}, 2, 20, 0},
 		{"the disk of the only other one has failed", []cluster.Peer{peer(100, 20), peer(20, 20, failed)}, 2, 100, 80},
 		{"one is full and one is away", []cluster.Peer{peer(100, 20), peer(20, 20), peer(100, 0, away)}, 2, 100, 80},
-		{"one that leaves", []cluster.Peer{peer(100, 0), peer(100, 0), peer(100, 0, leaves)}, 2, 100, 100},
+		{"one that leaves", []cluster.Peer{peer(100, 0), peer(100, 0), peer(100, 0, draining)}, 2, 100, 100},
 		{"one that is lost", []cluster.Peer{peer(100, 40), peer(100, 40), peer(100, 40, lost)}, 2, 100, 60},
 		{"all are full", []cluster.Peer{peer(100, 100), peer(100, 120)}, 2, 110, 0},
 	} {

@@ -33,20 +33,20 @@ func (s *batchStore) LendBatch(ctx context.Context, spans []blockstore.StoredSpa
 	return blockstore.LendEach(ctx, s.Store, spans, use)
 }
 
-// batchRig has 100 single blocks on three peers. Their locations name only the given holders.
-type batchRig struct {
-	*rig
+// batchFixture has 100 single blocks on three peers. Their locations name only the given holders.
+type batchFixture struct {
+	*poolFixture
 	stores [3]batchStore
 	data   []byte
 	got    []byte
 	reads  []SpanRead
 }
 
-func newBatchRig(t *testing.T, generations uint32, holders ...int) *batchRig {
-	r := &batchRig{data: blocks(100, 1)}
-	r.rig = newRig(3, 1, func(opts *Options) {
+func newBatchFixture(t *testing.T, generations uint32, holders ...int) *batchFixture {
+	r := &batchFixture{data: randomBlocks(100, 1)}
+	r.poolFixture = newFixture(3, 1, func(opts *Options) {
 		opts.Store = func(id cluster.PeerID) blockstore.Store { return &r.stores[slices.Index(r.ids, id)] }
-		opts.Keys = ring(generations)
+		opts.Keys = newKeyRing(generations)
 	})
 	for i := range r.stores {
 		r.stores[i].Store = mem.New()
@@ -67,10 +67,10 @@ func newBatchRig(t *testing.T, generations uint32, holders ...int) *batchRig {
 	return r
 }
 
-func (r *batchRig) id(block int) blockstore.ID { return r.reads[block].Span.Extent }
+func (r *batchFixture) extentID(block int) blockstore.ID { return r.reads[block].Span.Extent }
 
-// wantRead reads the batch, and checks that it fills all blocks but the given ones.
-func (r *batchRig) wantRead(t *testing.T, unfilled ...int) {
+// checkReadBatch reads the batch, and checks that it fills all blocks but the given ones.
+func (r *batchFixture) checkReadBatch(t *testing.T, unfilled ...int) {
 	t.Helper()
 	for i, filled := range r.ReadBatch(t.Context(), r.reads) {
 		if filled == slices.Contains(unfilled, i) {
@@ -82,7 +82,7 @@ func (r *batchRig) wantRead(t *testing.T, unfilled ...int) {
 	}
 }
 
-func (r *batchRig) wantBatches(t *testing.T, want ...int32) {
+func (r *batchFixture) checkBatchCounts(t *testing.T, want ...int32) {
 	t.Helper()
 	for i := range r.stores {
 		if got := r.stores[i].batches.Load(); got != want[i] {
@@ -94,22 +94,22 @@ func (r *batchRig) wantBatches(t *testing.T, want ...int32) {
 func TestBatchReadsBadAndMissingBlocksFromOtherHolders(t *testing.T) {
 	for generations := range uint32(2) {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newBatchRig(t, generations, 1, 0, 2)
-			r.wantRead(t)
-			r.wantBatches(t, 1, 0, 0)
+			r := newBatchFixture(t, generations, 1, 0, 2)
+			r.checkReadBatch(t)
+			r.checkBatchCounts(t, 1, 0, 0)
 
-			r.stores[0].Rot(r.id(3), 0)
-			r.stores[0].Lose(r.id(4))
-			r.stores[1].Rot(r.id(4), 0)
+			r.stores[0].Rot(r.extentID(3), 0)
+			r.stores[0].Lose(r.extentID(4))
+			r.stores[1].Rot(r.extentID(4), 0)
 			for i := range r.stores {
-				r.stores[i].Lose(r.id(5))
+				r.stores[i].Lose(r.extentID(5))
 			}
 			clear(r.got)
-			r.wantRead(t, 5)
+			r.checkReadBatch(t, 5)
 
-			r.wantBatches(t, 2, 1, 1)
+			r.checkBatchCounts(t, 2, 1, 1)
 			want := fmt.Sprintf("[0 %[1]v 0 %[2]v 0 %[2]v 1 %[1]v 1 %[2]v 2 %[2]v]", fault.Corrupt, fault.NotExist)
-			if got := fmt.Sprint(r.bad); got != want {
+			if got := fmt.Sprint(r.badReports); got != want {
 				t.Errorf("reported %s, want %s", got, want)
 			}
 		})
@@ -117,16 +117,16 @@ func TestBatchReadsBadAndMissingBlocksFromOtherHolders(t *testing.T) {
 }
 
 func TestBatchDoesNotBelieveForgedSums(t *testing.T) {
-	r := newBatchRig(t, 1, 0, 1)
+	r := newBatchFixture(t, 1, 0, 1)
 	forged := make([]byte, blockstore.SealedBytes(1))
-	r.stores[0].Lose(r.id(3))
-	err := r.stores[0].Put(t.Context(), blockstore.Extent{ID: r.id(3), Data: forged,
+	r.stores[0].Lose(r.extentID(3))
+	err := r.stores[0].Put(t.Context(), blockstore.Extent{ID: r.extentID(3), Data: forged,
 		Sums: blockstore.SumsOf(forged, 1, true), Key: r.reads[3].Location.Key})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	r.wantRead(t)
+	r.checkReadBatch(t)
 }
 
 func TestBatchTakesTheFirstOfTwoAnswers(t *testing.T) {
@@ -136,27 +136,27 @@ func TestBatchTakesTheFirstOfTwoAnswers(t *testing.T) {
 		{2 * hedgeDelayMin, hedgeDelayMin, 2 * hedgeDelayMin},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newBatchRig(t, 1, 1, 2)
+			r := newBatchFixture(t, 1, 1, 2)
 			r.stores[1].delay = c.first
 			r.stores[2].delay = c.second
 			began := time.Now()
 
-			r.wantRead(t)
+			r.checkReadBatch(t)
 
 			if took := time.Since(began); took != c.want {
 				t.Errorf("%+v: the read took %v", c, took)
 			}
-			r.wantBatches(t, 0, 1, 1)
+			r.checkBatchCounts(t, 0, 1, 1)
 		})
 	}
 }
 
 func TestBatchLeavesOutASilentPeer(t *testing.T) {
-	r := newBatchRig(t, 1, 1, 2)
+	r := newBatchFixture(t, 1, 1, 2)
 	r.reads[9].Location.Peers = r.ids[1:2]
 	r.silent.Store(true)
 
-	r.wantRead(t, 9)
+	r.checkReadBatch(t, 9)
 
-	r.wantBatches(t, 0, 0, 1)
+	r.checkBatchCounts(t, 0, 0, 1)
 }

@@ -11,8 +11,8 @@ import (
 func BenchmarkWrite4MiB(b *testing.B) {
 	for name, unit := range map[string]uint32{"unit=4M": 0, "unit=512": 1} {
 		b.Run(name, func(b *testing.B) {
-			r := newRig(5, 1)
-			data := blocks(8192, 1)
+			r := newFixture(5, 1)
+			data := randomBlocks(8192, 1)
 			b.SetBytes(int64(len(data)))
 			b.ReportAllocs()
 			for b.Loop() {
@@ -23,8 +23,8 @@ func BenchmarkWrite4MiB(b *testing.B) {
 				b.StopTimer()
 				for _, x := range pieces {
 					for _, peer := range x.Location.Peers {
-						delete(r.at(peer).extents, x.Span.Extent)
-						delete(r.at(peer).notes, x.Span.Extent)
+						delete(r.storeOf(peer).extents, x.Span.Extent)
+						delete(r.storeOf(peer).notes, x.Span.Extent)
 					}
 				}
 				b.StartTimer()

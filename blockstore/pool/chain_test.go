@@ -19,37 +19,37 @@ import (
 	"dfs/net/wire"
 )
 
-// mesh is a rig whose stores are remote. Peer 0 stores nothing.
-type mesh struct {
-	*rig
-	handlers     [4]atomic.Value // of peer.Handler
-	stop         [4]context.CancelFunc
-	sent         [4]atomic.Int64 // bytes of payloads
-	old, relayed bool
-	onWay        func(ctx context.Context, from, to int, body wire.UndecodedMessage) error // may be nil
+// chainFixture is a rig whose stores are remote. Peer 0 stores nothing.
+type chainFixture struct {
+	*poolFixture
+	handlers             [4]atomic.Value // of peer.Handler
+	stop                 [4]context.CancelFunc
+	sent                 [4]atomic.Int64 // bytes of payloads
+	oldVersions, relayed bool
+	beforeCall           func(ctx context.Context, from, to int, body wire.UndecodedMessage) error // may be nil
 }
 
-func newMesh(n int) *mesh {
-	m := &mesh{}
-	m.rig = newRig(n, 1, func(opts *Options) {
-		opts.Linked = func(cluster.PeerID) bool { return !m.old }
+func newChainFixture(n int) *chainFixture {
+	m := &chainFixture{}
+	m.poolFixture = newFixture(n, 1, func(opts *Options) {
+		opts.Linked = func(cluster.PeerID) bool { return !m.oldVersions }
 		opts.Store = func(id cluster.PeerID) blockstore.Store {
-			return remote.New(meshEnd{m, 0}, id, remote.Options{OnStart: func(start uint64) {
+			return remote.New(peerEndpoint{m, 0}, id, remote.Options{OnStart: func(start uint64) {
 				m.RecordStart(id, start)
 			}})
 		}
 	})
 	m.peers[0].NoStore = true
 	for i := range n {
-		m.start(i)
+		m.startPeer(i)
 	}
 	return m
 }
 
-// start starts or restarts a peer. A restart ends the requests in progress.
-func (m *mesh) start(i int) {
+// startPeer starts or restarts a peer. A restart ends the requests in progress.
+func (m *chainFixture) startPeer(i int) {
 	direct := func(cluster.PeerID) bool { return !m.relayed }
-	h := remote.WithChains(remote.Handler(m.stores[i]), meshEnd{m, i}, direct)
+	h := remote.WithChains(remote.Handler(m.stores[i]), peerEndpoint{m, i}, direct)
 	life, stop := context.WithCancel(context.Background())
 	m.handlers[i].Store(peer.Handler(
 		func(
@@ -65,9 +65,9 @@ func (m *mesh) start(i int) {
 	}
 }
 
-// disturb runs f before each request from one peer to another.
-func (m *mesh) disturb(from, to int, f func(context.Context, string) error) {
-	m.onWay = func(ctx context.Context, a, b int, _ wire.UndecodedMessage) error {
+// setRouteHook runs f before each request from one peer to another.
+func (m *chainFixture) setRouteHook(from, to int, f func(context.Context, string) error) {
+	m.beforeCall = func(ctx context.Context, a, b int, _ wire.UndecodedMessage) error {
 		if a == from && b == to {
 			return f(ctx, "call")
 		}
@@ -75,18 +75,18 @@ func (m *mesh) disturb(from, to int, f func(context.Context, string) error) {
 	}
 }
 
-// photo writes 1 MiB, and returns the peers that are listed for it.
-func (m *mesh) photo(t *testing.T, copies uint8) (holders []int) {
+// writeOneMiB writes 1 MiB, and returns the peers that are listed for it.
+func (m *chainFixture) writeOneMiB(t *testing.T, copies uint8) (holders []int) {
 	t.Helper()
-	data := blocks(2048, 1)
+	data := randomBlocks(2048, 1)
 	x, err := m.WriteSynced(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: copies})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range x[0].Location.Peers {
 		got := make([]byte, len(data))
-		err := m.at(id).Get(t.Context(), x[0].Span, got)
-		if err != nil || !bytes.Equal(got, data) || m.at(id).count("sync") == 0 {
+		err := m.storeOf(id).Get(t.Context(), x[0].Span, got)
+		if err != nil || !bytes.Equal(got, data) || m.storeOf(id).callCount("sync") == 0 {
 			t.Errorf("%v is listed without a synced replica: %v", id, err)
 		}
 		holders = append(holders, slices.Index(m.ids, id))
@@ -95,12 +95,12 @@ func (m *mesh) photo(t *testing.T, copies uint8) (holders []int) {
 	return holders
 }
 
-type meshEnd struct {
-	*mesh
+type peerEndpoint struct {
+	*chainFixture
 	self int
 }
 
-func (e meshEnd) Call(ctx context.Context, id cluster.PeerID, req, reply wire.Message) error {
+func (e peerEndpoint) Call(ctx context.Context, id cluster.PeerID, req, reply wire.Message) error {
 	to := slices.Index(e.ids, id)
 	body := wire.UndecodedMessage{Fields: req.Append(nil)}
 	if b, ok := req.(wire.BulkMessage); ok {
@@ -108,8 +108,8 @@ func (e meshEnd) Call(ctx context.Context, id cluster.PeerID, req, reply wire.Me
 	}
 
 	time.Sleep(10 * time.Millisecond)
-	if e.onWay != nil {
-		if err := e.onWay(ctx, e.self, to, body); err != nil {
+	if e.beforeCall != nil {
+		if err := e.beforeCall(ctx, e.self, to, body); err != nil {
 			return err
 		}
 	}
@@ -123,30 +123,36 @@ func (e meshEnd) Call(ctx context.Context, id cluster.PeerID, req, reply wire.Me
 }
 
 func TestChain(t *testing.T) {
-	broken := fails("call", fault.Unreachable)
+	broken := failOp("call", fault.Unreachable)
 	all := []int{1, 2, 3}
 	for name, c := range map[string]struct {
-		change  func(*mesh)
+		change  func(*chainFixture)
 		holders []int
 		sent    int64 // MiB, by the writer
 	}{
-		"all is well":          {func(*mesh) {}, all, 1},
-		"old versions":         {func(m *mesh) { m.old = true }, all, 3},
-		"only relays":          {func(m *mesh) { m.relayed = true }, all, 3},
-		"no route":             {func(m *mesh) { m.disturb(2, 3, broken) }, all, 2},
-		"a route hangs":        {func(m *mesh) { m.disturb(1, 2, hangs("call")) }, all, 3},
-		"a slow route":         {func(m *mesh) { m.disturb(2, 3, crawls(time.Second)) }, all, 2},
-		"the first is dead":    {func(m *mesh) { m.disturb(0, 1, broken) }, all[1:], 2},
-		"the first hangs":      {func(m *mesh) { m.disturb(0, 1, hangs("call")) }, all[1:], 2},
-		"the first disk hangs": {func(m *mesh) { m.stores[1].set(hangs("put")) }, all[1:], 1},
-		"the last sync fails":  {func(m *mesh) { m.stores[3].set(fails("sync", fault.ReadOnly)) }, all[:2], 2},
-		"one user":             {func(m *mesh) { m.peers[1].Role = cluster.User }, all, 1},
-		"two users": {func(m *mesh) {
+		"all is well":   {func(*chainFixture) {}, all, 1},
+		"old versions":  {func(m *chainFixture) { m.oldVersions = true }, all, 3},
+		"only relays":   {func(m *chainFixture) { m.relayed = true }, all, 3},
+		"no route":      {func(m *chainFixture) { m.setRouteHook(2, 3, broken) }, all, 2},
+		"a route hangs": {func(m *chainFixture) { m.setRouteHook(1, 2, hangOp("call")) }, all, 3},
+		"a slow route": {
+			func(m *chainFixture) { m.setRouteHook(2, 3, delayWithProgress(time.Second)) }, all, 2,
+		},
+		"the first is dead":    {func(m *chainFixture) { m.setRouteHook(0, 1, broken) }, all[1:], 2},
+		"the first hangs":      {func(m *chainFixture) { m.setRouteHook(0, 1, hangOp("call")) }, all[1:], 2},
+		"the first disk hangs": {func(m *chainFixture) { m.stores[1].setHook(hangOp("put")) }, all[1:], 1},
+		"the last sync fails": {
+			func(m *chainFixture) { m.stores[3].setHook(failOp("sync", fault.ReadOnly)) }, all[:2], 2,
+		},
+		"one user": {func(m *chainFixture) { m.peers[1].Role = cluster.User }, all, 1},
+		"two users": {func(m *chainFixture) {
 			m.peers[1].Role, m.peers[2].Role = cluster.User, cluster.User
 		}, all, 2},
-		"a holder restarts": {func(m *mesh) { time.AfterFunc(25*time.Millisecond, func() { m.start(2) }) }, all, 3},
-		"a note is spoilt": {func(m *mesh) {
-			m.onWay = func(_ context.Context, from, _ int, body wire.UndecodedMessage) error {
+		"a holder restarts": {
+			func(m *chainFixture) { time.AfterFunc(25*time.Millisecond, func() { m.startPeer(2) }) }, all, 3,
+		},
+		"a note is spoilt": {func(m *chainFixture) {
+			m.beforeCall = func(_ context.Context, from, _ int, body wire.UndecodedMessage) error {
 				if from == 2 && len(body.Payload) < 16<<10 {
 					body.Payload[17] ^= 1
 				}
@@ -155,9 +161,9 @@ func TestChain(t *testing.T) {
 		}, all, 2},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			m := newMesh(4)
+			m := newChainFixture(4)
 			c.change(m)
-			if got := m.photo(t, 3); !slices.Equal(got, c.holders) || m.sent[0].Load()>>20 != c.sent {
+			if got := m.writeOneMiB(t, 3); !slices.Equal(got, c.holders) || m.sent[0].Load()>>20 != c.sent {
 				t.Errorf("%s: replicas on %v, and %d bytes sent", name, got, m.sent[0].Load())
 			}
 
@@ -175,10 +181,10 @@ func TestChain(t *testing.T) {
 
 func TestFullHolderStillForwards(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := newMesh(4)
+		m := newChainFixture(4)
 		m.peers[3].Stored = 1 << 29
-		m.stores[1].set(fails("put", fault.NoSpace))
-		if got := m.photo(t, 2); !slices.Equal(got, []int{2, 3}) || m.sent[1].Load()>>20 != 1 {
+		m.stores[1].setHook(failOp("put", fault.NoSpace))
+		if got := m.writeOneMiB(t, 2); !slices.Equal(got, []int{2, 3}) || m.sent[1].Load()>>20 != 1 {
 			t.Errorf("replicas on %v, and %d bytes forwarded", got, m.sent[1].Load())
 		}
 	})
@@ -186,10 +192,10 @@ func TestFullHolderStillForwards(t *testing.T) {
 
 func TestRestartAfterForwardedPutIsNoticed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := newMesh(3)
+		m := newChainFixture(3)
 		before := m.RestartMark()
-		m.photo(t, 2)
-		m.start(2)
+		m.writeOneMiB(t, 2)
+		m.startPeer(2)
 		err := m.Sync(t.Context(), m.ids[1:])
 		if err != nil || m.RestartedSince(m.ids[1], before) || !m.RestartedSince(m.ids[2], before) {
 			t.Error("the writer does not know which store has restarted:", err)
@@ -199,13 +205,13 @@ func TestRestartAfterForwardedPutIsNoticed(t *testing.T) {
 
 func TestLateRouteRests(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := newMesh(3)
-		m.disturb(1, 2, takes("call", 50*time.Millisecond))
+		m := newChainFixture(3)
+		m.setRouteHook(1, 2, delayOp("call", 50*time.Millisecond))
 		for range 2 * consecutiveLateMax {
-			m.photo(t, 2)
+			m.writeOneMiB(t, 2)
 		}
 		time.Sleep(routeBackoffMax)
-		m.photo(t, 2)
+		m.writeOneMiB(t, 2)
 		if n := m.sent[1].Load() >> 20; n != consecutiveLateMax+1 {
 			t.Errorf("%d puts were forwarded", n)
 		}
@@ -214,23 +220,23 @@ func TestLateRouteRests(t *testing.T) {
 
 func TestSlowLinkIsUsedWhenNeeded(t *testing.T) {
 	for name, c := range map[string]struct {
-		change func(*mesh)
+		change func(*chainFixture)
 		used   bool
 	}{
-		"no need":          {func(*mesh) {}, false},
-		"another zone":     {func(m *mesh) { m.peers[1].Zone = "shed" }, true},
-		"another machine":  {func(m *mesh) { m.peers[2].Host = m.peers[3].Host }, true},
-		"most of the room": {func(m *mesh) { m.peers[1].Capacity *= 2 }, true},
-		"fast again":       {func(m *mesh) { m.onWay = nil; time.Sleep(2 * probeTTL) }, true},
+		"no need":          {func(*chainFixture) {}, false},
+		"another zone":     {func(m *chainFixture) { m.peers[1].Zone = "shed" }, true},
+		"another machine":  {func(m *chainFixture) { m.peers[2].Host = m.peers[3].Host }, true},
+		"most of the room": {func(m *chainFixture) { m.peers[1].Capacity *= 2 }, true},
+		"fast again":       {func(m *chainFixture) { m.beforeCall = nil; time.Sleep(2 * probeTTL) }, true},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			m := newMesh(4)
+			m := newChainFixture(4)
 			m.peers[2].Stored, m.peers[3].Stored = 400<<20, 400<<20
-			m.disturb(0, 1, crawls(3*time.Second))
-			m.photo(t, 2)
+			m.setRouteHook(0, 1, delayWithProgress(3*time.Second))
+			m.writeOneMiB(t, 2)
 			synctest.Wait()
 			c.change(m)
-			if got := m.photo(t, 2); len(got) != 2 || slices.Contains(got, 1) != c.used {
+			if got := m.writeOneMiB(t, 2); len(got) != 2 || slices.Contains(got, 1) != c.used {
 				t.Errorf("%s: replicas on %v", name, got)
 			}
 		})

@@ -25,13 +25,13 @@ func TestDisksFailUnderOneOfThree(t *testing.T) {
 	stride := testenv.ByTier[int64](4, 1, 1)
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
 		for _, forGood := range []bool{false, true} {
-			calls := failingDisk(t, 1<<30, errno, false) // without any fault
+			calls := runWithDiskFault(t, 1<<30, errno, false) // without any fault
 			if calls < 40 {
 				t.Errorf("only %d calls", calls)
 			}
 			first = (first + 1) % stride
 			for n := first; n < calls; n += stride {
-				failingDisk(t, n+1, errno, forGood)
+				runWithDiskFault(t, n+1, errno, forGood)
 				if t.Failed() {
 					t.Fatalf("%v at call %d, for good: %v", errno, n+1, forGood)
 				}
@@ -40,8 +40,8 @@ func TestDisksFailUnderOneOfThree(t *testing.T) {
 	}
 }
 
-// failingDisk fails disk call number failAt and returns how many calls were made.
-func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
+// runWithDiskFault fails disk call number failAt and returns how many calls were made.
+func runWithDiskFault(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 	t.Helper()
 	var calls atomic.Int64
 	var armed atomic.Bool
@@ -57,7 +57,7 @@ func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 	})
 
 	stores := map[cluster.PeerID]blockstore.Store{}
-	r := newRig(3, 1, func(opts *Options) {
+	r := newFixture(3, 1, func(opts *Options) {
 		opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
 	})
 	open := func(d disk.Disk, index *mem.Store) *segment.Store {
@@ -80,7 +80,7 @@ func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 	}
 	var all []written
 	for i := range 25 {
-		data := blocks(1+i%20, uint64(i))
+		data := randomBlocks(1+i%20, uint64(i))
 		pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
 		if err != nil {
 			t.Errorf("write %d: %v", i, err)
@@ -103,7 +103,7 @@ func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 	memory.Cut(nil)
 	stores[r.ids[0]] = open(bad, index)
 	for i, w := range all {
-		if got := r.whole(t, w.pieces); !bytes.Equal(got, w.data) {
+		if got := r.readAll(t, w.pieces); !bytes.Equal(got, w.data) {
 			t.Errorf("write %d has other bytes", i)
 		}
 	}

@@ -17,8 +17,8 @@ import (
 	"dfs/net/fault"
 )
 
-// store keeps extents in a map. A test can set a function that runs before each call.
-type store struct {
+// fakeStore keeps extents in a map. A test can set a function that runs before each call.
+type fakeStore struct {
 	mu      sync.Mutex
 	extents map[blockstore.ID][]byte
 	notes   map[blockstore.ID]blockstore.ExtentOwner
@@ -26,9 +26,9 @@ type store struct {
 	calls   map[string]int
 }
 
-var _ blockstore.Store = (*store)(nil)
+var _ blockstore.Store = (*fakeStore)(nil)
 
-func (s *store) call(ctx context.Context, op string) error {
+func (s *fakeStore) recordCall(ctx context.Context, op string) error {
 	s.mu.Lock()
 	s.calls[op]++
 	before := s.before
@@ -39,8 +39,8 @@ func (s *store) call(ctx context.Context, op string) error {
 	return before(ctx, op)
 }
 
-func (s *store) Put(ctx context.Context, b ...blockstore.Extent) error {
-	err := s.call(ctx, "put")
+func (s *fakeStore) Put(ctx context.Context, b ...blockstore.Extent) error {
+	err := s.recordCall(ctx, "put")
 	if err != nil {
 		return err
 	}
@@ -59,8 +59,8 @@ func (s *store) Put(ctx context.Context, b ...blockstore.Extent) error {
 	return nil
 }
 
-func (s *store) Get(ctx context.Context, sp blockstore.Span, p []byte) error {
-	if err := s.call(ctx, "get"); err != nil {
+func (s *fakeStore) Get(ctx context.Context, sp blockstore.Span, p []byte) error {
+	if err := s.recordCall(ctx, "get"); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -73,8 +73,8 @@ func (s *store) Get(ctx context.Context, sp blockstore.Span, p []byte) error {
 	return nil
 }
 
-func (s *store) Delete(ctx context.Context, spans ...blockstore.Span) error {
-	if err := s.call(ctx, "delete"); err != nil {
+func (s *fakeStore) Delete(ctx context.Context, spans ...blockstore.Span) error {
+	if err := s.recordCall(ctx, "delete"); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -85,28 +85,28 @@ func (s *store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 	return nil
 }
 
-func (s *store) Sync(ctx context.Context) error { return s.call(ctx, "sync") }
+func (s *fakeStore) Sync(ctx context.Context) error { return s.recordCall(ctx, "sync") }
 
-func (s *store) count(op string) int {
+func (s *fakeStore) callCount(op string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.calls[op]
 }
 
-func (s *store) len() int {
+func (s *fakeStore) extentCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.extents)
 }
 
-func (s *store) set(before func(context.Context, string) error) {
+func (s *fakeStore) setHook(before func(context.Context, string) error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.before = before
 }
 
-// fails makes every call of op fail with kind.
-func fails(op string, kind fault.Kind) func(context.Context, string) error {
+// failOp makes every call of op fail with kind.
+func failOp(op string, kind fault.Kind) func(context.Context, string) error {
 	return func(_ context.Context, o string) error {
 		if o == op {
 			return fault.New(op, kind, "on purpose")
@@ -115,8 +115,8 @@ func fails(op string, kind fault.Kind) func(context.Context, string) error {
 	}
 }
 
-// hangs makes every call of op wait for the end of its context.
-func hangs(op string) func(context.Context, string) error {
+// hangOp makes every call of op wait for the end of its context.
+func hangOp(op string) func(context.Context, string) error {
 	return func(ctx context.Context, o string) error {
 		if o == op {
 			<-ctx.Done()
@@ -126,8 +126,8 @@ func hangs(op string) func(context.Context, string) error {
 	}
 }
 
-// takes makes every call of op last d.
-func takes(op string, d time.Duration) func(context.Context, string) error {
+// delayOp makes every call of op last d.
+func delayOp(op string, d time.Duration) func(context.Context, string) error {
 	return func(ctx context.Context, o string) error {
 		if o != op {
 			return nil
@@ -141,24 +141,24 @@ func takes(op string, d time.Duration) func(context.Context, string) error {
 	}
 }
 
-// rig is a pool over n stores. Peer 0 is this one.
-type rig struct {
+// poolFixture is a pool over n stores. Peer 0 is this one.
+type poolFixture struct {
 	*Pool
-	ids    []cluster.PeerID
-	stores []*store
-	peers  []cluster.Peer
-	bad    []string
-	silent atomic.Bool // peer 1 does not answer pings
-	mu     sync.Mutex
+	ids        []cluster.PeerID
+	stores     []*fakeStore
+	peers      []cluster.Peer
+	badReports []string
+	silent     atomic.Bool // peer 1 does not answer pings
+	mu         sync.Mutex
 }
 
-// seeded returns equal random bytes for equal seeds.
-type seeded struct {
+// seededReader returns equal random bytes for equal seeds.
+type seededReader struct {
 	mu sync.Mutex
 	r  *rand.Rand
 }
 
-func (s *seeded) Read(p []byte) (int, error) {
+func (s *seededReader) Read(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := 0; i < len(p); i += 8 {
@@ -169,12 +169,12 @@ func (s *seeded) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func newRig(n int, seed uint64, change ...func(*Options)) *rig {
-	r := &rig{}
+func newFixture(n int, seed uint64, change ...func(*Options)) *poolFixture {
+	r := &poolFixture{}
 	for i := range n {
 		id := cluster.PeerID{byte(i + 1)}
 		r.ids = append(r.ids, id)
-		r.stores = append(r.stores, &store{extents: map[blockstore.ID][]byte{},
+		r.stores = append(r.stores, &fakeStore{extents: map[blockstore.ID][]byte{},
 			notes: map[blockstore.ID]blockstore.ExtentOwner{}, calls: map[string]int{}})
 		r.peers = append(r.peers, cluster.Peer{Member: cluster.Member{ID: id, Host: fmt.Sprint(i), Capacity: 1 << 30}})
 	}
@@ -195,10 +195,10 @@ func newRig(n int, seed uint64, change ...func(*Options)) *rig {
 		OnBad: func(peer cluster.PeerID, s blockstore.Span, kind fault.Kind) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			r.bad = append(r.bad, fmt.Sprint(slices.Index(r.ids, peer), " ", kind))
+			r.badReports = append(r.badReports, fmt.Sprint(slices.Index(r.ids, peer), " ", kind))
 		},
 		Silent: func(id cluster.PeerID) bool { return r.silent.Load() && id == r.ids[1] },
-		Random: &seeded{r: rand.New(rand.NewPCG(seed, 2))},
+		Random: &seededReader{r: rand.New(rand.NewPCG(seed, 2))},
 	}
 
 	for _, f := range change {
@@ -208,16 +208,16 @@ func newRig(n int, seed uint64, change ...func(*Options)) *rig {
 	return r
 }
 
-func (r *rig) at(id cluster.PeerID) *store { return r.stores[slices.Index(r.ids, id)] }
+func (r *poolFixture) storeOf(id cluster.PeerID) *fakeStore { return r.stores[slices.Index(r.ids, id)] }
 
-func blocks(n int, seed uint64) []byte {
+func randomBlocks(n int, seed uint64) []byte {
 	b := make([]byte, n*blockstore.Size)
-	(&seeded{r: rand.New(rand.NewPCG(seed, 3))}).Read(b)
+	(&seededReader{r: rand.New(rand.NewPCG(seed, 3))}).Read(b)
 	return b
 }
 
-// whole reads all pieces and returns their concatenation.
-func (r *rig) whole(t *testing.T, pieces []WrittenExtent) []byte {
+// readAll reads all pieces and returns their concatenation.
+func (r *poolFixture) readAll(t *testing.T, pieces []WrittenExtent) []byte {
 	t.Helper()
 	var all []byte
 	for _, x := range pieces {
@@ -233,8 +233,8 @@ func (r *rig) whole(t *testing.T, pieces []WrittenExtent) []byte {
 	return all
 }
 
-// forgetting returns the number of spans that wait for deletion.
-func (p *Pool) forgetting() int {
+// pendingDeleteCount returns the number of spans that wait for deletion.
+func (p *Pool) pendingDeleteCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.pendingDeletes)

@@ -19,7 +19,7 @@ func TestWastedExtentsAreDeleted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var kept blockstore.ID
 		asked := 0
-		r := newRig(1, 1, func(opts *Options) {
+		r := newFixture(1, 1, func(opts *Options) {
 			opts.Named = func(_ context.Context, strays []OrphanReplica) ([]bool, error) {
 				asked++
 				named := make([]bool, len(strays))
@@ -32,7 +32,7 @@ func TestWastedExtentsAreDeleted(t *testing.T) {
 
 		note := blockstore.ExtentOwner{Ino: 7}
 		for i := range uint64(3) {
-			x, err := r.Write(t.Context(), blocks(8, i), note, placement.Layout{Copies: 1})
+			x, err := r.Write(t.Context(), randomBlocks(8, i), note, placement.Layout{Copies: 1})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -44,8 +44,8 @@ func TestWastedExtentsAreDeleted(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 		defer cancel()
 		r.Run(ctx)
-		if r.stores[0].len() != 1 || r.stores[0].extents[kept] == nil || asked != 1 {
-			t.Errorf("%d left, asked %d times", r.stores[0].len(), asked)
+		if r.stores[0].extentCount() != 1 || r.stores[0].extents[kept] == nil || asked != 1 {
+			t.Errorf("%d left, asked %d times", r.stores[0].extentCount(), asked)
 		}
 	})
 }
@@ -58,7 +58,7 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 		named := true
 		asked := 0
 		fail := error(nil)
-		r := newRig(2, 1, func(opts *Options) {
+		r := newFixture(2, 1, func(opts *Options) {
 			opts.Tries = 1
 			opts.Named = func(_ context.Context, strays []OrphanReplica) ([]bool, error) {
 				mu.Lock()
@@ -72,7 +72,7 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 		})
 
 		down := true
-		r.stores[1].set(func(_ context.Context, op string) error {
+		r.stores[1].setHook(func(_ context.Context, op string) error {
 			if down {
 				return fault.New(op, fault.Unreachable, "for a moment")
 			}
@@ -83,7 +83,7 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 		run.Go(func() { r.Run(ctx) })
 
 		note := blockstore.ExtentOwner{Ino: 7}
-		x, err := r.Write(ctx, blocks(8, 1), note, placement.Layout{Copies: 2})
+		x, err := r.Write(ctx, randomBlocks(8, 1), note, placement.Layout{Copies: 2})
 		if err != nil || !x[0].Degraded || !slices.Equal(x[0].Location.Peers, r.ids[:1]) {
 			t.Fatal(x, err)
 		}
@@ -95,7 +95,7 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 
 		time.Sleep(20 * time.Minute)
 		mu.Lock()
-		if r.stores[1].len() != 1 {
+		if r.stores[1].extentCount() != 1 {
 			t.Fatal("repair's replica was deleted")
 		}
 		if asked < 3 || asked > 10 {
@@ -106,7 +106,7 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 		fail = errors.New("lookup failed")
 		mu.Unlock()
 		time.Sleep(time.Minute)
-		if r.stores[1].len() != 1 {
+		if r.stores[1].extentCount() != 1 {
 			t.Error("deleted although the lookup failed")
 		}
 
@@ -114,7 +114,7 @@ func TestStrayThatBecameReplicaIsKept(t *testing.T) {
 		fail = nil
 		mu.Unlock()
 		time.Sleep(time.Hour)
-		if r.stores[1].len() != 0 || r.forgetting() != 0 {
+		if r.stores[1].extentCount() != 0 || r.pendingDeleteCount() != 0 {
 			t.Error("an extent that no map names is still there")
 		}
 

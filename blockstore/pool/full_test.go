@@ -41,7 +41,7 @@ func TestStrictWriteOnFullPeers(t *testing.T) {
 		{"rrA", placement.Layout{Zones: 2}, 2},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newRig(len(c.peers), 1)
+			r := newFixture(len(c.peers), 1)
 			for i, letter := range c.peers {
 				p := &r.peers[i]
 				if letter < 'a' {
@@ -52,18 +52,18 @@ func TestStrictWriteOnFullPeers(t *testing.T) {
 				case 'f':
 					p.Stored = p.Capacity
 				case 'x':
-					r.stores[i].set(fails("put", fault.NoSpace))
+					r.stores[i].setHook(failOp("put", fault.NoSpace))
 				case 'a':
 					p.Seen = cluster.Dead
 				case 's':
-					r.stores[i].set(hangs("put"))
+					r.stores[i].setHook(hangOp("put"))
 				case 'd':
 					p.Stored = p.Capacity
 					p.Trouble = "its block store has stopped"
 				}
 			}
 
-			x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, c.w)
+			x, err := r.WriteStrict(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, c.w)
 			if (c.copies == 0 && !errors.Is(err, fault.NoSpace)) ||
 				(c.copies > 0 && (err != nil || len(x[0].Location.Peers) != c.copies)) {
 				t.Errorf("%s with %v: %v, %v; want %d copies", c.peers, c.w, x, err, c.copies)
@@ -74,10 +74,10 @@ func TestStrictWriteOnFullPeers(t *testing.T) {
 
 // Bytes that a report already contains still count as in flight for a moment. That does not make the drive full.
 func TestBytesCountedTwiceRefuseNoWrite(t *testing.T) {
-	r := newRig(2, 1)
+	r := newFixture(2, 1)
 	r.peers[1].Capacity = 20 * blockstore.Size
 	for range 2 {
-		x, err := r.WriteStrict(t.Context(), blocks(10, 1), blockstore.ExtentOwner{}, placement.Layout{})
+		x, err := r.WriteStrict(t.Context(), randomBlocks(10, 1), blockstore.ExtentOwner{}, placement.Layout{})
 		if err != nil || x[0].Degraded {
 			t.Fatal(x, err)
 		}
@@ -87,18 +87,18 @@ func TestBytesCountedTwiceRefuseNoWrite(t *testing.T) {
 
 func TestStrictWriteWaitsForCompaction(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(2, 1)
+		r := newFixture(2, 1)
 		compacted := time.Now().Add(3 * time.Second)
-		r.stores[1].set(func(context.Context, string) error {
+		r.stores[1].setHook(func(context.Context, string) error {
 			if time.Now().Before(compacted) {
 				return fault.NoSpace
 			}
 			return nil
 		})
 
-		x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
-		if err != nil || x[0].Degraded || r.stores[0].count("put") != 1 || r.forgetting() != 0 {
-			t.Error(x, err, r.stores[0].count("put"), r.forgetting())
+		x, err := r.WriteStrict(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
+		if err != nil || x[0].Degraded || r.stores[0].callCount("put") != 1 || r.pendingDeleteCount() != 0 {
+			t.Error(x, err, r.stores[0].callCount("put"), r.pendingDeleteCount())
 		}
 	})
 }
@@ -108,7 +108,7 @@ func TestStrictWriteWaitsForCompaction(t *testing.T) {
 func TestWriteAwaitsTheFirstReportOfASmallPeer(t *testing.T) {
 	for before := range int32(12) {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newRig(2, 1)
+			r := newFixture(2, 1)
 			var looks atomic.Int32
 			reported := r.opts.View
 			r.opts.View = func() cluster.View {
@@ -121,7 +121,7 @@ func TestWriteAwaitsTheFirstReportOfASmallPeer(t *testing.T) {
 				return v
 			}
 
-			x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
+			x, err := r.WriteStrict(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 			if err != nil || len(x[0].Location.Peers) != 2 {
 				t.Errorf("with a report after %d looks: %v, %v", before, x, err)
 			}

@@ -22,7 +22,7 @@ func TestNoHedgeOnFullLink(t *testing.T) {
 	} {
 		clocktest.Run(t, func(t *testing.T) {
 			began := time.Now()
-			r := newRig(3, 1, func(opts *Options) {
+			r := newFixture(3, 1, func(opts *Options) {
 				opts.Fetched = func(cluster.PeerID) (own, all uint64) {
 					micros := float64(time.Since(began).Microseconds())
 					return uint64(c.own * micros), uint64(c.all * micros)
@@ -30,16 +30,16 @@ func TestNoHedgeOnFullLink(t *testing.T) {
 			})
 			r.downloadRate.add(100e6, time.Second, began)
 
-			x, err := r.WriteTo(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, r.ids[1:])
+			x, err := r.WriteTo(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{}, r.ids[1:])
 			if err != nil {
 				t.Fatal(err)
 			}
 			for _, s := range r.stores {
-				s.set(takes("get", 900*time.Millisecond))
+				s.setHook(delayOp("get", 900*time.Millisecond))
 			}
 
-			r.whole(t, []WrittenExtent{x})
-			if n := r.stores[1].count("get") + r.stores[2].count("get"); n != c.gets {
+			r.readAll(t, []WrittenExtent{x})
+			if n := r.stores[1].callCount("get") + r.stores[2].callCount("get"); n != c.gets {
 				t.Errorf("%s: %d gets", name, n)
 			}
 		})

@@ -12,13 +12,13 @@ import (
 	"dfs/net/fault"
 )
 
-// lender is a store that lends its blocks from memory of its own, with one bit changed at each offset in rot.
-type lender struct {
+// lendingStore is a store that lends its blocks from memory of its own, with one bit changed at each offset in rot.
+type lendingStore struct {
 	*mem.Store
 	rot []int
 }
 
-func (l *lender) Lend(
+func (l *lendingStore) Lend(
 	ctx context.Context, s blockstore.Span, p []byte, use func([]byte, []blockstore.Sum) error,
 ) error {
 	own, sums := make([]byte, len(p)), make([]blockstore.Sum, s.Count)
@@ -35,10 +35,10 @@ func (l *lender) Lend(
 func TestRotInLentBlocksIsReported(t *testing.T) {
 	for name, rot := range map[string][]int{"none": nil, "block": {5000}, "tag": {4096 + 3}} {
 		for bad := range 2 { // this peer, and another one
-			stores := map[cluster.PeerID]*lender{}
+			stores := map[cluster.PeerID]*lendingStore{}
 			var reported []cluster.PeerID
-			r := newRig(3, 1, func(opts *Options) {
-				opts.Keys = ring(1)
+			r := newFixture(3, 1, func(opts *Options) {
+				opts.Keys = newKeyRing(1)
 				opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
 				opts.OnBad = func(id cluster.PeerID, _ blockstore.Span, kind fault.Kind) {
 					if kind == fault.Corrupt {
@@ -47,10 +47,10 @@ func TestRotInLentBlocksIsReported(t *testing.T) {
 				}
 			})
 			for _, id := range r.ids {
-				stores[id] = &lender{Store: mem.New()}
+				stores[id] = &lendingStore{Store: mem.New()}
 			}
 
-			data := blocks(20, 1)
+			data := randomBlocks(20, 1)
 			pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
 			if err != nil {
 				t.Fatal(err)
@@ -70,7 +70,7 @@ func TestRotInLentBlocksIsReported(t *testing.T) {
 			if fault.KindOf(err) != fault.Damaged || len(reported) != 1 || reported[0] != r.ids[bad] {
 				t.Errorf("a rotten %s at peer %d: %v, reports: %v", name, bad, err, reported)
 			}
-			if !bytes.Equal(r.whole(t, pieces), data) {
+			if !bytes.Equal(r.readAll(t, pieces), data) {
 				t.Errorf("a rotten %s at peer %d: other bytes with all replicas", name, bad)
 			}
 		}

@@ -15,8 +15,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// ring returns the keys of a cluster with so many generations.
-func ring(generations uint32) KeySource {
+// newKeyRing returns the keys of a cluster with so many generations.
+func newKeyRing(generations uint32) KeySource {
 	return crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
 		keys := map[uint32]crypt.Key{}
 		for g := range generations {
@@ -32,7 +32,7 @@ func TestEncrypted(t *testing.T) {
 	stores := map[cluster.PeerID]*mem.Store{}
 	keys := map[uint32]crypt.Key{1: {1}}
 	both := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
-	r := newRig(2, 1, func(opts *Options) {
+	r := newFixture(2, 1, func(opts *Options) {
 		opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
 		opts.Keys = both
 	})
@@ -41,7 +41,7 @@ func TestEncrypted(t *testing.T) {
 	}
 
 	marker := bytes.Repeat([]byte("a marker"), 1000)
-	data := append(marker, blocks(3, 1)...)[:len(marker)/512*512]
+	data := append(marker, randomBlocks(3, 1)...)[:len(marker)/512*512]
 	pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func TestEncrypted(t *testing.T) {
 	keys[2] = crypt.Key{2}
 	both.Invalidate()
 	if more, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2}); err != nil ||
-		more[0].Location.Key/2 != 2 || !bytes.Equal(r.whole(t, more), data) {
+		more[0].Location.Key/2 != 2 || !bytes.Equal(r.readAll(t, more), data) {
 		t.Fatalf("with the next key: %+v, %v", more, err)
 	}
 
@@ -73,7 +73,7 @@ func TestEncrypted(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if !bytes.Equal(r.whole(t, pieces), data) {
+	if !bytes.Equal(r.readAll(t, pieces), data) {
 		t.Fatal("a forged replica was believed")
 	}
 	if err := r.Read(t.Context(), x.Span, x.Location.OnPeer(first), make([]byte, len(data))); fault.KindOf(err) !=
@@ -110,15 +110,15 @@ func TestOverRealStores(t *testing.T) {
 	for seed := range testenv.Seeds(t, 20) {
 		rng := rand.New(rand.NewPCG(seed, 4))
 		stores := map[cluster.PeerID]*mem.Store{}
-		r := newRig(4, seed, func(opts *Options) {
+		r := newFixture(4, seed, func(opts *Options) {
 			opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
-			opts.Keys = ring(uint32(seed % 3))
+			opts.Keys = newKeyRing(uint32(seed % 3))
 		})
 		for _, id := range r.ids {
 			stores[id] = mem.New()
 		}
 
-		data := blocks(1+rng.IntN(40), seed)
+		data := randomBlocks(1+rng.IntN(40), seed)
 		pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{},
 			placement.Layout{Copies: 2, UnitBlocks: uint32(1 + rng.IntN(16))})
 		if err != nil {
@@ -151,7 +151,7 @@ func TestOverRealStores(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if !bytes.Equal(r.whole(t, pieces), data) {
+		if !bytes.Equal(r.readAll(t, pieces), data) {
 			t.Fatalf("seed %d: other bytes after the repair", seed)
 		}
 
@@ -169,21 +169,21 @@ func TestOverRealStores(t *testing.T) {
 // TestRotInDifferentPlaces reads an extent of which every replica has rotten blocks, but every block is good in some
 // replica.
 func TestRotInDifferentPlaces(t *testing.T) {
-	t.Run("plain", func(t *testing.T) { testRot(t, 0) })
-	t.Run("encrypted", func(t *testing.T) { testRot(t, 1) })
+	t.Run("plain", func(t *testing.T) { checkReadOfRottenReplicas(t, 0) })
+	t.Run("encrypted", func(t *testing.T) { checkReadOfRottenReplicas(t, 1) })
 }
 
-func testRot(t *testing.T, keys uint32) {
+func checkReadOfRottenReplicas(t *testing.T, keys uint32) {
 	stores := map[cluster.PeerID]*mem.Store{}
-	r := newRig(2, 1, func(opts *Options) {
+	r := newFixture(2, 1, func(opts *Options) {
 		opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
-		opts.Keys = ring(keys)
+		opts.Keys = newKeyRing(keys)
 	})
 	for _, id := range r.ids {
 		stores[id] = mem.New()
 	}
 
-	data := blocks(100, 7)
+	data := randomBlocks(100, 7)
 	pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2, UnitBlocks: 128})
 	if err != nil {
 		t.Fatal(err)
@@ -193,7 +193,7 @@ func testRot(t *testing.T, keys uint32) {
 	for _, b := range []uint32{0, 1, 50, 99} {
 		stores[x.Location.Peers[b%2]].Rot(x.Span.Extent, b)
 	}
-	if !bytes.Equal(r.whole(t, pieces), data) {
+	if !bytes.Equal(r.readAll(t, pieces), data) {
 		t.Fatal("other bytes")
 	}
 

@@ -18,10 +18,10 @@ import (
 	"dfs/net/fault"
 )
 
-// kept puts one extent of 8 blocks on the given stores and returns it with a layout that lists them.
-func kept(t *testing.T, r *rig, on ...int) (WrittenExtent, []byte) {
+// putExtentOn puts one extent of 8 blocks on the given stores and returns it with a layout that lists them.
+func putExtentOn(t *testing.T, r *poolFixture, on ...int) (WrittenExtent, []byte) {
 	t.Helper()
-	data := blocks(8, 1)
+	data := randomBlocks(8, 1)
 	id, err := r.newID()
 	if err != nil {
 		t.Fatal(err)
@@ -38,10 +38,10 @@ func kept(t *testing.T, r *rig, on ...int) (WrittenExtent, []byte) {
 }
 
 func TestReadPrefersTheLocalReplica(t *testing.T) {
-	r := newRig(3, 1)
-	x, data := kept(t, r, 2, 0, 1)
-	if !bytes.Equal(r.whole(t, []WrittenExtent{x}), data) || r.stores[0].count("get") != 1 ||
-		r.stores[1].count("get")+r.stores[2].count("get") != 0 {
+	r := newFixture(3, 1)
+	x, data := putExtentOn(t, r, 2, 0, 1)
+	if !bytes.Equal(r.readAll(t, []WrittenExtent{x}), data) || r.stores[0].callCount("get") != 1 ||
+		r.stores[1].callCount("get")+r.stores[2].callCount("get") != 0 {
 		t.Error("not read here")
 	}
 
@@ -54,19 +54,19 @@ func TestReadPrefersTheLocalReplica(t *testing.T) {
 
 func TestReadFailsOver(t *testing.T) {
 	for _, kind := range []fault.Kind{fault.Unreachable, fault.Corrupt, fault.NotExist, fault.Timeout} {
-		r := newRig(3, 1)
-		x, data := kept(t, r, 0, 1, 2)
-		r.stores[0].set(fails("get", kind))
-		r.stores[1].set(fails("get", kind))
-		if !bytes.Equal(r.whole(t, []WrittenExtent{x}), data) {
+		r := newFixture(3, 1)
+		x, data := putExtentOn(t, r, 0, 1, 2)
+		r.stores[0].setHook(failOp("get", kind))
+		r.stores[1].setHook(failOp("get", kind))
+		if !bytes.Equal(r.readAll(t, []WrittenExtent{x}), data) {
 			t.Error("other bytes")
 		}
 		want := 0
 		if kind == fault.Corrupt || kind == fault.NotExist {
 			want = 2
 		}
-		if len(r.bad) != want || (want > 0 && r.bad[0] != fmt.Sprint("0 ", kind)) {
-			t.Errorf("%v: reported %v", kind, r.bad)
+		if len(r.badReports) != want || (want > 0 && r.badReports[0] != fmt.Sprint("0 ", kind)) {
+			t.Errorf("%v: reported %v", kind, r.badReports)
 		}
 	}
 }
@@ -78,21 +78,21 @@ func TestReadVerdict(t *testing.T) {
 		{fault.Timeout, fault.Timeout, fault.Unreachable},
 		{fault.Other, fault.NotExist, fault.Unreachable},
 	} {
-		r := newRig(3, 1)
-		x, _ := kept(t, r, 1, 2)
-		r.stores[1].set(fails("get", c.a))
-		r.stores[2].set(fails("get", c.b))
+		r := newFixture(3, 1)
+		x, _ := putExtentOn(t, r, 1, 2)
+		r.stores[1].setHook(failOp("get", c.a))
+		r.stores[2].setHook(failOp("get", c.b))
 		if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096)); fault.KindOf(err) != c.want {
 			t.Errorf("%v and %v: %v, want %v", c.a, c.b, err, c.want)
 		}
 	}
 
-	r := newRig(1, 1)
-	x, _ := kept(t, r)
+	r := newFixture(1, 1)
+	x, _ := putExtentOn(t, r)
 	if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096)); !errors.Is(err, fault.Damaged) {
 		t.Error("no replica:", err)
 	}
-	x, _ = kept(t, r, 0)
+	x, _ = putExtentOn(t, r, 0)
 	if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 512)); !errors.Is(err, fault.Invalid) {
 		t.Error("short buffer:", err)
 	}
@@ -106,12 +106,12 @@ func TestReadVerdict(t *testing.T) {
 // on.
 func TestHedge(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(3, 1)
-		x, data := kept(t, r, 1, 2)
-		r.stores[1].set(hangs("get"))
+		r := newFixture(3, 1)
+		x, data := putExtentOn(t, r, 1, 2)
+		r.stores[1].setHook(hangOp("get"))
 
 		start := time.Now()
-		if !bytes.Equal(r.whole(t, []WrittenExtent{x}), data) {
+		if !bytes.Equal(r.readAll(t, []WrittenExtent{x}), data) {
 			t.Error("other bytes")
 		}
 		if d := time.Since(start); d != hedgeDelayMin {
@@ -119,8 +119,8 @@ func TestHedge(t *testing.T) {
 		}
 
 		start = time.Now()
-		r.whole(t, []WrittenExtent{x})
-		if time.Since(start) != 0 || r.stores[1].count("get") != 1 {
+		r.readAll(t, []WrittenExtent{x})
+		if time.Since(start) != 0 || r.stores[1].callCount("get") != 1 {
 			t.Errorf("the slow one was asked first again")
 		}
 	})
@@ -130,33 +130,34 @@ func TestHedge(t *testing.T) {
 // used.
 func TestSlowIsNotDead(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(3, 1)
-		x, data := kept(t, r, 1, 2)
-		r.stores[1].set(takes("get", 40*time.Millisecond))
-		r.stores[2].set(takes("get", 40*time.Millisecond))
-		r.whole(t, []WrittenExtent{x})
-		r.whole(t, []WrittenExtent{x})
+		r := newFixture(3, 1)
+		x, data := putExtentOn(t, r, 1, 2)
+		r.stores[1].setHook(delayOp("get", 40*time.Millisecond))
+		r.stores[2].setHook(delayOp("get", 40*time.Millisecond))
+		r.readAll(t, []WrittenExtent{x})
+		r.readAll(t, []WrittenExtent{x})
 
 		for _, s := range r.stores[1:] {
-			s.set(takes("get", 100*time.Millisecond))
+			s.setHook(delayOp("get", 100*time.Millisecond))
 		}
 
 		start := time.Now()
-		if !bytes.Equal(r.whole(t, []WrittenExtent{x}), data) {
+		if !bytes.Equal(r.readAll(t, []WrittenExtent{x}), data) {
 			t.Error("other bytes")
 		}
-		if d := time.Since(start); d != 100*time.Millisecond || r.stores[1].count("get")+r.stores[2].count("get") != 3 {
-			t.Errorf("took %v with %d gets", d, r.stores[1].count("get")+r.stores[2].count("get"))
+		if d := time.Since(start); d != 100*time.Millisecond ||
+			r.stores[1].callCount("get")+r.stores[2].callCount("get") != 3 {
+			t.Errorf("took %v with %d gets", d, r.stores[1].callCount("get")+r.stores[2].callCount("get"))
 		}
 	})
 }
 
 func TestAllHang(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(3, 1)
-		x, _ := kept(t, r, 1, 2)
-		r.stores[1].set(hangs("get"))
-		r.stores[2].set(hangs("get"))
+		r := newFixture(3, 1)
+		x, _ := putExtentOn(t, r, 1, 2)
+		r.stores[1].setHook(hangOp("get"))
+		r.stores[2].setHook(hangOp("get"))
 
 		start := time.Now()
 		err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096))
@@ -173,8 +174,8 @@ func TestAllHang(t *testing.T) {
 }
 
 func TestCopy(t *testing.T) {
-	r := newRig(3, 1)
-	x, data := kept(t, r, 1)
+	r := newFixture(3, 1)
+	x, data := putExtentOn(t, r, 1)
 	note := blockstore.ExtentOwner{Ino: 3}
 	if err := r.Copy(t.Context(), x.Span, note, x.Location, r.ids[2]); err != nil {
 		t.Fatal(err)
@@ -187,13 +188,13 @@ func TestCopy(t *testing.T) {
 		t.Error("a second time:", err)
 	}
 
-	r.stores[1].set(fails("get", fault.Corrupt))
+	r.stores[1].setHook(failOp("get", fault.Corrupt))
 	if err := r.Copy(t.Context(), x.Span, note, x.Location, r.ids[0]); !errors.Is(err, fault.Damaged) ||
-		r.stores[0].len() != 0 {
+		r.stores[0].extentCount() != 0 {
 		t.Error(err)
 	}
 
-	if err := r.Delete(t.Context(), r.ids[2], x.Span); err != nil || r.stores[2].len() != 0 {
+	if err := r.Delete(t.Context(), r.ids[2], x.Span); err != nil || r.stores[2].extentCount() != 0 {
 		t.Error(err)
 	}
 }
@@ -201,8 +202,8 @@ func TestCopy(t *testing.T) {
 // The receiver reads a large copy by itself and syncs it. If it cannot, the bytes pass through the caller.
 func TestTheReceiverPullsALargeCopy(t *testing.T) {
 	for _, answer := range []error{nil, fault.Unsupported, fault.Unreachable, fault.NoSpace} {
-		r := newRig(3, 1)
-		data := blocks(pullBytesMin/blockstore.Size, 1)
+		r := newFixture(3, 1)
+		data := randomBlocks(pullBytesMin/blockstore.Size, 1)
 		s := blockstore.Span{Extent: blockstore.ID{1}, Count: pullBytesMin / blockstore.Size}
 		r.stores[1].extents[s.Extent] = data
 		opts := r.opts
@@ -221,7 +222,7 @@ func TestTheReceiverPullsALargeCopy(t *testing.T) {
 		copied := bytes.Equal(r.stores[2].extents[s.Extent], data)
 		switch answer {
 		case nil:
-			if err != nil || readHere || !copied || r.stores[2].count("sync") == 0 ||
+			if err != nil || readHere || !copied || r.stores[2].callCount("sync") == 0 ||
 				r.Stats(r.ids[2]).InFlight != pullBytesMin {
 				t.Errorf("%v; read by the caller: %v; copied: %v; %+v", err, readHere, copied, r.Stats(r.ids[2]))
 			}
@@ -241,10 +242,10 @@ func TestTheReceiverPullsALargeCopy(t *testing.T) {
 // serves it.
 func TestSyncIsShared(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(2, 1)
+		r := newFixture(2, 1)
 		var mu sync.Mutex
 		var began []time.Time
-		r.stores[1].set(func(context.Context, string) error {
+		r.stores[1].setHook(func(context.Context, string) error {
 			mu.Lock()
 			began = append(began, time.Now())
 			mu.Unlock()
@@ -280,8 +281,8 @@ func TestSyncIsShared(t *testing.T) {
 
 func TestSyncSurvivesCanceledCaller(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(1, 1)
-		r.stores[0].set(takes("sync", 100*time.Millisecond))
+		r := newFixture(1, 1)
+		r.stores[0].setHook(delayOp("sync", 100*time.Millisecond))
 		var wg sync.WaitGroup
 		wg.Go(func() { r.Sync(t.Context(), r.ids) })
 		synctest.Wait()
@@ -296,15 +297,15 @@ func TestSyncSurvivesCanceledCaller(t *testing.T) {
 		}
 
 		wg.Wait()
-		if err := r.Sync(t.Context(), r.ids); err != nil || r.stores[0].count("sync") != 3 {
-			t.Error(err, r.stores[0].count("sync"))
+		if err := r.Sync(t.Context(), r.ids); err != nil || r.stores[0].callCount("sync") != 3 {
+			t.Error(err, r.stores[0].callCount("sync"))
 		}
 	})
 }
 
 func TestSyncReportsFailedPeers(t *testing.T) {
-	r := newRig(3, 1)
-	r.stores[2].set(fails("sync", fault.ReadOnly))
+	r := newFixture(3, 1)
+	r.stores[2].setHook(failOp("sync", fault.ReadOnly))
 	if err := r.Sync(t.Context(), r.ids); !errors.Is(err, fault.ReadOnly) {
 		t.Error(err)
 	}
@@ -315,25 +316,25 @@ func TestSyncReportsFailedPeers(t *testing.T) {
 }
 
 func TestSyncLocationsNeedsOneReplicaOfEach(t *testing.T) {
-	r := newRig(3, 1)
-	on := func(peers ...int) (l placement.ExtentLocation) {
+	r := newFixture(3, 1)
+	locationOn := func(peers ...int) (l placement.ExtentLocation) {
 		for _, i := range peers {
 			l.Peers = append(l.Peers, r.ids[i])
 		}
 		return l
 	}
 
-	r.stores[2].set(fails("sync", fault.Unreachable))
+	r.stores[2].setHook(failOp("sync", fault.Unreachable))
 	for _, c := range []struct {
 		layouts []placement.ExtentLocation
 		failed  int
 		ok      bool
 	}{
 		{nil, 0, true},
-		{[]placement.ExtentLocation{on(0, 1)}, 0, true},
-		{[]placement.ExtentLocation{on(0, 2), on(1, 2)}, 1, true},
-		{[]placement.ExtentLocation{on(0, 1), on(2)}, 1, false},
-		{[]placement.ExtentLocation{on()}, 0, false},
+		{[]placement.ExtentLocation{locationOn(0, 1)}, 0, true},
+		{[]placement.ExtentLocation{locationOn(0, 2), locationOn(1, 2)}, 1, true},
+		{[]placement.ExtentLocation{locationOn(0, 1), locationOn(2)}, 1, false},
+		{[]placement.ExtentLocation{locationOn()}, 0, false},
 	} {
 		failed, err := r.SyncLocations(t.Context(), c.layouts)
 		if len(failed) != c.failed || (err == nil) != c.ok || (c.failed > 0 && err != nil &&
@@ -341,13 +342,13 @@ func TestSyncLocationsNeedsOneReplicaOfEach(t *testing.T) {
 			t.Errorf("%v: failed %v, error %v", c.layouts, failed, err)
 		}
 	}
-	if r.stores[0].count("sync") != 3 {
+	if r.stores[0].callCount("sync") != 3 {
 		t.Error("a peer asked more than once a call")
 	}
 
-	r.stores[2].set(fails("sync", fault.ReadOnly)) // as after a failure of its disk
+	r.stores[2].setHook(failOp("sync", fault.ReadOnly)) // as after a failure of its disk
 	if _, err := r.SyncLocations(t.Context(),
-		[]placement.ExtentLocation{on(2)}); fault.KindOf(err) != fault.Unreachable {
+		[]placement.ExtentLocation{locationOn(2)}); fault.KindOf(err) != fault.Unreachable {
 		t.Errorf("a stopped store: %v, and the drive is not read-only", err)
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"dfs/net/fault"
 )
 
-// hush makes calls of op at peer 1 hang, and makes the peer silent after some time.
-func hush(r *rig, op string, after time.Duration) {
-	r.stores[1].set(hangs(op))
+// hangThenSilence makes calls of op at peer 1 hang, and makes the peer silent after some time.
+func hangThenSilence(r *poolFixture, op string, after time.Duration) {
+	r.stores[1].setHook(hangOp(op))
 	go func() {
 		time.Sleep(after)
 		r.silent.Store(true)
@@ -31,14 +31,14 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 		{2, 2, []int{0}, true},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newRig(c.peers, 1)
+			r := newFixture(c.peers, 1)
 			for i := 2; i < c.peers; i++ {
 				r.peers[i].Stored = 1 << 29 // makes peer 1 the better choice
 			}
-			hush(r, "put", 300*time.Millisecond)
+			hangThenSilence(r, "put", 300*time.Millisecond)
 
 			start := time.Now()
-			x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{},
+			x, err := r.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{},
 				placement.Layout{Copies: uint8(c.copies), Policy: placement.LeastStored})
 			if err != nil || x[0].Degraded != c.degraded || len(x[0].Location.Peers) != len(c.want) {
 				t.Fatal(x, err)
@@ -54,7 +54,7 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 
 			// The next write does not even try peer 1.
 			start = time.Now()
-			if _, err := r.Write(t.Context(), blocks(8, 2), blockstore.ExtentOwner{},
+			if _, err := r.Write(t.Context(), randomBlocks(8, 2), blockstore.ExtentOwner{},
 				placement.Layout{Copies: uint8(c.copies)}); err != nil || time.Since(start) > 0 {
 				t.Error(err, time.Since(start))
 			}
@@ -66,12 +66,12 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 func TestSilenceOfAFullLinkCostsNoCopy(t *testing.T) {
 	for peers, want := range map[int]time.Duration{2: 3 * time.Second, 3: silentFirstCheck} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newRig(peers, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
+			r := newFixture(peers, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
 			r.peers[peers-1].Stored = 1 << 29
-			r.stores[1].set(takes("put", 3*time.Second))
+			r.stores[1].setHook(delayOp("put", 3*time.Second))
 			time.AfterFunc(time.Millisecond, func() { r.silent.Store(true) })
 			start := time.Now()
-			x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{},
+			x, err := r.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{},
 				placement.Layout{Copies: 2, Policy: placement.LeastStored})
 			if err != nil || x[0].Degraded || time.Since(start) != want {
 				t.Errorf("%d peers: %+v, %v after %v", peers, x, err, time.Since(start))
@@ -83,11 +83,11 @@ func TestSilenceOfAFullLinkCostsNoCopy(t *testing.T) {
 // A write waits even for a silent peer if no other can take the bytes, because the peer may answer again.
 func TestWriteWaitsForLastPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(2, 1)
-		r.stores[0].set(fails("put", fault.NoSpace))
-		r.stores[1].set(takes("put", 700*time.Millisecond))
+		r := newFixture(2, 1)
+		r.stores[0].setHook(failOp("put", fault.NoSpace))
+		r.stores[1].setHook(delayOp("put", 700*time.Millisecond))
 		r.silent.Store(true)
-		x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 1})
+		x, err := r.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 1})
 		if err != nil || len(x[0].Location.Peers) != 1 {
 			t.Fatal(x, err)
 		}
@@ -96,8 +96,8 @@ func TestWriteWaitsForLastPeer(t *testing.T) {
 
 func TestSyncDoesNotWaitForSilentPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(2, 1)
-		hush(r, "sync", 300*time.Millisecond)
+		r := newFixture(2, 1)
+		hangThenSilence(r, "sync", 300*time.Millisecond)
 		start := time.Now()
 		failed, err := r.SyncLocations(t.Context(), []placement.ExtentLocation{{Data: 1, Peers: r.ids}})
 		if err != nil || !slices.Equal(failed, []cluster.PeerID{r.ids[1]}) ||
@@ -114,9 +114,9 @@ func TestSyncDoesNotWaitForSilentPeer(t *testing.T) {
 // outdated.
 func TestAnsweringPeerIsNotDead(t *testing.T) {
 	for _, answers := range []bool{false, true} {
-		r := newRig(2, 1, func(opts *Options) { opts.Answers = func(cluster.PeerID) bool { return answers } })
+		r := newFixture(2, 1, func(opts *Options) { opts.Answers = func(cluster.PeerID) bool { return answers } })
 		r.peers[1].Seen = cluster.Dead
-		x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
+		x, err := r.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 		if err != nil || x[0].Degraded == answers || slices.Contains(x[0].Location.Peers, r.ids[1]) != answers {
 			t.Errorf("answers %v: %+v, %v", answers, x, err)
 		}
@@ -124,7 +124,7 @@ func TestAnsweringPeerIsNotDead(t *testing.T) {
 }
 
 func TestRelayedPeersAreAskedLast(t *testing.T) {
-	r := newRig(3, 1, func(opts *Options) {
+	r := newFixture(3, 1, func(opts *Options) {
 		opts.Relayed = func(id cluster.PeerID) bool { return id == cluster.PeerID{2} }
 	})
 	if got := r.sortForRead([]cluster.PeerID{r.ids[1], r.ids[2]}); got[0] != r.ids[2] {
@@ -136,7 +136,7 @@ func TestRelayedPeersAreAskedLast(t *testing.T) {
 }
 
 func TestSilentPeersAreAskedLast(t *testing.T) {
-	r := newRig(3, 1)
+	r := newFixture(3, 1)
 	r.silent.Store(true)
 	if got := r.sortForRead([]cluster.PeerID{r.ids[1], r.ids[2]}); got[0] != r.ids[2] {
 		t.Error(got)
@@ -146,11 +146,11 @@ func TestSilentPeersAreAskedLast(t *testing.T) {
 // The spare was away itself a moment ago.
 func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(3, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
+		r := newFixture(3, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
 		r.trackerLocked(r.ids[2]).bypassedAt = r.opts.Now()
-		r.stores[1].set(takes("put", 3*time.Second))
+		r.stores[1].setHook(delayOp("put", 3*time.Second))
 		time.AfterFunc(time.Millisecond, func() { r.silent.Store(true) })
-		x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
+		x, err := r.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 		if err != nil || !slices.Contains(x[0].Location.Peers, r.ids[2]) {
 			t.Errorf("%+v, %v", x, err)
 		}
@@ -160,8 +160,8 @@ func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
 func TestSyncAnsweringWaitsOnlyForALastHolder(t *testing.T) {
 	for first, missed := range []int{1, 0} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newRig(2, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
-			r.stores[1].set(takes("sync", 3*time.Second))
+			r := newFixture(2, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
+			r.stores[1].setHook(delayOp("sync", 3*time.Second))
 			r.silent.Store(true)
 			failed, err := r.SyncResponsivePeers(t.Context(),
 				[]placement.ExtentLocation{{Data: 1, Peers: r.ids[first:]}})

@@ -21,15 +21,15 @@ func TestReadWaitsForASlowPeer(t *testing.T) {
 		"slow":    func(opts *Options) { opts.Delay = func(cluster.PeerID) time.Duration { return 2 * latency.Usual } },
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newRig(3, 1)
+			r := newFixture(3, 1)
 			change(&r.opts)
-			x, _ := kept(t, r, 1)
-			r.stores[1].set(takes("get", time.Minute))
+			x, _ := putExtentOn(t, r, 1)
+			r.stores[1].setHook(delayOp("get", time.Minute))
 			if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096)); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 
-			r.stores[1].set(hangs("get"))
+			r.stores[1].setHook(hangOp("get"))
 			began := time.Now()
 			err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096))
 			if took := time.Since(began); !errors.Is(err, fault.Unreachable) || took > 5*time.Minute {
@@ -42,17 +42,18 @@ func TestReadWaitsForASlowPeer(t *testing.T) {
 // Slow peers get all their replicas, and sync them.
 func TestWriteWaitsForSlowPeers(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(3, 1)
+		r := newFixture(3, 1)
 		r.opts.Delay = func(cluster.PeerID) time.Duration { return time.Second }
 		for _, s := range r.stores[1:] {
-			s.set(func(ctx context.Context, op string) error {
+			s.setHook(func(ctx context.Context, op string) error {
 				if _, ok := ctx.Deadline(); !ok {
 					t.Errorf("a %s without a deadline gets the short one of the transport", op)
 				}
-				return takes(op, 40*time.Second)(ctx, op)
+				return delayOp(op, 40*time.Second)(ctx, op)
 			})
 		}
-		pieces, err := r.Write(t.Context(), blocks(2048, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
+		pieces, err := r.Write(t.Context(), randomBlocks(2048, 1), blockstore.ExtentOwner{},
+			placement.Layout{Copies: 3})
 		if err != nil || pieces[0].Degraded {
 			t.Fatalf("%+v, %v", pieces, err)
 		}
@@ -66,10 +67,10 @@ func TestWriteWaitsForSlowPeers(t *testing.T) {
 // at first, it must ask the next replica as soon as there is room.
 func TestHedgeWaitsForRoom(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(3, 1)
+		r := newFixture(3, 1)
 		r.opts.Answers = func(cluster.PeerID) bool { return true }
-		x, _ := kept(t, r, 1, 2)
-		r.stores[1].set(hangs("get"))
+		x, _ := putExtentOn(t, r, 1, 2)
+		r.stores[1].setHook(hangOp("get"))
 		if !r.memoryBudget.TryAcquire(r.opts.Bytes) {
 			t.Fatal("the pool is not idle")
 		}

@@ -14,8 +14,8 @@ import (
 func TestSyncWaitsForAStalledDiskOnlyIfItMust(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const stall = 3 * time.Second
-		r := newRig(2, 1)
-		r.stores[1].set(takes("sync", stall))
+		r := newFixture(2, 1)
+		r.stores[1].setHook(delayOp("sync", stall))
 		r.peers[1].Stalled = true
 		r.silent.Store(true)
 		both := placement.ExtentLocation{Data: 1, Peers: r.ids}

@@ -13,10 +13,10 @@ import (
 	"dfs/net/wire"
 )
 
-// near is a caller that calls a handler in the same process.
-type near struct{ peer.Handler }
+// inProcessCaller is a caller that calls a handler in the same process.
+type inProcessCaller struct{ peer.Handler }
 
-func (n *near) Call(ctx context.Context, _ cluster.PeerID, req, reply wire.Message) error {
+func (n *inProcessCaller) Call(ctx context.Context, _ cluster.PeerID, req, reply wire.Message) error {
 	body := wire.UndecodedMessage{Fields: req.Append(nil)}
 	if b, ok := req.(wire.BulkMessage); ok {
 		for _, p := range b.Payload() {
@@ -32,10 +32,10 @@ func (n *near) Call(ctx context.Context, _ cluster.PeerID, req, reply wire.Messa
 
 // RestartedSince detects a store that was restarted between a put and a sync, though the sync succeeds.
 func TestRestartedStoreIsDetected(t *testing.T) {
-	there := &near{remote.Handler(mem.New())}
+	link := &inProcessCaller{remote.Handler(mem.New())}
 	var p *Pool
 	id := cluster.PeerID{2}
-	store := remote.New(there, id, remote.Options{OnStart: func(start uint64) { p.RecordStart(id, start) }})
+	store := remote.New(link, id, remote.Options{OnStart: func(start uint64) { p.RecordStart(id, start) }})
 	v := cluster.NewView(cluster.PeerID{1}, 1, []cluster.Peer{{Member: cluster.Member{ID: id, Capacity: 1 << 30}}})
 	p = New(Options{Self: cluster.PeerID{1}, View: func() cluster.View { return v },
 		Store: func(cluster.PeerID) blockstore.Store { return store }})
@@ -44,13 +44,14 @@ func TestRestartedStoreIsDetected(t *testing.T) {
 		{false, false}} {
 		restart := func(yes bool) {
 			if yes {
-				there.Handler = remote.Handler(mem.New())
+				link.Handler = remote.Handler(mem.New())
 			}
 		}
 
 		restart(c.before)
 		at := p.RestartMark()
-		if _, err := p.Write(t.Context(), blocks(3, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
+		if _, err := p.Write(t.Context(), randomBlocks(3, 1), blockstore.ExtentOwner{},
+			placement.Layout{}); err != nil {
 			t.Fatal(err)
 		}
 

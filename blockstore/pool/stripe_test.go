@@ -15,12 +15,14 @@ import (
 	"dfs/net/fault"
 )
 
-var twoAndOne = placement.Layout{Data: 2, Parity: 1}
+var twoPlusOneLayout = placement.Layout{Data: 2, Parity: 1}
 
-// stripeOf writes a stripe with n blocks in each data shard and returns its layout and the data.
-func (r *rig) stripeOf(t *testing.T, w placement.Layout, n int) (Stripe, placement.ExtentLocation, []byte) {
+// writeRandomStripe writes a stripe with n blocks in each data shard and returns its layout and the data.
+func (r *poolFixture) writeRandomStripe(
+	t *testing.T, w placement.Layout, n int,
+) (Stripe, placement.ExtentLocation, []byte) {
 	t.Helper()
-	data := blocks(int(w.Data)*n, 7)
+	data := randomBlocks(int(w.Data)*n, 7)
 	s, err := r.WriteStripe(t.Context(), data, blockstore.ExtentOwner{Ino: 9}, w)
 	if err != nil {
 		t.Fatal(err)
@@ -28,8 +30,8 @@ func (r *rig) stripeOf(t *testing.T, w placement.Layout, n int) (Stripe, placeme
 	return s, placement.ExtentLocation{Data: w.Data, Parity: w.Parity, Peers: s.Peers}, data
 }
 
-// wantShards reads every data shard, whole and in part.
-func (r *rig) wantShards(t *testing.T, s Stripe, l placement.ExtentLocation, data []byte) {
+// requireShardsReadable reads every data shard, whole and in part.
+func (r *poolFixture) requireShardsReadable(t *testing.T, s Stripe, l placement.ExtentLocation, data []byte) {
 	t.Helper()
 	for i := range int(l.Data) {
 		whole := s.span(i)
@@ -45,22 +47,22 @@ func (r *rig) wantShards(t *testing.T, s Stripe, l placement.ExtentLocation, dat
 }
 
 func TestStripeIsReadWithoutLostPeers(t *testing.T) {
-	for _, w := range []placement.Layout{twoAndOne, {Data: 3, Parity: 2}} {
+	for _, w := range []placement.Layout{twoPlusOneLayout, {Data: 3, Parity: 2}} {
 		n := int(w.Data + w.Parity)
-		r := newRig(n+1, 3)
-		s, l, data := r.stripeOf(t, w, 6)
+		r := newFixture(n+1, 3)
+		s, l, data := r.writeRandomStripe(t, w, 6)
 		if got := slices.Clone(s.Peers); len(got) != n {
 			t.Fatalf("%d peers", len(got))
 		}
 
 		reads := func() (all int) {
 			for _, st := range r.stores {
-				all += st.count("get")
+				all += st.callCount("get")
 			}
 			return all
 		}
 		before := reads()
-		r.wantShards(t, s, l, data)
+		r.requireShardsReadable(t, s, l, data)
 		if all := reads() - before; all != 2*int(w.Data) {
 			t.Errorf("%+v: a healthy read asks %d peers for %d spans", w, all, 2*w.Data)
 		}
@@ -68,14 +70,15 @@ func TestStripeIsReadWithoutLostPeers(t *testing.T) {
 		for lost := range 1 << n {
 			gone := 0
 			for i, p := range s.Peers {
-				r.at(p).set(nil)
+				r.storeOf(p).setHook(nil)
 				if lost&(1<<i) != 0 {
 					gone++
-					r.at(p).set(fails("get", []fault.Kind{fault.NotExist, fault.Unreachable, fault.Corrupt}[i%3]))
+					r.storeOf(p).setHook(
+						failOp("get", []fault.Kind{fault.NotExist, fault.Unreachable, fault.Corrupt}[i%3]))
 				}
 			}
 			if gone <= int(w.Parity) {
-				r.wantShards(t, s, l, data)
+				r.requireShardsReadable(t, s, l, data)
 			}
 		}
 	}
@@ -84,10 +87,10 @@ func TestStripeIsReadWithoutLostPeers(t *testing.T) {
 func TestLostStripe(t *testing.T) {
 	wants := map[fault.Kind]fault.Kind{fault.NotExist: fault.Damaged, fault.Unreachable: fault.Unreachable}
 	for kind, want := range wants {
-		r := newRig(3, 3)
-		s, l, _ := r.stripeOf(t, twoAndOne, 2)
-		r.at(s.Peers[0]).set(fails("get", fault.NotExist))
-		r.at(s.Peers[2]).set(fails("get", kind))
+		r := newFixture(3, 3)
+		s, l, _ := r.writeRandomStripe(t, twoPlusOneLayout, 2)
+		r.storeOf(s.Peers[0]).setHook(failOp("get", fault.NotExist))
+		r.storeOf(s.Peers[2]).setHook(failOp("get", kind))
 		sp := s.span(0)
 		if err := r.Read(t.Context(), sp, l, make([]byte, sp.Bytes())); !errors.Is(err, want) ||
 			fault.KindOf(err) != want {
@@ -99,21 +102,21 @@ func TestLostStripe(t *testing.T) {
 // A peer that hangs delays a read for a moment. One that is known to be silent does not delay it.
 func TestStripeDoesNotWaitForSilentPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(4, 3)
-		s, l, data := r.stripeOf(t, twoAndOne, 4)
+		r := newFixture(4, 3)
+		s, l, data := r.writeRandomStripe(t, twoPlusOneLayout, 4)
 		i := slices.IndexFunc(s.Peers, func(p cluster.PeerID) bool { return p != r.ids[0] })
 		if i > 1 {
 			t.Fatal("both data shards are here")
 		}
 
-		r.at(s.Peers[i]).set(hangs("get"))
+		r.storeOf(s.Peers[i]).setHook(hangOp("get"))
 		began := time.Now()
-		r.wantShards(t, s, l, data)
+		r.requireShardsReadable(t, s, l, data)
 		if took := time.Since(began); took > 900*time.Millisecond {
 			t.Errorf("two reads took %v while a peer hung", took)
 		}
 
-		asked := r.at(s.Peers[i]).count("get")
+		asked := r.storeOf(s.Peers[i]).callCount("get")
 		r.mu.Lock()
 		for k := range r.peers {
 			if r.peers[k].ID == s.Peers[i] {
@@ -121,8 +124,8 @@ func TestStripeDoesNotWaitForSilentPeer(t *testing.T) {
 			}
 		}
 		r.mu.Unlock()
-		r.wantShards(t, s, l, data)
-		if n := r.at(s.Peers[i]).count("get"); n != asked {
+		r.requireShardsReadable(t, s, l, data)
+		if n := r.storeOf(s.Peers[i]).callCount("get"); n != asked {
 			t.Errorf("a dead peer was asked %d times", n-asked)
 		}
 	})
@@ -130,32 +133,32 @@ func TestStripeDoesNotWaitForSilentPeer(t *testing.T) {
 
 // Shards that are rotten in different places still give all blocks.
 func TestRotInSeveralShards(t *testing.T) {
-	r := newRig(3, 3)
-	s, l, data := r.stripeOf(t, twoAndOne, 8)
+	r := newFixture(3, 3)
+	s, l, data := r.writeRandomStripe(t, twoPlusOneLayout, 8)
 	rot := map[cluster.PeerID]uint32{s.Peers[0]: 1, s.Peers[1]: 5, s.Peers[2]: 7}
 	for p, bad := range rot {
-		st := r.at(p)
-		r.Pool.opts.Store = wrapStore(r.Pool.opts.Store, p, &rotten{store: st, block: bad})
+		st := r.storeOf(p)
+		r.Pool.opts.Store = overrideStore(r.Pool.opts.Store, p, &rottenStore{fakeStore: st, block: bad})
 	}
-	r.wantShards(t, s, l, data)
+	r.requireShardsReadable(t, s, l, data)
 }
 
-// rotten is a store in which one block of every extent is rotten.
-type rotten struct {
-	*store
+// rottenStore is a store in which one block of every extent is rotten.
+type rottenStore struct {
+	*fakeStore
 	block uint32
 }
 
-func (s *rotten) Get(ctx context.Context, sp blockstore.Span, p []byte) error {
+func (s *rottenStore) Get(ctx context.Context, sp blockstore.Span, p []byte) error {
 	if sp.First <= s.block && s.block < sp.First+sp.Count {
 		return fault.New("get", fault.Corrupt, "block %d", s.block)
 	}
-	return s.store.Get(ctx, sp, p)
+	return s.fakeStore.Get(ctx, sp, p)
 }
 
-type stores = func(cluster.PeerID) blockstore.Store
+type storeLookup = func(cluster.PeerID) blockstore.Store
 
-func wrapStore(all stores, at cluster.PeerID, s blockstore.Store) stores {
+func overrideStore(all storeLookup, at cluster.PeerID, s blockstore.Store) storeLookup {
 	return func(id cluster.PeerID) blockstore.Store {
 		if id == at {
 			return s
@@ -167,47 +170,47 @@ func wrapStore(all stores, at cluster.PeerID, s blockstore.Store) stores {
 // A lost shard is rebuilt from the others, whether it holds data or parity.
 func TestCopyRebuildsShard(t *testing.T) {
 	for i := range 3 {
-		r := newRig(4, 3)
-		s, l, _ := r.stripeOf(t, twoAndOne, 3)
+		r := newFixture(4, 3)
+		s, l, _ := r.writeRandomStripe(t, twoPlusOneLayout, 3)
 		to := r.ids[slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(s.Peers, id) })]
-		lost := r.at(s.Peers[i])
+		lost := r.storeOf(s.Peers[i])
 		want := bytes.Clone(lost.extents[s.span(i).Extent])
-		lost.set(fails("get", fault.Unreachable))
+		lost.setHook(failOp("get", fault.Unreachable))
 		if err := r.Copy(t.Context(), s.span(i), blockstore.ExtentOwner{}, l, to); err != nil {
 			t.Fatal(err)
 		}
-		if got := r.at(to).extents[s.span(i).Extent]; !bytes.Equal(got, want) || len(got) == 0 {
+		if got := r.storeOf(to).extents[s.span(i).Extent]; !bytes.Equal(got, want) || len(got) == 0 {
 			t.Errorf("shard %d differs", i)
 		}
 	}
 }
 
 func TestStripesNeedTheirPeers(t *testing.T) {
-	r := newRig(2, 3)
-	if _, err := r.WriteStripe(t.Context(), blocks(4, 1), blockstore.ExtentOwner{}, twoAndOne); !errors.Is(err,
-		fault.NoSpace) {
+	r := newFixture(2, 3)
+	if _, err := r.WriteStripe(t.Context(), randomBlocks(4, 1), blockstore.ExtentOwner{},
+		twoPlusOneLayout); !errors.Is(err, fault.NoSpace) {
 		t.Errorf("three shards on two peers: %v", err)
 	}
 
-	r = newRig(4, 3)
-	if _, err := r.WriteStripe(t.Context(), blocks(3, 1), blockstore.ExtentOwner{}, twoAndOne); !errors.Is(err,
-		fault.Invalid) {
+	r = newFixture(4, 3)
+	if _, err := r.WriteStripe(t.Context(), randomBlocks(3, 1), blockstore.ExtentOwner{},
+		twoPlusOneLayout); !errors.Is(err, fault.Invalid) {
 		t.Errorf("shards of unequal length: %v", err)
 	}
 
 	// A peer that fails is replaced. If no other peer is left, the written shards are deleted later.
-	r.stores[1].set(fails("put", fault.NoSpace))
-	s, l, data := r.stripeOf(t, twoAndOne, 3)
+	r.stores[1].setHook(failOp("put", fault.NoSpace))
+	s, l, data := r.writeRandomStripe(t, twoPlusOneLayout, 3)
 	if slices.Contains(s.Peers, r.ids[1]) {
 		t.Error("a peer without room has a shard")
 	}
-	r.wantShards(t, s, l, data)
+	r.requireShardsReadable(t, s, l, data)
 
-	r.stores[2].set(fails("sync", fault.ReadOnly))
-	waiting := r.forgetting()
-	_, err := r.WriteStripe(t.Context(), blocks(4, 1), blockstore.ExtentOwner{}, twoAndOne)
-	if err == nil || r.forgetting() == waiting {
-		t.Errorf("a shard that is not on disk: %v, %d wait to be deleted", err, r.forgetting()-waiting)
+	r.stores[2].setHook(failOp("sync", fault.ReadOnly))
+	waiting := r.pendingDeleteCount()
+	_, err := r.WriteStripe(t.Context(), randomBlocks(4, 1), blockstore.ExtentOwner{}, twoPlusOneLayout)
+	if err == nil || r.pendingDeleteCount() == waiting {
+		t.Errorf("a shard that is not on disk: %v, %d wait to be deleted", err, r.pendingDeleteCount()-waiting)
 	}
 }
 
@@ -215,9 +218,9 @@ func TestStripesNeedTheirPeers(t *testing.T) {
 // told that the disks are full would not try again.
 func TestABusyPeerIsNotAFullOne(t *testing.T) {
 	for put, want := range map[fault.Kind]fault.Kind{fault.Timeout: fault.Unreachable, fault.NoSpace: fault.NoSpace} {
-		r := newRig(3, 3)
-		r.stores[1].set(fails("put", put))
-		_, err := r.WriteStripe(t.Context(), blocks(4, 7), blockstore.ExtentOwner{Ino: 9}, twoAndOne)
+		r := newFixture(3, 3)
+		r.stores[1].setHook(failOp("put", put))
+		_, err := r.WriteStripe(t.Context(), randomBlocks(4, 7), blockstore.ExtentOwner{Ino: 9}, twoPlusOneLayout)
 		if !errors.Is(err, want) || (want != fault.NoSpace && errors.Is(err, fault.NoSpace)) {
 			t.Errorf("a put fails with %v, the stripe with %v", put, err)
 		}

@@ -22,27 +22,27 @@ func TestWriteCutsExtentsAtUnit(t *testing.T) {
 	for _, c := range []struct{ blocks, unit, pieces int }{
 		{1, 0, 1}, {8192, 0, 1}, {8193, 0, 2}, {7, 1, 7}, {8, 3, 3}, {9, 3, 3}, {1000, 1, 1000},
 	} {
-		r := newRig(3, 1)
-		data := blocks(c.blocks, 5)
+		r := newFixture(3, 1)
+		data := randomBlocks(c.blocks, 5)
 		note := blockstore.ExtentOwner{Ino: 7, Off: 4096, Session: 9}
 		pieces, err := r.Write(t.Context(), data, note, placement.Layout{UnitBlocks: uint32(c.unit)})
 		if err != nil || len(pieces) != c.pieces {
 			t.Fatalf("%+v: %d pieces, %v", c, len(pieces), err)
 		}
-		if !bytes.Equal(r.whole(t, pieces), data) {
+		if !bytes.Equal(r.readAll(t, pieces), data) {
 			t.Fatalf("%+v: other bytes", c)
 		}
 		for _, x := range pieces {
 			if x.Degraded || len(x.Location.Peers) != 2 || x.Location.Data != 1 {
 				t.Fatalf("%+v: %+v", c, x)
 			}
-			if n := r.at(x.Location.Peers[1]).notes[x.Span.Extent]; n.Off != 4096+x.Off || n.Ino != 7 ||
+			if n := r.storeOf(x.Location.Peers[1]).notes[x.Span.Extent]; n.Off != 4096+x.Off || n.Ino != 7 ||
 				n.Session != 9 {
 				t.Fatalf("note %+v of the piece at %d", n, x.Off)
 			}
 		}
 		for i, s := range r.stores {
-			if n := s.count("put"); n > 1 {
+			if n := s.callCount("put"); n > 1 {
 				t.Errorf("%+v: %d requests to peer %d, want one at most", c, n, i)
 			}
 		}
@@ -51,11 +51,11 @@ func TestWriteCutsExtentsAtUnit(t *testing.T) {
 
 // Several data go to each peer in one request, each as extents of its own.
 func TestWriteAll(t *testing.T) {
-	r := newRig(3, 1)
+	r := newFixture(3, 1)
 	var data [][]byte
 	var notes []blockstore.ExtentOwner
 	for i := range 50 {
-		data = append(data, blocks(i%7+1, uint64(i)))
+		data = append(data, randomBlocks(i%7+1, uint64(i)))
 		notes = append(notes, blockstore.ExtentOwner{Ino: uint64(i), Off: 512})
 	}
 
@@ -64,17 +64,17 @@ func TestWriteAll(t *testing.T) {
 		t.Fatal(len(all), err)
 	}
 	for i, pieces := range all {
-		if !bytes.Equal(r.whole(t, pieces), data[i]) {
+		if !bytes.Equal(r.readAll(t, pieces), data[i]) {
 			t.Fatalf("data %d: other bytes", i)
 		}
 		for _, x := range pieces {
-			if n := r.at(x.Location.Peers[0]).notes[x.Span.Extent]; n.Ino != uint64(i) || n.Off != 512+x.Off {
+			if n := r.storeOf(x.Location.Peers[0]).notes[x.Span.Extent]; n.Ino != uint64(i) || n.Off != 512+x.Off {
 				t.Fatalf("note %+v of data %d at %d", n, i, x.Off)
 			}
 		}
 	}
 	for i, s := range r.stores {
-		if n := s.count("put"); n != 1 {
+		if n := s.callCount("put"); n != 1 {
 			t.Errorf("%d requests to peer %d", n, i)
 		}
 	}
@@ -87,7 +87,7 @@ func TestWriteAll(t *testing.T) {
 }
 
 func TestWriteRefuses(t *testing.T) {
-	r := newRig(1, 1)
+	r := newFixture(1, 1)
 	for n, kind := range map[int]fault.Kind{0: fault.Invalid, 511: fault.Invalid, 513: fault.Invalid} {
 		_, err := r.Write(t.Context(), make([]byte, n), blockstore.ExtentOwner{}, placement.Layout{})
 		if !errors.Is(err, kind) {
@@ -98,30 +98,30 @@ func TestWriteRefuses(t *testing.T) {
 
 // Until data becomes a stripe, it survives as many failures as the stripe will.
 func TestDataForStripeIsReplicatedFirst(t *testing.T) {
-	r := newRig(5, 1)
-	x, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{Data: 4, Parity: 2})
+	r := newFixture(5, 1)
+	x, err := r.Write(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{Data: 4, Parity: 2})
 	if err != nil || x[0].Degraded || x[0].Location.IsStriped() || len(x[0].Location.Peers) != 3 {
 		t.Fatalf("%+v %v", x, err)
 	}
 }
 
 func TestOnePeerIsEnough(t *testing.T) {
-	r := newRig(1, 1)
-	x, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
+	r := newFixture(1, 1)
+	x, err := r.Write(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 	if err != nil || x[0].Degraded {
 		t.Error("one copy is all that auto means in a cluster of one:", x, err)
 	}
-	x, err = r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
+	x, err = r.Write(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
 	if err != nil || !x[0].Degraded || len(x[0].Location.Peers) != 1 {
 		t.Error("want a degraded piece:", x, err)
 	}
 }
 
 func TestFailedPeerIsReplaced(t *testing.T) {
-	r := newRig(3, 1)
-	r.stores[1].set(fails("put", fault.Unreachable))
+	r := newFixture(3, 1)
+	r.stores[1].setHook(failOp("put", fault.Unreachable))
 	for range 10 {
-		pieces, err := r.Write(t.Context(), blocks(4, 1), blockstore.ExtentOwner{},
+		pieces, err := r.Write(t.Context(), randomBlocks(4, 1), blockstore.ExtentOwner{},
 			placement.Layout{Copies: 2, UnitBlocks: 1})
 		if err != nil {
 			t.Fatal(err)
@@ -140,10 +140,10 @@ func TestFailedPeerIsReplaced(t *testing.T) {
 // The replica that a far writer keeps does not stand in for a near one that has failed.
 func TestFarWriterReplacesAFailedPeer(t *testing.T) {
 	for failing := 1; failing < 4; failing++ {
-		r := newRig(4, 1)
+		r := newFixture(4, 1)
 		r.peers[0].CopyLater = 1 << 20
-		r.stores[failing].set(fails("put", fault.Unreachable))
-		x, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
+		r.stores[failing].setHook(failOp("put", fault.Unreachable))
+		x, err := r.Write(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 		if err != nil || len(x[0].Location.Peers) != 3 {
 			t.Error(x, err)
 		}
@@ -151,9 +151,9 @@ func TestFarWriterReplacesAFailedPeer(t *testing.T) {
 }
 
 func TestDegradedWithoutOtherPeers(t *testing.T) {
-	r := newRig(2, 1)
-	r.stores[1].set(fails("put", fault.NoSpace))
-	x, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
+	r := newFixture(2, 1)
+	r.stores[1].setHook(failOp("put", fault.NoSpace))
+	x, err := r.Write(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 	if err != nil || !x[0].Degraded || !slices.Equal(x[0].Location.Peers, r.ids[:1]) {
 		t.Error(x, err)
 	}
@@ -164,40 +164,40 @@ func TestWriteFailsByKind(t *testing.T) {
 		{fault.NoSpace, fault.NoSpace}, {fault.Unreachable, fault.Unreachable}, {fault.ReadOnly, fault.Unreachable},
 		{fault.Exist, fault.Exist},
 	} {
-		r := newRig(3, 1)
+		r := newFixture(3, 1)
 		for _, s := range r.stores {
-			s.set(fails("put", c.each))
+			s.setHook(failOp("put", c.each))
 		}
-		x, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
+		x, err := r.Write(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 		if x != nil || fault.KindOf(err) != c.want {
 			t.Errorf("%v: %v, %v", c.each, x, err)
 		}
 	}
 
-	r := newRig(2, 1)
+	r := newFixture(2, 1)
 	r.peers[0].Capacity = 100
 	r.peers[1].State = cluster.Draining
-	if _, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{}); !errors.Is(err,
+	if _, err := r.Write(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{}); !errors.Is(err,
 		fault.NoSpace) {
 		t.Error(err)
 	}
 }
 
 func TestWriteRetriesFailedPeer(t *testing.T) {
-	r := newRig(1, 1)
+	r := newFixture(1, 1)
 	failed := false
-	r.stores[0].set(func(context.Context, string) error {
+	r.stores[0].setHook(func(context.Context, string) error {
 		if failed {
 			return nil
 		}
 		failed = true
 		return fault.New("put", fault.Unreachable, "once")
 	})
-	if x, err := r.Write(t.Context(), blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil ||
+	if x, err := r.Write(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil ||
 		len(x[0].Location.Peers) != 1 {
 		t.Error(x, err)
 	}
-	if r.forgetting() != 0 {
+	if r.pendingDeleteCount() != 0 {
 		t.Error("a listed replica is queued for deletion")
 	}
 }
@@ -206,9 +206,9 @@ func TestWriteRetriesFailedPeer(t *testing.T) {
 // all, the pool deletes it there.
 func TestStraggler(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(3, 1)
+		r := newFixture(3, 1)
 		var late sync.WaitGroup
-		r.stores[1].set(func(ctx context.Context, op string) error {
+		r.stores[1].setHook(func(ctx context.Context, op string) error {
 			if op == "put" {
 				<-ctx.Done()
 				late.Go(func() { // the request arrives after its sender gave up
@@ -231,7 +231,7 @@ func TestStraggler(t *testing.T) {
 		run.Go(func() { r.Run(ctx) })
 
 		start := time.Now()
-		x, err := r.Write(ctx, blocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
+		x, err := r.Write(ctx, randomBlocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
 		if err != nil || !x[0].Degraded || len(x[0].Location.Peers) != 2 ||
 			slices.Contains(x[0].Location.Peers, r.ids[1]) {
 			t.Error(x, err)
@@ -239,17 +239,17 @@ func TestStraggler(t *testing.T) {
 		if d := time.Since(start); d != copyIdleTimeout {
 			t.Errorf("gave up after %v", d)
 		}
-		if r.forgetting() != 1 {
-			t.Errorf("%d spans to forget", r.forgetting())
+		if r.pendingDeleteCount() != 1 {
+			t.Errorf("%d spans to forget", r.pendingDeleteCount())
 		}
 
 		late.Wait()
-		if r.stores[1].len() != 1 {
+		if r.stores[1].extentCount() != 1 {
 			t.Error("the late put did not arrive")
 		}
 
 		time.Sleep(10 * time.Second)
-		if r.stores[1].len() != 0 || r.forgetting() != 0 {
+		if r.stores[1].extentCount() != 0 || r.pendingDeleteCount() != 0 {
 			t.Error("the stray replica was not deleted")
 		}
 
@@ -260,10 +260,10 @@ func TestStraggler(t *testing.T) {
 
 func TestForgottenExtentsAreDeleted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(2, 1, func(opts *Options) { opts.Tries = 1 })
+		r := newFixture(2, 1, func(opts *Options) { opts.Tries = 1 })
 		r.peers[1].State = cluster.Draining
 		n := 0
-		r.stores[0].set(func(_ context.Context, op string) error {
+		r.stores[0].setHook(func(_ context.Context, op string) error {
 			n++
 			if op == "delete" && n < 4 {
 				return fault.New("delete", fault.Unreachable, "at first")
@@ -274,14 +274,14 @@ func TestForgottenExtentsAreDeleted(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var run sync.WaitGroup
 		run.Go(func() { r.Run(ctx) })
-		x, err := r.Write(ctx, blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
+		x, err := r.Write(ctx, randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		r.DeleteLater(x[0].Span, x[0].Location.Peers...)
 		time.Sleep(2 * time.Minute)
-		if r.stores[0].len() != 0 || r.forgetting() != 0 {
+		if r.stores[0].extentCount() != 0 || r.pendingDeleteCount() != 0 {
 			t.Error("still there after retries")
 		}
 		cancel()
@@ -291,12 +291,12 @@ func TestForgottenExtentsAreDeleted(t *testing.T) {
 
 func TestCanceledWrite(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(2, 1)
-		r.stores[0].set(hangs("put"))
-		r.stores[1].set(hangs("put"))
+		r := newFixture(2, 1)
+		r.stores[0].setHook(hangOp("put"))
+		r.stores[1].setHook(hangOp("put"))
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		_, err := r.Write(ctx, blocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
+		_, err := r.Write(ctx, randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 		if !errors.Is(err, fault.Timeout) {
 			t.Error(err)
 		}
@@ -309,14 +309,14 @@ func TestCanceledWrite(t *testing.T) {
 // TestBytesAreBounded: writes beyond the limit wait for earlier ones.
 func TestBytesAreBounded(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(1, 1, func(opts *Options) { opts.Bytes = 10 * blockstore.Size })
-		r.stores[0].set(takes("put", 100*time.Millisecond))
+		r := newFixture(1, 1, func(opts *Options) { opts.Bytes = 10 * blockstore.Size })
+		r.stores[0].setHook(delayOp("put", 100*time.Millisecond))
 
 		start := time.Now()
 		var wg sync.WaitGroup
 		for range 4 {
 			wg.Go(func() {
-				if _, err := r.Write(t.Context(), blocks(5, 1), blockstore.ExtentOwner{},
+				if _, err := r.Write(t.Context(), randomBlocks(5, 1), blockstore.ExtentOwner{},
 					placement.Layout{}); err != nil {
 					t.Error(err)
 				}
@@ -327,7 +327,8 @@ func TestBytesAreBounded(t *testing.T) {
 			t.Errorf("4 writes, two at a time: %v", d)
 		}
 
-		if _, err := r.Write(t.Context(), blocks(50, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
+		if _, err := r.Write(t.Context(), randomBlocks(50, 1), blockstore.ExtentOwner{},
+			placement.Layout{}); err != nil {
 			t.Error("a write larger than the bound goes alone:", err)
 		}
 	})
@@ -336,16 +337,16 @@ func TestBytesAreBounded(t *testing.T) {
 // TestWritersAtOnceUseAllPeers: 40 writers use all peers evenly, though no report arrives meanwhile.
 func TestWritersAtOnceUseAllPeers(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(4, 1)
+		r := newFixture(4, 1)
 		for _, s := range r.stores {
-			s.set(takes("put", 10*time.Millisecond))
+			s.setHook(delayOp("put", 10*time.Millisecond))
 		}
 
 		var wg sync.WaitGroup
 		for i := range 40 {
 			time.Sleep(time.Millisecond)
 			wg.Go(func() {
-				if _, err := r.Write(t.Context(), blocks(8, uint64(i)), blockstore.ExtentOwner{},
+				if _, err := r.Write(t.Context(), randomBlocks(8, uint64(i)), blockstore.ExtentOwner{},
 					placement.Layout{Copies: 1, Policy: placement.LeastStored}); err != nil {
 					t.Error(err)
 				}
@@ -354,7 +355,7 @@ func TestWritersAtOnceUseAllPeers(t *testing.T) {
 		wg.Wait()
 
 		for i, s := range r.stores {
-			if n := s.len(); n < 6 || n > 14 {
+			if n := s.extentCount(); n < 6 || n > 14 {
 				t.Errorf("%d of 40 extents on peer %d of 4", n, i)
 			}
 		}
@@ -363,10 +364,11 @@ func TestWritersAtOnceUseAllPeers(t *testing.T) {
 
 func TestInFlightUntilReported(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(1, 1)
+		r := newFixture(1, 1)
 		inFlight := func() int64 { return r.Stats(r.ids[0]).InFlight }
 		r.RecordReport(r.ids[0], 1000)
-		if _, err := r.Write(t.Context(), blocks(2, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
+		if _, err := r.Write(t.Context(), randomBlocks(2, 1), blockstore.ExtentOwner{},
+			placement.Layout{}); err != nil {
 			t.Fatal(err)
 		}
 		for _, c := range []struct{ report, want int64 }{{1000, 1024}, {1500, 1024}, {1500, 1024}, {2024, 0}} {
@@ -376,7 +378,8 @@ func TestInFlightUntilReported(t *testing.T) {
 			}
 		}
 
-		if _, err := r.Write(t.Context(), blocks(2, 2), blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
+		if _, err := r.Write(t.Context(), randomBlocks(2, 2), blockstore.ExtentOwner{},
+			placement.Layout{}); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {
@@ -393,7 +396,7 @@ func TestInFlightUntilReported(t *testing.T) {
 // as many distinct peers as requested unless degraded. Every extent that a failed write left is queued for deletion.
 func TestWriteProperties(t *testing.T) {
 	for seed := range testenv.Seeds(t, 200) {
-		r := newRig(1+int(seed%5), seed)
+		r := newFixture(1+int(seed%5), seed)
 		rng := rand.New(rand.NewPCG(seed, 9))
 		var mu sync.Mutex
 		for _, s := range r.stores {
@@ -410,11 +413,11 @@ func TestWriteProperties(t *testing.T) {
 		}
 
 		w := placement.Layout{Copies: uint8(1 + seed%3), UnitBlocks: uint32(1 + seed%4)}
-		data := blocks(1+int(seed%7), seed)
+		data := randomBlocks(1+int(seed%7), seed)
 		pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, w)
-		forgetting := map[cluster.PeerID][]blockstore.ID{}
+		pendingDeletes := map[cluster.PeerID][]blockstore.ID{}
 		for _, f := range r.pendingDeletes {
-			forgetting[f.peer] = append(forgetting[f.peer], f.Span.Extent)
+			pendingDeletes[f.peer] = append(pendingDeletes[f.peer], f.Span.Extent)
 		}
 
 		listed := map[cluster.PeerID][]blockstore.ID{}
@@ -429,7 +432,7 @@ func TestWriteProperties(t *testing.T) {
 					t.Fatalf("seed %d: one peer twice", seed)
 				}
 				listed[peer] = append(listed[peer], x.Span.Extent)
-				if !bytes.Equal(r.at(peer).extents[x.Span.Extent], data[off:off+x.Span.Bytes()]) {
+				if !bytes.Equal(r.storeOf(peer).extents[x.Span.Extent], data[off:off+x.Span.Bytes()]) {
 					t.Fatalf("seed %d: other bytes on %s", seed, peer.Short())
 				}
 			}
@@ -441,7 +444,7 @@ func TestWriteProperties(t *testing.T) {
 
 		for i, s := range r.stores {
 			for id := range s.extents {
-				if slices.Contains(listed[r.ids[i]], id) == slices.Contains(forgetting[r.ids[i]], id) {
+				if slices.Contains(listed[r.ids[i]], id) == slices.Contains(pendingDeletes[r.ids[i]], id) {
 					t.Fatalf("seed %d: extent must be either listed or forgotten", seed)
 				}
 			}
@@ -454,7 +457,7 @@ func TestWriteProperties(t *testing.T) {
 
 func TestIDsSortByTimeAndDiffer(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
-	r := newRig(1, 1, func(opts *Options) { opts.Now = func() time.Time { return now } })
+	r := newFixture(1, 1, func(opts *Options) { opts.Now = func() time.Time { return now } })
 	var last blockstore.ID
 	for range 100 {
 		id, err := r.newID()

@@ -26,8 +26,8 @@ func TestBatchIsOneRequestAndTellsRotFromLoss(t *testing.T) {
 	store.Rot(spans[7].Extent, 0)
 	store.Lose(spans[8].Extent)
 
-	for _, served := range []blockstore.Store{store, plain{store}} {
-		link := &loop{handler: Handler(served)}
+	for _, served := range []blockstore.Store{store, plainStore{store}} {
+		link := &loopbackCaller{handler: Handler(served)}
 		storetest.WantBatchLikeGet(t, New(link, cluster.PeerID{2}, Options{}), spans)
 
 		if batches := link.calls - len(spans); batches != 1 {
@@ -62,13 +62,13 @@ func FuzzBatch(f *testing.F) {
 			if err := again.Decode(req.Append(nil)); err != nil || !slices.Equal(req.spans, again.spans) {
 				t.Fatalf("%v decodes as %v, %v", req.spans, again.spans, err)
 			}
-			link := &loop{handler: Handler(store)}
+			link := &loopbackCaller{handler: Handler(store)}
 			if err := link.Call(t.Context(), cluster.PeerID{}, &req, &batchReply{request: &req}); err != nil {
 				t.Fatalf("a valid request has no valid answer: %v", err)
 			}
 		}
 
-		liar := caller(func(_ context.Context, _, reply wire.Message) error { return body.DecodeInto(reply) })
+		liar := callerFunc(func(_ context.Context, _, reply wire.Message) error { return body.DecodeInto(reply) })
 		check := func(i int, data []byte, sums []blockstore.Sum, _ error) {
 			if span := fixed.spans[i]; len(data) != span.StoredBytes() || len(sums) != int(span.Count) {
 				t.Fatalf("%d bytes and %d sums for %v", len(data), len(sums), span)

@@ -15,9 +15,9 @@ import (
 	"dfs/net/peer"
 )
 
-// chainTo returns a chain with one holder. To that holder, all requests come from peer 1.
-func chainTo(h peer.Handler, writer byte) *ReplicationChain {
-	stores := []*Store{New(safe{h}, cluster.PeerID{2}, Options{})}
+// newSingleHolderChain returns a chain with one holder. To that holder, all requests come from peer 1.
+func newSingleHolderChain(h peer.Handler, writer byte) *ReplicationChain {
+	stores := []*Store{New(concurrentCaller{h}, cluster.PeerID{2}, Options{})}
 	extents := []blockstore.Extent{storetest.Extent(1, 3), storetest.Sealed(2, 200)}
 	return NewReplicationChain(cluster.PeerID{writer}, stores, extents)
 }
@@ -26,14 +26,15 @@ func TestMemoryOfTransfersIsBoundedAndFreed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		h := WithChains(Handler(mem.New()), nil, nil)
 		for i := range transfersMax + 1 {
-			if err := chainTo(h, 1).Feed(t.Context(), 0); errors.Is(err, fault.Busy) != (i == transfersMax) {
+			if err := newSingleHolderChain(h, 1).Feed(t.Context(), 0); errors.Is(err, fault.Busy) !=
+				(i == transfersMax) {
 				t.Fatalf("abandoned transfer %d: %v", i, err)
 			}
 		}
 
 		time.Sleep(2 * transferIdleTimeout)
 		for i := range transfersMax + 1 {
-			c := chainTo(h, 1)
+			c := newSingleHolderChain(h, 1)
 			if err := errors.Join(c.Feed(t.Context(), 0), c.Put(t.Context(), 0, false)); err != nil {
 				t.Fatalf("finished transfer %d: %v", i, err)
 			}
@@ -43,7 +44,7 @@ func TestMemoryOfTransfersIsBoundedAndFreed(t *testing.T) {
 
 func TestPartsOfAnotherPeerDoNotCount(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		c := chainTo(WithChains(Handler(mem.New()), nil, nil), 3)
+		c := newSingleHolderChain(WithChains(Handler(mem.New()), nil, nil), 3)
 		if err := errors.Join(c.Feed(t.Context(), 0), c.Put(t.Context(), 0, false)); !errors.Is(err, fault.Timeout) {
 			t.Error(err)
 		}
@@ -53,7 +54,7 @@ func TestPartsOfAnotherPeerDoNotCount(t *testing.T) {
 func TestBadRequestsOfChains(t *testing.T) {
 	h := WithChains(Handler(mem.New()), nil, nil)
 	call := func(m wireMessage) error {
-		return safe{h}.Call(context.Background(), cluster.PeerID{2}, m, &emptyReply{})
+		return concurrentCaller{h}.Call(context.Background(), cluster.PeerID{2}, m, &emptyReply{})
 	}
 	small := chainedPutHeader{payloadBytes: 1}
 	one := [][]byte{{0}}

@@ -17,17 +17,17 @@ import (
 	"dfs/net/wire"
 )
 
-// loop is a Caller that calls a handler in the same process. It encodes and decodes every message and enforces the
-// limits of the wire.
-type loop struct {
-	handler peer.Handler
-	calls   int
-	spoil   func(payload []byte) // changes the payload of an answer in transit
+// loopbackCaller is a Caller that calls a handler in the same process. It encodes and decodes every message and
+// enforces the limits of the wire.
+type loopbackCaller struct {
+	handler      peer.Handler
+	calls        int
+	corruptReply func(payload []byte) // changes the payload of an answer in transit
 }
 
-func (l *loop) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
+func (l *loopbackCaller) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
 	l.calls++
-	body, err := travel(req)
+	body, err := encodeForWire(req)
 	if err != nil {
 		return err
 	}
@@ -35,11 +35,11 @@ func (l *loop) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Mess
 	if err != nil {
 		return fault.New("remote", fault.KindOf(err), "%v", err)
 	}
-	if body, err = travel(m); err != nil {
+	if body, err = encodeForWire(m); err != nil {
 		return err
 	}
-	if l.spoil != nil {
-		l.spoil(body.Payload)
+	if l.corruptReply != nil {
+		l.corruptReply(body.Payload)
 	}
 	if m.Kind() != reply.Kind() {
 		return fault.New("call", fault.Invalid, "kind %v", m.Kind())
@@ -47,7 +47,7 @@ func (l *loop) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Mess
 	return body.DecodeInto(reply)
 }
 
-func travel(m wire.Message) (wire.UndecodedMessage, error) {
+func encodeForWire(m wire.Message) (wire.UndecodedMessage, error) {
 	body := wire.UndecodedMessage{Fields: m.Append(nil)}
 	if b, ok := m.(wire.BulkMessage); ok {
 		body.Payload = bytes.Join(b.Payload(), nil)
@@ -59,38 +59,38 @@ func travel(m wire.Message) (wire.UndecodedMessage, error) {
 	return body, nil
 }
 
-// plain hides every optional interface of a store.
-type plain struct{ blockstore.Store }
+// plainStore hides every optional interface of a store.
+type plainStore struct{ blockstore.Store }
 
-// safe is a loop for concurrent calls: it does not count them.
-type safe struct{ handler peer.Handler }
+// concurrentCaller is a loop for concurrent calls: it does not count them.
+type concurrentCaller struct{ handler peer.Handler }
 
-func (s safe) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
-	return (&loop{handler: s.handler}).Call(ctx, to, req, reply)
+func (s concurrentCaller) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
+	return (&loopbackCaller{handler: s.handler}).Call(ctx, to, req, reply)
 }
 
-// caller makes a function a Caller.
-type caller func(ctx context.Context, req, reply wire.Message) error
+// callerFunc makes a function a Caller.
+type callerFunc func(ctx context.Context, req, reply wire.Message) error
 
-func (c caller) Call(ctx context.Context, _ cluster.PeerID, req, reply wire.Message) error {
+func (c callerFunc) Call(ctx context.Context, _ cluster.PeerID, req, reply wire.Message) error {
 	return c(ctx, req, reply)
 }
 
 func TestContract(t *testing.T) {
 	storetest.Run(t, func(*testing.T) blockstore.Store {
-		return New(safe{Handler(mem.New())}, cluster.PeerID{2}, Options{})
+		return New(concurrentCaller{Handler(mem.New())}, cluster.PeerID{2}, Options{})
 	})
 }
 
 func TestContractOverAPlainStore(t *testing.T) {
 	storetest.Run(t, func(*testing.T) blockstore.Store {
-		return plain{New(safe{Handler(plain{mem.New()})}, cluster.PeerID{2}, Options{})}
+		return plainStore{New(concurrentCaller{Handler(plainStore{mem.New()})}, cluster.PeerID{2}, Options{})}
 	})
 }
 
 // Small extents share requests: one request holds 8,192 extents of one block.
 func TestRequests(t *testing.T) {
-	l := &loop{handler: Handler(mem.New())}
+	l := &loopbackCaller{handler: Handler(mem.New())}
 	s := New(l, cluster.PeerID{2}, Options{})
 	data := make([]byte, blockstore.Size)
 	sums := blockstore.Sums(data)
@@ -127,11 +127,11 @@ func TestCallerSetsDeadline(t *testing.T) {
 	defer cancel()
 	want, _ := ctx.Deadline()
 	handle := Handler(mem.New())
-	s := New(caller(func(ctx context.Context, req, reply wire.Message) error {
+	s := New(callerFunc(func(ctx context.Context, req, reply wire.Message) error {
 		if got, ok := ctx.Deadline(); !ok || !got.Equal(want) {
 			t.Errorf("%T has until %v, not %v", req, got, want)
 		}
-		return safe{handle}.Call(ctx, cluster.PeerID{2}, req, reply)
+		return concurrentCaller{handle}.Call(ctx, cluster.PeerID{2}, req, reply)
 	}), cluster.PeerID{2}, Options{})
 
 	b := storetest.Extent(1, 1)
@@ -147,7 +147,7 @@ func TestCallerSetsDeadline(t *testing.T) {
 func TestReaderVerifies(t *testing.T) {
 	ctx := context.Background()
 	store := mem.New()
-	l := &loop{handler: Handler(store)}
+	l := &loopbackCaller{handler: Handler(store)}
 	s := New(l, cluster.PeerID{2}, Options{})
 	b := storetest.Extent(1, 8)
 	if err := s.Put(ctx, b); err != nil {
@@ -156,12 +156,12 @@ func TestReaderVerifies(t *testing.T) {
 
 	p := make([]byte, 4*blockstore.Size)
 	span := blockstore.Span{Extent: b.ID, First: 2, Count: 4}
-	l.spoil = func(payload []byte) { payload[700] ^= 1 }
+	l.corruptReply = func(payload []byte) { payload[700] ^= 1 }
 	if err := s.Get(ctx, span, p); fault.KindOf(err) != fault.Corrupt {
 		t.Errorf("spoilt by the network: %v", err)
 	}
 
-	l.spoil = nil
+	l.corruptReply = nil
 	store.Rot(b.ID, 3)
 	if err := s.Get(ctx, span, p); fault.KindOf(err) != fault.Corrupt {
 		t.Errorf("rotten on the remote disk: %v", err)
@@ -173,7 +173,7 @@ func TestErrorKindsTravel(t *testing.T) {
 	b := storetest.Extent(1, 1)
 	for _, k := range []fault.Kind{fault.NoSpace, fault.ReadOnly, fault.Exist} {
 		store := faulty.New(mem.New(), faulty.Rule{Method: faulty.Put, Err: k})
-		s := New(safe{Handler(store)}, cluster.PeerID{2}, Options{})
+		s := New(concurrentCaller{Handler(store)}, cluster.PeerID{2}, Options{})
 		if err := s.Put(ctx, b); fault.KindOf(err) != k {
 			t.Errorf("%v arrives as %v", k, err)
 		}
@@ -189,7 +189,7 @@ func TestSyncsReachTheStore(t *testing.T) {
 		"PutSynced": func(s blockstore.Store) error { return blockstore.PutSynced(ctx, s, b) },
 	} {
 		store := faulty.New(mem.New(), faulty.Rule{Method: faulty.Sync, From: 2, Err: fault.NoSpace})
-		s := New(safe{Handler(store)}, cluster.PeerID{2}, Options{})
+		s := New(concurrentCaller{Handler(store)}, cluster.PeerID{2}, Options{})
 		if err := sync(s); err != nil || store.Calls(faulty.Sync) != 1 {
 			t.Errorf("%s: the store has synced %d times: %v", name, store.Calls(faulty.Sync), err)
 		}
@@ -209,7 +209,9 @@ func TestLyingPeer(t *testing.T) {
 		"none":            {},
 		"bytes missing":   {data: data[:512], sums: blockstore.Sums(data[:1024])},
 	} {
-		s := New(safe{func(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
+		s := New(concurrentCaller{func(
+			context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage,
+		) (wire.Message, error) {
 			return m, nil
 		}}, cluster.PeerID{2}, Options{})
 		if err := s.Get(ctx, blockstore.Span{Count: 2}, make([]byte, 1024)); err == nil {
@@ -230,7 +232,7 @@ func FuzzHandler(f *testing.F) {
 		&deleteRequest{[]blockstore.Span{{Extent: b.ID, Count: 9}}}, &syncRequest{}, &listRequest{limit: 5},
 		&listReply{[]listedExtent{{b.ID, 3}}}, &blocksReply{sums: b.Sums, data: b.Data},
 	} {
-		body, err := travel(m)
+		body, err := encodeForWire(m)
 		if err != nil {
 			f.Fatal(err)
 		}
@@ -258,7 +260,7 @@ func FuzzHandler(f *testing.F) {
 			if m.Kind() != k || body.DecodeInto(m) != nil {
 				continue
 			}
-			again, err := travel(m)
+			again, err := encodeForWire(m)
 			if err != nil {
 				continue
 			}

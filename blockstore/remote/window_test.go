@@ -23,7 +23,7 @@ func TestPartsFillLinkButNotItsQueue(t *testing.T) {
 			var free time.Time // the link is busy until then
 			var gaps int
 			each := partBytes * 8 * time.Microsecond / c.mbit
-			s := New(caller(func(context.Context, wire.Message, wire.Message) error {
+			s := New(callerFunc(func(context.Context, wire.Message, wire.Message) error {
 				mu.Lock()
 				wait := time.Until(free)
 				if wait < 0 {

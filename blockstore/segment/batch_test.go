@@ -31,19 +31,19 @@ func TestBatchAgreesWithGetsAfterRotAndDeletes(t *testing.T) {
 		dir := t.TempDir()
 		opts := Options{Disk: d, SegmentBytes: 1 << 18}
 		extents := smallExtents(rng, 1500)
-		s := open(t, dir, opts)
-		ok(t, s.Put(ctx, extents[:1400]...))
-		ok(t, s.Close()) // moves the entries into the index
+		s := openStore(t, dir, opts)
+		must(t, s.Put(ctx, extents[:1400]...))
+		must(t, s.Close()) // moves the entries into the index
 
-		s = open(t, dir, opts)
-		ok(t, s.Put(ctx, extents[1400:1450]...))
+		s = openStore(t, dir, opts)
+		must(t, s.Put(ctx, extents[1400:1450]...))
 		for _, i := range rng.Perm(1450)[:40] {
 			e, err := s.lookup(extents[i].ID)
-			ok(t, err)
+			must(t, err)
 			if i%2 == 0 {
-				flip(t, rng, d, e)
+				flipRandomBit(t, rng, d, e)
 			} else {
-				ok(t, s.Delete(ctx, all(extents[i])))
+				must(t, s.Delete(ctx, wholeSpan(extents[i])))
 			}
 		}
 
@@ -60,16 +60,16 @@ func TestBatchAgreesWithGetsAfterRotAndDeletes(t *testing.T) {
 
 func TestBatchReadsNeighboursAtOnce(t *testing.T) {
 	reads := 0
-	s := open(t, "", Options{Disk: onRead(disktest.NewMemory(), func(string) { reads++ }), KV: mem.New()})
+	s := openStore(t, "", Options{Disk: withReadHook(disktest.NewMemory(), func(string) { reads++ }), KV: mem.New()})
 	extents := smallExtents(rand.New(rand.NewPCG(1, 1)), 100)
-	ok(t, s.Put(ctx, extents...))
+	must(t, s.Put(ctx, extents...))
 	var spans []blockstore.StoredSpan
 	for _, extent := range extents {
 		spans = append(spans, storetest.WholeSpan(extent))
 	}
 
 	reads = 0
-	ok(t, s.LendBatch(ctx, spans, func(_ int, _ []byte, _ []blockstore.Sum, err error) { ok(t, err) }))
+	must(t, s.LendBatch(ctx, spans, func(_ int, _ []byte, _ []blockstore.Sum, err error) { must(t, err) }))
 
 	if reads != 1 {
 		t.Errorf("%d reads for neighbouring records, want 1", reads)
@@ -79,10 +79,10 @@ func TestBatchReadsNeighboursAtOnce(t *testing.T) {
 func TestPutOfManyFindsATakenIDInTheIndex(t *testing.T) {
 	dir := t.TempDir()
 	extents := smallExtents(rand.New(rand.NewPCG(1, 1)), 90)
-	s := open(t, dir, Options{})
-	ok(t, s.Put(ctx, extents[40]))
-	ok(t, s.Close())
-	s = open(t, dir, Options{})
+	s := openStore(t, dir, Options{})
+	must(t, s.Put(ctx, extents[40]))
+	must(t, s.Close())
+	s = openStore(t, dir, Options{})
 
 	other := storetest.Extent(1000, 1)
 	other.ID = extents[40].ID
@@ -120,26 +120,26 @@ func (r watchedReader) Scan(prefix, from []byte, fn func(key, value []byte) bool
 func TestWalkOverNeighboursScansTheIndexAndSeesDeletes(t *testing.T) {
 	for _, flushDuringScan := range []bool{false, true} {
 		index := &watchedIndex{Store: mem.New(), afterScan: func() {}}
-		s := open(t, "", Options{Disk: disktest.NewMemory(), KV: index})
+		s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: index})
 		extents := smallExtents(rand.New(rand.NewPCG(1, 1)), 300)[:100]
-		ok(t, s.Put(ctx, extents...))
-		ok(t, s.checkpoint(ctx))
+		must(t, s.Put(ctx, extents...))
+		must(t, s.checkpoint(ctx))
 		deleted := extents[99]
-		ok(t, s.Delete(ctx, all(deleted)))
+		must(t, s.Delete(ctx, wholeSpan(deleted)))
 		if flushDuringScan {
-			index.afterScan = func() { ok(t, s.checkpoint(ctx)) }
+			index.afterScan = func() { must(t, s.checkpoint(ctx)) }
 		}
 
 		index.gets = 0
 		for _, extent := range extents[:99] {
-			ok(t, get(s, extent))
+			must(t, getExtent(s, extent))
 		}
-		ok(t, s.checkpoint(ctx))
+		must(t, s.checkpoint(ctx))
 
 		if !flushDuringScan && index.gets > scanIDsMin {
 			t.Errorf("%d single lookups", index.gets)
 		}
-		if err := get(s, deleted); fault.KindOf(err) != fault.NotExist {
+		if err := getExtent(s, deleted); fault.KindOf(err) != fault.NotExist {
 			t.Errorf("with a flush during the scan (%t), a deleted extent gives %v", flushDuringScan, err)
 		}
 	}

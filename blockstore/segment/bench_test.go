@@ -9,7 +9,7 @@ import (
 )
 
 func benchPut(b *testing.B, blocks int) {
-	s := open(b, b.TempDir(), Options{})
+	s := openStore(b, b.TempDir(), Options{})
 	x := storetest.Extent(1, blocks)
 	b.SetBytes(int64(len(x.Data)))
 	b.ReportAllocs()
@@ -21,7 +21,7 @@ func benchPut(b *testing.B, blocks int) {
 			b.Fatal(err)
 		}
 		if n%4096 == 0 || (blocks > 1000 && n%64 == 0) { // keep the disk small
-			if err := s.Delete(ctx, listed(s)...); err != nil {
+			if err := s.Delete(ctx, listAllSpans(s)...); err != nil {
 				b.Fatal(err)
 			}
 			for did := true; did; {
@@ -34,7 +34,7 @@ func benchPut(b *testing.B, blocks int) {
 	}
 }
 
-func listed(s *Store) (all []blockstore.Span) {
+func listAllSpans(s *Store) (all []blockstore.Span) {
 	_ = s.List(ctx, blockstore.ID{}, func(id blockstore.ID, _ uint32) bool {
 		all = append(all, blockstore.Span{Extent: id, Count: blockstore.MaxBlocks})
 		return true
@@ -46,7 +46,7 @@ func BenchmarkPut4MiB(b *testing.B) { benchPut(b, 8192) }
 func BenchmarkPut4KiB(b *testing.B) { benchPut(b, 8) }
 
 func benchGet(b *testing.B, extents, blocks int) {
-	s := open(b, b.TempDir(), Options{})
+	s := openStore(b, b.TempDir(), Options{})
 	var all []blockstore.Extent
 	for i := range extents {
 		x := storetest.Extent(uint64(i+1), blocks)

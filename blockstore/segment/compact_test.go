@@ -25,7 +25,7 @@ import (
 
 // Writers, readers and deleters work while one segment after another is compacted. No live extent is ever missing.
 func TestCompactionUnderLoad(t *testing.T) {
-	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 64 << 10})
+	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 64 << 10})
 	stop := make(chan struct{})
 	var compactions int
 	var wg sync.WaitGroup
@@ -92,23 +92,23 @@ func TestCompactionUnderLoad(t *testing.T) {
 // Compaction of segments with a tenth alive leaves files of about the size of the live extents.
 func TestCompactionFreesSpace(t *testing.T) {
 	dir := t.TempDir()
-	s := open(t, dir, Options{SegmentBytes: 1 << 20})
+	s := openStore(t, dir, Options{SegmentBytes: 1 << 20})
 	var kept []blockstore.Extent
 	for i := range uint64(100) {
 		b := storetest.Extent(i+1, 200)
-		ok(t, s.Put(ctx, b))
+		must(t, s.Put(ctx, b))
 		if i%10 == 0 {
 			kept = append(kept, b)
 			continue
 		}
-		ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 200}))
+		must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 200}))
 	}
 
 	half := kept[0]
-	ok(t, s.Delete(ctx, blockstore.Span{Extent: half.ID, First: 50, Count: 100}))
+	must(t, s.Delete(ctx, blockstore.Span{Extent: half.ID, First: 50, Count: 100}))
 	for {
 		did, err := s.Compact(ctx)
-		ok(t, err)
+		must(t, err)
 		if !did {
 			break
 		}
@@ -119,7 +119,7 @@ func TestCompactionFreesSpace(t *testing.T) {
 	names, _ := filepath.Glob(filepath.Join(dir, "*"+segmentSuffix))
 	for _, n := range names {
 		i, err := os.Stat(n)
-		ok(t, err)
+		must(t, err)
 		files += i.Size()
 	}
 	if u.Disk != files || u.Disk > 4*u.Live {
@@ -127,9 +127,9 @@ func TestCompactionFreesSpace(t *testing.T) {
 	}
 
 	for _, b := range kept[1:] {
-		ok(t, s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 200}, make([]byte, len(b.Data))))
+		must(t, s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 200}, make([]byte, len(b.Data))))
 	}
-	ok(t, s.Get(ctx, blockstore.Span{Extent: half.ID, First: 150, Count: 50}, make([]byte, 50*512)))
+	must(t, s.Get(ctx, blockstore.Span{Extent: half.ID, First: 150, Count: 50}, make([]byte, 50*512)))
 	err := s.Get(ctx, blockstore.Span{Extent: half.ID, First: 149, Count: 1}, make([]byte, 512))
 	if fault.KindOf(err) != fault.NotExist {
 		t.Fatalf("a dead block: %v", err)
@@ -140,20 +140,20 @@ func TestCompactionFreesSpace(t *testing.T) {
 func TestCompactionKeepsRot(t *testing.T) {
 	d := disktest.NewMemory()
 	var reported []blockstore.ID
-	s := open(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10,
+	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10,
 		OnBad: func(id blockstore.ID) { reported = append(reported, id) }})
 	b := storetest.Extent(1, 8)
 	filler := storetest.Extent(2, 20)
-	ok(t, s.Put(ctx, b, filler))
+	must(t, s.Put(ctx, b, filler))
 	h := recordHeader{heldBlocks: 8}
 	d.Flip(segmentName(1), h.dataOffset()+3*512, 0)
-	ok(t, s.Put(ctx, storetest.Extent(3, 1))) // goes to the next segment
-	ok(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
+	must(t, s.Put(ctx, storetest.Extent(3, 1))) // goes to the next segment
+	must(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
 
 	if did, err := s.Compact(ctx); !did || err != nil {
 		t.Fatal(did, err)
 	}
-	if exists(t, d, segmentName(1)) {
+	if fileExists(t, d, segmentName(1)) {
 		t.Fatal("the segment is still there")
 	}
 	if !slices.Equal(reported, []blockstore.ID{b.ID}) {
@@ -168,23 +168,23 @@ func TestCompactionKeepsRot(t *testing.T) {
 	}
 }
 
-// misread is a disk whose page cache has a wrong byte at one place until it is dropped.
-type misread struct {
+// misreadingDisk is a disk whose page cache has a wrong byte at one place until it is dropped.
+type misreadingDisk struct {
 	disk.Disk
 	at int64 // 0: none
 }
 
-type misreadFile struct {
+type misreadingFile struct {
 	disk.File
-	d *misread
+	d *misreadingDisk
 }
 
-func (d *misread) Open(name string, create bool) (disk.File, error) {
+func (d *misreadingDisk) Open(name string, create bool) (disk.File, error) {
 	f, err := d.Disk.Open(name, create)
-	return misreadFile{f, d}, err
+	return misreadingFile{f, d}, err
 }
 
-func (f misreadFile) ReadAt(p []byte, off int64) (int, error) {
+func (f misreadingFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := f.File.ReadAt(p, off)
 	if at := f.d.at; at > 0 && off <= at && at < off+int64(n) {
 		p[at-off] ^= 1
@@ -192,9 +192,9 @@ func (f misreadFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-func (misreadFile) ReadAhead(_, _ int64)      {}
-func (misreadFile) StartWriteback(_, _ int64) {}
-func (f misreadFile) DropPages(off, n int64) {
+func (misreadingFile) ReadAhead(_, _ int64)      {}
+func (misreadingFile) StartWriteback(_, _ int64) {}
+func (f misreadingFile) DropPages(off, n int64) {
 	if off <= f.d.at && f.d.at < off+n {
 		f.d.at = 0
 	}
@@ -202,20 +202,20 @@ func (f misreadFile) DropPages(off, n int64) {
 
 // A single misread does not become rot when the record is moved.
 func TestCompactionRetriesMisread(t *testing.T) {
-	d := &misread{Disk: disktest.NewMemory()}
+	d := &misreadingDisk{Disk: disktest.NewMemory()}
 	bad := 0
-	s := open(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10, OnBad: func(blockstore.ID) { bad++ }})
+	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10, OnBad: func(blockstore.ID) { bad++ }})
 	b, filler := storetest.Extent(1, 8), storetest.Extent(2, 20)
-	ok(t, s.Put(ctx, b, filler))
-	ok(t, s.Put(ctx, storetest.Extent(3, 1))) // goes to the next segment
-	ok(t, s.Delete(ctx, all(filler)))
+	must(t, s.Put(ctx, b, filler))
+	must(t, s.Put(ctx, storetest.Extent(3, 1))) // goes to the next segment
+	must(t, s.Delete(ctx, wholeSpan(filler)))
 	h := recordHeader{heldBlocks: 8}
 	d.at = h.dataOffset() + 3*blockstore.Size
 
-	if did, err := s.Compact(ctx); !did || err != nil || exists(t, d, segmentName(1)) {
+	if did, err := s.Compact(ctx); !did || err != nil || fileExists(t, d, segmentName(1)) {
 		t.Fatal(did, err)
 	}
-	if err := get(s, b); err != nil || bad > 0 {
+	if err := getExtent(s, b); err != nil || bad > 0 {
 		t.Errorf("%v, %d bad", err, bad)
 	}
 }
@@ -223,12 +223,12 @@ func TestCompactionRetriesMisread(t *testing.T) {
 // A segment with unreadable records stays where it is.
 func TestCompactionLeavesUnreadableSegment(t *testing.T) {
 	d := disktest.NewMemory()
-	s := open(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10})
+	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10})
 	b, filler := storetest.Extent(1, 4), storetest.Extent(2, 20)
-	ok(t, s.Put(ctx, b, filler))
+	must(t, s.Put(ctx, b, filler))
 	d.Flip(segmentName(1), 80, 0) // the header of b
-	ok(t, s.Put(ctx, storetest.Extent(3, 1)))
-	ok(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
+	must(t, s.Put(ctx, storetest.Extent(3, 1)))
+	must(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
 
 	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt {
 		t.Fatalf("%v, want corrupt", err)
@@ -236,32 +236,32 @@ func TestCompactionLeavesUnreadableSegment(t *testing.T) {
 	if did, err := s.Compact(ctx); did || err != nil {
 		t.Fatalf("again: %v, %v", did, err)
 	}
-	if !exists(t, d, segmentName(1)) {
+	if !fileExists(t, d, segmentName(1)) {
 		t.Fatal("the segment is gone")
 	}
 }
 
-// scratched is a disk on which some pages of one file are unreadable.
-type scratched struct {
+// badPageDisk is a disk on which some pages of one file are unreadable.
+type badPageDisk struct {
 	disk.Disk
 	name     string
 	from, to int64
 }
 
-func (d *scratched) Open(name string, create bool) (disk.File, error) {
+func (d *badPageDisk) Open(name string, create bool) (disk.File, error) {
 	f, err := d.Disk.Open(name, create)
 	if err != nil || name != d.name {
 		return f, err
 	}
-	return &scratchedFile{f, d}, nil
+	return &badPageFile{f, d}, nil
 }
 
-type scratchedFile struct {
+type badPageFile struct {
 	disk.File
-	d *scratched
+	d *badPageDisk
 }
 
-func (f *scratchedFile) ReadAt(p []byte, off int64) (int, error) {
+func (f *badPageFile) ReadAt(p []byte, off int64) (int, error) {
 	if off < f.d.to && off+int64(len(p)) > f.d.from {
 		return int(max(0, f.d.from-off)), syscall.EIO
 	}
@@ -271,27 +271,27 @@ func (f *scratchedFile) ReadAt(p []byte, off int64) (int, error) {
 // An unreadable page keeps neither the rest of its segment nor other segments from being compacted. The segment is
 // removed once none of its blocks is alive.
 func TestCompactionSkipsUnreadablePage(t *testing.T) {
-	d := &scratched{Disk: disktest.NewMemory(), name: segmentName(1)}
+	d := &badPageDisk{Disk: disktest.NewMemory(), name: segmentName(1)}
 	var reported []blockstore.ID
-	s := open(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 128 << 10,
+	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 128 << 10,
 		OnBad: func(id blockstore.ID) { reported = append(reported, id) }})
 
 	var files []blockstore.Extent
 	for i := range uint64(60) { // two segments and a part of a third
 		b := storetest.Extent(i+1, 10)
-		ok(t, s.Put(ctx, b))
+		must(t, s.Put(ctx, b))
 		files = append(files, b)
 	}
 
 	const kept = 3 // extents before, on and after the page
 	for i, b := range files[:50] {
 		if i >= kept && (i < 30 || i >= 36) { // makes the first segment the emptiest
-			ok(t, s.Delete(ctx, all(b)))
+			must(t, s.Delete(ctx, wholeSpan(b)))
 		}
 	}
 
 	e, err := s.lookup(files[1].ID)
-	ok(t, err)
+	must(t, err)
 	d.from = e.offset &^ (pageSize - 1)
 	d.to = d.from + pageSize
 	if e.offset+headerSize > d.to || e.segment != 1 {
@@ -302,37 +302,37 @@ func TestCompactionSkipsUnreadablePage(t *testing.T) {
 		t.Fatalf("%v, told %v", err, reported)
 	}
 
-	if did, err := s.Compact(ctx); !did || err != nil || exists(t, d, segmentName(2)) {
+	if did, err := s.Compact(ctx); !did || err != nil || fileExists(t, d, segmentName(2)) {
 		t.Fatalf("the next segment: %v, %v", did, err)
 	}
-	ok(t, s.Get(ctx, all(files[2]), make([]byte, len(files[2].Data))))
+	must(t, s.Get(ctx, wholeSpan(files[2]), make([]byte, len(files[2].Data))))
 	if e, err := s.lookup(files[2].ID); err != nil || e.segment == 1 {
 		t.Errorf("what lies behind the page was not moved: %+v, %v", e, err)
 	}
 
 	for _, b := range files[:kept] {
-		ok(t, s.Delete(ctx, all(b)))
+		must(t, s.Delete(ctx, wholeSpan(b)))
 	}
-	if did, err := s.Compact(ctx); !did || err != nil || exists(t, d, segmentName(1)) {
+	if did, err := s.Compact(ctx); !did || err != nil || fileExists(t, d, segmentName(1)) {
 		t.Errorf("nothing in it is alive: %v, %v", did, err)
 	}
 }
 
 // Compaction tries a segment that is unreadable as a whole only once.
 func TestUnreadableSegmentIsTriedOnce(t *testing.T) {
-	d := &scratched{Disk: disktest.NewMemory(), name: segmentName(1)}
-	s := open(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 4 << 20})
+	d := &badPageDisk{Disk: disktest.NewMemory(), name: segmentName(1)}
+	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 4 << 20})
 	for i := range uint64(3) {
 		b := storetest.Extent(i+1, 2500)
-		ok(t, s.Put(ctx, b))
-		ok(t, s.Delete(ctx, all(b)))
+		must(t, s.Put(ctx, b))
+		must(t, s.Delete(ctx, wholeSpan(b)))
 	}
 
 	d.to = 4 << 20
 	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt {
 		t.Fatal(err)
 	}
-	if did, err := s.Compact(ctx); did || err != nil || !exists(t, d, segmentName(1)) {
+	if did, err := s.Compact(ctx); did || err != nil || !fileExists(t, d, segmentName(1)) {
 		t.Fatalf("again: %v, %v", did, err)
 	}
 }
@@ -340,12 +340,12 @@ func TestUnreadableSegmentIsTriedOnce(t *testing.T) {
 // Run syncs and compacts only when its clock ticks, and ends with its context.
 func TestRun(t *testing.T) {
 	tick := make(chan time.Time)
-	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 8 << 10,
+	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 8 << 10,
 		After: func(time.Duration) <-chan time.Time { return tick }})
 	for i := range uint64(20) {
 		b := storetest.Extent(i+1, 8)
-		ok(t, s.Put(ctx, b))
-		ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 8}))
+		must(t, s.Put(ctx, b))
+		must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 8}))
 	}
 
 	before := s.Usage().Disk
@@ -356,22 +356,22 @@ func TestRun(t *testing.T) {
 		tick <- time.Time{}
 	}
 	cancel()
-	ok(t, <-done)
+	must(t, <-done)
 }
 
 // A quarter of the bytes is dead, as after a conversion to stripes. Only a store at rest frees them.
 func TestStoreAtRestIsCompacted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 1 << 20})
+		s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 1 << 20})
 		run, cancel := context.WithCancel(ctx)
 		done := make(chan error)
 		go func() { done <- s.Run(run) }()
 
 		for i := range uint64(100) {
 			b := storetest.Extent(i+1, 64)
-			ok(t, s.Put(ctx, b))
+			must(t, s.Put(ctx, b))
 			if i%4 == 0 {
-				ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 64}))
+				must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 64}))
 			}
 			time.Sleep(compactCheckInterval / 2)
 		}
@@ -385,8 +385,8 @@ func TestStoreAtRestIsCompacted(t *testing.T) {
 		}
 
 		for i := uint64(1); i < 100; i += 4 { // an overwrite leaves the live bytes as they are
-			ok(t, s.Put(ctx, storetest.Extent(1000+i, 64)))
-			ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i+1, 64).ID, Count: 64}))
+			must(t, s.Put(ctx, storetest.Extent(1000+i, 64)))
+			must(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i+1, 64).ID, Count: 64}))
 		}
 		time.Sleep(3 * compactCheckInterval)
 		if u := s.Usage(); u.Live != 75*64*blockstore.Size || u.Disk > u.Live*113/100 {
@@ -394,17 +394,17 @@ func TestStoreAtRestIsCompacted(t *testing.T) {
 		}
 
 		cancel()
-		ok(t, <-done)
+		must(t, <-done)
 	})
 }
 
 // Their headers take more than a tenth of such extents. Compaction cannot free that, and would never end.
 func TestSingleBlocksAreNotCompactedInAFullStore(t *testing.T) {
 	free := int64(1 << 30)
-	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 16 << 10, Reserve: 1,
+	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 16 << 10, Reserve: 1,
 		Free: func() (int64, error) { return free, nil }})
 	for i := range uint64(600) {
-		ok(t, s.Put(ctx, storetest.Extent(i+1, 1)))
+		must(t, s.Put(ctx, storetest.Extent(i+1, 1)))
 	}
 	free = 32 << 10
 	if did, err := s.Compact(ctx); did || err != nil {
@@ -424,16 +424,16 @@ func TestGroupCommit(t *testing.T) {
 		return nil
 	})
 
-	s := open(t, "", Options{Disk: gate, KV: mem.New()})
-	ok(t, s.Put(ctx, storetest.Extent(1, 1)))
+	s := openStore(t, "", Options{Disk: gate, KV: mem.New()})
+	must(t, s.Put(ctx, storetest.Extent(1, 1)))
 	on.Store(true)
 	var wg sync.WaitGroup
-	wg.Go(func() { ok(t, s.Sync(ctx)) })
+	wg.Go(func() { must(t, s.Sync(ctx)) })
 	<-entered // the first sync is in progress
-	ok(t, s.Put(ctx, storetest.Extent(2, 1)))
+	must(t, s.Put(ctx, storetest.Extent(2, 1)))
 
 	for range 20 {
-		wg.Go(func() { ok(t, s.Sync(ctx)) })
+		wg.Go(func() { must(t, s.Sync(ctx)) })
 	}
 	close(release)
 	wg.Wait()

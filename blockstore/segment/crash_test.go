@@ -19,67 +19,67 @@ import (
 	"dfs/net/testenv"
 )
 
-var rounds = flag.Int("segment.rounds", testenv.ByTier(12, 60, 600), "random histories in TestPowerCut")
+var historyRounds = flag.Int("segment.rounds", testenv.ByTier(12, 60, 600), "random histories in TestPowerCut")
 
-// allVersions is an index that keeps all versions, because a power cut may take it back to any of them.
-type allVersions struct{ *mem.Store }
+// allVersionsIndex is an index that keeps all versions, because a power cut may take it back to any of them.
+type allVersionsIndex struct{ *mem.Store }
 
-func (allVersions) SetFloor(uint64) {}
+func (allVersionsIndex) SetFloor(uint64) {}
 
-// block holds the allowed states of one block of an extent.
-type block struct{ present, absent bool }
+// allowedStates holds the allowed states of one block of an extent.
+type allowedStates struct{ present, absent bool }
 
-// oracle knows which blocks must, may and must not exist after a crash.
-type oracle struct {
+// crashModel knows which blocks must, may and must not exist after a crash.
+type crashModel struct {
 	extents map[blockstore.ID]blockstore.Extent
 	ids     []blockstore.ID
-	now     map[blockstore.ID][]bool  // live blocks after the calls so far
-	may     map[blockstore.ID][]block // allowed states since the last sync
+	live    map[blockstore.ID][]bool          // live blocks after the calls so far
+	allowed map[blockstore.ID][]allowedStates // allowed states since the last sync
 }
 
-func newOracle() *oracle {
-	return &oracle{extents: map[blockstore.ID]blockstore.Extent{}, now: map[blockstore.ID][]bool{},
-		may: map[blockstore.ID][]block{}}
+func newCrashModel() *crashModel {
+	return &crashModel{extents: map[blockstore.ID]blockstore.Extent{}, live: map[blockstore.ID][]bool{},
+		allowed: map[blockstore.ID][]allowedStates{}}
 }
 
 // Call put and delete with done false before the call of the store, because a call that fails may have taken effect.
-func (o *oracle) put(b blockstore.Extent, done bool) {
-	if o.extents[b.ID].Data == nil {
-		o.extents[b.ID] = b
-		o.ids = append(o.ids, b.ID)
-		o.now[b.ID] = make([]bool, len(b.Sums))
-		o.may[b.ID] = make([]block, len(b.Sums))
+func (m *crashModel) recordPut(b blockstore.Extent, done bool) {
+	if m.extents[b.ID].Data == nil {
+		m.extents[b.ID] = b
+		m.ids = append(m.ids, b.ID)
+		m.live[b.ID] = make([]bool, len(b.Sums))
+		m.allowed[b.ID] = make([]allowedStates, len(b.Sums))
 		for i := range b.Sums {
-			o.may[b.ID][i].absent = true
+			m.allowed[b.ID][i].absent = true
 		}
 	}
-	for _, live := range o.now[b.ID] {
+	for _, live := range m.live[b.ID] {
 		if live {
 			return // known already: no change
 		}
 	}
 	for i := range b.Sums {
-		o.may[b.ID][i].present = true
-		o.now[b.ID][i] = done
+		m.allowed[b.ID][i].present = true
+		m.live[b.ID][i] = done
 	}
 }
 
-func (o *oracle) delete(s blockstore.Span, done bool) {
-	for i := range o.now[s.Extent] {
+func (m *crashModel) recordDelete(s blockstore.Span, done bool) {
+	for i := range m.live[s.Extent] {
 		if uint32(i) >= s.First && uint32(i) < s.First+s.Count {
-			o.may[s.Extent][i].absent = true
+			m.allowed[s.Extent][i].absent = true
 			if done {
-				o.now[s.Extent][i] = false
+				m.live[s.Extent][i] = false
 			}
 		}
 	}
 }
 
-// synced makes the current state the only allowed one.
-func (o *oracle) synced() {
-	for id, live := range o.now {
+// recordSync makes the current state the only allowed one.
+func (m *crashModel) recordSync() {
+	for id, live := range m.live {
 		for i := range live {
-			o.may[id][i] = block{live[i], !live[i]}
+			m.allowed[id][i] = allowedStates{live[i], !live[i]}
 		}
 	}
 }
@@ -103,13 +103,13 @@ func readBlock(s *Store, b blockstore.Extent, i int) (right bool, err error) {
 	return bytes.Equal(blockstore.BlockOf(p, i-int(x.First), sealed), blockstore.BlockOf(b.Data, i, sealed)), err
 }
 
-// inspect reads every block from a store that was opened after a crash. It fails for states that are not allowed, and
-// makes the others the current state.
-func (o *oracle) inspect(t *testing.T, s *Store, what string) {
+// checkAfterCrash reads every block from a store that was opened after a crash. It fails for states that are not
+// allowed, and makes the others the current state.
+func (m *crashModel) checkAfterCrash(t *testing.T, s *Store, what string) {
 	t.Helper()
-	for _, id := range o.ids {
-		b := o.extents[id]
-		for i, may := range o.may[id] {
+	for _, id := range m.ids {
+		b := m.extents[id]
+		for i, may := range m.allowed[id] {
 			right, err := readBlock(s, b, i)
 			switch {
 			case err == nil && !right:
@@ -121,48 +121,48 @@ func (o *oracle) inspect(t *testing.T, s *Store, what string) {
 			case err != nil && !may.absent:
 				t.Fatalf("%s: block %d of %v is lost: %v", what, i, id, err)
 			}
-			o.now[id][i] = err == nil
+			m.live[id][i] = err == nil
 		}
 	}
-	o.synced()
+	m.recordSync()
 }
 
-// step makes one random call and returns the store's error.
-func (o *oracle) step(rng *rand.Rand, s *Store, n int) error {
-	any := func() blockstore.Extent { return o.extents[o.ids[rng.IntN(len(o.ids))]] }
+// randomStep makes one random call and returns the store's error.
+func (m *crashModel) randomStep(rng *rand.Rand, s *Store, n int) error {
+	randomExtent := func() blockstore.Extent { return m.extents[m.ids[rng.IntN(len(m.ids))]] }
 	switch d := rng.IntN(20); {
-	case d < 9 || len(o.ids) == 0:
+	case d < 9 || len(m.ids) == 0:
 		var all []blockstore.Extent
 		for range 1 + rng.IntN(3) {
 			all = append(all, storetest.RandomExtent(rng, uint64(n)<<32+rng.Uint64N(1<<30), 1+rng.IntN(12)))
 		}
-		if len(o.ids) > 0 && rng.IntN(3) == 0 {
-			all = append(all, any())
+		if len(m.ids) > 0 && rng.IntN(3) == 0 {
+			all = append(all, randomExtent())
 		}
 
 		for _, b := range all {
-			o.put(b, false)
+			m.recordPut(b, false)
 		}
 		put := s.Put
-		hard := rng.IntN(3) == 0
-		if hard {
+		withSync := rng.IntN(3) == 0
+		if withSync {
 			put = s.PutSynced
 		}
 
 		err := put(ctx, all...)
 		if err == nil {
 			for _, b := range all {
-				o.put(b, true)
+				m.recordPut(b, true)
 			}
-			if hard {
-				o.synced()
+			if withSync {
+				m.recordSync()
 			}
 		}
 		return err
 	case d < 16:
 		var spans []blockstore.Span
 		for range 1 + rng.IntN(4) {
-			b := any()
+			b := randomExtent()
 			first := 0
 			if rng.IntN(2) == 0 {
 				first = rng.IntN(len(b.Sums))
@@ -172,12 +172,12 @@ func (o *oracle) step(rng *rand.Rand, s *Store, n int) error {
 		}
 
 		for _, x := range spans {
-			o.delete(x, false)
+			m.recordDelete(x, false)
 		}
 		err := s.Delete(ctx, spans...)
 		if err == nil {
 			for _, x := range spans {
-				o.delete(x, true)
+				m.recordDelete(x, true)
 			}
 		}
 		return err
@@ -188,7 +188,7 @@ func (o *oracle) step(rng *rand.Rand, s *Store, n int) error {
 		}
 		err := sync(ctx)
 		if err == nil {
-			o.synced()
+			m.recordSync()
 		}
 		return err
 	default:
@@ -202,52 +202,52 @@ func (o *oracle) step(rng *rand.Rand, s *Store, n int) error {
 // be unchanged or absent.
 func TestPowerCut(t *testing.T) {
 	rng := storetest.Rand(t)
-	for round := range *rounds {
-		d := newFaults(rng.Uint64())
+	for round := range *historyRounds {
+		d := newFaultyDisk(rng.Uint64())
 		index := mem.New()
-		o := newOracle()
+		model := newCrashModel()
 		options := func() Options {
-			return Options{Disk: d, KV: allVersions{index}, SegmentBytes: 24 << 10}
+			return Options{Disk: d, KV: allVersionsIndex{index}, SegmentBytes: 24 << 10}
 		}
 		s, err := Open("", options())
-		ok(t, err)
+		must(t, err)
 
 		for cut := range 4 {
-			d.offAt = d.calls + 1 + rng.IntN(250)
+			d.powerOffAt = d.calls + 1 + rng.IntN(250)
 			for n := 0; ; n++ {
-				if err := o.step(rng, s, round*1000+cut*100+n); err != nil {
+				if err := model.randomStep(rng, s, round*1000+cut*100+n); err != nil {
 					break
 				}
 			}
 
 			for attempt := 0; ; attempt++ { // the power may fail during an opening too
 				if rng.IntN(4) == 0 {
-					d.kill()
+					d.killProcess()
 				} else {
-					d.cut()
+					d.cutPower()
 					index = index.CloneAt(rng.Uint64N(index.Newest() + 1))
 				}
 				if attempt < 3 && rng.IntN(2) == 0 {
-					d.offAt = 1 + rng.IntN(40)
+					d.powerOffAt = 1 + rng.IntN(40)
 				}
 				s, err = Open("", options())
 				if err == nil {
 					break
 				}
-				if !d.off {
+				if !d.poweredOff {
 					t.Fatalf("round %d: open: %v", round, err)
 				}
 			}
 
-			d.offAt = 0
-			if d.off {
+			d.powerOffAt = 0
+			if d.poweredOff {
 				t.Fatal("an opening without power")
 			}
-			o.inspect(t, s, fmt.Sprintf("round %d, cut %d", round, cut))
+			model.checkAfterCrash(t, s, fmt.Sprintf("round %d, cut %d", round, cut))
 
 			counted := s.Usage().Live
 			var listed int64
-			ok(t, s.List(ctx, blockstore.ID{}, func(_ blockstore.ID, n uint32) bool {
+			must(t, s.List(ctx, blockstore.ID{}, func(_ blockstore.ID, n uint32) bool {
 				listed += int64(n) * blockstore.Size
 				return true
 			}))
@@ -264,32 +264,32 @@ func TestPowerCut(t *testing.T) {
 func TestPowerCutWithUnreadablePage(t *testing.T) {
 	rng := storetest.Rand(t)
 	unread := 0
-	for round := range *rounds * 3 {
-		d := newFaults(rng.Uint64())
+	for round := range *historyRounds * 3 {
+		d := newFaultyDisk(rng.Uint64())
 		index := mem.New()
-		o := newOracle()
-		page := &scratched{Disk: d}
+		model := newCrashModel()
+		page := &badPageDisk{Disk: d}
 		if round%3 > 0 { // with lists, an opening seldom reads the page
 			page.Disk = withoutLists(d)
 		}
 
 		options := func() Options {
-			return Options{Disk: page, KV: allVersions{index}, SegmentBytes: 24 << 10}
+			return Options{Disk: page, KV: allVersionsIndex{index}, SegmentBytes: 24 << 10}
 		}
 		s, err := Open("", options())
-		ok(t, err)
-		d.offAt = d.calls + 50 + rng.IntN(250)
-		for n := 0; o.step(rng, s, round*1000+n) == nil; n++ {
+		must(t, err)
+		d.powerOffAt = d.calls + 50 + rng.IntN(250)
+		for n := 0; model.randomStep(rng, s, round*1000+n) == nil; n++ {
 		}
 
-		back := func() {
-			d.cut()
+		cutPower := func() {
+			d.cutPower()
 			index = index.CloneAt(rng.Uint64N(index.Newest() + 1))
 		}
 
-		back()
+		cutPower()
 		names, err := d.Names()
-		ok(t, err)
+		must(t, err)
 		page.name = names[rng.IntN(len(names))]
 		if _, is := parseSegmentName(page.name); !is {
 			page.name = ""
@@ -311,22 +311,22 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 			}
 			return found
 		}
-		for _, b := range o.extents {
+		for _, b := range model.extents {
 			right(b)
 		}
 
 		var later []blockstore.Extent
 		for i := range 10 {
 			b := storetest.RandomExtent(rng, 1<<60+uint64(i), 1+rng.IntN(12))
-			ok(t, s.Put(ctx, b))
+			must(t, s.Put(ctx, b))
 			later = append(later, b)
 		}
-		ok(t, s.Sync(ctx))
+		must(t, s.Sync(ctx))
 		if s.UnreadPages() > 0 {
 			unread++
 		}
 
-		back()
+		cutPower()
 		if s.UnreadPages() == 0 || rng.IntN(2) == 0 { // otherwise the page is still unreadable
 			page.name = ""
 		}
@@ -334,7 +334,7 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 			t.Fatalf("round %d: open again: %v", round, err)
 		}
 
-		for _, b := range o.extents {
+		for _, b := range model.extents {
 			right(b)
 		}
 		for _, b := range later {
@@ -344,8 +344,8 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 		}
 	}
 
-	if unread < *rounds/4 {
-		t.Errorf("a page was not read in %d of %d rounds only", unread, *rounds*3)
+	if unread < *historyRounds/4 {
+		t.Errorf("a page was not read in %d of %d rounds only", unread, *historyRounds*3)
 	}
 }
 
@@ -355,12 +355,12 @@ func TestFaults(t *testing.T) {
 	testenv.NeedAll(t, "tries every fault in turn")
 	for _, errno := range []error{syscall.EIO, syscall.ENOSPC} {
 		for failAt := 1; failAt < 300; failAt++ {
-			d := newFaults(uint64(failAt))
+			d := newFaultyDisk(uint64(failAt))
 			index := mem.New()
 			d.failAt = failAt
-			d.fail = errno
-			withFaults(t, fmt.Sprintf("%v at call %d", errno, failAt), d, index, allVersions{index}, errno,
-				func() { d.failAt = 0 })
+			d.failErr = errno
+			runHistoryWithFault(t, fmt.Sprintf("%v at call %d", errno, failAt), d, index,
+				allVersionsIndex{index}, errno, func() { d.failAt = 0 })
 		}
 	}
 }
@@ -372,9 +372,9 @@ func TestFaultsOfTheIndex(t *testing.T) {
 			index := mem.New()
 			full := errors.Is(err, fault.NoSpace)
 			calls := 0
-			well := false
-			faulty := kvtest.Faulty(allVersions{index}, func(c kvtest.Call) error {
-				if well || (full && c != kvtest.Commit) { // only commits need room
+			recovered := false
+			faulty := kvtest.Faulty(allVersionsIndex{index}, func(c kvtest.Call) error {
+				if recovered || (full && c != kvtest.Commit) { // only commits need room
 					return nil
 				}
 				calls++
@@ -384,7 +384,7 @@ func TestFaultsOfTheIndex(t *testing.T) {
 				return nil
 			})
 			what := fmt.Sprintf("%v at call %d of the index", err, failAt)
-			withFaults(t, what, newFaults(uint64(failAt)), index, faulty, err, func() { well = true })
+			runHistoryWithFault(t, what, newFaultyDisk(uint64(failAt)), index, faulty, err, func() { recovered = true })
 			if calls < failAt {
 				if calls < 3 {
 					t.Errorf("%v: only %d calls of the index", err, calls)
@@ -395,8 +395,10 @@ func TestFaultsOfTheIndex(t *testing.T) {
 	}
 }
 
-// withFaults runs a history on a store of which one call fails with fail. well ends the faults.
-func withFaults(t *testing.T, what string, d *faults, index *mem.Store, faulty kv.Store, fail error, well func()) {
+// runHistoryWithFault runs a history on a store of which one call fails with fail. well ends the faults.
+func runHistoryWithFault(
+	t *testing.T, what string, d *faultyDisk, index *mem.Store, faulty kv.Store, fail error, endFaults func(),
+) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(11, 12))
 	s, err := Open("", Options{Disk: d, KV: faulty, SegmentBytes: 24 << 10})
@@ -405,9 +407,9 @@ func withFaults(t *testing.T, what string, d *faults, index *mem.Store, faulty k
 			t.Fatalf("%s: second open: %v", what, err)
 		}
 	}
-	o := newOracle()
+	model := newCrashModel()
 	for n := range 90 {
-		err := o.step(rng, s, n)
+		err := model.randomStep(rng, s, n)
 		if err == nil {
 			continue
 		}
@@ -420,28 +422,28 @@ func withFaults(t *testing.T, what string, d *faults, index *mem.Store, faulty k
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
-	well()
-	o.inspectNow(t, s, what)
-	for n, end := range []func(){d.kill, d.cut} { // everything found after a restart must be durable
+	endFaults()
+	model.checkWithoutCrash(t, s, what)
+	for n, end := range []func(){d.killProcess, d.cutPower} { // everything found after a restart must be durable
 		end()
 		again, err := Open("", Options{Disk: d, KV: index, SegmentBytes: 24 << 10})
 		if err != nil {
 			t.Fatalf("%s: reopen: %v", what, err)
 		}
-		o.inspect(t, again, fmt.Sprintf("%s, opened again %d", what, n+1))
+		model.checkAfterCrash(t, again, fmt.Sprintf("%s, opened again %d", what, n+1))
 	}
 }
 
-// inspectNow checks a store that has not crashed: confirmed changes must be there, failed ones may be.
-func (o *oracle) inspectNow(t *testing.T, s *Store, what string) {
+// checkWithoutCrash checks a store that has not crashed: confirmed changes must be there, failed ones may be.
+func (m *crashModel) checkWithoutCrash(t *testing.T, s *Store, what string) {
 	t.Helper()
-	for _, id := range o.ids {
-		for i, live := range o.now[id] {
-			right, err := readBlock(s, o.extents[id], i)
-			if live && err != nil && !o.may[id][i].absent {
+	for _, id := range m.ids {
+		for i, live := range m.live[id] {
+			right, err := readBlock(s, m.extents[id], i)
+			if live && err != nil && !m.allowed[id][i].absent {
 				t.Fatalf("%s: block %d of %v: %v", what, i, id, err)
 			}
-			if err == nil && (!right || !o.may[id][i].present) {
+			if err == nil && (!right || !m.allowed[id][i].present) {
 				t.Fatalf("%s: block %d of %v should not be there", what, i, id)
 			}
 		}

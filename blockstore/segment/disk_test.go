@@ -11,60 +11,60 @@ import (
 
 var errNoPower = errors.New("no power")
 
-// faults is a disk in memory with faults: one call fails, or the power fails at a call and every later one fails
+// faultyDisk is a disk in memory with faults: one call fails, or the power fails at a call and every later one fails
 // until cut.
-type faults struct {
-	disk.Disk // used by the store
-	mem       *disktest.Memory
-	rng       *rand.Rand
-	calls     int   // number of calls so far
-	failAt    int   // number of the call that fails; 0: none
-	fail      error // error of that call
-	offAt     int   // number of the call at which the power fails; 0: none
-	off       bool  // no power: every call fails
+type faultyDisk struct {
+	disk.Disk  // used by the store
+	mem        *disktest.Memory
+	rng        *rand.Rand
+	calls      int   // number of calls so far
+	failAt     int   // number of the call that fails; 0: none
+	failErr    error // error of that call
+	powerOffAt int   // number of the call at which the power fails; 0: none
+	poweredOff bool  // no power: every call fails
 }
 
-func newFaults(seed uint64) *faults {
-	f := &faults{mem: disktest.NewMemory(), rng: rand.New(rand.NewPCG(seed, 2))}
+func newFaultyDisk(seed uint64) *faultyDisk {
+	f := &faultyDisk{mem: disktest.NewMemory(), rng: rand.New(rand.NewPCG(seed, 2))}
 	f.Disk = disktest.Faulty(f.mem, func(disktest.Op, string) error {
 		f.calls++
-		f.off = f.off || f.calls == f.offAt
+		f.poweredOff = f.poweredOff || f.calls == f.powerOffAt
 		switch {
-		case f.off:
+		case f.poweredOff:
 			return errNoPower
 		case f.calls == f.failAt:
-			return f.fail
+			return f.failErr
 		}
 		return nil
 	})
 	return f
 }
 
-// cut models a power cut and restores the power for a restarted machine.
-func (f *faults) cut() {
+// cutPower models a power cut and restores the power for a restarted machine.
+func (f *faultyDisk) cutPower() {
 	f.mem.Cut(f.rng)
 	f.calls = 0
 	f.failAt = 0
-	f.offAt = 0
-	f.off = false
+	f.powerOffAt = 0
+	f.poweredOff = false
 }
 
-// kill ends the process only.
-func (f *faults) kill() {
+// killProcess ends the process only.
+func (f *faultyDisk) killProcess() {
 	f.mem.Cut(nil)
 	f.calls = 0
 	f.failAt = 0
-	f.offAt = 0
-	f.off = false
+	f.powerOffAt = 0
+	f.poweredOff = false
 }
 
-// exists reports whether the file name exists.
-func exists(t *testing.T, d disk.Disk, name string) bool {
+// fileExists reports whether the file name exists.
+func fileExists(t *testing.T, d disk.Disk, name string) bool {
 	t.Helper()
 	f, err := d.Open(name, false)
 	if err != nil {
 		return false
 	}
-	ok(t, f.Close())
+	must(t, f.Close())
 	return true
 }

@@ -11,20 +11,20 @@ import (
 
 func TestPowerCutUndoesNoOpeningOrCompaction(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
-	s := open(t, m.Root(), Options{KV: mem.New()})
+	s := openStore(t, m.Root(), Options{KV: mem.New()})
 	m.MustBeDurable()
 	old := storetest.Extent(1, 100)
-	ok(t, s.Put(ctx, old))
-	ok(t, s.Close())
+	must(t, s.Put(ctx, old))
+	must(t, s.Close())
 
 	m.Unsync()
-	s = open(t, m.Root(), Options{KV: mem.New(), SegmentBytes: 64 << 10})
+	s = openStore(t, m.Root(), Options{KV: mem.New(), SegmentBytes: 64 << 10})
 	m.MustBeDurable()
 	for i := range uint64(2) {
-		ok(t, s.Put(ctx, storetest.Extent(2+i, 40)))
+		must(t, s.Put(ctx, storetest.Extent(2+i, 40)))
 	}
 
-	ok(t, s.Delete(ctx, blockstore.Span{Extent: old.ID, Count: 100}))
+	must(t, s.Delete(ctx, blockstore.Span{Extent: old.ID, Count: 100}))
 	if did, err := s.Compact(ctx); !did || err != nil {
 		t.Fatalf("no compaction: %v", err)
 	}

@@ -14,8 +14,8 @@ import (
 	"dfs/net/fault"
 )
 
-// gauged returns Options for a disk with *free bytes.
-func gauged(free *int64) Options {
+// optionsWithFreeSpace returns Options for a disk with *free bytes.
+func optionsWithFreeSpace(free *int64) Options {
 	return Options{Free: func() (int64, error) { return *free, nil }, Reserve: 2 << 20, Spare: 1 << 20,
 		SegmentBytes: 1 << 20}
 }
@@ -25,32 +25,32 @@ func gauged(free *int64) Options {
 func TestFullDisk(t *testing.T) {
 	free := int64(1 << 30)
 	dir, left := t.TempDir(), t.TempDir()
-	s := open(t, dir, gauged(&free))
+	s := openStore(t, dir, optionsWithFreeSpace(&free))
 	var all []blockstore.Extent
 	for i := range uint64(20) {
 		all = append(all, storetest.Extent(i+1, 500))
-		ok(t, s.Put(ctx, all[i]))
+		must(t, s.Put(ctx, all[i]))
 	}
 
 	free = 1 << 19
 	if err := s.Put(ctx, storetest.Extent(99, 1)); fault.KindOf(err) != fault.NoSpace {
 		t.Fatalf("a put on a full disk: %v", err)
 	}
-	ok(t, s.checkpoint(ctx))
+	must(t, s.checkpoint(ctx))
 	if s.SyncedThrough() != s.Mark() || s.Failed() != nil {
 		t.Fatalf("synced through %d of %d, %v", s.SyncedThrough(), s.Mark(), s.Failed())
 	}
 
 	for _, b := range all[:15] {
-		ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 500}))
+		must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 500}))
 	}
-	ok(t, s.checkpoint(ctx))
-	ok(t, os.CopyFS(left, os.DirFS(dir)))
+	must(t, s.checkpoint(ctx))
+	must(t, os.CopyFS(left, os.DirFS(dir)))
 
 	before := s.Usage().Disk
 	for {
 		did, err := s.Compact(ctx) // compacts only segments without live blocks, because there is no room to copy any
-		ok(t, err)
+		must(t, err)
 		if !did {
 			break
 		}
@@ -59,16 +59,16 @@ func TestFullDisk(t *testing.T) {
 		t.Error("no space came back")
 	}
 	for _, b := range all[15:] {
-		ok(t, get(s, b))
+		must(t, getExtent(s, b))
 	}
 
 	free = 1 << 30
-	ok(t, s.Put(ctx, storetest.Extent(99, 1)))
-	ok(t, s.Sync(ctx))
+	must(t, s.Put(ctx, storetest.Extent(99, 1)))
+	must(t, s.Sync(ctx))
 
-	found := open(t, left, Options{SegmentBytes: 1 << 20})
+	found := openStore(t, left, Options{SegmentBytes: 1 << 20})
 	for i, b := range all {
-		if err := get(found, b); (err == nil) != (i >= 15) {
+		if err := getExtent(found, b); (err == nil) != (i >= 15) {
 			t.Errorf("after the process ended, extent %d: %v", i, err)
 		}
 	}
@@ -78,7 +78,7 @@ func TestFullDisk(t *testing.T) {
 func TestDeletesMakeRoomOnFullDisk(t *testing.T) {
 	tick := make(chan time.Time)
 	var s *Store
-	s = open(t, "", Options{
+	s = openStore(t, "", Options{
 		Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 1 << 30, SegmentBytes: 2 << 20, Reserve: 2 << 20,
 		Free:  func() (int64, error) { return 40<<20 - s.Usage().Disk, nil },
 		After: func(time.Duration) <-chan time.Time { return tick },
@@ -94,7 +94,7 @@ func TestDeletesMakeRoomOnFullDisk(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- s.Run(run) }()
 	for i := uint64(0); i < n; i += 4 {
-		ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, 500).ID, Count: 500}))
+		must(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, 500).ID, Count: 500}))
 	}
 
 	again := uint64(0)
@@ -106,7 +106,7 @@ func TestDeletesMakeRoomOnFullDisk(t *testing.T) {
 	}
 
 	cancel()
-	ok(t, <-done)
+	must(t, <-done)
 	if again < n/5 {
 		t.Errorf("%d extents fitted, a quarter of them was deleted, and then there was room for %d", n, again)
 	}
@@ -118,16 +118,16 @@ func TestDeletesMakeRoomOnFullDisk(t *testing.T) {
 func TestNoRoomForInterruptedCompaction(t *testing.T) {
 	free := int64(1 << 30)
 	d := disktest.NewMemory()
-	opts := gauged(&free)
+	opts := optionsWithFreeSpace(&free)
 	opts.Disk = d
 	opts.KV = mem.New()
-	s := open(t, "", opts)
+	s := openStore(t, "", opts)
 	moved, left, filler, more := storetest.Extent(1, 400), storetest.Extent(2, 400), storetest.Extent(3, 1400),
 		storetest.Extent(4, 1000)
 
-	remove := func(b blockstore.Extent) { ok(t, s.Delete(ctx, all(b))) }
-	ok(t, s.Put(ctx, moved, left, filler))
-	ok(t, s.Put(ctx, more)) // goes to the next segment
+	remove := func(b blockstore.Extent) { must(t, s.Delete(ctx, wholeSpan(b))) }
+	must(t, s.Put(ctx, moved, left, filler))
+	must(t, s.Put(ctx, more)) // goes to the next segment
 	remove(filler)
 	if _, err := s.compact(ctx, func(context.Context, int64) error { return context.Canceled }); !errors.Is(err,
 		context.Canceled) {
@@ -139,30 +139,30 @@ func TestNoRoomForInterruptedCompaction(t *testing.T) {
 	free = 1<<20 + 100<<10
 	for range 3 {
 		_, err := s.Compact(ctx)
-		ok(t, err)
+		must(t, err)
 	}
-	if !exists(t, d, segmentName(1)) || exists(t, d, segmentName(2)) {
+	if !fileExists(t, d, segmentName(1)) || fileExists(t, d, segmentName(2)) {
 		t.Error("the segment with nothing alive is still there, or the one with something is not")
 	}
 
-	ok(t, s.Close())
+	must(t, s.Close())
 	free = 1 << 30
 	opts.KV = mem.New()
-	s = open(t, "", opts)
-	if err := get(s, moved); fault.KindOf(err) != fault.NotExist {
+	s = openStore(t, "", opts)
+	if err := getExtent(s, moved); fault.KindOf(err) != fault.NotExist {
 		t.Errorf("what was deleted: %v", err)
 	}
-	ok(t, get(s, left))
+	must(t, getExtent(s, left))
 }
 
 // A segment is compacted only once there is room for a copy of its live blocks.
 func TestCompactionNeedsRoom(t *testing.T) {
 	free := int64(1 << 30)
-	s := open(t, t.TempDir(), gauged(&free))
+	s := openStore(t, t.TempDir(), optionsWithFreeSpace(&free))
 	b, filler := storetest.Extent(1, 800), storetest.Extent(2, 1400)
-	ok(t, s.Put(ctx, b, filler))
-	ok(t, s.Put(ctx, storetest.Extent(3, 1)))
-	ok(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 1400}))
+	must(t, s.Put(ctx, b, filler))
+	must(t, s.Put(ctx, storetest.Extent(3, 1)))
+	must(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 1400}))
 
 	free = 1<<20 + 300<<10
 	if did, err := s.Compact(ctx); did || err != nil {
@@ -172,5 +172,5 @@ func TestCompactionNeedsRoom(t *testing.T) {
 	if did, err := s.Compact(ctx); !did || err != nil {
 		t.Fatal(did, err)
 	}
-	ok(t, get(s, b))
+	must(t, getExtent(s, b))
 }

@@ -36,10 +36,10 @@ func TestSegmentsThatComeBack(t *testing.T) {
 			dir := t.TempDir()
 			opts := Options{SegmentBytes: 1 << 16}
 			var all []blockstore.Extent
-			s := open(t, dir, opts)
+			s := openStore(t, dir, opts)
 			put := func() {
 				all = append(all, storetest.Extent(uint64(len(all)+1), 50))
-				ok(t, s.Put(ctx, all[len(all)-1]))
+				must(t, s.Put(ctx, all[len(all)-1]))
 			}
 			for range 12 {
 				put()
@@ -47,32 +47,32 @@ func TestSegmentsThatComeBack(t *testing.T) {
 			if s.active.number != 4 {
 				t.Fatalf("the last segment is %d", s.active.number)
 			}
-			ok(t, s.Close())
+			must(t, s.Close())
 
 			saved := map[string][]byte{}
 			for _, n := range c.numbers {
 				file := filepath.Join(dir, segmentName(n))
 				b, err := os.ReadFile(file)
-				ok(t, err)
+				must(t, err)
 				saved[file] = b
-				ok(t, c.damage(file))
+				must(t, c.damage(file))
 			}
 			if c.noIndex {
-				ok(t, os.RemoveAll(filepath.Join(dir, "index")))
+				must(t, os.RemoveAll(filepath.Join(dir, "index")))
 			}
-			ok(t, open(t, dir, opts).Close())
-			s = open(t, dir, opts)
+			must(t, openStore(t, dir, opts).Close())
+			s = openStore(t, dir, opts)
 			put()
-			ok(t, s.Close())
+			must(t, s.Close())
 
 			for file, b := range saved {
-				ok(t, os.WriteFile(file, b, 0o600))
+				must(t, os.WriteFile(file, b, 0o600))
 			}
-			s = open(t, dir, opts)
+			s = openStore(t, dir, opts)
 			for more := true; more; {
 				var err error
 				more, err = s.Compact(ctx)
-				ok(t, err)
+				must(t, err)
 			}
 			for i, x := range all {
 				got := make([]byte, len(x.Data))
@@ -92,29 +92,29 @@ func TestARemovedSegmentStopsTheStore(t *testing.T) {
 	}
 	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
-		s := open(t, "", Options{Disk: disk.Dir(dir), KV: mem.New(), SegmentBytes: 1 << 16})
+		s := openStore(t, "", Options{Disk: disk.Dir(dir), KV: mem.New(), SegmentBytes: 1 << 16})
 		run, cancel := context.WithCancel(ctx)
 		done := make(chan error)
 		go func() { done <- s.Run(run) }()
 		defer func() { cancel(); <-done }()
 
 		for i := range uint64(9) {
-			ok(t, s.Put(ctx, storetest.Extent(i+1, 50)))
+			must(t, s.Put(ctx, storetest.Extent(i+1, 50)))
 		}
 		for i := range uint64(3) {
-			ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i+1, 50).ID, Count: 50}))
+			must(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i+1, 50).ID, Count: 50}))
 		}
 		time.Sleep(time.Minute)
 		if _, err := os.Stat(filepath.Join(dir, segmentName(1))); err == nil || s.Failed() != nil {
 			t.Fatalf("after compaction: %v, %v", err, s.Failed())
 		}
 
-		ok(t, os.Remove(filepath.Join(dir, segmentName(2))))
+		must(t, os.Remove(filepath.Join(dir, segmentName(2))))
 		time.Sleep(time.Minute)
 		if err := s.Failed(); err == nil || !strings.Contains(err.Error(), segmentName(2)) {
 			t.Errorf("the store reports %v", err)
 		}
 		x := storetest.Extent(4, 50)
-		ok(t, s.Get(ctx, blockstore.Span{Extent: x.ID, Count: 50}, x.Data))
+		must(t, s.Get(ctx, blockstore.Span{Extent: x.ID, Count: 50}, x.Data))
 	})
 }

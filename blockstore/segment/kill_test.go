@@ -13,13 +13,13 @@ func TestKill(t *testing.T) {
 	rng := storetest.Rand(t)
 	dir, left := t.TempDir(), t.TempDir()
 	opts := Options{SegmentBytes: 1 << 17}
-	s := open(t, dir, opts)
+	s := openStore(t, dir, opts)
 	m := storetest.NewModel()
 	for range 200 {
 		m.Step(t, rng, s, 20)
 	}
-	ok(t, os.CopyFS(left, os.DirFS(dir)))
-	found := open(t, left, opts)
+	must(t, os.CopyFS(left, os.DirFS(dir)))
+	found := openStore(t, left, opts)
 	m.Check(t, found)
 	if found.Usage().Live != s.Usage().Live {
 		t.Fatalf("usage %+v, was %+v", found.Usage(), s.Usage())

@@ -35,7 +35,7 @@ func TestLendLargeSpans(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	cool := func() {
+	dropPageCache := func() {
 		if err := f.Sync(); err != nil {
 			t.Fatal(err)
 		}
@@ -56,7 +56,7 @@ func TestLendLargeSpans(t *testing.T) {
 		})
 	}
 
-	for _, prepare := range []func(){func() {}, cool} {
+	for _, prepare := range []func(){func() {}, dropPageCache} {
 		for _, x := range [][2]uint32{{0, blocks}, {8, 512}, {1000, blocks - 1000}, {3000, 3}} {
 			prepare()
 			if err := lend(x[0], x[1]); err != nil {
@@ -68,7 +68,7 @@ func TestLendLargeSpans(t *testing.T) {
 	if _, err := f.WriteAt([]byte("rotten"), 1<<20); err != nil {
 		t.Fatal(err)
 	}
-	for _, prepare := range []func(){func() {}, cool} {
+	for _, prepare := range []func(){func() {}, dropPageCache} {
 		prepare()
 		if err := lend(0, blocks); fault.KindOf(err) != fault.Corrupt {
 			t.Errorf("rotten blocks: %v", err)

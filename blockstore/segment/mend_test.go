@@ -38,13 +38,13 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 	rng := storetest.Rand(t)
 	d := disktest.NewMemory()
 	index := mem.New()
-	s := open(t, "", Options{Disk: d, KV: index, SegmentBytes: 1 << 20})
+	s := openStore(t, "", Options{Disk: d, KV: index, SegmentBytes: 1 << 20})
 
 	extents := map[blockstore.ID]blockstore.Extent{}
 	var ids []blockstore.ID
 	for i := range 40 {
 		b := storetest.RandomExtent(rng, uint64(i+1), 1+rng.IntN(64))
-		ok(t, s.Put(ctx, b))
+		must(t, s.Put(ctx, b))
 		extents[b.ID] = b
 		ids = append(ids, b.ID)
 	}
@@ -53,7 +53,7 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 	for _, id := range ids[:20] { // some extents have dead blocks
 		if n := uint32(len(extents[id].Sums)); n > 4 {
 			first := rng.Uint32N(n - 3)
-			ok(t, s.Delete(ctx, blockstore.Span{Extent: id, First: first, Count: 3}))
+			must(t, s.Delete(ctx, blockstore.Span{Extent: id, First: first, Count: 3}))
 			dead[id] = blockset.Of(first, 3)
 		}
 	}
@@ -62,18 +62,18 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 		id := ids[rng.IntN(len(ids))]
 		b := extents[id]
 		e, err := s.lookup(id)
-		ok(t, err)
-		wantBad := flip(t, rng, d, e)
+		must(t, err)
+		wantBad := flipRandomBit(t, rng, d, e)
 
 		c, err := s.Examine(ctx, id)
-		ok(t, err)
+		must(t, err)
 		live := blockset.Of(0, uint32(len(b.Sums))).Minus(dead[id])
 		if !slices.Equal(c.Live, live) || !slices.Equal(c.Bad, wantBad) {
 			t.Fatalf("flip %d of %v: live %v, bad %v; want %v, %v", n, id, c.Live, c.Bad, live, wantBad)
 		}
 
-		ok(t, s.Mend(ctx, patchOf(b, c.Bad)))
-		whole := func(what string) {
+		must(t, s.Mend(ctx, patchOf(b, c.Bad)))
+		requireIntact := func(what string) {
 			t.Helper()
 			if c, err := s.Examine(ctx, id); err != nil || len(c.Bad) > 0 || !slices.Equal(c.Live, live) ||
 				!c.Noted || c.Note != b.Note {
@@ -88,20 +88,20 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 				}
 			}
 		}
-		whole("mended")
+		requireIntact("mended")
 
 		if n%25 == 0 {
-			ok(t, s.Close())
+			must(t, s.Close())
 			if n%50 == 0 {
 				index = mem.New() // the index is lost
 			}
-			s = open(t, "", Options{Disk: d, KV: index, SegmentBytes: 1 << 20})
-			whole("after a restart")
+			s = openStore(t, "", Options{Disk: d, KV: index, SegmentBytes: 1 << 20})
+			requireIntact("after a restart")
 		}
 
 		for did := true; did && n%40 == 0; { // compaction frees space and loses no blocks
 			did, err = s.Compact(ctx)
-			ok(t, err)
+			must(t, err)
 		}
 	}
 
@@ -112,8 +112,8 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 	}
 }
 
-// flip inverts one bit in the live part of e's record and returns the blocks that it damages.
-func flip(t *testing.T, rng *rand.Rand, d *disktest.Memory, e *indexEntry) (bad blockset.Set) {
+// flipRandomBit inverts one bit in the live part of e's record and returns the blocks that it damages.
+func flipRandomBit(t *testing.T, rng *rand.Rand, d *disktest.Memory, e *indexEntry) (bad blockset.Set) {
 	t.Helper()
 	h := e.header()
 	live := e.liveBlocks()
@@ -140,35 +140,35 @@ func flip(t *testing.T, rng *rand.Rand, d *disktest.Memory, e *indexEntry) (bad 
 // flipped bit.
 func TestMisdirectedBlocksAreDetected(t *testing.T) {
 	d := disktest.NewMemory()
-	s := open(t, "", Options{Disk: d, KV: mem.New()})
+	s := openStore(t, "", Options{Disk: d, KV: mem.New()})
 	a, b := storetest.Extent(1, 4), storetest.Extent(2, 4)
-	ok(t, s.Put(ctx, a, b))
+	must(t, s.Put(ctx, a, b))
 
 	f, err := d.Open(segmentName(1), false)
-	ok(t, err)
+	must(t, err)
 	misdirect := func(to, from, n int64) {
 		p := make([]byte, n)
 		_, err := f.ReadAt(p, from)
-		ok(t, err)
-		ok(t, f.WriteAll(to, p))
+		must(t, err)
+		must(t, f.WriteAll(to, p))
 	}
 
 	h := recordHeader{heldBlocks: 4}
 	misdirect(h.size()+h.dataOffset(), h.dataOffset(), 512) // writes a's first block over b's
 	c, err := s.Examine(ctx, b.ID)
-	ok(t, err)
+	must(t, err)
 	if !slices.Equal(c.Bad, blockset.Of(0, 1)) {
 		t.Fatalf("a misdirected block: %+v", c)
 	}
 
 	misdirect(h.size(), 0, h.size()) // writes a's whole record over b's
 	c, err = s.Examine(ctx, b.ID)
-	ok(t, err)
+	must(t, err)
 	if !slices.Equal(c.Bad, blockset.Of(0, 4)) || c.Noted {
 		t.Fatalf("a misdirected record: %+v", c)
 	}
 
-	ok(t, s.Mend(ctx, patchOf(b, c.Bad)))
+	must(t, s.Mend(ctx, patchOf(b, c.Bad)))
 	if err := s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 4}, make([]byte, 4*512)); err != nil {
 		t.Fatal(err)
 	}
@@ -176,11 +176,11 @@ func TestMisdirectedBlocksAreDetected(t *testing.T) {
 
 // Examine checks the bytes on disk, not those in the page cache.
 func TestExamineBypassesPageCache(t *testing.T) {
-	d := &misread{Disk: disktest.NewMemory()}
-	s := open(t, "", Options{Disk: d, KV: mem.New()})
+	d := &misreadingDisk{Disk: disktest.NewMemory()}
+	s := openStore(t, "", Options{Disk: d, KV: mem.New()})
 	b := storetest.Extent(1, 4)
-	ok(t, s.Put(ctx, b))
-	ok(t, s.nextSegment())
+	must(t, s.Put(ctx, b))
+	must(t, s.nextSegment())
 	for _, at := range []int64{1, headerSize + 1, 4 * blockstore.Size} { // in the header, the sums and the blocks
 		d.at = at
 		if c, err := s.Examine(ctx, b.ID); err != nil || len(c.Bad) > 0 {
@@ -192,9 +192,9 @@ func TestExamineBypassesPageCache(t *testing.T) {
 // Examine does not drop unsynced bytes from the page cache, because they exist nowhere else.
 func TestExamineKeepsUnsyncedPages(t *testing.T) {
 	var given int64
-	s := open(t, "", Options{Disk: warmDisk{disktest.NewMemory(), &given}, KV: mem.New()})
+	s := openStore(t, "", Options{Disk: readAheadDisk{disktest.NewMemory(), &given}, KV: mem.New()})
 	b := storetest.Extent(1, 4)
-	ok(t, s.Put(ctx, b))
+	must(t, s.Put(ctx, b))
 	if c, err := s.Examine(ctx, b.ID); err != nil || len(c.Bad) > 0 || given != 0 {
 		t.Errorf("%+v, %v, %d bytes given up", c, err, -given)
 	}
@@ -202,19 +202,19 @@ func TestExamineKeepsUnsyncedPages(t *testing.T) {
 
 // Mend restores the patch's blocks of a lost extent, but not deleted ones.
 func TestMendRestoresLostButNotDeletedBlocks(t *testing.T) {
-	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New()})
+	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New()})
 	b := storetest.Extent(1, 8)
-	ok(t, s.Mend(ctx, patchOf(b, blockset.Of(2, 4))))
+	must(t, s.Mend(ctx, patchOf(b, blockset.Of(2, 4))))
 	c, err := s.Examine(ctx, b.ID)
-	ok(t, err)
+	must(t, err)
 	if !slices.Equal(c.Live, blockset.Of(2, 4)) || c.Blocks != 8 || c.Note != b.Note {
 		t.Fatalf("%+v", c)
 	}
 
-	ok(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 3, Count: 1}))
-	ok(t, s.Mend(ctx, patchOf(b, blockset.Of(0, 8))))
+	must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 3, Count: 1}))
+	must(t, s.Mend(ctx, patchOf(b, blockset.Of(0, 8))))
 	c, err = s.Examine(ctx, b.ID)
-	ok(t, err)
+	must(t, err)
 	if !slices.Equal(c.Live, blockset.Of(0, 8).Minus(blockset.Of(3, 1))) {
 		t.Fatalf("%+v", c)
 	}
@@ -231,20 +231,20 @@ func TestMendRestoresLostButNotDeletedBlocks(t *testing.T) {
 func TestMendFreesStuckSegment(t *testing.T) {
 	d := disktest.NewMemory()
 	var reported []blockstore.ID
-	s := open(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10,
+	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10,
 		OnBad: func(id blockstore.ID) { reported = append(reported, id) }})
 	b, filler := storetest.Extent(1, 4), storetest.Extent(2, 20)
-	ok(t, s.Put(ctx, b, filler))
+	must(t, s.Put(ctx, b, filler))
 	d.Flip(segmentName(1), 80, 0) // the header of b
-	ok(t, s.Put(ctx, storetest.Extent(3, 1)))
-	ok(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
+	must(t, s.Put(ctx, storetest.Extent(3, 1)))
+	must(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
 
 	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt || !slices.Equal(reported, []blockstore.ID{b.ID}) {
 		t.Fatalf("%v, told %v", err, reported)
 	}
 
-	ok(t, s.Mend(ctx, patchOf(b, blockset.Of(0, 4))))
-	if did, err := s.Compact(ctx); !did || err != nil || exists(t, d, segmentName(1)) {
+	must(t, s.Mend(ctx, patchOf(b, blockset.Of(0, 4))))
+	if did, err := s.Compact(ctx); !did || err != nil || fileExists(t, d, segmentName(1)) {
 		t.Fatal(did, err)
 	}
 	if err := s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 4}, make([]byte, 4*512)); err != nil {

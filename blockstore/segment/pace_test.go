@@ -18,76 +18,76 @@ import (
 	"dfs/net/fault"
 )
 
-// queueDisk writes the ranges of StartWriteback in order, on a fake clock.
-type queueDisk struct {
+// writebackDisk writes the ranges of StartWriteback in order, on a fake clock.
+type writebackDisk struct {
 	disk.Disk
-	rate   time.Duration // bytes a second
-	behind time.Duration // each range first waits so long for other programs
-	err    error         // of AwaitWriteback
-	dirErr error         // of a sync of the directory
+	rate            time.Duration // bytes a second
+	contentionDelay time.Duration // each range first waits so long for other programs
+	err             error         // of AwaitWriteback
+	dirErr          error         // of a sync of the directory
 
-	free      time.Time
-	done      map[int64]time.Time // by offset
-	longest   time.Duration       // of the queue
-	head      int64
-	seeks     int
-	syncCount atomic.Int32
+	busyUntil    time.Time
+	done         map[int64]time.Time // by offset
+	longestQueue time.Duration       // of the queue
+	head         int64
+	seeks        int
+	syncCount    atomic.Int32
 }
 
-type queueFile struct {
+type writebackFile struct {
 	disk.File
-	d *queueDisk
+	d *writebackDisk
 }
 
-func openQueued(t *testing.T, d *queueDisk, opts Options) *Store {
+func openOnWritebackDisk(t *testing.T, d *writebackDisk, opts Options) *Store {
 	d.Disk = disktest.NewMemory()
 	d.done = map[int64]time.Time{}
 	opts.Disk = d
 	opts.KV = mem.New()
-	return open(t, "", opts)
+	return openStore(t, "", opts)
 }
 
-func (d *queueDisk) Open(name string, create bool) (disk.File, error) {
+func (d *writebackDisk) Open(name string, create bool) (disk.File, error) {
 	f, err := d.Disk.Open(name, create)
-	return queueFile{f, d}, err
+	return writebackFile{f, d}, err
 }
 
-func (d *queueDisk) Sync() error { return cmp.Or(d.dirErr, d.Disk.Sync()) }
+func (d *writebackDisk) Sync() error { return cmp.Or(d.dirErr, d.Disk.Sync()) }
 
-func (queueFile) ReadAhead(_, _ int64) {}
-func (queueFile) DropPages(_, _ int64) {}
+func (writebackFile) ReadAhead(_, _ int64) {}
+func (writebackFile) DropPages(_, _ int64) {}
 
-func (f queueFile) StartWriteback(off, n int64) {
+func (f writebackFile) StartWriteback(off, n int64) {
 	d := f.d
-	wait := max(time.Until(d.free), d.behind) + time.Duration(n)*time.Second/d.rate
-	d.free = time.Now().Add(wait)
-	d.longest = max(d.longest, wait)
+	wait := max(time.Until(d.busyUntil), d.contentionDelay) + time.Duration(n)*time.Second/d.rate
+	d.busyUntil = time.Now().Add(wait)
+	d.longestQueue = max(d.longestQueue, wait)
 	if off != d.head {
 		d.seeks++
 	}
-	d.done[off] = d.free
+	d.done[off] = d.busyUntil
 	d.head = off + n
 }
 
-func (f queueFile) AwaitWriteback(off, _ int64) error {
+func (f writebackFile) AwaitWriteback(off, _ int64) error {
 	<-time.After(time.Until(f.d.done[off]))
 	return f.d.err
 }
 
-func (f queueFile) Sync() error {
+func (f writebackFile) Sync() error {
 	f.d.syncCount.Add(1)
 	<-time.After(30 * time.Millisecond)
 	return f.File.Sync()
 }
 
-// putWindows puts and verifies four extents of 4 MiB, and returns the bytes a second.
-func putWindows(t *testing.T, s *Store) float64 {
+// measurePutRate puts and verifies four extents of 4 MiB, and returns the bytes a second.
+func measurePutRate(t *testing.T, s *Store) float64 {
 	began := time.Now()
 	for range 4 {
 		b := storetest.Extent(s.Mark()+1, blockstore.MaxBlocks)
-		ok(t, s.Put(ctx, b))
+		must(t, s.Put(ctx, b))
 		got := make([]byte, len(b.Data))
-		ok(t, s.Get(ctx, blockstore.Span{Extent: b.ID, Count: blockstore.MaxBlocks}, got))
+		must(t, s.Get(ctx, blockstore.Span{Extent: b.ID, Count: blockstore.MaxBlocks}, got))
 		if !bytes.Equal(got, b.Data) {
 			t.Fatal("the extent has other bytes")
 		}
@@ -98,12 +98,12 @@ func putWindows(t *testing.T, s *Store) float64 {
 func TestBulkPutsKeepTheQueueShortAndTheDiskBusy(t *testing.T) {
 	for _, rate := range []time.Duration{12e6, 150e6} {
 		clocktest.Run(t, func(t *testing.T) {
-			d := &queueDisk{rate: rate}
-			s := openQueued(t, d, Options{})
-			putWindows(t, s)
-			d.longest = 0
-			if got := putWindows(t, s); got < 0.9*float64(rate) || d.longest > 3*sliceTime || d.seeks > 0 {
-				t.Errorf("%.0f of %d bytes a second, a queue of %v, %d seeks", got, rate, d.longest, d.seeks)
+			d := &writebackDisk{rate: rate}
+			s := openOnWritebackDisk(t, d, Options{})
+			measurePutRate(t, s)
+			d.longestQueue = 0
+			if got := measurePutRate(t, s); got < 0.9*float64(rate) || d.longestQueue > 3*sliceTime || d.seeks > 0 {
+				t.Errorf("%.0f of %d bytes a second, a queue of %v, %d seeks", got, rate, d.longestQueue, d.seeks)
 			}
 		})
 	}
@@ -111,9 +111,9 @@ func TestBulkPutsKeepTheQueueShortAndTheDiskBusy(t *testing.T) {
 
 func TestSlicesGrowBehindOtherPrograms(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		s := openQueued(t, &queueDisk{rate: 150e6, behind: 200 * time.Millisecond}, Options{})
-		putWindows(t, s)
-		if got := putWindows(t, s); s.pacer.sliceBytes < 2*sliceFirst {
+		s := openOnWritebackDisk(t, &writebackDisk{rate: 150e6, contentionDelay: 200 * time.Millisecond}, Options{})
+		measurePutRate(t, s)
+		if got := measurePutRate(t, s); s.pacer.sliceBytes < 2*sliceFirst {
 			t.Errorf("%.0f bytes a second with slices of %d", got, s.pacer.sliceBytes)
 		}
 	})
@@ -121,7 +121,7 @@ func TestSlicesGrowBehindOtherPrograms(t *testing.T) {
 
 func TestErrorOfAnAwaitedWriteStopsTheStore(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		s := openQueued(t, &queueDisk{rate: 150e6, err: syscall.EIO}, Options{})
+		s := openOnWritebackDisk(t, &writebackDisk{rate: 150e6, err: syscall.EIO}, Options{})
 		put := s.Put(ctx, storetest.Extent(1, blockstore.MaxBlocks))
 		if synced := s.Sync(ctx); fault.KindOf(put) != fault.ReadOnly || fault.KindOf(synced) != fault.ReadOnly {
 			t.Errorf("put: %v, sync: %v", put, synced)
@@ -133,8 +133,8 @@ func TestErrorOfAnAwaitedWriteStopsTheStore(t *testing.T) {
 func TestStreamSharesItsSyncs(t *testing.T) {
 	for segment, most := range map[int64]int32{2 << 20: 7, 64 << 20: 6} {
 		clocktest.Run(t, func(t *testing.T) {
-			d := &queueDisk{rate: 150e6}
-			s := openQueued(t, d, Options{SegmentBytes: segment})
+			d := &writebackDisk{rate: 150e6}
+			s := openOnWritebackDisk(t, d, Options{SegmentBytes: segment})
 			d.syncCount.Store(0)
 			running, stop := context.WithCancel(ctx)
 			defer func() { stop(); <-time.After(time.Second) }()
@@ -150,7 +150,7 @@ func TestStreamSharesItsSyncs(t *testing.T) {
 			}()
 
 			for n := range uint64(50) {
-				ok(t, s.Put(ctx, storetest.Extent(n+1, 512)))
+				must(t, s.Put(ctx, storetest.Extent(n+1, 512)))
 				if behind := s.Mark() - s.SyncedThrough(); behind > 11 {
 					t.Errorf("%d records are unsynced", behind)
 				}
@@ -166,10 +166,10 @@ func TestStreamSharesItsSyncs(t *testing.T) {
 // The sync at the end of a segment answers fsyncs. So its extents are safe even if the next segment never begins.
 func TestEndOfSegmentMakesItSafe(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		d := &queueDisk{rate: 150e6}
-		s := openQueued(t, d, Options{SegmentBytes: 1 << 20})
+		d := &writebackDisk{rate: 150e6}
+		s := openOnWritebackDisk(t, d, Options{SegmentBytes: 1 << 20})
 		first := storetest.Extent(1, 2048)
-		ok(t, s.Put(ctx, first))
+		must(t, s.Put(ctx, first))
 		d.dirErr = syscall.EIO
 		if s.Put(ctx, storetest.Extent(2, 2048)) == nil {
 			t.Fatal("the next segment has begun")

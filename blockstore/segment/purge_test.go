@@ -14,7 +14,7 @@ import (
 // Encrypted extents stay where they are unless a plain one lay beside them.
 func TestPurge(t *testing.T) {
 	dir := t.TempDir()
-	s := open(t, dir, Options{SegmentBytes: 64 << 10})
+	s := openStore(t, dir, Options{SegmentBytes: 64 << 10})
 	var plain, sealed []blockstore.Extent
 	for i := range uint64(40) {
 		b := storetest.Sealed(1000+i, 16)

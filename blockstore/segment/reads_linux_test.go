@@ -22,18 +22,18 @@ func TestExamineReadsEachByteOnce(t *testing.T) {
 	defer runtime.UnlockOSThread()
 	fromDisk := func() int64 {
 		var u unix.Rusage
-		ok(t, unix.Getrusage(unix.RUSAGE_THREAD, &u))
+		must(t, unix.Getrusage(unix.RUSAGE_THREAD, &u))
 		return int64(u.Inblock) * 512
 	}
 	for _, blocks := range []int{400, 6000} {
-		s := open(t, t.TempDir(), Options{})
+		s := openStore(t, t.TempDir(), Options{})
 		var ids []blockstore.ID
 		for n := range 48000 / blocks {
 			b := storetest.Sealed(uint64(n+1), blocks)
-			ok(t, s.Put(ctx, b))
+			must(t, s.Put(ctx, b))
 			ids = append(ids, b.ID)
 		}
-		ok(t, s.endActive())
+		must(t, s.endActive())
 
 		before := fromDisk()
 		for _, id := range ids {
@@ -54,24 +54,24 @@ func TestStartAfterAPowerCutAtRestReadsNoRecords(t *testing.T) {
 		const extents = 600
 		dir := t.TempDir()
 		afterCut := t.TempDir()
-		platter := disktest.NewMemory()
-		s := open(t, dir, Options{Disk: platter})
+		memDisk := disktest.NewMemory()
+		s := openStore(t, dir, Options{Disk: memDisk})
 		running, stop := context.WithCancel(ctx)
 		var run sync.WaitGroup
 		run.Go(func() { s.Run(running) })
 		for n := range uint64(extents) {
-			ok(t, s.Put(ctx, storetest.Extent(n+1, 16)))
+			must(t, s.Put(ctx, storetest.Extent(n+1, 16)))
 		}
 
 		time.Sleep(3 * persistCheckInterval)
 		stop()
 		run.Wait()
-		ok(t, os.CopyFS(afterCut, os.DirFS(dir)))
-		ok(t, os.WriteFile(filepath.Join(afterCut, "index", "BOOT"), []byte("an earlier boot"), 0o600))
-		ok(t, s.Close())
+		must(t, os.CopyFS(afterCut, os.DirFS(dir)))
+		must(t, os.WriteFile(filepath.Join(afterCut, "index", "BOOT"), []byte("an earlier boot"), 0o600))
+		must(t, s.Close())
 
 		reads := 0
-		again := open(t, afterCut, Options{Disk: disktest.Faulty(platter, func(op disktest.Op, _ string) error {
+		again := openStore(t, afterCut, Options{Disk: disktest.Faulty(memDisk, func(op disktest.Op, _ string) error {
 			if op == disktest.Read {
 				reads++
 			}

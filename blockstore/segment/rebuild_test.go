@@ -18,29 +18,29 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-const perSegment = 31 // extents of fillSegments
+const extentsPerSegment = 31 // extents of fillSegments
 
-func listOptions(d disk.Disk) Options {
+func rebuildOptions(d disk.Disk) Options {
 	return Options{Disk: d, KV: mem.New(), SegmentBytes: 250 << 10}
 }
 
 // fillSegments puts n extents with numbers from first on, and closes the store.
 func fillSegments(t testing.TB, d disk.Disk, first, n int) {
-	s := open(t, "", listOptions(d))
+	s := openStore(t, "", rebuildOptions(d))
 	for i := range n {
-		ok(t, s.Put(ctx, storetest.Extent(uint64(first+i), 16)))
+		must(t, s.Put(ctx, storetest.Extent(uint64(first+i), 16)))
 	}
-	ok(t, s.Close())
+	must(t, s.Close())
 }
 
-// entriesOf returns the index of a store, and closes it.
-func entriesOf(t *testing.T, s *Store) map[blockstore.ID]string {
+// readIndexAndClose returns the index of a store, and closes it.
+func readIndexAndClose(t *testing.T, s *Store) map[blockstore.ID]string {
 	all := map[blockstore.ID]string{}
-	ok(t, s.forEachEntry(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
+	must(t, s.forEachEntry(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
 		all[id] = string(e.appendTo(nil))
 		return true
 	}))
-	ok(t, s.Close())
+	must(t, s.Close())
 	return all
 }
 
@@ -54,7 +54,7 @@ func withoutLists(d disk.Disk) disk.Disk {
 	})
 }
 
-func onRead(d disk.Disk, fn func(name string)) disk.Disk {
+func withReadHook(d disk.Disk, fn func(name string)) disk.Disk {
 	return disktest.Faulty(d, func(op disktest.Op, name string) error {
 		if op == disktest.Read {
 			fn(name)
@@ -63,33 +63,33 @@ func onRead(d disk.Disk, fn func(name string)) disk.Disk {
 	})
 }
 
-func slow(d disk.Disk, read time.Duration) disk.Disk {
-	return onRead(d, func(string) { time.Sleep(read) })
+func withReadDelay(d disk.Disk, read time.Duration) disk.Disk {
+	return withReadHook(d, func(string) { time.Sleep(read) })
 }
 
-func likeFullScan(t *testing.T, d disk.Disk, s *Store) {
+func requireIndexLikeFullScan(t *testing.T, d disk.Disk, s *Store) {
 	t.Helper()
-	got := entriesOf(t, s)
-	if want := entriesOf(t, open(t, "", listOptions(withoutLists(d)))); !maps.Equal(got, want) {
+	got := readIndexAndClose(t, s)
+	if want := readIndexAndClose(t, openStore(t, "", rebuildOptions(withoutLists(d)))); !maps.Equal(got, want) {
 		t.Fatalf("the index differs from that of a full scan: %d and %d entries", len(got), len(want))
 	}
 }
 
 func contentOf(t testing.TB, d disk.Disk, name string) []byte {
 	f, err := d.Open(name, false)
-	ok(t, err)
+	must(t, err)
 	size, err := f.Size()
-	ok(t, err)
+	must(t, err)
 	b := make([]byte, size)
 	_, err = f.ReadAt(b, 0)
-	ok(t, err)
+	must(t, err)
 	return b
 }
 
 func setContent(t *testing.T, d disk.Disk, name string, b []byte) {
 	f, err := d.Open(name, true)
-	ok(t, err)
-	ok(t, errors.Join(f.Truncate(0), f.WriteAll(0, b)))
+	must(t, err)
+	must(t, errors.Join(f.Truncate(0), f.WriteAll(0, b)))
 }
 
 func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
@@ -102,22 +102,22 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 		})
 
 		fillSegments(t, d, 1, 50) // the second segment spans a restart
-		s := open(t, "", listOptions(d))
+		s := openStore(t, "", rebuildOptions(d))
 		running, stop := context.WithCancel(ctx)
 		go s.Run(running)
 		for i := range uint64(100) {
-			ok(t, s.Put(ctx, storetest.Sealed(100+i, 16)))
+			must(t, s.Put(ctx, storetest.Sealed(100+i, 16)))
 		}
-		ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(1, 16).ID, First: 2, Count: 3}))
-		ok(t, s.endActive())
+		must(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(1, 16).ID, First: 2, Count: 3}))
+		must(t, s.endActive())
 		synctest.Wait()
 		stop()
 		synctest.Wait()
 
-		want := entriesOf(t, s)
+		want := readIndexAndClose(t, s)
 		reads := map[string]int{}
-		counted := onRead(d, func(name string) { reads[name]++ })
-		once := func(who string) {
+		counted := withReadHook(d, func(name string) { reads[name]++ })
+		checkReadOnce := func(who string) {
 			for name, n := range reads {
 				if n > 1 {
 					t.Errorf("%s reads %s %d times", who, name, n)
@@ -126,21 +126,21 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 			clear(reads)
 		}
 
-		if !maps.Equal(entriesOf(t, open(t, "", listOptions(counted))), want) {
+		if !maps.Equal(readIndexAndClose(t, openStore(t, "", rebuildOptions(counted))), want) {
 			t.Error("the rebuilt index differs")
 		}
-		once("the rebuild")
+		checkReadOnce("the rebuild")
 
 		r := NewSalvageStore(mem.New())
 		found := 0
 		r.OnExtent = func(blockstore.ID, blockstore.ExtentOwner) { found++ }
-		ok(t, r.Add(ctx, counted, func(_ string, err error) { ok(t, err) }))
-		once("salvage")
+		must(t, r.Add(ctx, counted, func(_ string, err error) { must(t, err) }))
+		checkReadOnce("salvage")
 		if found != len(want) {
 			t.Errorf("salvage finds %d of %d extents", found, len(want))
 		}
 		b := storetest.Extent(7, 16)
-		ok(t, r.Get(ctx, all(b), b.Data))
+		must(t, r.Get(ctx, wholeSpan(b), b.Data))
 	})
 }
 
@@ -153,22 +153,22 @@ func TestUnfitListIsIgnored(t *testing.T) {
 		"misplaced":   func(t *testing.T, d *disktest.Memory) { setContent(t, d, list, contentOf(t, d, listName(1))) },
 		"cut segment": func(t *testing.T, d *disktest.Memory) { setContent(t, d, seg, contentOf(t, d, seg)[:99999]) },
 		"other segment of that name": func(t *testing.T, d *disktest.Memory) {
-			ok(t, errors.Join(d.Remove(seg), d.Remove(segmentName(3))))
+			must(t, errors.Join(d.Remove(seg), d.Remove(segmentName(3))))
 			fillSegments(t, withoutLists(d), 1000, 40)
 		},
 		"continued segment": func(t *testing.T, d *disktest.Memory) {
-			ok(t, d.Remove(segmentName(3)))
-			s := open(t, "", Options{Disk: withoutLists(d), KV: mem.New()})
-			ok(t, errors.Join(s.Delete(ctx, all(storetest.Extent(1, 16))), s.endActive(), s.Close()))
+			must(t, d.Remove(segmentName(3)))
+			s := openStore(t, "", Options{Disk: withoutLists(d), KV: mem.New()})
+			must(t, errors.Join(s.Delete(ctx, wholeSpan(storetest.Extent(1, 16))), s.endActive(), s.Close()))
 		},
-		"no segment": func(t *testing.T, d *disktest.Memory) { ok(t, d.Remove(seg)) },
+		"no segment": func(t *testing.T, d *disktest.Memory) { must(t, d.Remove(seg)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := disktest.NewMemory()
-			fillSegments(t, d, 1, 2*perSegment+5)
+			fillSegments(t, d, 1, 2*extentsPerSegment+5)
 			spoil(t, d)
-			likeFullScan(t, d, open(t, "", listOptions(d)))
-			if exists(t, d, list) != exists(t, d, seg) {
+			requireIndexLikeFullScan(t, d, openStore(t, "", rebuildOptions(d)))
+			if fileExists(t, d, list) != fileExists(t, d, seg) {
 				t.Error("only one of list and segment exists")
 			}
 		})
@@ -177,9 +177,9 @@ func TestUnfitListIsIgnored(t *testing.T) {
 
 // A listed extent whose header has become unreadable stays known as damaged, as it was in the lost index.
 func TestListOutlivesUnreadableHeader(t *testing.T) {
-	d := &scratched{Disk: disktest.NewMemory(), name: segmentName(1), to: pageSize}
-	fillSegments(t, d, 1, perSegment+1)
-	c, err := open(t, "", listOptions(d)).Examine(ctx, storetest.Extent(1, 16).ID)
+	d := &badPageDisk{Disk: disktest.NewMemory(), name: segmentName(1), to: pageSize}
+	fillSegments(t, d, 1, extentsPerSegment+1)
+	c, err := openStore(t, "", rebuildOptions(d)).Examine(ctx, storetest.Extent(1, 16).ID)
 	if err != nil || c.Bad.Len() != 16 {
 		t.Errorf("%+v, %v", c, err)
 	}
@@ -188,88 +188,88 @@ func TestListOutlivesUnreadableHeader(t *testing.T) {
 // Random histories, partly without lists, lose their index. The power then fails again and again during the rebuild.
 func TestPowerCutsDuringRebuild(t *testing.T) {
 	rng := storetest.Rand(t)
-	clocktest.RunFor(t, time.Duration(*rounds)*clocktest.Limit, func(t *testing.T) {
-		for range *rounds {
-			d := newFaults(rng.Uint64())
-			o := newOracle()
+	clocktest.RunFor(t, time.Duration(*historyRounds)*clocktest.Limit, func(t *testing.T) {
+		for range *historyRounds {
+			d := newFaultyDisk(rng.Uint64())
+			model := newCrashModel()
 			for turn := range 3 {
-				s := open(t, "", Options{Disk: []disk.Disk{d, withoutLists(d)}[turn%2], KV: mem.New(),
+				s := openStore(t, "", Options{Disk: []disk.Disk{d, withoutLists(d)}[turn%2], KV: mem.New(),
 					SegmentBytes: 24 << 10})
 				for n := range 60 {
-					ok(t, o.step(rng, s, turn*100+n))
+					must(t, model.randomStep(rng, s, turn*100+n))
 				}
-				ok(t, s.Close())
+				must(t, s.Close())
 			}
-			o.synced()
-			likeFullScan(t, d, open(t, "", listOptions(d)))
+			model.recordSync()
+			requireIndexLikeFullScan(t, d, openStore(t, "", rebuildOptions(d)))
 			s := rebuildWithCuts(t, rng, d)
-			o.inspect(t, s, "rebuilt")
-			likeFullScan(t, d, s)
+			model.checkAfterCrash(t, s, "rebuilt")
+			requireIndexLikeFullScan(t, d, s)
 		}
 	})
 }
 
-func rebuildWithCuts(t *testing.T, rng *rand.Rand, d *faults) *Store {
+func rebuildWithCuts(t *testing.T, rng *rand.Rand, d *faultyDisk) *Store {
 	index := mem.New()
 	for try := 1; ; try++ {
-		d.offAt = d.calls + 1 + rng.IntN(40*try)
-		s, err := Open("", Options{Disk: slow(d, saveInterval/4), KV: allVersions{index},
+		d.powerOffAt = d.calls + 1 + rng.IntN(40*try)
+		s, err := Open("", Options{Disk: withReadDelay(d, saveInterval/4), KV: allVersionsIndex{index},
 			OnReplay: func(ReplayProgress) bool { return rng.IntN(20) > 0 }})
-		d.offAt = 0
-		if err == nil && !d.off {
+		d.powerOffAt = 0
+		if err == nil && !d.poweredOff {
 			return s
 		}
-		if !d.off && !errors.Is(err, ErrStopped) {
+		if !d.poweredOff && !errors.Is(err, ErrStopped) {
 			t.Fatal(err)
 		}
-		d.cut()
+		d.cutPower()
 		index = index.CloneAt(index.Newest() - rng.Uint64N(min(index.Newest(), 4)+1))
 	}
 }
 
-// flushed is an index that knows which of its versions a power cut would leave.
-type flushed struct {
-	allVersions
+// flushTrackingIndex is an index that knows which of its versions a power cut would leave.
+type flushTrackingIndex struct {
+	allVersionsIndex
 	version uint64
 }
 
-func (f *flushed) Flush(context.Context) error { f.version = f.Newest(); return nil }
-func (f *flushed) Size() int64                 { return 0 }
+func (f *flushTrackingIndex) Flush(context.Context) error { f.version = f.Newest(); return nil }
+func (f *flushTrackingIndex) Size() int64                 { return 0 }
 
 func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		d := newFaults(1)
-		index := &flushed{allVersions: allVersions{mem.New()}}
-		fillSegments(t, withoutLists(d), 1, 10*perSegment+1)
+		d := newFaultyDisk(1)
+		index := &flushTrackingIndex{allVersionsIndex: allVersionsIndex{mem.New()}}
+		fillSegments(t, withoutLists(d), 1, 10*extentsPerSegment+1)
 		var last ReplayProgress
-		opts := Options{Disk: slow(d, time.Second), KV: index,
-			OnReplay: func(p ReplayProgress) bool { last, d.off = p, p.Done > p.Total/2; return true }}
+		opts := Options{Disk: withReadDelay(d, time.Second), KV: index,
+			OnReplay: func(p ReplayProgress) bool { last, d.poweredOff = p, p.Done > p.Total/2; return true }}
 		if _, err := Open("", opts); err == nil || last.String() != "50 %, about 3 min left" {
 			t.Fatalf("%v at %v", err, last)
 		}
 
-		d.cut()
-		opts.KV, opts.Disk = index.CloneAt(index.version), onRead(d, func(name string) {
+		d.cutPower()
+		opts.KV, opts.Disk = index.CloneAt(index.version), withReadHook(d, func(name string) {
 			if n, is := parseSegmentName(name); is && n <= 5 {
 				t.Fatalf("%s is read again", name)
 			}
 		})
 		opts.OnReplay = func(p ReplayProgress) bool { last = p; return true }
-		likeFullScan(t, d, open(t, "", opts))
+		requireIndexLikeFullScan(t, d, openStore(t, "", opts))
 		if last.String() != "49 %" {
 			t.Errorf("resumed at %v", last)
 		}
 		opts.OnReplay = func(ReplayProgress) bool { return false }
-		open(t, "", opts)
+		openStore(t, "", opts)
 	})
 }
 
 func TestResumedRebuildKeepsItsFindings(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		d := &scratched{Disk: withoutLists(disktest.NewMemory())}
-		fillSegments(t, d, 1, 8*perSegment)
+		d := &badPageDisk{Disk: withoutLists(disktest.NewMemory())}
+		fillSegments(t, d, 1, 8*extentsPerSegment)
 		stopHalfway := func(opts Options) Options {
-			_, err := Open("", Options{Disk: slow(d, time.Second), KV: opts.KV,
+			_, err := Open("", Options{Disk: withReadDelay(d, time.Second), KV: opts.KV,
 				OnReplay: func(p ReplayProgress) bool { return p.Done < p.Total/2 }})
 			if !errors.Is(err, ErrStopped) {
 				t.Fatal(err)
@@ -278,15 +278,15 @@ func TestResumedRebuildKeepsItsFindings(t *testing.T) {
 		}
 
 		away := contentOf(t, d, segmentName(2))
-		ok(t, d.Remove(segmentName(2)))
-		opts := stopHalfway(listOptions(d))
+		must(t, d.Remove(segmentName(2)))
+		opts := stopHalfway(rebuildOptions(d))
 		setContent(t, d, segmentName(2), away)
-		likeFullScan(t, d, open(t, "", opts))
+		requireIndexLikeFullScan(t, d, openStore(t, "", opts))
 
-		ok(t, d.Remove(segmentName(8)))
+		must(t, d.Remove(segmentName(8)))
 		d.name = segmentName(1)
 		d.to = pageSize
-		s := open(t, "", stopHalfway(opts))
+		s := openStore(t, "", stopHalfway(opts))
 		if s.UnreadPages() == 0 || s.segments[1].unscannedBytes == 0 || s.segments[8] != nil ||
 			s.Mark() < lostRecordsMax {
 			t.Errorf("%d unread pages; the stream continues in segment %d at %d", s.UnreadPages(), s.active.number,
@@ -297,7 +297,7 @@ func TestResumedRebuildKeepsItsFindings(t *testing.T) {
 
 func FuzzList(f *testing.F) {
 	d := disktest.NewMemory()
-	fillSegments(f, d, 1, perSegment+1)
+	fillSegments(f, d, 1, extentsPerSegment+1)
 	list := contentOf(f, d, listName(1))
 	f.Add(list[len(listMagic) : len(list)-4])
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -305,7 +305,7 @@ func FuzzList(f *testing.F) {
 			_ = decodeList(StoreIdentity{}, 1, list, func(r *scannedRecord) error {
 				e := indexEntry{segment: 1, offset: r.offset, blocks: r.blocks, keptBlocks: r.set, sealed: r.key != 0}
 				_, err := decodeEntry(e.appendTo(nil))
-				ok(t, err)
+				must(t, err)
 				return nil
 			})
 		}

@@ -68,12 +68,12 @@ func FuzzSegmentHeader(f *testing.F) {
 		b = bytes.Clone(b)
 		if seal && len(b) >= headerSize { // lets the fuzzer pass the sums
 			if n := uint64(len(b)); n > headerSize {
-				h, err := peek(b)
+				h, err := decodeUncheckedHeader(b)
 				if err == nil && headerSize+h.metaLen() <= len(b) {
-					sealMeta(b, h.metaLen())
+					fixMetaSum(b, h.metaLen())
 				}
 			}
-			sealHead(b)
+			fixHeaderSum(b)
 		}
 
 		h, err := decodeHeader(storeID, b)

@@ -13,12 +13,12 @@ import (
 // The store takes as much as Room has promised: when it is empty, after deletes, and with a larger capacity.
 func TestRoomCanBeFilled(t *testing.T) {
 	const blocks, bytes = 100, 100 * blockstore.Size
-	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
+	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
 	var n uint64
 	fill := func(when string, least int64) {
 		t.Helper()
 		room, err := s.Room()
-		ok(t, err)
+		must(t, err)
 		if room < least {
 			t.Fatalf("%s: there is room for %d bytes", when, room)
 		}
@@ -39,7 +39,7 @@ func TestRoomCanBeFilled(t *testing.T) {
 
 	fill("empty", 3<<20)
 	for i := uint64(0); i < n; i += 3 {
-		ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, blocks).ID, Count: blocks}))
+		must(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, blocks).ID, Count: blocks}))
 	}
 	fill("after deletes", 1<<20)
 	s.SetCapacity(8 << 20)
@@ -49,7 +49,7 @@ func TestRoomCanBeFilled(t *testing.T) {
 // A full store never fills its last segment, so the room of deletes there must not wait for that.
 func TestDeletesInTheLastSegmentGiveRoom(t *testing.T) {
 	const blocks, bytes = 20, 20 * blockstore.Size
-	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
+	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
 	var n uint64
 	for s.Put(ctx, storetest.Extent(n, blocks)) == nil {
 		n++
@@ -60,28 +60,28 @@ func TestDeletesInTheLastSegmentGiveRoom(t *testing.T) {
 	}
 
 	for i := n - uint64(deleted); i < n; i++ {
-		ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, blocks).ID, Count: blocks}))
+		must(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, blocks).ID, Count: blocks}))
 	}
 	_, err := s.Compact(ctx)
-	ok(t, err)
+	must(t, err)
 	room, err := s.Room()
-	ok(t, err)
+	must(t, err)
 	if room < (deleted-1)*bytes {
 		t.Errorf("deleting %d bytes has left room for %d", deleted*bytes, room)
 	}
-	ok(t, s.Put(ctx, storetest.Extent(n, blocks)))
+	must(t, s.Put(ctx, storetest.Extent(n, blocks)))
 }
 
 // Tombstones are copied while their records exist, so compacting a last segment for them would never end.
 func TestTombstonesDoNotEndTheLastSegment(t *testing.T) {
-	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
+	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
 	var n uint64
 	for s.Put(ctx, storetest.Extent(n, 1)) == nil {
 		n++
 	}
-	ok(t, s.endActive())
+	must(t, s.endActive())
 	for i := uint64(0); i < n; i += 50 {
-		ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, 1).ID, Count: 1}))
+		must(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, 1).ID, Count: 1}))
 	}
 	if did, err := s.Compact(ctx); did || err != nil {
 		t.Errorf("compacted: %v, %v", did, err)
@@ -90,7 +90,7 @@ func TestTombstonesDoNotEndTheLastSegment(t *testing.T) {
 
 func TestSavesBorrowTheAllowanceButNotTheRoomOfCompaction(t *testing.T) {
 	const blocks, capacity = 20, 4 << 20
-	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: capacity, Lends: true})
+	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: capacity, Lends: true})
 	var n uint64
 	fill := func(flag, leaves int64) {
 		t.Helper()
@@ -119,7 +119,7 @@ func TestGainPredictsTheRoom(t *testing.T) {
 		step, count uint64
 		gains       bool
 	}{"scattered": {40, 10, false}, "together": {1, 10, true}, "dense": {3, 100, true}} {
-		s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
+		s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
 		for n := uint64(0); s.Put(ctx, storetest.Extent(n, blocks)) == nil; n++ {
 		}
 		var spans []blockstore.Span
@@ -129,13 +129,13 @@ func TestGainPredictsTheRoom(t *testing.T) {
 				blockstore.Span{Extent: id, First: 3, Count: 5})
 		}
 		before, err := s.Room()
-		ok(t, err)
+		must(t, err)
 		gain, useful, err := s.PredictGain(ctx, spans)
-		ok(t, err)
+		must(t, err)
 
-		ok(t, s.Delete(ctx, spans...))
+		must(t, s.Delete(ctx, spans...))
 		after, err := s.Room()
-		ok(t, err)
+		must(t, err)
 		tombstones := int64(len(spans)) * 128
 		diff := gain - (after - before)
 		if (gain > 0) != c.gains || useful[0] != c.gains || max(diff, -diff) > tombstones {

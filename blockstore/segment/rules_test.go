@@ -18,11 +18,13 @@ import (
 
 // Each test here covers one rule of recovery that random histories break too rarely.
 
-func all(b blockstore.Extent) blockstore.Span {
+func wholeSpan(b blockstore.Extent) blockstore.Span {
 	return blockstore.Span{Extent: b.ID, Count: uint32(len(b.Sums))}
 }
 
-func get(s *Store, b blockstore.Extent) error { return s.Get(ctx, all(b), make([]byte, len(b.Data))) }
+func getExtent(s *Store, b blockstore.Extent) error {
+	return s.Get(ctx, wholeSpan(b), make([]byte, len(b.Data)))
+}
 
 // A failed delete has no effect, even if all its tombstones were written and a later, shorter write leaves some of
 // them behind the end of the stream. Replay ignores them, because their sequence numbers go back.
@@ -38,13 +40,13 @@ func TestRestOfFailedWriteIsIgnored(t *testing.T) {
 	index := mem.New()
 	random := testenv.Rand(t)
 	for range 4 { // a failed write has one of four sizes, one of which is the whole
-		s := open(t, "", Options{Disk: d, KV: index})
+		s := openStore(t, "", Options{Disk: d, KV: index})
 		var spans []blockstore.Span
 		var kept blockstore.Extent
 		for i := range 20 {
 			kept = storetest.Extent(random.Uint64(), 1+i%2)
-			ok(t, s.Put(ctx, kept))
-			spans = append(spans, all(kept))
+			must(t, s.Put(ctx, kept))
+			spans = append(spans, wholeSpan(kept))
 		}
 
 		fail = true
@@ -53,16 +55,16 @@ func TestRestOfFailedWriteIsIgnored(t *testing.T) {
 		}
 
 		fail = false
-		ok(t, s.Put(ctx, storetest.Extent(random.Uint64(), 1))) // overwrites some of the first tombstones
-		ok(t, s.Sync(ctx))
-		ok(t, get(s, kept))
+		must(t, s.Put(ctx, storetest.Extent(random.Uint64(), 1))) // overwrites some of the first tombstones
+		must(t, s.Sync(ctx))
+		must(t, getExtent(s, kept))
 
 		m.Cut(nil)
-		s = open(t, "", Options{Disk: d, KV: index})
-		if err := get(s, kept); err != nil {
+		s = openStore(t, "", Options{Disk: d, KV: index})
+		if err := getExtent(s, kept); err != nil {
 			t.Fatalf("an extent whose delete had failed, after a restart: %v", err)
 		}
-		ok(t, s.Close())
+		must(t, s.Close())
 	}
 }
 
@@ -74,30 +76,30 @@ func TestInterruptedCompactionComesFirst(t *testing.T) {
 			m := disktest.NewMemory()
 			index := mem.New()
 			opts := Options{Disk: m, KV: index, SegmentBytes: 16 << 10}
-			s := open(t, "", opts)
+			s := openStore(t, "", opts)
 
 			// The victim has few live blocks.
 			moved, stays, filler := storetest.Extent(1, 3), storetest.Extent(2, 10), storetest.Extent(3, 20)
-			ok(t, s.Put(ctx, moved, stays, filler))
-			ok(t, s.nextSegment())
-			ok(t, s.Delete(ctx, all(filler)))
+			must(t, s.Put(ctx, moved, stays, filler))
+			must(t, s.nextSegment())
+			must(t, s.Delete(ctx, wholeSpan(filler)))
 
 			stop := errors.New("stop")
 			if _, err := s.compact(ctx, func(context.Context, int64) error { return stop }); !errors.Is(err, stop) {
 				t.Fatal(err)
 			}
 			if restart {
-				ok(t, s.Sync(ctx))
+				must(t, s.Sync(ctx))
 				m.Cut(nil)
 				index = index.CloneAt(0) // the index is lost; the stream contains the interruption
 				opts.KV = index
-				s = open(t, "", opts)
+				s = openStore(t, "", opts)
 			}
 
-			ok(t, s.Delete(ctx, all(moved)))
+			must(t, s.Delete(ctx, wholeSpan(moved)))
 			// Two segments have no live blocks: the one with the moved extent and the one with its tombstone.
 			for range 2 {
-				ok(t, s.nextSegment())
+				must(t, s.nextSegment())
 			}
 			for range 2 {
 				if did, err := s.Compact(ctx); !did || err != nil {
@@ -105,14 +107,14 @@ func TestInterruptedCompactionComesFirst(t *testing.T) {
 				}
 			}
 
-			ok(t, s.Sync(ctx))
+			must(t, s.Sync(ctx))
 			m.Cut(nil)
 			opts.KV = mem.New()
-			s = open(t, "", opts)
-			if err := get(s, moved); fault.KindOf(err) != fault.NotExist {
+			s = openStore(t, "", opts)
+			if err := getExtent(s, moved); fault.KindOf(err) != fault.NotExist {
 				t.Fatalf("a deleted extent is back: %v", err)
 			}
-			ok(t, get(s, stays))
+			must(t, getExtent(s, stays))
 		})
 	}
 }
@@ -122,15 +124,15 @@ func TestSyncAtTheRoll(t *testing.T) {
 	m := disktest.NewMemory()
 	index := mem.New()
 	opts := Options{Disk: m, KV: index, SegmentBytes: 8 << 10}
-	s := open(t, "", opts)
+	s := openStore(t, "", opts)
 	first, second := storetest.Extent(1, 30), storetest.Extent(2, 1)
-	ok(t, s.Put(ctx, first))
-	ok(t, s.Put(ctx, second))
-	ok(t, s.Sync(ctx))
+	must(t, s.Put(ctx, first))
+	must(t, s.Put(ctx, second))
+	must(t, s.Sync(ctx))
 	m.Cut(rand.New(rand.NewPCG(1, 1)))
-	s = open(t, "", opts)
-	ok(t, get(s, first))
-	ok(t, get(s, second))
+	s = openStore(t, "", opts)
+	must(t, getExtent(s, first))
+	must(t, getExtent(s, second))
 }
 
 // A process was killed before it had synced the name of its new segment. The next process syncs the name before it
@@ -148,7 +150,7 @@ func TestNameOfNewSegmentIsSynced(t *testing.T) {
 		})
 
 		opts := Options{Disk: d, KV: index, SegmentBytes: 8 << 10}
-		s := open(t, "", opts)
+		s := openStore(t, "", opts)
 		armed = true
 		b := storetest.Extent(1, 1)
 		if err := s.Put(ctx, b); fault.KindOf(err) != fault.ReadOnly {
@@ -157,13 +159,13 @@ func TestNameOfNewSegmentIsSynced(t *testing.T) {
 
 		armed = false
 		m.Cut(nil)
-		s = open(t, "", opts)
-		ok(t, s.Put(ctx, b))
-		ok(t, s.Sync(ctx))
+		s = openStore(t, "", opts)
+		must(t, s.Put(ctx, b))
+		must(t, s.Sync(ctx))
 
 		m.Cut(rand.New(rand.NewPCG(seed, 1)))
-		s = open(t, "", opts)
-		ok(t, get(s, b))
+		s = openStore(t, "", opts)
+		must(t, getExtent(s, b))
 	}
 }
 
@@ -173,24 +175,24 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 	for segment := uint64(1); segment <= 2; segment++ {
 		for at := int64(0); at < 48<<10; at += pageSize {
 			m := disktest.NewMemory()
-			d := &scratched{Disk: withoutLists(m)}
+			d := &badPageDisk{Disk: withoutLists(m)}
 			opts := Options{Disk: d, KV: mem.New(), SegmentBytes: 40 << 10}
-			s := open(t, "", opts)
+			s := openStore(t, "", opts)
 			places := map[blockstore.ID]*indexEntry{}
 			var kept []blockstore.Extent
 			for i := range 20 {
 				b, gone := storetest.Extent(uint64(i+1), 1+i%12), storetest.Extent(uint64(i+100), 1)
-				ok(t, s.Put(ctx, b, gone))
-				ok(t, s.Delete(ctx, all(gone)))
+				must(t, s.Put(ctx, b, gone))
+				must(t, s.Delete(ctx, wholeSpan(gone)))
 				kept = append(kept, b)
 				var err error
 				places[b.ID], err = s.lookup(b.ID)
-				ok(t, err)
+				must(t, err)
 			}
 			if s.active.number != 2 {
 				t.Fatalf("%d segments", s.active.number)
 			}
-			ok(t, s.Sync(ctx))
+			must(t, s.Sync(ctx))
 			m.Cut(nil)
 
 			d.name = segmentName(segment)
@@ -199,10 +201,10 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 			var reported []blockstore.ID
 			opts.KV = mem.New()
 			opts.OnBad = func(id blockstore.ID) { reported = append(reported, id) }
-			s = open(t, "", opts)
+			s = openStore(t, "", opts)
 			ended, cancel := context.WithCancel(ctx)
 			cancel()
-			ok(t, s.Run(ended))
+			must(t, s.Run(ended))
 
 			for _, b := range kept {
 				e := places[b.ID]
@@ -233,26 +235,26 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 			}
 
 			later := storetest.Extent(1000, 3)
-			ok(t, s.Put(ctx, later))
-			ok(t, s.Sync(ctx))
+			must(t, s.Put(ctx, later))
+			must(t, s.Sync(ctx))
 			m.Cut(nil)
 
 			d.name = ""
 			opts.KV = mem.New()
-			s = open(t, "", opts)
+			s = openStore(t, "", opts)
 			for _, b := range append(kept, later) {
-				if err := get(s, b); err != nil {
+				if err := getExtent(s, b); err != nil {
 					t.Errorf("page %d of segment %d, readable again: %v", at/pageSize, segment, err)
 				}
 			}
-			if n := s.Usage().Live / blockstore.Size; n != blocksOf(append(kept, later)) {
+			if n := s.Usage().Live / blockstore.Size; n != countBlocks(append(kept, later)) {
 				t.Errorf("page %d of segment %d, readable again: %d blocks", at/pageSize, segment, n)
 			}
 		}
 	}
 }
 
-func blocksOf(list []blockstore.Extent) (n int64) {
+func countBlocks(list []blockstore.Extent) (n int64) {
 	for _, b := range list {
 		n += int64(len(b.Sums))
 	}
@@ -262,12 +264,12 @@ func blocksOf(list []blockstore.Extent) (n int64) {
 // A store does not open on a disk that is unreadable as a whole, because it would lack its extents.
 func TestOpeningNeedsReadableDisk(t *testing.T) {
 	m := disktest.NewMemory()
-	d := &scratched{Disk: m}
+	d := &badPageDisk{Disk: m}
 	opts := Options{Disk: d, KV: mem.New()}
-	s := open(t, "", opts)
+	s := openStore(t, "", opts)
 	b := storetest.Extent(1, 4096)
-	ok(t, s.Put(ctx, b))
-	ok(t, s.Sync(ctx))
+	must(t, s.Put(ctx, b))
+	must(t, s.Sync(ctx))
 	m.Cut(nil)
 
 	d.name = segmentName(1)
@@ -277,7 +279,7 @@ func TestOpeningNeedsReadableDisk(t *testing.T) {
 	}
 
 	d.name = ""
-	ok(t, get(open(t, "", opts), b))
+	must(t, getExtent(openStore(t, "", opts), b))
 }
 
 // Safe returns only blocks that are on disk, also after a failed sync.
@@ -292,26 +294,26 @@ func TestSafe(t *testing.T) {
 	})
 
 	opts := Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10}
-	s := open(t, "", opts)
+	s := openStore(t, "", opts)
 	safe := func(b blockstore.Extent) bool {
 		live, err := s.DurableBlocks(ctx, b.ID)
-		ok(t, err)
+		must(t, err)
 		return live.Len() == uint32(len(b.Sums))
 	}
 
 	rolled, synced, later := storetest.Extent(1, 20), storetest.Extent(2, 2), storetest.Extent(3, 2)
-	ok(t, s.Put(ctx, rolled))
+	must(t, s.Put(ctx, rolled))
 	if safe(rolled) {
 		t.Error("nothing was synced")
 	}
 
-	ok(t, s.Put(ctx, synced)) // goes to the next segment
+	must(t, s.Put(ctx, synced)) // goes to the next segment
 	if !safe(rolled) || safe(synced) {
 		t.Error("a full segment was synced, and the next was not")
 	}
 
-	ok(t, s.Sync(ctx))
-	ok(t, s.Put(ctx, later))
+	must(t, s.Sync(ctx))
+	must(t, s.Put(ctx, later))
 	check := func(when string) {
 		t.Helper()
 		if !safe(rolled) || !safe(synced) || safe(later) {
@@ -328,7 +330,7 @@ func TestSafe(t *testing.T) {
 
 	bad = false
 	m.Cut(nil)
-	s = open(t, "", opts)
+	s = openStore(t, "", opts)
 	if !safe(rolled) || !safe(synced) {
 		t.Error("what was found at a start is on disk")
 	}
@@ -339,66 +341,66 @@ func TestSafe(t *testing.T) {
 func TestTombstoneAffectsOnlyEarlierRecords(t *testing.T) {
 	m := disktest.NewMemory()
 	opts := Options{Disk: m, KV: mem.New(), SegmentBytes: 64 << 10}
-	s := open(t, "", opts)
+	s := openStore(t, "", opts)
 	b, stays := storetest.Extent(1, 3), storetest.Extent(2, 40)
 	filler := func(n uint64) {
 		t.Helper()
 		x := storetest.Extent(n, 40)
-		ok(t, s.Put(ctx, x))
-		ok(t, s.nextSegment())
-		ok(t, s.Delete(ctx, all(x)))
-		if did, err := s.Compact(ctx); !did || err != nil || !exists(t, m, segmentName(1)) {
+		must(t, s.Put(ctx, x))
+		must(t, s.nextSegment())
+		must(t, s.Delete(ctx, wholeSpan(x)))
+		if did, err := s.Compact(ctx); !did || err != nil || !fileExists(t, m, segmentName(1)) {
 			t.Fatal(did, err)
 		}
 	}
 	withoutIndex := func() {
 		t.Helper()
-		ok(t, s.Sync(ctx))
+		must(t, s.Sync(ctx))
 		m.Cut(nil)
 		opts.KV = mem.New()
-		s = open(t, "", opts)
+		s = openStore(t, "", opts)
 	}
 
-	ok(t, s.Put(ctx, b, stays))
-	ok(t, s.nextSegment())
-	ok(t, s.Delete(ctx, all(b)))
-	ok(t, s.Put(ctx, b))
+	must(t, s.Put(ctx, b, stays))
+	must(t, s.nextSegment())
+	must(t, s.Delete(ctx, wholeSpan(b)))
+	must(t, s.Put(ctx, b))
 	filler(3)
 	withoutIndex()
-	ok(t, get(s, b))
+	must(t, getExtent(s, b))
 
-	ok(t, s.Delete(ctx, all(b)))
+	must(t, s.Delete(ctx, wholeSpan(b)))
 	filler(4)
 	withoutIndex()
-	if err := get(s, b); fault.KindOf(err) != fault.NotExist {
+	if err := getExtent(s, b); fault.KindOf(err) != fault.NotExist {
 		t.Errorf("a deleted extent is back: %v", err)
 	}
-	ok(t, get(s, stays))
+	must(t, getExtent(s, stays))
 }
 
 // A read error at one opening may pass. The records that it hid are back at a later opening with the same index.
 func TestRecordsComeBackWhenAReadErrorPasses(t *testing.T) {
 	m := disktest.NewMemory()
-	d := &scratched{Disk: m}
+	d := &badPageDisk{Disk: m}
 	opts := Options{Disk: d, KV: mem.New()}
-	s := open(t, "", opts)
+	s := openStore(t, "", opts)
 	b := storetest.Extent(1, 6)
-	ok(t, s.Put(ctx, b))
-	ok(t, s.Sync(ctx))
+	must(t, s.Put(ctx, b))
+	must(t, s.Sync(ctx))
 
 	opts.KV = mem.New()
 	d.name = segmentName(1)
 	d.to = pageSize
 	for round := range 2 {
 		m.Cut(nil)
-		if s = open(t, "", opts); get(s, b) == nil || (s.UnreadPages() > 0) != (round == 0) {
-			t.Fatalf("opening %d: %d unread pages, %v", round, s.UnreadPages(), get(s, b))
+		if s = openStore(t, "", opts); getExtent(s, b) == nil || (s.UnreadPages() > 0) != (round == 0) {
+			t.Fatalf("opening %d: %d unread pages, %v", round, s.UnreadPages(), getExtent(s, b))
 		}
 		_, err := s.Compact(ctx)
-		ok(t, err)
+		must(t, err)
 	}
 
 	m.Cut(nil)
 	d.name = ""
-	ok(t, get(open(t, "", opts), b))
+	must(t, getExtent(openStore(t, "", opts), b))
 }

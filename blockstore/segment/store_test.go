@@ -18,7 +18,7 @@ import (
 
 var ctx = context.Background()
 
-func open(t testing.TB, dir string, opts Options) *Store {
+func openStore(t testing.TB, dir string, opts Options) *Store {
 	t.Helper()
 	s, err := Open(dir, opts)
 	if err != nil {
@@ -28,7 +28,7 @@ func open(t testing.TB, dir string, opts Options) *Store {
 	return s
 }
 
-func ok(t testing.TB, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -36,18 +36,18 @@ func ok(t testing.TB, err error) {
 }
 
 func TestContract(t *testing.T) {
-	storetest.Run(t, func(t *testing.T) blockstore.Store { return open(t, t.TempDir(), Options{}) })
+	storetest.Run(t, func(t *testing.T) blockstore.Store { return openStore(t, t.TempDir(), Options{}) })
 }
 
 func TestContractInMemory(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) blockstore.Store {
-		return open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 1 << 16})
+		return openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 1 << 16})
 	})
 }
 
 func TestSecondOpenIsBusy(t *testing.T) {
 	dir := t.TempDir()
-	open(t, dir, Options{})
+	openStore(t, dir, Options{})
 	if _, err := Open(dir, Options{}); fault.KindOf(err) != fault.Busy {
 		t.Fatalf("%v, want busy", err)
 	}
@@ -55,10 +55,10 @@ func TestSecondOpenIsBusy(t *testing.T) {
 
 func TestIdentity(t *testing.T) {
 	dir := t.TempDir()
-	s := open(t, dir, Options{Cluster: [16]byte{1}})
+	s := openStore(t, dir, Options{Cluster: [16]byte{1}})
 	id := s.Identity()
-	ok(t, s.Put(ctx, storetest.Extent(1, 1)))
-	ok(t, s.Close())
+	must(t, s.Put(ctx, storetest.Extent(1, 1)))
+	must(t, s.Close())
 
 	for name, opts := range map[string]Options{
 		"another store":   {Store: [16]byte{9}},
@@ -80,23 +80,23 @@ func TestIdentity(t *testing.T) {
 		t.Errorf("empty directory: %v, want conflict", err)
 	}
 
-	again := open(t, dir, Options{Store: id.Store, Cluster: id.Cluster})
+	again := openStore(t, dir, Options{Store: id.Store, Cluster: id.Cluster})
 	if again.Identity() != id {
 		t.Errorf("identity %v, was %v", again.Identity(), id)
 	}
-	ok(t, again.Close())
+	must(t, again.Close())
 
-	ok(t, os.Remove(filepath.Join(dir, idName)))
-	mended := open(t, dir, Options{Store: id.Store}) // reads the copy of the identity
-	ok(t, mended.Close())
+	must(t, os.Remove(filepath.Join(dir, idName)))
+	mended := openStore(t, dir, Options{Store: id.Store}) // reads the copy of the identity
+	must(t, mended.Close())
 
 	for _, name := range idNames {
 		text, err := os.ReadFile(filepath.Join(dir, name))
-		ok(t, err)
+		must(t, err)
 		for at := range text { // whichever bit flips, the other file is intact
 			bad := bytes.Clone(text)
 			bad[at] ^= 1 << (at % 8)
-			ok(t, os.WriteFile(filepath.Join(dir, name), bad, 0o600))
+			must(t, os.WriteFile(filepath.Join(dir, name), bad, 0o600))
 			one, err := loadOrCreateIdentity(disk.Dir(dir), Options{}.withDefaults())
 			if err != nil || one != id {
 				t.Fatalf("%s, byte %d: %v, %v", name, at, one, err)
@@ -108,7 +108,7 @@ func TestIdentity(t *testing.T) {
 	}
 
 	for _, name := range idNames {
-		ok(t, os.Remove(filepath.Join(dir, name)))
+		must(t, os.Remove(filepath.Join(dir, name)))
 	}
 	if _, err := Open(dir, Options{}); fault.KindOf(err) != fault.Conflict {
 		t.Errorf("identity lost: %v, want conflict", err)
@@ -123,7 +123,7 @@ func TestReopen(t *testing.T) {
 	rng := storetest.Rand(t)
 	dir := t.TempDir()
 	opts := Options{SegmentBytes: 1 << 17}
-	s := open(t, dir, opts)
+	s := openStore(t, dir, opts)
 	m := storetest.NewModel()
 	for i := range 12 {
 		for range 40 {
@@ -136,11 +136,11 @@ func TestReopen(t *testing.T) {
 		}
 
 		live := s.Usage()
-		ok(t, s.Close())
+		must(t, s.Close())
 		if i%3 == 2 {
-			ok(t, os.RemoveAll(filepath.Join(dir, "index")))
+			must(t, os.RemoveAll(filepath.Join(dir, "index")))
 		}
-		s = open(t, dir, opts)
+		s = openStore(t, dir, opts)
 		if u := s.Usage(); u != live {
 			t.Fatalf("usage %+v after reopening, was %+v", u, live)
 		}
@@ -149,11 +149,11 @@ func TestReopen(t *testing.T) {
 }
 
 func TestClosed(t *testing.T) {
-	s := open(t, t.TempDir(), Options{})
+	s := openStore(t, t.TempDir(), Options{})
 	b := storetest.Extent(1, 1)
-	ok(t, s.Put(ctx, b))
-	ok(t, s.Close())
-	ok(t, s.Close())
+	must(t, s.Put(ctx, b))
+	must(t, s.Close())
+	must(t, s.Close())
 	if err := s.Put(ctx, b); fault.KindOf(err) != fault.Closed {
 		t.Errorf("put: %v", err)
 	}
@@ -161,11 +161,11 @@ func TestClosed(t *testing.T) {
 
 func TestRot(t *testing.T) {
 	dir := t.TempDir()
-	s := open(t, dir, Options{SumsBytes: 1})
+	s := openStore(t, dir, Options{SumsBytes: 1})
 	small, large := storetest.Extent(1, 4), storetest.Extent(2, 1000)
-	ok(t, s.Put(ctx, small, large))
+	must(t, s.Put(ctx, small, large))
 	f, err := os.OpenFile(filepath.Join(dir, segmentName(1)), os.O_RDWR, 0)
-	ok(t, err)
+	must(t, err)
 	defer f.Close()
 
 	h := recordHeader{heldBlocks: 4}
@@ -205,21 +205,21 @@ func TestRot(t *testing.T) {
 }
 
 func TestMark(t *testing.T) {
-	s := open(t, t.TempDir(), Options{})
-	ok(t, s.Put(ctx, storetest.Extent(1, 1)))
+	s := openStore(t, t.TempDir(), Options{})
+	must(t, s.Put(ctx, storetest.Extent(1, 1)))
 	mark := s.Mark()
 	if s.SyncedThrough() >= mark {
 		t.Fatal("synced before any sync")
 	}
-	ok(t, s.Put(ctx, storetest.Extent(2, 1)))
-	ok(t, s.Sync(ctx))
+	must(t, s.Put(ctx, storetest.Extent(2, 1)))
+	must(t, s.Sync(ctx))
 	if s.SyncedThrough() < mark || s.SyncedThrough() != s.Mark() {
 		t.Fatalf("synced through %d of %d", s.SyncedThrough(), s.Mark())
 	}
 }
 
 func TestCapacity(t *testing.T) {
-	s := open(t, t.TempDir(), Options{Capacity: 4 << 20})
+	s := openStore(t, t.TempDir(), Options{Capacity: 4 << 20})
 	var all []blockstore.Span
 	var err error
 	for i := uint64(1); err == nil && i < 1000; i++ {
@@ -238,10 +238,10 @@ func TestCapacity(t *testing.T) {
 			freed = append(freed, span)
 		}
 	}
-	ok(t, s.Delete(ctx, freed...))
+	must(t, s.Delete(ctx, freed...))
 	for did := true; did; {
 		did, err = s.Compact(ctx)
-		ok(t, err)
+		must(t, err)
 	}
 
 	if u := s.Usage(); u.Disk > 2<<20 || u.Disk > u.Capacity {
@@ -249,11 +249,11 @@ func TestCapacity(t *testing.T) {
 	}
 
 	for i := range uint64(30) {
-		ok(t, s.Put(ctx, storetest.Extent(5000+i, 64)))
+		must(t, s.Put(ctx, storetest.Extent(5000+i, 64)))
 	}
 	for i, span := range all {
 		if i%5 == 0 {
-			ok(t, s.Get(ctx, span, make([]byte, span.Bytes())))
+			must(t, s.Get(ctx, span, make([]byte, span.Bytes())))
 		}
 	}
 }

@@ -9,36 +9,36 @@ import (
 	"dfs/blockstore/storetest"
 )
 
-// warmDisk counts the bytes that it is asked to read ahead.
-type warmDisk struct {
+// readAheadDisk counts the bytes that it is asked to read ahead.
+type readAheadDisk struct {
 	disk.Disk
 	warmed *int64
 }
 
-type warmFile struct {
+type readAheadFile struct {
 	disk.File
 	warmed *int64
 }
 
-func (d warmDisk) Open(name string, create bool) (disk.File, error) {
+func (d readAheadDisk) Open(name string, create bool) (disk.File, error) {
 	f, err := d.Disk.Open(name, create)
-	return warmFile{f, d.warmed}, err
+	return readAheadFile{f, d.warmed}, err
 }
 
-func (f warmFile) ReadAhead(_, n int64)      { *f.warmed += n }
-func (f warmFile) StartWriteback(_, _ int64) {}
-func (f warmFile) DropPages(_, n int64)      { *f.warmed -= n }
+func (f readAheadFile) ReadAhead(_, n int64)      { *f.warmed += n }
+func (f readAheadFile) StartWriteback(_, _ int64) {}
+func (f readAheadFile) DropPages(_, n int64)      { *f.warmed -= n }
 
 // Records written in bulk leave the page cache once enough others have been written after them. No other record does.
 func TestBulkWritesLeavePageCache(t *testing.T) {
 	var kept int64
-	s, err := Open("", Options{Disk: warmDisk{newFaults(1), &kept}, KV: mem.New()})
-	ok(t, err)
+	s, err := Open("", Options{Disk: readAheadDisk{newFaultyDisk(1), &kept}, KV: mem.New()})
+	must(t, err)
 	big := storetest.Extent(1, 8192)
 	for i := range 3 * writeBehindBytes / len(big.Data) {
 		big.ID[3] = byte(i)
 		small := storetest.Extent(uint64(100+i), 8)
-		ok(t, s.Put(ctx, big, small))
+		must(t, s.Put(ctx, big, small))
 	}
 	if forgot := -kept; forgot < 2*writeBehindBytes || forgot > 2*writeBehindBytes+8<<20 {
 		t.Errorf("%d MiB were given up of %d", forgot>>20, 3*writeBehindBytes>>20)
@@ -49,19 +49,19 @@ func TestBulkWritesLeavePageCache(t *testing.T) {
 // large reads is not, and neither are many extents with a few reads each.
 func TestReadAhead(t *testing.T) {
 	var warmed int64
-	s, err := Open("", Options{Disk: warmDisk{newFaults(1), &warmed}, KV: mem.New()})
-	ok(t, err)
+	s, err := Open("", Options{Disk: readAheadDisk{newFaultyDisk(1), &warmed}, KV: mem.New()})
+	must(t, err)
 	read := func(b blockstore.Extent, first, blocks int) {
 		t.Helper()
 		span := blockstore.Span{Extent: b.ID, First: uint32(first), Count: uint32(blocks)}
-		ok(t, s.Get(ctx, span, make([]byte, span.Bytes())))
+		must(t, s.Get(ctx, span, make([]byte, span.Bytes())))
 		for len(s.readAheadQueue) > 0 {
 			s.readAhead(<-s.readAheadQueue)
 		}
 	}
 
 	large, small := storetest.Extent(1, 4096), storetest.Extent(2, 8)
-	ok(t, s.Put(ctx, large, small))
+	must(t, s.Put(ctx, large, small))
 	for i := range 8 {
 		read(large, i*512, 512)
 	}

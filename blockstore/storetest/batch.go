@@ -43,7 +43,7 @@ func WholeSpan(b blockstore.Extent) blockstore.StoredSpan {
 	return blockstore.StoredSpan{Span: span(b, 0, len(b.Sums)), Sealed: b.Key != 0}
 }
 
-func testBatch(t *testing.T, s blockstore.Store) {
+func testBatchMatchesGets(t *testing.T, s blockstore.Store) {
 	plain := Extent(1, 20)
 	sealed := Sealed(2, 20)
 	deleted := Extent(3, 1)

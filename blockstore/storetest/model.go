@@ -139,7 +139,7 @@ func (m *Model) Step(t testing.TB, rng *rand.Rand, s blockstore.Store, maxBlocks
 	}
 }
 
-func testModel(t *testing.T, s blockstore.Store) {
+func testRandomHistoryMatchesModel(t *testing.T, s blockstore.Store) {
 	rng := Rand(t)
 	m := NewModel()
 	for range 150 {

@@ -59,26 +59,26 @@ func Run(t *testing.T, open func(t *testing.T) blockstore.Store) {
 		name string
 		test func(*testing.T, blockstore.Store)
 	}{
-		{"sizes", testSizes},
-		{"spans", testSpans},
-		{"absent", testAbsent},
-		{"invalid", testInvalid},
-		{"same bytes again", testAgain},
-		{"sums mismatch", testMismatch},
-		{"data remains the caller's", testOwnership},
-		{"many at once", testMany},
-		{"partial delete", testPartialDelete},
-		{"whole delete", testWholeDelete},
-		{"list", testList},
-		{"usage", testUsage},
-		{"raw", testRaw},
-		{"batch", testBatch},
-		{"note", testNote},
-		{"sealed", testSealed},
-		{"put hard", testPutSynced},
-		{"canceled", testCanceled},
-		{"concurrent", testConcurrent},
-		{"model", testModel},
+		{"sizes", testAllSizesRoundTrip},
+		{"spans", testEverySpanIsReadable},
+		{"absent", testAbsentExtentFailsOnlyGet},
+		{"invalid", testInvalidInputIsRefused},
+		{"same bytes again", testPutIsIdempotent},
+		{"sums mismatch", testWrongSumsAreRefused},
+		{"data remains the caller's", testPutCopiesData},
+		{"many at once", testBatchOfManyExtents},
+		{"partial delete", testPartialDeleteKeepsRest},
+		{"whole delete", testDeletedExtentCanBePutAgain},
+		{"list", testListIsOrderedAndPaged},
+		{"usage", testUsageCountsLiveBlocks},
+		{"raw", testGetRawReturnsSums},
+		{"batch", testBatchMatchesGets},
+		{"note", testOwnerOutlastsPartialDelete},
+		{"sealed", testSealedExtentIsReadByRuns},
+		{"put hard", testPutSyncedActsLikePut},
+		{"canceled", testCanceledCallsFail},
+		{"concurrent", testConcurrentCallsKeepBytes},
+		{"model", testRandomHistoryMatchesModel},
 	} {
 		if !lacks[c.name] {
 			t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
@@ -100,15 +100,15 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func wantKind(t *testing.T, err error, k fault.Kind) {
+func requireKind(t *testing.T, err error, k fault.Kind) {
 	t.Helper()
 	if fault.KindOf(err) != k || err == nil {
 		t.Fatalf("error %v, want %v", err, k)
 	}
 }
 
-// wantBlocks checks blocks [first, first+count) of b byte by byte.
-func wantBlocks(t *testing.T, s blockstore.Store, b blockstore.Extent, first, count int) {
+// requireBlocks checks blocks [first, first+count) of b byte by byte.
+func requireBlocks(t *testing.T, s blockstore.Store, b blockstore.Extent, first, count int) {
 	t.Helper()
 	p := make([]byte, count*blockstore.Size)
 	must(t, s.Get(ctx, span(b, first, count), p))
@@ -117,48 +117,48 @@ func wantBlocks(t *testing.T, s blockstore.Store, b blockstore.Extent, first, co
 	}
 }
 
-func wantMissing(t *testing.T, s blockstore.Store, b blockstore.Extent, first, count int) {
+func requireMissing(t *testing.T, s blockstore.Store, b blockstore.Extent, first, count int) {
 	t.Helper()
-	wantKind(t, s.Get(ctx, span(b, first, count), make([]byte, count*blockstore.Size)), fault.NotExist)
+	requireKind(t, s.Get(ctx, span(b, first, count), make([]byte, count*blockstore.Size)), fault.NotExist)
 }
 
 func span(b blockstore.Extent, first, count int) blockstore.Span {
 	return blockstore.Span{Extent: b.ID, First: uint32(first), Count: uint32(count)}
 }
 
-func testSizes(t *testing.T, s blockstore.Store) {
+func testAllSizesRoundTrip(t *testing.T, s blockstore.Store) {
 	for i, blocks := range []int{1, 2, 7, 8, 9, 127, 128, 129, 2048, blockstore.MaxBlocks - 1, blockstore.MaxBlocks} {
 		b := Extent(uint64(i+1), blocks)
 		must(t, s.Put(ctx, b))
-		wantBlocks(t, s, b, 0, blocks)
+		requireBlocks(t, s, b, 0, blocks)
 		must(t, s.Sync(ctx))
-		wantBlocks(t, s, b, 0, blocks)
-		wantBlocks(t, s, b, blocks-1, 1)
+		requireBlocks(t, s, b, 0, blocks)
+		requireBlocks(t, s, b, blocks-1, 1)
 	}
 }
 
-func testSpans(t *testing.T, s blockstore.Store) {
+func testEverySpanIsReadable(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 40)
 	must(t, s.Put(ctx, b))
 	for first := range 40 {
 		for count := 1; first+count <= 40; count += 3 {
-			wantBlocks(t, s, b, first, count)
+			requireBlocks(t, s, b, first, count)
 		}
 	}
-	wantMissing(t, s, b, 0, 41)
-	wantMissing(t, s, b, 40, 1)
-	wantMissing(t, s, b, 39, 2)
+	requireMissing(t, s, b, 0, 41)
+	requireMissing(t, s, b, 40, 1)
+	requireMissing(t, s, b, 39, 2)
 }
 
-func testAbsent(t *testing.T, s blockstore.Store) {
-	wantMissing(t, s, Extent(1, 1), 0, 1)
+func testAbsentExtentFailsOnlyGet(t *testing.T, s blockstore.Store) {
+	requireMissing(t, s, Extent(1, 1), 0, 1)
 	must(t, s.Delete(ctx, span(Extent(1, 1), 0, 1)))
 	must(t, s.Delete(ctx))
 	must(t, s.Put(ctx))
 	must(t, s.Sync(ctx))
 }
 
-func testInvalid(t *testing.T, s blockstore.Store) {
+func testInvalidInputIsRefused(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 2)
 	for name, bad := range map[string]blockstore.Extent{
 		"no data":      {ID: b.ID},
@@ -172,17 +172,17 @@ func testInvalid(t *testing.T, s blockstore.Store) {
 		}
 	}
 
-	wantMissing(t, s, b, 0, 1)
+	requireMissing(t, s, b, 0, 1)
 	must(t, s.Put(ctx, b))
-	wantKind(t, s.Get(ctx, span(b, 0, 1), make([]byte, 511)), fault.Invalid)
-	wantKind(t, s.Get(ctx, span(b, 0, 0), nil), fault.Invalid)
+	requireKind(t, s.Get(ctx, span(b, 0, 1), make([]byte, 511)), fault.Invalid)
+	requireKind(t, s.Get(ctx, span(b, 0, 0), nil), fault.Invalid)
 	big := blockstore.Span{Extent: b.ID, First: 1<<32 - 1, Count: 2}
-	wantKind(t, s.Get(ctx, big, make([]byte, 2*blockstore.Size)), fault.Invalid)
+	requireKind(t, s.Get(ctx, big, make([]byte, 2*blockstore.Size)), fault.Invalid)
 	must(t, s.Delete(ctx, big)) // these blocks do not exist
-	wantBlocks(t, s, b, 0, 2)
+	requireBlocks(t, s, b, 0, 2)
 }
 
-func testAgain(t *testing.T, s blockstore.Store) {
+func testPutIsIdempotent(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 20)
 	must(t, s.Put(ctx, b))
 	must(t, s.Put(ctx, b))
@@ -190,34 +190,34 @@ func testAgain(t *testing.T, s blockstore.Store) {
 
 	other := Extent(2, 20)
 	other.ID = b.ID
-	wantKind(t, s.Put(ctx, other), fault.Exist)
+	requireKind(t, s.Put(ctx, other), fault.Exist)
 	longer := Extent(1, 21)
 	longer.ID = b.ID
-	wantKind(t, s.Put(ctx, longer), fault.Exist)
+	requireKind(t, s.Put(ctx, longer), fault.Exist)
 	must(t, s.Sync(ctx))
-	wantKind(t, s.Put(ctx, other), fault.Exist)
+	requireKind(t, s.Put(ctx, other), fault.Exist)
 	must(t, s.Put(ctx, b))
-	wantBlocks(t, s, b, 0, 20)
+	requireBlocks(t, s, b, 0, 20)
 }
 
-func testMismatch(t *testing.T, s blockstore.Store) {
+func testWrongSumsAreRefused(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 9)
 	b.Sums = slices.Clone(b.Sums)
 	b.Sums[4]++
-	wantKind(t, s.Put(ctx, b), fault.Corrupt)
-	wantMissing(t, s, b, 0, 1)
+	requireKind(t, s.Put(ctx, b), fault.Corrupt)
+	requireMissing(t, s, b, 0, 1)
 }
 
-func testOwnership(t *testing.T, s blockstore.Store) {
+func testPutCopiesData(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 3)
 	mine := blockstore.Extent{ID: b.ID, Data: bytes.Clone(b.Data), Sums: slices.Clone(b.Sums)}
 	must(t, s.Put(ctx, mine))
 	clear(mine.Data)
 	clear(mine.Sums)
-	wantBlocks(t, s, b, 0, 3)
+	requireBlocks(t, s, b, 0, 3)
 }
 
-func testMany(t *testing.T, s blockstore.Store) {
+func testBatchOfManyExtents(t *testing.T, s blockstore.Store) {
 	var all []blockstore.Extent
 	for i := range 500 {
 		all = append(all, Extent(uint64(i), 1+i%5))
@@ -227,7 +227,7 @@ func testMany(t *testing.T, s blockstore.Store) {
 
 	var spans []blockstore.Span
 	for i, b := range all {
-		wantBlocks(t, s, b, 0, len(b.Sums))
+		requireBlocks(t, s, b, 0, len(b.Sums))
 		if i%2 == 0 {
 			spans = append(spans, span(b, 0, len(b.Sums)))
 		}
@@ -236,47 +236,47 @@ func testMany(t *testing.T, s blockstore.Store) {
 	must(t, s.Delete(ctx, spans...))
 	for i, b := range all {
 		if i%2 == 0 {
-			wantMissing(t, s, b, 0, 1)
+			requireMissing(t, s, b, 0, 1)
 		} else {
-			wantBlocks(t, s, b, 0, len(b.Sums))
+			requireBlocks(t, s, b, 0, len(b.Sums))
 		}
 	}
 }
 
-func testPartialDelete(t *testing.T, s blockstore.Store) {
+func testPartialDeleteKeepsRest(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 10)
 	must(t, s.Put(ctx, b))
 
 	must(t, s.Delete(ctx, span(b, 3, 2)))
-	wantMissing(t, s, b, 3, 1)
-	wantMissing(t, s, b, 4, 1)
-	wantMissing(t, s, b, 0, 10)
-	wantMissing(t, s, b, 2, 2)
-	wantBlocks(t, s, b, 0, 3)
-	wantBlocks(t, s, b, 5, 5)
+	requireMissing(t, s, b, 3, 1)
+	requireMissing(t, s, b, 4, 1)
+	requireMissing(t, s, b, 0, 10)
+	requireMissing(t, s, b, 2, 2)
+	requireBlocks(t, s, b, 0, 3)
+	requireBlocks(t, s, b, 5, 5)
 
 	must(t, s.Delete(ctx, span(b, 2, 4), span(b, 9, 100))) // overlapping, and beyond the end
-	wantBlocks(t, s, b, 0, 2)
-	wantBlocks(t, s, b, 6, 3)
-	wantMissing(t, s, b, 2, 1)
-	wantMissing(t, s, b, 9, 1)
+	requireBlocks(t, s, b, 0, 2)
+	requireBlocks(t, s, b, 6, 3)
+	requireMissing(t, s, b, 2, 1)
+	requireMissing(t, s, b, 9, 1)
 	must(t, s.Put(ctx, b)) // the same bytes again
-	wantBlocks(t, s, b, 6, 3)
+	requireBlocks(t, s, b, 6, 3)
 }
 
-func testWholeDelete(t *testing.T, s blockstore.Store) {
+func testDeletedExtentCanBePutAgain(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 6)
 	must(t, s.Put(ctx, b))
 	must(t, s.Delete(ctx, span(b, 0, 4)))
 	must(t, s.Sync(ctx))
 	must(t, s.Delete(ctx, span(b, 4, 2)))
-	wantMissing(t, s, b, 0, 1)
-	wantMissing(t, s, b, 5, 1)
+	requireMissing(t, s, b, 0, 1)
+	requireMissing(t, s, b, 5, 1)
 	must(t, s.Put(ctx, b)) // deleted, so it can be stored again
-	wantBlocks(t, s, b, 0, 6)
+	requireBlocks(t, s, b, 0, 6)
 }
 
-func testList(t *testing.T, s blockstore.Store) {
+func testListIsOrderedAndPaged(t *testing.T, s blockstore.Store) {
 	l := s.(blockstore.Lister)
 	type listedExtent struct {
 		id     blockstore.ID
@@ -317,7 +317,7 @@ func testList(t *testing.T, s blockstore.Store) {
 	}
 }
 
-func testUsage(t *testing.T, s blockstore.Store) {
+func testUsageCountsLiveBlocks(t *testing.T, s blockstore.Store) {
 	z := s.(blockstore.UsageReporter)
 	live := func(blocks int64) {
 		t.Helper()
@@ -346,7 +346,7 @@ func testUsage(t *testing.T, s blockstore.Store) {
 	live(5)
 }
 
-func testRaw(t *testing.T, s blockstore.Store) {
+func testGetRawReturnsSums(t *testing.T, s blockstore.Store) {
 	raw := s.(blockstore.RawReader)
 	for _, n := range []int{20, 1000} {
 		b := Extent(uint64(n), n)
@@ -359,12 +359,12 @@ func testRaw(t *testing.T, s blockstore.Store) {
 			}
 		}
 		must(t, s.Delete(ctx, span(b, 4, 1)))
-		wantKind(t, raw.GetRaw(ctx, span(b, 3, 9), make([]byte, 9*blockstore.Size), make([]blockstore.Sum, 9)),
+		requireKind(t, raw.GetRaw(ctx, span(b, 3, 9), make([]byte, 9*blockstore.Size), make([]blockstore.Sum, 9)),
 			fault.NotExist)
 	}
 }
 
-func testCanceled(t *testing.T, s blockstore.Store) {
+func testCanceledCallsFail(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 1)
 	must(t, s.Put(ctx, b))
 	done, cancel := context.WithCancel(ctx)
@@ -379,10 +379,10 @@ func testCanceled(t *testing.T, s blockstore.Store) {
 			t.Errorf("%s: %v, want canceled", name, err)
 		}
 	}
-	wantBlocks(t, s, b, 0, 1)
+	requireBlocks(t, s, b, 0, 1)
 }
 
-func testConcurrent(t *testing.T, s blockstore.Store) {
+func testConcurrentCallsKeepBytes(t *testing.T, s blockstore.Store) {
 	var wg sync.WaitGroup
 	shared := Extent(1<<40, 16)
 	for w := range 6 {
@@ -417,11 +417,11 @@ func testConcurrent(t *testing.T, s blockstore.Store) {
 	}
 
 	wg.Wait()
-	wantBlocks(t, s, shared, 0, 16)
+	requireBlocks(t, s, shared, 0, 16)
 }
 
 // A sealed extent is read by whole runs, and a run can be read until its last block is deleted.
-func testSealed(t *testing.T, s blockstore.Store) {
+func testSealedExtentIsReadByRuns(t *testing.T, s blockstore.Store) {
 	var all []blockstore.Extent
 	for _, blocks := range []int{1, 7, 8, 9, 21, 256, 1000} {
 		all = append(all, Sealed(uint64(blocks), blocks))
@@ -436,14 +436,14 @@ func testSealed(t *testing.T, s blockstore.Store) {
 			{0, len(b.Sums), len(b.Sums) * blockstore.Size}, {0, 1, blockstore.Size},
 		} {
 			p := make([]byte, wrong.bytes)
-			wantKind(t, s.Get(ctx, span(b, wrong.first, wrong.count), p), fault.Invalid)
+			requireKind(t, s.Get(ctx, span(b, wrong.first, wrong.count), p), fault.Invalid)
 		}
 	}
 
-	wantKind(t, s.Get(ctx, span(plain, 0, 8), make([]byte, blockstore.SealedBytes(8))), fault.Invalid)
+	requireKind(t, s.Get(ctx, span(plain, 0, 8), make([]byte, blockstore.SealedBytes(8))), fault.Invalid)
 	b := all[4]
-	wantKind(t, s.Get(ctx, span(b, 0, 7), make([]byte, blockstore.SealedBytes(7))), fault.Invalid)
-	wantKind(t, s.Get(ctx, span(b, 4, 8), make([]byte, blockstore.SealedBytes(8))), fault.Invalid)
+	requireKind(t, s.Get(ctx, span(b, 0, 7), make([]byte, blockstore.SealedBytes(7))), fault.Invalid)
+	requireKind(t, s.Get(ctx, span(b, 4, 8), make([]byte, blockstore.SealedBytes(8))), fault.Invalid)
 
 	must(t, s.Delete(ctx, span(b, 1, 7), span(b, 8, 8), span(b, 16, 4)))
 	checkRuns(t, s, b, func(run int) bool { return run != 1 })
@@ -456,9 +456,9 @@ func testSealed(t *testing.T, s blockstore.Store) {
 	odd := Extent(21, 21)
 	odd.ID = b.ID
 	must(t, s.Put(ctx, b))
-	wantKind(t, s.Put(ctx, odd), fault.Exist)
+	requireKind(t, s.Put(ctx, odd), fault.Exist)
 	odd.Key = b.Key
-	wantKind(t, s.Put(ctx, odd), fault.Invalid)
+	requireKind(t, s.Put(ctx, odd), fault.Invalid)
 }
 
 // checkRuns checks which runs of a sealed extent can be read, and that they have their bytes.
@@ -482,7 +482,7 @@ func checkRuns(t testing.TB, s blockstore.Store, b blockstore.Extent, exists fun
 }
 
 // The note of an extent stays available while any of its blocks exists.
-func testNote(t *testing.T, s blockstore.Store) {
+func testOwnerOutlastsPartialDelete(t *testing.T, s blockstore.Store) {
 	n := s.(blockstore.ExtentOwnerLookup)
 	b := Extent(5, 6)
 	must(t, s.Put(ctx, b))
@@ -498,7 +498,7 @@ func testNote(t *testing.T, s blockstore.Store) {
 }
 
 // A put with a sync stores the extents, and refuses the same input as Put.
-func testPutSynced(t *testing.T, s blockstore.Store) {
+func testPutSyncedActsLikePut(t *testing.T, s blockstore.Store) {
 	b, c := Extent(1, 3), Extent(2, 1)
 	must(t, blockstore.PutSynced(ctx, s, b, c))
 	p := make([]byte, len(b.Data))

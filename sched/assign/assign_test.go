@@ -7,7 +7,7 @@ import (
 	"dfs/sched/plane"
 )
 
-func peer(name string, running, busy uint64) CandidatePeer {
+func newCandidate(name string, running, busy uint64) CandidatePeer {
 	w := plane.Report{Peer: name, Available: true, Slots: 2, Capacity: 2, OtherLoad: busy, Memory: 1 << 30,
 		Runtimes: plane.RuntimesOf("auto", "native")}
 	return CandidatePeer{Report: w, Running: running}
@@ -19,10 +19,10 @@ func TestTheLeastLoadedRuns(t *testing.T) {
 		peers []CandidatePeer
 		want  string
 	}{
-		{[]CandidatePeer{peer("a", 1, 0), peer("b", 0, 0)}, "b"},
-		{[]CandidatePeer{peer("a", 0, 2000), peer("b", 0, 0)}, "b"},
-		{[]CandidatePeer{peer("a", 0, 2000), peer("b", 1, 0)}, "b"}, // measured load counts like tasks
-		{[]CandidatePeer{peer("a", 0, 2000), peer("b", 2, 0)}, "a"}, // but a free slot comes first
+		{[]CandidatePeer{newCandidate("a", 1, 0), newCandidate("b", 0, 0)}, "b"},
+		{[]CandidatePeer{newCandidate("a", 0, 2000), newCandidate("b", 0, 0)}, "b"},
+		{[]CandidatePeer{newCandidate("a", 0, 2000), newCandidate("b", 1, 0)}, "b"}, // measured load counts like tasks
+		{[]CandidatePeer{newCandidate("a", 0, 2000), newCandidate("b", 2, 0)}, "a"}, // but a free slot comes first
 	} {
 		if plan := Plan(one, x.peers, nil); len(plan) != 1 || plan[0].Peer != x.want {
 			t.Errorf("%+v, want %s", plan, x.want)
@@ -31,16 +31,16 @@ func TestTheLeastLoadedRuns(t *testing.T) {
 }
 
 func TestUnableOrBusyPeersGetNoTask(t *testing.T) {
-	away, full := peer("a", 0, 0), peer("a", 2, 0)
+	away, full := newCandidate("a", 0, 0), newCandidate("a", 2, 0)
 	away.Available = false
 	for _, x := range []struct {
 		p CandidatePeer
 		t plane.Ready
 	}{
 		{away, plane.Ready{}}, {full, plane.Ready{}},
-		{peer("a", 0, 0), plane.Ready{Runtime: "wasm"}},
-		{peer("a", 0, 0), plane.Ready{Memory: 2 << 30}},
-		{peer("a", 0, 0), plane.Ready{OnlyPeer: "b"}},
+		{newCandidate("a", 0, 0), plane.Ready{Runtime: "wasm"}},
+		{newCandidate("a", 0, 0), plane.Ready{Memory: 2 << 30}},
+		{newCandidate("a", 0, 0), plane.Ready{OnlyPeer: "b"}},
 	} {
 		if !x.p.Refuses(x.t) {
 			t.Errorf("%+v runs %+v", x.p, x.t)
@@ -49,7 +49,7 @@ func TestUnableOrBusyPeersGetNoTask(t *testing.T) {
 			t.Errorf("%+v", plan)
 		}
 	}
-	if (&CandidatePeer{Report: peer("a", 0, 0).Report}).Refuses(plane.Ready{OnlyPeer: "a"}) {
+	if (&CandidatePeer{Report: newCandidate("a", 0, 0).Report}).Refuses(plane.Ready{OnlyPeer: "a"}) {
 		t.Error("a does not run what is for it alone")
 	}
 }
@@ -59,14 +59,14 @@ func TestTerminalsTakeNoSlot(t *testing.T) {
 	work := []plane.Ready{{ID: 1, Terminal: true}, {ID: 2, Terminal: true}, {ID: 3, Terminal: true}, {ID: 4}, {ID: 5},
 		{ID: 6}, {ID: 7, Terminal: true}}
 	given := map[uint64]bool{}
-	for _, c := range Plan(work, []CandidatePeer{peer("a", 0, 0)}, nil) {
+	for _, c := range Plan(work, []CandidatePeer{newCandidate("a", 0, 0)}, nil) {
 		given[c.Task] = true
 	}
 	if len(given) != 6 || given[6] {
 		t.Errorf("%v", given)
 	}
 
-	full := peer("a", 0, 0)
+	full := newCandidate("a", 0, 0)
 	full.Terminals = terminalsMax
 	if !full.Refuses(work[0]) || full.Refuses(work[3]) {
 		t.Error("it has more terminals than there are, or no room for work")
@@ -81,7 +81,7 @@ func TestPlanFillsEveryRoom(t *testing.T) {
 	}
 
 	count := map[string]int{}
-	plan := Plan(work, []CandidatePeer{peer("a", 0, 0), peer("b", 0, 0), peer("c", 1, 0)}, nil)
+	plan := Plan(work, []CandidatePeer{newCandidate("a", 0, 0), newCandidate("b", 0, 0), newCandidate("c", 1, 0)}, nil)
 	for i, c := range plan {
 		count[c.Peer]++
 		if c.Task != uint64(i)+2 {
@@ -97,8 +97,8 @@ func TestPlanFillsEveryRoom(t *testing.T) {
 func TestEqualsShare(t *testing.T) {
 	count := map[string]int{}
 	for id := range uint64(300) {
-		count[Plan([]plane.Ready{{ID: id}}, []CandidatePeer{peer("a", 0, 0), peer("b", 0, 0), peer("c", 0, 0)},
-			nil)[0].Peer]++
+		count[Plan([]plane.Ready{{ID: id}},
+			[]CandidatePeer{newCandidate("a", 0, 0), newCandidate("b", 0, 0), newCandidate("c", 0, 0)}, nil)[0].Peer]++
 	}
 	for name, n := range count {
 		if n < 60 || n > 140 {
@@ -114,10 +114,22 @@ func TestInputsDrawTasks(t *testing.T) {
 		peers     []CandidatePeer
 		want, why string
 	}{
-		{[]CandidatePeer{peer("a", 0, 0), peer("b", 0, 0), peer("c", 0, 0)}, "c", "80% of the input"},
-		{[]CandidatePeer{peer("a", 0, 0), peer("b", 0, 0), peer("c", 0, 400)}, "c", "80% of the input"},
-		{[]CandidatePeer{peer("a", 0, 0), peer("b", 0, 0), peer("c", 1, 0)}, "b", "20% of the input"},
-		{[]CandidatePeer{peer("a", 0, 0), peer("b", 1, 0), peer("c", 1, 0)}, "a", "0% of the input"},
+		{
+			[]CandidatePeer{newCandidate("a", 0, 0), newCandidate("b", 0, 0), newCandidate("c", 0, 0)},
+			"c", "80% of the input",
+		},
+		{
+			[]CandidatePeer{newCandidate("a", 0, 0), newCandidate("b", 0, 0), newCandidate("c", 0, 400)},
+			"c", "80% of the input",
+		},
+		{
+			[]CandidatePeer{newCandidate("a", 0, 0), newCandidate("b", 0, 0), newCandidate("c", 1, 0)},
+			"b", "20% of the input",
+		},
+		{
+			[]CandidatePeer{newCandidate("a", 0, 0), newCandidate("b", 1, 0), newCandidate("c", 1, 0)},
+			"a", "0% of the input",
+		},
 	} {
 		if plan := Plan([]plane.Ready{task}, x.peers, nil); plan[0].Peer != x.want ||
 			!strings.Contains(plan[0].Why, x.why) {
@@ -130,7 +142,7 @@ func TestInputsDrawTasks(t *testing.T) {
 func TestClaims(t *testing.T) {
 	two := []plane.Amount{{Resource: "gpu", N: 2}}
 	work := []plane.Ready{{ID: 1, Claims: two}, {ID: 2, Claims: two}, {ID: 3}}
-	plan := Plan(work, []CandidatePeer{peer("a", 0, 0), peer("b", 0, 0)}, map[string]int64{"gpu": 3})
+	plan := Plan(work, []CandidatePeer{newCandidate("a", 0, 0), newCandidate("b", 0, 0)}, map[string]int64{"gpu": 3})
 	if len(plan) != 2 || plan[0].Task != 1 || plan[1].Task != 3 {
 		t.Error(plan)
 	}

@@ -8,9 +8,9 @@ import (
 	"dfs/sched/plane"
 )
 
-// tasksOf returns a task for each letter, with ids from 1. The letter is the owner: r is root, and the others are
+// tasksOwnedBy returns a task for each letter, with ids from 1. The letter is the owner: r is root, and the others are
 // members. The task of a capital letter fits no peer.
-func tasksOf(owners string) (all []plane.Task) {
+func tasksOwnedBy(owners string) (all []plane.Task) {
 	for i, letter := range owners {
 		t := plane.Task{ID: uint64(i + 1), Owner: "root", Spec: plane.Spec{Runtime: "native"}}
 		if letter != 'r' {
@@ -40,19 +40,19 @@ func TestMembersShareTheSlots(t *testing.T) {
 		"tasks that cannot run do not count": {"", "a", "aBBb", []uint64{4, 1}},
 		"and keep no place":                  {"", "a", "Bra", []uint64{2, 3}},
 	} {
-		turns := tasksOf(x.running)
+		turns := tasksOwnedBy(x.running)
 		for i := range turns {
 			turns[i].State = plane.TaskRunning
 		}
-		for _, task := range tasksOf(x.served) {
+		for _, task := range tasksOwnedBy(x.served) {
 			turns = append(turns, plane.Task{Owner: task.Owner, Token: task.ID})
 		}
 		var ready []plane.Ready
-		for _, task := range tasksOf(x.ready) {
+		for _, task := range tasksOwnedBy(x.ready) {
 			ready = append(ready, task.Ready())
 		}
 
-		p := peer("host-a", 0, 0)
+		p := newCandidate("host-a", 0, 0)
 		p.Runtimes |= plane.WholeSandbox
 		p.Capacity = uint64(len(x.want))
 

@@ -30,7 +30,7 @@ func TestKeptRoom(t *testing.T) {
 		"also beside a bound task": {[]plane.Ready{{ID: 3, CPUs: 2, OnlyPeer: "a"}, wide, small}, nil,
 			[2]uint64{3, 1}},
 	} {
-		reply := plane.Reply{Reports: []plane.Report{peer("a", 0, 0).Report, peer("b", 0, 0).Report},
+		reply := plane.Reply{Reports: []plane.Report{newCandidate("a", 0, 0).Report, newCandidate("b", 0, 0).Report},
 			Attempts: []plane.Attempt{{Peer: "a", PID: 7}, {Peer: "b"}}, Schedule: plane.Schedule{Discipline: "fcfs"}}
 		reply.Reports[0].Runtimes |= plane.Unmounted
 		peers := Candidates(reply)
@@ -60,7 +60,7 @@ func TestRoomGoesToTheYoungestAndMovesAtFourTimes(t *testing.T) {
 		"the keeper has gone":   {[2]int64{20, 30}, "c", "a", "a"},
 	} {
 		peers := Candidates(plane.Reply{
-			Reports:  []plane.Report{peer("a", 0, 0).Report, peer("b", 0, 0).Report},
+			Reports:  []plane.Report{newCandidate("a", 0, 0).Report, newCandidate("b", 0, 0).Report},
 			Attempts: []plane.Attempt{{Peer: "a"}, {Peer: "b"}},
 			Schedule: plane.Schedule{Discipline: "fcfs"},
 			Room: plane.RoomFacts{
@@ -87,14 +87,14 @@ func TestRoomGoesToTheYoungestAndMovesAtFourTimes(t *testing.T) {
 }
 
 func TestSharesCountCPUs(t *testing.T) {
-	work := tasksOf("ab")
-	running := tasksOf("abb")
+	work := tasksOwnedBy("ab")
+	running := tasksOwnedBy("abb")
 	for i := range running {
 		running[i].State = plane.TaskRunning
 	}
 	running[0].CPUs = 3
 
-	p := peer("a", 1, 0)
+	p := newCandidate("a", 1, 0)
 	p.Runtimes |= plane.WholeSandbox
 	plan := Plan([]plane.Ready{work[0].Ready(), work[1].Ready()}, []CandidatePeer{p}, nil, running...)
 	if len(plan) != 1 || plan[0].Task != work[1].ID {
@@ -104,7 +104,7 @@ func TestSharesCountCPUs(t *testing.T) {
 
 // A peer that pauses gets the same tasks in the plans of earlier versions, which do not know its bit.
 func TestAPausingPeerGetsOnlyConfidentialTasks(t *testing.T) {
-	p := peer("a", 0, 0)
+	p := newCandidate("a", 0, 0)
 	p.Runtimes |= plane.OnlyConfidential
 	earlier := CandidatePeer{Report: p.ForEarlierVersions()}
 	earlier.Runtimes &^= plane.OnlyConfidential

@@ -20,8 +20,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// door is a gate of a peer that has a certificate of a cluster.
-type door struct {
+// gateFixture is a gate of a peer that has a certificate of a cluster.
+type gateFixture struct {
 	*Gate
 	service *Service
 	t       *testing.T
@@ -31,7 +31,7 @@ type door struct {
 }
 
 // connect returns a connection that ends with the test.
-func (d *door) connect() net.Conn {
+func (d *gateFixture) connect() net.Conn {
 	d.t.Helper()
 	conn, err := net.Dial("tcp", d.addr)
 	if err != nil {
@@ -41,14 +41,14 @@ func (d *door) connect() net.Conn {
 	return conn
 }
 
-func unmarshal(t *testing.T, text string, v any) {
+func mustUnmarshal(t *testing.T, text string, v any) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(text), v); err != nil {
 		t.Fatal(text, err)
 	}
 }
 
-func newDoor(t *testing.T, members func() []cluster.PeerID) *door {
+func startGate(t *testing.T, members func() []cluster.PeerID) *gateFixture {
 	t.Helper()
 	data := t.TempDir()
 	_, key, err := ed25519.GenerateKey(nil)
@@ -56,7 +56,7 @@ func newDoor(t *testing.T, members func() []cluster.PeerID) *door {
 		t.Fatal(err)
 	}
 
-	d := &door{t: t}
+	d := &gateFixture{t: t}
 	lock := keylock.NewKey()
 	d.self, d.ca, err = identity.Create(key, nil)
 	if err == nil {
@@ -66,7 +66,7 @@ func newDoor(t *testing.T, members func() []cluster.PeerID) *door {
 		t.Fatal(err)
 	}
 
-	d.service = serve(t, newLog(t))
+	d.service = startService(t, newTestPeer(t))
 	d.Gate, err = d.service.NewGate(data, false, func() string { return "" })
 	if err != nil {
 		t.Fatal(err)
@@ -92,8 +92,8 @@ func newDoor(t *testing.T, members func() []cluster.PeerID) *door {
 	return d
 }
 
-// certificate returns a certificate that an authority issued for a new key.
-func certificate(t *testing.T, ca *identity.CA) (cluster.PeerID, *tls.Certificate) {
+// issueCertificate returns a certificate that an authority issued for a new key.
+func issueCertificate(t *testing.T, ca *identity.CA) (cluster.PeerID, *tls.Certificate) {
 	t.Helper()
 	public, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -106,8 +106,9 @@ func certificate(t *testing.T, ca *identity.CA) (cluster.PeerID, *tls.Certificat
 	return cluster.IDOf(public), &tls.Certificate{Certificate: [][]byte{leaf}, PrivateKey: key}
 }
 
-// dial connects with TLS and verifies the certificate of the gate. Shown is the client's own certificate, nil for none.
-func (d *door) dial(shown *tls.Certificate) net.Conn {
+// dialTLS connects with TLS and verifies the certificate of the gate. Shown is the client's own certificate, nil for
+// none.
+func (d *gateFixture) dialTLS(shown *tls.Certificate) net.Conn {
 	d.t.Helper()
 	verify := func(s tls.ConnectionState) error {
 		roots := x509.NewCertPool()
@@ -128,8 +129,8 @@ func (d *door) dial(shown *tls.Certificate) net.Conn {
 	return conn
 }
 
-// ask sends a message and returns the type of the answer, or the kind of the error.
-func ask(t *testing.T, conn net.Conn, m map[string]any) string {
+// askForAnswerType sends a message and returns the type of the answer, or the kind of the error.
+func askForAnswerType(t *testing.T, conn net.Conn, m map[string]any) string {
 	t.Helper()
 	b, err := json.Marshal(m)
 	if err != nil {
@@ -160,11 +161,11 @@ func ask(t *testing.T, conn net.Conn, m map[string]any) string {
 
 func TestWhoMayAsk(t *testing.T) {
 	var members []cluster.PeerID
-	d := newDoor(t, func() []cluster.PeerID { return members })
-	member, shown := certificate(t, d.ca)
+	d := startGate(t, func() []cluster.PeerID { return members })
+	member, shown := issueCertificate(t, d.ca)
 	members = []cluster.PeerID{d.self.ID(), member}
-	_, removed := certificate(t, d.ca)
-	_, foreign := certificate(t, newDoor(t, nil).ca)
+	_, removed := issueCertificate(t, d.ca)
+	_, foreign := issueCertificate(t, startGate(t, nil).ca)
 
 	text, err := os.ReadFile(filepath.Join(d.dataDir, tokenFileName))
 	if err != nil {
@@ -172,7 +173,7 @@ func TestWhoMayAsk(t *testing.T) {
 	}
 	token := strings.TrimSpace(string(text))
 
-	plainly := func() net.Conn {
+	dialPlain := func() net.Conn {
 		conn, err := net.Dial("tcp", d.addr)
 		if err != nil {
 			t.Fatal(err)
@@ -187,16 +188,16 @@ func TestWhoMayAsk(t *testing.T) {
 		token string
 		want  string
 	}{
-		{"a stranger", plainly(), "", "permission denied"},
-		{"a client with the token", plainly(), token, "MEM_RESPONSE"},
-		{"a stranger, by TLS", d.dial(nil), "", "permission denied"},
-		{"a client with the token, by TLS", d.dial(nil), token, "MEM_RESPONSE"},
-		{"a member", d.dial(shown), "", "MEM_RESPONSE"},
-		{"this peer", d.dial(d.self.Certificate()), "", "MEM_RESPONSE"},
-		{"a peer that was removed", d.dial(removed), "", "refused"},
-		{"another cluster's peer", d.dial(foreign), token, "refused"},
+		{"a stranger", dialPlain(), "", "permission denied"},
+		{"a client with the token", dialPlain(), token, "MEM_RESPONSE"},
+		{"a stranger, by TLS", d.dialTLS(nil), "", "permission denied"},
+		{"a client with the token, by TLS", d.dialTLS(nil), token, "MEM_RESPONSE"},
+		{"a member", d.dialTLS(shown), "", "MEM_RESPONSE"},
+		{"this peer", d.dialTLS(d.self.Certificate()), "", "MEM_RESPONSE"},
+		{"a peer that was removed", d.dialTLS(removed), "", "refused"},
+		{"another cluster's peer", d.dialTLS(foreign), token, "refused"},
 	} {
-		if got := ask(t, c.conn, map[string]any{"type": "SET_MEM", "key": "k", "value": 1,
+		if got := askForAnswerType(t, c.conn, map[string]any{"type": "SET_MEM", "key": "k", "value": 1,
 			"token": c.token}); got != c.want {
 			t.Errorf("%s: %s, want %s", c.who, got, c.want)
 		}
@@ -206,8 +207,8 @@ func TestWhoMayAsk(t *testing.T) {
 // A peer that is removed from the cluster while it is connected may not ask any more.
 func TestARemovedPeerIsRefused(t *testing.T) {
 	var members []cluster.PeerID
-	d := newDoor(t, func() []cluster.PeerID { return members })
-	member, _ := certificate(t, d.ca)
+	d := startGate(t, func() []cluster.PeerID { return members })
+	member, _ := issueCertificate(t, d.ca)
 	members = []cluster.PeerID{member}
 	who := &clientAuth{peer: member}
 	if err := d.admit(t.Context(), who, nil); err != nil {
@@ -226,17 +227,17 @@ func TestARemovedPeerIsRefused(t *testing.T) {
 
 // Many idle strangers keep out neither a new client that has the token nor one that was admitted earlier.
 func TestIdleStrangersKeepNobodyOut(t *testing.T) {
-	d := newDoor(t, nil)
+	d := startGate(t, nil)
 	set := map[string]any{"type": "SET_MEM", "key": "k", "value": 1, "token": d.token}
 	early := d.connect()
-	if got := ask(t, early, set); got != "MEM_RESPONSE" {
+	if got := askForAnswerType(t, early, set); got != "MEM_RESPONSE" {
 		t.Fatal(got)
 	}
 	for range gateConnsMax {
 		d.connect()
 	}
 	for who, conn := range map[string]net.Conn{"early": early, "late": d.connect()} {
-		if got := ask(t, conn, set); got != "MEM_RESPONSE" {
+		if got := askForAnswerType(t, conn, set); got != "MEM_RESPONSE" {
 			t.Errorf("%s: %s", who, got)
 		}
 	}

@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// sends writes bytes to a connection and returns the next answer.
-func sends(t *testing.T, conn net.Conn, text string) string {
+// sendAndRead writes bytes to a connection and returns the next answer.
+func sendAndRead(t *testing.T, conn net.Conn, text string) string {
 	t.Helper()
 	conn.SetDeadline(time.Now().Add(time.Minute))
 	if _, err := conn.Write([]byte(text)); err != nil {
 		t.Fatal(err)
 	}
-	return reads(t, conn)
+	return readFrame(t, conn)
 }
 
-// reads returns the next answer, which is a frame.
-func reads(t *testing.T, conn net.Conn) string {
+// readFrame returns the next answer, which is a frame.
+func readFrame(t *testing.T, conn net.Conn) string {
 	t.Helper()
 	var head [4]byte
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
@@ -35,8 +35,8 @@ func reads(t *testing.T, conn net.Conn) string {
 
 // A client whose first messages are wrong learns what is wrong with them, before it has shown the token.
 func TestFirstFramesThatAreWrong(t *testing.T) {
-	d := newDoor(t, nil)
-	frame := func(s string) string { return string(framed(len(s), s)) }
+	d := startGate(t, nil)
+	frame := func(s string) string { return string(frameWithLength(len(s), s)) }
 	good := `{"type": "GET_MEM", "key": "é", "token": "` + d.token + `\r\n"}` // the token as it stands in its file
 	conn := d.connect()
 
@@ -50,13 +50,13 @@ func TestFirstFramesThatAreWrong(t *testing.T) {
 		{frame(`{"type": "GET_MEM", "key": "k"}`) + "\r\n", `"found":false`},
 		{frame(`{}`), `"next":"` + framingAdvice}, // the line break is no part of a frame
 	} {
-		if got := sends(t, conn, x.text); !strings.Contains(got, x.want) {
+		if got := sendAndRead(t, conn, x.text); !strings.Contains(got, x.want) {
 			t.Errorf("%q: %s, want %s", x.text, got, x.want)
 		}
 	}
 
-	characters := string(framed(len([]rune(good)), good))
-	if got := sends(t, d.connect(), characters); !strings.Contains(got, `it ends in the middle`) {
+	characters := string(frameWithLength(len([]rune(good)), good))
+	if got := sendAndRead(t, d.connect(), characters); !strings.Contains(got, `it ends in the middle`) {
 		t.Error(got)
 	}
 
@@ -72,15 +72,15 @@ func TestFirstFramesThatAreWrong(t *testing.T) {
 
 // A client that closes its sending half while it waits reads why it gets nothing.
 func TestClosedSendingHalf(t *testing.T) {
-	d := newDoor(t, nil)
+	d := startGate(t, nil)
 	conn := d.connect()
 	conn.SetDeadline(time.Now().Add(time.Minute))
 	text := `{"type": "CPU_TASK", "program": "x", "token": "` + d.token + `"}`
-	conn.Write(framed(len(text), text))
+	conn.Write(frameWithLength(len(text), text))
 	if err := conn.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
-	if got := reads(t, conn); !strings.Contains(got, `the client closed the connection`) {
+	if got := readFrame(t, conn); !strings.Contains(got, `the client closed the connection`) {
 		t.Error(got)
 	}
 }

@@ -18,7 +18,7 @@ import (
 
 // The first message of a client may be large, because the shipped clients show their token in a small one before it.
 func TestClientsBeginWithALargeMessage(t *testing.T) {
-	d := newDoor(t, nil)
+	d := startGate(t, nil)
 	large := strings.Repeat("x", 2*unauthenticatedMax)
 	ctx := context.Background()
 	for _, token := range []string{d.token, "wrong"} {
@@ -38,7 +38,7 @@ func TestClientsBeginWithALargeMessage(t *testing.T) {
 		t.Errorf("%q", err.Error())
 	}
 
-	out, err := python(t, d.addr, "-c", `
+	out, err := runPython(t, d.addr, "-c", `
 import sys, dfs
 with dfs.Client(token=sys.argv[1]) as c:
     c.ask("GET_MEM", key="k", note="x" * int(sys.argv[2]))
@@ -79,14 +79,14 @@ func TestPythonClientShowsFailedPrograms(t *testing.T) {
 			"cancelled\n", 130},
 		{map[string]any{"state": "done", "exit_code": 0, "error": nil, "result": []int{25}}, "[25]\n", 0},
 	} {
-		out, err := python(t, answerer(t, x.answer), script, "cpu", program)
+		out, err := runPython(t, startFakeGate(t, x.answer), script, "cpu", program)
 		code := 0
 		if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
 			code = exit.ExitCode()
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		if sorted(out) != sorted(x.out) || code != x.code {
+		if sortLines(out) != sortLines(x.out) || code != x.code {
 			t.Errorf("%v: %q, exit code %d", x.answer, out, code)
 		}
 	}
@@ -112,20 +112,20 @@ func TestPythonClientFindsTheTokenOfAMovedService(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out, err := python(t, "", "-c", "import dfs; print(dfs.read_token())"); out != "moved\n" {
+	if out, err := runPython(t, "", "-c", "import dfs; print(dfs.read_token())"); out != "moved\n" {
 		t.Errorf("%q, %v", out, err)
 	}
 }
 
-// sorted orders lines, because standard output and standard error arrive in any order.
-func sorted(text string) string {
+// sortLines orders lines, because standard output and standard error arrive in any order.
+func sortLines(text string) string {
 	lines := strings.SplitAfter(text, "\n")
 	slices.Sort(lines)
 	return strings.Join(lines, "")
 }
 
-// answerer returns the address of a server that reads one message and sends an answer.
-func answerer(t *testing.T, answer map[string]any) string {
+// startFakeGate returns the address of a server that reads one message and sends an answer.
+func startFakeGate(t *testing.T, answer map[string]any) string {
 	t.Helper()
 	answer["type"] = "CPU_RESULT"
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -148,8 +148,8 @@ func answerer(t *testing.T, answer map[string]any) string {
 	return l.Addr().String()
 }
 
-// python runs Python with the client dfs.py and returns all that it wrote.
-func python(t *testing.T, addr string, args ...string) (string, error) {
+// runPython runs Python with the client dfs.py and returns all that it wrote.
+func runPython(t *testing.T, addr string, args ...string) (string, error) {
 	t.Helper()
 	path, err := exec.LookPath("python3")
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"dfs/net/fault"
 )
 
-// heardAll returns what an inbox reads from bytes, as JSON, and its last error.
-func heardAll(t testing.TB, text []byte) (all []string, err error) {
+// readAllMessages returns what an inbox reads from bytes, as JSON, and its last error.
+func readAllMessages(t testing.TB, text []byte) (all []string, err error) {
 	here, there := net.Pipe()
 	go func() {
 		there.Write(text)
@@ -38,7 +38,7 @@ func heardAll(t testing.TB, text []byte) (all []string, err error) {
 
 // Messages arrive as people write them.
 func TestMessagesAsPeopleSendThem(t *testing.T) {
-	frame := func(s string) string { return string(framed(len(s), s)) }
+	frame := func(s string) string { return string(frameWithLength(len(s), s)) }
 	const mark = "\uFEFF"
 	for _, x := range []struct {
 		text string
@@ -57,7 +57,7 @@ func TestMessagesAsPeopleSendThem(t *testing.T) {
 		{frame(`{"a": 1} x`) + frame(``) + frame(`[]`) + frame(`null`) + frame("{\"a\": \"\xe9\"}") + frame(`{}`),
 			[]string{"unsupported", "unsupported", "unsupported", "unsupported", "unsupported", `{}`}, fault.Other},
 	} {
-		got, err := heardAll(t, []byte(x.text))
+		got, err := readAllMessages(t, []byte(x.text))
 		if strings.Join(got, " ") != strings.Join(x.want, " ") || fault.KindOf(err) != x.kind {
 			t.Errorf("%q: %q, %v", x.text, got, err)
 		}
@@ -66,30 +66,30 @@ func TestMessagesAsPeopleSendThem(t *testing.T) {
 
 // A client that sends text may end it and still get its answer. One that has gone does not wait any longer.
 func TestTextsThatEnd(t *testing.T) {
-	d := newDoor(t, nil)
-	ann, bob := d.person(), d.person()
-	ann.says(`{"type": "CREATE_QUEUE", "name": "q"}`)
+	d := startGate(t, nil)
+	ann, bob := d.newTextClient(), d.newTextClient()
+	ann.request(`{"type": "CREATE_QUEUE", "name": "q"}`)
 	bob.conn.Write([]byte(`{"type": "RECEIVE_MESSAGE", "queue": "q", "timeout": 60}`))
 	if err := bob.conn.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
 
-	eventually(t, func() bool { return strings.Contains(ann.says(`{"type": "LIST_QUEUES"}`), `"subscribers":1`) })
-	ann.says(`{"type": "SEND_MESSAGE", "queue": "q", "message": "hello"}`)
-	if got := bob.hears(); !strings.Contains(got, `"message":"hello"`) {
+	eventually(t, func() bool { return strings.Contains(ann.request(`{"type": "LIST_QUEUES"}`), `"subscribers":1`) })
+	ann.request(`{"type": "SEND_MESSAGE", "queue": "q", "message": "hello"}`)
+	if got := bob.readAnswer(); !strings.Contains(got, `"message":"hello"`) {
 		t.Error(got)
 	}
 
-	carl := d.person()
+	carl := d.newTextClient()
 	carl.conn.Write([]byte(`{"type": "RECEIVE_MESSAGE", "queue": "q", "timeout": 600}`))
-	eventually(t, func() bool { return strings.Contains(ann.says(`{"type": "LIST_QUEUES"}`), `"subscribers":1`) })
+	eventually(t, func() bool { return strings.Contains(ann.request(`{"type": "LIST_QUEUES"}`), `"subscribers":1`) })
 	carl.conn.Close()
-	eventually(t, func() bool { return strings.Contains(ann.says(`{"type": "LIST_QUEUES"}`), `"subscribers":0`) })
+	eventually(t, func() bool { return strings.Contains(ann.request(`{"type": "LIST_QUEUES"}`), `"subscribers":0`) })
 }
 
 // What is wrong is named, with what is allowed and a next step.
 func TestRefusalsNameTheValue(t *testing.T) {
-	p := newDoor(t, nil).person()
+	p := startGate(t, nil).newTextClient()
 	for _, x := range []struct{ message, want string }{
 		{`{"type": "GET_MEMORY", "key": "k"}`, `there are ALLOCATE_MEMORY, CPU_BATCH,`},
 		{`{"type": "GET_MEMORY", "key": "k"}`, `\"GET_MEMORY\"`},
@@ -106,7 +106,8 @@ func TestRefusalsNameTheValue(t *testing.T) {
 		{`{"type": "CPU_TASK", "program": "x", "args": {"a": 1}}`, `{\"a\":1} is not an array`},
 		{`{"type": "get-mem", "key": "none"}`, `"found":false`},
 	} {
-		if got := p.wants(x.message, x.want); strings.Contains(got, `"ERROR"`) && !strings.Contains(got, `"next":"`) {
+		if got := p.checkAnswer(x.message, x.want); strings.Contains(got, `"ERROR"`) &&
+			!strings.Contains(got, `"next":"`) {
 			t.Errorf("%s: no next step: %s", x.message, got)
 		}
 	}
@@ -120,7 +121,7 @@ func FuzzMessages(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		got, _ := heardAll(t, text)
+		got, _ := readAllMessages(t, text)
 		if len(text) == 0 || text[0] != '{' {
 			return
 		}
@@ -140,16 +141,16 @@ func FuzzMessages(f *testing.F) {
 
 // An object that is too long is refused before it is read whole.
 func TestObjectsAreBounded(t *testing.T) {
-	endless := io.MultiReader(strings.NewReader(`{"a": "`), endlessly{})
+	endless := io.MultiReader(strings.NewReader(`{"a": "`), endlessReader{})
 	_, err := readObject(bufio.NewReader(endless), 10*partBytes, func() {})
 	if err != errTooLong {
 		t.Error(err)
 	}
 }
 
-type endlessly struct{}
+type endlessReader struct{}
 
-func (endlessly) Read(b []byte) (int, error) {
+func (endlessReader) Read(b []byte) (int, error) {
 	for i := range b {
 		b[i] = 'x'
 	}
@@ -158,7 +159,7 @@ func (endlessly) Read(b []byte) (int, error) {
 
 // A length that nothing can have is answered in a frame, because no text begins like that.
 func TestAnAbsurdLengthIsAnsweredInAFrame(t *testing.T) {
-	c := newDoor(t, nil).connect()
+	c := startGate(t, nil).connect()
 	if _, err := c.Write([]byte{0xFF, 0xFF, 0xFF, 0xFF}); err != nil {
 		t.Fatal(err)
 	}

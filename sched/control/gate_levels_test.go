@@ -12,17 +12,17 @@ import (
 	"dfs/sched/plane/link/linktest"
 )
 
-// earlier is the log of a cluster with members of the first release.
-type earlier struct{ *linktest.Peer }
+// firstReleaseLog is the log of a cluster with members of the first release.
+type firstReleaseLog struct{ *linktest.Peer }
 
-func (e earlier) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+func (e firstReleaseLog) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	if need := (plane.Part{}).LevelOf(plane.Encode(op)[1:]); need > level.First {
 		return plane.Result{}, fault.New("log", fault.Unsupported, "this needs format level %d", need)
 	}
 	return e.Peer.Propose(ctx, op)
 }
 
-func (e earlier) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+func (e firstReleaseLog) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
 	if a.What == plane.AskAbilities {
 		return plane.Reply{Ready: false}, 0, nil
 	}
@@ -31,7 +31,7 @@ func (e earlier) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply,
 
 // Beside members of the first release, everything that it could do works as it did.
 func TestAmongEarlierVersions(t *testing.T) {
-	s := New(earlier{newLog(t)}, nil)
+	s := New(firstReleaseLog{newTestPeer(t)}, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- s.Run(ctx) }()
@@ -53,7 +53,7 @@ func TestAmongEarlierVersions(t *testing.T) {
 		{`{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 1}`, `"grant":`},
 		{`{"type": "CPU_TASK", "program": "x", "wait": false}`, `"state":"pending"`},
 	} {
-		answer, err := g.dispatch(ctx, heardBy(g, x.message))
+		answer, err := g.dispatch(ctx, parseRequest(g, x.message))
 		said := string(compactJSON(answer))
 		if err != nil {
 			said = err.Error()

@@ -15,14 +15,14 @@ import (
 	"dfs/net/fault"
 )
 
-// framed returns a message of the JSON protocol: a length, and as much of the text as is given.
-func framed(size int, text string) []byte {
+// frameWithLength returns a message of the JSON protocol: a length, and as much of the text as is given.
+func frameWithLength(size int, text string) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(size)), text...)
 }
 
 // A client that stops in the middle of a message, or sends single bytes slowly, is disconnected in time.
 func TestSlowSendersAreDisconnected(t *testing.T) {
-	d := newDoor(t, nil)
+	d := startGate(t, nil)
 	for _, x := range []struct {
 		what   string
 		first  []byte
@@ -30,7 +30,7 @@ func TestSlowSendersAreDisconnected(t *testing.T) {
 	}{
 		{"nothing", nil, gateIdleTimeout},
 		{"a part of a length", []byte{0}, partTimeout},
-		{"a part of a message", framed(unauthenticatedMax, "{"), partTimeout},
+		{"a part of a message", frameWithLength(unauthenticatedMax, "{"), partTimeout},
 		{"a part of a TLS hello", []byte{tlsHello, 3, 1, 1, 0}, handshakeTimeout},
 	} {
 		t.Run(x.what, func(t *testing.T) {
@@ -73,7 +73,7 @@ func TestLargeMessagesOnSlowLines(t *testing.T) {
 		sender.Go(func() {
 			tick := time.NewTicker(time.Second)
 			defer tick.Stop()
-			for b := framed(len(text), text); len(b) > 0; <-tick.C {
+			for b := frameWithLength(len(text), text); len(b) > 0; <-tick.C {
 				n, _ := there.Write(b[:min(len(b), rate)])
 				b = b[n:]
 			}
@@ -82,7 +82,7 @@ func TestLargeMessagesOnSlowLines(t *testing.T) {
 			t.Error(err)
 		}
 
-		sender.Go(func() { there.Write(framed(len(text), text[:2*partBytes])) })
+		sender.Go(func() { there.Write(frameWithLength(len(text), text[:2*partBytes])) })
 		began := time.Now()
 		if _, err := box.read(true, false); fault.KindOf(err) != fault.Other || time.Since(began) != partTimeout {
 			t.Errorf("%v after %v", err, time.Since(began))
@@ -93,7 +93,7 @@ func TestLargeMessagesOnSlowLines(t *testing.T) {
 // A client that has not shown the token may send short messages only. A client that announces more than a message can
 // hold is disconnected at once.
 func TestMessagesAreBounded(t *testing.T) {
-	d := newDoor(t, nil)
+	d := startGate(t, nil)
 	message := func(token string, size int) map[string]any {
 		m := map[string]any{"type": "SET_MEM", "key": "k", "value": 1, "token": token, "more": ""}
 		m["more"] = strings.Repeat("x", size-len(must[[]byte](t)(json.Marshal(m))))
@@ -114,12 +114,12 @@ func TestMessagesAreBounded(t *testing.T) {
 		{"a client that shows the token", client, d.token, unauthenticatedMax, "MEM_RESPONSE"},
 		{"a client that has shown the token", client, "", 10 * unauthenticatedMax, "MEM_RESPONSE"},
 	} {
-		if got := ask(t, x.conn, message(x.token, x.size)); got != x.want {
+		if got := askForAnswerType(t, x.conn, message(x.token, x.size)); got != x.want {
 			t.Errorf("%s: %s, want %s", x.who, got, x.want)
 		}
 	}
 
-	if _, err := client.Write(framed(frameMax+1, "")); err != nil {
+	if _, err := client.Write(frameWithLength(frameMax+1, "")); err != nil {
 		t.Fatal(err)
 	}
 	if said, err := io.ReadAll(client); err != nil || !strings.Contains(string(said), fault.TooBig.String()) {

@@ -4,7 +4,7 @@ import "testing"
 
 // Batches, ends and the past of tasks. Nobody takes tasks here.
 func TestBatchesAndHistory(t *testing.T) {
-	p := newDoor(t, nil).person()
+	p := startGate(t, nil).newTextClient()
 	for _, x := range []struct{ message, want string }{
 		{`{"type": "CPU_BATCH", "wait": false, "tasks": [{"program": "a", "task_id": "one"}, {"program": "b"}]}`,
 			`"results":[{"id":`},
@@ -22,6 +22,6 @@ func TestBatchesAndHistory(t *testing.T) {
 		{`{"type": "CPU_TASK", "program": "x", "peer": "nobody"}`, `no member is called \"nobody\"`},
 		{`{"type": "REQUEST_CPU"}`, `"address":"127.0.0.1:`},
 	} {
-		p.wants(x.message, x.want)
+		p.checkAnswer(x.message, x.want)
 	}
 }

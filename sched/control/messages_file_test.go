@@ -10,15 +10,15 @@ import (
 	"dfs/net/fault"
 )
 
-// oneFile is a daemon that keeps the last file, and accepts only requests whose rights it is to check.
-type oneFile struct {
+// singleFileDaemon is a daemon that keeps the last file, and accepts only requests whose rights it is to check.
+type singleFileDaemon struct {
 	t    *testing.T
 	path admin.Path
 	data []byte
 	size int64
 }
 
-func (d *oneFile) PutFile(_ context.Context, ask admin.FileAsk, src io.Reader) (err error) {
+func (d *singleFileDaemon) PutFile(_ context.Context, ask admin.FileAsk, src io.Reader) (err error) {
 	if !ask.CheckRights {
 		d.t.Error("a put with the rights of the peer's owner")
 	}
@@ -28,7 +28,9 @@ func (d *oneFile) PutFile(_ context.Context, ask admin.FileAsk, src io.Reader) (
 	return err
 }
 
-func (d *oneFile) FetchFile(_ context.Context, ask admin.FileAsk, use func(admin.FileEntry, io.Reader) error) error {
+func (d *singleFileDaemon) FetchFile(
+	_ context.Context, ask admin.FileAsk, use func(admin.FileEntry, io.Reader) error,
+) error {
 	if !ask.CheckRights {
 		d.t.Error("a get with the rights of the peer's owner")
 	}
@@ -42,7 +44,7 @@ func (d *oneFile) FetchFile(_ context.Context, ask admin.FileAsk, use func(admin
 }
 
 func TestAnOpenPortServesNoFilesWithoutAMount(t *testing.T) {
-	daemon := &oneFile{t: t, path: "/a"}
+	daemon := &singleFileDaemon{t: t, path: "/a"}
 	files := fileReadWriteJSONAPI{mount: func() string { return "" }, daemon: daemon, tokenOptional: true}
 
 	_, getErr := files.get(t.Context(), &jsonRequestFieldReader{values: map[string]any{"path": "a"}})
@@ -53,7 +55,7 @@ func TestAnOpenPortServesNoFilesWithoutAMount(t *testing.T) {
 }
 
 func TestFilesWithoutAMount(t *testing.T) {
-	daemon := &oneFile{t: t}
+	daemon := &singleFileDaemon{t: t}
 	files := fileReadWriteJSONAPI{mount: func() string { return "" }, daemon: daemon}
 	get := func(path string) (map[string]any, error) {
 		return files.get(t.Context(), &jsonRequestFieldReader{values: map[string]any{"path": path}})

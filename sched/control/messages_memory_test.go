@@ -4,7 +4,7 @@ import "testing"
 
 // A process allocates as often as it likes, by the strategy that it names, and frees by address.
 func TestMemoryOfProcesses(t *testing.T) {
-	p := newDoor(t, nil).person()
+	p := startGate(t, nil).newTextClient()
 	for _, x := range []struct{ message, want string }{
 		// Holes of 100, 500, 200, 300 and 600 units, one unit apart.
 		{`{"type": "ALLOCATE_MEMORY", "process": "a", "size": 100, "units": 1704}`, `"address":0,`},
@@ -32,6 +32,6 @@ func TestMemoryOfProcesses(t *testing.T) {
 		{`{"type": "ALLOCATE_MEMORY", "process": "c", "size": 8, "strategy": "buddy", "memory": "m"}`,
 			`"strategy":"buddy"`},
 	} {
-		p.wants(x.message, x.want)
+		p.checkAnswer(x.message, x.want)
 	}
 }

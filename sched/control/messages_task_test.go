@@ -12,10 +12,10 @@ import (
 	"dfs/sched/worker"
 )
 
-// printer has attempts that have printed hello, and a warning.
-type printer struct{ localTaskIO }
+// printingTaskIO has attempts that have printed hello, and a warning.
+type printingTaskIO struct{ localTaskIO }
 
-func (printer) Read(_ context.Context, _, _ uint64, from int64) ([]worker.Piece, int64, bool, error) {
+func (printingTaskIO) Read(_ context.Context, _, _ uint64, from int64) ([]worker.Piece, int64, bool, error) {
 	if from > 0 {
 		return nil, from, true, nil
 	}
@@ -25,11 +25,11 @@ func (printer) Read(_ context.Context, _, _ uint64, from int64) ([]worker.Piece,
 
 // A result says what a function printed that returned nothing, and names the field that gives a task more time.
 func TestResultsOfTasks(t *testing.T) {
-	l := newLog(t)
-	s := serve(t, l)
-	s.outputs.taskIO = printer{}
+	l := newTestPeer(t)
+	s := startService(t, l)
+	s.outputs.taskIO = printingTaskIO{}
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
-	session := do(t, l, &plane.Open{TTL: int64(time.Hour)}).ID
+	session := mustPropose(t, l, &plane.Open{TTL: int64(time.Hour)}).ID
 
 	for _, x := range []struct {
 		ending plane.Ending
@@ -43,13 +43,14 @@ func TestResultsOfTasks(t *testing.T) {
 			`not done after 1s: the field timeout gives it more time`, true},
 	} {
 		ask := func(text string) map[string]any {
-			return must[map[string]any](t)(g.dispatch(t.Context(), heardBy(g, text)))
+			return must[map[string]any](t)(g.dispatch(t.Context(), parseRequest(g, text)))
 		}
 		ask(`{"type": "CPU_TASK", "program": "x", "function": "f", "task_id": "t", "wait": false}`)
 		doc := must[Tasks](t)(s.tasks.list(t.Context(), TaskPage{}))
 		id := must[plane.Task](t)(s.tasks.find(t.Context(), doc.Tasks[0].ID)).ID
-		token := do(t, l, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
-		do(t, l, &plane.Finish{ID: id, Token: token, NoRetry: true, Ending: x.ending})
+		token := mustPropose(t, l,
+			&plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
+		mustPropose(t, l, &plane.Finish{ID: id, Token: token, NoRetry: true, Ending: x.ending})
 		answer := ask(`{"type": "CPU_RESULT", "id": "` + taskID(id) + `"}`)
 		_, output := answer["output"]
 		if errors := answer["stderr"] == "careful"; errors != output {
@@ -64,10 +65,10 @@ func TestResultsOfTasks(t *testing.T) {
 
 // A task with a long timeout is not ended earlier by the default limit of CPU time.
 func TestLongTimeoutsAreTheOnlyLimit(t *testing.T) {
-	s := serve(t, newLog(t))
+	s := startService(t, newTestPeer(t))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	answer := must[map[string]any](t)(g.dispatch(t.Context(),
-		heardBy(g, `{"type": "CPU_TASK", "program": "x", "timeout": 7200, "wait": false}`)))
+		parseRequest(g, `{"type": "CPU_TASK", "program": "x", "timeout": 7200, "wait": false}`)))
 	x := must[plane.Task](t)(s.tasks.find(t.Context(), answer["id"].(string)))
 	if time.Duration(x.Timeout) != 2*time.Hour || time.Duration(x.CPU) != Unlimited {
 		t.Errorf("%+v", x.Spec)
@@ -77,10 +78,10 @@ func TestLongTimeoutsAreTheOnlyLimit(t *testing.T) {
 func TestTasksOfTheProtocolHaveSizes(t *testing.T) {
 	cluster := linktest.New(t)
 	cluster.RaiseLevel(level.WayBack)
-	s := serve(t, cluster.Peer("host-a"))
+	s := startService(t, cluster.Peer("host-a"))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 
-	request := heardBy(g, `{"type": "CPU_TASK", "program": "x", "wait": false, "cpus": 3, "memory": 268435456}`)
+	request := parseRequest(g, `{"type": "CPU_TASK", "program": "x", "wait": false, "cpus": 3, "memory": 268435456}`)
 	answer := must[map[string]any](t)(g.dispatch(t.Context(), request))
 
 	task := must[plane.Task](t)(s.tasks.find(t.Context(), answer["id"].(string)))

@@ -15,21 +15,21 @@ import (
 	"dfs/sched/plane"
 )
 
-// heardBy returns the fields of a message from a connection of its own.
-func heardBy(g *Gate, text string) *jsonRequestFieldReader {
+// parseRequest returns the fields of a message from a connection of its own.
+func parseRequest(g *Gate, text string) *jsonRequestFieldReader {
 	x := parseMessages([]byte(text))[0]
 	return &jsonRequestFieldReader{values: x.values, body: x.body, err: x.parseErr,
 		conn: g.callers.newConnState("test", "gate:9000")}
 }
 
-func owned(f *jsonRequestFieldReader, own map[string]string) *jsonRequestFieldReader {
+func withTaskIDs(f *jsonRequestFieldReader, own map[string]string) *jsonRequestFieldReader {
 	f.taskIDs = own
 	return f
 }
 
 // Everything that clients of the JSON protocol set counts for one user.
 func TestProtocolHasAQuota(t *testing.T) {
-	s := serve(t, newLog(t))
+	s := startService(t, newTestPeer(t))
 	g, err := s.NewGate(t.TempDir(), true, func() string { return "" })
 	if err != nil {
 		t.Fatal(err)
@@ -49,37 +49,37 @@ func TestProtocolHasAQuota(t *testing.T) {
 
 // A client that goes while it waits takes no message and no permit with it.
 func TestClientsThatHaveGoneGetNothing(t *testing.T) {
-	g, err := serve(t, newLog(t)).NewGate(t.TempDir(), true, func() string { return "" })
+	g, err := startService(t, newTestPeer(t)).NewGate(t.TempDir(), true, func() string { return "" })
 	if err != nil {
 		t.Fatal(err)
 	}
-	says := func(text string) map[string]any {
-		answer, err := g.dispatch(t.Context(), heardBy(g, text))
+	request := func(text string) map[string]any {
+		answer, err := g.dispatch(t.Context(), parseRequest(g, text))
 		if err != nil {
 			t.Errorf("%s: %v", text, err)
 		}
 		return answer
 	}
 
-	says(`{"type": "CREATE_QUEUE", "name": "q"}`)
-	says(`{"type": "CREATE_SEMAPHORE", "name": "s", "value": 0}`)
+	request(`{"type": "CREATE_QUEUE", "name": "q"}`)
+	request(`{"type": "CREATE_SEMAPHORE", "name": "s", "value": 0}`)
 	for _, text := range []string{`{"type": "RECEIVE_MESSAGE", "queue": "q", "timeout": 3600}`,
 		`{"type": "WAIT_SEMAPHORE", "name": "s", "hold": 3600}`} {
 		here, there := net.Pipe()
 		there.Close()
 		answer, err := g.answerUntilClosed(t.Context(), &jsonRequestStreamReader{conn: here, in: bufio.NewReader(here)},
-			heardBy(g, text))
+			parseRequest(g, text))
 		if err == nil && (answer["message"] != nil || answer["grant"] != nil) {
 			t.Errorf("%s: %v", text, answer)
 		}
 	}
 
-	says(`{"type": "SEND_MESSAGE", "queue": "q", "message": "hello"}`)
-	if a := says(`{"type": "RECEIVE_MESSAGE", "queue": "q"}`); a["message"] != "hello" {
+	request(`{"type": "SEND_MESSAGE", "queue": "q", "message": "hello"}`)
+	if a := request(`{"type": "RECEIVE_MESSAGE", "queue": "q"}`); a["message"] != "hello" {
 		t.Error(a)
 	}
-	says(`{"type": "SIGNAL_SEMAPHORE", "name": "s"}`)
-	says(`{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 1}`)
+	request(`{"type": "SIGNAL_SEMAPHORE", "name": "s"}`)
+	request(`{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 1}`)
 }
 
 // A full or failing drive is not reported as a mistake in the message.
@@ -98,7 +98,7 @@ func TestErrorsOfFiles(t *testing.T) {
 
 // Numbers keep their digits, fields may be null, and an error names the field that is missing or wrong.
 func TestFieldsOfMessages(t *testing.T) {
-	g, err := serve(t, newLog(t)).NewGate(t.TempDir(), true, func() string { return t.TempDir() })
+	g, err := startService(t, newTestPeer(t)).NewGate(t.TempDir(), true, func() string { return t.TempDir() })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func TestFieldsOfMessages(t *testing.T) {
 		{`{"type": "RELEASE_RESOURCE", "process": "p"}`, "there is none yet"},
 		{`{"type": "GET_FILE", "path": "/"}`, "the field path names no file"},
 	} {
-		answer, err := g.dispatch(t.Context(), heardBy(g, x.message))
+		answer, err := g.dispatch(t.Context(), parseRequest(g, x.message))
 		said, _ := json.Marshal(answer)
 		if err != nil {
 			said = []byte(err.Error())
@@ -136,11 +136,11 @@ func TestFieldsOfMessages(t *testing.T) {
 // A client finds its task by its own name for it, also on a new connection. A task of the same name of another client
 // does not replace it.
 func TestTasksByClientNames(t *testing.T) {
-	s := serve(t, newLog(t))
+	s := startService(t, newTestPeer(t))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	ask := func(own map[string]string, text string) map[string]any {
 		t.Helper()
-		return must[map[string]any](t)(g.dispatch(t.Context(), owned(heardBy(g, text), own)))
+		return must[map[string]any](t)(g.dispatch(t.Context(), withTaskIDs(parseRequest(g, text), own)))
 	}
 
 	ann, bob := map[string]string{}, map[string]string{}
@@ -176,7 +176,7 @@ func TestTasksByClientNames(t *testing.T) {
 		`"task_id": "program"`: fault.NotExist, `"task_id": []`: fault.Invalid,
 		`"task_id": "` + first[:len(first)-1] + `"`: fault.NotExist, // the beginning of an id is not enough
 	} {
-		if _, err := g.dispatch(t.Context(), heardBy(g, `{"type": "CPU_RESULT", `+text+
+		if _, err := g.dispatch(t.Context(), parseRequest(g, `{"type": "CPU_RESULT", `+text+
 			`}`)); fault.KindOf(err) != want {
 			t.Errorf("%s: %v", text, err)
 		}
@@ -185,7 +185,7 @@ func TestTasksByClientNames(t *testing.T) {
 
 // An update changes the fields that it names and no others.
 func TestUpdateLoadChangesTheLoad(t *testing.T) {
-	g := must[*Gate](t)(serve(t, newLog(t)).NewGate(t.TempDir(), true, func() string { return "" }))
+	g := must[*Gate](t)(startService(t, newTestPeer(t)).NewGate(t.TempDir(), true, func() string { return "" }))
 	for _, x := range []struct{ say, want string }{
 		{`{"type": "UPDATE_LOAD", "name": "a", "load": 1}`, `[{"load":1,"name":"a","type":"UPDATE_LOAD"}]`},
 		{`{"type": "REGISTER", "name": "a", "cores": 8, "load": 0.5, "token": "t"}`,
@@ -194,23 +194,23 @@ func TestUpdateLoadChangesTheLoad(t *testing.T) {
 			`[{"cores":8,"load":0.7,"name":"a","type":"REGISTER"}]`},
 		{`{"type": "REGISTER", "name": "a"}`, `[{"name":"a","type":"REGISTER"}]`},
 	} {
-		must[map[string]any](t)(g.dispatch(t.Context(), heardBy(g, x.say)))
+		must[map[string]any](t)(g.dispatch(t.Context(), parseRequest(g, x.say)))
 		said, _ := json.Marshal(must[map[string]any](t)(g.dispatch(t.Context(),
-			heardBy(g, `{"type": "REQUEST_CPU"}`)))["registered"])
+			parseRequest(g, `{"type": "REQUEST_CPU"}`)))["registered"])
 		if string(said) != x.want {
 			t.Errorf("%s: %s, want %s", x.say, said, x.want)
 		}
 	}
 }
 
-// deaf is a connection that cannot be written to once it is shut.
-type deaf struct {
+// failingConn is a connection that cannot be written to once it is shut.
+type failingConn struct {
 	net.Conn
-	shut bool
+	writesFail bool
 }
 
-func (d *deaf) Write(b []byte) (int, error) {
-	if d.shut {
+func (d *failingConn) Write(b []byte) (int, error) {
+	if d.writesFail {
 		return 0, net.ErrClosed
 	}
 	return d.Conn.Write(b)
@@ -218,14 +218,14 @@ func (d *deaf) Write(b []byte) (int, error) {
 
 // A message or a grant goes to another client if the answer that carries it cannot be written.
 func TestUnwrittenAnswersAreTakenBack(t *testing.T) {
-	s := serve(t, newLog(t))
+	s := startService(t, newTestPeer(t))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
-	talk := func(shut bool, text string) (answer map[string]any) {
+	request := func(shut bool, text string) (answer map[string]any) {
 		here, there := net.Pipe()
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
-			g.serveConn(t.Context(), &deaf{here, shut}, func() {})
+			g.serveConn(t.Context(), &failingConn{here, shut}, func() {})
 		}()
 		if _, err := there.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(text))), text...)); err != nil {
 			t.Error(err)
@@ -243,12 +243,12 @@ func TestUnwrittenAnswersAreTakenBack(t *testing.T) {
 		return answer
 	}
 
-	talk(false, `{"type": "CREATE_QUEUE", "name": "q"}`)
-	talk(false, `{"type": "CREATE_SEMAPHORE", "name": "s"}`)
-	talk(false, `{"type": "SEND_MESSAGE", "queue": "q", "message": "hello"}`)
+	request(false, `{"type": "CREATE_QUEUE", "name": "q"}`)
+	request(false, `{"type": "CREATE_SEMAPHORE", "name": "s"}`)
+	request(false, `{"type": "SEND_MESSAGE", "queue": "q", "message": "hello"}`)
 	for _, shut := range []bool{true, false} {
-		message := talk(shut, `{"type": "RECEIVE_MESSAGE", "queue": "q"}`)
-		grant := talk(shut, `{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 5, "hold": 3600}`)
+		message := request(shut, `{"type": "RECEIVE_MESSAGE", "queue": "q"}`)
+		grant := request(shut, `{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 5, "hold": 3600}`)
 		if shut != (message == nil) || (!shut && (message["message"] != "hello" || grant["grant"] == nil)) {
 			t.Errorf("shut %v: %v, %v", shut, message, grant)
 		}

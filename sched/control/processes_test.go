@@ -13,65 +13,65 @@ import (
 
 // The states of processes occur where textbooks have them.
 func TestStatesOfProcesses(t *testing.T) {
-	d := newDoor(t, nil)
-	ann, bob := d.person(), d.person()
-	has := func(what string) func() bool {
-		return func() bool { return strings.Contains(ann.says(`{"type": "PROCESS_TREE"}`), what) }
+	d := startGate(t, nil)
+	ann, bob := d.newTextClient(), d.newTextClient()
+	treeContains := func(what string) func() bool {
+		return func() bool { return strings.Contains(ann.request(`{"type": "PROCESS_TREE"}`), what) }
 	}
 	var pids struct{ PID uint64 }
 	create := func(text string) uint64 {
 		t.Helper()
-		unmarshal(t, ann.wants(text, `"pid":`), &pids)
+		mustUnmarshal(t, ann.checkAnswer(text, `"pid":`), &pids)
 		return pids.PID
 	}
 
 	parent := create(`{"type": "CREATE_PROCESS", "name": "parent"}`)
 	child := create(fmt.Sprintf(`{"type": "CREATE_PROCESS", "name": "child", "parent": %d}`, parent))
-	ann.wants(`{"type": "PROCESS_TREE"}`, `parent RUNNING`, `child RUNNING`)
+	ann.checkAnswer(`{"type": "PROCESS_TREE"}`, `parent RUNNING`, `child RUNNING`)
 
-	ann.says(`{"type": "CREATE_SEMAPHORE", "name": "s", "value": 0}`)
+	ann.request(`{"type": "CREATE_SEMAPHORE", "name": "s", "value": 0}`)
 	bob.conn.Write([]byte(`{"type": "WAIT_SEMAPHORE", "name": "s", "process": "child"}`))
-	eventually(t, has("child WAITING"))
-	ann.says(`{"type": "SIGNAL_SEMAPHORE", "name": "s"}`)
-	bob.hears()
-	eventually(t, has("child RUNNING"))
+	eventually(t, treeContains("child WAITING"))
+	ann.request(`{"type": "SIGNAL_SEMAPHORE", "name": "s"}`)
+	bob.readAnswer()
+	eventually(t, treeContains("child RUNNING"))
 
 	bob.conn.Write([]byte(fmt.Sprintf(`{"type": "WAIT_PROCESS", "pid": %d}`, parent)))
-	eventually(t, has("parent WAITING"))
-	ann.wants(fmt.Sprintf(`{"type": "SIGNAL_PROCESS", "pid": %d, "signal": "STOP"}`, child), `"pids":[`)
-	ann.wants(`{"type": "PROCESS_TREE"}`, `child READY stopped`)
-	ann.says(fmt.Sprintf(`{"type": "SIGNAL_PROCESS", "pid": %d, "signal": "CONT"}`, child))
-	ann.wants(`{"type": "PROCESS_TREE"}`, `child RUNNING`)
-	ann.says(fmt.Sprintf(`{"type": "SIGNAL_PROCESS", "pid": %d, "signal": "sigterm"}`, child))
-	if got := bob.hears(); !strings.Contains(got, `"status":143`) {
+	eventually(t, treeContains("parent WAITING"))
+	ann.checkAnswer(fmt.Sprintf(`{"type": "SIGNAL_PROCESS", "pid": %d, "signal": "STOP"}`, child), `"pids":[`)
+	ann.checkAnswer(`{"type": "PROCESS_TREE"}`, `child READY stopped`)
+	ann.request(fmt.Sprintf(`{"type": "SIGNAL_PROCESS", "pid": %d, "signal": "CONT"}`, child))
+	ann.checkAnswer(`{"type": "PROCESS_TREE"}`, `child RUNNING`)
+	ann.request(fmt.Sprintf(`{"type": "SIGNAL_PROCESS", "pid": %d, "signal": "sigterm"}`, child))
+	if got := bob.readAnswer(); !strings.Contains(got, `"status":143`) {
 		t.Error(got)
 	}
 
 	child = create(fmt.Sprintf(`{"type": "CREATE_PROCESS", "name": "second", "parent": %d}`, parent))
-	ann.says(fmt.Sprintf(`{"type": "TERMINATE_PROCESS", "pid": %d}`, child))
-	ann.wants(`{"type": "PROCESS_TREE"}`, `second ZOMBIE`)
-	bob.wants(fmt.Sprintf(`{"type": "WAIT_PROCESS", "pid": %d}`, parent), `"status":137`)
-	ann.wants(`{"type": "PROCESS_TREE"}`, `"name":"second","state":"TERMINATED"`)
+	ann.request(fmt.Sprintf(`{"type": "TERMINATE_PROCESS", "pid": %d}`, child))
+	ann.checkAnswer(`{"type": "PROCESS_TREE"}`, `second ZOMBIE`)
+	bob.checkAnswer(fmt.Sprintf(`{"type": "WAIT_PROCESS", "pid": %d}`, parent), `"status":137`)
+	ann.checkAnswer(`{"type": "PROCESS_TREE"}`, `"name":"second","state":"TERMINATED"`)
 
 	// Nobody takes tasks here.
-	first := ann.says(`{"type": "CPU_TASK", "program": "x", "task_id": "first", "wait": false}`)
-	ann.wants(`{"type": "PROCESS_TREE"}`, `first READY`)
+	first := ann.request(`{"type": "CPU_TASK", "program": "x", "task_id": "first", "wait": false}`)
+	ann.checkAnswer(`{"type": "PROCESS_TREE"}`, `first READY`)
 	var task struct{ ID string }
-	unmarshal(t, first, &task)
+	mustUnmarshal(t, first, &task)
 	must[Submitted](t)(d.service.submitter.submit(t.Context(), TaskAsk{Name: "then", Program: []byte("x"),
 		After: []string{task.ID}}))
-	ann.wants(`{"type": "PROCESS_TREE"}`, `then NEW`)
+	ann.checkAnswer(`{"type": "PROCESS_TREE"}`, `then NEW`)
 
 	var id uint64
 	fmt.Sscan(task.ID, &id)
-	ann.wants(fmt.Sprintf(`{"type": "TERMINATE_PROCESS", "pid": %d}`, pendingPIDBase+id), `"pids":[`)
-	ann.wants(`{"type": "CPU_RESULT", "task_id": "first"}`, `"state":"cancelled"`)
+	ann.checkAnswer(fmt.Sprintf(`{"type": "TERMINATE_PROCESS", "pid": %d}`, pendingPIDBase+id), `"pids":[`)
+	ann.checkAnswer(`{"type": "CPU_RESULT", "task_id": "first"}`, `"state":"cancelled"`)
 }
 
 // The session of a machine lasts while it has created processes, and its end is theirs.
 func TestProcessesOfADeadMachine(t *testing.T) {
-	l := newLog(t)
-	s := serve(t, l)
+	l := newTestPeer(t)
+	s := startService(t, l)
 	made := must[ProcessDone](t)(s.processes.change(t.Context(), plane.ProcessCreate, ProcessAsk{Name: "ann"}))
 	id := s.processes.machineSession()
 	if id == 0 {
@@ -83,7 +83,7 @@ func TestProcessesOfADeadMachine(t *testing.T) {
 		t.Error("the session has ended before the process")
 	}
 
-	do(t, l, &plane.Close{Session: id}) // the machine was silent for too long
+	mustPropose(t, l, &plane.Close{Session: id}) // the machine was silent for too long
 	info := must[ProcessInfo](t)(s.processes.info(t.Context(), ProcessAsk{PID: made.PID}))
 	if info.State != "TERMINATED" || info.Status != 137 {
 		t.Errorf("%+v", info)
@@ -110,7 +110,7 @@ func TestProcessesOfADeadMachine(t *testing.T) {
 
 // Sessions of one process, however many, cost one look at it.
 func TestSessionsOfOneProcess(t *testing.T) {
-	s := newSessionRenewer(stateClient{State: newLog(t)})
+	s := newSessionRenewer(stateClient{State: newTestPeer(t)})
 	for i := range 1000 {
 		s.sessionsByHome[sessionHome("host-a", os.Getpid(), fmt.Sprint("client ", i))] = uint64(i)
 	}
@@ -122,20 +122,22 @@ func TestSessionsOfOneProcess(t *testing.T) {
 	}
 }
 
-// members is what a daemon says about the peers.
-type members []admin.PeerStatus
+// fakePeerStatus is what a daemon says about the peers.
+type fakePeerStatus []admin.PeerStatus
 
-func (m members) Status(context.Context) (admin.Status, error) { return admin.Status{Peers: m}, nil }
+func (m fakePeerStatus) Status(context.Context) (admin.Status, error) {
+	return admin.Status{Peers: m}, nil
+}
 
 // The first process of a dead peer has ended once all others there have.
 func TestFirstProcessOfADeadPeer(t *testing.T) {
-	l := newLog(t)
-	s := serve(t, l)
+	l := newTestPeer(t)
+	s := startService(t, l)
 	for _, peer := range []string{"host-a", "host-b", "host-c"} {
-		do(t, l, &plane.Processes{Do: plane.ProcessCreate, Node: peer, Name: "p"})
+		mustPropose(t, l, &plane.Processes{Do: plane.ProcessCreate, Node: peer, Name: "p"})
 	}
-	do(t, l, &plane.Processes{Do: plane.ProcessExit, PID: 4})
-	s.processes.peers = members{
+	mustPropose(t, l, &plane.Processes{Do: plane.ProcessExit, PID: 4})
+	s.processes.peers = fakePeerStatus{
 		{Name: "host-a", State: "alive"}, {Name: "host-b", State: "dead"}, {Name: "host-c", State: "dead"},
 	}
 	doc := must[ProcessList](t)(s.processes.list(t.Context(), struct{}{}))

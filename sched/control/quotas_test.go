@@ -10,18 +10,18 @@ import (
 	"dfs/sched/plane"
 )
 
-type acts []admin.Act
+type auditRecorder []admin.Act
 
-func (a *acts) Record(_ context.Context, act admin.Act) error {
+func (a *auditRecorder) Record(_ context.Context, act admin.Act) error {
 	*a = append(*a, act)
 	return nil
 }
 
 // The audit has every change of a quota, also a refused one.
 func TestQuotasAreRecorded(t *testing.T) {
-	var did acts
-	s := serve(t, newLog(t))
-	s.audit.recorder = &did
+	var recorded auditRecorder
+	s := startService(t, newTestPeer(t))
+	s.audit.recorder = &recorded
 	ctx := withIdentity(t.Context(), &plane.Identity{UID: 4242})
 	limits := map[string]*QuotaLimit{"tasks": {Most: 5, Within: time.Hour}, "keys": nil}
 	if _, err := s.quotas.set(ctx, QuotaAsk{Account: "user:ann", Limits: limits}); err != nil {
@@ -31,29 +31,29 @@ func TestQuotasAreRecorded(t *testing.T) {
 		t.Fatal("an account without a kind has a quota")
 	}
 	what := "quota set keys=none,tasks=5/1h0m0s"
-	if len(did) != 2 || did[0] != (admin.Act{Who: "4242", What: what, On: "user:ann", Result: admin.Done}) ||
-		did[1].What != what || did[1].Result == admin.Done {
-		t.Errorf("%+v", did)
+	if len(recorded) != 2 || recorded[0] != (admin.Act{Who: "4242", What: what, On: "user:ann", Result: admin.Done}) ||
+		recorded[1].What != what || recorded[1].Result == admin.Done {
+		t.Errorf("%+v", recorded)
 	}
 }
 
 // The audit has the other acts that need the role admin.
 func TestSchedulingIsRecorded(t *testing.T) {
-	var did acts
-	s := serve(t, newLog(t))
-	s.audit.recorder = &did
+	var recorded auditRecorder
+	s := startService(t, newTestPeer(t))
+	s.audit.recorder = &recorded
 	ctx := withIdentity(t.Context(), &plane.Identity{UID: 4242})
 	_, set := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "sjf"})
 	_, unknown := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "none"})
 	_, cache := s.schedule.setResultCache(ctx, Results{Most: 5, Fresh: time.Hour})
 	_, resume := s.deadlocks.resume(ctx, struct{}{})
-	want := acts{
+	want := auditRecorder{
 		{Who: "4242", What: "sched discipline set sjf", Result: admin.Done},
 		{Who: "4242", What: "sched discipline set none", Result: admin.ResultOf(unknown)},
 		{Who: "4242", What: "sched cache set --entries 5 --keep 1h0m0s", Result: admin.Done},
 		{Who: "4242", What: "plane resume", Result: admin.ResultOf(resume)},
 	}
-	if set != nil || unknown == nil || cache != nil || !slices.Equal(did, want) {
-		t.Errorf("%+v; %v, %v, %v", did, set, unknown, cache)
+	if set != nil || unknown == nil || cache != nil || !slices.Equal(recorded, want) {
+		t.Errorf("%+v; %v, %v, %v", recorded, set, unknown, cache)
 	}
 }

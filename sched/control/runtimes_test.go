@@ -15,7 +15,7 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 
 	runtime := func(a TaskAsk) string {
 		t.Helper()
-		s := serve(t, windows)
+		s := startService(t, windows)
 		op, err := s.submitter.buildSubmitOp(t.Context(), a, s.submitter.newLanguageChooser())
 		if err != nil {
 			t.Fatal(err)
@@ -23,7 +23,7 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 		return op.Tasks[0].Runtime
 	}
 
-	tell := func(p *linktest.Peer, runtimes ...string) {
+	reportRuntimes := func(p *linktest.Peer, runtimes ...string) {
 		t.Helper()
 		w := plane.Report{Slots: 1, Capacity: 1, Runtimes: plane.RuntimesOf(runtimes...)}
 		if err := p.ReportCapacity(t.Context(), w); err != nil {
@@ -32,7 +32,7 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 	}
 
 	command := TaskAsk{Command: []string{"true"}}
-	tell(windows, "auto", "starlark", "wasm")
+	reportRuntimes(windows, "auto", "starlark", "wasm")
 	if got := runtime(command); got != "auto" {
 		t.Errorf("no peer runs commands, and a command waits for %s instead of being refused", got)
 	}
@@ -44,11 +44,12 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 	command.Runtime = ""
 
 	python := TaskAsk{Program: []byte("x = 1"), Runtime: "native"}
-	if _, err := serve(t, windows).submitter.submit(t.Context(), python); fault.KindOf(err) != fault.Unsupported {
+	if _, err := startService(t, windows).submitter.submit(t.Context(),
+		python); fault.KindOf(err) != fault.Unsupported {
 		t.Errorf("a program waits for a runtime that no peer has: %v", err)
 	}
 
-	tell(linux, "auto", "starlark", "wasm", "native", "python3")
+	reportRuntimes(linux, "auto", "starlark", "wasm", "native", "python3")
 	for _, x := range []struct {
 		ask  TaskAsk
 		want string

@@ -16,10 +16,10 @@ import (
 	"dfs/sched/plane/link/linktest"
 )
 
-func newLog(t testing.TB) *linktest.Peer { return linktest.New(t).Peer("host-a") }
+func newTestPeer(t testing.TB) *linktest.Peer { return linktest.New(t).Peer("host-a") }
 
-// serve runs a Service on l until the test ends.
-func serve(t *testing.T, l *linktest.Peer) *Service {
+// startService runs a Service on l until the test ends.
+func startService(t *testing.T, l *linktest.Peer) *Service {
 	s := New(l, nil)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -42,7 +42,7 @@ func must[D any](t *testing.T) func(D, error) D {
 	}
 }
 
-func do(t *testing.T, l *linktest.Peer, op plane.Op) plane.Result {
+func mustPropose(t *testing.T, l *linktest.Peer, op plane.Op) plane.Result {
 	t.Helper()
 	return must[plane.Result](t)(l.Propose(t.Context(), op))
 }
@@ -50,9 +50,9 @@ func do(t *testing.T, l *linktest.Peer, op plane.Op) plane.Result {
 // A hundred clients of one semaphore never hold more than its permits, and each gets its turns.
 func TestAHundredClientsOfASemaphore(t *testing.T) {
 	const permits, turns = 3, 4
-	l := newLog(t)
-	s := serve(t, l)
-	do(t, l, &plane.CreateSemaphore{Name: "s", Permits: permits})
+	l := newTestPeer(t)
+	s := startService(t, l)
+	mustPropose(t, l, &plane.CreateSemaphore{Name: "s", Permits: permits})
 
 	var holding, most, newest atomic.Int64
 	var wg sync.WaitGroup
@@ -88,9 +88,9 @@ func TestAHundredClientsOfASemaphore(t *testing.T) {
 
 // A client that gives up waiting holds nothing afterwards, whatever made it give up.
 func TestGivingUpAWait(t *testing.T) {
-	l := newLog(t)
-	s := serve(t, l)
-	do(t, l, &plane.CreateSemaphore{Name: "s", Permits: 1})
+	l := newTestPeer(t)
+	s := startService(t, l)
+	mustPropose(t, l, &plane.CreateSemaphore{Name: "s", Permits: 1})
 	first := must[Grant](t)(s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{TTL: time.Hour}}))
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -118,7 +118,7 @@ func TestGivingUpAWait(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	do(t, l, &plane.Signal{Name: "s", Token: first.Token})
+	mustPropose(t, l, &plane.Signal{Name: "s", Token: first.Token})
 	l.LoseAnswers(2) // the op is carried out, its answer is lost, and it is repeated
 	g := must[Grant](t)(s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{PID: os.Getpid()}}))
 	info, _ := s.semaphores.info(t.Context(), SemaphoreAsk{Name: "s"})
@@ -129,16 +129,16 @@ func TestGivingUpAWait(t *testing.T) {
 
 // The grants of a process are given back when it ends, also by a sidecar that was started after the grant.
 func TestGrantsEndWithTheirProcess(t *testing.T) {
-	l := newLog(t)
+	l := newTestPeer(t)
 	s := New(l, nil) // it does not run: this sidecar has died
-	do(t, l, &plane.CreateSemaphore{Name: "s", Permits: 1})
+	mustPropose(t, l, &plane.CreateSemaphore{Name: "s", Permits: 1})
 	child := exec.Command("sleep", "60")
 	if err := child.Start(); err != nil {
 		t.Skip("no sleep here: ", err)
 	}
 	must[Grant](t)(s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{PID: child.Process.Pid}}))
 
-	again := serve(t, l)
+	again := startService(t, l)
 	eventually(t, func() bool {
 		again.sessions.mu.Lock()
 		defer again.sessions.mu.Unlock()
@@ -161,10 +161,10 @@ func TestGrantsEndWithTheirProcess(t *testing.T) {
 
 // If a receiver dies before it acknowledged a message, the message goes to another receiver at once.
 func TestMessagesOfACrashedReceiver(t *testing.T) {
-	l := newLog(t)
-	s := serve(t, l)
-	do(t, l, &plane.CreateQueue{Name: "q"})
-	do(t, l, &plane.Send{Name: "q", Body: []byte("work")})
+	l := newTestPeer(t)
+	s := startService(t, l)
+	mustPropose(t, l, &plane.CreateQueue{Name: "q"})
+	mustPropose(t, l, &plane.Send{Name: "q", Body: []byte("work")})
 	child := exec.Command("sleep", "60")
 	if err := child.Start(); err != nil {
 		t.Skip("no sleep here: ", err)

@@ -15,7 +15,7 @@ import (
 func TestAfterBatch(t *testing.T) {
 	cluster := linktest.New(t)
 	cluster.RaiseLevel(level.WayBack)
-	s := serve(t, cluster.Peer("host-a"))
+	s := startService(t, cluster.Peer("host-a"))
 	ctx := t.Context()
 	var ringer sync.WaitGroup
 	ringer.Go(func() { cluster.Ring(ctx) })

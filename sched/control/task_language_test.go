@@ -8,9 +8,9 @@ import (
 	"dfs/sched/worker"
 )
 
-// besidePython returns the Service of a peer without python3. The only peer with python3 is away, has no mount, and
-// takes no tasks of a task group.
-func besidePython(t *testing.T) *Service {
+// startServiceWithoutPython returns the Service of a peer without python3. The only peer with python3 is away, has no
+// mount, and takes no tasks of a task group.
+func startServiceWithoutPython(t *testing.T) *Service {
 	c := linktest.New(t)
 	for name, runtimes := range map[string]uint64{
 		"server": plane.RuntimesOf("starlark", "native") | plane.WholeSandbox,
@@ -21,11 +21,11 @@ func besidePython(t *testing.T) *Service {
 		}
 	}
 	c.Peer("laptop").Cut(true)
-	return serve(t, c.Peer("server"))
+	return startService(t, c.Peer("server"))
 }
 
 func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
-	s := besidePython(t)
+	s := startServiceWithoutPython(t)
 	python := taskLanguage{runtime: plane.Python}
 	standIn := taskLanguage{"starlark", plane.NoPython}
 	refused := taskLanguage{}
@@ -57,7 +57,7 @@ func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 }
 
 func TestAChildWithTheSameProgramKeepsTheLanguage(t *testing.T) {
-	s := besidePython(t)
+	s := startServiceWithoutPython(t)
 	for _, parent := range []taskLanguage{{"starlark", plane.NoPython}, {runtime: plane.Python}, {runtime: "auto"}} {
 		env := plane.RunOptions{WhyStarlark: parent.whyStarlark}.Variables(nil)
 		host := s.NewHost(worker.Job{Program: []byte("x = 1"),

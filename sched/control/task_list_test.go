@@ -8,13 +8,13 @@ import (
 )
 
 func TestListGroupsBatchesAndCountsOwners(t *testing.T) {
-	l := newLog(t)
+	l := newTestPeer(t)
 	s := New(l, nil)
 	ann := plane.MemberOwner(1000)
 	batch := plane.RunOptions{Batch: plane.BatchName{Random: 7, Size: 9}}.Variables(nil)
 	submit := func(owner string, n int, env []string) string {
 		spec := plane.Spec{Name: "x", Runtime: "auto", Home: "host-a", Command: []string{"true"}, Env: env}
-		return taskID(do(t, l, &plane.Submit{Owner: owner, Tasks: slices.Repeat([]plane.Spec{spec}, n)}).ID)
+		return taskID(mustPropose(t, l, &plane.Submit{Owner: owner, Tasks: slices.Repeat([]plane.Spec{spec}, n)}).ID)
 	}
 	named := submit("root", 1, batch)
 	unnamed := submit("root", 2, nil)

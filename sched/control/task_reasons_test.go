@@ -15,32 +15,33 @@ func TestEveryReasonIsNamed(t *testing.T) {
 	c := linktest.New(t)
 	a, b := c.Peer("host-a"), c.Peer("host-b")
 	c.Peer("host-c") // has no sidecar
-	s := serve(t, a)
+	s := startService(t, a)
 	native := plane.Report{Slots: 1, Capacity: 1, Memory: 8 << 20, Runtimes: plane.RuntimesOf("native")}
 	if a.ReportCapacity(t.Context(), native) != nil || b.ReportCapacity(t.Context(),
 		plane.Report{Capacity: 1, Memory: 1 << 40, Runtimes: plane.RuntimesOf("wasm") | plane.Unmounted}) != nil {
 		t.Fatal("peers cannot announce their capacity")
 	}
 
-	do(t, a, &plane.SetResource{Name: "gpu", Total: 2})
-	do(t, a, &plane.SetResource{Name: "licence", Total: 1})
-	session := do(t, a, &plane.Open{TTL: int64(plane.TTLMax)}).ID
+	mustPropose(t, a, &plane.SetResource{Name: "gpu", Total: 2})
+	mustPropose(t, a, &plane.SetResource{Name: "licence", Total: 1})
+	session := mustPropose(t, a, &plane.Open{TTL: int64(plane.TTLMax)}).ID
 
 	submit := func(o plane.Submit, specs ...plane.Spec) uint64 {
 		for i := range specs {
 			specs[i].Name, specs[i].Runtime, specs[i].Home, specs[i].Command = "x", "wasm", "host-a", []string{"x"}
 		}
 		o.Tasks = specs
-		return do(t, a, &o).ID
+		return mustPropose(t, a, &o).ID
 	}
 	take := func(id uint64) uint64 {
-		return do(t, a, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
+		return mustPropose(t, a,
+			&plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
 	}
 
 	all := []plane.Amount{{Resource: "gpu", N: 2}, {Resource: "licence", N: 1}}
 	holder := submit(plane.Submit{}, plane.Spec{Claims: all})
 	take(holder)
-	tired := submit(plane.Submit{}, plane.Spec{Retries: 1, Claims: all[:1]})
+	retrying := submit(plane.Submit{}, plane.Spec{Retries: 1, Claims: all[:1]})
 
 	for _, x := range []struct {
 		id   uint64
@@ -51,8 +52,8 @@ func TestEveryReasonIsNamed(t *testing.T) {
 				"it claims 1 licence, and 0 are free: dfsctl bank state", "host-a: it cannot run wasm programs",
 				"host-a: it has 8 MiB of memory free, the task may need 16", "host-a: it has 1 tasks, and room for 1",
 				"host-b: it could run it"}},
-		{submit(plane.Submit{}, plane.Spec{After: []uint64{holder, tired}}),
-			[]string{taskID(holder) + ", which is running", taskID(tired) + ", which is pending",
+		{submit(plane.Submit{}, plane.Spec{After: []uint64{holder, retrying}}),
+			[]string{taskID(holder) + ", which is running", taskID(retrying) + ", which is pending",
 				"host-a: it cannot run wasm programs", "host-a: it has 1 tasks, and room for 1",
 				"host-b: it could run it"}},
 		{submit(plane.Submit{AtOnce: 1}, plane.Spec{}, plane.Spec{}) + 1,
@@ -76,19 +77,19 @@ func TestEveryReasonIsNamed(t *testing.T) {
 
 // A task that pauses after a failed attempt also names what else it would wait for.
 func TestReasonsDuringThePauseAfterAFailure(t *testing.T) {
-	l := newLog(t)
-	s := serve(t, l)
-	do(t, l, &plane.SetResource{Name: "gpu", Total: 1})
-	session := do(t, l, &plane.Open{TTL: int64(plane.TTLMax)}).ID
+	l := newTestPeer(t)
+	s := startService(t, l)
+	mustPropose(t, l, &plane.SetResource{Name: "gpu", Total: 1})
+	session := mustPropose(t, l, &plane.Open{TTL: int64(plane.TTLMax)}).ID
 	claims := []plane.Amount{{Resource: "gpu", N: 1}}
 	begin := func() (id, token uint64) {
-		id = do(t, l, &plane.Submit{Tasks: []plane.Spec{{Name: "x", Runtime: "auto", Home: "host-a",
+		id = mustPropose(t, l, &plane.Submit{Tasks: []plane.Spec{{Name: "x", Runtime: "auto", Home: "host-a",
 			Command: []string{"x"}, Retries: 1, Claims: claims}}}).ID
-		return id, do(t, l, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id},
+		return id, mustPropose(t, l, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id},
 			Why: []string{""}}).Tokens[0]
 	}
 	id, token := begin()
-	do(t, l, &plane.Finish{ID: id, Token: token, Ending: plane.Ending{Cause: plane.Exited, ExitCode: 1}})
+	mustPropose(t, l, &plane.Finish{ID: id, Token: token, Ending: plane.Ending{Cause: plane.Exited, ExitCode: 1}})
 	begin()
 	got := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: taskID(id)})).Reasons
 	want := []string{"attempt 1 has failed; it rests 1s before the next",
@@ -103,7 +104,7 @@ func TestReasonsNameKeptRoom(t *testing.T) {
 	c := linktest.New(t)
 	c.RaiseLevel(level.WayBack)
 	a := c.Peer("host-a")
-	s := serve(t, a)
+	s := startService(t, a)
 	if err := a.ReportCapacity(t.Context(), plane.Report{Slots: 2, Capacity: 2, Runtimes: 1}); err != nil {
 		t.Fatal(err)
 	}
@@ -112,9 +113,9 @@ func TestReasonsNameKeptRoom(t *testing.T) {
 	for _, cpus := range []uint64{0, 3, 2, 0} {
 		specs = append(specs, plane.Spec{Name: "x", Runtime: "auto", Home: "a", Command: []string{"x"}, CPUs: cpus})
 	}
-	first := do(t, a, &plane.Submit{Tasks: specs}).ID
-	session := do(t, a, &plane.Open{TTL: int64(plane.TTLMax)}).ID
-	do(t, a, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{first}, Why: []string{""}})
+	first := mustPropose(t, a, &plane.Submit{Tasks: specs}).ID
+	session := mustPropose(t, a, &plane.Open{TTL: int64(plane.TTLMax)}).ID
+	mustPropose(t, a, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{first}, Why: []string{""}})
 
 	for i, want := range []string{"it fits no peer", "host-a keeps room for it",
 		"it waits behind the large task " + taskID(first+2)} {

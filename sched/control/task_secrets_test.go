@@ -11,7 +11,7 @@ import (
 
 // If the answer to a confidential submission with a key is lost, the repetition keeps the secret of the first try.
 func TestSecretOutlivesALostAnswer(t *testing.T) {
-	l := newLog(t)
+	l := newTestPeer(t)
 	s := New(l, nil)
 	s.Work(worker.New(worker.Options{Daemon: l, Dir: t.TempDir()}))
 	ask := TaskAsk{Command: []string{"true"}, Confidential: true, Key: "k"}
@@ -26,12 +26,14 @@ func TestSecretOutlivesALostAnswer(t *testing.T) {
 
 // Secrets of confidential tasks are removed after the cluster has forgotten the tasks.
 func TestSecretsAreForgotten(t *testing.T) {
-	l := newLog(t)
+	l := newTestPeer(t)
 	s := New(l, nil)
 	s.Work(worker.New(worker.Options{Daemon: l, Dir: t.TempDir()}))
-	hide := func() string { return must[string](t)(s.tasks.secrets.SaveSecret(worker.Secret{Program: []byte("x")})) }
-	known, gone := hide(), hide()
-	do(t, l, &plane.Submit{Owner: "ann", Tasks: []plane.Spec{{Home: "host-a", Private: known}}})
+	saveSecret := func() string {
+		return must[string](t)(s.tasks.secrets.SaveSecret(worker.Secret{Program: []byte("x")}))
+	}
+	known, gone := saveSecret(), saveSecret()
+	mustPropose(t, l, &plane.Submit{Owner: "ann", Tasks: []plane.Spec{{Home: "host-a", Private: known}}})
 
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})

@@ -11,15 +11,15 @@ import (
 	"dfs/sched/plane/link"
 )
 
-// countedOps counts the accepted ops. If old is set, it refuses CancelAll as a cluster of an earlier level does.
-type countedOps struct {
+// opCountingLog counts the accepted ops. If old is set, it refuses CancelAll as a cluster of an earlier level does.
+type opCountingLog struct {
 	link.State
-	old bool
-	ops atomic.Int64
+	earlierLevel bool
+	ops          atomic.Int64
 }
 
-func (l *countedOps) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
-	if _, is := op.(*plane.CancelAll); is && l.old {
+func (l *opCountingLog) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+	if _, is := op.(*plane.CancelAll); is && l.earlierLevel {
 		return plane.Result{}, fault.New("plane", fault.Unsupported, "")
 	}
 	res, err := l.State.Propose(ctx, op)
@@ -34,7 +34,7 @@ func TestCancelAll(t *testing.T) {
 		old               bool
 		tasks, bytes, ops int
 	}{{false, 1000, 1, 1}, {false, 200, 15_000, 2}, {true, 300, 1, 300}} {
-		l := &countedOps{State: newLog(t), old: c.old}
+		l := &opCountingLog{State: newTestPeer(t), earlierLevel: c.old}
 		s := New(l, nil)
 		b := Batch{Tasks: make([]BatchTask, c.tasks+1)}
 		for i := range b.Tasks {
@@ -57,7 +57,7 @@ func TestCancelAll(t *testing.T) {
 }
 
 func TestClosedBatchGetsNoMoreTasks(t *testing.T) {
-	s := New(newLog(t), nil)
+	s := New(newTestPeer(t), nil)
 	ctx := t.Context()
 	part := func(name uint64) Batch {
 		env := plane.RunOptions{Batch: plane.BatchName{Random: name, Size: 9}}.Variables(nil)

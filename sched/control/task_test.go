@@ -14,7 +14,7 @@ import (
 
 // A batch is split into as many ops as it needs, however long its paths are.
 func TestBatchWithLongPaths(t *testing.T) {
-	s := serve(t, newLog(t))
+	s := startService(t, newTestPeer(t))
 	dir := "/" + strings.Repeat("d", 500)
 	b := Batch{Tasks: make([]BatchTask, plane.TasksAtOnce)}
 	for i := range b.Tasks {
@@ -28,7 +28,7 @@ func TestBatchWithLongPaths(t *testing.T) {
 
 // If a task of a batch is invalid, none is submitted.
 func TestBatchIsAllOrNothing(t *testing.T) {
-	s := serve(t, newLog(t))
+	s := startService(t, newTestPeer(t))
 	good := BatchTask{TaskAsk: TaskAsk{Command: []string{"true"}}}
 	bad := BatchTask{TaskAsk: TaskAsk{Command: []string{"true"}, Runtime: "java"}}
 	_, err := s.submitter.batch(t.Context(), Batch{Tasks: []BatchTask{good,
@@ -42,7 +42,7 @@ func TestBatchIsAllOrNothing(t *testing.T) {
 }
 
 func TestAListCanBeLimited(t *testing.T) {
-	s := serve(t, newLog(t))
+	s := startService(t, newTestPeer(t))
 	one := BatchTask{TaskAsk: TaskAsk{Command: []string{"true"}}}
 	if _, err := s.submitter.batch(t.Context(), Batch{Tasks: []BatchTask{one, one, one}}); err != nil {
 		t.Fatal(err)
@@ -57,14 +57,15 @@ func TestAListCanBeLimited(t *testing.T) {
 
 // The history finds the selected tasks even if many others have ended since.
 func TestHistoryFindsOldTasks(t *testing.T) {
-	l := newLog(t)
-	s := serve(t, l)
-	session := do(t, l, &plane.Open{TTL: int64(plane.TTLMax)}).ID
+	l := newTestPeer(t)
+	s := startService(t, l)
+	session := mustPropose(t, l, &plane.Open{TTL: int64(plane.TTLMax)}).ID
 	run := func(name string, code int64) {
-		id := do(t, l, &plane.Submit{Owner: "ann", Program: []byte("x"),
+		id := mustPropose(t, l, &plane.Submit{Owner: "ann", Program: []byte("x"),
 			Tasks: []plane.Spec{{Name: name, Runtime: "auto", Home: "host-a"}}}).ID
-		token := do(t, l, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
-		do(t, l, &plane.Finish{ID: id, Token: token, NoRetry: true,
+		token := mustPropose(t, l,
+			&plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
+		mustPropose(t, l, &plane.Finish{ID: id, Token: token, NoRetry: true,
 			Ending: plane.Ending{Cause: plane.Exited, ExitCode: code}})
 	}
 
@@ -96,10 +97,10 @@ func TestHistoryFindsOldTasks(t *testing.T) {
 	}
 }
 
-// cutOff is a log whose cluster does not answer.
-type cutOff struct{ link.Daemon }
+// unreachableLog is a log whose cluster does not answer.
+type unreachableLog struct{ link.Daemon }
 
-func (c cutOff) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+func (c unreachableLog) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
 	if fresh {
 		return plane.Reply{}, 0, fault.New("plane", fault.Unreachable, "cut off")
 	}
@@ -109,8 +110,8 @@ func (c cutOff) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, 
 // A task that has succeeded never runs again, so waiting for it costs no round through the cluster. One that has failed
 // may run again without this peer's knowledge.
 func TestWaitForAnEndedTask(t *testing.T) {
-	l := newLog(t)
-	s := serve(t, l)
+	l := newTestPeer(t)
+	s := startService(t, l)
 	ids := must[Submitted](t)(s.submitter.batch(t.Context(), Batch{Tasks: []BatchTask{
 		{TaskAsk: TaskAsk{Command: []string{"true"}}}, {TaskAsk: TaskAsk{Command: []string{"false"}}}}})).IDs
 	session := must[plane.Result](t)(l.Propose(t.Context(), &plane.Open{TTL: int64(time.Minute)})).ID
@@ -122,7 +123,7 @@ func TestWaitForAnEndedTask(t *testing.T) {
 			Ending: plane.Ending{Cause: plane.Exited, ExitCode: int64(i)}}))
 	}
 
-	alone := taskHandler{log: stateClient{State: cutOff{l}}, topics: s.tasks.topics}
+	alone := taskHandler{log: stateClient{State: unreachableLog{l}}, topics: s.tasks.topics}
 	for _, w := range []*taskHandler{s.tasks, &alone} {
 		if x := must[TaskInfo](t)(w.wait(t.Context(), TaskName{ID: ids[0]})); x.State != "done" {
 			t.Error(x)
@@ -138,9 +139,9 @@ func TestWaitForAnEndedTask(t *testing.T) {
 
 // Who claims more than the bank has learns how to change that.
 func TestClaimsBeyondTheBank(t *testing.T) {
-	l := newLog(t)
-	s := serve(t, l)
-	do(t, l, &plane.SetResource{Name: "gpu", Total: 8})
+	l := newTestPeer(t)
+	s := startService(t, l)
+	mustPropose(t, l, &plane.SetResource{Name: "gpu", Total: 8})
 	for _, resource := range []string{"gpu", "licence"} {
 		ask := TaskAsk{Command: []string{"true"}, Claims: map[string]int64{resource: 100}}
 		_, err := s.submitter.submit(t.Context(), ask)

@@ -23,7 +23,7 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 
 	cluster := linktest.New(t)
 	others := t.Context()
-	s := serve(t, cluster.Peer("dev"))
+	s := startService(t, cluster.Peer("dev"))
 	stranger := cluster.Peer("stranger")
 	s.trust = trust.Find(t.Context(), data)
 	s.feeder.trust = s.trust
@@ -44,7 +44,7 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 
 	own := check("the owner's task", submit(owner, ""), true)
 	foreign := check("another caller's task", submit(others, ""), false)
-	copied := do(t, stranger, &plane.Submit{Key: "key", Tasks: []plane.Spec{own.Spec}}).ID
+	copied := mustPropose(t, stranger, &plane.Submit{Key: "key", Tasks: []plane.Spec{own.Spec}}).ID
 	check("another machine's copy", copied, false)
 	check("that copy, found by the owner's key", submit(owner, "key"), false)
 

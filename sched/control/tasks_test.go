@@ -8,11 +8,11 @@ import (
 )
 
 func TestTheBeginningOfAnIDNamesNoTask(t *testing.T) {
-	l := newLog(t)
-	s := serve(t, l)
+	l := newTestPeer(t)
+	s := startService(t, l)
 	ctx := t.Context()
 	for range 20 { // ids follow the index of the log
-		do(t, l, &plane.SetResource{Name: "gpu", Total: 1})
+		mustPropose(t, l, &plane.SetResource{Name: "gpu", Total: 1})
 	}
 	id := must[Submitted](t)(s.submitter.submit(ctx, TaskAsk{Command: []string{"true"}})).IDs[0]
 

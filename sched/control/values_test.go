@@ -11,27 +11,27 @@ import (
 
 // A value comes back as it was set, whatever it reads like.
 func TestValuesKeepTheirType(t *testing.T) {
-	s := serve(t, newLog(t))
+	s := startService(t, newTestPeer(t))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
-	says := func(text string) string {
+	request := func(text string) string {
 		t.Helper()
-		return string(compactJSON(must[map[string]any](t)(g.dispatch(t.Context(), heardBy(g, text)))))
+		return string(compactJSON(must[map[string]any](t)(g.dispatch(t.Context(), parseRequest(g, text)))))
 	}
 
-	says(`{"type": "CREATE_QUEUE", "name": "q"}`)
+	request(`{"type": "CREATE_QUEUE", "name": "q"}`)
 	for _, v := range []string{
 		`"90210"`, `"null"`, `"1e8"`, `"true"`, `""`, `" 5 "`, `"\"5\""`, `"{\"a\": 1}"`, `"hello"`,
 		`"<&>"`, `"5\t\r\t\r"`,
 		`90210`, `null`, `1e8`, `100000000.0`, `true`, `9007199254740993`, `12345678901234567890123`, `1.10`, `-0`,
 		`[]`, `{"b":1,"a":[2,"3"]}`, `{"tag":"<b>"}`,
 	} {
-		says(`{"type": "SET_MEM", "key": "k", "value": ` + v + `}`)
-		if got := says(`{"type": "GET_MEM", "key": "k"}`); !strings.Contains(got, `"value":`+v+`}`) {
+		request(`{"type": "SET_MEM", "key": "k", "value": ` + v + `}`)
+		if got := request(`{"type": "GET_MEM", "key": "k"}`); !strings.Contains(got, `"value":`+v+`}`) {
 			t.Errorf("set %s, got %s", v, got)
 		}
 
-		says(`{"type": "SEND_MESSAGE", "queue": "q", "message": ` + v + `}`)
-		if got := says(`{"type": "RECEIVE_MESSAGE", "queue": "q"}`); !strings.Contains(got, `"message":`+v+`,`) {
+		request(`{"type": "SEND_MESSAGE", "queue": "q", "message": ` + v + `}`)
+		if got := request(`{"type": "RECEIVE_MESSAGE", "queue": "q"}`); !strings.Contains(got, `"message":`+v+`,`) {
 			t.Errorf("sent %s, got %s", v, got)
 		}
 
@@ -57,7 +57,7 @@ func TestValuesKeepTheirType(t *testing.T) {
 
 // Values that dfsctl or an earlier version have stored mean what they meant.
 func TestValuesOfEarlierVersions(t *testing.T) {
-	s := serve(t, newLog(t))
+	s := startService(t, newTestPeer(t))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	for b, want := range map[string]string{
 		`90210`: `90210`, `null`: `null`, `hello`: `"hello"`, `"5"`: `"5"`, "5\n": `5`, `{"a": 1}`: `{"a":1}`,
@@ -65,9 +65,9 @@ func TestValuesOfEarlierVersions(t *testing.T) {
 	} {
 		set := kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "k", Value: []byte(b)}}}
 		must[plane.Result](t)(s.log.propose(t.Context(), &plane.Commit{Txn: set}))
-		answer := must[map[string]any](t)(g.dispatch(t.Context(), heardBy(g, `{"type": "GET_MEM", "key": "k"}`)))
+		answer := must[map[string]any](t)(g.dispatch(t.Context(), parseRequest(g, `{"type": "GET_MEM", "key": "k"}`)))
 		// compilers differ in their escapes
-		if got := compactJSON(answer["value"]); !same1(got, json.RawMessage(want)) {
+		if got := compactJSON(answer["value"]); !sameJSONValue(got, json.RawMessage(want)) {
 			t.Errorf("%q is %s, want %s", b, got, want)
 		}
 	}
@@ -83,14 +83,14 @@ func FuzzValues(f *testing.F) {
 			t.Skip()
 		}
 		in := (&jsonRequestFieldReader{values: all[0].values, body: all[0].body}).raw("v")
-		if out := compactJSON(decodeValue(encodeValue(in))); !same1(in, out) {
+		if out := compactJSON(decodeValue(encodeValue(in))); !sameJSONValue(in, out) {
 			t.Errorf("%s came back as %s", in, out)
 		}
 	})
 }
 
-// same1 compares texts by their meaning, and everything else by its bytes.
-func same1(a, b json.RawMessage) bool {
+// sameJSONValue compares texts by their meaning, and everything else by its bytes.
+func sameJSONValue(a, b json.RawMessage) bool {
 	var x, y string
 	if json.Unmarshal(a, &x) == nil && json.Unmarshal(b, &y) == nil && a[0] == b[0] {
 		return x == y

@@ -11,10 +11,10 @@ import (
 // A message costs the log the same, however many calls wait for it, and each call gets its turn.
 func TestManyWaitForMessages(t *testing.T) {
 	const callers = 300
-	l := newLog(t)
-	s := serve(t, l)
-	do(t, l, &plane.CreateQueue{Name: "q"})
-	entries := func() uint64 { return do(t, l, &plane.Open{TTL: int64(time.Hour)}).ID } // grows with the log
+	l := newTestPeer(t)
+	s := startService(t, l)
+	mustPropose(t, l, &plane.CreateQueue{Name: "q"})
+	entries := func() uint64 { return mustPropose(t, l, &plane.Open{TTL: int64(time.Hour)}).ID } // grows with the log
 
 	got := make(chan uint64, callers)
 	var wg sync.WaitGroup
@@ -36,7 +36,7 @@ func TestManyWaitForMessages(t *testing.T) {
 
 	before := entries()
 	for range callers {
-		do(t, l, &plane.Send{Name: "q", Body: []byte("x")})
+		mustPropose(t, l, &plane.Send{Name: "q", Body: []byte("x")})
 	}
 	wg.Wait()
 	if took := entries() - before; took > 4*callers {
@@ -54,14 +54,14 @@ func TestManyWaitForMessages(t *testing.T) {
 
 // Calls with the same question share an answer that is newer than each of them.
 func TestQuestionsAreShared(t *testing.T) {
-	l := newLog(t)
+	l := newTestPeer(t)
 	q := newReadCoalescer(stateClient{State: l})
-	do(t, l, &plane.CreateSemaphore{Name: "s"})
+	mustPropose(t, l, &plane.CreateSemaphore{Name: "s"})
 	var wg sync.WaitGroup
 	for i := range 200 {
 		wg.Go(func() {
 			for range 20 {
-				r := do(t, l, &plane.Signal{Name: "s", Permits: 1})
+				r := mustPropose(t, l, &plane.Signal{Name: "s", Permits: 1})
 				is, err := q.ask(t.Context(), "s", plane.Ask{What: plane.AskSemaphore, Name: "s"})
 				if err != nil || int64(is.Semaphores[0].Permits) < r.Count {
 					t.Errorf("%d: %v permits after %d", i, is.Semaphores, r.Count)

@@ -19,24 +19,24 @@ var update = flag.Bool("update", false, "write the golden encodings anew; only b
 
 const goldenEncodings = "testdata/encodings.txt"
 
-// fill gives every exported field of v a value of its own, so that each shows in the encoding. It leaves out the fields
-// that a later level has added.
-func fill(v reflect.Value, n *int) {
+// fillFields gives every exported field of v a value of its own, so that each shows in the encoding. It leaves out the
+// fields that a later level has added.
+func fillFields(v reflect.Value, n *int) {
 	*n++
 	switch v.Kind() {
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		fill(v.Elem(), n)
+		fillFields(v.Elem(), n)
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if field := v.Type().Field(i); field.IsExported() && field.Tag.Get("level") == "" {
-				fill(v.Field(i), n)
+				fillFields(v.Field(i), n)
 			}
 		}
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
 		for i := range 2 {
-			fill(v.Index(i), n)
+			fillFields(v.Index(i), n)
 		}
 	case reflect.String:
 		v.SetString(fmt.Sprint("s", *n))
@@ -51,12 +51,12 @@ func fill(v reflect.Value, n *int) {
 	}
 }
 
-// encodings returns an example of each type that is stored or sent.
-func encodings() map[string]string {
+// exampleEncodings returns an example of each type that is stored or sent.
+func exampleEncodings() map[string]string {
 	all := map[string]string{}
 	add := func(m encodable) {
 		n := 0
-		fill(reflect.ValueOf(m).Elem(), &n)
+		fillFields(reflect.ValueOf(m).Elem(), &n)
 		if op, ok := m.(Op); ok {
 			all[fmt.Sprintf("op %T", m)] = hex.EncodeToString(Encode(op))
 			return
@@ -95,7 +95,7 @@ var releasedTypeNames = map[string]string{
 
 // Stored and sent types keep the encoding of the released version, byte for byte.
 func TestEncodingsStay(t *testing.T) {
-	all := encodings()
+	all := exampleEncodings()
 
 	if *update {
 		var b bytes.Buffer

@@ -8,31 +8,35 @@ import (
 	"dfs/net/fault"
 )
 
-const laterName = "tired \U0001fae9" // printable since Go 1.27
+const newUnicodeName = "tired \U0001fae9" // printable since Go 1.27
 
 func TestNewNamesFollowTheFrozenTable(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	for _, op := range []Op{
-		&CreateQueue{Name: laterName}, &CreateSemaphore{Name: laterName}, &SetResource{Name: laterName, Total: 1},
-		&Register{Name: laterName}, &Allocate{Arena: "a", Name: laterName}, &Listen{Name: laterName, Stop: true},
+		&CreateQueue{Name: newUnicodeName},
+		&CreateSemaphore{Name: newUnicodeName},
+		&SetResource{Name: newUnicodeName, Total: 1},
+		&Register{Name: newUnicodeName},
+		&Allocate{Arena: "a", Name: newUnicodeName},
+		&Listen{Name: newUnicodeName, Stop: true},
 	} {
-		w.fails(fault.Invalid, op)
+		w.requireRefused(fault.Invalid, op)
 	}
 }
 
 func TestNamesOfALaterCompilerStayReachable(t *testing.T) {
-	tx := newWorld(t).kv.Begin(1 << 20)
+	tx := newFixture(t).kv.Begin(1 << 20)
 	defer tx.Close()
 	m := &stateMutator{tx: tx}
-	for _, op := range []Op{&CreateQueue{Name: laterName}, &CreateSemaphore{Name: laterName}} {
+	for _, op := range []Op{&CreateQueue{Name: newUnicodeName}, &CreateSemaphore{Name: newUnicodeName}} {
 		if _, err := op.apply(m); err != nil { // without the check of the name
 			t.Fatal(err)
 		}
 	}
 	m.saveCounters()
 	for _, op := range []Op{
-		&Send{Name: laterName}, &Receive{Name: laterName}, &DeleteQueue{Name: laterName, Force: true},
-		&Signal{Name: laterName, Permits: 1}, &DeleteSemaphore{Name: laterName},
+		&Send{Name: newUnicodeName}, &Receive{Name: newUnicodeName}, &DeleteQueue{Name: newUnicodeName, Force: true},
+		&Signal{Name: newUnicodeName, Permits: 1}, &DeleteSemaphore{Name: newUnicodeName},
 	} {
 		if _, _, err := (Part{}).Apply(tx, state.ProposalContext{}, Encode(op)[1:]); err != nil {
 			t.Errorf("%T: %v", op, err)

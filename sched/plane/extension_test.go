@@ -16,7 +16,7 @@ func TestAddedFieldsAreEncoded(t *testing.T) {
 				continue
 			}
 			written := reflect.New(kind)
-			fill(written.Elem().Field(i), new(int))
+			fillFields(written.Elem().Field(i), new(int))
 
 			read := reflect.New(kind).Interface().(encodable)
 			err := decode(encode(written.Interface().(encodable)), read)

@@ -8,12 +8,12 @@ import (
 )
 
 func TestKeptRoomLastsWhileItsTaskIsReady(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.raiseLevel(level.WayBack)
-	session := w.session("peer")
-	running := w.submit(program("small"))
+	session := w.openSession("peer")
+	running := w.submit(taskSpec("small"))
 	w.take(session, running)
-	spec := program("large")
+	spec := taskSpec("large")
 	spec.CPUs = 2
 	large := w.submit(spec, spec)
 	facts := func() RoomFacts {
@@ -31,19 +31,19 @@ func TestKeptRoomLastsWhileItsTaskIsReady(t *testing.T) {
 	}
 
 	w.raiseLevel(level.TrueResults)
-	w.ok(&KeepRoom{ID: large, Peer: "host-a"})
+	w.mustPropose(&KeepRoom{ID: large, Peer: "host-a"})
 	since := facts().Kept[0].Since
-	w.ok(&KeepRoom{ID: large, Peer: "host-b"})
+	w.mustPropose(&KeepRoom{ID: large, Peer: "host-b"})
 	want := RoomFacts{[]int64{w.task(running).Started}, []KeptRoom{{large, "host-b", since}}}
 	if got := facts(); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 
-	w.ok(&KeepRoom{ID: large + 1, Peer: "host-a"})
+	w.mustPropose(&KeepRoom{ID: large + 1, Peer: "host-a"})
 	w.take(session, large)
-	w.ok(&Cancel{large + 1})
-	w.ok(&KeepRoom{ID: large, Peer: "host-a"})
-	if n := w.count(key(keyKeptRoom)); n > 0 {
+	w.mustPropose(&Cancel{large + 1})
+	w.mustPropose(&KeepRoom{ID: large, Peer: "host-a"})
+	if n := w.countRecords(key(keyKeptRoom)); n > 0 {
 		t.Errorf("%d records are left", n)
 	}
 }

@@ -28,8 +28,8 @@ var (
 	linearTime = flag.Duration("plane.time", 20*time.Second, "how long clients work, in virtual time")
 )
 
-// rounds returns how often each history is repeated: many times in make soak.
-func rounds() int { return testenv.ByTier(1, 1, 100) }
+// historyRounds returns how often each history is repeated: many times in make soak.
+func historyRounds() int { return testenv.ByTier(1, 1, 100) }
 
 // replica is a peer: a log, a machine, and the disk that survives a kill.
 type replica struct {
@@ -45,37 +45,39 @@ type replica struct {
 	session uint64
 }
 
-// peers are three voters on a network whose links can be cut.
-type peers struct {
-	t   *testing.T
-	net *simnet.RealTimeNet
-	all []*replica
+// raftCluster are three voters on a network whose links can be cut.
+type raftCluster struct {
+	t        *testing.T
+	net      *simnet.RealTimeNet
+	replicas []*replica
 }
 
-func newPeers(t *testing.T) *peers {
-	c := &peers{t: t, net: simnet.NewRealTimeNet(1)}
+func startRaftCluster(t *testing.T) *raftCluster {
+	c := &raftCluster{t: t, net: simnet.NewRealTimeNet(1)}
 	for i := range 3 {
 		r := &replica{id: cluster.PeerID{0: byte(i + 1)}, disk: disktest.NewMemory(), boot: time.Now().Add(-time.Hour),
 			session: uint64(i+1) << 32}
-		c.all = append(c.all, r)
-		c.start(r, i == 0)
+		c.replicas = append(c.replicas, r)
+		c.startReplica(r, i == 0)
 	}
 
-	ids := []cluster.PeerID{c.all[0].id, c.all[1].id, c.all[2].id}
-	c.insist("members", func(ctx context.Context) error { return c.all[0].group.SetMembers(ctx, ids, nil) })
-	for _, r := range c.all {
-		c.open(r)
+	ids := []cluster.PeerID{c.replicas[0].id, c.replicas[1].id, c.replicas[2].id}
+	c.retryUntilSuccess("members", func(ctx context.Context) error {
+		return c.replicas[0].group.SetMembers(ctx, ids, nil)
+	})
+	for _, r := range c.replicas {
+		c.openSession(r)
 	}
 	t.Cleanup(func() {
-		for _, r := range c.all {
+		for _, r := range c.replicas {
 			r.stop()
 		}
 	})
 	return c
 }
 
-// insist repeats fn until it succeeds.
-func (c *peers) insist(what string, fn func(context.Context) error) {
+// retryUntilSuccess repeats fn until it succeeds.
+func (c *raftCluster) retryUntilSuccess(what string, fn func(context.Context) error) {
 	for try := 0; ; try++ {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		err := fn(ctx)
@@ -90,8 +92,8 @@ func (c *peers) insist(what string, fn func(context.Context) error) {
 	}
 }
 
-// start starts a replica from its disk; the log rebuilds its state.
-func (c *peers) start(r *replica, first bool) {
+// startReplica starts a replica from its disk; the log rebuilds its state.
+func (c *raftCluster) startReplica(r *replica, first bool) {
 	m, err := state.New(mem.New(), state.Options{Parts: map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}})
 	if err != nil {
 		c.t.Fatal(err)
@@ -103,7 +105,7 @@ func (c *peers) start(r *replica, first bool) {
 		Self: r.id, Cluster: "test", Disk: r.disk, Transport: port, Machine: m, Session: r.session, Bootstrap: first,
 		Keep:         1 << 20,
 		SegmentBytes: 64 << 10, Now: func() time.Duration { return time.Since(r.boot) }, Wall: time.Now,
-		OnApplied: func(uint64) { r.tell() },
+		OnApplied: func(uint64) { r.notifyApplied() },
 	})
 	if err != nil {
 		c.t.Fatal(err)
@@ -132,9 +134,9 @@ func (c *peers) start(r *replica, first bool) {
 	})
 }
 
-// open opens the session of the replica.
-func (c *peers) open(r *replica) {
-	c.insist("session", func(ctx context.Context) error {
+// openSession opens the session of the replica.
+func (c *raftCluster) openSession(r *replica) {
+	c.retryUntilSuccess("session", func(ctx context.Context) error {
 		_, raw, err := r.group.ProposeApplied(ctx, 0, state.Encode(state.OpenSession{Peer: r.id,
 			Incarnation: r.session}))
 		if err == nil {
@@ -144,7 +146,7 @@ func (c *peers) open(r *replica) {
 	})
 }
 
-func (r *replica) tell() {
+func (r *replica) notifyApplied() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.applied != nil {
@@ -153,7 +155,7 @@ func (r *replica) tell() {
 	r.applied = make(chan struct{})
 }
 
-func (r *replica) now() (*raft.Group, *state.Machine, chan struct{}) {
+func (r *replica) current() (*raft.Group, *state.Machine, chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.group, r.machine, r.applied
@@ -162,7 +164,7 @@ func (r *replica) now() (*raft.Group, *state.Machine, chan struct{}) {
 // Propose does the same as the daemon.
 func (r *replica) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	for {
-		g, _, _ := r.now()
+		g, _, _ := r.current()
 		_, raw, err := g.ProposeApplied(ctx, 0, plane.Encode(op))
 		var res plane.Result
 		if err == nil {
@@ -177,14 +179,14 @@ func (r *replica) Propose(ctx context.Context, op plane.Op) (plane.Result, error
 
 // Ask does the same as the daemon for a fresh question.
 func (r *replica) Ask(ctx context.Context, a plane.Ask, _ bool) (reply plane.Reply, age time.Duration, err error) {
-	g, m, _ := r.now()
+	g, m, _ := r.current()
 	index, err := g.ReadIndex(ctx)
 	if err != nil {
 		return reply, 0, err
 	}
 
 	for {
-		_, _, next := r.now()
+		_, _, next := r.current()
 		if g.Status().Applied >= index && m.Applied() > 0 {
 			break
 		}
@@ -201,11 +203,11 @@ func (r *replica) Ask(ctx context.Context, a plane.Ask, _ bool) (reply plane.Rep
 	return reply, 0, err
 }
 
-// harm cuts links, pauses peers and kills them, one at a time, until ctx ends.
-func (c *peers) harm(ctx context.Context, rng *rand.Rand) {
+// injectFaults cuts links, pauses peers and kills them, one at a time, until ctx ends.
+func (c *raftCluster) injectFaults(ctx context.Context, rng *rand.Rand) {
 	for ctx.Err() == nil {
 		time.Sleep(time.Duration(500+rng.IntN(1500)) * time.Millisecond)
-		r := c.all[rng.IntN(3)]
+		r := c.replicas[rng.IntN(3)]
 		lasts := time.Duration(200+rng.IntN(3000)) * time.Millisecond
 		switch rng.IntN(3) {
 		case 0: // it is cut off or paused: the others cannot tell the difference
@@ -213,7 +215,7 @@ func (c *peers) harm(ctx context.Context, rng *rand.Rand) {
 			time.Sleep(lasts)
 			c.net.Heal()
 		case 1: // in one direction
-			c.net.Cut(r.id, c.all[rng.IntN(3)].id)
+			c.net.Cut(r.id, c.replicas[rng.IntN(3)].id)
 			time.Sleep(lasts)
 			c.net.Heal()
 		case 2:
@@ -222,8 +224,8 @@ func (c *peers) harm(ctx context.Context, rng *rand.Rand) {
 			r.disk.Cut(rng)
 			time.Sleep(lasts)
 			c.net.Heal()
-			c.start(r, false)
-			c.open(r)
+			c.startReplica(r, false)
+			c.openSession(r)
 		}
 	}
 }
@@ -234,16 +236,16 @@ func TestQueuesAreLinearizable(t *testing.T)     { testLinearizable(t, linear.Qu
 
 // testLinearizable lets clients work on three peers under faults.
 func testLinearizable(t *testing.T, kind linear.Workload) {
-	for range rounds() {
+	for range historyRounds() {
 		seed := testenv.Seed(t)
 		var ops []porcupine.Operation
 		clocktest.Run(t, func(t *testing.T) {
-			c := newPeers(t)
+			c := startRaftCluster(t)
 			ctx, cancel := context.WithTimeout(context.Background(), *linearTime)
 			defer cancel()
 			var wg sync.WaitGroup
-			wg.Go(func() { c.harm(ctx, rand.New(rand.NewPCG(seed, 1<<32))) })
-			ops = kind.Run(ctx, t, []linear.PlanePeer{c.all[0], c.all[1], c.all[2]}, seed)
+			wg.Go(func() { c.injectFaults(ctx, rand.New(rand.NewPCG(seed, 1<<32))) })
+			ops = kind.Run(ctx, t, []linear.PlanePeer{c.replicas[0], c.replicas[1], c.replicas[2]}, seed)
 			wg.Wait()
 		})
 		kind.Check(t, ops)

@@ -23,7 +23,7 @@ func TestPeersForAMembersTask(t *testing.T) {
 
 // Earlier versions would run such a task with all rights in the control plane.
 func TestMembersTasksNeedTheirLevel(t *testing.T) {
-	s := Submit{Owner: MemberOwner(1000), Program: []byte("x"), Tasks: []Spec{program("a")}}
+	s := Submit{Owner: MemberOwner(1000), Program: []byte("x"), Tasks: []Spec{taskSpec("a")}}
 	for _, op := range []Op{&s, &SubmitTo{s, "host-a"}, &SubmitAll{All: []Submit{s}}} {
 		if got := (Part{}).LevelOf(Encode(op)[1:]); got != level.Programs {
 			t.Errorf("%s: level %d", opName(op), got)

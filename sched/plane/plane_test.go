@@ -17,39 +17,39 @@ import (
 	"dfs/osmodel/kv"
 )
 
-const daemon = 77 // the session of all proposals
+const daemonSession = 77 // the session of all proposals
 
 func TestSessionsEndWithWhatTheyHave(t *testing.T) {
-	w := newWorld(t)
-	w.ok(&CreateSemaphore{Name: "s", Permits: 1})
-	w.ok(&CreateQueue{Name: "q"})
-	w.ok(&SetResource{Name: "cpu", Total: 4})
-	empty := w.dump()
+	w := newFixture(t)
+	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1})
+	w.mustPropose(&CreateQueue{Name: "q"})
+	w.mustPropose(&SetResource{Name: "cpu", Total: 4})
+	empty := w.dumpState()
 
-	s := w.session("one")
-	w.ok(&Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "mine", Lease: s}}}})
-	w.ok(&Wait{Name: "s", Session: s, Ask: 1, Permits: 1})
-	w.ok(&Wait{Name: "s", Session: s, Ask: 2, Permits: 1})
-	w.ok(&Subscribe{Name: "q", Session: s})
-	w.ok(&Broadcast{Name: "q", Body: []byte("copy")})
-	w.ok(&Send{Name: "q", Body: []byte("work")})
-	w.ok(&Receive{Name: "q", Session: s, Own: true})
-	w.ok(&Receive{Name: "q", Session: s})
-	w.ok(&Register{Name: "p", Session: s, Claim: []Amount{{"cpu", 2}}})
-	w.ok(&RequestUnits{Name: "p", Want: []Amount{{"cpu", 1}}})
+	s := w.openSession("one")
+	w.mustPropose(&Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "mine", Lease: s}}}})
+	w.mustPropose(&Wait{Name: "s", Session: s, Ask: 1, Permits: 1})
+	w.mustPropose(&Wait{Name: "s", Session: s, Ask: 2, Permits: 1})
+	w.mustPropose(&Subscribe{Name: "q", Session: s})
+	w.mustPropose(&Broadcast{Name: "q", Body: []byte("copy")})
+	w.mustPropose(&Send{Name: "q", Body: []byte("work")})
+	w.mustPropose(&Receive{Name: "q", Session: s, Own: true})
+	w.mustPropose(&Receive{Name: "q", Session: s})
+	w.mustPropose(&Register{Name: "p", Session: s, Claim: []Amount{{"cpu", 2}}})
+	w.mustPropose(&RequestUnits{Name: "p", Want: []Amount{{"cpu", 1}}})
 	if ss, _ := w.view().Session(s); ss.Owned != 6 {
 		t.Fatalf("%+v", ss)
 	}
 
 	stale := w.alarms[s]
-	w.ok(&Renew{Sessions: []uint64{s}})
-	w.ok(&Ring{ID: s, Stamp: stale.Stamp})
+	w.mustPropose(&Renew{Sessions: []uint64{s}})
+	w.mustPropose(&Ring{ID: s, Stamp: stale.Stamp})
 	if _, err := w.view().Session(s); err != nil {
 		t.Fatal("an alarm that was set anew rang: ", err)
 	}
 
-	w.ring(s)
-	if w.get("mine") != "-" {
+	w.fireAlarm(s)
+	if w.valueOf("mine") != "-" {
 		t.Fatal("its key is left")
 	}
 	if sem, _ := w.view().Semaphore("s"); sem.Free() != 1 || len(sem.Waiters) != 0 {
@@ -63,26 +63,26 @@ func TestSessionsEndWithWhatTheyHave(t *testing.T) {
 		t.Fatalf("%+v", b)
 	}
 
-	r := w.ok(&Receive{Name: "q"})
-	w.ok(&Settle{Name: "q", Receipt: r.ID})
-	if r := w.ok(&Renew{Sessions: []uint64{s}}); len(r.Gone) != 1 {
+	r := w.mustPropose(&Receive{Name: "q"})
+	w.mustPropose(&Settle{Name: "q", Receipt: r.ID})
+	if r := w.mustPropose(&Renew{Sessions: []uint64{s}}); len(r.Gone) != 1 {
 		t.Fatalf("%+v", r)
 	}
-	w.fails(fault.Stale, &Wait{Name: "s", Session: s, Ask: 9, Permits: 1})
+	w.requireRefused(fault.Stale, &Wait{Name: "s", Session: s, Ask: 9, Permits: 1})
 	if len(w.alarms) != 0 {
 		t.Fatalf("alarms are left: %v", w.alarms)
 	}
 
 	// Except for counters, the history and the numbers of the queue, everything is as before.
-	if n, before := bytes.Count(w.dump(), []byte("\n")), bytes.Count(empty, []byte("\n")); n != before+2 {
-		t.Fatalf("%d records, %d before:\n%s", n, before, w.dump())
+	if n, before := bytes.Count(w.dumpState(), []byte("\n")), bytes.Count(empty, []byte("\n")); n != before+2 {
+		t.Fatalf("%d records, %d before:\n%s", n, before, w.dumpState())
 	}
 }
 
 func TestTheSharedMemory(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	for i := range 5 {
-		w.ok(set(fmt.Sprintf("k%d", i), "v"))
+		w.mustPropose(setKeyOp(fmt.Sprintf("k%d", i), "v"))
 	}
 	es, err := w.view().List("k", "k1", 2)
 	if err != nil || len(es) != 2 || es[0].Key != "k2" || es[1].Key != "k3" {
@@ -92,7 +92,7 @@ func TestTheSharedMemory(t *testing.T) {
 		t.Fatalf("%+v", es)
 	}
 
-	r := w.ok(&Commit{Txn: kv.Txn{
+	r := w.mustPropose(&Commit{Txn: kv.Txn{
 		If: []kv.Condition{{Key: "k0", Field: kv.Version, Number: 1}},
 		Then: []kv.Step{{Do: kv.Set, Key: "k0", Value: []byte("w")}, {Do: kv.Delete, Key: "k1"},
 			{Do: kv.Get, Key: "k2"}},
@@ -106,22 +106,22 @@ func TestTheSharedMemory(t *testing.T) {
 		t.Fatalf("%+v %v", events, err)
 	}
 
-	w.fails(fault.Invalid, set("", ""))
-	w.fails(fault.Invalid, set(string(make([]byte, KeyMax+1)), ""))
-	w.fails(fault.TooBig, set("k", string(make([]byte, ValueMax+1))))
-	w.fails(fault.Stale, &Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "k", Lease: 999}}}})
+	w.requireRefused(fault.Invalid, setKeyOp("", ""))
+	w.requireRefused(fault.Invalid, setKeyOp(string(make([]byte, KeyMax+1)), ""))
+	w.requireRefused(fault.TooBig, setKeyOp("k", string(make([]byte, ValueMax+1))))
+	w.requireRefused(fault.Stale, &Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "k", Lease: 999}}}})
 	big := &Commit{}
 	for i := range 3 {
-		w.ok(set(fmt.Sprint("big", i), string(make([]byte, ValueMax))))
+		w.mustPropose(setKeyOp(fmt.Sprint("big", i), string(make([]byte, ValueMax))))
 		big.Then = append(big.Then, kv.Step{Do: kv.Get, Key: fmt.Sprint("big", i)})
 	}
-	w.fails(fault.TooBig, big)
+	w.requireRefused(fault.TooBig, big)
 }
 
 func TestTheHistoryIsBounded(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	for range HistoryMax + 10 {
-		w.ok(set("k", ""))
+		w.mustPropose(setKeyOp("k", ""))
 	}
 	if _, err := w.view().Since(10, 1); !errors.Is(err, fault.Stale) {
 		t.Fatal(err)
@@ -140,7 +140,7 @@ func TestTheHistoryIsBounded(t *testing.T) {
 func TestTheSharedMemoryIsTheModel(t *testing.T) {
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	w := newWorld(t)
+	w := newFixture(t)
 	model := kv.NewStore(kv.Options{History: 1 << 20})
 	key := func() string { return fmt.Sprint("k", rng.IntN(6)) }
 	value := func() []byte { return fmt.Append(nil, rng.IntN(3)) }
@@ -160,7 +160,7 @@ func TestTheSharedMemoryIsTheModel(t *testing.T) {
 			t.Fatal(err)
 		}
 		want.Events, want.Found = nil, answerEntries(x, want)
-		got := w.ok(&Commit{Txn: x})
+		got := w.mustPropose(&Commit{Txn: x})
 		if !bytes.Equal(encode(&Result{KV: &want}), encode(&Result{KV: got.KV})) || got.Revision != model.Revision() {
 			t.Fatalf("%+v, want %+v", got.KV, want)
 		}
@@ -176,109 +176,109 @@ func TestTheSharedMemoryIsTheModel(t *testing.T) {
 	}
 }
 
-// broken panics after a write.
-type broken struct{ Resume }
+// panickingOp panics after a write.
+type panickingOp struct{ Resume }
 
-func (*broken) apply(m *stateMutator) (Result, error) {
+func (*panickingOp) apply(m *stateMutator) (Result, error) {
 	m.putRaw(key(keyEntry, "half"), nil)
 	panic("a bug")
 }
 
 func TestAPanicStopsThePlaneAlone(t *testing.T) {
-	w := newWorld(t)
-	w.ok(set("k", "v"))
-	opsByNumber = append(opsByNumber, func() Op { return &broken{} })
+	w := newFixture(t)
+	w.mustPropose(setKeyOp("k", "v"))
+	opsByNumber = append(opsByNumber, func() Op { return &panickingOp{} })
 	defer func() { opsByNumber = opsByNumber[:len(opsByNumber)-1] }()
 
-	w.fails(fault.Closed, &broken{})
-	if w.get("half") != "-" || w.get("k") != "v" {
+	w.requireRefused(fault.Closed, &panickingOp{})
+	if w.valueOf("half") != "-" || w.valueOf("k") != "v" {
 		t.Fatal("what the panic had written is kept")
 	}
 	if w.change == nil || w.change.Topics[0] != TopicPlane {
 		t.Fatal("nobody is told")
 	}
 
-	w.fails(fault.Closed, set("k", "w"))
+	w.requireRefused(fault.Closed, setKeyOp("k", "w"))
 	w.index++
 	w.seq++
-	if rs, err := w.m.Apply(w.index, []raft.Proposal{{Session: 5, Seq: 1, Low: 1,
+	if rs, err := w.machine.Apply(w.index, []raft.Proposal{{Session: 5, Seq: 1, Low: 1,
 		Body: state.Encode(state.OpenSession{Peer: cluster.PeerID{2}})}}); err != nil {
 		t.Fatal("the log stopped: ", err)
 	} else if _, err := state.DecodeResult(rs[0]); err != nil {
 		t.Fatal("the facts stopped: ", err)
 	}
 
-	w.ok(&Resume{})
-	w.ok(set("k", "w"))
+	w.mustPropose(&Resume{})
+	w.mustPropose(setKeyOp("k", "w"))
 }
 
 // G36: the write of a holder that was paused past the end of its session is refused, whoever holds the semaphore now.
 func TestFencing(t *testing.T) {
-	w := newWorld(t)
-	w.ok(&CreateSemaphore{Name: "s", Permits: 1, Binary: true})
-	paused, other := w.session("paused"), w.session("other")
-	under := func(token uint64, v string) *Commit {
-		c := set("file", v)
+	w := newFixture(t)
+	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1, Binary: true})
+	paused, other := w.openSession("paused"), w.openSession("other")
+	fencedWrite := func(token uint64, v string) *Commit {
+		c := setKeyOp("file", v)
 		c.Fences = []Fence{{"s", token}}
 		return c
 	}
 
-	first := w.ok(&Wait{Name: "s", Session: paused, Ask: 1, Permits: 1})
-	if r := w.ok(under(first.ID, "first")); !r.KV.Held {
+	first := w.mustPropose(&Wait{Name: "s", Session: paused, Ask: 1, Permits: 1})
+	if r := w.mustPropose(fencedWrite(first.ID, "first")); !r.KV.Held {
 		t.Fatal("the holder is fenced off")
 	}
-	if r := w.ok(&Wait{Name: "s", Session: other, Ask: 1, Permits: 1}); r.Outcome != Waits {
+	if r := w.mustPropose(&Wait{Name: "s", Session: other, Ask: 1, Permits: 1}); r.Outcome != Waits {
 		t.Fatalf("%+v", r)
 	}
 
-	w.ring(paused)
-	second := w.ok(&Wait{Name: "s", Session: other, Ask: 1, Permits: 1})
+	w.fireAlarm(paused)
+	second := w.mustPropose(&Wait{Name: "s", Session: other, Ask: 1, Permits: 1})
 	if second.Outcome != Done || second.ID <= first.ID {
 		t.Fatalf("%+v after %+v", second, first)
 	}
-	if r := w.ok(under(second.ID, "second")); !r.KV.Held {
+	if r := w.mustPropose(fencedWrite(second.ID, "second")); !r.KV.Held {
 		t.Fatal("the new holder is fenced off")
 	}
-	if r := w.ok(under(first.ID, "late")); r.KV.Held || w.get("file") != "second" {
+	if r := w.mustPropose(fencedWrite(first.ID, "late")); r.KV.Held || w.valueOf("file") != "second" {
 		t.Fatal("a late write counted")
 	}
-	w.fails(fault.Stale, &Signal{Name: "s", Token: first.ID})
-	w.fails(fault.Stale, &Wait{Name: "s", Session: paused, Ask: 2, Permits: 1})
+	w.requireRefused(fault.Stale, &Signal{Name: "s", Token: first.ID})
+	w.requireRefused(fault.Stale, &Wait{Name: "s", Session: paused, Ask: 2, Permits: 1})
 }
 
 // A wait that arrives after it was cancelled is refused.
 func TestLateWaits(t *testing.T) {
-	w := newWorld(t)
-	w.ok(&CreateSemaphore{Name: "s", Permits: 1})
-	s := w.session("")
-	if r := w.ok(&CancelWait{Name: "s", Session: s, Ask: 7}); r.Outcome != Waits {
+	w := newFixture(t)
+	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1})
+	s := w.openSession("")
+	if r := w.mustPropose(&CancelWait{Name: "s", Session: s, Ask: 7}); r.Outcome != Waits {
 		t.Fatalf("%+v", r)
 	}
-	w.fails(fault.Stale, &Wait{Name: "s", Session: s, Ask: 7, Permits: 1})
-	r := w.ok(&Wait{Name: "s", Session: s, Ask: 8, Permits: 1})
-	if again := w.ok(&Wait{Name: "s", Session: s, Ask: 8, Permits: 1}); again.ID != r.ID {
+	w.requireRefused(fault.Stale, &Wait{Name: "s", Session: s, Ask: 7, Permits: 1})
+	r := w.mustPropose(&Wait{Name: "s", Session: s, Ask: 8, Permits: 1})
+	if again := w.mustPropose(&Wait{Name: "s", Session: s, Ask: 8, Permits: 1}); again.ID != r.ID {
 		t.Fatal("a repeated wait is another one")
 	}
 }
 
 func TestWhoWaitsIsServedInOrder(t *testing.T) {
-	w := newWorld(t)
-	w.ok(&CreateSemaphore{Name: "s", Permits: 3})
-	s := w.session("")
-	first := w.ok(&Wait{Name: "s", Session: s, Ask: 1, Permits: 2})
+	w := newFixture(t)
+	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 3})
+	s := w.openSession("")
+	first := w.mustPropose(&Wait{Name: "s", Session: s, Ask: 1, Permits: 2})
 	for ask, n := range map[uint64]uint64{2: 3} {
-		w.ok(&Wait{Name: "s", Session: s, Ask: ask, Permits: n})
+		w.mustPropose(&Wait{Name: "s", Session: s, Ask: ask, Permits: n})
 	}
-	if r := w.ok(&Wait{Name: "s", Session: s, Ask: 3, Permits: 1}); r.Outcome != Waits {
+	if r := w.mustPropose(&Wait{Name: "s", Session: s, Ask: 3, Permits: 1}); r.Outcome != Waits {
 		t.Fatal("one that needs little overtakes")
 	}
 
-	w.ok(&Signal{Name: "s", Token: first.ID})
+	w.mustPropose(&Signal{Name: "s", Token: first.ID})
 	sem, _ := w.view().Semaphore("s")
 	if len(sem.Holders) != 1 || sem.Holders[0].Ask != 2 || len(sem.Waiters) != 1 {
 		t.Fatalf("%+v", sem)
 	}
-	w.ok(&Signal{Name: "s", Permits: 1}) // one more permit
+	w.mustPropose(&Signal{Name: "s", Permits: 1}) // one more permit
 	if sem, _ = w.view().Semaphore("s"); len(sem.Holders) != 2 || sem.Free() != 0 {
 		t.Fatalf("%+v", sem)
 	}

@@ -8,7 +8,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (w *world) deadlock() Deadlock {
+func (w *planeFixture) checkDeadlock() Deadlock {
 	w.t.Helper()
 	r, err := w.view().Answer(Ask{What: AskGraph})
 	if err != nil {
@@ -19,23 +19,23 @@ func (w *world) deadlock() Deadlock {
 
 // A client waits for the answer of a server, and holds what the server needs to answer.
 func TestWaitingForNamedSenders(t *testing.T) {
-	w := newWorld(t)
-	w.ok(&CreateQueue{Name: "answers"})
-	w.ok(&CreateSemaphore{Name: "s", Permits: 1})
-	client, server := w.session("client"), w.session("server")
+	w := newFixture(t)
+	w.mustPropose(&CreateQueue{Name: "answers"})
+	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1})
+	client, server := w.openSession("client"), w.openSession("server")
 
-	held := w.ok(&Wait{Name: "s", Session: client, Ask: 1, Permits: 1})
-	w.ok(&Listen{Name: "answers", Session: client, Ask: 2, From: []string{"server"}})
-	if d := w.deadlock(); len(d.Deadlocked) > 0 {
+	held := w.mustPropose(&Wait{Name: "s", Session: client, Ask: 1, Permits: 1})
+	w.mustPropose(&Listen{Name: "answers", Session: client, Ask: 2, From: []string{"server"}})
+	if d := w.checkDeadlock(); len(d.Deadlocked) > 0 {
 		t.Fatalf("the server can still answer: %+v", d)
 	}
 
-	w.fails(fault.Refused, &Wait{Name: "s", Session: server, Ask: 1, Permits: 1, Avoid: true})
-	w.ok(&Wait{Name: "s", Session: server, Ask: 1, Permits: 1})
-	third := w.session("third")
-	w.ok(&Wait{Name: "s", Session: third, Ask: 1, Permits: 1})
+	w.requireRefused(fault.Refused, &Wait{Name: "s", Session: server, Ask: 1, Permits: 1, Avoid: true})
+	w.mustPropose(&Wait{Name: "s", Session: server, Ask: 1, Permits: 1})
+	third := w.openSession("third")
+	w.mustPropose(&Wait{Name: "s", Session: third, Ask: 1, Permits: 1})
 
-	d := w.deadlock()
+	d := w.checkDeadlock()
 	slices.Sort(d.Deadlocked)
 	if !slices.Equal(d.Deadlocked, []string{"client", "server"}) || !slices.Equal(d.BlockedBehind, []string{"third"}) ||
 		!slices.Equal(d.Victims, []string{"server"}) {
@@ -48,19 +48,19 @@ func TestWaitingForNamedSenders(t *testing.T) {
 	}
 
 	// One more possible sender that does not wait is enough.
-	w.ok(&Listen{Name: "answers", Session: client, Ask: 3, From: []string{"server", "deputy"}})
-	if d := w.deadlock(); len(d.Deadlocked) > 0 {
+	w.mustPropose(&Listen{Name: "answers", Session: client, Ask: 3, From: []string{"server", "deputy"}})
+	if d := w.checkDeadlock(); len(d.Deadlocked) > 0 {
 		t.Fatalf("the deputy can answer: %+v", d)
 	}
 
-	w.ok(&Listen{Name: "answers", Session: client, Ask: 4, From: []string{"server"}})
-	w.ok(&Send{Name: "answers", Body: []byte("from nobody we know")})
-	if d := w.deadlock(); len(d.Deadlocked) > 0 {
+	w.mustPropose(&Listen{Name: "answers", Session: client, Ask: 4, From: []string{"server"}})
+	w.mustPropose(&Send{Name: "answers", Body: []byte("from nobody we know")})
+	if d := w.checkDeadlock(); len(d.Deadlocked) > 0 {
 		t.Fatalf("there is a message: %+v", d)
 	}
 
-	w.ok(&Receive{Name: "answers", Session: client})
-	w.ok(&Signal{Name: "s", Token: held.ID})
+	w.mustPropose(&Receive{Name: "answers", Session: client})
+	w.mustPropose(&Signal{Name: "s", Token: held.ID})
 	if r, _ := w.view().Answer(Ask{What: AskGraph}); len(r.Listeners) > 0 {
 		t.Fatalf("who has a message waits for none: %+v", r.Listeners)
 	}
@@ -68,46 +68,47 @@ func TestWaitingForNamedSenders(t *testing.T) {
 
 // Messages represent things that are lent: the process that has the last one may give it back.
 func TestWaitingForALentMessage(t *testing.T) {
-	w := newWorld(t)
-	w.ok(&CreateQueue{Name: "printers"})
-	w.ok(&CreateQueue{Name: "scanners"})
+	w := newFixture(t)
+	w.mustPropose(&CreateQueue{Name: "printers"})
+	w.mustPropose(&CreateQueue{Name: "scanners"})
 	for _, q := range []string{"printers", "scanners"} {
-		w.ok(&Send{Name: q, Body: []byte("1")})
+		w.mustPropose(&Send{Name: q, Body: []byte("1")})
 	}
-	a, b := w.session("a"), w.session("b")
-	w.ok(&Receive{Name: "printers", Session: a})
-	scanner := w.ok(&Receive{Name: "scanners", Session: b})
-	w.ok(&Listen{Name: "scanners", Session: a, Ask: 1})
-	w.ok(&Listen{Name: "printers", Session: b, Ask: 1})
+	a, b := w.openSession("a"), w.openSession("b")
+	w.mustPropose(&Receive{Name: "printers", Session: a})
+	scanner := w.mustPropose(&Receive{Name: "scanners", Session: b})
+	w.mustPropose(&Listen{Name: "scanners", Session: a, Ask: 1})
+	w.mustPropose(&Listen{Name: "printers", Session: b, Ask: 1})
 
-	if d := w.deadlock(); len(d.Deadlocked) != 2 {
+	if d := w.checkDeadlock(); len(d.Deadlocked) != 2 {
 		t.Fatalf("%+v", d)
 	}
-	w.ok(&Settle{Name: "scanners", Receipt: scanner.ID, How: Back})
-	if d := w.deadlock(); len(d.Deadlocked) != 0 {
+	w.mustPropose(&Settle{Name: "scanners", Receipt: scanner.ID, How: Back})
+	if d := w.checkDeadlock(); len(d.Deadlocked) != 0 {
 		t.Fatalf("%+v", d)
 	}
 }
 
 func TestWaitsForMessagesEnd(t *testing.T) {
-	w := newWorld(t)
-	w.ok(&CreateQueue{Name: "q"})
-	s := w.session("p")
+	w := newFixture(t)
+	w.mustPropose(&CreateQueue{Name: "q"})
+	s := w.openSession("p")
 	left := func() int { r, _ := w.view().Answer(Ask{What: AskGraph}); return len(r.Listeners) }
 
-	w.ok(&Listen{Name: "q", Session: s, Ask: 1, From: []string{"x"}})
-	w.ok(&Listen{Name: "q", Session: s, Ask: 1, Stop: true})
-	w.fails(fault.Stale, &Listen{Name: "q", Session: s, Ask: 1, From: []string{"x"}}) // the first one arrives late
+	w.mustPropose(&Listen{Name: "q", Session: s, Ask: 1, From: []string{"x"}})
+	w.mustPropose(&Listen{Name: "q", Session: s, Ask: 1, Stop: true})
+	// The first Listen op arrives late.
+	w.requireRefused(fault.Stale, &Listen{Name: "q", Session: s, Ask: 1, From: []string{"x"}})
 	if left() != 0 {
 		t.Fatal("it was taken back")
 	}
 
-	w.ok(&Listen{Name: "q", Session: s, Ask: 2, From: []string{"x"}})
-	w.ok(&Listen{Name: "q", Session: s, Ask: 1, Stop: true})
+	w.mustPropose(&Listen{Name: "q", Session: s, Ask: 2, From: []string{"x"}})
+	w.mustPropose(&Listen{Name: "q", Session: s, Ask: 1, Stop: true})
 	if left() != 1 {
 		t.Fatal("an older one was taken back")
 	}
-	w.ok(&Close{Session: s})
+	w.mustPropose(&Close{Session: s})
 	if left() != 0 {
 		t.Fatal("its session has ended")
 	}

@@ -14,25 +14,25 @@ import (
 // The same ops make the same bytes, whether they are replayed or applied one by one.
 func TestReplayMakesTheSameBytes(t *testing.T) {
 	seed := testenv.Seed(t)
-	a, b := newWorld(t), newWorld(t)
+	a, b := newFixture(t), newFixture(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 
 	for range 1200 {
 		body := Encode(randomOp(rng, a))
-		ra, ea := a.raw(body)
-		rb, eb := b.raw(body)
+		ra, ea := a.proposeBody(body)
+		rb, eb := b.proposeBody(body)
 		if !bytes.Equal(encode(&ra), encode(&rb)) || fmt.Sprint(ea) != fmt.Sprint(eb) {
 			t.Fatalf("%+v %v, and %+v %v", ra, ea, rb, eb)
 		}
 	}
-	if !bytes.Equal(a.dump(), b.dump()) {
+	if !bytes.Equal(a.dumpState(), b.dumpState()) {
 		t.Fatal("the states differ")
 	}
 	checkCounts(t, a)
 }
 
 // randomOp returns an op that may succeed.
-func randomOp(rng *rand.Rand, w *world) Op {
+func randomOp(rng *rand.Rand, w *planeFixture) Op {
 	name := func() string { return fmt.Sprint("n", rng.IntN(3)) }
 	sessions, _ := w.view().Sessions()
 	session := func() uint64 {
@@ -66,7 +66,8 @@ func randomOp(rng *rand.Rand, w *world) Op {
 		&Prolong{Session: session(), TTL: nanos(time.Minute)},
 		&ExtendAttempts{Prolong{session(), nanos(time.Second)}, []Extension{{rng.Uint64N(200), nanos(time.Minute)}}},
 		&Ring{ID: a.ID, Stamp: a.Stamp},
-		set(name(), fmt.Sprint(n)), &Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: name(), Lease: session()},
+		setKeyOp(name(), fmt.Sprint(n)),
+		&Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: name(), Lease: session()},
 			{Do: kv.Delete, Key: name()}}},
 			Fences: []Fence{{name(), token()}}},
 		&CreateSemaphore{Name: name(), Permits: n}, &DeleteSemaphore{Name: name(), Force: rng.IntN(20) == 0},
@@ -94,7 +95,7 @@ func randomOp(rng *rand.Rand, w *world) Op {
 }
 
 // checkCounts compares the counters with the records.
-func checkCounts(t *testing.T, w *world) {
+func checkCounts(t *testing.T, w *planeFixture) {
 	t.Helper()
 	v := w.view()
 	c, _ := v.counters()
@@ -120,7 +121,7 @@ func checkCounts(t *testing.T, w *world) {
 		ready, _ := v.Ready(q, 1<<20)
 		fly, _ := v.InFlight(q, 1<<20)
 		for _, s := range q.Subscribers {
-			if own, _ := w.copies(q.Name, s); own > 0 {
+			if own, _ := w.countBroadcastCopies(q.Name, s); own > 0 {
 				ready = append(ready, make([]Message, own)...)
 			}
 		}
@@ -136,7 +137,7 @@ func checkCounts(t *testing.T, w *world) {
 			flying)
 	}
 	for _, s := range sessions {
-		if int(s.Owned) != w.count(key(keyOwned, s.ID)) {
+		if int(s.Owned) != w.countRecords(key(keyOwned, s.ID)) {
 			t.Errorf("session %d: counted %d things", s.ID, s.Owned)
 		}
 	}
@@ -145,10 +146,10 @@ func checkCounts(t *testing.T, w *world) {
 // A body from another peer is refused or carried out. It never stops the plane.
 func FuzzOps(f *testing.F) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	w := newWorld(f)
+	w := newFixture(f)
 	for range 200 {
 		op := randomOp(rng, w)
-		w.do(op)
+		w.propose(op)
 		f.Add(Encode(op))
 	}
 
@@ -159,10 +160,10 @@ func FuzzOps(f *testing.F) {
 				t.Fatalf("%+v is encoded as another: %+v, %v", op, again, err)
 			}
 		}
-		if !w.m.Knows(body) {
+		if !w.machine.Knows(body) {
 			return // the leader does not let it into the log
 		}
-		w.raw(body)
+		w.proposeBody(body)
 		if why, stopped, err := w.view().Stopped(); stopped || err != nil {
 			t.Fatalf("the plane has stopped: %s %v", why, err)
 		}

@@ -9,7 +9,7 @@ import (
 	"dfs/net/fault"
 )
 
-func submits(as *Identity) *Submit {
+func submitOpAs(as *Identity) *Submit {
 	return &Submit{Tasks: []Spec{{Env: RunOptions{As: as}.Variables([]string{"A=1"})}}}
 }
 
@@ -22,11 +22,11 @@ func TestWhatRolesMayPropose(t *testing.T) {
 	}{
 		{&Commit{}, ok}, {&Send{}, ok}, {&Take{}, ok}, {&Finish{}, ok}, {&Open{}, ok}, {&Cancel{}, ok},
 		{&SetQuota{}, fault.Permission}, {&SetDiscipline{}, fault.Permission}, {&Ring{}, fault.Permission},
-		{submits(user), ok}, {submits(root), fault.Permission}, {submits(nil), fault.Permission},
-		{submits(&Identity{UID: 7}), fault.Permission},
-		{submits(&Identity{UID: 7, GID: 7, Groups: []uint32{8, 0}}), fault.Permission},
-		{&SubmitTo{Submit: *submits(root)}, fault.Permission},
-		{&SubmitAll{All: []Submit{*submits(user), *submits(root)}}, fault.Permission},
+		{submitOpAs(user), ok}, {submitOpAs(root), fault.Permission}, {submitOpAs(nil), fault.Permission},
+		{submitOpAs(&Identity{UID: 7}), fault.Permission},
+		{submitOpAs(&Identity{UID: 7, GID: 7, Groups: []uint32{8, 0}}), fault.Permission},
+		{&SubmitTo{Submit: *submitOpAs(root)}, fault.Permission},
+		{&SubmitAll{All: []Submit{*submitOpAs(user), *submitOpAs(root)}}, fault.Permission},
 	} {
 		for role, want := range map[cluster.Role]fault.Kind{
 			cluster.Admin: ok, cluster.User: x.want, cluster.Reader: fault.ReadOnly, cluster.Reader + 1: fault.ReadOnly,
@@ -49,7 +49,7 @@ func TestSquashKeepsOtherUsers(t *testing.T) {
 		{&Identity{Groups: []uint32{9}}, &Identity{UID: nobody, GID: nobody}},
 		{nil, &Identity{UID: nobody, GID: nobody}},
 	} {
-		s := submits(x.as)
+		s := submitOpAs(x.as)
 		Squash(s)
 		opts, env := s.Tasks[0].RunOptions()
 		if opts.As == nil || opts.As.UID != x.want.UID || opts.As.GID != x.want.GID ||

@@ -12,28 +12,28 @@ import (
 func TestFinishAll(t *testing.T) {
 	var after [2][]any
 	for i, together := range []bool{false, true} {
-		w := newWorld(t)
-		s := w.session("host-a")
-		late := w.submit(program("late"))
-		failing := program("fails")
+		w := newFixture(t)
+		s := w.openSession("host-a")
+		late := w.submit(taskSpec("late"))
+		failing := taskSpec("fails")
 		failing.Retries = 1
-		first := w.submit(program("a"), failing, program("b"))
-		next := program("next")
+		first := w.submit(taskSpec("a"), failing, taskSpec("b"))
+		next := taskSpec("next")
 		next.After = []uint64{first}
 		w.submit(next)
 
 		ids := []uint64{late, first, first + 1, first + 2}
-		tokens := w.ok(&Take{Session: s, Peer: "host-a", IDs: ids, Why: make([]string, 4)}).Tokens
-		ends := []Finish{*ended(late, tokens[0]+100, 0), *ended(first, tokens[1], 0), *ended(first+1, tokens[2], 3),
-			*ended(first+2, tokens[3], 4)}
+		tokens := w.mustPropose(&Take{Session: s, Peer: "host-a", IDs: ids, Why: make([]string, 4)}).Tokens
+		ends := []Finish{*finishOp(late, tokens[0]+100, 0), *finishOp(first, tokens[1], 0),
+			*finishOp(first+1, tokens[2], 3), *finishOp(first+2, tokens[3], 4)}
 		if together {
-			if res := w.ok(&FinishAll{Ends: ends}); !slices.Equal(res.Gone, []uint64{late}) {
+			if res := w.mustPropose(&FinishAll{Ends: ends}); !slices.Equal(res.Gone, []uint64{late}) {
 				t.Error(res.Gone)
 			}
 		} else {
-			w.fails(fault.Stale, &ends[0])
+			w.requireRefused(fault.Stale, &ends[0])
 			for i := range ends[1:] {
-				w.ok(&ends[i+1])
+				w.mustPropose(&ends[i+1])
 			}
 		}
 
@@ -62,10 +62,10 @@ func TestFinishAll(t *testing.T) {
 }
 
 func TestSubmitAll(t *testing.T) {
-	w := newWorld(t)
-	one := Submit{Owner: "ann", Program: []byte("x"), Tasks: []Spec{program("a"), program("b")}}
-	two := Submit{Owner: "bob", Program: []byte("y"), Tasks: []Spec{program("c")}}
-	res := w.ok(&SubmitAll{All: []Submit{one, two}})
+	w := newFixture(t)
+	one := Submit{Owner: "ann", Program: []byte("x"), Tasks: []Spec{taskSpec("a"), taskSpec("b")}}
+	two := Submit{Owner: "bob", Program: []byte("y"), Tasks: []Spec{taskSpec("c")}}
+	res := w.mustPropose(&SubmitAll{All: []Submit{one, two}})
 	if len(res.Tokens) != 2 || res.Tokens[1] != res.Tokens[0]+2 {
 		t.Fatal(res.Tokens)
 	}
@@ -75,11 +75,11 @@ func TestSubmitAll(t *testing.T) {
 		t.Error(r.Tasks, string(r.Program), err)
 	}
 
-	lost := program("d")
+	lost := taskSpec("d")
 	lost.After = []uint64{999}
-	w.fails(fault.NotExist, &SubmitAll{All: []Submit{one, {Program: []byte("x"), Tasks: []Spec{lost}}}})
+	w.requireRefused(fault.NotExist, &SubmitAll{All: []Submit{one, {Program: []byte("x"), Tasks: []Spec{lost}}}})
 	one.Key = "once"
-	w.fails(fault.Invalid, &SubmitAll{All: []Submit{one}})
+	w.requireRefused(fault.Invalid, &SubmitAll{All: []Submit{one}})
 	if all, err := w.view().Tasks(0, 10); err != nil || len(all) != 3 {
 		t.Error(len(all), err)
 	}

@@ -9,75 +9,75 @@ import (
 	"dfs/net/fault"
 )
 
-func follower(batches ...uint64) Spec {
-	spec := program("merge")
+func followerSpec(batches ...uint64) Spec {
+	spec := taskSpec("merge")
 	spec.AfterBatches = batches
 	return spec
 }
 
-// ringAllBut rings alarms until only that of a session is left.
-func (w *world) ringAllBut(session uint64) {
+// fireAlarmsExcept rings alarms until only that of a session is left.
+func (w *planeFixture) fireAlarmsExcept(session uint64) {
 	for len(w.alarms) > 1 {
 		ids := slices.Sorted(maps.Keys(w.alarms))
-		w.ring(slices.DeleteFunc(ids, func(id uint64) bool { return id == session })[0])
+		w.fireAlarm(slices.DeleteFunc(ids, func(id uint64) bool { return id == session })[0])
 	}
 }
 
-func (w *world) countTasks(is func(Task) bool) int {
+func (w *planeFixture) countTasks(is func(Task) bool) int {
 	all, _ := w.view().Tasks(0, noLimit)
 	return len(slices.DeleteFunc(all, func(t Task) bool { return !is(t) }))
 }
 
 func TestFollowersStartAfterAllTasksOfTheirBatches(t *testing.T) {
 	const followers = 2*dependentsPerOpMax + 1
-	w := newWorld(t)
+	w := newFixture(t)
 	w.raiseLevel(level.WayBack)
-	session := w.session("peer")
-	a := w.submit(program("a"), program("a"), program("a"))
-	b := w.submit(program("b"), program("b"))
-	w.ok(ended(a+1, w.take(session, a+1), 0))
-	w.submit(slices.Repeat([]Spec{follower(a, b)}, followers)...)
+	session := w.openSession("peer")
+	a := w.submit(taskSpec("a"), taskSpec("a"), taskSpec("a"))
+	b := w.submit(taskSpec("b"), taskSpec("b"))
+	w.mustPropose(finishOp(a+1, w.take(session, a+1), 0))
+	w.submit(slices.Repeat([]Spec{followerSpec(a, b)}, followers)...)
 
 	// A retry that comes before the cancellation keeps the followers waiting.
-	w.ok(ended(b, w.take(session, b), 1))
-	w.fails(fault.Refused, &Submit{Program: []byte("x"), Tasks: []Spec{follower(b)}})
-	w.ok(&Retry{b})
+	w.mustPropose(finishOp(b, w.take(session, b), 1))
+	w.requireRefused(fault.Refused, &Submit{Program: []byte("x"), Tasks: []Spec{followerSpec(b)}})
+	w.mustPropose(&Retry{b})
 
 	isWaiting := func(t Task) bool { return t.Waits == ForDependency }
 	for _, id := range []uint64{a + 2, b, a, b + 1} {
 		if n := w.countTasks(isWaiting); n != followers {
 			t.Fatalf("%d followers wait before task %d ends", n, id)
 		}
-		w.ok(ended(id, w.take(session, id), 0))
-		w.ringAllBut(session)
+		w.mustPropose(finishOp(id, w.take(session, id), 0))
+		w.fireAlarmsExcept(session)
 	}
 
-	w.submit(follower(a, b))
+	w.submit(followerSpec(a, b))
 	if n := w.countTasks(func(t Task) bool { return t.State == TaskPending && t.Waits == ForPeer }); n != followers+1 {
 		t.Errorf("%d followers are ready", n)
 	}
-	if n := w.count(key(keyFollower)) + w.count(key(keyRemainder)); n > 0 {
+	if n := w.countRecords(key(keyFollower)) + w.countRecords(key(keyRemainder)); n > 0 {
 		t.Errorf("%d records are left", n)
 	}
 }
 
 // So many followers are cancelled that the failed task would leave the history before the last of them.
 func TestOneFailureCancelsAllFollowers(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.raiseLevel(level.WayBack)
-	session := w.session("peer")
-	batch := w.submit(program("a"), program("a"))
+	session := w.openSession("peer")
+	batch := w.submit(taskSpec("a"), taskSpec("a"))
 	for range TasksRemembered/TasksAtOnce + 1 {
-		w.submit(slices.Repeat([]Spec{follower(batch)}, TasksAtOnce)...)
+		w.submit(slices.Repeat([]Spec{followerSpec(batch)}, TasksAtOnce)...)
 	}
 
-	w.ok(ended(batch+1, w.take(session, batch+1), 1))
-	w.ringAllBut(session)
+	w.mustPropose(finishOp(batch+1, w.take(session, batch+1), 1))
+	w.fireAlarmsExcept(session)
 	if s, _ := w.view().Schedule(); s.Pending != 1 || s.Canceled != TasksRemembered+TasksAtOnce {
 		t.Fatalf("%+v", s)
 	}
 
-	w.ok(ended(batch, w.take(session, batch), 0))
-	w.fails(fault.NotExist, &Retry{batch + 1})
-	w.fails(fault.Refused, &Submit{Program: []byte("x"), Tasks: []Spec{follower(batch)}})
+	w.mustPropose(finishOp(batch, w.take(session, batch), 0))
+	w.requireRefused(fault.NotExist, &Retry{batch + 1})
+	w.requireRefused(fault.Refused, &Submit{Program: []byte("x"), Tasks: []Spec{followerSpec(batch)}})
 }

@@ -9,12 +9,12 @@ import (
 	"dfs/cluster/state"
 )
 
-func (w *world) raiseLevel(format uint32) {
-	w.raw(state.Encode(state.RaiseFormatLevel{Level: format})) // its result is not one of the plane
+func (w *planeFixture) raiseLevel(format uint32) {
+	w.proposeBody(state.Encode(state.RaiseFormatLevel{Level: format})) // its result is not one of the plane
 }
 
-func programWith(opts RunOptions) Spec {
-	s := program("job")
+func taskSpecWith(opts RunOptions) Spec {
+	s := taskSpec("job")
 	s.Env = opts.Variables(nil)
 	return s
 }
@@ -22,9 +22,9 @@ func programWith(opts RunOptions) Spec {
 func TestTaskWaitsForItsChosenPeer(t *testing.T) {
 	// An earlier version passes the option on as a variable, and all replicas must agree with it.
 	for format, want := range map[uint32]string{level.NoSurprises: "", level.Everyday: "host-a"} {
-		w := newWorld(t)
+		w := newFixture(t)
 		w.raiseLevel(format)
-		id := w.submit(programWith(RunOptions{Peer: "host-a"}))
+		id := w.submit(taskSpecWith(RunOptions{Peer: "host-a"}))
 		check := func(after string) {
 			t.Helper()
 			if x := w.task(id); x.State != TaskPending || x.OnlyPeer != want {
@@ -33,16 +33,16 @@ func TestTaskWaitsForItsChosenPeer(t *testing.T) {
 		}
 
 		check("the submission")
-		s := w.session("host-a")
+		s := w.openSession("host-a")
 		w.take(s, id)
-		w.ring(s)
+		w.fireAlarm(s)
 		check("a lost attempt")
-		w.ok(ended(id, w.take(w.session("host-a"), id), 1))
-		w.ok(&Retry{ID: id})
+		w.mustPropose(finishOp(id, w.take(w.openSession("host-a"), id), 1))
+		w.mustPropose(&Retry{ID: id})
 		check("a retry")
 	}
 
-	op := &Submit{Tasks: []Spec{program("any"), programWith(RunOptions{Peer: "host-a"})}}
+	op := &Submit{Tasks: []Spec{taskSpec("any"), taskSpecWith(RunOptions{Peer: "host-a"})}}
 	if got := op.level(); got != level.Everyday {
 		t.Errorf("a chosen peer is admitted at level %d, which ignores it", got)
 	}
@@ -63,9 +63,9 @@ func TestRootsTasksOnTheDriveAvoidSquashedPeers(t *testing.T) {
 		"another user":     {level.Everyday, RunOptions{As: &Identity{UID: 1000}}, "/films", false},
 		"a chosen peer":    {level.Everyday, RunOptions{As: &Identity{}, Peer: "host-a"}, "/films", false},
 	} {
-		w := newWorld(t)
+		w := newFixture(t)
 		w.raiseLevel(x.format)
-		spec := programWith(x.options)
+		spec := taskSpecWith(x.options)
 		spec.Dir = x.dir
 		id := w.submit(spec)
 		ready, _, err := w.view().Work(false)
@@ -73,20 +73,24 @@ func TestRootsTasksOnTheDriveAvoidSquashedPeers(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, ready, err)
 		}
 		w.raiseLevel(level.Everyday)
-		if w.take(w.session("host-a"), id) == 0 || len(w.work()) > 0 {
+		if w.take(w.openSession("host-a"), id) == 0 || len(w.readyTasks()) > 0 {
 			t.Errorf("%s: the task is still ready after a Take", name)
 		}
 	}
 }
 
 func TestABatchForOnePeerHidesNoOtherMember(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	w.raiseLevel(level.Everyday)
-	one := []Spec{programWith(RunOptions{Peer: "host-a"})}
-	batch := w.ok(&Submit{Owner: MemberOwner(1000), Program: []byte("x"), Tasks: slices.Repeat(one, 2*readyPerList)}).ID
-	single := w.ok(&Submit{Owner: MemberOwner(1001), Program: []byte("x"), Tasks: one}).ID
-	token := w.take(w.session("host-a"), batch)
-	if !slices.Contains(w.work(), single) {
+	one := []Spec{taskSpecWith(RunOptions{Peer: "host-a"})}
+	batch := w.mustPropose(&Submit{
+		Owner:   MemberOwner(1000),
+		Program: []byte("x"),
+		Tasks:   slices.Repeat(one, 2*readyPerList),
+	}).ID
+	single := w.mustPropose(&Submit{Owner: MemberOwner(1001), Program: []byte("x"), Tasks: one}).ID
+	token := w.take(w.openSession("host-a"), batch)
+	if !slices.Contains(w.readyTasks(), single) {
 		t.Error("the single task is not offered")
 	}
 	r, err := w.view().Answer(Ask{What: AskWork})

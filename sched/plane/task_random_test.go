@@ -16,12 +16,12 @@ import (
 // starts before those that it follows, also after a retry, and all tasks end.
 func TestTaskInvariants(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.ByTier(2, 4, 2_000)) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { playTasks(t, rand.New(rand.NewPCG(seed, 1))) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runRandomTaskHistory(t, rand.New(rand.NewPCG(seed, 1))) })
 	}
 }
 
-func playTasks(t *testing.T, r *rand.Rand) {
-	w := newWorld(t)
+func runRandomTaskHistory(t *testing.T, r *rand.Rand) {
+	w := newFixture(t)
 	hasFollowers := r.IntN(4) > 0
 	if hasFollowers {
 		w.raiseLevel(level.WayBack)
@@ -34,9 +34,9 @@ func playTasks(t *testing.T, r *rand.Rand) {
 	old := map[uint64]uint64{}    // invalid tokens with their tasks
 	follows := map[uint64]Spec{}  // as submitted, by task; a Retry op removes the entry
 	var ids, sessions []uint64
-	any := func(from []uint64) uint64 { return from[r.IntN(len(from))] }
+	pick := func(from []uint64) uint64 { return from[r.IntN(len(from))] }
 	for range 3 {
-		sessions = append(sessions, w.session("peer"))
+		sessions = append(sessions, w.openSession("peer"))
 	}
 
 	lose := func(id uint64) {
@@ -51,44 +51,44 @@ func playTasks(t *testing.T, r *rand.Rand) {
 		case n < 2 && submits:
 			op := &Submit{Program: []byte("x"), AtOnce: uint64(r.IntN(3)), Tasks: make([]Spec, 1+r.IntN(4))}
 			for i := range op.Tasks {
-				s := program("x")
+				s := taskSpec("x")
 				s.Retries = uint64(r.IntN(3))
 				s.Once = r.IntN(8) == 0
 				s.Priority = int64(r.IntN(3))
 				if len(ids) > 0 && r.IntN(3) == 0 {
-					s.After = []uint64{any(ids), any(ids)}
+					s.After = []uint64{pick(ids), pick(ids)}
 				} else if hasFollowers && len(ids) > 0 && r.IntN(3) == 0 {
-					s.AfterBatches = []uint64{w.task(any(ids)).Batch, w.task(ids[len(ids)-1]).Batch}
+					s.AfterBatches = []uint64{w.task(pick(ids)).Batch, w.task(ids[len(ids)-1]).Batch}
 				} else if r.IntN(4) == 0 {
 					s.Same = []byte{byte(r.IntN(5))}
 					s.TrustCache = true
 				}
 				op.Tasks[i] = s
 			}
-			if res, err := w.do(op); err == nil { // a task that it follows may have failed
+			if res, err := w.propose(op); err == nil { // a task that it follows may have failed
 				for i := range op.Tasks {
 					ids = append(ids, res.ID+uint64(i))
 					follows[res.ID+uint64(i)] = op.Tasks[i]
 				}
 			}
 		case n < 6:
-			ready := w.work()
+			ready := w.readyTasks()
 			if len(ready) == 0 {
 				return
 			}
-			id := any(ready)
-			if awaited := w.unsuccessful(follows[id]); len(awaited) > 0 {
+			id := pick(ready)
+			if awaited := w.unmetDependencies(follows[id]); len(awaited) > 0 {
 				t.Fatalf("task %d is ready before task %d has succeeded", id, awaited[0].ID)
 			}
-			if token := w.take(any(sessions), id); token != 0 {
+			if token := w.take(pick(sessions), id); token != 0 {
 				tokens[id] = token
 			}
 		case n < 9 && len(tokens) > 0:
-			id := any(slices.Sorted(maps.Keys(tokens)))
-			w.ok(ended(id, tokens[id], int64(r.IntN(2))))
+			id := pick(slices.Sorted(maps.Keys(tokens)))
+			w.mustPropose(finishOp(id, tokens[id], int64(r.IntN(2))))
 			lose(id)
 		case n == 9 && submits && len(ids) > 0:
-			w.ok(&Cancel{any(ids)})
+			w.mustPropose(&Cancel{pick(ids)})
 		case n == 10 && len(w.alarms) > 0 && r.IntN(4) == 0:
 			i := r.IntN(len(sessions))
 			for id := range tokens {
@@ -96,21 +96,21 @@ func playTasks(t *testing.T, r *rand.Rand) {
 					lose(id)
 				}
 			}
-			w.ok(&Close{sessions[i]})
-			sessions[i] = w.session("peer")
+			w.mustPropose(&Close{sessions[i]})
+			sessions[i] = w.openSession("peer")
 		case n > 11 && submits && len(ids) > 0:
 			// As a user would, retry a task that has not succeeded, often after those that it follows.
-			id := any(ids[max(0, len(ids)-20):])
+			id := pick(ids[max(0, len(ids)-20):])
 			if r.IntN(2) == 0 {
-				w.ok(&Cancel{id})
+				w.mustPropose(&Cancel{id})
 			}
 			if !hasRequeue || r.IntN(5) == 0 {
-				if _, err := w.do(&Retry{id}); err == nil {
+				if _, err := w.propose(&Retry{id}); err == nil {
 					delete(follows, id)
 				}
 				break
 			}
-			for _, earlier := range w.unsuccessful(follows[id]) {
+			for _, earlier := range w.unmetDependencies(follows[id]) {
 				if r.IntN(3) > 0 {
 					w.requeue(earlier.ID, follows[earlier.ID])
 				}
@@ -119,18 +119,18 @@ func playTasks(t *testing.T, r *rand.Rand) {
 		default:
 			for _, id := range slices.Sorted(maps.Keys(w.alarms)) {
 				if !slices.Contains(sessions, id) {
-					w.ring(id)
+					w.fireAlarm(id)
 					break
 				}
 			}
 		}
 
 		if len(old) > 0 {
-			token := any(slices.Sorted(maps.Keys(old)))
-			w.fails(fault.Stale, ended(old[token], token, 0))
+			token := pick(slices.Sorted(maps.Keys(old)))
+			w.requireRefused(fault.Stale, finishOp(old[token], token, 0))
 		}
 		if r.IntN(5) == 0 {
-			w.tasksHold(tokens)
+			w.checkTaskInvariants(tokens)
 		}
 	}
 
@@ -144,7 +144,7 @@ func playTasks(t *testing.T, r *rand.Rand) {
 		step(false)
 	}
 
-	w.tasksHold(tokens)
+	w.checkTaskInvariants(tokens)
 	all, _ := w.view().Tasks(0, noLimit)
 	for _, x := range all {
 		if !x.State.Ended() {
@@ -153,8 +153,8 @@ func playTasks(t *testing.T, r *rand.Rand) {
 	}
 }
 
-// unsuccessful returns the tasks that spec follows, and that have not succeeded.
-func (w *world) unsuccessful(spec Spec) []Task {
+// unmetDependencies returns the tasks that spec follows, and that have not succeeded.
+func (w *planeFixture) unmetDependencies(spec Spec) []Task {
 	if len(spec.After)+len(spec.AfterBatches) == 0 {
 		return nil
 	}
@@ -166,16 +166,16 @@ func (w *world) unsuccessful(spec Spec) []Task {
 }
 
 // requeue proposes a Requeue op for a task that was submitted with spec, and checks the answer.
-func (w *world) requeue(id uint64, spec Spec) {
+func (w *planeFixture) requeue(id uint64, spec Spec) {
 	w.t.Helper()
 	switch state := w.task(id).State; {
 	case state != TaskFailed && state != TaskCancelled:
-		w.fails(fault.Conflict, &Requeue{id})
-	case slices.ContainsFunc(w.unsuccessful(spec), func(t Task) bool { return t.State.Ended() }):
-		w.fails(fault.Refused, &Requeue{id})
+		w.requireRefused(fault.Conflict, &Requeue{id})
+	case slices.ContainsFunc(w.unmetDependencies(spec), func(t Task) bool { return t.State.Ended() }):
+		w.requireRefused(fault.Refused, &Requeue{id})
 	default:
-		w.ok(&Requeue{id})
-		if t := w.task(id); (t.Waits == ForDependency) != (len(w.unsuccessful(spec)) > 0) {
+		w.mustPropose(&Requeue{id})
+		if t := w.task(id); (t.Waits == ForDependency) != (len(w.unmetDependencies(spec)) > 0) {
 			w.t.Fatalf("after a retry: %+v", t)
 		}
 	}

@@ -8,21 +8,21 @@ import (
 	"dfs/net/fault"
 )
 
-// program returns a task that any peer can run.
-func program(name string) Spec { return Spec{Name: name, Runtime: "auto", Home: "host-a"} }
+// taskSpec returns a task that any peer can run.
+func taskSpec(name string) Spec { return Spec{Name: name, Runtime: "auto", Home: "host-a"} }
 
-func (w *world) submit(specs ...Spec) uint64 {
+func (w *planeFixture) submit(specs ...Spec) uint64 {
 	w.t.Helper()
-	return w.ok(&Submit{Owner: "ann", Program: []byte("x"), Tasks: specs}).ID
+	return w.mustPropose(&Submit{Owner: "ann", Program: []byte("x"), Tasks: specs}).ID
 }
 
 // take gives a task to the session of a peer and returns its token, or 0 if it cannot be taken.
-func (w *world) take(session, id uint64) uint64 {
+func (w *planeFixture) take(session, id uint64) uint64 {
 	w.t.Helper()
-	return w.ok(&Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{"idle"}}).Tokens[0]
+	return w.mustPropose(&Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{"idle"}}).Tokens[0]
 }
 
-func (w *world) task(id uint64) Task {
+func (w *planeFixture) task(id uint64) Task {
 	w.t.Helper()
 	t, err := w.view().Task(id)
 	if err != nil {
@@ -31,8 +31,8 @@ func (w *world) task(id uint64) Task {
 	return t
 }
 
-// work returns the ready tasks in order.
-func (w *world) work() (ids []uint64) {
+// readyTasks returns the ready tasks in order.
+func (w *planeFixture) readyTasks() (ids []uint64) {
 	w.t.Helper()
 	all, _, err := w.view().Work(false)
 	if err != nil {
@@ -44,157 +44,157 @@ func (w *world) work() (ids []uint64) {
 	return ids
 }
 
-func ended(id, token uint64, code int64) *Finish {
+func finishOp(id, token uint64, code int64) *Finish {
 	return &Finish{ID: id, Token: token, Ending: Ending{Cause: Exited, ExitCode: code}}
 }
 
 func TestTaskRunsOnce(t *testing.T) {
-	w := newWorld(t)
-	s := w.session("host-a")
-	id := w.submit(program("sq.py"))
+	w := newFixture(t)
+	s := w.openSession("host-a")
+	id := w.submit(taskSpec("sq.py"))
 	token := w.take(s, id)
 	if token == 0 || w.take(s, id) != 0 {
 		t.Fatal("it was given twice, or never")
 	}
 
-	done := ended(id, token, 0)
+	done := finishOp(id, token, 0)
 	done.Result = []byte("25")
-	w.ok(done)
+	w.mustPropose(done)
 	if x := w.task(id); x.State != TaskDone || string(x.Result) != "25" || x.Attempt != 1 || x.Peer != "host-a" {
 		t.Fatalf("%+v", x)
 	}
-	w.fails(fault.Stale, done)
-	w.fails(fault.Conflict, &Retry{ID: id})
+	w.requireRefused(fault.Stale, done)
+	w.requireRefused(fault.Conflict, &Retry{ID: id})
 }
 
 // A second attempt starts only after the session of the first has ended. Then the result of the first is refused.
 func TestLateAttemptIsRefused(t *testing.T) {
-	w := newWorld(t)
-	a, b := w.session("host-a"), w.session("host-b")
-	id := w.submit(program("slow"))
+	w := newFixture(t)
+	a, b := w.openSession("host-a"), w.openSession("host-b")
+	id := w.submit(taskSpec("slow"))
 	late := w.take(a, id)
 	if w.take(b, id) != 0 {
 		t.Fatal("taken from a living peer")
 	}
 
-	w.ring(a)
+	w.fireAlarm(a)
 	if x := w.task(id); x.State != TaskPending || x.Lost != 1 {
 		t.Fatalf("%+v", x)
 	}
 	token := w.take(b, id)
-	w.fails(fault.Stale, ended(id, late, 0))
-	w.fails(fault.Stale, &Keep{ID: id, Token: late, State: []byte("1")})
-	w.ok(ended(id, token, 0))
+	w.requireRefused(fault.Stale, finishOp(id, late, 0))
+	w.requireRefused(fault.Stale, &Keep{ID: id, Token: late, State: []byte("1")})
+	w.mustPropose(finishOp(id, token, 0))
 
-	once := program("once")
+	once := taskSpec("once")
 	once.Once = true
 	id = w.submit(once)
 	w.take(b, id)
-	w.ok(&Close{Session: b})
+	w.mustPropose(&Close{Session: b})
 	if x := w.task(id); x.State != TaskFailed || x.Cause != "lost" {
 		t.Fatalf("%+v", x)
 	}
 }
 
 func TestRetriesBackOff(t *testing.T) {
-	w := newWorld(t)
-	s := w.session("host-a")
-	spec := program("flaky")
+	w := newFixture(t)
+	s := w.openSession("host-a")
+	spec := taskSpec("flaky")
 	spec.Retries = 2
 	id := w.submit(spec)
 
 	for range 2 {
-		w.ok(ended(id, w.take(s, id), 1))
-		if len(w.work()) != 0 || w.take(s, id) != 0 {
+		w.mustPropose(finishOp(id, w.take(s, id), 1))
+		if len(w.readyTasks()) != 0 || w.take(s, id) != 0 {
 			t.Fatal("it does not rest")
 		}
-		w.ring(id)
+		w.fireAlarm(id)
 	}
 
-	w.ok(ended(id, w.take(s, id), 3))
+	w.mustPropose(finishOp(id, w.take(s, id), 3))
 	if x := w.task(id); x.State != TaskFailed || x.ExitCode != 3 || x.Attempt != 3 {
 		t.Fatalf("%+v", x)
 	}
-	w.ok(&Retry{ID: id})
-	w.ok(ended(id, w.take(s, id), 0))
+	w.mustPropose(&Retry{ID: id})
+	w.mustPropose(finishOp(id, w.take(s, id), 0))
 	if retryBackoff(1) != time.Second || retryBackoff(3) != 4*time.Second || retryBackoff(100) != time.Minute {
 		t.Error(retryBackoff(1), retryBackoff(3), retryBackoff(100))
 	}
 }
 
 func TestCancel(t *testing.T) {
-	w := newWorld(t)
-	s := w.session("host-a")
-	waiting, running := w.submit(program("a")), w.submit(program("b"))
+	w := newFixture(t)
+	s := w.openSession("host-a")
+	waiting, running := w.submit(taskSpec("a")), w.submit(taskSpec("b"))
 	token := w.take(s, running)
 
-	if r := w.ok(&Cancel{waiting}); r.Outcome != Done || w.take(s, waiting) != 0 {
+	if r := w.mustPropose(&Cancel{waiting}); r.Outcome != Done || w.take(s, waiting) != 0 {
 		t.Fatalf("%+v", r)
 	}
-	if r := w.ok(&Cancel{running}); r.Outcome != Waits {
+	if r := w.mustPropose(&Cancel{running}); r.Outcome != Waits {
 		t.Fatalf("%+v", r)
 	}
 
-	w.ok(&Finish{ID: running, Token: token, Ending: Ending{Cause: "killed"}})
+	w.mustPropose(&Finish{ID: running, Token: token, Ending: Ending{Cause: "killed"}})
 	if x := w.task(running); x.State != TaskCancelled {
 		t.Fatalf("%+v", x)
 	}
-	if r := w.ok(&Cancel{running}); r.Outcome != Repeat {
+	if r := w.mustPropose(&Cancel{running}); r.Outcome != Repeat {
 		t.Fatalf("%+v", r)
 	}
 }
 
 func TestDependentsAndArrays(t *testing.T) {
-	w := newWorld(t)
-	s := w.session("host-a")
-	first, second := w.submit(program("a")), w.submit(program("b"))
-	both := program("c")
+	w := newFixture(t)
+	s := w.openSession("host-a")
+	first, second := w.submit(taskSpec("a")), w.submit(taskSpec("b"))
+	both := taskSpec("c")
 	both.After = []uint64{second, first, first}
 	last := w.submit(both)
-	w.ok(ended(first, w.take(s, first), 0))
-	if slices.Contains(w.work(), last) {
+	w.mustPropose(finishOp(first, w.take(s, first), 0))
+	if slices.Contains(w.readyTasks(), last) {
 		t.Fatal("it did not wait for both")
 	}
-	w.ok(ended(second, w.take(s, second), 0))
-	if !slices.Contains(w.work(), last) {
+	w.mustPropose(finishOp(second, w.take(s, second), 0))
+	if !slices.Contains(w.readyTasks(), last) {
 		t.Fatal("it waits for nothing")
 	}
 
-	chain := []uint64{w.submit(program("root"))}
+	chain := []uint64{w.submit(taskSpec("root"))}
 	for range 3 {
-		next := program("next")
+		next := taskSpec("next")
 		next.After = chain[len(chain)-1:]
 		chain = append(chain, w.submit(next))
 	}
-	w.ok(ended(chain[0], w.take(s, chain[0]), 1))
+	w.mustPropose(finishOp(chain[0], w.take(s, chain[0]), 1))
 	for _, id := range chain[:3] {
-		w.ring(id)
+		w.fireAlarm(id)
 	}
 	if x := w.task(chain[3]); x.State != TaskCancelled {
 		t.Fatalf("%+v", x)
 	}
-	w.ok(&Cancel{last})
+	w.mustPropose(&Cancel{last})
 
 	four := make([]Spec, 4)
 	for i := range four {
-		four[i] = program("array")
+		four[i] = taskSpec("array")
 	}
-	array := w.ok(&Submit{Program: []byte("x"), AtOnce: 2, Tasks: four}).ID
+	array := w.mustPropose(&Submit{Program: []byte("x"), AtOnce: 2, Tasks: four}).ID
 	for i := range uint64(4) {
-		if left := min(2, 4-i); uint64(len(w.work())) != left {
-			t.Fatalf("%d can run, want %d", len(w.work()), left)
+		if left := min(2, 4-i); uint64(len(w.readyTasks())) != left {
+			t.Fatalf("%d can run, want %d", len(w.readyTasks()), left)
 		}
-		w.ok(ended(array+i, w.take(s, array+i), int64(i%2)))
+		w.mustPropose(finishOp(array+i, w.take(s, array+i), int64(i%2)))
 	}
 }
 
 func TestClaimsAreHeldWhileTasksRun(t *testing.T) {
-	w := newWorld(t)
-	s := w.session("host-a")
-	w.ok(&SetResource{Name: "gpu", Total: 3})
-	spec := program("train")
+	w := newFixture(t)
+	s := w.openSession("host-a")
+	w.mustPropose(&SetResource{Name: "gpu", Total: 3})
+	spec := taskSpec("train")
 	spec.Claims = []Amount{{"gpu", 4}}
-	w.fails(fault.Refused, &Submit{Program: []byte("x"), Tasks: []Spec{spec}})
+	w.requireRefused(fault.Refused, &Submit{Program: []byte("x"), Tasks: []Spec{spec}})
 	spec.Claims = []Amount{{"gpu", 2}}
 	a, b := w.submit(spec), w.submit(spec)
 
@@ -203,11 +203,11 @@ func TestClaimsAreHeldWhileTasksRun(t *testing.T) {
 		t.Fatal("four of three are held")
 	}
 
-	w.ok(ended(a, token, 0))
+	w.mustPropose(finishOp(a, token, 0))
 	if w.take(s, b) == 0 {
 		t.Fatal("the first one's were not given back")
 	}
-	w.ok(&Close{s})
+	w.mustPropose(&Close{s})
 	if bank, _ := w.view().Bank(); len(bank.Processes) != 0 || bank.Free()["gpu"] != 3 {
 		t.Fatalf("%+v", bank)
 	}
@@ -215,60 +215,60 @@ func TestClaimsAreHeldWhileTasksRun(t *testing.T) {
 
 // A moved task ends on its old peer, which is not a failure. Only the new peer can take it, from its checkpoint.
 func TestMove(t *testing.T) {
-	w := newWorld(t)
-	s := w.session("host-a")
-	id := w.submit(program("long"))
+	w := newFixture(t)
+	s := w.openSession("host-a")
+	id := w.submit(taskSpec("long"))
 	token := w.take(s, id)
 
-	w.ok(&Keep{ID: id, Token: token, State: []byte("7")})
-	w.ok(&Move{ID: id, Peer: "host-b"})
+	w.mustPropose(&Keep{ID: id, Token: token, State: []byte("7")})
+	w.mustPropose(&Move{ID: id, Peer: "host-b"})
 	if as, _ := w.view().Attempts(); !as[0].Cancelled {
 		t.Fatalf("%+v", as)
 	}
 
-	w.ok(&Finish{ID: id, Token: token, Ending: Ending{Cause: "killed"}})
+	w.mustPropose(&Finish{ID: id, Token: token, Ending: Ending{Cause: "killed"}})
 	if w.take(s, id) != 0 {
 		t.Fatal("the first peer has it again")
 	}
 
-	token = w.ok(&Take{Session: s, Peer: "host-b", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
+	token = w.mustPropose(&Take{Session: s, Peer: "host-b", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
 	r, err := w.view().Answer(Ask{What: AskTask, Number: id, Variant: true})
 	if err != nil || string(r.Checkpoint) != "7" || r.Tasks[0].Failures != 0 || token == 0 {
 		t.Fatalf("%+v %v", r, err)
 	}
-	w.ok(ended(id, token, 0))
-	w.fails(fault.Conflict, &Move{ID: id, Peer: "host-a"})
+	w.mustPropose(finishOp(id, token, 0))
+	w.requireRefused(fault.Conflict, &Move{ID: id, Peer: "host-a"})
 }
 
 // A peer to which a task was moved may die too. The ending of an attempt does not appear in the next one.
 func TestMovedTaskOutlivesItsPeer(t *testing.T) {
-	w := newWorld(t)
-	a, b := w.session("host-a"), w.session("host-b")
-	id := w.submit(program("long"))
-	w.ok(&Move{ID: id, Peer: "host-b"})
+	w := newFixture(t)
+	a, b := w.openSession("host-a"), w.openSession("host-b")
+	id := w.submit(taskSpec("long"))
+	w.mustPropose(&Move{ID: id, Peer: "host-b"})
 	takeB := &Take{Session: b, Peer: "host-b", IDs: []uint64{id}, Why: []string{""}}
-	if w.take(a, id) != 0 || w.ok(takeB).Tokens[0] == 0 {
+	if w.take(a, id) != 0 || w.mustPropose(takeB).Tokens[0] == 0 {
 		t.Fatal("it is host-b's alone")
 	}
-	w.ok(&Close{Session: b})
+	w.mustPropose(&Close{Session: b})
 	token := w.take(a, id)
 	if token == 0 {
 		t.Fatal("it waits for a peer that is gone")
 	}
 
-	w.ok(&Move{ID: id, Peer: "host-b"})
-	w.ok(&Cancel{ID: id})
-	w.ok(&Finish{ID: id, Token: token, Ending: Ending{Cause: "killed"}})
-	w.ok(&Retry{ID: id})
+	w.mustPropose(&Move{ID: id, Peer: "host-b"})
+	w.mustPropose(&Cancel{ID: id})
+	w.mustPropose(&Finish{ID: id, Token: token, Ending: Ending{Cause: "killed"}})
+	w.mustPropose(&Retry{ID: id})
 	if token = w.take(a, id); token == 0 {
 		t.Fatal("it waits for the peer that it was to go to before")
 	}
 	if as, _ := w.view().Attempts(); as[0].Cancelled {
 		t.Error("the new attempt is to end for a move of the old one")
 	}
-	w.ok(&Move{ID: id, Peer: "host-b"})
-	w.ok(&Move{ID: id, Peer: "host-a"})
-	w.ok(&Finish{ID: id, Token: token, Ending: Ending{Cause: "killed"}})
+	w.mustPropose(&Move{ID: id, Peer: "host-b"})
+	w.mustPropose(&Move{ID: id, Peer: "host-a"})
+	w.mustPropose(&Finish{ID: id, Token: token, Ending: Ending{Cause: "killed"}})
 	if w.take(a, id) == 0 {
 		t.Error("it was told to stay at last")
 	}
@@ -276,44 +276,44 @@ func TestMovedTaskOutlivesItsPeer(t *testing.T) {
 
 // The process table has the running tasks, and signals reach them.
 func TestTasksAreProcesses(t *testing.T) {
-	w := newWorld(t)
-	s := w.session("host-a")
-	id := w.submit(program("a"))
+	w := newFixture(t)
+	s := w.openSession("host-a")
+	id := w.submit(taskSpec("a"))
 	token := w.take(s, id)
 	pid := w.task(id).PID
-	child := w.ok(&Processes{Do: ProcessCreate, PID: pid, Node: "host-a", Name: "child"}).ID
+	child := w.mustPropose(&Processes{Do: ProcessCreate, PID: pid, Node: "host-a", Name: "child"}).ID
 
-	w.ok(&Processes{Do: ProcessSignal, PID: pid, Signal: "STOP"})
+	w.mustPropose(&Processes{Do: ProcessSignal, PID: pid, Signal: "STOP"})
 	if as, _ := w.view().Attempts(); !as[0].Stopped || as[0].Cancelled {
 		t.Fatalf("%+v", as)
 	}
-	w.fails(fault.Refused, &Processes{Do: ProcessExit, PID: pid})
+	w.requireRefused(fault.Refused, &Processes{Do: ProcessExit, PID: pid})
 
-	if r := w.ok(&Processes{Do: ProcessTerminate, PID: pid}); !slices.Equal(r.Gone, []uint64{child, pid}) {
+	if r := w.mustPropose(&Processes{Do: ProcessTerminate, PID: pid}); !slices.Equal(r.Gone, []uint64{child, pid}) {
 		t.Fatalf("%+v", r)
 	}
 	if as, _ := w.view().Attempts(); !as[0].Cancelled {
 		t.Fatalf("%+v", as)
 	}
-	w.ok(&Finish{ID: id, Token: token, Ending: Ending{Cause: "killed"}})
+	w.mustPropose(&Finish{ID: id, Token: token, Ending: Ending{Cause: "killed"}})
 	if x := w.task(id); x.State != TaskCancelled {
 		t.Fatalf("%+v", x)
 	}
 
-	parent := w.ok(&Processes{Do: ProcessCreate, Node: "host-a", Name: "parent"}).ID
-	child = w.ok(&Processes{Do: ProcessCreate, PID: parent, Node: "host-a", Name: "child"}).ID
-	if r := w.ok(&Processes{Do: ProcessWait, PID: parent}); r.Outcome != Waits {
+	parent := w.mustPropose(&Processes{Do: ProcessCreate, Node: "host-a", Name: "parent"}).ID
+	child = w.mustPropose(&Processes{Do: ProcessCreate, PID: parent, Node: "host-a", Name: "child"}).ID
+	if r := w.mustPropose(&Processes{Do: ProcessWait, PID: parent}); r.Outcome != Waits {
 		t.Fatalf("%+v", r)
 	}
-	w.ok(&Processes{Do: ProcessExit, PID: child, Status: 3})
-	if r := w.ok(&Processes{Do: ProcessWait, PID: parent}); r.ID != child || r.Count != 3 {
+	w.mustPropose(&Processes{Do: ProcessExit, PID: child, Status: 3})
+	if r := w.mustPropose(&Processes{Do: ProcessWait, PID: parent}); r.ID != child || r.Count != 3 {
 		t.Fatalf("%+v", r)
 	}
 }
 
 func TestDisciplinesOrderWhatWaits(t *testing.T) {
-	w := newWorld(t)
-	specs := []Spec{program("a"), program("b"), program("c")}
+	w := newFixture(t)
+	specs := []Spec{taskSpec("a"), taskSpec("b"), taskSpec("c")}
 	specs[0].Estimate, specs[1].Priority, specs[2].Estimate = int64(time.Minute), 1, int64(time.Second)
 	a := w.submit(specs...)
 
@@ -326,13 +326,13 @@ func TestDisciplinesOrderWhatWaits(t *testing.T) {
 		{SetDiscipline{Discipline: "priority"}, []uint64{a + 1, a, a + 2}},
 		{SetDiscipline{Discipline: "rr"}, []uint64{a, a + 1, a + 2}},
 	} {
-		for w.ok(&x.op).Outcome == More {
+		for w.mustPropose(&x.op).Outcome == More {
 		}
-		if got := w.work(); !slices.Equal(got, x.want) {
+		if got := w.readyTasks(); !slices.Equal(got, x.want) {
 			t.Errorf("%s: %v, want %v", x.op.Discipline, got, x.want)
 		}
 	}
-	w.fails(fault.Invalid, &SetDiscipline{Discipline: "fair"})
+	w.requireRefused(fault.Invalid, &SetDiscipline{Discipline: "fair"})
 }
 
 // A task that waits long enough is ahead of every later one, however important that is.
@@ -349,40 +349,40 @@ func TestAgingPreventsStarvation(t *testing.T) {
 
 // Tasks that no peer can run do not hide those behind them.
 func TestWorkShowsEveryKind(t *testing.T) {
-	w := newWorld(t)
+	w := newFixture(t)
 	strange := make([]Spec, 500)
 	for i := range strange {
-		strange[i] = program("module")
+		strange[i] = taskSpec("module")
 		strange[i].Runtime = "wasm"
 	}
 	w.submit(strange...)
-	id := w.submit(program("behind"))
+	id := w.submit(taskSpec("behind"))
 	all, more, err := w.view().Work(false)
 	if err != nil || !more || len(all) != readyPerList+1 || all[len(all)-1].ID != id {
 		t.Fatal(len(all), more, err)
 	}
 }
 
-// cutValues is a state whose scans return only the first byte of each value.
-type cutValues struct{ stateReader }
+// truncatingReader is a state whose scans return only the first byte of each value.
+type truncatingReader struct{ stateReader }
 
-func (c cutValues) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+func (c truncatingReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	return c.stateReader.Scan(prefix, from, func(key, value []byte) bool { return fn(key, value[:1]) })
 }
 
 func TestWorkReportsADamagedRecord(t *testing.T) {
-	w := newWorld(t)
-	w.submit(program("waiting"))
+	w := newFixture(t)
+	w.submit(taskSpec("waiting"))
 
-	if all, _, err := NewView(cutValues{w.view().reader}).Work(false); err == nil {
+	if all, _, err := NewView(truncatingReader{w.view().reader}).Work(false); err == nil {
 		t.Fatalf("no error, and %d tasks", len(all))
 	}
 }
 
-// tasksHold checks the invariants of tasks after every op.
-func (w *world) tasksHold(tokens map[uint64]uint64) {
+// checkTaskInvariants checks the invariants of tasks after every op.
+func (w *planeFixture) checkTaskInvariants(tokens map[uint64]uint64) {
 	w.t.Helper()
-	r, _ := w.m.At(0)
+	r, _ := w.machine.At(0)
 	defer r.Close()
 	v := NewView(r)
 	s, err := v.Schedule()
@@ -429,9 +429,9 @@ func (w *world) tasksHold(tokens map[uint64]uint64) {
 
 // The work of the log for one task: submit, take, finish.
 func BenchmarkTask(b *testing.B) {
-	w := newWorld(b)
+	w := newFixture(b)
 	do := func(op Op) Result {
-		r, err := w.do(op)
+		r, err := w.propose(op)
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -440,8 +440,8 @@ func BenchmarkTask(b *testing.B) {
 	s := do(&Open{TTL: nanos(time.Minute)}).ID
 	b.ReportAllocs()
 	for b.Loop() {
-		id := do(&Submit{Program: []byte("x"), Tasks: []Spec{program("a")}}).ID
+		id := do(&Submit{Program: []byte("x"), Tasks: []Spec{taskSpec("a")}}).ID
 		token := do(&Take{Session: s, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
-		do(ended(id, token, 0))
+		do(finishOp(id, token, 0))
 	}
 }

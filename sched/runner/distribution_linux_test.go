@@ -9,9 +9,9 @@ import (
 	"dfs/net/testenv"
 )
 
-// usualPrograms has a job for each program, and a part of its output. A program counts as installed if its file below
+// commonPrograms has a job for each program, and a part of its output. A program counts as installed if its file below
 // /usr exists.
-var usualPrograms = []struct{ name, file, script, want string }{
+var commonPrograms = []struct{ name, file, script, want string }{
 	{"R", "bin/Rscript", `Rscript -e 'png("a.png"); plot(1:3); dev.off(); sd(c(0, 7, 14))'`, "[1] 7"},
 	{"Octave", "bin/octave-cli", `octave-cli --eval 'x = det([4 1; 1 2]), disp(fileread(
 [OCTAVE_HOME "/share/octave/site/m/startup/octaverc"]))'`, "x = 7"},
@@ -48,18 +48,18 @@ gradle -g . --no-daemon --offline a`, "42"},
 
 func TestProgramsOfTheDistribution(t *testing.T) {
 	testenv.NeedAll(t, "it starts large programs")
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	view := ProgramEnvironment{Env: []string{"PATH=/usr/bin:/bin"}}
 	if os.Getuid() == 0 {
 		view.As = &Identity{UID: 54321, GID: 54321} // its account is on another machine
 	}
-	for _, p := range usualPrograms {
+	for _, p := range commonPrograms {
 		t.Run(p.name, func(t *testing.T) {
 			if _, err := os.Stat("/usr/" + p.file); err != nil {
 				t.Skip("it is not installed")
 			}
-			var text buffer
-			out := run(t, r, Job{Command: []string{"sh", "-ec", p.script}, Stdout: &text, Stderr: &text,
+			var text syncBuffer
+			out := runJob(t, r, Job{Command: []string{"sh", "-ec", p.script}, Stdout: &text, Stderr: &text,
 				ProgramEnvironment: view, Limits: Limits{Time: 5 * time.Minute}})
 			if out.ExitCode != 0 || !strings.Contains(text.String(), p.want) {
 				t.Errorf("%+v\n%.1000s", out, text.String())
@@ -73,7 +73,7 @@ func TestJavaFitsItsHeapToTheTask(t *testing.T) {
 	if _, err := os.Stat("/usr/bin/java"); err != nil {
 		t.Skip("it is not installed")
 	}
-	got, out := printed(t, wholeSandboxed(t), Job{Limits: Limits{Memory: 1 << 30},
+	got, out := runForOutput(t, startWholeSandboxRunner(t), Job{Limits: Limits{Memory: 1 << 30},
 		Command: []string{"/usr/bin/java", "-XX:+PrintCommandLineFlags", "-XshowSettings:system", "-version"}})
 	if !strings.Contains(got, "MaxHeapSize=268435456") || out.ExitCode != 0 {
 		t.Errorf("%+v\n%s", out, got)
@@ -90,10 +90,10 @@ func TestATaskReadsOnlyItsOwnLimits(t *testing.T) {
 		grep -v ':/$' /proc/self/cgroup
 		cat /sys/devices/system/cpu/cpu0/crash_notes 2>&-
 		cat /sys/devices/system/cpu/online memory.max memory/memory.limit_in_bytes 2>&-`
-	r := wholeSandboxed(t)
+	r := startWholeSandboxRunner(t)
 	online, _ := os.ReadFile("/sys/devices/system/cpu/online") // a container may lack it
 	for _, user := range []*Identity{nil, {UID: 1234, GID: 1234}} {
-		got, out := printed(t, r, Job{Command: []string{"bash", "-c", script}, Limits: Limits{Memory: 64 << 20},
+		got, out := runForOutput(t, r, Job{Command: []string{"bash", "-c", script}, Limits: Limits{Memory: 64 << 20},
 			ProgramEnvironment: ProgramEnvironment{As: user}})
 		if got != "67108864\n"+string(online)+"67108864\n" {
 			t.Errorf("user %v: %+v\n%s", user, out, got)
@@ -109,7 +109,7 @@ func TestATaskKnowsTheNameOfItsUser(t *testing.T) {
 			users = append(users, &Identity{UID: 54321, GID: 54321})
 		}
 		for _, user := range users {
-			got, out := printed(t, r, Job{Command: []string{"sh", "-c", script}, Trusted: true,
+			got, out := runForOutput(t, r, Job{Command: []string{"sh", "-c", script}, Trusted: true,
 				ProgramEnvironment: ProgramEnvironment{As: user, Env: []string{"LOGNAME=given"}}})
 			if got != "given\n" {
 				t.Errorf("user %v: %q %+v", user, got, out)
@@ -119,8 +119,8 @@ func TestATaskKnowsTheNameOfItsUser(t *testing.T) {
 }
 
 func TestOtherSettingsAndStateStayHidden(t *testing.T) {
-	var text buffer
-	run(t, sandboxed(t), Job{Stdout: &text,
+	var text syncBuffer
+	runJob(t, startSandboxRunner(t), Job{Stdout: &text,
 		Command: []string{"ls", "-d", "/etc/passwd", "/etc/shadow", "/etc/apt", "/var/lib/dpkg", "/var/log"}})
 	if text.String() != "/etc/passwd\n" {
 		t.Error(text.String())

@@ -12,8 +12,8 @@ import (
 	"dfs/net/clock"
 )
 
-// survivors returns the processes of an attempt, seen from outside.
-func survivors(id string) []string {
+// processesOfTask returns the processes of an attempt, seen from outside.
+func processesOfTask(id string) []string {
 	var all []string
 	files, _ := filepath.Glob("/proc/[0-9]*/environ")
 	for _, f := range files {
@@ -25,7 +25,7 @@ func survivors(id string) []string {
 }
 
 func TestNothingSurvivesKill(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	for name, script := range map[string]string{
 		"sleep":       "echo; sleep 3600",
 		"tight loop":  "echo; while :; do :; done",
@@ -36,14 +36,15 @@ func TestNothingSurvivesKill(t *testing.T) {
 		"stopped":     "echo; kill -STOP $$",
 	} {
 		t.Run(name, func(t *testing.T) {
-			var text buffer
-			p := begin(t, r, Job{Command: []string{"sh", "-c", script}, Stdout: &text, Limits: Limits{Processes: 50}})
-			await(t, "its start", func() bool { return text.String() != "" })
-			if len(survivors(p.job.ID)) == 0 {
+			var text syncBuffer
+			p := startJob(t, r,
+				Job{Command: []string{"sh", "-c", script}, Stdout: &text, Limits: Limits{Processes: 50}})
+			waitUntil(t, "its start", func() bool { return text.String() != "" })
+			if len(processesOfTask(p.job.ID)) == 0 {
 				t.Error("the test does not see the processes")
 			}
 			p.Kill()
-			if left := survivors(p.job.ID); len(left) > 0 {
+			if left := processesOfTask(p.job.ID); len(left) > 0 {
 				t.Errorf("%v are left", left)
 			}
 			if out := p.Wait(); out.Cause != Killed {
@@ -54,7 +55,7 @@ func TestNothingSurvivesKill(t *testing.T) {
 }
 
 func TestBombs(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	const memory = 64 << 20
 	for _, c := range []struct {
 		name, script string
@@ -69,8 +70,8 @@ func TestBombs(t *testing.T) {
 			Limits{CPU: 300 * time.Millisecond}, OutOfCPU, 137},
 	} {
 		c.limits.Memory = memory
-		out := run(t, r, Job{Command: []string{"sh", "-c", c.script}, Limits: c.limits})
-		if c.name == "memory" && onlyWeaker(r) && out.ExitCode != 0 {
+		out := runJob(t, r, Job{Command: []string{"sh", "-c", c.script}, Limits: c.limits})
+		if c.name == "memory" && hasOnlyWeakSandbox(r) && out.ExitCode != 0 {
 			continue // the shell is told that there is no more input, and may end in several ways
 		}
 		if out.Cause != c.want || out.ExitCode != c.code {
@@ -84,22 +85,22 @@ func TestBombs(t *testing.T) {
 
 // A parent may go on after the kernel has killed its child, so the attempt says it.
 func TestAChildOutOfMemoryIsMentioned(t *testing.T) {
-	r := wholeSandboxed(t)
+	r := startWholeSandboxRunner(t)
 	child := `python3 -c 'x = bytearray(200 << 20)'; echo "child $?"; exit 0`
-	var text buffer
-	out := run(t, r, Job{Command: []string{"sh", "-c", child}, Limits: Limits{Memory: 64 << 20}, Stdout: &text})
+	var text syncBuffer
+	out := runJob(t, r, Job{Command: []string{"sh", "-c", child}, Limits: Limits{Memory: 64 << 20}, Stdout: &text})
 	if !strings.Contains(out.Err, "64 MiB of memory") {
 		t.Errorf("%+v %s", out, text.String())
 	}
 }
 
 func TestTerminate(t *testing.T) {
-	r := sandboxed(t)
-	var text buffer
-	p := begin(t, r,
+	r := startSandboxRunner(t)
+	var text syncBuffer
+	p := startJob(t, r,
 		Job{Command: []string{"sh", "-c", "trap 'echo bye; exit 5' TERM; echo hi; while :; do sleep 0.01; done"},
 			Stdout: &text})
-	await(t, "its start", func() bool { return text.String() != "" })
+	waitUntil(t, "its start", func() bool { return text.String() != "" })
 	if err := p.Signal(TERM); err != nil {
 		t.Fatal(err)
 	}
@@ -109,12 +110,12 @@ func TestTerminate(t *testing.T) {
 }
 
 func TestSignals(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	for _, s := range []Signal{INT, HUP, USR1, USR2} {
-		var text buffer
-		p := begin(t, r, Job{Command: []string{"sh", "-c",
+		var text syncBuffer
+		p := startJob(t, r, Job{Command: []string{"sh", "-c",
 			"trap 'exit 6' " + s.String() + "; echo hi; while :; do sleep 0.01; done"}, Stdout: &text})
-		await(t, "its start", func() bool { return text.String() != "" })
+		waitUntil(t, "its start", func() bool { return text.String() != "" })
 		if err := p.Signal(s); err != nil {
 			t.Fatal(err)
 		}
@@ -124,8 +125,8 @@ func TestSignals(t *testing.T) {
 	}
 }
 
-// age adds to the time that an attempt has run.
-func age(p *Process, by time.Duration) {
+// advanceWallTime adds to the time that an attempt has run.
+func advanceWallTime(p *Process, by time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.wallTime += by
@@ -134,7 +135,7 @@ func age(p *Process, by time.Duration) {
 
 // A program that is to end can clean up, and its exit code counts. One that does not end is killed.
 func TestProgramsEndInTheirOwnWay(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	python := "import os, signal, sys, time\ndef bye(*_):\n  os.write(1, b'bye\\n')\n  sys.exit(5)\n" +
 		"signal.signal(signal.SIGTERM, bye)\nprint('hi', flush=True)\nwhile True: time.sleep(0.01)"
 	polite := []string{"sh", "-c", "trap 'echo bye; exit 5' TERM; echo hi; while :; do sleep 0.01; done"}
@@ -155,14 +156,14 @@ func TestProgramsEndInTheirOwnWay(t *testing.T) {
 		{Job{Command: stubborn, Limits: Limits{Time: time.Hour}, Grace: 50 * time.Millisecond}, 0, TimedOut, 137,
 			"hi\n"},
 	} {
-		var text buffer
+		var text syncBuffer
 		c.job.Stdout = &text
-		p := begin(t, r, c.job)
-		await(t, "its start", func() bool { return text.String() != "" })
+		p := startJob(t, r, c.job)
+		waitUntil(t, "its start", func() bool { return text.String() != "" })
 		if c.stop > 0 {
 			p.Stop(c.stop)
 		} else {
-			age(p, c.job.Limits.Time)
+			advanceWallTime(p, c.job.Limits.Time)
 		}
 		out := p.Wait()
 		if out.Cause != c.cause || out.ExitCode != c.code || text.String() != c.out {
@@ -176,7 +177,7 @@ func TestProgramsEndInTheirOwnWay(t *testing.T) {
 
 // A shell without a trap dies of TERM at once. Its command still has time to clean up, but no more than the grace.
 func TestChildrenHaveTimeToEnd(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	// The handler goes on only when the shell, whose pid is $0, has been reaped.
 	const polite = `trap 'while kill -0 $0; do :; done; sleep 0.1; echo bye; exit' TERM; echo hi; while :; do :; done`
 	for _, c := range []struct {
@@ -187,9 +188,9 @@ func TestChildrenHaveTimeToEnd(t *testing.T) {
 		{polite, time.Minute, "hi\nbye\n"},
 		{"trap '' TERM; echo hi; while :; do sleep 0.01; done", 2 * time.Second, "hi\n"},
 	} {
-		var text buffer
-		p := begin(t, r, Job{Command: []string{"sh", "-c", `sh -c "$0" $$; exit 1`, c.child}, Stdout: &text})
-		await(t, "its start", func() bool { return text.String() != "" })
+		var text syncBuffer
+		p := startJob(t, r, Job{Command: []string{"sh", "-c", `sh -c "$0" $$; exit 1`, c.child}, Stdout: &text})
+		waitUntil(t, "its start", func() bool { return text.String() != "" })
 		p.Stop(c.grace)
 		if out := p.Wait(); out.Cause != Killed || out.ExitCode != 128+15 || text.String() != c.out {
 			t.Errorf("%s: %+v %q", c.child, out, text.String())
@@ -209,10 +210,10 @@ func TestStopReachesEveryProcessGroup(t *testing.T) {
 
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
 		for _, launcher := range []string{"timeout 1h", "setsid", "set -m;"} {
-			var text buffer
-			p := begin(t, r, Job{Command: []string{"bash", "-c", launcher + ` bash -c "$0" $$ & wait`, child},
+			var text syncBuffer
+			p := startJob(t, r, Job{Command: []string{"bash", "-c", launcher + ` bash -c "$0" $$ & wait`, child},
 				Trusted: true, Stdout: &text})
-			await(t, "its start", func() bool { return text.String() != "" })
+			waitUntil(t, "its start", func() bool { return text.String() != "" })
 
 			p.Stop(time.Hour)
 
@@ -225,16 +226,17 @@ func TestStopReachesEveryProcessGroup(t *testing.T) {
 
 func TestStopKillsOtherGroupsAfterTheGrace(t *testing.T) {
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
-		var text buffer
-		p := begin(t, r, Job{Command: []string{"sh", "-c", `setsid sh -c 'trap "" TERM; echo; exec sleep 3600' & wait`},
-			Trusted: true, Stdout: &text})
-		await(t, "its start", func() bool { return text.String() != "" })
+		var text syncBuffer
+		p := startJob(t, r,
+			Job{Command: []string{"sh", "-c", `setsid sh -c 'trap "" TERM; echo; exec sleep 3600' & wait`},
+				Trusted: true, Stdout: &text})
+		waitUntil(t, "its start", func() bool { return text.String() != "" })
 
 		p.Stop(time.Hour)
-		await(t, "the shell's end", func() bool { return len(survivors(p.job.ID)) == 1 })
+		waitUntil(t, "the shell's end", func() bool { return len(processesOfTask(p.job.ID)) == 1 })
 		p.Stop(time.Millisecond)
 
-		if out, left := p.Wait(), survivors(p.job.ID); out.Cause != Killed || len(left) > 0 {
+		if out, left := p.Wait(), processesOfTask(p.job.ID); out.Cause != Killed || len(left) > 0 {
 			t.Errorf("%+v; %v are left", out, left)
 		}
 	})
@@ -242,12 +244,12 @@ func TestStopKillsOtherGroupsAfterTheGrace(t *testing.T) {
 
 // Whole process trees share one processor by being frozen in turns, as the scheduler does it.
 func TestRoundRobin(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	const quantum = 20 * time.Millisecond
 	var all []*Process
 	for range 3 {
-		p := begin(t, r, Job{Command: []string{"sh", "-c", "while :; do :; done"}})
-		await(t, "work", func() bool { return p.CPU() > 0 })
+		p := startJob(t, r, Job{Command: []string{"sh", "-c", "while :; do :; done"}})
+		waitUntil(t, "work", func() bool { return p.CPU() > 0 })
 		if err := p.Freeze(); err != nil {
 			t.Fatal(err)
 		}

@@ -25,7 +25,7 @@ import (
 
 // The owner of a task's directory could put a link there to see or change more than his own files.
 func TestLinksDoNotWidenDirectories(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	drive, victim := t.TempDir(), t.TempDir()
 	os.WriteFile(filepath.Join(victim, "secret"), nil, 0o644)
 	for link, to := range map[string]string{"abs": victim, "rel": "../../.." + victim,
@@ -41,7 +41,7 @@ func TestLinksDoNotWidenDirectories(t *testing.T) {
 			{{Host: filepath.Join(drive, "rel"), Inside: "/d"}},
 			{{Host: drive, Inside: "/d", Writable: true}, {Host: drive, Inside: "/d/up/made"}},
 		} {
-			out := run(t, r, Job{Runtime: runtime,
+			out := runJob(t, r, Job{Runtime: runtime,
 				Code: Code{Program: []byte("def main(): return files.list('/d')"),
 					Function: "main"},
 				ProgramEnvironment: ProgramEnvironment{Binds: binds}})
@@ -57,7 +57,7 @@ func TestLinksDoNotWidenDirectories(t *testing.T) {
 
 // Root runs the programs of other users with their rights, even if the drive is mounted where only root may look.
 func TestProgramsOfOtherUsers(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	testenv.Need(t, testenv.OtherUsers)
 	defer unix.Umask(unix.Umask(0o022))
 
@@ -80,12 +80,12 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 		"echo x >ann/new"
 	for _, j := range []Job{{ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}}},
 		{ProgramEnvironment: ProgramEnvironment{Drive: &bind}}} {
-		var text, errs buffer
+		var text, errs syncBuffer
 		j.Command = []string{"sh", "-c", "cd /root/dfs; " + script}
 		j.As = ann
 		j.Stdout = &text
 		j.Stderr = &errs
-		out := run(t, r, j)
+		out := runJob(t, r, j)
 		if text.String() != "1234\n1234 77\noursrefused\n" || (!strings.HasSuffix(errs.String(), "refused\n") &&
 			!strings.Contains(errs.String(), "refused\n")) || out.ExitCode != 0 {
 			t.Errorf("%+v %q %q", out, text.String(), errs.String())
@@ -97,7 +97,7 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 
 	for _, runtime := range []string{Starlark, Native} {
 		for _, file := range []string{"secret", "new"} {
-			out := run(t, r, Job{Runtime: runtime,
+			out := runJob(t, r, Job{Runtime: runtime,
 				Code:               Code{Program: []byte("files.append('" + file + "', 'x')")},
 				ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}, As: ann}})
 			if out.ExitCode != 1 || !strings.Contains(out.Err, "ermission") {
@@ -105,7 +105,7 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 			}
 		}
 
-		out := run(t, r, Job{Runtime: runtime,
+		out := runJob(t, r, Job{Runtime: runtime,
 			Code: Code{Program: []byte("files.write('ann/" + runtime +
 				"', files.read('team'))")},
 			ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}, As: ann}})
@@ -118,7 +118,7 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 
 // The processes of a task can talk by sockets, also by one in its directory. They cannot connect to one made outside.
 func TestSocketsWithinATask(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	dir := t.TempDir()
 	outside, err := net.Listen("unix", filepath.Join(dir, "outside"))
 	if err != nil {
@@ -167,7 +167,7 @@ def main(port):
         ask(socket.AF_INET, ("127.0.0.1", 0)), shared, refused("outside"), refused("/d/outside"),
         unreachable(port)]`
 
-	out := run(t, r, Job{Runtime: Native,
+	out := runJob(t, r, Job{Runtime: Native,
 		Code: Code{Program: []byte(program), Function: "main",
 			Args: fmt.Appendf(nil, "[%d]", service.Addr().(*net.TCPAddr).Port)},
 		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d", Writable: true}}}})
@@ -178,7 +178,7 @@ def main(port):
 }
 
 func TestNetworkIfAsked(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -187,7 +187,7 @@ func TestNetworkIfAsked(t *testing.T) {
 	connect := fmt.Sprintf("import socket\nsocket.create_connection(('127.0.0.1', %d), 5)",
 		l.Addr().(*net.TCPAddr).Port)
 	for _, network := range []bool{false, true} {
-		if out := run(t, r, Job{Code: Code{Program: []byte(connect)},
+		if out := runJob(t, r, Job{Code: Code{Program: []byte(connect)},
 			Network: network}); (out.ExitCode == 0) != network {
 			t.Errorf("network %v: %+v", network, out)
 		}
@@ -196,13 +196,13 @@ func TestNetworkIfAsked(t *testing.T) {
 
 // A worker is kept for the next program with the same directories, but does not keep them open.
 func TestWorkersCloseDirectories(t *testing.T) {
-	r := start(t, Options{Warm: -1})
+	r := startRunner(t, Options{Warm: -1})
 	dir := filepath.Join(t.TempDir(), "d")
 	j := Job{Runtime: Starlark,
 		Code:               Code{Program: []byte("def main(): return files.list()"), Function: "main"},
 		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d"}}}}
 
-	if out := run(t, r, j); out.Cause != Refused {
+	if out := runJob(t, r, j); out.Cause != Refused {
 		t.Errorf("a directory that is not there: %+v", out)
 	}
 
@@ -211,7 +211,7 @@ func TestWorkersCloseDirectories(t *testing.T) {
 		os.Mkdir(dir, 0o755)
 		os.WriteFile(filepath.Join(dir, strconv.Itoa(i)), nil, 0o644)
 		for range 2 {
-			if out := run(t, r, j); string(out.Result) != fmt.Sprintf(`["%d"]`, i) {
+			if out := runJob(t, r, j); string(out.Result) != fmt.Sprintf(`["%d"]`, i) {
 				t.Errorf("%d: %s %+v", i, out.Result, out)
 			}
 		}
@@ -232,7 +232,7 @@ func TestWorkersCloseDirectories(t *testing.T) {
 	r.pool.idleWorkers[0].cmd.Process.Kill()
 	<-r.pool.idleWorkers[0].exited
 	r.pool.mu.Unlock()
-	if out := run(t, r, j); out.ExitCode != 0 {
+	if out := runJob(t, r, j); out.ExitCode != 0 {
 		t.Errorf("after its worker was killed: %+v", out)
 	}
 }
@@ -240,8 +240,8 @@ func TestWorkersCloseDirectories(t *testing.T) {
 // The escape attempts run at two removes from this machine: in a sandbox, inside private namespaces.
 func TestEscapes(t *testing.T) {
 	if os.Getenv("DFS_OUTER_MOUNTS") == "" {
-		wholeSandboxed(t)
-		again(t, nil, unix.CLONE_NEWNS|unix.CLONE_NEWPID|unix.CLONE_NEWNET|unix.CLONE_NEWIPC)
+		startWholeSandboxRunner(t)
+		rerunInChildProcess(t, nil, unix.CLONE_NEWNS|unix.CLONE_NEWPID|unix.CLONE_NEWNET|unix.CLONE_NEWIPC)
 		return
 	}
 
@@ -264,8 +264,8 @@ func TestEscapes(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r := sandboxed(t)
-	out := run(t, r, Job{Runtime: Native, Code: Code{Program: probes, Function: "main"},
+	r := startSandboxRunner(t)
+	out := runJob(t, r, Job{Runtime: Native, Code: Code{Program: escapeProbes, Function: "main"},
 		ProgramEnvironment: ProgramEnvironment{Env: []string{"VICTIM=" + strconv.Itoa(victim.Process.Pid)}}})
 	var got map[string]string
 	if err := json.Unmarshal(out.Result, &got); err != nil {
@@ -299,10 +299,10 @@ func TestEscapes(t *testing.T) {
 // An ordinary user has namespaces, but usually no control groups. No layer is left out unless the job allows it.
 func TestOrdinaryUser(t *testing.T) {
 	const nobody = 65534
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	if os.Getuid() == 0 {
 		testenv.Need(t, testenv.OtherUsers)
-		again(t, &syscall.Credential{Uid: nobody, Gid: nobody}, 0)
+		rerunInChildProcess(t, &syscall.Credential{Uid: nobody, Gid: nobody}, 0)
 		return
 	}
 
@@ -318,39 +318,39 @@ func TestOrdinaryUser(t *testing.T) {
 		j.Weaker = true
 	}
 
-	var text buffer
+	var text syncBuffer
 	j.Stdout = &text
-	if out := run(t, r, j); out.ExitCode != 1 || text.String() != fmt.Sprintln(os.Getuid()) {
+	if out := runJob(t, r, j); out.ExitCode != 1 || text.String() != fmt.Sprintln(os.Getuid()) {
 		t.Errorf("%+v %q", out, text.String())
 	}
 
 	j = Job{Runtime: Native, Code: Code{Program: []byte("x = bytearray(1 << 30)")},
 		Limits: Limits{Memory: 128 << 20}, Weaker: true}
-	if out := run(t, r, j); out.Cause != OutOfMemory {
+	if out := runJob(t, r, j); out.Cause != OutOfMemory {
 		t.Errorf("%+v", out)
 	}
-	if out := run(t, r, Job{Runtime: Starlark,
+	if out := runJob(t, r, Job{Runtime: Starlark,
 		Code: Code{Program: []byte("exit(3)")}}); out.ExitCode != 3 {
 		t.Errorf("%+v", out)
 	}
 
-	p := begin(t, r, Job{Command: []string{"sh", "-c", "sh -c 'while :; do :; done' & while :; do :; done"},
+	p := startJob(t, r, Job{Command: []string{"sh", "-c", "sh -c 'while :; do :; done' & while :; do :; done"},
 		Weaker: true})
-	await(t, "work", func() bool { return p.CPU() > 50*time.Millisecond })
+	waitUntil(t, "work", func() bool { return p.CPU() > 50*time.Millisecond })
 	if err := p.Freeze(); err != nil {
 		t.Fatal(err)
 	}
-	before := frozenCPU(t, p)
+	before := checkFrozenCPU(t, p)
 	p.Thaw()
-	await(t, "work after thaw", func() bool { return p.CPU() > before })
+	waitUntil(t, "work after thaw", func() bool { return p.CPU() > before })
 	p.Kill()
-	if left := survivors(p.job.ID); len(left) > 0 {
+	if left := processesOfTask(p.job.ID); len(left) > 0 {
 		t.Errorf("%v are left", left)
 	}
 }
 
-// again runs the calling test in another process, as user (nil: the same one) and in new namespaces.
-func again(t *testing.T, user *syscall.Credential, namespaces uintptr) {
+// rerunInChildProcess runs the calling test in another process, as user (nil: the same one) and in new namespaces.
+func rerunInChildProcess(t *testing.T, user *syscall.Credential, namespaces uintptr) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "again")
 	if err != nil {

@@ -21,11 +21,11 @@ func newLogFile(t *testing.T, name string) (log *LogFile, content func() string)
 }
 
 func TestLogHasEachAttempt(t *testing.T) {
-	r := start(t, Options{Warm: -1})
+	r := startRunner(t, Options{Warm: -1})
 	log, content := newLogFile(t, "new/job.log")
 	var out Outcome
 	for _, program := range []string{"print('one')", "print('two')\nfail('broken')"} {
-		out = run(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte(program)}, Log: log})
+		out = runJob(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte(program)}, Log: log})
 	}
 	if want := "one\ntwo\n" + strings.TrimSuffix(out.Err, "\n") + "\n"; out.Err == "" || content() != want {
 		t.Errorf("%q, want %q", content(), want)
@@ -34,8 +34,8 @@ func TestLogHasEachAttempt(t *testing.T) {
 
 func TestLogLiftsTheLimitOfOutput(t *testing.T) {
 	log, content := newLogFile(t, "job.log")
-	var stdout, stderr buffer
-	out := run(t, sandboxed(t), Job{Command: []string{"head", "-c", "1000000", "/dev/zero"}, Log: log,
+	var stdout, stderr syncBuffer
+	out := runJob(t, startSandboxRunner(t), Job{Command: []string{"head", "-c", "1000000", "/dev/zero"}, Log: log,
 		Limits: Limits{Output: 1000}, Stdout: &stdout, Stderr: &stderr})
 	if out.Cause != Exited || out.Err != "" || len(content()) != 1000000 || len(stdout.String()) != 1000 {
 		t.Errorf("%+v; %d bytes in the log, %d beside it", out, len(content()), len(stdout.String()))
@@ -47,8 +47,9 @@ func TestLogLiftsTheLimitOfOutput(t *testing.T) {
 
 func TestLogOfAKilledProgram(t *testing.T) {
 	log, content := newLogFile(t, "job.log")
-	p := begin(t, sandboxed(t), Job{Command: []string{"sh", "-c", "printf half >&2; exec sleep 1000"}, Log: log})
-	await(t, "output in the log", func() bool { return content() == "half" })
+	p := startJob(t, startSandboxRunner(t),
+		Job{Command: []string{"sh", "-c", "printf half >&2; exec sleep 1000"}, Log: log})
+	waitUntil(t, "output in the log", func() bool { return content() == "half" })
 	p.Kill()
 	if !strings.HasPrefix(content(), "half") || strings.Contains(p.Wait().Err, "cannot open") {
 		t.Errorf("%q, %+v", content(), p.Wait())
@@ -58,8 +59,9 @@ func TestLogOfAKilledProgram(t *testing.T) {
 // The runner cannot know whether the task is cancelled, or starts again after a reload.
 func TestLogOfAStoppedProgram(t *testing.T) {
 	log, content := newLogFile(t, "job.log")
-	p := begin(t, sandboxed(t), Job{Command: []string{"sh", "-c", "printf half; exec sleep 1000"}, Log: log})
-	await(t, "output in the log", func() bool { return content() == "half" })
+	p := startJob(t, startSandboxRunner(t),
+		Job{Command: []string{"sh", "-c", "printf half; exec sleep 1000"}, Log: log})
+	waitUntil(t, "output in the log", func() bool { return content() == "half" })
 	p.Stop(time.Minute)
 	if out := p.Wait(); content() != "half\nnote: this attempt was stopped\n" {
 		t.Errorf("%q, %+v", content(), out)
@@ -69,9 +71,10 @@ func TestLogOfAStoppedProgram(t *testing.T) {
 func TestNotesReachTheLogAndTheOutcome(t *testing.T) {
 	log, content := newLogFile(t, "job.log")
 	stdin, keyboard := io.Pipe()
-	p := begin(t, sandboxed(t), Job{Command: []string{"bash", "-c", "printf half; read; echo; " + sleeper("setsid")},
-		Stdin: stdin, Log: log})
-	await(t, "output in the log", func() bool { return content() == "half" })
+	p := startJob(t, startSandboxRunner(t),
+		Job{Command: []string{"bash", "-c", "printf half; read; echo; " + leaveSleeperScript("setsid")},
+			Stdin: stdin, Log: log})
+	waitUntil(t, "output in the log", func() bool { return content() == "half" })
 
 	p.AddNote("from\nthe worker")
 	keyboard.Close()
@@ -86,7 +89,7 @@ func TestNotesReachTheLogAndTheOutcome(t *testing.T) {
 }
 
 func TestLogIsARegularFileOnTheDrive(t *testing.T) {
-	r := start(t, Options{Warm: -1})
+	r := startRunner(t, Options{Warm: -1})
 	outside := t.TempDir()
 	for name, prepare := range map[string]func(string) error{
 		"directory":  func(path string) error { return os.Mkdir(path, 0o777) },
@@ -98,8 +101,8 @@ func TestLogIsARegularFileOnTheDrive(t *testing.T) {
 		if err := prepare(filepath.Join(log.Drive.Host, name)); err != nil {
 			t.Fatal(err)
 		}
-		var stdout buffer
-		out := run(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("print(1)")}, Log: log, Stdout: &stdout})
+		var stdout syncBuffer
+		out := runJob(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("print(1)")}, Log: log, Stdout: &stdout})
 		made, _ := os.ReadDir(outside)
 		if out.Cause != Refused || !strings.Contains(out.Err, log.Path) || stdout.String() != "" || len(made) > 0 {
 			t.Errorf("%s: %+v, %v", name, out, made)
@@ -109,7 +112,7 @@ func TestLogIsARegularFileOnTheDrive(t *testing.T) {
 
 func TestLogIsWrittenWithTheRightsOfTheTask(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	log, content := newLogFile(t, "job.log")
 	job := Job{Runtime: Starlark, Code: Code{Program: []byte("print(1)")}, Log: log}
 	job.As = &Identity{UID: 1000, GID: 1000}
@@ -120,7 +123,7 @@ func TestLogIsWrittenWithTheRightsOfTheTask(t *testing.T) {
 		if err := os.Chmod(log.Drive.Host, c.mode); err != nil {
 			t.Fatal(err)
 		}
-		if out := run(t, r, job); content() != c.want || (out.Cause == Refused) != (c.want == "") {
+		if out := runJob(t, r, job); content() != c.want || (out.Cause == Refused) != (c.want == "") {
 			t.Errorf("mode %o: %q, %+v", c.mode, content(), out)
 		}
 	}

@@ -13,7 +13,7 @@ func TestHomeIsEmptyAndApartFromTemporaryFiles(t *testing.T) {
 	const script = `mktemp >/dev/null; ls -A ~; stat -c %a ~; echo kept >~/.f; cat ~/.f; ls -A "$TMPDIR" | wc -l`
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
 		for range 2 {
-			got, out := printed(t, r, Job{Command: []string{"sh", "-c", script}, Trusted: true})
+			got, out := runForOutput(t, r, Job{Command: []string{"sh", "-c", script}, Trusted: true})
 			if got != "700\nkept\n1\n" {
 				t.Errorf("%q %+v", got, out)
 			}
@@ -22,14 +22,14 @@ func TestHomeIsEmptyAndApartFromTemporaryFiles(t *testing.T) {
 }
 
 func TestTheAccountNamesTheHome(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	for _, user := range []*Identity{nil, {UID: 54321, GID: 54321}} {
 		for variable, want := range map[string]string{
 			"A=b":          jail.HomeDir,
 			"HOME=/dfs/a":  "/dfs/a",
 			"HOME=/a:b\nc": jail.HomeDir,
 		} {
-			got, out := printed(t, r, Job{Command: []string{"sh", "-c", "getent passwd $(id -u) | cut -d: -f6"},
+			got, out := runForOutput(t, r, Job{Command: []string{"sh", "-c", "getent passwd $(id -u) | cut -d: -f6"},
 				ProgramEnvironment: ProgramEnvironment{As: user, Env: []string{variable}}})
 			if got != want+"\n" {
 				t.Errorf("user %v with %q has the home %q: %+v", user, variable, got, out)
@@ -73,7 +73,7 @@ func TestANoteNamesLostFiles(t *testing.T) {
 				job.Drive = nil
 			}
 
-			if out := run(t, r, job); !slices.Equal(out.Notes, c.want) {
+			if out := runJob(t, r, job); !slices.Equal(out.Notes, c.want) {
 				t.Errorf("%s: %+v, want the notes %q", c.script, out, c.want)
 			}
 		}
@@ -81,9 +81,10 @@ func TestANoteNamesLostFiles(t *testing.T) {
 }
 
 func TestAKilledTaskNamesItsLostFiles(t *testing.T) {
-	var text buffer
-	p := begin(t, sandboxed(t), Job{Command: []string{"sh", "-c", "touch ~/state; echo; sleep 3600"}, Stdout: &text})
-	await(t, "its start", func() bool { return text.String() != "" })
+	var text syncBuffer
+	p := startJob(t, startSandboxRunner(t),
+		Job{Command: []string{"sh", "-c", "touch ~/state; echo; sleep 3600"}, Stdout: &text})
+	waitUntil(t, "its start", func() bool { return text.String() != "" })
 
 	p.Kill()
 

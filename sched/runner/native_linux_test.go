@@ -14,7 +14,7 @@ import (
 )
 
 func TestCommands(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	for _, c := range []struct {
 		job  Job
 		code int
@@ -34,9 +34,9 @@ func TestCommands(t *testing.T) {
 		{Job{Command: []string{"sh", "-c", "mktemp -u | cut -c1-5; test -t 0 || echo no terminal"}}, 0,
 			"/tmp/\nno terminal\n"},
 	} {
-		var text buffer
+		var text syncBuffer
 		c.job.Stdout, c.job.Stderr = &text, &text
-		out := run(t, r, c.job)
+		out := runJob(t, r, c.job)
 		if out.Cause != Exited || out.ExitCode != c.code || text.String() != c.out {
 			t.Errorf("%v: %+v\n%s", c.job.Command, out, text.String())
 		}
@@ -45,7 +45,7 @@ func TestCommands(t *testing.T) {
 
 // The exit codes are those of a shell.
 func TestProgramsThatCannotStart(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "script"), []byte("#! /nosuch/interp -x\n"), 0o755); err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func TestProgramsThatCannotStart(t *testing.T) {
 		{"/usr", "", 126, "cannot start /usr: is a directory"},
 		{"true", "/nowhere", 126, "/nowhere"},
 	} {
-		out := run(t, r, Job{Command: []string{c.command},
+		out := runJob(t, r, Job{Command: []string{c.command},
 			ProgramEnvironment: ProgramEnvironment{Dir: bytetext.Text(c.dir),
 				Binds: []Bind{{Host: dir, Inside: "/dir"}}}})
 		if out.Cause != Refused || out.ExitCode != c.code || !strings.Contains(out.Err, c.err) {
@@ -78,23 +78,23 @@ func TestProgramsThatCannotStart(t *testing.T) {
 	}
 }
 
-// loose is a writer that is not comparable.
-type loose []*buffer
+// uncomparableWriter is a writer that is not comparable.
+type uncomparableWriter []*syncBuffer
 
-func (l loose) Write(b []byte) (int, error) { return l[0].Write(b) }
+func (l uncomparableWriter) Write(b []byte) (int, error) { return l[0].Write(b) }
 
 func TestOutputAndErrors(t *testing.T) {
-	r := sandboxed(t)
-	var text, errs buffer
-	out := run(t, r, Job{Command: []string{"sh", "-c", "echo a; echo b >&2"}, Stdout: loose{&text},
-		Stderr: loose{&errs}})
+	r := startSandboxRunner(t)
+	var text, errs syncBuffer
+	out := runJob(t, r, Job{Command: []string{"sh", "-c", "echo a; echo b >&2"}, Stdout: uncomparableWriter{&text},
+		Stderr: uncomparableWriter{&errs}})
 	if out.ExitCode != 0 || text.String() != "a\n" || errs.String() != "b\n" {
 		t.Errorf("%q %q %+v", text.String(), errs.String(), out)
 	}
 }
 
 func TestDirectoriesAreAtTheirPaths(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	drive, inputs := t.TempDir(), t.TempDir()
 	os.WriteFile(filepath.Join(inputs, "in"), []byte("data"), 0o644)
 	binds := []Bind{{Host: drive, Inside: "/home/ann/dfs/out", Writable: true}, {Host: inputs, Inside: "/home/ann/dfs"}}
@@ -102,7 +102,7 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 	for _, runtime := range []string{Starlark, Native} {
 		program := "def main():\n  files.write('result', files.read('../in') + '!')\n  files.mkdir('d')\n" +
 			"  files.rename('result', 'd/r')\n  return [files.list(), files.exists('/home/ann/dfs/in')]"
-		out := run(t, r, Job{Runtime: runtime,
+		out := runJob(t, r, Job{Runtime: runtime,
 			Code:               Code{Program: []byte(program), Function: "main"},
 			ProgramEnvironment: ProgramEnvironment{Binds: binds}})
 		if got := strings.ReplaceAll(string(out.Result), " ", ""); got != `[["d"],true]` {
@@ -113,7 +113,7 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 		}
 		os.RemoveAll(filepath.Join(drive, "d"))
 
-		out = run(t, r, Job{Runtime: runtime,
+		out = runJob(t, r, Job{Runtime: runtime,
 			Code:               Code{Program: []byte("files.write('/home/ann/dfs/in', 'x')")},
 			ProgramEnvironment: ProgramEnvironment{Binds: binds}})
 		if b, _ := os.ReadFile(filepath.Join(inputs, "in")); out.ExitCode != 1 || string(b) != "data" {
@@ -123,17 +123,17 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 }
 
 func TestCallsEndWithTheirProgram(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	program := "import os, threading\nthreading.Timer(0.05, os._exit, [3]).start()\nsem.wait('s')"
-	out := run(t, r, Job{Code: Code{Program: []byte(program)},
-		Host: &plane{values: map[string]json.RawMessage{}}})
+	out := runJob(t, r, Job{Code: Code{Program: []byte(program)},
+		Host: &fakePlane{values: map[string]json.RawMessage{}}})
 	if out.Cause != Exited || out.ExitCode != 3 {
 		t.Errorf("%+v", out)
 	}
 }
 
 func TestAuto(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	for _, c := range []struct{ program, runtime, result string }{
 		{"def main(x): return x * x", Starlark, "25"},
 		{"import math\ndef main(x): return math.factorial(x)", Native, "120"},
@@ -145,7 +145,7 @@ func TestAuto(t *testing.T) {
 		{"def main(x): return 1 // 0", Native, ""},
 		{"def main(x): fail('no')", Starlark, ""},
 	} {
-		out := run(t, r, Job{Code: Code{Program: []byte(c.program), Function: "main",
+		out := runJob(t, r, Job{Code: Code{Program: []byte(c.program), Function: "main",
 			Args: json.RawMessage("[5]")}})
 		if out.Runtime != c.runtime || string(out.Result) != c.result || (out.ExitCode == 0) != (c.result != "") {
 			t.Errorf("%s: %s %+v", c.program, out.Result, out)
@@ -155,7 +155,7 @@ func TestAuto(t *testing.T) {
 	r.python = ""
 	for program, unfit := range map[string]bool{"import math": true, "print(1)\n[c for c in 'a']": false,
 		"fail('no')": false} {
-		if out := run(t, r, Job{Code: Code{Program: []byte(program)}}); out.ExitCode != 1 ||
+		if out := runJob(t, r, Job{Code: Code{Program: []byte(program)}}); out.ExitCode != 1 ||
 			out.LackedRuntime != unfit {
 			t.Errorf("without python3, %s: %+v", program, out)
 		}
@@ -163,11 +163,11 @@ func TestAuto(t *testing.T) {
 }
 
 func TestTerminal(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	keys, keyboard := io.Pipe()
 	defer keyboard.Close()
-	var screen buffer
-	p := begin(t, r, Job{
+	var screen syncBuffer
+	p := startJob(t, r, Job{
 		Command:  []string{"sh", "-c", "stty size; exec 3</dev/tty; read x <&3; echo got $x; stty size; sleep 3600"},
 		Terminal: &TerminalSize{80, 25}, Stdin: keys, Stdout: &screen,
 	})
@@ -176,14 +176,14 @@ func TestTerminal(t *testing.T) {
 		keys.Close()
 	}()
 
-	await(t, "its size", func() bool { return strings.Contains(screen.String(), "25 80") })
+	waitUntil(t, "its size", func() bool { return strings.Contains(screen.String(), "25 80") })
 	if err := p.Resize(TerminalSize{132, 50}); err != nil {
 		t.Fatal(err)
 	}
 
 	io.WriteString(keyboard, "line\n")
-	await(t, "an answer", func() bool { return strings.Contains(screen.String(), "got line\r\n50 132") })
-	await(t, "its end", func() bool {
+	waitUntil(t, "an answer", func() bool { return strings.Contains(screen.String(), "got line\r\n50 132") })
+	waitUntil(t, "its end", func() bool {
 		keyboard.Write([]byte{3}) // Ctrl-C; a shell that is just starting a command may miss one
 		select {
 		case <-p.done:
@@ -198,10 +198,10 @@ func TestTerminal(t *testing.T) {
 }
 
 //go:embed testdata/probes.py
-var probes []byte
+var escapeProbes []byte
 
 func BenchmarkSandbox(b *testing.B) {
-	r := sandboxed(b)
+	r := startSandboxRunner(b)
 	for name, c := range map[string]Job{
 		"command": {Command: []string{"true"}},
 		"python3": {Runtime: Native,
@@ -210,7 +210,7 @@ func BenchmarkSandbox(b *testing.B) {
 	} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				if out := run(b, r, c); out.ExitCode != 0 {
+				if out := runJob(b, r, c); out.ExitCode != 0 {
 					b.Fatal(out)
 				}
 			}
@@ -220,9 +220,9 @@ func BenchmarkSandbox(b *testing.B) {
 
 // Everything that a sandbox shows of the machine is read-only, and the devices still work.
 func TestTheMachineIsReadOnly(t *testing.T) {
-	var text buffer
-	out := run(t, sandboxed(t), Job{Command: []string{"sh", "-c", "echo >/dev/null && cat /proc/self/mountinfo"},
-		Stdout: &text})
+	var text syncBuffer
+	out := runJob(t, startSandboxRunner(t),
+		Job{Command: []string{"sh", "-c", "echo >/dev/null && cat /proc/self/mountinfo"}, Stdout: &text})
 	if out.ExitCode != 0 || !strings.Contains(text.String(), " /dev/null ") {
 		t.Fatalf("%+v %s", out, text.String())
 	}
@@ -244,8 +244,8 @@ if __name__ == "__main__":
         with multiprocessing.get_context(how).Pool(1) as pool:
             print(__file__, pool.map_async(square, [2, 3]).get(50))
 `
-	var text, errors buffer
-	out := run(t, sandboxed(t), Job{Code: Code{Name: "pool.py", Program: []byte(program)},
+	var text, errors syncBuffer
+	out := runJob(t, startSandboxRunner(t), Job{Code: Code{Name: "pool.py", Program: []byte(program)},
 		Runtime: Native,
 		Stdout:  &text, Stderr: &errors})
 	if out.ExitCode != 0 || text.String() != "pool.py [4, 9]\npool.py [4, 9]\n" {

@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-// callMain returns the job that calls main(3) with python3.
-func callMain(program string) Job {
+// jobCallingMain returns the job that calls main(3) with python3.
+func jobCallingMain(program string) Job {
 	return Job{Runtime: Python,
 		Code: Code{Program: []byte(program), Function: "main", Args: []byte("[3]")}}
 }
 
 func TestOnlyPurePythonIsRepeatable(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	const main = "def main(x): return "
 	for pure, programs := range map[bool][]string{
 		true: {
@@ -37,9 +37,9 @@ func TestOnlyPurePythonIsRepeatable(t *testing.T) {
 		},
 	} {
 		for _, program := range programs {
-			j := callMain(program)
+			j := jobCallingMain(program)
 			j.Reusable = true
-			if out := run(t, r, j); out.ExitCode != 0 || out.Repeatable != pure {
+			if out := runJob(t, r, j); out.ExitCode != 0 || out.Repeatable != pure {
 				t.Errorf("%s\n%+v", program, out)
 			}
 		}
@@ -55,7 +55,8 @@ def main(x):
 if __name__ == "__main__":
     exit(7)
 `
-	if out := run(t, sandboxed(t), callMain(program)); out.ExitCode != 0 || string(out.Result) != "[9]" {
+	if out := runJob(t, startSandboxRunner(t), jobCallingMain(program)); out.ExitCode != 0 ||
+		string(out.Result) != "[9]" {
 		t.Errorf("%+v", out)
 	}
 }
@@ -68,9 +69,10 @@ func TestFilesDoNotReplaceModulesOfThePrelude(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	j := callMain("import own\ndef main(x): return x / own.zero")
+	j := jobCallingMain("import own\ndef main(x): return x / own.zero")
 	j.Binds = []Bind{{Host: dir, Inside: "/dir"}}
-	if out := run(t, sandboxed(t), j); out.ExitCode != 1 || !strings.Contains(out.Err, "ZeroDivisionError") {
+	if out := runJob(t, startSandboxRunner(t), j); out.ExitCode != 1 ||
+		!strings.Contains(out.Err, "ZeroDivisionError") {
 		t.Errorf("%+v", out)
 	}
 }

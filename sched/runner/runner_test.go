@@ -25,8 +25,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// start returns a runner that ends with all its processes before the test does.
-func start(t testing.TB, opts Options) *Runner {
+// startRunner returns a runner that ends with all its processes before the test does.
+func startRunner(t testing.TB, opts Options) *Runner {
 	t.Helper()
 	r, err := New(opts)
 	if err != nil {
@@ -39,39 +39,41 @@ func start(t testing.TB, opts Options) *Runner {
 	return r
 }
 
-// sandboxed is start on machines that allow sandboxes. On others, such as most containers, it skips the test.
-func sandboxed(t testing.TB) *Runner {
+// startSandboxRunner is start on machines that allow sandboxes. On others, such as most containers, it skips the test.
+func startSandboxRunner(t testing.TB) *Runner {
 	t.Helper()
-	if lack := weakerLack(); lack.Problem != "" {
+	if lack := weakSandboxProblem(); lack.Problem != "" {
 		testenv.Lacks(t, testenv.Sandbox, lack)
 	}
-	return start(t, Options{Warm: -1})
+	return startRunner(t, Options{Warm: -1})
 }
 
-// weakerLack tries a sandbox that may lack control groups and Landlock.
-var weakerLack = sync.OnceValue(func() prereq.MissingSandboxFeature {
+// weakSandboxProblem tries a sandbox that may lack control groups and Landlock.
+var weakSandboxProblem = sync.OnceValue(func() prereq.MissingSandboxFeature {
 	return jail.SandboxMissing("/proc/self/exe", true)
 })
 
-// wholeSandboxed is sandboxed for tests that need every layer.
-func wholeSandboxed(t testing.TB) *Runner {
+// startWholeSandboxRunner is sandboxed for tests that need every layer.
+func startWholeSandboxRunner(t testing.TB) *Runner {
 	t.Helper()
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	if !r.WholeSandbox() {
 		testenv.Lacks(t, testenv.WholeSandbox, r.missingReason(Native))
 	}
 	return r
 }
 
-// onlyWeaker reports whether the machine allows sandboxes, but not with all layers. That is usual without root.
-func onlyWeaker(r *Runner) bool { return !r.WholeSandbox() && weakerLack().Problem == "" }
+// hasOnlyWeakSandbox reports whether the machine allows sandboxes, but not with all layers. That is usual without root.
+func hasOnlyWeakSandbox(r *Runner) bool {
+	return !r.WholeSandbox() && weakSandboxProblem().Problem == ""
+}
 
-var ids atomic.Int64
+var lastJobID atomic.Int64
 
-func begin(t testing.TB, r *Runner, j Job) *Process {
+func startJob(t testing.TB, r *Runner, j Job) *Process {
 	t.Helper()
-	j.ID = fmt.Sprint("test-", ids.Add(1))
-	j.Weaker = j.Weaker || onlyWeaker(r)
+	j.ID = fmt.Sprint("test-", lastJobID.Add(1))
+	j.Weaker = j.Weaker || hasOnlyWeakSandbox(r)
 	p, err := r.Start(context.Background(), j)
 	if err != nil {
 		t.Fatal(err)
@@ -79,31 +81,31 @@ func begin(t testing.TB, r *Runner, j Job) *Process {
 	return p
 }
 
-func run(t testing.TB, r *Runner, j Job) Outcome {
+func runJob(t testing.TB, r *Runner, j Job) Outcome {
 	t.Helper()
-	return begin(t, r, j).Wait()
+	return startJob(t, r, j).Wait()
 }
 
-// buffer can be read while a program writes to it.
-type buffer struct {
+// syncBuffer can be read while a program writes to it.
+type syncBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
-func (b *buffer) Write(p []byte) (int, error) {
+func (b *syncBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.b.Write(p)
 }
 
-func (b *buffer) String() string {
+func (b *syncBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.b.String()
 }
 
-// await polls for something that a program in another process does.
-func await(t testing.TB, what string, ok func() bool) {
+// waitUntil polls for something that a program in another process does.
+func waitUntil(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
@@ -112,14 +114,14 @@ func await(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-// plane is a control plane with a single map.
-type plane struct {
+// fakePlane is a control plane with a single map.
+type fakePlane struct {
 	mu     sync.Mutex
 	values map[string]json.RawMessage
 	calls  []string
 }
 
-func (p *plane) Call(ctx context.Context, name string, args json.RawMessage) (json.RawMessage, error) {
+func (p *fakePlane) Call(ctx context.Context, name string, args json.RawMessage) (json.RawMessage, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.calls = append(p.calls, name+" "+string(args))
@@ -149,14 +151,14 @@ func (p *plane) Call(ctx context.Context, name string, args json.RawMessage) (js
 	return nil, nil
 }
 
-// pythons runs f for both runtimes of Python programs, which must behave alike.
-func pythons(t *testing.T, f func(t *testing.T, r *Runner, runtime string)) {
-	t.Run(Starlark, func(t *testing.T) { f(t, start(t, Options{}), Starlark) })
-	t.Run(Native, func(t *testing.T) { f(t, sandboxed(t), Native) })
+// forEachPythonRuntime runs f for both runtimes of Python programs, which must behave alike.
+func forEachPythonRuntime(t *testing.T, f func(t *testing.T, r *Runner, runtime string)) {
+	t.Run(Starlark, func(t *testing.T) { f(t, startRunner(t, Options{}), Starlark) })
+	t.Run(Native, func(t *testing.T) { f(t, startSandboxRunner(t), Native) })
 }
 
 func TestFunction(t *testing.T) {
-	pythons(t, func(t *testing.T, r *Runner, runtime string) {
+	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
 		for _, c := range []struct{ program, args, result string }{
 			{"def main(x): return x * x", `[5]`, `25`},
 			{"def main(): return None", ``, `null`},
@@ -165,7 +167,7 @@ func TestFunction(t *testing.T) {
 			{"def main(): return json.loads(json.dumps([math.floor(2.5), hashing.crc32('a'), hashing.md5('a')]))", ``,
 				`[2,3904355907,"0cc175b9c0f1b6a831c399e269772661"]`},
 		} {
-			out := run(t, r, Job{Runtime: runtime,
+			out := runJob(t, r, Job{Runtime: runtime,
 				Code: Code{Program: []byte(c.program), Function: "main",
 					Args: json.RawMessage(c.args)}})
 			var got, want any
@@ -180,9 +182,9 @@ func TestFunction(t *testing.T) {
 }
 
 func TestErrorsHaveATraceback(t *testing.T) {
-	pythons(t, func(t *testing.T, r *Runner, runtime string) {
+	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
 		program := "def inner(x):\n  return 1 // x\ndef main(x):\n  return inner(x)\n"
-		out := run(t, r, Job{Runtime: runtime,
+		out := runJob(t, r, Job{Runtime: runtime,
 			Code: Code{Name: "sums.py", Program: []byte(program), Function: "main",
 				Args: json.RawMessage(`[0]`)}})
 		if out.Cause != Exited || out.ExitCode != 1 {
@@ -195,7 +197,7 @@ func TestErrorsHaveATraceback(t *testing.T) {
 		}
 
 		for _, program := range []string{"def main(: return 1", "x = 1", "def main(): return main"} {
-			out := run(t, r, Job{Runtime: runtime,
+			out := runJob(t, r, Job{Runtime: runtime,
 				Code: Code{Program: []byte(program), Function: "main"}})
 			if out.Cause != Exited || out.ExitCode != 1 || out.Err == "" {
 				t.Errorf("%s: %+v", program, out)
@@ -205,22 +207,22 @@ func TestErrorsHaveATraceback(t *testing.T) {
 }
 
 func TestExitCodeAndOutput(t *testing.T) {
-	pythons(t, func(t *testing.T, r *Runner, runtime string) {
-		var text buffer
-		p := begin(t, r, Job{Runtime: runtime,
+	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
+		var text syncBuffer
+		p := startJob(t, r, Job{Runtime: runtime,
 			Code: Code{Program: []byte("print('one', 1)\ntime.sleep(3600)")}, Stdout: &text})
-		await(t, "output while it runs", func() bool { return text.String() == "one 1\n" })
+		waitUntil(t, "output while it runs", func() bool { return text.String() == "one 1\n" })
 		p.Kill()
 
-		if out := run(t, r, Job{Runtime: runtime,
+		if out := runJob(t, r, Job{Runtime: runtime,
 			Code: Code{Program: []byte("exit(7)")}}); out.Cause != Exited ||
 			out.ExitCode != 7 {
 			t.Errorf("%+v", out)
 		}
 
-		text = buffer{}
+		text = syncBuffer{}
 		flood := "while True:\n  print('0123456789')\n"
-		out := run(t, r, Job{Runtime: runtime, Code: Code{Program: []byte(flood)}, Stdout: &text,
+		out := runJob(t, r, Job{Runtime: runtime, Code: Code{Program: []byte(flood)}, Stdout: &text,
 			Limits: Limits{Output: 100_000}})
 		if out.Cause != TooMuchOutput || len(text.String()) != 100_000 ||
 			out.Err != "wrote more than 100000 bytes: --output allows more" {
@@ -239,7 +241,7 @@ func TestReadableSizes(t *testing.T) {
 }
 
 func TestLimits(t *testing.T) {
-	pythons(t, func(t *testing.T, r *Runner, runtime string) {
+	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
 		for _, c := range []struct {
 			name, program string
 			limits        Limits
@@ -251,7 +253,7 @@ func TestLimits(t *testing.T) {
 			{"memory, at once", "x = [0] * (1 << 28)", Limits{Memory: 128 << 20}, OutOfMemory},
 			{"memory, by and by", "x = 'x'\nwhile True: x += x", Limits{Memory: 128 << 20}, OutOfMemory},
 		} {
-			out := run(t, r, Job{Runtime: runtime, Code: Code{Program: []byte(c.program)},
+			out := runJob(t, r, Job{Runtime: runtime, Code: Code{Program: []byte(c.program)},
 				Limits: c.limits})
 			if out.Cause != c.want || out.ExitCode == 0 || out.Err == "" {
 				t.Errorf("%s: %+v", c.name, out)
@@ -261,12 +263,12 @@ func TestLimits(t *testing.T) {
 }
 
 func TestHost(t *testing.T) {
-	pythons(t, func(t *testing.T, r *Runner, runtime string) {
-		host := &plane{values: map[string]json.RawMessage{}}
+	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
+		host := &fakePlane{values: map[string]json.RawMessage{}}
 		program := "def main():\n  kv.set('k', {'n': 1})\n  checkpoint(state=[1, 2])\n" +
 			"  return [kv.get('k'), kv.get('none'), restored]"
 
-		out := run(t, r, Job{Runtime: runtime,
+		out := runJob(t, r, Job{Runtime: runtime,
 			Code: Code{Program: []byte(program), Function: "main",
 				Restored: json.RawMessage(`[1]`)}, Host: host})
 		if got := strings.ReplaceAll(string(out.Result), " ", ""); got != `[{"n":1},null,[1]]` {
@@ -277,21 +279,21 @@ func TestHost(t *testing.T) {
 		}
 
 		for _, program := range []string{"queue.send('q', 1)", "kv.get('a', 'b')", "kv.get(nokey=1)"} {
-			if out := run(t, r, Job{Runtime: runtime,
+			if out := runJob(t, r, Job{Runtime: runtime,
 				Code: Code{Program: []byte(program)}, Host: host}); out.ExitCode != 1 {
 				t.Errorf("%s: %+v", program, out)
 			}
 		}
 
-		if out := run(t, r, Job{Runtime: runtime,
+		if out := runJob(t, r, Job{Runtime: runtime,
 			Code: Code{Program: []byte("kv.get('k')")}}); !strings.Contains(out.Err,
 			"no control plane") {
 			t.Errorf("%+v", out)
 		}
 
-		p := begin(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("sem.wait('s')")},
+		p := startJob(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("sem.wait('s')")},
 			Host: host})
-		await(t, "the call", func() bool {
+		waitUntil(t, "the call", func() bool {
 			host.mu.Lock()
 			defer host.mu.Unlock()
 			return strings.HasPrefix(host.calls[len(host.calls)-1], "sem.wait")
@@ -303,9 +305,9 @@ func TestHost(t *testing.T) {
 	})
 }
 
-// frozenCPU checks that p uses no processor time, and returns its total. The kernel reports a stop just before the last
-// thread leaves the processor, so the first reading may lack some microseconds.
-func frozenCPU(t *testing.T, p *Process) time.Duration {
+// checkFrozenCPU checks that p uses no processor time, and returns its total. The kernel reports a stop just before the
+// last thread leaves the processor, so the first reading may lack some microseconds.
+func checkFrozenCPU(t *testing.T, p *Process) time.Duration {
 	t.Helper()
 	first := p.CPU()
 	time.Sleep(50 * time.Millisecond)
@@ -322,18 +324,18 @@ func frozenCPU(t *testing.T, p *Process) time.Duration {
 }
 
 func TestFreeze(t *testing.T) {
-	pythons(t, func(t *testing.T, r *Runner, runtime string) {
-		p := begin(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("while True: pass")}})
-		await(t, "work", func() bool { return p.CPU() > 10*time.Millisecond })
+	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
+		p := startJob(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("while True: pass")}})
+		waitUntil(t, "work", func() bool { return p.CPU() > 10*time.Millisecond })
 		if err := p.Freeze(); err != nil {
 			t.Fatal(err)
 		}
-		before := frozenCPU(t, p)
+		before := checkFrozenCPU(t, p)
 
 		if err := p.Thaw(); err != nil {
 			t.Fatal(err)
 		}
-		await(t, "work after thaw", func() bool { return p.CPU() > before })
+		waitUntil(t, "work after thaw", func() bool { return p.CPU() > before })
 
 		if err := p.Signal(STOP); err != nil {
 			t.Fatal(err)
@@ -362,8 +364,8 @@ func TestFrozenTimeDoesNotCount(t *testing.T) {
 }
 
 func TestTerminateWhatCannotHear(t *testing.T) {
-	r := start(t, Options{Warm: -1})
-	p := begin(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("time.sleep(3600)")}})
+	r := startRunner(t, Options{Warm: -1})
+	p := startJob(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("time.sleep(3600)")}})
 	if err := p.Signal(TERM); err != nil {
 		t.Fatal(err)
 	}
@@ -373,9 +375,9 @@ func TestTerminateWhatCannotHear(t *testing.T) {
 }
 
 func TestWorkersAreNotSharedBetweenUsers(t *testing.T) {
-	r := start(t, Options{Warm: -1})
+	r := startRunner(t, Options{Warm: -1})
 	hello := func(user string) {
-		run(t, r, Job{Runtime: Starlark, User: user, Code: Code{Program: []byte("1")}})
+		runJob(t, r, Job{Runtime: Starlark, User: user, Code: Code{Program: []byte("1")}})
 	}
 	hello("ann")
 	hello("ann")
@@ -393,7 +395,7 @@ func TestWorkersAreNotSharedBetweenUsers(t *testing.T) {
 }
 
 func TestJobsThatMakeNoSense(t *testing.T) {
-	r := start(t, Options{Warm: -1})
+	r := startRunner(t, Options{Warm: -1})
 	for _, j := range []Job{
 		{}, {ID: "a"}, {ID: "a", Command: []string{"true"}, Runtime: "pascal"},
 		{ID: "a", Command: []string{"x"}, Runtime: Starlark},
@@ -420,14 +422,14 @@ func TestJobsThatMakeNoSense(t *testing.T) {
 }
 
 func BenchmarkStarlark(b *testing.B) {
-	r := start(b, Options{})
+	r := startRunner(b, Options{})
 	j := Job{Runtime: Starlark,
 		Code: Code{Program: []byte("def main(x): return x * x"), Function: "main",
 			Args: json.RawMessage(`[5]`)}}
-	run(b, r, j)
+	runJob(b, r, j)
 	b.ReportAllocs()
 	for b.Loop() {
-		if out := run(b, r, j); string(out.Result) != "25" {
+		if out := runJob(b, r, j); string(out.Result) != "25" {
 			b.Fatal(out)
 		}
 	}

@@ -11,17 +11,17 @@ import (
 	"testing"
 )
 
-// printed runs a job, and returns both of its outputs.
-func printed(t *testing.T, r *Runner, j Job) (string, Outcome) {
+// runForOutput runs a job, and returns both of its outputs.
+func runForOutput(t *testing.T, r *Runner, j Job) (string, Outcome) {
 	t.Helper()
-	var text buffer
+	var text syncBuffer
 	j.Stdout, j.Stderr = &text, &text
-	out := run(t, r, j)
+	out := runJob(t, r, j)
 	return text.String(), out
 }
 
 func TestTheSubmittedTextRunsAsItsFile(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "src"), 0o755); err != nil {
 		t.Fatal(err)
@@ -49,7 +49,7 @@ if __name__ == "__main__": multiprocessing.get_context("spawn").Process(target=s
 		{unchanged + ", 1",
 			"note: src/x has changed since it was submitted, so its earlier text runs as /run/x\n/run/x a b1\n"},
 	} {
-		got, out := printed(t, r, Job{Runtime: Native,
+		got, out := runForOutput(t, r, Job{Runtime: Native,
 			Code: Code{Name: "x", Program: []byte(c[0])}, Path: "src/x",
 			Command: []string{"a b"}, ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d"}}}})
 		if got != c[1] || out.Err != "" {
@@ -82,7 +82,7 @@ func TestAProgramRunsFromItsOwnPlace(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			got, out := printed(t, r, Job{Code: Code{Name: "readlink", Program: []byte(c.submitted)},
+			got, out := runForOutput(t, r, Job{Code: Code{Name: "readlink", Program: []byte(c.submitted)},
 				Path: "bin/readlink", Command: []string{"/proc/self/exe"}, Trusted: true,
 				ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: dir}}}})
 			if !regexp.MustCompile(c.want).MatchString(got) {
@@ -108,25 +108,26 @@ except RuntimeError as e: print(e)
 def main(): return 1
 `
 	const want = "kv.get: the script has closed descriptor 3 or 4, by which it talks with dfs\n[3, 4]\n"
-	r := sandboxed(t)
-	got, out := printed(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program)}})
+	r := startSandboxRunner(t)
+	got, out := runForOutput(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program)}})
 	if got != want+"0 bytes" || out.ExitCode != 0 {
 		t.Errorf("%q %+v", got, out)
 	}
 
-	got, out = printed(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program), Function: "main"}})
+	got, out = runForOutput(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program), Function: "main"}})
 	if !strings.Contains(got, "the result is lost") || out.ExitCode != 1 {
 		t.Errorf("%q %+v", got, out)
 	}
 }
 
 func TestNeighboursHaveTheirOwnNumbersAndNames(t *testing.T) {
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	var pids []int
 	for i, user := range []*Identity{nil, nil, {UID: 1234, GID: 1234}, {UID: 1234, GID: 1234}} {
 		name := fmt.Sprint("peer-task-", i)
-		text, out := printed(t, r, Job{Command: []string{"sh", "-c", "sh -c 'echo $$'; getent ahostsv4 $(uname -n)"},
-			ProgramEnvironment: ProgramEnvironment{Hostname: name, Serial: uint64(i), As: user}})
+		text, out := runForOutput(t, r,
+			Job{Command: []string{"sh", "-c", "sh -c 'echo $$'; getent ahostsv4 $(uname -n)"},
+				ProgramEnvironment: ProgramEnvironment{Hostname: name, Serial: uint64(i), As: user}})
 		var pid int
 		if _, err := fmt.Sscan(text, &pid); err != nil || !strings.Contains(text, name) {
 			t.Fatalf("%q %+v", text, out)
@@ -141,7 +142,7 @@ func TestNeighboursHaveTheirOwnNumbersAndNames(t *testing.T) {
 }
 
 func TestAFailureNamesItsLimit(t *testing.T) {
-	r := wholeSandboxed(t)
+	r := startWholeSandboxRunner(t)
 	const threads = "import threading\n" +
 		"for _ in range(200): threading.Thread(target=time.sleep, args=[600], daemon=True).start()\n"
 	for _, c := range []struct {
@@ -157,7 +158,7 @@ func TestAFailureNamesItsLimit(t *testing.T) {
 		{"#!/bin/sh\ncat /dev/zero >/tmp/x; rm /tmp/x; false", 0, "/tmp holds at most 32 MiB"},
 		{"import os\nwhile True: os.dup(0)", 0, "ulimit -n 4096"},
 	} {
-		out := run(t, r, Job{Runtime: Native, Code: Code{Program: []byte(c.program)},
+		out := runJob(t, r, Job{Runtime: Native, Code: Code{Program: []byte(c.program)},
 			Limits: Limits{Memory: 64 << 20, Processes: c.processes}})
 		if out.ExitCode == 0 || !strings.Contains(out.Err, c.want) || (c.want == "") != (out.Err == "") {
 			t.Errorf("%s\n%+v", c.program, out)
@@ -177,14 +178,14 @@ if __name__ == "__main__":
         with multiprocessing.get_context(how).Pool(2) as pool:
             print(set(pool.map_async(echo, range(100)).get(50)))
 `
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	if err := os.Chmod("/proc/self/exe", 0o755); err != nil { // the other user's sandbox starts it as its connector
 		t.Fatal(err)
 	}
 	for _, network := range []bool{false, true} {
-		text, out := printed(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program)},
+		text, out := runForOutput(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program)},
 			Network: network,
-			Notes:   true, Host: &plane{values: map[string]json.RawMessage{}},
+			Notes:   true, Host: &fakePlane{values: map[string]json.RawMessage{}},
 			ProgramEnvironment: ProgramEnvironment{As: &Identity{UID: 1234}}})
 		if text != "{0}\n{0}\n{0}\n" {
 			t.Errorf("network %v: %s %+v", network, text, out)

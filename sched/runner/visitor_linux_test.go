@@ -15,10 +15,10 @@ func TestTaskFromADifferentMachine(t *testing.T) {
 	if err := errors.Join(os.Chmod(drive, 0o755), os.Mkdir(drive+"/photos", 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	r := sandboxed(t)
+	r := startSandboxRunner(t)
 	r.opts.Further = func() map[string]string { return map[string]string{"/srv": "/usr", "/srv/d": "/usr"} }
-	var text buffer
-	out := run(t, r, Job{Stdout: &text, Stderr: &text,
+	var text syncBuffer
+	out := runJob(t, r, Job{Stdout: &text, Stderr: &text,
 		Command: []string{"sh", "-c", "id -un; id -un 0; ls -d /srv/d/bin /srv/dfs/*"},
 		ProgramEnvironment: ProgramEnvironment{As: &Identity{UID: 54321, GID: 54321},
 			Binds: []Bind{{Host: drive, Inside: "/srv/dfs"}}}})

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// sample is a module in binary form:
+// sampleModule is a module in binary form:
 //
 //	main(x i64) i64     x * x
 //	grow(pages i32) i32 memory.grow
 //	spin()              an endless loop
 //	_start()            writes "hello\n" and ends with code 7
-var sample = func() []byte {
+var sampleModule = func() []byte {
 	vector := func(items ...string) string { return string(rune(len(items))) + strings.Join(items, "") }
 	sized := func(s string) string { return string(rune(len(s))) + s } // all lengths are below 128
 	section := func(id byte, s string) string { return string(rune(id)) + sized(s) }
@@ -43,7 +43,7 @@ var sample = func() []byte {
 }()
 
 func TestWasm(t *testing.T) {
-	r := start(t, Options{Warm: -1})
+	r := startRunner(t, Options{Warm: -1})
 	for _, c := range []struct {
 		function, args, result string
 		code                   int
@@ -51,9 +51,9 @@ func TestWasm(t *testing.T) {
 		{"main", "[5]", "25", 0}, {"grow", "[1]", "1", 0}, {"grow", "[30000]", "-1", 0}, {"main", "[]", "", 1},
 		{"none", "[]", "", 1}, {"", "", "", 7},
 	} {
-		var text buffer
-		out := run(t, r,
-			Job{Code: Code{Program: sample, Function: c.function, Args: json.RawMessage(c.args)},
+		var text syncBuffer
+		out := runJob(t, r,
+			Job{Code: Code{Program: sampleModule, Function: c.function, Args: json.RawMessage(c.args)},
 				Stdout: &text, Limits: Limits{Memory: 128 << 20}})
 		if out.Cause != Exited || out.Runtime != Wasm || string(out.Result) != c.result || out.ExitCode != c.code ||
 			(out.Err != "") != (c.code == 1) {
@@ -64,16 +64,16 @@ func TestWasm(t *testing.T) {
 		}
 	}
 
-	if out := run(t, r, Job{Code: Code{Program: sample, Function: "spin"},
+	if out := runJob(t, r, Job{Code: Code{Program: sampleModule, Function: "spin"},
 		Limits: Limits{Time: 50 * time.Millisecond}}); out.Cause != TimedOut {
 		t.Errorf("%+v", out)
 	}
-	if out := run(t, r, Job{Code: Code{Program: sample[:60]}}); out.Cause != Exited ||
+	if out := runJob(t, r, Job{Code: Code{Program: sampleModule[:60]}}); out.Cause != Exited ||
 		out.Err == "" {
 		t.Errorf("%+v", out)
 	}
-	library := []byte(strings.Replace(string(sample), "_start", "_other", 1))
-	if out := run(t, r, Job{Code: Code{Program: library}}); out.ExitCode != 1 ||
+	library := []byte(strings.Replace(string(sampleModule), "_start", "_other", 1))
+	if out := runJob(t, r, Job{Code: Code{Program: library}}); out.ExitCode != 1 ||
 		!strings.Contains(out.Err, "_start") {
 		t.Errorf("a module without _start: %+v", out)
 	}

@@ -16,7 +16,8 @@ func TestProgramsYieldTheProcessor(t *testing.T) {
 		script += ` && while grep -qv 'nice 10' /proc/self/autogroup; do sleep 0.1; done`
 	}
 
-	out := run(t, wholeSandboxed(t), Job{Command: []string{"sh", "-c", script}, Limits: Limits{Time: time.Minute}})
+	out := runJob(t, startWholeSandboxRunner(t),
+		Job{Command: []string{"sh", "-c", script}, Limits: Limits{Time: time.Minute}})
 	if out.Cause != Exited || out.ExitCode != 0 {
 		t.Errorf("%+v", out)
 	}
@@ -27,8 +28,8 @@ func TestProgramsYieldTheProcessor(t *testing.T) {
 
 func TestMemoryInUse(t *testing.T) {
 	const script = `head -c 40M /dev/zero >/tmp/f; sleep 999`
-	p := begin(t, wholeSandboxed(t), Job{Command: []string{"sh", "-c", script}})
-	await(t, "the temporary file counts", func() bool { return p.MemoryInUse() >= 40<<20 })
+	p := startJob(t, startWholeSandboxRunner(t), Job{Command: []string{"sh", "-c", script}})
+	waitUntil(t, "the temporary file counts", func() bool { return p.MemoryInUse() >= 40<<20 })
 	p.Kill()
 	p.Wait()
 }
@@ -43,7 +44,7 @@ func TestTheKernelKillsProgramsBeforeTheirHelpers(t *testing.T) {
 		// Process 1 takes its own score back after the program has started.
 		const script = `cat /proc/self/oom_score_adj
 			until [ "$(cat /proc/$PPID/oom_score_adj)" = $0 ]; do sleep 0.01; done`
-		got, out := printed(t, r, Job{Command: []string{"sh", "-c", script, strings.TrimSpace(string(own))},
+		got, out := runForOutput(t, r, Job{Command: []string{"sh", "-c", script, strings.TrimSpace(string(own))},
 			Trusted: true})
 		if got != "1000\n" || out.Cause != Exited {
 			t.Errorf("%q %+v", got, out)
@@ -52,8 +53,8 @@ func TestTheKernelKillsProgramsBeforeTheirHelpers(t *testing.T) {
 }
 
 func TestTheKernelKillsInterpretersFirst(t *testing.T) {
-	r := start(t, Options{Warm: -1})
-	run(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("x = 1")}})
+	r := startRunner(t, Options{Warm: -1})
+	runJob(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("x = 1")}})
 
 	r.pool.mu.Lock()
 	defer r.pool.mu.Unlock()
@@ -67,7 +68,7 @@ func TestAProgramSeesTheCPUsThatItAskedFor(t *testing.T) {
 	all := runtime.NumCPU()
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
 		for asked, want := range map[int]int{0: all, 1: 1, all + 1: all} {
-			got, out := printed(t, r, Job{Command: []string{"nproc"}, CPUs: asked, Trusted: true})
+			got, out := runForOutput(t, r, Job{Command: []string{"nproc"}, CPUs: asked, Trusted: true})
 			if got != fmt.Sprintln(want) {
 				t.Errorf("with %d CPUs it sees %q, want %d: %+v", asked, got, want, out)
 			}

@@ -69,14 +69,14 @@ func TestRealTasksRunInTheSimulatorsOrder(t *testing.T) {
 			}
 		}
 
-		if got := drive(t, opts, ps); !slices.Equal(got, want) {
+		if got := runOnOneCPU(t, opts, ps); !slices.Equal(got, want) {
 			t.Fatalf("seed %d: %+v\n%+v\ngot  %q\nwant %q", seed, opts, ps, got, want)
 		}
 	}
 }
 
-// drive runs ps on one CPU with a Queue, tick by tick.
-func drive(t *testing.T, opts discipline.Options, ps []cpu.Process) (chart []string) {
+// runOnOneCPU runs ps on one CPU with a Queue, tick by tick.
+func runOnOneCPU(t *testing.T, opts discipline.Options, ps []cpu.Process) (chart []string) {
 	t.Helper()
 	q, c := newQueue(t, Options{Discipline: opts})
 	start := c.now
@@ -95,7 +95,7 @@ func drive(t *testing.T, opts discipline.Options, ps []cpu.Process) (chart []str
 		for _, p := range ps {
 			if p.Arrival == now {
 				left[p.ID] = p.Bursts[0]
-				push(t, q, Task{ID: p.ID, Priority: p.Priority,
+				mustPush(t, q, Task{ID: p.ID, Priority: p.Priority,
 					Estimate: time.Duration(p.Bursts[0]) * time.Millisecond})
 			}
 		}
@@ -126,13 +126,13 @@ func drive(t *testing.T, opts discipline.Options, ps []cpu.Process) (chart []str
 	}
 }
 
-type clock struct{ now time.Time }
+type fakeClock struct{ now time.Time }
 
-func (c *clock) Now() time.Time { return c.now }
+func (c *fakeClock) Now() time.Time { return c.now }
 
-func newQueue(t *testing.T, opts Options) (*Queue, *clock) {
+func newQueue(t *testing.T, opts Options) (*Queue, *fakeClock) {
 	t.Helper()
-	c := &clock{time.Unix(1_000_000, 0)}
+	c := &fakeClock{time.Unix(1_000_000, 0)}
 	opts.Now = c.Now
 	q, err := New(opts)
 	if err != nil {
@@ -141,7 +141,7 @@ func newQueue(t *testing.T, opts Options) (*Queue, *clock) {
 	return q, c
 }
 
-func push(t *testing.T, q *Queue, tasks ...Task) {
+func mustPush(t *testing.T, q *Queue, tasks ...Task) {
 	t.Helper()
 	for _, task := range tasks {
 		if err := q.Push(task); err != nil {
@@ -152,7 +152,7 @@ func push(t *testing.T, q *Queue, tasks ...Task) {
 
 func TestRoundRobinOfRealTasks(t *testing.T) {
 	q, c := newQueue(t, Options{Discipline: discipline.Options{Name: discipline.RR, Quantum: 20}})
-	push(t, q, Task{ID: "a"}, Task{ID: "b"}, Task{ID: "c"})
+	mustPush(t, q, Task{ID: "a"}, Task{ID: "b"}, Task{ID: "c"})
 
 	var order []string
 	for range 5 {
@@ -176,7 +176,7 @@ func TestRoundRobinOfRealTasks(t *testing.T) {
 
 func TestEstimatesOrderShortestFirst(t *testing.T) {
 	q, _ := newQueue(t, Options{Discipline: discipline.Options{Name: discipline.SJF}})
-	push(t, q, Task{ID: "unknown"}, Task{ID: "long", Estimate: time.Hour}, Task{ID: "short", Estimate: time.Second})
+	mustPush(t, q, Task{ID: "unknown"}, Task{ID: "long", Estimate: time.Hour}, Task{ID: "short", Estimate: time.Second})
 	for _, want := range []string{"short", "long", "unknown"} {
 		if id, _, _ := q.Pop(); id != want {
 			t.Errorf("%s, want %s", id, want)
@@ -186,7 +186,7 @@ func TestEstimatesOrderShortestFirst(t *testing.T) {
 
 func TestTheDisciplineChangesLive(t *testing.T) {
 	q, c := newQueue(t, Options{})
-	push(t, q, Task{ID: "a", Priority: 1}, Task{ID: "b", Priority: 1}, Task{ID: "c", Priority: 9})
+	mustPush(t, q, Task{ID: "a", Priority: 1}, Task{ID: "b", Priority: 1}, Task{ID: "c", Priority: 9})
 	if id, _, _ := q.Pop(); id != "a" {
 		t.Fatal(id)
 	}
@@ -207,7 +207,7 @@ func TestTheDisciplineChangesLive(t *testing.T) {
 	if err := q.Switch(discipline.Options{Name: "?"}); !errors.Is(err, fault.Invalid) {
 		t.Error(err)
 	}
-	push(t, q, Task{ID: "d", Priority: 99})
+	mustPush(t, q, Task{ID: "d", Priority: 99})
 	if err := q.Switch(discipline.Options{Name: discipline.CFS}); !errors.Is(err, fault.Invalid) || q.Len() != 3 {
 		t.Error(err, q.Len())
 	}
@@ -215,7 +215,7 @@ func TestTheDisciplineChangesLive(t *testing.T) {
 
 func TestTheQueueIsBounded(t *testing.T) {
 	q, _ := newQueue(t, Options{Max: 2})
-	push(t, q, Task{ID: "a"}, Task{ID: "b"})
+	mustPush(t, q, Task{ID: "a"}, Task{ID: "b"})
 	if err := q.Push(Task{ID: "a"}); !errors.Is(err, fault.Exist) {
 		t.Error(err)
 	}
@@ -237,7 +237,7 @@ func TestManyWorkers(t *testing.T) {
 
 	const tasks, turns, workers = 50, 20, 8
 	for i := range tasks {
-		push(t, q, Task{ID: strconv.Itoa(i)})
+		mustPush(t, q, Task{ID: strconv.Itoa(i)})
 	}
 
 	var mu sync.Mutex

@@ -51,7 +51,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 		}))
 		return n
 	}
-	reads := func(task uint64) map[int64][]Piece {
+	readAll := func(task uint64) map[int64][]Piece {
 		all := map[int64][]Piece{}
 		for at, ended := int64(0), false; !ended; {
 			ps, next, end, err := w.Read(t.Context(), task, 1, at)
@@ -72,7 +72,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 	must(errors.Join(long.Close(), exact.Close()))
 	name, err := w.SaveSecret(Secret{Spec: plane.Spec{Command: []string{string(text)}}})
 	must(err)
-	before := []map[int64][]Piece{reads(1), reads(2)}
+	before := []map[int64][]Piece{readAll(1), readAll(2)}
 	if n := plainFiles(); n != 4 || len(before[0]) < 4 {
 		t.Fatalf("%d plain files and %d reads: this test shows nothing", n, len(before[0]))
 	}
@@ -83,14 +83,14 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 	}
 	write(running, Stderr, []byte("a new text"))
 	must(running.Close())
-	before = append(before, reads(3))
+	before = append(before, readAll(3))
 
 	w.encryptOldFiles(t.Context())
 	if _, err := os.Stat(filepath.Join(dir, link.EncryptedFile)); err != nil || plainFiles() != 0 {
 		t.Errorf("%d plain files, %v", plainFiles(), err)
 	}
 	for i, want := range before {
-		if !reflect.DeepEqual(reads(uint64(i+1)), want) {
+		if !reflect.DeepEqual(readAll(uint64(i+1)), want) {
 			t.Errorf("task %d has other output", i+1)
 		}
 	}

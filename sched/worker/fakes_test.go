@@ -13,17 +13,17 @@ import (
 	"dfs/sched/plane/link/linktest"
 )
 
-// machines runs programs that only pass time. It fails the test if two attempts of a task run at the same time. A
+// attemptTracker runs programs that only pass time. It fails the test if two attempts of a task run at the same time. A
 // frozen attempt does not run, and must not continue while another one does.
-type machines struct {
-	t      *testing.T
-	mu     sync.Mutex
-	active map[uint64]string
-	ran    map[string]int // number of attempts by peer
+type attemptTracker struct {
+	t              *testing.T
+	mu             sync.Mutex
+	active         map[uint64]string
+	attemptsByPeer map[string]int // number of attempts by peer
 }
 
-// runs notes that an attempt, named by its peer and job, starts or stops running.
-func (m *machines) runs(task uint64, attempt string, is bool) {
+// setRunning notes that an attempt, named by its peer and job, starts or stops running.
+func (m *attemptTracker) setRunning(task uint64, attempt string, is bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	other := m.active[task]
@@ -37,14 +37,14 @@ func (m *machines) runs(task uint64, attempt string, is bool) {
 	}
 }
 
-func newMachines(t *testing.T) *machines {
-	return &machines{t: t, active: map[uint64]string{}, ran: map[string]int{}}
+func newAttemptTracker(t *testing.T) *attemptTracker {
+	return &attemptTracker{t: t, active: map[uint64]string{}, attemptsByPeer: map[string]int{}}
 }
 
 // fakeMachine is the machine of a peer.
 type fakeMachine struct {
-	all  *machines
-	peer string
+	tracker *attemptTracker
+	peer    string
 }
 
 func (m fakeMachine) Runtimes() []string { return []string{"auto"} }
@@ -56,51 +56,53 @@ func (m fakeMachine) Start(ctx context.Context, j Job) (Process, error) {
 		return nil, errImpossible
 	}
 	ctx, stop := context.WithCancel(ctx)
-	p := &sleeper{m: m, j: j, ctx: ctx, stop: stop, done: make(chan struct{}), since: time.Now(),
-		turned: make(chan struct{}, 1)}
-	p.runs(true)
-	m.all.mu.Lock()
-	m.all.ran[m.peer]++
-	m.all.mu.Unlock()
+	p := &fakeProcess{machine: m, job: j, ctx: ctx, stop: stop, done: make(chan struct{}), since: time.Now(),
+		frozenChanged: make(chan struct{}, 1)}
+	p.setRunning(true)
+	m.tracker.mu.Lock()
+	m.tracker.attemptsByPeer[m.peer]++
+	m.tracker.mu.Unlock()
 	go p.run()
 	return p, nil
 }
 
-// sleeper uses the CPU time of its task's estimate. It succeeds unless its name is "fail". If its name is "linger" it
-// does not end before it is killed. If it is "picky" it runs on host-b only.
-type sleeper struct {
-	m    fakeMachine
-	j    Job
-	ctx  context.Context
-	stop context.CancelFunc
-	done chan struct{}
-	end  plane.Ending
+// fakeProcess uses the CPU time of its task's estimate. It succeeds unless its name is "fail". If its name is "linger"
+// it does not end before it is killed. If it is "picky" it runs on host-b only.
+type fakeProcess struct {
+	machine fakeMachine
+	job     Job
+	ctx     context.Context
+	stop    context.CancelFunc
+	done    chan struct{}
+	end     plane.Ending
 
-	mu     sync.Mutex
-	over   bool
-	frozen bool
-	used   time.Duration // before since
-	since  time.Time
-	turned chan struct{} // one slot: frozen has changed
+	mu            sync.Mutex
+	ended         bool
+	frozen        bool
+	used          time.Duration // before since
+	since         time.Time
+	frozenChanged chan struct{} // one slot: frozen has changed
 }
 
-func (p *sleeper) runs(is bool) { p.m.all.runs(p.j.Task.ID, p.m.peer+" "+p.j.ID, is) }
+func (p *fakeProcess) setRunning(is bool) {
+	p.machine.tracker.setRunning(p.job.Task.ID, p.machine.peer+" "+p.job.ID, is)
+}
 
-func (p *sleeper) run() {
+func (p *fakeProcess) run() {
 	defer close(p.done)
-	fmt.Fprintf(p.j.Output.Writer(Stdout), "attempt %d\n", p.j.Task.Attempt)
-	p.end = plane.Ending{Cause: plane.Exited, Result: []byte(`"` + p.m.peer + `"`)}
-	if p.j.Task.Name == "fail" || (p.j.Task.Name == "picky" && p.m.peer != "host-b") {
+	fmt.Fprintf(p.job.Output.Writer(Stdout), "attempt %d\n", p.job.Task.Attempt)
+	p.end = plane.Ending{Cause: plane.Exited, Result: []byte(`"` + p.machine.peer + `"`)}
+	if p.job.Task.Name == "fail" || (p.job.Task.Name == "picky" && p.machine.peer != "host-b") {
 		p.end.ExitCode = 1
 	}
 
-	for left := p.left(); left > 0; left = p.left() {
+	for left := p.timeLeft(); left > 0; left = p.timeLeft() {
 		t := time.NewTimer(left)
 		select {
 		case <-p.ctx.Done():
 			p.end = plane.Ending{Cause: "killed", ExitCode: 137}
 		case <-t.C:
-		case <-p.turned:
+		case <-p.frozenChanged:
 		}
 		t.Stop()
 		if p.ctx.Err() != nil {
@@ -111,58 +113,58 @@ func (p *sleeper) run() {
 	p.end.Used = int64(p.CPU())
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.over = true
-	p.runs(false)
+	p.ended = true
+	p.setRunning(false)
 }
 
-// left returns how long it would still run.
-func (p *sleeper) left() time.Duration {
+// timeLeft returns how long it would still run.
+func (p *fakeProcess) timeLeft() time.Duration {
 	used := p.CPU()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if left := time.Duration(p.j.Task.Estimate) - used; left <= 0 || !p.frozen {
+	if left := time.Duration(p.job.Task.Estimate) - used; left <= 0 || !p.frozen {
 		return left
 	}
 	return time.Hour
 }
 
-func (p *sleeper) freeze(frozen bool) error {
+func (p *fakeProcess) freeze(frozen bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.frozen == frozen || p.over || p.ctx.Err() != nil {
+	if p.frozen == frozen || p.ended || p.ctx.Err() != nil {
 		return nil
 	}
-	p.runs(!frozen)
+	p.setRunning(!frozen)
 	p.frozen = frozen
 	if frozen {
 		p.used += time.Since(p.since)
 	}
 	p.since = time.Now()
 	select {
-	case p.turned <- struct{}{}:
+	case p.frozenChanged <- struct{}{}:
 	default:
 	}
 	return nil
 }
 
-func (p *sleeper) Stop(grace time.Duration) {
-	if p.j.Task.Name != "linger" {
+func (p *fakeProcess) Stop(grace time.Duration) {
+	if p.job.Task.Name != "linger" {
 		grace = 0
 	}
 	time.AfterFunc(grace, p.stop)
 }
 
 // LackedRuntime implements MissingRuntimeReporter.
-func (p *sleeper) LackedRuntime() bool {
+func (p *fakeProcess) LackedRuntime() bool {
 	<-p.done
-	return p.j.Task.Name == "picky" && p.m.peer != "host-b"
+	return p.job.Task.Name == "picky" && p.machine.peer != "host-b"
 }
 
-func (p *sleeper) Wait() plane.Ending { <-p.done; return p.end }
-func (p *sleeper) Freeze() error      { return p.freeze(true) }
-func (p *sleeper) Thaw() error        { return p.freeze(false) }
+func (p *fakeProcess) Wait() plane.Ending { <-p.done; return p.end }
+func (p *fakeProcess) Freeze() error      { return p.freeze(true) }
+func (p *fakeProcess) Thaw() error        { return p.freeze(false) }
 
-func (p *sleeper) CPU() time.Duration {
+func (p *fakeProcess) CPU() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.frozen {
@@ -171,22 +173,22 @@ func (p *sleeper) CPU() time.Duration {
 	return p.used + time.Since(p.since)
 }
 
-// host is a peer: its daemon and, while it runs, its worker.
-type host struct {
-	log    *linktest.Peer
-	m      fakeMachine
-	dir    string
-	mount  string
-	worker *Worker
-	stop   func()
+// workerHost is a peer: its daemon and, while it runs, its worker.
+type workerHost struct {
+	daemon  *linktest.Peer
+	machine fakeMachine
+	dir     string
+	mount   string
+	worker  *Worker
+	stop    func()
 
 	options func(*Options) // may be nil
 }
 
-func (h *host) start() {
+func (h *workerHost) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	begun := time.Now()
-	opts := Options{Daemon: h.log, Launcher: h.m, Dir: h.dir, Slots: 2, Rest: h.log.ReportWhileIdle,
+	opts := Options{Daemon: h.daemon, Launcher: h.machine, Dir: h.dir, Slots: 2, Rest: h.daemon.ReportWhileIdle,
 		Mount: func() string { return h.mount }}
 	if h.options != nil {
 		h.options(&opts)
@@ -197,7 +199,7 @@ func (h *host) start() {
 	go func() {
 		defer close(ended)
 		if err := h.worker.Run(ctx); err != nil {
-			h.m.all.t.Error(err)
+			h.machine.tracker.t.Error(err)
 		}
 	}()
 	h.stop = func() {
@@ -207,29 +209,29 @@ func (h *host) start() {
 }
 
 // crash ends the worker like a kill: the log is not told.
-func (h *host) crash() {
-	h.log.Cut(true)
+func (h *workerHost) crash() {
+	h.daemon.Cut(true)
 	h.stop()
-	h.log.Cut(false)
+	h.daemon.Cut(false)
 }
 
-// lab is a cluster of hosts in virtual time.
-type lab struct {
-	t     *testing.T
-	c     *linktest.Cluster
-	m     *machines
-	hosts []*host
+// simulatedCluster is a cluster of hosts in virtual time.
+type simulatedCluster struct {
+	t       *testing.T
+	state   *linktest.Cluster
+	tracker *attemptTracker
+	hosts   []*workerHost
 }
 
-func newLab(t *testing.T, n int) *lab {
-	l := &lab{t: t, c: linktest.New(t), m: newMachines(t)}
+func startCluster(t *testing.T, n int) *simulatedCluster {
+	l := &simulatedCluster{t: t, state: linktest.New(t), tracker: newAttemptTracker(t)}
 	ctx, cancel := context.WithCancel(context.Background())
 	rung := make(chan struct{})
-	go func() { defer close(rung); l.c.Ring(ctx) }()
+	go func() { defer close(rung); l.state.Ring(ctx) }()
 
 	for i := range n {
 		name := fmt.Sprintf("host-%c", 'a'+i)
-		h := &host{log: l.c.Peer(name), m: fakeMachine{l.m, name}, dir: t.TempDir()}
+		h := &workerHost{daemon: l.state.Peer(name), machine: fakeMachine{l.tracker, name}, dir: t.TempDir()}
 		h.start()
 		l.hosts = append(l.hosts, h)
 	}
@@ -244,7 +246,7 @@ func newLab(t *testing.T, n int) *lab {
 	return l
 }
 
-func (l *lab) submit(specs ...plane.Spec) uint64 {
+func (l *simulatedCluster) submit(specs ...plane.Spec) uint64 {
 	l.t.Helper()
 	for i := range specs {
 		specs[i].Runtime, specs[i].Home = "auto", "host-a"
@@ -252,24 +254,24 @@ func (l *lab) submit(specs ...plane.Spec) uint64 {
 			specs[i].Name = "sleep"
 		}
 	}
-	res, err := l.hosts[0].log.Propose(l.t.Context(), &plane.Submit{Program: []byte("x"), Tasks: specs})
+	res, err := l.hosts[0].daemon.Propose(l.t.Context(), &plane.Submit{Program: []byte("x"), Tasks: specs})
 	if err != nil {
 		l.t.Fatal(err)
 	}
 	return res.ID
 }
 
-func (l *lab) task(id uint64) plane.Task {
+func (l *simulatedCluster) task(id uint64) plane.Task {
 	l.t.Helper()
-	r, _, err := l.hosts[0].log.Ask(l.t.Context(), plane.Ask{What: plane.AskTask, Number: id}, false)
+	r, _, err := l.hosts[0].daemon.Ask(l.t.Context(), plane.Ask{What: plane.AskTask, Number: id}, false)
 	if err != nil {
 		l.t.Fatal(err)
 	}
 	return r.Tasks[0]
 }
 
-// wait lets time pass until a task has ended.
-func (l *lab) wait(id uint64) plane.Task {
+// waitForEnd lets time pass until a task has ended.
+func (l *simulatedCluster) waitForEnd(id uint64) plane.Task {
 	l.t.Helper()
 	for range 5_000 {
 		if t := l.task(id); t.State.Ended() {
@@ -281,12 +283,12 @@ func (l *lab) wait(id uint64) plane.Task {
 	return plane.Task{}
 }
 
-func sleep(d time.Duration) plane.Spec { return plane.Spec{Estimate: int64(d)} }
+func sleepSpec(d time.Duration) plane.Spec { return plane.Spec{Estimate: int64(d)} }
 
-// virtual runs a test in virtual time.
-func virtual(t *testing.T, fn func(t *testing.T)) { clocktest.Run(t, fn) }
+// inVirtualTime runs a test in virtual time.
+func inVirtualTime(t *testing.T, fn func(t *testing.T)) { clocktest.Run(t, fn) }
 
-func (l *lab) anyEnded(first, n uint64) bool {
+func (l *simulatedCluster) anyEnded(first, n uint64) bool {
 	for i := range n {
 		if l.task(first + i).State.Ended() {
 			return true
@@ -295,15 +297,16 @@ func (l *lab) anyEnded(first, n uint64) bool {
 	return false
 }
 
-// submitSurely submits through a peer that is never cut off.
-func (l *lab) submitSurely(s plane.Spec) uint64 {
+// submitViaClient submits through a peer that is never cut off.
+func (l *simulatedCluster) submitViaClient(s plane.Spec) uint64 {
 	l.t.Helper()
 	s.Runtime = "auto"
 	s.Home = "host-a"
 	if s.Name == "" {
 		s.Name = "sleep"
 	}
-	res, err := l.c.Peer("client").Propose(l.t.Context(), &plane.Submit{Program: []byte("x"), Tasks: []plane.Spec{s}})
+	res, err := l.state.Peer("client").Propose(l.t.Context(),
+		&plane.Submit{Program: []byte("x"), Tasks: []plane.Spec{s}})
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -10,38 +10,38 @@ import (
 	"dfs/sched/plane/link"
 )
 
-// counted counts the calls of a worker to its daemon.
-type counted struct {
+// countingDaemon counts the calls of a worker to its daemon.
+type countingDaemon struct {
 	link.Daemon
 	calls *atomic.Int64
 }
 
-func (c counted) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+func (c countingDaemon) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
 	c.calls.Add(1)
 	return c.Daemon.Ask(ctx, a, fresh)
 }
 
-func (c counted) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+func (c countingDaemon) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	c.calls.Add(1)
 	return c.Daemon.Propose(ctx, op)
 }
 
-func (c counted) ReportCapacity(ctx context.Context, w plane.Report) error {
+func (c countingDaemon) ReportCapacity(ctx context.Context, w plane.Report) error {
 	c.calls.Add(1)
 	return c.Daemon.ReportCapacity(ctx, w)
 }
 
 // A worker without tasks leaves its daemon alone. It stays available, reports a change, and starts a task at once.
 func TestAnUnusedWorkerSleeps(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 1)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 1)
 		h := l.hosts[0]
 		h.stop()
 		var calls atomic.Int64
 		var gate atomic.Value
 		gate.Store("")
 		h.options = func(opts *Options) {
-			opts.Daemon = counted{opts.Daemon, &calls}
+			opts.Daemon = countingDaemon{opts.Daemon, &calls}
 			opts.Gate = func() string { return gate.Load().(string) }
 		}
 		h.start()
@@ -57,17 +57,17 @@ func TestAnUnusedWorkerSleeps(t *testing.T) {
 			gate.Store(address)
 			h.worker.Changed()
 			time.Sleep(time.Minute)
-			r, _, err := h.log.Ask(t.Context(), plane.Ask{What: plane.AskWork}, false)
+			r, _, err := h.daemon.Ask(t.Context(), plane.Ask{What: plane.AskWork}, false)
 			if err != nil || !r.Reports[0].Available || r.Reports[0].Gate != address {
 				t.Errorf("%+v, %v", r.Reports, err)
 			}
 
-			id := l.submit(sleep(10 * time.Second)) // longer than a session without renewals
+			id := l.submit(sleepSpec(10 * time.Second)) // longer than a session without renewals
 			time.Sleep(takeTimeout)
 			if x := l.task(id); x.State != plane.TaskRunning {
 				t.Errorf("after a rest: %v", x.State)
 			}
-			if x := l.wait(id); x.State != plane.TaskDone || x.Attempt != 1 {
+			if x := l.waitForEnd(id); x.State != plane.TaskDone || x.Attempt != 1 {
 				t.Errorf("%v, attempt %d: %s", x.State, x.Attempt, x.Error)
 			}
 		}

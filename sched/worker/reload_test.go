@@ -20,8 +20,8 @@ func TestOnlyAReloadHonoursTheGrace(t *testing.T) {
 		{time.Hour, time.Minute, true},
 		{30 * time.Second, shutdownGrace, false},
 	} {
-		virtual(t, func(t *testing.T) {
-			l := newLab(t, 1)
+		inVirtualTime(t, func(t *testing.T) {
+			l := startCluster(t, 1)
 			h := l.hosts[0]
 			env := plane.RunOptions{Grace: c.grace}.Variables(nil)
 			id := l.submit(plane.Spec{Name: "linger", Estimate: int64(day), Env: env})
@@ -41,7 +41,7 @@ func TestOnlyAReloadHonoursTheGrace(t *testing.T) {
 
 			h.start()
 			time.Sleep(2 * time.Second)
-			l.wantAttempt(id, 2)
+			l.checkRunningAttempt(id, 2)
 			if lost := l.task(id).Lost; lost != 0 {
 				t.Errorf("%d attempts count as lost", lost)
 			}
@@ -50,21 +50,21 @@ func TestOnlyAReloadHonoursTheGrace(t *testing.T) {
 }
 
 func TestAPauseLetsJobsFinishAndEndsByItself(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 1)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 1)
 		w := l.hosts[0].worker
-		first := l.submit(sleep(time.Minute))
+		first := l.submit(sleepSpec(time.Minute))
 		time.Sleep(5 * time.Second)
 
 		w.PauseTaking()
-		second := l.submit(sleep(day))
+		second := l.submit(sleepSpec(day))
 		for len(w.PauseTaking()) > 0 {
 			time.Sleep(time.Second)
 		}
-		l.wantState(first, plane.TaskDone)
-		l.wantState(second, plane.TaskPending)
+		l.checkState(first, plane.TaskDone)
+		l.checkState(second, plane.TaskPending)
 
 		time.Sleep(pauseLength + 2*time.Second)
-		l.wantAttempt(second, 1)
+		l.checkRunningAttempt(second, 1)
 	})
 }

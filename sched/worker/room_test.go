@@ -10,27 +10,27 @@ import (
 
 // The notebook starts last, and has its machine to itself. So the room begins there, and has to move.
 func TestRoomLeavesTheMachineOfANotebook(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l, pass := newSizedLab(t, 2, level.TrueResults)
+	inVirtualTime(t, func(t *testing.T) {
+		l, pass := startSizedCluster(t, 2, level.TrueResults)
 		pinned := func(peer string, d time.Duration) uint64 {
-			spec := sleep(d)
+			spec := sleepSpec(d)
 			spec.Env = plane.RunOptions{Peer: peer}.Variables(nil)
 			return l.submit(spec)
 		}
 		for i := range sizedCPUs {
-			pinned(l.hosts[1].log.Self(), time.Duration(10+i)*time.Second)
+			pinned(l.hosts[1].daemon.Self(), time.Duration(10+i)*time.Second)
 		}
 		pass(5 * time.Second)
-		notebook := pinned(l.hosts[0].log.Self(), time.Hour)
+		notebook := pinned(l.hosts[0].daemon.Self(), time.Hour)
 		pass(time.Second)
 
-		specs := []plane.Spec{sized(time.Second, sizedCPUs, 0)}
+		specs := []plane.Spec{sizedSpec(time.Second, sizedCPUs, 0)}
 		for i := range 200 {
-			specs = append(specs, sleep(time.Duration(3+i%3)*time.Second+time.Duration(i)*time.Millisecond))
+			specs = append(specs, sleepSpec(time.Duration(3+i%3)*time.Second+time.Duration(i)*time.Millisecond))
 		}
 		large := l.submit(specs...)
 		pass(2 * time.Second)
-		work, _, err := l.hosts[0].log.Ask(t.Context(), plane.Ask{What: plane.AskWork}, true)
+		work, _, err := l.hosts[0].daemon.Ask(t.Context(), plane.Ask{What: plane.AskWork}, true)
 		if kept := work.Room.Kept; err != nil || len(kept) != 1 || kept[0].Peer != l.task(notebook).Peer {
 			t.Fatalf("room is kept at %+v: %v", kept, err)
 		}

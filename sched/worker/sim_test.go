@@ -17,26 +17,26 @@ import (
 var simSeed = flag.Uint64("worker.seed", 0, "play this one history; 0: several")
 
 func TestTasksSpread(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 3)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 3)
 		time.Sleep(2 * time.Second)
 		specs := make([]plane.Spec, 30)
 		for i := range specs {
-			specs[i] = sleep(time.Second)
+			specs[i] = sleepSpec(time.Second)
 		}
 
 		first := l.submit(specs...)
 		begun := time.Now()
 		for i := range specs {
-			l.wait(first + uint64(i))
+			l.waitForEnd(first + uint64(i))
 		}
 
 		if took := time.Since(begun); took > 8*time.Second {
 			t.Errorf("30 seconds of work on 6 slots took %v", took)
 		}
 		for _, h := range l.hosts {
-			if n := l.m.ran[h.m.peer]; n < 8 || n > 12 {
-				t.Errorf("%s ran %d of 30", h.m.peer, n)
+			if n := l.tracker.attemptsByPeer[h.machine.peer]; n < 8 || n > 12 {
+				t.Errorf("%s ran %d of 30", h.machine.peer, n)
 			}
 		}
 	})
@@ -44,16 +44,16 @@ func TestTasksSpread(t *testing.T) {
 
 // Short tasks are taken ahead. Tasks that turn out to be long are given back, and no peer is idle meanwhile.
 func TestTasksBehindLongOnesAreGivenBack(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 3)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 3)
 		time.Sleep(2 * time.Second)
 		short := make([]plane.Spec, 60)
 		for i := range short {
-			short[i] = sleep(time.Millisecond)
+			short[i] = sleepSpec(time.Millisecond)
 		}
 		first := l.submit(short...)
 		for i := range short {
-			l.wait(first + uint64(i))
+			l.waitForEnd(first + uint64(i))
 		}
 
 		time.Sleep(2 * time.Second) // the other peers hear of it
@@ -63,12 +63,12 @@ func TestTasksBehindLongOnesAreGivenBack(t *testing.T) {
 
 		long := make([]plane.Spec, 12)
 		for i := range long {
-			long[i] = sleep(10 * time.Second)
+			long[i] = sleepSpec(10 * time.Second)
 		}
 		begun := time.Now()
 		first = l.submit(long...)
 		for i := range long {
-			if x := l.wait(first + uint64(i)); x.Failures+x.Lost > 0 || x.Attempt != 1 {
+			if x := l.waitForEnd(first + uint64(i)); x.Failures+x.Lost > 0 || x.Attempt != 1 {
 				t.Errorf("%+v", x)
 			}
 		}
@@ -80,15 +80,15 @@ func TestTasksBehindLongOnesAreGivenBack(t *testing.T) {
 
 // If a peer counts as present but does not take its tasks, others take them after a moment.
 func TestAbsentPeersArePassedOver(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 2)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 2)
 		time.Sleep(2 * time.Second)
 		l.hosts[1].crash() // its last report is valid for some seconds
 
 		begun := time.Now()
-		first := l.submit(sleep(0), sleep(0), sleep(0), sleep(0))
+		first := l.submit(sleepSpec(0), sleepSpec(0), sleepSpec(0), sleepSpec(0))
 		for i := range uint64(4) {
-			if x := l.wait(first + i); x.Peer != "host-a" {
+			if x := l.waitForEnd(first + i); x.Peer != "host-a" {
 				t.Errorf("%+v", x)
 			}
 		}
@@ -101,22 +101,22 @@ func TestAbsentPeersArePassedOver(t *testing.T) {
 
 // A program that needs what one peer lacks runs on another. If there is none, it fails.
 func TestTasksWithAMissingRuntimeGoToOtherPeers(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 3)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 3)
 		time.Sleep(2 * time.Second)
 
 		picky := plane.Spec{Name: "picky"}
 		first := l.submit(picky, picky, picky, picky, picky, picky)
 		for id := first; id < first+6; id++ {
-			if x := l.wait(id); x.State != plane.TaskDone || x.Peer != "host-b" || x.Attempt != 1 {
+			if x := l.waitForEnd(id); x.State != plane.TaskDone || x.Peer != "host-b" || x.Attempt != 1 {
 				t.Errorf("%d: %v on %s in attempt %d", id, x.State, x.Peer, x.Attempt)
 			}
 		}
 
-		l.hosts[1].log.Drain(true)
+		l.hosts[1].daemon.Drain(true)
 		time.Sleep(time.Second)
 		begun := time.Now()
-		x := l.wait(l.submit(picky))
+		x := l.waitForEnd(l.submit(picky))
 		if took := time.Since(begun); x.State != plane.TaskFailed || x.ExitCode != 1 ||
 			took > avoidTaskFor+2*time.Second {
 			t.Errorf("%v after %v: %+v", x.State, took, x)
@@ -126,40 +126,40 @@ func TestTasksWithAMissingRuntimeGoToOtherPeers(t *testing.T) {
 
 // Tasks that work on the drive run on peers that have mounted it. If there is none they wait, and hold up no others.
 func TestTasksOnTheDrive(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 3)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 3)
 		b := l.hosts[1]
 		b.stop()
 		b.mount = "/home/ann/dfs"
 		b.start()
 		time.Sleep(2 * time.Second)
 
-		there := plane.Spec{Dir: "/films"}
+		onDrive := plane.Spec{Dir: "/films"}
 		run := func(first uint64) {
 			t.Helper()
 			for id := first; id < first+6; id++ {
-				if x := l.wait(id); x.State != plane.TaskDone || x.Peer != "host-b" || x.Attempt != 1 {
+				if x := l.waitForEnd(id); x.State != plane.TaskDone || x.Peer != "host-b" || x.Attempt != 1 {
 					t.Errorf("%d: %v on %s in attempt %d: %s", id, x.State, x.Peer, x.Attempt, x.Error)
 				}
 			}
 		}
-		run(l.submit(there, there, there, there, there, there))
+		run(l.submit(onDrive, onDrive, onDrive, onDrive, onDrive, onDrive))
 
 		b.stop()
 		time.Sleep(2 * time.Second)
-		waits := l.submit(there, there, there, there, there, there)
-		if x := l.wait(l.submit(plane.Spec{})); x.State != plane.TaskDone || l.anyEnded(waits, 6) {
+		waiting := l.submit(onDrive, onDrive, onDrive, onDrive, onDrive, onDrive)
+		if x := l.waitForEnd(l.submit(plane.Spec{})); x.State != plane.TaskDone || l.anyEnded(waiting, 6) {
 			t.Errorf("%v behind tasks that wait for a mount", x.State)
 		}
 		b.start()
-		run(waits)
+		run(waiting)
 	})
 }
 
 // Many tasks that no peer can run now, because they need more memory than there is, keep no other task from running.
 func TestImpossibleTasksHideNoOthers(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 2)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 2)
 		time.Sleep(2 * time.Second)
 		huge := make([]plane.Spec, 500)
 		for i := range huge {
@@ -170,7 +170,7 @@ func TestImpossibleTasksHideNoOthers(t *testing.T) {
 		begun := time.Now()
 		first := l.submit(make([]plane.Spec, 40)...)
 		for id := first; id < first+40; id++ {
-			l.wait(id)
+			l.waitForEnd(id)
 		}
 		if took := time.Since(begun); took > 5*time.Second {
 			t.Errorf("after %v", took)
@@ -180,10 +180,10 @@ func TestImpossibleTasksHideNoOthers(t *testing.T) {
 
 // The tasks of a dead peer start elsewhere as soon as that is safe.
 func TestTasksOfADeadPeerRunElsewhere(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 2)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 2)
 		time.Sleep(2 * time.Second)
-		id := l.submit(sleep(time.Minute))
+		id := l.submit(sleepSpec(time.Minute))
 		time.Sleep(10 * time.Second)
 
 		dead := l.hosts[0]
@@ -209,13 +209,13 @@ func TestTasksOfADeadPeerRunElsewhere(t *testing.T) {
 
 // If the cluster does not answer for some seconds, no work is lost: programs are frozen and then continue.
 func TestAShortOutageCostsNoAttempt(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 1)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 1)
 		time.Sleep(2 * time.Second)
-		id := l.submit(sleep(10 * time.Second))
+		id := l.submit(sleepSpec(10 * time.Second))
 		time.Sleep(2 * time.Second)
 
-		l.hosts[0].log.Cut(true)
+		l.hosts[0].daemon.Cut(true)
 		time.Sleep(sessionTTL - freezeMargin + time.Second)
 		w := l.hosts[0].worker
 		w.slots.mu.Lock()
@@ -225,25 +225,25 @@ func TestAShortOutageCostsNoAttempt(t *testing.T) {
 			t.Error("it goes on, and may soon be another's")
 		}
 
-		l.hosts[0].log.Cut(false)
-		if x := l.wait(id); x.State != plane.TaskDone || x.Attempt != 1 {
+		l.hosts[0].daemon.Cut(false)
+		if x := l.waitForEnd(id); x.State != plane.TaskDone || x.Attempt != 1 {
 			t.Errorf("%+v", x)
 		}
 	})
 }
 
 func TestCancelEndsWhatRuns(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 1)
-		id := l.submit(sleep(time.Hour))
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 1)
+		id := l.submit(sleepSpec(time.Hour))
 		for l.task(id).State != plane.TaskRunning {
 			time.Sleep(10 * time.Millisecond)
 		}
-		if _, err := l.hosts[0].log.Propose(t.Context(), &plane.Cancel{ID: id}); err != nil {
+		if _, err := l.hosts[0].daemon.Propose(t.Context(), &plane.Cancel{ID: id}); err != nil {
 			t.Fatal(err)
 		}
 		begun := time.Now()
-		if x := l.wait(id); x.State != plane.TaskCancelled || time.Since(begun) > time.Second {
+		if x := l.waitForEnd(id); x.State != plane.TaskCancelled || time.Since(begun) > time.Second {
 			t.Errorf("%+v after %v", x, time.Since(begun))
 		}
 	})
@@ -252,8 +252,8 @@ func TestCancelEndsWhatRuns(t *testing.T) {
 // While the programs of a worker that ends take their time, no other peer may run their tasks. Then these run
 // elsewhere.
 func TestAPeerThatEndsWaitsForItsPrograms(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 2)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 2)
 		time.Sleep(2 * time.Second)
 		id := l.submit(plane.Spec{Name: "linger", Estimate: int64(30 * time.Second)})
 		for l.task(id).State != plane.TaskRunning {
@@ -262,7 +262,7 @@ func TestAPeerThatEndsWaitsForItsPrograms(t *testing.T) {
 		time.Sleep(time.Second)
 
 		for _, h := range l.hosts {
-			if h.m.peer != l.task(id).Peer {
+			if h.machine.peer != l.task(id).Peer {
 				continue
 			}
 			begun := time.Now()
@@ -272,19 +272,19 @@ func TestAPeerThatEndsWaitsForItsPrograms(t *testing.T) {
 			}
 		}
 
-		if x := l.wait(id); x.State != plane.TaskDone || x.Attempt != 2 || x.Lost != 0 {
+		if x := l.waitForEnd(id); x.State != plane.TaskDone || x.Attempt != 2 || x.Lost != 0 {
 			t.Errorf("%+v", x)
 		}
 	})
 }
 
 func TestOnlyCrashesCountAsLostAttempts(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 1)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 1)
 		h := l.hosts[0]
-		once := sleep(time.Hour)
+		once := sleepSpec(time.Hour)
 		once.Once = true
-		id := l.submit(sleep(time.Hour), once)
+		id := l.submit(sleepSpec(time.Hour), once)
 
 		interrupt := func(end func()) plane.Task {
 			for range plane.LostMax {
@@ -310,8 +310,8 @@ func TestOnlyCrashesCountAsLostAttempts(t *testing.T) {
 
 // The programs of a drained peer are asked to end, and run elsewhere. After the draining the peer takes tasks again.
 func TestTasksOfADrainedPeerRunElsewhere(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 2)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 2)
 		time.Sleep(2 * time.Second)
 		lingers := plane.Spec{Name: "linger", Estimate: int64(30 * time.Second)}
 		first := l.submit(lingers, lingers, lingers, lingers)
@@ -323,20 +323,20 @@ func TestTasksOfADrainedPeerRunElsewhere(t *testing.T) {
 			before[id] = l.task(id).Peer
 		}
 
-		drained.log.Drain(true)
+		drained.daemon.Drain(true)
 		for id, peer := range before {
-			x := l.wait(id)
-			if x.State != plane.TaskDone || x.Peer != other.m.peer {
+			x := l.waitForEnd(id)
+			if x.State != plane.TaskDone || x.Peer != other.machine.peer {
 				t.Errorf("%d: %v on %s, attempt %d", id, x.State, x.Peer, x.Attempt)
 			}
-			if again := peer == drained.m.peer; again != (x.Attempt == 2) {
+			if again := peer == drained.machine.peer; again != (x.Attempt == 2) {
 				t.Errorf("%d ran on %s first, and then in attempt %d", id, peer, x.Attempt)
 			}
 		}
 
-		drained.log.Drain(false)
-		other.log.Drain(true)
-		if x := l.wait(l.submit(sleep(time.Second))); x.Peer != drained.m.peer {
+		drained.daemon.Drain(false)
+		other.daemon.Drain(true)
+		if x := l.waitForEnd(l.submit(sleepSpec(time.Second))); x.Peer != drained.machine.peer {
 			t.Errorf("undrained, and the task ran on %s", x.Peer)
 		}
 	})
@@ -344,9 +344,9 @@ func TestTasksOfADrainedPeerRunElsewhere(t *testing.T) {
 
 // Open shells, however many, keep no task from running.
 func TestOpenShellsTakeNoSlot(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 1)
-		shell := sleep(time.Hour)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 1)
+		shell := sleepSpec(time.Hour)
 		shell.Columns = 80
 		shell.Rows = 24
 		first := l.submit(shell, shell, shell, shell)
@@ -357,20 +357,21 @@ func TestOpenShellsTakeNoSlot(t *testing.T) {
 		}
 
 		begun := time.Now()
-		if x := l.wait(l.submit(sleep(time.Second))); x.State != plane.TaskDone || time.Since(begun) > 3*time.Second {
+		if x := l.waitForEnd(l.submit(sleepSpec(time.Second))); x.State != plane.TaskDone ||
+			time.Since(begun) > 3*time.Second {
 			t.Errorf("%+v after %v", x, time.Since(begun))
 		}
-		if _, err := l.hosts[0].log.Propose(t.Context(), &plane.Cancel{ID: first}); err != nil {
+		if _, err := l.hosts[0].daemon.Propose(t.Context(), &plane.Cancel{ID: first}); err != nil {
 			t.Fatal(err)
 		}
-		l.wait(first)
+		l.waitForEnd(first)
 	})
 }
 
 func TestOutputIsReadWhileItRuns(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 1)
-		id := l.submit(sleep(time.Minute))
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 1)
+		id := l.submit(sleepSpec(time.Minute))
 		for l.task(id).State != plane.TaskRunning {
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -393,11 +394,11 @@ func TestOutputIsReadWhileItRuns(t *testing.T) {
 
 // An idle peer starts a task in the same moment in which it takes it.
 func TestATaskOfAnIdlePeerStartsAtOnce(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 1)
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 1)
 		time.Sleep(2*time.Second + reportInterval/2)
 		begun := time.Now()
-		for id := l.submit(sleep(0)); !l.task(id).State.Ended(); time.Sleep(time.Microsecond) {
+		for id := l.submit(sleepSpec(0)); !l.task(id).State.Ended(); time.Sleep(time.Microsecond) {
 			if time.Since(begun) >= stepPauseMin/2 {
 				t.Fatal("it waits for the next look at the list of tasks")
 			}
@@ -407,9 +408,9 @@ func TestATaskOfAnIdlePeerStartsAtOnce(t *testing.T) {
 
 // The reason why a program cannot start is the error of its task, and not also its output.
 func TestARefusedTaskPrintsNothing(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l := newLab(t, 1)
-		x := l.wait(l.submit(plane.Spec{Name: "impossible"}))
+	inVirtualTime(t, func(t *testing.T) {
+		l := startCluster(t, 1)
+		x := l.waitForEnd(l.submit(plane.Spec{Name: "impossible"}))
 		ps, _, ended, err := l.hosts[0].worker.Read(t.Context(), x.ID, x.Attempt, 0)
 		if !strings.Contains(x.Error, errImpossible.Error()) || len(ps) > 0 || !ended || err != nil {
 			t.Errorf("%q, output %v, %v %v", x.Error, ps, ended, err)
@@ -421,9 +422,9 @@ func TestARefusedTaskPrintsNothing(t *testing.T) {
 func TestRoundRobinShares(t *testing.T) {
 	for discipline, want := range map[string]time.Duration{"rr": 4 * time.Second, "fcfs": time.Second,
 		"priority": time.Second} {
-		virtual(t, func(t *testing.T) {
-			l := newLab(t, 1)
-			if _, err := l.hosts[0].log.Propose(t.Context(),
+		inVirtualTime(t, func(t *testing.T) {
+			l := startCluster(t, 1)
+			if _, err := l.hosts[0].daemon.Propose(t.Context(),
 				&plane.SetDiscipline{Discipline: discipline, Quantum: int64(50 * time.Millisecond)}); err != nil {
 				t.Fatal(err)
 			}
@@ -431,7 +432,7 @@ func TestRoundRobinShares(t *testing.T) {
 
 			specs := make([]plane.Spec, 8) // they run on two slots
 			for i := range specs {
-				specs[i] = sleep(time.Second)
+				specs[i] = sleepSpec(time.Second)
 			}
 			first := l.submit(specs...)
 			begun := time.Now()
@@ -443,7 +444,7 @@ func TestRoundRobinShares(t *testing.T) {
 				t.Errorf("%s: the first ended after %v, want %v", discipline, took, want)
 			}
 			for i := range uint64(8) {
-				l.wait(first + i)
+				l.waitForEnd(first + i)
 			}
 			if took := time.Since(begun); took > 4500*time.Millisecond {
 				t.Errorf("%s: 8 seconds of work on 2 slots took %v", discipline, took)
@@ -456,45 +457,47 @@ func TestRoundRobinShares(t *testing.T) {
 // same time, and all end.
 func TestNoTaskIsLost(t *testing.T) {
 	if *simSeed != 0 {
-		virtual(t, func(t *testing.T) { play(t, *simSeed) })
+		inVirtualTime(t, func(t *testing.T) { runRandomFailures(t, *simSeed) })
 		return
 	}
 	for seed := range testenv.Seeds(t, testenv.ByTier(4, 20, 300)) {
 		seed++ // the flag cannot name 0
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { virtual(t, func(t *testing.T) { play(t, seed) }) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) { runRandomFailures(t, seed) })
+		})
 	}
 }
 
-func play(t *testing.T, seed uint64) {
+func runRandomFailures(t *testing.T, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 0))
-	l := newLab(t, 3)
+	l := startCluster(t, 3)
 	submitted := map[uint64]plane.Spec{}
 
 	for range 40 {
 		switch h := l.hosts[r.IntN(3)]; r.IntN(8) {
 		case 0:
-			h.log.Cut(true)
+			h.daemon.Cut(true)
 			time.Sleep(time.Duration(r.IntN(20_000)) * time.Millisecond)
-			h.log.Cut(false)
+			h.daemon.Cut(false)
 		case 1:
 			h.crash()
 			time.Sleep(time.Duration(r.IntN(15_000)) * time.Millisecond)
 			h.start()
 		case 2:
-			h.log.LoseAnswers(1 + r.IntN(3))
+			h.daemon.LoseAnswers(1 + r.IntN(3))
 		default:
-			s := sleep(time.Duration(r.IntN(30_000)) * time.Millisecond)
+			s := sleepSpec(time.Duration(r.IntN(30_000)) * time.Millisecond)
 			s.Retries = uint64(r.IntN(2))
 			if r.IntN(5) == 0 {
 				s.Name = "fail"
 			}
-			submitted[l.submitSurely(s)] = s
+			submitted[l.submitViaClient(s)] = s
 		}
 		time.Sleep(time.Duration(r.IntN(2_000)) * time.Millisecond)
 	}
 
 	for id, s := range submitted {
-		x := l.wait(id)
+		x := l.waitForEnd(id)
 		want := plane.TaskDone
 		if s.Name == "fail" || x.Lost >= plane.LostMax {
 			want = plane.TaskFailed

@@ -23,12 +23,14 @@ const (
 type sizedMachine struct {
 	fakeMachine
 	mu       sync.Mutex
-	programs []*sleeper
+	programs []*fakeProcess
 }
 
-type sizedProcess struct{ *sleeper }
+type sizedProcess struct{ *fakeProcess }
 
-func (p sizedProcess) WasEvicted() bool { return p.j.Task.Name == "evicted" && p.j.Task.Attempt == 1 }
+func (p sizedProcess) WasEvicted() bool {
+	return p.job.Task.Name == "evicted" && p.job.Task.Attempt == 1
+}
 
 func (m *sizedMachine) Start(ctx context.Context, j Job) (Process, error) {
 	p, err := m.fakeMachine.Start(ctx, j)
@@ -37,8 +39,8 @@ func (m *sizedMachine) Start(ctx context.Context, j Job) (Process, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.programs = append(m.programs, p.(*sleeper))
-	return sizedProcess{p.(*sleeper)}, nil
+	m.programs = append(m.programs, p.(*fakeProcess))
+	return sizedProcess{p.(*fakeProcess)}, nil
 }
 
 // load returns the CPUs of the programs that run, and the memory of those that have not ended.
@@ -47,10 +49,10 @@ func (m *sizedMachine) load() (cpus uint64, memory int64) {
 	defer m.mu.Unlock()
 	for _, p := range m.programs {
 		p.mu.Lock()
-		if !p.over {
-			memory += p.j.Task.Memory
+		if !p.ended {
+			memory += p.job.Task.Memory
 			if !p.frozen {
-				cpus += p.j.Task.Slots()
+				cpus += p.job.Task.Slots()
 			}
 		}
 		p.mu.Unlock()
@@ -58,13 +60,13 @@ func (m *sizedMachine) load() (cpus uint64, memory int64) {
 	return cpus, memory
 }
 
-// newSizedLab returns a lab at a format level. Its function lets time pass, and checks the machines meanwhile.
-func newSizedLab(t *testing.T, n int, format uint32) (l *lab, pass func(time.Duration)) {
-	l = newLab(t, n)
-	l.c.RaiseLevel(format)
+// startSizedCluster returns a lab at a format level. Its function lets time pass, and checks the machines meanwhile.
+func startSizedCluster(t *testing.T, n int, format uint32) (l *simulatedCluster, pass func(time.Duration)) {
+	l = startCluster(t, n)
+	l.state.RaiseLevel(format)
 	var machines []*sizedMachine
 	for _, h := range l.hosts {
-		m := &sizedMachine{fakeMachine: h.m}
+		m := &sizedMachine{fakeMachine: h.machine}
 		machines = append(machines, m)
 		h.stop()
 		h.options = func(o *Options) {
@@ -88,7 +90,7 @@ func newSizedLab(t *testing.T, n int, format uint32) (l *lab, pass func(time.Dur
 	}
 }
 
-func sized(d time.Duration, cpus uint64, memory int64) plane.Spec {
+func sizedSpec(d time.Duration, cpus uint64, memory int64) plane.Spec {
 	return plane.Spec{Estimate: int64(d), CPUs: cpus, Memory: memory}
 }
 
@@ -98,12 +100,12 @@ func TestSizedTasksOverbookNoMachine(t *testing.T) {
 	disciplines := []string{"priority", "rr", "fcfs", "mlfq", "sjf"}
 	for seed := range testenv.Seeds(t, testenv.ByTier(3, 15, 300)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			virtual(t, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
 				random := rand.New(rand.NewPCG(seed, 0))
 				format := []uint32{level.WayBack, level.WayBack, level.Everyday}[seed%3]
-				l, pass := newSizedLab(t, 3, format)
+				l, pass := startSizedCluster(t, 3, format)
 				discipline := &plane.SetDiscipline{Discipline: disciplines[seed%5], Quantum: int64(time.Second / 4)}
-				if _, err := l.hosts[0].log.Propose(t.Context(), discipline); err != nil {
+				if _, err := l.hosts[0].daemon.Propose(t.Context(), discipline); err != nil {
 					t.Fatal(err)
 				}
 
@@ -111,20 +113,20 @@ func TestSizedTasksOverbookNoMachine(t *testing.T) {
 				for range 60 {
 					switch h := l.hosts[random.IntN(3)]; random.IntN(20) {
 					case 0:
-						h.log.Cut(true)
+						h.daemon.Cut(true)
 						pass(time.Duration(random.IntN(10)) * time.Second)
-						h.log.Cut(false)
+						h.daemon.Cut(false)
 					case 1:
 						h.crash()
 						h.start()
 					case 2:
-						h.log.LoseAnswers(2)
+						h.daemon.LoseAnswers(2)
 					default:
-						spec := sized(time.Duration(1+random.IntN(5_000))*time.Millisecond, 0, random.Int64N(7)<<30)
+						spec := sizedSpec(time.Duration(1+random.IntN(5_000))*time.Millisecond, 0, random.Int64N(7)<<30)
 						if format >= level.WayBack {
 							spec.CPUs = random.Uint64N(sizedCPUs + 1)
 						}
-						ids = append(ids, l.submitSurely(spec))
+						ids = append(ids, l.submitViaClient(spec))
 					}
 					pass(time.Duration(random.IntN(3)) * 100 * time.Millisecond)
 				}
@@ -146,11 +148,11 @@ func TestSizedTasksOverbookNoMachine(t *testing.T) {
 // Workers step in for each other, and take short tasks in advance. Neither uses the kept room.
 func TestALargeTaskPassesLaterSmallOnes(t *testing.T) {
 	for _, length := range []time.Duration{10 * time.Millisecond, time.Second} {
-		virtual(t, func(t *testing.T) {
-			l, pass := newSizedLab(t, 2, level.WayBack)
+		inVirtualTime(t, func(t *testing.T) {
+			l, pass := startSizedCluster(t, 2, level.WayBack)
 			specs := make([]plane.Spec, 300)
 			for i := range specs {
-				specs[i] = sleep(length * time.Duration(1+i%7))
+				specs[i] = sleepSpec(length * time.Duration(1+i%7))
 			}
 			const large = 40
 			specs[large].CPUs = sizedCPUs
@@ -167,15 +169,15 @@ func TestALargeTaskPassesLaterSmallOnes(t *testing.T) {
 }
 
 func TestLimitsApplyWhileTasksRun(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l, pass := newSizedLab(t, 1, level.WayBack)
+	inVirtualTime(t, func(t *testing.T) {
+		l, pass := startSizedCluster(t, 1, level.WayBack)
 		w := l.hosts[0].worker
-		running := l.submit(sized(10*time.Second, sizedCPUs, 0))
+		running := l.submit(sizedSpec(10*time.Second, sizedCPUs, 0))
 		pass(time.Second)
 
 		w.SetLimits(Limits{NoTasks: true})
-		later := l.submit(sized(time.Minute, 0, 1<<30), sized(time.Minute, 0, 1<<30), sleep(time.Minute),
-			sleep(time.Minute))
+		later := l.submit(sizedSpec(time.Minute, 0, 1<<30), sizedSpec(time.Minute, 0, 1<<30), sleepSpec(time.Minute),
+			sleepSpec(time.Minute))
 		expectRunning := func(want ...bool) {
 			t.Helper()
 			pass(2 * time.Second)
@@ -185,7 +187,7 @@ func TestLimitsApplyWhileTasksRun(t *testing.T) {
 				}
 			}
 		}
-		if x := l.wait(running); x.State != plane.TaskDone || x.Attempt != 1 {
+		if x := l.waitForEnd(running); x.State != plane.TaskDone || x.Attempt != 1 {
 			t.Errorf("%+v", x)
 		}
 		expectRunning(false, false, false, false)
@@ -198,9 +200,9 @@ func TestLimitsApplyWhileTasksRun(t *testing.T) {
 }
 
 func TestAnEvictedAttemptIsLost(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		l, _ := newSizedLab(t, 1, level.WayBack)
-		x := l.wait(l.submit(plane.Spec{Name: "evicted"}))
+	inVirtualTime(t, func(t *testing.T) {
+		l, _ := startSizedCluster(t, 1, level.WayBack)
+		x := l.waitForEnd(l.submit(plane.Spec{Name: "evicted"}))
 		if x.State != plane.TaskDone || x.Attempt != 2 || x.Lost != 1 || x.Failures != 0 {
 			t.Errorf("%+v", x)
 		}

@@ -15,16 +15,16 @@ import (
 // slowDaemon answers renewals late. From the second slow one on it prolongs the session.
 type slowDaemon struct {
 	link.Daemon
-	takes, slowOnes atomic.Int64
+	renewDelay, slowRenewals atomic.Int64
 }
 
 func (d *slowDaemon) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	renew, is := op.(*plane.Renew)
-	takes := time.Duration(d.takes.Load())
+	takes := time.Duration(d.renewDelay.Load())
 	if !is || takes == 0 {
 		return d.Daemon.Propose(ctx, op)
 	}
-	if d.slowOnes.Add(1) > 1 {
+	if d.slowRenewals.Add(1) > 1 {
 		op = &plane.Prolong{Session: renew.Sessions[0], TTL: int64(3 * sessionTTL)}
 	}
 	res, err := d.Daemon.Propose(ctx, op)
@@ -34,8 +34,8 @@ func (d *slowDaemon) Propose(ctx context.Context, op plane.Op) (plane.Result, er
 	return res, err
 }
 
-func sleepOnce(d time.Duration) plane.Spec {
-	s := sleep(d)
+func sleepOnceSpec(d time.Duration) plane.Spec {
+	s := sleepSpec(d)
 	s.Once = true
 	return s
 }
@@ -43,10 +43,10 @@ func sleepOnce(d time.Duration) plane.Spec {
 // Renewals suddenly take so long that the worker cannot know whether its session lasts.
 func TestSlowRenewalsFailNoTask(t *testing.T) {
 	for takes, attempts := range map[time.Duration]uint64{2500 * time.Millisecond: 1, 5500 * time.Millisecond: 2} {
-		virtual(t, func(t *testing.T) {
-			l := newLab(t, 1)
+		inVirtualTime(t, func(t *testing.T) {
+			l := startCluster(t, 1)
 			h := l.hosts[0]
-			d := &slowDaemon{Daemon: h.log}
+			d := &slowDaemon{Daemon: h.daemon}
 			kill := time.AfterFunc(time.Hour, func() { t.Error("the kernel kills the sidecar") })
 			defer kill.Stop()
 			h.stop()
@@ -61,11 +61,11 @@ func TestSlowRenewalsFailNoTask(t *testing.T) {
 			}
 			h.start()
 
-			id := l.submit(sleepOnce(time.Minute), sleep(time.Minute))
+			id := l.submit(sleepOnceSpec(time.Minute), sleepSpec(time.Minute))
 			time.Sleep(5 * time.Second)
-			d.takes.Store(int64(takes))
+			d.renewDelay.Store(int64(takes))
 			for i, want := range []uint64{1, attempts} {
-				if x := l.wait(id + uint64(i)); x.State != plane.TaskDone || x.Attempt != want {
+				if x := l.waitForEnd(id + uint64(i)); x.State != plane.TaskDone || x.Attempt != want {
 					t.Errorf("renewals of %v, once %v: %v in attempt %d", takes, x.Once, x.State, x.Attempt)
 				}
 			}
@@ -76,23 +76,23 @@ func TestSlowRenewalsFailNoTask(t *testing.T) {
 // The program of a task that has failed with its session does not continue, and ends even without an answer.
 func TestLostTaskNeverContinues(t *testing.T) {
 	for _, returns := range []bool{true, false} {
-		virtual(t, func(t *testing.T) {
-			l := newLab(t, 1)
+		inVirtualTime(t, func(t *testing.T) {
+			l := startCluster(t, 1)
 			h := l.hosts[0]
-			id := l.submit(sleepOnce(time.Hour))
+			id := l.submit(sleepOnceSpec(time.Hour))
 			time.Sleep(5 * time.Second)
 
-			h.log.Cut(true)
+			h.daemon.Cut(true)
 			time.Sleep(freezeMargin + renewInterval)
-			l.m.runs(id, "nobody", true) // fails the test if the program runs from now on
+			l.tracker.setRunning(id, "nobody", true) // fails the test if the program runs from now on
 			time.Sleep(sessionTTL)
-			h.log.Cut(!returns)
+			h.daemon.Cut(!returns)
 			time.Sleep(frozenWaitMax)
 
 			if x := l.task(id); x.State != plane.TaskFailed || x.Attempt != 1 || h.worker.cpuTime() != 0 {
 				t.Errorf("%v in attempt %d; CPU time of programs: %v", x.State, x.Attempt, h.worker.cpuTime())
 			}
-			h.log.Cut(false)
+			h.daemon.Cut(false)
 		})
 	}
 }

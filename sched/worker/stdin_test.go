@@ -19,9 +19,9 @@ func TestFeedIsReadOnceAndWhole(t *testing.T) {
 		go func() {
 			for next := int64(0); next < int64(len(sent)); {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				food := StdinChunk{From: next, Data: sent[next:min(next+1000, int64(len(sent)))]}
-				f.appendChunk(ctx, food)
-				at, err := f.appendChunk(ctx, food)
+				chunk := StdinChunk{From: next, Data: sent[next:min(next+1000, int64(len(sent)))]}
+				f.appendChunk(ctx, chunk)
+				at, err := f.appendChunk(ctx, chunk)
 				cancel()
 				if err != nil {
 					t.Error(err)

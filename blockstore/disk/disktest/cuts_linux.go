@@ -26,11 +26,11 @@ func Attach(t testing.TB, root string) Machine {
 }
 
 // FilesAfterCut returns a new directory with the files that a power cut would leave now.
-func (m Machine) FilesAfterCut(luck SurvivalOdds) string {
+func (m Machine) FilesAfterCut(odds SurvivalOdds) string {
 	dir, err := os.MkdirTemp("", "dfs-left-") // t.TempDir may be below the root
 	if err == nil {
 		m.t.Cleanup(func() { os.RemoveAll(dir) })
-		err = m.Copy(dir, luck)
+		err = m.Copy(dir, odds)
 	}
 	if err != nil {
 		m.t.Error(err)

@@ -14,17 +14,17 @@ import (
 	"dfs/net/fault"
 )
 
-func ok(t *testing.T, err error) {
+func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func content(t *testing.T, f disk.File) []byte {
+func readContent(t *testing.T, f disk.File) []byte {
 	t.Helper()
 	n, err := f.Size()
-	ok(t, err)
+	must(t, err)
 	b := make([]byte, n)
 	if _, err := f.ReadAt(b, 0); err != nil && err != io.EOF {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func TestContract(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			lock, err := d.Lock()
-			ok(t, err)
+			must(t, err)
 			if _, err := d.Lock(); !errors.Is(err, fault.Busy) {
 				t.Errorf("a second lock: %v", err)
 			}
@@ -49,50 +49,50 @@ func TestContract(t *testing.T) {
 				t.Errorf("open of an absent file: %v", err)
 			}
 			f, err := d.Open("f", true)
-			ok(t, err)
+			must(t, err)
 			want := []byte{0, 0, 0, 0, 0, 1, 2, 3, 4, 5}
-			ok(t, f.WriteAll(5, []byte{1, 2}, nil, []byte{3, 4, 5}))
-			ok(t, f.Allocate(4)) // long enough already
-			if got := content(t, f); !bytes.Equal(got, want) {
+			must(t, f.WriteAll(5, []byte{1, 2}, nil, []byte{3, 4, 5}))
+			must(t, f.Allocate(4)) // long enough already
+			if got := readContent(t, f); !bytes.Equal(got, want) {
 				t.Errorf("wrote %v, read %v", want, got)
 			}
 
-			ok(t, f.Truncate(7))
-			ok(t, f.Allocate(2000))
+			must(t, f.Truncate(7))
+			must(t, f.Allocate(2000))
 			want = append(append([]byte{}, want[:7]...), make([]byte, 1993)...)
-			ok(t, f.Sync())
-			ok(t, f.Refresh())
-			if got := content(t, f); !bytes.Equal(got, want) {
+			must(t, f.Sync())
+			must(t, f.Refresh())
+			if got := readContent(t, f); !bytes.Equal(got, want) {
 				t.Errorf("after a truncation %d bytes, %v", len(got), got[:10])
 			}
 			if n, err := f.ReadAt(make([]byte, 10), 1995); n != 5 || err != io.EOF {
 				t.Errorf("a read across the end: %d, %v", n, err)
 			}
 
-			ok(t, f.Close())
+			must(t, f.Close())
 			again, err := d.Open("f", true)
-			ok(t, err)
-			if got := content(t, again); !bytes.Equal(got, want) {
+			must(t, err)
+			if got := readContent(t, again); !bytes.Equal(got, want) {
 				t.Errorf("opened again: %d bytes", len(got))
 			}
-			ok(t, again.Close())
+			must(t, again.Close())
 
-			ok(t, d.Sync())
+			must(t, d.Sync())
 			names, err := d.Names()
-			ok(t, err)
+			must(t, err)
 			if !slices.Contains(names, "f") {
 				t.Errorf("names %q", names)
 			}
 
-			ok(t, d.Remove("f"))
+			must(t, d.Remove("f"))
 			if err := d.Remove("f"); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("removed twice: %v", err)
 			}
 
-			ok(t, lock.Close())
+			must(t, lock.Close())
 			lock, err = d.Lock()
-			ok(t, err)
-			ok(t, lock.Close())
+			must(t, err)
+			must(t, lock.Close())
 		})
 	}
 }
@@ -104,14 +104,14 @@ func TestCut(t *testing.T) {
 	for seed := range uint64(200) {
 		m := NewMemory()
 		f, err := m.Open("f", true)
-		ok(t, err)
-		old, young := bytes.Repeat([]byte{1}, 3*Sector), bytes.Repeat([]byte{2}, 2*Sector)
-		ok(t, f.WriteAll(0, old))
-		ok(t, f.Sync())
-		ok(t, m.Sync())
-		ok(t, f.WriteAll(0, young))
+		must(t, err)
+		old, newer := bytes.Repeat([]byte{1}, 3*Sector), bytes.Repeat([]byte{2}, 2*Sector)
+		must(t, f.WriteAll(0, old))
+		must(t, f.Sync())
+		must(t, m.Sync())
+		must(t, f.WriteAll(0, newer))
 		_, err = m.Open("g", true)
-		ok(t, err)
+		must(t, err)
 
 		m.Cut(rand.New(rand.NewPCG(seed, 1)))
 		if err := f.Sync(); !errors.Is(err, os.ErrClosed) {
@@ -119,8 +119,8 @@ func TestCut(t *testing.T) {
 		}
 
 		f, err = m.Open("f", false)
-		ok(t, err)
-		got := content(t, f)
+		must(t, err)
+		got := readContent(t, f)
 		if len(got) != 3*Sector || !bytes.Equal(got[2*Sector:], old[2*Sector:]) {
 			t.Fatal("synced bytes are gone")
 		}
@@ -140,16 +140,16 @@ func TestCut(t *testing.T) {
 func TestKill(t *testing.T) {
 	m := NewMemory()
 	f, err := m.Open("f", true)
-	ok(t, err)
-	ok(t, f.WriteAll(0, make([]byte, Sector)))
-	ok(t, f.Sync())
-	ok(t, m.Sync())
-	ok(t, f.WriteAll(0, bytes.Repeat([]byte{7}, Sector)))
+	must(t, err)
+	must(t, f.WriteAll(0, make([]byte, Sector)))
+	must(t, f.Sync())
+	must(t, m.Sync())
+	must(t, f.WriteAll(0, bytes.Repeat([]byte{7}, Sector)))
 
 	m.Cut(nil)
 	f, err = m.Open("f", false)
-	ok(t, err)
-	if content(t, f)[0] != 7 {
+	must(t, err)
+	if readContent(t, f)[0] != 7 {
 		t.Fatal("a killed process lost its bytes")
 	}
 
@@ -158,8 +158,8 @@ func TestKill(t *testing.T) {
 		c := &Memory{visible: map[string]*inode{"f": m.visible["f"]}, synced: map[string]*inode{"f": m.visible["f"]}}
 		c.Cut(rand.New(rand.NewPCG(seed, 1)))
 		g, err := c.Open("f", false)
-		ok(t, err)
-		lost = lost || content(t, g)[0] == 0
+		must(t, err)
+		lost = lost || readContent(t, g)[0] == 0
 	}
 	if !lost {
 		t.Error("the end of the process made its bytes durable")
@@ -179,11 +179,11 @@ func TestFailedSync(t *testing.T) {
 	})
 
 	f, err := d.Open("f", true)
-	ok(t, err)
-	ok(t, f.WriteAll(0, make([]byte, 100)))
-	ok(t, f.Sync())
-	ok(t, d.Sync())
-	ok(t, f.WriteAll(0, []byte("written")))
+	must(t, err)
+	must(t, f.WriteAll(0, make([]byte, 100)))
+	must(t, f.Sync())
+	must(t, d.Sync())
+	must(t, f.WriteAll(0, []byte("written")))
 
 	bad = true
 	if err := f.Sync(); !errors.Is(err, syscall.EIO) {
@@ -191,13 +191,13 @@ func TestFailedSync(t *testing.T) {
 	}
 
 	bad = false
-	ok(t, f.Sync())
-	if got := content(t, f); string(got[:7]) != "written" {
+	must(t, f.Sync())
+	if got := readContent(t, f); string(got[:7]) != "written" {
 		t.Errorf("it reads %q", got[:7])
 	}
 
-	ok(t, f.Refresh())
-	if got := content(t, f); got[0] != 0 {
+	must(t, f.Refresh())
+	if got := readContent(t, f); got[0] != 0 {
 		t.Errorf("refreshed it reads %q", got[:7])
 	}
 }
@@ -215,13 +215,13 @@ func TestShortWrite(t *testing.T) {
 	var sizes []int
 	for range 4 {
 		f, err := d.Open("f", true)
-		ok(t, err)
-		ok(t, f.Truncate(0))
+		must(t, err)
+		must(t, f.Truncate(0))
 		err = f.WriteAll(0, make([]byte, 20), make([]byte, 10))
 		if fault.KindOf(disk.WrapError("write", err)) != fault.NoSpace {
 			t.Fatal(err)
 		}
-		sizes = append(sizes, len(content(t, f)))
+		sizes = append(sizes, len(readContent(t, f)))
 	}
 
 	slices.Sort(sizes)

@@ -117,7 +117,7 @@ func (d *Driver) dropLostWrites(file *os.File) error {
 
 // undo takes changes out of a copy of f. The size and each sector end up as they were at some moment since the last
 // sync, but not all at the same moment.
-func (f *dirtyFile) undo(in *os.File, luck SurvivalOdds) error {
+func (f *dirtyFile) undo(in *os.File, odds SurvivalOdds) error {
 	size, err := in.Seek(0, io.SeekEnd)
 	restore := func(at int64, old []byte) {
 		if err == nil && at < size {
@@ -125,7 +125,7 @@ func (f *dirtyFile) undo(in *os.File, luck SurvivalOdds) error {
 		}
 	}
 
-	sized := luck.prefix(len(f.writes)) // the number of changes that have reached the inode
+	sized := odds.prefix(len(f.writes)) // the number of changes that have reached the inode
 	if sized < len(f.writes) {
 		size = f.writes[sized].size
 	}
@@ -135,7 +135,7 @@ func (f *dirtyFile) undo(in *os.File, luck SurvivalOdds) error {
 	}
 	for i, w := range slices.Backward(f.writes) {
 		for at, old := range w.sectors() {
-			if (w.shrinks && i >= sized) || (!w.shrinks && !luck.survives()) {
+			if (w.shrinks && i >= sized) || (!w.shrinks && !odds.survives()) {
 				restore(at, old)
 			}
 		}

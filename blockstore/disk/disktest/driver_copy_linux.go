@@ -35,11 +35,11 @@ func (o SurvivalOdds) prefix(n int) int {
 }
 
 // Copy replaces the directory to by the files that a power cut would leave at this moment.
-func (d *Driver) Copy(to string, luck SurvivalOdds) error {
+func (d *Driver) Copy(to string, odds SurvivalOdds) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	c := crashCopier{files: d.files, luck: luck, undone: map[entryKey]*os.File{}}
-	_, lost := d.splitNames(func(nameChange) bool { return luck.survives() })
+	c := crashCopier{files: d.files, odds: odds, undone: map[entryKey]*os.File{}}
+	_, lost := d.splitNames(func(nameChange) bool { return odds.survives() })
 	for _, e := range slices.Concat(lost...) {
 		c.undone[e.entryKey] = e.old
 	}
@@ -65,7 +65,7 @@ func sizesBelow(dir string) map[string]int64 {
 
 type crashCopier struct {
 	files  map[inodeID]*dirtyFile
-	luck   SurvivalOdds
+	odds   SurvivalOdds
 	undone map[entryKey]*os.File
 }
 
@@ -92,7 +92,7 @@ func (c crashCopier) copy(from, to string) error {
 	}
 	err = errors.Join(copyData(in, out), out.Truncate(info.Size()))
 	if f := c.files[idOf(info, nil)]; f != nil && err == nil {
-		err = f.undo(out, c.luck)
+		err = f.undo(out, c.odds)
 	}
 	return errors.Join(err, out.Close())
 }

@@ -22,11 +22,11 @@ type Driver struct {
 	root  string
 	hooks atomic.Pointer[[]*Hook]
 
-	mu    sync.Mutex // held during each change, so that Copy sees it whole
-	boot  disk.MountID
-	files map[inodeID]*dirtyFile
-	names []nameChange     // not synced, the oldest first
-	free  map[string]int64 // by directory
+	mu      sync.Mutex // held during each change, so that Copy sees it whole
+	mountID disk.MountID
+	files   map[inodeID]*dirtyFile
+	names   []nameChange     // not synced, the oldest first
+	free    map[string]int64 // by directory
 }
 
 var _ disk.Interceptor = (*Driver)(nil)
@@ -50,14 +50,14 @@ func (d *Driver) Root() string { return d.root }
 func (d *Driver) MountID() disk.MountID {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.boot
+	return d.mountID
 }
 
 // Reboot changes the result of MountID.
 func (d *Driver) Reboot() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.boot = disk.MountID(rand.Text())
+	d.mountID = disk.MountID(rand.Text())
 }
 
 // Before adds a hook.

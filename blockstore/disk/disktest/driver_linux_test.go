@@ -22,8 +22,8 @@ func sectorsOf(letters string) (b []byte) {
 	return b
 }
 
-// picture has the name of each file, and a letter for each of its sectors.
-func picture(dir string) (text string) {
+// describeFiles has the name of each file, and a letter for each of its sectors.
+func describeFiles(dir string) (text string) {
 	names, _ := disk.Dir(dir).Names()
 	for _, name := range names {
 		text += name + "="
@@ -80,10 +80,10 @@ func TestDriverLeavesEveryPossibleOutcome(t *testing.T) {
 
 		change(m, f)
 		seen := map[string]bool{}
-		luck := SurvivalOdds{0.5, testenv.PCG(t, 1, 1)}
+		odds := SurvivalOdds{0.5, testenv.PCG(t, 1, 1)}
 		for range 150 {
-			err = errors.Join(err, m.Copy(left, luck))
-			seen[picture(left)] = true
+			err = errors.Join(err, m.Copy(left, odds))
+			seen[describeFiles(left)] = true
 		}
 		if got := fmt.Sprint(slices.Sorted(maps.Keys(seen))); got != want || errors.Join(err, f.Close()) != nil {
 			t.Errorf("power cuts leave %s, want %s: %v", got, want, err)

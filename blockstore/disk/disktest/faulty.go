@@ -40,11 +40,11 @@ func (o Op) Changes() bool {
 // from fail becomes the call's. A failed write has written none, a third, two thirds or all of its bytes, in turns.
 // If d is a Memory, a failed sync leaves the bytes readable and never written out, as real systems do.
 func Faulty(d disk.Disk, fail func(op Op, name string) error) disk.Disk {
-	return &faultyDisk{d: d, fail: fail}
+	return &faultyDisk{inner: d, fail: fail}
 }
 
 type faultyDisk struct {
-	d     disk.Disk
+	inner disk.Disk
 	fail  func(Op, string) error
 	turns atomic.Int64
 }
@@ -53,14 +53,14 @@ func (d *faultyDisk) Lock() (io.Closer, error) {
 	if err := d.fail(Lock, ""); err != nil {
 		return nil, err
 	}
-	return d.d.Lock()
+	return d.inner.Lock()
 }
 
 func (d *faultyDisk) Names() ([]string, error) {
 	if err := d.fail(Names, ""); err != nil {
 		return nil, err
 	}
-	return d.d.Names()
+	return d.inner.Names()
 }
 
 func (d *faultyDisk) Open(name string, create bool) (disk.File, error) {
@@ -71,7 +71,7 @@ func (d *faultyDisk) Open(name string, create bool) (disk.File, error) {
 	if err := d.fail(op, name); err != nil {
 		return nil, err
 	}
-	f, err := d.d.Open(name, create)
+	f, err := d.inner.Open(name, create)
 	if err != nil {
 		return nil, err
 	}
@@ -82,50 +82,50 @@ func (d *faultyDisk) Remove(name string) error {
 	if err := d.fail(Remove, name); err != nil {
 		return err
 	}
-	return d.d.Remove(name)
+	return d.inner.Remove(name)
 }
 
 func (d *faultyDisk) Sync() error {
 	if err := d.fail(SyncDir, ""); err != nil {
 		return err
 	}
-	return d.d.Sync()
+	return d.inner.Sync()
 }
 
 type faultyFile struct {
-	f    disk.File
-	d    *faultyDisk
-	name string
+	file  disk.File
+	owner *faultyDisk
+	name  string
 }
 
 func (f *faultyFile) ReadAt(p []byte, off int64) (int, error) {
-	if err := f.d.fail(Read, f.name); err != nil {
+	if err := f.owner.fail(Read, f.name); err != nil {
 		return 0, err
 	}
-	return f.f.ReadAt(p, off)
+	return f.file.ReadAt(p, off)
 }
 
 func (f *faultyFile) Size() (int64, error) {
-	if err := f.d.fail(Size, f.name); err != nil {
+	if err := f.owner.fail(Size, f.name); err != nil {
 		return 0, err
 	}
-	return f.f.Size()
+	return f.file.Size()
 }
 
 func (f *faultyFile) WriteAll(off int64, parts ...[]byte) error {
-	err := f.d.fail(Write, f.name)
+	err := f.owner.fail(Write, f.name)
 	if err == nil {
-		return f.f.WriteAll(off, parts...)
+		return f.file.WriteAll(off, parts...)
 	}
 
 	size := 0
 	for _, p := range parts {
 		size += len(p)
 	}
-	left := size * int(f.d.turns.Add(1)%4) / 3
+	left := size * int(f.owner.turns.Add(1)%4) / 3
 	for _, p := range parts {
 		n := min(left, len(p))
-		if n == 0 || f.f.WriteAll(off, p[:n]) != nil {
+		if n == 0 || f.file.WriteAll(off, p[:n]) != nil {
 			break
 		}
 		left -= n
@@ -135,26 +135,26 @@ func (f *faultyFile) WriteAll(off int64, parts ...[]byte) error {
 }
 
 func (f *faultyFile) Truncate(size int64) error {
-	if err := f.d.fail(Truncate, f.name); err != nil {
+	if err := f.owner.fail(Truncate, f.name); err != nil {
 		return err
 	}
-	return f.f.Truncate(size)
+	return f.file.Truncate(size)
 }
 
 func (f *faultyFile) Allocate(size int64) error {
-	if err := f.d.fail(Allocate, f.name); err != nil {
+	if err := f.owner.fail(Allocate, f.name); err != nil {
 		return err
 	}
-	return f.f.Allocate(size)
+	return f.file.Allocate(size)
 }
 
-func (f *faultyFile) Sync() error { return f.sync(Sync, f.f.Sync) }
+func (f *faultyFile) Sync() error { return f.sync(Sync, f.file.Sync) }
 
-func (f *faultyFile) Refresh() error { return f.sync(Refresh, f.f.Refresh) }
+func (f *faultyFile) Refresh() error { return f.sync(Refresh, f.file.Refresh) }
 
 func (f *faultyFile) sync(op Op, call func() error) error {
-	if err := f.d.fail(op, f.name); err != nil {
-		if m, ok := f.f.(*memFile); ok {
+	if err := f.owner.fail(op, f.name); err != nil {
+		if m, ok := f.file.(*memFile); ok {
 			m.loseDirtySectors()
 		}
 		return err
@@ -162,4 +162,4 @@ func (f *faultyFile) sync(op Op, call func() error) error {
 	return call()
 }
 
-func (f *faultyFile) Close() error { return f.f.Close() }
+func (f *faultyFile) Close() error { return f.file.Close() }

@@ -20,11 +20,11 @@ const Sector = 512
 // Memory is a Disk in memory that models the end of a process, a loss of power and a failed sync, for tests and
 // simulators. It is deterministic: the same calls and random numbers give the same result.
 type Memory struct {
-	mu      sync.Mutex
-	visible map[string]*inode // the names a process sees
-	synced  map[string]*inode // the names that were synced
-	locked  bool
-	era     int // counts cuts: files opened before the last one are dead
+	mu         sync.Mutex
+	visible    map[string]*inode // the names a process sees
+	synced     map[string]*inode // the names that were synced
+	locked     bool
+	generation int // counts cuts: files opened before the last one are dead
 }
 
 var _ disk.Disk = (*Memory)(nil)
@@ -45,7 +45,7 @@ type inode struct {
 func (m *Memory) Cut(rng *rand.Rand) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.era++
+	m.generation++
 	m.locked = false
 	if rng == nil {
 		return
@@ -106,8 +106,8 @@ func (m *Memory) Flip(name string, off int64, bit uint) {
 }
 
 type memLock struct {
-	m   *Memory
-	era int
+	m          *Memory
+	generation int
 }
 
 // Lock implements Disk.
@@ -118,13 +118,13 @@ func (m *Memory) Lock() (io.Closer, error) {
 		return nil, fault.New("lock directory", fault.Busy, "in use")
 	}
 	m.locked = true
-	return memLock{m, m.era}, nil
+	return memLock{m, m.generation}, nil
 }
 
 func (l memLock) Close() error {
 	l.m.mu.Lock()
 	defer l.m.mu.Unlock()
-	if l.era == l.m.era {
+	if l.generation == l.m.generation {
 		l.m.locked = false
 	}
 	return nil
@@ -149,7 +149,7 @@ func (m *Memory) Open(name string, create bool) (disk.File, error) {
 		i = &inode{dirty: map[int]bool{}}
 		m.visible[name] = i
 	}
-	return &memFile{m, i, m.era}, nil
+	return &memFile{m, i, m.generation}, nil
 }
 
 // Remove implements Disk.
@@ -173,15 +173,15 @@ func (m *Memory) Sync() error {
 
 // memFile is an inode opened in one era.
 type memFile struct {
-	m   *Memory
-	i   *inode
-	era int
+	m          *Memory
+	inode      *inode
+	generation int
 }
 
 // lock takes the disk's lock, unless the file is dead.
 func (f *memFile) lock() error {
 	f.m.mu.Lock()
-	if f.era != f.m.era {
+	if f.generation != f.m.generation {
 		f.m.mu.Unlock()
 		return os.ErrClosed
 	}
@@ -193,10 +193,10 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	defer f.m.mu.Unlock()
-	if off >= int64(len(f.i.cached)) {
+	if off >= int64(len(f.inode.cached)) {
 		return 0, io.EOF
 	}
-	n := copy(p, f.i.cached[off:])
+	n := copy(p, f.inode.cached[off:])
 	if n < len(p) {
 		return n, io.EOF
 	}
@@ -209,9 +209,9 @@ func (f *memFile) WriteAll(off int64, parts ...[]byte) error {
 	}
 	defer f.m.mu.Unlock()
 	for _, p := range parts {
-		f.i.grow(off + int64(len(p)))
-		copy(f.i.cached[off:], p)
-		f.i.markDirty(off, off+int64(len(p)))
+		f.inode.grow(off + int64(len(p)))
+		copy(f.inode.cached[off:], p)
+		f.inode.markDirty(off, off+int64(len(p)))
 		off += int64(len(p))
 	}
 	return nil
@@ -239,8 +239,8 @@ func (f *memFile) Truncate(size int64) error {
 		return err
 	}
 	defer f.m.mu.Unlock()
-	f.i.grow(size)
-	f.i.cached = f.i.cached[:size:size]
+	f.inode.grow(size)
+	f.inode.cached = f.inode.cached[:size:size]
 	return nil
 }
 
@@ -249,7 +249,7 @@ func (f *memFile) Allocate(size int64) error {
 		return err
 	}
 	defer f.m.mu.Unlock()
-	f.i.grow(size)
+	f.inode.grow(size)
 	return nil
 }
 
@@ -258,7 +258,7 @@ func (f *memFile) Size() (int64, error) {
 		return 0, err
 	}
 	defer f.m.mu.Unlock()
-	return int64(len(f.i.cached)), nil
+	return int64(len(f.inode.cached)), nil
 }
 
 func (f *memFile) Sync() error {
@@ -266,7 +266,7 @@ func (f *memFile) Sync() error {
 		return err
 	}
 	defer f.m.mu.Unlock()
-	f.i.sync()
+	f.inode.sync()
 	return nil
 }
 
@@ -291,7 +291,7 @@ func (f *memFile) loseDirtySectors() {
 		return
 	}
 	defer f.m.mu.Unlock()
-	clear(f.i.dirty)
+	clear(f.inode.dirty)
 }
 
 func (f *memFile) Refresh() error {
@@ -299,8 +299,8 @@ func (f *memFile) Refresh() error {
 		return err
 	}
 	defer f.m.mu.Unlock()
-	f.i.sync()
-	f.i.cached = slices.Clone(f.i.disk)
+	f.inode.sync()
+	f.inode.cached = slices.Clone(f.inode.disk)
 	return nil
 }
 

@@ -18,9 +18,11 @@ import (
 )
 
 // on makes a store treat its directory as one that lies on boot b.
-func onBoot(b disk.MountID) func(string) disk.MountID { return func(string) disk.MountID { return b } }
+func fixedMountID(b disk.MountID) func(string) disk.MountID {
+	return func(string) disk.MountID { return b }
+}
 
-func open(t *testing.T, dir string, opts Options) *Store {
+func openStore(t *testing.T, dir string, opts Options) *Store {
 	t.Helper()
 	s, err := Open(dir, opts)
 	if err != nil {
@@ -30,42 +32,42 @@ func open(t *testing.T, dir string, opts Options) *Store {
 	return s
 }
 
-// reopening is a kvtest.Reopener.
-type reopening struct {
+// reopenableStore is a kvtest.Reopener.
+type reopenableStore struct {
 	*Store
-	dir string
-	min int // gaps.min of the store
+	dir          string
+	deadRangeMin int // gaps.min of the store
 }
 
-func (r reopening) Reopen(t *testing.T) kv.Store {
+func (r reopenableStore) Reopen(t *testing.T) kv.Store {
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
-	return opened(t, r.dir, r.min)
+	return openReopenable(t, r.dir, r.deadRangeMin)
 }
 
-func opened(t *testing.T, dir string, min int) reopening {
+func openReopenable(t *testing.T, dir string, deadRangeMin int) reopenableStore {
 	opts := Options{}
-	if min == 1 {
-		opts = encrypting
+	if deadRangeMin == 1 {
+		opts = encryptedOptions
 	}
-	s := open(t, dir, opts)
-	s.generation.deadRanges.minEntries = min
-	return reopening{s, dir, min}
+	s := openStore(t, dir, opts)
+	s.generation.deadRanges.minEntries = deadRangeMin
+	return reopenableStore{s, dir, deadRangeMin}
 }
 
 func TestContract(t *testing.T) {
-	kvtest.Run(t, func(t *testing.T) kv.Store { return opened(t, t.TempDir(), gapMin) })
+	kvtest.Run(t, func(t *testing.T) kv.Store { return openReopenable(t, t.TempDir(), gapMin) })
 }
 
 // Scans must find every key even if a single dead entry is remembered as a gap. This store is encrypted, too.
 func TestContractWithGaps(t *testing.T) {
-	kvtest.Run(t, func(t *testing.T) kv.Store { return opened(t, t.TempDir(), 1) })
+	kvtest.Run(t, func(t *testing.T) kv.Store { return openReopenable(t, t.TempDir(), 1) })
 }
 
 func TestSecondOpenIsBusy(t *testing.T) {
 	dir := t.TempDir()
-	open(t, dir, Options{})
+	openStore(t, dir, Options{})
 	if _, err := Open(dir, Options{}); fault.KindOf(err) != fault.Busy {
 		t.Fatalf("%v, want busy", err)
 	}
@@ -75,7 +77,7 @@ func TestSecondOpenIsBusy(t *testing.T) {
 }
 
 func TestTooBig(t *testing.T) {
-	s := open(t, t.TempDir(), Options{MemtableBytes: 1 << 20})
+	s := openStore(t, t.TempDir(), Options{MemtableBytes: 1 << 20})
 	x := s.Begin(1)
 	for i := range 10 {
 		if err := x.Set(fmt.Append(nil, i), make([]byte, kv.MaxValue)); err != nil {
@@ -88,14 +90,14 @@ func TestTooBig(t *testing.T) {
 	}
 
 	x.Close()
-	commit(t, s, 1) // the failed commit has left the store usable and changed nothing
-	if v, found := get(t, s, 1, "0"); found {
+	commitVersion(t, s, 1) // the failed commit has left the store usable and changed nothing
+	if v, found := getAt(t, s, 1, "0"); found {
 		t.Fatalf("left behind: %d bytes", len(v))
 	}
 }
 
-// commit writes "applied" with the version, and 20 larger keys that later versions overwrite.
-func commit(t *testing.T, s *Store, version uint64) {
+// commitVersion writes "applied" with the version, and 20 larger keys that later versions overwrite.
+func commitVersion(t *testing.T, s *Store, version uint64) {
 	t.Helper()
 	x := s.Begin(version)
 	defer x.Close()
@@ -113,7 +115,7 @@ func commit(t *testing.T, s *Store, version uint64) {
 	}
 }
 
-func get(t *testing.T, s *Store, version uint64, key string) (string, bool) {
+func getAt(t *testing.T, s *Store, version uint64, key string) (string, bool) {
 	t.Helper()
 	r := s.At(version)
 	defer r.Close()
@@ -190,9 +192,9 @@ func mustCopy(t *testing.T, from string) string {
 	return to
 }
 
-// killed copies an open store as a kill would leave it: it retries until no flush or compaction ended during the
+// copyAsKilled copies an open store as a kill would leave it: it retries until no flush or compaction ended during the
 // copy.
-func killed(t *testing.T, s *Store) string {
+func copyAsKilled(t *testing.T, s *Store) string {
 	t.Helper()
 	for range 1000 {
 		before := fmt.Sprint(s.generation.db.Tables())
@@ -207,43 +209,43 @@ func killed(t *testing.T, s *Store) string {
 
 // A killed process loses no commit. A crash of the machine leaves one whole version, at or above Durable.
 func TestUncleanStops(t *testing.T) {
-	left, last, durable := killedOn(t, "one")
-	same := open(t, mustCopy(t, left), Options{MemtableBytes: 2 << 20, Boot: onBoot("one")})
+	left, last, durable := commitAndKill(t, "one")
+	same := openStore(t, mustCopy(t, left), Options{MemtableBytes: 2 << 20, Boot: fixedMountID("one")})
 	if n := same.Newest(); n != last {
 		t.Errorf("after a kill: newest %d, want %d", n, last)
 	}
-	if v, _ := get(t, same, last, "applied"); v != fmt.Sprint(last) {
+	if v, _ := getAt(t, same, last, "applied"); v != fmt.Sprint(last) {
 		t.Errorf("after a kill: applied %s, want %d", v, last)
 	}
-	crashed(t, left, "two", last, durable)
+	checkCrashRecovery(t, left, "two", last, durable)
 }
 
 // Without an id of the mount every unclean stop counts as a crash.
 func TestUncleanStopOnUnknownBootIsCrash(t *testing.T) {
-	left, last, durable := killedOn(t, disk.UnknownMount)
-	crashed(t, left, disk.UnknownMount, last, durable)
+	left, last, durable := commitAndKill(t, disk.UnknownMount)
+	checkCrashRecovery(t, left, disk.UnknownMount, last, durable)
 }
 
-// killedOn returns the files that a killed process left on a boot, its last committed version and its last durable
+// commitAndKill returns the files that a killed process left on a boot, its last committed version and its last durable
 // one.
-func killedOn(t *testing.T, boot disk.MountID) (left string, last, durable uint64) {
+func commitAndKill(t *testing.T, boot disk.MountID) (left string, last, durable uint64) {
 	t.Helper()
-	s := open(t, t.TempDir(), Options{MemtableBytes: 2 << 20, Boot: onBoot(boot)})
+	s := openStore(t, t.TempDir(), Options{MemtableBytes: 2 << 20, Boot: fixedMountID(boot)})
 	for last < 200 || s.Durable() == 0 {
 		last++
-		commit(t, s, last)
+		commitVersion(t, s, last)
 		if last > 5000 {
 			t.Fatal("no memtable was ever flushed")
 		}
 	}
 	durable = s.Durable()
-	return killed(t, s), last, durable
+	return copyAsKilled(t, s), last, durable
 }
 
-// crashed opens the files left on boot and checks that the store recovers as after a power cut.
-func crashed(t *testing.T, left string, boot disk.MountID, last, durable uint64) {
+// checkCrashRecovery opens the files left on boot and checks that the store recovers as after a power cut.
+func checkCrashRecovery(t *testing.T, left string, boot disk.MountID, last, durable uint64) {
 	t.Helper()
-	cut := open(t, mustCopy(t, left), Options{MemtableBytes: 2 << 20, Boot: onBoot(boot)})
+	cut := openStore(t, mustCopy(t, left), Options{MemtableBytes: 2 << 20, Boot: fixedMountID(boot)})
 	n := cut.Newest()
 	if n < durable || n >= last {
 		t.Errorf("after a power cut: newest %d, durable was %d of %d", n, durable, last)
@@ -251,18 +253,18 @@ func crashed(t *testing.T, left string, boot disk.MountID, last, durable uint64)
 	if cut.Durable() != n {
 		t.Errorf("after a power cut: durable %d, newest %d", cut.Durable(), n)
 	}
-	if v, _ := get(t, cut, n, "applied"); v != fmt.Sprint(n) {
+	if v, _ := getAt(t, cut, n, "applied"); v != fmt.Sprint(n) {
 		t.Errorf("after a power cut: applied %s at %d", v, n)
 	}
-	commit(t, cut, n+1)
+	commitVersion(t, cut, n+1)
 }
 
 // Opening finds damage to any file. A discarded store starts empty.
 func TestDamage(t *testing.T) {
 	dir := t.TempDir()
-	s := open(t, dir, Options{})
+	s := openStore(t, dir, Options{})
 	for v := range uint64(100) {
-		commit(t, s, v+1)
+		commitVersion(t, s, v+1)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
@@ -307,7 +309,7 @@ func TestDamage(t *testing.T) {
 			if err != nil || !maps.EqualFunc(imageOf(t, aside), before, bytes.Equal) {
 				t.Fatalf("the files in %q differ: %v", aside, err)
 			}
-			if n := open(t, dir, Options{}).Newest(); n != 0 {
+			if n := openStore(t, dir, Options{}).Newest(); n != 0 {
 				t.Fatalf("newest %d in the new store", n)
 			}
 		})
@@ -316,13 +318,13 @@ func TestDamage(t *testing.T) {
 
 // Verify finds rot that sets in while the store is open.
 func TestVerify(t *testing.T) {
-	t.Run("plain", func(t *testing.T) { verify(t, Options{}) })
-	t.Run("encrypted", func(t *testing.T) { verify(t, encrypting) })
+	t.Run("plain", func(t *testing.T) { checkVerifyFindsRot(t, Options{}) })
+	t.Run("encrypted", func(t *testing.T) { checkVerifyFindsRot(t, encryptedOptions) })
 }
 
-func verify(t *testing.T, opts Options) {
+func checkVerifyFindsRot(t *testing.T, opts Options) {
 	dir := t.TempDir()
-	s := open(t, dir, opts)
+	s := openStore(t, dir, opts)
 	random := testenv.Rand(t)
 	for v := range uint64(100) { // random bytes: in others, damage to a compressed block may change nothing
 		x := s.Begin(v + 1)
@@ -337,7 +339,7 @@ func verify(t *testing.T, opts Options) {
 		t.Fatal(err)
 	}
 
-	s = open(t, dir, opts)
+	s = openStore(t, dir, opts)
 	if err := s.Verify(); err != nil {
 		t.Fatal(err)
 	}
@@ -379,8 +381,8 @@ func verify(t *testing.T, opts Options) {
 
 // A reader stays usable after a wipe and after a close.
 func TestHeldReader(t *testing.T) {
-	s := open(t, t.TempDir(), Options{})
-	commit(t, s, 7)
+	s := openStore(t, t.TempDir(), Options{})
+	commitVersion(t, s, 7)
 	r := s.At(7)
 
 	if err := s.Wipe(); err != nil {
@@ -391,7 +393,7 @@ func TestHeldReader(t *testing.T) {
 	}
 	r.Close()
 
-	commit(t, s, 1)
+	commitVersion(t, s, 1)
 	r = s.At(1)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
@@ -407,9 +409,9 @@ func TestHeldReader(t *testing.T) {
 
 // Once the floor has passed old versions, compaction removes them and frees their space.
 func TestFloorFreesSpace(t *testing.T) {
-	s := open(t, t.TempDir(), Options{MemtableBytes: 1 << 20})
+	s := openStore(t, t.TempDir(), Options{MemtableBytes: 1 << 20})
 	for v := uint64(1); v <= 1500; v++ {
-		commit(t, s, v)
+		commitVersion(t, s, v)
 		s.SetFloor(v)
 	}
 
@@ -424,7 +426,7 @@ func TestFloorFreesSpace(t *testing.T) {
 	if written := int64(1500 * 20 * 400); bytes > written/2 {
 		t.Fatalf("%d of %d bytes are still there", bytes, written)
 	}
-	if v, _ := get(t, s, 1500, "applied"); v != "1500" {
+	if v, _ := getAt(t, s, 1500, "applied"); v != "1500" {
 		t.Fatalf("applied %s", v)
 	}
 }

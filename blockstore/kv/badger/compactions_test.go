@@ -20,7 +20,7 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 	for _, blocked := range []bool{false, true} {
 		dir := t.TempDir()
 		opts := Options{MemtableBytes: 1 << 20}
-		s := open(t, dir, opts)
+		s := openStore(t, dir, opts)
 		if blocked { // the first two tables come from flushes
 			if err := os.WriteFile(filepath.Join(dir, "000001", "000003.sst"), nil, 0o600); err != nil {
 				t.Fatal(err)
@@ -47,7 +47,7 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 			}
 		}
 
-		verified := s.Verify()
+		verifyErr := s.Verify()
 		if blocked {
 			if err := s.awaitDurable(t.Context(), s.generation, 3); !errors.Is(err, errTableLost) {
 				t.Errorf("a flush that waits while the table is lost: %v", err)
@@ -55,17 +55,17 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 		}
 
 		r := s.At(2)
-		_, found, read := r.Get([]byte("1"))
+		_, found, readErr := r.Get([]byte("1"))
 		r.Close()
 		s.Close()
-		s, opened := Open(dir, opts)
-		if opened == nil {
+		s, openErr := Open(dir, opts)
+		if openErr == nil {
 			s.Close()
 		}
 
-		for _, err := range []error{verified, read, opened} {
+		for _, err := range []error{verifyErr, readErr, openErr} {
 			if (blocked && !errors.Is(err, fault.Corrupt)) || (!blocked && (err != nil || !found)) {
-				t.Errorf("blocked %v: verify %v; read %v, %v; open %v", blocked, verified, found, read, opened)
+				t.Errorf("blocked %v: verify %v; read %v, %v; open %v", blocked, verifyErr, found, readErr, openErr)
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 
 // Compactions with several tables, on both compactors and beside checks, are never taken for a loss.
 func TestManyCompactionsLoseNothing(t *testing.T) {
-	s := open(t, t.TempDir(), Options{MemtableBytes: 1 << 20})
+	s := openStore(t, t.TempDir(), Options{MemtableBytes: 1 << 20})
 	rng := rand.New(rand.NewPCG(1, 2))
 	for v := uint64(1); v <= 400; v++ {
 		x := s.Begin(v)

@@ -18,17 +18,17 @@ import (
 	"dfs/net/testenv"
 )
 
-// image is the content of a store's files by their relative paths, without the zeros at the end of large files.
-type image map[string][]byte
+// storeImage is the content of a store's files by their relative paths, without the zeros at the end of large files.
+type storeImage map[string][]byte
 
-func imageOf(t *testing.T, dir string) image {
+func imageOf(t *testing.T, dir string) storeImage {
 	t.Helper()
 	return imageOfSuffix(t, dir, "")
 }
 
-func imageOfSuffix(t *testing.T, dir, suffix string) image {
+func imageOfSuffix(t *testing.T, dir, suffix string) storeImage {
 	t.Helper()
-	files := image{}
+	files := storeImage{}
 	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || name == "LOCK" || !strings.HasSuffix(name, suffix) {
 			return err
@@ -46,8 +46,8 @@ func imageOfSuffix(t *testing.T, dir, suffix string) image {
 	return files
 }
 
-// with returns a copy in which one file has another content. With nil, the file is missing.
-func (files image) with(name string, content []byte) image {
+// withFile returns a copy in which one file has another content. With nil, the file is missing.
+func (files storeImage) withFile(name string, content []byte) storeImage {
 	files = maps.Clone(files)
 	files[name] = content
 	if content == nil {
@@ -56,7 +56,7 @@ func (files image) with(name string, content []byte) image {
 	return files
 }
 
-func (files image) named(suffix string) []string {
+func (files storeImage) namesWithSuffix(suffix string) []string {
 	names := slices.Sorted(maps.Keys(files))
 	return slices.DeleteFunc(names, func(s string) bool { return !strings.HasSuffix(s, suffix) })
 }
@@ -67,14 +67,14 @@ const imageVersions = 12
 func valueOf(version uint64) string { return strings.Repeat(fmt.Sprint(version, " "), 20) }
 
 // killedImage returns the files of a killed store with one table and two logs of memtables.
-func killedImage(t *testing.T, opts Options) image {
+func killedImage(t *testing.T, opts Options) storeImage {
 	t.Helper()
 	dir := t.TempDir()
-	logs := image{}
-	var files image
+	logs := storeImage{}
+	var files storeImage
 
 	for part := range uint64(3) {
-		s := open(t, dir, opts)
+		s := openStore(t, dir, opts)
 		for v := part*imageVersions/3 + 1; v <= (part+1)*imageVersions/3; v++ {
 			x := s.Begin(v)
 			if err := errors.Join(x.Set(fmt.Append(nil, v), []byte(valueOf(v))), x.Commit()); err != nil {
@@ -86,7 +86,7 @@ func killedImage(t *testing.T, opts Options) image {
 		}
 		if part > 0 {
 			now := imageOfSuffix(t, dir, ".mem") // a compaction may be removing the two tables of the last part
-			logs[fmt.Sprintf("000001/%05d.mem", part)] = now[now.named(".mem")[0]]
+			logs[fmt.Sprintf("000001/%05d.mem", part)] = now[now.namesWithSuffix(".mem")[0]]
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
@@ -97,8 +97,9 @@ func killedImage(t *testing.T, opts Options) image {
 	return files
 }
 
-// reopen opens an image in dir, and returns its newest version. The store must have all keys up to that version.
-func reopen(t *testing.T, dir string, files image, opts Options) (uint64, error) {
+// openAndCheckImage opens an image in dir, and returns its newest version. The store must have all keys up to that
+// version.
+func openAndCheckImage(t *testing.T, dir string, files storeImage, opts Options) (uint64, error) {
 	t.Helper()
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(filepath.Join(dir, "000001"), 0o700)); err != nil {
 		t.Fatal(err)
@@ -116,39 +117,39 @@ func reopen(t *testing.T, dir string, files image, opts Options) (uint64, error)
 
 	newest := s.Newest()
 	for v := uint64(1); v <= imageVersions; v++ {
-		if got, found := get(t, s, newest, fmt.Sprint(v)); found != (v <= newest) || (found && got != valueOf(v)) {
+		if got, found := getAt(t, s, newest, fmt.Sprint(v)); found != (v <= newest) || (found && got != valueOf(v)) {
 			err = fmt.Errorf("version %d has %q for key %d", newest, got, v)
 		}
 	}
 	return newest, errors.Join(err, s.Close())
 }
 
-func allocated() uint64 {
+func allocatedBytes() uint64 {
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(sample)
 	return sample[0].Value.Uint64()
 }
 
-func plainAndEncrypted(t *testing.T, test func(t *testing.T, opts Options)) {
-	for name, opts := range map[string]Options{"plain": {}, "encrypted": encrypting} {
+func runPlainAndEncrypted(t *testing.T, test func(t *testing.T, opts Options)) {
+	for name, opts := range map[string]Options{"plain": {}, "encrypted": encryptedOptions} {
 		opts.MemtableBytes = 1 << 20
-		opts.Boot = onBoot("one")
+		opts.Boot = fixedMountID("one")
 		t.Run(name, func(t *testing.T) { test(t, opts) })
 	}
 }
 
-type damage struct {
+type damagedCopy struct {
 	what    string
 	content []byte
 }
 
-// damages returns copies of b with three kinds of damage at an offset.
-func damages(rng *rand.Rand, b []byte, at int) []damage {
+// damagedCopies returns copies of b with three kinds of damage at an offset.
+func damagedCopies(rng *rand.Rand, b []byte, at int) []damagedCopy {
 	bit, ones, zeros := bytes.Clone(b), bytes.Clone(b), bytes.Clone(b)
 	bit[at] ^= 1 << rng.IntN(8)
 	copy(ones[at:], "\xff\xff\xff\xff\x07") // a huge length, as a varint or not
 	clear(zeros[at:min(at+12, len(b))])
-	return []damage{{"a flipped bit", bit}, {"a huge number", ones}, {"zeros", zeros}}
+	return []damagedCopy{{"a flipped bit", bit}, {"a huge number", ones}, {"zeros", zeros}}
 }
 
 // No damage to any file ends the process or takes much memory. The store is reported as corrupt, or it has all keys
@@ -158,24 +159,24 @@ func TestDamageAnywhere(t *testing.T) {
 		return
 	}
 
-	plainAndEncrypted(t, func(t *testing.T, opts Options) {
+	runPlainAndEncrypted(t, func(t *testing.T, opts Options) {
 		files := killedImage(t, opts)
 		dir := t.TempDir()
 		rng := testenv.PCG(t, 1, 2)
-		if newest, err := reopen(t, dir, files, opts); newest != imageVersions || err != nil {
+		if newest, err := openAndCheckImage(t, dir, files, opts); newest != imageVersions || err != nil {
 			t.Fatalf("without damage: version %d, %v", newest, err)
 		}
 
-		for _, name := range files.named("") {
+		for _, name := range files.namesWithSuffix("") {
 			whole := files[name]
 			try := func(what string, content []byte) {
-				before := allocated()
-				_, err := reopen(t, dir, files.with(name, content), opts)
+				before := allocatedBytes()
+				_, err := openAndCheckImage(t, dir, files.withFile(name, content), opts)
 				// A damaged log costs only the versions from the damage on.
 				if isLog := strings.HasSuffix(name, ".mem"); err != nil && (isLog || !errors.Is(err, fault.Corrupt)) {
 					t.Errorf("%s of %d bytes, %s: %v", name, len(whole), what, err)
 				}
-				if n := allocated() - before; n > 512<<20 {
+				if n := allocatedBytes() - before; n > 512<<20 {
 					t.Errorf("%s of %d bytes, %s: %d MiB allocated", name, len(whole), what, n>>20)
 				}
 			}
@@ -185,7 +186,7 @@ func TestDamageAnywhere(t *testing.T) {
 				try("empty", []byte{})
 			}
 			for at := range whole {
-				for _, d := range damages(rng, whole, at) {
+				for _, d := range damagedCopies(rng, whole, at) {
 					what := d.what
 					content := d.content
 					if testenv.Soak() || rng.IntN(len(whole)) < testenv.ByTier(1, 2, 2) {
@@ -199,7 +200,7 @@ func TestDamageAnywhere(t *testing.T) {
 
 // The checks before an opening find damage to every byte of a table, the manifest and the key registry.
 func TestEveryByteIsVerified(t *testing.T) {
-	plainAndEncrypted(t, func(t *testing.T, opts Options) {
+	runPlainAndEncrypted(t, func(t *testing.T, opts Options) {
 		files := killedImage(t, opts)
 		dir := t.TempDir()
 		rng := testenv.PCG(t, 3, 4)
@@ -221,14 +222,15 @@ func TestEveryByteIsVerified(t *testing.T) {
 			write(name, b)
 		}
 
-		for _, name := range slices.Concat(files.named(".sst"), files.named("MANIFEST"), files.named("KEYREGISTRY")) {
+		for _, name := range slices.Concat(files.namesWithSuffix(".sst"), files.namesWithSuffix("MANIFEST"),
+			files.namesWithSuffix("KEYREGISTRY")) {
 			whole := files[name]
 			first := 0
 			if opts.Key == nil && strings.HasSuffix(name, "KEYREGISTRY") {
 				first = registryNonce // a plain registry does not use its nonce
 			}
 			for at := first; at < len(whole); at++ {
-				for _, d := range damages(rng, whole, at) {
+				for _, d := range damagedCopies(rng, whole, at) {
 					what := d.what
 					content := d.content
 					write(name, content)
@@ -237,7 +239,7 @@ func TestEveryByteIsVerified(t *testing.T) {
 					}
 
 					// Damage to a compressed block may leave its content the same.
-					newest, err := reopen(t, t.TempDir(), files.with(name, content), opts)
+					newest, err := openAndCheckImage(t, t.TempDir(), files.withFile(name, content), opts)
 					if opts.Key == nil || newest != imageVersions || err != nil {
 						t.Errorf("%s: %s at %d is not found: version %d, %v", name, what, at, newest, err)
 					}
@@ -251,11 +253,11 @@ func TestEveryByteIsVerified(t *testing.T) {
 // A kill leaves an empty file while badger creates or deletes a log, and a power cut may leave half a record in the
 // manifest. Neither is damage.
 func TestInterruptedWritesAreNoDamage(t *testing.T) {
-	plainAndEncrypted(t, func(t *testing.T, opts Options) {
+	runPlainAndEncrypted(t, func(t *testing.T, opts Options) {
 		files := killedImage(t, opts)
 		dir := t.TempDir()
 		torn := append(bytes.Clone(files["000001/MANIFEST"]), 0, 0, 0, 9, 1, 2, 3, 4, 5, 6)
-		newest, err := reopen(t, dir, files.with("000001/MANIFEST", torn), opts)
+		newest, err := openAndCheckImage(t, dir, files.withFile("000001/MANIFEST", torn), opts)
 		if newest != imageVersions/3 || err != nil {
 			t.Errorf("a torn manifest: version %d, %v", newest, err)
 		}
@@ -263,7 +265,7 @@ func TestInterruptedWritesAreNoDamage(t *testing.T) {
 		for name, content := range map[string][]byte{
 			"00000.mem": {}, "00003.mem": {}, "00004.mem": make([]byte, 4096), "000009.vlog": {},
 		} {
-			newest, err := reopen(t, dir, files.with("000001/"+name, content), opts)
+			newest, err := openAndCheckImage(t, dir, files.withFile("000001/"+name, content), opts)
 			if newest != imageVersions || err != nil {
 				t.Errorf("%s: version %d, %v", name, newest, err)
 			}
@@ -275,7 +277,7 @@ func TestInterruptedWritesAreNoDamage(t *testing.T) {
 func TestStrayDirectoryIsNoWipe(t *testing.T) {
 	for name, opens := range map[string]bool{"2": true, "20261226": false, "261226": false} {
 		dir := t.TempDir()
-		s := open(t, dir, Options{})
+		s := openStore(t, dir, Options{})
 		x := s.Begin(1)
 		stray := filepath.Join(dir, name)
 		err := errors.Join(x.Set([]byte("k"), []byte("v")), x.Commit(), s.Close(), os.Mkdir(stray, 0o700))
@@ -291,7 +293,7 @@ func TestStrayDirectoryIsNoWipe(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if v, _ := get(t, open(t, dir, Options{}), 1, "k"); v != "v" {
+		if v, _ := getAt(t, openStore(t, dir, Options{}), 1, "k"); v != "v" {
 			t.Errorf("after %s: %q", name, v)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// limited runs fn under a limit of the process.
-func limited(t *testing.T, resource int, limit uint64, fn func()) {
+// withRlimit runs fn under a limit of the process.
+func withRlimit(t *testing.T, resource int, limit uint64, fn func()) {
 	t.Helper()
 	var old syscall.Rlimit
 	if err := syscall.Getrlimit(resource, &old); err != nil {
@@ -32,28 +32,29 @@ func TestSystemErrorIsNoDamage(t *testing.T) {
 		return
 	}
 
-	plainAndEncrypted(t, func(t *testing.T, opts Options) {
+	runPlainAndEncrypted(t, func(t *testing.T, opts Options) {
 		dir := filepath.Join(t.TempDir(), "store")
-		if _, err := reopen(t, dir, killedImage(t, opts), opts); err != nil {
+		if _, err := openAndCheckImage(t, dir, killedImage(t, opts), opts); err != nil {
 			t.Fatal(err)
 		}
-		whole := func(after string) {
+		requireIntact := func(after string) {
 			t.Helper()
-			if newest, err := reopen(t, t.TempDir(), imageOf(t, dir), opts); newest != imageVersions || err != nil {
+			if newest, err := openAndCheckImage(t, t.TempDir(), imageOf(t, dir), opts); newest != imageVersions ||
+				err != nil {
 				t.Fatalf("after %s: version %d, %v", after, newest, err)
 			}
 		}
 
-		limited(t, syscall.RLIMIT_FSIZE, 100_000, func() {
+		withRlimit(t, syscall.RLIMIT_FSIZE, 100_000, func() {
 			_, err := Open(dir, opts)
 			if err == nil || errors.Is(err, fault.Corrupt) || !strings.Contains(err.Error(), syscall.EFBIG.Error()) {
 				t.Fatalf("want %v, got %v", syscall.EFBIG, err)
 			}
 		})
-		whole("a failed opening")
+		requireIntact("a failed opening")
 
-		s := open(t, dir, opts)
-		limited(t, syscall.RLIMIT_FSIZE, 100_000, func() {
+		s := openStore(t, dir, opts)
+		withRlimit(t, syscall.RLIMIT_FSIZE, 100_000, func() {
 			if s.Wipe() == nil {
 				t.Error("the wipe did not fail")
 			}
@@ -61,6 +62,6 @@ func TestSystemErrorIsNoDamage(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
-		whole("a failed wipe")
+		requireIntact("a failed wipe")
 	})
 }

@@ -13,8 +13,8 @@ import (
 // On a nearly full disk a commit fails and changes nothing. Once space is free it succeeds.
 func TestSpare(t *testing.T) {
 	free := int64(10 << 20)
-	s := open(t, t.TempDir(), Options{Free: func() (int64, error) { return free, nil }, Spare: 8 << 20})
-	commit(t, s, 1)
+	s := openStore(t, t.TempDir(), Options{Free: func() (int64, error) { return free, nil }, Spare: 8 << 20})
+	commitVersion(t, s, 1)
 
 	free = 8<<20 - 1
 	x := s.Begin(2)
@@ -30,7 +30,7 @@ func TestSpare(t *testing.T) {
 	}
 
 	free++
-	commit(t, s, 2)
+	commitVersion(t, s, 2)
 }
 
 // When badger cannot write its tables, the store refuses commits instead of blocking, and closes at once. Reopened,
@@ -42,8 +42,8 @@ func TestFlushFails(t *testing.T) {
 	}
 	defer os.RemoveAll(dir) // badger may still write there
 
-	opts := Options{MemtableBytes: 1 << 20, Boot: onBoot("one")}
-	s := open(t, dir, opts)
+	opts := Options{MemtableBytes: 1 << 20, Boot: fixedMountID("one")}
+	s := openStore(t, dir, opts)
 	for i := range 100 { // block the names of badger's next tables
 		if err := os.Mkdir(filepath.Join(s.generation.dir, fmt.Sprintf("%06d.sst", i+1)), 0o700); err != nil {
 			t.Fatal(err)
@@ -75,7 +75,7 @@ func TestFlushFails(t *testing.T) {
 	for _, d := range stale {
 		os.Remove(d)
 	}
-	again := open(t, left, opts)
+	again := openStore(t, left, opts)
 	if n := again.Newest(); n != last && n != last+1 { // the commit that failed may have been stored
 		t.Errorf("newest %d, committed %d", n, last)
 	}
@@ -89,8 +89,8 @@ func TestNoNewMemtable(t *testing.T) {
 	}
 	defer os.RemoveAll(dir) // badger may still write there
 
-	s := open(t, dir, Options{MemtableBytes: 1 << 20})
-	commit(t, s, 1)
+	s := openStore(t, dir, Options{MemtableBytes: 1 << 20})
+	commitVersion(t, s, 1)
 	if err := os.Mkdir(filepath.Join(s.generation.dir, "00002.mem"), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -12,9 +12,9 @@ import (
 
 // Versions committed before a flush survive a power cut, however small they are. Commits go on meanwhile.
 func TestFlushMakesVersionsDurable(t *testing.T) {
-	s := open(t, t.TempDir(), Options{Boot: onBoot("one")})
+	s := openStore(t, t.TempDir(), Options{Boot: fixedMountID("one")})
 	for v := uint64(1); v <= 10; v++ {
-		commit(t, s, v)
+		commitVersion(t, s, v)
 	}
 	if d := s.Durable(); d != 0 {
 		t.Fatalf("%d versions are durable before the flush", d)
@@ -23,7 +23,7 @@ func TestFlushMakesVersionsDurable(t *testing.T) {
 	flushed := make(chan error, 1)
 	go func() { flushed <- s.Flush(t.Context()) }()
 	for v, done := uint64(11), false; !done; v++ {
-		commit(t, s, v)
+		commitVersion(t, s, v)
 		select {
 		case err := <-flushed:
 			if err != nil {
@@ -38,22 +38,22 @@ func TestFlushMakesVersionsDurable(t *testing.T) {
 		t.Errorf("only %d versions are durable", d)
 	}
 
-	cut := open(t, killed(t, s), Options{Boot: onBoot("two")})
+	cut := openStore(t, copyAsKilled(t, s), Options{Boot: fixedMountID("two")})
 	n := cut.Newest()
 	if n < 10 {
 		t.Fatalf("a power cut after the flush leaves version %d", n)
 	}
-	if v, _ := get(t, cut, n, "applied"); v != fmt.Sprint(n) {
+	if v, _ := getAt(t, cut, n, "applied"); v != fmt.Sprint(n) {
 		t.Errorf("version %d reads as version %s", n, v)
 	}
 }
 
 // A flush of a small change makes a small table, without the bytes that filled the memtable.
 func TestFlushWritesLittle(t *testing.T) {
-	s := open(t, t.TempDir(), Options{})
+	s := openStore(t, t.TempDir(), Options{})
 	flushes := testenv.ByTier[int64](6, 20, 20)
 	for v := uint64(1); v <= uint64(flushes); v++ {
-		commit(t, s, v)
+		commitVersion(t, s, v)
 		if err := s.Flush(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -67,8 +67,8 @@ func TestFlushWritesLittle(t *testing.T) {
 }
 
 func TestFlushEnds(t *testing.T) {
-	s := open(t, t.TempDir(), Options{})
-	commit(t, s, 1)
+	s := openStore(t, t.TempDir(), Options{})
+	commitVersion(t, s, 1)
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := s.Flush(over); err == nil {
@@ -100,7 +100,7 @@ func BenchmarkFlush(b *testing.B) {
 
 // Verify does not report a table as rotten while badger writes it.
 func TestVerifyWhileTablesAreWritten(t *testing.T) {
-	s := open(t, t.TempDir(), Options{})
+	s := openStore(t, t.TempDir(), Options{})
 	over := make(chan error, 1)
 	go func() {
 		for v := uint64(1); v <= testenv.ByTier[uint64](6, 25, 25); v++ {
@@ -140,7 +140,7 @@ func TestVerifyWhileTablesAreWritten(t *testing.T) {
 func TestLargeValuesAreFlushedEarly(t *testing.T) {
 	const valueBytes = 32 << 10
 	const versions = (memtablePayloadMax + 2*payloadCheckBytes) / valueBytes
-	s := open(t, t.TempDir(), Options{})
+	s := openStore(t, t.TempDir(), Options{})
 	first, err := s.generation.activeMemtable()
 	value := func(v uint64) string { return fmt.Sprintf("%0*d", valueBytes, v) }
 
@@ -156,7 +156,7 @@ func TestLargeValuesAreFlushedEarly(t *testing.T) {
 		t.Errorf("the memtable is still %s: %v", last, err)
 	}
 	for v := uint64(1); v <= versions; v++ {
-		if got, _ := get(t, s, versions, fmt.Sprint(v)); got != value(v) {
+		if got, _ := getAt(t, s, versions, fmt.Sprint(v)); got != value(v) {
 			t.Fatalf("key %d has another value", v)
 		}
 	}

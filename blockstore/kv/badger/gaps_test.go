@@ -12,8 +12,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// change commits a version that sets some keys and deletes others.
-func change(t testing.TB, s kv.Store, version uint64, set, gone string) {
+// commitChanges commits a version that sets some keys and deletes others.
+func commitChanges(t testing.TB, s kv.Store, version uint64, set, gone string) {
 	t.Helper()
 	x := s.Begin(version)
 	defer x.Close()
@@ -32,8 +32,8 @@ func change(t testing.TB, s kv.Store, version uint64, set, gone string) {
 	}
 }
 
-// head returns the first key of a scan, "" if there is none.
-func head(t testing.TB, r kv.Reader, prefix, from string) (got string) {
+// firstKey returns the first key of a scan, "" if there is none.
+func firstKey(t testing.TB, r kv.Reader, prefix, from string) (got string) {
 	t.Helper()
 	if err := r.Scan([]byte(prefix), []byte(from), func(k, _ []byte) bool {
 		got = string(k)
@@ -44,15 +44,16 @@ func head(t testing.TB, r kv.Reader, prefix, from string) (got string) {
 	return got
 }
 
-func headAt(t testing.TB, s kv.Store, version uint64, prefix string) string {
+func firstKeyAt(t testing.TB, s kv.Store, version uint64, prefix string) string {
 	t.Helper()
 	r := s.At(version)
 	defer r.Close()
-	return head(t, r, prefix, "")
+	return firstKey(t, r, prefix, "")
 }
 
-// gapsOf returns the remembered gaps as "from-to". A '+' stands for the zero byte that makes the next key after one.
-func gapsOf(s *Store) string {
+// formatDeadRanges returns the remembered gaps as "from-to". A '+' stands for the zero byte that makes the next key
+// after one.
+func formatDeadRanges(s *Store) string {
 	var all []string
 	for _, x := range s.generation.deadRanges.ranges {
 		all = append(all, strings.ReplaceAll(fmt.Sprintf("%s-%s", x.from, x.to), "\x00", "+"))
@@ -63,46 +64,46 @@ func gapsOf(s *Store) string {
 // A second search for the first live key skips the dead ones before it, and still finds every key that was set since.
 func TestGaps(t *testing.T) {
 	dir := t.TempDir()
-	s := opened(t, dir, 1)
+	s := openReopenable(t, dir, 1)
 	expect := func(at uint64, want, gaps string) {
 		t.Helper()
 		for range 2 { // the first search finds the gap, the second uses it
-			if k := headAt(t, s, at, "q"); k != want {
+			if k := firstKeyAt(t, s, at, "q"); k != want {
 				t.Fatalf("version %d begins with %q, want %q", at, k, want)
 			}
-			if got := gapsOf(s.Store); got != gaps {
+			if got := formatDeadRanges(s.Store); got != gaps {
 				t.Fatalf("gaps %q, want %q", got, gaps)
 			}
 		}
 	}
 
-	change(t, s, 1, "q1 q2 q3 q5 r1", "")
+	commitChanges(t, s, 1, "q1 q2 q3 q5 r1", "")
 	expect(1, "q1", "")
-	change(t, s, 2, "", "q1 q2 q3")
+	commitChanges(t, s, 2, "", "q1 q2 q3")
 	expect(1, "q1", "") // a reader of an older version learns nothing about a newer one
 	expect(2, "q5", "q-q5")
 	expect(1, "q1", "q-q5")
 
-	change(t, s, 3, "q2", "")
+	commitChanges(t, s, 3, "q2", "")
 	expect(3, "q2", "q-q2")
 	expect(2, "q5", "q-q2")
-	change(t, s, 4, "", "q2 q5")
+	commitChanges(t, s, 4, "", "q2 q5")
 	expect(4, "", "q-r")
 
 	x := s.Begin(5)
 	if err := x.Set([]byte("q4"), nil); err != nil {
 		t.Fatal(err)
 	}
-	if k := head(t, x, "q", ""); k != "q4" {
+	if k := firstKey(t, x, "q", ""); k != "q4" {
 		t.Errorf("a transaction finds %q of its own", k)
 	}
 	x.Close() // no commit: the gap stays
 	expect(4, "", "q-r")
-	change(t, s, 5, "q7 a1", "")
+	commitChanges(t, s, 5, "q7 a1", "")
 	expect(5, "q7", "q-q7")
 
 	// A reopened store knows no gaps, and a reader of an older version must not teach it a wrong one.
-	s = s.Reopen(t).(reopening)
+	s = s.Reopen(t).(reopenableStore)
 	expect(4, "", "")
 	expect(5, "q7", "q-q7")
 }
@@ -110,9 +111,9 @@ func TestGaps(t *testing.T) {
 // Dead entries between live keys become gaps too, wherever scans begin. The map of a file that was written in many
 // pieces looks like that.
 func TestGapsBetweenKeys(t *testing.T) {
-	s := opened(t, t.TempDir(), 4)
-	change(t, s, 1, "x1 x2 x3 x4 x5 x6 x7 x8 x9 y", "")
-	change(t, s, 2, "x4", "x1 x2 x3 x5 x7 x8 x9")
+	s := openReopenable(t, t.TempDir(), 4)
+	commitChanges(t, s, 1, "x1 x2 x3 x4 x5 x6 x7 x8 x9 y", "")
+	commitChanges(t, s, 2, "x4", "x1 x2 x3 x5 x7 x8 x9")
 	for _, c := range []struct{ from, first, gaps string }{
 		{"x3", "x4", ""}, // the range holds only two dead entries, fewer than the minimum
 		{"x2", "x4", "x2-x4"},
@@ -121,29 +122,30 @@ func TestGapsBetweenKeys(t *testing.T) {
 		{"x8", "", "x2-x4 x8-y"},
 		{"x61", "", "x2-x4 x8-y"},
 	} {
-		if got := strings.Join(keysOf(t, s, 2, "x", c.from, 1), ""); got != c.first || gapsOf(s.Store) != c.gaps {
+		if got := strings.Join(scanKeys(t, s, 2, "x", c.from, 1), ""); got != c.first ||
+			formatDeadRanges(s.Store) != c.gaps {
 			t.Errorf("from %s the first is %q, with gaps %q; want %q and %q",
-				c.from, got, gapsOf(s.Store), c.first, c.gaps)
+				c.from, got, formatDeadRanges(s.Store), c.first, c.gaps)
 		}
 	}
 
-	change(t, s, 3, "x8", "x6")
-	if got := strings.Join(keysOf(t, s, 3, "x", "", 9), " "); got != "x4 x8" ||
-		gapsOf(s.Store) != "x2-x4 x4+-x8 x8+-y" {
-		t.Errorf("%q are left, with gaps %q", got, gapsOf(s.Store))
+	commitChanges(t, s, 3, "x8", "x6")
+	if got := strings.Join(scanKeys(t, s, 3, "x", "", 9), " "); got != "x4 x8" ||
+		formatDeadRanges(s.Store) != "x2-x4 x4+-x8 x8+-y" {
+		t.Errorf("%q are left, with gaps %q", got, formatDeadRanges(s.Store))
 	}
 }
 
 // A reader does not know which keys were set after its version, so it must not record a gap.
 func TestOldReaderRecordsNoGap(t *testing.T) {
-	s := opened(t, t.TempDir(), 1)
-	change(t, s, 1, "q1 q3", "")
-	change(t, s, 2, "", "q1")
+	s := openReopenable(t, t.TempDir(), 1)
+	commitChanges(t, s, 1, "q1 q3", "")
+	commitChanges(t, s, 2, "", "q1")
 	r := s.At(2)
 	defer r.Close()
-	change(t, s, 3, "q2", "")
-	if k := head(t, r, "q", ""); k != "q3" || gapsOf(s.Store) != "" {
-		t.Errorf("it begins with %q, with gaps %q", k, gapsOf(s.Store))
+	commitChanges(t, s, 3, "q2", "")
+	if k := firstKey(t, r, "q", ""); k != "q3" || formatDeadRanges(s.Store) != "" {
+		t.Errorf("it begins with %q, with gaps %q", k, formatDeadRanges(s.Store))
 	}
 }
 
@@ -158,8 +160,8 @@ func TestGapsAreLimited(t *testing.T) {
 	}
 }
 
-// keysOf returns up to n keys of a scan.
-func keysOf(t testing.TB, s kv.Store, version uint64, prefix, from string, n int) (keys []string) {
+// scanKeys returns up to n keys of a scan.
+func scanKeys(t testing.TB, s kv.Store, version uint64, prefix, from string, n int) (keys []string) {
 	t.Helper()
 	r := s.At(version)
 	defer r.Close()
@@ -177,7 +179,7 @@ func keysOf(t testing.TB, s kv.Store, version uint64, prefix, from string, n int
 func TestGapsModel(t *testing.T) {
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	s := opened(t, t.TempDir(), 1+rng.IntN(3))
+	s := openReopenable(t, t.TempDir(), 1+rng.IntN(3))
 	m := mem.New()
 	keys := func(n int) string {
 		var b strings.Builder
@@ -189,10 +191,10 @@ func TestGapsModel(t *testing.T) {
 
 	for version := uint64(1); version <= testenv.ByTier[uint64](400, 1500, 1500); version++ {
 		set, gone := keys(rng.IntN(3)), keys(rng.IntN(8))
-		change(t, s, version, set, gone)
-		change(t, m, version, set, gone)
+		commitChanges(t, s, version, set, gone)
+		commitChanges(t, m, version, set, gone)
 		if rng.IntN(testenv.ByTier(60, 200, 200)) == 0 {
-			s = s.Reopen(t).(reopening)
+			s = s.Reopen(t).(reopenableStore)
 		}
 		for range 8 {
 			at := version - uint64(rng.IntN(int(min(version, 4))))
@@ -202,8 +204,8 @@ func TestGapsModel(t *testing.T) {
 				from = keys(1)[:1+rng.IntN(3)]
 			}
 			n := 1 + rng.IntN(6)
-			if got, want := keysOf(t, s, at, prefix, from, n),
-				keysOf(t, m, at, prefix, from, n); !slices.Equal(got, want) {
+			if got, want := scanKeys(t, s, at, prefix, from, n),
+				scanKeys(t, m, at, prefix, from, n); !slices.Equal(got, want) {
 				t.Fatalf("version %d, read after %d: %q from %q has %q, want %q", at, version, prefix, from, got, want)
 			}
 		}
@@ -218,10 +220,10 @@ func BenchmarkHead(b *testing.B) {
 	}
 	defer s.Close()
 	for v := range uint64(20_000) {
-		change(b, s, v+1, fmt.Sprintf("q%08d", v+1), fmt.Sprintf("q%08d", v))
+		commitChanges(b, s, v+1, fmt.Sprintf("q%08d", v+1), fmt.Sprintf("q%08d", v))
 	}
 	for b.Loop() {
-		if k := headAt(b, s, s.Newest(), "q"); k != "q00020000" {
+		if k := firstKeyAt(b, s, s.Newest(), "q"); k != "q00020000" {
 			b.Fatal(k)
 		}
 	}
@@ -243,11 +245,11 @@ func BenchmarkMap(b *testing.B) {
 				for i := range pieces {
 					fmt.Fprintf(&small, "x%04d%04d ", k, i)
 				}
-				change(b, s, uint64(2*k+1), small.String(), "")
-				change(b, s, uint64(2*k+2), fmt.Sprintf("x%04d9999", k), small.String())
+				commitChanges(b, s, uint64(2*k+1), small.String(), "")
+				commitChanges(b, s, uint64(2*k+2), fmt.Sprintf("x%04d9999", k), small.String())
 			}
 			for i := 0; b.Loop(); i++ {
-				if got := keysOf(b, s, s.Newest(), "x",
+				if got := scanKeys(b, s, s.Newest(), "x",
 					fmt.Sprintf("x%04d%04d", i/4%(extents-3), i%4*200), 3); len(got) != 3 {
 					b.Fatal(got)
 				}

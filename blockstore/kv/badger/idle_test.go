@@ -10,14 +10,14 @@ import (
 	"dfs/net/testenv"
 )
 
-// compactors counts badger's compactors in this process.
-func compactors() int {
+// countCompactors counts badger's compactors in this process.
+func countCompactors() int {
 	var stacks bytes.Buffer
 	pprof.Lookup("goroutine").WriteTo(&stacks, 2)
 	return bytes.Count(stacks.Bytes(), []byte("(*levelsController).startCompact in goroutine"))
 }
 
-func await(t *testing.T, what string, met func() bool) {
+func waitUntil(t *testing.T, what string, met func() bool) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); !met(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -26,11 +26,11 @@ func await(t *testing.T, what string, met func() bool) {
 	}
 }
 
-// rested returns when the store rests. It brings the looks forward.
-func rested(t *testing.T, s *Store) {
+// waitForIdlePause returns when the store rests. It brings the looks forward.
+func waitForIdlePause(t *testing.T, s *Store) {
 	t.Helper()
 	r := &s.generation.idlePauser
-	await(t, "the store rests", func() bool {
+	waitUntil(t, "the store rests", func() bool {
 		r.pauseIfIdle()
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -44,23 +44,23 @@ func TestIdlePause(t *testing.T) {
 		return
 	}
 
-	s := open(t, t.TempDir(), Options{})
-	commit(t, s, 1)
-	if compactors() == 0 {
+	s := openStore(t, t.TempDir(), Options{})
+	commitVersion(t, s, 1)
+	if countCompactors() == 0 {
 		t.Fatal("no compactor is seen")
 	}
-	await(t, "the compactors end", func() bool { return compactors() == 0 })
+	waitUntil(t, "the compactors end", func() bool { return countCompactors() == 0 })
 
 	for v := uint64(2); v <= 3; v++ {
-		if got, _ := get(t, s, v-1, "applied"); got != fmt.Sprint(v-1) {
+		if got, _ := getAt(t, s, v-1, "applied"); got != fmt.Sprint(v-1) {
 			t.Fatalf("version %d reads as %q", v-1, got)
 		}
-		commit(t, s, v)
-		rested(t, s)
+		commitVersion(t, s, v)
+		waitForIdlePause(t, s)
 		if err := s.Flush(t.Context()); err != nil || s.Durable() != v {
 			t.Fatalf("%d versions of %d are durable: %v", s.Durable(), v, err)
 		}
-		rested(t, s)
+		waitForIdlePause(t, s)
 	}
 
 	if n := s.generation.db.Levels()[0].NumTables; n != 0 {
@@ -71,28 +71,28 @@ func TestIdlePause(t *testing.T) {
 // A store that was only opened rests without rewriting its tables, and loses nothing by a kill or a Close.
 func TestIdlePauseAfterOpening(t *testing.T) {
 	dir := t.TempDir()
-	opts := Options{Boot: onBoot("one")}
-	s := open(t, dir, opts)
-	rested(t, s)
-	commit(t, s, 1)
-	rested(t, s)
+	opts := Options{Boot: fixedMountID("one")}
+	s := openStore(t, dir, opts)
+	waitForIdlePause(t, s)
+	commitVersion(t, s, 1)
+	waitForIdlePause(t, s)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 
-	s = open(t, dir, opts)
-	rested(t, s)
+	s = openStore(t, dir, opts)
+	waitForIdlePause(t, s)
 	if n := s.generation.db.Levels()[0].NumTables; n != 1 {
 		t.Errorf("%d tables at level 0 instead of the one that Close wrote", n)
 	}
 
-	left := killed(t, s)
+	left := copyAsKilled(t, s)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 	for _, dir := range []string{left, dir} {
-		s := open(t, dir, opts)
-		if got, _ := get(t, s, 1, "applied"); got != "1" || s.Newest() != 1 {
+		s := openStore(t, dir, opts)
+		if got, _ := getAt(t, s, 1, "applied"); got != "1" || s.Newest() != 1 {
 			t.Errorf("version %d, which reads as %q", s.Newest(), got)
 		}
 	}

@@ -9,23 +9,23 @@ import (
 	"dfs/blockstore/disk/disktest"
 )
 
-func plainStore(t *testing.T) disktest.Machine {
+func machineWithPlainStore(t *testing.T) disktest.Machine {
 	m := disktest.Attach(t, t.TempDir())
-	s := open(t, m.Root(), Options{})
-	commit(t, s, 1)
+	s := openStore(t, m.Root(), Options{})
+	commitVersion(t, s, 1)
 	s.Close()
 	return m
 }
 
 func TestEncryptedCopyIsNotUsedAfterAFailedSync(t *testing.T) {
-	m := plainStore(t)
+	m := machineWithPlainStore(t)
 	m.Before(func(c disk.Syscall) error {
 		if c.Op == disk.OpSyncDir && filepath.Ext(c.Path) == ".new" {
 			return syscall.EIO
 		}
 		return nil
 	})
-	if s, err := Open(m.Root(), encrypting); err == nil {
+	if s, err := Open(m.Root(), encryptedOptions); err == nil {
 		s.Close()
 	}
 	if all, _ := filepath.Glob(m.Root() + "/0*"); len(all) != 1 || filepath.Base(all[0]) != "000001" {
@@ -34,12 +34,12 @@ func TestEncryptedCopyIsNotUsedAfterAFailedSync(t *testing.T) {
 }
 
 func TestPowerCutDuringEncryptionLeavesAGeneration(t *testing.T) {
-	m := plainStore(t)
+	m := machineWithPlainStore(t)
 	m.Before(func(disk.Syscall) error {
 		if tables, _ := filepath.Glob(m.FilesAfterCut(disktest.SurvivalOdds{}) + "/00000[12]/*.sst"); len(tables) == 0 {
 			t.Error("no table is left")
 		}
 		return nil
 	})
-	open(t, m.Root(), encrypting).Close()
+	openStore(t, m.Root(), encryptedOptions).Close()
 }

@@ -12,10 +12,10 @@ import (
 	"dfs/net/fault"
 )
 
-var encrypting = Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }, Boot: onBoot("one")}
+var encryptedOptions = Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }, Boot: fixedMountID("one")}
 
-// shows reports whether a text is in a file below dir.
-func shows(t *testing.T, dir, text string) (found bool) {
+// filesContain reports whether a text is in a file below dir.
+func filesContain(t *testing.T, dir, text string) (found bool) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -23,7 +23,7 @@ func shows(t *testing.T, dir, text string) (found bool) {
 		}
 		b, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) { // a compaction has moved its contents to a file that the walk may miss
-			found = found || shows(t, dir, text)
+			found = found || filesContain(t, dir, text)
 			return fs.SkipAll
 		}
 		found = found || bytes.Contains(b, []byte(text))
@@ -38,10 +38,10 @@ func shows(t *testing.T, dir, text string) (found bool) {
 // A store that began plain is encrypted when it is opened. It has the same versions and keys then, and no others.
 func TestAnOldStoreIsEncrypted(t *testing.T) {
 	dir := t.TempDir()
-	s := open(t, dir, Options{MemtableBytes: 2 << 20})
+	s := openStore(t, dir, Options{MemtableBytes: 2 << 20})
 	last := uint64(0)
 	for ; last < 300; last++ {
-		commit(t, s, last+1)
+		commitVersion(t, s, last+1)
 	}
 	x := s.Begin(last + 1)
 	x.Set([]byte("a secret key"), []byte("a secret value"))
@@ -65,15 +65,15 @@ func TestAnOldStoreIsEncrypted(t *testing.T) {
 
 	want := content(s)
 	s.Close()
-	if !shows(t, dir, "a secret key") || !shows(t, dir, "a secret value") {
+	if !filesContain(t, dir, "a secret key") || !filesContain(t, dir, "a secret value") {
 		t.Fatal("the plain store does not show its keys: this test proves nothing")
 	}
 
-	full := encrypting
+	full := encryptedOptions
 	full.Spare = 1 << 20
 	full.Free = func() (int64, error) { return 1 << 20, nil }
-	s = open(t, dir, full)
-	if got := content(s); got != want || !shows(t, dir, "a secret key") {
+	s = openStore(t, dir, full)
+	if got := content(s); got != want || !filesContain(t, dir, "a secret key") {
 		t.Error("without room for a copy, the store did not stay as it was")
 	}
 	s.Close()
@@ -82,7 +82,7 @@ func TestAnOldStoreIsEncrypted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		s = open(t, dir, encrypting)
+		s = openStore(t, dir, encryptedOptions)
 		if got := content(s); got != want || s.Newest() != last || s.Durable() != last {
 			t.Errorf("newest %d, durable %d, want %d; the contents are the same: %v", s.Newest(), s.Durable(), last,
 				got == want)
@@ -90,7 +90,7 @@ func TestAnOldStoreIsEncrypted(t *testing.T) {
 		if err := s.Verify(); err != nil {
 			t.Error(err)
 		}
-		if shows(t, dir, "a secret") {
+		if filesContain(t, dir, "a secret") {
 			t.Error("the encrypted store shows its keys")
 		}
 		s.Close()
@@ -99,10 +99,10 @@ func TestAnOldStoreIsEncrypted(t *testing.T) {
 
 func TestKeysOfStores(t *testing.T) {
 	dir := t.TempDir()
-	opts := encrypting
+	opts := encryptedOptions
 	on := false
 	opts.Encrypt = func() bool { return on }
-	s := open(t, dir, opts)
+	s := openStore(t, dir, opts)
 	write := func(version uint64) {
 		t.Helper()
 		x := s.Begin(version)
@@ -113,7 +113,7 @@ func TestKeysOfStores(t *testing.T) {
 	}
 
 	write(1)
-	if !shows(t, dir, "a secret") {
+	if !filesContain(t, dir, "a secret") {
 		t.Error("encrypted too early")
 	}
 
@@ -122,14 +122,14 @@ func TestKeysOfStores(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(1)
-	if shows(t, dir, "a secret") {
+	if filesContain(t, dir, "a secret") {
 		t.Error("a new database is plain")
 	}
-	left := killed(t, s)
+	left := copyAsKilled(t, s)
 	s.Close()
 
-	again := open(t, mustCopy(t, left), encrypting)
-	if v, _ := get(t, again, 1, "a secret key"); v != "a secret value" {
+	again := openStore(t, mustCopy(t, left), encryptedOptions)
+	if v, _ := getAt(t, again, 1, "a secret key"); v != "a secret value" {
 		t.Errorf("after a kill: %q", v)
 	}
 	other := Options{Key: &[32]byte{2}}
@@ -147,7 +147,7 @@ func TestKeysOfStores(t *testing.T) {
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Open(mustCopy(t, left), encrypting); fault.KindOf(err) != fault.Corrupt {
+		if _, err := Open(mustCopy(t, left), encryptedOptions); fault.KindOf(err) != fault.Corrupt {
 			t.Errorf("with a damaged %s: %v", name, err)
 		}
 	}
@@ -158,9 +158,9 @@ func TestKeysOfStores(t *testing.T) {
 func TestEncryptInUse(t *testing.T) {
 	dir := t.TempDir()
 	on := false
-	opts := encrypting
+	opts := encryptedOptions
 	opts.Encrypt = func() bool { return on }
-	s := open(t, dir, opts)
+	s := openStore(t, dir, opts)
 
 	set := func(version uint64, key, value string) {
 		t.Helper()
@@ -183,7 +183,7 @@ func TestEncryptInUse(t *testing.T) {
 	set(6, "old", "")
 	early := s.At(1)
 	s.SetFloor(3)
-	if err := s.Encrypt(); err != nil || !shows(t, dir, "secret") {
+	if err := s.Encrypt(); err != nil || !filesContain(t, dir, "secret") {
 		t.Fatalf("encrypted although that is not wanted: %v", err)
 	}
 
@@ -207,7 +207,7 @@ func TestEncryptInUse(t *testing.T) {
 		} {
 			got := ""
 			for _, key := range []string{"old", "gone", "new", "late"} {
-				if v, ok := get(t, s, version, key); ok {
+				if v, ok := getAt(t, s, version, key); ok {
 					got += " " + v
 				}
 			}
@@ -216,13 +216,13 @@ func TestEncryptInUse(t *testing.T) {
 			}
 		}
 
-		if shows(t, dir, "secret") {
+		if filesContain(t, dir, "secret") {
 			t.Error("the store shows its values")
 		}
 		if err := s.Encrypt(); err != nil || s.Newest() != 7 || s.Durable() < 6 {
 			t.Errorf("once more: %v, newest %d, durable %d", err, s.Newest(), s.Durable())
 		}
-		s = open(t, killed(t, s), opts)
+		s = openStore(t, copyAsKilled(t, s), opts)
 	}
 }
 
@@ -230,7 +230,7 @@ func TestEncryptInUse(t *testing.T) {
 // every start.
 func TestEncryptedRotIsFoundAtTheStart(t *testing.T) {
 	dir := t.TempDir()
-	opts := encrypting
+	opts := encryptedOptions
 	s, err := Open(dir, opts)
 	if err != nil {
 		t.Fatal(err)

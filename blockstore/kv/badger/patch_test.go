@@ -15,7 +15,7 @@ import (
 func TestPatchOfACopy(t *testing.T) {
 	const keys = 5000
 	key, name := [32]byte{1}, func(i int) []byte { return fmt.Appendf(nil, "key %05d", i) }
-	check := func(err error) {
+	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
@@ -26,42 +26,42 @@ func TestPatchOfACopy(t *testing.T) {
 		opts := Options{Key: &key, Encrypt: func() bool { return encrypted }}
 		from := t.TempDir()
 		s, err := Open(from, opts)
-		check(err)
+		must(err)
 		x := s.Begin(1)
 		for i := range keys {
-			check(x.Set(name(i), name(i*i)))
+			must(x.Set(name(i), name(i*i)))
 		}
-		check(x.Commit())
+		must(x.Commit())
 		x.Close()
-		check(s.Close())
+		must(s.Close())
 
 		for _, sector := range []bool{false, true} {
 			dir := t.TempDir()
 			_, err := Copy(from, dir)
-			check(err)
+			must(err)
 
 			tables, _ := filepath.Glob(filepath.Join(dir, "*", "*.sst"))
 			b, err := os.ReadFile(tables[0])
-			check(err)
+			must(err)
 			b[len(b)/3] ^= 8
 			if sector {
 				clear(b[len(b)/3:][:4096])
 			}
-			check(os.WriteFile(tables[0], b, 0o600))
+			must(os.WriteFile(tables[0], b, 0o600))
 			if _, err := Open(dir, opts); !errors.Is(err, fault.Corrupt) {
 				t.Fatalf("the damage is not found: %v", err)
 			}
 
 			gaps, err := Patch(dir, key)
-			check(err)
+			must(err)
 			s, err := Open(dir, opts)
-			check(err)
+			must(err)
 
 			r := s.At(1)
 			lost := 0
 			for i := range keys {
 				v, _, err := r.Get(name(i))
-				check(err)
+				must(err)
 				if slices.ContainsFunc(gaps, func(g LostKeyRange) bool { return g.Overlaps(name(i), name(i)) }) {
 					lost++
 				} else if string(v) != string(name(i*i)) {
@@ -72,7 +72,7 @@ func TestPatchOfACopy(t *testing.T) {
 				t.Errorf("encrypted %t, sector %t: %d keys are in gaps", encrypted, sector, lost)
 			}
 			r.Close()
-			check(s.Close())
+			must(s.Close())
 		}
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/dgraph-io/badger/v4/table"
 )
 
-// tableSyncs makes the store sync tables as on Windows, and calls before ahead of each sync.
-func tableSyncs(t *testing.T, before func(name string) error) {
+// interceptTableSyncs makes the store sync tables as on Windows, and calls before ahead of each sync.
+func interceptTableSyncs(t *testing.T, before func(name string) error) {
 	manifest := syncManifest
 	real := syncTable
 	t.Cleanup(func() { syncManifest, syncTable = manifest, real })
@@ -35,7 +35,7 @@ func TestTablesAreSyncedBeforeTheyCount(t *testing.T) {
 	var mu sync.Mutex
 	var synced []uint64
 	compacted := make(chan struct{})
-	tableSyncs(t, func(name string) error {
+	interceptTableSyncs(t, func(name string) error {
 		mu.Lock()
 		defer mu.Unlock()
 		id, _ := table.ParseFileID(name)
@@ -53,7 +53,7 @@ func TestTablesAreSyncedBeforeTheyCount(t *testing.T) {
 
 	dir := t.TempDir()
 	opts := Options{MemtableBytes: 1 << 20}
-	s := open(t, dir, opts)
+	s := openStore(t, dir, opts)
 	for v := uint64(1); v <= 2; v++ {
 		x := s.Begin(v)
 		err := errors.Join(x.Set(fmt.Append(nil, v), nil), x.Commit(), s.Flush(t.Context()))
@@ -75,7 +75,7 @@ func TestTablesAreSyncedBeforeTheyCount(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	tableSyncs(t, func(string) error { return errors.New("the disk has failed") })
+	interceptTableSyncs(t, func(string) error { return errors.New("the disk has failed") })
 	if s, err := Open(dir, opts); err == nil {
 		s.Close()
 		t.Error("an opening has not synced the last table, as it must after a kill")

@@ -23,28 +23,28 @@ func Run(t *testing.T, open func(t *testing.T) kv.Store) {
 		name string
 		test func(*testing.T, kv.Store)
 	}{
-		{"empty", testEmpty},
-		{"own writes", testOwnWrites},
-		{"versions", testVersions},
-		{"floor", testFloor},
-		{"scan", testScan},
-		{"scan merges", testScanMerges},
-		{"abandoned", testAbandoned},
-		{"limits", testLimits},
-		{"order of commits", testCommitOrder},
-		{"empty commit", testEmptyCommit},
-		{"slices are copies", testCopies},
-		{"readers beside the writer", testConcurrent},
-		{"large transaction", testLarge},
-		{"wipe", testWipe},
-		{"durable", testDurable},
-		{"model", testModel},
+		{"empty", testNewStoreIsEmpty},
+		{"own writes", testTxnSeesOwnWrites},
+		{"versions", testReaderSeesItsVersion},
+		{"floor", testFloorKeepsNeededVersions},
+		{"scan", testScanFollowsPrefixAndStart},
+		{"scan merges", testScanMergesPendingWrites},
+		{"abandoned", testAbandonedTxnChangesNothing},
+		{"limits", testSizeLimitsAreEnforced},
+		{"order of commits", testCommitRefusesOldVersion},
+		{"empty commit", testEmptyCommitAdvancesVersion},
+		{"slices are copies", testSlicesAreCopied},
+		{"readers beside the writer", testReadersAreIsolatedFromWriter},
+		{"large transaction", testLargeTxnCommits},
+		{"wipe", testWipeEmptiesStore},
+		{"durable", testDurableNeverDecreases},
+		{"model", testRandomHistoryMatchesModel},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
 	}
 
 	if s, can := open(t).(Reopener); can {
-		t.Run("reopen", func(t *testing.T) { testReopen(t, s) })
+		t.Run("reopen", func(t *testing.T) { testReopenKeepsVersions(t, s) })
 	}
 }
 
@@ -70,8 +70,8 @@ func commitPairs(t *testing.T, s kv.Store, version uint64, pairs ...string) {
 	must(t, x.Commit())
 }
 
-// dump returns the result of a scan as "k=v k=v", and checks that Get agrees.
-func dump(t *testing.T, r kv.Reader, prefix, from string) string {
+// scanAsText returns the result of a scan as "k=v k=v", and checks that Get agrees.
+func scanAsText(t *testing.T, r kv.Reader, prefix, from string) string {
 	t.Helper()
 	var out string
 	type pair struct{ k, v string }
@@ -97,26 +97,26 @@ func dump(t *testing.T, r kv.Reader, prefix, from string) string {
 	return out
 }
 
-func wantContents(t *testing.T, r kv.Reader, what string) {
+func requireContents(t *testing.T, r kv.Reader, what string) {
 	t.Helper()
-	if got := dump(t, r, "", ""); got != what {
+	if got := scanAsText(t, r, "", ""); got != what {
 		t.Fatalf("found %q, want %q", got, what)
 	}
 }
 
-func wantAt(t *testing.T, s kv.Store, version uint64, what string) {
+func requireContentsAt(t *testing.T, s kv.Store, version uint64, what string) {
 	t.Helper()
 	r := s.At(version)
 	defer r.Close()
-	wantContents(t, r, what)
+	requireContents(t, r, what)
 }
 
-func testEmpty(t *testing.T, s kv.Store) {
+func testNewStoreIsEmpty(t *testing.T, s kv.Store) {
 	if n := s.Newest(); n != 0 {
 		t.Fatalf("Newest %d", n)
 	}
-	wantAt(t, s, 0, "")
-	wantAt(t, s, 9, "")
+	requireContentsAt(t, s, 0, "")
+	requireContentsAt(t, s, 9, "")
 	r := s.At(1)
 	defer r.Close()
 	if v, found, err := r.Get([]byte("a")); v != nil || found || err != nil {
@@ -124,7 +124,7 @@ func testEmpty(t *testing.T, s kv.Store) {
 	}
 }
 
-func testOwnWrites(t *testing.T, s kv.Store) {
+func testTxnSeesOwnWrites(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 1, "a", "1", "b", "1")
 	x := s.Begin(2)
 	defer x.Close()
@@ -132,15 +132,15 @@ func testOwnWrites(t *testing.T, s kv.Store) {
 	must(t, x.Set([]byte("a"), []byte("2")))
 	must(t, x.Delete([]byte("b")))
 	must(t, x.Delete([]byte("never")))
-	wantContents(t, x, "a=2 c=2")
-	wantAt(t, s, 2, "a=1 b=1")
+	requireContents(t, x, "a=2 c=2")
+	requireContentsAt(t, s, 2, "a=1 b=1")
 	must(t, x.Set([]byte("b"), []byte("3")))
-	wantContents(t, x, "a=2 b=3 c=2")
+	requireContents(t, x, "a=2 b=3 c=2")
 	must(t, x.Commit())
-	wantAt(t, s, 2, "a=2 b=3 c=2")
+	requireContentsAt(t, s, 2, "a=2 b=3 c=2")
 }
 
-func testVersions(t *testing.T, s kv.Store) {
+func testReaderSeesItsVersion(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 3, "a", "3")
 	commitPairs(t, s, 5, "a", "5", "b", "5")
 	commitPairs(t, s, 9, "a", "")
@@ -149,7 +149,7 @@ func testVersions(t *testing.T, s kv.Store) {
 		version uint64
 		what    string
 	}{{0, ""}, {2, ""}, {3, "a=3"}, {4, "a=3"}, {5, "a=5 b=5"}, {8, "a=5 b=5"}, {9, "b=5"}, {1 << 40, "b=5"}} {
-		wantAt(t, s, c.version, c.what)
+		requireContentsAt(t, s, c.version, c.what)
 	}
 	if n := s.Newest(); n != 9 {
 		t.Fatalf("Newest %d, want 9", n)
@@ -158,10 +158,10 @@ func testVersions(t *testing.T, s kv.Store) {
 	future := s.At(1 << 40) // reads the newest version of the moment it was made
 	defer future.Close()
 	commitPairs(t, s, 10, "a", "10")
-	wantContents(t, future, "b=5")
+	requireContents(t, future, "b=5")
 }
 
-func testFloor(t *testing.T, s kv.Store) {
+func testFloorKeepsNeededVersions(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 1, "a", "1", "b", "1")
 	held := s.At(1)
 	defer held.Close()
@@ -171,16 +171,16 @@ func testFloor(t *testing.T, s kv.Store) {
 
 	s.SetFloor(30)
 	s.SetFloor(20) // a lower floor changes nothing
-	wantAt(t, s, 30, "a=30 b=1")
-	wantAt(t, s, 35, "a=35 b=1")
-	wantContents(t, held, "a=1 b=1") // readable until it is closed
-	s.SetFloor(1000)                 // above the newest version
-	wantAt(t, s, 1000, "a=40 b=1")
+	requireContentsAt(t, s, 30, "a=30 b=1")
+	requireContentsAt(t, s, 35, "a=35 b=1")
+	requireContents(t, held, "a=1 b=1") // readable until it is closed
+	s.SetFloor(1000)                    // above the newest version
+	requireContentsAt(t, s, 1000, "a=40 b=1")
 	commitPairs(t, s, 41, "a", "41")
-	wantAt(t, s, 1000, "a=41 b=1")
+	requireContentsAt(t, s, 1000, "a=41 b=1")
 }
 
-func testScan(t *testing.T, s kv.Store) {
+func testScanFollowsPrefixAndStart(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 1, "a", "1", "b", "2", "ba", "3", "bb", "4", "bb\x00", "5", "c", "6", "\xff", "7", "\xff\xff",
 		"8")
 	r := s.At(1)
@@ -195,7 +195,7 @@ func testScan(t *testing.T, s kv.Store) {
 		{"\xff", "", "\xff=7 \xff\xff=8"},
 		{"x", "", ""},
 	} {
-		if got := dump(t, r, c.prefix, c.from); got != c.what {
+		if got := scanAsText(t, r, c.prefix, c.from); got != c.what {
 			t.Errorf("Scan(%q, %q) = %q, want %q", c.prefix, c.from, got, c.what)
 		}
 	}
@@ -216,7 +216,7 @@ func testScan(t *testing.T, s kv.Store) {
 	}))
 }
 
-func testScanMerges(t *testing.T, s kv.Store) {
+func testScanMergesPendingWrites(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 1, "b", "1", "d", "1", "f", "1")
 	x := s.Begin(2)
 	defer x.Close()
@@ -230,25 +230,25 @@ func testScanMerges(t *testing.T, s kv.Store) {
 	must(t, x.Set([]byte("h"), []byte("3")))
 	must(t, x.Delete([]byte("h")))
 
-	wantContents(t, x, "a=2 c=2 d=2 e=3 f=1 g=2")
-	if got := dump(t, x, "", "d"); got != "d=2 e=3 f=1 g=2" {
+	requireContents(t, x, "a=2 c=2 d=2 e=3 f=1 g=2")
+	if got := scanAsText(t, x, "", "d"); got != "d=2 e=3 f=1 g=2" {
 		t.Fatalf("from d: %q", got)
 	}
 	must(t, x.Commit())
-	wantAt(t, s, 2, "a=2 c=2 d=2 e=3 f=1 g=2")
+	requireContentsAt(t, s, 2, "a=2 c=2 d=2 e=3 f=1 g=2")
 }
 
-func testAbandoned(t *testing.T, s kv.Store) {
+func testAbandonedTxnChangesNothing(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 1, "a", "1")
 	x := s.Begin(2)
 	must(t, x.Set([]byte("a"), []byte("2")))
 	x.Close()
-	wantAt(t, s, 2, "a=1")
+	requireContentsAt(t, s, 2, "a=1")
 	commitPairs(t, s, 2, "b", "2")
-	wantAt(t, s, 2, "a=1 b=2")
+	requireContentsAt(t, s, 2, "a=1 b=2")
 }
 
-func testLimits(t *testing.T, s kv.Store) {
+func testSizeLimitsAreEnforced(t *testing.T, s kv.Store) {
 	x := s.Begin(1)
 	defer x.Close()
 	key, value := make([]byte, kv.MaxKey), make([]byte, kv.MaxValue)
@@ -275,7 +275,7 @@ func testLimits(t *testing.T, s kv.Store) {
 	}
 }
 
-func testCommitOrder(t *testing.T, s kv.Store) {
+func testCommitRefusesOldVersion(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 5, "a", "5")
 	for _, v := range []uint64{0, 4, 5} {
 		x := s.Begin(v)
@@ -285,16 +285,16 @@ func testCommitOrder(t *testing.T, s kv.Store) {
 		}
 		x.Close()
 	}
-	wantAt(t, s, 9, "a=5")
+	requireContentsAt(t, s, 9, "a=5")
 }
 
-func testEmptyCommit(t *testing.T, s kv.Store) {
+func testEmptyCommitAdvancesVersion(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 1, "a", "1")
 	commitPairs(t, s, 7)
 	if n := s.Newest(); n != 7 {
 		t.Fatalf("Newest %d, want 7", n)
 	}
-	wantAt(t, s, 7, "a=1")
+	requireContentsAt(t, s, 7, "a=1")
 	if re, can := s.(Reopener); can {
 		if n := re.Reopen(t).Newest(); n != 7 {
 			t.Fatalf("Newest %d after reopening, want 7", n)
@@ -302,7 +302,7 @@ func testEmptyCommit(t *testing.T, s kv.Store) {
 	}
 }
 
-func testCopies(t *testing.T, s kv.Store) {
+func testSlicesAreCopied(t *testing.T, s kv.Store) {
 	x := s.Begin(1)
 	k, v := []byte("a"), []byte("1")
 	must(t, x.Set(k, v))
@@ -315,11 +315,11 @@ func testCopies(t *testing.T, s kv.Store) {
 	must(t, err)
 	got[0] = 'y'
 	r.Close()
-	wantAt(t, s, 1, "a=1")
+	requireContentsAt(t, s, 1, "a=1")
 }
 
 // A reader sees one version, whatever is committed meanwhile. Here all keys of a version have the same value.
-func testConcurrent(t *testing.T, s kv.Store) {
+func testReadersAreIsolatedFromWriter(t *testing.T, s kv.Store) {
 	const keys, versions = 20, 200
 	var wg sync.WaitGroup
 	stop := make(chan struct{})
@@ -363,7 +363,7 @@ func testConcurrent(t *testing.T, s kv.Store) {
 }
 
 // A log entry becomes one transaction, which may change 8,000 keys and 2 MiB.
-func testLarge(t *testing.T, s kv.Store) {
+func testLargeTxnCommits(t *testing.T, s kv.Store) {
 	const n, size = 8000, 200
 	x := s.Begin(1)
 	for i := range n {
@@ -381,27 +381,27 @@ func testLarge(t *testing.T, s kv.Store) {
 	}
 }
 
-func testWipe(t *testing.T, s kv.Store) {
+func testWipeEmptiesStore(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 50, "a", "1", "b", "2")
 	must(t, s.Wipe())
 	if n := s.Newest(); n != 0 {
 		t.Fatalf("Newest %d after Wipe", n)
 	}
-	wantAt(t, s, 50, "")
+	requireContentsAt(t, s, 50, "")
 
 	commitPairs(t, s, 7, "c", "3") // a wiped store accepts lower versions than before
-	wantAt(t, s, 7, "c=3")
+	requireContentsAt(t, s, 7, "c=3")
 	commitPairs(t, s, 80, "c", "4")
-	wantAt(t, s, 60, "c=3")
+	requireContentsAt(t, s, 60, "c=3")
 
 	if re, can := s.(Reopener); can {
 		s = re.Reopen(t)
-		wantAt(t, s, 80, "c=4")
-		wantAt(t, s, 60, "c=3")
+		requireContentsAt(t, s, 80, "c=4")
+		requireContentsAt(t, s, 60, "c=3")
 	}
 }
 
-func testReopen(t *testing.T, s kv.Store) {
+func testReopenKeepsVersions(t *testing.T, s kv.Store) {
 	re := s.(Reopener)
 	commitPairs(t, s, 3, "a", "3")
 	commitPairs(t, s, 8, "a", "8", "b", "8")
@@ -410,17 +410,17 @@ func testReopen(t *testing.T, s kv.Store) {
 	if n := s.Newest(); n != 8 {
 		t.Fatalf("Newest %d, want 8", n)
 	}
-	wantAt(t, s, 3, "a=3")
-	wantAt(t, s, 8, "a=8 b=8")
+	requireContentsAt(t, s, 3, "a=3")
+	requireContentsAt(t, s, 8, "a=8 b=8")
 	if d := s.Durable(); d != 8 {
 		t.Fatalf("Durable %d after a clean stop at 8", d)
 	}
 
 	commitPairs(t, s, 9, "b", "")
-	wantAt(t, s, 9, "a=8")
+	requireContentsAt(t, s, 9, "a=8")
 }
 
-func testDurable(t *testing.T, s kv.Store) {
+func testDurableNeverDecreases(t *testing.T, s kv.Store) {
 	last := s.Durable()
 	for v := uint64(1); v <= 50; v++ {
 		commitPairs(t, s, v, "a", fmt.Sprint(v))

@@ -12,12 +12,12 @@ import (
 	"dfs/net/testenv"
 )
 
-// model is the simplest possible store: a whole map for each version.
-type model struct {
+// referenceStore is the simplest possible store: a whole map for each version.
+type referenceStore struct {
 	versions []map[string]string // by version; nil where none was committed
 }
 
-func (m *model) at(version uint64) map[string]string {
+func (m *referenceStore) at(version uint64) map[string]string {
 	for v := min(version, uint64(len(m.versions)-1)); ; v-- {
 		if m.versions[v] != nil || v == 0 {
 			return m.versions[v]
@@ -35,10 +35,11 @@ func formatScan(pairs map[string]string, prefix, from string) string {
 	return strings.Join(out, " ")
 }
 
-// testModel runs a random history of commits, reads at kept versions, floors and reopenings beside the model.
-func testModel(t *testing.T, s kv.Store) {
+// testRandomHistoryMatchesModel runs a random history of commits, reads at kept versions, floors and reopenings beside
+// the model.
+func testRandomHistoryMatchesModel(t *testing.T, s kv.Store) {
 	rng := rand.New(rand.NewPCG(testenv.Seed(t), 0))
-	m := &model{versions: []map[string]string{{}}}
+	m := &referenceStore{versions: []map[string]string{{}}}
 	key := func() string {
 		return strings.Repeat(string(rune('a'+rng.IntN(3))), 1+rng.IntN(3)) + fmt.Sprint(rng.IntN(20))
 	}
@@ -64,7 +65,7 @@ func testModel(t *testing.T, s kv.Store) {
 			from = prefix + "1"
 		}
 
-		if got, want := dump(t, r, prefix, from), formatScan(contents, prefix, from); got != want {
+		if got, want := scanAsText(t, r, prefix, from), formatScan(contents, prefix, from); got != want {
 			t.Fatalf("%s, scan(%q, %q):\n got %s\nwant %s", what, prefix, from, got, want)
 		}
 

@@ -15,8 +15,8 @@ func TestContract(t *testing.T) {
 // A clone and its origin change independently. A clone at the durable version is the state after a crash.
 func TestClone(t *testing.T) {
 	s := mem.New()
-	commit(t, s, 1, "a")
-	commit(t, s, 2, "b")
+	commitKey(t, s, 1, "a")
+	commitKey(t, s, 2, "b")
 	s.SetDurable(1)
 	if d := s.Durable(); d != 1 {
 		t.Fatalf("Durable %d", d)
@@ -24,7 +24,7 @@ func TestClone(t *testing.T) {
 
 	crashed := s.CloneAt(s.Durable())
 	whole := s.Clone()
-	commit(t, s, 3, "c")
+	commitKey(t, s, 3, "c")
 
 	for _, c := range []struct {
 		s      *mem.Store
@@ -41,10 +41,10 @@ func TestClone(t *testing.T) {
 			t.Errorf("newest %d with %q, want %d with %q", c.s.Newest(), keys, c.newest, c.keys)
 		}
 	}
-	commit(t, crashed, 2, "z")
+	commitKey(t, crashed, 2, "z")
 }
 
-func commit(t *testing.T, s *mem.Store, version uint64, key string) {
+func commitKey(t *testing.T, s *mem.Store, version uint64, key string) {
 	t.Helper()
 	x := s.Begin(version)
 	defer x.Close()

@@ -10,13 +10,13 @@ import (
 	"dfs/net/testenv"
 )
 
-// scanner is a Scanner over a tree. A scan that reaches the end returns err.
-type scanner struct {
+// treeScanner is a Scanner over a tree. A scan that reaches the end returns err.
+type treeScanner struct {
 	Tree
 	err error
 }
 
-func (s scanner) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+func (s treeScanner) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	s.Ascend(slices.MaxFunc([][]byte{prefix, from}, bytes.Compare), func(k, v []byte) bool {
 		return bytes.HasPrefix(k, prefix) && fn(k, v)
 	})
@@ -59,9 +59,9 @@ func TestScanOverEqualsScanOfBoth(t *testing.T) {
 		}
 
 		got := list(func(prefix, from []byte, fn func(key, value []byte) bool) error {
-			return over.ScanOver(scanner{Tree: below}, prefix, from, fn)
+			return over.ScanOver(treeScanner{Tree: below}, prefix, from, fn)
 		})
-		if want := list(scanner{Tree: both}.Scan); !slices.Equal(got, want) {
+		if want := list(treeScanner{Tree: both}.Scan); !slices.Equal(got, want) {
 			t.Fatalf("round %d, prefix %q from %q, at most %d: %v, want %v", round, prefix, from, most, got, want)
 		}
 	}
@@ -70,7 +70,7 @@ func TestScanOverEqualsScanOfBoth(t *testing.T) {
 // After an error ScanOver passes on no more pairs, because it does not know the next key below.
 func TestScanOverStopsAtError(t *testing.T) {
 	broken := errors.New("broken")
-	below := scanner{Tree{}.Set([]byte("b"), []byte("1")), broken}
+	below := treeScanner{Tree{}.Set([]byte("b"), []byte("1")), broken}
 	over := Tree{}.Set([]byte("a"), []byte("2")).Set([]byte("c"), []byte("3"))
 	var got []string
 	err := over.ScanOver(below, nil, nil, func(k, _ []byte) bool {

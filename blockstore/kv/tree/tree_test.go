@@ -10,7 +10,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func contents(t Tree, from string) (out []string) {
+func pairsFrom(t Tree, from string) (out []string) {
 	t.Ascend([]byte(from), func(k, v []byte) bool {
 		out = append(out, string(k)+"="+string(v))
 		return true
@@ -40,7 +40,7 @@ func TestModel(t *testing.T) {
 			model[k] = v
 		}
 		if i%50 == 0 {
-			olds = append(olds, old{tr, contents(tr, "")})
+			olds = append(olds, old{tr, pairsFrom(tr, "")})
 		}
 
 		if v, ok := tr.Get([]byte(k)); ok != (model[k] != "") || string(v) != model[k] {
@@ -57,7 +57,7 @@ func TestModel(t *testing.T) {
 			want = append(want, k+"="+model[k])
 		}
 	}
-	if got := contents(tr, "2"); !slices.Equal(got, want) {
+	if got := pairsFrom(tr, "2"); !slices.Equal(got, want) {
 		t.Fatalf("from 2: %v, want %v", got, want)
 	}
 
@@ -70,14 +70,14 @@ func TestModel(t *testing.T) {
 	}
 
 	for i, o := range olds {
-		if !slices.Equal(contents(o.tree, ""), o.want) {
+		if !slices.Equal(pairsFrom(o.tree, ""), o.want) {
 			t.Fatalf("version %d has changed", i)
 		}
 	}
-	check(t, tr.root, nil, nil)
+	requireTreapOrder(t, tr.root, nil, nil)
 }
 
-func check(t *testing.T, n *node, lo, hi []byte) {
+func requireTreapOrder(t *testing.T, n *node, lo, hi []byte) {
 	if n == nil {
 		return
 	}
@@ -89,8 +89,8 @@ func check(t *testing.T, n *node, lo, hi []byte) {
 			t.Fatalf("priority of %q above its parent's", c.key)
 		}
 	}
-	check(t, n.left, lo, n.key)
-	check(t, n.right, n.key, hi)
+	requireTreapOrder(t, n.left, lo, n.key)
+	requireTreapOrder(t, n.right, n.key, hi)
 }
 
 func TestOrderedInsertStaysShallow(t *testing.T) {
@@ -130,7 +130,7 @@ func TestEditModel(t *testing.T) {
 		}
 		switch rng.IntN(60) {
 		case 0:
-			olds = append(olds, old{e.Tree(), contents(plain, "")})
+			olds = append(olds, old{e.Tree(), pairsFrom(plain, "")})
 		case 1: // another Edit changes the same tree
 			other := e.Tree().Edit()
 			other.Set(k, []byte("other"))
@@ -143,12 +143,12 @@ func TestEditModel(t *testing.T) {
 		}
 	}
 
-	olds = append(olds, old{e.Tree(), contents(plain, "")})
+	olds = append(olds, old{e.Tree(), pairsFrom(plain, "")})
 	for i, o := range olds {
-		if !slices.Equal(contents(o.tree, ""), o.want) || o.tree.Len() != len(o.want) {
+		if !slices.Equal(pairsFrom(o.tree, ""), o.want) || o.tree.Len() != len(o.want) {
 			t.Fatalf("version %d has changed", i)
 		}
-		check(t, o.tree.root, nil, nil)
+		requireTreapOrder(t, o.tree.root, nil, nil)
 	}
 }
 

@@ -7,19 +7,19 @@ import (
 	"dfs/blockstore/kv/mem"
 )
 
-// lateLog syncs only on request.
-type lateLog struct{ synced uint64 }
+// manualSyncLog syncs only on request.
+type manualSyncLog struct{ synced uint64 }
 
-func (l *lateLog) FirstUnsynced() uint64 { return l.synced + 1 }
+func (l *manualSyncLog) FirstUnsynced() uint64 { return l.synced + 1 }
 
-func (l *lateLog) SyncUpTo(index uint64) error {
+func (l *manualSyncLog) SyncUpTo(index uint64) error {
 	l.synced = max(l.synced, index)
 	return nil
 }
 
 func TestStoreBelowStaysBehindTheLog(t *testing.T) {
 	below := mem.New()
-	log := &lateLog{synced: 2}
+	log := &manualSyncLog{synced: 2}
 	s := New(below, Options{FlushVersions: 2, MaxVersions: 10, LargeBytes: 500})
 	s.GateOnLog(log)
 

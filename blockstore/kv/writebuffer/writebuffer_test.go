@@ -13,21 +13,21 @@ import (
 	"dfs/net/testenv"
 )
 
-// reopening is a kvtest.Reopener.
-type reopening struct {
+// reopenableStore is a kvtest.Reopener.
+type reopenableStore struct {
 	*Store
-	dir string
-	o   Options
+	dir     string
+	options Options
 }
 
-func (r reopening) Reopen(t *testing.T) kv.Store {
+func (r reopenableStore) Reopen(t *testing.T) kv.Store {
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
-	return open(t, r.dir, r.o)
+	return openStore(t, r.dir, r.options)
 }
 
-func open(t *testing.T, dir string, opts Options) reopening {
+func openStore(t *testing.T, dir string, opts Options) reopenableStore {
 	t.Helper()
 	below, err := badger.Open(dir, badger.Options{})
 	if err != nil {
@@ -35,7 +35,7 @@ func open(t *testing.T, dir string, opts Options) reopening {
 	}
 	s := New(below, opts)
 	t.Cleanup(func() { s.Close() })
-	return reopening{s, dir, opts}
+	return reopenableStore{s, dir, opts}
 }
 
 func TestContract(t *testing.T) {
@@ -43,7 +43,7 @@ func TestContract(t *testing.T) {
 		{}, {FlushVersions: 2, FlushBytes: 200, MaxVersions: 5, MaxBytes: 1000, LargeBytes: 300},
 	} {
 		t.Run(fmt.Sprint("badger, ", opts.FlushVersions), func(t *testing.T) {
-			kvtest.Run(t, func(t *testing.T) kv.Store { return open(t, t.TempDir(), opts) })
+			kvtest.Run(t, func(t *testing.T) kv.Store { return openStore(t, t.TempDir(), opts) })
 		})
 		t.Run(fmt.Sprint("mem, ", opts.FlushVersions), func(t *testing.T) {
 			kvtest.Run(t, func(t *testing.T) kv.Store { return New(mem.New(), opts) })
@@ -51,10 +51,10 @@ func TestContract(t *testing.T) {
 	}
 }
 
-// model maps each version to its contents.
-type model map[uint64]map[string]string
+// contentsByVersion maps each version to its contents.
+type contentsByVersion map[uint64]map[string]string
 
-func contents(t *testing.T, r kv.Reader) map[string]string {
+func readContents(t *testing.T, r kv.Reader) map[string]string {
 	t.Helper()
 	out := map[string]string{}
 	err := r.Scan(nil, nil, func(k, v []byte) bool {
@@ -78,13 +78,13 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 			MaxVersions: 10 + rng.IntN(20), MaxBytes: 4000, LargeBytes: 500,
 		})
 
-		states := model{0: {}}
+		states := contentsByVersion{0: {}}
 		now := map[string]string{}
-		type look struct {
+		type heldReader struct {
 			r       kv.Reader
 			version uint64
 		}
-		var looks []look
+		var readers []heldReader
 		floor := uint64(0)
 
 		for v := uint64(1); v < 200; v++ {
@@ -105,7 +105,7 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 				x.Set([]byte(key), []byte(value))
 				next[key] = value
 			}
-			if got := contents(t, x); fmt.Sprint(got) != fmt.Sprint(next) {
+			if got := readContents(t, x); fmt.Sprint(got) != fmt.Sprint(next) {
 				t.Fatalf("seed %d: the transaction of %d reads %q, want %q", seed, v, got, next)
 			}
 
@@ -122,29 +122,29 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 
 			at := below.Newest()
 			r := below.At(at)
-			if got := contents(t, r); fmt.Sprint(got) != fmt.Sprint(states[at]) {
+			if got := readContents(t, r); fmt.Sprint(got) != fmt.Sprint(states[at]) {
 				t.Fatalf("seed %d: a crash at %d leaves %q as %d, want %q", seed, v, got, at, states[at])
 			}
 			r.Close()
 
 			if rng.IntN(3) == 0 {
 				at := floor + uint64(rng.IntN(int(v-floor)+1))
-				looks = append(looks, look{s.At(at), at})
+				readers = append(readers, heldReader{s.At(at), at})
 			}
 			if rng.IntN(4) == 0 {
 				floor += uint64(rng.IntN(int(v-floor) + 1))
 				s.SetFloor(floor)
 			}
 
-			if len(looks) > 3 || rng.IntN(9) == 0 {
-				for _, l := range looks {
-					if got := contents(t, l.r); fmt.Sprint(got) != fmt.Sprint(states[l.version]) {
+			if len(readers) > 3 || rng.IntN(9) == 0 {
+				for _, l := range readers {
+					if got := readContents(t, l.r); fmt.Sprint(got) != fmt.Sprint(states[l.version]) {
 						t.Fatalf("seed %d: version %d reads %q at %d, want %q",
 							seed, l.version, got, v, states[l.version])
 					}
 					l.r.Close()
 				}
-				looks = nil
+				readers = nil
 			}
 		}
 	}
@@ -175,7 +175,7 @@ func TestTransactionsAreMerged(t *testing.T) {
 
 // Flush makes every earlier commit durable, held or not, while the writer goes on.
 func TestFlushDuringCommits(t *testing.T) {
-	s := open(t, t.TempDir(), Options{})
+	s := openStore(t, t.TempDir(), Options{})
 	commit := func(v uint64) {
 		x := s.Begin(v)
 		if err := errors.Join(x.Set([]byte("applied"), fmt.Append(nil, v)), x.Commit()); err != nil {
@@ -256,7 +256,7 @@ func BenchmarkCommit(b *testing.B) {
 // A drain may come while a transaction is open, and again during the next one. What it has written stays written: the
 // merged transactions do not grow until the store below refuses them.
 func TestDrainsDuringTransactions(t *testing.T) {
-	s := open(t, t.TempDir(), Options{})
+	s := openStore(t, t.TempDir(), Options{})
 	const versions = 100 // 3 MiB together
 	value := make([]byte, 32<<10)
 	for v := uint64(1); v <= versions; v++ {
@@ -269,7 +269,7 @@ func TestDrainsDuringTransactions(t *testing.T) {
 
 	r := s.At(versions)
 	defer r.Close()
-	if n := len(contents(t, r)); n != versions {
+	if n := len(readContents(t, r)); n != versions {
 		t.Errorf("%d keys, want %d", n, versions)
 	}
 }

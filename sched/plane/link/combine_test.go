@@ -15,16 +15,16 @@ import (
 	"dfs/sched/plane/link/linktest"
 )
 
-// slow is a log with a long way to the cluster.
-type slow struct {
+// slowLog is a log with a long way to the cluster.
+type slowLog struct {
 	link.Daemon
-	old bool // the cluster is at an earlier format level
+	earlierLevel bool // the cluster is at an earlier format level
 
 	mu  sync.Mutex
 	ops []plane.Op
 }
 
-func (s *slow) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+func (s *slowLog) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	s.mu.Lock()
 	s.ops = append(s.ops, op)
 	s.mu.Unlock()
@@ -35,20 +35,20 @@ func (s *slow) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	}
 	switch op.(type) {
 	case *plane.FinishAll, *plane.SubmitAll:
-		if s.old {
+		if s.earlierLevel {
 			return plane.Result{}, fault.New("plane", fault.Unsupported, "a later level")
 		}
 	}
 	return s.Daemon.Propose(ctx, op)
 }
 
-func (s *slow) count() int {
+func (s *slowLog) opCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.ops)
 }
 
-func job(name string) *plane.Submit {
+func submitOp(name string) *plane.Submit {
 	return &plane.Submit{Program: []byte("x"), Tasks: []plane.Spec{{Name: name, Runtime: "auto", Home: "host-a"}}}
 }
 
@@ -56,7 +56,7 @@ func TestCombineOps(t *testing.T) {
 	for name, old := range map[string]bool{"of this level": false, "of an earlier level": true} {
 		t.Run(name, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
-				s := &slow{Daemon: linktest.New(t).Peer("host-a"), old: old}
+				s := &slowLog{Daemon: linktest.New(t).Peer("host-a"), earlierLevel: old}
 				log := link.CombineOps(s)
 
 				const n = 20
@@ -73,7 +73,7 @@ func TestCombineOps(t *testing.T) {
 				}
 
 				tasks, errs := propose(func(i int) plane.Op {
-					op := job("a")
+					op := submitOp("a")
 					if i == 5 {
 						op.Tasks[0].After = []uint64{1 << 40}
 					}
@@ -104,7 +104,7 @@ func TestCombineOps(t *testing.T) {
 					t.Fatal(err)
 				}
 
-				before := s.count()
+				before := s.opCount()
 				_, errs = propose(func(i int) plane.Op { // the last one is too late
 					i = min(i, len(ids)-1)
 					return &plane.Finish{ID: ids[i], Token: taken.Tokens[i], Ending: plane.Ending{Cause: plane.Exited}}
@@ -118,7 +118,7 @@ func TestCombineOps(t *testing.T) {
 						t.Error(err)
 					}
 				}
-				if got := s.count() - before; late == 0 || (!old && got != 2) || (old && got < n) {
+				if got := s.opCount() - before; late == 0 || (!old && got != 2) || (old && got < n) {
 					t.Errorf("%d late ends, %d proposals", late, got)
 				}
 
@@ -136,7 +136,7 @@ func TestCombineOps(t *testing.T) {
 // Nothing is proposed for those who have given up while they waited for others.
 func TestCombineOpsWithAProposerThatGivesUp(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		s := &slow{Daemon: linktest.New(t).Peer("host-a")}
+		s := &slowLog{Daemon: linktest.New(t).Peer("host-a")}
 		log := link.CombineOps(s)
 		short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
@@ -149,7 +149,7 @@ func TestCombineOpsWithAProposerThatGivesUp(t *testing.T) {
 					time.Sleep(time.Microsecond)
 					ctx = short
 				}
-				if _, err := log.Propose(ctx, job("a")); (i > 0) != (fault.KindOf(err) == fault.Timeout) {
+				if _, err := log.Propose(ctx, submitOp("a")); (i > 0) != (fault.KindOf(err) == fault.Timeout) {
 					t.Error(i, err)
 				}
 			})

@@ -9,13 +9,13 @@ import (
 	"dfs/net/localrpc"
 )
 
-// holder is a daemon that begins to encrypt.
-type holder struct {
+// keyHoldingDaemon is a daemon that begins to encrypt.
+type keyHoldingDaemon struct {
 	Daemon
 	encrypts atomic.Bool
 }
 
-func (h *holder) LocalKey() ([32]byte, bool) { return [32]byte{7}, h.encrypts.Load() }
+func (h *keyHoldingDaemon) LocalKey() ([32]byte, bool) { return [32]byte{7}, h.encrypts.Load() }
 
 func TestTheDaemonHasTheKey(t *testing.T) {
 	for _, c := range []struct {
@@ -24,8 +24,8 @@ func TestTheDaemonHasTheKey(t *testing.T) {
 		on     bool
 	}{
 		{"a daemon without a key", struct{ Daemon }{}, false},
-		{"plain", &holder{}, false},
-		{"encrypts", encrypting(), true},
+		{"plain", &keyHoldingDaemon{}, false},
+		{"encrypts", newEncryptingDaemon(), true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -63,8 +63,8 @@ func TestTheDaemonHasTheKey(t *testing.T) {
 	}
 }
 
-func encrypting() *holder {
-	h := &holder{}
+func newEncryptingDaemon() *keyHoldingDaemon {
+	h := &keyHoldingDaemon{}
 	h.encrypts.Store(true)
 	return h
 }

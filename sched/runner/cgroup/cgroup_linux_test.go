@@ -14,11 +14,11 @@ import (
 	"dfs/net/testenv"
 )
 
-const settles = "CGROUP_TEST_SETTLES"
+const childModeEnv = "CGROUP_TEST_SETTLES"
 
 // TestMain lets the test binary be a process that settles when its standard input ends.
 func TestMain(m *testing.M) {
-	if os.Getenv(settles) == "" {
+	if os.Getenv(childModeEnv) == "" {
 		os.Exit(m.Run())
 	}
 	os.Stdin.Read(make([]byte, 1))
@@ -56,7 +56,7 @@ func TestSettle(t *testing.T) {
 
 	start := func() (finish func() string) {
 		cmd := exec.Command("/proc/self/exe")
-		cmd.Env = append(os.Environ(), settles+"=1")
+		cmd.Env = append(os.Environ(), childModeEnv+"=1")
 		in, err := cmd.StdinPipe()
 		if err != nil {
 			t.Fatal(err)

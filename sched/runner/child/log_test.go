@@ -100,8 +100,8 @@ func (h *faultyHandle) Close() error {
 
 const logText = "one\ntwo\nthree\n"
 
-// appendTo writes logText, and returns the file's contents.
-func appendTo(t *testing.T, d *faultyDrive) (string, error) {
+// writeLogText writes logText, and returns the file's contents.
+func writeLogText(t *testing.T, d *faultyDrive) (string, error) {
 	t.Helper()
 	w := logWriter{open: d.open, pause: d.pause}
 	err := w.appendAll(strings.NewReader(logText))
@@ -120,7 +120,7 @@ func TestLogHasEachByteOnceAfterAnOutage(t *testing.T) {
 		for cutAfter := 1; cutAfter <= len(logText); cutAfter++ {
 			d := &faultyDrive{path: filepath.Join(t.TempDir(), "log"), cutAfter: cutAfter, errno: errno, pausesLeft: 3}
 
-			text, err := appendTo(t, d)
+			text, err := writeLogText(t, d)
 
 			if text != logText || err != nil {
 				t.Errorf("%v after %d bytes: %q, %v", errno, cutAfter, text, err)
@@ -151,7 +151,7 @@ func TestIncompleteLogIsAnError(t *testing.T) {
 		c.drive.path = filepath.Join(dir, name)
 		c.drive.cutAfter = 5
 
-		text, err := appendTo(t, &c.drive)
+		text, err := writeLogText(t, &c.drive)
 
 		if !errors.Is(err, c.want) || !strings.HasPrefix(logText[:5], text) {
 			t.Errorf("%s: %q, %v; want %v", name, text, err, c.want)

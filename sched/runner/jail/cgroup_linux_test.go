@@ -20,9 +20,9 @@ import (
 	"dfs/sched/runner/prereq"
 )
 
-// made makes a tree of control groups like that of the kernel. Each group has the controllers for its children. "busy"
-// has processes, so it cannot have any.
-func made(t *testing.T, groups map[string]string) string {
+// makeCgroupTree makes a tree of control groups like that of the kernel. Each group has the controllers for its
+// children. "busy" has processes, so it cannot have any.
+func makeCgroupTree(t *testing.T, groups map[string]string) string {
 	t.Helper()
 	top := t.TempDir()
 	for name, children := range groups {
@@ -44,11 +44,11 @@ func made(t *testing.T, groups map[string]string) string {
 
 func TestWhereGroupsGo(t *testing.T) {
 	const mount = "30 20 0:26 %s %s rw,relatime shared:4 - %s cgroup %s\n"
-	v2 := made(t, map[string]string{"": "cpu memory pids", "user.slice": "memory pids", "user.slice/a.scope": "busy",
-		"user.slice/free": "cpu"})
-	bare := made(t, map[string]string{"": "busy"})
+	v2 := makeCgroupTree(t, map[string]string{"": "cpu memory pids", "user.slice": "memory pids",
+		"user.slice/a.scope": "busy", "user.slice/free": "cpu"})
+	bare := makeCgroupTree(t, map[string]string{"": "busy"})
 	os.WriteFile(filepath.Join(bare, "cgroup.controllers"), []byte("hugetlb"), 0o644)
-	memory, pids := made(t, map[string]string{"own": ""}), made(t, map[string]string{"": ""})
+	memory, pids := makeCgroupTree(t, map[string]string{"own": ""}), makeCgroupTree(t, map[string]string{"": ""})
 
 	for _, c := range []struct {
 		name, self, mounts string
@@ -85,7 +85,7 @@ func TestOnlyADelegatedGroupGetsTheCPUController(t *testing.T) {
 		{"dfs", "editor.scope", "memory pids"},
 		{"dfsd.service", groupPrefix + "1.a", "memory pids"},
 	} {
-		top := made(t, map[string]string{"": "memory pids", c.own: "busy", c.neighbour: "busy"})
+		top := makeCgroupTree(t, map[string]string{"": "memory pids", c.own: "busy", c.neighbour: "busy"})
 
 		findHierarchy([]byte("0::/"+c.own+"\n"), []byte("30 20 0:26 / "+top+" rw - cgroup2 cgroup rw\n"))
 
@@ -239,7 +239,7 @@ func TestTheLowestLimitAboveDecidesTheShareOfProcesses(t *testing.T) {
 	}{
 		{"max", "max", machine}, {"max", "1000", 250}, {"800", "1000", 200}, {"1000", "800", 200}, {"max", "200", 128},
 	} {
-		slice := made(t, map[string]string{"service": "pids"})
+		slice := makeCgroupTree(t, map[string]string{"service": "pids"})
 		service := filepath.Join(slice, "service")
 		for dir, limit := range map[string]string{slice: c.slice, service: c.service} {
 			if err := os.WriteFile(filepath.Join(dir, "pids.max"), []byte(limit+"\n"), 0o644); err != nil {

@@ -47,7 +47,7 @@ func TestFilter(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := judge(t, raw, c.arch, c.nr, c.args); got != c.want {
+		if got := runFilter(t, raw, c.arch, c.nr, c.args); got != c.want {
 			t.Errorf("call %d%v, network %v: %#x, want %#x", c.nr, c.args, c.network, got, c.want)
 		}
 	}
@@ -93,7 +93,7 @@ func TestFilterOfEveryNumber(t *testing.T) {
 					verdict = absent
 				}
 			}
-			if got := judge(t, raw, arch, nr, args[nr]); got != verdict {
+			if got := runFilter(t, raw, arch, nr, args[nr]); got != verdict {
 				t.Errorf("call %d: %#x, want %#x", nr, got, verdict)
 			}
 		}
@@ -106,7 +106,7 @@ const (
 	absent  = unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)
 )
 
-func judge(t *testing.T, raw []bpf.RawInstruction, arch uint32, nr int, args [3]uint64) uint32 {
+func runFilter(t *testing.T, raw []bpf.RawInstruction, arch uint32, nr int, args [3]uint64) uint32 {
 	t.Helper()
 	program, ok := bpf.Disassemble(raw)
 	if !ok {

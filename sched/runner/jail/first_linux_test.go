@@ -12,15 +12,15 @@ import (
 	"dfs/net/testenv"
 )
 
-// shell is bash in a sandbox.
-type shell struct {
+// sandboxShell is bash in a sandbox.
+type sandboxShell struct {
 	*Sandbox
 	t     *testing.T
 	in    io.Writer
 	lines *bufio.Scanner
 }
 
-func startShell(t *testing.T) *shell {
+func startShell(t *testing.T) *sandboxShell {
 	t.Helper()
 	if lack := SandboxMissing("/proc/self/exe", true); lack.Problem != "" {
 		testenv.Lacks(t, testenv.Sandbox, lack)
@@ -45,11 +45,11 @@ func startShell(t *testing.T) *shell {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { b.Kill(); b.Wait(); to.Close(); from.Close() })
-	return &shell{b, t, to, bufio.NewScanner(from)}
+	return &sandboxShell{b, t, to, bufio.NewScanner(from)}
 }
 
-// expect runs a command, and checks a part of its output.
-func (s *shell) expect(command, want string) {
+// requireOutput runs a command, and checks a part of its output.
+func (s *sandboxShell) requireOutput(command, want string) {
 	s.t.Helper()
 	fmt.Fprintln(s.in, command+"; echo END")
 	text := ""
@@ -61,25 +61,25 @@ func (s *shell) expect(command, want string) {
 	}
 }
 
-// connect is a command that connects to a closed port of the sandbox's own loopback interface.
-const connect = "true </dev/tcp/127.0.0.1/1"
+// connectCommand is a command that connects to a closed port of the sandbox's own loopback interface.
+const connectCommand = "true </dev/tcp/127.0.0.1/1"
 
 func TestConnectorsStartEarlyOrLate(t *testing.T) {
 	defer func() { forceEarlyConnector = false }()
 	for _, forceEarlyConnector = range []bool{false, true} {
 		s := startShell(t)
 		if forceEarlyConnector {
-			s.expect("tr '\\0' ' ' </proc/2/cmdline; echo", connectorEntry)
+			s.requireOutput("tr '\\0' ' ' </proc/2/cmdline; echo", connectorEntry)
 		}
-		s.expect(connect, "Connection refused")
-		s.expect(connect, "Connection refused")
+		s.requireOutput(connectCommand, "Connection refused")
+		s.requireOutput(connectCommand, "Connection refused")
 	}
 }
 
 // At the limit of processes, a connect call does not hang, and signals still arrive.
 func TestASandboxAtItsLimitOfProcesses(t *testing.T) {
 	s := startShell(t)
-	s.expect("trap 'exit 5' TERM; echo ready", "ready")
+	s.requireOutput("trap 'exit 5' TERM; echo ready", "ready")
 	if !s.group.hasLimits {
 		testenv.Lacks(t, testenv.ControlGroups, "the sandbox got none")
 	}
@@ -97,10 +97,10 @@ func TestASandboxAtItsLimitOfProcesses(t *testing.T) {
 	if late := len(processTree(s.pid1.Pid)) == 2; late {
 		for _, processes := range []int{2, 3} { // no room for the connector, or for its threads
 			limit(processes)
-			s.expect(connect, "Resource temporarily unavailable")
+			s.requireOutput(connectCommand, "Resource temporarily unavailable")
 		}
 		limit(100)
-		s.expect(connect, "Connection refused")
+		s.requireOutput(connectCommand, "Connection refused")
 	}
 
 	limit(1)
@@ -135,7 +135,7 @@ func TestTheSpawnerMayEnd(t *testing.T) {
 		if end := b.Wait(); end.Code != 0 {
 			t.Errorf("%+v", end)
 		}
-		s.expect("echo alive", "alive")
+		s.requireOutput("echo alive", "alive")
 	}
 }
 

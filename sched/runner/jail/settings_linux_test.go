@@ -62,7 +62,7 @@ func TestPrivateSettingsStayHidden(t *testing.T) {
 	if os.Getuid() != 0 { // these files are the user's own, unlike those in /etc
 		want = "<tool-1/key tool-1/keys/a tool-1/open >"
 	}
-	startShell(t).expect(`echo "<$(find `+dir+` ! -type d | sort | xargs cat)>"`, want)
+	startShell(t).requireOutput(`echo "<$(find `+dir+` ! -type d | sort | xargs cat)>"`, want)
 }
 
 func TestRootCannotReadSettingsThatBecomePrivateLater(t *testing.T) {
@@ -77,7 +77,7 @@ func TestRootCannotReadSettingsThatBecomePrivateLater(t *testing.T) {
 	write("/covered", 0o600)
 	usePatterns(t, []string{dir}, nil)
 	s := startShell(t)
-	s.expect("cat "+dir+"/*; echo", "/changed\n")
+	s.requireOutput("cat "+dir+"/*; echo", "/changed\n")
 
 	trees := ownerless.openTrees("/proc/self/exe", []string{dir})
 	hostMounts{settingFDs: trees}.close()
@@ -89,7 +89,7 @@ func TestRootCannotReadSettingsThatBecomePrivateLater(t *testing.T) {
 	write("/key", 0o640)
 	write("/open", 0o644)
 
-	s.expect(`echo "<$(cat `+dir+`/* 2>&-)>"`, "</open>")
+	s.requireOutput(`echo "<$(cat `+dir+`/* 2>&-)>"`, "</open>")
 	if text, err := os.ReadFile(dir + "/covered"); string(text) != "/covered" {
 		t.Errorf("the cover has reached the machine: %q %v", text, err)
 	}
@@ -119,5 +119,6 @@ func TestMixedSettingsLoseTheirCredentials(t *testing.T) {
 	}
 
 	usePatterns(t, []string{dir}, []string{dir + "/link"})
-	startShell(t).expect(`echo "<$(cat `+name+` | tr '\n' ' ')>"`, "<"+strings.ReplaceAll(plain, "\n", " ")+"TZ=UTC >")
+	startShell(t).requireOutput(`echo "<$(cat `+name+` | tr '\n' ' ')>"`,
+		"<"+strings.ReplaceAll(plain, "\n", " ")+"TZ=UTC >")
 }

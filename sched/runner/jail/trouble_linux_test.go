@@ -26,14 +26,14 @@ func TestTheConnectorMayDieDuringACall(t *testing.T) {
 	for _, forceEarlyConnector = range []bool{false, true} {
 		s := startShell(t)
 		// The first connection fills the queue, so the second one waits.
-		s.expect(`/usr/bin/python3 -I -S -u -c 'from _socket import *
+		s.requireOutput(`/usr/bin/python3 -I -S -u -c 'from _socket import *
 l, a, b = (socket(AF_UNIX) for _ in "lab")
 l.bind("/tmp/s"); l.listen(0); a.connect("/tmp/s")
 print("full\nEND"); print("errno", b.connect_ex("/tmp/s"))'`, "full")
 
 		for began := time.Now(); ; time.Sleep(time.Millisecond) {
 			all := processTree(s.pid1.Pid)
-			if i := slices.IndexFunc(all, connectsForAProgram); i >= 0 {
+			if i := slices.IndexFunc(all, isConnectorInConnect); i >= 0 {
 				unix.Kill(all[i], unix.SIGKILL)
 				break
 			}
@@ -41,12 +41,12 @@ print("full\nEND"); print("errno", b.connect_ex("/tmp/s"))'`, "full")
 				t.Fatal("the connector has not taken the call")
 			}
 		}
-		s.expect("true", fmt.Sprint("errno ", int(unix.EAGAIN)))
+		s.requireOutput("true", fmt.Sprint("errno ", int(unix.EAGAIN)))
 	}
 }
 
-// connectsForAProgram reports whether a process is a connector that waits in a connect call.
-func connectsForAProgram(pid int) bool {
+// isConnectorInConnect reports whether a process is a connector that waits in a connect call.
+func isConnectorInConnect(pid int) bool {
 	command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/syscall", pid))
 	return strings.Contains(string(command), connectorEntry) && slices.ContainsFunc(threads, func(file string) bool {

@@ -11,11 +11,11 @@ import (
 	"dfs/sched/runner/protocol"
 )
 
-type host struct{ text strings.Builder }
+type echoHost struct{ text strings.Builder }
 
-func (h *host) Print(text string) { h.text.WriteString(text) }
+func (h *echoHost) Print(text string) { h.text.WriteString(text) }
 
-func (h *host) Ask(name string, args json.RawMessage) (json.RawMessage, error) {
+func (h *echoHost) Ask(name string, args json.RawMessage) (json.RawMessage, error) {
 	if name == "sem.wait" {
 		return nil, errors.New("no such semaphore")
 	}
@@ -67,7 +67,7 @@ func TestRun(t *testing.T) {
 		j := &protocol.RunRequest{Code: protocol.Code{Name: "program", Program: []byte(c.program),
 			Function: "main",
 			Args:     []byte("[]"), Restored: []byte(`{"n":1}`)}, Steps: 5_000_000}
-		d := Run(j, tree, &host{})
+		d := Run(j, tree, &echoHost{})
 		if d.End != c.end || string(d.Result) != c.result || !strings.Contains(d.Err, c.err) ||
 			(d.Err == "") != (c.err == "") || d.ExitCode != c.code || d.Pure != c.pure {
 			t.Errorf("%s\n%s %+v", c.program, d.Result, d)
@@ -99,11 +99,11 @@ func TestRepeatableResults(t *testing.T) {
 		j := &protocol.RunRequest{Code: protocol.Code{Name: "program",
 			Program:  []byte("def main(): return " + body),
 			Function: "main", Args: []byte("[]")}}
-		if d := Run(j, tree, &host{}); d.Same != same || d.ExitCode != 0 {
+		if d := Run(j, tree, &echoHost{}); d.Same != same || d.ExitCode != 0 {
 			t.Errorf("%s: %+v", body, d)
 		}
 		j.Restored = []byte("1")
-		if d := Run(j, tree, &host{}); d.Same {
+		if d := Run(j, tree, &echoHost{}); d.Same {
 			t.Errorf("%s after a checkpoint: %+v", body, d)
 		}
 	}

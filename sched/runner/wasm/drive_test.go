@@ -56,11 +56,11 @@ func TestDrive(t *testing.T) {
 		"write where it may not":       {d.Mkdir("drive/x", 0o755), esys.EROFS},
 		"remove where it may not":      {d.Unlink("drive/a"), esys.EROFS},
 		"link between directories":     {d.Link("b", "drive/b"), esys.EROFS},
-		"a symbolic link out":          {open(d, "drive/leak", 0), esys.EPERM},
-		"not following a symlink":      {open(d, "drive/leak", esys.O_NOFOLLOW), esys.ELOOP},
-		"a file as a directory":        {open(d, "b", esys.O_DIRECTORY), esys.ENOTDIR},
-		"a name with dots":             {open(d, "../../etc/passwd", 0), esys.ENOENT},
-		"opening for writing, refused": {open(d, "drive/a", esys.O_RDWR), esys.EROFS},
+		"a symbolic link out":          {tryOpen(d, "drive/leak", 0), esys.EPERM},
+		"not following a symlink":      {tryOpen(d, "drive/leak", esys.O_NOFOLLOW), esys.ELOOP},
+		"a file as a directory":        {tryOpen(d, "b", esys.O_DIRECTORY), esys.ENOTDIR},
+		"a name with dots":             {tryOpen(d, "../../etc/passwd", 0), esys.ENOENT},
+		"opening for writing, refused": {tryOpen(d, "drive/a", esys.O_RDWR), esys.EROFS},
 	} {
 		if c.got != c.want {
 			t.Errorf("%s: %v, want %v", what, c.got, c.want)
@@ -89,7 +89,7 @@ func TestDrive(t *testing.T) {
 	}
 }
 
-func open(d *driveFS, name string, flag esys.Oflag) esys.Errno {
+func tryOpen(d *driveFS, name string, flag esys.Oflag) esys.Errno {
 	f, e := d.OpenFile(name, flag, 0)
 	if e == 0 {
 		f.Close()

@@ -27,12 +27,12 @@ const ringInterval = 250 * time.Millisecond
 type Cluster struct {
 	t testing.TB
 
-	mu     sync.Mutex
-	m      *state.Machine
-	inputs map[string]plane.Input
-	index  uint64
-	peers  map[string]*Peer
-	alarms map[uint64]armedAlarm
+	mu      sync.Mutex
+	machine *state.Machine
+	inputs  map[string]plane.Input
+	index   uint64
+	peers   map[string]*Peer
+	alarms  map[uint64]armedAlarm
 }
 
 type armedAlarm struct {
@@ -47,7 +47,7 @@ func New(t testing.TB) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.m = m
+	c.machine = m
 	m.Subscribe(c)
 	if _, err := c.apply(state.Encode(state.OpenSession{Peer: cluster.PeerID{1}})); err != nil {
 		t.Fatal(err)
@@ -66,12 +66,12 @@ func (c *Cluster) apply(body []byte) ([]byte, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.index++
-	rs, err := c.m.Apply(c.index, []raft.Proposal{{Session: 1, Seq: c.index, Low: c.index, Time: time.Now().UnixNano(),
-		Body: body}})
+	rs, err := c.machine.Apply(c.index,
+		[]raft.Proposal{{Session: 1, Seq: c.index, Low: c.index, Time: time.Now().UnixNano(), Body: body}})
 	if err != nil {
 		return nil, err
 	}
-	c.m.SetFloor(c.index)
+	c.machine.SetFloor(c.index)
 	return rs[0], nil
 }
 
@@ -168,11 +168,11 @@ type Peer struct {
 
 	// Guarded by the cluster's mu.
 	cut           bool
-	drains        bool
+	draining      bool
 	answersToLose int
-	worker        plane.Report
+	report        plane.Report
 	reportedAt    time.Time
-	rests         bool
+	idle          bool
 }
 
 var _ link.Daemon = (*Peer)(nil)
@@ -191,7 +191,7 @@ func (p *Peer) Cut(off bool) {
 func (p *Peer) Drain(on bool) {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	p.drains = on
+	p.draining = on
 }
 
 // LoseAnswers carries out that many proposals without an answer.
@@ -248,27 +248,27 @@ func (p *Peer) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, t
 		return r, 0, err
 	}
 	if a.What == plane.AskAbilities {
-		return plane.Reply{Ready: true, Reports: p.c.workers()}, 0, nil
+		return plane.Reply{Ready: true, Reports: p.c.reports()}, 0, nil
 	}
 
-	r, _ := p.c.m.At(0)
+	r, _ := p.c.machine.At(0)
 	defer r.Close()
 	reply, err := plane.NewView(r).Answer(a)
 	if a.What == plane.AskWork {
-		reply.Reports = p.c.workers()
+		reply.Reports = p.c.reports()
 	}
 	return reply, 0, err
 }
 
-func (c *Cluster) workers() (all []plane.Report) {
+func (c *Cluster) reports() (all []plane.Report) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(c.peers)) {
 		p := c.peers[name]
-		w := p.worker
+		w := p.report
 		w.Peer = name
-		w.Available = !p.cut && (p.rests || (!p.reportedAt.IsZero() && time.Since(p.reportedAt) < link.ReportTTL))
-		if p.drains {
+		w.Available = !p.cut && (p.idle || (!p.reportedAt.IsZero() && time.Since(p.reportedAt) < link.ReportTTL))
+		if p.draining {
 			w.Available = false
 			w.Capacity = 0
 		}
@@ -281,7 +281,7 @@ func (c *Cluster) workers() (all []plane.Report) {
 func (p *Peer) ReportCapacity(_ context.Context, w plane.Report) error {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	p.worker = w
+	p.report = w
 	p.reportedAt = time.Now()
 	return nil
 }
@@ -291,9 +291,9 @@ func (p *Peer) ReportWhileIdle(ctx context.Context, w plane.Report) error {
 	set := func(rests bool) {
 		p.c.mu.Lock()
 		defer p.c.mu.Unlock()
-		p.worker = w
+		p.report = w
 		p.reportedAt = time.Now()
-		p.rests = rests
+		p.idle = rests
 	}
 	set(true)
 	<-ctx.Done()
