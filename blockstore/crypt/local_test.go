@@ -56,7 +56,7 @@ func TestLocalRecords(t *testing.T) {
 	}
 }
 
-// Disks have this format.
+// Records in this format are stored on disks, so it must not change.
 func TestLocalFormat(t *testing.T) {
 	sealed, err := hex.DecodeString(goldenLocal)
 	if err != nil {

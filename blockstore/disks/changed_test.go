@@ -11,7 +11,7 @@ import (
 	"dfs/blockstore/disk"
 )
 
-// setMedium puts one disk of the rig on a medium. The others have no serial.
+// setMedium puts one disk of the fixture on a medium. The others have no serial.
 func (r *disksFixture) setMedium(path, serial, fileSystem string) {
 	r.options.Medium = func(dir string) disk.MediumID {
 		switch {

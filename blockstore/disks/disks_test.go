@@ -21,8 +21,8 @@ import (
 
 const diskLimit = 256 << 20
 
-// disksFixture is a peer's store with two further disks, b and c. Nothing runs in the background: tests call look and
-// runMoves.
+// disksFixture is a peer's store with two further disks, B and C. Nothing runs in the background: tests call
+// pollAllDisks and runMoves.
 type disksFixture struct {
 	*Store
 	t            *testing.T

@@ -12,7 +12,7 @@ import (
 	"dfs/blockstore/storetest"
 )
 
-// newPowerCutFixture returns a filled rig, and a function that cuts its power and starts it again.
+// newPowerCutFixture returns a fixture with extents, and a function that cuts its power and starts it again.
 func newPowerCutFixture(t *testing.T) (r *disksFixture, cut func()) {
 	t.Parallel()
 	m := disktest.Attach(t, filepath.Dir(t.TempDir()))
@@ -105,7 +105,7 @@ func TestExtentKeptByAnOldVersionOutlastsAPowerCut(t *testing.T) {
 	r.requireMissing(len(r.extents) - 1)
 }
 
-// Keep cancels all missed deletes if their file is damaged.
+// CancelDeletes cancels all missed deletes if their file is damaged.
 func TestKeepAmongDamagedDeletesOutlastsAPowerCut(t *testing.T) {
 	r, cut := newPowerCutFixture(t)
 	onB, dir := r.deleteAllWithoutDiskB()

@@ -68,7 +68,7 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-// In random clusters, following FindUncrowdingMove ends with a content judge. Where each machine is in one zone, the
+// In random clusters, following FindUncrowdingMove ends with a safe verdict. Where each machine is in one zone, the
 // result is the best of all placements, and the policy finds such a one at once.
 func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 	for seed := range testenv.Seeds(t, 2000) {

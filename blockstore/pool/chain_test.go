@@ -19,7 +19,7 @@ import (
 	"dfs/net/wire"
 )
 
-// chainFixture is a rig whose stores are remote. Peer 0 stores nothing.
+// chainFixture is a poolFixture whose stores are remote. Peer 0 stores nothing.
 type chainFixture struct {
 	*poolFixture
 	handlers             [4]atomic.Value // of peer.Handler

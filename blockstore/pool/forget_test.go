@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-// A wasted extent is deleted within two minutes, with one lookup in the maps for all. One that a map names stays.
+// An orphaned extent is deleted within two minutes, with one lookup in the maps for all. One that a map names stays.
 func TestWastedExtentsAreDeleted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var kept blockstore.ID

@@ -143,7 +143,7 @@ func TestSilentPeersAreAskedLast(t *testing.T) {
 	}
 }
 
-// The spare was away itself a moment ago.
+// The spare peer was bypassed as slow a moment ago, and is still used.
 func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(3, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })

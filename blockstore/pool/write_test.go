@@ -49,7 +49,7 @@ func TestWriteCutsExtentsAtUnit(t *testing.T) {
 	}
 }
 
-// Several data go to each peer in one request, each as extents of its own.
+// WriteAll sends several buffers to each peer in one request. Each buffer gets extents of its own.
 func TestWriteAll(t *testing.T) {
 	r := newFixture(3, 1)
 	var data [][]byte

@@ -62,7 +62,7 @@ func encodeForWire(m wire.Message) (wire.UndecodedMessage, error) {
 // plainStore hides every optional interface of a store.
 type plainStore struct{ blockstore.Store }
 
-// concurrentCaller is a loop for concurrent calls: it does not count them.
+// concurrentCaller is a loopbackCaller for concurrent calls: it does not count them.
 type concurrentCaller struct{ handler peer.Handler }
 
 func (s concurrentCaller) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {

@@ -398,7 +398,7 @@ func TestStoreAtRestIsCompacted(t *testing.T) {
 	})
 }
 
-// Their headers take more than a tenth of such extents. Compaction cannot free that, and would never end.
+// Headers take more than a tenth of extents with a single block. Compaction cannot free that, and would never end.
 func TestSingleBlocksAreNotCompactedInAFullStore(t *testing.T) {
 	free := int64(1 << 30)
 	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 16 << 10, Reserve: 1,

@@ -42,7 +42,8 @@ func newCrashModel() *crashModel {
 		allowed: map[blockstore.ID][]allowedStates{}}
 }
 
-// Call put and delete with done false before the call of the store, because a call that fails may have taken effect.
+// Call recordPut and recordDelete with done false before the call of the store, because a call that fails may have
+// taken effect.
 func (m *crashModel) recordPut(b blockstore.Extent, done bool) {
 	if m.extents[b.ID].Data == nil {
 		m.extents[b.ID] = b
@@ -395,7 +396,7 @@ func TestFaultsOfTheIndex(t *testing.T) {
 	}
 }
 
-// runHistoryWithFault runs a history on a store of which one call fails with fail. well ends the faults.
+// runHistoryWithFault runs a history on a store of which one call fails with fail. endFaults ends the faults.
 func runHistoryWithFault(
 	t *testing.T, what string, d *faultyDisk, index *mem.Store, faulty kv.Store, fail error, endFaults func(),
 ) {

@@ -12,7 +12,7 @@ import (
 var errNoPower = errors.New("no power")
 
 // faultyDisk is a disk in memory with faults: one call fails, or the power fails at a call and every later one fails
-// until cut.
+// until cutPower.
 type faultyDisk struct {
 	disk.Disk  // used by the store
 	mem        *disktest.Memory

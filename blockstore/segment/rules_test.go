@@ -282,7 +282,7 @@ func TestOpeningNeedsReadableDisk(t *testing.T) {
 	must(t, getExtent(openStore(t, "", opts), b))
 }
 
-// Safe returns only blocks that are on disk, also after a failed sync.
+// DurableBlocks returns only blocks that are on disk, also after a failed sync.
 func TestSafe(t *testing.T) {
 	m := disktest.NewMemory()
 	bad := false

@@ -13,7 +13,7 @@ import (
 
 const gib = 1 << 30
 
-// simulatedTask is a task of a simulated lab. Times are ticks.
+// simulatedTask is a task of a simulatedCluster. Times are ticks.
 type simulatedTask struct {
 	plane.Task
 	usedMemory      uint64 // bytes of memory while it runs
@@ -21,7 +21,7 @@ type simulatedTask struct {
 	start, end      int
 }
 
-// simulatedCluster plays a lab whose peers all follow one plan.
+// simulatedCluster is a cluster whose peers all follow one plan.
 type simulatedCluster struct {
 	t                *testing.T
 	machines         []plane.Report // when they are empty
@@ -131,7 +131,7 @@ func (c *simulatedCluster) keepRoom(op *plane.KeepRoom, now int) {
 	c.rooms[op.ID] = room
 }
 
-// newUniformCluster returns a lab of equal machines, which are named a, b and so on.
+// newUniformCluster returns a cluster of equal machines, which are named a, b and so on.
 func newUniformCluster(t *testing.T, machines int, slots uint64) *simulatedCluster {
 	sim := &simulatedCluster{t: t, lastTurns: map[string]uint64{}, rooms: map[uint64]plane.KeptRoom{}}
 	for i := range machines {
@@ -159,7 +159,7 @@ func (c *simulatedCluster) runUntilLargeStarts(now, deadline int, smallLength fu
 	return now
 }
 
-// The notebook may be old, and have its machine to itself. It may also be the youngest task of all.
+// The endless task, a notebook, may be old, and have its machine to itself. It may also be the youngest task of all.
 func TestALargeTaskDoesNotWaitForANotebook(t *testing.T) {
 	const (
 		lengthMax = 20

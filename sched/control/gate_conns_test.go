@@ -189,7 +189,7 @@ func (l signalRacingLog) Propose(ctx context.Context, op plane.Op) (plane.Result
 	return l.Peer.Propose(ctx, op)
 }
 
-// Signals that meet at a binary semaphore both succeed, whether it is held or has no permit.
+// Concurrent signals of a binary semaphore both succeed, whether it is held or has no permit.
 func TestSignalsAtTheSameTime(t *testing.T) {
 	g := must[*Gate](t)(New(signalRacingLog{newTestPeer(t)}, nil).NewGate(t.TempDir(), true,
 		func() string { return "" }))

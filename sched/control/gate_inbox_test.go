@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-// readAllMessages returns what an inbox reads from bytes, as JSON, and its last error.
+// readAllMessages returns the messages that the gate's reader finds in text, as JSON, and its last error.
 func readAllMessages(t testing.TB, text []byte) (all []string, err error) {
 	here, there := net.Pipe()
 	go func() {
@@ -36,7 +36,7 @@ func readAllMessages(t testing.TB, text []byte) (all []string, err error) {
 	}
 }
 
-// Messages arrive as people write them.
+// The reader accepts JSON as people type it: with or without frames, line breaks and a byte order mark.
 func TestMessagesAsPeopleSendThem(t *testing.T) {
 	frame := func(s string) string { return string(frameWithLength(len(s), s)) }
 	const mark = "\uFEFF"
@@ -87,7 +87,7 @@ func TestTextsThatEnd(t *testing.T) {
 	eventually(t, func() bool { return strings.Contains(ann.request(`{"type": "LIST_QUEUES"}`), `"subscribers":0`) })
 }
 
-// What is wrong is named, with what is allowed and a next step.
+// An error names the wrong value, the allowed values and a next step.
 func TestRefusalsNameTheValue(t *testing.T) {
 	p := startGate(t, nil).newTextClient()
 	for _, x := range []struct{ message, want string }{
@@ -113,7 +113,7 @@ func TestRefusalsNameTheValue(t *testing.T) {
 	}
 }
 
-// Whatever a client sends, nothing panics, and a text has the objects that a JSON decoder finds in it.
+// No input makes the reader panic, and it finds the same objects in a text as a JSON decoder.
 func FuzzMessages(f *testing.F) {
 	for _, text := range []string{`{"a":1}{"b":2}`, "\uFEFF{}\r\n{\"a\":\"\\\"}\"}", "\x00\x00\x00\x02{}",
 		"\x00\x00\x00\x01{",
@@ -130,7 +130,7 @@ func FuzzMessages(f *testing.F) {
 		for i := 0; ; i++ {
 			var m map[string]any
 			if err := d.Decode(&m); err != nil || !bytes.Equal(bytes.ToValidUTF8(text, nil), text) {
-				return // the inbox goes on after a wrong object
+				return // the reader goes on after a wrong object
 			}
 			if i >= len(got) || got[i] != string(compactJSON(m)) {
 				t.Fatalf("object %d of %q is %s, got %q", i, text, compactJSON(m), got)

@@ -2,7 +2,7 @@ package control
 
 import "testing"
 
-// Batches, ends and the past of tasks. Nobody takes tasks here.
+// The gate submits batches, cancels tasks and lists their history. No worker runs, so tasks stay pending.
 func TestBatchesAndHistory(t *testing.T) {
 	p := startGate(t, nil).newTextClient()
 	for _, x := range []struct{ message, want string }{

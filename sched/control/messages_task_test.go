@@ -12,7 +12,7 @@ import (
 	"dfs/sched/worker"
 )
 
-// printingTaskIO has attempts that have printed hello, and a warning.
+// printingTaskIO reports that every attempt has printed hello, and a warning.
 type printingTaskIO struct{ localTaskIO }
 
 func (printingTaskIO) Read(_ context.Context, _, _ uint64, from int64) ([]worker.Piece, int64, bool, error) {

@@ -203,7 +203,7 @@ func TestUpdateLoadChangesTheLoad(t *testing.T) {
 	}
 }
 
-// failingConn is a connection that cannot be written to once it is shut.
+// failingConn is a connection that cannot be written to if writesFail is set.
 type failingConn struct {
 	net.Conn
 	writesFail bool

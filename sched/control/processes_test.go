@@ -53,7 +53,7 @@ func TestStatesOfProcesses(t *testing.T) {
 	bob.checkAnswer(fmt.Sprintf(`{"type": "WAIT_PROCESS", "pid": %d}`, parent), `"status":137`)
 	ann.checkAnswer(`{"type": "PROCESS_TREE"}`, `"name":"second","state":"TERMINATED"`)
 
-	// Nobody takes tasks here.
+	// No worker runs, so tasks stay pending.
 	first := ann.request(`{"type": "CPU_TASK", "program": "x", "task_id": "first", "wait": false}`)
 	ann.checkAnswer(`{"type": "PROCESS_TREE"}`, `first READY`)
 	var task struct{ ID string }
@@ -108,7 +108,7 @@ func TestProcessesOfADeadMachine(t *testing.T) {
 	}
 }
 
-// Sessions of one process, however many, cost one look at it.
+// Sessions of one process, however many, cost one lookup of that process.
 func TestSessionsOfOneProcess(t *testing.T) {
 	s := newSessionRenewer(stateClient{State: newTestPeer(t)})
 	for i := range 1000 {
@@ -122,7 +122,7 @@ func TestSessionsOfOneProcess(t *testing.T) {
 	}
 }
 
-// fakePeerStatus is what a daemon says about the peers.
+// fakePeerStatus is a daemon that reports a fixed list of peers.
 type fakePeerStatus []admin.PeerStatus
 
 func (m fakePeerStatus) Status(context.Context) (admin.Status, error) {

@@ -11,7 +11,8 @@ import (
 	"dfs/sched/plane/link"
 )
 
-// opCountingLog counts the accepted ops. If old is set, it refuses CancelAll as a cluster of an earlier level does.
+// opCountingLog counts the accepted ops. If earlierLevel is set, it refuses CancelAll as a cluster of an earlier level
+// does.
 type opCountingLog struct {
 	link.State
 	earlierLevel bool

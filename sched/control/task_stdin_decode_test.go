@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// The short cut changes no answer.
+// The fast decoder of handleStdin gives the same answers as the plain JSON decoder.
 func TestStdinIsDecodedAsJSON(t *testing.T) {
 	mux := http.NewServeMux()
 	echo := func(_ context.Context, req FeedAsk) (FeedAsk, error) { return req, nil }

@@ -137,7 +137,7 @@ func TestWaitForAnEndedTask(t *testing.T) {
 	}
 }
 
-// Who claims more than the bank has learns how to change that.
+// The error for a claim beyond the bank's total names the command that raises the total.
 func TestClaimsBeyondTheBank(t *testing.T) {
 	l := newTestPeer(t)
 	s := startService(t, l)

@@ -9,7 +9,7 @@ import (
 	"dfs/sched/plane"
 )
 
-// A value comes back as it was set, whatever it reads like.
+// A value comes back as it was set, even a string that looks like another JSON type.
 func TestValuesKeepTheirType(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
@@ -55,7 +55,7 @@ func TestValuesKeepTheirType(t *testing.T) {
 	}
 }
 
-// Values that dfsctl or an earlier version have stored mean what they meant.
+// Values that dfsctl or an earlier version have stored keep their meaning.
 func TestValuesOfEarlierVersions(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))

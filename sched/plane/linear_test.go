@@ -45,7 +45,7 @@ type replica struct {
 	session uint64
 }
 
-// raftCluster are three voters on a network whose links can be cut.
+// raftCluster has three voters on a network whose links can be cut.
 type raftCluster struct {
 	t        *testing.T
 	net      *simnet.RealTimeNet

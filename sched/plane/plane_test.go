@@ -212,7 +212,7 @@ func TestAPanicStopsThePlaneAlone(t *testing.T) {
 	w.mustPropose(setKeyOp("k", "w"))
 }
 
-// G36: the write of a holder that was paused past the end of its session is refused, whoever holds the semaphore now.
+// The write of a holder that was paused past the end of its session is refused, whoever holds the semaphore now.
 func TestFencing(t *testing.T) {
 	w := newFixture(t)
 	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1, Binary: true})

@@ -14,7 +14,7 @@ import (
 	"dfs/osmodel/kv"
 )
 
-// planeFixture is the machine behind a log with one proposal in each entry.
+// planeFixture is the plane's state machine behind a log with one proposal in each entry.
 type planeFixture struct {
 	t          *testing.T
 	machine    *state.Machine
@@ -96,7 +96,7 @@ func (w *planeFixture) openSession(owner string) uint64 {
 	return w.mustPropose(&Open{TTL: nanos(time.Minute), Owner: owner}).ID
 }
 
-// fireAlarm lets the time of an alarm end.
+// fireAlarm proposes the op that an expired alarm causes.
 func (w *planeFixture) fireAlarm(id uint64) {
 	w.t.Helper()
 	a, ok := w.alarms[id]

@@ -39,7 +39,8 @@ func startRunner(t testing.TB, opts Options) *Runner {
 	return r
 }
 
-// startSandboxRunner is start on machines that allow sandboxes. On others, such as most containers, it skips the test.
+// startSandboxRunner is startRunner on machines that allow sandboxes. On others, such as most containers, it skips the
+// test.
 func startSandboxRunner(t testing.TB) *Runner {
 	t.Helper()
 	if lack := weakSandboxProblem(); lack.Problem != "" {
@@ -53,7 +54,7 @@ var weakSandboxProblem = sync.OnceValue(func() prereq.MissingSandboxFeature {
 	return jail.SandboxMissing("/proc/self/exe", true)
 })
 
-// startWholeSandboxRunner is sandboxed for tests that need every layer.
+// startWholeSandboxRunner is startSandboxRunner for tests that need every layer.
 func startWholeSandboxRunner(t testing.TB) *Runner {
 	t.Helper()
 	r := startSandboxRunner(t)

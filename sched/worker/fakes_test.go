@@ -13,7 +13,7 @@ import (
 	"dfs/sched/plane/link/linktest"
 )
 
-// attemptTracker runs programs that only pass time. It fails the test if two attempts of a task run at the same time. A
+// attemptTracker records which attempts run. It fails the test if two attempts of a task run at the same time. A
 // frozen attempt does not run, and must not continue while another one does.
 type attemptTracker struct {
 	t              *testing.T

@@ -373,8 +373,8 @@ func (p *fakeProcess) HoldsGrants() bool {
 // LostCall implements ControlPlaneUser.
 func (p *fakeProcess) LostCall() bool { return p.job.Task.Name == "caller" }
 
-// Random histories of old and young jobs, with outages around the ends of their extensions. The machines of the lab
-// fail the test if two attempts overlap.
+// Random histories of old and young jobs, with outages around the ends of their extensions. The attemptTracker
+// fails the test if two attempts overlap.
 func TestAttemptsOfLongJobsNeverOverlap(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.ByTier(2, 12, 200)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

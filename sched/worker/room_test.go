@@ -8,7 +8,7 @@ import (
 	"dfs/sched/plane"
 )
 
-// The notebook starts last, and has its machine to itself. So the room begins there, and has to move.
+// A long task, the notebook, starts last, and has its machine to itself. So the room begins there, and has to move.
 func TestRoomLeavesTheMachineOfANotebook(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l, pass := startSizedCluster(t, 2, level.TrueResults)

@@ -60,7 +60,8 @@ func (m *sizedMachine) load() (cpus uint64, memory int64) {
 	return cpus, memory
 }
 
-// startSizedCluster returns a lab at a format level. Its function lets time pass, and checks the machines meanwhile.
+// startSizedCluster returns a cluster at a format level. Its function lets time pass, and checks the machines
+// meanwhile.
 func startSizedCluster(t *testing.T, n int, format uint32) (l *simulatedCluster, pass func(time.Duration)) {
 	l = startCluster(t, n)
 	l.state.RaiseLevel(format)

@@ -22,7 +22,7 @@ func sectorsOf(letters string) (b []byte) {
 	return b
 }
 
-// describeFiles has the name of each file, and a letter for each of its sectors.
+// describeFiles returns the name of each file, and a letter for each of its sectors.
 func describeFiles(dir string) (text string) {
 	names, _ := disk.Dir(dir).Names()
 	for _, name := range names {

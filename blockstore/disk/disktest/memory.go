@@ -171,7 +171,7 @@ func (m *Memory) Sync() error {
 	return nil
 }
 
-// memFile is an inode opened in one era.
+// memFile is an inode opened in one generation.
 type memFile struct {
 	m          *Memory
 	inode      *inode

@@ -17,7 +17,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// on makes a store treat its directory as one that lies on boot b.
+// fixedMountID makes a store treat its directory as one that lies on mount b.
 func fixedMountID(b disk.MountID) func(string) disk.MountID {
 	return func(string) disk.MountID { return b }
 }

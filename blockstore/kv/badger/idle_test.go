@@ -26,7 +26,7 @@ func waitUntil(t *testing.T, what string, met func() bool) {
 	}
 }
 
-// waitForIdlePause returns when the store rests. It brings the looks forward.
+// waitForIdlePause returns once the store has paused its compactors. It runs the idle checks early.
 func waitForIdlePause(t *testing.T, s *Store) {
 	t.Helper()
 	r := &s.generation.idlePauser

@@ -110,7 +110,7 @@ func TestOrderedInsertStaysShallow(t *testing.T) {
 	}
 }
 
-// An Edit gives the same tree as single Sets, and changes no tree that existed before.
+// An Editor gives the same tree as single Sets, and changes no tree that existed before.
 func TestEditModel(t *testing.T) {
 	rng := testenv.PCG(t, 3, 4)
 	var plain Tree
@@ -131,7 +131,7 @@ func TestEditModel(t *testing.T) {
 		switch rng.IntN(60) {
 		case 0:
 			olds = append(olds, old{e.Tree(), pairsFrom(plain, "")})
-		case 1: // another Edit changes the same tree
+		case 1: // another Editor changes the same tree
 			other := e.Tree().Edit()
 			other.Set(k, []byte("other"))
 			other.Set([]byte("more"), nil)

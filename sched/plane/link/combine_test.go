@@ -15,7 +15,7 @@ import (
 	"dfs/sched/plane/link/linktest"
 )
 
-// slowLog is a log with a long way to the cluster.
+// slowLog is a log whose proposals take 10 ms.
 type slowLog struct {
 	link.Daemon
 	earlierLevel bool // the cluster is at an earlier format level
@@ -133,7 +133,7 @@ func TestCombineOps(t *testing.T) {
 	}
 }
 
-// Nothing is proposed for those who have given up while they waited for others.
+// An op is not proposed if its caller times out while it waits behind another op.
 func TestCombineOpsWithAProposerThatGivesUp(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		s := &slowLog{Daemon: linktest.New(t).Peer("host-a")}
