@@ -57,10 +57,12 @@ func TestAMemberIsDeclaredDeadAfterTheGraceTime(t *testing.T) {
 	if at := play(&Tracker{}, p, start, never, time.Hour); at != 10*time.Minute || p.State != cluster.Dead {
 		t.Errorf("vanished: dead after %v", at)
 	}
+
 	p = &PeerReachability{ID: cluster.PeerID{1}, Known: state.MemberDowntime{Since: start.UnixNano(), Planned: true}}
 	if at := play(&Tracker{}, p, start, never, 25*time.Hour); at != 24*time.Hour {
 		t.Errorf("stopped: dead after %v", at)
 	}
+
 	p = &PeerReachability{ID: cluster.PeerID{1}}
 	blinks := func(d time.Duration) bool { return d%(9*time.Second) < 5*time.Second }
 	if at := play(&Tracker{}, p, start, blinks, time.Hour); at >= 0 || p.Known != (state.MemberDowntime{}) {
@@ -75,9 +77,11 @@ func TestNewLeaderContinuesTheCount(t *testing.T) {
 	if at := play(&Tracker{}, p, start, never, 8*time.Minute); at >= 0 {
 		t.Fatalf("dead after %v", at)
 	}
+
 	if at := play(&Tracker{}, p, start.Add(8*time.Minute), never, time.Hour); at != 2*time.Minute {
 		t.Errorf("the next leader declares it dead after %v", at)
 	}
+
 	// The whole cluster was off for the night. A member that starts a little later than the others is not dead.
 	p = &PeerReachability{ID: cluster.PeerID{1},
 		Known: state.MemberDowntime{Since: start.Add(-9 * time.Hour).UnixNano()}}
@@ -97,6 +101,7 @@ func TestAbsenceIsLoggedOnce(t *testing.T) {
 			t.Errorf("%v: %v", s, facts)
 		}
 	}
+
 	w := &Tracker{}
 	p := PeerReachability{ID: cluster.PeerID{1}, Known: state.MemberDowntime{Until: 7}}
 	w.Check(now, []PeerReachability{p}, Default)

@@ -67,6 +67,7 @@ func TestClientMatchesNode(t *testing.T) {
 	if l, err := c.Layout(ctx, "/"); err != nil || l.Copies != 3 {
 		t.Errorf("layout get %+v, %v", l, err)
 	}
+
 	tok, err := c.CreateToken(ctx, admin.TokenAsk{TTL: time.Hour, Uses: 2})
 	if err != nil || tok.Text == "" || tok.Uses != 2 {
 		t.Errorf("token create %+v, %v", tok, err)
@@ -77,6 +78,7 @@ func TestClientMatchesNode(t *testing.T) {
 	if err := c.RevokeToken(ctx, tok.ID); err != nil {
 		t.Error(err)
 	}
+
 	if err := c.Unmount(ctx); err != nil || !fake.Unmounted() {
 		t.Error("unmount", err)
 	}
@@ -109,6 +111,7 @@ func TestNoDaemon(t *testing.T) {
 	if _, err := c.Status(t.Context()); !errors.Is(err, fault.NotExist) {
 		t.Errorf("no socket: %v", err)
 	}
+
 	l, err := admin.ListenSocket(data)
 	if err != nil {
 		t.Fatal(err)
@@ -160,6 +163,7 @@ func TestWait(t *testing.T) {
 	if !errors.Is(err, fault.Timeout) || !strings.Contains(err.Error(), "no leader") {
 		t.Errorf("not ready: %v", err)
 	}
+
 	done := make(chan error, 1)
 	go func() { done <- c.Wait(context.Background(), admin.WaitReady, "", time.Minute) }()
 	fake.Change(func(s *admin.Status) { s.Self.Ready = true })
@@ -169,6 +173,7 @@ func TestWait(t *testing.T) {
 	if err := c.Wait(t.Context(), admin.WaitHealthy, "", time.Minute); err != nil {
 		t.Error(err)
 	}
+
 	if err := c.Wait(t.Context(), admin.WaitDurable, admintest.File, 10*time.Millisecond); !errors.Is(err,
 		fault.Timeout) {
 		t.Errorf("not durable: %v", err)
@@ -180,6 +185,7 @@ func TestWait(t *testing.T) {
 	if err := c.Wait(t.Context(), admin.WaitDurable, admintest.File, time.Minute); err != nil {
 		t.Error(err)
 	}
+
 	if err := c.Wait(t.Context(), "rich", "", time.Minute); !errors.Is(err, fault.Invalid) {
 		t.Errorf("unknown: %v", err)
 	}
@@ -232,17 +238,20 @@ func TestDashboardMetricsHealth(t *testing.T) {
 	fake, s, _, _ := serve(t, t.TempDir(), "127.0.0.1:0")
 	base := "http://" + s.HTTP()
 	fake.Change(func(st *admin.Status) { st.Self.Name = "<script>" })
+
 	code, page, h := get(t, base+"/", nil)
 	if code != 200 || !strings.Contains(page, "amber-otter") || strings.Contains(page, "<script>") ||
 		!strings.Contains(h.Get("Content-Security-Policy"), "default-src 'none'") {
 		t.Errorf("page %d %s", code, page)
 	}
+
 	_, metrics, _ := get(t, base+"/metrics", nil)
 	for _, line := range []string{`dfs_reads_total{kind="local"} 3`, "dfs_ready 1", "go_goroutines"} {
 		if !strings.Contains(metrics, line) {
 			t.Errorf("metrics lack %s", line)
 		}
 	}
+
 	if code, _, _ := get(t, base+"/health", nil); code != 200 {
 		t.Errorf("health %d", code)
 	}
@@ -272,6 +281,7 @@ func TestForeignRequestsAreRefused(t *testing.T) {
 	if code, _, _ := get(t, base+"/", func(r *http.Request) { r.Header.Set("Origin", base) }); code != 200 {
 		t.Errorf("own origin: %d", code)
 	}
+
 	resp, err := http.Post(base+"/", "text/plain", nil)
 	if err != nil {
 		t.Fatal(err)

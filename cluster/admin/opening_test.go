@@ -17,6 +17,7 @@ func TestOpeningPeerTellsItsProgress(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	client := admin.NewClient(data)
 	waited := make(chan error, 1)
 	go func() { _, err := client.Status(t.Context()); waited <- err }()
@@ -26,11 +27,13 @@ func TestOpeningPeerTellsItsProgress(t *testing.T) {
 			t.Fatalf("%+v, %v", self, err)
 		}
 	}
+
 	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := client.Status(short); !errors.Is(err, fault.Timeout) {
 		t.Errorf("another question does not wait: %v", err)
 	}
+
 	ended := make(chan error)
 	go func() { ended <- s.Run(t.Context(), admintest.New(data, "/mnt/dfs")) }()
 	t.Cleanup(func() { <-ended })

@@ -121,6 +121,7 @@ func TestVerbsKeepTheirRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var table strings.Builder
 	for line := range strings.Lines(string(text)) {
 		switch line[0] {
@@ -135,11 +136,13 @@ func TestVerbsKeepTheirRules(t *testing.T) {
 			}
 		}
 	}
+
 	for _, verb := range admin.Verbs() {
 		if !strings.Contains(string(text), "\n"+verb+" ") {
 			t.Errorf("%s has no question for the verb %q", file, verb)
 		}
 	}
+
 	if *update {
 		if err := os.WriteFile(file, []byte(table.String()), 0o644); err != nil {
 			t.Fatal(err)

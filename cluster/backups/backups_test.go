@@ -58,6 +58,7 @@ func registries(t *testing.T, at uint32) (a, b *PlanAndRunRegistry, events *[]st
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	propose := func(_ context.Context, f state.ClusterFactOp) ([]byte, error) {
 		raw, err := log.Propose(state.Encode(f))
 		if err != nil {
@@ -68,6 +69,7 @@ func registries(t *testing.T, at uint32) (a, b *PlanAndRunRegistry, events *[]st
 	if _, err := propose(t.Context(), state.RaiseFormatLevel{Level: at}); err != nil {
 		t.Fatal(err)
 	}
+
 	events = new([]string)
 	registry := func(i int) *PlanAndRunRegistry {
 		return &PlanAndRunRegistry{Self: log.Peers()[i], Levels: log.Machine(), Propose: propose,
@@ -100,6 +102,7 @@ func TestLifeOfABackup(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	doc, err := a.SetBackup(ctx, plan)
 	must(err)
 	id := doc.ID
@@ -108,6 +111,7 @@ func TestLifeOfABackup(t *testing.T) {
 	if bytes.Contains(stored, []byte("hidden")) {
 		t.Error("the secrets are stored plain")
 	}
+
 	got, err := a.BackupAccess(ctx, id)
 	must(err)
 	if string(got.Password) != "open sesame" || fmt.Sprintf("%+v", got) != "redacted" {
@@ -185,11 +189,13 @@ func TestATimeOfDayGivesOneRunEachDay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		first := time.Date(2030, 1, 1, 12, 0, 0, 0, place)
 		last := nextDueAfter(first, day, at)
 		if wait := last.Sub(first); wait <= 0 || wait > day || nextDueAfter(first, 7*day, at).Sub(last) != 6*day {
 			t.Errorf("%s: the second run is at %v", zone, last)
 		}
+
 		for range 365 {
 			b := state.Backup{Every: int64(day), Good: last.Add(time.Minute).UnixNano()}
 			next := nextRun(b, at, last).In(place)
@@ -198,6 +204,7 @@ func TestATimeOfDayGivesOneRunEachDay(t *testing.T) {
 			}
 			last = next
 		}
+
 		if last.Format(AtLayout) != at {
 			t.Errorf("%s: after a year, the run is at %v", zone, last)
 		}

@@ -80,18 +80,21 @@ func TestANewPeerGetsItsShareOfAllData(t *testing.T) {
 	for i := range 900 {
 		c.add(i%3, (i+1)%3)
 	}
+
 	if apart := c.plan().Spread(); apart < 0.59 || apart > 0.61 {
 		t.Errorf("%v apart", apart)
 	}
 	if left := c.plan().BytesLeft(); left < 1790*mib || left > 1800*mib {
 		t.Errorf("%d MiB left", left/mib)
 	}
+
 	if n := c.walk(t); n < 445 || n > 455 {
 		t.Errorf("%d moves for a quarter of 1800 replicas", n)
 	}
 	if got := c.fills(); slices.Max(got)-slices.Min(got) > 1 {
 		t.Errorf("%v %%", got)
 	}
+
 	early := 0
 	last := c.peers[3].ID
 	for _, holders := range c.extents[:450] {
@@ -102,6 +105,7 @@ func TestANewPeerGetsItsShareOfAllData(t *testing.T) {
 	if early < 200 || early > 250 {
 		t.Errorf("%d of 450 moves are among the first half of the extents", early)
 	}
+
 	if n := c.walk(t); n > 3 {
 		t.Errorf("%d more moves when all are equally full", n)
 	}
@@ -174,6 +178,7 @@ func TestWhoTakesNothing(t *testing.T) {
 			c.peers[i].Zone = string(rune('a' + i))
 		}
 		spoil(&c.peers[3])
+
 		c.peers[0].Stored = 800 * mib
 		c.peers[1].Stored = 600 * mib
 		c.peers[2].Stored = 600 * mib
@@ -182,6 +187,7 @@ func TestWhoTakesNothing(t *testing.T) {
 		if _, to, ok := c.plan().Move(e); ok {
 			t.Errorf("%s: it goes to %v", name, to)
 		}
+
 		e.Others = nil
 		c.peers[1].Stored, c.peers[2].Stored = 0, 0
 		if _, _, ok := c.plan().Move(e); !ok {

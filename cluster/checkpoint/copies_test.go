@@ -102,6 +102,7 @@ func TestCopyThatIsNewerThanTheStateIsKept(t *testing.T) {
 		r.apply(index)
 		r.RenewCopies(t.Context())
 	}
+
 	kept := disk.QuarantineDirs(dir)
 	if len(kept) != 1 {
 		t.Fatalf("put aside: %v", kept)
@@ -118,12 +119,14 @@ func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
 	must(t, r.Open(5))
 	r.apply(9)
 	r.RenewCopies(t.Context())
+
 	returned := *d
 	r.opts.Disks = func() []CopyTargetDisk { return []CopyTargetDisk{&returned} }
 	r.RenewCopies(t.Context())
 	if r.RollbackDir() != "" {
 		t.Fatal("a copy of this run counts as a rollback")
 	}
+
 	r, _ = rigWithDisk(t, d.dir)
 	must(t, r.Open(5))
 	r.apply(12)
@@ -132,6 +135,7 @@ func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
 	if head, err := Verify(Path(r.RollbackDir()), r.opts.Cipher); err != nil || head.Index != 9 || r.problems != 1 {
 		t.Fatalf("%+v, %v; told %d times", head, err, r.problems)
 	}
+
 	must(t, os.RemoveAll(r.RollbackDir()))
 	r.renewCopies(t.Context(), time.Now(), copyWhenDue)
 	if r.RollbackDir() != "" {
@@ -144,6 +148,7 @@ func TestStopWithoutTimeKeepsTheOldCopy(t *testing.T) {
 	r.apply(1)
 	r.RenewCopies(t.Context())
 	r.apply(2)
+
 	ctx, timeIsUp := context.WithCancel(t.Context())
 	defer timeIsUp()
 	slow := &hangingDisk{d, timeIsUp}
@@ -180,10 +185,12 @@ func TestSnapshotIsInstalledWhileADiskHangs(t *testing.T) {
 	s, err := from.Snapshot()
 	must(t, err)
 	defer s.Close()
+
 	r, d := rigWithDisk(t, t.TempDir())
 	r.apply(1)
 	hanging := &hangingDisk{d, sync.OnceFunc(func() { must(t, r.Restore(9, s.Next)) })}
 	r.opts.Disks = func() []CopyTargetDisk { return []CopyTargetDisk{hanging} }
+
 	r.RenewCopies(t.Context())
 	r.has(9)
 	if head, err := Verify(Path(d.dir), r.opts.Cipher); runtime.GOOS != "windows" && (err != nil || head.Index != 1) {

@@ -42,11 +42,13 @@ func TestEveryDamageIsFound(t *testing.T) {
 		if _, err := Verify(Path(dir), crypt.NewLocalCipher(crypt.Key{2})); errors.Is(err, fault.Refused) != encrypted {
 			t.Errorf("encrypted %v, with another key: %v", encrypted, err)
 		}
+
 		whole, err := os.ReadFile(Path(dir))
 		must(t, err)
 		if bytes.Contains(whole, []byte("secret")) == encrypted {
 			t.Errorf("encrypted %v: %q", encrypted, whole)
 		}
+
 		for i := range whole {
 			flipped := bytes.Clone(whole)
 			flipped[i] ^= 1 << (i % 8)

@@ -14,6 +14,7 @@ func TestPowerCutLeavesAWholeCheckpoint(t *testing.T) {
 		must(t, writeTemp(dir, Header{Owner: "peer", Index: index}, nil, chunks("a name"), anyRoom))
 		must(t, commitTemp(dir))
 	}
+
 	write(1)
 	m.CutEverywhere(func() { write(2) }, func(left string, done bool) {
 		if head, err := Verify(Path(filepath.Join(left, "checkpoint")), nil); err != nil || (done && head.Index != 2) {

@@ -61,6 +61,7 @@ func TestRottenStateNeverReplacesTheCheckpoint(t *testing.T) {
 	r := newRig(t, t.TempDir())
 	r.apply(1)
 	must(t, r.renew(t.Context(), true))
+
 	r.apply(2)
 	r.rot = fault.Corrupt
 	for _, r.free = range []int64{1 << 30, 0} {
@@ -75,6 +76,7 @@ func TestCheckpointIsNeverAheadOfTheLog(t *testing.T) {
 	r := newRig(t, t.TempDir())
 	r.apply(1)
 	must(t, r.renew(t.Context(), true))
+
 	r.apply(2)
 	r.unsynced = errors.New("the sync has failed")
 	if err := r.renew(t.Context(), true); !errors.Is(err, r.unsynced) {
@@ -87,6 +89,7 @@ func TestFullDiskLetsTheLogBeCutAndSaysSo(t *testing.T) {
 	r := newRig(t, t.TempDir())
 	r.apply(1)
 	must(t, r.renew(t.Context(), true))
+
 	r.apply(2)
 	r.free = 1000
 	r.renew(t.Context(), true)
@@ -94,6 +97,7 @@ func TestFullDiskLetsTheLogBeCutAndSaysSo(t *testing.T) {
 	if r.Checkpointed() != 2 || !errors.Is(r.Problem(), fault.NoSpace) || r.problems != 1 {
 		t.Fatalf("cut up to %d, problem %v, told %d times", r.Checkpointed(), r.Problem(), r.problems)
 	}
+
 	r.free = 1 << 30
 	must(t, r.Scrub(t.Context()))
 	r.has(2)
@@ -105,6 +109,7 @@ func TestStateStaysUntilTheWholeSnapshotIsHere(t *testing.T) {
 	from.apply(9)
 	r.apply(1)
 	must(t, r.renew(t.Context(), true))
+
 	for _, end := range []error{fault.Unreachable, nil} {
 		s, err := from.Snapshot()
 		must(t, err)
@@ -134,15 +139,18 @@ func TestDamagedPartGoesOnlyAfterItsReplacement(t *testing.T) {
 		_, err := move(r.part, name)
 		must(t, err)
 	}
+
 	must(t, r.Open(0))
 	r.apply(1)
 	r.starting = true
 	must(t, r.renew(t.Context(), true))
+
 	r.starting = false
 	r.rot = fault.Corrupt
 	if r.Scrub(t.Context()) == nil || len(disk.QuarantineDirs(r.part)) != 2 {
 		t.Fatalf("only %v are left", disk.QuarantineDirs(r.part))
 	}
+
 	r.rot = nil
 	must(t, r.Scrub(t.Context()))
 	if disk.HasDamaged(r.part) || len(disk.QuarantineDirs(r.part)) != 1 {
@@ -159,6 +167,7 @@ func TestDamagedOrPlainCheckpointIsReplaced(t *testing.T) {
 	if r.has(1).Encrypted || r.Encrypted() {
 		t.Fatal("encrypted too early")
 	}
+
 	r.opts.Cipher.Enable()
 	must(t, r.Scrub(t.Context()))
 	if !r.has(1).Encrypted || !r.Encrypted() {
@@ -171,6 +180,7 @@ func TestCheckpointBeyondTheLogIsKeptAside(t *testing.T) {
 	r := newRig(t, dir)
 	r.apply(9)
 	must(t, r.Scrub(t.Context()))
+
 	r = newRig(t, dir)
 	must(t, r.Open(5))
 	r.apply(5)

@@ -20,6 +20,7 @@ func TestRecoveryKeepsDamagedParts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := d.FinishRecovery(); err != nil {
 		t.Fatal(err)
 	}

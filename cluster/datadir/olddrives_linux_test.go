@@ -37,11 +37,13 @@ func countParts(dir string) (n int) {
 
 func TestPowerCutWhileADriveIsPutAside(t *testing.T) {
 	data := oldDrive(t)
+
 	put := func(data string) {
 		if _, err := PutAside(data, "old", []string{"up.lock"}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	disktest.Attach(t, data).CutEverywhere(func() { put(data) }, func(left string, done bool) {
 		if !done && (RefuseIfHalfAside(left) != nil || countParts(left) == len(oldParts)) {
 			put(left)

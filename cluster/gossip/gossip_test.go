@@ -181,6 +181,7 @@ func TestReportsSpread(t *testing.T) {
 				c.until(t, "alive", of, alive)
 			}
 		}
+
 		for stored := range int64(3) {
 			want := PeerSelfReport{
 				Addr: all[0].Addr(), Version: "v1", Stored: stored, Capacity: 10, Reserve: 1,
@@ -214,6 +215,7 @@ func TestPacketsUseLinks(t *testing.T) {
 				return true
 			}
 		}
+
 		var peers []*testPeer
 		for i := range byte(3) {
 			p := w.join(i+1, noUDP)
@@ -222,6 +224,7 @@ func TestPacketsUseLinks(t *testing.T) {
 			mu.Unlock()
 			peers = append(peers, p)
 		}
+
 		for _, p := range peers {
 			for _, of := range peers {
 				p.until(t, "answers a packet", of, func(h PeerLivenessHint) bool {
@@ -229,6 +232,7 @@ func TestPacketsUseLinks(t *testing.T) {
 				})
 			}
 		}
+
 		peers[2].crash()
 		peers[0].until(t, "crashed", peers[2], dead)
 		if h := peers[0].Hints()[peers[1].id]; !alive(h) {
@@ -249,11 +253,13 @@ func back(t *testing.T, end func(*testPeer)) {
 		a, b, c := w.join(1), w.join(2), w.join(3)
 		a.until(t, "alive", c, alive)
 		b.until(t, "alive", c, alive)
+
 		end(c)
 		start := time.Now()
 		a.until(t, "stopped", c, dead)
 		b.until(t, "stopped", c, dead)
 		t.Logf("noticed after %v, probing every %v", time.Since(start), a.opts.Probe)
+
 		c.stop()
 		c = w.join(3) // on another port
 		back := func(h PeerLivenessHint) bool { return h.Seen == cluster.Alive && h.Report.Addr == c.Addr() }
@@ -272,6 +278,7 @@ func TestRestartUnnoticed(t *testing.T) {
 			b.SetReport(PeerSelfReport{Addr: b.Addr(), Stored: n + 1})
 			a.until(t, "before", b, func(h PeerLivenessHint) bool { return h.Report.Stored == n+1 })
 		}
+
 		b.stop()
 		b = w.join(2)
 		b.SetReport(PeerSelfReport{Addr: b.Addr(), Stored: 1})
@@ -286,6 +293,7 @@ func TestStrangersAreIgnored(t *testing.T) {
 		a, b := w.join(1), w.join(2)
 		noMember := w.start(3) // has the key and knows all members
 		noKey := w.join(4, func(opts *Options) { opts.Key = bytes.Repeat([]byte{8}, 32) })
+
 		a.until(t, "alive", b, alive)
 		b.until(t, "alive", a, alive)
 		noMember.until(t, "it hears them", a, alive)
@@ -293,6 +301,7 @@ func TestStrangersAreIgnored(t *testing.T) {
 			noMember.Join(a.id, b.id)
 			noKey.Join(a.id, b.id)
 		}
+
 		for _, c := range []*testPeer{a, b} {
 			if _, ok := c.Hints()[noMember.id]; ok || c.isAlive(noMember.id) {
 				t.Error("a hint comes from a non-member")
@@ -362,6 +371,7 @@ func TestStopFreesThePort(t *testing.T) {
 			t.Fatal(err)
 		}
 		again.Close()
+
 		here, there := net.Pipe()
 		a.Accept(here, cluster.PeerID{})
 		if _, err := there.Read(make([]byte, 1)); err == nil {

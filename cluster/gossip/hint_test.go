@@ -72,14 +72,17 @@ func TestAddressesOfAReport(t *testing.T) {
 	addrs := strings.Fields("192.168.1.5:9001 [fd00::5]:9001 172.17.0.1:9001")
 	r := PeerSelfReport{Version: "v1"}
 	r.SetAddrs(addrs)
+
 	got, err := decodeReport(r.encodeWithin(512))
 	if err != nil || !slices.Equal(got.Addrs(), addrs) {
 		t.Errorf("%q, %v", got.Addrs(), err)
 	}
+
 	got, err = decodeReport(r.encodeWithin(len(r.appendTo(nil)) - 1))
 	if err != nil || !slices.Equal(got.Addrs(), addrs[:2]) || got.Version != "v1" {
 		t.Errorf("with a byte less: %q, %v", got.Addrs(), err)
 	}
+
 	r.SetAddrs([]string{"host-a:9001"})
 	if got := r.Addrs(); !slices.Equal(got, []string{"host-a:9001"}) {
 		t.Error(got)

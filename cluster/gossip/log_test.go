@@ -22,6 +22,7 @@ func TestLogIsLimited(t *testing.T) {
 		}
 		now = now.Add(logInterval)
 	}
+
 	text := out.String()
 	if n := strings.Count(text, "Decrypt"); n != 3*logLines {
 		t.Errorf("%d lines", n)

@@ -30,6 +30,7 @@ func TestAnAcceptedStreamWaitsForASlowPeer(t *testing.T) {
 		for _, slow := range []bool{false, true} {
 			g := &Gossip{opts: Options{Slow: func(cluster.PeerID) bool { return slow }},
 				transport: newTransport(cluster.PeerID{}, nil, nil, nil)}
+
 			near, far := net.Pipe()
 			g.Accept(near, cluster.PeerID{1})
 			stream := <-g.transport.StreamCh()

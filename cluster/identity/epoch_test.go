@@ -18,10 +18,12 @@ func TestJoinRecoveredCluster(t *testing.T) {
 	if reply, err := identity.JoinAsBefore(t.Context(), token, newKey(t), c.now); err == nil || len(c.members) != 1 {
 		t.Fatalf("an old version joined: %+v, %d members", reply, len(c.members))
 	}
+
 	i, _, err := c.join(t, token, newKey(t))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := filepath.Join(t.TempDir(), "identity")
 	if err := i.Save(dir); err != nil {
 		t.Fatal(err)
@@ -30,6 +32,7 @@ func TestJoinRecoveredCluster(t *testing.T) {
 	if err != nil || back.Epoch != epoch {
 		t.Fatalf("%+v, %v, want %+v", back.Epoch, err, epoch)
 	}
+
 	if err := identity.SaveEpoch(dir, cluster.Epoch{}); err != nil {
 		t.Fatal(err)
 	}

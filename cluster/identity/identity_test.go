@@ -100,6 +100,7 @@ func TestCertificateIdentifiesPeer(t *testing.T) {
 	if err != nil || id != cluster.IDOf(public(other)) {
 		t.Fatalf("%v, %v", id, err)
 	}
+
 	foreign, foreignCA := create(t, c.now)
 	for name, chain := range map[string][]*x509.Certificate{
 		"none":                  nil,
@@ -133,6 +134,7 @@ func TestClocksMayDiffer(t *testing.T) {
 			t.Errorf("issued %v from now: %v", c.ahead, err)
 		}
 	}
+
 	// A peer joins just after the founder's clock was set back.
 	key := newKey(t)
 	now := (&clock{t: noon.Add(-9 * time.Minute)}).now
@@ -161,6 +163,7 @@ func TestFoundedInTheFuture(t *testing.T) {
 func TestClusterOutlivesAuthorityCertificate(t *testing.T) {
 	c := &clock{t: noon}
 	i, ca := create(t, c.now)
+
 	c.set(ca.Cert.NotAfter.Add(24 * time.Hour))
 	leaf := issue(t, ca, public(newKey(t)), c.now())
 	if _, err := i.Verify([]*x509.Certificate{leaf}); err != nil {
@@ -169,6 +172,7 @@ func TestClusterOutlivesAuthorityCertificate(t *testing.T) {
 	if err := i.Renew(issue(t, ca, i.PublicKey(), c.now()).Raw); err != nil {
 		t.Errorf("a certificate of the eleventh year: %v", err)
 	}
+
 	c.set(leaf.NotAfter.Add(time.Hour))
 	if _, err := i.Verify([]*x509.Certificate{leaf}); !errors.Is(err, fault.Refused) {
 		t.Errorf("after its own end: %v, want Refused", err)
@@ -249,6 +253,7 @@ func TestClusterNamesAreStable(t *testing.T) {
 	if _, err := identity.ParseClusterID("nonsense!"); !errors.Is(err, fault.Invalid) {
 		t.Errorf("%v, want Invalid", err)
 	}
+
 	seen := map[string]bool{}
 	for range 200 {
 		seen[identity.NewClusterID().Name()] = true
@@ -266,6 +271,7 @@ func TestWrappedKeyNeedsSecretAndCluster(t *testing.T) {
 	if bytes.Contains(wrapped, key.Seed()) {
 		t.Fatal("the key is in the open")
 	}
+
 	back, err := identity.UnwrapKey(s, c, wrapped)
 	if err != nil || !back.Equal(key) {
 		t.Fatalf("%v", err)
@@ -273,6 +279,7 @@ func TestWrappedKeyNeedsSecretAndCluster(t *testing.T) {
 	if bytes.Equal(wrapped, identity.WrapKey(s, c, key)) {
 		t.Error("the same key is wrapped the same way twice")
 	}
+
 	for name, f := range map[string]func() error{
 		"another secret": func() error {
 			_, err := identity.UnwrapKey(identity.NewClusterSecret(), c, wrapped)
@@ -316,6 +323,7 @@ func TestGossipKeysDifferByEpochAndSecret(t *testing.T) {
 func TestSecretsDoNotPrint(t *testing.T) {
 	i, ca := create(t, (&clock{t: noon}).now)
 	token := i.NewToken(noon, []string{"a:1"})
+
 	var log bytes.Buffer
 	for _, h := range []slog.Handler{slog.NewTextHandler(&log, nil), slog.NewJSONHandler(&log, nil)} {
 		slog.New(h).Info("x", "secret", i.Secret, "token", token, "identity", i, "authority", ca, "in",
@@ -336,6 +344,7 @@ func TestSecretsDoNotPrint(t *testing.T) {
 		t.Fatal(err)
 	}
 	log.Write(j)
+
 	out := log.String()
 	for _, secret := range [][]byte{i.Secret[:], token.Secret[:], ca.Key().Seed(), ca.Key()} {
 		short := secret[:8]
@@ -427,11 +436,13 @@ func TestLooserModesAreRefused(t *testing.T) {
 	if err := i.Save(dir); err != nil {
 		t.Fatal(err)
 	}
+
 	entries, _ := os.ReadDir(dir)
 	paths := []string{dir}
 	for _, e := range entries {
 		paths = append(paths, filepath.Join(dir, e.Name()))
 	}
+
 	for _, path := range paths {
 		info, _ := os.Stat(path)
 		os.Chmod(path, info.Mode()|0o040)
@@ -455,6 +466,7 @@ func TestDamagedFilesAreDetected(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
@@ -466,6 +478,7 @@ func TestDamagedFilesAreDetected(t *testing.T) {
 				t.Errorf("%s %s: %v, want Corrupt", e.Name(), name, err)
 			}
 		}
+
 		foreign, _ := os.ReadFile(filepath.Join(otherDir, e.Name()))
 		os.WriteFile(path, foreign, 0o600)
 		if _, err := identity.Load(dir, nil); !errors.Is(err, fault.Corrupt) && e.Name() != "secret" {

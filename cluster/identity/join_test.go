@@ -65,6 +65,7 @@ func (c *testCluster) Admit(ctx context.Context, req identity.JoinRequest) (iden
 	if c.fail != nil {
 		return identity.JoinReply{}, c.fail
 	}
+
 	self := cluster.Member{ID: req.ID(), Key: req.PublicKey, Name: req.Name, Addr: req.Addr, Zone: req.Zone,
 		Host: req.Host, Capacity: req.Capacity}
 	known := false
@@ -81,6 +82,7 @@ func (c *testCluster) Admit(ctx context.Context, req identity.JoinRequest) (iden
 		}
 		c.members = append(c.members, self)
 	}
+
 	cert, err := c.ca.Issue(req.PublicKey, c.now())
 	return identity.JoinReply{Cert: cert, CA: c.CA(), Cluster: c.Cluster, Name: c.Name, Secret: c.Secret,
 		Encrypts: c.Encrypts.Load(), Members: c.members, Self: self}, err
@@ -100,6 +102,7 @@ func newClusterAtLevel(t *testing.T, epoch cluster.Epoch, needs uint32) *testClu
 	admission := identity.NewAdmissionServer(identity.AdmissionOptions{
 		Admitter: c, Epoch: epoch, Level: func() uint32 { return needs }, Now: c.now,
 	})
+
 	c.net = peer.New(peer.Options{Identity: c.Identity, Epoch: epoch,
 		Addrs: func(cluster.PeerID) []string { return nil }})
 	c.net.OnJoin(admission.Serve)
@@ -108,6 +111,7 @@ func newClusterAtLevel(t *testing.T, epoch cluster.Epoch, needs uint32) *testClu
 		t.Fatal(err)
 	}
 	c.addr = addr
+
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() { c.net.Run(ctx) })
@@ -142,6 +146,7 @@ func TestJoinTriesTheTokensAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
+
 	token := c.token(1, silent.Addr().String(), other.addr, c.addr)
 	_, reply, err := identity.Join(t.Context(), token, newKey(t), identity.JoinRequest{Name: "host-b"},
 		identity.JoinOptions{Now: c.now, Addr: func(local net.Addr) string {
@@ -158,12 +163,14 @@ func TestJoinWithToken(t *testing.T) {
 	if i, _, err := c.join(t, c.token(1), newKey(t)); err != nil || i.Encrypts.Load() {
 		t.Errorf("a joiner of a cluster that does not encrypt: %v", err)
 	}
+
 	c.Encrypts.Store(true)
 	key := newKey(t)
 	i, reply, err := c.join(t, c.token(1), key)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if !i.Encrypts.Load() {
 		t.Error("the joiner was not told that the cluster encrypts")
 	}
@@ -179,6 +186,7 @@ func TestJoinWithToken(t *testing.T) {
 		got.Addr != want.Addr || got.Zone != want.Zone || got.Host != want.Host || got.Capacity != want.Capacity {
 		t.Errorf("self is %+v, want %+v (an unspecified host is the caller's)", got, want)
 	}
+
 	if _, err := c.Verify(chainOf(i)); err != nil {
 		t.Errorf("the old peer does not know the new one: %v", err)
 	}
@@ -196,6 +204,7 @@ func TestTooOldVersionIsRefused(t *testing.T) {
 	if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "update it") {
 		t.Errorf("one that knows no levels: %v", err)
 	}
+
 	_, _, err = c.join(t, token, newKey(t))
 	if !errors.Is(err, fault.Refused) || !errors.Is(err, fault.Unsupported) ||
 		!strings.Contains(fault.NextStep(err), "install") {
@@ -204,6 +213,7 @@ func TestTooOldVersionIsRefused(t *testing.T) {
 	if len(c.members) != 1 {
 		t.Errorf("%d members", len(c.members))
 	}
+
 	key := newKey(t)
 	req := identity.JoinRequest{Name: "newest", Addr: ":9001", Level: level.Newest + 1}
 	if _, _, err := identity.Join(t.Context(), token, key, req, identity.JoinOptions{Now: c.now}); err != nil {
@@ -279,10 +289,12 @@ func TestUnreachableIsNoRefusal(t *testing.T) {
 		errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "open its TCP and UDP port ") {
 		t.Errorf("nobody there: %v, want Unreachable, and what to open", err)
 	}
+
 	foreign := newTestCluster(t)
 	if _, _, err := c.join(t, c.token(1, dead, foreign.addr, c.addr), newKey(t)); err != nil {
 		t.Errorf("the third address is right: %v", err)
 	}
+
 	c.fail = fault.New("propose", fault.CutOff, "no quorum")
 	if _, _, err := c.join(t, c.token(1), newKey(t)); !errors.Is(err, fault.Unreachable) ||
 		!strings.Contains(err.Error(), "no quorum") {
@@ -291,6 +303,7 @@ func TestUnreachableIsNoRefusal(t *testing.T) {
 	if _, _, err := c.join(t, c.token(0), newKey(t)); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("no quorum, by a token that is used up, maybe by this very machine: %v, want Unreachable", err)
 	}
+
 	c.fail = nil
 	c.blank = true
 	for range 6 { // more often than failures are allowed
@@ -299,6 +312,7 @@ func TestUnreachableIsNoRefusal(t *testing.T) {
 			t.Errorf("the only member fetches its state: %v, want Unreachable", err)
 		}
 	}
+
 	if _, _, err := c.join(t, c.NewToken(noon, nil), newKey(t)); !errors.Is(err, fault.Invalid) {
 		t.Errorf("a token without addresses: %v, want Invalid", err)
 	}
@@ -313,6 +327,7 @@ func TestGuessingIsLimited(t *testing.T) {
 			t.Fatalf("%v, want Permission", err)
 		}
 	}
+
 	if _, _, err := c.join(t, good, newKey(t)); !errors.Is(err, fault.Busy) || !errors.Is(err, fault.Refused) {
 		t.Errorf("the sixth: %v, want Busy", err)
 	}
@@ -343,6 +358,7 @@ func TestProofIsValidOnOneConnectionOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	second.Write(frame)
 	if _, err := identity.AnswerOn(second); !errors.Is(err, fault.Permission) {
 		t.Errorf("replayed: %v, want Permission", err)
@@ -473,6 +489,7 @@ func TestJoinerChecksReply(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	other, _ := create(t, c.now)
 	for name, change := range map[string]func(*identity.JoinReply){
 		"another authority":     func(r *identity.JoinReply) { r.CA = other.CA() },
@@ -487,6 +504,7 @@ func TestJoinerChecksReply(t *testing.T) {
 			t.Errorf("%s: accepted as %v", name, i)
 		}
 	}
+
 	if _, err := identity.Accept(token, good, key, c.now); err != nil {
 		t.Error(err)
 	}

@@ -16,6 +16,7 @@ func TestLimiterForgetsAfterWindow(t *testing.T) {
 		l.recordFailure("a", now)
 		now = now.Add(10 * time.Second)
 	}
+
 	if w := l.waitTime("a", now); w != 30*time.Second {
 		t.Errorf("wait %v, want 30 s: until the first failure is a minute old", w)
 	}

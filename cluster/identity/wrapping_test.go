@@ -17,6 +17,7 @@ func TestWrapFor(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		key := identity.NewClusterSecret()
 		wrapped, err := identity.WrapFor(id.PublicKey(), id.Cluster, 3, key)
 		if err != nil {
@@ -25,6 +26,7 @@ func TestWrapFor(t *testing.T) {
 		if got, err := id.Unwrap(3, wrapped); err != nil || got != key {
 			t.Fatalf("public key %x: %v", id.PublicKey(), err)
 		}
+
 		if _, err := id.Unwrap(4, wrapped); !errors.Is(err, fault.Refused) {
 			t.Errorf("another generation: %v", err)
 		}
@@ -37,6 +39,7 @@ func TestWrapFor(t *testing.T) {
 		}
 		other = id
 	}
+
 	neutral, weak := make([]byte, 32), make([]byte, 32)
 	neutral[0] = 1
 	for _, key := range []ed25519.PublicKey{nil, neutral, weak} {

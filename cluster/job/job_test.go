@@ -36,6 +36,7 @@ func start(t *testing.T, jobs ...Job) *peer {
 	p.Log = slog.New(slog.NewTextHandler(&p.logged, nil))
 	p.index.Store(1)
 	p.serving.Store(true)
+
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() {
@@ -62,6 +63,7 @@ func TestWhenStepsRun(t *testing.T) {
 			jobs[i].Every = time.Second
 			jobs[i].Step = func(context.Context) (StepResult, error) { ran[i].Store(true); return Done, nil }
 		}
+
 		p := start(t, jobs...)
 		expect := func(what, want string) {
 			t.Helper()
@@ -76,6 +78,7 @@ func TestWhenStepsRun(t *testing.T) {
 				t.Errorf("%s: %v ran, want %s", what, got, want)
 			}
 		}
+
 		expect("a follower", "peer")
 		p.serving.Store(false)
 		p.SetLeading(true)
@@ -103,6 +106,7 @@ func TestAStepEndsWithItsTerm(t *testing.T) {
 				<-ctx.Done()
 				return Retry, ctx.Err()
 			}})
+
 		for i, c := range []struct {
 			leading        bool
 			begun, running int32
@@ -139,6 +143,7 @@ func TestResultsSetThePauses(t *testing.T) {
 				}
 				return r, err
 			}})
+
 		p.SetLeading(true)
 		pass()
 		p.stop()

@@ -13,10 +13,12 @@ func TestAbstainingMountDelaysNothing(t *testing.T) {
 	if _, due := h.NextReport(0); due {
 		t.Error("the report is repeated at once")
 	}
+
 	tab.Committed(0, 8, 1)
 	if r, _ := tab.Released(); r.Prefix != 8 || h.State(0) != Joining {
 		t.Fatalf("released %+v of 8, and the holder is %v", r, h.State(0))
 	}
+
 	h.Abstain(false)
 	h.SetAcked(NewLogIndexSet(8, nil), nil)
 	grant(t, tab, h, id(1), moment, 8)

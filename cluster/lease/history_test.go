@@ -40,6 +40,7 @@ func (w *simulation) elect(removedLately bool) {
 	for i := range w.holders {
 		members = append(members, id(byte(i)))
 	}
+
 	if w.tab != nil {
 		w.past = append(w.past[max(0, len(w.past)-1):], w.tab)
 	}

@@ -55,10 +55,12 @@ func TestReleaseWaitsForHolder(t *testing.T) {
 	if s := h.State(0); s != Held {
 		t.Fatalf("state %v after a grant", s)
 	}
+
 	tab.Committed(moment, 8, 1)
 	if r, _ := tab.Released(); r.Prefix != 5 {
 		t.Fatalf("released %+v while the holder has seen 5 of 8", r)
 	}
+
 	h.SetAcked(NewLogIndexSet(6, []uint64{8}), nil)
 	r, _ := h.NextReport(moment)
 	tab.HandleReport(moment, id(1), r)
@@ -73,6 +75,7 @@ func TestSilentHolderDelaysReleaseForOneLease(t *testing.T) {
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(1, nil), nil)
 	grant(t, tab, h, id(1), 0, 1)
+
 	tab.Committed(moment, 2, 1)
 	pass(tab, h.Until()+time.Millisecond, 2)
 	if r, _ := tab.Released(); r.Prefix != 1 {
@@ -81,6 +84,7 @@ func TestSilentHolderDelaysReleaseForOneLease(t *testing.T) {
 	if s := h.State(h.Until()); s != Lost {
 		t.Fatalf("the holder is %v at its lease's end", s)
 	}
+
 	tab.Tick(Length + ClockSlack + 1)
 	if r, _ := tab.Released(); r.Prefix != 1 {
 		t.Fatal("released by a leader that may have been replaced")
@@ -89,6 +93,7 @@ func TestSilentHolderDelaysReleaseForOneLease(t *testing.T) {
 	if r, _ := tab.Released(); r.Prefix != 2 {
 		t.Fatal("not released although the lease is over")
 	}
+
 	h.Rejoin()
 	if s := h.State(ages); s != Joining {
 		t.Fatalf("%v after Rejoin", s)
@@ -101,6 +106,7 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(1, nil), nil)
 	grant(t, tab, h, id(1), 0, 1)
+
 	tab.Committed(0, 2, 1)
 	now := time.Duration(0)
 	for ; now < 2*(Length+ClockSlack+AckBudget); now += RenewInterval {
@@ -113,6 +119,7 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 	if h.State(now) != Lost {
 		t.Fatal("the stuck mount was renewed")
 	}
+
 	// The mount drops its caches and keeps asking for a lease, but its disk hangs and it acknowledges no change.
 	h.Rejoin()
 	for commit := uint64(3); commit < 6; commit++ {
@@ -126,6 +133,7 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 			t.Fatalf("%+v of %d is released: the others wait for a mount that acknowledges no change", r, commit)
 		}
 	}
+
 	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	if l := grant(t, tab, h, id(1), now, 5); len(l) != 1 || h.State(now) != Held {
 		t.Fatalf("not granted once it has caught up: %+v, %v", l, h.State(now))
@@ -140,6 +148,7 @@ func TestStuckJoinerDelaysOneRelease(t *testing.T) {
 	now := time.Duration(0)
 	tab.Committed(now, 6, 1)
 	grant(t, tab, h, id(1), now, 6)
+
 	for commit := uint64(7); commit < 10; commit++ {
 		tab.Committed(now, commit, 1)
 		for began := now; ; now += RenewInterval {
@@ -161,11 +170,13 @@ func TestOldLeaseIsRefused(t *testing.T) {
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(1, nil), nil)
 	grant(t, tab, h, id(1), 0, 1)
+
 	pass(tab, ages, 1) // the leader has dropped the lease
 	tab.HandleReport(ages, id(1), RenewalAndAckReport{Lease: 1, Seq: 9, Holding: true, Seen: NewLogIndexSet(1, nil)})
 	if l := tab.TakeGrants(); len(l) != 0 {
 		t.Fatalf("letters %+v by a leader that may have been replaced", l)
 	}
+
 	n, _ := tab.NextRound(ages)
 	tab.RoundConfirmed(ages, n, 1)
 	letters := tab.TakeGrants()
@@ -182,6 +193,7 @@ func TestJoinerIsGrantedOnceCaughtUp(t *testing.T) {
 	if l := grant(t, tab, h, id(1), 0, 7); len(l) != 0 {
 		t.Fatalf("granted at 6 of 7: %+v", l)
 	}
+
 	tab.Committed(0, 8, 3)
 	if r, _ := tab.Released(); r.Prefix != 6 && r.Prefix != 7 {
 		t.Fatalf("released %+v: the joiner is in the wait set", r)
@@ -200,10 +212,12 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 		if r, _ := tab.Released(); r.Prefix != 0 {
 			t.Fatal("released before every member reported")
 		}
+
 		tab.HandleReport(0, id(2), RenewalAndAckReport{})
 		if r, _ := tab.Released(); (r.Prefix == 4) == removedLately {
 			t.Fatalf("removedLately=%v: released %+v after every member reported", removedLately, r)
 		}
+
 		pass(tab, Length+ClockSlack+1, 4)
 		if r, _ := tab.Released(); r.Prefix != 4 {
 			t.Fatal("not released after the hold-off")
@@ -360,6 +374,7 @@ func TestSnapshotCountsOnceCachesAreDropped(t *testing.T) {
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	grant(t, tab, h, id(1), 0, 5)
+
 	tab.Committed(0, 9, 1)
 	h.SnapshotInstalled(9)
 	h.SetAcked(NewLogIndexSet(9, nil), nil)
@@ -368,6 +383,7 @@ func TestSnapshotCountsOnceCachesAreDropped(t *testing.T) {
 	if got, _ := tab.Released(); got.Prefix != 5 {
 		t.Fatalf("released %+v while the kernel may know the state of 5", got)
 	}
+
 	h.Rejoin()
 	r, _ = h.NextReport(moment)
 	tab.HandleReport(moment, id(1), r)
@@ -388,6 +404,7 @@ func TestUndonePreparedChangeEndsLease(t *testing.T) {
 		h := NewHolder(true, 1)
 		h.SetAcked(NewLogIndexSet(5, nil), nil)
 		grant(t, tab, h, id(1), 0, 5)
+
 		if c.early > 0 {
 			if _, ok := h.AnnouncePrepared(0, c.early, 1); !ok {
 				t.Fatal("no lease")
@@ -407,6 +424,7 @@ func TestNewLeaderWaitsForMountWithoutLeaseButWithCaches(t *testing.T) {
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	grant(t, tab, h, id(1), 0, 5)
+
 	h.SnapshotInstalled(9)
 	next := shortTable(moment, []cluster.PeerID{id(1)}, false)
 	next.Committed(moment, 9, 6)
@@ -416,6 +434,7 @@ func TestNewLeaderWaitsForMountWithoutLeaseButWithCaches(t *testing.T) {
 	if got, _ := next.Released(); got.Prefix > 5 {
 		t.Fatalf("released %+v while the kernel may know the state of 5", got)
 	}
+
 	h.Rejoin()
 	r, _ = h.NextReport(moment)
 	next.HandleReport(moment, id(1), r)
@@ -432,6 +451,7 @@ func TestLaggingJoinerDelaysNoRelease(t *testing.T) {
 	if l := grant(t, tab, h, id(1), 0, 10_000); len(l) != 0 {
 		t.Fatalf("granted: %+v", l)
 	}
+
 	tab.Committed(0, 10_001, 1)
 	if r, _ := tab.Released(); r.Prefix != 10_001 {
 		t.Fatalf("released %+v: the others wait for a peer that is far behind", r)
@@ -449,6 +469,7 @@ func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
 	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	tab.Committed(0, 5, 5)
 	grant(t, tab, h, id(1), 0, 5)
+
 	tab.Committed(moment, 6, 5)
 	tab.Tick(ages)
 	tab.Committed(ages, 6, 5)
@@ -456,12 +477,14 @@ func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
 	if r, _ := tab.Released(); r.Prefix != 5 || !asked {
 		t.Fatalf("released %+v, asked %v", r, asked)
 	}
+
 	if _, again := tab.NextRound(ages + ResendInterval/2); again {
 		t.Fatal("asked again at once")
 	}
 	if _, again := tab.NextRound(ages + 2*ResendInterval); !again {
 		t.Fatal("not asked again after an answer was lost")
 	}
+
 	tab.RoundConfirmed(ages+3*ResendInterval, n, 6)
 	if r, _ := tab.Released(); r.Prefix != 6 {
 		t.Fatalf("released %+v after a quorum confirmed", r)
@@ -475,6 +498,7 @@ func TestJoinerNeedsADelegatedEntry(t *testing.T) {
 	if holders, ok := tab.AllowShortcut(8); !ok || len(holders) != 0 {
 		t.Fatalf("waits for %v, %v", holders, ok)
 	}
+
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(7, nil), nil)
 	if l := grant(t, tab, h, id(1), 0, 7); len(l) != 0 {
@@ -484,6 +508,7 @@ func TestJoinerNeedsADelegatedEntry(t *testing.T) {
 	if l := grant(t, tab, h, id(1), moment, 7); len(l) != 1 {
 		t.Fatalf("not granted at 8: %+v", l)
 	}
+
 	if holders, _ := tab.AllowShortcut(9); len(holders) != 1 || holders[0] != (AwaitedHolder{id(1), 1}) {
 		t.Errorf("9 waits for %v", holders)
 	}
@@ -504,6 +529,7 @@ func TestLeaseEndsWithAPreparedEntryOfAnEarlierLeader(t *testing.T) {
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(7, nil), nil)
 	h.HandleGrant(0, grant(t, tab, h, id(1), 0, 7)[0].Grant)
+
 	if _, ok := h.AnnouncePrepared(0, 8, 2); !ok {
 		t.Fatal("no lease")
 	}
@@ -558,6 +584,7 @@ func TestHasAllRenewalsAndSteady(t *testing.T) {
 	if tab.IsSteady(0) {
 		t.Error("calm before the first commit")
 	}
+
 	tab.Committed(0, 1, 1)
 	for n := range byte(2) {
 		h := NewHolder(true, 1)
@@ -568,6 +595,7 @@ func TestHasAllRenewalsAndSteady(t *testing.T) {
 		t.Errorf("calm with fresh leases: %v, with ending ones: %v", tab.IsSteady(RenewInterval),
 			tab.IsSteady(Length-2*RenewInterval))
 	}
+
 	for n := range byte(2) {
 		tab.HandleReport(RenewInterval, id(n+1),
 			RenewalAndAckReport{Lease: 1, Seq: 2, Holding: true, Seen: NewLogIndexSet(1, nil)})

@@ -22,6 +22,7 @@ func TestLongLeaseWaitsForTheLimit(t *testing.T) {
 	tab.Committed(0, 1, 1)
 	slow.SetAcked(LogIndexSet{Prefix: 1}, nil)
 	fast.SetAcked(LogIndexSet{Prefix: 1}, nil)
+
 	const need = 5 * Length / 2
 	tab.SetNeededLength(id(1), need)
 	grant(t, tab, slow, id(1), 0, 1)
@@ -29,17 +30,20 @@ func TestLongLeaseWaitsForTheLimit(t *testing.T) {
 	if !wanted || limit != 3*Length {
 		t.Fatalf("the next limit is %v, %v", limit, wanted)
 	}
+
 	tab.LimitProposed(limit)
 	grant(t, tab, slow, id(1), 0, 1)
 	if slow.Until() != Length {
 		t.Errorf("a lease of %v before the limit is committed", slow.Until())
 	}
+
 	tab.LimitApplied(0, limit)
 	grant(t, tab, slow, id(1), 0, 1)
 	grant(t, tab, fast, id(2), 0, 1)
 	if slow.Until() != need || fast.Until() != Length {
 		t.Errorf("leases of %v and %v", slow.Until(), fast.Until())
 	}
+
 	pass(tab, LeaderWait(Length)+1, 1)
 	if !tab.IsHolder(id(1)) || tab.IsHolder(id(2)) {
 		t.Error("the leader must wait for the long lease alone")
@@ -59,6 +63,7 @@ func TestLimitOutlastsLongLeases(t *testing.T) {
 	h.SetAcked(LogIndexSet{Prefix: 1}, nil)
 	tab.SetNeededLength(id(1), LengthMax)
 	grant(t, tab, h, id(1), ages, 1)
+
 	tab.SetNeededLength(id(1), Length)
 	from := ages + LeaderWait(LengthMax) - LeaderWait(Length)
 	if limit, wanted := tab.NextLimit(from - 1); wanted {
@@ -67,6 +72,7 @@ func TestLimitOutlastsLongLeases(t *testing.T) {
 	if limit, wanted := tab.NextLimit(from); !wanted || limit != Length {
 		t.Errorf("the next limit is %v, %v", limit, wanted)
 	}
+
 	tab.LimitProposed(Length)
 	tab.SetNeededLength(id(1), LengthMax)
 	grant(t, tab, h, id(1), 2*ages, 1)
@@ -90,6 +96,7 @@ func TestHoldOffFollowsTheLimit(t *testing.T) {
 			if limit != 0 {
 				tab.LimitApplied(0, limit)
 			}
+
 			for _, now := range []time.Duration{wait, wait + 1} {
 				pass(tab, now, 1)
 				if released, _ := tab.Released(); released.Has(1) != (now > wait) {

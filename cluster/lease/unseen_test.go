@@ -15,6 +15,7 @@ func TestUnseen(t *testing.T) {
 			t.Errorf("%s: %d, want %d", when, got, want)
 		}
 	}
+
 	table.Committed(0, 10, 10)
 	check("it may have a lease of the last term", dead, 0)
 	now := Length
@@ -25,6 +26,7 @@ func TestUnseen(t *testing.T) {
 		round, _ := table.NextRound(now)
 		table.RoundConfirmed(now, round, 20)
 	}
+
 	table.Committed(now, 20, 10)
 	renew(a, NewLogIndexSet(20, nil))
 	renew(b, NewLogIndexSet(12, []uint64{15}))
@@ -33,6 +35,7 @@ func TestUnseen(t *testing.T) {
 	confirm()
 	check("it has never reported in this term", dead, 11)
 	check("it has a lease", b, 0)
+
 	now += Length
 	confirm()
 	check("its lease has ended", b, 16)

@@ -33,6 +33,7 @@ func TestWhoIsFitToLead(t *testing.T) {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}
+
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		own    time.Duration

@@ -19,6 +19,7 @@ func TestPeopleAreToldWhoComesAndGoes(t *testing.T) {
 		}
 		return all
 	}
+
 	dead := peer("c")
 	dead.State = cluster.Dead
 	var c joinLeaveDetector

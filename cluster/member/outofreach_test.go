@@ -80,6 +80,7 @@ func TestClosedPortIsDetected(t *testing.T) {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}
+
 	if got := closedPortText(
 		"192.0.2.7:9001"); got != "nobody reaches this peer at 192.0.2.7:9001: open TCP and UDP port 9001" {
 		t.Error(got)
@@ -96,6 +97,7 @@ func TestExplainNamesTheLeader(t *testing.T) {
 		p.Seen = seen
 		return p
 	}
+
 	const waits = "b is the leader, but has not confirmed in time that this peer is up to date"
 	const slow = " (answers take 1.2s or more: check the load of the machines, and the network)"
 	for _, c := range []struct {

@@ -56,6 +56,7 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 				st.Match[pid(i)] = raft.ReplicaProgress{Match: 5000 - voters.LagMax - 1, Recent: true}
 			}
 		}
+
 		silent := func(id cluster.PeerID) bool { return slices.Contains(c.silent, id[0]) }
 		l := &LeaderDuties{}
 		now := time.Unix(1, 0)
@@ -64,10 +65,12 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 				t.Errorf("%s: handed over to %d after %v", c.name, to[0], at)
 			}
 		}
+
 		if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverAfter)); ok != (c.want != 0) ||
 			(ok && to != pid(c.want)) {
 			t.Errorf("%s: handed over to %d (%v), not %d", c.name, to[0], ok, c.want)
 		}
+
 		l.pickNextLeader(st, all, func(cluster.PeerID) bool { return false }, now.Add(handOverAfter))
 		if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverAfter+1)); ok {
 			t.Errorf("%s: what was over counts: handed over to %d", c.name, to[0])

@@ -48,6 +48,7 @@ func TestNoRemovalDuringASurvey(t *testing.T) {
 		if holds {
 			all.Held.Extents = 1
 		}
+
 		got := awaitsSurvey(v, map[cluster.PeerID]roster.GossipedPeerStatus{started: {Surveying: surveying}}, goes, all)
 		if got != (surveying && holds && !itself) {
 			t.Errorf("surveying %v, holds %v, itself %v: %v", surveying, holds, itself, got)

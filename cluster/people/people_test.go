@@ -90,6 +90,7 @@ func TestAdviceEndsAllConflicts(t *testing.T) {
 			users = append(users, all)
 			machines = append(machines, machine(t, name, pair, all...))
 		}
+
 		reg := UnixIDRegistry{}.Learn(machines[:r.IntN(5)], time.Time{})
 		_, fixes := reg.Compare(machines)
 		for _, f := range fixes {
@@ -99,6 +100,7 @@ func TestAdviceEndsAllConflicts(t *testing.T) {
 				t.Fatalf("%v: the first machine must change: %v", users, f)
 			}
 		}
+
 		if conflicts, more := reg.Compare(machines); len(conflicts)+len(more) > 0 {
 			t.Fatalf("%v with %v: %v %v", users, fixes, conflicts, more)
 		}

@@ -42,12 +42,14 @@ func TestOnlyForgettingReplacesAName(t *testing.T) {
 	then := []MachineLogins{machine(t, "a", "", "carl")}
 	now := []MachineLogins{machine(t, "a", "", "bea")}
 	old := UnixIDRegistry{}.Learn(then, time.Unix(1, 0))
+
 	wins := func(a, b UnixIDRegistry) {
 		t.Helper()
 		if !slices.Equal(a.Merge(b), a) || !slices.Equal(b.Merge(a), a) {
 			t.Errorf("%v does not win over %v", a, b)
 		}
 	}
+
 	wins(old, UnixIDRegistry{}.Learn(now, time.Unix(2, 0)))
 	wins(old, UnixIDRegistry{{Kind: User, Number: 1000, Name: "a;b", Version: 1}})
 	if _, err := old.Add(User, "bea", 1000, time.Time{}); !errors.Is(err, fault.Conflict) {
@@ -56,6 +58,7 @@ func TestOnlyForgettingReplacesAName(t *testing.T) {
 	if _, err := old.Forget("carl", then); !errors.Is(err, fault.Refused) {
 		t.Errorf("a present person: %v", err)
 	}
+
 	freed, err := old.Forget("carl", now)
 	renamed := freed.Learn(now, time.Unix(3, 0))
 	if err != nil || renamed[0].Name != "bea" {

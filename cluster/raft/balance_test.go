@@ -30,16 +30,19 @@ func TestJoiningPeerGetsCheaperSnapshot(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newPeers(t, 2)
 		l, r := c.all[0], c.all[1]
+
 		c.propose(5000)
 		if first := l.Status().First; first != 1 {
 			t.Fatalf("the log begins at %d: a snapshot would be needed anyway", first)
 		}
 		time.Sleep(10 * time.Second) // the leader learns the size of its state
+
 		var seen raft.CatchUpProgress
 		r.machine.restored = func() { seen = r.Status().CatchUp }
 		c.members(1)
 		c.propose(10)
 		c.agree()
+
 		if n := r.received(); r.resets != 1 || n > 100 {
 			t.Errorf("%d snapshots, then %d entries", r.resets, n)
 		}
@@ -60,6 +63,7 @@ func TestReturningPeerGetsLogOrSnapshot(t *testing.T) {
 				p := newPeers(t, 2)
 				p.members(1)
 				p.agree()
+
 				r := p.all[1]
 				r.kill(nil)
 				p.propose(c.missed)
@@ -84,6 +88,7 @@ func TestBusyLogSendsOneSnapshot(t *testing.T) {
 			c.propose(3000)
 			time.Sleep(time.Second)
 		}
+
 		c.members(1)
 		c.propose(100)
 		c.agree()
@@ -100,12 +105,14 @@ func TestLongLogFlushesState(t *testing.T) {
 		c.all[0].stop()
 		c.all[0].opts.Keep = 20
 		c.all[0].start()
+
 		c.propose(100)
 		time.Sleep(10 * time.Second)
 		synctest.Wait() // a compaction is due at this instant, and would flush among the next proposals
 		if s := c.all[0].Status(); s.First != 1 || c.all[0].machine.Durable() != 0 {
 			t.Fatalf("flushed after 100 entries: %v", s)
 		}
+
 		c.propose(200)
 		time.Sleep(10 * time.Second)
 		if s := c.all[0].Status(); s.First < 200 || s.First > c.all[0].machine.Durable()+1 {
@@ -123,15 +130,18 @@ func TestLogIsKeptForCatchingUpFollower(t *testing.T) {
 		l.stop()
 		l.opts.Keep = 10
 		l.start()
+
 		cut := func() {
 			t.Helper()
 			c.propose(300)
 			time.Sleep(10 * time.Second) // time for a flush and then a cut
 		}
+
 		cut()
 		if l.Status().First == 1 {
 			t.Fatal("the log is never cut")
 		}
+
 		r.machine.restored = cut
 		c.members(1)
 		c.propose(10)
@@ -139,6 +149,7 @@ func TestLogIsKeptForCatchingUpFollower(t *testing.T) {
 		if r.resets != 1 {
 			t.Errorf("%d snapshots", r.resets)
 		}
+
 		cut()
 		if l.Status().First < l.Status().Last-250 {
 			t.Errorf("the log is not cut any more: %v", l.Status())

@@ -55,6 +55,7 @@ func TestWhoShouldLead(t *testing.T) {
 		if c.after == 0 {
 			c.after = busyTenureMin
 		}
+
 		may := func(p cluster.PeerID) bool { return p != id(c.unfit) }
 		var b busiestWriterTracker
 		counts(0)

@@ -23,6 +23,7 @@ func failLeader(t *testing.T, often int, errno syscall.Errno, arm func(l *replic
 	c.members(3)
 	l := c.leader()
 	others := slices.DeleteFunc(slices.Clone(c.all), func(r *replica) bool { return r == l })
+
 	var calls atomic.Int64
 	var mended atomic.Bool
 	arm(l, func() error {
@@ -31,16 +32,19 @@ func failLeader(t *testing.T, often int, errno syscall.Errno, arm func(l *replic
 		}
 		return nil
 	})
+
 	for i := range 13 {
 		others[i%2].mustPropose(fmt.Sprint("op ", i))
 	}
 	if calls.Load() <= int64(often) {
 		t.Fatalf("only %d calls", calls.Load())
 	}
+
 	err := l.stop()
 	if !errors.Is(err, errno) {
 		t.Fatalf("call %d: %v", often+1, err)
 	}
+
 	mended.Store(true)
 	l.start()
 	l.mustPropose("back")
@@ -95,11 +99,13 @@ func TestBrokenDiskStopsTheReplica(t *testing.T) {
 			}
 			return nil
 		}
+
 		other := c.all[(slices.Index(c.all, l)+1)%3]
 		other.mustPropose("a")
 		if err := l.stop(); !errors.Is(err, broken) {
 			t.Fatal(err)
 		}
+
 		l.fail = nil
 		l.start()
 		l.mustPropose("b")
@@ -125,6 +131,7 @@ func TestLeaderWithHungDiskHandsOver(t *testing.T) {
 			}
 			return nil
 		}
+
 		other := c.all[(slices.Index(c.all, l)+1)%3]
 		began := time.Now()
 		for i := range 3 { // the others commit the first one without the leader's disk
@@ -133,6 +140,7 @@ func TestLeaderWithHungDiskHandsOver(t *testing.T) {
 		if d := time.Since(began); d > 5*time.Second {
 			t.Errorf("three ops took %v", d)
 		}
+
 		goOn()
 		if ops := c.agree(); len(ops) != 3 {
 			t.Fatal(ops)

@@ -19,6 +19,7 @@ func TestAbandonedProposalIsNotResent(t *testing.T) {
 		c.members(3)
 		l := c.leader()
 		f := c.all[(slices.Index(c.all, l)+1)%3]
+
 		c.net.Isolate(f.id)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
@@ -28,6 +29,7 @@ func TestAbandonedProposalIsNotResent(t *testing.T) {
 		if _, err := f.ReadIndex(ctx); !errors.Is(err, fault.Timeout) {
 			t.Fatal(err)
 		}
+
 		c.net.Heal()
 		f.mustPropose("next")
 		for range 100 {
@@ -41,6 +43,7 @@ func TestAbandonedProposalIsNotResent(t *testing.T) {
 		if !slices.Equal(ops, []string{"next"}) {
 			t.Fatal(ops)
 		}
+
 		if _, _, err := f.Propose(context.Background(), make([]byte, raft.BodyMax+1)); !errors.Is(err, fault.TooBig) {
 			t.Fatal(err)
 		}
@@ -59,6 +62,7 @@ func TestLastingProposalIsResent(t *testing.T) {
 			t.Cleanup(cancel)
 			return ctx
 		}
+
 		_, _, err := f.ProposeLasting(short(), f.session, []byte("once"))
 		var on *raft.UnknownOutcomeError
 		if !errors.As(err, &on) || !errors.Is(err, fault.Timeout) {
@@ -67,6 +71,7 @@ func TestLastingProposalIsResent(t *testing.T) {
 		if _, err := on.Wait(short()); !errors.As(err, &on) {
 			t.Fatal(err)
 		}
+
 		c.net.Heal()
 		if _, err := on.Wait(context.Background()); err != nil {
 			t.Fatal(err)
@@ -138,12 +143,14 @@ func TestRenewGoesOnWithoutAWaiter(t *testing.T) {
 		c := newPeers(t, 3)
 		c.members(3)
 		r := c.all[2]
+
 		c.net.Isolate(r.id)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := r.RenewSession(ctx, 4711, []byte("opened")); !errors.Is(err, fault.Timeout) {
 			t.Fatal(err)
 		}
+
 		c.net.Heal()
 		for r.Status().Window > 0 {
 			time.Sleep(100 * time.Millisecond)
@@ -171,6 +178,7 @@ func TestRenewLosesNoResult(t *testing.T) {
 			}()
 			time.Sleep(time.Second)
 		}
+
 		if _, _, err := r.ProposeApplied(t.Context(), 0, []byte("just in time")); err != nil {
 			t.Error(err)
 		}

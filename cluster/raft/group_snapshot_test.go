@@ -20,6 +20,7 @@ func TestLearnerCatchesUpBySnapshot(t *testing.T) {
 		for i := range 300 {
 			c.all[0].mustPropose(fmt.Sprint(i, string(make([]byte, 100))))
 		}
+
 		forget := func() {
 			c.all[0].machine.mu.Lock()
 			c.all[0].machine.durable = c.all[0].machine.applied
@@ -34,12 +35,14 @@ func TestLearnerCatchesUpBySnapshot(t *testing.T) {
 			}
 			t.Fatal("the log forgets nothing: ", c.all[0].Status())
 		}
+
 		forget()
 		c.members(1)
 		c.agree()
 		if c.all[1].resets == 0 || c.all[2].resets == 0 {
 			t.Fatal("snapshots installed:", c.all[1].resets, c.all[2].resets)
 		}
+
 		c.all[2].kill(nil)
 		for i := range 300 {
 			c.all[0].mustPropose(fmt.Sprint("more", i, string(make([]byte, 100))))
@@ -75,6 +78,7 @@ func TestStoppedWhileASnapshotIsInstalled(t *testing.T) {
 		l.stop()
 		l.opts.Keep, l.opts.KeepBytes = 1, 1
 		l.start()
+
 		for i := range 100 {
 			l.mustPropose(fmt.Sprint(i, string(make([]byte, 100))))
 		}
@@ -85,6 +89,7 @@ func TestStoppedWhileASnapshotIsInstalled(t *testing.T) {
 		for l.Status().First == 1 {
 			time.Sleep(100 * time.Millisecond)
 		}
+
 		stopped := make(chan error, 1)
 		r.machine.restored = func() {
 			go func() { stopped <- r.stop() }()
@@ -94,6 +99,7 @@ func TestStoppedWhileASnapshotIsInstalled(t *testing.T) {
 		if err := <-stopped; err != nil {
 			t.Fatal(err)
 		}
+
 		r.machine.restored = nil
 		r.start()
 		r.mustPropose("whole")
@@ -111,6 +117,7 @@ func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
 		for i := range 600 { // a chunk for each
 			l.mustPropose(fmt.Sprint(i))
 		}
+
 		l.stop()
 		l.opts.Keep = 1
 		l.opts.KeepBytes = 1
@@ -120,16 +127,19 @@ func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
 			l.mustPropose(fmt.Sprint(time.Now()))
 			time.Sleep(time.Second)
 		}
+
 		l.stop()
 		l.opts.Keep = 0
 		l.opts.KeepBytes = 0
 		l.start()
+
 		c.net.SetConditions(simnet.LinkConditions{Min: 50 * time.Millisecond})
 		c.members(1)
 		time.Sleep(45 * time.Second)
 		if r.machine.begun.Load() != 1 || len(r.machine.list()) > 0 {
 			t.Fatal("no transfer is under way")
 		}
+
 		c.net.Isolate(r.id)
 		l.mustPropose("meanwhile")
 		time.Sleep(30 * time.Second)
@@ -151,6 +161,7 @@ func TestStateThatDoesNotFitTheLog(t *testing.T) {
 		if err := c.all[0].tryStart(); !errors.Is(err, fault.Corrupt) {
 			t.Fatal(err)
 		}
+
 		c.all[0].machine = newJournal()
 		c.all[0].start()
 		if ops := c.agree(); len(ops) != 1 {

@@ -25,12 +25,14 @@ func TestOneVoter(t *testing.T) {
 		for i := range 50 {
 			c.all[0].mustPropose(fmt.Sprint(i))
 		}
+
 		c.all[0].kill(rand.New(rand.NewPCG(1, 1)))
 		c.all[0].start()
 		c.all[0].mustPropose("after")
 		if ops := c.agree(); len(ops) != 51 || ops[50] != "after" {
 			t.Fatal(ops)
 		}
+
 		if err := c.all[0].stop(); err != nil {
 			t.Fatal(err)
 		}
@@ -45,6 +47,7 @@ func TestThreeVotersAndLearners(t *testing.T) {
 		c := newPeers(t, 5)
 		c.all[0].mustPropose("alone")
 		c.members(3)
+
 		for i, r := range c.all {
 			r.mustPropose(fmt.Sprint("from ", i))
 		}
@@ -53,6 +56,7 @@ func TestThreeVotersAndLearners(t *testing.T) {
 				t.Errorf("op %d is %q", i, op)
 			}
 		}
+
 		s := c.all[4].Status()
 		if len(s.Voters) != 3 || len(s.Learners) != 2 || s.Joint {
 			t.Fatal(s.Voters, s.Learners)
@@ -71,11 +75,13 @@ func TestLearnerForgetsSilentLeader(t *testing.T) {
 		if st := b.Status(); st.Leader != a.id {
 			t.Fatal(st)
 		}
+
 		a.kill(nil)
 		time.Sleep(3 * time.Second)
 		if st := b.Status(); !st.Leader.IsZero() {
 			t.Fatal(st)
 		}
+
 		a.start()
 		b.mustPropose("goes on")
 		if st := b.Status(); st.Leader != a.id {
@@ -93,11 +99,13 @@ func TestLeaderSkipsUnknownProposals(t *testing.T) {
 		old.mu.Lock()
 		old.later = "of a later version"
 		old.mu.Unlock()
+
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		if _, _, err := c.all[1].Propose(ctx, []byte("of a later version")); !errors.Is(err, fault.Timeout) {
 			t.Fatal(err)
 		}
+
 		c.all[1].mustPropose("known to all")
 		if ops := c.agree(); !slices.Equal(ops, []string{"known to all"}) {
 			t.Fatal(ops)
@@ -116,6 +124,7 @@ func TestEarlyProposalsStayOutOfTheLog(t *testing.T) {
 		if _, _, err := other.Propose(t.Context(), []byte("x")); !errors.Is(err, fault.Unsupported) {
 			t.Fatal(err)
 		}
+
 		leader.machine.setEarly("x")
 		other.machine.setEarly("")
 		done := make(chan error, 1)
@@ -127,6 +136,7 @@ func TestEarlyProposalsStayOutOfTheLog(t *testing.T) {
 			t.Fatalf("too early: %v", err)
 		default:
 		}
+
 		leader.machine.setEarly("")
 		if err := <-done; err != nil {
 			t.Fatal(err)
@@ -173,6 +183,7 @@ func TestVoterChangeWaitsForAbsentPeer(t *testing.T) {
 		away, there := others[0], others[1]
 		away.kill(nil)
 		time.Sleep(2 * time.Second)
+
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if err := l.SetMembers(ctx, []cluster.PeerID{away.id}, []cluster.PeerID{l.id, there.id}); !errors.Is(err,
@@ -180,6 +191,7 @@ func TestVoterChangeWaitsForAbsentPeer(t *testing.T) {
 			t.Errorf("one that is away is to vote alone: %v", err)
 		}
 		there.mustPropose("two of three are there")
+
 		away.start()
 		for !away.Status().Leading { // its leadership was requested, and it is present now
 			time.Sleep(100 * time.Millisecond)
@@ -251,18 +263,21 @@ func TestTransferAndStop(t *testing.T) {
 		c.members(3)
 		l := c.leader()
 		to := c.all[(slices.Index(c.all, l)+1)%3]
+
 		if err := to.Transfer(context.Background(), l.id); !errors.Is(err, fault.NotLeader) {
 			t.Fatal(err)
 		}
 		if err := to.SetMembers(context.Background(), []cluster.PeerID{to.id}, nil); !errors.Is(err, fault.NotLeader) {
 			t.Fatal(err)
 		}
+
 		if err := l.Transfer(context.Background(), to.id); err != nil {
 			t.Fatal(err)
 		}
 		if c.leader() != to {
 			t.Fatal("another leads")
 		}
+
 		began := time.Now()
 		if err := to.stop(); err != nil {
 			t.Fatal(err)
@@ -281,6 +296,7 @@ func TestStoppedReplicaDropsPreparedEntry(t *testing.T) {
 		c.members(2)
 		l := c.leader()
 		f := c.all[(slices.Index(c.all, l)+1)%2]
+
 		if err := f.stop(); err != nil {
 			t.Fatal(err)
 		}
@@ -290,12 +306,14 @@ func TestStoppedReplicaDropsPreparedEntry(t *testing.T) {
 		l.mustPropose("whole")
 		c.agree() // a follower prepares an entry only if it knows that the one before is committed
 		synctest.Wait()
+
 		c.net.Cut(f.id, l.id)
 		go l.Propose(t.Context(), []byte("half"))
 		synctest.Wait()
 		if f.machine.prepared() == 0 {
 			t.Fatal("nothing is prepared")
 		}
+
 		if err := f.stop(); err != nil {
 			t.Fatal(err)
 		}
@@ -434,6 +452,7 @@ func TestInRealTime(t *testing.T) {
 		c.all = append(c.all, r)
 		t.Cleanup(func() { r.stop() })
 	}
+
 	c.members(3)
 	var wg sync.WaitGroup
 	for i, r := range c.all {

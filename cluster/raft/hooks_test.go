@@ -34,6 +34,7 @@ func TestEveryLeaseLossIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer g.log.Close()
+
 	installed := func() { g.core.leaseHolder.SnapshotInstalled(1) }
 	g.inbox.start(installed)
 	g.inbox.post(func() { // both functions run in the next turn

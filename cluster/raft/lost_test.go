@@ -118,6 +118,7 @@ func TestLostLogsUnderLoad(t *testing.T) {
 				victim = c.leader()
 			}
 			others := slices.DeleteFunc(slices.Clone(c.all), func(r *replica) bool { return r == victim })
+
 			done := make(chan error, 2)
 			for _, r := range others {
 				go func() {
@@ -130,6 +131,7 @@ func TestLostLogsUnderLoad(t *testing.T) {
 					done <- nil
 				}()
 			}
+
 			victim.kill(nil)
 			c.lose(victim)
 			for range others {
@@ -137,6 +139,7 @@ func TestLostLogsUnderLoad(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			if ops := c.agree(); len(ops) != (round+1)*40 {
 				t.Fatalf("round %d: %d ops", round, len(ops))
 			}
@@ -151,6 +154,7 @@ func TestTruncatedLog(t *testing.T) {
 		c := newPeers(t, 1)
 		c.all[0].mustPropose("op")
 		c.all[0].stop()
+
 		if err := wal.Discard(c.all[0].disk); err != nil {
 			t.Fatal(err)
 		}
@@ -158,6 +162,7 @@ func TestTruncatedLog(t *testing.T) {
 		if err := c.all[0].tryStart(); !errors.Is(err, fault.Corrupt) {
 			t.Fatal(err)
 		}
+
 		c.all[0].opts.Bootstrap = true
 		c.all[0].machine = newJournal()
 		c.all[0].start()
@@ -174,16 +179,19 @@ func TestReplicaSetBack(t *testing.T) {
 		c.agree()
 		l := c.leader()
 		back := c.all[(slices.Index(c.all, l)+1)%3]
+
 		back.kill(nil)
 		log := copyOf(t, back.disk)
 		machine := back.machine.clone()
 		back.start()
 		l.mustPropose("after")
 		c.agree()
+
 		back.kill(nil)
 		if c.leader() != l {
 			t.Fatal("another leads, and does not know how far that log was")
 		}
+
 		back.disk = log
 		back.machine = machine
 		back.start()
@@ -192,6 +200,7 @@ func TestReplicaSetBack(t *testing.T) {
 		if err := back.stop(); !errors.As(err, &is) || !errors.Is(err, fault.Corrupt) {
 			t.Fatal(err)
 		}
+
 		back.disk.Cut(nil)
 		c.lose(back)
 		l.mustPropose("goes on")

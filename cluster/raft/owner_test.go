@@ -21,6 +21,7 @@ func TestProposalsOfForeignSessionsAreSkipped(t *testing.T) {
 				asked++
 				return session > 2 || peer == a == (session == 1)
 			}}}
+
 	for _, x := range []struct {
 		from    cluster.PeerID
 		session uint64
@@ -54,6 +55,7 @@ func TestStrangersToLeadershipAreNotFollowed(t *testing.T) {
 			t.Errorf("%v: %v", m.GetType(), err)
 		}
 	}
+
 	c.conf.state.Voters = []uint64{peer.Raft()}
 	if !c.mayLead(peer) {
 		t.Error("a voter cannot hand over")

@@ -241,6 +241,7 @@ func (j *journal) Restore(index uint64, next func() ([]byte, error)) error {
 		}
 		fresh.results[[2]uint64{binary.BigEndian.Uint64(b[1:]), binary.BigEndian.Uint64(b[9:])}] = b[17:]
 	}
+
 	j.mu.Lock()
 	j.applied = index
 	j.ops = fresh.ops

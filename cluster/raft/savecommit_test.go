@@ -16,9 +16,11 @@ func TestSavedCommitIsAppliedWithoutLeader(t *testing.T) {
 		before := learner.machine.clone()
 		voter.mustPropose("last")
 		c.agree()
+
 		if err := learner.SaveCommit(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		learner.kill(rand.New(rand.NewPCG(1, 1)))
 		voter.kill(nil)
 		learner.machine = before

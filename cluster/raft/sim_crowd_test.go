@@ -27,6 +27,7 @@ func TestSimulationOfACrowd(t *testing.T) {
 					}
 				})
 			}
+
 			s.run()
 			t.Logf("%+v, %d ops", s.Counts, len(s.told))
 		})

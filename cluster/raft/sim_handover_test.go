@@ -73,6 +73,7 @@ func TestSimulationOfAHandOver(t *testing.T) {
 			to.Start()
 		},
 	}
+
 	for seed := range uint64(max(1, *simRuns/12)) {
 		for name, fault := range faults {
 			t.Run(fmt.Sprint(*simSeed+seed, " ", name), func(t *testing.T) {
@@ -85,6 +86,7 @@ func TestSimulationOfAHandOver(t *testing.T) {
 					if s.Now > 4*time.Second {
 						t.Fatal("an undisturbed hand-over waits for a time limit")
 					}
+
 					fault(s, s.all[0], s.all[1])
 					s.RunUntil(s.Now + 3*time.Second)
 					s.Calm()
@@ -107,6 +109,7 @@ func TestHeirRemembersItsVote(t *testing.T) {
 	if !s.handedOver() {
 		t.Fatal("the vote has not moved")
 	}
+
 	heir := s.all[1]
 	s.all[0].Crash(false)
 	heir.Crash(true)

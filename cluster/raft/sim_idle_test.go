@@ -107,6 +107,7 @@ func restingLearnerOf(t *testing.T, voters int) (s *sim, leader, learner *simRep
 	s = newRestingSim(t, 1)
 	s.Calm()
 	s.Net.SetConditions(simnet.LinkConditions{Min: 100 * time.Microsecond, Max: 500 * time.Microsecond})
+
 	var ids []cluster.PeerID
 	for _, r := range s.all {
 		ids = append(ids, r.ID)
@@ -114,6 +115,7 @@ func restingLearnerOf(t *testing.T, voters int) (s *sim, leader, learner *simRep
 	s.RunUntil(time.Second)
 	s.askLeaders(map[int][]cluster.PeerID{0: ids}, voters)
 	s.RunUntil(5 * time.Second)
+
 	leader, learner = s.all[0], s.all[4]
 	learner.After(0, learner.rest)
 	s.RunUntil(s.Now + 3*time.Second)
@@ -146,6 +148,7 @@ func (r *simReplica) commit(body string) (index uint64) {
 
 func TestRestingLearnerGetsBatches(t *testing.T) {
 	s, leader, learner := restingLearner(t)
+
 	steps := 0
 	index := uint64(0)
 	for n, match := 0, leader.seenBy(learner).Match; n < 100; n++ {
@@ -162,10 +165,12 @@ func TestRestingLearnerGetsBatches(t *testing.T) {
 	if steps == 0 || steps > 10 {
 		t.Errorf("it got 100 entries in %d steps", steps)
 	}
+
 	s.RunUntil(s.Now + lease.IdleReportInterval + 100*time.Millisecond)
 	if learner.Through != index {
 		t.Errorf("a second later it has applied %d of %d", learner.Through, index)
 	}
+
 	index = leader.commit("urgent00")
 	s.RunUntil(s.Now + 30*time.Millisecond)
 	if learner.Through != index {
@@ -194,6 +199,7 @@ func TestRestingVotersElect(t *testing.T) {
 	for _, r := range s.all {
 		r.After(0, r.rest)
 	}
+
 	term := leader.Core.Status(leader.Clock()).Term
 	s.RunUntil(s.Now + 20*time.Second)
 	for _, r := range s.all {
@@ -202,6 +208,7 @@ func TestRestingVotersElect(t *testing.T) {
 			t.Fatalf("replica %d is %v, and pauses for %v: %v", r.N, st.Lease, r.Core.TickInterval(), st)
 		}
 	}
+
 	leader.Crash(false)
 	s.RunUntil(s.Now + 2200*time.Millisecond)
 	if st := s.all[1].Core.Status(s.all[1].Clock()); st.Term == term {
@@ -218,6 +225,7 @@ func TestRestingLearnerIsCutOff(t *testing.T) {
 	if m := leader.seenBy(learner); learner.state() != lease.Joining || m.Recent || m.Rests {
 		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.state())
 	}
+
 	s.Net.Heal()
 	s.RunUntil(s.Now + time.Second)
 	if learner.state() != lease.Held {
@@ -232,6 +240,7 @@ func TestLearnerOnStandby(t *testing.T) {
 		s, leader, learner := restingLearner(t)
 		*s.Rests.(*simRests) = simRests{standby: true, eager: reason == "eager"}
 		s.RunUntil(s.Now + 3*lease.StandbyReportInterval + 3*time.Second)
+
 		s.Net.Cut(leader.ID, learner.ID)
 		index := leader.commit(reason)
 		if reason == "asked" {
@@ -243,6 +252,7 @@ func TestLearnerOnStandby(t *testing.T) {
 		if (learner.Through == index) != (reason != "none") {
 			t.Errorf("%s: it has applied %d of %d", reason, learner.Through, index)
 		}
+
 		s.RunUntil(s.Now + lease.StandbyReportInterval)
 		if m := leader.seenBy(learner); learner.Through != index || !learner.Core.OnStandby() || !m.Recent || !m.Rests {
 			t.Errorf("%s: the leader knows %+v, and the learner is %v", reason, m, learner.state())
@@ -261,6 +271,7 @@ func TestOnlyOtherLogOnStandby(t *testing.T) {
 	if !learner.Core.OnStandby() {
 		t.Fatalf("the learner is %v", learner.state())
 	}
+
 	s.Net.Cut(leader.ID, learner.ID)
 	index := leader.commit("entry")
 	s.RunUntil(s.Now + time.Second/2)

@@ -16,6 +16,7 @@ func TestSimulationOfASoleVoter(t *testing.T) {
 			s := newSimWith(t, *simSeed+i, 2)
 			s.giveOnlyVote(func() int { return int(min(s.Now, *simFor) / (15 * time.Second)) })
 			s.After(time.Second, s.Disturb)
+
 			for s.Now < *simFor {
 				s.RunUntil(s.Now + 5*time.Millisecond)
 				for _, r := range s.all {
@@ -25,6 +26,7 @@ func TestSimulationOfASoleVoter(t *testing.T) {
 				}
 				ahead += s.releasedAhead()
 			}
+
 			s.Calm()
 			s.RunUntil(s.Now + 30*time.Second)
 			s.whole()

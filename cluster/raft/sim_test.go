@@ -177,6 +177,7 @@ func (s *sim) whole() {
 			s.failf("replica %d has no lease: %v", r.N, st.Lease)
 		}
 	}
+
 	seen := map[string]bool{}
 	for _, op := range want {
 		if seen[op] {

@@ -18,6 +18,7 @@ func steadySim(t *testing.T, seed uint64) *sim {
 	s := newSim(t, seed)
 	s.Net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
 	s.RunUntil(time.Second)
+
 	var all []cluster.PeerID
 	for _, r := range s.all {
 		all = append(all, r.ID)
@@ -54,6 +55,7 @@ func TestSlowLinksKeepLeaderAndLeases(t *testing.T) {
 			r.SetDelay(other.ID, 2*time.Second)
 		}
 	}
+
 	s.RunUntil(s.Now + time.Second)
 	s.Net.SetConditions(simnet.LinkConditions{Min: 500 * time.Millisecond, Max: time.Second})
 	before := s.Counts
@@ -62,6 +64,7 @@ func TestSlowLinksKeepLeaderAndLeases(t *testing.T) {
 	token := last.Core.ReadIndex(last.Clock())
 	last.reads[token] = 0
 	s.RunUntil(s.Now + 20*time.Second)
+
 	if s.Counts.Elections != before.Elections || s.Counts.LostLeases != before.LostLeases {
 		t.Errorf("%+v became %+v", before, s.Counts)
 	}
@@ -85,18 +88,21 @@ func TestNewLeaderOutwaitsLongLeases(t *testing.T) {
 		if _, until := old.Core.Lease(old.Clock()); until-old.Clock() < lease.LengthMax-lease.Length {
 			t.Fatalf("the lease lasts for %v", until-old.Clock())
 		}
+
 		if !slow {
 			for _, r := range s.all {
 				old.SetDelay(r.ID, 0)
 			}
 			s.RunUntil(s.Now + 2*lease.LeaderWait(lease.LengthMax))
 		}
+
 		for _, r := range s.all[1:] {
 			s.Net.Cut(old.ID, r.ID)
 			s.Net.Cut(r.ID, old.ID)
 			r.Crash(true)
 			r.Start()
 		}
+
 		s.RunUntil(s.Now + time.Second/2)
 		released := s.counts.Released
 		s.RunUntil(s.Now + 5*time.Second)

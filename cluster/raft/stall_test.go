@@ -33,10 +33,12 @@ func TestStalledLeaderHandsOverToAWellVoter(t *testing.T) {
 			r.opts.Stalls = &sick
 			r.start()
 		}
+
 		c.agree()
 		l := c.leader()
 		term := l.Status().Term
 		others := slices.DeleteFunc(slices.Clone(c.all), func(r *replica) bool { return r == l })
+
 		sick.ids.Store(others[3].id, true) // among equal logs the choice would fall on it
 		sick.ids.Store(l.id, true)
 		time.Sleep(10 * time.Second)
@@ -54,6 +56,7 @@ func TestSlowDisksKeepTheirLeader(t *testing.T) {
 		c.agree()
 		l := c.leader()
 		term := l.Status().Term
+
 		for _, r := range c.all {
 			takes := 2500 * time.Millisecond
 			if r == l {
@@ -66,6 +69,7 @@ func TestSlowDisksKeepTheirLeader(t *testing.T) {
 				return nil
 			}
 		}
+
 		for i := range 3 {
 			l.mustPropose(fmt.Sprint(i))
 		}
@@ -87,6 +91,7 @@ func TestLeaderStaysWhileAllDisksHang(t *testing.T) {
 			r.opts.Stalls = &sick
 			r.start()
 		}
+
 		c.agree()
 		l := c.leader()
 		term := l.Status().Term
@@ -98,12 +103,14 @@ func TestLeaderStaysWhileAllDisksHang(t *testing.T) {
 			}
 			return nil
 		}
+
 		sick.shared.Store(true)
 		go l.Propose(t.Context(), []byte("late"))
 		time.Sleep(time.Minute)
 		if s := l.Status(); !s.Leading || s.Term != term {
 			t.Fatalf("after term %d: %v", term, s)
 		}
+
 		sick.shared.Store(false)
 		time.Sleep(5 * time.Second)
 		if s := c.leader().Status(); s.Self == l.id {

@@ -32,6 +32,7 @@ func TestFollowerIsSteadyWhileItHearsTheLeader(t *testing.T) {
 	if c.MaySkipTick() {
 		t.Error("calm without a leader")
 	}
+
 	beat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(leader.Raft()), To: new(c.id), Term: new(uint64(1))}
 	if err := c.stepLibrary(leader, beat); err != nil {
 		t.Fatal(err)
@@ -39,6 +40,7 @@ func TestFollowerIsSteadyWhileItHearsTheLeader(t *testing.T) {
 	for _, w := range c.Next().Write {
 		c.Persisted(0, w)
 	}
+
 	for n := range electionTicks / 2 {
 		if want := n <= 2*heartbeatTicks; c.MaySkipTick() != want {
 			t.Errorf("%d ticks after a heartbeat calm is %v", n, c.MaySkipTick())

@@ -46,6 +46,7 @@ func historyOf(t *testing.T, text string, cut bool) (*ownHistory, logHistoryHand
 			}
 		}
 	}
+
 	h := &ownHistory{machine: m, entryIDAt: func(i uint64) raft.EntryID { return log[i] }}
 	if err := h.addUnapplied(func(each func(uint64, []raft.Proposal)) error {
 		for i, ps := range committed {

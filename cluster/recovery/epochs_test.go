@@ -119,6 +119,7 @@ func TestNoRequestWhileTheDaemonStarts(t *testing.T) {
 	if err := e.restartAfter(ask); !errors.Is(err, fault.Busy) || asked != 0 {
 		t.Errorf("%v, asked %d times", err, asked)
 	}
+
 	var why error
 	e.Exit.Set(func(err error) { why = err })
 	if err := e.restartAfter(ask); err != nil || asked != 1 || !errors.Is(why, ErrRestart) {

@@ -63,10 +63,12 @@ func newHome(t *testing.T, tokens int) *home {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	h := &home{T: t, data: t.TempDir(), id: id}
 	h.must(h.identity().Save(id))
 	public, _, _ := ed25519.GenerateKey(nil)
 	h.other = cluster.Member{ID: cluster.IDOf(public), Key: public, Name: "lost"}
+
 	h.live(1, func(propose func(state.ClusterFactOp)) {
 		propose(state.OpenSession{Peer: id.ID(), Incarnation: 1})
 		first := cluster.Member{ID: id.ID(), Key: id.PublicKey(), Name: "left"}
@@ -102,6 +104,7 @@ func (h *home) live(session uint64, do func(propose func(state.ClusterFactOp))) 
 	h.must(err)
 	m, err := state.New(store, state.Options{})
 	h.must(err)
+
 	port := simnet.NewRealTimeNet(1).NewEndpoint(h.id.ID())
 	g, err := raft.Open(raft.Options{
 		Self: h.id.ID(), Cluster: h.id.Cluster.String(), Dir: filepath.Join(h.data, "log"), Transport: port, Machine: m,
@@ -109,6 +112,7 @@ func (h *home) live(session uint64, do func(propose func(state.ClusterFactOp))) 
 		Now: func() time.Duration { return time.Since(began) }, Wall: time.Now,
 	})
 	h.must(err)
+
 	ctx, cancel := context.WithCancel(h.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- g.Run(ctx) }()
@@ -155,6 +159,7 @@ func (h *home) recovered(tokens int, last uint64) {
 	if _, asked, err := readRequest(h.data); asked || err != nil {
 		h.Fatalf("the request is still there: %v", err)
 	}
+
 	h.view(func(m *state.Machine, v state.View) {
 		if at := m.Applied(); at < last+raft.RecoveryIndexGap || at > last+raft.RecoveryIndexGap+100 ||
 			m.Durable() != at {
@@ -172,6 +177,7 @@ func (h *home) recovered(tokens int, last uint64) {
 			}
 		}
 	})
+
 	h.live(9, func(propose func(state.ClusterFactOp)) {
 		propose(state.OpenSession{Peer: id.ID(), Incarnation: uint64(time.Now().UnixNano())})
 		propose(state.CreateJoinToken{Token: state.JoinToken{ID: state.JoinTokenID{0xfe}, Uses: 1}})
@@ -205,6 +211,7 @@ func TestInterruptedRecovery(t *testing.T) {
 				last := h.last()
 				old := t.TempDir()
 				h.must(os.CopyFS(filepath.Join(old, "state"), os.DirFS(filepath.Join(h.data, "state"))))
+
 				h.must(StoreRequest(h.data))
 				done, err := h.peer(func(step string) error {
 					if step == at {
@@ -215,6 +222,7 @@ func TestInterruptedRecovery(t *testing.T) {
 				if done || !errors.Is(err, errCut) {
 					t.Fatal(done, err)
 				}
+
 				if power {
 					h.must(os.RemoveAll(filepath.Join(h.data, "state")))
 					h.must(os.Rename(filepath.Join(old, "state"), filepath.Join(h.data, "state")))
@@ -269,6 +277,7 @@ func TestImpossibleRecoveryChangesNothing(t *testing.T) {
 	p.State = func(*identity.Identity) (kv.Store, error) {
 		return nil, fault.New("kv open", fault.Corrupt, "a table is damaged")
 	}
+
 	if done, err := p.Finish(); done || err != nil {
 		t.Fatal(done, err)
 	}
@@ -357,11 +366,13 @@ func TestPeerWithoutStateIsNoSurvivor(t *testing.T) {
 	to := cluster.Epoch{}.Next(7, 2, time.Now())
 	_, err := RequestRejoin(h.data, h.id.Epoch, to)
 	h.must(err)
+
 	r := Rejoiner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler),
 		Lost: func(error) error { return nil }}
 	if done, err := r.Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
+
 	h.must(StoreRequest(h.data))
 	h.dropped(h.peer(nil), to)
 }
@@ -400,11 +411,13 @@ func TestBegunRecoveryDoesNotExpire(t *testing.T) {
 	if _, err := h.peer(func(string) error { return errCut }).Finish(); !errors.Is(err, errCut) {
 		t.Fatal(err)
 	}
+
 	w, _, err := readRequest(h.data)
 	h.must(err)
 	w.Asked = w.Asked.Add(-time.Hour)
 	w.Boot = "another"
 	h.must(writeRequest(h.data, w))
+
 	if done, err := h.peer(nil).Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}

@@ -117,6 +117,7 @@ func TestNothingIsLostWithinWhatTheLayoutSurvives(t *testing.T) {
 						Peer: 1 + round*c.fails + i})
 				}
 			}
+
 			r := play(t, o)
 			if r.Lost > 0 || r.Deaths != 3*c.fails || len(r.Repairs) != r.Deaths {
 				t.Errorf("%s on %d peers, seed %d: %d bytes lost, %d of %d deaths repaired\n%s", c.layout, c.peers,

@@ -94,6 +94,7 @@ func TestAMemberThatWasSetBackIsStopped(t *testing.T) {
 	now := atLevel(level.Newest)
 	l := &FormatLevelNegotiator{Roster: r, Now: &now}
 	var logged []state.ClusterFactOp
+
 	raise := func(after time.Duration, b GossipedPeerStatus) {
 		t.Helper()
 		r.SetHints(map[cluster.PeerID]GossipedPeerStatus{{2}: b})
@@ -106,11 +107,13 @@ func TestAMemberThatWasSetBackIsStopped(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	raise(0, GossipedPeerStatus{Level: level.Newest})
 	raise(0, GossipedPeerStatus{Seen: cluster.Dead, Level: level.First})
 	if len(logged) > 0 {
 		t.Fatal(logged)
 	}
+
 	for _, after := range []time.Duration{0, time.Second, levelRepeatInterval} {
 		raise(after, GossipedPeerStatus{Level: level.First})
 	}

@@ -25,6 +25,7 @@ func TestAdvertisedAddresses(t *testing.T) {
 			t.Errorf("%q, listening at %s: %v, want %v", c.given, c.listen, got, c.want)
 		}
 	}
+
 	l := NewOwnAddresses("", "[::]:9001", slog.New(slog.DiscardHandler))
 	l.machineIPs.Store(&own)
 	for from, want := range map[string]string{"172.17.0.1": "172.17.0.1:9001", "127.0.0.1": "192.168.1.5:9001"} {

@@ -27,6 +27,7 @@ func TestNewcomersAreConnectedButNoMembers(t *testing.T) {
 	away, there := New(pid(1), old), New(pid(2), nil)
 	there.SetMembers(12, all)
 	there.SetReportedAddrs(pid(3), "new:3")
+
 	if got := there.JoinedSince(9); len(got) > 0 {
 		t.Errorf("%+v have joined since", got)
 	}
@@ -34,6 +35,7 @@ func TestNewcomersAreConnectedButNoMembers(t *testing.T) {
 	if want := []Newcomer{{ID: pid(3), Addr: "new:3"}}; !reflect.DeepEqual(news, want) {
 		t.Fatalf("%+v, want %+v", news, want)
 	}
+
 	away.Introduce(news)
 	if !away.IsMember(pid(3)) || !slices.Contains(away.PeersToDial(), pid(3)) {
 		t.Error("it is not talked to")
@@ -44,6 +46,7 @@ func TestNewcomersAreConnectedButNoMembers(t *testing.T) {
 	if _, ok := away.Member(pid(3)); ok || len(away.View().Peers) != 2 || len(away.IDs()) != 2 {
 		t.Error("the word of a peer made a member")
 	}
+
 	for range newcomerTicks - 1 {
 		if away.Tick() || !away.IsMember(pid(3)) {
 			t.Fatal("forgotten too early")

@@ -72,6 +72,7 @@ func TestTheRosterJoinsFactsAndHints(t *testing.T) {
 	if r.IsMember(pid(9)) {
 		t.Error("a hint made a member")
 	}
+
 	at := func(n byte) string { return strings.Join(r.AddrsOf(pid(n)), " ") }
 	r.SetReportedAddrs(pid(2), "new:2", "other:2")
 	if at(2) != "new:2 other:2 b:2" || at(3) != "c:3" || at(9) != "" {

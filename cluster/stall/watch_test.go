@@ -99,6 +99,7 @@ func start(t *testing.T, n int, at uint32) *peers {
 			Delay: func(cluster.PeerID) time.Duration { return time.Duration(c.delay.Load()) },
 			View:  func() cluster.View { return cluster.View{Self: id, Peers: all} }}))
 	}
+
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
 	for _, w := range c.watches {
@@ -129,15 +130,18 @@ func TestBusyDiskIsWellUntilItStops(t *testing.T) {
 		c := start(t, 3, level.Safety)
 		d := c.logs[0]
 		w := c.watches[0]
+
 		d.change(func() { d.works = time.Now().Add(time.Minute) })
 		d.hang(2 * time.Minute)
 		if list, _ := c.verdicts(0, time.Minute); len(list) > 0 || !w.Busy() || !w.LogStalled() {
 			t.Errorf("while it works: %v, busy %v, without a lease %v", list, w.Busy(), w.LogStalled())
 		}
+
 		c.verdicts(0, 6*time.Second)
 		if w.Verdict() != Stalled || w.Busy() {
 			t.Errorf("while it hangs: %v, busy %v", w.Verdict(), w.Busy())
 		}
+
 		c.verdicts(0, time.Minute)
 		if w.Verdict() != Well || w.Busy() || w.LogStalled() {
 			t.Errorf("afterwards: %v, busy %v, without a lease %v", w.Verdict(), w.Busy(), w.LogStalled())

@@ -21,6 +21,7 @@ func TestAbsences(t *testing.T) {
 			t.Errorf("%v, %v, want %+v", all, err, want)
 		}
 	}
+
 	set(3, SetAway, MemberDowntime{}, MemberDowntime{})
 	set(4, SetUntil, MemberDowntime{Since: 1, Until: 9}, MemberDowntime{Until: 9})
 	set(5, SetAway, MemberDowntime{Since: 5, Planned: true}, MemberDowntime{Since: 5, Planned: true, Until: 9})

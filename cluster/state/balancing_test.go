@@ -14,6 +14,7 @@ func TestBalancing(t *testing.T) {
 			t.Errorf("%+v, %v, want %+v", got, err, want)
 		}
 	}
+
 	set(SetWanted, BalanceStatus{Wanted: true, Moved: 9}, BalanceStatus{Wanted: true})
 	set(SetRun, BalanceStatus{Began: 5, Left: 9, Held: true}, BalanceStatus{Began: 5, Left: 9})
 	set(SetWanted, BalanceStatus{Wanted: true}, BalanceStatus{Wanted: true, Began: 5, Left: 9})

@@ -27,6 +27,7 @@ func TestRemovalMakesADataKeyDue(t *testing.T) {
 			t.Errorf("generation %d is due (%v), want %d", got, err, want)
 		}
 	}
+
 	b, c := member(2, "b"), member(3, "c")
 	l.ok(fact(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}}),
 		fact(1, 4, AdmitMember{JoinTokenID{1}, b}),

@@ -80,6 +80,7 @@ func TestProposalOfLaterVersionStopsReplica(t *testing.T) {
 			t.Errorf("%s: applied, or known", name)
 		}
 	}
+
 	for _, f := range every() {
 		if !l.m.Knows(Encode(f)) {
 			t.Errorf("%T is not known", f)
@@ -192,22 +193,26 @@ func TestDeadTokensAreKeptForADay(t *testing.T) {
 		_, err := l.view().Token(JoinTokenID{id})
 		return err == nil
 	}
+
 	l.ok(at(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 1, Expiry: 2000}}),
 		at(1, 4, CreateJoinToken{JoinToken{ID: JoinTokenID{2}, Uses: 0, Expiry: 2 * day}}),
 		at(3000, 5, CreateJoinToken{JoinToken{ID: JoinTokenID{3}, Uses: 1}}))
 	if !has(1) || !has(2) {
 		t.Error("forgotten at once")
 	}
+
 	l.ok(at(2001+day, 6, CreateJoinToken{JoinToken{ID: JoinTokenID{4}, Uses: 1}}))
 	if has(1) || !has(2) || !has(3) {
 		t.Error("after a day: an expired one is there, or another is not")
 	}
+
 	for i := range tokensMax - 3 {
 		l.ok(at(day, uint64(7+i), CreateJoinToken{JoinToken{ID: JoinTokenID{9, byte(i >> 8), byte(i)}, Uses: 1}}))
 	}
 	if !has(2) {
 		t.Error("forgotten while there is room")
 	}
+
 	l.ok(at(day, tokensMax+4, CreateJoinToken{JoinToken{ID: JoinTokenID{5}, Uses: 1}}))
 	if has(2) || !has(3) {
 		t.Error("a dead one is in the way, or a live one is gone")
@@ -220,6 +225,7 @@ func TestSetAndRemoveMember(t *testing.T) {
 	b := member(2, "b")
 	l.ok(fact(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}}),
 		fact(1, 4, AdmitMember{JoinTokenID{1}, b}))
+
 	l.ok(fact(1, 5, SetMember{ID: b.ID, Mask: SetName | SetZone | SetState | SetCapacity | SetAddr | SetHost,
 		Name: "host-a", Zone: "z", State: cluster.Draining,
 		Capacity: 5, Addr: "x:1", Host: "h"}))
@@ -228,8 +234,10 @@ func TestSetAndRemoveMember(t *testing.T) {
 		m.Addr != "x:1" || m.Host != "h" || len(m.Key) != 32 {
 		t.Fatalf("%+v %v", m, err)
 	}
+
 	l.want([]string{"invalid", "does not exist"}, fact(1, 6,
 		SetMember{ID: b.ID, Mask: SetState, State: cluster.Suspect}), fact(1, 7, SetMember{ID: cluster.PeerID{}}))
+
 	l.ok(fact(9, 1, OpenSession{Peer: b.ID}))
 	l.ok(fact(1, 8, RemoveMember{ID: b.ID}))
 	if _, err := l.view().Session(9); !errors.Is(err, fault.NotExist) {
@@ -248,6 +256,7 @@ func TestSessions(t *testing.T) {
 		f[1].What.(SessionEnded).Session != 1 {
 		t.Fatalf("%+v", f)
 	}
+
 	// a session that has ended stays ended
 	l.want([]string{"the session has ended", "the session has ended"}, note(1, 3, 1, "sx"),
 		fact(1, 1, OpenSession{Peer: a, Incarnation: 9}))
@@ -256,16 +265,19 @@ func TestSessions(t *testing.T) {
 	// a repeat, as after a lost answer
 	l.ok(fact(2, 2, OpenSession{Peer: a, Incarnation: 5}))
 	l.want([]string{"exists"}, fact(2, 3, OpenSession{Peer: a, Incarnation: 6}))
+
 	s, err := l.view().Session(2)
 	if err != nil || s.Peer != a || s.Incarnation != 5 || s.Opened != 2 {
 		t.Fatalf("%+v %v", s, err)
 	}
+
 	l.ok(fact(2, 4, EndSession{Session: 2}))
 	l.want([]string{"the session has ended"}, fact(2, 4, EndSession{Session: 2}))
 	all, err := l.view().Sessions()
 	if err != nil || len(all) != 0 {
 		t.Fatal(all, err)
 	}
+
 	r, _ := l.m.At(0)
 	defer r.Close()
 	if err := r.Scan([]byte{TagFacts, 'r'}, nil,
@@ -281,6 +293,7 @@ func TestEndedSessionsAreForgotten(t *testing.T) {
 	for i := range uint64(endedSessionsMax + 50) {
 		l.ok(fact(100+i, 1, OpenSession{Peer: a}))
 	}
+
 	n := 0
 	r, _ := l.m.At(0)
 	defer r.Close()

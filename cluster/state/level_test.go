@@ -51,6 +51,7 @@ func TestOpsWaitForTheirLevel(t *testing.T) {
 	members := &fixedMembers{level.First, "host-b runs an older dfs"}
 	l.openIn(members)
 	l.wantLevel(level.First)
+
 	op := []byte{TagMeta, 'n', 'x'}
 	up := Encode(RaiseFormatLevel{Level: level.Newest})
 	for _, body := range [][]byte{op, up} {
@@ -60,6 +61,7 @@ func TestOpsWaitForTheirLevel(t *testing.T) {
 			t.Errorf("%v: %v", body, err)
 		}
 	}
+
 	for _, f := range every() {
 		leveled, later := f.(versionGatedOp)
 		later = later && leveled.level() > level.First
@@ -78,6 +80,7 @@ func TestOpsWaitForTheirLevel(t *testing.T) {
 	if err := l.m.Admits(op); !errors.Is(err, fault.Unsupported) {
 		t.Error("the level has not begun:", err)
 	}
+
 	l.ok(fact(1, 3, RaiseFormatLevel{Level: level.Newest}))
 	l.wantLevel(level.Newest)
 	if f := l.applied[len(l.applied)-1].Changes[0].What.(*ClusterChangeSummary); f.Level != level.Newest {
@@ -116,14 +119,17 @@ func TestStateOfLaterLevelIsRefused(t *testing.T) {
 		tx.Commit()); err != nil {
 		t.Fatal(err)
 	}
+
 	l.index++
 	if _, err := l.m.Apply(l.index+1, []raft.Proposal{note(1, 3, 1, "sx")}); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err := New(l.kv, Options{})
 	if !errors.Is(err, fault.Unsupported) || !strings.Contains(err.Error(), "update it") || fault.NextStep(err) == "" {
 		t.Errorf("opened: %v", err)
 	}
+
 	s, err := l.m.Snapshot()
 	if err != nil {
 		t.Fatal(err)

@@ -32,6 +32,7 @@ func TestMembersHaveTheRoleOfTheirToken(t *testing.T) {
 	l.ok(fact(1, 7, AdmitMember{Token: JoinTokenID{1}, Member: claims}),
 		fact(1, 8, CreateJoinToken{JoinToken{ID: JoinTokenID{3}, Uses: 1}}),
 		fact(1, 9, AdmitMember{Token: JoinTokenID{3}, Member: member(2, "host-b")}))
+
 	for range 2 {
 		l.wantRole(1, cluster.Admin)
 		l.wantRole(2, cluster.User) // it was a member already

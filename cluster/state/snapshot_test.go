@@ -87,6 +87,7 @@ func TestSnapshotsMakeEqualMachines(t *testing.T) {
 	if !bytes.Equal(dump(t, o.kv), dump(t, l.kv.CloneAt(index))) {
 		t.Fatal("the states differ")
 	}
+
 	o.open()
 	o.index = index
 	o.ok(note(1, 4, 1, "sy"))
@@ -107,6 +108,7 @@ func TestSnapshotOfFirstEntries(t *testing.T) {
 		if err := tx.Commit(); err != nil {
 			t.Fatal(err)
 		}
+
 		m, err := New(kvs, Options{})
 		if err != nil {
 			t.Fatal(err)
@@ -115,6 +117,7 @@ func TestSnapshotOfFirstEntries(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		o := newLog(t)
 		if err := o.m.Restore(index, s.Next); err != nil {
 			t.Fatal(err)
@@ -139,6 +142,7 @@ func TestInterruptedRestoreIsDetected(t *testing.T) {
 		if n > 0 && !errors.Is(err, fault.Corrupt) {
 			t.Fatalf("cut after %d chunks, and it opens: %v", n, err)
 		}
+
 		if err := o.m.Restore(index, feed(chunks)); err != nil {
 			t.Fatal(err)
 		}
@@ -157,6 +161,7 @@ func TestBadChunksAreRefused(t *testing.T) {
 		c[1][i] ^= 1
 		return c
 	}
+
 	for what, c := range map[string][][]byte{
 		"a flipped bit":    flip(len(chunks[1]) / 2),
 		"a flipped sum":    flip(0),
@@ -286,6 +291,7 @@ func TestReadersSeeWholeStateOrNone(t *testing.T) {
 	old := o.m.Applied()
 	var stop atomic.Bool
 	var looks sync.WaitGroup
+
 	looks.Go(func() {
 		for !stop.Load() {
 			r, at := o.m.At(0)
@@ -304,6 +310,7 @@ func TestReadersSeeWholeStateOrNone(t *testing.T) {
 			return
 		}
 	})
+
 	for range 20 {
 		if err := o.m.Restore(index, feed(chunks)); err != nil {
 			t.Fatal(err)
@@ -325,6 +332,7 @@ func TestChunksOfSmallPairs(t *testing.T) {
 	if err := tx.Commit(); err != nil {
 		t.Fatal(err)
 	}
+
 	o.index += 20
 	o.ok(note(1, 3, 1, "sx"))
 	s, err := o.m.Snapshot()
@@ -332,6 +340,7 @@ func TestChunksOfSmallPairs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	store, err := badger.Open(t.TempDir(), badger.Options{MemtableBytes: 8 << 20})
 	if err != nil {
 		t.Fatal(err)
@@ -344,6 +353,7 @@ func TestChunksOfSmallPairs(t *testing.T) {
 	if err := m.Restore(s.Index(), s.Next); err != nil {
 		t.Fatal(err)
 	}
+
 	n := 0
 	r, _ := m.At(0)
 	defer r.Close()

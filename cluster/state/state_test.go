@@ -174,6 +174,7 @@ func TestProposalsAreAppliedExactlyOnce(t *testing.T) {
 	l.want([]string{"exists"}, note(1, 7, 5, "f\x03"))
 	l.want([]string{"exists"}, note(1, 7, 5, "sx")) // results of failures are kept too
 	l.want([]string{"okfalse"}, note(1, 8, 8, "gx"))
+
 	n := 0
 	r, _ := l.m.At(0)
 	defer r.Close()
@@ -245,6 +246,7 @@ func TestFollowersReceiveAllChangesInOrder(t *testing.T) {
 	if len(l.applied) != 2 || l.applied[0].Index != 2 || l.applied[1].Index != 4 || len(l.applied[1].Changes) != 0 {
 		t.Fatalf("%+v", l.applied)
 	}
+
 	ch := l.applied[0].Changes
 	if len(ch) != 2 || ch[0].Session != 1 || ch[0].Seq != 3 || ch[1].Seq != 5 || ch[0].Tag != TagMeta ||
 		string(ch[0].What.([]byte)) != "sx" {
@@ -253,6 +255,7 @@ func TestFollowersReceiveAllChangesInOrder(t *testing.T) {
 	if l.m.Applied() != 4 {
 		t.Fatal(l.m.Applied())
 	}
+
 	l.open()
 	if l.m.Applied() != 4 {
 		t.Fatal("after a restart:", l.m.Applied())

@@ -20,6 +20,7 @@ func TestTryKeepsWritesOnlyOfSuccess(t *testing.T) {
 			return end()
 		}
 	}
+
 	if err := Try(tx, put(func() error { return failed })); err != failed {
 		t.Fatal(err)
 	}
@@ -31,6 +32,7 @@ func TestTryKeepsWritesOnlyOfSuccess(t *testing.T) {
 	if _, ok, _ := tx.Get([]byte("k")); ok || len(tx.writes) > 0 {
 		t.Fatal("writes of a failed call are kept")
 	}
+
 	if err := Try(tx, put(func() error { return nil })); err != nil {
 		t.Fatal(err)
 	}

@@ -29,6 +29,7 @@ func (l *log) rewrapOf(generation uint32, keys int, added bool, mark string) Rew
 // wantWrapped checks that all data keys and the copies of all members have a mark.
 func (l *log) wantWrapped(keys int, mark string) {
 	l.t.Helper()
+
 	v := l.view()
 	all, err := v.DataKeys()
 	if err != nil || len(all) != keys {
@@ -39,6 +40,7 @@ func (l *log) wantWrapped(keys int, mark string) {
 			l.t.Errorf("data key %d is %q, want %q", k.Generation, k.Wrapped, mark)
 		}
 	}
+
 	members, _ := v.Members()
 	for _, m := range members {
 		if got, err := v.WrappingKeyOf(m.ID); err != nil || string(got) != mark {
@@ -61,6 +63,7 @@ func TestRewrap(t *testing.T) {
 			l.want([]string{want}, fact(1, seq, f))
 		}
 	}
+
 	b, c := AdmitMember{JoinTokenID{1}, member(2, "b")}, AdmitMember{JoinTokenID{1}, member(3, "c")}
 	try("", CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}})
 	first := l.rewrapOf(1, 0, true, "x")

@@ -19,11 +19,13 @@ func TestCutOffRefusesChangesWhileItLasts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer end()
+
 	why := fault.New("change", fault.CutOff, "nobody answers")
 	c.Check(why)
 	if ctx.Err() != nil {
 		t.Fatal("let go while the cluster was there")
 	}
+
 	cut.Store(true)
 	c.Check(why)
 	<-ctx.Done()
@@ -33,6 +35,7 @@ func TestCutOffRefusesChangesWhileItLasts(t *testing.T) {
 	if _, _, err := c.Context(context.Background()); !errors.Is(err, why) {
 		t.Fatalf("a new change: %v", err)
 	}
+
 	cut.Store(false)
 	later, end, err := c.Context(context.Background())
 	if err != nil || later.Err() != nil {
@@ -53,6 +56,7 @@ func TestCutOff(t *testing.T) {
 		t.Fatal(err, c.Err())
 	}
 	defer end()
+
 	is = true
 	why := fault.New("change", fault.ReadOnly, "because")
 	c.Check(why)
@@ -63,6 +67,7 @@ func TestCutOff(t *testing.T) {
 	if _, _, err := c.Context(t.Context()); !errors.Is(err, fault.ReadOnly) {
 		t.Errorf("what came later got %v", err)
 	}
+
 	is = false
 	ctx, end, err = c.Context(t.Context())
 	if err != nil || ctx.Err() != nil {
@@ -82,6 +87,7 @@ func TestClosedLogEndsAllWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer end()
+
 	c.Close()
 	<-ctx.Done()
 	if err := CutOffCause(ctx, ctx.Err()); !errors.Is(err, fault.Closed) {

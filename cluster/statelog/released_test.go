@@ -18,6 +18,7 @@ func TestTheGateOpensForWhatIsReleased(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		ended := map[uint64]error{}
+
 		for _, index := range []uint64{5, 7, 9} {
 			go func() {
 				err := g.Wait(ctx, index)
@@ -30,6 +31,7 @@ func TestTheGateOpensForWhatIsReleased(t *testing.T) {
 		if len(ended) != 0 {
 			t.Fatal(ended)
 		}
+
 		g.Set(lease.NewLogIndexSet(5, []uint64{7}))
 		synctest.Wait()
 		if len(ended) != 2 || ended[5] != nil || ended[7] != nil || g.Prefix() != 5 {

@@ -117,11 +117,13 @@ func TestPeers(t *testing.T) {
 		p := placement.New(placement.Options{}, rand.New(rand.NewPCG(1, 2)))
 		return PickPeers(p, cluster.NewView(peers[0].ID, 1, slices.Clone(peers)), fourAndTwo, 8)
 	}
+
 	got, err := pick()
 	slices.SortFunc(got, cluster.PeerID.Compare)
 	if err != nil || len(slices.Compact(got)) != 6 {
 		t.Errorf("%v, %v", got, err)
 	}
+
 	peers[2].Seen = cluster.Dead
 	if _, err := pick(); fault.KindOf(err) != fault.Unreachable {
 		t.Errorf("one is away: %v", err)

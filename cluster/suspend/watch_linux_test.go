@@ -39,12 +39,14 @@ func TestSuspensionWaitsForTheSleeper(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	told, ended := make(recorder), make(chan error, 1)
 	go func() { ended <- Watch(ctx, told) }()
+
 	expect := func(want string) {
 		t.Helper()
 		if what := next(t, told); what != want {
 			t.Fatalf("the machine %s, want: it %s", what, want)
 		}
 	}
+
 	for range 2 {
 		held := l.NextLock()
 		wakeAsAnother(t, l.Address)
@@ -60,6 +62,7 @@ func TestSuspensionWaitsForTheSleeper(t *testing.T) {
 		l.Announce(false)
 		expect("wakes")
 	}
+
 	l.NextLock()
 	cancel()
 	if err := next(t, ended); err != nil {
@@ -77,11 +80,13 @@ func TestNetworkStaysUntilTheSleeperIsReady(t *testing.T) {
 	told, ended := make(recorder), make(chan error, 1)
 	go Watch(t.Context(), told)
 	l.NextLock()
+
 	script := func() { ended <- exec.CommandContext(t.Context(), "sh", "-c", NetworkScript).Run() }
 	script()
 	if next(t, ended) != nil || l.Lists() > 0 {
 		t.Fatal("the script fails or waits, although the machine stays awake")
 	}
+
 	l.Announce(true)
 	next(t, told)
 	go script()
@@ -92,6 +97,7 @@ func TestNetworkStaysUntilTheSleeperIsReady(t *testing.T) {
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
+
 	next(t, told)
 	if err := next(t, ended); err != nil || l.Lists() >= 50 {
 		t.Errorf("the script has asked %d times: %v", l.Lists(), err)

@@ -27,10 +27,12 @@ func TestSleepIsNoticedOnWindows(t *testing.T) {
 		case <-time.After(time.Millisecond):
 		}
 	}
+
 	const userIsBack = 0x7 // PBT_APMRESUMESUSPEND
 	for _, event := range []uintptr{eventSuspend, eventResume, userIsBack} {
 		syscall.SyscallN(callback, number, event, 0)
 	}
+
 	cancel()
 	err := <-ended
 	syscall.SyscallN(callback, number, eventSuspend, 0)

@@ -56,10 +56,12 @@ func TestServerGetsItsVoteBackOnceItHasCaughtUp(t *testing.T) {
 	l.want(t, "within the grace", 0, 1, 2, 3, 4, 5)
 	l.pass(Grace)
 	l.want(t, "after it", 1, 1, 2, 4, 5, 6)
+
 	l.see(3, cluster.Alive)
 	l.Log.Commit = LagMax + 1
 	l.pass(time.Minute)
 	l.want(t, "it lags", 1, 1, 2, 4, 5, 6)
+
 	l.Log.Match[pid(3)] = l.Log.Match[pid(1)]
 	l.pass(time.Second)
 	l.want(t, "it has caught up", 2, 1, 2, 3, 4, 5)
@@ -99,6 +101,7 @@ func TestSpreadingTakesNoVoteFromAServer(t *testing.T) {
 				servers = append(servers, p.ID)
 			}
 		}
+
 		seen := [][]cluster.PeerID{l.Log.Voters}
 		for range 30 {
 			l.Now = l.Now.Add(time.Minute)
@@ -115,6 +118,7 @@ func TestSpreadingTakesNoVoteFromAServer(t *testing.T) {
 			l.Log.Voters = next
 			seen = append(seen, next)
 		}
+
 		if len(without(l.Log.Voters, servers...)) != max(0, count-len(servers)) {
 			t.Fatalf("seed %d: %v vote, and the servers are %v", seed, l.Log.Voters, servers)
 		}

@@ -88,13 +88,16 @@ func TestSpreadingWaitsUntilAllIsWell(t *testing.T) {
 	l := newLeader("house house garage office", 1, 1, 2, 3)
 	l.pass(steadyAfter / 2)
 	l.want(t, "the office has just come", 0, 1, 2, 3)
+
 	l.Peers[3].Trouble = "its disk is nearly full"
 	l.pass(time.Minute)
 	l.want(t, "the office has a problem", 0, 1, 2, 3)
+
 	l.Peers[3].Trouble = ""
 	l.see(3, cluster.Dead)
 	l.pass(time.Minute)
 	l.want(t, "a voter is away", 0, 1, 2, 3)
+
 	l.see(3, cluster.Alive)
 	l.pass(time.Minute)
 	l.want(t, "all is well", 1, 1, 3, 4)
@@ -137,6 +140,7 @@ func TestSpreadingComesToRest(t *testing.T) {
 			members += fmt.Sprint(" ", zone)
 			sizes[zone]++
 		}
+
 		count := cluster.VotersFor(n)
 		l := newLeader(members, 1, []byte{1, 2, 3, 4, 5}[:count]...)
 		for step := range 30 {
@@ -150,6 +154,7 @@ func TestSpreadingComesToRest(t *testing.T) {
 			}
 			l.Log.Voters = next
 		}
+
 		places := 0
 		votes := map[string]int{}
 		for _, size := range sizes {

@@ -33,6 +33,7 @@ func has(ns []Notify, kind NotifyKind) bool {
 func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 	m := leased(me, 1)
 	m.RecordCachedName(dirD, NameValidity)
+
 	m.Apply(acquire(2, other))
 	if m.IsClean(Entry(dirD, "a")) || m.IsClean(Attr(fileF)) || m.IsClean(Bytes(fileF)) {
 		t.Error("answers from before may be cached")
@@ -40,6 +41,7 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 	if ns := step(m); !has(ns, InvalNames) || !has(ns, InvalBytes) || !has(ns, Moved) || m.Acked().Has(2) {
 		t.Fatalf("%v; acknowledged: %v", ns, m.Acked())
 	}
+
 	m.Tick(0)
 	m.Tick(NameValidity)
 	if m.Acked().Has(2) {
@@ -49,6 +51,7 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 	if !m.Acked().Has(2) || len(m.notifies) > 0 {
 		t.Fatalf("acknowledged: %v, waiting: %v", m.Acked(), m.notifies)
 	}
+
 	m.Release(lease.NewLogIndexSet(2, nil))
 	if !m.IsClean(Entry(dirD, "a")) {
 		t.Error("answers may not be cached after the release")
@@ -66,17 +69,20 @@ func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
 			Attrs: []meta.Ino{dirD}, Names: []meta.NameChange{{Dir: dirD, Name: "a"}},
 		})
 	}
+
 	m.Apply(acquire(1, other))
 	change(2)
 	if d := m.Read(Entry(dirD, "a")); m.Acked().Has(2) || d.At >= 2 {
 		t.Fatalf("acknowledged: %v; the answer: %+v", m.Acked(), d)
 	}
+
 	step(m)
 	m.Tick(0)
 	m.Tick(time.Second)
 	if d := m.Read(Entry(dirD, "a")); !m.Acked().Has(2) || !d.Wait {
 		t.Fatalf("acknowledged: %v; the answer: %+v", m.Acked(), d)
 	}
+
 	m.Release(lease.NewLogIndexSet(2, nil))
 	change(3)
 	if ns := m.TakeNotifies(); !m.Acked().Has(3) || len(ns) > 0 {

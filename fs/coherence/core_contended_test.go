@@ -14,6 +14,7 @@ func contended(t *testing.T) (*Core, time.Duration) {
 	m.Hold(dirD)
 	m.Apply(create(1, other, "a"))
 	finish(m, dirD)
+
 	now := time.Duration(0)
 	for ; !m.Acked().Has(1); now += pollInterval {
 		m.Tick(now)
@@ -33,6 +34,7 @@ func TestOnlyTheFirstConflictWaits(t *testing.T) {
 	if sent := finish(m, dirD); len(sent) != 1 || !m.Acked().Has(2) {
 		t.Fatalf("a change of a locked directory: notifies %v, acknowledged %v", sent, m.Acked())
 	}
+
 	m.Unhold(dirD)
 	m.Apply(create(3, other, "c"))
 	finish(m, dirD)
@@ -42,6 +44,7 @@ func TestOnlyTheFirstConflictWaits(t *testing.T) {
 	if !m.Hold(dirD) || !m.Acked().Has(3) {
 		t.Fatalf("a lock after the change: acknowledged %v", m.Acked())
 	}
+
 	m.Unhold(dirD)
 	m.Apply(acquire(4, other))
 	step(m)
@@ -55,6 +58,7 @@ func TestNamesAreCachedAgainAfterTheConflicts(t *testing.T) {
 	if m.MayCacheNames(dirD) || !m.MayCacheNames(dirE) {
 		t.Fatal("only the contended directory must be uncached")
 	}
+
 	now += contendedFor / 2
 	m.Hold(dirD)
 	m.Apply(create(2, other, "b"))
@@ -64,6 +68,7 @@ func TestNamesAreCachedAgainAfterTheConflicts(t *testing.T) {
 	if m.MayCacheNames(dirD) {
 		t.Fatal("the second conflict did not count")
 	}
+
 	m.Sweep(now + contendedFor + 1)
 	if !m.MayCacheNames(dirD) || len(m.dirs) > 0 {
 		t.Fatalf("still contended: %v", m.dirs)
@@ -99,6 +104,7 @@ func TestDriverReportsAnUncachedConflictAtOnce(t *testing.T) {
 		b.k.stuck["name 10 a"] = make(chan struct{})
 		b.Applied(create(5, other, "a"))
 		synctest.Wait()
+
 		end := b.Hold(true, dirD)
 		synctest.Wait()
 		b.reportMu.Lock()
@@ -107,6 +113,7 @@ func TestDriverReportsAnUncachedConflictAtOnce(t *testing.T) {
 		if !reported.Has(5) {
 			t.Errorf("reported %v", reported)
 		}
+
 		end()
 		close(b.k.stuck["name 10 a"])
 		if a := b.got(b.ask(Entry(dirD, "b"), 0)); a.valid != 0 {

@@ -53,10 +53,12 @@ func TestAnswersBeforeAndAfterRelease(t *testing.T) {
 	if d := m.Read(obj); d != (ReadDecision{At: 4, Cache: true}) {
 		t.Fatalf("quiet: %+v", d)
 	}
+
 	m.Apply(create(5, other, "a"))
 	if d := m.Read(obj); d != (ReadDecision{At: 4}) {
 		t.Fatalf("applied, not acknowledged: %+v, want the old state, not to be cached", d)
 	}
+
 	finish(m)
 	if d := m.Read(obj); d != (ReadDecision{Wait: true}) {
 		t.Fatalf("acknowledged, not released: %+v, want a wait", d)
@@ -64,6 +66,7 @@ func TestAnswersBeforeAndAfterRelease(t *testing.T) {
 	if d := m.Read(Entry(dirD, "b")); d != (ReadDecision{At: 5, Cache: true}) {
 		t.Fatalf("another name: %+v", d)
 	}
+
 	m.Release(lease.NewLogIndexSet(5, nil))
 	if d := m.Read(obj); d != (ReadDecision{At: 5, Cache: true}) {
 		t.Fatalf("released: %+v", d)
@@ -76,6 +79,7 @@ func TestLockedDirectoryWithoutNamesDelaysNothing(t *testing.T) {
 		if holdFirst {
 			m.Hold(dirD)
 		}
+
 		m.Apply(create(1, other, "a"))
 		stuck := finish(m, dirD)
 		if !holdFirst {
@@ -88,6 +92,7 @@ func TestLockedDirectoryWithoutNamesDelaysNothing(t *testing.T) {
 		if !m.Acked().Has(1) {
 			t.Fatalf("holdFirst=%v: the change waits for the directory", holdFirst)
 		}
+
 		for _, n := range stuck {
 			m.NotifyDone(n.ID)
 		}
@@ -101,6 +106,7 @@ func TestConflictWaitsForValidities(t *testing.T) {
 	m.Hold(dirD)
 	m.Apply(create(1, other, "a"))
 	finish(m, dirD)
+
 	m.Tick(100 * time.Millisecond)
 	m.Tick(250 * time.Millisecond)
 	if m.Acked().Has(1) {
@@ -152,11 +158,13 @@ func TestChangesOfAnObjectAreTakenInInOrder(t *testing.T) {
 	if m.Acked().Has(2) {
 		t.Fatal("the second change of a directory overtook the first")
 	}
+
 	m.Apply(meta.Change{Index: 3, Session: other, Attrs: []meta.Ino{fileF}})
 	finish(m)
 	if got := m.Acked(); !got.Has(3) || got.Prefix != 0 {
 		t.Fatalf("acknowledged %+v: a change elsewhere must not wait", got)
 	}
+
 	for _, n := range first {
 		m.NotifyDone(n.ID)
 	}
@@ -173,10 +181,12 @@ func TestOldBytesReadDuringInvalidationAreDroppedAgain(t *testing.T) {
 	if d := m.Read(Bytes(fileF)); d.At != 0 || d.Wait {
 		t.Fatalf("%+v", d)
 	}
+
 	m.NotifyDone(n.ID)
 	if m.Acked().Has(1) {
 		t.Fatal("acknowledged although old bytes were read meanwhile")
 	}
+
 	finish(m)
 	if !m.Acked().Has(1) {
 		t.Fatal("never acknowledged")
@@ -193,12 +203,14 @@ func TestOldBytesReadAfterInvalidationAreDroppedAgain(t *testing.T) {
 	if d := m.Read(Bytes(fileF)); d.At != 1 || d.Wait {
 		t.Fatalf("%+v", d)
 	}
+
 	for _, n := range held {
 		m.NotifyDone(n.ID)
 	}
 	if m.Acked().Has(2) {
 		t.Fatal("acknowledged although old bytes were read after their invalidation")
 	}
+
 	finish(m)
 	if !m.Acked().Has(2) {
 		t.Fatal("never acknowledged")
@@ -217,10 +229,12 @@ func TestOldBytesBehindAnOwnChangeAreDroppedAgain(t *testing.T) {
 	if d := m.Read(Bytes(fileF)); d.At != 0 || d.Wait {
 		t.Fatalf("%+v", d)
 	}
+
 	m.NotifyDone(own.ID)
 	if m.Acked().Has(2) {
 		t.Fatal("acknowledged although old bytes were read after their invalidation")
 	}
+
 	finish(m)
 	if !m.Acked().Has(2) {
 		t.Fatal("never acknowledged")
@@ -258,6 +272,7 @@ func TestFloorIsTheLowestReadableIndex(t *testing.T) {
 	if f := m.Floor(); f != 3 {
 		t.Fatalf("floor %d", f)
 	}
+
 	finish(m)
 	if f := m.Floor(); f != 3 {
 		t.Fatalf("floor %d before anything is released: an earlier request may still read that state", f)
@@ -274,6 +289,7 @@ func TestNoNotifiesWithoutALease(t *testing.T) {
 	if ns := m.TakeNotifies(); len(ns) > 0 || !m.Acked().Has(1) {
 		t.Fatalf("notifies %v before there is a lease; acknowledged %v", ns, m.Acked())
 	}
+
 	m.LeaseGranted()
 	m.Apply(create(2, other, "b"))
 	m.CachesDropped()
@@ -292,6 +308,7 @@ func TestPreparedEntryIsTakenInEarly(t *testing.T) {
 	if d := m.Read(obj); d != (ReadDecision{At: 4}) || m.AckedPrepared() {
 		t.Fatalf("prepared, not acknowledged: %+v, want the old state, not to be cached", d)
 	}
+
 	finish(m)
 	if !m.AckedPrepared() || m.Acked().Prefix != 4 || m.Applied() != 4 {
 		t.Fatalf("acknowledged early: %v, %+v, applied %d", m.AckedPrepared(), m.Acked(), m.Applied())
@@ -302,10 +319,12 @@ func TestPreparedEntryIsTakenInEarly(t *testing.T) {
 	if d := m.Read(Attr(fileF)); d != (ReadDecision{At: 4, Cache: true}) {
 		t.Fatalf("another object: %+v", d)
 	}
+
 	m.Release(lease.NewLogIndexSet(5, nil)) // the leader's report comes before the entry is applied here
 	if d := m.Read(obj); !d.Wait {
 		t.Fatalf("released, not applied: %+v", d)
 	}
+
 	m.Apply(create(5, other, "a"))
 	if d := m.Read(obj); d != (ReadDecision{At: 5, Cache: true}) ||
 		m.Acked().Prefix != 5 || m.AckedPrepared() || len(m.TakeNotifies()) > 0 {
@@ -323,6 +342,7 @@ func TestUnprepareRemovesTheEntry(t *testing.T) {
 		Index: 5, Session: other, Attrs: []meta.Ino{fileF}, Names: []meta.NameChange{{Dir: dirD, Name: "a"}},
 	}, meta.Change{Index: 5, ShowsEarlier: true})
 	late := finish(m, dirD)
+
 	m.Unprepare()
 	for _, n := range late {
 		m.NotifyDone(n.ID)
@@ -335,6 +355,7 @@ func TestUnprepareRemovesTheEntry(t *testing.T) {
 	if len(m.changes)+len(m.order)+len(m.revealingChanges)+len(m.dirs) > 0 {
 		t.Fatalf("left: %+v", m)
 	}
+
 	m.Prepare(create(9, other, "c"))
 	if m.prepared != nil {
 		t.Fatal("prepared an entry that is not the next one")
@@ -352,11 +373,13 @@ func TestAppliedEntryReplacesThePreparedOne(t *testing.T) {
 	m.Release(lease.NewLogIndexSet(4, nil))
 	m.Prepare(create(5, other, "a"))
 	finish(m)
+
 	m.Unprepare()
 	m.Prepare(create(5, me, "b"))
 	if m.AckedPrepared() {
 		t.Fatal("the notifies of the replaced entry count for the new one")
 	}
+
 	finish(m)
 	m.Apply(create(5, me, "b"))
 	m.Release(lease.NewLogIndexSet(5, nil))
@@ -374,6 +397,7 @@ func TestMoveOutlivesTheDropOfTheCaches(t *testing.T) {
 	if len(ns) != 1 || ns[0].Kind != Moved || ns[0].Ino != fileF || m.Acked().Has(5) {
 		t.Fatalf("notifies %v, acknowledged %v; want the rename to wait for its move alone", ns, m.Acked())
 	}
+
 	m.NotifyBegun(ns[0].ID)
 	m.NotifyDone(ns[0].ID)
 	if !m.Acked().Has(5) {

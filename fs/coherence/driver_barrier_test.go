@@ -35,6 +35,7 @@ func TestGateWaitsForTheNamesOfALateListing(t *testing.T) {
 				if a := b.got(b.ask(Attr(dirD), 0)); a.valid > 0 || b.IsClean(Attr(dirD)) {
 					b.t.Error("a reply about the parent may let programs pass the gate")
 				}
+
 				time.Sleep(time.Second)
 				endLookup()
 				time.Sleep(NameValidity + DeliverySlack)

@@ -52,16 +52,19 @@ func TestUnusedMountRestsAndWakes(t *testing.T) {
 		if told := b.k.heard(); len(told) != 1 || told[0][:5] != "bytes" || b.rests.Load() != 1 {
 			t.Fatalf("the kernel was told %q, and there were %d rests", told, b.rests.Load())
 		}
+
 		b.lease(time.Hour) // a late grant
 		b.pass(time.Hour/2, true, "nothing has happened")
 		if _, cut := b.CutOff(); cut || !b.Serves() {
 			t.Fatal("a resting mount counts as cut off")
 		}
+
 		ch := b.ask(Attr(fileF), 0)
 		b.pending(ch, "there is no lease")
 		if b.rejoins != 1 || !b.Serves() || !b.IsWaking() {
 			t.Fatalf("%d new leases were asked for", b.rejoins)
 		}
+
 		b.lease(time.Hour)
 		if a := b.got(ch); a.err != nil || a.valid == 0 {
 			t.Fatalf("%+v", a)
@@ -89,10 +92,12 @@ func TestRequestEndsAttemptToRest(t *testing.T) {
 		b.k.mu.Lock()
 		b.k.stuck[fmt.Sprintf("bytes %d", fileF)] = stuck
 		b.k.mu.Unlock()
+
 		b.pass(61*time.Second, false, "the kernel still has pages")
 		if a := b.got(b.ask(Attr(fileF), 0)); a.err != nil || a.valid == 0 {
 			t.Errorf("%+v", a)
 		}
+
 		close(stuck)
 		b.pass(59*time.Second, false, "the kernel has cached an answer")
 		b.pass(2*time.Second, true, "it is unused again")
@@ -108,12 +113,14 @@ func TestRestingMountIsCutOff(t *testing.T) {
 				b.SetLease(0)
 				b.pass(time.Second, false, "it has lost touch")
 			}
+
 			ch := b.ask(Attr(fileF), 0)
 			time.Sleep(3900 * time.Millisecond)
 			b.pending(ch, "it is not cut off yet")
 			if b.Serves() {
 				t.Error("it claims to serve")
 			}
+
 			time.Sleep(map[bool]time.Duration{true: 200 * time.Millisecond, false: 2 * time.Second}[noticed])
 			if a := b.got(ch); !errors.Is(a.err, fault.CutOff) || b.rejoins != 1 {
 				t.Fatalf("%+v after %d requests for a lease", a, b.rejoins)

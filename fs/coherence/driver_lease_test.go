@@ -21,6 +21,7 @@ func TestCutOffFails(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		time.Sleep(1500 * time.Millisecond) // lost half a second ago
+
 		ch := b.ask(Attr(fileF), 0)
 		time.Sleep(4400 * time.Millisecond)
 		b.pending(ch, "it was cut off for less than 5 s")
@@ -31,6 +32,7 @@ func TestCutOffFails(t *testing.T) {
 		if a := b.got(b.ask(Attr(fileF), 0)); !errors.Is(a.err, fault.CutOff) {
 			t.Fatalf("%+v", a)
 		}
+
 		b.lease(2 * time.Second)
 		if a := b.got(b.ask(Attr(fileF), 0)); a.err != nil || a.valid != 2*time.Second-DeliverySlack {
 			t.Fatalf("after the lease is back: %+v", a)
@@ -44,6 +46,7 @@ func TestStoppedProcessIsNotCutOff(t *testing.T) {
 	drive(t, Options{WhenCutOff: Fail, CutOffAfter: 5 * time.Second}, true, func(b *bench) {
 		b.lease(2 * time.Second)
 		time.Sleep(time.Second)
+
 		b.away.Add(int64(time.Hour))
 		ch := b.ask(Attr(fileF), 0)
 		b.pending(ch, "it has not tried to get a lease yet")
@@ -52,10 +55,12 @@ func TestStoppedProcessIsNotCutOff(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second)
 		b.pending(ch, "there was no lease for only 3 s")
+
 		b.lease(2 * time.Second)
 		if a := b.got(ch); a.err != nil {
 			t.Fatalf("%+v", a)
 		}
+
 		b.away.Add(int64(time.Hour))
 		ch = b.ask(Attr(fileF), 0)
 		time.Sleep(8 * time.Second)
@@ -74,6 +79,7 @@ func TestPeerThatCatchesUpIsNotCutOff(t *testing.T) {
 			time.Sleep(4 * time.Second)
 			b.CatchingUp()
 		}
+
 		time.Sleep(4900 * time.Millisecond)
 		b.pending(ch, "it caught up until less than 5 s ago")
 		if _, cut := b.CutOff(); cut {
@@ -136,16 +142,19 @@ func TestStaleAnswersAreDroppedBeforeTheNextLease(t *testing.T) {
 		if since, cut := b.CutOff(); !cut || since != 2*time.Second {
 			t.Fatalf("cut off %v since %v", cut, since)
 		}
+
 		b.k.heard()
 		b.lease(2 * time.Second)
 		synctest.Wait()
 		if told := b.k.heard(); len(told) > 0 {
 			t.Fatalf("no stale answer was given, but the kernel got %v", told)
 		}
+
 		time.Sleep(4 * time.Second)
 		if a := b.got(b.ask(Attr(fileF), 0)); a.err != nil || a.valid != 0 {
 			t.Fatalf("%+v", a)
 		}
+
 		b.k.heard()
 		b.lease(2 * time.Second)
 		ch := b.ask(Attr(fileF), 0)
@@ -156,6 +165,7 @@ func TestStaleAnswersAreDroppedBeforeTheNextLease(t *testing.T) {
 		}) {
 			t.Fatalf("the kernel got %v", told)
 		}
+
 		b.lease(2 * time.Second)
 		if a := b.got(ch); a.err != nil || a.valid == 0 {
 			t.Fatalf("%+v", a)
@@ -252,6 +262,7 @@ func TestSnapshotDropsEveryCache(t *testing.T) {
 		if b.rejoins != 1 || b.Floor() != 9 {
 			t.Fatalf("%d rejoins, floor %d", b.rejoins, b.Floor())
 		}
+
 		b.lease(2 * time.Second)
 		ch := b.ask(Attr(fileF), 0)
 		b.pending(ch, "the snapshot is not released")
@@ -268,6 +279,7 @@ func TestHastenedReadsNeedNoLease(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		ch := b.ask(Attr(fileF), 0)
 		b.pending(ch, "the lease may come back")
+
 		b.SkipLeaseWait(time.Second)
 		if a := b.got(ch); a.err != nil || a.valid != 0 {
 			t.Fatalf("hastened: %+v", a)
@@ -275,6 +287,7 @@ func TestHastenedReadsNeedNoLease(t *testing.T) {
 		if _, cut := b.CutOff(); cut {
 			t.Error("changes are refused")
 		}
+
 		time.Sleep(time.Second)
 		ch = b.ask(Attr(fileF), 0)
 		b.pending(ch, "the haste is over")

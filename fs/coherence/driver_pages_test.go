@@ -35,17 +35,20 @@ func TestPagesOfALostLeaseAreNotRead(t *testing.T) {
 				b.t.Errorf("inode %d: %+v, want cached: %v", ino, a, want)
 			}
 		}
+
 		expectCached(open, false)
 		expectCached(closed, false)
 		if len(checks) > 0 {
 			b.t.Error("a read went on to the old pages")
 		}
+
 		close(unlock)
 		synctest.Wait()
 		if len(checks) < 2 || <-checks != nil || <-checks != nil {
 			b.t.Error("a read does not go on after the drop")
 		}
 		expectCached(open, true)
+
 		close(locked)
 		synctest.Wait()
 		expectCached(closed, true)
@@ -68,11 +71,13 @@ func TestAwaitFreshNeedsALeaseAndTheDropOfOpenFiles(t *testing.T) {
 		if len(fresh) > 0 {
 			b.t.Error("fresh without a lease")
 		}
+
 		b.lease(time.Minute)
 		time.Sleep(time.Second)
 		if len(fresh) > 0 {
 			b.t.Error("fresh with old pages of an open file")
 		}
+
 		close(dropOpen)
 		synctest.Wait()
 		if len(fresh) == 0 || <-fresh != nil {

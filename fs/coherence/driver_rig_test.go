@@ -104,9 +104,11 @@ func drive(t *testing.T, opts Options, epoch bool, test func(*bench)) {
 		opts.Now = b.now
 		opts.Rejoin = func() { b.rejoins++ }
 		opts.Acked = func(s lease.LogIndexSet) { b.acked = append(b.acked, s) }
+
 		b.Driver = NewDriver(4, opts)
 		b.Released(lease.NewLogIndexSet(4, nil))
 		b.Attach(b.k, epoch, nil)
+
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- b.Run(ctx) }()

@@ -34,11 +34,13 @@ func TestReadWaitsForRelease(t *testing.T) {
 		if len(b.acked) == 0 || b.acked[len(b.acked)-1].Prefix != 5 {
 			t.Fatalf("reported to the leader: %+v", b.acked)
 		}
+
 		ch := b.ask(Entry(dirD, "a"), 0)
 		b.pending(ch, "the change is not released")
 		if a := b.got(b.ask(Attr(fileF), 0)); a.index != 5 || a.valid == 0 {
 			t.Fatalf("another object: %+v", a)
 		}
+
 		b.Released(lease.NewLogIndexSet(5, nil))
 		if a := b.got(ch); a.index != 5 || a.valid != NameValidity {
 			t.Fatalf("%+v", a)
@@ -91,6 +93,7 @@ func TestAnswerFromBeforeAChangeIsNotCached(t *testing.T) {
 		if f := b.Floor(); f != 4 {
 			t.Fatalf("floor %d", f)
 		}
+
 		close(b.k.stuck["name 10 a"])
 		synctest.Wait()
 		b.Released(lease.NewLogIndexSet(5, nil))
@@ -107,11 +110,13 @@ func TestListingOfABusyDirectoryEnds(t *testing.T) {
 		b.lease(2 * time.Second)
 		b.Applied(create(5, other, "a"))
 		synctest.Wait()
+
 		ch := b.ask(List(dirD), 0)
 		b.pending(ch, "a change is not released")
 		if a := b.got(b.ask(ListRest(dirD, 4), 0)); a.index != 4 || a.valid != 0 {
 			t.Fatalf("the rest of a listing: %+v", a)
 		}
+
 		later := b.ask(ListRest(dirD, 5), 0)
 		b.pending(later, "the beginning contains an unreleased change")
 		b.Applied(create(6, other, "b"))
@@ -122,11 +127,13 @@ func TestListingOfABusyDirectoryEnds(t *testing.T) {
 				t.Fatalf("%+v", a)
 			}
 		}
+
 		b.k.stuck["name 10 c"] = make(chan struct{})
 		b.Applied(create(7, other, "c"))
 		synctest.Wait()
 		ch = b.ask(ListRest(dirD, 7), 0)
 		b.pending(ch, "a change in the beginning is not acknowledged")
+
 		close(b.k.stuck["name 10 c"])
 		synctest.Wait()
 		b.Released(lease.NewLogIndexSet(7, nil))
@@ -176,6 +183,7 @@ func TestValidityNeverOutlivesTheLease(t *testing.T) {
 				t.Fatalf("%+v, the lease has %v left", a, left)
 			}
 		}
+
 		// The lease ends during the read: the answer is dropped, and read again under the next lease.
 		ch := b.ask(Attr(fileF), 300*time.Millisecond)
 		time.Sleep(time.Second)
@@ -217,6 +225,7 @@ func TestStuckNotifiesDelayNoOthers(t *testing.T) {
 		for i := range notifyMax + 50 {
 			b.k.stuck[fmt.Sprint("name 12 ", i)] = stuck
 		}
+
 		for i := range notifyMax + 50 {
 			index++
 			name := fmt.Sprint(i)
@@ -229,11 +238,13 @@ func TestStuckNotifiesDelayNoOthers(t *testing.T) {
 		if acked := b.Acked(); !acked.Has(index) || acked.Has(5) {
 			t.Fatalf("acknowledged %d and %d exceptions", acked.Prefix, len(acked.Above))
 		}
+
 		time.Sleep(NameValidity + DeliverySlack + 3*pollInterval) // all validities have passed
 		synctest.Wait()
 		if acked := b.Acked(); acked.Prefix != index {
 			t.Fatalf("acknowledged %d of %d", acked.Prefix, index)
 		}
+
 		close(stuck)
 		b.stop()
 	})
@@ -249,6 +260,7 @@ func TestFailedNotifyIsNotTakenIn(t *testing.T) {
 		if b.Acked().Has(5) {
 			t.Fatal("acknowledged after a failed notify")
 		}
+
 		time.Sleep(time.Second + DeliverySlack + 2*pollInterval)
 		synctest.Wait()
 		if b.Acked().Prefix != 5 || b.rejoins != 1 {
@@ -263,6 +275,7 @@ func TestRunReturnsAfterTheLastNotify(t *testing.T) {
 		b.k.stuck["bytes 11"] = make(chan struct{})
 		b.Applied(meta.Change{Index: 5, Session: other, Data: []meta.DataChange{{Ino: fileF}}})
 		synctest.Wait()
+
 		ended := make(chan struct{})
 		go func() { b.stop(); close(ended) }()
 		synctest.Wait()
@@ -271,6 +284,7 @@ func TestRunReturnsAfterTheLastNotify(t *testing.T) {
 			t.Fatal("Run returned before a notify did")
 		default:
 		}
+
 		close(b.k.stuck["bytes 11"])
 		<-ended
 	})

@@ -89,6 +89,7 @@ func TestPeerWithoutStateReadsNothing(t *testing.T) {
 		if a := b.got(ch); !errors.Is(a.err, fault.CutOff) || a.runs != 0 {
 			t.Fatalf("%+v", a)
 		}
+
 		b.Applied(meta.Change{Index: 1})
 		if a := b.got(b.ask(Attr(meta.Root), 0)); a.err != nil || a.index != 1 || a.valid != 0 {
 			t.Fatalf("%+v", a)

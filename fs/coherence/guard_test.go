@@ -96,6 +96,7 @@ func TestValidityOutlastsTheLeaseUnderAGuard(t *testing.T) {
 				t.Errorf("%v is valid for %v", obj, a.valid)
 			}
 		}
+
 		time.Sleep(time.Second - GuardMargin - DeliverySlack)
 		if a := b.got(b.ask(List(dirD), 0)); a.valid != GuardMargin {
 			t.Errorf("a listing that may arrive after the guard has acted is valid for %v", a.valid)
@@ -117,11 +118,13 @@ func TestLongValiditiesAreRevokedInTime(t *testing.T) {
 		if told := b.k.heard(); len(told) > 0 {
 			t.Fatalf("notifies during a renewed lease: %q", told)
 		}
+
 		time.Sleep(time.Second - GuardMargin + pollInterval)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies before the end of the lease: %q", told)
 		}
+
 		time.Sleep(GuardMargin + DeliverySlack + pollInterval)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{
@@ -129,6 +132,7 @@ func TestLongValiditiesAreRevokedInTime(t *testing.T) {
 		}) || b.rejoins != 1 {
 			t.Fatalf("notifies after it: %q", told)
 		}
+
 		time.Sleep(deliveryTimeMax + pollInterval)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
@@ -178,6 +182,7 @@ func TestReplyOfAStoppedProcessIsRevoked(t *testing.T) {
 		if b.rejoins != 1 {
 			t.Fatalf("the driver asked for %d leases", b.rejoins)
 		}
+
 		time.Sleep(deliveryTimeMax + pollInterval)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
@@ -195,6 +200,7 @@ func TestNoLongValidityWithoutAGuard(t *testing.T) {
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies %q", told)
 		}
+
 		b.lease(time.Second)
 		if a := b.got(b.ask(Attr(fileF), 0)); a.valid != time.Second-DeliverySlack {
 			t.Fatalf("valid for %v", a.valid)
@@ -202,11 +208,13 @@ func TestNoLongValidityWithoutAGuard(t *testing.T) {
 		if g.lease() != b.leaseEnd {
 			t.Fatalf("the next guard gets the lease %v, want %v", g.lease(), b.leaseEnd)
 		}
+
 		g.working.Store(true)
 		time.Sleep(2 * pollInterval)
 		if a := b.got(b.ask(Attr(fileF), 0)); a.valid != GuardedValidity {
 			t.Fatalf("with another guard it is valid for %v", a.valid)
 		}
+
 		b.lease(2 * deliveryTimeMax)
 		time.Sleep(deliveryTimeMax)
 		synctest.Wait()
@@ -214,6 +222,7 @@ func TestNoLongValidityWithoutAGuard(t *testing.T) {
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies a while after it: %q", told)
 		}
+
 		time.Sleep(deliveryTimeMax - GuardMargin + pollInterval)
 		synctest.Wait()
 		if told := b.k.heard(); !slices.Equal(told, []string{"expire", "attr 11"}) {
@@ -234,10 +243,12 @@ func TestMountInsideEndsTheGuardsWork(t *testing.T) {
 		if told := b.k.heard(); !slices.Equal(told, []string{"attr 11"}) {
 			t.Fatalf("notifies: %q", told)
 		}
+
 		b.lease(time.Second)
 		if g.lease() != 0 {
 			t.Fatalf("still watches %v at %v", g.lease(), b.now())
 		}
+
 		b.SetCanExpire(true)
 		if a := b.got(b.ask(Attr(fileF), 0)); a.valid != GuardedValidity || g.lease() != b.leaseEnd {
 			t.Fatalf("valid for %v, and the guard watches %v of %v", a.valid, g.lease(), b.leaseEnd)

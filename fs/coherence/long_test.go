@@ -56,6 +56,7 @@ func TestWhichChangesOfALongNameNeedANotify(t *testing.T) {
 		m.Hold(dirD)
 		m.RecordCachedName(dirD, NameValidity)
 		m.BeginNameChange(c.requested)
+
 		change := removal(c.session)
 		change.Local = c.local
 		change.Batched = c.batched
@@ -77,6 +78,7 @@ func TestChangeEvictsTheFileOfAnUnansweredRequest(t *testing.T) {
 		later := create(6, other, nameA.Name)
 		later.Local = delegated
 		m.Apply(later)
+
 		var evicts []Notify
 		for _, n := range m.TakeNotifies() {
 			if n.Kind == Evict {
@@ -88,6 +90,7 @@ func TestChangeEvictsTheFileOfAnUnansweredRequest(t *testing.T) {
 		if len(evicts) != 1 || evicts[0].Ino != fileF || m.Acked().Has(6) {
 			t.Fatalf("delegated %v: evicts %v, acknowledged %v", delegated, evicts, m.Acked())
 		}
+
 		m.NotifyDone(evicts[0].ID)
 		if !m.Acked().Has(6) {
 			t.Errorf("delegated %v: acknowledged only %v after the eviction", delegated, m.Acked())
@@ -154,6 +157,7 @@ func TestExpiryIsTheLastResortOfAConflict(t *testing.T) {
 			b.k.stuck["name 10 a"] = lock
 			p.locked.Store(true)
 			b.SetCanExpire(!c.nested)
+
 			b.Hold(true, dirD)
 			b.Applied(removal(other))
 			idleFor(EvictTimeout / 2)
@@ -177,6 +181,7 @@ func TestNewLeaseWaitsForLongNamesThatCannotBeExpired(t *testing.T) {
 		if b.rejoins != 0 {
 			t.Fatal("the mount asks for a lease although its kernel has a long name")
 		}
+
 		p.locked.Store(false)
 		idleFor(3 * time.Second)
 		if b.rejoins != 1 {

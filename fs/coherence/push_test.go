@@ -87,11 +87,13 @@ func TestPagesInFlightAreDroppedToo(t *testing.T) {
 		go func() { ended <- b.Push(fileF, page) }()
 		synctest.Wait()
 		b.k.heard()
+
 		b.Applied(changed(5))
 		synctest.Wait()
 		if told := b.k.heard(); len(told) > 0 || b.Acked().Has(5) {
 			t.Fatalf("notifies %q while pages are in flight, acknowledged up to %v", told, b.Acked())
 		}
+
 		close(busy)
 		synctest.Wait()
 		if told := b.k.heard(); len(told) != 1 || told[0] != "bytes 11" || !b.Acked().Has(5) {

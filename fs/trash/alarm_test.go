@@ -23,6 +23,7 @@ func TestAlarmComesEarlyAndSeldom(t *testing.T) {
 			Members: func() cluster.View { return cluster.View{Peers: []cluster.Peer{p}} },
 			Cramped: func() bool { return false }, Size: &SizeEstimator{},
 			Event: func(string, string, ...any) { events++ }}).Job()
+
 		expect := func(percent int64, minutes, want int) {
 			t.Helper()
 			p.Stored = percent << 20
@@ -36,6 +37,7 @@ func TestAlarmComesEarlyAndSeldom(t *testing.T) {
 				t.Errorf("%d events at %d %%, want %d", events, percent, want)
 			}
 		}
+
 		expect(99, 1, 0) // one outdated report
 		expect(89, 5, 0)
 		expect(91, 5, 1)
@@ -57,10 +59,12 @@ func TestAlarmKnowsTheLayoutsOfSchedules(t *testing.T) {
 		members.Peers = append(members.Peers, cluster.Peer{Seen: cluster.Alive, Stored: int64(i) * 48 << 20,
 			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 100 << 20}})
 	}
+
 	r.make(0, 0o755, "/photos/")
 	dir := r.stat("/photos").Ino
 	r.do(meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 2}})
 	r.do(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
+
 	before := new(SizeEstimator).ShortageNote(r.view(), members, false)
 	r.do(meta.SnapshotSchedule{Dir: dir, Keep: meta.SnapshotRetention{1}})
 	if after := new(SizeEstimator).ShortageNote(r.view(), members, false); before != "" || after == "" {

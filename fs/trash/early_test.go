@@ -50,12 +50,15 @@ func TestTrashGivesWay(t *testing.T) {
 	r.leaveRoom(-20, 1, 1)
 	r.waits(2, 1)
 	r.leaves(five) // two copies still fit
+
 	r.lack(4)
 	r.after(0, five) // the reports may be outdated
 	r.leaves("/2 /3 /4 /5")
+
 	r.pg.Begin()
 	r.lack(4)
 	r.leaves("/2 /3 /4 /5") // the first is not freed yet
+
 	r.reap()
 	r.lack(4)
 	r.after(peerReportDelay, "/2 /3 /4 /5") // nor is its room reported
@@ -70,11 +73,13 @@ func TestAllUnconfirmedDeletionsCountAsRoom(t *testing.T) {
 	r := withFive(t)
 	r.lack(14)
 	r.leaves("/3 /4 /5")
+
 	orphans, err := r.view().Orphans(0, 100)
 	r.must(err)
 	for _, ino := range orphans {
 		r.do(meta.ReapOrphans{Inos: []meta.Ino{ino}})
 	}
+
 	r.pg.Begin()
 	r.lack(14)
 	r.leaves("/3 /4 /5")
@@ -89,6 +94,7 @@ func TestBatchesGrowWhileWritesUseThem(t *testing.T) {
 		r.leaves(want)
 		r.reap()
 	}
+
 	round("/2 /3 /4 /5 /6 /7 /8 /9")
 	round("/4 /5 /6 /7 /8 /9")
 	round("/8 /9")
@@ -112,6 +118,7 @@ func TestNothingMoreGoesIfDeletionsBringNoRoom(t *testing.T) {
 			r.lack(4)
 			r.leaves("/2 /3")
 			r.reap()
+
 			r.leaveRoom(40, 40)
 			c.then(r.peer(0))
 			r.running += yieldWindow
@@ -120,6 +127,7 @@ func TestNothingMoreGoesIfDeletionsBringNoRoom(t *testing.T) {
 			if r.events != c.events {
 				t.Errorf("%d events", r.events)
 			}
+
 			r.peer(0).Capacity = 400 * mib
 			r.peer(0).Reserve = 0
 			r.lack(4)
@@ -135,6 +143,7 @@ func TestLateCountOfWritesIsNoLossOfRoom(t *testing.T) {
 	r.peer(0).Capacity += 40 * mib
 	r.lack(4)
 	r.leaves("/2 /3")
+
 	r.reap()
 	r.peer(0).Capacity -= 40 * mib
 	r.lack(4)
@@ -154,6 +163,7 @@ func TestAbsentCapacityIsNotFullness(t *testing.T) {
 			away(r.peer(0))
 			r.waits(2, 1)
 			r.leaves(five)
+
 			r.running += evictionRequestTTL
 			r.leaveRoom(0, 0, 0)
 			r.leaves(five)
@@ -169,6 +179,7 @@ func TestNothingGoesUnlessItIsEnough(t *testing.T) {
 	r.leaveRoom(100, 100, 0)
 	r.waits(3, 1)
 	r.leaves("/a /b") // the full peer has no part of them
+
 	r.running += evictionRequestTTL
 	r.leaveRoom(0, 0, 0)
 	r.waits(2, 3)
@@ -223,8 +234,10 @@ func TestAFileGoesWithTheScheduledSnapshotThatHasIt(t *testing.T) {
 	r.fill("/f", 10)
 	take("with")
 	r.remove("/f")
+
 	r.lack(5)
 	r.leaves("/f")
+
 	take("after")
 	r.lack(5)
 	r.leaves("")
@@ -244,6 +257,7 @@ func TestAStripeIsFreedByItsLastFile(t *testing.T) {
 	}
 	r.do(op)
 	r.reap()
+
 	r.lack(1)
 	r.remove("/a")
 	r.leaves("/a")
@@ -261,6 +275,7 @@ func TestOrderOfGivingWay(t *testing.T) {
 	ino := r.stat("/scratch").Ino
 	r.remove("/scratch")
 	r.grow(ino, 2)
+
 	for i, want := range []string{
 		"/q/1 /q/2 /q/3 /scratch /thesis", "/q/1 /q/2 /q/3 /thesis", "/q/2 /q/3 /thesis", "/q/3 /thesis", "/q/3",
 	} {
@@ -310,12 +325,14 @@ func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
 			}
 			return time.Since(began) >= awaitIdleTimeout
 		}
+
 		if first, like, smaller := waits(4*mib), waits(5*mib), waits(600); !first || like || !smaller {
 			t.Error(first, like, smaller)
 		}
 		if s, _ := r.view().Trash(); s.Wanted.Unit() != 2 {
 			t.Errorf("%+v", s)
 		}
+
 		r.discard(1, "/more")
 		if !waits(600) {
 			t.Error("it does not wait for new trash")
@@ -333,6 +350,7 @@ func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
 		r.make(1000, 0o755, "/ann/")
 		dir := r.stat("/ann").Ino
 		r.do(meta.SnapshotSchedule{Dir: dir, Keep: meta.SnapshotRetention{9}, Yields: true})
+
 		for _, op := range []meta.TakeSnapshot{{Name: "a", Scheduled: true}, {Name: "b", Scheduled: true},
 			{Name: "user", Owner: 1000}, {Name: "named"}} {
 			r.fill("/ann/f", 10)
@@ -343,8 +361,10 @@ func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
 		}
 		r.do(meta.TakeSnapshot{Dir: dir, Name: "idle", Owner: 1000}) // it would free nothing
 		r.do(meta.TakeSnapshot{Dir: dir, Name: "newest", Scheduled: true})
+
 		r.lack(lack)
 		r.leaves("")
+
 		all, err := r.view().Snapshots()
 		got := ""
 		for _, s := range all {

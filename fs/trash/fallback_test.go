@@ -32,11 +32,13 @@ func TestNoShortageDropsTheFallbackOfARunningSave(t *testing.T) {
 	r.do(meta.ReportFileSaveOutcomes{Saves: []meta.FileSaveOutcome{{File: r.stat("/doc").Ino, State: meta.SaveClosed}},
 		Seen: before})
 	r.discard(8, "/photo")
+
 	r.lack(4)
 	r.leaves("/doc")
 	r.must(ProposeFunc(r.Apply).Drop(t.Context(), []meta.TrashEntry{r.itemsAt("/doc")[0].TrashEntry}, meta.GaveWay,
 		r.time()))
 	r.lists(root, "/", "/doc")
+
 	r.emptyAs(0, "/doc")
 	r.lists(root, "/", "")
 	r.must(r.view().EachFallback(func(f *meta.VersionBeforeUnfinishedSave) { t.Errorf("%+v has no entry", f) }))
@@ -63,6 +65,7 @@ func TestTheFallbackOfAnIncompleteSaveCountsAsARemovedFile(t *testing.T) {
 			r.beginSave("/doc")
 			r.endSave("/doc", c.size, c.state)
 			r.after(killedSaveGrace, "/doc /photo")
+
 			r.lack(4)
 			r.leaves(c.left)
 		})
@@ -113,6 +116,7 @@ func TestTheFallbackOfABusyFileGetsTheFullTime(t *testing.T) {
 		r.beginSave(p)
 		r.endSave(p, mib, state)
 	}
+
 	due := []meta.TrashEntry{r.itemsAt("/failed")[0].TrashEntry, r.itemsAt("/saved")[0].TrashEntry}
 	r.must(ProposeFunc(r.Apply).Drop(t.Context(), due, meta.Expired, r.time()))
 	r.after(time.Hour, "/failed")
@@ -126,6 +130,7 @@ func TestVersionsGiveWayToASaveThatFindsTheAllowanceUsed(t *testing.T) {
 	for i := range 3 {
 		r.peer(i).Allowance = 32 * mib
 	}
+
 	r.leaveRoom(-32, -32, -32)
 	r.waits(2, 4)
 	r.leaves("/doc")

@@ -47,6 +47,7 @@ func TestForecastCountsADeletionOnce(t *testing.T) {
 				prepare(r)
 				before := r.peer(0).Stored / mib
 				film := r.stat("/film").Ino
+
 				r.expects("nothing", before)
 				r.remove("/film")
 				r.expects("the removal", before-10)

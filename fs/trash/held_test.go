@@ -55,6 +55,7 @@ func TestAHeldTextCountsAsUsed(t *testing.T) {
 		then := r.pg.Size.AsFree(r.members, r.view())
 		return placement.Room(then.Find(r.Peers()[0]))
 	}
+
 	if got := room(); got != 4*mib {
 		t.Errorf("%d bytes are shown as free", got)
 	}
@@ -162,6 +163,7 @@ func TestTheFreeSpaceDoesNotReadManyHolds(t *testing.T) {
 		r.failSave(fmt.Sprint("/", i), 0)
 	}
 	r.leaveRoom(0, 0, 0)
+
 	counting := r.pg.Size.Job(r.pg.View, func() meta.SafetySummary { return meta.SafetySummary{} })
 	count := func() {
 		_, err := counting.Step(t.Context())
@@ -175,6 +177,7 @@ func TestTheFreeSpaceDoesNotReadManyHolds(t *testing.T) {
 		members := r.pg.Size.UpToDate(t.Context(), v).AsFree(r.members, v)
 		return placement.Room(members.Find(r.Peers()[0]))
 	}
+
 	r.discard(4, "/film")
 	count()
 
@@ -213,10 +216,12 @@ func TestEmptyingAFolderKeepsAHeldText(t *testing.T) {
 	r.discard(1, "/d/film")
 	r.move("/d/doc", "/doc")
 	r.remove("/d")
+
 	plan, err := r.bin(root).PlanEmpty(t.Context(), "/")
 	if err != nil || len(plan.Held) != 1 || plan.Left != 1 {
 		t.Errorf("%+v, %v", plan, err)
 	}
+
 	r.emptyAs(0, "/")
 	r.lists(root, "/", "/d /d/doc")
 	r.emptyAs(0, "/doc")
@@ -238,6 +243,7 @@ func TestAHeldTextGivesWayLastToMissingCopies(t *testing.T) {
 		for room, left := range map[int64]string{21: "/d/doc /film", 17: "/d/doc", 10: "", 2: "/d/doc /film"} {
 			r := newRig(t)
 			r.discard(4, "/film")
+
 			r.make(0, 0o644, "/present")
 			op := meta.Commit{Ino: r.stat("/present").Ino, End: 16 * mib, Synced: true}
 			for i := range int64(16) {
@@ -246,6 +252,7 @@ func TestAHeldTextGivesWayLastToMissingCopies(t *testing.T) {
 					Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[1:]}})
 			}
 			r.do(op)
+
 			r.peer(2).State = cluster.Draining
 			r.stuck = true
 			r.leaveRoom(room, 200, 200)
@@ -318,6 +325,7 @@ func TestTheAlarmCountsFailedSavesWithoutPaths(t *testing.T) {
 		r.now = r.now.Add(failedSaveInterval)
 		r.must(a.reportFailedSaves(r.view(), r.now))
 	}
+
 	look()
 	look()
 	r.fill("/other", 1)

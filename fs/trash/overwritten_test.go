@@ -76,11 +76,13 @@ func TestOnlyBusyContentsGoAfterTenMinutes(t *testing.T) {
 		r.saveInPlace("/doc")
 		r.now = r.now.Add(time.Hour)
 		r.setMode("/doc", 0o640)
+
 		for range 4 {
 			save("/doc")
 			r.now = r.now.Add(time.Second)
 		}
 		r.remove("/doc")
+
 		var keeps []meta.TrashRetention
 		for _, it := range r.itemsAt("/doc") {
 			keeps = append(keeps, it.Key.Keep)
@@ -102,6 +104,7 @@ func TestEmptyingAFileFollowsItsRenames(t *testing.T) {
 		}
 		r.saveInPlace("/a") // another document
 		r.saveInPlace("/a")
+
 		r.emptyAs(2, "/a2")
 		r.lists(root, "/", "/a /a /a /b /b")
 		r.emptyAs(1, "/a2")
@@ -153,6 +156,7 @@ func TestReadingAVersionNeedsThreeRights(t *testing.T) {
 			r.make(1, c.mode, "/d/f")
 			r.saveInPlace("/d/f")
 			r.saveInPlace("/d/f")
+
 			ask := RestoreRequest{Path: "/d/f", ID: ID(r.itemsAt("/d/f")[0].Key), To: "/d/old"}
 			c.then(r)
 			if _, err := r.restore(user(2), ask); fault.KindOf(err) != c.want {
@@ -169,6 +173,7 @@ func TestClosingAFileClosesItsVersions(t *testing.T) {
 		r.saveInPlace("/d/f")
 		save("/d/f")
 		r.move("/d/f", "/private/f")
+
 		if _, err := r.restore(user(2), RestoreRequest{Path: "/d/f"}); fault.KindOf(err) != fault.Permission {
 			r.t.Errorf("got %v", err)
 		}
@@ -211,6 +216,7 @@ func TestATreeComesBackWithItsCopiesButWithoutVersions(t *testing.T) {
 	r.saveInPlace("/d/f")
 	r.remove("/d/f.bak", "/d")
 	r.lists(root, "/d/f.bak", "/d/f.bak")
+
 	_, err := r.restore(root, RestoreRequest{Path: "/d"})
 	r.must(err)
 	r.lists(root, "/", "/d/f")
@@ -228,6 +234,7 @@ func TestVersionsGoFirstAtTheLimitOfEntries(t *testing.T) {
 	for range 4 {
 		r.saveInPlace("/busy")
 	}
+
 	r.pg.entriesMax = 2
 	r.leaves("/doc /photo")
 	r.pg.entriesMax = 1

@@ -113,6 +113,7 @@ func TestExpiry(t *testing.T) {
 	r.now = r.now.Add(time.Minute - 400*day)
 	r.make(0, 0o644, "/brief")
 	r.remove("/old", "/a", "/brief", "/off/f")
+
 	r.after(10*time.Minute-3*time.Second, "/a /a/long /a/long/f /ahead /brief /old")
 	r.after(3*time.Second, "/a /a/long /a/long/f /ahead /old")
 	r.after(7*day-11*time.Minute, "/a /a/long /a/long/f /ahead /old")
@@ -155,12 +156,14 @@ func TestFullTrashIsNotReadAgain(t *testing.T) {
 		r.grow(r.stat("/f").Ino, mibs)
 		r.remove("/f")
 	}
+
 	for range 60 {
 		add(1)
 	}
 	for range entries {
 		add(0)
 	}
+
 	r.lack(1)
 	_, err := r.pg.Step(t.Context())
 	r.must(err)

@@ -51,10 +51,12 @@ func TestLossesAreCountedForTheirTree(t *testing.T) {
 	r.make(0, 0o755, "/d/", "/d/a", "/e/", "/e/b", "/f/", "/f/c")
 	r.removeAs(1, "/d/a", "/e/b", "/f/c")
 	r.removeAs(2, "/d", "/e", "/f")
+
 	r.emptyAt("/d/a")
 	r.emptyAt("/f")
 	r.restores("/e", 2, 0, 0)
 	r.restores("/d", 1, 0, 1)
+
 	r.removeAs(3, "/d")
 	r.emptyAt("/")
 	r.must(r.view().EachDroppedNames(func(dir meta.Ino, l meta.PurgedTrashEntryCount) {

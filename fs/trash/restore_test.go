@@ -26,6 +26,7 @@ func TestRestoreAvoidsAMoreOpenDirectory(t *testing.T) {
 	r.make(2, 0o750, "/stranger/")
 	r.make(1, 0o755, "/wider/")
 	r.make(1, 0o700, "/narrower/")
+
 	r.taken(RestoreRequest{Path: "/stranger/f"})
 	r.taken(RestoreRequest{Path: "/wider/f"})
 	_, err := r.restore(user(1), RestoreRequest{Path: "/narrower/f"})
@@ -70,6 +71,7 @@ func TestRestoreOfARecreatedDirectoryIsRefused(t *testing.T) {
 	r.now = r.now.Add(time.Hour)
 	r.make(0, 0o755, "/p/", "/p/index.lock")
 	r.remove("/p/index.lock")
+
 	r.taken(RestoreRequest{Path: "/p"})
 	_, err := r.restore(root, RestoreRequest{Path: "/p", Since: r.time()})
 	r.must(err)

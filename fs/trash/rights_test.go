@@ -27,6 +27,7 @@ func TestHistoryIsForWriters(t *testing.T) {
 				r.saveInPlace(file)
 				end(file)
 			}
+
 			r.setMode("/d", c.now)
 			r.lists(root, "/d", "/d/overwritten /d/removed /d/replaced /d/vim")
 			b := r.bin(user(me))

@@ -27,6 +27,7 @@ func TestSizeReadsOnlyNewEntries(t *testing.T) {
 		}
 		return reads
 	}
+
 	for i := range files {
 		path := fmt.Sprint("/", i)
 		r.fill(path, 1)
@@ -35,10 +36,12 @@ func TestSizeReadsOnlyNewEntries(t *testing.T) {
 			t.Fatalf("removal %d costs %d reads", i, reads)
 		}
 	}
+
 	r.fill("/film", 20)
 	if reads := agrees("a write"); reads > files/2 {
 		t.Errorf("a write costs %d reads", reads)
 	}
+
 	r.clone("/film", "/copy")
 	r.remove("/film")
 	agrees("the removal of a shared file")
@@ -63,6 +66,7 @@ func TestSizeFollowsTheRoomBesideSnapshots(t *testing.T) {
 			t.Errorf("after %s the trash offers %d bytes, want %d MiB", after, room, mibs)
 		}
 	}
+
 	r.fill("/film", 2*driftShare)
 	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "old"})
 	r.remove("/film")

@@ -19,6 +19,7 @@ func TestDisplacedFilesHaveTheirOwnNames(t *testing.T) {
 	r.make(0, 0o755, append([]string{"/p/", "/p/b"}, names...)...)
 	r.removeAs(1, names...)
 	r.lists(root, "/p/a.txt", "/p/a.txt")
+
 	if plan, err := r.restore(root, RestoreRequest{Path: "/p"}); err != nil || len(plan.Steps) != 1 ||
 		len(plan.Left) != 0 {
 		t.Errorf("only the removed file should come back: %+v, %v", plan, err)
@@ -49,6 +50,7 @@ func TestDisplacedFileThatIsWrittenGetsAName(t *testing.T) {
 			r.remove(staged, "/p/temporary")
 			r.grow(temporary, 1)
 			r.after(time.Second, "/p/a.txt /p/temporary")
+
 			r.open = map[meta.Ino]bool{file: true}
 			c.meanwhile(r)
 			r.grow(file, 1)
@@ -70,11 +72,13 @@ func TestRescuedFileWaitsForRoomInItsQuota(t *testing.T) {
 	file := r.stat(staged).Ino
 	r.grow(file, 1)
 	r.remove(staged)
+
 	r.do(meta.SetAttr{Ino: r.stat("/q/p").Ino, Mask: meta.SetMode, Mode: 0o755})
 	limit(1)
 	r.grow(file, 1)
 	r.after(time.Hour, "/q/p/a.txt")
 	r.after(time.Hour, "/q/p/a.txt")
+
 	limit(10)
 	r.after(time.Hour, "")
 	if r.stat("/q/lost+found-7/a.txt").Ino != file || r.events != 2 {
@@ -107,6 +111,7 @@ func TestWriteJustBeforeTheRemovalOfADisplacedFile(t *testing.T) {
 		r.grow(r.stat("/"+name).Ino, 1)
 		r.do(meta.Rename{OldDir: meta.Root, OldName: name, NewDir: meta.Root, NewName: prefix + name})
 	}
+
 	r.grow(file, 1)
 	r.after(time.Second, "")
 	r.remove("/"+prefix+"late", "/"+prefix+"quiet")
@@ -123,6 +128,7 @@ func TestWriteWhileADisplacedFileExpires(t *testing.T) {
 	file := r.stat(staged).Ino
 	r.remove(staged)
 	r.after(time.Second, "/late")
+
 	r.pg.Propose = func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		if drop, _ := op.(meta.DropTrash); len(drop.Keys) > 0 {
 			r.grow(file, 1)

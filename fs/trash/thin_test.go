@@ -45,6 +45,7 @@ func TestRapidSavesLeaveOneEachMinuteAndTheLast(t *testing.T) {
 			r.now = r.now.Truncate(time.Minute)
 			began := r.time()
 			r.saveInPlace("/doc")
+
 			for i := range 21 {
 				if watched {
 					r.after(10*time.Second, times(i, "/doc"))
@@ -53,6 +54,7 @@ func TestRapidSavesLeaveOneEachMinuteAndTheLast(t *testing.T) {
 				}
 				save(r.rig, "/doc")
 			}
+
 			r.after(11*time.Minute, times(4, "/doc"))
 			var seconds []meta.Time
 			for _, it := range r.itemsAt("/doc") {
@@ -108,6 +110,7 @@ func TestVersionsBeyondTheirShareGoFromTheLargestFile(t *testing.T) {
 	r.overwrite("/letter", 1, 2)
 	r.overwrite("/busy", 8, 5)
 	newest := r.itemsAt("/busy")[4].Key
+
 	for _, left := range []string{"/a " + times(4, "/busy"), "/a " + times(3, "/busy"), times(3, "/busy")} {
 		r.tightly(0)
 		r.lack(4)
@@ -137,6 +140,7 @@ func TestVersionsTakeAtMostHalfOfTheRoom(t *testing.T) {
 	r.overwrite("/letter", 1, 2)
 	r.overwrite("/busy", 10, 12)
 	leaves := func(busy int) { r.leaves("/a " + times(busy, "/busy") + " /letter /letter") }
+
 	r.tightly(130)
 	leaves(12)
 	r.tightly(30) // another program has taken the rest
@@ -216,6 +220,7 @@ func TestTheCeilingTakesNothingBecauseSnapshotsWereDeleted(t *testing.T) {
 					r.overwrite("/busy", 10, 1)
 				}
 			}
+
 			r.tightly(130)
 			for i := range 12 {
 				r.do(meta.DropSnapshot{Dir: meta.Root, Name: fmt.Sprint(i)})
@@ -223,6 +228,7 @@ func TestTheCeilingTakesNothingBecauseSnapshotsWereDeleted(t *testing.T) {
 			if c.counted {
 				r.tightly(130)
 			}
+
 			var pruner meta.HistoryPruner
 			for more := c.pruned; more; {
 				op, done, err := pruner.Next(r.view())

@@ -42,6 +42,7 @@ func TestRestoringNeverOverwrites(t *testing.T) {
 	first := r.stat("/d/f").Ino
 	r.remove("/d")
 	r.make(0, 0o755, "/d/", "/d/f")
+
 	for _, c := range []struct {
 		ask  RestoreRequest
 		kind fault.Kind
@@ -66,6 +67,7 @@ func TestRestoringNeverOverwrites(t *testing.T) {
 	if r.stat("/into/d/f").Ino != first {
 		t.Error("the directory came without its file")
 	}
+
 	r.remove("/d/f")
 	r.make(0, 0o644, "/d/f")
 	if p, err := r.restore(root, RestoreRequest{Path: "/d"}); err != nil ||
@@ -122,6 +124,7 @@ func TestEntriesComeInTheOrderOfTheirRemoval(t *testing.T) {
 		r.now = r.now.Add(time.Duration(i%2) * time.Hour)
 		r.remove(want[i])
 	}
+
 	r.must(r.bin(root).Each(t.Context(), "/", func(it PathEntry) error {
 		key, err := ParseID(ID(it.Key))
 		got = append(got, it.Path)

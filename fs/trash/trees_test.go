@@ -26,6 +26,7 @@ func TestYoungEntriesStayWithTheirOldDirectory(t *testing.T) {
 		for range 3 {
 			r.after(time.Minute, "/p/a /p/a/b /p/a/b/f")
 		}
+
 		r.removeAs(1, "/p")
 		if newLeader {
 			r.pg.Begin()

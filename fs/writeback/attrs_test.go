@@ -105,8 +105,10 @@ func TestTheModeOfEachCommit(t *testing.T) {
 				l := newLab(t)
 				l.f.Delegate(0)
 				c.before(l)
+
 				split(l, func() { c.after(l) })
 				l.flushAll()
+
 				st := meta.Inode{Mode: 0o4755}
 				var got []uint32
 				for _, op := range l.ops {
@@ -146,6 +148,7 @@ func TestATruncationOvertakesPendingAttributes(t *testing.T) {
 	l.size = 5000
 	l.f.Delegate(l.size)
 	l.set(meta.SetAttr{Mask: meta.SetMode | meta.SetMtime, Mode: 0o4755, Mtime: 5})
+
 	at := l.now()
 	if l.f.Truncate(at, 10) {
 		t.Fatal("committed bytes were cut off without an op")
@@ -154,6 +157,7 @@ func TestATruncationOvertakesPendingAttributes(t *testing.T) {
 	l.f.Truncated(at, op, 0)
 	l.size = 10
 	l.flushAll()
+
 	st := meta.Inode{Mode: 0o644, Mtime: at.time()}
 	set := l.ops[0].Attrs
 	set.ApplyTo(&st)
@@ -173,6 +177,7 @@ func TestATruncationBeforeASeries(t *testing.T) {
 		op := meta.SetAttr{Ino: l.f.Ino, Mask: meta.SetSize | meta.SetMtime | meta.SetUID, Size: l.size, Mtime: 5}
 		l.f.Truncated(l.now(), op, 0)
 	})
+
 	l.flushAll()
 	if len(l.ops) != 2 {
 		t.Fatalf("%d ops", len(l.ops))

@@ -127,6 +127,7 @@ func TestTruncationAfterALostAnswer(t *testing.T) {
 	if err := l.flush(FlushOptions{}); !errors.Is(err, fault.Timeout) {
 		t.Fatal(err)
 	}
+
 	if l.f.Truncate(l.now(), 10) {
 		t.Error("the truncation stays here, and the log may have 1000 bytes")
 	}
@@ -143,6 +144,7 @@ func TestTheJournalFollowsATruncation(t *testing.T) {
 	if !l.f.DelayFlush(l.now()) {
 		t.Fatal("the close is not delayed")
 	}
+
 	l.f.TakeJournal()
 	if !l.f.Truncate(l.now(), 3000) {
 		t.Fatal("the truncation does not stay here")
@@ -151,6 +153,7 @@ func TestTheJournalFollowsATruncation(t *testing.T) {
 	if len(rs) != 2 || rs[0].Kind != KindChanges || rs[1].Kind != KindRevoke || rs[0].Number <= rs[1].Number {
 		t.Fatalf("%+v", rs)
 	}
+
 	var body []byte
 	for _, p := range rs[0].Parts {
 		body = append(body, p...)
@@ -159,6 +162,7 @@ func TestTheJournalFollowsATruncation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	next := File{Ino: 7}
 	next.Replay(l.now(), r)
 	var st meta.Inode
@@ -178,6 +182,7 @@ func TestAnAppendFollowsEarlierBytes(t *testing.T) {
 	if !l.f.Append(l.now(), []byte("second")) {
 		t.Fatal("not appended")
 	}
+
 	l.f.EndDelegation()
 	l.answer = func(a ActionResult) ActionResult {
 		l.answer = nil
@@ -186,11 +191,13 @@ func TestAnAppendFollowsEarlierBytes(t *testing.T) {
 	if err := l.carry(fl); !errors.Is(err, fault.NoSpace) {
 		t.Fatal(err)
 	}
+
 	var st meta.Inode
 	l.f.Stat(0, &st)
 	if st.Size != 111 {
 		t.Errorf("the file has %d bytes while nothing takes them", st.Size)
 	}
+
 	for l.f.Pending() {
 		if err := l.flush(FlushOptions{}); err != nil {
 			t.Fatal(err)
@@ -207,6 +214,7 @@ func TestAnAppendThatHappenedUnheard(t *testing.T) {
 	if !l.f.Append(l.now(), []byte("once")) {
 		t.Fatal("not appended")
 	}
+
 	l.answer = func(a ActionResult) ActionResult {
 		if _, ok := a.(ProposeResult); !ok {
 			return a
@@ -215,12 +223,14 @@ func TestAnAppendThatHappenedUnheard(t *testing.T) {
 		outcome := func(context.Context) (bool, uint64, error) { return true, 5, nil }
 		return ProposeResult{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
 	}
+
 	if err := l.flush(FlushOptions{}); !errors.Is(err, fault.CutOff) {
 		t.Fatal(err)
 	}
 	if err := l.flush(FlushOptions{}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, op := range l.ops[1:] {
 		if len(op.Extents) > 0 {
 			t.Errorf("appended again: %+v", op)
@@ -237,6 +247,7 @@ func TestAPartThatHappenedUnheard(t *testing.T) {
 	l := newLab(t)
 	l.write(0, strings.Repeat("a", sharedExtentBelow))
 	l.write(1<<20, strings.Repeat("b", sharedExtentBelow))
+
 	answers := 0
 	l.answer = func(a ActionResult) ActionResult {
 		if _, ok := a.(ProposeResult); !ok {
@@ -252,9 +263,11 @@ func TestAPartThatHappenedUnheard(t *testing.T) {
 		}
 		return a
 	}
+
 	if err := l.flush(FlushOptions{}); !errors.Is(err, fault.CutOff) {
 		t.Fatal(err)
 	}
+
 	l.write(2<<20, "later")
 	for l.f.Pending() {
 		if err := l.flush(FlushOptions{}); err != nil {
@@ -271,6 +284,7 @@ func TestAPartThatHappenedUnheard(t *testing.T) {
 func TestExtentsOfAnUnknownOutcomeAreNeverProposedAgain(t *testing.T) {
 	l := newLab(t)
 	l.write(0, strings.Repeat("a", sharedExtentBelow))
+
 	l.answer = func(a ActionResult) ActionResult {
 		if _, ok := a.(ProposeResult); !ok {
 			return a
@@ -279,6 +293,7 @@ func TestExtentsOfAnUnknownOutcomeAreNeverProposedAgain(t *testing.T) {
 		outcome := func(context.Context) (bool, uint64, error) { return false, 0, fault.Ended }
 		return ProposeResult{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
 	}
+
 	for _, want := range []error{fault.CutOff, fault.Ended, nil} {
 		if err := l.flush(FlushOptions{}); !errors.Is(err, want) {
 			t.Fatalf("%v, want %v", err, want)
@@ -294,6 +309,7 @@ func TestAPeerRestartsBeforeItSyncs(t *testing.T) {
 	l := newLab(t)
 	l.write(0, strings.Repeat("a", sharedExtentBelow))
 	l.write(1<<20, strings.Repeat("b", sharedExtentBelow)) // an extent of its own: the sync is a request of its own
+
 	restarts := 0
 	l.answer = func(a ActionResult) ActionResult {
 		if _, ok := a.(SyncResult); !ok || restarts == 1 {
@@ -302,6 +318,7 @@ func TestAPeerRestartsBeforeItSyncs(t *testing.T) {
 		restarts++
 		return SyncResult{SyncOutcome{Restarted: []cluster.PeerID{peer}}}
 	}
+
 	if err := l.flush(FlushOptions{Sync: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -319,6 +336,7 @@ func TestFlushesAreCommittedInOrder(t *testing.T) {
 	first := l.f.TakeFlush(FlushOptions{})
 	l.write(blockstore.Size, block)
 	second := l.f.TakeFlush(FlushOptions{})
+
 	var a ActionResult
 	for range 2 { // looks, and is placed
 		a = l.act(l.f.Step(l.now(), second, a))
@@ -326,6 +344,7 @@ func TestFlushesAreCommittedInOrder(t *testing.T) {
 	if action, ok := l.f.Step(l.now(), second, a).(AwaitFlush); !ok {
 		t.Fatalf("the second flush overtakes the first: %+v", action)
 	}
+
 	if _, ok := l.f.Step(l.now(), first, ActionStopped{Err: fault.NoSpace}).(EndFlush); !ok {
 		t.Fatal("the first flush does not end")
 	}
@@ -333,6 +352,7 @@ func TestFlushesAreCommittedInOrder(t *testing.T) {
 		len(end.Discard) != 1 {
 		t.Fatalf("the second flush ends with %+v", end)
 	}
+
 	if l.f.Flushing() || !l.f.Pending() {
 		t.Fatal("the bytes are not owed again")
 	}
@@ -349,6 +369,7 @@ func TestLostLocksBesideAFailedFlush(t *testing.T) {
 	first := l.f.TakeFlush(FlushOptions{})
 	l.write(512, strings.Repeat("y", 512))
 	second := l.f.TakeFlush(FlushOptions{})
+
 	l.f.Step(l.now(), first, nil)
 	look := l.f.Step(l.now(), second, nil)
 	l.f.Step(l.now(), first, ActionStopped{Err: fault.CutOff}) // ends; the second is still under way
@@ -363,6 +384,7 @@ func TestLostLocksBesideAFailedFlush(t *testing.T) {
 func TestAnExtentThatIsTooBigForOneOpIsHalved(t *testing.T) {
 	l := newLab(t)
 	l.write(0, strings.Repeat("a", 64*512))
+
 	var committed extent.Map
 	l.answer = func(a ActionResult) ActionResult {
 		if _, ok := a.(ProposeResult); !ok {
@@ -375,6 +397,7 @@ func TestAnExtentThatIsTooBigForOneOpIsHalved(t *testing.T) {
 		committed = append(committed, es...)
 		return a
 	}
+
 	if err := l.flush(FlushOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -396,11 +419,13 @@ func TestAppendedBesideOthersWhenTheLeaseIsLost(t *testing.T) {
 				t.Fatal("not appended")
 			}
 			l.write(20, "beyond")
+
 			fl := l.f.TakeFlush(FlushOptions{})
 			var a ActionResult
 			for range steps {
 				a = l.act(l.f.Step(l.now(), fl, a))
 			}
+
 			l.f.EndDelegation()
 			l.size = 14
 			if steps > 0 {
@@ -412,6 +437,7 @@ func TestAppendedBesideOthersWhenTheLeaseIsLost(t *testing.T) {
 					a = l.act(action)
 				}
 			}
+
 			if len(l.ops) != 2 || l.ops[0].Appends() || l.ops[0].End != 26 || l.ops[1].AppendAt != 26 ||
 				l.ops[1].End != 30 {
 				t.Errorf("%+v", l.ops)
@@ -436,6 +462,7 @@ func TestWhichBytesLoseTheirPlace(t *testing.T) {
 			l.Fatal("the truncation does not stay here")
 		}
 	}
+
 	for name, of := range map[string]struct {
 		events []func(*lab)
 		tail   int
@@ -453,6 +480,7 @@ func TestWhichBytesLoseTheirPlace(t *testing.T) {
 			l := newLab(t)
 			l.size = 10
 			l.f.Delegate(10)
+
 			for _, event := range of.events {
 				event(l)
 			}

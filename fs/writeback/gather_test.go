@@ -61,10 +61,12 @@ func TestCloseTakesGatheredWindowsAlong(t *testing.T) {
 	l.f.SetAttrs(l.now(), meta.SetAttr{Mask: meta.SetMode, Mode: 0o600})
 	fl := l.gathered(2)
 	l.f.SetAttrs(l.now(), meta.SetAttr{Mask: meta.SetMtime, Mtime: 5})
+
 	last := l.f.TakeFlush(FlushOptions{EndDelegation: true})
 	l.reach(last, AwaitFlush{})
 	l.reach(fl, EndFlush{})
 	l.reach(last, EndFlush{})
+
 	op := l.ops[0]
 	if len(l.ops) != 1 || len(op.Extents) != 2 || op.End != 2*WindowBytes || !op.EndDelegation ||
 		op.Attrs.Mode != 0o600 || op.Attrs.Mtime != 5 || op.Mtime != 0 {

@@ -34,6 +34,7 @@ func TestRecordsOfTheFirstRelease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f := File{Ino: r.Ino}
 	f.Replay(TimeAndLogPosition{Now: time.Unix(2000, 0), Session: 2, Record: 1}, r)
 	var st meta.Inode
@@ -46,10 +47,12 @@ func TestRecordsOfTheFirstRelease(t *testing.T) {
 			t.Errorf("at %d: %q, want %q", off, got, want)
 		}
 	}
+
 	p, err := ReadIntent(unhex(t, firstTaking))
 	if err != nil || p.Ino != 2 || p.Off != 4<<20 || p.Span.First != 1 || p.Span.Extent == (blockstore.ID{}) {
 		t.Errorf("%+v, %v", p, err)
 	}
+
 	number := uint64(0)
 	for _, s := range []string{firstKept, firstTaking, firstTaken} {
 		ino, n, err := ReadNumbers(unhex(t, s))

@@ -17,6 +17,7 @@ func TestOnlyTimelyCommitPassesOverOtherWrites(t *testing.T) {
 			if late {
 				l.f.MarkLate()
 			}
+
 			l.answer = func(a ActionResult) ActionResult {
 				switch a := a.(type) {
 				case FileStateResult:
@@ -31,6 +32,7 @@ func TestOnlyTimelyCommitPassesOverOtherWrites(t *testing.T) {
 				}
 				return a
 			}
+
 			if err := l.flush(FlushOptions{}); err != nil {
 				t.Fatal(err)
 			}

@@ -25,6 +25,7 @@ func TestEachWayOpens(t *testing.T) {
 	if err != nil || !slices.Equal(s.Methods(), []UnlockMethod{KeyFile, Passphrase}) {
 		t.Fatalf("the ways are %v, %v", s.Methods(), err)
 	}
+
 	for _, good := range []string{"second", "second\n", "second\r\n", "\x00\x01\x02\r\n\x03",
 		"\x00\x01\x02\r\n\x03\n"} {
 		if got, err := s.Open([]byte(good)); got != k || err != nil {
@@ -51,6 +52,7 @@ func TestFilesAreBoundToNameAndKey(t *testing.T) {
 	if bytes.Contains(sealed, plain) || bytes.Equal(sealed, k.Seal("a", plain)) {
 		t.Error("the contents can be seen, or compared")
 	}
+
 	changed := bytes.Clone(sealed)
 	changed[len(changed)-1] ^= 1
 	for name, err := range map[string]error{

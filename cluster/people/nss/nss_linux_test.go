@@ -30,6 +30,7 @@ func TestNamesThatOnlyGetentKnows(t *testing.T) {
 		}
 		return
 	}
+
 	u, err := Lookup("dora")
 	if err != nil || u.Uid != "70001" {
 		t.Fatalf("dora is %v: %v", u, err)

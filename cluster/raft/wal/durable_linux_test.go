@@ -26,6 +26,7 @@ func TestPowerCutUndoesNoOpening(t *testing.T) {
 		must(l.Close())
 		m.Settle() // the mark of a clean end needs no sync
 	}
+
 	m.CutEverywhere(reopen, func(left string, _ bool) { must(mustOpen(t, disk.Dir(left)).Close()) })
 	m.Unsync()
 	reopen()

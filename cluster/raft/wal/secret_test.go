@@ -30,6 +30,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 	}
 	want := []Entry{{1, 3, 0, []byte("an old name")}, {2, 3, 0, []byte("a new name")}, {3, 3, 1, []byte("a member")},
 		{4, 3, 0, []byte{}}}
+
 	l := open()
 	mustSave(t, l, one(1, 0, "an old name"))
 	opts.Cipher.Enable()
@@ -44,6 +45,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 			t.Errorf("%q is plain on the disk: %v", text, !plain)
 		}
 	}
+
 	var found []Entry
 	left, err := Salvage(d, func(e Entry) { found = append(found, e) })
 	want[1].Data = nil
@@ -54,6 +56,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 	if err := Verify(d); err != nil {
 		t.Errorf("verify: %v", err)
 	}
+
 	for name, other := range map[string]*crypt.LocalCipher{"another key": crypt.NewLocalCipher(crypt.Key{2}),
 		"no key": nil} {
 		if _, err := Open(d, "me", Options{Cipher: other}); !errors.Is(err, fault.Refused) ||
@@ -61,6 +64,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	opts.Cipher = crypt.NewLocalCipher(crypt.Key{1})
 	l = open()
 	defer func() { l.Close() }()
@@ -70,12 +74,14 @@ func TestALogBecomesEncrypted(t *testing.T) {
 	if plain, err := l.HasPlainData(); plain || err != nil {
 		t.Errorf("a log that does not encrypt yet has no old data: %v, %v", plain, err)
 	}
+
 	opts.Cipher.Enable()
 	for range 2 {
 		if plain, err := l.HasPlainData(); !plain || err != nil {
 			t.Errorf("the log has plain data: %v, %v", plain, err)
 		}
 	}
+
 	mustSave(t, l, one(5, 0, "the latest name"))
 	if err := l.Compact(4, EncodedMembership{4, []byte("conf")}); err != nil {
 		t.Fatal(err)

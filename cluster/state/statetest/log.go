@@ -47,6 +47,7 @@ func New(
 	if err != nil {
 		return nil, err
 	}
+
 	l := &Log{sharedLog: &sharedLog{machine: m, parts: parts, now: now}, session: session}
 	token := state.JoinToken{ID: state.JoinTokenID{1}, Uses: uint32(members)}
 	facts := []state.ClusterFactOp{state.OpenSession{Peer: Member(0).ID}, state.Genesis{First: Member(0)},

@@ -39,6 +39,7 @@ func TestScriptedRaces(t *testing.T) {
 			opts.Rough = true
 			opts.Length = time.Second
 			opts.script = func(s *sim) { stage(s, script.play) }
+
 			for opts.Seed = range 20 {
 				opts.Break = Nothing
 				if r := Run(opts); len(r.Faults) > 0 {
@@ -106,6 +107,7 @@ func (c scene) lateListing() {
 	c.lock(c.dirs[dir], false)
 	asked := c.stamp()
 	reply := c.p.readdirplus(dir)
+
 	c.p.freeze()
 	c.removeUnheard()
 	c.start(func() { c.here.stat(c.first) })
@@ -206,6 +208,7 @@ func (c scene) knownBeforeCreated() {
 	c.lock(c.dirs[at.dir], true)
 	free := c.p.hold(at.dir)
 	did := c.p.propose(&change{kind: opCreate, dir: at.dir, name: at.name})
+
 	c.other.link(at, former)
 	c.here.stat(former)
 	c.other.unlink(former)
@@ -214,6 +217,7 @@ func (c scene) knownBeforeCreated() {
 	attr := c.p.createdAttrs(did)
 	until := c.p.replyValidity(coherence.Entry(at.dir, at.name))
 	free()
+
 	c.other.chmod(at)
 	c.addLookup(did.ino, attr, requestStamp{})
 	c.names[at] = &dentry{ino: did.ino, version: did.effect.Index, until: until, epoch: c.epoch}

@@ -53,6 +53,7 @@ func TestWhereARemovalEnds(t *testing.T) {
 			r.remove(2)
 		}
 	}
+
 	for name, c := range map[string]struct {
 		before, between func(*rig)
 		next            uint32 // the first remover is 2

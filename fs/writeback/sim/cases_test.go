@@ -20,6 +20,7 @@ func TestKillBetweenTheCommitsOfOneWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		m := s.mounts[0]
+
 		old := bytes.Repeat([]byte("o"), 500)
 		appended := make([]byte, 100)
 		both := bytes.Repeat([]byte("n"), 100)
@@ -56,6 +57,7 @@ func TestKillAfterARepeatedCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := s.mounts[0]
+
 	write := func(off int64, text string) {
 		m.file.Write(s.eventContext(m), off, []byte(text))
 		s.model.change(func(c fileContent) fileContent { return c.write(off, []byte(text)) })
@@ -64,12 +66,14 @@ func TestKillAfterARepeatedCommit(t *testing.T) {
 	m.close(true)
 	write(3, "committed")
 	want := s.model.newest()
+
 	never := func(context.Context) (bool, uint64, error) { return false, 0, nil }
 	for x := m.flush(writeback.FlushOptions{}); !x.ended; m.stepFlush(x) {
 		if _, ok := x.action.(writeback.ProposeCommit); ok {
 			x.answer = writeback.ProposeResult{Err: &meta.UnknownOutcome{Err: fault.Timeout, Outcome: never}}
 		}
 	}
+
 	x := m.flush(writeback.FlushOptions{})
 	write(20, "waiting")
 	m.stepFlush(x)
@@ -78,6 +82,7 @@ func TestKillAfterARepeatedCommit(t *testing.T) {
 	for x = m.flush(writeback.FlushOptions{}); !x.ended; {
 		m.stepFlush(x)
 	}
+
 	m.killAndCompare()
 	if got, _ := m.read(); s.fault != "" || got != want {
 		t.Errorf("the next daemon finds %v, want %v; %s", got, want, s.fault)
