@@ -30,9 +30,9 @@ func TestWhenCopiesAreMadeElsewhere(t *testing.T) {
 	}
 }
 
-// play runs a leader that checks once a second, and applies the facts that it logs. It returns when the member was
-// declared dead.
-func play(
+// runUntilDead runs a leader that checks once a second, and applies the facts that it logs. It returns when the member
+// was declared dead.
+func runUntilDead(
 	w *Tracker, p *PeerReachability, from time.Time, there func(time.Duration) bool, last time.Duration,
 ) (dead time.Duration) {
 	for d := time.Duration(0); d <= last; d += time.Second {
@@ -54,18 +54,18 @@ func TestAMemberIsDeclaredDeadAfterTheGraceTime(t *testing.T) {
 	start := time.Unix(1_000_000, 0)
 	never := func(time.Duration) bool { return false }
 	p := &PeerReachability{ID: cluster.PeerID{1}}
-	if at := play(&Tracker{}, p, start, never, time.Hour); at != 10*time.Minute || p.State != cluster.Dead {
+	if at := runUntilDead(&Tracker{}, p, start, never, time.Hour); at != 10*time.Minute || p.State != cluster.Dead {
 		t.Errorf("vanished: dead after %v", at)
 	}
 
 	p = &PeerReachability{ID: cluster.PeerID{1}, Known: state.MemberDowntime{Since: start.UnixNano(), Planned: true}}
-	if at := play(&Tracker{}, p, start, never, 25*time.Hour); at != 24*time.Hour {
+	if at := runUntilDead(&Tracker{}, p, start, never, 25*time.Hour); at != 24*time.Hour {
 		t.Errorf("stopped: dead after %v", at)
 	}
 
 	p = &PeerReachability{ID: cluster.PeerID{1}}
 	blinks := func(d time.Duration) bool { return d%(9*time.Second) < 5*time.Second }
-	if at := play(&Tracker{}, p, start, blinks, time.Hour); at >= 0 || p.Known != (state.MemberDowntime{}) {
+	if at := runUntilDead(&Tracker{}, p, start, blinks, time.Hour); at >= 0 || p.Known != (state.MemberDowntime{}) {
 		t.Errorf("short silences: dead after %v, %+v", at, p.Known)
 	}
 }
@@ -74,11 +74,11 @@ func TestNewLeaderContinuesTheCount(t *testing.T) {
 	start := time.Unix(1_000_000, 0)
 	never := func(time.Duration) bool { return false }
 	p := &PeerReachability{ID: cluster.PeerID{1}}
-	if at := play(&Tracker{}, p, start, never, 8*time.Minute); at >= 0 {
+	if at := runUntilDead(&Tracker{}, p, start, never, 8*time.Minute); at >= 0 {
 		t.Fatalf("dead after %v", at)
 	}
 
-	if at := play(&Tracker{}, p, start.Add(8*time.Minute), never, time.Hour); at != 2*time.Minute {
+	if at := runUntilDead(&Tracker{}, p, start.Add(8*time.Minute), never, time.Hour); at != 2*time.Minute {
 		t.Errorf("the next leader declares it dead after %v", at)
 	}
 
@@ -86,7 +86,7 @@ func TestNewLeaderContinuesTheCount(t *testing.T) {
 	p = &PeerReachability{ID: cluster.PeerID{1},
 		Known: state.MemberDowntime{Since: start.Add(-9 * time.Hour).UnixNano()}}
 	late := func(d time.Duration) bool { return d >= 40*time.Second }
-	if at := play(&Tracker{}, p, start, late, time.Hour); at >= 0 {
+	if at := runUntilDead(&Tracker{}, p, start, late, time.Hour); at >= 0 {
 		t.Errorf("a member that starts a little later is dead after %v", at)
 	}
 }
@@ -117,7 +117,7 @@ func TestAbsenceFromTheFuture(t *testing.T) {
 	never := func(time.Duration) bool { return false }
 	for planned, want := range map[bool]time.Duration{false: Default.Vanished, true: Default.Planned} {
 		known := state.MemberDowntime{Since: start.Add(30 * 24 * time.Hour).UnixNano(), Planned: planned}
-		if at := play(&Tracker{}, &PeerReachability{ID: cluster.PeerID{1}, Known: known}, start, never,
+		if at := runUntilDead(&Tracker{}, &PeerReachability{ID: cluster.PeerID{1}, Known: known}, start, never,
 			2*want); at != want {
 			t.Errorf("planned %v: dead after %v, want %v", planned, at, want)
 		}

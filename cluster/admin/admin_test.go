@@ -21,8 +21,8 @@ import (
 	"dfs/net/localrpc"
 )
 
-// serve runs a server for a fake node in a new data directory.
-func serve(t *testing.T, data, httpAddr string) (*admintest.Fake, *admin.Server, *admin.Client, <-chan struct{}) {
+// startServer runs a server for a fake node in a new data directory.
+func startServer(t *testing.T, data, httpAddr string) (*admintest.Fake, *admin.Server, *admin.Client, <-chan struct{}) {
 	t.Helper()
 	fake := admintest.New(data, "/mnt/dfs")
 	stopped := make(chan struct{}, 8)
@@ -47,7 +47,7 @@ func serve(t *testing.T, data, httpAddr string) (*admintest.Fake, *admin.Server,
 
 func TestClientMatchesNode(t *testing.T) {
 	data := t.TempDir()
-	fake, s, c, stopped := serve(t, data, "127.0.0.1:0")
+	fake, s, c, stopped := startServer(t, data, "127.0.0.1:0")
 	ctx := t.Context()
 
 	st, err := c.Status(ctx)
@@ -92,7 +92,7 @@ func TestClientMatchesNode(t *testing.T) {
 }
 
 func TestErrorsKeepTheirKind(t *testing.T) {
-	_, _, c, _ := serve(t, t.TempDir(), "off")
+	_, _, c, _ := startServer(t, t.TempDir(), "off")
 	_, err := c.Where(t.Context(), "/none")
 	if !errors.Is(err, fault.NotExist) || err.Error() != "where: /none: does not exist" {
 		t.Errorf("where: %v", err)
@@ -133,7 +133,7 @@ func TestNoDaemon(t *testing.T) {
 	if _, err := c.Status(t.Context()); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("dead socket: %v", err)
 	}
-	_, _, c, _ = serve(t, data, "off")
+	_, _, c, _ = startServer(t, data, "off")
 	if _, err := c.Status(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -147,14 +147,14 @@ func TestLongDataPath(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("long socket paths need Linux")
 	}
-	_, _, c, _ := serve(t, data, "off")
+	_, _, c, _ := startServer(t, data, "off")
 	if _, err := c.Status(t.Context()); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestWait(t *testing.T) {
-	fake, _, c, _ := serve(t, t.TempDir(), "off")
+	fake, _, c, _ := startServer(t, t.TempDir(), "off")
 	fake.Change(func(s *admin.Status) {
 		s.Self.Ready = false
 		s.Self.Reason = "no leader"
@@ -193,7 +193,7 @@ func TestWait(t *testing.T) {
 
 func TestBadQuestions(t *testing.T) {
 	data := t.TempDir()
-	serve(t, data, "off")
+	startServer(t, data, "off")
 	h := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return localrpc.Dial(ctx, data, admin.SocketName)
 	}}}
@@ -216,7 +216,7 @@ func TestBadQuestions(t *testing.T) {
 	}
 }
 
-func get(t *testing.T, url string, set func(*http.Request)) (int, string, http.Header) {
+func httpGet(t *testing.T, url string, set func(*http.Request)) (int, string, http.Header) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
 	if err != nil {
@@ -235,50 +235,50 @@ func get(t *testing.T, url string, set func(*http.Request)) (int, string, http.H
 }
 
 func TestDashboardMetricsHealth(t *testing.T) {
-	fake, s, _, _ := serve(t, t.TempDir(), "127.0.0.1:0")
+	fake, s, _, _ := startServer(t, t.TempDir(), "127.0.0.1:0")
 	base := "http://" + s.HTTP()
 	fake.Change(func(st *admin.Status) { st.Self.Name = "<script>" })
 
-	code, page, h := get(t, base+"/", nil)
+	code, page, h := httpGet(t, base+"/", nil)
 	if code != 200 || !strings.Contains(page, "amber-otter") || strings.Contains(page, "<script>") ||
 		!strings.Contains(h.Get("Content-Security-Policy"), "default-src 'none'") {
 		t.Errorf("page %d %s", code, page)
 	}
 
-	_, metrics, _ := get(t, base+"/metrics", nil)
+	_, metrics, _ := httpGet(t, base+"/metrics", nil)
 	for _, line := range []string{`dfs_reads_total{kind="local"} 3`, "dfs_ready 1", "go_goroutines"} {
 		if !strings.Contains(metrics, line) {
 			t.Errorf("metrics lack %s", line)
 		}
 	}
 
-	if code, _, _ := get(t, base+"/health", nil); code != 200 {
+	if code, _, _ := httpGet(t, base+"/health", nil); code != 200 {
 		t.Errorf("health %d", code)
 	}
 	fake.Change(func(st *admin.Status) { st.Self.Ready = false })
-	if code, _, _ := get(t, base+"/health", nil); code != 503 {
+	if code, _, _ := httpGet(t, base+"/health", nil); code != 503 {
 		t.Errorf("health when not ready: %d", code)
 	}
-	if code, _, _ := get(t, base+"/other", nil); code != 404 {
+	if code, _, _ := httpGet(t, base+"/other", nil); code != 404 {
 		t.Errorf("other page: %d", code)
 	}
 }
 
 func TestForeignRequestsAreRefused(t *testing.T) {
-	_, s, _, _ := serve(t, t.TempDir(), "127.0.0.1:0")
+	_, s, _, _ := startServer(t, t.TempDir(), "127.0.0.1:0")
 	base := "http://" + s.HTTP()
-	if code, _, _ := get(t, base+"/",
+	if code, _, _ := httpGet(t, base+"/",
 		func(r *http.Request) { r.Host = "rebound.example" }); code != http.StatusMisdirectedRequest {
 		t.Errorf("foreign name: %d", code)
 	}
-	if code, _, _ := get(t, base+"/",
+	if code, _, _ := httpGet(t, base+"/",
 		func(r *http.Request) { r.Header.Set("Origin", "http://evil.example") }); code != http.StatusForbidden {
 		t.Errorf("foreign origin: %d", code)
 	}
-	if code, _, _ := get(t, base+"/", func(r *http.Request) { r.Host = "localhost:1" }); code != 200 {
+	if code, _, _ := httpGet(t, base+"/", func(r *http.Request) { r.Host = "localhost:1" }); code != 200 {
 		t.Errorf("localhost: %d", code)
 	}
-	if code, _, _ := get(t, base+"/", func(r *http.Request) { r.Header.Set("Origin", base) }); code != 200 {
+	if code, _, _ := httpGet(t, base+"/", func(r *http.Request) { r.Header.Set("Origin", base) }); code != 200 {
 		t.Errorf("own origin: %d", code)
 	}
 
@@ -293,7 +293,7 @@ func TestForeignRequestsAreRefused(t *testing.T) {
 }
 
 func TestAddressInUse(t *testing.T) {
-	_, s, _, _ := serve(t, t.TempDir(), "127.0.0.1:0")
+	_, s, _, _ := startServer(t, t.TempDir(), "127.0.0.1:0")
 	data := t.TempDir()
 	_, err := admin.NewServer(admin.Options{Data: data, HTTP: s.HTTP()})
 	if !errors.Is(err, fault.Busy) {

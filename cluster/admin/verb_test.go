@@ -22,17 +22,17 @@ var update = flag.Bool("update", false, "write the effects in testdata/verbs.txt
 // The users who ask. All files belong to owner.
 const root, owner, other = 0, 54321, 54322
 
-// witness is a ready and healthy ManagedPeer that notes its calls and its audit records, in their order.
-type witness struct {
+// recordingPeer is a ready and healthy ManagedPeer that notes its calls and its audit records, in their order.
+type recordingPeer struct {
 	admintest.Stub
-	role  string
-	notes []string
-	acts  []admin.Act
+	role         string
+	calls        []string
+	auditRecords []admin.Act
 }
 
-func newWitness(role string) *witness {
-	w := &witness{role: role}
-	w.Stub = func(method string, doc any, args ...any) error {
+func newRecordingPeer(role string) *recordingPeer {
+	p := &recordingPeer{role: role}
+	p.Stub = func(method string, doc any, args ...any) error {
 		switch doc := doc.(type) {
 		case *admin.Status:
 			doc.Self.Ready = true
@@ -45,22 +45,22 @@ func newWitness(role string) *witness {
 			*doc = true
 		}
 		list, err := json.Marshal(append([]any{}, args...))
-		w.notes = append(w.notes, method+string(list))
+		p.calls = append(p.calls, method+string(list))
 		return err
 	}
-	return w
+	return p
 }
 
-func (w *witness) Rank() (string, []string) { return w.role, []string{"host-a", "host-b"} }
+func (p *recordingPeer) Rank() (string, []string) { return p.role, []string{"host-a", "host-b"} }
 
-func (w *witness) Attend(context.Context) (end func()) {
-	w.notes = append(w.notes, "Attend")
+func (p *recordingPeer) Attend(context.Context) (end func()) {
+	p.calls = append(p.calls, "Attend")
 	return func() {}
 }
 
-func (w *witness) Record(a admin.Act) {
-	w.notes = append(w.notes, fmt.Sprintf("audit %q on %q: %s", a.What, a.On, a.Result))
-	w.acts = append(w.acts, a)
+func (p *recordingPeer) Record(a admin.Act) {
+	p.calls = append(p.calls, fmt.Sprintf("audit %q on %q: %s", a.What, a.On, a.Result))
+	p.auditRecords = append(p.auditRecords, a)
 }
 
 // reply is the HTTP status of an answer, with the fields of a refusal.
@@ -70,8 +70,8 @@ type reply struct {
 	Detail, Next string
 }
 
-// ask sends a user's question, such as `stat {"path":"/d"}`, to the public socket of n.
-func ask(t *testing.T, n admin.ManagedPeer, user uint32, question string) reply {
+// askAs sends a user's question, such as `stat {"path":"/d"}`, to the public socket of n.
+func askAs(t *testing.T, n admin.ManagedPeer, user uint32, question string) reply {
 	verb, body, _ := strings.Cut(question, " ")
 	ctx := admin.WithCaller(t.Context(), admin.CallerCredentials{UID: user})
 	_, public := admin.Handlers(n)
@@ -86,26 +86,26 @@ func ask(t *testing.T, n admin.ManagedPeer, user uint32, question string) reply 
 	return r
 }
 
-// effects describes what happens when root asks an admin.
-func effects(t *testing.T, question string) string {
-	w := newWitness("admin")
-	r := ask(t, w, root, question)
-	return strings.TrimSpace(strings.Join(append(w.notes, fmt.Sprint(r.code, " ", r.Detail)), "; "))
+// describeEffects describes what happens when root asks an admin.
+func describeEffects(t *testing.T, question string) string {
+	w := newRecordingPeer("admin")
+	r := askAs(t, w, root, question)
+	return strings.TrimSpace(strings.Join(append(w.calls, fmt.Sprint(r.code, " ", r.Detail)), "; "))
 }
 
-// rights describes who may ask a peer of each role, and whose question is recorded.
-func rights(t *testing.T, question string) string {
+// describeRights describes who may ask a peer of each role, and whose question is recorded.
+func describeRights(t *testing.T, question string) string {
 	var roles []string
 	for _, role := range []string{"admin", "user", "reader"} {
 		text := role + ":"
 		for _, user := range []uint32{root, owner, other} {
-			w := newWitness(role)
-			if ask(t, w, user, question).Kind == fault.Permission {
+			w := newRecordingPeer(role)
+			if askAs(t, w, user, question).Kind == fault.Permission {
 				text += " no"
 			} else {
 				text += " yes"
 			}
-			if len(w.acts) > 0 {
+			if len(w.auditRecords) > 0 {
 				text += "*"
 			}
 		}
@@ -129,7 +129,7 @@ func TestVerbsKeepTheirRules(t *testing.T) {
 		case '#', '\n':
 			table.WriteString(line)
 		default:
-			row := fmt.Sprintf("%s\t%s\n\t%s\n", line, effects(t, line), rights(t, line))
+			row := fmt.Sprintf("%s\t%s\n\t%s\n", line, describeEffects(t, line), describeRights(t, line))
 			table.WriteString(row)
 			if !*update && !strings.Contains(string(text), "\n"+row) {
 				t.Errorf("this row differs from %s:\n%s", file, row)
@@ -158,7 +158,7 @@ func TestRefusedActsNameTheAdmins(t *testing.T) {
 		{"reader", `setlayout {"path":"/d"}`, admins},
 		{"user", `setlayout {"path":"/d"}`, setfattr + "; for others " + admins},
 	} {
-		if r := ask(t, newWitness(c.role), root, c.question); r.Kind != fault.Permission || r.Next != c.next {
+		if r := askAs(t, newRecordingPeer(c.role), root, c.question); r.Kind != fault.Permission || r.Next != c.next {
 			t.Errorf("%s on a peer with the role %s: %+v", c.question, c.role, r)
 		}
 	}
@@ -167,29 +167,30 @@ func TestRefusedActsNameTheAdmins(t *testing.T) {
 func TestRestoresThatReplaceFilesAreRecordedForEverybody(t *testing.T) {
 	for _, failure := range []error{nil, fault.New("restore", fault.CutOff, "midway")} {
 		for replaced := range 2 {
-			w := newWitness("admin")
+			w := newRecordingPeer("admin")
 			w.Stub = func(_ string, doc any, _ ...any) error {
 				*doc.(*admin.VersionsRestored) = admin.VersionsRestored{Restored: 1, Replaced: replaced}
 				return failure
 			}
-			ask(t, w, other, `version-restore {"version":{"path":"/d"}}`)
-			if len(w.acts) != replaced {
-				t.Errorf("%d files are replaced, the error is %v, and the audit has %+v", replaced, failure, w.acts)
+			askAs(t, w, other, `version-restore {"version":{"path":"/d"}}`)
+			if len(w.auditRecords) != replaced {
+				t.Errorf("%d files are replaced, the error is %v, and the audit has %+v",
+					replaced, failure, w.auditRecords)
 			}
 		}
 	}
 }
 
 func TestRecordForOtherPrograms(t *testing.T) {
-	w := newWitness("admin")
-	ask(t, w, root, `record {"act":{"who":"ann (7)","what":"quota\nset","on":"user:bob","result":"done"}}`)
+	w := newRecordingPeer("admin")
+	askAs(t, w, root, `record {"act":{"who":"ann (7)","what":"quota\nset","on":"user:bob","result":"done"}}`)
 	want := []admin.Act{{Who: "ann (7)", What: "quota\ufffdset", On: "user:bob", Result: admin.Done}}
-	if !slices.Equal(w.acts, want) {
-		t.Errorf("%+v", w.acts)
+	if !slices.Equal(w.auditRecords, want) {
+		t.Errorf("%+v", w.auditRecords)
 	}
 }
 
-type removedPeer struct{ *witness }
+type removedPeer struct{ *recordingPeer }
 
 func (removedPeer) RemovedErr() error { return fault.New("change", fault.ReadOnly, "removed") }
 
@@ -206,7 +207,7 @@ func TestRemovedPeerKeepsItsWaysOut(t *testing.T) {
 		`rejoin {"yes":true}`:                            false,
 		`leave {}`:                                       false,
 	} {
-		r := ask(t, removedPeer{newWitness("admin")}, root, question)
+		r := askAs(t, removedPeer{newRecordingPeer("admin")}, root, question)
 		if (r.Kind == fault.ReadOnly) != refused {
 			t.Errorf("%s: %+v", question, r)
 		}

@@ -51,8 +51,8 @@ func TestSchedules(t *testing.T) {
 	}
 }
 
-// registries returns the registries of two peers, and the kinds of their events.
-func registries(t *testing.T, at uint32) (a, b *PlanAndRunRegistry, events *[]string) {
+// newRegistries returns the registries of two peers, and the kinds of their events.
+func newRegistries(t *testing.T, formatLevel uint32) (a, b *PlanAndRunRegistry, events *[]string) {
 	t.Helper()
 	log, err := statetest.New(mem.New(), nil, 2, 1, time.Now)
 	if err != nil {
@@ -66,7 +66,7 @@ func registries(t *testing.T, at uint32) (a, b *PlanAndRunRegistry, events *[]st
 		}
 		return state.DecodeResult(raw)
 	}
-	if _, err := propose(t.Context(), state.RaiseFormatLevel{Level: at}); err != nil {
+	if _, err := propose(t.Context(), state.RaiseFormatLevel{Level: formatLevel}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -90,11 +90,11 @@ func registries(t *testing.T, at uint32) (a, b *PlanAndRunRegistry, events *[]st
 	return registry(0), registry(1), events
 }
 
-var plan = admin.BackupPlan{Path: "/photos", Repository: "/mnt/usb", Every: day,
+var photosPlan = admin.BackupPlan{Path: "/photos", Repository: "/mnt/usb", Every: day,
 	Access: admin.BackupAccess{Password: []byte("open sesame"), Env: []string{"AWS_SECRET_ACCESS_KEY=hidden"}}}
 
 func TestLifeOfABackup(t *testing.T) {
-	a, b, events := registries(t, level.Safety)
+	a, b, events := newRegistries(t, level.Safety)
 	ctx := t.Context()
 	must := func(errs ...error) {
 		t.Helper()
@@ -103,7 +103,7 @@ func TestLifeOfABackup(t *testing.T) {
 		}
 	}
 
-	doc, err := a.SetBackup(ctx, plan)
+	doc, err := a.SetBackup(ctx, photosPlan)
 	must(err)
 	id := doc.ID
 	stored, err := os.ReadFile(a.Secrets.path(id))
@@ -153,16 +153,16 @@ func TestLifeOfABackup(t *testing.T) {
 }
 
 func TestBackupsWaitForAllPeers(t *testing.T) {
-	a, _, _ := registries(t, level.Safety-1)
-	if _, err := a.SetBackup(t.Context(), plan); !errors.Is(err, fault.Unsupported) ||
+	a, _, _ := newRegistries(t, level.Safety-1)
+	if _, err := a.SetBackup(t.Context(), photosPlan); !errors.Is(err, fault.Unsupported) ||
 		ScheduledIDs(a.Secrets.Data) != nil {
 		t.Errorf("%v, with the secrets %v", err, ScheduledIDs(a.Secrets.Data))
 	}
 }
 
 func TestABackupThatMissedALaptopIsNoAlarm(t *testing.T) {
-	reg, _, events := registries(t, level.Safety)
-	doc, err := reg.SetBackup(t.Context(), plan)
+	reg, _, events := newRegistries(t, level.Safety)
+	doc, err := reg.SetBackup(t.Context(), photosPlan)
 	if err == nil {
 		err = reg.ReportBackup(t.Context(), admin.BackupReport{ID: doc.ID, Taken: time.Now(),
 			Missed: []string{"laptop"}})
@@ -173,8 +173,8 @@ func TestABackupThatMissedALaptopIsNoAlarm(t *testing.T) {
 }
 
 func TestABackupThatMissedAMountIsAnEvent(t *testing.T) {
-	reg, _, events := registries(t, level.Safety)
-	doc, err := reg.SetBackup(t.Context(), plan)
+	reg, _, events := newRegistries(t, level.Safety)
+	doc, err := reg.SetBackup(t.Context(), photosPlan)
 	if err == nil {
 		err = reg.ReportBackup(t.Context(), admin.BackupReport{ID: doc.ID, Taken: time.Now(), Missed: []string{"b"}})
 	}

@@ -13,14 +13,14 @@ import (
 
 const mib = 1 << 20
 
-// cell is a cluster of peers with replicas of extents on them.
-type cell struct {
+// modelCluster is a cluster of peers with replicas of extents on them.
+type modelCluster struct {
 	peers   []cluster.Peer
 	extents [][]cluster.PeerID // all of 4 MiB
 }
 
-func newCell(capacities ...int64) *cell {
-	c := &cell{}
+func newModelCluster(capacities ...int64) *modelCluster {
+	c := &modelCluster{}
 	for i, size := range capacities {
 		p := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{byte(i + 1)}, Capacity: size * mib,
 			Host: fmt.Sprint("host", i)}}
@@ -29,8 +29,8 @@ func newCell(capacities ...int64) *cell {
 	return c
 }
 
-// add stores an extent on the peers with the given numbers.
-func (c *cell) add(at ...int) {
+// addExtent stores an extent on the peers with the given numbers.
+func (c *modelCluster) addExtent(at ...int) {
 	var ids []cluster.PeerID
 	for _, i := range at {
 		ids = append(ids, c.peers[i].ID)
@@ -39,14 +39,14 @@ func (c *cell) add(at ...int) {
 	c.extents = append(c.extents, ids)
 }
 
-func (c *cell) plan() *Plan {
+func (c *modelCluster) newPlan() *Plan {
 	return NewPlan(cluster.NewView(c.peers[0].ID, 0, slices.Clone(c.peers)), int64(len(c.extents))*4*mib)
 }
 
-// walk shows all extents to a new plan, carries out its moves, and returns their number.
-func (c *cell) walk(t *testing.T) (moves int) {
+// rebalanceOnce shows all extents to a new plan, carries out its moves, and returns their number.
+func (c *modelCluster) rebalanceOnce(t *testing.T) (moves int) {
 	t.Helper()
-	p := c.plan()
+	p := c.newPlan()
 	for _, holders := range c.extents {
 		from, to, ok := p.Move(MoveCandidate{Bytes: 4 * mib, Holders: holders})
 		if !ok {
@@ -63,12 +63,12 @@ func (c *cell) walk(t *testing.T) (moves int) {
 	return moves
 }
 
-func (c *cell) peer(id cluster.PeerID) *cluster.Peer {
+func (c *modelCluster) peer(id cluster.PeerID) *cluster.Peer {
 	return &c.peers[slices.IndexFunc(c.peers, func(p cluster.Peer) bool { return p.ID == id })]
 }
 
-// fills returns how full the peers are, in percent.
-func (c *cell) fills() (all []int) {
+// fillPercents returns how full the peers are, in percent.
+func (c *modelCluster) fillPercents() (all []int) {
 	for _, p := range c.peers {
 		all = append(all, int(100*p.Stored/p.Capacity))
 	}
@@ -76,22 +76,22 @@ func (c *cell) fills() (all []int) {
 }
 
 func TestANewPeerGetsItsShareOfAllData(t *testing.T) {
-	c := newCell(4000, 4000, 4000, 4000)
+	c := newModelCluster(4000, 4000, 4000, 4000)
 	for i := range 900 {
-		c.add(i%3, (i+1)%3)
+		c.addExtent(i%3, (i+1)%3)
 	}
 
-	if apart := c.plan().Spread(); apart < 0.59 || apart > 0.61 {
+	if apart := c.newPlan().Spread(); apart < 0.59 || apart > 0.61 {
 		t.Errorf("%v apart", apart)
 	}
-	if left := c.plan().BytesLeft(); left < 1790*mib || left > 1800*mib {
+	if left := c.newPlan().BytesLeft(); left < 1790*mib || left > 1800*mib {
 		t.Errorf("%d MiB left", left/mib)
 	}
 
-	if n := c.walk(t); n < 445 || n > 455 {
+	if n := c.rebalanceOnce(t); n < 445 || n > 455 {
 		t.Errorf("%d moves for a quarter of 1800 replicas", n)
 	}
-	if got := c.fills(); slices.Max(got)-slices.Min(got) > 1 {
+	if got := c.fillPercents(); slices.Max(got)-slices.Min(got) > 1 {
 		t.Errorf("%v %%", got)
 	}
 
@@ -106,53 +106,53 @@ func TestANewPeerGetsItsShareOfAllData(t *testing.T) {
 		t.Errorf("%d of 450 moves are among the first half of the extents", early)
 	}
 
-	if n := c.walk(t); n > 3 {
+	if n := c.rebalanceOnce(t); n > 3 {
 		t.Errorf("%d more moves when all are equally full", n)
 	}
 }
 
 // Peers with different capacities become equally full in percent.
 func TestFillsCountNotBytes(t *testing.T) {
-	c := newCell(8000, 4000, 4000, 2000)
+	c := newModelCluster(8000, 4000, 4000, 2000)
 	for i := range 600 {
-		c.add(i%4, (i+1)%4)
+		c.addExtent(i%4, (i+1)%4)
 	}
 	for range 8 { // data of the small peer goes to peers that must give something away first
-		c.walk(t)
+		c.rebalanceOnce(t)
 	}
-	if got := c.fills(); slices.Max(got)-slices.Min(got) > 2 {
+	if got := c.fillPercents(); slices.Max(got)-slices.Min(got) > 2 {
 		t.Errorf("%v %%", got)
 	}
 }
 
 // A new peer gets its share even if each of the others must give less than one extent.
 func TestManyPeersGiveLittle(t *testing.T) {
-	c := newCell(slices.Repeat([]int64{400}, 200)...)
+	c := newModelCluster(slices.Repeat([]int64{400}, 200)...)
 	for i := range 4000 {
-		c.add(i%199, (i+1+i%7)%199)
+		c.addExtent(i%199, (i+1+i%7)%199)
 	}
-	if n := c.walk(t); n < 35 || n > 42 {
+	if n := c.rebalanceOnce(t); n < 35 || n > 42 {
 		t.Errorf("%d moves, and 8000 replicas on 200 peers", n)
 	}
-	if apart := c.plan().Spread(); apart > 0.05 {
+	if apart := c.newPlan().Spread(); apart > 0.05 {
 		t.Errorf("%v apart", apart)
 	}
 }
 
 // A peer that is much larger than the others holds one replica of everything. It cannot become fuller.
 func TestWhatCannotBeEvenIsAtRest(t *testing.T) {
-	c := newCell(1000, 1000, 100_000)
+	c := newModelCluster(1000, 1000, 100_000)
 	for range 100 {
-		c.add(0, 1)
+		c.addExtent(0, 1)
 	}
-	c.walk(t)
-	if got := c.fills(); got[0] != 20 || got[1] != 20 {
+	c.rebalanceOnce(t)
+	if got := c.fillPercents(); got[0] != 20 || got[1] != 20 {
 		t.Errorf("%v %%: the small ones share the other replicas", got)
 	}
-	if apart := c.plan().Spread(); apart > StopSpread {
+	if apart := c.newPlan().Spread(); apart > StopSpread {
 		t.Errorf("%v apart", apart)
 	}
-	if n := c.walk(t); n != 0 {
+	if n := c.rebalanceOnce(t); n != 0 {
 		t.Errorf("%d moves", n)
 	}
 }
@@ -173,7 +173,7 @@ func TestWhoTakesNothing(t *testing.T) {
 			p.Host = "host2"
 		},
 	} {
-		c := newCell(1000, 1000, 1000, 1000)
+		c := newModelCluster(1000, 1000, 1000, 1000)
 		for i := range c.peers {
 			c.peers[i].Zone = string(rune('a' + i))
 		}
@@ -184,30 +184,30 @@ func TestWhoTakesNothing(t *testing.T) {
 		c.peers[2].Stored = 600 * mib
 		e := MoveCandidate{Bytes: 400 * mib, Holders: []cluster.PeerID{c.peers[0].ID},
 			Others: []cluster.PeerID{c.peers[1].ID, c.peers[2].ID}}
-		if _, to, ok := c.plan().Move(e); ok {
+		if _, to, ok := c.newPlan().Move(e); ok {
 			t.Errorf("%s: it goes to %v", name, to)
 		}
 
 		e.Others = nil
 		c.peers[1].Stored, c.peers[2].Stored = 0, 0
-		if _, _, ok := c.plan().Move(e); !ok {
+		if _, _, ok := c.newPlan().Move(e); !ok {
 			t.Errorf("%s: it can go to another peer", name)
 		}
 	}
 }
 
 func TestTheFullestTenthStaysFree(t *testing.T) {
-	c := newCell(1000, 1000)
+	c := newModelCluster(1000, 1000)
 	for range 245 {
-		c.add(0)
+		c.addExtent(0)
 	}
 	for range 222 {
-		c.add(1)
+		c.addExtent(1)
 	}
 	for range 5 {
-		c.walk(t)
+		c.rebalanceOnce(t)
 	}
-	if got := c.fills(); got[1] > 90 {
+	if got := c.fillPercents(); got[1] > 90 {
 		t.Errorf("%v %%", got)
 	}
 }
@@ -221,7 +221,7 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 		for range 2 + rng.IntN(9) {
 			sizes = append(sizes, 500+rng.Int64N(4000))
 		}
-		c := newCell(sizes...)
+		c := newModelCluster(sizes...)
 		for i := range c.peers {
 			c.peers[i].Host = fmt.Sprint(rng.IntN(len(sizes)))
 			c.peers[i].Zone = fmt.Sprint(rng.IntN(3))
@@ -229,10 +229,10 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 
 		for range 100 + rng.IntN(400) {
 			at := rng.Perm(1 + rng.IntN(len(sizes)))
-			c.add(at[:min(len(at), 1+rng.IntN(3))]...)
+			c.addExtent(at[:min(len(at), 1+rng.IntN(3))]...)
 		}
 
-		worst := func() (n int) {
+		pairsOnSameHost := func() (n int) {
 			for _, holders := range c.extents {
 				for i, id := range holders {
 					for _, other := range holders[:i] {
@@ -245,10 +245,10 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 			return n
 		}
 
-		before := worst()
+		before := pairsOnSameHost()
 		moved := 0
 		for round := 0; ; round++ {
-			n := c.walk(t)
+			n := c.rebalanceOnce(t)
 			moved += n
 			if n == 0 {
 				break
@@ -261,7 +261,7 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 			}
 		}
 
-		if after := worst(); after > before {
+		if after := pairsOnSameHost(); after > before {
 			t.Errorf("seed %d: %d pairs of replicas share a host, were %d", seed, after, before)
 		}
 	}
@@ -269,7 +269,7 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 
 func TestWatch(t *testing.T) {
 	var w Trigger
-	at := func(minute int, apart, rest float64) bool {
+	observe := func(minute int, apart, rest float64) bool {
 		return w.Observe(time.Unix(0, 0).Add(time.Duration(minute)*time.Minute), apart, rest, StartAfter)
 	}
 	for i, c := range []struct {
@@ -282,7 +282,7 @@ func TestWatch(t *testing.T) {
 		{24, 0.2, 0.2, false}, {50, 0.2, 0.2, false}, // the last run could not improve it
 		{51, 0.3, 0.2, false}, {61, 0.3, 0.2, true},
 	} {
-		if got := at(c.minute, c.apart, c.rest); got != c.want {
+		if got := observe(c.minute, c.apart, c.rest); got != c.want {
 			t.Errorf("look %d: %v", i, got)
 		}
 	}

@@ -11,33 +11,33 @@ import (
 	"dfs/blockstore/disk"
 )
 
-// furtherDisk is a directory that counts its uses.
-type furtherDisk struct {
+// fakeDisk is a directory that counts its uses.
+type fakeDisk struct {
 	dir  string
 	mark uint64
 	room int64
 	uses int
 }
 
-func (d *furtherDisk) Dir() string               { return d.dir }
-func (d *furtherDisk) ChangeMark() uint64        { return d.mark }
-func (d *furtherDisk) FreeBytes() (int64, error) { return d.room, nil }
+func (d *fakeDisk) Dir() string               { return d.dir }
+func (d *fakeDisk) ChangeMark() uint64        { return d.mark }
+func (d *fakeDisk) FreeBytes() (int64, error) { return d.room, nil }
 
-func (d *furtherDisk) Use(_ context.Context, fn func() error) error {
+func (d *fakeDisk) Use(_ context.Context, fn func() error) error {
 	d.uses++
 	return fn()
 }
 
-func rigWithDisk(t *testing.T, dir string) (*rig, *furtherDisk) {
-	r := newRig(t, t.TempDir())
-	d := &furtherDisk{dir: dir, room: 1 << 30}
+func newFixtureWithDisk(t *testing.T, dir string) (*saverFixture, *fakeDisk) {
+	r := newFixture(t, t.TempDir())
+	d := &fakeDisk{dir: dir, room: 1 << 30}
 	r.opts.Disks = func() []CopyTargetDisk { return []CopyTargetDisk{d} }
 	r.opts.Burst = func() (time.Time, bool) { return time.Time{}, false }
 	return r, d
 }
 
 func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
-	r, d := rigWithDisk(t, t.TempDir())
+	r, d := newFixtureWithDisk(t, t.TempDir())
 	now := time.Now().UTC()
 	var burst time.Time
 	for i, step := range []struct {
@@ -65,10 +65,10 @@ func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
 		{after: 2 * time.Hour, apply: 7, open: true, want: 6},
 	} {
 		if step.start {
-			r, d = rigWithDisk(t, d.dir)
+			r, d = newFixtureWithDisk(t, d.dir)
 		}
 		if step.apply > 0 {
-			r.apply(step.apply)
+			r.applyEntry(step.apply)
 		}
 		if step.blocks {
 			d.mark++
@@ -96,10 +96,10 @@ func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
 
 func TestCopyThatIsNewerThanTheStateIsKept(t *testing.T) {
 	dir := t.TempDir()
-	var r *rig
+	var r *saverFixture
 	for _, index := range []uint64{9, 5} {
-		r, _ = rigWithDisk(t, dir)
-		r.apply(index)
+		r, _ = newFixtureWithDisk(t, dir)
+		r.applyEntry(index)
 		r.RenewCopies(t.Context())
 	}
 
@@ -115,9 +115,9 @@ func TestCopyThatIsNewerThanTheStateIsKept(t *testing.T) {
 }
 
 func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
-	r, d := rigWithDisk(t, t.TempDir())
+	r, d := newFixtureWithDisk(t, t.TempDir())
 	must(t, r.Open(5))
-	r.apply(9)
+	r.applyEntry(9)
 	r.RenewCopies(t.Context())
 
 	returned := *d
@@ -127,9 +127,9 @@ func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
 		t.Fatal("a copy of this run counts as a rollback")
 	}
 
-	r, _ = rigWithDisk(t, d.dir)
+	r, _ = newFixtureWithDisk(t, d.dir)
 	must(t, r.Open(5))
-	r.apply(12)
+	r.applyEntry(12)
 	r.RenewCopies(t.Context())
 	r.RenewCopies(t.Context())
 	if head, err := Verify(Path(r.RollbackDir()), r.opts.Cipher); err != nil || head.Index != 9 || r.problems != 1 {
@@ -144,10 +144,10 @@ func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
 }
 
 func TestStopWithoutTimeKeepsTheOldCopy(t *testing.T) {
-	r, d := rigWithDisk(t, t.TempDir())
-	r.apply(1)
+	r, d := newFixtureWithDisk(t, t.TempDir())
+	r.applyEntry(1)
 	r.RenewCopies(t.Context())
-	r.apply(2)
+	r.applyEntry(2)
 
 	ctx, timeIsUp := context.WithCancel(t.Context())
 	defer timeIsUp()
@@ -160,8 +160,8 @@ func TestStopWithoutTimeKeepsTheOldCopy(t *testing.T) {
 }
 
 func TestNoCopyIntoAnEmptyMountPoint(t *testing.T) {
-	r, d := rigWithDisk(t, t.TempDir()+"/dfs-blocks")
-	r.apply(1)
+	r, d := newFixtureWithDisk(t, t.TempDir()+"/dfs-blocks")
+	r.applyEntry(1)
 	r.RenewCopies(t.Context())
 	if _, err := os.Stat(d.dir); err == nil || r.CopyProblem() == nil {
 		t.Errorf("%v; problem: %v", err, r.CopyProblem())
@@ -170,7 +170,7 @@ func TestNoCopyIntoAnEmptyMountPoint(t *testing.T) {
 
 // hangingDisk calls a function in the middle of a write.
 type hangingDisk struct {
-	*furtherDisk
+	*fakeDisk
 	meanwhile func()
 }
 
@@ -180,19 +180,19 @@ func (d *hangingDisk) FreeBytes() (int64, error) {
 }
 
 func TestSnapshotIsInstalledWhileADiskHangs(t *testing.T) {
-	from := newRig(t, t.TempDir())
-	from.apply(9)
+	from := newFixture(t, t.TempDir())
+	from.applyEntry(9)
 	s, err := from.Snapshot()
 	must(t, err)
 	defer s.Close()
 
-	r, d := rigWithDisk(t, t.TempDir())
-	r.apply(1)
+	r, d := newFixtureWithDisk(t, t.TempDir())
+	r.applyEntry(1)
 	hanging := &hangingDisk{d, sync.OnceFunc(func() { must(t, r.Restore(9, s.Next)) })}
 	r.opts.Disks = func() []CopyTargetDisk { return []CopyTargetDisk{hanging} }
 
 	r.RenewCopies(t.Context())
-	r.has(9)
+	r.requireCheckpoint(9)
 	if head, err := Verify(Path(d.dir), r.opts.Cipher); runtime.GOOS != "windows" && (err != nil || head.Index != 1) {
 		t.Errorf("the copy: %+v, %v", head, err)
 	}

@@ -17,7 +17,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func chunks(texts ...string) func() ([]byte, error) {
+func chunkSource(texts ...string) func() ([]byte, error) {
 	return func() (b []byte, _ error) {
 		if len(texts) > 0 {
 			b = []byte(texts[0])
@@ -27,14 +27,14 @@ func chunks(texts ...string) func() ([]byte, error) {
 	}
 }
 
-func anyRoom(int64) error { return nil }
+func unlimitedRoom(int64) error { return nil }
 
 func TestEveryDamageIsFound(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
 		dir := t.TempDir()
 		cipher := crypt.NewLocalCipher(crypt.Key{1})
 		head := Header{Owner: "peer", Index: 7, Encrypted: encrypted}
-		must(t, writeTemp(dir, head, cipher, chunks("a secret name", "another"), anyRoom))
+		must(t, writeTemp(dir, head, cipher, chunkSource("a secret name", "another"), unlimitedRoom))
 		must(t, commitTemp(dir))
 		if got, err := Verify(Path(dir), cipher); err != nil || got != head {
 			t.Fatalf("%+v, %v", got, err)

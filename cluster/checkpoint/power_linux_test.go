@@ -11,7 +11,7 @@ func TestPowerCutLeavesAWholeCheckpoint(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
 	write := func(index uint64) {
 		dir := filepath.Join(m.Root(), "checkpoint")
-		must(t, writeTemp(dir, Header{Owner: "peer", Index: index}, nil, chunks("a name"), anyRoom))
+		must(t, writeTemp(dir, Header{Owner: "peer", Index: index}, nil, chunkSource("a name"), unlimitedRoom))
 		must(t, commitTemp(dir))
 	}
 

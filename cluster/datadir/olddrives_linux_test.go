@@ -15,7 +15,7 @@ import (
 
 var oldParts = []string{"flags.json", "identity/key", "journal/journal.00000000", "left", "log/1"}
 
-func oldDrive(t *testing.T) (data string) {
+func createOldDrive(t *testing.T) (data string) {
 	data = t.TempDir()
 	for _, name := range append(oldParts, "up.lock") {
 		path := filepath.Join(data, name)
@@ -36,7 +36,7 @@ func countParts(dir string) (n int) {
 }
 
 func TestPowerCutWhileADriveIsPutAside(t *testing.T) {
-	data := oldDrive(t)
+	data := createOldDrive(t)
 
 	put := func(data string) {
 		if _, err := PutAside(data, "old", []string{"up.lock"}); err != nil {
@@ -56,7 +56,7 @@ func TestPowerCutWhileADriveIsPutAside(t *testing.T) {
 }
 
 func TestDriveStaysWholeIfAPartCannotMove(t *testing.T) {
-	data := oldDrive(t)
+	data := createOldDrive(t)
 	disktest.Attach(t, data).Before(func(c disk.Syscall) error {
 		if c.Op == disk.OpRename && filepath.Base(c.Path) == "log" { // as for a mount point
 			return syscall.EBUSY
@@ -70,7 +70,7 @@ func TestDriveStaysWholeIfAPartCannotMove(t *testing.T) {
 }
 
 func TestNoAdviceDeletesUnsentFiles(t *testing.T) {
-	data := oldDrive(t)
+	data := createOldDrive(t)
 	for _, text := range []string{FarewellText(data), fault.NextStep(RefuseIfLeft(data))} {
 		if strings.Contains(text, "rm -r") || !strings.Contains(text, "--put-aside") {
 			t.Error(text)

@@ -16,12 +16,12 @@ import (
 
 // testCluster is a set of peers on one host in memory. They share a peers file and the list of members.
 type testCluster struct {
-	t       *testing.T
-	host    *memnet.Host
-	mu      sync.Mutex
-	members map[cluster.PeerID]bool
-	streams map[cluster.PeerID]string // addresses on which they accept streams
-	book    map[cluster.PeerID]string // addresses of their packets in the peers file
+	t         *testing.T
+	host      *memnet.Host
+	mu        sync.Mutex
+	members   map[cluster.PeerID]bool
+	streams   map[cluster.PeerID]string // addresses on which they accept streams
+	peersFile map[cluster.PeerID]string // addresses of their packets in the peers file
 }
 
 type testPeer struct {
@@ -31,64 +31,64 @@ type testPeer struct {
 	crash func() // cuts the peer off: no message gets in or out from now on
 }
 
-var key = bytes.Repeat([]byte{7}, 32)
+var testKey = bytes.Repeat([]byte{7}, 32)
 
-// inCluster runs a test on a fake clock, with a cluster that has no peers yet.
-func inCluster(t *testing.T, test func(*testing.T, *testCluster)) {
+// runInCluster runs a test on a fake clock, with a cluster that has no peers yet.
+func runInCluster(t *testing.T, test func(*testing.T, *testCluster)) {
 	clocktest.Run(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Hour) }) // the last goroutines of memberlist end by timers
 		test(t, &testCluster{
 			t: t, host: new(memnet.Network).Add(memnet.Link{Delay: 50 * time.Microsecond}),
 			members: map[cluster.PeerID]bool{},
-			streams: map[cluster.PeerID]string{}, book: map[cluster.PeerID]string{},
+			streams: map[cluster.PeerID]string{}, peersFile: map[cluster.PeerID]string{},
 		})
 	})
 }
 
-func (w *testCluster) list() (ids []cluster.PeerID) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for id := range w.members {
+func (tc *testCluster) memberIDs() (ids []cluster.PeerID) {
+	tc.mu.Lock()
+	defer tc.mu.Unlock()
+	for id := range tc.members {
 		ids = append(ids, id)
 	}
 	return ids
 }
 
 // join makes a peer a member and starts it.
-func (w *testCluster) join(i byte, change ...func(*Options)) *testPeer {
-	w.mu.Lock()
-	w.members[cluster.PeerID{i}] = true
-	w.mu.Unlock()
-	return w.start(i, change...)
+func (tc *testCluster) join(i byte, change ...func(*Options)) *testPeer {
+	tc.mu.Lock()
+	tc.members[cluster.PeerID{i}] = true
+	tc.mu.Unlock()
+	return tc.startPeer(i, change...)
 }
 
-func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
-	w.t.Helper()
+func (tc *testCluster) startPeer(i byte, change ...func(*Options)) *testPeer {
+	tc.t.Helper()
 	id := cluster.PeerID{i}
-	packets, err := w.host.ListenPacket(w.host.FreeAddr())
+	packets, err := tc.host.ListenPacket(tc.host.FreeAddr())
 	if err != nil {
-		w.t.Fatal(err)
+		tc.t.Fatal(err)
 	}
 
 	opts := Options{
-		Self: id, Packets: packets, Key: key, Probe: 100 * time.Millisecond, Refresh: 100 * time.Millisecond,
-		Members: w.list,
+		Self: id, Packets: packets, Key: testKey, Probe: 100 * time.Millisecond, Refresh: 100 * time.Millisecond,
+		Members: tc.memberIDs,
 		Addrs: func(id cluster.PeerID) []string {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			if addr, ok := w.book[id]; ok {
+			tc.mu.Lock()
+			defer tc.mu.Unlock()
+			if addr, ok := tc.peersFile[id]; ok {
 				return []string{addr}
 			}
 			return nil
 		},
 		Dial: func(ctx context.Context, to cluster.PeerID) (net.Conn, error) {
-			w.mu.Lock()
-			addr, ok := w.streams[to]
-			w.mu.Unlock()
+			tc.mu.Lock()
+			addr, ok := tc.streams[to]
+			tc.mu.Unlock()
 			if !ok {
 				return nil, fault.New("dial", fault.Unreachable, "%s", to.Short())
 			}
-			return w.host.Dial(ctx, addr)
+			return tc.host.Dial(ctx, addr)
 		},
 	}
 	for _, f := range change {
@@ -97,20 +97,20 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 
 	g, err := New(opts)
 	if err != nil {
-		w.t.Fatal(err)
+		tc.t.Fatal(err)
 	}
-	streams, err := w.host.Listen(g.Addr())
+	streams, err := tc.host.Listen(g.Addr())
 	if err != nil {
-		w.t.Fatal(err)
+		tc.t.Fatal(err)
 	}
 
 	g.SetReport(PeerSelfReport{Addr: g.Addr()})
-	w.mu.Lock()
-	w.streams[id] = streams.Addr().String()
-	if w.book[id] == "" {
-		w.book[id] = g.Addr()
+	tc.mu.Lock()
+	tc.streams[id] = streams.Addr().String()
+	if tc.peersFile[id] == "" {
+		tc.peersFile[id] = g.Addr()
 	}
-	w.mu.Unlock()
+	tc.mu.Unlock()
 
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -125,60 +125,60 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 	})
 	wg.Go(func() {
 		if err := g.Run(ctx); err != nil {
-			w.t.Error(err)
+			tc.t.Error(err)
 		}
 	})
 
 	var once sync.Once
 	crash := func() {
-		w.mu.Lock()
-		delete(w.streams, id)
-		w.mu.Unlock()
+		tc.mu.Lock()
+		delete(tc.streams, id)
+		tc.mu.Unlock()
 		streams.Close()
 		g.Close()
 	}
-	c := &testPeer{g, id, func() {
+	p := &testPeer{g, id, func() {
 		once.Do(func() {
-			w.mu.Lock()
-			delete(w.streams, id)
-			w.mu.Unlock()
+			tc.mu.Lock()
+			delete(tc.streams, id)
+			tc.mu.Unlock()
 			cancel()
 			streams.Close()
 			wg.Wait()
 		})
 	}, crash}
-	w.t.Cleanup(c.stop)
-	return c
+	tc.t.Cleanup(p.stop)
+	return p
 }
 
-// until waits for a hint of c about another peer to satisfy ok.
-func (c *testPeer) until(t *testing.T, state string, of *testPeer, ok func(PeerLivenessHint) bool) {
+// waitForHint waits for a hint of c about another peer to satisfy ok.
+func (p *testPeer) waitForHint(t *testing.T, state string, of *testPeer, ok func(PeerLivenessHint) bool) {
 	t.Helper()
 	limit := time.After(20 * time.Second)
 	poll := time.NewTicker(5 * time.Millisecond)
 	defer poll.Stop()
 	for {
-		hint := c.Hints()[of.id]
+		hint := p.Hints()[of.id]
 		if ok(hint) {
 			return
 		}
 		select {
 		case <-poll.C:
 		case <-limit:
-			t.Fatalf("%s: %s has about %s the hint %+v", state, c.id.Short(), of.id.Short(), hint)
+			t.Fatalf("%s: %s has about %s the hint %+v", state, p.id.Short(), of.id.Short(), hint)
 		}
 	}
 }
 
-func alive(h PeerLivenessHint) bool { return h.Seen == cluster.Alive }
-func dead(h PeerLivenessHint) bool  { return h.Seen == cluster.Dead }
+func seenAlive(h PeerLivenessHint) bool { return h.Seen == cluster.Alive }
+func seenDead(h PeerLivenessHint) bool  { return h.Seen == cluster.Dead }
 
 func TestReportsSpread(t *testing.T) {
-	inCluster(t, func(t *testing.T, w *testCluster) {
+	runInCluster(t, func(t *testing.T, w *testCluster) {
 		all := []*testPeer{w.join(1), w.join(2), w.join(3)}
 		for _, c := range all {
 			for _, of := range all {
-				c.until(t, "alive", of, alive)
+				c.waitForHint(t, "alive", of, seenAlive)
 			}
 		}
 
@@ -189,16 +189,16 @@ func TestReportsSpread(t *testing.T) {
 			}
 			all[0].SetReport(want)
 			for _, c := range all {
-				c.until(t, "report", all[0], func(h PeerLivenessHint) bool { return h.Report == want })
+				c.waitForHint(t, "report", all[0], func(h PeerLivenessHint) bool { return h.Report == want })
 			}
 		}
-		all[1].until(t, "measured", all[0], func(h PeerLivenessHint) bool { return h.RTT > 0 })
+		all[1].waitForHint(t, "measured", all[0], func(h PeerLivenessHint) bool { return h.RTT > 0 })
 	})
 }
 
 // Where UDP does not get through, packets use the links between peers, and a death is still noticed.
 func TestPacketsUseLinks(t *testing.T) {
-	inCluster(t, func(t *testing.T, w *testCluster) {
+	runInCluster(t, func(t *testing.T, w *testCluster) {
 		var mu sync.Mutex
 		all := map[cluster.PeerID]*Gossip{}
 		noUDP := func(opts *Options) {
@@ -227,15 +227,15 @@ func TestPacketsUseLinks(t *testing.T) {
 
 		for _, p := range peers {
 			for _, of := range peers {
-				p.until(t, "answers a packet", of, func(h PeerLivenessHint) bool {
-					return alive(h) && (h.RTT > 0 || p == of)
+				p.waitForHint(t, "answers a packet", of, func(h PeerLivenessHint) bool {
+					return seenAlive(h) && (h.RTT > 0 || p == of)
 				})
 			}
 		}
 
 		peers[2].crash()
-		peers[0].until(t, "crashed", peers[2], dead)
-		if h := peers[0].Hints()[peers[1].id]; !alive(h) {
+		peers[0].waitForHint(t, "crashed", peers[2], seenDead)
+		if h := peers[0].Hints()[peers[1].id]; !seenAlive(h) {
 			t.Errorf("%+v", h)
 		}
 	})
@@ -244,59 +244,59 @@ func TestPacketsUseLinks(t *testing.T) {
 // A stopped peer is dead. When it starts again at another address, the others find it by its id, although their peers
 // file still has the old address.
 func TestBackAtAnotherAddress(t *testing.T) {
-	t.Run("after a stop", func(t *testing.T) { back(t, func(c *testPeer) { c.stop() }) })
-	t.Run("after a crash", func(t *testing.T) { back(t, func(c *testPeer) { c.crash() }) })
+	t.Run("after a stop", func(t *testing.T) { checkReturnAtNewAddress(t, func(c *testPeer) { c.stop() }) })
+	t.Run("after a crash", func(t *testing.T) { checkReturnAtNewAddress(t, func(c *testPeer) { c.crash() }) })
 }
 
-func back(t *testing.T, end func(*testPeer)) {
-	inCluster(t, func(t *testing.T, w *testCluster) {
+func checkReturnAtNewAddress(t *testing.T, end func(*testPeer)) {
+	runInCluster(t, func(t *testing.T, w *testCluster) {
 		a, b, c := w.join(1), w.join(2), w.join(3)
-		a.until(t, "alive", c, alive)
-		b.until(t, "alive", c, alive)
+		a.waitForHint(t, "alive", c, seenAlive)
+		b.waitForHint(t, "alive", c, seenAlive)
 
 		end(c)
 		start := time.Now()
-		a.until(t, "stopped", c, dead)
-		b.until(t, "stopped", c, dead)
+		a.waitForHint(t, "stopped", c, seenDead)
+		b.waitForHint(t, "stopped", c, seenDead)
 		t.Logf("noticed after %v, probing every %v", time.Since(start), a.opts.Probe)
 
 		c.stop()
 		c = w.join(3) // on another port
-		back := func(h PeerLivenessHint) bool { return h.Seen == cluster.Alive && h.Report.Addr == c.Addr() }
-		a.until(t, "back", c, back)
-		b.until(t, "back", c, back)
-		c.until(t, "hears the others", a, alive)
+		atNewAddress := func(h PeerLivenessHint) bool { return h.Seen == cluster.Alive && h.Report.Addr == c.Addr() }
+		a.waitForHint(t, "back", c, atNewAddress)
+		b.waitForHint(t, "back", c, atNewAddress)
+		c.waitForHint(t, "hears the others", a, seenAlive)
 	})
 }
 
 // When a peer restarts before the others miss it, its new reports count, although those of its earlier run had higher
 // incarnation numbers.
 func TestRestartUnnoticed(t *testing.T) {
-	inCluster(t, func(t *testing.T, w *testCluster) {
+	runInCluster(t, func(t *testing.T, w *testCluster) {
 		a, b := w.join(1), w.join(2)
 		for n := range int64(5) {
 			b.SetReport(PeerSelfReport{Addr: b.Addr(), Stored: n + 1})
-			a.until(t, "before", b, func(h PeerLivenessHint) bool { return h.Report.Stored == n+1 })
+			a.waitForHint(t, "before", b, func(h PeerLivenessHint) bool { return h.Report.Stored == n+1 })
 		}
 
 		b.stop()
 		b = w.join(2)
 		b.SetReport(PeerSelfReport{Addr: b.Addr(), Stored: 1})
-		a.until(t, "after", b, func(h PeerLivenessHint) bool {
+		a.waitForHint(t, "after", b, func(h PeerLivenessHint) bool {
 			return h.Seen == cluster.Alive && h.Report == PeerSelfReport{Addr: b.Addr(), Stored: 1}
 		})
 	})
 }
 
 func TestStrangersAreIgnored(t *testing.T) {
-	inCluster(t, func(t *testing.T, w *testCluster) {
+	runInCluster(t, func(t *testing.T, w *testCluster) {
 		a, b := w.join(1), w.join(2)
-		noMember := w.start(3) // has the key and knows all members
+		noMember := w.startPeer(3) // has the key and knows all members
 		noKey := w.join(4, func(opts *Options) { opts.Key = bytes.Repeat([]byte{8}, 32) })
 
-		a.until(t, "alive", b, alive)
-		b.until(t, "alive", a, alive)
-		noMember.until(t, "it hears them", a, alive)
+		a.waitForHint(t, "alive", b, seenAlive)
+		b.waitForHint(t, "alive", a, seenAlive)
+		noMember.waitForHint(t, "it hears them", a, seenAlive)
 		for range 3 {
 			noMember.Join(a.id, b.id)
 			noKey.Join(a.id, b.id)
@@ -314,9 +314,9 @@ func TestStrangersAreIgnored(t *testing.T) {
 }
 
 func TestRemovedMemberDisappears(t *testing.T) {
-	inCluster(t, func(t *testing.T, w *testCluster) {
+	runInCluster(t, func(t *testing.T, w *testCluster) {
 		a, b := w.join(1), w.join(2)
-		a.until(t, "alive", b, alive)
+		a.waitForHint(t, "alive", b, seenAlive)
 		w.mu.Lock()
 		delete(w.members, b.id)
 		w.mu.Unlock()
@@ -327,7 +327,7 @@ func TestRemovedMemberDisappears(t *testing.T) {
 }
 
 func TestOnChangeIsCalled(t *testing.T) {
-	inCluster(t, func(t *testing.T, w *testCluster) {
+	runInCluster(t, func(t *testing.T, w *testCluster) {
 		calls := make(chan struct{}, 100)
 		a := w.join(1, func(opts *Options) {
 			opts.OnChange = func() {
@@ -338,31 +338,31 @@ func TestOnChangeIsCalled(t *testing.T) {
 			}
 		})
 		b := w.join(2)
-		a.until(t, "alive", b, alive)
+		a.waitForHint(t, "alive", b, seenAlive)
 		<-calls
 	})
 }
 
 // Where no packet gets through, streams keep a peer alive.
 func TestStreamsAlone(t *testing.T) {
-	inCluster(t, func(t *testing.T, w *testCluster) {
+	runInCluster(t, func(t *testing.T, w *testCluster) {
 		hole, err := w.host.ListenPacket(w.host.FreeAddr()) // never reads or answers
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer hole.Close()
-		w.book[cluster.PeerID{2}] = hole.LocalAddr().String()
+		w.peersFile[cluster.PeerID{2}] = hole.LocalAddr().String()
 		a, b := w.join(1), w.join(2)
 		b.SetReport(PeerSelfReport{Addr: hole.LocalAddr().String()})
-		a.until(t, "alive", b, alive)
-		a.until(t, "still alive after 15 probes", b, func(h PeerLivenessHint) bool {
-			return alive(h) && time.Since(h.Since) > 1500*time.Millisecond
+		a.waitForHint(t, "alive", b, seenAlive)
+		a.waitForHint(t, "still alive after 15 probes", b, func(h PeerLivenessHint) bool {
+			return seenAlive(h) && time.Since(h.Since) > 1500*time.Millisecond
 		})
 	})
 }
 
 func TestStopFreesThePort(t *testing.T) {
-	inCluster(t, func(t *testing.T, w *testCluster) {
+	runInCluster(t, func(t *testing.T, w *testCluster) {
 		a := w.join(1)
 		addr := a.Addr()
 		a.stop()

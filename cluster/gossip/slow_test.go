@@ -12,16 +12,18 @@ import (
 
 // A peer that answers no probe in time is alive for as long as its slow link is up.
 func TestSlowPeerStaysAlive(t *testing.T) {
-	inCluster(t, func(t *testing.T, w *testCluster) {
+	runInCluster(t, func(t *testing.T, w *testCluster) {
 		var slow atomic.Bool
 		slow.Store(true)
 		a := w.join(1, func(opts *Options) { opts.Slow = func(cluster.PeerID) bool { return slow.Load() } })
 		b := w.join(2)
-		a.until(t, "known", b, func(PeerLivenessHint) bool { return a.isAlive(b.id) })
+		a.waitForHint(t, "known", b, func(PeerLivenessHint) bool { return a.isAlive(b.id) })
 		b.stop()
-		a.until(t, "alive by its link alone", b, func(h PeerLivenessHint) bool { return !a.isAlive(b.id) && alive(h) })
+		a.waitForHint(t, "alive by its link alone", b, func(h PeerLivenessHint) bool {
+			return !a.isAlive(b.id) && seenAlive(h)
+		})
 		slow.Store(false)
-		a.until(t, "dead without the link", b, dead)
+		a.waitForHint(t, "dead without the link", b, seenDead)
 	})
 }
 

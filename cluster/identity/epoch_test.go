@@ -14,8 +14,9 @@ import (
 func TestJoinRecoveredCluster(t *testing.T) {
 	epoch := cluster.Epoch{}.Next(7, 3, time.Now())
 	c := newClusterInEpoch(t, epoch)
-	token := c.token(1)
-	if reply, err := identity.JoinAsBefore(t.Context(), token, newKey(t), c.now); err == nil || len(c.members) != 1 {
+	token := c.createToken(1)
+	if reply, err := identity.JoinAsOldVersion(t.Context(), token, newKey(t), c.now); err == nil ||
+		len(c.members) != 1 {
 		t.Fatalf("an old version joined: %+v, %d members", reply, len(c.members))
 	}
 

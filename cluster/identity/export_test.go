@@ -15,8 +15,8 @@ import (
 // Exported for tests outside the package, which may import net/peer.
 var ParseTokenFields = parseTokenFields
 
-// FrameFor returns the frame that a holder of the token would send on c.
-func FrameFor(c *tls.Conn, t Token, key []byte, req JoinRequest) ([]byte, error) {
+// JoinFrameFor returns the frame that a holder of the token would send on c.
+func JoinFrameFor(c *tls.Conn, t Token, key []byte, req JoinRequest) ([]byte, error) {
 	binding, err := channelBinding(c.ConnectionState())
 	if err != nil {
 		return nil, err
@@ -27,8 +27,8 @@ func FrameFor(c *tls.Conn, t Token, key []byte, req JoinRequest) ([]byte, error)
 	return frame, err
 }
 
-// AnswerOn reads a member's answer.
-func AnswerOn(c *tls.Conn) (JoinReply, error) { return readReply(c) }
+// ReadJoinReply reads a member's answer.
+func ReadJoinReply(c *tls.Conn) (JoinReply, error) { return readReply(c) }
 
 // DecodeRequest decodes a stranger's request.
 func DecodeRequest(b []byte) (JoinRequest, error) {
@@ -48,13 +48,13 @@ func EncodeRequest(r JoinRequest) []byte {
 	return (&signedJoinRequest{claims: r.append(nil)}).Append(nil)
 }
 
-// Accept handles a reply as a joiner does.
-func Accept(t Token, r JoinReply, key ed25519.PrivateKey, now func() time.Time) (*Identity, error) {
+// AcceptReply handles a reply as a joiner does.
+func AcceptReply(t Token, r JoinReply, key ed25519.PrivateKey, now func() time.Time) (*Identity, error) {
 	return t.acceptReply(r, key, now)
 }
 
-// JoinAsBefore joins like a version without epochs.
-func JoinAsBefore(ctx context.Context, t Token, key ed25519.PrivateKey, now func() time.Time) (JoinReply, error) {
+// JoinAsOldVersion joins like a version without epochs.
+func JoinAsOldVersion(ctx context.Context, t Token, key ed25519.PrivateKey, now func() time.Time) (JoinReply, error) {
 	req := JoinRequest{TokenID: t.ID, PublicKey: key.Public().(ed25519.PublicKey), Name: "old"}
 	_, reply, _, errs := joinFirstReachable(ctx, t.Addrs[:1], Protocol, t, key, req, JoinOptions{
 		Now: now, Patience: time.Minute,

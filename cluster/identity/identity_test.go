@@ -24,19 +24,19 @@ import (
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// clock is a time that tests can set.
-type clock struct {
+// fakeClock is a time that tests can set.
+type fakeClock struct {
 	mu sync.Mutex
 	t  time.Time
 }
 
-func (c *clock) now() time.Time {
+func (c *fakeClock) now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.t
 }
 
-func (c *clock) set(t time.Time) {
+func (c *fakeClock) set(t time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.t = t
@@ -51,9 +51,9 @@ func newKey(t testing.TB) ed25519.PrivateKey {
 	return key
 }
 
-func public(key ed25519.PrivateKey) ed25519.PublicKey { return key.Public().(ed25519.PublicKey) }
+func publicKeyOf(key ed25519.PrivateKey) ed25519.PublicKey { return key.Public().(ed25519.PublicKey) }
 
-func create(t testing.TB, now func() time.Time) (*identity.Identity, *identity.CA) {
+func createIdentity(t testing.TB, now func() time.Time) (*identity.Identity, *identity.CA) {
 	t.Helper()
 	i, ca, err := identity.Create(newKey(t), now)
 	if err != nil {
@@ -62,7 +62,7 @@ func create(t testing.TB, now func() time.Time) (*identity.Identity, *identity.C
 	return i, ca
 }
 
-func issue(t testing.TB, ca *identity.CA, key ed25519.PublicKey, now time.Time) *x509.Certificate {
+func issueCert(t testing.TB, ca *identity.CA, key ed25519.PublicKey, now time.Time) *x509.Certificate {
 	t.Helper()
 	der, err := ca.Issue(key, now)
 	if err != nil {
@@ -75,10 +75,10 @@ func issue(t testing.TB, ca *identity.CA, key ed25519.PublicKey, now time.Time) 
 	return cert
 }
 
-// from returns a certificate that is not valid before then.
-func from(t testing.TB, ca *identity.CA, key ed25519.PublicKey, then time.Time) *x509.Certificate {
+// issueCertValidFrom returns a certificate that is not valid before then.
+func issueCertValidFrom(t testing.TB, ca *identity.CA, key ed25519.PublicKey, then time.Time) *x509.Certificate {
 	t.Helper()
-	late := *issue(t, ca, key, then)
+	late := *issueCert(t, ca, key, then)
 	late.NotBefore = then
 	der, err := x509.CreateCertificate(rand.Reader, &late, ca.Cert, key, ca.Key())
 	if err != nil {
@@ -92,23 +92,23 @@ func from(t testing.TB, ca *identity.CA, key ed25519.PublicKey, then time.Time) 
 }
 
 func TestCertificateIdentifiesPeer(t *testing.T) {
-	c := &clock{t: noon}
-	i, ca := create(t, c.now)
+	c := &fakeClock{t: noon}
+	i, ca := createIdentity(t, c.now)
 	other := newKey(t)
-	cert := issue(t, ca, public(other), noon)
+	cert := issueCert(t, ca, publicKeyOf(other), noon)
 	id, err := i.Verify([]*x509.Certificate{cert})
-	if err != nil || id != cluster.IDOf(public(other)) {
+	if err != nil || id != cluster.IDOf(publicKeyOf(other)) {
 		t.Fatalf("%v, %v", id, err)
 	}
 
-	foreign, foreignCA := create(t, c.now)
+	foreign, foreignCA := createIdentity(t, c.now)
 	for name, chain := range map[string][]*x509.Certificate{
 		"none":                  nil,
-		"another cluster's":     {issue(t, foreignCA, public(other), noon)},
+		"another cluster's":     {issueCert(t, foreignCA, publicKeyOf(other), noon)},
 		"the authority's own":   {ca.Cert},
 		"a foreign authority's": {foreignCA.Cert},
-		"from the far future":   {from(t, ca, public(other), noon.Add(time.Hour))},
-		"long expired":          {issue(t, ca, public(other), noon.Add(-400*24*time.Hour))},
+		"from the far future":   {issueCertValidFrom(t, ca, publicKeyOf(other), noon.Add(time.Hour))},
+		"long expired":          {issueCert(t, ca, publicKeyOf(other), noon.Add(-400*24*time.Hour))},
 	} {
 		if _, err := i.Verify(chain); !errors.Is(err, fault.Refused) {
 			t.Errorf("%s: %v, want Refused", name, err)
@@ -128,8 +128,8 @@ func TestClocksMayDiffer(t *testing.T) {
 		{0, true}, {9 * time.Minute, true}, {21 * time.Minute, true}, {1000 * 24 * time.Hour, true},
 		{-365*24*time.Hour - 9*time.Minute, true}, {-365*24*time.Hour - 11*time.Minute, false},
 	} {
-		i, ca := create(t, (&clock{t: noon}).now)
-		_, err := i.Verify([]*x509.Certificate{issue(t, ca, public(newKey(t)), noon.Add(c.ahead))})
+		i, ca := createIdentity(t, (&fakeClock{t: noon}).now)
+		_, err := i.Verify([]*x509.Certificate{issueCert(t, ca, publicKeyOf(newKey(t)), noon.Add(c.ahead))})
 		if (err == nil) != c.ok {
 			t.Errorf("issued %v from now: %v", c.ahead, err)
 		}
@@ -137,9 +137,9 @@ func TestClocksMayDiffer(t *testing.T) {
 
 	// A peer joins just after the founder's clock was set back.
 	key := newKey(t)
-	now := (&clock{t: noon.Add(-9 * time.Minute)}).now
-	founder, ca := create(t, (&clock{t: noon}).now)
-	leaf := issue(t, ca, public(key), now())
+	now := (&fakeClock{t: noon.Add(-9 * time.Minute)}).now
+	founder, ca := createIdentity(t, (&fakeClock{t: noon}).now)
+	leaf := issueCert(t, ca, publicKeyOf(key), now())
 	if _, err := identity.New(ca.Cluster, "", founder.Secret, key, ca.Cert.Raw, leaf.Raw, now); err != nil {
 		t.Errorf("issued 9 minutes before the authority was: %v", err)
 	}
@@ -147,11 +147,11 @@ func TestClocksMayDiffer(t *testing.T) {
 
 // A cluster that was founded while the clock was a month ahead goes on after the clock is corrected.
 func TestFoundedInTheFuture(t *testing.T) {
-	c := &clock{t: noon.Add(30 * 24 * time.Hour)}
-	i, ca := create(t, c.now)
-	early := issue(t, ca, public(newKey(t)), c.now())
+	c := &fakeClock{t: noon.Add(30 * 24 * time.Hour)}
+	i, ca := createIdentity(t, c.now)
+	early := issueCert(t, ca, publicKeyOf(newKey(t)), c.now())
 	c.set(noon)
-	for _, leaf := range []*x509.Certificate{early, issue(t, ca, public(newKey(t)), noon)} {
+	for _, leaf := range []*x509.Certificate{early, issueCert(t, ca, publicKeyOf(newKey(t)), noon)} {
 		if _, err := i.Verify([]*x509.Certificate{leaf}); err != nil {
 			t.Error(err)
 		}
@@ -161,15 +161,15 @@ func TestFoundedInTheFuture(t *testing.T) {
 // The authority's key identifies it. The end date of its certificate does not end the cluster: peers are still
 // accepted and can still join.
 func TestClusterOutlivesAuthorityCertificate(t *testing.T) {
-	c := &clock{t: noon}
-	i, ca := create(t, c.now)
+	c := &fakeClock{t: noon}
+	i, ca := createIdentity(t, c.now)
 
 	c.set(ca.Cert.NotAfter.Add(24 * time.Hour))
-	leaf := issue(t, ca, public(newKey(t)), c.now())
+	leaf := issueCert(t, ca, publicKeyOf(newKey(t)), c.now())
 	if _, err := i.Verify([]*x509.Certificate{leaf}); err != nil {
 		t.Errorf("a peer of the eleventh year: %v", err)
 	}
-	if err := i.Renew(issue(t, ca, i.PublicKey(), c.now()).Raw); err != nil {
+	if err := i.Renew(issueCert(t, ca, i.PublicKey(), c.now()).Raw); err != nil {
 		t.Errorf("a certificate of the eleventh year: %v", err)
 	}
 
@@ -182,13 +182,13 @@ func TestClusterOutlivesAuthorityCertificate(t *testing.T) {
 // The authority's signature for another cluster is refused, so that no later use of its key can give access to this
 // one.
 func TestAuthoritySignsForItsClusterOnly(t *testing.T) {
-	i, ca := create(t, (&clock{t: noon}).now)
+	i, ca := createIdentity(t, (&fakeClock{t: noon}).now)
 	liar, err := identity.LoadCA(ca.Cert.Raw, ca.Key())
 	if err != nil {
 		t.Fatal(err)
 	}
 	liar.Cluster = identity.NewClusterID() // signs names of another cluster
-	if _, err := i.Verify([]*x509.Certificate{issue(t, liar, public(newKey(t)), noon)}); !errors.Is(err,
+	if _, err := i.Verify([]*x509.Certificate{issueCert(t, liar, publicKeyOf(newKey(t)), noon)}); !errors.Is(err,
 		fault.Refused) {
 		t.Errorf("%v, want Refused", err)
 	}
@@ -198,8 +198,8 @@ func TestAuthoritySignsForItsClusterOnly(t *testing.T) {
 }
 
 func TestRenewReplacesTheCertificate(t *testing.T) {
-	c := &clock{t: noon}
-	i, ca := create(t, c.now)
+	c := &fakeClock{t: noon}
+	i, ca := createIdentity(t, c.now)
 	if due := i.RenewAt(); due.Before(noon.Add(240*24*time.Hour)) || due.After(noon.Add(250*24*time.Hour)) {
 		t.Errorf("due at %v", due)
 	}
@@ -212,7 +212,8 @@ func TestRenewReplacesTheCertificate(t *testing.T) {
 		t.Error("a new one is due that would not be valid sooner")
 	}
 	c.set(noon)
-	if err := i.Renew(from(t, ca, i.PublicKey(), noon.Add(time.Hour)).Raw); err != nil || !i.NeedsRenewal() {
+	if err := i.Renew(issueCertValidFrom(t, ca, i.PublicKey(), noon.Add(time.Hour)).Raw); err != nil ||
+		!i.NeedsRenewal() {
 		t.Errorf("one that is not valid yet is kept: %v", err)
 	}
 
@@ -221,7 +222,7 @@ func TestRenewReplacesTheCertificate(t *testing.T) {
 	if !i.NeedsRenewal() {
 		t.Error("none is due when it should be")
 	}
-	if err := i.Renew(issue(t, ca, i.PublicKey(), c.now()).Raw); err != nil {
+	if err := i.Renew(issueCert(t, ca, i.PublicKey(), c.now()).Raw); err != nil {
 		t.Fatal(err)
 	}
 	if i.Certificate() == before || !i.RenewAt().After(c.now()) {
@@ -229,11 +230,11 @@ func TestRenewReplacesTheCertificate(t *testing.T) {
 	}
 
 	now := i.Certificate()
-	if err := i.Renew(issue(t, ca, public(newKey(t)), c.now()).Raw); !errors.Is(err, fault.Invalid) {
+	if err := i.Renew(issueCert(t, ca, publicKeyOf(newKey(t)), c.now()).Raw); !errors.Is(err, fault.Invalid) {
 		t.Errorf("another peer's: %v, want Invalid", err)
 	}
-	_, foreign := create(t, c.now)
-	if err := i.Renew(issue(t, foreign, i.PublicKey(), c.now()).Raw); !errors.Is(err, fault.Refused) {
+	_, foreign := createIdentity(t, c.now)
+	if err := i.Renew(issueCert(t, foreign, i.PublicKey(), c.now()).Raw); !errors.Is(err, fault.Refused) {
 		t.Errorf("another authority's: %v, want Refused", err)
 	}
 	if err := i.Renew([]byte("garbage")); !errors.Is(err, fault.Invalid) || i.Certificate() != now {
@@ -321,7 +322,7 @@ func TestGossipKeysDifferByEpochAndSecret(t *testing.T) {
 
 // Every way of printing a secret prints "redacted" instead.
 func TestSecretsDoNotPrint(t *testing.T) {
-	i, ca := create(t, (&clock{t: noon}).now)
+	i, ca := createIdentity(t, (&fakeClock{t: noon}).now)
 	token := i.NewToken(noon, []string{"a:1"})
 
 	var log bytes.Buffer
@@ -377,7 +378,7 @@ func TestSaveAndLoad(t *testing.T) {
 		t.Errorf("only a key: %v, want NotExist", err)
 	}
 
-	c := &clock{t: noon}
+	c := &fakeClock{t: noon}
 	i, _, err := identity.Create(key, c.now)
 	if err != nil {
 		t.Fatal(err)
@@ -431,7 +432,7 @@ func TestLooserModesAreRefused(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("rights are inherited there")
 	}
-	i, _ := create(t, nil)
+	i, _ := createIdentity(t, nil)
 	dir := filepath.Join(t.TempDir(), "identity")
 	if err := i.Save(dir); err != nil {
 		t.Fatal(err)
@@ -458,8 +459,8 @@ func TestLooserModesAreRefused(t *testing.T) {
 }
 
 func TestDamagedFilesAreDetected(t *testing.T) {
-	i, _ := create(t, nil)
-	other, _ := create(t, nil)
+	i, _ := createIdentity(t, nil)
+	other, _ := createIdentity(t, nil)
 	dir, otherDir := filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b")
 	for d, i := range map[string]*identity.Identity{dir: i, otherDir: other} {
 		if err := i.Save(d); err != nil {

@@ -28,19 +28,19 @@ type testCluster struct {
 	ca   *identity.CA
 	net  *peer.Net
 	addr string
-	*clock
+	*fakeClock
 
-	mu      sync.Mutex
-	tokens  map[identity.TokenID]*stored
-	members []cluster.Member
-	fail    error // returned by Admit
-	blank   bool  // the peer has no state yet
+	mu        sync.Mutex
+	tokens    map[identity.TokenID]*storedToken
+	members   []cluster.Member
+	admitErr  error // returned by Admit
+	stateless bool  // the peer has no state yet
 }
 
-type stored struct {
-	key    [32]byte
-	expiry time.Time
-	left   int
+type storedToken struct {
+	key      [32]byte
+	expiry   time.Time
+	usesLeft int
 }
 
 var _ identity.Admitter = (*testCluster)(nil)
@@ -49,21 +49,21 @@ var _ peer.Identity = (*identity.Identity)(nil)
 func (c *testCluster) TokenKey(id identity.TokenID) ([]byte, time.Time, int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.blank {
+	if c.stateless {
 		return nil, time.Time{}, 0, fault.New("state", fault.CutOff, "it is being fetched")
 	}
 	t := c.tokens[id]
 	if t == nil {
 		return nil, time.Time{}, 0, fault.New("token", fault.NotExist, "%v", id)
 	}
-	return t.key[:], t.expiry, t.left, nil
+	return t.key[:], t.expiry, t.usesLeft, nil
 }
 
 func (c *testCluster) Admit(ctx context.Context, req identity.JoinRequest) (identity.JoinReply, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.fail != nil {
-		return identity.JoinReply{}, c.fail
+	if c.admitErr != nil {
+		return identity.JoinReply{}, c.admitErr
 	}
 
 	self := cluster.Member{ID: req.ID(), Key: req.PublicKey, Name: req.Name, Addr: req.Addr, Zone: req.Zone,
@@ -74,11 +74,11 @@ func (c *testCluster) Admit(ctx context.Context, req identity.JoinRequest) (iden
 	}
 	if !known {
 		t := c.tokens[req.TokenID]
-		if t.left == 0 {
+		if t.usesLeft == 0 {
 			return identity.JoinReply{}, fault.New("admit", fault.Refused, "no use left")
 		}
-		if t.left > 0 {
-			t.left--
+		if t.usesLeft > 0 {
+			t.usesLeft--
 		}
 		c.members = append(c.members, self)
 	}
@@ -96,8 +96,8 @@ func newClusterInEpoch(t *testing.T, epoch cluster.Epoch) *testCluster {
 }
 
 func newClusterAtLevel(t *testing.T, epoch cluster.Epoch, needs uint32) *testCluster {
-	c := &testCluster{clock: &clock{t: noon}, tokens: map[identity.TokenID]*stored{}}
-	c.Identity, c.ca = create(t, c.now)
+	c := &testCluster{fakeClock: &fakeClock{t: noon}, tokens: map[identity.TokenID]*storedToken{}}
+	c.Identity, c.ca = createIdentity(t, c.now)
 	c.members = []cluster.Member{{ID: c.ID(), Key: c.PublicKey(), Name: "first"}}
 	admission := identity.NewAdmissionServer(identity.AdmissionOptions{
 		Admitter: c, Epoch: epoch, Level: func() uint32 { return needs }, Now: c.now,
@@ -119,14 +119,14 @@ func newClusterAtLevel(t *testing.T, epoch cluster.Epoch, needs uint32) *testClu
 	return c
 }
 
-// token makes a token for so many joins; a negative number allows any.
-func (c *testCluster) token(uses int, addrs ...string) identity.Token {
+// createToken makes a token for so many joins; a negative number allows any.
+func (c *testCluster) createToken(uses int, addrs ...string) identity.Token {
 	if addrs == nil {
 		addrs = []string{c.addr}
 	}
 	t := c.NewToken(c.now().Add(time.Hour), addrs)
 	c.mu.Lock()
-	c.tokens[t.ID] = &stored{key: t.Key(), expiry: t.Expiry, left: uses}
+	c.tokens[t.ID] = &storedToken{key: t.Key(), expiry: t.Expiry, usesLeft: uses}
 	c.mu.Unlock()
 	return t
 }
@@ -147,7 +147,7 @@ func TestJoinTriesTheTokensAddresses(t *testing.T) {
 	}
 	defer silent.Close()
 
-	token := c.token(1, silent.Addr().String(), other.addr, c.addr)
+	token := c.createToken(1, silent.Addr().String(), other.addr, c.addr)
 	_, reply, err := identity.Join(t.Context(), token, newKey(t), identity.JoinRequest{Name: "host-b"},
 		identity.JoinOptions{Now: c.now, Addr: func(local net.Addr) string {
 			host, _, _ := net.SplitHostPort(local.String())
@@ -160,13 +160,13 @@ func TestJoinTriesTheTokensAddresses(t *testing.T) {
 
 func TestJoinWithToken(t *testing.T) {
 	c := newTestCluster(t)
-	if i, _, err := c.join(t, c.token(1), newKey(t)); err != nil || i.Encrypts.Load() {
+	if i, _, err := c.join(t, c.createToken(1), newKey(t)); err != nil || i.Encrypts.Load() {
 		t.Errorf("a joiner of a cluster that does not encrypt: %v", err)
 	}
 
 	c.Encrypts.Store(true)
 	key := newKey(t)
-	i, reply, err := c.join(t, c.token(1), key)
+	i, reply, err := c.join(t, c.createToken(1), key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +174,7 @@ func TestJoinWithToken(t *testing.T) {
 	if !i.Encrypts.Load() {
 		t.Error("the joiner was not told that the cluster encrypts")
 	}
-	if i.Cluster != c.Cluster || i.Name != c.Name || i.Secret != c.Secret || i.ID() != cluster.IDOf(public(key)) {
+	if i.Cluster != c.Cluster || i.Name != c.Name || i.Secret != c.Secret || i.ID() != cluster.IDOf(publicKeyOf(key)) {
 		t.Errorf("%v joined %v", i, c.Identity)
 	}
 	if len(reply.Members) != 3 || reply.Members[0].Name != "first" {
@@ -199,8 +199,8 @@ func TestJoinWithToken(t *testing.T) {
 // version can show.
 func TestTooOldVersionIsRefused(t *testing.T) {
 	c := newClusterAtLevel(t, cluster.Epoch{}, level.Newest+1)
-	token := c.token(2)
-	_, err := identity.JoinAsBefore(t.Context(), token, newKey(t), c.now)
+	token := c.createToken(2)
+	_, err := identity.JoinAsOldVersion(t.Context(), token, newKey(t), c.now)
 	if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "update it") {
 		t.Errorf("one that knows no levels: %v", err)
 	}
@@ -223,7 +223,7 @@ func TestTooOldVersionIsRefused(t *testing.T) {
 
 func TestRepeatedJoinUsesTokenOnce(t *testing.T) {
 	c := newTestCluster(t)
-	token := c.token(1)
+	token := c.createToken(1)
 	key := newKey(t)
 	for range 3 {
 		if _, _, err := c.join(t, token, key); err != nil {
@@ -242,25 +242,25 @@ func TestEveryRefusalHasItsReason(t *testing.T) {
 		says  string
 	}{
 		"revoked": {func(c *testCluster) identity.Token {
-			token := c.token(1)
+			token := c.createToken(1)
 			delete(c.tokens, token.ID)
 			return token
 		}, fault.NotExist, "token create"},
 		"wrong secret": {func(c *testCluster) identity.Token {
-			token := c.token(1)
+			token := c.createToken(1)
 			token.Secret[3] ^= 1
 			return token
 		}, fault.Permission, "token create"},
 		"expired": {func(c *testCluster) identity.Token {
-			token := c.token(1)
+			token := c.createToken(1)
 			c.tokens[token.ID].expiry = c.now()
 			return token
 		}, fault.Stale, "token create"},
-		"used up": {func(c *testCluster) identity.Token { return c.token(0) }, fault.Quota, "token create"},
-		"another cluster": {func(c *testCluster) identity.Token { return newTestCluster(t).token(1, c.addr) },
+		"used up": {func(c *testCluster) identity.Token { return c.createToken(0) }, fault.Quota, "token create"},
+		"another cluster": {func(c *testCluster) identity.Token { return newTestCluster(t).createToken(1, c.addr) },
 			fault.Conflict, "nothing was sent"},
 		"same cluster id, another authority": {func(c *testCluster) identity.Token {
-			token := c.token(1)
+			token := c.createToken(1)
 			token.CAHash[0] ^= 1
 			return token
 		}, fault.Conflict, "nothing was sent"},
@@ -285,29 +285,29 @@ func TestEveryRefusalHasItsReason(t *testing.T) {
 func TestUnreachableIsNoRefusal(t *testing.T) {
 	c := newTestCluster(t)
 	dead := porttest.Reserve(t)
-	if _, _, err := c.join(t, c.token(1, dead), newKey(t)); !errors.Is(err, fault.Unreachable) ||
+	if _, _, err := c.join(t, c.createToken(1, dead), newKey(t)); !errors.Is(err, fault.Unreachable) ||
 		errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "open its TCP and UDP port ") {
 		t.Errorf("nobody there: %v, want Unreachable, and what to open", err)
 	}
 
 	foreign := newTestCluster(t)
-	if _, _, err := c.join(t, c.token(1, dead, foreign.addr, c.addr), newKey(t)); err != nil {
+	if _, _, err := c.join(t, c.createToken(1, dead, foreign.addr, c.addr), newKey(t)); err != nil {
 		t.Errorf("the third address is right: %v", err)
 	}
 
-	c.fail = fault.New("propose", fault.CutOff, "no quorum")
-	if _, _, err := c.join(t, c.token(1), newKey(t)); !errors.Is(err, fault.Unreachable) ||
+	c.admitErr = fault.New("propose", fault.CutOff, "no quorum")
+	if _, _, err := c.join(t, c.createToken(1), newKey(t)); !errors.Is(err, fault.Unreachable) ||
 		!strings.Contains(err.Error(), "no quorum") {
 		t.Errorf("no quorum: %v, want Unreachable and why", err)
 	}
-	if _, _, err := c.join(t, c.token(0), newKey(t)); !errors.Is(err, fault.Unreachable) {
+	if _, _, err := c.join(t, c.createToken(0), newKey(t)); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("no quorum, by a token that is used up, maybe by this very machine: %v, want Unreachable", err)
 	}
 
-	c.fail = nil
-	c.blank = true
+	c.admitErr = nil
+	c.stateless = true
 	for range 6 { // more often than failures are allowed
-		if _, _, err := c.join(t, c.token(1), newKey(t)); !errors.Is(err, fault.Unreachable) ||
+		if _, _, err := c.join(t, c.createToken(1), newKey(t)); !errors.Is(err, fault.Unreachable) ||
 			errors.Is(err, fault.Refused) {
 			t.Errorf("the only member fetches its state: %v, want Unreachable", err)
 		}
@@ -320,7 +320,7 @@ func TestUnreachableIsNoRefusal(t *testing.T) {
 
 func TestGuessingIsLimited(t *testing.T) {
 	c := newTestCluster(t)
-	good, bad := c.token(-1), c.token(-1)
+	good, bad := c.createToken(-1), c.createToken(-1)
 	bad.Secret[0] ^= 1
 	for range 5 {
 		if _, _, err := c.join(t, bad, newKey(t)); !errors.Is(err, fault.Permission) {
@@ -351,20 +351,20 @@ func dialJoin(t *testing.T, addr string) *tls.Conn {
 
 func TestProofIsValidOnOneConnectionOnly(t *testing.T) {
 	c := newTestCluster(t)
-	token := c.token(-1)
+	token := c.createToken(-1)
 	key := newKey(t)
 	first, second := dialJoin(t, c.addr), dialJoin(t, c.addr)
-	frame, err := identity.FrameFor(first, token, key, identity.JoinRequest{PublicKey: public(key), Name: "x"})
+	frame, err := identity.JoinFrameFor(first, token, key, identity.JoinRequest{PublicKey: publicKeyOf(key), Name: "x"})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	second.Write(frame)
-	if _, err := identity.AnswerOn(second); !errors.Is(err, fault.Permission) {
+	if _, err := identity.ReadJoinReply(second); !errors.Is(err, fault.Permission) {
 		t.Errorf("replayed: %v, want Permission", err)
 	}
 	first.Write(frame)
-	if _, err := identity.AnswerOn(first); err != nil {
+	if _, err := identity.ReadJoinReply(first); err != nil {
 		t.Errorf("in its place: %v", err)
 	}
 }
@@ -372,13 +372,13 @@ func TestProofIsValidOnOneConnectionOnly(t *testing.T) {
 func TestJoinNeedsOwnKey(t *testing.T) {
 	c := newTestCluster(t)
 	conn := dialJoin(t, c.addr)
-	frame, err := identity.FrameFor(conn, c.token(-1), newKey(t),
-		identity.JoinRequest{PublicKey: public(newKey(t)), Name: "x"})
+	frame, err := identity.JoinFrameFor(conn, c.createToken(-1), newKey(t),
+		identity.JoinRequest{PublicKey: publicKeyOf(newKey(t)), Name: "x"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	conn.Write(frame)
-	if _, err := identity.AnswerOn(conn); !errors.Is(err, fault.Permission) {
+	if _, err := identity.ReadJoinReply(conn); !errors.Is(err, fault.Permission) {
 		t.Errorf("%v, want Permission", err)
 	}
 }
@@ -387,31 +387,31 @@ func TestGarbageRequestIsRefused(t *testing.T) {
 	c := newTestCluster(t)
 	for name, b := range map[string][]byte{
 		"text":      []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n plus enough bytes for a header"),
-		"huge":      frameOf(t, wire.Request, wire.KindJoin, make([]byte, 100_000)),
-		"empty":     frameOf(t, wire.Request, wire.KindJoin, nil),
-		"foreign":   frameOf(t, wire.Request, wire.KindRaft, nil),
-		"truncated": frameOf(t, wire.Request, wire.KindJoin, []byte{200, 1, 2, 3}),
+		"huge":      encodeFrame(t, wire.Request, wire.KindJoin, make([]byte, 100_000)),
+		"empty":     encodeFrame(t, wire.Request, wire.KindJoin, nil),
+		"foreign":   encodeFrame(t, wire.Request, wire.KindRaft, nil),
+		"truncated": encodeFrame(t, wire.Request, wire.KindJoin, []byte{200, 1, 2, 3}),
 	} {
 		c.set(c.now().Add(time.Hour)) // so that the limiter allows it
 		conn := dialJoin(t, c.addr)
 		conn.Write(b)
-		if _, err := identity.AnswerOn(conn); !errors.Is(err, fault.Refused) {
+		if _, err := identity.ReadJoinReply(conn); !errors.Is(err, fault.Refused) {
 			t.Errorf("%s: %v, want Refused", name, err)
 		}
 	}
 }
 
-type raw struct {
+type rawMessage struct {
 	kind wire.Kind
 	b    []byte
 }
 
-func (r raw) Kind() wire.Kind        { return r.kind }
-func (r raw) Append(b []byte) []byte { return append(b, r.b...) }
-func (r raw) Decode([]byte) error    { return nil }
+func (r rawMessage) Kind() wire.Kind        { return r.kind }
+func (r rawMessage) Append(b []byte) []byte { return append(b, r.b...) }
+func (r rawMessage) Decode([]byte) error    { return nil }
 
-func frameOf(t *testing.T, typ wire.FrameType, k wire.Kind, b []byte) []byte {
-	frame, _, err := wire.Encode(nil, wire.Header{Type: typ, Kind: k}, raw{k, b},
+func encodeFrame(t *testing.T, typ wire.FrameType, k wire.Kind, b []byte) []byte {
+	frame, _, err := wire.Encode(nil, wire.Header{Type: typ, Kind: k}, rawMessage{k, b},
 		wire.MessageSizeLimit{Fields: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
@@ -422,20 +422,20 @@ func frameOf(t *testing.T, typ wire.FrameType, k wire.Kind, b []byte) []byte {
 // A server of another cluster listens at a member's former address. It sees the handshake, but not one byte after it.
 func TestForeignServerLearnsNothing(t *testing.T) {
 	c := newTestCluster(t)
-	stranger, _ := create(t, c.now)
+	stranger, _ := createIdentity(t, c.now)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
 
-	type heard struct {
+	type received struct {
 		raw, plain bytes.Buffer
 		err        error
 	}
-	done := make(chan *heard, 1)
+	done := make(chan *received, 1)
 	go func() {
-		h := &heard{}
+		h := &received{}
 		defer func() { done <- h }()
 		conn, err := ln.Accept()
 		if err != nil {
@@ -443,14 +443,14 @@ func TestForeignServerLearnsNothing(t *testing.T) {
 			return
 		}
 		defer conn.Close()
-		s := tls.Server(recorder{conn, &h.raw}, &tls.Config{
+		s := tls.Server(recordingConn{conn, &h.raw}, &tls.Config{
 			Certificates: []tls.Certificate{*stranger.Certificate()}, NextProtos: []string{identity.Protocol},
 		})
 		_, h.err = io.Copy(&h.plain, s)
-		io.Copy(io.Discard, recorder{conn, &h.raw})
+		io.Copy(io.Discard, recordingConn{conn, &h.raw})
 	}()
 
-	token := c.token(-1, ln.Addr().String())
+	token := c.createToken(-1, ln.Addr().String())
 	if _, _, err := c.join(t, token, newKey(t)); !errors.Is(err, fault.Conflict) {
 		t.Fatalf("%v, want Conflict", err)
 	}
@@ -470,12 +470,12 @@ func TestForeignServerLearnsNothing(t *testing.T) {
 	}
 }
 
-type recorder struct {
+type recordingConn struct {
 	net.Conn
 	to *bytes.Buffer
 }
 
-func (r recorder) Read(p []byte) (int, error) {
+func (r recordingConn) Read(p []byte) (int, error) {
 	n, err := r.Conn.Read(p)
 	r.to.Write(p[:n])
 	return n, err
@@ -483,14 +483,14 @@ func (r recorder) Read(p []byte) (int, error) {
 
 func TestJoinerChecksReply(t *testing.T) {
 	c := newTestCluster(t)
-	token := c.token(-1)
+	token := c.createToken(-1)
 	key := newKey(t)
 	_, good, err := c.join(t, token, key)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	other, _ := create(t, c.now)
+	other, _ := createIdentity(t, c.now)
 	for name, change := range map[string]func(*identity.JoinReply){
 		"another authority":     func(r *identity.JoinReply) { r.CA = other.CA() },
 		"another cluster":       func(r *identity.JoinReply) { r.Cluster = other.Cluster },
@@ -500,20 +500,26 @@ func TestJoinerChecksReply(t *testing.T) {
 	} {
 		r := good
 		change(&r)
-		if i, err := identity.Accept(token, r, key, c.now); err == nil {
+		if i, err := identity.AcceptReply(token, r, key, c.now); err == nil {
 			t.Errorf("%s: accepted as %v", name, i)
 		}
 	}
 
-	if _, err := identity.Accept(token, good, key, c.now); err != nil {
+	if _, err := identity.AcceptReply(token, good, key, c.now); err != nil {
 		t.Error(err)
 	}
 }
 
 func FuzzJoinRequest(f *testing.F) {
 	_, key, _ := ed25519.GenerateKey(nil)
-	f.Add(identity.EncodeRequest(identity.JoinRequest{PublicKey: public(key), Name: "host-b", Addr: "10.0.0.2:9001",
-		Zone: "z", Host: "h", Capacity: 1 << 40}))
+	f.Add(identity.EncodeRequest(identity.JoinRequest{
+		PublicKey: publicKeyOf(key),
+		Name:      "host-b",
+		Addr:      "10.0.0.2:9001",
+		Zone:      "z",
+		Host:      "h",
+		Capacity:  1 << 40,
+	}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := identity.DecodeRequest(b)
 		if err != nil {
@@ -532,7 +538,7 @@ func FuzzJoinRequest(f *testing.F) {
 
 func FuzzJoinReply(f *testing.F) {
 	_, key, _ := ed25519.GenerateKey(nil)
-	m := cluster.Member{ID: cluster.IDOf(public(key)), Key: public(key), Name: "a", Addr: "b:1"}
+	m := cluster.Member{ID: cluster.IDOf(publicKeyOf(key)), Key: publicKeyOf(key), Name: "a", Addr: "b:1"}
 	f.Add((&identity.JoinReply{Cert: []byte{1}, CA: []byte{2}, Name: "amber-otter", Members: []cluster.Member{m, m},
 		Self: m}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -19,7 +19,7 @@ import (
 // not.
 func TestIdentitiesCarryLinks(t *testing.T) {
 	c := newTestCluster(t)
-	old, _, err := c.join(t, c.token(1), newKey(t))
+	old, _, err := c.join(t, c.createToken(1), newKey(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestIdentitiesCarryLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	joined, _, err := c.join(t, c.token(1), newKey(t))
+	joined, _, err := c.join(t, c.createToken(1), newKey(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestIdentitiesCarryLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	stranger, _ := create(t, c.now)
+	stranger, _ := createIdentity(t, c.now)
 	for name, test := range map[string]struct {
 		who                   *identity.Identity
 		in, refused, untimely bool
@@ -73,7 +73,7 @@ func TestIdentitiesCarryLinks(t *testing.T) {
 		var wg sync.WaitGroup
 		wg.Go(func() { n.Run(ctx) })
 
-		err := n.Call(ctx, c.ID(), ask{}, nil)
+		err := n.Call(ctx, c.ID(), emptyRequest{}, nil)
 		if want := fault.Unreachable; !test.in && !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", name, err, want)
 		}
@@ -92,11 +92,11 @@ func TestIdentitiesCarryLinks(t *testing.T) {
 	}
 }
 
-type ask struct{}
+type emptyRequest struct{}
 
-func (ask) Kind() wire.Kind        { return wire.KindAdmin }
-func (ask) Append(b []byte) []byte { return b }
-func (ask) Decode([]byte) error    { return nil }
+func (emptyRequest) Kind() wire.Kind        { return wire.KindAdmin }
+func (emptyRequest) Append(b []byte) []byte { return b }
+func (emptyRequest) Decode([]byte) error    { return nil }
 
 func TestProtocolNamesAgree(t *testing.T) {
 	if identity.Protocol != peer.JoinProtocol {

@@ -11,7 +11,7 @@ import (
 )
 
 func TestTokenTextIsRobust(t *testing.T) {
-	i, _ := create(t, (&clock{t: noon}).now)
+	i, _ := createIdentity(t, (&fakeClock{t: noon}).now)
 	for _, token := range []identity.Token{
 		i.NewToken(noon.Add(24*time.Hour),
 			[]string{"10.0.0.1:9001", "[fe80::1]:9001", "host.example:9001", "a fourth:1"}),
@@ -35,7 +35,7 @@ func TestTokenTextIsRobust(t *testing.T) {
 }
 
 func TestTypingErrorIsInvalid(t *testing.T) {
-	i, _ := create(t, nil)
+	i, _ := createIdentity(t, nil)
 	text := i.NewToken(noon, []string{"10.0.0.1:9001"}).Text()
 	bad := map[string]string{
 		"nothing": "", "a word": "hello", "the prefix": "dfs1", "cut off": text[:len(text)-3], "doubled": text + text,
@@ -56,7 +56,7 @@ func TestTypingErrorIsInvalid(t *testing.T) {
 }
 
 func TestClusterStoresOnlyTokenHash(t *testing.T) {
-	i, _ := create(t, nil)
+	i, _ := createIdentity(t, nil)
 	a, b := i.NewToken(noon, nil), i.NewToken(noon, nil)
 	if a.ID == b.ID || a.Secret == b.Secret || a.Key() == b.Key() {
 		t.Error("two tokens are alike")
@@ -71,7 +71,7 @@ func TestClusterStoresOnlyTokenHash(t *testing.T) {
 }
 
 func FuzzToken(f *testing.F) {
-	i, _ := create(f, nil)
+	i, _ := createIdentity(f, nil)
 	f.Add(i.NewToken(noon, []string{"10.0.0.1:9001", "b:2"}).Text())
 	f.Add(i.NewToken(time.Time{}, nil).Text())
 	f.Add("dfs1aaaa")

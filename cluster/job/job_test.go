@@ -15,8 +15,8 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-// peer is a runner whose surroundings a test sets.
-type peer struct {
+// runnerFixture is a runner whose surroundings a test sets.
+type runnerFixture struct {
 	Runner
 	level   atomic.Uint32
 	index   atomic.Uint64
@@ -25,31 +25,31 @@ type peer struct {
 	stop    func() // returns when the runner has ended
 }
 
-func (p *peer) Level() uint32 { return p.level.Load() }
+func (f *runnerFixture) Level() uint32 { return f.level.Load() }
 
-// start runs jobs on a peer that serves and does not lead.
-func start(t *testing.T, jobs ...Job) *peer {
-	p := &peer{}
-	p.Levels = p
-	p.Index = p.index.Load
-	p.Serving = p.serving.Load
-	p.Log = slog.New(slog.NewTextHandler(&p.logged, nil))
-	p.index.Store(1)
-	p.serving.Store(true)
+// startRunner runs jobs on a peer that serves and does not lead.
+func startRunner(t *testing.T, jobs ...Job) *runnerFixture {
+	f := &runnerFixture{}
+	f.Levels = f
+	f.Index = f.index.Load
+	f.Serving = f.serving.Load
+	f.Log = slog.New(slog.NewTextHandler(&f.logged, nil))
+	f.index.Store(1)
+	f.serving.Store(true)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		p.Run(ctx, jobs...)
+		f.Run(ctx, jobs...)
 	}()
-	p.stop = func() { cancel(); <-ended }
-	t.Cleanup(p.stop)
-	return p
+	f.stop = func() { cancel(); <-ended }
+	t.Cleanup(f.stop)
+	return f
 }
 
-// pass lets a minute pass on the clock of the bubble.
-func pass() {
+// advanceMinute lets a minute pass on the clock of the bubble.
+func advanceMinute() {
 	time.Sleep(time.Minute)
 	synctest.Wait()
 }
@@ -64,10 +64,10 @@ func TestWhenStepsRun(t *testing.T) {
 			jobs[i].Step = func(context.Context) (StepResult, error) { ran[i].Store(true); return Done, nil }
 		}
 
-		p := start(t, jobs...)
+		p := startRunner(t, jobs...)
 		expect := func(what, want string) {
 			t.Helper()
-			pass()
+			advanceMinute()
 			var got []string
 			for i, j := range jobs {
 				if ran[i].Swap(false) {
@@ -99,7 +99,7 @@ func TestWhenStepsRun(t *testing.T) {
 func TestAStepEndsWithItsTerm(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var begun, running atomic.Int32
-		p := start(t, Job{Every: time.Second, Begin: func() { begun.Add(1) },
+		p := startRunner(t, Job{Every: time.Second, Begin: func() { begun.Add(1) },
 			Step: func(ctx context.Context) (StepResult, error) {
 				running.Add(1)
 				defer running.Add(-1)
@@ -112,7 +112,7 @@ func TestAStepEndsWithItsTerm(t *testing.T) {
 			begun, running int32
 		}{{true, 1, 1}, {false, 1, 0}, {true, 2, 1}, {true, 3, 1}} {
 			p.SetLeading(c.leading)
-			pass()
+			advanceMinute()
 			if begun.Load() != c.begun || running.Load() != c.running {
 				t.Errorf("term %d: begun %d times, %d steps run", i, begun.Load(), running.Load())
 			}
@@ -130,8 +130,12 @@ func TestResultsSetThePauses(t *testing.T) {
 		want := []int{2, 4, 8, 10, 2, 2, 9}
 		var pauses []int
 		var ended time.Time
-		p := start(t, Job{Every: time.Millisecond, Pause: 2 * time.Second, PauseMax: 10 * time.Second, OnChange: true,
-			Failure: "it failed",
+		p := startRunner(t, Job{
+			Every:    time.Millisecond,
+			Pause:    2 * time.Second,
+			PauseMax: 10 * time.Second,
+			OnChange: true,
+			Failure:  "it failed",
 			Step: func(context.Context) (r StepResult, err error) {
 				if !ended.IsZero() {
 					pauses = append(pauses, int(time.Since(ended)/time.Second))
@@ -145,7 +149,7 @@ func TestResultsSetThePauses(t *testing.T) {
 			}})
 
 		p.SetLeading(true)
-		pass()
+		advanceMinute()
 		p.stop()
 		if !slices.Equal(pauses, want) {
 			t.Errorf("pauses %v, want %v", pauses, want)

@@ -4,12 +4,12 @@ import "testing"
 
 // A new leader does not wait for a mount that abstains. The mount gets a lease once it asks again.
 func TestAbstainingMountDelaysNothing(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	h.Abstain(true)
-	grant(t, tab, h, id(1), 0, 5)
+	renewLease(t, tab, h, peerID(1), 0, 5)
 	if _, due := h.NextReport(0); due {
 		t.Error("the report is repeated at once")
 	}
@@ -21,8 +21,8 @@ func TestAbstainingMountDelaysNothing(t *testing.T) {
 
 	h.Abstain(false)
 	h.SetAcked(NewLogIndexSet(8, nil), nil)
-	grant(t, tab, h, id(1), moment, 8)
-	if h.State(moment) != Held {
-		t.Fatalf("the holder is %v", h.State(moment))
+	renewLease(t, tab, h, peerID(1), halfLease, 8)
+	if h.State(halfLease) != Held {
+		t.Fatalf("the holder is %v", h.State(halfLease))
 	}
 }

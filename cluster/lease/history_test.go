@@ -12,158 +12,158 @@ import (
 
 // simulation runs a leader and some holders whose messages are late, lost and out of order.
 type simulation struct {
-	rng     *rand.Rand
-	now     time.Duration
-	commit  uint64
-	tab     *HolderTable
-	past    []*HolderTable // tables of the last two leaders, which do not know that they were replaced
-	own     uint64         // index of the first entry of the leader's term
-	holders []*Holder
-	seen    []LogIndexSet // indexes that each kernel has acknowledged
-	stuck   []bool
-	mail    []func()
+	rng       *rand.Rand
+	now       time.Duration
+	commit    uint64
+	table     *HolderTable
+	oldTables []*HolderTable // tables of the last two leaders, which do not know that they were replaced
+	termStart uint64         // index of the first entry of the leader's term
+	holders   []*Holder
+	seen      []LogIndexSet // indexes that each kernel has acknowledged
+	stuck     []bool
+	inFlight  []func()
 
-	long  bool          // the lengths of leases vary
-	limit time.Duration // in the log
-	deaf  []bool        // holders that are cut off
+	longLeases bool          // the lengths of leases vary
+	limit      time.Duration // in the log
+	cutOff     []bool        // holders that are cut off
 }
 
-// later queues fn to run at some time, or drops it.
-func (w *simulation) later(fn func()) {
-	if w.rng.IntN(10) > 0 {
-		w.mail = append(w.mail, fn)
+// sendUnreliably queues fn to run at some time, or drops it.
+func (sim *simulation) sendUnreliably(fn func()) {
+	if sim.rng.IntN(10) > 0 {
+		sim.inFlight = append(sim.inFlight, fn)
 	}
 }
 
-func (w *simulation) elect(removedLately bool) {
+func (sim *simulation) electLeader(removedLately bool) {
 	var members []cluster.PeerID
-	for i := range w.holders {
-		members = append(members, id(byte(i)))
+	for i := range sim.holders {
+		members = append(members, peerID(byte(i)))
 	}
 
-	if w.tab != nil {
-		w.past = append(w.past[max(0, len(w.past)-1):], w.tab)
+	if sim.table != nil {
+		sim.oldTables = append(sim.oldTables[max(0, len(sim.oldTables)-1):], sim.table)
 	}
-	w.tab = NewHolderTable(w.now, members, removedLately)
-	w.own = w.commit + 1
-	if !w.long {
-		w.tab.LimitApplied(w.now, Length)
+	sim.table = NewHolderTable(sim.now, members, removedLately)
+	sim.termStart = sim.commit + 1
+	if !sim.longLeases {
+		sim.table.LimitApplied(sim.now, Length)
 	}
-	for i, h := range w.holders {
-		if !w.deaf[i] {
+	for i, h := range sim.holders {
+		if !sim.cutOff[i] {
 			h.LeaderChanged()
 		}
 	}
 }
 
-// vary changes the lengths that holders need, cuts holders off, and lets the log follow the limit.
-func (w *simulation) vary() {
-	tab := w.tab
-	i := w.rng.IntN(len(w.holders))
-	switch n := w.rng.IntN(100); {
+// varyLeaseLengths changes the lengths that holders need, cuts holders off, and lets the log follow the limit.
+func (sim *simulation) varyLeaseLengths() {
+	tab := sim.table
+	i := sim.rng.IntN(len(sim.holders))
+	switch n := sim.rng.IntN(100); {
 	case n < 5:
-		tab.SetNeededLength(id(byte(i)), time.Duration(w.rng.Int64N(int64(LengthMax))*w.rng.Int64N(2)))
+		tab.SetNeededLength(peerID(byte(i)), time.Duration(sim.rng.Int64N(int64(LengthMax))*sim.rng.Int64N(2)))
 	case n < 8:
-		w.deaf[i] = !w.deaf[i]
-		if !w.deaf[i] {
-			w.holders[i].LeaderChanged()
+		sim.cutOff[i] = !sim.cutOff[i]
+		if !sim.cutOff[i] {
+			sim.holders[i].LeaderChanged()
 		}
 	case n < 50 && tab.limit == 0:
-		tab.LimitApplied(w.now, w.limit)
-	case n < 50 && tab.proposedLimit == w.limit:
-		tab.LimitApplied(w.now, w.limit)
+		tab.LimitApplied(sim.now, sim.limit)
+	case n < 50 && tab.proposedLimit == sim.limit:
+		tab.LimitApplied(sim.now, sim.limit)
 	case n < 50 && tab.proposedLimit != 0:
-		w.limit = tab.proposedLimit // committed, and not applied yet
+		sim.limit = tab.proposedLimit // committed, and not applied yet
 	}
-	if limit, wanted := tab.NextLimit(w.now); wanted {
+	if limit, wanted := tab.NextLimit(sim.now); wanted {
 		tab.LimitProposed(limit)
 	}
 }
 
-func (w *simulation) step() {
-	w.now += time.Duration(w.rng.IntN(150)) * time.Millisecond
-	tab := w.tab
-	switch w.rng.IntN(150) {
+func (sim *simulation) step() {
+	sim.now += time.Duration(sim.rng.IntN(150)) * time.Millisecond
+	tab := sim.table
+	switch sim.rng.IntN(150) {
 	case 0:
-		w.elect(false)
+		sim.electLeader(false)
 		return
 	case 1:
-		i := w.rng.IntN(len(w.holders))
-		w.stuck[i] = !w.stuck[i]
+		i := sim.rng.IntN(len(sim.holders))
+		sim.stuck[i] = !sim.stuck[i]
 	case 2:
-		i := w.rng.IntN(len(w.holders))
-		w.holders[i].SnapshotInstalled(w.commit)
-		w.seen[i] = NewLogIndexSet(w.commit, nil)
+		i := sim.rng.IntN(len(sim.holders))
+		sim.holders[i].SnapshotInstalled(sim.commit)
+		sim.seen[i] = NewLogIndexSet(sim.commit, nil)
 	}
-	if w.long {
-		w.vary()
-	}
-
-	w.commit += uint64(w.rng.IntN(3))
-	if w.commit >= w.own {
-		tab.Committed(w.now, w.commit, w.own)
+	if sim.longLeases {
+		sim.varyLeaseLengths()
 	}
 
-	for i, h := range w.holders {
-		if h.State(w.now) == Lost && w.rng.IntN(4) == 0 {
-			w.seen[i] = NewLogIndexSet(w.commit, nil) // the caches are dropped
-			h.SetAcked(w.seen[i], nil)
+	sim.commit += uint64(sim.rng.IntN(3))
+	if sim.commit >= sim.termStart {
+		tab.Committed(sim.now, sim.commit, sim.termStart)
+	}
+
+	for i, h := range sim.holders {
+		if h.State(sim.now) == Lost && sim.rng.IntN(4) == 0 {
+			sim.seen[i] = NewLogIndexSet(sim.commit, nil) // the caches are dropped
+			h.SetAcked(sim.seen[i], nil)
 			h.Rejoin()
 		}
-		if !w.stuck[i] && !w.deaf[i] && w.rng.IntN(2) == 0 && w.seen[i].Prefix < w.commit {
-			w.take(i)
-			h.SetAcked(w.seen[i], nil)
+		if !sim.stuck[i] && !sim.cutOff[i] && sim.rng.IntN(2) == 0 && sim.seen[i].Prefix < sim.commit {
+			sim.ackNextChange(i)
+			h.SetAcked(sim.seen[i], nil)
 		}
-		if r, due := h.NextReport(w.now); due && !w.deaf[i] {
-			w.later(func() {
-				if w.tab == tab {
-					tab.HandleReport(w.now, id(byte(i)), r)
+		if r, due := h.NextReport(sim.now); due && !sim.cutOff[i] {
+			sim.sendUnreliably(func() {
+				if sim.table == tab {
+					tab.HandleReport(sim.now, peerID(byte(i)), r)
 				}
 			})
 		}
 	}
 
-	if n, wanted := tab.NextRound(w.now); wanted {
-		at := w.commit
-		w.later(func() {
-			if w.tab == tab {
-				tab.RoundConfirmed(w.now, n, at)
+	if n, wanted := tab.NextRound(sim.now); wanted {
+		at := sim.commit
+		sim.sendUnreliably(func() {
+			if sim.table == tab {
+				tab.RoundConfirmed(sim.now, n, at)
 			}
 		})
 	}
 
 	for _, l := range tab.TakeGrants() {
-		h := w.holders[l.To[0]]
-		w.later(func() { h.HandleGrant(w.now, l.Grant) })
+		h := sim.holders[l.To[0]]
+		sim.sendUnreliably(func() { h.HandleGrant(sim.now, l.Grant) })
 	}
 	released, _ := tab.Released()
-	for _, h := range w.holders {
-		w.later(func() { h.HandleRelease(AllAckedChangesNotice{released}) })
+	for _, h := range sim.holders {
+		sim.sendUnreliably(func() { h.HandleRelease(AllAckedChangesNotice{released}) })
 	}
 
-	for range len(w.mail)*2/3 + 1 {
-		if len(w.mail) > 0 {
-			k := w.rng.IntN(len(w.mail))
-			fn := w.mail[k]
-			w.mail = append(w.mail[:k], w.mail[k+1:]...)
+	for range len(sim.inFlight)*2/3 + 1 {
+		if len(sim.inFlight) > 0 {
+			k := sim.rng.IntN(len(sim.inFlight))
+			fn := sim.inFlight[k]
+			sim.inFlight = append(sim.inFlight[:k], sim.inFlight[k+1:]...)
 			fn()
 		}
 	}
 
-	tab.Tick(w.now)
-	for _, old := range w.past {
-		old.Tick(w.now)
+	tab.Tick(sim.now)
+	for _, old := range sim.oldTables {
+		old.Tick(sim.now)
 	}
 }
 
-// take makes kernel i acknowledge the next change, or one beyond it.
-func (w *simulation) take(i int) {
-	s := w.seen[i]
+// ackNextChange makes kernel i acknowledge the next change, or one beyond it.
+func (sim *simulation) ackNextChange(i int) {
+	s := sim.seen[i]
 	next := s.Prefix + 1
-	if w.rng.IntN(3) == 0 && next+1 <= w.commit {
+	if sim.rng.IntN(3) == 0 && next+1 <= sim.commit {
 		next++
 	}
-	w.seen[i] = s.union(LogIndexSet{Above: []uint64{next}})
+	sim.seen[i] = s.union(LogIndexSet{Above: []uint64{next}})
 }
 
 // No change is released before every mount with a running lease has acknowledged it, and every change is released in
@@ -171,44 +171,44 @@ func (w *simulation) take(i int) {
 func TestHistories(t *testing.T) {
 	held := 0
 	for seed := range testenv.Seeds(t, 160) {
-		w := &simulation{rng: rand.New(rand.NewPCG(seed, 5)), commit: 1, limit: Length, long: seed%160 >= 80}
-		w.deaf = make([]bool, 3)
+		sim := &simulation{rng: rand.New(rand.NewPCG(seed, 5)), commit: 1, limit: Length, longLeases: seed%160 >= 80}
+		sim.cutOff = make([]bool, 3)
 		for i := range 3 {
-			w.holders = append(w.holders, NewHolder(true, uint64(i+1)*1000))
-			w.seen = append(w.seen, LogIndexSet{})
-			w.stuck = append(w.stuck, false)
+			sim.holders = append(sim.holders, NewHolder(true, uint64(i+1)*1000))
+			sim.seen = append(sim.seen, LogIndexSet{})
+			sim.stuck = append(sim.stuck, false)
 		}
-		w.elect(false)
+		sim.electLeader(false)
 
 		for k := range 600 {
-			w.step()
-			released, _ := w.tab.Released()
-			for _, old := range w.past {
+			sim.step()
+			released, _ := sim.table.Released()
+			for _, old := range sim.oldTables {
 				more, _ := old.Released()
 				released = released.union(more)
 			}
-			for i, h := range w.holders {
-				if h.State(w.now) != Held {
+			for i, h := range sim.holders {
+				if h.State(sim.now) != Held {
 					continue
 				}
 				held++
-				if got := w.seen[i].union(released); !reflect.DeepEqual(got, w.seen[i]) {
+				if got := sim.seen[i].union(released); !reflect.DeepEqual(got, sim.seen[i]) {
 					t.Fatalf("seed %d, step %d: released %+v, but mount %d has seen %+v and answers until %v at %v",
-						seed, k, released, i, w.seen[i], h.Until(), w.now)
+						seed, k, released, i, sim.seen[i], h.Until(), sim.now)
 				}
 			}
 		}
 
 		for range 3 { // every kernel is stuck for good: after one lease no change waits for them
-			w.now += LeaderWait(Length)
-			if w.long {
-				w.now += LeaderWait(LengthMax)
+			sim.now += LeaderWait(Length)
+			if sim.longLeases {
+				sim.now += LeaderWait(LengthMax)
 			}
-			w.tab.Committed(w.now, max(w.commit, w.own), w.own)
-			pass(w.tab, w.now, w.commit)
+			sim.table.Committed(sim.now, max(sim.commit, sim.termStart), sim.termStart)
+			advanceLeader(sim.table, sim.now, sim.commit)
 		}
-		if r, _ := w.tab.Released(); r.Prefix != max(w.commit, w.own) {
-			t.Fatalf("seed %d: %+v of %d is released", seed, r, w.commit)
+		if r, _ := sim.table.Released(); r.Prefix != max(sim.commit, sim.termStart) {
+			t.Fatalf("seed %d: %+v of %d is released", seed, r, sim.commit)
 		}
 	}
 

@@ -9,24 +9,24 @@ import (
 	"dfs/net/wire"
 )
 
-// moment is well within a lease, ages far beyond one.
+// halfLease is well within a lease, ages far beyond one.
 const (
-	moment = Length / 2
-	ages   = 20 * Length
+	halfLease  = Length / 2
+	manyLeases = 20 * Length
 )
 
-// pass advances the leader's clock to now. If the leader then asks a quorum, the quorum confirms it.
-func pass(tab *HolderTable, now time.Duration, commit uint64) {
+// advanceLeader advances the leader's clock to now. If the leader then asks a quorum, the quorum confirms it.
+func advanceLeader(tab *HolderTable, now time.Duration, commit uint64) {
 	tab.Tick(now)
 	if n, ok := tab.NextRound(now); ok {
 		tab.RoundConfirmed(now, n, commit)
 	}
 }
 
-func id(n byte) cluster.PeerID { return cluster.PeerID{n} }
+func peerID(n byte) cluster.PeerID { return cluster.PeerID{n} }
 
-// grant plays one renewal of h through tab, including the quorum round, and returns the leader's answer.
-func grant(
+// renewLease plays one renewal of h through tab, including the quorum round, and returns the leader's answer.
+func renewLease(
 	t *testing.T, tab *HolderTable, h *Holder, who cluster.PeerID, now time.Duration, commit uint64,
 ) []OutgoingGrant {
 	t.Helper()
@@ -39,45 +39,45 @@ func grant(
 	if n, ok := tab.NextRound(now); ok {
 		tab.RoundConfirmed(now, n, commit)
 	}
-	letters := tab.TakeGrants()
-	for _, l := range letters {
+	grants := tab.TakeGrants()
+	for _, l := range grants {
 		h.HandleGrant(now, l.Grant)
 	}
-	return letters
+	return grants
 }
 
 func TestReleaseWaitsForHolder(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(5, nil), nil)
-	grant(t, tab, h, id(1), 0, 5)
+	renewLease(t, tab, h, peerID(1), 0, 5)
 	if s := h.State(0); s != Held {
 		t.Fatalf("state %v after a grant", s)
 	}
 
-	tab.Committed(moment, 8, 1)
+	tab.Committed(halfLease, 8, 1)
 	if r, _ := tab.Released(); r.Prefix != 5 {
 		t.Fatalf("released %+v while the holder has seen 5 of 8", r)
 	}
 
 	h.SetAcked(NewLogIndexSet(6, []uint64{8}), nil)
-	r, _ := h.NextReport(moment)
-	tab.HandleReport(moment, id(1), r)
+	r, _ := h.NextReport(halfLease)
+	tab.HandleReport(halfLease, peerID(1), r)
 	if got, _ := tab.Released(); !reflect.DeepEqual(got, LogIndexSet{6, []uint64{8}}) {
 		t.Fatalf("released %+v, want the prefix 6 and, by itself, 8", got)
 	}
 }
 
 func TestSilentHolderDelaysReleaseForOneLease(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	tab.Committed(0, 1, 1)
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(1, nil), nil)
-	grant(t, tab, h, id(1), 0, 1)
+	renewLease(t, tab, h, peerID(1), 0, 1)
 
-	tab.Committed(moment, 2, 1)
-	pass(tab, h.Until()+time.Millisecond, 2)
+	tab.Committed(halfLease, 2, 1)
+	advanceLeader(tab, h.Until()+time.Millisecond, 2)
 	if r, _ := tab.Released(); r.Prefix != 1 {
 		t.Fatal("released before the slack was over")
 	}
@@ -89,29 +89,29 @@ func TestSilentHolderDelaysReleaseForOneLease(t *testing.T) {
 	if r, _ := tab.Released(); r.Prefix != 1 {
 		t.Fatal("released by a leader that may have been replaced")
 	}
-	pass(tab, Length+ClockSlack+1, 2)
+	advanceLeader(tab, Length+ClockSlack+1, 2)
 	if r, _ := tab.Released(); r.Prefix != 2 {
 		t.Fatal("not released although the lease is over")
 	}
 
 	h.Rejoin()
-	if s := h.State(ages); s != Joining {
+	if s := h.State(manyLeases); s != Joining {
 		t.Fatalf("%v after Rejoin", s)
 	}
 }
 
 func TestStuckMountIsNotRenewed(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	tab.Committed(0, 1, 1)
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(1, nil), nil)
-	grant(t, tab, h, id(1), 0, 1)
+	renewLease(t, tab, h, peerID(1), 0, 1)
 
 	tab.Committed(0, 2, 1)
 	now := time.Duration(0)
 	for ; now < 2*(Length+ClockSlack+AckBudget); now += RenewInterval {
-		grant(t, tab, h, id(1), now, 2)
-		pass(tab, now, 2)
+		renewLease(t, tab, h, peerID(1), now, 2)
+		advanceLeader(tab, now, 2)
 	}
 	if r, _ := tab.Released(); r.Prefix != 2 {
 		t.Fatal("a mount that renews but never acknowledges a change blocks releases")
@@ -125,9 +125,9 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 	for commit := uint64(3); commit < 6; commit++ {
 		tab.Committed(now, commit, 1)
 		for range 3 {
-			grant(t, tab, h, id(1), now, commit)
+			renewLease(t, tab, h, peerID(1), now, commit)
 			now += RenewInterval
-			pass(tab, now, commit)
+			advanceLeader(tab, now, commit)
 		}
 		if r, _ := tab.Released(); r.Prefix != commit {
 			t.Fatalf("%+v of %d is released: the others wait for a mount that acknowledges no change", r, commit)
@@ -135,25 +135,25 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 	}
 
 	h.SetAcked(NewLogIndexSet(5, nil), nil)
-	if l := grant(t, tab, h, id(1), now, 5); len(l) != 1 || h.State(now) != Held {
+	if l := renewLease(t, tab, h, peerID(1), now, 5); len(l) != 1 || h.State(now) != Held {
 		t.Fatalf("not granted once it has caught up: %+v, %v", l, h.State(now))
 	}
 }
 
 // A mount that hangs before its first lease, or while it fetches its state, also delays only one change.
 func TestStuckJoinerDelaysOneRelease(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	now := time.Duration(0)
 	tab.Committed(now, 6, 1)
-	grant(t, tab, h, id(1), now, 6)
+	renewLease(t, tab, h, peerID(1), now, 6)
 
 	for commit := uint64(7); commit < 10; commit++ {
 		tab.Committed(now, commit, 1)
 		for began := now; ; now += RenewInterval {
-			grant(t, tab, h, id(1), now, commit)
-			pass(tab, now, commit)
+			renewLease(t, tab, h, peerID(1), now, commit)
+			advanceLeader(tab, now, commit)
 			if r, _ := tab.Released(); r.Prefix == commit {
 				break
 			}
@@ -165,32 +165,33 @@ func TestStuckJoinerDelaysOneRelease(t *testing.T) {
 }
 
 func TestOldLeaseIsRefused(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	tab.Committed(0, 1, 1)
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(1, nil), nil)
-	grant(t, tab, h, id(1), 0, 1)
+	renewLease(t, tab, h, peerID(1), 0, 1)
 
-	pass(tab, ages, 1) // the leader has dropped the lease
-	tab.HandleReport(ages, id(1), RenewalAndAckReport{Lease: 1, Seq: 9, Holding: true, Seen: NewLogIndexSet(1, nil)})
+	advanceLeader(tab, manyLeases, 1) // the leader has dropped the lease
+	tab.HandleReport(manyLeases, peerID(1),
+		RenewalAndAckReport{Lease: 1, Seq: 9, Holding: true, Seen: NewLogIndexSet(1, nil)})
 	if l := tab.TakeGrants(); len(l) != 0 {
 		t.Fatalf("letters %+v by a leader that may have been replaced", l)
 	}
 
-	n, _ := tab.NextRound(ages)
-	tab.RoundConfirmed(ages, n, 1)
-	letters := tab.TakeGrants()
-	if len(letters) != 1 || !letters[0].Grant.Refused {
-		t.Fatalf("letters %+v, want a refusal", letters)
+	n, _ := tab.NextRound(manyLeases)
+	tab.RoundConfirmed(manyLeases, n, 1)
+	grants := tab.TakeGrants()
+	if len(grants) != 1 || !grants[0].Grant.Refused {
+		t.Fatalf("letters %+v, want a refusal", grants)
 	}
 }
 
 func TestJoinerIsGrantedOnceCaughtUp(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	tab.Committed(0, 7, 3)
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(6, nil), nil)
-	if l := grant(t, tab, h, id(1), 0, 7); len(l) != 0 {
+	if l := renewLease(t, tab, h, peerID(1), 0, 7); len(l) != 0 {
 		t.Fatalf("granted at 6 of 7: %+v", l)
 	}
 
@@ -199,26 +200,26 @@ func TestJoinerIsGrantedOnceCaughtUp(t *testing.T) {
 		t.Fatalf("released %+v: the joiner is in the wait set", r)
 	}
 	h.SetAcked(NewLogIndexSet(8, nil), nil)
-	if l := grant(t, tab, h, id(1), moment, 8); len(l) != 1 {
+	if l := renewLease(t, tab, h, peerID(1), halfLease, 8); len(l) != 1 {
 		t.Fatalf("not granted after catching up: %+v", l)
 	}
 }
 
 func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 	for _, removedLately := range []bool{false, true} {
-		tab := shortTable(0, []cluster.PeerID{id(1), id(2)}, removedLately)
+		tab := newShortLeaseTable(0, []cluster.PeerID{peerID(1), peerID(2)}, removedLately)
 		tab.Committed(0, 4, 2)
-		tab.HandleReport(0, id(1), RenewalAndAckReport{Lease: 1, Holding: true, Seen: NewLogIndexSet(4, nil)})
+		tab.HandleReport(0, peerID(1), RenewalAndAckReport{Lease: 1, Holding: true, Seen: NewLogIndexSet(4, nil)})
 		if r, _ := tab.Released(); r.Prefix != 0 {
 			t.Fatal("released before every member reported")
 		}
 
-		tab.HandleReport(0, id(2), RenewalAndAckReport{})
+		tab.HandleReport(0, peerID(2), RenewalAndAckReport{})
 		if r, _ := tab.Released(); (r.Prefix == 4) == removedLately {
 			t.Fatalf("removedLately=%v: released %+v after every member reported", removedLately, r)
 		}
 
-		pass(tab, Length+ClockSlack+1, 4)
+		advanceLeader(tab, Length+ClockSlack+1, 4)
 		if r, _ := tab.Released(); r.Prefix != 4 {
 			t.Fatal("not released after the hold-off")
 		}
@@ -226,8 +227,8 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 }
 
 func TestNoGrantBeforeFirstEntryOfTerm(t *testing.T) {
-	tab := shortTable(0, nil, false)
-	tab.HandleReport(0, id(1), RenewalAndAckReport{Lease: 1, Seq: 1, Seen: NewLogIndexSet(9, nil)})
+	tab := newShortLeaseTable(0, nil, false)
+	tab.HandleReport(0, peerID(1), RenewalAndAckReport{Lease: 1, Seq: 1, Seen: NewLogIndexSet(9, nil)})
 	if _, ok := tab.NextRound(0); ok {
 		t.Fatal("a round before the own-term entry is committed")
 	}
@@ -235,15 +236,15 @@ func TestNoGrantBeforeFirstEntryOfTerm(t *testing.T) {
 
 func TestGrantCountsFromSendingOfRenewal(t *testing.T) {
 	h := NewHolder(true, 7)
-	r, _ := h.NextReport(moment)
-	h.HandleGrant(3*moment/2, Grant{Lease: 7, Seq: r.Seq})
-	if h.Until() != moment+Length {
+	r, _ := h.NextReport(halfLease)
+	h.HandleGrant(3*halfLease/2, Grant{Lease: 7, Seq: r.Seq})
+	if h.Until() != halfLease+Length {
 		t.Fatalf("until %v", h.Until())
 	}
 	late := NewHolder(true, 7)
 	r, _ = late.NextReport(0)
-	late.HandleGrant(moment+Length, Grant{Lease: 7, Seq: r.Seq})
-	if late.State(moment+Length) == Held {
+	late.HandleGrant(halfLease+Length, Grant{Lease: 7, Seq: r.Seq})
+	if late.State(halfLease+Length) == Held {
 		t.Fatal("a grant that arrives after its own end was taken")
 	}
 }
@@ -299,56 +300,56 @@ func FuzzPrepared(f *testing.F) {
 // Changes that a kernel acknowledges early count once they are committed, if the holder has that lease.
 func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 	h := NewHolder(true, 7)
-	if _, ok := h.AnnouncePrepared(moment, 6, 2); ok {
+	if _, ok := h.AnnouncePrepared(halfLease, 6, 2); ok {
 		t.Fatal("Prepared succeeds without a lease")
 	}
 
 	h.SetAcked(NewLogIndexSet(5, nil), nil)
-	r, _ := h.NextReport(moment)
-	h.HandleGrant(moment, Grant{Lease: 7, Seq: r.Seq})
-	a := id(1)
-	table := shortTable(0, []cluster.PeerID{a}, false)
-	table.Committed(moment, 5, 5)
-	table.HandleReport(moment, a, r)
-	round, _ := table.NextRound(moment)
+	r, _ := h.NextReport(halfLease)
+	h.HandleGrant(halfLease, Grant{Lease: 7, Seq: r.Seq})
+	a := peerID(1)
+	table := newShortLeaseTable(0, []cluster.PeerID{a}, false)
+	table.Committed(halfLease, 5, 5)
+	table.HandleReport(halfLease, a, r)
+	round, _ := table.NextRound(halfLease)
 
-	early := func(index uint64) {
-		e, ok := h.AnnouncePrepared(moment, index, 2)
+	ackEarly := func(index uint64) {
+		e, ok := h.AnnouncePrepared(halfLease, index, 2)
 		if !ok || e != (EarlyInvalidationAck{Lease: 7, Index: index, Term: 2}) {
 			t.Fatalf("%+v, %v", e, ok)
 		}
-		table.HandlePrepareAck(moment, a, e)
+		table.HandlePrepareAck(halfLease, a, e)
 	}
 
-	early(6)
-	table.RoundConfirmed(moment, round, 5)
-	table.Committed(moment, 6, 5)
+	ackEarly(6)
+	table.RoundConfirmed(halfLease, round, 5)
+	table.Committed(halfLease, 6, 5)
 	if seen, _ := table.Released(); seen.Prefix != 5 {
 		t.Fatalf("Prepared of a holder without a grant counts: %+v", seen)
 	}
 
-	early(7)
+	ackEarly(7)
 	if seen, _ := table.Released(); seen.Prefix != 6 {
 		t.Fatalf("released beyond what is committed: %+v", seen)
 	}
 
-	table.HandlePrepareAck(moment, a, EarlyInvalidationAck{Lease: 6, Index: 9, Term: 2})
-	table.Committed(moment, 9, 5)
+	table.HandlePrepareAck(halfLease, a, EarlyInvalidationAck{Lease: 6, Index: 9, Term: 2})
+	table.Committed(halfLease, 9, 5)
 	if seen, _ := table.Released(); seen.Prefix != 7 {
 		t.Fatalf("Prepared of an old lease counts: %+v", seen)
 	}
 
 	// The leader knows already: the holder repeats its report only if the release does not come.
 	h.SetAcked(NewLogIndexSet(7, nil), nil)
-	if r, due := h.NextReport(moment + 1); due {
+	if r, due := h.NextReport(halfLease + 1); due {
 		t.Fatalf("%+v", r)
 	}
-	if _, due := h.NextReport(moment + ResendInterval); !due {
+	if _, due := h.NextReport(halfLease + ResendInterval); !due {
 		t.Fatal("no repeated report although the release did not come")
 	}
 
 	h.LeaderChanged()
-	if r, due := h.NextReport(moment + ResendInterval); !due || r.Seen.Prefix != 7 {
+	if r, due := h.NextReport(halfLease + ResendInterval); !due || r.Seen.Prefix != 7 {
 		t.Fatalf("a new leader is told %+v", r)
 	}
 }
@@ -369,24 +370,24 @@ func FuzzReport(f *testing.F) {
 }
 
 func TestSnapshotCountsOnceCachesAreDropped(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(5, nil), nil)
-	grant(t, tab, h, id(1), 0, 5)
+	renewLease(t, tab, h, peerID(1), 0, 5)
 
 	tab.Committed(0, 9, 1)
 	h.SnapshotInstalled(9)
 	h.SetAcked(NewLogIndexSet(9, nil), nil)
-	r, _ := h.NextReport(moment)
-	tab.HandleReport(moment, id(1), r)
+	r, _ := h.NextReport(halfLease)
+	tab.HandleReport(halfLease, peerID(1), r)
 	if got, _ := tab.Released(); got.Prefix != 5 {
 		t.Fatalf("released %+v while the kernel may know the state of 5", got)
 	}
 
 	h.Rejoin()
-	r, _ = h.NextReport(moment)
-	tab.HandleReport(moment, id(1), r)
+	r, _ = h.NextReport(halfLease)
+	tab.HandleReport(halfLease, peerID(1), r)
 	if got, _ := tab.Released(); got.Prefix != 9 {
 		t.Fatalf("released %+v after the caches were dropped", got)
 	}
@@ -399,11 +400,11 @@ func TestUndonePreparedChangeEndsLease(t *testing.T) {
 		early, acked uint64
 		want         State
 	}{{0, 5, Held}, {6, 5, Lost}, {6, 6, Held}} {
-		tab := shortTable(0, nil, false)
+		tab := newShortLeaseTable(0, nil, false)
 		tab.Committed(0, 5, 1)
 		h := NewHolder(true, 1)
 		h.SetAcked(NewLogIndexSet(5, nil), nil)
-		grant(t, tab, h, id(1), 0, 5)
+		renewLease(t, tab, h, peerID(1), 0, 5)
 
 		if c.early > 0 {
 			if _, ok := h.AnnouncePrepared(0, c.early, 1); !ok {
@@ -419,36 +420,36 @@ func TestUndonePreparedChangeEndsLease(t *testing.T) {
 }
 
 func TestNewLeaderWaitsForMountWithoutLeaseButWithCaches(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(5, nil), nil)
-	grant(t, tab, h, id(1), 0, 5)
+	renewLease(t, tab, h, peerID(1), 0, 5)
 
 	h.SnapshotInstalled(9)
-	next := shortTable(moment, []cluster.PeerID{id(1)}, false)
-	next.Committed(moment, 9, 6)
+	next := newShortLeaseTable(halfLease, []cluster.PeerID{peerID(1)}, false)
+	next.Committed(halfLease, 9, 6)
 	h.LeaderChanged()
-	r, _ := h.NextReport(moment)
-	next.HandleReport(moment, id(1), r)
+	r, _ := h.NextReport(halfLease)
+	next.HandleReport(halfLease, peerID(1), r)
 	if got, _ := next.Released(); got.Prefix > 5 {
 		t.Fatalf("released %+v while the kernel may know the state of 5", got)
 	}
 
 	h.Rejoin()
-	r, _ = h.NextReport(moment)
-	next.HandleReport(moment, id(1), r)
+	r, _ = h.NextReport(halfLease)
+	next.HandleReport(halfLease, peerID(1), r)
 	if got, _ := next.Released(); got.Prefix != 9 {
 		t.Fatalf("released %+v after the caches were dropped", got)
 	}
 }
 
 func TestLaggingJoinerDelaysNoRelease(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	tab.Committed(0, 10_000, 1)
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(5, nil), nil)
-	if l := grant(t, tab, h, id(1), 0, 10_000); len(l) != 0 {
+	if l := renewLease(t, tab, h, peerID(1), 0, 10_000); len(l) != 0 {
 		t.Fatalf("granted: %+v", l)
 	}
 
@@ -457,35 +458,35 @@ func TestLaggingJoinerDelaysNoRelease(t *testing.T) {
 		t.Fatalf("released %+v: the others wait for a peer that is far behind", r)
 	}
 	h.SetAcked(NewLogIndexSet(10_001, nil), nil)
-	if l := grant(t, tab, h, id(1), moment, 10_001); len(l) != 1 {
+	if l := renewLease(t, tab, h, peerID(1), halfLease, 10_001); len(l) != 1 {
 		t.Fatal("not granted once it has caught up")
 	}
 }
 
 // A leader is stopped, and its successor grants leases. When the first one goes on, every lease it knows of is over.
 func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
-	tab := shortTable(0, []cluster.PeerID{id(1)}, false)
+	tab := newShortLeaseTable(0, []cluster.PeerID{peerID(1)}, false)
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	tab.Committed(0, 5, 5)
-	grant(t, tab, h, id(1), 0, 5)
+	renewLease(t, tab, h, peerID(1), 0, 5)
 
-	tab.Committed(moment, 6, 5)
-	tab.Tick(ages)
-	tab.Committed(ages, 6, 5)
-	n, asked := tab.NextRound(ages)
+	tab.Committed(halfLease, 6, 5)
+	tab.Tick(manyLeases)
+	tab.Committed(manyLeases, 6, 5)
+	n, asked := tab.NextRound(manyLeases)
 	if r, _ := tab.Released(); r.Prefix != 5 || !asked {
 		t.Fatalf("released %+v, asked %v", r, asked)
 	}
 
-	if _, again := tab.NextRound(ages + ResendInterval/2); again {
+	if _, again := tab.NextRound(manyLeases + ResendInterval/2); again {
 		t.Fatal("asked again at once")
 	}
-	if _, again := tab.NextRound(ages + 2*ResendInterval); !again {
+	if _, again := tab.NextRound(manyLeases + 2*ResendInterval); !again {
 		t.Fatal("not asked again after an answer was lost")
 	}
 
-	tab.RoundConfirmed(ages+3*ResendInterval, n, 6)
+	tab.RoundConfirmed(manyLeases+3*ResendInterval, n, 6)
 	if r, _ := tab.Released(); r.Prefix != 6 {
 		t.Fatalf("released %+v after a quorum confirmed", r)
 	}
@@ -493,7 +494,7 @@ func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
 
 // A proposer that releases an entry itself does not wait for mounts that came later. So they must show the entry.
 func TestJoinerNeedsADelegatedEntry(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	tab.Committed(0, 7, 3)
 	if holders, ok := tab.AllowShortcut(8); !ok || len(holders) != 0 {
 		t.Fatalf("waits for %v, %v", holders, ok)
@@ -501,21 +502,21 @@ func TestJoinerNeedsADelegatedEntry(t *testing.T) {
 
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(7, nil), nil)
-	if l := grant(t, tab, h, id(1), 0, 7); len(l) != 0 {
+	if l := renewLease(t, tab, h, peerID(1), 0, 7); len(l) != 0 {
 		t.Fatalf("granted at 7, and 8 may be released: %+v", l)
 	}
 	h.SetAcked(NewLogIndexSet(8, nil), nil)
-	if l := grant(t, tab, h, id(1), moment, 7); len(l) != 1 {
+	if l := renewLease(t, tab, h, peerID(1), halfLease, 7); len(l) != 1 {
 		t.Fatalf("not granted at 8: %+v", l)
 	}
 
-	if holders, _ := tab.AllowShortcut(9); len(holders) != 1 || holders[0] != (AwaitedHolder{id(1), 1}) {
+	if holders, _ := tab.AllowShortcut(9); len(holders) != 1 || holders[0] != (AwaitedHolder{peerID(1), 1}) {
 		t.Errorf("9 waits for %v", holders)
 	}
 }
 
 func TestNoReleaseIsDelegatedDuringTheHoldOff(t *testing.T) {
-	tab := shortTable(0, []cluster.PeerID{id(1)}, false)
+	tab := newShortLeaseTable(0, []cluster.PeerID{peerID(1)}, false)
 	tab.Committed(0, 7, 3)
 	if _, ok := tab.AllowShortcut(8); ok {
 		t.Error("entrusted during the hold-off")
@@ -524,11 +525,11 @@ func TestNoReleaseIsDelegatedDuringTheHoldOff(t *testing.T) {
 
 // The earlier leader may have released the entry.
 func TestLeaseEndsWithAPreparedEntryOfAnEarlierLeader(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	tab.Committed(0, 7, 3)
 	h := NewHolder(true, 1)
 	h.SetAcked(NewLogIndexSet(7, nil), nil)
-	h.HandleGrant(0, grant(t, tab, h, id(1), 0, 7)[0].Grant)
+	h.HandleGrant(0, renewLease(t, tab, h, peerID(1), 0, 7)[0].Grant)
 
 	if _, ok := h.AnnouncePrepared(0, 8, 2); !ok {
 		t.Fatal("no lease")
@@ -580,7 +581,7 @@ func TestRepeatedNoteWaitsForRenewal(t *testing.T) {
 
 // The table tells when no further renewal is to be expected, and when a lease needs watching.
 func TestHasAllRenewalsAndSteady(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	if tab.IsSteady(0) {
 		t.Error("calm before the first commit")
 	}
@@ -589,7 +590,7 @@ func TestHasAllRenewalsAndSteady(t *testing.T) {
 	for n := range byte(2) {
 		h := NewHolder(true, 1)
 		h.SetAcked(NewLogIndexSet(1, nil), nil)
-		grant(t, tab, h, id(n+1), 0, 1)
+		renewLease(t, tab, h, peerID(n+1), 0, 1)
 	}
 	if !tab.IsSteady(RenewInterval) || tab.IsSteady(Length-2*RenewInterval) {
 		t.Errorf("calm with fresh leases: %v, with ending ones: %v", tab.IsSteady(RenewInterval),
@@ -597,7 +598,7 @@ func TestHasAllRenewalsAndSteady(t *testing.T) {
 	}
 
 	for n := range byte(2) {
-		tab.HandleReport(RenewInterval, id(n+1),
+		tab.HandleReport(RenewInterval, peerID(n+1),
 			RenewalAndAckReport{Lease: 1, Seq: 2, Holding: true, Seen: NewLogIndexSet(1, nil)})
 		if tab.HasAllRenewals() != (n == 1) {
 			t.Errorf("after %d of 2 renewals all ask: %v", n+1, tab.HasAllRenewals())

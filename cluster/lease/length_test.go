@@ -7,8 +7,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// shortTable returns the table of a leader whose log allows no long leases.
-func shortTable(now time.Duration, members []cluster.PeerID, removedLately bool) *HolderTable {
+// newShortLeaseTable returns the table of a leader whose log allows no long leases.
+func newShortLeaseTable(now time.Duration, members []cluster.PeerID, removedLately bool) *HolderTable {
 	tab := NewHolderTable(now, members, removedLately)
 	tab.LimitApplied(now, Length)
 	return tab
@@ -16,7 +16,7 @@ func shortTable(now time.Duration, members []cluster.PeerID, removedLately bool)
 
 // A lease grows only when the log allows that, and only for the mount that needs it.
 func TestLongLeaseWaitsForTheLimit(t *testing.T) {
-	tab := shortTable(0, nil, false)
+	tab := newShortLeaseTable(0, nil, false)
 	slow := NewHolder(true, 1)
 	fast := NewHolder(true, 1)
 	tab.Committed(0, 1, 1)
@@ -24,32 +24,32 @@ func TestLongLeaseWaitsForTheLimit(t *testing.T) {
 	fast.SetAcked(LogIndexSet{Prefix: 1}, nil)
 
 	const need = 5 * Length / 2
-	tab.SetNeededLength(id(1), need)
-	grant(t, tab, slow, id(1), 0, 1)
+	tab.SetNeededLength(peerID(1), need)
+	renewLease(t, tab, slow, peerID(1), 0, 1)
 	limit, wanted := tab.NextLimit(0)
 	if !wanted || limit != 3*Length {
 		t.Fatalf("the next limit is %v, %v", limit, wanted)
 	}
 
 	tab.LimitProposed(limit)
-	grant(t, tab, slow, id(1), 0, 1)
+	renewLease(t, tab, slow, peerID(1), 0, 1)
 	if slow.Until() != Length {
 		t.Errorf("a lease of %v before the limit is committed", slow.Until())
 	}
 
 	tab.LimitApplied(0, limit)
-	grant(t, tab, slow, id(1), 0, 1)
-	grant(t, tab, fast, id(2), 0, 1)
+	renewLease(t, tab, slow, peerID(1), 0, 1)
+	renewLease(t, tab, fast, peerID(2), 0, 1)
 	if slow.Until() != need || fast.Until() != Length {
 		t.Errorf("leases of %v and %v", slow.Until(), fast.Until())
 	}
 
-	pass(tab, LeaderWait(Length)+1, 1)
-	if !tab.IsHolder(id(1)) || tab.IsHolder(id(2)) {
+	advanceLeader(tab, LeaderWait(Length)+1, 1)
+	if !tab.IsHolder(peerID(1)) || tab.IsHolder(peerID(2)) {
 		t.Error("the leader must wait for the long lease alone")
 	}
-	pass(tab, LeaderWait(need)+1, 1)
-	if tab.IsHolder(id(1)) {
+	advanceLeader(tab, LeaderWait(need)+1, 1)
+	if tab.IsHolder(peerID(1)) {
 		t.Error("the long lease does not end")
 	}
 }
@@ -61,11 +61,11 @@ func TestLimitOutlastsLongLeases(t *testing.T) {
 	tab.LimitApplied(0, LengthMax)
 	tab.Committed(0, 1, 1)
 	h.SetAcked(LogIndexSet{Prefix: 1}, nil)
-	tab.SetNeededLength(id(1), LengthMax)
-	grant(t, tab, h, id(1), ages, 1)
+	tab.SetNeededLength(peerID(1), LengthMax)
+	renewLease(t, tab, h, peerID(1), manyLeases, 1)
 
-	tab.SetNeededLength(id(1), Length)
-	from := ages + LeaderWait(LengthMax) - LeaderWait(Length)
+	tab.SetNeededLength(peerID(1), Length)
+	from := manyLeases + LeaderWait(LengthMax) - LeaderWait(Length)
 	if limit, wanted := tab.NextLimit(from - 1); wanted {
 		t.Errorf("the limit falls to %v under a long lease", limit)
 	}
@@ -74,9 +74,9 @@ func TestLimitOutlastsLongLeases(t *testing.T) {
 	}
 
 	tab.LimitProposed(Length)
-	tab.SetNeededLength(id(1), LengthMax)
-	grant(t, tab, h, id(1), 2*ages, 1)
-	if h.Until() > 2*ages+Length {
+	tab.SetNeededLength(peerID(1), LengthMax)
+	renewLease(t, tab, h, peerID(1), 2*manyLeases, 1)
+	if h.Until() > 2*manyLeases+Length {
 		t.Error("a long lease although the lower limit may be committed")
 	}
 }
@@ -88,9 +88,9 @@ func TestHoldOffFollowsTheLimit(t *testing.T) {
 		0: LeaderWait(LengthMax), Length: 770 * time.Millisecond, 3 * Length: LeaderWait(3 * Length),
 	} {
 		for _, reports := range []bool{false, true} {
-			tab := NewHolderTable(0, []cluster.PeerID{id(1)}, false)
+			tab := NewHolderTable(0, []cluster.PeerID{peerID(1)}, false)
 			if reports {
-				tab.HandleReport(0, id(1), RenewalAndAckReport{Lease: 1, Holding: true})
+				tab.HandleReport(0, peerID(1), RenewalAndAckReport{Lease: 1, Holding: true})
 			}
 			tab.Committed(0, 1, 1)
 			if limit != 0 {
@@ -98,7 +98,7 @@ func TestHoldOffFollowsTheLimit(t *testing.T) {
 			}
 
 			for _, now := range []time.Duration{wait, wait + 1} {
-				pass(tab, now, 1)
+				advanceLeader(tab, now, 1)
 				if released, _ := tab.Released(); released.Has(1) != (now > wait) {
 					t.Errorf("limit %v, reported %v: after %v, %v is released", limit, reports, now, released)
 				}
@@ -112,9 +112,9 @@ func TestGrantOfAnEarlierLeaderIsIgnored(t *testing.T) {
 	h := NewHolder(true, 1)
 	r, _ := h.NextReport(0)
 	h.LeaderChanged()
-	h.HandleGrant(moment, Grant{Lease: r.Lease, Seq: r.Seq, Extra: Length})
-	if h.State(moment) != Joining {
-		t.Errorf("the lease is %v", h.State(moment))
+	h.HandleGrant(halfLease, Grant{Lease: r.Lease, Seq: r.Seq, Extra: Length})
+	if h.State(halfLease) != Joining {
+		t.Errorf("the lease is %v", h.State(halfLease))
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 
 func TestUnseen(t *testing.T) {
 	a, b, dead := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
-	table := shortTable(0, []cluster.PeerID{a, b, dead}, false)
+	table := newShortLeaseTable(0, []cluster.PeerID{a, b, dead}, false)
 	check := func(when string, id cluster.PeerID, want uint64) {
 		t.Helper()
 		if got := table.FirstUnseen(id); got != want {

@@ -35,7 +35,7 @@ func TestOlderDataKeysGetAWrappingKey(t *testing.T) {
 		_, err = state.DecodeResult(results[0])
 		must(t, err)
 	}
-	nothingIsDue := func() {
+	requireNothingDue := func() {
 		t.Helper()
 		if f, err := dueKeysFact(id, view()); f != nil || err != nil {
 			t.Fatalf("%T is due, %v", f, err)
@@ -47,13 +47,13 @@ func TestOlderDataKeysGetAWrappingKey(t *testing.T) {
 	apply(state.RaiseFormatLevel{Level: level.Wrapping - 1}, nil)
 	apply(NewDataKey(id, view()))
 	apply(NewDataKey(id, view()))
-	nothingIsDue()
+	requireNothingDue()
 	before, err := keyring.DataKeys(id, view())
 	must(t, err)
 
 	apply(state.RaiseFormatLevel{Level: level.Wrapping}, nil)
 	apply(dueKeysFact(id, view()))
-	nothingIsDue()
+	requireNothingDue()
 
 	id.Secret = identity.NewClusterSecret() // it opens nothing any more
 	if after, err := keyring.DataKeys(id, view()); err != nil || len(before) != 2 || !maps.Equal(before, after) {

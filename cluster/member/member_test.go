@@ -13,11 +13,11 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func pid(n byte) cluster.PeerID { return cluster.PeerID{n} }
+func peerID(n byte) cluster.PeerID { return cluster.PeerID{n} }
 
-func pids(ns ...byte) (ids []cluster.PeerID) {
+func peerIDs(ns ...byte) (ids []cluster.PeerID) {
 	for _, n := range ns {
-		ids = append(ids, pid(n))
+		ids = append(ids, peerID(n))
 	}
 	return ids
 }

@@ -38,7 +38,7 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 		{name: "a ring: nobody is better", silent: []byte{2, 3}, unled: []byte{2, 3},
 			misses: map[byte]uint64{4: 2, 5: 2}},
 	} {
-		st := raft.Status{Self: pid(1), Leading: true, Voters: pids(5, 4, 3, 2, 1), Commit: 5000,
+		st := raft.Status{Self: peerID(1), Leading: true, Voters: peerIDs(5, 4, 3, 2, 1), Commit: 5000,
 			Match: map[cluster.PeerID]raft.ReplicaProgress{}}
 		all := map[cluster.PeerID]roster.GossipedPeerStatus{}
 		for i := byte(1); i <= 5; i++ {
@@ -50,10 +50,10 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 			if slices.Contains(c.dead, i) {
 				h.Seen = cluster.Dead
 			}
-			all[pid(i)] = h
-			st.Match[pid(i)] = raft.ReplicaProgress{Match: 5000, Recent: h.Seen == cluster.Alive}
+			all[peerID(i)] = h
+			st.Match[peerID(i)] = raft.ReplicaProgress{Match: 5000, Recent: h.Seen == cluster.Alive}
 			if slices.Contains(c.behind, i) {
-				st.Match[pid(i)] = raft.ReplicaProgress{Match: 5000 - voters.LagMax - 1, Recent: true}
+				st.Match[peerID(i)] = raft.ReplicaProgress{Match: 5000 - voters.LagMax - 1, Recent: true}
 			}
 		}
 
@@ -67,7 +67,7 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 		}
 
 		if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverAfter)); ok != (c.want != 0) ||
-			(ok && to != pid(c.want)) {
+			(ok && to != peerID(c.want)) {
 			t.Errorf("%s: handed over to %d (%v), not %d", c.name, to[0], ok, c.want)
 		}
 
@@ -80,17 +80,17 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 
 // The leadership does not move back and forth, whatever the peers report about each other.
 func TestNoSecondHandOverAtOnce(t *testing.T) {
-	st := raft.Status{Self: pid(1), Leading: true, Voters: pids(3, 2, 1),
-		Match: map[cluster.PeerID]raft.ReplicaProgress{pid(2): {Recent: true}}}
-	all := map[cluster.PeerID]roster.GossipedPeerStatus{pid(2): {Seen: cluster.Alive},
-		pid(3): {Seen: cluster.Alive, NoLeader: true}}
-	silent := func(id cluster.PeerID) bool { return id == pid(3) }
+	st := raft.Status{Self: peerID(1), Leading: true, Voters: peerIDs(3, 2, 1),
+		Match: map[cluster.PeerID]raft.ReplicaProgress{peerID(2): {Recent: true}}}
+	all := map[cluster.PeerID]roster.GossipedPeerStatus{peerID(2): {Seen: cluster.Alive},
+		peerID(3): {Seen: cluster.Alive, NoLeader: true}}
+	silent := func(id cluster.PeerID) bool { return id == peerID(3) }
 	now := time.Unix(1000, 0)
-	l := &LeaderDuties{handedOverAt: now, noLeaderSince: map[cluster.PeerID]time.Time{pid(3): now}}
+	l := &LeaderDuties{handedOverAt: now, noLeaderSince: map[cluster.PeerID]time.Time{peerID(3): now}}
 	if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverCooldown-1)); ok {
 		t.Errorf("handed over to %d", to[0])
 	}
-	if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverCooldown)); !ok || to != pid(2) {
+	if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverCooldown)); !ok || to != peerID(2) {
 		t.Errorf("handed over to %d (%v), not 2", to[0], ok)
 	}
 }
@@ -99,10 +99,10 @@ func TestNoSecondHandOverAtOnce(t *testing.T) {
 func TestMissedMembers(t *testing.T) {
 	var peers []cluster.Peer
 	for i, seen := range []cluster.State{cluster.Alive, cluster.Alive, cluster.Alive, cluster.Suspect, cluster.Dead} {
-		peers = append(peers, cluster.Peer{Member: cluster.Member{ID: pid(byte(i + 1))}, Seen: seen})
+		peers = append(peers, cluster.Peer{Member: cluster.Member{ID: peerID(byte(i + 1))}, Seen: seen})
 	}
-	v := cluster.NewView(pid(1), 1, peers)
-	for want, silent := range map[uint64][]cluster.PeerID{1: nil, 2: pids(1, 3, 4, 5), 3: pids(2, 3)} {
+	v := cluster.NewView(peerID(1), 1, peers)
+	for want, silent := range map[uint64][]cluster.PeerID{1: nil, 2: peerIDs(1, 3, 4, 5), 3: peerIDs(2, 3)} {
 		if got := countUnreachable(v, func(id cluster.PeerID) bool {
 			return slices.Contains(silent, id)
 		}); got != want {

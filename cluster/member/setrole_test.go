@@ -10,9 +10,9 @@ import (
 
 // The last admin keeps its role, also if it is alone.
 func TestTheLastAdminStays(t *testing.T) {
-	admin := cluster.Member{ID: pid(1)}
-	dead := cluster.Member{ID: pid(2), State: cluster.Dead}
-	user, other := cluster.Member{ID: pid(3), Role: cluster.User}, cluster.Member{ID: pid(4)}
+	admin := cluster.Member{ID: peerID(1)}
+	dead := cluster.Member{ID: peerID(2), State: cluster.Dead}
+	user, other := cluster.Member{ID: peerID(3), Role: cluster.User}, cluster.Member{ID: peerID(4)}
 	for _, c := range []struct {
 		all     []cluster.Member
 		refused bool
@@ -20,10 +20,10 @@ func TestTheLastAdminStays(t *testing.T) {
 		{[]cluster.Member{admin}, true}, {[]cluster.Member{admin, dead}, true}, {[]cluster.Member{admin, user}, true},
 		{[]cluster.Member{admin, user, other}, false},
 	} {
-		if err := checkAdminRemains(c.all, pid(1)); errors.Is(err, fault.Refused) != c.refused {
+		if err := checkAdminRemains(c.all, peerID(1)); errors.Is(err, fault.Refused) != c.refused {
 			t.Errorf("%+v: %v", c.all, err)
 		}
-		if err := checkAdminRemains(c.all, pid(3)); err != nil {
+		if err := checkAdminRemains(c.all, peerID(3)); err != nil {
 			t.Errorf("a user becomes a reader: %v", err)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-func parse(t *testing.T, text string) *Map {
+func mustParse(t *testing.T, text string) *Map {
 	t.Helper()
 	m, err := Parse(User, text)
 	if err != nil {
@@ -26,7 +26,7 @@ func TestMapsArePermutations(t *testing.T) {
 		"": {0, 1, 2, 3, 4}, "off": {0, 1, 2, 3, 4}, "1=1": {0, 1, 2, 3, 4}, "1=2, 1=2": {0, 2, 1, 3, 4},
 		"1=2,2=1": {0, 2, 1, 3, 4}, "1=ann:2,2=3": {0, 2, 3, 1, 4}, "3=4,1=2,2=3": {0, 2, 3, 4, 1},
 	} {
-		m := parse(t, parse(t, text).String())
+		m := mustParse(t, mustParse(t, text).String())
 		for here, drive := range want {
 			if m.Drive(uint32(here)) != drive || m.Here(drive) != uint32(here) {
 				t.Errorf("%q: %d is %d, and %d comes from %d", text, here, m.Drive(uint32(here)), drive, m.Here(drive))
@@ -44,14 +44,17 @@ func TestBadMaps(t *testing.T) {
 	}
 }
 
-// machine has users with the numbers from 1000 on. The pairs may have their names.
-func machine(t *testing.T, name, pairs string, users ...string) MachineLogins {
+// newMachineLogins has users with the numbers from 1000 on. The pairs may have their names.
+func newMachineLogins(t *testing.T, name, pairs string, users ...string) MachineLogins {
 	file := ""
 	for i, user := range users {
 		file += fmt.Sprintf("%s:x:%d:100::/:/bin/sh\n", user, 1000+i)
 		pairs = strings.ReplaceAll(pairs, user+"=", fmt.Sprint(1000+i, "="))
 	}
-	return MachineLogins{name, Logins{Users: parse(t, pairs).logins(file, func(int) bool { return true })}.Checked()}
+	return MachineLogins{
+		name,
+		Logins{Users: mustParse(t, pairs).logins(file, func(int) bool { return true })}.Checked(),
+	}
 }
 
 func TestAdvice(t *testing.T) {
@@ -65,8 +68,8 @@ func TestAdvice(t *testing.T) {
 		{"eve=ann:1000", "eve ann", "eve=20000,ann=1000"},
 		{"ann=5", "ann", "off"},
 	} {
-		conflicts, fixes := UnixIDRegistry{}.Compare([]MachineLogins{machine(t, "desktop", "", "ann", "bob"),
-			machine(t, "laptop", c.pairs, strings.Fields(c.users)...)})
+		conflicts, fixes := UnixIDRegistry{}.Compare([]MachineLogins{newMachineLogins(t, "desktop", "", "ann", "bob"),
+			newMachineLogins(t, "laptop", c.pairs, strings.Fields(c.users)...)})
 		got := ""
 		for _, f := range fixes {
 			got += strings.TrimSpace(strings.TrimPrefix(f.Peer, "laptop") + f.Value + " " + f.If + " " + f.Instead)
@@ -88,14 +91,14 @@ func TestAdviceEndsAllConflicts(t *testing.T) {
 			all = all[:r.IntN(len(all))]
 			pair := fmt.Sprint(1000+r.IntN(6), "=", 1000+r.IntN(6))
 			users = append(users, all)
-			machines = append(machines, machine(t, name, pair, all...))
+			machines = append(machines, newMachineLogins(t, name, pair, all...))
 		}
 
 		reg := UnixIDRegistry{}.Learn(machines[:r.IntN(5)], time.Time{})
 		_, fixes := reg.Compare(machines)
 		for _, f := range fixes {
 			i := int(f.Peer[0] - 'a')
-			machines[i] = machine(t, f.Peer, f.Value, users[i]...)
+			machines[i] = newMachineLogins(t, f.Peer, f.Value, users[i]...)
 			if i == 0 {
 				t.Fatalf("%v: the first machine must change: %v", users, f)
 			}
@@ -116,7 +119,7 @@ func TestOtherPeersCannotWriteTheAdvice(t *testing.T) {
 }
 
 func TestConflictsNameThePersonOfAnAccount(t *testing.T) {
-	desk, lap := machine(t, "desk", "ann=pi:1000", "ann"), machine(t, "lap", "", "ann")
+	desk, lap := newMachineLogins(t, "desk", "ann=pi:1000", "ann"), newMachineLogins(t, "lap", "", "ann")
 	for want, machines := range map[string][]MachineLogins{
 		"user 1000 is pi (with the account ann) on desk and ann on lap": {desk, lap},
 		"user 1000 was ann and is pi (with the account ann) on desk":    {desk},

@@ -11,7 +11,7 @@ import (
 )
 
 func TestFormerPeopleKeepTheirNumbers(t *testing.T) {
-	before := UnixIDRegistry{}.Learn([]MachineLogins{machine(t, "server", "", "ann", "carl")}, time.Unix(1, 0))
+	before := UnixIDRegistry{}.Learn([]MachineLogins{newMachineLogins(t, "server", "", "ann", "carl")}, time.Unix(1, 0))
 	for _, c := range []struct{ pairs, server, laptop, conflict, fix string }{
 		{"", "ann", "ann", "", ""},
 		{"", "ann dave", "ann", "user 1001 was carl and is dave on server", "server dave=20000 dave=carl:1001"},
@@ -22,8 +22,8 @@ func TestFormerPeopleKeepTheirNumbers(t *testing.T) {
 		{"", "ann dfs-1001 dave", "ann", "", ""},
 		{"", "ann dfs-1001 carl", "ann", "user carl was 1001 and is 1002 on server", "server carl=1001 "},
 	} {
-		now := []MachineLogins{machine(t, "server", c.pairs, strings.Fields(c.server)...),
-			machine(t, "laptop", "", strings.Fields(c.laptop)...)}
+		now := []MachineLogins{newMachineLogins(t, "server", c.pairs, strings.Fields(c.server)...),
+			newMachineLogins(t, "laptop", "", strings.Fields(c.laptop)...)}
 		conflicts, fixes := before.Learn(now, time.Unix(2, 0)).Compare(now)
 		var conflict, fix string
 		for _, c := range conflicts {
@@ -39,19 +39,19 @@ func TestFormerPeopleKeepTheirNumbers(t *testing.T) {
 }
 
 func TestOnlyForgettingReplacesAName(t *testing.T) {
-	then := []MachineLogins{machine(t, "a", "", "carl")}
-	now := []MachineLogins{machine(t, "a", "", "bea")}
+	then := []MachineLogins{newMachineLogins(t, "a", "", "carl")}
+	now := []MachineLogins{newMachineLogins(t, "a", "", "bea")}
 	old := UnixIDRegistry{}.Learn(then, time.Unix(1, 0))
 
-	wins := func(a, b UnixIDRegistry) {
+	checkWinsMerge := func(a, b UnixIDRegistry) {
 		t.Helper()
 		if !slices.Equal(a.Merge(b), a) || !slices.Equal(b.Merge(a), a) {
 			t.Errorf("%v does not win over %v", a, b)
 		}
 	}
 
-	wins(old, UnixIDRegistry{}.Learn(now, time.Unix(2, 0)))
-	wins(old, UnixIDRegistry{{Kind: User, Number: 1000, Name: "a;b", Version: 1}})
+	checkWinsMerge(old, UnixIDRegistry{}.Learn(now, time.Unix(2, 0)))
+	checkWinsMerge(old, UnixIDRegistry{{Kind: User, Number: 1000, Name: "a;b", Version: 1}})
 	if _, err := old.Add(User, "bea", 1000, time.Time{}); !errors.Is(err, fault.Conflict) {
 		t.Errorf("a taken number: %v", err)
 	}
@@ -64,6 +64,6 @@ func TestOnlyForgettingReplacesAName(t *testing.T) {
 	if err != nil || renamed[0].Name != "bea" {
 		t.Fatal(renamed, err)
 	}
-	wins(freed, old)
-	wins(renamed, freed)
+	checkWinsMerge(freed, old)
+	checkWinsMerge(renamed, freed)
 }

@@ -17,15 +17,15 @@ import (
 // most, and no proposal is lost or repeated.
 func TestLeadershipFollowsTheBusiestWriter(t *testing.T) {
 	testenv.NeedAll(t, "it takes about a second")
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		const way = 10 * time.Millisecond
-		c.net.SetConditions(simnet.LinkConditions{Min: way, Max: way})
-		c.members(3)
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		const oneWay = 10 * time.Millisecond
+		c.net.SetConditions(simnet.LinkConditions{Min: oneWay, Max: oneWay})
+		c.setVoterCount(3)
 
 		ctx, cancel := context.WithCancel(t.Context())
 		var loops sync.WaitGroup
-		for _, r := range c.all {
+		for _, r := range c.replicas {
 			loops.Go(func() {
 				if err := r.FollowBusiest(ctx, func(cluster.PeerID) bool { return true }); err != nil {
 					t.Error(err)
@@ -46,16 +46,16 @@ func TestLeadershipFollowsTheBusiestWriter(t *testing.T) {
 			return long / time.Duration(n)
 		}
 
-		first := c.leader()
-		others := slices.DeleteFunc(slices.Clone(c.all), func(r *replica) bool { return r == first })
+		first := c.waitForLeader()
+		others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == first })
 		busy, next := others[0], others[1]
 		far := write(busy, 30*time.Second)
-		if c.leader() != first {
+		if c.waitForLeader() != first {
 			t.Error("the leadership moved within a minute")
 		}
 
 		write(busy, 50*time.Second)
-		if c.leader() != busy {
+		if c.waitForLeader() != busy {
 			t.Fatal("the busiest writer does not lead")
 		}
 		near := write(busy, time.Second)
@@ -64,14 +64,14 @@ func TestLeadershipFollowsTheBusiestWriter(t *testing.T) {
 		}
 
 		began := time.Now()
-		for c.leader() == busy {
+		for c.waitForLeader() == busy {
 			write(next, time.Second)
 		}
 		if d := time.Since(began); d < 40*time.Second || d > 80*time.Second {
 			t.Errorf("the leadership moved again after %v", d)
 		}
 
-		if ops := c.agree(); len(ops) != proposed {
+		if ops := c.waitForAgreement(); len(ops) != proposed {
 			t.Errorf("%d ops of %d", len(ops), proposed)
 		}
 	})

@@ -17,17 +17,17 @@ import (
 // failLeader makes a component under the leader fail after a number of successful calls. The replica must end with
 // that error. The others continue, and acknowledged ops are there when the leader returns. The function arm connects
 // the component to call.
-func failLeader(t *testing.T, often int, errno syscall.Errno, arm func(l *replica, call func() error)) error {
+func failLeader(t *testing.T, okCalls int, errno syscall.Errno, arm func(l *replica, call func() error)) error {
 	t.Helper()
-	c := newPeers(t, 3)
-	c.members(3)
-	l := c.leader()
-	others := slices.DeleteFunc(slices.Clone(c.all), func(r *replica) bool { return r == l })
+	c := startCluster(t, 3)
+	c.setVoterCount(3)
+	l := c.waitForLeader()
+	others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == l })
 
 	var calls atomic.Int64
 	var mended atomic.Bool
 	arm(l, func() error {
-		if !mended.Load() && calls.Add(1) > int64(often) {
+		if !mended.Load() && calls.Add(1) > int64(okCalls) {
 			return errno
 		}
 		return nil
@@ -36,20 +36,20 @@ func failLeader(t *testing.T, often int, errno syscall.Errno, arm func(l *replic
 	for i := range 13 {
 		others[i%2].mustPropose(fmt.Sprint("op ", i))
 	}
-	if calls.Load() <= int64(often) {
+	if calls.Load() <= int64(okCalls) {
 		t.Fatalf("only %d calls", calls.Load())
 	}
 
 	err := l.stop()
 	if !errors.Is(err, errno) {
-		t.Fatalf("call %d: %v", often+1, err)
+		t.Fatalf("call %d: %v", okCalls+1, err)
 	}
 
 	mended.Store(true)
 	l.start()
 	l.mustPropose("back")
-	if ops := c.agree(); len(ops) != 14 {
-		t.Fatalf("call %d: %d ops, %v", often+1, len(ops), ops)
+	if ops := c.waitForAgreement(); len(ops) != 14 {
+		t.Fatalf("call %d: %d ops, %v", okCalls+1, len(ops), ops)
 	}
 	return err
 }
@@ -58,10 +58,10 @@ func failLeader(t *testing.T, often int, errno syscall.Errno, arm func(l *replic
 // disk.
 func TestLeaderDiskFailures(t *testing.T) {
 	for n := range 24 {
-		inBubble(t, func(t *testing.T) {
+		runInVirtualTime(t, func(t *testing.T) {
 			errno := []syscall.Errno{syscall.EIO, syscall.ENOSPC}[n%2]
 			err := failLeader(t, n/2, errno, func(l *replica, call func() error) {
-				l.fail = func(op disktest.Op, _ string) error {
+				l.diskFault = func(op disktest.Op, _ string) error {
 					if op.Changes() {
 						return call()
 					}
@@ -79,37 +79,37 @@ func TestLeaderDiskFailures(t *testing.T) {
 // provides the missing entries.
 func TestLeaderStateFailures(t *testing.T) {
 	for n := range 12 {
-		inBubble(t, func(t *testing.T) {
+		runInVirtualTime(t, func(t *testing.T) {
 			_ = failLeader(t, n, []syscall.Errno{syscall.EIO, syscall.ENOSPC}[n%2],
-				func(l *replica, call func() error) { l.machine.fail = call })
+				func(l *replica, call func() error) { l.machine.applyFault = call })
 		})
 	}
 }
 
 // TestBrokenDiskStopsTheReplica fails a sync. The replica must end with the error, and the others continue.
 func TestBrokenDiskStopsTheReplica(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
-		l := c.leader()
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
+		l := c.waitForLeader()
 		broken := errors.New("broken disk")
-		l.fail = func(op disktest.Op, _ string) error {
+		l.diskFault = func(op disktest.Op, _ string) error {
 			if op == disktest.Sync {
 				return broken
 			}
 			return nil
 		}
 
-		other := c.all[(slices.Index(c.all, l)+1)%3]
+		other := c.replicas[(slices.Index(c.replicas, l)+1)%3]
 		other.mustPropose("a")
 		if err := l.stop(); !errors.Is(err, broken) {
 			t.Fatal(err)
 		}
 
-		l.fail = nil
+		l.diskFault = nil
 		l.start()
 		l.mustPropose("b")
-		if ops := c.agree(); len(ops) != 2 {
+		if ops := c.waitForAgreement(); len(ops) != 2 {
 			t.Fatal(ops)
 		}
 	})
@@ -118,21 +118,21 @@ func TestBrokenDiskStopsTheReplica(t *testing.T) {
 // A disk may hang for minutes without an error. The peer still sends heartbeats, so no other peer would take over by
 // itself.
 func TestLeaderWithHungDiskHandsOver(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
-		l := c.leader()
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
+		l := c.waitForLeader()
 		back := make(chan struct{})
-		goOn := sync.OnceFunc(func() { close(back) })
-		defer goOn()
-		l.fail = func(op disktest.Op, _ string) error {
+		resumeDisk := sync.OnceFunc(func() { close(back) })
+		defer resumeDisk()
+		l.diskFault = func(op disktest.Op, _ string) error {
 			if op == disktest.Sync {
 				<-back
 			}
 			return nil
 		}
 
-		other := c.all[(slices.Index(c.all, l)+1)%3]
+		other := c.replicas[(slices.Index(c.replicas, l)+1)%3]
 		began := time.Now()
 		for i := range 3 { // the others commit the first one without the leader's disk
 			other.mustPropose(fmt.Sprint(i))
@@ -141,8 +141,8 @@ func TestLeaderWithHungDiskHandsOver(t *testing.T) {
 			t.Errorf("three ops took %v", d)
 		}
 
-		goOn()
-		if ops := c.agree(); len(ops) != 3 {
+		resumeDisk()
+		if ops := c.waitForAgreement(); len(ops) != 3 {
 			t.Fatal(ops)
 		}
 	})

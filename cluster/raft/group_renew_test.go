@@ -14,11 +14,11 @@ import (
 // TestAbandonedProposalIsNotResent stops waiting while the proposer is isolated. The proposal must not happen later,
 // because it was not sent before.
 func TestAbandonedProposalIsNotResent(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
-		l := c.leader()
-		f := c.all[(slices.Index(c.all, l)+1)%3]
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
+		l := c.waitForLeader()
+		f := c.replicas[(slices.Index(c.replicas, l)+1)%3]
 
 		c.net.Isolate(f.id)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -38,7 +38,7 @@ func TestAbandonedProposalIsNotResent(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		ops := c.agree()
+		ops := c.waitForAgreement()
 		slices.Sort(ops)
 		if !slices.Equal(ops, []string{"next"}) {
 			t.Fatal(ops)
@@ -52,10 +52,10 @@ func TestAbandonedProposalIsNotResent(t *testing.T) {
 
 // A lasting proposal continues after its caller stopped waiting. A later caller learns the outcome.
 func TestLastingProposalIsResent(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
-		f := c.all[(slices.Index(c.all, c.leader())+1)%3]
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
+		f := c.replicas[(slices.Index(c.replicas, c.waitForLeader())+1)%3]
 		c.net.Isolate(f.id)
 		short := func() context.Context {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -64,20 +64,20 @@ func TestLastingProposalIsResent(t *testing.T) {
 		}
 
 		_, _, err := f.ProposeLasting(short(), f.session, []byte("once"))
-		var on *raft.UnknownOutcomeError
-		if !errors.As(err, &on) || !errors.Is(err, fault.Timeout) {
+		var unknown *raft.UnknownOutcomeError
+		if !errors.As(err, &unknown) || !errors.Is(err, fault.Timeout) {
 			t.Fatal(err)
 		}
-		if _, err := on.Wait(short()); !errors.As(err, &on) {
+		if _, err := unknown.Wait(short()); !errors.As(err, &unknown) {
 			t.Fatal(err)
 		}
 
 		c.net.Heal()
-		if _, err := on.Wait(context.Background()); err != nil {
+		if _, err := unknown.Wait(context.Background()); err != nil {
 			t.Fatal(err)
 		}
 		f.mustPropose("next")
-		if ops := c.agree(); !slices.Equal(ops, []string{"once", "next"}) {
+		if ops := c.waitForAgreement(); !slices.Equal(ops, []string{"once", "next"}) {
 			t.Error(ops)
 		}
 		if w := f.Status().Window; w != 0 {
@@ -88,10 +88,10 @@ func TestLastingProposalIsResent(t *testing.T) {
 
 // TestRenew gives a peer a new session while it waits for proposals of the old one.
 func TestRenew(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
-		r := c.all[2]
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
+		r := c.replicas[2]
 		if _, _, err := r.ProposeApplied(t.Context(), r.session, []byte("in the old session")); err != nil {
 			t.Fatal(err)
 		}
@@ -131,7 +131,9 @@ func TestRenew(t *testing.T) {
 		if err := errors.Join(<-renewed, <-later); err != nil {
 			t.Fatal(err)
 		}
-		if got := r.machine.list(); !slices.Equal(got, []string{"in the old session", "opened", "in the new one"}) {
+		if got := r.machine.appliedOps(); !slices.Equal(got, []string{
+			"in the old session", "opened", "in the new one",
+		}) {
 			t.Errorf("%q", got)
 		}
 	})
@@ -139,10 +141,10 @@ func TestRenew(t *testing.T) {
 
 // A session is opened even if its caller stopped waiting.
 func TestRenewGoesOnWithoutAWaiter(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
-		r := c.all[2]
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
+		r := c.replicas[2]
 
 		c.net.Isolate(r.id)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -155,7 +157,7 @@ func TestRenewGoesOnWithoutAWaiter(t *testing.T) {
 		for r.Status().Window > 0 {
 			time.Sleep(100 * time.Millisecond)
 		}
-		if ops := c.agree(); !slices.Equal(ops, []string{"opened"}) {
+		if ops := c.waitForAgreement(); !slices.Equal(ops, []string{"opened"}) {
 			t.Error(ops)
 		}
 	})
@@ -163,12 +165,12 @@ func TestRenewGoesOnWithoutAWaiter(t *testing.T) {
 
 // A proposal in the state has happened, even if its session ends before the proposer learns of it.
 func TestRenewLosesNoResult(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 1)
-		c.members(1)
-		r := c.all[0]
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1)
+		c.setVoterCount(1)
+		r := c.replicas[0]
 		renewed := make(chan error, 1)
-		r.machine.taken = func(op string) {
+		r.machine.onApplied = func(op string) {
 			if op != "just in time" {
 				return
 			}

@@ -12,59 +12,59 @@ import (
 
 // TestLearnerCatchesUpBySnapshot cuts the log's beginning before a new peer joins, and again while a peer is away.
 func TestLearnerCatchesUpBySnapshot(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.all[0].stop()
-		c.all[0].opts.Keep, c.all[0].opts.KeepBytes = 1, 1
-		c.all[0].start()
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.replicas[0].stop()
+		c.replicas[0].opts.Keep, c.replicas[0].opts.KeepBytes = 1, 1
+		c.replicas[0].start()
 		for i := range 300 {
-			c.all[0].mustPropose(fmt.Sprint(i, string(make([]byte, 100))))
+			c.replicas[0].mustPropose(fmt.Sprint(i, string(make([]byte, 100))))
 		}
 
-		forget := func() {
-			c.all[0].machine.mu.Lock()
-			c.all[0].machine.durable = c.all[0].machine.applied
-			c.all[0].machine.mu.Unlock()
-			c.all[0].mustPropose("so that the checkpoint is seen")
-			first := c.all[0].Status().First
+		compactLog := func() {
+			c.replicas[0].machine.mu.Lock()
+			c.replicas[0].machine.durable = c.replicas[0].machine.applied
+			c.replicas[0].machine.mu.Unlock()
+			c.replicas[0].mustPropose("so that the checkpoint is seen")
+			first := c.replicas[0].Status().First
 			for range 100 {
-				if c.all[0].Status().First > first {
+				if c.replicas[0].Status().First > first {
 					return
 				}
 				time.Sleep(100 * time.Millisecond)
 			}
-			t.Fatal("the log forgets nothing: ", c.all[0].Status())
+			t.Fatal("the log forgets nothing: ", c.replicas[0].Status())
 		}
 
-		forget()
-		c.members(1)
-		c.agree()
-		if c.all[1].resets == 0 || c.all[2].resets == 0 {
-			t.Fatal("snapshots installed:", c.all[1].resets, c.all[2].resets)
+		compactLog()
+		c.setVoterCount(1)
+		c.waitForAgreement()
+		if c.replicas[1].snapshotInstalls == 0 || c.replicas[2].snapshotInstalls == 0 {
+			t.Fatal("snapshots installed:", c.replicas[1].snapshotInstalls, c.replicas[2].snapshotInstalls)
 		}
 
-		c.all[2].kill(nil)
+		c.replicas[2].kill(nil)
 		for i := range 300 {
-			c.all[0].mustPropose(fmt.Sprint("more", i, string(make([]byte, 100))))
+			c.replicas[0].mustPropose(fmt.Sprint("more", i, string(make([]byte, 100))))
 		}
-		forget()
-		c.all[2].start()
-		c.all[1].mustPropose("end")
-		c.agree()
+		compactLog()
+		c.replicas[2].start()
+		c.replicas[1].mustPropose("end")
+		c.waitForAgreement()
 
 		// A peer that lost its state, but not its log, gets the state from another peer.
-		c.members(3)
-		c.all[2].stop()
-		c.all[2].machine = newJournal()
-		c.all[2].disk.Cut(nil)
-		if c.all[2].resets == 0 {
+		c.setVoterCount(3)
+		c.replicas[2].stop()
+		c.replicas[2].machine = newListMachine()
+		c.replicas[2].disk.Cut(nil)
+		if c.replicas[2].snapshotInstalls == 0 {
 			t.Fatal("no snapshot after the second gap")
 		}
-		resets := c.all[2].resets
-		c.all[2].start()
-		c.all[2].mustPropose("whole again")
-		c.agree()
-		if c.all[2].resets != resets+1 {
+		resets := c.replicas[2].snapshotInstalls
+		c.replicas[2].start()
+		c.replicas[2].mustPropose("whole again")
+		c.waitForAgreement()
+		if c.replicas[2].snapshotInstalls != resets+1 {
 			t.Fatal("state was not fetched")
 		}
 	})
@@ -72,9 +72,9 @@ func TestLearnerCatchesUpBySnapshot(t *testing.T) {
 
 // A peer may stop when a snapshot is installed and the log does not know of it yet. It must lose nothing.
 func TestStoppedWhileASnapshotIsInstalled(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 2)
-		l, r := c.all[0], c.all[1]
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 2)
+		l, r := c.replicas[0], c.replicas[1]
 		l.stop()
 		l.opts.Keep, l.opts.KeepBytes = 1, 1
 		l.start()
@@ -91,29 +91,29 @@ func TestStoppedWhileASnapshotIsInstalled(t *testing.T) {
 		}
 
 		stopped := make(chan error, 1)
-		r.machine.restored = func() {
+		r.machine.onRestored = func() {
 			go func() { stopped <- r.stop() }()
 			time.Sleep(5 * time.Second) // by then no goroutine waits for the snapshot
 		}
-		c.members(1)
+		c.setVoterCount(1)
 		if err := <-stopped; err != nil {
 			t.Fatal(err)
 		}
 
-		r.machine.restored = nil
+		r.machine.onRestored = nil
 		r.start()
 		r.mustPropose("whole")
-		c.agree()
-		if r.resets > 2 { // the leader may not know of the first snapshot, and send another
-			t.Errorf("%d snapshots", r.resets)
+		c.waitForAgreement()
+		if r.snapshotInstalls > 2 { // the leader may not know of the first snapshot, and send another
+			t.Errorf("%d snapshots", r.snapshotInstalls)
 		}
 	})
 }
 
 func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 2)
-		l, r := c.all[0], c.all[1]
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 2)
+		l, r := c.replicas[0], c.replicas[1]
 		for i := range 600 { // a chunk for each
 			l.mustPropose(fmt.Sprint(i))
 		}
@@ -134,9 +134,9 @@ func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
 		l.start()
 
 		c.net.SetConditions(simnet.LinkConditions{Min: 50 * time.Millisecond})
-		c.members(1)
+		c.setVoterCount(1)
 		time.Sleep(45 * time.Second)
-		if r.machine.begun.Load() != 1 || len(r.machine.list()) > 0 {
+		if r.machine.restoreCalls.Load() != 1 || len(r.machine.appliedOps()) > 0 {
 			t.Fatal("no transfer is under way")
 		}
 
@@ -145,26 +145,26 @@ func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		c.net.Heal()
 		time.Sleep(2 * time.Minute)
-		c.agree()
-		if r.machine.begun.Load() != 1 {
-			t.Fatalf("%d transfers", r.machine.begun.Load())
+		c.waitForAgreement()
+		if r.machine.restoreCalls.Load() != 1 {
+			t.Fatalf("%d transfers", r.machine.restoreCalls.Load())
 		}
 	})
 }
 
 func TestStateThatDoesNotFitTheLog(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 1)
-		c.all[0].mustPropose("op")
-		c.all[0].stop()
-		c.all[0].machine.applied = 1000
-		if err := c.all[0].tryStart(); !errors.Is(err, fault.Corrupt) {
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1)
+		c.replicas[0].mustPropose("op")
+		c.replicas[0].stop()
+		c.replicas[0].machine.applied = 1000
+		if err := c.replicas[0].tryStart(); !errors.Is(err, fault.Corrupt) {
 			t.Fatal(err)
 		}
 
-		c.all[0].machine = newJournal()
-		c.all[0].start()
-		if ops := c.agree(); len(ops) != 1 {
+		c.replicas[0].machine = newListMachine()
+		c.replicas[0].start()
+		if ops := c.waitForAgreement(); len(ops) != 1 {
 			t.Fatal("the log was not replayed:", ops)
 		}
 	})

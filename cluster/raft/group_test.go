@@ -20,44 +20,44 @@ import (
 )
 
 func TestOneVoter(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 1)
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1)
 		for i := range 50 {
-			c.all[0].mustPropose(fmt.Sprint(i))
+			c.replicas[0].mustPropose(fmt.Sprint(i))
 		}
 
-		c.all[0].kill(rand.New(rand.NewPCG(1, 1)))
-		c.all[0].start()
-		c.all[0].mustPropose("after")
-		if ops := c.agree(); len(ops) != 51 || ops[50] != "after" {
+		c.replicas[0].kill(rand.New(rand.NewPCG(1, 1)))
+		c.replicas[0].start()
+		c.replicas[0].mustPropose("after")
+		if ops := c.waitForAgreement(); len(ops) != 51 || ops[50] != "after" {
 			t.Fatal(ops)
 		}
 
-		if err := c.all[0].stop(); err != nil {
+		if err := c.replicas[0].stop(); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.all[0].propose("closed"); !errors.Is(err, fault.Closed) {
+		if err := c.replicas[0].propose("closed"); !errors.Is(err, fault.Closed) {
 			t.Fatal(err)
 		}
 	})
 }
 
 func TestThreeVotersAndLearners(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 5)
-		c.all[0].mustPropose("alone")
-		c.members(3)
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 5)
+		c.replicas[0].mustPropose("alone")
+		c.setVoterCount(3)
 
-		for i, r := range c.all {
+		for i, r := range c.replicas {
 			r.mustPropose(fmt.Sprint("from ", i))
 		}
-		for i, op := range c.agree() {
+		for i, op := range c.waitForAgreement() {
 			if want := fmt.Sprint("from ", i-1); i > 0 && op != want {
 				t.Errorf("op %d is %q", i, op)
 			}
 		}
 
-		s := c.all[4].Status()
+		s := c.replicas[4].Status()
 		if len(s.Voters) != 3 || len(s.Learners) != 2 || s.Joint {
 			t.Fatal(s.Voters, s.Learners)
 		}
@@ -66,11 +66,11 @@ func TestThreeVotersAndLearners(t *testing.T) {
 
 // A learner also notices that the leader is gone.
 func TestLearnerForgetsSilentLeader(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 2)
-		a, b := c.all[0], c.all[1]
-		c.members(1)
-		c.agree()
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 2)
+		a, b := c.replicas[0], c.replicas[1]
+		c.setVoterCount(1)
+		c.waitForAgreement()
 		time.Sleep(10 * time.Second) // no proposals in this time
 		if st := b.Status(); st.Leader != a.id {
 			t.Fatal(st)
@@ -92,22 +92,22 @@ func TestLearnerForgetsSilentLeader(t *testing.T) {
 
 // The leader keeps unknown proposals out of the log, whichever peer sends them.
 func TestLeaderSkipsUnknownProposals(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 2)
-		c.members(1)
-		old := c.all[0].machine
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 2)
+		c.setVoterCount(1)
+		old := c.replicas[0].machine
 		old.mu.Lock()
-		old.later = "of a later version"
+		old.unknownOp = "of a later version"
 		old.mu.Unlock()
 
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		if _, _, err := c.all[1].Propose(ctx, []byte("of a later version")); !errors.Is(err, fault.Timeout) {
+		if _, _, err := c.replicas[1].Propose(ctx, []byte("of a later version")); !errors.Is(err, fault.Timeout) {
 			t.Fatal(err)
 		}
 
-		c.all[1].mustPropose("known to all")
-		if ops := c.agree(); !slices.Equal(ops, []string{"known to all"}) {
+		c.replicas[1].mustPropose("known to all")
+		if ops := c.waitForAgreement(); !slices.Equal(ops, []string{"known to all"}) {
 			t.Fatal(ops)
 		}
 	})
@@ -116,17 +116,17 @@ func TestLeaderSkipsUnknownProposals(t *testing.T) {
 // A proposal that comes too early is refused at its proposer. A leader that does not know yet that the proposal is
 // allowed makes it wait.
 func TestEarlyProposalsStayOutOfTheLog(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 2)
-		c.members(1)
-		leader, other := c.all[0], c.all[1]
-		other.machine.setEarly("x")
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 2)
+		c.setVoterCount(1)
+		leader, other := c.replicas[0], c.replicas[1]
+		other.machine.setPrematureOp("x")
 		if _, _, err := other.Propose(t.Context(), []byte("x")); !errors.Is(err, fault.Unsupported) {
 			t.Fatal(err)
 		}
 
-		leader.machine.setEarly("x")
-		other.machine.setEarly("")
+		leader.machine.setPrematureOp("x")
+		other.machine.setPrematureOp("")
 		done := make(chan error, 1)
 		go func() { done <- other.propose("x") }()
 		leader.mustPropose("y")
@@ -137,24 +137,24 @@ func TestEarlyProposalsStayOutOfTheLog(t *testing.T) {
 		default:
 		}
 
-		leader.machine.setEarly("")
+		leader.machine.setPrematureOp("")
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
-		if ops := c.agree(); !slices.Equal(ops, []string{"y", "x"}) {
+		if ops := c.waitForAgreement(); !slices.Equal(ops, []string{"y", "x"}) {
 			t.Fatal(ops)
 		}
 	})
 }
 
 func TestLeaderDies(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
 		rng := rand.New(rand.NewPCG(3, 3))
 		for round := range 6 {
-			l := c.leader()
-			others := slices.DeleteFunc(slices.Clone(c.all), func(r *replica) bool { return r == l })
+			l := c.waitForLeader()
+			others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == l })
 			done := make(chan error, 1)
 			l.kill(rng)
 			go func() { done <- others[0].propose(fmt.Sprint("round ", round)) }()
@@ -167,7 +167,7 @@ func TestLeaderDies(t *testing.T) {
 			}
 			l.start()
 		}
-		if ops := c.agree(); len(ops) != 6 {
+		if ops := c.waitForAgreement(); len(ops) != 6 {
 			t.Fatal(ops)
 		}
 	})
@@ -175,11 +175,11 @@ func TestLeaderDies(t *testing.T) {
 
 // No requested change may remove the majority that is present.
 func TestVoterChangeWaitsForAbsentPeer(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
-		l := c.leader()
-		others := slices.DeleteFunc(slices.Clone(c.all), func(r *replica) bool { return r == l })
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
+		l := c.waitForLeader()
+		others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == l })
 		away, there := others[0], others[1]
 		away.kill(nil)
 		time.Sleep(2 * time.Second)
@@ -202,17 +202,17 @@ func TestVoterChangeWaitsForAbsentPeer(t *testing.T) {
 // TestUnderLoad changes the number of voters from one to three, five, three and one, and kills replicas while every
 // peer proposes. Each op must be there once, and every acknowledged op must be there.
 func TestUnderLoad(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 5)
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 5)
 		c.net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 4 * time.Millisecond, Loss: 0.01})
-		c.members(1)
+		c.setVoterCount(1)
 
 		pause := testenv.ByTier[time.Duration](40, 5, 5) * time.Millisecond
 		var mu sync.Mutex
-		var told []string
+		var acknowledged []string
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
-		for i, r := range c.all[:4] { // the fifth is killed
+		for i, r := range c.replicas[:4] { // the fifth is killed
 			for w := range 3 {
 				g := r.Group
 				wg.Go(func() {
@@ -226,7 +226,7 @@ func TestUnderLoad(t *testing.T) {
 							return
 						}
 						mu.Lock()
-						told = append(told, body)
+						acknowledged = append(acknowledged, body)
 						mu.Unlock()
 						time.Sleep(pause) // a single voter on a disk in memory needs no virtual time
 					}
@@ -235,21 +235,21 @@ func TestUnderLoad(t *testing.T) {
 		}
 
 		for _, voters := range []int{3, 5, 3, 1, 3} {
-			c.members(voters)
-			c.all[4].kill(rand.New(rand.NewPCG(9, uint64(voters))))
+			c.setVoterCount(voters)
+			c.replicas[4].kill(rand.New(rand.NewPCG(9, uint64(voters))))
 			time.Sleep(time.Second)
-			c.all[4].start()
+			c.replicas[4].start()
 			time.Sleep(time.Second)
 		}
 		cancel()
 		wg.Wait()
 
-		ops := c.agree()
+		ops := c.waitForAgreement()
 		slices.Sort(ops)
 		if n := len(ops); len(slices.Compact(slices.Clone(ops))) != n || n < 500 {
 			t.Fatal("ops, some twice:", n)
 		}
-		for _, op := range told {
+		for _, op := range acknowledged {
 			if _, ok := slices.BinarySearch(ops, op); !ok {
 				t.Fatal("lost:", op)
 			}
@@ -258,11 +258,11 @@ func TestUnderLoad(t *testing.T) {
 }
 
 func TestTransferAndStop(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
-		l := c.leader()
-		to := c.all[(slices.Index(c.all, l)+1)%3]
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
+		l := c.waitForLeader()
+		to := c.replicas[(slices.Index(c.replicas, l)+1)%3]
 
 		if err := to.Transfer(context.Background(), l.id); !errors.Is(err, fault.NotLeader) {
 			t.Fatal(err)
@@ -274,7 +274,7 @@ func TestTransferAndStop(t *testing.T) {
 		if err := l.Transfer(context.Background(), to.id); err != nil {
 			t.Fatal(err)
 		}
-		if c.leader() != to {
+		if c.waitForLeader() != to {
 			t.Fatal("another leads")
 		}
 
@@ -291,11 +291,11 @@ func TestTransferAndStop(t *testing.T) {
 
 // A replica that stops drops an entry that it prepared and never saw committed.
 func TestStoppedReplicaDropsPreparedEntry(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 2)
-		c.members(2)
-		l := c.leader()
-		f := c.all[(slices.Index(c.all, l)+1)%2]
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 2)
+		c.setVoterCount(2)
+		l := c.waitForLeader()
+		f := c.replicas[(slices.Index(c.replicas, l)+1)%2]
 
 		if err := f.stop(); err != nil {
 			t.Fatal(err)
@@ -304,7 +304,7 @@ func TestStoppedReplicaDropsPreparedEntry(t *testing.T) {
 		f.opts.OnUnprepared = func() {}
 		f.start()
 		l.mustPropose("whole")
-		c.agree() // a follower prepares an entry only if it knows that the one before is committed
+		c.waitForAgreement() // a follower prepares an entry only if it knows that the one before is committed
 		synctest.Wait()
 
 		c.net.Cut(f.id, l.id)
@@ -326,18 +326,18 @@ func TestStoppedReplicaDropsPreparedEntry(t *testing.T) {
 // TestLeasesAndReleases has two mounts. A proposal is answered when both kernels have acknowledged it, or one has
 // certainly lost its lease.
 func TestLeasesAndReleases(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 2)
-		c.members(1)
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 2)
+		c.setVoterCount(1)
 		held := make([]chan time.Duration, 2)
 		notes := make(chan string, 1000)
-		for i, r := range c.all {
+		for i, r := range c.replicas {
 			r.stop()
 			held[i] = make(chan time.Duration, 1000)
 			r.opts.Mounted = true
 			r.opts.OnLease = func(until time.Duration) { held[i] <- until }
 			r.opts.OnNote = func(from cluster.PeerID, note []byte) {
-				if from == c.all[1].id {
+				if from == c.replicas[1].id {
 					select {
 					case notes <- string(note):
 					default:
@@ -347,13 +347,13 @@ func TestLeasesAndReleases(t *testing.T) {
 			r.start()
 		}
 
-		r0, r1 := c.all[0], c.all[1]
+		r0, r1 := c.replicas[0], c.replicas[1]
 		acked := func(r *replica, index uint64) {
 			r.KernelAcked(lease.NewLogIndexSet(index, nil))
 			r.SendNote([]byte("note"))
 		}
-		for i, r := range c.all {
-			if !r.heldWithin(held[i], func() { acked(r, r.Status().Applied) }) {
+		for i, r := range c.replicas {
+			if !r.waitForLease(held[i], func() { acked(r, r.Status().Applied) }) {
 				t.Fatal("no lease: ", r.Status())
 			}
 		}
@@ -419,14 +419,14 @@ func TestLeasesAndReleases(t *testing.T) {
 		c.net.Heal()
 		acked(r1, r1.Status().Applied)
 		r1.Rejoin()
-		if !r1.heldWithin(held[1], func() { acked(r1, r1.Status().Applied) }) {
+		if !r1.waitForLease(held[1], func() { acked(r1, r1.Status().Applied) }) {
 			t.Fatal("no lease after rejoining")
 		}
 	})
 }
 
-// heldWithin runs step until a lease is held, for at most ten seconds.
-func (r *replica) heldWithin(held chan time.Duration, step func()) bool {
+// waitForLease runs step until a lease is held, for at most ten seconds.
+func (r *replica) waitForLease(held chan time.Duration, step func()) bool {
 	for range 100 {
 		step()
 		select {
@@ -442,20 +442,20 @@ func (r *replica) heldWithin(held chan time.Duration, step func()) bool {
 
 // TestInRealTime runs once outside the bubble, on real files.
 func TestInRealTime(t *testing.T) {
-	c := &peers{T: t, net: simnet.NewRealTimeNet(1)}
+	c := &testCluster{T: t, net: simnet.NewRealTimeNet(1)}
 	for i := range 3 {
-		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newJournal(),
+		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newListMachine(),
 			session: uint64(i+1) << 32, boot: time.Now().Add(-time.Hour)}
 		r.opts.Bootstrap = i == 0
 		r.opts.Dir = t.TempDir()
 		r.start()
-		c.all = append(c.all, r)
+		c.replicas = append(c.replicas, r)
 		t.Cleanup(func() { r.stop() })
 	}
 
-	c.members(3)
+	c.setVoterCount(3)
 	var wg sync.WaitGroup
-	for i, r := range c.all {
+	for i, r := range c.replicas {
 		wg.Go(func() {
 			for n := range 30 {
 				r.mustPropose(fmt.Sprint(i, n))
@@ -463,7 +463,7 @@ func TestInRealTime(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if ops := c.agree(); len(ops) != 90 {
+	if ops := c.waitForAgreement(); len(ops) != 90 {
 		t.Fatal(len(ops))
 	}
 }
@@ -472,9 +472,9 @@ func BenchmarkPropose(b *testing.B) {
 	for _, at := range []int{1, 64} {
 		b.Run(fmt.Sprint(at), func(b *testing.B) {
 			t := &testing.T{}
-			c := &peers{T: t, net: simnet.NewRealTimeNet(1)}
+			c := &testCluster{T: t, net: simnet.NewRealTimeNet(1)}
 			for i := range 3 {
-				r := &replica{t: t, net: c.net, id: peerID(i), machine: newJournal(), session: uint64(i+1) << 32,
+				r := &replica{t: t, net: c.net, id: peerID(i), machine: newListMachine(), session: uint64(i+1) << 32,
 					boot: time.Now().Add(-time.Hour)}
 				r.opts.Bootstrap = i == 0
 				r.opts.Dir = b.TempDir()
@@ -482,12 +482,12 @@ func BenchmarkPropose(b *testing.B) {
 				if err := r.tryStart(); err != nil {
 					b.Fatal(err)
 				}
-				c.all = append(c.all, r)
+				c.replicas = append(c.replicas, r)
 				defer r.stop()
 			}
 
-			c.members(3)
-			l := c.leader()
+			c.setVoterCount(3)
+			l := c.waitForLeader()
 			body := make([]byte, 200)
 			b.ReportAllocs()
 			b.ResetTimer()

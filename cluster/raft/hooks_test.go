@@ -9,11 +9,11 @@ import (
 	"dfs/net/simnet"
 )
 
-// blank is a machine without a state.
-type blank struct{ Machine }
+// emptyMachine is a machine without a state.
+type emptyMachine struct{ Machine }
 
-func (blank) Applied() uint64 { return 0 }
-func (blank) Durable() uint64 { return 0 }
+func (emptyMachine) Applied() uint64 { return 0 }
+func (emptyMachine) Durable() uint64 { return 0 }
 
 // In one turn a mount may ask for a new lease, and an installed snapshot may end that lease too. OnLease must report
 // both losses.
@@ -21,9 +21,15 @@ func TestEveryLeaseLossIsReported(t *testing.T) {
 	self := cluster.PeerID{1}
 	losses := 0
 	g, err := Open(Options{
-		Self: self, Disk: disktest.NewMemory(), Transport: simnet.NewRealTimeNet(1).NewEndpoint(self), Machine: blank{},
-		Session: 1,
-		Mounted: true, Bootstrap: true, Now: func() time.Duration { return time.Hour }, Wall: time.Now,
+		Self:      self,
+		Disk:      disktest.NewMemory(),
+		Transport: simnet.NewRealTimeNet(1).NewEndpoint(self),
+		Machine:   emptyMachine{},
+		Session:   1,
+		Mounted:   true,
+		Bootstrap: true,
+		Now:       func() time.Duration { return time.Hour },
+		Wall:      time.Now,
 		OnLease: func(until time.Duration) {
 			if until == 0 {
 				losses++

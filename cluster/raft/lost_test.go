@@ -16,15 +16,15 @@ import (
 	"dfs/net/fault"
 )
 
-// lose discards a stopped replica's log, and starts the replica with Options.Lost.
-func (c *peers) lose(r *replica) {
+// restartWithoutLog discards a stopped replica's log, and starts the replica with Options.Lost.
+func (c *testCluster) restartWithoutLog(r *replica) {
 	c.Helper()
 	if err := wal.Discard(r.disk); err != nil {
 		c.Fatal(err)
 	}
 	r.opts.Lost = true
 	r.opts.Members = func() (ids []cluster.PeerID) {
-		for _, p := range c.all {
+		for _, p := range c.replicas {
 			ids = append(ids, p.id)
 		}
 		return ids
@@ -35,8 +35,8 @@ func (c *peers) lose(r *replica) {
 }
 
 // readmit is the leader's part. It removes the replica from the configuration, and then adds it as a learner.
-func (c *peers) readmit(ctx context.Context, returning *replica) (raft.LostLogRejoinGrant, error) {
-	for _, r := range c.all {
+func (c *testCluster) readmit(ctx context.Context, returning *replica) (raft.LostLogRejoinGrant, error) {
+	for _, r := range c.replicas {
 		l := r.latest.Load()
 		st := l.Status()
 		if r == returning || !st.Leading {
@@ -61,25 +61,25 @@ func (c *peers) readmit(ctx context.Context, returning *replica) (raft.LostLogRe
 // A voter that lost its log stays silent until the leader has admitted it again. Together with a replica that lacks
 // an acknowledged entry, it must not elect a leader. Afterwards it learns, and votes again.
 func TestLostLog(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
-		a, b, behind := c.all[0], c.all[1], c.all[2]
-		c.agree()
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
+		a, b, behind := c.replicas[0], c.replicas[1], c.replicas[2]
+		c.waitForAgreement()
 		for a.Status().Leader != a.id {
-			_ = c.leader().Transfer(t.Context(), a.id)
+			_ = c.waitForLeader().Transfer(t.Context(), a.id)
 			time.Sleep(time.Second)
 		}
 
 		a.mustPropose("before")
-		c.agree()
+		c.waitForAgreement()
 		time.Sleep(time.Second) // all replicas learn that it is committed
 		behind.kill(nil)
 		a.mustPropose("acknowledged by two") // by a and b
 
 		b.stop()
 		a.kill(nil)
-		c.lose(b)
+		c.restartWithoutLog(b)
 		behind.start()
 		time.Sleep(time.Minute)
 		for _, r := range []*replica{b, behind} {
@@ -90,18 +90,18 @@ func TestLostLog(t *testing.T) {
 
 		a.start()
 		behind.mustPropose("goes on")
-		if ops := c.agree(); !slices.Equal(ops, []string{"before", "acknowledged by two", "goes on"}) {
+		if ops := c.waitForAgreement(); !slices.Equal(ops, []string{"before", "acknowledged by two", "goes on"}) {
 			t.Fatal(ops)
 		}
 		if b.opts.Lost {
 			t.Fatal("it was not admitted again")
 		}
 
-		c.members(3)
+		c.setVoterCount(3)
 		a.kill(nil)
 		b.mustPropose("it votes again")
 		a.start()
-		if ops := c.agree(); len(ops) != 4 {
+		if ops := c.waitForAgreement(); len(ops) != 4 {
 			t.Fatal(ops)
 		}
 	})
@@ -109,15 +109,15 @@ func TestLostLog(t *testing.T) {
 
 // Replicas lose their logs in turn, under load, including the leader. Every acknowledged op must remain.
 func TestLostLogsUnderLoad(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
 		for round := range 6 {
-			victim := c.all[round%3]
+			victim := c.replicas[round%3]
 			if round%2 == 0 {
-				victim = c.leader()
+				victim = c.waitForLeader()
 			}
-			others := slices.DeleteFunc(slices.Clone(c.all), func(r *replica) bool { return r == victim })
+			others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == victim })
 
 			done := make(chan error, 2)
 			for _, r := range others {
@@ -133,62 +133,62 @@ func TestLostLogsUnderLoad(t *testing.T) {
 			}
 
 			victim.kill(nil)
-			c.lose(victim)
+			c.restartWithoutLog(victim)
 			for range others {
 				if err := <-done; err != nil {
 					t.Fatal(err)
 				}
 			}
 
-			if ops := c.agree(); len(ops) != (round+1)*40 {
+			if ops := c.waitForAgreement(); len(ops) != (round+1)*40 {
 				t.Fatalf("round %d: %d ops", round, len(ops))
 			}
-			c.members(3)
+			c.setVoterCount(3)
 		}
 	})
 }
 
 // A log that ends before the state has lost entries, even if the rest is intact.
 func TestTruncatedLog(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 1)
-		c.all[0].mustPropose("op")
-		c.all[0].stop()
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1)
+		c.replicas[0].mustPropose("op")
+		c.replicas[0].stop()
 
-		if err := wal.Discard(c.all[0].disk); err != nil {
+		if err := wal.Discard(c.replicas[0].disk); err != nil {
 			t.Fatal(err)
 		}
-		c.all[0].opts.Bootstrap = false
-		if err := c.all[0].tryStart(); !errors.Is(err, fault.Corrupt) {
+		c.replicas[0].opts.Bootstrap = false
+		if err := c.replicas[0].tryStart(); !errors.Is(err, fault.Corrupt) {
 			t.Fatal(err)
 		}
 
-		c.all[0].opts.Bootstrap = true
-		c.all[0].machine = newJournal()
-		c.all[0].start()
+		c.replicas[0].opts.Bootstrap = true
+		c.replicas[0].machine = newListMachine()
+		c.replicas[0].start()
 	})
 }
 
 // A replica that is reset to an earlier state, as by a backup, has forgotten its promises. It must report that as
 // soon as the leader relies on them, and must then start again.
 func TestReplicaSetBack(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
-		c.all[0].mustPropose("before")
-		c.agree()
-		l := c.leader()
-		back := c.all[(slices.Index(c.all, l)+1)%3]
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
+		c.replicas[0].mustPropose("before")
+		c.waitForAgreement()
+		l := c.waitForLeader()
+		back := c.replicas[(slices.Index(c.replicas, l)+1)%3]
 
 		back.kill(nil)
-		log := copyOf(t, back.disk)
+		log := cloneDisk(t, back.disk)
 		machine := back.machine.clone()
 		back.start()
 		l.mustPropose("after")
-		c.agree()
+		c.waitForAgreement()
 
 		back.kill(nil)
-		if c.leader() != l {
+		if c.waitForLeader() != l {
 			t.Fatal("another leads, and does not know how far that log was")
 		}
 
@@ -196,22 +196,22 @@ func TestReplicaSetBack(t *testing.T) {
 		back.machine = machine
 		back.start()
 		time.Sleep(time.Second)
-		var is *raft.ReplicaRolledBackError
-		if err := back.stop(); !errors.As(err, &is) || !errors.Is(err, fault.Corrupt) {
+		var rolledBack *raft.ReplicaRolledBackError
+		if err := back.stop(); !errors.As(err, &rolledBack) || !errors.Is(err, fault.Corrupt) {
 			t.Fatal(err)
 		}
 
 		back.disk.Cut(nil)
-		c.lose(back)
+		c.restartWithoutLog(back)
 		l.mustPropose("goes on")
-		if ops := c.agree(); !slices.Equal(ops, []string{"before", "after", "goes on"}) {
+		if ops := c.waitForAgreement(); !slices.Equal(ops, []string{"before", "after", "goes on"}) {
 			t.Fatal(ops)
 		}
 	})
 }
 
-// copyOf returns another disk with the same files.
-func copyOf(t *testing.T, d *disktest.Memory) *disktest.Memory {
+// cloneDisk returns another disk with the same files.
+func cloneDisk(t *testing.T, d *disktest.Memory) *disktest.Memory {
 	t.Helper()
 	c := disktest.NewMemory()
 	names, err := d.Names()

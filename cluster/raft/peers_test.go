@@ -23,209 +23,209 @@ import (
 	"dfs/net/simnet"
 )
 
-// journal is a machine whose state is the list of all ops, each once.
-type journal struct {
-	mu      sync.Mutex
-	applied uint64
-	ops     []string
-	results map[[2]uint64][]byte
-	low     map[uint64]uint64 // by session: smaller Seqs are settled and not applied again
-	durable uint64
-	next    uint64 // the prepared entry; 0: none
+// listMachine is a machine whose state is the list of all ops, each once.
+type listMachine struct {
+	mu            sync.Mutex
+	applied       uint64
+	ops           []string
+	results       map[[2]uint64][]byte
+	low           map[uint64]uint64 // by session: smaller Seqs are settled and not applied again
+	durable       uint64
+	preparedIndex uint64 // the prepared entry; 0: none
 
-	taken func(op string) // nil, or called when the state has the op, before any caller knows of it
+	onApplied func(op string) // nil, or called when the state has the op, before any caller knows of it
 	// nil, or called before each entry; its error simulates a disk error, and the entry is not applied
-	fail func() error
+	applyFault func() error
 
-	later string // an op that this machine does not know; "": none
-	early string // an op that others do not know yet, according to this machine; "": none
+	unknownOp   string // an op that this machine does not know; "": none
+	prematureOp string // an op that others do not know yet, according to this machine; "": none
 
-	begun    atomic.Int32 // calls of Restore
-	restored func()       // nil, or called when a snapshot is installed, before any caller knows of it
+	restoreCalls atomic.Int32 // calls of Restore
+	onRestored   func()       // nil, or called when a snapshot is installed, before any caller knows of it
 }
 
 // Prepare and Unprepare implement raft.SpeculativeApplier.
-func (j *journal) Prepare(index uint64, _ []raft.Proposal) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.next = index
+func (m *listMachine) Prepare(index uint64, _ []raft.Proposal) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.preparedIndex = index
 	return nil
 }
 
-func (j *journal) Unprepare() {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.next = 0
+func (m *listMachine) Unprepare() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.preparedIndex = 0
 }
 
-func (j *journal) prepared() uint64 {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.next
+func (m *listMachine) prepared() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.preparedIndex
 }
 
 // Knows implements raft.UnknownOpDetector.
-func (j *journal) Knows(body []byte) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.later == "" || string(body) != j.later
+func (m *listMachine) Knows(body []byte) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.unknownOp == "" || string(body) != m.unknownOp
 }
 
 // Admits implements raft.OpCompatibilityChecker.
-func (j *journal) Admits(body []byte) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.early == "" || string(body) != j.early {
+func (m *listMachine) Admits(body []byte) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.prematureOp == "" || string(body) != m.prematureOp {
 		return nil
 	}
 	return fault.New("test", fault.Unsupported, "%s comes too early", body)
 }
 
-func (j *journal) setEarly(op string) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.early = op
+func (m *listMachine) setPrematureOp(op string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.prematureOp = op
 }
 
-func newJournal() *journal {
-	return &journal{results: map[[2]uint64][]byte{}, low: map[uint64]uint64{}}
+func newListMachine() *listMachine {
+	return &listMachine{results: map[[2]uint64][]byte{}, low: map[uint64]uint64{}}
 }
 
-func (j *journal) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
-	if j.fail != nil {
-		if err := j.fail(); err != nil {
+func (m *listMachine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
+	if m.applyFault != nil {
+		if err := m.applyFault(); err != nil {
 			return nil, err
 		}
 	}
-	results, err := j.take(index, ps)
+	results, err := m.appendOps(index, ps)
 	for _, p := range ps {
-		if j.taken != nil {
-			j.taken(string(p.Body))
+		if m.onApplied != nil {
+			m.onApplied(string(p.Body))
 		}
 	}
 	return results, err
 }
 
-func (j *journal) take(index uint64, ps []raft.Proposal) ([][]byte, error) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if index <= j.applied {
-		return nil, fmt.Errorf("entry %d after %d", index, j.applied)
+func (m *listMachine) appendOps(index uint64, ps []raft.Proposal) ([][]byte, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if index <= m.applied {
+		return nil, fmt.Errorf("entry %d after %d", index, m.applied)
 	}
-	j.applied = index
-	j.next = 0
+	m.applied = index
+	m.preparedIndex = 0
 	var out [][]byte
 	for _, p := range ps {
 		key := [2]uint64{p.Session, p.Seq}
-		j.low[p.Session] = max(j.low[p.Session], p.Low)
-		if _, known := j.results[key]; !known && p.Seq >= j.low[p.Session] {
-			j.ops = append(j.ops, string(p.Body))
-			j.results[key] = binary.BigEndian.AppendUint64(nil, uint64(len(j.ops)))
+		m.low[p.Session] = max(m.low[p.Session], p.Low)
+		if _, known := m.results[key]; !known && p.Seq >= m.low[p.Session] {
+			m.ops = append(m.ops, string(p.Body))
+			m.results[key] = binary.BigEndian.AppendUint64(nil, uint64(len(m.ops)))
 		}
-		out = append(out, j.results[key])
+		out = append(out, m.results[key])
 	}
 	return out, nil
 }
 
-func (j *journal) Applied() uint64 {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.applied
+func (m *listMachine) Applied() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.applied
 }
 
-func (j *journal) Durable() uint64 {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.durable
+func (m *listMachine) Durable() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.durable
 }
 
 // Flush and Size implement raft.StateFlusher.
-func (j *journal) Flush(context.Context) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.durable = j.applied
+func (m *listMachine) Flush(context.Context) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.durable = m.applied
 	return nil
 }
 
-func (j *journal) Size() (bytes int64) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for _, op := range j.ops {
+func (m *listMachine) Size() (bytes int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, op := range m.ops {
 		bytes += int64(len(op))
 	}
 	return bytes
 }
 
 // clone returns the machine as its disk would restore it.
-func (j *journal) clone() *journal {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	c := newJournal()
-	c.applied = j.applied
-	c.ops = slices.Clone(j.ops)
-	c.durable = j.durable
-	for k, v := range j.results {
+func (m *listMachine) clone() *listMachine {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	c := newListMachine()
+	c.applied = m.applied
+	c.ops = slices.Clone(m.ops)
+	c.durable = m.durable
+	for k, v := range m.results {
 		c.results[k] = v
 	}
-	maps.Copy(c.low, j.low)
+	maps.Copy(c.low, m.low)
 	return c
 }
 
-func (j *journal) list() []string {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return slices.Clone(j.ops)
+func (m *listMachine) appliedOps() []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.ops)
 }
 
-// journalSnap sends one op or one result per chunk.
-type journalSnap struct {
-	j    *journal
-	n    int
-	keys [][2]uint64
-	lows []uint64
+// listSnapshot sends one op or one result per chunk.
+type listSnapshot struct {
+	machine *listMachine
+	n       int
+	keys    [][2]uint64
+	lows    []uint64
 }
 
-func (j *journal) Snapshot() (raft.Snapshot, error) {
-	s := &journalSnap{j: j.clone()}
-	for k := range s.j.results {
+func (m *listMachine) Snapshot() (raft.Snapshot, error) {
+	s := &listSnapshot{machine: m.clone()}
+	for k := range s.machine.results {
 		s.keys = append(s.keys, k)
 	}
-	s.lows = slices.Collect(maps.Keys(s.j.low))
+	s.lows = slices.Collect(maps.Keys(s.machine.low))
 	return s, nil
 }
 
-func (s *journalSnap) Index() uint64 { return s.j.applied }
-func (s *journalSnap) Close()        {}
-func (s *journalSnap) Next() ([]byte, error) {
+func (s *listSnapshot) Index() uint64 { return s.machine.applied }
+func (s *listSnapshot) Close()        {}
+func (s *listSnapshot) Next() ([]byte, error) {
 	n := s.n
 	s.n++
 	switch {
-	case n < len(s.j.ops):
-		return append([]byte{'o'}, s.j.ops[n]...), nil
-	case n < len(s.j.ops)+len(s.keys):
-		k := s.keys[n-len(s.j.ops)]
+	case n < len(s.machine.ops):
+		return append([]byte{'o'}, s.machine.ops[n]...), nil
+	case n < len(s.machine.ops)+len(s.keys):
+		k := s.keys[n-len(s.machine.ops)]
 		b := binary.BigEndian.AppendUint64([]byte{'r'}, k[0])
-		return append(binary.BigEndian.AppendUint64(b, k[1]), s.j.results[k]...), nil
-	case n < len(s.j.ops)+len(s.keys)+len(s.lows):
-		session := s.lows[n-len(s.j.ops)-len(s.keys)]
+		return append(binary.BigEndian.AppendUint64(b, k[1]), s.machine.results[k]...), nil
+	case n < len(s.machine.ops)+len(s.keys)+len(s.lows):
+		session := s.lows[n-len(s.machine.ops)-len(s.keys)]
 		b := binary.BigEndian.AppendUint64([]byte{'l'}, session)
-		return binary.BigEndian.AppendUint64(b, s.j.low[session]), nil
+		return binary.BigEndian.AppendUint64(b, s.machine.low[session]), nil
 	}
 	return nil, nil
 }
 
-func (j *journal) Restore(index uint64, next func() ([]byte, error)) error {
-	j.begun.Add(1)
-	fresh := newJournal()
+func (m *listMachine) Restore(index uint64, next func() ([]byte, error)) error {
+	m.restoreCalls.Add(1)
+	fresh := newListMachine()
 	for {
 		b, err := next()
 		if err != nil {
-			j.mu.Lock()
-			defer j.mu.Unlock()
-			j.applied = 0
-			j.ops = nil
-			j.results = map[[2]uint64][]byte{}
-			j.durable = 0
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.applied = 0
+			m.ops = nil
+			m.results = map[[2]uint64][]byte{}
+			m.durable = 0
 			return err
 		}
 		if b == nil {
@@ -242,15 +242,15 @@ func (j *journal) Restore(index uint64, next func() ([]byte, error)) error {
 		fresh.results[[2]uint64{binary.BigEndian.Uint64(b[1:]), binary.BigEndian.Uint64(b[9:])}] = b[17:]
 	}
 
-	j.mu.Lock()
-	j.applied = index
-	j.ops = fresh.ops
-	j.results = fresh.results
-	j.low = fresh.low
-	j.durable = index
-	j.mu.Unlock()
-	if j.restored != nil {
-		j.restored()
+	m.mu.Lock()
+	m.applied = index
+	m.ops = fresh.ops
+	m.results = fresh.results
+	m.low = fresh.low
+	m.durable = index
+	m.mu.Unlock()
+	if m.onRestored != nil {
+		m.onRestored()
 	}
 	return nil
 }
@@ -258,40 +258,40 @@ func (j *journal) Restore(index uint64, next func() ([]byte, error)) error {
 // replica is one peer of a test's cluster. It can be stopped, killed and started again.
 type replica struct {
 	*raft.Group
-	latest  atomic.Pointer[raft.Group] // Group, for the goroutines of other replicas
-	t       *testing.T
-	net     *simnet.RealTimeNet
-	id      cluster.PeerID
-	disk    *disktest.Memory
-	fail    func(disktest.Op, string) error
-	machine *journal
-	session uint64
-	opts    raft.Options
-	stop    func() error
-	resets  int
-	boot    time.Time
+	latest           atomic.Pointer[raft.Group] // Group, for the goroutines of other replicas
+	t                *testing.T
+	net              *simnet.RealTimeNet
+	id               cluster.PeerID
+	disk             *disktest.Memory
+	diskFault        func(disktest.Op, string) error
+	machine          *listMachine
+	session          uint64
+	opts             raft.Options
+	stop             func() error
+	snapshotInstalls int
+	boot             time.Time
 }
 
-type peers struct {
+type testCluster struct {
 	*testing.T
-	net *simnet.RealTimeNet
-	all []*replica
+	net      *simnet.RealTimeNet
+	replicas []*replica
 }
 
 func peerID(n int) cluster.PeerID { return cluster.PeerID{0: byte(n + 1), 19: 7} }
 
-// newPeers creates n replicas. The first is the only voter of the cluster, and the others know nothing yet.
-func newPeers(t *testing.T, n int) *peers {
-	c := &peers{T: t, net: simnet.NewRealTimeNet(1)}
+// startCluster creates n replicas. The first is the only voter of the cluster, and the others know nothing yet.
+func startCluster(t *testing.T, n int) *testCluster {
+	c := &testCluster{T: t, net: simnet.NewRealTimeNet(1)}
 	for i := range n {
-		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newJournal(),
+		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newListMachine(),
 			session: uint64(i+1) << 32, boot: time.Now().Add(-time.Hour)}
 		r.opts.Bootstrap = i == 0
 		r.start()
-		c.all = append(c.all, r)
+		c.replicas = append(c.replicas, r)
 	}
 	t.Cleanup(func() {
-		for _, r := range c.all {
+		for _, r := range c.replicas {
 			r.kill(nil)
 		}
 	})
@@ -317,10 +317,10 @@ func (r *replica) tryStart() error {
 	opts.Session = r.session
 	if opts.Dir == "" {
 		opts.Disk = disktest.Faulty(r.disk, func(op disktest.Op, name string) error {
-			if r.fail == nil {
+			if r.diskFault == nil {
 				return nil
 			}
-			return r.fail(op, name)
+			return r.diskFault(op, name)
 		})
 	}
 	opts.Now = func() time.Duration { return time.Since(r.boot) }
@@ -330,7 +330,7 @@ func (r *replica) tryStart() error {
 		opts.Log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("self",
 			r.id.Short())
 	}
-	opts.OnReset = func(uint64) { r.resets++ }
+	opts.OnReset = func(uint64) { r.snapshotInstalls++ }
 
 	g, err := raft.Open(opts)
 	if err != nil {
@@ -369,10 +369,10 @@ func (r *replica) kill(rng *rand.Rand) {
 	r.net.Heal()
 }
 
-func (c *peers) leader() *replica {
+func (c *testCluster) waitForLeader() *replica {
 	c.Helper()
 	for range 600 {
-		for _, r := range c.all {
+		for _, r := range c.replicas {
 			if s := r.Status(); s.Leading {
 				return r
 			}
@@ -383,11 +383,11 @@ func (c *peers) leader() *replica {
 	return nil
 }
 
-// members makes the first n replicas voters and the others learners.
-func (c *peers) members(voters int) {
+// setVoterCount makes the first n replicas voters and the others learners.
+func (c *testCluster) setVoterCount(voters int) {
 	c.Helper()
 	var v, l []cluster.PeerID
-	for i, r := range c.all {
+	for i, r := range c.replicas {
 		if i < voters {
 			v = append(v, r.id)
 		} else {
@@ -397,7 +397,7 @@ func (c *peers) members(voters int) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for {
-		err := c.leader().SetMembers(ctx, v, l)
+		err := c.waitForLeader().SetMembers(ctx, v, l)
 		if err == nil {
 			return
 		}
@@ -422,20 +422,20 @@ func (r *replica) mustPropose(body string) {
 	}
 }
 
-// agree waits until all replicas have the same ops, and returns them.
-func (c *peers) agree() []string {
+// waitForAgreement waits until all replicas have the same ops, and returns them.
+func (c *testCluster) waitForAgreement() []string {
 	c.Helper()
 	var want []string
 	for range 600 {
-		ls := c.leader()
+		ls := c.waitForLeader()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		index, err := ls.ReadIndex(ctx)
 		cancel()
 		if err == nil {
-			want = ls.machine.list()
+			want = ls.machine.appliedOps()
 			same := true
-			for _, r := range c.all {
-				same = same && r.Status().Applied >= index && slices.Equal(r.machine.list(), want)
+			for _, r := range c.replicas {
+				same = same && r.Status().Applied >= index && slices.Equal(r.machine.appliedOps(), want)
 			}
 			if same {
 				return want
@@ -443,15 +443,15 @@ func (c *peers) agree() []string {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	for _, r := range c.all {
-		c.Logf("%v: %v, %d ops", r.id.Short(), r.Status(), len(r.machine.list()))
+	for _, r := range c.replicas {
+		c.Logf("%v: %v, %d ops", r.id.Short(), r.Status(), len(r.machine.appliedOps()))
 	}
 	c.Fatal("the replicas do not agree within a minute")
 	return nil
 }
 
-// inBubble runs fn in virtual time.
-func inBubble(t *testing.T, fn func(t *testing.T)) {
+// runInVirtualTime runs fn in virtual time.
+func runInVirtualTime(t *testing.T, fn func(t *testing.T)) {
 	t.Helper()
 	clocktest.Run(t, fn)
 }

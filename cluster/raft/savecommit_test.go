@@ -9,13 +9,13 @@ import (
 
 // A replica whose machine has lost everything applies the newest entry again, although it hears from no leader.
 func TestSavedCommitIsAppliedWithoutLeader(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 2)
-		c.members(1)
-		voter, learner := c.all[0], c.all[1]
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 2)
+		c.setVoterCount(1)
+		voter, learner := c.replicas[0], c.replicas[1]
 		before := learner.machine.clone()
 		voter.mustPropose("last")
-		c.agree()
+		c.waitForAgreement()
 
 		if err := learner.SaveCommit(t.Context()); err != nil {
 			t.Fatal(err)
@@ -26,7 +26,7 @@ func TestSavedCommitIsAppliedWithoutLeader(t *testing.T) {
 		learner.machine = before
 		learner.start()
 		time.Sleep(time.Second)
-		if ops := learner.machine.list(); !slices.Contains(ops, "last") {
+		if ops := learner.machine.appliedOps(); !slices.Contains(ops, "last") {
 			t.Errorf("applied: %q", ops)
 		}
 	})

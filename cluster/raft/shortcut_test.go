@@ -11,8 +11,8 @@ import (
 	"dfs/net/simnet"
 )
 
-// mount restarts the replica with a kernel that acknowledges every change a moment later.
-func (r *replica) mount(far bool) {
+// restartWithMount restarts the replica with a kernel that acknowledges every change a moment later.
+func (r *replica) restartWithMount(far bool) {
 	const slow = time.Millisecond
 	r.kill(nil)
 	r.opts.Mounted = true
@@ -36,7 +36,7 @@ func (r *replica) mount(far bool) {
 
 // The clock is virtual, so the times count messages.
 func TestShortcutsSaveTrips(t *testing.T) {
-	const way = 20 * time.Millisecond
+	const oneWay = 20 * time.Millisecond
 	for _, c := range []struct {
 		peers, voters     int
 		far               bool
@@ -49,17 +49,17 @@ func TestShortcutsSaveTrips(t *testing.T) {
 		{2, 1, true, 2, 2},
 	} {
 		t.Run(fmt.Sprintf("%d peers, %d voters, far %v", c.peers, c.voters, c.far), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				all := newPeers(t, c.peers)
-				all.members(c.voters)
-				for _, r := range all.all {
-					r.mount(c.far)
+			runInVirtualTime(t, func(t *testing.T) {
+				tc := startCluster(t, c.peers)
+				tc.setVoterCount(c.voters)
+				for _, r := range tc.replicas {
+					r.restartWithMount(c.far)
 				}
-				all.net.SetConditions(simnet.LinkConditions{Min: way, Max: way})
+				tc.net.SetConditions(simnet.LinkConditions{Min: oneWay, Max: oneWay})
 				time.Sleep(10 * time.Second) // for a leader and leases
 
-				leader := all.leader()
-				followers := slices.DeleteFunc(slices.Clone(all.all), func(r *replica) bool { return r == leader })
+				leader := tc.waitForLeader()
+				followers := slices.DeleteFunc(slices.Clone(tc.replicas), func(r *replica) bool { return r == leader })
 				r := followers[len(followers)-1]
 				for i := range 5 {
 					began := time.Now()
@@ -71,13 +71,13 @@ func TestShortcutsSaveTrips(t *testing.T) {
 
 					began = time.Now()
 					r.mustPropose(fmt.Sprint("r", i))
-					if released := time.Since(began); applied/way != c.applied || released/way != c.released {
+					if released := time.Since(began); applied/oneWay != c.applied || released/oneWay != c.released {
 						t.Errorf("applied after %v, released after %v", applied, released)
 					}
 					time.Sleep(time.Second)
 				}
 
-				if ops := all.agree(); len(ops) != 10 {
+				if ops := tc.waitForAgreement(); len(ops) != 10 {
 					t.Errorf("ops: %q", ops)
 				}
 			})

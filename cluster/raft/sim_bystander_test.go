@@ -12,10 +12,10 @@ import (
 )
 
 // newBystanderSim returns a simulation in which all replicas but the first store nothing.
-func newBystanderSim(t *testing.T, seed uint64) *sim {
+func newBystanderSim(t *testing.T, seed uint64) *simulation {
 	cryptotest.SetGlobalRandom(t, seed)
-	s := newSimWith(t, seed, 5)
-	for _, r := range s.all[1:] {
+	s := newSimOfSize(t, seed, 5)
+	for _, r := range s.replicas[1:] {
 		r.StoresNothing = true
 	}
 	s.After(0, s.CutBystanders)
@@ -30,7 +30,7 @@ func TestSimulationOfBystanders(t *testing.T) {
 		t.Run(fmt.Sprint(*simSeed+i), func(t *testing.T) {
 			s := newBystanderSim(t, *simSeed+i)
 			s.run()
-			for _, r := range s.all {
+			for _, r := range s.replicas {
 				st := r.Core.Status(r.Clock())
 				for id, m := range st.Match {
 					if m.Match != st.Last {
@@ -60,8 +60,8 @@ func TestSimulationNoticesBrokenLateSyncs(t *testing.T) {
 				var fault string
 				s := newBystanderSim(t, seed)
 				s.Break = rule
-				s.expect = func(text string) { fault += text }
-				s.After(time.Second, s.members)
+				s.onFailure = func(text string) { fault += text }
+				s.After(time.Second, s.shuffleMembers)
 				s.RunUntil(*simFor)
 				if strings.Contains(fault, want) {
 					t.Logf("seed %d: %s", seed, fault)

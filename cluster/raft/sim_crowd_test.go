@@ -16,10 +16,10 @@ func TestSimulationOfACrowd(t *testing.T) {
 		seed := *simSeed + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, seed)
-			s := newSimWith(t, seed, 100)
+			s := newSimOfSize(t, seed, 100)
 			for at := 10 * time.Second; at < *simFor; at += 10 * time.Second { // chance would seldom hit the leader
 				s.After(at, func() {
-					for _, r := range s.all {
+					for _, r := range s.replicas {
 						if r.Core != nil && r.Core.Status(r.Clock()).Leading {
 							r.Crash(true)
 							s.After(s.Between(0, 4*time.Second), r.Start)
@@ -29,7 +29,7 @@ func TestSimulationOfACrowd(t *testing.T) {
 			}
 
 			s.run()
-			t.Logf("%+v, %d ops", s.Counts, len(s.told))
+			t.Logf("%+v, %d ops", s.Counts, len(s.acknowledged))
 		})
 	}
 }

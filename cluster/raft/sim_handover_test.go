@@ -13,12 +13,12 @@ import (
 )
 
 // giveOnlyVote asks each leader again and again to make the replica that to returns the only voter.
-func (s *sim) giveOnlyVote(to func() int) {
+func (s *simulation) giveOnlyVote(to func() int) {
 	var ids []cluster.PeerID
-	for i := range s.all {
-		ids = append(ids, s.all[(to()+i)%len(s.all)].ID)
+	for i := range s.replicas {
+		ids = append(ids, s.replicas[(to()+i)%len(s.replicas)].ID)
 	}
-	for _, r := range s.all {
+	for _, r := range s.replicas {
 		if r.Core != nil && !r.Core.Status(r.Clock()).Changing {
 			if _, err := r.Core.SetMembers(r.Clock(), ids[:1], ids[1:]); err == nil {
 				r.Work()
@@ -29,17 +29,17 @@ func (s *sim) giveOnlyVote(to func() int) {
 }
 
 // handedOver reports whether the first two replicas know that the second one has the only vote.
-func (s *sim) handedOver() bool {
-	return !slices.ContainsFunc(s.all[:2], func(r *simReplica) bool {
+func (s *simulation) handedOver() bool {
+	return !slices.ContainsFunc(s.replicas[:2], func(r *simReplica) bool {
 		voters, _ := r.Core.Members()
-		return !slices.Equal(voters, []cluster.PeerID{s.all[1].ID})
+		return !slices.Equal(voters, []cluster.PeerID{s.replicas[1].ID})
 	})
 }
 
 // beginHandOver returns a busy cluster whose only vote is about to move from the first replica to the second.
-func beginHandOver(t *testing.T, seed uint64) *sim {
+func beginHandOver(t *testing.T, seed uint64) *simulation {
 	cryptotest.SetGlobalRandom(t, seed)
-	s := newSimWith(t, seed, 2)
+	s := newSimOfSize(t, seed, 2)
 	holder := 0
 	s.Net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
 	s.giveOnlyVote(func() int { return holder })
@@ -48,8 +48,8 @@ func beginHandOver(t *testing.T, seed uint64) *sim {
 	return s
 }
 
-// nextMessage runs until a message has arrived.
-func (s *sim) nextMessage() {
+// runUntilMessage runs until a message has arrived.
+func (s *simulation) runUntilMessage() {
 	at, ok := s.Net.NextEventTime()
 	for ; !ok; at, ok = s.Net.NextEventTime() {
 		s.RunUntil(s.Now + 100*time.Microsecond)
@@ -60,11 +60,14 @@ func (s *sim) nextMessage() {
 // TestSimulationOfAHandOver causes a fault after each message of a hand-over. No commit may be lost, and both replicas
 // together must complete the move.
 func TestSimulationOfAHandOver(t *testing.T) {
-	faults := map[string]func(s *sim, from, to *simReplica){
-		"cut":          func(s *sim, from, to *simReplica) { s.Net.Cut(from.ID, to.ID); s.Net.Cut(to.ID, from.ID) },
-		"holder fails": func(_ *sim, from, _ *simReplica) { from.Crash(true) },
-		"heir fails":   func(_ *sim, _, to *simReplica) { to.Crash(true) },
-		"both restart apart": func(s *sim, from, to *simReplica) {
+	faults := map[string]func(s *simulation, from, to *simReplica){
+		"cut": func(s *simulation, from, to *simReplica) {
+			s.Net.Cut(from.ID, to.ID)
+			s.Net.Cut(to.ID, from.ID)
+		},
+		"holder fails": func(_ *simulation, from, _ *simReplica) { from.Crash(true) },
+		"heir fails":   func(_ *simulation, _, to *simReplica) { to.Crash(true) },
+		"both restart apart": func(s *simulation, from, to *simReplica) {
 			from.Crash(true)
 			to.Crash(true)
 			s.Net.Cut(from.ID, to.ID)
@@ -80,18 +83,18 @@ func TestSimulationOfAHandOver(t *testing.T) {
 				for messages, done := 0, false; !done; messages += testenv.ByTier(31, 1, 1) {
 					s := beginHandOver(t, *simSeed+seed)
 					for range messages {
-						s.nextMessage()
+						s.runUntilMessage()
 					}
 					done = s.handedOver()
 					if s.Now > 4*time.Second {
 						t.Fatal("an undisturbed hand-over waits for a time limit")
 					}
 
-					fault(s, s.all[0], s.all[1])
+					fault(s, s.replicas[0], s.replicas[1])
 					s.RunUntil(s.Now + 3*time.Second)
 					s.Calm()
 					s.RunUntil(s.Now + 12*time.Second)
-					s.whole()
+					s.checkConverged()
 					if !s.handedOver() {
 						t.Fatalf("the vote has not moved after a fault at message %d", messages)
 					}
@@ -110,8 +113,8 @@ func TestHeirRemembersItsVote(t *testing.T) {
 		t.Fatal("the vote has not moved")
 	}
 
-	heir := s.all[1]
-	s.all[0].Crash(false)
+	heir := s.replicas[1]
+	s.replicas[0].Crash(false)
 	heir.Crash(true)
 	heir.Start()
 	s.RunUntil(s.Now + 5*time.Second)

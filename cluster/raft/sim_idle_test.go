@@ -16,25 +16,25 @@ import (
 	"dfs/net/testenv"
 )
 
-// simRests makes proposals urgent whose bodies end with 00.
-type simRests struct{ standby, eager bool }
+// fakeIdlePolicy makes proposals urgent whose bodies end with 00.
+type fakeIdlePolicy struct{ standby, eager bool }
 
-func (simRests) Batches() bool                { return true }
-func (simRests) Urgent(body []byte) bool      { return strings.HasSuffix(string(body), "00") }
-func (simRests) Unmounted() time.Duration     { return 0 }
-func (r simRests) Standby() (may, eager bool) { return r.standby, r.eager }
-func (simRests) StandbyAfter() time.Duration  { return 0 }
+func (fakeIdlePolicy) Batches() bool                { return true }
+func (fakeIdlePolicy) Urgent(body []byte) bool      { return strings.HasSuffix(string(body), "00") }
+func (fakeIdlePolicy) Unmounted() time.Duration     { return 0 }
+func (r fakeIdlePolicy) Standby() (may, eager bool) { return r.standby, r.eager }
+func (fakeIdlePolicy) StandbyAfter() time.Duration  { return 0 }
 
-// newRestingSim returns a simulation of five replicas that may rest.
-func newRestingSim(t *testing.T, seed uint64) *sim {
+// newIdleSim returns a simulation of five replicas that may rest.
+func newIdleSim(t *testing.T, seed uint64) *simulation {
 	cryptotest.SetGlobalRandom(t, seed)
-	s := &sim{t: t, told: map[string]uint64{}}
+	s := &simulation{t: t, acknowledged: map[string]uint64{}}
 	s.Cluster = rafttest.New(rand.New(rand.NewPCG(seed, 99)), s.failf)
-	s.Rests = &simRests{}
+	s.Rests = &fakeIdlePolicy{}
 	for n := range 5 {
-		r := &simReplica{s: s, machine: newJournal(), kept: newJournal()}
+		r := &simReplica{sim: s, machine: newListMachine(), flushed: newListMachine()}
 		r.Replica = s.Add(peerID(n), r)
-		s.all = append(s.all, r)
+		s.replicas = append(s.replicas, r)
 		r.Start()
 	}
 	return s
@@ -47,21 +47,21 @@ func TestSimulationWithRests(t *testing.T) {
 	for i := 0; i < *simRuns/12 || (standby == 0 && i < 10); i++ { // in some histories all replicas vote
 		seed := *simSeed + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			s := newRestingSim(t, seed)
-			s.Rests.(*simRests).standby = true
+			s := newIdleSim(t, seed)
+			s.Rests.(*fakeIdlePolicy).standby = true
 
 			var disturb func()
 			disturb = func() {
 				if s.Rand.IntN(10) == 0 {
-					*s.Rests.(*simRests) = simRests{standby: s.Rand.IntN(4) > 0, eager: s.Rand.IntN(3) == 0}
+					*s.Rests.(*fakeIdlePolicy) = fakeIdlePolicy{standby: s.Rand.IntN(4) > 0, eager: s.Rand.IntN(3) == 0}
 				}
-				for _, r := range s.all {
+				for _, r := range s.replicas {
 					switch {
 					case r.Core == nil:
 					case s.Quiet || s.Rand.IntN(15) == 0:
-						r.After(0, r.wake)
+						r.After(0, r.leaveIdle)
 					case s.Rand.IntN(3) == 0:
-						r.After(0, r.rest)
+						r.After(0, r.enterIdle)
 					}
 					if r.Core != nil && r.Core.TickInterval() == lease.IdleReportInterval {
 						batched++
@@ -85,75 +85,75 @@ func TestSimulationWithRests(t *testing.T) {
 	}
 }
 
-func (r *simReplica) state() lease.State {
+func (r *simReplica) leaseState() lease.State {
 	state, _ := r.Core.Lease(r.Clock())
 	return state
 }
 
-func (r *simReplica) rest() { r.Core.EnterIdle(r.Clock()) }
+func (r *simReplica) enterIdle() { r.Core.EnterIdle(r.Clock()) }
 
-func (r *simReplica) wake() {
-	if r.state() == lease.Idle {
+func (r *simReplica) leaveIdle() {
+	if r.leaseState() == lease.Idle {
 		r.Core.Rejoin(r.Clock())
 	}
 }
 
-// restingLearner returns a quiet cluster of three voters and two learners, in which the last replica rests.
-func restingLearner(t *testing.T) (s *sim, leader, learner *simReplica) {
-	return restingLearnerOf(t, 3)
+// newIdleLearnerSim returns a quiet cluster of three voters and two learners, in which the last replica rests.
+func newIdleLearnerSim(t *testing.T) (s *simulation, leader, learner *simReplica) {
+	return newIdleLearnerSimWithVoters(t, 3)
 }
 
-func restingLearnerOf(t *testing.T, voters int) (s *sim, leader, learner *simReplica) {
-	s = newRestingSim(t, 1)
+func newIdleLearnerSimWithVoters(t *testing.T, voters int) (s *simulation, leader, learner *simReplica) {
+	s = newIdleSim(t, 1)
 	s.Calm()
 	s.Net.SetConditions(simnet.LinkConditions{Min: 100 * time.Microsecond, Max: 500 * time.Microsecond})
 
 	var ids []cluster.PeerID
-	for _, r := range s.all {
+	for _, r := range s.replicas {
 		ids = append(ids, r.ID)
 	}
 	s.RunUntil(time.Second)
-	s.askLeaders(map[int][]cluster.PeerID{0: ids}, voters)
+	s.requestMembers(map[int][]cluster.PeerID{0: ids}, voters)
 	s.RunUntil(5 * time.Second)
 
-	leader, learner = s.all[0], s.all[4]
-	learner.After(0, learner.rest)
+	leader, learner = s.replicas[0], s.replicas[4]
+	learner.After(0, learner.enterIdle)
 	s.RunUntil(s.Now + 3*time.Second)
-	if m := leader.seenBy(learner); m.Batched != (voters > 1) || !m.Rests ||
+	if m := leader.progressOf(learner); m.Batched != (voters > 1) || !m.Rests ||
 		learner.Core.TickInterval() != lease.IdleReportInterval {
-		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.state())
+		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.leaseState())
 	}
 	return s, leader, learner
 }
 
-// seenBy returns what the leader r knows of another replica.
-func (r *simReplica) seenBy(other *simReplica) raft.ReplicaProgress {
+// progressOf returns what the leader r knows of another replica.
+func (r *simReplica) progressOf(other *simReplica) raft.ReplicaProgress {
 	return r.Core.Status(r.Clock()).Match[other.ID]
 }
 
 // commit proposes body, and runs until it is released.
 func (r *simReplica) commit(body string) (index uint64) {
-	s := r.s
+	s := r.sim
 	r.After(0, func() {
 		seq, _ := r.Core.Propose(r.Clock(), int64(s.Now), []byte(body))
 		r.bodies[seq] = body
 	})
-	for began := s.Now; s.told[body] == 0; s.RunUntil(s.Now + time.Millisecond) {
+	for began := s.Now; s.acknowledged[body] == 0; s.RunUntil(s.Now + time.Millisecond) {
 		if s.Now-began > lease.Length/2 {
 			s.failf("%q has waited for a lease to end", body)
 		}
 	}
-	return s.told[body]
+	return s.acknowledged[body]
 }
 
 func TestRestingLearnerGetsBatches(t *testing.T) {
-	s, leader, learner := restingLearner(t)
+	s, leader, learner := newIdleLearnerSim(t)
 
 	steps := 0
 	index := uint64(0)
-	for n, match := 0, leader.seenBy(learner).Match; n < 100; n++ {
+	for n, match := 0, leader.progressOf(learner).Match; n < 100; n++ {
 		index = leader.commit(fmt.Sprint(n, "x"))
-		m := leader.seenBy(learner)
+		m := leader.progressOf(learner)
 		if !m.Recent {
 			t.Fatal("the learner looks absent")
 		}
@@ -179,30 +179,30 @@ func TestRestingLearnerGetsBatches(t *testing.T) {
 }
 
 func TestRestingLearnerWakesAtOnce(t *testing.T) {
-	s, leader, learner := restingLearner(t)
+	s, leader, learner := newIdleLearnerSim(t)
 	for n := range 20 {
 		index := leader.commit(fmt.Sprint(n, "x"))
-		learner.After(0, learner.wake)
+		learner.After(0, learner.leaveIdle)
 		// Its simulated disk and kernel take up to 45 ms. A regular renewal would come after 100 ms.
 		s.RunUntil(s.Now + 70*time.Millisecond)
-		if learner.state() != lease.Held || learner.acked < index {
-			t.Fatalf("it is %v, and has acknowledged %d of %d", learner.state(), learner.acked, index)
+		if learner.leaseState() != lease.Held || learner.acked < index {
+			t.Fatalf("it is %v, and has acknowledged %d of %d", learner.leaseState(), learner.acked, index)
 		}
-		learner.After(0, learner.rest)
+		learner.After(0, learner.enterIdle)
 		s.RunUntil(s.Now + s.Between(time.Second, 3*time.Second))
 	}
 }
 
 // While all mounts rest, the voters tick seldom. They keep their leader, and replace a dead one as fast as ever.
 func TestRestingVotersElect(t *testing.T) {
-	s, leader, _ := restingLearner(t)
-	for _, r := range s.all {
-		r.After(0, r.rest)
+	s, leader, _ := newIdleLearnerSim(t)
+	for _, r := range s.replicas {
+		r.After(0, r.enterIdle)
 	}
 
 	term := leader.Core.Status(leader.Clock()).Term
 	s.RunUntil(s.Now + 20*time.Second)
-	for _, r := range s.all {
+	for _, r := range s.replicas {
 		if st := r.Core.Status(r.Clock()); st.Term != term || st.Lease != lease.Idle ||
 			r.Core.TickInterval() == raft.Tick {
 			t.Fatalf("replica %d is %v, and pauses for %v: %v", r.N, st.Lease, r.Core.TickInterval(), st)
@@ -211,25 +211,25 @@ func TestRestingVotersElect(t *testing.T) {
 
 	leader.Crash(false)
 	s.RunUntil(s.Now + 2200*time.Millisecond)
-	if st := s.all[1].Core.Status(s.all[1].Clock()); st.Term == term {
+	if st := s.replicas[1].Core.Status(s.replicas[1].Clock()); st.Term == term {
 		t.Fatalf("no election has begun: %v", st)
 	}
 }
 
 // A resting mount that is cut off delays nothing. It notices, and asks for a lease.
 func TestRestingLearnerIsCutOff(t *testing.T) {
-	s, leader, learner := restingLearner(t)
+	s, leader, learner := newIdleLearnerSim(t)
 	s.Net.Cut(learner.ID, leader.ID) // it still hears the leader
 	leader.commit("x")
 	s.RunUntil(s.Now + 7*time.Second)
-	if m := leader.seenBy(learner); learner.state() != lease.Joining || m.Recent || m.Rests {
-		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.state())
+	if m := leader.progressOf(learner); learner.leaseState() != lease.Joining || m.Recent || m.Rests {
+		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.leaseState())
 	}
 
 	s.Net.Heal()
 	s.RunUntil(s.Now + time.Second)
-	if learner.state() != lease.Held {
-		t.Fatalf("the learner is %v", learner.state())
+	if learner.leaseState() != lease.Held {
+		t.Fatalf("the learner is %v", learner.leaseState())
 	}
 }
 
@@ -237,8 +237,8 @@ func TestRestingLearnerIsCutOff(t *testing.T) {
 func TestLearnerOnStandby(t *testing.T) {
 	testenv.NeedAll(t, "it takes about a second")
 	for _, reason := range []string{"none", "eager", "asked", "urgent00"} {
-		s, leader, learner := restingLearner(t)
-		*s.Rests.(*simRests) = simRests{standby: true, eager: reason == "eager"}
+		s, leader, learner := newIdleLearnerSim(t)
+		*s.Rests.(*fakeIdlePolicy) = fakeIdlePolicy{standby: true, eager: reason == "eager"}
 		s.RunUntil(s.Now + 3*lease.StandbyReportInterval + 3*time.Second)
 
 		s.Net.Cut(leader.ID, learner.ID)
@@ -254,29 +254,30 @@ func TestLearnerOnStandby(t *testing.T) {
 		}
 
 		s.RunUntil(s.Now + lease.StandbyReportInterval)
-		if m := leader.seenBy(learner); learner.Through != index || !learner.Core.OnStandby() || !m.Recent || !m.Rests {
-			t.Errorf("%s: the leader knows %+v, and the learner is %v", reason, m, learner.state())
+		if m := leader.progressOf(learner); learner.Through != index || !learner.Core.OnStandby() ||
+			!m.Recent || !m.Rests {
+			t.Errorf("%s: the leader knows %+v, and the learner is %v", reason, m, learner.leaseState())
 		}
 	}
 }
 
 // If a learner on standby has the only other log, it gets an entry soon, even if the first message is lost.
 func TestOnlyOtherLogOnStandby(t *testing.T) {
-	s, leader, learner := restingLearnerOf(t, 1)
-	s.Rests.(*simRests).standby = true
-	for _, r := range s.all[1:4] {
+	s, leader, learner := newIdleLearnerSimWithVoters(t, 1)
+	s.Rests.(*fakeIdlePolicy).standby = true
+	for _, r := range s.replicas[1:4] {
 		s.Net.Cut(leader.ID, r.ID)
 	}
 	s.RunUntil(s.Now + 3*lease.StandbyReportInterval + 3*time.Second)
 	if !learner.Core.OnStandby() {
-		t.Fatalf("the learner is %v", learner.state())
+		t.Fatalf("the learner is %v", learner.leaseState())
 	}
 
 	s.Net.Cut(leader.ID, learner.ID)
 	index := leader.commit("entry")
 	s.RunUntil(s.Now + time.Second/2)
 	s.Net.Heal()
-	for _, r := range s.all[1:4] {
+	for _, r := range s.replicas[1:4] {
 		s.Net.Cut(leader.ID, r.ID)
 	}
 	s.RunUntil(s.Now + 3*time.Second)

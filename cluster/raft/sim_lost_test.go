@@ -24,7 +24,7 @@ func TestSimulationOfALostMajority(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, seed)
 			s := newSim(t, seed)
 			s.After(0, s.Disturb)
-			s.After(time.Second, s.members)
+			s.After(time.Second, s.shuffleMembers)
 			s.RunUntil(*simFor / 4)
 
 			survivor := s.loseMajority()
@@ -34,7 +34,7 @@ func TestSimulationOfALostMajority(t *testing.T) {
 			recovered++
 
 			s.RunUntil(*simFor / 2)
-			for _, r := range s.all {
+			for _, r := range s.replicas {
 				if r != survivor {
 					s.After(s.Between(0, 5*time.Second), r.Start)
 				}
@@ -51,13 +51,13 @@ func TestSimulationOfALostMajority(t *testing.T) {
 				rivals++
 			}
 
-			for _, r := range s.all {
+			for _, r := range s.replicas {
 				if r != survivor {
 					s.After(s.Between(0, 3*time.Second), r.rejoin)
 				}
 			}
 			s.RunUntil(*simFor)
-			s.calm()
+			s.healAndCheck()
 		})
 	}
 
@@ -69,11 +69,11 @@ func TestSimulationOfALostMajority(t *testing.T) {
 
 // loseMajority ends every replica, and begins the next epoch from one that has the whole state. It returns that
 // replica, or nil if there is none.
-func (s *sim) loseMajority() *simReplica {
+func (s *simulation) loseMajority() *simReplica {
 	had := map[*simReplica][]string{}
-	for _, r := range s.all {
+	for _, r := range s.replicas {
 		if r.Core != nil {
-			had[r] = r.machine.list() // only entries on its disk are applied
+			had[r] = r.machine.appliedOps() // only entries on its disk are applied
 			r.Crash(s.Rand.IntN(2) == 0)
 		}
 	}
@@ -81,8 +81,8 @@ func (s *sim) loseMajority() *simReplica {
 		s.lostAt = max(s.lostAt, index)
 	}
 
-	for _, i := range s.Rand.Perm(len(s.all)) {
-		r := s.all[i]
+	for _, i := range s.Rand.Perm(len(s.replicas)) {
+		r := s.replicas[i]
 		log, err := r.OpenLog()
 		if err != nil {
 			s.failf("replica %d: %v", r.N, err)
@@ -97,21 +97,21 @@ func (s *sim) loseMajority() *simReplica {
 		if err := left.Replay(r.machine); err != nil {
 			s.failf("replica %d: %v", r.N, err)
 		}
-		ops := r.machine.list()
+		ops := r.machine.appliedOps()
 		for _, op := range had[r] {
 			if !slices.Contains(ops, op) {
 				s.failf("%q was applied on replica %d and is lost with the recovery", op, r.N)
 			}
 		}
-		for op := range s.told {
+		for op := range s.acknowledged {
 			if !slices.Contains(ops, op) {
-				delete(s.told, op) // the survivor never received it
+				delete(s.acknowledged, op) // the survivor never received it
 			}
 		}
 
 		at := wal.LogPosition{Index: last.Index + raft.RecoveryIndexGap, Term: term + 1}
 		r.machine.applied, r.machine.durable = at.Index, at.Index
-		r.kept = r.machine.clone()
+		r.flushed = r.machine.clone()
 		if err := left.RestartAfter(at); err != nil {
 			s.failf("replica %d: %v", r.N, err)
 		}
@@ -133,17 +133,17 @@ func (r *simReplica) rejoin() {
 		r.Crash(false)
 	}
 	if err := wal.Discard(r.Disk); err != nil {
-		r.s.failf("replica %d: %v", r.N, err)
+		r.sim.failf("replica %d: %v", r.N, err)
 	}
-	r.machine = newJournal()
-	r.kept = newJournal()
-	r.Epoch = r.s.epoch
+	r.machine = newListMachine()
+	r.flushed = newListMachine()
+	r.Epoch = r.sim.epoch
 	r.Start()
 }
 
-// calm ends all faults, and checks that all replicas recover.
-func (s *sim) calm() {
+// healAndCheck ends all faults, and checks that all replicas recover.
+func (s *simulation) healAndCheck() {
 	s.Calm()
 	s.RunUntil(s.Now + 40*time.Second)
-	s.whole()
+	s.checkConverged()
 }

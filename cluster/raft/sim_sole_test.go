@@ -13,23 +13,23 @@ func TestSimulationOfASoleVoter(t *testing.T) {
 	for i := range uint64(max(1, *simRuns/3)) {
 		t.Run(fmt.Sprint(*simSeed+i), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, *simSeed+i)
-			s := newSimWith(t, *simSeed+i, 2)
+			s := newSimOfSize(t, *simSeed+i, 2)
 			s.giveOnlyVote(func() int { return int(min(s.Now, *simFor) / (15 * time.Second)) })
 			s.After(time.Second, s.Disturb)
 
 			for s.Now < *simFor {
 				s.RunUntil(s.Now + 5*time.Millisecond)
-				for _, r := range s.all {
+				for _, r := range s.replicas {
 					if r.Core != nil {
 						matches += r.CheckMatches()
 					}
 				}
-				ahead += s.releasedAhead()
+				ahead += s.countReleasesAhead()
 			}
 
 			s.Calm()
 			s.RunUntil(s.Now + 30*time.Second)
-			s.whole()
+			s.checkConverged()
 		})
 	}
 	t.Logf("%d releases ahead of the voter, %d logs compared", ahead, matches)
@@ -38,14 +38,14 @@ func TestSimulationOfASoleVoter(t *testing.T) {
 	}
 }
 
-// releasedAhead counts the followers that have released an entry which their leader has not.
-func (s *sim) releasedAhead() (n int) {
-	for _, leader := range s.all {
+// countReleasesAhead counts the followers that have released an entry which their leader has not.
+func (s *simulation) countReleasesAhead() (n int) {
+	for _, leader := range s.replicas {
 		if leader.Core == nil {
 			continue
 		}
 		st := leader.Core.Status(leader.Clock())
-		for _, r := range s.all {
+		for _, r := range s.replicas {
 			if st.HoldersKnown && r.Core != nil && r.Core.Released().Prefix > st.Released.Prefix {
 				n++
 			}

@@ -70,7 +70,7 @@ type simCounts struct {
 	Shortcuts int // proposals whose commit no other replica knew when they were applied
 }
 
-func (a *simCounts) add(s *sim) {
+func (a *simCounts) add(s *simulation) {
 	a.Add(s.Counts)
 	a.Proposed += s.counts.Proposed
 	a.Released += s.counts.Released
@@ -79,70 +79,70 @@ func (a *simCounts) add(s *sim) {
 	a.Shortcuts += s.counts.Shortcuts
 }
 
-type sim struct {
+type simulation struct {
 	*rafttest.Cluster
-	t      *testing.T
-	all    []*simReplica
-	told   map[string]uint64 // acknowledged bodies with their indexes; in the newest epoch
-	epoch  int               // the newest
-	lostAt uint64            // the newest index when the majority was lost
-	counts simCounts
-	expect func(fault string) // if not nil, it gets the faults, and the test goes on
+	t            *testing.T
+	replicas     []*simReplica
+	acknowledged map[string]uint64 // acknowledged bodies with their indexes; in the newest epoch
+	epoch        int               // the newest
+	lostAt       uint64            // the newest index when the majority was lost
+	counts       simCounts
+	onFailure    func(fault string) // if not nil, it gets the faults, and the test goes on
 }
 
-func newSim(t *testing.T, seed uint64) *sim { return newSimWith(t, seed, 3) }
+func newSim(t *testing.T, seed uint64) *simulation { return newSimOfSize(t, seed, 3) }
 
-// newSimWith returns a simulation of least replicas, or up to two more.
-func newSimWith(t *testing.T, seed uint64, least int) *sim {
-	s := &sim{t: t, told: map[string]uint64{}}
+// newSimOfSize returns a simulation of least replicas, or up to two more.
+func newSimOfSize(t *testing.T, seed uint64, least int) *simulation {
+	s := &simulation{t: t, acknowledged: map[string]uint64{}}
 	s.Cluster = rafttest.New(rand.New(rand.NewPCG(seed, 99)), s.failf)
 	for n := range least + s.Rand.IntN(3) {
-		r := &simReplica{s: s, machine: newJournal(), kept: newJournal()}
+		r := &simReplica{sim: s, machine: newListMachine(), flushed: newListMachine()}
 		r.Replica = s.Add(peerID(n), r)
-		s.all = append(s.all, r)
+		s.replicas = append(s.replicas, r)
 		r.Start()
 	}
 	return s
 }
 
-func (s *sim) failf(format string, args ...any) {
+func (s *simulation) failf(format string, args ...any) {
 	s.t.Helper()
-	if s.expect != nil {
-		s.expect(fmt.Sprintf(format, args...))
+	if s.onFailure != nil {
+		s.onFailure(fmt.Sprintf(format, args...))
 		return
 	}
 	s.t.Fatalf("seed run at %v: %s", s.Now, fmt.Sprintf(format, args...))
 }
 
 // run simulates the faults, and then a quiet time in which all replicas must recover.
-func (s *sim) run() {
+func (s *simulation) run() {
 	s.After(0, s.Disturb)
-	s.After(time.Second, s.members)
+	s.After(time.Second, s.shuffleMembers)
 	s.RunUntil(*simFor)
-	s.calm()
+	s.healAndCheck()
 }
 
-// members asks each leader for another membership.
-func (s *sim) members() {
+// shuffleMembers asks each leader for another membership.
+func (s *simulation) shuffleMembers() {
 	peers := map[int][]cluster.PeerID{} // by epoch
-	for _, i := range s.Rand.Perm(len(s.all)) {
-		peers[s.all[i].Epoch] = append(peers[s.all[i].Epoch], s.all[i].ID)
+	for _, i := range s.Rand.Perm(len(s.replicas)) {
+		peers[s.replicas[i].Epoch] = append(peers[s.replicas[i].Epoch], s.replicas[i].ID)
 	}
 	wish := []int{1, 3, 3, 5}[s.Rand.IntN(4)]
-	s.askLeaders(peers, wish)
+	s.requestMembers(peers, wish)
 	if !s.Quiet {
-		s.After(s.Between(2*time.Second, 8*time.Second), s.members)
+		s.After(s.Between(2*time.Second, 8*time.Second), s.shuffleMembers)
 		return
 	}
 	// The last request must be met. A leader that hands over forgets it, so it is repeated, as a daemon does.
 	for n := range time.Duration(5) {
-		s.After((n+1)*3*time.Second, func() { s.askLeaders(peers, wish) })
+		s.After((n+1)*3*time.Second, func() { s.requestMembers(peers, wish) })
 	}
 }
 
-// askLeaders asks the leader of each epoch for its peers as members, with up to wish voters.
-func (s *sim) askLeaders(peers map[int][]cluster.PeerID, wish int) {
-	for _, r := range s.all {
+// requestMembers asks the leader of each epoch for its peers as members, with up to wish voters.
+func (s *simulation) requestMembers(peers map[int][]cluster.PeerID, wish int) {
+	for _, r := range s.replicas {
 		if r.Core == nil {
 			continue
 		}
@@ -155,10 +155,10 @@ func (s *sim) askLeaders(peers map[int][]cluster.PeerID, wish int) {
 	}
 }
 
-// whole checks the invariants that must hold in the quiet time.
-func (s *sim) whole() {
+// checkConverged checks the invariants that must hold in the quiet time.
+func (s *simulation) checkConverged() {
 	var want []string
-	for _, r := range s.all {
+	for _, r := range s.replicas {
 		if r.Epoch != s.epoch {
 			continue
 		}
@@ -166,7 +166,7 @@ func (s *sim) whole() {
 		if st.Window != 0 {
 			s.failf("replica %d: %d proposals are not settled: %v", r.N, st.Window, st)
 		}
-		ops := r.machine.list()
+		ops := r.machine.appliedOps()
 		if want == nil {
 			want = ops
 		}
@@ -185,7 +185,7 @@ func (s *sim) whole() {
 		}
 		seen[op] = true
 	}
-	for op, index := range s.told {
+	for op, index := range s.acknowledged {
 		if !seen[op] {
 			s.failf("%q, told at %d, is lost", op, index)
 		}

@@ -12,18 +12,18 @@ import (
 	"dfs/net/testenv"
 )
 
-// steadySim returns a simulation without faults, in which all replicas vote and have leases.
-func steadySim(t *testing.T, seed uint64) *sim {
+// newSteadySim returns a simulation without faults, in which all replicas vote and have leases.
+func newSteadySim(t *testing.T, seed uint64) *simulation {
 	cryptotest.SetGlobalRandom(t, seed)
 	s := newSim(t, seed)
 	s.Net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
 	s.RunUntil(time.Second)
 
 	var all []cluster.PeerID
-	for _, r := range s.all {
+	for _, r := range s.replicas {
 		all = append(all, r.ID)
 	}
-	s.askLeaders(map[int][]cluster.PeerID{0: all}, len(all))
+	s.requestMembers(map[int][]cluster.PeerID{0: all}, len(all))
 	s.RunUntil(5 * time.Second)
 	return s
 }
@@ -49,9 +49,9 @@ func TestSimulationOfLongLeases(t *testing.T) {
 // Over links that take up to a second each way, the leader and the leases stay, and changes and reads end.
 func TestSlowLinksKeepLeaderAndLeases(t *testing.T) {
 	testenv.NeedAll(t, "it takes about a second")
-	s := steadySim(t, 1)
-	for _, r := range s.all {
-		for _, other := range s.all {
+	s := newSteadySim(t, 1)
+	for _, r := range s.replicas {
+		for _, other := range s.replicas {
 			r.SetDelay(other.ID, 2*time.Second)
 		}
 	}
@@ -60,7 +60,7 @@ func TestSlowLinksKeepLeaderAndLeases(t *testing.T) {
 	s.Net.SetConditions(simnet.LinkConditions{Min: 500 * time.Millisecond, Max: time.Second})
 	before := s.Counts
 	released := s.counts.Released
-	last := s.all[len(s.all)-1]
+	last := s.replicas[len(s.replicas)-1]
 	token := last.Core.ReadIndex(last.Clock())
 	last.reads[token] = 0
 	s.RunUntil(s.Now + 20*time.Second)
@@ -79,9 +79,9 @@ func TestSlowLinksKeepLeaderAndLeases(t *testing.T) {
 func TestNewLeaderOutwaitsLongLeases(t *testing.T) {
 	testenv.NeedAll(t, "it simulates minutes of a busy cluster")
 	for _, slow := range []bool{true, false} {
-		s := steadySim(t, 1)
-		old := s.all[0]
-		for _, r := range s.all {
+		s := newSteadySim(t, 1)
+		old := s.replicas[0]
+		for _, r := range s.replicas {
 			old.SetDelay(r.ID, 2*time.Second)
 		}
 		s.RunUntil(s.Now + 5*time.Second)
@@ -90,13 +90,13 @@ func TestNewLeaderOutwaitsLongLeases(t *testing.T) {
 		}
 
 		if !slow {
-			for _, r := range s.all {
+			for _, r := range s.replicas {
 				old.SetDelay(r.ID, 0)
 			}
 			s.RunUntil(s.Now + 2*lease.LeaderWait(lease.LengthMax))
 		}
 
-		for _, r := range s.all[1:] {
+		for _, r := range s.replicas[1:] {
 			s.Net.Cut(old.ID, r.ID)
 			s.Net.Cut(r.ID, old.ID)
 			r.Crash(true)

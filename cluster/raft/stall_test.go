@@ -12,37 +12,37 @@ import (
 	"dfs/net/cluster"
 )
 
-// stalls is a set of peers with stalled disks.
-type stalls struct {
+// fakeStalls is a set of peers with stalled disks.
+type fakeStalls struct {
 	ids    sync.Map
 	shared atomic.Bool
 }
 
-func (s *stalls) Stalled(id cluster.PeerID) bool { _, is := s.ids.Load(id); return is }
-func (s *stalls) LogStalled() bool               { return false }
-func (s *stalls) Shared() bool                   { return s.shared.Load() }
+func (s *fakeStalls) Stalled(id cluster.PeerID) bool { _, is := s.ids.Load(id); return is }
+func (s *fakeStalls) LogStalled() bool               { return false }
+func (s *fakeStalls) Shared() bool                   { return s.shared.Load() }
 
 // Two of five voters have stalled disks. The leadership goes to a third one, and not back and forth between the two.
 func TestStalledLeaderHandsOverToAWellVoter(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 5)
-		c.members(5)
-		var sick stalls
-		for _, r := range c.all {
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 5)
+		c.setVoterCount(5)
+		var sick fakeStalls
+		for _, r := range c.replicas {
 			r.kill(nil)
 			r.opts.Stalls = &sick
 			r.start()
 		}
 
-		c.agree()
-		l := c.leader()
+		c.waitForAgreement()
+		l := c.waitForLeader()
 		term := l.Status().Term
-		others := slices.DeleteFunc(slices.Clone(c.all), func(r *replica) bool { return r == l })
+		others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == l })
 
 		sick.ids.Store(others[3].id, true) // among equal logs the choice would fall on it
 		sick.ids.Store(l.id, true)
 		time.Sleep(10 * time.Second)
-		if s := c.leader().Status(); sick.Stalled(s.Self) || s.Term != term+1 {
+		if s := c.waitForLeader().Status(); sick.Stalled(s.Self) || s.Term != term+1 {
 			t.Errorf("after term %d of %s: %v", term, l.id.Short(), s)
 		}
 	})
@@ -50,19 +50,19 @@ func TestStalledLeaderHandsOverToAWellVoter(t *testing.T) {
 
 // All disks take seconds for a sync, and the leader's takes longest. An election would only add to the wait.
 func TestSlowDisksKeepTheirLeader(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
-		c.agree()
-		l := c.leader()
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
+		c.waitForAgreement()
+		l := c.waitForLeader()
 		term := l.Status().Term
 
-		for _, r := range c.all {
+		for _, r := range c.replicas {
 			takes := 2500 * time.Millisecond
 			if r == l {
 				takes = 4 * time.Second
 			}
-			r.fail = func(op disktest.Op, _ string) error {
+			r.diskFault = func(op disktest.Op, _ string) error {
 				if op == disktest.Sync {
 					time.Sleep(takes)
 				}
@@ -82,22 +82,22 @@ func TestSlowDisksKeepTheirLeader(t *testing.T) {
 // A common disk stalls after the followers have written an entry, and before the leader has. The leader stays while
 // the other disks hang too, and hands over once only its own does.
 func TestLeaderStaysWhileAllDisksHang(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newPeers(t, 3)
-		c.members(3)
-		var sick stalls
-		for _, r := range c.all {
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.setVoterCount(3)
+		var sick fakeStalls
+		for _, r := range c.replicas {
 			r.kill(nil)
 			r.opts.Stalls = &sick
 			r.start()
 		}
 
-		c.agree()
-		l := c.leader()
+		c.waitForAgreement()
+		l := c.waitForLeader()
 		term := l.Status().Term
 		thaw := make(chan struct{})
 		defer close(thaw)
-		l.fail = func(op disktest.Op, _ string) error {
+		l.diskFault = func(op disktest.Op, _ string) error {
 			if op == disktest.Sync {
 				<-thaw
 			}
@@ -113,7 +113,7 @@ func TestLeaderStaysWhileAllDisksHang(t *testing.T) {
 
 		sick.shared.Store(false)
 		time.Sleep(5 * time.Second)
-		if s := c.leader().Status(); s.Self == l.id {
+		if s := c.waitForLeader().Status(); s.Self == l.id {
 			t.Errorf("the leader stays although only its disk hangs: %v", s)
 		}
 	})

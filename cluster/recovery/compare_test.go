@@ -12,9 +12,9 @@ import (
 	"dfs/net/cluster"
 )
 
-// historyOf returns a peer's history and its greeting. text has a letter for each entry: "applied/committed/logged".
+// parseHistory returns a peer's history and its greeting. text has a letter for each entry: "applied/committed/logged".
 // The letter l begins a chapter. Capitals are entries of a later term. With cut, the log lacks the applied entries.
-func historyOf(t *testing.T, text string, cut bool) (*ownHistory, logHistoryHandshake) {
+func parseHistory(t *testing.T, text string, cut bool) (*ownHistory, logHistoryHandshake) {
 	m, err := state.New(mem.New(), state.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -85,8 +85,8 @@ func TestCompareHistories(t *testing.T) {
 		{"a difference inside a chapter", "laxyz", "laB", false, historyDiffers},
 		{"a term was used twice", "laxy", "la//b", false, historyDiffers},
 	} {
-		own, _ := historyOf(t, c.own, c.cut)
-		_, g := historyOf(t, c.other, c.cut)
+		own, _ := parseHistory(t, c.own, c.cut)
+		_, g := parseHistory(t, c.other, c.cut)
 		if got, err := own.compare(g); err != nil || got != c.want {
 			t.Errorf("%s: standing %d, %v; want %d", c.name, got, err, c.want)
 		}
@@ -95,10 +95,10 @@ func TestCompareHistories(t *testing.T) {
 
 // The installation of a snapshot empties the state. Its missing chapters prove nothing.
 func TestEmptiedStateJudgesNobody(t *testing.T) {
-	own, _ := historyOf(t, "lalb/c", false)
-	empty, _ := historyOf(t, "", false)
+	own, _ := parseHistory(t, "lalb/c", false)
+	empty, _ := parseHistory(t, "", false)
 	own.machine = empty.machine
-	_, g := historyOf(t, "la", false)
+	_, g := parseHistory(t, "la", false)
 	if got, err := own.compare(g); err != nil || got == historyDiffers {
 		t.Errorf("standing %d, %v", got, err)
 	}

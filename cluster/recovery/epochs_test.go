@@ -14,7 +14,7 @@ import (
 
 // A recovery is allowed only after the loss of a majority, and only from the survivor with the newest log.
 func TestConditionsForARecovery(t *testing.T) {
-	see := func(name string, last, term uint64, change ...func(*surveyedMember)) surveyedMember {
+	member := func(name string, last, term uint64, change ...func(*surveyedMember)) surveyedMember {
 		w := surveyedMember{id: cluster.PeerID{name[0]}, name: name, voter: true, responded: true,
 			logSummary: logSummary{tail: raft.LastEntrySummary{Last: last, Term: term}}}
 		for _, f := range change {
@@ -26,7 +26,7 @@ func TestConditionsForARecovery(t *testing.T) {
 	learner := func(w *surveyedMember) { w.voter = false }
 	held := func(w *surveyedMember) { w.heldBack = true }
 	logless := func(w *surveyedMember) { w.logLost = true }
-	led := func(w *surveyedMember) { w.leader = "x" }
+	withLeader := func(w *surveyedMember) { w.leader = "x" }
 
 	for _, c := range []struct {
 		what          string
@@ -34,35 +34,39 @@ func TestConditionsForARecovery(t *testing.T) {
 		others        []surveyedMember
 		refused, next string // parts of the message
 	}{
-		{"the only voter of two is lost", see("b", 9, 2, learner), []surveyedMember{see("a", 0, 0, gone)}, "", ""},
-		{"the learner of two is lost", see("a", 9, 2, led), []surveyedMember{see("b", 0, 0, learner, gone)},
+		{"the only voter of two is lost", member("b", 9, 2, learner),
+			[]surveyedMember{member("a", 0, 0, gone)}, "", ""},
+		{"the learner of two is lost", member("a", 9, 2, withLeader),
+			[]surveyedMember{member("b", 0, 0, learner, gone)},
 			"nothing is to be recovered", "dfsctl peer remove b"},
-		{"two of three are lost", see("a", 9, 2), []surveyedMember{see("b", 0, 0, gone), see("c", 0, 0, gone)}, "", ""},
-		{"this one is cut off", see("a", 9, 2), []surveyedMember{see("b", 0, 0, gone), see("c", 12, 3, learner, led)},
+		{"two of three are lost", member("a", 9, 2),
+			[]surveyedMember{member("b", 0, 0, gone), member("c", 0, 0, gone)}, "", ""},
+		{"this one is cut off", member("a", 9, 2),
+			[]surveyedMember{member("b", 0, 0, gone), member("c", 12, 3, learner, withLeader)},
 			"c answers and has a leader", "on c"},
-		{"they vote just now", see("a", 9, 2), []surveyedMember{see("b", 9, 2), see("c", 0, 0, gone)},
+		{"they vote just now", member("a", 9, 2), []surveyedMember{member("b", 9, 2), member("c", 0, 0, gone)},
 			"a majority of the voters answers (a, b)", "wait ready"},
-		{"two voters without logs cannot admit each other", see("a", 9, 2), []surveyedMember{see("b", 0, 0,
-			func(w *surveyedMember) { w.logLost = true }), see("c", 0, 0, gone)}, "", ""},
-		{"those that came back too late do not vote", see("a", 9, 2, held),
-			[]surveyedMember{see("b", 9, 2, held), see("c", 0, 0, gone)}, "", ""},
-		{"a learner has a longer log", see("a", 9, 2),
-			[]surveyedMember{see("b", 0, 0, gone), see("c", 0, 0, gone), see("d", 10, 2, learner)},
+		{"two voters without logs cannot admit each other", member("a", 9, 2), []surveyedMember{member("b", 0, 0,
+			func(w *surveyedMember) { w.logLost = true }), member("c", 0, 0, gone)}, "", ""},
+		{"those that came back too late do not vote", member("a", 9, 2, held),
+			[]surveyedMember{member("b", 9, 2, held), member("c", 0, 0, gone)}, "", ""},
+		{"a learner has a longer log", member("a", 9, 2),
+			[]surveyedMember{member("b", 0, 0, gone), member("c", 0, 0, gone), member("d", 10, 2, learner)},
 			"d has newer changes", "on d"},
-		{"a learner has entries of a later leader", see("a", 9, 2),
-			[]surveyedMember{see("b", 0, 0, gone), see("c", 0, 0, gone), see("d", 8, 3, learner)},
+		{"a learner has entries of a later leader", member("a", 9, 2),
+			[]surveyedMember{member("b", 0, 0, gone), member("c", 0, 0, gone), member("d", 8, 3, learner)},
 			"d has newer changes", "on d"},
-		{"a peer has lost its log, and has the newest state", see("a", 9, 2),
-			[]surveyedMember{see("b", 20, 0, logless), see("c", 0, 0, gone)}, "b has newer changes", "on b"},
-		{"this one is that peer", see("b", 20, 0, logless),
-			[]surveyedMember{see("a", 9, 2), see("c", 0, 0, gone)}, "", ""},
-		{"an old version answers", see("a", 9, 2), []surveyedMember{see("b", 0, 0, gone), see("c", 0, 0,
+		{"a peer has lost its log, and has the newest state", member("a", 9, 2),
+			[]surveyedMember{member("b", 20, 0, logless), member("c", 0, 0, gone)}, "b has newer changes", "on b"},
+		{"this one is that peer", member("b", 20, 0, logless),
+			[]surveyedMember{member("a", 9, 2), member("c", 0, 0, gone)}, "", ""},
+		{"an old version answers", member("a", 9, 2), []surveyedMember{member("b", 0, 0, gone), member("c", 0, 0,
 			func(w *surveyedMember) { w.tooOld = true })}, "too old", "update dfs there"},
-		{"there is no state here", see("a", 9, 2, func(w *surveyedMember) { w.stateMissing = true }),
-			[]surveyedMember{see("b", 0, 0, gone)}, "no state here", "another peer"},
+		{"there is no state here", member("a", 9, 2, func(w *surveyedMember) { w.stateMissing = true }),
+			[]surveyedMember{member("b", 0, 0, gone)}, "no state here", "another peer"},
 		{"the last one has lost its log, and has its state",
-			see("a", 9, 2, func(w *surveyedMember) { w.logLost = true }),
-			[]surveyedMember{see("b", 0, 0, gone)}, "", ""},
+			member("a", 9, 2, func(w *surveyedMember) { w.logLost = true }),
+			[]surveyedMember{member("b", 0, 0, gone)}, "", ""},
 	} {
 		refused, next := whyNotRecover(c.self, c.others)
 		if (refused == "") != (c.refused == "") || !strings.Contains(refused, c.refused) || !strings.Contains(next,

@@ -26,22 +26,22 @@ import (
 	"dfs/net/testenv"
 )
 
-// home is the data directory of a survivor.
-type home struct {
+// survivorFixture is the data directory of a survivor.
+type survivorFixture struct {
 	*testing.T
 	data  string
 	id    *identity.Identity
 	other cluster.Member
 }
 
-// lock is the key of all survivors' identities.
-var lock = keylock.NewKey()
+// identityLock is the key of all survivors' identities.
+var identityLock = keylock.NewKey()
 
-func (h *home) identity() identity.Dir {
-	return identity.Dir{Path: filepath.Join(h.data, "identity"), Lock: lock}
+func (h *survivorFixture) identityDir() identity.Dir {
+	return identity.Dir{Path: filepath.Join(h.data, "identity"), Lock: identityLock}
 }
 
-func openState(data string) func(*identity.Identity) (kv.Store, error) {
+func stateOpener(data string) func(*identity.Identity) (kv.Store, error) {
 	return func(*identity.Identity) (kv.Store, error) {
 		below, err := badger.Open(filepath.Join(data, "state"), badger.Options{})
 		if err != nil {
@@ -51,9 +51,9 @@ func openState(data string) func(*identity.Identity) (kv.Store, error) {
 	}
 }
 
-// newHome creates a peer in a cluster of two, and stops it. The other member has a session. The log contains all of
-// that, and one op for each token.
-func newHome(t *testing.T, tokens int) *home {
+// newSurvivorFixture creates a peer in a cluster of two, and stops it. The other member has a session. The log contains
+// all of that, and one op for each token.
+func newSurvivorFixture(t *testing.T, tokens int) *survivorFixture {
 	t.Helper()
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -64,12 +64,12 @@ func newHome(t *testing.T, tokens int) *home {
 		t.Fatal(err)
 	}
 
-	h := &home{T: t, data: t.TempDir(), id: id}
-	h.must(h.identity().Save(id))
+	h := &survivorFixture{T: t, data: t.TempDir(), id: id}
+	h.must(h.identityDir().Save(id))
 	public, _, _ := ed25519.GenerateKey(nil)
 	h.other = cluster.Member{ID: cluster.IDOf(public), Key: public, Name: "lost"}
 
-	h.live(1, func(propose func(state.ClusterFactOp)) {
+	h.runSession(1, func(propose func(state.ClusterFactOp)) {
 		propose(state.OpenSession{Peer: id.ID(), Incarnation: 1})
 		first := cluster.Member{ID: id.ID(), Key: id.PublicKey(), Name: "left"}
 		propose(state.Genesis{ClusterID: id.Cluster, Name: id.Name, First: first})
@@ -79,28 +79,30 @@ func newHome(t *testing.T, tokens int) *home {
 			propose(state.CreateJoinToken{Token: state.JoinToken{ID: state.JoinTokenID{byte(i)}, Uses: 1}})
 		}
 	})
-	h.live(2, func(propose func(state.ClusterFactOp)) { propose(state.OpenSession{Peer: h.other.ID, Incarnation: 1}) })
+	h.runSession(2, func(propose func(state.ClusterFactOp)) {
+		propose(state.OpenSession{Peer: h.other.ID, Incarnation: 1})
+	})
 	return h
 }
 
 // cipher returns a new cipher, as each start makes one. It encrypts.
-func (h *home) cipher() *crypt.LocalCipher {
+func (h *survivorFixture) cipher() *crypt.LocalCipher {
 	c := crypt.NewLocalCipher(h.id.LocalKey())
 	c.Enable()
 	return c
 }
 
-func (h *home) must(err error) {
+func (h *survivorFixture) must(err error) {
 	h.Helper()
 	if err != nil {
 		h.Fatal(err)
 	}
 }
 
-// live runs the log in a session.
-func (h *home) live(session uint64, do func(propose func(state.ClusterFactOp))) {
+// runSession runs the log in a session.
+func (h *survivorFixture) runSession(session uint64, do func(propose func(state.ClusterFactOp))) {
 	h.Helper()
-	store, err := openState(h.data)(h.id)
+	store, err := stateOpener(h.data)(h.id)
 	h.must(err)
 	m, err := state.New(store, state.Options{})
 	h.must(err)
@@ -109,7 +111,7 @@ func (h *home) live(session uint64, do func(propose func(state.ClusterFactOp))) 
 	g, err := raft.Open(raft.Options{
 		Self: h.id.ID(), Cluster: h.id.Cluster.String(), Dir: filepath.Join(h.data, "log"), Transport: port, Machine: m,
 		Session: session, Bootstrap: true, Cipher: h.cipher(),
-		Now: func() time.Duration { return time.Since(began) }, Wall: time.Now,
+		Now: func() time.Duration { return time.Since(bootTime) }, Wall: time.Now,
 	})
 	h.must(err)
 
@@ -128,12 +130,12 @@ func (h *home) live(session uint64, do func(propose func(state.ClusterFactOp))) 
 	h.must(store.Close())
 }
 
-var began = time.Now().Add(-time.Hour)
+var bootTime = time.Now().Add(-time.Hour)
 
-// view shows the facts in the state on disk.
-func (h *home) view(inspect func(m *state.Machine, v state.View)) {
+// inspectState shows the facts in the state on disk.
+func (h *survivorFixture) inspectState(inspect func(m *state.Machine, v state.View)) {
 	h.Helper()
-	store, err := openState(h.data)(h.id)
+	store, err := stateOpener(h.data)(h.id)
 	h.must(err)
 	defer store.Close()
 	m, err := state.New(store, state.Options{})
@@ -143,15 +145,20 @@ func (h *home) view(inspect func(m *state.Machine, v state.View)) {
 	inspect(m, state.NewView(r))
 }
 
-func (h *home) peer(cut func(string) error) *OfflineSurvivorPeer {
-	return &OfflineSurvivorPeer{Data: h.data, Lock: lock, State: openState(h.data), Log: slog.New(slog.DiscardHandler),
-		interrupt: cut}
+func (h *survivorFixture) offlinePeer(cut func(string) error) *OfflineSurvivorPeer {
+	return &OfflineSurvivorPeer{
+		Data:      h.data,
+		Lock:      identityLock,
+		State:     stateOpener(h.data),
+		Log:       slog.New(slog.DiscardHandler),
+		interrupt: cut,
+	}
 }
 
-// recovered checks that the new epoch has begun with everything in the log, and that the peer can continue alone.
-func (h *home) recovered(tokens int, last uint64) {
+// requireRecovered checks that the new epoch has begun with the whole log, and that the peer can continue alone.
+func (h *survivorFixture) requireRecovered(tokens int, last uint64) {
 	h.Helper()
-	id, err := h.identity().Load(nil)
+	id, err := h.identityDir().Load(nil)
 	h.must(err)
 	if id.Epoch.Number != 1 || id.Epoch.Index != last {
 		h.Fatalf("epoch %+v, the log ended at %d", id.Epoch, last)
@@ -160,7 +167,7 @@ func (h *home) recovered(tokens int, last uint64) {
 		h.Fatalf("the request is still there: %v", err)
 	}
 
-	h.view(func(m *state.Machine, v state.View) {
+	h.inspectState(func(m *state.Machine, v state.View) {
 		if at := m.Applied(); at < last+raft.RecoveryIndexGap || at > last+raft.RecoveryIndexGap+100 ||
 			m.Durable() != at {
 			h.Fatalf("the state is at %d, durable up to %d", at, m.Durable())
@@ -178,13 +185,13 @@ func (h *home) recovered(tokens int, last uint64) {
 		}
 	})
 
-	h.live(9, func(propose func(state.ClusterFactOp)) {
+	h.runSession(9, func(propose func(state.ClusterFactOp)) {
 		propose(state.OpenSession{Peer: id.ID(), Incarnation: uint64(time.Now().UnixNano())})
 		propose(state.CreateJoinToken{Token: state.JoinToken{ID: state.JoinTokenID{0xfe}, Uses: 1}})
 	})
 }
 
-func (h *home) last() uint64 {
+func (h *survivorFixture) lastLogIndex() uint64 {
 	h.Helper()
 	s, err := raft.OpenSurvivor(filepath.Join(h.data, "log"), h.id.Cluster.String(), h.id.ID(), h.cipher())
 	h.must(err)
@@ -193,7 +200,7 @@ func (h *home) last() uint64 {
 	return last.Index
 }
 
-var errCut = errors.New("the process ends here")
+var errInterrupted = errors.New("the process ends here")
 
 // The process may end after any step of a recovery, and the disk may have any part of the state by then. The next
 // start must finish the recovery, and only once.
@@ -207,19 +214,19 @@ func TestInterruptedRecovery(t *testing.T) {
 				continue // the state was already on disk
 			}
 			t.Run(fmt.Sprint(at, " power ", power), func(t *testing.T) {
-				h := newHome(t, tokens)
-				last := h.last()
+				h := newSurvivorFixture(t, tokens)
+				last := h.lastLogIndex()
 				old := t.TempDir()
 				h.must(os.CopyFS(filepath.Join(old, "state"), os.DirFS(filepath.Join(h.data, "state"))))
 
 				h.must(StoreRequest(h.data))
-				done, err := h.peer(func(step string) error {
+				done, err := h.offlinePeer(func(step string) error {
 					if step == at {
-						return errCut
+						return errInterrupted
 					}
 					return nil
 				}).Finish()
-				if done || !errors.Is(err, errCut) {
+				if done || !errors.Is(err, errInterrupted) {
 					t.Fatal(done, err)
 				}
 
@@ -227,13 +234,13 @@ func TestInterruptedRecovery(t *testing.T) {
 					h.must(os.RemoveAll(filepath.Join(h.data, "state")))
 					h.must(os.Rename(filepath.Join(old, "state"), filepath.Join(h.data, "state")))
 				}
-				if done, err = h.peer(nil).Finish(); !done || err != nil {
+				if done, err = h.offlinePeer(nil).Finish(); !done || err != nil {
 					t.Fatal(done, err)
 				}
-				if done, err = h.peer(nil).Finish(); done || err != nil {
+				if done, err = h.offlinePeer(nil).Finish(); done || err != nil {
 					t.Fatal("it was recovered twice", done, err)
 				}
-				h.recovered(tokens, last)
+				h.requireRecovered(tokens, last)
 			})
 		}
 	}
@@ -241,39 +248,39 @@ func TestInterruptedRecovery(t *testing.T) {
 
 // The recovery takes entries that the state lacks from the log.
 func TestRecoveryReplaysLog(t *testing.T) {
-	h := newHome(t, 5)
-	last := h.last()
+	h := newSurvivorFixture(t, 5)
+	last := h.lastLogIndex()
 	h.must(os.RemoveAll(filepath.Join(h.data, "state")))
 	h.must(StoreRequest(h.data))
-	if done, err := h.peer(nil).Finish(); !done || err != nil {
+	if done, err := h.offlinePeer(nil).Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
-	h.recovered(5, last)
+	h.requireRecovered(5, last)
 }
 
 // A peer without the role admin can restart the cluster, and is an admin then. Otherwise the data would be lost with
 // the last admin.
 func TestRecoveryFromAUser(t *testing.T) {
-	h := newHome(t, 1)
-	h.live(3, func(propose func(state.ClusterFactOp)) {
+	h := newSurvivorFixture(t, 1)
+	h.runSession(3, func(propose func(state.ClusterFactOp)) {
 		propose(state.OpenSession{Peer: h.id.ID(), Incarnation: uint64(time.Now().UnixNano())})
 		propose(state.RaiseFormatLevel{Level: level.Newest})
 		propose(state.SetRole{ID: h.id.ID(), Role: cluster.User})
 	})
-	last := h.last()
+	last := h.lastLogIndex()
 	h.must(StoreRequest(h.data))
-	if done, err := h.peer(nil).Finish(); !done || err != nil {
+	if done, err := h.offlinePeer(nil).Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
-	h.recovered(1, last)
+	h.requireRecovered(1, last)
 }
 
 // An impossible recovery is dropped before anything changes, and the peer stays as it was.
 func TestImpossibleRecoveryChangesNothing(t *testing.T) {
-	h := newHome(t, 5)
-	last := h.last()
+	h := newSurvivorFixture(t, 5)
+	last := h.lastLogIndex()
 	h.must(StoreRequest(h.data))
-	p := h.peer(nil)
+	p := h.offlinePeer(nil)
 	p.State = func(*identity.Identity) (kv.Store, error) {
 		return nil, fault.New("kv open", fault.Corrupt, "a table is damaged")
 	}
@@ -284,10 +291,10 @@ func TestImpossibleRecoveryChangesNothing(t *testing.T) {
 	if _, asked, err := readRequest(h.data); asked || err != nil {
 		t.Fatalf("the request is still there: %v", err)
 	}
-	if now := h.last(); now != last {
+	if now := h.lastLogIndex(); now != last {
 		t.Fatalf("the log ends at %d, and did at %d", now, last)
 	}
-	if id, err := h.identity().Load(nil); err != nil || !id.Epoch.IsZero() {
+	if id, err := h.identityDir().Load(nil); err != nil || !id.Epoch.IsZero() {
 		t.Fatal(id.Epoch, err)
 	}
 }
@@ -296,22 +303,22 @@ func TestImpossibleRecoveryChangesNothing(t *testing.T) {
 func TestInterruptedRejoin(t *testing.T) {
 	to := cluster.Epoch{}.Next(7, 2, time.Now())
 	for _, fails := range []int{0, 1} {
-		h := newHome(t, 5)
-		last := h.last()
+		h := newSurvivorFixture(t, 5)
+		last := h.lastLogIndex()
 		aside, err := RequestRejoin(h.data, h.id.Epoch, to)
 		h.must(err)
 
 		lost := 0
-		r := Rejoiner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler), Lost: func(error) error {
+		r := Rejoiner{Data: h.data, Lock: identityLock, Log: slog.New(slog.DiscardHandler), Lost: func(error) error {
 			lost++
 			if lost <= fails {
-				return errCut
+				return errInterrupted
 			}
 			return nil
 		}}
 
 		for range fails {
-			if done, err := r.Finish(); done || !errors.Is(err, errCut) {
+			if done, err := r.Finish(); done || !errors.Is(err, errInterrupted) {
 				t.Fatal(done, err)
 			}
 		}
@@ -322,19 +329,19 @@ func TestInterruptedRejoin(t *testing.T) {
 			t.Fatal(done, err)
 		}
 
-		id, err := h.identity().Load(nil)
-		if err != nil || !id.Epoch.Same(to) || id.Epoch.Index != 7 || h.last() != 0 {
-			t.Fatalf("epoch %+v, log up to %d, %v", id.Epoch, h.last(), err)
+		id, err := h.identityDir().Load(nil)
+		if err != nil || !id.Epoch.Same(to) || id.Epoch.Index != 7 || h.lastLogIndex() != 0 {
+			t.Fatalf("epoch %+v, log up to %d, %v", id.Epoch, h.lastLogIndex(), err)
 		}
 		if dirs := AsideDirs(h.data); len(dirs) != 1 || dirs[0] != aside {
 			t.Fatalf("%v, want %s", dirs, aside)
 		}
 
 		h.data = aside
-		if now := h.last(); now != last {
+		if now := h.lastLogIndex(); now != last {
 			t.Fatalf("the log that was put aside ends at %d, and did at %d", now, last)
 		}
-		h.view(func(_ *state.Machine, v state.View) {
+		h.inspectState(func(_ *state.Machine, v state.View) {
 			if all, err := v.Tokens(); err != nil || len(all) != 6 {
 				t.Fatalf("%d tokens, %v", len(all), err)
 			}
@@ -342,10 +349,10 @@ func TestInterruptedRejoin(t *testing.T) {
 	}
 }
 
-// dropped asks for a recovery from p, and checks that the request is dropped and the peer stays in its epoch.
-func (h *home) dropped(p *OfflineSurvivorPeer, epoch cluster.Epoch) {
+// requireRequestDropped lets p finish a recovery request, and checks that p drops it and stays in its epoch.
+func (h *survivorFixture) requireRequestDropped(p *OfflineSurvivorPeer, epoch cluster.Epoch) {
 	h.Helper()
-	last := h.last()
+	last := h.lastLogIndex()
 	said := error(nil)
 	p.Dropped = func(why error) { said = why }
 	if done, err := p.Finish(); done || err != nil {
@@ -354,37 +361,39 @@ func (h *home) dropped(p *OfflineSurvivorPeer, epoch cluster.Epoch) {
 	if _, asked, err := readRequest(h.data); asked || err != nil || said == nil {
 		h.Fatalf("the request is still there: %v; told %v", err, said)
 	}
-	id, err := h.identity().Load(nil)
-	if now := h.last(); err != nil || now != last || !id.Epoch.Same(epoch) {
+	id, err := h.identityDir().Load(nil)
+	if now := h.lastLogIndex(); err != nil || now != last || !id.Epoch.Same(epoch) {
 		h.Fatalf("the log ends at %d, and did at %d; epoch %v, %v", now, last, id.Epoch, err)
 	}
 }
 
 // A peer that has put its log and state aside has no drive until the others have sent it theirs.
 func TestPeerWithoutStateIsNoSurvivor(t *testing.T) {
-	h := newHome(t, 1)
+	h := newSurvivorFixture(t, 1)
 	to := cluster.Epoch{}.Next(7, 2, time.Now())
 	_, err := RequestRejoin(h.data, h.id.Epoch, to)
 	h.must(err)
 
-	r := Rejoiner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler),
+	r := Rejoiner{Data: h.data, Lock: identityLock, Log: slog.New(slog.DiscardHandler),
 		Lost: func(error) error { return nil }}
 	if done, err := r.Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
 
 	h.must(StoreRequest(h.data))
-	h.dropped(h.peer(nil), to)
+	h.requireRequestDropped(h.offlinePeer(nil), to)
 }
 
 // A log that lacks the beginning of the cluster is no drive, even if it has entries.
 func TestLogWithoutGenesisIsNoSurvivor(t *testing.T) {
-	h := newHome(t, 1)
+	h := newSurvivorFixture(t, 1)
 	h.must(os.RemoveAll(filepath.Join(h.data, "log")))
 	h.must(os.RemoveAll(filepath.Join(h.data, "state")))
-	h.live(3, func(propose func(state.ClusterFactOp)) { propose(state.OpenSession{Peer: h.id.ID(), Incarnation: 1}) })
+	h.runSession(3, func(propose func(state.ClusterFactOp)) {
+		propose(state.OpenSession{Peer: h.id.ID(), Incarnation: 1})
+	})
 	h.must(StoreRequest(h.data))
-	h.dropped(h.peer(nil), cluster.Epoch{})
+	h.requireRequestDropped(h.offlinePeer(nil), cluster.Epoch{})
 }
 
 // A request is for the start that follows at once. A later one may belong to a majority that is well again.
@@ -395,20 +404,20 @@ func TestOldRequestIsDropped(t *testing.T) {
 		"the machine was restarted": {Asked: time.Now(), Boot: "another"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newHome(t, 1)
+			h := newSurvivorFixture(t, 1)
 			w.Schema = 1
 			h.must(writeRequest(h.data, w))
-			h.dropped(h.peer(nil), cluster.Epoch{})
+			h.requireRequestDropped(h.offlinePeer(nil), cluster.Epoch{})
 		})
 	}
 }
 
 // A recovery that has begun is finished, however late.
 func TestBegunRecoveryDoesNotExpire(t *testing.T) {
-	h := newHome(t, 1)
-	last := h.last()
+	h := newSurvivorFixture(t, 1)
+	last := h.lastLogIndex()
 	h.must(StoreRequest(h.data))
-	if _, err := h.peer(func(string) error { return errCut }).Finish(); !errors.Is(err, errCut) {
+	if _, err := h.offlinePeer(func(string) error { return errInterrupted }).Finish(); !errors.Is(err, errInterrupted) {
 		t.Fatal(err)
 	}
 
@@ -418,10 +427,10 @@ func TestBegunRecoveryDoesNotExpire(t *testing.T) {
 	w.Boot = "another"
 	h.must(writeRequest(h.data, w))
 
-	if done, err := h.peer(nil).Finish(); !done || err != nil {
+	if done, err := h.offlinePeer(nil).Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
-	h.recovered(1, last)
+	h.requireRecovered(1, last)
 }
 
 // A person can take a rejoin back with the files that were put aside, as the manual describes. The first epoch has no
@@ -429,12 +438,12 @@ func TestBegunRecoveryDoesNotExpire(t *testing.T) {
 func TestRejoinCanBeTakenBackByHand(t *testing.T) {
 	first := cluster.Epoch{}
 	for _, own := range []cluster.Epoch{first, first.Next(3, 1, time.Now())} {
-		h := newHome(t, 5)
-		last := h.last()
+		h := newSurvivorFixture(t, 5)
+		last := h.lastLogIndex()
 		h.must(identity.SaveEpoch(filepath.Join(h.data, "identity"), own))
 		aside, err := RequestRejoin(h.data, own, own.Next(7, 2, time.Now()))
 		h.must(err)
-		r := Rejoiner{Data: h.data, Lock: lock, Log: slog.New(slog.DiscardHandler),
+		r := Rejoiner{Data: h.data, Lock: identityLock, Log: slog.New(slog.DiscardHandler),
 			Lost: func(error) error { return nil }}
 		if done, err := r.Finish(); !done || err != nil {
 			t.Fatal(done, err)
@@ -453,11 +462,11 @@ func TestRejoinCanBeTakenBackByHand(t *testing.T) {
 			h.must(err)
 		}
 
-		id, err := h.identity().Load(nil)
-		if err != nil || !id.Epoch.Same(own) || h.last() != last {
-			t.Fatalf("epoch %v, want %v; log up to %d, want %d; %v", id.Epoch, own, h.last(), last, err)
+		id, err := h.identityDir().Load(nil)
+		if err != nil || !id.Epoch.Same(own) || h.lastLogIndex() != last {
+			t.Fatalf("epoch %v, want %v; log up to %d, want %d; %v", id.Epoch, own, h.lastLogIndex(), last, err)
 		}
-		h.view(func(_ *state.Machine, v state.View) {
+		h.inspectState(func(_ *state.Machine, v state.View) {
 			if all, err := v.Tokens(); err != nil || len(all) != 6 {
 				t.Fatalf("%d tokens, %v", len(all), err)
 			}

@@ -6,16 +6,16 @@ import "testing"
 // a stripe.
 func TestALittleDataWaitsForMoreBeforeItBecomesAStripe(t *testing.T) {
 	const part = 600 << 10
-	o := usual(t, 8, "ec=4+2")
+	o := defaultConfig(t, 8, "ec=4+2")
 	o.Failures = 0
 	o.Years = 0
 	o.Fill = 0
 	o.Steps = []ScenarioEvent{{At: day, Verb: Write, Bytes: part}}
-	if r := play(t, o); r.Traffic.Written != 3*part || r.Traffic.Converted != 0 {
+	if r := simulateWithChecks(t, o); r.Traffic.Written != 3*part || r.Traffic.Converted != 0 {
 		t.Errorf("a little: %+v", r.Traffic)
 	}
 	o.Steps = append(o.Steps, ScenarioEvent{At: 2 * day, Verb: Write, Bytes: part})
-	if r := play(t, o); r.Traffic.Written != 6*part || r.Traffic.Converted != 2*part*3/2 {
+	if r := simulateWithChecks(t, o); r.Traffic.Written != 6*part || r.Traffic.Converted != 2*part*3/2 {
 		t.Errorf("more: %+v", r.Traffic)
 	}
 }

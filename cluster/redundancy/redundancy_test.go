@@ -13,7 +13,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func parse(t *testing.T, text string) placement.Layout {
+func mustParseLayout(t *testing.T, text string) placement.Layout {
 	t.Helper()
 	w, err := placement.ParseLayout(text)
 	if err != nil {
@@ -22,17 +22,18 @@ func parse(t *testing.T, text string) placement.Layout {
 	return w
 }
 
-// usual is a cluster with the given number of peers and layout.
-func usual(t *testing.T, peers int, layout string) SimulationConfig {
+// defaultConfig is a cluster with the given number of peers and layout.
+func defaultConfig(t *testing.T, peers int, layout string) SimulationConfig {
 	t.Helper()
-	return SimulationConfig{Peers: peers, Capacity: 4 << 40, Fill: 0.5, Layout: parse(t, layout), Years: 1,
+	return SimulationConfig{Peers: peers, Capacity: 4 << 40, Fill: 0.5, Layout: mustParseLayout(t, layout), Years: 1,
 		Failures: 0.04,
 		Replace:  24 * time.Hour, Grace: absence.Default, Rate: 100 << 20, Seed: 1}
 }
 
-// play simulates a cluster. After each event it checks that the peers hold exactly the parts that the extents name,
-// that no peer has two parts of one extent, and that copies made by the cluster leave a tenth of each peer free.
-func play(t *testing.T, c SimulationConfig) SimulationResult {
+// simulateWithChecks simulates a cluster. After every eighth event it checks that the peers hold exactly the parts that
+// the extents name, that no peer has two parts of one extent, and that copies made by the cluster leave a tenth of each
+// peer free.
+func simulateWithChecks(t *testing.T, c SimulationConfig) SimulationResult {
 	t.Helper()
 	w, err := newSimulation(c)
 	if err != nil {
@@ -77,7 +78,7 @@ func play(t *testing.T, c SimulationConfig) SimulationResult {
 	return w.result()
 }
 
-func run(t *testing.T, c SimulationConfig) SimulationResult {
+func mustRun(t *testing.T, c SimulationConfig) SimulationResult {
 	t.Helper()
 	r, err := Run(c)
 	if err != nil {
@@ -86,8 +87,8 @@ func run(t *testing.T, c SimulationConfig) SimulationResult {
 	return r
 }
 
-// said returns the log as text.
-func said(r SimulationResult) string {
+// formatLog returns the log as text.
+func formatLog(r SimulationResult) string {
 	var b strings.Builder
 	for _, e := range r.Log {
 		fmt.Fprintf(&b, "%v %s\n", e.At.Round(time.Minute), e.Text)
@@ -106,7 +107,7 @@ func TestNothingIsLostWithinWhatTheLayoutSurvives(t *testing.T) {
 	}{{"copies=2", 3, 1}, {"copies=3", 5, 2}, {"ec=4+2", 8, 2}, {"copies=2", 60, 1}, {"ec=4+2", 60, 2},
 		{"ec=8+3", 100, 3}} {
 		for seed := range testenv.ByTier[uint64](1, 2, 2) {
-			o := usual(t, c.peers, c.layout)
+			o := defaultConfig(t, c.peers, c.layout)
 			o.Years = 0
 			o.Failures = 0
 			o.Seed = seed
@@ -118,11 +119,11 @@ func TestNothingIsLostWithinWhatTheLayoutSurvives(t *testing.T) {
 				}
 			}
 
-			r := play(t, o)
+			r := simulateWithChecks(t, o)
 			if r.Lost > 0 || r.Deaths != 3*c.fails || len(r.Repairs) != r.Deaths {
 				t.Errorf("%s on %d peers, seed %d: %d bytes lost, %d of %d deaths repaired\n%s", c.layout, c.peers,
 					seed, r.Lost,
-					len(r.Repairs), r.Deaths, said(r))
+					len(r.Repairs), r.Deaths, formatLog(r))
 			}
 		}
 	}
@@ -130,12 +131,12 @@ func TestNothingIsLostWithinWhatTheLayoutSurvives(t *testing.T) {
 
 // One more failure than that loses data. This shows that the test above can fail.
 func TestOneFailureTooManyLosesData(t *testing.T) {
-	o := usual(t, 8, "ec=4+2")
+	o := defaultConfig(t, 8, "ec=4+2")
 	o.Years = 0
 	o.Failures = 0
 	o.Steps = []ScenarioEvent{{Verb: Die, Peer: 1}, {Verb: Die, Peer: 2}, {At: time.Hour, Verb: Die, Peer: 3}}
-	if r := play(t, o); r.Lost == 0 {
-		t.Errorf("nothing is lost\n%s", said(r))
+	if r := simulateWithChecks(t, o); r.Lost == 0 {
+		t.Errorf("nothing is lost\n%s", formatLog(r))
 	}
 }
 
@@ -143,17 +144,17 @@ func TestOneFailureTooManyLosesData(t *testing.T) {
 func TestBalancingComesToRest(t *testing.T) {
 	for _, peers := range []int{3, 10, testenv.ByTier(30, 100, 100)} {
 		for _, layout := range []string{"copies=2", "ec=4+2"} {
-			o := usual(t, peers, layout)
+			o := defaultConfig(t, peers, layout)
 			o.Failures = 0
 			o.Years = 0
 			o.Steps = []ScenarioEvent{{At: day, Verb: Join}}
-			short := play(t, o)
+			short := simulateWithChecks(t, o)
 			o.Years = 10
-			long := play(t, o)
+			long := simulateWithChecks(t, o)
 			if short.Rests == 0 || short.Least < short.Most-0.05 || short.Traffic != long.Traffic {
 				t.Errorf("%s on %d peers: %.2f to %.2f, %d rests, %+v, and in ten years %+v\n%s", layout, peers,
 					short.Least,
-					short.Most, short.Rests, short.Traffic, long.Traffic, said(short))
+					short.Most, short.Rests, short.Traffic, long.Traffic, formatLog(short))
 			}
 		}
 	}
@@ -161,7 +162,7 @@ func TestBalancingComesToRest(t *testing.T) {
 
 // Peers fail until the others are full. play checks that repair leaves a tenth of each peer free.
 func TestRepairLeavesATenthFree(t *testing.T) {
-	o := usual(t, 10, "copies=2")
+	o := defaultConfig(t, 10, "copies=2")
 	o.Failures = 0
 	o.Years = 0
 	o.Replace = 0
@@ -169,16 +170,16 @@ func TestRepairLeavesATenthFree(t *testing.T) {
 	for i := range 4 {
 		o.Steps = append(o.Steps, ScenarioEvent{At: time.Duration(i) * 10 * day, Verb: Die, Peer: 1 + i})
 	}
-	r := play(t, o)
-	if r.Lost > 0 || r.Most < 0.85 || !strings.Contains(said(r), "find no room") {
-		t.Errorf("%.2f, %d bytes lost\n%s", r.Most, r.Lost, said(r))
+	r := simulateWithChecks(t, o)
+	if r.Lost > 0 || r.Most < 0.85 || !strings.Contains(formatLog(r), "find no room") {
+		t.Errorf("%.2f, %d bytes lost\n%s", r.Most, r.Lost, formatLog(r))
 	}
 }
 
 // Six peers with 4+2 shrink to four. The stripes become three copies, which take twice the space. Without that space
 // they stay on the drained peers.
 func TestShrinkingFromSixToFour(t *testing.T) {
-	o := usual(t, 6, "ec=4+2")
+	o := defaultConfig(t, 6, "ec=4+2")
 	o.Failures = 0
 	o.Years = 0
 	o.Steps = []ScenarioEvent{{Verb: Drain, Peer: 5}, {At: 10 * day, Verb: Drain, Peer: 6}}
@@ -188,10 +189,11 @@ func TestShrinkingFromSixToFour(t *testing.T) {
 		least float64
 	}{{0.2, true, 0}, {0.6, false, 0.3}} {
 		o.Fill = c.fill
-		r := play(t, o)
-		if r.Lost > 0 || strings.Contains(said(r), "find no room") == c.fits || r.Least < c.least ||
+		r := simulateWithChecks(t, o)
+		if r.Lost > 0 || strings.Contains(formatLog(r), "find no room") == c.fits || r.Least < c.least ||
 			(c.fits && r.Least > 0) {
-			t.Errorf("%.0f %% full: %d bytes lost, the emptiest has %.2f\n%s", 100*c.fill, r.Lost, r.Least, said(r))
+			t.Errorf("%.0f %% full: %d bytes lost, the emptiest has %.2f\n%s",
+				100*c.fill, r.Lost, r.Least, formatLog(r))
 		}
 	}
 }
@@ -199,23 +201,23 @@ func TestShrinkingFromSixToFour(t *testing.T) {
 // Two of six peers fail at the same time. Four shards are left, which are just enough. They become copies while there
 // is space.
 func TestTwoOfSixDieForGood(t *testing.T) {
-	o := usual(t, 6, "ec=4+2")
+	o := defaultConfig(t, 6, "ec=4+2")
 	o.Failures = 0
 	o.Years = 0
 	o.Replace = 0
 	o.Fill = 0.2
 	o.Steps = []ScenarioEvent{{Verb: Die, Peer: 5}, {Verb: Die, Peer: 6}, {At: 10 * day, Verb: Die, Peer: 1},
 		{At: 20 * day, Verb: Join}, {At: 20 * day, Verb: Join}, {At: 20 * day, Verb: Join}}
-	r := play(t, o)
+	r := simulateWithChecks(t, o)
 	if r.Lost > 0 || r.Mean > 0.22 || r.Traffic.Converted == 0 {
-		t.Errorf("%d bytes lost, %.2f full: with six peers there are stripes again\n%s", r.Lost, r.Mean, said(r))
+		t.Errorf("%d bytes lost, %.2f full: with six peers there are stripes again\n%s", r.Lost, r.Mean, formatLog(r))
 	}
 }
 
 // A peer that returns within its grace time causes no copying. If it returns later, its data was copied, and the
 // surplus copies are deleted.
 func TestGraceTimes(t *testing.T) {
-	o := usual(t, 6, "copies=2")
+	o := defaultConfig(t, 6, "copies=2")
 	o.Failures = 0
 	o.Years = 0
 	for _, c := range []struct {
@@ -224,17 +226,17 @@ func TestGraceTimes(t *testing.T) {
 		copied bool
 	}{{Away, 5 * time.Minute, false}, {Away, day, true}, {Stop, 20 * time.Hour, false}, {Stop, 3 * day, true}} {
 		o.Steps = []ScenarioEvent{{Verb: c.verb, Peer: 2}, {At: c.away, Verb: Back, Peer: 2}}
-		r := play(t, o)
+		r := simulateWithChecks(t, o)
 		if (r.Traffic.Repaired > 0) != c.copied || r.Mean < 0.49 || r.Mean > 0.51 || r.Lost > 0 {
-			t.Errorf("%s for %v: %+v, %.2f full\n%s", c.verb, c.away, r.Traffic, r.Mean, said(r))
+			t.Errorf("%s for %v: %+v, %.2f full\n%s", c.verb, c.away, r.Traffic, r.Mean, formatLog(r))
 		}
 	}
 }
 
 func TestEqualSeedsHaveEqualFates(t *testing.T) {
-	o := usual(t, 30, "ec=4+2")
+	o := defaultConfig(t, 30, "ec=4+2")
 	o.Failures = 1
-	if a, b := said(run(t, o)), said(run(t, o)); a != b || a == "" {
+	if a, b := formatLog(mustRun(t, o)), formatLog(mustRun(t, o)); a != b || a == "" {
 		t.Errorf("%s\nand then\n%s", a, b)
 	}
 }
@@ -249,7 +251,7 @@ func TestRisk(t *testing.T) {
 	}{{3, "copies=2", 0.04}, {10, "copies=2", 0.04}, {100, "copies=2", 0.04}, {1000, "copies=2", 0.04},
 		{5, "copies=3", 3},
 		{100, "copies=3", 0.2}, {6, "ec=4+2", 1}, {100, "ec=4+2", 0.04}, {1000, "ec=4+2", 0.04}} {
-		o := usual(t, c.peers, c.layout)
+		o := defaultConfig(t, c.peers, c.layout)
 		o.Failures = c.failures
 		r, err := Risk(o, testenv.ByTier(1000, 3000, 3000))
 		if err != nil {

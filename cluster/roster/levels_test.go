@@ -12,9 +12,9 @@ import (
 	"dfs/net/cluster"
 )
 
-type atLevel uint32
+type fakeLevel uint32
 
-func (l *atLevel) Level() uint32 { return uint32(*l) }
+func (l *fakeLevel) Level() uint32 { return uint32(*l) }
 
 func TestTheLevelWaitsForAllMembers(t *testing.T) {
 	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
@@ -44,11 +44,11 @@ func TestTheLevelWaitsForAllMembers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := New(a, test.members)
-			now := atLevel(level.First)
+			now := fakeLevel(level.First)
 			r.SetHints(test.hints)
 			l := &FormatLevelNegotiator{Roster: r, Now: &now}
 			propose := func(_ context.Context, f state.ClusterFactOp) ([]byte, error) {
-				now = atLevel(f.(state.RaiseFormatLevel).Level)
+				now = fakeLevel(f.(state.RaiseFormatLevel).Level)
 				return nil, nil
 			}
 
@@ -61,7 +61,7 @@ func TestTheLevelWaitsForAllMembers(t *testing.T) {
 				if err := l.Raise(t.Context(), start.Add(after), propose); err != nil {
 					t.Fatal(err)
 				}
-				if raised := now != atLevel(level.First); raised != (test.raised && after >= levelDelay) {
+				if raised := now != fakeLevel(level.First); raised != (test.raised && after >= levelDelay) {
 					t.Errorf("after %v: level %d", after, now)
 				}
 			}
@@ -75,7 +75,7 @@ func TestTheLevelWaitsForAllMembers(t *testing.T) {
 func TestAMemberThatJoinsMeanwhileIsWaitedFor(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
 	r := New(a.ID, []cluster.Member{a})
-	now := atLevel(level.First)
+	now := fakeLevel(level.First)
 	l := &FormatLevelNegotiator{Roster: r, Now: &now}
 	propose := func(context.Context, state.ClusterFactOp) ([]byte, error) { t.Error("raised"); return nil, nil }
 	start := time.Unix(1e9, 0)
@@ -91,7 +91,7 @@ func TestAMemberThatJoinsMeanwhileIsWaitedFor(t *testing.T) {
 func TestAMemberThatWasSetBackIsStopped(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
 	r := New(a.ID, []cluster.Member{a, b})
-	now := atLevel(level.Newest)
+	now := fakeLevel(level.Newest)
 	l := &FormatLevelNegotiator{Roster: r, Now: &now}
 	var logged []state.ClusterFactOp
 

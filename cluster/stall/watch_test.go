@@ -13,73 +13,73 @@ import (
 	"dfs/net/wire"
 )
 
-// drive is a disk in virtual time.
-type drive struct {
-	mu     sync.Mutex
-	until  time.Time     // probes wait for this moment
-	frozen bool          // so does AwaitThaw
-	writes time.Time     // an ordinary write waits since then; zero: none
-	takes  time.Duration // for each probe
-	works  time.Time     // it completes other requests until then
-	probes atomic.Int64
+// fakeDisk is a disk in virtual time.
+type fakeDisk struct {
+	mu         sync.Mutex
+	hangsUntil time.Time     // probes wait for this moment
+	frozen     bool          // so does AwaitThaw
+	writeSince time.Time     // an ordinary write waits since then; zero: none
+	probeTime  time.Duration // for each probe
+	worksUntil time.Time     // it completes other requests until then
+	probes     atomic.Int64
 }
 
-func (d *drive) change(fn func()) {
+func (d *fakeDisk) withLock(fn func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	fn()
 }
 
 // hang stops the disk for some time, beneath a write.
-func (d *drive) hang(length time.Duration) {
-	d.change(func() { d.until, d.writes = time.Now().Add(length), time.Now() })
-	time.AfterFunc(length, func() { d.change(func() { d.writes = time.Time{} }) })
+func (d *fakeDisk) hang(length time.Duration) {
+	d.withLock(func() { d.hangsUntil, d.writeSince = time.Now().Add(length), time.Now() })
+	time.AfterFunc(length, func() { d.withLock(func() { d.writeSince = time.Time{} }) })
 }
 
-func (d *drive) WriteWait() (t time.Duration) {
-	d.change(func() {
-		if !d.writes.IsZero() {
-			t = time.Since(d.writes)
+func (d *fakeDisk) WriteWait() (t time.Duration) {
+	d.withLock(func() {
+		if !d.writeSince.IsZero() {
+			t = time.Since(d.writeSince)
 		}
 	})
 	return t
 }
 
-func (d *drive) Progress() (n uint64) {
-	d.change(func() { n = uint64(min(time.Now().UnixMilli(), d.works.UnixMilli())) })
+func (d *fakeDisk) Progress() (n uint64) {
+	d.withLock(func() { n = uint64(min(time.Now().UnixMilli(), d.worksUntil.UnixMilli())) })
 	return n
 }
 
-func (d *drive) AwaitThaw() {
+func (d *fakeDisk) AwaitThaw() {
 	var wait time.Duration
-	d.change(func() {
+	d.withLock(func() {
 		if d.frozen {
-			wait = time.Until(d.until)
+			wait = time.Until(d.hangsUntil)
 		}
 	})
 	time.Sleep(wait)
 }
 
-func (d *drive) Probe() error {
+func (d *fakeDisk) Probe() error {
 	d.probes.Add(1)
 	var wait time.Duration
-	d.change(func() { wait = max(0, time.Until(d.until)) + d.takes })
+	d.withLock(func() { wait = max(0, time.Until(d.hangsUntil)) + d.probeTime })
 	time.Sleep(wait)
 	return nil
 }
 
-// peers is a cluster of watches. Each peer has a disk for its log and one for its blocks.
-type peers struct {
+// monitorCluster is a cluster of watches. Each peer has a disk for its log and one for its blocks.
+type monitorCluster struct {
 	level        uint32
 	delay        atomic.Int64 // of every peer
-	watches      []*DiskMonitor
-	logs, blocks []*drive
+	monitors     []*DiskMonitor
+	logs, blocks []*fakeDisk
 }
 
-func (c *peers) Level() uint32 { return c.level }
+func (c *monitorCluster) Level() uint32 { return c.level }
 
-func (c *peers) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
-	answer, err := c.watches[to[0]].Serve(ctx, cluster.PeerID{}, req.Kind(),
+func (c *monitorCluster) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
+	answer, err := c.monitors[to[0]].Serve(ctx, cluster.PeerID{}, req.Kind(),
 		wire.UndecodedMessage{Fields: req.Append(nil)})
 	if err != nil {
 		return err
@@ -87,36 +87,38 @@ func (c *peers) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Mes
 	return reply.Decode(answer.Append(nil))
 }
 
-func start(t *testing.T, n int, at uint32) *peers {
-	c := &peers{level: at}
+func startMonitors(t *testing.T, n int, at uint32) *monitorCluster {
+	c := &monitorCluster{level: at}
 	var all []cluster.Peer
 	for i := range n {
 		id := cluster.PeerID{byte(i), 1}
 		all = append(all, cluster.Peer{Member: cluster.Member{ID: id}})
-		c.logs = append(c.logs, &drive{})
-		c.blocks = append(c.blocks, &drive{})
-		c.watches = append(c.watches, New(Options{Log: c.logs[i], Blocks: c.blocks[i], Levels: c, Net: c,
+		c.logs = append(c.logs, &fakeDisk{})
+		c.blocks = append(c.blocks, &fakeDisk{})
+		c.monitors = append(c.monitors, New(Options{Log: c.logs[i], Blocks: c.blocks[i], Levels: c, Net: c,
 			Delay: func(cluster.PeerID) time.Duration { return time.Duration(c.delay.Load()) },
 			View:  func() cluster.View { return cluster.View{Self: id, Peers: all} }}))
 	}
 
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
-	for _, w := range c.watches {
+	for _, w := range c.monitors {
 		wg.Go(func() { w.Run(t.Context()) })
 	}
 	time.Sleep(time.Second + time.Millisecond)
 	return c
 }
 
-// verdicts lets time pass, and returns the changes of a peer's verdict with their times.
-func (c *peers) verdicts(peer int, length time.Duration) (list []DiskHealthVerdict, at []time.Duration) {
+// collectVerdicts lets time pass, and returns the changes of a peer's verdict with their times.
+func (c *monitorCluster) collectVerdicts(
+	peer int, length time.Duration,
+) (list []DiskHealthVerdict, at []time.Duration) {
 	began := time.Now()
 	end := time.After(length)
 	for {
 		select {
-		case <-c.watches[peer].Changed():
-			list = append(list, c.watches[peer].Verdict())
+		case <-c.monitors[peer].Changed():
+			list = append(list, c.monitors[peer].Verdict())
 			at = append(at, time.Since(began))
 		case <-end:
 			return list, at
@@ -127,22 +129,22 @@ func (c *peers) verdicts(peer int, length time.Duration) (list []DiskHealthVerdi
 // A probe waits for two minutes. The disk works for others during the first, and then hangs.
 func TestBusyDiskIsWellUntilItStops(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		c := start(t, 3, level.Safety)
+		c := startMonitors(t, 3, level.Safety)
 		d := c.logs[0]
-		w := c.watches[0]
+		w := c.monitors[0]
 
-		d.change(func() { d.works = time.Now().Add(time.Minute) })
+		d.withLock(func() { d.worksUntil = time.Now().Add(time.Minute) })
 		d.hang(2 * time.Minute)
-		if list, _ := c.verdicts(0, time.Minute); len(list) > 0 || !w.Busy() || !w.LogStalled() {
+		if list, _ := c.collectVerdicts(0, time.Minute); len(list) > 0 || !w.Busy() || !w.LogStalled() {
 			t.Errorf("while it works: %v, busy %v, without a lease %v", list, w.Busy(), w.LogStalled())
 		}
 
-		c.verdicts(0, 6*time.Second)
+		c.collectVerdicts(0, 6*time.Second)
 		if w.Verdict() != Stalled || w.Busy() {
 			t.Errorf("while it hangs: %v, busy %v", w.Verdict(), w.Busy())
 		}
 
-		c.verdicts(0, time.Minute)
+		c.collectVerdicts(0, time.Minute)
 		if w.Verdict() != Well || w.Busy() || w.LogStalled() {
 			t.Errorf("afterwards: %v, busy %v, without a lease %v", w.Verdict(), w.Busy(), w.LogStalled())
 		}
@@ -151,9 +153,9 @@ func TestBusyDiskIsWellUntilItStops(t *testing.T) {
 
 func TestVerdicts(t *testing.T) {
 	const s = time.Second
-	first := func(c *peers) { c.logs[0].hang(10 * s) }
-	all := func(length time.Duration) func(*peers) {
-		return func(c *peers) {
+	hangFirstLog := func(c *monitorCluster) { c.logs[0].hang(10 * s) }
+	hangAllLogs := func(length time.Duration) func(*monitorCluster) {
+		return func(c *monitorCluster) {
 			for i, d := range c.logs {
 				d.hang(length - time.Duration(i)*100*time.Millisecond)
 			}
@@ -164,40 +166,45 @@ func TestVerdicts(t *testing.T) {
 		name  string
 		peers int
 		level uint32
-		fault func(*peers)
+		fault func(*monitorCluster)
 		want  DiskHealthVerdict // between two times Well
 		by    time.Duration
 	}{
-		{"the log hangs", 3, level.Safety, first, Stalled, 3 * s / 2},
-		{"on slow machines", 3, level.Safety, func(c *peers) { c.delay.Store(int64(s / 2)); first(c) }, Stalled, 3 * s},
-		{"one of two", 2, level.Safety, first, Stalled, 3 * s / 2},
-		{"the blocks hang", 3, level.Safety, func(c *peers) { c.blocks[0].hang(10 * s) }, Stalled, 3 * s / 2},
-		{"frozen while idle", 3, level.Safety, func(c *peers) {
+		{"the log hangs", 3, level.Safety, hangFirstLog, Stalled, 3 * s / 2},
+		{"on slow machines", 3, level.Safety, func(c *monitorCluster) {
+			c.delay.Store(int64(s / 2))
+			hangFirstLog(c)
+		}, Stalled, 3 * s},
+		{"one of two", 2, level.Safety, hangFirstLog, Stalled, 3 * s / 2},
+		{"the blocks hang", 3, level.Safety, func(c *monitorCluster) { c.blocks[0].hang(10 * s) }, Stalled, 3 * s / 2},
+		{"frozen while idle", 3, level.Safety, func(c *monitorCluster) {
 			d := c.logs[0]
-			d.change(func() { d.frozen, d.until = true, time.Now().Add(10*s) })
+			d.withLock(func() { d.frozen, d.hangsUntil = true, time.Now().Add(10*s) })
 		}, Stalled, 3 * s / 2},
-		{"two of four share the disk", 4, level.Safety, func(c *peers) { first(c); c.logs[1].hang(10 * s) }, Stalled,
-			3 * s / 2},
-		{"a short stall", 3, level.Safety, func(c *peers) { c.logs[0].hang(s) }, Well, 0},
-		{"a long sync on a good disk", 3, level.Safety, func(c *peers) {
+		{"two of four share the disk", 4, level.Safety, func(c *monitorCluster) {
+			hangFirstLog(c)
+			c.logs[1].hang(10 * s)
+		}, Stalled, 3 * s / 2},
+		{"a short stall", 3, level.Safety, func(c *monitorCluster) { c.logs[0].hang(s) }, Well, 0},
+		{"a long sync on a good disk", 3, level.Safety, func(c *monitorCluster) {
 			d := c.blocks[0]
-			d.change(func() { d.writes, d.takes = time.Now(), s/2 })
+			d.withLock(func() { d.writeSince, d.probeTime = time.Now(), s/2 })
 		}, Well, 0},
-		{"all disks hang", 3, level.Safety, all(4 * s), Well, 0},
-		{"all disks are slow", 3, level.Safety, func(c *peers) {
+		{"all disks hang", 3, level.Safety, hangAllLogs(4 * s), Well, 0},
+		{"all disks are slow", 3, level.Safety, func(c *monitorCluster) {
 			for i, d := range c.logs {
-				d.change(func() { d.writes, d.takes = time.Now(), 3*s-time.Duration(i)*s })
+				d.withLock(func() { d.writeSince, d.probeTime = time.Now(), 3*s-time.Duration(i)*s })
 			}
 		}, Well, 0},
-		{"all disks hang for long", 3, level.Safety, all(10 * s), Late, 6 * s},
-		{"alone", 1, level.Safety, first, Late, 6 * s},
-		{"beside older versions", 3, level.Packs, first, Late, 6 * s},
+		{"all disks hang for long", 3, level.Safety, hangAllLogs(10 * s), Late, 6 * s},
+		{"alone", 1, level.Safety, hangFirstLog, Late, 6 * s},
+		{"beside older versions", 3, level.Packs, hangFirstLog, Late, 6 * s},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
-				p := start(t, c.peers, c.level)
+				p := startMonitors(t, c.peers, c.level)
 				c.fault(p)
-				got, at := p.verdicts(0, 15*s)
+				got, at := p.collectVerdicts(0, 15*s)
 				if c.want == Well && len(got) == 0 {
 					return
 				}
@@ -212,14 +219,14 @@ func TestVerdicts(t *testing.T) {
 // A disk that answers now and then stays avoided.
 func TestStutteringDiskDoesNotFlap(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		c := start(t, 3, level.Safety)
+		c := startMonitors(t, 3, level.Safety)
 		changes := 0
 		for range 10 {
 			c.logs[0].hang(2 * time.Second)
-			got, _ := c.verdicts(0, 2500*time.Millisecond)
+			got, _ := c.collectVerdicts(0, 2500*time.Millisecond)
 			changes += len(got)
 		}
-		if w := c.watches[0]; changes != 1 || w.Verdict() != Stalled {
+		if w := c.monitors[0]; changes != 1 || w.Verdict() != Stalled {
 			t.Errorf("%d changes, to %v", changes, w.Verdict())
 		}
 	})
@@ -228,11 +235,11 @@ func TestStutteringDiskDoesNotFlap(t *testing.T) {
 // The mount needs only the log. It keeps its lease if the blocks are on a disk of their own.
 func TestOnlyTheLogCostsTheLease(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		c := start(t, 5, level.Safety)
+		c := startMonitors(t, 5, level.Safety)
 		c.logs[0].hang(3 * time.Second)
 		c.blocks[1].hang(3 * time.Second)
 		time.Sleep(2 * time.Second)
-		if log, blocks := c.watches[0], c.watches[1]; !log.LogStalled() || blocks.LogStalled() ||
+		if log, blocks := c.monitors[0], c.monitors[1]; !log.LogStalled() || blocks.LogStalled() ||
 			blocks.Verdict() != Stalled {
 			t.Error(log.LogStalled(), blocks.LogStalled(), blocks.Verdict())
 		}
@@ -241,7 +248,7 @@ func TestOnlyTheLogCostsTheLease(t *testing.T) {
 
 func TestIdleDisksStayAsleep(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		c := start(t, 3, level.Safety)
+		c := startMonitors(t, 3, level.Safety)
 		time.Sleep(time.Minute)
 		if n := c.logs[0].probes.Load() + c.blocks[0].probes.Load(); n > 0 {
 			t.Errorf("%d probes", n)
@@ -252,13 +259,13 @@ func TestIdleDisksStayAsleep(t *testing.T) {
 // A stall is shared only while the other disks hang too.
 func TestShared(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		c := start(t, 3, level.Safety)
+		c := startMonitors(t, 3, level.Safety)
 		c.logs[0].hang(4 * time.Second)
 		c.logs[1].hang(2 * time.Second)
 		c.logs[2].hang(2 * time.Second)
 		for i, want := range []bool{true, false, false} {
 			time.Sleep(1500 * time.Millisecond)
-			if got := c.watches[0].Shared(); got != want {
+			if got := c.monitors[0].Shared(); got != want {
 				t.Errorf("at look %d: %v", i, got)
 			}
 		}

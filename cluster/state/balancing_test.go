@@ -4,12 +4,12 @@ import "testing"
 
 // A person's wishes and the leader's reports are set by different hands, and do not undo each other.
 func TestBalancing(t *testing.T) {
-	l := begun(t)
+	l := newFixtureWithGenesis(t)
 	seq := uint64(2)
 	set := func(mask uint32, b, want BalanceStatus) {
 		t.Helper()
 		seq++
-		l.ok(fact(1, seq, SetRebalanceStatus{Mask: mask, BalanceStatus: b}))
+		l.mustApply(factProposal(1, seq, SetRebalanceStatus{Mask: mask, BalanceStatus: b}))
 		if got, err := l.view().Balancing(); err != nil || got != want {
 			t.Errorf("%+v, %v, want %+v", got, err, want)
 		}

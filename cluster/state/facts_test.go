@@ -15,10 +15,10 @@ import (
 	"dfs/net/fault"
 )
 
-func every() []ClusterFactOp {
+func sampleFacts() []ClusterFactOp {
 	return []ClusterFactOp{
-		genesis(),
-		AdmitMember{Token: JoinTokenID{1}, Member: member(2, "b")},
+		newGenesis(),
+		AdmitMember{Token: JoinTokenID{1}, Member: newMember(2, "b")},
 		SetMember{ID: cluster.PeerID{1}, Mask: 63, Name: "n", Addr: "a", Zone: "z", Host: "h", Capacity: -5,
 			State: cluster.Lost},
 		RemoveMember{ID: cluster.PeerID{2}},
@@ -42,12 +42,12 @@ func every() []ClusterFactOp {
 		RewrapKeys{Generation: 2, Holders: []MemberWrappingKey{{cluster.PeerID{1}, []byte("h")}},
 			Keys:  [][]byte{[]byte("k")},
 			Added: []byte("a")},
-		AdmitWithWrappingKey{AdmitMember{Token: JoinTokenID{1}, Member: member(2, "b")}, 2, []byte("h")},
+		AdmitWithWrappingKey{AdmitMember{Token: JoinTokenID{1}, Member: newMember(2, "b")}, 2, []byte("h")},
 	}
 }
 
 func TestFactsRoundTrip(t *testing.T) {
-	for _, f := range every() {
+	for _, f := range sampleFacts() {
 		b := Encode(f)
 		if got, err := Decode(b); err != nil || !reflect.DeepEqual(got, f) {
 			t.Errorf("%+v (%v), want %+v", got, err, f)
@@ -63,34 +63,34 @@ func TestFactsRoundTrip(t *testing.T) {
 // A proposal that only a later version knows stops the replica and leaves its state unchanged. Any answer would
 // differ from that of newer replicas.
 func TestProposalOfLaterVersionStopsReplica(t *testing.T) {
-	l := begun(t)
+	l := newFixtureWithGenesis(t)
 	for name, body := range map[string][]byte{
 		"a part":  {99, 1},
 		"a fact":  {TagFacts, 99},
 		"a field": append(Encode(EndSession{Session: 11, Silent: true}), 1),
 		"a level": Encode(RaiseFormatLevel{Level: level.Newest + 1}),
 	} {
-		at := l.m.Applied()
-		_, err := l.m.Apply(at+1, []raft.Proposal{{Session: 1, Seq: 3, Low: 1, Body: body}})
+		at := l.machine.Applied()
+		_, err := l.machine.Apply(at+1, []raft.Proposal{{Session: 1, Seq: 3, Low: 1, Body: body}})
 		if !errors.Is(err, fault.Unsupported) || !strings.Contains(err.Error(), "update it") ||
 			fault.NextStep(err) == "" {
 			t.Errorf("%s: %v", name, err)
 		}
-		if l.m.Applied() != at || l.m.Knows(body) {
+		if l.machine.Applied() != at || l.machine.Knows(body) {
 			t.Errorf("%s: applied, or known", name)
 		}
 	}
 
-	for _, f := range every() {
-		if !l.m.Knows(Encode(f)) {
+	for _, f := range sampleFacts() {
+		if !l.machine.Knows(Encode(f)) {
 			t.Errorf("%T is not known", f)
 		}
 	}
-	l.ok(fact(1, 3, EndSession{Session: 11}))
+	l.mustApply(factProposal(1, 3, EndSession{Session: 11}))
 }
 
 func FuzzFact(f *testing.F) {
-	for _, x := range every() {
+	for _, x := range sampleFacts() {
 		f.Add(Encode(x))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -102,15 +102,15 @@ func FuzzFact(f *testing.F) {
 		if err != nil || !bytes.Equal(Encode(again), Encode(x)) {
 			t.Fatalf("%+v became %+v (%v)", x, again, err)
 		}
-		l := begun(t)
-		l.entry(raft.Proposal{Session: 1, Seq: 3, Low: 1, Body: b})
+		l := newFixtureWithGenesis(t)
+		l.applyEntry(raft.Proposal{Session: 1, Seq: 3, Low: 1, Body: b})
 	})
 }
 
 func TestGenesisSucceedsOnce(t *testing.T) {
-	l := begun(t)
+	l := newFixtureWithGenesis(t)
 	g, err := l.view().Genesis()
-	want := genesis()
+	want := newGenesis()
 	if err != nil || !reflect.DeepEqual(g, want) {
 		t.Fatalf("%+v %v", g, err)
 	}
@@ -118,25 +118,26 @@ func TestGenesisSucceedsOnce(t *testing.T) {
 	if err != nil || m.Name != "host-a" || m.Joined != 1 || m.State != cluster.Alive {
 		t.Fatalf("%+v %v", m, err)
 	}
-	l.want([]string{"exists"}, fact(1, 3, genesis()))
-	if _, err := newLog(t).view().Genesis(); !errors.Is(err, fault.NotExist) {
+	l.requireResults([]string{"exists"}, factProposal(1, 3, newGenesis()))
+	if _, err := newFixture(t).view().Genesis(); !errors.Is(err, fault.NotExist) {
 		t.Fatal(err)
 	}
 }
 
 func TestAdmission(t *testing.T) {
-	l := begun(t)
-	b, c, d := member(2, "host-a"), member(3, "host-a"), member(4, "")
-	l.ok(fact(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2, Expiry: 2000}}),
-		fact(1, 4, CreateJoinToken{JoinToken{ID: JoinTokenID{3}, Uses: 1}}),
-		fact(1, 5, CreateJoinToken{JoinToken{ID: JoinTokenID{2}, Uses: 9, Expiry: 1000}}))
+	l := newFixtureWithGenesis(t)
+	b, c, d := newMember(2, "host-a"), newMember(3, "host-a"), newMember(4, "")
+	l.mustApply(factProposal(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2, Expiry: 2000}}),
+		factProposal(1, 4, CreateJoinToken{JoinToken{ID: JoinTokenID{3}, Uses: 1}}),
+		factProposal(1, 5, CreateJoinToken{JoinToken{ID: JoinTokenID{2}, Uses: 9, Expiry: 1000}}))
 
-	l.want([]string{"exists"}, fact(1, 6, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}}))
-	l.want([]string{"does not exist", "refused", "invalid"}, fact(1, 7, AdmitMember{JoinTokenID{9}, b}),
-		fact(1, 8, AdmitMember{JoinTokenID{2}, b}),
-		fact(1, 9, AdmitMember{JoinTokenID{1}, cluster.Member{ID: b.ID, Key: c.Key}}))
+	l.requireResults([]string{"exists"}, factProposal(1, 6, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}}))
+	l.requireResults([]string{"does not exist", "refused", "invalid"},
+		factProposal(1, 7, AdmitMember{JoinTokenID{9}, b}),
+		factProposal(1, 8, AdmitMember{JoinTokenID{2}, b}),
+		factProposal(1, 9, AdmitMember{JoinTokenID{1}, cluster.Member{ID: b.ID, Key: c.Key}}))
 
-	l.ok(fact(1, 10, AdmitMember{JoinTokenID{1}, b}))
+	l.mustApply(factProposal(1, 10, AdmitMember{JoinTokenID{1}, b}))
 	a := l.applied[len(l.applied)-1].Changes
 	if f := a[0].What.(*ClusterChangeSummary); !f.Members || !f.Tokens || f.Admitted == nil || f.Admitted.ID != b.ID ||
 		f.Admitted.Name != "host-a-2" {
@@ -147,10 +148,10 @@ func TestAdmission(t *testing.T) {
 	}
 
 	b.Addr = "elsewhere:1"
-	l.ok(fact(1, 11, AdmitMember{JoinTokenID{1}, b})) // the same machine again: only its address changes
-	l.ok(fact(1, 12, AdmitMember{JoinTokenID{1}, c}))
-	l.want([]string{"refused"}, fact(1, 13, AdmitMember{JoinTokenID{1}, d}))
-	l.ok(fact(1, 14, AdmitMember{JoinTokenID{3}, d}))
+	l.mustApply(factProposal(1, 11, AdmitMember{JoinTokenID{1}, b})) // the same machine again: only its address changes
+	l.mustApply(factProposal(1, 12, AdmitMember{JoinTokenID{1}, c}))
+	l.requireResults([]string{"refused"}, factProposal(1, 13, AdmitMember{JoinTokenID{1}, d}))
+	l.mustApply(factProposal(1, 14, AdmitMember{JoinTokenID{3}, d}))
 
 	all, err := l.view().Members()
 	if err != nil || len(all) != 4 {
@@ -169,8 +170,8 @@ func TestAdmission(t *testing.T) {
 		t.Fatalf("%+v", got)
 	}
 
-	l.want([]string{"ok", "does not exist"}, fact(1, 15, RevokeJoinToken{JoinTokenID{3}}),
-		fact(1, 16, RevokeJoinToken{JoinTokenID{3}}))
+	l.requireResults([]string{"ok", "does not exist"}, factProposal(1, 15, RevokeJoinToken{JoinTokenID{3}}),
+		factProposal(1, 16, RevokeJoinToken{JoinTokenID{3}}))
 	tokens, err := l.view().Tokens()
 	if err != nil || len(tokens) != 2 || tokens[0].Uses != 0 || tokens[1].Uses != 9 {
 		t.Fatalf("%+v %v", tokens, err)
@@ -182,75 +183,85 @@ func TestAdmission(t *testing.T) {
 
 // A token that is used up or has expired is kept for a day while there is room, so that a joiner learns the reason.
 func TestDeadTokensAreKeptForADay(t *testing.T) {
-	l := begun(t)
+	l := newFixtureWithGenesis(t)
 	day := int64(24 * time.Hour)
 	at := func(time int64, seq uint64, f ClusterFactOp) raft.Proposal {
-		p := fact(1, seq, f)
+		p := factProposal(1, seq, f)
 		p.Time = time
 		return p
 	}
-	has := func(id byte) bool {
+	hasToken := func(id byte) bool {
 		_, err := l.view().Token(JoinTokenID{id})
 		return err == nil
 	}
 
-	l.ok(at(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 1, Expiry: 2000}}),
+	l.mustApply(at(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 1, Expiry: 2000}}),
 		at(1, 4, CreateJoinToken{JoinToken{ID: JoinTokenID{2}, Uses: 0, Expiry: 2 * day}}),
 		at(3000, 5, CreateJoinToken{JoinToken{ID: JoinTokenID{3}, Uses: 1}}))
-	if !has(1) || !has(2) {
+	if !hasToken(1) || !hasToken(2) {
 		t.Error("forgotten at once")
 	}
 
-	l.ok(at(2001+day, 6, CreateJoinToken{JoinToken{ID: JoinTokenID{4}, Uses: 1}}))
-	if has(1) || !has(2) || !has(3) {
+	l.mustApply(at(2001+day, 6, CreateJoinToken{JoinToken{ID: JoinTokenID{4}, Uses: 1}}))
+	if hasToken(1) || !hasToken(2) || !hasToken(3) {
 		t.Error("after a day: an expired one is there, or another is not")
 	}
 
 	for i := range tokensMax - 3 {
-		l.ok(at(day, uint64(7+i), CreateJoinToken{JoinToken{ID: JoinTokenID{9, byte(i >> 8), byte(i)}, Uses: 1}}))
+		l.mustApply(at(day, uint64(7+i),
+			CreateJoinToken{JoinToken{ID: JoinTokenID{9, byte(i >> 8), byte(i)}, Uses: 1}}))
 	}
-	if !has(2) {
+	if !hasToken(2) {
 		t.Error("forgotten while there is room")
 	}
 
-	l.ok(at(day, tokensMax+4, CreateJoinToken{JoinToken{ID: JoinTokenID{5}, Uses: 1}}))
-	if has(2) || !has(3) {
+	l.mustApply(at(day, tokensMax+4, CreateJoinToken{JoinToken{ID: JoinTokenID{5}, Uses: 1}}))
+	if hasToken(2) || !hasToken(3) {
 		t.Error("a dead one is in the way, or a live one is gone")
 	}
-	l.want([]string{"over quota"}, at(day, tokensMax+5, CreateJoinToken{JoinToken{ID: JoinTokenID{6}, Uses: 1}}))
+	l.requireResults([]string{"over quota"},
+		at(day, tokensMax+5, CreateJoinToken{JoinToken{ID: JoinTokenID{6}, Uses: 1}}))
 }
 
 func TestSetAndRemoveMember(t *testing.T) {
-	l := begun(t)
-	b := member(2, "b")
-	l.ok(fact(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}}),
-		fact(1, 4, AdmitMember{JoinTokenID{1}, b}))
+	l := newFixtureWithGenesis(t)
+	b := newMember(2, "b")
+	l.mustApply(factProposal(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}}),
+		factProposal(1, 4, AdmitMember{JoinTokenID{1}, b}))
 
-	l.ok(fact(1, 5, SetMember{ID: b.ID, Mask: SetName | SetZone | SetState | SetCapacity | SetAddr | SetHost,
-		Name: "host-a", Zone: "z", State: cluster.Draining,
-		Capacity: 5, Addr: "x:1", Host: "h"}))
+	l.mustApply(factProposal(1, 5, SetMember{
+		ID:       b.ID,
+		Mask:     SetName | SetZone | SetState | SetCapacity | SetAddr | SetHost,
+		Name:     "host-a",
+		Zone:     "z",
+		State:    cluster.Draining,
+		Capacity: 5,
+		Addr:     "x:1",
+		Host:     "h",
+	}))
 	m, err := l.view().Member(b.ID)
 	if err != nil || m.Name != "host-a-2" || m.Zone != "z" || m.State != cluster.Draining || m.Capacity != 5 ||
 		m.Addr != "x:1" || m.Host != "h" || len(m.Key) != 32 {
 		t.Fatalf("%+v %v", m, err)
 	}
 
-	l.want([]string{"invalid", "does not exist"}, fact(1, 6,
-		SetMember{ID: b.ID, Mask: SetState, State: cluster.Suspect}), fact(1, 7, SetMember{ID: cluster.PeerID{}}))
+	l.requireResults([]string{"invalid", "does not exist"},
+		factProposal(1, 6, SetMember{ID: b.ID, Mask: SetState, State: cluster.Suspect}),
+		factProposal(1, 7, SetMember{ID: cluster.PeerID{}}))
 
-	l.ok(fact(9, 1, OpenSession{Peer: b.ID}))
-	l.ok(fact(1, 8, RemoveMember{ID: b.ID}))
+	l.mustApply(factProposal(9, 1, OpenSession{Peer: b.ID}))
+	l.mustApply(factProposal(1, 8, RemoveMember{ID: b.ID}))
 	if _, err := l.view().Session(9); !errors.Is(err, fault.NotExist) {
 		t.Fatal("a removed member's session goes on:", err)
 	}
-	l.want([]string{"does not exist", "refused"}, fact(1, 9, RemoveMember{ID: b.ID}),
-		fact(1, 10, RemoveMember{ID: member(1, "").ID}))
+	l.requireResults([]string{"does not exist", "refused"}, factProposal(1, 9, RemoveMember{ID: b.ID}),
+		factProposal(1, 10, RemoveMember{ID: newMember(1, "").ID}))
 }
 
 func TestSessions(t *testing.T) {
-	l := begun(t)
-	a := member(1, "").ID
-	l.ok(fact(2, 1, OpenSession{Peer: a, Incarnation: 5}))
+	l := newFixtureWithGenesis(t)
+	a := newMember(1, "").ID
+	l.mustApply(factProposal(2, 1, OpenSession{Peer: a, Incarnation: 5}))
 	if f := l.applied[len(l.applied)-1].Changes; f[0].What.(*ClusterChangeSummary).Opened != 2 ||
 		!slices.Equal(f[0].What.(*ClusterChangeSummary).Ended, []uint64{1}) ||
 		f[1].What.(SessionEnded).Session != 1 {
@@ -258,27 +269,27 @@ func TestSessions(t *testing.T) {
 	}
 
 	// a session that has ended stays ended
-	l.want([]string{"the session has ended", "the session has ended"}, note(1, 3, 1, "sx"),
-		fact(1, 1, OpenSession{Peer: a, Incarnation: 9}))
+	l.requireResults([]string{"the session has ended", "the session has ended"}, scriptProposal(1, 3, 1, "sx"),
+		factProposal(1, 1, OpenSession{Peer: a, Incarnation: 9}))
 	// a late, older opening
-	l.want([]string{"stale"}, fact(3, 1, OpenSession{Peer: a, Incarnation: 4}))
+	l.requireResults([]string{"stale"}, factProposal(3, 1, OpenSession{Peer: a, Incarnation: 4}))
 	// a repeat, as after a lost answer
-	l.ok(fact(2, 2, OpenSession{Peer: a, Incarnation: 5}))
-	l.want([]string{"exists"}, fact(2, 3, OpenSession{Peer: a, Incarnation: 6}))
+	l.mustApply(factProposal(2, 2, OpenSession{Peer: a, Incarnation: 5}))
+	l.requireResults([]string{"exists"}, factProposal(2, 3, OpenSession{Peer: a, Incarnation: 6}))
 
 	s, err := l.view().Session(2)
 	if err != nil || s.Peer != a || s.Incarnation != 5 || s.Opened != 2 {
 		t.Fatalf("%+v %v", s, err)
 	}
 
-	l.ok(fact(2, 4, EndSession{Session: 2}))
-	l.want([]string{"the session has ended"}, fact(2, 4, EndSession{Session: 2}))
+	l.mustApply(factProposal(2, 4, EndSession{Session: 2}))
+	l.requireResults([]string{"the session has ended"}, factProposal(2, 4, EndSession{Session: 2}))
 	all, err := l.view().Sessions()
 	if err != nil || len(all) != 0 {
 		t.Fatal(all, err)
 	}
 
-	r, _ := l.m.At(0)
+	r, _ := l.machine.At(0)
 	defer r.Close()
 	if err := r.Scan([]byte{TagFacts, 'r'}, nil,
 		func(k, _ []byte) bool { t.Errorf("%q is left", k); return true }); err != nil {
@@ -288,14 +299,14 @@ func TestSessions(t *testing.T) {
 
 // Only the latest ended sessions are remembered.
 func TestEndedSessionsAreForgotten(t *testing.T) {
-	l := begun(t)
-	a := member(1, "").ID
+	l := newFixtureWithGenesis(t)
+	a := newMember(1, "").ID
 	for i := range uint64(endedSessionsMax + 50) {
-		l.ok(fact(100+i, 1, OpenSession{Peer: a}))
+		l.mustApply(factProposal(100+i, 1, OpenSession{Peer: a}))
 	}
 
 	n := 0
-	r, _ := l.m.At(0)
+	r, _ := l.machine.At(0)
 	defer r.Close()
 	if err := r.Scan([]byte{TagFacts, 'e'}, nil, func(_, _ []byte) bool { n++; return true }); err != nil ||
 		n != endedSessionsMax {

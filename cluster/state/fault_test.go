@@ -15,32 +15,36 @@ import (
 	"dfs/net/fault"
 )
 
-// life returns entries with all kinds of proposals: some succeed, some fail, some are repeated, some are late, and
-// some end sessions.
-func life() [][]raft.Proposal {
-	b := member(2, "host-b")
+// sampleEntries returns entries with all kinds of proposals: some succeed, some fail, some are repeated, some are late,
+// and some end sessions.
+func sampleEntries() [][]raft.Proposal {
+	b := newMember(2, "host-b")
 	return [][]raft.Proposal{
-		{fact(1, 1, OpenSession{Peer: member(1, "").ID})},
-		{fact(1, 2, genesis())},
-		{fact(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{7}, Uses: 2}}), note(1, 4, 1, "sxsy")},
-		{note(1, 5, 1, "gxdxsz"), note(1, 4, 1, "sxsy"), note(1, 6, 1, "syf\x03")},
-		{fact(1, 7, AdmitMember{Token: JoinTokenID{7}, Member: b})},
-		{fact(2, 1, OpenSession{Peer: b.ID})},
-		{note(2, 2, 1, "sa"), fact(1, 8, SetMember{ID: b.ID, Mask: SetZone, Zone: "z"}), note(1, 9, 8, "gagz")},
-		{fact(1, 10, RemoveMember{ID: b.ID})},
-		{note(2, 3, 1, "sb"), note(1, 11, 11, "dygz")},
+		{factProposal(1, 1, OpenSession{Peer: newMember(1, "").ID})},
+		{factProposal(1, 2, newGenesis())},
+		{factProposal(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{7}, Uses: 2}}), scriptProposal(1, 4, 1, "sxsy")},
+		{scriptProposal(1, 5, 1, "gxdxsz"), scriptProposal(1, 4, 1, "sxsy"), scriptProposal(1, 6, 1, "syf\x03")},
+		{factProposal(1, 7, AdmitMember{Token: JoinTokenID{7}, Member: b})},
+		{factProposal(2, 1, OpenSession{Peer: b.ID})},
+		{
+			scriptProposal(2, 2, 1, "sa"),
+			factProposal(1, 8, SetMember{ID: b.ID, Mask: SetZone, Zone: "z"}),
+			scriptProposal(1, 9, 8, "gagz"),
+		},
+		{factProposal(1, 10, RemoveMember{ID: b.ID})},
+		{scriptProposal(2, 3, 1, "sb"), scriptProposal(1, 11, 11, "dygz")},
 	}
 }
 
-// live applies the entries of life that s lacks, as a replica does. It prepares every other entry first and stops at
-// the first error.
-func live(s kv.Store) error {
-	m, err := New(s, Options{Parts: map[byte]SubStateMachine{TagMeta: notes{}}})
+// applySampleEntries applies the sampleEntries that s lacks, as a replica does. It prepares every other entry first and
+// stops at the first error.
+func applySampleEntries(s kv.Store) error {
+	m, err := New(s, Options{Parts: map[byte]SubStateMachine{TagMeta: scriptMachine{}}})
 	if err != nil {
 		return err
 	}
 	defer m.Unprepare()
-	for i, ps := range life() {
+	for i, ps := range sampleEntries() {
 		index := uint64(i + 1)
 		if index <= m.Applied() {
 			continue
@@ -60,11 +64,11 @@ func live(s kv.Store) error {
 // full disk. The machine must report the error or lose nothing. It must never store a disk error as the result of a
 // proposal. After a restart, replaying the log must give the same state as on other replicas.
 func TestEveryStoreCallFails(t *testing.T) {
-	whole := mem.New()
-	if err := live(whole); err != nil {
+	reference := mem.New()
+	if err := applySampleEntries(reference); err != nil {
 		t.Fatal(err)
 	}
-	want := dump(t, whole)
+	want := dumpStore(t, reference)
 
 	full := fault.WrapKind("kv commit", fault.NoSpace, syscall.ENOSPC)
 	for _, c := range []struct {
@@ -89,13 +93,13 @@ func TestEveryStoreCallFails(t *testing.T) {
 				s = writebuffer.New(s, writebuffer.Options{FlushVersions: 2, MaxVersions: 3})
 			}
 
-			if err := live(s); err != nil && (failed == "" || !errors.Is(err, c.err)) {
+			if err := applySampleEntries(s); err != nil && (failed == "" || !errors.Is(err, c.err)) {
 				t.Fatalf("%s: %v", what, err)
 			}
-			if err := live(disk); err != nil {
+			if err := applySampleEntries(disk); err != nil {
 				t.Fatalf("%s, a %s: after a restart: %v", what, failed, err)
 			}
-			if got := dump(t, disk); !bytes.Equal(got, want) {
+			if got := dumpStore(t, disk); !bytes.Equal(got, want) {
 				t.Fatalf("%s, a %s: the state is\n%s\nwant\n%s", what, failed, got, want)
 			}
 

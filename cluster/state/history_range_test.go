@@ -10,30 +10,30 @@ import (
 func TestChaptersTellHistoriesApart(t *testing.T) {
 	// play applies one entry for each letter: l sets the level, o and p open sessions, w comes after a long wait, and
 	// other letters are ordinary ops.
-	play := func(history string) View {
-		l := newLog(t)
-		l.ok(fact(1, 1, OpenSession{Peer: member(1, "a").ID}))
+	applyHistory := func(history string) View {
+		l := newFixture(t)
+		l.mustApply(factProposal(1, 1, OpenSession{Peer: newMember(1, "a").ID}))
 		now := int64(0)
 		for i, c := range history {
 			var p raft.Proposal
 			switch seq := uint64(i + 2); c {
 			case 'l':
-				p = fact(1, seq, RaiseFormatLevel{Level: level.Homes})
+				p = factProposal(1, seq, RaiseFormatLevel{Level: level.Homes})
 			case 'o', 'p':
-				p = fact(uint64(c), 1, OpenSession{Peer: member(byte(c), "b").ID})
+				p = factProposal(uint64(c), 1, OpenSession{Peer: newMember(byte(c), "b").ID})
 			case 'w':
 				now += int64(rangeDuration)
 				fallthrough
 			default:
-				p = note(1, seq, 1, "sx")
+				p = scriptProposal(1, seq, 1, "sx")
 			}
 
 			now += int64(c)
 			p.Time = now
-			l.ok(p)
+			l.mustApply(p)
 		}
 
-		l.open()
+		l.reopen()
 		return l.view()
 	}
 
@@ -55,11 +55,11 @@ func TestChaptersTellHistoriesApart(t *testing.T) {
 		{"labwa", "lbaw", false},  // equal entries follow different ones
 		{"aaaaaa", "ala", false},  // the backup is older than the level
 	} {
-		tip, err := play(c.other).Tip()
+		tip, err := applyHistory(c.other).Tip()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := play(c.state).Contains(tip); err != nil || got != c.want {
+		if got, err := applyHistory(c.state).Contains(tip); err != nil || got != c.want {
 			t.Errorf("%s contains %s: %v, %v", c.state, c.other, got, err)
 		}
 	}

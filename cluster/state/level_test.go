@@ -19,101 +19,101 @@ type fixedMembers struct {
 
 func (t *fixedMembers) Understood() (uint32, string) { return t.lowest, t.behind }
 
-// later is a SubStateMachine with one op, 'n', that came with the newest level.
-type later struct{ notes }
+// gatedMachine is a SubStateMachine with one op, 'n', that came with the newest level.
+type gatedMachine struct{ scriptMachine }
 
-func (later) LevelOf(body []byte) uint32 {
+func (gatedMachine) LevelOf(body []byte) uint32 {
 	if len(body) > 0 && body[0] == 'n' {
 		return level.Newest
 	}
 	return level.First
 }
 
-func (l *log) openIn(members SupportedFormatSource) {
+func (l *machineFixture) reopenWithMembers(members SupportedFormatSource) {
 	l.t.Helper()
-	m, err := New(l.kv, Options{Parts: map[byte]SubStateMachine{TagMeta: later{}}, Members: members})
+	m, err := New(l.kv, Options{Parts: map[byte]SubStateMachine{TagMeta: gatedMachine{}}, Members: members})
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.m = m
+	l.machine = m
 	m.Subscribe(l)
 }
 
-func (l *log) wantLevel(want uint32) {
+func (l *machineFixture) requireLevel(want uint32) {
 	l.t.Helper()
-	if got, err := l.view().Level(); err != nil || got != want || l.m.Level() != want {
-		l.t.Fatalf("level %d in the state, %d in the machine (%v), want %d", got, l.m.Level(), err, want)
+	if got, err := l.view().Level(); err != nil || got != want || l.machine.Level() != want {
+		l.t.Fatalf("level %d in the state, %d in the machine (%v), want %d", got, l.machine.Level(), err, want)
 	}
 }
 
 func TestOpsWaitForTheirLevel(t *testing.T) {
-	l := begun(t)
+	l := newFixtureWithGenesis(t)
 	members := &fixedMembers{level.First, "host-b runs an older dfs"}
-	l.openIn(members)
-	l.wantLevel(level.First)
+	l.reopenWithMembers(members)
+	l.requireLevel(level.First)
 
 	op := []byte{TagMeta, 'n', 'x'}
 	up := Encode(RaiseFormatLevel{Level: level.Newest})
 	for _, body := range [][]byte{op, up} {
-		err := l.m.Admits(body)
+		err := l.machine.Admits(body)
 		says := err != nil && strings.Contains(err.Error(), "host-b runs an older dfs") && fault.NextStep(err) != ""
 		if !errors.Is(err, fault.Unsupported) || !says {
 			t.Errorf("%v: %v", body, err)
 		}
 	}
 
-	for _, f := range every() {
+	for _, f := range sampleFacts() {
 		leveled, later := f.(versionGatedOp)
 		later = later && leveled.level() > level.First
-		if err := l.m.Admits(Encode(f)); (err != nil) != later {
+		if err := l.machine.Admits(Encode(f)); (err != nil) != later {
 			t.Errorf("%T: %v", f, err)
 		}
 	}
-	if err := l.m.Admits(note(1, 3, 1, "sx").Body); err != nil {
+	if err := l.machine.Admits(scriptProposal(1, 3, 1, "sx").Body); err != nil {
 		t.Error(err)
 	}
 
 	*members = fixedMembers{lowest: level.Newest}
-	if err := l.m.Admits(up); err != nil {
+	if err := l.machine.Admits(up); err != nil {
 		t.Error("all members understand it:", err)
 	}
-	if err := l.m.Admits(op); !errors.Is(err, fault.Unsupported) {
+	if err := l.machine.Admits(op); !errors.Is(err, fault.Unsupported) {
 		t.Error("the level has not begun:", err)
 	}
 
-	l.ok(fact(1, 3, RaiseFormatLevel{Level: level.Newest}))
-	l.wantLevel(level.Newest)
+	l.mustApply(factProposal(1, 3, RaiseFormatLevel{Level: level.Newest}))
+	l.requireLevel(level.Newest)
 	if f := l.applied[len(l.applied)-1].Changes[0].What.(*ClusterChangeSummary); f.Level != level.Newest {
 		t.Errorf("%+v", f)
 	}
-	if err := l.m.Admits(op); err != nil {
+	if err := l.machine.Admits(op); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestLevelNeverGoesDown(t *testing.T) {
-	l := begun(t)
-	l.ok(fact(1, 3, RaiseFormatLevel{Level: level.Newest}))
-	l.ok(fact(1, 4, RaiseFormatLevel{Level: level.First}))
-	l.wantLevel(level.Newest)
-	l.open()
-	l.wantLevel(level.Newest)
+	l := newFixtureWithGenesis(t)
+	l.mustApply(factProposal(1, 3, RaiseFormatLevel{Level: level.Newest}))
+	l.mustApply(factProposal(1, 4, RaiseFormatLevel{Level: level.First}))
+	l.requireLevel(level.Newest)
+	l.reopen()
+	l.requireLevel(level.Newest)
 
-	s, err := l.m.Snapshot()
+	s, err := l.machine.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	other := newLog(t)
-	if err := other.m.Restore(s.Index(), s.Next); err != nil {
+	other := newFixture(t)
+	if err := other.machine.Restore(s.Index(), s.Next); err != nil {
 		t.Fatal(err)
 	}
-	other.wantLevel(level.Newest)
+	other.requireLevel(level.Newest)
 }
 
 func TestStateOfLaterLevelIsRefused(t *testing.T) {
-	l := begun(t)
-	tx := l.kv.Begin(l.m.Applied() + 1)
+	l := newFixtureWithGenesis(t)
+	tx := l.kv.Begin(l.machine.Applied() + 1)
 	defer tx.Close()
 	if err := errors.Join(tx.Set(levelKey, Encode(RaiseFormatLevel{Level: level.Newest + 1})[2:]),
 		tx.Commit()); err != nil {
@@ -121,7 +121,7 @@ func TestStateOfLaterLevelIsRefused(t *testing.T) {
 	}
 
 	l.index++
-	if _, err := l.m.Apply(l.index+1, []raft.Proposal{note(1, 3, 1, "sx")}); err != nil {
+	if _, err := l.machine.Apply(l.index+1, []raft.Proposal{scriptProposal(1, 3, 1, "sx")}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -130,12 +130,12 @@ func TestStateOfLaterLevelIsRefused(t *testing.T) {
 		t.Errorf("opened: %v", err)
 	}
 
-	s, err := l.m.Snapshot()
+	s, err := l.machine.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if err := newLog(t).m.Restore(s.Index(), s.Next); !errors.Is(err, fault.Unsupported) {
+	if err := newFixture(t).machine.Restore(s.Index(), s.Next); !errors.Is(err, fault.Unsupported) {
 		t.Errorf("installed: %v", err)
 	}
 }

@@ -3,9 +3,9 @@ package state
 import "testing"
 
 func TestTheLastEventsAreKept(t *testing.T) {
-	l := begun(t)
+	l := newFixtureWithGenesis(t)
 	for i := range uint64(EventsMax + 5) {
-		l.ok(fact(1, 3+i, AddNotice{ClusterEventNotice{Time: int64(i), Kind: "disk"}}))
+		l.mustApply(factProposal(1, 3+i, AddNotice{ClusterEventNotice{Time: int64(i), Kind: "disk"}}))
 	}
 	all, err := l.view().Notices(0)
 	if err != nil || len(all) != EventsMax || all[0].Seq != 6 || all[0].Time != 5 ||

@@ -8,13 +8,13 @@ import (
 )
 
 func TestADeadUserDeclaresItsReturn(t *testing.T) {
-	l := ranked(t)
-	user := member(2, "").ID
+	l := newFixtureWithRoles(t)
+	user := newMember(2, "").ID
 	back := SetMember{ID: user, Mask: SetState, State: cluster.Alive}
-	l.ok(fact(1, 7, SetMember{ID: user, Mask: SetState, State: cluster.Dead}))
-	l.want([]string{"permission denied"}, fact(2, 2, back)) // as in the logs of earlier versions
-	l.ok(fact(1, 8, RaiseFormatLevel{Level: level.Safety}))
-	l.ok(fact(2, 3, back))
-	l.ok(fact(1, 9, SetMember{ID: user, Mask: SetState, State: cluster.Draining}))
-	l.want([]string{"permission denied"}, fact(2, 4, back))
+	l.mustApply(factProposal(1, 7, SetMember{ID: user, Mask: SetState, State: cluster.Dead}))
+	l.requireResults([]string{"permission denied"}, factProposal(2, 2, back)) // as in the logs of earlier versions
+	l.mustApply(factProposal(1, 8, RaiseFormatLevel{Level: level.Safety}))
+	l.mustApply(factProposal(2, 3, back))
+	l.mustApply(factProposal(1, 9, SetMember{ID: user, Mask: SetState, State: cluster.Draining}))
+	l.requireResults([]string{"permission denied"}, factProposal(2, 4, back))
 }

@@ -6,45 +6,47 @@ import (
 	"dfs/net/cluster"
 )
 
-// ranked returns a log with the admin host-a (session 1), a user (session 2) and a reader (session 3).
-func ranked(t *testing.T) *log {
-	l := begun(t)
+// newFixtureWithRoles returns a log with the admin host-a (session 1), a user (session 2) and a reader (session 3).
+func newFixtureWithRoles(t *testing.T) *machineFixture {
+	l := newFixtureWithGenesis(t)
 	users, readers := JoinTokenID{1}, JoinTokenID{2}
-	l.ok(fact(1, 3, CreateJoinToken{JoinToken{ID: users, Uses: 9, Role: cluster.User}}),
-		fact(1, 4, CreateJoinToken{JoinToken{ID: readers, Uses: 9, Role: cluster.Reader}}),
-		fact(1, 5, AdmitMember{Token: users, Member: member(2, "host-b")}),
-		fact(1, 6, AdmitMember{Token: readers, Member: member(3, "host-c")}),
-		fact(2, 1, OpenSession{Peer: member(2, "").ID}), fact(3, 1, OpenSession{Peer: member(3, "").ID}))
+	l.mustApply(factProposal(1, 3, CreateJoinToken{JoinToken{ID: users, Uses: 9, Role: cluster.User}}),
+		factProposal(1, 4, CreateJoinToken{JoinToken{ID: readers, Uses: 9, Role: cluster.Reader}}),
+		factProposal(1, 5, AdmitMember{Token: users, Member: newMember(2, "host-b")}),
+		factProposal(1, 6, AdmitMember{Token: readers, Member: newMember(3, "host-c")}),
+		factProposal(2, 1, OpenSession{Peer: newMember(2, "").ID}),
+		factProposal(3, 1, OpenSession{Peer: newMember(3, "").ID}))
 	return l
 }
 
-func (l *log) wantRole(n byte, want cluster.Role) {
+func (l *machineFixture) requireRole(n byte, want cluster.Role) {
 	l.t.Helper()
-	if m, err := l.view().Member(member(n, "").ID); err != nil || m.Role != want {
+	if m, err := l.view().Member(newMember(n, "").ID); err != nil || m.Role != want {
 		l.t.Fatalf("member %d has the role %v, want %v (%v)", n, m.Role, want, err)
 	}
 }
 
 func TestMembersHaveTheRoleOfTheirToken(t *testing.T) {
-	l := ranked(t)
-	claims := member(4, "host-d")
+	l := newFixtureWithRoles(t)
+	claims := newMember(4, "host-d")
 	claims.Role = cluster.Admin // what a joiner says does not count
-	l.ok(fact(1, 7, AdmitMember{Token: JoinTokenID{1}, Member: claims}),
-		fact(1, 8, CreateJoinToken{JoinToken{ID: JoinTokenID{3}, Uses: 1}}),
-		fact(1, 9, AdmitMember{Token: JoinTokenID{3}, Member: member(2, "host-b")}))
+	l.mustApply(factProposal(1, 7, AdmitMember{Token: JoinTokenID{1}, Member: claims}),
+		factProposal(1, 8, CreateJoinToken{JoinToken{ID: JoinTokenID{3}, Uses: 1}}),
+		factProposal(1, 9, AdmitMember{Token: JoinTokenID{3}, Member: newMember(2, "host-b")}))
 
 	for range 2 {
-		l.wantRole(1, cluster.Admin)
-		l.wantRole(2, cluster.User) // it was a member already
-		l.wantRole(3, cluster.Reader)
-		l.wantRole(4, cluster.User)
-		l.open() // as after a restart
+		l.requireRole(1, cluster.Admin)
+		l.requireRole(2, cluster.User) // it was a member already
+		l.requireRole(3, cluster.Reader)
+		l.requireRole(4, cluster.User)
+		l.reopen() // as after a restart
 	}
-	l.want([]string{"permission denied"}, fact(2, 2, CreateJoinToken{JoinToken{ID: JoinTokenID{9}, Uses: 1}}))
+	l.requireResults([]string{"permission denied"},
+		factProposal(2, 2, CreateJoinToken{JoinToken{ID: JoinTokenID{9}, Uses: 1}}))
 }
 
 func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
-	self, other := member(2, "").ID, member(1, "").ID
+	self, other := newMember(2, "").ID, newMember(1, "").ID
 	const no, ok = "permission denied", "ok"
 	for _, x := range []struct {
 		f    ClusterFactOp
@@ -52,7 +54,7 @@ func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
 	}{
 		{CreateJoinToken{JoinToken{ID: JoinTokenID{9}, Uses: 1}}, no},
 		{RevokeJoinToken{JoinTokenID{1}}, no},
-		{AdmitMember{Token: JoinTokenID{1}, Member: member(5, "host-e")}, no},
+		{AdmitMember{Token: JoinTokenID{1}, Member: newMember(5, "host-e")}, no},
 		{RemoveMember{other}, no},
 		{RemoveMember{self}, no},
 		{SetRole{self, cluster.Admin}, no},
@@ -73,38 +75,39 @@ func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
 		{SetBackup{Backup: Backup{Peer: self}}, no},
 		{AddDataKey{DataKey{Generation: 1, Wrapped: []byte("w")}}, no},
 		{RewrapKeys{Generation: 1}, no},
-		{AdmitWithWrappingKey{AdmitMember: AdmitMember{Token: JoinTokenID{1}, Member: member(5, "host-e")}}, no},
+		{AdmitWithWrappingKey{AdmitMember: AdmitMember{Token: JoinTokenID{1}, Member: newMember(5, "host-e")}}, no},
 		{EndSession{Session: 1}, no},
 		{OpenSession{Peer: other, Incarnation: 9}, no},
 	} {
-		l := ranked(t)
+		l := newFixtureWithRoles(t)
 		if f, is := x.f.(SetMember); is && f.State == cluster.Alive && f.Mask == SetState {
-			l.ok(fact(2, 2, SetMember{ID: self, Mask: SetState, State: cluster.Lost}))
+			l.mustApply(factProposal(2, 2, SetMember{ID: self, Mask: SetState, State: cluster.Lost}))
 		}
 
-		if got := l.entry(fact(2, 3, x.f))[0]; got != x.want && (x.want != ok || got[:2] != ok) {
+		if got := l.applyEntry(factProposal(2, 3, x.f))[0]; got != x.want && (x.want != ok || got[:2] != ok) {
 			t.Errorf("%T%+v: %s, want %s", x.f, x.f, got, x.want)
 		}
 	}
 }
 
 func TestOneAdminRemains(t *testing.T) {
-	l := ranked(t)
-	a := member(1, "").ID
-	l.want([]string{"refused", "refused", "refused", "ok"},
-		fact(1, 7, SetRole{a, cluster.User}), fact(1, 8, RemoveMember{a}),
-		fact(1, 9, SetMember{ID: a, Mask: SetState, State: cluster.Lost}),
-		fact(1, 10, RevokeJoinToken{JoinTokenID{1}}))
-	l.ok(fact(1, 11, SetRole{member(2, "").ID, cluster.Admin}), fact(1, 12, SetRole{a, cluster.User}))
-	l.wantRole(1, cluster.User)
+	l := newFixtureWithRoles(t)
+	a := newMember(1, "").ID
+	l.requireResults([]string{"refused", "refused", "refused", "ok"},
+		factProposal(1, 7, SetRole{a, cluster.User}), factProposal(1, 8, RemoveMember{a}),
+		factProposal(1, 9, SetMember{ID: a, Mask: SetState, State: cluster.Lost}),
+		factProposal(1, 10, RevokeJoinToken{JoinTokenID{1}}))
+	l.mustApply(factProposal(1, 11, SetRole{newMember(2, "").ID, cluster.Admin}),
+		factProposal(1, 12, SetRole{a, cluster.User}))
+	l.requireRole(1, cluster.User)
 	// the new roles hold at once, also in the same entry
-	l.want([]string{"permission denied", "ok"}, fact(1, 13, RevokeJoinToken{JoinTokenID{2}}),
-		fact(2, 2, RevokeJoinToken{JoinTokenID{2}}))
+	l.requireResults([]string{"permission denied", "ok"}, factProposal(1, 13, RevokeJoinToken{JoinTokenID{2}}),
+		factProposal(2, 2, RevokeJoinToken{JoinTokenID{2}}))
 }
 
 func TestSessionsBelongToTheirPeer(t *testing.T) {
-	l := ranked(t)
-	a, b := member(1, "").ID, member(2, "").ID
+	l := newFixtureWithRoles(t)
+	a, b := newMember(1, "").ID, newMember(2, "").ID
 	open := Encode(OpenSession{Peer: a, Incarnation: 9})
 	for _, x := range []struct {
 		peer    cluster.PeerID
@@ -115,20 +118,20 @@ func TestSessionsBelongToTheirPeer(t *testing.T) {
 		{a, 1, []byte{TagMeta}, true}, {b, 1, []byte{TagMeta}, false}, {b, 2, []byte{TagMeta}, true},
 		{a, 9, open, true}, {b, 9, open, false}, {b, 9, []byte{TagMeta}, true},
 	} {
-		if got := l.m.Owns(x.peer, x.session, x.body); got != x.want {
+		if got := l.machine.Owns(x.peer, x.session, x.body); got != x.want {
 			t.Errorf("%s in session %d: %v, want %v", x.peer.Short(), x.session, got, x.want)
 		}
 	}
 }
 
 func TestOnlyAdminsLead(t *testing.T) {
-	l := begun(t)
-	if !l.m.MayLead(member(1, "").ID) {
+	l := newFixtureWithGenesis(t)
+	if !l.machine.MayLead(newMember(1, "").ID) {
 		t.Error("an admin may not lead")
 	}
-	l = ranked(t)
+	l = newFixtureWithRoles(t)
 	for n, want := range map[byte]bool{1: true, 2: false, 3: false, 4: true} { // 4 is not known yet
-		if l.m.MayLead(member(n, "").ID) != want {
+		if l.machine.MayLead(newMember(n, "").ID) != want {
 			t.Errorf("member %d may lead: %v", n, !want)
 		}
 	}

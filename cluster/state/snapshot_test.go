@@ -17,10 +17,10 @@ import (
 	"dfs/net/fault"
 )
 
-// big returns a log whose state takes several chunks, after enough entries.
-func big(t *testing.T) (*log, [][]byte, uint64) {
+// newLargeSnapshot returns a log whose state takes several chunks, after enough entries.
+func newLargeSnapshot(t *testing.T) (*machineFixture, [][]byte, uint64) {
 	t.Helper()
-	l := begun(t)
+	l := newFixtureWithGenesis(t)
 	for i := range uint64(4) {
 		tx := l.kv.Begin(l.index + 1 + i)
 		for k := range 20 {
@@ -35,13 +35,13 @@ func big(t *testing.T) (*log, [][]byte, uint64) {
 	}
 
 	l.index += 5
-	l.ok(note(1, 3, 1, "sx"))
-	s, err := l.m.Snapshot()
+	l.mustApply(scriptProposal(1, 3, 1, "sx"))
+	s, err := l.machine.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	l.ok(note(1, 4, 1, "sy")) // the snapshot must not contain later entries
+	l.mustApply(scriptProposal(1, 4, 1, "sy")) // the snapshot must not contain later entries
 
 	var chunks [][]byte
 	for {
@@ -63,7 +63,7 @@ func big(t *testing.T) (*log, [][]byte, uint64) {
 	return l, chunks, s.Index()
 }
 
-func feed(chunks [][]byte) func() ([]byte, error) {
+func chunkSource(chunks [][]byte) func() ([]byte, error) {
 	return func() ([]byte, error) {
 		if len(chunks) == 0 {
 			return nil, nil
@@ -75,23 +75,23 @@ func feed(chunks [][]byte) func() ([]byte, error) {
 }
 
 func TestSnapshotsMakeEqualMachines(t *testing.T) {
-	l, chunks, index := big(t)
-	o := newLog(t)
-	o.ok(fact(5, 1, OpenSession{})) // Restore must remove the old state
-	if err := o.m.Restore(index, feed(chunks)); err != nil {
+	l, chunks, index := newLargeSnapshot(t)
+	o := newFixture(t)
+	o.mustApply(factProposal(5, 1, OpenSession{})) // Restore must remove the old state
+	if err := o.machine.Restore(index, chunkSource(chunks)); err != nil {
 		t.Fatal(err)
 	}
-	if o.m.Applied() != index || !slices.Equal(o.resets, []uint64{index}) {
-		t.Fatal(o.m.Applied(), o.resets)
+	if o.machine.Applied() != index || !slices.Equal(o.resets, []uint64{index}) {
+		t.Fatal(o.machine.Applied(), o.resets)
 	}
-	if !bytes.Equal(dump(t, o.kv), dump(t, l.kv.CloneAt(index))) {
+	if !bytes.Equal(dumpStore(t, o.kv), dumpStore(t, l.kv.CloneAt(index))) {
 		t.Fatal("the states differ")
 	}
 
-	o.open()
+	o.reopen()
 	o.index = index
-	o.ok(note(1, 4, 1, "sy"))
-	if !bytes.Equal(dump(t, o.kv), dump(t, l.kv)) {
+	o.mustApply(scriptProposal(1, 4, 1, "sy"))
+	if !bytes.Equal(dumpStore(t, o.kv), dumpStore(t, l.kv)) {
 		t.Fatal("the states differ after one more entry")
 	}
 }
@@ -118,12 +118,12 @@ func TestSnapshotOfFirstEntries(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		o := newLog(t)
-		if err := o.m.Restore(index, s.Next); err != nil {
+		o := newFixture(t)
+		if err := o.machine.Restore(index, s.Next); err != nil {
 			t.Fatal(err)
 		}
 		s.Close()
-		if !bytes.Equal(dump(t, o.kv), dump(t, kvs)) || o.kv.Newest() != index {
+		if !bytes.Equal(dumpStore(t, o.kv), dumpStore(t, kvs)) || o.kv.Newest() != index {
 			t.Fatal("the states differ")
 		}
 	}
@@ -131,11 +131,11 @@ func TestSnapshotOfFirstEntries(t *testing.T) {
 
 // New detects a restore that was cut off after any chunk. A second restore repairs it.
 func TestInterruptedRestoreIsDetected(t *testing.T) {
-	l, chunks, index := big(t)
+	l, chunks, index := newLargeSnapshot(t)
 	for n := range chunks {
-		o := newLog(t)
+		o := newFixture(t)
 		cut := append(slices.Clone(chunks[:n]), nil)
-		if err := o.m.Restore(index, feed(cut)); !errors.Is(err, fault.Invalid) {
+		if err := o.machine.Restore(index, chunkSource(cut)); !errors.Is(err, fault.Invalid) {
 			t.Fatalf("cut after %d chunks: %v", n, err)
 		}
 		_, err := New(o.kv, Options{})
@@ -143,18 +143,18 @@ func TestInterruptedRestoreIsDetected(t *testing.T) {
 			t.Fatalf("cut after %d chunks, and it opens: %v", n, err)
 		}
 
-		if err := o.m.Restore(index, feed(chunks)); err != nil {
+		if err := o.machine.Restore(index, chunkSource(chunks)); err != nil {
 			t.Fatal(err)
 		}
-		o.open()
-		if !bytes.Equal(dump(t, o.kv), dump(t, l.kv.CloneAt(index))) {
+		o.reopen()
+		if !bytes.Equal(dumpStore(t, o.kv), dumpStore(t, l.kv.CloneAt(index))) {
 			t.Fatal("the states differ")
 		}
 	}
 }
 
 func TestBadChunksAreRefused(t *testing.T) {
-	_, chunks, index := big(t)
+	_, chunks, index := newLargeSnapshot(t)
 	flip := func(i int) [][]byte {
 		c := slices.Clone(chunks)
 		c[1] = slices.Clone(c[1])
@@ -170,12 +170,12 @@ func TestBadChunksAreRefused(t *testing.T) {
 		"one too many":     append(slices.Clone(chunks), chunks[0]),
 		"a short chunk":    {{1, 2}},
 	} {
-		o := newLog(t)
-		if err := o.m.Restore(index, feed(c)); err == nil {
+		o := newFixture(t)
+		if err := o.machine.Restore(index, chunkSource(c)); err == nil {
 			t.Errorf("%s was taken", what)
 		}
 	}
-	if err := newLog(t).m.Restore(index-1, feed(chunks)); !errors.Is(err, fault.Invalid) {
+	if err := newFixture(t).machine.Restore(index-1, chunkSource(chunks)); !errors.Is(err, fault.Invalid) {
 		t.Error("a snapshot of a later index was taken:", err)
 	}
 }
@@ -270,13 +270,13 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 
 // Entries after the latest proposals may carry none. A snapshot covers them too, and the index stays after a restart.
 func TestRestoreCoversEntriesWithoutProposals(t *testing.T) {
-	_, chunks, index := big(t)
-	o := newLog(t)
-	if err := o.m.Restore(index+2, feed(chunks)); err != nil {
+	_, chunks, index := newLargeSnapshot(t)
+	o := newFixture(t)
+	if err := o.machine.Restore(index+2, chunkSource(chunks)); err != nil {
 		t.Fatal(err)
 	}
-	if o.m.Applied() != index+2 {
-		t.Fatal(o.m.Applied())
+	if o.machine.Applied() != index+2 {
+		t.Fatal(o.machine.Applied())
 	}
 	again, err := New(o.kv, Options{})
 	if err != nil || again.Applied() != index+2 {
@@ -287,14 +287,14 @@ func TestRestoreCoversEntriesWithoutProposals(t *testing.T) {
 // A reader must be able to tell a state from none, because other code acts on missing data. While a snapshot is
 // installed, readers see no state, and never an index without its data.
 func TestReadersSeeWholeStateOrNone(t *testing.T) {
-	o, chunks, index := big(t)
-	old := o.m.Applied()
+	o, chunks, index := newLargeSnapshot(t)
+	old := o.machine.Applied()
 	var stop atomic.Bool
 	var looks sync.WaitGroup
 
 	looks.Go(func() {
 		for !stop.Load() {
-			r, at := o.m.At(0)
+			r, at := o.machine.At(0)
 			ms, err := NewView(r).Members()
 			r.Close()
 			switch {
@@ -312,7 +312,7 @@ func TestReadersSeeWholeStateOrNone(t *testing.T) {
 	})
 
 	for range 20 {
-		if err := o.m.Restore(index, feed(chunks)); err != nil {
+		if err := o.machine.Restore(index, chunkSource(chunks)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -322,7 +322,7 @@ func TestReadersSeeWholeStateOrNone(t *testing.T) {
 
 // A chunk may hold tens of thousands of small pairs. A store on disk must accept them.
 func TestChunksOfSmallPairs(t *testing.T) {
-	o := begun(t)
+	o := newFixtureWithGenesis(t)
 	tx := o.kv.Begin(o.index + 1)
 	for i := range 60_000 {
 		if err := tx.Set(fmt.Appendf([]byte{TagMeta}, "small%06d", i), nil); err != nil {
@@ -334,8 +334,8 @@ func TestChunksOfSmallPairs(t *testing.T) {
 	}
 
 	o.index += 20
-	o.ok(note(1, 3, 1, "sx"))
-	s, err := o.m.Snapshot()
+	o.mustApply(scriptProposal(1, 3, 1, "sx"))
+	s, err := o.machine.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}

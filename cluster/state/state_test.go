@@ -15,15 +15,15 @@ import (
 	"dfs/net/fault"
 )
 
-// notes is a SubStateMachine for tests. A body is a list of commands, each with one letter and one byte. notes also
-// counts events.
+// scriptMachine is a SubStateMachine for tests. A body is a list of commands, each with one letter and one byte. It
+// also records events.
 //
 //	s k   set key k to the entry's index        d k   delete key k
 //	f k   fail with fault.Kind k                w k   write k*1000 keys
 //	g k   append to the result whether key k exists
-type notes struct{}
+type scriptMachine struct{}
 
-func (notes) Apply(tx Tx, c ProposalContext, body []byte) (result []byte, change any, err error) {
+func (scriptMachine) Apply(tx Tx, c ProposalContext, body []byte) (result []byte, change any, err error) {
 	for ; len(body) >= 2; body = body[2:] {
 		key := []byte{TagMeta, body[1]}
 		switch body[0] {
@@ -54,7 +54,7 @@ func (notes) Apply(tx Tx, c ProposalContext, body []byte) (result []byte, change
 	return result, change, nil
 }
 
-func (notes) Event(tx Tx, c ProposalContext, e SessionOrMemberEvent) (any, error) {
+func (scriptMachine) Event(tx Tx, c ProposalContext, e SessionOrMemberEvent) (any, error) {
 	switch e := e.(type) {
 	case SessionEnded:
 		return e, tx.Set(fmt.Appendf([]byte{TagMeta}, "ended%d", e.Session), nil)
@@ -64,9 +64,9 @@ func (notes) Event(tx Tx, c ProposalContext, e SessionOrMemberEvent) (any, error
 	return nil, nil
 }
 
-type log struct {
+type machineFixture struct {
 	t        *testing.T
-	m        *Machine
+	machine  *Machine
 	kv       *mem.Store
 	index    uint64
 	applied  []AppliedEntry
@@ -74,31 +74,31 @@ type log struct {
 	resets   []uint64
 }
 
-func (l *log) Applied(a AppliedEntry)  { l.applied = append(l.applied, a) }
-func (l *log) Prepared(a AppliedEntry) { l.prepared = append(l.prepared, a) }
-func (l *log) Reset(index uint64)      { l.resets = append(l.resets, index) }
+func (l *machineFixture) Applied(a AppliedEntry)  { l.applied = append(l.applied, a) }
+func (l *machineFixture) Prepared(a AppliedEntry) { l.prepared = append(l.prepared, a) }
+func (l *machineFixture) Reset(index uint64)      { l.resets = append(l.resets, index) }
 
-func newLog(t *testing.T) *log {
-	l := &log{t: t, kv: mem.New()}
-	l.open()
+func newFixture(t *testing.T) *machineFixture {
+	l := &machineFixture{t: t, kv: mem.New()}
+	l.reopen()
 	return l
 }
 
-// open opens the machine again, as after a restart.
-func (l *log) open() {
+// reopen opens the machine again, as after a restart.
+func (l *machineFixture) reopen() {
 	l.t.Helper()
-	m, err := New(l.kv, Options{Parts: map[byte]SubStateMachine{TagMeta: notes{}}})
+	m, err := New(l.kv, Options{Parts: map[byte]SubStateMachine{TagMeta: scriptMachine{}}})
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.m = m
+	l.machine = m
 	m.Subscribe(l)
 }
 
-func (l *log) entry(ps ...raft.Proposal) []string {
+func (l *machineFixture) applyEntry(ps ...raft.Proposal) []string {
 	l.t.Helper()
 	l.index++
-	rs, err := l.m.Apply(l.index, ps)
+	rs, err := l.machine.Apply(l.index, ps)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -113,70 +113,72 @@ func (l *log) entry(ps ...raft.Proposal) []string {
 	return out
 }
 
-func (l *log) want(want []string, ps ...raft.Proposal) {
+func (l *machineFixture) requireResults(want []string, ps ...raft.Proposal) {
 	l.t.Helper()
-	if got := l.entry(ps...); !slices.Equal(got, want) {
+	if got := l.applyEntry(ps...); !slices.Equal(got, want) {
 		l.t.Fatalf("%q, want %q", got, want)
 	}
 }
 
-func (l *log) ok(ps ...raft.Proposal) {
+func (l *machineFixture) mustApply(ps ...raft.Proposal) {
 	l.t.Helper()
-	for i, r := range l.entry(ps...) {
+	for i, r := range l.applyEntry(ps...) {
 		if r[:2] != "ok" {
 			l.t.Fatalf("proposal %d: %s", i, r)
 		}
 	}
 }
 
-func (l *log) view() View {
-	r, _ := l.m.At(0)
+func (l *machineFixture) view() View {
+	r, _ := l.machine.At(0)
 	l.t.Cleanup(r.Close)
 	return NewView(r)
 }
 
-func note(session, seq, low uint64, body string) raft.Proposal {
+func scriptProposal(session, seq, low uint64, body string) raft.Proposal {
 	return raft.Proposal{Session: session, Seq: seq, Low: low, Time: 1000, Body: append([]byte{TagMeta}, body...)}
 }
 
-func fact(session, seq uint64, f ClusterFactOp) raft.Proposal {
+func factProposal(session, seq uint64, f ClusterFactOp) raft.Proposal {
 	return raft.Proposal{Session: session, Seq: seq, Low: 1, Time: 1000, Body: Encode(f)}
 }
 
-func member(n byte, name string) cluster.Member {
+func newMember(n byte, name string) cluster.Member {
 	key := make([]byte, 32)
 	key[0] = n
 	return cluster.Member{ID: cluster.IDOf(key), Key: key, Name: name, Addr: fmt.Sprintf("h%d:7420", n),
 		Capacity: 1 << 30}
 }
 
-func genesis() Genesis {
+func newGenesis() Genesis {
 	return Genesis{ClusterID: [16]byte{1, 2}, Name: "amber-otter", CACert: []byte("cert"), WrappedKey: []byte("key"),
-		Time: 5, First: member(1, "host-a")}
+		Time: 5, First: newMember(1, "host-a")}
 }
 
-// begun returns a log with an open session 1 and a first member.
-func begun(t *testing.T) *log {
-	l := newLog(t)
-	l.ok(fact(1, 1, OpenSession{Peer: member(1, "").ID}), fact(1, 2, genesis()))
+// newFixtureWithGenesis returns a log with an open session 1 and a first member.
+func newFixtureWithGenesis(t *testing.T) *machineFixture {
+	l := newFixture(t)
+	l.mustApply(factProposal(1, 1, OpenSession{Peer: newMember(1, "").ID}), factProposal(1, 2, newGenesis()))
 	return l
 }
 
 func TestProposalsAreAppliedExactlyOnce(t *testing.T) {
-	l := begun(t)
-	l.want([]string{"okfalse"}, note(1, 3, 1, "gxsx"))
-	l.want([]string{"okfalse"}, note(1, 3, 1, "gxsx"))
-	l.want([]string{"oktrue2", "okfalse", "oktrue2"}, note(1, 4, 1, "gx"), note(1, 5, 1, "gysy"), note(1, 4, 1, "gx"))
-	l.open() // the window survives a restart
-	l.want([]string{"okfalse", "okfalse"}, note(1, 3, 1, "gxsx"), note(1, 5, 1, "gysy"))
-	l.want([]string{"ok"}, note(1, 6, 5, "dx"))
-	l.want([]string{"stale", "stale", "okfalse"}, note(1, 3, 1, "sx"), note(1, 4, 4, "sx"), note(1, 5, 5, "sx"))
-	l.want([]string{"exists"}, note(1, 7, 5, "f\x03"))
-	l.want([]string{"exists"}, note(1, 7, 5, "sx")) // results of failures are kept too
-	l.want([]string{"okfalse"}, note(1, 8, 8, "gx"))
+	l := newFixtureWithGenesis(t)
+	l.requireResults([]string{"okfalse"}, scriptProposal(1, 3, 1, "gxsx"))
+	l.requireResults([]string{"okfalse"}, scriptProposal(1, 3, 1, "gxsx"))
+	l.requireResults([]string{"oktrue2", "okfalse", "oktrue2"},
+		scriptProposal(1, 4, 1, "gx"), scriptProposal(1, 5, 1, "gysy"), scriptProposal(1, 4, 1, "gx"))
+	l.reopen() // the window survives a restart
+	l.requireResults([]string{"okfalse", "okfalse"}, scriptProposal(1, 3, 1, "gxsx"), scriptProposal(1, 5, 1, "gysy"))
+	l.requireResults([]string{"ok"}, scriptProposal(1, 6, 5, "dx"))
+	l.requireResults([]string{"stale", "stale", "okfalse"},
+		scriptProposal(1, 3, 1, "sx"), scriptProposal(1, 4, 4, "sx"), scriptProposal(1, 5, 5, "sx"))
+	l.requireResults([]string{"exists"}, scriptProposal(1, 7, 5, "f\x03"))
+	l.requireResults([]string{"exists"}, scriptProposal(1, 7, 5, "sx")) // results of failures are kept too
+	l.requireResults([]string{"okfalse"}, scriptProposal(1, 8, 8, "gx"))
 
 	n := 0
-	r, _ := l.m.At(0)
+	r, _ := l.machine.At(0)
 	defer r.Close()
 	_ = r.Scan(resultPrefix(1), nil, func(_, _ []byte) bool { n++; return true })
 	if n != 1 {
@@ -185,27 +187,30 @@ func TestProposalsAreAppliedExactlyOnce(t *testing.T) {
 }
 
 func TestWindowIsLimited(t *testing.T) {
-	l := begun(t)
-	l.want([]string{"invalid", "ok", "invalid"}, note(1, ResultWindow+1, 1, "sx"), note(1, ResultWindow, 1, "sy"),
-		note(1, 20, 21, "sx"))
-	l.want([]string{"ok"}, note(1, ResultWindow+100, 101, "sx"))
+	l := newFixtureWithGenesis(t)
+	l.requireResults([]string{"invalid", "ok", "invalid"},
+		scriptProposal(1, ResultWindow+1, 1, "sx"),
+		scriptProposal(1, ResultWindow, 1, "sy"),
+		scriptProposal(1, 20, 21, "sx"))
+	l.requireResults([]string{"ok"}, scriptProposal(1, ResultWindow+100, 101, "sx"))
 }
 
 func TestUnknownSessionsChangeNothing(t *testing.T) {
-	l := begun(t)
-	before := dump(t, l.kv)
-	l.want([]string{"the session has ended", "the session has ended"}, note(77, 1, 1, "sx"), note(0, 1, 1, "sx"))
+	l := newFixtureWithGenesis(t)
+	before := dumpStore(t, l.kv)
+	l.requireResults([]string{"the session has ended", "the session has ended"},
+		scriptProposal(77, 1, 1, "sx"), scriptProposal(0, 1, 1, "sx"))
 	strip := func(b []byte) string { // removes the applied index, which differs
 		_, rest, _ := strings.Cut(string(b), "\n")
 		return rest
 	}
-	if after := dump(t, l.kv); strip(after) != strip(before) {
+	if after := dumpStore(t, l.kv); strip(after) != strip(before) {
 		t.Fatal("something changed")
 	}
-	l.want([]string{"refused"}, fact(77, 1, OpenSession{Peer: cluster.PeerID{9}}))
+	l.requireResults([]string{"refused"}, factProposal(77, 1, OpenSession{Peer: cluster.PeerID{9}}))
 }
 
-func dump(t *testing.T, s *mem.Store) []byte {
+func dumpStore(t *testing.T, s *mem.Store) []byte {
 	t.Helper()
 	var b []byte
 	r := s.At(s.Newest())
@@ -221,28 +226,29 @@ func dump(t *testing.T, s *mem.Store) []byte {
 
 // A failing proposal leaves no writes, wherever it fails. The other proposals of its entry are applied.
 func TestFailuresUndoTheirWrites(t *testing.T) {
-	l := begun(t)
-	l.want([]string{"ok", "exists", "oktrue2false"}, note(1, 3, 1, "sx"), note(1, 4, 1, "sydxszf\x03"),
-		note(1, 5, 1, "gxgy"))
-	l.want([]string{"invalid", "invalid"}, raft.Proposal{Session: 1, Seq: 6, Low: 1},
+	l := newFixtureWithGenesis(t)
+	l.requireResults([]string{"ok", "exists", "oktrue2false"},
+		scriptProposal(1, 3, 1, "sx"), scriptProposal(1, 4, 1, "sydxszf\x03"), scriptProposal(1, 5, 1, "gxgy"))
+	l.requireResults([]string{"invalid", "invalid"}, raft.Proposal{Session: 1, Seq: 6, Low: 1},
 		raft.Proposal{Session: 1, Seq: 7, Low: 1, Body: []byte{TagFacts}})
 }
 
 // An entry accepts proposals as long as they fit into its transaction. The others get fault.Busy.
 func TestEntriesAreLimited(t *testing.T) {
-	l := begun(t)
-	l.want([]string{"too big"}, note(1, 3, 1, "w\x0d"))
-	l.want([]string{"ok", "busy", "busy", "ok"}, note(1, 4, 1, "w\x08"), note(1, 5, 1, "w\x01"),
-		note(1, 6, 1, "w\x05"), note(1, 7, 1, "sx"))
-	l.want([]string{"ok"}, note(1, 8, 1, "w\x01"))
+	l := newFixtureWithGenesis(t)
+	l.requireResults([]string{"too big"}, scriptProposal(1, 3, 1, "w\x0d"))
+	l.requireResults([]string{"ok", "busy", "busy", "ok"},
+		scriptProposal(1, 4, 1, "w\x08"), scriptProposal(1, 5, 1, "w\x01"),
+		scriptProposal(1, 6, 1, "w\x05"), scriptProposal(1, 7, 1, "sx"))
+	l.requireResults([]string{"ok"}, scriptProposal(1, 8, 1, "w\x01"))
 }
 
 func TestFollowersReceiveAllChangesInOrder(t *testing.T) {
-	l := begun(t)
+	l := newFixtureWithGenesis(t)
 	l.applied = nil
-	l.ok(note(1, 3, 1, "sx"), note(1, 4, 1, ""), note(1, 5, 1, "sy"))
-	l.entry() // raft's own entries have no proposals and cause no callback
-	l.want([]string{"exists"}, note(1, 6, 1, "f\x03"))
+	l.mustApply(scriptProposal(1, 3, 1, "sx"), scriptProposal(1, 4, 1, ""), scriptProposal(1, 5, 1, "sy"))
+	l.applyEntry() // raft's own entries have no proposals and cause no callback
+	l.requireResults([]string{"exists"}, scriptProposal(1, 6, 1, "f\x03"))
 	if len(l.applied) != 2 || l.applied[0].Index != 2 || l.applied[1].Index != 4 || len(l.applied[1].Changes) != 0 {
 		t.Fatalf("%+v", l.applied)
 	}
@@ -252,15 +258,15 @@ func TestFollowersReceiveAllChangesInOrder(t *testing.T) {
 		string(ch[0].What.([]byte)) != "sx" {
 		t.Fatalf("%+v", ch)
 	}
-	if l.m.Applied() != 4 {
-		t.Fatal(l.m.Applied())
+	if l.machine.Applied() != 4 {
+		t.Fatal(l.machine.Applied())
 	}
 
-	l.open()
-	if l.m.Applied() != 4 {
-		t.Fatal("after a restart:", l.m.Applied())
+	l.reopen()
+	if l.machine.Applied() != 4 {
+		t.Fatal("after a restart:", l.machine.Applied())
 	}
-	if _, err := l.m.Apply(4, nil); !errors.Is(err, fault.Invalid) {
+	if _, err := l.machine.Apply(4, nil); !errors.Is(err, fault.Invalid) {
 		t.Fatal("an entry was applied twice:", err)
 	}
 }
@@ -268,38 +274,38 @@ func TestFollowersReceiveAllChangesInOrder(t *testing.T) {
 // A prepared entry is invisible until it is applied, gives the same state as an unprepared one, and can be replaced
 // by any other entry.
 func TestPreparedEntries(t *testing.T) {
-	with, without := begun(t), begun(t)
+	with, without := newFixtureWithGenesis(t), newFixtureWithGenesis(t)
 	entries := [][]raft.Proposal{
-		{note(1, 3, 1, "sagagb"), note(1, 4, 1, "sbf\x03")},
-		{note(1, 5, 2, "scda")},
-		{note(1, 5, 2, "scda"), note(1, 6, 5, "sdga")},
+		{scriptProposal(1, 3, 1, "sagagb"), scriptProposal(1, 4, 1, "sbf\x03")},
+		{scriptProposal(1, 5, 2, "scda")},
+		{scriptProposal(1, 5, 2, "scda"), scriptProposal(1, 6, 5, "sdga")},
 	}
 
 	for i, ps := range entries {
-		before := dump(t, with.kv)
+		before := dumpStore(t, with.kv)
 		for _, wrong := range entries {
-			if err := with.m.Prepare(with.index+1, wrong); err != nil {
+			if err := with.machine.Prepare(with.index+1, wrong); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if i != len(entries)-1 { // the last entry equals the one prepared last in the loop above
-			if err := with.m.Prepare(with.index+1, ps); err != nil {
+			if err := with.machine.Prepare(with.index+1, ps); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if i == 1 {
-			with.m.Unprepare()
+			with.machine.Unprepare()
 		}
 
-		if with.m.Applied() != with.index || !bytes.Equal(dump(t, with.kv), before) {
+		if with.machine.Applied() != with.index || !bytes.Equal(dumpStore(t, with.kv), before) {
 			t.Fatal("the prepared entry is visible")
 		}
 
 		foreseen := with.prepared[len(with.prepared)-1]
-		if got, want := with.entry(ps...), without.entry(ps...); !slices.Equal(got, want) {
+		if got, want := with.applyEntry(ps...), without.applyEntry(ps...); !slices.Equal(got, want) {
 			t.Fatalf("%q, unprepared %q", got, want)
 		}
-		if !bytes.Equal(dump(t, with.kv), dump(t, without.kv)) {
+		if !bytes.Equal(dumpStore(t, with.kv), dumpStore(t, without.kv)) {
 			t.Fatal("the states differ")
 		}
 		if did := with.applied[len(with.applied)-1]; !reflect.DeepEqual(did, foreseen) {
@@ -307,16 +313,16 @@ func TestPreparedEntries(t *testing.T) {
 		}
 	}
 
-	if err := with.m.Prepare(with.index+1, entries[0]); err != nil {
+	if err := with.machine.Prepare(with.index+1, entries[0]); err != nil {
 		t.Fatal(err)
 	}
-	if err := with.m.Prepare(with.index, entries[0]); !errors.Is(err, fault.Invalid) {
+	if err := with.machine.Prepare(with.index, entries[0]); !errors.Is(err, fault.Invalid) {
 		t.Fatal("an entry of the past was prepared:", err)
 	}
 
-	other := note(1, 7, 7, "sega")
-	if got, want := with.entry(other), without.entry(other); !slices.Equal(got, want) ||
-		!bytes.Equal(dump(t, with.kv), dump(t, without.kv)) {
+	other := scriptProposal(1, 7, 7, "sega")
+	if got, want := with.applyEntry(other), without.applyEntry(other); !slices.Equal(got, want) ||
+		!bytes.Equal(dumpStore(t, with.kv), dumpStore(t, without.kv)) {
 		t.Fatalf("another entry than the prepared one: %q, want %q", got, want)
 	}
 }

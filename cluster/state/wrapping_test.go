@@ -7,8 +7,8 @@ import (
 	"dfs/net/fault"
 )
 
-// rewrapOf returns a RewrapKeys for the present members. Every wrapped key is the text mark.
-func (l *log) rewrapOf(generation uint32, keys int, added bool, mark string) RewrapKeys {
+// newRewrap returns a RewrapKeys for the present members. Every wrapped key is the text mark.
+func (l *machineFixture) newRewrap(generation uint32, keys int, added bool, mark string) RewrapKeys {
 	members, err := l.view().Members()
 	if err != nil {
 		l.t.Fatal(err)
@@ -26,8 +26,8 @@ func (l *log) rewrapOf(generation uint32, keys int, added bool, mark string) Rew
 	return f
 }
 
-// wantWrapped checks that all data keys and the copies of all members have a mark.
-func (l *log) wantWrapped(keys int, mark string) {
+// checkWrapped checks that all data keys and the copies of all members have a mark.
+func (l *machineFixture) checkWrapped(keys int, mark string) {
 	l.t.Helper()
 
 	v := l.view()
@@ -52,46 +52,46 @@ func (l *log) wantWrapped(keys int, mark string) {
 // In whichever order admissions, removals and rotations arrive, no data key is dropped or left under an old wrapping
 // key, and every member has the present one.
 func TestRewrap(t *testing.T) {
-	l := begun(t)
+	l := newFixtureWithGenesis(t)
 	seq := uint64(2)
 	try := func(want string, f ClusterFactOp) {
 		t.Helper()
 		seq++
 		if want == "" {
-			l.ok(fact(1, seq, f))
+			l.mustApply(factProposal(1, seq, f))
 		} else {
-			l.want([]string{want}, fact(1, seq, f))
+			l.requireResults([]string{want}, factProposal(1, seq, f))
 		}
 	}
 
-	b, c := AdmitMember{JoinTokenID{1}, member(2, "b")}, AdmitMember{JoinTokenID{1}, member(3, "c")}
+	b, c := AdmitMember{JoinTokenID{1}, newMember(2, "b")}, AdmitMember{JoinTokenID{1}, newMember(3, "c")}
 	try("", CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}})
-	first := l.rewrapOf(1, 0, true, "x")
+	first := l.newRewrap(1, 0, true, "x")
 	try("", AddDataKey{DataKey{1, []byte("secret")}})
 	try("conflict", first) // it would replace the data key
-	first = l.rewrapOf(1, 1, false, "x")
+	first = l.newRewrap(1, 1, false, "x")
 	try("", b)
 	try("conflict", first) // it would leave b without the key
-	try("", l.rewrapOf(1, 1, false, "one"))
-	l.wantWrapped(1, "one")
+	try("", l.newRewrap(1, 1, false, "one"))
+	l.checkWrapped(1, "one")
 
-	try("conflict", l.rewrapOf(1, 1, true, "x"))
+	try("conflict", l.newRewrap(1, 1, true, "x"))
 	try("conflict", AddDataKey{DataKey{2, []byte("secret")}})
 	try("conflict", c)
 	try("invalid", AdmitWithWrappingKey{c, 1, nil})
-	try("invalid", l.rewrapOf(2, 1, false, ""))
-	l.wantWrapped(1, "one")
-	try("", l.rewrapOf(2, 1, true, "two"))
+	try("invalid", l.newRewrap(2, 1, false, ""))
+	l.checkWrapped(1, "one")
+	try("", l.newRewrap(2, 1, true, "two"))
 	try("conflict", AdmitWithWrappingKey{c, 1, []byte("one")})
 	try("", AdmitWithWrappingKey{c, 2, []byte("two")}) // the refusals have not used the token up
 	try("", AdmitWithWrappingKey{c, 1, []byte("one")}) // a repeat keeps the member's copy
-	l.wantWrapped(2, "two")
+	l.checkWrapped(2, "two")
 
-	withB := l.rewrapOf(3, 2, true, "x")
+	withB := l.newRewrap(3, 2, true, "x")
 	try("", RemoveMember{b.Member.ID})
 	try("conflict", withB)
-	try("", l.rewrapOf(3, 2, true, "three"))
-	l.wantWrapped(3, "three")
+	try("", l.newRewrap(3, 2, true, "three"))
+	l.checkWrapped(3, "three")
 	if _, err := l.view().WrappingKeyOf(b.Member.ID); !errors.Is(err, fault.Refused) {
 		t.Errorf("the removed peer has a copy: %v", err)
 	}

@@ -11,17 +11,17 @@ import (
 	"dfs/cluster/suspend/suspendtest"
 )
 
-// recorder goes on after each step has been read.
-type recorder chan string
+// channelSleeper goes on after each step has been read.
+type channelSleeper chan string
 
-func (r recorder) Sleep(context.Context) {
+func (r channelSleeper) Sleep(context.Context) {
 	r <- "falls asleep"
 	r <- "sleeps"
 }
 
-func (r recorder) Wake() { r <- "wakes" }
+func (r channelSleeper) Wake() { r <- "wakes" }
 
-func next[T any](t *testing.T, c <-chan T) T {
+func receive[T any](t *testing.T, c <-chan T) T {
 	t.Helper()
 	select {
 	case x := <-c:
@@ -37,19 +37,19 @@ func TestSuspensionWaitsForTheSleeper(t *testing.T) {
 	l := suspendtest.Start(t)
 	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", l.Address)
 	ctx, cancel := context.WithCancel(t.Context())
-	told, ended := make(recorder), make(chan error, 1)
-	go func() { ended <- Watch(ctx, told) }()
+	steps, ended := make(channelSleeper), make(chan error, 1)
+	go func() { ended <- Watch(ctx, steps) }()
 
 	expect := func(want string) {
 		t.Helper()
-		if what := next(t, told); what != want {
+		if what := receive(t, steps); what != want {
 			t.Fatalf("the machine %s, want: it %s", what, want)
 		}
 	}
 
 	for range 2 {
 		held := l.NextLock()
-		wakeAsAnother(t, l.Address)
+		sendForeignWakeSignal(t, l.Address)
 		l.Announce(true)
 		expect("falls asleep")
 		if held.Released(10 * time.Millisecond) {
@@ -65,7 +65,7 @@ func TestSuspensionWaitsForTheSleeper(t *testing.T) {
 
 	l.NextLock()
 	cancel()
-	if err := next(t, ended); err != nil {
+	if err := receive(t, ended); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -77,18 +77,18 @@ func TestNetworkStaysUntilTheSleeperIsReady(t *testing.T) {
 	}
 	l := suspendtest.Start(t)
 	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", l.Address)
-	told, ended := make(recorder), make(chan error, 1)
-	go Watch(t.Context(), told)
+	steps, ended := make(channelSleeper), make(chan error, 1)
+	go Watch(t.Context(), steps)
 	l.NextLock()
 
 	script := func() { ended <- exec.CommandContext(t.Context(), "sh", "-c", NetworkScript).Run() }
 	script()
-	if next(t, ended) != nil || l.Lists() > 0 {
+	if receive(t, ended) != nil || l.Lists() > 0 {
 		t.Fatal("the script fails or waits, although the machine stays awake")
 	}
 
 	l.Announce(true)
-	next(t, told)
+	receive(t, steps)
 	go script()
 	for l.Lists() < 3 {
 		select {
@@ -98,14 +98,14 @@ func TestNetworkStaysUntilTheSleeperIsReady(t *testing.T) {
 		}
 	}
 
-	next(t, told)
-	if err := next(t, ended); err != nil || l.Lists() >= 50 {
+	receive(t, steps)
+	if err := receive(t, ended); err != nil || l.Lists() >= 50 {
 		t.Errorf("the script has asked %d times: %v", l.Lists(), err)
 	}
 }
 
-// wakeAsAnother sends logind's signal from another connection, and returns when the bus has passed it on.
-func wakeAsAnother(t *testing.T, address string) {
+// sendForeignWakeSignal sends logind's signal from another connection, and returns when the bus has passed it on.
+func sendForeignWakeSignal(t *testing.T, address string) {
 	t.Helper()
 	other, err := dbus.Connect(address)
 	if err != nil {
@@ -122,7 +122,7 @@ func wakeAsAnother(t *testing.T, address string) {
 
 func TestNoBus(t *testing.T) {
 	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", "unix:path="+t.TempDir()+"/none")
-	if err := Watch(t.Context(), make(recorder)); err == nil {
+	if err := Watch(t.Context(), make(channelSleeper)); err == nil {
 		t.Fatal("there is no bus")
 	}
 }

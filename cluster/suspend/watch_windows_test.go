@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-type diary []string
+type recordingSleeper []string
 
-func (d *diary) Sleep(context.Context) { *d = append(*d, "sleep") }
-func (d *diary) Wake()                 { *d = append(*d, "wake") }
+func (d *recordingSleeper) Sleep(context.Context) { *d = append(*d, "sleep") }
+func (d *recordingSleeper) Wake()                 { *d = append(*d, "wake") }
 
 // The test calls the callback as Windows does, because it cannot suspend the machine.
 func TestSleepIsNoticedOnWindows(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	var told diary
+	var told recordingSleeper
 	ended := make(chan error)
 	number := lastWatcher.Load() + 1
 	go func() { ended <- Watch(ctx, &told) }()
@@ -36,7 +36,7 @@ func TestSleepIsNoticedOnWindows(t *testing.T) {
 	cancel()
 	err := <-ended
 	syscall.SyscallN(callback, number, eventSuspend, 0)
-	if err != nil || !slices.Equal(told, diary{"sleep", "wake"}) {
+	if err != nil || !slices.Equal(told, recordingSleeper{"sleep", "wake"}) {
 		t.Errorf("told %v, then %v", told, err)
 	}
 }

@@ -27,12 +27,12 @@ func TestMembersThatStoreNothing(t *testing.T) {
 		{"no admin stores", "nnnu", []byte{2, 1, 3}, []byte{2}, 1, 0},
 		{"the last storing admin becomes a user", "unn", []byte{1}, []byte{2}, 1, 0},
 	} {
-		st := raft.Status{Self: pid(c.votes[0]), Voters: pids(c.votes...),
+		st := raft.Status{Self: peerID(c.votes[0]), Voters: peerIDs(c.votes...),
 			Match: map[cluster.PeerID]raft.ReplicaProgress{}}
 		var peers []cluster.Peer
 		var absent []cluster.PeerID
 		for i, kind := range c.members {
-			p := cluster.Peer{Member: cluster.Member{ID: pid(byte(i + 1)), Joined: uint64(i), NoStore: kind == 'n'}}
+			p := cluster.Peer{Member: cluster.Member{ID: peerID(byte(i + 1)), Joined: uint64(i), NoStore: kind == 'n'}}
 			p.Voter = slices.Contains(st.Voters, p.ID)
 			switch kind {
 			case 'u':
@@ -45,7 +45,7 @@ func TestMembersThatStoreNothing(t *testing.T) {
 			st.Match[p.ID] = raft.ReplicaProgress{Recent: p.Seen == cluster.Alive}
 		}
 
-		if voters, _ := planVoters(peers, st, absent, nil); !SameSet(voters, pids(c.want...)) {
+		if voters, _ := planVoters(peers, st, absent, nil); !SameSet(voters, peerIDs(c.want...)) {
 			t.Errorf("%s: %v vote", c.name, voters)
 		}
 		if target, standIns := Target(peers); target != c.target || len(standIns) != c.standIns {

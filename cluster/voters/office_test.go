@@ -12,9 +12,9 @@ import (
 	"dfs/net/testenv"
 )
 
-// officeOf returns the leader of the members that homeOf describes.
-func officeOf(members string, votes ...byte) *leader {
-	l := &leader{LeaderView: homeOf(members, votes...)}
+// newLeaderOfMembers returns the leader of the members that parseLeaderView describes.
+func newLeaderOfMembers(members string, votes ...byte) *fakeLeader {
+	l := &fakeLeader{LeaderView: parseLeaderView(members, votes...)}
 	l.Grace = Grace
 	return l
 }
@@ -44,44 +44,44 @@ func TestYesComesFirst(t *testing.T) {
 		{"a witness does not take the only vote", "aAw", []byte{1}, []byte{1}, 0},
 		{"the only vote stays until three can vote", "aAy", []byte{1}, []byte{1}, 0},
 	} {
-		l := officeOf(c.members, c.votes...)
-		l.pass(time.Second)
-		l.want(t, c.name, c.changes, c.want...)
+		l := newLeaderOfMembers(c.members, c.votes...)
+		l.advance(time.Second)
+		l.checkVoters(t, c.name, c.changes, c.want...)
 	}
 }
 
 func TestServerGetsItsVoteBackOnceItHasCaughtUp(t *testing.T) {
-	l := officeOf("yyYaaa", 1, 2, 3, 4, 5)
-	l.pass(Grace)
-	l.want(t, "within the grace", 0, 1, 2, 3, 4, 5)
-	l.pass(Grace)
-	l.want(t, "after it", 1, 1, 2, 4, 5, 6)
+	l := newLeaderOfMembers("yyYaaa", 1, 2, 3, 4, 5)
+	l.advance(Grace)
+	l.checkVoters(t, "within the grace", 0, 1, 2, 3, 4, 5)
+	l.advance(Grace)
+	l.checkVoters(t, "after it", 1, 1, 2, 4, 5, 6)
 
-	l.see(3, cluster.Alive)
+	l.setSeen(3, cluster.Alive)
 	l.Log.Commit = LagMax + 1
-	l.pass(time.Minute)
-	l.want(t, "it lags", 1, 1, 2, 4, 5, 6)
+	l.advance(time.Minute)
+	l.checkVoters(t, "it lags", 1, 1, 2, 4, 5, 6)
 
-	l.Log.Match[pid(3)] = l.Log.Match[pid(1)]
-	l.pass(time.Second)
-	l.want(t, "it has caught up", 2, 1, 2, 3, 4, 5)
+	l.Log.Match[peerID(3)] = l.Log.Match[peerID(1)]
+	l.advance(time.Second)
+	l.checkVoters(t, "it has caught up", 2, 1, 2, 3, 4, 5)
 }
 
 func TestServerWaitsForItsVoteOnlyWhileAVoterIsAway(t *testing.T) {
 	for _, members := range []string{"yYya", "yYyn"} {
-		l := officeOf(members, 1, 2, 4)
-		l.pass(Grace / 2)
-		l.want(t, members+": a server reboots", 0, 1, 2, 4)
-		l.see(2, cluster.Alive)
-		l.pass(time.Second)
-		l.want(t, members+": it is back", 1, 1, 2, 3)
+		l := newLeaderOfMembers(members, 1, 2, 4)
+		l.advance(Grace / 2)
+		l.checkVoters(t, members+": a server reboots", 0, 1, 2, 4)
+		l.setSeen(2, cluster.Alive)
+		l.advance(time.Second)
+		l.checkVoters(t, members+": it is back", 1, 1, 2, 3)
 
-		l = officeOf(members, 1, 2, 4)
-		l.pass(2 * Grace)
-		l.want(t, members+": a server stays away", 1, 1, 3, 4)
-		l.see(2, cluster.Alive)
-		l.pass(time.Second)
-		l.want(t, members+": it is back at last", 2, 1, 2, 3)
+		l = newLeaderOfMembers(members, 1, 2, 4)
+		l.advance(2 * Grace)
+		l.checkVoters(t, members+": a server stays away", 1, 1, 3, 4)
+		l.setSeen(2, cluster.Alive)
+		l.advance(time.Second)
+		l.checkVoters(t, members+": it is back at last", 2, 1, 2, 3)
 	}
 }
 
@@ -91,7 +91,7 @@ func TestSpreadingTakesNoVoteFromAServer(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		n := 3 + rng.IntN(7)
 		count := cluster.VotersFor(n)
-		l := officeOf(strings.Repeat("a", n), []byte{1, 2, 3, 4, 5}[:count]...)
+		l := newLeaderOfMembers(strings.Repeat("a", n), []byte{1, 2, 3, 4, 5}[:count]...)
 		var servers []cluster.PeerID
 		for i := range l.Peers {
 			p := &l.Peers[i]
@@ -139,7 +139,7 @@ func TestAdviceForAnOffice(t *testing.T) {
 		{"ywalll", 3, ""},
 		{"asllll", 1, ""},
 	} {
-		got := Advice(homeOf(c.members, []byte{1, 2, 3, 4, 5}[:c.votes]...).Peers)
+		got := Advice(parseLeaderView(c.members, []byte{1, 2, 3, 4, 5}[:c.votes]...).Peers)
 		namesBoth := strings.Contains(got, "set vote yes") && strings.Contains(got, "set vote no")
 		if !strings.Contains(got, c.want) || namesBoth != (c.want != "") {
 			t.Errorf("%s: %q", c.members, got)

@@ -8,11 +8,11 @@ import (
 	"dfs/net/cluster"
 )
 
-func pid(n byte) cluster.PeerID { return cluster.PeerID{n} }
+func peerID(n byte) cluster.PeerID { return cluster.PeerID{n} }
 
-func pids(ns ...byte) (ids []cluster.PeerID) {
+func peerIDs(ns ...byte) (ids []cluster.PeerID) {
 	for _, n := range ns {
-		ids = append(ids, pid(n))
+		ids = append(ids, peerID(n))
 	}
 	return ids
 }
@@ -96,11 +96,11 @@ func TestChoiceOfVoters(t *testing.T) {
 		{name: "a leader that becomes a user hands over", members: []byte{1, 2}, users: []byte{1}, votes: []byte{1},
 			self: 1, want: []byte{2}},
 	} {
-		st := raft.Status{Self: pid(c.self), Voters: pids(c.votes...), Commit: 5000,
+		st := raft.Status{Self: peerID(c.self), Voters: peerIDs(c.votes...), Commit: 5000,
 			Match: map[cluster.PeerID]raft.ReplicaProgress{}}
 		var peers []cluster.Peer
 		for _, n := range c.members {
-			p := cluster.Peer{Member: cluster.Member{ID: pid(n), Joined: uint64(n)}}
+			p := cluster.Peer{Member: cluster.Member{ID: peerID(n), Joined: uint64(n)}}
 			m := raft.ReplicaProgress{Match: 5000, Recent: true}
 			if slices.Contains(c.lags, n) {
 				m.Match = 5000 - LagMax - 1
@@ -116,15 +116,15 @@ func TestChoiceOfVoters(t *testing.T) {
 				p.State = cluster.Lost
 			}
 			peers = append([]cluster.Peer{p}, peers...)
-			st.Match[pid(n)] = m
+			st.Match[peerID(n)] = m
 		}
 
-		voters, learners := planVoters(peers, st, pids(c.away...), nil)
-		if !SameSet(voters, pids(c.want...)) {
+		voters, learners := planVoters(peers, st, peerIDs(c.away...), nil)
+		if !SameSet(voters, peerIDs(c.want...)) {
 			t.Errorf("%s: %v vote", c.name, voters)
 		}
 		for _, n := range c.members {
-			if slices.Contains(voters, pid(n)) == slices.Contains(learners, pid(n)) {
+			if slices.Contains(voters, peerID(n)) == slices.Contains(learners, peerID(n)) {
 				t.Errorf("%s: %d both votes and learns, or neither", c.name, n)
 			}
 		}
@@ -135,11 +135,11 @@ func TestChoiceOfVoters(t *testing.T) {
 // removes a leader that stays.
 func TestPlansAreSound(t *testing.T) {
 	for bits := range 1 << 15 {
-		st := raft.Status{Self: pid(1), Commit: 5000, Match: map[cluster.PeerID]raft.ReplicaProgress{}}
+		st := raft.Status{Self: peerID(1), Commit: 5000, Match: map[cluster.PeerID]raft.ReplicaProgress{}}
 		var peers []cluster.Peer
 		for i := range 5 {
 			state := bits >> (3 * i) & 7
-			p := cluster.Peer{Member: cluster.Member{ID: pid(byte(i + 1)), Joined: uint64(i)}}
+			p := cluster.Peer{Member: cluster.Member{ID: peerID(byte(i + 1)), Joined: uint64(i)}}
 			if state&1 != 0 {
 				st.Voters = append(st.Voters, p.ID)
 			}

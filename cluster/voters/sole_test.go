@@ -10,14 +10,14 @@ import (
 	"dfs/net/cluster"
 )
 
-// homeOf returns members m1, m2, ... with the --vote auto, yes, spare or no. w is a witness, l a laptop, and u a spare
-// that is no admin. Capitals are silent. The first voter leads.
-func homeOf(members string, votes ...byte) LeaderView {
-	s := LeaderView{Well: func(*cluster.Peer) bool { return true }, Log: raft.Status{Self: pid(votes[0]),
-		Voters: pids(votes...), Commit: 10, Match: map[cluster.PeerID]raft.ReplicaProgress{}}}
+// parseLeaderView returns members m1, m2, ... with the --vote auto, yes, spare or no. w is a witness, l a laptop, and u
+// a spare that is no admin. Capitals are silent. The first voter leads.
+func parseLeaderView(members string, votes ...byte) LeaderView {
+	s := LeaderView{Well: func(*cluster.Peer) bool { return true }, Log: raft.Status{Self: peerID(votes[0]),
+		Voters: peerIDs(votes...), Commit: 10, Match: map[cluster.PeerID]raft.ReplicaProgress{}}}
 	for i, letter := range members {
 		kind := unicode.ToLower(letter)
-		p := cluster.Peer{Member: cluster.Member{ID: pid(byte(i + 1)), Name: "m" + string(rune('1'+i)),
+		p := cluster.Peer{Member: cluster.Member{ID: peerID(byte(i + 1)), Name: "m" + string(rune('1'+i)),
 			Joined: uint64(i), NoStore: kind == 'w' || kind == 'l'}}
 		p.Vote = cluster.Vote(strings.IndexRune("aysnlwu", kind) % 4)
 		p.Voter = slices.Contains(s.Log.Voters, p.ID)
@@ -56,11 +56,11 @@ func TestVoteSettings(t *testing.T) {
 		{name: "spares alone", members: "sSs", votes: []byte{1}, left: 10, want: []byte{3}},
 		{name: "silence gives a spare no vote", members: "aaAs", votes: []byte{1, 2, 3}, want: []byte{1, 2, 3}},
 	} {
-		s := homeOf(c.members, c.votes...)
-		s.Away = pids(c.away...)
+		s := parseLeaderView(c.members, c.votes...)
+		s.Away = peerIDs(c.away...)
 		s.Left = c.left
 		voters, learners := new(Planner).Plan(s)
-		if !SameSet(voters, pids(c.want...)) || len(voters)+len(learners) != len(s.Peers) {
+		if !SameSet(voters, peerIDs(c.want...)) || len(voters)+len(learners) != len(s.Peers) {
 			t.Errorf("%s: %v vote, and %v learn", c.name, voters, learners)
 		}
 	}
@@ -73,7 +73,7 @@ func TestAdvice(t *testing.T) {
 		"a": "", "al": "", "as": "", "an": "", "au": "", "aaa": "", "aaw": "", "awl": "",
 		"aa": spare, "aaL": spare, "aal": yes + "\notherwise, " + spare, "aas": yes, "aws": yes,
 	} {
-		if got := Advice(homeOf(members, 1).Peers); got != want {
+		if got := Advice(parseLeaderView(members, 1).Peers); got != want {
 			t.Errorf("%s: %q", members, got)
 		}
 	}

@@ -13,33 +13,40 @@ import (
 	"dfs/net/testenv"
 )
 
-// leader plays a leader that carries out each plan at once. Members are numbered from 1.
-type leader struct {
+// fakeLeader plays a leader that carries out each plan at once. Members are numbered from 1.
+type fakeLeader struct {
 	Planner
 	LeaderView
 	changes int
 }
 
-// newLeader takes the members in the order of joining, each as ZONE or ZONE/HOST.
-func newLeader(members string, self byte, votes ...byte) *leader {
-	l := &leader{LeaderView: LeaderView{Grace: Grace, Well: func(p *cluster.Peer) bool { return p.Trouble == "" },
-		Log: raft.Status{Self: pid(self), Voters: pids(votes...), Match: map[cluster.PeerID]raft.ReplicaProgress{}}}}
+// newLeaderInZones takes the members in the order of joining, each as ZONE or ZONE/HOST.
+func newLeaderInZones(members string, self byte, votes ...byte) *fakeLeader {
+	l := &fakeLeader{LeaderView: LeaderView{
+		Grace: Grace,
+		Well:  func(p *cluster.Peer) bool { return p.Trouble == "" },
+		Log: raft.Status{
+			Self:   peerID(self),
+			Voters: peerIDs(votes...),
+			Match:  map[cluster.PeerID]raft.ReplicaProgress{},
+		},
+	}}
 	for i, place := range strings.Fields(members) {
 		zone, host, _ := strings.Cut(place, "/")
 		l.Peers = append(l.Peers, cluster.Peer{
-			Member: cluster.Member{ID: pid(byte(i + 1)), Joined: uint64(i), Zone: zone, Host: host}})
-		l.see(byte(i+1), cluster.Alive)
+			Member: cluster.Member{ID: peerID(byte(i + 1)), Joined: uint64(i), Zone: zone, Host: host}})
+		l.setSeen(byte(i+1), cluster.Alive)
 	}
 	return l
 }
 
-func (l *leader) see(n byte, as cluster.State) {
+func (l *fakeLeader) setSeen(n byte, as cluster.State) {
 	l.Peers[n-1].Seen = as
-	l.Log.Match[pid(n)] = raft.ReplicaProgress{Recent: as == cluster.Alive}
+	l.Log.Match[peerID(n)] = raft.ReplicaProgress{Recent: as == cluster.Alive}
 }
 
-// pass lets time pass, in ten looks.
-func (l *leader) pass(d time.Duration) {
+// advance lets time pass, in ten looks.
+func (l *fakeLeader) advance(d time.Duration) {
 	for range 10 {
 		l.Now = l.Now.Add(d / 10)
 		if voters, _ := l.Plan(l.LeaderView); !SameSet(voters, l.Log.Voters) {
@@ -49,9 +56,9 @@ func (l *leader) pass(d time.Duration) {
 	}
 }
 
-func (l *leader) want(t *testing.T, when string, changes int, votes ...byte) {
+func (l *fakeLeader) checkVoters(t *testing.T, when string, changes int, votes ...byte) {
 	t.Helper()
-	if !SameSet(l.Log.Voters, pids(votes...)) || l.changes != changes {
+	if !SameSet(l.Log.Voters, peerIDs(votes...)) || l.changes != changes {
 		var got []byte
 		for _, id := range l.Log.Voters {
 			got = append(got, id[0])
@@ -78,53 +85,53 @@ func TestVotersSpread(t *testing.T) {
 		{"a a a a a b b c", 1, []byte{1, 2, 3, 4, 5}, []byte{1, 2, 6, 7, 8}, 3},
 		{"a/x a/x b/t b/u b/v c/w", 1, []byte{1, 3, 4, 5, 6}, []byte{1, 2, 3, 4, 6}, 1},
 	} {
-		l := newLeader(c.members, c.self, c.votes...)
-		l.pass(time.Minute)
-		l.want(t, c.members, c.changes, c.want...)
+		l := newLeaderInZones(c.members, c.self, c.votes...)
+		l.advance(time.Minute)
+		l.checkVoters(t, c.members, c.changes, c.want...)
 	}
 }
 
 func TestSpreadingWaitsUntilAllIsWell(t *testing.T) {
-	l := newLeader("house house garage office", 1, 1, 2, 3)
-	l.pass(steadyAfter / 2)
-	l.want(t, "the office has just come", 0, 1, 2, 3)
+	l := newLeaderInZones("house house garage office", 1, 1, 2, 3)
+	l.advance(steadyAfter / 2)
+	l.checkVoters(t, "the office has just come", 0, 1, 2, 3)
 
 	l.Peers[3].Trouble = "its disk is nearly full"
-	l.pass(time.Minute)
-	l.want(t, "the office has a problem", 0, 1, 2, 3)
+	l.advance(time.Minute)
+	l.checkVoters(t, "the office has a problem", 0, 1, 2, 3)
 
 	l.Peers[3].Trouble = ""
-	l.see(3, cluster.Dead)
-	l.pass(time.Minute)
-	l.want(t, "a voter is away", 0, 1, 2, 3)
+	l.setSeen(3, cluster.Dead)
+	l.advance(time.Minute)
+	l.checkVoters(t, "a voter is away", 0, 1, 2, 3)
 
-	l.see(3, cluster.Alive)
-	l.pass(time.Minute)
-	l.want(t, "all is well", 1, 1, 3, 4)
+	l.setSeen(3, cluster.Alive)
+	l.advance(time.Minute)
+	l.checkVoters(t, "all is well", 1, 1, 3, 4)
 }
 
 func TestLaptopDoesNotMoveAVoteWithEachVisit(t *testing.T) {
-	l := newLeader("house house garage laptop", 1, 1, 3, 4)
+	l := newLeaderInZones("house house garage laptop", 1, 1, 3, 4)
 	for range 5 {
-		l.see(4, cluster.Dead)
-		l.pass(2 * Grace)
-		l.see(4, cluster.Alive)
-		l.pass(trustedAfter / 2)
+		l.setSeen(4, cluster.Dead)
+		l.advance(2 * Grace)
+		l.setSeen(4, cluster.Alive)
+		l.advance(trustedAfter / 2)
 	}
-	l.want(t, "it comes and goes", 1, 1, 2, 3)
-	l.pass(trustedAfter)
-	l.want(t, "it stays", 2, 1, 3, 4)
+	l.checkVoters(t, "it comes and goes", 1, 1, 2, 3)
+	l.advance(trustedAfter)
+	l.checkVoters(t, "it stays", 2, 1, 3, 4)
 }
 
 func TestVoterWithAStalledDiskIsReplacedAfterTheGrace(t *testing.T) {
-	l := newLeader("a a a a", 1, 1, 2, 3)
+	l := newLeaderInZones("a a a a", 1, 1, 2, 3)
 	l.Peers[1].Stalled = true
-	l.pass(Grace / 2)
+	l.advance(Grace / 2)
 	l.Began = l.Now // a new term
-	l.pass(Grace * 3 / 4)
-	l.want(t, "within the grace", 0, 1, 2, 3)
-	l.pass(Grace)
-	l.want(t, "after it", 1, 1, 3, 4)
+	l.advance(Grace * 3 / 4)
+	l.checkVoters(t, "within the grace", 0, 1, 2, 3)
+	l.advance(Grace)
+	l.checkVoters(t, "after it", 1, 1, 3, 4)
 }
 
 // Under changing leaders, votes move one at a time and come to rest. Then the voters survive the loss of any zone, if
@@ -142,7 +149,7 @@ func TestSpreadingComesToRest(t *testing.T) {
 		}
 
 		count := cluster.VotersFor(n)
-		l := newLeader(members, 1, []byte{1, 2, 3, 4, 5}[:count]...)
+		l := newLeaderInZones(members, 1, []byte{1, 2, 3, 4, 5}[:count]...)
 		for step := range 30 {
 			l.Now = l.Now.Add(time.Minute)
 			l.Log.Self = l.Log.Voters[rng.IntN(count)]

@@ -9,13 +9,13 @@ import (
 	"dfs/fs/meta"
 )
 
-func acquire(index, session uint64) meta.Change {
+func acquireChange(index, session uint64) meta.Change {
 	return meta.Change{Index: index, Session: session,
 		Acquired: []meta.AcquiredInode{{Ino: dirD, Dir: true}, {Ino: fileF}}}
 }
 
-// step completes the notifies that are due now, and returns them.
-func step(m *Core) (ns []Notify) {
+// completeDueNotifies completes the notifies that are due now, and returns them.
+func completeDueNotifies(m *Core) (ns []Notify) {
 	ns = m.TakeNotifies()
 	for _, n := range ns {
 		m.NotifyBegun(n.ID)
@@ -24,21 +24,22 @@ func step(m *Core) (ns []Notify) {
 	return ns
 }
 
-func has(ns []Notify, kind NotifyKind) bool {
+func hasNotify(ns []Notify, kind NotifyKind) bool {
 	return slices.ContainsFunc(ns, func(n Notify) bool { return n.Kind == kind })
 }
 
 // Another mount acquires a directory. All its names time out before that counts as acknowledged. No answer read before
 // that may be cached.
 func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
-	m := leased(me, 1)
+	m := newLeasedCore(ownSession, 1)
 	m.RecordCachedName(dirD, NameValidity)
 
-	m.Apply(acquire(2, other))
+	m.Apply(acquireChange(2, otherSession))
 	if m.IsClean(Entry(dirD, "a")) || m.IsClean(Attr(fileF)) || m.IsClean(Bytes(fileF)) {
 		t.Error("answers from before may be cached")
 	}
-	if ns := step(m); !has(ns, InvalNames) || !has(ns, InvalBytes) || !has(ns, Moved) || m.Acked().Has(2) {
+	if ns := completeDueNotifies(m); !hasNotify(ns, InvalNames) || !hasNotify(ns, InvalBytes) ||
+		!hasNotify(ns, Moved) || m.Acked().Has(2) {
 		t.Fatalf("%v; acknowledged: %v", ns, m.Acked())
 	}
 
@@ -61,22 +62,22 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 // The holder's change may follow its acquisition in the log before other kernels have dropped the directory's names.
 // Then it is an ordinary change: it is neither acknowledged nor shown before they have.
 func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
-	m := leased(me, 0)
+	m := newLeasedCore(ownSession, 0)
 	m.RecordCachedName(dirD, NameValidity)
 	change := func(index uint64) {
 		m.Apply(meta.Change{
-			Index: index, Session: other, Local: true,
+			Index: index, Session: otherSession, Local: true,
 			Attrs: []meta.Ino{dirD}, Names: []meta.NameChange{{Dir: dirD, Name: "a"}},
 		})
 	}
 
-	m.Apply(acquire(1, other))
+	m.Apply(acquireChange(1, otherSession))
 	change(2)
 	if d := m.Read(Entry(dirD, "a")); m.Acked().Has(2) || d.At >= 2 {
 		t.Fatalf("acknowledged: %v; the answer: %+v", m.Acked(), d)
 	}
 
-	step(m)
+	completeDueNotifies(m)
 	m.Tick(0)
 	m.Tick(time.Second)
 	if d := m.Read(Entry(dirD, "a")); !m.Acked().Has(2) || !d.Wait {
@@ -92,27 +93,27 @@ func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
 
 // Nobody has looked into the directory for a while.
 func TestQuietDirectoryIsAcquiredAtOnce(t *testing.T) {
-	m := leased(me, 0)
+	m := newLeasedCore(ownSession, 0)
 	m.RecordCachedName(dirD, NameValidity)
 	for now := range 4 {
 		m.RecordCachedName(dirE, time.Duration(now+1)*11*time.Second)
 		m.Sweep(time.Duration(now+1) * 11 * time.Second)
 	}
-	m.Apply(acquire(1, other))
-	if ns := step(m); !m.Acked().Has(1) {
+	m.Apply(acquireChange(1, otherSession))
+	if ns := completeDueNotifies(m); !m.Acked().Has(1) {
 		t.Errorf("%v; acknowledged: %v", ns, m.Acked())
 	}
 }
 
 // The session that acquires a directory sees the newest state from the release on. So earlier changes must be released.
 func TestOwnAcquireComesAfterEarlierChanges(t *testing.T) {
-	m := leased(me, 0)
-	m.Apply(create(1, other, "a"))
-	m.Apply(acquire(2, me))
+	m := newLeasedCore(ownSession, 0)
+	m.Apply(createChange(1, otherSession, "a"))
+	m.Apply(acquireChange(2, ownSession))
 	if m.Acked().Has(2) {
 		t.Error("acknowledged before an earlier change")
 	}
-	if ns := step(m); has(ns, InvalNames) || has(ns, InvalBytes) || !m.Acked().Has(2) {
+	if ns := completeDueNotifies(m); hasNotify(ns, InvalNames) || hasNotify(ns, InvalBytes) || !m.Acked().Has(2) {
 		t.Errorf("%v; acknowledged: %v", ns, m.Acked())
 	}
 }

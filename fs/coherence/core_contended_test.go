@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// contended returns an old kernel's mount on which a first conflict in dirD has ended, and the time.
-func contended(t *testing.T) (*Core, time.Duration) {
+// newContendedCore returns an old kernel's mount on which a first conflict in dirD has ended, and the time.
+func newContendedCore(t *testing.T) (*Core, time.Duration) {
 	t.Helper()
-	m := leased(me, 0)
+	m := newLeasedCore(ownSession, 0)
 	m.RecordCachedName(dirD, NameValidity)
 	m.Hold(dirD)
-	m.Apply(create(1, other, "a"))
-	finish(m, dirD)
+	m.Apply(createChange(1, otherSession, "a"))
+	completeAllNotifies(m, dirD)
 
 	now := time.Duration(0)
 	for ; !m.Acked().Has(1); now += pollInterval {
@@ -28,16 +28,16 @@ func contended(t *testing.T) (*Core, time.Duration) {
 }
 
 func TestOnlyTheFirstConflictWaits(t *testing.T) {
-	m, _ := contended(t)
+	m, _ := newContendedCore(t)
 	m.Hold(dirD)
-	m.Apply(create(2, other, "b"))
-	if sent := finish(m, dirD); len(sent) != 1 || !m.Acked().Has(2) {
+	m.Apply(createChange(2, otherSession, "b"))
+	if sent := completeAllNotifies(m, dirD); len(sent) != 1 || !m.Acked().Has(2) {
 		t.Fatalf("a change of a locked directory: notifies %v, acknowledged %v", sent, m.Acked())
 	}
 
 	m.Unhold(dirD)
-	m.Apply(create(3, other, "c"))
-	finish(m, dirD)
+	m.Apply(createChange(3, otherSession, "c"))
+	completeAllNotifies(m, dirD)
 	if m.Acked().Has(3) {
 		t.Fatal("did not wait for a notify that can get the lock")
 	}
@@ -46,22 +46,22 @@ func TestOnlyTheFirstConflictWaits(t *testing.T) {
 	}
 
 	m.Unhold(dirD)
-	m.Apply(acquire(4, other))
-	step(m)
+	m.Apply(acquireChange(4, otherSession))
+	completeDueNotifies(m)
 	if !m.Acked().Has(4) {
 		t.Fatal("a delegation waits for names that are not cached")
 	}
 }
 
 func TestNamesAreCachedAgainAfterTheConflicts(t *testing.T) {
-	m, now := contended(t)
+	m, now := newContendedCore(t)
 	if m.MayCacheNames(dirD) || !m.MayCacheNames(dirE) {
 		t.Fatal("only the contended directory must be uncached")
 	}
 
 	now += contendedFor / 2
 	m.Hold(dirD)
-	m.Apply(create(2, other, "b"))
+	m.Apply(createChange(2, otherSession, "b"))
 	m.Unhold(dirD)
 	m.Sweep(now)
 	m.Sweep(now + contendedFor)
@@ -76,22 +76,22 @@ func TestNamesAreCachedAgainAfterTheConflicts(t *testing.T) {
 }
 
 func TestChangesOfOthersAloneAreNoConflict(t *testing.T) {
-	m := leased(me, 0)
-	m.Apply(create(1, other, "a"))
-	finish(m)
+	m := newLeasedCore(ownSession, 0)
+	m.Apply(createChange(1, otherSession, "a"))
+	completeAllNotifies(m)
 	if !m.MayCacheNames(dirD) {
 		t.Fatal("a mount that only reads caches no names")
 	}
 }
 
 func TestConflictWaitsForNamesFromBeforeASnapshot(t *testing.T) {
-	m := leased(me, 0)
+	m := newLeasedCore(ownSession, 0)
 	m.RecordCachedName(dirD, NameValidity)
 	m.Reset(0)
 	m.Sweep(NameValidity)
 	m.Hold(dirD)
-	m.Apply(create(1, other, "a"))
-	finish(m, dirD)
+	m.Apply(createChange(1, otherSession, "a"))
+	completeAllNotifies(m, dirD)
 	if m.Acked().Has(1) {
 		t.Error("acknowledged while a name is cached")
 	}
@@ -99,10 +99,10 @@ func TestConflictWaitsForNamesFromBeforeASnapshot(t *testing.T) {
 
 // No time passes here. The change is reported although its notify is stuck.
 func TestDriverReportsAnUncachedConflictAtOnce(t *testing.T) {
-	drive(t, Options{}, false, func(b *bench) {
-		b.lease(2 * time.Second)
-		b.k.stuck["name 10 a"] = make(chan struct{})
-		b.Applied(create(5, other, "a"))
+	runWithDriver(t, Options{}, false, func(b *driverFixture) {
+		b.grantLease(2 * time.Second)
+		b.fakeKernel.stuck["name 10 a"] = make(chan struct{})
+		b.Applied(createChange(5, otherSession, "a"))
 		synctest.Wait()
 
 		end := b.Hold(true, dirD)
@@ -115,8 +115,8 @@ func TestDriverReportsAnUncachedConflictAtOnce(t *testing.T) {
 		}
 
 		end()
-		close(b.k.stuck["name 10 a"])
-		if a := b.got(b.ask(Entry(dirD, "b"), 0)); a.valid != 0 {
+		close(b.fakeKernel.stuck["name 10 a"])
+		if a := b.requireAnswer(b.startRead(Entry(dirD, "b"), 0)); a.valid != 0 {
 			t.Errorf("a name of the contended directory is valid for %v", a.valid)
 		}
 	})

@@ -7,9 +7,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// writeAndCreate changes the bytes of fileF, and the name "a" in dirD.
-func writeAndCreate(index, session uint64) meta.Change {
-	c := create(index, session, "a")
+// writeAndCreateChange changes the bytes of fileF, and the name "a" in dirD.
+func writeAndCreateChange(index, session uint64) meta.Change {
+	c := createChange(index, session, "a")
 	c.Attrs = append(c.Attrs, fileF)
 	c.Data = []meta.DataChange{{Ino: fileF}}
 	return c
@@ -24,20 +24,21 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 		"a batch behind another change": {local: true, batched: true, earlier: true},
 		"a batch after a lost lease":    {batched: true},
 	} {
-		m := leased(me, 0)
+		m := newLeasedCore(ownSession, 0)
 		if tc.earlier {
-			m.Apply(writeAndCreate(1, other))
+			m.Apply(writeAndCreateChange(1, otherSession))
 		}
 		if tc.acquires { // of an unrelated directory, in one entry with the holder's previous change
-			first := writeAndCreate(1, me)
+			first := writeAndCreateChange(1, ownSession)
 			first.Local = true
-			m.Apply(first, meta.Change{Index: 1, Session: other, Acquired: []meta.AcquiredInode{{Ino: 99, Dir: true}}})
+			m.Apply(first,
+				meta.Change{Index: 1, Session: otherSession, Acquired: []meta.AcquiredInode{{Ino: 99, Dir: true}}})
 		}
 
-		own := writeAndCreate(2, me)
+		own := writeAndCreateChange(2, ownSession)
 		own.Local = tc.local
 		own.Batched = tc.batched
-		m.Apply(own, meta.Change{Index: 2, Session: other, Attrs: []meta.Ino{dirE},
+		m.Apply(own, meta.Change{Index: 2, Session: otherSession, Attrs: []meta.Ino{dirE},
 			Names: []meta.NameChange{{Dir: dirE, Name: "b"}}})
 
 		objects := []CachedObject{Attr(fileF), Bytes(fileF), Entry(dirD, "a"), List(dirD), ListRest(dirD, 0)}
@@ -50,7 +51,7 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 			t.Errorf("%s: the other mount's name: %+v, want the old state", name, d)
 		}
 
-		finish(m)
+		completeAllNotifies(m)
 		m.Release(lease.NewLogIndexSet(2, nil))
 		for _, obj := range objects {
 			if d := m.Read(obj); d != (ReadDecision{At: 2, Cache: true}) {
@@ -63,9 +64,9 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 func TestBatchStaysHiddenIfItIsForeignOrOnlyPrepared(t *testing.T) {
 	for session, record := range map[uint64]func(
 		*Core, ...meta.Change,
-	){other: (*Core).Apply, me: (*Core).Prepare} {
-		m := leased(me, 0)
-		c := writeAndCreate(1, session)
+	){otherSession: (*Core).Apply, ownSession: (*Core).Prepare} {
+		m := newLeasedCore(ownSession, 0)
+		c := writeAndCreateChange(1, session)
 		c.Batched = true
 		record(m, c)
 		for _, obj := range []CachedObject{Attr(fileF), Bytes(fileF), Entry(dirD, "a")} {

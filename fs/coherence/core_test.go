@@ -9,27 +9,27 @@ import (
 )
 
 const (
-	me    = 1
-	other = 2
-	dirD  = meta.Ino(10)
-	fileF = meta.Ino(11)
-	dirE  = meta.Ino(12)
+	ownSession   = 1
+	otherSession = 2
+	dirD         = meta.Ino(10)
+	fileF        = meta.Ino(11)
+	dirE         = meta.Ino(12)
 )
 
-func create(index, session uint64, name string) meta.Change {
+func createChange(index, session uint64, name string) meta.Change {
 	return meta.Change{Index: index, Session: session,
 		Attrs: []meta.Ino{dirD}, Names: []meta.NameChange{{Dir: dirD, Name: name}}}
 }
 
-// leased returns a mount that has a lease.
-func leased(session, applied uint64) *Core {
+// newLeasedCore returns a mount that has a lease.
+func newLeasedCore(session, applied uint64) *Core {
 	m := NewCore(session, applied)
 	m.LeaseGranted()
 	return m
 }
 
-// finish completes every notify of m, except name notifies in the stuck directories. Those are returned.
-func finish(m *Core, stuck ...meta.Ino) (held []Notify) {
+// completeAllNotifies completes every notify of m, except name notifies in the stuck directories. Those are returned.
+func completeAllNotifies(m *Core, stuck ...meta.Ino) (held []Notify) {
 	for {
 		ns := m.TakeNotifies()
 		if len(ns) == 0 {
@@ -47,19 +47,19 @@ func finish(m *Core, stuck ...meta.Ino) (held []Notify) {
 }
 
 func TestAnswersBeforeAndAfterRelease(t *testing.T) {
-	m := leased(me, 4)
+	m := newLeasedCore(ownSession, 4)
 	m.Release(lease.NewLogIndexSet(4, nil))
 	obj := Entry(dirD, "a")
 	if d := m.Read(obj); d != (ReadDecision{At: 4, Cache: true}) {
 		t.Fatalf("quiet: %+v", d)
 	}
 
-	m.Apply(create(5, other, "a"))
+	m.Apply(createChange(5, otherSession, "a"))
 	if d := m.Read(obj); d != (ReadDecision{At: 4}) {
 		t.Fatalf("applied, not acknowledged: %+v, want the old state, not to be cached", d)
 	}
 
-	finish(m)
+	completeAllNotifies(m)
 	if d := m.Read(obj); d != (ReadDecision{Wait: true}) {
 		t.Fatalf("acknowledged, not released: %+v, want a wait", d)
 	}
@@ -75,19 +75,19 @@ func TestAnswersBeforeAndAfterRelease(t *testing.T) {
 
 func TestLockedDirectoryWithoutNamesDelaysNothing(t *testing.T) {
 	for _, holdFirst := range []bool{true, false} {
-		m := leased(me, 0)
+		m := newLeasedCore(ownSession, 0)
 		if holdFirst {
 			m.Hold(dirD)
 		}
 
-		m.Apply(create(1, other, "a"))
-		stuck := finish(m, dirD)
+		m.Apply(createChange(1, otherSession, "a"))
+		stuck := completeAllNotifies(m, dirD)
 		if !holdFirst {
 			if m.Acked().Has(1) {
 				t.Fatal("acknowledged before its notify was done")
 			}
 			m.Hold(dirD)
-			finish(m, dirD)
+			completeAllNotifies(m, dirD)
 		}
 		if !m.Acked().Has(1) {
 			t.Fatalf("holdFirst=%v: the change waits for the directory", holdFirst)
@@ -101,11 +101,11 @@ func TestLockedDirectoryWithoutNamesDelaysNothing(t *testing.T) {
 }
 
 func TestConflictWaitsForValidities(t *testing.T) {
-	m := leased(me, 0)
+	m := newLeasedCore(ownSession, 0)
 	m.RecordCachedName(dirD, 250*time.Millisecond)
 	m.Hold(dirD)
-	m.Apply(create(1, other, "a"))
-	finish(m, dirD)
+	m.Apply(createChange(1, otherSession, "a"))
+	completeAllNotifies(m, dirD)
 
 	m.Tick(100 * time.Millisecond)
 	m.Tick(250 * time.Millisecond)
@@ -119,13 +119,13 @@ func TestConflictWaitsForValidities(t *testing.T) {
 }
 
 func TestRenameMovesTheValidity(t *testing.T) {
-	m := leased(me, 0)
+	m := newLeasedCore(ownSession, 0)
 	m.RecordCachedName(dirD, 250*time.Millisecond)
 	m.Hold(dirD, dirE)
-	m.Apply(meta.Change{Index: 1, Session: me,
+	m.Apply(meta.Change{Index: 1, Session: ownSession,
 		Names: []meta.NameChange{{Dir: dirD, Name: "a"}, {Dir: dirE, Name: "a"}}})
-	m.Apply(meta.Change{Index: 2, Session: other, Names: []meta.NameChange{{Dir: dirE, Name: "a"}}})
-	finish(m, dirE)
+	m.Apply(meta.Change{Index: 2, Session: otherSession, Names: []meta.NameChange{{Dir: dirE, Name: "a"}}})
+	completeAllNotifies(m, dirE)
 	m.Tick(0)
 	m.Tick(250 * time.Millisecond)
 	if m.Acked().Has(2) {
@@ -134,33 +134,33 @@ func TestRenameMovesTheValidity(t *testing.T) {
 }
 
 func TestNotifyThatDoesNotReturnIsGivenUp(t *testing.T) {
-	m := leased(me, 0)
-	m.Apply(create(1, other, "a"))
-	finish(m, dirD)
+	m := newLeasedCore(ownSession, 0)
+	m.Apply(createChange(1, otherSession, "a"))
+	completeAllNotifies(m, dirD)
 	m.Tick(0)
 	m.Tick(DeliverySlack)
 	if m.Acked().Has(1) {
 		t.Fatal("acknowledged while the reply to a listing may be in flight")
 	}
 	m.Tick(DeliverySlack + 1)
-	finish(m, dirD)
+	completeAllNotifies(m, dirD)
 	if !m.Acked().Has(1) {
 		t.Fatal("the change waits for a lock that may never be released")
 	}
 }
 
 func TestChangesOfAnObjectAreTakenInInOrder(t *testing.T) {
-	m := leased(me, 0)
-	m.Apply(create(1, other, "a"))
+	m := newLeasedCore(ownSession, 0)
+	m.Apply(createChange(1, otherSession, "a"))
 	first := m.TakeNotifies()
-	m.Apply(create(2, other, "b"))
-	finish(m)
+	m.Apply(createChange(2, otherSession, "b"))
+	completeAllNotifies(m)
 	if m.Acked().Has(2) {
 		t.Fatal("the second change of a directory overtook the first")
 	}
 
-	m.Apply(meta.Change{Index: 3, Session: other, Attrs: []meta.Ino{fileF}})
-	finish(m)
+	m.Apply(meta.Change{Index: 3, Session: otherSession, Attrs: []meta.Ino{fileF}})
+	completeAllNotifies(m)
 	if got := m.Acked(); !got.Has(3) || got.Prefix != 0 {
 		t.Fatalf("acknowledged %+v: a change elsewhere must not wait", got)
 	}
@@ -174,8 +174,13 @@ func TestChangesOfAnObjectAreTakenInInOrder(t *testing.T) {
 }
 
 func TestOldBytesReadDuringInvalidationAreDroppedAgain(t *testing.T) {
-	m := leased(me, 0)
-	m.Apply(meta.Change{Index: 1, Session: other, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
+	m := newLeasedCore(ownSession, 0)
+	m.Apply(meta.Change{
+		Index:   1,
+		Session: otherSession,
+		Data:    []meta.DataChange{{Ino: fileF}},
+		Attrs:   []meta.Ino{fileF},
+	})
 	n := m.TakeNotifies()[0]
 	m.NotifyBegun(n.ID)
 	if d := m.Read(Bytes(fileF)); d.At != 0 || d.Wait {
@@ -187,19 +192,19 @@ func TestOldBytesReadDuringInvalidationAreDroppedAgain(t *testing.T) {
 		t.Fatal("acknowledged although old bytes were read meanwhile")
 	}
 
-	finish(m)
+	completeAllNotifies(m)
 	if !m.Acked().Has(1) {
 		t.Fatal("never acknowledged")
 	}
 }
 
 func TestOldBytesReadAfterInvalidationAreDroppedAgain(t *testing.T) {
-	m := leased(me, 0)
-	m.Apply(create(1, other, "a"))
+	m := newLeasedCore(ownSession, 0)
+	m.Apply(createChange(1, otherSession, "a"))
 	held := m.TakeNotifies()
-	m.Apply(meta.Change{Index: 2, Session: other, Data: []meta.DataChange{{Ino: fileF}},
+	m.Apply(meta.Change{Index: 2, Session: otherSession, Data: []meta.DataChange{{Ino: fileF}},
 		Attrs: []meta.Ino{fileF, dirD}})
-	finish(m)
+	completeAllNotifies(m)
 	if d := m.Read(Bytes(fileF)); d.At != 1 || d.Wait {
 		t.Fatalf("%+v", d)
 	}
@@ -211,7 +216,7 @@ func TestOldBytesReadAfterInvalidationAreDroppedAgain(t *testing.T) {
 		t.Fatal("acknowledged although old bytes were read after their invalidation")
 	}
 
-	finish(m)
+	completeAllNotifies(m)
 	if !m.Acked().Has(2) {
 		t.Fatal("never acknowledged")
 	}
@@ -219,13 +224,13 @@ func TestOldBytesReadAfterInvalidationAreDroppedAgain(t *testing.T) {
 
 // An answer is older than every change from the first one on that is not acknowledged.
 func TestOldBytesBehindAnOwnChangeAreDroppedAgain(t *testing.T) {
-	m := leased(me, 0)
-	m.Apply(meta.Change{Index: 1, Session: me, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
+	m := newLeasedCore(ownSession, 0)
+	m.Apply(meta.Change{Index: 1, Session: ownSession, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
 	own := m.TakeNotifies()[0]
 	m.Apply(meta.Change{
-		Index: 2, Session: other, Data: []meta.DataChange{{Ino: fileF, Merged: true}}, Attrs: []meta.Ino{fileF},
+		Index: 2, Session: otherSession, Data: []meta.DataChange{{Ino: fileF, Merged: true}}, Attrs: []meta.Ino{fileF},
 	})
-	finish(m)
+	completeAllNotifies(m)
 	if d := m.Read(Bytes(fileF)); d.At != 0 || d.Wait {
 		t.Fatalf("%+v", d)
 	}
@@ -235,17 +240,17 @@ func TestOldBytesBehindAnOwnChangeAreDroppedAgain(t *testing.T) {
 		t.Fatal("acknowledged although old bytes were read after their invalidation")
 	}
 
-	finish(m)
+	completeAllNotifies(m)
 	if !m.Acked().Has(2) {
 		t.Fatal("never acknowledged")
 	}
 }
 
 func TestOwnChangesDropNoNamesOrPages(t *testing.T) {
-	m := leased(me, 0)
+	m := newLeasedCore(ownSession, 0)
 	m.Hold(dirD)
-	m.Apply(create(1, me, "a"))
-	m.Apply(meta.Change{Index: 2, Session: me, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
+	m.Apply(createChange(1, ownSession, "a"))
+	m.Apply(meta.Change{Index: 2, Session: ownSession, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
 	for _, n := range m.TakeNotifies() {
 		if n.Kind != InvalAttr {
 			t.Fatalf("notify %+v for our own change", n)
@@ -254,7 +259,7 @@ func TestOwnChangesDropNoNamesOrPages(t *testing.T) {
 }
 
 func TestNoAnswerUntilAResetIsReleased(t *testing.T) {
-	m := leased(me, 0)
+	m := newLeasedCore(ownSession, 0)
 	m.Reset(9)
 	if d := m.Read(Attr(fileF)); !d.Wait {
 		t.Fatalf("%+v", d)
@@ -266,14 +271,14 @@ func TestNoAnswerUntilAResetIsReleased(t *testing.T) {
 }
 
 func TestFloorIsTheLowestReadableIndex(t *testing.T) {
-	m := leased(me, 3)
-	m.Apply(create(4, other, "a"))
-	m.Apply(create(5, other, "b"))
+	m := newLeasedCore(ownSession, 3)
+	m.Apply(createChange(4, otherSession, "a"))
+	m.Apply(createChange(5, otherSession, "b"))
 	if f := m.Floor(); f != 3 {
 		t.Fatalf("floor %d", f)
 	}
 
-	finish(m)
+	completeAllNotifies(m)
 	if f := m.Floor(); f != 3 {
 		t.Fatalf("floor %d before anything is released: an earlier request may still read that state", f)
 	}
@@ -284,16 +289,16 @@ func TestFloorIsTheLowestReadableIndex(t *testing.T) {
 }
 
 func TestNoNotifiesWithoutALease(t *testing.T) {
-	m := NewCore(me, 0)
-	m.Apply(create(1, other, "a"))
+	m := NewCore(ownSession, 0)
+	m.Apply(createChange(1, otherSession, "a"))
 	if ns := m.TakeNotifies(); len(ns) > 0 || !m.Acked().Has(1) {
 		t.Fatalf("notifies %v before there is a lease; acknowledged %v", ns, m.Acked())
 	}
 
 	m.LeaseGranted()
-	m.Apply(create(2, other, "b"))
+	m.Apply(createChange(2, otherSession, "b"))
 	m.CachesDropped()
-	m.Apply(create(3, other, "c"))
+	m.Apply(createChange(3, otherSession, "c"))
 	if ns := m.TakeNotifies(); len(ns) > 0 || m.Acked().Prefix != 3 {
 		t.Fatalf("notifies %v after the caches were dropped; acknowledged %v", ns, m.Acked())
 	}
@@ -301,15 +306,15 @@ func TestNoNotifiesWithoutALease(t *testing.T) {
 
 // A prepared entry is acknowledged like a change. Nothing is answered about its objects until its fate is known.
 func TestPreparedEntryIsTakenInEarly(t *testing.T) {
-	m := leased(me, 4)
+	m := newLeasedCore(ownSession, 4)
 	m.Release(lease.NewLogIndexSet(4, nil))
 	obj := Entry(dirD, "a")
-	m.Prepare(create(5, other, "a"))
+	m.Prepare(createChange(5, otherSession, "a"))
 	if d := m.Read(obj); d != (ReadDecision{At: 4}) || m.AckedPrepared() {
 		t.Fatalf("prepared, not acknowledged: %+v, want the old state, not to be cached", d)
 	}
 
-	finish(m)
+	completeAllNotifies(m)
 	if !m.AckedPrepared() || m.Acked().Prefix != 4 || m.Applied() != 4 {
 		t.Fatalf("acknowledged early: %v, %+v, applied %d", m.AckedPrepared(), m.Acked(), m.Applied())
 	}
@@ -325,7 +330,7 @@ func TestPreparedEntryIsTakenInEarly(t *testing.T) {
 		t.Fatalf("released, not applied: %+v", d)
 	}
 
-	m.Apply(create(5, other, "a"))
+	m.Apply(createChange(5, otherSession, "a"))
 	if d := m.Read(obj); d != (ReadDecision{At: 5, Cache: true}) ||
 		m.Acked().Prefix != 5 || m.AckedPrepared() || len(m.TakeNotifies()) > 0 {
 		t.Fatalf("applied: %+v, acknowledged %+v", d, m.Acked())
@@ -336,12 +341,12 @@ func TestPreparedEntryIsTakenInEarly(t *testing.T) {
 }
 
 func TestUnprepareRemovesTheEntry(t *testing.T) {
-	m := leased(me, 4)
+	m := newLeasedCore(ownSession, 4)
 	m.Release(lease.NewLogIndexSet(4, nil))
 	m.Prepare(meta.Change{
-		Index: 5, Session: other, Attrs: []meta.Ino{fileF}, Names: []meta.NameChange{{Dir: dirD, Name: "a"}},
+		Index: 5, Session: otherSession, Attrs: []meta.Ino{fileF}, Names: []meta.NameChange{{Dir: dirD, Name: "a"}},
 	}, meta.Change{Index: 5, ShowsEarlier: true})
-	late := finish(m, dirD)
+	late := completeAllNotifies(m, dirD)
 
 	m.Unprepare()
 	for _, n := range late {
@@ -356,12 +361,12 @@ func TestUnprepareRemovesTheEntry(t *testing.T) {
 		t.Fatalf("left: %+v", m)
 	}
 
-	m.Prepare(create(9, other, "c"))
+	m.Prepare(createChange(9, otherSession, "c"))
 	if m.prepared != nil {
 		t.Fatal("prepared an entry that is not the next one")
 	}
-	m.Apply(create(5, other, "b"))
-	finish(m)
+	m.Apply(createChange(5, otherSession, "b"))
+	completeAllNotifies(m)
 	if m.Acked().Prefix != 5 {
 		t.Fatalf("acknowledged %+v", m.Acked())
 	}
@@ -369,19 +374,19 @@ func TestUnprepareRemovesTheEntry(t *testing.T) {
 
 // If another entry takes the place of the prepared one, the prepared one is forgotten.
 func TestAppliedEntryReplacesThePreparedOne(t *testing.T) {
-	m := leased(me, 4)
+	m := newLeasedCore(ownSession, 4)
 	m.Release(lease.NewLogIndexSet(4, nil))
-	m.Prepare(create(5, other, "a"))
-	finish(m)
+	m.Prepare(createChange(5, otherSession, "a"))
+	completeAllNotifies(m)
 
 	m.Unprepare()
-	m.Prepare(create(5, me, "b"))
+	m.Prepare(createChange(5, ownSession, "b"))
 	if m.AckedPrepared() {
 		t.Fatal("the notifies of the replaced entry count for the new one")
 	}
 
-	finish(m)
-	m.Apply(create(5, me, "b"))
+	completeAllNotifies(m)
+	m.Apply(createChange(5, ownSession, "b"))
 	m.Release(lease.NewLogIndexSet(5, nil))
 	if d := m.Read(Entry(dirD, "a")); d != (ReadDecision{At: 5, Cache: true}) {
 		t.Fatalf("%+v", d)
@@ -389,8 +394,8 @@ func TestAppliedEntryReplacesThePreparedOne(t *testing.T) {
 }
 
 func TestMoveOutlivesTheDropOfTheCaches(t *testing.T) {
-	m := leased(me, 4)
-	m.Apply(meta.Change{Index: 5, Session: other, Attrs: []meta.Ino{dirD},
+	m := newLeasedCore(ownSession, 4)
+	m.Apply(meta.Change{Index: 5, Session: otherSession, Attrs: []meta.Ino{dirD},
 		Names: []meta.NameChange{{Dir: dirD, Name: "job", Child: fileF}, {Dir: dirD, Name: "taken", Child: fileF}}})
 	m.CachesDropped()
 	ns := m.TakeNotifies()

@@ -10,28 +10,30 @@ import (
 	"dfs/fs/meta"
 )
 
-type pageCheck struct{ context.Context }
+type pageCheckContext struct{ context.Context }
 
-func (pageCheck) ChecksPages() bool { return true }
+func (pageCheckContext) ChecksPages() bool { return true }
 
 // The next lease begins while the kernel still has pages of the last one. No program may get to them.
 func TestPagesOfALostLeaseAreNotRead(t *testing.T) {
 	const open, closed = fileF, fileF + 1
-	drive(t, Options{Open: func() []meta.Ino { return []meta.Ino{open} }}, true, func(b *bench) {
+	runWithDriver(t, Options{Open: func() []meta.Ino { return []meta.Ino{open} }}, true, func(b *driverFixture) {
 		locked, unlock := make(chan struct{}), make(chan struct{})
-		b.k.knows = []meta.Ino{closed, open}
-		b.k.stuck[fmt.Sprintf("bytes %d", closed)], b.k.stuck[fmt.Sprintf("bytes %d", open)] = locked, unlock
-		b.lease(time.Second)
+		b.fakeKernel.knownInodes = []meta.Ino{closed, open}
+		b.fakeKernel.stuck[fmt.Sprintf("bytes %d", closed)], b.fakeKernel.stuck[fmt.Sprintf("bytes %d", open)] =
+			locked, unlock
+		b.grantLease(time.Second)
 		time.Sleep(2 * time.Second)
-		b.lease(time.Minute)
+		b.grantLease(time.Minute)
 
 		checks := make(chan error, 2)
-		ctx := pageCheck{b.t.Context()}
+		ctx := pageCheckContext{b.t.Context()}
 		done := func(_ time.Duration, err error) { checks <- err }
 		go func() { done(b.Read(ctx, Attr(open), func(meta.View) error { return nil })) }()
 		go func() { done(b.ReadDelegated(ctx, Attr(open), func() error { return nil })) }()
 		expectCached := func(ino meta.Ino, want bool) {
-			if a := b.got(b.ask(Attr(ino), 0)); a.err != nil || (a.valid > 0) != want || b.IsClean(Attr(ino)) != want {
+			if a := b.requireAnswer(b.startRead(Attr(ino), 0)); a.err != nil || (a.valid > 0) != want ||
+				b.IsClean(Attr(ino)) != want {
 				b.t.Errorf("inode %d: %+v, want cached: %v", ino, a, want)
 			}
 		}
@@ -57,12 +59,13 @@ func TestPagesOfALostLeaseAreNotRead(t *testing.T) {
 
 func TestAwaitFreshNeedsALeaseAndTheDropOfOpenFiles(t *testing.T) {
 	const open, closed = fileF, fileF + 1
-	drive(t, Options{Open: func() []meta.Ino { return []meta.Ino{open} }}, true, func(b *bench) {
+	runWithDriver(t, Options{Open: func() []meta.Ino { return []meta.Ino{open} }}, true, func(b *driverFixture) {
 		dropClosed, dropOpen := make(chan struct{}), make(chan struct{})
 		defer close(dropClosed)
-		b.k.knows = []meta.Ino{closed, open}
-		b.k.stuck[fmt.Sprintf("bytes %d", closed)], b.k.stuck[fmt.Sprintf("bytes %d", open)] = dropClosed, dropOpen
-		b.lease(time.Second)
+		b.fakeKernel.knownInodes = []meta.Ino{closed, open}
+		b.fakeKernel.stuck[fmt.Sprintf("bytes %d", closed)], b.fakeKernel.stuck[fmt.Sprintf("bytes %d", open)] =
+			dropClosed, dropOpen
+		b.grantLease(time.Second)
 		time.Sleep(time.Second)
 
 		fresh := make(chan error, 1)
@@ -72,7 +75,7 @@ func TestAwaitFreshNeedsALeaseAndTheDropOfOpenFiles(t *testing.T) {
 			b.t.Error("fresh without a lease")
 		}
 
-		b.lease(time.Minute)
+		b.grantLease(time.Minute)
 		time.Sleep(time.Second)
 		if len(fresh) > 0 {
 			b.t.Error("fresh with old pages of an open file")

@@ -15,21 +15,21 @@ import (
 	"dfs/net/fault"
 )
 
-// kernel is a fake Kernel. It records its notifies, and blocks those listed in stuck.
-type kernel struct {
-	mu    sync.Mutex
-	told  []string
-	stuck map[string]chan struct{} // by recorded notify
-	fails map[string]bool
-	knows []meta.Ino
-	bare  bool // it knows no inode
-	moved []meta.Ino
+// fakeKernel is a fake Kernel. It records its notifies, and blocks those listed in stuck.
+type fakeKernel struct {
+	mu           sync.Mutex
+	notifies     []string
+	stuck        map[string]chan struct{} // by recorded notify
+	fails        map[string]bool
+	knownInodes  []meta.Ino
+	knowsNothing bool // it knows no inode
+	moved        []meta.Ino
 }
 
-func (k *kernel) tell(format string, args ...any) error {
+func (k *fakeKernel) recordNotify(format string, args ...any) error {
 	what := fmt.Sprintf(format, args...)
 	k.mu.Lock()
-	k.told = append(k.told, what)
+	k.notifies = append(k.notifies, what)
 	wait := k.stuck[what]
 	fails := k.fails[what]
 	k.mu.Unlock()
@@ -42,64 +42,70 @@ func (k *kernel) tell(format string, args ...any) error {
 	return nil
 }
 
-func (k *kernel) InvalInode(ino meta.Ino, off, _ int64) error {
+func (k *fakeKernel) InvalInode(ino meta.Ino, off, _ int64) error {
 	if off < 0 {
-		return k.tell("attr %d", ino)
+		return k.recordNotify("attr %d", ino)
 	}
-	return k.tell("bytes %d", ino)
+	return k.recordNotify("bytes %d", ino)
 }
-func (k *kernel) InvalEntry(dir meta.Ino, name string) error { return k.tell("name %d %s", dir, name) }
-func (k *kernel) Has(meta.Ino) bool                          { return !k.bare }
-func (k *kernel) InvalAttrNow(ino meta.Ino) bool {
+func (k *fakeKernel) InvalEntry(dir meta.Ino, name string) error {
+	return k.recordNotify("name %d %s", dir, name)
+}
+func (k *fakeKernel) Has(meta.Ino) bool { return !k.knowsNothing }
+func (k *fakeKernel) InvalAttrNow(ino meta.Ino) bool {
 	k.mu.Lock()
 	waits := k.stuck[fmt.Sprintf("attr %d", ino)] != nil
 	k.mu.Unlock()
 	return !waits && k.InvalInode(ino, -1, 0) == nil
 }
-func (k *kernel) ExpireNames() error       { return k.tell("expire") }
-func (k *kernel) NoteRenamed(ino meta.Ino) { k.moved = append(k.moved, ino) }
-func (k *kernel) KnownInodes() []meta.Ino  { return k.knows }
+func (k *fakeKernel) ExpireNames() error       { return k.recordNotify("expire") }
+func (k *fakeKernel) NoteRenamed(ino meta.Ino) { k.moved = append(k.moved, ino) }
+func (k *fakeKernel) KnownInodes() []meta.Ino  { return k.knownInodes }
 
-// heard returns the notifies since the last call.
-func (k *kernel) heard() []string {
+// takeNotifies returns the notifies since the last call.
+func (k *fakeKernel) takeNotifies() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	told := k.told
-	k.told = nil
+	told := k.notifies
+	k.notifies = nil
 	return told
 }
 
-// view is a fake meta.View that only has an index.
-type view struct {
+// fakeView is a fake meta.View that only has an index.
+type fakeView struct {
 	meta.View
 	index uint64
 }
 
-func (v view) Index() uint64 { return v.index }
-func (v view) Close()        {}
+func (v fakeView) Index() uint64 { return v.index }
+func (v fakeView) Close()        {}
 
-// bench is a driver under test, inside a synctest bubble.
-type bench struct {
+// driverFixture is a driver under test, inside a synctest bubble.
+type driverFixture struct {
 	*Driver
-	t       *testing.T
-	k       *kernel
-	start   time.Time
-	away    atomic.Int64 // total time for which this process was stopped, or its machine suspended
-	rejoins int
-	acked   []lease.LogIndexSet
-	stop    func()
+	t          *testing.T
+	fakeKernel *fakeKernel
+	start      time.Time
+	stoppedFor atomic.Int64 // total time for which this process was stopped, or its machine suspended
+	rejoins    int
+	acked      []lease.LogIndexSet
+	stop       func()
 }
 
-// drive runs test with a driver at index 4 that has no lease yet.
-func drive(t *testing.T, opts Options, epoch bool, test func(*bench)) {
+// runWithDriver runs test with a driver at index 4 that has no lease yet.
+func runWithDriver(t *testing.T, opts Options, epoch bool, test func(*driverFixture)) {
 	clocktest.Run(t, func(t *testing.T) {
-		b := &bench{t: t, start: time.Now(), k: &kernel{stuck: map[string]chan struct{}{}, fails: map[string]bool{}}}
-		opts.Session = me
+		b := &driverFixture{
+			t:          t,
+			start:      time.Now(),
+			fakeKernel: &fakeKernel{stuck: map[string]chan struct{}{}, fails: map[string]bool{}},
+		}
+		opts.Session = ownSession
 		opts.Views = func(index uint64) (meta.View, error) {
 			if floor := b.core.Floor(); index < floor {
 				t.Errorf("asked for index %d below the floor %d", index, floor)
 			}
-			return view{index: index}, nil
+			return fakeView{index: index}, nil
 		}
 		opts.Now = b.now
 		opts.Rejoin = func() { b.rejoins++ }
@@ -107,7 +113,7 @@ func drive(t *testing.T, opts Options, epoch bool, test func(*bench)) {
 
 		b.Driver = NewDriver(4, opts)
 		b.Released(lease.NewLogIndexSet(4, nil))
-		b.Attach(b.k, epoch, nil)
+		b.Attach(b.fakeKernel, epoch, nil)
 
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
@@ -123,24 +129,26 @@ func drive(t *testing.T, opts Options, epoch bool, test func(*bench)) {
 	})
 }
 
-func (b *bench) now() time.Duration { return time.Since(b.start) + time.Duration(b.away.Load()) }
+func (b *driverFixture) now() time.Duration {
+	return time.Since(b.start) + time.Duration(b.stoppedFor.Load())
+}
 
-// lease grants a lease that ends after d.
-func (b *bench) lease(d time.Duration) { b.SetLease(b.now() + d) }
+// grantLease grants a lease that ends after d.
+func (b *driverFixture) grantLease(d time.Duration) { b.SetLease(b.now() + d) }
 
-// answer is the result of a Read.
-type answer struct {
+// readResult is the result of a Read.
+type readResult struct {
 	index uint64
 	valid time.Duration
 	err   error
 	runs  int
 }
 
-// ask reads obj in the background. Each run of the read function takes the given time.
-func (b *bench) ask(obj CachedObject, takes time.Duration) <-chan answer {
-	ch := make(chan answer, 1)
+// startRead reads obj in the background. Each run of the read function takes the given time.
+func (b *driverFixture) startRead(obj CachedObject, takes time.Duration) <-chan readResult {
+	ch := make(chan readResult, 1)
 	go func() {
-		var a answer
+		var a readResult
 		ctx, cancel := context.WithTimeout(b.t.Context(), time.Minute)
 		defer cancel()
 		a.valid, a.err = b.Read(ctx, obj, func(v meta.View) error {
@@ -155,8 +163,8 @@ func (b *bench) ask(obj CachedObject, takes time.Duration) <-chan answer {
 	return ch
 }
 
-// pending fails the test if the answer has come already.
-func (b *bench) pending(ch <-chan answer, why string) {
+// requirePending fails the test if the answer has come already.
+func (b *driverFixture) requirePending(ch <-chan readResult, why string) {
 	b.t.Helper()
 	synctest.Wait()
 	select {
@@ -166,8 +174,8 @@ func (b *bench) pending(ch <-chan answer, why string) {
 	}
 }
 
-// got fails the test unless the answer has come.
-func (b *bench) got(ch <-chan answer) answer {
+// requireAnswer fails the test unless the answer has come.
+func (b *driverFixture) requireAnswer(ch <-chan readResult) readResult {
 	b.t.Helper()
 	synctest.Wait()
 	select {
@@ -175,6 +183,6 @@ func (b *bench) got(ch <-chan answer) answer {
 		return a
 	default:
 		b.t.Fatal("no answer")
-		return answer{}
+		return readResult{}
 	}
 }

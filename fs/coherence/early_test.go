@@ -12,15 +12,19 @@ import (
 // A mount that appears before the cluster can serve it gives no answer under a lease until Serve. Then it answers at
 // once.
 func TestNoLeaseCountsBeforeServe(t *testing.T) {
-	drive(t, Options{WhenCutOff: Fail, CutOffAfter: 5 * time.Second, Early: true}, true, func(b *bench) {
-		b.lease(2 * time.Second)
-		ch := b.ask(Attr(fileF), 0)
-		b.pending(ch, "the mount is not served yet")
+	runWithDriver(t, Options{
+		WhenCutOff:  Fail,
+		CutOffAfter: 5 * time.Second,
+		Early:       true,
+	}, true, func(b *driverFixture) {
+		b.grantLease(2 * time.Second)
+		ch := b.startRead(Attr(fileF), 0)
+		b.requirePending(ch, "the mount is not served yet")
 		if _, held := b.LeaseUntil(); held {
 			t.Fatal("a lease counts before Serve")
 		}
 		b.Serve()
-		if a := b.got(ch); a.err != nil || a.valid != 2*time.Second-DeliverySlack {
+		if a := b.requireAnswer(ch); a.err != nil || a.valid != 2*time.Second-DeliverySlack {
 			t.Fatalf("served: %+v", a)
 		}
 	})
@@ -28,18 +32,18 @@ func TestNoLeaseCountsBeforeServe(t *testing.T) {
 
 // A lease that was lost or ended before Serve does not count after it.
 func TestServeIgnoresEndedLeases(t *testing.T) {
-	for _, lose := range []func(*bench){
-		func(b *bench) { b.SetLease(0) },
-		func(b *bench) { time.Sleep(3 * time.Second) },
+	for _, lose := range []func(*driverFixture){
+		func(b *driverFixture) { b.SetLease(0) },
+		func(b *driverFixture) { time.Sleep(3 * time.Second) },
 	} {
-		drive(t, Options{WhenCutOff: Wait, Early: true}, true, func(b *bench) {
-			b.lease(2 * time.Second)
+		runWithDriver(t, Options{WhenCutOff: Wait, Early: true}, true, func(b *driverFixture) {
+			b.grantLease(2 * time.Second)
 			lose(b)
 			b.Serve()
-			ch := b.ask(Attr(fileF), 0)
-			b.pending(ch, "answered without a lease")
-			b.lease(2 * time.Second)
-			if a := b.got(ch); a.err != nil {
+			ch := b.startRead(Attr(fileF), 0)
+			b.requirePending(ch, "answered without a lease")
+			b.grantLease(2 * time.Second)
+			if a := b.requireAnswer(ch); a.err != nil {
 				t.Fatalf("%+v", a)
 			}
 		})
@@ -48,15 +52,19 @@ func TestServeIgnoresEndedLeases(t *testing.T) {
 
 // All programs together wait for --cut-off-after once. They do not wait again for each operation.
 func TestEarlyMountWaitsOnlyOnceBeforeItFails(t *testing.T) {
-	drive(t, Options{WhenCutOff: Fail, CutOffAfter: 5 * time.Second, Early: true}, true, func(b *bench) {
-		first := b.ask(Attr(fileF), 0)
+	runWithDriver(t, Options{
+		WhenCutOff:  Fail,
+		CutOffAfter: 5 * time.Second,
+		Early:       true,
+	}, true, func(b *driverFixture) {
+		first := b.startRead(Attr(fileF), 0)
 		time.Sleep(4 * time.Second)
-		b.lease(2 * time.Second) // the cluster answers, but this peer is not ready
-		second := b.ask(Attr(fileF), 0)
-		b.pending(first, "it must wait for 5 s")
+		b.grantLease(2 * time.Second) // the cluster answers, but this peer is not ready
+		second := b.startRead(Attr(fileF), 0)
+		b.requirePending(first, "it must wait for 5 s")
 		time.Sleep(1100 * time.Millisecond)
-		for _, ch := range []<-chan answer{first, second, b.ask(Attr(fileF), 0)} {
-			if a := b.got(ch); !errors.Is(a.err, fault.CutOff) {
+		for _, ch := range []<-chan readResult{first, second, b.startRead(Attr(fileF), 0)} {
+			if a := b.requireAnswer(ch); !errors.Is(a.err, fault.CutOff) {
 				t.Fatalf("%+v", a)
 			}
 		}
@@ -65,16 +73,20 @@ func TestEarlyMountWaitsOnlyOnceBeforeItFails(t *testing.T) {
 
 // Serve is called when the cluster was reached. If there is no lease at that moment, programs wait for one again.
 func TestServeEndsTheErrors(t *testing.T) {
-	drive(t, Options{WhenCutOff: Fail, CutOffAfter: 5 * time.Second, Early: true}, true, func(b *bench) {
+	runWithDriver(t, Options{
+		WhenCutOff:  Fail,
+		CutOffAfter: 5 * time.Second,
+		Early:       true,
+	}, true, func(b *driverFixture) {
 		time.Sleep(time.Minute)
-		if a := b.got(b.ask(Attr(fileF), 0)); !errors.Is(a.err, fault.CutOff) {
+		if a := b.requireAnswer(b.startRead(Attr(fileF), 0)); !errors.Is(a.err, fault.CutOff) {
 			t.Fatalf("%+v", a)
 		}
 		b.Serve()
-		ch := b.ask(Attr(fileF), 0)
-		b.pending(ch, "the lease is on its way")
-		b.lease(2 * time.Second)
-		if a := b.got(ch); a.err != nil {
+		ch := b.startRead(Attr(fileF), 0)
+		b.requirePending(ch, "the lease is on its way")
+		b.grantLease(2 * time.Second)
+		if a := b.requireAnswer(ch); a.err != nil {
 			t.Fatalf("%+v", a)
 		}
 	})
@@ -82,16 +94,16 @@ func TestServeEndsTheErrors(t *testing.T) {
 
 // A peer that has just joined has no state. It must not show an empty drive as the last known state.
 func TestPeerWithoutStateReadsNothing(t *testing.T) {
-	drive(t, Options{WhenCutOff: Read, CutOffAfter: time.Second, Early: true}, true, func(b *bench) {
-		b.Driver.core = NewCore(me, 0)
-		ch := b.ask(Attr(meta.Root), 0)
+	runWithDriver(t, Options{WhenCutOff: Read, CutOffAfter: time.Second, Early: true}, true, func(b *driverFixture) {
+		b.Driver.core = NewCore(ownSession, 0)
+		ch := b.startRead(Attr(meta.Root), 0)
 		time.Sleep(1100 * time.Millisecond)
-		if a := b.got(ch); !errors.Is(a.err, fault.CutOff) || a.runs != 0 {
+		if a := b.requireAnswer(ch); !errors.Is(a.err, fault.CutOff) || a.runs != 0 {
 			t.Fatalf("%+v", a)
 		}
 
 		b.Applied(meta.Change{Index: 1})
-		if a := b.got(b.ask(Attr(meta.Root), 0)); a.err != nil || a.index != 1 || a.valid != 0 {
+		if a := b.requireAnswer(b.startRead(Attr(meta.Root), 0)); a.err != nil || a.index != 1 || a.valid != 0 {
 			t.Fatalf("%+v", a)
 		}
 	})

@@ -12,23 +12,23 @@ import (
 
 var nameA, nameB = meta.NameInDir{Dir: dirD, Name: "a"}, meta.NameInDir{Dir: dirD, Name: "b"}
 
-// removal is the change that removes nameA of fileF.
-func removal(session uint64) meta.Change {
-	c := create(5, session, nameA.Name)
+// removalChange is the change that removes nameA of fileF.
+func removalChange(session uint64) meta.Change {
+	c := createChange(5, session, nameA.Name)
 	c.Names[0].Child = fileF
 	return c
 }
 
 func TestNameThatMayHaveChangedStaysShort(t *testing.T) {
 	for what, meanwhile := range map[string]func(*Core){
-		"a change":          func(m *Core) { m.Apply(removal(other)) },
+		"a change":          func(m *Core) { m.Apply(removalChange(otherSession)) },
 		"a running request": func(m *Core) { m.BeginNameChange(nameA) },
 		"a request under a delegation": func(m *Core) {
 			m.BeginNameChange(nameA)
 			m.EndNameChange(nameA)
 		},
 	} {
-		m := leased(me, 4)
+		m := newLeasedCore(ownSession, 4)
 		changes := m.NameChanges()
 		meanwhile(m)
 		if m.GrantLongName(fileF, nameA, changes, 0) || m.marks.Any() {
@@ -45,23 +45,23 @@ func TestWhichChangesOfALongNameNeedANotify(t *testing.T) {
 		requested      meta.NameInDir
 		notified       bool
 	}{
-		{"another holder's change", other, true, true, nameA, true},
-		{"this holder's change", me, true, true, nameB, false},
-		{"the change that the kernel has asked for", me, false, false, nameA, false},
-		{"an own change beside a request", me, false, false, nameB, true},
-		{"the same under a delegation", me, true, false, nameB, true},
+		{"another holder's change", otherSession, true, true, nameA, true},
+		{"this holder's change", ownSession, true, true, nameB, false},
+		{"the change that the kernel has asked for", ownSession, false, false, nameA, false},
+		{"an own change beside a request", ownSession, false, false, nameB, true},
+		{"the same under a delegation", ownSession, true, false, nameB, true},
 	} {
-		m := leased(me, 4)
+		m := newLeasedCore(ownSession, 4)
 		m.GrantLongName(fileF, nameA, 0, 0)
 		m.Hold(dirD)
 		m.RecordCachedName(dirD, NameValidity)
 		m.BeginNameChange(c.requested)
 
-		change := removal(c.session)
+		change := removalChange(c.session)
 		change.Local = c.local
 		change.Batched = c.batched
 		m.Apply(change)
-		if blocked := finish(m, dirD); (len(blocked) > 0) != c.notified || m.Acked().Has(5) == c.notified {
+		if blocked := completeAllNotifies(m, dirD); (len(blocked) > 0) != c.notified || m.Acked().Has(5) == c.notified {
 			t.Errorf("%s: notifies %v, acknowledged %v", c.what, blocked, m.Acked())
 		}
 	}
@@ -70,12 +70,12 @@ func TestWhichChangesOfALongNameNeedANotify(t *testing.T) {
 // This mount has removed a long name, but its kernel does not have the reply yet. Another mount creates that name.
 func TestChangeEvictsTheFileOfAnUnansweredRequest(t *testing.T) {
 	for _, delegated := range []bool{false, true} {
-		m := leased(me, 4)
+		m := newLeasedCore(ownSession, 4)
 		m.GrantLongName(fileF, nameA, 0, 0)
 		m.BeginNameChange(nameA)
 		m.Hold(dirD)
-		m.Apply(removal(me))
-		later := create(6, other, nameA.Name)
+		m.Apply(removalChange(ownSession))
+		later := createChange(6, otherSession, nameA.Name)
 		later.Local = delegated
 		m.Apply(later)
 
@@ -98,25 +98,25 @@ func TestChangeEvictsTheFileOfAnUnansweredRequest(t *testing.T) {
 	}
 }
 
-// pruner is a fake PruningKernel whose files are all in use.
-type pruner struct {
-	*kernel
+// fakePruningKernel is a fake PruningKernel whose files are all in use.
+type fakePruningKernel struct {
+	*fakeKernel
 	marks  LongTTLDentryTable
 	locked atomic.Bool // Shorten fails
 }
 
-func (p *pruner) UseLongNames(LongTTLDentryGranter) *LongTTLDentryTable { return &p.marks }
-func (p *pruner) Prune(meta.Ino)                                        {}
-func (p *pruner) ShortenName(meta.NameChange) bool                      { return !p.locked.Load() }
+func (p *fakePruningKernel) UseLongNames(LongTTLDentryGranter) *LongTTLDentryTable { return &p.marks }
+func (p *fakePruningKernel) Prune(meta.Ino)                                        {}
+func (p *fakePruningKernel) ShortenName(meta.NameChange) bool                      { return !p.locked.Load() }
 
-// withLongName runs test with a guarded driver whose kernel has the long name nameA of fileF.
-func withLongName(t *testing.T, test func(*bench, *pruner, *guard)) {
-	drive(t, Options{}, true, func(b *bench) {
-		p := &pruner{kernel: b.k}
-		g := &guard{}
+// runWithLongName runs test with a guarded driver whose kernel has the long name nameA of fileF.
+func runWithLongName(t *testing.T, test func(*driverFixture, *fakePruningKernel, *fakeGuard)) {
+	runWithDriver(t, Options{}, true, func(b *driverFixture) {
+		p := &fakePruningKernel{fakeKernel: b.fakeKernel}
+		g := &fakeGuard{}
 		g.working.Store(true)
 		b.Attach(p, true, g)
-		b.lease(24 * time.Hour)
+		b.grantLease(24 * time.Hour)
 		if !b.GrantLongName(fileF, nameA, b.NameChanges()) {
 			t.Fatal("the name stays short")
 		}
@@ -124,20 +124,20 @@ func withLongName(t *testing.T, test func(*bench, *pruner, *guard)) {
 	})
 }
 
-func idleFor(d time.Duration) {
+func advanceClock(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
 func TestLongNamesNeedAGuardThatCanExpireThem(t *testing.T) {
-	for what, spoil := range map[string]func(*bench, *guard){
-		"without a guard":       func(_ *bench, g *guard) { g.working.Store(false) },
-		"with an inner mount":   func(b *bench, _ *guard) { b.SetCanExpire(false) },
-		"at the end of a lease": func(b *bench, _ *guard) { b.lease(time.Second + GuardMargin) },
+	for what, spoil := range map[string]func(*driverFixture, *fakeGuard){
+		"without a guard":       func(_ *driverFixture, g *fakeGuard) { g.working.Store(false) },
+		"with an inner mount":   func(b *driverFixture, _ *fakeGuard) { b.SetCanExpire(false) },
+		"at the end of a lease": func(b *driverFixture, _ *fakeGuard) { b.grantLease(time.Second + GuardMargin) },
 	} {
-		withLongName(t, func(b *bench, _ *pruner, g *guard) {
+		runWithLongName(t, func(b *driverFixture, _ *fakePruningKernel, g *fakeGuard) {
 			spoil(b, g)
-			idleFor(time.Second)
+			advanceClock(time.Second)
 			if b.GrantLongName(fileF, nameA, b.NameChanges()) {
 				t.Errorf("a name became long %s", what)
 			}
@@ -151,39 +151,40 @@ func TestExpiryIsTheLastResortOfAConflict(t *testing.T) {
 		{returns: true, acked: true},
 		{nested: true},
 	} {
-		withLongName(t, func(b *bench, p *pruner, _ *guard) {
+		runWithLongName(t, func(b *driverFixture, p *fakePruningKernel, _ *fakeGuard) {
 			lock := make(chan struct{})
 			defer close(lock)
-			b.k.stuck["name 10 a"] = lock
+			b.fakeKernel.stuck["name 10 a"] = lock
 			p.locked.Store(true)
 			b.SetCanExpire(!c.nested)
 
 			b.Hold(true, dirD)
-			b.Applied(removal(other))
-			idleFor(EvictTimeout / 2)
+			b.Applied(removalChange(otherSession))
+			advanceClock(EvictTimeout / 2)
 			if c.returns {
 				lock <- struct{}{}
 			}
-			idleFor(time.Second)
-			if told := b.k.heard(); slices.Contains(told, "expire") != c.expires || b.Acked().Has(5) != c.acked {
-				t.Errorf("%+v: notifies %q, acknowledged %v", c, told, b.Acked())
+			advanceClock(time.Second)
+			if notifies := b.fakeKernel.takeNotifies(); slices.Contains(notifies, "expire") != c.expires ||
+				b.Acked().Has(5) != c.acked {
+				t.Errorf("%+v: notifies %q, acknowledged %v", c, notifies, b.Acked())
 			}
 		})
 	}
 }
 
 func TestNewLeaseWaitsForLongNamesThatCannotBeExpired(t *testing.T) {
-	withLongName(t, func(b *bench, p *pruner, _ *guard) {
+	runWithLongName(t, func(b *driverFixture, p *fakePruningKernel, _ *fakeGuard) {
 		p.locked.Store(true)
 		b.SetCanExpire(false)
 		b.SetLease(0)
-		idleFor(time.Minute)
+		advanceClock(time.Minute)
 		if b.rejoins != 0 {
 			t.Fatal("the mount asks for a lease although its kernel has a long name")
 		}
 
 		p.locked.Store(false)
-		idleFor(3 * time.Second)
+		advanceClock(3 * time.Second)
 		if b.rejoins != 1 {
 			t.Error("the long name was not ended")
 		}
@@ -191,13 +192,13 @@ func TestNewLeaseWaitsForLongNamesThatCannotBeExpired(t *testing.T) {
 }
 
 func TestMarkOutlastsItsNameAndASuspension(t *testing.T) {
-	withLongName(t, func(b *bench, p *pruner, _ *guard) {
-		b.away.Add(int64(time.Hour))
-		idleFor(LongValidity + IdleAfterMin)
+	runWithLongName(t, func(b *driverFixture, p *fakePruningKernel, _ *fakeGuard) {
+		b.stoppedFor.Add(int64(time.Hour))
+		advanceClock(LongValidity + IdleAfterMin)
 		if !p.marks.Has(fileF) {
 			t.Error("the mark has ended before its name")
 		}
-		idleFor(LongValidity)
+		advanceClock(LongValidity)
 		if p.marks.Any() || len(p.marks.names) > 0 {
 			t.Error("the mark has not ended")
 		}

@@ -13,7 +13,7 @@ import (
 
 func TestAlarmComesEarlyAndSeldom(t *testing.T) {
 	clocktest.RunFor(t, 7*clock.Day, func(t *testing.T) {
-		r := newRig(t)
+		r := newDriveFixture(t)
 		events := 0
 		p := cluster.Peer{Member: cluster.Member{ID: r.Peers()[0], State: cluster.Alive, Capacity: 100 << 20},
 			Seen: cluster.Alive}
@@ -46,27 +46,27 @@ func TestAlarmComesEarlyAndSeldom(t *testing.T) {
 		expect(91, 24*60, 1)
 		expect(50, 15, 0)
 		expect(91, 5, 1)
-		r.fill("/f", 50)
+		r.createWithSize("/f", 50)
 		r.remove("/f")
 		expect(99, 25*60, 0) // the trash will give way
 	})
 }
 
 func TestAlarmKnowsTheLayoutsOfSchedules(t *testing.T) {
-	r := newRig(t)
+	r := newDriveFixture(t)
 	var members cluster.View
 	for i, id := range r.Peers() { // only the last is nearly full
 		members.Peers = append(members.Peers, cluster.Peer{Seen: cluster.Alive, Stored: int64(i) * 48 << 20,
 			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 100 << 20}})
 	}
 
-	r.make(0, 0o755, "/photos/")
+	r.create(0, 0o755, "/photos/")
 	dir := r.stat("/photos").Ino
-	r.do(meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 2}})
-	r.do(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
+	r.mustApply(meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 2}})
+	r.mustApply(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
 
 	before := new(SizeEstimator).ShortageNote(r.view(), members, false)
-	r.do(meta.SnapshotSchedule{Dir: dir, Keep: meta.SnapshotRetention{1}})
+	r.mustApply(meta.SnapshotSchedule{Dir: dir, Keep: meta.SnapshotRetention{1}})
 	if after := new(SizeEstimator).ShortageNote(r.view(), members, false); before != "" || after == "" {
 		t.Errorf("the notes are %q and %q", before, after)
 	}

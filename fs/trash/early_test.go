@@ -14,55 +14,55 @@ import (
 	"dfs/net/cluster"
 )
 
-const five = "/1 /2 /3 /4 /5"
+const fivePaths = "/1 /2 /3 /4 /5"
 
-// withFive has five files of 10 MiB in the trash. The first batch of each peer is 4 MiB.
-func withFive(t *testing.T) *kept {
-	r := newKept(t)
-	r.discard(10, "/1", "/2", "/3", "/4", "/5")
+// newTrashWithFiveFiles has five files of 10 MiB in the trash. The first batch of each peer is 4 MiB.
+func newTrashWithFiveFiles(t *testing.T) *purgerFixture {
+	r := newPurgerFixture(t)
+	r.createAndRemove(10, "/1", "/2", "/3", "/4", "/5")
 	return r
 }
 
-func (r *kept) discard(mibs int, paths ...string) {
+func (r *purgerFixture) createAndRemove(mibs int, paths ...string) {
 	for _, p := range paths {
-		r.fill(p, mibs)
+		r.createWithSize(p, mibs)
 		r.remove(p)
 	}
 }
 
-// waits says that a write of so many MiB waits.
-func (r *kept) waits(copies uint8, mibs uint32) {
-	r.do(meta.RequestTrashEviction{Layout: placement.Layout{Copies: copies, UnitBlocks: mibs % 4 * 2048},
-		Time: r.time()})
+// requestEviction says that a write of so many MiB waits.
+func (r *purgerFixture) requestEviction(copies uint8, mibs uint32) {
+	r.mustApply(meta.RequestTrashEviction{Layout: placement.Layout{Copies: copies, UnitBlocks: mibs % 4 * 2048},
+		Time: r.metaTime()})
 }
 
-func (r *kept) clone(from string, to ...string) {
+func (r *purgerFixture) clone(from string, to ...string) {
 	for _, p := range to {
-		r.make(0, 0o644, p)
-		r.do(meta.CloneRange{Src: r.stat(from).Ino, Dst: r.stat(p).Ino, N: r.stat(from).Size})
+		r.create(0, 0o644, p)
+		r.mustApply(meta.CloneRange{Src: r.stat(from).Ino, Dst: r.stat(p).Ino, N: r.stat(from).Size})
 	}
 }
 
 func TestTrashGivesWay(t *testing.T) {
-	r := withFive(t)
+	r := newTrashWithFiveFiles(t)
 	r.leaveRoom(-20, 0, 0)
-	r.leaves(five) // nothing waits
+	r.checkPurgeLeaves(fivePaths) // nothing waits
 	r.leaveRoom(-20, 1, 1)
-	r.waits(2, 1)
-	r.leaves(five) // two copies still fit
+	r.requestEviction(2, 1)
+	r.checkPurgeLeaves(fivePaths) // two copies still fit
 
-	r.lack(4)
-	r.after(0, five) // the reports may be outdated
-	r.leaves("/2 /3 /4 /5")
+	r.causeShortage(4)
+	r.checkTrashAfter(0, fivePaths) // the reports may be outdated
+	r.checkPurgeLeaves("/2 /3 /4 /5")
 
-	r.pg.Begin()
-	r.lack(4)
-	r.leaves("/2 /3 /4 /5") // the first is not freed yet
+	r.purger.Begin()
+	r.causeShortage(4)
+	r.checkPurgeLeaves("/2 /3 /4 /5") // the first is not freed yet
 
-	r.reap()
-	r.lack(4)
-	r.after(peerReportDelay, "/2 /3 /4 /5") // nor is its room reported
-	r.leaves("/3 /4 /5")
+	r.reapOrphans()
+	r.causeShortage(4)
+	r.checkTrashAfter(peerReportDelay, "/2 /3 /4 /5") // nor is its room reported
+	r.checkPurgeLeaves("/3 /4 /5")
 	if s, _ := r.view().Trash(); s.GaveWayAt == 0 || r.events != 1 {
 		t.Errorf("%+v, with %d events", s, r.events)
 	}
@@ -70,29 +70,29 @@ func TestTrashGivesWay(t *testing.T) {
 
 func TestAllUnconfirmedDeletionsCountAsRoom(t *testing.T) {
 	caps.Shrink(t)
-	r := withFive(t)
-	r.lack(14)
-	r.leaves("/3 /4 /5")
+	r := newTrashWithFiveFiles(t)
+	r.causeShortage(14)
+	r.checkPurgeLeaves("/3 /4 /5")
 
 	orphans, err := r.view().Orphans(0, 100)
 	r.must(err)
 	for _, ino := range orphans {
-		r.do(meta.ReapOrphans{Inos: []meta.Ino{ino}})
+		r.mustApply(meta.ReapOrphans{Inos: []meta.Ino{ino}})
 	}
 
-	r.pg.Begin()
-	r.lack(14)
-	r.leaves("/3 /4 /5")
+	r.purger.Begin()
+	r.causeShortage(14)
+	r.checkPurgeLeaves("/3 /4 /5")
 }
 
 func TestBatchesGrowWhileWritesUseThem(t *testing.T) {
-	r := newKept(t)
-	r.discard(4, "/1", "/2", "/3", "/4", "/5", "/6", "/7", "/8", "/9")
+	r := newPurgerFixture(t)
+	r.createAndRemove(4, "/1", "/2", "/3", "/4", "/5", "/6", "/7", "/8", "/9")
 	r.leaveRoom(0, 0, 0)
 	round := func(want string) {
-		r.waits(2, 1)
-		r.leaves(want)
-		r.reap()
+		r.requestEviction(2, 1)
+		r.checkPurgeLeaves(want)
+		r.reapOrphans()
 	}
 
 	round("/2 /3 /4 /5 /6 /7 /8 /9")
@@ -113,41 +113,41 @@ func TestNothingMoreGoesIfDeletionsBringNoRoom(t *testing.T) {
 		"the disk keeps it":   {func(p *cluster.Peer) { p.Capacity -= 40 * mib }, "/2 /3", 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newKept(t)
-			r.discard(40, "/1", "/2", "/3")
-			r.lack(4)
-			r.leaves("/2 /3")
-			r.reap()
+			r := newPurgerFixture(t)
+			r.createAndRemove(40, "/1", "/2", "/3")
+			r.causeShortage(4)
+			r.checkPurgeLeaves("/2 /3")
+			r.reapOrphans()
 
 			r.leaveRoom(40, 40)
 			c.then(r.peer(0))
 			r.running += yieldWindow
-			r.waits(2, 4)
-			r.leaves(c.want)
+			r.requestEviction(2, 4)
+			r.checkPurgeLeaves(c.want)
 			if r.events != c.events {
 				t.Errorf("%d events", r.events)
 			}
 
 			r.peer(0).Capacity = 400 * mib
 			r.peer(0).Reserve = 0
-			r.lack(4)
-			r.leaves("/3")
+			r.causeShortage(4)
+			r.checkPurgeLeaves("/3")
 		})
 	}
 }
 
 func TestLateCountOfWritesIsNoLossOfRoom(t *testing.T) {
-	r := newKept(t)
-	r.discard(40, "/1", "/2", "/3")
-	r.leaves("/1 /2 /3")
+	r := newPurgerFixture(t)
+	r.createAndRemove(40, "/1", "/2", "/3")
+	r.checkPurgeLeaves("/1 /2 /3")
 	r.peer(0).Capacity += 40 * mib
-	r.lack(4)
-	r.leaves("/2 /3")
+	r.causeShortage(4)
+	r.checkPurgeLeaves("/2 /3")
 
-	r.reap()
+	r.reapOrphans()
 	r.peer(0).Capacity -= 40 * mib
-	r.lack(4)
-	r.leaves("/3")
+	r.causeShortage(4)
+	r.checkPurgeLeaves("/3")
 }
 
 func TestAbsentCapacityIsNotFullness(t *testing.T) {
@@ -158,63 +158,63 @@ func TestAbsentCapacityIsNotFullness(t *testing.T) {
 		"stalled": func(p *cluster.Peer) { p.Stalled = true },
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := withFive(t)
+			r := newTrashWithFiveFiles(t)
 			r.leaveRoom(0, 100, 0)
 			away(r.peer(0))
-			r.waits(2, 1)
-			r.leaves(five)
+			r.requestEviction(2, 1)
+			r.checkPurgeLeaves(fivePaths)
 
 			r.running += evictionRequestTTL
 			r.leaveRoom(0, 0, 0)
-			r.leaves(five)
-			r.waits(2, 1) // for a peer that is really full
-			r.leaves("/2 /3 /4 /5")
+			r.checkPurgeLeaves(fivePaths)
+			r.requestEviction(2, 1) // for a peer that is really full
+			r.checkPurgeLeaves("/2 /3 /4 /5")
 		})
 	}
 }
 
 func TestNothingGoesUnlessItIsEnough(t *testing.T) {
-	r := newKept(t)
-	r.discard(1, "/a", "/b")
+	r := newPurgerFixture(t)
+	r.createAndRemove(1, "/a", "/b")
 	r.leaveRoom(100, 100, 0)
-	r.waits(3, 1)
-	r.leaves("/a /b") // the full peer has no part of them
+	r.requestEviction(3, 1)
+	r.checkPurgeLeaves("/a /b") // the full peer has no part of them
 
 	r.running += evictionRequestTTL
 	r.leaveRoom(0, 0, 0)
-	r.waits(2, 3)
-	r.leaves("/a /b")
-	r.waits(2, 2)
-	r.leaves("")
+	r.requestEviction(2, 3)
+	r.checkPurgeLeaves("/a /b")
+	r.requestEviction(2, 2)
+	r.checkPurgeLeaves("")
 }
 
 func TestTrashGivesWayToADrainThatThenFits(t *testing.T) {
-	for room, want := range map[int64]string{200: five, 125: "/4 /5", 90: five, 0: five} {
-		r := withFive(t)
-		r.fill("/film", 100)
+	for room, want := range map[int64]string{200: fivePaths, 125: "/4 /5", 90: fivePaths, 0: fivePaths} {
+		r := newTrashWithFiveFiles(t)
+		r.createWithSize("/film", 100)
 		r.clone("/film", "/copy")
 		r.peer(1).State = cluster.Draining
 		r.stuck = true
 		r.leaveRoom(200, 200, room)
-		r.waits(0, 1)
-		r.leaves(want)
+		r.requestEviction(0, 1)
+		r.checkPurgeLeaves(want)
 	}
 }
 
 func TestOnlyFilesThatFreeBlocksGo(t *testing.T) {
-	r := newKept(t)
-	r.make(0, 0o755, "/dir/", "/empty")
-	r.fill("/seen", 10)
-	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "named"})
+	r := newPurgerFixture(t)
+	r.create(0, 0o755, "/dir/", "/empty")
+	r.createWithSize("/seen", 10)
+	r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "named"})
 	for _, p := range []string{"/film", "/open", "/a", "/b", "/c"} {
-		r.fill(p, 10)
+		r.createWithSize(p, 10)
 	}
 	r.clone("/film", "/copy")
 	r.clone("/a", "/a2")
-	r.do(meta.Link{Ino: r.stat("/b").Ino, Dir: meta.Root, Name: "b2"})
+	r.mustApply(meta.Link{Ino: r.stat("/b").Ino, Dir: meta.Root, Name: "b2"})
 	r.open = map[meta.Ino]bool{r.stat("/open").Ino: true}
 	r.remove("/dir", "/empty", "/seen", "/copy", "/open", "/a", "/a2", "/b", "/b2", "/c")
-	r.lack(15)
+	r.causeShortage(15)
 
 	var size SizeEstimator
 	r.must(size.recount(t.Context(), r.view(), meta.DataAmount{}))
@@ -223,72 +223,72 @@ func TestOnlyFilesThatFreeBlocksGo(t *testing.T) {
 	if bytes, room := size.Bytes(state), placement.Room(then.Find(r.Peers()[0])); bytes != 60*mib || room != 29*mib {
 		t.Errorf("%d bytes are in the trash, and %d are shown as free", bytes, room)
 	}
-	r.leaves("/c /copy /dir /empty /open /seen")
+	r.checkPurgeLeaves("/c /copy /dir /empty /open /seen")
 }
 
 func TestAFileGoesWithTheScheduledSnapshotThatHasIt(t *testing.T) {
-	r := newKept(t)
-	take := func(name string) { r.do(meta.TakeSnapshot{Dir: meta.Root, Name: name, Scheduled: true}) }
-	r.do(meta.SnapshotSchedule{Dir: meta.Root, Keep: meta.SnapshotRetention{9}, Yields: true})
+	r := newPurgerFixture(t)
+	take := func(name string) { r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: name, Scheduled: true}) }
+	r.mustApply(meta.SnapshotSchedule{Dir: meta.Root, Keep: meta.SnapshotRetention{9}, Yields: true})
 	take("before")
-	r.fill("/f", 10)
+	r.createWithSize("/f", 10)
 	take("with")
 	r.remove("/f")
 
-	r.lack(5)
-	r.leaves("/f")
+	r.causeShortage(5)
+	r.checkPurgeLeaves("/f")
 
 	take("after")
-	r.lack(5)
-	r.leaves("")
+	r.causeShortage(5)
+	r.checkPurgeLeaves("")
 	if all, _ := r.view().Snapshots(); len(all) != 2 || all[0].Name != "before" || all[1].Name != "after" {
 		t.Errorf("%+v", all)
 	}
 }
 
 func TestAStripeIsFreedByItsLastFile(t *testing.T) {
-	r := newKept(t)
+	r := newPurgerFixture(t)
 	op := meta.MakeStripe{Stripe: meta.Stripe{ID: blockstore.ID{99}, Data: 2, Parity: 1, Blocks: 2048,
 		Peers: r.Peers()}}
 	for i, p := range []string{"/a", "/b"} {
-		r.fill(p, 1)
+		r.createWithSize(p, 1)
 		op.Pieces = append(op.Pieces, meta.PackedPiece{Ino: r.stat(p).Ino, At: uint32(i) * 2048,
 			Span: blockstore.Span{Extent: blockstore.ID{r.extents}, Count: 2048}})
 	}
-	r.do(op)
-	r.reap()
+	r.mustApply(op)
+	r.reapOrphans()
 
-	r.lack(1)
+	r.causeShortage(1)
 	r.remove("/a")
-	r.leaves("/a")
+	r.checkPurgeLeaves("/a")
 	r.remove("/b")
-	r.lack(1)
-	r.leaves("")
+	r.causeShortage(1)
+	r.checkPurgeLeaves("")
 }
 
 func TestOrderOfGivingWay(t *testing.T) {
-	r := newKept(t)
-	r.make(0, 0o755, "/q/", "/scratch")
-	r.do(meta.SetQuota{Dir: r.stat("/q").Ino, MaxBytes: 5 * mib, MaxFiles: meta.NoLimit})
-	r.fill("/q/stays", 2)
-	r.discard(2, "/thesis", "/q/1", "/q/2", "/q/3")
+	r := newPurgerFixture(t)
+	r.create(0, 0o755, "/q/", "/scratch")
+	r.mustApply(meta.SetQuota{Dir: r.stat("/q").Ino, MaxBytes: 5 * mib, MaxFiles: meta.NoLimit})
+	r.createWithSize("/q/stays", 2)
+	r.createAndRemove(2, "/thesis", "/q/1", "/q/2", "/q/3")
 	ino := r.stat("/scratch").Ino
 	r.remove("/scratch")
-	r.grow(ino, 2)
+	r.growFile(ino, 2)
 
 	for i, want := range []string{
 		"/q/1 /q/2 /q/3 /scratch /thesis", "/q/1 /q/2 /q/3 /thesis", "/q/2 /q/3 /thesis", "/q/3 /thesis", "/q/3",
 	} {
-		r.lack(2 * int64(i))
-		r.leaves(want)
+		r.causeShortage(2 * int64(i))
+		r.checkPurgeLeaves(want)
 	}
 }
 
 func TestEntriesAreBounded(t *testing.T) {
-	r := newKept(t)
-	r.pg.entriesMax = 3
-	r.discard(0, "/1", "/2", "/3", "/4", "/5")
-	r.leaves("/3 /4 /5")
+	r := newPurgerFixture(t)
+	r.purger.entriesMax = 3
+	r.createAndRemove(0, "/1", "/2", "/3", "/4", "/5")
+	r.checkPurgeLeaves("/3 /4 /5")
 	if s, _ := r.view().Trash(); s.OverLimitAt == 0 || s.GaveWayAt != 0 {
 		t.Errorf("%+v", s)
 	}
@@ -298,43 +298,44 @@ func TestTrashGivesWayToMetadata(t *testing.T) {
 	for _, c := range []struct {
 		lack, room int64
 		want       string
-	}{{15 * mib, 0, "/3 /4 /5"}, {60 * mib, 0, five}, {15 * mib, 100, five}, {100, 100, "/2 /3 /4 /5"}} {
+	}{{15 * mib, 0, "/3 /4 /5"}, {60 * mib, 0, fivePaths}, {15 * mib, 100, fivePaths}, {100, 100, "/2 /3 /4 /5"}} {
 		t.Run(fmt.Sprint(c.lack, c.room), func(t *testing.T) {
-			r := withFive(t)
+			r := newTrashWithFiveFiles(t)
 			r.cramped = true
 			r.peer(0).Voter = true
 			r.peer(0).StateFree = datadir.GrowReserve + metadataSlackBytes - c.lack
 			r.leaveRoom(c.room)
-			r.leaves(five)
+			r.checkPurgeLeaves(fivePaths)
 			r.peer(2).Waits = cluster.MetadataWaits
-			r.leaves(c.want)
-			r.reap()
-			r.leaves(c.want) // the disk shows the room later
+			r.checkPurgeLeaves(c.want)
+			r.reapOrphans()
+			r.checkPurgeLeaves(c.want) // the disk shows the room later
 		})
 	}
 }
 
 func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := withFive(t)
+		r := newTrashWithFiveFiles(t)
 		refusal := &FailedEvictionCache{}
-		waits := func(bytes int) bool {
+		waitsFullTimeout := func(bytes int) bool {
 			began := time.Now()
-			w := RoomWaiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: bytes}
+			w := RoomWaiter{View: r.purger.View, Propose: r.Apply, Refusal: refusal, Bytes: bytes}
 			for w.Await(t.Context()) {
 			}
 			return time.Since(began) >= awaitIdleTimeout
 		}
 
-		if first, like, smaller := waits(4*mib), waits(5*mib), waits(600); !first || like || !smaller {
+		if first, like, smaller := waitsFullTimeout(4*mib), waitsFullTimeout(5*mib),
+			waitsFullTimeout(600); !first || like || !smaller {
 			t.Error(first, like, smaller)
 		}
 		if s, _ := r.view().Trash(); s.Wanted.Unit() != 2 {
 			t.Errorf("%+v", s)
 		}
 
-		r.discard(1, "/more")
-		if !waits(600) {
+		r.createAndRemove(1, "/more")
+		if !waitsFullTimeout(600) {
 			t.Error("it does not wait for new trash")
 		}
 	})
@@ -343,27 +344,27 @@ func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
 func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
 	for lack, want := range map[int64]string{0: "a b user named idle newest ", 5: "a b named idle newest ",
 		15: "b named idle newest "} {
-		r := newKept(t)
+		r := newPurgerFixture(t)
 		off, err := ParseRetention("off")
 		r.must(err)
-		r.do(meta.SetTrashRetention{Dir: meta.Root, Keep: off})
-		r.make(1000, 0o755, "/ann/")
+		r.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: off})
+		r.create(1000, 0o755, "/ann/")
 		dir := r.stat("/ann").Ino
-		r.do(meta.SnapshotSchedule{Dir: dir, Keep: meta.SnapshotRetention{9}, Yields: true})
+		r.mustApply(meta.SnapshotSchedule{Dir: dir, Keep: meta.SnapshotRetention{9}, Yields: true})
 
 		for _, op := range []meta.TakeSnapshot{{Name: "a", Scheduled: true}, {Name: "b", Scheduled: true},
 			{Name: "user", Owner: 1000}, {Name: "named"}} {
-			r.fill("/ann/f", 10)
+			r.createWithSize("/ann/f", 10)
 			op.Dir = dir
-			r.do(op)
+			r.mustApply(op)
 			r.remove("/ann/f")
-			r.reap()
+			r.reapOrphans()
 		}
-		r.do(meta.TakeSnapshot{Dir: dir, Name: "idle", Owner: 1000}) // it would free nothing
-		r.do(meta.TakeSnapshot{Dir: dir, Name: "newest", Scheduled: true})
+		r.mustApply(meta.TakeSnapshot{Dir: dir, Name: "idle", Owner: 1000}) // it would free nothing
+		r.mustApply(meta.TakeSnapshot{Dir: dir, Name: "newest", Scheduled: true})
 
-		r.lack(lack)
-		r.leaves("")
+		r.causeShortage(lack)
+		r.checkPurgeLeaves("")
 
 		all, err := r.view().Snapshots()
 		got := ""
@@ -379,39 +380,39 @@ func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
 
 func TestNewNamesDoNotWaitForAnEarlierShortage(t *testing.T) {
 	for name, c := range map[string]struct {
-		then func(*kept)
+		then func(*purgerFixture)
 		want string
 	}{
-		"nothing":  {func(*kept) {}, "/2 /3 /4 /5"},
-		"snapshot": {func(r *kept) { r.do(meta.DropSnapshot{Dir: meta.Root, Name: "s"}) }, "/3 /4 /5"},
-		"removal":  {func(r *kept) { r.discard(10, "/6") }, "/3 /4 /5 /6"},
-		"it had ended": {func(r *kept) {
+		"nothing":  {func(*purgerFixture) {}, "/2 /3 /4 /5"},
+		"snapshot": {func(r *purgerFixture) { r.mustApply(meta.DropSnapshot{Dir: meta.Root, Name: "s"}) }, "/3 /4 /5"},
+		"removal":  {func(r *purgerFixture) { r.createAndRemove(10, "/6") }, "/3 /4 /5 /6"},
+		"it had ended": {func(r *purgerFixture) {
 			r.cramped = false
-			r.leaves("/2 /3 /4 /5")
+			r.checkPurgeLeaves("/2 /3 /4 /5")
 			r.cramped = true
 		}, "/3 /4 /5"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := withFive(t)
-			r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
+			r := newTrashWithFiveFiles(t)
+			r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
 			r.cramped = true
 			r.peer(0).Voter = true
 			r.peer(0).StateFree = datadir.GrowReserve + metadataSlackBytes - 5*mib
 			r.peer(2).Waits = cluster.MetadataWaits
 			r.leaveRoom(0)
-			r.leaves("/2 /3 /4 /5")
-			r.reap()
+			r.checkPurgeLeaves("/2 /3 /4 /5")
+			r.reapOrphans()
 			var pruner meta.HistoryPruner
 			for done := false; !done; {
 				op, last, err := pruner.Next(r.view())
 				r.must(err)
-				r.do(op)
+				r.mustApply(op)
 				done = last
 			}
-			r.reap()
+			r.reapOrphans()
 
 			c.then(r)
-			r.leaves(c.want)
+			r.checkPurgeLeaves(c.want)
 		})
 	}
 }

@@ -8,39 +8,41 @@ import (
 	"dfs/fs/meta"
 )
 
-func (r *rig) beginSave(p string) {
-	r.do(meta.SetAttr{Ino: r.stat(p).Ino, Mask: meta.SetSize | meta.KeepOld | meta.Saving, Time: r.time()})
+func (r *driveFixture) beginSave(p string) {
+	r.mustApply(meta.SetAttr{Ino: r.stat(p).Ino, Mask: meta.SetSize | meta.KeepOld | meta.Saving, Time: r.metaTime()})
 }
 
 // endSave ends a save after which the file has so many bytes.
-func (r *rig) endSave(p string, size int64, state meta.FileSaveProgress) {
+func (r *driveFixture) endSave(p string, size int64, state meta.FileSaveProgress) {
 	ino := r.stat(p).Ino
-	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size, Time: r.time()})
-	r.report(p, state)
+	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size, Time: r.metaTime()})
+	r.reportSave(p, state)
 }
 
-func (r *rig) report(p string, state meta.FileSaveProgress) {
-	r.do(meta.ReportFileSaveOutcomes{Saves: []meta.FileSaveOutcome{{File: r.stat(p).Ino, State: state}},
-		Seen: r.Index(), Time: r.time()})
+func (r *driveFixture) reportSave(p string, state meta.FileSaveProgress) {
+	r.mustApply(meta.ReportFileSaveOutcomes{Saves: []meta.FileSaveOutcome{{File: r.stat(p).Ino, State: state}},
+		Seen: r.Index(), Time: r.metaTime()})
 }
 
 func TestNoShortageDropsTheFallbackOfARunningSave(t *testing.T) {
-	r := newKept(t)
-	r.fill("/doc", 8)
+	r := newPurgerFixture(t)
+	r.createWithSize("/doc", 8)
 	before := r.Index()
 	r.beginSave("/doc")
-	r.do(meta.ReportFileSaveOutcomes{Saves: []meta.FileSaveOutcome{{File: r.stat("/doc").Ino, State: meta.SaveClosed}},
-		Seen: before})
-	r.discard(8, "/photo")
+	r.mustApply(meta.ReportFileSaveOutcomes{
+		Saves: []meta.FileSaveOutcome{{File: r.stat("/doc").Ino, State: meta.SaveClosed}},
+		Seen:  before,
+	})
+	r.createAndRemove(8, "/photo")
 
-	r.lack(4)
-	r.leaves("/doc")
-	r.must(ProposeFunc(r.Apply).Drop(t.Context(), []meta.TrashEntry{r.itemsAt("/doc")[0].TrashEntry}, meta.GaveWay,
-		r.time()))
-	r.lists(root, "/", "/doc")
+	r.causeShortage(4)
+	r.checkPurgeLeaves("/doc")
+	r.must(ProposeFunc(r.Apply).Drop(t.Context(), []meta.TrashEntry{r.entriesAt("/doc")[0].TrashEntry}, meta.GaveWay,
+		r.metaTime()))
+	r.checkTrashPaths(root, "/", "/doc")
 
 	r.emptyAs(0, "/doc")
-	r.lists(root, "/", "")
+	r.checkTrashPaths(root, "/", "")
 	r.must(r.view().EachFallback(func(f *meta.VersionBeforeUnfinishedSave) { t.Errorf("%+v has no entry", f) }))
 }
 
@@ -56,84 +58,88 @@ func TestTheFallbackOfAnIncompleteSaveCountsAsARemovedFile(t *testing.T) {
 		"failed":   {9 * mib, meta.SaveFailed, "/doc"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newKept(t)
+			r := newPurgerFixture(t)
 			for i := range 3 {
 				r.peer(i).Capacity = 80 * mib // the version exceeds its share
 			}
-			r.discard(8, "/photo")
-			r.fill("/doc", 8)
+			r.createAndRemove(8, "/photo")
+			r.createWithSize("/doc", 8)
 			r.beginSave("/doc")
 			r.endSave("/doc", c.size, c.state)
-			r.after(killedSaveGrace, "/doc /photo")
+			r.checkTrashAfter(killedSaveGrace, "/doc /photo")
 
-			r.lack(4)
-			r.leaves(c.left)
+			r.causeShortage(4)
+			r.checkPurgeLeaves(c.left)
 		})
 	}
 }
 
 func TestAFallbackDoesNotGiveWayToItsRefusedWrite(t *testing.T) {
-	r := newKept(t)
-	r.fill("/doc", 8)
+	r := newPurgerFixture(t)
+	r.createWithSize("/doc", 8)
 	r.beginSave("/doc")
-	r.lack(4)
+	r.causeShortage(4)
 	r.endSave("/doc", 0, meta.SaveFailed)
-	r.leaves("/doc")
-	r.leaves("/doc")
-	r.lack(4)
-	r.leaves("/doc")
+	r.checkPurgeLeaves("/doc")
+	r.checkPurgeLeaves("/doc")
+	r.causeShortage(4)
+	r.checkPurgeLeaves("/doc")
 }
 
 func TestTheFallbackOfAKilledSaveGivesWayOnlyToLaterWrites(t *testing.T) {
-	r := newKept(t)
-	r.fill("/doc", 8)
+	r := newPurgerFixture(t)
+	r.createWithSize("/doc", 8)
 	r.beginSave("/doc")
-	r.lack(4)
-	r.after(time.Millisecond, "/doc")
+	r.causeShortage(4)
+	r.checkTrashAfter(time.Millisecond, "/doc")
 	r.endSave("/doc", mib, meta.SaveClosed)
-	r.leaves("/doc")
-	r.lack(4)
-	r.leaves("")
+	r.checkPurgeLeaves("/doc")
+	r.causeShortage(4)
+	r.checkPurgeLeaves("")
 }
 
 func TestTheSaveAfterAKilledOneKeepsTheWholeText(t *testing.T) {
-	r := newKept(t)
-	r.fill("/doc", 8)
+	r := newPurgerFixture(t)
+	r.createWithSize("/doc", 8)
 	r.beginSave("/doc")
 	r.endSave("/doc", mib, meta.SaveClosed)
 	r.beginSave("/doc")
-	r.lack(4)
-	r.leaves("/doc /doc")
+	r.causeShortage(4)
+	r.checkPurgeLeaves("/doc /doc")
 	r.endSave("/doc", mib, meta.SaveClosed)
-	r.lack(4)
-	r.leaves("/doc")
+	r.causeShortage(4)
+	r.checkPurgeLeaves("/doc")
 }
 
 func TestTheFallbackOfABusyFileGetsTheFullTime(t *testing.T) {
-	r := newKept(t)
+	r := newPurgerFixture(t)
 	for p, state := range map[string]meta.FileSaveProgress{"/failed": meta.SaveFailed, "/saved": meta.SaveClosed} {
-		r.fill(p, 1)
+		r.createWithSize(p, 1)
 		r.beginSave(p)
 		r.endSave(p, mib, state)
 	}
 
-	due := []meta.TrashEntry{r.itemsAt("/failed")[0].TrashEntry, r.itemsAt("/saved")[0].TrashEntry}
-	r.must(ProposeFunc(r.Apply).Drop(t.Context(), due, meta.Expired, r.time()))
-	r.after(time.Hour, "/failed")
-	r.after(DefaultRetention.Duration(), "")
+	due := []meta.TrashEntry{r.entriesAt("/failed")[0].TrashEntry, r.entriesAt("/saved")[0].TrashEntry}
+	r.must(ProposeFunc(r.Apply).Drop(t.Context(), due, meta.Expired, r.metaTime()))
+	r.checkTrashAfter(time.Hour, "/failed")
+	r.checkTrashAfter(DefaultRetention.Duration(), "")
 }
 
 func TestVersionsGiveWayToASaveThatFindsTheAllowanceUsed(t *testing.T) {
-	r := newKept(t)
-	r.fill("/doc", 8)
+	r := newPurgerFixture(t)
+	r.createWithSize("/doc", 8)
 	r.truncate("/doc")
 	for i := range 3 {
 		r.peer(i).Allowance = 32 * mib
 	}
 
 	r.leaveRoom(-32, -32, -32)
-	r.waits(2, 4)
-	r.leaves("/doc")
-	r.do(meta.RequestTrashEviction{Layout: placement.Layout{Copies: 2}, Time: r.time(), Loan: placement.WholeAllowance})
-	r.leaves("")
+	r.requestEviction(2, 4)
+	r.checkPurgeLeaves("/doc")
+	r.mustApply(meta.RequestTrashEviction{
+		Layout: placement.Layout{Copies: 2},
+		Time:   r.metaTime(),
+		Loan:   placement.WholeAllowance,
+	})
+	r.checkPurgeLeaves("")
 }

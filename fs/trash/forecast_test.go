@@ -8,26 +8,26 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-// foreseen is a drive without a trash, whose first peer reports only when the test says so.
-type foreseen struct {
-	*kept
+// forecastFixture is a drive without a trash, whose first peer reports only when the test says so.
+type forecastFixture struct {
+	*purgerFixture
 	forecast UsageForecast
 }
 
-func runForecast(t *testing.T, play func(*foreseen)) {
+func runForecast(t *testing.T, play func(*forecastFixture)) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := &foreseen{kept: newKept(t)}
+		r := &forecastFixture{purgerFixture: newPurgerFixture(t)}
 		r.Machine().Subscribe(&r.forecast)
-		r.do(meta.SetTrashRetention{Dir: meta.Root})
-		r.make(0, 0o755, "/photos/")
-		r.fill("/photos/a", 20)
-		r.fill("/film", 10)
+		r.mustApply(meta.SetTrashRetention{Dir: meta.Root})
+		r.create(0, 0o755, "/photos/")
+		r.createWithSize("/photos/a", 20)
+		r.createWithSize("/film", 10)
 		r.peer(0).Stored = 30 * mib
 		play(r)
 	})
 }
 
-func (r *foreseen) expects(after string, mibs int64) {
+func (r *forecastFixture) checkForecast(after string, mibs int64) {
 	r.t.Helper()
 	members, _ := r.forecast.Members(r.members, r.view())
 	if p := members.Find(r.peer(0).ID); p.Stored+p.InFlight != mibs*mib {
@@ -36,66 +36,66 @@ func (r *foreseen) expects(after string, mibs int64) {
 }
 
 func TestForecastCountsADeletionOnce(t *testing.T) {
-	for name, prepare := range map[string]func(*foreseen){
-		"plain":            func(*foreseen) {},
-		"clones":           func(r *foreseen) { r.clone("/photos/a", "/photos/b") },
-		"orphaned extents": func(r *foreseen) { r.peer(0).Stored += 7 * mib },
-		"reported writes":  func(r *foreseen) { r.peer(0).InFlight = 10 * mib },
+	for name, prepare := range map[string]func(*forecastFixture){
+		"plain":            func(*forecastFixture) {},
+		"clones":           func(r *forecastFixture) { r.clone("/photos/a", "/photos/b") },
+		"orphaned extents": func(r *forecastFixture) { r.peer(0).Stored += 7 * mib },
+		"reported writes":  func(r *forecastFixture) { r.peer(0).InFlight = 10 * mib },
 	} {
 		t.Run(name, func(t *testing.T) {
-			runForecast(t, func(r *foreseen) {
+			runForecast(t, func(r *forecastFixture) {
 				prepare(r)
 				before := r.peer(0).Stored / mib
 				film := r.stat("/film").Ino
 
-				r.expects("nothing", before)
+				r.checkForecast("nothing", before)
 				r.remove("/film")
-				r.expects("the removal", before-10)
-				r.do(meta.ReapOrphans{Inos: []meta.Ino{film}})
-				r.expects("the reaping", before-10)
+				r.checkForecast("the removal", before-10)
+				r.mustApply(meta.ReapOrphans{Inos: []meta.Ino{film}})
+				r.checkForecast("the reaping", before-10)
 				r.peer(0).Stored -= 10 * mib
-				r.expects("the report", before-10)
+				r.checkForecast("the report", before-10)
 			})
 		})
 	}
 }
 
 func TestForecastBesideSnapshotsAndClones(t *testing.T) {
-	runForecast(t, func(r *foreseen) {
+	runForecast(t, func(r *forecastFixture) {
 		r.clone("/film", "/copy")
-		r.do(meta.TakeSnapshot{Dir: r.stat("/photos").Ino, Name: "old"})
+		r.mustApply(meta.TakeSnapshot{Dir: r.stat("/photos").Ino, Name: "old"})
 		for _, step := range []struct {
 			path string
 			left int64
 		}{{"/photos/a", 30}, {"/copy", 30}, {"/film", 20}} {
 			ino := r.stat(step.path).Ino
 			r.remove(step.path)
-			r.expects("the removal of "+step.path, step.left)
-			r.do(meta.ReapOrphans{Inos: []meta.Ino{ino}})
-			r.expects("the reaping of "+step.path, step.left)
+			r.checkForecast("the removal of "+step.path, step.left)
+			r.mustApply(meta.ReapOrphans{Inos: []meta.Ino{ino}})
+			r.checkForecast("the reaping of "+step.path, step.left)
 		}
 	})
 }
 
 func TestForecastOfOpenFiles(t *testing.T) {
-	runForecast(t, func(r *foreseen) {
+	runForecast(t, func(r *forecastFixture) {
 		film := r.stat("/film").Ino
 		r.forecast.Open = func() []meta.Ino { return []meta.Ino{film} }
 		r.remove("/film", "/photos/a")
-		r.expects("the removal of an open and a closed file", 10)
+		r.checkForecast("the removal of an open and a closed file", 10)
 		time.Sleep(reapDelayMax)
-		r.expects("a wait for another machine", 30)
+		r.checkForecast("a wait for another machine", 30)
 	})
 }
 
 func TestSizeCountsTheNewestEntriesAtOnce(t *testing.T) {
-	r := newKept(t)
+	r := newPurgerFixture(t)
 	var size SizeEstimator
-	r.fill("/photo", 20)
-	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "old"})
+	r.createWithSize("/photo", 20)
+	r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "old"})
 	r.remove("/photo")
 	for i, path := range []string{"/a", "/b", "/c"} {
-		r.discard(1, path)
+		r.createAndRemove(1, path)
 		if room := size.UpToDate(t.Context(), r.view()).RoomOn(r.Peers()[0]); room != int64(i+1)*mib {
 			t.Errorf("%d bytes after the removal of %s", room, path)
 		}

@@ -11,10 +11,10 @@ import (
 	"dfs/net/fault"
 )
 
-// scatter lets the extents that exist now lie in segments that no deletion makes worth a compaction.
-func (r *kept) scatter() {
+// scatterExtents lets the extents that exist now lie in segments that no deletion makes worth a compaction.
+func (r *purgerFixture) scatterExtents() {
 	last := r.extents
-	r.pg.Gain = func(_ context.Context, _ cluster.PeerID, spans []blockstore.Span) (int64, []bool, error) {
+	r.purger.Gain = func(_ context.Context, _ cluster.PeerID, spans []blockstore.Span) (int64, []bool, error) {
 		var bytes int64
 		var useful []bool
 		for _, s := range spans {
@@ -28,46 +28,46 @@ func (r *kept) scatter() {
 }
 
 func TestNothingGoesThatNoCompactionWouldFree(t *testing.T) {
-	r := withFive(t)
-	r.scatter()
-	r.lack(4)
-	r.leaves(five)
+	r := newTrashWithFiveFiles(t)
+	r.scatterExtents()
+	r.causeShortage(4)
+	r.checkPurgeLeaves(fivePaths)
 
-	r.discard(20, "/film", "/more")
-	r.lack(4)
-	r.leaves(five + " /more")
+	r.createAndRemove(20, "/film", "/more")
+	r.causeShortage(4)
+	r.checkPurgeLeaves(fivePaths + " /more")
 }
 
 func TestAllBytesCountOnAPeerThatDoesNotAnswer(t *testing.T) {
-	r := withFive(t)
-	r.pg.Gain = func(context.Context, cluster.PeerID, []blockstore.Span) (int64, []bool, error) {
+	r := newTrashWithFiveFiles(t)
+	r.purger.Gain = func(context.Context, cluster.PeerID, []blockstore.Span) (int64, []bool, error) {
 		return 0, nil, fault.Unsupported
 	}
-	r.lack(4)
-	r.leaves("/2 /3 /4 /5")
+	r.causeShortage(4)
+	r.checkPurgeLeaves("/2 /3 /4 /5")
 }
 
 func TestAHopelessWriteFailsSoon(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := withFive(t)
-		r.scatter()
+		r := newTrashWithFiveFiles(t)
+		r.scatterExtents()
 		r.leaveRoom(0, 0, 0)
 		refusal := &FailedEvictionCache{}
-		waits := func() time.Duration {
+		measureWait := func() time.Duration {
 			began := time.Now()
-			w := RoomWaiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: mib}
+			w := RoomWaiter{View: r.purger.View, Propose: r.Apply, Refusal: refusal, Bytes: mib}
 			for w.Await(t.Context()) {
 				r.now = time.Now()
-				r.after(awaitPoll, five)
+				r.checkTrashAfter(awaitPoll, fivePaths)
 			}
 			return time.Since(began)
 		}
-		if first, like := waits(), waits(); first > awaitIdleTimeout/3 || like > 0 {
+		if first, like := measureWait(), measureWait(); first > awaitIdleTimeout/3 || like > 0 {
 			t.Errorf("the writes have waited for %v and %v", first, like)
 		}
 
 		time.Sleep(denialTTL)
-		if later := waits(); later < denialSettleDelay {
+		if later := measureWait(); later < denialSettleDelay {
 			t.Errorf("an old denial has ended a wait after %v", later)
 		}
 	})
@@ -75,17 +75,17 @@ func TestAHopelessWriteFailsSoon(t *testing.T) {
 
 func TestAWriteFailsSoonAfterTheLastEntryHasGone(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := withFive(t)
+		r := newTrashWithFiveFiles(t)
 		r.now = time.Now()
 		r.emptyAs(0, "/")
-		r.reap()
+		r.reapOrphans()
 		r.leaveRoom(0, 0, 0) // other writes have taken the room
 
 		began := time.Now()
-		w := RoomWaiter{View: r.pg.View, Propose: r.Apply, Refusal: &FailedEvictionCache{}, Bytes: mib}
+		w := RoomWaiter{View: r.purger.View, Propose: r.Apply, Refusal: &FailedEvictionCache{}, Bytes: mib}
 		for w.Await(t.Context()) {
 			r.now = time.Now()
-			r.after(awaitPoll, "")
+			r.checkTrashAfter(awaitPoll, "")
 		}
 		if took := time.Since(began); took > awaitIdleTimeout/3 {
 			t.Errorf("it has waited for %v", took)

@@ -8,52 +8,52 @@ import (
 	"dfs/fs/meta"
 )
 
-func (r *rig) exchange(first, second string) {
+func (r *driveFixture) exchange(first, second string) {
 	dir := r.stat("/d").Ino
-	r.do(meta.Rename{OldDir: dir, OldName: first, NewDir: dir, NewName: second, Flags: meta.RenameExchange,
-		Time: r.time()})
+	r.mustApply(meta.Rename{OldDir: dir, OldName: first, NewDir: dir, NewName: second, Flags: meta.RenameExchange,
+		Time: r.metaTime()})
 }
 
 // replacements put a new file of so many MiB in the place of /d/doc.
-var replacements = map[string]func(r *rig, size int){
-	"rename": func(r *rig, size int) {
-		r.fill("/d/new", size)
+var replacements = map[string]func(r *driveFixture, size int){
+	"rename": func(r *driveFixture, size int) {
+		r.createWithSize("/d/new", size)
 		r.move("/d/new", "/d/doc")
 	},
-	"bytes after the rename": func(r *rig, size int) {
-		r.make(0, 0o644, "/d/new")
+	"bytes after the rename": func(r *driveFixture, size int) {
+		r.create(0, 0o644, "/d/new")
 		r.move("/d/new", "/d/doc")
 		r.write("/d/doc", size)
 	},
-	"backup": func(r *rig, size int) {
+	"backup": func(r *driveFixture, size int) {
 		r.move("/d/doc", "/d/doc~")
-		r.make(1, 0o644, "/d/doc")
+		r.create(1, 0o644, "/d/doc")
 		r.write("/d/doc", size)
 		r.remove("/d/doc~")
 	},
-	"backups that stay for a while": func(r *rig, size int) {
+	"backups that stay for a while": func(r *driveFixture, size int) {
 		for range 2 {
-			r.fill("/d/new", size)
+			r.createWithSize("/d/new", size)
 			r.move("/d/doc", "/d/doc.bak")
 			r.move("/d/new", "/d/doc")
 			r.now = r.now.Add(2 * time.Minute)
 		}
 		r.remove("/d/doc.bak")
 	},
-	"exchange": func(r *rig, size int) {
-		r.fill("/d/new", size)
+	"exchange": func(r *driveFixture, size int) {
+		r.createWithSize("/d/new", size)
 		r.exchange("new", "doc")
 		r.remove("/d/new")
 	},
-	"exchange with the old name first": func(r *rig, size int) {
-		r.fill("/d/new", size)
+	"exchange with the old name first": func(r *driveFixture, size int) {
+		r.createWithSize("/d/new", size)
 		r.exchange("doc", "new")
 		r.remove("/d/new")
 	},
 }
 
-// holds checks that only the file at p has a hold, and that text is its first one.
-func (r *rig) holds(p string, text meta.TrashKey) {
+// requireHold checks that only the file at p has a hold, and that text is its first one.
+func (r *driveFixture) requireHold(p string, text meta.TrashKey) {
 	r.t.Helper()
 	saves, err := r.view().FailedSaves()
 	if err != nil || len(saves) != 1 || saves[0].File.Ino != r.stat(p).Ino || saves[0].Texts[0].Key.Compare(text) != 0 {
@@ -61,7 +61,7 @@ func (r *rig) holds(p string, text meta.TrashKey) {
 	}
 }
 
-func (r *rig) holdsNothing() {
+func (r *driveFixture) requireNoHold() {
 	r.t.Helper()
 	if saves, err := r.view().FailedSaves(); err != nil || len(saves) > 0 {
 		r.t.Fatalf("the failed saves are %+v (%v)", saves, err)
@@ -71,23 +71,23 @@ func (r *rig) holdsNothing() {
 func TestAShorterReplacementInheritsAHold(t *testing.T) {
 	for name, replace := range replacements {
 		t.Run(name, func(t *testing.T) {
-			r := withHeldText(t)
+			r := newTrashWithHeldText(t)
 			original := r.firstHeld().Key
 
-			replace(r.rig, 1)
-			replace(r.rig, 7)
+			replace(r.driveFixture, 1)
+			replace(r.driveFixture, 7)
 			r.saveOfSize("/d/doc", 100)
-			replace(r.rig, 1)
+			replace(r.driveFixture, 1)
 			r.emptyAs(0, "/d")
-			r.lack(4)
+			r.causeShortage(4)
 
-			r.leaves("/d/doc")
-			r.holds("/d/doc", original)
+			r.checkPurgeLeaves("/d/doc")
+			r.requireHold("/d/doc", original)
 
 			r.move("/d/doc", "/d/renamed")
 			r.emptyAs(0, "/d/renamed")
 
-			r.holdsNothing()
+			r.requireNoHold()
 			r.must(r.view().EachFallback(func(f *meta.VersionBeforeUnfinishedSave) { t.Errorf("%+v is left", f) }))
 		})
 	}
@@ -96,17 +96,17 @@ func TestAShorterReplacementInheritsAHold(t *testing.T) {
 func TestALongEnoughReplacementEndsAHoldForGood(t *testing.T) {
 	for name, replace := range replacements {
 		t.Run(name, func(t *testing.T) {
-			for _, shorten := range []func(*rig){
-				func(r *rig) { replace(r, 1) },
-				func(r *rig) { r.saveOfSize("/d/doc", 100) },
+			for _, shorten := range []func(*driveFixture){
+				func(r *driveFixture) { replace(r, 1) },
+				func(r *driveFixture) { r.saveOfSize("/d/doc", 100) },
 			} {
-				r := withHeldText(t)
+				r := newTrashWithHeldText(t)
 
-				replace(r.rig, 8)
-				r.holdsNothing()
+				replace(r.driveFixture, 8)
+				r.requireNoHold()
 
-				shorten(r.rig)
-				r.holdsNothing()
+				shorten(r.driveFixture)
+				r.requireNoHold()
 			}
 		})
 	}
@@ -115,74 +115,74 @@ func TestALongEnoughReplacementEndsAHoldForGood(t *testing.T) {
 func TestAShorterReplacementEndsAHoldBelowTrueResults(t *testing.T) {
 	for name, replace := range replacements {
 		t.Run(name, func(t *testing.T) {
-			r := newRigAt(t, level.WayBack)
-			r.make(0, 0o755, "/d/")
-			r.fill("/d/doc", 8)
+			r := newDriveFixtureAtLevel(t, level.WayBack)
+			r.create(0, 0o755, "/d/")
+			r.createWithSize("/d/doc", 8)
 			r.failSave("/d/doc", 0)
 
 			replace(r, 1)
 
-			r.holdsNothing()
+			r.requireNoHold()
 		})
 	}
 }
 
 func TestAHoldOutlivesAnEditorThatMovesItsBackupBack(t *testing.T) {
-	r := withHeldText(t)
+	r := newTrashWithHeldText(t)
 	original := r.firstHeld().Key
 
 	r.move("/d/doc", "/d/doc~")
-	r.make(1, 0o644, "/d/doc")
+	r.create(1, 0o644, "/d/doc")
 	r.remove("/d/doc")
 	r.move("/d/doc~", "/d/doc")
 
-	r.holds("/d/doc", original)
+	r.requireHold("/d/doc", original)
 }
 
 func TestAFileWithAFurtherNameKeepsItsHold(t *testing.T) {
-	r := withHeldText(t)
+	r := newTrashWithHeldText(t)
 	original := r.firstHeld().Key
-	r.do(meta.Link{Ino: r.stat("/d/doc").Ino, Dir: meta.Root, Name: "link", Time: r.time()})
+	r.mustApply(meta.Link{Ino: r.stat("/d/doc").Ino, Dir: meta.Root, Name: "link", Time: r.metaTime()})
 
-	replacements["rename"](r.rig, 9)
+	replacements["rename"](r.driveFixture, 9)
 
-	r.holds("/link", original)
+	r.requireHold("/link", original)
 }
 
 func TestALongFragmentEndsNoHoldByARename(t *testing.T) {
-	r := withHeldText(t)
+	r := newTrashWithHeldText(t)
 	original := r.firstHeld().Key
-	r.fill("/d/new", 1)
+	r.createWithSize("/d/new", 1)
 	r.failSave("/d/new", 9*mib)
 
 	r.move("/d/new", "/d/doc")
 
-	r.holds("/d/doc", original)
+	r.requireHold("/d/doc", original)
 	if saves, _ := r.view().FailedSaves(); len(saves[0].Texts) != 2 {
 		t.Errorf("the heir has lost its own text: %+v", saves)
 	}
 }
 
 func TestAnInheritedHoldFollowsItsTextToTheFullTime(t *testing.T) {
-	r := newKept(t)
-	r.make(0, 0o755, "/d/")
-	r.fill("/d/doc", 8)
+	r := newPurgerFixture(t)
+	r.create(0, 0o755, "/d/")
+	r.createWithSize("/d/doc", 8)
 	r.failSave("/d/doc", 0)
 	original := r.firstHeld().Key
 
-	replacements["rename"](r.rig, 1)
-	r.after(time.Hour, "/d/doc /d/doc") // the text and the fragment
+	replacements["rename"](r.driveFixture, 1)
+	r.checkTrashAfter(time.Hour, "/d/doc /d/doc") // the text and the fragment
 
-	r.holds("/d/doc", original)
+	r.requireHold("/d/doc", original)
 	if keep := r.firstHeld().Key.Keep; original.Keep != meta.BriefRetention || keep != DefaultRetention {
 		t.Errorf("the time to keep has gone from %d to %d seconds", original.Keep, keep)
 	}
 }
 
 func TestTheOwnerOfAnHeirGetsNoRightsToTheText(t *testing.T) {
-	r := newKept(t)
-	r.make(0, 0o777, "/d/")
-	r.fill("/d/doc", 8)
+	r := newPurgerFixture(t)
+	r.create(0, 0o777, "/d/")
+	r.createWithSize("/d/doc", 8)
 	r.setMode("/d/doc", 0o600)
 	r.failSave("/d/doc", 0)
 	original := r.firstHeld().Key
@@ -190,7 +190,7 @@ func TestTheOwnerOfAnHeirGetsNoRightsToTheText(t *testing.T) {
 	r.saveByRename("/d/doc")
 	r.emptyAs(1, "/d/doc")
 
-	r.holds("/d/doc", original)
+	r.requireHold("/d/doc", original)
 	if path, ok := HeldTextPath(t.Context(), r.view(), user(1), r.firstHeld()); ok {
 		t.Errorf("the new owner may read %s", path)
 	}

@@ -15,44 +15,44 @@ import (
 )
 
 // failSave is a save with a refused write. A later write succeeds, so the file has so many bytes.
-func (r *rig) failSave(p string, size int64) {
+func (r *driveFixture) failSave(p string, size int64) {
 	r.beginSave(p)
-	r.report(p, meta.SaveRefused)
+	r.reportSave(p, meta.SaveRefused)
 	r.endSave(p, size, meta.SaveDoubtful)
 }
 
-// withHeldText has the text of /d/doc, of 8 MiB, as the oldest entry.
-func withHeldText(t *testing.T) *kept {
-	r := newKept(t)
-	r.make(0, 0o755, "/d/")
-	r.fill("/d/doc", 8)
+// newTrashWithHeldText has the text of /d/doc, of 8 MiB, as the oldest entry.
+func newTrashWithHeldText(t *testing.T) *purgerFixture {
+	r := newPurgerFixture(t)
+	r.create(0, 0o755, "/d/")
+	r.createWithSize("/d/doc", 8)
 	r.failSave("/d/doc", 0)
-	r.after(time.Hour, "/d/doc")
+	r.checkTrashAfter(time.Hour, "/d/doc")
 	return r
 }
 
 func TestAHeldTextGivesWayToNoWrite(t *testing.T) {
-	r := withHeldText(t)
-	r.discard(8, "/film")
-	r.lack(4)
-	r.leaves("/d/doc")
-	r.reap()
-	r.pg.Begin()
-	r.lack(4)
-	r.leaves("/d/doc")
+	r := newTrashWithHeldText(t)
+	r.createAndRemove(8, "/film")
+	r.causeShortage(4)
+	r.checkPurgeLeaves("/d/doc")
+	r.reapOrphans()
+	r.purger.Begin()
+	r.causeShortage(4)
+	r.checkPurgeLeaves("/d/doc")
 
-	r.discard(0, "/1", "/2")
-	r.pg.entriesMax = 1
-	r.leaves("/d/doc")
+	r.createAndRemove(0, "/1", "/2")
+	r.purger.entriesMax = 1
+	r.checkPurgeLeaves("/d/doc")
 }
 
 func TestAHeldTextCountsAsUsed(t *testing.T) {
-	r := withHeldText(t)
-	r.discard(4, "/film")
+	r := newTrashWithHeldText(t)
+	r.createAndRemove(4, "/film")
 	r.leaveRoom(0, 0, 0)
 	room := func() int64 {
-		r.must(r.pg.Size.recount(t.Context(), r.view(), meta.DataAmount{}))
-		then := r.pg.Size.AsFree(r.members, r.view())
+		r.must(r.purger.Size.recount(t.Context(), r.view(), meta.DataAmount{}))
+		then := r.purger.Size.AsFree(r.members, r.view())
 		return placement.Room(then.Find(r.Peers()[0]))
 	}
 
@@ -66,28 +66,28 @@ func TestAHeldTextCountsAsUsed(t *testing.T) {
 }
 
 func TestTheEndsOfAHold(t *testing.T) {
-	save := func(size int64) func(*kept) {
-		return func(r *kept) { r.saveOfSize("/d/doc", size) }
+	save := func(size int64) func(*purgerFixture) {
+		return func(r *purgerFixture) { r.saveOfSize("/d/doc", size) }
 	}
-	for name, end := range map[string]func(*kept){
-		"removal":   func(r *kept) { r.remove("/d/doc") },
+	for name, end := range map[string]func(*purgerFixture){
+		"removal":   func(r *purgerFixture) { r.remove("/d/doc") },
 		"save":      save(9 * mib),
 		"same size": save(8 * mib),
-		"own path":  func(r *kept) { r.emptyAs(0, "/d/doc") },
-		"time":      func(r *kept) { r.after(DefaultRetention.Duration(), "") },
+		"own path":  func(r *purgerFixture) { r.emptyAs(0, "/d/doc") },
+		"time":      func(r *purgerFixture) { r.checkTrashAfter(DefaultRetention.Duration(), "") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := withHeldText(t)
+			r := newTrashWithHeldText(t)
 			end(r)
 			if saves, err := r.view().FailedSaves(); err != nil || len(saves) > 0 {
 				t.Errorf("%+v, %v", saves, err)
 			}
 
 			r.now = r.now.Add(time.Minute)
-			r.lack(8)
+			r.causeShortage(8)
 			for range 3 {
 				r.running += peerReportDelay
-				_, err := r.pg.Step(t.Context())
+				_, err := r.purger.Step(t.Context())
 				r.must(err)
 			}
 			if s, _ := r.view().Trash(); s.Blocks > 0 {
@@ -98,7 +98,7 @@ func TestTheEndsOfAHold(t *testing.T) {
 }
 
 // firstHeld returns the first held text of the only file that has one.
-func (r *rig) firstHeld() meta.UnevictableTrashVersion {
+func (r *driveFixture) firstHeld() meta.UnevictableTrashVersion {
 	r.t.Helper()
 	saves, err := r.view().FailedSaves()
 	if err != nil || len(saves) != 1 {
@@ -107,20 +107,20 @@ func (r *rig) firstHeld() meta.UnevictableTrashVersion {
 	return saves[0].Texts[0]
 }
 
-func (r *rig) saveOfSize(p string, size int64) {
+func (r *driveFixture) saveOfSize(p string, size int64) {
 	r.beginSave(p)
 	r.endSave(p, size, meta.SaveClosed)
 }
 
 func TestShorterSavesKeepAHold(t *testing.T) {
-	r := withHeldText(t)
+	r := newTrashWithHeldText(t)
 	original := r.firstHeld().Key
 
 	for _, size := range []int64{100, 200, 300, 0, 8*mib - 1} {
 		r.saveOfSize("/d/doc", size)
 		r.emptyAs(0, "/d")
-		r.lack(4)
-		r.leaves("/d/doc")
+		r.causeShortage(4)
+		r.checkPurgeLeaves("/d/doc")
 
 		if held := r.firstHeld().Key; held != original {
 			t.Fatalf("after a save of %d bytes, %v is held instead of %v", size, held, original)
@@ -129,8 +129,8 @@ func TestShorterSavesKeepAHold(t *testing.T) {
 }
 
 func TestAShorterSaveEndsAHoldBelowTrueResults(t *testing.T) {
-	r := newRigAt(t, level.WayBack)
-	r.fill("/doc", 8)
+	r := newDriveFixtureAtLevel(t, level.WayBack)
+	r.createWithSize("/doc", 8)
 	r.failSave("/doc", 0)
 
 	r.saveOfSize("/doc", 100)
@@ -141,7 +141,7 @@ func TestAShorterSaveEndsAHoldBelowTrueResults(t *testing.T) {
 }
 
 func TestTheLongestTextStaysHeldAndDecidesTheEnd(t *testing.T) {
-	r := withHeldText(t)
+	r := newTrashWithHeldText(t)
 	for _, fragment := range []int64{100, 200, 9 * mib, 300, 400, 0} {
 		r.failSave("/d/doc", fragment)
 	}
@@ -157,31 +157,31 @@ func TestTheLongestTextStaysHeldAndDecidesTheEnd(t *testing.T) {
 
 func TestTheFreeSpaceDoesNotReadManyHolds(t *testing.T) {
 	const holds = 100
-	r := newKept(t)
+	r := newPurgerFixture(t)
 	for i := range holds {
-		r.fill(fmt.Sprint("/", i), 1)
+		r.createWithSize(fmt.Sprint("/", i), 1)
 		r.failSave(fmt.Sprint("/", i), 0)
 	}
 	r.leaveRoom(0, 0, 0)
 
-	counting := r.pg.Size.Job(r.pg.View, func() meta.SafetySummary { return meta.SafetySummary{} })
+	counting := r.purger.Size.Job(r.purger.View, func() meta.SafetySummary { return meta.SafetySummary{} })
 	count := func() {
 		_, err := counting.Step(t.Context())
 		r.must(err)
 	}
 	room := func() int64 {
 		r.reads = 0
-		v, err := r.pg.View()
+		v, err := r.purger.View()
 		r.must(err)
 		defer v.Close()
-		members := r.pg.Size.UpToDate(t.Context(), v).AsFree(r.members, v)
+		members := r.purger.Size.UpToDate(t.Context(), v).AsFree(r.members, v)
 		return placement.Room(members.Find(r.Peers()[0]))
 	}
 
-	r.discard(4, "/film")
+	r.createAndRemove(4, "/film")
 	count()
 
-	r.discard(2, "/photo")
+	r.createAndRemove(2, "/photo")
 	if got := room(); got != 6*mib || r.reads >= holds {
 		t.Errorf("%d bytes are shown as free, after reading %d keys", got, r.reads)
 	}
@@ -194,8 +194,8 @@ func TestTheFreeSpaceDoesNotReadManyHolds(t *testing.T) {
 }
 
 func TestFurtherFailedSavesKeepTheFirstText(t *testing.T) {
-	r := withHeldText(t)
-	first := r.itemsAt("/d/doc")[0].Key
+	r := newTrashWithHeldText(t)
+	first := r.entriesAt("/d/doc")[0].Key
 	for range 6 {
 		r.write("/d/doc", 1)
 		r.failSave("/d/doc", 0)
@@ -212,62 +212,62 @@ func TestFurtherFailedSavesKeepTheFirstText(t *testing.T) {
 }
 
 func TestEmptyingAFolderKeepsAHeldText(t *testing.T) {
-	r := withHeldText(t)
-	r.discard(1, "/d/film")
+	r := newTrashWithHeldText(t)
+	r.createAndRemove(1, "/d/film")
 	r.move("/d/doc", "/doc")
 	r.remove("/d")
 
-	plan, err := r.bin(root).PlanEmpty(t.Context(), "/")
+	plan, err := r.trashOf(root).PlanEmpty(t.Context(), "/")
 	if err != nil || len(plan.Held) != 1 || plan.Left != 1 {
 		t.Errorf("%+v, %v", plan, err)
 	}
 
 	r.emptyAs(0, "/")
-	r.lists(root, "/", "/d /d/doc")
+	r.checkTrashPaths(root, "/", "/d /d/doc")
 	r.emptyAs(0, "/doc")
-	r.lists(root, "/", "/d")
+	r.checkTrashPaths(root, "/", "/d")
 }
 
 // The trash is on the first two peers. The third is drained, so the first must take a copy of a present file.
 func TestAHeldTextGivesWayLastToMissingCopies(t *testing.T) {
-	fromOlderPeer := func(t *testing.T) *kept { // it reports only the end of the save
-		r := newKept(t)
-		r.make(0, 0o755, "/d/")
-		r.fill("/d/doc", 8)
+	fromOlderPeer := func(t *testing.T) *purgerFixture { // it reports only the end of the save
+		r := newPurgerFixture(t)
+		r.create(0, 0o755, "/d/")
+		r.createWithSize("/d/doc", 8)
 		r.beginSave("/d/doc")
 		r.endSave("/d/doc", 0, meta.SaveFailed)
-		r.after(time.Hour, "/d/doc")
+		r.checkTrashAfter(time.Hour, "/d/doc")
 		return r
 	}
-	for _, newRig := range []func(*testing.T) *kept{withHeldText, fromOlderPeer} {
+	for _, newFixture := range []func(*testing.T) *purgerFixture{newTrashWithHeldText, fromOlderPeer} {
 		for room, left := range map[int64]string{21: "/d/doc /film", 17: "/d/doc", 10: "", 2: "/d/doc /film"} {
-			r := newRig(t)
-			r.discard(4, "/film")
+			r := newFixture(t)
+			r.createAndRemove(4, "/film")
 
-			r.make(0, 0o644, "/present")
+			r.create(0, 0o644, "/present")
 			op := meta.Commit{Ino: r.stat("/present").Ino, End: 16 * mib, Synced: true}
 			for i := range int64(16) {
 				op.Extents = append(op.Extents, extent.Extent{Off: i * mib,
 					Span:     blockstore.Span{Extent: blockstore.ID{200, byte(i)}, Count: 2048},
 					Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[1:]}})
 			}
-			r.do(op)
+			r.mustApply(op)
 
 			r.peer(2).State = cluster.Draining
 			r.stuck = true
 			r.leaveRoom(room, 200, 200)
-			r.leaves(left)
+			r.checkPurgeLeaves(left)
 		}
 	}
 }
 
 func TestTheWholeTextComesBeforeTheFragmentOfAKilledSave(t *testing.T) {
-	r := newKept(t)
-	r.make(0, 0o755, "/d/")
-	r.fill("/d/doc", 8)
+	r := newPurgerFixture(t)
+	r.create(0, 0o755, "/d/")
+	r.createWithSize("/d/doc", 8)
 	r.beginSave("/d/doc")
 	r.endSave("/d/doc", mib, meta.SaveClosed)
-	whole := r.itemsAt("/d/doc")[0].Key
+	whole := r.entriesAt("/d/doc")[0].Key
 	r.failSave("/d/doc", 0)
 
 	saves, err := r.view().FailedSaves()
@@ -277,15 +277,15 @@ func TestTheWholeTextComesBeforeTheFragmentOfAKilledSave(t *testing.T) {
 }
 
 func TestTheFirstTextStaysHeldWhenALaterOneLeaves(t *testing.T) {
-	r := withHeldText(t)
-	first := r.itemsAt("/d/doc")[0].Key
+	r := newTrashWithHeldText(t)
+	first := r.entriesAt("/d/doc")[0].Key
 	r.write("/d/doc", 1)
 	r.failSave("/d/doc", 0)
 	saves, err := r.view().FailedSaves()
 	r.must(err)
 
 	fragment := saves[0].Texts[1].TrashEntry
-	r.must(ProposeFunc(r.Apply).Drop(t.Context(), []meta.TrashEntry{fragment}, meta.Emptied, r.time()))
+	r.must(ProposeFunc(r.Apply).Drop(t.Context(), []meta.TrashEntry{fragment}, meta.Emptied, r.metaTime()))
 	saves, err = r.view().FailedSaves()
 	if err != nil || len(saves) != 1 || len(saves[0].Texts) != 1 || saves[0].Texts[0].Key != first {
 		t.Errorf("%+v, %v", saves, err)
@@ -293,32 +293,32 @@ func TestTheFirstTextStaysHeldWhenALaterOneLeaves(t *testing.T) {
 }
 
 func TestAQuotaLimitsItsHeldTexts(t *testing.T) {
-	r := newKept(t)
-	r.make(0, 0o755, "/d/")
-	r.do(meta.SetQuota{Dir: r.stat("/d").Ino, MaxBytes: 10 * mib, MaxFiles: meta.NoLimit})
+	r := newPurgerFixture(t)
+	r.create(0, 0o755, "/d/")
+	r.mustApply(meta.SetQuota{Dir: r.stat("/d").Ino, MaxBytes: 10 * mib, MaxFiles: meta.NoLimit})
 	for _, p := range []string{"/d/a", "/d/b", "/d/c", "/d/e"} {
-		r.fill(p, 8)
+		r.createWithSize(p, 8)
 		r.beginSave(p)
-		r.report(p, meta.SaveRefused)
+		r.reportSave(p, meta.SaveRefused)
 		r.endSave(p, 0, meta.SaveFailed)
 	}
 
-	r.lack(12)
-	r.leaves("/d/a /d/b")
+	r.causeShortage(12)
+	r.checkPurgeLeaves("/d/a /d/b")
 }
 
 func TestAHeldTextDoesNotGoForItsOwnMissingCopy(t *testing.T) {
-	r := withHeldText(t)
-	r.discard(4, "/film")
-	r.fill("/present", 16)
+	r := newTrashWithHeldText(t)
+	r.createAndRemove(4, "/film")
+	r.createWithSize("/present", 16)
 	r.peer(1).State = cluster.Draining
 	r.stuck = true
 	r.leaveRoom(200, 200, 22)
-	r.leaves("/d/doc /film")
+	r.checkPurgeLeaves("/d/doc /film")
 }
 
 func TestTheAlarmCountsFailedSavesWithoutPaths(t *testing.T) {
-	r := withHeldText(t)
+	r := newTrashWithHeldText(t)
 	var events []string
 	a := SpaceAlarm{Event: func(kind, text string, _ ...any) { events = append(events, kind+": "+text) }}
 	look := func() {
@@ -328,7 +328,7 @@ func TestTheAlarmCountsFailedSavesWithoutPaths(t *testing.T) {
 
 	look()
 	look()
-	r.fill("/other", 1)
+	r.createWithSize("/other", 1)
 	r.failSave("/other", 0)
 	look()
 	if len(events) != 2 || !strings.Contains(events[1], "2 files") || strings.Contains(events[1], "/") {
@@ -338,9 +338,9 @@ func TestTheAlarmCountsFailedSavesWithoutPaths(t *testing.T) {
 
 func TestOnlyReadersGetThePathOfAHeldText(t *testing.T) {
 	for mode, want := range map[uint32]string{0o777: "/d/in/doc", 0o755: "", 0o733: "", 0o700: ""} {
-		r := withHeldText(t)
-		r.make(0, mode, "/d/in/")
-		r.fill("/d/in/doc", 1)
+		r := newTrashWithHeldText(t)
+		r.create(0, mode, "/d/in/")
+		r.createWithSize("/d/in/doc", 1)
 		r.failSave("/d/in/doc", 0)
 		saves, err := r.view().FailedSaves()
 		r.must(err)

@@ -10,11 +10,11 @@ import (
 	"dfs/fs/meta"
 )
 
-// pages reads all pages of a list. It returns the names with their older versions, and the counts.
-func (r *rig) pages(who acl.Subject, q ListQuery) string {
+// listAllPages reads all pages of a list. It returns the names with their older versions, and the counts.
+func (r *driveFixture) listAllPages(who acl.Subject, q ListQuery) string {
 	var text strings.Builder
 	for {
-		l, err := r.bin(who).List(r.t.Context(), q)
+		l, err := r.trashOf(who).List(r.t.Context(), q)
 		r.must(err)
 		if len(l.Rows) > q.Limit {
 			r.t.Errorf("%+v: %d rows", q, len(l.Rows))
@@ -30,16 +30,21 @@ func (r *rig) pages(who acl.Subject, q ListQuery) string {
 }
 
 func TestBriefLists(t *testing.T) {
-	r := newRig(t)
-	r.make(0, 0o700, "/d/")
+	r := newDriveFixture(t)
+	r.create(0, 0o700, "/d/")
 	dir := r.stat("/d").Ino
 	remove := func(name string, mib int, kind meta.RemovalCause) {
-		r.fill("/d/"+name, mib)
-		r.do(meta.Unlink{Dir: dir, Name: name, Time: r.time(), Origin: meta.RemovalOrigin{Removal: 1, Kind: kind}})
+		r.createWithSize("/d/"+name, mib)
+		r.mustApply(meta.Unlink{
+			Dir:    dir,
+			Name:   name,
+			Time:   r.metaTime(),
+			Origin: meta.RemovalOrigin{Removal: 1, Kind: kind},
+		})
 	}
 	save := func() {
-		r.fill("/d/new", 1)
-		r.do(meta.Rename{OldDir: dir, OldName: "new", NewDir: dir, NewName: "busy", Time: r.time()})
+		r.createWithSize("/d/new", 1)
+		r.mustApply(meta.Rename{OldDir: dir, OldName: "new", NewDir: dir, NewName: "busy", Time: r.metaTime()})
 	}
 	remove("photo", 1, meta.Deliberate)
 	save()
@@ -64,7 +69,7 @@ func TestBriefLists(t *testing.T) {
 		{user(7), ListQuery{Path: "/", Brief: true}, "(0 rows, 0 temporary, 0 older)"},
 	} {
 		for _, c.q.Limit = range []int{1, 3, 100} {
-			if got := r.pages(c.who, c.q); got != c.want {
+			if got := r.listAllPages(c.who, c.q); got != c.want {
 				t.Errorf("user %d, %+v: %s, want %s", c.who.UID, c.q, got, c.want)
 			}
 		}
@@ -72,11 +77,17 @@ func TestBriefLists(t *testing.T) {
 }
 
 func TestBriefListsShowAnOldFileThatWentLikeAJournal(t *testing.T) {
-	r := newRig(t)
-	r.fill("/doc", 1)
+	r := newDriveFixture(t)
+	r.createWithSize("/doc", 1)
 	r.now = r.now.Add(time.Hour)
-	r.do(meta.Unlink{Dir: meta.Root, Name: "doc", Time: r.time(), Origin: meta.RemovalOrigin{Kind: meta.SideFile}})
-	if got := r.pages(root, ListQuery{Path: "/", Brief: true, Limit: 1}); got != "doc (1 rows, 0 temporary, 0 older)" {
+	r.mustApply(meta.Unlink{
+		Dir:    meta.Root,
+		Name:   "doc",
+		Time:   r.metaTime(),
+		Origin: meta.RemovalOrigin{Kind: meta.SideFile},
+	})
+	if got := r.listAllPages(root,
+		ListQuery{Path: "/", Brief: true, Limit: 1}); got != "doc (1 rows, 0 temporary, 0 older)" {
 		t.Error(got)
 	}
 }

@@ -11,68 +11,75 @@ import (
 	"dfs/net/fault"
 )
 
-func (r *rig) move(from, to string) {
-	r.do(meta.Rename{OldDir: r.stat(path.Dir(from)).Ino, OldName: path.Base(from),
-		NewDir: r.stat(path.Dir(to)).Ino, NewName: path.Base(to), UID: 1, Time: r.time()})
+func (r *driveFixture) move(from, to string) {
+	r.mustApply(meta.Rename{OldDir: r.stat(path.Dir(from)).Ino, OldName: path.Base(from),
+		NewDir: r.stat(path.Dir(to)).Ino, NewName: path.Base(to), UID: 1, Time: r.metaTime()})
 }
 
-func (r *rig) truncate(p string) {
-	r.do(meta.SetAttr{Ino: r.stat(p).Ino, Mask: meta.SetSize | meta.KeepOld, Time: r.time()})
+func (r *driveFixture) truncate(p string) {
+	r.mustApply(meta.SetAttr{Ino: r.stat(p).Ino, Mask: meta.SetSize | meta.KeepOld, Time: r.metaTime()})
 }
 
-func (r *rig) setMode(p string, mode uint32) {
-	r.do(meta.SetAttr{Ino: r.stat(p).Ino, Mask: meta.SetMode, Mode: mode, Time: r.time()})
+func (r *driveFixture) setMode(p string, mode uint32) {
+	r.mustApply(meta.SetAttr{Ino: r.stat(p).Ino, Mask: meta.SetMode, Mode: mode, Time: r.metaTime()})
 }
 
 // saveInPlace is the shell's > for user 1.
-func (r *rig) saveInPlace(p string) {
+func (r *driveFixture) saveInPlace(p string) {
 	if r.stat(p).Ino == 0 {
-		r.make(1, 0o644, p)
+		r.create(1, 0o644, p)
 	}
 	r.truncate(p)
 	st := r.stat(p)
-	r.do(meta.Commit{Ino: st.Ino, TruncGen: st.TruncGen, End: 1, Extents: []extent.Extent{extent.NewInline(1, "x")},
-		Time: r.time()})
+	r.mustApply(meta.Commit{
+		Ino:      st.Ino,
+		TruncGen: st.TruncGen,
+		End:      1,
+		Extents:  []extent.Extent{extent.NewInline(1, "x")},
+		Time:     r.metaTime(),
+	})
 }
 
-func (r *rig) saveByRename(p string) {
+func (r *driveFixture) saveByRename(p string) {
 	r.saveInPlace(p + ".new")
 	r.move(p+".new", p)
 }
 
-func (r *rig) saveLikeVim(p string) {
+func (r *driveFixture) saveLikeVim(p string) {
 	r.move(p, p+"~")
 	r.saveInPlace(p)
 	r.remove(p + "~")
 }
 
-func inEachStyle(t *testing.T, play func(r *rig, save func(string))) {
-	for name, save := range map[string]func(*rig, string){
-		"in place": (*rig).saveInPlace, "rename": (*rig).saveByRename, "vim": (*rig).saveLikeVim,
+func forEachSaveStyle(t *testing.T, play func(r *driveFixture, save func(string))) {
+	for name, save := range map[string]func(*driveFixture, string){
+		"in place": (*driveFixture).saveInPlace,
+		"rename":   (*driveFixture).saveByRename,
+		"vim":      (*driveFixture).saveLikeVim,
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
+			r := newDriveFixture(t)
 			play(r, func(p string) { save(r, p) })
 		})
 	}
 }
 
-func (r *rig) itemsAt(p string) (items []PathEntry) {
-	r.must(r.bin(root).Each(r.t.Context(), p, func(it PathEntry) error {
+func (r *driveFixture) entriesAt(p string) (items []PathEntry) {
+	r.must(r.trashOf(root).Each(r.t.Context(), p, func(it PathEntry) error {
 		items = append(items, it)
 		return nil
 	}))
 	return items
 }
 
-func (r *rig) emptyAs(uid uint32, p string) {
-	plan, err := r.bin(user(uid)).PlanEmpty(r.t.Context(), p)
+func (r *driveFixture) emptyAs(uid uint32, p string) {
+	plan, err := r.trashOf(user(uid)).PlanEmpty(r.t.Context(), p)
 	r.must(err)
-	r.must(ProposeFunc(r.Apply).Drop(r.t.Context(), plan.Drop, meta.Emptied, r.time()))
+	r.must(ProposeFunc(r.Apply).Drop(r.t.Context(), plan.Drop, meta.Emptied, r.metaTime()))
 }
 
 func TestOnlyBusyContentsGoAfterTenMinutes(t *testing.T) {
-	inEachStyle(t, func(r *rig, save func(string)) {
+	forEachSaveStyle(t, func(r *driveFixture, save func(string)) {
 		r.saveInPlace("/doc")
 		r.now = r.now.Add(time.Hour)
 		r.setMode("/doc", 0o640)
@@ -84,7 +91,7 @@ func TestOnlyBusyContentsGoAfterTenMinutes(t *testing.T) {
 		r.remove("/doc")
 
 		var keeps []meta.TrashRetention
-		for _, it := range r.itemsAt("/doc") {
+		for _, it := range r.entriesAt("/doc") {
 			keeps = append(keeps, it.Key.Keep)
 		}
 		if want := []meta.TrashRetention{DefaultRetention, DefaultRetention, 600, 600,
@@ -95,7 +102,7 @@ func TestOnlyBusyContentsGoAfterTenMinutes(t *testing.T) {
 }
 
 func TestEmptyingAFileFollowsItsRenames(t *testing.T) {
-	inEachStyle(t, func(r *rig, save func(string)) {
+	forEachSaveStyle(t, func(r *driveFixture, save func(string)) {
 		for _, p := range []string{"/a", "/b"} {
 			r.saveInPlace(p)
 			r.saveInPlace(p)
@@ -106,17 +113,17 @@ func TestEmptyingAFileFollowsItsRenames(t *testing.T) {
 		r.saveInPlace("/a")
 
 		r.emptyAs(2, "/a2")
-		r.lists(root, "/", "/a /a /a /b /b")
+		r.checkTrashPaths(root, "/", "/a /a /a /b /b")
 		r.emptyAs(1, "/a2")
-		r.lists(root, "/", "/a /b /b")
+		r.checkTrashPaths(root, "/", "/a /b /b")
 		r.remove("/b2")
 		r.emptyAs(1, "/b2")
-		r.lists(root, "/", "/a")
+		r.checkTrashPaths(root, "/", "/a")
 	})
 }
 
 func TestARestoredVersionIsAnotherDocument(t *testing.T) {
-	inEachStyle(t, func(r *rig, save func(string)) {
+	forEachSaveStyle(t, func(r *driveFixture, save func(string)) {
 		r.saveInPlace("/doc")
 		save("/doc")
 		_, err := r.restore(root, RestoreRequest{Path: "/doc", To: "/copy"})
@@ -124,40 +131,40 @@ func TestARestoredVersionIsAnotherDocument(t *testing.T) {
 		save("/doc")
 		save("/copy")
 		r.emptyAs(1, "/copy")
-		r.lists(root, "/", "/doc")
+		r.checkTrashPaths(root, "/", "/doc")
 	})
 }
 
 func TestReadingAVersionNeedsThreeRights(t *testing.T) {
 	for name, c := range map[string]struct {
 		mode uint32 // of the version
-		then func(*rig)
+		then func(*driveFixture)
 		want fault.Kind
 	}{
-		"all rights":      {0o644, func(*rig) {}, 0},
-		"hidden entry":    {0o644, func(r *rig) { r.setMode("/d", 0o733) }, fault.NotExist},
-		"private version": {0o600, func(r *rig) { r.setMode("/d/f", 0o644) }, fault.Permission},
-		"private file":    {0o644, func(r *rig) { r.setMode("/d/f", 0o600) }, fault.Permission},
-		"moved away":      {0o644, func(r *rig) { r.move("/d/f", "/private/f") }, fault.Permission},
-		"saved, renamed and closed": {0o644, func(r *rig) {
+		"all rights":      {0o644, func(*driveFixture) {}, 0},
+		"hidden entry":    {0o644, func(r *driveFixture) { r.setMode("/d", 0o733) }, fault.NotExist},
+		"private version": {0o600, func(r *driveFixture) { r.setMode("/d/f", 0o644) }, fault.Permission},
+		"private file":    {0o644, func(r *driveFixture) { r.setMode("/d/f", 0o600) }, fault.Permission},
+		"moved away":      {0o644, func(r *driveFixture) { r.move("/d/f", "/private/f") }, fault.Permission},
+		"saved, renamed and closed": {0o644, func(r *driveFixture) {
 			r.saveLikeVim("/d/f")
 			r.move("/d/f", "/d/g")
 			r.setMode("/d/g", 0o600)
 		}, fault.Permission},
-		"closed and removed": {0o644, func(r *rig) {
+		"closed and removed": {0o644, func(r *driveFixture) {
 			r.setMode("/d/f", 0o600)
 			r.remove("/d/f")
 		}, fault.Permission},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.make(1, 0o777, "/d/")
-			r.make(1, 0o700, "/private/")
-			r.make(1, c.mode, "/d/f")
+			r := newDriveFixture(t)
+			r.create(1, 0o777, "/d/")
+			r.create(1, 0o700, "/private/")
+			r.create(1, c.mode, "/d/f")
 			r.saveInPlace("/d/f")
 			r.saveInPlace("/d/f")
 
-			ask := RestoreRequest{Path: "/d/f", ID: ID(r.itemsAt("/d/f")[0].Key), To: "/d/old"}
+			ask := RestoreRequest{Path: "/d/f", ID: ID(r.entriesAt("/d/f")[0].Key), To: "/d/old"}
 			c.then(r)
 			if _, err := r.restore(user(2), ask); fault.KindOf(err) != c.want {
 				t.Errorf("got %v, want %v", err, c.want)
@@ -167,9 +174,9 @@ func TestReadingAVersionNeedsThreeRights(t *testing.T) {
 }
 
 func TestClosingAFileClosesItsVersions(t *testing.T) {
-	inEachStyle(t, func(r *rig, save func(string)) {
-		r.make(1, 0o777, "/d/")
-		r.make(1, 0o700, "/private/")
+	forEachSaveStyle(t, func(r *driveFixture, save func(string)) {
+		r.create(1, 0o777, "/d/")
+		r.create(1, 0o700, "/private/")
 		r.saveInPlace("/d/f")
 		save("/d/f")
 		r.move("/d/f", "/private/f")
@@ -177,17 +184,17 @@ func TestClosingAFileClosesItsVersions(t *testing.T) {
 		if _, err := r.restore(user(2), RestoreRequest{Path: "/d/f"}); fault.KindOf(err) != fault.Permission {
 			r.t.Errorf("got %v", err)
 		}
-		if _, err := r.restore(user(2), RestoreRequest{Path: "/d", All: true}); len(r.itemsAt("/d/f")) != 1 {
+		if _, err := r.restore(user(2), RestoreRequest{Path: "/d", All: true}); len(r.entriesAt("/d/f")) != 1 {
 			r.t.Errorf("the version has come back with its directory: %v", err)
 		}
 	})
 }
 
 func TestOwnersGetTheirReplacedFilesBack(t *testing.T) {
-	r := newRig(t)
-	r.make(1, 0o777, "/d/")
-	r.make(2, 0o644, "/d/f")
-	r.make(1, 0o600, "/d/private")
+	r := newDriveFixture(t)
+	r.create(1, 0o777, "/d/")
+	r.create(2, 0o644, "/d/f")
+	r.create(1, 0o600, "/d/private")
 	r.move("/d/private", "/d/f")
 	_, err := r.restore(user(2), RestoreRequest{Path: "/d/f", To: "/d/mine"})
 	r.must(err)
@@ -195,7 +202,7 @@ func TestOwnersGetTheirReplacedFilesBack(t *testing.T) {
 
 func TestARestoredVersionHasNoNewReaders(t *testing.T) {
 	for _, mode := range []uint32{0o644, 0o600} {
-		r := newRig(t)
+		r := newDriveFixture(t)
 		r.saveInPlace("/f")
 		r.saveInPlace("/f")
 		r.setMode("/f", mode)
@@ -208,35 +215,35 @@ func TestARestoredVersionHasNoNewReaders(t *testing.T) {
 }
 
 func TestATreeComesBackWithItsCopiesButWithoutVersions(t *testing.T) {
-	r := newRig(t)
-	r.make(1, 0o755, "/d/")
+	r := newDriveFixture(t)
+	r.create(1, 0o755, "/d/")
 	r.saveInPlace("/d/f")
 	r.saveInPlace("/d/f")
 	r.move("/d/f", "/d/f.bak")
 	r.saveInPlace("/d/f")
 	r.remove("/d/f.bak", "/d")
-	r.lists(root, "/d/f.bak", "/d/f.bak")
+	r.checkTrashPaths(root, "/d/f.bak", "/d/f.bak")
 
 	_, err := r.restore(root, RestoreRequest{Path: "/d"})
 	r.must(err)
-	r.lists(root, "/", "/d/f")
+	r.checkTrashPaths(root, "/", "/d/f")
 	if r.stat("/d/f").Ino == 0 || r.stat("/d/f.bak").Ino == 0 {
 		t.Error("a file is missing")
 	}
 }
 
 func TestVersionsGoFirstAtTheLimitOfEntries(t *testing.T) {
-	r := newKept(t)
+	r := newPurgerFixture(t)
 	r.saveInPlace("/doc")
 	r.now = r.now.Add(time.Hour)
-	r.discard(1, "/photo")
+	r.createAndRemove(1, "/photo")
 	r.saveInPlace("/doc")
 	for range 4 {
 		r.saveInPlace("/busy")
 	}
 
-	r.pg.entriesMax = 2
-	r.leaves("/doc /photo")
-	r.pg.entriesMax = 1
-	r.leaves("/photo")
+	r.purger.entriesMax = 2
+	r.checkPurgeLeaves("/doc /photo")
+	r.purger.entriesMax = 1
+	r.checkPurgeLeaves("/photo")
 }

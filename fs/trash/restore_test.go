@@ -10,8 +10,8 @@ import (
 	"dfs/net/fault"
 )
 
-// taken checks that a restore is refused with the advice to give another path.
-func (r *rig) taken(ask RestoreRequest) {
+// checkRestoreRefused checks that a restore is refused with the advice to give another path.
+func (r *driveFixture) checkRestoreRefused(ask RestoreRequest) {
 	r.t.Helper()
 	_, err := r.restore(root, ask)
 	if fault.KindOf(err) != fault.Exist || !strings.Contains(fault.NextStep(err), "--to") {
@@ -20,29 +20,29 @@ func (r *rig) taken(ask RestoreRequest) {
 }
 
 func TestRestoreAvoidsAMoreOpenDirectory(t *testing.T) {
-	r := newRig(t)
-	r.make(1, 0o750, "/stranger/", "/wider/", "/narrower/", "/stranger/f", "/wider/f", "/narrower/f")
+	r := newDriveFixture(t)
+	r.create(1, 0o750, "/stranger/", "/wider/", "/narrower/", "/stranger/f", "/wider/f", "/narrower/f")
 	r.remove("/stranger", "/wider", "/narrower")
-	r.make(2, 0o750, "/stranger/")
-	r.make(1, 0o755, "/wider/")
-	r.make(1, 0o700, "/narrower/")
+	r.create(2, 0o750, "/stranger/")
+	r.create(1, 0o755, "/wider/")
+	r.create(1, 0o700, "/narrower/")
 
-	r.taken(RestoreRequest{Path: "/stranger/f"})
-	r.taken(RestoreRequest{Path: "/wider/f"})
+	r.checkRestoreRefused(RestoreRequest{Path: "/stranger/f"})
+	r.checkRestoreRefused(RestoreRequest{Path: "/wider/f"})
 	_, err := r.restore(user(1), RestoreRequest{Path: "/narrower/f"})
 	r.must(err)
 }
 
 func TestAnotherPathAddsNoReaders(t *testing.T) {
-	r := newRig(t)
-	r.make(1, 0o700, "/home/", "/private/")
-	r.make(1, 0o750, "/team/")
-	r.make(1, 0o755, "/pub/", "/home/d/", "/team/sub/")
-	r.make(1, 0o664, "/home/f", "/home/g", "/home/d/f", "/team/sub/f", "/pub/open", "/home/linked")
-	r.make(2, 0o644, "/home/foreign")
-	r.do(meta.Link{Ino: r.stat("/home/linked").Ino, Dir: r.stat("/home").Ino, Name: "second"})
+	r := newDriveFixture(t)
+	r.create(1, 0o700, "/home/", "/private/")
+	r.create(1, 0o750, "/team/")
+	r.create(1, 0o755, "/pub/", "/home/d/", "/team/sub/")
+	r.create(1, 0o664, "/home/f", "/home/g", "/home/d/f", "/team/sub/f", "/pub/open", "/home/linked")
+	r.create(2, 0o644, "/home/foreign")
+	r.mustApply(meta.Link{Ino: r.stat("/home/linked").Ino, Dir: r.stat("/home").Ino, Name: "second"})
 	r.remove("/home/f", "/home/g", "/home/d", "/team", "/pub/open", "/home/linked", "/home/foreign")
-	r.make(1, 0o755, "/team/", "/team/sub/")
+	r.create(1, 0o755, "/team/", "/team/sub/")
 
 	for _, c := range []struct {
 		from, to string
@@ -65,49 +65,49 @@ func TestAnotherPathAddsNoReaders(t *testing.T) {
 }
 
 func TestRestoreOfARecreatedDirectoryIsRefused(t *testing.T) {
-	r := newRig(t)
-	r.make(0, 0o755, "/p/", "/p/work")
+	r := newDriveFixture(t)
+	r.create(0, 0o755, "/p/", "/p/work")
 	r.remove("/p")
 	r.now = r.now.Add(time.Hour)
-	r.make(0, 0o755, "/p/", "/p/index.lock")
+	r.create(0, 0o755, "/p/", "/p/index.lock")
 	r.remove("/p/index.lock")
 
-	r.taken(RestoreRequest{Path: "/p"})
-	_, err := r.restore(root, RestoreRequest{Path: "/p", Since: r.time()})
+	r.checkRestoreRefused(RestoreRequest{Path: "/p"})
+	_, err := r.restore(root, RestoreRequest{Path: "/p", Since: r.metaTime()})
 	r.must(err)
-	r.lists(root, "/", "/p /p/work")
+	r.checkTrashPaths(root, "/", "/p /p/work")
 }
 
 func TestPresentModeOfAnAncestorCounts(t *testing.T) {
-	r := newRig(t)
-	r.make(1, 0o700, "/home/")
-	r.make(1, 0o777, "/home/sub/")
-	r.make(1, 0o644, "/home/sub/secret")
+	r := newDriveFixture(t)
+	r.create(1, 0o700, "/home/")
+	r.create(1, 0o777, "/home/sub/")
+	r.create(1, 0o644, "/home/sub/secret")
 	r.remove("/home/sub/secret")
-	r.lists(user(2), "/", "")
-	r.do(meta.SetAttr{Ino: r.stat("/home").Ino, Mask: meta.SetMode, Mode: 0o755})
-	r.lists(user(2), "/", "/home/sub/secret")
+	r.checkTrashPaths(user(2), "/", "")
+	r.mustApply(meta.SetAttr{Ino: r.stat("/home").Ino, Mask: meta.SetMode, Mode: 0o755})
+	r.checkTrashPaths(user(2), "/", "/home/sub/secret")
 }
 
 func TestPathsInTheTrashHaveALimit(t *testing.T) {
-	r := newRig(t)
+	r := newDriveFixture(t)
 	at := ""
 	for len(at) < pathMax {
 		at += "/" + strings.Repeat("d", 250)
-		r.make(0, 0o755, at+"/")
+		r.create(0, 0o755, at+"/")
 	}
-	r.make(0, 0o755, at+"/f")
+	r.create(0, 0o755, at+"/f")
 	dir := r.stat(at).Ino
 	r.remove(at + "/f")
-	r.lists(root, "/", fmt.Sprintf("/(lost directory %d)/f", dir))
-	r.lists(user(1), "/", "")
+	r.checkTrashPaths(root, "/", fmt.Sprintf("/(lost directory %d)/f", dir))
+	r.checkTrashPaths(user(1), "/", "")
 }
 
 func TestATreeComesBackWithoutStagedNames(t *testing.T) {
-	r := newRig(t)
-	r.make(0, 0o755, "/p/", "/p/work", "/p/.dfs-restore-X/", "/p/.dfs-restore-X/half")
+	r := newDriveFixture(t)
+	r.create(0, 0o755, "/p/", "/p/work", "/p/.dfs-restore-X/", "/p/.dfs-restore-X/half")
 	r.remove("/p")
 	_, err := r.restore(root, RestoreRequest{Path: "/p"})
 	r.must(err)
-	r.lists(root, "/", "/p/.dfs-restore-X /p/.dfs-restore-X/half")
+	r.checkTrashPaths(root, "/", "/p/.dfs-restore-X /p/.dfs-restore-X/half")
 }

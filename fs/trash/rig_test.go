@@ -18,8 +18,8 @@ import (
 	"dfs/fs/meta/metatest"
 )
 
-// rig is a drive with the default trash and a clock of its own.
-type rig struct {
+// driveFixture is a drive with the default trash and a clock of its own.
+type driveFixture struct {
 	*metatest.Local
 	t       *testing.T
 	now     time.Time
@@ -32,43 +32,43 @@ func user(uid uint32) acl.Subject {
 	return acl.Subject{UID: uid, In: func(gid uint32) bool { return gid == uid }}
 }
 
-func newRig(t *testing.T) *rig { return newRigAt(t, level.Newest) }
+func newDriveFixture(t *testing.T) *driveFixture { return newDriveFixtureAtLevel(t, level.Newest) }
 
-func newRigAt(t *testing.T, formatLevel uint32) *rig {
-	r := &rig{t: t, now: time.Unix(1e9, 0)}
+func newDriveFixtureAtLevel(t *testing.T, formatLevel uint32) *driveFixture {
+	r := &driveFixture{t: t, now: time.Unix(1e9, 0)}
 	var err error
 	r.Local, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
 	r.must(err)
 	_, err = r.Propose(state.Encode(state.RaiseFormatLevel{Level: formatLevel}))
 	r.must(err)
-	r.do(meta.SetTrashRetention{Dir: meta.Root, Keep: DefaultRetention})
+	r.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: DefaultRetention})
 	return r
 }
 
-func (r *rig) must(err error) {
+func (r *driveFixture) must(err error) {
 	r.t.Helper()
 	if err != nil {
 		r.t.Fatal(err)
 	}
 }
 
-func (r *rig) do(op meta.Op) meta.Inode {
+func (r *driveFixture) mustApply(op meta.Op) meta.Inode {
 	r.t.Helper()
 	res, err := r.Apply(r.t.Context(), op)
 	r.must(err)
 	return res.Inode
 }
 
-func (r *rig) time() meta.Time { return meta.Time(r.now.UnixNano()) }
+func (r *driveFixture) metaTime() meta.Time { return meta.Time(r.now.UnixNano()) }
 
-func (r *rig) view() *meta.MaintenanceQueryView {
+func (r *driveFixture) view() *meta.MaintenanceQueryView {
 	v := meta.NewView(r.Machine().At(0))
 	r.t.Cleanup(v.Close)
 	return v
 }
 
 // stat returns the inode at a path, or an empty one.
-func (r *rig) stat(p string) meta.Inode {
+func (r *driveFixture) stat(p string) meta.Inode {
 	if p == "/" {
 		return meta.Inode{Ino: meta.Root}
 	}
@@ -76,27 +76,27 @@ func (r *rig) stat(p string) meta.Inode {
 	return st
 }
 
-// make creates files, and directories for the paths that end with a slash.
-func (r *rig) make(uid, mode uint32, paths ...string) {
+// create creates files, and directories for the paths that end with a slash.
+func (r *driveFixture) create(uid, mode uint32, paths ...string) {
 	r.t.Helper()
 	for _, p := range paths {
 		op := meta.Create{Dir: r.stat(path.Dir(path.Clean(p))).Ino, Name: path.Base(p), Type: meta.File, Mode: mode,
-			UID: uid, GID: uid, Time: r.time()}
+			UID: uid, GID: uid, Time: r.metaTime()}
 		if strings.HasSuffix(p, "/") {
 			op.Type = meta.Dir
 		}
-		r.do(op)
+		r.mustApply(op)
 	}
 }
 
-// fill creates a file of so many MiB.
-func (r *rig) fill(p string, mib int) {
+// createWithSize creates a file of so many MiB.
+func (r *driveFixture) createWithSize(p string, mib int) {
 	r.t.Helper()
-	r.make(0, 0o644, p)
+	r.create(0, 0o644, p)
 	r.write(p, mib)
 }
 
-func (r *rig) write(p string, mib int) {
+func (r *driveFixture) write(p string, mib int) {
 	r.t.Helper()
 	op := meta.Commit{Ino: r.stat(p).Ino, TruncGen: r.stat(p).TruncGen, End: int64(mib) << 20, Synced: true}
 	for i := range int64(mib) {
@@ -105,16 +105,16 @@ func (r *rig) write(p string, mib int) {
 			Span:     blockstore.Span{Extent: blockstore.ID{r.extents}, Count: 2048},
 			Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[:2]}})
 	}
-	r.do(op)
+	r.mustApply(op)
 }
 
 // remove is rm -r.
-func (r *rig) remove(paths ...string) {
+func (r *driveFixture) remove(paths ...string) {
 	r.t.Helper()
 	for _, p := range paths {
 		st, dir := r.stat(p), r.stat(path.Dir(p)).Ino
 		if st.Type != meta.Dir {
-			r.do(meta.Unlink{Dir: dir, Name: path.Base(p), Time: r.time()})
+			r.mustApply(meta.Unlink{Dir: dir, Name: path.Base(p), Time: r.metaTime()})
 			continue
 		}
 		list, err := r.view().List(st.Ino, 0, 1<<20)
@@ -122,21 +122,21 @@ func (r *rig) remove(paths ...string) {
 		for _, e := range list {
 			r.remove(p + "/" + e.Name)
 		}
-		r.do(meta.Rmdir{Dir: dir, Name: path.Base(p), Time: r.time()})
+		r.mustApply(meta.Rmdir{Dir: dir, Name: path.Base(p), Time: r.metaTime()})
 	}
 }
 
-func (r *rig) bin(who acl.Subject) *UserView {
+func (r *driveFixture) trashOf(who acl.Subject) *UserView {
 	b, err := Open(r.t.Context(), r.view(), who)
 	r.must(err)
 	return b
 }
 
-// lists checks the paths that a user sees below a directory. want has them sorted, with spaces between.
-func (r *rig) lists(who acl.Subject, dir, want string) {
+// checkTrashPaths checks the paths that a user sees below a directory. want has them sorted, with spaces between.
+func (r *driveFixture) checkTrashPaths(who acl.Subject, dir, want string) {
 	r.t.Helper()
 	var paths []string
-	r.must(r.bin(who).Each(r.t.Context(), dir, func(it PathEntry) error {
+	r.must(r.trashOf(who).Each(r.t.Context(), dir, func(it PathEntry) error {
 		paths = append(paths, it.Path)
 		return nil
 	}))
@@ -147,13 +147,13 @@ func (r *rig) lists(who acl.Subject, dir, want string) {
 }
 
 // restore makes a plan and carries it out.
-func (r *rig) restore(who acl.Subject, ask RestoreRequest) (RestorePlan, error) {
-	p, err := r.bin(who).PlanRestore(r.t.Context(), ask)
+func (r *driveFixture) restore(who acl.Subject, ask RestoreRequest) (RestorePlan, error) {
+	p, err := r.trashOf(who).PlanRestore(r.t.Context(), ask)
 	if err == nil && p.Narrowing != nil {
-		r.do(*p.Narrowing)
+		r.mustApply(*p.Narrowing)
 	}
 	for i := 0; err == nil && i < len(p.Steps); i++ {
-		r.do(meta.RestoreFromTrash{Names: []meta.RestoreTarget{{Key: p.Steps[i].Key, To: p.Steps[i].To}}})
+		r.mustApply(meta.RestoreFromTrash{Names: []meta.RestoreTarget{{Key: p.Steps[i].Key, To: p.Steps[i].To}}})
 	}
 	return p, err
 }

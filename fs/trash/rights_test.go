@@ -19,19 +19,19 @@ func TestHistoryIsForWriters(t *testing.T) {
 		"owner who is shut out":  {other, me, 0o755, 0o700, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.make(c.dirOwner, c.then, "/d/")
+			r := newDriveFixture(t)
+			r.create(c.dirOwner, c.then, "/d/")
 			for file, end := range map[string]func(string){"/d/overwritten": r.saveInPlace, "/d/vim": r.saveLikeVim,
 				"/d/replaced": r.saveByRename, "/d/removed": func(p string) { r.remove(p) }} {
-				r.make(c.fileOwner, 0o644, file)
+				r.create(c.fileOwner, 0o644, file)
 				r.saveInPlace(file)
 				end(file)
 			}
 
 			r.setMode("/d", c.now)
-			r.lists(root, "/d", "/d/overwritten /d/removed /d/replaced /d/vim")
-			b := r.bin(user(me))
-			for _, e := range r.itemsAt("/d") {
+			r.checkTrashPaths(root, "/d", "/d/overwritten /d/removed /d/replaced /d/vim")
+			b := r.trashOf(user(me))
+			for _, e := range r.entriesAt("/d") {
 				it, err := b.newEntry(e.TrashEntry)
 				r.must(err)
 				if got, err := b.MayRead(t.Context(), it); err != nil || got != c.want {

@@ -11,9 +11,9 @@ import (
 
 func TestSizeReadsOnlyNewEntries(t *testing.T) {
 	const files = 100
-	r := newKept(t)
+	r := newPurgerFixture(t)
 	var size SizeEstimator
-	agrees := func(after string) (reads int) {
+	checkRecount := func(after string) (reads int) {
 		t.Helper()
 		v := metatest.CountingView(r.Machine(), &reads)
 		defer v.Close()
@@ -30,36 +30,36 @@ func TestSizeReadsOnlyNewEntries(t *testing.T) {
 
 	for i := range files {
 		path := fmt.Sprint("/", i)
-		r.fill(path, 1)
+		r.createWithSize(path, 1)
 		r.remove(path)
-		if reads := agrees("a removal"); reads > files/2 {
+		if reads := checkRecount("a removal"); reads > files/2 {
 			t.Fatalf("removal %d costs %d reads", i, reads)
 		}
 	}
 
-	r.fill("/film", 20)
-	if reads := agrees("a write"); reads > files/2 {
+	r.createWithSize("/film", 20)
+	if reads := checkRecount("a write"); reads > files/2 {
 		t.Errorf("a write costs %d reads", reads)
 	}
 
 	r.clone("/film", "/copy")
 	r.remove("/film")
-	agrees("the removal of a shared file")
+	checkRecount("the removal of a shared file")
 	r.remove("/copy")
-	agrees("the removal of its clone")
+	checkRecount("the removal of its clone")
 
-	r.fill("/film", 20)
+	r.createWithSize("/film", 20)
 	r.clone("/film", "/copy")
 	r.remove("/film")
-	agrees("the removal of a shared file")
-	r.do(meta.SetAttr{Ino: r.stat("/copy").Ino, Mask: meta.SetSize})
-	agrees("the truncation of its clone")
+	checkRecount("the removal of a shared file")
+	r.mustApply(meta.SetAttr{Ino: r.stat("/copy").Ino, Mask: meta.SetSize})
+	checkRecount("the truncation of its clone")
 }
 
 func TestSizeFollowsTheRoomBesideSnapshots(t *testing.T) {
-	r := newKept(t)
+	r := newPurgerFixture(t)
 	var size SizeEstimator
-	offers := func(after string, mibs int64) {
+	checkRoom := func(after string, mibs int64) {
 		t.Helper()
 		r.must(size.recount(t.Context(), r.view(), meta.DataAmount{}))
 		if room := size.RoomOn(r.Peers()[0]); room != mibs<<20 {
@@ -67,15 +67,15 @@ func TestSizeFollowsTheRoomBesideSnapshots(t *testing.T) {
 		}
 	}
 
-	r.fill("/film", 2*driftShare)
-	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "old"})
+	r.createWithSize("/film", 2*driftShare)
+	r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "old"})
 	r.remove("/film")
-	r.discard(1, "/song")
-	offers("the removal of a new file", 1)
-	r.emptyAt("/song")
-	offers("the drop of that file", 0)
+	r.createAndRemove(1, "/song")
+	checkRoom("the removal of a new file", 1)
+	r.evictAt("/song")
+	checkRoom("the drop of that file", 0)
 
-	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "new"})
-	r.do(meta.DropSnapshot{Dir: meta.Root, Name: "old"})
-	offers("the replacement of the snapshot", 2*driftShare)
+	r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "new"})
+	r.mustApply(meta.DropSnapshot{Dir: meta.Root, Name: "old"})
+	checkRoom("the replacement of the snapshot", 2*driftShare)
 }

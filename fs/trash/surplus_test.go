@@ -22,27 +22,27 @@ func TestSnapshotsBeyondAQuotaGoBeforeTheTrashOfOthers(t *testing.T) {
 		"also in the trash": {"7d", 10, 5, false, "/ann/d/2 /ann/d/3 /thesis", "2 3 "},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newKept(t)
-			r.discard(10, "/thesis")
-			r.make(1000, 0o755, "/ann/")
+			r := newPurgerFixture(t)
+			r.createAndRemove(10, "/thesis")
+			r.create(1000, 0o755, "/ann/")
 			keep, err := ParseRetention(c.keep)
 			r.must(err)
-			r.do(meta.SetTrashRetention{Dir: r.stat("/ann").Ino, Keep: keep})
-			r.do(meta.SetQuota{Dir: r.stat("/ann").Ino, MaxBytes: c.quota * mib, MaxFiles: meta.NoLimit})
+			r.mustApply(meta.SetTrashRetention{Dir: r.stat("/ann").Ino, Keep: keep})
+			r.mustApply(meta.SetQuota{Dir: r.stat("/ann").Ino, MaxBytes: c.quota * mib, MaxFiles: meta.NoLimit})
 
-			r.make(1000, 0o755, "/ann/d/")
+			r.create(1000, 0o755, "/ann/d/")
 			for _, film := range []string{"1", "2", "3"} {
-				r.fill("/ann/d/"+film, 10)
-				r.do(meta.TakeSnapshot{Dir: r.stat("/ann/d").Ino, Name: film, Owner: 1000})
+				r.createWithSize("/ann/d/"+film, 10)
+				r.mustApply(meta.TakeSnapshot{Dir: r.stat("/ann/d").Ino, Name: film, Owner: 1000})
 				r.remove("/ann/d/" + film)
 			}
 			if c.removed {
 				r.remove("/ann/d")
 			}
 
-			r.reap()
-			r.lack(c.lack)
-			r.leaves(c.trash)
+			r.reapOrphans()
+			r.causeShortage(c.lack)
+			r.checkPurgeLeaves(c.trash)
 
 			all, err := r.view().Snapshots()
 			got := ""

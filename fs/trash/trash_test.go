@@ -12,18 +12,18 @@ import (
 )
 
 func TestTreeComesBack(t *testing.T) {
-	r := newRig(t)
-	r.make(7, 0o750, "/a/", "/a/b/", "/a/b/f", "/a/g", "/ab")
+	r := newDriveFixture(t)
+	r.create(7, 0o750, "/a/", "/a/b/", "/a/b/f", "/a/g", "/ab")
 	r.remove("/a/g")
-	r.make(7, 0o600, "/a/g")
-	r.do(meta.Link{Ino: r.stat("/a/g").Ino, Dir: r.stat("/a/b").Ino, Name: "link"})
+	r.create(7, 0o600, "/a/g")
+	r.mustApply(meta.Link{Ino: r.stat("/a/g").Ino, Dir: r.stat("/a/b").Ino, Name: "link"})
 	g := r.stat("/a/g")
 	r.remove("/a", "/ab")
-	r.lists(root, "/a", "/a /a/b /a/b/f /a/b/link /a/g /a/g")
+	r.checkTrashPaths(root, "/a", "/a /a/b /a/b/f /a/b/link /a/g /a/g")
 
 	_, err := r.restore(root, RestoreRequest{Path: "/a/b/f"})
 	r.must(err)
-	r.lists(root, "/", "/a/b/link /a/g /a/g /ab")
+	r.checkTrashPaths(root, "/", "/a/b/link /a/g /a/g /ab")
 	_, err = r.restore(root, RestoreRequest{Path: "/a"})
 	r.must(err)
 	if a, b := r.stat("/a/g"), r.stat("/a/b/link"); a.Ino != g.Ino || b.Ino != g.Ino || a.Nlink != 2 {
@@ -32,16 +32,16 @@ func TestTreeComesBack(t *testing.T) {
 	if st := r.stat("/a/b"); st.UID != 7 || st.Mode != 0o750 {
 		t.Errorf("%+v", st)
 	}
-	r.do(meta.Rename{OldDir: meta.Root, OldName: "a", NewDir: meta.Root, NewName: "moved"})
-	r.lists(root, "/moved", "/moved/g")
+	r.mustApply(meta.Rename{OldDir: meta.Root, OldName: "a", NewDir: meta.Root, NewName: "moved"})
+	r.checkTrashPaths(root, "/moved", "/moved/g")
 }
 
 func TestRestoringNeverOverwrites(t *testing.T) {
-	r := newRig(t)
-	r.make(0, 0o755, "/d/", "/d/f", "/d/g", "/into/")
+	r := newDriveFixture(t)
+	r.create(0, 0o755, "/d/", "/d/f", "/d/g", "/into/")
 	first := r.stat("/d/f").Ino
 	r.remove("/d")
-	r.make(0, 0o755, "/d/", "/d/f")
+	r.create(0, 0o755, "/d/", "/d/f")
 
 	for _, c := range []struct {
 		ask  RestoreRequest
@@ -53,7 +53,7 @@ func TestRestoringNeverOverwrites(t *testing.T) {
 		{RestoreRequest{Path: "/d/g", To: "/d/f"}, fault.Exist, ""},
 		{RestoreRequest{Path: "/d/g", To: "/no/g"}, fault.NotExist, ""},
 		{RestoreRequest{Path: "/d/g", ID: "1.1"}, fault.NotExist, ""},
-		{RestoreRequest{Path: "/d/g", Since: r.time() + 1}, fault.NotExist, ""},
+		{RestoreRequest{Path: "/d/g", Since: r.metaTime() + 1}, fault.NotExist, ""},
 		{RestoreRequest{Path: "/d/h"}, fault.NotExist, ""},
 		{RestoreRequest{Path: "/d/g"}, 0, "/d/g"},
 		{RestoreRequest{Path: "/d", To: "/into"}, 0, "/into/d"},
@@ -69,7 +69,7 @@ func TestRestoringNeverOverwrites(t *testing.T) {
 	}
 
 	r.remove("/d/f")
-	r.make(0, 0o644, "/d/f")
+	r.create(0, 0o644, "/d/f")
 	if p, err := r.restore(root, RestoreRequest{Path: "/d"}); err != nil ||
 		!slices.Equal(p.Left, []SkippedEntry{{"/d/f", fault.Exist}}) {
 		t.Errorf("%+v, %v", p, err)
@@ -77,17 +77,17 @@ func TestRestoringNeverOverwrites(t *testing.T) {
 }
 
 func TestUsersGetOnlyWhatTheyHadTheRightTo(t *testing.T) {
-	r := newRig(t)
-	r.make(0, 0o1777, "/tmp/")
-	r.make(0, 0o1733, "/box/")
-	r.make(7, 0o700, "/private/", "/opened/")
-	r.make(7, 0o755, "/public/", "/private/in/", "/private/in/f", "/opened/f", "/public/f", "/tmp/7", "/box/7")
-	r.make(8, 0o755, "/tmp/8", "/box/8", "/eight/")
-	r.make(8, 0o1777, "/tmp/both/", "/tmp/both/8")
-	r.make(0, 0o700, "/tmp/both/root/", "/tmp/both/root/f")
+	r := newDriveFixture(t)
+	r.create(0, 0o1777, "/tmp/")
+	r.create(0, 0o1733, "/box/")
+	r.create(7, 0o700, "/private/", "/opened/")
+	r.create(7, 0o755, "/public/", "/private/in/", "/private/in/f", "/opened/f", "/public/f", "/tmp/7", "/box/7")
+	r.create(8, 0o755, "/tmp/8", "/box/8", "/eight/")
+	r.create(8, 0o1777, "/tmp/both/", "/tmp/both/8")
+	r.create(0, 0o700, "/tmp/both/root/", "/tmp/both/root/f")
 	r.remove("/private/in", "/opened/f", "/public/f", "/tmp/7", "/tmp/8", "/box/7", "/box/8", "/tmp/both")
-	r.do(meta.SetAttr{Ino: r.stat("/opened").Ino, Mask: meta.SetMode, Mode: 0o777})
-	r.lists(user(8), "/", "/box/8 /public/f /tmp/7 /tmp/8 /tmp/both /tmp/both/8 /tmp/both/root")
+	r.mustApply(meta.SetAttr{Ino: r.stat("/opened").Ino, Mask: meta.SetMode, Mode: 0o777})
+	r.checkTrashPaths(user(8), "/", "/box/8 /public/f /tmp/7 /tmp/8 /tmp/both /tmp/both/8 /tmp/both/root")
 
 	for ask, kind := range map[RestoreRequest]fault.Kind{
 		{Path: "/private/in/f"}:            fault.NotExist,
@@ -106,26 +106,26 @@ func TestUsersGetOnlyWhatTheyHadTheRightTo(t *testing.T) {
 	_, err := r.restore(user(8), RestoreRequest{Path: "/tmp/8", To: "/eight"})
 	r.must(err)
 
-	plan, err := r.bin(user(8)).PlanEmpty(t.Context(), "/")
-	r.must(errors.Join(err, ProposeFunc(r.Apply).Drop(t.Context(), plan.Drop, meta.Emptied, r.time())))
+	plan, err := r.trashOf(user(8)).PlanEmpty(t.Context(), "/")
+	r.must(errors.Join(err, ProposeFunc(r.Apply).Drop(t.Context(), plan.Drop, meta.Emptied, r.metaTime())))
 	if plan.Left != 4 {
 		t.Errorf("%d entries are left", plan.Left)
 	}
-	r.lists(root, "/tmp", "/tmp/7 /tmp/both /tmp/both/root /tmp/both/root/f")
-	r.lists(root, "/box", "/box/7")
+	r.checkTrashPaths(root, "/tmp", "/tmp/7 /tmp/both /tmp/both/root /tmp/both/root/f")
+	r.checkTrashPaths(root, "/box", "/box/7")
 }
 
 func TestEntriesComeInTheOrderOfTheirRemoval(t *testing.T) {
-	r := newRig(t)
+	r := newDriveFixture(t)
 	var want, got []string
 	for i := range 3 * pageSize {
 		want = append(want, fmt.Sprint("/", i))
-		r.make(0, 0o644, want[i])
+		r.create(0, 0o644, want[i])
 		r.now = r.now.Add(time.Duration(i%2) * time.Hour)
 		r.remove(want[i])
 	}
 
-	r.must(r.bin(root).Each(t.Context(), "/", func(it PathEntry) error {
+	r.must(r.trashOf(root).Each(t.Context(), "/", func(it PathEntry) error {
 		key, err := ParseID(ID(it.Key))
 		got = append(got, it.Path)
 		if key.Compare(it.Key) != 0 {

@@ -9,101 +9,102 @@ import (
 	"dfs/net/fault"
 )
 
-func (l *lab) set(s meta.SetAttr) {
+func (l *fileFixture) setAttrs(s meta.SetAttr) {
 	l.Helper()
 	at := l.now()
-	s.Ino = l.f.Ino
+	s.Ino = l.file.Ino
 	s.Time = at.time()
-	if !l.f.SetAttrs(at, s) {
+	if !l.file.SetAttrs(at, s) {
 		l.Fatal("the file is not delegated")
 	}
 }
 
-// refuse answers the next op with err, and does not apply it.
-func (l *lab) refuse(err error) {
-	size := l.size
-	l.answer = func(a ActionResult) ActionResult {
+// refuseNextOp answers the next op with err, and does not apply it.
+func (l *fileFixture) refuseNextOp(err error) {
+	size := l.committedSize
+	l.rewriteResult = func(a ActionResult) ActionResult {
 		if _, ok := a.(ProposeResult); !ok {
 			return a
 		}
-		l.answer = nil
+		l.rewriteResult = nil
 		l.ops = nil
-		l.size = size
+		l.committedSize = size
 		return ProposeResult{Err: err}
 	}
 }
 
 // failFlush starts a flush, calls the function "meanwhile", and then lets the flush fail.
-func (l *lab) failFlush(meanwhile func()) {
+func (l *fileFixture) failFlush(meanwhile func()) {
 	l.Helper()
-	fl := l.f.TakeFlush(FlushOptions{})
+	fl := l.file.TakeFlush(FlushOptions{})
 	meanwhile()
-	l.refuse(fault.Timeout)
-	if l.carry(fl) == nil {
+	l.refuseNextOp(fault.Timeout)
+	if l.runFlush(fl) == nil {
 		l.Fatal("the flush has succeeded")
 	}
 }
 
-func (l *lab) flushAll() {
+func (l *fileFixture) flushAll() {
 	l.Helper()
-	for l.f.Pending() {
+	for l.file.Pending() {
 		if err := l.flush(FlushOptions{}); err != nil {
 			l.Fatal(err)
 		}
 	}
 }
 
-// splits has the cases in which writes need two commits. Each calls "after" when it has written all bytes.
-var splits = map[string]func(l *lab, after func()){
-	"an op is too big": func(l *lab, after func()) {
+// splitCommitCases has the cases in which writes need two commits. Each calls "after" when it has written all bytes.
+var splitCommitCases = map[string]func(l *fileFixture, after func()){
+	"an op is too big": func(l *fileFixture, after func()) {
 		l.write(0, strings.Repeat("a", sharedExtentBelow))
 		l.write(1<<20, strings.Repeat("b", sharedExtentBelow))
 		after()
-		l.refuse(fault.TooBig)
+		l.refuseNextOp(fault.TooBig)
 	},
-	"a window is full": func(l *lab, after func()) {
+	"a window is full": func(l *fileFixture, after func()) {
 		l.write(0, strings.Repeat("a", WindowBytes+1))
 		after()
-		if err := l.carry(l.f.TakeFullWindow(1 << 30)); err != nil {
+		if err := l.runFlush(l.file.TakeFullWindow(1 << 30)); err != nil {
 			l.Fatal(err)
 		}
 	},
-	"the delegation ends after an append": func(l *lab, after func()) {
+	"the delegation ends after an append": func(l *fileFixture, after func()) {
 		l.write(0, "a")
-		l.f.Append(l.now(), []byte("b"))
+		l.file.Append(l.now(), []byte("b"))
 		after()
-		l.f.EndDelegation()
+		l.file.EndDelegation()
 	},
-	"the delegation ends during a flush that fails": func(l *lab, after func()) {
+	"the delegation ends during a flush that fails": func(l *fileFixture, after func()) {
 		l.write(0, "a")
-		l.f.Append(l.now(), []byte("b"))
+		l.file.Append(l.now(), []byte("b"))
 		after()
-		l.failFlush(l.f.EndDelegation)
+		l.failFlush(l.file.EndDelegation)
 	},
 }
 
 // A daemon may die between two commits. The bytes of the first one must then have the mode under which they were
 // written.
 func TestTheModeOfEachCommit(t *testing.T) {
-	chmod := func(mode uint32) func(*lab) {
-		return func(l *lab) { l.set(meta.SetAttr{Mask: meta.SetMode, Mode: mode}) }
+	chmod := func(mode uint32) func(*fileFixture) {
+		return func(l *fileFixture) { l.setAttrs(meta.SetAttr{Mask: meta.SetMode, Mode: mode}) }
 	}
-	nothing := func(*lab) {}
+	nothing := func(*fileFixture) {}
 	for _, c := range []struct {
 		name          string
-		before, after func(*lab)
+		before, after func(*fileFixture)
 		want          []uint32
 	}{
 		{"chmod before", chmod(0o600), nothing, []uint32{0o600, 0o600}},
 		{"chmod after", nothing, chmod(0o644), []uint32{0o4755, 0o644}},
 		{"chmod before and after", chmod(0o600), chmod(0o644), []uint32{0o600, 0o644}},
-		{"setuid is cleared", func(l *lab) { l.f.KillPriv(l.now()) }, nothing, []uint32{0o755, 0o755}},
-		{"setuid is cleared and set", func(l *lab) { l.f.KillPriv(l.now()) }, chmod(0o4755), []uint32{0o755, 0o4755}},
+		{"setuid is cleared", func(l *fileFixture) { l.file.KillPriv(l.now()) }, nothing, []uint32{0o755, 0o755}},
+		{"setuid is cleared and set", func(l *fileFixture) { l.file.KillPriv(l.now()) },
+			chmod(0o4755), []uint32{0o755, 0o4755}},
 	} {
-		for name, split := range splits {
+		for name, split := range splitCommitCases {
 			t.Run(c.name+"/"+name, func(t *testing.T) {
-				l := newLab(t)
-				l.f.Delegate(0)
+				l := newFileFixture(t)
+				l.file.Delegate(0)
 				c.before(l)
 
 				split(l, func() { c.after(l) })
@@ -125,14 +126,14 @@ func TestTheModeOfEachCommit(t *testing.T) {
 
 // After a failed flush, the later one of a write and a call of utimes still decides the mtime.
 func TestTheMtimeAfterAFailedFlush(t *testing.T) {
-	write := func(l *lab) { l.write(0, "a") }
-	utimes := func(l *lab) { l.set(meta.SetAttr{Mask: meta.SetMtime, Mtime: 5}) }
+	write := func(l *fileFixture) { l.write(0, "a") }
+	utimes := func(l *fileFixture) { l.setAttrs(meta.SetAttr{Mask: meta.SetMtime, Mtime: 5}) }
 	for _, c := range []struct {
-		first, second func(*lab)
+		first, second func(*fileFixture)
 		set           bool
 	}{{write, utimes, true}, {utimes, write, false}} {
-		l := newLab(t)
-		l.f.Delegate(0)
+		l := newFileFixture(t)
+		l.file.Delegate(0)
 		c.first(l)
 		l.failFlush(func() { c.second(l) })
 		l.flushAll()
@@ -144,18 +145,18 @@ func TestTheMtimeAfterAFailedFlush(t *testing.T) {
 
 // A truncation through the log is newer than the attributes that wait for a flush.
 func TestATruncationOvertakesPendingAttributes(t *testing.T) {
-	l := newLab(t)
-	l.size = 5000
-	l.f.Delegate(l.size)
-	l.set(meta.SetAttr{Mask: meta.SetMode | meta.SetMtime, Mode: 0o4755, Mtime: 5})
+	l := newFileFixture(t)
+	l.committedSize = 5000
+	l.file.Delegate(l.committedSize)
+	l.setAttrs(meta.SetAttr{Mask: meta.SetMode | meta.SetMtime, Mode: 0o4755, Mtime: 5})
 
 	at := l.now()
-	if l.f.Truncate(at, 10) {
+	if l.file.Truncate(at, 10) {
 		t.Fatal("committed bytes were cut off without an op")
 	}
-	op := meta.SetAttr{Ino: l.f.Ino, Mask: meta.SetSize | meta.KillPriv, Size: 10, Time: at.time()}
-	l.f.Truncated(at, op, 0)
-	l.size = 10
+	op := meta.SetAttr{Ino: l.file.Ino, Mask: meta.SetSize | meta.KillPriv, Size: 10, Time: at.time()}
+	l.file.Truncated(at, op, 0)
+	l.committedSize = 10
 	l.flushAll()
 
 	st := meta.Inode{Mode: 0o644, Mtime: at.time()}
@@ -168,14 +169,19 @@ func TestATruncationOvertakesPendingAttributes(t *testing.T) {
 
 // A truncation clears setuid for the first commit of a series, too. It adds no attribute to the next commit.
 func TestATruncationBeforeASeries(t *testing.T) {
-	l := newLab(t)
-	l.size = 8 << 20
-	l.f.Delegate(l.size)
-	l.set(meta.SetAttr{Mask: meta.SetMode, Mode: 0o4755})
-	splits["an op is too big"](l, func() {
-		l.size = 4 << 20
-		op := meta.SetAttr{Ino: l.f.Ino, Mask: meta.SetSize | meta.SetMtime | meta.SetUID, Size: l.size, Mtime: 5}
-		l.f.Truncated(l.now(), op, 0)
+	l := newFileFixture(t)
+	l.committedSize = 8 << 20
+	l.file.Delegate(l.committedSize)
+	l.setAttrs(meta.SetAttr{Mask: meta.SetMode, Mode: 0o4755})
+	splitCommitCases["an op is too big"](l, func() {
+		l.committedSize = 4 << 20
+		op := meta.SetAttr{
+			Ino:   l.file.Ino,
+			Mask:  meta.SetSize | meta.SetMtime | meta.SetUID,
+			Size:  l.committedSize,
+			Mtime: 5,
+		}
+		l.file.Truncated(l.now(), op, 0)
 	})
 
 	l.flushAll()

@@ -15,66 +15,66 @@ import (
 	"dfs/net/fault"
 )
 
-var peer = cluster.PeerID{1}
+var storagePeer = cluster.PeerID{1}
 
-// lab carries the flushes of one file by hand.
-type lab struct {
+// fileFixture carries the flushes of one file by hand.
+type fileFixture struct {
 	*testing.T
-	f      File
-	at     TimeAndLogPosition
-	size   int64                           // of the file in the log
-	answer func(ActionResult) ActionResult // changes an answer; nil: none
-	ops    []meta.Commit
-	ids    byte
+	file          File
+	at            TimeAndLogPosition
+	committedSize int64                           // of the file in the log
+	rewriteResult func(ActionResult) ActionResult // changes an answer; nil: none
+	ops           []meta.Commit
+	lastExtentID  byte
 }
 
-func newLab(t *testing.T) *lab {
-	l := &lab{T: t, at: TimeAndLogPosition{Now: time.Unix(1, 0), Session: 1}}
-	l.f.Ino = 7
+func newFileFixture(t *testing.T) *fileFixture {
+	l := &fileFixture{T: t, at: TimeAndLogPosition{Now: time.Unix(1, 0), Session: 1}}
+	l.file.Ino = 7
 	return l
 }
 
 // now returns the next moment.
-func (l *lab) now() TimeAndLogPosition {
+func (l *fileFixture) now() TimeAndLogPosition {
 	l.at.Now = l.at.Now.Add(time.Millisecond)
 	l.at.Record++
 	return l.at
 }
 
-func (l *lab) write(off int64, s string) {
+func (l *fileFixture) write(off int64, s string) {
 	l.Helper()
-	if !l.f.Write(l.now(), off, []byte(s)) {
+	if !l.file.Write(l.now(), off, []byte(s)) {
 		l.Fatal("something must be flushed first")
 	}
 }
 
 // flush carries one flush to its end.
-func (l *lab) flush(h FlushOptions) error {
+func (l *fileFixture) flush(h FlushOptions) error {
 	l.Helper()
-	return l.carry(l.f.TakeFlush(h))
+	return l.runFlush(l.file.TakeFlush(h))
 }
 
-func (l *lab) carry(fl *Flush) error {
+func (l *fileFixture) runFlush(fl *Flush) error {
 	l.Helper()
 	if fl == nil {
 		l.Fatal("nothing to flush")
 	}
 	var a ActionResult
 	for range 100 {
-		action := l.f.Step(l.now(), fl, a)
+		action := l.file.Step(l.now(), fl, a)
 		if end, ok := action.(EndFlush); ok {
 			return end.Err
 		}
-		a = l.act(action)
-		if l.answer != nil {
-			a = l.answer(a)
+		a = l.performAction(action)
+		if l.rewriteResult != nil {
+			a = l.rewriteResult(a)
 		}
 	}
 	l.Fatal("the flush does not end")
 	return nil
 }
 
-func (l *lab) act(a FlushAction) ActionResult {
+func (l *fileFixture) performAction(a FlushAction) ActionResult {
 	switch a := a.(type) {
 	case QueryCommitOutcome:
 		happened, index, err := a.Commit.Outcome(context.Background())
@@ -82,14 +82,17 @@ func (l *lab) act(a FlushAction) ActionResult {
 	case AwaitFlushWithTimeout:
 		return FlushWaitTimedOut{}
 	case ReadFileState:
-		return FileStateResult{Index: 1, Inode: meta.Inode{Size: l.size},
-			Blocks: make([]extent.Extent, len(a.PartialBlocks(l.size)))}
+		return FileStateResult{Index: 1, Inode: meta.Inode{Size: l.committedSize},
+			Blocks: make([]extent.Extent, len(a.PartialBlocks(l.committedSize)))}
 	case PlacePayloads:
 		p := PayloadPlacementResult{Since: 1}
 		for _, payload := range a.Payloads {
-			l.ids++
-			span := blockstore.Span{Extent: blockstore.ID{l.ids}, Count: uint32(len(payload.Bytes()) / blockstore.Size)}
-			layout := placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{peer}}
+			l.lastExtentID++
+			span := blockstore.Span{
+				Extent: blockstore.ID{l.lastExtentID},
+				Count:  uint32(len(payload.Bytes()) / blockstore.Size),
+			}
+			layout := placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{storagePeer}}
 			p.Payloads = append(p.Payloads, []extent.Extent{{Span: span, Location: layout}})
 			p.Notes = append(p.Notes, blockstore.ExtentOwner{Off: payload.Off()})
 		}
@@ -97,59 +100,61 @@ func (l *lab) act(a FlushAction) ActionResult {
 	case SyncExtents:
 		return SyncResult{}
 	case ProposeCommit:
-		if a.Op.Appends() && a.Op.AppendAt != l.size {
+		if a.Op.Appends() && a.Op.AppendAt != l.committedSize {
 			return ProposeResult{Err: fault.Conflict}
 		}
 		l.ops = append(l.ops, a.Op)
-		l.size = max(l.size, a.Op.End)
-		return ProposeResult{Result: meta.Result{Index: uint64(len(l.ops)) + 1, Inode: meta.Inode{Size: l.size}}}
+		l.committedSize = max(l.committedSize, a.Op.End)
+		return ProposeResult{
+			Result: meta.Result{Index: uint64(len(l.ops)) + 1, Inode: meta.Inode{Size: l.committedSize}},
+		}
 	}
 	l.Fatalf("nobody can do %T here", a)
 	return nil
 }
 
-// lost replaces the answer to the next op: it happens, and this mount does not hear of it.
-func (l *lab) lost(a ActionResult) ActionResult {
+// loseProposeResult replaces the answer to the next op: it happens, and this mount does not hear of it.
+func (l *fileFixture) loseProposeResult(a ActionResult) ActionResult {
 	if _, ok := a.(ProposeResult); !ok {
 		return a
 	}
-	l.answer = nil
+	l.rewriteResult = nil
 	return ProposeResult{Err: fault.Timeout}
 }
 
 // An op whose answer was lost may have made the file longer than this mount knows. A truncation then goes through the
 // log: cut here only, the old bytes would come back.
 func TestTruncationAfterALostAnswer(t *testing.T) {
-	l := newLab(t)
-	l.f.Delegate(0)
+	l := newFileFixture(t)
+	l.file.Delegate(0)
 	l.write(0, strings.Repeat("x", 1000))
-	l.answer = l.lost
+	l.rewriteResult = l.loseProposeResult
 	if err := l.flush(FlushOptions{}); !errors.Is(err, fault.Timeout) {
 		t.Fatal(err)
 	}
 
-	if l.f.Truncate(l.now(), 10) {
+	if l.file.Truncate(l.now(), 10) {
 		t.Error("the truncation stays here, and the log may have 1000 bytes")
 	}
-	if !l.f.Truncate(l.now(), 2000) {
+	if !l.file.Truncate(l.now(), 2000) {
 		t.Error("a file that only this mount changes cannot grow here")
 	}
 }
 
 // A truncation changes what a closed file owes. The journal has the new size in the same event.
 func TestTheJournalFollowsATruncation(t *testing.T) {
-	l := newLab(t)
-	l.f.Delegate(0)
+	l := newFileFixture(t)
+	l.file.Delegate(0)
 	l.write(4000, "gone")
-	if !l.f.DelayFlush(l.now()) {
+	if !l.file.DelayFlush(l.now()) {
 		t.Fatal("the close is not delayed")
 	}
 
-	l.f.TakeJournal()
-	if !l.f.Truncate(l.now(), 3000) {
+	l.file.TakeJournal()
+	if !l.file.Truncate(l.now(), 3000) {
 		t.Fatal("the truncation does not stay here")
 	}
-	rs := l.f.TakeJournal()
+	rs := l.file.TakeJournal()
 	if len(rs) != 2 || rs[0].Kind != KindChanges || rs[1].Kind != KindRevoke || rs[0].Number <= rs[1].Number {
 		t.Fatalf("%+v", rs)
 	}
@@ -175,30 +180,30 @@ func TestTheJournalFollowsATruncation(t *testing.T) {
 // What was appended behind other bytes is committed after them, also if a flush fails and the file becomes a shared one
 // meanwhile.
 func TestAnAppendFollowsEarlierBytes(t *testing.T) {
-	l := newLab(t)
-	l.f.Delegate(0)
+	l := newFileFixture(t)
+	l.file.Delegate(0)
 	l.write(100, "first")
-	fl := l.f.TakeFlush(FlushOptions{})
-	if !l.f.Append(l.now(), []byte("second")) {
+	fl := l.file.TakeFlush(FlushOptions{})
+	if !l.file.Append(l.now(), []byte("second")) {
 		t.Fatal("not appended")
 	}
 
-	l.f.EndDelegation()
-	l.answer = func(a ActionResult) ActionResult {
-		l.answer = nil
+	l.file.EndDelegation()
+	l.rewriteResult = func(a ActionResult) ActionResult {
+		l.rewriteResult = nil
 		return ActionStopped{Err: fault.NoSpace}
 	}
-	if err := l.carry(fl); !errors.Is(err, fault.NoSpace) {
+	if err := l.runFlush(fl); !errors.Is(err, fault.NoSpace) {
 		t.Fatal(err)
 	}
 
 	var st meta.Inode
-	l.f.Stat(0, &st)
+	l.file.Stat(0, &st)
 	if st.Size != 111 {
 		t.Errorf("the file has %d bytes while nothing takes them", st.Size)
 	}
 
-	for l.f.Pending() {
+	for l.file.Pending() {
 		if err := l.flush(FlushOptions{}); err != nil {
 			t.Fatal(err)
 		}
@@ -210,16 +215,16 @@ func TestAnAppendFollowsEarlierBytes(t *testing.T) {
 
 // An append whose answer was lost is not made again. This mount reads it although its view is older.
 func TestAnAppendThatHappenedUnheard(t *testing.T) {
-	l := newLab(t)
-	if !l.f.Append(l.now(), []byte("once")) {
+	l := newFileFixture(t)
+	if !l.file.Append(l.now(), []byte("once")) {
 		t.Fatal("not appended")
 	}
 
-	l.answer = func(a ActionResult) ActionResult {
+	l.rewriteResult = func(a ActionResult) ActionResult {
 		if _, ok := a.(ProposeResult); !ok {
 			return a
 		}
-		l.answer = nil
+		l.rewriteResult = nil
 		outcome := func(context.Context) (bool, uint64, error) { return true, 5, nil }
 		return ProposeResult{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
 	}
@@ -236,7 +241,7 @@ func TestAnAppendThatHappenedUnheard(t *testing.T) {
 			t.Errorf("appended again: %+v", op)
 		}
 	}
-	over, ok := l.f.Overlay(4, meta.Inode{}, 0, 100)
+	over, ok := l.file.Overlay(4, meta.Inode{}, 0, 100)
 	if !ok || over.End != 4 || len(over.Committed) != 1 {
 		t.Errorf("a view without the append is covered by %+v, %v", over, ok)
 	}
@@ -244,12 +249,12 @@ func TestAnAppendThatHappenedUnheard(t *testing.T) {
 
 // The first op of a series has happened without an answer. Only the rest is committed again.
 func TestAPartThatHappenedUnheard(t *testing.T) {
-	l := newLab(t)
+	l := newFileFixture(t)
 	l.write(0, strings.Repeat("a", sharedExtentBelow))
 	l.write(1<<20, strings.Repeat("b", sharedExtentBelow))
 
 	answers := 0
-	l.answer = func(a ActionResult) ActionResult {
+	l.rewriteResult = func(a ActionResult) ActionResult {
 		if _, ok := a.(ProposeResult); !ok {
 			return a
 		}
@@ -269,7 +274,7 @@ func TestAPartThatHappenedUnheard(t *testing.T) {
 	}
 
 	l.write(2<<20, "later")
-	for l.f.Pending() {
+	for l.file.Pending() {
 		if err := l.flush(FlushOptions{}); err != nil {
 			t.Fatal(err)
 		}
@@ -282,14 +287,14 @@ func TestAPartThatHappenedUnheard(t *testing.T) {
 // A mount was away for so long that nobody knows whether its commit has happened. If so, defragmentation or conversion
 // may have freed the extents meanwhile. So the next commit names new ones.
 func TestExtentsOfAnUnknownOutcomeAreNeverProposedAgain(t *testing.T) {
-	l := newLab(t)
+	l := newFileFixture(t)
 	l.write(0, strings.Repeat("a", sharedExtentBelow))
 
-	l.answer = func(a ActionResult) ActionResult {
+	l.rewriteResult = func(a ActionResult) ActionResult {
 		if _, ok := a.(ProposeResult); !ok {
 			return a
 		}
-		l.answer = nil
+		l.rewriteResult = nil
 		outcome := func(context.Context) (bool, uint64, error) { return false, 0, fault.Ended }
 		return ProposeResult{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
 	}
@@ -306,17 +311,17 @@ func TestExtentsOfAnUnknownOutcomeAreNeverProposedAgain(t *testing.T) {
 
 // A peer that has restarted before it synced may have lost what it was given. It is placed again, and synced then.
 func TestAPeerRestartsBeforeItSyncs(t *testing.T) {
-	l := newLab(t)
+	l := newFileFixture(t)
 	l.write(0, strings.Repeat("a", sharedExtentBelow))
 	l.write(1<<20, strings.Repeat("b", sharedExtentBelow)) // an extent of its own: the sync is a request of its own
 
 	restarts := 0
-	l.answer = func(a ActionResult) ActionResult {
+	l.rewriteResult = func(a ActionResult) ActionResult {
 		if _, ok := a.(SyncResult); !ok || restarts == 1 {
 			return a
 		}
 		restarts++
-		return SyncResult{SyncOutcome{Restarted: []cluster.PeerID{peer}}}
+		return SyncResult{SyncOutcome{Restarted: []cluster.PeerID{storagePeer}}}
 	}
 
 	if err := l.flush(FlushOptions{Sync: true}); err != nil {
@@ -330,63 +335,63 @@ func TestAPeerRestartsBeforeItSyncs(t *testing.T) {
 // Flushes are placed at the same time and committed in their order. If one fails, the later ones do, and everything can
 // be written again.
 func TestFlushesAreCommittedInOrder(t *testing.T) {
-	l := newLab(t)
+	l := newFileFixture(t)
 	block := strings.Repeat("x", blockstore.Size)
 	l.write(0, block)
-	first := l.f.TakeFlush(FlushOptions{})
+	first := l.file.TakeFlush(FlushOptions{})
 	l.write(blockstore.Size, block)
-	second := l.f.TakeFlush(FlushOptions{})
+	second := l.file.TakeFlush(FlushOptions{})
 
 	var a ActionResult
 	for range 2 { // looks, and is placed
-		a = l.act(l.f.Step(l.now(), second, a))
+		a = l.performAction(l.file.Step(l.now(), second, a))
 	}
-	if action, ok := l.f.Step(l.now(), second, a).(AwaitFlush); !ok {
+	if action, ok := l.file.Step(l.now(), second, a).(AwaitFlush); !ok {
 		t.Fatalf("the second flush overtakes the first: %+v", action)
 	}
 
-	if _, ok := l.f.Step(l.now(), first, ActionStopped{Err: fault.NoSpace}).(EndFlush); !ok {
+	if _, ok := l.file.Step(l.now(), first, ActionStopped{Err: fault.NoSpace}).(EndFlush); !ok {
 		t.Fatal("the first flush does not end")
 	}
-	if end, ok := l.f.Step(l.now(), second, nil).(EndFlush); !ok || !errors.Is(end.Err, fault.NoSpace) ||
+	if end, ok := l.file.Step(l.now(), second, nil).(EndFlush); !ok || !errors.Is(end.Err, fault.NoSpace) ||
 		len(end.Discard) != 1 {
 		t.Fatalf("the second flush ends with %+v", end)
 	}
 
-	if l.f.Flushing() || !l.f.Pending() {
+	if l.file.Flushing() || !l.file.Pending() {
 		t.Fatal("the bytes are not owed again")
 	}
-	if err := l.flush(FlushOptions{}); err != nil || l.f.Cost() != 0 || len(l.ops) != 1 ||
+	if err := l.flush(FlushOptions{}); err != nil || l.file.Cost() != 0 || len(l.ops) != 1 ||
 		l.ops[0].End != 2*blockstore.Size {
-		t.Errorf("%v, %d bytes, %+v", err, l.f.Cost(), l.ops)
+		t.Errorf("%v, %d bytes, %+v", err, l.file.Cost(), l.ops)
 	}
 }
 
 // What was written under lost locks stays dropped, also if a flush of it had failed while another one was under way.
 func TestLostLocksBesideAFailedFlush(t *testing.T) {
-	l := newLab(t)
+	l := newFileFixture(t)
 	l.write(0, strings.Repeat("x", 512))
-	first := l.f.TakeFlush(FlushOptions{})
+	first := l.file.TakeFlush(FlushOptions{})
 	l.write(512, strings.Repeat("y", 512))
-	second := l.f.TakeFlush(FlushOptions{})
+	second := l.file.TakeFlush(FlushOptions{})
 
-	l.f.Step(l.now(), first, nil)
-	look := l.f.Step(l.now(), second, nil)
-	l.f.Step(l.now(), first, ActionStopped{Err: fault.CutOff}) // ends; the second is still under way
-	l.f.LoseLocks(fault.Ended)
-	l.f.Step(l.now(), second, l.act(look))
-	if l.f.Pending() {
-		t.Errorf("%d bytes written under lost locks will be committed", l.f.Cost())
+	l.file.Step(l.now(), first, nil)
+	look := l.file.Step(l.now(), second, nil)
+	l.file.Step(l.now(), first, ActionStopped{Err: fault.CutOff}) // ends; the second is still under way
+	l.file.LoseLocks(fault.Ended)
+	l.file.Step(l.now(), second, l.performAction(look))
+	if l.file.Pending() {
+		t.Errorf("%d bytes written under lost locks will be committed", l.file.Cost())
 	}
 }
 
 // One extent may replace more pieces than an op can keep for a snapshot.
 func TestAnExtentThatIsTooBigForOneOpIsHalved(t *testing.T) {
-	l := newLab(t)
+	l := newFileFixture(t)
 	l.write(0, strings.Repeat("a", 64*512))
 
 	var committed extent.Map
-	l.answer = func(a ActionResult) ActionResult {
+	l.rewriteResult = func(a ActionResult) ActionResult {
 		if _, ok := a.(ProposeResult); !ok {
 			return a
 		}
@@ -401,7 +406,7 @@ func TestAnExtentThatIsTooBigForOneOpIsHalved(t *testing.T) {
 	if err := l.flush(FlushOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if committed.Check() != nil || committed.Bytes() != 64*512 || l.f.Pending() {
+	if committed.Check() != nil || committed.Bytes() != 64*512 || l.file.Pending() {
 		t.Errorf("%+v", committed)
 	}
 }
@@ -411,30 +416,30 @@ func TestAnExtentThatIsTooBigForOneOpIsHalved(t *testing.T) {
 func TestAppendedBesideOthersWhenTheLeaseIsLost(t *testing.T) {
 	for name, steps := range map[string]int{"before it looks": 0, "before it proposes": 2} {
 		t.Run(name, func(t *testing.T) {
-			l := newLab(t)
-			l.size = 10
-			l.f.Delegate(10)
+			l := newFileFixture(t)
+			l.committedSize = 10
+			l.file.Delegate(10)
 			l.write(0, "HEAD")
-			if !l.f.Append(l.now(), []byte("tail")) {
+			if !l.file.Append(l.now(), []byte("tail")) {
 				t.Fatal("not appended")
 			}
 			l.write(20, "beyond")
 
-			fl := l.f.TakeFlush(FlushOptions{})
+			fl := l.file.TakeFlush(FlushOptions{})
 			var a ActionResult
 			for range steps {
-				a = l.act(l.f.Step(l.now(), fl, a))
+				a = l.performAction(l.file.Step(l.now(), fl, a))
 			}
 
-			l.f.EndDelegation()
-			l.size = 14
+			l.file.EndDelegation()
+			l.committedSize = 14
 			if steps > 0 {
-				a = l.act(l.f.Step(l.now(), fl, a))
+				a = l.performAction(l.file.Step(l.now(), fl, a))
 			}
 			for end := false; !end; {
-				action := l.f.Step(l.now(), fl, a)
+				action := l.file.Step(l.now(), fl, a)
 				if _, end = action.(EndFlush); !end {
-					a = l.act(action)
+					a = l.performAction(action)
 				}
 			}
 
@@ -442,8 +447,8 @@ func TestAppendedBesideOthersWhenTheLeaseIsLost(t *testing.T) {
 				l.ops[1].End != 30 {
 				t.Errorf("%+v", l.ops)
 			}
-			if l.f.Unflushed() || l.f.Cost() != 0 {
-				t.Errorf("%d bytes are left", l.f.Cost())
+			if l.file.Unflushed() || l.file.Cost() != 0 {
+				t.Errorf("%d bytes are left", l.file.Cost())
 			}
 		})
 	}
@@ -451,42 +456,42 @@ func TestAppendedBesideOthersWhenTheLeaseIsLost(t *testing.T) {
 
 // When the delegation of a file ends, exactly the appended bytes lose their offset.
 func TestWhichBytesLoseTheirPlace(t *testing.T) {
-	head := func(l *lab) { l.write(0, "HEAD") }
-	tail := func(l *lab) {
-		if !l.f.Append(l.now(), []byte("tail")) {
+	head := func(l *fileFixture) { l.write(0, "HEAD") }
+	tail := func(l *fileFixture) {
+		if !l.file.Append(l.now(), []byte("tail")) {
 			l.Fatal("not appended")
 		}
 	}
-	cut := func(l *lab) {
-		if !l.f.Truncate(l.now(), 12) {
+	cut := func(l *fileFixture) {
+		if !l.file.Truncate(l.now(), 12) {
 			l.Fatal("the truncation does not stay here")
 		}
 	}
 
-	for name, of := range map[string]struct {
-		events []func(*lab)
+	for name, tc := range map[string]struct {
+		events []func(*fileFixture)
 		tail   int
 	}{
-		"appended only":      {[]func(*lab){tail, tail}, 8},
-		"then written":       {[]func(*lab){tail, tail, head}, 8},
-		"written before":     {[]func(*lab){head, tail, tail}, 8},
-		"written between":    {[]func(*lab){tail, head, tail}, 8},
-		"overwritten":        {[]func(*lab){tail, func(l *lab) { l.write(8, "xxx") }}, 4},
-		"cut":                {[]func(*lab){head, tail, cut}, 2},
-		"cut and more":       {[]func(*lab){head, tail, cut, tail}, 6},
-		"written, cut, more": {[]func(*lab){func(l *lab) { l.write(10, "xxxx") }, tail, cut, tail}, 4},
+		"appended only":      {[]func(*fileFixture){tail, tail}, 8},
+		"then written":       {[]func(*fileFixture){tail, tail, head}, 8},
+		"written before":     {[]func(*fileFixture){head, tail, tail}, 8},
+		"written between":    {[]func(*fileFixture){tail, head, tail}, 8},
+		"overwritten":        {[]func(*fileFixture){tail, func(l *fileFixture) { l.write(8, "xxx") }}, 4},
+		"cut":                {[]func(*fileFixture){head, tail, cut}, 2},
+		"cut and more":       {[]func(*fileFixture){head, tail, cut, tail}, 6},
+		"written, cut, more": {[]func(*fileFixture){func(l *fileFixture) { l.write(10, "xxxx") }, tail, cut, tail}, 4},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLab(t)
-			l.size = 10
-			l.f.Delegate(10)
+			l := newFileFixture(t)
+			l.committedSize = 10
+			l.file.Delegate(10)
 
-			for _, event := range of.events {
+			for _, event := range tc.events {
 				event(l)
 			}
-			l.f.EndDelegation()
-			if n := len(l.f.buffered.tail); n != of.tail {
-				t.Errorf("%d bytes have no offset, want %d", n, of.tail)
+			l.file.EndDelegation()
+			if n := len(l.file.buffered.tail); n != tc.tail {
+				t.Errorf("%d bytes have no offset, want %d", n, tc.tail)
 			}
 		})
 	}

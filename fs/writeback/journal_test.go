@@ -13,10 +13,10 @@ import (
 // Records of the first release: a file with five bytes at 3 and three behind 4 MiB, a size of 5 MiB and the mode 0600;
 // the commit that carries that out; and its revocation.
 const (
-	firstKept = "0286a094a58d1d01808080058ec0a8ca9a3a140206020180030000000000000e01000000000000" +
+	firstReleaseChanges = "0286a094a58d1d01808080058ec0a8ca9a3a140206020180030000000000000e01000000000000" +
 		"020605808080040368656c6c6f666172"
-	firstTaking = "0286a094a58d1d80808004018726303ce944ffd43040563370219c28"
-	firstTaken  = "0286a094a58d1d"
+	firstReleaseIntent = "0286a094a58d1d80808004018726303ce944ffd43040563370219c28"
+	firstReleaseRevoke = "0286a094a58d1d"
 )
 
 func unhex(t *testing.T, s string) []byte {
@@ -30,7 +30,7 @@ func unhex(t *testing.T, s string) []byte {
 
 // A daemon replays the journal that the first release has left.
 func TestRecordsOfTheFirstRelease(t *testing.T) {
-	r, err := ReadChanges(unhex(t, firstKept))
+	r, err := ReadChanges(unhex(t, firstReleaseChanges))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,13 +48,13 @@ func TestRecordsOfTheFirstRelease(t *testing.T) {
 		}
 	}
 
-	p, err := ReadIntent(unhex(t, firstTaking))
+	p, err := ReadIntent(unhex(t, firstReleaseIntent))
 	if err != nil || p.Ino != 2 || p.Off != 4<<20 || p.Span.First != 1 || p.Span.Extent == (blockstore.ID{}) {
 		t.Errorf("%+v, %v", p, err)
 	}
 
 	number := uint64(0)
-	for _, s := range []string{firstKept, firstTaking, firstTaken} {
+	for _, s := range []string{firstReleaseChanges, firstReleaseIntent, firstReleaseRevoke} {
 		ino, n, err := ReadNumbers(unhex(t, s))
 		if err != nil || ino != 2 || (number != 0 && n != number) {
 			t.Errorf("file %d, number %d after %d, %v", ino, n, number, err)
@@ -65,7 +65,7 @@ func TestRecordsOfTheFirstRelease(t *testing.T) {
 
 // An older daemon can replay what this one writes: the records are the same.
 func TestRecordsHaveNotChanged(t *testing.T) {
-	old := unhex(t, firstKept)
+	old := unhex(t, firstReleaseChanges)
 	r, err := ReadChanges(old)
 	if err != nil {
 		t.Fatal(err)

@@ -12,13 +12,13 @@ import (
 func TestOnlyTimelyCommitPassesOverOtherWrites(t *testing.T) {
 	for _, at := range []uint32{level.Programs, level.Newest} {
 		for _, late := range []bool{false, true} {
-			l := newLab(t)
+			l := newFileFixture(t)
 			l.write(0, "draft")
 			if late {
-				l.f.MarkLate()
+				l.file.MarkLate()
 			}
 
-			l.answer = func(a ActionResult) ActionResult {
+			l.rewriteResult = func(a ActionResult) ActionResult {
 				switch a := a.(type) {
 				case FileStateResult:
 					a.Level = at
@@ -54,14 +54,14 @@ func TestWritesThatOvertakeLateBytes(t *testing.T) {
 		{"other bytes", meta.WrittenRanges{Ranges: []Range{{Off: 5, End: 9}}}, false},
 		{"a truncation", meta.WrittenRanges{TruncGen: 1}, true},
 	} {
-		l := newLab(t)
+		l := newFileFixture(t)
 		l.write(0, "draft")
-		l.f.NoteOtherWrite(2, c.other)
-		if l.f.Diverting() {
+		l.file.NoteOtherWrite(2, c.other)
+		if l.file.Diverting() {
 			t.Errorf("%s: bytes that are not late go into a conflict copy", c.name)
 		}
-		l.f.MarkLate()
-		if got := l.f.Diverting(); got != c.overtakes {
+		l.file.MarkLate()
+		if got := l.file.Diverting(); got != c.overtakes {
 			t.Errorf("%s: late bytes go into a conflict copy: %v", c.name, got)
 		}
 	}

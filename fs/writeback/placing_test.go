@@ -8,17 +8,17 @@ import (
 )
 
 // stepWithLayout begins a flush of a file with a layout, and returns its first action after reading the state.
-func (l *lab) stepWithLayout(fl *Flush, layout placement.Layout) FlushAction {
-	state := l.act(l.f.Step(l.now(), fl, nil)).(FileStateResult)
+func (l *fileFixture) stepWithLayout(fl *Flush, layout placement.Layout) FlushAction {
+	state := l.performAction(l.file.Step(l.now(), fl, nil)).(FileStateResult)
 	state.Inode.Layout = layout
-	return l.f.Step(l.now(), fl, state)
+	return l.file.Step(l.now(), fl, state)
 }
 
 func TestThirdWindowWaitsOnlyWithSingleBlocks(t *testing.T) {
 	for unit, wantWait := range map[uint32]bool{1: true, 128: false, 0: false} {
-		l := newLab(t)
+		l := newFileFixture(t)
 		layout := placement.Layout{UnitBlocks: unit}
-		first, second, third := l.window(0), l.window(1), l.window(2)
+		first, second, third := l.writeWindow(0), l.writeWindow(1), l.writeWindow(2)
 		placeFirst := l.stepWithLayout(first, layout).(PlacePayloads)
 		_ = l.stepWithLayout(second, layout).(PlacePayloads)
 
@@ -27,25 +27,25 @@ func TestThirdWindowWaitsOnlyWithSingleBlocks(t *testing.T) {
 		if waits != wantWait {
 			t.Errorf("with a unit of %d blocks, the third window waits: %v", unit, waits)
 		}
-		l.f.Step(l.now(), first, l.act(placeFirst))
-		if _, places := l.f.Step(l.now(), third, nil).(PlacePayloads); !places {
+		l.file.Step(l.now(), first, l.performAction(placeFirst))
+		if _, places := l.file.Step(l.now(), third, nil).(PlacePayloads); !places {
 			t.Errorf("with a unit of %d blocks, the third window does not follow the first", unit)
 		}
 	}
 }
 
 func TestLargeFlushOfSingleBlocksIsStoredInTurnsAndSynced(t *testing.T) {
-	l := newLab(t)
+	l := newFileFixture(t)
 	for w := range int64(5) {
 		l.write(w*WindowBytes, windowOfX)
 	}
-	fl := l.f.TakeFlush(FlushOptions{})
+	fl := l.file.TakeFlush(FlushOptions{})
 
 	var turns []int
 	action := l.stepWithLayout(fl, placement.Layout{UnitBlocks: 1})
 	for place, is := action.(PlacePayloads); is; place, is = action.(PlacePayloads) {
 		turns = append(turns, len(place.Payloads))
-		action = l.f.Step(l.now(), fl, l.act(place))
+		action = l.file.Step(l.now(), fl, l.performAction(place))
 	}
 
 	if !slices.Equal(turns, []int{2, 2, 1}) {
@@ -54,8 +54,8 @@ func TestLargeFlushOfSingleBlocksIsStoredInTurnsAndSynced(t *testing.T) {
 	if _, syncs := action.(SyncExtents); !syncs {
 		t.Fatalf("%T follows, but only the last turn was synced", action)
 	}
-	l.act(l.f.Step(l.now(), fl, l.act(action)))
-	if len(l.ops) != 1 || len(l.ops[0].Extents) != 5 || l.size != 5*WindowBytes {
+	l.performAction(l.file.Step(l.now(), fl, l.performAction(action)))
+	if len(l.ops) != 1 || len(l.ops[0].Extents) != 5 || l.committedSize != 5*WindowBytes {
 		t.Errorf("ops %+v", l.ops)
 	}
 }

@@ -11,16 +11,16 @@ import (
 	"dfs/net/fault"
 )
 
-var cheap = Argon2Cost{Passes: 1, KiB: 8, Threads: 1}
+var cheapCost = Argon2Cost{Passes: 1, KiB: 8, Threads: 1}
 
 // Each way opens the slots, whether its secret ends with a line break or not, and no other secret does.
 func TestEachWayOpens(t *testing.T) {
 	k := NewKey()
 	now := time.Now()
 	var s Slots
-	s = s.With(k, Passphrase, []byte("first"), cheap, now)
-	s = s.With(k, KeyFile, []byte{0, 1, 2, '\r', '\n', 3}, cheap, now)
-	s = s.With(k, Passphrase, []byte("second\n"), cheap, now)
+	s = s.With(k, Passphrase, []byte("first"), cheapCost, now)
+	s = s.With(k, KeyFile, []byte{0, 1, 2, '\r', '\n', 3}, cheapCost, now)
+	s = s.With(k, Passphrase, []byte("second\n"), cheapCost, now)
 	s, err := Decode(s.Encode())
 	if err != nil || !slices.Equal(s.Methods(), []UnlockMethod{KeyFile, Passphrase}) {
 		t.Fatalf("the ways are %v, %v", s.Methods(), err)
@@ -56,10 +56,10 @@ func TestFilesAreBoundToNameAndKey(t *testing.T) {
 	changed := bytes.Clone(sealed)
 	changed[len(changed)-1] ^= 1
 	for name, err := range map[string]error{
-		"another name":  second(k.Open("b", sealed)),
-		"another key":   second(NewKey().Open("a", sealed)),
-		"changed bytes": second(k.Open("a", changed)),
-		"a short file":  second(k.Open("a", sealed[:5])),
+		"another name":  errorOf(k.Open("b", sealed)),
+		"another key":   errorOf(NewKey().Open("a", sealed)),
+		"changed bytes": errorOf(k.Open("a", changed)),
+		"a short file":  errorOf(k.Open("a", sealed[:5])),
 	} {
 		if !errors.Is(err, fault.Corrupt) {
 			t.Errorf("%s: %v", name, err)
@@ -70,7 +70,7 @@ func TestFilesAreBoundToNameAndKey(t *testing.T) {
 	}
 }
 
-func second(_ []byte, err error) error { return err }
+func errorOf(_ []byte, err error) error { return err }
 
 // Damaged slots are refused before they cost memory or time.
 func TestDamagedSlots(t *testing.T) {
@@ -89,7 +89,7 @@ func TestDamagedSlots(t *testing.T) {
 
 // The format must not change: disks have it.
 func TestFormat(t *testing.T) {
-	s, err := Decode([]byte(stored))
+	s, err := Decode([]byte(storedSlots))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,6 +99,6 @@ func TestFormat(t *testing.T) {
 	}
 }
 
-const stored = `{"schema": 1, "slots": [{"way": "passphrase", "created": "2026-12-24T00:00:00Z",
+const storedSlots = `{"schema": 1, "slots": [{"way": "passphrase", "created": "2026-12-24T00:00:00Z",
 	"salt": "jPobqIbXkwYdFmQvCZ5Byg==", "argon2id": {"passes": 1, "kib": 8, "threads": 1},
 	"key": "xgZ0y4+jyVpzG/RmC10snnb/mqqIP8CpAk4ywaxh3zNO44pCnLcZWizPdGQpgRDKVM1tMbmDaNLxcWTUcT6boZTBpkoOqn9l"}]}`

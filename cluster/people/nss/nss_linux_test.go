@@ -9,8 +9,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// directory runs its arguments on a machine whose user and group only libnss-extrausers knows.
-const directory = `mount -t tmpfs none /var/lib/extrausers && cd /var/lib/extrausers
+// extraUsersScript runs its arguments on a machine whose user and group only libnss-extrausers knows.
+const extraUsersScript = `mount -t tmpfs none /var/lib/extrausers && cd /var/lib/extrausers
 echo 'dora:x:70001:70001::/home/dora:/bin/sh' >passwd
 echo 'choir:x:70002:dora' >group
 printf 'passwd: files extrausers\ngroup: files extrausers\n' >conf
@@ -24,7 +24,7 @@ func TestNamesThatOnlyGetentKnows(t *testing.T) {
 			t.Skip("needs libnss-extrausers")
 		}
 		self, _ := os.Executable()
-		again := exec.Command("unshare", "-m", "sh", "-ec", directory, "sh", self, "-test.run="+t.Name())
+		again := exec.Command("unshare", "-m", "sh", "-ec", extraUsersScript, "sh", self, "-test.run="+t.Name())
 		if out, err := again.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}

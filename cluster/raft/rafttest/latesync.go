@@ -30,8 +30,8 @@ func (r *Replica) syncLate() {
 	})
 }
 
-// batchOf returns the batch to save for a write.
-func (r *Replica) batchOf(w *raft.LogWrite) wal.Batch {
+// batchToSave returns the batch to save for a write.
+func (r *Replica) batchToSave(w *raft.LogWrite) wal.Batch {
 	b := w.Batch
 	if b.SyncLater {
 		r.c.Counts.LateWrites++

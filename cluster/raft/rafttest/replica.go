@@ -368,7 +368,7 @@ func (r *Replica) finishWrites() {
 	r.writes = r.writes[len(ws):]
 	var batches []wal.Batch
 	for _, w := range ws {
-		batches = append(batches, r.batchOf(w))
+		batches = append(batches, r.batchToSave(w))
 	}
 	r.save(batches...)
 

@@ -11,16 +11,16 @@ import (
 	"dfs/net/fault"
 )
 
-// script saves batches of five entries, replaces some, compacts and resets, until a call fails. It returns the
+// runWorkload saves batches of five entries, replaces some, compacts and resets, until a call fails. It returns the
 // promised entries and the term of the last saved vote.
-func script(l *Log) (promised []Entry, term uint64, err error) {
+func runWorkload(l *Log) (promised []Entry, term uint64, err error) {
 	for i := uint64(1); i < 200; i += 5 {
 		term++
-		es := entries(i, i+5, term)
+		es := makeEntries(i, i+5, term)
 		hard := HardState{Term: term, Vote: 1, Commit: i}
 		b := Batch{Entries: es, Hard: &hard}
 		if i%35 == 1 && i > 1 { // a leader that never received the last two entries
-			b.Entries = entries(i-2, i+5, term)
+			b.Entries = makeEntries(i-2, i+5, term)
 			promised = promised[:len(promised)-2]
 		}
 		if err := l.Save(b); err != nil {
@@ -36,8 +36,8 @@ func script(l *Log) (promised []Entry, term uint64, err error) {
 	return promised, term, nil
 }
 
-// holds checks that a log opened later has every promised entry.
-func holds(l *Log, promised []Entry, term uint64) error {
+// checkPromisedEntries checks that a log opened later has every promised entry.
+func checkPromisedEntries(l *Log, promised []Entry, term uint64) error {
 	if l.Hard().Term < term {
 		return fmt.Errorf("the vote of term %d is forgotten: %v", term, l.Hard())
 	}
@@ -53,7 +53,7 @@ func holds(l *Log, promised []Entry, term uint64) error {
 			continue
 		}
 		got, err := l.Entries(e.Index, e.Index+1, 1<<20)
-		if err != nil || !same(got, []Entry{e}) {
+		if err != nil || !sameEntries(got, []Entry{e}) {
 			return fmt.Errorf("entry %d: %v, %v", e.Index, got, err)
 		}
 	}
@@ -68,7 +68,7 @@ func TestEveryCallFails(t *testing.T) {
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
 		swept := 0
 		for n := 1; ; n++ {
-			done, err := failAt(n, errno)
+			done, err := runWithFailingCall(n, errno)
 			if err != nil {
 				t.Fatalf("%v at call %d: %v", errno, n, err)
 			}
@@ -83,8 +83,8 @@ func TestEveryCallFails(t *testing.T) {
 	}
 }
 
-// failAt fails call n. The result done means that there were fewer calls.
-func failAt(n int, errno syscall.Errno) (done bool, err error) {
+// runWithFailingCall fails call n. The result done means that there were fewer calls.
+func runWithFailingCall(n int, errno syscall.Errno) (done bool, err error) {
 	m := disktest.NewMemory()
 	calls := 0
 	d := disktest.Faulty(m, func(disktest.Op, string) error {
@@ -95,17 +95,17 @@ func failAt(n int, errno syscall.Errno) (done bool, err error) {
 		return nil
 	})
 
-	opts := Options{SegmentBytes: 1 << 10, CacheBytes: 1 << 9, Cipher: small.Cipher, Secret: 1}
+	opts := Options{SegmentBytes: 1 << 10, CacheBytes: 1 << 9, Cipher: smallOptions.Cipher, Secret: 1}
 	l, err := Open(d, "me", opts)
 	var promised []Entry
 	var term uint64
 	if err == nil {
-		promised, term, err = script(l)
+		promised, term, err = runWorkload(l)
 		if err != nil {
 			if errno == syscall.ENOSPC && fault.KindOf(err) != fault.NoSpace {
 				return false, fmt.Errorf("a full disk is called %w", err)
 			}
-			if again := l.Save(Batch{Entries: entries(500, 501, 9)}); !errors.Is(again, errno) {
+			if again := l.Save(Batch{Entries: makeEntries(500, 501, 9)}); !errors.Is(again, errno) {
 				return false, fmt.Errorf("after a failed save: %v", again)
 			}
 		} else if err := l.Close(); calls < n {
@@ -125,11 +125,11 @@ func failAt(n int, errno syscall.Errno) (done bool, err error) {
 		if err != nil {
 			return false, fmt.Errorf("opened again: %w", err)
 		}
-		if err := holds(l, promised, term); err != nil {
+		if err := checkPromisedEntries(l, promised, term); err != nil {
 			return false, err
 		}
 
-		next := Batch{Entries: entries(l.Last()+1, l.Last()+4, term+1), Hard: &HardState{Term: term + 1}}
+		next := Batch{Entries: makeEntries(l.Last()+1, l.Last()+4, term+1), Hard: &HardState{Term: term + 1}}
 		if err := l.Save(next); err != nil {
 			return false, err
 		}

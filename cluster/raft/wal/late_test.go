@@ -10,8 +10,8 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func lateEntry(index uint64) Batch {
-	return Batch{Entries: entries(index, index+1, 1), SyncLater: true}
+func lateSyncBatch(index uint64) Batch {
+	return Batch{Entries: makeEntries(index, index+1, 1), SyncLater: true}
 }
 
 // openWithHook returns a log with one unsynced entry. Its next sync calls hook.
@@ -25,13 +25,13 @@ func openWithHook(t *testing.T, hook func() error) *Log {
 		return hook()
 	}))
 	armed <- struct{}{}
-	mustSave(t, l, lateEntry(1))
+	mustSave(t, l, lateSyncBatch(1))
 	return l
 }
 
 func TestSyncCoversOnlyEarlierWrites(t *testing.T) {
 	var l *Log
-	l = openWithHook(t, func() error { return l.Save(lateEntry(2)) })
+	l = openWithHook(t, func() error { return l.Save(lateSyncBatch(2)) })
 	for index, want := range []uint64{1, 2, AllSynced} {
 		if err := l.SyncUpTo(uint64(index)); err != nil || l.FirstUnsynced() != want {
 			t.Fatalf("after a sync up to %d, entry %d is unsynced: %v", index, l.FirstUnsynced(), err)
@@ -41,7 +41,7 @@ func TestSyncCoversOnlyEarlierWrites(t *testing.T) {
 
 func TestFailedLateSyncEndsTheLog(t *testing.T) {
 	l := openWithHook(t, func() error { return syscall.EIO })
-	next := Batch{Entries: entries(2, 3, 1)}
+	next := Batch{Entries: makeEntries(2, 3, 1)}
 	for i, err := range []error{l.Sync(), l.Sync(), l.Save(next), l.Close(), l.SyncUpTo(1)} {
 		if err == nil {
 			t.Errorf("call %d has succeeded", i)
@@ -53,7 +53,7 @@ func TestSegmentStaysOpenDuringItsSync(t *testing.T) {
 	for name, closes := range map[string]func(*Log) error{
 		"close": (*Log).Close,
 		"close after a failure": func(l *Log) error {
-			_ = l.Save(lateEntry(9)) // a gap
+			_ = l.Save(lateSyncBatch(9)) // a gap
 			_ = l.Close()
 			return nil
 		},
@@ -84,7 +84,7 @@ func TestSegmentStaysOpenDuringItsSync(t *testing.T) {
 func TestBatchAmongLateOnesSurvivesAPowerCut(t *testing.T) {
 	for seed := range uint64(30) {
 		d := disktest.NewMemory()
-		batches := []Batch{lateEntry(1), lateEntry(2), lateEntry(3)}
+		batches := []Batch{lateSyncBatch(1), lateSyncBatch(2), lateSyncBatch(3)}
 		durable := 1 + seed%3
 		batches[durable-1].SyncLater = false
 		mustSave(t, mustOpen(t, d), batches...)

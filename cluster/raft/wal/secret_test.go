@@ -25,23 +25,23 @@ func TestALogBecomesEncrypted(t *testing.T) {
 		}
 		return l
 	}
-	one := func(i uint64, kind uint8, text string) Batch {
+	batchOf := func(i uint64, kind uint8, text string) Batch {
 		return Batch{Entries: []Entry{{Index: i, Term: 3, Kind: kind, Data: []byte(text)}}}
 	}
 	want := []Entry{{1, 3, 0, []byte("an old name")}, {2, 3, 0, []byte("a new name")}, {3, 3, 1, []byte("a member")},
 		{4, 3, 0, []byte{}}}
 
 	l := open()
-	mustSave(t, l, one(1, 0, "an old name"))
+	mustSave(t, l, batchOf(1, 0, "an old name"))
 	opts.Cipher.Enable()
-	mustSave(t, l, one(2, 0, "a new name"), one(3, 1, "a member"), one(4, 0, ""))
-	if got := contents(t, l); !same(got, want) {
+	mustSave(t, l, batchOf(2, 0, "a new name"), batchOf(3, 1, "a member"), batchOf(4, 0, ""))
+	if got := readAllEntries(t, l); !sameEntries(got, want) {
 		t.Fatalf("before the restart: %v", got)
 	}
 	l.Close()
 
 	for text, plain := range map[string]bool{"an old name": true, "a new name": false, "a member": true} {
-		if onDisk(t, d, text) != plain {
+		if diskContains(t, d, text) != plain {
 			t.Errorf("%q is plain on the disk: %v", text, !plain)
 		}
 	}
@@ -49,7 +49,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 	var found []Entry
 	left, err := Salvage(d, func(e Entry) { found = append(found, e) })
 	want[1].Data = nil
-	if err != nil || left.Last != 4 || left.Term != 3 || left.Hole || !same(found, want) {
+	if err != nil || left.Last != 4 || left.Term != 3 || left.Hole || !sameEntries(found, want) {
 		t.Errorf("salvage: %+v, %v, %v", left, found, err)
 	}
 	want[1].Data = []byte("a new name")
@@ -68,7 +68,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 	opts.Cipher = crypt.NewLocalCipher(crypt.Key{1})
 	l = open()
 	defer func() { l.Close() }()
-	if got := contents(t, l); !same(got, want) {
+	if got := readAllEntries(t, l); !sameEntries(got, want) {
 		t.Errorf("after the restart: %v", got)
 	}
 	if plain, err := l.HasPlainData(); plain || err != nil {
@@ -82,15 +82,15 @@ func TestALogBecomesEncrypted(t *testing.T) {
 		}
 	}
 
-	mustSave(t, l, one(5, 0, "the latest name"))
+	mustSave(t, l, batchOf(5, 0, "the latest name"))
 	if err := l.Compact(4, EncodedMembership{4, []byte("conf")}); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if plain, err := l.HasPlainData(); plain || err != nil || onDisk(t, d, "an old name") {
+		if plain, err := l.HasPlainData(); plain || err != nil || diskContains(t, d, "an old name") {
 			t.Errorf("plain data was not deleted: %v, %v", plain, err)
 		}
-		if got := contents(t, l); !same(got, one(5, 0, "the latest name").Entries) {
+		if got := readAllEntries(t, l); !sameEntries(got, batchOf(5, 0, "the latest name").Entries) {
 			t.Errorf("the rest of the log: %v", got)
 		}
 		l.Close()
@@ -98,7 +98,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 	}
 }
 
-func onDisk(t *testing.T, d disk.Disk, text string) bool {
+func diskContains(t *testing.T, d disk.Disk, text string) bool {
 	t.Helper()
 	names, err := d.Names()
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func entries(lo, hi, term uint64) []Entry {
+func makeEntries(lo, hi, term uint64) []Entry {
 	var es []Entry
 	for i := lo; i < hi; i++ {
 		es = append(es, Entry{Index: i, Term: term, Kind: uint8(i % 3),
@@ -23,10 +23,10 @@ func entries(lo, hi, term uint64) []Entry {
 	return es
 }
 
-// small are the options of logs with many segments. A third of the entries is encrypted, see entries.
-var small = Options{SegmentBytes: 4 << 10, CacheBytes: 2 << 10, Cipher: encrypting(1), Secret: 1}
+// smallOptions are the options of logs with many segments. A third of the entries is encrypted, see entries.
+var smallOptions = Options{SegmentBytes: 4 << 10, CacheBytes: 2 << 10, Cipher: newEnabledCipher(1), Secret: 1}
 
-func encrypting(key byte) *crypt.LocalCipher {
+func newEnabledCipher(key byte) *crypt.LocalCipher {
 	c := crypt.NewLocalCipher(crypt.Key{key})
 	c.Enable()
 	return c
@@ -34,7 +34,7 @@ func encrypting(key byte) *crypt.LocalCipher {
 
 func mustOpen(t *testing.T, d disk.Disk) *Log {
 	t.Helper()
-	l, err := Open(d, "me", small)
+	l, err := Open(d, "me", smallOptions)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func mustSave(t *testing.T, l *Log, b ...Batch) {
 	}
 }
 
-func contents(t *testing.T, l *Log) []Entry {
+func readAllEntries(t *testing.T, l *Log) []Entry {
 	t.Helper()
 	if l.First() > l.Last() {
 		return nil
@@ -60,7 +60,7 @@ func contents(t *testing.T, l *Log) []Entry {
 	return es
 }
 
-func same(a, b []Entry) bool {
+func sameEntries(a, b []Entry) bool {
 	return slices.EqualFunc(a, b, func(x, y Entry) bool {
 		return x.Index == y.Index && x.Term == y.Term && x.Kind == y.Kind && string(x.Data) == string(y.Data)
 	})
@@ -70,11 +70,11 @@ func TestReopen(t *testing.T) {
 	for name, d := range map[string]disk.Disk{"memory": disktest.NewMemory(), "directory": disk.Dir(t.TempDir())} {
 		t.Run(name, func(t *testing.T) {
 			l := mustOpen(t, d)
-			mustSave(t, l, Batch{Entries: entries(1, 300, 1), Hard: &HardState{1, 7, 12},
+			mustSave(t, l, Batch{Entries: makeEntries(1, 300, 1), Hard: &HardState{1, 7, 12},
 				Conf: &EncodedMembership{1, []byte("conf")}})
-			mustSave(t, l, Batch{Entries: entries(200, 210, 2), Hard: &HardState{2, 9, 150}})
-			want := append(entries(1, 200, 1), entries(200, 210, 2)...)
-			if got := contents(t, l); !same(got, want) {
+			mustSave(t, l, Batch{Entries: makeEntries(200, 210, 2), Hard: &HardState{2, 9, 150}})
+			want := append(makeEntries(1, 200, 1), makeEntries(200, 210, 2)...)
+			if got := readAllEntries(t, l); !sameEntries(got, want) {
 				t.Fatal("before reopening:", len(got))
 			}
 
@@ -89,7 +89,7 @@ func TestReopen(t *testing.T) {
 			}
 
 			l = mustOpen(t, d)
-			if got := contents(t, l); !same(got, want) {
+			if got := readAllEntries(t, l); !sameEntries(got, want) {
 				t.Fatal("after reopening:", len(got))
 			}
 			if l.Hard() != (HardState{2, 9, 150}) || string(l.Conf().Data) != "conf" {
@@ -106,18 +106,18 @@ func TestReopen(t *testing.T) {
 			first := l.First()
 			l.Close()
 			l = mustOpen(t, d)
-			if got := contents(t, l); l.First() != first || !same(got, want[first-1:]) ||
+			if got := readAllEntries(t, l); l.First() != first || !sameEntries(got, want[first-1:]) ||
 				string(l.Conf().Data) != "later" {
 				t.Fatal("after compaction:", l.First(), l.Last(), l.Conf())
 			}
 
 			mustSave(t, l, Batch{Base: &LogPosition{1000, 5}, Conf: &EncodedMembership{1000, []byte("snap")},
-				Entries: entries(1001, 1003, 5)})
+				Entries: makeEntries(1001, 1003, 5)})
 			l.Close()
 			l = mustOpen(t, d)
 			defer l.Close()
 			term, err := l.Term(1000)
-			if got := contents(t, l); !same(got, entries(1001, 1003, 5)) || term != 5 || err != nil {
+			if got := readAllEntries(t, l); !sameEntries(got, makeEntries(1001, 1003, 5)) || term != 5 || err != nil {
 				t.Fatal("after a snapshot:", l.First(), l.Last(), term, err)
 			}
 		})
@@ -128,13 +128,13 @@ func TestReopen(t *testing.T) {
 // there. Any other entry that is there must have been in a Save.
 func TestPowerCuts(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.ByTier(60, 300, 300)) {
-		if err := powerCuts(t, seed); err != nil {
+		if err := runPowerCutHistory(t, seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
 }
 
-func powerCuts(t *testing.T, seed uint64) error {
+func runPowerCutHistory(t *testing.T, seed uint64) error {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	m := disktest.NewMemory()
 	left := 0
@@ -162,20 +162,20 @@ func powerCuts(t *testing.T, seed uint64) error {
 		var err error
 		if l == nil {
 			var opened *Log
-			opts := small
+			opts := smallOptions
 			opts.SegmentBytes = 2 << 10
 			opts.CacheBytes = 1 << 10
 			if opened, err = Open(d, "me", opts); err == nil {
 				l = opened
 				base = LogPosition{l.First() - 1, 0}
-				got := contents(t, l)
+				got := readAllEntries(t, l)
 				if len(log) > 0 {
 					last := log[len(log)-1].Index
 					if l.First() > last+1 {
 						return fmt.Errorf("first is %d, promised up to %d", l.First(), last)
 					}
 					i := slices.IndexFunc(log, func(e Entry) bool { return e.Index == l.First() })
-					if i >= 0 && (len(got) < len(log)-i || !same(got[:len(log)-i], log[i:])) {
+					if i >= 0 && (len(got) < len(log)-i || !sameEntries(got[:len(log)-i], log[i:])) {
 						return fmt.Errorf("promised %d to %d, there is %d to %d", log[i].Index, last, l.First(),
 							l.Last())
 					}
@@ -222,7 +222,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 
 			h := HardState{Term: term, Vote: rng.Uint64N(5)}
 			b.Hard = &h
-			b.Entries = entries(next, next+rng.Uint64N(20), term)
+			b.Entries = makeEntries(next, next+rng.Uint64N(20), term)
 			if len(b.Entries) > 0 && len(log) > 0 {
 				// From now on the replaced entries may be missing.
 				if b.Base == nil {
@@ -252,7 +252,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 				if i := slices.IndexFunc(log, func(e Entry) bool { return e.Index > l.First()-1 }); i > 0 {
 					log = log[i:]
 				}
-				if got := contents(t, l); !same(got, log) {
+				if got := readAllEntries(t, l); !sameEntries(got, log) {
 					return fmt.Errorf("running: want %d entries after %v, have %d to %d", len(log), base, l.First(),
 						l.Last())
 				}
@@ -275,8 +275,8 @@ func powerCuts(t *testing.T, seed uint64) error {
 // TestDamageIsNoTornTail flips bits of a log that was synced and marked. Open must refuse the log or lose nothing,
 // not even the very last record. Verify must give the same verdict, and Salvage must find the same entries.
 func TestDamageIsNoTornTail(t *testing.T) {
-	d := rebuilt(t)
-	want := entries(1, 150, 1)
+	d := newDiskWithLog(t)
+	want := makeEntries(1, 150, 1)
 	names, _ := d.Names()
 
 	var refused, fine int
@@ -294,7 +294,7 @@ func TestDamageIsNoTornTail(t *testing.T) {
 				t.Fatalf("%s bit %d: %+v, %v", name, bit, left, err)
 			}
 
-			l, err := Open(d, "me", small)
+			l, err := Open(d, "me", smallOptions)
 			if errors.Is(damaged, fault.Corrupt) != errors.Is(err, fault.Corrupt) {
 				t.Fatalf("%s bit %d: Verify says %v, Open %v", name, bit, damaged, err)
 			}
@@ -305,13 +305,13 @@ func TestDamageIsNoTornTail(t *testing.T) {
 			case err != nil:
 				t.Fatal(err)
 			default:
-				got := contents(t, l)
+				got := readAllEntries(t, l)
 				l.Close()
-				if !same(got, want) {
+				if !sameEntries(got, want) {
 					t.Fatalf("%s bit %d: %d of %d entries", name, bit, len(got), len(want))
 				}
 				fine++
-				d = rebuilt(t) // opening has removed the flipped bit
+				d = newDiskWithLog(t) // opening has removed the flipped bit
 			}
 		}
 	}
@@ -327,7 +327,7 @@ func TestMarkerDetectsDamage(t *testing.T) {
 	for _, marked := range []bool{false, true} {
 		d := disktest.NewMemory()
 		l := mustOpen(t, d)
-		mustSave(t, l, Batch{Entries: entries(1, 4, 1), Hard: &HardState{1, 1, 3}})
+		mustSave(t, l, Batch{Entries: makeEntries(1, 4, 1), Hard: &HardState{1, 1, 3}})
 		end := l.segs[0].end
 
 		for range 3 { // the first call is enough, and the others must do nothing
@@ -344,7 +344,7 @@ func TestMarkerDetectsDamage(t *testing.T) {
 
 		d.Cut(nil) // killed
 		d.Flip(segmentName(1), end-9, 0)
-		l, err := Open(d, "me", small)
+		l, err := Open(d, "me", smallOptions)
 		if err == nil {
 			l.Close()
 		}
@@ -356,7 +356,7 @@ func TestMarkerDetectsDamage(t *testing.T) {
 	for seed := range uint64(100) {
 		d := disktest.NewMemory()
 		l := mustOpen(t, d)
-		want := entries(1, 40, 1)
+		want := makeEntries(1, 40, 1)
 		for i := range want { // across the ends of segments, too
 			want[i].Data = make([]byte, 400+8*seed)
 			mustSave(t, l, Batch{Entries: want[i : i+1]})
@@ -366,11 +366,11 @@ func TestMarkerDetectsDamage(t *testing.T) {
 		}
 
 		d.Cut(rand.New(rand.NewPCG(seed, 4)))
-		l, err := Open(d, "me", small)
+		l, err := Open(d, "me", smallOptions)
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		if got := contents(t, l); !same(got, want) {
+		if got := readAllEntries(t, l); !sameEntries(got, want) {
 			t.Fatal(len(got))
 		}
 		l.Close()
@@ -379,7 +379,7 @@ func TestMarkerDetectsDamage(t *testing.T) {
 
 // A discarded log is empty and keeps its owner. One of the two files that name the owner may be damaged.
 func TestDiscardAndOwner(t *testing.T) {
-	d := rebuilt(t)
+	d := newDiskWithLog(t)
 	if err := Discard(d); err != nil {
 		t.Fatal(err)
 	}
@@ -399,11 +399,11 @@ func TestDiscardAndOwner(t *testing.T) {
 	}
 }
 
-func rebuilt(t *testing.T) *disktest.Memory {
+func newDiskWithLog(t *testing.T) *disktest.Memory {
 	d := disktest.NewMemory()
 	l := mustOpen(t, d)
 	for i := uint64(1); i < 150; i++ {
-		mustSave(t, l, Batch{Entries: entries(i, i+1, 1), Hard: &HardState{1, 1, i}})
+		mustSave(t, l, Batch{Entries: makeEntries(i, i+1, 1), Hard: &HardState{1, 1, i}})
 	}
 	l.Close()
 	return d

@@ -6,9 +6,9 @@ import (
 	"dfs/net/testenv"
 )
 
-// breaks are the rules that can be switched off, and the histories in which that shows. Some show only once in 150 to
-// 500 histories. For these the search begins near a known seed.
-var breaks = []struct {
+// brokenRuleCases are the rules that can be switched off, and the histories in which that shows. Some show only once in
+// 150 to 500 histories. For these the search begins near a known seed.
+var brokenRuleCases = []struct {
 	rule  BrokenRule
 	opts  Options
 	seeds int
@@ -49,7 +49,7 @@ var breaks = []struct {
 // TestSimNoticesBrokenRules switches off one rule at a time, and expects a broken promise within a few histories.
 func TestSimNoticesBrokenRules(t *testing.T) {
 	testenv.NeedAll(t, "tests the simulator itself")
-	for _, b := range breaks {
+	for _, b := range brokenRuleCases {
 		t.Run(string(b.rule), func(t *testing.T) {
 			t.Parallel()
 			for i := range b.seeds {

@@ -9,36 +9,36 @@ import (
 
 // Random programs need hundreds of histories to show some broken rules, and each change of the simulator shifts their
 // seeds. Scripts bring about these races directly.
-var scripts = []struct {
+var raceScripts = []struct {
 	rule BrokenRule
 	opts Options
-	play func(scene)
+	play func(raceFixture)
 }{
-	{NoGate, Options{}, scene.lateListing},
-	{NoGate, Options{Guard: true}, scene.lateListing},
-	{NoGate, Options{OldKernel: true}, scene.lateListing},
-	{NameOpenFiles, Options{}, scene.listingBehindPage},
-	{NameOpenFiles, Options{OldKernel: true}, scene.lookupBehindPage},
-	{NoQuorumRound, Options{}, scene.statAtOldLeader},
-	{NoGuard, Options{Guard: true, SlowNames: true}, scene.statWhileFrozen},
-	{TrustMtime, Options{}, scene.readAfterSnapshot},
-	{DropAtOnce, Options{OldKernel: true}, scene.statAfterSnapshot},
-	{NoRetry, Options{}, scene.notifyBeforeReply},
-	{NoEvictions, Options{}, scene.evictionBeforeReply},
-	{AlwaysFresh, Options{}, scene.knownBeforeCreated},
-	{ValidTooEarly, Options{OldKernel: true}, scene.lookupAcrossLeases},
-	{NoEvict, Options{Guard: true, OldFiles: true}, scene.removalBehindLock},
-	{KeepUsedNames, Options{Guard: true, OldFiles: true}, scene.removalOfOpenFile},
-	{RestWithNames, Options{Guard: true, OldFiles: true, Rests: true}, scene.removalDuringRest},
+	{NoGate, Options{}, raceFixture.lateListing},
+	{NoGate, Options{Guard: true}, raceFixture.lateListing},
+	{NoGate, Options{OldKernel: true}, raceFixture.lateListing},
+	{NameOpenFiles, Options{}, raceFixture.listingBehindPage},
+	{NameOpenFiles, Options{OldKernel: true}, raceFixture.lookupBehindPage},
+	{NoQuorumRound, Options{}, raceFixture.statAtOldLeader},
+	{NoGuard, Options{Guard: true, SlowNames: true}, raceFixture.statWhileFrozen},
+	{TrustMtime, Options{}, raceFixture.readAfterSnapshot},
+	{DropAtOnce, Options{OldKernel: true}, raceFixture.statAfterSnapshot},
+	{NoRetry, Options{}, raceFixture.notifyBeforeReply},
+	{NoEvictions, Options{}, raceFixture.evictionBeforeReply},
+	{AlwaysFresh, Options{}, raceFixture.knownBeforeCreated},
+	{ValidTooEarly, Options{OldKernel: true}, raceFixture.lookupAcrossLeases},
+	{NoEvict, Options{Guard: true, OldFiles: true}, raceFixture.removalBehindLock},
+	{KeepUsedNames, Options{Guard: true, OldFiles: true}, raceFixture.removalOfOpenFile},
+	{RestWithNames, Options{Guard: true, OldFiles: true, Rests: true}, raceFixture.removalDuringRest},
 }
 
 func TestScriptedRaces(t *testing.T) {
-	for _, script := range scripts {
+	for _, script := range raceScripts {
 		t.Run(string(script.rule), func(t *testing.T) {
 			opts := script.opts
 			opts.Rough = true
 			opts.Length = time.Second
-			opts.script = func(s *sim) { stage(s, script.play) }
+			opts.script = func(s *sim) { runRaceScript(s, script.play) }
 
 			for opts.Seed = range 20 {
 				opts.Break = Nothing
@@ -56,18 +56,24 @@ func TestScriptedRaces(t *testing.T) {
 	}
 }
 
-// scene has two files in one directory, which the mount of the peer p has not used yet.
-type scene struct {
+// raceFixture has two files in one directory, which the mount of the peer p has not used yet.
+type raceFixture struct {
 	*kernel       // of p
 	here, other   *client
 	first, second entryKey
 }
 
-func stage(s *sim, play func(scene)) {
+func runRaceScript(s *sim, play func(raceFixture)) {
 	s.busy++
 	k := s.peers[0].kernel
 	dir := directories[1]
-	c := scene{k, &client{sim: s, k: k}, &client{sim: s, k: s.peers[1].kernel}, entryKey{dir, "a"}, entryKey{dir, "b"}}
+	c := raceFixture{
+		k,
+		&client{sim: s, k: k},
+		&client{sim: s, k: s.peers[1].kernel},
+		entryKey{dir, "a"},
+		entryKey{dir, "b"},
+	}
 	c.other.create(c.first)
 	c.other.create(c.second)
 	s.sleep(time.Second)
@@ -75,21 +81,21 @@ func stage(s *sim, play func(scene)) {
 	s.busy--
 }
 
-func (c scene) await(done func() bool) {
+func (c raceFixture) waitUntil(done func() bool) {
 	for !done() {
 		c.sleep(time.Millisecond)
 	}
 }
 
-// beside starts fn, and returns a function that waits for its end.
-func (c scene) beside(fn func()) (wait func()) {
+// startInBackground starts fn, and returns a function that waits for its end.
+func (c raceFixture) startInBackground(fn func()) (wait func()) {
 	done := false
 	c.start(func() { fn(); done = true })
-	return func() { c.await(func() bool { return done }) }
+	return func() { c.waitUntil(func() bool { return done }) }
 }
 
-// removeUnheard cuts the peer off while the other mount removes the second file. That causes no notify.
-func (c scene) removeUnheard() {
+// removeWhileCutOff cuts the peer off while the other mount removes the second file. That causes no notify.
+func (c raceFixture) removeWhileCutOff() {
 	c.isolate(len(c.peers), c.p.n, true, true)
 	c.start(func() {
 		c.other.unlink(c.second)
@@ -101,7 +107,7 @@ func (c scene) removeUnheard() {
 
 // The daemon freezes between a listing and a look-up of its first name. The kernel enters the second name only under
 // the next lease.
-func (c scene) lateListing() {
+func (c raceFixture) lateListing() {
 	dir := c.first.dir
 	c.checkPermission(dir)
 	c.lock(c.dirs[dir], false)
@@ -109,7 +115,7 @@ func (c scene) lateListing() {
 	reply := c.p.readdirplus(dir)
 
 	c.p.freeze()
-	c.removeUnheard()
+	c.removeWhileCutOff()
 	c.start(func() { c.here.stat(c.first) })
 	c.sleep(time.Millisecond)
 	c.cacheEntries(dir, reply, asked)
@@ -117,28 +123,32 @@ func (c scene) lateListing() {
 	c.here.write(c.second)
 }
 
-// behindPage calls ask while a file has a new mtime and a page that stays locked until the next lease.
-func (c scene) behindPage(at entryKey, ask func()) {
+// runBehindLockedPage calls ask while a file has a new mtime and a page that stays locked until the next lease.
+func (c raceFixture) runBehindLockedPage(at entryKey, ask func()) {
 	c.here.write(at)
 	n := c.inodes[c.names[at].ino]
 	defer n.open()()
 	c.sleep(time.Second)
 	c.lock(&n.folio, true)
-	wait := c.beside(ask)
+	wait := c.startInBackground(ask)
 	c.sleep(coherence.DeliverySlack)
-	c.removeUnheard()
-	c.await(func() bool { return c.p.losses > 0 && c.p.held })
+	c.removeWhileCutOff()
+	c.waitUntil(func() bool { return c.p.losses > 0 && c.p.held })
 	c.unlock(&n.folio, true)
 	wait()
 	c.here.stat(c.second)
 }
 
-func (c scene) listingBehindPage() { c.behindPage(c.first, func() { c.here.list(c.first.dir) }) }
+func (c raceFixture) listingBehindPage() {
+	c.runBehindLockedPage(c.first, func() { c.here.list(c.first.dir) })
+}
 
-func (c scene) lookupBehindPage() { c.behindPage(c.second, func() { c.here.stat(c.second) }) }
+func (c raceFixture) lookupBehindPage() {
+	c.runBehindLockedPage(c.second, func() { c.here.stat(c.second) })
+}
 
 // A leader is cut off, and does not learn of its successor.
-func (c scene) statAtOldLeader() {
+func (c raceFixture) statAtOldLeader() {
 	c.elect(c.p)
 	c.sleep(time.Second)
 	c.isolate(len(c.peers), c.p.n, true, true)
@@ -147,7 +157,7 @@ func (c scene) statAtOldLeader() {
 	c.here.stat(c.first)
 }
 
-func (c scene) statWhileFrozen() {
+func (c raceFixture) statWhileFrozen() {
 	c.here.stat(c.first)
 	c.p.freeze()
 	c.other.unlink(c.first)
@@ -155,7 +165,7 @@ func (c scene) statWhileFrozen() {
 	c.here.stat(c.first)
 }
 
-func (c scene) readAfterSnapshot() {
+func (c raceFixture) readAfterSnapshot() {
 	c.other.write(c.first)
 	c.here.read(c.first)
 	c.p.freeze()
@@ -166,7 +176,7 @@ func (c scene) readAfterSnapshot() {
 	c.here.read(c.first)
 }
 
-func (c scene) statAfterSnapshot() {
+func (c raceFixture) statAfterSnapshot() {
 	c.here.stat(c.first)
 	c.p.freeze()
 	c.p.behind = true
@@ -177,7 +187,7 @@ func (c scene) statAfterSnapshot() {
 }
 
 // slowLookup looks up the first file, and calls meanwhile before the kernel gets the reply.
-func (c scene) slowLookup(meanwhile func(nameReply)) {
+func (c raceFixture) slowLookup(meanwhile func(nameReply)) {
 	asked := c.stamp()
 	r := c.p.lookup(c.first.dir, c.first.name, forPath)
 	meanwhile(r)
@@ -185,14 +195,14 @@ func (c scene) slowLookup(meanwhile func(nameReply)) {
 	c.names[c.first] = &dentry{ino: r.ino, version: r.version, until: c.p.clock() + r.valid, epoch: c.epoch}
 }
 
-func (c scene) notifyBeforeReply() {
-	wait := c.beside(func() { c.other.chmod(c.first) })
+func (c raceFixture) notifyBeforeReply() {
+	wait := c.startInBackground(func() { c.other.chmod(c.first) })
 	c.slowLookup(func(nameReply) { c.sleep(coherence.DeliverySlack) })
 	wait()
 	c.here.stat(c.first)
 }
 
-func (c scene) evictionBeforeReply() {
+func (c raceFixture) evictionBeforeReply() {
 	c.slowLookup(func(r nameReply) {
 		c.here.stat(c.first)
 		c.other.chmod(c.first)
@@ -203,7 +213,7 @@ func (c scene) evictionBeforeReply() {
 
 // The kernel learns of a new file by a second name, which is gone when the daemon answers the create. Then a notify
 // overtakes that reply.
-func (c scene) knownBeforeCreated() {
+func (c raceFixture) knownBeforeCreated() {
 	at, former := entryKey{directories[0], "c"}, entryKey{directories[1], "c"}
 	c.lock(c.dirs[at.dir], true)
 	free := c.p.hold(at.dir)
@@ -212,7 +222,7 @@ func (c scene) knownBeforeCreated() {
 	c.other.link(at, former)
 	c.here.stat(former)
 	c.other.unlink(former)
-	c.await(func() bool { return c.p.mount.IsClean(coherence.Attr(did.ino)) })
+	c.waitUntil(func() bool { return c.p.mount.IsClean(coherence.Attr(did.ino)) })
 	c.p.lookups[did.ino]++
 	attr := c.p.createdAttrs(did)
 	until := c.p.replyValidity(coherence.Entry(at.dir, at.name))
@@ -226,20 +236,20 @@ func (c scene) knownBeforeCreated() {
 }
 
 // A look-up has read the name, and waits for the attributes until the next lease.
-func (c scene) lookupAcrossLeases() {
+func (c raceFixture) lookupAcrossLeases() {
 	ino := c.world.at(coherence.Entry(c.second.dir, c.second.name), c.p.applied).ino
 	c.checkPermission(c.second.dir)
 	applied := c.p.applied
 	c.start(func() { c.other.chmod(c.second) })
-	c.await(func() bool { return c.p.applied > applied })
-	c.removeUnheard()
-	c.await(func() bool { return c.p.mount.Read(coherence.Attr(ino)).At != applied })
+	c.waitUntil(func() bool { return c.p.applied > applied })
+	c.removeWhileCutOff()
+	c.waitUntil(func() bool { return c.p.mount.Read(coherence.Attr(ino)).At != applied })
 	c.here.stat(c.second)
 	c.here.stat(c.second)
 }
 
 // The other mount removes a long name, whose notify cannot get the lock of the directory.
-func (c scene) removalBehindLock() {
+func (c raceFixture) removalBehindLock() {
 	c.here.stat(c.first)
 	lock := c.dirs[c.first.dir]
 	c.lock(lock, true)
@@ -248,15 +258,15 @@ func (c scene) removalBehindLock() {
 	c.here.stat(c.first)
 }
 
-func (c scene) removalOfOpenFile() {
+func (c raceFixture) removalOfOpenFile() {
 	c.here.stat(c.first)
 	defer c.inodes[c.names[c.first].ino].open()()
 	c.removalBehindLock()
 }
 
-func (c scene) removalDuringRest() {
+func (c raceFixture) removalDuringRest() {
 	c.here.stat(c.first)
-	c.await(func() bool { return !c.p.held })
+	c.waitUntil(func() bool { return !c.p.held })
 	c.other.unlink(c.first)
 	c.here.stat(c.first)
 }

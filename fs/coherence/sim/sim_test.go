@@ -13,7 +13,7 @@ var (
 )
 
 // kinds of histories.
-var weathers = []struct {
+var historyKinds = []struct {
 	name string
 	opts Options
 }{
@@ -48,7 +48,7 @@ func TestSim(t *testing.T) {
 	if n == 0 {
 		n = testenv.ByTier(1, 30, 2000)
 	}
-	for _, w := range weathers {
+	for _, w := range historyKinds {
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
 			calls := 0

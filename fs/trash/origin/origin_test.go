@@ -7,8 +7,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// rig is a machine on which the shell 1 has started all other processes. They work in one directory.
-type rig struct {
+// trackerFixture is a machine on which the shell 1 has started all other processes. They work in one directory.
+type trackerFixture struct {
 	*RemovalTracker
 	at      time.Time
 	handles uint64
@@ -16,29 +16,29 @@ type rig struct {
 
 const shell, dir, file = 1, 5, 6
 
-func newRig() *rig {
-	r := &rig{at: time.Unix(1e9, 0)}
-	r.RemovalTracker = New(func() time.Time { r.wait(time.Microsecond); return r.at }, func(id uint32) Process {
+func newTrackerFixture() *trackerFixture {
+	r := &trackerFixture{at: time.Unix(1e9, 0)}
+	r.RemovalTracker = New(func() time.Time { r.advance(time.Microsecond); return r.at }, func(id uint32) Process {
 		return Process{ID: id, Parent: min(id-1, shell)}
 	})
 	return r
 }
 
-func (r *rig) wait(d time.Duration) { r.at = r.at.Add(d) }
+func (r *trackerFixture) advance(d time.Duration) { r.at = r.at.Add(d) }
 
-func (r *rig) list(id uint32) uint64 {
+func (r *trackerFixture) openDir(id uint32) uint64 {
 	r.handles++
 	r.NoteDirOpen(id, r.handles, dir, false)
 	return r.handles
 }
 
-func (r *rig) write(id uint32, ino meta.Ino) uint64 {
+func (r *trackerFixture) openForWrite(id uint32, ino meta.Ino) uint64 {
 	r.handles++
 	r.NoteWriteOpen(id, r.handles, ino, dir, true)
 	return r.handles
 }
 
-func (r *rig) remove(id uint32) meta.RemovalOrigin {
+func (r *trackerFixture) remove(id uint32) meta.RemovalOrigin {
 	o, done := r.NoteRemoval(id, RemovedName{Dir: dir, Ino: func() meta.Ino { return file },
 		Way: func() []meta.Ino { return []meta.Ino{dir} }})
 	done(nil)
@@ -46,32 +46,40 @@ func (r *rig) remove(id uint32) meta.RemovalOrigin {
 }
 
 func TestWhereARemovalEnds(t *testing.T) {
-	nothing := func(*rig) {}
-	pause := func(d time.Duration) func(*rig) { return func(r *rig) { r.wait(d) } }
-	many := func(r *rig) {
+	nothing := func(*trackerFixture) {}
+	pause := func(d time.Duration) func(*trackerFixture) { return func(r *trackerFixture) { r.advance(d) } }
+	many := func(r *trackerFixture) {
 		for range bulkNamesMin {
 			r.remove(2)
 		}
 	}
 
 	for name, c := range map[string]struct {
-		before, between func(*rig)
+		before, between func(*trackerFixture)
 		next            uint32 // the first remover is 2
 		same            bool
 	}{
-		"two commands":     {nothing, pause(3 * time.Second), 3, false},
-		"a slow loop":      {func(r *rig) { r.NoteRelease(r.list(shell)) }, pause(3 * time.Second), 3, true},
-		"find -ok":         {func(r *rig) { r.list(shell) }, pause(5 * time.Minute), 3, true},
-		"rm -ri":           {func(r *rig) { r.list(2) }, pause(5 * time.Minute), 2, true},
+		"two commands": {nothing, pause(3 * time.Second), 3, false},
+		"a slow loop": {func(r *trackerFixture) {
+			r.NoteRelease(r.openDir(shell))
+		}, pause(3 * time.Second), 3, true},
+		"find -ok":         {func(r *trackerFixture) { r.openDir(shell) }, pause(5 * time.Minute), 3, true},
+		"rm -ri":           {func(r *trackerFixture) { r.openDir(2) }, pause(5 * time.Minute), 2, true},
 		"a stalled client": {many, pause(10 * time.Second), 2, true},
 		"a later request":  {many, pause(time.Minute), 2, false},
-		"an open window":   {func(r *rig) { r.list(2) }, func(r *rig) { r.wait(time.Minute); r.list(2) }, 2, false},
-		"a slow fsync":     {nothing, func(r *rig) { defer r.NoteDirSync(r.list(2)); r.wait(time.Minute) }, 2, true},
-		"an upload":        {nothing, func(r *rig) { r.write(2, 9) }, 2, false},
-		"another client":   {many, func(r *rig) { r.write(2, 9) }, 2, true},
-		"an onlooker":      {nothing, func(r *rig) { r.list(4) }, 3, true},
+		"an open window": {func(r *trackerFixture) { r.openDir(2) }, func(r *trackerFixture) {
+			r.advance(time.Minute)
+			r.openDir(2)
+		}, 2, false},
+		"a slow fsync": {nothing, func(r *trackerFixture) {
+			defer r.NoteDirSync(r.openDir(2))
+			r.advance(time.Minute)
+		}, 2, true},
+		"an upload":      {nothing, func(r *trackerFixture) { r.openForWrite(2, 9) }, 2, false},
+		"another client": {many, func(r *trackerFixture) { r.openForWrite(2, 9) }, 2, true},
+		"an onlooker":    {nothing, func(r *trackerFixture) { r.openDir(4) }, 3, true},
 	} {
-		r := newRig()
+		r := newTrackerFixture()
 		c.before(r)
 		first := r.remove(2)
 		c.between(r)
@@ -83,21 +91,31 @@ func TestWhereARemovalEnds(t *testing.T) {
 
 func TestTemporaryFiles(t *testing.T) {
 	for name, c := range map[string]struct {
-		before func(*rig)
+		before func(*trackerFixture)
 		want   meta.RemovalCause
 	}{
-		"a lock":    {func(r *rig) { r.NoteClose(2, r.write(2, file)) }, meta.OwnFile},
-		"old":       {func(r *rig) { r.NoteClose(2, r.write(2, file)); r.wait(time.Hour) }, meta.Deliberate},
-		"an upload": {func(r *rig) { r.list(2); r.NoteClose(2, r.write(2, file)) }, meta.Deliberate},
-		"a journal": {func(r *rig) {
-			r.list(2)
-			r.write(2, 9)
-			r.write(2, file)
-			r.NoteDirSync(r.list(2))
+		"a lock": {func(r *trackerFixture) { r.NoteClose(2, r.openForWrite(2, file)) }, meta.OwnFile},
+		"old": {func(r *trackerFixture) {
+			r.NoteClose(2, r.openForWrite(2, file))
+			r.advance(time.Hour)
+		}, meta.Deliberate},
+		"an upload": {func(r *trackerFixture) {
+			r.openDir(2)
+			r.NoteClose(2, r.openForWrite(2, file))
+		}, meta.Deliberate},
+		"a journal": {func(r *trackerFixture) {
+			r.openDir(2)
+			r.openForWrite(2, 9)
+			r.openForWrite(2, file)
+			r.NoteDirSync(r.openDir(2))
 		}, meta.SideFile},
-		"listed": {func(r *rig) { r.write(2, 9); r.write(2, file); r.list(2) }, meta.Deliberate},
+		"listed": {func(r *trackerFixture) {
+			r.openForWrite(2, 9)
+			r.openForWrite(2, file)
+			r.openDir(2)
+		}, meta.Deliberate},
 	} {
-		r := newRig()
+		r := newTrackerFixture()
 		c.before(r)
 		if r.remove(2).Kind != c.want {
 			t.Errorf("%s does not have the kind %d", name, c.want)

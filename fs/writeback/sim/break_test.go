@@ -41,7 +41,7 @@ func TestSimNoticesBrokenRules(t *testing.T) {
 				opts := c.opts
 				opts.Seed = seed
 				opts.Break = c.rule
-				if r := run(t, opts); r.Fault != "" {
+				if r := runSeeded(t, opts); r.Fault != "" {
 					t.Logf("seed %d: %.200s", seed, r.Fault)
 					return
 				}

@@ -13,8 +13,8 @@ var (
 	runs = flag.Int("sim.runs", 0, "histories of each kind; 0: a few, many more with DFS_SOAK")
 )
 
-// kinds of histories.
-var kinds = []struct {
+// historyKinds of histories.
+var historyKinds = []struct {
 	name string
 	opts Options
 }{
@@ -51,17 +51,17 @@ var kinds = []struct {
 	{"RaftAppends", Options{Raft: true, Appends: true, Crashes: true, Faults: true, Cuts: true}},
 }
 
-// run is Run with election timeouts that depend on the seed. They come from a source of the whole process, so
+// runSeeded is Run with election timeouts that depend on the seed. They come from a source of the whole process, so
 // histories with Options.Raft cannot run in parallel with others.
-func run(t *testing.T, opts Options) Report {
+func runSeeded(t *testing.T, opts Options) Report {
 	if opts.Raft {
 		cryptotest.SetGlobalRandom(t, opts.Seed)
 	}
 	return Run(opts)
 }
 
-// histories returns how many histories of a kind are simulated.
-func histories(opts Options) int {
+// historyCount returns how many histories of a kind are simulated.
+func historyCount(opts Options) int {
 	switch {
 	case *runs > 0:
 		return *runs
@@ -73,13 +73,13 @@ func histories(opts Options) int {
 
 // TestSim simulates histories and expects that no promise is broken.
 func TestSim(t *testing.T) {
-	for _, k := range kinds {
+	for _, k := range historyKinds {
 		t.Run(k.name, func(t *testing.T) {
 			if !k.opts.Raft {
 				t.Parallel()
 			}
 
-			n := histories(k.opts)
+			n := historyCount(k.opts)
 			var sum Report
 			failed := 0
 			for i := range n {
@@ -89,7 +89,7 @@ func TestSim(t *testing.T) {
 					opts.Trace = func(line string) { t.Log(line) }
 				}
 
-				r := run(t, opts)
+				r := runSeeded(t, opts)
 				sum.Commits += r.Commits
 				sum.Reads += r.Reads
 				sum.Crashes += r.Crashes
@@ -111,7 +111,7 @@ func TestSim(t *testing.T) {
 						break
 					}
 				}
-				if i%50 == 0 && *runs != 1 && run(t, opts).Hash != r.Hash {
+				if i%50 == 0 && *runs != 1 && runSeeded(t, opts).Hash != r.Hash {
 					t.Fatalf("seed %d: two runs of the same seed differ", opts.Seed)
 				}
 			}
