@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "write the effects in testdata/verbs.txt
 // The users who ask. All files belong to owner.
 const root, owner, other = 0, 54321, 54322
 
-// recordingPeer is a ready and healthy ManagedPeer that notes its calls and its audit records, in their order.
+// recordingPeer is a ready and healthy ManagedPeer that records its calls and its audit records, in their order.
 type recordingPeer struct {
 	admintest.Stub
 	role         string

@@ -9,7 +9,7 @@ import (
 	"dfs/net/wire"
 )
 
-// halfLease is well within a lease, ages far beyond one.
+// halfLease is well within a lease, and manyLeases is far beyond one.
 const (
 	halfLease  = Length / 2
 	manyLeases = 20 * Length

@@ -52,7 +52,7 @@ func TestSilentVoterIsNoElection(t *testing.T) {
 	}
 }
 
-// If nobody calls a peer although somebody should, its port is closed.
+// A peer's port counts as closed if the others have a quorum and still do not connect to it.
 func TestClosedPortIsDetected(t *testing.T) {
 	for _, c := range []struct {
 		name                 string

@@ -44,7 +44,7 @@ func TestBadMaps(t *testing.T) {
 	}
 }
 
-// newMachineLogins has users with the numbers from 1000 on. The pairs may have their names.
+// newMachineLogins returns a machine whose users have the numbers from 1000 on. The pairs may use their names.
 func newMachineLogins(t *testing.T, name, pairs string, users ...string) MachineLogins {
 	file := ""
 	for i, user := range users {

@@ -23,7 +23,7 @@ import (
 	"dfs/net/simnet"
 )
 
-// listMachine is a machine whose state is the list of all ops, each once.
+// listMachine is a state machine whose state is the list of all ops, each once.
 type listMachine struct {
 	mu            sync.Mutex
 	applied       uint64
@@ -450,7 +450,7 @@ func (c *testCluster) waitForAgreement() []string {
 	return nil
 }
 
-// runInVirtualTime runs fn in virtual time.
+// runInVirtualTime runs fn in a synctest bubble.
 func runInVirtualTime(t *testing.T, fn func(t *testing.T)) {
 	t.Helper()
 	clocktest.Run(t, fn)

@@ -155,7 +155,7 @@ func (r *simReplica) onProposalApplied(index uint64) {
 	}
 }
 
-// checkRelease checks the promise of a release.
+// checkRelease checks that every mount with a lease has acknowledged a released proposal.
 func (r *simReplica) checkRelease(seq uint64) {
 	s := r.sim
 	index := r.indexes[seq]

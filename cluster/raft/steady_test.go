@@ -25,7 +25,7 @@ func newLoneCore(t *testing.T) *Core {
 	return c
 }
 
-// A follower is calm only while it hears the leader, so that it times an election in single ticks.
+// A follower may skip ticks only while it hears the leader, so that it times an election in single ticks.
 func TestFollowerIsSteadyWhileItHearsTheLeader(t *testing.T) {
 	c := newLoneCore(t)
 	leader := cluster.PeerID{2}

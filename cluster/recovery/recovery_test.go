@@ -26,7 +26,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// survivorFixture is the data directory of a survivor.
+// survivorFixture is the data directory of a peer that has survived the loss of a majority.
 type survivorFixture struct {
 	*testing.T
 	data  string

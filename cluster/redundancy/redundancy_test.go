@@ -160,7 +160,7 @@ func TestBalancingComesToRest(t *testing.T) {
 	}
 }
 
-// Peers fail until the others are full. play checks that repair leaves a tenth of each peer free.
+// Peers fail until the others are full. simulateWithChecks checks that repair leaves a tenth of each peer free.
 func TestRepairLeavesATenthFree(t *testing.T) {
 	o := defaultConfig(t, 10, "copies=2")
 	o.Failures = 0

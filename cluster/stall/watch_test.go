@@ -68,7 +68,7 @@ func (d *fakeDisk) Probe() error {
 	return nil
 }
 
-// monitorCluster is a cluster of watches. Each peer has a disk for its log and one for its blocks.
+// monitorCluster is a cluster of disk monitors. Each peer has a disk for its log and one for its blocks.
 type monitorCluster struct {
 	level        uint32
 	delay        atomic.Int64 // of every peer

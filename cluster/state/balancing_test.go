@@ -2,7 +2,7 @@ package state
 
 import "testing"
 
-// A person's wishes and the leader's reports are set by different hands, and do not undo each other.
+// An admin's request and the leader's progress report set different fields, and do not undo each other.
 func TestBalancing(t *testing.T) {
 	l := newFixtureWithGenesis(t)
 	seq := uint64(2)

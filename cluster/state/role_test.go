@@ -6,7 +6,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// newFixtureWithRoles returns a log with the admin host-a (session 1), a user (session 2) and a reader (session 3).
+// newFixtureWithRoles returns a state with the admin host-a (session 1), a user (session 2) and a reader (session 3).
 func newFixtureWithRoles(t *testing.T) *machineFixture {
 	l := newFixtureWithGenesis(t)
 	users, readers := JoinTokenID{1}, JoinTokenID{2}

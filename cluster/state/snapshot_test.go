@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-// newLargeSnapshot returns a log whose state takes several chunks, after enough entries.
+// newLargeSnapshot returns a fixture with a large state, the chunks of its snapshot, and the snapshot's index.
 func newLargeSnapshot(t *testing.T) (*machineFixture, [][]byte, uint64) {
 	t.Helper()
 	l := newFixtureWithGenesis(t)

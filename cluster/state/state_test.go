@@ -155,7 +155,7 @@ func newGenesis() Genesis {
 		Time: 5, First: newMember(1, "host-a")}
 }
 
-// newFixtureWithGenesis returns a log with an open session 1 and a first member.
+// newFixtureWithGenesis returns a state with an open session 1 and a first member.
 func newFixtureWithGenesis(t *testing.T) *machineFixture {
 	l := newFixture(t)
 	l.mustApply(factProposal(1, 1, OpenSession{Peer: newMember(1, "").ID}), factProposal(1, 2, newGenesis()))

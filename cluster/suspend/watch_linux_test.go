@@ -11,7 +11,7 @@ import (
 	"dfs/cluster/suspend/suspendtest"
 )
 
-// channelSleeper goes on after each step has been read.
+// channelSleeper sends each step to the test, and blocks until the test has received it.
 type channelSleeper chan string
 
 func (r channelSleeper) Sleep(context.Context) {

@@ -13,7 +13,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// fakeLeader plays a leader that carries out each plan at once. Members are numbered from 1.
+// fakeLeader is a leader that carries out each plan at once. Members are numbered from 1.
 type fakeLeader struct {
 	Planner
 	LeaderView
@@ -45,7 +45,7 @@ func (l *fakeLeader) setSeen(n byte, as cluster.State) {
 	l.Log.Match[peerID(n)] = raft.ReplicaProgress{Recent: as == cluster.Alive}
 }
 
-// advance lets time pass, in ten looks.
+// advance lets d pass in ten steps, and applies the plan of each step.
 func (l *fakeLeader) advance(d time.Duration) {
 	for range 10 {
 		l.Now = l.Now.Add(d / 10)

@@ -91,7 +91,7 @@ func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
 	}
 }
 
-// Nobody has looked into the directory for a while.
+// The cached names of the directory have expired long ago.
 func TestQuietDirectoryIsAcquiredAtOnce(t *testing.T) {
 	m := newLeasedCore(ownSession, 0)
 	m.RecordCachedName(dirD, NameValidity)

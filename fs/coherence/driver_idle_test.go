@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-// idleFixture is a bench whose mount may rest. Its kernel knows fileF.
+// idleFixture is a driverFixture whose mount may become idle. Its kernel knows fileF.
 type idleFixture struct {
 	*driverFixture
 	idleCalls atomic.Int32

@@ -18,7 +18,7 @@ func (k fakeStoringKernel) Store(ino meta.Ino, off int64, p []byte) error {
 	return k.recordNotify("store %d at %d: %s", ino, off, p)
 }
 
-// runWithStoringKernel runs test with a driver whose kernel is a storer.
+// runWithStoringKernel runs test with a driver whose kernel is a fakeStoringKernel.
 func runWithStoringKernel(t *testing.T, test func(*driverFixture)) {
 	runWithDriver(t, Options{}, true, func(b *driverFixture) {
 		b.Attach(fakeStoringKernel{b.fakeKernel}, true, nil)

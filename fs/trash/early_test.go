@@ -16,7 +16,7 @@ import (
 
 const fivePaths = "/1 /2 /3 /4 /5"
 
-// newTrashWithFiveFiles has five files of 10 MiB in the trash. The first batch of each peer is 4 MiB.
+// newTrashWithFiveFiles puts five files of 10 MiB in the trash. The first batch of each peer is 4 MiB.
 func newTrashWithFiveFiles(t *testing.T) *purgerFixture {
 	r := newPurgerFixture(t)
 	r.createAndRemove(10, "/1", "/2", "/3", "/4", "/5")
@@ -30,7 +30,7 @@ func (r *purgerFixture) createAndRemove(mibs int, paths ...string) {
 	}
 }
 
-// requestEviction says that a write of so many MiB waits.
+// requestEviction reports that a write of so many MiB waits for room.
 func (r *purgerFixture) requestEviction(copies uint8, mibs uint32) {
 	r.mustApply(meta.RequestTrashEviction{Layout: placement.Layout{Copies: copies, UnitBlocks: mibs % 4 * 2048},
 		Time: r.metaTime()})

@@ -21,7 +21,7 @@ func (r *driveFixture) failSave(p string, size int64) {
 	r.endSave(p, size, meta.SaveDoubtful)
 }
 
-// newTrashWithHeldText has the text of /d/doc, of 8 MiB, as the oldest entry.
+// newTrashWithHeldText returns a trash whose oldest entry is the 8 MiB text of /d/doc, held after a failed save.
 func newTrashWithHeldText(t *testing.T) *purgerFixture {
 	r := newPurgerFixture(t)
 	r.create(0, 0o755, "/d/")

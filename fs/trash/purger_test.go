@@ -18,7 +18,7 @@ import (
 
 const mib = 1 << 20
 
-// purgerFixture is a rig with a Purger, and three peers of 400 MiB. So the drive has some 600 MiB.
+// purgerFixture is a driveFixture with a Purger, and three peers of 400 MiB. So the drive has some 600 MiB.
 type purgerFixture struct {
 	*driveFixture
 	purger         *Purger
@@ -50,7 +50,7 @@ func newPurgerFixture(t *testing.T) *purgerFixture {
 	return r
 }
 
-// checkTrashAfter lets time pass and the Purger work, and checks what is left.
+// checkTrashAfter lets d pass, runs the Purger until it drops nothing more, and checks the paths that are left.
 func (r *purgerFixture) checkTrashAfter(d time.Duration, want string) {
 	r.t.Helper()
 	r.now = r.now.Add(d)
@@ -70,7 +70,7 @@ func (r *purgerFixture) leaveRoom(rooms ...int64) {
 	}
 }
 
-// causeShortage lets a write wait, for which the two peers with the files lack so many MiB. It is no part of a streak.
+// causeShortage requests room for a write, and makes the first two peers lack so many MiB for it. It resets the streak.
 func (r *purgerFixture) causeShortage(mibs int64) {
 	r.purger.batchStreak = 0
 	r.now = r.now.Add(1)
@@ -81,7 +81,7 @@ func (r *purgerFixture) causeShortage(mibs int64) {
 // peer returns a member. The first two have the files.
 func (r *purgerFixture) peer(i int) *cluster.Peer { return r.members.Find(r.Peers()[i]) }
 
-// checkPurgeLeaves lets the Purger look several times, and checks what is left.
+// checkPurgeLeaves runs the Purger several times, and checks the paths that are left in the trash.
 func (r *purgerFixture) checkPurgeLeaves(want string) {
 	r.t.Helper()
 	for range 4 {
@@ -179,7 +179,7 @@ func TestFullTrashIsNotReadAgain(t *testing.T) {
 	}
 }
 
-// After random changes of files and names, a Purger knows the same intruders as a new one.
+// After random changes of files and names, a Purger knows the same priority entries as a new one.
 func TestSearchesFindAllIntruders(t *testing.T) {
 	r := newPurgerFixture(t)
 	rng := testenv.Rand(t)

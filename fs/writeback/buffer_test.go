@@ -8,7 +8,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestBufferModel plays writes, truncations and takes against a byte array and a map of which bytes are dirty.
+// Random writes, truncations and takes are compared with a byte array and a map of the dirty bytes.
 func TestBufferModel(t *testing.T) {
 	for seed := range testenv.Seeds(t, 30) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -52,7 +52,7 @@ func TestBufferModel(t *testing.T) {
 	}
 }
 
-// checkBuffer holds the buffer's invariants and compares it with the model.
+// checkBuffer checks the buffer's invariants and compares it with the model.
 func checkBuffer(t *testing.T, d *writeBuffer, model []byte, is []bool, base int64) {
 	t.Helper()
 	cost := int64(0)
@@ -84,7 +84,7 @@ func checkBuffer(t *testing.T, d *writeBuffer, model []byte, is []bool, base int
 	}
 }
 
-// checkPieces holds what cut promises: whole blocks in order, filled from what was there and what was written.
+// checkPieces checks that cutIntoPieces returns whole blocks in order, filled with the old and the written bytes.
 func checkPieces(t *testing.T, runs []byteRun, model []byte, is []bool) {
 	t.Helper()
 	var last int64

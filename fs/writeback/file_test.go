@@ -17,7 +17,7 @@ import (
 
 var storagePeer = cluster.PeerID{1}
 
-// fileFixture carries the flushes of one file by hand.
+// fileFixture performs the flush actions of one file, in place of peers and the log.
 type fileFixture struct {
 	*testing.T
 	file          File
@@ -48,7 +48,7 @@ func (l *fileFixture) write(off int64, s string) {
 	}
 }
 
-// flush carries one flush to its end.
+// flush starts one flush and runs it to its end.
 func (l *fileFixture) flush(h FlushOptions) error {
 	l.Helper()
 	return l.runFlush(l.file.TakeFlush(h))
@@ -177,8 +177,7 @@ func TestTheJournalFollowsATruncation(t *testing.T) {
 	}
 }
 
-// What was appended behind other bytes is committed after them, also if a flush fails and the file becomes a shared one
-// meanwhile.
+// An append is committed after earlier writes, also if a flush fails and the delegation ends meanwhile.
 func TestAnAppendFollowsEarlierBytes(t *testing.T) {
 	l := newFileFixture(t)
 	l.file.Delegate(0)
@@ -284,8 +283,8 @@ func TestAPartThatHappenedUnheard(t *testing.T) {
 	}
 }
 
-// A mount was away for so long that nobody knows whether its commit has happened. If so, defragmentation or conversion
-// may have freed the extents meanwhile. So the next commit names new ones.
+// A mount was away for so long that the outcome of its commit is unknown. If it has happened, defragmentation or
+// conversion may have freed the extents meanwhile. So the next commit names new ones.
 func TestExtentsOfAnUnknownOutcomeAreNeverProposedAgain(t *testing.T) {
 	l := newFileFixture(t)
 	l.write(0, strings.Repeat("a", sharedExtentBelow))
@@ -367,7 +366,7 @@ func TestFlushesAreCommittedInOrder(t *testing.T) {
 	}
 }
 
-// What was written under lost locks stays dropped, also if a flush of it had failed while another one was under way.
+// Writes under lost locks stay dropped, also if their flush had failed while another one was under way.
 func TestLostLocksBesideAFailedFlush(t *testing.T) {
 	l := newFileFixture(t)
 	l.write(0, strings.Repeat("x", 512))
@@ -411,8 +410,8 @@ func TestAnExtentThatIsTooBigForOneOpIsHalved(t *testing.T) {
 	}
 }
 
-// A flush takes appended and other bytes to the log, and the lease is lost meanwhile. What another mount has appended
-// by then stays, and the appended bytes follow it.
+// A flush takes appended and other bytes to the log, and the lease is lost meanwhile. Another mount's append stays,
+// and the bytes appended here follow it.
 func TestAppendedBesideOthersWhenTheLeaseIsLost(t *testing.T) {
 	for name, steps := range map[string]int{"before it looks": 0, "before it proposes": 2} {
 		t.Run(name, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-// Fake is a Node with one file, /a.txt, and a status that tests set. It is safe for concurrent use.
+// Fake is a ManagedPeer with one file, /a.txt, and a status that tests set. It is safe for concurrent use.
 type Fake struct {
 	Stub // refuses the remaining methods, as an older daemon does
 

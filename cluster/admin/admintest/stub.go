@@ -7,8 +7,8 @@ import (
 	"dfs/cluster/admin"
 )
 
-// Stub is a Node that passes each call to one function. That function may fill doc, which points to the result, or is
-// nil if the method has none.
+// Stub is a ManagedPeer that passes each call to one function. That function may fill doc, which points to the result,
+// or is nil if the method has none.
 type Stub func(method string, doc any, args ...any) error
 
 var _ admin.ManagedPeer = Stub(nil)

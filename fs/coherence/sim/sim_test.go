@@ -12,7 +12,7 @@ var (
 	runs = flag.Int("sim.runs", 0, "histories of each kind; 0: as many as the tier has")
 )
 
-// kinds of histories.
+// historyKinds are the combinations of options that TestSim runs.
 var historyKinds = []struct {
 	name string
 	opts Options

@@ -50,7 +50,7 @@ func TestKillBetweenTheCommitsOfOneWrite(t *testing.T) {
 }
 
 // A closed file is overwritten, and the answer to that commit is lost. A third write waits while the commit is
-// repeated. The next daemon must not lay the journal's older bytes over the committed ones.
+// repeated. The next daemon must not replay the journal's older bytes over the committed ones.
 func TestKillAfterARepeatedCommit(t *testing.T) {
 	s := &sim{r: rand.New(rand.NewPCG(0, 0)), disk: newDisk(), hash: func(string) {}}
 	if err := s.begin(); err != nil {

@@ -13,7 +13,7 @@ var (
 	runs = flag.Int("sim.runs", 0, "histories of each kind; 0: a few, many more with DFS_SOAK")
 )
 
-// historyKinds of histories.
+// historyKinds are the combinations of options that TestSim runs.
 var historyKinds = []struct {
 	name string
 	opts Options
