@@ -42,6 +42,7 @@ func TestAccessWithoutCapabilities(t *testing.T) {
 			t.Errorf("user %d in %v on %+v: %s, want %s", x.uid, x.groups, x.file, got, x.want)
 		}
 	}
+
 	if u := (Subject{2, func(g uint32) bool { return g == 10 || g == 30 }}); listed.May(u, 6) {
 		t.Error("two groups together gave what neither has")
 	}

@@ -56,6 +56,7 @@ func TestUnsoundLists(t *testing.T) {
 			t.Errorf("%s: %v, %v", name, got, err)
 		}
 	}
+
 	good := plain.Append(nil)
 	for _, b := range [][]byte{nil, good[:3], good[:len(good)-1], append([]byte{1}, good[1:]...)} {
 		if _, err := acl.Parse(b); !errors.Is(err, fault.Invalid) {

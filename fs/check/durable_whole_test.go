@@ -35,12 +35,14 @@ func TestDurableCoversSnapshotsAndTrash(t *testing.T) {
 			if err := errors.Join(err, tree.Remove("photo")); err != nil {
 				t.Fatal(err)
 			}
+
 			v := meta.NewView(d.Meta.Machine().At(0))
 			defer v.Close()
 			root, err := v.Stat(meta.Root)
 			c := Checker{Roster: &roster.Roster{}}
 			idle := UnflushedChangeProbes{Unflushed: func(meta.Ino) bool { return false },
 				Current: func(meta.Inode) bool { return true }}
+
 			scanned, scanErr := c.Durable(t.Context(), v, root, idle)
 			walked, walkErr := c.DurableByWalk(t.Context(), v, root, idle)
 			if err := errors.Join(err, scanErr, walkErr); err != nil || scanned != (keep == nil) || walked != scanned {

@@ -63,11 +63,13 @@ func TestEachDiskReadsOneStream(t *testing.T) {
 			a.planQuery(pid(i%2), span(i), 1)
 		}
 		a.runPlannedQueries(t.Context())
+
 		for i := range byte(60) {
 			if lacks, ok := a.missingBlocks(t.Context(), pid(i%2), span(i)); !ok || len(lacks) > 0 != (i/2 == 7) {
 				t.Errorf("replica %d lacks %v (%v)", i, lacks, ok)
 			}
 		}
+
 		got := [4]int64{int64(time.Since(began).Seconds()), s.crowded.Load(), s.reported.Load(), a.checkedBytes.Load()}
 		if got != [4]int64{10, 0, 2, 60} {
 			t.Errorf("rounds, reads beside others, reports, progress: %v", got)

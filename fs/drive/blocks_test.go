@@ -24,6 +24,7 @@ func TestSyncAsksEachHolderAndNamesThoseThatFail(t *testing.T) {
 			View:  func() cluster.View { return cluster.View{} },
 			Store: func(id cluster.PeerID) blockstore.Store { return stores[id] },
 		})}
+
 		at := []placement.ExtentLocation{{Data: 1, Peers: []cluster.PeerID{good, bad}}}
 		failed, err := blocks.Sync(t.Context(), at, patient)
 		syncs := stores[good].Calls(faulty.Sync)

@@ -40,6 +40,7 @@ func TestSilenceOfANewSessionDoesNotCountFromTheElection(t *testing.T) {
 				t.Fatalf("silent for %v, want %v", got, want)
 			}
 		}
+
 		time.Sleep(time.Hour)
 		silent(0)
 		time.Sleep(lockExpiry)

@@ -25,12 +25,14 @@ func TestTimerSealsJournalOfStuckStop(t *testing.T) {
 		d.Early = &StartupWriteGate{}
 		ctx, stop := context.WithCancel(t.Context())
 		defer d.SealInTime(ctx)()
+
 		time.Sleep(time.Minute)
 		stop()
 		time.Sleep(untilUnmount)
 		if j.Sealed() || d.stop.refusesChanges.Load() {
 			t.Fatal("the journal is sealed while programs may still write")
 		}
+
 		time.Sleep(untilKill - untilUnmount - time.Second)
 		if !j.Sealed() {
 			t.Fatal("the journal is not sealed a second before the daemon may be killed")

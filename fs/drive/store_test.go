@@ -40,6 +40,7 @@ func TestOutcomeOfAnAppend(t *testing.T) {
 	on := &raft.UnknownOutcomeError{Err: fault.Canceled, Wait: func(context.Context) ([]byte, error) {
 		return raw, end
 	}}
+
 	_, err := s.apply(t.Context(), 0, meta.Commit{Append: true},
 		func(context.Context, []byte) ([]byte, error) { return nil, on })
 	var u *meta.UnknownOutcome

@@ -116,6 +116,7 @@ func TestSliceIsAWindow(t *testing.T) {
 		for n := range uint64(8) {
 			m, _ = m.Insert(random(r, n+1))
 		}
+
 		all := modelOf(t, m, fileBlocks)
 		off, size := r.Int64N(fileBlocks*512), r.Int64N(9*512)
 		size = min(size, fileBlocks*512-off)
@@ -125,11 +126,13 @@ func TestSliceIsAWindow(t *testing.T) {
 			from, to := off/512, (off+size+511)/512
 			copy(want[from:to], all[from:to])
 		}
+
 		for i := range want {
 			if want[i].id != got[i].id || want[i].block != got[i].block {
 				t.Fatalf("[%d,+%d) block %d: %v, want %v", off, size, i, got[i], want[i])
 			}
 		}
+
 		e, ok := m.Find(off)
 		if ok != (all[off/512].id != blockstore.ID{}) || (ok && e.Block(off&^511).First != all[off/512].block) {
 			t.Fatalf("find %d: %v %v", off, e, ok)
@@ -144,6 +147,7 @@ func TestMapsAreValues(t *testing.T) {
 	for n := range uint64(10) {
 		m, _ = m.Insert(random(r, n+1))
 	}
+
 	was := slices.Clone(m)
 	for n := range uint64(100) {
 		m.Insert(random(r, n+100))
@@ -184,6 +188,7 @@ func FuzzMap(f *testing.F) {
 			}
 			b = b[3:]
 		}
+
 		if got := modelOf(t, m, len(want)); !slices.Equal(got, want) {
 			t.Fatal("the map shows other blocks than the array")
 		}
@@ -207,6 +212,7 @@ func TestJoinedShowsTheSameBlocks(t *testing.T) {
 	if m := parts.Joined(); len(m) != 1 || !m[0].Same(whole) || parts[0].Span.Count != 3 {
 		t.Errorf("%v became %v", parts, m)
 	}
+
 	for name, change := range map[string]func(Map){
 		"a tail":           func(m Map) { m[1].Tail = 1 },
 		"a hole":           func(m Map) { m[2].Off += blockstore.Size },

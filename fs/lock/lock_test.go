@@ -232,6 +232,7 @@ func TestWritersDoNotStarve(t *testing.T) {
 	if ok, _ := tab.LockOrQueue(Waiter{Lock: shared(4, 20, 30), ID: 4, Polite: true}); !ok {
 		t.Fatal("a lock on other bytes had to wait")
 	}
+
 	if got := idsOf(tab.Release(Owner{1, 1}, false, 0, EndOfAll)); !slices.Equal(got, []uint64{2}) {
 		t.Fatalf("woken %v", got)
 	}
@@ -259,6 +260,7 @@ func TestChildDoesNotWaitBehindWaitersOfItsParent(t *testing.T) {
 	if ok, _ := tab.LockOrQueue(Waiter{Lock: elsewhere(write(3, 12, 20)), ID: 3, Polite: true}); ok {
 		t.Fatal("a request overtook an earlier one")
 	}
+
 	for id, l := range []Lock{shared(4, 0, 10), shared(5, 16, 18)} {
 		if ok, _ := tab.LockOrQueue(Waiter{Lock: l, ID: 4 + uint64(id), Polite: true}); !ok {
 			t.Fatalf("%+v waits for a request that waits for its parent", l)
@@ -275,6 +277,7 @@ func TestConvertedFlockQueuesBehindWaiters(t *testing.T) {
 	tab.TryLock(whole(1, false))
 	tab.TryLock(whole(2, false))
 	tab.LockOrQueue(Waiter{Lock: whole(3, true), ID: 3, Polite: true})
+
 	if ok, _ := tab.LockOrQueue(Waiter{Lock: whole(1, true), ID: 4}); ok {
 		t.Fatal("exclusive lock granted beside the lock of owner 2")
 	}

@@ -13,11 +13,13 @@ func TestAccessedOnlyAdvancesAtimes(t *testing.T) {
 	if got, err := Decode(Encode(op)); err != nil || !reflect.DeepEqual(got, op) {
 		t.Fatalf("%+v, %v", got, err)
 	}
+
 	d := newDrive(t, 1)
 	f := d.file("f")
 	before := d.stat(f)
 	d.do(SetAccessTimes{Inos: []Ino{f, 999}, Times: []Time{before.Atime + 5, 7}})
 	d.do(SetAccessTimes{Inos: []Ino{f}, Times: []Time{before.Atime + 4}})
+
 	want := before
 	want.Atime = before.Atime + 5
 	want.Changed = d.stat(f).Changed

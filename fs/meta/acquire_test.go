@@ -15,16 +15,19 @@ func TestAcquiredInodesAreChangedByOneSession(t *testing.T) {
 	a.do(Link{Ino: f, Dir: Root, Name: "other"})
 	strict := a.do(Create{Dir: Root, Name: "strict", Type: Dir}).Inode.Ino
 	a.do(SetAttr{Ino: strict, Mask: SetLayout, Layout: placement.Layout{CommitClose: true}})
+
 	other, err := a.Join(77, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	b := &drive{Local: other, t: t, kv: a.kv}
+
 	a.do(AcquireDelegations{Inos: []Ino{Root, d, f, strict, 999}})
 	if got := a.last().Acquired; len(got) != 2 || got[0] != (AcquiredInode{d, true}) ||
 		got[1] != (AcquiredInode{f, false}) {
 		t.Errorf("acquired: %v", got)
 	}
+
 	for _, op := range []Op{
 		Create{Dir: d, Name: "g", Type: File}, Unlink{Dir: d, Name: "f"}, Link{Ino: f, Dir: Root, Name: "g"},
 		Unlink{Dir: Root, Name: "other"}, SetAttr{Ino: f, Mask: SetMode}, Commit{Ino: f, End: 7},
@@ -33,12 +36,14 @@ func TestAcquiredInodesAreChangedByOneSession(t *testing.T) {
 	} {
 		b.refuse(fault.Delegated, op)
 	}
+
 	b.do(AcquireDelegations{Inos: []Ino{d, f}})
 	a.do(Create{Dir: d, Name: "g", Type: File})
 	a.do(Unlink{Dir: d, Name: "f"})
 	a.do(EndDelegation{Session: a.Session(), Inos: []Ino{d, f}})
 	b.do(Unlink{Dir: d, Name: "g"})
 	b.do(Unlink{Dir: Root, Name: "other"})
+
 	b.do(AcquireDelegations{Inos: []Ino{d, f}}) // f has no name any more
 	if got := a.last().Acquired; len(got) != 1 || got[0].Ino != d {
 		t.Errorf("acquired: %v", got)

@@ -19,6 +19,7 @@ func TestJoinedChangesDoWhatBothDo(t *testing.T) {
 			Layout: placement.Layout{Copies: uint8(rng.UintN(4))}, Flags: WindowsFlags(rng.UintN(16)),
 		}
 	}
+
 	for range 10_000 {
 		first, next := draw(), draw()
 		joined := Inode{Type: File, Mode: rng.Uint32N(modeBits + 1), Ctime: time()}

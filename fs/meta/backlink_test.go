@@ -115,10 +115,12 @@ func TestBacklinksOfNamesWithOneHash(t *testing.T) {
 	was := hashName
 	hashName = func(bool, string) uint64 { return 5 << 40 }
 	defer func() { hashName = was }()
+
 	d := newDrive(t, 1)
 	d.fact(state.RaiseFormatLevel{Level: level.Safety})
 	a, b := d.dir(Root, "a"), d.dir(Root, "b")
 	d.do(Rename{OldDir: Root, OldName: "a", NewDir: Root, NewName: "c"})
+
 	v := d.view()
 	defer v.Close()
 	if paths, err := v.Paths(a, b); err != nil || !slices.Equal(paths, []string{"/c", "/b"}) {
@@ -138,6 +140,7 @@ func TestHardLinksInTheRangeOfARoughBacklink(t *testing.T) {
 		for _, name := range slices.Delete(slices.Clone(names), first, first+1) {
 			d.do(Link{Ino: ino, Dir: Root, Name: name})
 		}
+
 		for ; len(left) > 0; left = left[1:] {
 			v := d.view()
 			got, complete, err := v.Names(ino)

@@ -37,6 +37,7 @@ func smallFiles(b *testing.B, s kv.Store) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	ctx := context.Background()
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
@@ -67,11 +68,13 @@ func BenchmarkLookup(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	for i := range 1000 {
 		if _, err := l.Apply(context.Background(), Create{Dir: Root, Name: fmt.Sprint(i), Type: File}); err != nil {
 			b.Fatal(err)
 		}
 	}
+
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		v, _ := l.At(0)

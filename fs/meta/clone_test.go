@@ -24,11 +24,13 @@ func (w *world) clone(i Ino) {
 	if src.typ != File || dst.typ != File || len(src.data) == 0 {
 		return
 	}
+
 	from, to := int(w.r.Int64N(int64(len(src.data))))&^511, w.r.IntN(36)*512
 	n := 1 + w.r.IntN(min(8*512, len(src.data)-from))
 	if to+n < len(dst.data) && w.r.IntN(10) > 0 {
 		n = n &^ 511
 	}
+
 	op := CloneRange{Src: i, Dst: j, SrcOff: int64(from), DstOff: int64(to), N: int64(n), Time: Time(w.clock)}
 	apart := max(from-to, to-from)
 	switch {
@@ -225,10 +227,12 @@ func TestClone(t *testing.T) {
 	d.write(a, e)
 	d.do(SetAttr{Ino: a, Mask: SetSize, Size: 7*512 + 100})
 	d.freedOn()
+
 	d.do(CloneRange{Src: a, Dst: b, N: 7*512 + 100, Time: 9})
 	if c := d.last(); len(c.Data) != 1 || c.Data[0].Ino != b || slices.Contains(c.Attrs, a) {
 		t.Fatalf("the change is %+v", c)
 	}
+
 	m := d.extents(b)
 	if len(m) != 1 || m[0].Span != e.Span || m[0].Tail != 100 || !slices.Equal(m[0].Location.Peers, e.Location.Peers) {
 		t.Fatalf("%+v", m)
@@ -237,18 +241,22 @@ func TestClone(t *testing.T) {
 	if n.Size != 7*512+100 || n.Blocks != 8 || d.usage().Blocks != 16 {
 		t.Fatalf("%+v", n)
 	}
+
 	d.do(SetAttr{Ino: a, Mask: SetSize, Size: 0})
 	if f := d.freedOn(); len(f) != 0 {
 		t.Fatalf("freed %v while the other file has the blocks", f)
 	}
+
 	d.do(PunchHole{Ino: b, Off: 512, N: 512})
 	if f := d.freedOn(); f[e.Location.Peers[0]] != 1 || f[e.Location.Peers[1]] != 1 {
 		t.Fatalf("freed %v", f)
 	}
+
 	d.do(SetAttr{Ino: b, Mask: SetSize, Size: 0})
 	if f := d.freedOn(); f[e.Location.Peers[0]] != 7 || f[e.Location.Peers[1]] != 7 {
 		t.Fatalf("freed %v", f)
 	}
+
 	for k := range d.dump() {
 		if k[1] == 's' {
 			t.Fatalf("%q is left", k)
@@ -320,6 +328,7 @@ func TestCloneOfUnsyncedData(t *testing.T) {
 	d.do(Commit{Ino: b, Extents: []extent.Extent{was}, End: 1024, Synced: true})
 	d.do(Commit{Ino: a, Extents: []extent.Extent{d.extent(0, 2, 2)}, End: 1024})
 	d.freedOn()
+
 	at := d.do(CloneRange{Src: a, Dst: b, N: 1024}).Index
 	v := d.view()
 	on, err := v.Unsynced(b)
@@ -327,10 +336,12 @@ func TestCloneOfUnsyncedData(t *testing.T) {
 	if err != nil || len(on) != 2 || len(d.freedOn()) != 0 {
 		t.Fatalf("unsynced on %v, %v", on, err)
 	}
+
 	d.do(MarkCommitsDurable{Marks: d.markAll(at-1, d.peers...)})
 	if f := d.freedOn(); len(f) != 0 {
 		t.Fatalf("freed %v too early", f)
 	}
+
 	d.do(MarkCommitsDurable{Marks: d.markAll(at, d.peers...)})
 	if f := d.freedOn(); f[was.Location.Peers[0]] != 2 {
 		t.Fatalf("freed %v", f)
@@ -345,6 +356,7 @@ func TestClonesThatAreRefused(t *testing.T) {
 	d.do(Create{Dir: Root, Name: "l", Type: Symlink, Target: "t"})
 	other := d.file("other")
 	d.do(SetAttr{Ino: other, Mask: SetLayout, Layout: placement.Layout{Copies: 3}})
+
 	for _, x := range []struct {
 		op   CloneRange
 		want fault.Kind
@@ -384,15 +396,18 @@ func (d *drive) shareAndReplace(n, copies int) {
 		}
 		return es
 	}
+
 	d.write(a, all()...)
 	for at := 0; at < n; at += CloneMax {
 		d.do(CloneRange{
 			Src: a, Dst: b, SrcOff: int64(at) * 512, DstOff: int64(at) * 512, N: int64(min(CloneMax, n-at)) * 512,
 		})
 	}
+
 	d.do(SetAttr{Ino: a, Mask: SetSize}) // now only b has them
 	for d.do(TrimTruncated{Ino: a}).More {
 	}
+
 	es := all()
 	for at := 0; at < n; at += 1024 {
 		d.write(b, es[at:min(at+1024, n)]...)
@@ -412,6 +427,7 @@ func TestManyReplacedSharedExtentsAreFreed(t *testing.T) {
 	const n, copies = 2 * 1024, 6 // the counts have more keys than one op may write
 	d := newDrive(t, copies)
 	d.shareAndReplace(n, copies)
+
 	d.settleAll()
 	for p, freed := range d.freedOn() {
 		if freed != n {
@@ -430,6 +446,7 @@ func TestLongCountsOfReplacedSharedExtents(t *testing.T) {
 	const n, copies = 512, 1
 	d := newDrive(t, copies)
 	d.shareAndReplace(n, copies)
+
 	tx := d.kv.Begin(d.Skip())
 	for k := range d.dump() {
 		if k[1] != 's' {
@@ -446,6 +463,7 @@ func TestLongCountsOfReplacedSharedExtents(t *testing.T) {
 	if err := tx.Commit(); err != nil {
 		t.Fatal(err)
 	}
+
 	d.settleAll()
 	if f := d.freedOn(); f[d.peers[0]] != n {
 		t.Fatalf("%v freed", f)

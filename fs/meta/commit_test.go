@@ -34,6 +34,7 @@ func TestScatteredCommitReadsLittle(t *testing.T) {
 		for i := range 40 {
 			op.Extents = append(op.Extents, d.extent(int64(i*c.step), 1, 1))
 		}
+
 		v := d.view()
 		tx := &countedScans{Tx: &WriteLayer{below: v.r}}
 		_, _, err := applyOne(newOpApplier(tx, state.ProposalContext{Index: 1 << 40}), op)
@@ -50,6 +51,7 @@ func TestScatteredCommitsFollowAModel(t *testing.T) {
 	d := newDrive(t, 2)
 	ino := d.file("f")
 	rng := testenv.PCG(t, 1, 2)
+
 	blocksOf := func(into []blockstore.Span, es []extent.Extent) []blockstore.Span {
 		for _, e := range es {
 			for off := e.Off; off < e.End(); off += blockstore.Size {
@@ -58,6 +60,7 @@ func TestScatteredCommitsFollowAModel(t *testing.T) {
 		}
 		return into
 	}
+
 	want := make([]blockstore.Span, blocks)
 	for round := range testenv.ByTier(15, 60, 60) {
 		if round%10 == 9 {
@@ -67,6 +70,7 @@ func TestScatteredCommitsFollowAModel(t *testing.T) {
 			d.do(SetAttr{Ino: ino, Mask: SetSize, Size: int64(end) * blockstore.Size})
 			clear(want[end:])
 		}
+
 		var es []extent.Extent
 		gap, size := 1<<rng.IntN(9), 1<<rng.IntN(7)
 		for at := rng.IntN(gap); at+size <= blocks && len(es) < 500; {
@@ -74,6 +78,7 @@ func TestScatteredCommitsFollowAModel(t *testing.T) {
 			es = append(es, d.extent(int64(at), uint32(n), 2))
 			at += n + rng.IntN(gap)
 		}
+
 		d.write(ino, es...)
 		if !slices.Equal(blocksOf(make([]blockstore.Span, blocks), d.extents(ino)), blocksOf(want, es)) {
 			t.Fatalf("round %d: the map differs", round)

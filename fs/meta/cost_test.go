@@ -31,6 +31,7 @@ func TestMetadataCost(t *testing.T) {
 	}{{"in one go, 4 MiB", 8192, 110}, {"in steps of 4 KiB", 8, 110}, {"unit=512", 1, 110}} {
 		extents := testenv.ByTier(2<<10, 16<<10, 16<<10)
 		bytes := mapBytes(t, mem.New(), c.blocks, extents)
+
 		dir := t.TempDir()
 		s, err := badger.Open(dir, badger.Options{})
 		if err != nil {
@@ -40,6 +41,7 @@ func TestMetadataCost(t *testing.T) {
 		if err := s.Close(); err != nil { // writes the tables
 			t.Fatal(err)
 		}
+
 		perGiB := float64(1<<30) / (float64(c.blocks) * blockstore.Size)
 		one, disk := float64(bytes)/float64(extents), float64(tables(t, dir))/float64(extents)
 		t.Logf("%-18s %8.0f extents a GiB: %4.0f bytes an extent, %9.0f a GiB; in badger's tables %4.0f, %9.0f a GiB",
@@ -65,10 +67,12 @@ func TestTinyFileCost(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		tinyFiles(t, s, c.level, files)
 		if err := s.Close(); err != nil { // writes the tables
 			t.Fatal(err)
 		}
+
 		disk := float64(tables(t, dir)) / float64(files)
 		t.Logf("%-13s %4.0f bytes a file", c.name, disk)
 		if disk > c.most {

@@ -13,9 +13,11 @@ func TestRemovalEndsItsDelegation(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := &drive{Local: joined, t: t, kv: d.kv}
+
 	create := func(name string, typ InodeType) Ino {
 		return d.do(Create{Dir: Root, Name: name, Type: typ, Delegate: true}).Inode.Ino
 	}
+
 	expect := func(by *drive, op Op, ino Ino, ends bool) {
 		t.Helper()
 		by.do(op)

@@ -192,6 +192,7 @@ func TestEqualEntriesMakeEqualStates(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer disk.Close()
+
 	stores := []kv.Store{mem.New(), disk, mem.New(), mem.New()}
 	machines := make([]*state.Machine, len(stores))
 	for i, s := range stores {

@@ -28,6 +28,7 @@ func TestFilesCrossTheBorderOfAnExcludedDirectory(t *testing.T) {
 		at := Root
 		f := d.do(Create{Dir: d.dir(at, "day"), Name: "f", Type: File}).Inode.Ino
 		d.write(f, d.extent(0, steps, 2))
+
 		var having []Snapshot
 		shown := map[Snapshot]any{}
 		for i := range steps {
@@ -42,6 +43,7 @@ func TestFilesCrossTheBorderOfAnExcludedDirectory(t *testing.T) {
 			d.write(f, d.extent(int64(i), 1, 2))
 			d.prune()
 		}
+
 		for ; len(having) > 0; having = having[1:] {
 			for _, s := range having {
 				if got := d.blocksOf(s.slot.inoOf(f)); !reflect.DeepEqual(got, shown[s]) {
@@ -51,6 +53,7 @@ func TestFilesCrossTheBorderOfAnExcludedDirectory(t *testing.T) {
 			d.do(DropSnapshot{Dir: Root, Name: having[0].Name})
 			d.prune()
 		}
+
 		if blocks := d.usage().Blocks; blocks != steps {
 			t.Errorf("way %04b: the drive has %d blocks", way, blocks)
 		}
@@ -78,6 +81,7 @@ func TestOnlySchedulesAboveLeaveADirectoryOut(t *testing.T) {
 	without := d.scheduled(Root, "without")
 	d.do(ExcludeFromSnapshots{Dir: camera, Undo: true})
 	d.scheduled(Root, "later")
+
 	v := d.view()
 	defer v.Close()
 	for _, s := range must(readSnapshots(v.r)) {
@@ -99,6 +103,7 @@ func TestLimitsOfExclusions(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	d.refuse(fault.Invalid, ExcludeFromSnapshots{Dir: Root})
 	d.refuse(fault.NotDir, ExcludeFromSnapshots{Dir: d.do(Create{Dir: Root, Name: "f", Type: File}).Inode.Ino})
+
 	for i := range ExclusionsMax {
 		d.do(ExcludeFromSnapshots{Dir: d.dir(Root, fmt.Sprint(i))})
 	}
@@ -107,6 +112,7 @@ func TestLimitsOfExclusions(t *testing.T) {
 	d.do(Rmdir{Dir: Root, Name: "7"})
 	d.do(more)
 	d.do(more)
+
 	if n, keys := len(d.scheduled(Root, "s").Excluded()), d.keysUnder('X'); n != ExclusionsMax || keys != n {
 		t.Errorf("the snapshot leaves out %d directories, and %d have keys", n, keys)
 	}

@@ -16,9 +16,11 @@ func TestAVersionLosesAllMarksBeforeItGetsAName(t *testing.T) {
 		list = append(list, d.extent(i, 1, 2))
 	}
 	d.write(ino, list...)
+
 	d.file("new")
 	d.do(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: "f"})
 	key := d.trashed()[0].Key
+
 	mark := func() {
 		for some := range slices.Chunk(list, KeepNearMax) {
 			var op KeepVersionsNear
@@ -28,11 +30,13 @@ func TestAVersionLosesAllMarksBeforeItGetsAName(t *testing.T) {
 			d.do(op)
 		}
 	}
+
 	mark()
 	restore := RestoreFromTrash{Names: []RestoreTarget{{key, NameInDir{Root, "old"}}}}
 	if !d.do(restore).More || d.stat(ino).Nlink > 0 || d.do(restore).More || d.stat(ino).Nlink != 1 {
 		t.Fatal("the restore has not taken two ops")
 	}
+
 	mark() // too late
 	v := d.view()
 	defer v.Close()

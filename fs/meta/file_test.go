@@ -154,6 +154,7 @@ func TestTrimAfterEveryKindOfCut(t *testing.T) {
 		d.do(SetAttr{Ino: f, Mask: SetSize, Size: 4000 * 512})
 		d.write(f, d.extent(3000+size/10, 5, 1))
 	}
+
 	want := d.extents(f)
 	for d.do(TrimTruncated{Ino: f}).More {
 	}
@@ -168,6 +169,7 @@ func TestReapingAHugeFileTakesManyOps(t *testing.T) {
 	f := d.file("f")
 	d.fill(f, 3000)
 	d.do(Unlink{Dir: Root, Name: "f"})
+
 	rounds := 1
 	for d.do(ReapOrphans{Inos: []Ino{f}}).More {
 		rounds++
@@ -175,6 +177,7 @@ func TestReapingAHugeFileTakesManyOps(t *testing.T) {
 	if rounds != 3 || d.usage() != (Usage{Inodes: 1}) {
 		t.Fatalf("%d rounds, %+v", rounds, d.usage())
 	}
+
 	var freed uint32
 	for _, c := range d.changes {
 		for _, fr := range c.Freed {
@@ -191,19 +194,23 @@ func TestTails(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.file("f")
 	d.write(f, d.extent(0, 4, 1))
+
 	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1024 + 300})
 	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1024 + 400})
 	if m := d.extents(f); len(m) != 1 || m[0].Tail != 300 || m[0].Span.Count != 3 {
 		t.Fatalf("%+v", m)
 	}
+
 	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1024 + 350})
 	if m := d.extents(f); m[0].Tail != 300 {
 		t.Fatalf("%+v", m)
 	}
+
 	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1024 + 10})
 	if m := d.extents(f); m[0].Tail != 10 {
 		t.Fatalf("%+v", m)
 	}
+
 	d.write(f, d.extent(2, 1, 1))
 	if m := d.extents(f); len(m) != 2 || m[0].Tail != 0 || m[1].Tail != 0 {
 		t.Fatalf("%+v", m)
@@ -221,12 +228,14 @@ func TestCommitsMerge(t *testing.T) {
 	if n.Size != 20*512+7 || n.Mtime != 51 || n.Blocks != 2+9+1+1 {
 		t.Fatalf("%+v", n)
 	}
+
 	m := d.extents(f)
 	left, _ := a.Clip(0, 1024)
 	right, _ := b.Clip(11*512, 12*512)
 	if want := (extent.Map{left, c, right}); !slices.EqualFunc(m[:3], want, extent.Extent.Same) {
 		t.Fatalf("%v", m)
 	}
+
 	edge := ReadModifyWriteBlock{Off: 512, Span: left.Block(512)}
 	d.do(Commit{Ino: f, Edges: []ReadModifyWriteBlock{edge}, Extents: []extent.Extent{d.extent(1, 1, 1)}, End: 1})
 	d.refuse(fault.Conflict, Commit{Ino: f, Edges: []ReadModifyWriteBlock{edge},
@@ -236,10 +245,12 @@ func TestCommitsMerge(t *testing.T) {
 		Extents: []extent.Extent{d.extent(0, 1, 1)}, End: 1})
 	d.do(Commit{Ino: f, Edges: []ReadModifyWriteBlock{{Off: 15 * 512}}, Extents: []extent.Extent{d.extent(15, 1, 1)},
 		End: 1})
+
 	d.refuse(fault.Conflict, Commit{Ino: f, TruncGen: 3, End: 1})
 	d.refuse(fault.Conflict, Commit{Ino: f, Append: true, AppendAt: 5, End: 9})
 	d.refuse(fault.Conflict, Commit{Ino: f, AppendAt: 5, End: 9})
 	d.do(Commit{Ino: f, Append: true, AppendAt: n.Size, End: n.Size + 1})
+
 	d.refuse(fault.Invalid, Commit{Ino: f, Extents: []extent.Extent{d.extent(99, 1, 1)}, End: 5})
 	d.refuse(fault.TooBig, Commit{Ino: f, End: SizeMax + 1})
 	d.refuse(fault.IsDir, Commit{Ino: Root, End: 5})
@@ -266,11 +277,14 @@ func TestTheLargestCommit(t *testing.T) {
 		}
 		d.do(op)
 	}
+
 	if n := d.stat(f); n.Blocks != CommitExtentsMax {
 		t.Fatalf("%d blocks", n.Blocks)
 	}
+
 	for d.do(MarkCommitsDurable{Marks: d.markAll(d.Index(), d.peers...)}).More {
 	}
+
 	v := d.view()
 	defer v.Close()
 	for _, p := range d.peers {
@@ -366,6 +380,7 @@ func TestRepeatedCommitFreesNothing(t *testing.T) {
 	if c := d.last(); len(c.Freed) != 0 || d.stat(f).Blocks != 8 || d.usage().Extents != 2 {
 		t.Fatalf("%+v", c)
 	}
+
 	part, _ := e.Clip(512, 1024)
 	part.Location.Peers = d.peers[1:2]
 	d.do(Commit{Ino: f, Extents: []extent.Extent{part}, End: 1, Synced: true})
@@ -373,6 +388,7 @@ func TestRepeatedCommitFreesNothing(t *testing.T) {
 		!slices.Equal(c.Freed[0].Peers, d.peers[:1]) {
 		t.Fatalf("%+v", c.Freed)
 	}
+
 	whole := d.extent(0, 1, 1)
 	whole.Span = e.Span
 	whole.Span.First = 1
@@ -403,6 +419,7 @@ func TestDelegations(t *testing.T) {
 	if ch := d.last(); !slices.Equal(ch.Delegated, []Ino{e}) {
 		t.Fatalf("%+v", ch)
 	}
+
 	attrs := SetAttr{Mask: SetMode | SetMtime | SetUID, Mode: 0o4711, UID: 3, Mtime: 77}
 	n := d.do(Commit{
 		Ino: a, Extents: []extent.Extent{d.extent(0, 1, 1)}, End: 9, Mtime: 5, Attrs: attrs, EndDelegation: true,
@@ -413,16 +430,19 @@ func TestDelegations(t *testing.T) {
 	if ch := d.last(); !slices.Equal(ch.Ended, []Ino{a}) {
 		t.Fatalf("%+v", ch)
 	}
+
 	d.do(EndDelegation{Session: d.Session(), Inos: []Ino{a, b, 99}})
 	if ch := d.last(); !slices.Equal(ch.Ended, []Ino{b}) {
 		t.Fatalf("%+v", ch)
 	}
+
 	d.do(EndDelegation{Session: d.Session() + 1, Inos: []Ino{c}})
 	v := d.view()
 	if g, err := v.DelegatedTo(d.Session(), 0, 9); err != nil || !slices.Equal(g, []Ino{c, e}) {
 		t.Fatal(g, err)
 	}
 	v.Close()
+
 	other := raft.Proposal{Session: 99, Seq: 1, Low: 1,
 		Body: state.Encode(state.OpenSession{Peer: d.peers[0], Incarnation: 9})}
 	d.entry(other) // a new incarnation: the old session ends, and its delegations with it
@@ -440,6 +460,7 @@ func TestMerged(t *testing.T) {
 	f := d.file("f")
 	open := state.Encode(state.OpenSession{Peer: d.peers[1]})
 	d.entry(raft.Proposal{Session: 50, Seq: 1, Low: 1, Body: open})
+
 	write := func(session, seq uint64, merged bool) {
 		t.Helper()
 		body := Encode(Commit{Ino: f, Extents: []extent.Extent{d.extent(0, 1, 1)}, End: 512})
@@ -449,11 +470,13 @@ func TestMerged(t *testing.T) {
 			t.Fatalf("%+v", c)
 		}
 	}
+
 	write(1, 100, false)
 	write(1, 101, false)
 	write(50, 2, true)
 	write(50, 3, false)
 	write(1, 102, true)
+
 	body := func() []byte { return Encode(Commit{Ino: f, Extents: []extent.Extent{d.extent(0, 1, 1)}, End: 512}) }
 	d.entry(raft.Proposal{Session: 1, Seq: 103, Low: 103, Body: body()},
 		raft.Proposal{Session: 50, Seq: 4, Low: 4, Body: body()})
@@ -570,9 +593,11 @@ func TestViewsDoNotChange(t *testing.T) {
 	d.write(f, e)
 	v := d.view()
 	defer v.Close()
+
 	d.write(f, d.extent(0, 4, 1))
 	d.do(Rename{OldDir: Root, OldName: "f", NewDir: Root, NewName: "g"})
 	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 0})
+
 	n, err := v.Lookup(Root, "f")
 	if err != nil || n.Size != 2048 {
 		t.Fatalf("%+v %v", n, err)
@@ -580,6 +605,7 @@ func TestViewsDoNotChange(t *testing.T) {
 	if m, err := v.Extents(f, 0, 10); err != nil || len(m) != 1 || !m[0].Same(e) {
 		t.Fatalf("%+v %v", m, err)
 	}
+
 	old, err := d.At(v.Index())
 	if err != nil || old.Index() != v.Index() {
 		t.Fatal(err)

@@ -30,6 +30,7 @@ func (d *drive) shows(dir Ino, name string, want Ino) {
 	if err != nil || LiveIno(exact) != want || LiveIno(folded) != want {
 		d.t.Fatalf("%s is inode %d (%v), and %d without case; want %d", name, exact, err, folded, want)
 	}
+
 	var listed []Ino
 	for after := DirCursor(0); ; {
 		page, err := v.ListBare(dir, after, 1)

@@ -74,11 +74,13 @@ func TestLookupFold(t *testing.T) {
 		d.do(Create{Dir: dir, Name: fmt.Sprint("other-", i), Type: File})
 	}
 	one := d.do(Create{Dir: dir, Name: "ReadMe", Type: File}).Inode.Ino
+
 	for _, name := range []string{"ReadMe", "readme", "README"} {
 		if ino, real := d.folded(dir, name); ino != one || real != "ReadMe" {
 			t.Errorf("%s: inode %d, %q", name, ino, real)
 		}
 	}
+
 	two := d.do(Create{Dir: dir, Name: "readme", Type: File}).Inode.Ino
 	for name, want := range map[string]Ino{"ReadMe": one, "readme": two} {
 		if ino, real := d.folded(dir, name); ino != want || real != name {
@@ -88,6 +90,7 @@ func TestLookupFold(t *testing.T) {
 	if ino, _ := d.folded(dir, "README"); ino != one && ino != two {
 		t.Errorf("README: inode %d", ino)
 	}
+
 	d.do(Unlink{Dir: dir, Name: "ReadMe"})
 	if ino, real := d.folded(dir, "README"); ino != two || real != "readme" {
 		t.Errorf("README: inode %d, %q", ino, real)
@@ -95,6 +98,7 @@ func TestLookupFold(t *testing.T) {
 	if ino, _ := d.folded(dir, "readme2"); ino != 0 {
 		t.Error("readme2 is there")
 	}
+
 	v := d.view()
 	defer v.Close()
 	if _, _, err := v.LookupFold(two, "x"); !errors.Is(err, fault.NotDir) {
@@ -117,6 +121,7 @@ func TestManySpellingsOfOneName(t *testing.T) {
 		}
 		return string(b)
 	}
+
 	for n := range 1 << 12 {
 		d.file(spell(n))
 	}
@@ -146,6 +151,7 @@ func TestFoldsInAnOldDirectory(t *testing.T) {
 	if err := tx.Commit(); err != nil {
 		t.Fatal(err)
 	}
+
 	r := s.At(1)
 	defer r.Close()
 	for i := range 100 {
@@ -176,6 +182,7 @@ func TestOldInodesReadBack(t *testing.T) {
 			t.Errorf("%x became %x", b, more)
 		}
 	}
+
 	set := SetAttr{Ino: 3, Mask: SetMode, Mode: 0o600, Time: 4}
 	more := set
 	more.Mask |= SetFlags | SetBtime

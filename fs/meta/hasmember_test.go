@@ -17,28 +17,33 @@ func TestCommitOnlyOnARemovedPeerFails(t *testing.T) {
 	f := d.file("f")
 	gone, here := d.peers[2], d.peers[0]
 	d.fact(state.RemoveMember{ID: gone})
+
 	at := func(block int64, peers ...cluster.PeerID) extent.Extent {
 		e := d.extent(block, 2, 1)
 		e.Location.Peers = peers
 		return e
 	}
 	commit := func(es ...extent.Extent) Commit { return Commit{Ino: f, Extents: es, End: es[len(es)-1].End()} }
+
 	if _, err := d.Apply(context.Background(), commit(at(0, here), at(2, gone))); !errors.Is(err, fault.Stale) {
 		t.Errorf("%v, want fault.Stale", err)
 	}
 	if m := d.extents(f); len(m) != 0 {
 		t.Errorf("%v was committed", m)
 	}
+
 	both := at(0, gone, here)
 	d.do(commit(both))
 	if u := d.below(); u.Extents != 1 {
 		t.Errorf("%d extents count as short of a copy", u.Extents)
 	}
+
 	moved := at(0, gone)
 	if _, err := d.Apply(context.Background(),
 		ReplaceExtents{Ino: f, Old: d.extents(f), New: []extent.Extent{moved}}); !errors.Is(err, fault.Stale) {
 		t.Errorf("%v, want fault.Stale for a move to a removed peer", err)
 	}
+
 	late := Batch{For: 1, Upto: 1, Ops: []Op{commit(at(2, gone))}}
 	if failed, err := d.ApplyBatch(late); len(failed) > 0 || err != nil {
 		t.Errorf("%v, %v: an op that was answered before is refused", failed, err)

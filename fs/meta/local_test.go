@@ -192,6 +192,7 @@ func TestLocalDriveStoresFiles(t *testing.T) {
 	if f.Nlink != 1 || f.Mode != 0o600 || f.UID != 7 || f.DelegatedTo != d.Session() || f.Changed != d.last().Index {
 		t.Fatalf("%+v", f)
 	}
+
 	d.write(f.Ino, d.extent(0, 4, 2))
 	v := d.view()
 	defer v.Close()
@@ -199,6 +200,7 @@ func TestLocalDriveStoresFiles(t *testing.T) {
 	if err != nil || got.Size != 2048 || got.Blocks != 4 || got.DataGen != v.Index() {
 		t.Fatalf("%+v %v", got, err)
 	}
+
 	list, err := v.List(Root, 0, 10)
 	if err != nil || len(list) != 1 || list[0].Name != "a" || list[0].Inode.Ino != a {
 		t.Fatalf("%+v %v", list, err)
@@ -207,6 +209,7 @@ func TestLocalDriveStoresFiles(t *testing.T) {
 	if err != nil || len(m) != 1 || m[0].Span.Count != 4 {
 		t.Fatalf("%+v %v", m, err)
 	}
+
 	if _, err := v.Lookup(f.Ino, "x"); !errors.Is(err, fault.NotDir) {
 		t.Fatal(err)
 	}

@@ -17,14 +17,17 @@ func TestRegainIsAtomicAndCanBeRepeated(t *testing.T) {
 	a, b := d.join(10, 1), d.join(20, 2)
 	held := []lock.Lock{{Owner: lock.Owner{ID: 1}, Write: true, End: 10}}
 	b.must(false)(b.lock(g, 1, 5, 6, false))
+
 	op := RegainLocks{Since: d.last().Index, Files: []FileLocks{{f, held}, {g, held}}}
 	if _, err := a.op(op); !errors.Is(err, fault.Locked) || len(d.locks(f).Held) > 0 {
 		t.Fatalf("beside an older lock: %v, %+v", err, d.locks(f))
 	}
+
 	b.unlock(g, 1, 5, 6)
 	if _, err := a.op(RegainLocks{Since: op.Since - 1, Files: op.Files}); !errors.Is(err, fault.Locked) {
 		t.Fatalf("after a newer lock: %v", err)
 	}
+
 	for range 2 {
 		if _, err := a.op(op); err != nil || len(d.locks(f).Held) != 1 || d.locks(g).Held[0].Owner.Session != 10 {
 			t.Fatalf("%v, %+v, %+v", err, d.locks(f), d.locks(g))
@@ -40,6 +43,7 @@ func TestRegainReplacesAReservationBeforeItsWaiters(t *testing.T) {
 	part := func(owner, from, end uint64) lock.Lock {
 		return lock.Lock{Owner: lock.Owner{ID: owner}, Write: true, From: from, End: end}
 	}
+
 	_, reserved := a.op(Lock{Ino: f, ID: 1, Lock: part(lock.Reservation, 0, lock.EndOfAll)})
 	_, queued := b.op(Lock{Ino: f, ID: 1, Lock: part(1, 25, 26), Wait: true})
 	held := []lock.Lock{part(1, 0, 10), part(2, 20, 30)}

@@ -33,6 +33,7 @@ func TestReserveReplacesOnlyKnownLocksOfItsSession(t *testing.T) {
 		at := func(off uint64) Lock {
 			return Lock{Ino: f, ID: 1, Wait: true, Lock: lock.Lock{Write: true, From: off, End: off + 1}}
 		}
+
 		_, err := a.op(at(tc.own))
 		if err == nil && tc.other != 0 {
 			_, err = b.op(at(tc.other))
@@ -40,6 +41,7 @@ func TestReserveReplacesOnlyKnownLocksOfItsSession(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_, err = a.op(SwapLocksForReservation{Ino: f, Held: d.locks(f).Held[tc.forgotten:]})
 		if held := d.locks(f).Held; !errors.Is(err, tc.want) || (held[0].Owner.ID == lock.Reservation) != (err == nil) {
 			t.Errorf("%s: %v, %+v", tc.name, err, held)

@@ -88,6 +88,7 @@ func TestLocksAcrossSessions(t *testing.T) {
 	if c := d.last(); !slices.Equal(c.Locked, []Ino{f}) || len(c.Attrs) > 0 {
 		t.Fatalf("%+v", c)
 	}
+
 	if _, err := b.lock(f, 1, 5, 6, false); !errors.Is(err, fault.Locked) { // the same owner number in another session
 		t.Fatal(err)
 	}
@@ -97,12 +98,14 @@ func TestLocksAcrossSessions(t *testing.T) {
 		tab.Held[0].Owner != (lock.Owner{Session: 10, ID: 1}) || len(tab.Waits) != 1 {
 		t.Fatalf("%+v", tab)
 	}
+
 	a.unlock(f, 1, 5, 10)
 	if c := d.last(); !slices.Equal(c.Woken, []GrantedLockWait{{20, 6}}) {
 		t.Fatalf("%+v", c)
 	}
 	b.unlock(f, 1, 0, lock.EndOfAll)
 	d.lockless()
+
 	if _, err := a.lock(999, 1, 0, 1, false); !errors.Is(err, fault.Stale) {
 		t.Fatal(err)
 	}
@@ -131,9 +134,11 @@ func TestDeadlocks(t *testing.T) {
 	d := newDrive(t, 3)
 	f, g, h := d.file("f"), d.file("g"), d.file("h")
 	a, b := d.join(10, 1), d.join(20, 2)
+
 	a.must(false)(a.lock(f, 1, 0, 10, false))
 	b.must(false)(b.lock(g, 1, 0, 10, false))
 	a.must(false)(a.lock(h, 3, 0, 10, false))
+
 	a.must(true)(a.lock(g, 1, 5, 6, true))                                   // a.1 waits for b.1
 	b.must(true)(b.lock(h, 1, 5, 6, true))                                   // b.1 waits for a.3
 	if _, err := a.lock(f, 3, 2, 3, true); !errors.Is(err, fault.Deadlock) { // a.3 would wait for a.1
@@ -142,6 +147,7 @@ func TestDeadlocks(t *testing.T) {
 	if tab := d.locks(f); len(tab.Waits) != 0 {
 		t.Fatalf("%+v", tab)
 	}
+
 	a.must(true)(a.lock(f, 4, 2, 3, true)) // a.4 holds nothing, so there is no circle
 	whole := Lock{Ino: f, Lock: lock.Lock{Owner: lock.Owner{ID: 5}, Whole: true,
 		Write: true, End: lock.EndOfAll}, Wait: true, ID: 9}
@@ -160,6 +166,7 @@ func TestLocksEndWithTheirSession(t *testing.T) {
 		a.must(true)(a.lock(f, 2, 0, 10, true))
 		b.must(true)(b.lock(f, 1, 0, 1, true))
 	}
+
 	v := d.view()
 	for session, want := range map[uint64][]uint64{10: {20, 20, 20}, 20: nil, 30: nil} {
 		if w, err := v.WaitersFor(session); err != nil || !slices.Equal(w, want) {
@@ -167,10 +174,12 @@ func TestLocksEndWithTheirSession(t *testing.T) {
 		}
 	}
 	v.Close()
+
 	again := d.join(11, 1) // the next incarnation of a
 	if c := d.last(); !slices.Equal(c.Woken, []GrantedLockWait{{20, 1}, {20, 1}, {20, 1}}) {
 		t.Fatalf("%+v", c)
 	}
+
 	v = d.view()
 	who, err := v.Lockers()
 	inos, err2 := v.Locked(0, 10)
@@ -178,6 +187,7 @@ func TestLocksEndWithTheirSession(t *testing.T) {
 	if err := errors.Join(err, err2); err != nil || !slices.Equal(who, []uint64{20}) || !slices.Equal(inos, files) {
 		t.Fatal(who, inos, err)
 	}
+
 	if r, err := again.op(ReleaseEndedSessionLocks{Session: 20}); err != nil || r.More {
 		t.Fatal(r, err)
 	}
@@ -190,6 +200,7 @@ func TestManyLocksOfASessionEndInSteps(t *testing.T) {
 	for i := range 2000 {
 		a.must(false)(a.lock(d.file(string(rune('a'+i%26))+string(rune('a'+i/26))), 1, 0, 1, false))
 	}
+
 	again := d.join(11, 1)
 	steps := 0
 	for more := true; more; steps++ {
@@ -212,6 +223,7 @@ func TestLocksAreBounded(t *testing.T) {
 	for i := range uint64(FileLocksMax) {
 		a.must(false)(a.lock(f, 1, 3*i, 3*i+2, false))
 	}
+
 	before := d.dump()
 	if _, err := a.lock(f, 1, 9000, 9001, false); !errors.Is(err, fault.TooManyLocks) {
 		t.Fatal(err)
@@ -223,6 +235,7 @@ func TestLocksAreBounded(t *testing.T) {
 	if after := d.dump(); len(after) != len(before) {
 		t.Fatal("a refused lock changed the table")
 	}
+
 	a.unlock(f, 1, 0, lock.EndOfAll)
 	d.lockless()
 }

@@ -35,6 +35,7 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 	op := carrying(d.file("f"), d.extent(0, 3, 2))
 	id := op.Logged.ID
 	peers := op.Extents[0].Location.Peers
+
 	expect := func(blocks uint64, waiting ...bool) {
 		t.Helper()
 		v := d.view()
@@ -52,6 +53,7 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 			}
 		}
 	}
+
 	d.do(op)
 	d.do(op) // a repeat counts once
 	expect(blockstore.RunBlocks, true, true)
@@ -59,6 +61,7 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 		d.do(ConfirmLoggedExtents{Peer: peers[0], Extents: []blockstore.ID{id, {1}}})
 		expect(blockstore.RunBlocks, false, true)
 	}
+
 	d.do(ConfirmLoggedExtents{Peer: peers[1], Extents: []blockstore.ID{id}})
 	expect(0, false, false)
 	if n := d.keysUnder('L') + d.keysUnder('W') + d.keysUnder('v'); n != 0 {

@@ -23,6 +23,7 @@ func (m *model) overwrite(ino Ino, at Time) {
 			}
 		}
 	}
+
 	if !m.inTrash(m.next) {
 		delete(m.files, m.next)
 	}
@@ -44,6 +45,7 @@ func (m *model) refill(e NameInDir, ino Ino, at Time) {
 	if f.typ == File && d.lastOld.NameInDir == e && at-d.lastOld.time < Time(time.Minute) {
 		f.replaces = true
 	}
+
 	var moved *mfile
 	d.vacated = slices.DeleteFunc(d.vacated, func(v removal) bool {
 		if v.NameInDir == e && at-v.time <= Time(5*time.Second) {

@@ -207,6 +207,7 @@ func (m *model) remove(dir Ino, name string, rmdir bool, at Time) fault.Kind {
 	case !rmdir && f.typ == Dir:
 		return fault.IsDir
 	}
+
 	if m.marksSaves && f.typ == File && at-f.born >= Time(time.Minute) {
 		d.lastOld = removal{NameInDir: NameInDir{dir, name}, time: at}
 	}
@@ -237,6 +238,7 @@ func (m *model) enter(e NameInDir, ino Ino, at Time, brief bool) {
 	if ruling.rule != nil {
 		keep = *ruling.rule
 	}
+
 	if brief {
 		keep = min(keep, 600)
 	}

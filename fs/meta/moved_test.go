@@ -68,6 +68,7 @@ func TestMovedFileGetsTheSaferLayout(t *testing.T) {
 	if n := d.below().Extents; n != DropMax+100 {
 		t.Fatalf("%d extents wait for repair", n)
 	}
+
 	d.move(dirs[2], dirs[1], "f")
 	d.relayout()
 	d.wantCopies(2, "moved down", f)
@@ -86,6 +87,7 @@ func TestMovedDirectoryTakesItsEntriesAlong(t *testing.T) {
 	for _, dir := range []Ino{own, scratch} {
 		d.setLayout(dir, placement.Layout{Copies: 1})
 	}
+
 	files := []Ino{d.fileIn(tree, "large")}
 	d.fill(files[0], DropMax+5)
 	for i := range DropMax + 10 {
@@ -93,11 +95,13 @@ func TestMovedDirectoryTakesItsEntriesAlong(t *testing.T) {
 	}
 	d.fill(files[1], 1)
 	apart := []Ino{own, scratch, d.fileIn(own, "f"), d.fileIn(scratch, "f")}
+
 	d.move(dirs[2], dirs[3], "tree")
 	d.move(dirs[2], dirs[3], "own")
 	d.followMoves()
 	d.wantCopies(3, "inherited", append(files, tree, sub)...)
 	d.wantCopies(1, "set separately", apart...)
+
 	v := d.view()
 	defer v.Close()
 	err := eachBucket(v.r, func(b extentCountByPeerSet) {
@@ -108,6 +112,7 @@ func TestMovedDirectoryTakesItsEntriesAlong(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d.move(dirs[3], dirs[1], "tree")
 	d.relayout()
 	d.wantCopies(3, "moved down", append(files, tree, sub)...)

@@ -129,6 +129,7 @@ func TestNamesThatAreRefused(t *testing.T) {
 		d.refuse(kind, Create{Dir: Root, Name: name, Type: File})
 		d.refuse(kind, Link{Ino: f, Dir: Root, Name: name})
 	}
+
 	d.do(Create{Dir: Root, Name: strings.Repeat("x", 255), Type: File})
 	d.do(Create{Dir: Root, Name: "s", Type: Symlink, Target: strings.Repeat("t", TargetMax)})
 	d.refuse(fault.NameTooLong, Create{Dir: Root, Name: "s2", Type: Symlink, Target: strings.Repeat("t", TargetMax+1)})
@@ -136,6 +137,7 @@ func TestNamesThatAreRefused(t *testing.T) {
 	d.refuse(fault.Invalid, Create{Dir: Root, Name: "s2", Type: 99})
 	d.refuse(fault.NotDir, Create{Dir: f, Name: "a", Type: File})
 	d.refuse(fault.NotExist, Create{Dir: 77, Name: "a", Type: File})
+
 	e := d.dir(Root, "e")
 	d.refuse(fault.IsDir, Link{Ino: e, Dir: Root, Name: "e2"})
 	d.refuse(fault.IsDir, Unlink{Dir: Root, Name: "e"})
@@ -166,6 +168,7 @@ func TestDirectoryMtimeStrictlyIncreases(t *testing.T) {
 	d := newDrive(t, 1)
 	a := d.dir(Root, "a")
 	last := d.stat(a).Mtime
+
 	moved := func(what string) {
 		t.Helper()
 		if now := d.stat(a).Mtime; now <= last {
@@ -174,6 +177,7 @@ func TestDirectoryMtimeStrictlyIncreases(t *testing.T) {
 			last = now
 		}
 	}
+
 	f := d.do(Create{Dir: a, Name: "f", Type: File, Time: 100}).Inode.Ino
 	moved("create")
 	d.do(Link{Ino: f, Dir: a, Name: "g", Time: 50})
@@ -285,6 +289,7 @@ func TestLinksAreCounted(t *testing.T) {
 	for i := range 3 {
 		d.do(Link{Ino: f, Dir: Root, Name: fmt.Sprint("l", i)})
 	}
+
 	for i, name := range []string{"f", "l0", "l1", "l2"} {
 		if n := d.stat(f).Nlink; n != uint32(4-i) {
 			t.Fatalf("%d links", n)
@@ -296,11 +301,13 @@ func TestLinksAreCounted(t *testing.T) {
 		t.Fatalf("%+v", c)
 	}
 	d.refuse(fault.NotExist, Link{Ino: f, Dir: Root, Name: "again"})
+
 	v := d.view()
 	if o, err := v.Orphans(0, 9); err != nil || !slices.Equal(o, []Ino{f}) {
 		t.Fatal(o, err)
 	}
 	v.Close()
+
 	d.do(ReapOrphans{Inos: []Ino{f, Root, 99}})
 	if c := d.last(); !slices.Equal(c.Gone, []Ino{f}) {
 		t.Fatalf("%+v", c)
@@ -317,6 +324,7 @@ func TestNamelessFiles(t *testing.T) {
 	if f.Nlink != 0 || f.DelegatedTo == 0 || d.stat(Root).Size != 0 || !slices.Equal(d.last().Orphaned, []Ino{f.Ino}) {
 		t.Fatalf("%+v", f)
 	}
+
 	d.do(ReapOrphans{Inos: []Ino{f.Ino}})
 	d.do(Link{Ino: f.Ino, Dir: Root, Name: "f", Time: 6})
 	d.do(EndDelegation{Session: f.DelegatedTo, Inos: []Ino{f.Ino}})
@@ -324,13 +332,16 @@ func TestNamelessFiles(t *testing.T) {
 	if n, err := d.walk("f"); err != nil || n.Ino != f.Ino || n.Nlink != 1 {
 		t.Fatalf("%+v, %v", n, err)
 	}
+
 	v := d.view()
 	if o, err := v.Orphans(0, 9); err != nil || len(o) != 0 {
 		t.Fatal(o, err)
 	}
 	v.Close()
+
 	d.do(Unlink{Dir: Root, Name: "f"})
 	d.refuse(fault.NotExist, Link{Ino: f.Ino, Dir: Root, Name: "again"})
+
 	g := d.do(Create{Dir: Root, Name: Nameless, Type: File, Delegate: true}).Inode
 	d.do(EndDelegation{Session: g.DelegatedTo, Inos: []Ino{g.Ino}})
 	d.do(ReapOrphans{Inos: []Ino{f.Ino, g.Ino}})

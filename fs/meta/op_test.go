@@ -92,12 +92,14 @@ func TestOpsEncodeEveryField(t *testing.T) {
 				op = full
 			}
 		}
+
 		if _, is := op.(Batch); is {
 			op = Batch{Peer: cluster.PeerID{1}}
 		}
 		if _, is := op.(ConditionalOp); is {
 			op = ConditionalOp{Op: Unlink{}}
 		}
+
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(op)) {
 			changed := reflect.New(reflect.TypeOf(op)).Elem()
 			changed.Set(reflect.ValueOf(op))
@@ -238,12 +240,14 @@ func TestInodesReadBack(t *testing.T) {
 		Loss:         FileStampAfterTailLoss{40, 41}, Shared: 42,
 		saveTracking: editorSaveTracking{43, 44, 45, true, true, 46, 47},
 		Aside:        SaveByRenameHistory{48, NameInDir{49, "f"}, 50, 52, Remover{53, [20]byte{54}}}, DataTime: 51}
+
 	v := reflect.ValueOf(n)
 	for i := range v.NumField() {
 		if v.Field(i).IsZero() && v.Type().Field(i).Name != "shownSlot" { // only views set that one
 			t.Fatalf("%s is not set", v.Type().Field(i).Name)
 		}
 	}
+
 	b := appendInode(nil, n)
 	if got, err := decodeInode(1, b); err != nil || got != n {
 		t.Fatalf("%+v %v", got, err)
@@ -251,11 +255,13 @@ func TestInodesReadBack(t *testing.T) {
 	if _, err := decodeInode(1, append(b, b[len(b)-8:]...)); !errors.Is(err, fault.Corrupt) {
 		t.Fatalf("a field twice: %v", err)
 	}
+
 	for _, n.backlink = range []backlink{{}, n.backlink, n.backlink.truncated()} {
 		if got, err := decodeInode(1, appendCompactInode(nil, &n)); err != nil || got != n {
 			t.Fatalf("%+v %v", got, err)
 		}
 	}
+
 	r, err := DecodeResult(state.EncodeResult(appendResult(nil, Result{Index: 4, Inode: n, More: true}), nil))
 	if err != nil || r != (Result{4, n, true}) {
 		t.Fatalf("%+v %v", r, err)
@@ -313,6 +319,7 @@ func FuzzApply(f *testing.F) {
 	for _, op := range every() {
 		f.Add(Encode(op)[1:])
 	}
+
 	base := mem.New()
 	l, err := NewLocal(base, LocalOptions{Peers: 2})
 	if err != nil {
@@ -324,6 +331,7 @@ func FuzzApply(f *testing.F) {
 			f.Fatal(err)
 		}
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m := machine(t, base.Clone())
 		p := raft.Proposal{Session: 1, Seq: l.Proposed() + 1, Low: l.Proposed(), Body: append([]byte{tag}, b...)}

@@ -11,6 +11,7 @@ func TestViewsOfAnOverlayDoNotChange(t *testing.T) {
 	f := d.file("f")
 	r := d.kv.At(d.kv.Newest())
 	defer r.Close()
+
 	var o Overlay
 	var written []string
 	views := map[int]*MaintenanceQueryView{} // by their number of names
@@ -27,6 +28,7 @@ func TestViewsOfAnOverlayDoNotChange(t *testing.T) {
 			v.Close()
 		}
 	}
+
 	o.Drop(written)
 	if o.Len() != 0 {
 		t.Errorf("%d keys are left", o.Len())

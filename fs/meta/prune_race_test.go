@@ -14,6 +14,7 @@ func TestMergeIntoADeletedSnapshotKeepsOlderOnes(t *testing.T) {
 	write := func(e extent.Extent) {
 		d.do(Commit{Ino: f, Extents: []extent.Extent{e}, End: e.End(), Synced: true, EndDelegation: true})
 	}
+
 	kept := d.extent(1, 1, 2)
 	write(kept)
 	oldest := d.snapshot(Root, "oldest")
@@ -22,6 +23,7 @@ func TestMergeIntoADeletedSnapshotKeepsOlderOnes(t *testing.T) {
 	write(d.extent(1, 1, 2))
 	d.snapshot(Root, "newest")
 	write(d.extent(0, 2, 2))
+
 	d.do(DropSnapshot{Dir: Root, Name: "newest"})
 	v := d.view()
 	late, _, err := new(HistoryPruner).Next(v)
@@ -30,10 +32,12 @@ func TestMergeIntoADeletedSnapshotKeepsOlderOnes(t *testing.T) {
 	if err != nil || len(late.Shadows) == 0 {
 		t.Fatal(late, err)
 	}
+
 	d.do(DropSnapshot{Dir: Root, Name: "middle"})
 	d.do(ReplaceExtents{Ino: shadow, Old: d.extents(shadow), New: []extent.Extent{d.extent(0, 2, 2)}})
 	d.do(late)
 	d.prune()
+
 	if got := d.extents(oldest.slot.inoOf(f)); len(got) != 1 || got[0].Span != kept.Span {
 		t.Errorf("the oldest snapshot has %v, want %v", got, kept)
 	}

@@ -31,6 +31,7 @@ func TestPunch(t *testing.T) {
 	d.write(f, a, b, c)
 	before := d.stat(f)
 	d.changes = nil
+
 	r := d.do(PunchHole{Ino: f, Off: 4 * 512, N: 14 * 512, Mtime: 1, Time: 2})
 	left, _ := a.Clip(0, 4*512)
 	right, _ := c.Clip(18*512, 22*512)
@@ -40,6 +41,7 @@ func TestPunch(t *testing.T) {
 	if r.More || r.Inode.Size != before.Size || r.Inode.Blocks != 8 || r.Inode.Mtime != before.Mtime+1 {
 		t.Fatalf("%+v, before %+v", r, before)
 	}
+
 	var freed uint32
 	for _, ch := range d.changes {
 		for _, fr := range ch.Freed {
@@ -52,6 +54,7 @@ func TestPunch(t *testing.T) {
 	if freed != 12 {
 		t.Fatalf("%d blocks freed", freed)
 	}
+
 	d.changes = nil
 	d.do(PunchHole{Ino: f, Off: 4 * 512, N: 14 * 512, Time: 3}) // a hole in a hole changes no bytes
 	d.do(PunchHole{Ino: f, Off: 1 << 40, N: 512, Time: 3})
@@ -73,6 +76,7 @@ func TestHugeHoleTakesManyOps(t *testing.T) {
 	if n := d.stat(f); n.Blocks != 2600 {
 		t.Fatalf("%d blocks", n.Blocks)
 	}
+
 	rounds := 1
 	for d.do(PunchHole{Ino: f, Off: 100 * 512, N: 4900 * 512}).More {
 		rounds++
@@ -83,6 +87,7 @@ func TestHugeHoleTakesManyOps(t *testing.T) {
 	if m := d.extents(f); len(m) != 100 || rounds < 4 || d.stat(f).Blocks != 100 {
 		t.Fatalf("%d extents, %d blocks after %d rounds", len(m), d.stat(f).Blocks, rounds)
 	}
+
 	for d.do(TrimTruncated{Ino: f}).More {
 	}
 	if u := d.usage(); u.Blocks != 100 || u.Extents != 100 {

@@ -96,6 +96,7 @@ func TestQuotaRefusesGrowth(t *testing.T) {
 	big := d.filled(Root, "big", 7)
 	small := d.filled(Root, "small", 6)
 	d.do(SetQuota{Dir: top, MaxBytes: 10 * 512, MaxFiles: 2})
+
 	d.refuse(fault.Quota, Rename{OldDir: Root, OldName: "big", NewDir: top, NewName: "big"})
 	d.refuse(fault.Quota, CloneRange{Src: big, Dst: in, DstOff: 4 * 512, N: 7 * 512})
 	d.do(Rename{OldDir: Root, OldName: "small", NewDir: top, NewName: "small"})
@@ -137,6 +138,7 @@ func TestQuotaBorders(t *testing.T) {
 	if d.stat(deep).Tree == d.stat(a).Tree {
 		t.Fatal("the walk has ended too early for this test")
 	}
+
 	d.do(Rename{OldDir: a, OldName: "moving", NewDir: deep, NewName: "moving"})
 	d.refuse(fault.Cross, Rename{OldDir: top, OldName: "b", NewDir: Root, NewName: "b"})
 	d.endWalks()

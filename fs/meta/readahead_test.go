@@ -81,16 +81,19 @@ func TestRestoreOfManyNames(t *testing.T) {
 		d.write(d.file(fmt.Sprint(i)), d.extent(0, 1, 2))
 		d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
 	}
+
 	var op RestoreFromTrash
 	for _, e := range d.trashed() {
 		op.Names = append(op.Names, RestoreTarget{e.Key, e.NameInDir})
 	}
 	taken := d.file("7")
 	op.Names[9].To.Name = "8"
+
 	names, size := d.do(op).RestoreCounts()
 	if left := d.trashed(); names != files-2 || size != 512*(files-2) || len(left) != 2 || left[1].Name != "9" {
 		t.Errorf("%d names with %d bytes; left: %+v", names, size, left)
 	}
+
 	v := NewView(d.machine.At(0))
 	defer v.Close()
 	if st, err := v.Lookup(Root, "7"); err != nil || st.Ino != taken {

@@ -59,6 +59,7 @@ func TestEntriesFollowTheirDirectory(t *testing.T) {
 	if ops := d.relayout(); ops < 4 {
 		t.Errorf("%d ops for a directory of %d files", ops, len(files))
 	}
+
 	want := placement.Redundancy{Data: 4, Parity: 2}
 	for _, ino := range append(files, sub, old.Ino) {
 		if w := d.stat(ino).Layout; w.Redundancy() != want || w.UnitBlocks != 0 {

@@ -44,6 +44,7 @@ func newGuarded(t *testing.T) *guarded {
 			t.Fatal(err)
 		}
 	}
+
 	for _, x := range []struct {
 		path      string
 		in        string
@@ -57,6 +58,7 @@ func newGuarded(t *testing.T) *guarded {
 		g.inos[x.path] = g.must(Create{Dir: g.inos[x.in], Name: path.Base(x.path), Type: x.typ, Mode: x.mode,
 			UID: x.uid, GID: x.uid}).Inode.Ino
 	}
+
 	list := acl.ACL{{Tag: acl.UserObj, Perm: 6}, {Tag: acl.User, Perm: 6, ID: 7}, {Tag: acl.GroupObj}, {Tag: acl.Mask,
 		Perm: 6}, {Tag: acl.Other}}
 	g.must(SetXattr{Ino: g.inos["root/acl"], Name: AccessACL, Value: list.Append(nil)})
@@ -192,6 +194,7 @@ func TestUserMayRescueIntoTheRootOfRoot(t *testing.T) {
 		nil {
 		t.Fatal(err)
 	}
+
 	g.must(Create{Dir: Root, Name: "lost+found-7", Type: Dir, Mode: 0o700, UID: 8, GID: 8})
 	for _, want := range []string{"/lost+found-7-2/f", "/lost+found-7-2/f.conflict-1"} {
 		_, r, err := CreateInLostFound(Create{Name: "f", Type: File, UID: 7, GID: 7}, user, apply)

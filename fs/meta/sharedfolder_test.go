@@ -26,6 +26,7 @@ func TestAnUnfinishedSharedFolderHasItsBorder(t *testing.T) {
 	sub := d.dir(top, "sub")
 	f := d.filled(sub, "f", 0)
 	d.filled(Root, "outside", 0)
+
 	for _, stage := range []FolderSharingProgress{SharingBegins, SharingEnds} {
 		d.sharing(top, stage)
 		d.refuse(fault.Cross, Rename{OldDir: Root, OldName: "outside", NewDir: sub, NewName: "in"})
@@ -38,6 +39,7 @@ func TestAnUnfinishedSharedFolderHasItsBorder(t *testing.T) {
 		d.do(ApplyFolderSharingToFiles{Entries: []NameChange{{top, "gone", f}, {top, "sub", sub}, {sub, "f", f}}})
 		d.hasRights(f, d.stat(top).Shared, family, 0o664)
 	}
+
 	d.refuse(fault.Conflict, SetFolderSharingStage{Folder: GroupSharedFolder{top, family, FullyShared}})
 	d.sharing(top, NotShared)
 	d.move(top, Root, "sub")

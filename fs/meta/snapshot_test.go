@@ -148,6 +148,7 @@ func TestSnapshotsAroundALongTruncation(t *testing.T) {
 	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1 << 30})
 	between := d.snapshot(Root, "between")
 	d.do(SetAttr{Ino: f, Mask: SetSize}) // this cut covers the first one
+
 	check := func(when string) {
 		t.Helper()
 		if got := d.extents(before.slot.inoOf(f)); !extent.Map(all).SameSpans(got) {
@@ -157,10 +158,12 @@ func TestSnapshotsAroundALongTruncation(t *testing.T) {
 			t.Fatalf("%s, the second snapshot has %d of 5 pieces", when, len(got))
 		}
 	}
+
 	check("before Trim")
 	for d.do(TrimTruncated{Ino: f}).More {
 	}
 	check("after Trim")
+
 	d.do(Unlink{Dir: Root, Name: "f"})
 	d.do(ReapOrphans{Inos: []Ino{f}})
 	d.prune()
@@ -170,6 +173,7 @@ func TestSnapshotsAroundALongTruncation(t *testing.T) {
 			t.Fatalf("%v was freed", c.Freed[0])
 		}
 	}
+
 	d.do(DropSnapshot{Dir: Root, Name: "between"})
 	d.prune()
 	if got := d.extents(before.slot.inoOf(f)); !extent.Map(all).SameSpans(got) || d.keysUnder('Y') != 1 {
@@ -234,6 +238,7 @@ func TestReapingLongSymlinksFitsWithASnapshot(t *testing.T) {
 		inos = append(inos, d.do(op).Inode.Ino)
 		d.do(Unlink{Dir: Root, Name: "l"})
 	}
+
 	d.snapshot(Root, "s")
 	for d.do(ReapOrphans{Inos: inos}).More {
 	}
@@ -262,6 +267,7 @@ func TestAnOverlayDoesNotShowInSnapshots(t *testing.T) {
 	f := d.file("f")
 	all := d.fragments(f, 3*DropMax)
 	s := d.snapshot(Root, "s")
+
 	l := NewWriteLayer(d.kv.At(d.kv.Newest()), WriteSet{})
 	v := NewView(l, 1)
 	defer v.Close()
@@ -270,6 +276,7 @@ func TestAnOverlayDoesNotShowInSnapshots(t *testing.T) {
 		t.Errorf("a commit that the log would refuse is tried with %v", err)
 	}
 	d.refuse(fault.TooBig, over)
+
 	for i, op := range []Op{SetAttr{Ino: f, Mask: SetSize}, Unlink{Dir: Root, Name: "f"}} {
 		if _, _, err := TryOp(l, d.Session(), uint64(2+i), op); err != nil {
 			t.Fatal(err)
@@ -288,15 +295,18 @@ func TestShadowsFollowLayouts(t *testing.T) {
 	gone := d.do(Create{Dir: sub, Name: "gone", Type: File}).Inode.Ino
 	d.write(kept, d.extent(0, 1, 2))
 	d.write(gone, d.extent(0, 1, 2))
+
 	d.snapshot(top, "s")
 	d.write(kept, d.extent(0, 1, 2))
 	d.do(Unlink{Dir: sub, Name: "gone"})
 	d.do(Rmdir{Dir: top, Name: "sub"})
 	d.do(ReapOrphans{Inos: []Ino{gone, sub}})
+
 	want := placement.Layout{Data: 2, Parity: 1}
 	d.do(SetAttr{Ino: top, Mask: SetLayout, Layout: want})
 	d.do(PropagateLayout{Dir: top})
 	d.prune()
+
 	v := d.view()
 	defer v.Close()
 	for _, f := range []Ino{kept, gone} {

@@ -101,6 +101,7 @@ func (w *world) nameShards(named map[held]bool) {
 			}
 		}
 	}
+
 	for _, s := range w.stripes() {
 		live := uint32(0)
 		for b := range blocks {
@@ -116,6 +117,7 @@ func (w *world) nameShards(named map[held]bool) {
 			each(e.Span, e.Holders(), func(h held) { named[h] = true })
 		}
 	}
+
 	for k := range w.dump() {
 		if k[1] == 'j' && len(w.stripes()) == 0 {
 			w.t.Fatalf("%q is left without a stripe", k)
@@ -198,12 +200,14 @@ func TestPackRefuses(t *testing.T) {
 	d.do(Commit{Ino: i, Extents: []extent.Extent{e}, End: 2048, Synced: true, Time: 5})
 	good := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers[:3]},
 		Pieces: []PackedPiece{{Ino: i, Span: e.Span}}}
+
 	change := func(fn func(*MakeStripe)) MakeStripe {
 		op := good
 		op.Stripe.Peers, op.Pieces = slices.Clone(op.Stripe.Peers), slices.Clone(op.Pieces)
 		fn(&op)
 		return op
 	}
+
 	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Peers[1] = o.Stripe.Peers[0] }))
 	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Peers = o.Stripe.Peers[:2] }))
 	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.ID[15] = 1 }))
@@ -216,6 +220,7 @@ func TestPackRefuses(t *testing.T) {
 	d.refuse(fault.Stale, change(func(o *MakeStripe) { o.Stripe.Peers[1] = cluster.PeerID{77} }))
 	d.refuse(fault.Conflict, change(func(o *MakeStripe) { o.Pieces[0].Off = 512 }))
 	d.refuse(fault.Conflict, change(func(o *MakeStripe) { o.Pieces[0].Tail = 1 }))
+
 	d.do(good)
 	d.refuse(fault.Exist, good)
 	d.refuse(fault.Conflict, MoveShard{Shard: good.Stripe.ID, From: d.peers[1], To: d.peers[3]})
@@ -235,6 +240,7 @@ func TestPackLeavesBusyFilesAlone(t *testing.T) {
 		last.End = 2048
 		last.Time = 5
 		d.do(last)
+
 		op := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers}}
 		op.Pieces = []PackedPiece{{Ino: i, Span: e.Span}}
 		d.refuse(fault.Conflict, op)
@@ -270,6 +276,7 @@ func TestFailuresThatAStripeSurvives(t *testing.T) {
 			t.Errorf("without %v: %v (%v) of %d and %d are lost", c.gone, inos, err, a, b)
 		}
 	}
+
 	held, err := v.BlocksByPeer()
 	if err != nil || held[s.Peers[0]] != 2 || held[s.Peers[2]] != 2 || held[d.peers[3]] != 0 {
 		t.Errorf("%v %v", held, err)

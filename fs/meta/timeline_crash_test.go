@@ -23,6 +23,7 @@ func (w *timeline) crash() {
 	if !maps.Equal(w.dump(), before) {
 		w.t.Fatalf("a replay from index %d has made another state", w.reopened)
 	}
+
 	w.machine = w.Machine()
 	w.machine.Subscribe(w.drive)
 	w.Local = must(w.Join(w.Session()+1, 0))

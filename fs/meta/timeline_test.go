@@ -53,6 +53,7 @@ func TestSnapshotsAndTrashKeepTheirFiles(t *testing.T) {
 			for range 200 * (i % 2) { // these files have no backlinks at first
 				w.step()
 			}
+
 			w.fact(state.RaiseFormatLevel{Level: level.Newest})
 			w.both(SetTrashRetention{Dir: Root, Keep: 7 * 24 * 3600})
 			for n := range testenv.ByTier(500, 1500, 1500) {
@@ -72,6 +73,7 @@ func TestSnapshotsAndTrashKeepTheirFiles(t *testing.T) {
 					w.checkNothingIsKept()
 				}
 			}
+
 			w.end()
 		})
 	}
@@ -120,12 +122,14 @@ func (w *timeline) end() {
 			w.dropTrash(0)
 		}
 	}
+
 	for _, q := range w.quotas() {
 		w.do(SetQuota{Dir: q.Dir, MaxBytes: NoLimit, MaxFiles: NoLimit})
 	}
 	w.endWalks()
 	w.pruneAll()
 	w.settle()
+
 	for k := range w.dump() {
 		if strings.IndexByte("HYTQy", k[1]) >= 0 || (k[1] == 'S' && len(k) > 2) || slotOfKey([]byte(k)) != liveSlot ||
 			(k[1] == 'R' && w.m.files[Ino(uint64At([]byte(k), 2))] == nil) {
@@ -181,6 +185,7 @@ func (w *timeline) take() {
 	if w.r.IntN(4) == 0 {
 		dir = Root
 	}
+
 	op := TakeSnapshot{Dir: dir, Name: w.name(), Path: "/top", Replace: w.r.IntN(2) == 0, Scheduled: w.r.IntN(3) > 0}
 	old := slices.IndexFunc(w.copies, func(c copied) bool { return c.Dir == dir && c.Name == op.Name })
 	if old >= 0 && !op.Replace {
@@ -191,10 +196,12 @@ func (w *timeline) take() {
 	if old >= 0 {
 		w.copies = slices.Delete(w.copies, old, old+1)
 	}
+
 	v := w.view()
 	defer v.Close()
 	all := must(v.Snapshots())
 	c := copied{all[len(all)-1], map[Ino]*mfile{}, map[Ino]string{}}
+
 	var add func(Ino, string)
 	add = func(i Ino, at string) {
 		f := *w.m.files[i]
@@ -343,6 +350,7 @@ func (w *timeline) packSmall() {
 	if len(pieces) == 0 {
 		return
 	}
+
 	pack := w.extent(0, uint32(len(data)/512), copies)
 	if _, err := w.Apply(context.Background(), PackSmallFiles{pack.Span, pack.Location, pieces}); err == nil {
 		w.store(InPack, pack, data)
@@ -363,6 +371,7 @@ func (w *timeline) compareSnapshots() {
 			ino := c.slot.inoOf(i)
 			n := must(v.Stat(ino))
 			w.compareXattrs(v, ino, f)
+
 			names := map[string]Ino{}
 			for _, e := range must(v.Entries(ino, 0, 100)) {
 				names[e.Name] = LiveIno(e.Inode.Ino)
@@ -370,6 +379,7 @@ func (w *timeline) compareSnapshots() {
 					w.t.Fatalf("snapshot %d: %q is listed as another inode", c.Number, e.Name)
 				}
 			}
+
 			if n.Type != f.typ || !maps.Equal(names, f.names) || (f.typ != Dir && int(n.Nlink) != f.links) {
 				w.t.Fatalf("snapshot %d: inode %d is %+v with %v, want %+v", c.Number, i, n, names, f)
 			}

@@ -63,6 +63,7 @@ func (w *timeline) restoreTrash() {
 	all := w.trashed()
 	top := w.r.IntN(len(w.m.trash))
 	op := RestoreFromTrash{Time: Time(w.clock)}
+
 	var places []int // in the trash, the newest first
 	dirs := map[Ino]bool{}
 	delegated := false
@@ -78,6 +79,7 @@ func (w *timeline) restoreTrash() {
 		dirs[e.Ino] = true
 		delegated = delegated || w.stat(e.Ino).DelegatedTo != 0 || w.stat(e.Dir).DelegatedTo != 0
 	}
+
 	r, err := w.Apply(context.Background(), op)
 	if w.byQuota(err) || (delegated && errors.Is(err, fault.Delegated)) {
 		return
@@ -112,6 +114,7 @@ func (w *world) compareTrash(v *MaintenanceQueryView) {
 	if got := must(v.Orphans(0, 1<<20)); !slices.Equal(got, orphans) {
 		w.t.Fatalf("the orphans are %v, want %v", got, orphans)
 	}
+
 	var entries []removal
 	for _, e := range w.trashed() {
 		entries = append(entries, removal{e.NameInDir, e.Ino, e.Key.Keep, e.Time})

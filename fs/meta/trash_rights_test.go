@@ -17,6 +17,7 @@ func TestAVersionKeepsItsACL(t *testing.T) {
 	d.write(ino, d.extent(0, 4, 2))
 	d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld})
 	d.do(RemoveXattr{Ino: ino, Name: AccessACL})
+
 	v := d.view()
 	defer v.Close()
 	if got := must(v.Access(d.stat(d.trashed()[0].Ino))); got.Mode != 0o640 || !slices.Equal(got.List, list) {

@@ -70,6 +70,7 @@ func TestRemovalsWriteNoFurtherKeys(t *testing.T) {
 			d.write(d.file(fmt.Sprint(i)), d.extent(0, 1, 2))
 			b.Ops = append(b.Ops, Unlink{Dir: Root, Name: fmt.Sprint(i), Time: 9})
 		}
+
 		before := d.dump()
 		if failed, err := d.ApplyBatch(b); err != nil || len(failed) > 0 {
 			t.Fatal(failed, err)
@@ -100,6 +101,7 @@ func TestRemovalsInDelegatedDirectoriesStayLocal(t *testing.T) {
 		inos = append(inos, d.do(Create{Dir: dir, Name: name, Type: File, Delegate: true}).Inode.Ino)
 	}
 	d.write(inos[1], d.extent(0, 1, 2))
+
 	if failed, err := d.ApplyBatch(Batch{For: d.Session(), Ops: []Op{
 		Unlink{Dir: dir, Name: "flushed"},
 		Unlink{Dir: dir, Name: "partly", Unflushed: true},
@@ -107,11 +109,13 @@ func TestRemovalsInDelegatedDirectoriesStayLocal(t *testing.T) {
 	}}); err != nil || len(failed) > 0 {
 		t.Fatal(failed, err)
 	}
+
 	entries := d.trashed()
 	c := d.last()
 	if !c.Local || !slices.Equal(c.Trashed, inos[:2]) || len(entries) != 2 || entries[0].Key.Keep != 300 {
 		t.Fatalf("%+v, with the entries %+v", c, entries)
 	}
+
 	back := RestoreFromTrash{Names: []RestoreTarget{{entries[0].Key, entries[0].NameInDir}}}
 	d.refuse(fault.Delegated, back)
 	d.do(EndDelegation{Session: d.Session()})
@@ -128,9 +132,11 @@ func TestLargeInodesAreRestoredAndDroppedInSteps(t *testing.T) {
 			d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
 		}
 	}
+
 	for i := range RestoreMax {
 		d.do(Create{Dir: Root, Name: fmt.Sprint(i), Type: Symlink, Target: strings.Repeat("x", TargetMax)})
 	}
+
 	removeAll()
 	var back RestoreFromTrash
 	for _, e := range d.trashed() {
@@ -138,6 +144,7 @@ func TestLargeInodesAreRestoredAndDroppedInSteps(t *testing.T) {
 	}
 	for d.do(back).More {
 	}
+
 	removeAll()
 	var drop DropTrash
 	for _, e := range d.trashed() {
@@ -154,9 +161,11 @@ func TestRestoredTreeTakesASaferLayout(t *testing.T) {
 	d := newTrashDrive(t)
 	dir := d.dir(Root, "d")
 	file := d.do(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino
+
 	d.do(Unlink{Dir: dir, Name: "f"})
 	d.do(Rmdir{Dir: Root, Name: "d"})
 	d.do(SetAttr{Ino: Root, Mask: SetLayout, Layout: placement.Layout{Copies: 3}})
+
 	e := d.trashed()
 	d.do(RestoreFromTrash{Names: []RestoreTarget{{e[1].Key, e[1].NameInDir}, {e[0].Key, e[0].NameInDir}}})
 	if a, b := d.stat(dir).Layout, d.stat(file).Layout; a.Copies != 3 || b.Copies != 3 {
@@ -172,6 +181,7 @@ func TestTrashAndQuotas(t *testing.T) {
 	d.write(d.do(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino, d.extent(0, 8, 2))
 	d.do(SetQuota{Dir: top, MaxBytes: 4096, MaxFiles: NoLimit})
 	d.do(SetQuota{Dir: dir, MaxBytes: NoLimit, MaxFiles: 5})
+
 	quotas := func() []Quota {
 		v := d.view()
 		defer v.Close()
@@ -181,12 +191,14 @@ func TestTrashAndQuotas(t *testing.T) {
 		}
 		return list
 	}
+
 	before := quotas()
 	d.do(Unlink{Dir: dir, Name: "f"})
 	d.do(Rmdir{Dir: top, Name: "d"})
 	if got := quotas(); len(got) != 1 || got[0].Bytes != 0 || got[0].Files != 0 {
 		t.Errorf("%+v after the removal", got)
 	}
+
 	e := d.trashed()
 	back := RestoreFromTrash{Names: []RestoreTarget{{e[1].Key, e[1].NameInDir}, {e[0].Key, e[0].NameInDir}}}
 	d.write(d.do(Create{Dir: top, Name: "other", Type: File}).Inode.Ino, d.extent(0, 1, 2))
@@ -205,10 +217,12 @@ func TestRolesHoldForTheTrash(t *testing.T) {
 		g.must(Unlink{Dir: g.inos[dir], Name: "f"})
 	}
 	g.must(Unlink{Dir: g.inos["tmp"], Name: "own"})
+
 	e := allTrashed(t, g.roles[cluster.Admin])
 	back := func(i int, dir string) Op {
 		return RestoreFromTrash{Names: []RestoreTarget{{e[i].Key, NameInDir{g.inos[dir], fmt.Sprint(i)}}}}
 	}
+
 	for _, c := range []struct {
 		op  Op
 		may bool

@@ -22,6 +22,7 @@ func TestAVersionNeverMakesATruncationFail(t *testing.T) {
 		for i := range int64(records) {
 			list = append(list, d.extent(i, 1, 3))
 		}
+
 		d.write(ino, list...)
 		d.do(TakeSnapshot{Dir: Root, Name: "s"})
 		d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld})
@@ -35,6 +36,7 @@ func TestNoOtherMountHasAPartInAVersion(t *testing.T) {
 	d := newTrashDrive(t)
 	ino := d.do(Create{Dir: Root, Name: "f", Type: File, Mode: 0o4755, Delegate: true}).Inode.Ino
 	d.write(ino, d.extent(0, 4, 2))
+
 	d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld})
 	if c := d.last(); !c.Local || len(c.Attrs) != 1 || len(c.Events) != 1 || len(c.Freed) > 0 {
 		t.Errorf("the change is %+v", c)
@@ -43,6 +45,7 @@ func TestNoOtherMountHasAPartInAVersion(t *testing.T) {
 	if old := d.stat(e.Ino); old.Mode != 0o755 || old.DelegatedTo != 0 || old.DataGen >= e.Key.Index {
 		t.Errorf("the version is %+v", old)
 	}
+
 	d.do(DropTrash{Keys: []TrashKey{e.Key}})
 	v := d.view()
 	defer v.Close()
@@ -102,6 +105,7 @@ func TestALateReportDoesNotEndTheNextSave(t *testing.T) {
 	ino := d.file("f")
 	d.write(ino, d.extent(0, 4, 2))
 	report := ReportFileSaveOutcomes{Saves: []FileSaveOutcome{{File: ino, State: SaveClosed}}, Seen: d.last().Index}
+
 	d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld | Saving})
 	d.do(report)
 	shortage := DropTrash{Keys: []TrashKey{d.trashed()[0].Key}, Cause: GaveWay}
@@ -109,6 +113,7 @@ func TestALateReportDoesNotEndTheNextSave(t *testing.T) {
 	if len(d.trashed()) == 0 {
 		t.Fatal("the only whole text has given way during the save")
 	}
+
 	report.Seen = d.last().Index
 	d.do(report)
 	d.do(shortage)

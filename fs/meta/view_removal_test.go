@@ -14,6 +14,7 @@ func TestPeersNeededForData(t *testing.T) {
 	d.do(Commit{Ino: i, Extents: []extent.Extent{alone, both}, End: both.End(), Synced: true})
 	v := d.view()
 	defer v.Close()
+
 	for _, c := range []struct {
 		there []cluster.PeerID
 		want  map[cluster.PeerID]uint64

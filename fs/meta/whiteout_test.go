@@ -32,6 +32,7 @@ func TestUsersMayCreateWhiteoutsButNoDevices(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	create := Create{Dir: tmp, Name: "hidden", Type: CharDev, UID: 7, GID: 7}
 	want("a whiteout, which older peers refuse", create, false)
 	if _, err := g.roles[cluster.Admin].Propose(state.Encode(state.RaiseFormatLevel{Level: level.Safety})); err != nil {
@@ -41,6 +42,7 @@ func TestUsersMayCreateWhiteoutsButNoDevices(t *testing.T) {
 	create.Name = "device"
 	create.Rdev = 0x103
 	want("a device", create, false)
+
 	rename := Rename{OldDir: tmp, OldName: "own", NewDir: tmp, NewName: "n", Flags: RenameWhiteout}
 	want("a rename with a whiteout of root", rename, false)
 	rename.UID = 7

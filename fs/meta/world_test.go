@@ -309,6 +309,7 @@ func (w *world) read(i Ino, off, n int64) []byte {
 	if err := m.Check(); err != nil {
 		w.t.Fatal(err)
 	}
+
 	b := make([]byte, n)
 	for _, e := range m.Slice(off, n) {
 		if e.Inline != "" {
@@ -327,6 +328,7 @@ func (w *world) read(i Ino, off, n int64) []byte {
 		})
 		copy(b[max(0, e.Off-off):], data)
 	}
+
 	if end := in.Size - off; end < n {
 		clear(b[max(0, end):])
 	}
@@ -445,6 +447,7 @@ func (w *world) compareDir(v *MaintenanceQueryView, i Ino, n Inode, f *mfile) {
 			subdirs++
 		}
 	}
+
 	want := 2 + subdirs
 	if i != Root && f.links == 0 {
 		want = 0
@@ -454,6 +457,7 @@ func (w *world) compareDir(v *MaintenanceQueryView, i Ino, n Inode, f *mfile) {
 	if int(n.Nlink) != want || n.Size != int64(len(f.names)) {
 		w.t.Fatalf("directory %d: %d links, %d entries, want %d and %d", i, n.Nlink, n.Size, want, len(f.names))
 	}
+
 	got := map[string]Ino{}
 	var after DirCursor
 	for {

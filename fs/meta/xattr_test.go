@@ -149,6 +149,7 @@ func TestXattrBounds(t *testing.T) {
 		t.Fatalf("%d bytes of names", n.Xattrs)
 	}
 	d.refuse(fault.NoSpace, SetXattr{Ino: f, Name: "user.a"})
+
 	for i := range XattrSumMax / XattrValueMax {
 		d.do(SetXattr{Ino: g, Name: fmt.Sprintf("user.%d", i), Value: make([]byte, XattrValueMax)})
 	}
@@ -167,6 +168,7 @@ func TestXattrsGoWithTheInode(t *testing.T) {
 		d.do(SetXattr{Ino: f, Name: fmt.Sprintf("user.%d", i), Value: []byte("v")})
 	}
 	d.do(SetXattr{Ino: other, Name: "user.stays", Value: []byte("v")})
+
 	d.do(Unlink{Dir: Root, Name: "f"})
 	d.do(SetXattr{Ino: f, Name: "user.late", Value: []byte("v")})
 	rounds := 1
@@ -179,6 +181,7 @@ func TestXattrsGoWithTheInode(t *testing.T) {
 	if got := d.xattr(other, "user.stays"); got != "v" {
 		t.Errorf("another file's: %q", got)
 	}
+
 	d.do(Unlink{Dir: Root, Name: "other"})
 	d.do(ReapOrphans{Inos: []Ino{other}})
 	if after := len(d.dump()); after != before {
@@ -202,6 +205,7 @@ func TestACLsAndModes(t *testing.T) {
 			t.Errorf("%s: mode %o, %x, want %o, %x", what, n.Mode, d.xattr(f, AccessACL), mode, text)
 		}
 	}
+
 	set(plainList(7, 5, 1))
 	want("an ACL that a mode can express", 0o751, nil)
 	set(list(6, 7, 4, 5, 0))

@@ -171,6 +171,7 @@ func (r *rig) checkWhole(s Status) {
 	defer v.Close()
 	top, err := others{}.Find(v, s.Path)
 	must(r.t, err)
+
 	var files, denied int64
 	seen := map[meta.Ino]bool{}
 	for todo := []meta.Inode{top}; len(todo) > 0; todo = todo[1:] {
@@ -197,6 +198,7 @@ func (r *rig) checkWhole(s Status) {
 		}
 		seen[n.Ino] = true
 	}
+
 	if s.Files != files || s.FilesHere != files || s.Denied != denied || (s.State == Partial) != (denied > 0) {
 		r.t.Fatalf("%+v, and the tree has %d files, and %d that are denied", s, files, denied)
 	}
@@ -223,6 +225,7 @@ func TestPinFollowsRandomChanges(t *testing.T) {
 	dir := func() meta.Ino { return dirs[rnd.IntN(len(dirs))] }
 	file := func() meta.Ino { return files[rnd.IntN(len(files))] }
 	name := func() string { return string(rune('a' + rnd.IntN(3))) }
+
 	for range 60 {
 		for range 1 + rnd.IntN(30) {
 			ops := []meta.Op{
@@ -269,6 +272,7 @@ func TestPinFollowsRewrittenData(t *testing.T) {
 	ino := r.file(meta.Root, "a")
 	must(t, r.Add(t.Context(), Pin{Path: "/a"}))
 	r.expect("at first", Complete)
+
 	old := func() extent.Extent {
 		v, _ := r.view()
 		defer v.Close()
@@ -276,6 +280,7 @@ func TestPinFollowsRewrittenData(t *testing.T) {
 		must(t, err)
 		return m[0]
 	}
+
 	r.do(meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{old()}, New: []extent.Extent{r.extent(0)}})
 	r.expect("defragmented", Complete)
 	pack := r.extent(0)
@@ -296,6 +301,7 @@ func TestPinTellsWhatIsLacking(t *testing.T) {
 	for i := range 4 {
 		r.file(top, fmt.Sprint(i))
 	}
+
 	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
 	if s := r.expect("too small", Incomplete); s.Problem != cache.ErrFull || s.FilesHere != 3 || s.BytesHere != 3072 {
 		t.Errorf("%+v", s)
@@ -312,12 +318,14 @@ func TestPinTellsWhatIsLacking(t *testing.T) {
 	if s := r.expect("damaged", Incomplete); !errors.Is(s.Problem, fault.Unreachable) || s.FilesHere != 2 {
 		t.Errorf("%+v", s)
 	}
+
 	r.offline.Store(false)
 	for range clock.Ticks(t.Context(), 10*time.Millisecond) { // until the try is repeated
 		if r.settled().State == Complete {
 			break
 		}
 	}
+
 	r.restart(0)
 	r.expect("no cache", Incomplete)
 }
@@ -330,6 +338,7 @@ func TestPinReadsAllAgainAfterMissedChanges(t *testing.T) {
 	}
 	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
 	r.expect("at first", Complete)
+
 	r.touched.Follow(nil)
 	r.file(r.mkdir(top, "new"), "a")
 	r.touched.Follow(r.followerWake)
@@ -343,18 +352,22 @@ func TestListOfPins(t *testing.T) {
 	for _, p := range slices.Concat(pins, pins) {
 		must(t, r.Add(t.Context(), p))
 	}
+
 	if n, err := r.Remove(t.Context(), func(p Pin) bool { return p.UID == 6 }); n != 1 || err != nil {
 		t.Errorf("%d removed, %v", n, err)
 	}
+
 	r.restart(1 << 20)
 	list, err := r.List(t.Context(), all)
 	if err != nil || len(list) != 2 || fmt.Sprint(list[0].Pin) != fmt.Sprint(pins[0]) {
 		t.Errorf("%+v, %v", list, err)
 	}
+
 	file, err := os.ReadFile(r.opts.File)
 	if err != nil || bytes.Contains(file, []byte("uid")) {
 		t.Errorf("the list is plain: %q, %v", file, err)
 	}
+
 	must(t, os.WriteFile(r.opts.File, file[1:], 0o600))
 	r.restart(1 << 20)
 	if _, err := r.List(t.Context(), all); !errors.Is(err, fault.Corrupt) {

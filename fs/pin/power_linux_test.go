@@ -15,6 +15,7 @@ func TestCompletePinOutlastsAPowerCut(t *testing.T) {
 	r.file(r.mkdir(meta.Root, "top"), "f")
 	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
 	r.expect("fetched", Complete)
+
 	late := r.extent(0).Span // stands for a piece that the background has not synced yet
 	r.opts.Cache.Hold(late.Extent)
 	must(t, r.opts.Cache.Ensure(t.Context(), late, func(context.Context, blockstore.Span, []byte) error { return nil }))

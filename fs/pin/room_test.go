@@ -33,6 +33,7 @@ func TestOversizedPinGivesWay(t *testing.T) {
 	r.files(b, 11)
 	must(t, r.Add(t.Context(), Pin{Path: "/b"}))
 	r.expect("oversized", Incomplete)
+
 	r.files(r.mkdir(a, "inner"), 6)
 	must(t, r.Add(t.Context(), Pin{Path: "/a/inner"}))
 	r.expect("added later", Complete)
@@ -60,9 +61,11 @@ func TestCoversFilesThatNoTreeHasYet(t *testing.T) {
 		must(t, r.Add(t.Context(), Pin{Path: path}))
 	}
 	r.filled()
+
 	r.stop()
 	linked := r.file(meta.Root, "linked")
 	r.do(meta.Link{Ino: linked, Dir: a, Name: "link"})
+
 	for i, want := range []struct {
 		ino           meta.Ino
 		covered, fits bool

@@ -34,6 +34,7 @@ func interrupted(t *testing.T) (r *rig, inos []meta.Ino, contents [][]byte, to c
 		inos = append(inos, ino, twin)
 		contents = append(contents, data, data)
 	}
+
 	r.quiet()
 	to = r.join()
 	shared := rewrite.MovedSharedExtents{}
@@ -45,6 +46,7 @@ func interrupted(t *testing.T) (r *rig, inos []meta.Ino, contents [][]byte, to c
 	}); err != nil || !shared.Unfinished() {
 		t.Fatalf("no names have yet to follow: %v", err)
 	}
+
 	r.elect()
 	if _, err := r.DropSurplus(ctx); err != nil {
 		t.Fatal(err)
@@ -70,6 +72,7 @@ func TestANewLeaderFreesTheCopiesOfAnInterruptedMove(t *testing.T) {
 	if n, left, err := r.AlignReplicas(ctx, always); n != extra || left != 0 || err != nil {
 		t.Errorf("%d aligned for %d copies, %d left, %v", n, extra, left, err)
 	}
+
 	r.quiet()
 	if r.total() != 240 {
 		t.Errorf("%v blocks", r.spread())
@@ -81,6 +84,7 @@ func TestANewLeaderFreesTheCopiesOfAnInterruptedMove(t *testing.T) {
 		}
 	}
 	r.exact(inos...)
+
 	if n, left, err := r.AlignReplicas(ctx, always); n != 0 || left != 0 || err != nil {
 		t.Errorf("again: %d, %d, %v", n, left, err)
 	}
@@ -95,12 +99,14 @@ func TestAlignKeepsCopiesWhileOthersAreNotVerified(t *testing.T) {
 			for _, f := range r.faults {
 				f.Set(faulty.Rule{Method: method, Err: errors.New("broken")})
 			}
+
 			if n, left, err := r.AlignReplicas(ctx, always); n != 0 || left == 0 || err != nil {
 				t.Errorf("%d aligned, %d left, %v", n, left, err)
 			}
 			for _, f := range r.faults {
 				f.Set()
 			}
+
 			r.quiet()
 			if got := r.spread(); !slices.Equal(got, before) {
 				t.Errorf("%v blocks, %v before", got, before)

@@ -26,12 +26,14 @@ func TestCopiesOfADeadMemberAreMadeElsewhereAndItsOwnCountWhenItIsBack(t *testin
 	ino := r.file("f", two)
 	data := blocks(30, 2)
 	r.mustWrite(ino, 0, data)
+
 	lost := r.extents(ino)[0].Location.Peers[0]
 	r.setAway(true, lost)
 	r.declare(lost, cluster.Dead)
 	if r.below() != 1 {
 		t.Fatalf("%d below", r.below())
 	}
+
 	if raised, left := r.raise(); raised != 1 || left != 0 || r.below() != 0 {
 		t.Fatalf("raised %d, left %d, below %d", raised, left, r.below())
 	}
@@ -42,6 +44,7 @@ func TestCopiesOfADeadMemberAreMadeElsewhereAndItsOwnCountWhenItIsBack(t *testin
 	if n := len(r.extents(ino)[0].Location.Peers); n != 3 {
 		t.Fatalf("%d replicas count", n)
 	}
+
 	if n, err := r.DropSurplus(t.Context()); err != nil || n != 1 {
 		t.Fatalf("%d, %v", n, err)
 	}
@@ -51,6 +54,7 @@ func TestCopiesOfADeadMemberAreMadeElsewhereAndItsOwnCountWhenItIsBack(t *testin
 	if n, err := r.DropSurplus(t.Context()); err != nil || n != 0 {
 		t.Fatalf("again: %d, %v", n, err)
 	}
+
 	r.quiet()
 	r.exact(ino)
 	r.same(ino, data)
@@ -61,6 +65,7 @@ func TestASurplusStaysWhileAPeerIsAway(t *testing.T) {
 	ino := r.file("f", two)
 	r.mustWrite(ino, 0, blocks(3, 2))
 	on := r.extents(ino)[0].Location.Peers
+
 	r.declare(on[0], cluster.Dead)
 	r.raise()
 	r.declare(on[0], cluster.Alive)
@@ -82,6 +87,7 @@ func TestEmptyKeepsTheSecondCopy(t *testing.T) {
 	if n, err := r.EmptyDrained(ctx); n != 0 || err != nil {
 		t.Fatalf("thinned %d down to one copy: %v", n, err)
 	}
+
 	r.join()
 	r.raise()
 	if n, err := r.EmptyDrained(ctx); n != 1 || err != nil ||
@@ -113,6 +119,7 @@ func TestTheMostEndangeredIsCopiedFirst(t *testing.T) {
 	risky := r.file("b", three)
 	r.mustWrite(risky, 0, blocks(3, 1))
 	r.setAway(false, r.ids...)
+
 	r.declare(on[1], cluster.Dead)
 	v := r.image()
 	s, err := v.Safety()
@@ -120,6 +127,7 @@ func TestTheMostEndangeredIsCopiedFirst(t *testing.T) {
 	if err != nil || !slices.Equal(s.Spares, []int{0, 1}) {
 		t.Fatalf("%v, %v", s.Spares, err)
 	}
+
 	order := &order{}
 	r.machine.Subscribe(order)
 	if raised, left := r.raise(); raised != 2 || left != 0 {
@@ -139,6 +147,7 @@ func TestASecondDeathChangesTheOrder(t *testing.T) {
 			r.setAway(false, r.ids[i])
 		}
 	}
+
 	three := placement.Layout{Copies: 3, UnitBlocks: 1}
 	only(0, 1, 3)
 	many := r.file("many", three)
@@ -146,12 +155,14 @@ func TestASecondDeathChangesTheOrder(t *testing.T) {
 	only(0, 1, 2)
 	risky := r.file("risky", three)
 	r.mustWrite(risky, 0, blocks(1, 2))
+
 	only(0, 2, 3, 4, 5)
 	r.declare(r.ids[1], cluster.Dead)
 	r.before = func() func(meta.Op) {
 		var once sync.Once
 		return func(meta.Op) { once.Do(func() { r.declare(r.ids[2], cluster.Dead) }) }
 	}()
+
 	order := &order{}
 	r.machine.Subscribe(order)
 	r.raise()
@@ -181,6 +192,7 @@ func TestATenthStaysFree(t *testing.T) {
 	r.mustWrite(ino, 0, blocks(30, 2))
 	on := r.extents(ino)[0].Location.Peers
 	third := slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(on, id) })
+
 	r.declare(on[0], cluster.Dead)
 	r.setAway(true, on[0])
 	r.mu.Lock()
@@ -189,6 +201,7 @@ func TestATenthStaysFree(t *testing.T) {
 	if raised, left := r.raise(); raised != 0 || left != 1 {
 		t.Fatalf("30 blocks of 32: raised %d, left %d", raised, left)
 	}
+
 	r.mu.Lock()
 	r.members[third].Capacity = 34 * blockstore.Size
 	r.mu.Unlock()
@@ -219,6 +232,7 @@ func TestObstaclesToReplacingAMember(t *testing.T) {
 			r.convert(ino)
 		}
 		r.quiet()
+
 		lost := r.extents(ino)[0].Location.Peers[0]
 		r.declare(lost, cluster.Dead)
 		stay := slices.DeleteFunc(slices.Clone(r.ids), func(id cluster.PeerID) bool { return id == lost })
@@ -226,6 +240,7 @@ func TestObstaclesToReplacingAMember(t *testing.T) {
 		if c.full {
 			full = stay
 		}
+
 		v := r.image()
 		if got, err := v.ObstacleWithout(lost, stay, full); got != c.want || err != nil {
 			t.Errorf("%+v: %v, %v", c, got, err)

@@ -71,6 +71,7 @@ func testANewPeerGetsItsShare(t *testing.T) {
 		inos = append(inos, ino)
 		contents = append(contents, data)
 	}
+
 	r.quiet()
 	r.join()
 	moves := 0
@@ -82,12 +83,14 @@ func testANewPeerGetsItsShare(t *testing.T) {
 		moves += r.balanceOnce(1000)
 		r.quiet()
 	}
+
 	if moves < excess-2 || moves > excess+4 {
 		t.Errorf("%d moves, and %d replicas were too many where they were", moves, excess)
 	}
 	if got := r.spread(); slices.Max(got)-slices.Min(got) > 20 {
 		t.Errorf("%v blocks", got)
 	}
+
 	for i, ino := range inos {
 		r.same(ino, contents[i])
 		if n := len(r.extents(ino)[0].Location.Peers); n != 2 {
@@ -109,12 +112,14 @@ func TestShardsMoveToANewPeer(t *testing.T) {
 		r.convert(ino)
 		inos = append(inos, ino)
 	}
+
 	r.quiet()
 	r.join()
 	if n := r.balanceOnce(1000); n < 13 || n > 17 {
 		t.Errorf("%d moves for a quarter of 60 shards", n)
 	}
 	r.quiet()
+
 	for i, ino := range inos {
 		r.same(ino, blocks(8, byte(i)))
 		peers := r.extents(ino)[0].Location.Peers
@@ -144,6 +149,7 @@ func TestSharedExtentsMoveWithAllTheirNames(t *testing.T) {
 		inos = append(inos, ino, twin, half)
 		contents = append(contents, data, data, data[:len(data)/2])
 	}
+
 	r.quiet()
 	r.join()
 	moves := 0
@@ -151,12 +157,14 @@ func TestSharedExtentsMoveWithAllTheirNames(t *testing.T) {
 		moves += r.balanceOnce(1000)
 		r.quiet()
 	}
+
 	if moves < 18 || moves > 40 {
 		t.Errorf("%d moves for a quarter of 80 replicas", moves)
 	}
 	if got := r.spread(); slices.Max(got)-slices.Min(got) > 40 || got[0]+got[1]+got[2]+got[3] != 800 {
 		t.Errorf("%v blocks", got)
 	}
+
 	for i, ino := range inos {
 		r.same(ino, contents[i])
 	}
@@ -221,6 +229,7 @@ func TestAReplicaThatCannotBeReadBackIsNotNamed(t *testing.T) {
 	for i := range 6 {
 		r.mustWrite(r.file(string(rune('A'+i)), two), 0, blocks(10, byte(i)))
 	}
+
 	r.settle()
 	to := r.join()
 	before := r.proposed()
@@ -233,6 +242,7 @@ func TestAReplicaThatCannotBeReadBackIsNotNamed(t *testing.T) {
 		},
 		Moved: func(_, _ cluster.PeerID, _ int64) { t.Error("it moved") },
 	})
+
 	tried := r.faults[slices.Index(r.ids, to)].Calls(faulty.Get)
 	if err != nil || r.proposed() != before || tried == 0 {
 		t.Errorf("%d ops after %d tries, %v", r.proposed()-before, tried, err)
@@ -245,6 +255,7 @@ func TestBalancingThatMayNotGoOn(t *testing.T) {
 	for i := range 10 {
 		r.mustWrite(r.file(string(rune('A'+i)), two), 0, blocks(10, byte(i)))
 	}
+
 	r.settle()
 	r.join()
 	before := r.proposed()
@@ -258,6 +269,7 @@ func TestBalancingThatMayNotGoOn(t *testing.T) {
 	if err := r.Balance(ctx, opts); err == nil || moves != 0 || r.proposed() != before {
 		t.Errorf("%d moves, %v", moves, err)
 	}
+
 	opts.Plan = balance.NewPlan(r.loads(1000), 0)
 	opts.Look = true
 	if err := r.Balance(ctx, opts); err != nil || moves < 5 || r.proposed() != before {

@@ -22,6 +22,7 @@ func TestBatchesAreBoundedAndFailPieceByPiece(t *testing.T) {
 			pieces = append(pieces, meta.InodeExtentPair{Ino: meta.Ino(i / each), Extent: e})
 		}
 		isChanged := func(k meta.InodeExtentPair) bool { return k.Extent.Off == changed*blockstore.Size }
+
 		var flying, ops atomic.Int64
 		errs := proposeInBatches(pieces, func(first, end int) error {
 			part := pieces[first:end]
@@ -36,6 +37,7 @@ func TestBatchesAreBoundedAndFailPieceByPiece(t *testing.T) {
 			}
 			return nil
 		})
+
 		for i, err := range errs {
 			if (err != nil) != (i == changed) {
 				t.Errorf("piece %d: %v", i, err)

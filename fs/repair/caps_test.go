@@ -28,6 +28,7 @@ func TestLargeLossPassesTheGate(t *testing.T) {
 		r.stores[1].Lose(e.Span.Extent)
 		left = append(left, repair.NewDropRequest(e, r.ids[0]))
 	}
+
 	g := r.gate()
 	g.Confirm = time.Minute
 	clocktest.Run(t, func(t *testing.T) {
@@ -54,6 +55,7 @@ func TestNewCommitsDoNotWaitForWithdrawals(t *testing.T) {
 		r.stores[0].Lose(e.Span.Extent)
 	}
 	r.claims[0].RequestSurvey()
+
 	for _, arrives := range []bool{true, false} {
 		fresh := r.file(fmt.Sprint(arrives), two)
 		if !arrives {
@@ -85,6 +87,7 @@ func TestConversionReachesAllClones(t *testing.T) {
 	stay, inos := r.twins(6, twoAndOne, 5), r.twins(10, twoAndOne, 10)
 	r.quiet()
 	caps.Shrink(t)
+
 	opts := rewrite.ConvertOptions{Before: time.Now().Add(time.Hour), Rate: 1 << 40, Files: append(stay, inos...)}
 	for more := true; more; {
 		done, err := r.Convert(ctx, opts)
@@ -94,6 +97,7 @@ func TestConversionReachesAllClones(t *testing.T) {
 		opts.From = done.Next
 		more = done.Partial()
 	}
+
 	for i, ino := range inos {
 		r.same(ino, blocks(10, byte(i%10)))
 		if !r.extents(ino)[0].Location.IsStriped() {
@@ -110,6 +114,7 @@ func testOneRunBalancesManyClones(t *testing.T) {
 	r.quiet()
 	r.join()
 	caps.Shrink(t)
+
 	opts := rewrite.BalanceOptions{Shared: &rewrite.MovedSharedExtents{}, Go: func(context.Context) error {
 		return nil
 	},
@@ -124,6 +129,7 @@ func testOneRunBalancesManyClones(t *testing.T) {
 		}
 		r.quiet()
 	}
+
 	if got := r.spread(); slices.Max(got)-slices.Min(got) > 40 || r.total() != 600 {
 		t.Errorf("%v blocks", got)
 	}

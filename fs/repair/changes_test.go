@@ -24,6 +24,7 @@ func TestConversionFollowsTheChanges(t *testing.T) {
 	withPool(t, 3, func(r *rig) {
 		s := withSmall(r, 0, two)
 		var changes rewrite.DirtyFileTracker
+
 		walk := func(calm time.Duration, want int) {
 			t.Helper()
 			s.settle()
@@ -41,6 +42,7 @@ func TestConversionFollowsTheChanges(t *testing.T) {
 			}
 			return inos
 		}
+
 		walk(0, 0)
 		add(20) // unheard: they show which walks cover the whole drive
 		r.machine.Subscribe(&changes)
@@ -128,6 +130,7 @@ func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
 	r := newYesterday(newRig(t, 3))
 	var h meta.SnapshotChangeTracker
 	r.machine.Subscribe(&h)
+
 	after := func(what string, want bool, do func()) {
 		t.Helper()
 		before := h.Count()
@@ -136,6 +139,7 @@ func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
 			t.Errorf("%s: counted %d", what, h.Count()-before)
 		}
 	}
+
 	old := r.file("old", two)
 	after("a write", false, func() { r.mustWrite(old, 0, blocks(8, 1)) })
 	after("a snapshot", true, func() { r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"}) })
@@ -149,6 +153,7 @@ func TestHistoryCountsNewLayouts(t *testing.T) {
 	r := newYesterday(newRig(t, 3))
 	var h meta.SnapshotChangeTracker
 	r.machine.Subscribe(&h)
+
 	after := func(what string, want bool, op meta.Op) {
 		t.Helper()
 		before := h.Layouts()
@@ -157,6 +162,7 @@ func TestHistoryCountsNewLayouts(t *testing.T) {
 			t.Errorf("%s: counted %d", what, h.Layouts()-before)
 		}
 	}
+
 	ino := r.file("f", two)
 	dir := r.do(meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir}).Inode.Ino
 	after("a mode", false, meta.SetAttr{Ino: ino, Mask: meta.SetMode})

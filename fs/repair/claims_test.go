@@ -38,6 +38,7 @@ func TestCommitAfterAPowerCut(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		r.do(op)
 		r.mustWrite(ino, blockstore.Size, blocks(1, 2)) // the extent is in two pieces now
 		copy(data[blockstore.Size:], blocks(1, 2))
@@ -70,6 +71,7 @@ func TestClaimsAfterSkippedEntries(t *testing.T) {
 	if lost := r.claimed(1); lost != 0 {
 		t.Fatalf("%d lost", lost)
 	}
+
 	r.stores[1].Lose(r.extents(gone)[0].Span.Extent)
 	if lost := r.claimed(1); lost != 0 {
 		t.Fatalf("%d lost: extents were checked twice", lost)
@@ -78,6 +80,7 @@ func TestClaimsAfterSkippedEntries(t *testing.T) {
 	if lost := r.claimed(1); lost != 1 {
 		t.Errorf("%d lost", lost)
 	}
+
 	r.quiet()
 	r.exact(ino, gone)
 }
@@ -89,6 +92,7 @@ func TestSurveyFindsLostReplicas(t *testing.T) {
 	data := blocks(5, 1)
 	r.mustWrite(ino, 0, data)
 	r.quiet()
+
 	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)
 	c := r.claims[1]
 	elsewhere := false
@@ -100,11 +104,13 @@ func TestSurveyFindsLostReplicas(t *testing.T) {
 	if lost := r.claimed(1); lost != 0 || len(r.damaged) != 1 || r.below() != 0 || c.IsSurveying() {
 		t.Fatalf("without another replica: %d lost, damaged %v, %d below", lost, r.damaged, r.below())
 	}
+
 	elsewhere = true
 	c.RequestSurvey()
 	if lost := r.claimed(1); lost != 1 || r.below() != 1 || c.IsSurveying() {
 		t.Fatalf("with another replica: %d lost, %d below", lost, r.below())
 	}
+
 	r.quiet()
 	r.setAway(true, r.ids[0])
 	r.same(ino, data)
@@ -116,6 +122,7 @@ func TestSurveyWaitsForADisk(t *testing.T) {
 	ino := r.file("f", placement.Layout{})
 	r.mustWrite(ino, 0, blocks(5, 1))
 	r.quiet()
+
 	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)
 	c := r.claims[1]
 	waits := true
@@ -124,6 +131,7 @@ func TestSurveyWaitsForADisk(t *testing.T) {
 	if lost := r.claimed(1); lost != 0 || r.below() != 0 || !c.IsSurveying() || c.IsWalking() {
 		t.Fatalf("while it waits: %d lost, %d below", lost, r.below())
 	}
+
 	waits = false
 	if lost := r.claimed(1); lost != 1 || r.below() != 1 || c.IsSurveying() {
 		t.Fatalf("afterwards: %d lost, %d below", lost, r.below())

@@ -22,6 +22,7 @@ func TestRaisingSharedExtents(t *testing.T) {
 		data := blocks(16, 3)
 		r.mustWrite(a, 0, data)
 		r.do(meta.CloneRange{Src: a, Dst: b, N: int64(len(data))})
+
 		r.join()
 		if raised, left := r.raise(); raised != 2 || left != 0 {
 			t.Fatalf("%d raised, %d left", raised, left)
@@ -31,6 +32,7 @@ func TestRaisingSharedExtents(t *testing.T) {
 			len(x[0].Location.Peers) != 2 || len(y[0].Location.Peers) != 2 {
 			t.Fatalf("%+v and %+v", x, y)
 		}
+
 		r.do(meta.Unlink{Dir: meta.Root, Name: "a"})
 		r.do(meta.ReapOrphans{Inos: []meta.Ino{a}})
 		r.same(b, data)
@@ -46,12 +48,14 @@ func TestRaisingPartOfASharedExtent(t *testing.T) {
 		data := blocks(16, 3)
 		r.mustWrite(a, 0, data)
 		r.do(meta.CloneRange{Src: a, Dst: b, N: 8 * blockstore.Size})
+
 		r.join()
 		for r.below() > 0 {
 			if raised, _ := r.raise(); raised == 0 {
 				t.Fatal("nothing was raised")
 			}
 		}
+
 		r.same(a, data)
 		r.same(b, data[:8*blockstore.Size])
 		stop := r.run()
@@ -70,12 +74,14 @@ func TestSharedExtentsAreNoOrphans(t *testing.T) {
 		data := blocks(16, 5)
 		r.mustWrite(a, 0, data)
 		r.settle()
+
 		r.do(meta.CloneRange{Src: a, Dst: b, SrcOff: 4 * blockstore.Size, N: 4 * blockstore.Size})
 		r.do(meta.Unlink{Dir: meta.Root, Name: "a"})
 		r.do(meta.ReapOrphans{Inos: []meta.Ino{a}})
 		r.settle()
 		r.endSession()
 		r.sweepAll()
+
 		r.same(b, data[4*blockstore.Size:8*blockstore.Size])
 		v := r.image()
 		defer v.Close()
@@ -100,6 +106,7 @@ func TestSharedReplicasAreHealed(t *testing.T) {
 	r.do(meta.CloneRange{Src: b, Dst: c, N: 4 * blockstore.Size})
 	r.do(meta.Unlink{Dir: meta.Root, Name: "a"})
 	r.do(meta.ReapOrphans{Inos: []meta.Ino{a}})
+
 	r.stores[0].Rot(id, 9)
 	r.stores[0].Rot(id, 20)
 	w := newWard(r, 0)

@@ -63,6 +63,7 @@ func TestFilesBecomeStripes(t *testing.T) {
 	if done.Stripes != 1 {
 		t.Errorf("%d stripes for 30 small files", done.Stripes)
 	}
+
 	for _, ino := range inos {
 		for _, e := range r.extents(ino) {
 			if !e.Location.IsStriped() {
@@ -70,6 +71,7 @@ func TestFilesBecomeStripes(t *testing.T) {
 			}
 		}
 	}
+
 	r.quiet()
 	r.exact(inos...) // the replicas are gone
 	held := int64(0)
@@ -85,6 +87,7 @@ func TestFilesBecomeStripes(t *testing.T) {
 	if held > all*3/2+3 {
 		t.Errorf("%d blocks are stored for %d", held, all)
 	}
+
 	for _, id := range r.ids {
 		r.setAway(true, id)
 		r.sameAll(want)
@@ -100,6 +103,7 @@ func TestConversionLeavesAlone(t *testing.T) {
 	r.mustWrite(plain, 0, blocks(8, 1))
 	r.mustWrite(ec, 0, blocks(8, 2))
 	r.settle()
+
 	done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now().Add(-time.Hour), Rate: 1 << 40,
 		Files: []meta.Ino{plain, ec}})
 	if err != nil || done.Stripes != 0 || !done.Young {
@@ -109,6 +113,7 @@ func TestConversionLeavesAlone(t *testing.T) {
 		done.Stripes != 0 {
 		t.Fatalf("a stripe for 4 KiB: %+v %v", done, err)
 	}
+
 	r.convert(plain, ec)
 	if r.extents(plain)[0].Location.IsStriped() || !r.extents(ec)[0].Location.IsStriped() {
 		t.Fatal("the wrong file was converted")
@@ -170,6 +175,7 @@ func TestRivalConversionsWasteNoRoom(t *testing.T) {
 	r := newRig(t, 3)
 	inos, want := r.tree(30)
 	r.settle()
+
 	opts := r.Options()
 	puts := r.faults[0].Calls(faulty.Put)
 	overtaken := false
@@ -180,11 +186,13 @@ func TestRivalConversionsWasteNoRoom(t *testing.T) {
 		}
 		return r.newest()
 	}
+
 	all := rewrite.ConvertOptions{Before: time.Now().Add(time.Minute), Rate: 1 << 40, Files: inos}
 	done, err := rewrite.New(repair.New(opts)).Convert(ctx, all)
 	if err != nil || done.Err != nil || done.Stripes != 0 || done.Left == 0 {
 		t.Fatalf("%+v %v", done, err)
 	}
+
 	r.convert(inos...)
 	r.sameAll(want)
 	v := r.image()
@@ -239,17 +247,20 @@ func TestTooFewPeersForAStripe(t *testing.T) {
 	want[inos[8]] = slices.Concat(want[inos[8]],
 		make([]byte, 64*blockstore.Size-len(want[inos[8]])), want[inos[7]][:blockstore.Size])
 	r.quiet()
+
 	v := r.image()
 	p, err := v.EffectOfRemoving(r.ids[2:], r.ids[:2])
 	v.Close()
 	if err != nil || p.Less.Extents == 0 || p.Only.Extents != 0 {
 		t.Fatalf("%+v %v", p, err)
 	}
+
 	r.remove(r.ids[2])
 	r.quiet()
 	if n := r.below(); n != 0 {
 		t.Fatalf("%d are below their target", n)
 	}
+
 	for _, id := range r.ids[:2] {
 		r.setAway(true, id)
 		r.sameAll(want)
@@ -263,6 +274,7 @@ func TestSparseStripeIsRewritten(t *testing.T) {
 	r := newRig(t, 4)
 	inos, want := r.tree(30)
 	r.convert(inos...)
+
 	old := r.extents(inos[29])[0].Span.Extent
 	for i, ino := range inos[:29] {
 		if i%7 != 0 {
@@ -271,11 +283,13 @@ func TestSparseStripeIsRewritten(t *testing.T) {
 		}
 	}
 	r.quiet()
+
 	inos = nil
 	for ino := range want {
 		inos = append(inos, ino)
 	}
 	r.sameAll(want)
+
 	r.convert(inos...)
 	for _, ino := range inos {
 		for _, e := range r.extents(ino) {
@@ -284,6 +298,7 @@ func TestSparseStripeIsRewritten(t *testing.T) {
 			}
 		}
 	}
+
 	r.quiet()
 	r.sameAll(want)
 	r.exact(inos...)
@@ -295,12 +310,14 @@ func TestHealerMendsShards(t *testing.T) {
 	inos, want := r.tree(12)
 	r.convert(inos...)
 	r.quiet()
+
 	v := r.image()
 	s, _, err := v.Stripe(r.extents(inos[0])[0].Span.Extent)
 	v.Close()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i, p := range s.Peers {
 		at := slices.Index(r.ids, p)
 		shard := s.Shard(i).Span
@@ -308,6 +325,7 @@ func TestHealerMendsShards(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if i%2 == 0 {
 			r.stores[at].Rot(shard.Extent, 3)
 		} else {
@@ -351,6 +369,7 @@ func TestSmallFilesTakeLittle(t *testing.T) {
 		inos = append(inos, ino)
 		logical += size
 	}
+
 	r.convert(inos...)
 	r.quiet()
 	stored := int64(0)
@@ -379,6 +398,7 @@ func TestPeersFailAtEveryStep(t *testing.T) {
 		}
 		r.settle()
 		time.Sleep(2 * time.Millisecond)
+
 		var calls atomic.Int32
 		die := func() {
 			if calls.Add(1) == int32(1+step*3) {
@@ -389,10 +409,12 @@ func TestPeersFailAtEveryStep(t *testing.T) {
 			s.Set(faulty.Rule{Method: faulty.Get, First: die}, faulty.Rule{Method: faulty.Put, First: die},
 				faulty.Rule{Method: faulty.Sync, First: die})
 		}
+
 		done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
 		for _, s := range r.faults {
 			s.Set()
 		}
+
 		r.sameAll(want)
 		r.setAway(false, r.ids...)
 		r.quiet()

@@ -20,6 +20,7 @@ func testRepairRestsUntilThereIsRoom(t *testing.T) {
 		Session: 1, View: slowView, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
 		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: r.gate(),
 	}), repair.ClusterHooks{})
+
 	for _, step := range []struct {
 		what         string
 		after        time.Duration

@@ -14,6 +14,7 @@ func TestWhichRepairsEndWithAnEvent(t *testing.T) {
 		}
 		return all
 	}
+
 	const alive, dead, drained = cluster.Alive, cluster.Dead, cluster.Draining
 	var r repairEpisode
 	for _, step := range []struct {

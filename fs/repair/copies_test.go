@@ -35,6 +35,7 @@ func TestRaiseLiftsOneCopyToTwo(t *testing.T) {
 	if r.below() != 1 {
 		t.Fatalf("%d below", r.below())
 	}
+
 	r.setAway(false, r.ids[1])
 	if raised, left := r.raise(); raised != 1 || left != 0 {
 		t.Fatalf("raised %d, left %d", raised, left)
@@ -42,11 +43,13 @@ func TestRaiseLiftsOneCopyToTwo(t *testing.T) {
 	if r.below() != 0 || len(r.extents(ino)[0].Location.Peers) != 2 || r.stat(ino).Mtime != mtime {
 		t.Fatalf("%+v", r.extents(ino))
 	}
+
 	r.setAway(true, r.ids[0])
 	r.same(ino, data)
 	r.setAway(false, r.ids[0])
 	r.quiet()
 	r.exact(ino)
+
 	note, blocks, err := r.stores[1].OwnerOf(ctx, r.extents(ino)[0].Span.Extent)
 	if err != nil || note.Ino != uint64(ino) || blocks != 9 {
 		t.Fatalf("the copy is noted as %+v, %d blocks, %v", note, blocks, err)
@@ -67,6 +70,7 @@ func TestSmallExtentsAreRaisedTogether(t *testing.T) {
 			if n := len(r.extents(ino)); n != c.extents {
 				t.Fatalf("%d extents", n)
 			}
+
 			r.setAway(false, r.ids[1])
 			gate := make(chan struct{})
 			r.faults[1].Set(faulty.Rule{Method: faulty.Put, Delay: gate})
@@ -75,6 +79,7 @@ func TestSmallExtentsAreRaisedTogether(t *testing.T) {
 				raised, _ := r.raise()
 				done <- raised
 			}()
+
 			synctest.Wait()
 			if n := r.faults[1].Calls(faulty.Put); n != c.together {
 				t.Errorf("%d copies of %d blocks at once", n, c.blocks)
@@ -104,6 +109,7 @@ func TestUnsyncedCopyDoesNotCount(t *testing.T) {
 	if raised, left := r.raise(); raised != 0 || left != 1 || r.below() != 1 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
+
 	r.faults[1].Set()
 	if raised, _ := r.raise(); raised != 1 {
 		t.Fatal("not raised although the peer works again")
@@ -131,10 +137,12 @@ func TestAbsenceCausesNoCopies(t *testing.T) {
 	data := blocks(30, 2)
 	r.mustWrite(ino, 0, data)
 	on := r.extents(ino)[0].Location
+
 	r.setAway(true, on.Peers[0])
 	if raised, left := r.raise(); raised != 0 || left != 0 || r.proposed() != 0 {
 		t.Errorf("raised %d, left %d, %d ops", raised, left, r.proposed())
 	}
+
 	r.setAway(false, on.Peers[0])
 	r.quiet()
 	if now := r.extents(ino)[0].Location; !slices.Equal(now.Peers, on.Peers) {
@@ -149,12 +157,14 @@ func TestRemovedMemberIsReplaced(t *testing.T) {
 	ino := r.file("f", two)
 	data := blocks(30, 2)
 	r.mustWrite(ino, 0, data)
+
 	gone := r.extents(ino)[0].Location.Peers[0]
 	r.setAway(true, gone)
 	r.lose(gone)
 	if raised, left := r.raise(); raised != 1 || left != 0 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
+
 	r.same(ino, data)
 	on := r.extents(ino)[0].Location.Peers
 	if len(slices.DeleteFunc(slices.Clone(on), func(id cluster.PeerID) bool { return id == gone })) != 2 {
@@ -172,10 +182,12 @@ func TestPiecesAreRewritten(t *testing.T) {
 	if len(before) != 3 {
 		t.Fatalf("%d pieces", len(before))
 	}
+
 	r.setAway(false, r.ids[1])
 	if raised, left := r.raise(); raised != 3 || left != 0 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
+
 	r.same(ino, data)
 	for _, e := range r.extents(ino) {
 		if len(e.Location.Peers) != 2 || e.Span.First != 0 || e.Span.Extent == before[0].Span.Extent {
@@ -187,6 +199,7 @@ func TestPiecesAreRewritten(t *testing.T) {
 			t.Fatalf("noted as %+v, %v: the sweep needs the file and session", n, err)
 		}
 	}
+
 	r.quiet()
 	r.exact(ino)
 }
@@ -201,15 +214,18 @@ func TestPiecesOfAnOpenFileAreRewritten(t *testing.T) {
 	r.mustWrite(ino, 0, data)
 	copy(data[5*512:], blocks(4, 9))
 	r.mustWrite(ino, 5*512, blocks(4, 9))
+
 	r.raise()
 	if r.stat(ino).DelegatedTo == 0 || len(r.held(0)) != 2 {
 		t.Errorf("delegated to session %d, in %d extents: something was done although no peer is there",
 			r.stat(ino).DelegatedTo, len(r.held(0)))
 	}
+
 	r.setAway(false, r.ids[1])
 	if raised, left := r.raise(); raised != 3 || left != 0 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
+
 	r.setAway(true, r.ids[0])
 	r.same(ino, data)
 	r.setAway(false, r.ids[0])
@@ -229,10 +245,12 @@ func TestTailIsKept(t *testing.T) {
 		r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 5*512 + 77})
 		r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 8 * 512})
 		clear(data[5*512+77:])
+
 		r.setAway(false, r.ids[1])
 		if _, left := r.raise(); left != 0 || r.below() != 0 {
 			t.Fatalf("left %d", left)
 		}
+
 		m := r.extents(ino)
 		if m[len(m)-1].Tail != 77 {
 			t.Fatalf("tail %d", m[len(m)-1].Tail)
@@ -251,6 +269,7 @@ func TestConflictWhileRaisingLeavesNoCopies(t *testing.T) {
 			if pieces {
 				r.mustWrite(ino, 512, data[512:1024])
 			}
+
 			stop := r.run()
 			defer stop()
 			r.setAway(false, r.ids[1])
@@ -263,12 +282,14 @@ func TestConflictWhileRaisingLeavesNoCopies(t *testing.T) {
 					}
 				})
 			}
+
 			if raised, left := r.raise(); raised != 0 || left == 0 {
 				t.Fatalf("raised %d, left %d", raised, left)
 			}
 			r.same(ino, data)
 			r.quiet()
 			r.same(ino, data)
+
 			time.Sleep(time.Minute)
 			r.sweepAll() // session 1 is alive, so none of its extents are swept
 			r.endSession()
@@ -286,11 +307,13 @@ func TestUselessRewriteIsDeleted(t *testing.T) {
 		defer stop()
 		copy(data[3*512:], blocks(1, 5))
 		r.mustWrite(ino, 3*512, blocks(1, 5))
+
 		r.setAway(false, r.ids[1])
 		r.faults[1].Set(faulty.Rule{Method: faulty.Put, Err: fault.New("put", fault.NoSpace, "no")})
 		if raised, left := r.raise(); raised != 0 || left != 3 {
 			t.Fatalf("raised %d, left %d", raised, left)
 		}
+
 		time.Sleep(time.Minute)
 		r.settle()
 		r.settle()
@@ -307,10 +330,12 @@ func TestRaiseWithALongerCopyInTheWay(t *testing.T) {
 	if err := r.pool.Copy(ctx, e.Span, blockstore.ExtentOwner{Ino: uint64(ino)}, e.Location, r.ids[1]); err != nil {
 		t.Fatal(err)
 	}
+
 	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 3 * 512})
 	if raised, left := r.raise(); raised != 1 || left != 0 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
+
 	r.same(ino, data[:3*512])
 	r.quiet()
 	r.sweepAll()
@@ -326,9 +351,11 @@ func TestCopyOnARestartedPeerDoesNotCount(t *testing.T) {
 		r.stores[1].Crash()
 		r.pool.RecordStart(r.ids[1], 2)
 	}})
+
 	if raised, left := r.raise(); raised != 0 || left != 1 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
+
 	r.faults[1].Set()
 	if raised, left := r.raise(); raised != 1 || left != 0 {
 		t.Fatalf("then raised %d, left %d", raised, left)

@@ -50,6 +50,7 @@ func TestAnImageDoesNotAge(t *testing.T) {
 		for range 1 + rng.IntN(30) {
 			y.set("image", two, rng.IntN(1000), blocks(1+rng.IntN(16), byte(rng.Uint32())))
 		}
+
 		y.check()
 		before := y.total()
 		y.defragment(0)
@@ -58,6 +59,7 @@ func TestAnImageDoesNotAge(t *testing.T) {
 			y.loseAndHeal(rng.IntN(2))
 		}
 		y.check()
+
 		if n := len(y.extents(ino).Joined()); n > 64 || y.total() != before {
 			t.Fatalf("round %d: %d pieces, and %d blocks became %d", round, n, before, y.total())
 		}
@@ -72,10 +74,12 @@ func TestRecordsAreJoinedAfterTheirSnapshot(t *testing.T) {
 	old := y.take("s")
 	y.patch(40, 8)
 	y.defragment(0)
+
 	y.patch(3, 8)
 	if bytes, _ := y.defragment(0); bytes != 0 {
 		t.Errorf("three writes caused a rewrite of %d bytes", bytes)
 	}
+
 	y.drop("s", old)
 	y.defragment(0)
 	if len(y.extents(ino)) != 1 {
@@ -101,9 +105,11 @@ func TestDefragmentationUnderSnapshotsLeavesRoom(t *testing.T) {
 				y.do(meta.CloneRange{Src: ino, Dst: twin, N: int64(len(y.want[ino]))})
 				y.want[twin] = y.want[ino]
 			}
+
 			y.take("s")
 			y.patch(40, c.blocks)
 			y.check()
+
 			var changes rewrite.DirtyFileTracker
 			for _, percent := range []int64{c.waits, c.works} {
 				y.stored = y.members[0].Capacity * percent / 100
@@ -129,12 +135,14 @@ func TestRemovedFilesAreNotDefragmented(t *testing.T) {
 		y.machine.Subscribe(&changes)
 		y.patch(40, 8)
 		y.unlink("image")
+
 		if bytes, err := y.DefragmentWindow(ctx, ino, 0); bytes != 0 || err != nil {
 			t.Errorf("%d bytes of a queued window were rewritten, %v", bytes, err)
 		}
 		if bytes, young, err := y.Defragment(ctx, &changes, 0, allAtOnce); bytes != 0 || young || err != nil {
 			t.Errorf("%d bytes were rewritten, young %v, %v", bytes, young, err)
 		}
+
 		use(y, ino)
 		if _, _, err := y.Defragment(ctx, &changes, 0, allAtOnce); err != nil || len(y.extents(ino)) != 1 {
 			t.Errorf("%d pieces after %s, %v", len(y.extents(ino)), until, err)
@@ -170,6 +178,7 @@ func TestRivalRewritesWasteFewReads(t *testing.T) {
 				rival = r.Rewriter
 				most = 4
 			}
+
 			var first sync.WaitGroup
 			first.Go(func() { _, _ = slow.DefragmentWindow(ctx, ino, 0) }) // it may lose
 			synctest.Wait()
@@ -178,6 +187,7 @@ func TestRivalRewritesWasteFewReads(t *testing.T) {
 			}
 			r.quiet()
 			first.Wait()
+
 			if reads.count.Load() > most || len(r.extents(ino)) != 1 {
 				t.Errorf("%d reads instead of %d left %d pieces", reads.count.Load(), most, len(r.extents(ino)))
 			}

@@ -59,6 +59,7 @@ func TestFragmentedWindowIsRewritten(t *testing.T) {
 	r, ino, data := scattered(t, two, 1000, 300)
 	before := len(r.extents(ino))
 	was := r.stat(ino)
+
 	if bytes, young := r.defragment(0); bytes != int64(len(data)) || young {
 		t.Errorf("%d bytes of %d, young %v", bytes, len(data), young)
 	}
@@ -70,11 +71,13 @@ func TestFragmentedWindowIsRewritten(t *testing.T) {
 		now.Changed != was.Changed || now.DataGen != was.DataGen || now.Blocks != was.Blocks {
 		t.Errorf("%+v became %+v", was, now)
 	}
+
 	r.same(ino, data)
 	for _, s := range r.stores { // the extents were on disk before the commit
 		s.Crash()
 	}
 	r.same(ino, data)
+
 	r.quiet()
 	r.same(ino, data)
 	r.exact(ino)
@@ -88,6 +91,7 @@ func TestDefragmentationFollowsTheChanges(t *testing.T) {
 	r := newRig(t, 3)
 	var changes rewrite.DirtyFileTracker
 	unheard, a, b := r.file("unheard", two), r.file("a", two), r.file("b", two)
+
 	walk := func(calm time.Duration, whole ...meta.Ino) {
 		t.Helper()
 		if _, _, err := r.Defragment(ctx, &changes, calm, allAtOnce); err != nil {
@@ -99,6 +103,7 @@ func TestDefragmentationFollowsTheChanges(t *testing.T) {
 			}
 		}
 	}
+
 	walk(0)
 	r.scatter(unheard, 300, 100) // shows which walks cover the whole drive
 	r.machine.Subscribe(&changes)
@@ -141,6 +146,7 @@ func TestTheUnitOfTheLayoutIsKept(t *testing.T) {
 		if unit == 4 { // pieces of more than one block, but less than four times fewer
 			r.mustWrite(ino, 0, data)
 		}
+
 		r.defragment(0)
 		m := r.extents(ino)
 		if (want != 0 && len(m) != want) || (want == 0 && r.proposed() > 0) {
@@ -161,6 +167,7 @@ func TestActiveWindowIsNotRewritten(t *testing.T) {
 		t.Errorf("%d bytes, young %v", bytes, young)
 	}
 	r.same(ino, data)
+
 	// With more than 1,024 pieces it is rewritten at once.
 	r, ino, data = scattered(t, two, 4000, 1200)
 	if bytes, _ := r.defragment(time.Hour); bytes == 0 {
@@ -182,11 +189,13 @@ func TestHolesAndTailsAreKept(t *testing.T) {
 	clear(data[cut:])
 	r.mustWrite(ino, 450*blockstore.Size, blocks(50, 9))
 	copy(data[450*blockstore.Size:], blocks(50, 9))
+
 	used := r.stat(ino).Blocks
 	r.defragment(0)
 	if m := r.extents(ino); len(m) != 2 || m[0].Tail != 77 || r.stat(ino).Blocks != used {
 		t.Errorf("%d pieces, tail %d, %d blocks of %d", len(m), m[0].Tail, r.stat(ino).Blocks, used)
 	}
+
 	r.same(ino, data)
 	r.quiet()
 	r.exact(ino)
@@ -198,6 +207,7 @@ func TestWriteWinsOverDefragmentation(t *testing.T) {
 		r, ino, data := scattered(t, two, 2000, 900)
 		stop := r.run()
 		defer stop()
+
 		calls := 0
 		r.before = func(meta.Op) {
 			calls++
@@ -207,6 +217,7 @@ func TestWriteWinsOverDefragmentation(t *testing.T) {
 				copy(data, b)
 			}
 		}
+
 		if _, err := r.DefragmentWindow(ctx, ino, 0); err != nil && !errors.Is(err, fault.Conflict) {
 			t.Fatal(err)
 		}
@@ -215,6 +226,7 @@ func TestWriteWinsOverDefragmentation(t *testing.T) {
 		if n := len(r.extents(ino)); n > 500 {
 			t.Errorf("%d pieces: one write prevented the whole rewrite", n)
 		}
+
 		r.quiet()
 		r.same(ino, data)
 		time.Sleep(time.Minute) // the pool deletes the bytes of the failed rewrite
@@ -233,6 +245,7 @@ func TestDefragmentationNeedsAllItsPeers(t *testing.T) {
 	if bytes, _ := r.defragment(0); bytes != 0 || len(r.extents(ino)) != n || len(r.held(0)) != held {
 		t.Errorf("%d bytes rewritten, %d extents written", bytes, len(r.held(0))-held)
 	}
+
 	r.setAway(false, r.ids[2])
 	if bytes, _ := r.defragment(0); bytes == 0 {
 		t.Error("nothing was rewritten although all peers are there")
@@ -248,9 +261,11 @@ func TestDegradedPieceCostsTheOthersNoCopies(t *testing.T) {
 	r.setAway(true, r.ids[1])
 	r.mustWrite(ino, 0, blocks(1, 99))
 	copy(data, blocks(1, 99))
+
 	if bytes, _ := r.defragment(0); bytes != 0 {
 		t.Errorf("%d bytes rewritten with one copy", bytes)
 	}
+
 	r.setAway(false, r.ids[1])
 	if bytes, _ := r.defragment(0); bytes != int64(len(data)) {
 		t.Errorf("%d bytes rewritten of %d although both peers are there", bytes, len(data))
@@ -266,6 +281,7 @@ func TestDefragmentationKeepsToItsRate(t *testing.T) {
 		for i := range r.faults {
 			r.faults[i].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.ReadOnly, "no")})
 		}
+
 		began := time.Now()
 		if bytes, _, err := r.Defragment(ctx, new(rewrite.DirtyFileTracker), 0, int64(len(data)/10)); bytes != 0 ||
 			err != nil {
@@ -324,6 +340,7 @@ func TestARewriteAtTheEndOfATermLeavesNoExtents(t *testing.T) {
 		r, ino, data := scattered(t, two, 300, 200)
 		defer r.run()()
 		r.quiet()
+
 		term, end := context.WithCancel(ctx)
 		defer end()
 		opts := r.Options()
@@ -331,6 +348,7 @@ func TestARewriteAtTheEndOfATermLeavesNoExtents(t *testing.T) {
 		opts.ProposeUnder = func(ctx context.Context, _ uint64, _ meta.Op) (meta.Result, error) {
 			return meta.Result{}, ctx.Err()
 		}
+
 		if _, err := rewrite.New(repair.New(opts)).DefragmentWindow(term, ino, 0); !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}

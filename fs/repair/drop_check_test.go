@@ -108,9 +108,11 @@ func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
 		r.mustWrite(ino, 0, blocks(100, 1))
 		e := r.extents(ino)[0]
 		g := r.gate()
+
 		r.stores[0].Rot(e.Span.Extent, 2)
 		r.stores[1].Rot(e.Span.Extent, c.rotten)
 		c.change(r, g)
+
 		release := repair.NewDropRequest(e, r.ids[0])
 		g.Check(ctx, release)
 		if (release.Err == nil) != c.passes {
@@ -229,6 +231,7 @@ func TestCleanCheckForgetsADoubt(t *testing.T) {
 	g := r.gate()
 	r.stores[0].Rot(e.Span.Extent, 2)
 	r.stores[1].Rot(e.Span.Extent, 2)
+
 	clocktest.Run(t, func(t *testing.T) {
 		g.Confirm = time.Minute
 		for i, stay := range []int{0, 2, 0} {

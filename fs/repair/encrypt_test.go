@@ -47,6 +47,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 	})
 	r := newRigWith(t, 4, ring)
 	r.fact(state.RaiseFormatLevel{Level: level.Newest})
+
 	want := map[meta.Ino][]byte{}
 	var inos, striped []meta.Ino
 	add := func(name string, w placement.Layout, data []byte) meta.Ino {
@@ -56,6 +57,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 		want[ino] = data
 		return ino
 	}
+
 	for i := range 12 {
 		ino := add(fmt.Sprint("file", i), placement.Layout{Copies: uint8(1 + i%3)}, blocks(1+i*i, byte(i)))
 		if i%3 == 2 { // leaves pieces of an extent
@@ -66,6 +68,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 	for i := range 5 {
 		striped = append(striped, add(fmt.Sprint("striped", i), twoAndOne, blocks(20+i, byte(40+i))))
 	}
+
 	whole := add("whole", placement.Layout{Copies: 2}, blocks(64, 77))
 	r.settle()
 	for i := range 3 {
@@ -75,6 +78,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 		inos = append(inos, ino)
 		want[ino] = want[whole][:n]
 	}
+
 	r.convert(striped[:3]...) // plain stripes
 	r.quiet()
 	held := func() (n uint32) {
@@ -92,6 +96,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 	if n, err := r.PlainBytes(ctx); err != nil || n == 0 {
 		t.Fatalf("%d bytes are plain, %v", n, err)
 	}
+
 	stop := errors.New("on purpose")
 	calls := 0
 	if _, err := r.Encrypt(ctx, rewrite.EncryptOptions{Done: func(int64) {}, May: func() error {
@@ -103,9 +108,11 @@ func TestOldDataIsEncrypted(t *testing.T) {
 	}}); !errors.Is(err, stop) {
 		t.Fatalf("an interrupted walk: %v", err)
 	}
+
 	r.elect() // the next leader goes on
 	r.encrypt(func() error { return nil })
 	r.quiet()
+
 	for _, ino := range inos {
 		for _, e := range r.extents(ino) {
 			if !e.Location.IsSealed() {
@@ -131,11 +138,13 @@ func TestRenewedExtentsAreNotNamedAfterTheyWereFreed(t *testing.T) {
 	})
 	r := newRigWith(t, 2, ring)
 	r.fact(state.RaiseFormatLevel{Level: level.Newest})
+
 	a, b := r.file("a", placement.Layout{Copies: 2}), r.file("b", placement.Layout{Copies: 2})
 	data := blocks(16, 3)
 	r.mustWrite(a, 0, data)
 	r.settle()
 	r.do(meta.CloneRange{Src: a, Dst: b, N: int64(len(data))})
+
 	sealed.Store(true)
 	ring.Invalidate()
 	var followed atomic.Bool
@@ -149,11 +158,13 @@ func TestRenewedExtentsAreNotNamedAfterTheyWereFreed(t *testing.T) {
 			r.quiet()
 		}
 	}
+
 	r.encrypt(func() error { return nil })
 	r.quiet()
 	if !followed.Load() {
 		t.Fatal("the files did not follow each other")
 	}
+
 	left := map[meta.Ino][]byte{a: data, b: data}
 	for ino := range left {
 		if r.stat(ino).Size == 0 {

@@ -70,6 +70,7 @@ func TestShortenedFileStaysNamed(t *testing.T) {
 			if !r.named(false) {
 				t.Fatal("the file is not named")
 			}
+
 			r.do(c.op(r))
 			r.do(accept(r, 0))
 			if r.named(true) != c.stays {

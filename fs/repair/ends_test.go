@@ -80,6 +80,7 @@ func TestLostEndWaitsForEveryDisk(t *testing.T) {
 	r := newEndRig(t, placement.Layout{UnitBlocks: 1})
 	r.do(r.growth())
 	r.cutPower()
+
 	r.start(0, true)
 	r.start(1, false)
 	r.do(meta.MarkCommitsDurable{Marks: []meta.PeerSyncedIndex{{Peer: r.ids[0], Index: r.now()},
@@ -88,6 +89,7 @@ func TestLostEndWaitsForEveryDisk(t *testing.T) {
 	r.expect(2, 1)
 	r.start(1, true)
 	r.expect(1, 0)
+
 	r.quiet()
 	r.exact(r.ino)
 }
@@ -108,12 +110,14 @@ func TestBytesWrittenAfterAPowerCutAreNotCutOff(t *testing.T) {
 	r := newEndRig(t, two)
 	r.do(r.growth())
 	r.cutPower()
+
 	r.start(0, true)
 	r.do(meta.MarkCommitsDurable{Marks: []meta.PeerSyncedIndex{{Peer: r.ids[0], Index: r.now()}}, Absent: r.ids[1:]})
 	later := r.growth()
 	later.Grows = false
 	later.Synced = true
 	r.do(later)
+
 	r.start(1, false)
 	r.expectData(3)
 	r.start(1, true)
@@ -135,10 +139,12 @@ func TestMissingOverwriteOfALostEndIsNoHole(t *testing.T) {
 	r.do(lost)
 	r.cutPower()
 	r.start(0, true)
+
 	lost.Grows = false
 	lost.Synced = true
 	lost.Extents[0].Span.Extent[0]++ // a later extent, which no store has
 	lost.Extents[0].Location.Peers = r.ids[1:]
+
 	r.do(lost)
 	r.start(1, true)
 	r.expect(2, 0)
@@ -150,10 +156,12 @@ func TestSecondPowerCutWhileAHolderIsOff(t *testing.T) {
 	r.do(r.growth())
 	r.cutPower()
 	r.start(0, true)
+
 	r.session = 3
 	r.fact(state.OpenSession{Peer: r.ids[1]})
 	r.do(r.growth())
 	r.cutPower()
+
 	r.start(0, true)
 	r.start(1, true)
 	r.start(1, true)

@@ -22,6 +22,7 @@ func TestFarStateDoesNotArriveWithAGap(t *testing.T) {
 		r.settle()
 		r.fact(state.SetMember{ID: far, Mask: state.SetCopyLater, CopyLater: int64(time.Hour)})
 		r.do(meta.TakeFarSiteSnapshot{Time: 1})
+
 		waits := 0
 		logged := func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) {
 			if waits == at {
@@ -32,6 +33,7 @@ func TestFarStateDoesNotArriveWithAGap(t *testing.T) {
 			waits++
 			return true, nil
 		}
+
 		if err := repair.NoteArrival(repair.NewJobs(r.Repairer, repair.ClusterHooks{Logged: logged}), ctx,
 			far); err != nil {
 			t.Fatal(err)

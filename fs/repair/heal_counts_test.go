@@ -40,6 +40,7 @@ func TestRotIsRememberedWhileItsDiskIsAway(t *testing.T) {
 		w.rig.stores[0].Rot(e.Span.Extent, 0)
 		w.Suspect(e.Span.Extent, film)
 	}
+
 	for step, away := range []bool{false, true, false} {
 		disk.away.Store(away)
 		for range 10 {
@@ -49,6 +50,7 @@ func TestRotIsRememberedWhileItsDiskIsAway(t *testing.T) {
 			t.Fatalf("step %d: %+v", step, h)
 		}
 	}
+
 	w.rig.setAway(false, w.rig.ids[1])
 	w.wantDamaged(0)
 	w.good(film)
@@ -63,6 +65,7 @@ func TestLostParityIsNoUnreadableData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, i := range []int{0, 4, 5} {
 		r.stores[slices.Index(r.ids, s.Peers[i])].Lose(s.Shard(i).Span.Extent)
 	}
@@ -72,6 +75,7 @@ func TestLostParityIsNoUnreadableData(t *testing.T) {
 		w.rest(0)
 		return w.Stats().UnreadableBytes
 	}
+
 	if data, parity := unreadable(0), unreadable(4); data != s.Shard(0).Span.Bytes() || parity != 0 {
 		t.Errorf("%d bytes of data, %d of parity", data, parity)
 	}

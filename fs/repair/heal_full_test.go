@@ -19,6 +19,7 @@ func TestShardsWithoutRoomAreNotFetched(t *testing.T) {
 	r := newRig(t, 3)
 	w := newWard(r, 0)
 	w.rest(0)
+
 	var reads atomic.Int64
 	w.Read = func(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 		reads.Add(1)
@@ -28,6 +29,7 @@ func TestShardsWithoutRoomAreNotFetched(t *testing.T) {
 		has, _ := w.Intact(ctx, e.Holders()[0], e.Span.Extent)
 		return has.Len() > 0
 	}
+
 	w.store.kind = fault.NoSpace
 	for n := range shards {
 		ino := r.file(fmt.Sprint(n), twoAndOne)
@@ -42,9 +44,11 @@ func TestShardsWithoutRoomAreNotFetched(t *testing.T) {
 		}
 		w.rest(0)
 	}
+
 	if h := w.Stats(); reads.Load() != 1 || h.Waiting != shards || h.UnreadableBytes != 0 {
 		t.Fatalf("%d reads: %+v", reads.Load(), h)
 	}
+
 	w.store.kind = fault.Other
 	w.rest(time.Minute)
 	if w.Stats().Healed != shards {

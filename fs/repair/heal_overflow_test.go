@@ -58,9 +58,11 @@ func TestLargeLossIsCountedExactly(t *testing.T) {
 			w.rig.stores[0].Rot(e.Span.Extent, b)
 		}
 	}
+
 	if h := w.Stats(); h.Waiting != manyExtents/2 || h.UnreadableBytes < (manyExtents/2-2)*8*512/2 {
 		t.Fatalf("before any check: %+v", h)
 	}
+
 	for _, pause := range []bool{false, true, false} {
 		for _, e := range w.rig.extents(film) {
 			w.Suspect(e.Span.Extent, 0)
@@ -73,6 +75,7 @@ func TestLargeLossIsCountedExactly(t *testing.T) {
 	if h := w.Stats(); h.Rotten != manyExtents/2 || h.Missing != manyExtents/2 {
 		t.Fatalf("%+v", h)
 	}
+
 	w.rig.mustWrite(film, 0, blocks(8*(manyExtents-7), 2))
 	w.wantDamaged(7)
 	w.rig.mustWrite(film, 0, blocks(8*manyExtents, 3))

@@ -58,6 +58,7 @@ func newWard(r *rig, peer int) *ward {
 		After:  func(time.Duration) <-chan time.Time { c := make(chan time.Time, 1); w.turn <- c; return c },
 		Told:   func(f repair.BadReplicaEvent) { w.mu.Lock(); defer w.mu.Unlock(); w.told = append(w.told, f) },
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() { defer close(done); w.Run(ctx) }()
@@ -126,6 +127,7 @@ func TestRottenAndMissingReplicasAreHealed(t *testing.T) {
 	w := newWard(r, 0)
 	ops := r.proposed()
 	m := r.extents(ino)
+
 	for i, e := range m {
 		if i%2 == 0 {
 			r.stores[0].Rot(e.Span.Extent, e.Span.First)
@@ -136,6 +138,7 @@ func TestRottenAndMissingReplicasAreHealed(t *testing.T) {
 	}
 	w.rest(0)
 	w.rest(time.Minute)
+
 	r.same(ino, data)
 	w.good(ino)
 	if h := w.Stats(); h.Healed != h.Rotten+h.Missing || h.Healed == 0 || h.Waiting != 0 || h.Damaged != 0 {
@@ -144,6 +147,7 @@ func TestRottenAndMissingReplicasAreHealed(t *testing.T) {
 	if w.Pending() != 0 || r.proposed() != ops {
 		t.Fatal(w.Pending(), r.proposed()-ops)
 	}
+
 	w.Suspect(m[0].Span.Extent, 0) // this replica is good
 	w.rest(0)
 	if n := len(w.states()); n != int(2*w.Stats().Healed) {
@@ -163,6 +167,7 @@ func TestReplicasHealEachOther(t *testing.T) {
 			r.stores[b%2].Rot(id, b)
 		}
 	}
+
 	for peer := range 2 {
 		w := newWard(r, peer)
 		w.Suspect(id, ino)
@@ -187,10 +192,12 @@ func TestTheLastGoodCopyIsNeverLost(t *testing.T) {
 	id := e.Span.Extent
 	// An encrypted run is lost as a whole.
 	lost := e.Location.StoredSpan(blockstore.Span{Extent: id, First: 9, Count: 1})
+
 	w := newWard(r, mine)
 	r.stores[mine].Rot(id, 3)
 	r.stores[mine].Rot(id, 9)
 	r.stores[other].Rot(id, 9)
+
 	w.Suspect(id, 0)
 	w.rest(0)
 	w.want(repair.Rotten, repair.Damaged)
@@ -198,11 +205,13 @@ func TestTheLastGoodCopyIsNeverLost(t *testing.T) {
 		!slices.Equal(c.Bad, blockset.Of(lost.First, lost.Count)) {
 		t.Fatalf("%+v, %v", c, err)
 	}
+
 	w.rest(time.Hour)
 	w.want(repair.Rotten, repair.Damaged)
 	if h := w.Stats(); h.Damaged != 1 || h.Waiting != 1 || w.Pending() != 0 {
 		t.Fatalf("%+v", h)
 	}
+
 	r.mustWrite(ino, int64(lost.First)*512, data[lost.First*512:][:lost.Bytes()]) // overwriting heals
 	w.rest(time.Hour)
 	if h := w.Stats(); h.Damaged != 0 || h.Waiting != 0 {
@@ -220,9 +229,11 @@ func TestHealingWaitsForPeers(t *testing.T) {
 	w := newWard(r, 0)
 	r.stores[0].Rot(id, 0)
 	r.setAway(true, r.ids[1])
+
 	w.Suspect(id, ino)
 	w.rest(0)
 	w.want(repair.Rotten)
+
 	r.setAway(false, r.ids[1])
 	w.rest(time.Hour)
 	w.want(repair.Rotten, repair.Healed)
@@ -238,6 +249,7 @@ func TestAFullStoreRetiresItsReplica(t *testing.T) {
 	e := r.extents(ino)[0]
 	mine := slices.Index(r.ids, e.Location.Peers[0])
 	other := slices.Index(r.ids, e.Location.Peers[1])
+
 	w := newWard(r, mine)
 	w.store.kind = fault.NoSpace
 	r.stores[mine].Rot(e.Span.Extent, 0)
@@ -247,6 +259,7 @@ func TestAFullStoreRetiresItsReplica(t *testing.T) {
 	if !slices.Equal(r.extents(ino)[0].Location.Peers, e.Location.Peers) {
 		t.Fatal("the replica was given up after one block was read elsewhere")
 	}
+
 	r.faults[other].Set()
 	r.before = func(meta.Op) { // another writer changes the file at this moment
 		r.before = nil
@@ -258,6 +271,7 @@ func TestAFullStoreRetiresItsReplica(t *testing.T) {
 	if r.below() != 2 {
 		t.Fatal("the leader does not see the missing copy")
 	}
+
 	r.quiet()
 	r.same(ino, data)
 	if r.below() != 0 {

@@ -122,6 +122,7 @@ func (x *removedFiles) scrubbed() {
 			x.stores[0].Rot(id, 0)
 		}
 	}
+
 	s := newScrubbed(x.rig, repair.ScrubState{Began: time.Now()})
 	w := newWard(x.rig, 0)
 	s.Suspect = w.Suspect
@@ -132,6 +133,7 @@ func (x *removedFiles) scrubbed() {
 	if found := s.saved().Found; found < uint64(len(held)) || found == 0 {
 		x.t.Errorf("the scrub has found %d of %d", found, len(held))
 	}
+
 	w.rest(0)
 	w.rest(time.Minute)
 	x.check()

@@ -91,23 +91,27 @@ func TestLoggedExtentWaitsForAnAbsentPeer(t *testing.T) {
 	r, ino, data, holders := withLogged(t)
 	i := slices.Index(r.ids, holders[0])
 	r.same(ino, data)
+
 	r.mustWrite(ino, int64(len(data)), blocks(1, 2)) // the StartupVerifier looks at files with unsynced commits
 	v := repair.StartupVerifier{Self: holders[0], View: r.newest, Store: indexed{Store: r.stores[i]},
 		Propose: r.propose}
 	if lost, damaged, err := v.Run(ctx); lost+damaged+r.claimed(i) != 0 || err != nil {
 		t.Fatalf("%d lost, %d damaged, %v", lost, damaged, err)
 	}
+
 	r.setAway(true, holders[0])
 	r.quiet()
 	if len(r.logged()) != 1 {
 		t.Fatal("the extent does not wait")
 	}
+
 	r.setAway(true, holders[1])
 	r.setAway(false, holders[0])
 	r.quiet()
 	if len(r.logged()) != 0 {
 		t.Fatal("the extent still waits")
 	}
+
 	r.setAway(false, holders[1])
 	r.same(ino, append(data, blocks(1, 2)...))
 	r.exact(ino)
@@ -121,12 +125,14 @@ func TestLoggedExtentOutlivesItsPeers(t *testing.T) {
 	if err := r.ExcuseFormerPeers(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	r.quiet()
 	r.same(ino, data)
 	r.exact(ino)
 	if n := r.below(); n != 0 {
 		t.Errorf("%d extents lack copies", n)
 	}
+
 	r.mustWrite(ino, 0, blocks(11, 2))
 	r.quiet()
 	if err := r.ExcuseFormerPeers(ctx); err != nil || len(r.logged()) != 0 {
@@ -140,6 +146,7 @@ func TestLoggedExtentOnAFullPeer(t *testing.T) {
 	i := slices.Index(r.ids, holders[0])
 	full := true
 	r.storers[i].Store = indexed{r.stores[i], &full}
+
 	if r.claimed(i) != 0 {
 		t.Fatal("the extent counts as lost before the store has refused it")
 	}
@@ -149,12 +156,14 @@ func TestLoggedExtentOnAFullPeer(t *testing.T) {
 	if r.claimed(i) != 1 {
 		t.Fatal("the peer stays in the location")
 	}
+
 	r.setAway(true, holders[0])
 	r.quiet()
 	r.same(ino, data)
 	if got := r.extents(ino)[0].Location.Peers; len(got) != 2 || slices.Contains(got, holders[0]) {
 		t.Errorf("it is on %v", got)
 	}
+
 	r.remove(holders[0])
 	if err := r.ExcuseFormerPeers(ctx); err != nil || len(r.logged()) != 0 {
 		t.Errorf("%d extents wait for a removed peer, %v", len(r.logged()), err)
@@ -170,6 +179,7 @@ func TestWritesThatAreNotLogged(t *testing.T) {
 			t.Errorf("logged with %s", why)
 		}
 	}
+
 	expect("unit=512", placement.Layout{UnitBlocks: 1})
 	r.setAway(true, r.ids[1])
 	expect("too few peers", placement.Layout{Copies: 5})

@@ -55,24 +55,28 @@ func play(t *testing.T, seed uint64) {
 		h.step()
 		time.Sleep(time.Second)
 	}
+
 	h.setAway(false, h.ids...)
 	h.before = nil
 	h.quiet()
 	time.Sleep(time.Minute) // the pool deletes the bytes of failed attempts
 	h.endSession()
 	h.sweepAll()
+
 	if n := h.below(); n != 0 {
 		t.Errorf("%d extents are below their copies", n)
 	}
 	if n := len(h.logged()); n != 0 {
 		t.Errorf("%d extents are still logged", n)
 	}
+
 	var inos []meta.Ino
 	for ino, want := range h.files {
 		inos = append(inos, ino)
 		h.same(ino, want)
 	}
 	h.exact(inos...)
+
 	v := h.image()
 	defer v.Close()
 	if u, err := v.Usage(); err != nil || int(u.Inodes) != len(inos)+1 {
@@ -199,6 +203,7 @@ func (h *history) leave() {
 	h.drain(gone)
 	h.quiet()
 	h.remove(gone)
+
 	for ino, want := range h.files {
 		h.same(ino, want)
 	}
@@ -234,6 +239,7 @@ func (h *history) overwrite() {
 	off, n := h.rng.IntN(24), 1+h.rng.IntN(12)
 	data := blocks(n, byte(h.rng.Uint32()))
 	at := int64(off) * blockstore.Size
+
 	write := h.write
 	if (off+n)%2 == 0 {
 		write = h.writeLogged
@@ -241,6 +247,7 @@ func (h *history) overwrite() {
 	if _, err := write(ino, at, data); err != nil {
 		return // no file to write to
 	}
+
 	f := h.files[ino]
 	if end := int(at) + len(data); end > len(f) {
 		f = append(f, make([]byte, end-len(f))...)
@@ -262,6 +269,7 @@ func (h *history) clone() {
 	if len(h.files[src]) < blockstore.Size {
 		return
 	}
+
 	const block = blockstore.Size
 	have := len(h.files[src]) / block
 	from, to := h.rng.IntN(have), h.rng.IntN(24)
@@ -271,6 +279,7 @@ func (h *history) clone() {
 	if _, err := h.apply(op); err != nil {
 		return // the layouts differ, or the ranges overlap
 	}
+
 	data := slices.Clone(h.files[src][from*block : (from+n)*block])
 	f := h.files[dst]
 	if end := to*block + len(data); end > len(f) {

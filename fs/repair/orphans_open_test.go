@@ -59,6 +59,7 @@ func playBurials(t *testing.T, rng *rand.Rand) {
 			heard[i], m.mail = m.mail[0], m.mail[1:]
 		}
 	}
+
 	bury := func() {
 		if err := r.ReapOrphans(ctx, heard, sessions); err != nil {
 			t.Fatal(err)
@@ -69,6 +70,7 @@ func playBurials(t *testing.T, rng *rand.Rand) {
 			}
 		}
 	}
+
 	for range 400 {
 		i := rng.IntN(len(mounts))
 		m := mounts[i]
@@ -107,6 +109,7 @@ func playBurials(t *testing.T, rng *rand.Rand) {
 			bury()
 		}
 	}
+
 	for range 4 {
 		for i, m := range mounts {
 			clear(m.open)
@@ -117,6 +120,7 @@ func playBurials(t *testing.T, rng *rand.Rand) {
 		}
 		bury()
 	}
+
 	v := r.image()
 	defer v.Close()
 	for ino := range gone {

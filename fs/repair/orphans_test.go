@@ -30,6 +30,7 @@ func TestAbsentMountKeepsOnlyFilesItMayKnow(t *testing.T) {
 		r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
 		return ino
 	}
+
 	older := orphan(1)
 	absent := repair.AbsentSession{Session: 2, Unseen: r.now()}
 	itsOwn, open, newer := orphan(2), orphan(1), orphan(1)
@@ -61,6 +62,7 @@ func TestManyOrphansGoInTwoPasses(t *testing.T) {
 		r.file("f", two)
 		r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
 	}
+
 	for range 2 {
 		if err := r.ReapOrphans(ctx, []repair.PeerSyncWatermarks{{Session: 1, Acked: r.now()}},
 			[]uint64{1}); err != nil {

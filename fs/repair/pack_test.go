@@ -173,6 +173,7 @@ func TestSparsePacksAreRewritten(t *testing.T) {
 		s := withSmall(newRigWith(t, 2, keys), 32, two)
 		s.walk()
 		inos := s.inos()
+
 		s.put(inos[31], 8*blockstore.Size, blocks(20, 1)) // it is not small any more
 		for _, ino := range inos[:16] {
 			s.unlink(ino)
@@ -181,6 +182,7 @@ func TestSparsePacksAreRewritten(t *testing.T) {
 		if n := s.walk(); n != 0 {
 			t.Errorf("%d pieces of a pack that is half live were packed", n)
 		}
+
 		s.unlink(inos[16])
 		s.check()
 		if n, again := s.walk(), s.walk(); n != 15 || again != 0 {
@@ -195,6 +197,7 @@ func TestFilesChangeWhileTheyArePacked(t *testing.T) {
 	withPool(t, 2, func(r *rig) {
 		s := withSmall(r, 24, two)
 		inos := s.inos()
+
 		s.before = func(op meta.Op) {
 			if _, is := op.(meta.PackSmallFiles); !is {
 				return
@@ -209,6 +212,7 @@ func TestFilesChangeWhileTheyArePacked(t *testing.T) {
 			next[0].Location.Peers = next[0].Location.Peers[:1]
 			s.do(meta.ReplaceExtents{Ino: inos[5], Old: old, New: next})
 		}
+
 		if n := s.walk(); n != 20 {
 			t.Errorf("%d pieces were packed, want 20", n)
 		}
@@ -253,6 +257,7 @@ func TestPacksAreHealed(t *testing.T) {
 		s.walk()
 		inos := s.inos()
 		pack := s.extents(inos[0])[0].Span.Extent
+
 		for i, ino := range inos {
 			old := s.extents(ino)
 			next := slices.Clone(old)
@@ -262,6 +267,7 @@ func TestPacksAreHealed(t *testing.T) {
 		s.unlink(inos[0])
 		s.do(meta.ReapOrphans{Inos: inos[:1]})
 		s.settle()
+
 		w := newWard(r, 0)
 		for _, harm := range []func(){func() { s.stores[0].Rot(pack, 20) }, func() { s.stores[0].Lose(pack) }} {
 			harm()
@@ -270,6 +276,7 @@ func TestPacksAreHealed(t *testing.T) {
 			w.rest(time.Minute)
 			s.exact(s.inos()...)
 		}
+
 		w.want(repair.Rotten, repair.Healed, repair.Missing, repair.Healed)
 		if w.told[0].Ino != meta.InPack {
 			t.Errorf("the rot is said to be in inode %d", w.told[0].Ino)
@@ -286,6 +293,7 @@ func TestPackedFilesMoveToANewPeer(t *testing.T) {
 			s.balanceOnce(1000)
 			s.quiet()
 		}
+
 		if n := s.spread()[2]; n < 180 {
 			t.Errorf("the new peer has %d blocks of 720", n)
 		}
@@ -293,6 +301,7 @@ func TestPackedFilesMoveToANewPeer(t *testing.T) {
 			t.Error("the moved files are not packed again")
 		}
 		s.check()
+
 		s.drain(s.ids[1])
 		s.quiet()
 		s.remove(s.ids[1])

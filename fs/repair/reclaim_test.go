@@ -100,6 +100,7 @@ func TestReturnedCopiesShareOpsAndReplaceNoneUnread(t *testing.T) {
 		r.mustWrite(ino, int64(off), data[off:off+blockstore.Size])
 	}
 	r.quiet()
+
 	x := r.giveUpOn(0, ino)
 	rotten := r.extents(ino)[7].Span.Extent
 	r.stores[0].Rot(rotten, 0)
@@ -107,6 +108,7 @@ func TestReturnedCopiesShareOpsAndReplaceNoneUnread(t *testing.T) {
 	if n, _, err := x.Pass(ctx); n != 100 || r.proposed()-before != 1 || r.below() > 0 || err != nil {
 		t.Fatalf("%d copies were entered with %d ops: %v", n, r.proposed()-before, err)
 	}
+
 	release := repair.NewDropRequest(r.extents(ino)[7], r.ids[0])
 	r.gate().Check(ctx, release)
 	if release.Err == nil {
@@ -121,6 +123,7 @@ func TestLeaderCopiesNothingThatAReturningDiskHas(t *testing.T) {
 	r.mustWrite(ino, 0, blocks(10, 1))
 	r.mustWrite(ino, 10*blockstore.Size, blocks(10, 2))
 	r.quiet()
+
 	x := r.giveUpOn(0, ino)
 	g := r.gate()
 	r.stores[0].Lose(r.extents(ino)[1].Span.Extent)
@@ -134,6 +137,7 @@ func TestLeaderCopiesNothingThatAReturningDiskHas(t *testing.T) {
 		return live
 	}
 	r.electWith(g)
+
 	if raised, left := r.raise(); raised != 1 || left != 1 {
 		t.Errorf("%d extents were copied, and %d left; want only the one that the disk lacks", raised, left)
 	}
@@ -145,6 +149,7 @@ func TestReturnedCopyDoesNotDisplaceANewMember(t *testing.T) {
 	r.mustWrite(ino, 0, blocks(10, 1))
 	r.quiet()
 	x := r.giveUpOn(0, ino)
+
 	members := r.view()
 	members = cluster.NewView(r.ids[0], 1, []cluster.Peer{*members.Find(r.ids[0])})
 	x.Members = func() cluster.View { return members }

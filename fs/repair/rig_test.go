@@ -73,6 +73,7 @@ func newRigWith(t *testing.T, peers int, keys pool.KeySource) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.machine = m
 	m.Subscribe(subscriber{r})
 	r.pool = pool.New(pool.Options{View: r.view, Store: r.store, Keys: keys, Logged: r, Random: testenv.Rand(t)})
@@ -80,6 +81,7 @@ func newRigWith(t *testing.T, peers int, keys pool.KeySource) *rig {
 	for range peers {
 		r.join()
 	}
+
 	r.do(meta.FormatDrive{Mode: 0o755})
 	return r
 }
@@ -114,6 +116,7 @@ func (r *rig) join() cluster.PeerID {
 	key[0] = byte(r.joined)
 	m := cluster.Member{ID: cluster.IDOf(key), Key: key, Host: fmt.Sprint("host", r.joined), Capacity: 1 << 30}
 	token := state.JoinToken{ID: state.JoinTokenID{key[0]}, Uses: 1}
+
 	if len(r.ids) == 0 {
 		r.fact(state.OpenSession{Peer: m.ID})
 		r.fact(state.Genesis{First: m})
@@ -121,6 +124,7 @@ func (r *rig) join() cluster.PeerID {
 		r.fact(state.CreateJoinToken{Token: token})
 		r.fact(state.AdmitMember{Token: token.ID, Member: m})
 	}
+
 	s := blockmem.New()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -369,6 +373,7 @@ func (r *rig) read(ino meta.Ino) []byte {
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	p := make([]byte, n.Size)
 	for _, e := range m {
 		b := make([]byte, e.Span.Bytes())
@@ -441,6 +446,7 @@ func (r *rig) words() (words []repair.PeerSyncWatermarks, absent []cluster.PeerI
 		if err != nil {
 			r.t.Fatal(err)
 		}
+
 		w := repair.PeerSyncWatermarks{Peer: id, Acked: at, Synced: at, Dropped: dropped}
 		if i == 0 {
 			w.Session = 1

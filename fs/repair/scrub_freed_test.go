@@ -18,6 +18,7 @@ func TestScrubCountsNoExtentThatIsFreedMeanwhile(t *testing.T) {
 		ino := r.file("f", placement.Layout{Copies: 1, UnitBlocks: 16})
 		r.mustWrite(ino, 0, blocks(48, 1))
 		old := r.extents(ino)
+
 		x := newScrubbed(r, repair.ScrubState{})
 		x.Latest = func(context.Context) (*meta.MaintenanceQueryView, error) {
 			v, err := r.newest()
@@ -28,6 +29,7 @@ func TestScrubCountsNoExtentThatIsFreedMeanwhile(t *testing.T) {
 			}
 			return v, err
 		}
+
 		x.run(func() { time.Sleep(time.Hour) })
 		if st := x.saved(); st.Passes != 1 || st.Found != 1 || st.Ever != 1 {
 			t.Errorf("only the third extent is missing: %+v", st)

@@ -44,6 +44,7 @@ func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
 		x.Store = disk
 		x.Burst.Hours = hours
 		time.Sleep(time.Until(x.Burst.Next()))
+
 		x.run(func() {
 			time.Sleep(clock.Day + 12*time.Hour)
 			rate, left, resumes := x.Forecast(x.State())
@@ -51,6 +52,7 @@ func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
 				t.Errorf("%d bytes a second from %v on, %v left", rate, resumes, left)
 			}
 		})
+
 		time.Sleep(2*clock.Day + 12*time.Hour)
 		x.run(func() { time.Sleep(10*clock.Day - time.Hour) })
 		if st := x.State(); st.Passes != 1 || len(disk.reads) != extents {
@@ -61,6 +63,7 @@ func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
 				t.Fatalf("a read at %v", at)
 			}
 		}
+
 		x.run(func() {
 			x.Start()
 			time.Sleep(time.Duration(extents) * time.Second / 15) // 16 extents are 64 MiB
@@ -78,6 +81,7 @@ func TestScrubReadsClonesOnce(t *testing.T) {
 		r.mustWrite(first, 0, blocks(8, 1))
 		r.mustWrite(between, 0, blocks(600, 2)) // more than one view
 		r.do(meta.CloneRange{Src: first, Dst: clone, N: 8 * blockstore.Size})
+
 		x := newScrubbed(r, repair.ScrubState{})
 		c := counted{r.stores[0], map[blockstore.ID]int{}}
 		x.Store = c

@@ -40,6 +40,7 @@ func TestInterruptedScrubAwaitsNoLaterRead(t *testing.T) {
 		r.do(meta.CloneRange{Src: first, Dst: clone, N: 64 * blockstore.Size})
 		r.mustWrite(clone, 16*blockstore.Size, blocks(16, 3))
 		r.stores[0].Rot(r.extents(first)[0].Span.Extent, 63)
+
 		x := newScrubbed(r, repair.ScrubState{})
 		x.Store = &failsOnce{r.stores[0], r.extents(clone)[1].Span.Extent}
 		x.run(func() { time.Sleep(time.Hour) })
@@ -55,6 +56,7 @@ func TestInterruptedScrubReadsAllOfAFarCopy(t *testing.T) {
 		far := r.join()
 		second := placement.ShardOf(r.extents(inos[0])[0].Span.Extent, 1)
 		r.do(meta.AddFarShards{Stripe: placement.ShardOf(second, 0), Peer: far})
+
 		x := newScrubbed(r, repair.ScrubState{})
 		x.Self = far
 		x.Store = &failsOnce{r.stores[6], second}

@@ -117,6 +117,7 @@ func TestScrubByItself(t *testing.T) {
 		r.mustWrite(ino, 0, blocks(blocksInAll, 1))
 		x := newScrubbed(r, repair.ScrubState{})
 		var half repair.ScrubState
+
 		x.run(func() {
 			time.Sleep(10 * time.Second)
 			half = x.State()
@@ -129,6 +130,7 @@ func TestScrubByItself(t *testing.T) {
 		if half.Looked < 8<<20 || half.Looked > 12<<20 {
 			t.Errorf("%d bytes in 10 s", half.Looked)
 		}
+
 		x = newScrubbed(r, x.saved())
 		x.run(func() {
 			time.Sleep(time.Hour)
@@ -182,6 +184,7 @@ func TestScrubReadsAFragmentedExtentOnce(t *testing.T) {
 		for i := range 20 {
 			r.mustWrite(ino, int64(6*i+1)*blockstore.Size, blocks(1, 2))
 		}
+
 		x := newScrubbed(r, repair.ScrubState{})
 		c := counted{r.stores[0], map[blockstore.ID]int{}}
 		x.Store = c
@@ -190,6 +193,7 @@ func TestScrubReadsAFragmentedExtentOnce(t *testing.T) {
 			synctest.Wait()
 			time.Sleep(time.Minute)
 		})
+
 		if st := x.State(); st.Passes != 1 || st.Extents != 41 {
 			t.Fatalf("%+v", st)
 		}

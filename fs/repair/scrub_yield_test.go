@@ -87,6 +87,7 @@ func TestScrubGivesWayToPhotos(t *testing.T) {
 				x := scrubOf(t, h, 1, 2000)
 				x.Stored = func() int64 { return stored }
 				time.Sleep(time.Until(x.Burst.Next()))
+
 				var spent time.Duration
 				x.run(func() {
 					for range photos {
@@ -98,6 +99,7 @@ func TestScrubGivesWayToPhotos(t *testing.T) {
 						spent += time.Since(began)
 					}
 				})
+
 				slower := float64(spent) / float64(photos*requests*request)
 				t.Logf("%d bytes: %.2f times slower beside %d reads", stored, slower, h.reads.Load())
 				if slower > 1.5 || h.reads.Load() < 20 {

@@ -47,6 +47,7 @@ func TestSettleNeedsTheSyncOfEveryPeer(t *testing.T) {
 	r.settle()
 	r.mustWrite(ino, 0, blocks(1, 2))
 	at := r.now()
+
 	word := func(i int, synced uint64) repair.PeerSyncWatermarks {
 		return repair.PeerSyncWatermarks{Peer: r.ids[i], Synced: synced}
 	}
@@ -77,6 +78,7 @@ func TestSettleNeedsTheSyncOfEveryPeer(t *testing.T) {
 			t.Errorf("%s: the replaced extents were freed", c.name)
 		}
 	}
+
 	if r.freed(r.ids[0]) != 1 || r.freed(r.ids[1]) != 1 {
 		t.Error("the replaced extents were not freed on both peers, including the absent one")
 	}
@@ -90,6 +92,7 @@ func TestOldVersionStaysUntilTheNewOneIsStable(t *testing.T) {
 	r.settle()
 	old := r.extents(ino)[0]
 	r.mustWrite(ino, 0, blocks(2, 2))
+
 	for i := range r.drops {
 		if _, err := r.drops[i].DeleteFreed(ctx, r.now()); err != nil {
 			t.Fatal(err)
@@ -98,6 +101,7 @@ func TestOldVersionStaysUntilTheNewOneIsStable(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	r.quiet()
 	r.exact(ino)
 }
@@ -122,12 +126,14 @@ func TestAbsentPeerDeletesFreedBlocksLater(t *testing.T) {
 	ino := r.file("f", two)
 	r.mustWrite(ino, 0, blocks(3, 1))
 	r.settle()
+
 	r.setAway(true, r.ids[1])
 	r.mustWrite(ino, 0, blocks(3, 2))
 	r.quiet()
 	if r.freed(r.ids[1]) != 1 || r.freed(r.ids[0]) != 0 {
 		t.Fatalf("%d, %d", r.freed(r.ids[0]), r.freed(r.ids[1]))
 	}
+
 	r.setAway(false, r.ids[1])
 	r.quiet()
 	r.exact(ino)
@@ -145,6 +151,7 @@ func TestNothingIsDroppedBeforeItIsReleased(t *testing.T) {
 		}
 		frees = append(frees, r.now())
 	}
+
 	d := r.fresh(0)
 	for k := 1; k < len(frees); k++ { // the first write replaced nothing
 		before := len(r.held(0))
@@ -174,11 +181,13 @@ func TestFailedDeletionIsRepeated(t *testing.T) {
 		r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
 		r.do(meta.ReapOrphans{Inos: []meta.Ino{ino}})
 		at := r.now()
+
 		d := r.fresh(0)
 		r.faults[0].Set(faulty.Rule{Method: m, Count: 1, Err: fault.New("no", fault.Other, "no")})
 		if done, err := d.DeleteFreed(ctx, at); !errors.Is(err, fault.Other) || done >= at {
 			t.Fatalf("%v failed, done %d: %v", m, done, err)
 		}
+
 		if m == faulty.Sync {
 			r.stores[0].Crash()
 			if len(r.held(0)) != 1 {
@@ -186,6 +195,7 @@ func TestFailedDeletionIsRepeated(t *testing.T) {
 			}
 			d = r.fresh(0)
 		}
+
 		if done, err := d.DeleteFreed(ctx, at); err != nil || done != at || len(r.held(0)) != 0 {
 			t.Fatalf("%v: done %d: %v", m, done, err)
 		}
@@ -262,12 +272,14 @@ func TestHeldOrphansDoNotStarveOthers(t *testing.T) {
 			held = append(held, ino)
 		}
 	}
+
 	for range 10 {
 		reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.now(), Held: held}}
 		if err := r.ReapOrphans(ctx, reports, []uint64{1}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	v := r.image()
 	defer v.Close()
 	list, err := v.Orphans(0, n+1)
@@ -282,6 +294,7 @@ func TestTruncationsAreTrimmed(t *testing.T) {
 	for i := range 3 {
 		r.mustWrite(ino, int64(i)*1000*512, blocks(1000, byte(i)))
 	}
+
 	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 700})
 	r.quiet()
 	if n := r.stat(ino); n.Blocks != 2 {
@@ -296,15 +309,18 @@ func TestDelegationsOfLostMountsEnd(t *testing.T) {
 	for i := range 3 {
 		r.do(meta.Create{Dir: meta.Root, Name: fmt.Sprint(i), Type: meta.File, Delegate: true})
 	}
+
 	if list, err := r.image().DelegationHolders(); err != nil || !slices.Equal(list, []uint64{1}) {
 		t.Fatalf("sessions with delegations: %v, %v", list, err)
 	}
+
 	if err := r.EndDelegations(ctx, []uint64{7}); err != nil || r.proposed() != 0 {
 		t.Fatalf("%d ops for a session without delegations, %v", r.proposed(), err)
 	}
 	if err := r.EndDelegations(ctx, []uint64{7, 1}); err != nil {
 		t.Fatal(err)
 	}
+
 	v := r.image()
 	defer v.Close()
 	if list, err := v.DelegatedTo(1, 0, 9); err != nil || len(list) != 0 {

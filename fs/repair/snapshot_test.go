@@ -144,6 +144,7 @@ func (y *yesterday) loseAndHeal(i int) {
 	}
 	w.rest(0)
 	w.rest(time.Minute)
+
 	v := y.image()
 	defer v.Close()
 	list, _, _, err := v.Replicas(y.ids[i], meta.ExtentScanCursor{}, 1<<20)
@@ -251,10 +252,12 @@ func TestDefragmentationAddsNoSpaceToASnapshot(t *testing.T) {
 		y.set("f", two, 700+3*i, blocks(1, 9))
 	}
 	y.check()
+
 	before := y.total()
 	pieces := len(y.extents(ino))
 	y.defragment(0)
 	y.check()
+
 	if y.total() != before || len(y.extents(ino)) > pieces/2 {
 		t.Errorf("%d blocks in %d pieces became %d in %d", before, pieces, y.total(), len(y.extents(ino)))
 	}
@@ -272,15 +275,18 @@ func TestDataOfSnapshotsIsEncryptedAndStriped(t *testing.T) {
 	y.set("changed", two, 0, blocks(64, 1))
 	y.set("gone", twoAndOne, 0, blocks(4096, 2))
 	old := y.take("s")
+
 	y.set("changed", two, 9, blocks(9, 3))
 	y.unlink("gone")
 	y.check()
 	y.convert()
+
 	sealed.Store(true)
 	ring.Invalidate()
 	y.encrypt(func() error { return nil })
 	y.convert()
 	y.check()
+
 	for _, ino := range old {
 		for _, e := range y.extents(ino) {
 			if !e.Location.IsSealed() || e.Location.IsStriped() != y.stat(ino).Layout.IsStriped() {
@@ -295,6 +301,7 @@ func TestReplicasOfSnapshotsAreHealed(t *testing.T) {
 	y.set("f", placement.Layout{Copies: 2, UnitBlocks: 8}, 0, blocks(32, 1))
 	old := y.take("s")[0]
 	y.set("f", two, 0, blocks(20, 2))
+
 	w := newWard(y.rig, 0)
 	for _, e := range y.extents(old) {
 		if e.Off/(8*blockstore.Size)%2 == 0 {
@@ -304,6 +311,7 @@ func TestReplicasOfSnapshotsAreHealed(t *testing.T) {
 		}
 		w.Suspect(e.Span.Extent, 0)
 	}
+
 	w.rest(0)
 	w.rest(time.Minute)
 	w.good(old)
@@ -334,10 +342,12 @@ func TestHealedReplicasOutliveTheirSharing(t *testing.T) {
 			y.set("copy", two, 0, blocks(1, 3))
 			y.clone(y.files["f"], "copy")
 		}
+
 		y.check()
 		y.loseAndHeal(0)
 		y.loseAndHeal(1)
 		y.check()
+
 		if how == "clone" {
 			y.unlink("copy")
 			y.set("f", two, 0, blocks(8, 4))
@@ -359,6 +369,7 @@ func TestTheLiveRestOfAnExtentDoesNotFollowItsShadow(t *testing.T) {
 		y.take(fmt.Sprint(n))
 	}
 	y.check()
+
 	for range 4 {
 		y.join()
 	}

@@ -60,9 +60,11 @@ func TestCopiesReachAZoneThatWasAway(t *testing.T) {
 	r.mustWrite(whole, 0, want[whole])
 	r.mustWrite(holed, 0, want[holed])
 	r.mustWrite(holed, 8*512, want[holed][8*512:16*512]) // leaves pieces, which cannot be copied as they are
+
 	if raised, left := r.raise(); raised != 0 || left != 4 || r.safety().Crowded.Extents != 4 {
 		t.Fatalf("while the garage is away: raised %d, left %d, %+v", raised, left, r.safety())
 	}
+
 	r.setAway(false, r.ids[3])
 	r.quiet()
 	if r.below() != 0 {
@@ -96,6 +98,7 @@ func TestExistingFilesFollowTheNumberOfZones(t *testing.T) {
 	if raised, left := r.raise(); raised+left != 0 || r.below() != 0 {
 		t.Fatalf("one zone is enough, but raised %d, left %d, %+v", raised, left, r.safety())
 	}
+
 	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 2, Zones: 2}})
 	if done := r.convert(ino); done.Lacking != 1 {
 		t.Fatalf("the conversion does not wait for the copy: %+v", done)
@@ -114,6 +117,7 @@ func TestShardsMoveUntilAStripeSurvivesAZone(t *testing.T) {
 	data := blocks(64, 1)
 	r.mustWrite(ino, 0, data)
 	r.convert(ino)
+
 	r.setAway(false, r.ids...)
 	for i, zone := range []string{"b", "b", "c", "c"} {
 		r.setZone(6+i, zone)
@@ -121,6 +125,7 @@ func TestShardsMoveUntilAStripeSurvivesAZone(t *testing.T) {
 	if s := r.safety(); s.Crowded.Extents != 4 {
 		t.Fatalf("%+v", s)
 	}
+
 	r.quiet()
 	if r.below() != 0 {
 		t.Fatalf("%+v", r.safety())
@@ -144,10 +149,12 @@ func TestDefragmentationWaitsForAZone(t *testing.T) {
 	ino := r.file("f", two)
 	data := r.scatter(ino, 512, 400)
 	r.settle()
+
 	r.setAway(true, r.ids[2])
 	if bytes, _ := r.defragment(-time.Hour); bytes != 0 {
 		t.Fatalf("%d bytes lost their copy in the garage", bytes)
 	}
+
 	r.setAway(false, r.ids[2])
 	if bytes, _ := r.defragment(-time.Hour); bytes == 0 {
 		t.Fatal("nothing was defragmented")

@@ -16,17 +16,20 @@ func TestTheLastGoodReplicaIsNoSurplus(t *testing.T) {
 	data := blocks(30, 2)
 	r.mustWrite(ino, 0, data)
 	good := r.extents(ino)[0].Location.Peers[0]
+
 	r.declare(good, cluster.Draining)
 	r.raise()
 	e := r.extents(ino)[0]
 	if len(e.Location.Peers) != 3 {
 		t.Fatalf("%d replicas", len(e.Location.Peers))
 	}
+
 	for i, id := range r.ids {
 		if id != good {
 			r.stores[i].Rot(e.Span.Extent, 7)
 		}
 	}
+
 	if _, err := r.DropSurplus(t.Context()); err != nil {
 		t.Fatal(err)
 	}

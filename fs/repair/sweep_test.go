@@ -90,14 +90,17 @@ func TestExtentsOfADeadWriterAreSwept(t *testing.T) {
 	r.mustWrite(ino, 0, data)
 	gone := r.do(meta.Create{Dir: meta.Root, Name: "gone", Type: meta.File}).Inode.Ino
 	r.settle()
+
 	r.stray(ino, 0)
 	r.stray(ino, 512)
 	r.stray(gone, 0)
 	r.do(meta.Unlink{Dir: meta.Root, Name: "gone"})
 	r.quiet()
+
 	if n := r.sweepAll(); n != 0 {
 		t.Fatalf("%d extents of a living session were swept, which may still commit them", n)
 	}
+
 	r.endSession()
 	if n := r.sweepAll(); n != 6 {
 		t.Fatalf("%d extents were swept", n)
@@ -161,6 +164,7 @@ func TestSweepSearchesTheWholeFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.do(r.commit(ino, 0, pieces))
 	r.settle()
 	r.endSession()
@@ -181,10 +185,12 @@ func TestSweepWorksInSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.endSession()
+
 	s := r.sweeper(0)
 	if n, err := s.Pass(ctx); n != 0 || err != nil {
 		t.Fatalf("%d swept in the first pass, %v", n, err)
 	}
+
 	rests := 0
 	waits := 0
 	s.Rest = func(context.Context, time.Duration) error { rests++; return nil }
@@ -216,6 +222,7 @@ func TestSweepContinuesAfterARestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.endSession()
+
 	var saved repair.SweepState
 	for run, want := range []int{0, 0, 0, 1024, 476} { // the third run finds the end of the first pass
 		short, stop := context.WithCancel(ctx)
@@ -258,11 +265,13 @@ func TestSweepDeletesNothingAfterAnError(t *testing.T) {
 	r.settle()
 	r.stray(ino, 512)
 	r.endSession()
+
 	passes := errors.New("passes")
 	s := r.sweeper(0)
 	if _, err := s.Pass(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	well := *s
 	for what, spoil := range map[string]func(){
 		"the listing ends early":   func() { s.Store = blind{SweepableStore: well.Store, list: passes} },
@@ -277,6 +286,7 @@ func TestSweepDeletesNothingAfterAnError(t *testing.T) {
 			t.Errorf("%s: %d swept, %d extents left, %v", what, n, len(r.held(0)), err)
 		}
 	}
+
 	*s = well
 	if n, err := s.Pass(ctx); n != 1 || err != nil {
 		t.Errorf("%d swept, %v", n, err)

@@ -27,6 +27,7 @@ func TestCopyThatAPowerCutCouldTakeReplacesNone(t *testing.T) {
 	if release.Err == nil {
 		t.Error("the gate lets the other copy go")
 	}
+
 	h := repair.LocalReplicaRepairer{Self: r.ids[0], Store: neverSyncs{r.stores[0]}, Read: r.pool.ReadStored,
 		Intact: holders{r}.IntactBlocks}
 	if err := h.Adopt(ctx, meta.InodeExtentPair{Ino: ino, Extent: e}); !errors.Is(err, fault.ReadOnly) {

@@ -40,10 +40,12 @@ func TestAbsentMountDoesNotKeepOldTrash(t *testing.T) {
 		r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
 		return ino
 	}
+
 	_, open, later := removed(), removed(), r.file("later", two)
 	last := repair.PeerSyncWatermarks{Session: 2, Acked: r.now(), Held: []meta.Ino{open}}
 	r.do(meta.Unlink{Dir: meta.Root, Name: "later"})
 	r.emptyTrash()
+
 	for range 2 {
 		words := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.now()}, last}
 		absent := repair.AbsentSession{Session: 2, Unseen: last.Acked + 1}

@@ -44,24 +44,29 @@ func TestVerifyReportsExtentsLostInAPowerCut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	r.mustWrite(lost, 0, second)
 	r.stores[1].Crash()
+
 	if n, damaged := r.verify(1); n != 1 || damaged != 0 {
 		t.Fatalf("%d lost, %d damaged", n, damaged)
 	}
 	if n, damaged := r.verify(0); n != 0 || damaged != 0 {
 		t.Fatalf("the peer that kept its power: %d lost, %d damaged", n, damaged)
 	}
+
 	if got := r.extents(lost)[0].Location.Peers; len(got) != 1 || got[0] != r.ids[0] {
 		t.Fatalf("the lost file's layout is %v", got)
 	}
 	if got := r.extents(synced)[0].Location.Peers; len(got) != 2 {
 		t.Fatalf("the synced file's layout is %v", got)
 	}
+
 	if raised, left := r.raise(); raised != 0 || left != 1 {
 		t.Errorf("raised %d, left %d: the peer must still delete its old blocks, and would delete the copy",
 			raised, left)
 	}
+
 	r.quiet()
 	r.exact(synced, lost)
 	r.setAway(true, r.ids[0])
@@ -110,6 +115,7 @@ func TestVerifyOfAFileThatIsBeingWritten(t *testing.T) {
 	ino := r.file("f", two)
 	r.mustWrite(ino, 0, blocks(9, 1))
 	r.stores[1].Crash()
+
 	r.before = func(meta.Op) {
 		r.before = nil
 		r.mustWrite(ino, 4*blockstore.Size, blocks(1, 2))
@@ -117,6 +123,7 @@ func TestVerifyOfAFileThatIsBeingWritten(t *testing.T) {
 	if lost, damaged := r.verify(1); lost != 2 || damaged != 0 {
 		t.Errorf("%d lost, %d damaged", lost, damaged)
 	}
+
 	for _, e := range r.extents(ino) {
 		if _, err := stored(r.stores[1], e); (err == nil) != slices.Contains(e.Location.Peers, r.ids[1]) {
 			t.Errorf("%v is on %v, and on the peer: %v", e.Span, e.Location.Peers, err)
@@ -147,14 +154,17 @@ func TestVerifyAfterAnAbsence(t *testing.T) {
 		if cut {
 			r.stores[1].Crash()
 		}
+
 		r.setAway(true, r.ids[1])
 		r.settle()
 		r.do(meta.CloneRange{Src: ino, Dst: copied, N: 5 * blockstore.Size})
 		r.settle()
 		r.setAway(false, r.ids[1])
+
 		if lost, damaged := r.verify(1); (lost == 2) != cut || damaged != 0 {
 			t.Errorf("power cut %v: %d lost, %d damaged", cut, lost, damaged)
 		}
+
 		r.quiet()
 		r.exact(ino, copied)
 		v := r.image()

@@ -53,6 +53,7 @@ func (r *rig) eachTwo(fn func()) {
 func TestShrinkingBelowTheStripe(t *testing.T) {
 	r, inos, want := stripes(t, 6)
 	r.eachTwo(func() { r.sameAll(want) })
+
 	for range 2 {
 		r.remove(r.ids[len(r.ids)-1])
 		r.sameAll(want) // before anything is repaired
@@ -63,6 +64,7 @@ func TestShrinkingBelowTheStripe(t *testing.T) {
 		r.eachTwo(func() { r.sameAll(want) })
 	}
 	r.exact(inos...)
+
 	r.join()
 	r.join()
 	r.convert(inos...)
@@ -80,6 +82,7 @@ func TestDisksFillDuringRepair(t *testing.T) {
 	r, inos, want := stripes(t, 8)
 	now := r.extents(inos[0])[0].Location.Peers
 	r.remove(now[slices.IndexFunc(now, func(id cluster.PeerID) bool { return id != r.ids[0] })])
+
 	for _, s := range r.faults {
 		s.Set(faulty.Rule{Method: faulty.Put, Err: fault.New("put", fault.NoSpace, "the disk is full")})
 	}
@@ -87,6 +90,7 @@ func TestDisksFillDuringRepair(t *testing.T) {
 		t.Fatalf("raised %d on full disks, left %d", raised, left)
 	}
 	r.sameAll(want)
+
 	for _, s := range r.faults {
 		s.Set()
 	}
@@ -107,6 +111,7 @@ func TestARottenShardAndALostPeer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i, p := range s.Peers {
 		r.stores[slices.Index(r.ids, p)].Rot(s.Shard(i).Span.Extent, 0)
 		for _, other := range s.Peers {
@@ -131,6 +136,7 @@ func TestPeersFailWhileStripesAreGivenUp(t *testing.T) {
 		for _, ino := range inos {
 			r.do(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
 		}
+
 		var calls atomic.Int32
 		die := func() {
 			if calls.Add(1) == int32(1+step*4) {
@@ -141,10 +147,12 @@ func TestPeersFailWhileStripesAreGivenUp(t *testing.T) {
 			s.Set(faulty.Rule{Method: faulty.Get, First: die}, faulty.Rule{Method: faulty.Put, First: die},
 				faulty.Rule{Method: faulty.Sync, First: die})
 		}
+
 		done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
 		if err != nil && !errors.Is(err, fault.NoSpace) {
 			t.Fatalf("step %d: %+v %v", step, done, err)
 		}
+
 		for _, s := range r.faults {
 			s.Set()
 		}
@@ -152,6 +160,7 @@ func TestPeersFailWhileStripesAreGivenUp(t *testing.T) {
 		r.setAway(false, r.ids...)
 		r.convert(inos...)
 		r.quiet()
+
 		for _, ino := range inos {
 			if least, most := r.copiesOf(ino); least != 3 || most != 3 {
 				t.Fatalf("step %d: inode %d has %d to %d replicas", step, ino, least, most)
@@ -181,6 +190,7 @@ func TestTheShardOfAFailedDiskMoves(t *testing.T) {
 	e := r.extents(inos[0])[0]
 	failed := slices.Index(r.ids, e.Holders()[0])
 	r.stores[failed].Lose(e.Span.Extent)
+
 	w := newWard(r, failed)
 	w.store.kind = fault.ReadOnly
 	w.Suspect(e.Span.Extent, 0)
@@ -200,6 +210,7 @@ func TestATenthStaysFreeWhenStripesAreGivenUp(t *testing.T) {
 	r.quiet()
 	r.declare(r.ids[5], cluster.Dead)
 	r.setAway(true, r.ids[5])
+
 	offer := func(blocks int64, peers ...int) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -207,18 +218,21 @@ func TestATenthStaysFreeWhenStripesAreGivenUp(t *testing.T) {
 			r.members[i].Capacity = blocks * blockstore.Size
 		}
 	}
+
 	r.pool = pool.New(pool.Options{View: r.view, Store: r.store, Keys: r.keys}) // forgets the bytes in flight
 	r.elect()
 	offer(32, 0, 1, 2, 3, 4)
 	if raised, left := r.raise(); raised != 0 || left != 4 {
 		t.Fatalf("30 blocks of 32: raised %d, left %d", raised, left)
 	}
+
 	offer(1<<20, 2, 3, 4)
 	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetLayout,
 		Layout: placement.Layout{Data: 4, Parity: 2, Policy: placement.LocalFirst}})
 	r.pool = pool.New(pool.Options{Self: r.ids[0], View: r.view, Store: r.store, Keys: r.keys})
 	r.elect()
 	r.quiet()
+
 	for _, e := range r.extents(ino) {
 		if on := e.Location.Peers; e.Location.IsStriped() || slices.Contains(on, r.ids[0]) {
 			t.Errorf("%v lies on %v, and %v has too little room", e.Span, on, r.ids[0])
@@ -232,6 +246,7 @@ func TestAnUncommittedShardIsSwept(t *testing.T) {
 	r, inos, _ := stripes(t, 7)
 	e := r.extents(inos[0])[0]
 	spare := slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(e.Location.Peers, id) })
+
 	r.faults[spare].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.Timeout, "too busy")})
 	if err := r.MoveShard(ctx, r.shardAt(e, e.Location.Peers[0])); err == nil || len(r.held(spare)) != 1 {
 		t.Fatalf("%v; the spare peer holds %v", err, r.held(spare))
@@ -239,6 +254,7 @@ func TestAnUncommittedShardIsSwept(t *testing.T) {
 	if n := r.sweepAll(); n != 0 {
 		t.Fatalf("%d shards of a living stripe were swept", n)
 	}
+
 	r.faults[spare].Set()
 	for i := range inos {
 		r.do(meta.Unlink{Dir: meta.Root, Name: fmt.Sprint("f", i)})

@@ -13,12 +13,14 @@ import (
 func TestOneChangeIsFollowedByOneWholeWalk(t *testing.T) {
 	clocktest.RunFor(t, 7*clock.Day, func(t *testing.T) {
 		var c DirtyFileTracker
+
 		walk := func(when string, want bool) {
 			t.Helper()
 			if _, everything := c.takeFiles(1 << 20); everything != want {
 				t.Errorf("%s: the walk covers everything: %v", when, everything)
 			}
 		}
+
 		walk("at first", true)
 		c.dirtyFiles.Add(7)
 		walk("after the change", false)

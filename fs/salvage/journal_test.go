@@ -89,14 +89,17 @@ func (c *crashed) expect(want map[string]string) Report {
 	r.target, err = newTargetDir(c.TempDir(), nil)
 	must(c.T, err)
 	defer r.target.root.Close()
+
 	d, err := r.applyJournals(c.Context(),
 		&tempMetadataStore{machine: c.log.Machine(), sources: []*sourceDir{{path: c.data, peer: c.log.Peers()[0]}}})
 	must(c.T, err)
 	for _, ino := range c.inGap {
 		d.doubtReasons[ino] = damagedMetadataCause
 	}
+
 	cp := &treeCopier{salvageRun: r, drive: d, blocks: &extentReader{buffer: make([]byte, 512)}}
 	must(c.T, cp.copyDirectory(c.Context(), meta.Root, "", "."))
+
 	if entries, _ := os.ReadDir(r.target.path); len(entries) != len(want)+1 {
 		c.Errorf("the target has %v", entries)
 	}

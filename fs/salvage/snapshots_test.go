@@ -36,6 +36,7 @@ func TestASnapshotOfARemovedDirectoryIsSalvaged(t *testing.T) {
 	if !strings.Contains(strings.Join(r.report.Notes, "\n"), "/work/.snapshots/s") {
 		t.Errorf("%q", r.report.Notes)
 	}
+
 	top, err := d.findDirectory("work/.snapshots/s/sub/")
 	must(t, err)
 	cp := &treeCopier{salvageRun: r, drive: d, blocks: &extentReader{buffer: make([]byte, 512)}}

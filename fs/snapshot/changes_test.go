@@ -32,6 +32,7 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 	files := testenv.ByTier(400, 1000, 1000)
 	r, h, overwrite := withHistory(t, files)
 	var p meta.HistoryPruner
+
 	pass := func() (reads int) {
 		p.Follow(h)
 		for done := false; !done; {
@@ -44,6 +45,7 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 		}
 		return reads
 	}
+
 	for range files - 1 {
 		overwrite()
 	}
@@ -52,6 +54,7 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 	if reads := pass(); reads > files/10 {
 		t.Errorf("%d keys were read", reads)
 	}
+
 	r.do(meta.DropSnapshot{Dir: meta.Root, Name: "s"})
 	pass()
 	r.must(r.Taker.withView(func(v *meta.MaintenanceQueryView) error {
@@ -64,6 +67,7 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 		const files = 1000
 		r, h, overwrite := withHistory(t, files)
 		var reads int
+
 		c := &SizeCounter{Changes: h,
 			View: func() (*meta.MaintenanceQueryView, error) {
 				return metatest.CountingView(r.log.Machine(), &reads), nil
@@ -77,6 +81,7 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 				t.Errorf("%d bytes in %d shadows", *c.heldBytes.Load(), shadows)
 			}
 		}
+
 		for range files - 1 {
 			overwrite()
 		}
@@ -86,6 +91,7 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 		if reads > groupSize+10 {
 			t.Errorf("%d keys were read", reads)
 		}
+
 		r.do(meta.PruneHistory{Shadows: []meta.SnapshotShadowMergePlan{{File: meta.Root + 1, Number: 1}}})
 		count(files - 1)
 	})

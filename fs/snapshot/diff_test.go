@@ -21,6 +21,7 @@ func TestDifferencesInPages(t *testing.T) {
 	r.create(a, "same", meta.File)
 	r.create(b, "removed", meta.Fifo)
 	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
+
 	r.write(written)
 	r.do(meta.SetXattr{Ino: marked, Name: "user.a", Value: []byte("2"), Time: 5})
 	r.do(meta.Unlink{Dir: b, Name: "removed"})
@@ -30,6 +31,7 @@ func TestDifferencesInPages(t *testing.T) {
 	for _, dir := range []meta.Ino{meta.Root, b} {
 		r.do(meta.SetAttr{Ino: dir, Mask: meta.SetMode, Mode: 0o700})
 	}
+
 	want := []Difference{{Attributes, "", meta.Dir}, {Attributes, "a/b", meta.Dir}, {Removed, "a/b/removed", meta.Fifo},
 		{Modified, "a/b/written", meta.File}, {Replaced, "a/kind", meta.Dir}, {Attributes, "a-marked", meta.File},
 		{Unreadable, "closed", meta.Dir}}
@@ -41,6 +43,7 @@ func TestDifferencesInPages(t *testing.T) {
 	r.must(err)
 	now, err := v.Stat(meta.Root)
 	r.must(err)
+
 	for page := 1; page <= len(want)+1; page++ {
 		var got []Difference
 		c := TreeComparison{View: v, MayList: func(n meta.Inode) (bool, error) { return n.Ino != closed, nil },
@@ -64,6 +67,7 @@ func TestComparisonHasALimitedDepth(t *testing.T) {
 	}
 	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
 	r.create(dir, "new", meta.File)
+
 	v, err := r.Taker.View()
 	r.must(err)
 	defer v.Close()
@@ -71,6 +75,7 @@ func TestComparisonHasALimitedDepth(t *testing.T) {
 	r.must(err)
 	now, err := v.Stat(meta.Root)
 	r.must(err)
+
 	var got []Difference
 	c := TreeComparison{View: v, MayList: func(meta.Inode) (bool, error) { return true, nil },
 		Found: func(d Difference) bool { got = append(got, d); return true }}

@@ -47,6 +47,7 @@ func newRig(t *testing.T) *rig {
 	r.must(err)
 	_, err = r.log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	r.must(err)
+
 	r.Scheduler = &Scheduler{Now: now, Event: func(kind, _ string, _ ...any) { r.events = append(r.events, kind) },
 		Members: func() cluster.View {
 			m := cluster.Member{ID: r.log.Peers()[0], State: cluster.Alive, Capacity: 1 << 30}
@@ -55,11 +56,13 @@ func newRig(t *testing.T) *rig {
 		Taker: &Taker{Mounts: noMounts{}, Apply: r.log.Apply, Members: r.log.Peers,
 			View:    func() (*meta.MaintenanceQueryView, error) { return meta.NewView(r.log.Machine().At(0)), nil },
 			Stretch: func(d time.Duration) time.Duration { return d }}}
+
 	no := func() bool { return false }
 	r.purger = &trash.Purger{View: r.Taker.View, Propose: r.log.Apply, Members: r.Members, Stuck: no, Cramped: no,
 		Size: &trash.SizeEstimator{},
 		Open: func() map[meta.Ino]bool { return nil }, Event: r.Event, Now: now, Changes: &trash.LateWriteCandidates{},
 		Running: func() time.Duration { return time.Duration(r.now.UnixNano()) }}
+
 	r.begin()
 	return r
 }

@@ -33,6 +33,7 @@ func TestScheduleOverMonths(t *testing.T) {
 	r.schedule(meta.Root, "hourly=3,daily=2,weekly=2,monthly=3")
 	r.run(time.Second, time.Second)
 	r.want("named 2026-01-14T10-20-01Z")
+
 	r.now = time.Date(2026, 1, 14, 10, 30, 0, 0, time.UTC)
 	for range 120 {
 		r.run(day, 30*time.Minute)
@@ -44,9 +45,11 @@ func TestScheduleOverMonths(t *testing.T) {
 	r.want(`named 2026-03-01T00-00-00Z 2026-04-01T00-00-00Z 2026-05-01T00-00-00Z 2026-05-04T00-00-00Z
 		2026-05-11T00-00-00Z 2026-05-13T00-00-00Z 2026-05-14T00-00-00Z
 		2026-05-14T08-00-00Z 2026-05-14T09-00-00Z 2026-05-14T10-00-00Z`)
+
 	r.schedule(meta.Root, "monthly=1")
 	r.run(time.Hour, time.Hour)
 	r.want("named 2026-05-01T00-00-00Z 2026-05-14T10-00-00Z")
+
 	r.schedule(meta.Root, "off")
 	r.run(60*day, day)
 	r.want("named 2026-05-01T00-00-00Z 2026-05-14T10-00-00Z")
@@ -97,6 +100,7 @@ func TestScheduleThatCannotBeKept(t *testing.T) {
 	dir := r.create(meta.Root, "d", meta.Dir)
 	r.schedule(dir, "hourly=1")
 	r.Taker.Apply = func(context.Context, meta.Op) (meta.Result, error) { return meta.Result{}, fault.NoSpace }
+
 	failures := 0
 	for range 15 * 60 {
 		r.now = r.now.Add(time.Second)
@@ -107,6 +111,7 @@ func TestScheduleThatCannotBeKept(t *testing.T) {
 	if failures != 15 || !slices.Equal(r.events, []string{"snapshot failed"}) || r.totals().Overdue != 1 {
 		t.Errorf("%d failures, events %q, %+v", failures, r.events, r.totals())
 	}
+
 	r.Taker.Apply = r.log.Apply
 	r.do(meta.Rename{OldDir: meta.Root, OldName: "d", NewDir: meta.Root, NewName: "e"})
 	r.run(time.Minute, time.Minute)
@@ -114,6 +119,7 @@ func TestScheduleThatCannotBeKept(t *testing.T) {
 	if len(taken) != 1 || taken[0].Path != "/e" || r.totals().Overdue != 0 {
 		t.Errorf("%+v, %+v", taken, r.totals())
 	}
+
 	r.do(meta.Rmdir{Dir: meta.Root, Name: "e"})
 	r.run(day, time.Hour)
 	if got := r.totals(); !slices.Equal(r.snapshots(), taken) || got.Resting != 1 || got.Overdue != 0 {
@@ -157,6 +163,7 @@ func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
 		r.write(file)
 		r.run(day, day)
 	}
+
 	r.do(meta.SetTrashRetention{Dir: meta.Root, Keep: 1 << 20})
 	trashed := r.create(meta.Root, "trashed", meta.File)
 	r.write(trashed)
@@ -169,6 +176,7 @@ func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
 	r.want(all) // the trash goes first
 	r.do(meta.ReapOrphans{Inos: []meta.Ino{trashed}})
 	r.prune()
+
 	r.free = needed + 1<<20
 	r.run(5*time.Second, time.Second)
 	r.free = needed - 6<<20
@@ -188,6 +196,7 @@ func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
 	r.free = 0
 	r.run(time.Minute, time.Second)
 	r.want(rest) // nothing waits
+
 	r.waits = true
 	r.run(time.Minute, time.Second)
 	r.prune()
@@ -204,6 +213,7 @@ func (r *rig) overwritten(name string, files, snapshots int) meta.Ino {
 	for i := range files {
 		all = append(all, r.create(dir, fmt.Sprint(i), meta.File))
 	}
+
 	for i := 0; i <= snapshots; i++ {
 		for _, file := range all {
 			r.write(file)
@@ -255,13 +265,16 @@ func TestSnapshotsStayForSpaceThatIsAboutToBeFreed(t *testing.T) {
 	r.write(file)
 	r.do(meta.Unlink{Dir: meta.Root, Name: "f", Time: meta.Time(r.now.UnixNano())})
 	r.emptyTrash(1 << 20)
+
 	r.free = needed - 3<<20
 	r.waits = true
 	r.run(time.Hour, time.Minute)
 	r.want("s0 s1 s2") // the orphan waits
+
 	r.do(meta.ReapOrphans{Inos: []meta.Ino{file}})
 	r.run(time.Hour, time.Minute)
 	r.want("s0 s1 s2") // the peer has not confirmed its deletion
+
 	r.free = needed - 7<<20
 	r.run(time.Hour, time.Minute)
 	r.want("s1 s2") // one makes up for the rest

@@ -26,12 +26,14 @@ func TestSweepSparesOtherHistories(t *testing.T) {
 		store.Put(t.Context(), storetest.Extent(1, 1))); err != nil {
 		t.Fatal(err)
 	}
+
 	confirmed := false
 	goesOn := errors.New("the sweep looks for orphans")
 	u := &StoreMaintainer{Dependencies: Dependencies{Confirmed: func() bool { return confirmed }}, Blocks: store}
 	u.sweeper.Store = store
 	u.sweeper.Latest = u.blockSweepIfRestored(
 		func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) { return nil, nil, goesOn })
+
 	expect := func(when string, want error) {
 		if _, err := u.sweeper.Pass(t.Context()); !errors.Is(err, want) {
 			t.Errorf("%s: %v", when, err)
@@ -40,6 +42,7 @@ func TestSweepSparesOtherHistories(t *testing.T) {
 	expect("before the comparison", fault.Busy)
 	confirmed = true
 	expect("after it", goesOn)
+
 	dir := store.ExtraDisks()[0].Dir()
 	if err := os.WriteFile(checkpoint.Path(dir), nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -36,6 +36,7 @@ func withNewIndex(t *testing.T, away bool) *StoreMaintainer {
 	if away {
 		must(t, os.RemoveAll(further))
 	}
+
 	store, err = disks.Open(opts)
 	must(t, err)
 	t.Cleanup(func() { must(t, store.Close()) })

@@ -134,6 +134,7 @@ func mirror(t *testing.T, tree map[string]meta.Ino, e Event) {
 			tree[path+rest] = ino
 		}
 	}
+
 	switch e.Kind {
 	case meta.EventCreate:
 		tree[e.Path] = e.Ino
@@ -161,6 +162,7 @@ func TestEventsMirrorTheTree(t *testing.T) {
 	filters := []Filter{{"/", root}, {"/", ann}, {"/a", ann}, {"/b/a", root}}
 	live := make([][]Event, len(filters))
 	copied := map[string]meta.Ino{}
+
 	for range 800 {
 		from := r.Index() + 1
 		ops := []meta.Op{meta.Create{Dir: meta.Root, Name: "a", Type: meta.Dir, Mode: 0o755}}
@@ -170,10 +172,12 @@ func TestEventsMirrorTheTree(t *testing.T) {
 		if _, err := r.ApplyBatch(meta.Batch{For: r.Session(), Ops: ops}); err != nil {
 			t.Fatal(err)
 		}
+
 		v := meta.NewView(r.Machine().At(0))
 		orphans, _ := v.Orphans(0, 100)
 		v.Close()
 		r.do(meta.ReapOrphans{Inos: orphans})
+
 		for i, f := range filters {
 			live[i] = append(live[i], r.since(f, from)...)
 		}
@@ -184,6 +188,7 @@ func TestEventsMirrorTheTree(t *testing.T) {
 			t.Fatalf("after %+v the events give %v, want %v", ops, copied, tree)
 		}
 	}
+
 	for i, f := range filters {
 		if late := r.since(f, first); !slices.Equal(late, live[i]) {
 			t.Errorf("filter %d: %d events later differ from the %d at once", i, len(late), len(live[i]))
@@ -245,6 +250,7 @@ func TestRingKnowsWhatItLacks(t *testing.T) {
 		r.ring.Applied(state.AppliedEntry{Index: last,
 			Changes: []state.SubMachineChange{{What: &meta.Change{Events: events}}}})
 	}
+
 	first := last - RingCapacity/each + 1
 	list, whole := r.ring.Between(first, last-1)
 	if !whole || len(list) != (RingCapacity/each-1)*each || list[0].Index != first ||
@@ -254,6 +260,7 @@ func TestRingKnowsWhatItLacks(t *testing.T) {
 	if _, whole := r.ring.Between(first-1, last); whole {
 		t.Error("an entry with overwritten events counts as whole")
 	}
+
 	added := r.ring.Added()
 	r.ring.Reset(last + 5)
 	<-added

@@ -20,11 +20,13 @@ func TestNotesTravel(t *testing.T) {
 			t.Errorf("%+v became %+v, %v", n, got, err)
 		}
 	}
+
 	long := PeerReport{Held: make([]meta.Ino, HeldMax)}.Encode()
 	if got, err := DecodePeerReport(append(PeerReport{Session: 3, Owes: true}.Encode(), "more"...)); err != nil ||
 		got.Session != 3 || !got.Owes {
 		t.Errorf("a later version's note became %+v, %v", got, err)
 	}
+
 	for _, b := range [][]byte{nil, long[:len(long)-1]} {
 		if _, err := DecodePeerReport(b); err == nil {
 			t.Errorf("%d bytes are no note", len(b))
