@@ -15,19 +15,21 @@ func entry(tag acl.Tag, perm uint16, id ...uint32) acl.Entry {
 }
 
 var (
-	plain = acl.ACL{entry(acl.UserObj, 6), entry(acl.GroupObj, 4), entry(acl.Other, 0)}
-	rich  = acl.ACL{entry(acl.UserObj, 7), entry(acl.User, 6, 1000), entry(acl.User, 5, 1001), entry(acl.GroupObj, 5),
-		entry(acl.Group, 7, 50), entry(acl.Mask, 6), entry(acl.Other, 1)}
+	trivialACL  = acl.ACL{entry(acl.UserObj, 6), entry(acl.GroupObj, 4), entry(acl.Other, 0)}
+	extendedACL = acl.ACL{
+		entry(acl.UserObj, 7), entry(acl.User, 6, 1000), entry(acl.User, 5, 1001),
+		entry(acl.GroupObj, 5), entry(acl.Group, 7, 50), entry(acl.Mask, 6), entry(acl.Other, 1),
+	}
 )
 
 func TestReadBack(t *testing.T) {
-	for _, a := range []acl.ACL{plain, rich} {
+	for _, a := range []acl.ACL{trivialACL, extendedACL} {
 		got, err := acl.Parse(a.Append(nil))
 		if err != nil || !reflect.DeepEqual(got, a) {
 			t.Errorf("%v: %v, %v", a, got, err)
 		}
 	}
-	if !plain.IsTrivial() || rich.IsTrivial() {
+	if !trivialACL.IsTrivial() || extendedACL.IsTrivial() {
 		t.Error("Trivial is wrong")
 	}
 }
@@ -57,7 +59,7 @@ func TestUnsoundLists(t *testing.T) {
 		}
 	}
 
-	good := plain.Append(nil)
+	good := trivialACL.Append(nil)
 	for _, b := range [][]byte{nil, good[:3], good[:len(good)-1], append([]byte{1}, good[1:]...)} {
 		if _, err := acl.Parse(b); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%x: %v", b, err)
@@ -69,28 +71,28 @@ func TestUnsoundLists(t *testing.T) {
 }
 
 func TestModes(t *testing.T) {
-	if got := plain.Mode(); got != 0o640 {
+	if got := trivialACL.Mode(); got != 0o640 {
 		t.Errorf("plain: %o", got)
 	}
-	if got := rich.Mode(); got != 0o761 {
+	if got := extendedACL.Mode(); got != 0o761 {
 		t.Errorf("rich: %o", got)
 	}
-	changed := rich.Chmod(0o4750)
-	if changed.Mode() != 0o750 || changed[3].Perm != 5 || changed[5].Perm != 5 || rich[5].Perm != 6 {
-		t.Errorf("chmod: %v, of %v", changed, rich)
+	changed := extendedACL.Chmod(0o4750)
+	if changed.Mode() != 0o750 || changed[3].Perm != 5 || changed[5].Perm != 5 || extendedACL[5].Perm != 6 {
+		t.Errorf("chmod: %v, of %v", changed, extendedACL)
 	}
-	if got := plain.Chmod(0o777); got.Mode() != 0o777 {
+	if got := trivialACL.Chmod(0o777); got.Mode() != 0o777 {
 		t.Errorf("chmod of a plain one: %v", got)
 	}
 }
 
 func TestInherit(t *testing.T) {
-	a, mode := rich.Inherit(0o640)
+	a, mode := extendedACL.Inherit(0o640)
 	if mode != 0o640 || a.Mode() != 0o640 || a[0].Perm != 6 || a[1].Perm != 6 ||
 		a[3].Perm != 5 || a[5].Perm != 4 || a[6].Perm != 0 {
 		t.Errorf("%o: %v", mode, a)
 	}
-	a, mode = plain.Inherit(0o666)
+	a, mode = trivialACL.Inherit(0o666)
 	if mode != 0o640 || !a.IsTrivial() {
 		t.Errorf("%o: %v", mode, a)
 	}
@@ -98,8 +100,8 @@ func TestInherit(t *testing.T) {
 
 // A parsed list encodes to the same bytes, except for the IDs of entries that name nobody. Its mode survives chmod.
 func FuzzACL(f *testing.F) {
-	f.Add(plain.Append(nil))
-	f.Add(rich.Append(nil))
+	f.Add(trivialACL.Append(nil))
+	f.Add(extendedACL.Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		a, err := acl.Parse(b)
 		if err != nil {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// smallFiles returns all files whose rights to read concern only the user 5 and the groups 0 and 1.
-func smallFiles() (files []FilePerms) {
+// allReadPermissions returns all files whose rights to read concern only the user 5 and the groups 0 and 1.
+func allReadPermissions() (files []FilePerms) {
 	for _, mode := range []uint32{0o600, 0o604, 0o640, 0o644} {
 		for gid := range uint32(2) {
 			files = append(files, FilePerms{UID: 1, GID: gid, Mode: mode})
@@ -40,7 +40,7 @@ func readersOf(f FilePerms, users []uint32) (bits int) {
 }
 
 func TestAudiencesAgreeWithAccessChecks(t *testing.T) {
-	files := smallFiles()
+	files := allReadPermissions()
 	for _, exempt := range []uint32{1, 5} {
 		users := slices.DeleteFunc([]uint32{5, 6}, func(uid uint32) bool { return uid == exempt })
 		var audiences []rightHolders

@@ -14,14 +14,14 @@ import (
 	"dfs/net/cluster"
 )
 
-// threeDisks are peers with three disks each, which take a second for an extent. Extent 7 is missing.
-type threeDisks struct {
-	busy                        sync.Map
-	crowded, reported, requests atomic.Int64
+// threeDiskPeers are peers with three disks each, which take a second for an extent. Extent 7 is missing.
+type threeDiskPeers struct {
+	busy                                   sync.Map
+	overlappingReads, badReports, requests atomic.Int64
 }
 
 // ExamineManyAt answers for up to five extents.
-func (s *threeDisks) ExamineManyAt(
+func (s *threeDiskPeers) ExamineManyAt(
 	_ context.Context, p cluster.PeerID, ids []blockstore.ID, _ bool,
 ) (replies []*upkeep.ExamineReply, _ error) {
 	s.requests.Add(1)
@@ -31,10 +31,10 @@ func (s *threeDisks) ExamineManyAt(
 	return replies, nil
 }
 
-func (s *threeDisks) examine(p cluster.PeerID, id blockstore.ID) *upkeep.ExamineReply {
+func (s *threeDiskPeers) examine(p cluster.PeerID, id blockstore.ID) *upkeep.ExamineReply {
 	disk := [2]byte{p[0], id[0] % 3}
 	if _, busy := s.busy.Swap(disk, true); busy {
-		s.crowded.Add(1)
+		s.overlappingReads.Add(1)
 	}
 	defer s.busy.Delete(disk)
 	time.Sleep(time.Second)
@@ -44,33 +44,37 @@ func (s *threeDisks) examine(p cluster.PeerID, id blockstore.ID) *upkeep.Examine
 	return &upkeep.ExamineReply{Live: blockset.Of(0, 1)}
 }
 
-func (s *threeDisks) DisksOf(_ context.Context, _ cluster.PeerID, ids []blockstore.ID) (disks []byte) {
+func (s *threeDiskPeers) DisksOf(_ context.Context, _ cluster.PeerID, ids []blockstore.ID) (disks []byte) {
 	for _, id := range ids {
 		disks = append(disks, id[0]%3)
 	}
 	return disks
 }
 
-func (s *threeDisks) ReportBad(context.Context, cluster.PeerID, blockstore.ID) { s.reported.Add(1) }
+func (s *threeDiskPeers) ReportBad(context.Context, cluster.PeerID, blockstore.ID) {
+	s.badReports.Add(1)
+}
 
 func TestEachDiskReadsOneStream(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		s := &threeDisks{}
+		s := &threeDiskPeers{}
 		began := time.Now()
 		a := replicaReader{stores: s}
 		span := func(i byte) blockstore.Span { return blockstore.Span{Extent: blockstore.ID{i / 2}, Count: 1} }
 		for i := range byte(60) {
-			a.planQuery(pid(i%2), span(i), 1)
+			a.planQuery(peerID(i%2), span(i), 1)
 		}
 		a.runPlannedQueries(t.Context())
 
 		for i := range byte(60) {
-			if lacks, ok := a.missingBlocks(t.Context(), pid(i%2), span(i)); !ok || len(lacks) > 0 != (i/2 == 7) {
+			if lacks, ok := a.missingBlocks(t.Context(), peerID(i%2), span(i)); !ok || len(lacks) > 0 != (i/2 == 7) {
 				t.Errorf("replica %d lacks %v (%v)", i, lacks, ok)
 			}
 		}
 
-		got := [4]int64{int64(time.Since(began).Seconds()), s.crowded.Load(), s.reported.Load(), a.checkedBytes.Load()}
+		got := [4]int64{
+			int64(time.Since(began).Seconds()), s.overlappingReads.Load(), s.badReports.Load(), a.checkedBytes.Load(),
+		}
 		if got != [4]int64{10, 0, 2, 60} {
 			t.Errorf("rounds, reads beside others, reports, progress: %v", got)
 		}

@@ -10,7 +10,7 @@ import (
 // A reader's mount serves, although it is marked read-only.
 func TestMountOfAReaderIsReady(t *testing.T) {
 	for _, role := range []cluster.Role{cluster.Admin, cluster.User, cluster.Reader} {
-		d := Mount{MountDeps: MountDeps{Roster: roster.New(pid(1), []cluster.Member{{ID: pid(1), Role: role}})}}
+		d := Mount{MountDeps: MountDeps{Roster: roster.New(peerID(1), []cluster.Member{{ID: peerID(1), Role: role}})}}
 		if d.MarkedBriefly() {
 			t.Errorf("%v: nothing is marked", role)
 		}

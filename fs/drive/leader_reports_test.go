@@ -34,7 +34,7 @@ func TestSilenceOfANewSessionDoesNotCountFromTheElection(t *testing.T) {
 		var l LeaderDuties
 		l.NewTerm()
 		const session = 7
-		silent := func(want time.Duration) {
+		requireSilence := func(want time.Duration) {
 			t.Helper()
 			if got := time.Since(l.lastReport(session)); got != want {
 				t.Fatalf("silent for %v, want %v", got, want)
@@ -42,13 +42,13 @@ func TestSilenceOfANewSessionDoesNotCountFromTheElection(t *testing.T) {
 		}
 
 		time.Sleep(time.Hour)
-		silent(0)
+		requireSilence(0)
 		time.Sleep(lockExpiry)
-		silent(lockExpiry)
+		requireSilence(lockExpiry)
 		l.HandleReport(cluster.PeerID{1}, message.PeerReport{Session: session})
-		silent(0)
+		requireSilence(0)
 		time.Sleep(time.Second)
 		l.ResetSilence()
-		silent(0)
+		requireSilence(0)
 	})
 }

@@ -14,12 +14,12 @@ import (
 	"dfs/net/latency"
 )
 
-// laptopLog is the log as a third peer sees it, which does not lead.
-type laptopLog struct{ status raft.Status }
+// followerLog is the log as a third peer sees it, which does not lead.
+type followerLog struct{ status raft.Status }
 
-func (l laptopLog) Status() raft.Status { return l.status }
+func (l followerLog) Status() raft.Status { return l.status }
 
-func (laptopLog) AwaitMatch(ctx context.Context, _ cluster.PeerID, _ uint64) (uint64, error) {
+func (followerLog) AwaitMatch(ctx context.Context, _ cluster.PeerID, _ uint64) (uint64, error) {
 	<-ctx.Done()
 	return 0, nil
 }
@@ -58,7 +58,7 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 			members := cluster.NewView(laptop, 1, []cluster.Peer{{Member: cluster.Member{ID: voter}},
 				{Member: cluster.Member{ID: second}, Stalled: c.stalled},
 				{Member: cluster.Member{ID: laptop, NoStore: true}}})
-			l := &LogReplicaWaiter{Log: laptopLog{status: s}, Stretch: latency.Unscaled,
+			l := &LogReplicaWaiter{Log: followerLog{status: s}, Stretch: latency.Unscaled,
 				Members: func() cluster.View { return members },
 				Silent:  func(cluster.PeerID) bool { return after(c.silent) },
 				Loaded:  func(cluster.PeerID) bool { return c.loaded },

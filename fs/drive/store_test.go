@@ -37,12 +37,12 @@ func TestOutcomeOfAnAppend(t *testing.T) {
 		Session: &statelog.Session{}}}
 	var raw []byte
 	var end error
-	on := &raft.UnknownOutcomeError{Err: fault.Canceled, Wait: func(context.Context) ([]byte, error) {
+	pending := &raft.UnknownOutcomeError{Err: fault.Canceled, Wait: func(context.Context) ([]byte, error) {
 		return raw, end
 	}}
 
 	_, err := s.apply(t.Context(), 0, meta.Commit{Append: true},
-		func(context.Context, []byte) ([]byte, error) { return nil, on })
+		func(context.Context, []byte) ([]byte, error) { return nil, pending })
 	var u *meta.UnknownOutcome
 	if !errors.As(err, &u) || !errors.Is(err, fault.Canceled) {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func TestOutcomeOfAnAppend(t *testing.T) {
 	}
 }
 
-func pid(n byte) cluster.PeerID { return cluster.PeerID{n} }
+func peerID(n byte) cluster.PeerID { return cluster.PeerID{n} }
 
 // The last space on nearly full disks is for deletes, and for commits of bytes that are already placed.
 func TestNamesAreRefusedFirst(t *testing.T) {

@@ -11,18 +11,18 @@ import (
 	"dfs/net/testenv"
 )
 
-// model lists the block that each block of a file shows. The zero value is a hole.
-type model []shown
+// blockArray lists the block that each block of a file shows. The zero value is a hole.
+type blockArray []blockRef
 
-type shown struct {
+type blockRef struct {
 	id    blockstore.ID
 	block uint32
 	tail  uint16
 }
 
-func (f model) put(e Extent) {
+func (f blockArray) put(e Extent) {
 	for i := range e.Span.Count {
-		s := shown{id: e.Span.Extent, block: e.Span.First + i}
+		s := blockRef{id: e.Span.Extent, block: e.Span.First + i}
 		if i == e.Span.Count-1 {
 			s.tail = e.Tail
 		}
@@ -30,32 +30,32 @@ func (f model) put(e Extent) {
 	}
 }
 
-func (f model) clear(from, to int64) { clear(f[from:to]) }
+func (f blockArray) clear(from, to int64) { clear(f[from:to]) }
 
-func modelOf(t *testing.T, m Map, blocks int) model {
+func modelOf(t *testing.T, m Map, blocks int) blockArray {
 	t.Helper()
 	if err := m.Check(); err != nil {
 		t.Fatalf("%v\n%v", err, m)
 	}
-	f := make(model, blocks)
+	f := make(blockArray, blocks)
 	for _, e := range m {
 		f.put(e)
 	}
 	return f
 }
 
-func idOf(n uint64) (id blockstore.ID) {
+func extentID(n uint64) (id blockstore.ID) {
 	binary.BigEndian.PutUint64(id[8:], n)
 	return id
 }
 
 const fileBlocks = 64
 
-func random(r *rand.Rand, n uint64) Extent {
+func randomExtent(r *rand.Rand, n uint64) Extent {
 	count := 1 + r.Uint32N(12)
 	return Extent{
 		Off:  int64(r.IntN(fileBlocks-int(count)+1)) * blockstore.Size,
-		Span: blockstore.Span{Extent: idOf(n), First: r.Uint32N(4), Count: count},
+		Span: blockstore.Span{Extent: extentID(n), First: r.Uint32N(4), Count: count},
 		Tail: uint16(r.IntN(3)) * 100,
 	}
 }
@@ -65,7 +65,7 @@ func TestMapIsAnArrayOfBlocks(t *testing.T) {
 	s := testenv.Seed(t)
 	r := rand.New(rand.NewPCG(s, 1))
 	var m Map
-	f := make(model, fileBlocks)
+	f := make(blockArray, fileBlocks)
 
 	for n := uint64(1); n < 4000; n++ {
 		switch r.IntN(4) {
@@ -89,7 +89,7 @@ func TestMapIsAnArrayOfBlocks(t *testing.T) {
 			}
 			m = next
 		default:
-			e := random(r, n)
+			e := randomExtent(r, n)
 			want := m.Slice(e.Off, e.Span.Bytes())
 			next, hidden := m.Insert(e)
 			if !slices.EqualFunc(want, Map(hidden), Extent.Same) {
@@ -114,14 +114,14 @@ func TestSliceIsAWindow(t *testing.T) {
 	for range 500 {
 		var m Map
 		for n := range uint64(8) {
-			m, _ = m.Insert(random(r, n+1))
+			m, _ = m.Insert(randomExtent(r, n+1))
 		}
 
 		all := modelOf(t, m, fileBlocks)
 		off, size := r.Int64N(fileBlocks*512), r.Int64N(9*512)
 		size = min(size, fileBlocks*512-off)
 		got := modelOf(t, m.Slice(off, size), fileBlocks)
-		want := make(model, fileBlocks)
+		want := make(blockArray, fileBlocks)
 		if size > 0 {
 			from, to := off/512, (off+size+511)/512
 			copy(want[from:to], all[from:to])
@@ -145,12 +145,12 @@ func TestMapsAreValues(t *testing.T) {
 	r := testenv.PCG(t, 3, 9)
 	var m Map
 	for n := range uint64(10) {
-		m, _ = m.Insert(random(r, n+1))
+		m, _ = m.Insert(randomExtent(r, n+1))
 	}
 
 	was := slices.Clone(m)
 	for n := range uint64(100) {
-		m.Insert(random(r, n+100))
+		m.Insert(randomExtent(r, n+100))
 		m.Remove(r.Int64N(30000), r.Int64N(9000))
 		m.Split(r.Int64N(30000))
 		m.Slice(r.Int64N(30000), r.Int64N(9000))
@@ -162,7 +162,7 @@ func TestMapsAreValues(t *testing.T) {
 
 // A tail applies only to the last block.
 func TestTailStaysWithTheLastBlock(t *testing.T) {
-	e := Extent{Off: 0, Span: blockstore.Span{Extent: idOf(1), Count: 4}, Tail: 100}
+	e := Extent{Off: 0, Span: blockstore.Span{Extent: extentID(1), Count: 4}, Tail: 100}
 	left, _ := e.Clip(0, 1024)
 	right, _ := e.Clip(1024, 2048)
 	if left.Tail != 0 || right.Tail != 100 {
@@ -174,12 +174,12 @@ func FuzzMap(f *testing.F) {
 	f.Add([]byte{0, 1, 2, 3, 4, 5, 6, 7, 8, 9})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var m Map
-		want := make(model, 320)
+		want := make(blockArray, 320)
 		for n := uint64(1); len(b) >= 3 && n < 64; n++ {
 			off := int64(b[1])
 			count := uint32(b[2]%32) + 1
 			if b[0]&1 == 0 {
-				e := Extent{Off: off * 512, Span: blockstore.Span{Extent: idOf(n), Count: count}}
+				e := Extent{Off: off * 512, Span: blockstore.Span{Extent: extentID(n), Count: count}}
 				m, _ = m.Insert(e)
 				want.put(e)
 			} else {

@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	size   = 24 // bytes of the model's file; the last one stands for all bytes after it
-	owners = 5
+	modelBytes  = 24 // bytes of the model's file; the last one stands for all bytes after it
+	modelOwners = 5
 )
 
 // ownerOf returns the owner with a number, in one of two sessions.
 func ownerOf(id int) Owner { return Owner{1 + uint64(id)%2, uint64(id)} }
 
-// model is the expected state of a table, byte by byte: the lock of each owner on each byte, and the queue.
-type model struct {
-	bytes [2][owners][size]byte // by kind; 0, 'r' or 'w'
+// byteModel is the expected state of a table, byte by byte: the lock of each owner on each byte, and the queue.
+type byteModel struct {
+	bytes [2][modelOwners][modelBytes]byte // by kind; 0, 'r' or 'w'
 	waits []Waiter
 }
 
@@ -39,9 +39,9 @@ func modeOf(l Lock) byte {
 	return 'r'
 }
 
-func (m *model) free(l Lock) bool {
-	for o := range owners {
-		for i := l.From; i < min(l.End, size); i++ {
+func (m *byteModel) canGrant(l Lock) bool {
+	for o := range modelOwners {
+		for i := l.From; i < min(l.End, modelBytes); i++ {
 			if b := m.bytes[kindOf(l.Whole)][o][i]; o != int(l.Owner.ID) && b != 0 && (b == 'w' || l.Write) {
 				return false
 			}
@@ -50,33 +50,33 @@ func (m *model) free(l Lock) bool {
 	return true
 }
 
-func (m *model) set(l Lock, mode byte) {
-	for i := l.From; i < min(l.End, size); i++ {
+func (m *byteModel) set(l Lock, mode byte) {
+	for i := l.From; i < min(l.End, modelBytes); i++ {
 		m.bytes[kindOf(l.Whole)][l.Owner.ID][i] = mode
 	}
 }
 
-func (m *model) holds(l Lock) bool {
-	return m.bytes[kindOf(l.Whole)][l.Owner.ID] != [size]byte{}
+func (m *byteModel) ownerHoldsLock(l Lock) bool {
+	return m.bytes[kindOf(l.Whole)][l.Owner.ID] != [modelBytes]byte{}
 }
 
-// awaited reports whether one of the requests waits for a lock that the session holds.
-func (m *model) awaited(session uint64, waits []Waiter) bool {
+// blocksWaiter reports whether one of the requests waits for a lock that the session holds.
+func (m *byteModel) blocksWaiter(session uint64, waits []Waiter) bool {
 	return slices.ContainsFunc(waits, func(w Waiter) bool {
-		return slices.ContainsFunc(m.runs(), func(h Lock) bool {
+		return slices.ContainsFunc(m.heldLocks(), func(h Lock) bool {
 			return h.Owner.Session == session && h.ConflictsWith(w.Lock)
 		})
 	})
 }
 
-// wake grants the first request that can be granted, and starts again from the head of the queue after each grant.
-func (m *model) wake() (ids []uint64) {
+// grantWaiters grants the first request that can be granted. After each grant it restarts at the head of the queue.
+func (m *byteModel) grantWaiters() (ids []uint64) {
 next:
 	for i, w := range m.waits {
-		if !m.free(w.Lock) {
+		if !m.canGrant(w.Lock) {
 			continue
 		}
-		if w.Polite && !m.holds(w.Lock) && !m.awaited(w.Owner.Session, m.waits[:i]) &&
+		if w.Polite && !m.ownerHoldsLock(w.Lock) && !m.blocksWaiter(w.Owner.Session, m.waits[:i]) &&
 			slices.ContainsFunc(m.waits[:i], func(a Waiter) bool { return a.ConflictsWith(w.Lock) }) {
 			continue
 		}
@@ -88,18 +88,18 @@ next:
 	return ids
 }
 
-// runs returns the model's locks in the form of Table.Held.
-func (m *model) runs() (all []Lock) {
+// heldLocks returns the model's locks in the form of Table.Held.
+func (m *byteModel) heldLocks() (all []Lock) {
 	for k := range 2 {
-		for o := range owners {
-			for i := 0; i < size; {
+		for o := range modelOwners {
+			for i := 0; i < modelBytes; {
 				j := i + 1
-				for j < size && m.bytes[k][o][j] == m.bytes[k][o][i] {
+				for j < modelBytes && m.bytes[k][o][j] == m.bytes[k][o][i] {
 					j++
 				}
 				if b := m.bytes[k][o][i]; b != 0 {
 					l := Lock{Owner: ownerOf(o), Whole: k == 1, Write: b == 'w', From: uint64(i), End: uint64(j)}
-					if j == size {
+					if j == modelBytes {
 						l.End = EndOfAll
 					}
 					all = append(all, l)
@@ -113,8 +113,13 @@ func (m *model) runs() (all []Lock) {
 }
 
 func randomLock(r *rand.Rand) Lock {
-	l := Lock{Owner: ownerOf(r.IntN(owners)), Whole: r.IntN(4) == 0, Write: r.IntN(2) == 0, From: r.Uint64N(size - 1)}
-	l.End = l.From + 1 + r.Uint64N(size-1-l.From)
+	l := Lock{
+		Owner: ownerOf(r.IntN(modelOwners)),
+		Whole: r.IntN(4) == 0,
+		Write: r.IntN(2) == 0,
+		From:  r.Uint64N(modelBytes - 1),
+	}
+	l.End = l.From + 1 + r.Uint64N(modelBytes-1-l.From)
 	if r.IntN(4) == 0 {
 		l.End = EndOfAll
 	}
@@ -138,29 +143,29 @@ func TestTableMatchesByteModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 1))
 	for range 100 {
 		var tab Table
-		m := &model{}
+		m := &byteModel{}
 		for n := range uint64(150) {
 			l := randomLock(r)
 			var woken []Waiter
 			var want []uint64
 			switch r.IntN(6) {
 			case 0, 1: // at once
-				ok := m.free(l)
+				ok := m.canGrant(l)
 				if ok {
 					m.set(l, modeOf(l))
-					want = m.wake()
+					want = m.grantWaiters()
 				}
 				var got bool
 				if got, woken = tab.TryLock(l); got != ok {
 					t.Fatalf("take %+v: %v", l, got)
 				}
 			case 2: // waiting
-				w := Waiter{Lock: l, ID: n, Polite: !m.holds(l)}
+				w := Waiter{Lock: l, ID: n, Polite: !m.ownerHoldsLock(l)}
 				if l.Whole {
 					m.set(l, 0)
 				}
 				m.waits = append(m.waits, w)
-				want = m.wake()
+				want = m.grantWaiters()
 				var ok bool
 				ok, woken = tab.LockOrQueue(w)
 				if ok != slices.Contains(want, n) {
@@ -172,14 +177,14 @@ func TestTableMatchesByteModel(t *testing.T) {
 				it := func(w Waiter) bool { return w.ID == id && w.Owner.Session == l.Owner.Session }
 				was := slices.ContainsFunc(m.waits, it)
 				m.waits = slices.DeleteFunc(m.waits, it)
-				want = m.wake()
+				want = m.grantWaiters()
 				var waited bool
 				if waited, woken = tab.Cancel(l.Owner.Session, id); waited != was {
 					t.Fatalf("cancel %d: %v", id, waited)
 				}
 			default:
 				m.set(l, 0)
-				want = m.wake()
+				want = m.grantWaiters()
 				woken = tab.Release(l.Owner, l.Whole, l.From, l.End)
 			}
 
@@ -187,7 +192,7 @@ func TestTableMatchesByteModel(t *testing.T) {
 			if got := idsOf(woken); !slices.Equal(got, want) {
 				t.Fatalf("woken %v, want %v", got, want)
 			}
-			if want := m.runs(); !slices.Equal(tab.Held, want) {
+			if want := m.heldLocks(); !slices.Equal(tab.Held, want) {
 				t.Fatalf("held\n%v, want\n%v", tab.Held, want)
 			}
 			if !slices.EqualFunc(tab.Waits, m.waits, func(a, b Waiter) bool { return a == b }) {
@@ -202,19 +207,19 @@ func TestTableMatchesByteModel(t *testing.T) {
 	}
 }
 
-// write returns an exclusive range lock of owner id.
-func write(id, from, end uint64) Lock {
+// exclusiveLock returns an exclusive range lock of owner id.
+func exclusiveLock(id, from, end uint64) Lock {
 	return Lock{Owner: Owner{1, id}, Write: true, From: from, End: end}
 }
 
-func shared(id, from, end uint64) Lock {
-	l := write(id, from, end)
+func sharedLock(id, from, end uint64) Lock {
+	l := exclusiveLock(id, from, end)
 	l.Write = false
 	return l
 }
 
-// elsewhere returns l with an owner on another mount.
-func elsewhere(l Lock) Lock {
+// onOtherMount returns l with an owner on another mount.
+func onOtherMount(l Lock) Lock {
 	l.Owner.Session = 2
 	return l
 }
@@ -222,14 +227,14 @@ func elsewhere(l Lock) Lock {
 // Later readers on other mounts do not starve a waiting writer, as long as they wait for their locks, too.
 func TestWritersDoNotStarve(t *testing.T) {
 	var tab Table
-	tab.TryLock(shared(1, 0, 10))
-	if ok, _ := tab.LockOrQueue(Waiter{Lock: write(2, 0, 10), ID: 2, Polite: true}); ok {
+	tab.TryLock(sharedLock(1, 0, 10))
+	if ok, _ := tab.LockOrQueue(Waiter{Lock: exclusiveLock(2, 0, 10), ID: 2, Polite: true}); ok {
 		t.Fatal("granted beside a reader")
 	}
-	if ok, _ := tab.LockOrQueue(Waiter{Lock: elsewhere(shared(3, 5, 6)), ID: 3, Polite: true}); ok {
+	if ok, _ := tab.LockOrQueue(Waiter{Lock: onOtherMount(sharedLock(3, 5, 6)), ID: 3, Polite: true}); ok {
 		t.Fatal("a reader went ahead of the writer")
 	}
-	if ok, _ := tab.LockOrQueue(Waiter{Lock: shared(4, 20, 30), ID: 4, Polite: true}); !ok {
+	if ok, _ := tab.LockOrQueue(Waiter{Lock: sharedLock(4, 20, 30), ID: 4, Polite: true}); !ok {
 		t.Fatal("a lock on other bytes had to wait")
 	}
 
@@ -244,9 +249,9 @@ func TestWritersDoNotStarve(t *testing.T) {
 // An owner that holds a lock does not wait behind a request that waits for this lock.
 func TestHolderDoesNotWaitBehindItsWaiters(t *testing.T) {
 	var tab Table
-	tab.TryLock(shared(1, 0, 10))
-	tab.LockOrQueue(Waiter{Lock: write(2, 0, 20), ID: 2, Polite: true})
-	if ok, _ := tab.LockOrQueue(Waiter{Lock: write(1, 10, 20), ID: 3}); !ok {
+	tab.TryLock(sharedLock(1, 0, 10))
+	tab.LockOrQueue(Waiter{Lock: exclusiveLock(2, 0, 20), ID: 2, Polite: true})
+	if ok, _ := tab.LockOrQueue(Waiter{Lock: exclusiveLock(1, 10, 20), ID: 3}); !ok {
 		t.Fatal("the holder waits for a request that waits for it")
 	}
 }
@@ -255,13 +260,13 @@ func TestHolderDoesNotWaitBehindItsWaiters(t *testing.T) {
 // program's lock, nor a request behind that one, may block the child.
 func TestChildDoesNotWaitBehindWaitersOfItsParent(t *testing.T) {
 	var tab Table
-	tab.TryLock(shared(1, 0, 10))
-	tab.LockOrQueue(Waiter{Lock: elsewhere(write(2, 5, 15)), ID: 2, Polite: true})
-	if ok, _ := tab.LockOrQueue(Waiter{Lock: elsewhere(write(3, 12, 20)), ID: 3, Polite: true}); ok {
+	tab.TryLock(sharedLock(1, 0, 10))
+	tab.LockOrQueue(Waiter{Lock: onOtherMount(exclusiveLock(2, 5, 15)), ID: 2, Polite: true})
+	if ok, _ := tab.LockOrQueue(Waiter{Lock: onOtherMount(exclusiveLock(3, 12, 20)), ID: 3, Polite: true}); ok {
 		t.Fatal("a request overtook an earlier one")
 	}
 
-	for id, l := range []Lock{shared(4, 0, 10), shared(5, 16, 18)} {
+	for id, l := range []Lock{sharedLock(4, 0, 10), sharedLock(5, 16, 18)} {
 		if ok, _ := tab.LockOrQueue(Waiter{Lock: l, ID: 4 + uint64(id), Polite: true}); !ok {
 			t.Fatalf("%+v waits for a request that waits for its parent", l)
 		}
@@ -292,7 +297,7 @@ func TestConvertedFlockQueuesBehindWaiters(t *testing.T) {
 // The end of a session frees all its locks.
 func TestDropFreesTheSession(t *testing.T) {
 	var tab Table
-	a, b := write(1, 0, 10), write(1, 0, 10)
+	a, b := exclusiveLock(1, 0, 10), exclusiveLock(1, 0, 10)
 	b.Owner.Session = 2
 	tab.TryLock(a)
 	tab.LockOrQueue(Waiter{Lock: b, ID: 7, Polite: true})
@@ -307,13 +312,13 @@ func TestDropFreesTheSession(t *testing.T) {
 
 func TestInvalidTablesAreRefused(t *testing.T) {
 	bad := []Table{
-		{Held: []Lock{write(1, 5, 5)}},
-		{Held: []Lock{write(1, 0, 5), write(1, 4, 6)}},
-		{Held: []Lock{write(1, 0, 5), write(1, 5, 6)}},
-		{Held: []Lock{write(1, 7, 8), write(1, 5, 6)}},
+		{Held: []Lock{exclusiveLock(1, 5, 5)}},
+		{Held: []Lock{exclusiveLock(1, 0, 5), exclusiveLock(1, 4, 6)}},
+		{Held: []Lock{exclusiveLock(1, 0, 5), exclusiveLock(1, 5, 6)}},
+		{Held: []Lock{exclusiveLock(1, 7, 8), exclusiveLock(1, 5, 6)}},
 		{Held: []Lock{{Whole: true, From: 1, End: EndOfAll}}},
-		{Held: []Lock{write(1, 0, EndOfAll+1)}},
-		{Waits: []Waiter{{Lock: write(1, 9, 3)}}},
+		{Held: []Lock{exclusiveLock(1, 0, EndOfAll+1)}},
+		{Waits: []Waiter{{Lock: exclusiveLock(1, 9, 3)}}},
 	}
 	for _, tab := range bad {
 		if got, err := Decode(tab.Append(nil)); !errors.Is(err, fault.Invalid) {
@@ -325,9 +330,9 @@ func TestInvalidTablesAreRefused(t *testing.T) {
 // A decoded table encodes to the same table, and stays valid after any operation.
 func FuzzDecode(f *testing.F) {
 	var tab Table
-	tab.TryLock(write(1, 3, 9))
-	tab.TryLock(shared(2, 11, EndOfAll))
-	tab.LockOrQueue(Waiter{Lock: write(3, 0, 100), ID: 9, Polite: true})
+	tab.TryLock(exclusiveLock(1, 3, 9))
+	tab.TryLock(sharedLock(2, 11, EndOfAll))
+	tab.LockOrQueue(Waiter{Lock: exclusiveLock(3, 0, 100), ID: 9, Polite: true})
 	f.Add(tab.Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		tab, err := Decode(b)
@@ -338,7 +343,7 @@ func FuzzDecode(f *testing.F) {
 		if err != nil || !reflect.DeepEqual(again, tab) {
 			t.Fatalf("%+v became %+v, %v", tab, again, err)
 		}
-		tab.TryLock(shared(1, 2, 50))
+		tab.TryLock(sharedLock(1, 2, 50))
 		tab.Release(Owner{1, 1}, false, 10, 20)
 		tab.DropSession(2)
 		if err := tab.check(); err != nil {

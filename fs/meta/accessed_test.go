@@ -15,10 +15,10 @@ func TestAccessedOnlyAdvancesAtimes(t *testing.T) {
 	}
 
 	d := newDrive(t, 1)
-	f := d.file("f")
+	f := d.createFile("f")
 	before := d.stat(f)
-	d.do(SetAccessTimes{Inos: []Ino{f, 999}, Times: []Time{before.Atime + 5, 7}})
-	d.do(SetAccessTimes{Inos: []Ino{f}, Times: []Time{before.Atime + 4}})
+	d.mustApply(SetAccessTimes{Inos: []Ino{f, 999}, Times: []Time{before.Atime + 5, 7}})
+	d.mustApply(SetAccessTimes{Inos: []Ino{f}, Times: []Time{before.Atime + 4}})
 
 	want := before
 	want.Atime = before.Atime + 5
@@ -26,5 +26,5 @@ func TestAccessedOnlyAdvancesAtimes(t *testing.T) {
 	if got := d.stat(f); !reflect.DeepEqual(got, want) {
 		t.Fatalf("%+v, want %+v", got, want)
 	}
-	d.refuse(fault.Invalid, SetAccessTimes{Inos: []Ino{f}})
+	d.requireRefused(fault.Invalid, SetAccessTimes{Inos: []Ino{f}})
 }

@@ -10,20 +10,20 @@ import (
 // A mount acquires a directory and what is in it. Until the delegation ends, no other mount can change them.
 func TestAcquiredInodesAreChangedByOneSession(t *testing.T) {
 	a := newDrive(t, 2)
-	d := a.do(Create{Dir: Root, Name: "d", Type: Dir, Mode: 0o755}).Inode.Ino
-	f := a.do(Create{Dir: d, Name: "f", Type: File, Mode: 0o644}).Inode.Ino
-	a.do(Link{Ino: f, Dir: Root, Name: "other"})
-	strict := a.do(Create{Dir: Root, Name: "strict", Type: Dir}).Inode.Ino
-	a.do(SetAttr{Ino: strict, Mask: SetLayout, Layout: placement.Layout{CommitClose: true}})
+	d := a.mustApply(Create{Dir: Root, Name: "d", Type: Dir, Mode: 0o755}).Inode.Ino
+	f := a.mustApply(Create{Dir: d, Name: "f", Type: File, Mode: 0o644}).Inode.Ino
+	a.mustApply(Link{Ino: f, Dir: Root, Name: "other"})
+	strict := a.mustApply(Create{Dir: Root, Name: "strict", Type: Dir}).Inode.Ino
+	a.mustApply(SetAttr{Ino: strict, Mask: SetLayout, Layout: placement.Layout{CommitClose: true}})
 
 	other, err := a.Join(77, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &drive{Local: other, t: t, kv: a.kv}
+	b := &driveFixture{Local: other, t: t, kv: a.kv}
 
-	a.do(AcquireDelegations{Inos: []Ino{Root, d, f, strict, 999}})
-	if got := a.last().Acquired; len(got) != 2 || got[0] != (AcquiredInode{d, true}) ||
+	a.mustApply(AcquireDelegations{Inos: []Ino{Root, d, f, strict, 999}})
+	if got := a.lastChange().Acquired; len(got) != 2 || got[0] != (AcquiredInode{d, true}) ||
 		got[1] != (AcquiredInode{f, false}) {
 		t.Errorf("acquired: %v", got)
 	}
@@ -34,18 +34,18 @@ func TestAcquiredInodesAreChangedByOneSession(t *testing.T) {
 		Rename{OldDir: Root, OldName: "d", NewDir: Root, NewName: "e"},
 		Rename{OldDir: Root, OldName: "other", NewDir: Root, NewName: "e"},
 	} {
-		b.refuse(fault.Delegated, op)
+		b.requireRefused(fault.Delegated, op)
 	}
 
-	b.do(AcquireDelegations{Inos: []Ino{d, f}})
-	a.do(Create{Dir: d, Name: "g", Type: File})
-	a.do(Unlink{Dir: d, Name: "f"})
-	a.do(EndDelegation{Session: a.Session(), Inos: []Ino{d, f}})
-	b.do(Unlink{Dir: d, Name: "g"})
-	b.do(Unlink{Dir: Root, Name: "other"})
+	b.mustApply(AcquireDelegations{Inos: []Ino{d, f}})
+	a.mustApply(Create{Dir: d, Name: "g", Type: File})
+	a.mustApply(Unlink{Dir: d, Name: "f"})
+	a.mustApply(EndDelegation{Session: a.Session(), Inos: []Ino{d, f}})
+	b.mustApply(Unlink{Dir: d, Name: "g"})
+	b.mustApply(Unlink{Dir: Root, Name: "other"})
 
-	b.do(AcquireDelegations{Inos: []Ino{d, f}}) // f has no name any more
-	if got := a.last().Acquired; len(got) != 1 || got[0].Ino != d {
+	b.mustApply(AcquireDelegations{Inos: []Ino{d, f}}) // f has no name any more
+	if got := a.lastChange().Acquired; len(got) != 1 || got[0].Ino != d {
 		t.Errorf("acquired: %v", got)
 	}
 }

@@ -11,10 +11,10 @@ import (
 )
 
 // compareNames compares the names and paths of all inodes with the model.
-func (w *world) compareNames(v *MaintenanceQueryView) {
+func (w *randomWorkload) compareNames(v *MaintenanceQueryView) {
 	w.t.Helper()
 	want := map[Ino][]NameInDir{}
-	for dir, f := range w.m.files {
+	for dir, f := range w.model.files {
 		for name, ino := range f.names {
 			want[ino] = append(want[ino], NameInDir{dir, name})
 		}
@@ -26,7 +26,7 @@ func (w *world) compareNames(v *MaintenanceQueryView) {
 	}
 
 	keys := 0
-	for ino := range w.m.files {
+	for ino := range w.model.files {
 		got, complete, err := v.Names(ino)
 		if err != nil || complete != (len(got) == len(want[ino])) || (all && !complete) {
 			w.t.Fatalf("inode %d has the names %v (complete: %v, %v), want %v", ino, got, complete, err, want[ino])
@@ -47,7 +47,7 @@ func (w *world) compareNames(v *MaintenanceQueryView) {
 		}
 		at := Root
 		for name := range strings.FieldsFuncSeq(paths[0], func(r rune) bool { return r == '/' }) {
-			at = w.m.files[at].names[name]
+			at = w.model.files[at].names[name]
 		}
 		if paths[0] != "" && at != ino {
 			w.t.Fatalf("inode %d has the path of %d: %q", ino, at, paths[0])
@@ -61,29 +61,29 @@ func (w *world) compareNames(v *MaintenanceQueryView) {
 // The walk takes several ops, however large the inodes are. It finds names that move while it runs.
 func TestOlderNamesGetBacklinks(t *testing.T) {
 	d := newDrive(t, 1)
-	early, late := d.dir(Root, "early"), d.dir(Root, "late")
+	early, late := d.createDir(Root, "early"), d.createDir(Root, "late")
 	want := map[Ino]string{}
 	for i := range 500 {
 		op := Create{Dir: late, Name: fmt.Sprint(i), Type: Symlink, Target: strings.Repeat("x", TargetMax)}
-		want[d.do(op).Inode.Ino] = op.Name
+		want[d.mustApply(op).Inode.Ino] = op.Name
 	}
 
-	file := d.do(Create{Dir: late, Name: "file", Type: File}).Inode.Ino
+	file := d.mustApply(Create{Dir: late, Name: "file", Type: File}).Inode.Ino
 	for i := range DropMax {
-		d.do(Link{Ino: file, Dir: late, Name: fmt.Sprint("link", i)})
+		d.mustApply(Link{Ino: file, Dir: late, Name: fmt.Sprint("link", i)})
 	}
 	before := d.stat(file)
 
-	d.fact(state.RaiseFormatLevel{Level: level.Safety})
-	if !d.do(AddBacklinks{}).More {
+	d.applyFact(state.RaiseFormatLevel{Level: level.Safety})
+	if !d.mustApply(AddBacklinks{}).More {
 		t.Fatal("one op did everything")
 	}
 	for _, name := range want {
 		if strings.HasSuffix(name, "7") {
-			d.do(Rename{OldDir: late, OldName: name, NewDir: early, NewName: name})
+			d.mustApply(Rename{OldDir: late, OldName: name, NewDir: early, NewName: name})
 		}
 	}
-	for d.do(AddBacklinks{}).More {
+	for d.mustApply(AddBacklinks{}).More {
 	}
 
 	v := d.view()
@@ -117,9 +117,9 @@ func TestBacklinksOfNamesWithOneHash(t *testing.T) {
 	defer func() { hashName = was }()
 
 	d := newDrive(t, 1)
-	d.fact(state.RaiseFormatLevel{Level: level.Safety})
-	a, b := d.dir(Root, "a"), d.dir(Root, "b")
-	d.do(Rename{OldDir: Root, OldName: "a", NewDir: Root, NewName: "c"})
+	d.applyFact(state.RaiseFormatLevel{Level: level.Safety})
+	a, b := d.createDir(Root, "a"), d.createDir(Root, "b")
+	d.mustApply(Rename{OldDir: Root, OldName: "a", NewDir: Root, NewName: "c"})
 
 	v := d.view()
 	defer v.Close()
@@ -133,12 +133,12 @@ func TestHardLinksInTheRangeOfARoughBacklink(t *testing.T) {
 	names := []string{"abc", "Abc", "aBc", "ABC"} // they differ only in case, so they are adjacent
 	for first := range names {
 		d := newDrive(t, 1)
-		d.fact(state.RaiseFormatLevel{Level: level.Safety})
-		d.file("abC")
-		ino := d.file(names[first])
+		d.applyFact(state.RaiseFormatLevel{Level: level.Safety})
+		d.createFile("abC")
+		ino := d.createFile(names[first])
 		left := slices.Clone(names)
 		for _, name := range slices.Delete(slices.Clone(names), first, first+1) {
-			d.do(Link{Ino: ino, Dir: Root, Name: name})
+			d.mustApply(Link{Ino: ino, Dir: Root, Name: name})
 		}
 
 		for ; len(left) > 0; left = left[1:] {
@@ -150,7 +150,7 @@ func TestHardLinksInTheRangeOfARoughBacklink(t *testing.T) {
 			}) {
 				t.Fatalf("the names are %v (complete: %v, %v), want %v", got, complete, err, left)
 			}
-			d.do(Unlink{Dir: Root, Name: left[0]})
+			d.mustApply(Unlink{Dir: Root, Name: left[0]})
 		}
 	}
 }

@@ -21,18 +21,18 @@ import (
 // BenchmarkSmallFile measures the cost of a small file: a create with a delegation, and a commit of one extent that
 // ends it. These are two entries with one proposal each.
 func BenchmarkSmallFile(b *testing.B) {
-	b.Run("mem", func(b *testing.B) { smallFiles(b, mem.New()) })
+	b.Run("mem", func(b *testing.B) { benchmarkSmallFiles(b, mem.New()) })
 	b.Run("badger", func(b *testing.B) {
 		s, err := badger.Open(b.TempDir(), badger.Options{})
 		if err != nil {
 			b.Fatal(err)
 		}
 		defer s.Close()
-		smallFiles(b, s)
+		benchmarkSmallFiles(b, s)
 	})
 }
 
-func smallFiles(b *testing.B, s kv.Store) {
+func benchmarkSmallFiles(b *testing.B, s kv.Store) {
 	l, err := NewLocal(s, LocalOptions{Peers: 2})
 	if err != nil {
 		b.Fatal(err)
@@ -144,11 +144,11 @@ func BenchmarkScattered(b *testing.B) {
 // BenchmarkRemoval measures the removal of a file into the trash, without and with a record of the remover.
 func BenchmarkRemoval(b *testing.B) {
 	for _, formatLevel := range []uint32{level.Everyday, level.WayBack} {
-		b.Run(fmt.Sprint("level", formatLevel), func(b *testing.B) { removeFiles(b, formatLevel) })
+		b.Run(fmt.Sprint("level", formatLevel), func(b *testing.B) { benchmarkRemovals(b, formatLevel) })
 	}
 }
 
-func removeFiles(b *testing.B, formatLevel uint32) {
+func benchmarkRemovals(b *testing.B, formatLevel uint32) {
 	s := must(badger.Open(b.TempDir(), badger.Options{}))
 	defer s.Close()
 	l := must(NewLocal(s, LocalOptions{Peers: 2}))

@@ -21,7 +21,7 @@ func TestTimesFollowACorrectedClock(t *testing.T) {
 		{level.Packs, 30 * 24 * time.Hour, false},
 	} {
 		d := newDrive(t, 2)
-		d.fact(state.RaiseFormatLevel{Level: c.level})
+		d.applyFact(state.RaiseFormatLevel{Level: c.level})
 		d.clock = int64(now)
 		wrong := now + Time(c.ahead)
 
@@ -38,9 +38,9 @@ func TestTimesFollowACorrectedClock(t *testing.T) {
 			if name == "create" {
 				made.Type = Dir
 			}
-			ino := d.do(made).Inode.Ino
-			d.do(SetXattr{Ino: ino, Name: "user.a", Time: wrong})
-			d.do(change(ino))
+			ino := d.mustApply(made).Inode.Ino
+			d.mustApply(SetXattr{Ino: ino, Name: "user.a", Time: wrong})
+			d.mustApply(change(ino))
 
 			got := d.stat(ino).Ctime
 			if name == "read" {
@@ -57,11 +57,11 @@ func TestTimesFollowACorrectedClock(t *testing.T) {
 func TestLateChangesKeepLaterTimes(t *testing.T) {
 	const now = Time(1000 * 24 * time.Hour)
 	d := newDrive(t, 1)
-	d.fact(state.RaiseFormatLevel{Level: level.Safety})
+	d.applyFact(state.RaiseFormatLevel{Level: level.Safety})
 	d.clock = int64(now)
-	ino := d.do(Create{Dir: Root, Name: "f", Type: File, Time: now}).Inode.Ino
-	d.do(SetAttr{Ino: ino, Mask: SetAtime, Atime: 2 * now, Time: now - Time(time.Hour)})
-	d.do(SetAccessTimes{Inos: []Ino{ino}, Times: []Time{now}})
+	ino := d.mustApply(Create{Dir: Root, Name: "f", Type: File, Time: now}).Inode.Ino
+	d.mustApply(SetAttr{Ino: ino, Mask: SetAtime, Atime: 2 * now, Time: now - Time(time.Hour)})
+	d.mustApply(SetAccessTimes{Inos: []Ino{ino}, Times: []Time{now}})
 	if st := d.stat(ino); st.Ctime != now || st.Atime != 2*now {
 		t.Errorf("%+v", st)
 	}
@@ -71,10 +71,10 @@ func TestAFileRecordsTheTimeOfItsLastWrite(t *testing.T) {
 	const born, written, renamed, now = Time(1e18), Time(1e18 + 2e9), Time(1e18 + 3e9), Time(1e18 + 4e9)
 	for _, format := range []uint32{level.WayBack - 1, level.WayBack} {
 		d := newDrive(t, 2)
-		d.fact(state.RaiseFormatLevel{Level: format})
+		d.applyFact(state.RaiseFormatLevel{Level: format})
 		d.clock = int64(now)
-		source := d.do(Create{Dir: Root, Name: "source", Type: File, Time: born}).Inode.Ino
-		d.do(Commit{Ino: source, End: 512, Time: born})
+		source := d.mustApply(Create{Dir: Root, Name: "source", Type: File, Time: born}).Inode.Ino
+		d.mustApply(Commit{Ino: source, End: 512, Time: born})
 
 		for name, c := range map[string]struct {
 			change func(Ino) Op
@@ -89,10 +89,10 @@ func TestAFileRecordsTheTimeOfItsLastWrite(t *testing.T) {
 			"clone":           {func(i Ino) Op { return CloneRange{Src: source, Dst: i, N: 512, Time: now} }, now},
 			"touch":           {func(i Ino) Op { return SetAttr{Ino: i, Mask: SetMtime, Time: now} }, written},
 		} {
-			ino := d.do(Create{Dir: Root, Name: "new", Type: File, Time: born}).Inode.Ino
-			d.do(Commit{Ino: ino, End: 5, Mtime: written, Time: written})
-			d.do(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: name, Time: renamed})
-			d.do(c.change(ino))
+			ino := d.mustApply(Create{Dir: Root, Name: "new", Type: File, Time: born}).Inode.Ino
+			d.mustApply(Commit{Ino: ino, End: 5, Mtime: written, Time: written})
+			d.mustApply(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: name, Time: renamed})
+			d.mustApply(c.change(ino))
 
 			if format < level.WayBack {
 				c.want = 0

@@ -16,18 +16,18 @@ import (
 	"dfs/net/testenv"
 )
 
-// clone clones a random range of file i to another place.
-func (w *world) clone(i Ino) {
-	src := w.m.files[i]
-	j := w.aFile()
-	dst := w.m.files[j]
+// cloneRandomRange clones a random range of file i to another place.
+func (w *randomWorkload) cloneRandomRange(i Ino) {
+	src := w.model.files[i]
+	j := w.randomFile()
+	dst := w.model.files[j]
 	if src.typ != File || dst.typ != File || len(src.data) == 0 {
 		return
 	}
 
-	from, to := int(w.r.Int64N(int64(len(src.data))))&^511, w.r.IntN(36)*512
-	n := 1 + w.r.IntN(min(8*512, len(src.data)-from))
-	if to+n < len(dst.data) && w.r.IntN(10) > 0 {
+	from, to := int(w.rng.Int64N(int64(len(src.data))))&^511, w.rng.IntN(36)*512
+	n := 1 + w.rng.IntN(min(8*512, len(src.data)-from))
+	if to+n < len(dst.data) && w.rng.IntN(10) > 0 {
 		n = n &^ 511
 	}
 
@@ -35,26 +35,26 @@ func (w *world) clone(i Ino) {
 	apart := max(from-to, to-from)
 	switch {
 	case n == 0 || (i == j && apart < int(extent.Ceil(int64(n)))):
-		w.refuse(fault.Invalid, op)
+		w.requireRefused(fault.Invalid, op)
 	case n%512 != 0 && to+n < len(dst.data):
-		w.refuse(fault.Conflict, op)
-	case from == 0 && to != 0 && w.inlined(i):
-		w.refuse(fault.Unsupported, op)
-	case w.allowed(op):
+		w.requireRefused(fault.Conflict, op)
+	case from == 0 && to != 0 && w.isInlined(i):
+		w.requireRefused(fault.Unsupported, op)
+	case w.applyUnlessQuota(op):
 		bytes := slices.Clone(src.data[from : from+n])
 		dst.data = resize(dst.data, max(len(dst.data), to+n))
 		copy(dst.data[to:], bytes)
 	}
 }
 
-// inlined reports whether the first block of a file is in its inode.
-func (w *world) inlined(i Ino) bool {
+// isInlined reports whether the first block of a file is in its inode.
+func (w *randomWorkload) isInlined(i Ino) bool {
 	m := w.extents(i)
 	return len(m) > 0 && m[0].Inline != ""
 }
 
-// shows reports whether a file contains all extents of list at their offsets.
-func (w *world) shows(i Ino, list []extent.Extent) bool {
+// hasExtents reports whether a file contains all extents of list at their offsets.
+func (w *randomWorkload) hasExtents(i Ino, list []extent.Extent) bool {
 	m := w.extents(i)
 	for _, e := range list {
 		for off := e.Off; off < e.End(); off += 512 {
@@ -66,10 +66,11 @@ func (w *world) shows(i Ino, list []extent.Extent) bool {
 	return true
 }
 
-// replace changes a random record like repair: one replica more or fewer, or other blocks with the same bytes.
-func (w *world) replace() {
-	i := w.aFile()
-	if w.m.files[i].typ != File {
+// replaceRandomExtent changes a random record as repair does: it adds or drops a replica, or moves the bytes to other
+// blocks.
+func (w *randomWorkload) replaceRandomExtent() {
+	i := w.randomFile()
+	if w.model.files[i].typ != File {
 		return
 	}
 	m := w.extents(i)
@@ -77,17 +78,18 @@ func (w *world) replace() {
 		return
 	}
 
-	old := m[w.r.IntN(len(m))]
+	old := m[w.rng.IntN(len(m))]
 	if old.Inline != "" {
-		next := w.extent(0, 1, 1)
-		w.refuse(fault.Conflict, ReplaceExtents{Ino: i, Old: []extent.Extent{old}, New: []extent.Extent{next}})
-		w.refuse(fault.Unsupported, ReplaceExtents{Ino: i, Old: []extent.Extent{next}, New: []extent.Extent{old}})
+		next := w.newExtent(0, 1, 1)
+		w.requireRefused(fault.Conflict, ReplaceExtents{Ino: i, Old: []extent.Extent{old}, New: []extent.Extent{next}})
+		w.requireRefused(fault.Unsupported,
+			ReplaceExtents{Ino: i, Old: []extent.Extent{next}, New: []extent.Extent{old}})
 		return
 	}
 
 	next := old
 	peers := old.Location.Peers
-	how := w.r.IntN(3)
+	how := w.rng.IntN(3)
 	if old.Location.IsStriped() {
 		how = 2
 	}
@@ -99,7 +101,7 @@ func (w *world) replace() {
 		next.Location.Peers = slices.Delete(slices.Clone(peers), 0, 1)
 	case 1:
 		more := withoutPeers(w.peers, peers)
-		if len(more) == 0 || w.left(old.Span, more[0]) {
+		if len(more) == 0 || w.freedBeforeSharing(old.Span, more[0]) {
 			return
 		}
 		next.Location.Peers = append(slices.Clone(peers), more[0])
@@ -107,41 +109,42 @@ func (w *world) replace() {
 		if w.stat(i).DelegatedTo != 0 {
 			return
 		}
-		next = w.extent(old.Off/512, old.Span.Count, 1+w.r.IntN(3))
+		next = w.newExtent(old.Off/512, old.Span.Count, 1+w.rng.IntN(3))
 		next.Tail = old.Tail
 		w.blocks[next.Span.Extent] = slices.Clone(w.blocks[old.Span.Extent][old.Span.First*512:][:old.Span.Bytes()])
-		w.notes[next.Span.Extent] = blockstore.ExtentOwner{Ino: uint64(i), Off: next.Off}
+		w.owners[next.Span.Extent] = blockstore.ExtentOwner{Ino: uint64(i), Off: next.Off}
 	}
 
 	_, err := w.Apply(context.Background(), ReplaceExtents{Ino: i, Old: []extent.Extent{old},
 		New: []extent.Extent{next}})
 	if err == nil {
-		each(next.Span, next.Location.Peers, func(h held) { w.held[h] = true })
+		forEachPeerBlock(next.Span, next.Location.Peers, func(h peerBlock) { w.received[h] = true })
 	} else if !errors.Is(err, fault.Conflict) || old.Span != next.Span ||
-		!w.counted(next.Span.Extent, next.Location.Peers[len(peers)]) {
+		!w.hasRefCount(next.Span.Extent, next.Location.Peers[len(peers)]) {
 		w.t.Fatal(err) // otherwise the peer has, or had, other blocks of the extent
 	}
 }
 
-func (w *world) counted(id blockstore.ID, p cluster.PeerID) bool {
-	_, ok := w.dump()[string(shareKey(id, p))]
+func (w *randomWorkload) hasRefCount(id blockstore.ID, p cluster.PeerID) bool {
+	_, ok := w.dumpKeys()[string(shareKey(id, p))]
 	return ok
 }
 
-// gone reports whether some of it was freed.
-func (w *world) gone(s blockstore.Span, peers []cluster.PeerID) (yes bool) {
-	each(s, peers, func(h held) { yes = yes || w.freed[h] })
+// anyBlockFreed reports whether some of it was freed.
+func (w *randomWorkload) anyBlockFreed(s blockstore.Span, peers []cluster.PeerID) (yes bool) {
+	forEachPeerBlock(s, peers, func(h peerBlock) { yes = yes || w.freed[h] })
 	return yes
 }
 
-// left reports whether a peer was told to delete some of s before it was shared. No count shows that any more.
-func (w *world) left(s blockstore.Span, p cluster.PeerID) bool {
-	return !w.counted(s.Extent, p) && w.gone(s, []cluster.PeerID{p})
+// freedBeforeSharing reports whether a peer was told to delete some of s before it was shared. The reference counts do
+// not show such a deletion.
+func (w *randomWorkload) freedBeforeSharing(s blockstore.Span, p cluster.PeerID) bool {
+	return !w.hasRefCount(s.Extent, p) && w.anyBlockFreed(s, []cluster.PeerID{p})
 }
 
-// isNamed reports whether any map names the extent whose counts a key holds.
-func (w *world) isNamed(key string) bool {
-	for i, f := range w.m.files {
+// isExtentReferenced reports whether any map names the extent whose counts a key holds.
+func (w *randomWorkload) isExtentReferenced(key string) bool {
+	for i, f := range w.model.files {
 		if f.typ == File && slices.ContainsFunc(w.extents(i),
 			func(e extent.Extent) bool { return string(e.Span.Extent[:]) == key[2:18] }) {
 			return true
@@ -204,8 +207,8 @@ func TestTallies(t *testing.T) {
 	}
 }
 
-// freedOn returns the number of blocks that each peer was told to delete since the last check of the changes.
-func (d *drive) freedOn() map[cluster.PeerID]int {
+// takeFreedBlocks returns the number of blocks that each peer was told to delete since the last check of the changes.
+func (d *driveFixture) takeFreedBlocks() map[cluster.PeerID]int {
 	n := map[cluster.PeerID]int{}
 	for _, c := range d.changes {
 		for _, f := range c.Freed {
@@ -222,14 +225,14 @@ func (d *drive) freedOn() map[cluster.PeerID]int {
 // is gone.
 func TestClone(t *testing.T) {
 	d := newDrive(t, 3)
-	a, b := d.file("a"), d.file("b")
-	e := d.extent(0, 8, 2)
+	a, b := d.createFile("a"), d.createFile("b")
+	e := d.newExtent(0, 8, 2)
 	d.write(a, e)
-	d.do(SetAttr{Ino: a, Mask: SetSize, Size: 7*512 + 100})
-	d.freedOn()
+	d.mustApply(SetAttr{Ino: a, Mask: SetSize, Size: 7*512 + 100})
+	d.takeFreedBlocks()
 
-	d.do(CloneRange{Src: a, Dst: b, N: 7*512 + 100, Time: 9})
-	if c := d.last(); len(c.Data) != 1 || c.Data[0].Ino != b || slices.Contains(c.Attrs, a) {
+	d.mustApply(CloneRange{Src: a, Dst: b, N: 7*512 + 100, Time: 9})
+	if c := d.lastChange(); len(c.Data) != 1 || c.Data[0].Ino != b || slices.Contains(c.Attrs, a) {
 		t.Fatalf("the change is %+v", c)
 	}
 
@@ -242,22 +245,22 @@ func TestClone(t *testing.T) {
 		t.Fatalf("%+v", n)
 	}
 
-	d.do(SetAttr{Ino: a, Mask: SetSize, Size: 0})
-	if f := d.freedOn(); len(f) != 0 {
+	d.mustApply(SetAttr{Ino: a, Mask: SetSize, Size: 0})
+	if f := d.takeFreedBlocks(); len(f) != 0 {
 		t.Fatalf("freed %v while the other file has the blocks", f)
 	}
 
-	d.do(PunchHole{Ino: b, Off: 512, N: 512})
-	if f := d.freedOn(); f[e.Location.Peers[0]] != 1 || f[e.Location.Peers[1]] != 1 {
+	d.mustApply(PunchHole{Ino: b, Off: 512, N: 512})
+	if f := d.takeFreedBlocks(); f[e.Location.Peers[0]] != 1 || f[e.Location.Peers[1]] != 1 {
 		t.Fatalf("freed %v", f)
 	}
 
-	d.do(SetAttr{Ino: b, Mask: SetSize, Size: 0})
-	if f := d.freedOn(); f[e.Location.Peers[0]] != 7 || f[e.Location.Peers[1]] != 7 {
+	d.mustApply(SetAttr{Ino: b, Mask: SetSize, Size: 0})
+	if f := d.takeFreedBlocks(); f[e.Location.Peers[0]] != 7 || f[e.Location.Peers[1]] != 7 {
 		t.Fatalf("freed %v", f)
 	}
 
-	for k := range d.dump() {
+	for k := range d.dumpKeys() {
 		if k[1] == 's' {
 			t.Fatalf("%q is left", k)
 		}
@@ -268,10 +271,10 @@ func TestClone(t *testing.T) {
 // replica is never used again.
 func TestReplicasOfSharedExtents(t *testing.T) {
 	d := newDrive(t, 4)
-	a, b := d.file("a"), d.file("b")
-	e := d.extent(0, 8, 2)
+	a, b := d.createFile("a"), d.createFile("b")
+	e := d.newExtent(0, 8, 2)
 	d.write(a, e)
-	d.do(CloneRange{Src: a, Dst: b, N: 8 * 512})
+	d.mustApply(CloneRange{Src: a, Dst: b, N: 8 * 512})
 
 	move := func(f Ino, peers ...cluster.PeerID) error {
 		old := d.extents(f)[0]
@@ -285,18 +288,18 @@ func TestReplicasOfSharedExtents(t *testing.T) {
 	p := e.Location.Peers[0]
 	q := e.Location.Peers[1]
 	r := withoutPeers(d.peers, e.Location.Peers)[0]
-	d.freedOn()
+	d.takeFreedBlocks()
 	if err := move(a, q, r); err != nil {
 		t.Fatal(err)
 	}
-	if f := d.freedOn(); len(f) != 0 {
+	if f := d.takeFreedBlocks(); len(f) != 0 {
 		t.Fatalf("freed %v on a peer that b needs", f)
 	}
 
 	if err := move(b, q); err != nil {
 		t.Fatal(err)
 	}
-	if f := d.freedOn(); len(f) != 1 || f[p] != 8 {
+	if f := d.takeFreedBlocks(); len(f) != 1 || f[p] != 8 {
 		t.Fatalf("freed %v", f)
 	}
 
@@ -323,39 +326,39 @@ func TestReplicasOfSharedExtents(t *testing.T) {
 // A clone of data that is not on disk is unsynced, too, and the data that it replaced waits with it.
 func TestCloneOfUnsyncedData(t *testing.T) {
 	d := newDrive(t, 2)
-	a, b := d.file("a"), d.file("b")
-	was := d.extent(0, 2, 1)
-	d.do(Commit{Ino: b, Extents: []extent.Extent{was}, End: 1024, Synced: true})
-	d.do(Commit{Ino: a, Extents: []extent.Extent{d.extent(0, 2, 2)}, End: 1024})
-	d.freedOn()
+	a, b := d.createFile("a"), d.createFile("b")
+	was := d.newExtent(0, 2, 1)
+	d.mustApply(Commit{Ino: b, Extents: []extent.Extent{was}, End: 1024, Synced: true})
+	d.mustApply(Commit{Ino: a, Extents: []extent.Extent{d.newExtent(0, 2, 2)}, End: 1024})
+	d.takeFreedBlocks()
 
-	at := d.do(CloneRange{Src: a, Dst: b, N: 1024}).Index
+	at := d.mustApply(CloneRange{Src: a, Dst: b, N: 1024}).Index
 	v := d.view()
 	on, err := v.Unsynced(b)
 	v.Close()
-	if err != nil || len(on) != 2 || len(d.freedOn()) != 0 {
+	if err != nil || len(on) != 2 || len(d.takeFreedBlocks()) != 0 {
 		t.Fatalf("unsynced on %v, %v", on, err)
 	}
 
-	d.do(MarkCommitsDurable{Marks: d.markAll(at-1, d.peers...)})
-	if f := d.freedOn(); len(f) != 0 {
+	d.mustApply(MarkCommitsDurable{Marks: d.syncMarks(at-1, d.peers...)})
+	if f := d.takeFreedBlocks(); len(f) != 0 {
 		t.Fatalf("freed %v too early", f)
 	}
 
-	d.do(MarkCommitsDurable{Marks: d.markAll(at, d.peers...)})
-	if f := d.freedOn(); f[was.Location.Peers[0]] != 2 {
+	d.mustApply(MarkCommitsDurable{Marks: d.syncMarks(at, d.peers...)})
+	if f := d.takeFreedBlocks(); f[was.Location.Peers[0]] != 2 {
 		t.Fatalf("freed %v", f)
 	}
 }
 
 func TestClonesThatAreRefused(t *testing.T) {
 	d := newDrive(t, 1)
-	a, b := d.file("a"), d.file("b")
-	d.fill(a, 2000)
-	d.write(b, d.extent(0, 8, 1))
-	d.do(Create{Dir: Root, Name: "l", Type: Symlink, Target: "t"})
-	other := d.file("other")
-	d.do(SetAttr{Ino: other, Mask: SetLayout, Layout: placement.Layout{Copies: 3}})
+	a, b := d.createFile("a"), d.createFile("b")
+	d.fillWithExtents(a, 2000)
+	d.write(b, d.newExtent(0, 8, 1))
+	d.mustApply(Create{Dir: Root, Name: "l", Type: Symlink, Target: "t"})
+	other := d.createFile("other")
+	d.mustApply(SetAttr{Ino: other, Mask: SetLayout, Layout: placement.Layout{Copies: 3}})
 
 	for _, x := range []struct {
 		op   CloneRange
@@ -378,47 +381,47 @@ func TestClonesThatAreRefused(t *testing.T) {
 		{CloneRange{Src: a, Dst: other, N: 512}, fault.Unsupported},
 	} {
 		if x.want != 0 {
-			d.refuse(x.want, x.op)
+			d.requireRefused(x.want, x.op)
 			continue
 		}
-		d.do(x.op)
+		d.mustApply(x.op)
 	}
 }
 
 // shareAndReplace creates a file of n one-block extents that a second file shares, and overwrites all of them in the
 // second one.
-func (d *drive) shareAndReplace(n, copies int) {
+func (d *driveFixture) shareAndReplace(n, copies int) {
 	d.t.Helper()
-	a, b := d.file("a"), d.file("b")
+	a, b := d.createFile("a"), d.createFile("b")
 	all := func() (es []extent.Extent) {
 		for i := range n {
-			es = append(es, d.extent(int64(i), 1, copies))
+			es = append(es, d.newExtent(int64(i), 1, copies))
 		}
 		return es
 	}
 
 	d.write(a, all()...)
 	for at := 0; at < n; at += CloneMax {
-		d.do(CloneRange{
+		d.mustApply(CloneRange{
 			Src: a, Dst: b, SrcOff: int64(at) * 512, DstOff: int64(at) * 512, N: int64(min(CloneMax, n-at)) * 512,
 		})
 	}
 
-	d.do(SetAttr{Ino: a, Mask: SetSize}) // now only b has them
-	for d.do(TrimTruncated{Ino: a}).More {
+	d.mustApply(SetAttr{Ino: a, Mask: SetSize}) // now only b has them
+	for d.mustApply(TrimTruncated{Ino: a}).More {
 	}
 
 	es := all()
 	for at := 0; at < n; at += 1024 {
 		d.write(b, es[at:min(at+1024, n)]...)
 	}
-	d.freedOn()
+	d.takeFreedBlocks()
 }
 
-// settleAll proposes that everything is stable until no work is left.
-func (d *drive) settleAll() {
+// markAllDurable proposes that everything is stable until no work is left.
+func (d *driveFixture) markAllDurable() {
 	d.t.Helper()
-	for d.do(MarkCommitsDurable{Marks: d.markAll(d.Index(), d.peers...)}).More {
+	for d.mustApply(MarkCommitsDurable{Marks: d.syncMarks(d.Index(), d.peers...)}).More {
 	}
 }
 
@@ -428,13 +431,13 @@ func TestManyReplacedSharedExtentsAreFreed(t *testing.T) {
 	d := newDrive(t, copies)
 	d.shareAndReplace(n, copies)
 
-	d.settleAll()
-	for p, freed := range d.freedOn() {
+	d.markAllDurable()
+	for p, freed := range d.takeFreedBlocks() {
 		if freed != n {
 			t.Errorf("%d blocks freed on %s", freed, p.Short())
 		}
 	}
-	for k := range d.dump() {
+	for k := range d.dumpKeys() {
 		if k[1] == 's' || k[1] == 'v' || k[1] == 'w' {
 			t.Fatalf("%q is left", k)
 		}
@@ -448,7 +451,7 @@ func TestLongCountsOfReplacedSharedExtents(t *testing.T) {
 	d.shareAndReplace(n, copies)
 
 	tx := d.kv.Begin(d.Skip())
-	for k := range d.dump() {
+	for k := range d.dumpKeys() {
 		if k[1] != 's' {
 			continue
 		}
@@ -464,8 +467,8 @@ func TestLongCountsOfReplacedSharedExtents(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	d.settleAll()
-	if f := d.freedOn(); f[d.peers[0]] != n {
+	d.markAllDurable()
+	if f := d.takeFreedBlocks(); f[d.peers[0]] != n {
 		t.Fatalf("%v freed", f)
 	}
 }
@@ -475,10 +478,10 @@ func TestLongCountsOfReplacedSharedExtents(t *testing.T) {
 func TestOldStableSettlesWholeParts(t *testing.T) {
 	d := newDrive(t, 3)
 	d.shareAndReplace(1024, 3) // more than a new op does at once
-	if d.do(MarkCommitsDurable{Marks: d.markAll(d.Index(), d.peers...), legacyLimit: true}).More {
+	if d.mustApply(MarkCommitsDurable{Marks: d.syncMarks(d.Index(), d.peers...), legacyLimit: true}).More {
 		t.Error("the old op left work to do")
 	}
-	if n := d.freedOn()[d.peers[0]]; n != 1024 {
+	if n := d.takeFreedBlocks()[d.peers[0]]; n != 1024 {
 		t.Errorf("%d blocks freed", n)
 	}
 }

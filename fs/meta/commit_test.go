@@ -10,13 +10,13 @@ import (
 	"dfs/net/testenv"
 )
 
-// countedScans counts scans, and the keys that they visit.
-type countedScans struct {
+// scanCountingTx counts scans, and the keys that they visit.
+type scanCountingTx struct {
 	state.Tx
 	scans, keys int
 }
 
-func (c *countedScans) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+func (c *scanCountingTx) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	c.scans++
 	return c.Tx.Scan(prefix, from, func(k, v []byte) bool {
 		c.keys++
@@ -27,16 +27,16 @@ func (c *countedScans) Scan(prefix, from []byte, fn func(key, value []byte) bool
 // Pieces that are near each other share a scan, and no scan walks from one distant piece to the next.
 func TestScatteredCommitReadsLittle(t *testing.T) {
 	d := newDrive(t, 2)
-	ino := d.file("f")
-	d.fill(ino, 4000)
+	ino := d.createFile("f")
+	d.fillWithExtents(ino, 4000)
 	for _, c := range []struct{ step, scans, keys int }{{4, 1, 160}, {100, 40, 40}} {
 		op := Commit{Ino: ino, Synced: true}
 		for i := range 40 {
-			op.Extents = append(op.Extents, d.extent(int64(i*c.step), 1, 1))
+			op.Extents = append(op.Extents, d.newExtent(int64(i*c.step), 1, 1))
 		}
 
 		v := d.view()
-		tx := &countedScans{Tx: &WriteLayer{below: v.r}}
+		tx := &scanCountingTx{Tx: &WriteLayer{below: v.r}}
 		_, _, err := applyOne(newOpApplier(tx, state.ProposalContext{Index: 1 << 40}), op)
 		v.Close()
 		if err != nil || tx.scans > c.scans || tx.keys > c.keys {
@@ -49,7 +49,7 @@ func TestScatteredCommitReadsLittle(t *testing.T) {
 func TestScatteredCommitsFollowAModel(t *testing.T) {
 	const blocks = 4 * DropMax
 	d := newDrive(t, 2)
-	ino := d.file("f")
+	ino := d.createFile("f")
 	rng := testenv.PCG(t, 1, 2)
 
 	blocksOf := func(into []blockstore.Span, es []extent.Extent) []blockstore.Span {
@@ -64,10 +64,10 @@ func TestScatteredCommitsFollowAModel(t *testing.T) {
 	want := make([]blockstore.Span, blocks)
 	for round := range testenv.ByTier(15, 60, 60) {
 		if round%10 == 9 {
-			d.fill(ino, blocks)
+			d.fillWithExtents(ino, blocks)
 			blocksOf(want, d.extents(ino))
 			end := rng.IntN(DropMax)
-			d.do(SetAttr{Ino: ino, Mask: SetSize, Size: int64(end) * blockstore.Size})
+			d.mustApply(SetAttr{Ino: ino, Mask: SetSize, Size: int64(end) * blockstore.Size})
 			clear(want[end:])
 		}
 
@@ -75,7 +75,7 @@ func TestScatteredCommitsFollowAModel(t *testing.T) {
 		gap, size := 1<<rng.IntN(9), 1<<rng.IntN(7)
 		for at := rng.IntN(gap); at+size <= blocks && len(es) < 500; {
 			n := 1 + rng.IntN(size)
-			es = append(es, d.extent(int64(at), uint32(n), 2))
+			es = append(es, d.newExtent(int64(at), uint32(n), 2))
 			at += n + rng.IntN(gap)
 		}
 

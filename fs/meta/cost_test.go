@@ -30,20 +30,20 @@ func TestMetadataCost(t *testing.T) {
 		most   float64
 	}{{"in one go, 4 MiB", 8192, 110}, {"in steps of 4 KiB", 8, 110}, {"unit=512", 1, 110}} {
 		extents := testenv.ByTier(2<<10, 16<<10, 16<<10)
-		bytes := mapBytes(t, mem.New(), c.blocks, extents)
+		bytes := measureMapBytes(t, mem.New(), c.blocks, extents)
 
 		dir := t.TempDir()
 		s, err := badger.Open(dir, badger.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		mapBytes(t, s, c.blocks, extents)
+		measureMapBytes(t, s, c.blocks, extents)
 		if err := s.Close(); err != nil { // writes the tables
 			t.Fatal(err)
 		}
 
 		perGiB := float64(1<<30) / (float64(c.blocks) * blockstore.Size)
-		one, disk := float64(bytes)/float64(extents), float64(tables(t, dir))/float64(extents)
+		one, disk := float64(bytes)/float64(extents), float64(badgerTableBytes(t, dir))/float64(extents)
 		t.Logf("%-18s %8.0f extents a GiB: %4.0f bytes an extent, %9.0f a GiB; in badger's tables %4.0f, %9.0f a GiB",
 			c.name, perGiB, one, one*perGiB, disk, disk*perGiB)
 		if one > c.most || disk > 2*c.most {
@@ -68,12 +68,12 @@ func TestTinyFileCost(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		tinyFiles(t, s, c.level, files)
+		createTinyFiles(t, s, c.level, files)
 		if err := s.Close(); err != nil { // writes the tables
 			t.Fatal(err)
 		}
 
-		disk := float64(tables(t, dir)) / float64(files)
+		disk := float64(badgerTableBytes(t, dir)) / float64(files)
 		t.Logf("%-13s %4.0f bytes a file", c.name, disk)
 		if disk > c.most {
 			t.Errorf("%s: %.0f bytes a file", c.name, disk)
@@ -81,8 +81,8 @@ func TestTinyFileCost(t *testing.T) {
 	}
 }
 
-// tinyFiles creates n files of 100 random bytes like a mount that has the directory delegated.
-func tinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
+// createTinyFiles creates n files of 100 random bytes like a mount that has the directory delegated.
+func createTinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 	t.Helper()
 	clock := time.Unix(1_800_000_000, 0)
 	l, err := NewLocal(s, LocalOptions{Peers: 3, Session: 0xe123_4567_89ab_cdef,
@@ -134,8 +134,8 @@ func tinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 	}
 }
 
-// mapBytes commits a file of n extents with two copies each, and returns the bytes of the records of its map.
-func mapBytes(t *testing.T, s kv.Store, blocks uint32, n int) (bytes int) {
+// measureMapBytes commits a file of n extents with two copies each, and returns the bytes of the records of its map.
+func measureMapBytes(t *testing.T, s kv.Store, blocks uint32, n int) (bytes int) {
 	t.Helper()
 	l, err := NewLocal(s, LocalOptions{Peers: 3})
 	if err != nil {
@@ -180,8 +180,8 @@ func mapBytes(t *testing.T, s kv.Store, blocks uint32, n int) (bytes int) {
 	return bytes
 }
 
-// tables returns the bytes of badger's tables.
-func tables(t *testing.T, dir string) (n int64) {
+// badgerTableBytes returns the bytes of badger's tables.
+func badgerTableBytes(t *testing.T, dir string) (n int64) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(path) != ".sst" {

@@ -12,20 +12,20 @@ func TestRemovalEndsItsDelegation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := &drive{Local: joined, t: t, kv: d.kv}
+	other := &driveFixture{Local: joined, t: t, kv: d.kv}
 
 	create := func(name string, typ InodeType) Ino {
-		return d.do(Create{Dir: Root, Name: name, Type: typ, Delegate: true}).Inode.Ino
+		return d.mustApply(Create{Dir: Root, Name: name, Type: typ, Delegate: true}).Inode.Ino
 	}
 
-	expect := func(by *drive, op Op, ino Ino, ends bool) {
+	expect := func(by *driveFixture, op Op, ino Ino, ends bool) {
 		t.Helper()
-		by.do(op)
+		by.mustApply(op)
 		v := NewView(d.machine.At(0))
 		defer v.Close()
 		held, err := v.DelegatedTo(d.Session(), 0, 100)
 		if err != nil || slices.Contains(held, ino) == ends || (d.stat(ino).DelegatedTo == 0) != ends ||
-			slices.Contains(d.last().Ended, ino) != ends {
+			slices.Contains(d.lastChange().Ended, ino) != ends {
 			t.Errorf("after %+v, inode %d: the session has %v, %v", op, ino, held, err)
 		}
 	}
@@ -36,10 +36,10 @@ func TestRemovalEndsItsDelegation(t *testing.T) {
 	expect(other, Unlink{Dir: Root, Name: "foreign", EndDelegation: true}, create("foreign", File), false)
 
 	linked := create("a", File)
-	d.do(Link{Ino: linked, Dir: Root, Name: "b"})
+	d.mustApply(Link{Ino: linked, Dir: Root, Name: "b"})
 	expect(d, Unlink{Dir: Root, Name: "a", EndDelegation: true}, linked, false)
 	expect(d, Unlink{Dir: Root, Name: "b", EndDelegation: true}, linked, true)
 
-	d.do(SetTrashRetention{Dir: Root})
+	d.mustApply(SetTrashRetention{Dir: Root})
 	expect(d, Unlink{Dir: Root, Name: "orphan", EndDelegation: true}, create("orphan", File), false)
 }

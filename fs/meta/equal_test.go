@@ -22,145 +22,151 @@ import (
 	"dfs/net/testenv"
 )
 
-// history makes random entries with several sessions, several proposals per entry, repeats and invalid ops.
-type history struct {
-	r     *rand.Rand
-	index uint64
-	seqs  map[uint64]uint64
-	old   []raft.Proposal
-	ids   uint64
-	peers []cluster.PeerID
+// entryGenerator makes random entries with several sessions, several proposals per entry, repeats and invalid ops.
+type entryGenerator struct {
+	r             *rand.Rand
+	index         uint64
+	seqs          map[uint64]uint64
+	pastProposals []raft.Proposal
+	ids           uint64
+	peers         []cluster.PeerID
 }
 
-func newHistory(seed uint64) *history {
-	return &history{r: rand.New(rand.NewPCG(seed, 5)), seqs: map[uint64]uint64{},
+func newEntryGenerator(seed uint64) *entryGenerator {
+	return &entryGenerator{r: rand.New(rand.NewPCG(seed, 5)), seqs: map[uint64]uint64{},
 		peers: []cluster.PeerID{statetest.Member(0).ID, statetest.Member(1).ID, statetest.Member(2).ID}}
 }
 
-// begin makes the peers members.
-func (h *history) begin() (ps []raft.Proposal) {
-	h.index++
+// genesisProposals makes the peers members.
+func (g *entryGenerator) genesisProposals() (ps []raft.Proposal) {
+	g.index++
 	token := state.JoinToken{ID: state.JoinTokenID{1}, Uses: 2}
 	for _, f := range []state.ClusterFactOp{
-		state.OpenSession{Peer: h.peers[0]}, state.Genesis{First: statetest.Member(0)},
+		state.OpenSession{Peer: g.peers[0]}, state.Genesis{First: statetest.Member(0)},
 		state.CreateJoinToken{Token: token},
 		state.AdmitMember{Token: token.ID, Member: statetest.Member(1)},
 		state.AdmitMember{Token: token.ID, Member: statetest.Member(2)},
 	} {
-		h.seqs[1]++
-		ps = append(ps, raft.Proposal{Session: 1, Seq: h.seqs[1], Low: 1, Body: state.Encode(f)})
+		g.seqs[1]++
+		ps = append(ps, raft.Proposal{Session: 1, Seq: g.seqs[1], Low: 1, Body: state.Encode(f)})
 	}
 	return ps
 }
 
-func (h *history) entry() (uint64, []raft.Proposal) {
-	if h.index == 0 {
-		return 1, h.begin()
+func (g *entryGenerator) nextEntry() (uint64, []raft.Proposal) {
+	if g.index == 0 {
+		return 1, g.genesisProposals()
 	}
-	h.index += 1 + h.r.Uint64N(2) // raft has entries of its own in between
+	g.index += 1 + g.r.Uint64N(2) // raft has entries of its own in between
 	var ps []raft.Proposal
-	for range 1 + h.r.IntN(6) {
-		session := 1 + h.r.Uint64N(3)
-		h.seqs[session]++
-		p := raft.Proposal{Session: session, Seq: h.seqs[session], Time: int64(h.index)}
-		p.Low = p.Seq - min(p.Seq-1, h.r.Uint64N(8))
-		switch n := h.r.IntN(40); {
+	for range 1 + g.r.IntN(6) {
+		session := 1 + g.r.Uint64N(3)
+		g.seqs[session]++
+		p := raft.Proposal{Session: session, Seq: g.seqs[session], Time: int64(g.index)}
+		p.Low = p.Seq - min(p.Seq-1, g.r.Uint64N(8))
+		switch n := g.r.IntN(40); {
 		case p.Seq == 1 || n == 0:
-			p.Body = state.Encode(state.OpenSession{Peer: h.peers[session-1]})
+			p.Body = state.Encode(state.OpenSession{Peer: g.peers[session-1]})
 		case n == 39:
-			tiny := extent.NewInline(h.r.Uint32(), "tiny")
-			p.Body = Encode(Commit{Ino: h.ino(), Extents: []extent.Extent{tiny}, End: 4})
-		case n == 38 && h.index > 300:
+			tiny := extent.NewInline(g.r.Uint32(), "tiny")
+			p.Body = Encode(Commit{Ino: g.randomIno(), Extents: []extent.Extent{tiny}, End: 4})
+		case n == 38 && g.index > 300:
 			p.Body = state.Encode(state.RaiseFormatLevel{Level: level.Newest})
 		case n == 1:
-			p.Body = make([]byte, h.r.IntN(20))
+			p.Body = make([]byte, g.r.IntN(20))
 			for i := range p.Body {
-				p.Body[i] = byte(h.r.IntN(16))
+				p.Body[i] = byte(g.r.IntN(16))
 			}
-		case n < 5 && len(h.old) > 0:
-			p = h.old[h.r.IntN(len(h.old))]
+		case n < 5 && len(g.pastProposals) > 0:
+			p = g.pastProposals[g.r.IntN(len(g.pastProposals))]
 		default:
-			p.Body = Encode(h.op())
+			p.Body = Encode(g.randomOp())
 		}
 		ps = append(ps, p)
-		h.old = append(h.old, p)
+		g.pastProposals = append(g.pastProposals, p)
 	}
-	return h.index, ps
+	return g.index, ps
 }
 
-func (h *history) ino() Ino     { return Ino(1 + h.r.IntN(30)) }
-func (h *history) name() string { return string(rune('a' + h.r.IntN(5))) }
+func (g *entryGenerator) randomIno() Ino     { return Ino(1 + g.r.IntN(30)) }
+func (g *entryGenerator) randomName() string { return string(rune('a' + g.r.IntN(5))) }
 
-func (h *history) xattr() string {
-	return []string{AccessACL, DefaultACL, Capability, "user.a", "trusted.b"}[h.r.IntN(5)]
+func (g *entryGenerator) randomXattrName() string {
+	return []string{AccessACL, DefaultACL, Capability, "user.a", "trusted.b"}[g.r.IntN(5)]
 }
 
-// value returns an ACL, which can also serve as any other value.
-func (h *history) value() []byte {
-	p := func() uint16 { return uint16(h.r.IntN(8)) }
+// randomACL returns an ACL, which can also serve as any other value.
+func (g *entryGenerator) randomACL() []byte {
+	p := func() uint16 { return uint16(g.r.IntN(8)) }
 	return acl.ACL{{Tag: acl.UserObj, Perm: p()}, {Tag: acl.User, Perm: p(), ID: 5}, {Tag: acl.GroupObj, Perm: p()},
 		{Tag: acl.Mask, Perm: p()}, {Tag: acl.Other, Perm: p()}}.Append(nil)
 }
 
-func (h *history) op() Op {
-	now := Time(h.index)
-	switch h.r.IntN(23) {
+func (g *entryGenerator) randomOp() Op {
+	now := Time(g.index)
+	switch g.r.IntN(23) {
 	case 0, 1, 2, 3:
-		return Create{Dir: h.ino(), Name: h.name(), Type: InodeType(1 + h.r.IntN(2)), Mode: 0o644, Time: now,
-			Delegate: true}
+		return Create{
+			Dir:      g.randomIno(),
+			Name:     g.randomName(),
+			Type:     InodeType(1 + g.r.IntN(2)),
+			Mode:     0o644,
+			Time:     now,
+			Delegate: true,
+		}
 	case 4:
-		return Link{Ino: h.ino(), Dir: h.ino(), Name: h.name(), Time: now}
+		return Link{Ino: g.randomIno(), Dir: g.randomIno(), Name: g.randomName(), Time: now}
 	case 5:
-		return Unlink{Dir: h.ino(), Name: h.name(), Time: now, EndDelegation: h.r.IntN(2) == 0}
+		return Unlink{Dir: g.randomIno(), Name: g.randomName(), Time: now, EndDelegation: g.r.IntN(2) == 0}
 	case 6:
-		return Rename{OldDir: h.ino(), OldName: h.name(), NewDir: h.ino(),
-			NewName: h.name(), Flags: uint32(h.r.IntN(3)), Time: now}
+		return Rename{OldDir: g.randomIno(), OldName: g.randomName(), NewDir: g.randomIno(),
+			NewName: g.randomName(), Flags: uint32(g.r.IntN(3)), Time: now}
 	case 7:
-		return SetAttr{Ino: h.ino(), Mask: uint32(h.r.IntN(128)), Size: h.r.Int64N(9000), Mode: 0o755, Time: now}
+		return SetAttr{Ino: g.randomIno(), Mask: uint32(g.r.IntN(128)), Size: g.r.Int64N(9000), Mode: 0o755, Time: now}
 	case 8:
-		return ReapOrphans{Inos: []Ino{h.ino(), h.ino()}}
+		return ReapOrphans{Inos: []Ino{g.randomIno(), g.randomIno()}}
 	case 9:
-		return MarkCommitsDurable{Marks: []PeerSyncedIndex{{h.peers[0], h.index}, {h.peers[1], h.index},
-			{h.peers[2], h.index}}}
+		return MarkCommitsDurable{Marks: []PeerSyncedIndex{{g.peers[0], g.index}, {g.peers[1], g.index},
+			{g.peers[2], g.index}}}
 	case 10:
 		return FormatDrive{Mode: 0o755}
 	case 11:
-		return EndDelegation{Session: 1 + h.r.Uint64N(3)}
+		return EndDelegation{Session: 1 + g.r.Uint64N(3)}
 	case 12:
-		return SetXattr{Ino: h.ino(), Name: h.xattr(), Value: h.value(),
-			Flags: uint32(h.r.IntN(3)), KillSetgid: true, Time: now}
+		return SetXattr{Ino: g.randomIno(), Name: g.randomXattrName(), Value: g.randomACL(),
+			Flags: uint32(g.r.IntN(3)), KillSetgid: true, Time: now}
 	case 13:
-		return RemoveXattr{Ino: h.ino(), Name: h.xattr(), Time: now}
+		return RemoveXattr{Ino: g.randomIno(), Name: g.randomXattrName(), Time: now}
 	case 14, 15:
-		l := lock.Lock{Owner: lock.Owner{ID: h.r.Uint64N(3)}, Write: h.r.IntN(2) == 0, From: h.r.Uint64N(9), End: 10}
-		return Lock{Ino: h.ino(), Lock: l, Wait: h.r.IntN(2) == 0, ID: h.index}
+		l := lock.Lock{Owner: lock.Owner{ID: g.r.Uint64N(3)}, Write: g.r.IntN(2) == 0, From: g.r.Uint64N(9), End: 10}
+		return Lock{Ino: g.randomIno(), Lock: l, Wait: g.r.IntN(2) == 0, ID: g.index}
 	case 16:
-		return Unlock{Ino: h.ino(), Owner: h.r.Uint64N(3), From: h.r.Uint64N(9), End: 10}
+		return Unlock{Ino: g.randomIno(), Owner: g.r.Uint64N(3), From: g.r.Uint64N(9), End: 10}
 	case 17:
-		return ReleaseEndedSessionLocks{Session: 1 + h.r.Uint64N(3)}
+		return ReleaseEndedSessionLocks{Session: 1 + g.r.Uint64N(3)}
 	case 18:
-		if h.r.IntN(3) == 0 {
-			return PunchHole{Ino: h.ino(), Off: 512 * h.r.Int64N(12), N: 512 * (1 + h.r.Int64N(4)), Time: now}
+		if g.r.IntN(3) == 0 {
+			return PunchHole{Ino: g.randomIno(), Off: 512 * g.r.Int64N(12), N: 512 * (1 + g.r.Int64N(4)), Time: now}
 		}
-		return CloneRange{Src: h.ino(), Dst: h.ino(), SrcOff: 512 * h.r.Int64N(4),
-			DstOff: 512 * h.r.Int64N(12), N: 1 + h.r.Int64N(1500), Time: now}
+		return CloneRange{Src: g.randomIno(), Dst: g.randomIno(), SrcOff: 512 * g.r.Int64N(4),
+			DstOff: 512 * g.r.Int64N(12), N: 1 + g.r.Int64N(1500), Time: now}
 	}
 
-	op := Commit{Ino: h.ino(), Time: now, TruncGen: h.r.Uint64N(3), Synced: h.r.IntN(4) == 0}
-	at := h.r.Int64N(10)
-	for range 1 + h.r.IntN(3) {
-		h.ids++
-		e := extent.Extent{Off: at * 512, Location: placement.ExtentLocation{Data: 1, Peers: h.peers[:1+h.r.IntN(3)]}}
-		appendUint64(e.Span.Extent[:0], h.ids)
-		e.Span.Count = 1 + h.r.Uint32N(3)
+	op := Commit{Ino: g.randomIno(), Time: now, TruncGen: g.r.Uint64N(3), Synced: g.r.IntN(4) == 0}
+	at := g.r.Int64N(10)
+	for range 1 + g.r.IntN(3) {
+		g.ids++
+		e := extent.Extent{Off: at * 512, Location: placement.ExtentLocation{Data: 1, Peers: g.peers[:1+g.r.IntN(3)]}}
+		appendUint64(e.Span.Extent[:0], g.ids)
+		e.Span.Count = 1 + g.r.Uint32N(3)
 		op.Extents = append(op.Extents, e)
-		at = e.End()/512 + h.r.Int64N(2)
+		at = e.End()/512 + g.r.Int64N(2)
 	}
-	op.End = op.Extents[len(op.Extents)-1].End() - h.r.Int64N(512)
+	op.End = op.Extents[len(op.Extents)-1].End() - g.r.Int64N(512)
 	return op
 }
 
-func dumpOf(t *testing.T, s kv.Store) []byte {
+func dumpStore(t *testing.T, s kv.Store) []byte {
 	t.Helper()
 	var b []byte
 	r := s.At(s.Newest())
@@ -174,7 +180,7 @@ func dumpOf(t *testing.T, s kv.Store) []byte {
 	return b
 }
 
-func machine(t *testing.T, s kv.Store) *state.Machine {
+func newStateMachine(t *testing.T, s kv.Store) *state.Machine {
 	t.Helper()
 	m, err := state.New(s, state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: FSStateMachine{}}})
 	if err != nil {
@@ -196,14 +202,14 @@ func TestEqualEntriesMakeEqualStates(t *testing.T) {
 	stores := []kv.Store{mem.New(), disk, mem.New(), mem.New()}
 	machines := make([]*state.Machine, len(stores))
 	for i, s := range stores {
-		machines[i] = machine(t, s)
+		machines[i] = newStateMachine(t, s)
 	}
 
 	const restarts, joins = 2, 3 // the machine that restarts, and the one that starts from a snapshot
-	h := newHistory(s)
+	generator := newEntryGenerator(s)
 	ok := 0
 	for n := range 600 {
-		index, ps := h.entry()
+		index, ps := generator.nextEntry()
 		ps = slices.DeleteFunc(ps, func(p raft.Proposal) bool { return !machines[0].Knows(p.Body) }) // as a leader does
 		if n == 300 {
 			snap, err := machines[0].Snapshot()
@@ -222,7 +228,7 @@ func TestEqualEntriesMakeEqualStates(t *testing.T) {
 				continue
 			}
 			if i == restarts && n%7 == 0 {
-				m = machine(t, stores[i])
+				m = newStateMachine(t, stores[i])
 				machines[i] = m
 			}
 			got, err := m.Apply(index, ps)
@@ -243,9 +249,9 @@ func TestEqualEntriesMakeEqualStates(t *testing.T) {
 		}
 	}
 
-	want := dumpOf(t, stores[0])
+	want := dumpStore(t, stores[0])
 	for i, s := range stores[1:] {
-		if got := dumpOf(t, s); !bytes.Equal(got, want) {
+		if got := dumpStore(t, s); !bytes.Equal(got, want) {
 			t.Errorf("store %d differs from store 0: %d and %d bytes", i+1, len(got), len(want))
 		}
 	}

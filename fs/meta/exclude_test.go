@@ -9,9 +9,9 @@ import (
 	"dfs/net/fault"
 )
 
-func (d *drive) scheduled(dir Ino, name string) Snapshot {
+func (d *driveFixture) takeScheduledSnapshot(dir Ino, name string) Snapshot {
 	d.t.Helper()
-	d.do(TakeSnapshot{Dir: dir, Name: name, Scheduled: true})
+	d.mustApply(TakeSnapshot{Dir: dir, Name: name, Scheduled: true})
 	v := d.view()
 	defer v.Close()
 	all := must(v.Snapshots())
@@ -23,24 +23,24 @@ func TestFilesCrossTheBorderOfAnExcludedDirectory(t *testing.T) {
 	const steps = 4
 	for way := range 1 << steps {
 		d := newDriveForSnapshots(t)
-		sides := []Ino{d.dir(Root, "photos"), d.dir(Root, "camera")}
-		d.do(ExcludeFromSnapshots{Dir: sides[1]})
+		sides := []Ino{d.createDir(Root, "photos"), d.createDir(Root, "camera")}
+		d.mustApply(ExcludeFromSnapshots{Dir: sides[1]})
 		at := Root
-		f := d.do(Create{Dir: d.dir(at, "day"), Name: "f", Type: File}).Inode.Ino
-		d.write(f, d.extent(0, steps, 2))
+		f := d.mustApply(Create{Dir: d.createDir(at, "day"), Name: "f", Type: File}).Inode.Ino
+		d.write(f, d.newExtent(0, steps, 2))
 
 		var having []Snapshot
 		shown := map[Snapshot]any{}
 		for i := range steps {
 			to := sides[way>>i&1]
-			d.do(Rename{OldDir: at, OldName: "day", NewDir: to, NewName: "day"})
+			d.mustApply(Rename{OldDir: at, OldName: "day", NewDir: to, NewName: "day"})
 			at = to
-			s := d.scheduled(Root, fmt.Sprint(i))
+			s := d.takeScheduledSnapshot(Root, fmt.Sprint(i))
 			if at == sides[0] {
 				having = append(having, s)
 				shown[s] = d.blocksOf(f)
 			}
-			d.write(f, d.extent(int64(i), 1, 2))
+			d.write(f, d.newExtent(int64(i), 1, 2))
 			d.prune()
 		}
 
@@ -50,7 +50,7 @@ func TestFilesCrossTheBorderOfAnExcludedDirectory(t *testing.T) {
 					t.Errorf("way %04b: snapshot %s has %v, want %v", way, s.Name, got, shown[s])
 				}
 			}
-			d.do(DropSnapshot{Dir: Root, Name: having[0].Name})
+			d.mustApply(DropSnapshot{Dir: Root, Name: having[0].Name})
 			d.prune()
 		}
 
@@ -61,7 +61,7 @@ func TestFilesCrossTheBorderOfAnExcludedDirectory(t *testing.T) {
 }
 
 // blocksOf names the stored blocks of a file, however its records are divided.
-func (d *drive) blocksOf(file Ino) (list []string) {
+func (d *driveFixture) blocksOf(file Ino) (list []string) {
 	for _, e := range d.extents(file) {
 		for i := range e.Span.Count {
 			list = append(list, fmt.Sprint(e.Span.Extent, e.Span.First+i))
@@ -72,15 +72,15 @@ func (d *drive) blocksOf(file Ino) (list []string) {
 
 func TestOnlySchedulesAboveLeaveADirectoryOut(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	camera := d.dir(Root, "camera")
-	d.scheduled(Root, "earlier")
-	d.do(ExcludeFromSnapshots{Dir: camera})
-	d.snapshot(Root, "by hand")
-	d.scheduled(camera, "own")
-	d.do(TakeFarSiteSnapshot{})
-	without := d.scheduled(Root, "without")
-	d.do(ExcludeFromSnapshots{Dir: camera, Undo: true})
-	d.scheduled(Root, "later")
+	camera := d.createDir(Root, "camera")
+	d.takeScheduledSnapshot(Root, "earlier")
+	d.mustApply(ExcludeFromSnapshots{Dir: camera})
+	d.takeSnapshot(Root, "by hand")
+	d.takeScheduledSnapshot(camera, "own")
+	d.mustApply(TakeFarSiteSnapshot{})
+	without := d.takeScheduledSnapshot(Root, "without")
+	d.mustApply(ExcludeFromSnapshots{Dir: camera, Undo: true})
+	d.takeScheduledSnapshot(Root, "later")
 
 	v := d.view()
 	defer v.Close()
@@ -101,19 +101,21 @@ func TestOnlySchedulesAboveLeaveADirectoryOut(t *testing.T) {
 
 func TestLimitsOfExclusions(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	d.refuse(fault.Invalid, ExcludeFromSnapshots{Dir: Root})
-	d.refuse(fault.NotDir, ExcludeFromSnapshots{Dir: d.do(Create{Dir: Root, Name: "f", Type: File}).Inode.Ino})
+	d.requireRefused(fault.Invalid, ExcludeFromSnapshots{Dir: Root})
+	d.requireRefused(fault.NotDir,
+		ExcludeFromSnapshots{Dir: d.mustApply(Create{Dir: Root, Name: "f", Type: File}).Inode.Ino})
 
 	for i := range ExclusionsMax {
-		d.do(ExcludeFromSnapshots{Dir: d.dir(Root, fmt.Sprint(i))})
+		d.mustApply(ExcludeFromSnapshots{Dir: d.createDir(Root, fmt.Sprint(i))})
 	}
-	more := ExcludeFromSnapshots{Dir: d.dir(Root, "more")}
-	d.refuse(fault.TooBig, more)
-	d.do(Rmdir{Dir: Root, Name: "7"})
-	d.do(more)
-	d.do(more)
+	more := ExcludeFromSnapshots{Dir: d.createDir(Root, "more")}
+	d.requireRefused(fault.TooBig, more)
+	d.mustApply(Rmdir{Dir: Root, Name: "7"})
+	d.mustApply(more)
+	d.mustApply(more)
 
-	if n, keys := len(d.scheduled(Root, "s").Excluded()), d.keysUnder('X'); n != ExclusionsMax || keys != n {
+	if n, keys := len(d.takeScheduledSnapshot(Root, "s").Excluded()), d.countKeys('X'); n != ExclusionsMax ||
+		keys != n {
 		t.Errorf("the snapshot leaves out %d directories, and %d have keys", n, keys)
 	}
 }

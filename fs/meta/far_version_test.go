@@ -10,16 +10,16 @@ import (
 
 func TestAVersionLosesAllMarksBeforeItGetsAName(t *testing.T) {
 	d := newTrashDrive(t)
-	ino := d.file("f")
+	ino := d.createFile("f")
 	var list []extent.Extent
 	for i := range int64(DropMax + 1) {
-		list = append(list, d.extent(i, 1, 2))
+		list = append(list, d.newExtent(i, 1, 2))
 	}
 	d.write(ino, list...)
 
-	d.file("new")
-	d.do(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: "f"})
-	key := d.trashed()[0].Key
+	d.createFile("new")
+	d.mustApply(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: "f"})
+	key := d.trashEntries()[0].Key
 
 	mark := func() {
 		for some := range slices.Chunk(list, KeepNearMax) {
@@ -27,13 +27,13 @@ func TestAVersionLosesAllMarksBeforeItGetsAName(t *testing.T) {
 			for _, e := range some {
 				op.Records = append(op.Records, TrashedVersionExtentRef{key, e.End()})
 			}
-			d.do(op)
+			d.mustApply(op)
 		}
 	}
 
 	mark()
 	restore := RestoreFromTrash{Names: []RestoreTarget{{key, NameInDir{Root, "old"}}}}
-	if !d.do(restore).More || d.stat(ino).Nlink > 0 || d.do(restore).More || d.stat(ino).Nlink != 1 {
+	if !d.mustApply(restore).More || d.stat(ino).Nlink > 0 || d.mustApply(restore).More || d.stat(ino).Nlink != 1 {
 		t.Fatal("the restore has not taken two ops")
 	}
 
@@ -49,25 +49,25 @@ func TestAVersionLosesAllMarksBeforeItGetsAName(t *testing.T) {
 
 func TestSnapshotsAndRemovedFilesStillGetFarCopies(t *testing.T) {
 	d := newTrashDrive(t)
-	d.fact(state.SetMember{ID: d.peers[2], Mask: state.SetCopyLater, CopyLater: 1 << 20})
-	ino := d.file("f")
-	later := d.extent(1, 1, 2)
-	d.write(ino, d.extent(0, 1, 2))
-	d.snapshot(Root, "s")
+	d.applyFact(state.SetMember{ID: d.peers[2], Mask: state.SetCopyLater, CopyLater: 1 << 20})
+	ino := d.createFile("f")
+	later := d.newExtent(1, 1, 2)
+	d.write(ino, d.newExtent(0, 1, 2))
+	d.takeSnapshot(Root, "s")
 	d.write(ino, later)
-	d.write(d.file("new"), d.extent(0, 1, 2))
-	d.do(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: "f"})
-	want := []TrashedVersionExtentRef{{d.trashed()[0].Key, later.End()}}
-	d.do(Unlink{Dir: Root, Name: "f"})
+	d.write(d.createFile("new"), d.newExtent(0, 1, 2))
+	d.mustApply(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: "f"})
+	want := []TrashedVersionExtentRef{{d.trashEntries()[0].Key, later.End()}}
+	d.mustApply(Unlink{Dir: Root, Name: "f"})
 
 	v := d.view()
 	defer v.Close()
 	recordsOf := must(v.VersionRecordLister())
 	var near []TrashedVersionExtentRef
-	for _, e := range d.trashed() {
+	for _, e := range d.trashEntries() {
 		near = append(near, must(recordsOf(e))...)
 	}
-	if len(d.trashed()) != 2 || !slices.Equal(near, want) {
-		t.Errorf("of %d entries, %+v stay near, want %+v", len(d.trashed()), near, want)
+	if len(d.trashEntries()) != 2 || !slices.Equal(near, want) {
+		t.Errorf("of %d entries, %+v stay near, want %+v", len(d.trashEntries()), near, want)
 	}
 }

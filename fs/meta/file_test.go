@@ -13,19 +13,19 @@ import (
 	"dfs/net/fault"
 )
 
-// fill gives a file n extents of one block each, in commits of 512.
-func (d *drive) fill(ino Ino, n int64) {
+// fillWithExtents gives a file n extents of one block each, in commits of 512.
+func (d *driveFixture) fillWithExtents(ino Ino, n int64) {
 	d.t.Helper()
 	for at := int64(0); at < n; {
 		var es []extent.Extent
 		for ; at < n && len(es) < 512; at++ {
-			es = append(es, d.extent(at, 1, 1))
+			es = append(es, d.newExtent(at, 1, 1))
 		}
-		d.do(Commit{Ino: ino, Extents: es, End: at * 512, Synced: true, TruncGen: d.stat(ino).TruncGen})
+		d.mustApply(Commit{Ino: ino, Extents: es, End: at * 512, Synced: true, TruncGen: d.stat(ino).TruncGen})
 	}
 }
 
-func (d *drive) extents(ino Ino) extent.Map {
+func (d *driveFixture) extents(ino Ino) extent.Map {
 	d.t.Helper()
 	v := d.view()
 	defer v.Close()
@@ -39,22 +39,22 @@ func (d *drive) extents(ino Ino) extent.Map {
 // Truncated data is gone at once, even if the file grows again, although dropping its records takes many ops.
 func TestTruncationIsImmediate(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
-	d.fill(f, 5000)
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 100 * 512})
+	f := d.createFile("f")
+	d.fillWithExtents(f, 5000)
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 100 * 512})
 	if m := d.extents(f); len(m) != 100 || d.stat(f).Blocks != 100 {
 		t.Fatalf("%d extents are visible, %d blocks", len(m), d.stat(f).Blocks)
 	}
 
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 5000 * 512})
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 5000 * 512})
 	if m := d.extents(f); len(m) != 100 {
 		t.Fatalf("%d extents came back", len(m))
 	}
 
-	fresh := []extent.Extent{d.extent(2000, 3, 1), d.extent(4998, 2, 1)}
+	fresh := []extent.Extent{d.newExtent(2000, 3, 1), d.newExtent(4998, 2, 1)}
 	d.write(f, fresh[:1]...)
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 4999 * 512}) // truncates before the first truncation is trimmed
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 5000 * 512})
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 4999 * 512}) // truncates before the first truncation is trimmed
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 5000 * 512})
 	d.write(f, fresh[1])
 	want := append(slices.Clone(d.extents(f)[:100]), fresh...)
 	if m := d.extents(f); !slices.EqualFunc(m, want, extent.Extent.Same) {
@@ -68,7 +68,7 @@ func TestTruncationIsImmediate(t *testing.T) {
 	v.Close()
 
 	rounds := 1
-	for d.do(TrimTruncated{Ino: f}).More {
+	for d.mustApply(TrimTruncated{Ino: f}).More {
 		rounds++
 	}
 	if m := d.extents(f); !slices.EqualFunc(m, want, extent.Extent.Same) || rounds < 3 {
@@ -81,7 +81,7 @@ func TestTruncationIsImmediate(t *testing.T) {
 	if u := d.usage(); u.Blocks != 105 || u.Extents != 102 {
 		t.Fatalf("%+v", u)
 	}
-	for k := range d.dump() {
+	for k := range d.dumpKeys() {
 		if k[1] == 't' {
 			t.Fatalf("%q is left", k)
 		}
@@ -92,11 +92,11 @@ func TestTruncationIsImmediate(t *testing.T) {
 // nor the dropped ones.
 func TestBlocksOfATruncatedFile(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
+	f := d.createFile("f")
 	const all = 2*doomScanMax + 4*DropMax
-	d.fill(f, all)
+	d.fillWithExtents(f, all)
 
-	exact := func(want int64) {
+	requireBlocks := func(want int64) {
 		t.Helper()
 		v := d.view()
 		defer v.Close()
@@ -110,53 +110,53 @@ func TestBlocksOfATruncatedFile(t *testing.T) {
 	}
 
 	size := int64(all / 2)
-	cut := func(to int64) {
+	truncate := func(to int64) {
 		t.Helper()
-		d.do(SetAttr{Ino: f, Mask: SetSize, Size: to * 512})
+		d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: to * 512})
 	}
 
-	cut(size)
+	truncate(size)
 	if !d.stat(f).blocksTooHigh {
 		t.Fatal("the truncation has counted the pieces, so the test proves nothing")
 	}
-	exact(size)
+	requireBlocks(size)
 
-	d.write(f, d.extent(size+5, 3, 1)) // overwrites a part that is left to TrimTruncated
-	exact(size + 3)
-	d.do(TrimTruncated{Ino: f})
-	exact(size + 3)
+	d.write(f, d.newExtent(size+5, 3, 1)) // overwrites a part that is left to TrimTruncated
+	requireBlocks(size + 3)
+	d.mustApply(TrimTruncated{Ino: f})
+	requireBlocks(size + 3)
 
-	cut(size - 10)
-	exact(size - 10)
-	for d.do(TrimTruncated{Ino: f}).More {
-		exact(size - 10)
+	truncate(size - 10)
+	requireBlocks(size - 10)
+	for d.mustApply(TrimTruncated{Ino: f}).More {
+		requireBlocks(size - 10)
 	}
 	if st := d.stat(f); st.blocksTooHigh || st.Blocks != uint64(size-10) {
 		t.Fatalf("in the end %d blocks, rough: %v", st.Blocks, st.blocksTooHigh)
 	}
 
-	cut(all)
-	d.write(f, d.extent(all-1, 1, 1))
-	exact(size - 9)
+	truncate(all)
+	d.write(f, d.newExtent(all-1, 1, 1))
+	requireBlocks(size - 9)
 }
 
 // Any number of trims may come between truncations and writes.
 func TestTrimAfterEveryKindOfCut(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
-	d.fill(f, 4000)
+	f := d.createFile("f")
+	d.fillWithExtents(f, 4000)
 	for _, size := range []int64{3900, 3800, 200, 3000, 100} {
-		d.do(SetAttr{Ino: f, Mask: SetSize, Size: size * 512})
+		d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: size * 512})
 		if b := d.stat(f).Blocks; b*512 != uint64(d.extents(f).Bytes()) {
 			t.Fatalf("truncated to %d, the inode has %d blocks", size, b)
 		}
-		d.do(TrimTruncated{Ino: f})
-		d.do(SetAttr{Ino: f, Mask: SetSize, Size: 4000 * 512})
-		d.write(f, d.extent(3000+size/10, 5, 1))
+		d.mustApply(TrimTruncated{Ino: f})
+		d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 4000 * 512})
+		d.write(f, d.newExtent(3000+size/10, 5, 1))
 	}
 
 	want := d.extents(f)
-	for d.do(TrimTruncated{Ino: f}).More {
+	for d.mustApply(TrimTruncated{Ino: f}).More {
 	}
 	if got := d.extents(f); !slices.EqualFunc(got, want, extent.Extent.Same) ||
 		uint64(got.Bytes()) != d.stat(f).Blocks*512 {
@@ -166,12 +166,12 @@ func TestTrimAfterEveryKindOfCut(t *testing.T) {
 
 func TestReapingAHugeFileTakesManyOps(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
-	d.fill(f, 3000)
-	d.do(Unlink{Dir: Root, Name: "f"})
+	f := d.createFile("f")
+	d.fillWithExtents(f, 3000)
+	d.mustApply(Unlink{Dir: Root, Name: "f"})
 
 	rounds := 1
-	for d.do(ReapOrphans{Inos: []Ino{f}}).More {
+	for d.mustApply(ReapOrphans{Inos: []Ino{f}}).More {
 		rounds++
 	}
 	if rounds != 3 || d.usage() != (Usage{Inodes: 1}) {
@@ -192,26 +192,26 @@ func TestReapingAHugeFileTakesManyOps(t *testing.T) {
 // A truncation inside a block leaves a tail. A later truncation shortens it, and overwriting the block replaces it.
 func TestTails(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
-	d.write(f, d.extent(0, 4, 1))
+	f := d.createFile("f")
+	d.write(f, d.newExtent(0, 4, 1))
 
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1024 + 300})
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1024 + 400})
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 1024 + 300})
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 1024 + 400})
 	if m := d.extents(f); len(m) != 1 || m[0].Tail != 300 || m[0].Span.Count != 3 {
 		t.Fatalf("%+v", m)
 	}
 
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1024 + 350})
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 1024 + 350})
 	if m := d.extents(f); m[0].Tail != 300 {
 		t.Fatalf("%+v", m)
 	}
 
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1024 + 10})
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 1024 + 10})
 	if m := d.extents(f); m[0].Tail != 10 {
 		t.Fatalf("%+v", m)
 	}
 
-	d.write(f, d.extent(2, 1, 1))
+	d.write(f, d.newExtent(2, 1, 1))
 	if m := d.extents(f); len(m) != 2 || m[0].Tail != 0 || m[1].Tail != 0 {
 		t.Fatalf("%+v", m)
 	}
@@ -219,12 +219,12 @@ func TestTails(t *testing.T) {
 
 func TestCommitsMerge(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
-	a, b, c := d.extent(0, 4, 1), d.extent(10, 2, 1), d.extent(2, 9, 1)
+	f := d.createFile("f")
+	a, b, c := d.newExtent(0, 4, 1), d.newExtent(10, 2, 1), d.newExtent(2, 9, 1)
 	d.write(f, a)
 	d.write(f, b)
-	d.do(Commit{Ino: f, Extents: []extent.Extent{d.extent(20, 1, 1)}, End: 20*512 + 7, Mtime: 50})
-	n := d.do(Commit{Ino: f, Extents: []extent.Extent{c}, End: c.End(), Mtime: 40}).Inode
+	d.mustApply(Commit{Ino: f, Extents: []extent.Extent{d.newExtent(20, 1, 1)}, End: 20*512 + 7, Mtime: 50})
+	n := d.mustApply(Commit{Ino: f, Extents: []extent.Extent{c}, End: c.End(), Mtime: 40}).Inode
 	if n.Size != 20*512+7 || n.Mtime != 51 || n.Blocks != 2+9+1+1 {
 		t.Fatalf("%+v", n)
 	}
@@ -237,52 +237,61 @@ func TestCommitsMerge(t *testing.T) {
 	}
 
 	edge := ReadModifyWriteBlock{Off: 512, Span: left.Block(512)}
-	d.do(Commit{Ino: f, Edges: []ReadModifyWriteBlock{edge}, Extents: []extent.Extent{d.extent(1, 1, 1)}, End: 1})
-	d.refuse(fault.Conflict, Commit{Ino: f, Edges: []ReadModifyWriteBlock{edge},
-		Extents: []extent.Extent{d.extent(1, 1, 1)},
+	d.mustApply(Commit{
+		Ino:     f,
+		Edges:   []ReadModifyWriteBlock{edge},
+		Extents: []extent.Extent{d.newExtent(1, 1, 1)},
+		End:     1,
+	})
+	d.requireRefused(fault.Conflict, Commit{Ino: f, Edges: []ReadModifyWriteBlock{edge},
+		Extents: []extent.Extent{d.newExtent(1, 1, 1)},
 		End:     1})
-	d.refuse(fault.Conflict, Commit{Ino: f, Edges: []ReadModifyWriteBlock{{Off: 0}},
-		Extents: []extent.Extent{d.extent(0, 1, 1)}, End: 1})
-	d.do(Commit{Ino: f, Edges: []ReadModifyWriteBlock{{Off: 15 * 512}}, Extents: []extent.Extent{d.extent(15, 1, 1)},
-		End: 1})
+	d.requireRefused(fault.Conflict, Commit{Ino: f, Edges: []ReadModifyWriteBlock{{Off: 0}},
+		Extents: []extent.Extent{d.newExtent(0, 1, 1)}, End: 1})
+	d.mustApply(Commit{
+		Ino:     f,
+		Edges:   []ReadModifyWriteBlock{{Off: 15 * 512}},
+		Extents: []extent.Extent{d.newExtent(15, 1, 1)},
+		End:     1,
+	})
 
-	d.refuse(fault.Conflict, Commit{Ino: f, TruncGen: 3, End: 1})
-	d.refuse(fault.Conflict, Commit{Ino: f, Append: true, AppendAt: 5, End: 9})
-	d.refuse(fault.Conflict, Commit{Ino: f, AppendAt: 5, End: 9})
-	d.do(Commit{Ino: f, Append: true, AppendAt: n.Size, End: n.Size + 1})
+	d.requireRefused(fault.Conflict, Commit{Ino: f, TruncGen: 3, End: 1})
+	d.requireRefused(fault.Conflict, Commit{Ino: f, Append: true, AppendAt: 5, End: 9})
+	d.requireRefused(fault.Conflict, Commit{Ino: f, AppendAt: 5, End: 9})
+	d.mustApply(Commit{Ino: f, Append: true, AppendAt: n.Size, End: n.Size + 1})
 
-	d.refuse(fault.Invalid, Commit{Ino: f, Extents: []extent.Extent{d.extent(99, 1, 1)}, End: 5})
-	d.refuse(fault.TooBig, Commit{Ino: f, End: SizeMax + 1})
-	d.refuse(fault.IsDir, Commit{Ino: Root, End: 5})
-	d.refuse(fault.Invalid, Commit{Ino: f, Attrs: SetAttr{Mask: SetSize}})
-	bad := d.extent(0, 1, 1)
+	d.requireRefused(fault.Invalid, Commit{Ino: f, Extents: []extent.Extent{d.newExtent(99, 1, 1)}, End: 5})
+	d.requireRefused(fault.TooBig, Commit{Ino: f, End: SizeMax + 1})
+	d.requireRefused(fault.IsDir, Commit{Ino: Root, End: 5})
+	d.requireRefused(fault.Invalid, Commit{Ino: f, Attrs: SetAttr{Mask: SetSize}})
+	bad := d.newExtent(0, 1, 1)
 	bad.Location.Peers = nil
-	d.refuse(fault.Invalid, Commit{Ino: f, Extents: []extent.Extent{bad}, End: 5})
-	bad = d.extent(0, 0, 1)
-	d.refuse(fault.Invalid, Commit{Ino: f, Extents: []extent.Extent{bad}, End: 5})
+	d.requireRefused(fault.Invalid, Commit{Ino: f, Extents: []extent.Extent{bad}, End: 5})
+	bad = d.newExtent(0, 0, 1)
+	d.requireRefused(fault.Invalid, Commit{Ino: f, Extents: []extent.Extent{bad}, End: 5})
 }
 
 // A whole unit of one-block extents that replaces another one fits into one op, and its encoding into a log entry.
 func TestTheLargestCommit(t *testing.T) {
 	d := newDrive(t, 2)
-	f := d.file("f")
+	f := d.createFile("f")
 	for range 2 {
 		var es []extent.Extent
 		for i := range int64(CommitExtentsMax) {
-			es = append(es, d.extent(i, 1, 2))
+			es = append(es, d.newExtent(i, 1, 2))
 		}
 		op := Commit{Ino: f, Extents: es, End: CommitExtentsMax * 512}
 		if n := len(Encode(op)); n > 256<<10 {
 			t.Fatalf("%d bytes", n)
 		}
-		d.do(op)
+		d.mustApply(op)
 	}
 
 	if n := d.stat(f); n.Blocks != CommitExtentsMax {
 		t.Fatalf("%d blocks", n.Blocks)
 	}
 
-	for d.do(MarkCommitsDurable{Marks: d.markAll(d.Index(), d.peers...)}).More {
+	for d.mustApply(MarkCommitsDurable{Marks: d.syncMarks(d.Index(), d.peers...)}).More {
 	}
 
 	v := d.view()
@@ -303,15 +312,15 @@ func TestTheLargestCommit(t *testing.T) {
 // absent peer.
 func TestStable(t *testing.T) {
 	d := newDrive(t, 3)
-	f := d.file("f")
-	d.write(f, d.extent(0, 4, 2))
-	at := d.write(f, d.extent(1, 1, 2)).Index
+	f := d.createFile("f")
+	d.write(f, d.newExtent(0, 4, 2))
+	at := d.write(f, d.newExtent(1, 1, 2)).Index
 	p := d.peers
 
-	free := func(op MarkCommitsDurable) int {
+	countFreedBy := func(op MarkCommitsDurable) int {
 		t.Helper()
 		before := len(d.changes)
-		d.do(op)
+		d.mustApply(op)
 		n := 0
 		for _, c := range d.changes[before:] {
 			n += len(c.Freed)
@@ -330,20 +339,20 @@ func TestStable(t *testing.T) {
 
 	for what, op := range map[string]MarkCommitsDurable{
 		"nobody":                   {},
-		"one of two":               {Marks: d.markAll(at, p[0])},
-		"an earlier commit's sync": {Marks: d.markAll(at-1, p[:2]...)},
-		"another peer":             {Marks: d.markAll(at, p[0], p[2])},
+		"one of two":               {Marks: d.syncMarks(at, p[0])},
+		"an earlier commit's sync": {Marks: d.syncMarks(at-1, p[:2]...)},
+		"another peer":             {Marks: d.syncMarks(at, p[0], p[2])},
 		"nobody, both absent":      {Absent: p},
 	} {
-		if free(op) != 0 {
+		if countFreedBy(op) != 0 {
 			t.Fatalf("freed after %s", what)
 		}
 	}
 
-	if n := free(MarkCommitsDurable{Marks: d.markAll(at, p[0]), Absent: p[1:2]}); n != 1 {
+	if n := countFreedBy(MarkCommitsDurable{Marks: d.syncMarks(at, p[0]), Absent: p[1:2]}); n != 1 {
 		t.Fatalf("%d freed", n)
 	}
-	if got := d.last().Freed[0]; got.Span.First != 1 || got.Span.Count != 1 || !slices.Equal(got.Peers, p[:2]) {
+	if got := d.lastChange().Freed[0]; got.Span.First != 1 || got.Span.Count != 1 || !slices.Equal(got.Peers, p[:2]) {
 		t.Fatalf("%+v", got)
 	}
 
@@ -353,12 +362,12 @@ func TestStable(t *testing.T) {
 	}
 	list, err := v.FreedFor(p[1], 0, 10)
 	v.Close()
-	if err != nil || len(list) != 1 || list[0].Index != d.last().Index {
+	if err != nil || len(list) != 1 || list[0].Index != d.lastChange().Index {
 		t.Fatalf("%+v %v", list, err)
 	}
 
-	d.do(ConfirmFreed{Peer: p[1], Index: list[0].Index - 1})
-	d.do(ConfirmFreed{Peer: p[0], Index: list[0].Index})
+	d.mustApply(ConfirmFreed{Peer: p[1], Index: list[0].Index - 1})
+	d.mustApply(ConfirmFreed{Peer: p[0], Index: list[0].Index})
 	v = d.view()
 	defer v.Close()
 	if list, _ := v.FreedFor(p[1], 0, 10); len(list) != 1 {
@@ -372,40 +381,40 @@ func TestStable(t *testing.T) {
 // If a commit is proposed again, because its outcome was unknown, it does not free its own blocks.
 func TestRepeatedCommitFreesNothing(t *testing.T) {
 	d := newDrive(t, 3)
-	f := d.file("f")
-	e, g := d.extent(0, 4, 2), d.extent(4, 4, 2)
+	f := d.createFile("f")
+	e, g := d.newExtent(0, 4, 2), d.newExtent(4, 4, 2)
 	op := Commit{Ino: f, Extents: []extent.Extent{e, g}, End: g.End(), Synced: true}
-	d.do(op)
-	d.do(op)
-	if c := d.last(); len(c.Freed) != 0 || d.stat(f).Blocks != 8 || d.usage().Extents != 2 {
+	d.mustApply(op)
+	d.mustApply(op)
+	if c := d.lastChange(); len(c.Freed) != 0 || d.stat(f).Blocks != 8 || d.usage().Extents != 2 {
 		t.Fatalf("%+v", c)
 	}
 
 	part, _ := e.Clip(512, 1024)
 	part.Location.Peers = d.peers[1:2]
-	d.do(Commit{Ino: f, Extents: []extent.Extent{part}, End: 1, Synced: true})
-	if c := d.last(); len(c.Freed) != 1 || c.Freed[0].Span != part.Span ||
+	d.mustApply(Commit{Ino: f, Extents: []extent.Extent{part}, End: 1, Synced: true})
+	if c := d.lastChange(); len(c.Freed) != 1 || c.Freed[0].Span != part.Span ||
 		!slices.Equal(c.Freed[0].Peers, d.peers[:1]) {
 		t.Fatalf("%+v", c.Freed)
 	}
 
-	whole := d.extent(0, 1, 1)
+	whole := d.newExtent(0, 1, 1)
 	whole.Span = e.Span
 	whole.Span.First = 1
 	whole.Span.Count = 1
 	whole.Off = 1024 // names block 1 of e where block 2 was
-	d.do(Commit{Ino: f, Extents: []extent.Extent{whole}, End: 1, Synced: true})
-	if c := d.last(); len(c.Freed) != 1 || c.Freed[0].Span.First != 2 {
+	d.mustApply(Commit{Ino: f, Extents: []extent.Extent{whole}, End: 1, Synced: true})
+	if c := d.lastChange(); len(c.Freed) != 1 || c.Freed[0].Span.First != 2 {
 		t.Fatalf("%+v", c.Freed)
 	}
 }
 
 func TestSyncedCommitsFreeAtOnce(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
-	d.write(f, d.extent(0, 4, 1))
-	d.do(Commit{Ino: f, Extents: []extent.Extent{d.extent(0, 2, 1)}, Synced: true, End: 5})
-	if c := d.last(); len(c.Freed) != 1 || c.Freed[0].Span.Count != 2 {
+	f := d.createFile("f")
+	d.write(f, d.newExtent(0, 4, 1))
+	d.mustApply(Commit{Ino: f, Extents: []extent.Extent{d.newExtent(0, 2, 1)}, Synced: true, End: 5})
+	if c := d.lastChange(); len(c.Freed) != 1 || c.Freed[0].Span.Count != 2 {
 		t.Fatalf("%+v", c)
 	}
 }
@@ -413,30 +422,30 @@ func TestSyncedCommitsFreeAtOnce(t *testing.T) {
 func TestDelegations(t *testing.T) {
 	d := newDrive(t, 1)
 	create := func(name string) Ino {
-		return d.do(Create{Dir: Root, Name: name, Type: File, Delegate: true}).Inode.Ino
+		return d.mustApply(Create{Dir: Root, Name: name, Type: File, Delegate: true}).Inode.Ino
 	}
 	a, b, c, e := create("a"), create("b"), create("c"), create("e")
-	if ch := d.last(); !slices.Equal(ch.Delegated, []Ino{e}) {
+	if ch := d.lastChange(); !slices.Equal(ch.Delegated, []Ino{e}) {
 		t.Fatalf("%+v", ch)
 	}
 
 	attrs := SetAttr{Mask: SetMode | SetMtime | SetUID, Mode: 0o4711, UID: 3, Mtime: 77}
-	n := d.do(Commit{
-		Ino: a, Extents: []extent.Extent{d.extent(0, 1, 1)}, End: 9, Mtime: 5, Attrs: attrs, EndDelegation: true,
+	n := d.mustApply(Commit{
+		Ino: a, Extents: []extent.Extent{d.newExtent(0, 1, 1)}, End: 9, Mtime: 5, Attrs: attrs, EndDelegation: true,
 	}).Inode
 	if n.DelegatedTo != 0 || n.Mode != 0o4711 || n.UID != 3 || n.Mtime != 77 || n.Size != 9 {
 		t.Fatalf("%+v", n)
 	}
-	if ch := d.last(); !slices.Equal(ch.Ended, []Ino{a}) {
+	if ch := d.lastChange(); !slices.Equal(ch.Ended, []Ino{a}) {
 		t.Fatalf("%+v", ch)
 	}
 
-	d.do(EndDelegation{Session: d.Session(), Inos: []Ino{a, b, 99}})
-	if ch := d.last(); !slices.Equal(ch.Ended, []Ino{b}) {
+	d.mustApply(EndDelegation{Session: d.Session(), Inos: []Ino{a, b, 99}})
+	if ch := d.lastChange(); !slices.Equal(ch.Ended, []Ino{b}) {
 		t.Fatalf("%+v", ch)
 	}
 
-	d.do(EndDelegation{Session: d.Session() + 1, Inos: []Ino{c}})
+	d.mustApply(EndDelegation{Session: d.Session() + 1, Inos: []Ino{c}})
 	v := d.view()
 	if g, err := v.DelegatedTo(d.Session(), 0, 9); err != nil || !slices.Equal(g, []Ino{c, e}) {
 		t.Fatal(g, err)
@@ -445,8 +454,8 @@ func TestDelegations(t *testing.T) {
 
 	other := raft.Proposal{Session: 99, Seq: 1, Low: 1,
 		Body: state.Encode(state.OpenSession{Peer: d.peers[0], Incarnation: 9})}
-	d.entry(other) // a new incarnation: the old session ends, and its delegations with it
-	if ch := d.last(); !slices.Equal(ch.Ended, []Ino{c, e}) {
+	d.applyEntry(other) // a new incarnation: the old session ends, and its delegations with it
+	if ch := d.lastChange(); !slices.Equal(ch.Ended, []Ino{c, e}) {
 		t.Fatalf("%+v", ch)
 	}
 	if _, err := d.Apply(context.Background(), TrimTruncated{Ino: a}); !errors.Is(err, fault.Ended) {
@@ -457,15 +466,15 @@ func TestDelegations(t *testing.T) {
 // Merged tells a writer that its own cache is wrong, because another session has written next to its bytes.
 func TestMerged(t *testing.T) {
 	d := newDrive(t, 2)
-	f := d.file("f")
+	f := d.createFile("f")
 	open := state.Encode(state.OpenSession{Peer: d.peers[1]})
-	d.entry(raft.Proposal{Session: 50, Seq: 1, Low: 1, Body: open})
+	d.applyEntry(raft.Proposal{Session: 50, Seq: 1, Low: 1, Body: open})
 
 	write := func(session, seq uint64, merged bool) {
 		t.Helper()
-		body := Encode(Commit{Ino: f, Extents: []extent.Extent{d.extent(0, 1, 1)}, End: 512})
-		d.entry(raft.Proposal{Session: session, Seq: seq, Low: seq, Body: body})
-		c := d.last()
+		body := Encode(Commit{Ino: f, Extents: []extent.Extent{d.newExtent(0, 1, 1)}, End: 512})
+		d.applyEntry(raft.Proposal{Session: session, Seq: seq, Low: seq, Body: body})
+		c := d.lastChange()
 		if len(c.Data) != 1 || c.Data[0] != (DataChange{f, merged}) || c.Session != session {
 			t.Fatalf("%+v", c)
 		}
@@ -477,80 +486,81 @@ func TestMerged(t *testing.T) {
 	write(50, 3, false)
 	write(1, 102, true)
 
-	body := func() []byte { return Encode(Commit{Ino: f, Extents: []extent.Extent{d.extent(0, 1, 1)}, End: 512}) }
-	d.entry(raft.Proposal{Session: 1, Seq: 103, Low: 103, Body: body()},
+	body := func() []byte { return Encode(Commit{Ino: f, Extents: []extent.Extent{d.newExtent(0, 1, 1)}, End: 512}) }
+	d.applyEntry(raft.Proposal{Session: 1, Seq: 103, Low: 103, Body: body()},
 		raft.Proposal{Session: 50, Seq: 4, Low: 4, Body: body()})
-	if c := d.last(); c.Session != 0 || len(c.Data) != 2 || !c.Data[0].Merged || !c.Data[1].Merged {
+	if c := d.lastChange(); c.Session != 0 || len(c.Data) != 2 || !c.Data[0].Merged || !c.Data[1].Merged {
 		t.Fatalf("%+v", c)
 	}
 }
 
 func TestReplace(t *testing.T) {
 	d := newDrive(t, 3)
-	f := d.file("f")
-	e := d.extent(0, 4, 1)
+	f := d.createFile("f")
+	e := d.newExtent(0, 4, 1)
 	d.write(f, e)
-	if u := d.below(); u.Extents != 1 || u.Blocks != 4 {
+	if u := d.belowTarget(); u.Extents != 1 || u.Blocks != 4 {
 		t.Fatalf("%+v", u)
 	}
 
 	more := e
 	more.Location.Peers = d.peers[:2]
 	before := d.stat(f)
-	d.do(ReplaceExtents{Ino: f, Old: []extent.Extent{e}, New: []extent.Extent{more}})
-	if c := d.last(); len(c.Freed) != 0 || len(c.Added) != 1 || len(c.Data) != 0 || d.stat(f) != before {
+	d.mustApply(ReplaceExtents{Ino: f, Old: []extent.Extent{e}, New: []extent.Extent{more}})
+	if c := d.lastChange(); len(c.Freed) != 0 || len(c.Added) != 1 || len(c.Data) != 0 || d.stat(f) != before {
 		t.Fatalf("%+v", c)
 	}
-	if u := d.below(); u.Extents != 0 || u.Blocks != 0 {
+	if u := d.belowTarget(); u.Extents != 0 || u.Blocks != 0 {
 		t.Fatalf("%+v", u)
 	}
 
 	moved := e
 	moved.Location.Peers = d.peers[1:]
-	d.do(ReplaceExtents{Ino: f, Old: []extent.Extent{more}, New: []extent.Extent{moved}})
-	if c := d.last(); len(c.Freed) != 1 || !slices.Equal(c.Freed[0].Peers, d.peers[:1]) || c.Freed[0].Span != e.Span {
+	d.mustApply(ReplaceExtents{Ino: f, Old: []extent.Extent{more}, New: []extent.Extent{moved}})
+	if c := d.lastChange(); len(c.Freed) != 1 || !slices.Equal(c.Freed[0].Peers, d.peers[:1]) ||
+		c.Freed[0].Span != e.Span {
 		t.Fatalf("%+v", c)
 	}
 
-	d.refuse(fault.Conflict, ReplaceExtents{Ino: f, Old: []extent.Extent{more}, New: []extent.Extent{e}})
-	parts := []extent.Extent{d.extent(0, 1, 2), d.extent(1, 3, 2)}
-	d.do(ReplaceExtents{Ino: f, Old: []extent.Extent{moved}, New: parts})
-	whole := d.extent(0, 4, 2)
-	d.do(ReplaceExtents{Ino: f, Old: parts, New: []extent.Extent{whole}})
+	d.requireRefused(fault.Conflict, ReplaceExtents{Ino: f, Old: []extent.Extent{more}, New: []extent.Extent{e}})
+	parts := []extent.Extent{d.newExtent(0, 1, 2), d.newExtent(1, 3, 2)}
+	d.mustApply(ReplaceExtents{Ino: f, Old: []extent.Extent{moved}, New: parts})
+	whole := d.newExtent(0, 4, 2)
+	d.mustApply(ReplaceExtents{Ino: f, Old: parts, New: []extent.Extent{whole}})
 
-	d.refuse(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole},
-		New: []extent.Extent{d.extent(0, 3, 1)}})
-	d.refuse(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole}})
+	d.requireRefused(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole},
+		New: []extent.Extent{d.newExtent(0, 3, 1)}})
+	d.requireRefused(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole}})
 	half, _ := whole.Clip(0, 1024)
-	d.refuse(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole},
-		New: []extent.Extent{half, d.extent(2, 2, 1)}})
+	d.requireRefused(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole},
+		New: []extent.Extent{half, d.newExtent(2, 2, 1)}})
 
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1300})
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 1300})
 	cut := d.extents(f)[0]
-	tailless := d.extent(0, 3, 1)
-	d.refuse(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{cut}, New: []extent.Extent{tailless}})
+	tailless := d.newExtent(0, 3, 1)
+	d.requireRefused(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{cut}, New: []extent.Extent{tailless}})
 	tailless.Tail = cut.Tail
-	d.do(ReplaceExtents{Ino: f, Old: []extent.Extent{cut}, New: []extent.Extent{tailless}})
+	d.mustApply(ReplaceExtents{Ino: f, Old: []extent.Extent{cut}, New: []extent.Extent{tailless}})
 }
 
 // The number of extents below their target follows the current members.
 func TestTargetsFollowTheMembers(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
-	d.write(f, d.extent(0, 8, 1))
-	if u := d.below(); u.Extents != 0 {
+	f := d.createFile("f")
+	d.write(f, d.newExtent(0, 8, 1))
+	if u := d.belowTarget(); u.Extents != 0 {
 		t.Fatalf("one peer, one copy: %+v", u)
 	}
 
 	key := make([]byte, 32)
 	key[5] = 1
 	second := cluster.Member{ID: cluster.IDOf(key), Key: key}
-	d.fact(state.CreateJoinToken{Token: state.JoinToken{ID: state.JoinTokenID{9}, Uses: 1}})
-	d.fact(state.AdmitMember{Token: state.JoinTokenID{9}, Member: second})
-	if c := d.last(); !c.Members {
+	d.applyFact(state.CreateJoinToken{Token: state.JoinToken{ID: state.JoinTokenID{9}, Uses: 1}})
+	d.applyFact(state.AdmitMember{Token: state.JoinTokenID{9}, Member: second})
+	if c := d.lastChange(); !c.Members {
 		t.Fatalf("%+v", c)
 	}
-	if u := d.below(); u.Extents != 1 || u.Blocks != 8 {
+	if u := d.belowTarget(); u.Extents != 1 || u.Blocks != 8 {
 		t.Fatalf("two peers, one copy: %+v", u)
 	}
 
@@ -568,17 +578,17 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 	e := d.extents(f)[0]
 	two := e
 	two.Location.Peers = []cluster.PeerID{e.Location.Peers[0], second.ID}
-	d.do(ReplaceExtents{Ino: f, Old: []extent.Extent{e}, New: []extent.Extent{two}})
-	if u := d.below(); u.Extents != 0 {
+	d.mustApply(ReplaceExtents{Ino: f, Old: []extent.Extent{e}, New: []extent.Extent{two}})
+	if u := d.belowTarget(); u.Extents != 0 {
 		t.Fatalf("%+v", u)
 	}
 
-	d.do(Commit{Ino: f, Extents: []extent.Extent{d.extent(0, 8, 1)}, End: 1, Synced: true})
-	d.fact(state.SetMember{ID: second.ID, Mask: state.SetState, State: cluster.Lost})
-	if u := d.below(); u.Extents != 0 {
+	d.mustApply(Commit{Ino: f, Extents: []extent.Extent{d.newExtent(0, 8, 1)}, End: 1, Synced: true})
+	d.applyFact(state.SetMember{ID: second.ID, Mask: state.SetState, State: cluster.Lost})
+	if u := d.belowTarget(); u.Extents != 0 {
 		t.Fatalf("a lost peer still counts: %+v", u)
 	}
-	for k := range d.dump() {
+	for k := range d.dumpKeys() {
 		if k[1] == 'f' && k[2:22] == string(second.ID[:]) {
 			t.Fatal("a lost peer still has a list of what to free")
 		}
@@ -588,15 +598,15 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 // A view keeps showing the state of its index.
 func TestViewsDoNotChange(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
-	e := d.extent(0, 4, 1)
+	f := d.createFile("f")
+	e := d.newExtent(0, 4, 1)
 	d.write(f, e)
 	v := d.view()
 	defer v.Close()
 
-	d.write(f, d.extent(0, 4, 1))
-	d.do(Rename{OldDir: Root, OldName: "f", NewDir: Root, NewName: "g"})
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 0})
+	d.write(f, d.newExtent(0, 4, 1))
+	d.mustApply(Rename{OldDir: Root, OldName: "f", NewDir: Root, NewName: "g"})
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 0})
 
 	n, err := v.Lookup(Root, "f")
 	if err != nil || n.Size != 2048 {
@@ -618,15 +628,16 @@ func TestViewsDoNotChange(t *testing.T) {
 
 func TestChownTakesSetuid(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.do(Create{Dir: Root, Name: "f", Type: File, Mode: 0o6755}).Inode.Ino
-	if n := d.do(SetAttr{Ino: f, Mask: SetUID, UID: 5, Time: 9}).Inode; n.Mode != 0o755 || n.UID != 5 || n.Ctime != 9 {
+	f := d.mustApply(Create{Dir: Root, Name: "f", Type: File, Mode: 0o6755}).Inode.Ino
+	if n := d.mustApply(SetAttr{Ino: f, Mask: SetUID, UID: 5, Time: 9}).Inode; n.Mode != 0o755 ||
+		n.UID != 5 || n.Ctime != 9 {
 		t.Fatalf("%+v", n)
 	}
-	dir := d.do(Create{Dir: Root, Name: "d", Type: Dir, Mode: 0o6755}).Inode.Ino
-	if n := d.do(SetAttr{Ino: dir, Mask: SetGID, GID: 5}).Inode; n.Mode != 0o6755 {
+	dir := d.mustApply(Create{Dir: Root, Name: "d", Type: Dir, Mode: 0o6755}).Inode.Ino
+	if n := d.mustApply(SetAttr{Ino: dir, Mask: SetGID, GID: 5}).Inode; n.Mode != 0o6755 {
 		t.Fatalf("%+v", n)
 	}
-	d.refuse(fault.IsDir, SetAttr{Ino: dir, Mask: SetSize, Size: 5})
-	d.refuse(fault.TooBig, SetAttr{Ino: f, Mask: SetSize, Size: SizeMax + 1})
-	d.refuse(fault.Invalid, SetAttr{Ino: f, Mask: SetSize, Size: -1})
+	d.requireRefused(fault.IsDir, SetAttr{Ino: dir, Mask: SetSize, Size: 5})
+	d.requireRefused(fault.TooBig, SetAttr{Ino: f, Mask: SetSize, Size: SizeMax + 1})
+	d.requireRefused(fault.Invalid, SetAttr{Ino: f, Mask: SetSize, Size: -1})
 }

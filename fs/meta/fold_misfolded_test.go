@@ -8,10 +8,10 @@ import (
 	"dfs/net/fault"
 )
 
-const strayName = "Po\ufb06.pdf"
+const misfoldedName = "Po\ufb06.pdf"
 
-// asGo127 runs fn with the keys of a release 0.7.0 that was built with Go 1.27.
-func asGo127(fn func()) {
+// withGo127Folding runs fn with the keys of a release 0.7.0 that was built with Go 1.27.
+func withGo127Folding(fn func()) {
 	was := hashName
 	defer func() { hashName = was }()
 	hashName = func(_ bool, name string) uint64 {
@@ -20,13 +20,13 @@ func asGo127(fn func()) {
 	fn()
 }
 
-// shows checks that look-ups and a listing agree on the inode of a name. 0 means that the name is absent.
-func (d *drive) shows(dir Ino, name string, want Ino) {
+// requireNameResolves checks that look-ups and a listing agree on the inode of a name. 0 means that the name is absent.
+func (d *driveFixture) requireNameResolves(dir Ino, name string, want Ino) {
 	d.t.Helper()
 	v := d.view()
 	defer v.Close()
 	exact, err := v.Child(dir, name)
-	folded, _ := d.folded(dir, strings.Replace(name, "P", "p", 1))
+	folded, _ := d.lookupFold(dir, strings.Replace(name, "P", "p", 1))
 	if err != nil || LiveIno(exact) != want || LiveIno(folded) != want {
 		d.t.Fatalf("%s is inode %d (%v), and %d without case; want %d", name, exact, err, folded, want)
 	}
@@ -52,42 +52,46 @@ func (d *drive) shows(dir Ino, name string, want Ino) {
 
 // Peers may have one name under either key, so both must give the same results.
 func TestNamesOfBothCompilersStayReachable(t *testing.T) {
-	changes := map[string]func(d *drive, dir, file Ino){
-		"create": func(d *drive, dir, _ Ino) { d.refuse(fault.Exist, Create{Dir: dir, Name: strayName, Type: File}) },
-		"remove and restore": func(d *drive, dir, file Ino) {
-			d.do(Unlink{Dir: dir, Name: strayName})
-			d.shows(dir, strayName, 0)
-			d.do(RestoreFromTrash{Names: []RestoreTarget{{d.trashed()[0].Key, NameInDir{dir, strayName}}}})
-			d.shows(dir, strayName, file)
+	changes := map[string]func(d *driveFixture, dir, file Ino){
+		"create": func(d *driveFixture, dir, _ Ino) {
+			d.requireRefused(fault.Exist, Create{Dir: dir, Name: misfoldedName, Type: File})
 		},
-		"rename": func(d *drive, dir, file Ino) {
-			d.do(Rename{OldDir: dir, OldName: strayName, NewDir: Root, NewName: strayName})
-			d.shows(dir, strayName, 0)
-			d.shows(Root, strayName, file)
+		"remove and restore": func(d *driveFixture, dir, file Ino) {
+			d.mustApply(Unlink{Dir: dir, Name: misfoldedName})
+			d.requireNameResolves(dir, misfoldedName, 0)
+			d.mustApply(RestoreFromTrash{
+				Names: []RestoreTarget{{d.trashEntries()[0].Key, NameInDir{dir, misfoldedName}}},
+			})
+			d.requireNameResolves(dir, misfoldedName, file)
 		},
-		"replace": func(d *drive, dir, _ Ino) {
-			next := d.fileIn(dir, "next")
-			d.do(Rename{OldDir: dir, OldName: "next", NewDir: dir, NewName: strayName})
-			d.shows(dir, strayName, next)
+		"rename": func(d *driveFixture, dir, file Ino) {
+			d.mustApply(Rename{OldDir: dir, OldName: misfoldedName, NewDir: Root, NewName: misfoldedName})
+			d.requireNameResolves(dir, misfoldedName, 0)
+			d.requireNameResolves(Root, misfoldedName, file)
+		},
+		"replace": func(d *driveFixture, dir, _ Ino) {
+			next := d.createFileIn(dir, "next")
+			d.mustApply(Rename{OldDir: dir, OldName: "next", NewDir: dir, NewName: misfoldedName})
+			d.requireNameResolves(dir, misfoldedName, next)
 		},
 	}
-	for compiler, as := range map[string]func(func()){"1.26": func(fn func()) { fn() }, "1.27": asGo127} {
+	for compiler, as := range map[string]func(func()){"1.26": func(fn func()) { fn() }, "1.27": withGo127Folding} {
 		for name, change := range changes {
 			t.Run(compiler+" "+name, func(t *testing.T) {
 				d := newTrashDrive(t)
-				dir := d.dir(Root, "dir")
+				dir := d.createDir(Root, "dir")
 				var file Ino
 				var s Snapshot
 				as(func() {
-					file = d.filled(dir, strayName, 1)
-					s = d.snapshot(dir, strayName)
+					file = d.createFilledFile(dir, misfoldedName, 1)
+					s = d.takeSnapshot(dir, misfoldedName)
 				})
 
-				d.shows(dir, strayName, file)
+				d.requireNameResolves(dir, misfoldedName, file)
 				change(d, dir, file)
 				d.prune()
-				d.shows(s.Root(), strayName, file)
-				d.shows(snapshotDirSlot.inoOf(dir), strayName, dir)
+				d.requireNameResolves(s.Root(), misfoldedName, file)
+				d.requireNameResolves(snapshotDirSlot.inoOf(dir), misfoldedName, dir)
 			})
 		}
 	}
@@ -96,14 +100,14 @@ func TestNamesOfBothCompilersStayReachable(t *testing.T) {
 func TestNameThatWasStoredTwice(t *testing.T) {
 	d := newTrashDrive(t)
 	for _, prefix := range strings.Split("abcdefgh", "") { // so that either entry comes first
-		name := prefix + strayName
-		first := d.file(name)
+		name := prefix + misfoldedName
+		first := d.createFile(name)
 		var second Ino
-		asGo127(func() { second = d.file(name) })
-		d.shows(Root, name, second)
-		d.shows(d.snapshot(Root, prefix).Root(), name, second)
-		d.do(Rename{OldDir: Root, OldName: name, NewDir: Root, NewName: prefix})
-		d.shows(Root, prefix, second)
-		d.shows(Root, name, first)
+		withGo127Folding(func() { second = d.createFile(name) })
+		d.requireNameResolves(Root, name, second)
+		d.requireNameResolves(d.takeSnapshot(Root, prefix).Root(), name, second)
+		d.mustApply(Rename{OldDir: Root, OldName: name, NewDir: Root, NewName: prefix})
+		d.requireNameResolves(Root, prefix, second)
+		d.requireNameResolves(Root, name, first)
 	}
 }

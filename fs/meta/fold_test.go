@@ -55,8 +55,8 @@ func TestFoldsNeverChange(t *testing.T) {
 	}
 }
 
-// folded looks name up without regard to case.
-func (d *drive) folded(dir Ino, name string) (Ino, string) {
+// lookupFold looks name up without regard to case.
+func (d *driveFixture) lookupFold(dir Ino, name string) (Ino, string) {
 	d.t.Helper()
 	v := d.view()
 	defer v.Close()
@@ -69,33 +69,33 @@ func (d *drive) folded(dir Ino, name string) (Ino, string) {
 
 func TestLookupFold(t *testing.T) {
 	d := newDrive(t, 1)
-	dir := d.dir(Root, "Dir")
+	dir := d.createDir(Root, "Dir")
 	for i := range 2000 {
-		d.do(Create{Dir: dir, Name: fmt.Sprint("other-", i), Type: File})
+		d.mustApply(Create{Dir: dir, Name: fmt.Sprint("other-", i), Type: File})
 	}
-	one := d.do(Create{Dir: dir, Name: "ReadMe", Type: File}).Inode.Ino
+	one := d.mustApply(Create{Dir: dir, Name: "ReadMe", Type: File}).Inode.Ino
 
 	for _, name := range []string{"ReadMe", "readme", "README"} {
-		if ino, real := d.folded(dir, name); ino != one || real != "ReadMe" {
+		if ino, real := d.lookupFold(dir, name); ino != one || real != "ReadMe" {
 			t.Errorf("%s: inode %d, %q", name, ino, real)
 		}
 	}
 
-	two := d.do(Create{Dir: dir, Name: "readme", Type: File}).Inode.Ino
+	two := d.mustApply(Create{Dir: dir, Name: "readme", Type: File}).Inode.Ino
 	for name, want := range map[string]Ino{"ReadMe": one, "readme": two} {
-		if ino, real := d.folded(dir, name); ino != want || real != name {
+		if ino, real := d.lookupFold(dir, name); ino != want || real != name {
 			t.Errorf("%s: inode %d, %q: an exact name comes first", name, ino, real)
 		}
 	}
-	if ino, _ := d.folded(dir, "README"); ino != one && ino != two {
+	if ino, _ := d.lookupFold(dir, "README"); ino != one && ino != two {
 		t.Errorf("README: inode %d", ino)
 	}
 
-	d.do(Unlink{Dir: dir, Name: "ReadMe"})
-	if ino, real := d.folded(dir, "README"); ino != two || real != "readme" {
+	d.mustApply(Unlink{Dir: dir, Name: "ReadMe"})
+	if ino, real := d.lookupFold(dir, "README"); ino != two || real != "readme" {
 		t.Errorf("README: inode %d, %q", ino, real)
 	}
-	if ino, _ := d.folded(dir, "readme2"); ino != 0 {
+	if ino, _ := d.lookupFold(dir, "readme2"); ino != 0 {
 		t.Error("readme2 is there")
 	}
 
@@ -123,10 +123,10 @@ func TestManySpellingsOfOneName(t *testing.T) {
 	}
 
 	for n := range 1 << 12 {
-		d.file(spell(n))
+		d.createFile(spell(n))
 	}
 	for n := range 1 << 12 {
-		if _, real := d.folded(Root, spell(n)); real != spell(n) {
+		if _, real := d.lookupFold(Root, spell(n)); real != spell(n) {
 			t.Fatalf("%s is %q", spell(n), real)
 		}
 	}
@@ -194,16 +194,16 @@ func TestOldInodesReadBack(t *testing.T) {
 
 func TestFlagsAndBirth(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
-	d.do(SetAttr{Ino: f, Mask: SetFlags | SetBtime, Flags: Hidden | ReadOnly, Btime: 12345, Time: 9})
+	f := d.createFile("f")
+	d.mustApply(SetAttr{Ino: f, Mask: SetFlags | SetBtime, Flags: Hidden | ReadOnly, Btime: 12345, Time: 9})
 	if n := d.stat(f); n.Flags != Hidden|ReadOnly || n.Btime != 12345 || n.Ctime != 9 {
 		t.Fatalf("%+v", n)
 	}
-	d.do(SetAttr{Ino: f, Mask: SetMode, Mode: 0o600, Time: 10})
+	d.mustApply(SetAttr{Ino: f, Mask: SetMode, Mode: 0o600, Time: 10})
 	if n := d.stat(f); n.Flags != Hidden|ReadOnly || n.Btime != 12345 {
 		t.Fatalf("%+v", n)
 	}
-	d.do(SetAttr{Ino: f, Mask: SetFlags, Time: 11})
+	d.mustApply(SetAttr{Ino: f, Mask: SetFlags, Time: 11})
 	if n := d.stat(f); n.Flags != 0 || n.Btime != 12345 {
 		t.Fatalf("%+v", n)
 	}

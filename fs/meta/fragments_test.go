@@ -13,9 +13,9 @@ func TestFragmentedWindows(t *testing.T) {
 	d := newDrive(t, 2)
 	const window = WindowBytes / blockstore.Size
 	put := func(name string, blocks ...int64) Ino {
-		ino := d.file(name)
+		ino := d.createFile(name)
 		for _, at := range blocks {
-			d.do(Commit{Ino: ino, Extents: []extent.Extent{d.extent(at, 1, 1)},
+			d.mustApply(Commit{Ino: ino, Extents: []extent.Extent{d.newExtent(at, 1, 1)},
 				End: (at + 1) * blockstore.Size, Synced: true})
 		}
 		return ino

@@ -14,12 +14,12 @@ import (
 // A writer that does not know that a peer was removed gets an error. It must not be told that its bytes are safe.
 func TestCommitOnlyOnARemovedPeerFails(t *testing.T) {
 	d := newDrive(t, 3)
-	f := d.file("f")
+	f := d.createFile("f")
 	gone, here := d.peers[2], d.peers[0]
-	d.fact(state.RemoveMember{ID: gone})
+	d.applyFact(state.RemoveMember{ID: gone})
 
 	at := func(block int64, peers ...cluster.PeerID) extent.Extent {
-		e := d.extent(block, 2, 1)
+		e := d.newExtent(block, 2, 1)
 		e.Location.Peers = peers
 		return e
 	}
@@ -33,8 +33,8 @@ func TestCommitOnlyOnARemovedPeerFails(t *testing.T) {
 	}
 
 	both := at(0, gone, here)
-	d.do(commit(both))
-	if u := d.below(); u.Extents != 1 {
+	d.mustApply(commit(both))
+	if u := d.belowTarget(); u.Extents != 1 {
 		t.Errorf("%d extents count as short of a copy", u.Extents)
 	}
 

@@ -37,8 +37,8 @@ func TestIdentityOfAName(t *testing.T) {
 		"mv f g, wait, new t, mv t g, mv g f":          false,
 		"mv f old, new g, wait, mv g f, rm old":        false,
 	} {
-		d, _ := driveOfCopies(t, level.Programs)
-		inos := map[string]Ino{"f": d.fileIn(Root, "f")}
+		d, _ := newDriveWithCopyDirs(t, level.Programs)
+		inos := map[string]Ino{"f": d.createFileIn(Root, "f")}
 		before := d.stat(inos["f"])
 		now := Time(0)
 		uid := uint32(0)
@@ -48,19 +48,19 @@ func TestIdentityOfAName(t *testing.T) {
 			move := Rename{OldDir: Root, OldName: w[1], NewDir: Root, NewName: w[2], UID: uid, Time: now}
 			switch w[0] {
 			case "new":
-				inos[w[1]] = d.do(Create{Dir: Root, Name: w[1], Type: File, UID: uid, Time: now}).Inode.Ino
+				inos[w[1]] = d.mustApply(Create{Dir: Root, Name: w[1], Type: File, UID: uid, Time: now}).Inode.Ino
 			case "sym":
-				d.do(Create{Dir: Root, Name: w[1], Type: Symlink, Target: "x", UID: uid, Time: now})
+				d.mustApply(Create{Dir: Root, Name: w[1], Type: Symlink, Target: "x", UID: uid, Time: now})
 			case "swap":
 				move.Flags = RenameExchange
 				inos[w[1]] = inos[w[2]]
 				fallthrough
 			case "mv":
-				inos[w[2]] = d.do(move).Inode.Ino
+				inos[w[2]] = d.mustApply(move).Inode.Ino
 			case "ln":
-				inos[w[2]] = d.do(Link{Ino: inos[w[1]], Dir: Root, Name: w[2], Time: now}).Inode.Ino
+				inos[w[2]] = d.mustApply(Link{Ino: inos[w[1]], Dir: Root, Name: w[2], Time: now}).Inode.Ino
 			case "rm":
-				d.do(Unlink{Dir: Root, Name: w[1], Time: now})
+				d.mustApply(Unlink{Dir: Root, Name: w[1], Time: now})
 			case "wait":
 				now += Time(6 * time.Second)
 			case "su":
@@ -75,8 +75,8 @@ func TestIdentityOfAName(t *testing.T) {
 }
 
 func TestIdentitiesWaitForTheirLevel(t *testing.T) {
-	d, dirs := driveOfCopies(t, level.Homes)
-	f := d.fileIn(dirs[1], "f")
+	d, dirs := newDriveWithCopyDirs(t, level.Homes)
+	f := d.createFileIn(dirs[1], "f")
 	d.move(dirs[1], dirs[2], "f")
 	if d.stat(f).lineage != (fileLineage{}) || d.stat(dirs[1]).lineage != (fileLineage{}) {
 		t.Error("older peers cannot read the inodes")

@@ -10,7 +10,7 @@ import (
 // A commit may bring at most 256 bytes, and only those of the first block.
 func TestInlineCommitsAreChecked(t *testing.T) {
 	d := newDrive(t, 1)
-	ino := d.file("f")
+	ino := d.createFile("f")
 	long := extent.NewInline(1, string(make([]byte, extent.InlineMax+1)))
 	if _, _, err := TryOp(NewWriteLayer(d.kv.At(d.kv.Newest()), WriteSet{}), 1, 1,
 		Commit{Ino: ino, Extents: []extent.Extent{long}, End: 300}); fault.KindOf(err) != fault.Invalid {

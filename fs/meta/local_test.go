@@ -16,19 +16,19 @@ import (
 	"dfs/net/fault"
 )
 
-// drive is a Local under test, with the changes it made.
-type drive struct {
+// driveFixture is a Local under test, with the changes it made.
+type driveFixture struct {
 	*Local
-	t       *testing.T
-	kv      *mem.Store
-	clock   int64
-	changes []Change
-	ids     uint64
+	t            *testing.T
+	kv           *mem.Store
+	clock        int64
+	changes      []Change
+	lastExtentID uint64
 }
 
-func newDrive(t *testing.T, peers int) *drive {
+func newDrive(t *testing.T, peers int) *driveFixture {
 	t.Helper()
-	d := &drive{t: t, kv: mem.New()}
+	d := &driveFixture{t: t, kv: mem.New()}
 	l, err := NewLocal(d.kv, LocalOptions{Peers: peers,
 		Now: func() time.Time { d.clock++; return time.Unix(0, d.clock) }})
 	if err != nil {
@@ -39,12 +39,12 @@ func newDrive(t *testing.T, peers int) *drive {
 	return d
 }
 
-func (d *drive) Applied(a state.AppliedEntry) { d.changes = append(d.changes, ChangeOf(a)) }
-func (d *drive) Reset(uint64)                 {}
+func (d *driveFixture) Applied(a state.AppliedEntry) { d.changes = append(d.changes, ChangeOf(a)) }
+func (d *driveFixture) Reset(uint64)                 {}
 
-func (d *drive) last() Change { return d.changes[len(d.changes)-1] }
+func (d *driveFixture) lastChange() Change { return d.changes[len(d.changes)-1] }
 
-func (d *drive) do(op Op) Result {
+func (d *driveFixture) mustApply(op Op) Result {
 	d.t.Helper()
 	r, err := d.Apply(context.Background(), op)
 	if err != nil {
@@ -53,15 +53,15 @@ func (d *drive) do(op Op) Result {
 	return r
 }
 
-// refuse applies op, which must fail with kind and change nothing.
-func (d *drive) refuse(kind fault.Kind, op Op) {
+// requireRefused applies op, which must fail with kind and change nothing.
+func (d *driveFixture) requireRefused(kind fault.Kind, op Op) {
 	d.t.Helper()
-	before := d.dump()
+	before := d.dumpKeys()
 	_, err := d.Apply(context.Background(), op)
 	if !errors.Is(err, kind) {
 		d.t.Fatalf("%T%+v: %v, want %v", op, op, err, kind)
 	}
-	if after := d.dump(); len(before) != len(after) {
+	if after := d.dumpKeys(); len(before) != len(after) {
 		d.t.Fatalf("%T%+v failed and changed something", op, op)
 	} else {
 		for k, v := range before {
@@ -72,8 +72,8 @@ func (d *drive) refuse(kind fault.Kind, op Op) {
 	}
 }
 
-// dump returns all keys and values of the metadata.
-func (d *drive) dump() map[string]string {
+// dumpKeys returns all keys and values of the metadata.
+func (d *driveFixture) dumpKeys() map[string]string {
 	d.t.Helper()
 	m := map[string]string{}
 	r := d.kv.At(d.kv.Newest())
@@ -87,7 +87,7 @@ func (d *drive) dump() map[string]string {
 	return m
 }
 
-func (d *drive) view() *MaintenanceQueryView {
+func (d *driveFixture) view() *MaintenanceQueryView {
 	v, err := d.At(0)
 	if err != nil {
 		d.t.Fatal(err)
@@ -95,7 +95,7 @@ func (d *drive) view() *MaintenanceQueryView {
 	return v.(*MaintenanceQueryView)
 }
 
-func (d *drive) stat(ino Ino) Inode {
+func (d *driveFixture) stat(ino Ino) Inode {
 	d.t.Helper()
 	v := d.view()
 	defer v.Close()
@@ -106,34 +106,34 @@ func (d *drive) stat(ino Ino) Inode {
 	return n
 }
 
-func (d *drive) file(name string) Ino {
+func (d *driveFixture) createFile(name string) Ino {
 	d.t.Helper()
-	return d.do(Create{Dir: Root, Name: name, Type: File, Mode: 0o644, Time: 1}).Inode.Ino
+	return d.mustApply(Create{Dir: Root, Name: name, Type: File, Mode: 0o644, Time: 1}).Inode.Ino
 }
 
-func (d *drive) dir(parent Ino, name string) Ino {
+func (d *driveFixture) createDir(parent Ino, name string) Ino {
 	d.t.Helper()
-	return d.do(Create{Dir: parent, Name: name, Type: Dir, Mode: 0o755, Time: 1}).Inode.Ino
+	return d.mustApply(Create{Dir: parent, Name: name, Type: Dir, Mode: 0o755, Time: 1}).Inode.Ino
 }
 
-// extent returns a new extent of count blocks at a block offset, on the first peers.
-func (d *drive) extent(block int64, count uint32, copies int) extent.Extent {
-	d.ids++
+// newExtent returns a new extent of count blocks at a block offset, on the first peers.
+func (d *driveFixture) newExtent(block int64, count uint32, copies int) extent.Extent {
+	d.lastExtentID++
 	var id blockstore.ID
-	appendUint64(id[:0], d.ids)
+	appendUint64(id[:0], d.lastExtentID)
 	return extent.Extent{Off: block * 512, Span: blockstore.Span{Extent: id, Count: count},
 		Location: placement.ExtentLocation{Data: 1, Peers: d.peers[:copies]}}
 }
 
 // write commits whole blocks.
-func (d *drive) write(ino Ino, es ...extent.Extent) Result {
+func (d *driveFixture) write(ino Ino, es ...extent.Extent) Result {
 	d.t.Helper()
-	return d.do(Commit{Ino: ino, Extents: es, End: es[len(es)-1].End(),
+	return d.mustApply(Commit{Ino: ino, Extents: es, End: es[len(es)-1].End(),
 		TruncGen: d.stat(ino).TruncGen, Time: 5, Mtime: 5})
 }
 
-// below returns the data that is not where its layout wants it.
-func (d *drive) below() DataAmount {
+// belowTarget returns the data that is not where its layout wants it.
+func (d *driveFixture) belowTarget() DataAmount {
 	d.t.Helper()
 	v := d.view()
 	defer v.Close()
@@ -144,7 +144,7 @@ func (d *drive) below() DataAmount {
 	return s.Below
 }
 
-func (d *drive) usage() Usage {
+func (d *driveFixture) usage() Usage {
 	d.t.Helper()
 	v := d.view()
 	defer v.Close()
@@ -155,8 +155,8 @@ func (d *drive) usage() Usage {
 	return u
 }
 
-// entry applies several proposals as one entry.
-func (d *drive) entry(ps ...raft.Proposal) [][]byte {
+// applyEntry applies several proposals as one entry.
+func (d *driveFixture) applyEntry(ps ...raft.Proposal) [][]byte {
 	d.t.Helper()
 	rs, err := d.machine.Apply(d.Skip(), ps)
 	if err != nil {
@@ -165,8 +165,8 @@ func (d *drive) entry(ps ...raft.Proposal) [][]byte {
 	return rs
 }
 
-// fact applies a fact.
-func (d *drive) fact(f state.ClusterFactOp) []byte {
+// applyFact applies a fact.
+func (d *driveFixture) applyFact(f state.ClusterFactOp) []byte {
 	d.t.Helper()
 	raw, err := d.Propose(state.Encode(f))
 	if err == nil {
@@ -178,7 +178,7 @@ func (d *drive) fact(f state.ClusterFactOp) []byte {
 	return raw
 }
 
-func (d *drive) markAll(index uint64, peers ...cluster.PeerID) (ms []PeerSyncedIndex) {
+func (d *driveFixture) syncMarks(index uint64, peers ...cluster.PeerID) (ms []PeerSyncedIndex) {
 	for _, p := range peers {
 		ms = append(ms, PeerSyncedIndex{p, index})
 	}
@@ -187,13 +187,14 @@ func (d *drive) markAll(index uint64, peers ...cluster.PeerID) (ms []PeerSyncedI
 
 func TestLocalDriveStoresFiles(t *testing.T) {
 	d := newDrive(t, 2)
-	a := d.dir(Root, "a")
-	f := d.do(Create{Dir: a, Name: "f", Type: File, Mode: 0o600, UID: 7, GID: 8, Time: 9, Delegate: true}).Inode
-	if f.Nlink != 1 || f.Mode != 0o600 || f.UID != 7 || f.DelegatedTo != d.Session() || f.Changed != d.last().Index {
+	a := d.createDir(Root, "a")
+	f := d.mustApply(Create{Dir: a, Name: "f", Type: File, Mode: 0o600, UID: 7, GID: 8, Time: 9, Delegate: true}).Inode
+	if f.Nlink != 1 || f.Mode != 0o600 || f.UID != 7 || f.DelegatedTo != d.Session() ||
+		f.Changed != d.lastChange().Index {
 		t.Fatalf("%+v", f)
 	}
 
-	d.write(f.Ino, d.extent(0, 4, 2))
+	d.write(f.Ino, d.newExtent(0, 4, 2))
 	v := d.view()
 	defer v.Close()
 	got, err := v.Lookup(a, "f")

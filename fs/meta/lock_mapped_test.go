@@ -16,8 +16,8 @@ func TestPresenceLocksOfTwoSessionsConflict(t *testing.T) {
 	reservation := lock.Lock{Owner: lock.Owner{ID: lock.Reservation}, End: lock.EndOfAll}
 	for _, now := range []uint32{level.Homes, level.Programs} {
 		d := newDrive(t, 3)
-		d.fact(state.RaiseFormatLevel{Level: now})
-		a, b := d.join(10, 1), d.join(20, 2)
+		d.applyFact(state.RaiseFormatLevel{Level: now})
+		a, b := d.openSession(10, 1), d.openSession(20, 2)
 
 		for _, tc := range []struct {
 			name         string
@@ -34,11 +34,11 @@ func TestPresenceLocksOfTwoSessionsConflict(t *testing.T) {
 			{"empty-lock", shared(0, 1), shared(0, 1), false},
 			{"db", shared(128, 129), shared(128, 129), false},
 		} {
-			f := d.file(tc.name)
+			f := d.createFile(tc.name)
 			neighbour := tc.wanted
 			neighbour.Owner.ID = 2
 			for _, l := range []lock.Lock{tc.held, neighbour} {
-				if _, err := a.op(Lock{Ino: f, ID: 1, Lock: l}); err != nil {
+				if _, err := a.apply(Lock{Ino: f, ID: 1, Lock: l}); err != nil {
 					t.Fatalf("%s: %v", tc.name, err)
 				}
 			}
@@ -53,7 +53,7 @@ func TestPresenceLocksOfTwoSessionsConflict(t *testing.T) {
 				Lock{Ino: f, ID: 1, Lock: tc.wanted, Wait: true},
 				RegainLocks{Since: math.MaxUint64, Files: []FileLocks{{f, []lock.Lock{tc.wanted}}}},
 			} {
-				if _, err := b.op(op); !errors.Is(err, want) {
+				if _, err := b.apply(op); !errors.Is(err, want) {
 					t.Errorf("level %d, %s, %+v: %v, want %v", now, tc.name, op, err, want)
 				}
 			}

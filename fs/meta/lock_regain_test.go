@@ -12,24 +12,24 @@ import (
 
 func TestRegainIsAtomicAndCanBeRepeated(t *testing.T) {
 	d := newDrive(t, 3)
-	d.fact(state.RaiseFormatLevel{Level: level.Homes})
-	f, g := d.file("f"), d.file("g")
-	a, b := d.join(10, 1), d.join(20, 2)
+	d.applyFact(state.RaiseFormatLevel{Level: level.Homes})
+	f, g := d.createFile("f"), d.createFile("g")
+	a, b := d.openSession(10, 1), d.openSession(20, 2)
 	held := []lock.Lock{{Owner: lock.Owner{ID: 1}, Write: true, End: 10}}
-	b.must(false)(b.lock(g, 1, 5, 6, false))
+	b.requireQueued(false)(b.lock(g, 1, 5, 6, false))
 
-	op := RegainLocks{Since: d.last().Index, Files: []FileLocks{{f, held}, {g, held}}}
-	if _, err := a.op(op); !errors.Is(err, fault.Locked) || len(d.locks(f).Held) > 0 {
+	op := RegainLocks{Since: d.lastChange().Index, Files: []FileLocks{{f, held}, {g, held}}}
+	if _, err := a.apply(op); !errors.Is(err, fault.Locked) || len(d.locks(f).Held) > 0 {
 		t.Fatalf("beside an older lock: %v, %+v", err, d.locks(f))
 	}
 
 	b.unlock(g, 1, 5, 6)
-	if _, err := a.op(RegainLocks{Since: op.Since - 1, Files: op.Files}); !errors.Is(err, fault.Locked) {
+	if _, err := a.apply(RegainLocks{Since: op.Since - 1, Files: op.Files}); !errors.Is(err, fault.Locked) {
 		t.Fatalf("after a newer lock: %v", err)
 	}
 
 	for range 2 {
-		if _, err := a.op(op); err != nil || len(d.locks(f).Held) != 1 || d.locks(g).Held[0].Owner.Session != 10 {
+		if _, err := a.apply(op); err != nil || len(d.locks(f).Held) != 1 || d.locks(g).Held[0].Owner.Session != 10 {
 			t.Fatalf("%v, %+v, %+v", err, d.locks(f), d.locks(g))
 		}
 	}
@@ -37,17 +37,17 @@ func TestRegainIsAtomicAndCanBeRepeated(t *testing.T) {
 
 func TestRegainReplacesAReservationBeforeItsWaiters(t *testing.T) {
 	d := newDrive(t, 3)
-	d.fact(state.RaiseFormatLevel{Level: level.Homes})
-	f := d.file("f")
-	a, b := d.join(10, 1), d.join(20, 2)
+	d.applyFact(state.RaiseFormatLevel{Level: level.Homes})
+	f := d.createFile("f")
+	a, b := d.openSession(10, 1), d.openSession(20, 2)
 	part := func(owner, from, end uint64) lock.Lock {
 		return lock.Lock{Owner: lock.Owner{ID: owner}, Write: true, From: from, End: end}
 	}
 
-	_, reserved := a.op(Lock{Ino: f, ID: 1, Lock: part(lock.Reservation, 0, lock.EndOfAll)})
-	_, queued := b.op(Lock{Ino: f, ID: 1, Lock: part(1, 25, 26), Wait: true})
+	_, reserved := a.apply(Lock{Ino: f, ID: 1, Lock: part(lock.Reservation, 0, lock.EndOfAll)})
+	_, queued := b.apply(Lock{Ino: f, ID: 1, Lock: part(1, 25, 26), Wait: true})
 	held := []lock.Lock{part(1, 0, 10), part(2, 20, 30)}
-	_, err := a.op(RegainLocks{Since: d.last().Index, Files: []FileLocks{{f, held}}})
+	_, err := a.apply(RegainLocks{Since: d.lastChange().Index, Files: []FileLocks{{f, held}}})
 	if now := d.locks(f); errors.Join(reserved, queued, err) != nil || len(now.Held) != 2 || len(now.Waits) != 1 {
 		t.Fatalf("%v, %+v", errors.Join(reserved, queued, err), now)
 	}

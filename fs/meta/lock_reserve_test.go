@@ -14,8 +14,8 @@ import (
 
 func TestReserveReplacesOnlyKnownLocksOfItsSession(t *testing.T) {
 	d := newDrive(t, 3)
-	d.fact(state.RaiseFormatLevel{Level: level.Programs})
-	a, b := d.join(10, 1), d.join(20, 2)
+	d.applyFact(state.RaiseFormatLevel{Level: level.Programs})
+	a, b := d.openSession(10, 1), d.openSession(20, 2)
 	for _, tc := range []struct {
 		name       string
 		own, other uint64 // the locked bytes; 0: none
@@ -29,20 +29,20 @@ func TestReserveReplacesOnlyKnownLocksOfItsSession(t *testing.T) {
 		{"shared", 5, 6, 0, fault.Locked},
 		{"awaited", 5, 5, 0, fault.Locked},
 	} {
-		f := d.file(tc.name)
+		f := d.createFile(tc.name)
 		at := func(off uint64) Lock {
 			return Lock{Ino: f, ID: 1, Wait: true, Lock: lock.Lock{Write: true, From: off, End: off + 1}}
 		}
 
-		_, err := a.op(at(tc.own))
+		_, err := a.apply(at(tc.own))
 		if err == nil && tc.other != 0 {
-			_, err = b.op(at(tc.other))
+			_, err = b.apply(at(tc.other))
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		_, err = a.op(SwapLocksForReservation{Ino: f, Held: d.locks(f).Held[tc.forgotten:]})
+		_, err = a.apply(SwapLocksForReservation{Ino: f, Held: d.locks(f).Held[tc.forgotten:]})
 		if held := d.locks(f).Held; !errors.Is(err, tc.want) || (held[0].Owner.ID == lock.Reservation) != (err == nil) {
 			t.Errorf("%s: %v, %+v", tc.name, err, held)
 		}
@@ -51,8 +51,8 @@ func TestReserveReplacesOnlyKnownLocksOfItsSession(t *testing.T) {
 
 func TestReserveFile(t *testing.T) {
 	d := newDrive(t, 3)
-	d.fact(state.RaiseFormatLevel{Level: level.WayBack})
-	a, b := d.join(10, 1), d.join(20, 2)
+	d.applyFact(state.RaiseFormatLevel{Level: level.WayBack})
+	a, b := d.openSession(10, 1), d.openSession(20, 2)
 	shared := &lock.Lock{End: 5}
 	exclusive := &lock.Lock{End: 5, Write: true}
 	for _, tc := range []struct {
@@ -72,19 +72,19 @@ func TestReserveFile(t *testing.T) {
 		{"forgotten", shared, nil, true, 1, fault.Locked},
 		{"empty-lock", nil, nil, false, 0, fault.Locked},
 	} {
-		f := d.file(tc.name)
+		f := d.createFile(tc.name)
 		for i, l := range []*lock.Lock{tc.own, tc.other} {
 			if l == nil {
 				continue
 			}
-			if _, err := []*party{a, b}[i].op(Lock{Ino: f, ID: 1, Wait: true, Lock: *l}); err != nil {
+			if _, err := []*sessionProposer{a, b}[i].apply(Lock{Ino: f, ID: 1, Wait: true, Lock: *l}); err != nil {
 				t.Fatal(err)
 			}
 		}
 
 		before := d.locks(f)
 		own := before.HeldIn(10, false)
-		_, err := a.op(ReserveFile{Ino: f, Write: tc.write, Held: own[tc.forgotten:]})
+		_, err := a.apply(ReserveFile{Ino: f, Write: tc.write, Held: own[tc.forgotten:]})
 		after := d.locks(f)
 		reserved := after.Holds(lock.Owner{Session: 10, ID: lock.Reservation}, false)
 		if !errors.Is(err, tc.want) || reserved != (err == nil) {
@@ -94,7 +94,7 @@ func TestReserveFile(t *testing.T) {
 			continue
 		}
 
-		_, err = a.op(RegainLocks{Since: math.MaxUint64, Files: []FileLocks{{f, own}}})
+		_, err = a.apply(RegainLocks{Since: math.MaxUint64, Files: []FileLocks{{f, own}}})
 		if after := d.locks(f); err != nil || !slices.Equal(after.Held, before.Held) {
 			t.Errorf("%s, regained: %v, %+v", tc.name, err, after)
 		}

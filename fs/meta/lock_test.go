@@ -11,39 +11,39 @@ import (
 	"dfs/net/fault"
 )
 
-// party is a session that proposes ops.
-type party struct {
-	*drive
+// sessionProposer is a session that proposes ops.
+type sessionProposer struct {
+	*driveFixture
 	session, seq uint64
 }
 
-// join opens a session for a peer.
-func (d *drive) join(session uint64, peer int) *party {
-	p := &party{drive: d, session: session}
-	p.say(state.Encode(state.OpenSession{Peer: d.peers[peer], Incarnation: session}))
+// openSession opens a session for a peer.
+func (d *driveFixture) openSession(session uint64, peer int) *sessionProposer {
+	p := &sessionProposer{driveFixture: d, session: session}
+	p.proposeBody(state.Encode(state.OpenSession{Peer: d.peers[peer], Incarnation: session}))
 	return p
 }
 
-func (p *party) say(body []byte) []byte {
+func (p *sessionProposer) proposeBody(body []byte) []byte {
 	p.t.Helper()
 	p.seq++
-	return p.entry(raft.Proposal{Session: p.session, Seq: p.seq, Low: p.seq, Body: body})[0]
+	return p.applyEntry(raft.Proposal{Session: p.session, Seq: p.seq, Low: p.seq, Body: body})[0]
 }
 
-func (p *party) op(op Op) (Result, error) {
+func (p *sessionProposer) apply(op Op) (Result, error) {
 	p.t.Helper()
-	return DecodeResult(p.say(Encode(op)))
+	return DecodeResult(p.proposeBody(Encode(op)))
 }
 
 // lock requests the bytes [from, end) exclusively, as request from+1 of owner. queued says that the request waits.
-func (p *party) lock(ino Ino, owner, from, end uint64, wait bool) (queued bool, err error) {
+func (p *sessionProposer) lock(ino Ino, owner, from, end uint64, wait bool) (queued bool, err error) {
 	p.t.Helper()
 	l := lock.Lock{Owner: lock.Owner{Session: 4711, ID: owner}, Write: true, From: from, End: end}
-	r, err := p.op(Lock{Ino: ino, Lock: l, Wait: wait, ID: from + 1})
+	r, err := p.apply(Lock{Ino: ino, Lock: l, Wait: wait, ID: from + 1})
 	return r.More, err
 }
 
-func (p *party) must(want bool) func(bool, error) {
+func (p *sessionProposer) requireQueued(want bool) func(bool, error) {
 	return func(got bool, err error) {
 		p.t.Helper()
 		if err != nil || got != want {
@@ -52,14 +52,14 @@ func (p *party) must(want bool) func(bool, error) {
 	}
 }
 
-func (p *party) unlock(ino Ino, owner, from, end uint64) {
+func (p *sessionProposer) unlock(ino Ino, owner, from, end uint64) {
 	p.t.Helper()
-	if _, err := p.op(Unlock{Ino: ino, Owner: owner, From: from, End: end}); err != nil {
+	if _, err := p.apply(Unlock{Ino: ino, Owner: owner, From: from, End: end}); err != nil {
 		p.t.Fatal(err)
 	}
 }
 
-func (d *drive) locks(ino Ino) lock.Table {
+func (d *driveFixture) locks(ino Ino) lock.Table {
 	d.t.Helper()
 	v := d.view()
 	defer v.Close()
@@ -70,10 +70,10 @@ func (d *drive) locks(ino Ino) lock.Table {
 	return t
 }
 
-// lockless fails the test if any key about locks is left.
-func (d *drive) lockless() {
+// requireNoLocks fails the test if any key about locks is left.
+func (d *driveFixture) requireNoLocks() {
 	d.t.Helper()
-	for k := range d.dump() {
+	for k := range d.dumpKeys() {
 		if k[1] == 'k' || k[1] == 'l' {
 			d.t.Fatalf("%x is left", k)
 		}
@@ -82,17 +82,17 @@ func (d *drive) lockless() {
 
 func TestLocksAcrossSessions(t *testing.T) {
 	d := newDrive(t, 3)
-	f := d.file("f")
-	a, b := d.join(10, 1), d.join(20, 2)
-	a.must(false)(a.lock(f, 1, 0, 10, false))
-	if c := d.last(); !slices.Equal(c.Locked, []Ino{f}) || len(c.Attrs) > 0 {
+	f := d.createFile("f")
+	a, b := d.openSession(10, 1), d.openSession(20, 2)
+	a.requireQueued(false)(a.lock(f, 1, 0, 10, false))
+	if c := d.lastChange(); !slices.Equal(c.Locked, []Ino{f}) || len(c.Attrs) > 0 {
 		t.Fatalf("%+v", c)
 	}
 
 	if _, err := b.lock(f, 1, 5, 6, false); !errors.Is(err, fault.Locked) { // the same owner number in another session
 		t.Fatal(err)
 	}
-	b.must(true)(b.lock(f, 1, 5, 6, true))
+	b.requireQueued(true)(b.lock(f, 1, 5, 6, true))
 	a.unlock(f, 1, 0, 5)
 	if tab := d.locks(f); len(tab.Held) != 1 ||
 		tab.Held[0].Owner != (lock.Owner{Session: 10, ID: 1}) || len(tab.Waits) != 1 {
@@ -100,11 +100,11 @@ func TestLocksAcrossSessions(t *testing.T) {
 	}
 
 	a.unlock(f, 1, 5, 10)
-	if c := d.last(); !slices.Equal(c.Woken, []GrantedLockWait{{20, 6}}) {
+	if c := d.lastChange(); !slices.Equal(c.Woken, []GrantedLockWait{{20, 6}}) {
 		t.Fatalf("%+v", c)
 	}
 	b.unlock(f, 1, 0, lock.EndOfAll)
-	d.lockless()
+	d.requireNoLocks()
 
 	if _, err := a.lock(999, 1, 0, 1, false); !errors.Is(err, fault.Stale) {
 		t.Fatal(err)
@@ -116,31 +116,31 @@ func TestLocksAcrossSessions(t *testing.T) {
 
 func TestCancelledLocks(t *testing.T) {
 	d := newDrive(t, 2)
-	f := d.file("f")
-	a := d.join(10, 1)
-	a.must(false)(a.lock(f, 1, 0, 10, false))
-	a.must(true)(a.lock(f, 2, 5, 6, true))
+	f := d.createFile("f")
+	a := d.openSession(10, 1)
+	a.requireQueued(false)(a.lock(f, 1, 0, 10, false))
+	a.requireQueued(true)(a.lock(f, 2, 5, 6, true))
 	for _, still := range []bool{true, false} {
-		if r, err := a.op(Unlock{Ino: f, Owner: 2, Cancel: 6}); err != nil || r.More != still {
+		if r, err := a.apply(Unlock{Ino: f, Owner: 2, Cancel: 6}); err != nil || r.More != still {
 			t.Fatal(r, err)
 		}
 	}
 	a.unlock(f, 1, 0, lock.EndOfAll)
-	d.lockless()
+	d.requireNoLocks()
 }
 
 // A request that would finally wait for itself fails at once, across files and sessions.
 func TestDeadlocks(t *testing.T) {
 	d := newDrive(t, 3)
-	f, g, h := d.file("f"), d.file("g"), d.file("h")
-	a, b := d.join(10, 1), d.join(20, 2)
+	f, g, h := d.createFile("f"), d.createFile("g"), d.createFile("h")
+	a, b := d.openSession(10, 1), d.openSession(20, 2)
 
-	a.must(false)(a.lock(f, 1, 0, 10, false))
-	b.must(false)(b.lock(g, 1, 0, 10, false))
-	a.must(false)(a.lock(h, 3, 0, 10, false))
+	a.requireQueued(false)(a.lock(f, 1, 0, 10, false))
+	b.requireQueued(false)(b.lock(g, 1, 0, 10, false))
+	a.requireQueued(false)(a.lock(h, 3, 0, 10, false))
 
-	a.must(true)(a.lock(g, 1, 5, 6, true))                                   // a.1 waits for b.1
-	b.must(true)(b.lock(h, 1, 5, 6, true))                                   // b.1 waits for a.3
+	a.requireQueued(true)(a.lock(g, 1, 5, 6, true))                          // a.1 waits for b.1
+	b.requireQueued(true)(b.lock(h, 1, 5, 6, true))                          // b.1 waits for a.3
 	if _, err := a.lock(f, 3, 2, 3, true); !errors.Is(err, fault.Deadlock) { // a.3 would wait for a.1
 		t.Fatal(err)
 	}
@@ -148,23 +148,23 @@ func TestDeadlocks(t *testing.T) {
 		t.Fatalf("%+v", tab)
 	}
 
-	a.must(true)(a.lock(f, 4, 2, 3, true)) // a.4 holds nothing, so there is no circle
+	a.requireQueued(true)(a.lock(f, 4, 2, 3, true)) // a.4 holds nothing, so there is no circle
 	whole := Lock{Ino: f, Lock: lock.Lock{Owner: lock.Owner{ID: 5}, Whole: true,
 		Write: true, End: lock.EndOfAll}, Wait: true, ID: 9}
-	a.must(false)(func() (bool, error) { r, err := a.op(whole); return r.More, err }())
+	a.requireQueued(false)(func() (bool, error) { r, err := a.apply(whole); return r.More, err }())
 }
 
 // The end of a session frees its locks for waiting requests, in as many ops as necessary.
 func TestLocksEndWithTheirSession(t *testing.T) {
 	d := newDrive(t, 3)
-	a, b := d.join(10, 1), d.join(20, 2)
+	a, b := d.openSession(10, 1), d.openSession(20, 2)
 	var files []Ino
 	for i := range 3 {
-		f := d.file(string(rune('a' + i)))
+		f := d.createFile(string(rune('a' + i)))
 		files = append(files, f)
-		a.must(false)(a.lock(f, 1, 0, 10, false))
-		a.must(true)(a.lock(f, 2, 0, 10, true))
-		b.must(true)(b.lock(f, 1, 0, 1, true))
+		a.requireQueued(false)(a.lock(f, 1, 0, 10, false))
+		a.requireQueued(true)(a.lock(f, 2, 0, 10, true))
+		b.requireQueued(true)(b.lock(f, 1, 0, 1, true))
 	}
 
 	v := d.view()
@@ -175,8 +175,8 @@ func TestLocksEndWithTheirSession(t *testing.T) {
 	}
 	v.Close()
 
-	again := d.join(11, 1) // the next incarnation of a
-	if c := d.last(); !slices.Equal(c.Woken, []GrantedLockWait{{20, 1}, {20, 1}, {20, 1}}) {
+	again := d.openSession(11, 1) // the next incarnation of a
+	if c := d.lastChange(); !slices.Equal(c.Woken, []GrantedLockWait{{20, 1}, {20, 1}, {20, 1}}) {
 		t.Fatalf("%+v", c)
 	}
 
@@ -188,23 +188,23 @@ func TestLocksEndWithTheirSession(t *testing.T) {
 		t.Fatal(who, inos, err)
 	}
 
-	if r, err := again.op(ReleaseEndedSessionLocks{Session: 20}); err != nil || r.More {
+	if r, err := again.apply(ReleaseEndedSessionLocks{Session: 20}); err != nil || r.More {
 		t.Fatal(r, err)
 	}
-	d.lockless()
+	d.requireNoLocks()
 }
 
 func TestManyLocksOfASessionEndInSteps(t *testing.T) {
 	d := newDrive(t, 2)
-	a := d.join(10, 1)
+	a := d.openSession(10, 1)
 	for i := range 2000 {
-		a.must(false)(a.lock(d.file(string(rune('a'+i%26))+string(rune('a'+i/26))), 1, 0, 1, false))
+		a.requireQueued(false)(a.lock(d.createFile(string(rune('a'+i%26))+string(rune('a'+i/26))), 1, 0, 1, false))
 	}
 
-	again := d.join(11, 1)
+	again := d.openSession(11, 1)
 	steps := 0
 	for more := true; more; steps++ {
-		r, err := again.op(ReleaseEndedSessionLocks{Session: 10})
+		r, err := again.apply(ReleaseEndedSessionLocks{Session: 10})
 		more = r.More
 		if err != nil {
 			t.Fatal(err)
@@ -213,43 +213,43 @@ func TestManyLocksOfASessionEndInSteps(t *testing.T) {
 	if steps < 2 {
 		t.Errorf("%d steps are too few for this test", steps)
 	}
-	d.lockless()
+	d.requireNoLocks()
 }
 
 func TestLocksAreBounded(t *testing.T) {
 	d := newDrive(t, 2)
-	f := d.file("f")
-	a := d.join(10, 1)
+	f := d.createFile("f")
+	a := d.openSession(10, 1)
 	for i := range uint64(FileLocksMax) {
-		a.must(false)(a.lock(f, 1, 3*i, 3*i+2, false))
+		a.requireQueued(false)(a.lock(f, 1, 3*i, 3*i+2, false))
 	}
 
-	before := d.dump()
+	before := d.dumpKeys()
 	if _, err := a.lock(f, 1, 9000, 9001, false); !errors.Is(err, fault.TooManyLocks) {
 		t.Fatal(err)
 	}
-	if _, err := a.op(Unlock{Ino: f, Owner: 1, From: 0, End: 1}); err != nil {
+	if _, err := a.apply(Unlock{Ino: f, Owner: 1, From: 0, End: 1}); err != nil {
 		t.Fatal(err)
 	}
-	a.must(false)(a.lock(f, 1, 0, 1, false))
-	if after := d.dump(); len(after) != len(before) {
+	a.requireQueued(false)(a.lock(f, 1, 0, 1, false))
+	if after := d.dumpKeys(); len(after) != len(before) {
 		t.Fatal("a refused lock changed the table")
 	}
 
 	a.unlock(f, 1, 0, lock.EndOfAll)
-	d.lockless()
+	d.requireNoLocks()
 }
 
 // Reaping a file removes its locks.
 func TestLocksOfAReapedFile(t *testing.T) {
 	d := newDrive(t, 2)
-	f := d.file("f")
-	a := d.join(10, 1)
-	a.must(false)(a.lock(f, 1, 0, 10, false))
-	d.do(Unlink{Dir: Root, Name: "f"})
-	a.must(false)(a.lock(f, 1, 10, 20, false)) // the file is still open
-	d.do(ReapOrphans{Inos: []Ino{f}})
-	d.lockless()
+	f := d.createFile("f")
+	a := d.openSession(10, 1)
+	a.requireQueued(false)(a.lock(f, 1, 0, 10, false))
+	d.mustApply(Unlink{Dir: Root, Name: "f"})
+	a.requireQueued(false)(a.lock(f, 1, 10, 20, false)) // the file is still open
+	d.mustApply(ReapOrphans{Inos: []Ino{f}})
+	d.requireNoLocks()
 	a.unlock(f, 1, 0, lock.EndOfAll)
-	d.lockless()
+	d.requireNoLocks()
 }

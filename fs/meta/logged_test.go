@@ -12,8 +12,8 @@ import (
 	"dfs/net/fault"
 )
 
-// carrying returns a commit of e that carries the extent.
-func carrying(ino Ino, e extent.Extent) Commit {
+// commitWithLoggedExtent returns a commit of e that carries the extent.
+func commitWithLoggedExtent(ino Ino, e extent.Extent) Commit {
 	n := e.Span.Count
 	data := bytes.Repeat([]byte{7}, int(blockstore.SealedBytes(n)))
 	e.Location.Key = 1
@@ -24,15 +24,15 @@ func carrying(ino Ino, e extent.Extent) Commit {
 	}}
 }
 
-func loggedCommit() Commit {
-	return carrying(4, extent.Extent{Span: blockstore.Span{Extent: blockstore.ID{6}, Count: 1},
+func sampleLoggedCommit() Commit {
+	return commitWithLoggedExtent(4, extent.Extent{Span: blockstore.Span{Extent: blockstore.ID{6}, Count: 1},
 		Location: placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{{1, 2}}}})
 }
 
 // The state keeps a logged extent until its last peer has stored it, and nothing of it remains.
 func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	op := carrying(d.file("f"), d.extent(0, 3, 2))
+	op := commitWithLoggedExtent(d.createFile("f"), d.newExtent(0, 3, 2))
 	id := op.Logged.ID
 	peers := op.Extents[0].Location.Peers
 
@@ -54,17 +54,17 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 		}
 	}
 
-	d.do(op)
-	d.do(op) // a repeat counts once
+	d.mustApply(op)
+	d.mustApply(op) // a repeat counts once
 	expect(blockstore.RunBlocks, true, true)
 	for range 2 {
-		d.do(ConfirmLoggedExtents{Peer: peers[0], Extents: []blockstore.ID{id, {1}}})
+		d.mustApply(ConfirmLoggedExtents{Peer: peers[0], Extents: []blockstore.ID{id, {1}}})
 		expect(blockstore.RunBlocks, false, true)
 	}
 
-	d.do(ConfirmLoggedExtents{Peer: peers[1], Extents: []blockstore.ID{id}})
+	d.mustApply(ConfirmLoggedExtents{Peer: peers[1], Extents: []blockstore.ID{id}})
 	expect(0, false, false)
-	if n := d.keysUnder('L') + d.keysUnder('W') + d.keysUnder('v'); n != 0 {
+	if n := d.countKeys('L') + d.countKeys('W') + d.countKeys('v'); n != 0 {
 		t.Errorf("%d keys remain", n)
 	}
 	if got := levelOf(Batch{Ops: []Op{op}}); got != level.Safety {
@@ -74,18 +74,20 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 
 func TestLoggedExtentsAreChecked(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	ino := d.file("f")
+	ino := d.createFile("f")
 	for name, spoil := range map[string]func(*Commit){
 		"a flipped bit":  func(c *Commit) { c.Logged.Data[9] ^= 1 },
 		"too few bytes":  func(c *Commit) { c.Logged.Data = c.Logged.Data[:100] },
 		"another extent": func(c *Commit) { c.Logged.ID[0] ^= 1 },
 		"another key":    func(c *Commit) { c.Logged.Key++ },
 		"another length": func(c *Commit) { c.Extents[0].Location.Blocks++ },
-		"too large":      func(c *Commit) { *c = carrying(ino, d.extent(0, LoggedExtentBlocksMax+1, 2)) },
+		"too large": func(c *Commit) {
+			*c = commitWithLoggedExtent(ino, d.newExtent(0, LoggedExtentBlocksMax+1, 2))
+		},
 	} {
-		op := carrying(ino, d.extent(0, 3, 2))
+		op := commitWithLoggedExtent(ino, d.newExtent(0, 3, 2))
 		spoil(&op)
 		t.Log(name)
-		d.refuse(fault.Invalid, op)
+		d.requireRefused(fault.Invalid, op)
 	}
 }

@@ -7,26 +7,26 @@ import (
 	"dfs/net/fault"
 )
 
-// model is a simple tree in memory, with the expected state of the machine.
-type model struct {
-	files map[Ino]*mfile
+// treeModel is a simple tree in memory, with the expected state of the machine.
+type treeModel struct {
+	files map[Ino]*modelInode
 	next  Ino
-	trash []removal // the oldest first
+	trash []modelTrashEntry // the oldest first
 
 	marksSaves bool // the level has editorSaveTracking
 	thinsSaves bool // it keeps one of the rapid saves in each minute
 	endsSave   bool // the op removes a file that an editor had moved aside
 }
 
-// removal is an entry of the model's trash.
-type removal struct {
+// modelTrashEntry is an entry of the model's trash.
+type modelTrashEntry struct {
 	NameInDir
 	ino  Ino
 	keep TrashRetention
 	time Time
 }
 
-type mfile struct {
+type modelInode struct {
 	typ    InodeType
 	names  map[string]Ino // of a directory
 	data   []byte         // of a file
@@ -35,21 +35,21 @@ type mfile struct {
 	gen    uint64
 	xattrs map[string]string
 
-	born    Time
-	rule    *TrashRetention // of a directory, for the trash; nil: that of its parent
-	longest TrashRetention  // of the names that were removed from a directory
+	created          Time
+	trashRetention   *TrashRetention // of a directory, for the trash; nil: that of its parent
+	longestRetention TrashRetention  // of the names that were removed from a directory
 
 	emptied          Time
 	replaces, rested bool
-	vacated          []removal // of a directory: the names from which files were just moved
-	lastOld          removal   // of a directory: its last unlink of an old file
+	vacatedNames     []modelTrashEntry // of a directory: the names from which files were just moved
+	lastOldUnlink    modelTrashEntry   // of a directory: its last unlink of an old file
 }
 
-func newModel() *model {
-	return &model{files: map[Ino]*mfile{Root: {typ: Dir, names: map[string]Ino{}, parent: Root}}, next: 2}
+func newModel() *treeModel {
+	return &treeModel{files: map[Ino]*modelInode{Root: {typ: Dir, names: map[string]Ino{}, parent: Root}}, next: 2}
 }
 
-func (m *model) dir(i Ino) (*mfile, fault.Kind) {
+func (m *treeModel) dir(i Ino) (*modelInode, fault.Kind) {
 	d := m.files[i]
 	switch {
 	case d == nil:
@@ -62,8 +62,8 @@ func (m *model) dir(i Ino) (*mfile, fault.Kind) {
 	return d, 0
 }
 
-// below reports whether i is dir or is below it.
-func (m *model) below(i, dir Ino) bool {
+// isAtOrBelow reports whether i is dir or is below it.
+func (m *treeModel) isAtOrBelow(i, dir Ino) bool {
 	for i != dir {
 		if i == Root {
 			return false
@@ -74,7 +74,7 @@ func (m *model) below(i, dir Ino) bool {
 }
 
 // apply returns the kind of the failure, or 0.
-func (m *model) apply(op Op) fault.Kind {
+func (m *treeModel) apply(op Op) fault.Kind {
 	switch op := op.(type) {
 	case Create:
 		d, k := m.dir(op.Dir)
@@ -86,8 +86,8 @@ func (m *model) apply(op Op) fault.Kind {
 		}
 
 		d.names[op.Name] = m.next
-		m.files[m.next] = &mfile{typ: op.Type, names: map[string]Ino{}, links: 1, parent: op.Dir, born: op.Time}
-		m.refill(NameInDir{op.Dir, op.Name}, m.next, op.Time)
+		m.files[m.next] = &modelInode{typ: op.Type, names: map[string]Ino{}, links: 1, parent: op.Dir, created: op.Time}
+		m.trackReusedName(NameInDir{op.Dir, op.Name}, m.next, op.Time)
 		m.next++
 	case Link:
 		f := m.files[op.Ino]
@@ -108,7 +108,7 @@ func (m *model) apply(op Op) fault.Kind {
 
 		d.names[op.Name] = op.Ino
 		f.links++
-		m.refill(NameInDir{op.Dir, op.Name}, op.Ino, op.Time)
+		m.trackReusedName(NameInDir{op.Dir, op.Name}, op.Ino, op.Time)
 	case Unlink:
 		return m.remove(op.Dir, op.Name, false, op.Time)
 	case Rmdir:
@@ -165,7 +165,7 @@ func (m *model) apply(op Op) fault.Kind {
 		delete(f.xattrs, op.Name)
 	case ReapOrphans:
 		for _, i := range op.Inos {
-			if f := m.files[i]; f != nil && m.orphan(i) {
+			if f := m.files[i]; f != nil && m.isOrphan(i) {
 				delete(m.files, i)
 			}
 		}
@@ -174,9 +174,9 @@ func (m *model) apply(op Op) fault.Kind {
 		if k != 0 {
 			return k
 		}
-		d.rule = &op.Keep
+		d.trashRetention = &op.Keep
 		if op.Inherit {
-			d.rule = nil
+			d.trashRetention = nil
 		}
 	}
 	return 0
@@ -189,7 +189,7 @@ func resize(b []byte, n int) []byte {
 	return append(b, make([]byte, n-len(b))...)
 }
 
-func (m *model) remove(dir Ino, name string, rmdir bool, at Time) fault.Kind {
+func (m *treeModel) remove(dir Ino, name string, rmdir bool, at Time) fault.Kind {
 	d, k := m.dir(dir)
 	if k != 0 {
 		return k
@@ -208,48 +208,48 @@ func (m *model) remove(dir Ino, name string, rmdir bool, at Time) fault.Kind {
 		return fault.IsDir
 	}
 
-	if m.marksSaves && f.typ == File && at-f.born >= Time(time.Minute) {
-		d.lastOld = removal{NameInDir: NameInDir{dir, name}, time: at}
+	if m.marksSaves && f.typ == File && at-f.created >= Time(time.Minute) {
+		d.lastOldUnlink = modelTrashEntry{NameInDir: NameInDir{dir, name}, time: at}
 	}
-	m.unname(NameInDir{dir, name}, at, m.endsSave)
+	m.removeName(NameInDir{dir, name}, at, m.endsSave)
 	return 0
 }
 
-// unname removes a name, and puts it into the trash if a rule asks for that.
-func (m *model) unname(e NameInDir, at Time, bySave bool) {
+// removeName removes a name, and puts it into the trash if a rule asks for that.
+func (m *treeModel) removeName(e NameInDir, at Time, bySave bool) {
 	d := m.files[e.Dir]
 	ino := d.names[e.Name]
 	f := m.files[ino]
 	delete(d.names, e.Name)
 	f.links--
 	exempt := (bySave && f.rested) || (!bySave && f.replaces)
-	exempt = exempt || (f.typ == File && (bySave || d.lastOld.NameInDir == e) && m.sampled(f.born, at))
-	m.enter(e, ino, at, at-f.born < Time(time.Minute) && !exempt)
+	exempt = exempt || (f.typ == File && (bySave || d.lastOldUnlink.NameInDir == e) && m.spansFullMinute(f.created, at))
+	m.addToTrash(e, ino, at, at-f.created < Time(time.Minute) && !exempt)
 }
 
-// enter adds an entry to the trash if a rule asks for that.
-func (m *model) enter(e NameInDir, ino Ino, at Time, brief bool) {
+// addToTrash adds an entry to the trash if a rule asks for that.
+func (m *treeModel) addToTrash(e NameInDir, ino Ino, at Time, brief bool) {
 	d, f := m.files[e.Dir], m.files[ino]
 	ruling := d
 	keep := TrashRetention(0)
-	for ruling.rule == nil && ruling != m.files[Root] {
+	for ruling.trashRetention == nil && ruling != m.files[Root] {
 		ruling = m.files[ruling.parent]
 	}
-	if ruling.rule != nil {
-		keep = *ruling.rule
+	if ruling.trashRetention != nil {
+		keep = *ruling.trashRetention
 	}
 
 	if brief {
 		keep = min(keep, 600)
 	}
-	if keep = max(keep, f.longest); keep > 0 {
-		d.longest = max(d.longest, keep)
-		m.trash = append(m.trash, removal{e, ino, keep, at})
+	if keep = max(keep, f.longestRetention); keep > 0 {
+		d.longestRetention = max(d.longestRetention, keep)
+		m.trash = append(m.trash, modelTrashEntry{e, ino, keep, at})
 	}
 }
 
 // restore gives the inode of the trash's entry i a name, if the directory is in the tree and the name is free.
-func (m *model) restore(i int, to NameInDir) (done bool) {
+func (m *treeModel) restore(i int, to NameInDir) (done bool) {
 	d, k := m.dir(to.Dir)
 	if k != 0 || d.names[to.Name] != 0 {
 		return false
@@ -263,13 +263,13 @@ func (m *model) restore(i int, to NameInDir) (done bool) {
 }
 
 // inTrash reports whether only the trash keeps an inode.
-func (m *model) inTrash(i Ino) bool {
-	return slices.ContainsFunc(m.trash, func(e removal) bool { return e.ino == i }) && m.files[i].links == 0
+func (m *treeModel) inTrash(i Ino) bool {
+	return slices.ContainsFunc(m.trash, func(e modelTrashEntry) bool { return e.ino == i }) && m.files[i].links == 0
 }
 
-func (m *model) orphan(i Ino) bool { return i != Root && m.files[i].links == 0 && !m.inTrash(i) }
+func (m *treeModel) isOrphan(i Ino) bool { return i != Root && m.files[i].links == 0 && !m.inTrash(i) }
 
-func (m *model) rename(op Rename) fault.Kind {
+func (m *treeModel) rename(op Rename) fault.Kind {
 	od, k := m.dir(op.OldDir)
 	if k != 0 {
 		return k
@@ -290,9 +290,9 @@ func (m *model) rename(op Rename) fault.Kind {
 		return fault.Exist
 	case !there && op.Flags == RenameExchange:
 		return fault.NotExist
-	case f.typ == Dir && m.below(op.NewDir, i):
+	case f.typ == Dir && m.isAtOrBelow(op.NewDir, i):
 		return fault.Loop
-	case op.Flags == RenameExchange && m.files[j].typ == Dir && m.below(op.OldDir, j):
+	case op.Flags == RenameExchange && m.files[j].typ == Dir && m.isAtOrBelow(op.OldDir, j):
 		return fault.Loop
 	case there && i == j:
 		return 0
@@ -326,7 +326,7 @@ func (m *model) rename(op Rename) fault.Kind {
 
 	m.markRename(op, i, j)
 	if there {
-		m.unname(NameInDir{op.NewDir, op.NewName}, op.Time, f.typ == File)
+		m.removeName(NameInDir{op.NewDir, op.NewName}, op.Time, f.typ == File)
 	}
 	delete(od.names, op.OldName)
 	nd.names[op.NewName] = i

@@ -11,21 +11,21 @@ import (
 	"dfs/net/fault"
 )
 
-// tree is the drive for the table of renames:
+// newRenameDrive is the drive for the table of renames:
 //
 //	f, g     files
 //	h        another name of f
 //	d/       with d/x (a file) and d/sub/
 //	e/       empty
-func tree(t *testing.T) (*drive, map[string]Ino) {
+func newRenameDrive(t *testing.T) (*driveFixture, map[string]Ino) {
 	d := newDrive(t, 1)
-	m := map[string]Ino{"f": d.file("f"), "g": d.file("g")}
-	d.do(Link{Ino: m["f"], Dir: Root, Name: "h", Time: 2})
+	m := map[string]Ino{"f": d.createFile("f"), "g": d.createFile("g")}
+	d.mustApply(Link{Ino: m["f"], Dir: Root, Name: "h", Time: 2})
 	m["h"] = m["f"]
-	m["d"] = d.dir(Root, "d")
-	m["d/x"] = d.do(Create{Dir: m["d"], Name: "x", Type: File, Time: 2}).Inode.Ino
-	m["d/sub"] = d.dir(m["d"], "sub")
-	m["e"] = d.dir(Root, "e")
+	m["d"] = d.createDir(Root, "d")
+	m["d/x"] = d.mustApply(Create{Dir: m["d"], Name: "x", Type: File, Time: 2}).Inode.Ino
+	m["d/sub"] = d.createDir(m["d"], "sub")
+	m["e"] = d.createDir(Root, "e")
 	return d, m
 }
 
@@ -74,19 +74,19 @@ func TestRenameTable(t *testing.T) {
 		{"f", "g/y", 0, fault.NotDir, ""},
 	} {
 		t.Run(fmt.Sprintf("%.8s to %.8s %d", c.old, c.new, c.flags), func(t *testing.T) {
-			d, was := tree(t)
-			oldDir, oldName := split(was, c.old)
-			newDir, newName := split(was, c.new)
+			d, was := newRenameDrive(t)
+			oldDir, oldName := splitPath(was, c.old)
+			newDir, newName := splitPath(was, c.new)
 			op := Rename{OldDir: oldDir, OldName: oldName, NewDir: newDir, NewName: newName, Flags: c.flags, Time: 9}
 			if c.want != 0 {
-				d.refuse(c.want, op)
+				d.requireRefused(c.want, op)
 				return
 			}
 
-			d.do(op)
+			d.mustApply(op)
 			for _, w := range strings.Fields(c.after) {
 				path, of, there := strings.Cut(w, "=")
-				got, err := d.walk(strings.TrimPrefix(path, "-"))
+				got, err := d.lookupPath(strings.TrimPrefix(path, "-"))
 				if there && (err != nil || got.Ino != was[of]) {
 					t.Errorf("%s is %d (%v), want %s", path, got.Ino, err, of)
 				}
@@ -98,7 +98,7 @@ func TestRenameTable(t *testing.T) {
 	}
 }
 
-func split(m map[string]Ino, path string) (Ino, string) {
+func splitPath(m map[string]Ino, path string) (Ino, string) {
 	if dir, name, ok := strings.Cut(path, "/"); ok {
 		if dir2, name2, ok := strings.Cut(name, "/"); ok {
 			return m[dir+"/"+dir2], name2
@@ -108,7 +108,7 @@ func split(m map[string]Ino, path string) (Ino, string) {
 	return Root, path
 }
 
-func (d *drive) walk(path string) (Inode, error) {
+func (d *driveFixture) lookupPath(path string) (Inode, error) {
 	v := d.view()
 	defer v.Close()
 	n, err := v.Stat(Root)
@@ -122,43 +122,44 @@ func (d *drive) walk(path string) (Inode, error) {
 
 func TestNamesThatAreRefused(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
+	f := d.createFile("f")
 	for name, kind := range map[string]fault.Kind{"": fault.Invalid, ".": fault.Invalid,
 		"..": fault.Invalid, "a/b": fault.Invalid,
 		"a\x00": fault.Invalid, strings.Repeat("x", 256): fault.NameTooLong, "f": fault.Exist} {
-		d.refuse(kind, Create{Dir: Root, Name: name, Type: File})
-		d.refuse(kind, Link{Ino: f, Dir: Root, Name: name})
+		d.requireRefused(kind, Create{Dir: Root, Name: name, Type: File})
+		d.requireRefused(kind, Link{Ino: f, Dir: Root, Name: name})
 	}
 
-	d.do(Create{Dir: Root, Name: strings.Repeat("x", 255), Type: File})
-	d.do(Create{Dir: Root, Name: "s", Type: Symlink, Target: strings.Repeat("t", TargetMax)})
-	d.refuse(fault.NameTooLong, Create{Dir: Root, Name: "s2", Type: Symlink, Target: strings.Repeat("t", TargetMax+1)})
-	d.refuse(fault.Invalid, Create{Dir: Root, Name: "s2", Type: Symlink})
-	d.refuse(fault.Invalid, Create{Dir: Root, Name: "s2", Type: 99})
-	d.refuse(fault.NotDir, Create{Dir: f, Name: "a", Type: File})
-	d.refuse(fault.NotExist, Create{Dir: 77, Name: "a", Type: File})
+	d.mustApply(Create{Dir: Root, Name: strings.Repeat("x", 255), Type: File})
+	d.mustApply(Create{Dir: Root, Name: "s", Type: Symlink, Target: strings.Repeat("t", TargetMax)})
+	d.requireRefused(fault.NameTooLong,
+		Create{Dir: Root, Name: "s2", Type: Symlink, Target: strings.Repeat("t", TargetMax+1)})
+	d.requireRefused(fault.Invalid, Create{Dir: Root, Name: "s2", Type: Symlink})
+	d.requireRefused(fault.Invalid, Create{Dir: Root, Name: "s2", Type: 99})
+	d.requireRefused(fault.NotDir, Create{Dir: f, Name: "a", Type: File})
+	d.requireRefused(fault.NotExist, Create{Dir: 77, Name: "a", Type: File})
 
-	e := d.dir(Root, "e")
-	d.refuse(fault.IsDir, Link{Ino: e, Dir: Root, Name: "e2"})
-	d.refuse(fault.IsDir, Unlink{Dir: Root, Name: "e"})
-	d.refuse(fault.NotDir, Rmdir{Dir: Root, Name: "f"})
-	d.do(Rmdir{Dir: Root, Name: "e"})
-	d.refuse(fault.NotExist, Create{Dir: e, Name: "a", Type: File})
-	d.refuse(fault.Exist, FormatDrive{})
+	e := d.createDir(Root, "e")
+	d.requireRefused(fault.IsDir, Link{Ino: e, Dir: Root, Name: "e2"})
+	d.requireRefused(fault.IsDir, Unlink{Dir: Root, Name: "e"})
+	d.requireRefused(fault.NotDir, Rmdir{Dir: Root, Name: "f"})
+	d.mustApply(Rmdir{Dir: Root, Name: "e"})
+	d.requireRefused(fault.NotExist, Create{Dir: e, Name: "a", Type: File})
+	d.requireRefused(fault.Exist, FormatDrive{})
 }
 
 func TestNewFilesInheritFromTheirDirectory(t *testing.T) {
 	d := newDrive(t, 1)
-	shared := d.do(Create{Dir: Root, Name: "shared", Type: Dir, Mode: 0o2775, GID: 50}).Inode.Ino
-	f := d.do(Create{Dir: shared, Name: "f", Type: File, Mode: 0o664, GID: 7}).Inode
-	s := d.do(Create{Dir: shared, Name: "s", Type: Dir, Mode: 0o755, GID: 7}).Inode
+	shared := d.mustApply(Create{Dir: Root, Name: "shared", Type: Dir, Mode: 0o2775, GID: 50}).Inode.Ino
+	f := d.mustApply(Create{Dir: shared, Name: "f", Type: File, Mode: 0o664, GID: 7}).Inode
+	s := d.mustApply(Create{Dir: shared, Name: "s", Type: Dir, Mode: 0o755, GID: 7}).Inode
 	if f.GID != 50 || f.Mode != 0o664 || s.GID != 50 || s.Mode != 0o2755 {
 		t.Fatalf("%+v\n%+v", f, s)
 	}
 	layout := f.Layout
 	layout.Copies = 3
-	d.do(SetAttr{Ino: shared, Mask: SetLayout, Layout: layout})
-	if g := d.do(Create{Dir: shared, Name: "g", Type: File}).Inode; g.Layout != layout {
+	d.mustApply(SetAttr{Ino: shared, Mask: SetLayout, Layout: layout})
+	if g := d.mustApply(Create{Dir: shared, Name: "g", Type: File}).Inode; g.Layout != layout {
 		t.Fatalf("%+v", g.Layout)
 	}
 }
@@ -166,10 +167,10 @@ func TestNewFilesInheritFromTheirDirectory(t *testing.T) {
 // A directory's mtime increases with every change of its names, whatever the clocks show.
 func TestDirectoryMtimeStrictlyIncreases(t *testing.T) {
 	d := newDrive(t, 1)
-	a := d.dir(Root, "a")
+	a := d.createDir(Root, "a")
 	last := d.stat(a).Mtime
 
-	moved := func(what string) {
+	requireLaterMtime := func(what string) {
 		t.Helper()
 		if now := d.stat(a).Mtime; now <= last {
 			t.Fatalf("%s: %d after %d", what, now, last)
@@ -178,18 +179,18 @@ func TestDirectoryMtimeStrictlyIncreases(t *testing.T) {
 		}
 	}
 
-	f := d.do(Create{Dir: a, Name: "f", Type: File, Time: 100}).Inode.Ino
-	moved("create")
-	d.do(Link{Ino: f, Dir: a, Name: "g", Time: 50})
-	moved("link at an earlier time")
-	d.do(Rename{OldDir: a, OldName: "g", NewDir: a, NewName: "h"})
-	moved("rename")
-	d.do(Unlink{Dir: a, Name: "h"})
-	moved("unlink")
-	d.do(Create{Dir: a, Name: "s", Type: Dir})
-	moved("mkdir")
-	d.do(Rmdir{Dir: a, Name: "s"})
-	moved("rmdir")
+	f := d.mustApply(Create{Dir: a, Name: "f", Type: File, Time: 100}).Inode.Ino
+	requireLaterMtime("create")
+	d.mustApply(Link{Ino: f, Dir: a, Name: "g", Time: 50})
+	requireLaterMtime("link at an earlier time")
+	d.mustApply(Rename{OldDir: a, OldName: "g", NewDir: a, NewName: "h"})
+	requireLaterMtime("rename")
+	d.mustApply(Unlink{Dir: a, Name: "h"})
+	requireLaterMtime("unlink")
+	d.mustApply(Create{Dir: a, Name: "s", Type: Dir})
+	requireLaterMtime("mkdir")
+	d.mustApply(Rmdir{Dir: a, Name: "s"})
+	requireLaterMtime("rmdir")
 }
 
 // A listing that continues while names come and go shows each remaining name exactly once.
@@ -204,12 +205,12 @@ func TestListingSurvivesChange(t *testing.T) {
 
 			d := newDrive(t, 1)
 			r := rand.New(rand.NewPCG(1, 2))
-			dir := d.dir(Root, "dir")
+			dir := d.createDir(Root, "dir")
 			names := map[string]bool{} // true for names that stay
 			for i := range 120 {
 				name := fmt.Sprintf("%d", 100+i)
 				names[name] = i%2 == 0
-				d.do(Create{Dir: dir, Name: name, Type: File})
+				d.mustApply(Create{Dir: dir, Name: name, Type: File})
 			}
 
 			seen := map[string]int{}
@@ -234,10 +235,10 @@ func TestListingSurvivesChange(t *testing.T) {
 
 				for range 5 {
 					name := fmt.Sprintf("%d", 101+2*r.IntN(60))
-					if _, err := d.walk("dir/" + name); err == nil {
-						d.do(Unlink{Dir: dir, Name: name})
+					if _, err := d.lookupPath("dir/" + name); err == nil {
+						d.mustApply(Unlink{Dir: dir, Name: name})
 					} else {
-						d.do(Create{Dir: dir, Name: name, Type: File})
+						d.mustApply(Create{Dir: dir, Name: name, Type: File})
 					}
 				}
 			}
@@ -252,10 +253,10 @@ func TestListingSurvivesChange(t *testing.T) {
 			list, _ := v.List(dir, 0, 1000)
 			v.Close()
 			for _, e := range list {
-				d.do(Unlink{Dir: dir, Name: e.Name})
+				d.mustApply(Unlink{Dir: dir, Name: e.Name})
 			}
-			d.do(Rmdir{Dir: Root, Name: "dir"})
-			for k := range d.dump() {
+			d.mustApply(Rmdir{Dir: Root, Name: "dir"})
+			for k := range d.dumpKeys() {
 				if strings.HasPrefix(k, string(dirPrefix(dir))) {
 					t.Fatalf("%q is left of an empty directory", k)
 				}
@@ -271,13 +272,13 @@ func TestTooManyNamesOfOneHash(t *testing.T) {
 	defer func() { hashName = was }()
 	d := newDrive(t, 1)
 	for i := range 256 {
-		d.file(fmt.Sprint(i))
+		d.createFile(fmt.Sprint(i))
 	}
-	d.refuse(fault.NoSpace, Create{Dir: Root, Name: "one more", Type: File})
-	d.do(Unlink{Dir: Root, Name: "100"})
-	d.do(Create{Dir: Root, Name: "one more", Type: File})
+	d.requireRefused(fault.NoSpace, Create{Dir: Root, Name: "one more", Type: File})
+	d.mustApply(Unlink{Dir: Root, Name: "100"})
+	d.mustApply(Create{Dir: Root, Name: "one more", Type: File})
 	for _, name := range []string{"0", "255", "one more"} {
-		if _, err := d.walk(name); err != nil {
+		if _, err := d.lookupPath(name); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -285,22 +286,22 @@ func TestTooManyNamesOfOneHash(t *testing.T) {
 
 func TestLinksAreCounted(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
+	f := d.createFile("f")
 	for i := range 3 {
-		d.do(Link{Ino: f, Dir: Root, Name: fmt.Sprint("l", i)})
+		d.mustApply(Link{Ino: f, Dir: Root, Name: fmt.Sprint("l", i)})
 	}
 
 	for i, name := range []string{"f", "l0", "l1", "l2"} {
 		if n := d.stat(f).Nlink; n != uint32(4-i) {
 			t.Fatalf("%d links", n)
 		}
-		d.do(Unlink{Dir: Root, Name: name})
+		d.mustApply(Unlink{Dir: Root, Name: name})
 	}
-	if c := d.last(); !slices.Equal(c.Orphaned, []Ino{f}) || !slices.Contains(c.Attrs, f) ||
+	if c := d.lastChange(); !slices.Equal(c.Orphaned, []Ino{f}) || !slices.Contains(c.Attrs, f) ||
 		!slices.Contains(c.Attrs, Root) {
 		t.Fatalf("%+v", c)
 	}
-	d.refuse(fault.NotExist, Link{Ino: f, Dir: Root, Name: "again"})
+	d.requireRefused(fault.NotExist, Link{Ino: f, Dir: Root, Name: "again"})
 
 	v := d.view()
 	if o, err := v.Orphans(0, 9); err != nil || !slices.Equal(o, []Ino{f}) {
@@ -308,28 +309,29 @@ func TestLinksAreCounted(t *testing.T) {
 	}
 	v.Close()
 
-	d.do(ReapOrphans{Inos: []Ino{f, Root, 99}})
-	if c := d.last(); !slices.Equal(c.Gone, []Ino{f}) {
+	d.mustApply(ReapOrphans{Inos: []Ino{f, Root, 99}})
+	if c := d.lastChange(); !slices.Equal(c.Gone, []Ino{f}) {
 		t.Fatalf("%+v", c)
 	}
-	d.refuse(fault.Stale, SetAttr{Ino: f, Mask: SetMode})
-	d.refuse(fault.Stale, Commit{Ino: f})
+	d.requireRefused(fault.Stale, SetAttr{Ino: f, Mask: SetMode})
+	d.requireRefused(fault.Stale, Commit{Ino: f})
 }
 
 // A file created without a name is an orphan. It is not reaped while its creator may still name it. It can get names
 // until it loses its last one.
 func TestNamelessFiles(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.do(Create{Dir: Root, Name: Nameless, Type: File, Mode: 0o600, Time: 5, Delegate: true}).Inode
-	if f.Nlink != 0 || f.DelegatedTo == 0 || d.stat(Root).Size != 0 || !slices.Equal(d.last().Orphaned, []Ino{f.Ino}) {
+	f := d.mustApply(Create{Dir: Root, Name: Nameless, Type: File, Mode: 0o600, Time: 5, Delegate: true}).Inode
+	if f.Nlink != 0 || f.DelegatedTo == 0 || d.stat(Root).Size != 0 ||
+		!slices.Equal(d.lastChange().Orphaned, []Ino{f.Ino}) {
 		t.Fatalf("%+v", f)
 	}
 
-	d.do(ReapOrphans{Inos: []Ino{f.Ino}})
-	d.do(Link{Ino: f.Ino, Dir: Root, Name: "f", Time: 6})
-	d.do(EndDelegation{Session: f.DelegatedTo, Inos: []Ino{f.Ino}})
-	d.do(ReapOrphans{Inos: []Ino{f.Ino}})
-	if n, err := d.walk("f"); err != nil || n.Ino != f.Ino || n.Nlink != 1 {
+	d.mustApply(ReapOrphans{Inos: []Ino{f.Ino}})
+	d.mustApply(Link{Ino: f.Ino, Dir: Root, Name: "f", Time: 6})
+	d.mustApply(EndDelegation{Session: f.DelegatedTo, Inos: []Ino{f.Ino}})
+	d.mustApply(ReapOrphans{Inos: []Ino{f.Ino}})
+	if n, err := d.lookupPath("f"); err != nil || n.Ino != f.Ino || n.Nlink != 1 {
 		t.Fatalf("%+v, %v", n, err)
 	}
 
@@ -339,14 +341,14 @@ func TestNamelessFiles(t *testing.T) {
 	}
 	v.Close()
 
-	d.do(Unlink{Dir: Root, Name: "f"})
-	d.refuse(fault.NotExist, Link{Ino: f.Ino, Dir: Root, Name: "again"})
+	d.mustApply(Unlink{Dir: Root, Name: "f"})
+	d.requireRefused(fault.NotExist, Link{Ino: f.Ino, Dir: Root, Name: "again"})
 
-	g := d.do(Create{Dir: Root, Name: Nameless, Type: File, Delegate: true}).Inode
-	d.do(EndDelegation{Session: g.DelegatedTo, Inos: []Ino{g.Ino}})
-	d.do(ReapOrphans{Inos: []Ino{f.Ino, g.Ino}})
-	if c := d.last(); !slices.Equal(c.Gone, []Ino{f.Ino, g.Ino}) {
+	g := d.mustApply(Create{Dir: Root, Name: Nameless, Type: File, Delegate: true}).Inode
+	d.mustApply(EndDelegation{Session: g.DelegatedTo, Inos: []Ino{g.Ino}})
+	d.mustApply(ReapOrphans{Inos: []Ino{f.Ino, g.Ino}})
+	if c := d.lastChange(); !slices.Equal(c.Gone, []Ino{f.Ino, g.Ino}) {
 		t.Fatalf("%+v", c)
 	}
-	d.refuse(fault.Invalid, Create{Dir: Root, Name: Nameless, Type: Dir})
+	d.requireRefused(fault.Invalid, Create{Dir: Root, Name: Nameless, Type: Dir})
 }

@@ -21,8 +21,8 @@ import (
 	"dfs/net/wire"
 )
 
-// every returns one op of each kind with all fields set.
-func every() []Op {
+// sampleOps returns one op of each kind with all fields set.
+func sampleOps() []Op {
 	p, q := cluster.PeerID{1, 2}, cluster.PeerID{3}
 	l := placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{p, q}}
 	es := []extent.Extent{
@@ -87,7 +87,7 @@ func TestOpsEncodeEveryField(t *testing.T) {
 			continue
 		}
 		op := k.read(wire.NewReader(nil))
-		for _, full := range every() { // some fields count only together with others
+		for _, full := range sampleOps() { // some fields count only together with others
 			if full.kind() == k && !reflect.ValueOf(full).IsZero() {
 				op = full
 			}
@@ -103,7 +103,7 @@ func TestOpsEncodeEveryField(t *testing.T) {
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(op)) {
 			changed := reflect.New(reflect.TypeOf(op)).Elem()
 			changed.Set(reflect.ValueOf(op))
-			if field.IsExported() && alter(changed.FieldByIndex(field.Index)) &&
+			if field.IsExported() && changeValue(changed.FieldByIndex(field.Index)) &&
 				bytes.Equal(Encode(changed.Interface().(Op)), Encode(op)) {
 				t.Errorf("%T does not encode %s", op, field.Name)
 			}
@@ -111,8 +111,8 @@ func TestOpsEncodeEveryField(t *testing.T) {
 	}
 }
 
-// alter gives v another value, and reports whether it knows how.
-func alter(v reflect.Value) bool {
+// changeValue gives v another value, and reports whether it knows how.
+func changeValue(v reflect.Value) bool {
 	switch {
 	case v.CanInt():
 		v.SetInt(v.Int() + 1)
@@ -123,9 +123,9 @@ func alter(v reflect.Value) bool {
 	case v.Kind() == reflect.String:
 		v.SetString(v.String() + "x")
 	case v.Kind() == reflect.Array:
-		return alter(v.Index(0))
+		return changeValue(v.Index(0))
 	case v.Kind() == reflect.Struct:
-		return alter(v.Field(0))
+		return changeValue(v.Field(0))
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() != reflect.Interface:
 		v.Set(reflect.MakeSlice(v.Type(), v.Len()+1, v.Len()+1))
 	default:
@@ -164,7 +164,7 @@ func TestOpsAreComplete(t *testing.T) {
 
 func TestOpsReadBack(t *testing.T) {
 	seen := map[byte]bool{}
-	for _, op := range every() {
+	for _, op := range sampleOps() {
 		seen[op.kind().number] = true
 		b := Encode(op)
 		got, err := Decode(b)
@@ -215,7 +215,7 @@ func TestLateFieldsReadBack(t *testing.T) {
 		Create{Dir: 1, Name: "n", Type: File, Ino: 7, Umask: 0o77},
 		Unlink{Dir: 1, Name: "n", Origin: RemovalOrigin{7, OwnFile}},
 		Rmdir{Dir: 1, Name: "n", Origin: RemovalOrigin{7, Deliberate}},
-		loggedCommit(),
+		sampleLoggedCommit(),
 		Commit{Ino: 1, Extents: []extent.Extent{extent.NewInline(7, "tiny")}, End: 4, Time: 5},
 		Commit{Ino: 1, Extents: []extent.Extent{extent.NewInline(7, strings.Repeat("x", extent.InlineMax))},
 			Attrs: SetAttr{Ino: 1, Mask: SetMode}},
@@ -293,12 +293,12 @@ func FuzzInode(f *testing.F) {
 // A decoded op encodes to bytes that decode to the same op.
 func FuzzOp(f *testing.F) {
 	f.Add([]byte("hourly=24, daily = 7"))
-	f.Add(Encode(loggedCommit())[1:])
-	for _, op := range every() {
+	f.Add(Encode(sampleLoggedCommit())[1:])
+	for _, op := range sampleOps() {
 		f.Add(Encode(op)[1:])
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		retentionReadsBack(t, string(b))
+		checkScheduleRoundTrip(t, string(b))
 		op, err := decodeOp(b)
 		if err != nil {
 			return
@@ -316,7 +316,7 @@ func FuzzOp(f *testing.F) {
 
 // A random body, applied to a drive with some data, never does more than fail.
 func FuzzApply(f *testing.F) {
-	for _, op := range every() {
+	for _, op := range sampleOps() {
 		f.Add(Encode(op)[1:])
 	}
 
@@ -325,15 +325,15 @@ func FuzzApply(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	h := newHistory(11)
+	generator := newEntryGenerator(11)
 	for range 300 {
-		if _, err := l.Propose(Encode(h.op())); err != nil {
+		if _, err := l.Propose(Encode(generator.randomOp())); err != nil {
 			f.Fatal(err)
 		}
 	}
 
 	f.Fuzz(func(t *testing.T, b []byte) {
-		m := machine(t, base.Clone())
+		m := newStateMachine(t, base.Clone())
 		p := raft.Proposal{Session: 1, Seq: l.Proposed() + 1, Low: l.Proposed(), Body: append([]byte{tag}, b...)}
 		rs, err := m.Apply(l.Index()+1, []raft.Proposal{p})
 		if (err == nil) != m.Knows(p.Body) {

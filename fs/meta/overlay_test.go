@@ -8,7 +8,7 @@ import (
 // The overlay changes in place while no view is open. An open view must keep showing the names of its beginning.
 func TestViewsOfAnOverlayDoNotChange(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	f := d.file("f")
+	f := d.createFile("f")
 	r := d.kv.At(d.kv.Newest())
 	defer r.Close()
 

@@ -10,21 +10,21 @@ import (
 // that only this snapshot told apart are joined. The joined piece must not displace one that an older snapshot needs.
 func TestMergeIntoADeletedSnapshotKeepsOlderOnes(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	f := d.file("f")
+	f := d.createFile("f")
 	write := func(e extent.Extent) {
-		d.do(Commit{Ino: f, Extents: []extent.Extent{e}, End: e.End(), Synced: true, EndDelegation: true})
+		d.mustApply(Commit{Ino: f, Extents: []extent.Extent{e}, End: e.End(), Synced: true, EndDelegation: true})
 	}
 
-	kept := d.extent(1, 1, 2)
+	kept := d.newExtent(1, 1, 2)
 	write(kept)
-	oldest := d.snapshot(Root, "oldest")
-	write(d.extent(0, 1, 2))
-	d.snapshot(Root, "middle")
-	write(d.extent(1, 1, 2))
-	d.snapshot(Root, "newest")
-	write(d.extent(0, 2, 2))
+	oldest := d.takeSnapshot(Root, "oldest")
+	write(d.newExtent(0, 1, 2))
+	d.takeSnapshot(Root, "middle")
+	write(d.newExtent(1, 1, 2))
+	d.takeSnapshot(Root, "newest")
+	write(d.newExtent(0, 2, 2))
 
-	d.do(DropSnapshot{Dir: Root, Name: "newest"})
+	d.mustApply(DropSnapshot{Dir: Root, Name: "newest"})
 	v := d.view()
 	late, _, err := new(HistoryPruner).Next(v)
 	shadow := must(v.Shadows(f))[1]
@@ -33,9 +33,9 @@ func TestMergeIntoADeletedSnapshotKeepsOlderOnes(t *testing.T) {
 		t.Fatal(late, err)
 	}
 
-	d.do(DropSnapshot{Dir: Root, Name: "middle"})
-	d.do(ReplaceExtents{Ino: shadow, Old: d.extents(shadow), New: []extent.Extent{d.extent(0, 2, 2)}})
-	d.do(late)
+	d.mustApply(DropSnapshot{Dir: Root, Name: "middle"})
+	d.mustApply(ReplaceExtents{Ino: shadow, Old: d.extents(shadow), New: []extent.Extent{d.newExtent(0, 2, 2)}})
+	d.mustApply(late)
 	d.prune()
 
 	if got := d.extents(oldest.slot.inoOf(f)); len(got) != 1 || got[0].Span != kept.Span {

@@ -10,15 +10,15 @@ import (
 	"dfs/net/fault"
 )
 
-// punch makes a hole of random blocks in a random file.
-func (w *world) punch() {
-	i := w.aFile()
-	f := w.m.files[i]
+// punchRandomHole makes a hole of random blocks in a random file.
+func (w *randomWorkload) punchRandomHole() {
+	i := w.randomFile()
+	f := w.model.files[i]
 	if f.typ != File {
 		return
 	}
-	off, n := w.r.Int64N(36), 1+w.r.Int64N(8)
-	w.do(PunchHole{Ino: i, Off: off * 512, N: n * 512, Time: Time(w.clock)})
+	off, n := w.rng.Int64N(36), 1+w.rng.Int64N(8)
+	w.mustApply(PunchHole{Ino: i, Off: off * 512, N: n * 512, Time: Time(w.clock)})
 	clear(f.data[min(len(f.data), int(off)*512):min(len(f.data), int(off+n)*512)])
 }
 
@@ -26,13 +26,13 @@ func (w *world) punch() {
 // data next to it.
 func TestPunch(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
-	a, b, c := d.extent(0, 8, 1), d.extent(10, 4, 1), d.extent(14, 8, 1)
+	f := d.createFile("f")
+	a, b, c := d.newExtent(0, 8, 1), d.newExtent(10, 4, 1), d.newExtent(14, 8, 1)
 	d.write(f, a, b, c)
 	before := d.stat(f)
 	d.changes = nil
 
-	r := d.do(PunchHole{Ino: f, Off: 4 * 512, N: 14 * 512, Mtime: 1, Time: 2})
+	r := d.mustApply(PunchHole{Ino: f, Off: 4 * 512, N: 14 * 512, Mtime: 1, Time: 2})
 	left, _ := a.Clip(0, 4*512)
 	right, _ := c.Clip(18*512, 22*512)
 	if m := d.extents(f); !slices.EqualFunc(m, extent.Map{left, right}, extent.Extent.Same) {
@@ -56,8 +56,8 @@ func TestPunch(t *testing.T) {
 	}
 
 	d.changes = nil
-	d.do(PunchHole{Ino: f, Off: 4 * 512, N: 14 * 512, Time: 3}) // a hole in a hole changes no bytes
-	d.do(PunchHole{Ino: f, Off: 1 << 40, N: 512, Time: 3})
+	d.mustApply(PunchHole{Ino: f, Off: 4 * 512, N: 14 * 512, Time: 3}) // a hole in a hole changes no bytes
+	d.mustApply(PunchHole{Ino: f, Off: 1 << 40, N: 512, Time: 3})
 	for _, ch := range d.changes {
 		if len(ch.Data)+len(ch.Freed) > 0 {
 			t.Fatalf("%+v", ch)
@@ -69,16 +69,16 @@ func TestPunch(t *testing.T) {
 // there.
 func TestHugeHoleTakesManyOps(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
-	d.fill(f, 5000)
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 2600 * 512})
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 5000 * 512})
+	f := d.createFile("f")
+	d.fillWithExtents(f, 5000)
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 2600 * 512})
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 5000 * 512})
 	if n := d.stat(f); n.Blocks != 2600 {
 		t.Fatalf("%d blocks", n.Blocks)
 	}
 
 	rounds := 1
-	for d.do(PunchHole{Ino: f, Off: 100 * 512, N: 4900 * 512}).More {
+	for d.mustApply(PunchHole{Ino: f, Off: 100 * 512, N: 4900 * 512}).More {
 		rounds++
 		if m := d.extents(f); len(m) < 100 || (len(m) > 100 && m[100].Off == 100*512) {
 			t.Fatalf("%d extents after %d rounds", len(m), rounds)
@@ -88,7 +88,7 @@ func TestHugeHoleTakesManyOps(t *testing.T) {
 		t.Fatalf("%d extents, %d blocks after %d rounds", len(m), d.stat(f).Blocks, rounds)
 	}
 
-	for d.do(TrimTruncated{Ino: f}).More {
+	for d.mustApply(TrimTruncated{Ino: f}).More {
 	}
 	if u := d.usage(); u.Blocks != 100 || u.Extents != 100 {
 		t.Fatalf("%+v", u)
@@ -97,8 +97,8 @@ func TestHugeHoleTakesManyOps(t *testing.T) {
 
 func TestPunchesThatAreRefused(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
-	d.do(Create{Dir: Root, Name: "l", Type: Symlink, Target: "t"})
+	f := d.createFile("f")
+	d.mustApply(Create{Dir: Root, Name: "l", Type: Symlink, Target: "t"})
 	for _, x := range []struct {
 		op   PunchHole
 		want fault.Kind

@@ -9,8 +9,8 @@ import (
 	"dfs/net/fault"
 )
 
-// hasHistory compares the count with numbers of blocks. The key 0 is the part outside of all quotas.
-func (d *drive) hasHistory(when string, total int64, want map[Ino]int64) {
+// requireHistoryUsage compares the count with numbers of blocks. The key 0 is the part outside of all quotas.
+func (d *driveFixture) requireHistoryUsage(when string, total int64, want map[Ino]int64) {
 	d.t.Helper()
 	v := d.view()
 	defer v.Close()
@@ -31,118 +31,118 @@ func (d *drive) hasHistory(when string, total int64, want map[Ino]int64) {
 	}
 }
 
-func (d *drive) limited(parent Ino, name string) Ino {
-	dir := d.dir(parent, name)
-	d.do(SetQuota{Dir: dir, MaxBytes: 1 << 30, MaxFiles: NoLimit})
+func (d *driveFixture) createQuotaDir(parent Ino, name string) Ino {
+	dir := d.createDir(parent, name)
+	d.mustApply(SetQuota{Dir: dir, MaxBytes: 1 << 30, MaxFiles: NoLimit})
 	return dir
 }
 
 func TestHistoryCountsEachBlockOnce(t *testing.T) {
 	d := newTrashDrive(t)
-	ann := d.limited(Root, "ann")
-	file := d.filled(ann, "file", 8)
-	d.snapshot(Root, "first")
-	d.snapshot(Root, "second")
-	d.hasHistory("unchanged", 0, nil)
+	ann := d.createQuotaDir(Root, "ann")
+	file := d.createFilledFile(ann, "file", 8)
+	d.takeSnapshot(Root, "first")
+	d.takeSnapshot(Root, "second")
+	d.requireHistoryUsage("unchanged", 0, nil)
 
-	d.write(file, d.extent(0, 3, 2))
-	d.hasHistory("overwritten in part", 3, map[Ino]int64{ann: 3})
+	d.write(file, d.newExtent(0, 3, 2))
+	d.requireHistoryUsage("overwritten in part", 3, map[Ino]int64{ann: 3})
 
-	d.do(SetAttr{Ino: file, Mask: SetSize | KeepOld, Time: 1e18})
-	if len(d.trashed()) != 1 {
+	d.mustApply(SetAttr{Ino: file, Mask: SetSize | KeepOld, Time: 1e18})
+	if len(d.trashEntries()) != 1 {
 		t.Fatal("the truncation has left no version")
 	}
-	d.hasHistory("in a version and in a shadow", 11, map[Ino]int64{ann: 11})
+	d.requireHistoryUsage("in a version and in a shadow", 11, map[Ino]int64{ann: 11})
 
-	original := d.filled(ann, "original", 100)
-	d.do(CloneRange{Src: original, Dst: d.fileIn(Root, "copy"), N: 60 * 512})
-	d.do(Unlink{Dir: ann, Name: "original"})
-	d.hasHistory("shared with a present file", 51, map[Ino]int64{ann: 51})
+	original := d.createFilledFile(ann, "original", 100)
+	d.mustApply(CloneRange{Src: original, Dst: d.createFileIn(Root, "copy"), N: 60 * 512})
+	d.mustApply(Unlink{Dir: ann, Name: "original"})
+	d.requireHistoryUsage("shared with a present file", 51, map[Ino]int64{ann: 51})
 
-	d.do(Link{Ino: d.filled(ann, "a", 1000), Dir: ann, Name: "b"})
-	d.do(Unlink{Dir: ann, Name: "a"})
-	d.hasHistory("one name is left", 51, map[Ino]int64{ann: 51})
-	d.do(Unlink{Dir: ann, Name: "b"})
-	d.hasHistory("no name is left", 1051, map[Ino]int64{ann: 1051})
+	d.mustApply(Link{Ino: d.createFilledFile(ann, "a", 1000), Dir: ann, Name: "b"})
+	d.mustApply(Unlink{Dir: ann, Name: "a"})
+	d.requireHistoryUsage("one name is left", 51, map[Ino]int64{ann: 51})
+	d.mustApply(Unlink{Dir: ann, Name: "b"})
+	d.requireHistoryUsage("no name is left", 1051, map[Ino]int64{ann: 1051})
 
-	d.do(Unlink{Dir: Root, Name: "copy"})
-	d.hasHistory("shared by two histories", 1111, map[Ino]int64{ann: 1051, 0: 60})
+	d.mustApply(Unlink{Dir: Root, Name: "copy"})
+	d.requireHistoryUsage("shared by two histories", 1111, map[Ino]int64{ann: 1051, 0: 60})
 }
 
 func TestHistoryFollowsDirectories(t *testing.T) {
 	for _, keep := range []TrashRetention{0, 3600} {
 		d := newTrashDrive(t)
-		d.do(SetTrashRetention{Dir: Root, Keep: keep})
+		d.mustApply(SetTrashRetention{Dir: Root, Keep: keep})
 		remove := func(dir Ino, name string, ino Ino) {
 			if d.stat(ino).Type == Dir {
-				d.do(Rmdir{Dir: dir, Name: name})
+				d.mustApply(Rmdir{Dir: dir, Name: name})
 			} else {
-				d.do(Unlink{Dir: dir, Name: name})
+				d.mustApply(Unlink{Dir: dir, Name: name})
 			}
 			if keep == 0 {
-				d.do(ReapOrphans{Inos: []Ino{ino}})
+				d.mustApply(ReapOrphans{Inos: []Ino{ino}})
 			}
 		}
 
-		homes := d.dir(Root, "homes")
-		ann := d.limited(homes, "ann")
-		bob := d.dir(homes, "bob")
-		sub := d.dir(bob, "sub")
-		moved := d.filled(ann, "moved", 1)
-		deep := d.filled(sub, "deep", 10)
-		d.snapshot(Root, "first")
+		homes := d.createDir(Root, "homes")
+		ann := d.createQuotaDir(homes, "ann")
+		bob := d.createDir(homes, "bob")
+		sub := d.createDir(bob, "sub")
+		moved := d.createFilledFile(ann, "moved", 1)
+		deep := d.createFilledFile(sub, "deep", 10)
+		d.takeSnapshot(Root, "first")
 
 		d.move(ann, bob, "moved")
-		d.write(moved, d.extent(0, 1, 2))
+		d.write(moved, d.newExtent(0, 1, 2))
 		remove(sub, "deep", deep)
 		remove(bob, "sub", sub)
-		d.hasHistory("moved and removed", 11, map[Ino]int64{ann: 1, 0: 10})
+		d.requireHistoryUsage("moved and removed", 11, map[Ino]int64{ann: 1, 0: 10})
 
-		d.do(SetQuota{Dir: bob, MaxBytes: 1 << 30, MaxFiles: NoLimit})
-		d.do(SetQuota{Dir: homes, MaxBytes: NoLimit, MaxFiles: 100})
-		d.endWalks()
-		d.hasHistory("later quotas", 11, map[Ino]int64{ann: 1, bob: 10, homes: 11})
+		d.mustApply(SetQuota{Dir: bob, MaxBytes: 1 << 30, MaxFiles: NoLimit})
+		d.mustApply(SetQuota{Dir: homes, MaxBytes: NoLimit, MaxFiles: 100})
+		d.finishQuotaWalks()
+		d.requireHistoryUsage("later quotas", 11, map[Ino]int64{ann: 1, bob: 10, homes: 11})
 
 		remove(homes, "ann", ann)
-		d.hasHistory("the top of a quota is removed", 11, map[Ino]int64{bob: 10, homes: 11})
+		d.requireHistoryUsage("the top of a quota is removed", 11, map[Ino]int64{bob: 10, homes: 11})
 
-		d.do(SetQuota{Dir: homes, MaxBytes: NoLimit, MaxFiles: NoLimit})
-		d.endWalks()
-		d.hasHistory("a quota is removed", 11, map[Ino]int64{bob: 10, 0: 1})
+		d.mustApply(SetQuota{Dir: homes, MaxBytes: NoLimit, MaxFiles: NoLimit})
+		d.finishQuotaWalks()
+		d.requireHistoryUsage("a quota is removed", 11, map[Ino]int64{bob: 10, 0: 1})
 	}
 }
 
 func TestHistoryHasFilesThatAreNotReapedYet(t *testing.T) {
 	d := newQuotaDrive(t)
-	ann := d.limited(Root, "ann")
-	file := d.filled(ann, "file", 8)
-	d.snapshot(Root, "first")
-	d.write(file, d.extent(8, 2, 2))
-	d.do(Unlink{Dir: ann, Name: "file"})
-	d.hasHistory("an orphan", 8, map[Ino]int64{ann: 8})
-	d.do(ReapOrphans{Inos: []Ino{file}})
-	d.hasHistory("reaped", 8, map[Ino]int64{ann: 8})
+	ann := d.createQuotaDir(Root, "ann")
+	file := d.createFilledFile(ann, "file", 8)
+	d.takeSnapshot(Root, "first")
+	d.write(file, d.newExtent(8, 2, 2))
+	d.mustApply(Unlink{Dir: ann, Name: "file"})
+	d.requireHistoryUsage("an orphan", 8, map[Ino]int64{ann: 8})
+	d.mustApply(ReapOrphans{Inos: []Ino{file}})
+	d.requireHistoryUsage("reaped", 8, map[Ino]int64{ann: 8})
 }
 
 func TestHistoryLeavesOutWhatNoSnapshotSees(t *testing.T) {
 	d := newQuotaDrive(t)
-	file := d.filled(Root, "file", 8)
-	d.snapshot(d.dir(Root, "other"), "first")
-	d.write(file, d.extent(0, 8, 2))
-	if d.keysUnder('Y') != 1 {
+	file := d.createFilledFile(Root, "file", 8)
+	d.takeSnapshot(d.createDir(Root, "other"), "first")
+	d.write(file, d.newExtent(0, 8, 2))
+	if d.countKeys('Y') != 1 {
 		t.Fatal("the overwrite has left no shadow")
 	}
-	d.hasHistory("before pruning", 0, nil)
+	d.requireHistoryUsage("before pruning", 0, nil)
 }
 
 func TestHistoryCountEndsWithItsContext(t *testing.T) {
 	const files = 300 // more than a page
 	d := newTrashDrive(t)
 	for i := range files {
-		d.filled(Root, fmt.Sprint(i), 1)
-		d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
+		d.createFilledFile(Root, fmt.Sprint(i), 1)
+		d.mustApply(Unlink{Dir: Root, Name: fmt.Sprint(i)})
 	}
-	d.hasHistory("all", files, map[Ino]int64{0: files})
+	d.requireHistoryUsage("all", files, map[Ino]int64{0: files})
 
 	v := d.view()
 	defer v.Close()

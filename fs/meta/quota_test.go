@@ -17,22 +17,22 @@ import (
 	"dfs/net/testenv"
 )
 
-func newQuotaDrive(t *testing.T) *drive {
+func newQuotaDrive(t *testing.T) *driveFixture {
 	d := newDrive(t, 2)
-	d.fact(state.RaiseFormatLevel{Level: level.Newest})
+	d.applyFact(state.RaiseFormatLevel{Level: level.Newest})
 	return d
 }
 
-func (d *drive) filled(dir Ino, name string, blocks uint32) Ino {
+func (d *driveFixture) createFilledFile(dir Ino, name string, blocks uint32) Ino {
 	d.t.Helper()
-	ino := d.do(Create{Dir: dir, Name: name, Type: File, Mode: 0o644, Time: 1}).Inode.Ino
+	ino := d.mustApply(Create{Dir: dir, Name: name, Type: File, Mode: 0o644, Time: 1}).Inode.Ino
 	if blocks > 0 {
-		d.write(ino, d.extent(0, blocks, 1))
+		d.write(ino, d.newExtent(0, blocks, 1))
 	}
 	return ino
 }
 
-func (d *drive) uncounted() []Ino {
+func (d *driveFixture) dirsAwaitingCount() []Ino {
 	d.t.Helper()
 	v := d.view()
 	defer v.Close()
@@ -43,20 +43,20 @@ func (d *drive) uncounted() []Ino {
 	return list
 }
 
-// endWalks walks until no directory is listed.
-func (d *drive) endWalks() {
+// finishQuotaWalks walks until no directory is listed.
+func (d *driveFixture) finishQuotaWalks() {
 	d.t.Helper()
 	for range 1000 {
-		list := d.uncounted()
+		list := d.dirsAwaitingCount()
 		if len(list) == 0 {
 			return
 		}
-		d.do(CountQuotaTrees{Dirs: list})
+		d.mustApply(CountQuotaTrees{Dirs: list})
 	}
 	d.t.Fatal("the walk does not end")
 }
 
-func (d *drive) quotas() []Quota {
+func (d *driveFixture) quotas() []Quota {
 	d.t.Helper()
 	v := d.view()
 	defer v.Close()
@@ -67,7 +67,7 @@ func (d *drive) quotas() []Quota {
 	return list
 }
 
-func (d *drive) uses(dir Ino, blocks, files int64) {
+func (d *driveFixture) requireQuotaUsage(dir Ino, blocks, files int64) {
 	d.t.Helper()
 	list := d.quotas()
 	i := slices.IndexFunc(list, func(q Quota) bool { return q.Dir == dir })
@@ -76,8 +76,8 @@ func (d *drive) uses(dir Ino, blocks, files int64) {
 	}
 }
 
-// late applies an op as a mount sends it that has answered it already.
-func (d *drive) late(op Op) error {
+// applyBatched applies an op as a mount sends it that has answered it already.
+func (d *driveFixture) applyBatched(op Op) error {
 	d.t.Helper()
 	failures, err := d.ApplyBatch(Batch{Ops: []Op{op}})
 	if err != nil {
@@ -91,131 +91,132 @@ func (d *drive) late(op Op) error {
 
 func TestQuotaRefusesGrowth(t *testing.T) {
 	d := newQuotaDrive(t)
-	top := d.dir(Root, "top")
-	in := d.filled(top, "in", 4)
-	big := d.filled(Root, "big", 7)
-	small := d.filled(Root, "small", 6)
-	d.do(SetQuota{Dir: top, MaxBytes: 10 * 512, MaxFiles: 2})
+	top := d.createDir(Root, "top")
+	in := d.createFilledFile(top, "in", 4)
+	big := d.createFilledFile(Root, "big", 7)
+	small := d.createFilledFile(Root, "small", 6)
+	d.mustApply(SetQuota{Dir: top, MaxBytes: 10 * 512, MaxFiles: 2})
 
-	d.refuse(fault.Quota, Rename{OldDir: Root, OldName: "big", NewDir: top, NewName: "big"})
-	d.refuse(fault.Quota, CloneRange{Src: big, Dst: in, DstOff: 4 * 512, N: 7 * 512})
-	d.do(Rename{OldDir: Root, OldName: "small", NewDir: top, NewName: "small"})
-	d.uses(top, 10, 2)
+	d.requireRefused(fault.Quota, Rename{OldDir: Root, OldName: "big", NewDir: top, NewName: "big"})
+	d.requireRefused(fault.Quota, CloneRange{Src: big, Dst: in, DstOff: 4 * 512, N: 7 * 512})
+	d.mustApply(Rename{OldDir: Root, OldName: "small", NewDir: top, NewName: "small"})
+	d.requireQuotaUsage(top, 10, 2)
 	for _, typ := range []InodeType{File, Dir, Fifo} {
-		d.refuse(fault.Quota, Create{Dir: top, Name: "more", Type: typ})
+		d.requireRefused(fault.Quota, Create{Dir: top, Name: "more", Type: typ})
 	}
-	d.refuse(fault.Quota, Rename{OldDir: top, OldName: "in", NewDir: top, NewName: "x", Flags: RenameWhiteout})
-	d.refuse(fault.Quota, Link{Ino: d.filled(top, Nameless, 0), Dir: top, Name: "more"})
-	d.do(Link{Ino: in, Dir: top, Name: "again"})
-	d.do(CloneRange{Src: big, Dst: in, N: 4 * 512})
+	d.requireRefused(fault.Quota, Rename{OldDir: top, OldName: "in", NewDir: top, NewName: "x", Flags: RenameWhiteout})
+	d.requireRefused(fault.Quota, Link{Ino: d.createFilledFile(top, Nameless, 0), Dir: top, Name: "more"})
+	d.mustApply(Link{Ino: in, Dir: top, Name: "again"})
+	d.mustApply(CloneRange{Src: big, Dst: in, N: 4 * 512})
 
-	d.write(small, d.extent(6, 5, 1))
-	if err := d.late(Create{Dir: top, Name: "answered", Type: File}); err != nil {
+	d.write(small, d.newExtent(6, 5, 1))
+	if err := d.applyBatched(Create{Dir: top, Name: "answered", Type: File}); err != nil {
 		t.Fatal(err)
 	}
-	d.uses(top, 15, 3)
-	d.do(Rename{OldDir: Root, OldName: "big", NewDir: top, NewName: "small"}) // it is smaller than the old one
-	d.do(Unlink{Dir: top, Name: "answered"})
-	d.uses(top, 11, 2)
+	d.requireQuotaUsage(top, 15, 3)
+	d.mustApply(Rename{OldDir: Root, OldName: "big", NewDir: top, NewName: "small"}) // it is smaller than the old one
+	d.mustApply(Unlink{Dir: top, Name: "answered"})
+	d.requireQuotaUsage(top, 11, 2)
 
-	d.do(SetQuota{Dir: top, MaxBytes: SameLimit, MaxFiles: NoLimit})
+	d.mustApply(SetQuota{Dir: top, MaxBytes: SameLimit, MaxFiles: NoLimit})
 	if got, want := d.quotas(), (Quota{top, 11 * 512, 2, 10 * 512, NoLimit}); len(got) != 1 || got[0] != want {
 		t.Fatalf("%+v, want %+v", got, want)
 	}
-	d.refuse(fault.NotDir, SetQuota{Dir: in})
-	d.refuse(fault.Invalid, SetQuota{Dir: top, MaxBytes: -3})
+	d.requireRefused(fault.NotDir, SetQuota{Dir: in})
+	d.requireRefused(fault.Invalid, SetQuota{Dir: top, MaxBytes: -3})
 }
 
 func TestQuotaBorders(t *testing.T) {
 	d := newQuotaDrive(t)
-	top := d.dir(Root, "top")
-	a, b := d.dir(top, "a"), d.dir(top, "b")
-	deep := d.dir(b, "deep")
-	d.dir(a, "moving")
-	both := d.filled(Root, "both", 3)
-	d.do(Link{Ino: both, Dir: a, Name: "both"})
-	d.do(SetQuota{Dir: top, MaxBytes: 1 << 20, MaxFiles: NoLimit})
+	top := d.createDir(Root, "top")
+	a, b := d.createDir(top, "a"), d.createDir(top, "b")
+	deep := d.createDir(b, "deep")
+	d.createDir(a, "moving")
+	both := d.createFilledFile(Root, "both", 3)
+	d.mustApply(Link{Ino: both, Dir: a, Name: "both"})
+	d.mustApply(SetQuota{Dir: top, MaxBytes: 1 << 20, MaxFiles: NoLimit})
 	if d.stat(deep).Tree == d.stat(a).Tree {
 		t.Fatal("the walk has ended too early for this test")
 	}
 
-	d.do(Rename{OldDir: a, OldName: "moving", NewDir: deep, NewName: "moving"})
-	d.refuse(fault.Cross, Rename{OldDir: top, OldName: "b", NewDir: Root, NewName: "b"})
-	d.endWalks()
-	d.uses(top, 3, 5)
+	d.mustApply(Rename{OldDir: a, OldName: "moving", NewDir: deep, NewName: "moving"})
+	d.requireRefused(fault.Cross, Rename{OldDir: top, OldName: "b", NewDir: Root, NewName: "b"})
+	d.finishQuotaWalks()
+	d.requireQuotaUsage(top, 3, 5)
 
-	d.refuse(fault.Cross, Link{Ino: both, Dir: Root, Name: "third"})
-	d.refuse(fault.Cross, Link{Ino: d.filled(Root, "out", 1), Dir: a, Name: "out"})
-	d.refuse(fault.Cross, Rename{OldDir: a, OldName: "both", NewDir: Root, NewName: "x"})
-	d.refuse(fault.Cross, Rename{OldDir: Root, OldName: "out", NewDir: top, NewName: "b", Flags: RenameExchange})
-	d.do(Rename{OldDir: Root, OldName: "both", NewDir: Root, NewName: "renamed"})
-	d.do(Rename{OldDir: Root, OldName: "top", NewDir: d.dir(Root, "other"), NewName: "top"})
-	d.uses(top, 3, 5)
-	d.do(Unlink{Dir: a, Name: "both"})
-	d.uses(top, 0, 4)
+	d.requireRefused(fault.Cross, Link{Ino: both, Dir: Root, Name: "third"})
+	d.requireRefused(fault.Cross, Link{Ino: d.createFilledFile(Root, "out", 1), Dir: a, Name: "out"})
+	d.requireRefused(fault.Cross, Rename{OldDir: a, OldName: "both", NewDir: Root, NewName: "x"})
+	d.requireRefused(fault.Cross,
+		Rename{OldDir: Root, OldName: "out", NewDir: top, NewName: "b", Flags: RenameExchange})
+	d.mustApply(Rename{OldDir: Root, OldName: "both", NewDir: Root, NewName: "renamed"})
+	d.mustApply(Rename{OldDir: Root, OldName: "top", NewDir: d.createDir(Root, "other"), NewName: "top"})
+	d.requireQuotaUsage(top, 3, 5)
+	d.mustApply(Unlink{Dir: a, Name: "both"})
+	d.requireQuotaUsage(top, 0, 4)
 }
 
 func TestNestedQuotas(t *testing.T) {
 	d := newQuotaDrive(t)
-	outer := d.dir(Root, "outer")
-	inner := d.dir(d.dir(outer, "between"), "inner")
-	d.filled(inner, "f", 5)
-	d.do(SetQuota{Dir: inner, MaxBytes: NoLimit, MaxFiles: 100})
-	d.do(SetQuota{Dir: outer, MaxBytes: NoLimit, MaxFiles: 3})
-	d.endWalks()
-	d.uses(inner, 5, 1)
-	d.uses(outer, 5, 3)
-	d.refuse(fault.Quota, Create{Dir: inner, Name: "g", Type: File})
-	d.do(Rename{OldDir: inner, OldName: "f", NewDir: outer, NewName: "f"})
-	d.uses(inner, 0, 0)
-	d.uses(outer, 5, 3)
+	outer := d.createDir(Root, "outer")
+	inner := d.createDir(d.createDir(outer, "between"), "inner")
+	d.createFilledFile(inner, "f", 5)
+	d.mustApply(SetQuota{Dir: inner, MaxBytes: NoLimit, MaxFiles: 100})
+	d.mustApply(SetQuota{Dir: outer, MaxBytes: NoLimit, MaxFiles: 3})
+	d.finishQuotaWalks()
+	d.requireQuotaUsage(inner, 5, 1)
+	d.requireQuotaUsage(outer, 5, 3)
+	d.requireRefused(fault.Quota, Create{Dir: inner, Name: "g", Type: File})
+	d.mustApply(Rename{OldDir: inner, OldName: "f", NewDir: outer, NewName: "f"})
+	d.requireQuotaUsage(inner, 0, 0)
+	d.requireQuotaUsage(outer, 5, 3)
 }
 
 // Two moves that a mount has answered turn two trees inside out, before the walk has seen the first.
 func TestTreesSwapPlaces(t *testing.T) {
 	d := newQuotaDrive(t)
-	a := d.dir(Root, "a")
-	b := d.dir(d.dir(a, "between"), "b")
-	d.filled(b, "f", 5)
+	a := d.createDir(Root, "a")
+	b := d.createDir(d.createDir(a, "between"), "b")
+	d.createFilledFile(b, "f", 5)
 	for _, dir := range []Ino{a, b} {
-		d.do(SetQuota{Dir: dir, MaxBytes: NoLimit, MaxFiles: 100})
-		d.endWalks()
+		d.mustApply(SetQuota{Dir: dir, MaxBytes: NoLimit, MaxFiles: 100})
+		d.finishQuotaWalks()
 	}
-	err := errors.Join(d.late(Rename{OldDir: a, OldName: "between", NewDir: Root, NewName: "between"}),
-		d.late(Rename{OldDir: Root, OldName: "a", NewDir: b, NewName: "a"}))
+	err := errors.Join(d.applyBatched(Rename{OldDir: a, OldName: "between", NewDir: Root, NewName: "between"}),
+		d.applyBatched(Rename{OldDir: Root, OldName: "a", NewDir: b, NewName: "a"}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.endWalks()
-	d.uses(a, 0, 0)
-	d.uses(b, 5, 2)
+	d.finishQuotaWalks()
+	d.requireQuotaUsage(a, 0, 0)
+	d.requireQuotaUsage(b, 5, 2)
 }
 
 // A directory of long symbolic links does not fit into one op.
 func TestTreeWalkIsBounded(t *testing.T) {
 	d := newQuotaDrive(t)
-	top := d.dir(Root, "top")
+	top := d.createDir(Root, "top")
 	for i := range 480 {
-		d.do(Create{Dir: top, Name: fmt.Sprint(i), Type: Symlink, Target: strings.Repeat("x", TargetMax)})
+		d.mustApply(Create{Dir: top, Name: fmt.Sprint(i), Type: Symlink, Target: strings.Repeat("x", TargetMax)})
 	}
-	d.do(SetQuota{Dir: top, MaxBytes: NoLimit, MaxFiles: 1})
-	d.endWalks()
-	d.uses(top, 0, 480)
+	d.mustApply(SetQuota{Dir: top, MaxBytes: NoLimit, MaxFiles: 1})
+	d.finishQuotaWalks()
+	d.requireQuotaUsage(top, 0, 480)
 }
 
-// survey is the drive as a walk over all names finds it.
-type survey struct {
+// treeListing is the drive as a walk over all names finds it.
+type treeListing struct {
 	dirs    []Ino
 	entries []NameInDir
 	inos    []Ino
 	inodes  map[Ino]Inode
-	in      map[Ino][]Ino // for each inode, the directories of its names
+	parents map[Ino][]Ino // for each inode, the directories of its names
 }
 
-func (d *drive) survey() survey {
+func (d *driveFixture) listTree() treeListing {
 	v := d.view()
 	defer v.Close()
-	s := survey{dirs: []Ino{Root}, inodes: map[Ino]Inode{Root: d.stat(Root)}, in: map[Ino][]Ino{}}
+	s := treeListing{dirs: []Ino{Root}, inodes: map[Ino]Inode{Root: d.stat(Root)}, parents: map[Ino][]Ino{}}
 	for i := 0; i < len(s.dirs); i++ {
 		list, err := v.List(s.dirs[i], 0, 1<<20)
 		if err != nil {
@@ -226,7 +227,7 @@ func (d *drive) survey() survey {
 			s.entries = append(s.entries, NameInDir{s.dirs[i], e.Name})
 			s.inos = append(s.inos, ino)
 			s.inodes[ino] = e.Inode
-			s.in[ino] = append(s.in[ino], s.dirs[i])
+			s.parents[ino] = append(s.parents[ino], s.dirs[i])
 			if e.Inode.Type == Dir {
 				s.dirs = append(s.dirs, ino)
 			}
@@ -235,12 +236,13 @@ func (d *drive) survey() survey {
 	return s
 }
 
-// recount compares the counters with a plain count of the trees. limited has the directories that were given a quota.
-func (d *drive) recount(limited map[Ino]bool) {
+// requireQuotasMatchRecount compares the counters with a plain count of the trees. limited has the directories that
+// were given a quota.
+func (d *driveFixture) requireQuotasMatchRecount(limited map[Ino]bool) {
 	d.t.Helper()
-	s := d.survey()
+	s := d.listTree()
 	above := func(dir Ino) (tops []Ino) { // the quotas of dir and above, the innermost first
-		for ; ; dir = s.in[dir][0] {
+		for ; ; dir = s.parents[dir][0] {
 			if limited[dir] {
 				tops = append(tops, dir)
 			}
@@ -252,7 +254,7 @@ func (d *drive) recount(limited map[Ino]bool) {
 
 	want := map[Ino]Quota{}
 	for ino, n := range s.inodes {
-		dirs := s.in[ino]
+		dirs := s.parents[ino]
 		if n.Type == Dir {
 			dirs = []Ino{ino}
 		}
@@ -284,7 +286,7 @@ func (d *drive) recount(limited map[Ino]bool) {
 }
 
 // randomQuotaOp returns an op on the drive that s describes.
-func (d *drive) randomQuotaOp(r *rand.Rand, s survey) Op {
+func (d *driveFixture) randomQuotaOp(r *rand.Rand, s treeListing) Op {
 	dir := s.dirs[r.IntN(len(s.dirs))]
 	name := string(rune('a' + r.IntN(5)))
 	n := r.IntN(100)
@@ -307,7 +309,7 @@ func (d *drive) randomQuotaOp(r *rand.Rand, s survey) Op {
 		return Rename{OldDir: e.Dir, OldName: e.Name, NewDir: dir, NewName: name,
 			Flags: []uint32{0, 0, RenameExchange, RenameWhiteout}[r.IntN(4)]}
 	case n < 76:
-		x := d.extent(r.Int64N(20), 1+r.Uint32N(8), 1)
+		x := d.newExtent(r.Int64N(20), 1+r.Uint32N(8), 1)
 		return Commit{Ino: ino, Extents: []extent.Extent{x}, End: x.End(), TruncGen: s.inodes[ino].TruncGen}
 	case n < 79:
 		return SetAttr{Ino: ino, Mask: SetSize, Size: r.Int64N(20 * blockstore.Size)}
@@ -326,7 +328,7 @@ func (d *drive) randomQuotaOp(r *rand.Rand, s survey) Op {
 		return SetQuota{Dir: max(Root, s.inodes[ino].Tree), MaxBytes: NoLimit, MaxFiles: NoLimit}
 	}
 
-	if list := d.uncounted(); len(list) > 0 {
+	if list := d.dirsAwaitingCount(); len(list) > 0 {
 		dir = list[r.IntN(len(list))]
 	}
 	return CountQuotaTrees{Dirs: []Ino{dir}}
@@ -343,10 +345,10 @@ func TestQuotasAgreeWithARecount(t *testing.T) {
 			limited := map[Ino]bool{}
 
 			for step := range 500 {
-				op := d.randomQuotaOp(r, d.survey())
+				op := d.randomQuotaOp(r, d.listTree())
 				var err error
 				if TraitsOf(op).Route == Batched && r.IntN(2) == 0 {
-					if err = d.late(op); errors.Is(err, fault.Quota) || errors.Is(err, fault.Cross) {
+					if err = d.applyBatched(op); errors.Is(err, fault.Quota) || errors.Is(err, fault.Cross) {
 						t.Fatalf("%T%+v was answered, and is refused: %v", op, op, err)
 					}
 				} else if _, err = d.Apply(context.Background(), op); errors.Is(err, fault.Corrupt) {
@@ -357,25 +359,25 @@ func TestQuotasAgreeWithARecount(t *testing.T) {
 					limited[q.Dir] = q.MaxBytes != NoLimit
 				}
 				if step%100 == 99 {
-					d.endWalks()
+					d.finishQuotaWalks()
 				}
-				if step%5 == 4 && len(d.uncounted()) == 0 {
-					d.recount(limited)
+				if step%5 == 4 && len(d.dirsAwaitingCount()) == 0 {
+					d.requireQuotasMatchRecount(limited)
 				}
 			}
 
 			for _, q := range d.quotas() {
-				d.do(SetQuota{Dir: q.Dir, MaxBytes: NoLimit, MaxFiles: NoLimit})
+				d.mustApply(SetQuota{Dir: q.Dir, MaxBytes: NoLimit, MaxFiles: NoLimit})
 			}
-			d.endWalks()
-			d.recount(nil)
+			d.finishQuotaWalks()
+			d.requireQuotasMatchRecount(nil)
 
 			v := d.view()
 			defer v.Close()
 			orphans, _ := v.Orphans(0, ListMax)
-			for d.do(ReapOrphans{Inos: orphans}).More {
+			for d.mustApply(ReapOrphans{Inos: orphans}).More {
 			}
-			for k := range d.dump() {
+			for k := range d.dumpKeys() {
 				if k[1] == 'Q' || k[1] == 'y' {
 					t.Fatalf("%q is left", k)
 				}

@@ -10,13 +10,13 @@ import (
 	"dfs/net/testenv"
 )
 
-// countedGets counts the reads of single keys.
-type countedGets struct {
+// getCountingTx counts the reads of single keys.
+type getCountingTx struct {
 	state.Tx
 	gets int
 }
 
-func (c *countedGets) Get(key []byte) ([]byte, bool, error) {
+func (c *getCountingTx) Get(key []byte) ([]byte, bool, error) {
 	c.gets++
 	return c.Tx.Get(key)
 }
@@ -43,7 +43,7 @@ func TestReadAheadChangesNoAnswer(t *testing.T) {
 			keys = append(keys, inodeKey(Ino(i)))
 		}
 
-		below := &countedGets{Tx: plain}
+		below := &getCountingTx{Tx: plain}
 		a := newOpApplier(below, state.ProposalContext{})
 		check(a.prefetch(keyPrefix('i'), keys))
 		tx := a.history.Tx
@@ -78,19 +78,19 @@ func TestRestoreOfManyNames(t *testing.T) {
 	d := newTrashDrive(t)
 	const files = 4 * prefetchKeysMin
 	for i := range files {
-		d.write(d.file(fmt.Sprint(i)), d.extent(0, 1, 2))
-		d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
+		d.write(d.createFile(fmt.Sprint(i)), d.newExtent(0, 1, 2))
+		d.mustApply(Unlink{Dir: Root, Name: fmt.Sprint(i)})
 	}
 
 	var op RestoreFromTrash
-	for _, e := range d.trashed() {
+	for _, e := range d.trashEntries() {
 		op.Names = append(op.Names, RestoreTarget{e.Key, e.NameInDir})
 	}
-	taken := d.file("7")
+	taken := d.createFile("7")
 	op.Names[9].To.Name = "8"
 
-	names, size := d.do(op).RestoreCounts()
-	if left := d.trashed(); names != files-2 || size != 512*(files-2) || len(left) != 2 || left[1].Name != "9" {
+	names, size := d.mustApply(op).RestoreCounts()
+	if left := d.trashEntries(); names != files-2 || size != 512*(files-2) || len(left) != 2 || left[1].Name != "9" {
 		t.Errorf("%d names with %d bytes; left: %+v", names, size, left)
 	}
 

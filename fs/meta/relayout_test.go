@@ -9,13 +9,13 @@ import (
 	"dfs/cluster/state"
 )
 
-func (d *drive) setLayout(ino Ino, w placement.Layout) {
+func (d *driveFixture) setLayout(ino Ino, w placement.Layout) {
 	d.t.Helper()
-	d.do(SetAttr{Ino: ino, Mask: SetLayout, Layout: w})
+	d.mustApply(SetAttr{Ino: ino, Mask: SetLayout, Layout: w})
 }
 
-// relayout carries out all Relayouts and returns their number.
-func (d *drive) relayout() (ops int) {
+// propagateLayouts carries out all Relayouts and returns their number.
+func (d *driveFixture) propagateLayouts() (ops int) {
 	d.t.Helper()
 	for {
 		v := d.view()
@@ -27,7 +27,7 @@ func (d *drive) relayout() (ops int) {
 		if len(list) == 0 {
 			return ops
 		}
-		d.do(PropagateLayout{Dir: list[0]})
+		d.mustApply(PropagateLayout{Dir: list[0]})
 		ops++
 	}
 }
@@ -35,28 +35,28 @@ func (d *drive) relayout() (ops int) {
 // A new layout reaches everything below a directory, except for what was set separately.
 func TestEntriesFollowTheirDirectory(t *testing.T) {
 	d := newDrive(t, 3)
-	d.fact(state.RaiseFormatLevel{Level: level.Relayouts})
-	dir := d.do(Create{Dir: Root, Name: "dir", Type: Dir}).Inode.Ino
-	sub := d.do(Create{Dir: dir, Name: "sub", Type: Dir}).Inode.Ino
-	own := d.do(Create{Dir: dir, Name: "own", Type: Dir}).Inode.Ino
+	d.applyFact(state.RaiseFormatLevel{Level: level.Relayouts})
+	dir := d.mustApply(Create{Dir: Root, Name: "dir", Type: Dir}).Inode.Ino
+	sub := d.mustApply(Create{Dir: dir, Name: "sub", Type: Dir}).Inode.Ino
+	own := d.mustApply(Create{Dir: dir, Name: "own", Type: Dir}).Inode.Ino
 	three := placement.Layout{Copies: 3}
 	d.setLayout(own, three)
-	gone := d.do(Create{Dir: dir, Name: "gone", Type: Dir}).Inode.Ino
+	gone := d.mustApply(Create{Dir: dir, Name: "gone", Type: Dir}).Inode.Ino
 	var files []Ino
 	for i := range DropMax + 10 {
-		files = append(files, d.do(Create{Dir: sub, Name: fmt.Sprint(i), Type: File}).Inode.Ino)
+		files = append(files, d.mustApply(Create{Dir: sub, Name: fmt.Sprint(i), Type: File}).Inode.Ino)
 	}
-	kept := d.do(Create{Dir: own, Name: "kept", Type: File}).Inode.Ino
-	old := d.do(Create{Dir: dir, Name: "old", Type: File}).Inode
-	d.relayout()
+	kept := d.mustApply(Create{Dir: own, Name: "kept", Type: File}).Inode.Ino
+	old := d.mustApply(Create{Dir: dir, Name: "old", Type: File}).Inode
+	d.propagateLayouts()
 
 	d.setLayout(dir, placement.Layout{Copies: 1}) // replaced before anything has followed
-	d.do(PropagateLayout{Dir: dir})
+	d.mustApply(PropagateLayout{Dir: dir})
 	d.setLayout(dir, placement.Layout{Data: 4, Parity: 2, UnitBlocks: 8})
 	d.setLayout(gone, three)
-	d.do(Rmdir{Dir: dir, Name: "gone"})
-	d.do(ReapOrphans{Inos: []Ino{gone}})
-	if ops := d.relayout(); ops < 4 {
+	d.mustApply(Rmdir{Dir: dir, Name: "gone"})
+	d.mustApply(ReapOrphans{Inos: []Ino{gone}})
+	if ops := d.propagateLayouts(); ops < 4 {
 		t.Errorf("%d ops for a directory of %d files", ops, len(files))
 	}
 
@@ -79,9 +79,9 @@ func TestEntriesFollowTheirDirectory(t *testing.T) {
 // Before all members know PropagateLayout, a new layout is for new entries only, and nothing of it is stored.
 func TestNothingFollowsAtAnEarlierLevel(t *testing.T) {
 	d := newDrive(t, 1)
-	f := d.file("f")
+	f := d.createFile("f")
 	d.setLayout(Root, placement.Layout{Copies: 1})
-	if ops := d.relayout(); ops > 0 || d.stat(f).Layout.Copies != 0 {
+	if ops := d.propagateLayouts(); ops > 0 || d.stat(f).Layout.Copies != 0 {
 		t.Fatalf("%d ops", ops)
 	}
 }
@@ -89,20 +89,20 @@ func TestNothingFollowsAtAnEarlierLevel(t *testing.T) {
 // Recount changes the number of wanted replicas and nothing else.
 func TestRecount(t *testing.T) {
 	d := newDrive(t, 3)
-	f, g := d.file("f"), d.file("g")
-	d.fill(f, DropMax+100)
-	d.fill(g, 5)
+	f, g := d.createFile("f"), d.createFile("g")
+	d.fillWithExtents(f, DropMax+100)
+	d.fillWithExtents(g, 5)
 	before := d.extents(f)
 	for _, ino := range []Ino{f, g} {
 		d.setLayout(ino, placement.Layout{Copies: 1}) // each extent has one replica, and two are wanted so far
 	}
-	below := func() uint64 { return d.below().Extents }
-	d.do(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f, Off: 90 * 512}, {Ino: g}}})
+	below := func() uint64 { return d.belowTarget().Extents }
+	d.mustApply(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f, Off: 90 * 512}, {Ino: g}}})
 	if n := below(); n != 105 {
 		t.Fatalf("%d extents are below their target after one op", n)
 	}
-	d.do(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f}, {Ino: g}}})
-	d.do(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f, Off: DropMax * 512}, {Ino: g}, {Ino: 4711}}})
+	d.mustApply(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f}, {Ino: g}}})
+	d.mustApply(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f, Off: DropMax * 512}, {Ino: g}, {Ino: 4711}}})
 	if n := below(); n != 0 {
 		t.Fatalf("%d extents are below their target", n)
 	}
@@ -117,23 +117,23 @@ func TestPendingLayoutDoesNotWeakenALaterChoice(t *testing.T) {
 	for depth := range 3 {
 		for steps := range depth + 2 {
 			d := newDrive(t, 3)
-			d.fact(state.RaiseFormatLevel{Level: level.Homes})
+			d.applyFact(state.RaiseFormatLevel{Level: level.Homes})
 			d.setLayout(Root, three)
-			d.relayout()
+			d.propagateLayouts()
 			way := []Ino{Root}
 			for i := range depth + 1 {
-				way = append(way, d.do(Create{Dir: way[i], Name: "dir", Type: Dir}).Inode.Ino)
+				way = append(way, d.mustApply(Create{Dir: way[i], Name: "dir", Type: Dir}).Inode.Ino)
 			}
 			parent, chosen := way[depth], way[depth+1]
-			kept := d.do(Create{Dir: chosen, Name: "kept", Type: File}).Inode.Ino
-			other := d.do(Create{Dir: parent, Name: "other", Type: Dir}).Inode.Ino
+			kept := d.mustApply(Create{Dir: chosen, Name: "kept", Type: File}).Inode.Ino
+			other := d.mustApply(Create{Dir: parent, Name: "other", Type: Dir}).Inode.Ino
 
 			d.setLayout(Root, one)
 			for _, dir := range way[:steps] {
-				d.do(PropagateLayout{Dir: dir})
+				d.mustApply(PropagateLayout{Dir: dir})
 			}
 			d.setLayout(chosen, three)
-			d.relayout()
+			d.propagateLayouts()
 			for ino, want := range map[Ino]placement.Layout{parent: one, other: one, chosen: three, kept: three} {
 				if got := d.stat(ino).Layout; got != want {
 					t.Errorf("depth %d, after %d steps: inode %d has %v", depth, steps, ino, got)

@@ -19,19 +19,19 @@ import (
 	"dfs/net/fault"
 )
 
-// guarded is a drive with some files of root and of user 7, and one mount for each role.
-type guarded struct {
+// guardedDrive is a drive with some files of root and of user 7, and one mount for each role.
+type guardedDrive struct {
 	t     *testing.T
 	roles map[cluster.Role]*Local
 	inos  map[string]Ino
 }
 
-func newGuarded(t *testing.T) *guarded {
+func newGuardedDrive(t *testing.T) *guardedDrive {
 	admin, err := NewLocal(mem.New(), LocalOptions{Peers: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := &guarded{t: t, roles: map[cluster.Role]*Local{cluster.Admin: admin}, inos: map[string]Ino{"": Root}}
+	g := &guardedDrive{t: t, roles: map[cluster.Role]*Local{cluster.Admin: admin}, inos: map[string]Ino{"": Root}}
 	for i, role := range []cluster.Role{cluster.User, cluster.Reader} {
 		raw, err := admin.Propose(state.Encode(state.SetRole{ID: admin.Peers()[i+1], Role: role}))
 		if err == nil {
@@ -55,17 +55,17 @@ func newGuarded(t *testing.T) *guarded {
 		{"root/f", "root", 0o644, 0, File}, {"root/open", "root", 0o666, 0, File}, {"root/acl", "root", 0o600, 0, File},
 		{"tmp/f", "tmp", 0o644, 0, File}, {"tmp/own", "tmp", 0o600, 7, File}, {"home/f", "home", 0o600, 7, File},
 	} {
-		g.inos[x.path] = g.must(Create{Dir: g.inos[x.in], Name: path.Base(x.path), Type: x.typ, Mode: x.mode,
+		g.inos[x.path] = g.applyAsAdmin(Create{Dir: g.inos[x.in], Name: path.Base(x.path), Type: x.typ, Mode: x.mode,
 			UID: x.uid, GID: x.uid}).Inode.Ino
 	}
 
 	list := acl.ACL{{Tag: acl.UserObj, Perm: 6}, {Tag: acl.User, Perm: 6, ID: 7}, {Tag: acl.GroupObj}, {Tag: acl.Mask,
 		Perm: 6}, {Tag: acl.Other}}
-	g.must(SetXattr{Ino: g.inos["root/acl"], Name: AccessACL, Value: list.Append(nil)})
+	g.applyAsAdmin(SetXattr{Ino: g.inos["root/acl"], Name: AccessACL, Value: list.Append(nil)})
 	return g
 }
 
-func (g *guarded) must(op Op) Result {
+func (g *guardedDrive) applyAsAdmin(op Op) Result {
 	g.t.Helper()
 	r, err := g.roles[cluster.Admin].Apply(context.Background(), op)
 	if err != nil {
@@ -75,7 +75,7 @@ func (g *guarded) must(op Op) Result {
 }
 
 func TestWhatRolesMayChange(t *testing.T) {
-	i := newGuarded(t).inos // the same in each drive
+	i := newGuardedDrive(t).inos // the same in each drive
 	held := func(write bool) Lock {
 		return Lock{Ino: i["root/f"], ID: 1, Lock: lock.Lock{Owner: lock.Owner{ID: 1}, Write: write, End: 9}}
 	}
@@ -133,7 +133,7 @@ func TestWhatRolesMayChange(t *testing.T) {
 				want = ok
 			}
 
-			g := newGuarded(t)
+			g := newGuardedDrive(t)
 			op := x.op
 			if e, is := op.(EndDelegation); is && x.want == ok && role != cluster.Admin {
 				e.Session = g.roles[role].Session()
@@ -149,7 +149,7 @@ func TestWhatRolesMayChange(t *testing.T) {
 			if role == cluster.Admin { // in a batch the answer is the same
 				continue
 			}
-			g = newGuarded(t)
+			g = newGuardedDrive(t)
 			if TraitsOf(op).Route != Batched {
 				continue
 			}
@@ -187,7 +187,7 @@ func TestReplicasThatRolesMayWithdraw(t *testing.T) {
 }
 
 func TestUserMayRescueIntoTheRootOfRoot(t *testing.T) {
-	g := newGuarded(t)
+	g := newGuardedDrive(t)
 	user := g.roles[cluster.User]
 	apply := func(op Op) (Result, error) { return user.Apply(t.Context(), op) }
 	if _, err := g.roles[cluster.Admin].Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs})); err !=
@@ -195,7 +195,7 @@ func TestUserMayRescueIntoTheRootOfRoot(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	g.must(Create{Dir: Root, Name: "lost+found-7", Type: Dir, Mode: 0o700, UID: 8, GID: 8})
+	g.applyAsAdmin(Create{Dir: Root, Name: "lost+found-7", Type: Dir, Mode: 0o700, UID: 8, GID: 8})
 	for _, want := range []string{"/lost+found-7-2/f", "/lost+found-7-2/f.conflict-1"} {
 		_, r, err := CreateInLostFound(Create{Name: "f", Type: File, UID: 7, GID: 7}, user, apply)
 		if err != nil {

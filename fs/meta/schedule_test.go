@@ -24,8 +24,8 @@ func TestRetentionAsPeopleWriteIt(t *testing.T) {
 	}
 }
 
-// retentionReadsBack checks any text, for FuzzOp.
-func retentionReadsBack(t *testing.T, text string) {
+// checkScheduleRoundTrip checks any text, for FuzzOp.
+func checkScheduleRoundTrip(t *testing.T, text string) {
 	r, _ := ParseSchedule(text)
 	if again, err := ParseSchedule(r.Text()); err != nil || again != r {
 		t.Fatalf("%q is %v, and then %v, %v", text, r, again, err)

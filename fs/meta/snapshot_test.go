@@ -15,15 +15,15 @@ import (
 	"dfs/net/fault"
 )
 
-func newDriveForSnapshots(t *testing.T) *drive {
+func newDriveForSnapshots(t *testing.T) *driveFixture {
 	d := newDrive(t, 4)
-	d.fact(state.RaiseFormatLevel{Level: level.Newest})
+	d.applyFact(state.RaiseFormatLevel{Level: level.Newest})
 	return d
 }
 
-func (d *drive) snapshot(dir Ino, name string) Snapshot {
+func (d *driveFixture) takeSnapshot(dir Ino, name string) Snapshot {
 	d.t.Helper()
-	d.do(TakeSnapshot{Dir: dir, Name: name, Path: "/", Replace: true})
+	d.mustApply(TakeSnapshot{Dir: dir, Name: name, Path: "/", Replace: true})
 	v := d.view()
 	defer v.Close()
 	all := must(v.Snapshots())
@@ -31,7 +31,7 @@ func (d *drive) snapshot(dir Ino, name string) Snapshot {
 }
 
 // prune takes a new HistoryPruner through one pass.
-func (d *drive) prune() {
+func (d *driveFixture) prune() {
 	d.t.Helper()
 	var p HistoryPruner
 	for done := false; !done; {
@@ -42,14 +42,14 @@ func (d *drive) prune() {
 		if err != nil {
 			d.t.Fatal(err)
 		}
-		for d.do(op).More {
+		for d.mustApply(op).More {
 		}
 	}
 }
 
-// keysUnder counts the keys of one kind.
-func (d *drive) keysUnder(kind byte) (n int) {
-	for k := range d.dump() {
+// countKeys counts the keys of one kind.
+func (d *driveFixture) countKeys(kind byte) (n int) {
+	for k := range d.dumpKeys() {
 		if k[1] == kind {
 			n++
 		}
@@ -57,13 +57,13 @@ func (d *drive) keysUnder(kind byte) (n int) {
 	return n
 }
 
-// fragments gives a file one extent for each of its first n blocks.
-func (d *drive) fragments(ino Ino, n int) (all []extent.Extent) {
+// writeFragments gives a file one extent for each of its first n blocks.
+func (d *driveFixture) writeFragments(ino Ino, n int) (all []extent.Extent) {
 	for i := range n {
-		all = append(all, d.extent(int64(i), 1, 3))
+		all = append(all, d.newExtent(int64(i), 1, 3))
 	}
 	for some := range slices.Chunk(all, 1000) {
-		d.do(Commit{Ino: ino, Extents: some, End: some[len(some)-1].End(), TruncGen: d.stat(ino).TruncGen,
+		d.mustApply(Commit{Ino: ino, Extents: some, End: some[len(some)-1].End(), TruncGen: d.stat(ino).TruncGen,
 			Synced: true})
 	}
 	return all
@@ -71,13 +71,13 @@ func (d *drive) fragments(ino Ino, n int) (all []extent.Extent) {
 
 func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	dir := d.dir(Root, "dir")
-	f := d.do(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino
-	d.write(f, d.extent(0, 2, 2))
-	s := d.snapshot(dir, "s")
+	dir := d.createDir(Root, "dir")
+	f := d.mustApply(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino
+	d.write(f, d.newExtent(0, 2, 2))
+	s := d.takeSnapshot(dir, "s")
 	old := s.slot.inoOf(f)
 	shelf := snapshotDirSlot.inoOf(dir)
-	d.write(f, d.extent(0, 2, 2))
+	d.write(f, d.newExtent(0, 2, 2))
 
 	v := d.view()
 	defer v.Close()
@@ -92,7 +92,7 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 		TakeSnapshot{Dir: s.Root(), Name: "n"},
 		SetAttr{Ino: shadow, Mask: SetSize}, Link{Ino: shadow, Dir: dir, Name: "n"},
 	} {
-		d.refuse(fault.ReadOnly, op)
+		d.requireRefused(fault.ReadOnly, op)
 	}
 
 	if list := must(v.List(dir, 0, 9)); len(list) != 1 || must(v.Lookup(dir, SnapshotsName)).Ino != shelf {
@@ -107,7 +107,7 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 		t.Errorf("the shadow has the path %q", got)
 	}
 
-	real := d.dir(dir, SnapshotsName)
+	real := d.createDir(dir, SnapshotsName)
 	now := d.view()
 	defer now.Close()
 	if got := must(now.Lookup(dir, SnapshotsName)).Ino; got != real {
@@ -117,10 +117,10 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 
 func TestAReplacedSnapshotShowsTheSameNumbers(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	f := d.file("f")
-	first := d.stat(d.snapshot(Root, "backup").slot.inoOf(f))
-	other := d.stat(d.snapshot(Root, "other").slot.inoOf(f))
-	second := d.stat(d.snapshot(Root, "backup").slot.inoOf(f))
+	f := d.createFile("f")
+	first := d.stat(d.takeSnapshot(Root, "backup").slot.inoOf(f))
+	other := d.stat(d.takeSnapshot(Root, "other").slot.inoOf(f))
+	second := d.stat(d.takeSnapshot(Root, "backup").slot.inoOf(f))
 	if first.ShownIno() != second.ShownIno() || first.Ino == second.Ino {
 		t.Errorf("%x shown as %x became %x shown as %x", first.Ino, first.ShownIno(), second.Ino, second.ShownIno())
 	}
@@ -141,13 +141,13 @@ func TestSlotsAreUsedInTurn(t *testing.T) {
 // A long truncation leaves records to TrimTruncated. Snapshots before it see them, and those after it do not.
 func TestSnapshotsAroundALongTruncation(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	f := d.file("f")
-	all := d.fragments(f, 3*DropMax)
-	before := d.snapshot(Root, "before")
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 5 * 512})
-	d.do(SetAttr{Ino: f, Mask: SetSize, Size: 1 << 30})
-	between := d.snapshot(Root, "between")
-	d.do(SetAttr{Ino: f, Mask: SetSize}) // this cut covers the first one
+	f := d.createFile("f")
+	all := d.writeFragments(f, 3*DropMax)
+	before := d.takeSnapshot(Root, "before")
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 5 * 512})
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 1 << 30})
+	between := d.takeSnapshot(Root, "between")
+	d.mustApply(SetAttr{Ino: f, Mask: SetSize}) // this cut covers the first one
 
 	check := func(when string) {
 		t.Helper()
@@ -160,12 +160,12 @@ func TestSnapshotsAroundALongTruncation(t *testing.T) {
 	}
 
 	check("before Trim")
-	for d.do(TrimTruncated{Ino: f}).More {
+	for d.mustApply(TrimTruncated{Ino: f}).More {
 	}
 	check("after Trim")
 
-	d.do(Unlink{Dir: Root, Name: "f"})
-	d.do(ReapOrphans{Inos: []Ino{f}})
+	d.mustApply(Unlink{Dir: Root, Name: "f"})
+	d.mustApply(ReapOrphans{Inos: []Ino{f}})
 	d.prune()
 	check("after pruning")
 	for _, c := range d.changes {
@@ -174,9 +174,9 @@ func TestSnapshotsAroundALongTruncation(t *testing.T) {
 		}
 	}
 
-	d.do(DropSnapshot{Dir: Root, Name: "between"})
+	d.mustApply(DropSnapshot{Dir: Root, Name: "between"})
 	d.prune()
-	if got := d.extents(before.slot.inoOf(f)); !extent.Map(all).SameSpans(got) || d.keysUnder('Y') != 1 {
+	if got := d.extents(before.slot.inoOf(f)); !extent.Map(all).SameSpans(got) || d.countKeys('Y') != 1 {
 		t.Fatalf("the merged shadow has %d of %d pieces", len(got), len(all))
 	}
 }
@@ -186,22 +186,22 @@ func TestReapingFitsWithASnapshot(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	var inos []Ino
 	for i := range ListMax {
-		inos = append(inos, d.file(fmt.Sprint(i)))
-		d.write(inos[i], d.extent(0, 1, 4), d.extent(1, 1, 4))
+		inos = append(inos, d.createFile(fmt.Sprint(i)))
+		d.write(inos[i], d.newExtent(0, 1, 4), d.newExtent(1, 1, 4))
 	}
 
 	value := bytes.Repeat([]byte("value..!"), XattrValueMax/8)
 	for _, ino := range inos[:3] {
 		for i := range XattrSumMax / XattrValueMax {
-			d.do(SetXattr{Ino: ino, Name: fmt.Sprint("user.", i), Value: value[:len(value)-i]})
+			d.mustApply(SetXattr{Ino: ino, Name: fmt.Sprint("user.", i), Value: value[:len(value)-i]})
 		}
 	}
 
-	s := d.snapshot(Root, "s")
+	s := d.takeSnapshot(Root, "s")
 	for i := range inos {
-		d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
+		d.mustApply(Unlink{Dir: Root, Name: fmt.Sprint(i)})
 	}
-	for d.do(ReapOrphans{Inos: inos}).More {
+	for d.mustApply(ReapOrphans{Inos: inos}).More {
 	}
 	d.prune()
 
@@ -223,10 +223,10 @@ func TestReapingFitsWithASnapshot(t *testing.T) {
 		t.Errorf("the snapshot has %d names, and holds %d bytes", len(names), held)
 	}
 
-	d.do(DropSnapshot{Dir: Root, Name: "s"})
+	d.mustApply(DropSnapshot{Dir: Root, Name: "s"})
 	d.prune()
-	if d.keysUnder('H')+d.keysUnder('Y')+d.keysUnder('x') > 0 {
-		t.Errorf("%d versions and %d shadows are left", d.keysUnder('H'), d.keysUnder('Y'))
+	if d.countKeys('H')+d.countKeys('Y')+d.countKeys('x') > 0 {
+		t.Errorf("%d versions and %d shadows are left", d.countKeys('H'), d.countKeys('Y'))
 	}
 }
 
@@ -235,12 +235,12 @@ func TestReapingLongSymlinksFitsWithASnapshot(t *testing.T) {
 	var inos []Ino
 	for range 512 {
 		op := Create{Dir: Root, Name: "l", Type: Symlink, Target: strings.Repeat("t", TargetMax)}
-		inos = append(inos, d.do(op).Inode.Ino)
-		d.do(Unlink{Dir: Root, Name: "l"})
+		inos = append(inos, d.mustApply(op).Inode.Ino)
+		d.mustApply(Unlink{Dir: Root, Name: "l"})
 	}
 
-	d.snapshot(Root, "s")
-	for d.do(ReapOrphans{Inos: inos}).More {
+	d.takeSnapshot(Root, "s")
+	for d.mustApply(ReapOrphans{Inos: inos}).More {
 	}
 	if n := d.usage().Inodes; n != 1 {
 		t.Errorf("%d inodes are left", n)
@@ -249,14 +249,14 @@ func TestReapingLongSymlinksFitsWithASnapshot(t *testing.T) {
 
 func TestTemporaryFilesLeaveNoHistory(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	d.snapshot(Root, "s")
+	d.takeSnapshot(Root, "s")
 	for i := range 20 {
-		f := d.file(fmt.Sprint(i))
-		d.write(f, d.extent(0, 1, 2))
-		d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
-		d.do(ReapOrphans{Inos: []Ino{f}})
+		f := d.createFile(fmt.Sprint(i))
+		d.write(f, d.newExtent(0, 1, 2))
+		d.mustApply(Unlink{Dir: Root, Name: fmt.Sprint(i)})
+		d.mustApply(ReapOrphans{Inos: []Ino{f}})
 	}
-	if versions, shadows := d.keysUnder('H'), d.keysUnder('Y'); versions != 1 || shadows != 0 {
+	if versions, shadows := d.countKeys('H'), d.countKeys('Y'); versions != 1 || shadows != 0 {
 		t.Errorf("%d versions and %d shadows, want only the version of the root", versions, shadows)
 	}
 }
@@ -264,18 +264,18 @@ func TestTemporaryFilesLeaveNoHistory(t *testing.T) {
 // A mount's own changes save no history before they reach the log.
 func TestAnOverlayDoesNotShowInSnapshots(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	f := d.file("f")
-	all := d.fragments(f, 3*DropMax)
-	s := d.snapshot(Root, "s")
+	f := d.createFile("f")
+	all := d.writeFragments(f, 3*DropMax)
+	s := d.takeSnapshot(Root, "s")
 
 	l := NewWriteLayer(d.kv.At(d.kv.Newest()), WriteSet{})
 	v := NewView(l, 1)
 	defer v.Close()
-	over := Commit{Ino: f, Extents: []extent.Extent{d.extent(0, 3*DropMax, 2)}, Synced: true}
+	over := Commit{Ino: f, Extents: []extent.Extent{d.newExtent(0, 3*DropMax, 2)}, Synced: true}
 	if _, _, err := TryOp(l, d.Session(), 1, over); !errors.Is(err, fault.TooBig) {
 		t.Errorf("a commit that the log would refuse is tried with %v", err)
 	}
-	d.refuse(fault.TooBig, over)
+	d.requireRefused(fault.TooBig, over)
 
 	for i, op := range []Op{SetAttr{Ino: f, Mask: SetSize}, Unlink{Dir: Root, Name: "f"}} {
 		if _, _, err := TryOp(l, d.Session(), uint64(2+i), op); err != nil {
@@ -289,22 +289,22 @@ func TestAnOverlayDoesNotShowInSnapshots(t *testing.T) {
 
 func TestShadowsFollowLayouts(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	top := d.dir(Root, "top")
-	sub := d.dir(top, "sub")
-	kept := d.do(Create{Dir: top, Name: "kept", Type: File}).Inode.Ino
-	gone := d.do(Create{Dir: sub, Name: "gone", Type: File}).Inode.Ino
-	d.write(kept, d.extent(0, 1, 2))
-	d.write(gone, d.extent(0, 1, 2))
+	top := d.createDir(Root, "top")
+	sub := d.createDir(top, "sub")
+	kept := d.mustApply(Create{Dir: top, Name: "kept", Type: File}).Inode.Ino
+	gone := d.mustApply(Create{Dir: sub, Name: "gone", Type: File}).Inode.Ino
+	d.write(kept, d.newExtent(0, 1, 2))
+	d.write(gone, d.newExtent(0, 1, 2))
 
-	d.snapshot(top, "s")
-	d.write(kept, d.extent(0, 1, 2))
-	d.do(Unlink{Dir: sub, Name: "gone"})
-	d.do(Rmdir{Dir: top, Name: "sub"})
-	d.do(ReapOrphans{Inos: []Ino{gone, sub}})
+	d.takeSnapshot(top, "s")
+	d.write(kept, d.newExtent(0, 1, 2))
+	d.mustApply(Unlink{Dir: sub, Name: "gone"})
+	d.mustApply(Rmdir{Dir: top, Name: "sub"})
+	d.mustApply(ReapOrphans{Inos: []Ino{gone, sub}})
 
 	want := placement.Layout{Data: 2, Parity: 1}
-	d.do(SetAttr{Ino: top, Mask: SetLayout, Layout: want})
-	d.do(PropagateLayout{Dir: top})
+	d.mustApply(SetAttr{Ino: top, Mask: SetLayout, Layout: want})
+	d.mustApply(PropagateLayout{Dir: top})
 	d.prune()
 
 	v := d.view()

@@ -10,23 +10,23 @@ import (
 func TestLimitsOfUsersSnapshots(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	home := func(user uint32) Ino {
-		return d.do(Create{Dir: Root, Name: fmt.Sprint(user), Type: Dir, UID: user}).Inode.Ino
+		return d.mustApply(Create{Dir: Root, Name: fmt.Sprint(user), Type: Dir, UID: user}).Inode.Ino
 	}
 
 	last := home(1000)
-	d.do(TakeSnapshot{Dir: last, Name: "root's"})
-	d.refuse(fault.Permission, TakeSnapshot{Dir: last, Name: "root's", Replace: true, Owner: 1000})
-	d.refuse(fault.Permission, TakeSnapshot{Dir: last, Name: "new", Owner: 1})
+	d.mustApply(TakeSnapshot{Dir: last, Name: "root's"})
+	d.requireRefused(fault.Permission, TakeSnapshot{Dir: last, Name: "root's", Replace: true, Owner: 1000})
+	d.requireRefused(fault.Permission, TakeSnapshot{Dir: last, Name: "new", Owner: 1})
 
 	for user := uint32(1); user <= allUsersMax/UserSnapshotsMax; user++ {
 		dir := home(user)
 		for i := range UserSnapshotsMax {
-			d.do(TakeSnapshot{Dir: dir, Name: fmt.Sprint(i), Owner: user})
+			d.mustApply(TakeSnapshot{Dir: dir, Name: fmt.Sprint(i), Owner: user})
 		}
-		d.refuse(fault.TooBig, TakeSnapshot{Dir: dir, Name: "new", Replace: true, Owner: user})
-		d.do(TakeSnapshot{Dir: dir, Name: "0", Replace: true, Owner: user})
+		d.requireRefused(fault.TooBig, TakeSnapshot{Dir: dir, Name: "new", Replace: true, Owner: user})
+		d.mustApply(TakeSnapshot{Dir: dir, Name: "0", Replace: true, Owner: user})
 	}
 
-	d.refuse(fault.TooBig, TakeSnapshot{Dir: last, Name: "new", Owner: 1000})
-	d.do(TakeSnapshot{Dir: last, Name: "new", Scheduled: true})
+	d.requireRefused(fault.TooBig, TakeSnapshot{Dir: last, Name: "new", Owner: 1000})
+	d.mustApply(TakeSnapshot{Dir: last, Name: "new", Scheduled: true})
 }

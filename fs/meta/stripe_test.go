@@ -15,17 +15,17 @@ import (
 	"dfs/net/fault"
 )
 
-// pack makes a stripe of random pieces of random files, like a conversion.
-func (w *world) pack() {
+// makeRandomStripe makes a stripe of random pieces of random files, like a conversion.
+func (w *randomWorkload) makeRandomStripe() {
 	var op MakeStripe
 	var data []byte
-	for range 1 + w.r.IntN(5) {
-		i := w.aFile()
-		if w.m.files[i].typ != File {
+	for range 1 + w.rng.IntN(5) {
+		i := w.randomFile()
+		if w.model.files[i].typ != File {
 			continue
 		}
 		for _, e := range w.extents(i) {
-			if e.Inline != "" || w.r.IntN(3) == 0 ||
+			if e.Inline != "" || w.rng.IntN(3) == 0 ||
 				slices.ContainsFunc(op.Pieces, func(p PackedPiece) bool { return p.Ino == i && p.Off == e.Off }) {
 				continue
 			}
@@ -38,11 +38,11 @@ func (w *world) pack() {
 		return
 	}
 
-	w.ids++
+	w.lastExtentID++
 	shard := uint32((len(data)/512 + 1) / 2)
-	id := blockstore.ID{0xee, byte(w.ids >> 8), byte(w.ids)}
+	id := blockstore.ID{0xee, byte(w.lastExtentID >> 8), byte(w.lastExtentID)}
 	op.Stripe = Stripe{ID: id, Data: 2, Parity: 1, Blocks: shard, Peers: slices.Clone(w.peers[:3])}
-	w.r.Shuffle(3, func(i, j int) { op.Stripe.Peers[i], op.Stripe.Peers[j] = op.Stripe.Peers[j], op.Stripe.Peers[i] })
+	w.rng.Shuffle(3, func(i, j int) { op.Stripe.Peers[i], op.Stripe.Peers[j] = op.Stripe.Peers[j], op.Stripe.Peers[i] })
 	data = append(data, make([]byte, 2*int(shard)*512-len(data))...)
 
 	if _, err := w.Apply(context.Background(), op); errors.Is(err, fault.Conflict) {
@@ -56,12 +56,12 @@ func (w *world) pack() {
 		if i < 2 {
 			w.blocks[e.Span.Extent] = data[i*int(shard)*512:][:shard*512]
 		}
-		each(e.Span, e.Holders(), func(h held) { w.held[h] = true })
+		forEachPeerBlock(e.Span, e.Holders(), func(h peerBlock) { w.received[h] = true })
 	}
 }
 
 // stripes returns all stripes.
-func (w *world) stripes() (list []Stripe) {
+func (w *randomWorkload) stripes() (list []Stripe) {
 	v := w.view()
 	defer v.Close()
 	if _, _, err := v.eachStripe(ExtentScanCursor{}, 1<<20, func(s Stripe) { list = append(list, s) }); err != nil {
@@ -70,28 +70,28 @@ func (w *world) stripes() (list []Stripe) {
 	return list
 }
 
-// moveShard moves a shard to the peer without a shard of its stripe, unless that peer had it before.
-func (w *world) moveShard() {
+// moveRandomShard moves a shard to the peer without a shard of its stripe, unless that peer had it before.
+func (w *randomWorkload) moveRandomShard() {
 	list := w.stripes()
 	if len(list) == 0 {
 		return
 	}
-	s := list[w.r.IntN(len(list))]
-	i := w.r.IntN(3)
+	s := list[w.rng.IntN(len(list))]
+	i := w.rng.IntN(3)
 	to := withoutPeers(w.peers, s.Peers)[0]
 	e := s.Shard(i)
-	if w.held[held{to, e.Span.Extent, 0}] {
+	if w.received[peerBlock{to, e.Span.Extent, 0}] {
 		return
 	}
-	w.do(MoveShard{Shard: e.Span.Extent, From: s.Peers[i], To: to})
-	each(e.Span, []cluster.PeerID{to}, func(h held) { w.held[h] = true })
+	w.mustApply(MoveShard{Shard: e.Span.Extent, From: s.Peers[i], To: to})
+	forEachPeerBlock(e.Span, []cluster.PeerID{to}, func(h peerBlock) { w.received[h] = true })
 }
 
-// nameShards marks all blocks of all stripes as named, and checks the count of live blocks.
-func (w *world) nameShards(named map[held]bool) {
+// markShardsReferenced marks all blocks of all stripes as named, and checks the count of live blocks.
+func (w *randomWorkload) markShardsReferenced(named map[peerBlock]bool) {
 	w.t.Helper()
 	blocks := map[blockstore.Span]bool{}
-	for i, f := range w.m.files {
+	for i, f := range w.model.files {
 		if f.typ != File {
 			continue
 		}
@@ -114,40 +114,40 @@ func (w *world) nameShards(named map[held]bool) {
 		}
 		for i := range s.Peers {
 			e := s.Shard(i)
-			each(e.Span, e.Holders(), func(h held) { named[h] = true })
+			forEachPeerBlock(e.Span, e.Holders(), func(h peerBlock) { named[h] = true })
 		}
 	}
 
-	for k := range w.dump() {
+	for k := range w.dumpKeys() {
 		if k[1] == 'j' && len(w.stripes()) == 0 {
 			w.t.Fatalf("%q is left without a stripe", k)
 		}
 	}
 }
 
-// striped returns a drive of four peers with two files that share a stripe. The first one has three blocks there.
-func striped(t *testing.T) (d *drive, a, b Ino, s Stripe) {
+// newStripedDrive returns a drive of four peers with two files that share a stripe. File a has three blocks there.
+func newStripedDrive(t *testing.T) (d *driveFixture, a, b Ino, s Stripe) {
 	t.Helper()
 	d = newDrive(t, 4)
-	a, b = d.file("a"), d.file("b")
+	a, b = d.createFile("a"), d.createFile("b")
 	op := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers[:3]}}
 	at := uint32(0)
 	for i, n := range map[Ino]uint32{a: 3, b: 1} {
-		e := d.extent(0, n, 2)
-		d.do(Commit{
+		e := d.newExtent(0, n, 2)
+		d.mustApply(Commit{
 			Ino: i, Extents: []extent.Extent{e}, End: int64(n) * 512, Synced: true, EndDelegation: true, Time: 5,
 		})
 		op.Pieces = append(op.Pieces, PackedPiece{Ino: i, Span: e.Span, At: at})
 		at += n
 	}
-	d.do(op)
+	d.mustApply(op)
 	s = op.Stripe
 	s.Live = 4
 	return d, a, b, s
 }
 
 func TestFilesShareAStripe(t *testing.T) {
-	d, a, b, s := striped(t)
+	d, a, b, s := newStripedDrive(t)
 	v := d.view()
 	got, ok, err := v.Stripe(placement.ShardOf(s.ID, 2))
 	if err != nil || !ok || got.Live != 4 || !slices.Equal(got.Peers, s.Peers) {
@@ -169,14 +169,14 @@ func TestFilesShareAStripe(t *testing.T) {
 	v.Close()
 
 	// When the last block is released, every shard is freed on its peer, including parity.
-	d.do(SetAttr{Ino: a, Mask: SetSize, Time: 6})
-	if f := d.last().Freed; len(f) != 0 {
+	d.mustApply(SetAttr{Ino: a, Mask: SetSize, Time: 6})
+	if f := d.lastChange().Freed; len(f) != 0 {
 		t.Fatalf("freed %+v while another file has a part of the stripe", f)
 	}
 
-	d.do(SetAttr{Ino: b, Mask: SetSize, Time: 7})
+	d.mustApply(SetAttr{Ino: b, Mask: SetSize, Time: 7})
 	var freed []cluster.PeerID
-	for _, f := range d.last().Freed {
+	for _, f := range d.lastChange().Freed {
 		if f.Span.Count != 2 || len(f.Peers) != 1 || f.Peers[0] != s.Peers[placement.ShardNumber(f.Span.Extent)] {
 			t.Errorf("freed %+v", f)
 		}
@@ -186,7 +186,7 @@ func TestFilesShareAStripe(t *testing.T) {
 		t.Errorf("freed on %v", freed)
 	}
 
-	for k := range d.dump() {
+	for k := range d.dumpKeys() {
 		if strings.IndexByte("ejs", k[1]) >= 0 {
 			t.Errorf("%q is left", k)
 		}
@@ -195,9 +195,9 @@ func TestFilesShareAStripe(t *testing.T) {
 
 func TestPackRefuses(t *testing.T) {
 	d := newDrive(t, 4)
-	i := d.file("a")
-	e := d.extent(0, 4, 2)
-	d.do(Commit{Ino: i, Extents: []extent.Extent{e}, End: 2048, Synced: true, Time: 5})
+	i := d.createFile("a")
+	e := d.newExtent(0, 4, 2)
+	d.mustApply(Commit{Ino: i, Extents: []extent.Extent{e}, End: 2048, Synced: true, Time: 5})
 	good := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers[:3]},
 		Pieces: []PackedPiece{{Ino: i, Span: e.Span}}}
 
@@ -208,50 +208,51 @@ func TestPackRefuses(t *testing.T) {
 		return op
 	}
 
-	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Peers[1] = o.Stripe.Peers[0] }))
-	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Peers = o.Stripe.Peers[:2] }))
-	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.ID[15] = 1 }))
-	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Blocks = 1 }))
-	d.refuse(fault.Invalid, change(func(o *MakeStripe) { o.Pieces = nil }))
-	d.refuse(fault.Invalid, change(func(o *MakeStripe) {
+	d.requireRefused(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Peers[1] = o.Stripe.Peers[0] }))
+	d.requireRefused(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Peers = o.Stripe.Peers[:2] }))
+	d.requireRefused(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.ID[15] = 1 }))
+	d.requireRefused(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Blocks = 1 }))
+	d.requireRefused(fault.Invalid, change(func(o *MakeStripe) { o.Pieces = nil }))
+	d.requireRefused(fault.Invalid, change(func(o *MakeStripe) {
 		o.Pieces = append(o.Pieces,
 			PackedPiece{Ino: 9, Span: e.Span, At: 1})
 	}))
-	d.refuse(fault.Stale, change(func(o *MakeStripe) { o.Stripe.Peers[1] = cluster.PeerID{77} }))
-	d.refuse(fault.Conflict, change(func(o *MakeStripe) { o.Pieces[0].Off = 512 }))
-	d.refuse(fault.Conflict, change(func(o *MakeStripe) { o.Pieces[0].Tail = 1 }))
+	d.requireRefused(fault.Stale, change(func(o *MakeStripe) { o.Stripe.Peers[1] = cluster.PeerID{77} }))
+	d.requireRefused(fault.Conflict, change(func(o *MakeStripe) { o.Pieces[0].Off = 512 }))
+	d.requireRefused(fault.Conflict, change(func(o *MakeStripe) { o.Pieces[0].Tail = 1 }))
 
-	d.do(good)
-	d.refuse(fault.Exist, good)
-	d.refuse(fault.Conflict, MoveShard{Shard: good.Stripe.ID, From: d.peers[1], To: d.peers[3]})
-	d.refuse(fault.Conflict, MoveShard{Shard: good.Stripe.ID, From: d.peers[0], To: d.peers[2]})
-	d.refuse(fault.Stale, MoveShard{Shard: good.Stripe.ID, From: d.peers[0], To: cluster.PeerID{77}})
-	d.refuse(fault.Conflict, MoveShard{Shard: placement.ShardOf(good.Stripe.ID, 9), From: d.peers[0], To: d.peers[3]})
+	d.mustApply(good)
+	d.requireRefused(fault.Exist, good)
+	d.requireRefused(fault.Conflict, MoveShard{Shard: good.Stripe.ID, From: d.peers[1], To: d.peers[3]})
+	d.requireRefused(fault.Conflict, MoveShard{Shard: good.Stripe.ID, From: d.peers[0], To: d.peers[2]})
+	d.requireRefused(fault.Stale, MoveShard{Shard: good.Stripe.ID, From: d.peers[0], To: cluster.PeerID{77}})
+	d.requireRefused(fault.Conflict,
+		MoveShard{Shard: placement.ShardOf(good.Stripe.ID, 9), From: d.peers[0], To: d.peers[3]})
 }
 
 // MakeStripe skips a file whose newest bytes may still be lost in a power cut, and a delegated file.
 func TestPackLeavesBusyFilesAlone(t *testing.T) {
 	for name, last := range map[string]Commit{"unsynced": {}, "alone": {Synced: true}} {
 		d := newDrive(t, 3)
-		i := d.do(Create{Dir: Root, Name: "a", Type: File, Time: 1, Delegate: name == "alone"}).Inode.Ino
-		e := d.extent(0, 4, 2)
+		i := d.mustApply(Create{Dir: Root, Name: "a", Type: File, Time: 1, Delegate: name == "alone"}).Inode.Ino
+		e := d.newExtent(0, 4, 2)
 		last.Ino = i
 		last.Extents = []extent.Extent{e}
 		last.End = 2048
 		last.Time = 5
-		d.do(last)
+		d.mustApply(last)
 
 		op := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers}}
 		op.Pieces = []PackedPiece{{Ino: i, Span: e.Span}}
-		d.refuse(fault.Conflict, op)
-		d.do(MarkCommitsDurable{Marks: d.markAll(d.Index(), d.peers...)})
-		d.do(EndDelegation{Session: d.Session()})
-		d.do(op)
+		d.requireRefused(fault.Conflict, op)
+		d.mustApply(MarkCommitsDurable{Marks: d.syncMarks(d.Index(), d.peers...)})
+		d.mustApply(EndDelegation{Session: d.Session()})
+		d.mustApply(op)
 	}
 }
 
 func TestFailuresThatAStripeSurvives(t *testing.T) {
-	d, a, b, s := striped(t)
+	d, a, b, s := newStripedDrive(t)
 	v := d.view()
 	defer v.Close()
 	for _, c := range []struct {

@@ -8,16 +8,16 @@ import (
 
 func TestSupplantNeedsOnlyTheDifference(t *testing.T) {
 	d := newQuotaDrive(t)
-	top := d.dir(Root, "top")
-	old := d.filled(top, "doc", 6)
-	d.do(SetQuota{Dir: top, MaxBytes: 10 * 512, MaxFiles: 1})
-	d.endWalks()
-	fitting := d.filled(Root, Nameless, 7)
-	tooLarge := d.filled(Root, Nameless, 11)
+	top := d.createDir(Root, "top")
+	old := d.createFilledFile(top, "doc", 6)
+	d.mustApply(SetQuota{Dir: top, MaxBytes: 10 * 512, MaxFiles: 1})
+	d.finishQuotaWalks()
+	fitting := d.createFilledFile(Root, Nameless, 7)
+	tooLarge := d.createFilledFile(Root, Nameless, 11)
 
-	d.refuse(fault.Quota, LinkAndReplace{Ino: tooLarge, Dir: top, Name: "doc", Via: "draft", Over: old})
-	d.refuse(fault.Invalid, LinkAndReplace{Ino: fitting, Dir: Root, Name: "free", Via: "free"})
-	d.do(LinkAndReplace{Ino: fitting, Dir: top, Name: "doc", Via: "draft", Over: old})
-	d.shows(top, "doc", fitting)
-	d.uses(top, 7, 1)
+	d.requireRefused(fault.Quota, LinkAndReplace{Ino: tooLarge, Dir: top, Name: "doc", Via: "draft", Over: old})
+	d.requireRefused(fault.Invalid, LinkAndReplace{Ino: fitting, Dir: Root, Name: "free", Via: "free"})
+	d.mustApply(LinkAndReplace{Ino: fitting, Dir: top, Name: "doc", Via: "draft", Over: old})
+	d.requireNameResolves(top, "doc", fitting)
+	d.requireQuotaUsage(top, 7, 1)
 }

@@ -10,37 +10,37 @@ import (
 // because the tests inside this package cannot import fs/repair.
 var SweepKeeps func(*MaintenanceQueryView, blockstore.Span, blockstore.ExtentOwner) bool
 
-// crash takes the store back to an earlier index, opens it again and replays the log. The state must be the same.
-// The daemon then has a new session, and the leader has forgotten its pruning.
-func (w *timeline) crash() {
-	w.track()
-	before := w.dump()
-	w.reopened = w.Index() - w.r.Uint64N(1+min(w.Index()-w.reopened, 100))
-	w.kv = w.kv.CloneAt(w.reopened)
+// crashAndReplay takes the store back to an earlier index, opens it again and replays the log. The state must be the
+// same. The daemon then has a new session, and the leader has forgotten its pruning.
+func (w *snapshotWorkload) crashAndReplay() {
+	w.recordFreedBlocks()
+	before := w.dumpKeys()
+	w.oldestCrashIndex = w.Index() - w.rng.Uint64N(1+min(w.Index()-w.oldestCrashIndex, 100))
+	w.kv = w.kv.CloneAt(w.oldestCrashIndex)
 	if err := w.Replay(w.kv); err != nil {
 		w.t.Fatal(err)
 	}
-	if !maps.Equal(w.dump(), before) {
-		w.t.Fatalf("a replay from index %d has made another state", w.reopened)
+	if !maps.Equal(w.dumpKeys(), before) {
+		w.t.Fatalf("a replay from index %d has made another state", w.oldestCrashIndex)
 	}
 
 	w.machine = w.Machine()
-	w.machine.Subscribe(w.drive)
+	w.machine.Subscribe(w.driveFixture)
 	w.Local = must(w.Join(w.Session()+1, 0))
 	w.pruner = HistoryPruner{}
-	w.stale = PruneHistory{}
+	w.pendingPrune = PruneHistory{}
 	w.followHistory()
 }
 
 // sweep deletes all extents that the real sweep would delete. That includes one that was never committed.
-func (w *timeline) sweep() {
+func (w *snapshotWorkload) sweep() {
 	v := w.view()
 	defer v.Close()
-	if SweepKeeps(v, w.extent(0, 1, 1).Span, blockstore.ExtentOwner{Ino: uint64(w.aFile())}) {
+	if SweepKeeps(v, w.newExtent(0, 1, 1).Span, blockstore.ExtentOwner{Ino: uint64(w.randomFile())}) {
 		w.t.Fatal("the sweep keeps an orphaned extent")
 	}
 	for id, data := range w.blocks {
-		note, known := w.notes[id]
+		note, known := w.owners[id]
 		if !known {
 			note.Ino = uint64(InPack) // a shard belongs to no file either
 		}

@@ -9,32 +9,32 @@ import (
 	"dfs/net/fault"
 )
 
-func (w *timeline) trashStep() {
+func (w *snapshotWorkload) trashStep() {
 	now := Time(w.clock)
-	switch n := w.r.IntN(36); {
+	switch n := w.rng.IntN(36); {
 	case n >= 30:
-		ino := w.pick(func(f *mfile) bool { return f.links == 1 && len(f.data) > 0 })
-		if f := w.m.files[ino]; f.typ == File && f.links == 1 && w.limited != nil { // by then all have backlinks
-			w.both(SetAttr{Ino: ino, Mask: SetSize | KeepOld, Time: now})
+		ino := w.pickInode(func(f *modelInode) bool { return f.links == 1 && len(f.data) > 0 })
+		if f := w.model.files[ino]; f.typ == File && f.links == 1 && w.quotaDirs != nil { // by then all have backlinks
+			w.applyToBoth(SetAttr{Ino: ino, Mask: SetSize | KeepOld, Time: now})
 		}
 	case n < 8:
-		dir := w.pick(func(f *mfile) bool { return len(f.names) > 0 })
-		if names := slices.Sorted(maps.Keys(w.m.files[dir].names)); len(names) > 0 {
-			w.removeAll(NameInDir{dir, names[w.r.IntN(len(names))]})
+		dir := w.pickInode(func(f *modelInode) bool { return len(f.names) > 0 })
+		if names := slices.Sorted(maps.Keys(w.model.files[dir].names)); len(names) > 0 {
+			w.removeAll(NameInDir{dir, names[w.rng.IntN(len(names))]})
 		}
 	case n < 10:
-		dir := w.aDir()
-		w.both(SetTrashRetention{Dir: dir, Keep: []TrashRetention{0, 60, 3600, 30 * 24 * 3600}[w.r.IntN(4)],
-			Inherit: dir != Root && w.r.IntN(2) == 0})
+		dir := w.randomDir()
+		w.applyToBoth(SetTrashRetention{Dir: dir, Keep: []TrashRetention{0, 60, 3600, 30 * 24 * 3600}[w.rng.IntN(4)],
+			Inherit: dir != Root && w.rng.IntN(2) == 0})
 	case n < 13: // only the orphans may go
-		w.both(ReapOrphans{Inos: slices.Sorted(maps.Keys(w.m.files))})
-	case len(w.m.trash) == 0:
+		w.applyToBoth(ReapOrphans{Inos: slices.Sorted(maps.Keys(w.model.files))})
+	case len(w.model.trash) == 0:
 	case n < 25:
 		w.restoreTrash()
 	case n < 29:
 		w.dropTrash(0)
 	default:
-		for i, e := range slices.Backward(slices.Clone(w.m.trash)) {
+		for i, e := range slices.Backward(slices.Clone(w.model.trash)) {
 			if e.time+Time(e.keep.Duration()) <= now {
 				w.dropTrash(i)
 			}
@@ -42,26 +42,26 @@ func (w *timeline) trashStep() {
 	}
 }
 
-func (w *timeline) removeAll(e NameInDir) {
-	ino := w.m.files[e.Dir].names[e.Name]
-	for _, name := range slices.Sorted(maps.Keys(w.m.files[ino].names)) {
+func (w *snapshotWorkload) removeAll(e NameInDir) {
+	ino := w.model.files[e.Dir].names[e.Name]
+	for _, name := range slices.Sorted(maps.Keys(w.model.files[ino].names)) {
 		w.removeAll(NameInDir{ino, name})
 	}
-	if w.m.files[ino].typ == Dir {
-		w.both(Rmdir{Dir: e.Dir, Name: e.Name, Time: Time(w.clock), EndDelegation: w.endsDelegation()})
+	if w.model.files[ino].typ == Dir {
+		w.applyToBoth(Rmdir{Dir: e.Dir, Name: e.Name, Time: Time(w.clock), EndDelegation: w.randomEndDelegation()})
 	} else {
-		w.both(Unlink{Dir: e.Dir, Name: e.Name, Time: Time(w.clock), EndDelegation: w.endsDelegation()})
+		w.applyToBoth(Unlink{Dir: e.Dir, Name: e.Name, Time: Time(w.clock), EndDelegation: w.randomEndDelegation()})
 	}
 }
 
 // restoreTrash restores an entry with its tree, under its old name or another one. That name may be taken, and its
 // directory removed.
-func (w *timeline) restoreTrash() {
-	if w.r.IntN(4) > 0 {
-		w.do(EndDelegation{Session: w.Session()})
+func (w *snapshotWorkload) restoreTrash() {
+	if w.rng.IntN(4) > 0 {
+		w.mustApply(EndDelegation{Session: w.Session()})
 	}
-	all := w.trashed()
-	top := w.r.IntN(len(w.m.trash))
+	all := w.trashEntries()
+	top := w.rng.IntN(len(w.model.trash))
 	op := RestoreFromTrash{Time: Time(w.clock)}
 
 	var places []int // in the trash, the newest first
@@ -71,8 +71,11 @@ func (w *timeline) restoreTrash() {
 		if i < top && !dirs[e.Dir] {
 			continue
 		}
-		if i == top && w.r.IntN(2) == 0 {
-			e.NameInDir = NameInDir{w.pick(func(f *mfile) bool { return f.typ == Dir && f.links > 0 }), w.name()}
+		if i == top && w.rng.IntN(2) == 0 {
+			e.NameInDir = NameInDir{
+				w.pickInode(func(f *modelInode) bool { return f.typ == Dir && f.links > 0 }),
+				w.randomName(),
+			}
 		}
 		op.Names = append(op.Names, RestoreTarget{e.Key, e.NameInDir})
 		places = append(places, i)
@@ -81,33 +84,33 @@ func (w *timeline) restoreTrash() {
 	}
 
 	r, err := w.Apply(context.Background(), op)
-	if w.byQuota(err) || (delegated && errors.Is(err, fault.Delegated)) {
+	if w.refusedByQuota(err) || (delegated && errors.Is(err, fault.Delegated)) {
 		return
 	} else if err != nil || r.More {
 		w.t.Fatalf("%+v: %+v, %v", op, r, err)
 	}
 	for k, i := range places {
-		w.m.restore(i, op.Names[k].To)
+		w.model.restore(i, op.Names[k].To)
 	}
 }
 
-func (w *timeline) dropTrash(i int) {
-	w.do(DropTrash{Keys: []TrashKey{w.trashed()[i].Key}, Cause: Expired, Time: Time(w.clock)})
-	w.m.trash = slices.Delete(w.m.trash, i, i+1)
+func (w *snapshotWorkload) dropTrash(i int) {
+	w.mustApply(DropTrash{Keys: []TrashKey{w.trashEntries()[i].Key}, Cause: Expired, Time: Time(w.clock)})
+	w.model.trash = slices.Delete(w.model.trash, i, i+1)
 }
 
 // compareTrash compares the entries and the size of the trash, and the orphans, with the model.
-func (w *world) compareTrash(v *MaintenanceQueryView) {
+func (w *randomWorkload) compareTrash(v *MaintenanceQueryView) {
 	w.t.Helper()
 	var orphans []Ino
 	blocks := uint64(0)
-	for _, ino := range slices.Sorted(maps.Keys(w.m.files)) {
+	for _, ino := range slices.Sorted(maps.Keys(w.model.files)) {
 		switch n := must(v.Stat(ino)); {
-		case n.InTrash() != w.m.inTrash(ino):
+		case n.InTrash() != w.model.inTrash(ino):
 			w.t.Fatalf("inode %d has %d links and %+v", ino, n.Nlink, n.trash)
 		case n.InTrash():
 			blocks += n.Blocks
-		case w.m.orphan(ino):
+		case w.model.isOrphan(ino):
 			orphans = append(orphans, ino)
 		}
 	}
@@ -115,14 +118,15 @@ func (w *world) compareTrash(v *MaintenanceQueryView) {
 		w.t.Fatalf("the orphans are %v, want %v", got, orphans)
 	}
 
-	var entries []removal
-	for _, e := range w.trashed() {
-		entries = append(entries, removal{e.NameInDir, e.Ino, e.Key.Keep, e.Time})
-		if w.m.files[e.Dir] == nil || w.m.orphan(e.Dir) {
+	var entries []modelTrashEntry
+	for _, e := range w.trashEntries() {
+		entries = append(entries, modelTrashEntry{e.NameInDir, e.Ino, e.Key.Keep, e.Time})
+		if w.model.files[e.Dir] == nil || w.model.isOrphan(e.Dir) {
 			w.t.Fatalf("%+v has outlived its directory", e)
 		}
 	}
-	if t := must(v.Trash()); !slices.Equal(entries, w.m.trash) || int(t.Entries) != len(entries) || t.Blocks != blocks {
-		w.t.Fatalf("the trash is %+v with %v, want %d blocks and %v", t, entries, blocks, w.m.trash)
+	if t := must(v.Trash()); !slices.Equal(entries, w.model.trash) || int(t.Entries) != len(entries) ||
+		t.Blocks != blocks {
+		w.t.Fatalf("the trash is %+v with %v, want %d blocks and %v", t, entries, blocks, w.model.trash)
 	}
 }

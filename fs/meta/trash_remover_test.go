@@ -11,20 +11,20 @@ import (
 func TestEntriesRecordTheirRemover(t *testing.T) {
 	d := newTrashDrive(t)
 	for _, name := range []string{"removed", "unknown", "replaced", "draft"} {
-		d.file(name)
+		d.createFile(name)
 	}
-	d.dir(Root, "dir")
-	emptied := d.file("emptied")
-	d.write(emptied, d.extent(0, 4, 2))
+	d.createDir(Root, "dir")
+	emptied := d.createFile("emptied")
+	d.write(emptied, d.newExtent(0, 4, 2))
 
-	d.do(Unlink{Dir: Root, Name: "removed", By: ActorOf(0)})
-	d.do(Unlink{Dir: Root, Name: "unknown", By: ActorOf(^uint32(0))})
-	d.do(Rmdir{Dir: Root, Name: "dir", By: ActorOf(7)})
-	d.do(Rename{OldDir: Root, OldName: "draft", NewDir: Root, NewName: "replaced", By: ActorOf(8)})
-	d.do(SetAttr{Ino: emptied, Mask: SetSize | KeepOld, By: ActorOf(9)})
+	d.mustApply(Unlink{Dir: Root, Name: "removed", By: ActorOf(0)})
+	d.mustApply(Unlink{Dir: Root, Name: "unknown", By: ActorOf(^uint32(0))})
+	d.mustApply(Rmdir{Dir: Root, Name: "dir", By: ActorOf(7)})
+	d.mustApply(Rename{OldDir: Root, OldName: "draft", NewDir: Root, NewName: "replaced", By: ActorOf(8)})
+	d.mustApply(SetAttr{Ino: emptied, Mask: SetSize | KeepOld, By: ActorOf(9)})
 
 	want := map[string]Actor{"removed": 1, "unknown": 0, "dir": 8, "replaced": 9, "emptied": 10}
-	for _, e := range d.trashed() {
+	for _, e := range d.trashEntries() {
 		if e.By.User != want[e.Name] || e.By.Peer.IsZero() {
 			t.Errorf("%s has the remover %+v", e.Name, e.By)
 		}
@@ -38,11 +38,11 @@ func TestEntriesRecordTheirRemover(t *testing.T) {
 // Older peers write the same entries.
 func TestNoRemoverBelowItsLevel(t *testing.T) {
 	d := newDrive(t, 3)
-	d.fact(state.RaiseFormatLevel{Level: level.Everyday})
-	d.do(SetTrashRetention{Dir: Root, Keep: 3600})
-	d.file("f")
-	d.do(Unlink{Dir: Root, Name: "f", By: ActorOf(7).At(level.Everyday)})
-	if e := d.trashed()[0]; e.By.IsRecorded() || e.encode()[0]&hasRemover != 0 {
+	d.applyFact(state.RaiseFormatLevel{Level: level.Everyday})
+	d.mustApply(SetTrashRetention{Dir: Root, Keep: 3600})
+	d.createFile("f")
+	d.mustApply(Unlink{Dir: Root, Name: "f", By: ActorOf(7).At(level.Everyday)})
+	if e := d.trashEntries()[0]; e.By.IsRecorded() || e.encode()[0]&hasRemover != 0 {
 		t.Errorf("the entry is %+v", e)
 	}
 }
@@ -63,9 +63,9 @@ func TestOnlyAdminsVouchForRoot(t *testing.T) {
 func TestAFileThatWasMovedAsideRecordsItsMover(t *testing.T) {
 	for _, by := range []Actor{ActorOf(7), 0} {
 		d := newTrashDrive(t)
-		old := d.file("f")
-		d.do(Rename{OldDir: Root, OldName: "f", NewDir: Root, NewName: "f~", Time: 2, UID: 7, By: by})
-		d.do(Create{Dir: Root, Name: "f", Type: File, Mode: 0o644, Time: 3, UID: 7})
+		old := d.createFile("f")
+		d.mustApply(Rename{OldDir: Root, OldName: "f", NewDir: Root, NewName: "f~", Time: 2, UID: 7, By: by})
+		d.mustApply(Create{Dir: Root, Name: "f", Type: File, Mode: 0o644, Time: 3, UID: 7})
 		if h := d.stat(old).Aside; h.Former.Name != "f" || h.By.User != by || h.By.Peer.IsZero() {
 			t.Errorf("after a rename by %d: %+v", by, h)
 		}

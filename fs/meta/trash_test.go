@@ -15,20 +15,20 @@ import (
 	"dfs/net/fault"
 )
 
-func newTrashDrive(t *testing.T) *drive {
+func newTrashDrive(t *testing.T) *driveFixture {
 	d := newDrive(t, 3)
-	d.fact(state.RaiseFormatLevel{Level: level.Newest})
-	d.do(SetTrashRetention{Dir: Root, Keep: 3600})
+	d.applyFact(state.RaiseFormatLevel{Level: level.Newest})
+	d.mustApply(SetTrashRetention{Dir: Root, Keep: 3600})
 	return d
 }
 
-// trashed returns all entries of the trash, the oldest first.
-func (d *drive) trashed() []TrashEntry {
+// trashEntries returns all entries of the trash, the oldest first.
+func (d *driveFixture) trashEntries() []TrashEntry {
 	d.t.Helper()
-	return allTrashed(d.t, d.Local)
+	return allTrashEntries(d.t, d.Local)
 }
 
-func allTrashed(t *testing.T, l *Local) (all []TrashEntry) {
+func allTrashEntries(t *testing.T, l *Local) (all []TrashEntry) {
 	t.Helper()
 	v := NewView(l.machine.At(0))
 	defer v.Close()
@@ -64,23 +64,23 @@ func TestRemovalsWriteNoFurtherKeys(t *testing.T) {
 	const files = 200
 	changed := func(keep TrashRetention) (n int) {
 		d := newTrashDrive(t)
-		d.do(SetTrashRetention{Dir: Root, Keep: keep})
+		d.mustApply(SetTrashRetention{Dir: Root, Keep: keep})
 		b := Batch{For: d.Session()}
 		for i := range files {
-			d.write(d.file(fmt.Sprint(i)), d.extent(0, 1, 2))
+			d.write(d.createFile(fmt.Sprint(i)), d.newExtent(0, 1, 2))
 			b.Ops = append(b.Ops, Unlink{Dir: Root, Name: fmt.Sprint(i), Time: 9})
 		}
 
-		before := d.dump()
+		before := d.dumpKeys()
 		if failed, err := d.ApplyBatch(b); err != nil || len(failed) > 0 {
 			t.Fatal(failed, err)
 		}
-		for k, v := range d.dump() {
+		for k, v := range d.dumpKeys() {
 			if before[k] != v {
 				n++
 			}
 		}
-		if got := len(d.trashed()); got != min(int(keep), files) {
+		if got := len(d.trashEntries()); got != min(int(keep), files) {
 			t.Errorf("%d entries with Keep %d", got, keep)
 		}
 		return n
@@ -93,14 +93,14 @@ func TestRemovalsWriteNoFurtherKeys(t *testing.T) {
 // A rule above a delegated directory must not make its batches concern other mounts.
 func TestRemovalsInDelegatedDirectoriesStayLocal(t *testing.T) {
 	d := newTrashDrive(t)
-	top := d.dir(Root, "top")
-	d.do(SetTrashRetention{Dir: top, Keep: 300})
-	dir := d.do(Create{Dir: top, Name: "d", Type: Dir, Delegate: true}).Inode.Ino
+	top := d.createDir(Root, "top")
+	d.mustApply(SetTrashRetention{Dir: top, Keep: 300})
+	dir := d.mustApply(Create{Dir: top, Name: "d", Type: Dir, Delegate: true}).Inode.Ino
 	var inos []Ino
 	for _, name := range []string{"flushed", "partly", "unflushed"} {
-		inos = append(inos, d.do(Create{Dir: dir, Name: name, Type: File, Delegate: true}).Inode.Ino)
+		inos = append(inos, d.mustApply(Create{Dir: dir, Name: name, Type: File, Delegate: true}).Inode.Ino)
 	}
-	d.write(inos[1], d.extent(0, 1, 2))
+	d.write(inos[1], d.newExtent(0, 1, 2))
 
 	if failed, err := d.ApplyBatch(Batch{For: d.Session(), Ops: []Op{
 		Unlink{Dir: dir, Name: "flushed"},
@@ -110,18 +110,18 @@ func TestRemovalsInDelegatedDirectoriesStayLocal(t *testing.T) {
 		t.Fatal(failed, err)
 	}
 
-	entries := d.trashed()
-	c := d.last()
+	entries := d.trashEntries()
+	c := d.lastChange()
 	if !c.Local || !slices.Equal(c.Trashed, inos[:2]) || len(entries) != 2 || entries[0].Key.Keep != 300 {
 		t.Fatalf("%+v, with the entries %+v", c, entries)
 	}
 
 	back := RestoreFromTrash{Names: []RestoreTarget{{entries[0].Key, entries[0].NameInDir}}}
-	d.refuse(fault.Delegated, back)
-	d.do(EndDelegation{Session: d.Session()})
-	d.do(back)
-	if d.last().Session != 0 || len(d.last().Names) != 1 {
-		t.Errorf("the proposer's kernel is not told of %+v", d.last())
+	d.requireRefused(fault.Delegated, back)
+	d.mustApply(EndDelegation{Session: d.Session()})
+	d.mustApply(back)
+	if d.lastChange().Session != 0 || len(d.lastChange().Names) != 1 {
+		t.Errorf("the proposer's kernel is not told of %+v", d.lastChange())
 	}
 }
 
@@ -129,45 +129,45 @@ func TestLargeInodesAreRestoredAndDroppedInSteps(t *testing.T) {
 	d := newTrashDrive(t)
 	removeAll := func() {
 		for i := range RestoreMax {
-			d.do(Unlink{Dir: Root, Name: fmt.Sprint(i)})
+			d.mustApply(Unlink{Dir: Root, Name: fmt.Sprint(i)})
 		}
 	}
 
 	for i := range RestoreMax {
-		d.do(Create{Dir: Root, Name: fmt.Sprint(i), Type: Symlink, Target: strings.Repeat("x", TargetMax)})
+		d.mustApply(Create{Dir: Root, Name: fmt.Sprint(i), Type: Symlink, Target: strings.Repeat("x", TargetMax)})
 	}
 
 	removeAll()
 	var back RestoreFromTrash
-	for _, e := range d.trashed() {
+	for _, e := range d.trashEntries() {
 		back.Names = append(back.Names, RestoreTarget{e.Key, e.NameInDir})
 	}
-	for d.do(back).More {
+	for d.mustApply(back).More {
 	}
 
 	removeAll()
 	var drop DropTrash
-	for _, e := range d.trashed() {
+	for _, e := range d.trashEntries() {
 		drop.Keys = append(drop.Keys, e.Key)
 	}
-	for d.do(drop).More {
+	for d.mustApply(drop).More {
 	}
-	if left := d.trashed(); len(drop.Keys) != RestoreMax || len(left) > 0 {
+	if left := d.trashEntries(); len(drop.Keys) != RestoreMax || len(left) > 0 {
 		t.Errorf("%d were removed again, and %d are left", len(drop.Keys), len(left))
 	}
 }
 
 func TestRestoredTreeTakesASaferLayout(t *testing.T) {
 	d := newTrashDrive(t)
-	dir := d.dir(Root, "d")
-	file := d.do(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino
+	dir := d.createDir(Root, "d")
+	file := d.mustApply(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino
 
-	d.do(Unlink{Dir: dir, Name: "f"})
-	d.do(Rmdir{Dir: Root, Name: "d"})
-	d.do(SetAttr{Ino: Root, Mask: SetLayout, Layout: placement.Layout{Copies: 3}})
+	d.mustApply(Unlink{Dir: dir, Name: "f"})
+	d.mustApply(Rmdir{Dir: Root, Name: "d"})
+	d.mustApply(SetAttr{Ino: Root, Mask: SetLayout, Layout: placement.Layout{Copies: 3}})
 
-	e := d.trashed()
-	d.do(RestoreFromTrash{Names: []RestoreTarget{{e[1].Key, e[1].NameInDir}, {e[0].Key, e[0].NameInDir}}})
+	e := d.trashEntries()
+	d.mustApply(RestoreFromTrash{Names: []RestoreTarget{{e[1].Key, e[1].NameInDir}, {e[0].Key, e[0].NameInDir}}})
 	if a, b := d.stat(dir).Layout, d.stat(file).Layout; a.Copies != 3 || b.Copies != 3 {
 		t.Errorf("the layouts are %v and %v", a, b)
 	}
@@ -176,11 +176,11 @@ func TestRestoredTreeTakesASaferLayout(t *testing.T) {
 // The trash does not count for a quota. A restored tree counts again, with the quota that it had, and needs room.
 func TestTrashAndQuotas(t *testing.T) {
 	d := newTrashDrive(t)
-	top := d.dir(Root, "top")
-	dir := d.dir(top, "d")
-	d.write(d.do(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino, d.extent(0, 8, 2))
-	d.do(SetQuota{Dir: top, MaxBytes: 4096, MaxFiles: NoLimit})
-	d.do(SetQuota{Dir: dir, MaxBytes: NoLimit, MaxFiles: 5})
+	top := d.createDir(Root, "top")
+	dir := d.createDir(top, "d")
+	d.write(d.mustApply(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino, d.newExtent(0, 8, 2))
+	d.mustApply(SetQuota{Dir: top, MaxBytes: 4096, MaxFiles: NoLimit})
+	d.mustApply(SetQuota{Dir: dir, MaxBytes: NoLimit, MaxFiles: 5})
 
 	quotas := func() []Quota {
 		v := d.view()
@@ -193,32 +193,32 @@ func TestTrashAndQuotas(t *testing.T) {
 	}
 
 	before := quotas()
-	d.do(Unlink{Dir: dir, Name: "f"})
-	d.do(Rmdir{Dir: top, Name: "d"})
+	d.mustApply(Unlink{Dir: dir, Name: "f"})
+	d.mustApply(Rmdir{Dir: top, Name: "d"})
 	if got := quotas(); len(got) != 1 || got[0].Bytes != 0 || got[0].Files != 0 {
 		t.Errorf("%+v after the removal", got)
 	}
 
-	e := d.trashed()
+	e := d.trashEntries()
 	back := RestoreFromTrash{Names: []RestoreTarget{{e[1].Key, e[1].NameInDir}, {e[0].Key, e[0].NameInDir}}}
-	d.write(d.do(Create{Dir: top, Name: "other", Type: File}).Inode.Ino, d.extent(0, 1, 2))
-	d.refuse(fault.Quota, back)
-	d.do(Unlink{Dir: top, Name: "other"})
-	d.do(back)
+	d.write(d.mustApply(Create{Dir: top, Name: "other", Type: File}).Inode.Ino, d.newExtent(0, 1, 2))
+	d.requireRefused(fault.Quota, back)
+	d.mustApply(Unlink{Dir: top, Name: "other"})
+	d.mustApply(back)
 	if before[0].Bytes != 4096 || !slices.Equal(quotas(), before) {
 		t.Errorf("%+v, want %+v", quotas(), before)
 	}
 }
 
 func TestRolesHoldForTheTrash(t *testing.T) {
-	g := newGuarded(t)
-	g.must(SetTrashRetention{Dir: Root, Keep: 3600})
+	g := newGuardedDrive(t)
+	g.applyAsAdmin(SetTrashRetention{Dir: Root, Keep: 3600})
 	for _, dir := range []string{"root", "tmp", "home"} {
-		g.must(Unlink{Dir: g.inos[dir], Name: "f"})
+		g.applyAsAdmin(Unlink{Dir: g.inos[dir], Name: "f"})
 	}
-	g.must(Unlink{Dir: g.inos["tmp"], Name: "own"})
+	g.applyAsAdmin(Unlink{Dir: g.inos["tmp"], Name: "own"})
 
-	e := allTrashed(t, g.roles[cluster.Admin])
+	e := allTrashEntries(t, g.roles[cluster.Admin])
 	back := func(i int, dir string) Op {
 		return RestoreFromTrash{Names: []RestoreTarget{{e[i].Key, NameInDir{g.inos[dir], fmt.Sprint(i)}}}}
 	}

@@ -17,16 +17,16 @@ func TestKeepOldWaitsForTheLevel(t *testing.T) {
 func TestAVersionNeverMakesATruncationFail(t *testing.T) {
 	for records, versions := range map[int]int{CloneMax: 1, CloneMax + 1: 0} {
 		d := newTrashDrive(t)
-		ino := d.file("f")
+		ino := d.createFile("f")
 		var list []extent.Extent
 		for i := range int64(records) {
-			list = append(list, d.extent(i, 1, 3))
+			list = append(list, d.newExtent(i, 1, 3))
 		}
 
 		d.write(ino, list...)
-		d.do(TakeSnapshot{Dir: Root, Name: "s"})
-		d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld})
-		if got := len(d.trashed()); got != versions || d.stat(ino).Size != 0 {
+		d.mustApply(TakeSnapshot{Dir: Root, Name: "s"})
+		d.mustApply(SetAttr{Ino: ino, Mask: SetSize | KeepOld})
+		if got := len(d.trashEntries()); got != versions || d.stat(ino).Size != 0 {
 			t.Errorf("%d records leave %d versions", records, got)
 		}
 	}
@@ -34,25 +34,25 @@ func TestAVersionNeverMakesATruncationFail(t *testing.T) {
 
 func TestNoOtherMountHasAPartInAVersion(t *testing.T) {
 	d := newTrashDrive(t)
-	ino := d.do(Create{Dir: Root, Name: "f", Type: File, Mode: 0o4755, Delegate: true}).Inode.Ino
-	d.write(ino, d.extent(0, 4, 2))
+	ino := d.mustApply(Create{Dir: Root, Name: "f", Type: File, Mode: 0o4755, Delegate: true}).Inode.Ino
+	d.write(ino, d.newExtent(0, 4, 2))
 
-	d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld})
-	if c := d.last(); !c.Local || len(c.Attrs) != 1 || len(c.Events) != 1 || len(c.Freed) > 0 {
+	d.mustApply(SetAttr{Ino: ino, Mask: SetSize | KeepOld})
+	if c := d.lastChange(); !c.Local || len(c.Attrs) != 1 || len(c.Events) != 1 || len(c.Freed) > 0 {
 		t.Errorf("the change is %+v", c)
 	}
-	e := d.trashed()[0]
+	e := d.trashEntries()[0]
 	if old := d.stat(e.Ino); old.Mode != 0o755 || old.DelegatedTo != 0 || old.DataGen >= e.Key.Index {
 		t.Errorf("the version is %+v", old)
 	}
 
-	d.do(DropTrash{Keys: []TrashKey{e.Key}})
+	d.mustApply(DropTrash{Keys: []TrashKey{e.Key}})
 	v := d.view()
 	defer v.Close()
 	if since := must(v.NamelessSince(e.Ino)); since != 1 {
 		t.Errorf("its room waits for mounts that left before index %d", since)
 	}
-	if _, there := d.dump()[string(versionIndexKey(e.Key))]; there {
+	if _, there := d.dumpKeys()[string(versionIndexKey(e.Key))]; there {
 		t.Error("the index still has it")
 	}
 }
@@ -70,9 +70,9 @@ func TestSaveByRemovalAndCreationGetsTheFullTime(t *testing.T) {
 		{"letter", 1030, 1031, true},
 		{"letter", 1070, 1071, false}, // a busy file does not pass the mark on for ever
 	} {
-		ino := d.do(Create{Dir: Root, Name: c.name, Type: File, Time: c.born * Time(time.Second)}).Inode.Ino
-		d.do(Unlink{Dir: Root, Name: c.name, Time: c.removed * Time(time.Second)})
-		all := d.trashed()
+		ino := d.mustApply(Create{Dir: Root, Name: c.name, Type: File, Time: c.born * Time(time.Second)}).Inode.Ino
+		d.mustApply(Unlink{Dir: Root, Name: c.name, Time: c.removed * Time(time.Second)})
+		all := d.trashEntries()
 		if e := all[len(all)-1]; e.Ino != ino || (e.Key.Keep > BriefRetention) != c.full {
 			t.Errorf("%+v leaves %+v", c, e)
 		}
@@ -81,53 +81,56 @@ func TestSaveByRemovalAndCreationGetsTheFullTime(t *testing.T) {
 
 func TestAVersionKnowsWhenItsContentsBegan(t *testing.T) {
 	d := newTrashDrive(t)
-	ino := d.file("f")
+	ino := d.createFile("f")
 	for _, at := range []Time{100, 200} {
-		d.write(ino, d.extent(0, 4, 2))
-		d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld, Time: at})
+		d.write(ino, d.newExtent(0, 4, 2))
+		d.mustApply(SetAttr{Ino: ino, Mask: SetSize | KeepOld, Time: at})
 	}
-	if old := d.stat(d.trashed()[1].Ino); old.ContentsBegan() != 100 {
+	if old := d.stat(d.trashEntries()[1].Ino); old.ContentsBegan() != 100 {
 		t.Errorf("they began at %d", old.ContentsBegan())
 	}
 }
 
 func TestASaveOverAnEmptyFileIsDatedButKeepsNothing(t *testing.T) {
 	d := newTrashDrive(t)
-	ino := d.file("f")
-	d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld, Time: 100})
-	if file := d.stat(ino); file.ContentsBegan() != 100 || len(d.trashed()) > 0 {
-		t.Errorf("the contents began at %d, and the trash has %v", file.ContentsBegan(), d.trashed())
+	ino := d.createFile("f")
+	d.mustApply(SetAttr{Ino: ino, Mask: SetSize | KeepOld, Time: 100})
+	if file := d.stat(ino); file.ContentsBegan() != 100 || len(d.trashEntries()) > 0 {
+		t.Errorf("the contents began at %d, and the trash has %v", file.ContentsBegan(), d.trashEntries())
 	}
 }
 
 func TestALateReportDoesNotEndTheNextSave(t *testing.T) {
 	d := newTrashDrive(t)
-	ino := d.file("f")
-	d.write(ino, d.extent(0, 4, 2))
-	report := ReportFileSaveOutcomes{Saves: []FileSaveOutcome{{File: ino, State: SaveClosed}}, Seen: d.last().Index}
+	ino := d.createFile("f")
+	d.write(ino, d.newExtent(0, 4, 2))
+	report := ReportFileSaveOutcomes{
+		Saves: []FileSaveOutcome{{File: ino, State: SaveClosed}},
+		Seen:  d.lastChange().Index,
+	}
 
-	d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld | Saving})
-	d.do(report)
-	shortage := DropTrash{Keys: []TrashKey{d.trashed()[0].Key}, Cause: GaveWay}
-	d.do(shortage)
-	if len(d.trashed()) == 0 {
+	d.mustApply(SetAttr{Ino: ino, Mask: SetSize | KeepOld | Saving})
+	d.mustApply(report)
+	shortage := DropTrash{Keys: []TrashKey{d.trashEntries()[0].Key}, Cause: GaveWay}
+	d.mustApply(shortage)
+	if len(d.trashEntries()) == 0 {
 		t.Fatal("the only whole text has given way during the save")
 	}
 
-	report.Seen = d.last().Index
-	d.do(report)
-	d.do(shortage)
-	if left := d.trashed(); len(left) > 0 {
+	report.Seen = d.lastChange().Index
+	d.mustApply(report)
+	d.mustApply(shortage)
+	if left := d.trashEntries(); len(left) > 0 {
 		t.Errorf("after the save, a shortage leaves %v", left)
 	}
 }
 
 func TestAnEditorsBackupRemembersItsPredecessor(t *testing.T) {
 	d := newTrashDrive(t)
-	d.file("f")
-	ino := d.file("new")
-	d.do(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: "f"})
-	d.do(Rename{OldDir: Root, OldName: "f", NewDir: Root, NewName: "f~"})
+	d.createFile("f")
+	ino := d.createFile("new")
+	d.mustApply(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: "f"})
+	d.mustApply(Rename{OldDir: Root, OldName: "f", NewDir: Root, NewName: "f~"})
 	if backup := d.stat(ino); !backup.EverReplaced() {
 		t.Errorf("the backup is %+v", backup)
 	}

@@ -9,9 +9,9 @@ import (
 
 func TestPeersNeededForData(t *testing.T) {
 	d := newDrive(t, 3)
-	i := d.do(Create{Dir: Root, Name: "a", Type: File, Time: 1}).Inode.Ino
-	alone, both := d.extent(0, 4, 1), d.extent(2048, 3, 2)
-	d.do(Commit{Ino: i, Extents: []extent.Extent{alone, both}, End: both.End(), Synced: true})
+	i := d.mustApply(Create{Dir: Root, Name: "a", Type: File, Time: 1}).Inode.Ino
+	alone, both := d.newExtent(0, 4, 1), d.newExtent(2048, 3, 2)
+	d.mustApply(Commit{Ino: i, Extents: []extent.Extent{alone, both}, End: both.End(), Synced: true})
 	v := d.view()
 	defer v.Close()
 
@@ -36,7 +36,7 @@ func TestPeersNeededForData(t *testing.T) {
 }
 
 func TestPeersNeededForStripes(t *testing.T) {
-	d, _, _, s := striped(t)
+	d, _, _, s := newStripedDrive(t)
 	v := d.view()
 	defer v.Close()
 	if sole, err := v.SoleHolderAmounts(d.peers); err != nil || len(sole) != 0 {

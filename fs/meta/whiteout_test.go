@@ -23,9 +23,9 @@ func TestWhiteoutsWaitForTheirLevel(t *testing.T) {
 }
 
 func TestUsersMayCreateWhiteoutsButNoDevices(t *testing.T) {
-	g := newGuarded(t)
+	g := newGuardedDrive(t)
 	tmp := g.inos["tmp"]
-	want := func(what string, op Op, allowed bool) {
+	checkAllowed := func(what string, op Op, allowed bool) {
 		t.Helper()
 		_, err := g.roles[cluster.User].Apply(t.Context(), op)
 		if (allowed && err != nil) || (!allowed && !errors.Is(err, fault.Permission)) {
@@ -34,29 +34,29 @@ func TestUsersMayCreateWhiteoutsButNoDevices(t *testing.T) {
 	}
 
 	create := Create{Dir: tmp, Name: "hidden", Type: CharDev, UID: 7, GID: 7}
-	want("a whiteout, which older peers refuse", create, false)
+	checkAllowed("a whiteout, which older peers refuse", create, false)
 	if _, err := g.roles[cluster.Admin].Propose(state.Encode(state.RaiseFormatLevel{Level: level.Safety})); err != nil {
 		t.Fatal(err)
 	}
-	want("a whiteout", create, true)
+	checkAllowed("a whiteout", create, true)
 	create.Name = "device"
 	create.Rdev = 0x103
-	want("a device", create, false)
+	checkAllowed("a device", create, false)
 
 	rename := Rename{OldDir: tmp, OldName: "own", NewDir: tmp, NewName: "n", Flags: RenameWhiteout}
-	want("a rename with a whiteout of root", rename, false)
+	checkAllowed("a rename with a whiteout of root", rename, false)
 	rename.UID = 7
 	rename.GID = 7
-	want("a rename with a whiteout", rename, true)
+	checkAllowed("a rename with a whiteout", rename, true)
 }
 
 // Mounts recognise a rename by its two names.
 func TestRenameWithAWhiteoutListsTwoNames(t *testing.T) {
-	d, dirs := driveOfCopies(t, level.Safety)
-	f := d.fileIn(dirs[1], "f")
-	r := d.do(Rename{OldDir: dirs[1], OldName: "f", NewDir: dirs[2], NewName: "g", Flags: RenameWhiteout})
+	d, dirs := newDriveWithCopyDirs(t, level.Safety)
+	f := d.createFileIn(dirs[1], "f")
+	r := d.mustApply(Rename{OldDir: dirs[1], OldName: "f", NewDir: dirs[2], NewName: "g", Flags: RenameWhiteout})
 	want := []NameChange{{Dir: dirs[1], Name: "f", Child: f}, {Dir: dirs[2], Name: "g", Child: f}}
-	if got := d.last().Names; !slices.Equal(got, want) || r.Inode.Ino != f || d.stat(dirs[1]).Size != 1 {
+	if got := d.lastChange().Names; !slices.Equal(got, want) || r.Inode.Ino != f || d.stat(dirs[1]).Size != 1 {
 		t.Errorf("names %v, result %+v", got, r.Inode)
 	}
 }

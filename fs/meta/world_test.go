@@ -19,45 +19,45 @@ import (
 	"dfs/net/testenv"
 )
 
-// world is a drive with its model, and blocks with known bytes.
-type world struct {
-	*drive
-	m      *model
-	r      *rand.Rand
-	blocks map[blockstore.ID][]byte
-	held   map[held]bool // blocks that peers ever received
-	freed  map[held]bool // blocks that peers were told to delete
+// randomWorkload is a drive with its model, and blocks with known bytes.
+type randomWorkload struct {
+	*driveFixture
+	model    *treeModel
+	rng      *rand.Rand
+	blocks   map[blockstore.ID][]byte
+	received map[peerBlock]bool // blocks that peers ever received
+	freed    map[peerBlock]bool // blocks that peers were told to delete
 
-	notes   map[blockstore.ID]blockstore.ExtentOwner // of the extents that were written for one file
-	swept   map[blockstore.ID]bool                   // extents that a sweep has deleted
-	limited map[Ino]bool                             // directories with a quota; nil: there never was one
+	owners    map[blockstore.ID]blockstore.ExtentOwner // of the extents that were written for one file
+	swept     map[blockstore.ID]bool                   // extents that a sweep has deleted
+	quotaDirs map[Ino]bool                             // directories with a quota; nil: there never was one
 }
 
-func newWorld(t *testing.T, seed, run uint64) *world {
-	return &world{drive: newDrive(t, 4), m: newModel(), r: rand.New(rand.NewPCG(seed, run)),
-		blocks: map[blockstore.ID][]byte{}, held: map[held]bool{}, freed: map[held]bool{},
-		notes: map[blockstore.ID]blockstore.ExtentOwner{}, swept: map[blockstore.ID]bool{}}
+func newRandomWorkload(t *testing.T, seed, run uint64) *randomWorkload {
+	return &randomWorkload{driveFixture: newDrive(t, 4), model: newModel(), rng: rand.New(rand.NewPCG(seed, run)),
+		blocks: map[blockstore.ID][]byte{}, received: map[peerBlock]bool{}, freed: map[peerBlock]bool{},
+		owners: map[blockstore.ID]blockstore.ExtentOwner{}, swept: map[blockstore.ID]bool{}}
 }
 
-// store gives the peers of a new extent its bytes.
-func (w *world) store(ino Ino, e extent.Extent, data []byte) {
+// storeExtent gives the peers of a new extent its bytes.
+func (w *randomWorkload) storeExtent(ino Ino, e extent.Extent, data []byte) {
 	w.blocks[e.Span.Extent] = slices.Clone(data)
-	w.notes[e.Span.Extent] = blockstore.ExtentOwner{Ino: uint64(ino), Off: e.Off}
-	each(e.Span, e.Location.Peers, func(h held) { w.held[h] = true })
+	w.owners[e.Span.Extent] = blockstore.ExtentOwner{Ino: uint64(ino), Off: e.Off}
+	forEachPeerBlock(e.Span, e.Location.Peers, func(h peerBlock) { w.received[h] = true })
 }
 
-// held is one block on one peer.
-type held struct {
+// peerBlock is one block on one peer.
+type peerBlock struct {
 	peer  cluster.PeerID
 	id    blockstore.ID
 	block uint32
 }
 
-// each calls fn for every block of s on every peer.
-func each(s blockstore.Span, peers []cluster.PeerID, fn func(held)) {
+// forEachPeerBlock calls fn for every block of s on every peer.
+func forEachPeerBlock(s blockstore.Span, peers []cluster.PeerID, fn func(peerBlock)) {
 	for _, p := range peers {
 		for k := range s.Count {
-			fn(held{p, s.Extent, s.First + k})
+			fn(peerBlock{p, s.Extent, s.First + k})
 		}
 	}
 }
@@ -68,37 +68,39 @@ func TestTheMachineIsATree(t *testing.T) {
 	s := testenv.Seed(t)
 	for i := range testenv.ByTier[uint64](2, 6, 6) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			w := newWorld(t, s, i)
+			w := newRandomWorkload(t, s, i)
 			if i%2 == 0 {
-				w.fact(state.RaiseFormatLevel{Level: level.Newest})
+				w.applyFact(state.RaiseFormatLevel{Level: level.Newest})
 			}
 			for n := range 1500 {
 				if i == 1 && n == 1000 { // an update
-					w.fact(state.RaiseFormatLevel{Level: level.Newest})
+					w.applyFact(state.RaiseFormatLevel{Level: level.Newest})
 				}
-				w.step()
+				w.applyRandomOp()
 				if n%100 == 99 {
-					w.compare()
+					w.compareWithModel()
 				}
 			}
-			w.settle()
+			w.settleAndCheckLeaks()
 		})
 	}
 }
 
-// endsDelegation returns the flag of a removal.
-func (w *world) endsDelegation() bool { return w.machine.Level() >= level.WayBack && w.r.IntN(2) == 0 }
-
-func (w *world) ino() Ino {
-	if w.r.IntN(20) == 0 {
-		return Ino(w.r.Uint64N(uint64(w.m.next) + 3))
-	}
-	return w.pick(func(*mfile) bool { return true })
+// randomEndDelegation returns the flag of a removal.
+func (w *randomWorkload) randomEndDelegation() bool {
+	return w.machine.Level() >= level.WayBack && w.rng.IntN(2) == 0
 }
 
-func (w *world) pick(ok func(*mfile) bool) Ino {
+func (w *randomWorkload) randomIno() Ino {
+	if w.rng.IntN(20) == 0 {
+		return Ino(w.rng.Uint64N(uint64(w.model.next) + 3))
+	}
+	return w.pickInode(func(*modelInode) bool { return true })
+}
+
+func (w *randomWorkload) pickInode(ok func(*modelInode) bool) Ino {
 	var list []Ino
-	for i, f := range w.m.files {
+	for i, f := range w.model.files {
 		if ok(f) {
 			list = append(list, i)
 		}
@@ -107,121 +109,152 @@ func (w *world) pick(ok func(*mfile) bool) Ino {
 		return Root
 	}
 	slices.Sort(list)
-	return list[w.r.IntN(len(list))]
+	return list[w.rng.IntN(len(list))]
 }
 
-func (w *world) aDir() Ino {
-	if w.r.IntN(15) == 0 {
-		return w.ino()
+func (w *randomWorkload) randomDir() Ino {
+	if w.rng.IntN(15) == 0 {
+		return w.randomIno()
 	}
-	return w.pick(func(f *mfile) bool { return f.typ == Dir && (f.links > 0 || f.parent == Root) })
+	return w.pickInode(func(f *modelInode) bool { return f.typ == Dir && (f.links > 0 || f.parent == Root) })
 }
 
-func (w *world) aFile() Ino { return w.pick(func(f *mfile) bool { return f.typ == File }) }
+func (w *randomWorkload) randomFile() Ino {
+	return w.pickInode(func(f *modelInode) bool { return f.typ == File })
+}
 
-func (w *world) name() string { return string(rune('a' + w.r.IntN(7))) }
+func (w *randomWorkload) randomName() string { return string(rune('a' + w.rng.IntN(7))) }
 
-func (w *world) renameFlags() uint32 {
-	if w.machine.Level() >= level.Safety && w.r.IntN(6) == 0 {
+func (w *randomWorkload) randomRenameFlags() uint32 {
+	if w.machine.Level() >= level.Safety && w.rng.IntN(6) == 0 {
 		return RenameWhiteout
 	}
-	return uint32(w.r.IntN(3))
+	return uint32(w.rng.IntN(3))
 }
 
-func (w *world) step() {
+func (w *randomWorkload) applyRandomOp() {
 	now := Time(w.clock)
-	switch n := w.r.IntN(100); {
+	switch n := w.rng.IntN(100); {
 	case n < 20:
-		typ := []InodeType{File, File, Dir, Dir, Symlink}[w.r.IntN(5)]
-		op := Create{Dir: w.aDir(), Name: w.name(), Type: typ, Mode: 0o644, Time: now, Delegate: w.r.IntN(2) == 0}
+		typ := []InodeType{File, File, Dir, Dir, Symlink}[w.rng.IntN(5)]
+		op := Create{
+			Dir:      w.randomDir(),
+			Name:     w.randomName(),
+			Type:     typ,
+			Mode:     0o644,
+			Time:     now,
+			Delegate: w.rng.IntN(2) == 0,
+		}
 		if typ == Symlink {
 			op.Target = "t"
 		}
-		w.both(op)
+		w.applyToBoth(op)
 	case n < 25:
-		w.both(Link{Ino: w.ino(), Dir: w.aDir(), Name: w.name(), Time: now})
+		w.applyToBoth(Link{Ino: w.randomIno(), Dir: w.randomDir(), Name: w.randomName(), Time: now})
 	case n < 33:
-		w.both(Unlink{Dir: w.aDir(), Name: w.name(), Time: now, EndDelegation: w.endsDelegation()})
+		w.applyToBoth(Unlink{
+			Dir:           w.randomDir(),
+			Name:          w.randomName(),
+			Time:          now,
+			EndDelegation: w.randomEndDelegation(),
+		})
 	case n < 37:
-		w.both(Rmdir{Dir: w.aDir(), Name: w.name(), Time: now, EndDelegation: w.endsDelegation()})
+		w.applyToBoth(Rmdir{
+			Dir:           w.randomDir(),
+			Name:          w.randomName(),
+			Time:          now,
+			EndDelegation: w.randomEndDelegation(),
+		})
 	case n < 52:
-		w.both(Rename{OldDir: w.aDir(), OldName: w.name(), NewDir: w.aDir(),
-			NewName: w.name(), Flags: w.renameFlags(), Time: now})
+		w.applyToBoth(Rename{OldDir: w.randomDir(), OldName: w.randomName(), NewDir: w.randomDir(),
+			NewName: w.randomName(), Flags: w.randomRenameFlags(), Time: now})
 	case n < 55:
-		w.xattr(now)
+		w.changeRandomXattr(now)
 	case n < 60:
-		if i := w.aFile(); i != Root {
-			w.both(SetAttr{Ino: i, Mask: SetSize, Size: w.r.Int64N([]int64{300, 40 * 512}[w.r.IntN(2)]), Time: now})
+		if i := w.randomFile(); i != Root {
+			w.applyToBoth(SetAttr{
+				Ino:  i,
+				Mask: SetSize,
+				Size: w.rng.Int64N([]int64{300, 40 * 512}[w.rng.IntN(2)]),
+				Time: now,
+			})
 		}
 	case n < 63:
-		w.punch()
+		w.punchRandomHole()
 	case n < 72:
-		w.clone(w.aFile())
+		w.cloneRandomRange(w.randomFile())
 	case n < 75:
-		w.replace()
+		w.replaceRandomExtent()
 	case n < 77:
-		w.pack()
+		w.makeRandomStripe()
 	case n < 90:
-		w.write()
+		w.writeRandomRange()
 	case n < 93:
-		w.both(ReapOrphans{Inos: []Ino{w.ino()}})
+		w.applyToBoth(ReapOrphans{Inos: []Ino{w.randomIno()}})
 	case n < 96:
-		w.do(MarkCommitsDurable{Marks: w.markAll(w.Index()-min(w.Index(), w.r.Uint64N(20)), w.peers...)})
+		w.mustApply(MarkCommitsDurable{Marks: w.syncMarks(w.Index()-min(w.Index(), w.rng.Uint64N(20)), w.peers...)})
 	case n < 97:
-		w.moveShard()
+		w.moveRandomShard()
 	case n < 98:
-		w.do(ConfirmFreed{Peer: w.peers[w.r.IntN(3)], Index: w.Index()})
+		w.mustApply(ConfirmFreed{Peer: w.peers[w.rng.IntN(3)], Index: w.Index()})
 	default:
-		w.do(EndDelegation{Session: w.Session()})
+		w.mustApply(EndDelegation{Session: w.Session()})
 	}
 
-	w.track()
+	w.recordFreedBlocks()
 }
 
-func (w *world) xattr(now Time) {
-	ino := w.ino()
-	name := []string{"user.a", "user.b", "trusted.c", Capability, "nowhere.d"}[w.r.IntN(5)]
-	if w.r.IntN(3) == 0 {
-		w.both(RemoveXattr{Ino: ino, Name: name, Time: now})
+func (w *randomWorkload) changeRandomXattr(now Time) {
+	ino := w.randomIno()
+	name := []string{"user.a", "user.b", "trusted.c", Capability, "nowhere.d"}[w.rng.IntN(5)]
+	if w.rng.IntN(3) == 0 {
+		w.applyToBoth(RemoveXattr{Ino: ino, Name: name, Time: now})
 		return
 	}
-	w.both(SetXattr{Ino: ino, Name: name, Value: []byte(w.name()), Flags: uint32(w.r.IntN(3)), Time: now})
+	w.applyToBoth(SetXattr{
+		Ino:   ino,
+		Name:  name,
+		Value: []byte(w.randomName()),
+		Flags: uint32(w.rng.IntN(3)),
+		Time:  now,
+	})
 }
 
-// both applies op to the machine and the model.
-func (w *world) both(op Op) {
+// applyToBoth applies op to the machine and the model.
+func (w *randomWorkload) applyToBoth(op Op) {
 	w.t.Helper()
 	var err error
-	if TraitsOf(op).Effect.ChangesNames() && w.r.IntN(4) == 0 {
-		err = w.batched(op)
-	} else if _, err = w.Apply(context.Background(), op); w.byQuota(err) {
+	if TraitsOf(op).Effect.ChangesNames() && w.rng.IntN(4) == 0 {
+		err = w.applyInBatch(op)
+	} else if _, err = w.Apply(context.Background(), op); w.refusedByQuota(err) {
 		return
 	}
-	w.m.marksSaves, w.m.endsSave = w.machine.Level() >= level.NoSurprises, w.endedSave(op)
-	w.m.thinsSaves = w.machine.Level() >= level.Everyday
-	want := w.m.apply(op)
+	w.model.marksSaves, w.model.endsSave = w.machine.Level() >= level.NoSurprises, w.endedSave(op)
+	w.model.thinsSaves = w.machine.Level() >= level.Everyday
+	want := w.model.apply(op)
 	if got := fault.KindOf(err); (err != nil) != (want != 0) || (err != nil && got != want) {
 		w.t.Fatalf("%T%+v: %v, want %v", op, op, err, want)
 	}
 }
 
-// byQuota reports whether a quota has refused an op. The model does not foresee that, but checks that nothing changed.
-func (w *world) byQuota(err error) bool {
-	return w.limited != nil && (errors.Is(err, fault.Quota) || errors.Is(err, fault.Cross))
+// refusedByQuota reports whether a quota has refused an op. The model does not predict such a refusal, but checks that
+// nothing changed.
+func (w *randomWorkload) refusedByQuota(err error) bool {
+	return w.quotaDirs != nil && (errors.Is(err, fault.Quota) || errors.Is(err, fault.Cross))
 }
 
-// allowed applies an op that only a quota may refuse.
-func (w *world) allowed(op Op) bool {
+// applyUnlessQuota applies an op that only a quota may refuse.
+func (w *randomWorkload) applyUnlessQuota(op Op) bool {
 	w.t.Helper()
 	_, err := w.Apply(context.Background(), op)
-	if err != nil && !w.byQuota(err) {
+	if err != nil && !w.refusedByQuota(err) {
 		w.t.Fatalf("%T%+v: %v", op, op, err)
 	}
 	return err == nil
 }
 
-// batched applies op in a Batch, and returns its error.
-func (w *world) batched(op Op) error {
+// applyInBatch applies op in a Batch, and returns its error.
+func (w *randomWorkload) applyInBatch(op Op) error {
 	failed, err := w.ApplyBatch(Batch{For: w.Session(), Ops: []Op{op}})
 	if len(failed) > 0 {
 		return failed[0].Err
@@ -229,25 +262,25 @@ func (w *world) batched(op Op) error {
 	return err
 }
 
-// write writes random bytes at a random offset, like a file system: in whole blocks, with completed edges.
-func (w *world) write() {
-	i := w.aFile()
-	f := w.m.files[i]
+// writeRandomRange writes random bytes at a random offset, like a file system: in whole blocks, with completed edges.
+func (w *randomWorkload) writeRandomRange() {
+	i := w.randomFile()
+	f := w.model.files[i]
 	if f.typ != File {
 		return
 	}
 
-	off := w.r.IntN(36 * 512)
-	if w.r.IntN(3) == 0 {
+	off := w.rng.IntN(36 * 512)
+	if w.rng.IntN(3) == 0 {
 		off &^= 511
 	}
-	n := 1 + w.r.IntN(4*512)
-	if len(f.data) <= extent.InlineMax && w.r.IntN(2) == 0 {
-		off, n = w.r.IntN(200), 1+w.r.IntN(56)
+	n := 1 + w.rng.IntN(4*512)
+	if len(f.data) <= extent.InlineMax && w.rng.IntN(2) == 0 {
+		off, n = w.rng.IntN(200), 1+w.rng.IntN(56)
 	}
 	bytes := make([]byte, n)
 	for k := range bytes {
-		bytes[k] = byte(1 + w.r.IntN(255))
+		bytes[k] = byte(1 + w.rng.IntN(255))
 	}
 
 	first, end := int64(off)&^511, extent.Ceil(int64(off+n))
@@ -270,31 +303,31 @@ func (w *world) write() {
 
 	var list []extent.Extent
 	if tiny := len(f.data) <= extent.InlineMax; tiny {
-		list = []extent.Extent{extent.NewInline(w.r.Uint32(), string(buf[:len(f.data)]))}
+		list = []extent.Extent{extent.NewInline(w.rng.Uint32(), string(buf[:len(f.data)]))}
 		first = end
 	}
 	for at := first; at < end; {
-		c := min(int64(1+w.r.IntN(4)), (end-at)/512)
-		e := w.extent(at/512, uint32(c), 1+w.r.IntN(3))
-		w.store(i, e, buf[at-first:][:c*512])
+		c := min(int64(1+w.rng.IntN(4)), (end-at)/512)
+		e := w.newExtent(at/512, uint32(c), 1+w.rng.IntN(3))
+		w.storeExtent(i, e, buf[at-first:][:c*512])
 		list = append(list, e)
 		at = e.End()
 	}
 
 	op := Commit{Ino: i, Edges: edges, TruncGen: f.gen, Extents: list, End: int64(off + n), Time: Time(w.clock),
-		Synced: w.r.IntN(3) == 0, EndDelegation: w.r.IntN(2) == 0}
-	w.do(op)
-	if w.r.IntN(5) == 0 { // proposed again with an unknown outcome, perhaps after others have shared it
-		w.clone(i)
-		if op.TruncGen == f.gen && w.shows(i, list) {
+		Synced: w.rng.IntN(3) == 0, EndDelegation: w.rng.IntN(2) == 0}
+	w.mustApply(op)
+	if w.rng.IntN(5) == 0 { // proposed again with an unknown outcome, perhaps after others have shared it
+		w.cloneRandomRange(i)
+		if op.TruncGen == f.gen && w.hasExtents(i, list) {
 			op.Edges = nil
-			w.do(op)
+			w.mustApply(op)
 		}
 	}
 }
 
 // read returns the bytes of a file according to its map.
-func (w *world) read(i Ino, off, n int64) []byte {
+func (w *randomWorkload) read(i Ino, off, n int64) []byte {
 	w.t.Helper()
 	v := w.view()
 	defer v.Close()
@@ -321,8 +354,8 @@ func (w *world) read(i Ino, off, n int64) []byte {
 		if e.Tail != 0 {
 			clear(data[len(data)-512+int(e.Tail):])
 		}
-		each(e.Span, e.Holders(), func(h held) {
-			if w.freed[h] || w.swept[h.id] || !w.held[h] {
+		forEachPeerBlock(e.Span, e.Holders(), func(h peerBlock) {
+			if w.freed[h] || w.swept[h.id] || !w.received[h] {
 				w.t.Fatalf("%+v is named by inode %d, and was freed or never there", h, i)
 			}
 		})
@@ -335,11 +368,11 @@ func (w *world) read(i Ino, off, n int64) []byte {
 	return b
 }
 
-// track checks the latest changes for blocks that were freed twice.
-func (w *world) track() {
+// recordFreedBlocks checks the latest changes for blocks that were freed twice.
+func (w *randomWorkload) recordFreedBlocks() {
 	for _, c := range w.changes {
 		for _, f := range c.Freed {
-			each(f.Span, f.Peers, func(h held) {
+			forEachPeerBlock(f.Span, f.Peers, func(h peerBlock) {
 				if w.freed[h] {
 					w.t.Fatalf("%+v freed twice", h)
 				}
@@ -350,8 +383,8 @@ func (w *world) track() {
 	w.changes = w.changes[:0]
 }
 
-// compare compares the whole state of the machine with the model.
-func (w *world) compare() {
+// compareWithModel compares the whole state of the machine with the model.
+func (w *randomWorkload) compareWithModel() {
 	w.t.Helper()
 	v := w.view()
 	defer v.Close()
@@ -359,7 +392,7 @@ func (w *world) compare() {
 	w.compareTrash(v)
 
 	var blocks, extents uint64
-	for i, f := range w.m.files {
+	for i, f := range w.model.files {
 		n, err := v.Stat(i)
 		if err != nil {
 			w.t.Fatal(err)
@@ -408,8 +441,8 @@ func (w *world) compare() {
 	}
 
 	u, err := v.Usage()
-	if err != nil || u.Inodes != uint64(len(w.m.files)) || u.Blocks != blocks || u.Extents != extents {
-		w.t.Fatalf("usage %+v %v, want %d inodes %d blocks %d extents", u, err, len(w.m.files), blocks, extents)
+	if err != nil || u.Inodes != uint64(len(w.model.files)) || u.Blocks != blocks || u.Extents != extents {
+		w.t.Fatalf("usage %+v %v, want %d inodes %d blocks %d extents", u, err, len(w.model.files), blocks, extents)
 	}
 
 	short, _, done, err := v.Repairs(ExtentScanCursor{}, 1<<20)
@@ -423,7 +456,7 @@ func (w *world) compare() {
 	}
 }
 
-func (w *world) compareXattrs(v *MaintenanceQueryView, i Ino, f *mfile) {
+func (w *randomWorkload) compareXattrs(v *MaintenanceQueryView, i Ino, f *modelInode) {
 	w.t.Helper()
 	names, err := v.Xattrs(i)
 	got := map[string]string{}
@@ -439,11 +472,11 @@ func (w *world) compareXattrs(v *MaintenanceQueryView, i Ino, f *mfile) {
 	}
 }
 
-func (w *world) compareDir(v *MaintenanceQueryView, i Ino, n Inode, f *mfile) {
+func (w *randomWorkload) compareDir(v *MaintenanceQueryView, i Ino, n Inode, f *modelInode) {
 	w.t.Helper()
 	subdirs := 0
 	for _, c := range f.names {
-		if w.m.files[c].typ == Dir {
+		if w.model.files[c].typ == Dir {
 			subdirs++
 		}
 	}
@@ -478,11 +511,11 @@ func (w *world) compareDir(v *MaintenanceQueryView, i Ino, n Inode, f *mfile) {
 	}
 }
 
-// settle finishes all waiting work and checks that nothing is left: no lists of freed or unsynced extents, and no
-// orphans. Every block must be either named or freed.
-func (w *world) settle() {
+// settleAndCheckLeaks finishes all waiting work and checks that nothing is left: no lists of freed or unsynced extents,
+// and no orphans. Every block must be either referenced or freed.
+func (w *randomWorkload) settleAndCheckLeaks() {
 	w.t.Helper()
-	for w.machine.Level() >= level.Safety && w.do(AddBacklinks{}).More {
+	for w.machine.Level() >= level.Safety && w.mustApply(AddBacklinks{}).More {
 	}
 	for {
 		v := w.view()
@@ -491,13 +524,13 @@ func (w *world) settle() {
 		if len(orphans) == 0 {
 			break
 		}
-		w.both(ReapOrphans{Inos: orphans})
-		w.track()
+		w.applyToBoth(ReapOrphans{Inos: orphans})
+		w.recordFreedBlocks()
 	}
 
-	w.do(MarkCommitsDurable{Marks: w.markAll(w.Index(), w.peers...)})
-	w.track()
-	w.compare()
+	w.mustApply(MarkCommitsDurable{Marks: w.syncMarks(w.Index(), w.peers...)})
+	w.recordFreedBlocks()
+	w.compareWithModel()
 
 	for _, p := range w.peers {
 		v := w.view()
@@ -508,33 +541,33 @@ func (w *world) settle() {
 		}
 		for _, f := range list {
 			for _, s := range f.Spans {
-				if !w.freed[held{p, s.Extent, s.First}] {
+				if !w.freed[peerBlock{p, s.Extent, s.First}] {
 					w.t.Fatalf("%v is on a list and was never freed", s)
 				}
 			}
 		}
-		for w.do(ConfirmFreed{Peer: p, Index: w.Index()}).More {
+		for w.mustApply(ConfirmFreed{Peer: p, Index: w.Index()}).More {
 		}
 	}
 
-	w.do(EndDelegation{Session: w.Session()})
-	for k := range w.dump() {
-		if strings.IndexByte("otgvwf", k[1]) >= 0 || (k[1] == 's' && !w.isNamed(k)) {
+	w.mustApply(EndDelegation{Session: w.Session()})
+	for k := range w.dumpKeys() {
+		if strings.IndexByte("otgvwf", k[1]) >= 0 || (k[1] == 's' && !w.isExtentReferenced(k)) {
 			w.t.Fatalf("%q is left", k)
 		}
 	}
 
-	named := map[held]bool{}
-	for i, f := range w.m.files {
+	named := map[peerBlock]bool{}
+	for i, f := range w.model.files {
 		if f.typ != File {
 			continue
 		}
 		for _, e := range w.extents(i) {
-			each(e.Span, e.Holders(), func(h held) { named[h] = true })
+			forEachPeerBlock(e.Span, e.Holders(), func(h peerBlock) { named[h] = true })
 		}
 	}
-	w.nameShards(named)
-	for h := range w.held {
+	w.markShardsReferenced(named)
+	for h := range w.received {
 		if named[h] == w.freed[h] {
 			w.t.Fatalf("%+v: named %v, freed %v", h, named[h], w.freed[h])
 		}

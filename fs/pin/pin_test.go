@@ -32,26 +32,26 @@ import (
 	"dfs/net/testenv"
 )
 
-// rig is a drive with a Set.
-type rig struct {
+// pinRig is a drive with a Set.
+type pinRig struct {
 	*metatest.Local
 	*Set
-	t       *testing.T
-	dir     string
-	touched watch.TouchedInodes
-	stop    func()
-	extents uint16
-	offline atomic.Bool
-	saving  sync.Mutex
-	saved   atomic.Uint64 // the index at the last SaveState
+	t           *testing.T
+	dir         string
+	touched     watch.TouchedInodes
+	stop        func()
+	extentCount uint16
+	offline     atomic.Bool
+	saving      sync.Mutex
+	saved       atomic.Uint64 // the index at the last SaveState
 }
 
-func newRig(t *testing.T, size int64) *rig {
+func newRig(t *testing.T, size int64) *pinRig {
 	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
 	must(t, err)
 	_, err = l.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	must(t, err)
-	r := &rig{Local: l, t: t, dir: t.TempDir(), stop: func() {}}
+	r := &pinRig{Local: l, t: t, dir: t.TempDir(), stop: func() {}}
 	l.Machine().Subscribe(&r.touched)
 	t.Cleanup(func() { r.stop() })
 	r.restart(size)
@@ -65,20 +65,22 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func (r *rig) view() (*meta.MaintenanceQueryView, error) { return meta.NewView(r.Machine().At(0)), nil }
+func (r *pinRig) view() (*meta.MaintenanceQueryView, error) {
+	return meta.NewView(r.Machine().At(0)), nil
+}
 
-func (r *rig) saveState(context.Context) error {
+func (r *pinRig) saveState(context.Context) error {
 	r.saving.Lock()
 	defer r.saving.Unlock()
 	r.saved.Store(r.Machine().Applied())
 	return nil
 }
 
-func (r *rig) restart(size int64) {
+func (r *pinRig) restart(size int64) {
 	r.stop()
 	r.Set = Open(Options{File: filepath.Join(r.dir, "pins"), Cipher: crypt.NewLocalCipher(crypt.Key{1}),
 		Cache: cache.Open(cache.Options{Dir: filepath.Join(r.dir, "cache"), Size: size}), View: r.view,
-		RightsOf: func(Pin) ReadAccessChecker { return others{} }, Log: slog.New(slog.DiscardHandler),
+		RightsOf: func(Pin) ReadAccessChecker { return unprivilegedUser{} }, Log: slog.New(slog.DiscardHandler),
 		Touched: &r.touched, SaveState: r.saveState,
 		Fetch: func(_ context.Context, _ blockstore.Span, _ placement.ExtentLocation, dst []byte) error {
 			clear(dst)
@@ -90,17 +92,17 @@ func (r *rig) restart(size int64) {
 	r.start()
 }
 
-func (r *rig) start() {
+func (r *pinRig) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { r.Run(ctx) })
 	r.stop = func() { cancel(); running.Wait() }
 }
 
-// others has the rights of a user who owns nothing.
-type others struct{}
+// unprivilegedUser has the rights of a user who owns nothing.
+type unprivilegedUser struct{}
 
-func (others) Find(v *meta.MaintenanceQueryView, path string) (n meta.Inode, err error) {
+func (unprivilegedUser) Find(v *meta.MaintenanceQueryView, path string) (n meta.Inode, err error) {
 	n, err = v.Stat(meta.Root)
 	for _, name := range strings.FieldsFunc(path, func(r rune) bool { return r == '/' }) {
 		if err == nil {
@@ -110,52 +112,52 @@ func (others) Find(v *meta.MaintenanceQueryView, path string) (n meta.Inode, err
 	return n, err
 }
 
-func (others) MayRead(_ *meta.MaintenanceQueryView, n meta.Inode) (bool, error) {
+func (unprivilegedUser) MayRead(_ *meta.MaintenanceQueryView, n meta.Inode) (bool, error) {
 	return n.Mode&4 != 0, nil
 }
 
-func (r *rig) do(op meta.Op) meta.Ino {
+func (r *pinRig) mustApply(op meta.Op) meta.Ino {
 	r.t.Helper()
 	res, err := r.Apply(r.t.Context(), op)
 	must(r.t, err)
 	return res.Inode.Ino
 }
 
-func (r *rig) mkdir(dir meta.Ino, name string) meta.Ino {
-	return r.do(meta.Create{Dir: dir, Name: name, Type: meta.Dir, Mode: 0o755})
+func (r *pinRig) mkdir(dir meta.Ino, name string) meta.Ino {
+	return r.mustApply(meta.Create{Dir: dir, Name: name, Type: meta.Dir, Mode: 0o755})
 }
 
-const page = 4096 // room for one extent of these tests
+const extentRoom = 4096 // room for one extent of these tests
 
-func (r *rig) extent(off int64) extent.Extent {
-	r.extents++
+func (r *pinRig) newExtent(off int64) extent.Extent {
+	r.extentCount++
 	return extent.Extent{Off: off, Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[:2]},
-		Span: blockstore.Span{Extent: blockstore.ID{1, byte(r.extents), byte(r.extents >> 8)}, Count: 2}}
+		Span: blockstore.Span{Extent: blockstore.ID{1, byte(r.extentCount), byte(r.extentCount >> 8)}, Count: 2}}
 }
 
-func (r *rig) write(ino meta.Ino, off int64) meta.Op {
-	return meta.Commit{Ino: ino, Extents: []extent.Extent{r.extent(off)}, End: off + 1024, Synced: true}
+func (r *pinRig) commitOp(ino meta.Ino, off int64) meta.Op {
+	return meta.Commit{Ino: ino, Extents: []extent.Extent{r.newExtent(off)}, End: off + 1024, Synced: true}
 }
 
-func (r *rig) file(dir meta.Ino, name string) meta.Ino {
-	ino := r.do(meta.Create{Dir: dir, Name: name, Type: meta.File, Mode: 0o644})
-	r.do(r.write(ino, 0))
+func (r *pinRig) createFile(dir meta.Ino, name string) meta.Ino {
+	ino := r.mustApply(meta.Create{Dir: dir, Name: name, Type: meta.File, Mode: 0o644})
+	r.mustApply(r.commitOp(ino, 0))
 	return ino
 }
 
-func all(Pin) bool { return true }
+func anyPin(Pin) bool { return true }
 
-// settled returns the first pin once no work is left for it. If it counts as whole, it checks that.
-func (r *rig) settled() Status {
+// waitForFirstPin returns the first pin once no work is left for it. If it counts as whole, it checks that.
+func (r *pinRig) waitForFirstPin() Status {
 	r.t.Helper()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-tick.C {
-		list, err := r.List(r.t.Context(), all)
+		list, err := r.List(r.t.Context(), anyPin)
 		must(r.t, err)
 		if s := list[0]; s.IsCached() || s.State == Incomplete || s.State == Missing {
 			if s.IsCached() {
-				r.checkWhole(s)
+				r.requireFullyCached(s)
 			}
 			return s
 		}
@@ -164,12 +166,12 @@ func (r *rig) settled() Status {
 	return Status{}
 }
 
-// checkWhole compares a pin with a plain walk.
-func (r *rig) checkWhole(s Status) {
+// requireFullyCached compares a pin with a plain walk.
+func (r *pinRig) requireFullyCached(s Status) {
 	r.t.Helper()
 	v, _ := r.view()
 	defer v.Close()
-	top, err := others{}.Find(v, s.Path)
+	top, err := unprivilegedUser{}.Find(v, s.Path)
 	must(r.t, err)
 
 	var files, denied int64
@@ -207,9 +209,9 @@ func (r *rig) checkWhole(s Status) {
 	}
 }
 
-func (r *rig) expect(what string, want State) Status {
+func (r *pinRig) requireState(what string, want State) Status {
 	r.t.Helper()
-	s := r.settled()
+	s := r.waitForFirstPin()
 	if s.State != want {
 		r.t.Fatalf("%s: %+v, want %s", what, s, want)
 	}
@@ -220,7 +222,7 @@ func TestPinFollowsRandomChanges(t *testing.T) {
 	r := newRig(t, 1<<30)
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	dirs := []meta.Ino{meta.Root, r.mkdir(meta.Root, "top")}
-	files := []meta.Ino{r.file(meta.Root, "a")}
+	files := []meta.Ino{r.createFile(meta.Root, "a")}
 	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
 	dir := func() meta.Ino { return dirs[rnd.IntN(len(dirs))] }
 	file := func() meta.Ino { return files[rnd.IntN(len(files))] }
@@ -236,7 +238,7 @@ func TestPinFollowsRandomChanges(t *testing.T) {
 				meta.Rename{OldDir: dir(), OldName: name(), NewDir: dir(), NewName: name(), Flags: rnd.Uint32N(3)},
 				meta.Rename{OldDir: dir(), OldName: name() + "d", NewDir: dir(), NewName: name() + "d"},
 				meta.SetAttr{Ino: file(), Mask: meta.SetMode, Mode: []uint32{0o644, 0o644, 0o600}[rnd.IntN(3)]},
-				r.write(file(), 512*rnd.Int64N(4)),
+				r.commitOp(file(), 512*rnd.Int64N(4)),
 			}
 
 			op := ops[rnd.IntN(len(ops))]
@@ -247,31 +249,31 @@ func TestPinFollowsRandomChanges(t *testing.T) {
 				files = append(files, res.Inode.Ino)
 			}
 		}
-		if s := r.settled(); !s.IsCached() {
+		if s := r.waitForFirstPin(); !s.IsCached() {
 			t.Fatalf("%+v", s)
 		}
 	}
 
-	r.do(meta.Rename{OldDir: meta.Root, OldName: "top", NewDir: meta.Root, NewName: "gone"})
-	r.expect("a renamed root", Missing)
+	r.mustApply(meta.Rename{OldDir: meta.Root, OldName: "top", NewDir: meta.Root, NewName: "gone"})
+	r.requireState("a renamed root", Missing)
 	r.stop() // a fetch holds its extent until it ends, even if no file has that extent any more
 	if held := r.opts.Cache.Usage().Held; held != 0 || r.inodeCount != 0 {
 		t.Errorf("%d bytes and %d inodes are left", held, r.inodeCount)
 	}
 
 	r.start()
-	r.do(meta.Rename{OldDir: meta.Root, OldName: "gone", NewDir: meta.Root, NewName: "top"})
+	r.mustApply(meta.Rename{OldDir: meta.Root, OldName: "gone", NewDir: meta.Root, NewName: "top"})
 	r.offline.Store(true)
-	if s := r.settled(); !s.IsCached() {
+	if s := r.waitForFirstPin(); !s.IsCached() {
 		t.Fatalf("a root that is back: %+v", s)
 	}
 }
 
 func TestPinFollowsRewrittenData(t *testing.T) {
 	r := newRig(t, 1<<20)
-	ino := r.file(meta.Root, "a")
+	ino := r.createFile(meta.Root, "a")
 	must(t, r.Add(t.Context(), Pin{Path: "/a"}))
-	r.expect("at first", Complete)
+	r.requireState("at first", Complete)
 
 	old := func() extent.Extent {
 		v, _ := r.view()
@@ -281,69 +283,72 @@ func TestPinFollowsRewrittenData(t *testing.T) {
 		return m[0]
 	}
 
-	r.do(meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{old()}, New: []extent.Extent{r.extent(0)}})
-	r.expect("defragmented", Complete)
-	pack := r.extent(0)
-	r.do(meta.PackSmallFiles{Span: pack.Span, Location: pack.Location,
+	r.mustApply(meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{old()}, New: []extent.Extent{r.newExtent(0)}})
+	r.requireState("defragmented", Complete)
+	pack := r.newExtent(0)
+	r.mustApply(meta.PackSmallFiles{Span: pack.Span, Location: pack.Location,
 		Pieces: []meta.PackedPiece{{Ino: ino, Span: old().Span}}})
-	r.expect("packed", Complete)
-	r.do(meta.MakeStripe{Stripe: meta.Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 1, Peers: r.Peers()},
-		Pieces: []meta.PackedPiece{{Ino: ino, Span: old().Span}}})
-	r.expect("striped", Complete)
-	if r.opts.Cache.Usage().Held != 2*page {
+	r.requireState("packed", Complete)
+	r.mustApply(meta.MakeStripe{
+		Stripe: meta.Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 1, Peers: r.Peers()},
+		Pieces: []meta.PackedPiece{{Ino: ino, Span: old().Span}},
+	})
+	r.requireState("striped", Complete)
+	if r.opts.Cache.Usage().Held != 2*extentRoom {
 		t.Errorf("%+v", r.opts.Cache.Usage())
 	}
 }
 
 func TestPinTellsWhatIsLacking(t *testing.T) {
-	r := newRig(t, 3*page)
+	r := newRig(t, 3*extentRoom)
 	top := r.mkdir(meta.Root, "top")
 	for i := range 4 {
-		r.file(top, fmt.Sprint(i))
+		r.createFile(top, fmt.Sprint(i))
 	}
 
 	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
-	if s := r.expect("too small", Incomplete); s.Problem != cache.ErrFull || s.FilesHere != 3 || s.BytesHere != 3072 {
+	if s := r.requireState("too small", Incomplete); s.Problem != cache.ErrFull ||
+		s.FilesHere != 3 || s.BytesHere != 3072 {
 		t.Errorf("%+v", s)
 	}
-	r.do(meta.Unlink{Dir: top, Name: "0"})
-	r.expect("one file fewer", Complete)
+	r.mustApply(meta.Unlink{Dir: top, Name: "0"})
+	r.requireState("one file fewer", Complete)
 
 	r.offline.Store(true)
-	r.restart(3 * page)
-	r.expect("a start without peers", Complete)
+	r.restart(3 * extentRoom)
+	r.requireState("a start without peers", Complete)
 	pieces, _ := filepath.Glob(filepath.Join(r.dir, "cache", "*"))
 	must(t, os.Truncate(pieces[0], 100))
-	r.restart(3 * page)
-	if s := r.expect("damaged", Incomplete); !errors.Is(s.Problem, fault.Unreachable) || s.FilesHere != 2 {
+	r.restart(3 * extentRoom)
+	if s := r.requireState("damaged", Incomplete); !errors.Is(s.Problem, fault.Unreachable) || s.FilesHere != 2 {
 		t.Errorf("%+v", s)
 	}
 
 	r.offline.Store(false)
 	for range clock.Ticks(t.Context(), 10*time.Millisecond) { // until the try is repeated
-		if r.settled().State == Complete {
+		if r.waitForFirstPin().State == Complete {
 			break
 		}
 	}
 
 	r.restart(0)
-	r.expect("no cache", Incomplete)
+	r.requireState("no cache", Incomplete)
 }
 
 func TestPinReadsAllAgainAfterMissedChanges(t *testing.T) {
 	r := newRig(t, 1<<20)
 	top := r.mkdir(meta.Root, "top")
 	for i := range stepInodes + 10 {
-		r.do(meta.Create{Dir: top, Name: fmt.Sprint(i), Type: meta.File, Mode: 0o644})
+		r.mustApply(meta.Create{Dir: top, Name: fmt.Sprint(i), Type: meta.File, Mode: 0o644})
 	}
 	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
-	r.expect("at first", Complete)
+	r.requireState("at first", Complete)
 
 	r.touched.Follow(nil)
-	r.file(r.mkdir(top, "new"), "a")
+	r.createFile(r.mkdir(top, "new"), "a")
 	r.touched.Follow(r.followerWake)
 	r.touched.Reset(0)
-	r.expect("after a snapshot of the state", Complete)
+	r.requireState("after a snapshot of the state", Complete)
 }
 
 func TestListOfPins(t *testing.T) {
@@ -358,7 +363,7 @@ func TestListOfPins(t *testing.T) {
 	}
 
 	r.restart(1 << 20)
-	list, err := r.List(t.Context(), all)
+	list, err := r.List(t.Context(), anyPin)
 	if err != nil || len(list) != 2 || fmt.Sprint(list[0].Pin) != fmt.Sprint(pins[0]) {
 		t.Errorf("%+v, %v", list, err)
 	}
@@ -370,9 +375,9 @@ func TestListOfPins(t *testing.T) {
 
 	must(t, os.WriteFile(r.opts.File, file[1:], 0o600))
 	r.restart(1 << 20)
-	if _, err := r.List(t.Context(), all); !errors.Is(err, fault.Corrupt) {
+	if _, err := r.List(t.Context(), anyPin); !errors.Is(err, fault.Corrupt) {
 		t.Errorf("a damaged list: %v", err)
 	}
 	must(t, r.Add(t.Context(), Pin{Path: "/"}))
-	r.expect("added again", Complete)
+	r.requireState("added again", Complete)
 }

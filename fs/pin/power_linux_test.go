@@ -10,16 +10,16 @@ import (
 )
 
 func TestCompletePinOutlastsAPowerCut(t *testing.T) {
-	r := newRig(t, 3*page)
+	r := newRig(t, 3*extentRoom)
 	m := disktest.Attach(t, r.dir)
-	r.file(r.mkdir(meta.Root, "top"), "f")
+	r.createFile(r.mkdir(meta.Root, "top"), "f")
 	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
-	r.expect("fetched", Complete)
+	r.requireState("fetched", Complete)
 
-	late := r.extent(0).Span // stands for a piece that the background has not synced yet
+	late := r.newExtent(0).Span // stands for a piece that the background has not synced yet
 	r.opts.Cache.Hold(late.Extent)
 	must(t, r.opts.Cache.Ensure(t.Context(), late, func(context.Context, blockstore.Span, []byte) error { return nil }))
-	_, err := r.List(t.Context(), all)
+	_, err := r.List(t.Context(), anyPin)
 	must(t, err)
 	m.MustBeDurable()
 }

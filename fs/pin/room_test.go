@@ -7,18 +7,18 @@ import (
 	"dfs/fs/meta"
 )
 
-func (r *rig) files(dir meta.Ino, n int) {
+func (r *pinRig) createFiles(dir meta.Ino, n int) {
 	for range n {
-		r.file(dir, fmt.Sprint(r.extents))
+		r.createFile(dir, fmt.Sprint(r.extentCount))
 	}
 }
 
-// filled waits until the pins that do not fit have taken all the room that they can get.
-func (r *rig) filled() {
+// waitForAllPins waits until the pins that do not fit have taken all the room that they can get.
+func (r *pinRig) waitForAllPins() {
 	r.t.Helper()
 	for busy := true; busy; {
-		r.settled()
-		list, err := r.List(r.t.Context(), all)
+		r.waitForFirstPin()
+		list, err := r.List(r.t.Context(), anyPin)
 		must(r.t, err)
 		busy = false
 		for _, s := range list {
@@ -28,54 +28,54 @@ func (r *rig) filled() {
 }
 
 func TestOversizedPinGivesWay(t *testing.T) {
-	r := newRig(t, 10*page)
+	r := newRig(t, 10*extentRoom)
 	a, b := r.mkdir(meta.Root, "a"), r.mkdir(meta.Root, "b")
-	r.files(b, 11)
+	r.createFiles(b, 11)
 	must(t, r.Add(t.Context(), Pin{Path: "/b"}))
-	r.expect("oversized", Incomplete)
+	r.requireState("oversized", Incomplete)
 
-	r.files(r.mkdir(a, "inner"), 6)
+	r.createFiles(r.mkdir(a, "inner"), 6)
 	must(t, r.Add(t.Context(), Pin{Path: "/a/inner"}))
-	r.expect("added later", Complete)
+	r.requireState("added later", Complete)
 	must(t, r.Add(t.Context(), Pin{Path: "/a"}))
-	r.files(a, 1)
-	r.expect("around another pin", Complete)
+	r.createFiles(a, 1)
+	r.requireState("around another pin", Complete)
 
 	c := r.mkdir(meta.Root, "c")
 	must(t, r.Add(t.Context(), Pin{Path: "/c"}))
-	r.filled()
-	r.files(c, 5)
-	r.filled()
-	r.expect("a smaller pin has outgrown the rest", Complete)
+	r.waitForAllPins()
+	r.createFiles(c, 5)
+	r.waitForAllPins()
+	r.requireState("a smaller pin has outgrown the rest", Complete)
 	r.offline.Store(true)
-	r.restart(7 * page)
-	r.expect("a smaller cache", Complete)
+	r.restart(7 * extentRoom)
+	r.requireState("a smaller cache", Complete)
 }
 
 func TestCoversFilesThatNoTreeHasYet(t *testing.T) {
-	r := newRig(t, 2*page)
+	r := newRig(t, 2*extentRoom)
 	a, b, c := r.mkdir(meta.Root, "a"), r.mkdir(meta.Root, "b"), r.mkdir(meta.Root, "c")
-	r.file(b, "file")
-	r.files(c, 3)
+	r.createFile(b, "file")
+	r.createFiles(c, 3)
 	for _, path := range []string{"/a", "/b/file", "/c"} {
 		must(t, r.Add(t.Context(), Pin{Path: path}))
 	}
-	r.filled()
+	r.waitForAllPins()
 
 	r.stop()
-	linked := r.file(meta.Root, "linked")
-	r.do(meta.Link{Ino: linked, Dir: a, Name: "link"})
+	linked := r.createFile(meta.Root, "linked")
+	r.mustApply(meta.Link{Ino: linked, Dir: a, Name: "link"})
 
 	for i, want := range []struct {
 		ino           meta.Ino
 		covered, fits bool
 	}{
-		{r.file(r.mkdir(a, "new"), "f"), true, true},
+		{r.createFile(r.mkdir(a, "new"), "f"), true, true},
 		{linked, true, true},
-		{r.file(b, "file.tmp"), true, true},
-		{r.file(c, "f"), true, false},
-		{r.file(r.mkdir(b, "sub"), "f"), false, false},
-		{r.file(meta.Root, "f"), false, false},
+		{r.createFile(b, "file.tmp"), true, true},
+		{r.createFile(c, "f"), true, false},
+		{r.createFile(r.mkdir(b, "sub"), "f"), false, false},
+		{r.createFile(meta.Root, "f"), false, false},
 	} {
 		covered, fits := r.Covers(func() (meta.View, error) { return r.view() }, want.ino)
 		if covered != want.covered || fits != want.fits {

@@ -18,28 +18,28 @@ import (
 	"dfs/net/cluster"
 )
 
-func always() error { return nil }
+func alwaysContinue() error { return nil }
 
-// interrupted returns a rig whose leader died after one file of some shared extents had moved to a new peer, and before
-// the others followed. Each extent of 10 blocks has two names and should have two replicas.
-func interrupted(t *testing.T) (r *rig, inos []meta.Ino, contents [][]byte, to cluster.PeerID) {
+// newInterruptedMoveRig returns a rig whose leader died after one file of some shared extents had moved to a new peer,
+// and before the others followed. Each extent of 10 blocks belongs to two files and should have two replicas.
+func newInterruptedMoveRig(t *testing.T) (r *repairRig, inos []meta.Ino, contents [][]byte, to cluster.PeerID) {
 	t.Helper()
 	r = newRig(t, 3)
 	for i := range 12 {
-		ino := r.file(fmt.Sprint("a", i), two)
-		twin := r.file(fmt.Sprint("b", i), two)
-		data := blocks(10, byte(i))
+		ino := r.createFile(fmt.Sprint("a", i), twoCopies)
+		twin := r.createFile(fmt.Sprint("b", i), twoCopies)
+		data := testBlocks(10, byte(i))
 		r.mustWrite(ino, 0, data)
-		r.do(meta.CloneRange{Src: ino, Dst: twin, N: int64(len(data))})
+		r.mustApply(meta.CloneRange{Src: ino, Dst: twin, N: int64(len(data))})
 		inos = append(inos, ino, twin)
 		contents = append(contents, data, data)
 	}
 
-	r.quiet()
-	to = r.join()
+	r.runUntilIdle()
+	to = r.addMember()
 	shared := rewrite.MovedSharedExtents{}
 	if err := r.Balance(ctx, rewrite.BalanceOptions{
-		Plan:   balance.NewPlan(r.loads(1000), 0),
+		Plan:   balance.NewPlan(r.viewWithCapacity(1000), 0),
 		Shared: &shared,
 		Go:     func(context.Context) error { return nil },
 		Moved:  func(_, _ cluster.PeerID, _ int64) {},
@@ -47,45 +47,45 @@ func interrupted(t *testing.T) (r *rig, inos []meta.Ino, contents [][]byte, to c
 		t.Fatalf("no names have yet to follow: %v", err)
 	}
 
-	r.elect()
+	r.electLeader()
 	if _, err := r.DropSurplus(ctx); err != nil {
 		t.Fatal(err)
 	}
-	r.quiet()
-	if r.total() <= 240 {
-		t.Fatalf("%v blocks: no copy is left over", r.spread())
+	r.runUntilIdle()
+	if r.totalBlocks() <= 240 {
+		t.Fatalf("%v blocks: no copy is left over", r.blocksPerMember())
 	}
 	return r, inos, contents, to
 }
 
-// total returns the number of blocks in all stores.
-func (r *rig) total() (sum int64) {
-	for _, n := range r.spread() {
+// totalBlocks returns the number of blocks in all stores.
+func (r *repairRig) totalBlocks() (sum int64) {
+	for _, n := range r.blocksPerMember() {
 		sum += n
 	}
 	return sum
 }
 
 func TestANewLeaderFreesTheCopiesOfAnInterruptedMove(t *testing.T) {
-	r, inos, contents, _ := interrupted(t)
-	extra := int(r.total()-240) / 10
-	if n, left, err := r.AlignReplicas(ctx, always); n != extra || left != 0 || err != nil {
+	r, inos, contents, _ := newInterruptedMoveRig(t)
+	extra := int(r.totalBlocks()-240) / 10
+	if n, left, err := r.AlignReplicas(ctx, alwaysContinue); n != extra || left != 0 || err != nil {
 		t.Errorf("%d aligned for %d copies, %d left, %v", n, extra, left, err)
 	}
 
-	r.quiet()
-	if r.total() != 240 {
-		t.Errorf("%v blocks", r.spread())
+	r.runUntilIdle()
+	if r.totalBlocks() != 240 {
+		t.Errorf("%v blocks", r.blocksPerMember())
 	}
 	for i, ino := range inos {
-		r.same(ino, contents[i])
+		r.requireContent(ino, contents[i])
 		if n := len(r.extents(ino)[0].Location.Peers); n != 2 {
 			t.Errorf("%d replicas", n)
 		}
 	}
-	r.exact(inos...)
+	r.checkStoresMatchMaps(inos...)
 
-	if n, left, err := r.AlignReplicas(ctx, always); n != 0 || left != 0 || err != nil {
+	if n, left, err := r.AlignReplicas(ctx, alwaysContinue); n != 0 || left != 0 || err != nil {
 		t.Errorf("again: %d, %d, %v", n, left, err)
 	}
 }
@@ -94,25 +94,25 @@ func TestANewLeaderFreesTheCopiesOfAnInterruptedMove(t *testing.T) {
 func TestAlignKeepsCopiesWhileOthersAreNotVerified(t *testing.T) {
 	for name, method := range map[string]faulty.Method{"unreadable": faulty.Get, "not synced": faulty.Sync} {
 		t.Run(name, func(t *testing.T) {
-			r, inos, contents, _ := interrupted(t)
-			before := r.spread()
+			r, inos, contents, _ := newInterruptedMoveRig(t)
+			before := r.blocksPerMember()
 			for _, f := range r.faults {
 				f.Set(faulty.Rule{Method: method, Err: errors.New("broken")})
 			}
 
-			if n, left, err := r.AlignReplicas(ctx, always); n != 0 || left == 0 || err != nil {
+			if n, left, err := r.AlignReplicas(ctx, alwaysContinue); n != 0 || left == 0 || err != nil {
 				t.Errorf("%d aligned, %d left, %v", n, left, err)
 			}
 			for _, f := range r.faults {
 				f.Set()
 			}
 
-			r.quiet()
-			if got := r.spread(); !slices.Equal(got, before) {
+			r.runUntilIdle()
+			if got := r.blocksPerMember(); !slices.Equal(got, before) {
 				t.Errorf("%v blocks, %v before", got, before)
 			}
 			for i, ino := range inos {
-				r.same(ino, contents[i])
+				r.requireContent(ino, contents[i])
 			}
 		})
 	}
@@ -120,76 +120,76 @@ func TestAlignKeepsCopiesWhileOthersAreNotVerified(t *testing.T) {
 
 // While AlignReplicas reads copies back, a file is overwritten, or another leader moves the rest of an extent.
 func TestAlignBesideOtherChanges(t *testing.T) {
-	r, inos, contents, _ := interrupted(t)
+	r, inos, contents, _ := newInterruptedMoveRig(t)
 	spoiled := map[meta.Ino]bool{}
-	ends := map[meta.Ino][]cluster.PeerID{} // where a file must be afterwards; which way AlignReplicas goes is open
-	r.before = oneAtATime(func(op meta.Op) {
+	wantPeers := map[meta.Ino][]cluster.PeerID{} // set by the hook, because AlignReplicas may move either clone
+	r.beforeOp = oneAtATime(func(op meta.Op) {
 		o, ok := op.(meta.ReplaceExtents)
 		if !ok {
 			return
 		}
 		i := slices.Index(inos, o.Ino)
 		twin := inos[i^1]
-		ends[o.Ino], ends[twin] = o.New[0].Location.Peers, o.New[0].Location.Peers
+		wantPeers[o.Ino], wantPeers[twin] = o.New[0].Location.Peers, o.New[0].Location.Peers
 		if len(spoiled) == 4 {
 			return
 		}
 
 		spoiled[o.Ino] = true
 		if len(spoiled)%2 == 0 {
-			delete(ends, o.Ino)
-			contents[i] = blocks(10, 99)
+			delete(wantPeers, o.Ino)
+			contents[i] = testBlocks(10, 99)
 			r.mustWrite(o.Ino, 0, contents[i])
 			return
 		}
 
 		// The twin leaves the replica that this file is about to name, which is freed.
-		ends[o.Ino], ends[twin] = o.Old[0].Location.Peers, o.Old[0].Location.Peers
+		wantPeers[o.Ino], wantPeers[twin] = o.Old[0].Location.Peers, o.Old[0].Location.Peers
 		e := r.extents(twin)[0]
 		next := e
 		next.Location.Peers = slices.Clone(o.Old[0].Location.Peers)
-		r.do(meta.ReplaceExtents{Ino: twin, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+		r.mustApply(meta.ReplaceExtents{Ino: twin, Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	})
 
-	_, left, err := r.AlignReplicas(ctx, always)
+	_, left, err := r.AlignReplicas(ctx, alwaysContinue)
 	if err != nil || left != 4 || len(spoiled) != 4 {
 		t.Errorf("%d left after %d changes, %v", left, len(spoiled), err)
 	}
 
-	r.before = nil
-	r.quiet()
-	if _, left, err = r.AlignReplicas(ctx, always); err != nil || left != 0 {
+	r.beforeOp = nil
+	r.runUntilIdle()
+	if _, left, err = r.AlignReplicas(ctx, alwaysContinue); err != nil || left != 0 {
 		t.Errorf("%d left, %v", left, err)
 	}
 
-	r.quiet()
+	r.runUntilIdle()
 	for i, ino := range inos {
-		r.same(ino, contents[i])
+		r.requireContent(ino, contents[i])
 	}
-	r.exact(inos...)
-	for ino, want := range ends {
+	r.checkStoresMatchMaps(inos...)
+	for ino, want := range wantPeers {
 		if got := r.extents(ino)[0].Location.Peers; !slices.Equal(got, want) {
 			t.Errorf("inode %d is on %v, want %v", ino, got, want)
 		}
 	}
-	if r.total() != 240+2*20 {
-		t.Errorf("%v blocks", r.spread())
+	if r.totalBlocks() != 240+2*20 {
+		t.Errorf("%v blocks", r.blocksPerMember())
 	}
 }
 
 // Files that share an extent may ask for different numbers of replicas. Each gets its own, from the same ones.
 func TestAlignFilesWithDifferentCounts(t *testing.T) {
-	r, inos, contents, _ := interrupted(t)
+	r, inos, contents, _ := newInterruptedMoveRig(t)
 	for i, ino := range inos {
 		if i%2 == 0 {
-			r.do(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
+			r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
 		}
 	}
 
 	if _, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now().Add(time.Hour), Rate: 1 << 40}); err != nil {
 		t.Fatal(err)
 	}
-	r.quiet()
+	r.runUntilIdle()
 
 	for i := 1; i < len(inos); i += 2 { // move a replica to the only peer without one
 		e := r.extents(inos[i])[0]
@@ -200,37 +200,37 @@ func TestAlignFilesWithDifferentCounts(t *testing.T) {
 			t.Fatal(err)
 		}
 		next.Location.Peers = []cluster.PeerID{e.Location.Peers[0], to}
-		r.do(meta.ReplaceExtents{Ino: inos[i], Old: []extent.Extent{e}, New: []extent.Extent{next}})
+		r.mustApply(meta.ReplaceExtents{Ino: inos[i], Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	}
 
-	r.quiet()
-	if r.total() != 480 {
-		t.Fatalf("%v blocks", r.spread())
+	r.runUntilIdle()
+	if r.totalBlocks() != 480 {
+		t.Fatalf("%v blocks", r.blocksPerMember())
 	}
 
-	if _, left, err := r.AlignReplicas(ctx, always); left != 0 || err != nil {
+	if _, left, err := r.AlignReplicas(ctx, alwaysContinue); left != 0 || err != nil {
 		t.Errorf("%d left, %v", left, err)
 	}
-	r.quiet()
+	r.runUntilIdle()
 
 	for i, ino := range inos {
-		r.same(ino, contents[i])
+		r.requireContent(ino, contents[i])
 		if n := len(r.extents(ino)[0].Location.Peers); n != 3-i%2 {
 			t.Errorf("%d replicas", n)
 		}
 	}
-	if r.total() != 360 {
-		t.Errorf("%v blocks", r.spread())
+	if r.totalBlocks() != 360 {
+		t.Errorf("%v blocks", r.blocksPerMember())
 	}
-	r.exact(inos...)
+	r.checkStoresMatchMaps(inos...)
 }
 
 func TestAlignEndsWhenItMayNotGoOn(t *testing.T) {
-	r, _, _, _ := interrupted(t)
-	before := r.proposed()
+	r, _, _, _ := newInterruptedMoveRig(t)
+	before := r.proposalCount()
 	stop := errors.New("data moves")
 	if n, _, err := r.AlignReplicas(ctx, func() error { return stop }); n != 0 || !errors.Is(err, stop) ||
-		r.proposed() != before {
+		r.proposalCount() != before {
 		t.Errorf("%d aligned, %v", n, err)
 	}
 }

@@ -12,10 +12,10 @@ import (
 	"dfs/net/cluster"
 )
 
-// declare makes a state of a member a fact.
-func (r *rig) declare(id cluster.PeerID, s cluster.State) {
+// setMemberState makes a state of a member a fact.
+func (r *repairRig) setMemberState(id cluster.PeerID, s cluster.State) {
 	r.t.Helper()
-	r.fact(state.SetMember{ID: id, Mask: state.SetState, State: s})
+	r.applyFact(state.SetMember{ID: id, Mask: state.SetState, State: s})
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.members[slices.Index(r.ids, id)].State = s
@@ -23,24 +23,24 @@ func (r *rig) declare(id cluster.PeerID, s cluster.State) {
 
 func TestCopiesOfADeadMemberAreMadeElsewhereAndItsOwnCountWhenItIsBack(t *testing.T) {
 	r := newRig(t, 3)
-	ino := r.file("f", two)
-	data := blocks(30, 2)
+	ino := r.createFile("f", twoCopies)
+	data := testBlocks(30, 2)
 	r.mustWrite(ino, 0, data)
 
 	lost := r.extents(ino)[0].Location.Peers[0]
 	r.setAway(true, lost)
-	r.declare(lost, cluster.Dead)
-	if r.below() != 1 {
-		t.Fatalf("%d below", r.below())
+	r.setMemberState(lost, cluster.Dead)
+	if r.extentsBelowTarget() != 1 {
+		t.Fatalf("%d below", r.extentsBelowTarget())
 	}
 
-	if raised, left := r.raise(); raised != 1 || left != 0 || r.below() != 0 {
-		t.Fatalf("raised %d, left %d, below %d", raised, left, r.below())
+	if raised, left := r.restoreCopies(); raised != 1 || left != 0 || r.extentsBelowTarget() != 0 {
+		t.Fatalf("raised %d, left %d, below %d", raised, left, r.extentsBelowTarget())
 	}
-	r.same(ino, data)
+	r.requireContent(ino, data)
 
 	r.setAway(false, lost)
-	r.declare(lost, cluster.Alive)
+	r.setMemberState(lost, cluster.Alive)
 	if n := len(r.extents(ino)[0].Location.Peers); n != 3 {
 		t.Fatalf("%d replicas count", n)
 	}
@@ -55,20 +55,20 @@ func TestCopiesOfADeadMemberAreMadeElsewhereAndItsOwnCountWhenItIsBack(t *testin
 		t.Fatalf("again: %d, %v", n, err)
 	}
 
-	r.quiet()
-	r.exact(ino)
-	r.same(ino, data)
+	r.runUntilIdle()
+	r.checkStoresMatchMaps(ino)
+	r.requireContent(ino, data)
 }
 
 func TestASurplusStaysWhileAPeerIsAway(t *testing.T) {
 	r := newRig(t, 3)
-	ino := r.file("f", two)
-	r.mustWrite(ino, 0, blocks(3, 2))
+	ino := r.createFile("f", twoCopies)
+	r.mustWrite(ino, 0, testBlocks(3, 2))
 	on := r.extents(ino)[0].Location.Peers
 
-	r.declare(on[0], cluster.Dead)
-	r.raise()
-	r.declare(on[0], cluster.Alive)
+	r.setMemberState(on[0], cluster.Dead)
+	r.restoreCopies()
+	r.setMemberState(on[0], cluster.Alive)
 	r.setAway(true, on[0], on[1])
 	if n, err := r.DropSurplus(t.Context()); err != nil || n != 0 || len(r.extents(ino)[0].Location.Peers) != 3 {
 		t.Fatalf("%d, %v", n, err)
@@ -80,16 +80,16 @@ func TestASurplusStaysWhileAPeerIsAway(t *testing.T) {
 func TestEmptyKeepsTheSecondCopy(t *testing.T) {
 	r := newRig(t, 3)
 	r.setAway(true, r.ids[2])
-	ino := r.file("f", placement.Layout{})
-	r.mustWrite(ino, 0, blocks(3, 1))
-	r.declare(r.ids[2], cluster.Dead)
-	r.declare(r.ids[1], cluster.Draining)
+	ino := r.createFile("f", placement.Layout{})
+	r.mustWrite(ino, 0, testBlocks(3, 1))
+	r.setMemberState(r.ids[2], cluster.Dead)
+	r.setMemberState(r.ids[1], cluster.Draining)
 	if n, err := r.EmptyDrained(ctx); n != 0 || err != nil {
 		t.Fatalf("thinned %d down to one copy: %v", n, err)
 	}
 
-	r.join()
-	r.raise()
+	r.addMember()
+	r.restoreCopies()
 	if n, err := r.EmptyDrained(ctx); n != 1 || err != nil ||
 		slices.Contains(r.extents(ino)[0].Location.Peers, r.ids[1]) {
 		t.Fatalf("thinned %d, %v: %v", n, err, r.extents(ino))
@@ -98,39 +98,39 @@ func TestEmptyKeepsTheSecondCopy(t *testing.T) {
 
 func TestADeadMemberDeletesWhatWasFreed(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
-	r.mustWrite(ino, 0, blocks(5, 1))
-	r.quiet()
-	r.declare(r.ids[1], cluster.Dead)
-	r.mustWrite(ino, 0, blocks(5, 2))
-	r.declare(r.ids[1], cluster.Alive)
-	r.raise()
-	r.quiet()
-	r.exact(ino)
+	ino := r.createFile("f", twoCopies)
+	r.mustWrite(ino, 0, testBlocks(5, 1))
+	r.runUntilIdle()
+	r.setMemberState(r.ids[1], cluster.Dead)
+	r.mustWrite(ino, 0, testBlocks(5, 2))
+	r.setMemberState(r.ids[1], cluster.Alive)
+	r.restoreCopies()
+	r.runUntilIdle()
+	r.checkStoresMatchMaps(ino)
 }
 
 func TestTheMostEndangeredIsCopiedFirst(t *testing.T) {
 	r := newRig(t, 5)
 	three := placement.Layout{Copies: 3}
-	safe := r.file("a", three)
-	r.mustWrite(safe, 0, blocks(3, 1))
+	safe := r.createFile("a", three)
+	r.mustWrite(safe, 0, testBlocks(3, 1))
 	on := r.extents(safe)[0].Location.Peers
 	r.setAway(true, slices.DeleteFunc(slices.Clone(r.ids), func(id cluster.PeerID) bool { return id == on[0] })...)
-	risky := r.file("b", three)
-	r.mustWrite(risky, 0, blocks(3, 1))
+	risky := r.createFile("b", three)
+	r.mustWrite(risky, 0, testBlocks(3, 1))
 	r.setAway(false, r.ids...)
 
-	r.declare(on[1], cluster.Dead)
-	v := r.image()
+	r.setMemberState(on[1], cluster.Dead)
+	v := r.metaView()
 	s, err := v.Safety()
 	v.Close()
 	if err != nil || !slices.Equal(s.Spares, []int{0, 1}) {
 		t.Fatalf("%v, %v", s.Spares, err)
 	}
 
-	order := &order{}
+	order := &repairOrderRecorder{}
 	r.machine.Subscribe(order)
-	if raised, left := r.raise(); raised != 2 || left != 0 {
+	if raised, left := r.restoreCopies(); raised != 2 || left != 0 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
 	if !slices.Equal(order.inos, []meta.Ino{risky, risky, safe}) && !slices.Equal(order.inos, []meta.Ino{risky, safe}) {
@@ -141,7 +141,7 @@ func TestTheMostEndangeredIsCopiedFirst(t *testing.T) {
 // A second member dies during a repair. The extent that has one copy left does not wait for the rest of the walk.
 func TestASecondDeathChangesTheOrder(t *testing.T) {
 	r := newRig(t, 6)
-	only := func(peers ...int) {
+	setPresentPeers := func(peers ...int) {
 		r.setAway(true, r.ids...)
 		for _, i := range peers {
 			r.setAway(false, r.ids[i])
@@ -149,33 +149,33 @@ func TestASecondDeathChangesTheOrder(t *testing.T) {
 	}
 
 	three := placement.Layout{Copies: 3, UnitBlocks: 1}
-	only(0, 1, 3)
-	many := r.file("many", three)
-	r.mustWrite(many, 0, blocks(1100, 1)) // more than a batch
-	only(0, 1, 2)
-	risky := r.file("risky", three)
-	r.mustWrite(risky, 0, blocks(1, 2))
+	setPresentPeers(0, 1, 3)
+	many := r.createFile("many", three)
+	r.mustWrite(many, 0, testBlocks(1100, 1)) // more than a batch
+	setPresentPeers(0, 1, 2)
+	risky := r.createFile("risky", three)
+	r.mustWrite(risky, 0, testBlocks(1, 2))
 
-	only(0, 2, 3, 4, 5)
-	r.declare(r.ids[1], cluster.Dead)
-	r.before = func() func(meta.Op) {
+	setPresentPeers(0, 2, 3, 4, 5)
+	r.setMemberState(r.ids[1], cluster.Dead)
+	r.beforeOp = func() func(meta.Op) {
 		var once sync.Once
-		return func(meta.Op) { once.Do(func() { r.declare(r.ids[2], cluster.Dead) }) }
+		return func(meta.Op) { once.Do(func() { r.setMemberState(r.ids[2], cluster.Dead) }) }
 	}()
 
-	order := &order{}
+	order := &repairOrderRecorder{}
 	r.machine.Subscribe(order)
-	r.raise()
+	r.restoreCopies()
 	if at := slices.Index(order.inos, risky); at != 1024 {
 		t.Errorf("it was copied as number %d of %d, not after the first batch", at, len(order.inos))
 	}
 }
 
-// order notes of which files maps get new records.
-type order struct{ inos []meta.Ino }
+// repairOrderRecorder notes of which files maps get new records.
+type repairOrderRecorder struct{ inos []meta.Ino }
 
-func (o *order) Reset(uint64) {}
-func (o *order) Applied(e state.AppliedEntry) {
+func (o *repairOrderRecorder) Reset(uint64) {}
+func (o *repairOrderRecorder) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		if ch, ok := c.What.(*meta.Change); ok {
 			for _, k := range ch.Added {
@@ -188,24 +188,24 @@ func (o *order) Applied(e state.AppliedEntry) {
 // Others keep a tenth of their room for themselves when they take over what a member had that is away.
 func TestATenthStaysFree(t *testing.T) {
 	r := newRig(t, 3)
-	ino := r.file("f", two)
-	r.mustWrite(ino, 0, blocks(30, 2))
+	ino := r.createFile("f", twoCopies)
+	r.mustWrite(ino, 0, testBlocks(30, 2))
 	on := r.extents(ino)[0].Location.Peers
 	third := slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(on, id) })
 
-	r.declare(on[0], cluster.Dead)
+	r.setMemberState(on[0], cluster.Dead)
 	r.setAway(true, on[0])
 	r.mu.Lock()
 	r.members[third].Capacity = 32 * blockstore.Size
 	r.mu.Unlock()
-	if raised, left := r.raise(); raised != 0 || left != 1 {
+	if raised, left := r.restoreCopies(); raised != 0 || left != 1 {
 		t.Fatalf("30 blocks of 32: raised %d, left %d", raised, left)
 	}
 
 	r.mu.Lock()
 	r.members[third].Capacity = 34 * blockstore.Size
 	r.mu.Unlock()
-	if raised, left := r.raise(); raised != 1 || left != 0 {
+	if raised, left := r.restoreCopies(); raised != 1 || left != 0 {
 		t.Fatalf("30 blocks of 34: raised %d, left %d", raised, left)
 	}
 }
@@ -217,8 +217,8 @@ func TestObstaclesToReplacingAMember(t *testing.T) {
 		full   bool
 		want   meta.RepairObstacle
 	}{
-		{two, 3, false, meta.NoObstacle},
-		{two, 3, true, meta.NoRoom},
+		{twoCopies, 3, false, meta.NoObstacle},
+		{twoCopies, 3, true, meta.NoRoom},
 		{placement.Layout{}, 2, false, meta.FewMembers},
 		{placement.Layout{Copies: 3}, 3, false, meta.FewMembers},
 		{placement.Layout{Copies: 1}, 3, false, meta.NoSource},
@@ -226,22 +226,22 @@ func TestObstaclesToReplacingAMember(t *testing.T) {
 		{placement.Layout{Data: 2, Parity: 1}, 4, true, meta.NoRoom},
 	} {
 		r := newRig(t, c.peers)
-		ino := r.file("f", c.layout)
-		r.mustWrite(ino, 0, blocks(2048, 2))
+		ino := r.createFile("f", c.layout)
+		r.mustWrite(ino, 0, testBlocks(2048, 2))
 		if c.layout.IsStriped() {
 			r.convert(ino)
 		}
-		r.quiet()
+		r.runUntilIdle()
 
 		lost := r.extents(ino)[0].Location.Peers[0]
-		r.declare(lost, cluster.Dead)
+		r.setMemberState(lost, cluster.Dead)
 		stay := slices.DeleteFunc(slices.Clone(r.ids), func(id cluster.PeerID) bool { return id == lost })
 		var full []cluster.PeerID
 		if c.full {
 			full = stay
 		}
 
-		v := r.image()
+		v := r.metaView()
 		if got, err := v.ObstacleWithout(lost, stay, full); got != c.want || err != nil {
 			t.Errorf("%+v: %v, %v", c, got, err)
 		}

@@ -16,8 +16,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// loads returns a view in which the members' stores are as full as they are, of a capacity of so many blocks.
-func (r *rig) loads(capacity int64) cluster.View {
+// viewWithCapacity returns a view with the real usage of each member's store, and the given capacity in blocks.
+func (r *repairRig) viewWithCapacity(capacity int64) cluster.View {
 	r.t.Helper()
 	v := r.pool.View()
 	for i := range v.Peers {
@@ -25,7 +25,7 @@ func (r *rig) loads(capacity int64) cluster.View {
 		p.Stored = 0
 		p.InFlight = 0
 		p.Capacity = capacity * blockstore.Size
-		for _, n := range r.held(slices.Index(r.ids, p.ID)) {
+		for _, n := range r.storedBlocks(slices.Index(r.ids, p.ID)) {
 			p.Stored += int64(n) * blockstore.Size
 		}
 	}
@@ -33,10 +33,10 @@ func (r *rig) loads(capacity int64) cluster.View {
 }
 
 // balanceOnce walks once and returns the number of moves.
-func (r *rig) balanceOnce(capacity int64) (moves int) {
+func (r *repairRig) balanceOnce(capacity int64) (moves int) {
 	r.t.Helper()
 	opts := rewrite.BalanceOptions{
-		Plan:   balance.NewPlan(r.loads(capacity), 0),
+		Plan:   balance.NewPlan(r.viewWithCapacity(capacity), 0),
 		Shared: &rewrite.MovedSharedExtents{},
 		Go:     func(context.Context) error { return nil },
 		Moved:  func(_, _ cluster.PeerID, bytes int64) { moves++ },
@@ -49,55 +49,55 @@ func (r *rig) balanceOnce(capacity int64) (moves int) {
 	return moves
 }
 
-// spread returns how many blocks each member's store has.
-func (r *rig) spread() (all []int64) {
-	for _, p := range r.loads(1).Peers {
+// blocksPerMember returns how many blocks each member's store has.
+func (r *repairRig) blocksPerMember() (all []int64) {
+	for _, p := range r.viewWithCapacity(1).Peers {
 		all = append(all, p.Stored/blockstore.Size)
 	}
 	return all
 }
 
 // Placement follows measured times. With a fake clock, only the seed decides where the replicas begin.
-func TestANewPeerGetsItsShare(t *testing.T) { clocktest.Run(t, testANewPeerGetsItsShare) }
+func TestANewPeerGetsItsShare(t *testing.T) { clocktest.Run(t, testBalanceGivesNewPeerItsShare) }
 
-func testANewPeerGetsItsShare(t *testing.T) {
+func testBalanceGivesNewPeerItsShare(t *testing.T) {
 	r := newRig(t, 3)
 	var inos []meta.Ino
 	var contents [][]byte
 	for i := range 60 {
-		ino := r.file(string(rune('A'+i)), two)
-		data := blocks(10, byte(i))
+		ino := r.createFile(string(rune('A'+i)), twoCopies)
+		data := testBlocks(10, byte(i))
 		r.mustWrite(ino, 0, data)
 		inos = append(inos, ino)
 		contents = append(contents, data)
 	}
 
-	r.quiet()
-	r.join()
+	r.runUntilIdle()
+	r.addMember()
 	moves := 0
 	excess := 0
-	for _, n := range r.spread() {
+	for _, n := range r.blocksPerMember() {
 		excess += max(0, int(n)-300) / 10
 	}
 	for range 3 {
 		moves += r.balanceOnce(1000)
-		r.quiet()
+		r.runUntilIdle()
 	}
 
 	if moves < excess-2 || moves > excess+4 {
 		t.Errorf("%d moves, and %d replicas were too many where they were", moves, excess)
 	}
-	if got := r.spread(); slices.Max(got)-slices.Min(got) > 20 {
+	if got := r.blocksPerMember(); slices.Max(got)-slices.Min(got) > 20 {
 		t.Errorf("%v blocks", got)
 	}
 
 	for i, ino := range inos {
-		r.same(ino, contents[i])
+		r.requireContent(ino, contents[i])
 		if n := len(r.extents(ino)[0].Location.Peers); n != 2 {
 			t.Errorf("%d replicas", n)
 		}
 	}
-	r.exact(inos...)
+	r.checkStoresMatchMaps(inos...)
 	if n := r.balanceOnce(1000); n > 2 {
 		t.Errorf("%d more moves", n)
 	}
@@ -107,31 +107,31 @@ func TestShardsMoveToANewPeer(t *testing.T) {
 	r := newRig(t, 3)
 	var inos []meta.Ino
 	for i := range 20 {
-		ino := r.file(string(rune('A'+i)), twoAndOne)
-		r.mustWrite(ino, 0, blocks(8, byte(i)))
+		ino := r.createFile(string(rune('A'+i)), twoPlusOneStripe)
+		r.mustWrite(ino, 0, testBlocks(8, byte(i)))
 		r.convert(ino)
 		inos = append(inos, ino)
 	}
 
-	r.quiet()
-	r.join()
+	r.runUntilIdle()
+	r.addMember()
 	if n := r.balanceOnce(1000); n < 13 || n > 17 {
 		t.Errorf("%d moves for a quarter of 60 shards", n)
 	}
-	r.quiet()
+	r.runUntilIdle()
 
 	for i, ino := range inos {
-		r.same(ino, blocks(8, byte(i)))
+		r.requireContent(ino, testBlocks(8, byte(i)))
 		peers := r.extents(ino)[0].Location.Peers
 		slices.SortFunc(peers, cluster.PeerID.Compare)
 		if len(slices.Compact(peers)) != 3 {
 			t.Errorf("two shards are on one peer: %v", peers)
 		}
 	}
-	if got := r.spread(); slices.Max(got)-slices.Min(got) > 8 {
+	if got := r.blocksPerMember(); slices.Max(got)-slices.Min(got) > 8 {
 		t.Errorf("%v blocks", got)
 	}
-	r.exact(inos...)
+	r.checkStoresMatchMaps(inos...)
 }
 
 // The copies of a file share its blocks, and go on doing so: its extents move once, and all names follow.
@@ -140,63 +140,66 @@ func TestSharedExtentsMoveWithAllTheirNames(t *testing.T) {
 	var inos []meta.Ino
 	var contents [][]byte
 	for i := range 40 {
-		ino, twin, half := r.file(fmt.Sprint("a", i), two), r.file(fmt.Sprint("b", i), two),
-			r.file(fmt.Sprint("c", i), two)
-		data := blocks(10, byte(i))
+		ino, twin, half := r.createFile(fmt.Sprint("a", i), twoCopies), r.createFile(fmt.Sprint("b", i), twoCopies),
+			r.createFile(fmt.Sprint("c", i), twoCopies)
+		data := testBlocks(10, byte(i))
 		r.mustWrite(ino, 0, data)
-		r.do(meta.CloneRange{Src: ino, Dst: twin, N: int64(len(data))})
-		r.do(meta.CloneRange{Src: ino, Dst: half, N: int64(len(data)) / 2})
+		r.mustApply(meta.CloneRange{Src: ino, Dst: twin, N: int64(len(data))})
+		r.mustApply(meta.CloneRange{Src: ino, Dst: half, N: int64(len(data)) / 2})
 		inos = append(inos, ino, twin, half)
 		contents = append(contents, data, data, data[:len(data)/2])
 	}
 
-	r.quiet()
-	r.join()
+	r.runUntilIdle()
+	r.addMember()
 	moves := 0
 	for range 4 {
 		moves += r.balanceOnce(1000)
-		r.quiet()
+		r.runUntilIdle()
 	}
 
 	if moves < 18 || moves > 40 {
 		t.Errorf("%d moves for a quarter of 80 replicas", moves)
 	}
-	if got := r.spread(); slices.Max(got)-slices.Min(got) > 40 || got[0]+got[1]+got[2]+got[3] != 800 {
+	if got := r.blocksPerMember(); slices.Max(got)-slices.Min(got) > 40 || got[0]+got[1]+got[2]+got[3] != 800 {
 		t.Errorf("%v blocks", got)
 	}
 
 	for i, ino := range inos {
-		r.same(ino, contents[i])
+		r.requireContent(ino, contents[i])
 	}
-	r.exact(inos...)
+	r.checkStoresMatchMaps(inos...)
 }
 
 // Whatever goes wrong between the copy and the op, the old replica stays until the new one is named.
 func TestAMoveThatFailsLosesNothing(t *testing.T) {
-	for name, spoil := range map[string]func(r *rig, f *meta.Inode, to cluster.PeerID) (data []byte){
-		"the file is overwritten": func(r *rig, f *meta.Inode, _ cluster.PeerID) []byte {
-			r.mustWrite(f.Ino, 0, blocks(10, 99))
-			return blocks(10, 99)
+	for name, spoil := range map[string]func(r *repairRig, f *meta.Inode, to cluster.PeerID) (data []byte){
+		"the file is overwritten": func(r *repairRig, f *meta.Inode, _ cluster.PeerID) []byte {
+			r.mustWrite(f.Ino, 0, testBlocks(10, 99))
+			return testBlocks(10, 99)
 		},
-		"the new peer goes away": func(r *rig, _ *meta.Inode, to cluster.PeerID) []byte {
+		"the new peer goes away": func(r *repairRig, _ *meta.Inode, to cluster.PeerID) []byte {
 			r.setAway(true, to)
 			return nil
 		},
-		"the new peer is removed": func(r *rig, _ *meta.Inode, to cluster.PeerID) []byte { r.remove(to); return nil },
+		"the new peer is removed": func(r *repairRig, _ *meta.Inode, to cluster.PeerID) []byte {
+			r.removeMember(to)
+			return nil
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, 2)
 			data := map[meta.Ino][]byte{}
 			for i := range 6 {
-				ino := r.file(string(rune('A'+i)), two)
-				data[ino] = blocks(10, byte(i))
+				ino := r.createFile(string(rune('A'+i)), twoCopies)
+				data[ino] = testBlocks(10, byte(i))
 				r.mustWrite(ino, 0, data[ino])
 			}
 			r.settle()
 
-			to := r.join()
+			to := r.addMember()
 			spoiled := false
-			r.before = oneAtATime(func(op meta.Op) {
+			r.beforeOp = oneAtATime(func(op meta.Op) {
 				if op, moves := op.(meta.ReplaceExtents); moves && !spoiled {
 					spoiled = true
 					file := r.stat(op.Ino)
@@ -211,13 +214,13 @@ func TestAMoveThatFailsLosesNothing(t *testing.T) {
 				t.Fatal("nothing was to move")
 			}
 
-			r.before = nil
+			r.beforeOp = nil
 			r.setAway(false, to)
-			r.quiet()
+			r.runUntilIdle()
 			for ino, want := range data {
-				r.same(ino, want)
+				r.requireContent(ino, want)
 			}
-			if r.below() != 0 {
+			if r.extentsBelowTarget() != 0 {
 				t.Error("some have too few copies")
 			}
 		})
@@ -227,14 +230,14 @@ func TestAMoveThatFailsLosesNothing(t *testing.T) {
 func TestAReplicaThatCannotBeReadBackIsNotNamed(t *testing.T) {
 	r := newRig(t, 2)
 	for i := range 6 {
-		r.mustWrite(r.file(string(rune('A'+i)), two), 0, blocks(10, byte(i)))
+		r.mustWrite(r.createFile(string(rune('A'+i)), twoCopies), 0, testBlocks(10, byte(i)))
 	}
 
 	r.settle()
-	to := r.join()
-	before := r.proposed()
+	to := r.addMember()
+	before := r.proposalCount()
 	err := r.Balance(ctx, rewrite.BalanceOptions{
-		Plan:   balance.NewPlan(r.loads(100), 0),
+		Plan:   balance.NewPlan(r.viewWithCapacity(100), 0),
 		Shared: &rewrite.MovedSharedExtents{},
 		Go: func(context.Context) error {
 			r.faults[slices.Index(r.ids, to)].Set(faulty.Rule{Method: faulty.Get, Err: errors.New("unreadable")})
@@ -244,8 +247,8 @@ func TestAReplicaThatCannotBeReadBackIsNotNamed(t *testing.T) {
 	})
 
 	tried := r.faults[slices.Index(r.ids, to)].Calls(faulty.Get)
-	if err != nil || r.proposed() != before || tried == 0 {
-		t.Errorf("%d ops after %d tries, %v", r.proposed()-before, tried, err)
+	if err != nil || r.proposalCount() != before || tried == 0 {
+		t.Errorf("%d ops after %d tries, %v", r.proposalCount()-before, tried, err)
 	}
 }
 
@@ -253,26 +256,26 @@ func TestAReplicaThatCannotBeReadBackIsNotNamed(t *testing.T) {
 func TestBalancingThatMayNotGoOn(t *testing.T) {
 	r := newRig(t, 2)
 	for i := range 10 {
-		r.mustWrite(r.file(string(rune('A'+i)), two), 0, blocks(10, byte(i)))
+		r.mustWrite(r.createFile(string(rune('A'+i)), twoCopies), 0, testBlocks(10, byte(i)))
 	}
 
 	r.settle()
-	r.join()
-	before := r.proposed()
+	r.addMember()
+	before := r.proposalCount()
 	moves := 0
 	opts := rewrite.BalanceOptions{
-		Plan:   balance.NewPlan(r.loads(1000), 0),
+		Plan:   balance.NewPlan(r.viewWithCapacity(1000), 0),
 		Shared: &rewrite.MovedSharedExtents{},
 		Go:     func(context.Context) error { return errors.New("stopped") },
 		Moved:  func(_, _ cluster.PeerID, _ int64) { moves++ },
 	}
-	if err := r.Balance(ctx, opts); err == nil || moves != 0 || r.proposed() != before {
+	if err := r.Balance(ctx, opts); err == nil || moves != 0 || r.proposalCount() != before {
 		t.Errorf("%d moves, %v", moves, err)
 	}
 
-	opts.Plan = balance.NewPlan(r.loads(1000), 0)
+	opts.Plan = balance.NewPlan(r.viewWithCapacity(1000), 0)
 	opts.Look = true
-	if err := r.Balance(ctx, opts); err != nil || moves < 5 || r.proposed() != before {
+	if err := r.Balance(ctx, opts); err != nil || moves < 5 || r.proposalCount() != before {
 		t.Errorf("%d moves would be made, %v", moves, err)
 	}
 }

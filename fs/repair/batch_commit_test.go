@@ -16,65 +16,65 @@ import (
 	"dfs/net/fault"
 )
 
-// countedHolders counts the requests to the holders.
-type countedHolders struct {
-	holders
+// countingHolders counts the requests to the holders.
+type countingHolders struct {
+	rigHolders
 	requests atomic.Int64
 }
 
-func (h *countedHolders) IntactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+func (h *countingHolders) IntactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
 	h.requests.Add(1)
-	return h.holders.IntactBlocks(ctx, p, id)
+	return h.rigHolders.IntactBlocks(ctx, p, id)
 }
 
-func (h *countedHolders) IntactBlocksOfMany(
+func (h *countingHolders) IntactBlocksOfMany(
 	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
 ) (map[blockstore.ID]blockset.Set, error) {
 	h.requests.Add(1)
-	return h.holders.IntactBlocksOfMany(ctx, p, ids)
+	return h.rigHolders.IntactBlocksOfMany(ctx, p, ids)
 }
 
-// withSingleBlocks returns a file of n extents, all of them on the first two of three peers.
-func withSingleBlocks(t *testing.T, n int) (*rig, meta.Ino) {
+// newSingleBlockRig returns a file of n extents, all of them on the first two of three peers.
+func newSingleBlockRig(t *testing.T, n int) (*repairRig, meta.Ino) {
 	r := newRig(t, 2)
-	ino := r.file("f", placement.Layout{Copies: 2, UnitBlocks: 1})
-	r.mustWrite(ino, 0, blocks(n, 1))
+	ino := r.createFile("f", placement.Layout{Copies: 2, UnitBlocks: 1})
+	r.mustWrite(ino, 0, testBlocks(n, 1))
 	if got := len(r.extents(ino)); got != n {
 		t.Fatalf("%d extents", got)
 	}
-	r.join()
+	r.addMember()
 	return r, ino
 }
 
 func TestDrainOfSingleBlocksTakesFewOpsAndRequests(t *testing.T) {
 	const n = 768
-	r, ino := withSingleBlocks(t, n)
-	gate := r.gate()
-	asked := &countedHolders{holders: holders{r}}
+	r, ino := newSingleBlockRig(t, n)
+	gate := r.newDropCheck()
+	asked := &countingHolders{rigHolders: rigHolders{r}}
 	gate.Holders = asked
-	r.electWith(gate)
-	r.declare(r.ids[1], cluster.Draining)
+	r.electLeaderWith(gate)
+	r.setMemberState(r.ids[1], cluster.Draining)
 
-	restored, _ := r.raise()
+	restored, _ := r.restoreCopies()
 	thinned, err := r.EmptyDrained(ctx)
 
 	if restored != n || thinned != n || err != nil {
 		t.Fatalf("%d restored, %d thinned (%v)", restored, thinned, err)
 	}
 	const recordsPerOp = 256
-	if r.proposed() != 2*n/recordsPerOp || asked.requests.Load() != 2 {
-		t.Errorf("%d ops, %d requests", r.proposed(), asked.requests.Load())
+	if r.proposalCount() != 2*n/recordsPerOp || asked.requests.Load() != 2 {
+		t.Errorf("%d ops, %d requests", r.proposalCount(), asked.requests.Load())
 	}
-	r.quiet()
-	r.exact(ino)
-	r.same(ino, blocks(n, 1))
+	r.runUntilIdle()
+	r.checkStoresMatchMaps(ino)
+	r.requireContent(ino, testBlocks(n, 1))
 }
 
 func TestOneBadBlockAmongManyKeepsOnlyItsDrainedCopy(t *testing.T) {
 	const n, rotten = 100, 37
-	r, ino := withSingleBlocks(t, n)
-	r.declare(r.ids[1], cluster.Draining)
-	r.raise()
+	r, ino := newSingleBlockRig(t, n)
+	r.setMemberState(r.ids[1], cluster.Draining)
+	r.restoreCopies()
 	r.stores[2].Rot(r.extents(ino)[rotten].Span.Extent, 0)
 
 	if _, err := r.EmptyDrained(ctx); err != nil {
@@ -104,7 +104,7 @@ func (d *discardRecorder) DeleteLater(s blockstore.Span, _ ...cluster.PeerID) {
 // piecesRig has a file with pieces of one extent that lack a copy. The repair must write them anew, and so has
 // something to discard.
 type piecesRig struct {
-	*rig
+	*repairRig
 	ino      meta.Ino
 	want     []byte
 	recorder *discardRecorder
@@ -113,12 +113,12 @@ type piecesRig struct {
 const lackingPieces = 10
 
 func newPiecesRig(t *testing.T) *piecesRig {
-	r := &piecesRig{rig: newRig(t, 2), want: blocks(2*lackingPieces, 1)}
+	r := &piecesRig{repairRig: newRig(t, 2), want: testBlocks(2*lackingPieces, 1)}
 	r.recorder = &discardRecorder{BlockDataPlane: r.pool}
-	r.ino = r.file("f", two)
+	r.ino = r.createFile("f", twoCopies)
 	r.mustWrite(r.ino, 0, r.want)
-	r.join()
-	r.remove(r.ids[1])
+	r.addMember()
+	r.removeMember(r.ids[1])
 	for i := range lackingPieces {
 		r.overwrite(2 * i)
 	}
@@ -126,8 +126,8 @@ func newPiecesRig(t *testing.T) *piecesRig {
 }
 
 func (r *piecesRig) overwrite(block int) {
-	r.mustWrite(r.ino, int64(block)*blockstore.Size, blocks(1, 2))
-	copy(r.want[block*blockstore.Size:], blocks(1, 2))
+	r.mustWrite(r.ino, int64(block)*blockstore.Size, testBlocks(1, 2))
+	copy(r.want[block*blockstore.Size:], testBlocks(1, 2))
 }
 
 // restoreThrough repairs the pieces, and passes their ops to propose.
@@ -164,10 +164,10 @@ func TestRefusedBatchDiscardsOnlyTheChangedPiece(t *testing.T) {
 	if !slices.Equal(r.recorder.discarded, []blockstore.ID{batch.New[changed].Span.Extent}) {
 		t.Errorf("discarded: %v", r.recorder.discarded)
 	}
-	if n := r.below(); n != 0 {
+	if n := r.extentsBelowTarget(); n != 0 {
 		t.Errorf("%d extents lack copies", n)
 	}
-	r.same(r.ino, r.want)
+	r.requireContent(r.ino, r.want)
 }
 
 func TestBatchWithUnknownOutcomeDiscardsNothing(t *testing.T) {
@@ -186,9 +186,9 @@ func TestBatchWithUnknownOutcomeDiscardsNothing(t *testing.T) {
 		if restored != 0 || ops.Load() != 1 || len(r.recorder.discarded) > 0 {
 			t.Errorf("%v: %d restored, %d ops, discarded: %v", lostAnswer, restored, ops.Load(), r.recorder.discarded)
 		}
-		if n := r.below(); n != 0 {
+		if n := r.extentsBelowTarget(); n != 0 {
 			t.Errorf("%v: %d extents lack copies", lostAnswer, n)
 		}
-		r.same(r.ino, r.want)
+		r.requireContent(r.ino, r.want)
 	}
 }

@@ -20,8 +20,8 @@ import (
 func TestLargeLossPassesTheGate(t *testing.T) {
 	caps.Shrink(t)
 	r := newRig(t, 2)
-	ino := r.file("f", placement.Layout{Copies: 2, UnitBlocks: 8})
-	r.mustWrite(ino, 0, blocks(8*12, 1))
+	ino := r.createFile("f", placement.Layout{Copies: 2, UnitBlocks: 8})
+	r.mustWrite(ino, 0, testBlocks(8*12, 1))
 	var left []*repair.DropRequest
 	for _, e := range r.extents(ino) {
 		r.stores[0].Lose(e.Span.Extent)
@@ -29,7 +29,7 @@ func TestLargeLossPassesTheGate(t *testing.T) {
 		left = append(left, repair.NewDropRequest(e, r.ids[0]))
 	}
 
-	g := r.gate()
+	g := r.newDropCheck()
 	g.Confirm = time.Minute
 	clocktest.Run(t, func(t *testing.T) {
 		for pass := range 8 {
@@ -47,45 +47,45 @@ func TestLargeLossPassesTheGate(t *testing.T) {
 
 func TestNewCommitsDoNotWaitForWithdrawals(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", placement.Layout{Copies: 2, UnitBlocks: 8})
-	r.mustWrite(ino, 0, blocks(8*100, 1))
-	r.claimed(0)
+	ino := r.createFile("f", placement.Layout{Copies: 2, UnitBlocks: 8})
+	r.mustWrite(ino, 0, testBlocks(8*100, 1))
+	r.checkReplicas(0)
 	caps.Shrink(t)
 	for _, e := range r.extents(ino) {
 		r.stores[0].Lose(e.Span.Extent)
 	}
-	r.claims[0].RequestSurvey()
+	r.detectors[0].RequestSurvey()
 
 	for _, arrives := range []bool{true, false} {
-		fresh := r.file(fmt.Sprint(arrives), two)
+		fresh := r.createFile(fmt.Sprint(arrives), twoCopies)
 		if !arrives {
-			r.mustWrite(fresh, 0, blocks(8, 2))
+			r.mustWrite(fresh, 0, testBlocks(8, 2))
 			r.stores[0].Lose(r.extents(fresh)[0].Span.Extent)
 		}
-		if lost, done, err := r.claims[0].CheckPending(ctx); lost == 0 || done != arrives || err != nil {
+		if lost, done, err := r.detectors[0].CheckPending(ctx); lost == 0 || done != arrives || err != nil {
 			t.Fatalf("new extents arrive: %v; %d withdrawn, done: %v, %v", arrives, lost, done, err)
 		}
 	}
 }
 
-// twins creates files, and then clones the first blocks of each. It returns all of them.
-func (r *rig) twins(n int, w placement.Layout, cloned int64) []meta.Ino {
+// createClonedFiles creates files, and then clones the first blocks of each. It returns all of them.
+func (r *repairRig) createClonedFiles(n int, w placement.Layout, cloned int64) []meta.Ino {
 	var inos, clones []meta.Ino
 	for i := range n {
-		inos = append(inos, r.file(fmt.Sprint("a", r.now()), w))
-		r.mustWrite(inos[i], 0, blocks(10, byte(i)))
+		inos = append(inos, r.createFile(fmt.Sprint("a", r.logIndex()), w))
+		r.mustWrite(inos[i], 0, testBlocks(10, byte(i)))
 	}
 	for i, ino := range inos {
-		clones = append(clones, r.file(fmt.Sprint("b", r.now()), w))
-		r.do(meta.CloneRange{Src: ino, Dst: clones[i], N: cloned * 512})
+		clones = append(clones, r.createFile(fmt.Sprint("b", r.logIndex()), w))
+		r.mustApply(meta.CloneRange{Src: ino, Dst: clones[i], N: cloned * 512})
 	}
 	return append(inos, clones...)
 }
 
 func TestConversionReachesAllClones(t *testing.T) {
 	r := newRig(t, 3)
-	stay, inos := r.twins(6, twoAndOne, 5), r.twins(10, twoAndOne, 10)
-	r.quiet()
+	stay, inos := r.createClonedFiles(6, twoPlusOneStripe, 5), r.createClonedFiles(10, twoPlusOneStripe, 10)
+	r.runUntilIdle()
 	caps.Shrink(t)
 
 	opts := rewrite.ConvertOptions{Before: time.Now().Add(time.Hour), Rate: 1 << 40, Files: append(stay, inos...)}
@@ -99,7 +99,7 @@ func TestConversionReachesAllClones(t *testing.T) {
 	}
 
 	for i, ino := range inos {
-		r.same(ino, blocks(10, byte(i%10)))
+		r.requireContent(ino, testBlocks(10, byte(i%10)))
 		if !r.extents(ino)[0].Location.IsStriped() {
 			t.Errorf("file %d has replicas", i)
 		}
@@ -110,9 +110,9 @@ func TestOneRunBalancesManyClones(t *testing.T) { clocktest.Run(t, testOneRunBal
 
 func testOneRunBalancesManyClones(t *testing.T) {
 	r := newRig(t, 3)
-	inos := r.twins(30, two, 10)
-	r.quiet()
-	r.join()
+	inos := r.createClonedFiles(30, twoCopies, 10)
+	r.runUntilIdle()
+	r.addMember()
 	caps.Shrink(t)
 
 	opts := rewrite.BalanceOptions{Shared: &rewrite.MovedSharedExtents{}, Go: func(context.Context) error {
@@ -122,29 +122,29 @@ func testOneRunBalancesManyClones(t *testing.T) {
 	for walks := 0; walks < 24 || opts.Shared.Unfinished(); walks++ {
 		opts.Plan = nil
 		if !opts.Shared.Unfinished() {
-			opts.Plan = balance.NewPlan(r.loads(1000), 0)
+			opts.Plan = balance.NewPlan(r.viewWithCapacity(1000), 0)
 		}
 		if err := r.Balance(ctx, opts); err != nil {
 			t.Fatal(err)
 		}
-		r.quiet()
+		r.runUntilIdle()
 	}
 
-	if got := r.spread(); slices.Max(got)-slices.Min(got) > 40 || r.total() != 600 {
+	if got := r.blocksPerMember(); slices.Max(got)-slices.Min(got) > 40 || r.totalBlocks() != 600 {
 		t.Errorf("%v blocks", got)
 	}
-	r.exact(inos...)
+	r.checkStoresMatchMaps(inos...)
 }
 
 func TestAlignFreesMoreCopiesThanItsTableHas(t *testing.T) {
-	r, _, _, _ := interrupted(t)
+	r, _, _, _ := newInterruptedMoveRig(t)
 	caps.Shrink(t)
-	if _, left, err := r.AlignReplicas(ctx, always); left != 0 || err != nil ||
+	if _, left, err := r.AlignReplicas(ctx, alwaysContinue); left != 0 || err != nil ||
 		!caps.Reached()["shared extents that move"] {
 		t.Fatal(left, err, caps.Reached())
 	}
-	r.quiet()
-	if r.total() != 240 {
-		t.Errorf("%v blocks", r.spread())
+	r.runUntilIdle()
+	if r.totalBlocks() != 240 {
+		t.Errorf("%v blocks", r.blocksPerMember())
 	}
 }

@@ -18,11 +18,11 @@ import (
 	"dfs/net/cluster"
 )
 
-var everywhere = placement.Layout{Copies: 3}
+var threeCopies = placement.Layout{Copies: 3}
 
 func TestConversionFollowsTheChanges(t *testing.T) {
-	withPool(t, 3, func(r *rig) {
-		s := withSmall(r, 0, two)
+	runWithRig(t, 3, func(r *repairRig) {
+		s := newSmallFilesRig(r, 0, twoCopies)
 		var changes rewrite.DirtyFileTracker
 
 		walk := func(calm time.Duration, want int) {
@@ -37,8 +37,8 @@ func TestConversionFollowsTheChanges(t *testing.T) {
 		}
 		add := func(n int) (inos []meta.Ino) {
 			for range n {
-				inos = append(inos, s.create(everywhere))
-				s.put(inos[len(inos)-1], 0, blocks(8, 1))
+				inos = append(inos, s.create(threeCopies))
+				s.writeAt(inos[len(inos)-1], 0, testBlocks(8, 1))
 			}
 			return inos
 		}
@@ -53,7 +53,7 @@ func TestConversionFollowsTheChanges(t *testing.T) {
 		walk(time.Hour, 0)
 		walk(0, 20) // without a further change
 		walk(0, 20) // shared blocks have changed
-		s.sameAll(s.want)
+		s.requireContents(s.want)
 	})
 }
 
@@ -71,7 +71,7 @@ func (c scanCounter) Scan(prefix, from []byte, fn func(k, v []byte) bool) error 
 	return c.Reader.Scan(prefix, from, fn)
 }
 
-func (r *rig) counting(kind byte, scans *int) *meta.MaintenanceQueryView {
+func (r *repairRig) scanCountingView(kind byte, scans *int) *meta.MaintenanceQueryView {
 	kvs, at := r.machine.At(0)
 	return meta.NewView(scanCounter{kvs, kind, scans}, at)
 }
@@ -82,10 +82,10 @@ func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
 	r.machine.Subscribe(&c)
 	there := r.ids
 
-	ask := func(what string, wantSafety, wantExposure bool) {
+	checkRescans := func(what string, wantSafety, wantExposure bool) {
 		t.Helper()
 		var scans int
-		v := r.counting('h', &scans)
+		v := r.scanCountingView('h', &scans)
 		defer v.Close()
 		got, err := c.Safety(v)
 		bySafety := scans
@@ -101,33 +101,33 @@ func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
 		}
 	}
 
-	ino := r.file("f", everywhere)
-	ask("first", true, true)
-	ask("again", false, false)
-	r.file("empty", two)
-	ask("a name", false, false)
-	r.mustWrite(ino, 0, blocks(4, 1))
-	ask("safe data", false, true)
+	ino := r.createFile("f", threeCopies)
+	checkRescans("first", true, true)
+	checkRescans("again", false, false)
+	r.createFile("empty", twoCopies)
+	checkRescans("a name", false, false)
+	r.mustWrite(ino, 0, testBlocks(4, 1))
+	checkRescans("safe data", false, true)
 	there = []cluster.PeerID{r.ids[0]}
-	ask("silent peers", false, true)
+	checkRescans("silent peers", false, true)
 
 	r.setAway(true, r.ids[2])
-	r.mustWrite(ino, 1<<20, blocks(4, 2))
-	ask("a missing copy", true, true)
+	r.mustWrite(ino, 1<<20, testBlocks(4, 2))
+	checkRescans("a missing copy", true, true)
 	r.setAway(false, r.ids[2])
 	r.settle()
-	r.raise()
-	ask("repair", true, true)
+	r.restoreCopies()
+	checkRescans("repair", true, true)
 
 	r.drain(r.ids[2])
-	ask("a drained member", true, true)
-	c.Reset(r.now() + 1)
-	r.file("later", two)
-	ask("a snapshot", true, true)
+	checkRescans("a drained member", true, true)
+	c.Reset(r.logIndex() + 1)
+	r.createFile("later", twoCopies)
+	checkRescans("a snapshot", true, true)
 }
 
 func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
-	r := newYesterday(newRig(t, 3))
+	r := newSnapshotRig(newRig(t, 3))
 	var h meta.SnapshotChangeTracker
 	r.machine.Subscribe(&h)
 
@@ -140,34 +140,34 @@ func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
 		}
 	}
 
-	old := r.file("old", two)
-	after("a write", false, func() { r.mustWrite(old, 0, blocks(8, 1)) })
-	after("a snapshot", true, func() { r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"}) })
-	after("an overwrite", true, func() { r.mustWrite(old, 0, blocks(1, 2)) })
-	after("a longer shadow", true, func() { r.mustWrite(old, 1024, blocks(1, 2)) })
-	young := r.file("young", two)
-	after("a file that no snapshot has", false, func() { r.mustWrite(young, 0, blocks(1, 3)) })
+	old := r.createFile("old", twoCopies)
+	after("a write", false, func() { r.mustWrite(old, 0, testBlocks(8, 1)) })
+	after("a snapshot", true, func() { r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "s"}) })
+	after("an overwrite", true, func() { r.mustWrite(old, 0, testBlocks(1, 2)) })
+	after("a longer shadow", true, func() { r.mustWrite(old, 1024, testBlocks(1, 2)) })
+	young := r.createFile("young", twoCopies)
+	after("a file that no snapshot has", false, func() { r.mustWrite(young, 0, testBlocks(1, 3)) })
 }
 
 func TestHistoryCountsNewLayouts(t *testing.T) {
-	r := newYesterday(newRig(t, 3))
+	r := newSnapshotRig(newRig(t, 3))
 	var h meta.SnapshotChangeTracker
 	r.machine.Subscribe(&h)
 
 	after := func(what string, want bool, op meta.Op) {
 		t.Helper()
 		before := h.Layouts()
-		r.do(op)
+		r.mustApply(op)
 		if h.Layouts() > before != want {
 			t.Errorf("%s: counted %d", what, h.Layouts()-before)
 		}
 	}
 
-	ino := r.file("f", two)
-	dir := r.do(meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir}).Inode.Ino
+	ino := r.createFile("f", twoCopies)
+	dir := r.mustApply(meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir}).Inode.Ino
 	after("a mode", false, meta.SetAttr{Ino: ino, Mask: meta.SetMode})
 	after("a file", true, meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 1}})
-	after("a directory", true, meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: everywhere})
+	after("a directory", true, meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: threeCopies})
 	after("its entries", true, meta.PropagateLayout{Dir: dir})
 	after("a further name in it", true, meta.Link{Ino: ino, Dir: dir, Name: "f"})
 }
@@ -176,12 +176,12 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 	const waiting = 1000
 	r := newRig(t, 3)
 	for i := range waiting {
-		r.file(fmt.Sprint(i), two)
+		r.createFile(fmt.Sprint(i), twoCopies)
 	}
 
-	unseen := r.now() + 1
+	unseen := r.logIndex() + 1
 	for i := range waiting {
-		r.do(meta.Unlink{Dir: meta.Root, Name: fmt.Sprint(i)})
+		r.mustApply(meta.Unlink{Dir: meta.Root, Name: fmt.Sprint(i)})
 	}
 
 	var reads int
@@ -200,10 +200,10 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 	absent := []repair.AbsentSession{{Session: 7, Unseen: unseen}}
 	away := repair.PeerSyncWatermarks{Session: 7, Acked: unseen - 1}
 
-	passes := func(what string, left int, held ...meta.Ino) {
+	requireOrphansAfterPasses := func(what string, left int, held ...meta.Ino) {
 		t.Helper()
 		for range 3 {
-			reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.now(), Held: held}, away}
+			reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex(), Held: held}, away}
 			if err := k.ReapOrphans(ctx, reports, []uint64{1, 7}, absent...); err != nil && failure == nil {
 				t.Fatal(err)
 			}
@@ -213,28 +213,28 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 		}
 	}
 
-	young := func() meta.Ino { // the absent mount cannot know it
-		ino := r.file("young", two)
-		k.Applied(&meta.Change{Index: r.now(), Session: 1, Delegated: []meta.Ino{ino}})
-		r.do(meta.Unlink{Dir: meta.Root, Name: "young"})
+	createYoungOrphan := func() meta.Ino { // the absent mount cannot know it
+		ino := r.createFile("young", twoCopies)
+		k.Applied(&meta.Change{Index: r.logIndex(), Session: 1, Delegated: []meta.Ino{ino}})
+		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "young"})
 		return ino
 	}
 
-	passes("at first", waiting)
+	requireOrphansAfterPasses("at first", waiting)
 	reads = 0
-	young()
-	passes("a closed file", waiting)
-	passes("an open file", waiting+1, young())
+	createYoungOrphan()
+	requireOrphansAfterPasses("a closed file", waiting)
+	requireOrphansAfterPasses("an open file", waiting+1, createYoungOrphan())
 
 	failure = errors.New("no quorum")
-	passes("the Reap fails", waiting+1)
+	requireOrphansAfterPasses("the Reap fails", waiting+1)
 	failure = nil
-	passes("it is closed", waiting)
+	requireOrphansAfterPasses("it is closed", waiting)
 	if reads > waiting/10 {
 		t.Errorf("%d keys were read", reads)
 	}
 
 	absent = nil
 	away.Acked = math.MaxUint64
-	passes("the mount is back", 0)
+	requireOrphansAfterPasses("the mount is back", 0)
 }

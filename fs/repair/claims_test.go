@@ -11,8 +11,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// put writes data for a file without committing it.
-func (r *rig) put(ino meta.Ino, data []byte) []pool.WrittenExtent {
+// writeUncommitted writes data for a file without committing it.
+func (r *repairRig) writeUncommitted(ino meta.Ino, data []byte) []pool.WrittenExtent {
 	r.t.Helper()
 	pieces, err := r.pool.Write(ctx, data, blockstore.ExtentOwner{Ino: uint64(ino), Session: r.session},
 		r.stat(ino).Layout)
@@ -27,11 +27,11 @@ func (r *rig) put(ino meta.Ino, data []byte) []pool.WrittenExtent {
 func TestCommitAfterAPowerCut(t *testing.T) {
 	for _, synced := range []bool{false, true} {
 		r := newRig(t, 2)
-		ino := r.file("f", placement.Layout{})
-		data := blocks(5, 1)
-		op := r.commit(ino, 0, r.put(ino, data))
+		ino := r.createFile("f", placement.Layout{})
+		data := testBlocks(5, 1)
+		op := r.commitOp(ino, 0, r.writeUncommitted(ino, data))
 		r.stores[1].Crash()
-		r.verify(1)
+		r.runStartupVerifier(1)
 		op.Synced = synced
 		if synced { // as far as the writer can tell
 			if err := r.pool.Sync(ctx, r.ids); err != nil {
@@ -39,25 +39,25 @@ func TestCommitAfterAPowerCut(t *testing.T) {
 			}
 		}
 
-		r.do(op)
-		r.mustWrite(ino, blockstore.Size, blocks(1, 2)) // the extent is in two pieces now
-		copy(data[blockstore.Size:], blocks(1, 2))
-		r.quiet()
-		r.exact(ino)
+		r.mustApply(op)
+		r.mustWrite(ino, blockstore.Size, testBlocks(1, 2)) // the extent is in two pieces now
+		copy(data[blockstore.Size:], testBlocks(1, 2))
+		r.runUntilIdle()
+		r.checkStoresMatchMaps(ino)
 		r.setAway(true, r.ids[0])
-		r.same(ino, data)
+		r.requireContent(ino, data)
 	}
 }
 
 // If the only copy is lost, that is reported, and the extent stays in the map. A read of it fails.
 func TestCommitAfterAPowerCutTookTheOnlyCopy(t *testing.T) {
 	r := newRig(t, 1)
-	ino := r.file("f", placement.Layout{})
-	op := r.commit(ino, 0, r.put(ino, blocks(5, 1)))
+	ino := r.createFile("f", placement.Layout{})
+	op := r.commitOp(ino, 0, r.writeUncommitted(ino, testBlocks(5, 1)))
 	r.stores[0].Crash()
-	r.verify(0)
-	r.do(op)
-	if lost := r.claimed(0); lost != 0 || len(r.damaged) != 1 || r.damaged[0].Ino != ino {
+	r.runStartupVerifier(0)
+	r.mustApply(op)
+	if lost := r.checkReplicas(0); lost != 0 || len(r.damaged) != 1 || r.damaged[0].Ino != ino {
 		t.Errorf("%d lost, damaged %v", lost, r.damaged)
 	}
 }
@@ -65,75 +65,75 @@ func TestCommitAfterAPowerCutTookTheOnlyCopy(t *testing.T) {
 // After a snapshot, or after more entries than it can remember, a peer checks all extents that it should hold.
 func TestClaimsAfterSkippedEntries(t *testing.T) {
 	r := newRig(t, 2)
-	ino, gone := r.file("f", placement.Layout{}), r.file("gone", placement.Layout{})
-	r.mustWrite(ino, 0, blocks(5, 1))
-	r.mustWrite(gone, 0, blocks(3, 2))
-	if lost := r.claimed(1); lost != 0 {
+	ino, gone := r.createFile("f", placement.Layout{}), r.createFile("gone", placement.Layout{})
+	r.mustWrite(ino, 0, testBlocks(5, 1))
+	r.mustWrite(gone, 0, testBlocks(3, 2))
+	if lost := r.checkReplicas(1); lost != 0 {
 		t.Fatalf("%d lost", lost)
 	}
 
 	r.stores[1].Lose(r.extents(gone)[0].Span.Extent)
-	if lost := r.claimed(1); lost != 0 {
+	if lost := r.checkReplicas(1); lost != 0 {
 		t.Fatalf("%d lost: extents were checked twice", lost)
 	}
-	r.claims[1].Reset()
-	if lost := r.claimed(1); lost != 1 {
+	r.detectors[1].Reset()
+	if lost := r.checkReplicas(1); lost != 1 {
 		t.Errorf("%d lost", lost)
 	}
 
-	r.quiet()
-	r.exact(ino, gone)
+	r.runUntilIdle()
+	r.checkStoresMatchMaps(ino, gone)
 }
 
 // A survey finds what a disk lost while its peer was off. A replica is given up only if another peer has it.
 func TestSurveyFindsLostReplicas(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", placement.Layout{})
-	data := blocks(5, 1)
+	ino := r.createFile("f", placement.Layout{})
+	data := testBlocks(5, 1)
 	r.mustWrite(ino, 0, data)
-	r.quiet()
+	r.runUntilIdle()
 
 	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)
-	c := r.claims[1]
+	c := r.detectors[1]
 	elsewhere := false
 	c.Elsewhere = func(context.Context, extent.Extent) bool { return elsewhere }
 	c.RequestSurvey()
 	if !c.IsSurveying() {
 		t.Fatal("the store counts as checked before the survey")
 	}
-	if lost := r.claimed(1); lost != 0 || len(r.damaged) != 1 || r.below() != 0 || c.IsSurveying() {
-		t.Fatalf("without another replica: %d lost, damaged %v, %d below", lost, r.damaged, r.below())
+	if lost := r.checkReplicas(1); lost != 0 || len(r.damaged) != 1 || r.extentsBelowTarget() != 0 || c.IsSurveying() {
+		t.Fatalf("without another replica: %d lost, damaged %v, %d below", lost, r.damaged, r.extentsBelowTarget())
 	}
 
 	elsewhere = true
 	c.RequestSurvey()
-	if lost := r.claimed(1); lost != 1 || r.below() != 1 || c.IsSurveying() {
-		t.Fatalf("with another replica: %d lost, %d below", lost, r.below())
+	if lost := r.checkReplicas(1); lost != 1 || r.extentsBelowTarget() != 1 || c.IsSurveying() {
+		t.Fatalf("with another replica: %d lost, %d below", lost, r.extentsBelowTarget())
 	}
 
-	r.quiet()
+	r.runUntilIdle()
 	r.setAway(true, r.ids[0])
-	r.same(ino, data)
+	r.requireContent(ino, data)
 }
 
 // While a disk may come back, its peer stays in the maps, and nobody relies on that.
 func TestSurveyWaitsForADisk(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", placement.Layout{})
-	r.mustWrite(ino, 0, blocks(5, 1))
-	r.quiet()
+	ino := r.createFile("f", placement.Layout{})
+	r.mustWrite(ino, 0, testBlocks(5, 1))
+	r.runUntilIdle()
 
 	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)
-	c := r.claims[1]
+	c := r.detectors[1]
 	waits := true
 	c.Wait = func() bool { return waits }
 	c.RequestSurvey()
-	if lost := r.claimed(1); lost != 0 || r.below() != 0 || !c.IsSurveying() || c.IsWalking() {
-		t.Fatalf("while it waits: %d lost, %d below", lost, r.below())
+	if lost := r.checkReplicas(1); lost != 0 || r.extentsBelowTarget() != 0 || !c.IsSurveying() || c.IsWalking() {
+		t.Fatalf("while it waits: %d lost, %d below", lost, r.extentsBelowTarget())
 	}
 
 	waits = false
-	if lost := r.claimed(1); lost != 1 || r.below() != 1 || c.IsSurveying() {
-		t.Fatalf("afterwards: %d lost, %d below", lost, r.below())
+	if lost := r.checkReplicas(1); lost != 1 || r.extentsBelowTarget() != 1 || c.IsSurveying() {
+		t.Fatalf("afterwards: %d lost, %d below", lost, r.extentsBelowTarget())
 	}
 }

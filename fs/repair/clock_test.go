@@ -13,15 +13,15 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-const wrongBy = 30 * 24 * time.Hour
+const clockError = 30 * 24 * time.Hour
 
 // Data that was written while a clock was far ahead does not wait for that time.
 func TestDataFromTheFutureIsConverted(t *testing.T) {
 	r := newRig(t, 3)
-	r.pool = pool.New(pool.Options{View: r.view, Store: r.store, Keys: r.keys,
-		Now: func() time.Time { return time.Now().Add(wrongBy) }})
-	ino := r.file("f", twoAndOne)
-	r.mustWrite(ino, 0, blocks(8, 1))
+	r.pool = pool.New(pool.Options{View: r.clusterView, Store: r.store, Keys: r.keys,
+		Now: func() time.Time { return time.Now().Add(clockError) }})
+	ino := r.createFile("f", twoPlusOneStripe)
+	r.mustWrite(ino, 0, testBlocks(8, 1))
 	r.settle()
 	done, err := r.Convert(ctx,
 		rewrite.ConvertOptions{Before: time.Now().Add(-time.Hour), Rate: 1 << 40, Files: []meta.Ino{ino}})
@@ -33,11 +33,11 @@ func TestDataFromTheFutureIsConverted(t *testing.T) {
 func TestScrubAfterAPassInTheFuture(t *testing.T) {
 	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 		r := newRig(t, 1)
-		r.mustWrite(r.file("f", placement.Layout{Copies: 1}), 0, blocks(8, 1))
-		x := newScrubbed(r, repair.ScrubState{Passes: 1, Began: time.Now().Add(wrongBy)})
-		x.run(func() {
+		r.mustWrite(r.createFile("f", placement.Layout{Copies: 1}), 0, testBlocks(8, 1))
+		scrub := newScrubFixture(r, repair.ScrubState{Passes: 1, Began: time.Now().Add(clockError)})
+		scrub.runDuring(func() {
 			time.Sleep(15 * 24 * time.Hour)
-			if st := x.State(); st.Passes < 2 {
+			if st := scrub.State(); st.Passes < 2 {
 				t.Errorf("two weeks later: %+v", st)
 			}
 		})

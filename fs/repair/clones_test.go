@@ -18,13 +18,13 @@ import (
 func TestRaisingSharedExtents(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
-		a, b := r.file("a", placement.Layout{}), r.file("b", placement.Layout{})
-		data := blocks(16, 3)
+		a, b := r.createFile("a", placement.Layout{}), r.createFile("b", placement.Layout{})
+		data := testBlocks(16, 3)
 		r.mustWrite(a, 0, data)
-		r.do(meta.CloneRange{Src: a, Dst: b, N: int64(len(data))})
+		r.mustApply(meta.CloneRange{Src: a, Dst: b, N: int64(len(data))})
 
-		r.join()
-		if raised, left := r.raise(); raised != 2 || left != 0 {
+		r.addMember()
+		if raised, left := r.restoreCopies(); raised != 2 || left != 0 {
 			t.Fatalf("%d raised, %d left", raised, left)
 		}
 		x, y := r.extents(a), r.extents(b)
@@ -33,10 +33,10 @@ func TestRaisingSharedExtents(t *testing.T) {
 			t.Fatalf("%+v and %+v", x, y)
 		}
 
-		r.do(meta.Unlink{Dir: meta.Root, Name: "a"})
-		r.do(meta.ReapOrphans{Inos: []meta.Ino{a}})
-		r.same(b, data)
-		r.exact(b)
+		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "a"})
+		r.mustApply(meta.ReapOrphans{Inos: []meta.Ino{a}})
+		r.requireContent(b, data)
+		r.checkStoresMatchMaps(b)
 	})
 }
 
@@ -44,25 +44,25 @@ func TestRaisingSharedExtents(t *testing.T) {
 func TestRaisingPartOfASharedExtent(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
-		a, b := r.file("a", placement.Layout{}), r.file("b", placement.Layout{})
-		data := blocks(16, 3)
+		a, b := r.createFile("a", placement.Layout{}), r.createFile("b", placement.Layout{})
+		data := testBlocks(16, 3)
 		r.mustWrite(a, 0, data)
-		r.do(meta.CloneRange{Src: a, Dst: b, N: 8 * blockstore.Size})
+		r.mustApply(meta.CloneRange{Src: a, Dst: b, N: 8 * blockstore.Size})
 
-		r.join()
-		for r.below() > 0 {
-			if raised, _ := r.raise(); raised == 0 {
+		r.addMember()
+		for r.extentsBelowTarget() > 0 {
+			if raised, _ := r.restoreCopies(); raised == 0 {
 				t.Fatal("nothing was raised")
 			}
 		}
 
-		r.same(a, data)
-		r.same(b, data[:8*blockstore.Size])
-		stop := r.run()
+		r.requireContent(a, data)
+		r.requireContent(b, data[:8*blockstore.Size])
+		stop := r.startPool()
 		r.settle()
 		time.Sleep(time.Minute)
 		stop()
-		r.exact(a, b)
+		r.checkStoresMatchMaps(a, b)
 	})
 }
 
@@ -70,20 +70,20 @@ func TestRaisingPartOfASharedExtent(t *testing.T) {
 func TestSharedExtentsAreNoOrphans(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 2)
-		a, b := r.file("a", placement.Layout{}), r.file("b", placement.Layout{})
-		data := blocks(16, 5)
+		a, b := r.createFile("a", placement.Layout{}), r.createFile("b", placement.Layout{})
+		data := testBlocks(16, 5)
 		r.mustWrite(a, 0, data)
 		r.settle()
 
-		r.do(meta.CloneRange{Src: a, Dst: b, SrcOff: 4 * blockstore.Size, N: 4 * blockstore.Size})
-		r.do(meta.Unlink{Dir: meta.Root, Name: "a"})
-		r.do(meta.ReapOrphans{Inos: []meta.Ino{a}})
+		r.mustApply(meta.CloneRange{Src: a, Dst: b, SrcOff: 4 * blockstore.Size, N: 4 * blockstore.Size})
+		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "a"})
+		r.mustApply(meta.ReapOrphans{Inos: []meta.Ino{a}})
 		r.settle()
 		r.endSession()
 		r.sweepAll()
 
-		r.same(b, data[4*blockstore.Size:8*blockstore.Size])
-		v := r.image()
+		r.requireContent(b, data[4*blockstore.Size:8*blockstore.Size])
+		v := r.metaView()
 		defer v.Close()
 		id := r.extents(b)[0].Span.Extent
 		if list, err := v.Shared(id); err != nil || len(list) != 2 ||
@@ -97,34 +97,34 @@ func TestSharedExtentsAreNoOrphans(t *testing.T) {
 // should hold it. A store that accepts no bytes is removed from the layouts of all files.
 func TestSharedReplicasAreHealed(t *testing.T) {
 	r := newRig(t, 2)
-	a, b, c := r.file("a", placement.Layout{Copies: 2}), r.file("b", placement.Layout{Copies: 2}),
-		r.file("c", placement.Layout{Copies: 2})
-	data := blocks(32, 1)
+	a, b, c := r.createFile("a", placement.Layout{Copies: 2}), r.createFile("b", placement.Layout{Copies: 2}),
+		r.createFile("c", placement.Layout{Copies: 2})
+	data := testBlocks(32, 1)
 	r.mustWrite(a, 0, data)
 	id := r.extents(a)[0].Span.Extent
-	r.do(meta.CloneRange{Src: a, Dst: b, SrcOff: 8 * blockstore.Size, N: 16 * blockstore.Size})
-	r.do(meta.CloneRange{Src: b, Dst: c, N: 4 * blockstore.Size})
-	r.do(meta.Unlink{Dir: meta.Root, Name: "a"})
-	r.do(meta.ReapOrphans{Inos: []meta.Ino{a}})
+	r.mustApply(meta.CloneRange{Src: a, Dst: b, SrcOff: 8 * blockstore.Size, N: 16 * blockstore.Size})
+	r.mustApply(meta.CloneRange{Src: b, Dst: c, N: 4 * blockstore.Size})
+	r.mustApply(meta.Unlink{Dir: meta.Root, Name: "a"})
+	r.mustApply(meta.ReapOrphans{Inos: []meta.Ino{a}})
 
 	r.stores[0].Rot(id, 9)
 	r.stores[0].Rot(id, 20)
-	w := newWard(r, 0)
-	w.Suspect(id, 0)
-	w.rest(0)
-	w.want(repair.Rotten, repair.Healed)
-	w.good(b)
-	w.good(c)
+	healer := newHealer(r, 0)
+	healer.Suspect(id, 0)
+	healer.advanceUntilIdle(0)
+	healer.requireEvents(repair.Rotten, repair.Healed)
+	healer.requireReadable(b)
+	healer.requireReadable(c)
 
 	r.stores[0].Rot(id, 10)
-	w.store.kind = fault.NoSpace
-	w.Suspect(id, 0)
-	w.rest(0)
-	w.want(repair.Rotten, repair.Healed, repair.Rotten, repair.Retired)
+	healer.store.kind = fault.NoSpace
+	healer.Suspect(id, 0)
+	healer.advanceUntilIdle(0)
+	healer.requireEvents(repair.Rotten, repair.Healed, repair.Rotten, repair.Retired)
 	for _, ino := range []meta.Ino{b, c} {
 		if at := r.extents(ino)[0].Location.Peers; !slices.Equal(at, r.ids[1:]) {
 			t.Fatalf("inode %d is at %v", ino, at)
 		}
 	}
-	r.same(b, data[8*blockstore.Size:24*blockstore.Size])
+	r.requireContent(b, data[8*blockstore.Size:24*blockstore.Size])
 }

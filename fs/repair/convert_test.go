@@ -22,10 +22,10 @@ import (
 	"dfs/net/testenv"
 )
 
-var twoAndOne = placement.Layout{Data: 2, Parity: 1}
+var twoPlusOneStripe = placement.Layout{Data: 2, Parity: 1}
 
 // convert converts all data of the files, and fails the test if any is left.
-func (r *rig) convert(inos ...meta.Ino) rewrite.ConvertResult {
+func (r *repairRig) convert(inos ...meta.Ino) rewrite.ConvertResult {
 	r.t.Helper()
 	r.settle()
 	time.Sleep(2 * time.Millisecond) // IDs have a resolution of milliseconds
@@ -36,29 +36,29 @@ func (r *rig) convert(inos ...meta.Ino) rewrite.ConvertResult {
 	return done
 }
 
-// tree creates small and large files with an erasure-coded layout.
-func (r *rig) tree(n int) (inos []meta.Ino, want map[meta.Ino][]byte) {
+// createErasureCodedFiles creates small and large files with an erasure-coded layout.
+func (r *repairRig) createErasureCodedFiles(n int) (inos []meta.Ino, want map[meta.Ino][]byte) {
 	r.t.Helper()
 	want = map[meta.Ino][]byte{}
 	for i := range n {
-		ino := r.file(fmt.Sprint("f", i), twoAndOne)
-		want[ino] = blocks(1+i*i%40, byte(i))
+		ino := r.createFile(fmt.Sprint("f", i), twoPlusOneStripe)
+		want[ino] = testBlocks(1+i*i%40, byte(i))
 		r.mustWrite(ino, 0, want[ino])
 		inos = append(inos, ino)
 	}
 	return inos, want
 }
 
-func (r *rig) sameAll(want map[meta.Ino][]byte) {
+func (r *repairRig) requireContents(want map[meta.Ino][]byte) {
 	r.t.Helper()
 	for ino, b := range want {
-		r.same(ino, b)
+		r.requireContent(ino, b)
 	}
 }
 
 func TestFilesBecomeStripes(t *testing.T) {
 	r := newRig(t, 4)
-	inos, want := r.tree(30)
+	inos, want := r.createErasureCodedFiles(30)
 	done := r.convert(inos...)
 	if done.Stripes != 1 {
 		t.Errorf("%d stripes for 30 small files", done.Stripes)
@@ -72,12 +72,12 @@ func TestFilesBecomeStripes(t *testing.T) {
 		}
 	}
 
-	r.quiet()
-	r.exact(inos...) // the replicas are gone
+	r.runUntilIdle()
+	r.checkStoresMatchMaps(inos...) // the replicas are gone
 	held := int64(0)
 	all := int64(0)
 	for i := range r.ids {
-		for _, n := range r.held(i) {
+		for _, n := range r.storedBlocks(i) {
 			held += int64(n)
 		}
 	}
@@ -90,7 +90,7 @@ func TestFilesBecomeStripes(t *testing.T) {
 
 	for _, id := range r.ids {
 		r.setAway(true, id)
-		r.sameAll(want)
+		r.requireContents(want)
 		r.setAway(false, id)
 	}
 }
@@ -99,9 +99,9 @@ func TestFilesBecomeStripes(t *testing.T) {
 // replicated.
 func TestConversionLeavesAlone(t *testing.T) {
 	r := newRig(t, 4)
-	plain, ec := r.file("plain", placement.Layout{Copies: 2}), r.file("ec", twoAndOne)
-	r.mustWrite(plain, 0, blocks(8, 1))
-	r.mustWrite(ec, 0, blocks(8, 2))
+	plain, ec := r.createFile("plain", placement.Layout{Copies: 2}), r.createFile("ec", twoPlusOneStripe)
+	r.mustWrite(plain, 0, testBlocks(8, 1))
+	r.mustWrite(ec, 0, testBlocks(8, 2))
 	r.settle()
 
 	done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now().Add(-time.Hour), Rate: 1 << 40,
@@ -122,21 +122,21 @@ func TestConversionLeavesAlone(t *testing.T) {
 
 // A conversion that fails at any step keeps the old data, and nothing else remains in the end.
 func TestConversionThatFails(t *testing.T) {
-	for name, breaks := range map[string]func(r *rig){
-		"a peer dies": func(r *rig) { r.setAway(true, r.ids[0], r.ids[1]) },
-		"the leader's session ends before the op": func(r *rig) {
-			r.before = func(op meta.Op) {
+	for name, breaks := range map[string]func(r *repairRig){
+		"a peer dies": func(r *repairRig) { r.setAway(true, r.ids[0], r.ids[1]) },
+		"the leader's session ends before the op": func(r *repairRig) {
+			r.beforeOp = func(op meta.Op) {
 				if _, is := op.(meta.MakeStripe); is {
 					r.session = 99
 				}
 			}
 		},
-		"all is overwritten before the op": func(r *rig) {
-			r.before = func(op meta.Op) {
+		"all is overwritten before the op": func(r *repairRig) {
+			r.beforeOp = func(op meta.Op) {
 				if p, is := op.(meta.MakeStripe); is {
-					r.before = nil
+					r.beforeOp = nil
 					for _, x := range p.Pieces {
-						r.mustWrite(x.Ino, x.Off, blocks(int(x.Span.Count), 77))
+						r.mustWrite(x.Ino, x.Off, testBlocks(int(x.Span.Count), 77))
 					}
 				}
 			}
@@ -144,7 +144,7 @@ func TestConversionThatFails(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, 4)
-			inos, want := r.tree(5)
+			inos, want := r.createErasureCodedFiles(5)
 			r.settle()
 			time.Sleep(2 * time.Millisecond)
 
@@ -154,7 +154,7 @@ func TestConversionThatFails(t *testing.T) {
 				t.Fatalf("%+v %v", done, err)
 			}
 
-			r.before = nil
+			r.beforeOp = nil
 			r.session = 1
 			r.setAway(false, r.ids...)
 			for ino := range want {
@@ -164,7 +164,7 @@ func TestConversionThatFails(t *testing.T) {
 					}
 				}
 				if name != "all is overwritten before the op" {
-					r.same(ino, want[ino])
+					r.requireContent(ino, want[ino])
 				}
 			}
 		})
@@ -173,7 +173,7 @@ func TestConversionThatFails(t *testing.T) {
 
 func TestRivalConversionsWasteNoRoom(t *testing.T) {
 	r := newRig(t, 3)
-	inos, want := r.tree(30)
+	inos, want := r.createErasureCodedFiles(30)
 	r.settle()
 
 	opts := r.Options()
@@ -184,7 +184,7 @@ func TestRivalConversionsWasteNoRoom(t *testing.T) {
 			overtaken = true
 			r.convert(inos[:10]...)
 		}
-		return r.newest()
+		return r.newestView()
 	}
 
 	all := rewrite.ConvertOptions{Before: time.Now().Add(time.Minute), Rate: 1 << 40, Files: inos}
@@ -194,8 +194,8 @@ func TestRivalConversionsWasteNoRoom(t *testing.T) {
 	}
 
 	r.convert(inos...)
-	r.sameAll(want)
-	v := r.image()
+	r.requireContents(want)
+	v := r.metaView()
 	defer v.Close()
 	for _, ino := range inos {
 		s, ok, err := v.Stripe(r.extents(ino)[0].Span.Extent)
@@ -209,25 +209,25 @@ func TestRivalConversionsWasteNoRoom(t *testing.T) {
 // stays readable.
 func TestLostShardIsRebuilt(t *testing.T) {
 	r := newRig(t, 5)
-	inos, want := r.tree(20)
+	inos, want := r.createErasureCodedFiles(20)
 	r.convert(inos...)
-	r.quiet()
+	r.runUntilIdle()
 	for range 2 {
 		now := r.extents(inos[0])[0].Location.Peers
 		// The first peer keeps the session.
 		gone := now[slices.IndexFunc(now, func(id cluster.PeerID) bool { return id != r.ids[0] })]
-		r.remove(gone)
-		if r.below() == 0 {
+		r.removeMember(gone)
+		if r.extentsBelowTarget() == 0 {
 			t.Fatal("a stripe lacks a shard, but is not listed for repair")
 		}
-		r.sameAll(want)
-		if raised, left := r.raise(); raised == 0 || left > 0 {
+		r.requireContents(want)
+		if raised, left := r.restoreCopies(); raised == 0 || left > 0 {
 			t.Fatalf("raised %d, left %d", raised, left)
 		}
-		if n := r.below(); n != 0 {
+		if n := r.extentsBelowTarget(); n != 0 {
 			t.Fatalf("%d are below their target after repair", n)
 		}
-		r.sameAll(want)
+		r.requireContents(want)
 		now = r.extents(inos[0])[0].Location.Peers
 		if slices.Contains(now, gone) || len(now) != 3 {
 			t.Fatalf("shards are on %v", now)
@@ -235,60 +235,60 @@ func TestLostShardIsRebuilt(t *testing.T) {
 	}
 	// One more peer may be away now.
 	r.setAway(true, r.extents(inos[0])[0].Location.Peers[0])
-	r.sameAll(want)
+	r.requireContents(want)
 }
 
 // If fewer peers are left than a stripe has shards, its files become replicated again and lose nothing.
 func TestTooFewPeersForAStripe(t *testing.T) {
 	r := newRig(t, 3)
-	inos, want := r.tree(20)
+	inos, want := r.createErasureCodedFiles(20)
 	r.convert(inos...)
-	r.do(meta.CloneRange{Src: inos[7], Dst: inos[8], DstOff: 64 * blockstore.Size, N: blockstore.Size})
+	r.mustApply(meta.CloneRange{Src: inos[7], Dst: inos[8], DstOff: 64 * blockstore.Size, N: blockstore.Size})
 	want[inos[8]] = slices.Concat(want[inos[8]],
 		make([]byte, 64*blockstore.Size-len(want[inos[8]])), want[inos[7]][:blockstore.Size])
-	r.quiet()
+	r.runUntilIdle()
 
-	v := r.image()
+	v := r.metaView()
 	p, err := v.EffectOfRemoving(r.ids[2:], r.ids[:2])
 	v.Close()
 	if err != nil || p.Less.Extents == 0 || p.Only.Extents != 0 {
 		t.Fatalf("%+v %v", p, err)
 	}
 
-	r.remove(r.ids[2])
-	r.quiet()
-	if n := r.below(); n != 0 {
+	r.removeMember(r.ids[2])
+	r.runUntilIdle()
+	if n := r.extentsBelowTarget(); n != 0 {
 		t.Fatalf("%d are below their target", n)
 	}
 
 	for _, id := range r.ids[:2] {
 		r.setAway(true, id)
-		r.sameAll(want)
+		r.requireContents(want)
 		r.setAway(false, id)
 	}
-	r.exact(inos...)
+	r.checkStoresMatchMaps(inos...)
 }
 
 // After overwriting, truncating and removing, a stripe may hold little data. The rest is packed into a new stripe.
 func TestSparseStripeIsRewritten(t *testing.T) {
 	r := newRig(t, 4)
-	inos, want := r.tree(30)
+	inos, want := r.createErasureCodedFiles(30)
 	r.convert(inos...)
 
 	old := r.extents(inos[29])[0].Span.Extent
 	for i, ino := range inos[:29] {
 		if i%7 != 0 {
-			r.do(meta.Unlink{Dir: meta.Root, Name: fmt.Sprint("f", i)})
+			r.mustApply(meta.Unlink{Dir: meta.Root, Name: fmt.Sprint("f", i)})
 			delete(want, ino)
 		}
 	}
-	r.quiet()
+	r.runUntilIdle()
 
 	inos = nil
 	for ino := range want {
 		inos = append(inos, ino)
 	}
-	r.sameAll(want)
+	r.requireContents(want)
 
 	r.convert(inos...)
 	for _, ino := range inos {
@@ -299,19 +299,19 @@ func TestSparseStripeIsRewritten(t *testing.T) {
 		}
 	}
 
-	r.quiet()
-	r.sameAll(want)
-	r.exact(inos...)
+	r.runUntilIdle()
+	r.requireContents(want)
+	r.checkStoresMatchMaps(inos...)
 }
 
 // Rotten and missing blocks in a data or parity shard are rebuilt from the others.
 func TestHealerMendsShards(t *testing.T) {
 	r := newRig(t, 3)
-	inos, want := r.tree(12)
+	inos, want := r.createErasureCodedFiles(12)
 	r.convert(inos...)
-	r.quiet()
+	r.runUntilIdle()
 
-	v := r.image()
+	v := r.metaView()
 	s, _, err := v.Stripe(r.extents(inos[0])[0].Span.Extent)
 	v.Close()
 	if err != nil {
@@ -321,7 +321,7 @@ func TestHealerMendsShards(t *testing.T) {
 	for i, p := range s.Peers {
 		at := slices.Index(r.ids, p)
 		shard := s.Shard(i).Span
-		before, err := stored(r.stores[at], s.Shard(i))
+		before, err := readStored(r.stores[at], s.Shard(i))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -331,11 +331,11 @@ func TestHealerMendsShards(t *testing.T) {
 		} else {
 			r.stores[at].Lose(shard.Extent)
 		}
-		r.sameAll(want)
-		w := newWard(r, at)
-		w.Suspect(shard.Extent, 0)
-		w.rest(0)
-		if after, err := stored(r.stores[at], s.Shard(i)); err != nil || !bytes.Equal(before, after) {
+		r.requireContents(want)
+		healer := newHealer(r, at)
+		healer.Suspect(shard.Extent, 0)
+		healer.advanceUntilIdle(0)
+		if after, err := readStored(r.stores[at], s.Shard(i)); err != nil || !bytes.Equal(before, after) {
 			t.Fatalf("shard %d was not healed: %v", i, err)
 		}
 	}
@@ -343,14 +343,14 @@ func TestHealerMendsShards(t *testing.T) {
 
 func TestNoStripeWithoutEnoughPeers(t *testing.T) {
 	r := newRig(t, 2)
-	inos, want := r.tree(3)
+	inos, want := r.createErasureCodedFiles(3)
 	r.settle()
 	time.Sleep(2 * time.Millisecond)
 	done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
 	if !errors.Is(err, fault.NoSpace) || done.Stripes != 0 {
 		t.Fatalf("%+v %v", done, err)
 	}
-	r.sameAll(want)
+	r.requireContents(want)
 }
 
 // A tree of small files takes little more space than the shape of the stripes requires, because files of any size are
@@ -361,20 +361,20 @@ func TestSmallFilesTakeLittle(t *testing.T) {
 	var inos []meta.Ino
 	logical := int64(0)
 	for i := range testenv.ByTier(200, 600, 600) {
-		ino := r.file(fmt.Sprint("f", i), placement.Layout{Data: 4, Parity: 2})
+		ino := r.createFile(fmt.Sprint("f", i), placement.Layout{Data: 4, Parity: 2})
 		// Sizes as in source code: around 4 KiB, with a few large files.
 		size := 1 + int64(math.Exp(rng.NormFloat64()*1.3+8.3))
-		r.mustWrite(ino, 0, blocks(int((size+blockstore.Size-1)/blockstore.Size), byte(i)))
-		r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size})
+		r.mustWrite(ino, 0, testBlocks(int((size+blockstore.Size-1)/blockstore.Size), byte(i)))
+		r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size})
 		inos = append(inos, ino)
 		logical += size
 	}
 
 	r.convert(inos...)
-	r.quiet()
+	r.runUntilIdle()
 	stored := int64(0)
 	for i := range r.ids {
-		for _, n := range r.held(i) {
+		for _, n := range r.storedBlocks(i) {
 			stored += int64(n) * blockstore.Size
 		}
 	}
@@ -391,8 +391,8 @@ func TestPeersFailAtEveryStep(t *testing.T) {
 		var inos []meta.Ino
 		want := map[meta.Ino][]byte{}
 		for i := range 12 {
-			ino := r.file(fmt.Sprint("f", i), placement.Layout{Data: 4, Parity: 2})
-			want[ino] = blocks(3+i, byte(i))
+			ino := r.createFile(fmt.Sprint("f", i), placement.Layout{Data: 4, Parity: 2})
+			want[ino] = testBlocks(3+i, byte(i))
 			r.mustWrite(ino, 0, want[ino])
 			inos = append(inos, ino)
 		}
@@ -415,10 +415,10 @@ func TestPeersFailAtEveryStep(t *testing.T) {
 			s.Set()
 		}
 
-		r.sameAll(want)
+		r.requireContents(want)
 		r.setAway(false, r.ids...)
-		r.quiet()
-		r.sameAll(want)
+		r.runUntilIdle()
+		r.requireContents(want)
 		t.Logf("step %d: %+v %v", step, done, err)
 	}
 }

@@ -9,16 +9,18 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func TestRepairRestsUntilThereIsRoom(t *testing.T) { clocktest.Run(t, testRepairRestsUntilThereIsRoom) }
+func TestRepairRestsUntilThereIsRoom(t *testing.T) {
+	clocktest.Run(t, testRepairBacksOffWhilePeersAreFull)
+}
 
-func testRepairRestsUntilThereIsRoom(t *testing.T) {
+func testRepairBacksOffWhilePeersAreFull(t *testing.T) {
 	r := newRig(t, 1)
-	r.mustWrite(r.file("f", two), 0, blocks(10, 1))
-	r.join()
-	slowView := func() (*meta.MaintenanceQueryView, error) { time.Sleep(time.Second); return r.newest() }
+	r.mustWrite(r.createFile("f", twoCopies), 0, testBlocks(10, 1))
+	r.addMember()
+	slowView := func() (*meta.MaintenanceQueryView, error) { time.Sleep(time.Second); return r.newestView() }
 	j := repair.NewJobs(repair.New(repair.Options{
 		Session: 1, View: slowView, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
-		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: r.gate(),
+		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: r.newDropCheck(),
 	}), repair.ClusterHooks{})
 
 	for _, step := range []struct {
@@ -32,9 +34,9 @@ func testRepairRestsUntilThereIsRoom(t *testing.T) {
 		{"a walk much later", time.Hour, 1 << 60, 0, 1},
 		{"room ends the rest", time.Second, 0, 1, 0},
 	} {
-		r.stored = step.stored
+		r.storedBytes = step.stored
 		time.Sleep(step.after)
-		raised, left, err := repair.RaiseUnlessFull(j, ctx)
+		raised, left, err := repair.RestoreUnlessFull(j, ctx)
 		if raised != step.raised || left != step.left || err != nil {
 			t.Errorf("%s: %d raised, %d left, %v", step.what, raised, left, err)
 		}

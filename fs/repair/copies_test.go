@@ -16,39 +16,39 @@ import (
 	"dfs/net/fault"
 )
 
-var two = placement.Layout{Copies: 2}
+var twoCopies = placement.Layout{Copies: 2}
 
-// lonely returns a rig with a file of n blocks that was written while the second peer was away.
-func lonely(t *testing.T, n int) (*rig, meta.Ino, []byte) {
+// newOneCopyRig returns a rig with a file of n blocks that was written while the second peer was away.
+func newOneCopyRig(t *testing.T, n int) (*repairRig, meta.Ino, []byte) {
 	t.Helper()
 	r := newRig(t, 2)
-	ino := r.file("f", two)
+	ino := r.createFile("f", twoCopies)
 	r.setAway(true, r.ids[1])
-	data := blocks(n, 1)
+	data := testBlocks(n, 1)
 	r.mustWrite(ino, 0, data)
 	return r, ino, data
 }
 
 func TestRaiseLiftsOneCopyToTwo(t *testing.T) {
-	r, ino, data := lonely(t, 9)
+	r, ino, data := newOneCopyRig(t, 9)
 	mtime := r.stat(ino).Mtime
-	if r.below() != 1 {
-		t.Fatalf("%d below", r.below())
+	if r.extentsBelowTarget() != 1 {
+		t.Fatalf("%d below", r.extentsBelowTarget())
 	}
 
 	r.setAway(false, r.ids[1])
-	if raised, left := r.raise(); raised != 1 || left != 0 {
+	if raised, left := r.restoreCopies(); raised != 1 || left != 0 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
-	if r.below() != 0 || len(r.extents(ino)[0].Location.Peers) != 2 || r.stat(ino).Mtime != mtime {
+	if r.extentsBelowTarget() != 0 || len(r.extents(ino)[0].Location.Peers) != 2 || r.stat(ino).Mtime != mtime {
 		t.Fatalf("%+v", r.extents(ino))
 	}
 
 	r.setAway(true, r.ids[0])
-	r.same(ino, data)
+	r.requireContent(ino, data)
 	r.setAway(false, r.ids[0])
-	r.quiet()
-	r.exact(ino)
+	r.runUntilIdle()
+	r.checkStoresMatchMaps(ino)
 
 	note, blocks, err := r.stores[1].OwnerOf(ctx, r.extents(ino)[0].Span.Extent)
 	if err != nil || note.Ino != uint64(ino) || blocks != 9 {
@@ -62,7 +62,7 @@ func TestSmallExtentsAreRaisedTogether(t *testing.T) {
 	for _, c := range []struct{ extents, blocks, together int }{{100, 1, 64}, {6, blockstore.MaxBlocks, 4}} {
 		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(t, 2)
-			ino := r.file("f", two)
+			ino := r.createFile("f", twoCopies)
 			r.setAway(true, r.ids[1])
 			for i := range c.extents {
 				r.mustWrite(ino, int64(i*c.blocks)*blockstore.Size, make([]byte, c.blocks*blockstore.Size))
@@ -76,7 +76,7 @@ func TestSmallExtentsAreRaisedTogether(t *testing.T) {
 			r.faults[1].Set(faulty.Rule{Method: faulty.Put, Delay: gate})
 			done := make(chan int)
 			go func() {
-				raised, _ := r.raise()
+				raised, _ := r.restoreCopies()
 				done <- raised
 			}()
 
@@ -94,78 +94,78 @@ func TestSmallExtentsAreRaisedTogether(t *testing.T) {
 
 // A new copy is on its peer's disk before the map names it.
 func TestRaiseSyncsBeforeItCommits(t *testing.T) {
-	r, ino, data := lonely(t, 4)
+	r, ino, data := newOneCopyRig(t, 4)
 	r.setAway(false, r.ids[1])
-	r.raise()
+	r.restoreCopies()
 	r.stores[1].Crash()
 	r.setAway(true, r.ids[0])
-	r.same(ino, data)
+	r.requireContent(ino, data)
 }
 
 func TestUnsyncedCopyDoesNotCount(t *testing.T) {
-	r, ino, data := lonely(t, 4)
+	r, ino, data := newOneCopyRig(t, 4)
 	r.setAway(false, r.ids[1])
 	r.faults[1].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.ReadOnly, "no")})
-	if raised, left := r.raise(); raised != 0 || left != 1 || r.below() != 1 {
+	if raised, left := r.restoreCopies(); raised != 0 || left != 1 || r.extentsBelowTarget() != 1 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
 
 	r.faults[1].Set()
-	if raised, _ := r.raise(); raised != 1 {
+	if raised, _ := r.restoreCopies(); raised != 1 {
 		t.Fatal("not raised although the peer works again")
 	}
-	r.same(ino, data)
-	r.quiet()
-	r.exact(ino)
+	r.requireContent(ino, data)
+	r.runUntilIdle()
+	r.checkStoresMatchMaps(ino)
 }
 
 func TestRaiseNeedsAnAvailablePeer(t *testing.T) {
-	r, ino, data := lonely(t, 4)
-	if raised, left := r.raise(); raised != 0 || left != 1 {
+	r, ino, data := newOneCopyRig(t, 4)
+	if raised, left := r.restoreCopies(); raised != 0 || left != 1 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
-	if r.proposed() != 0 {
+	if r.proposalCount() != 0 {
 		t.Fatal("an op was proposed")
 	}
-	r.same(ino, data)
+	r.requireContent(ino, data)
 }
 
 // An absent peer that comes back finds everything unchanged: nothing was copied or deleted because of it.
 func TestAbsenceCausesNoCopies(t *testing.T) {
 	r := newRig(t, 3)
-	ino := r.file("f", two)
-	data := blocks(30, 2)
+	ino := r.createFile("f", twoCopies)
+	data := testBlocks(30, 2)
 	r.mustWrite(ino, 0, data)
 	on := r.extents(ino)[0].Location
 
 	r.setAway(true, on.Peers[0])
-	if raised, left := r.raise(); raised != 0 || left != 0 || r.proposed() != 0 {
-		t.Errorf("raised %d, left %d, %d ops", raised, left, r.proposed())
+	if raised, left := r.restoreCopies(); raised != 0 || left != 0 || r.proposalCount() != 0 {
+		t.Errorf("raised %d, left %d, %d ops", raised, left, r.proposalCount())
 	}
 
 	r.setAway(false, on.Peers[0])
-	r.quiet()
+	r.runUntilIdle()
 	if now := r.extents(ino)[0].Location; !slices.Equal(now.Peers, on.Peers) {
 		t.Errorf("the file was on %v and is on %v", on, now)
 	}
-	r.exact(ino)
-	r.same(ino, data)
+	r.checkStoresMatchMaps(ino)
+	r.requireContent(ino, data)
 }
 
 func TestRemovedMemberIsReplaced(t *testing.T) {
 	r := newRig(t, 3)
-	ino := r.file("f", two)
-	data := blocks(30, 2)
+	ino := r.createFile("f", twoCopies)
+	data := testBlocks(30, 2)
 	r.mustWrite(ino, 0, data)
 
 	gone := r.extents(ino)[0].Location.Peers[0]
 	r.setAway(true, gone)
-	r.lose(gone)
-	if raised, left := r.raise(); raised != 1 || left != 0 {
+	r.markLost(gone)
+	if raised, left := r.restoreCopies(); raised != 1 || left != 0 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
 
-	r.same(ino, data)
+	r.requireContent(ino, data)
 	on := r.extents(ino)[0].Location.Peers
 	if len(slices.DeleteFunc(slices.Clone(on), func(id cluster.PeerID) bool { return id == gone })) != 2 {
 		t.Fatalf("%v", on)
@@ -175,20 +175,20 @@ func TestRemovedMemberIsReplaced(t *testing.T) {
 // Pieces that remain after overwriting are rewritten as new extents, because a copy of one piece would pass for the
 // whole extent.
 func TestPiecesAreRewritten(t *testing.T) {
-	r, ino, data := lonely(t, 16)
-	copy(data[5*512:], blocks(4, 9))
-	r.mustWrite(ino, 5*512, blocks(4, 9))
+	r, ino, data := newOneCopyRig(t, 16)
+	copy(data[5*512:], testBlocks(4, 9))
+	r.mustWrite(ino, 5*512, testBlocks(4, 9))
 	before := r.extents(ino)
 	if len(before) != 3 {
 		t.Fatalf("%d pieces", len(before))
 	}
 
 	r.setAway(false, r.ids[1])
-	if raised, left := r.raise(); raised != 3 || left != 0 {
+	if raised, left := r.restoreCopies(); raised != 3 || left != 0 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
 
-	r.same(ino, data)
+	r.requireContent(ino, data)
 	for _, e := range r.extents(ino) {
 		if len(e.Location.Peers) != 2 || e.Span.First != 0 || e.Span.Extent == before[0].Span.Extent {
 			t.Fatalf("%+v", e)
@@ -200,54 +200,54 @@ func TestPiecesAreRewritten(t *testing.T) {
 		}
 	}
 
-	r.quiet()
-	r.exact(ino)
+	r.runUntilIdle()
+	r.checkStoresMatchMaps(ino)
 }
 
 // An open file may be delegated to its mount for as long as it is open. Its pieces must not stay at one copy for so
 // long.
 func TestPiecesOfAnOpenFileAreRewritten(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.open("f", two)
+	ino := r.createOpenFile("f", twoCopies)
 	r.setAway(true, r.ids[1])
-	data := blocks(16, 1)
+	data := testBlocks(16, 1)
 	r.mustWrite(ino, 0, data)
-	copy(data[5*512:], blocks(4, 9))
-	r.mustWrite(ino, 5*512, blocks(4, 9))
+	copy(data[5*512:], testBlocks(4, 9))
+	r.mustWrite(ino, 5*512, testBlocks(4, 9))
 
-	r.raise()
-	if r.stat(ino).DelegatedTo == 0 || len(r.held(0)) != 2 {
+	r.restoreCopies()
+	if r.stat(ino).DelegatedTo == 0 || len(r.storedBlocks(0)) != 2 {
 		t.Errorf("delegated to session %d, in %d extents: something was done although no peer is there",
-			r.stat(ino).DelegatedTo, len(r.held(0)))
+			r.stat(ino).DelegatedTo, len(r.storedBlocks(0)))
 	}
 
 	r.setAway(false, r.ids[1])
-	if raised, left := r.raise(); raised != 3 || left != 0 {
+	if raised, left := r.restoreCopies(); raised != 3 || left != 0 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
 
 	r.setAway(true, r.ids[0])
-	r.same(ino, data)
+	r.requireContent(ino, data)
 	r.setAway(false, r.ids[0])
-	r.quiet()
-	r.exact(ino)
+	r.runUntilIdle()
+	r.checkStoresMatchMaps(ino)
 }
 
 // After a truncation inside a block, the rest of that block reads as zeros. That also holds after the piece was
 // rewritten and the file was extended.
 func TestTailIsKept(t *testing.T) {
 	for _, overwritten := range []bool{false, true} {
-		r, ino, data := lonely(t, 8)
+		r, ino, data := newOneCopyRig(t, 8)
 		if overwritten {
-			copy(data[:512], blocks(1, 5))
-			r.mustWrite(ino, 0, blocks(1, 5))
+			copy(data[:512], testBlocks(1, 5))
+			r.mustWrite(ino, 0, testBlocks(1, 5))
 		}
-		r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 5*512 + 77})
-		r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 8 * 512})
+		r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 5*512 + 77})
+		r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 8 * 512})
 		clear(data[5*512+77:])
 
 		r.setAway(false, r.ids[1])
-		if _, left := r.raise(); left != 0 || r.below() != 0 {
+		if _, left := r.restoreCopies(); left != 0 || r.extentsBelowTarget() != 0 {
 			t.Fatalf("left %d", left)
 		}
 
@@ -255,9 +255,9 @@ func TestTailIsKept(t *testing.T) {
 		if m[len(m)-1].Tail != 77 {
 			t.Fatalf("tail %d", m[len(m)-1].Tail)
 		}
-		r.same(ino, data)
-		r.quiet()
-		r.exact(ino)
+		r.requireContent(ino, data)
+		r.runUntilIdle()
+		r.checkStoresMatchMaps(ino)
 	}
 }
 
@@ -265,36 +265,36 @@ func TestTailIsKept(t *testing.T) {
 func TestConflictWhileRaisingLeavesNoCopies(t *testing.T) {
 	for _, pieces := range []bool{false, true} {
 		clocktest.Run(t, func(t *testing.T) {
-			r, ino, data := lonely(t, 8)
+			r, ino, data := newOneCopyRig(t, 8)
 			if pieces {
 				r.mustWrite(ino, 512, data[512:1024])
 			}
 
-			stop := r.run()
+			stop := r.startPool()
 			defer stop()
 			r.setAway(false, r.ids[1])
 			var once sync.Once
-			r.before = func(meta.Op) {
+			r.beforeOp = func(meta.Op) {
 				once.Do(func() {
 					for i := range 8 {
-						r.mustWrite(ino, int64(i)*512, blocks(1, byte(40+i)))
-						copy(data[i*512:], blocks(1, byte(40+i)))
+						r.mustWrite(ino, int64(i)*512, testBlocks(1, byte(40+i)))
+						copy(data[i*512:], testBlocks(1, byte(40+i)))
 					}
 				})
 			}
 
-			if raised, left := r.raise(); raised != 0 || left == 0 {
+			if raised, left := r.restoreCopies(); raised != 0 || left == 0 {
 				t.Fatalf("raised %d, left %d", raised, left)
 			}
-			r.same(ino, data)
-			r.quiet()
-			r.same(ino, data)
+			r.requireContent(ino, data)
+			r.runUntilIdle()
+			r.requireContent(ino, data)
 
 			time.Sleep(time.Minute)
 			r.sweepAll() // session 1 is alive, so none of its extents are swept
 			r.endSession()
 			r.sweepAll()
-			r.exact(ino)
+			r.checkStoresMatchMaps(ino)
 		})
 	}
 }
@@ -302,49 +302,49 @@ func TestConflictWhileRaisingLeavesNoCopies(t *testing.T) {
 // If a rewrite finds no further peer, its new extent is deleted again.
 func TestUselessRewriteIsDeleted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r, ino, data := lonely(t, 8)
-		stop := r.run()
+		r, ino, data := newOneCopyRig(t, 8)
+		stop := r.startPool()
 		defer stop()
-		copy(data[3*512:], blocks(1, 5))
-		r.mustWrite(ino, 3*512, blocks(1, 5))
+		copy(data[3*512:], testBlocks(1, 5))
+		r.mustWrite(ino, 3*512, testBlocks(1, 5))
 
 		r.setAway(false, r.ids[1])
 		r.faults[1].Set(faulty.Rule{Method: faulty.Put, Err: fault.New("put", fault.NoSpace, "no")})
-		if raised, left := r.raise(); raised != 0 || left != 3 {
+		if raised, left := r.restoreCopies(); raised != 0 || left != 3 {
 			t.Fatalf("raised %d, left %d", raised, left)
 		}
 
 		time.Sleep(time.Minute)
 		r.settle()
 		r.settle()
-		r.exact(ino)
-		r.same(ino, data)
+		r.checkStoresMatchMaps(ino)
+		r.requireContent(ino, data)
 	})
 }
 
 // A longer copy from a failed attempt does not prevent a shorter one.
 func TestRaiseWithALongerCopyInTheWay(t *testing.T) {
-	r, ino, data := lonely(t, 8)
+	r, ino, data := newOneCopyRig(t, 8)
 	r.setAway(false, r.ids[1])
 	e := r.extents(ino)[0]
 	if err := r.pool.Copy(ctx, e.Span, blockstore.ExtentOwner{Ino: uint64(ino)}, e.Location, r.ids[1]); err != nil {
 		t.Fatal(err)
 	}
 
-	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 3 * 512})
-	if raised, left := r.raise(); raised != 1 || left != 0 {
+	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 3 * 512})
+	if raised, left := r.restoreCopies(); raised != 1 || left != 0 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
 
-	r.same(ino, data[:3*512])
-	r.quiet()
+	r.requireContent(ino, data[:3*512])
+	r.runUntilIdle()
 	r.sweepAll()
-	r.exact(ino)
+	r.checkStoresMatchMaps(ino)
 }
 
 // A peer that restarted before it synced its copy may have lost it. The copy does not count and is made again.
 func TestCopyOnARestartedPeerDoesNotCount(t *testing.T) {
-	r, ino, data := lonely(t, 4)
+	r, ino, data := newOneCopyRig(t, 4)
 	r.setAway(false, r.ids[1])
 	r.pool.RecordStart(r.ids[1], 1)
 	r.faults[1].Set(faulty.Rule{Method: faulty.Sync, First: func() {
@@ -352,14 +352,14 @@ func TestCopyOnARestartedPeerDoesNotCount(t *testing.T) {
 		r.pool.RecordStart(r.ids[1], 2)
 	}})
 
-	if raised, left := r.raise(); raised != 0 || left != 1 {
+	if raised, left := r.restoreCopies(); raised != 0 || left != 1 {
 		t.Fatalf("raised %d, left %d", raised, left)
 	}
 
 	r.faults[1].Set()
-	if raised, left := r.raise(); raised != 1 || left != 0 {
+	if raised, left := r.restoreCopies(); raised != 1 || left != 0 {
 		t.Fatalf("then raised %d, left %d", raised, left)
 	}
 	r.setAway(true, r.ids[0])
-	r.same(ino, data)
+	r.requireContent(ino, data)
 }

@@ -20,35 +20,35 @@ import (
 	"dfs/net/testenv"
 )
 
-const allAtOnce = 1 << 40 // bytes a second
+const unlimitedRate = 1 << 40 // bytes a second
 
-func (r *rig) defragment(calm time.Duration) (bytes int64, young bool) {
+func (r *repairRig) defragment(calm time.Duration) (bytes int64, young bool) {
 	r.t.Helper()
-	bytes, young, err := r.Defragment(ctx, new(rewrite.DirtyFileTracker), calm, allAtOnce)
+	bytes, young, err := r.Defragment(ctx, new(rewrite.DirtyFileTracker), calm, unlimitedRate)
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	return bytes, young
 }
 
-// scattered returns a rig with a file of n blocks that was overwritten by many small writes.
-func scattered(t *testing.T, w placement.Layout, n, writes int) (*rig, meta.Ino, []byte) {
+// newFragmentedRig returns a rig with a file of n blocks that was overwritten by many small writes.
+func newFragmentedRig(t *testing.T, w placement.Layout, n, writes int) (*repairRig, meta.Ino, []byte) {
 	t.Helper()
 	r := newRig(t, 3)
-	ino := r.file("f", w)
-	return r, ino, r.scatter(ino, n, writes)
+	ino := r.createFile("f", w)
+	return r, ino, r.writeFragmented(ino, n, writes)
 }
 
-// scatter writes n blocks to a file and then overwrites it by many small writes.
-func (r *rig) scatter(ino meta.Ino, n, writes int) []byte {
+// writeFragmented writes n blocks to a file and then overwrites it by many small writes.
+func (r *repairRig) writeFragmented(ino meta.Ino, n, writes int) []byte {
 	r.t.Helper()
-	data := blocks(n, 1)
+	data := testBlocks(n, 1)
 	r.mustWrite(ino, 0, data)
 	rng := rand.New(rand.NewPCG(7, 7))
 	for i := range writes {
 		at := rng.IntN(n - 2)
 		k := 1 + rng.IntN(2)
-		b := blocks(k, byte(i))
+		b := testBlocks(k, byte(i))
 		r.mustWrite(ino, int64(at)*blockstore.Size, b)
 		copy(data[at*blockstore.Size:], b)
 	}
@@ -56,7 +56,7 @@ func (r *rig) scatter(ino meta.Ino, n, writes int) []byte {
 }
 
 func TestFragmentedWindowIsRewritten(t *testing.T) {
-	r, ino, data := scattered(t, two, 1000, 300)
+	r, ino, data := newFragmentedRig(t, twoCopies, 1000, 300)
 	before := len(r.extents(ino))
 	was := r.stat(ino)
 
@@ -72,17 +72,17 @@ func TestFragmentedWindowIsRewritten(t *testing.T) {
 		t.Errorf("%+v became %+v", was, now)
 	}
 
-	r.same(ino, data)
+	r.requireContent(ino, data)
 	for _, s := range r.stores { // the extents were on disk before the commit
 		s.Crash()
 	}
-	r.same(ino, data)
+	r.requireContent(ino, data)
 
-	r.quiet()
-	r.same(ino, data)
-	r.exact(ino)
-	n := r.proposed()
-	if bytes, _ := r.defragment(0); bytes != 0 || r.proposed() != n {
+	r.runUntilIdle()
+	r.requireContent(ino, data)
+	r.checkStoresMatchMaps(ino)
+	n := r.proposalCount()
+	if bytes, _ := r.defragment(0); bytes != 0 || r.proposalCount() != n {
 		t.Error("the window was rewritten twice")
 	}
 }
@@ -90,11 +90,11 @@ func TestFragmentedWindowIsRewritten(t *testing.T) {
 func TestDefragmentationFollowsTheChanges(t *testing.T) {
 	r := newRig(t, 3)
 	var changes rewrite.DirtyFileTracker
-	unheard, a, b := r.file("unheard", two), r.file("a", two), r.file("b", two)
+	unheard, a, b := r.createFile("unheard", twoCopies), r.createFile("a", twoCopies), r.createFile("b", twoCopies)
 
 	walk := func(calm time.Duration, whole ...meta.Ino) {
 		t.Helper()
-		if _, _, err := r.Defragment(ctx, &changes, calm, allAtOnce); err != nil {
+		if _, _, err := r.Defragment(ctx, &changes, calm, unlimitedRate); err != nil {
 			t.Fatal(err)
 		}
 		for _, ino := range []meta.Ino{unheard, a, b} {
@@ -105,14 +105,14 @@ func TestDefragmentationFollowsTheChanges(t *testing.T) {
 	}
 
 	walk(0)
-	r.scatter(unheard, 300, 100) // shows which walks cover the whole drive
+	r.writeFragmented(unheard, 300, 100) // shows which walks cover the whole drive
 	r.machine.Subscribe(&changes)
 	walk(0)
-	r.scatter(a, 300, 100)
-	data := r.scatter(b, 300, 100)
+	r.writeFragmented(a, 300, 100)
+	data := r.writeFragmented(b, 300, 100)
 	walk(time.Hour)
 	walk(0, a, b) // without a further change
-	r.same(b, data)
+	r.requireContent(b, data)
 	changes.Reset(0)
 	walk(0, unheard, a, b)
 }
@@ -121,16 +121,16 @@ func TestDefragmentationFollowsTheChanges(t *testing.T) {
 // not written yet.
 func TestOpenFileIsDefragmented(t *testing.T) {
 	r := newRig(t, 3)
-	ino := r.open("f", two)
-	data := r.scatter(ino, 1000, 300)
-	r.owed = func() {
-		r.mustWrite(ino, 0, blocks(1, 77))
-		copy(data, blocks(1, 77))
+	ino := r.createOpenFile("f", twoCopies)
+	data := r.writeFragmented(ino, 1000, 300)
+	r.flushOnRecall = func() {
+		r.mustWrite(ino, 0, testBlocks(1, 77))
+		copy(data, testBlocks(1, 77))
 	}
-	if bytes, _ := r.defragment(0); bytes != int64(len(data)) || r.proposed() != 1 {
-		t.Errorf("%d bytes of %d, %d ops", bytes, len(data), r.proposed())
+	if bytes, _ := r.defragment(0); bytes != int64(len(data)) || r.proposalCount() != 1 {
+		t.Errorf("%d bytes of %d, %d ops", bytes, len(data), r.proposalCount())
 	}
-	r.same(ino, data)
+	r.requireContent(ino, data)
 }
 
 // No piece becomes larger than the layout's unit, and small gains are not worth a rewrite.
@@ -138,8 +138,8 @@ func TestTheUnitOfTheLayoutIsKept(t *testing.T) {
 	size := testenv.ByTier(256, 1024, 1024)
 	for unit, want := range map[uint32]int{16: size / 16, 4: 0, 1: 0} {
 		r := newRig(t, 2)
-		ino := r.file("f", placement.Layout{Copies: 2, UnitBlocks: unit})
-		data := blocks(size, 3)
+		ino := r.createFile("f", placement.Layout{Copies: 2, UnitBlocks: unit})
+		data := testBlocks(size, 3)
 		for i := range size {
 			r.mustWrite(ino, int64(i)*blockstore.Size, data[i*blockstore.Size:(i+1)*blockstore.Size])
 		}
@@ -149,31 +149,31 @@ func TestTheUnitOfTheLayoutIsKept(t *testing.T) {
 
 		r.defragment(0)
 		m := r.extents(ino)
-		if (want != 0 && len(m) != want) || (want == 0 && r.proposed() > 0) {
-			t.Errorf("unit %d: %d pieces, %d ops", unit, len(m), r.proposed())
+		if (want != 0 && len(m) != want) || (want == 0 && r.proposalCount() > 0) {
+			t.Errorf("unit %d: %d pieces, %d ops", unit, len(m), r.proposalCount())
 		}
 		for _, e := range m {
 			if e.Span.Count > unit {
 				t.Errorf("unit %d: an extent of %d blocks", unit, e.Span.Count)
 			}
 		}
-		r.same(ino, data)
+		r.requireContent(ino, data)
 	}
 }
 
 func TestActiveWindowIsNotRewritten(t *testing.T) {
-	r, ino, data := scattered(t, two, 300, 200)
-	if bytes, young := r.defragment(time.Hour); bytes != 0 || !young || r.proposed() != 0 {
+	r, ino, data := newFragmentedRig(t, twoCopies, 300, 200)
+	if bytes, young := r.defragment(time.Hour); bytes != 0 || !young || r.proposalCount() != 0 {
 		t.Errorf("%d bytes, young %v", bytes, young)
 	}
-	r.same(ino, data)
+	r.requireContent(ino, data)
 
 	// With more than 1,024 pieces it is rewritten at once.
-	r, ino, data = scattered(t, two, 4000, 1200)
+	r, ino, data = newFragmentedRig(t, twoCopies, 4000, 1200)
 	if bytes, _ := r.defragment(time.Hour); bytes == 0 {
 		t.Errorf("%d pieces were left", len(r.extents(ino)))
 	}
-	r.same(ino, data)
+	r.requireContent(ino, data)
 	if n := len(r.extents(ino)); n > 3 {
 		t.Errorf("%d pieces", n)
 	}
@@ -181,14 +181,14 @@ func TestActiveWindowIsNotRewritten(t *testing.T) {
 
 // Holes stay holes, and the bytes after a truncation inside a block stay zeros.
 func TestHolesAndTailsAreKept(t *testing.T) {
-	r, ino, data := scattered(t, two, 600, 300)
+	r, ino, data := newFragmentedRig(t, twoCopies, 600, 300)
 	cut := 400*blockstore.Size + 77
-	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: int64(cut)})
-	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 500 * blockstore.Size})
+	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: int64(cut)})
+	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 500 * blockstore.Size})
 	data = data[:500*blockstore.Size]
 	clear(data[cut:])
-	r.mustWrite(ino, 450*blockstore.Size, blocks(50, 9))
-	copy(data[450*blockstore.Size:], blocks(50, 9))
+	r.mustWrite(ino, 450*blockstore.Size, testBlocks(50, 9))
+	copy(data[450*blockstore.Size:], testBlocks(50, 9))
 
 	used := r.stat(ino).Blocks
 	r.defragment(0)
@@ -196,23 +196,23 @@ func TestHolesAndTailsAreKept(t *testing.T) {
 		t.Errorf("%d pieces, tail %d, %d blocks of %d", len(m), m[0].Tail, r.stat(ino).Blocks, used)
 	}
 
-	r.same(ino, data)
-	r.quiet()
-	r.exact(ino)
+	r.requireContent(ino, data)
+	r.runUntilIdle()
+	r.checkStoresMatchMaps(ino)
 }
 
 // If a write comes between the read and the commit, it wins. Only the part that it touches is not rewritten.
 func TestWriteWinsOverDefragmentation(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r, ino, data := scattered(t, two, 2000, 900)
-		stop := r.run()
+		r, ino, data := newFragmentedRig(t, twoCopies, 2000, 900)
+		stop := r.startPool()
 		defer stop()
 
 		calls := 0
-		r.before = func(meta.Op) {
+		r.beforeOp = func(meta.Op) {
 			calls++
 			if calls == 1 {
-				b := blocks(3, 99)
+				b := testBlocks(3, 99)
 				r.mustWrite(ino, 0, b)
 				copy(data, b)
 			}
@@ -221,46 +221,46 @@ func TestWriteWinsOverDefragmentation(t *testing.T) {
 		if _, err := r.DefragmentWindow(ctx, ino, 0); err != nil && !errors.Is(err, fault.Conflict) {
 			t.Fatal(err)
 		}
-		r.before = nil
-		r.same(ino, data)
+		r.beforeOp = nil
+		r.requireContent(ino, data)
 		if n := len(r.extents(ino)); n > 500 {
 			t.Errorf("%d pieces: one write prevented the whole rewrite", n)
 		}
 
-		r.quiet()
-		r.same(ino, data)
+		r.runUntilIdle()
+		r.requireContent(ino, data)
 		time.Sleep(time.Minute) // the pool deletes the bytes of the failed rewrite
 		r.endSession()
 		r.sweepAll()
-		r.exact(ino)
+		r.checkStoresMatchMaps(ino)
 	})
 }
 
 // Defragmentation must not reduce the number of copies.
 func TestDefragmentationNeedsAllItsPeers(t *testing.T) {
-	r, ino, data := scattered(t, placement.Layout{Copies: 3}, 300, 200)
+	r, ino, data := newFragmentedRig(t, placement.Layout{Copies: 3}, 300, 200)
 	r.setAway(true, r.ids[2])
 	n := len(r.extents(ino))
-	held := len(r.held(0))
-	if bytes, _ := r.defragment(0); bytes != 0 || len(r.extents(ino)) != n || len(r.held(0)) != held {
-		t.Errorf("%d bytes rewritten, %d extents written", bytes, len(r.held(0))-held)
+	held := len(r.storedBlocks(0))
+	if bytes, _ := r.defragment(0); bytes != 0 || len(r.extents(ino)) != n || len(r.storedBlocks(0)) != held {
+		t.Errorf("%d bytes rewritten, %d extents written", bytes, len(r.storedBlocks(0))-held)
 	}
 
 	r.setAway(false, r.ids[2])
 	if bytes, _ := r.defragment(0); bytes == 0 {
 		t.Error("nothing was rewritten although all peers are there")
 	}
-	r.same(ino, data)
+	r.requireContent(ino, data)
 }
 
 // One piece that was written while a peer was away must not cost the other pieces their second copy.
 func TestDegradedPieceCostsTheOthersNoCopies(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
-	data := r.scatter(ino, 300, 200)
+	ino := r.createFile("f", twoCopies)
+	data := r.writeFragmented(ino, 300, 200)
 	r.setAway(true, r.ids[1])
-	r.mustWrite(ino, 0, blocks(1, 99))
-	copy(data, blocks(1, 99))
+	r.mustWrite(ino, 0, testBlocks(1, 99))
+	copy(data, testBlocks(1, 99))
 
 	if bytes, _ := r.defragment(0); bytes != 0 {
 		t.Errorf("%d bytes rewritten with one copy", bytes)
@@ -271,13 +271,13 @@ func TestDegradedPieceCostsTheOthersNoCopies(t *testing.T) {
 		t.Errorf("%d bytes rewritten of %d although both peers are there", bytes, len(data))
 	}
 	r.setAway(true, r.ids[0])
-	r.same(ino, data)
+	r.requireContent(ino, data)
 }
 
 // Failed rewrites count for the rate, too.
 func TestDefragmentationKeepsToItsRate(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r, _, data := scattered(t, two, 300, 200)
+		r, _, data := newFragmentedRig(t, twoCopies, 300, 200)
 		for i := range r.faults {
 			r.faults[i].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.ReadOnly, "no")})
 		}
@@ -295,41 +295,41 @@ func TestDefragmentationKeepsToItsRate(t *testing.T) {
 
 // A peer with a new session rewrites extents. They are not swept before their commit.
 func TestRewriteInANewSessionIsNotSwept(t *testing.T) {
-	r, ino, data := scattered(t, two, 300, 200)
-	r.quiet()
+	r, ino, data := newFragmentedRig(t, twoCopies, 300, 200)
+	r.runUntilIdle()
 	r.endSession()
-	r.before = func(meta.Op) { r.sweepAll() }
+	r.beforeOp = func(meta.Op) { r.sweepAll() }
 	if bytes, _ := r.defragment(0); bytes == 0 {
 		t.Error("nothing was rewritten")
 	}
-	r.same(ino, data)
+	r.requireContent(ino, data)
 }
 
 // After a long absence of this peer, its rewritten extents may be swept already. So no map may name them.
 func TestRewriteOfAnEndedSessionIsNotCommitted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r, ino, data := scattered(t, two, 300, 200)
-		defer r.run()()
-		r.quiet()
-		r.before = func(meta.Op) {
-			r.before = nil
+		r, ino, data := newFragmentedRig(t, twoCopies, 300, 200)
+		defer r.startPool()()
+		r.runUntilIdle()
+		r.beforeOp = func(meta.Op) {
+			r.beforeOp = nil
 			r.endSession()
 			r.sweepAll()
 		}
-		if _, _, err := r.Defragment(ctx, new(rewrite.DirtyFileTracker), 0, allAtOnce); err != nil {
+		if _, _, err := r.Defragment(ctx, new(rewrite.DirtyFileTracker), 0, unlimitedRate); err != nil {
 			t.Fatal(err)
 		}
-		r.same(ino, data)
+		r.requireContent(ino, data)
 	})
 }
 
-// afterSync is a pool that calls a function after each sync.
-type afterSync struct {
+// syncHookPool is a pool that calls a function after each sync.
+type syncHookPool struct {
 	repair.BlockDataPlane
 	then func()
 }
 
-func (p afterSync) SyncEach(ctx context.Context, peers []cluster.PeerID) []error {
+func (p syncHookPool) SyncEach(ctx context.Context, peers []cluster.PeerID) []error {
 	defer p.then()
 	return p.BlockDataPlane.SyncEach(ctx, peers)
 }
@@ -337,14 +337,14 @@ func (p afterSync) SyncEach(ctx context.Context, peers []cluster.PeerID) []error
 // The leader's term ends between the sync and the commit. Its session goes on, so no sweep would delete the extents.
 func TestARewriteAtTheEndOfATermLeavesNoExtents(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r, ino, data := scattered(t, two, 300, 200)
-		defer r.run()()
-		r.quiet()
+		r, ino, data := newFragmentedRig(t, twoCopies, 300, 200)
+		defer r.startPool()()
+		r.runUntilIdle()
 
 		term, end := context.WithCancel(ctx)
 		defer end()
 		opts := r.Options()
-		opts.Pool = afterSync{opts.Pool, end}
+		opts.Pool = syncHookPool{opts.Pool, end}
 		opts.ProposeUnder = func(ctx context.Context, _ uint64, _ meta.Op) (meta.Result, error) {
 			return meta.Result{}, ctx.Err()
 		}
@@ -353,7 +353,7 @@ func TestARewriteAtTheEndOfATermLeavesNoExtents(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		r.exact(ino)
-		r.same(ino, data)
+		r.checkStoresMatchMaps(ino)
+		r.requireContent(ino, data)
 	})
 }

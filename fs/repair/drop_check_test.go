@@ -21,27 +21,27 @@ import (
 	"dfs/net/fault"
 )
 
-func (r *rig) gate() *repair.ReplicaDropSafetyCheck {
-	return &repair.ReplicaDropSafetyCheck{Holders: holders{r}, Pool: r.pool, Members: r.view}
+func (r *repairRig) newDropCheck() *repair.ReplicaDropSafetyCheck {
+	return &repair.ReplicaDropSafetyCheck{Holders: rigHolders{r}, Pool: r.pool, Members: r.clusterView}
 }
 
-// holders are the stores of a rig. Nobody heals them.
-type holders struct{ *rig }
+// rigHolders are the stores of a rig. Nobody heals them.
+type rigHolders struct{ *repairRig }
 
-func (h holders) own(p cluster.PeerID) repair.HealableStore {
+func (h rigHolders) storeOf(p cluster.PeerID) repair.HealableStore {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.stores[slices.Index(h.ids, p)]
 }
 
-func (h holders) IntactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+func (h rigHolders) IntactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
 	if err := h.CheckAllDisks(ctx, p); err != nil {
 		return nil, err
 	}
 	if h.pool.AwaitsLoggedExtent(id, p) {
 		return blockset.Of(0, meta.LoggedExtentBlocksMax), nil
 	}
-	c, err := h.own(p).Examine(ctx, id)
+	c, err := h.storeOf(p).Examine(ctx, id)
 	good := c.Live.Minus(c.Bad)
 	if len(good) > 0 { // one read, to which the store's faults apply
 		l := placement.ExtentLocation{Data: 1, Key: c.Key, Blocks: c.Blocks}
@@ -50,7 +50,7 @@ func (h holders) IntactBlocks(ctx context.Context, p cluster.PeerID, id blocksto
 	return good, err
 }
 
-func (h holders) IntactBlocksOfMany(
+func (h rigHolders) IntactBlocksOfMany(
 	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
 ) (map[blockstore.ID]blockset.Set, error) {
 	answers := map[blockstore.ID]blockset.Set{}
@@ -62,27 +62,27 @@ func (h holders) IntactBlocksOfMany(
 	return answers, h.CheckAllDisks(ctx, p)
 }
 
-func (holders) SuspectAt(cluster.PeerID, blockstore.ID) {}
+func (rigHolders) SuspectAt(cluster.PeerID, blockstore.ID) {}
 
-func (h holders) CheckAllDisks(_ context.Context, p cluster.PeerID) error {
+func (h rigHolders) CheckAllDisks(_ context.Context, p cluster.PeerID) error {
 	if h.store(p) == nil {
 		return fault.New("ask", fault.Unreachable, "%s is away", p.Short())
 	}
 	return nil
 }
 
-func (h holders) Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtentPair) error {
+func (h rigHolders) Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtentPair) error {
 	if err := h.CheckAllDisks(ctx, p); err != nil {
 		return err
 	}
-	return (&repair.LocalReplicaRepairer{Self: p, Store: h.own(p), Read: h.pool.ReadStored,
+	return (&repair.LocalReplicaRepairer{Self: p, Store: h.storeOf(p), Read: h.pool.ReadStored,
 		Intact: h.IntactBlocks}).Adopt(ctx, k)
 }
 
-// diskAway are holders that lack a disk.
-type diskAway struct{ holders }
+// missingDiskHolders are holders that lack a disk.
+type missingDiskHolders struct{ rigHolders }
 
-func (diskAway) CheckAllDisks(context.Context, cluster.PeerID) error {
+func (missingDiskHolders) CheckAllDisks(context.Context, cluster.PeerID) error {
 	return fault.New("ask", fault.Unreachable, "a disk is missing")
 }
 
@@ -90,24 +90,26 @@ func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
 	sealed := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
 	for name, c := range map[string]struct {
 		rotten uint32 // in the copy that is to go; the other has block 2 rotten
-		change func(*rig, *repair.ReplicaDropSafetyCheck)
+		change func(*repairRig, *repair.ReplicaDropSafetyCheck)
 		passes bool
 	}{
-		"the same block":          {2, func(*rig, *repair.ReplicaDropSafetyCheck) {}, true},
-		"another in the same run": {3, func(*rig, *repair.ReplicaDropSafetyCheck) {}, false},
-		"found only once":         {2, func(_ *rig, g *repair.ReplicaDropSafetyCheck) { g.Confirm = time.Hour }, false},
-		"a disk is away": {2, func(r *rig, g *repair.ReplicaDropSafetyCheck) {
-			g.Holders = diskAway{holders{r}}
+		"the same block":          {2, func(*repairRig, *repair.ReplicaDropSafetyCheck) {}, true},
+		"another in the same run": {3, func(*repairRig, *repair.ReplicaDropSafetyCheck) {}, false},
+		"found only once": {2, func(_ *repairRig, g *repair.ReplicaDropSafetyCheck) {
+			g.Confirm = time.Hour
 		}, false},
-		"the holder is away": {2, func(r *rig, _ *repair.ReplicaDropSafetyCheck) {
+		"a disk is away": {2, func(r *repairRig, g *repair.ReplicaDropSafetyCheck) {
+			g.Holders = missingDiskHolders{rigHolders{r}}
+		}, false},
+		"the holder is away": {2, func(r *repairRig, _ *repair.ReplicaDropSafetyCheck) {
 			r.setAway(true, r.ids[1])
 		}, false},
 	} {
 		r := newRigWith(t, 2, sealed)
-		ino := r.file("f", two)
-		r.mustWrite(ino, 0, blocks(100, 1))
+		ino := r.createFile("f", twoCopies)
+		r.mustWrite(ino, 0, testBlocks(100, 1))
 		e := r.extents(ino)[0]
-		g := r.gate()
+		g := r.newDropCheck()
 
 		r.stores[0].Rot(e.Span.Extent, 2)
 		r.stores[1].Rot(e.Span.Extent, c.rotten)
@@ -125,8 +127,8 @@ func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
 func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 	for _, all := range []map[uint32]crypt.Key{nil, {1: {1}}} {
 		r := newRigWith(t, 1, crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
-		s := withSmall(r, 64, placement.Layout{Copies: 1})
-		r.quiet()
+		s := newSmallFilesRig(r, 64, placement.Layout{Copies: 1})
+		r.runUntilIdle()
 		done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now().Add(time.Hour), Rate: 1 << 40,
 			Pack: true})
 		if err != nil || done.Packed != 64 {
@@ -151,30 +153,31 @@ func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 		}
 
 		before := readable()
-		r.join()
-		r.claims[1].Elsewhere = func(ctx context.Context, e extent.Extent) bool { // as the daemon asks about suspects
+		r.addMember()
+		// The daemon asks other peers about suspects in the same way.
+		r.detectors[1].Elsewhere = func(ctx context.Context, e extent.Extent) bool {
 			return r.pool.Verify(ctx, e.Span, e.Location, r.ids[0]) == nil
 		}
 
-		r.declare(r.ids[0], cluster.Draining)
-		r.quiet()
+		r.setMemberState(r.ids[0], cluster.Draining)
+		r.runUntilIdle()
 		if _, err := r.DropSurplus(ctx); err != nil {
 			t.Fatal(err)
 		}
-		r.quiet()
-		if len(r.held(0)) > 0 || readable() != before {
-			t.Errorf("the peer still has %v; %d of %d blocks are readable", r.held(0), readable(), before)
+		r.runUntilIdle()
+		if len(r.storedBlocks(0)) > 0 || readable() != before {
+			t.Errorf("the peer still has %v; %d of %d blocks are readable", r.storedBlocks(0), readable(), before)
 		}
 	}
 }
 
-// returned is a store with copies that its peer has given up.
-type returned struct {
-	indexed
+// returnedStore is a store with copies that its peer has given up.
+type returnedStore struct {
+	liveIndexStore
 	blockstore.Mender
 }
 
-func (returned) CancelDeletes(context.Context, ...blockstore.ID) error { return nil }
+func (returnedStore) CancelDeletes(context.Context, ...blockstore.ID) error { return nil }
 
 func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 	for _, c := range []struct {
@@ -188,14 +191,14 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 		{needed: 1, rot: true, holders: 2},
 	} {
 		r := newRig(t, 2)
-		ino := r.file("f", two)
-		r.mustWrite(ino, 0, blocks(100, 1))
+		ino := r.createFile("f", twoCopies)
+		r.mustWrite(ino, 0, testBlocks(100, 1))
 
 		e := r.extents(ino)[0]
 		next := e
 		next.Location.Peers = r.ids[:1]
-		r.do(meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
-		r.drops[1].Store = blockmem.New() // the disk misses the delete
+		r.mustApply(meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+		r.deleters[1].Store = blockmem.New() // the disk misses the delete
 		r.settle()
 		r.settle()
 
@@ -204,13 +207,13 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 			r.stores[0].Rot(e.Span.Extent, 2)
 		}
 
-		o := repair.OutdatedCopyPruner{Gate: r.gate(),
+		o := repair.OutdatedCopyPruner{Gate: r.newDropCheck(),
 			Latest: func(context.Context) (*meta.MaintenanceQueryView, error) {
-				return r.newest()
+				return r.newestView()
 			},
-			ReturnedReplicaRegistrar: repair.ReturnedReplicaRegistrar{Self: r.ids[1], Members: r.view,
+			ReturnedReplicaRegistrar: repair.ReturnedReplicaRegistrar{Self: r.ids[1], Members: r.clusterView,
 				Propose: r.propose,
-				Store:   returned{indexed{Store: r.stores[1]}, r.stores[1]}}}
+				Store:   returnedStore{liveIndexStore{Store: r.stores[1]}, r.stores[1]}}}
 
 		drops := 0
 		_, err := o.Prune(ctx, []blockstore.Span{e.Span}, c.needed, func(list []blockstore.Span) error {
@@ -225,10 +228,10 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 
 func TestCleanCheckForgetsADoubt(t *testing.T) {
 	r := newRig(t, 3)
-	ino := r.file("f", placement.Layout{Copies: 3})
-	r.mustWrite(ino, 0, blocks(100, 1))
+	ino := r.createFile("f", placement.Layout{Copies: 3})
+	r.mustWrite(ino, 0, testBlocks(100, 1))
 	e := r.extents(ino)[0]
-	g := r.gate()
+	g := r.newDropCheck()
 	r.stores[0].Rot(e.Span.Extent, 2)
 	r.stores[1].Rot(e.Span.Extent, 2)
 
@@ -245,8 +248,8 @@ func TestCleanCheckForgetsADoubt(t *testing.T) {
 	})
 }
 
-// unreadable returns the offsets of a file's damaged blocks, and compares the others.
-func (r *rig) unreadable(ino meta.Ino, want []byte) (lost []int64) {
+// unreadableOffsets returns the offsets of a file's damaged blocks, and compares the others.
+func (r *repairRig) unreadableOffsets(ino meta.Ino, want []byte) (lost []int64) {
 	r.t.Helper()
 	b := make([]byte, blockstore.Size)
 	for _, e := range r.extents(ino) {
@@ -264,11 +267,11 @@ func (r *rig) unreadable(ino meta.Ino, want []byte) (lost []int64) {
 func TestDamagedStripeBecomesReplicas(t *testing.T) {
 	for _, all := range []map[uint32]crypt.Key{nil, {1: {1}}} {
 		r := newRigWith(t, 3, crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
-		ino := r.file("f", twoAndOne)
-		data := blocks(1024, 1)
+		ino := r.createFile("f", twoPlusOneStripe)
+		data := testBlocks(1024, 1)
 		r.mustWrite(ino, 0, data)
 		r.convert(ino)
-		r.quiet()
+		r.runUntilIdle()
 
 		e := r.extents(ino)[0]
 		for shard, rotten := range [][]uint32{{0, 200, 300, 511}, {0, 200, 400}, {511}} {
@@ -278,31 +281,35 @@ func TestDamagedStripeBecomesReplicas(t *testing.T) {
 			}
 		}
 
-		before := r.unreadable(ino, data)
-		r.declare(r.ids[2], cluster.Draining)
+		before := r.unreadableOffsets(ino, data)
+		r.setMemberState(r.ids[2], cluster.Draining)
 		for name, change := range map[string]func(*repair.ReplicaDropSafetyCheck){
-			"found only once":  func(g *repair.ReplicaDropSafetyCheck) { g.Confirm = time.Hour },
-			"a disk is away":   func(g *repair.ReplicaDropSafetyCheck) { g.Holders = diskAway{holders{r}} },
+			"found only once": func(g *repair.ReplicaDropSafetyCheck) { g.Confirm = time.Hour },
+			"a disk is away": func(g *repair.ReplicaDropSafetyCheck) {
+				g.Holders = missingDiskHolders{rigHolders{r}}
+			},
 			"a holder is away": func(*repair.ReplicaDropSafetyCheck) { r.setAway(true, r.ids[2]) },
 		} {
-			g := r.gate()
+			g := r.newDropCheck()
 			change(g)
-			r.electWith(g)
-			if raised, _ := r.raise(); raised > 0 {
+			r.electLeaderWith(g)
+			if raised, _ := r.restoreCopies(); raised > 0 {
 				t.Fatalf("%s: %d pieces were replaced", name, raised)
 			}
 			r.setAway(false, r.ids[2])
 		}
 
-		for _, c := range r.claims {
+		for _, c := range r.detectors {
 			c.Elsewhere = func(ctx context.Context, e extent.Extent) bool {
 				return r.pool.Read(ctx, e.Span, e.Location, make([]byte, e.Span.Bytes())) == nil
 			}
 		}
-		r.elect()
-		r.quiet()
-		if now := r.unreadable(ino, data); !slices.Equal(now, before) || len(r.held(2)) > 0 || len(r.damaged) == 0 {
-			t.Errorf("lost %v, before %v; the peer still has %v; %d reports", now, before, r.held(2), len(r.damaged))
+		r.electLeader()
+		r.runUntilIdle()
+		if now := r.unreadableOffsets(ino, data); !slices.Equal(now, before) ||
+			len(r.storedBlocks(2)) > 0 || len(r.damaged) == 0 {
+			t.Errorf("lost %v, before %v; the peer still has %v; %d reports",
+				now, before, r.storedBlocks(2), len(r.damaged))
 		}
 	}
 }

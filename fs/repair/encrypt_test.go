@@ -17,7 +17,7 @@ import (
 )
 
 // encrypt walks until nothing is plain, and returns the number of walks.
-func (r *rig) encrypt(may func() error) (walks int) {
+func (r *repairRig) encrypt(may func() error) (walks int) {
 	r.t.Helper()
 	for walks = 1; walks < 10; walks++ {
 		done, err := r.Encrypt(ctx, rewrite.EncryptOptions{May: may, Done: func(int64) {}})
@@ -46,12 +46,12 @@ func TestOldDataIsEncrypted(t *testing.T) {
 		return map[uint32]crypt.Key{1: {1}}, nil
 	})
 	r := newRigWith(t, 4, ring)
-	r.fact(state.RaiseFormatLevel{Level: level.Newest})
+	r.applyFact(state.RaiseFormatLevel{Level: level.Newest})
 
 	want := map[meta.Ino][]byte{}
 	var inos, striped []meta.Ino
 	add := func(name string, w placement.Layout, data []byte) meta.Ino {
-		ino := r.file(name, w)
+		ino := r.createFile(name, w)
 		r.mustWrite(ino, 0, data)
 		inos = append(inos, ino)
 		want[ino] = data
@@ -59,31 +59,31 @@ func TestOldDataIsEncrypted(t *testing.T) {
 	}
 
 	for i := range 12 {
-		ino := add(fmt.Sprint("file", i), placement.Layout{Copies: uint8(1 + i%3)}, blocks(1+i*i, byte(i)))
+		ino := add(fmt.Sprint("file", i), placement.Layout{Copies: uint8(1 + i%3)}, testBlocks(1+i*i, byte(i)))
 		if i%3 == 2 { // leaves pieces of an extent
-			r.mustWrite(ino, blockstore.Size, blocks(2, 99))
-			want[ino] = slices.Concat(want[ino][:blockstore.Size], blocks(2, 99), want[ino][3*blockstore.Size:])
+			r.mustWrite(ino, blockstore.Size, testBlocks(2, 99))
+			want[ino] = slices.Concat(want[ino][:blockstore.Size], testBlocks(2, 99), want[ino][3*blockstore.Size:])
 		}
 	}
 	for i := range 5 {
-		striped = append(striped, add(fmt.Sprint("striped", i), twoAndOne, blocks(20+i, byte(40+i))))
+		striped = append(striped, add(fmt.Sprint("striped", i), twoPlusOneStripe, testBlocks(20+i, byte(40+i))))
 	}
 
-	whole := add("whole", placement.Layout{Copies: 2}, blocks(64, 77))
+	whole := add("whole", placement.Layout{Copies: 2}, testBlocks(64, 77))
 	r.settle()
 	for i := range 3 {
-		ino := r.file(fmt.Sprint("clone", i), placement.Layout{Copies: 2})
+		ino := r.createFile(fmt.Sprint("clone", i), placement.Layout{Copies: 2})
 		n := int64(64*blockstore.Size) - int64(i)*100 // the last block is shared in part
-		r.do(meta.CloneRange{Src: whole, Dst: ino, N: n})
+		r.mustApply(meta.CloneRange{Src: whole, Dst: ino, N: n})
 		inos = append(inos, ino)
 		want[ino] = want[whole][:n]
 	}
 
 	r.convert(striped[:3]...) // plain stripes
-	r.quiet()
+	r.runUntilIdle()
 	held := func() (n uint32) {
 		for i := range r.ids {
-			for _, blocks := range r.held(i) {
+			for _, blocks := range r.storedBlocks(i) {
 				n += blocks
 			}
 		}
@@ -109,9 +109,9 @@ func TestOldDataIsEncrypted(t *testing.T) {
 		t.Fatalf("an interrupted walk: %v", err)
 	}
 
-	r.elect() // the next leader goes on
+	r.electLeader() // the next leader goes on
 	r.encrypt(func() error { return nil })
-	r.quiet()
+	r.runUntilIdle()
 
 	for _, ino := range inos {
 		for _, e := range r.extents(ino) {
@@ -123,8 +123,8 @@ func TestOldDataIsEncrypted(t *testing.T) {
 	if n, err := r.PlainBytes(ctx); err != nil || n != 0 {
 		t.Errorf("%d bytes are plain, %v", n, err)
 	}
-	r.exact(inos...)
-	r.sameAll(want)
+	r.checkStoresMatchMaps(inos...)
+	r.requireContents(want)
 	if after := held(); after > before {
 		t.Errorf("%d blocks are stored instead of %d: clones share less", after, before)
 	}
@@ -137,30 +137,30 @@ func TestRenewedExtentsAreNotNamedAfterTheyWereFreed(t *testing.T) {
 		return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[sealed.Load()], nil
 	})
 	r := newRigWith(t, 2, ring)
-	r.fact(state.RaiseFormatLevel{Level: level.Newest})
+	r.applyFact(state.RaiseFormatLevel{Level: level.Newest})
 
-	a, b := r.file("a", placement.Layout{Copies: 2}), r.file("b", placement.Layout{Copies: 2})
-	data := blocks(16, 3)
+	a, b := r.createFile("a", placement.Layout{Copies: 2}), r.createFile("b", placement.Layout{Copies: 2})
+	data := testBlocks(16, 3)
 	r.mustWrite(a, 0, data)
 	r.settle()
-	r.do(meta.CloneRange{Src: a, Dst: b, N: int64(len(data))})
+	r.mustApply(meta.CloneRange{Src: a, Dst: b, N: int64(len(data))})
 
 	sealed.Store(true)
 	ring.Invalidate()
 	var followed atomic.Bool
-	r.before = func(op meta.Op) {
+	r.beforeOp = func(op meta.Op) {
 		if x, ok := op.(meta.ReplaceSharedExtents); ok && x.Again && !followed.Swap(true) {
 			first := a
 			if x.Ino == a {
 				first = b
 			}
-			r.do(meta.SetAttr{Ino: first, Mask: meta.SetSize, Size: 0})
-			r.quiet()
+			r.mustApply(meta.SetAttr{Ino: first, Mask: meta.SetSize, Size: 0})
+			r.runUntilIdle()
 		}
 	}
 
 	r.encrypt(func() error { return nil })
-	r.quiet()
+	r.runUntilIdle()
 	if !followed.Load() {
 		t.Fatal("the files did not follow each other")
 	}
@@ -171,6 +171,6 @@ func TestRenewedExtentsAreNotNamedAfterTheyWereFreed(t *testing.T) {
 			left[ino] = nil
 		}
 	}
-	r.sameAll(left)
-	r.exact(a, b)
+	r.requireContents(left)
+	r.checkStoresMatchMaps(a, b)
 }

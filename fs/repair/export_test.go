@@ -1,8 +1,8 @@
 package repair
 
 var (
-	NoteArrival     = (*Jobs).recordFarStateArrival
-	RaiseUnlessFull = (*Jobs).restoreUnlessFull
+	RecordFarStateArrival = (*Jobs).recordFarStateArrival
+	RestoreUnlessFull     = (*Jobs).restoreUnlessFull
 )
 
 // ReapTimeout is the time limit of a pass over orphans.

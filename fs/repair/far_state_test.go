@@ -16,29 +16,29 @@ import (
 func TestFarStateDoesNotArriveWithAGap(t *testing.T) {
 	for at, arrives := range []bool{false, false, false, true} {
 		r := newRig(t, 2)
-		ino := r.file("f", placement.Layout{Copies: 2})
+		ino := r.createFile("f", placement.Layout{Copies: 2})
 		far := r.ids[1]
-		r.mustWrite(ino, 0, blocks(8, 1))
+		r.mustWrite(ino, 0, testBlocks(8, 1))
 		r.settle()
-		r.fact(state.SetMember{ID: far, Mask: state.SetCopyLater, CopyLater: int64(time.Hour)})
-		r.do(meta.TakeFarSiteSnapshot{Time: 1})
+		r.applyFact(state.SetMember{ID: far, Mask: state.SetCopyLater, CopyLater: int64(time.Hour)})
+		r.mustApply(meta.TakeFarSiteSnapshot{Time: 1})
 
 		waits := 0
 		logged := func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) {
 			if waits == at {
 				near := r.extents(ino)
 				near[0].Location.Peers = r.ids[:1]
-				r.do(meta.ReplaceExtents{Ino: ino, Old: r.extents(ino), New: near})
+				r.mustApply(meta.ReplaceExtents{Ino: ino, Old: r.extents(ino), New: near})
 			}
 			waits++
 			return true, nil
 		}
 
-		if err := repair.NoteArrival(repair.NewJobs(r.Repairer, repair.ClusterHooks{Logged: logged}), ctx,
+		if err := repair.RecordFarStateArrival(repair.NewJobs(r.Repairer, repair.ClusterHooks{Logged: logged}), ctx,
 			far); err != nil {
 			t.Fatal(err)
 		}
-		if f, err := r.image().FarStates(); err != nil || f.Newest().IsCompleteOn(far) != arrives {
+		if f, err := r.metaView().FarStates(); err != nil || f.Newest().IsCompleteOn(far) != arrives {
 			t.Errorf("a loss in wait %d: %+v, %v", at, f, err)
 		}
 	}

@@ -17,41 +17,41 @@ import (
 func TestShardsWithoutRoomAreNotFetched(t *testing.T) {
 	const shards = 6
 	r := newRig(t, 3)
-	w := newWard(r, 0)
-	w.rest(0)
+	healer := newHealer(r, 0)
+	healer.advanceUntilIdle(0)
 
 	var reads atomic.Int64
-	w.Read = func(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
+	healer.Read = func(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 		reads.Add(1)
 		return r.pool.ReadStored(ctx, s, l, p)
 	}
-	w.Elsewhere = func(ctx context.Context, e extent.Extent) bool {
-		has, _ := w.Intact(ctx, e.Holders()[0], e.Span.Extent)
+	healer.Elsewhere = func(ctx context.Context, e extent.Extent) bool {
+		has, _ := healer.Intact(ctx, e.Holders()[0], e.Span.Extent)
 		return has.Len() > 0
 	}
 
-	w.store.kind = fault.NoSpace
+	healer.store.kind = fault.NoSpace
 	for n := range shards {
-		ino := r.file(fmt.Sprint(n), twoAndOne)
-		r.mustWrite(ino, 0, blocks(64, byte(n)))
+		ino := r.createFile(fmt.Sprint(n), twoPlusOneStripe)
+		r.mustWrite(ino, 0, testBlocks(64, byte(n)))
 		r.convert(ino)
 		e := r.extents(ino)[0]
 		for i, p := range e.Location.Peers {
-			if id := placement.ShardOf(e.Span.Extent, i); p == w.Self {
+			if id := placement.ShardOf(e.Span.Extent, i); p == healer.Self {
 				r.stores[0].Lose(id)
-				w.Suspect(id, ino)
+				healer.Suspect(id, ino)
 			}
 		}
-		w.rest(0)
+		healer.advanceUntilIdle(0)
 	}
 
-	if h := w.Stats(); reads.Load() != 1 || h.Waiting != shards || h.UnreadableBytes != 0 {
+	if h := healer.Stats(); reads.Load() != 1 || h.Waiting != shards || h.UnreadableBytes != 0 {
 		t.Fatalf("%d reads: %+v", reads.Load(), h)
 	}
 
-	w.store.kind = fault.Other
-	w.rest(time.Minute)
-	if w.Stats().Healed != shards {
-		t.Errorf("with room: %+v", w.Stats())
+	healer.store.kind = fault.Other
+	healer.advanceUntilIdle(time.Minute)
+	if healer.Stats().Healed != shards {
+		t.Errorf("with room: %+v", healer.Stats())
 	}
 }

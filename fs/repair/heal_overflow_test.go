@@ -11,73 +11,74 @@ import (
 
 const manyExtents = 50
 
-// wardWithFilm returns a healer with tiny caps, and a file with many extents on both peers.
-func wardWithFilm(t *testing.T) (*ward, meta.Ino) {
+// newHealerWithLargeFile returns a healer with tiny caps, and a file with many extents on both peers.
+func newHealerWithLargeFile(t *testing.T) (*healerFixture, meta.Ino) {
 	caps.Shrink(t)
 	r := newRig(t, 2)
-	ino := r.file("film", placement.Layout{Copies: 2, UnitBlocks: 8})
-	r.mustWrite(ino, 0, blocks(8*manyExtents, 1))
-	return newWard(r, 0), ino
+	ino := r.createFile("film", placement.Layout{Copies: 2, UnitBlocks: 8})
+	r.mustWrite(ino, 0, testBlocks(8*manyExtents, 1))
+	return newHealer(r, 0), ino
 }
 
-func (w *ward) wantDamaged(extents int) {
-	w.rig.t.Helper()
+func (h *healerFixture) requireDamaged(extents int) {
+	h.rig.t.Helper()
 	for range 10 {
-		w.rest(time.Hour)
+		h.advanceUntilIdle(time.Hour)
 	}
 	share := int64(extents) * 8 * 512 / 2
-	if h := w.Stats(); h.Waiting != extents || h.Damaged != extents || h.UnreadableBytes != share || w.Pending() > 0 {
-		w.rig.t.Fatalf("%+v, %d pending; want %d damaged", h, w.Pending(), extents)
+	if stats := h.Stats(); stats.Waiting != extents || stats.Damaged != extents ||
+		stats.UnreadableBytes != share || h.Pending() > 0 {
+		h.rig.t.Fatalf("%+v, %d pending; want %d damaged", stats, h.Pending(), extents)
 	}
 }
 
 func TestNoReportOfRotIsForgotten(t *testing.T) {
-	w, film := wardWithFilm(t)
-	for _, e := range w.rig.extents(film) {
-		w.rig.stores[0].Rot(e.Span.Extent, 0)
-		w.Suspect(e.Span.Extent, 0)
+	healer, film := newHealerWithLargeFile(t)
+	for _, e := range healer.rig.extents(film) {
+		healer.rig.stores[0].Rot(e.Span.Extent, 0)
+		healer.Suspect(e.Span.Extent, 0)
 	}
-	w.wantDamaged(0)
-	w.good(film)
-	if w.Stats().Healed != manyExtents || w.Stats().Rotten != manyExtents {
-		t.Fatalf("%+v", w.Stats())
+	healer.requireDamaged(0)
+	healer.requireReadable(film)
+	if healer.Stats().Healed != manyExtents || healer.Stats().Rotten != manyExtents {
+		t.Fatalf("%+v", healer.Stats())
 	}
 }
 
 // Each lost extent counts once, however often it is reported, and until its bytes are overwritten.
 func TestLargeLossIsCountedExactly(t *testing.T) {
-	w, film := wardWithFilm(t)
-	for i, e := range w.rig.extents(film) {
-		w.rig.stores[1].Lose(e.Span.Extent)
+	healer, film := newHealerWithLargeFile(t)
+	for i, e := range healer.rig.extents(film) {
+		healer.rig.stores[1].Lose(e.Span.Extent)
 		if i%2 == 0 {
-			w.rig.stores[0].Lose(e.Span.Extent)
-			w.SuspectMissing(meta.InodeExtentPair{Ino: film, Extent: e})
+			healer.rig.stores[0].Lose(e.Span.Extent)
+			healer.SuspectMissing(meta.InodeExtentPair{Ino: film, Extent: e})
 			continue
 		}
 		for b := range e.Span.Count {
-			w.rig.stores[0].Rot(e.Span.Extent, b)
+			healer.rig.stores[0].Rot(e.Span.Extent, b)
 		}
 	}
 
-	if h := w.Stats(); h.Waiting != manyExtents/2 || h.UnreadableBytes < (manyExtents/2-2)*8*512/2 {
+	if h := healer.Stats(); h.Waiting != manyExtents/2 || h.UnreadableBytes < (manyExtents/2-2)*8*512/2 {
 		t.Fatalf("before any check: %+v", h)
 	}
 
 	for _, pause := range []bool{false, true, false} {
-		for _, e := range w.rig.extents(film) {
-			w.Suspect(e.Span.Extent, 0)
+		for _, e := range healer.rig.extents(film) {
+			healer.Suspect(e.Span.Extent, 0)
 			if pause {
-				w.rest(0)
+				healer.advanceUntilIdle(0)
 			}
 		}
-		w.wantDamaged(manyExtents)
+		healer.requireDamaged(manyExtents)
 	}
-	if h := w.Stats(); h.Rotten != manyExtents/2 || h.Missing != manyExtents/2 {
+	if h := healer.Stats(); h.Rotten != manyExtents/2 || h.Missing != manyExtents/2 {
 		t.Fatalf("%+v", h)
 	}
 
-	w.rig.mustWrite(film, 0, blocks(8*(manyExtents-7), 2))
-	w.wantDamaged(7)
-	w.rig.mustWrite(film, 0, blocks(8*manyExtents, 3))
-	w.wantDamaged(0)
+	healer.rig.mustWrite(film, 0, testBlocks(8*(manyExtents-7), 2))
+	healer.requireDamaged(7)
+	healer.rig.mustWrite(film, 0, testBlocks(8*manyExtents, 3))
+	healer.requireDamaged(0)
 }

@@ -18,14 +18,14 @@ import (
 	"dfs/net/testenv"
 )
 
-// full is a store that accepts no patches.
-type full struct {
+// fullStore is a store that accepts no patches.
+type fullStore struct {
 	repair.HealableStore
 	mu   sync.Mutex
 	kind fault.Kind // the error; Other means that it accepts them
 }
 
-func (f *full) Mend(ctx context.Context, p blockstore.RepairPatch) error {
+func (f *fullStore) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	f.mu.Lock()
 	kind := f.kind
 	f.mu.Unlock()
@@ -35,84 +35,92 @@ func (f *full) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	return f.HealableStore.Mend(ctx, p)
 }
 
-// ward is one peer of a rig with its LocalReplicaRepairer and its findings.
-type ward struct {
+// healerFixture is one peer of a rig with its LocalReplicaRepairer and its findings.
+type healerFixture struct {
 	*repair.LocalReplicaRepairer
-	rig   *rig
-	store *full
+	rig   *repairRig
+	store *fullStore
 
-	mu   sync.Mutex
-	told []repair.BadReplicaEvent
-	time time.Time
-	turn chan chan time.Time // the healer waits here
+	mu      sync.Mutex
+	events  []repair.BadReplicaEvent
+	time    time.Time
+	wakeups chan chan time.Time // the healer waits here
 }
 
-func newWard(r *rig, peer int) *ward {
-	w := &ward{rig: r, store: &full{HealableStore: r.stores[peer], kind: fault.Other}, time: time.Unix(1, 0),
-		turn: make(chan chan time.Time)}
-	w.LocalReplicaRepairer = &repair.LocalReplicaRepairer{
-		Self: r.ids[peer], Store: w.store, Propose: r.propose, Read: r.pool.ReadStored, MoveShard: r.MoveShard,
-		Intact: holders{r}.IntactBlocks, Members: r.view,
-		Latest: func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newest() },
-		Now:    func() time.Time { w.mu.Lock(); defer w.mu.Unlock(); return w.time },
-		After:  func(time.Duration) <-chan time.Time { c := make(chan time.Time, 1); w.turn <- c; return c },
-		Told:   func(f repair.BadReplicaEvent) { w.mu.Lock(); defer w.mu.Unlock(); w.told = append(w.told, f) },
+func newHealer(r *repairRig, peer int) *healerFixture {
+	healer := &healerFixture{
+		rig:     r,
+		store:   &fullStore{HealableStore: r.stores[peer], kind: fault.Other},
+		time:    time.Unix(1, 0),
+		wakeups: make(chan chan time.Time),
+	}
+	healer.LocalReplicaRepairer = &repair.LocalReplicaRepairer{
+		Self: r.ids[peer], Store: healer.store, Propose: r.propose, Read: r.pool.ReadStored, MoveShard: r.MoveShard,
+		Intact: rigHolders{r}.IntactBlocks, Members: r.clusterView,
+		Latest: func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newestView() },
+		Now:    func() time.Time { healer.mu.Lock(); defer healer.mu.Unlock(); return healer.time },
+		After:  func(time.Duration) <-chan time.Time { c := make(chan time.Time, 1); healer.wakeups <- c; return c },
+		Told: func(f repair.BadReplicaEvent) {
+			healer.mu.Lock()
+			defer healer.mu.Unlock()
+			healer.events = append(healer.events, f)
+		},
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
-	go func() { defer close(done); w.Run(ctx) }()
+	go func() { defer close(done); healer.Run(ctx) }()
 	r.t.Cleanup(func() {
 		cancel()
 		for {
 			select {
 			case <-done:
 				return
-			case <-w.turn:
+			case <-healer.wakeups:
 			}
 		}
 	})
-	return w
+	return healer
 }
 
-// rest advances the clock by d and returns when the healer has no more work.
-func (w *ward) rest(d time.Duration) {
-	w.mu.Lock()
-	w.time = w.time.Add(d)
-	w.mu.Unlock()
+// advanceUntilIdle advances the clock by d and returns when the healer has no more work.
+func (h *healerFixture) advanceUntilIdle(d time.Duration) {
+	h.mu.Lock()
+	h.time = h.time.Add(d)
+	h.mu.Unlock()
 	for range 2 { // a turn from before the clock was set does not count
-		c := <-w.turn
+		c := <-h.wakeups
 		c <- time.Time{}
 	}
-	c := <-w.turn
+	c := <-h.wakeups
 	c <- time.Time{}
 }
 
-func (w *ward) states() (all []repair.BadReplicaState) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, f := range w.told {
+func (h *healerFixture) states() (all []repair.BadReplicaState) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, f := range h.events {
 		all = append(all, f.State)
 	}
 	return all
 }
 
-func (w *ward) want(states ...repair.BadReplicaState) {
-	w.rig.t.Helper()
-	if got := w.states(); !slices.Equal(got, states) {
-		w.rig.t.Fatalf("findings %v, want %v", got, states)
+func (h *healerFixture) requireEvents(states ...repair.BadReplicaState) {
+	h.rig.t.Helper()
+	if got := h.states(); !slices.Equal(got, states) {
+		h.rig.t.Fatalf("findings %v, want %v", got, states)
 	}
 }
 
-// good fails the test unless the peer's store can read all blocks that the maps place there.
-func (w *ward) good(ino meta.Ino) {
-	w.rig.t.Helper()
-	for _, e := range w.rig.extents(ino) {
-		if !slices.Contains(e.Location.Peers, w.Self) {
+// requireReadable fails the test unless the peer's store can read all blocks that the maps place there.
+func (h *healerFixture) requireReadable(ino meta.Ino) {
+	h.rig.t.Helper()
+	for _, e := range h.rig.extents(ino) {
+		if !slices.Contains(e.Location.Peers, h.Self) {
 			continue
 		}
-		if _, err := stored(w.store, e); err != nil {
-			w.rig.t.Fatalf("%v: %v", e.Span, err)
+		if _, err := readStored(h.store, e); err != nil {
+			h.rig.t.Fatalf("%v: %v", e.Span, err)
 		}
 	}
 }
@@ -120,12 +128,12 @@ func (w *ward) good(ino meta.Ino) {
 // A rotten or missing replica is healed from another one and reported once, without an op in the log.
 func TestRottenAndMissingReplicasAreHealed(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", placement.Layout{Copies: 2, UnitBlocks: 8})
-	data := blocks(32, 1)
+	ino := r.createFile("f", placement.Layout{Copies: 2, UnitBlocks: 8})
+	data := testBlocks(32, 1)
 	r.mustWrite(ino, 0, data)
 	r.mustWrite(ino, 3*512, data[3*512:6*512]) // pieces
-	w := newWard(r, 0)
-	ops := r.proposed()
+	healer := newHealer(r, 0)
+	ops := r.proposalCount()
 	m := r.extents(ino)
 
 	for i, e := range m {
@@ -134,32 +142,32 @@ func TestRottenAndMissingReplicasAreHealed(t *testing.T) {
 		} else {
 			r.stores[0].Lose(e.Span.Extent) // its note is lost, too, so a walk finds the file
 		}
-		w.Suspect(e.Span.Extent, 0)
+		healer.Suspect(e.Span.Extent, 0)
 	}
-	w.rest(0)
-	w.rest(time.Minute)
+	healer.advanceUntilIdle(0)
+	healer.advanceUntilIdle(time.Minute)
 
-	r.same(ino, data)
-	w.good(ino)
-	if h := w.Stats(); h.Healed != h.Rotten+h.Missing || h.Healed == 0 || h.Waiting != 0 || h.Damaged != 0 {
+	r.requireContent(ino, data)
+	healer.requireReadable(ino)
+	if h := healer.Stats(); h.Healed != h.Rotten+h.Missing || h.Healed == 0 || h.Waiting != 0 || h.Damaged != 0 {
 		t.Fatalf("%+v", h)
 	}
-	if w.Pending() != 0 || r.proposed() != ops {
-		t.Fatal(w.Pending(), r.proposed()-ops)
+	if healer.Pending() != 0 || r.proposalCount() != ops {
+		t.Fatal(healer.Pending(), r.proposalCount()-ops)
 	}
 
-	w.Suspect(m[0].Span.Extent, 0) // this replica is good
-	w.rest(0)
-	if n := len(w.states()); n != int(2*w.Stats().Healed) {
-		t.Fatal(w.states())
+	healer.Suspect(m[0].Span.Extent, 0) // this replica is good
+	healer.advanceUntilIdle(0)
+	if n := len(healer.states()); n != int(2*healer.Stats().Healed) {
+		t.Fatal(healer.states())
 	}
 }
 
 // Two replicas that are rotten in different blocks heal each other.
 func TestReplicasHealEachOther(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", placement.Layout{Copies: 2})
-	data := blocks(64, 1)
+	ino := r.createFile("f", placement.Layout{Copies: 2})
+	data := testBlocks(64, 1)
 	r.mustWrite(ino, 0, data)
 	id := r.extents(ino)[0].Span.Extent
 	for b := range uint32(64) {
@@ -169,21 +177,21 @@ func TestReplicasHealEachOther(t *testing.T) {
 	}
 
 	for peer := range 2 {
-		w := newWard(r, peer)
-		w.Suspect(id, ino)
-		w.rest(0)
-		w.want(repair.Rotten, repair.Healed)
-		w.good(ino)
+		healer := newHealer(r, peer)
+		healer.Suspect(id, ino)
+		healer.advanceUntilIdle(0)
+		healer.requireEvents(repair.Rotten, repair.Healed)
+		healer.requireReadable(ino)
 	}
-	r.same(ino, data)
+	r.requireContent(ino, data)
 }
 
 // A block without a good replica is reported as damaged once, and the other blocks are saved. The damaged one is
 // checked again. It is forgotten when it was overwritten, and healed when another replica is back.
 func TestTheLastGoodCopyIsNeverLost(t *testing.T) {
 	r := newRig(t, 3)
-	ino := r.file("f", placement.Layout{Copies: 2})
-	data := blocks(16, 1)
+	ino := r.createFile("f", placement.Layout{Copies: 2})
+	data := testBlocks(16, 1)
 	r.mustWrite(ino, 0, data)
 	r.settle()
 	e := r.extents(ino)[0]
@@ -193,91 +201,91 @@ func TestTheLastGoodCopyIsNeverLost(t *testing.T) {
 	// An encrypted run is lost as a whole.
 	lost := e.Location.StoredSpan(blockstore.Span{Extent: id, First: 9, Count: 1})
 
-	w := newWard(r, mine)
+	healer := newHealer(r, mine)
 	r.stores[mine].Rot(id, 3)
 	r.stores[mine].Rot(id, 9)
 	r.stores[other].Rot(id, 9)
 
-	w.Suspect(id, 0)
-	w.rest(0)
-	w.want(repair.Rotten, repair.Damaged)
+	healer.Suspect(id, 0)
+	healer.advanceUntilIdle(0)
+	healer.requireEvents(repair.Rotten, repair.Damaged)
 	if c, err := r.stores[mine].Examine(ctx, id); err != nil ||
 		!slices.Equal(c.Bad, blockset.Of(lost.First, lost.Count)) {
 		t.Fatalf("%+v, %v", c, err)
 	}
 
-	w.rest(time.Hour)
-	w.want(repair.Rotten, repair.Damaged)
-	if h := w.Stats(); h.Damaged != 1 || h.Waiting != 1 || w.Pending() != 0 {
+	healer.advanceUntilIdle(time.Hour)
+	healer.requireEvents(repair.Rotten, repair.Damaged)
+	if h := healer.Stats(); h.Damaged != 1 || h.Waiting != 1 || healer.Pending() != 0 {
 		t.Fatalf("%+v", h)
 	}
 
 	r.mustWrite(ino, int64(lost.First)*512, data[lost.First*512:][:lost.Bytes()]) // overwriting heals
-	w.rest(time.Hour)
-	if h := w.Stats(); h.Damaged != 0 || h.Waiting != 0 {
+	healer.advanceUntilIdle(time.Hour)
+	if h := healer.Stats(); h.Damaged != 0 || h.Waiting != 0 {
 		t.Fatalf("%+v", h)
 	}
-	r.same(ino, data)
+	r.requireContent(ino, data)
 }
 
 // A replica on an absent peer does not count as lost.
 func TestHealingWaitsForPeers(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", placement.Layout{Copies: 2})
-	r.mustWrite(ino, 0, blocks(4, 1))
+	ino := r.createFile("f", placement.Layout{Copies: 2})
+	r.mustWrite(ino, 0, testBlocks(4, 1))
 	id := r.extents(ino)[0].Span.Extent
-	w := newWard(r, 0)
+	healer := newHealer(r, 0)
 	r.stores[0].Rot(id, 0)
 	r.setAway(true, r.ids[1])
 
-	w.Suspect(id, ino)
-	w.rest(0)
-	w.want(repair.Rotten)
+	healer.Suspect(id, ino)
+	healer.advanceUntilIdle(0)
+	healer.requireEvents(repair.Rotten)
 
 	r.setAway(false, r.ids[1])
-	w.rest(time.Hour)
-	w.want(repair.Rotten, repair.Healed)
+	healer.advanceUntilIdle(time.Hour)
+	healer.requireEvents(repair.Rotten, repair.Healed)
 }
 
 // A store that accepts no bytes gives up its replica only if another one was read completely.
 func TestAFullStoreRetiresItsReplica(t *testing.T) {
 	r := newRig(t, 3)
-	ino := r.file("f", placement.Layout{Copies: 2})
-	data := blocks(4, 1)
+	ino := r.createFile("f", placement.Layout{Copies: 2})
+	data := testBlocks(4, 1)
 	r.mustWrite(ino, 0, data)
 	r.settle()
 	e := r.extents(ino)[0]
 	mine := slices.Index(r.ids, e.Location.Peers[0])
 	other := slices.Index(r.ids, e.Location.Peers[1])
 
-	w := newWard(r, mine)
-	w.store.kind = fault.NoSpace
+	healer := newHealer(r, mine)
+	healer.store.kind = fault.NoSpace
 	r.stores[mine].Rot(e.Span.Extent, 0)
 	r.faults[other].Set(faulty.Rule{Method: faulty.Get, From: 2, Err: fault.New("get", fault.Unreachable, "")})
-	w.Suspect(e.Span.Extent, ino)
-	w.rest(0)
+	healer.Suspect(e.Span.Extent, ino)
+	healer.advanceUntilIdle(0)
 	if !slices.Equal(r.extents(ino)[0].Location.Peers, e.Location.Peers) {
 		t.Fatal("the replica was given up after one block was read elsewhere")
 	}
 
 	r.faults[other].Set()
-	r.before = func(meta.Op) { // another writer changes the file at this moment
-		r.before = nil
+	r.beforeOp = func(meta.Op) { // another writer changes the file at this moment
+		r.beforeOp = nil
 		r.mustWrite(ino, 2*512, data[2*512:3*512])
 	}
-	w.rest(time.Hour)
-	w.rest(time.Hour)
-	w.want(repair.Rotten, repair.Retired)
-	if r.below() != 2 {
+	healer.advanceUntilIdle(time.Hour)
+	healer.advanceUntilIdle(time.Hour)
+	healer.requireEvents(repair.Rotten, repair.Retired)
+	if r.extentsBelowTarget() != 2 {
 		t.Fatal("the leader does not see the missing copy")
 	}
 
-	r.quiet()
-	r.same(ino, data)
-	if r.below() != 0 {
+	r.runUntilIdle()
+	r.requireContent(ino, data)
+	if r.extentsBelowTarget() != 0 {
 		t.Fatal("the replica was not copied elsewhere")
 	}
-	r.exact(ino)
+	r.checkStoresMatchMaps(ino)
 }
 
 // After many random histories of writes, deletions and rot, the stores hold exactly the blocks of the maps, and the
@@ -289,13 +297,13 @@ func TestHealingOverManyHistories(t *testing.T) {
 		want := map[meta.Ino][]byte{}
 		var inos []meta.Ino
 		for i := range 4 {
-			ino := r.file(string(rune('a'+i)), placement.Layout{Copies: 2, UnitBlocks: 8})
-			want[ino] = blocks(24, byte(i))
+			ino := r.createFile(string(rune('a'+i)), placement.Layout{Copies: 2, UnitBlocks: 8})
+			want[ino] = testBlocks(24, byte(i))
 			inos = append(inos, ino)
 			r.mustWrite(ino, 0, want[ino])
 		}
 
-		wards := []*ward{newWard(r, 0), newWard(r, 1), newWard(r, 2)}
+		wards := []*healerFixture{newHealer(r, 0), newHealer(r, 1), newHealer(r, 2)}
 		for range 60 {
 			ino := inos[rng.IntN(len(inos))]
 			m := r.extents(ino)
@@ -304,7 +312,7 @@ func TestHealingOverManyHistories(t *testing.T) {
 			switch rng.IntN(4) {
 			case 0:
 				first, n := rng.IntN(20), 1+rng.IntN(4)
-				b := blocks(n, byte(rng.IntN(256)))
+				b := testBlocks(n, byte(rng.IntN(256)))
 				copy(want[ino][first*512:], b)
 				r.mustWrite(ino, int64(first)*512, b)
 				r.settle()
@@ -317,20 +325,20 @@ func TestHealingOverManyHistories(t *testing.T) {
 				}
 				wards[peer].Suspect(e.Span.Extent, 0)
 			}
-			wards[peer].rest(time.Minute) // before the other replica is healed
+			wards[peer].advanceUntilIdle(time.Minute) // before the other replica is healed
 		}
 
 		for _, ino := range inos {
-			r.same(ino, want[ino])
+			r.requireContent(ino, want[ino])
 		}
 
-		r.quiet()
+		r.runUntilIdle()
 		for _, w := range wards {
-			w.rest(time.Hour)
+			w.advanceUntilIdle(time.Hour)
 			if h := w.Stats(); h.Waiting != 0 || h.Damaged != 0 {
 				t.Fatalf("seed %d: %+v", seed, h)
 			}
 		}
-		r.exact(inos...)
+		r.checkStoresMatchMaps(inos...)
 	}
 }

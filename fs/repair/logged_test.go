@@ -18,30 +18,30 @@ import (
 )
 
 // LoggedExtent and AwaitsPeer implement pool.RaftLogExtentSource.
-func (r *rig) LoggedExtent(id blockstore.ID) (*blockstore.Extent, error) {
-	v := r.image()
+func (r *repairRig) LoggedExtent(id blockstore.ID) (*blockstore.Extent, error) {
+	v := r.metaView()
 	defer v.Close()
 	return v.LoggedExtent(id)
 }
 
-func (r *rig) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error) {
-	v := r.image()
+func (r *repairRig) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error) {
+	v := r.metaView()
 	defer v.Close()
 	return v.AwaitsPeer(id, p)
 }
 
-// indexed adds the method Live to a store. With full set, it takes no extents.
-type indexed struct {
+// liveIndexStore adds the method Live to a store. With full set, it takes no extents.
+type liveIndexStore struct {
 	*blockmem.Store
 	full *bool
 }
 
-func (s indexed) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
+func (s liveIndexStore) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
 	c, err := s.Examine(ctx, id)
 	return c.Live, err
 }
 
-func (s indexed) Put(ctx context.Context, b ...blockstore.Extent) error {
+func (s liveIndexStore) Put(ctx context.Context, b ...blockstore.Extent) error {
 	if s.full != nil && *s.full {
 		return fault.New("put", fault.NoSpace, "")
 	}
@@ -49,21 +49,21 @@ func (s indexed) Put(ctx context.Context, b ...blockstore.Extent) error {
 }
 
 // writeLogged is like write, but the commit carries the bytes if the pool allows that.
-func (r *rig) writeLogged(ino meta.Ino, off int64, data []byte) (meta.Result, error) {
+func (r *repairRig) writeLogged(ino meta.Ino, off int64, data []byte) (meta.Result, error) {
 	x, piece := r.pool.SealForLog(data, blockstore.ExtentOwner{Ino: uint64(ino), Off: off, Session: r.session},
 		r.stat(ino).Layout)
 	if x == nil {
 		return r.write(ino, off, data)
 	}
-	op := r.commit(ino, off, []pool.WrittenExtent{piece})
+	op := r.commitOp(ino, off, []pool.WrittenExtent{piece})
 	op.Logged = x
 	op.Synced = true
 	return r.apply(op)
 }
 
-func (r *rig) logged() []meta.LoggedExtentInfo {
+func (r *repairRig) loggedExtents() []meta.LoggedExtentInfo {
 	r.t.Helper()
-	v := r.image()
+	v := r.metaView()
 	defer v.Close()
 	list, err := v.AllLogged()
 	if err != nil {
@@ -72,15 +72,15 @@ func (r *rig) logged() []meta.LoggedExtentInfo {
 	return list
 }
 
-// withLogged returns a rig with a file of one logged extent, and its two peers. Neither is the rig's first.
-func withLogged(t *testing.T) (r *rig, ino meta.Ino, data []byte, holders []cluster.PeerID) {
+// newLoggedExtentRig returns a rig with a file of one logged extent, and its two peers. Neither is the rig's first.
+func newLoggedExtentRig(t *testing.T) (r *repairRig, ino meta.Ino, data []byte, holders []cluster.PeerID) {
 	keys := func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil }
 	r = newRigWith(t, 5, crypt.NewKeyRing(keys))
-	ino = r.file("f", placement.Layout{Copies: 2})
-	data = blocks(11, 1)
+	ino = r.createFile("f", placement.Layout{Copies: 2})
+	data = testBlocks(11, 1)
 	r.setAway(true, r.ids[0])
-	if _, err := r.writeLogged(ino, 0, data); err != nil || len(r.logged()) != 1 {
-		t.Fatalf("%d extents are logged, %v", len(r.logged()), err)
+	if _, err := r.writeLogged(ino, 0, data); err != nil || len(r.loggedExtents()) != 1 {
+		t.Fatalf("%d extents are logged, %v", len(r.loggedExtents()), err)
 	}
 	r.setAway(false, r.ids[0])
 	return r, ino, data, r.extents(ino)[0].Location.Peers
@@ -88,91 +88,92 @@ func withLogged(t *testing.T) (r *rig, ino meta.Ino, data []byte, holders []clus
 
 // A peer that is away has the bytes waiting for it, however long that takes. Nobody takes them for lost.
 func TestLoggedExtentWaitsForAnAbsentPeer(t *testing.T) {
-	r, ino, data, holders := withLogged(t)
+	r, ino, data, holders := newLoggedExtentRig(t)
 	i := slices.Index(r.ids, holders[0])
-	r.same(ino, data)
+	r.requireContent(ino, data)
 
-	r.mustWrite(ino, int64(len(data)), blocks(1, 2)) // the StartupVerifier looks at files with unsynced commits
-	v := repair.StartupVerifier{Self: holders[0], View: r.newest, Store: indexed{Store: r.stores[i]},
+	r.mustWrite(ino, int64(len(data)), testBlocks(1, 2)) // the StartupVerifier looks at files with unsynced commits
+	v := repair.StartupVerifier{Self: holders[0], View: r.newestView, Store: liveIndexStore{Store: r.stores[i]},
 		Propose: r.propose}
-	if lost, damaged, err := v.Run(ctx); lost+damaged+r.claimed(i) != 0 || err != nil {
+	if lost, damaged, err := v.Run(ctx); lost+damaged+r.checkReplicas(i) != 0 || err != nil {
 		t.Fatalf("%d lost, %d damaged, %v", lost, damaged, err)
 	}
 
 	r.setAway(true, holders[0])
-	r.quiet()
-	if len(r.logged()) != 1 {
+	r.runUntilIdle()
+	if len(r.loggedExtents()) != 1 {
 		t.Fatal("the extent does not wait")
 	}
 
 	r.setAway(true, holders[1])
 	r.setAway(false, holders[0])
-	r.quiet()
-	if len(r.logged()) != 0 {
+	r.runUntilIdle()
+	if len(r.loggedExtents()) != 0 {
 		t.Fatal("the extent still waits")
 	}
 
 	r.setAway(false, holders[1])
-	r.same(ino, append(data, blocks(1, 2)...))
-	r.exact(ino)
+	r.requireContent(ino, append(data, testBlocks(1, 2)...))
+	r.checkStoresMatchMaps(ino)
 }
 
 // If both peers are removed before either has stored the extent, repair copies it from the state.
 func TestLoggedExtentOutlivesItsPeers(t *testing.T) {
-	r, ino, data, holders := withLogged(t)
-	r.remove(holders[0])
-	r.remove(holders[1])
+	r, ino, data, holders := newLoggedExtentRig(t)
+	r.removeMember(holders[0])
+	r.removeMember(holders[1])
 	if err := r.ExcuseFormerPeers(ctx); err != nil {
 		t.Fatal(err)
 	}
 
-	r.quiet()
-	r.same(ino, data)
-	r.exact(ino)
-	if n := r.below(); n != 0 {
+	r.runUntilIdle()
+	r.requireContent(ino, data)
+	r.checkStoresMatchMaps(ino)
+	if n := r.extentsBelowTarget(); n != 0 {
 		t.Errorf("%d extents lack copies", n)
 	}
 
-	r.mustWrite(ino, 0, blocks(11, 2))
-	r.quiet()
-	if err := r.ExcuseFormerPeers(ctx); err != nil || len(r.logged()) != 0 {
-		t.Errorf("%d extents are logged that no file uses, %v", len(r.logged()), err)
+	r.mustWrite(ino, 0, testBlocks(11, 2))
+	r.runUntilIdle()
+	if err := r.ExcuseFormerPeers(ctx); err != nil || len(r.loggedExtents()) != 0 {
+		t.Errorf("%d extents are logged that no file uses, %v", len(r.loggedExtents()), err)
 	}
 }
 
 // A store that is full leaves the location, so that another peer gets the copy.
 func TestLoggedExtentOnAFullPeer(t *testing.T) {
-	r, ino, data, holders := withLogged(t)
+	r, ino, data, holders := newLoggedExtentRig(t)
 	i := slices.Index(r.ids, holders[0])
 	full := true
-	r.storers[i].Store = indexed{r.stores[i], &full}
+	r.logFlushers[i].Store = liveIndexStore{r.stores[i], &full}
 
-	if r.claimed(i) != 0 {
+	if r.checkReplicas(i) != 0 {
 		t.Fatal("the extent counts as lost before the store has refused it")
 	}
-	if deletable, err := r.storers[i].StorePending(ctx); fault.KindOf(err) != fault.NoSpace || deletable != r.now() {
-		t.Fatalf("deletions up to %d of %d, %v", deletable, r.now(), err)
+	if deletable, err := r.logFlushers[i].StorePending(ctx); fault.KindOf(err) != fault.NoSpace ||
+		deletable != r.logIndex() {
+		t.Fatalf("deletions up to %d of %d, %v", deletable, r.logIndex(), err)
 	}
-	if r.claimed(i) != 1 {
+	if r.checkReplicas(i) != 1 {
 		t.Fatal("the peer stays in the location")
 	}
 
 	r.setAway(true, holders[0])
-	r.quiet()
-	r.same(ino, data)
+	r.runUntilIdle()
+	r.requireContent(ino, data)
 	if got := r.extents(ino)[0].Location.Peers; len(got) != 2 || slices.Contains(got, holders[0]) {
 		t.Errorf("it is on %v", got)
 	}
 
-	r.remove(holders[0])
-	if err := r.ExcuseFormerPeers(ctx); err != nil || len(r.logged()) != 0 {
-		t.Errorf("%d extents wait for a removed peer, %v", len(r.logged()), err)
+	r.removeMember(holders[0])
+	if err := r.ExcuseFormerPeers(ctx); err != nil || len(r.loggedExtents()) != 0 {
+		t.Errorf("%d extents wait for a removed peer, %v", len(r.loggedExtents()), err)
 	}
-	r.exact(ino)
+	r.checkStoresMatchMaps(ino)
 }
 
 func TestWritesThatAreNotLogged(t *testing.T) {
-	r, _, data, _ := withLogged(t)
+	r, _, data, _ := newLoggedExtentRig(t)
 	expect := func(why string, w placement.Layout) {
 		t.Helper()
 		if x, _ := r.pool.SealForLog(data[:blockstore.Size], blockstore.ExtentOwner{}, w); x != nil {

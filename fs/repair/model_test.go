@@ -16,20 +16,20 @@ import (
 	"dfs/net/testenv"
 )
 
-var seed = flag.Uint64("seed", 0, "seed of the only history to run; 0 runs some")
+var seedFlag = flag.Uint64("seed", 0, "seed of the only history to run; 0 runs some")
 
 // Files are written, truncated and removed while members come and go. Every pass runs now and then, some of them with
 // old reports. When everything is quiet, every extent has its copies, every store holds exactly the blocks of the maps,
 // and the files equal byte arrays.
 func TestHistories(t *testing.T) {
 	first, n := testenv.FirstSeed(), testenv.ByTier[uint64](6, 60, 600)
-	if *seed != 0 {
-		first = *seed
+	if *seedFlag != 0 {
+		first = *seedFlag
 		n = 1
 	}
 	for s := first; s < first+n; s++ {
 		ok := t.Run(fmt.Sprint("seed=", s), func(t *testing.T) {
-			clocktest.Run(t, func(t *testing.T) { play(t, s) })
+			clocktest.Run(t, func(t *testing.T) { runRandomHistory(t, s) })
 		})
 		if !ok {
 			return
@@ -37,54 +37,54 @@ func TestHistories(t *testing.T) {
 	}
 }
 
-// history is a rig with a model of its files.
-type history struct {
-	*rig
-	rng   *rand.Rand
-	files map[meta.Ino][]byte
-	names map[meta.Ino]string
-	made  int
+// randomHistory is a rig with a model of its files.
+type randomHistory struct {
+	*repairRig
+	rng          *rand.Rand
+	files        map[meta.Ino][]byte
+	names        map[meta.Ino]string
+	filesCreated int
 }
 
-func play(t *testing.T, seed uint64) {
-	h := &history{rig: newRig(t, 3+int(seed%2)), rng: rand.New(rand.NewPCG(seed, 1)),
+func runRandomHistory(t *testing.T, seed uint64) {
+	h := &randomHistory{repairRig: newRig(t, 3+int(seed%2)), rng: rand.New(rand.NewPCG(seed, 1)),
 		files: map[meta.Ino][]byte{}, names: map[meta.Ino]string{}}
-	stop := h.run()
+	stop := h.startPool()
 	defer stop()
 	for range 80 {
-		h.step()
+		h.applyRandomStep()
 		time.Sleep(time.Second)
 	}
 
 	h.setAway(false, h.ids...)
-	h.before = nil
-	h.quiet()
+	h.beforeOp = nil
+	h.runUntilIdle()
 	time.Sleep(time.Minute) // the pool deletes the bytes of failed attempts
 	h.endSession()
 	h.sweepAll()
 
-	if n := h.below(); n != 0 {
+	if n := h.extentsBelowTarget(); n != 0 {
 		t.Errorf("%d extents are below their copies", n)
 	}
-	if n := len(h.logged()); n != 0 {
+	if n := len(h.loggedExtents()); n != 0 {
 		t.Errorf("%d extents are still logged", n)
 	}
 
 	var inos []meta.Ino
 	for ino, want := range h.files {
 		inos = append(inos, ino)
-		h.same(ino, want)
+		h.requireContent(ino, want)
 	}
-	h.exact(inos...)
+	h.checkStoresMatchMaps(inos...)
 
-	v := h.image()
+	v := h.metaView()
 	defer v.Close()
 	if u, err := v.Usage(); err != nil || int(u.Inodes) != len(inos)+1 {
 		t.Errorf("%+v for %d files, %v", u, len(inos), err)
 	}
 }
 
-func (h *history) pick() (meta.Ino, bool) {
+func (h *randomHistory) pickFile() (meta.Ino, bool) {
 	for ino := range h.files {
 		low := ino
 		for other := range h.files {
@@ -105,17 +105,17 @@ func (h *history) pick() (meta.Ino, bool) {
 	return 0, false
 }
 
-func (h *history) step() {
+func (h *randomHistory) applyRandomStep() {
 	switch h.rng.IntN(20) {
 	case 0:
 		if len(h.files) < 4 {
-			h.made++
-			name := fmt.Sprint(h.made)
+			h.filesCreated++
+			name := fmt.Sprint(h.filesCreated)
 			w := placement.Layout{Copies: uint8(h.rng.IntN(4)), UnitBlocks: uint32(h.rng.IntN(3) * 3)}
 			if h.rng.IntN(2) == 0 {
 				w = placement.Layout{Data: 2, Parity: 1}
 			}
-			ino := h.file(name, w)
+			ino := h.createFile(name, w)
 			h.files[ino] = nil
 			h.names[ino] = name
 		}
@@ -124,18 +124,18 @@ func (h *history) step() {
 	case 5:
 		h.truncate()
 	case 6:
-		if ino, ok := h.pick(); ok && h.rng.IntN(3) == 0 {
-			h.do(meta.Unlink{Dir: meta.Root, Name: h.names[ino]})
+		if ino, ok := h.pickFile(); ok && h.rng.IntN(3) == 0 {
+			h.mustApply(meta.Unlink{Dir: meta.Root, Name: h.names[ino]})
 			delete(h.files, ino)
 		}
 	case 7: // at most one member is away
 		h.setAway(false, h.ids...)
 		h.setAway(h.rng.IntN(4) > 0, h.ids[h.rng.IntN(len(h.ids))])
 	case 8:
-		h.before = nil
+		h.beforeOp = nil
 		if h.rng.IntN(2) == 0 { // something happens in between
 			calls := 0
-			h.before = func(meta.Op) {
+			h.beforeOp = func(meta.Op) {
 				h.mu.Lock()
 				calls++
 				now := calls == 2
@@ -145,14 +145,14 @@ func (h *history) step() {
 				}
 			}
 		}
-		h.raise()
-		h.before = nil
+		h.restoreCopies()
+		h.beforeOp = nil
 	case 9:
 		h.settle()
 	case 10:
-		h.bury()
+		h.reapOrphans()
 	case 12:
-		h.gather()
+		h.defragmentRandomFile()
 	case 13, 14:
 		h.clone()
 	case 15:
@@ -161,7 +161,7 @@ func (h *history) step() {
 		h.convert()
 	case 19:
 		if h.rng.IntN(3) == 0 {
-			h.leave()
+			h.removeRandomMember()
 		}
 	case 11:
 		if h.rng.IntN(3) == 0 {
@@ -171,15 +171,16 @@ func (h *history) step() {
 	}
 }
 
-// gather defragments a file, sometimes while it is written.
-func (h *history) gather() {
-	if ino, ok := h.pick(); ok {
-		h.disturbed(func() { _, _ = h.DefragmentWindow(ctx, ino, 0) }) // it may fail by a conflict or for lack of peers
+// defragmentRandomFile defragments a file, sometimes while it is written.
+func (h *randomHistory) defragmentRandomFile() {
+	if ino, ok := h.pickFile(); ok {
+		// It may fail by a conflict or for lack of peers.
+		h.withRandomWrite(func() { _, _ = h.DefragmentWindow(ctx, ino, 0) })
 	}
 }
 
 // convert converts files to stripes, sometimes while they are written.
-func (h *history) convert() {
+func (h *randomHistory) convert() {
 	if h.rng.IntN(2) == 0 {
 		h.settle()
 	}
@@ -189,35 +190,35 @@ func (h *history) convert() {
 	}
 	slices.Sort(inos)
 	// It may fail for lack of peers.
-	h.disturbed(func() {
+	h.withRandomWrite(func() {
 		_, _ = h.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
 	})
 }
 
-// leave removes a member for good when everything is in order. Others join if too few are left for all copies.
-func (h *history) leave() {
+// removeRandomMember drains and removes a member once repair is idle. Others join if too few are left for all copies.
+func (h *randomHistory) removeRandomMember() {
 	h.setAway(false, h.ids...)
-	h.before = nil
-	h.quiet()
+	h.beforeOp = nil
+	h.runUntilIdle()
 	gone := h.ids[1+h.rng.IntN(len(h.ids)-1)]
 	h.drain(gone)
-	h.quiet()
-	h.remove(gone)
+	h.runUntilIdle()
+	h.removeMember(gone)
 
 	for ino, want := range h.files {
-		h.same(ino, want)
+		h.requireContent(ino, want)
 	}
 	for len(h.ids) < 3 || (h.rng.IntN(2) == 0 && len(h.ids) < 5) {
-		h.join()
+		h.addMember()
 	}
 }
 
-// disturbed runs a pass. Sometimes a write happens in the middle of it.
-func (h *history) disturbed(pass func()) {
-	h.before = nil
+// withRandomWrite runs a pass. Sometimes a write happens in the middle of it.
+func (h *randomHistory) withRandomWrite(pass func()) {
+	h.beforeOp = nil
 	if h.rng.IntN(2) == 0 {
 		once := true
-		h.before = func(meta.Op) {
+		h.beforeOp = func(meta.Op) {
 			h.mu.Lock()
 			now := once
 			once = false
@@ -228,16 +229,16 @@ func (h *history) disturbed(pass func()) {
 		}
 	}
 	pass()
-	h.before = nil
+	h.beforeOp = nil
 }
 
-func (h *history) overwrite() {
-	ino, ok := h.pick()
+func (h *randomHistory) overwrite() {
+	ino, ok := h.pickFile()
 	if !ok {
 		return
 	}
 	off, n := h.rng.IntN(24), 1+h.rng.IntN(12)
-	data := blocks(n, byte(h.rng.Uint32()))
+	data := testBlocks(n, byte(h.rng.Uint32()))
 	at := int64(off) * blockstore.Size
 
 	write := h.write
@@ -257,14 +258,14 @@ func (h *history) overwrite() {
 }
 
 // clone clones a part of a file into another file, or into the same one.
-func (h *history) clone() {
-	src, ok := h.pick()
+func (h *randomHistory) clone() {
+	src, ok := h.pickFile()
 	if !ok {
 		return
 	}
-	dst, _ := h.pick()
+	dst, _ := h.pickFile()
 	for try := 0; try < 9 && (dst == src || h.stat(dst).Layout != h.stat(src).Layout); try++ {
-		dst, _ = h.pick()
+		dst, _ = h.pickFile()
 	}
 	if len(h.files[src]) < blockstore.Size {
 		return
@@ -289,19 +290,19 @@ func (h *history) clone() {
 	h.files[dst] = f
 }
 
-func (h *history) punch() {
-	ino, ok := h.pick()
+func (h *randomHistory) punch() {
+	ino, ok := h.pickFile()
 	if !ok {
 		return
 	}
 	off, n := h.rng.IntN(24), 1+h.rng.IntN(8)
-	h.do(meta.PunchHole{Ino: ino, Off: int64(off * blockstore.Size), N: int64(n * blockstore.Size)})
+	h.mustApply(meta.PunchHole{Ino: ino, Off: int64(off * blockstore.Size), N: int64(n * blockstore.Size)})
 	f := h.files[ino]
 	clear(f[min(len(f), off*blockstore.Size):min(len(f), (off+n)*blockstore.Size)])
 }
 
-func (h *history) truncate() {
-	ino, ok := h.pick()
+func (h *randomHistory) truncate() {
+	ino, ok := h.pickFile()
 	if !ok {
 		return
 	}

@@ -21,9 +21,9 @@ func TestDataFollowsAMove(t *testing.T) {
 	} {
 		t.Run(c.from+" to "+c.to, func(t *testing.T) {
 			r := newRig(t, 4)
-			r.fact(state.RaiseFormatLevel{Level: level.Safety})
+			r.applyFact(state.RaiseFormatLevel{Level: level.Safety})
 			create := func(dir meta.Ino, name string, typ meta.InodeType) meta.Ino {
-				return r.do(meta.Create{Dir: dir, Name: name, Type: typ}).Inode.Ino
+				return r.mustApply(meta.Create{Dir: dir, Name: name, Type: typ}).Inode.Ino
 			}
 
 			from, to := create(meta.Root, "from", meta.Dir), create(meta.Root, "to", meta.Dir)
@@ -32,20 +32,20 @@ func TestDataFollowsAMove(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				r.do(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: w})
+				r.mustApply(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: w})
 			}
 
 			deep := create(create(from, "d", meta.Dir), "deep", meta.Dir)
 			inos := []meta.Ino{create(from, "f", meta.File), create(deep, "g", meta.File)}
 			want := map[meta.Ino][]byte{}
 			for i, ino := range inos {
-				want[ino] = blocks(16, byte(i))
+				want[ino] = testBlocks(16, byte(i))
 				r.mustWrite(ino, 0, want[ino])
 			}
 			r.convert(inos...)
 
 			for _, name := range []string{"f", "d"} {
-				r.do(meta.Rename{OldDir: from, OldName: name, NewDir: to, NewName: name})
+				r.mustApply(meta.Rename{OldDir: from, OldName: name, NewDir: to, NewName: name})
 			}
 
 			survives := func() int {
@@ -59,19 +59,19 @@ func TestDataFollowsAMove(t *testing.T) {
 			}
 
 			seemsDone := func() bool {
-				v := r.image()
+				v := r.metaView()
 				defer v.Close()
 				moving, err := v.HasPendingMoves()
 				if err != nil {
 					t.Fatal(err)
 				}
-				return !moving && r.below() == 0
+				return !moving && r.extentsBelowTarget() == 0
 			}
 
 			for _, step := range []func() error{
 				func() error { return r.FollowMoves(ctx) },
 				func() error { return r.ConvertMoved(ctx, 1<<40) },
-				func() error { r.raise(); return nil },
+				func() error { r.restoreCopies(); return nil },
 			} {
 				if seemsDone() && survives() < c.survives {
 					t.Fatalf("nothing seems left to do, and the files survive %d failures", survives())
@@ -84,9 +84,9 @@ func TestDataFollowsAMove(t *testing.T) {
 			if !seemsDone() || survives() != c.survives {
 				t.Fatalf("done: %v; the files survive %d failures", seemsDone(), survives())
 			}
-			r.quiet()
-			r.exact(inos...)
-			r.sameAll(want)
+			r.runUntilIdle()
+			r.checkStoresMatchMaps(inos...)
+			r.requireContents(want)
 		})
 	}
 }

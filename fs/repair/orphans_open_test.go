@@ -13,12 +13,12 @@ import (
 	"dfs/net/testenv"
 )
 
-// holder is one mount as the leader sees it: the changes its kernel has acknowledged, the files that its programs have
-// open, and its reports that are on their way to the leader, in order.
-type holder struct {
-	chosen uint64
-	open   map[meta.Ino]bool
-	mail   []repair.PeerSyncWatermarks
+// laggingMount is one mount as the leader sees it: the changes its kernel has acknowledged, the files that its programs
+// have open, and its reports that are on their way to the leader, in order.
+type laggingMount struct {
+	acked          uint64
+	open           map[meta.Ino]bool
+	pendingReports []repair.PeerSyncWatermarks
 }
 
 // Three mounts open, unlink and close files. Each lags behind the log, and their reports lag further, while the leader
@@ -26,18 +26,18 @@ type holder struct {
 // the end.
 func TestOpenFilesAreNotReaped(t *testing.T) {
 	first, n := testenv.FirstSeed(), testenv.ByTier[uint64](6, 60, 600)
-	if *seed != 0 {
-		first = *seed
+	if *seedFlag != 0 {
+		first = *seedFlag
 		n = 1
 	}
 	for s := first; s < first+n; s++ {
-		t.Run(fmt.Sprint("seed=", s), func(t *testing.T) { playBurials(t, rand.New(rand.NewPCG(s, 15))) })
+		t.Run(fmt.Sprint("seed=", s), func(t *testing.T) { runRandomReaping(t, rand.New(rand.NewPCG(s, 15))) })
 	}
 }
 
-func playBurials(t *testing.T, rng *rand.Rand) {
+func runRandomReaping(t *testing.T, rng *rand.Rand) {
 	r := newRig(t, 1)
-	mounts := []*holder{{open: map[meta.Ino]bool{}}, {open: map[meta.Ino]bool{}}, {open: map[meta.Ino]bool{}}}
+	mounts := []*laggingMount{{open: map[meta.Ino]bool{}}, {open: map[meta.Ino]bool{}}, {open: map[meta.Ino]bool{}}}
 	sessions := []uint64{11, 12, 13}
 	heard := make([]repair.PeerSyncWatermarks, len(mounts))
 	gone := map[meta.Ino]uint64{} // by the index of the unlink
@@ -46,21 +46,21 @@ func playBurials(t *testing.T, rng *rand.Rand) {
 
 	report := func(i int) {
 		m := mounts[i]
-		w := repair.PeerSyncWatermarks{Session: sessions[i], Acked: m.chosen}
+		w := repair.PeerSyncWatermarks{Session: sessions[i], Acked: m.acked}
 		for ino := range m.open {
-			if at, ok := gone[ino]; ok && at <= m.chosen {
+			if at, ok := gone[ino]; ok && at <= m.acked {
 				w.Held = append(w.Held, ino)
 			}
 		}
-		m.mail = append(m.mail, w)
+		m.pendingReports = append(m.pendingReports, w)
 	}
 	deliver := func(i int) {
-		if m := mounts[i]; len(m.mail) > 0 {
-			heard[i], m.mail = m.mail[0], m.mail[1:]
+		if m := mounts[i]; len(m.pendingReports) > 0 {
+			heard[i], m.pendingReports = m.pendingReports[0], m.pendingReports[1:]
 		}
 	}
 
-	bury := func() {
+	reap := func() {
 		if err := r.ReapOrphans(ctx, heard, sessions); err != nil {
 			t.Fatal(err)
 		}
@@ -77,13 +77,13 @@ func playBurials(t *testing.T, rng *rand.Rand) {
 		switch rng.IntN(8) {
 		case 0:
 			name := fmt.Sprintf("f%d", len(files))
-			ino := r.file(name, placement.Layout{})
+			ino := r.createFile(name, placement.Layout{})
 			files = append(files, ino)
 			names[ino] = name
 		case 1, 2: // opens by a name that the mount still knows
 			if len(files) > 0 {
 				ino := files[rng.IntN(len(files))]
-				if at, ok := gone[ino]; !ok || m.chosen < at {
+				if at, ok := gone[ino]; !ok || m.acked < at {
 					m.open[ino] = true
 				}
 			}
@@ -91,8 +91,8 @@ func playBurials(t *testing.T, rng *rand.Rand) {
 			if len(files) > 0 {
 				ino := files[rng.IntN(len(files))]
 				if _, ok := gone[ino]; !ok {
-					r.do(meta.Unlink{Dir: meta.Root, Name: names[ino], Time: 1})
-					gone[ino] = r.now()
+					r.mustApply(meta.Unlink{Dir: meta.Root, Name: names[ino], Time: 1})
+					gone[ino] = r.logIndex()
 				}
 			}
 		case 4:
@@ -101,27 +101,27 @@ func playBurials(t *testing.T, rng *rand.Rand) {
 				break
 			}
 		case 5:
-			m.chosen += rng.Uint64N(r.now() - m.chosen + 1)
+			m.acked += rng.Uint64N(r.logIndex() - m.acked + 1)
 			report(i)
 		case 6:
 			deliver(i)
 		case 7:
-			bury()
+			reap()
 		}
 	}
 
 	for range 4 {
 		for i, m := range mounts {
 			clear(m.open)
-			m.chosen = r.now()
-			m.mail = nil
+			m.acked = r.logIndex()
+			m.pendingReports = nil
 			report(i)
 			deliver(i)
 		}
-		bury()
+		reap()
 	}
 
-	v := r.image()
+	v := r.metaView()
 	defer v.Close()
 	for ino := range gone {
 		if _, err := v.Stat(ino); !errors.Is(err, fault.NotExist) {

@@ -10,9 +10,9 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func (r *rig) orphans() []meta.Ino {
+func (r *repairRig) orphans() []meta.Ino {
 	r.t.Helper()
-	v := r.image()
+	v := r.metaView()
 	defer v.Close()
 	list, err := v.Orphans(0, 1<<20)
 	if err != nil {
@@ -25,14 +25,14 @@ func (r *rig) orphans() []meta.Ino {
 func TestAbsentMountKeepsOnlyFilesItMayKnow(t *testing.T) {
 	r := newRig(t, 2)
 	orphan := func(creator uint64) meta.Ino {
-		ino := r.file("f", two)
-		r.Applied(&meta.Change{Index: r.now(), Session: creator, Delegated: []meta.Ino{ino}})
-		r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
+		ino := r.createFile("f", twoCopies)
+		r.Applied(&meta.Change{Index: r.logIndex(), Session: creator, Delegated: []meta.Ino{ino}})
+		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "f"})
 		return ino
 	}
 
 	older := orphan(1)
-	absent := repair.AbsentSession{Session: 2, Unseen: r.now()}
+	absent := repair.AbsentSession{Session: 2, Unseen: r.logIndex()}
 	itsOwn, open, newer := orphan(2), orphan(1), orphan(1)
 	for _, c := range []struct {
 		what   string
@@ -45,8 +45,8 @@ func TestAbsentMountKeepsOnlyFilesItMayKnow(t *testing.T) {
 		{"it has no mount", repair.PeerSyncWatermarks{Session: 2, NoMount: true}, nil, []meta.Ino{open}},
 	} {
 		for range 2 {
-			words := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.now(), Held: []meta.Ino{open}}, c.last}
-			if err := r.ReapOrphans(ctx, words, []uint64{1, 2}, c.absent...); err != nil {
+			reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex(), Held: []meta.Ino{open}}, c.last}
+			if err := r.ReapOrphans(ctx, reports, []uint64{1, 2}, c.absent...); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -59,12 +59,12 @@ func TestAbsentMountKeepsOnlyFilesItMayKnow(t *testing.T) {
 func TestManyOrphansGoInTwoPasses(t *testing.T) {
 	r := newRig(t, 1)
 	for range 1500 {
-		r.file("f", two)
-		r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
+		r.createFile("f", twoCopies)
+		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "f"})
 	}
 
 	for range 2 {
-		if err := r.ReapOrphans(ctx, []repair.PeerSyncWatermarks{{Session: 1, Acked: r.now()}},
+		if err := r.ReapOrphans(ctx, []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex()}},
 			[]uint64{1}); err != nil {
 			t.Fatal(err)
 		}
@@ -76,19 +76,19 @@ func TestManyOrphansGoInTwoPasses(t *testing.T) {
 
 func TestLargeOrphanOnASlowLogIsFreedWithinThePassesTimeLimit(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r, _ := withSingleBlocks(t, 8*meta.DropMax)
-		r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
-		r.before = func(meta.Op) { time.Sleep(repair.ReapTimeout / 7) }
+		r, _ := newSingleBlockRig(t, 8*meta.DropMax)
+		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "f"})
+		r.beforeOp = func(meta.Op) { time.Sleep(repair.ReapTimeout / 7) }
 
 		for pass := 0; len(r.orphans()) > 0; pass++ {
 			began := time.Now()
-			r.bury()
+			r.reapOrphans()
 			if took := time.Since(began); took >= repair.ReapTimeout || pass > 8 {
 				t.Fatalf("pass %d takes %v", pass, took)
 			}
 		}
 
-		r.quiet()
-		r.exact()
+		r.runUntilIdle()
+		r.checkStoresMatchMaps()
 	})
 }

@@ -21,64 +21,64 @@ import (
 	"dfs/net/testenv"
 )
 
-// small is a rig with small files, and a model of them.
-type small struct {
-	*rig
+// smallFilesRig is a rig with small files, and a model of them.
+type smallFilesRig struct {
+	*repairRig
 	want  map[meta.Ino][]byte
 	names map[meta.Ino]string
 }
 
-func withSmall(r *rig, n int, w placement.Layout) *small {
-	s := &small{rig: r, want: map[meta.Ino][]byte{}, names: map[meta.Ino]string{}}
+func newSmallFilesRig(r *repairRig, n int, w placement.Layout) *smallFilesRig {
+	s := &smallFilesRig{repairRig: r, want: map[meta.Ino][]byte{}, names: map[meta.Ino]string{}}
 	for i := range n {
-		s.put(s.create(w), 0, blocks(1+i%meta.SmallBlocks, byte(i)))
+		s.writeAt(s.create(w), 0, testBlocks(1+i%meta.SmallBlocks, byte(i)))
 	}
 	return s
 }
 
-func (s *small) create(w placement.Layout) meta.Ino {
+func (s *smallFilesRig) create(w placement.Layout) meta.Ino {
 	name := fmt.Sprint("f", len(s.names))
-	ino := s.file(name, w)
+	ino := s.createFile(name, w)
 	s.want[ino] = nil
 	s.names[ino] = name
 	return ino
 }
 
-func (s *small) inos() []meta.Ino { return slices.Sorted(maps.Keys(s.want)) }
+func (s *smallFilesRig) inos() []meta.Ino { return slices.Sorted(maps.Keys(s.want)) }
 
-func (s *small) put(ino meta.Ino, off int, data []byte) {
+func (s *smallFilesRig) writeAt(ino meta.Ino, off int, data []byte) {
 	s.mustWrite(ino, int64(off), data)
 	s.resize(ino, max(len(s.want[ino]), off+len(data)))
 	copy(s.want[ino][off:], data)
 }
 
-func (s *small) resize(ino meta.Ino, size int) {
+func (s *smallFilesRig) resize(ino meta.Ino, size int) {
 	b := make([]byte, size)
 	copy(b, s.want[ino])
 	s.want[ino] = b
 }
 
-func (s *small) truncate(ino meta.Ino, size int) {
-	s.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: int64(size)})
+func (s *smallFilesRig) truncate(ino meta.Ino, size int) {
+	s.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: int64(size)})
 	s.resize(ino, size)
 }
 
-func (s *small) clone(ino meta.Ino) meta.Ino {
+func (s *smallFilesRig) clone(ino meta.Ino) meta.Ino {
 	to := s.create(s.stat(ino).Layout)
 	if n := len(s.want[ino]); n > 0 {
-		s.do(meta.CloneRange{Src: ino, Dst: to, N: int64(n)})
+		s.mustApply(meta.CloneRange{Src: ino, Dst: to, N: int64(n)})
 	}
 	s.want[to] = slices.Clone(s.want[ino])
 	return to
 }
 
-func (s *small) unlink(ino meta.Ino) {
-	s.do(meta.Unlink{Dir: meta.Root, Name: s.names[ino]})
+func (s *smallFilesRig) unlink(ino meta.Ino) {
+	s.mustApply(meta.Unlink{Dir: meta.Root, Name: s.names[ino]})
 	delete(s.want, ino)
 }
 
-// walk is the leader's walk. It returns the number of packed pieces.
-func (s *small) walk() int {
+// runPackPass is the leader's walk. It returns the number of packed pieces.
+func (s *smallFilesRig) runPackPass() int {
 	s.t.Helper()
 	s.settle()
 	time.Sleep(time.Second) // IDs have a resolution of milliseconds
@@ -89,34 +89,34 @@ func (s *small) walk() int {
 	return done.Packed
 }
 
-// check lets all passes finish, and compares files and stores with the model.
-func (s *small) check() {
+// checkAgainstModel lets all passes finish, and compares files and stores with the model.
+func (s *smallFilesRig) checkAgainstModel() {
 	s.t.Helper()
-	s.quiet()
+	s.runUntilIdle()
 	time.Sleep(time.Minute) // the pool deletes the bytes of failed attempts
-	s.sameAll(s.want)
-	s.exact(s.inos()...)
+	s.requireContents(s.want)
+	s.checkStoresMatchMaps(s.inos()...)
 }
 
-func withPool(t *testing.T, peers int, fn func(*rig)) {
+func runWithRig(t *testing.T, peers int, fn func(*repairRig)) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, peers)
-		defer r.run()()
+		defer r.startPool()()
 		fn(r)
 	})
 }
 
 // Files keep their peers, clones keep sharing, and large files and small units are left alone.
 func TestSmallFilesArePacked(t *testing.T) {
-	withPool(t, 3, func(r *rig) {
-		s := withSmall(r, 150, two)
+	runWithRig(t, 3, func(r *repairRig) {
+		s := newSmallFilesRig(r, 150, twoCopies)
 		first := s.inos()[7]
 		s.truncate(first, 1000)
 		clone := s.clone(first)
-		large, single := s.create(two), s.create(placement.Layout{Copies: 2, UnitBlocks: 1})
-		s.put(large, 0, blocks(meta.SmallBlocks+1, 1))
-		s.put(single, 0, blocks(1, 2))
-		s.quiet()
+		large, single := s.create(twoCopies), s.create(placement.Layout{Copies: 2, UnitBlocks: 1})
+		s.writeAt(large, 0, testBlocks(meta.SmallBlocks+1, 1))
+		s.writeAt(single, 0, testBlocks(1, 2))
+		s.runUntilIdle()
 
 		before := map[meta.Ino]blockstore.ID{}
 		peers := map[meta.Ino]string{}
@@ -126,7 +126,7 @@ func TestSmallFilesArePacked(t *testing.T) {
 			peers[ino] = fmt.Sprint(e.Location.Peers)
 		}
 
-		packed := s.walk()
+		packed := s.runPackPass()
 		moved := 0
 		packs := map[blockstore.ID]bool{}
 		for ino := range s.want {
@@ -150,7 +150,7 @@ func TestSmallFilesArePacked(t *testing.T) {
 			t.Error("the clone shares nothing any more")
 		}
 
-		if n := s.walk(); n != 0 {
+		if n := s.runPackPass(); n != 0 {
 			t.Errorf("the next walk packs %d pieces", n)
 		}
 
@@ -158,77 +158,77 @@ func TestSmallFilesArePacked(t *testing.T) {
 		if n := s.sweepAll(); n != 0 {
 			t.Errorf("%d extents were swept", n)
 		}
-		s.check()
+		s.checkAgainstModel()
 
 		for _, ino := range s.inos() {
 			s.unlink(ino)
 		}
-		s.check()
+		s.checkAgainstModel()
 	})
 }
 
 func TestSparsePacksAreRewritten(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		keys := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
-		s := withSmall(newRigWith(t, 2, keys), 32, two)
-		s.walk()
+		s := newSmallFilesRig(newRigWith(t, 2, keys), 32, twoCopies)
+		s.runPackPass()
 		inos := s.inos()
 
-		s.put(inos[31], 8*blockstore.Size, blocks(20, 1)) // it is not small any more
+		s.writeAt(inos[31], 8*blockstore.Size, testBlocks(20, 1)) // it is not small any more
 		for _, ino := range inos[:16] {
 			s.unlink(ino)
 		}
-		s.check()
-		if n := s.walk(); n != 0 {
+		s.checkAgainstModel()
+		if n := s.runPackPass(); n != 0 {
 			t.Errorf("%d pieces of a pack that is half live were packed", n)
 		}
 
 		s.unlink(inos[16])
-		s.check()
-		if n, again := s.walk(), s.walk(); n != 15 || again != 0 {
+		s.checkAgainstModel()
+		if n, again := s.runPackPass(), s.runPackPass(); n != 15 || again != 0 {
 			t.Errorf("%d and %d pieces were packed, want 15 and 0", n, again)
 		}
-		s.check()
+		s.checkAgainstModel()
 	})
 }
 
 // Files that change between the reading and the op keep their new contents, and their places are freed.
 func TestFilesChangeWhileTheyArePacked(t *testing.T) {
-	withPool(t, 2, func(r *rig) {
-		s := withSmall(r, 24, two)
+	runWithRig(t, 2, func(r *repairRig) {
+		s := newSmallFilesRig(r, 24, twoCopies)
 		inos := s.inos()
 
-		s.before = func(op meta.Op) {
+		s.beforeOp = func(op meta.Op) {
 			if _, is := op.(meta.PackSmallFiles); !is {
 				return
 			}
-			s.put(inos[0], 0, blocks(1, 99))
+			s.writeAt(inos[0], 0, testBlocks(1, 99))
 			s.truncate(inos[7], 700)
 			s.unlink(inos[3])
-			s.do(meta.ReapOrphans{Inos: inos[3:4]})
+			s.mustApply(meta.ReapOrphans{Inos: inos[3:4]})
 			s.clone(inos[4])
 			old := s.extents(inos[5])
 			next := slices.Clone(old)
 			next[0].Location.Peers = next[0].Location.Peers[:1]
-			s.do(meta.ReplaceExtents{Ino: inos[5], Old: old, New: next})
+			s.mustApply(meta.ReplaceExtents{Ino: inos[5], Old: old, New: next})
 		}
 
-		if n := s.walk(); n != 20 {
+		if n := s.runPackPass(); n != 20 {
 			t.Errorf("%d pieces were packed, want 20", n)
 		}
-		s.before = nil
-		s.check()
+		s.beforeOp = nil
+		s.checkAgainstModel()
 	})
 }
 
 // A pack that one peer has not stored, or whose writer's session has ended, is named by no file and disappears.
 func TestFailedPacksChangeNothing(t *testing.T) {
-	withPool(t, 2, func(r *rig) {
-		s := withSmall(r, 20, two)
+	runWithRig(t, 2, func(r *repairRig) {
+		s := newSmallFilesRig(r, 20, twoCopies)
 		for name, fail := range map[string]func(){
 			"put":     func() { s.faults[1].Set(faulty.Rule{Method: faulty.Put, Err: fault.NoSpace}) },
 			"sync":    func() { s.faults[1].Set(faulty.Rule{Method: faulty.Sync, Err: fault.ReadOnly}) },
-			"session": func() { s.before = func(op meta.Op) { s.endSessionBefore(op) } },
+			"session": func() { s.beforeOp = func(op meta.Op) { s.endSessionBefore(op) } },
 		} {
 			time.Sleep(time.Hour) // the pool forgets the last failure
 			s.settle()
@@ -238,13 +238,13 @@ func TestFailedPacksChangeNothing(t *testing.T) {
 				t.Errorf("%s: %+v, %v", name, done, err)
 			}
 			s.faults[1].Set()
-			s.before = nil
-			s.check()
+			s.beforeOp = nil
+			s.checkAgainstModel()
 		}
 	})
 }
 
-func (s *small) endSessionBefore(op meta.Op) {
+func (s *smallFilesRig) endSessionBefore(op meta.Op) {
 	if _, is := op.(meta.PackSmallFiles); is {
 		s.endSession()
 	}
@@ -252,9 +252,9 @@ func (s *small) endSessionBefore(op meta.Op) {
 
 // A pack is healed although the suspect's file is gone, and although no other peer has all of its files.
 func TestPacksAreHealed(t *testing.T) {
-	withPool(t, 3, func(r *rig) {
-		s := withSmall(r, 24, placement.Layout{Copies: 3})
-		s.walk()
+	runWithRig(t, 3, func(r *repairRig) {
+		s := newSmallFilesRig(r, 24, placement.Layout{Copies: 3})
+		s.runPackPass()
 		inos := s.inos()
 		pack := s.extents(inos[0])[0].Span.Extent
 
@@ -262,50 +262,50 @@ func TestPacksAreHealed(t *testing.T) {
 			old := s.extents(ino)
 			next := slices.Clone(old)
 			next[0].Location.Peers = append(s.ids[:1:1], s.ids[1+i/12])
-			s.do(meta.ReplaceExtents{Ino: ino, Old: old, New: next})
+			s.mustApply(meta.ReplaceExtents{Ino: ino, Old: old, New: next})
 		}
 		s.unlink(inos[0])
-		s.do(meta.ReapOrphans{Inos: inos[:1]})
+		s.mustApply(meta.ReapOrphans{Inos: inos[:1]})
 		s.settle()
 
-		w := newWard(r, 0)
+		healer := newHealer(r, 0)
 		for _, harm := range []func(){func() { s.stores[0].Rot(pack, 20) }, func() { s.stores[0].Lose(pack) }} {
 			harm()
-			w.Suspect(pack, inos[0])
-			w.rest(time.Minute)
-			w.rest(time.Minute)
-			s.exact(s.inos()...)
+			healer.Suspect(pack, inos[0])
+			healer.advanceUntilIdle(time.Minute)
+			healer.advanceUntilIdle(time.Minute)
+			s.checkStoresMatchMaps(s.inos()...)
 		}
 
-		w.want(repair.Rotten, repair.Healed, repair.Missing, repair.Healed)
-		if w.told[0].Ino != meta.InPack {
-			t.Errorf("the rot is said to be in inode %d", w.told[0].Ino)
+		healer.requireEvents(repair.Rotten, repair.Healed, repair.Missing, repair.Healed)
+		if healer.events[0].Ino != meta.InPack {
+			t.Errorf("the rot is said to be in inode %d", healer.events[0].Ino)
 		}
 	})
 }
 
 func TestPackedFilesMoveToANewPeer(t *testing.T) {
-	withPool(t, 2, func(r *rig) {
-		s := withSmall(r, 80, two) // 360 blocks
-		s.walk()
-		s.join()
+	runWithRig(t, 2, func(r *repairRig) {
+		s := newSmallFilesRig(r, 80, twoCopies) // 360 blocks
+		s.runPackPass()
+		s.addMember()
 		for range 3 {
 			s.balanceOnce(1000)
-			s.quiet()
+			s.runUntilIdle()
 		}
 
-		if n := s.spread()[2]; n < 180 {
+		if n := s.blocksPerMember()[2]; n < 180 {
 			t.Errorf("the new peer has %d blocks of 720", n)
 		}
-		if s.walk() == 0 {
+		if s.runPackPass() == 0 {
 			t.Error("the moved files are not packed again")
 		}
-		s.check()
+		s.checkAgainstModel()
 
 		s.drain(s.ids[1])
-		s.quiet()
-		s.remove(s.ids[1])
-		s.check()
+		s.runUntilIdle()
+		s.removeMember(s.ids[1])
+		s.checkAgainstModel()
 	})
 }
 
@@ -313,23 +313,25 @@ func TestPackedFilesMoveToANewPeer(t *testing.T) {
 func TestHistoriesOfSmallFiles(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.ByTier(3, 12, 12)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			withPool(t, 2, func(r *rig) { playSmall(withSmall(r, 40, two), rand.New(rand.NewPCG(seed, 2))) })
+			runWithRig(t, 2, func(r *repairRig) {
+				runRandomPacking(newSmallFilesRig(r, 40, twoCopies), rand.New(rand.NewPCG(seed, 2)))
+			})
 		})
 	}
 }
 
-func playSmall(s *small, rng *rand.Rand) {
+func runRandomPacking(s *smallFilesRig, rng *rand.Rand) {
 	change := func() {
 		inos := s.inos()
 		switch ino := inos[rng.IntN(len(inos))]; rng.IntN(6) {
 		case 0:
-			s.put(ino, rng.IntN(5)*blockstore.Size, blocks(1+rng.IntN(5), byte(rng.Uint32())))
+			s.writeAt(ino, rng.IntN(5)*blockstore.Size, testBlocks(1+rng.IntN(5), byte(rng.Uint32())))
 		case 1:
 			s.truncate(ino, rng.IntN(5000))
 		case 2:
 			s.clone(ino)
 		case 3:
-			s.put(s.create(two), 0, blocks(1+rng.IntN(8), byte(rng.Uint32())))
+			s.writeAt(s.create(twoCopies), 0, testBlocks(1+rng.IntN(8), byte(rng.Uint32())))
 		default:
 			if len(inos) > 1 {
 				s.unlink(ino)
@@ -337,7 +339,7 @@ func playSmall(s *small, rng *rand.Rand) {
 		}
 	}
 
-	packed := s.walk()
+	packed := s.runPackPass()
 	for range 12 {
 		s.setAway(rng.IntN(4) == 0, s.ids[1+rng.IntN(len(s.ids)-1)])
 		for range 12 {
@@ -345,7 +347,7 @@ func playSmall(s *small, rng *rand.Rand) {
 		}
 
 		var once sync.Once
-		s.before = func(op meta.Op) {
+		s.beforeOp = func(op meta.Op) {
 			if _, is := op.(meta.PackSmallFiles); is {
 				once.Do(func() { change(); change() })
 			}
@@ -359,26 +361,26 @@ func playSmall(s *small, rng *rand.Rand) {
 			s.t.Fatal(err)
 		}
 
-		s.before = nil
+		s.beforeOp = nil
 		s.setAway(false, s.ids...)
-		s.quiet()
+		s.runUntilIdle()
 		switch last := s.ids[len(s.ids)-1]; {
 		case rng.IntN(3) > 0:
 		case len(s.ids) == 2:
-			s.join()
+			s.addMember()
 			s.balanceOnce(500)
 		default:
-			s.remove(last)
-			s.quiet()
+			s.removeMember(last)
+			s.runUntilIdle()
 		}
-		s.sameAll(s.want)
+		s.requireContents(s.want)
 	}
 
-	s.quiet()
+	s.runUntilIdle()
 	s.endSession()
 	s.sweepAll()
-	s.check()
-	if n := s.below(); n != 0 || packed <= 40 {
+	s.checkAgainstModel()
+	if n := s.extentsBelowTarget(); n != 0 || packed <= 40 {
 		s.t.Errorf("%d extents are below their copies, %d pieces were packed", n, packed)
 	}
 }

@@ -14,16 +14,19 @@ import (
 	"dfs/net/cluster"
 )
 
-// returning is a store whose disk misses deletes.
-type returning struct {
+// deleteIgnoringStore is a store whose disk misses deletes.
+type deleteIgnoringStore struct {
 	*blockmem.Store
-	kept int
+	cancelCalls int
 }
 
-func (*returning) Delete(context.Context, ...blockstore.Span) error        { return nil }
-func (s *returning) CancelDeletes(context.Context, ...blockstore.ID) error { s.kept++; return nil }
+func (*deleteIgnoringStore) Delete(context.Context, ...blockstore.Span) error { return nil }
+func (s *deleteIgnoringStore) CancelDeletes(context.Context, ...blockstore.ID) error {
+	s.cancelCalls++
+	return nil
+}
 
-func (s *returning) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
+func (s *deleteIgnoringStore) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
 	c, err := s.Examine(ctx, id)
 	return c.Live, err
 }
@@ -32,103 +35,103 @@ func (s *returning) Live(ctx context.Context, id blockstore.ID) (blockset.Set, e
 func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 	for _, removed := range []bool{false, true} {
 		r := newRig(t, 2)
-		ino := r.file("f", placement.Layout{})
-		lost := r.file("lost", placement.Layout{})
-		data := blocks(40, 1)
+		ino := r.createFile("f", placement.Layout{})
+		lost := r.createFile("lost", placement.Layout{})
+		data := testBlocks(40, 1)
 		r.mustWrite(ino, 0, data)
-		r.mustWrite(lost, 0, blocks(3, 2))
-		r.quiet()
+		r.mustWrite(lost, 0, testBlocks(3, 2))
+		r.runUntilIdle()
 
-		store := &returning{Store: r.stores[0]}
+		store := &deleteIgnoringStore{Store: r.stores[0]}
 		store.Lose(r.extents(lost)[0].Span.Extent)
-		r.drops[0].Store = store
-		live := r.claims[0].Live
-		r.claims[0].Live = func(context.Context, blockstore.ID) (blockset.Set, error) { return nil, nil }
-		r.claims[0].RequestSurvey()
-		if n := r.claimed(0); n != 2 {
+		r.deleters[0].Store = store
+		live := r.detectors[0].Live
+		r.detectors[0].Live = func(context.Context, blockstore.ID) (blockset.Set, error) { return nil, nil }
+		r.detectors[0].RequestSurvey()
+		if n := r.checkReplicas(0); n != 2 {
 			t.Fatalf("%d replicas were given up", n)
 		}
 
-		r.claims[0].Live = live
-		x := repair.ReturnedReplicaRegistrar{Self: r.ids[0], View: r.newest, Members: r.view, Store: store,
+		r.detectors[0].Live = live
+		x := repair.ReturnedReplicaRegistrar{Self: r.ids[0], View: r.newestView, Members: r.clusterView, Store: store,
 			Propose: r.propose}
 		pass := func(when string, want, wantLater int) {
 			t.Helper()
 			n, later, err := x.Pass(ctx)
-			if n != want || later != wantLater || store.kept != n || err != nil {
-				t.Fatalf("%s: %d reclaimed, %d kept, %d for later, %v", when, n, store.kept, later, err)
+			if n != want || later != wantLater || store.cancelCalls != n || err != nil {
+				t.Fatalf("%s: %d reclaimed, %d kept, %d for later, %v", when, n, store.cancelCalls, later, err)
 			}
 		}
 
 		pass("while the other peer is there", 0, 1)
 		r.setAway(true, r.ids[1])
 		if removed {
-			r.remove(r.ids[1])
+			r.removeMember(r.ids[1])
 		}
 		pass("before the delete is confirmed", 0, 1)
 
 		r.settle()
 		r.settle()
-		if r.below() == 0 {
+		if r.extentsBelowTarget() == 0 {
 			t.Fatal("no copy seems to be missing, so the disk would carry out its deletes")
 		}
 		pass("afterwards", 1, 0)
-		r.same(ino, data)
+		r.requireContent(ino, data)
 	}
 }
 
-// giveUpOn takes a peer out of the locations of a file, while its store misses the deletes.
-func (r *rig) giveUpOn(i int, ino meta.Ino) *repair.ReturnedReplicaRegistrar {
-	store := &returning{Store: r.stores[i]}
-	r.drops[i].Store = store
+// withdrawReplicas takes a peer out of the locations of a file, while its store misses the deletes.
+func (r *repairRig) withdrawReplicas(i int, ino meta.Ino) *repair.ReturnedReplicaRegistrar {
+	store := &deleteIgnoringStore{Store: r.stores[i]}
+	r.deleters[i].Store = store
 	for _, e := range r.extents(ino) {
 		next := e
 		next.Location.Peers = repair.Without(e.Holders(), r.ids[i:i+1])
-		r.do(meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+		r.mustApply(meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	}
 	r.settle()
 	r.settle()
-	return &repair.ReturnedReplicaRegistrar{Self: r.ids[i], View: r.newest, Members: r.view, Store: store,
+	return &repair.ReturnedReplicaRegistrar{Self: r.ids[i], View: r.newestView, Members: r.clusterView, Store: store,
 		Propose: r.propose}
 }
 
 func TestReturnedCopiesShareOpsAndReplaceNoneUnread(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
-	data := blocks(100, 1)
+	ino := r.createFile("f", twoCopies)
+	data := testBlocks(100, 1)
 	for off := 0; off < len(data); off += blockstore.Size {
 		r.mustWrite(ino, int64(off), data[off:off+blockstore.Size])
 	}
-	r.quiet()
+	r.runUntilIdle()
 
-	x := r.giveUpOn(0, ino)
+	x := r.withdrawReplicas(0, ino)
 	rotten := r.extents(ino)[7].Span.Extent
 	r.stores[0].Rot(rotten, 0)
-	before := r.proposed()
-	if n, _, err := x.Pass(ctx); n != 100 || r.proposed()-before != 1 || r.below() > 0 || err != nil {
-		t.Fatalf("%d copies were entered with %d ops: %v", n, r.proposed()-before, err)
+	before := r.proposalCount()
+	if n, _, err := x.Pass(ctx); n != 100 || r.proposalCount()-before != 1 || r.extentsBelowTarget() > 0 || err != nil {
+		t.Fatalf("%d copies were entered with %d ops: %v", n, r.proposalCount()-before, err)
 	}
 
 	release := repair.NewDropRequest(r.extents(ino)[7], r.ids[0])
-	r.gate().Check(ctx, release)
+	r.newDropCheck().Check(ctx, release)
 	if release.Err == nil {
 		t.Error("the good copy may go")
 	}
-	r.same(ino, data)
+	r.requireContent(ino, data)
 }
 
 func TestLeaderCopiesNothingThatAReturningDiskHas(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
-	r.mustWrite(ino, 0, blocks(10, 1))
-	r.mustWrite(ino, 10*blockstore.Size, blocks(10, 2))
-	r.quiet()
+	ino := r.createFile("f", twoCopies)
+	r.mustWrite(ino, 0, testBlocks(10, 1))
+	r.mustWrite(ino, 10*blockstore.Size, testBlocks(10, 2))
+	r.runUntilIdle()
 
-	x := r.giveUpOn(0, ino)
-	g := r.gate()
+	x := r.withdrawReplicas(0, ino)
+	g := r.newDropCheck()
 	r.stores[0].Lose(r.extents(ino)[1].Span.Extent)
 	g.Members = func() cluster.View {
-		v := r.view()
+		v := r.clusterView()
 		v.Find(r.ids[0]).Surveying = true
 		return v
 	}
@@ -136,26 +139,26 @@ func TestLeaderCopiesNothingThatAReturningDiskHas(t *testing.T) {
 		live, _ := x.Store.Live(ctx, id)
 		return live
 	}
-	r.electWith(g)
+	r.electLeaderWith(g)
 
-	if raised, left := r.raise(); raised != 1 || left != 1 {
+	if raised, left := r.restoreCopies(); raised != 1 || left != 1 {
 		t.Errorf("%d extents were copied, and %d left; want only the one that the disk lacks", raised, left)
 	}
 }
 
 func TestReturnedCopyDoesNotDisplaceANewMember(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
-	r.mustWrite(ino, 0, blocks(10, 1))
-	r.quiet()
-	x := r.giveUpOn(0, ino)
+	ino := r.createFile("f", twoCopies)
+	r.mustWrite(ino, 0, testBlocks(10, 1))
+	r.runUntilIdle()
+	x := r.withdrawReplicas(0, ino)
 
-	members := r.view()
+	members := r.clusterView()
 	members = cluster.NewView(r.ids[0], 1, []cluster.Peer{*members.Find(r.ids[0])})
 	x.Members = func() cluster.View { return members }
 	x.View = func() (*meta.MaintenanceQueryView, error) { // the other peer has joined since the pass began
-		members = r.view()
-		return r.newest()
+		members = r.clusterView()
+		return r.newestView()
 	}
 	if _, _, err := x.Pass(ctx); err != nil || len(r.extents(ino)[0].Holders()) != 2 {
 		t.Errorf("the holders are %v: %v", r.extents(ino)[0].Holders(), err)

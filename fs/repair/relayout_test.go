@@ -12,7 +12,7 @@ import (
 )
 
 // copiesOf returns the most and the fewest replicas that extents of a file have; 0 for a stripe.
-func (r *rig) copiesOf(ino meta.Ino) (least, most int) {
+func (r *repairRig) copiesOf(ino meta.Ino) (least, most int) {
 	r.t.Helper()
 	least = placement.MaxCopies
 	for _, e := range r.extents(ino) {
@@ -29,16 +29,20 @@ func (r *rig) copiesOf(ino meta.Ino) (least, most int) {
 // number of them. Nothing of the earlier layout remains on any peer.
 func TestDataFollowsTheLayout(t *testing.T) {
 	r := newRig(t, 6)
-	r.fact(state.RaiseFormatLevel{Level: level.Relayouts})
-	dir := r.do(meta.Create{Dir: meta.Root, Name: "dir", Type: meta.Dir, Mode: 0o755}).Inode.Ino
-	sub := r.do(meta.Create{Dir: dir, Name: "sub", Type: meta.Dir, Mode: 0o755}).Inode.Ino
+	r.applyFact(state.RaiseFormatLevel{Level: level.Relayouts})
+	dir := r.mustApply(meta.Create{Dir: meta.Root, Name: "dir", Type: meta.Dir, Mode: 0o755}).Inode.Ino
+	sub := r.mustApply(meta.Create{Dir: dir, Name: "sub", Type: meta.Dir, Mode: 0o755}).Inode.Ino
 
 	var inos []meta.Ino
 	want := map[meta.Ino][]byte{}
 	for i := range 20 {
-		ino := r.do(meta.Create{Dir: []meta.Ino{dir, sub}[i%2], Name: fmt.Sprint("f", i), Type: meta.File}).Inode.Ino
+		ino := r.mustApply(meta.Create{
+			Dir:  []meta.Ino{dir, sub}[i%2],
+			Name: fmt.Sprint("f", i),
+			Type: meta.File,
+		}).Inode.Ino
 		inos = append(inos, ino)
-		want[ino] = blocks(1+i*i%40, byte(i))
+		want[ino] = testBlocks(1+i*i%40, byte(i))
 		r.mustWrite(ino, 0, want[ino])
 	}
 
@@ -47,19 +51,19 @@ func TestDataFollowsTheLayout(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.do(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: w})
+		r.mustApply(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: w})
 		if _, err := r.Relayout(ctx); err != nil {
 			t.Fatal(err)
 		}
 
 		r.convert(inos...)
-		if _, left := r.raise(); left > 0 {
+		if _, left := r.restoreCopies(); left > 0 {
 			t.Fatalf("%s: %d extents lack replicas", text, left)
 		}
 		if _, err := r.DropSurplus(ctx); err != nil {
 			t.Fatal(err)
 		}
-		r.quiet()
+		r.runUntilIdle()
 
 		copies := placement.TargetCopies(w, 6)
 		if w.IsStriped() {
@@ -76,31 +80,31 @@ func TestDataFollowsTheLayout(t *testing.T) {
 			}
 		}
 
-		if n := r.below(); n > 0 {
+		if n := r.extentsBelowTarget(); n > 0 {
 			t.Fatalf("%s: %d are below their target", text, n)
 		}
-		r.exact(inos...)
-		r.sameAll(want)
+		r.checkStoresMatchMaps(inos...)
+		r.requireContents(want)
 	}
 }
 
 // Files that share blocks become part of one stripe, and go on to share them.
 func TestClonesShareAStripe(t *testing.T) {
 	r := newRig(t, 4)
-	data := blocks(40, 7)
-	a := r.file("a", twoAndOne)
+	data := testBlocks(40, 7)
+	a := r.createFile("a", twoPlusOneStripe)
 	r.mustWrite(a, 0, data)
 	r.settle()
 
 	inos := []meta.Ino{a}
 	want := map[meta.Ino][]byte{a: data}
 	for i := range 3 {
-		ino := r.file(fmt.Sprint("copy", i), twoAndOne)
+		ino := r.createFile(fmt.Sprint("copy", i), twoPlusOneStripe)
 		n := int64(len(data))
 		if i == 2 {
 			n -= 100 // the last block is shared in part
 		}
-		r.do(meta.CloneRange{Src: a, Dst: ino, N: n})
+		r.mustApply(meta.CloneRange{Src: a, Dst: ino, N: n})
 		inos = append(inos, ino)
 		want[ino] = data[:n]
 	}
@@ -113,7 +117,7 @@ func TestClonesShareAStripe(t *testing.T) {
 	}
 
 	r.convert(inos...)
-	r.quiet()
+	r.runUntilIdle()
 	first := r.extents(a)[0].Span
 	for _, ino := range inos {
 		if e := r.extents(ino)[0]; !e.Location.IsStriped() || e.Span != first {
@@ -123,22 +127,22 @@ func TestClonesShareAStripe(t *testing.T) {
 
 	held := uint32(0)
 	for i := range r.ids {
-		for _, n := range r.held(i) {
+		for _, n := range r.storedBlocks(i) {
 			held += n
 		}
 	}
 	if held != 60 {
 		t.Errorf("%d blocks are stored for 40 of 2+1", held)
 	}
-	r.sameAll(want)
-	r.exact(inos...)
+	r.requireContents(want)
+	r.checkStoresMatchMaps(inos...)
 
-	r.do(meta.Unlink{Dir: meta.Root, Name: "a"})
-	r.quiet()
+	r.mustApply(meta.Unlink{Dir: meta.Root, Name: "a"})
+	r.runUntilIdle()
 	delete(want, a)
-	r.sameAll(want)
+	r.requireContents(want)
 
-	r.mustWrite(inos[1], 0, blocks(1, 9))
-	want[inos[1]] = append(blocks(1, 9), data[blockstore.Size:]...)
-	r.sameAll(want)
+	r.mustWrite(inos[1], 0, testBlocks(1, 9))
+	want[inos[1]] = append(testBlocks(1, 9), data[blockstore.Size:]...)
+	r.requireContents(want)
 }

@@ -30,44 +30,44 @@ import (
 
 var ctx = context.Background()
 
-// rig is a cluster without a network: one replica of the state, a store for each member, a pool over the stores, and
-// the leader's Repairer. Members come and go.
-type rig struct {
+// repairRig is a cluster without a network: one replica of the state, a store for each member, a pool over the stores,
+// and the leader's Repairer. Members come and go.
+type repairRig struct {
 	*repair.Repairer
 	*rewrite.Rewriter
-	t       *testing.T
-	machine *state.Machine
-	pool    *pool.Pool
-	keys    pool.KeySource
-	ids     []cluster.PeerID
-	members []cluster.Member
-	stores  []*blockmem.Store
-	faults  []*faulty.Store
-	storers []*repair.RaftLogExtentFlusher
-	drops   []*repair.FreedBlockDeleter
-	claims  []*repair.MissingReplicaDetector
-	damaged []meta.InodeExtentPair // reported by MissingReplicaDetector
-	joined  int                    // number of members that ever joined
+	t           *testing.T
+	machine     *state.Machine
+	pool        *pool.Pool
+	keys        pool.KeySource
+	ids         []cluster.PeerID
+	members     []cluster.Member
+	stores      []*blockmem.Store
+	faults      []*faulty.Store
+	logFlushers []*repair.RaftLogExtentFlusher
+	deleters    []*repair.FreedBlockDeleter
+	detectors   []*repair.MissingReplicaDetector
+	damaged     []meta.InodeExtentPair // reported by MissingReplicaDetector
+	joined      int                    // number of members that ever joined
 
-	mu      sync.Mutex
-	index   uint64
-	seqs    map[uint64]uint64
-	session uint64 // session in which ops are proposed
-	away    map[cluster.PeerID]bool
-	stored  int64         // bytes that each member reports
-	before  func(meta.Op) // called before an op of the repairer is applied
-	ops     []meta.Op     // ops of the repairer
-	owed    func()        // what a mount flushes before the delegation of a file ends
+	mu            sync.Mutex
+	index         uint64
+	seqs          map[uint64]uint64
+	session       uint64 // session in which ops are proposed
+	away          map[cluster.PeerID]bool
+	storedBytes   int64         // bytes that each member reports
+	beforeOp      func(meta.Op) // called before an op of the repairer is applied
+	ops           []meta.Op     // ops of the repairer
+	flushOnRecall func()        // what a mount flushes before the delegation of a file ends
 }
 
-func newRig(t *testing.T, peers int) *rig {
+func newRig(t *testing.T, peers int) *repairRig {
 	t.Helper()
-	return newRigWith(t, peers, keys(t))
+	return newRigWith(t, peers, randomKeyRing(t))
 }
 
-func newRigWith(t *testing.T, peers int, keys pool.KeySource) *rig {
+func newRigWith(t *testing.T, peers int, keys pool.KeySource) *repairRig {
 	t.Helper()
-	r := &rig{t: t, keys: keys, seqs: map[uint64]uint64{}, session: 1, away: map[cluster.PeerID]bool{}}
+	r := &repairRig{t: t, keys: keys, seqs: map[uint64]uint64{}, session: 1, away: map[cluster.PeerID]bool{}}
 	m, err := state.New(mem.New(),
 		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.FSStateMachine{}}})
 	if err != nil {
@@ -75,19 +75,19 @@ func newRigWith(t *testing.T, peers int, keys pool.KeySource) *rig {
 	}
 
 	r.machine = m
-	m.Subscribe(subscriber{r})
-	r.pool = pool.New(pool.Options{View: r.view, Store: r.store, Keys: keys, Logged: r, Random: testenv.Rand(t)})
-	r.elect()
+	m.Subscribe(detectorFeed{r})
+	r.pool = pool.New(pool.Options{View: r.clusterView, Store: r.store, Keys: keys, Logged: r, Random: testenv.Rand(t)})
+	r.electLeader()
 	for range peers {
-		r.join()
+		r.addMember()
 	}
 
-	r.do(meta.FormatDrive{Mode: 0o755})
+	r.mustApply(meta.FormatDrive{Mode: 0o755})
 	return r
 }
 
-// keys decides at random whether the drive is encrypted: everything here holds for both.
-func keys(t *testing.T) pool.KeySource {
+// randomKeyRing decides at random whether the drive is encrypted: everything here holds for both.
+func randomKeyRing(t *testing.T) pool.KeySource {
 	sealed := testenv.Seed(t)%2 == 0
 	t.Log("encrypted:", sealed)
 	return crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
@@ -98,19 +98,19 @@ func keys(t *testing.T) pool.KeySource {
 	})
 }
 
-// elect replaces the leader. The new one knows nothing but the state.
-func (r *rig) elect() { r.electWith(r.gate()) }
+// electLeader replaces the leader. The new one knows nothing but the state.
+func (r *repairRig) electLeader() { r.electLeaderWith(r.newDropCheck()) }
 
-func (r *rig) electWith(g *repair.ReplicaDropSafetyCheck) {
+func (r *repairRig) electLeaderWith(g *repair.ReplicaDropSafetyCheck) {
 	r.Repairer = repair.New(repair.Options{
-		Session: 1, View: r.newest, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
+		Session: 1, View: r.newestView, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
 		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: g,
 	})
 	r.Rewriter = rewrite.New(r.Repairer)
 }
 
-// join adds a member with an empty store.
-func (r *rig) join() cluster.PeerID {
+// addMember adds a member with an empty store.
+func (r *repairRig) addMember() cluster.PeerID {
 	key := ed25519.PublicKey(make([]byte, 32))
 	r.joined++
 	key[0] = byte(r.joined)
@@ -118,11 +118,11 @@ func (r *rig) join() cluster.PeerID {
 	token := state.JoinToken{ID: state.JoinTokenID{key[0]}, Uses: 1}
 
 	if len(r.ids) == 0 {
-		r.fact(state.OpenSession{Peer: m.ID})
-		r.fact(state.Genesis{First: m})
+		r.applyFact(state.OpenSession{Peer: m.ID})
+		r.applyFact(state.Genesis{First: m})
 	} else {
-		r.fact(state.CreateJoinToken{Token: token})
-		r.fact(state.AdmitMember{Token: token.ID, Member: m})
+		r.applyFact(state.CreateJoinToken{Token: token})
+		r.applyFact(state.AdmitMember{Token: token.ID, Member: m})
 	}
 
 	s := blockmem.New()
@@ -132,62 +132,71 @@ func (r *rig) join() cluster.PeerID {
 	r.members = append(r.members, m)
 	r.stores = append(r.stores, s)
 	r.faults = append(r.faults, faulty.New(s))
-	r.drops = append(r.drops, &repair.FreedBlockDeleter{Self: m.ID, View: r.newest, Store: s})
-	storer := &repair.RaftLogExtentFlusher{Self: m.ID, View: r.newest, Store: indexed{Store: s}, Propose: r.propose}
-	r.storers = append(r.storers, storer)
-	r.claims = append(r.claims, &repair.MissingReplicaDetector{
-		Self: m.ID, View: r.newest, Propose: r.propose, Live: indexed{Store: s}.Live, Refused: storer.Refused,
+	r.deleters = append(r.deleters, &repair.FreedBlockDeleter{Self: m.ID, View: r.newestView, Store: s})
+	storer := &repair.RaftLogExtentFlusher{
+		Self:    m.ID,
+		View:    r.newestView,
+		Store:   liveIndexStore{Store: s},
+		Propose: r.propose,
+	}
+	r.logFlushers = append(r.logFlushers, storer)
+	r.detectors = append(r.detectors, &repair.MissingReplicaDetector{
+		Self:    m.ID,
+		View:    r.newestView,
+		Propose: r.propose,
+		Live:    liveIndexStore{Store: s}.Live,
+		Refused: storer.Refused,
 		Damaged: func(k meta.InodeExtentPair) { r.damaged = append(r.damaged, k) },
 	})
 	return m.ID
 }
 
 // drain marks a member as leaving, so that its replicas are copied to others.
-func (r *rig) drain(id cluster.PeerID) {
+func (r *repairRig) drain(id cluster.PeerID) {
 	r.t.Helper()
-	r.fact(state.SetMember{ID: id, Mask: state.SetState, State: cluster.Lost})
+	r.applyFact(state.SetMember{ID: id, Mask: state.SetState, State: cluster.Lost})
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.members[slices.Index(r.ids, id)].State = cluster.Lost
 }
 
-// remove removes a member from the cluster for good. The first one keeps the session.
-func (r *rig) remove(id cluster.PeerID) {
+// removeMember removes a member from the cluster for good. The first one keeps the session.
+func (r *repairRig) removeMember(id cluster.PeerID) {
 	r.t.Helper()
 	r.setAway(true, id)
-	r.fact(state.RemoveMember{ID: id})
+	r.applyFact(state.RemoveMember{ID: id})
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	i := slices.Index(r.ids, id)
 	r.ids, r.members = slices.Delete(r.ids, i, i+1), slices.Delete(r.members, i, i+1)
 	r.stores, r.faults = slices.Delete(r.stores, i, i+1), slices.Delete(r.faults, i, i+1)
-	r.drops, r.claims = slices.Delete(r.drops, i, i+1), slices.Delete(r.claims, i, i+1)
-	r.storers = slices.Delete(r.storers, i, i+1)
+	r.deleters, r.detectors = slices.Delete(r.deleters, i, i+1), slices.Delete(r.detectors, i, i+1)
+	r.logFlushers = slices.Delete(r.logFlushers, i, i+1)
 }
 
-// subscriber passes the changes of entries on to the MissingReplicaDetector of every member. The caller holds the rig's
-// mu.
-type subscriber struct{ *rig }
+// detectorFeed passes the changes of entries on to the MissingReplicaDetector of every member. The caller holds the
+// rig's mu.
+type detectorFeed struct{ *repairRig }
 
-func (f subscriber) Applied(e state.AppliedEntry) {
+func (f detectorFeed) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		if ch, ok := c.What.(*meta.Change); ok {
-			for _, x := range f.claims {
+			for _, x := range f.detectors {
 				x.Applied(ch)
 			}
 		}
 	}
 }
 
-func (f subscriber) Reset(uint64) {}
+func (f detectorFeed) Reset(uint64) {}
 
-func (r *rig) view() cluster.View {
+func (r *repairRig) clusterView() cluster.View {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var peers []cluster.Peer
 	for _, m := range r.members {
 		p := cluster.Peer{Member: m}
-		p.Stored = r.stored
+		p.Stored = r.storedBytes
 		if r.away[m.ID] {
 			p.Seen = cluster.Dead
 		}
@@ -196,7 +205,7 @@ func (r *rig) view() cluster.View {
 	return cluster.NewView(r.ids[0], r.index, peers)
 }
 
-func (r *rig) store(id cluster.PeerID) blockstore.Store {
+func (r *repairRig) store(id cluster.PeerID) blockstore.Store {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if i := slices.Index(r.ids, id); i >= 0 && !r.away[id] {
@@ -205,18 +214,18 @@ func (r *rig) store(id cluster.PeerID) blockstore.Store {
 	return nil
 }
 
-func (r *rig) newest() (*meta.MaintenanceQueryView, error) {
+func (r *repairRig) newestView() (*meta.MaintenanceQueryView, error) {
 	kvs, at := r.machine.At(0)
 	return meta.NewView(kvs, at), nil
 }
 
-func (r *rig) image() *meta.MaintenanceQueryView {
-	v, _ := r.newest()
+func (r *repairRig) metaView() *meta.MaintenanceQueryView {
+	v, _ := r.newestView()
 	return v
 }
 
-// entry applies one proposal as a log entry of its own.
-func (r *rig) entry(session uint64, body []byte) ([]byte, error) {
+// applyEntry applies one proposal as a log entry of its own.
+func (r *repairRig) applyEntry(session uint64, body []byte) ([]byte, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.index++
@@ -231,9 +240,9 @@ func (r *rig) entry(session uint64, body []byte) ([]byte, error) {
 	return rs[0], nil
 }
 
-func (r *rig) fact(f state.ClusterFactOp) {
+func (r *repairRig) applyFact(f state.ClusterFactOp) {
 	r.t.Helper()
-	raw, err := r.entry(r.session, state.Encode(f))
+	raw, err := r.applyEntry(r.session, state.Encode(f))
 	if err == nil {
 		_, err = state.DecodeResult(raw)
 	}
@@ -242,15 +251,15 @@ func (r *rig) fact(f state.ClusterFactOp) {
 	}
 }
 
-func (r *rig) apply(op meta.Op) (meta.Result, error) {
-	raw, err := r.entry(r.session, meta.Encode(op))
+func (r *repairRig) apply(op meta.Op) (meta.Result, error) {
+	raw, err := r.applyEntry(r.session, meta.Encode(op))
 	if err != nil {
 		return meta.Result{}, err
 	}
 	return meta.DecodeResult(raw)
 }
 
-func (r *rig) do(op meta.Op) meta.Result {
+func (r *repairRig) mustApply(op meta.Op) meta.Result {
 	r.t.Helper()
 	res, err := r.apply(op)
 	if err != nil {
@@ -260,15 +269,15 @@ func (r *rig) do(op meta.Op) meta.Result {
 }
 
 // propose proposes an op for the repairer.
-func (r *rig) propose(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (r *repairRig) propose(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return r.proposeUnder(ctx, 0, op)
 }
 
 // proposeUnder is propose for extents written in a session.
-func (r *rig) proposeUnder(_ context.Context, session uint64, op meta.Op) (meta.Result, error) {
+func (r *repairRig) proposeUnder(_ context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	r.mu.Lock()
 	r.ops = append(r.ops, op)
-	before := r.before
+	before := r.beforeOp
 	r.mu.Unlock()
 	if before != nil {
 		before(op)
@@ -280,22 +289,22 @@ func (r *rig) proposeUnder(_ context.Context, session uint64, op meta.Op) (meta.
 }
 
 // recall plays a mount: it flushes its bytes and ends the delegation of the file.
-func (r *rig) recall(_ context.Context, session uint64, ino meta.Ino) error {
-	if owed := r.owed; owed != nil {
-		r.owed = nil
+func (r *repairRig) recall(_ context.Context, session uint64, ino meta.Ino) error {
+	if owed := r.flushOnRecall; owed != nil {
+		r.flushOnRecall = nil
 		owed()
 	}
 	_, err := r.apply(meta.EndDelegation{Session: session, Inos: []meta.Ino{ino}})
 	return err
 }
 
-func (r *rig) proposed() int {
+func (r *repairRig) proposalCount() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.ops)
 }
 
-func (r *rig) setAway(away bool, ids ...cluster.PeerID) {
+func (r *repairRig) setAway(away bool, ids ...cluster.PeerID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range ids {
@@ -303,27 +312,27 @@ func (r *rig) setAway(away bool, ids ...cluster.PeerID) {
 	}
 }
 
-func (r *rig) file(name string, w placement.Layout) meta.Ino {
+func (r *repairRig) createFile(name string, w placement.Layout) meta.Ino {
 	r.t.Helper()
-	ino := r.do(meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644}).Inode.Ino
-	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: w})
+	ino := r.mustApply(meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644}).Inode.Ino
+	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: w})
 	return ino
 }
 
-// open creates a file that stays open, and so is delegated to its mount.
-func (r *rig) open(name string, w placement.Layout) meta.Ino {
+// createOpenFile creates a file that stays open, and so is delegated to its mount.
+func (r *repairRig) createOpenFile(name string, w placement.Layout) meta.Ino {
 	r.t.Helper()
-	i := r.do(meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644, Delegate: true}).Inode
-	r.do(meta.SetAttr{Ino: i.Ino, Mask: meta.SetLayout, Layout: w})
+	i := r.mustApply(meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644, Delegate: true}).Inode
+	r.mustApply(meta.SetAttr{Ino: i.Ino, Mask: meta.SetLayout, Layout: w})
 	if i.DelegatedTo != r.session {
 		r.t.Fatalf("the file is delegated to session %d", i.DelegatedTo)
 	}
 	return i.Ino
 }
 
-func (r *rig) stat(ino meta.Ino) meta.Inode {
+func (r *repairRig) stat(ino meta.Ino) meta.Inode {
 	r.t.Helper()
-	v := r.image()
+	v := r.metaView()
 	defer v.Close()
 	n, err := v.Stat(ino)
 	if err != nil {
@@ -333,18 +342,18 @@ func (r *rig) stat(ino meta.Ino) meta.Inode {
 }
 
 // write writes whole blocks to a file at off, as a mount does.
-func (r *rig) write(ino meta.Ino, off int64, data []byte) (meta.Result, error) {
+func (r *repairRig) write(ino meta.Ino, off int64, data []byte) (meta.Result, error) {
 	n := r.stat(ino)
 	pieces, err := r.pool.Write(ctx, data, blockstore.ExtentOwner{Ino: uint64(ino), Off: off, Session: r.session},
 		n.Layout)
 	if err != nil {
 		return meta.Result{}, err
 	}
-	return r.apply(r.commit(ino, off, pieces))
+	return r.apply(r.commitOp(ino, off, pieces))
 }
 
-// commit returns the op that makes written pieces visible at off.
-func (r *rig) commit(ino meta.Ino, off int64, pieces []pool.WrittenExtent) meta.Commit {
+// commitOp returns the op that makes written pieces visible at off.
+func (r *repairRig) commitOp(ino meta.Ino, off int64, pieces []pool.WrittenExtent) meta.Commit {
 	op := meta.Commit{Ino: ino, TruncGen: r.stat(ino).TruncGen}
 	for _, p := range pieces {
 		op.Extents = append(op.Extents, extent.Extent{Off: off + p.Off, Span: p.Span, Location: p.Location})
@@ -353,7 +362,7 @@ func (r *rig) commit(ino meta.Ino, off int64, pieces []pool.WrittenExtent) meta.
 	return op
 }
 
-func (r *rig) mustWrite(ino meta.Ino, off int64, data []byte) {
+func (r *repairRig) mustWrite(ino meta.Ino, off int64, data []byte) {
 	r.t.Helper()
 	if _, err := r.write(ino, off, data); err != nil {
 		r.t.Fatal(err)
@@ -361,9 +370,9 @@ func (r *rig) mustWrite(ino meta.Ino, off int64, data []byte) {
 }
 
 // read returns the whole file, as any mount would see it.
-func (r *rig) read(ino meta.Ino) []byte {
+func (r *repairRig) read(ino meta.Ino) []byte {
 	r.t.Helper()
-	v := r.image()
+	v := r.metaView()
 	defer v.Close()
 	n, err := v.Stat(ino)
 	if err != nil {
@@ -387,9 +396,9 @@ func (r *rig) read(ino meta.Ino) []byte {
 	return p
 }
 
-func (r *rig) extents(ino meta.Ino) extent.Map {
+func (r *repairRig) extents(ino meta.Ino) extent.Map {
 	r.t.Helper()
-	v := r.image()
+	v := r.metaView()
 	defer v.Close()
 	m, err := v.Extents(ino, 0, meta.SizeMax)
 	if err != nil {
@@ -398,9 +407,9 @@ func (r *rig) extents(ino meta.Ino) extent.Map {
 	return m
 }
 
-func (r *rig) below() uint64 {
+func (r *repairRig) extentsBelowTarget() uint64 {
 	r.t.Helper()
-	v := r.image()
+	v := r.metaView()
 	defer v.Close()
 	s, err := v.Safety()
 	if err != nil {
@@ -409,7 +418,7 @@ func (r *rig) below() uint64 {
 	return s.Below.Extents
 }
 
-func (r *rig) raise() (raised, left int) {
+func (r *repairRig) restoreCopies() (raised, left int) {
 	r.t.Helper()
 	raised, left, err := r.RestoreCopies(ctx)
 	if err != nil {
@@ -418,31 +427,31 @@ func (r *rig) raise() (raised, left int) {
 	return raised, left
 }
 
-func (r *rig) now() uint64 {
+func (r *repairRig) logIndex() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.index
 }
 
-// words returns the reports of the members that are there. They have synced, dropped and acknowledged everything, and
-// hold nothing open.
-func (r *rig) words() (words []repair.PeerSyncWatermarks, absent []cluster.PeerID) {
+// collectReports returns the reports of the members that are present. They have synced, dropped and acknowledged
+// everything, and hold nothing open.
+func (r *repairRig) collectReports() (reports []repair.PeerSyncWatermarks, absent []cluster.PeerID) {
 	r.t.Helper()
 	for i, id := range r.ids {
 		if r.away[id] {
 			absent = append(absent, id)
 			continue
 		}
-		deletable, err := r.storers[i].StorePending(ctx)
+		deletable, err := r.logFlushers[i].StorePending(ctx)
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		at := r.now()
-		r.claimed(i)
+		at := r.logIndex()
+		r.checkReplicas(i)
 		if err := r.stores[i].Sync(ctx); err != nil {
 			r.t.Fatal(err)
 		}
-		dropped, err := r.drops[i].DeleteFreed(ctx, min(at, deletable))
+		dropped, err := r.deleters[i].DeleteFreed(ctx, min(at, deletable))
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -451,16 +460,16 @@ func (r *rig) words() (words []repair.PeerSyncWatermarks, absent []cluster.PeerI
 		if i == 0 {
 			w.Session = 1
 		}
-		words = append(words, w)
+		reports = append(reports, w)
 	}
-	return words, absent
+	return reports, absent
 }
 
-// claimed makes a peer check its claims until none are left. It returns the number of lost extents.
-func (r *rig) claimed(i int) (lost int) {
+// checkReplicas makes a peer check its claims until none are left. It returns the number of lost extents.
+func (r *repairRig) checkReplicas(i int) (lost int) {
 	r.t.Helper()
 	for range 10 {
-		n, done, err := r.claims[i].CheckPending(ctx)
+		n, done, err := r.detectors[i].CheckPending(ctx)
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -473,41 +482,41 @@ func (r *rig) claimed(i int) (lost int) {
 	return 0
 }
 
-func (r *rig) settle() {
+func (r *repairRig) settle() {
 	r.t.Helper()
-	words, absent := r.words()
-	if err := r.Settle(ctx, words, absent); err != nil {
+	reports, absent := r.collectReports()
+	if err := r.Settle(ctx, reports, absent); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
-func (r *rig) bury() {
+func (r *repairRig) reapOrphans() {
 	r.t.Helper()
-	words, _ := r.words()
-	if err := r.ReapOrphans(ctx, words, []uint64{1}); err != nil {
+	reports, _ := r.collectReports()
+	if err := r.ReapOrphans(ctx, reports, []uint64{1}); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
-// quiet runs every pass until none has any work left.
-func (r *rig) quiet() {
+// runUntilIdle runs every pass until none has any work left.
+func (r *repairRig) runUntilIdle() {
 	r.t.Helper()
 	for range 50 {
-		before := r.proposed()
-		r.raise()
+		before := r.proposalCount()
+		r.restoreCopies()
 		for range 3 { // an orphan is seen, reaped and forgotten
 			r.settle()
-			r.bury()
+			r.reapOrphans()
 		}
-		if r.proposed() == before {
+		if r.proposalCount() == before {
 			return
 		}
 	}
 	r.t.Fatal("the passes do not end")
 }
 
-// held returns the number of blocks that a store has, by extent.
-func (r *rig) held(i int) map[blockstore.ID]uint32 {
+// storedBlocks returns the number of blocks that a store has, by extent.
+func (r *repairRig) storedBlocks(i int) map[blockstore.ID]uint32 {
 	r.t.Helper()
 	held := map[blockstore.ID]uint32{}
 	if err := r.stores[i].List(ctx, blockstore.ID{}, func(id blockstore.ID, n uint32) bool {
@@ -519,8 +528,9 @@ func (r *rig) held(i int) map[blockstore.ID]uint32 {
 	return held
 }
 
-// exact fails the test unless every store has exactly the blocks that the maps of inos place there, and can read them.
-func (r *rig) exact(inos ...meta.Ino) {
+// checkStoresMatchMaps fails the test unless every store has exactly the blocks that the maps of inos place there, and
+// can read them.
+func (r *repairRig) checkStoresMatchMaps(inos ...meta.Ino) {
 	r.t.Helper()
 	for i, id := range r.ids {
 		want := map[blockstore.ID]blockset.Set{} // files may share blocks
@@ -533,12 +543,12 @@ func (r *rig) exact(inos ...meta.Ino) {
 					continue
 				}
 				want[e.Span.Extent] = want[e.Span.Extent].Union(blockset.Of(e.Span.First, e.Span.Count))
-				if _, err := stored(r.stores[i], e); err != nil {
+				if _, err := readStored(r.stores[i], e); err != nil {
 					r.t.Errorf("peer %d should have %v of inode %d: %v", i, e.Span, ino, err)
 				}
 			}
 		}
-		have := r.held(i)
+		have := r.storedBlocks(i)
 		for x, n := range have {
 			if want[x].Len() != n {
 				r.t.Errorf("peer %d has %d blocks of %v, the maps say %d", i, n, x, want[x].Len())
@@ -550,8 +560,8 @@ func (r *rig) exact(inos ...meta.Ino) {
 	}
 }
 
-// stored reads an extent from one store, as it is there.
-func stored(s blockstore.Store, e extent.Extent) ([]byte, error) {
+// readStored reads an extent from one store, as it is there.
+func readStored(s blockstore.Store, e extent.Extent) ([]byte, error) {
 	span := e.Location.StoredSpan(e.Span)
 	b := make([]byte, blockstore.BytesOf(span.Count, e.Location.IsSealed()))
 	return b, s.Get(ctx, span, b)
@@ -559,9 +569,9 @@ func stored(s blockstore.Store, e extent.Extent) ([]byte, error) {
 
 // shardAt returns the whole shard that a peer holds of the stripe of e. All of a stripe stays while any part of it is
 // named.
-func (r *rig) shardAt(e extent.Extent, id cluster.PeerID) extent.Extent {
+func (r *repairRig) shardAt(e extent.Extent, id cluster.PeerID) extent.Extent {
 	r.t.Helper()
-	v := r.image()
+	v := r.metaView()
 	defer v.Close()
 	s, ok, err := v.Stripe(e.Span.Extent)
 	if err != nil || !ok {
@@ -570,15 +580,15 @@ func (r *rig) shardAt(e extent.Extent, id cluster.PeerID) extent.Extent {
 	return s.Shard(max(0, slices.Index(s.Peers, id)))
 }
 
-func (r *rig) same(ino meta.Ino, want []byte) {
+func (r *repairRig) requireContent(ino meta.Ino, want []byte) {
 	r.t.Helper()
 	if got := r.read(ino); !bytes.Equal(got, want) {
 		r.t.Fatalf("inode %d: other bytes (%d of %d)", ino, len(got), len(want))
 	}
 }
 
-// blocks returns n blocks that differ from each other and from those of other seeds.
-func blocks(n int, seed byte) []byte {
+// testBlocks returns n blocks that differ from each other and from those of other seeds.
+func testBlocks(n int, seed byte) []byte {
 	b := make([]byte, n*blockstore.Size)
 	for i := range b {
 		b[i] = seed ^ byte(i/blockstore.Size*7) ^ byte(i)

@@ -15,14 +15,14 @@ import (
 func TestScrubCountsNoExtentThatIsFreedMeanwhile(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
-		ino := r.file("f", placement.Layout{Copies: 1, UnitBlocks: 16})
-		r.mustWrite(ino, 0, blocks(48, 1))
+		ino := r.createFile("f", placement.Layout{Copies: 1, UnitBlocks: 16})
+		r.mustWrite(ino, 0, testBlocks(48, 1))
 		old := r.extents(ino)
 
-		x := newScrubbed(r, repair.ScrubState{})
-		x.Latest = func(context.Context) (*meta.MaintenanceQueryView, error) {
-			v, err := r.newest()
-			r.mustWrite(ino, 0, blocks(24, 2)) // the first extent, and half of the second
+		scrub := newScrubFixture(r, repair.ScrubState{})
+		scrub.Latest = func(context.Context) (*meta.MaintenanceQueryView, error) {
+			v, err := r.newestView()
+			r.mustWrite(ino, 0, testBlocks(24, 2)) // the first extent, and half of the second
 			half := blockstore.Span{Extent: old[1].Span.Extent, Count: 8}
 			if err := r.stores[0].Delete(ctx, old[0].Span, half, old[2].Span); err != nil {
 				t.Error(err)
@@ -30,8 +30,8 @@ func TestScrubCountsNoExtentThatIsFreedMeanwhile(t *testing.T) {
 			return v, err
 		}
 
-		x.run(func() { time.Sleep(time.Hour) })
-		if st := x.saved(); st.Passes != 1 || st.Found != 1 || st.Ever != 1 {
+		scrub.runDuring(func() { time.Sleep(time.Hour) })
+		if st := scrub.saved(); st.Passes != 1 || st.Found != 1 || st.Ever != 1 {
 			t.Errorf("only the third extent is missing: %+v", st)
 		}
 	})

@@ -16,7 +16,7 @@ import (
 	"dfs/net/testenv"
 )
 
-const fullExtent = blockstore.MaxBlocks * blockstore.Size
+const fullExtentBytes = blockstore.MaxBlocks * blockstore.Size
 
 // hardDisk has every extent, and reads one with a seek and 150 MB a second.
 type hardDisk struct {
@@ -26,7 +26,7 @@ type hardDisk struct {
 
 func (d *hardDisk) Examine(context.Context, blockstore.ID) (blockstore.ExtentHealth, error) {
 	d.reads = append(d.reads, time.Now())
-	time.Sleep(extentTime)
+	time.Sleep(extentReadTime)
 	return blockstore.ExtentHealth{Blocks: blockstore.MaxBlocks, Live: blockset.Of(0, blockstore.MaxBlocks)}, nil
 }
 
@@ -36,26 +36,26 @@ func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
 	testenv.NeedAll(t, "it scrubs for weeks")
 	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 		const scale = 60
-		const extents = int(int64(8e12) / scale / fullExtent)
-		x := scrubOf(t, &heads{}, 1, extents)
+		const extents = int(int64(8e12) / scale / fullExtentBytes)
+		scrub := newScrubOnDisks(t, &simulatedDisks{}, 1, extents)
 		disk := &hardDisk{}
 		hours := upkeep.DefaultHours
 		hours.Length /= scale
-		x.Store = disk
-		x.Burst.Hours = hours
-		time.Sleep(time.Until(x.Burst.Next()))
+		scrub.Store = disk
+		scrub.Burst.Hours = hours
+		time.Sleep(time.Until(scrub.Burst.Next()))
 
-		x.run(func() {
+		scrub.runDuring(func() {
 			time.Sleep(clock.Day + 12*time.Hour)
-			rate, left, resumes := x.Forecast(x.State())
+			rate, left, resumes := scrub.Forecast(scrub.State())
 			if rate > 64<<20 || left < 10*clock.Day || left > 12*clock.Day || time.Until(resumes) != 12*time.Hour {
 				t.Errorf("%d bytes a second from %v on, %v left", rate, resumes, left)
 			}
 		})
 
 		time.Sleep(2*clock.Day + 12*time.Hour)
-		x.run(func() { time.Sleep(10*clock.Day - time.Hour) })
-		if st := x.State(); st.Passes != 1 || len(disk.reads) != extents {
+		scrub.runDuring(func() { time.Sleep(10*clock.Day - time.Hour) })
+		if st := scrub.State(); st.Passes != 1 || len(disk.reads) != extents {
 			t.Errorf("%d of %d extents were read in two weeks: %+v", len(disk.reads), extents, st)
 		}
 		for _, at := range disk.reads {
@@ -64,11 +64,11 @@ func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
 			}
 		}
 
-		x.run(func() {
-			x.Start()
+		scrub.runDuring(func() {
+			scrub.Start()
 			time.Sleep(time.Duration(extents) * time.Second / 15) // 16 extents are 64 MiB
 		})
-		if st := x.State(); st.Passes != 2 {
+		if st := scrub.State(); st.Passes != 2 {
 			t.Errorf("a requested pass waits, or is slow: %+v", st)
 		}
 	})
@@ -77,20 +77,20 @@ func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
 func TestScrubReadsClonesOnce(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r, w := newRig(t, 1), placement.Layout{Copies: 1, UnitBlocks: 1}
-		first, between, clone := r.file("a", w), r.file("b", w), r.file("c", w)
-		r.mustWrite(first, 0, blocks(8, 1))
-		r.mustWrite(between, 0, blocks(600, 2)) // more than one view
-		r.do(meta.CloneRange{Src: first, Dst: clone, N: 8 * blockstore.Size})
+		first, between, clone := r.createFile("a", w), r.createFile("b", w), r.createFile("c", w)
+		r.mustWrite(first, 0, testBlocks(8, 1))
+		r.mustWrite(between, 0, testBlocks(600, 2)) // more than one view
+		r.mustApply(meta.CloneRange{Src: first, Dst: clone, N: 8 * blockstore.Size})
 
-		x := newScrubbed(r, repair.ScrubState{})
-		c := counted{r.stores[0], map[blockstore.ID]int{}}
-		x.Store = c
-		x.run(func() {
+		scrub := newScrubFixture(r, repair.ScrubState{})
+		c := readCountingStore{r.stores[0], map[blockstore.ID]int{}}
+		scrub.Store = c
+		scrub.runDuring(func() {
 			time.Sleep(time.Minute)
-			x.Start()
+			scrub.Start()
 			time.Sleep(time.Minute)
 		})
-		if n := c.looks[r.extents(clone)[0].Span.Extent]; n != 2 {
+		if n := c.reads[r.extents(clone)[0].Span.Extent]; n != 2 {
 			t.Errorf("%d reads in two passes", n)
 		}
 	})

@@ -18,44 +18,57 @@ import (
 	"dfs/net/fault"
 )
 
-// scrubbed is the first peer of a rig with a Scrubber.
-type scrubbed struct {
+// scrubFixture is the first peer of a rig with a Scrubber.
+type scrubFixture struct {
 	*repair.Scrubber
-	mu    sync.Mutex
-	found []blockstore.ID
-	kept  repair.ScrubState
-	index error
+	mu         sync.Mutex
+	found      []blockstore.ID
+	savedState repair.ScrubState
+	indexErr   error
 }
 
-func newScrubbed(r *rig, kept repair.ScrubState) *scrubbed {
-	x := &scrubbed{kept: kept}
-	x.Scrubber = &repair.Scrubber{
+func newScrubFixture(r *repairRig, kept repair.ScrubState) *scrubFixture {
+	scrub := &scrubFixture{savedState: kept}
+	scrub.Scrubber = &repair.Scrubber{
 		Self: r.ids[0], Store: r.stores[0], Stored: func() int64 { return r.stores[0].Usage().Live },
-		Disks:   idleDisk{},
-		Burst:   &job.DailyMaintenanceWindow{Hours: clock.DailyWindow{Length: clock.Day}, Now: time.Now},
-		Latest:  func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newest() },
-		View:    r.newest,
-		Suspect: func(id blockstore.ID, _ meta.Ino) { x.mu.Lock(); defer x.mu.Unlock(); x.found = append(x.found, id) },
-		Index:   func(context.Context) error { return x.index },
-		Load:    func() (repair.ScrubState, error) { return x.kept, nil },
-		Save:    func(s repair.ScrubState) error { x.mu.Lock(); defer x.mu.Unlock(); x.kept = s; return nil },
+		Disks:  idleDisk{},
+		Burst:  &job.DailyMaintenanceWindow{Hours: clock.DailyWindow{Length: clock.Day}, Now: time.Now},
+		Latest: func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newestView() },
+		View:   r.newestView,
+		Suspect: func(id blockstore.ID, _ meta.Ino) {
+			scrub.mu.Lock()
+			defer scrub.mu.Unlock()
+			scrub.found = append(scrub.found, id)
+		},
+		Index: func(context.Context) error { return scrub.indexErr },
+		Load:  func() (repair.ScrubState, error) { return scrub.savedState, nil },
+		Save: func(s repair.ScrubState) error {
+			scrub.mu.Lock()
+			defer scrub.mu.Unlock()
+			scrub.savedState = s
+			return nil
+		},
 	}
-	return x
+	return scrub
 }
 
-func (x *scrubbed) saved() repair.ScrubState { x.mu.Lock(); defer x.mu.Unlock(); return x.kept }
-
-func (x *scrubbed) list() []blockstore.ID {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return slices.Clone(x.found)
+func (s *scrubFixture) saved() repair.ScrubState {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.savedState
 }
 
-// run runs fn while the scrubber runs.
-func (x *scrubbed) run(fn func()) {
+func (s *scrubFixture) suspects() []blockstore.ID {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.found)
+}
+
+// runDuring runs fn while the scrubber runs.
+func (s *scrubFixture) runDuring(fn func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { x.Run(ctx) })
+	wg.Go(func() { s.Run(ctx) })
 	fn()
 	cancel()
 	wg.Wait()
@@ -65,10 +78,10 @@ func (x *scrubbed) run(fn func()) {
 func TestScrubFindsAllThatIsBad(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 2)
-		ino := r.file("f", placement.Layout{Copies: 2, UnitBlocks: 4})
-		r.mustWrite(ino, 0, blocks(400, 1))
-		other := r.file("g", placement.Layout{Copies: 1})
-		r.mustWrite(other, 0, blocks(16, 2))
+		ino := r.createFile("f", placement.Layout{Copies: 2, UnitBlocks: 4})
+		r.mustWrite(ino, 0, testBlocks(400, 1))
+		other := r.createFile("g", placement.Layout{Copies: 1})
+		r.mustWrite(other, 0, testBlocks(16, 2))
 
 		var want []blockstore.ID
 		for i, e := range r.extents(ino) {
@@ -84,23 +97,23 @@ func TestScrubFindsAllThatIsBad(t *testing.T) {
 			}
 		}
 
-		x := newScrubbed(r, repair.ScrubState{Began: time.Now()})
-		x.run(func() {
+		scrub := newScrubFixture(r, repair.ScrubState{Began: time.Now()})
+		scrub.runDuring(func() {
 			time.Sleep(time.Hour)
-			if st := x.State(); st.Running || st.Passes != 0 {
+			if st := scrub.State(); st.Running || st.Passes != 0 {
 				t.Errorf("the pass began too early: %+v", st)
 			}
-			x.Start()
+			scrub.Start()
 			time.Sleep(time.Minute)
 		})
 
-		got := x.list()
+		got := scrub.suspects()
 		slices.SortFunc(got, func(a, b blockstore.ID) int { return slices.Compare(a[:], b[:]) })
 		slices.SortFunc(want, func(a, b blockstore.ID) int { return slices.Compare(a[:], b[:]) })
 		if !slices.Equal(got, want) {
 			t.Fatalf("found %d, want %d", len(got), len(want))
 		}
-		if st := x.saved(); st.Passes != 1 || st.Found != uint64(len(want)) ||
+		if st := scrub.saved(); st.Passes != 1 || st.Found != uint64(len(want)) ||
 			st.Looked < 400*512 || st.Running || st.Ended.IsZero() {
 			t.Fatalf("%+v", st)
 		}
@@ -112,18 +125,18 @@ func TestScrubFindsAllThatIsBad(t *testing.T) {
 func TestScrubByItself(t *testing.T) {
 	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 		r := newRig(t, 1)
-		ino := r.file("f", placement.Layout{Copies: 1, UnitBlocks: 64})
+		ino := r.createFile("f", placement.Layout{Copies: 1, UnitBlocks: 64})
 		const blocksInAll = 20 << 11 // 20 MiB
-		r.mustWrite(ino, 0, blocks(blocksInAll, 1))
-		x := newScrubbed(r, repair.ScrubState{})
+		r.mustWrite(ino, 0, testBlocks(blocksInAll, 1))
+		scrub := newScrubFixture(r, repair.ScrubState{})
 		var half repair.ScrubState
 
-		x.run(func() {
+		scrub.runDuring(func() {
 			time.Sleep(10 * time.Second)
-			half = x.State()
-			x.Pause()
+			half = scrub.State()
+			scrub.Pause()
 			time.Sleep(time.Hour)
-			if st := x.State(); st.Looked > half.Looked+64*512 || !st.Paused || !st.Running {
+			if st := scrub.State(); st.Looked > half.Looked+64*512 || !st.Paused || !st.Running {
 				t.Errorf("paused: %+v", st)
 			}
 		})
@@ -131,19 +144,19 @@ func TestScrubByItself(t *testing.T) {
 			t.Errorf("%d bytes in 10 s", half.Looked)
 		}
 
-		x = newScrubbed(r, x.saved())
-		x.run(func() {
+		scrub = newScrubFixture(r, scrub.saved())
+		scrub.runDuring(func() {
 			time.Sleep(time.Hour)
-			if st := x.State(); !st.Paused || st.Passes != 0 {
+			if st := scrub.State(); !st.Paused || st.Passes != 0 {
 				t.Errorf("paused over a restart: %+v", st)
 			}
-			x.Start()
+			scrub.Start()
 			time.Sleep(time.Minute)
-			if st := x.State(); st.Passes != 1 || st.Looked != blocksInAll*512 {
+			if st := scrub.State(); st.Passes != 1 || st.Looked != blocksInAll*512 {
 				t.Errorf("continued: %+v", st)
 			}
 			time.Sleep(15 * 24 * time.Hour)
-			if st := x.State(); st.Passes != 2 {
+			if st := scrub.State(); st.Passes != 2 {
 				t.Errorf("two weeks later: %+v", st)
 			}
 		})
@@ -154,24 +167,24 @@ func TestScrubByItself(t *testing.T) {
 func TestScrubStopsAtRottenMaps(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
-		r.mustWrite(r.file("f", placement.Layout{Copies: 1}), 0, blocks(4, 1))
-		x := newScrubbed(r, repair.ScrubState{})
-		x.index = fault.New("verify", fault.Corrupt, "")
-		x.run(func() { time.Sleep(time.Hour) })
-		if st := x.saved(); st.Extents != 0 || st.Passes != 0 {
+		r.mustWrite(r.createFile("f", placement.Layout{Copies: 1}), 0, testBlocks(4, 1))
+		scrub := newScrubFixture(r, repair.ScrubState{})
+		scrub.indexErr = fault.New("verify", fault.Corrupt, "")
+		scrub.runDuring(func() { time.Sleep(time.Hour) })
+		if st := scrub.saved(); st.Extents != 0 || st.Passes != 0 {
 			t.Fatalf("%+v", st)
 		}
 	})
 }
 
-// counted counts how often each extent is read.
-type counted struct {
+// readCountingStore counts how often each extent is read.
+type readCountingStore struct {
 	blockstore.Mender
-	looks map[blockstore.ID]int
+	reads map[blockstore.ID]int
 }
 
-func (c counted) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
-	c.looks[id]++
+func (c readCountingStore) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
+	c.reads[id]++
 	return c.Mender.Examine(ctx, id)
 }
 
@@ -179,31 +192,31 @@ func (c counted) Examine(ctx context.Context, id blockstore.ID) (blockstore.Exte
 func TestScrubReadsAFragmentedExtentOnce(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
-		ino := r.file("f", placement.Layout{Copies: 1})
-		r.mustWrite(ino, 0, blocks(128, 1))
+		ino := r.createFile("f", placement.Layout{Copies: 1})
+		r.mustWrite(ino, 0, testBlocks(128, 1))
 		for i := range 20 {
-			r.mustWrite(ino, int64(6*i+1)*blockstore.Size, blocks(1, 2))
+			r.mustWrite(ino, int64(6*i+1)*blockstore.Size, testBlocks(1, 2))
 		}
 
-		x := newScrubbed(r, repair.ScrubState{})
-		c := counted{r.stores[0], map[blockstore.ID]int{}}
-		x.Store = c
-		x.run(func() {
-			x.Start()
+		scrub := newScrubFixture(r, repair.ScrubState{})
+		c := readCountingStore{r.stores[0], map[blockstore.ID]int{}}
+		scrub.Store = c
+		scrub.runDuring(func() {
+			scrub.Start()
 			synctest.Wait()
 			time.Sleep(time.Minute)
 		})
 
-		if st := x.State(); st.Passes != 1 || st.Extents != 41 {
+		if st := scrub.State(); st.Passes != 1 || st.Extents != 41 {
 			t.Fatalf("%+v", st)
 		}
-		for id, n := range c.looks {
+		for id, n := range c.reads {
 			if n != 1 {
 				t.Errorf("extent %v was read %d times", id, n)
 			}
 		}
-		if len(c.looks) != 21 {
-			t.Errorf("%d extents were read", len(c.looks))
+		if len(c.reads) != 21 {
+			t.Errorf("%d extents were read", len(c.reads))
 		}
 	})
 }

@@ -24,74 +24,76 @@ func (idleDisk) UsableCount() int                          { return 1 }
 func (idleDisk) DiskOf(context.Context, blockstore.ID) int { return 0 }
 func (idleDisk) InUse(int) bool                            { return false }
 
-// heads are hard disks that have every extent, and serve one request at a time.
-type heads struct {
+// simulatedDisks are hard disks that have every extent, and serve one request at a time.
+type simulatedDisks struct {
 	blockstore.Mender
-	turns          []chan struct{}
-	extent         time.Duration // the time of its read
-	inUse          bool
-	reads, crowded atomic.Int64 // of the scrub; those that found their disk busy
+	turns                   []chan struct{}
+	readTime                time.Duration // the time of its read
+	inUse                   bool
+	reads, overlappingReads atomic.Int64 // of the scrub; those that found their disk busy
 }
 
-const extentTime = 8300*time.Microsecond + fullExtent*time.Second/150e6
+const extentReadTime = 8300*time.Microsecond + fullExtentBytes*time.Second/150e6
 
-func (h *heads) UsableCount() int                               { return len(h.turns) }
-func (h *heads) DiskOf(_ context.Context, id blockstore.ID) int { return int(id[2]) % len(h.turns) }
-func (h *heads) InUse(int) bool                                 { return h.inUse }
+func (h *simulatedDisks) UsableCount() int { return len(h.turns) }
+func (h *simulatedDisks) DiskOf(_ context.Context, id blockstore.ID) int {
+	return int(id[2]) % len(h.turns)
+}
+func (h *simulatedDisks) InUse(int) bool { return h.inUse }
 
-func (h *heads) serve(disk int, d time.Duration) {
+func (h *simulatedDisks) serve(disk int, d time.Duration) {
 	h.turns[disk] <- struct{}{}
 	time.Sleep(d)
 	<-h.turns[disk]
 }
 
-func (h *heads) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
+func (h *simulatedDisks) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
 	h.reads.Add(1)
-	h.crowded.Add(int64(len(h.turns[h.DiskOf(ctx, id)])))
-	h.serve(h.DiskOf(ctx, id), h.extent)
+	h.overlappingReads.Add(int64(len(h.turns[h.DiskOf(ctx, id)])))
+	h.serve(h.DiskOf(ctx, id), h.readTime)
 	return blockstore.ExtentHealth{Blocks: blockstore.MaxBlocks, Live: blockset.Of(0, blockstore.MaxBlocks)}, nil
 }
 
-// scrubOf returns a scrubber for so many full extents on so many disks, with the default hours.
-func scrubOf(t *testing.T, h *heads, disks, extents int) *scrubbed {
+// newScrubOnDisks returns a scrubber for so many full extents on so many disks, with the default hours.
+func newScrubOnDisks(t *testing.T, h *simulatedDisks, disks, extents int) *scrubFixture {
 	r := newRig(t, 1)
-	ino := r.file("f", placement.Layout{Copies: 1})
+	ino := r.createFile("f", placement.Layout{Copies: 1})
 	var pieces []pool.WrittenExtent
 	for i := range extents {
 		span := blockstore.Span{Extent: blockstore.ID{1, byte(i >> 8), byte(i)}, Count: blockstore.MaxBlocks}
-		pieces = append(pieces, pool.WrittenExtent{Off: int64(i) * fullExtent, Span: span,
+		pieces = append(pieces, pool.WrittenExtent{Off: int64(i) * fullExtentBytes, Span: span,
 			Location: placement.ExtentLocation{Data: 1, Peers: r.ids}})
 		if len(pieces) == 256 || i == extents-1 {
-			r.do(r.commit(ino, 0, pieces))
+			r.mustApply(r.commitOp(ino, 0, pieces))
 			pieces = nil
 		}
 	}
 	for range disks {
 		h.turns = append(h.turns, make(chan struct{}, 1))
 	}
-	x := newScrubbed(r, repair.ScrubState{})
-	x.Store = h
-	x.Disks = h
-	x.Burst.Hours = upkeep.DefaultHours
-	x.Stored = func() int64 { return int64(extents) * fullExtent }
-	return x
+	scrub := newScrubFixture(r, repair.ScrubState{})
+	scrub.Store = h
+	scrub.Disks = h
+	scrub.Burst.Hours = upkeep.DefaultHours
+	scrub.Stored = func() int64 { return int64(extents) * fullExtentBytes }
+	return scrub
 }
 
 func TestScrubGivesWayToPhotos(t *testing.T) {
-	dice := rand.New(rand.NewPCG(uint64(testenv.Seed(t)), 0))
+	rng := rand.New(rand.NewPCG(uint64(testenv.Seed(t)), 0))
 	for _, stored := range []int64{8e12, 20e12} {
 		for _, pause := range []time.Duration{1, 400 * time.Millisecond} {
 			clocktest.Run(t, func(t *testing.T) {
 				const photos, requests, request = 200, 3, 13 * time.Millisecond
-				h := &heads{extent: extentTime, inUse: true}
-				x := scrubOf(t, h, 1, 2000)
-				x.Stored = func() int64 { return stored }
-				time.Sleep(time.Until(x.Burst.Next()))
+				h := &simulatedDisks{readTime: extentReadTime, inUse: true}
+				scrub := newScrubOnDisks(t, h, 1, 2000)
+				scrub.Stored = func() int64 { return stored }
+				time.Sleep(time.Until(scrub.Burst.Next()))
 
 				var spent time.Duration
-				x.run(func() {
+				scrub.runDuring(func() {
 					for range photos {
-						time.Sleep(time.Duration(dice.Int64N(int64(pause))))
+						time.Sleep(time.Duration(rng.Int64N(int64(pause))))
 						began := time.Now()
 						for range requests {
 							h.serve(0, request)
@@ -116,11 +118,11 @@ func TestScrubOfADiskThatIsNeverIdleEndsInTime(t *testing.T) {
 	const extents = 12_000
 	for _, all := range []time.Duration{12 * time.Hour, 72 * time.Hour, 200 * time.Hour} {
 		clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
-			h := &heads{extent: all / extents, inUse: true}
-			x := scrubOf(t, h, 1, extents)
-			time.Sleep(time.Until(x.Burst.Next()))
-			x.run(func() { time.Sleep(14*clock.Day - time.Hour) })
-			if st := x.State(); st.Passes != 1 || h.reads.Load() != extents {
+			h := &simulatedDisks{readTime: all / extents, inUse: true}
+			scrub := newScrubOnDisks(t, h, 1, extents)
+			time.Sleep(time.Until(scrub.Burst.Next()))
+			scrub.runDuring(func() { time.Sleep(14*clock.Day - time.Hour) })
+			if st := scrub.State(); st.Passes != 1 || h.reads.Load() != extents {
 				t.Errorf("%v: %d reads: %+v", all, h.reads.Load(), st)
 			}
 		})
@@ -130,14 +132,14 @@ func TestScrubOfADiskThatIsNeverIdleEndsInTime(t *testing.T) {
 func TestScrubReadsDisksAtOnce(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const extents = 2000
-		h := &heads{extent: extentTime}
-		x := scrubOf(t, h, 4, extents)
-		x.Start()
-		x.run(func() { time.Sleep(extents * extentTime / 4) })
-		x.run(func() { time.Sleep(extents * extentTime / 4) })
-		if st := x.State(); st.Passes != 1 || st.Extents != extents || h.reads.Load() < extents ||
-			h.crowded.Load() > 0 {
-			t.Errorf("%d reads, %d beside another one: %+v", h.reads.Load(), h.crowded.Load(), st)
+		h := &simulatedDisks{readTime: extentReadTime}
+		scrub := newScrubOnDisks(t, h, 4, extents)
+		scrub.Start()
+		scrub.runDuring(func() { time.Sleep(extents * extentReadTime / 4) })
+		scrub.runDuring(func() { time.Sleep(extents * extentReadTime / 4) })
+		if st := scrub.State(); st.Passes != 1 || st.Extents != extents || h.reads.Load() < extents ||
+			h.overlappingReads.Load() > 0 {
+			t.Errorf("%d reads, %d beside another one: %+v", h.reads.Load(), h.overlappingReads.Load(), st)
 		}
 	})
 }

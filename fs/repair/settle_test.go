@@ -14,9 +14,9 @@ import (
 	"dfs/net/fault"
 )
 
-func (r *rig) unsynced() bool {
+func (r *repairRig) hasUnsyncedCommits() bool {
 	r.t.Helper()
-	v := r.image()
+	v := r.metaView()
 	defer v.Close()
 	_, any, err := v.UnsyncedCommits()
 	if err != nil {
@@ -25,10 +25,10 @@ func (r *rig) unsynced() bool {
 	return any
 }
 
-// freed returns the number of spans that a peer must still delete.
-func (r *rig) freed(id cluster.PeerID) (n int) {
+// pendingDeletes returns the number of spans that a peer must still delete.
+func (r *repairRig) pendingDeletes(id cluster.PeerID) (n int) {
 	r.t.Helper()
-	v := r.image()
+	v := r.metaView()
 	defer v.Close()
 	list, err := v.FreedFor(id, 0, 1<<20)
 	if err != nil {
@@ -42,13 +42,13 @@ func (r *rig) freed(id cluster.PeerID) (n int) {
 
 func TestSettleNeedsTheSyncOfEveryPeer(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
-	r.mustWrite(ino, 0, blocks(1, 1))
+	ino := r.createFile("f", twoCopies)
+	r.mustWrite(ino, 0, testBlocks(1, 1))
 	r.settle()
-	r.mustWrite(ino, 0, blocks(1, 2))
-	at := r.now()
+	r.mustWrite(ino, 0, testBlocks(1, 2))
+	at := r.logIndex()
 
-	word := func(i int, synced uint64) repair.PeerSyncWatermarks {
+	report := func(i int, synced uint64) repair.PeerSyncWatermarks {
 		return repair.PeerSyncWatermarks{Peer: r.ids[i], Synced: synced}
 	}
 	for _, c := range []struct {
@@ -58,28 +58,28 @@ func TestSettleNeedsTheSyncOfEveryPeer(t *testing.T) {
 		synced bool
 	}{
 		{"no reports", nil, nil, false},
-		{"no peer has synced", []repair.PeerSyncWatermarks{word(0, at-1), word(1, at-1)}, nil, false},
-		{"one synced, the other lags", []repair.PeerSyncWatermarks{word(0, at), word(1, at-1)}, nil, false},
-		{"one synced, the other is silent", []repair.PeerSyncWatermarks{word(0, at)}, nil, false},
+		{"no peer has synced", []repair.PeerSyncWatermarks{report(0, at-1), report(1, at-1)}, nil, false},
+		{"one synced, the other lags", []repair.PeerSyncWatermarks{report(0, at), report(1, at-1)}, nil, false},
+		{"one synced, the other is silent", []repair.PeerSyncWatermarks{report(0, at)}, nil, false},
 		{"all are absent", nil, r.ids, false},
-		{"one synced, the other is absent", []repair.PeerSyncWatermarks{word(0, at)}, r.ids[1:], true},
+		{"one synced, the other is absent", []repair.PeerSyncWatermarks{report(0, at)}, r.ids[1:], true},
 	} {
-		before := r.now()
+		before := r.logIndex()
 		if err := r.Settle(ctx, c.words, c.absent); err != nil {
 			t.Fatal(err)
 		}
-		if r.unsynced() == c.synced {
-			t.Errorf("%s: unsynced is %v", c.name, r.unsynced())
+		if r.hasUnsyncedCommits() == c.synced {
+			t.Errorf("%s: unsynced is %v", c.name, r.hasUnsyncedCommits())
 		}
-		if !c.synced && r.now() != before {
+		if !c.synced && r.logIndex() != before {
 			t.Errorf("%s: an op that settles nothing was proposed", c.name)
 		}
-		if !c.synced && r.freed(r.ids[0]) != 0 {
+		if !c.synced && r.pendingDeletes(r.ids[0]) != 0 {
 			t.Errorf("%s: the replaced extents were freed", c.name)
 		}
 	}
 
-	if r.freed(r.ids[0]) != 1 || r.freed(r.ids[1]) != 1 {
+	if r.pendingDeletes(r.ids[0]) != 1 || r.pendingDeletes(r.ids[1]) != 1 {
 		t.Error("the replaced extents were not freed on both peers, including the absent one")
 	}
 }
@@ -87,102 +87,104 @@ func TestSettleNeedsTheSyncOfEveryPeer(t *testing.T) {
 // The stores keep both versions of a file until the new one is stable.
 func TestOldVersionStaysUntilTheNewOneIsStable(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
-	r.mustWrite(ino, 0, blocks(2, 1))
+	ino := r.createFile("f", twoCopies)
+	r.mustWrite(ino, 0, testBlocks(2, 1))
 	r.settle()
 	old := r.extents(ino)[0]
-	r.mustWrite(ino, 0, blocks(2, 2))
+	r.mustWrite(ino, 0, testBlocks(2, 2))
 
-	for i := range r.drops {
-		if _, err := r.drops[i].DeleteFreed(ctx, r.now()); err != nil {
+	for i := range r.deleters {
+		if _, err := r.deleters[i].DeleteFreed(ctx, r.logIndex()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := stored(r.stores[i], old); err != nil {
+		if _, err := readStored(r.stores[i], old); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	r.quiet()
-	r.exact(ino)
+	r.runUntilIdle()
+	r.checkStoresMatchMaps(ino)
 }
 
 func TestDeletedSpansAreForgotten(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
+	ino := r.createFile("f", twoCopies)
 	for i := range 5 {
-		r.mustWrite(ino, 0, blocks(3, byte(i)))
+		r.mustWrite(ino, 0, testBlocks(3, byte(i)))
 		r.settle()
 	}
-	r.quiet()
-	if r.freed(r.ids[0])+r.freed(r.ids[1]) != 0 {
+	r.runUntilIdle()
+	if r.pendingDeletes(r.ids[0])+r.pendingDeletes(r.ids[1]) != 0 {
 		t.Fatal("freed spans are still recorded")
 	}
-	r.exact(ino)
+	r.checkStoresMatchMaps(ino)
 }
 
 // An absent peer deletes the blocks that were freed meanwhile when it is back.
 func TestAbsentPeerDeletesFreedBlocksLater(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
-	r.mustWrite(ino, 0, blocks(3, 1))
+	ino := r.createFile("f", twoCopies)
+	r.mustWrite(ino, 0, testBlocks(3, 1))
 	r.settle()
 
 	r.setAway(true, r.ids[1])
-	r.mustWrite(ino, 0, blocks(3, 2))
-	r.quiet()
-	if r.freed(r.ids[1]) != 1 || r.freed(r.ids[0]) != 0 {
-		t.Fatalf("%d, %d", r.freed(r.ids[0]), r.freed(r.ids[1]))
+	r.mustWrite(ino, 0, testBlocks(3, 2))
+	r.runUntilIdle()
+	if r.pendingDeletes(r.ids[1]) != 1 || r.pendingDeletes(r.ids[0]) != 0 {
+		t.Fatalf("%d, %d", r.pendingDeletes(r.ids[0]), r.pendingDeletes(r.ids[1]))
 	}
 
 	r.setAway(false, r.ids[1])
-	r.quiet()
-	r.exact(ino)
-	r.same(ino, blocks(3, 2))
+	r.runUntilIdle()
+	r.checkStoresMatchMaps(ino)
+	r.requireContent(ino, testBlocks(3, 2))
 }
 
 func TestNothingIsDroppedBeforeItIsReleased(t *testing.T) {
 	r := newRig(t, 1)
-	ino := r.file("f", placement.Layout{Copies: 1})
+	ino := r.createFile("f", placement.Layout{Copies: 1})
 	var frees []uint64
 	for i := range 4 {
-		r.mustWrite(ino, 0, blocks(1, byte(i)))
-		if err := r.Settle(ctx, []repair.PeerSyncWatermarks{{Peer: r.ids[0], Synced: r.now()}}, nil); err != nil {
+		r.mustWrite(ino, 0, testBlocks(1, byte(i)))
+		if err := r.Settle(ctx, []repair.PeerSyncWatermarks{{Peer: r.ids[0], Synced: r.logIndex()}}, nil); err != nil {
 			t.Fatal(err)
 		}
-		frees = append(frees, r.now())
+		frees = append(frees, r.logIndex())
 	}
 
-	d := r.fresh(0)
+	d := r.restartedDeleter(0)
 	for k := 1; k < len(frees); k++ { // the first write replaced nothing
-		before := len(r.held(0))
-		if done, err := d.DeleteFreed(ctx, frees[k]-1); err != nil || done != frees[k]-1 || len(r.held(0)) != before {
-			t.Fatalf("done %d, %d extents, %v", done, len(r.held(0)), err)
+		before := len(r.storedBlocks(0))
+		if done, err := d.DeleteFreed(ctx, frees[k]-1); err != nil || done != frees[k]-1 ||
+			len(r.storedBlocks(0)) != before {
+			t.Fatalf("done %d, %d extents, %v", done, len(r.storedBlocks(0)), err)
 		}
-		if done, err := d.DeleteFreed(ctx, frees[k]); err != nil || done != frees[k] || len(r.held(0)) != before-1 {
-			t.Fatalf("done %d, %d extents of %d, %v", done, len(r.held(0)), before, err)
+		if done, err := d.DeleteFreed(ctx, frees[k]); err != nil || done != frees[k] ||
+			len(r.storedBlocks(0)) != before-1 {
+			t.Fatalf("done %d, %d extents of %d, %v", done, len(r.storedBlocks(0)), before, err)
 		}
 	}
 }
 
-// fresh returns the FreedBlockDeleter of a restarted peer.
-func (r *rig) fresh(i int) *repair.FreedBlockDeleter {
-	return &repair.FreedBlockDeleter{Self: r.ids[i], View: r.newest, Store: r.faults[i]}
+// restartedDeleter returns the FreedBlockDeleter of a restarted peer.
+func (r *repairRig) restartedDeleter(i int) *repair.FreedBlockDeleter {
+	return &repair.FreedBlockDeleter{Self: r.ids[i], View: r.newestView, Store: r.faults[i]}
 }
 
 // Deletions that failed, or may not survive a power cut, are not reported as done. A restarted peer begins again.
 func TestFailedDeletionIsRepeated(t *testing.T) {
 	for _, m := range []faulty.Method{faulty.Delete, faulty.Sync} {
 		r := newRig(t, 1)
-		ino := r.file("f", placement.Layout{Copies: 1})
-		r.mustWrite(ino, 0, blocks(2, 1))
+		ino := r.createFile("f", placement.Layout{Copies: 1})
+		r.mustWrite(ino, 0, testBlocks(2, 1))
 		if err := r.stores[0].Sync(ctx); err != nil {
 			t.Fatal(err)
 		}
-		r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
-		r.do(meta.ReapOrphans{Inos: []meta.Ino{ino}})
-		at := r.now()
+		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "f"})
+		r.mustApply(meta.ReapOrphans{Inos: []meta.Ino{ino}})
+		at := r.logIndex()
 
-		d := r.fresh(0)
+		d := r.restartedDeleter(0)
 		r.faults[0].Set(faulty.Rule{Method: m, Count: 1, Err: fault.New("no", fault.Other, "no")})
 		if done, err := d.DeleteFreed(ctx, at); !errors.Is(err, fault.Other) || done >= at {
 			t.Fatalf("%v failed, done %d: %v", m, done, err)
@@ -190,17 +192,17 @@ func TestFailedDeletionIsRepeated(t *testing.T) {
 
 		if m == faulty.Sync {
 			r.stores[0].Crash()
-			if len(r.held(0)) != 1 {
+			if len(r.storedBlocks(0)) != 1 {
 				t.Fatal("the crash undid no deletion")
 			}
-			d = r.fresh(0)
+			d = r.restartedDeleter(0)
 		}
 
-		if done, err := d.DeleteFreed(ctx, at); err != nil || done != at || len(r.held(0)) != 0 {
+		if done, err := d.DeleteFreed(ctx, at); err != nil || done != at || len(r.storedBlocks(0)) != 0 {
 			t.Fatalf("%v: done %d: %v", m, done, err)
 		}
 		r.stores[0].Crash()
-		if len(r.held(0)) != 0 {
+		if len(r.storedBlocks(0)) != 0 {
 			t.Fatal("blocks that were reported as deleted came back")
 		}
 	}
@@ -208,28 +210,28 @@ func TestFailedDeletionIsRepeated(t *testing.T) {
 
 func TestOrphanIsReapedWhenNobodyHasItOpen(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
-	r.mustWrite(ino, 0, blocks(2, 1))
+	ino := r.createFile("f", twoCopies)
+	r.mustWrite(ino, 0, testBlocks(2, 1))
 	r.settle()
-	r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
+	r.mustApply(meta.Unlink{Dir: meta.Root, Name: "f"})
 
-	there := func() bool {
-		v := r.image()
+	exists := func() bool {
+		v := r.metaView()
 		defer v.Close()
 		_, err := v.Stat(ino)
 		return err == nil
 	}
 
 	sessions := []uint64{1, 2}
-	bury := func(words ...repair.PeerSyncWatermarks) {
+	reap := func(words ...repair.PeerSyncWatermarks) {
 		t.Helper()
 		if err := r.ReapOrphans(ctx, words, sessions); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	seen := r.now()
-	bury() // sees the orphan
+	seen := r.logIndex()
+	reap() // sees the orphan
 	one := repair.PeerSyncWatermarks{Session: 1, Acked: seen + 9}
 	for _, c := range []struct {
 		name string
@@ -238,25 +240,25 @@ func TestOrphanIsReapedWhenNobodyHasItOpen(t *testing.T) {
 		{"a session has not reported", nil},
 		{"the report of a session is too old", []repair.PeerSyncWatermarks{{Session: 2, Acked: seen - 1}}},
 	} {
-		bury(append(c.two, one)...)
-		if !there() {
+		reap(append(c.two, one)...)
+		if !exists() {
 			t.Fatal("reaped although " + c.name)
 		}
 	}
 
-	bury(one, repair.PeerSyncWatermarks{Session: 2, Acked: seen, Held: []meta.Ino{ino}})
-	if !there() {
+	reap(one, repair.PeerSyncWatermarks{Session: 2, Acked: seen, Held: []meta.Ino{ino}})
+	if !exists() {
 		t.Fatal("reaped although it is open")
 	}
 
 	for range 2 { // seen again, then reaped
-		bury(one, repair.PeerSyncWatermarks{Session: 2, Acked: r.now()})
+		reap(one, repair.PeerSyncWatermarks{Session: 2, Acked: r.logIndex()})
 	}
-	if there() {
+	if exists() {
 		t.Fatal("not reaped")
 	}
-	r.quiet()
-	r.exact()
+	r.runUntilIdle()
+	r.checkStoresMatchMaps()
 }
 
 // Orphans that stay open for ever do not block the others.
@@ -266,21 +268,21 @@ func TestHeldOrphansDoNotStarveOthers(t *testing.T) {
 	var held []meta.Ino
 	for i := range n {
 		name := fmt.Sprint(i)
-		ino := r.file(name, two)
-		r.do(meta.Unlink{Dir: meta.Root, Name: name})
+		ino := r.createFile(name, twoCopies)
+		r.mustApply(meta.Unlink{Dir: meta.Root, Name: name})
 		if i < n-10 {
 			held = append(held, ino)
 		}
 	}
 
 	for range 10 {
-		reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.now(), Held: held}}
+		reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex(), Held: held}}
 		if err := r.ReapOrphans(ctx, reports, []uint64{1}); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	v := r.image()
+	v := r.metaView()
 	defer v.Close()
 	list, err := v.Orphans(0, n+1)
 	if err != nil || len(list) != len(held) {
@@ -290,38 +292,38 @@ func TestHeldOrphansDoNotStarveOthers(t *testing.T) {
 
 func TestTruncationsAreTrimmed(t *testing.T) {
 	r := newRig(t, 1)
-	ino := r.file("f", placement.Layout{Copies: 1, UnitBlocks: 1})
+	ino := r.createFile("f", placement.Layout{Copies: 1, UnitBlocks: 1})
 	for i := range 3 {
-		r.mustWrite(ino, int64(i)*1000*512, blocks(1000, byte(i)))
+		r.mustWrite(ino, int64(i)*1000*512, testBlocks(1000, byte(i)))
 	}
 
-	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 700})
-	r.quiet()
+	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 700})
+	r.runUntilIdle()
 	if n := r.stat(ino); n.Blocks != 2 {
 		t.Fatalf("%d blocks are held", n.Blocks)
 	}
-	r.same(ino, blocks(2, 0)[:700])
-	r.exact(ino)
+	r.requireContent(ino, testBlocks(2, 0)[:700])
+	r.checkStoresMatchMaps(ino)
 }
 
 func TestDelegationsOfLostMountsEnd(t *testing.T) {
 	r := newRig(t, 1)
 	for i := range 3 {
-		r.do(meta.Create{Dir: meta.Root, Name: fmt.Sprint(i), Type: meta.File, Delegate: true})
+		r.mustApply(meta.Create{Dir: meta.Root, Name: fmt.Sprint(i), Type: meta.File, Delegate: true})
 	}
 
-	if list, err := r.image().DelegationHolders(); err != nil || !slices.Equal(list, []uint64{1}) {
+	if list, err := r.metaView().DelegationHolders(); err != nil || !slices.Equal(list, []uint64{1}) {
 		t.Fatalf("sessions with delegations: %v, %v", list, err)
 	}
 
-	if err := r.EndDelegations(ctx, []uint64{7}); err != nil || r.proposed() != 0 {
-		t.Fatalf("%d ops for a session without delegations, %v", r.proposed(), err)
+	if err := r.EndDelegations(ctx, []uint64{7}); err != nil || r.proposalCount() != 0 {
+		t.Fatalf("%d ops for a session without delegations, %v", r.proposalCount(), err)
 	}
 	if err := r.EndDelegations(ctx, []uint64{7, 1}); err != nil {
 		t.Fatal(err)
 	}
 
-	v := r.image()
+	v := r.metaView()
 	defer v.Close()
 	if list, err := v.DelegatedTo(1, 0, 9); err != nil || len(list) != 0 {
 		t.Fatal(list, err)

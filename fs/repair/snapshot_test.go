@@ -18,165 +18,166 @@ import (
 	"dfs/net/testenv"
 )
 
-// yesterday is a rig with snapshots, and the bytes that each file in them, in the trash and in the live drive has.
-type yesterday struct {
-	*rig
+// snapshotRig is a rig with snapshots, and the bytes that each file in them, in the trash and in the live drive has.
+type snapshotRig struct {
+	*repairRig
 	files map[string]meta.Ino
 	want  map[meta.Ino][]byte
 }
 
-func newYesterday(r *rig) *yesterday {
-	r.fact(state.RaiseFormatLevel{Level: level.Newest})
-	r.do(meta.AddBacklinks{})
-	return &yesterday{r, map[string]meta.Ino{}, map[meta.Ino][]byte{}}
+func newSnapshotRig(r *repairRig) *snapshotRig {
+	r.applyFact(state.RaiseFormatLevel{Level: level.Newest})
+	r.mustApply(meta.AddBacklinks{})
+	return &snapshotRig{r, map[string]meta.Ino{}, map[meta.Ino][]byte{}}
 }
 
-// set overwrites blocks of a file, which it creates if necessary.
-func (y *yesterday) set(name string, w placement.Layout, block int, data []byte) {
-	if y.files[name] == 0 {
-		y.files[name] = y.file(name, w)
+// writeFile overwrites blocks of a file, which it creates if necessary.
+func (s *snapshotRig) writeFile(name string, w placement.Layout, block int, data []byte) {
+	if s.files[name] == 0 {
+		s.files[name] = s.createFile(name, w)
 	}
-	ino := y.files[name]
+	ino := s.files[name]
 	off := block * blockstore.Size
-	y.mustWrite(ino, int64(off), data)
-	all := append(slices.Clone(y.want[ino]), make([]byte, max(0, off+len(data)-len(y.want[ino])))...)
+	s.mustWrite(ino, int64(off), data)
+	all := append(slices.Clone(s.want[ino]), make([]byte, max(0, off+len(data)-len(s.want[ino])))...)
 	copy(all[off:], data)
-	y.want[ino] = all
+	s.want[ino] = all
 }
 
-func (y *yesterday) unlink(name string) {
-	y.do(meta.Unlink{Dir: meta.Root, Name: name})
-	if st := y.stat(y.files[name]); !st.InTrash() {
-		delete(y.want, st.Ino)
+func (s *snapshotRig) unlink(name string) {
+	s.mustApply(meta.Unlink{Dir: meta.Root, Name: name})
+	if st := s.stat(s.files[name]); !st.InTrash() {
+		delete(s.want, st.Ino)
 	}
-	delete(y.files, name)
+	delete(s.files, name)
 }
 
-func (y *yesterday) emptyTrash() {
-	for _, e := range y.trashed() {
-		delete(y.want, e.Ino)
+func (s *snapshotRig) emptyTrash() {
+	for _, e := range s.trashEntries() {
+		delete(s.want, e.Ino)
 	}
-	y.rig.emptyTrash()
+	s.repairRig.emptyTrash()
 }
 
 // undelete restores the oldest entry of the trash whose name is free.
-func (y *yesterday) undelete() {
-	for _, e := range y.trashed() {
-		if y.files[e.Name] == 0 {
-			y.do(meta.RestoreFromTrash{Names: []meta.RestoreTarget{{Key: e.Key, To: e.NameInDir}}})
-			y.files[e.Name] = e.Ino
+func (s *snapshotRig) undelete() {
+	for _, e := range s.trashEntries() {
+		if s.files[e.Name] == 0 {
+			s.mustApply(meta.RestoreFromTrash{Names: []meta.RestoreTarget{{Key: e.Key, To: e.NameInDir}}})
+			s.files[e.Name] = e.Ino
 			return
 		}
 	}
 }
 
-// pack is the leader's walk, which makes stripes and packs.
-func (y *yesterday) pack() {
-	y.t.Helper()
-	y.quiet()
+// runPackPass is the leader's walk, which makes stripes and packs.
+func (s *snapshotRig) runPackPass() {
+	s.t.Helper()
+	s.runUntilIdle()
 	time.Sleep(2 * time.Millisecond) // IDs have a resolution of milliseconds
-	done, err := y.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
+	done, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
 	if err != nil || done.Left > 0 {
-		y.t.Fatalf("%+v %v", done, err)
+		s.t.Fatalf("%+v %v", done, err)
 	}
 }
 
-// gather defragments all shadows and a file, however few pieces they have.
-func (y *yesterday) gather(name string) {
-	v := y.image()
+// defragmentWithShadows defragments all shadows and a file, however few pieces they have.
+func (s *snapshotRig) defragmentWithShadows(name string) {
+	v := s.metaView()
 	inos, err := v.AllShadows(0, 1000)
 	v.Close()
-	if y.files[name] != 0 {
-		inos = append(inos, y.files[name])
+	if s.files[name] != 0 {
+		inos = append(inos, s.files[name])
 	}
 	for i := 0; i < len(inos) && err == nil; i++ {
-		_, err = y.DefragmentWindow(ctx, inos[i], 0)
+		_, err = s.DefragmentWindow(ctx, inos[i], 0)
 	}
 	if err != nil {
-		y.t.Fatal(err)
+		s.t.Fatal(err)
 	}
 }
 
-// take takes a snapshot, and returns the inodes of its files.
-func (y *yesterday) take(name string) (inos []meta.Ino) {
-	shelf := y.do(meta.TakeSnapshot{Dir: meta.Root, Name: name}).Inode.Ino
-	v := y.image()
+// takeSnapshot takes a snapshot, and returns the inodes of its files.
+func (s *snapshotRig) takeSnapshot(name string) (inos []meta.Ino) {
+	shelf := s.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: name}).Inode.Ino
+	v := s.metaView()
 	defer v.Close()
 	top, err := v.Lookup(shelf, name)
-	for _, file := range slices.Sorted(maps.Keys(y.files)) {
-		ino := y.files[file]
+	for _, file := range slices.Sorted(maps.Keys(s.files)) {
+		ino := s.files[file]
 		var old meta.Inode
 		if err == nil {
 			old, err = v.Lookup(top.Ino, file)
 		}
 		inos = append(inos, old.Ino)
-		y.want[old.Ino] = y.want[ino]
+		s.want[old.Ino] = s.want[ino]
 	}
 	if err != nil {
-		y.t.Fatal(err)
+		s.t.Fatal(err)
 	}
 	return inos
 }
 
-func (y *yesterday) drop(name string, inos []meta.Ino) {
-	y.do(meta.DropSnapshot{Dir: meta.Root, Name: name})
+func (s *snapshotRig) dropSnapshot(name string, inos []meta.Ino) {
+	s.mustApply(meta.DropSnapshot{Dir: meta.Root, Name: name})
 	for _, ino := range inos {
-		delete(y.want, ino)
+		delete(s.want, ino)
 	}
 }
 
 // clone replaces the first blocks of a file by those of a file in a snapshot, if both have the same layout.
-func (y *yesterday) clone(src meta.Ino, name string) {
-	dst := y.files[name]
-	part := y.want[src][:min(len(y.want[src]), 5*blockstore.Size)]
-	if dst != 0 && len(part) > 0 && meta.SameLayout(y.stat(src), y.stat(dst)) {
-		y.do(meta.CloneRange{Src: src, Dst: dst, N: int64(len(part))})
-		y.want[dst] = slices.Concat(part, y.want[dst][min(len(part), len(y.want[dst])):])
+func (s *snapshotRig) clone(src meta.Ino, name string) {
+	dst := s.files[name]
+	part := s.want[src][:min(len(s.want[src]), 5*blockstore.Size)]
+	if dst != 0 && len(part) > 0 && meta.SameLayout(s.stat(src), s.stat(dst)) {
+		s.mustApply(meta.CloneRange{Src: src, Dst: dst, N: int64(len(part))})
+		s.want[dst] = slices.Concat(part, s.want[dst][min(len(part), len(s.want[dst])):])
 	}
 }
 
 // loseAndHeal takes all replicas from a store, and has them healed as if readers and the peer's survey had missed them.
-func (y *yesterday) loseAndHeal(i int) {
-	w := newWard(y.rig, i)
-	for id := range y.held(i) {
-		y.stores[i].Lose(id)
-		w.Suspect(id, 0)
+func (s *snapshotRig) loseAndHeal(i int) {
+	healer := newHealer(s.repairRig, i)
+	for id := range s.storedBlocks(i) {
+		s.stores[i].Lose(id)
+		healer.Suspect(id, 0)
 	}
-	w.rest(0)
-	w.rest(time.Minute)
+	healer.advanceUntilIdle(0)
+	healer.advanceUntilIdle(time.Minute)
 
-	v := y.image()
+	v := s.metaView()
 	defer v.Close()
-	list, _, _, err := v.Replicas(y.ids[i], meta.ExtentScanCursor{}, 1<<20)
+	list, _, _, err := v.Replicas(s.ids[i], meta.ExtentScanCursor{}, 1<<20)
 	if err != nil {
-		y.t.Fatal(err)
+		s.t.Fatal(err)
 	}
 	for _, k := range list {
-		w.Suspect(k.Extent.Span.Extent, k.Ino)
-		w.rest(time.Minute)
+		healer.Suspect(k.Extent.Span.Extent, k.Ino)
+		healer.advanceUntilIdle(time.Minute)
 	}
 }
 
-// check ends the session, and lets all background work finish. Then the stores must have just the needed blocks.
-func (y *yesterday) check() {
-	y.t.Helper()
-	y.endSession()
-	y.sweepAll()
-	y.quiet()
-	if err := y.Prune(ctx, &meta.HistoryPruner{}); err != nil {
-		y.t.Fatal(err)
+// checkAgainstModel ends the session and lets all background work finish. The files must then match the model, and the
+// stores must have only the needed blocks.
+func (s *snapshotRig) checkAgainstModel() {
+	s.t.Helper()
+	s.endSession()
+	s.sweepAll()
+	s.runUntilIdle()
+	if err := s.Prune(ctx, &meta.HistoryPruner{}); err != nil {
+		s.t.Fatal(err)
 	}
-	y.quiet()
-	y.sweepAll()
-	y.sameAll(y.want)
-	y.exact(slices.Collect(maps.Keys(y.want))...)
+	s.runUntilIdle()
+	s.sweepAll()
+	s.requireContents(s.want)
+	s.checkStoresMatchMaps(slices.Collect(maps.Keys(s.want))...)
 }
 
 // Random histories with real stores: each kind of background work meets data that only snapshots or the trash hold.
 func TestBackgroundWorkKeepsSnapshotsAndTrash(t *testing.T) {
-	y := newYesterday(newRig(t, 5))
+	s := newSnapshotRig(newRig(t, 5))
 	rng := testenv.Rand(t)
-	y.startTrash()
+	s.startTrash()
 	snapshots := map[string][]meta.Ino{}
 
 	for step := range testenv.ByTier(150, 300, 300) {
@@ -184,84 +185,85 @@ func TestBackgroundWorkKeepsSnapshotsAndTrash(t *testing.T) {
 		name := fmt.Sprint("f", i)
 		switch n := rng.IntN(100); {
 		case n < 4:
-			y.quiet()
-			y.balanceOnce(1000)
+			s.runUntilIdle()
+			s.balanceOnce(1000)
 		case n < 8:
-			y.check()
-			y.loseAndHeal(rng.IntN(5))
+			s.checkAgainstModel()
+			s.loseAndHeal(rng.IntN(5))
 		case n < 12 && len(snapshots[name]) > 1:
-			y.clone(snapshots[name][0], fmt.Sprint("f", rng.IntN(6)))
+			s.clone(snapshots[name][0], fmt.Sprint("f", rng.IntN(6)))
 		case n == 12:
-			y.emptyTrash()
+			s.emptyTrash()
 		case n < 16:
-			y.undelete()
+			s.undelete()
 		case n < 22:
-			y.gather(name)
-			y.sameAll(y.want)
+			s.defragmentWithShadows(name)
+			s.requireContents(s.want)
 		case n < 60:
-			y.set(name, []placement.Layout{two, two, twoAndOne}[i%3], rng.IntN(40), blocks(1+rng.IntN(20), byte(step)))
-		case n < 66 && y.files[name] != 0:
-			size := rng.IntN(len(y.want[y.files[name]])/blockstore.Size+1) * blockstore.Size
-			y.do(meta.SetAttr{Ino: y.files[name], Mask: meta.SetSize, Size: int64(size)})
-			y.want[y.files[name]] = y.want[y.files[name]][:size]
-		case n < 72 && y.files[name] != 0:
-			y.unlink(name)
+			s.writeFile(name, []placement.Layout{twoCopies, twoCopies, twoPlusOneStripe}[i%3],
+				rng.IntN(40), testBlocks(1+rng.IntN(20), byte(step)))
+		case n < 66 && s.files[name] != 0:
+			size := rng.IntN(len(s.want[s.files[name]])/blockstore.Size+1) * blockstore.Size
+			s.mustApply(meta.SetAttr{Ino: s.files[name], Mask: meta.SetSize, Size: int64(size)})
+			s.want[s.files[name]] = s.want[s.files[name]][:size]
+		case n < 72 && s.files[name] != 0:
+			s.unlink(name)
 		case n < 86 && snapshots[name] == nil:
-			snapshots[name] = append(y.take(name), 0)
+			snapshots[name] = append(s.takeSnapshot(name), 0)
 		case n < 86:
-			y.drop(name, snapshots[name])
+			s.dropSnapshot(name, snapshots[name])
 			delete(snapshots, name)
 		case n < 92:
-			y.pack()
+			s.runPackPass()
 		case n < 95: // a peer is replaced, and repair restores its replicas and shards
-			y.quiet()
-			y.join()
-			y.remove(y.ids[1+rng.IntN(4)])
-			y.quiet()
-			if y.below() > 0 {
-				t.Fatalf("%d extents lack copies", y.below())
+			s.runUntilIdle()
+			s.addMember()
+			s.removeMember(s.ids[1+rng.IntN(4)])
+			s.runUntilIdle()
+			if s.extentsBelowTarget() > 0 {
+				t.Fatalf("%d extents lack copies", s.extentsBelowTarget())
 			}
 		default:
-			y.check()
+			s.checkAgainstModel()
 		}
 	}
 
 	for name, inos := range snapshots {
-		y.drop(name, inos)
-		y.check()
+		s.dropSnapshot(name, inos)
+		s.checkAgainstModel()
 	}
-	y.emptyTrash()
-	y.check()
+	s.emptyTrash()
+	s.checkAgainstModel()
 }
 
 func TestTheSweepSparesTruncatedBytesOfASnapshot(t *testing.T) {
-	y := newYesterday(newRig(t, 2))
-	y.set("f", placement.Layout{Copies: 2, UnitBlocks: 1}, 0, blocks(meta.DropMax+9, 1))
-	y.take("s")
-	y.do(meta.SetAttr{Ino: y.files["f"], Mask: meta.SetSize})
-	y.want[y.files["f"]] = nil
-	y.check()
+	s := newSnapshotRig(newRig(t, 2))
+	s.writeFile("f", placement.Layout{Copies: 2, UnitBlocks: 1}, 0, testBlocks(meta.DropMax+9, 1))
+	s.takeSnapshot("s")
+	s.mustApply(meta.SetAttr{Ino: s.files["f"], Mask: meta.SetSize})
+	s.want[s.files["f"]] = nil
+	s.checkAgainstModel()
 }
 
 func TestDefragmentationAddsNoSpaceToASnapshot(t *testing.T) {
-	y := newYesterday(newRig(t, 3))
-	ino := y.file("f", two)
-	y.files["f"], y.want[ino] = ino, y.scatter(ino, 1000, 300)
-	y.take("s")
+	s := newSnapshotRig(newRig(t, 3))
+	ino := s.createFile("f", twoCopies)
+	s.files["f"], s.want[ino] = ino, s.writeFragmented(ino, 1000, 300)
+	s.takeSnapshot("s")
 	for i := range 100 {
-		y.set("f", two, 700+3*i, blocks(1, 9))
+		s.writeFile("f", twoCopies, 700+3*i, testBlocks(1, 9))
 	}
-	y.check()
+	s.checkAgainstModel()
 
-	before := y.total()
-	pieces := len(y.extents(ino))
-	y.defragment(0)
-	y.check()
+	before := s.totalBlocks()
+	pieces := len(s.extents(ino))
+	s.defragment(0)
+	s.checkAgainstModel()
 
-	if y.total() != before || len(y.extents(ino)) > pieces/2 {
-		t.Errorf("%d blocks in %d pieces became %d in %d", before, pieces, y.total(), len(y.extents(ino)))
+	if s.totalBlocks() != before || len(s.extents(ino)) > pieces/2 {
+		t.Errorf("%d blocks in %d pieces became %d in %d", before, pieces, s.totalBlocks(), len(s.extents(ino)))
 	}
-	if bytes, _ := y.defragment(0); bytes != 0 {
+	if bytes, _ := s.defragment(0); bytes != 0 {
 		t.Errorf("%d bytes were rewritten again", bytes)
 	}
 }
@@ -271,25 +273,25 @@ func TestDataOfSnapshotsIsEncryptedAndStriped(t *testing.T) {
 	ring := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
 		return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[sealed.Load()], nil
 	})
-	y := newYesterday(newRigWith(t, 4, ring))
-	y.set("changed", two, 0, blocks(64, 1))
-	y.set("gone", twoAndOne, 0, blocks(4096, 2))
-	old := y.take("s")
+	s := newSnapshotRig(newRigWith(t, 4, ring))
+	s.writeFile("changed", twoCopies, 0, testBlocks(64, 1))
+	s.writeFile("gone", twoPlusOneStripe, 0, testBlocks(4096, 2))
+	old := s.takeSnapshot("s")
 
-	y.set("changed", two, 9, blocks(9, 3))
-	y.unlink("gone")
-	y.check()
-	y.convert()
+	s.writeFile("changed", twoCopies, 9, testBlocks(9, 3))
+	s.unlink("gone")
+	s.checkAgainstModel()
+	s.convert()
 
 	sealed.Store(true)
 	ring.Invalidate()
-	y.encrypt(func() error { return nil })
-	y.convert()
-	y.check()
+	s.encrypt(func() error { return nil })
+	s.convert()
+	s.checkAgainstModel()
 
 	for _, ino := range old {
-		for _, e := range y.extents(ino) {
-			if !e.Location.IsSealed() || e.Location.IsStriped() != y.stat(ino).Layout.IsStriped() {
+		for _, e := range s.extents(ino) {
+			if !e.Location.IsSealed() || e.Location.IsStriped() != s.stat(ino).Layout.IsStriped() {
 				t.Errorf("inode %x has %+v", ino, e)
 			}
 		}
@@ -297,35 +299,35 @@ func TestDataOfSnapshotsIsEncryptedAndStriped(t *testing.T) {
 }
 
 func TestReplicasOfSnapshotsAreHealed(t *testing.T) {
-	y := newYesterday(newRig(t, 2))
-	y.set("f", placement.Layout{Copies: 2, UnitBlocks: 8}, 0, blocks(32, 1))
-	old := y.take("s")[0]
-	y.set("f", two, 0, blocks(20, 2))
+	s := newSnapshotRig(newRig(t, 2))
+	s.writeFile("f", placement.Layout{Copies: 2, UnitBlocks: 8}, 0, testBlocks(32, 1))
+	old := s.takeSnapshot("s")[0]
+	s.writeFile("f", twoCopies, 0, testBlocks(20, 2))
 
-	w := newWard(y.rig, 0)
-	for _, e := range y.extents(old) {
+	healer := newHealer(s.repairRig, 0)
+	for _, e := range s.extents(old) {
 		if e.Off/(8*blockstore.Size)%2 == 0 {
-			y.stores[0].Lose(e.Span.Extent)
+			s.stores[0].Lose(e.Span.Extent)
 		} else {
-			y.stores[0].Rot(e.Span.Extent, e.Span.First)
+			s.stores[0].Rot(e.Span.Extent, e.Span.First)
 		}
-		w.Suspect(e.Span.Extent, 0)
+		healer.Suspect(e.Span.Extent, 0)
 	}
 
-	w.rest(0)
-	w.rest(time.Minute)
-	w.good(old)
-	y.check()
+	healer.advanceUntilIdle(0)
+	healer.advanceUntilIdle(time.Minute)
+	healer.requireReadable(old)
+	s.checkAgainstModel()
 }
 
 // A power cut takes unsynced bytes from a peer after their records have moved to a shadow.
 func TestUnsyncedDataOfASnapshotIsVerified(t *testing.T) {
-	y := newYesterday(newRig(t, 2))
-	y.set("f", two, 0, blocks(8, 1))
-	y.take("s")
-	y.do(meta.SetAttr{Ino: y.files["f"], Mask: meta.SetSize})
-	y.stores[0].Crash()
-	if lost, damaged := y.verify(0); lost != 1 || damaged != 0 {
+	s := newSnapshotRig(newRig(t, 2))
+	s.writeFile("f", twoCopies, 0, testBlocks(8, 1))
+	s.takeSnapshot("s")
+	s.mustApply(meta.SetAttr{Ino: s.files["f"], Mask: meta.SetSize})
+	s.stores[0].Crash()
+	if lost, damaged := s.runStartupVerifier(0); lost != 1 || damaged != 0 {
 		t.Errorf("%d replicas are lost, and %d extents", lost, damaged)
 	}
 }
@@ -333,48 +335,48 @@ func TestUnsyncedDataOfASnapshotIsVerified(t *testing.T) {
 // An overwrite leaves an extent that is shared in part. A healed replica of it must outlive the sharing.
 func TestHealedReplicasOutliveTheirSharing(t *testing.T) {
 	for _, how := range []string{"snapshot", "clone"} {
-		y := newYesterday(newRig(t, 2))
-		y.set("f", two, 0, blocks(32, 1))
-		old := y.take("s")
-		y.set("f", two, 8, blocks(8, 2))
+		s := newSnapshotRig(newRig(t, 2))
+		s.writeFile("f", twoCopies, 0, testBlocks(32, 1))
+		old := s.takeSnapshot("s")
+		s.writeFile("f", twoCopies, 8, testBlocks(8, 2))
 		if how == "clone" {
-			y.drop("s", old)
-			y.set("copy", two, 0, blocks(1, 3))
-			y.clone(y.files["f"], "copy")
+			s.dropSnapshot("s", old)
+			s.writeFile("copy", twoCopies, 0, testBlocks(1, 3))
+			s.clone(s.files["f"], "copy")
 		}
 
-		y.check()
-		y.loseAndHeal(0)
-		y.loseAndHeal(1)
-		y.check()
+		s.checkAgainstModel()
+		s.loseAndHeal(0)
+		s.loseAndHeal(1)
+		s.checkAgainstModel()
 
 		if how == "clone" {
-			y.unlink("copy")
-			y.set("f", two, 0, blocks(8, 4))
+			s.unlink("copy")
+			s.writeFile("f", twoCopies, 0, testBlocks(8, 4))
 		} else {
-			y.drop("s", old)
+			s.dropSnapshot("s", old)
 		}
-		y.check()
+		s.checkAgainstModel()
 	}
 }
 
 // A move copies only the shared part of a plain extent, so the live rest must not follow it.
 func TestTheLiveRestOfAnExtentDoesNotFollowItsShadow(t *testing.T) {
 	plain := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return nil, nil })
-	y := newYesterday(newRigWith(t, 2, plain))
+	s := newSnapshotRig(newRigWith(t, 2, plain))
 	for _, n := range []int{40, 20} {
 		for i := range 8 {
-			y.set(fmt.Sprint("f", i), placement.Layout{Copies: 1}, 0, blocks(n, byte(n+i)))
+			s.writeFile(fmt.Sprint("f", i), placement.Layout{Copies: 1}, 0, testBlocks(n, byte(n+i)))
 		}
-		y.take(fmt.Sprint(n))
+		s.takeSnapshot(fmt.Sprint(n))
 	}
-	y.check()
+	s.checkAgainstModel()
 
 	for range 4 {
-		y.join()
+		s.addMember()
 	}
-	if y.balanceOnce(1000) == 0 {
+	if s.balanceOnce(1000) == 0 {
 		t.Error("nothing has moved")
 	}
-	y.check()
+	s.checkAgainstModel()
 }

@@ -12,13 +12,13 @@ import (
 // Nobody knows of rot before a read or the scrub finds it. So a surplus replica may be the only good one.
 func TestTheLastGoodReplicaIsNoSurplus(t *testing.T) {
 	r := newRig(t, 3)
-	ino := r.file("f", two)
-	data := blocks(30, 2)
+	ino := r.createFile("f", twoCopies)
+	data := testBlocks(30, 2)
 	r.mustWrite(ino, 0, data)
 	good := r.extents(ino)[0].Location.Peers[0]
 
-	r.declare(good, cluster.Draining)
-	r.raise()
+	r.setMemberState(good, cluster.Draining)
+	r.restoreCopies()
 	e := r.extents(ino)[0]
 	if len(e.Location.Peers) != 3 {
 		t.Fatalf("%d replicas", len(e.Location.Peers))
@@ -36,19 +36,19 @@ func TestTheLastGoodReplicaIsNoSurplus(t *testing.T) {
 	if !slices.Contains(r.extents(ino)[0].Location.Peers, good) {
 		t.Fatal("the only good replica was dropped")
 	}
-	r.quiet()
-	r.same(ino, data)
+	r.runUntilIdle()
+	r.requireContent(ino, data)
 }
 
 func TestDrainedPeersKeepTheDataThatTheOthersCannot(t *testing.T) {
-	for name, write := range map[string]func(*rig) (meta.Ino, []byte){
-		"fragments": func(r *rig) (meta.Ino, []byte) {
-			ino := r.file("f", placement.Layout{})
-			return ino, r.scatter(ino, 1024, 200)
+	for name, write := range map[string]func(*repairRig) (meta.Ino, []byte){
+		"fragments": func(r *repairRig) (meta.Ino, []byte) {
+			ino := r.createFile("f", placement.Layout{})
+			return ino, r.writeFragmented(ino, 1024, 200)
 		},
-		"stripe": func(r *rig) (meta.Ino, []byte) {
-			ino := r.file("f", twoAndOne)
-			data := blocks(1024, 1)
+		"stripe": func(r *repairRig) (meta.Ino, []byte) {
+			ino := r.createFile("f", twoPlusOneStripe)
+			data := testBlocks(1024, 1)
 			r.mustWrite(ino, 0, data)
 			r.convert(ino)
 			return ino, data
@@ -58,16 +58,16 @@ func TestDrainedPeersKeepTheDataThatTheOthersCannot(t *testing.T) {
 			for stays := range 3 {
 				r := newRig(t, 3)
 				ino, data := write(r)
-				r.quiet()
-				r.declare(r.ids[(stays+1)%3], cluster.Draining)
-				r.declare(r.ids[(stays+2)%3], cluster.Draining)
-				r.raise()
+				r.runUntilIdle()
+				r.setMemberState(r.ids[(stays+1)%3], cluster.Draining)
+				r.setMemberState(r.ids[(stays+2)%3], cluster.Draining)
+				r.restoreCopies()
 				r.defragment(0)
 				if _, err := r.DropSurplus(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 				r.setAway(true, r.ids[stays])
-				r.same(ino, data)
+				r.requireContent(ino, data)
 			}
 		})
 	}

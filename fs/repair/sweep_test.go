@@ -14,8 +14,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// run runs the pool until the returned function is called.
-func (r *rig) run() (stop func()) {
+// startPool runs the pool until the returned function is called.
+func (r *repairRig) startPool() (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
@@ -27,9 +27,9 @@ func (r *rig) run() (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-func (r *rig) lose(id cluster.PeerID) {
+func (r *repairRig) markLost(id cluster.PeerID) {
 	r.t.Helper()
-	r.fact(state.SetMember{ID: id, Mask: state.SetState, State: cluster.Lost})
+	r.applyFact(state.SetMember{ID: id, Mask: state.SetState, State: cluster.Lost})
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range r.members {
@@ -40,18 +40,18 @@ func (r *rig) lose(id cluster.PeerID) {
 }
 
 // endSession ends session 1 and continues in session 2, like a restart.
-func (r *rig) endSession() {
+func (r *repairRig) endSession() {
 	r.t.Helper()
 	r.session++
-	r.fact(state.OpenSession{Peer: r.ids[0], Incarnation: r.session})
+	r.applyFact(state.OpenSession{Peer: r.ids[0], Incarnation: r.session})
 	r.SetSession(r.session)
 }
 
-func (r *rig) sweeper(i int) *repair.OrphanSweeper {
+func (r *repairRig) newSweeper(i int) *repair.OrphanSweeper {
 	return &repair.OrphanSweeper{
 		Store: r.stores[i],
 		Latest: func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) {
-			return []uint64{r.session}, r.image(), nil
+			return []uint64{r.session}, r.metaView(), nil
 		},
 		Released: func(context.Context, uint64) error { return nil },
 		Rest:     func(context.Context, time.Duration) error { return nil },
@@ -59,10 +59,10 @@ func (r *rig) sweeper(i int) *repair.OrphanSweeper {
 }
 
 // sweepAll runs the two passes on every store that an orphan needs.
-func (r *rig) sweepAll() (n int) {
+func (r *repairRig) sweepAll() (n int) {
 	r.t.Helper()
 	for i := range r.stores {
-		s := r.sweeper(i)
+		s := r.newSweeper(i)
 		for range 2 {
 			k, err := s.Pass(ctx)
 			if err != nil {
@@ -74,28 +74,28 @@ func (r *rig) sweepAll() (n int) {
 	return n
 }
 
-// stray writes an extent for a file without committing it.
-func (r *rig) stray(ino meta.Ino, off int64) {
+// writeOrphanedExtent writes an extent for a file without committing it.
+func (r *repairRig) writeOrphanedExtent(ino meta.Ino, off int64) {
 	r.t.Helper()
-	if _, err := r.pool.Write(ctx, blocks(3, 77),
-		blockstore.ExtentOwner{Ino: uint64(ino), Off: off, Session: r.session}, two); err != nil {
+	if _, err := r.pool.Write(ctx, testBlocks(3, 77),
+		blockstore.ExtentOwner{Ino: uint64(ino), Off: off, Session: r.session}, twoCopies); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
 func TestExtentsOfADeadWriterAreSwept(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
-	data := blocks(6, 1)
+	ino := r.createFile("f", twoCopies)
+	data := testBlocks(6, 1)
 	r.mustWrite(ino, 0, data)
-	gone := r.do(meta.Create{Dir: meta.Root, Name: "gone", Type: meta.File}).Inode.Ino
+	gone := r.mustApply(meta.Create{Dir: meta.Root, Name: "gone", Type: meta.File}).Inode.Ino
 	r.settle()
 
-	r.stray(ino, 0)
-	r.stray(ino, 512)
-	r.stray(gone, 0)
-	r.do(meta.Unlink{Dir: meta.Root, Name: "gone"})
-	r.quiet()
+	r.writeOrphanedExtent(ino, 0)
+	r.writeOrphanedExtent(ino, 512)
+	r.writeOrphanedExtent(gone, 0)
+	r.mustApply(meta.Unlink{Dir: meta.Root, Name: "gone"})
+	r.runUntilIdle()
 
 	if n := r.sweepAll(); n != 0 {
 		t.Fatalf("%d extents of a living session were swept, which may still commit them", n)
@@ -105,17 +105,17 @@ func TestExtentsOfADeadWriterAreSwept(t *testing.T) {
 	if n := r.sweepAll(); n != 6 {
 		t.Fatalf("%d extents were swept", n)
 	}
-	r.exact(ino)
-	r.same(ino, data)
+	r.checkStoresMatchMaps(ino)
+	r.requireContent(ino, data)
 }
 
 // A peer that was cut off writes in its next session before the others know that session.
 func TestSweepSparesNewSessions(t *testing.T) {
 	r := newRig(t, 1)
-	ino := r.file("f", placement.Layout{Copies: 1})
+	ino := r.createFile("f", placement.Layout{Copies: 1})
 	r.session = 2
-	r.stray(ino, 0)
-	s := r.sweeper(0)
+	r.writeOrphanedExtent(ino, 0)
+	s := r.newSweeper(0)
 	for i, step := range []struct {
 		living uint64
 		swept  int
@@ -130,63 +130,63 @@ func TestSweepSparesNewSessions(t *testing.T) {
 // Extents that an unsynced commit has replaced may be needed again.
 func TestSweepKeepsBothVersions(t *testing.T) {
 	r := newRig(t, 1)
-	ino := r.file("f", placement.Layout{Copies: 1})
-	r.mustWrite(ino, 0, blocks(2, 1))
+	ino := r.createFile("f", placement.Layout{Copies: 1})
+	r.mustWrite(ino, 0, testBlocks(2, 1))
 	r.settle()
-	r.mustWrite(ino, 0, blocks(2, 2))
+	r.mustWrite(ino, 0, testBlocks(2, 2))
 	r.endSession()
-	if n := r.sweepAll(); n != 0 || len(r.held(0)) != 2 {
-		t.Fatalf("%d swept, %d left", n, len(r.held(0)))
+	if n := r.sweepAll(); n != 0 || len(r.storedBlocks(0)) != 2 {
+		t.Fatalf("%d swept, %d left", n, len(r.storedBlocks(0)))
 	}
 }
 
 // A file that is written all the time always has unsynced commits. Its orphaned extents are deleted all the same.
 func TestSweepDeletesOrphansOfABusyFile(t *testing.T) {
 	r := newRig(t, 1)
-	ino := r.file("f", placement.Layout{Copies: 1})
-	r.mustWrite(ino, 0, blocks(2, 1))
+	ino := r.createFile("f", placement.Layout{Copies: 1})
+	r.mustWrite(ino, 0, testBlocks(2, 1))
 	r.settle()
-	r.mustWrite(ino, 0, blocks(2, 2))
-	r.stray(ino, 0)
+	r.mustWrite(ino, 0, testBlocks(2, 2))
+	r.writeOrphanedExtent(ino, 0)
 	r.endSession()
-	if n := r.sweepAll(); n != 1 || len(r.held(0)) != 2 {
-		t.Fatalf("%d swept, %d left", n, len(r.held(0)))
+	if n := r.sweepAll(); n != 1 || len(r.storedBlocks(0)) != 2 {
+		t.Fatalf("%d swept, %d left", n, len(r.storedBlocks(0)))
 	}
-	r.same(ino, blocks(2, 2))
+	r.requireContent(ino, testBlocks(2, 2))
 }
 
 // An extent may be anywhere in its file: the offset in its note is only a hint.
 func TestSweepSearchesTheWholeFile(t *testing.T) {
 	r := newRig(t, 1)
-	ino := r.file("f", placement.Layout{Copies: 1})
-	pieces, err := r.pool.Write(ctx, blocks(2, 3), blockstore.ExtentOwner{Ino: uint64(ino), Off: 1 << 30, Session: 1},
-		two)
+	ino := r.createFile("f", placement.Layout{Copies: 1})
+	pieces, err := r.pool.Write(ctx, testBlocks(2, 3),
+		blockstore.ExtentOwner{Ino: uint64(ino), Off: 1 << 30, Session: 1}, twoCopies)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	r.do(r.commit(ino, 0, pieces))
+	r.mustApply(r.commitOp(ino, 0, pieces))
 	r.settle()
 	r.endSession()
 	if n := r.sweepAll(); n != 0 {
 		t.Fatal("a live extent was swept")
 	}
-	r.same(ino, blocks(2, 3))
+	r.requireContent(ino, testBlocks(2, 3))
 }
 
 // Many extents are checked in steps. Each step uses a newer state, and waits until that is released.
 func TestSweepWorksInSteps(t *testing.T) {
 	r := newRig(t, 1)
-	ino := r.file("f", placement.Layout{Copies: 1, UnitBlocks: 1})
-	r.mustWrite(ino, 0, blocks(1500, 1))
+	ino := r.createFile("f", placement.Layout{Copies: 1, UnitBlocks: 1})
+	r.mustWrite(ino, 0, testBlocks(1500, 1))
 	r.settle()
-	if _, err := r.pool.Write(ctx, blocks(1500, 2), blockstore.ExtentOwner{Ino: uint64(ino), Session: 1},
+	if _, err := r.pool.Write(ctx, testBlocks(1500, 2), blockstore.ExtentOwner{Ino: uint64(ino), Session: 1},
 		placement.Layout{Copies: 1, UnitBlocks: 1}); err != nil {
 		t.Fatal(err)
 	}
 	r.endSession()
 
-	s := r.sweeper(0)
+	s := r.newSweeper(0)
 	if n, err := s.Pass(ctx); n != 0 || err != nil {
 		t.Fatalf("%d swept in the first pass, %v", n, err)
 	}
@@ -196,15 +196,15 @@ func TestSweepWorksInSteps(t *testing.T) {
 	s.Rest = func(context.Context, time.Duration) error { rests++; return nil }
 	s.Released = func(_ context.Context, index uint64) error {
 		waits++
-		if index != r.now() {
-			t.Errorf("waits for %d at %d", index, r.now())
+		if index != r.logIndex() {
+			t.Errorf("waits for %d at %d", index, r.logIndex())
 		}
 		return nil
 	}
 	if n, err := s.Pass(ctx); n != 1500 || err != nil || rests != 3 || waits == 0 {
 		t.Fatalf("%d swept in %d steps, %d waits, %v", n, rests, waits, err)
 	}
-	r.exact(ino)
+	r.checkStoresMatchMaps(ino)
 
 	stop := errors.New("stop")
 	s.Rest = func(context.Context, time.Duration) error { return stop }
@@ -217,8 +217,8 @@ func TestSweepWorksInSteps(t *testing.T) {
 func TestSweepContinuesAfterARestart(t *testing.T) {
 	r := newRig(t, 1)
 	w := placement.Layout{Copies: 1, UnitBlocks: 1}
-	note := blockstore.ExtentOwner{Ino: uint64(r.file("f", w)), Session: 1}
-	if _, err := r.pool.Write(ctx, blocks(1500, 2), note, w); err != nil {
+	note := blockstore.ExtentOwner{Ino: uint64(r.createFile("f", w)), Session: 1}
+	if _, err := r.pool.Write(ctx, testBlocks(1500, 2), note, w); err != nil {
 		t.Fatal(err)
 	}
 	r.endSession()
@@ -226,7 +226,7 @@ func TestSweepContinuesAfterARestart(t *testing.T) {
 	var saved repair.SweepState
 	for run, want := range []int{0, 0, 0, 1024, 476} { // the third run finds the end of the first pass
 		short, stop := context.WithCancel(ctx)
-		s := r.sweeper(0)
+		s := r.newSweeper(0)
 		s.State = saved
 		s.Rest = func(context.Context, time.Duration) error { stop(); return short.Err() }
 		if n, err := s.Pass(short); n != want {
@@ -237,22 +237,22 @@ func TestSweepContinuesAfterARestart(t *testing.T) {
 	}
 }
 
-// blind is a shelf that is partly unreadable.
-type blind struct {
+// unreadableStore is a shelf that is partly unreadable.
+type unreadableStore struct {
 	repair.SweepableStore
-	list, note error
+	listErr, ownerErr error
 }
 
-func (b blind) List(ctx context.Context, after blockstore.ID, fn func(blockstore.ID, uint32) bool) error {
+func (b unreadableStore) List(ctx context.Context, after blockstore.ID, fn func(blockstore.ID, uint32) bool) error {
 	if err := b.SweepableStore.List(ctx, after, fn); err != nil {
 		return err
 	}
-	return b.list
+	return b.listErr
 }
 
-func (b blind) OwnerOf(ctx context.Context, id blockstore.ID) (blockstore.ExtentOwner, uint32, error) {
-	if b.note != nil {
-		return blockstore.ExtentOwner{}, 0, b.note
+func (b unreadableStore) OwnerOf(ctx context.Context, id blockstore.ID) (blockstore.ExtentOwner, uint32, error) {
+	if b.ownerErr != nil {
+		return blockstore.ExtentOwner{}, 0, b.ownerErr
 	}
 	return b.SweepableStore.OwnerOf(ctx, id)
 }
@@ -260,50 +260,56 @@ func (b blind) OwnerOf(ctx context.Context, id blockstore.ID) (blockstore.Extent
 // If a part of the store, or the state, cannot be read, the pass returns an error and deletes nothing.
 func TestSweepDeletesNothingAfterAnError(t *testing.T) {
 	r := newRig(t, 1)
-	ino := r.file("f", placement.Layout{Copies: 1})
-	r.mustWrite(ino, 0, blocks(2, 1))
+	ino := r.createFile("f", placement.Layout{Copies: 1})
+	r.mustWrite(ino, 0, testBlocks(2, 1))
 	r.settle()
-	r.stray(ino, 512)
+	r.writeOrphanedExtent(ino, 512)
 	r.endSession()
 
-	passes := errors.New("passes")
-	s := r.sweeper(0)
+	errInjected := errors.New("passes")
+	s := r.newSweeper(0)
 	if _, err := s.Pass(ctx); err != nil {
 		t.Fatal(err)
 	}
 
-	well := *s
+	healthy := *s
 	for what, spoil := range map[string]func(){
-		"the listing ends early":   func() { s.Store = blind{SweepableStore: well.Store, list: passes} },
-		"an extent cannot be read": func() { s.Store = blind{SweepableStore: well.Store, note: passes} },
+		"the listing ends early": func() {
+			s.Store = unreadableStore{SweepableStore: healthy.Store, listErr: errInjected}
+		},
+		"an extent cannot be read": func() {
+			s.Store = unreadableStore{SweepableStore: healthy.Store, ownerErr: errInjected}
+		},
 		"the state cannot be read": func() {
-			s.Latest = func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) { return nil, nil, passes }
+			s.Latest = func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) {
+				return nil, nil, errInjected
+			}
 		},
 	} {
-		*s = well
+		*s = healthy
 		spoil()
-		if n, err := s.Pass(ctx); n != 0 || !errors.Is(err, passes) || len(r.held(0)) != 2 {
-			t.Errorf("%s: %d swept, %d extents left, %v", what, n, len(r.held(0)), err)
+		if n, err := s.Pass(ctx); n != 0 || !errors.Is(err, errInjected) || len(r.storedBlocks(0)) != 2 {
+			t.Errorf("%s: %d swept, %d extents left, %v", what, n, len(r.storedBlocks(0)), err)
 		}
 	}
 
-	*s = well
+	*s = healthy
 	if n, err := s.Pass(ctx); n != 1 || err != nil {
 		t.Errorf("%d swept, %v", n, err)
 	}
-	r.exact(ino)
+	r.checkStoresMatchMaps(ino)
 }
 
 // Each header costs a seek.
 func TestSweepReadsNoHeadersOfCommittedExtents(t *testing.T) {
 	r := newRig(t, 1)
-	ino := r.file("f", placement.Layout{Copies: 1, UnitBlocks: 1})
+	ino := r.createFile("f", placement.Layout{Copies: 1, UnitBlocks: 1})
 	for i := range int64(repair.WalkStep/1000 + 1) {
-		r.mustWrite(ino, i*1000*blockstore.Size, blocks(1000, 1))
+		r.mustWrite(ino, i*1000*blockstore.Size, testBlocks(1000, 1))
 	}
 	r.endSession()
-	s := r.sweeper(0)
-	s.Store = blind{SweepableStore: s.Store, note: errors.New("a header was read")}
+	s := r.newSweeper(0)
+	s.Store = unreadableStore{SweepableStore: s.Store, ownerErr: errors.New("a header was read")}
 	if n, err := s.Pass(ctx); n != 0 || err != nil {
 		t.Errorf("%d swept, %v", n, err)
 	}

@@ -10,13 +10,13 @@ import (
 	"dfs/fs/repair"
 )
 
-func (r *rig) startTrash() {
-	r.fact(state.RaiseFormatLevel{Level: level.Newest})
-	r.do(meta.SetTrashRetention{Dir: meta.Root, Keep: 60})
+func (r *repairRig) startTrash() {
+	r.applyFact(state.RaiseFormatLevel{Level: level.Newest})
+	r.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: 60})
 }
 
-func (r *rig) trashed() []meta.TrashEntry {
-	v := r.image()
+func (r *repairRig) trashEntries() []meta.TrashEntry {
+	v := r.metaView()
 	defer v.Close()
 	list, err := v.TrashAfter(meta.TrashKey{Keep: 60}, 1000)
 	if err != nil {
@@ -25,9 +25,9 @@ func (r *rig) trashed() []meta.TrashEntry {
 	return list
 }
 
-func (r *rig) emptyTrash() {
-	for _, e := range r.trashed() {
-		r.do(meta.DropTrash{Keys: []meta.TrashKey{e.Key}})
+func (r *repairRig) emptyTrash() {
+	for _, e := range r.trashEntries() {
+		r.mustApply(meta.DropTrash{Keys: []meta.TrashKey{e.Key}})
 	}
 }
 
@@ -36,20 +36,20 @@ func TestAbsentMountDoesNotKeepOldTrash(t *testing.T) {
 	r := newRig(t, 2)
 	r.startTrash()
 	removed := func() meta.Ino {
-		ino := r.file("f", two)
-		r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
+		ino := r.createFile("f", twoCopies)
+		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "f"})
 		return ino
 	}
 
-	_, open, later := removed(), removed(), r.file("later", two)
-	last := repair.PeerSyncWatermarks{Session: 2, Acked: r.now(), Held: []meta.Ino{open}}
-	r.do(meta.Unlink{Dir: meta.Root, Name: "later"})
+	_, open, later := removed(), removed(), r.createFile("later", twoCopies)
+	last := repair.PeerSyncWatermarks{Session: 2, Acked: r.logIndex(), Held: []meta.Ino{open}}
+	r.mustApply(meta.Unlink{Dir: meta.Root, Name: "later"})
 	r.emptyTrash()
 
 	for range 2 {
-		words := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.now()}, last}
+		reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex()}, last}
 		absent := repair.AbsentSession{Session: 2, Unseen: last.Acked + 1}
-		if err := r.ReapOrphans(ctx, words, []uint64{1, 2}, absent); err != nil {
+		if err := r.ReapOrphans(ctx, reports, []uint64{1, 2}, absent); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -13,11 +13,15 @@ import (
 	"dfs/fs/repair"
 )
 
-func (r *rig) verify(i int) (lost, damaged int) {
+func (r *repairRig) runStartupVerifier(i int) (lost, damaged int) {
 	r.t.Helper()
 	told := 0
 	v := repair.StartupVerifier{
-		Self: r.ids[i], View: r.newest, Store: r.stores[i], Propose: r.propose, Damaged: func(meta.InodeExtentPair) {
+		Self:    r.ids[i],
+		View:    r.newestView,
+		Store:   r.stores[i],
+		Propose: r.propose,
+		Damaged: func(meta.InodeExtentPair) {
 			told++
 		},
 	}
@@ -35,7 +39,7 @@ func (r *rig) verify(i int) (lost, damaged int) {
 // again.
 func TestVerifyReportsExtentsLostInAPowerCut(t *testing.T) {
 	r := newRig(t, 2)
-	synced, lost := r.file("synced", placement.Layout{}), r.file("lost", placement.Layout{})
+	synced, lost := r.createFile("synced", placement.Layout{}), r.createFile("lost", placement.Layout{})
 	first, second := make([]byte, 9*blockstore.Size), make([]byte, 5*blockstore.Size)
 	first[0], second[0] = 1, 2
 	r.mustWrite(synced, 0, first)
@@ -48,10 +52,10 @@ func TestVerifyReportsExtentsLostInAPowerCut(t *testing.T) {
 	r.mustWrite(lost, 0, second)
 	r.stores[1].Crash()
 
-	if n, damaged := r.verify(1); n != 1 || damaged != 0 {
+	if n, damaged := r.runStartupVerifier(1); n != 1 || damaged != 0 {
 		t.Fatalf("%d lost, %d damaged", n, damaged)
 	}
-	if n, damaged := r.verify(0); n != 0 || damaged != 0 {
+	if n, damaged := r.runStartupVerifier(0); n != 0 || damaged != 0 {
 		t.Fatalf("the peer that kept its power: %d lost, %d damaged", n, damaged)
 	}
 
@@ -62,25 +66,25 @@ func TestVerifyReportsExtentsLostInAPowerCut(t *testing.T) {
 		t.Fatalf("the synced file's layout is %v", got)
 	}
 
-	if raised, left := r.raise(); raised != 0 || left != 1 {
+	if raised, left := r.restoreCopies(); raised != 0 || left != 1 {
 		t.Errorf("raised %d, left %d: the peer must still delete its old blocks, and would delete the copy",
 			raised, left)
 	}
 
-	r.quiet()
-	r.exact(synced, lost)
+	r.runUntilIdle()
+	r.checkStoresMatchMaps(synced, lost)
 	r.setAway(true, r.ids[0])
-	r.same(lost, second)
-	r.same(synced, first)
+	r.requireContent(lost, second)
+	r.requireContent(synced, first)
 }
 
 // One rotten block is no reason to give up the rest of a replica, which may be the only one left.
 func TestVerifyLeavesRotToOthers(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
-	r.mustWrite(ino, 0, blocks(9, 1))
+	ino := r.createFile("f", twoCopies)
+	r.mustWrite(ino, 0, testBlocks(9, 1))
 	r.stores[1].Rot(r.extents(ino)[0].Span.Extent, 0)
-	if lost, damaged := r.verify(1); lost != 0 || damaged != 0 {
+	if lost, damaged := r.runStartupVerifier(1); lost != 0 || damaged != 0 {
 		t.Errorf("%d lost, %d damaged", lost, damaged)
 	}
 	if got := r.extents(ino)[0].Location.Peers; len(got) != 2 {
@@ -92,10 +96,10 @@ func TestVerifyLeavesRotToOthers(t *testing.T) {
 // unsynced bytes can still be read.
 func TestVerifyKeepsTheOnlyReadableReplica(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
-	r.mustWrite(ino, 0, blocks(9, 1))
+	ino := r.createFile("f", twoCopies)
+	r.mustWrite(ino, 0, testBlocks(9, 1))
 	there := false
-	v := repair.StartupVerifier{Self: r.ids[1], View: r.newest, Store: blockmem.New(), Propose: r.propose,
+	v := repair.StartupVerifier{Self: r.ids[1], View: r.newestView, Store: blockmem.New(), Propose: r.propose,
 		Elsewhere: func(context.Context, extent.Extent) bool { return there }}
 	for _, there = range []bool{false, true} {
 		lost, only, err := v.Run(ctx)
@@ -112,20 +116,20 @@ func TestVerifyKeepsTheOnlyReadableReplica(t *testing.T) {
 // the peer for the rest.
 func TestVerifyOfAFileThatIsBeingWritten(t *testing.T) {
 	r := newRig(t, 2)
-	ino := r.file("f", two)
-	r.mustWrite(ino, 0, blocks(9, 1))
+	ino := r.createFile("f", twoCopies)
+	r.mustWrite(ino, 0, testBlocks(9, 1))
 	r.stores[1].Crash()
 
-	r.before = func(meta.Op) {
-		r.before = nil
-		r.mustWrite(ino, 4*blockstore.Size, blocks(1, 2))
+	r.beforeOp = func(meta.Op) {
+		r.beforeOp = nil
+		r.mustWrite(ino, 4*blockstore.Size, testBlocks(1, 2))
 	}
-	if lost, damaged := r.verify(1); lost != 2 || damaged != 0 {
+	if lost, damaged := r.runStartupVerifier(1); lost != 2 || damaged != 0 {
 		t.Errorf("%d lost, %d damaged", lost, damaged)
 	}
 
 	for _, e := range r.extents(ino) {
-		if _, err := stored(r.stores[1], e); (err == nil) != slices.Contains(e.Location.Peers, r.ids[1]) {
+		if _, err := readStored(r.stores[1], e); (err == nil) != slices.Contains(e.Location.Peers, r.ids[1]) {
 			t.Errorf("%v is on %v, and on the peer: %v", e.Span, e.Location.Peers, err)
 		}
 	}
@@ -134,14 +138,14 @@ func TestVerifyOfAFileThatIsBeingWritten(t *testing.T) {
 // An extent that all peers have lost is reported and stays in the map. A read of it fails, and overwriting heals it.
 func TestVerifyTellsOfDamage(t *testing.T) {
 	r := newRig(t, 1)
-	ino := r.file("f", placement.Layout{})
+	ino := r.createFile("f", placement.Layout{})
 	r.mustWrite(ino, 0, make([]byte, 3*blockstore.Size))
 	r.stores[0].Crash()
-	if lost, damaged := r.verify(0); lost != 0 || damaged != 1 {
+	if lost, damaged := r.runStartupVerifier(0); lost != 0 || damaged != 1 {
 		t.Fatalf("%d lost, %d damaged", lost, damaged)
 	}
 	r.mustWrite(ino, 0, make([]byte, 3*blockstore.Size))
-	r.same(ino, make([]byte, 3*blockstore.Size))
+	r.requireContent(ino, make([]byte, 3*blockstore.Size))
 }
 
 // The same holds if the others continued without the peer, and the commit was stable before it was back. It also holds
@@ -149,25 +153,25 @@ func TestVerifyTellsOfDamage(t *testing.T) {
 func TestVerifyAfterAnAbsence(t *testing.T) {
 	for _, cut := range []bool{true, false} {
 		r := newRig(t, 2)
-		ino, copied := r.file("f", placement.Layout{}), r.file("copy", placement.Layout{})
-		r.mustWrite(ino, 0, blocks(5, 1))
+		ino, copied := r.createFile("f", placement.Layout{}), r.createFile("copy", placement.Layout{})
+		r.mustWrite(ino, 0, testBlocks(5, 1))
 		if cut {
 			r.stores[1].Crash()
 		}
 
 		r.setAway(true, r.ids[1])
 		r.settle()
-		r.do(meta.CloneRange{Src: ino, Dst: copied, N: 5 * blockstore.Size})
+		r.mustApply(meta.CloneRange{Src: ino, Dst: copied, N: 5 * blockstore.Size})
 		r.settle()
 		r.setAway(false, r.ids[1])
 
-		if lost, damaged := r.verify(1); (lost == 2) != cut || damaged != 0 {
+		if lost, damaged := r.runStartupVerifier(1); (lost == 2) != cut || damaged != 0 {
 			t.Errorf("power cut %v: %d lost, %d damaged", cut, lost, damaged)
 		}
 
-		r.quiet()
-		r.exact(ino, copied)
-		v := r.image()
+		r.runUntilIdle()
+		r.checkStoresMatchMaps(ino, copied)
+		v := r.metaView()
 		defer v.Close()
 		if missed, err := v.Missed(r.ids[1], 0, 2); len(missed) > 0 || err != nil {
 			t.Errorf("power cut %v: %v is checked again (%v)", cut, missed, err)

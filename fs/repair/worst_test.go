@@ -20,26 +20,26 @@ import (
 	"dfs/net/testenv"
 )
 
-var fourAndTwo = placement.Layout{Data: 4, Parity: 2}
+var fourPlusTwoStripe = placement.Layout{Data: 4, Parity: 2}
 
-// stripes returns a rig with so many peers and files in stripes of 4+2.
-func stripes(t *testing.T, peers int) (r *rig, inos []meta.Ino, want map[meta.Ino][]byte) {
+// newStripedRig returns a rig with so many peers and files in stripes of 4+2.
+func newStripedRig(t *testing.T, peers int) (r *repairRig, inos []meta.Ino, want map[meta.Ino][]byte) {
 	t.Helper()
 	r = newRig(t, peers)
 	want = map[meta.Ino][]byte{}
 	for i := range 12 {
-		ino := r.file(fmt.Sprint("f", i), fourAndTwo)
+		ino := r.createFile(fmt.Sprint("f", i), fourPlusTwoStripe)
 		inos = append(inos, ino)
-		want[ino] = blocks(3+i*i, byte(i))
+		want[ino] = testBlocks(3+i*i, byte(i))
 		r.mustWrite(ino, 0, want[ino])
 	}
 	r.convert(inos...)
-	r.quiet()
+	r.runUntilIdle()
 	return r, inos, want
 }
 
-// eachTwo calls fn while each two peers are away.
-func (r *rig) eachTwo(fn func()) {
+// withEachPairAway calls fn while each two peers are away.
+func (r *repairRig) withEachPairAway(fn func()) {
 	for i, a := range r.ids {
 		for _, b := range r.ids[i+1:] {
 			r.setAway(true, a, b)
@@ -51,61 +51,61 @@ func (r *rig) eachTwo(fn func()) {
 
 // A cluster shrinks from six peers to four, which cannot hold a stripe of 4+2. At any time two peers may fail.
 func TestShrinkingBelowTheStripe(t *testing.T) {
-	r, inos, want := stripes(t, 6)
-	r.eachTwo(func() { r.sameAll(want) })
+	r, inos, want := newStripedRig(t, 6)
+	r.withEachPairAway(func() { r.requireContents(want) })
 
 	for range 2 {
-		r.remove(r.ids[len(r.ids)-1])
-		r.sameAll(want) // before anything is repaired
-		r.quiet()
-		if n := r.below(); n > 0 {
+		r.removeMember(r.ids[len(r.ids)-1])
+		r.requireContents(want) // before anything is repaired
+		r.runUntilIdle()
+		if n := r.extentsBelowTarget(); n > 0 {
 			t.Fatalf("%d are below their target with %d peers", n, len(r.ids))
 		}
-		r.eachTwo(func() { r.sameAll(want) })
+		r.withEachPairAway(func() { r.requireContents(want) })
 	}
-	r.exact(inos...)
+	r.checkStoresMatchMaps(inos...)
 
-	r.join()
-	r.join()
+	r.addMember()
+	r.addMember()
 	r.convert(inos...)
-	r.quiet()
+	r.runUntilIdle()
 	if !r.extents(inos[0])[0].Location.IsStriped() {
 		t.Fatal("the files did not become stripes again with six peers")
 	}
-	r.eachTwo(func() { r.sameAll(want) })
-	r.exact(inos...)
+	r.withEachPairAway(func() { r.requireContents(want) })
+	r.checkStoresMatchMaps(inos...)
 }
 
 // Disks fill while the shards of a lost peer are rebuilt. Those that found room count, the others are rebuilt later,
 // and nothing is left behind.
 func TestDisksFillDuringRepair(t *testing.T) {
-	r, inos, want := stripes(t, 8)
+	r, inos, want := newStripedRig(t, 8)
 	now := r.extents(inos[0])[0].Location.Peers
-	r.remove(now[slices.IndexFunc(now, func(id cluster.PeerID) bool { return id != r.ids[0] })])
+	r.removeMember(now[slices.IndexFunc(now, func(id cluster.PeerID) bool { return id != r.ids[0] })])
 
 	for _, s := range r.faults {
 		s.Set(faulty.Rule{Method: faulty.Put, Err: fault.New("put", fault.NoSpace, "the disk is full")})
 	}
-	if raised, left := r.raise(); raised > 0 || left == 0 {
+	if raised, left := r.restoreCopies(); raised > 0 || left == 0 {
 		t.Fatalf("raised %d on full disks, left %d", raised, left)
 	}
-	r.sameAll(want)
+	r.requireContents(want)
 
 	for _, s := range r.faults {
 		s.Set()
 	}
-	r.quiet()
-	if n := r.below(); n > 0 {
+	r.runUntilIdle()
+	if n := r.extentsBelowTarget(); n > 0 {
 		t.Fatalf("%d are below their target although there is room again", n)
 	}
-	r.eachTwo(func() { r.sameAll(want) })
-	r.exact(inos...)
+	r.withEachPairAway(func() { r.requireContents(want) })
+	r.checkStoresMatchMaps(inos...)
 }
 
 // A shard has rotted, and a peer with another one is away: what is left is just enough.
 func TestARottenShardAndALostPeer(t *testing.T) {
-	r, inos, want := stripes(t, 6)
-	v := r.image()
+	r, inos, want := newStripedRig(t, 6)
+	v := r.metaView()
 	s, _, err := v.Stripe(r.extents(inos[0])[0].Span.Extent)
 	v.Close()
 	if err != nil {
@@ -117,24 +117,24 @@ func TestARottenShardAndALostPeer(t *testing.T) {
 		for _, other := range s.Peers {
 			if other != p {
 				r.setAway(true, other)
-				r.sameAll(want)
+				r.requireContents(want)
 				r.setAway(false, other)
 			}
 		}
-		w := newWard(r, slices.Index(r.ids, p))
-		w.Suspect(s.Shard(i).Span.Extent, 0)
-		w.rest(0)
+		healer := newHealer(r, slices.Index(r.ids, p))
+		healer.Suspect(s.Shard(i).Span.Extent, 0)
+		healer.advanceUntilIdle(0)
 	}
-	r.sameAll(want)
+	r.requireContents(want)
 }
 
 // Two of six peers fail at any step while stripes become replicas. No data is lost, and a later conversion finishes the
 // work.
 func TestPeersFailWhileStripesAreGivenUp(t *testing.T) {
 	for step := 0; step < 10; step += testenv.ByTier(3, 1, 1) {
-		r, inos, want := stripes(t, 6)
+		r, inos, want := newStripedRig(t, 6)
 		for _, ino := range inos {
-			r.do(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
+			r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
 		}
 
 		var calls atomic.Int32
@@ -156,29 +156,29 @@ func TestPeersFailWhileStripesAreGivenUp(t *testing.T) {
 		for _, s := range r.faults {
 			s.Set()
 		}
-		r.sameAll(want)
+		r.requireContents(want)
 		r.setAway(false, r.ids...)
 		r.convert(inos...)
-		r.quiet()
+		r.runUntilIdle()
 
 		for _, ino := range inos {
 			if least, most := r.copiesOf(ino); least != 3 || most != 3 {
 				t.Fatalf("step %d: inode %d has %d to %d replicas", step, ino, least, most)
 			}
 		}
-		r.eachTwo(func() { r.sameAll(want) })
+		r.withEachPairAway(func() { r.requireContents(want) })
 	}
 }
 
 // One block is not enough for four data shards. It stays replicated, and the conversion is finished all the same.
 func TestATinyRestStaysReplicated(t *testing.T) {
 	r := newRig(t, 6)
-	ino := r.file("f", fourAndTwo)
-	r.mustWrite(ino, 0, blocks(1, 1))
+	ino := r.createFile("f", fourPlusTwoStripe)
+	r.mustWrite(ino, 0, testBlocks(1, 1))
 	if done := r.convert(ino); done.Stripes > 0 || done.Err != nil {
 		t.Fatalf("%+v", done)
 	}
-	r.mustWrite(ino, 0, blocks(2, 1))
+	r.mustWrite(ino, 0, testBlocks(2, 1))
 	if done := r.convert(ino); done.Stripes != 1 {
 		t.Fatalf("%+v", done)
 	}
@@ -186,29 +186,29 @@ func TestATinyRestStaysReplicated(t *testing.T) {
 
 // A disk fails and accepts no more bytes. Its shard is rebuilt on another peer.
 func TestTheShardOfAFailedDiskMoves(t *testing.T) {
-	r, inos, want := stripes(t, 7)
+	r, inos, want := newStripedRig(t, 7)
 	e := r.extents(inos[0])[0]
 	failed := slices.Index(r.ids, e.Holders()[0])
 	r.stores[failed].Lose(e.Span.Extent)
 
-	w := newWard(r, failed)
-	w.store.kind = fault.ReadOnly
-	w.Suspect(e.Span.Extent, 0)
-	w.rest(0)
-	w.want(repair.Missing, repair.Retired)
-	r.quiet()
-	r.eachTwo(func() { r.sameAll(want) })
-	r.exact(inos...)
+	healer := newHealer(r, failed)
+	healer.store.kind = fault.ReadOnly
+	healer.Suspect(e.Span.Extent, 0)
+	healer.advanceUntilIdle(0)
+	healer.requireEvents(repair.Missing, repair.Retired)
+	r.runUntilIdle()
+	r.withEachPairAway(func() { r.requireContents(want) })
+	r.checkStoresMatchMaps(inos...)
 }
 
 // Stripes that become replicas because a member is away leave a tenth of each peer free, like other repairs.
 func TestATenthStaysFreeWhenStripesAreGivenUp(t *testing.T) {
 	r := newRig(t, 6)
-	ino := r.file("f", fourAndTwo)
-	r.mustWrite(ino, 0, blocks(120, 1))
+	ino := r.createFile("f", fourPlusTwoStripe)
+	r.mustWrite(ino, 0, testBlocks(120, 1))
 	r.convert(ino)
-	r.quiet()
-	r.declare(r.ids[5], cluster.Dead)
+	r.runUntilIdle()
+	r.setMemberState(r.ids[5], cluster.Dead)
 	r.setAway(true, r.ids[5])
 
 	offer := func(blocks int64, peers ...int) {
@@ -219,37 +219,37 @@ func TestATenthStaysFreeWhenStripesAreGivenUp(t *testing.T) {
 		}
 	}
 
-	r.pool = pool.New(pool.Options{View: r.view, Store: r.store, Keys: r.keys}) // forgets the bytes in flight
-	r.elect()
+	r.pool = pool.New(pool.Options{View: r.clusterView, Store: r.store, Keys: r.keys}) // forgets the bytes in flight
+	r.electLeader()
 	offer(32, 0, 1, 2, 3, 4)
-	if raised, left := r.raise(); raised != 0 || left != 4 {
+	if raised, left := r.restoreCopies(); raised != 0 || left != 4 {
 		t.Fatalf("30 blocks of 32: raised %d, left %d", raised, left)
 	}
 
 	offer(1<<20, 2, 3, 4)
-	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetLayout,
+	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetLayout,
 		Layout: placement.Layout{Data: 4, Parity: 2, Policy: placement.LocalFirst}})
-	r.pool = pool.New(pool.Options{Self: r.ids[0], View: r.view, Store: r.store, Keys: r.keys})
-	r.elect()
-	r.quiet()
+	r.pool = pool.New(pool.Options{Self: r.ids[0], View: r.clusterView, Store: r.store, Keys: r.keys})
+	r.electLeader()
+	r.runUntilIdle()
 
 	for _, e := range r.extents(ino) {
 		if on := e.Location.Peers; e.Location.IsStriped() || slices.Contains(on, r.ids[0]) {
 			t.Errorf("%v lies on %v, and %v has too little room", e.Span, on, r.ids[0])
 		}
 	}
-	r.same(ino, blocks(120, 1))
+	r.requireContent(ino, testBlocks(120, 1))
 }
 
 // A shard was rebuilt and never committed. It is swept once its stripe is gone, although the leader lives on.
 func TestAnUncommittedShardIsSwept(t *testing.T) {
-	r, inos, _ := stripes(t, 7)
+	r, inos, _ := newStripedRig(t, 7)
 	e := r.extents(inos[0])[0]
 	spare := slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(e.Location.Peers, id) })
 
 	r.faults[spare].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.Timeout, "too busy")})
-	if err := r.MoveShard(ctx, r.shardAt(e, e.Location.Peers[0])); err == nil || len(r.held(spare)) != 1 {
-		t.Fatalf("%v; the spare peer holds %v", err, r.held(spare))
+	if err := r.MoveShard(ctx, r.shardAt(e, e.Location.Peers[0])); err == nil || len(r.storedBlocks(spare)) != 1 {
+		t.Fatalf("%v; the spare peer holds %v", err, r.storedBlocks(spare))
 	}
 	if n := r.sweepAll(); n != 0 {
 		t.Fatalf("%d shards of a living stripe were swept", n)
@@ -257,9 +257,9 @@ func TestAnUncommittedShardIsSwept(t *testing.T) {
 
 	r.faults[spare].Set()
 	for i := range inos {
-		r.do(meta.Unlink{Dir: meta.Root, Name: fmt.Sprint("f", i)})
+		r.mustApply(meta.Unlink{Dir: meta.Root, Name: fmt.Sprint("f", i)})
 	}
-	r.quiet()
+	r.runUntilIdle()
 	r.sweepAll()
-	r.exact()
+	r.checkStoresMatchMaps()
 }

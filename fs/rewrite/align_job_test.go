@@ -13,12 +13,12 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 	var run state.BalanceStatus
 	walks := 0
 	found := 0
-	well := true
+	healthy := true
 	var during func()
 	a := leftoverReplicaCleaner{
 		log: slog.New(slog.DiscardHandler), retryPause: time.Hour,
 		balanceStatus:    func() (state.BalanceStatus, error) { return run, nil },
-		isClusterHealthy: func() bool { return well },
+		isClusterHealthy: func() bool { return healthy },
 		align: func(_ context.Context, may func() error) (int, int, error) {
 			walks++
 			if during != nil {
@@ -52,10 +52,10 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 	expect("all are aligned", time.Hour, 3)
 
 	a.reset()
-	during = func() { well = false }
+	during = func() { healthy = false }
 	expect("a peer goes away", time.Second, 4)
 	during = nil
-	well = true
+	healthy = true
 	expect("it waits", time.Second, 4)
 	expect("it tries again", time.Hour, 5)
 	expect("now it is done", time.Hour, 5)

@@ -9,14 +9,14 @@ import (
 
 // A damaged table can lose the newest version of an inode, and keep one with an earlier owner.
 func TestDoubtfulLinksAndDirectoriesAreListed(t *testing.T) {
-	c := newCrashed(t)
-	dir := c.logged(meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Mode: 0o755})
-	link := c.logged(meta.Create{Dir: dir, Name: "link", Type: meta.Symlink, Mode: 0o777, Target: "sound"})
-	c.committed(c.logged(meta.Create{Dir: dir, Name: "sound", Type: meta.File, Mode: 0o644}), "text", c.now)
-	c.inGap = []meta.Ino{dir, link}
+	c := newCrashedMount(t)
+	dir := c.applyToLog(meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Mode: 0o755})
+	link := c.applyToLog(meta.Create{Dir: dir, Name: "link", Type: meta.Symlink, Mode: 0o777, Target: "sound"})
+	c.commitText(c.applyToLog(meta.Create{Dir: dir, Name: "sound", Type: meta.File, Mode: 0o644}), "text", c.now)
+	c.doubtfulInos = []meta.Ino{dir, link}
 
 	listed := map[string]string{}
-	for _, loss := range c.expect(map[string]string{"d/link.partial": "text"}).Missing {
+	for _, loss := range c.salvageAndCompare(map[string]string{"d/link.partial": "text"}).Missing {
 		listed[loss.Path] = loss.Partial
 	}
 	want := map[string]string{"/d": "", "/d/link": "d/link.partial"}

@@ -24,19 +24,19 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// crashed is a mount that has died with changes in its journal. The journal is from another boot.
-type crashed struct {
+// crashedMount is a mount that has died with changes in its journal. The journal is from another boot.
+type crashedMount struct {
 	*testing.T
-	log     *metatest.Local
-	journal *journal.Journal
-	data    string
-	ops     uint64
-	now     time.Time
-	inGap   []meta.Ino // inodes whose newest versions a damaged state may lack
+	log          *metatest.Local
+	journal      *journal.Journal
+	data         string
+	ops          uint64
+	now          time.Time
+	doubtfulInos []meta.Ino // inodes whose newest versions a damaged state may lack
 }
 
-func newCrashed(t *testing.T) *crashed {
-	c := &crashed{T: t, data: t.TempDir(), ops: 1, now: time.Unix(1e9, 0)}
+func newCrashedMount(t *testing.T) *crashedMount {
+	c := &crashedMount{T: t, data: t.TempDir(), ops: 1, now: time.Unix(1e9, 0)}
 	var err error
 	c.log, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	must(t, err)
@@ -49,19 +49,19 @@ func newCrashed(t *testing.T) *crashed {
 	return c
 }
 
-func (c *crashed) logged(op meta.Op) meta.Ino {
+func (c *crashedMount) applyToLog(op meta.Op) meta.Ino {
 	r, err := c.log.Apply(c.Context(), op)
 	must(c.T, err)
 	return r.Inode.Ino
 }
 
-func (c *crashed) journaled(op meta.Op) {
+func (c *crashedMount) appendToJournal(op meta.Op) {
 	c.ops++
 	_, err := c.journal.Append(delegate.KindOp, wire.AppendUint(nil, c.ops), meta.Encode(op))
 	must(c.T, err)
 }
 
-func (c *crashed) closed(ino meta.Ino, off int64, text string) {
+func (c *crashedMount) journalWrite(ino meta.Ino, off int64, text string) {
 	f := writeback.File{Ino: ino}
 	at := writeback.TimeAndLogPosition{Now: c.now, Session: c.log.Session(), Record: 1}
 	f.Write(at, off, []byte(text))
@@ -72,17 +72,17 @@ func (c *crashed) closed(ino meta.Ino, off int64, text string) {
 	}
 }
 
-func (c *crashed) committed(ino meta.Ino, text string, at time.Time) {
-	c.logged(meta.Commit{Ino: ino, Extents: []extent.Extent{extent.NewInline(1, text)}, End: int64(len(text)),
+func (c *crashedMount) commitText(ino meta.Ino, text string, at time.Time) {
+	c.applyToLog(meta.Commit{Ino: ino, Extents: []extent.Extent{extent.NewInline(1, text)}, End: int64(len(text)),
 		Time: meta.Time(at.UnixNano())})
 }
 
-func file(name string, ino meta.Ino) meta.Create {
+func createFileOp(name string, ino meta.Ino) meta.Create {
 	return meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644, Ino: ino, Delegate: true}
 }
 
-// expect salvages the drive, and compares its files.
-func (c *crashed) expect(want map[string]string) Report {
+// salvageAndCompare salvages the drive, and compares its files.
+func (c *crashedMount) salvageAndCompare(want map[string]string) Report {
 	c.Helper()
 	r := &salvageRun{opts: Options{Progress: func(Progress) {}}}
 	var err error
@@ -93,7 +93,7 @@ func (c *crashed) expect(want map[string]string) Report {
 	d, err := r.applyJournals(c.Context(),
 		&tempMetadataStore{machine: c.log.Machine(), sources: []*sourceDir{{path: c.data, peer: c.log.Peers()[0]}}})
 	must(c.T, err)
-	for _, ino := range c.inGap {
+	for _, ino := range c.doubtfulInos {
 		d.doubtReasons[ino] = damagedMetadataCause
 	}
 
@@ -112,63 +112,66 @@ func (c *crashed) expect(want map[string]string) Report {
 }
 
 func TestFilesThatOnlyAJournalHas(t *testing.T) {
-	c := newCrashed(t)
-	ino := c.logged(meta.ReserveInos{Count: 8})
-	c.journaled(file("temporary", ino))
-	c.closed(ino, 2, "new")
-	c.journaled(meta.Rename{OldDir: meta.Root, OldName: "temporary", NewDir: meta.Root, NewName: "renamed"})
-	old := c.logged(file("old", 0))
-	c.committed(old, "some bytes", c.now.Add(-time.Second))
-	c.closed(old, 5, "more bytes")
-	if r := c.expect(map[string]string{"renamed": "\x00\x00new", "old": "some more bytes"}); !r.IsComplete() {
+	c := newCrashedMount(t)
+	ino := c.applyToLog(meta.ReserveInos{Count: 8})
+	c.appendToJournal(createFileOp("temporary", ino))
+	c.journalWrite(ino, 2, "new")
+	c.appendToJournal(meta.Rename{OldDir: meta.Root, OldName: "temporary", NewDir: meta.Root, NewName: "renamed"})
+	old := c.applyToLog(createFileOp("old", 0))
+	c.commitText(old, "some bytes", c.now.Add(-time.Second))
+	c.journalWrite(old, 5, "more bytes")
+	if r := c.salvageAndCompare(map[string]string{
+		"renamed": "\x00\x00new",
+		"old":     "some more bytes",
+	}); !r.IsComplete() {
 		t.Errorf("%+v", r)
 	}
 }
 
 func TestFailedTruncationIsLeftOut(t *testing.T) {
-	c := newCrashed(t)
+	c := newCrashedMount(t)
 	var ino meta.Ino
 	for _, name := range []string{"failed", "answered"} {
-		ino = c.logged(file(name, 0))
-		c.committed(ino, "whole", c.now)
-		c.journaled(meta.ConditionalOp{Op: meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 3},
+		ino = c.applyToLog(createFileOp(name, 0))
+		c.commitText(ino, "whole", c.now)
+		c.appendToJournal(meta.ConditionalOp{Op: meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 3},
 			Holder: c.log.Session()})
 	}
-	c.journaled(meta.SetAttr{Ino: ino, Mask: meta.SetMode, Mode: 0o600})
-	c.expect(map[string]string{"failed": "whole", "answered": "who"})
+	c.appendToJournal(meta.SetAttr{Ino: ino, Mask: meta.SetMode, Mode: 0o600})
+	c.salvageAndCompare(map[string]string{"failed": "whole", "answered": "who"})
 }
 
 // A power cut has taken the record that revokes the journal's bytes.
 func TestOldBytesOfAJournalDoNotReplaceNewOnes(t *testing.T) {
-	c := newCrashed(t)
-	ino := c.logged(file("f", 0))
-	c.closed(ino, 0, "old")
-	c.committed(ino, "newer", c.now.Add(time.Second))
-	if r := c.expect(map[string]string{"f.partial": "newer"}); len(r.Missing) != 1 {
+	c := newCrashedMount(t)
+	ino := c.applyToLog(createFileOp("f", 0))
+	c.journalWrite(ino, 0, "old")
+	c.commitText(ino, "newer", c.now.Add(time.Second))
+	if r := c.salvageAndCompare(map[string]string{"f.partial": "newer"}); len(r.Missing) != 1 {
 		t.Errorf("%+v", r)
 	}
 }
 
 func TestFileInADamagedJournalDoesNotLookWhole(t *testing.T) {
-	c := newCrashed(t)
-	c.closed(c.logged(file("f", 0)), 0, "its bytes")
+	c := newCrashedMount(t)
+	c.journalWrite(c.applyToLog(createFileOp("f", 0)), 0, "its bytes")
 	path := filepath.Join(c.data, "journal", "journal.00000000")
 	b, err := os.ReadFile(path)
 	must(t, err)
 	b[len(b)-1] ^= 1
 	must(t, os.WriteFile(path, b, 0o600))
-	if r := c.expect(map[string]string{"f.partial": ""}); len(r.Missing) != 1 || len(r.Doubts) != 1 {
+	if r := c.salvageAndCompare(map[string]string{"f.partial": ""}); len(r.Missing) != 1 || len(r.Doubts) != 1 {
 		t.Errorf("%+v", r)
 	}
 }
 
 func TestBytesThatWaitForARescueAreReported(t *testing.T) {
-	c := newCrashed(t)
-	c.closed(c.logged(file("f", 0)), 0, "its bytes")
+	c := newCrashedMount(t)
+	c.journalWrite(c.applyToLog(createFileOp("f", 0)), 0, "its bytes")
 	next, _, err := journal.Open(filepath.Join(c.data, "journal"), c.log.Session()+1, journal.Options{})
 	must(t, err)
 	must(t, next.Forget())
-	if r := c.expect(map[string]string{"f.partial": ""}); len(r.Doubts) != 1 {
+	if r := c.salvageAndCompare(map[string]string{"f.partial": ""}); len(r.Doubts) != 1 {
 		t.Errorf("%+v", r)
 	}
 }

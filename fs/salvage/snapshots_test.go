@@ -12,18 +12,18 @@ import (
 )
 
 func TestASnapshotOfARemovedDirectoryIsSalvaged(t *testing.T) {
-	c := newCrashed(t)
+	c := newCrashedMount(t)
 	_, err := c.log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	must(t, err)
-	dir := c.logged(meta.Create{Dir: meta.Root, Name: "work", Type: meta.Dir, Mode: 0o755})
-	sub := c.logged(meta.Create{Dir: dir, Name: "sub", Type: meta.Dir, Mode: 0o755})
-	ino := c.logged(meta.Create{Dir: sub, Name: "f", Type: meta.File, Mode: 0o644})
-	c.committed(ino, "yesterday", c.now)
-	c.logged(meta.TakeSnapshot{Dir: dir, Name: "s", Path: "/work"})
-	c.committed(ino, "and today", c.now)
-	c.journaled(meta.Unlink{Dir: sub, Name: "f"})
-	c.journaled(meta.Rmdir{Dir: dir, Name: "sub"})
-	c.journaled(meta.Rmdir{Dir: meta.Root, Name: "work"})
+	dir := c.applyToLog(meta.Create{Dir: meta.Root, Name: "work", Type: meta.Dir, Mode: 0o755})
+	sub := c.applyToLog(meta.Create{Dir: dir, Name: "sub", Type: meta.Dir, Mode: 0o755})
+	ino := c.applyToLog(meta.Create{Dir: sub, Name: "f", Type: meta.File, Mode: 0o644})
+	c.commitText(ino, "yesterday", c.now)
+	c.applyToLog(meta.TakeSnapshot{Dir: dir, Name: "s", Path: "/work"})
+	c.commitText(ino, "and today", c.now)
+	c.appendToJournal(meta.Unlink{Dir: sub, Name: "f"})
+	c.appendToJournal(meta.Rmdir{Dir: dir, Name: "sub"})
+	c.appendToJournal(meta.Rmdir{Dir: meta.Root, Name: "work"})
 
 	r := &salvageRun{opts: Options{Progress: func(Progress) {}}}
 	r.target, err = newTargetDir(t.TempDir(), nil)

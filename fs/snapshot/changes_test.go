@@ -10,18 +10,18 @@ import (
 	"dfs/net/testenv"
 )
 
-// withHistory returns a drive with a snapshot of so many files, and a function that overwrites one of them.
-func withHistory(t *testing.T, files int) (_ *rig, _ *meta.SnapshotChangeTracker, overwrite func()) {
+// newRigWithSnapshot returns a drive with a snapshot of so many files, and a function that overwrites one of them.
+func newRigWithSnapshot(t *testing.T, files int) (_ *schedulerRig, _ *meta.SnapshotChangeTracker, overwrite func()) {
 	r := newRig(t)
 	h := &meta.SnapshotChangeTracker{}
 	r.log.Machine().Subscribe(h)
-	r.do(meta.AddBacklinks{})
+	r.mustApply(meta.AddBacklinks{})
 	var inos []meta.Ino
 	for i := range files {
 		inos = append(inos, r.create(meta.Root, fmt.Sprint(i), meta.File))
 		r.write(inos[i])
 	}
-	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
+	r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
 	return r, h, func() {
 		r.write(inos[0])
 		inos = inos[1:]
@@ -30,7 +30,7 @@ func withHistory(t *testing.T, files int) (_ *rig, _ *meta.SnapshotChangeTracker
 
 func TestPruningReadsOnlyNewHistory(t *testing.T) {
 	files := testenv.ByTier(400, 1000, 1000)
-	r, h, overwrite := withHistory(t, files)
+	r, h, overwrite := newRigWithSnapshot(t, files)
 	var p meta.HistoryPruner
 
 	pass := func() (reads int) {
@@ -40,7 +40,7 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 			op, last, err := p.Next(v)
 			v.Close()
 			r.must(err)
-			r.do(op)
+			r.mustApply(op)
 			done = last
 		}
 		return reads
@@ -55,7 +55,7 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 		t.Errorf("%d keys were read", reads)
 	}
 
-	r.do(meta.DropSnapshot{Dir: meta.Root, Name: "s"})
+	r.mustApply(meta.DropSnapshot{Dir: meta.Root, Name: "s"})
 	pass()
 	r.must(r.Taker.withView(func(v *meta.MaintenanceQueryView) error {
 		return v.EachShadow(0, 1<<63, func(n meta.Inode) { t.Errorf("shadow %d is left", n.Ino) })
@@ -65,7 +65,7 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const files = 1000
-		r, h, overwrite := withHistory(t, files)
+		r, h, overwrite := newRigWithSnapshot(t, files)
 		var reads int
 
 		c := &SizeCounter{Changes: h,
@@ -92,7 +92,7 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 			t.Errorf("%d keys were read", reads)
 		}
 
-		r.do(meta.PruneHistory{Shadows: []meta.SnapshotShadowMergePlan{{File: meta.Root + 1, Number: 1}}})
+		r.mustApply(meta.PruneHistory{Shadows: []meta.SnapshotShadowMergePlan{{File: meta.Root + 1, Number: 1}}})
 		count(files - 1)
 	})
 }

@@ -16,20 +16,20 @@ func TestDifferencesInPages(t *testing.T) {
 	closed := r.create(meta.Root, "closed", meta.Dir)
 	written := r.create(b, "written", meta.File)
 	marked := r.create(meta.Root, "a-marked", meta.File)
-	r.do(meta.SetXattr{Ino: marked, Name: "user.a", Value: []byte("1")})
+	r.mustApply(meta.SetXattr{Ino: marked, Name: "user.a", Value: []byte("1")})
 	r.create(a, "kind", meta.File)
 	r.create(a, "same", meta.File)
 	r.create(b, "removed", meta.Fifo)
-	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
+	r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
 
 	r.write(written)
-	r.do(meta.SetXattr{Ino: marked, Name: "user.a", Value: []byte("2"), Time: 5})
-	r.do(meta.Unlink{Dir: b, Name: "removed"})
-	r.do(meta.Unlink{Dir: a, Name: "kind"})
+	r.mustApply(meta.SetXattr{Ino: marked, Name: "user.a", Value: []byte("2"), Time: 5})
+	r.mustApply(meta.Unlink{Dir: b, Name: "removed"})
+	r.mustApply(meta.Unlink{Dir: a, Name: "kind"})
 	r.create(r.create(a, "kind", meta.Dir), "below", meta.File)
 	r.create(closed, "secret", meta.File)
 	for _, dir := range []meta.Ino{meta.Root, b} {
-		r.do(meta.SetAttr{Ino: dir, Mask: meta.SetMode, Mode: 0o700})
+		r.mustApply(meta.SetAttr{Ino: dir, Mask: meta.SetMode, Mode: 0o700})
 	}
 
 	want := []Difference{{Attributes, "", meta.Dir}, {Attributes, "a/b", meta.Dir}, {Removed, "a/b/removed", meta.Fifo},
@@ -65,7 +65,7 @@ func TestComparisonHasALimitedDepth(t *testing.T) {
 	for range 2 * pathMax / 200 {
 		dir = r.create(dir, strings.Repeat("d", 199), meta.Dir)
 	}
-	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
+	r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
 	r.create(dir, "new", meta.File)
 
 	v, err := r.Taker.View()

@@ -17,17 +17,17 @@ import (
 	"dfs/net/cluster"
 )
 
-// rig is a drive of one peer without mounts, with a scheduler whose clock the test sets.
-type rig struct {
+// schedulerRig is a drive of one peer without mounts, with a scheduler whose clock the test sets.
+type schedulerRig struct {
 	*testing.T
 	*Scheduler
-	log     *metatest.Local
-	now     time.Time
-	free    int64 // of the peer's GiB
-	events  []string
-	extents int
-	purger  *trash.Purger // it drops snapshots when space is short
-	waits   bool          // a write
+	log            *metatest.Local
+	now            time.Time
+	free           int64 // of the peer's GiB
+	events         []string
+	extents        int
+	purger         *trash.Purger // it drops snapshots when space is short
+	writeIsWaiting bool          // a write
 }
 
 // noMounts is a cluster that has nothing to flush.
@@ -39,8 +39,8 @@ func (noMounts) ForEachPeer(context.Context, []cluster.PeerID, func(context.Cont
 	return nil
 }
 
-func newRig(t *testing.T) *rig {
-	r := &rig{T: t, now: time.Date(2026, 1, 14, 10, 20, 0, 0, time.UTC), free: 1 << 30}
+func newRig(t *testing.T) *schedulerRig {
+	r := &schedulerRig{T: t, now: time.Date(2026, 1, 14, 10, 20, 0, 0, time.UTC), free: 1 << 30}
 	now := func() time.Time { return r.now }
 	var err error
 	r.log, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{Now: now})
@@ -67,46 +67,46 @@ func newRig(t *testing.T) *rig {
 	return r
 }
 
-func (r *rig) must(err error) {
+func (r *schedulerRig) must(err error) {
 	r.Helper()
 	if err != nil {
 		r.Fatal(err)
 	}
 }
 
-func (r *rig) do(op meta.Op) meta.Inode {
+func (r *schedulerRig) mustApply(op meta.Op) meta.Inode {
 	r.Helper()
 	res, err := r.log.Apply(r.Context(), op)
 	r.must(err)
 	return res.Inode
 }
 
-func (r *rig) create(dir meta.Ino, name string, t meta.InodeType) meta.Ino {
+func (r *schedulerRig) create(dir meta.Ino, name string, t meta.InodeType) meta.Ino {
 	r.Helper()
-	return r.do(meta.Create{Dir: dir, Name: name, Type: t, Mode: 0o755}).Ino
+	return r.mustApply(meta.Create{Dir: dir, Name: name, Type: t, Mode: 0o755}).Ino
 }
 
 // write overwrites the first 4 MiB of a file.
-func (r *rig) write(file meta.Ino) {
+func (r *schedulerRig) write(file meta.Ino) {
 	r.Helper()
 	r.extents++
 	id := blockstore.ID{byte(r.extents), byte(r.extents >> 8)}
 	e := extent.Extent{Span: blockstore.Span{Extent: id, Count: 4 << 20 / blockstore.Size},
 		Location: placement.ExtentLocation{Data: 1, Peers: r.log.Peers()}}
-	r.do(meta.Commit{Ino: file, Extents: []extent.Extent{e}, End: 4 << 20, Synced: true})
+	r.mustApply(meta.Commit{Ino: file, Extents: []extent.Extent{e}, End: 4 << 20, Synced: true})
 }
 
-func (r *rig) schedule(dir meta.Ino, text string) {
+func (r *schedulerRig) setSchedule(dir meta.Ino, text string) {
 	r.Helper()
 	op, err := meta.ParseSchedule(text)
 	r.must(err)
 	op.Dir = dir
 	op.Time = meta.Time(r.now.UnixNano())
-	r.do(op)
+	r.mustApply(op)
 }
 
-// run lets time pass, and takes two steps after each interval.
-func (r *rig) run(d, every time.Duration) {
+// advance lets time pass, and takes two steps after each interval.
+func (r *schedulerRig) advance(d, every time.Duration) {
 	r.Helper()
 	for end := r.now.Add(d); r.now.Before(end); {
 		r.now = r.now.Add(every)
@@ -114,28 +114,28 @@ func (r *rig) run(d, every time.Duration) {
 			_, err := r.step(r.Context())
 			r.must(err)
 		}
-		if r.waits {
-			r.do(meta.RequestTrashEviction{Time: meta.Time(r.now.UnixNano())})
+		if r.writeIsWaiting {
+			r.mustApply(meta.RequestTrashEviction{Time: meta.Time(r.now.UnixNano())})
 		}
 		_, err := r.purger.Step(r.Context())
 		r.must(err)
 	}
 }
 
-func (r *rig) snapshots() (all []meta.Snapshot) {
+func (r *schedulerRig) snapshots() (all []meta.Snapshot) {
 	r.Helper()
 	r.must(r.Taker.withView(func(v *meta.MaintenanceQueryView) (err error) { all, err = v.Snapshots(); return err }))
 	return all
 }
 
-func (r *rig) names() (names []string) {
+func (r *schedulerRig) snapshotNames() (names []string) {
 	for _, s := range r.snapshots() {
 		names = append(names, s.Name)
 	}
 	return names
 }
 
-func (r *rig) totals() CountAndSizeSummary {
+func (r *schedulerRig) totals() CountAndSizeSummary {
 	r.Helper()
 	t, err := (&SizeCounter{View: r.Taker.View}).Totals(r.now)
 	r.must(err)

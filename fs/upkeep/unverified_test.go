@@ -23,8 +23,9 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// withNewIndex returns the upkeep of a store whose first disk has lost its index. away takes its further disk away.
-func withNewIndex(t *testing.T, away bool) *StoreMaintainer {
+// newMaintainerWithLostIndex returns the maintainer of a store whose first disk has lost its index. With away, its
+// second disk is missing.
+func newMaintainerWithLostIndex(t *testing.T, away bool) *StoreMaintainer {
 	further := t.TempDir()
 	opts := disks.Options{Data: t.TempDir(), First: segment.Options{Capacity: 256 << 20}, Grace: time.Hour,
 		Free: func(string) (int64, error) { return 1 << 40, nil }}
@@ -56,7 +57,7 @@ func unverifiedAt(t *testing.T, u *StoreMaintainer, st repair.ScrubState) bool {
 }
 
 func TestHalfFinishedScrubVerifiesNoDisk(t *testing.T) {
-	u := withNewIndex(t, false)
+	u := newMaintainerWithLostIndex(t, false)
 	if !u.Unverified() || !unverifiedAt(t, u, repair.ScrubState{Passes: 3, Running: true}) {
 		t.Fatal("a disk with a new index is verified")
 	}
@@ -75,7 +76,7 @@ func TestHalfFinishedScrubVerifiesNoDisk(t *testing.T) {
 }
 
 func TestScrubVerifiesNothingWhileADiskIsAwaited(t *testing.T) {
-	u := withNewIndex(t, true)
+	u := newMaintainerWithLostIndex(t, true)
 	if !unverifiedAt(t, u, repair.ScrubState{}) || !unverifiedAt(t, u, repair.ScrubState{Passes: 1, Ever: 9}) {
 		t.Error("a pass without one of the disks has verified the store")
 	}

@@ -27,7 +27,7 @@ func TestElsewhere(t *testing.T) {
 	}
 
 	asked := map[cluster.PeerID]int{}
-	is := newElsewhereCheck(cluster.NewView(id(self), 1, peers),
+	isElsewhere := newElsewhereCheck(cluster.NewView(id(self), 1, peers),
 		func(_ context.Context, p cluster.PeerID, m ExtentHealthRequest) (*ExamineReply, error) {
 			asked[p]++
 			switch {
@@ -54,7 +54,7 @@ func TestElsewhere(t *testing.T) {
 		for _, b := range c.on {
 			e.Location.Peers = append(e.Location.Peers, id(b))
 		}
-		if got := is(context.Background(), e); got != c.want {
+		if got := isElsewhere(context.Background(), e); got != c.want {
 			t.Errorf("on %v: %v", c.on, got)
 		}
 	}

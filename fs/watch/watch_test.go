@@ -17,14 +17,14 @@ import (
 	"dfs/net/testenv"
 )
 
-// rig is a drive with an EventRing.
-type rig struct {
+// watchRig is a drive with an EventRing.
+type watchRig struct {
 	*metatest.Local
 	t    *testing.T
 	ring EventRing
 }
 
-func newRig(t *testing.T) *rig {
+func newRig(t *testing.T) *watchRig {
 	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err == nil {
 		_, err = l.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
@@ -32,13 +32,13 @@ func newRig(t *testing.T) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &rig{Local: l, t: t}
+	r := &watchRig{Local: l, t: t}
 	r.ring.Reset(l.Index())
 	l.Machine().Subscribe(&r.ring)
 	return r
 }
 
-func (r *rig) do(op meta.Op) meta.Ino {
+func (r *watchRig) mustApply(op meta.Op) meta.Ino {
 	r.t.Helper()
 	res, err := r.Apply(r.t.Context(), op)
 	if err != nil {
@@ -47,13 +47,13 @@ func (r *rig) do(op meta.Op) meta.Ino {
 	return res.Inode.Ino
 }
 
-func (r *rig) make(dir meta.Ino, name string, typ meta.InodeType, mode uint32) meta.Ino {
+func (r *watchRig) create(dir meta.Ino, name string, typ meta.InodeType, mode uint32) meta.Ino {
 	r.t.Helper()
-	return r.do(meta.Create{Dir: dir, Name: name, Type: typ, Mode: mode})
+	return r.mustApply(meta.Create{Dir: dir, Name: name, Type: typ, Mode: mode})
 }
 
-// since returns all selected events from an index on.
-func (r *rig) since(f Filter, from uint64) (all []Event) {
+// eventsSince returns all selected events from an index on.
+func (r *watchRig) eventsSince(f Filter, from uint64) (all []Event) {
 	r.t.Helper()
 	v := meta.NewView(r.Machine().At(0))
 	defer v.Close()
@@ -69,8 +69,8 @@ func (r *rig) since(f Filter, from uint64) (all []Event) {
 	return all
 }
 
-// tree returns the inodes of all paths.
-func (r *rig) tree() map[string]meta.Ino {
+// listTree returns the inodes of all paths.
+func (r *watchRig) listTree() map[string]meta.Ino {
 	v := meta.NewView(r.Machine().At(0))
 	defer v.Close()
 	all := map[string]meta.Ino{}
@@ -89,9 +89,9 @@ func (r *rig) tree() map[string]meta.Ino {
 	return all
 }
 
-func root(acl.FilePerms, uint32) bool { return true }
+func rootAccess(acl.FilePerms, uint32) bool { return true }
 
-func ann(f acl.FilePerms, want uint32) bool {
+func userAccess(f acl.FilePerms, want uint32) bool {
 	return f.May(acl.Subject{UID: 1000, In: func(g uint32) bool { return g == 50 }}, want)
 }
 
@@ -117,8 +117,8 @@ func randomOp(rnd *rand.Rand, tree map[string]meta.Ino) meta.Op {
 		Flags: []uint32{0, 0, meta.RenameExchange, meta.RenameWhiteout}[rnd.IntN(4)]}
 }
 
-// mirror applies an event to a copy of the tree.
-func mirror(t *testing.T, tree map[string]meta.Ino, e Event) {
+// applyEventToTree applies an event to a copy of the tree.
+func applyEventToTree(t *testing.T, tree map[string]meta.Ino, e Event) {
 	take := func(path string) map[string]meta.Ino {
 		part := map[string]meta.Ino{}
 		for p, ino := range tree {
@@ -159,7 +159,7 @@ func TestEventsMirrorTheTree(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 1))
 	r := newRig(t)
 	first := r.Index() + 1
-	filters := []Filter{{"/", root}, {"/", ann}, {"/a", ann}, {"/b/a", root}}
+	filters := []Filter{{"/", rootAccess}, {"/", userAccess}, {"/a", userAccess}, {"/b/a", rootAccess}}
 	live := make([][]Event, len(filters))
 	copied := map[string]meta.Ino{}
 
@@ -176,27 +176,27 @@ func TestEventsMirrorTheTree(t *testing.T) {
 		v := meta.NewView(r.Machine().At(0))
 		orphans, _ := v.Orphans(0, 100)
 		v.Close()
-		r.do(meta.ReapOrphans{Inos: orphans})
+		r.mustApply(meta.ReapOrphans{Inos: orphans})
 
 		for i, f := range filters {
-			live[i] = append(live[i], r.since(f, from)...)
+			live[i] = append(live[i], r.eventsSince(f, from)...)
 		}
-		for _, e := range r.since(filters[0], from) {
-			mirror(t, copied, e)
+		for _, e := range r.eventsSince(filters[0], from) {
+			applyEventToTree(t, copied, e)
 		}
-		if tree := r.tree(); !maps.Equal(copied, tree) {
+		if tree := r.listTree(); !maps.Equal(copied, tree) {
 			t.Fatalf("after %+v the events give %v, want %v", ops, copied, tree)
 		}
 	}
 
 	for i, f := range filters {
-		if late := r.since(f, first); !slices.Equal(late, live[i]) {
+		if late := r.eventsSince(f, first); !slices.Equal(late, live[i]) {
 			t.Errorf("filter %d: %d events later differ from the %d at once", i, len(late), len(live[i]))
 		}
 	}
 }
 
-func lines(events []Event) (all []string) {
+func formatEvents(events []Event) (all []string) {
 	kinds := []string{"", "create", "change", "remove", "rename", "", "exchange"}
 	for _, e := range events {
 		all = append(all, strings.TrimSpace(kinds[e.Kind]+" "+e.Path+" "+e.From))
@@ -206,41 +206,41 @@ func lines(events []Event) (all []string) {
 
 func TestUsersSeeWhatTheyMayList(t *testing.T) {
 	r := newRig(t)
-	top := r.make(meta.Root, "top", meta.Dir, 0o711)
-	w := r.make(top, "w", meta.Dir, 0o755)
-	secret, blind := r.make(w, "secret", meta.Dir, 0o700), r.make(w, "blind", meta.Dir, 0o711)
-	below := r.make(blind, "below", meta.Dir, 0o755)
-	group := r.do(meta.Create{Dir: w, Name: "group", Type: meta.Dir, Mode: 0o750, GID: 50})
+	top := r.create(meta.Root, "top", meta.Dir, 0o711)
+	w := r.create(top, "w", meta.Dir, 0o755)
+	secret, blind := r.create(w, "secret", meta.Dir, 0o700), r.create(w, "blind", meta.Dir, 0o711)
+	below := r.create(blind, "below", meta.Dir, 0o755)
+	group := r.mustApply(meta.Create{Dir: w, Name: "group", Type: meta.Dir, Mode: 0o750, GID: 50})
 	from := r.Index() + 1
 
-	r.make(top, "w2", meta.File, 0o644)
-	r.make(below, "hidden", meta.File, 0o644)
-	f := r.make(secret, "hidden", meta.File, 0o644)
-	r.make(group, "g", meta.File, 0o600)
-	r.do(meta.Link{Ino: f, Dir: w, Name: "link"})
-	r.do(meta.SetAttr{Ino: f, Mask: meta.SetSize, Size: 5})
-	r.do(meta.Rename{OldDir: w, OldName: "link", NewDir: secret, NewName: "hidden2"})
-	r.do(meta.Rename{OldDir: secret, OldName: "hidden2", NewDir: w, NewName: "out"})
-	r.do(meta.Unlink{Dir: secret, Name: "hidden"})
+	r.create(top, "w2", meta.File, 0o644)
+	r.create(below, "hidden", meta.File, 0o644)
+	f := r.create(secret, "hidden", meta.File, 0o644)
+	r.create(group, "g", meta.File, 0o600)
+	r.mustApply(meta.Link{Ino: f, Dir: w, Name: "link"})
+	r.mustApply(meta.SetAttr{Ino: f, Mask: meta.SetSize, Size: 5})
+	r.mustApply(meta.Rename{OldDir: w, OldName: "link", NewDir: secret, NewName: "hidden2"})
+	r.mustApply(meta.Rename{OldDir: secret, OldName: "hidden2", NewDir: w, NewName: "out"})
+	r.mustApply(meta.Unlink{Dir: secret, Name: "hidden"})
 	list := acl.ACL{{Tag: acl.UserObj, Perm: 7}, {Tag: acl.User, Perm: 5, ID: 1000}, {Tag: acl.GroupObj},
 		{Tag: acl.Mask, Perm: 5}, {Tag: acl.Other}}
-	r.do(meta.SetXattr{Ino: secret, Name: meta.AccessACL, Value: list.Append(nil)})
-	r.do(meta.Rename{OldDir: w, OldName: "out", NewDir: secret, NewName: "shared"})
-	r.do(meta.Unlink{Dir: secret, Name: "shared"})
-	r.do(meta.Rmdir{Dir: w, Name: "secret"})
-	r.do(meta.ReapOrphans{Inos: []meta.Ino{secret, f}})
-	r.do(meta.Rename{OldDir: meta.Root, OldName: "top", NewDir: meta.Root, NewName: "elsewhere"})
+	r.mustApply(meta.SetXattr{Ino: secret, Name: meta.AccessACL, Value: list.Append(nil)})
+	r.mustApply(meta.Rename{OldDir: w, OldName: "out", NewDir: secret, NewName: "shared"})
+	r.mustApply(meta.Unlink{Dir: secret, Name: "shared"})
+	r.mustApply(meta.Rmdir{Dir: w, Name: "secret"})
+	r.mustApply(meta.ReapOrphans{Inos: []meta.Ino{secret, f}})
+	r.mustApply(meta.Rename{OldDir: meta.Root, OldName: "top", NewDir: meta.Root, NewName: "elsewhere"})
 
 	want := []string{"create /top/w/group/g", "create /top/w/link", "change /top/w/link", "remove /top/w/link",
 		"create /top/w/out", "change /top/w/secret", "rename /top/w/secret/shared /top/w/out",
 		"remove /top/w/secret/shared", "remove /top/w/secret", "remove /top"}
-	if got := lines(r.since(Filter{"/top/w", ann}, from)); !slices.Equal(got, want) {
+	if got := formatEvents(r.eventsSince(Filter{"/top/w", userAccess}, from)); !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
 
 func TestRingKnowsWhatItLacks(t *testing.T) {
-	r := &rig{t: t}
+	r := &watchRig{t: t}
 	r.ring.Reset(10)
 	const each = 1000 // does not divide RingCapacity, so the oldest entry is there only in part
 	events := make([]meta.FileChangeEvent, each)
@@ -281,7 +281,7 @@ func TestPagesEndBetweenEntries(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := len(r.since(Filter{"/", root}, from)); n != 5000 {
+	if n := len(r.eventsSince(Filter{"/", rootAccess}, from)); n != 5000 {
 		t.Errorf("%d events", n)
 	}
 }
