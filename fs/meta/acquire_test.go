@@ -7,7 +7,7 @@ import (
 	"dfs/net/fault"
 )
 
-// A mount acquires a directory and what is in it. Until the delegation ends, no other mount can change them.
+// A mount acquires a directory and its entries. Until the delegation ends, no other mount can change them.
 func TestAcquiredInodesAreChangedByOneSession(t *testing.T) {
 	a := newDrive(t, 2)
 	d := a.mustApply(Create{Dir: Root, Name: "d", Type: Dir, Mode: 0o755}).Inode.Ino

@@ -130,7 +130,7 @@ func (w *randomWorkload) hasRefCount(id blockstore.ID, p cluster.PeerID) bool {
 	return ok
 }
 
-// anyBlockFreed reports whether some of it was freed.
+// anyBlockFreed reports whether one of the peers has freed a block of s.
 func (w *randomWorkload) anyBlockFreed(s blockstore.Span, peers []cluster.PeerID) (yes bool) {
 	forEachPeerBlock(s, peers, func(h peerBlock) { yes = yes || w.freed[h] })
 	return yes
@@ -142,7 +142,7 @@ func (w *randomWorkload) freedBeforeSharing(s blockstore.Span, p cluster.PeerID)
 	return !w.hasRefCount(s.Extent, p) && w.anyBlockFreed(s, []cluster.PeerID{p})
 }
 
-// isExtentReferenced reports whether any map names the extent whose counts a key holds.
+// isExtentReferenced reports whether any map uses the extent whose reference counts are stored under key.
 func (w *randomWorkload) isExtentReferenced(key string) bool {
 	for i, f := range w.model.files {
 		if f.typ == File && slices.ContainsFunc(w.extents(i),
@@ -153,7 +153,7 @@ func (w *randomWorkload) isExtentReferenced(key string) bool {
 	return false
 }
 
-// Counts equal an array with one count per block.
+// refCounts match an array with one count per block.
 func TestTallies(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 9))
 	for range 200 {
@@ -207,7 +207,7 @@ func TestTallies(t *testing.T) {
 	}
 }
 
-// takeFreedBlocks returns the number of blocks that each peer was told to delete since the last check of the changes.
+// takeFreedBlocks returns the number of blocks that each peer was told to delete since the last call.
 func (d *driveFixture) takeFreedBlocks() map[cluster.PeerID]int {
 	n := map[cluster.PeerID]int{}
 	for _, c := range d.changes {

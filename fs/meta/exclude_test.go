@@ -18,7 +18,7 @@ func (d *driveFixture) takeScheduledSnapshot(dir Ino, name string) Snapshot {
 	return all[len(all)-1]
 }
 
-// A file takes every way between the two sides of the border, and is overwritten in part after each snapshot.
+// A file moves into and out of an excluded directory in every order, and is partly overwritten after each snapshot.
 func TestFilesCrossTheBorderOfAnExcludedDirectory(t *testing.T) {
 	const steps = 4
 	for way := range 1 << steps {

@@ -16,7 +16,7 @@ import (
 	"dfs/net/fault"
 )
 
-// driveFixture is a Local under test, with the changes it made.
+// driveFixture is a Local under test. It records the changes of all applied entries.
 type driveFixture struct {
 	*Local
 	t            *testing.T
@@ -132,7 +132,7 @@ func (d *driveFixture) write(ino Ino, es ...extent.Extent) Result {
 		TruncGen: d.stat(ino).TruncGen, Time: 5, Mtime: 5})
 }
 
-// belowTarget returns the data that is not where its layout wants it.
+// belowTarget returns the amount of data with less redundancy than its layout asks for.
 func (d *driveFixture) belowTarget() DataAmount {
 	d.t.Helper()
 	v := d.view()
@@ -165,7 +165,7 @@ func (d *driveFixture) applyEntry(ps ...raft.Proposal) [][]byte {
 	return rs
 }
 
-// applyFact applies a fact.
+// applyFact applies an op on the cluster's own state, such as its members or its format level.
 func (d *driveFixture) applyFact(f state.ClusterFactOp) []byte {
 	d.t.Helper()
 	raw, err := d.Propose(state.Encode(f))

@@ -31,7 +31,7 @@ func (m *treeModel) overwrite(ino Ino, at Time) {
 	f.rested = !young
 }
 
-// spansFullMinute reports whether contents have seen a full minute.
+// spansFullMinute reports whether saves are thinned and a new minute of the clock began between from and to.
 func (m *treeModel) spansFullMinute(from, to Time) bool {
 	return m.thinsSaves && from < to-to%Time(time.Minute)
 }
@@ -41,7 +41,7 @@ func (f *modelInode) markAsReplacing(old *modelInode, at Time) {
 	f.rested = at-old.created >= Time(time.Minute)
 }
 
-// trackReusedName follows the new name e of an inode.
+// trackReusedName marks an inode as a replacement if its new name e belonged to another file a moment ago.
 func (m *treeModel) trackReusedName(e NameInDir, ino Ino, at Time) {
 	d, f := m.files[e.Dir], m.files[ino]
 	if f.typ == File && d.lastOldUnlink.NameInDir == e && at-d.lastOldUnlink.time < Time(time.Minute) {

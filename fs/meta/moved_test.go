@@ -29,7 +29,7 @@ func (d *driveFixture) move(from, to Ino, name string) {
 	d.mustApply(Rename{OldDir: from, OldName: name, NewDir: to, NewName: name})
 }
 
-// propagateMovedLayouts carries out the Relayouts that moves have left.
+// propagateMovedLayouts applies the PropagateLayout ops that are pending after moves.
 func (d *driveFixture) propagateMovedLayouts() {
 	d.t.Helper()
 	for again := true; again; {

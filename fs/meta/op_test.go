@@ -271,7 +271,7 @@ func TestInodesReadBack(t *testing.T) {
 	}
 }
 
-// FuzzInode reads any bytes as an inode in a short form. What it accepts is stored and read back.
+// FuzzInode reads any bytes as an inode in a short form. An accepted inode survives a round trip.
 func FuzzInode(f *testing.F) {
 	f.Add(appendCompactInode(nil, &Inode{Type: File, Mode: 0o644, UID: 1000, GID: 1000, Nlink: 1, Size: 3, Blocks: 1,
 		Btime: 1 << 60, Mtime: 1<<60 + 5, inline: "abc", inlineSalt: 5, Changed: 7, DataGen: 7, Writer: 9}))

@@ -43,7 +43,7 @@ func (d *driveFixture) dirsAwaitingCount() []Ino {
 	return list
 }
 
-// finishQuotaWalks walks until no directory is listed.
+// finishQuotaWalks applies CountQuotaTrees until no directory awaits its count.
 func (d *driveFixture) finishQuotaWalks() {
 	d.t.Helper()
 	for range 1000 {
@@ -76,7 +76,7 @@ func (d *driveFixture) requireQuotaUsage(dir Ino, blocks, files int64) {
 	}
 }
 
-// applyBatched applies an op as a mount sends it that has answered it already.
+// applyBatched applies an op in a Batch, as a mount does after it has already answered the program.
 func (d *driveFixture) applyBatched(op Op) error {
 	d.t.Helper()
 	failures, err := d.ApplyBatch(Batch{Ops: []Op{op}})

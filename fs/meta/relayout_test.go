@@ -14,7 +14,7 @@ func (d *driveFixture) setLayout(ino Ino, w placement.Layout) {
 	d.mustApply(SetAttr{Ino: ino, Mask: SetLayout, Layout: w})
 }
 
-// propagateLayouts carries out all Relayouts and returns their number.
+// propagateLayouts applies all pending PropagateLayout ops and returns their number.
 func (d *driveFixture) propagateLayouts() (ops int) {
 	d.t.Helper()
 	for {
@@ -32,7 +32,7 @@ func (d *driveFixture) propagateLayouts() (ops int) {
 	}
 }
 
-// A new layout reaches everything below a directory, except for what was set separately.
+// A new layout reaches everything below a directory, except for inodes with a layout of their own.
 func TestEntriesFollowTheirDirectory(t *testing.T) {
 	d := newDrive(t, 3)
 	d.applyFact(state.RaiseFormatLevel{Level: level.Relayouts})
@@ -86,7 +86,7 @@ func TestNothingFollowsAtAnEarlierLevel(t *testing.T) {
 	}
 }
 
-// Recount changes the number of wanted replicas and nothing else.
+// UpdateReplicaGoals changes the number of wanted replicas and nothing else.
 func TestRecount(t *testing.T) {
 	d := newDrive(t, 3)
 	f, g := d.createFile("f"), d.createFile("g")

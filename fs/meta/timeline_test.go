@@ -19,7 +19,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// snapshotWorkload is a world with snapshots, a trash and quotas. The model of a snapshot is a whole copy of its tree.
+// snapshotWorkload adds snapshots, a trash and quotas to randomWorkload. The model of a snapshot is a copy of its tree.
 type snapshotWorkload struct {
 	*randomWorkload
 	snapshots    []modelSnapshot
@@ -281,7 +281,7 @@ func (w *snapshotWorkload) restoreFromSnapshot() {
 	}
 }
 
-// inodesWithExtents returns the files and shadows.
+// inodesWithExtents returns the files and shadows that have extents.
 func (w *snapshotWorkload) inodesWithExtents() (list []Ino) {
 	v := w.view()
 	defer v.Close()
@@ -428,8 +428,8 @@ func (w *snapshotWorkload) comparePath(v *MaintenanceQueryView, c modelSnapshot,
 	}
 }
 
-// checkShadowsAreMinimal checks that after pruning each block of a shadow is one that a snapshot shows, and that Held
-// foretells what deleting a snapshot frees.
+// checkShadowsAreMinimal checks that after pruning each block of a shadow is one that a snapshot shows, and that
+// BytesHeldBy predicts the bytes that deleting a snapshot frees.
 func (w *snapshotWorkload) checkShadowsAreMinimal() {
 	for _, c := range slices.Clone(w.snapshots) {
 		if !c.allBacklinked { // it keeps the files whose names are unknown

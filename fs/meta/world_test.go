@@ -86,7 +86,7 @@ func TestTheMachineIsATree(t *testing.T) {
 	}
 }
 
-// randomEndDelegation returns the flag of a removal.
+// randomEndDelegation returns a random EndDelegation flag for a removal.
 func (w *randomWorkload) randomEndDelegation() bool {
 	return w.machine.Level() >= level.WayBack && w.rng.IntN(2) == 0
 }
@@ -368,7 +368,7 @@ func (w *randomWorkload) read(i Ino, off, n int64) []byte {
 	return b
 }
 
-// recordFreedBlocks checks the latest changes for blocks that were freed twice.
+// recordFreedBlocks records the blocks that the latest changes have freed, and fails if one is freed twice.
 func (w *randomWorkload) recordFreedBlocks() {
 	for _, c := range w.changes {
 		for _, f := range c.Freed {

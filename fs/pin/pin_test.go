@@ -99,7 +99,7 @@ func (r *pinRig) start() {
 	r.stop = func() { cancel(); running.Wait() }
 }
 
-// unprivilegedUser has the rights of a user who owns nothing.
+// unprivilegedUser is a ReadAccessChecker for a user who owns nothing.
 type unprivilegedUser struct{}
 
 func (unprivilegedUser) Find(v *meta.MaintenanceQueryView, path string) (n meta.Inode, err error) {
@@ -147,7 +147,7 @@ func (r *pinRig) createFile(dir meta.Ino, name string) meta.Ino {
 
 func anyPin(Pin) bool { return true }
 
-// waitForFirstPin returns the first pin once no work is left for it. If it counts as whole, it checks that.
+// waitForFirstPin returns the first pin once no work is left for it. A pin that counts as cached is verified.
 func (r *pinRig) waitForFirstPin() Status {
 	r.t.Helper()
 	tick := time.NewTicker(time.Millisecond)

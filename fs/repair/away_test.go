@@ -12,7 +12,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// setMemberState makes a state of a member a fact.
+// setMemberState sets the state of a member, in the log and in the rig's view.
 func (r *repairRig) setMemberState(id cluster.PeerID, s cluster.State) {
 	r.t.Helper()
 	r.applyFact(state.SetMember{ID: id, Mask: state.SetState, State: s})
@@ -75,7 +75,6 @@ func TestASurplusStaysWhileAPeerIsAway(t *testing.T) {
 	}
 }
 
-// What was freed while a member was dead is deleted there once it is back.
 // While a member is dead, a drained one keeps its replica if only one other would remain.
 func TestEmptyKeepsTheSecondCopy(t *testing.T) {
 	r := newRig(t, 3)
@@ -96,6 +95,7 @@ func TestEmptyKeepsTheSecondCopy(t *testing.T) {
 	}
 }
 
+// Blocks that were freed while a member was dead are deleted there once it is back.
 func TestADeadMemberDeletesWhatWasFreed(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", twoCopies)
@@ -171,7 +171,7 @@ func TestASecondDeathChangesTheOrder(t *testing.T) {
 	}
 }
 
-// repairOrderRecorder notes of which files maps get new records.
+// repairOrderRecorder records the order in which files get new extent records.
 type repairOrderRecorder struct{ inos []meta.Ino }
 
 func (o *repairOrderRecorder) Reset(uint64) {}
@@ -185,7 +185,7 @@ func (o *repairOrderRecorder) Applied(e state.AppliedEntry) {
 	}
 }
 
-// Others keep a tenth of their room for themselves when they take over what a member had that is away.
+// Peers keep a tenth of their capacity free when they take over the replicas of a dead member.
 func TestATenthStaysFree(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createFile("f", twoCopies)

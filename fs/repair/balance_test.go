@@ -252,7 +252,7 @@ func TestAReplicaThatCannotBeReadBackIsNotNamed(t *testing.T) {
 	}
 }
 
-// A stopped run moves nothing more, and a look moves nothing at all.
+// A stopped run moves nothing more, and a dry run (Look) moves nothing at all.
 func TestBalancingThatMayNotGoOn(t *testing.T) {
 	r := newRig(t, 2)
 	for i := range 10 {

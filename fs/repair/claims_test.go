@@ -85,7 +85,7 @@ func TestClaimsAfterSkippedEntries(t *testing.T) {
 	r.checkStoresMatchMaps(ino, gone)
 }
 
-// A survey finds what a disk lost while its peer was off. A replica is given up only if another peer has it.
+// A survey finds replicas that a disk lost while its peer was off. A replica is given up only if another peer has it.
 func TestSurveyFindsLostReplicas(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", placement.Layout{})
@@ -116,7 +116,7 @@ func TestSurveyFindsLostReplicas(t *testing.T) {
 	r.requireContent(ino, data)
 }
 
-// While a disk may come back, its peer stays in the maps, and nobody relies on that.
+// While a disk may come back, its peer stays in the maps, and the survey counts as unfinished.
 func TestSurveyWaitsForADisk(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", placement.Layout{})

@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-// Files that share blocks are raised together. The second file names the new replicas of the first, and no bytes are
+// Files that share blocks are repaired jointly. The second file names the new replicas of the first, and no bytes are
 // copied for it.
 func TestRaisingSharedExtents(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {

@@ -25,7 +25,7 @@ func (r *repairRig) newDropCheck() *repair.ReplicaDropSafetyCheck {
 	return &repair.ReplicaDropSafetyCheck{Holders: rigHolders{r}, Pool: r.pool, Members: r.clusterView}
 }
 
-// rigHolders are the stores of a rig. Nobody heals them.
+// rigHolders gives the drop check access to the stores of a rig. It ignores suspects.
 type rigHolders struct{ *repairRig }
 
 func (h rigHolders) storeOf(p cluster.PeerID) repair.HealableStore {

@@ -36,7 +36,7 @@ func (r *repairRig) encrypt(may func() error) (walks int) {
 }
 
 // Everything that was stored before the cluster had a key is encrypted: replicas, pieces, stripes and clones, with the
-// same bytes. Nothing plain is left on any peer, and what was shared before is shared after.
+// same bytes. Nothing plain is left on any peer, and clones still share their blocks.
 func TestOldDataIsEncrypted(t *testing.T) {
 	var sealed atomic.Bool
 	ring := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {

@@ -17,7 +17,7 @@ func (r lostTailRig) loseTail() {
 	r.checkSizeAndPending(1, 0)
 }
 
-// isListedAsLost reports whether people are told of the file. With search, it may lack its key.
+// isListedAsLost reports whether FilesWithLostTail lists the file. With search, files without a key are included.
 func (r lostTailRig) isListedAsLost(search bool) bool {
 	v := r.metaView()
 	defer v.Close()

@@ -54,7 +54,7 @@ func (r lostTailRig) cutPower() {
 	}
 }
 
-// checkTailsOn lets a peer check the ends.
+// checkTailsOn runs the LostFileTailChecker of peer i. whole says that all its disks are present.
 func (r lostTailRig) checkTailsOn(i int, whole bool) {
 	c := repair.LostFileTailChecker{Self: r.ids[i], View: r.newestView, Store: r.stores[i], Propose: r.propose,
 		Recall: r.recall,
@@ -65,7 +65,7 @@ func (r lostTailRig) checkTailsOn(i int, whole bool) {
 	}
 }
 
-// checkSizeAndPending compares the number of commits whose bytes the file has, and that of checks.
+// checkSizeAndPending compares the file's size, counted in appends, and the number of pending tail checks.
 func (r lostTailRig) checkSizeAndPending(commits int64, checks int) {
 	r.t.Helper()
 	v := r.metaView()

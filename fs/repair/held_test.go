@@ -36,7 +36,7 @@ func (r *removedFilesRig) requireAllExtents(what string, fn func(meta.Inode, ext
 	}
 }
 
-// Each kind of background work does to removed files what it does to others. Their blocks go with their holder.
+// Each kind of background work treats removed files like others. Their blocks are freed with the trash or snapshot.
 func TestBackgroundWorkCoversRemovedFiles(t *testing.T) {
 	for _, holder := range []string{"trash", "snapshot"} {
 		t.Run(holder, func(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// oneAtATime makes a hook safe for rig.before, which the repairer's goroutines call at the same time.
+// oneAtATime makes a hook safe for repairRig.beforeOp, which the repairer's goroutines call concurrently.
 func oneAtATime(hook func(meta.Op)) func(meta.Op) {
 	var mu sync.Mutex
 	return func(op meta.Op) {

@@ -86,7 +86,7 @@ func newLoggedExtentRig(t *testing.T) (r *repairRig, ino meta.Ino, data []byte, 
 	return r, ino, data, r.extents(ino)[0].Location.Peers
 }
 
-// A peer that is away has the bytes waiting for it, however long that takes. Nobody takes them for lost.
+// The state keeps a logged extent for an absent peer, however long that takes. No check counts it as lost.
 func TestLoggedExtentWaitsForAnAbsentPeer(t *testing.T) {
 	r, ino, data, holders := newLoggedExtentRig(t)
 	i := slices.Index(r.ids, holders[0])

@@ -57,7 +57,7 @@ type repairRig struct {
 	storedBytes   int64         // bytes that each member reports
 	beforeOp      func(meta.Op) // called before an op of the repairer is applied
 	ops           []meta.Op     // ops of the repairer
-	flushOnRecall func()        // what a mount flushes before the delegation of a file ends
+	flushOnRecall func()        // a mount's flush, called before the delegation of a file ends
 }
 
 func newRig(t *testing.T, peers int) *repairRig {
@@ -465,7 +465,7 @@ func (r *repairRig) collectReports() (reports []repair.PeerSyncWatermarks, absen
 	return reports, absent
 }
 
-// checkReplicas makes a peer check its claims until none are left. It returns the number of lost extents.
+// checkReplicas runs the MissingReplicaDetector of a peer until it is done. It returns the number of lost extents.
 func (r *repairRig) checkReplicas(i int) (lost int) {
 	r.t.Helper()
 	for range 10 {

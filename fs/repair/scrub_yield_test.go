@@ -30,7 +30,7 @@ type simulatedDisks struct {
 	turns                   []chan struct{}
 	readTime                time.Duration // the time of its read
 	inUse                   bool
-	reads, overlappingReads atomic.Int64 // of the scrub; those that found their disk busy
+	reads, overlappingReads atomic.Int64 // all reads of the scrub, and those that found their disk busy
 }
 
 const extentReadTime = 8300*time.Microsecond + fullExtentBytes*time.Second/150e6

@@ -18,7 +18,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// snapshotRig is a rig with snapshots, and the bytes that each file in them, in the trash and in the live drive has.
+// snapshotRig is a rig with the expected bytes of each file in its snapshots, its trash and its live drive.
 type snapshotRig struct {
 	*repairRig
 	files map[string]meta.Ino

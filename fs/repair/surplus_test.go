@@ -9,7 +9,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// Nobody knows of rot before a read or the scrub finds it. So a surplus replica may be the only good one.
+// Rot is unknown until a read or the scrub finds it. So a surplus replica may be the only good one.
 func TestTheLastGoodReplicaIsNoSurplus(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createFile("f", twoCopies)

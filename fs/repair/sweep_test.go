@@ -237,7 +237,7 @@ func TestSweepContinuesAfterARestart(t *testing.T) {
 	}
 }
 
-// unreadableStore is a shelf that is partly unreadable.
+// unreadableStore is a store whose listing or extent headers cannot be read.
 type unreadableStore struct {
 	repair.SweepableStore
 	listErr, ownerErr error

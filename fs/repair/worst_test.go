@@ -102,7 +102,7 @@ func TestDisksFillDuringRepair(t *testing.T) {
 	r.checkStoresMatchMaps(inos...)
 }
 
-// A shard has rotted, and a peer with another one is away: what is left is just enough.
+// A shard has rotted, and a peer with another one is away: the remaining shards are just enough.
 func TestARottenShardAndALostPeer(t *testing.T) {
 	r, inos, want := newStripedRig(t, 6)
 	v := r.metaView()

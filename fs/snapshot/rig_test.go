@@ -23,11 +23,11 @@ type schedulerRig struct {
 	*Scheduler
 	log            *metatest.Local
 	now            time.Time
-	free           int64 // of the peer's GiB
+	free           int64 // free bytes of the peer, which has 1 GiB
 	events         []string
 	extents        int
 	purger         *trash.Purger // it drops snapshots when space is short
-	writeIsWaiting bool          // a write
+	writeIsWaiting bool          // makes advance request an eviction, as a write to a full drive does
 }
 
 // noMounts is a cluster that has nothing to flush.

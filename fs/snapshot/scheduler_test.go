@@ -138,7 +138,7 @@ func TestDropSparesASnapshotThatHasTakenTheName(t *testing.T) {
 	r.requireSnapshots("")
 }
 
-// prune frees what no snapshot needs, as the leader and the peer would.
+// prune frees the blocks that no snapshot needs, as the leader and the peer would.
 func (r *schedulerRig) prune() {
 	var p meta.HistoryPruner
 	for done := false; !done; {
