@@ -37,39 +37,39 @@ type WriteViaLogPolicy struct {
 var _ vfs.InlineLogWriter = WriteViaLogPolicy{}
 
 // Seal implements vfs.InlineLogWriter.
-func (wvlp WriteViaLogPolicy) Seal(
+func (p WriteViaLogPolicy) Seal(
 	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, extent.Extent) {
-	if wvlp.Store.Machine.Level() < level.Safety || wvlp.Store.Cramped.Load() {
+	if p.Store.Machine.Level() < level.Safety || p.Store.Cramped.Load() {
 		return nil, extent.Extent{}
 	}
-	if len(data)*len(wvlp.Pool.View().Peers) > broadcastMax {
-		return nil, extent.Extent{}
-	}
-
-	meetsLayout, needsSecondLog := wvlp.logMeetsLayout(layout)
-	if n, err := wvlp.loggedBlocks(); err != nil || n >= meta.LoggedMax || !meetsLayout {
+	if len(data)*len(p.Pool.View().Peers) > broadcastMax {
 		return nil, extent.Extent{}
 	}
 
-	x, piece := wvlp.Pool.SealForLog(data, owner, layout)
-	if needsSecondLog && slices.ContainsFunc(piece.Location.Peers, wvlp.Logs.wouldSkip) {
+	meetsLayout, needsSecondLog := p.logMeetsLayout(layout)
+	if n, err := p.loggedBlocks(); err != nil || n >= meta.LoggedMax || !meetsLayout {
+		return nil, extent.Extent{}
+	}
+
+	x, piece := p.Pool.SealForLog(data, owner, layout)
+	if needsSecondLog && slices.ContainsFunc(piece.Location.Peers, p.Logs.wouldSkip) {
 		return nil, extent.Extent{}
 	}
 	return x, extent.Extent{Span: piece.Span, Location: piece.Location}
 }
 
-func (wvlp WriteViaLogPolicy) loggedBlocks() (blocks uint64, err error) {
-	v := wvlp.Store.FullView(0)
+func (p WriteViaLogPolicy) loggedBlocks() (blocks uint64, err error) {
+	v := p.Store.FullView(0)
 	defer v.Close()
 	return v.LoggedBlocks()
 }
 
 // logMeetsLayout reports whether the entries of an fsync are on enough disks for the layout w when it returns. awaited
 // says that this takes a log for which LogReplicaWaiter.SecureNames waits; otherwise the commit is enough.
-func (wvlp WriteViaLogPolicy) logMeetsLayout(w placement.Layout) (meets, awaited bool) {
-	s := wvlp.Store.Group.Status()
-	members := wvlp.Pool.View()
+func (p WriteViaLogPolicy) logMeetsLayout(w placement.Layout) (meets, awaited bool) {
+	s := p.Store.Group.Status()
+	members := p.Pool.View()
 	if s.Joint {
 		return false, false
 	}
@@ -77,7 +77,7 @@ func (wvlp WriteViaLogPolicy) logMeetsLayout(w placement.Layout) (meets, awaited
 	if majoritiesMeetGoal(placement.RedundancyCheckerFor(members), w.Goal(), s.Self, s.Voters) {
 		return true, false
 	}
-	sole := len(s.Voters) == 1 && wvlp.Store.Machine.Level() >= level.Programs
+	sole := len(s.Voters) == 1 && p.Store.Machine.Level() >= level.Programs
 	return sole && twoLogsMeetLayout(members, w, s.Voters[0]), true
 }
 
@@ -124,13 +124,13 @@ func everyMajoritySuffices(self cluster.PeerID, voters []cluster.PeerID, enough 
 
 // Secure implements vfs.InlineLogWriter. Like any fsync, it does without peers that are away or do not sync in time:
 // this peer's own log has the bytes.
-func (wvlp WriteViaLogPolicy) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error {
-	if meets, _ := wvlp.logMeetsLayout(w); meets {
+func (p WriteViaLogPolicy) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error {
+	if meets, _ := p.logMeetsLayout(w); meets {
 		return nil
 	}
 
 	for end := time.Now().Add(secureTimeout); time.Now().Before(end); {
-		if waits, err := wvlp.hasPendingStore(ino); err != nil || !waits {
+		if waits, err := p.hasPendingStore(ino); err != nil || !waits {
 			return err
 		}
 		if !clock.Sleep(ctx, securePoll) {
@@ -141,11 +141,11 @@ func (wvlp WriteViaLogPolicy) Secure(ctx context.Context, ino meta.Ino, w placem
 }
 
 // hasPendingStore reports whether a peer that is present has yet to store a logged extent of a file.
-func (wvlp WriteViaLogPolicy) hasPendingStore(ino meta.Ino) (bool, error) {
-	v := wvlp.Store.FullView(0)
+func (p WriteViaLogPolicy) hasPendingStore(ino meta.Ino) (bool, error) {
+	v := p.Store.FullView(0)
 	defer v.Close()
 	list, err := v.AllLogged()
-	members := wvlp.Pool.View()
+	members := p.Pool.View()
 	return slices.ContainsFunc(list, func(w meta.LoggedExtentInfo) bool {
 		return w.Note.Ino == uint64(ino) && slices.ContainsFunc(w.Waiting, func(id cluster.PeerID) bool {
 			p := members.Find(id)

@@ -31,24 +31,24 @@ func newSnapshotAwareReader(r stateReader) snapshotAwareReader {
 	return snapshotAwareReader{stateReader: r, logged: logged}
 }
 
-func (sar *snapshotAwareReader) Close() {
-	if r, ok := sar.stateReader.(kv.Reader); ok {
+func (r *snapshotAwareReader) Close() {
+	if r, ok := r.stateReader.(kv.Reader); ok {
 		r.Close()
 	}
 }
 
 // snapshot returns the snapshot in a slot, and whether there is one.
-func (sar *snapshotAwareReader) snapshot(slot inodeNumberSnapshotBits) (_ Snapshot, found bool, err error) {
-	if sar.cachedSnapshot.slot == slot {
-		return sar.cachedSnapshot, true, nil
+func (r *snapshotAwareReader) snapshot(slot inodeNumberSnapshotBits) (_ Snapshot, found bool, err error) {
+	if r.cachedSnapshot.slot == slot {
+		return r.cachedSnapshot, true, nil
 	}
-	b, found, err := sar.logged.Get(snapshotKey(slot))
+	b, found, err := r.logged.Get(snapshotKey(slot))
 	if err != nil || !found {
 		return Snapshot{}, false, err
 	}
 	s, err := decodeSnapshot(slot, b)
 	if err == nil {
-		sar.cachedSnapshot = s
+		r.cachedSnapshot = s
 	}
 	return s, err == nil, err
 }
@@ -85,34 +85,34 @@ func (s Snapshot) valueInSnapshot(key, value []byte) ([]byte, error) {
 	return e.encode(), err
 }
 
-func (sar *snapshotAwareReader) Get(key []byte) ([]byte, bool, error) {
+func (r *snapshotAwareReader) Get(key []byte) ([]byte, bool, error) {
 	slot := slotOfKey(key)
 	if !slot.isSnapshot() {
-		return sar.stateReader.Get(key)
+		return r.stateReader.Get(key)
 	}
-	s, found, err := sar.snapshot(slot)
+	s, found, err := r.snapshot(slot)
 	if err != nil || !found {
 		return nil, false, err
 	}
 
 	// The history has the keys under their live inode numbers.
-	value, found, err := snapshotReader{sar.logged, s.Number}.Get(inSlot(key, liveSlot))
+	value, found, err := snapshotReader{r.logged, s.Number}.Get(inSlot(key, liveSlot))
 	if err == nil {
 		value, err = s.valueInSnapshot(key, value)
 	}
 	return value, found, err
 }
 
-func (sar *snapshotAwareReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+func (r *snapshotAwareReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	slot := slotOfKey(prefix)
 	if !slot.isSnapshot() {
-		return sar.stateReader.Scan(prefix, from, fn)
+		return r.stateReader.Scan(prefix, from, fn)
 	}
-	s, found, err := sar.snapshot(slot)
+	s, found, err := r.snapshot(slot)
 	if err != nil || !found {
 		return err
 	}
-	return scan(snapshotReader{sar.logged, s.Number}, inSlot(prefix, liveSlot), inSlot(from, liveSlot),
+	return scan(snapshotReader{r.logged, s.Number}, inSlot(prefix, liveSlot), inSlot(from, liveSlot),
 		func(k, v []byte) (bool, error) {
 			v, err := s.valueInSnapshot(k, v)
 			return err == nil && fn(inSlot(k, slot), v), err
@@ -120,17 +120,17 @@ func (sar *snapshotAwareReader) Scan(prefix, from []byte, fn func(key, value []b
 }
 
 // readInode is getInode, also for an inode in a snapshot.
-func (sar *snapshotAwareReader) readInode(ino Ino) (Inode, bool, error) {
-	n, found, err := getInode(sar, ino)
+func (r *snapshotAwareReader) readInode(ino Ino) (Inode, bool, error) {
+	n, found, err := getInode(r, ino)
 	if err == nil && found && ino.slot() == snapshotDirSlot {
-		err = closeIfRemoved(sar, &n)
+		err = closeIfRemoved(r, &n)
 	}
 	if err != nil || !found || !ino.slot().isSnapshot() {
 		return n, found, err
 	}
 
 	// The read above has left the inode's snapshot in the cache.
-	s := sar.cachedSnapshot
+	s := r.cachedSnapshot
 	if n.Type == Dir {
 		if s.Omits(LiveIno(ino)) {
 			return Inode{}, false, nil
@@ -174,8 +174,8 @@ type extentRecordWithOwner struct {
 
 // eachLiveRecord calls fn, in order, for the records of n that overlap [off, end) and are not doomed, until fn returns
 // false.
-func (sar *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func(extentRecordWithOwner) bool) error {
-	truncations, err := loadTruncations(sar, n)
+func (r *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func(extentRecordWithOwner) bool) error {
+	truncations, err := loadTruncations(r, n)
 	if err != nil {
 		return err
 	}
@@ -186,22 +186,22 @@ func (sar *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func
 		return more
 	}
 	// In a snapshot this finds only inline bytes.
-	err = scanRecords(sar, n, off, func(rec storedFileExtent) bool { return visit(extentRecordWithOwner{n.Ino, rec}) })
+	err = scanRecords(r, n, off, func(rec storedFileExtent) bool { return visit(extentRecordWithOwner{n.Ino, rec}) })
 	if err != nil || !more || !n.Ino.slot().isSnapshot() || n.isAllInline() {
 		return err
 	}
 
-	s, found, err := sar.snapshot(n.Ino.slot())
+	s, found, err := r.snapshot(n.Ino.slot())
 	if err != nil || !found {
 		return cmp.Or[error](err, fault.New("snapshot", fault.NotExist, "inode %d", n.Ino))
 	}
 
 	// The map of a file in a snapshot is spread over the live file and its shadows from that snapshot on.
-	shadows, err := shadowsFrom(sar.logged, LiveIno(n.Ino), s.Number)
+	shadows, err := shadowsFrom(r.logged, LiveIno(n.Ino), s.Number)
 	if err != nil {
 		return err
 	}
-	return mergeMaps(sar.logged, append(shadows, LiveIno(n.Ino)), s.Number, off, min(end, extent.Ceil(n.Size)), visit)
+	return mergeMaps(r.logged, append(shadows, LiveIno(n.Ino)), s.Number, off, min(end, extent.Ceil(n.Size)), visit)
 }
 
 // mergeBatch is the number of records that mergeMaps reads from one map at once.

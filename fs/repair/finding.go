@@ -50,12 +50,12 @@ func (s *suspectExtent) noteRot(health blockstore.ExtentHealth) {
 }
 
 // reportBadReplica reports a bad replica once.
-func (lrr *LocalReplicaRepairer) reportBadReplica(
+func (rep *LocalReplicaRepairer) reportBadReplica(
 	s *suspectExtent, pieces []meta.InodeExtentPair, bad blockset.Set, health blockstore.ExtentHealth,
 ) {
-	lrr.mu.Lock()
+	rep.mu.Lock()
 	s.noteRot(health)
-	lrr.mu.Unlock()
+	rep.mu.Unlock()
 	if s.reportedState != "" {
 		return
 	}
@@ -64,44 +64,44 @@ func (lrr *LocalReplicaRepairer) reportBadReplica(
 	if len(bad.Intersect(health.Bad)) > 0 {
 		state = Rotten
 	}
-	lrr.mu.Lock()
+	rep.mu.Lock()
 	s.reportedState = state
 	if state == Rotten {
-		lrr.stats.Rotten++
+		rep.stats.Rotten++
 	} else {
-		lrr.stats.Missing++
+		rep.stats.Missing++
 	}
-	lrr.mu.Unlock()
-	lrr.emitFinding(s, state, pieces, bad)
+	rep.mu.Unlock()
+	rep.emitFinding(s, state, pieces, bad)
 }
 
 // noteUnreadable records the blocks of a suspect that could not be fetched. Every holder lacks those in lostBlocks, and
 // counts its share of them. The others are on peers that do not answer.
-func (lrr *LocalReplicaRepairer) noteUnreadable(
+func (rep *LocalReplicaRepairer) noteUnreadable(
 	s *suspectExtent, e extent.Extent, bad, lostBlocks, unreachableBlocks blockset.Set,
 ) {
-	if lrr.countedByOthers(e) {
+	if rep.countedByOthers(e) {
 		lostBlocks = nil
 	}
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
 	s.lastBadBlocks = bad
 	s.unreadableBytes = int64(lostBlocks.Len())*blockstore.Size/int64(len(e.Holders())) +
 		int64(unreachableBlocks.Len())*blockstore.Size
 }
 
 // countedByOthers reports whether e is parity, and the peers of all data shards are there to count their own losses.
-func (lrr *LocalReplicaRepairer) countedByOthers(e extent.Extent) bool {
+func (rep *LocalReplicaRepairer) countedByOthers(e extent.Extent) bool {
 	l := e.Location
 	if !l.IsStriped() || placement.ShardNumber(e.Span.Extent) < int(l.Data) {
 		return false
 	}
-	alive := LivingPeers(lrr.Members())
+	alive := LivingPeers(rep.Members())
 	return !slices.ContainsFunc(l.Peers[:l.Data], func(id cluster.PeerID) bool { return !slices.Contains(alive, id) })
 }
 
 // reportDamage notes that blocks are lost everywhere, and reports that once.
-func (lrr *LocalReplicaRepairer) reportDamage(
+func (rep *LocalReplicaRepairer) reportDamage(
 	s *suspectExtent, pieces []meta.InodeExtentPair, lostBlocks blockset.Set,
 ) {
 	var list []BadReplicaEvent
@@ -112,21 +112,21 @@ func (lrr *LocalReplicaRepairer) reportDamage(
 		}
 	}
 
-	lrr.mu.Lock()
+	rep.mu.Lock()
 	isFirstReport := len(s.damageEvents) == 0
 	s.damageEvents = list
-	s.lossLastSeen = lrr.now()
+	s.lossLastSeen = rep.now()
 	if !slices.Equal(s.lostBlocks, lostBlocks) {
 		s.lostBlocks = lostBlocks
 		s.lossFirstSeen = s.lossLastSeen
 	}
-	lrr.mu.Unlock()
+	rep.mu.Unlock()
 	if isFirstReport {
-		lrr.emitFinding(s, Damaged, pieces, lostBlocks)
+		rep.emitFinding(s, Damaged, pieces, lostBlocks)
 	}
 }
 
-func (lrr *LocalReplicaRepairer) emitFinding(
+func (rep *LocalReplicaRepairer) emitFinding(
 	s *suspectExtent, state BadReplicaState, pieces []meta.InodeExtentPair, bad blockset.Set,
 ) {
 	if s.countedBefore || (s.inRecount && s.reportedState != Rotten) { // there may be millions
@@ -142,7 +142,7 @@ func (lrr *LocalReplicaRepairer) emitFinding(
 		}
 	}
 
-	if lrr.Log != nil {
+	if rep.Log != nil {
 		level := slog.LevelWarn
 		switch state {
 		case Healed, Retired:
@@ -150,10 +150,10 @@ func (lrr *LocalReplicaRepairer) emitFinding(
 		case Damaged:
 			level = slog.LevelError
 		}
-		lrr.Log.Log(context.Background(), level, "replica: "+string(state),
+		rep.Log.Log(context.Background(), level, "replica: "+string(state),
 			"ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)
 	}
-	if lrr.Told != nil {
-		lrr.Told(f)
+	if rep.Told != nil {
+		rep.Told(f)
 	}
 }

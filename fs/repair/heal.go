@@ -123,111 +123,111 @@ const (
 )
 
 // Suspect requests a check of an extent. ino is its file, or 0 if that is unknown. It never blocks.
-func (lrr *LocalReplicaRepairer) Suspect(id blockstore.ID, ino meta.Ino) {
-	lrr.addSuspect(&suspectExtent{id: id, ino: ino})
+func (rep *LocalReplicaRepairer) Suspect(id blockstore.ID, ino meta.Ino) {
+	rep.addSuspect(&suspectExtent{id: id, ino: ino})
 }
 
 // SuspectMissing is Suspect for a piece that the store's index lacks, and that no other peer has offered. Health counts
 // it at once.
-func (lrr *LocalReplicaRepairer) SuspectMissing(k meta.InodeExtentPair) {
+func (rep *LocalReplicaRepairer) SuspectMissing(k meta.InodeExtentPair) {
 	s := newSuspect(k)
 	s.knownMissing = true
 	if k.Ino != meta.Striped {
 		holders := k.Extent.Holders()
-		livingHolders := slices.DeleteFunc(LivingPeers(lrr.Members()),
+		livingHolders := slices.DeleteFunc(LivingPeers(rep.Members()),
 			func(id cluster.PeerID) bool { return !slices.Contains(holders, id) })
 		s.estimatedUnreadable = k.Extent.Span.Bytes() / int64(max(1, len(livingHolders)))
 	}
-	lrr.addSuspect(s)
+	rep.addSuspect(s)
 }
 
 // IsSuspect reports whether an extent waits for a check or for healing. It may leave out one that the store's index
 // lacks.
-func (lrr *LocalReplicaRepairer) IsSuspect(id blockstore.ID) bool {
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
-	return lrr.suspects[id] != nil || lrr.overflow.marks.needsRead(id)
+func (rep *LocalReplicaRepairer) IsSuspect(id blockstore.ID) bool {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	return rep.suspects[id] != nil || rep.overflow.marks.needsRead(id)
 }
 
 // RottenBlocks returns the blocks of a rotten extent that were bad at the last try, unless it was reported again since.
-func (lrr *LocalReplicaRepairer) RottenBlocks(id blockstore.ID) blockset.Set {
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
-	if s := lrr.suspects[id]; s != nil && s.mayBeRotten {
+func (rep *LocalReplicaRepairer) RottenBlocks(id blockstore.ID) blockset.Set {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	if s := rep.suspects[id]; s != nil && s.mayBeRotten {
 		return s.lastBadBlocks
 	}
 	return nil
 }
 
 // LostBlocks returns the blocks of an extent that were bad everywhere at two tries, at least minGap apart.
-func (lrr *LocalReplicaRepairer) LostBlocks(id blockstore.ID, minGap time.Duration) blockset.Set {
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
-	if s := lrr.suspects[id]; s != nil && s.lossLastSeen.Sub(s.lossFirstSeen) >= minGap {
+func (rep *LocalReplicaRepairer) LostBlocks(id blockstore.ID, minGap time.Duration) blockset.Set {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	if s := rep.suspects[id]; s != nil && s.lossLastSeen.Sub(s.lossFirstSeen) >= minGap {
 		return s.lostBlocks
 	}
 	return nil
 }
 
-func (lrr *LocalReplicaRepairer) addSuspect(s *suspectExtent) {
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
-	lrr.initLocked()
-	if known := lrr.suspects[s.id]; known != nil {
+func (rep *LocalReplicaRepairer) addSuspect(s *suspectExtent) {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	rep.initLocked()
+	if known := rep.suspects[s.id]; known != nil {
 		if !s.knownMissing {
 			known.lastBadBlocks = nil
 		}
 		return
 	}
 
-	n := len(lrr.suspects)
+	n := len(rep.suspects)
 
 	// Missing extents may come in millions, so they leave room in the table for other reports.
-	if suspectsMax.Full(n) || (s.knownMissing && (unhealedMax.Full(n) || lrr.overflow.marks.isCounted(s.id))) {
-		lrr.moveToOverflowLocked(s)
+	if suspectsMax.Full(n) || (s.knownMissing && (unhealedMax.Full(n) || rep.overflow.marks.isCounted(s.id))) {
+		rep.moveToOverflowLocked(s)
 		return
 	}
 
-	s.nextTryAt = lrr.now()
-	lrr.suspects[s.id] = s
-	clock.Wake(lrr.wake)
+	s.nextTryAt = rep.now()
+	rep.suspects[s.id] = s
+	clock.Wake(rep.wake)
 }
 
 // Retry makes all suspects due, because a peer that may have their blocks is back.
-func (lrr *LocalReplicaRepairer) Retry() {
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
-	lrr.initLocked()
-	for _, s := range lrr.suspects {
-		s.nextTryAt = lrr.now()
+func (rep *LocalReplicaRepairer) Retry() {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	rep.initLocked()
+	for _, s := range rep.suspects {
+		s.nextTryAt = rep.now()
 	}
-	lrr.overflow.needsRecount = lrr.overflow.marks != nil
-	lrr.fullUntil = time.Time{}
-	clock.Wake(lrr.wake)
+	rep.overflow.needsRecount = rep.overflow.marks != nil
+	rep.fullUntil = time.Time{}
+	clock.Wake(rep.wake)
 }
 
-func (lrr *LocalReplicaRepairer) initLocked() {
-	if lrr.wake == nil {
-		lrr.wake = make(chan struct{}, 1)
-		lrr.suspects = map[blockstore.ID]*suspectExtent{}
+func (rep *LocalReplicaRepairer) initLocked() {
+	if rep.wake == nil {
+		rep.wake = make(chan struct{}, 1)
+		rep.suspects = map[blockstore.ID]*suspectExtent{}
 	}
 }
 
-func (lrr *LocalReplicaRepairer) now() time.Time {
-	if lrr.Now == nil {
+func (rep *LocalReplicaRepairer) now() time.Time {
+	if rep.Now == nil {
 		return time.Now()
 	}
-	return lrr.Now()
+	return rep.Now()
 }
 
 // Stats returns the current numbers.
-func (lrr *LocalReplicaRepairer) Stats() HealStats {
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
-	c := lrr.stats
-	sum := lrr.overflow.count
-	for _, s := range lrr.suspects {
-		if !lrr.overflow.marks.has(s.id, s.suspicionReason()) {
+func (rep *LocalReplicaRepairer) Stats() HealStats {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	c := rep.stats
+	sum := rep.overflow.count
+	for _, s := range rep.suspects {
+		if !rep.overflow.marks.has(s.id, s.suspicionReason()) {
 			sum.add(s)
 		}
 	}
@@ -238,15 +238,15 @@ func (lrr *LocalReplicaRepairer) Stats() HealStats {
 }
 
 // Pending returns the number of extents that wait for their first check, or for another try that may succeed.
-func (lrr *LocalReplicaRepairer) Pending() (n int) {
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
-	overflow := &lrr.overflow
+func (rep *LocalReplicaRepairer) Pending() (n int) {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	overflow := &rep.overflow
 	n = overflow.count.waiting - overflow.count.damaged
 	if (overflow.marks != nil && overflow.needsRecount) || (overflow.recount != nil && overflow.recount.followsChange) {
 		n = max(n, 1) // unchecked reports are not counted
 	}
-	for _, s := range lrr.suspects {
+	for _, s := range rep.suspects {
 		if len(s.damageEvents) == 0 {
 			n++
 		}
@@ -255,32 +255,32 @@ func (lrr *LocalReplicaRepairer) Pending() (n int) {
 }
 
 // Run heals until ctx ends.
-func (lrr *LocalReplicaRepairer) Run(ctx context.Context) error {
-	lrr.mu.Lock()
-	lrr.initLocked()
-	lrr.mu.Unlock()
+func (rep *LocalReplicaRepairer) Run(ctx context.Context) error {
+	rep.mu.Lock()
+	rep.initLocked()
+	rep.mu.Unlock()
 
-	after := lrr.After
+	after := rep.After
 	if after == nil {
 		after = time.After
 	}
 
 	for ctx.Err() == nil {
-		list, wait := lrr.dueSuspects()
+		list, wait := rep.dueSuspects()
 		if len(list) > 0 {
-			if err := lrr.healSuspects(ctx, list, lrr.recordOutcome); err != nil {
+			if err := rep.healSuspects(ctx, list, rep.recordOutcome); err != nil {
 				for _, s := range list {
-					lrr.recordOutcome(s, outcomeRetryLater, err)
+					rep.recordOutcome(s, outcomeRetryLater, err)
 				}
 			}
 		}
 
-		if w, recountWait := lrr.recountDue(); w != nil {
-			lrr.advanceRecount(ctx, w)
+		if w, recountWait := rep.recountDue(); w != nil {
+			rep.advanceRecount(ctx, w)
 		} else if len(list) == 0 {
 			select {
 			case <-ctx.Done():
-			case <-lrr.wake:
+			case <-rep.wake:
 			case <-after(min(wait, recountWait)):
 			}
 		}
@@ -290,13 +290,13 @@ func (lrr *LocalReplicaRepairer) Run(ctx context.Context) error {
 
 // dueSuspects returns the suspects that are due, at most a batch, and otherwise how long until one is. New reports and
 // rot get half of the batch, because after a large loss thousands of others are due all the time.
-func (lrr *LocalReplicaRepairer) dueSuspects() (list []*suspectExtent, wait time.Duration) {
-	now := lrr.now()
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
+func (rep *LocalReplicaRepairer) dueSuspects() (list []*suspectExtent, wait time.Duration) {
+	now := rep.now()
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
 	wait = time.Minute
 	var urgent []*suspectExtent
-	for _, s := range lrr.suspects {
+	for _, s := range rep.suspects {
 		if left := s.nextTryAt.Sub(now); left > 0 {
 			wait = min(wait, left)
 		} else if (s.mayBeRotten || (s.tries == 0 && !s.knownMissing)) && len(urgent) < healBatch/2 {
@@ -310,14 +310,14 @@ func (lrr *LocalReplicaRepairer) dueSuspects() (list []*suspectExtent, wait time
 
 // healSuspects checks and heals a batch of suspects, and records their outcomes unless it fails. Only Run works on
 // suspects.
-func (lrr *LocalReplicaRepairer) healSuspects(
+func (rep *LocalReplicaRepairer) healSuspects(
 	ctx context.Context, list []*suspectExtent, record func(*suspectExtent, healOutcome, error),
 ) error {
 	healths := make([]blockstore.ExtentHealth, len(list))
 	errs := make([]error, len(list))
-	ForEach(len(list), func(i int) { healths[i], errs[i] = lrr.examine(ctx, list[i]) })
+	ForEach(len(list), func(i int) { healths[i], errs[i] = rep.examine(ctx, list[i]) })
 
-	v, err := lrr.Latest(ctx) // after the check: the extents that this view names cannot have been dropped before it
+	v, err := rep.Latest(ctx) // after the check: the extents that this view names cannot have been dropped before it
 	if err != nil {
 		return err
 	}
@@ -325,12 +325,12 @@ func (lrr *LocalReplicaRepairer) healSuspects(
 
 	for i, s := range list {
 		if errs[i] == nil {
-			lrr.recordHealth(s, healths[i])
+			rep.recordHealth(s, healths[i])
 		}
 	}
 
-	lrr.findFiles(v, list, healths)
-	if err := lrr.locatePieces(v, list, healths); err != nil {
+	rep.findFiles(v, list, healths)
+	if err := rep.locatePieces(v, list, healths); err != nil {
 		return err
 	}
 
@@ -338,7 +338,7 @@ func (lrr *LocalReplicaRepairer) healSuspects(
 		outcome := outcomeRetryLater
 		err := errs[i]
 		if err == nil {
-			outcome, err = lrr.healSuspect(ctx, v, list[i], healths[i])
+			outcome, err = rep.healSuspect(ctx, v, list[i], healths[i])
 		}
 		if ctx.Err() == nil {
 			record(list[i], outcome, err)
@@ -348,32 +348,32 @@ func (lrr *LocalReplicaRepairer) healSuspects(
 }
 
 // examine reads a suspect, unless it was only missing and has come back with its disk.
-func (lrr *LocalReplicaRepairer) examine(ctx context.Context, s *suspectExtent) (blockstore.ExtentHealth, error) {
-	lrr.mu.Lock()
+func (rep *LocalReplicaRepairer) examine(ctx context.Context, s *suspectExtent) (blockstore.ExtentHealth, error) {
+	rep.mu.Lock()
 	lastBadBlocks := s.lastBadBlocks
-	lrr.mu.Unlock()
+	rep.mu.Unlock()
 	if len(lastBadBlocks) > 0 && !s.mayBeRotten {
-		if live, err := lrr.Store.Live(ctx, s.id); err == nil && len(lastBadBlocks.Minus(live)) == 0 {
+		if live, err := rep.Store.Live(ctx, s.id); err == nil && len(lastBadBlocks.Minus(live)) == 0 {
 			s.ino = noFile
 			return blockstore.ExtentHealth{Live: live}, nil
 		}
 	}
-	return lrr.Store.Examine(ctx, s.id)
+	return rep.Store.Examine(ctx, s.id)
 }
 
 // recordHealth records a check. It lets the table forget a missing extent that the overflow has: each scrub reports
 // all of these again.
-func (lrr *LocalReplicaRepairer) recordHealth(s *suspectExtent, health blockstore.ExtentHealth) {
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
+func (rep *LocalReplicaRepairer) recordHealth(s *suspectExtent, health blockstore.ExtentHealth) {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
 	s.noteRot(health)
 	if s.inRecount || s.reportedState != "" {
 		return
 	}
-	if marked := lrr.overflow.marks; len(health.Live) == 0 && !s.mayBeRotten && marked.has(s.id, markMissing) {
+	if marked := rep.overflow.marks; len(health.Live) == 0 && !s.mayBeRotten && marked.has(s.id, markMissing) {
 		s.knownMissing = true
 		s.ino = noFile
-		lrr.moveToOverflowLocked(s)
+		rep.moveToOverflowLocked(s)
 	} else if s.mayBeRotten && marked.has(s.id, markRotten) {
 		s.reportedState = Rotten // it is not reported again
 	}
@@ -381,7 +381,7 @@ func (lrr *LocalReplicaRepairer) recordHealth(s *suspectExtent, health blockstor
 
 // findFiles finds the files of suspects without one. It uses the notes of the extents, and if necessary one walk over
 // all maps.
-func (lrr *LocalReplicaRepairer) findFiles(
+func (rep *LocalReplicaRepairer) findFiles(
 	v *meta.MaintenanceQueryView, list []*suspectExtent, healths []blockstore.ExtentHealth,
 ) {
 	withoutFile := map[blockstore.ID]*suspectExtent{}
@@ -394,24 +394,24 @@ func (lrr *LocalReplicaRepairer) findFiles(
 		}
 	}
 
-	now := lrr.now()
-	if len(withoutFile) == 0 || now.Sub(lrr.lastWalk) < walkInterval {
+	now := rep.now()
+	if len(withoutFile) == 0 || now.Sub(rep.lastWalk) < walkInterval {
 		return
 	}
 
-	lrr.mu.Lock()
-	for id, s := range lrr.suspects { // one walk for all, including earlier suspects without a note
+	rep.mu.Lock()
+	for id, s := range rep.suspects { // one walk for all, including earlier suspects without a note
 		if s.ino == 0 && s.tries > 0 {
 			withoutFile[id] = s
 		}
 	}
-	lrr.mu.Unlock()
+	rep.mu.Unlock()
 
 	var pos meta.ExtentScanCursor
 	for done := false; !done; {
 		var found []meta.InodeExtentPair
 		var err error
-		if found, pos, done, err = v.Replicas(lrr.Self, pos, WalkStep); err != nil {
+		if found, pos, done, err = v.Replicas(rep.Self, pos, WalkStep); err != nil {
 			return
 		}
 		for _, k := range found {
@@ -427,7 +427,7 @@ func (lrr *LocalReplicaRepairer) findFiles(
 		}
 	}
 
-	lrr.lastWalk = lrr.now()
+	rep.lastWalk = rep.now()
 	for _, s := range withoutFile {
 		if s.ino == 0 {
 			s.ino = noFile
@@ -439,12 +439,12 @@ func (lrr *LocalReplicaRepairer) findFiles(
 const noFile = meta.Ino(1<<64 - 1)
 
 // recordOutcome records the result of a check.
-func (lrr *LocalReplicaRepairer) recordOutcome(s *suspectExtent, outcome healOutcome, err error) {
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
-	if lrr.countOutcomeLocked(outcome) {
-		lrr.overflow.needsRecount = lrr.overflow.needsRecount || (s.ino != noFile && lrr.overflow.marks.isCounted(s.id))
-		delete(lrr.suspects, s.id)
+func (rep *LocalReplicaRepairer) recordOutcome(s *suspectExtent, outcome healOutcome, err error) {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	if rep.countOutcomeLocked(outcome) {
+		rep.overflow.needsRecount = rep.overflow.needsRecount || (s.ino != noFile && rep.overflow.marks.isCounted(s.id))
+		delete(rep.suspects, s.id)
 		return
 	}
 
@@ -453,25 +453,25 @@ func (lrr *LocalReplicaRepairer) recordOutcome(s *suspectExtent, outcome healOut
 		wait = walkInterval
 	}
 	s.tries++
-	s.nextTryAt = lrr.now().Add(wait)
-	if err != nil && lrr.Log != nil {
-		lrr.Log.Debug("a replica is not healed yet", "extent", s.id, "tries", s.tries, "err", err)
+	s.nextTryAt = rep.now().Add(wait)
+	if err != nil && rep.Log != nil {
+		rep.Log.Debug("a replica is not healed yet", "extent", s.id, "tries", s.tries, "err", err)
 	}
 
 	// A suspect that stays bad makes room for new reports. The recounts keep trying to heal it.
-	if (!s.mayBeRotten || s.tries > rottenTries) && unhealedMax.Full(len(lrr.suspects)-1) {
-		delete(lrr.suspects, s.id)
-		lrr.moveToOverflowLocked(s)
+	if (!s.mayBeRotten || s.tries > rottenTries) && unhealedMax.Full(len(rep.suspects)-1) {
+		delete(rep.suspects, s.id)
+		rep.moveToOverflowLocked(s)
 	}
 }
 
 // countOutcomeLocked counts an outcome, and reports whether its suspect needs no further try.
-func (lrr *LocalReplicaRepairer) countOutcomeLocked(o healOutcome) bool {
+func (rep *LocalReplicaRepairer) countOutcomeLocked(o healOutcome) bool {
 	switch o {
 	case outcomeMended:
-		lrr.stats.Healed++
+		rep.stats.Healed++
 	case outcomeRetired:
-		lrr.stats.Retired++
+		rep.stats.Retired++
 	}
 	return o == outcomeMended || o == outcomeRetired || o == outcomeDismissed
 }

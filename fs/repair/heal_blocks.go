@@ -16,7 +16,7 @@ import (
 )
 
 // healSuspect heals one suspect as far as possible. health is its condition from before v.
-func (lrr *LocalReplicaRepairer) healSuspect(
+func (rep *LocalReplicaRepairer) healSuspect(
 	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth,
 ) (healOutcome, error) {
 	switch s.ino {
@@ -26,13 +26,13 @@ func (lrr *LocalReplicaRepairer) healSuspect(
 		return outcomeDismissed, nil
 	}
 
-	if waits, err := lrr.awaitsLogged(v, s); err != nil {
+	if waits, err := rep.awaitsLogged(v, s); err != nil {
 		return outcomeRetryLater, err
 	} else if waits && len(health.Bad) == 0 {
 		return outcomeDismissed, nil // the RaftLogExtentFlusher will put it
 	}
 
-	pieces, ownCount, err := lrr.expectedPieces(v, s, health)
+	pieces, ownCount, err := rep.expectedPieces(v, s, health)
 	if err != nil {
 		return outcomeRetryLater, err
 	}
@@ -42,10 +42,10 @@ func (lrr *LocalReplicaRepairer) healSuspect(
 	}
 
 	if len(lackingBlocks(pieces, health)) == 0 {
-		return lrr.dismiss(s), nil
+		return rep.dismiss(s), nil
 	}
 
-	if partial, err := lrr.mayBePartial(v, s, health, pieces[0]); err != nil {
+	if partial, err := rep.mayBePartial(v, s, health, pieces[0]); err != nil {
 		return outcomeRetryLater, err
 	} else if partial {
 		s.ino = 0
@@ -53,41 +53,41 @@ func (lrr *LocalReplicaRepairer) healSuspect(
 	}
 
 	// Examine the replica again, because a copy may have arrived between the first check and the view.
-	if health, err = lrr.Store.Examine(ctx, s.id); err != nil {
+	if health, err = rep.Store.Examine(ctx, s.id); err != nil {
 		return outcomeRetryLater, err
 	}
 	bad := lackingBlocks(pieces, health)
 	if len(bad) == 0 {
-		return lrr.dismiss(s), nil
+		return rep.dismiss(s), nil
 	}
 
-	lrr.reportBadReplica(s, pieces, bad, health)
-	if len(health.Live) == 0 && lrr.isRebuildUseless(ctx, pieces[0].Extent) {
-		lrr.noteUnreadable(s, pieces[0].Extent, bad, nil, nil)
-		return lrr.retireReplica(ctx, v, s, pieces) // it reads only if another peer has room
+	rep.reportBadReplica(s, pieces, bad, health)
+	if len(health.Live) == 0 && rep.isRebuildUseless(ctx, pieces[0].Extent) {
+		rep.noteUnreadable(s, pieces[0].Extent, bad, nil, nil)
+		return rep.retireReplica(ctx, v, s, pieces) // it reads only if another peer has room
 	}
 
-	fetched, lostBlocks, err := lrr.fetchBlocks(ctx, pieces, bad)
-	lrr.noteUnreadable(s, pieces[0].Extent, bad, lostBlocks, bad.Minus(fetched.blocks).Minus(lostBlocks))
+	fetched, lostBlocks, err := rep.fetchBlocks(ctx, pieces, bad)
+	rep.noteUnreadable(s, pieces[0].Extent, bad, lostBlocks, bad.Minus(fetched.blocks).Minus(lostBlocks))
 	if err != nil && len(fetched.blocks) == 0 {
 		return outcomeRetryLater, err
 	}
 
 	if len(fetched.blocks) > 0 {
-		mendErr := lrr.Store.Mend(ctx, fetched.repairPatch(s, pieces, health))
+		mendErr := rep.Store.Mend(ctx, fetched.repairPatch(s, pieces, health))
 
 		// This store takes no more bytes. Its replica is given up only if the others have every block.
 		switch fault.KindOf(mendErr) {
 		case fault.NoSpace, fault.ReadOnly:
 			if mendErr != nil && len(lostBlocks) == 0 && err == nil {
-				lrr.noteStoreFull()
-				return lrr.retireReplica(ctx, v, s, pieces)
+				rep.noteStoreFull()
+				return rep.retireReplica(ctx, v, s, pieces)
 			}
 		}
 		if mendErr != nil {
 			return outcomeRetryLater, mendErr
 		}
-		if err := lrr.deleteFreedBlocks(ctx, s, fetched.blocks); err != nil {
+		if err := rep.deleteFreedBlocks(ctx, s, fetched.blocks); err != nil {
 			return outcomeRetryLater, err
 		}
 	}
@@ -96,29 +96,29 @@ func (lrr *LocalReplicaRepairer) healSuspect(
 	case err != nil:
 		return outcomeRetryLater, err
 	case len(lostBlocks) > 0:
-		lrr.reportDamage(s, pieces, lostBlocks)
-		return outcomeDamaged, lrr.renewFarState(ctx, v, s, pieces)
+		rep.reportDamage(s, pieces, lostBlocks)
+		return outcomeDamaged, rep.renewFarState(ctx, v, s, pieces)
 	}
-	lrr.emitFinding(s, Healed, pieces, bad)
+	rep.emitFinding(s, Healed, pieces, bad)
 	return outcomeMended, nil
 }
 
-func (lrr *LocalReplicaRepairer) awaitsLogged(v *meta.MaintenanceQueryView, s *suspectExtent) (bool, error) {
-	lrr.viewMu.Lock()
-	defer lrr.viewMu.Unlock()
-	return v.AwaitsPeer(s.id, lrr.Self)
+func (rep *LocalReplicaRepairer) awaitsLogged(v *meta.MaintenanceQueryView, s *suspectExtent) (bool, error) {
+	rep.viewMu.Lock()
+	defer rep.viewMu.Unlock()
+	return v.AwaitsPeer(s.id, rep.Self)
 }
 
 // mayBePartial reports whether another file may have an unshared part of a replica that is lost completely. The healed
 // replica of a plain extent ends with the last known piece, and could not take that part later.
-func (lrr *LocalReplicaRepairer) mayBePartial(
+func (rep *LocalReplicaRepairer) mayBePartial(
 	v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth, piece meta.InodeExtentPair,
 ) (bool, error) {
 	if l := piece.Extent.Location; health.Noted || s.foundByWalk || l.IsSealed() || l.IsStriped() {
 		return false, nil
 	}
-	lrr.viewMu.Lock()
-	defer lrr.viewMu.Unlock()
+	rep.viewMu.Lock()
+	defer rep.viewMu.Unlock()
 	return isShared(v, piece)
 }
 
@@ -132,39 +132,39 @@ func isShared(v *meta.MaintenanceQueryView, k meta.InodeExtentPair) (bool, error
 
 // dismiss returns the outcome for a suspect without missing blocks. It may have been overwritten or healed in another
 // way.
-func (lrr *LocalReplicaRepairer) dismiss(s *suspectExtent) healOutcome {
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
+func (rep *LocalReplicaRepairer) dismiss(s *suspectExtent) healOutcome {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
 	s.damageEvents = nil
 	return outcomeDismissed
 }
 
 // expectedPieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that
 // share it. The second result is the number of parts for the suspect's file.
-func (lrr *LocalReplicaRepairer) expectedPieces(
+func (rep *LocalReplicaRepairer) expectedPieces(
 	v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth,
 ) (all []meta.InodeExtentPair, ownCount int, err error) {
-	lrr.viewMu.Lock() // several suspects are healed at once with one view
-	defer lrr.viewMu.Unlock()
-	list, err := lrr.ownPieces(v, s)
+	rep.viewMu.Lock() // several suspects are healed at once with one view
+	defer rep.viewMu.Unlock()
+	list, err := rep.ownPieces(v, s)
 	if err != nil {
 		return nil, 0, err
 	}
 	shared, err := v.Shared(s.id)
-	return append(list, lrr.sharedPieces(s, health, shared, list)...), len(list), err
+	return append(list, rep.sharedPieces(s, health, shared, list)...), len(list), err
 }
 
 // sharedPieces returns the parts of an extent that this peer should hold only for other files than the suspect's. list
 // has the parts for that file. The other files are unknown, so the pieces get the offset for which the extent was first
 // written.
-func (lrr *LocalReplicaRepairer) sharedPieces(
+func (rep *LocalReplicaRepairer) sharedPieces(
 	s *suspectExtent, health blockstore.ExtentHealth, shared []meta.PeerBlocks, list []meta.InodeExtentPair,
 ) (
 	more []meta.InodeExtentPair,
 ) {
 	var wanted blockset.Set
 	for _, x := range shared {
-		if x.Peer == lrr.Self {
+		if x.Peer == rep.Self {
 			wanted = x.Blocks
 		}
 	}
@@ -219,7 +219,7 @@ func splitByHolders(blocks blockset.Set, shared []meta.PeerBlocks) []blockset.Ru
 }
 
 // ownPieces returns this peer's parts of a suspect that was located in v.
-func (lrr *LocalReplicaRepairer) ownPieces(
+func (rep *LocalReplicaRepairer) ownPieces(
 	v *meta.MaintenanceQueryView, s *suspectExtent,
 ) ([]meta.InodeExtentPair, error) {
 	shard, isShard, err := v.Stripe(s.id)
@@ -227,7 +227,7 @@ func (lrr *LocalReplicaRepairer) ownPieces(
 		return nil, err
 	}
 	if isShard { // other shards are rebuilt from all of it, whatever files name
-		if e, has := shard.ShardOn(placement.ShardNumber(s.id), lrr.Self); has {
+		if e, has := shard.ShardOn(placement.ShardNumber(s.id), rep.Self); has {
 			return []meta.InodeExtentPair{{Ino: meta.Striped, Extent: e}}, nil
 		}
 		return nil, nil
@@ -236,7 +236,7 @@ func (lrr *LocalReplicaRepairer) ownPieces(
 		return nil, nil
 	}
 	return slices.DeleteFunc(slices.Clone(s.filePieces), func(k meta.InodeExtentPair) bool {
-		return !lrr.isHolderOf(k)
+		return !rep.isHolderOf(k)
 	}), nil
 }
 
@@ -306,17 +306,17 @@ func (g *fetchedBlocks) repairPatch(
 
 // fetchBlocks reads the bad blocks from other replicas. The second result has the blocks without any good replica. err
 // says why further blocks could not be read now.
-func (lrr *LocalReplicaRepairer) fetchBlocks(
+func (rep *LocalReplicaRepairer) fetchBlocks(
 	ctx context.Context, pieces []meta.InodeExtentPair, bad blockset.Set,
 ) (fetched fetchedBlocks, lostBlocks blockset.Set, err error) {
 	for _, k := range pieces {
-		l := lrr.withoutSelf(k.Extent.Location)
+		l := rep.withoutSelf(k.Extent.Location)
 		for _, r := range blocksToMend(bad, k.Extent).Minus(fetched.blocks).Minus(lostBlocks) {
 			if len(l.Peers) == 0 {
 				lostBlocks = lostBlocks.Add(r)
 				continue
 			}
-			lost, fetchErr := lrr.fetchAroundGaps(ctx, k.Extent, l, r, &fetched)
+			lost, fetchErr := rep.fetchAroundGaps(ctx, k.Extent, l, r, &fetched)
 			lostBlocks = lostBlocks.Union(lost)
 			if fetchErr != nil {
 				err = fetchErr
@@ -328,8 +328,8 @@ func (lrr *LocalReplicaRepairer) fetchBlocks(
 
 // withoutSelf returns l without this peer: the other replicas, or the shards from which this peer's shard can be
 // rebuilt.
-func (lrr *LocalReplicaRepairer) withoutSelf(l placement.ExtentLocation) placement.ExtentLocation {
-	return withoutPeers(l, func(id cluster.PeerID) bool { return id == lrr.Self })
+func (rep *LocalReplicaRepairer) withoutSelf(l placement.ExtentLocation) placement.ExtentLocation {
+	return withoutPeers(l, func(id cluster.PeerID) bool { return id == rep.Self })
 }
 
 // withoutPeers returns l without some peers. The shards of a stripe keep their numbers.
@@ -388,8 +388,8 @@ func fetchRun(
 
 // deleteFreedBlocks deletes blocks that were healed although they had been freed meanwhile. Nobody else would delete
 // them again.
-func (lrr *LocalReplicaRepairer) deleteFreedBlocks(ctx context.Context, s *suspectExtent, set blockset.Set) error {
-	v, err := lrr.Latest(ctx)
+func (rep *LocalReplicaRepairer) deleteFreedBlocks(ctx context.Context, s *suspectExtent, set blockset.Set) error {
+	v, err := rep.Latest(ctx)
 	if err != nil {
 		return err
 	}
@@ -403,7 +403,7 @@ func (lrr *LocalReplicaRepairer) deleteFreedBlocks(ctx context.Context, s *suspe
 		if err != nil {
 			return err
 		}
-		pieces, _, err := lrr.expectedPieces(v, s, blockstore.ExtentHealth{})
+		pieces, _, err := rep.expectedPieces(v, s, blockstore.ExtentHealth{})
 		for _, k := range pieces {
 			set = set.Minus(blocksOf(k.Extent))
 		}
@@ -416,66 +416,66 @@ func (lrr *LocalReplicaRepairer) deleteFreedBlocks(ctx context.Context, s *suspe
 	for _, r := range set {
 		freed = append(freed, blockstore.Span{Extent: s.id, First: r.First, Count: r.End - r.First})
 	}
-	return lrr.Store.Delete(ctx, freed...)
+	return rep.Store.Delete(ctx, freed...)
 }
 
 // retireReplica removes this peer from the locations of the pieces, including those of other files. Before that it
 // reads every block from another peer. A shard moves to another peer.
-func (lrr *LocalReplicaRepairer) retireReplica(
+func (rep *LocalReplicaRepairer) retireReplica(
 	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) (healOutcome, error) {
-	if pieces[0].Extent.Location.HasFarCopy(s.id, lrr.Self) {
+	if pieces[0].Extent.Location.HasFarCopy(s.id, rep.Self) {
 		return outcomeRetryLater, fault.New("heal", fault.NoSpace, "no other peer can take the far copy of %v", s.id)
 	}
 
 	if pieces[0].Extent.Location.IsStriped() {
-		if err := lrr.MoveShard(ctx, pieces[0].Extent); err != nil {
+		if err := rep.MoveShard(ctx, pieces[0].Extent); err != nil {
 			return outcomeRetryLater, err // readers rebuild the shard meanwhile
 		}
-		lrr.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
+		rep.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
 		return outcomeRetired, nil
 	}
 
-	allPieces, err := lrr.allPieces(v, s.id, pieces)
+	allPieces, err := rep.allPieces(v, s.id, pieces)
 	if err != nil {
 		return outcomeRetryLater, err
 	}
 
 	for _, k := range allPieces {
-		l := lrr.withoutSelf(k.Extent.Location)
+		l := rep.withoutSelf(k.Extent.Location)
 		span := l.StoredSpan(k.Extent.Span)
-		if err := lrr.Read(ctx, span, l, make([]byte, blockstore.BytesOf(span.Count, l.IsSealed()))); err != nil {
+		if err := rep.Read(ctx, span, l, make([]byte, blockstore.BytesOf(span.Count, l.IsSealed()))); err != nil {
 			return outcomeRetryLater, err
 		}
-		if err := withdrawHolder(ctx, lrr.Propose, lrr.Self, k); err != nil {
+		if err := withdrawHolder(ctx, rep.Propose, rep.Self, k); err != nil {
 			return outcomeRetryLater, err
 		}
 	}
 
-	lrr.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
+	rep.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
 	return outcomeRetired, nil
 }
 
 // allPieces returns the parts of an extent that this peer should hold for all files. pieces has those for one file.
-func (lrr *LocalReplicaRepairer) allPieces(
+func (rep *LocalReplicaRepairer) allPieces(
 	v *meta.MaintenanceQueryView, id blockstore.ID, pieces []meta.InodeExtentPair,
 ) ([]meta.InodeExtentPair, error) {
-	lrr.viewMu.Lock()
-	defer lrr.viewMu.Unlock()
+	rep.viewMu.Lock()
+	defer rep.viewMu.Unlock()
 	if shared, err := v.Shared(id); err != nil || len(shared) == 0 {
 		return pieces, err
 	}
-	return lrr.piecesInAllMaps(v, id)
+	return rep.piecesInAllMaps(v, id)
 }
 
 // piecesInAllMaps returns the same by a walk over all maps.
-func (lrr *LocalReplicaRepairer) piecesInAllMaps(
+func (rep *LocalReplicaRepairer) piecesInAllMaps(
 	v *meta.MaintenanceQueryView, id blockstore.ID,
 ) (list []meta.InodeExtentPair, err error) {
 	var pos meta.ExtentScanCursor
 	for done := false; !done; {
 		var found []meta.InodeExtentPair
-		if found, pos, done, err = v.Replicas(lrr.Self, pos, WalkStep); err != nil {
+		if found, pos, done, err = v.Replicas(rep.Self, pos, WalkStep); err != nil {
 			return nil, err
 		}
 		for _, k := range found {

@@ -13,28 +13,28 @@ const renewalDelay = 5 * time.Second
 
 // renewFarState asks for the next far state if a suspect has lost blocks that only the present one needs. Nothing else
 // ends that damage: no peer has the blocks, and no file is left that people could delete.
-func (lrr *LocalReplicaRepairer) renewFarState(
+func (rep *LocalReplicaRepairer) renewFarState(
 	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) error {
-	due, err := lrr.hasLostFarStateBlocks(v, s, pieces)
+	due, err := rep.hasLostFarStateBlocks(v, s, pieces)
 	if due && err == nil {
-		_, err = lrr.Propose(ctx, meta.RequestFarSiteSnapshot{})
+		_, err = rep.Propose(ctx, meta.RequestFarSiteSnapshot{})
 	}
 	return err
 }
 
-func (lrr *LocalReplicaRepairer) hasLostFarStateBlocks(
+func (rep *LocalReplicaRepairer) hasLostFarStateBlocks(
 	v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) (bool, error) {
-	lost := lrr.LostBlocks(s.id, renewalDelay)
+	lost := rep.LostBlocks(s.id, renewalDelay)
 	// The last recount had it too.
-	if s.countedBefore && lrr.now().Sub(lrr.overflow.lastRecountEnd) >= renewalDelay &&
-		lrr.overflow.recountsSinceChange > 0 {
+	if s.countedBefore && rep.now().Sub(rep.overflow.lastRecountEnd) >= renewalDelay &&
+		rep.overflow.recountsSinceChange > 0 {
 		lost = s.lostBlocks
 	}
 
-	lrr.viewMu.Lock()
-	defer lrr.viewMu.Unlock()
+	rep.viewMu.Lock()
+	defer rep.viewMu.Unlock()
 	if f, err := v.FarStates(); err != nil || len(f.List) != 1 || f.Wanted || f.Current {
 		return false, err // there is none, or the next one is on its way or would be the same
 	}

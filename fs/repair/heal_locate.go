@@ -29,7 +29,7 @@ func isWhole(k meta.InodeExtentPair) bool {
 //
 // It replaces a shadow by its live file, if that places the rest of the extent here. Only the live map tells of these
 // blocks, while those of the shadow are counted as shared.
-func (lrr *LocalReplicaRepairer) locatePieces(
+func (rep *LocalReplicaRepairer) locatePieces(
 	v *meta.MaintenanceQueryView, list []*suspectExtent, healths []blockstore.ExtentHealth,
 ) error {
 	piecesByFile := map[meta.Ino]map[blockstore.ID][]meta.InodeExtentPair{}
@@ -65,7 +65,7 @@ func (lrr *LocalReplicaRepairer) locatePieces(
 	}
 
 	for s, ino := range liveFileOf {
-		if slices.ContainsFunc(piecesByFile[ino][s.id], lrr.isHolderOf) {
+		if slices.ContainsFunc(piecesByFile[ino][s.id], rep.isHolderOf) {
 			s.ino = ino
 		}
 		s.locatedIn = s.ino
@@ -74,8 +74,8 @@ func (lrr *LocalReplicaRepairer) locatePieces(
 	return nil
 }
 
-func (lrr *LocalReplicaRepairer) isHolderOf(k meta.InodeExtentPair) bool {
-	return slices.Contains(k.Extent.Location.Peers, lrr.Self)
+func (rep *LocalReplicaRepairer) isHolderOf(k meta.InodeExtentPair) bool {
+	return slices.Contains(k.Extent.Location.Peers, rep.Self)
 }
 
 // locateQuickly looks where the pieces were last, and where the extent was written. It reports whether that sufficed.

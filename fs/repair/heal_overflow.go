@@ -80,8 +80,8 @@ func (s *suspectExtent) suspicionReason() extentSuspicionReason {
 }
 
 // moveToOverflowLocked leaves a suspect to the recounts.
-func (lrr *LocalReplicaRepairer) moveToOverflowLocked(s *suspectExtent) {
-	overflow := &lrr.overflow
+func (rep *LocalReplicaRepairer) moveToOverflowLocked(s *suspectExtent) {
+	overflow := &rep.overflow
 	if overflow.recount != nil {
 		overflow.recount.newMarks.add(s.id, s.suspicionReason())
 	}
@@ -91,7 +91,7 @@ func (lrr *LocalReplicaRepairer) moveToOverflowLocked(s *suspectExtent) {
 
 	if !overflow.marks.isCounted(s.id) {
 		if s.knownMissing && s.reportedState == "" { // its first try may be an hour away
-			lrr.stats.Missing++
+			rep.stats.Missing++
 			s.unreadableBytes = s.estimatedUnreadable
 		}
 		overflow.count.add(s)
@@ -100,16 +100,16 @@ func (lrr *LocalReplicaRepairer) moveToOverflowLocked(s *suspectExtent) {
 	overflow.marks.add(s.id, s.suspicionReason())
 	if !overflow.needsRecount {
 		overflow.needsRecount = true
-		clock.Wake(lrr.wake)
+		clock.Wake(rep.wake)
 	}
 }
 
 // recountDue returns the recount that has work now, or else the time until there may be one.
-func (lrr *LocalReplicaRepairer) recountDue() (*overflowHealPass, time.Duration) {
-	now := lrr.now()
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
-	overflow := &lrr.overflow
+func (rep *LocalReplicaRepairer) recountDue() (*overflowHealPass, time.Duration) {
+	now := rep.now()
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	overflow := &rep.overflow
 	if overflow.marks == nil {
 		return nil, healRetryMax
 	}
@@ -135,38 +135,38 @@ func (lrr *LocalReplicaRepairer) recountDue() (*overflowHealPass, time.Duration)
 }
 
 // advanceRecount does a small part of a recount, so that the table's suspects need not wait for its end.
-func (lrr *LocalReplicaRepairer) advanceRecount(ctx context.Context, w *overflowHealPass) {
+func (rep *LocalReplicaRepairer) advanceRecount(ctx context.Context, w *overflowHealPass) {
 	var err error
 	switch n := min(len(w.queue), healBatch); {
 	case n > 0:
-		err = lrr.healSuspects(ctx, w.queue[:n], func(s *suspectExtent, o healOutcome, _ error) {
-			lrr.recordRecountOutcome(w, s, o)
+		err = rep.healSuspects(ctx, w.queue[:n], func(s *suspectExtent, o healOutcome, _ error) {
+			rep.recordRecountOutcome(w, s, o)
 		})
 		if err == nil {
 			w.queue = w.queue[n:]
 		}
 	case !w.done:
-		err = lrr.queueMarked(ctx, w)
+		err = rep.queueMarked(ctx, w)
 	default:
-		lrr.endRecount(w)
+		rep.endRecount(w)
 	}
 
 	if err != nil {
-		w.resumeAt = lrr.now().Add(healRetryFirst)
-		if lrr.Log != nil {
-			lrr.Log.Debug("the recount of bad replicas is interrupted", "err", err)
+		w.resumeAt = rep.now().Add(healRetryFirst)
+		if rep.Log != nil {
+			rep.Log.Debug("the recount of bad replicas is interrupted", "err", err)
 		}
 	}
 }
 
 // queueMarked makes suspects of the marked extents among the next records.
-func (lrr *LocalReplicaRepairer) queueMarked(ctx context.Context, w *overflowHealPass) error {
-	v, err := lrr.Latest(ctx)
+func (rep *LocalReplicaRepairer) queueMarked(ctx context.Context, w *overflowHealPass) error {
+	v, err := rep.Latest(ctx)
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	found, next, done, err := v.Replicas(lrr.Self, w.pos, recountStep.Max())
+	found, next, done, err := v.Replicas(rep.Self, w.pos, recountStep.Max())
 	if err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func (lrr *LocalReplicaRepairer) queueMarked(ctx context.Context, w *overflowHea
 
 	var queue []*suspectExtent
 	queueIndex := map[blockstore.ID]int{}
-	for i, s := range lrr.filterMarked(ctx, v, w, found) {
+	for i, s := range rep.filterMarked(ctx, v, w, found) {
 		if s == nil {
 			continue
 		}
@@ -186,7 +186,7 @@ func (lrr *LocalReplicaRepairer) queueMarked(ctx context.Context, w *overflowHea
 		}
 	}
 
-	if err = lrr.locatePieces(v, queue, make([]blockstore.ExtentHealth, len(queue))); err == nil {
+	if err = rep.locatePieces(v, queue, make([]blockstore.ExtentHealth, len(queue))); err == nil {
 		w.queue = queue
 		w.pos = next
 		w.done = done
@@ -196,14 +196,14 @@ func (lrr *LocalReplicaRepairer) queueMarked(ctx context.Context, w *overflowHea
 
 // filterMarked returns a suspect for each piece that needs a check, and nil for the others. It reads no blocks, so a
 // disk that has returned costs little. It leaves missing pieces that another peer has to the survey.
-func (lrr *LocalReplicaRepairer) filterMarked(
+func (rep *LocalReplicaRepairer) filterMarked(
 	ctx context.Context, v *meta.MaintenanceQueryView, w *overflowHealPass, pieces []meta.InodeExtentPair,
 ) []*suspectExtent {
 	list := make([]*suspectExtent, len(pieces))
 	heldElsewhere := make([]bool, len(pieces))
 	var markedIndexes []int
 	for i, k := range pieces {
-		s, seen := lrr.markedSuspect(w, k)
+		s, seen := rep.markedSuspect(w, k)
 		if seen && isWhole(k) { // the filter errs, unless a second record names the extent
 			counted, err := isShared(v, k)
 			seen = counted || err != nil
@@ -217,12 +217,12 @@ func (lrr *LocalReplicaRepairer) filterMarked(
 		i := markedIndexes[n]
 		s := list[i]
 		e := pieces[i].Extent
-		live, err := lrr.Store.Live(ctx, s.id)
+		live, err := rep.Store.Live(ctx, s.id)
 		if err != nil || s.reportedState == Rotten || (s.mayBeRotten && len(live) > 0) {
 			return
 		}
 		lacking := len(blocksOf(e).Minus(live)) > 0
-		heldElsewhere[i] = lacking && len(e.Holders()) > 1 && lrr.Elsewhere != nil && lrr.Elsewhere(ctx, e)
+		heldElsewhere[i] = lacking && len(e.Holders()) > 1 && rep.Elsewhere != nil && rep.Elsewhere(ctx, e)
 		if !lacking || heldElsewhere[i] {
 			list[i] = nil
 		}
@@ -233,13 +233,13 @@ func (lrr *LocalReplicaRepairer) filterMarked(
 }
 
 // markedSuspect returns a suspect for a marked extent, or nil. seen says that w may have counted it.
-func (lrr *LocalReplicaRepairer) markedSuspect(
+func (rep *LocalReplicaRepairer) markedSuspect(
 	w *overflowHealPass, k meta.InodeExtentPair,
 ) (s *suspectExtent, seen bool) {
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
 	id := k.Extent.Span.Extent
-	marked := lrr.overflow.marks
+	marked := rep.overflow.marks
 	counted := marked.isCounted(id)
 	needsRead := marked.needsRead(id)
 	if !counted && !needsRead {
@@ -262,25 +262,25 @@ func (lrr *LocalReplicaRepairer) markedSuspect(
 }
 
 // recordRecountOutcome is recordOutcome for a suspect of a recount.
-func (lrr *LocalReplicaRepairer) recordRecountOutcome(w *overflowHealPass, s *suspectExtent, o healOutcome) {
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
-	if !lrr.countOutcomeLocked(o) {
+func (rep *LocalReplicaRepairer) recordRecountOutcome(w *overflowHealPass, s *suspectExtent, o healOutcome) {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	if !rep.countOutcomeLocked(o) {
 		w.unhealedMarks.add(s.id, s.suspicionReason())
 		w.count.add(s)
-		lrr.overflow.count = lrr.overflow.count.atLeast(w.count)
+		rep.overflow.count = rep.overflow.count.atLeast(w.count)
 	}
 }
 
-func (lrr *LocalReplicaRepairer) endRecount(w *overflowHealPass) {
+func (rep *LocalReplicaRepairer) endRecount(w *overflowHealPass) {
 	if w.needsSurvey {
-		lrr.Survey() // before the counts fall
+		rep.Survey() // before the counts fall
 	}
 
-	now := lrr.now()
-	lrr.mu.Lock()
-	defer lrr.mu.Unlock()
-	overflow := &lrr.overflow
+	now := rep.now()
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	overflow := &rep.overflow
 	if w.unhealedMarks.merge(w.newMarks) {
 		overflow.needsRecount = true // the walk has missed some, so the old counts stay
 	} else {

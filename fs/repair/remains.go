@@ -84,10 +84,10 @@ func (rp *Repairer) restoreDamagedPiece(ctx context.Context, p *CopyPlan) error 
 }
 
 // Adopt stores and syncs the blocks of a piece that its holders can still supply. It fails if one does not answer.
-func (lrr *LocalReplicaRepairer) Adopt(ctx context.Context, k meta.InodeExtentPair) error {
+func (rep *LocalReplicaRepairer) Adopt(ctx context.Context, k meta.InodeExtentPair) error {
 	s := &suspectExtent{id: k.Extent.Span.Extent, ino: k.Ino}
 	pieces := []meta.InodeExtentPair{k}
-	health, err := lrr.Store.Examine(ctx, s.id)
+	health, err := rep.Store.Examine(ctx, s.id)
 	if err != nil {
 		return err
 	}
@@ -95,19 +95,19 @@ func (lrr *LocalReplicaRepairer) Adopt(ctx context.Context, k meta.InodeExtentPa
 		health.Blocks = blockstore.MaxBlocks // the map does not have its length, and later pieces must fit
 	}
 
-	fetched, _, err := lrr.fetchBlocks(ctx, pieces, lackingBlocks(pieces, health))
+	fetched, _, err := rep.fetchBlocks(ctx, pieces, lackingBlocks(pieces, health))
 	if err == nil && len(fetched.blocks) > 0 {
-		err = lrr.Store.Mend(ctx, fetched.repairPatch(s, pieces, health))
+		err = rep.Store.Mend(ctx, fetched.repairPatch(s, pieces, health))
 	}
 	if err != nil {
 		return err
 	}
-	return lrr.Store.Sync(ctx)
+	return rep.Store.Sync(ctx)
 }
 
 // splitAtGaps divides a run that could not be read, at the gaps in the copies of l. A store refuses a whole read for
 // one missing block. Halving the run would take thousands of reads for each extent that is lost completely.
-func (lrr *LocalReplicaRepairer) splitAtGaps(
+func (rep *LocalReplicaRepairer) splitAtGaps(
 	ctx context.Context, e extent.Extent, l placement.ExtentLocation, r blockset.Run,
 ) []blockset.Run {
 	whole := blockset.Set{r}
@@ -124,7 +124,7 @@ func (lrr *LocalReplicaRepairer) splitAtGaps(
 		if l.IsStriped() {
 			id = placement.ShardOf(id, i)
 		}
-		if good, err := lrr.Intact(ctx, p, id); err == nil { // otherwise the next try asks again
+		if good, err := rep.Intact(ctx, p, id); err == nil { // otherwise the next try asks again
 			gaps = append(gaps, meta.PeerBlocks{Peer: p, Blocks: blocksToMend(whole.Minus(good), e)})
 		}
 	}
@@ -132,17 +132,17 @@ func (lrr *LocalReplicaRepairer) splitAtGaps(
 }
 
 // fetchAroundGaps is fetchRun for copies that may have gaps.
-func (lrr *LocalReplicaRepairer) fetchAroundGaps(
+func (rep *LocalReplicaRepairer) fetchAroundGaps(
 	ctx context.Context, e extent.Extent, l placement.ExtentLocation, r blockset.Run, g *fetchedBlocks,
 ) (blockset.Set, error) {
-	lostBlocks, err := fetchRun(ctx, lrr.Read, e.Span.Extent, l, e.Location, r, g)
+	lostBlocks, err := fetchRun(ctx, rep.Read, e.Span.Extent, l, e.Location, r, g)
 	for _, run := range slices.Clone(lostBlocks) {
-		parts := lrr.splitAtGaps(ctx, e, l, run)
+		parts := rep.splitAtGaps(ctx, e, l, run)
 		if len(parts) == 1 {
 			continue
 		}
 		for _, part := range parts {
-			stillLost, fetchErr := fetchRun(ctx, lrr.Read, e.Span.Extent, l, e.Location, part, g)
+			stillLost, fetchErr := fetchRun(ctx, rep.Read, e.Span.Extent, l, e.Location, part, g)
 			lostBlocks = lostBlocks.Minus(blockset.Set{part}).Union(stillLost)
 			err = cmp.Or(err, fetchErr)
 		}

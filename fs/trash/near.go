@@ -15,14 +15,14 @@ type FarCopyVersionExcluder struct {
 }
 
 // Mark marks the records of the versions that are new since the last call.
-func (fcve *FarCopyVersionExcluder) Mark(
+func (excluder *FarCopyVersionExcluder) Mark(
 	ctx context.Context, view func() (*meta.MaintenanceQueryView, error), propose ProposeFunc,
 ) error {
 	v, err := view()
 	if err != nil {
 		return err
 	}
-	records, updated, err := fcve.findNewRecords(ctx, v)
+	records, updated, err := excluder.findNewRecords(ctx, v)
 	v.Close()
 	if err != nil {
 		return err
@@ -32,20 +32,20 @@ func (fcve *FarCopyVersionExcluder) Mark(
 			return err
 		}
 	}
-	*fcve = updated
+	*excluder = updated
 	return nil
 }
 
-func (fcve *FarCopyVersionExcluder) findNewRecords(
+func (excluder *FarCopyVersionExcluder) findNewRecords(
 	ctx context.Context, v *meta.MaintenanceQueryView,
 ) (records []meta.TrashedVersionExtentRef, updated FarCopyVersionExcluder, err error) {
-	if can, err := v.ThinsVersions(); err != nil || !can || v.Index() < fcve.nextIndex {
-		return nil, *fcve, err
+	if can, err := v.ThinsVersions(); err != nil || !can || v.Index() < excluder.nextIndex {
+		return nil, *excluder, err
 	}
 
 	recordsOf, err := v.VersionRecordLister()
 	if err != nil {
-		return nil, *fcve, err
+		return nil, *excluder, err
 	}
 
 	updated.nextIndex = v.Index() + 1
@@ -66,12 +66,12 @@ func (fcve *FarCopyVersionExcluder) findNewRecords(
 		return true, err
 	}
 
-	for _, e := range fcve.deferredVersions {
+	for _, e := range excluder.deferredVersions {
 		if _, err := collectRecords(e); err != nil {
-			return nil, *fcve, err
+			return nil, *excluder, err
 		}
 	}
-	err = forEachOldestFirst(ctx, v, fcve.nextIndex, collectRecords)
+	err = forEachOldestFirst(ctx, v, excluder.nextIndex, collectRecords)
 	return records, updated, err
 }
 

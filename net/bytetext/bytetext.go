@@ -115,27 +115,27 @@ func parseEscape(b []byte) int {
 }
 
 // MarshalJSON implements json.Marshaler.
-func (bss BinarySafeStrings) MarshalJSON() ([]byte, error) {
-	if bss == nil {
+func (list BinarySafeStrings) MarshalJSON() ([]byte, error) {
+	if list == nil {
 		return []byte("null"), nil
 	}
-	texts := make([]Text, len(bss))
-	for i, s := range bss {
+	texts := make([]Text, len(list))
+	for i, s := range list {
 		texts[i] = Text(s)
 	}
 	return json.Marshal(texts)
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (bss *BinarySafeStrings) UnmarshalJSON(b []byte) error {
+func (list *BinarySafeStrings) UnmarshalJSON(b []byte) error {
 	var texts []Text
 	err := json.Unmarshal(b, &texts)
-	*bss = nil
+	*list = nil
 	if texts != nil {
-		*bss = make(BinarySafeStrings, len(texts))
+		*list = make(BinarySafeStrings, len(texts))
 	}
 	for i, t := range texts {
-		(*bss)[i] = string(t)
+		(*list)[i] = string(t)
 	}
 	return err
 }

@@ -87,7 +87,7 @@ func (f Form) findHeader(rows []rawRow, sep rune) (best headerLayout, index int)
 }
 
 // parseHeader returns the best way to read top as a header of the rows below it.
-func (cnr columnNameResolver) parseHeader(top rawRow, below []rawRow, sep rune) (best headerLayout, ok bool) {
+func (resolver columnNameResolver) parseHeader(top rawRow, below []rawRow, sep rune) (best headerLayout, ok bool) {
 	text := top.text
 	if len(text) > headerBytesMax {
 		return best, false
@@ -108,13 +108,13 @@ func (cnr columnNameResolver) parseHeader(top rawRow, below []rawRow, sep rune) 
 		candidates := [][]string{cells}
 		if s == space {
 			candidates = [][]string{joinNames(cells, func(name string) bool {
-				return cnr.literalColumn(name) >= 0
-			}), joinNames(cells, cnr.isKnown)}
+				return resolver.literalColumn(name) >= 0
+			}), joinNames(cells, resolver.isKnown)}
 		}
 
 		for _, cells := range candidates {
-			cells, indent := cnr.fillCorner(cells, top.indent, below, s)
-			h := cnr.locateColumns(cells)
+			cells, indent := resolver.fillCorner(cells, top.indent, below, s)
+			h := resolver.locateColumns(cells)
 			if h.namedCells+h.ignoredCells == 0 {
 				continue
 			}
@@ -129,12 +129,12 @@ func (cnr columnNameResolver) parseHeader(top rawRow, below []rawRow, sep rune) 
 
 			width := h.width
 			if s == '\t' && indent > 0 && width == indent+len(cells) { // the first columns have no name
-				h = cnr.locateColumns(append(make([]string, indent), cells...))
+				h = resolver.locateColumns(append(make([]string, indent), cells...))
 				indent = 0
 				h.width = width
 			}
 
-			h = cnr.widenVectors(h, s)
+			h = resolver.widenVectors(h, s)
 			h.sep = s
 			h.indent = indent
 			h.hasExactNames = h.hasExactNames && !strings.ContainsFunc(text, unicode.IsDigit)
@@ -169,22 +169,22 @@ func (h headerLayout) columnCount() (n int) {
 }
 
 // locateColumns finds the columns among the cells of a header.
-func (cnr columnNameResolver) locateColumns(cells []string) headerLayout {
-	h := headerLayout{cells: cells, cellIndices: make([][]int, len(cnr.columns)), missingColumn: -1,
+func (resolver columnNameResolver) locateColumns(cells []string) headerLayout {
+	h := headerLayout{cells: cells, cellIndices: make([][]int, len(resolver.columns)), missingColumn: -1,
 		hasExactNames: true}
-	ranks := make([]int, len(cnr.columns))
+	ranks := make([]int, len(resolver.columns))
 	elements := make([]string, len(cells))
 	vector := -1 // the Vector column of the cell before
 
 	for i, cell := range cells {
-		m, ok := cnr.find(cell)
+		m, ok := resolver.find(cell)
 		if cell == "" && vector >= 0 { // merged cells are saved as empty ones
 			m = columnMatch{column: vector}
 			ok = true
 		}
 		vector = -1
 		if !ok {
-			if cnr.isKnown(cell) {
+			if resolver.isKnown(cell) {
 				h.ignoredCells++
 			}
 			continue
@@ -192,7 +192,7 @@ func (cnr columnNameResolver) locateColumns(cells []string) headerLayout {
 
 		h.namedCells++
 		switch k := m.column; {
-		case cnr.columns[k].Vector:
+		case resolver.columns[k].Vector:
 			h.cellIndices[k] = append(h.cellIndices[k], i)
 			elements[i] = m.element
 			vector = k
@@ -202,7 +202,7 @@ func (cnr columnNameResolver) locateColumns(cells []string) headerLayout {
 		}
 	}
 
-	for k, c := range cnr.columns {
+	for k, c := range resolver.columns {
 		sortVectorCells(h.cellIndices[k], elements)
 		if !c.Optional && (h.cellIndices[k] == nil || ranks[k] > 0) {
 			h.hasExactNames = false
@@ -232,8 +232,8 @@ func sortVectorCells(indices []int, elements []string) {
 
 // widenVectors lets Vector columns span the cells by which the rows are wider than the header. Between spaces, all
 // vectors share them evenly. Otherwise they belong to the last column, whose empty cells were dropped.
-func (cnr columnNameResolver) widenVectors(h headerLayout, sep rune) headerLayout {
-	isVector := func(cell string) bool { m, ok := cnr.find(cell); return ok && cnr.columns[m.column].Vector }
+func (resolver columnNameResolver) widenVectors(h headerLayout, sep rune) headerLayout {
+	isVector := func(cell string) bool { m, ok := resolver.find(cell); return ok && resolver.columns[m.column].Vector }
 	vectors := 0
 	for _, cell := range h.cells {
 		if isVector(cell) {
@@ -258,7 +258,7 @@ func (cnr columnNameResolver) widenVectors(h headerLayout, sep rune) headerLayou
 		}
 	}
 
-	wide := cnr.locateColumns(cells)
+	wide := resolver.locateColumns(cells)
 	wide.width = h.width
 	return wide
 }

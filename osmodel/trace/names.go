@@ -80,26 +80,26 @@ func newColumnNameResolver(columns []Column) columnNameResolver {
 }
 
 // literalColumn returns the column that has name among its Names, or -1.
-func (cnr columnNameResolver) literalColumn(name string) int {
+func (resolver columnNameResolver) literalColumn(name string) int {
 	name = strings.Join(strings.FieldsFunc(strings.ToLower(name), func(r rune) bool {
 		return r == '_' || r == '-' || unicode.IsSpace(r)
 	}), " ")
-	return slices.IndexFunc(cnr.columns, func(c Column) bool { return slices.Contains(c.Names, name) })
+	return slices.IndexFunc(resolver.columns, func(c Column) bool { return slices.Contains(c.Names, name) })
 }
 
 // find returns the column of a name. A literal name has rank 0.
-func (cnr columnNameResolver) find(name string) (columnMatch, bool) {
-	if k := cnr.literalColumn(name); k >= 0 {
+func (resolver columnNameResolver) find(name string) (columnMatch, bool) {
+	if k := resolver.literalColumn(name); k >= 0 {
 		return columnMatch{column: k}, true
 	}
-	if m, ok := cnr.byKey[nameKey(name)]; ok {
+	if m, ok := resolver.byKey[nameKey(name)]; ok {
 		return m, true
 	}
 	words := nameWords(name)
 	for i := 1; i < min(len(words), 4); i++ {
 		before, after := strings.Join(words[:i], " "), strings.Join(words[i:], " ")
 		for _, parts := range [][2]string{{before, after}, {after, before}} {
-			if m, ok := cnr.byKey[nameKey(parts[0])]; ok && cnr.columns[m.column].Vector {
+			if m, ok := resolver.byKey[nameKey(parts[0])]; ok && resolver.columns[m.column].Vector {
 				m.element = parts[1]
 				return m, true
 			}
@@ -109,8 +109,8 @@ func (cnr columnNameResolver) find(name string) (columnMatch, bool) {
 }
 
 // isKnown reports whether name is that of a column, or a usual one of those that are ignored.
-func (cnr columnNameResolver) isKnown(name string) bool {
-	_, ok := cnr.byKey[nameKey(name)]
+func (resolver columnNameResolver) isKnown(name string) bool {
+	_, ok := resolver.byKey[nameKey(name)]
 	return ok || slices.Contains(ignoredColumns, nameKey(name))
 }
 

@@ -107,79 +107,79 @@ func (x *SubcommandFactory) runEach(
 }
 
 // awaitOutput reports whether to ask again for the missing output of a task, whose peer may be restarting.
-func (tpir *taskPerInputRunner) awaitOutput(doc control.Output) bool {
+func (runner *taskPerInputRunner) awaitOutput(doc control.Output) bool {
 	if doc.Task.State != "done" {
 		return false
 	}
-	tpir.waitedSeconds[doc.Peer]++
-	if tpir.waitedSeconds[doc.Peer] <= outputWaitSeconds && clock.Sleep(tpir.signalCtx, time.Second) {
+	runner.waitedSeconds[doc.Peer]++
+	if runner.waitedSeconds[doc.Peer] <= outputWaitSeconds && clock.Sleep(runner.signalCtx, time.Second) {
 		return true
 	}
-	tpir.lostOutput = true
+	runner.lostOutput = true
 	return false
 }
 
-func (tpir *taskPerInputRunner) prepare(flags *taskFlags, args []string, each taskPerInputFlags) (err error) {
-	tpir.commandArgs, tpir.inputs, err = splitInputs(tpir.cmd.Context(), args, tpir.cmd.InOrStdin())
+func (runner *taskPerInputRunner) prepare(flags *taskFlags, args []string, each taskPerInputFlags) (err error) {
+	runner.commandArgs, runner.inputs, err = splitInputs(runner.cmd.Context(), args, runner.cmd.InOrStdin())
 	if err != nil {
 		return err
 	}
 
-	tpir.inputNumbers, err = parseNumbers(tpir.cmd.Context(), each.numbers, len(tpir.inputs))
+	runner.inputNumbers, err = parseNumbers(runner.cmd.Context(), each.numbers, len(runner.inputs))
 	if err != nil {
 		return err
 	}
 
-	if err := tpir.checkLogName(flags.logFile); err != nil {
+	if err := runner.checkLogName(flags.logFile); err != nil {
 		return err
 	}
 
 	paths := flags.pathList()
 	if input, number := hasPlaceholders(paths...); input || number {
-		tpir.pathTemplates = paths
+		runner.pathTemplates = paths
 		defer flags.setPathList(paths)
 		flags.setPathList(new(taskFlags).pathList())
 	}
 
-	tpir.req, err = flags.buildRequest(tpir.SubcommandFactory, tpir.cmd, tpir.commandArgs,
-		tpir.cmd.ArgsLenAtDash() == 0)
+	runner.req, err = flags.buildRequest(runner.SubcommandFactory, runner.cmd, runner.commandArgs,
+		runner.cmd.ArgsLenAtDash() == 0)
 	if err != nil {
 		return err
 	}
-	tpir.largeProgram = flags.largeProgram
-	if text := tpir.confidentialNote(tpir.commandArgs[0], &tpir.req); text != "" {
-		fmt.Fprintln(tpir.cmd.ErrOrStderr(), text)
+	runner.largeProgram = flags.largeProgram
+	if text := runner.confidentialNote(runner.commandArgs[0], &runner.req); text != "" {
+		fmt.Fprintln(runner.cmd.ErrOrStderr(), text)
 	}
 
 	// The first input stands for all, because each look at a path may ask the drive.
-	printNote(tpir.cmd, tpir.unreachableArgumentNote(tpir.inputs[:min(1, len(tpir.inputs))]))
+	printNote(runner.cmd, runner.unreachableArgumentNote(runner.inputs[:min(1, len(runner.inputs))]))
 
-	words := slices.Concat(tpir.req.Command, paths)
-	_, tpir.usesNumber = hasPlaceholders(words...)
+	words := slices.Concat(runner.req.Command, paths)
+	_, runner.usesNumber = hasPlaceholders(words...)
 	for _, text := range unsupportedFormWarnings(words) {
-		fmt.Fprintln(tpir.cmd.ErrOrStderr(), "warning:", text)
+		fmt.Fprintln(runner.cmd.ErrOrStderr(), "warning:", text)
 	}
-	if input, number := hasPlaceholders(tpir.req.Command...); !input && !number {
-		tpir.req.Command = append(slices.Clip(tpir.req.Command), "{}")
+	if input, number := hasPlaceholders(runner.req.Command...); !input && !number {
+		runner.req.Command = append(slices.Clip(runner.req.Command), "{}")
 	}
 
-	if tpir.cmd.Flags().Changed("max-args") {
-		if err := tpir.groupInputs(int(each.maxArgs), words); err != nil {
+	if runner.cmd.Flags().Changed("max-args") {
+		if err := runner.groupInputs(int(each.maxArgs), words); err != nil {
 			return err
 		}
 	}
 
-	tpir.req.Env = append(tpir.req.Env, newBatchEnv(len(tpir.inputs))...)
-	return checkScript(tpir.req.Command)
+	runner.req.Env = append(runner.req.Env, newBatchEnv(len(runner.inputs))...)
+	return checkScript(runner.req.Command)
 }
 
 // checkLogName refuses a --log that would append the output of a task to its input.
-func (tpir *taskPerInputRunner) checkLogName(template string) error {
+func (runner *taskPerInputRunner) checkLogName(template string) error {
 	if template == "" {
 		return nil
 	}
-	for i, input := range tpir.inputs {
-		name := expandPlaceholders([]string{template}, input, tpir.inputNumbers[i])[0]
+	for i, input := range runner.inputs {
+		name := expandPlaceholders([]string{template}, input, runner.inputNumbers[i])[0]
 		if filepath.Clean(name) == filepath.Clean(input) {
 			return cli.Hint(fault.New("run", fault.Invalid, "--log would append to the input %s", cli.Printable(input)),
 				"give the logs names of their own, such as --log 'logs/{#}.log'")
@@ -189,52 +189,52 @@ func (tpir *taskPerInputRunner) checkLogName(template string) error {
 }
 
 // buildBatch returns the tasks for a range of the inputs.
-func (tpir *taskPerInputRunner) buildBatch(from, to int) (control.Batch, error) {
-	b := control.Batch{Programs: map[string][]byte{"program": tpir.req.Program}}
+func (runner *taskPerInputRunner) buildBatch(from, to int) (control.Batch, error) {
+	b := control.Batch{Programs: map[string][]byte{"program": runner.req.Program}}
 	for i := from; i < to; i++ {
-		input := tpir.inputs[i]
-		number := tpir.inputNumbers[i]
-		t := control.BatchTask{TaskAsk: tpir.req, File: "program"}
+		input := runner.inputs[i]
+		number := runner.inputNumbers[i]
+		t := control.BatchTask{TaskAsk: runner.req, File: "program"}
 		t.Program = nil
 		t.Command = expandPlaceholders(t.Command, input, number)
-		if tpir.groups == nil {
+		if runner.groups == nil {
 			t.Env = append(slices.Clip(t.Env), control.InputVariable+input)
 		} else {
-			t.Command = appendInputs(t.Command, tpir.groups[i][1:])
+			t.Command = appendInputs(t.Command, runner.groups[i][1:])
 		}
-		if tpir.pathTemplates != nil {
+		if runner.pathTemplates != nil {
 			var paths taskFlags
-			paths.setPathList(expandPlaceholders(tpir.pathTemplates, input, number))
-			if err := paths.setPaths(tpir.SubcommandFactory, tpir.cmd, &t.TaskAsk); err != nil {
+			paths.setPathList(expandPlaceholders(runner.pathTemplates, input, number))
+			if err := paths.setPaths(runner.SubcommandFactory, runner.cmd, &t.TaskAsk); err != nil {
 				return b, err
 			}
 		}
-		showLargeProgram(&t.TaskAsk, tpir.largeProgram)
+		showLargeProgram(&t.TaskAsk, runner.largeProgram)
 		b.Tasks = append(b.Tasks, t)
 	}
 	return b, nil
 }
 
-func (tpir *taskPerInputRunner) detach() error {
-	if len(tpir.inputs) > plane.TasksRemembered {
+func (runner *taskPerInputRunner) detach() error {
+	if len(runner.inputs) > plane.TasksRemembered {
 		return cli.Hint(fault.New("run", fault.TooBig, "%d tasks: the cluster remembers the results of %d",
-			len(tpir.inputs), plane.TasksRemembered), "the same command without --detach, for example under nohup")
+			len(runner.inputs), plane.TasksRemembered), "the same command without --detach, for example under nohup")
 	}
-	req, err := tpir.buildBatch(0, len(tpir.inputs))
+	req, err := runner.buildBatch(0, len(runner.inputs))
 	if err != nil {
 		return err
 	}
-	return submitBatch(tpir.cmd, req, func(w io.Writer, d control.Submitted) {
+	return submitBatch(runner.cmd, req, func(w io.Writer, d control.Submitted) {
 		if len(d.IDs) > 0 {
 			fmt.Fprintln(w, strings.Join(d.IDs, "\n"))
-			printNote(tpir.cmd, "dfsctl task wait --batch "+d.IDs[0]+" waits for all of them")
+			printNote(runner.cmd, "dfsctl task wait --batch "+d.IDs[0]+" waits for all of them")
 		}
 	})
 }
 
 // submitAll submits tasks as others end, and returns when all have ended. After a refusal or a cancellation it submits
 // no more.
-func (tpir *taskPerInputRunner) submitAll(
+func (runner *taskPerInputRunner) submitAll(
 	watcher *batchWatcher, interrupts *interruptHandler, jobs int,
 ) (submitErr error) {
 	window := min(cmp.Or(jobs, eachPendingMax), eachPendingMax)
@@ -246,49 +246,49 @@ func (tpir *taskPerInputRunner) submitAll(
 
 		// Without --jobs, the window is refilled only when it is half empty, so that tasks go in few large batches.
 		shouldSubmit := (freeSlots > 0 && jobs > 0) || freeSlots > window/2
-		if shouldSubmit && next < len(tpir.inputs) && submitErr == nil && !tpir.batchClosed &&
+		if shouldSubmit && next < len(runner.inputs) && submitErr == nil && !runner.batchClosed &&
 			watcher.counts["cancelled"] == 0 {
 			if watcher.counts["done"]+watcher.counts["failed"] > 0 {
-				tpir.req.AfterBatch = nil // it has succeeded, and may leave the history before the last input
+				runner.req.AfterBatch = nil // it has succeeded, and may leave the history before the last input
 			}
 
 			from := next
-			next = min(next+freeSlots, len(tpir.inputs))
+			next = min(next+freeSlots, len(runner.inputs))
 			submitErr = watcher.add(func() ([]string, error) {
-				return tpir.submit(watcher.client, interrupts, from, next)
+				return runner.submit(watcher.client, interrupts, from, next)
 			})
 
 			// The new request is in place before the earlier one ends, so the tasks are watched at every moment.
 			detachPrevious := detach
-			detach = attachTasks(tpir.cmd, watcher.pendingIDs())
+			detach = attachTasks(runner.cmd, watcher.pendingIDs())
 			detachPrevious()
 		}
 
 		if len(watcher.pendingIDs()) == 0 {
 			return submitErr
 		}
-		if err := watcher.collect(tpir.cmd.Context()); err != nil {
+		if err := watcher.collect(runner.cmd.Context()); err != nil {
 			return err
 		}
 	}
 }
 
-func (tpir *taskPerInputRunner) submit(
+func (runner *taskPerInputRunner) submit(
 	client *control.Client, interrupts *interruptHandler, from, to int,
 ) ([]string, error) {
-	req, err := tpir.buildBatch(from, to)
+	req, err := runner.buildBatch(from, to)
 	if err != nil || interrupts.signalled() {
 		return nil, err
 	}
 
 	var doc control.Submitted
-	err = client.Ask(tpir.cmd.Context(), "task/batch", req, &doc)
-	tpir.batchClosed = fault.KindOf(err) == fault.Stale
-	if tpir.batchClosed {
+	err = client.Ask(runner.cmd.Context(), "task/batch", req, &doc)
+	runner.batchClosed = fault.KindOf(err) == fault.Stale
+	if runner.batchClosed {
 		return nil, nil
 	}
 	if from == 0 { // all parts have the same program
-		printLanguageNotes(tpir.cmd, doc)
+		printLanguageNotes(runner.cmd, doc)
 	}
 	return doc.IDs, addPlaneHint(err)
 }
@@ -303,22 +303,22 @@ type dryRunTaskPreview struct {
 }
 
 // dryRun prints the command of each task, quoted for a shell.
-func (tpir *taskPerInputRunner) dryRun() error {
-	previews := make([]dryRunTaskPreview, len(tpir.inputs))
-	for i, input := range tpir.inputs {
-		req, err := tpir.buildBatch(i, i+1)
+func (runner *taskPerInputRunner) dryRun() error {
+	previews := make([]dryRunTaskPreview, len(runner.inputs))
+	for i, input := range runner.inputs {
+		req, err := runner.buildBatch(i, i+1)
 		if err != nil {
 			return err
 		}
 		t := req.Tasks[0]
-		if tpir.req.Program != nil {
-			t.Command = slices.Insert(t.Command, 0, tpir.commandArgs[0])
+		if runner.req.Program != nil {
+			t.Command = slices.Insert(t.Command, 0, runner.commandArgs[0])
 		}
-		previews[i] = dryRunTaskPreview{bytetext.Text(input), tpir.inputNumbers[i], t.Command, bytetext.Text(t.Out),
+		previews[i] = dryRunTaskPreview{bytetext.Text(input), runner.inputNumbers[i], t.Command, bytetext.Text(t.Out),
 			bytetext.Text(t.Log)}
 	}
 
-	return cli.PrintResult(tpir.cmd, map[string]any{"schema": control.Schema, "tasks": previews}, func(w io.Writer) {
+	return cli.PrintResult(runner.cmd, map[string]any{"schema": control.Schema, "tasks": previews}, func(w io.Writer) {
 		for _, t := range previews {
 			var line []string
 			for _, word := range t.Command {

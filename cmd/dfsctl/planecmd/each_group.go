@@ -13,7 +13,7 @@ const optionBytesMax = 2 << 10
 
 // groupInputs gives each task up to limit inputs. templates are the words in which placeholders would work. The command
 // must already end with the placeholder for the first input.
-func (tpir *taskPerInputRunner) groupInputs(limit int, templates []string) error {
+func (runner *taskPerInputRunner) groupInputs(limit int, templates []string) error {
 	if limit == 0 {
 		return cli.Hint(fault.New("run", fault.Invalid, "-n must be at least 1"), "the same command with -n 50")
 	}
@@ -22,16 +22,16 @@ func (tpir *taskPerInputRunner) groupInputs(limit int, templates []string) error
 			`leave out one of the two, or place the inputs with a shell: sh -c 'cp "$@" backup/' sh`)
 	}
 
-	limit = min(limit, plane.WordsMax-len(tpir.req.Command)+1)
+	limit = min(limit, plane.WordsMax-len(runner.req.Command)+1)
 	room := plane.ArgsMax - optionBytesMax
-	for _, word := range slices.Concat(tpir.req.Command, tpir.req.Env) {
+	for _, word := range slices.Concat(runner.req.Command, runner.req.Env) {
 		room -= len(word)
 	}
 
-	tpir.groups = splitIntoGroups(tpir.inputs, limit, room)
-	tpir.inputs = nil
-	for _, group := range tpir.groups {
-		tpir.inputs = append(tpir.inputs, group[0])
+	runner.groups = splitIntoGroups(runner.inputs, limit, room)
+	runner.inputs = nil
+	for _, group := range runner.groups {
+		runner.inputs = append(runner.inputs, group[0])
 	}
 	return nil
 }
@@ -54,11 +54,11 @@ func splitIntoGroups(inputs []string, limit, room int) (groups [][]string) {
 }
 
 // inputsOfTask returns all inputs of the task with index i.
-func (tpir *taskPerInputRunner) inputsOfTask(i int) []string {
-	if tpir.groups == nil {
-		return tpir.inputs[i : i+1]
+func (runner *taskPerInputRunner) inputsOfTask(i int) []string {
+	if runner.groups == nil {
+		return runner.inputs[i : i+1]
 	}
-	return tpir.groups[i]
+	return runner.groups[i]
 }
 
 // appendInputs appends each input to command as {} would.

@@ -17,13 +17,13 @@ const inlineInputsMax = 10 // inputs, or ranges of numbers, in the command that 
 
 // printRepeatCommand prints the command that runs only the unsuccessful inputs. They keep their numbers: otherwise they
 // would overwrite the files that others have made with {#}.
-func (tpir *taskPerInputRunner) printRepeatCommand(results []batchTaskOutcome) {
+func (runner *taskPerInputRunner) printRepeatCommand(results []batchTaskOutcome) {
 	var inputs []string
 	var numbers []int
 	for i, r := range results {
 		if r.State != "done" {
-			inputs = append(inputs, tpir.inputsOfTask(i)...)
-			numbers = append(numbers, tpir.inputNumbers[i])
+			inputs = append(inputs, runner.inputsOfTask(i)...)
+			numbers = append(numbers, runner.inputNumbers[i])
 		}
 	}
 	if len(inputs) == 0 {
@@ -38,23 +38,23 @@ func (tpir *taskPerInputRunner) printRepeatCommand(results []batchTaskOutcome) {
 		}
 	}
 
-	if tpir.usesNumber || tpir.cmd.Flags().Changed("numbers") {
+	if runner.usesNumber || runner.cmd.Flags().Changed("numbers") {
 		text := formatNumbers(numbers)
 		if strings.Count(text, ",") >= inlineInputsMax {
 			if file, err := writeTempFile("dfs-numbers-", text); err == nil {
 				text = "@" + file
 			}
 		}
-		_ = tpir.cmd.Flags().Set("numbers", text) // it takes any text
+		_ = runner.cmd.Flags().Set("numbers", text) // it takes any text
 	}
 
 	dashIndex := 1
-	if tpir.req.Program == nil {
+	if runner.req.Program == nil {
 		dashIndex = 0
 	}
-	args := slices.Concat(tpir.commandArgs[:dashIndex], []string{"--"}, tpir.commandArgs[dashIndex:], tail)
-	fmt.Fprintln(tpir.cmd.ErrOrStderr(), "to repeat only the rest:",
-		cli.CorrectedCommand(tpir.cmd, tpir.cmd.CommandPath(), args...))
+	args := slices.Concat(runner.commandArgs[:dashIndex], []string{"--"}, runner.commandArgs[dashIndex:], tail)
+	fmt.Fprintln(runner.cmd.ErrOrStderr(), "to repeat only the rest:",
+		cli.CorrectedCommand(runner.cmd, runner.cmd.CommandPath(), args...))
 }
 
 func writeTempFile(prefix, text string) (string, error) {

@@ -16,18 +16,18 @@ const (
 )
 
 // Activity implements admin.ManagedPeer.
-func (csr *ClusterStatusReporter) Activity(_ context.Context, day bool) (admin.Activity, error) {
-	return csr.activity.report(time.Now(), day), nil
+func (r *ClusterStatusReporter) Activity(_ context.Context, day bool) (admin.Activity, error) {
+	return r.activity.report(time.Now(), day), nil
 }
 
 // RecordActivity samples this peer's counters until ctx ends.
-func (csr *ClusterStatusReporter) RecordActivity(ctx context.Context) error {
+func (r *ClusterStatusReporter) RecordActivity(ctx context.Context) error {
 	for range clock.Ticks(ctx, sampleInterval) {
-		if !csr.Started.Load() {
+		if !r.Started.Load() {
 			continue
 		}
-		if space := csr.spaceStatus(); space != nil {
-			csr.activity.add(time.Now(), csr.readCounters(), *space)
+		if space := r.spaceStatus(); space != nil {
+			r.activity.add(time.Now(), r.readCounters(), *space)
 		}
 	}
 	return nil
@@ -36,13 +36,13 @@ func (csr *ClusterStatusReporter) RecordActivity(ctx context.Context) error {
 // ioTrafficCounters count bytes and requests.
 type ioTrafficCounters struct{ read, written, sent, received, operations uint64 }
 
-func (csr *ClusterStatusReporter) readCounters() ioTrafficCounters {
-	stats := csr.Mounted.RequestStats()
+func (r *ClusterStatusReporter) readCounters() ioTrafficCounters {
+	stats := r.Mounted.RequestStats()
 	counters := ioTrafficCounters{read: stats.Read, written: stats.Wrote}
 	for _, k := range stats.Kinds {
 		counters.operations += k.Count()
 	}
-	for _, link := range csr.Net.TrafficStats() {
+	for _, link := range r.Net.TrafficStats() {
 		counters.sent += link.Sent
 		counters.received += link.Received
 	}

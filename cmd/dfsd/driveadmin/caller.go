@@ -22,8 +22,8 @@ const nobody = 65534
 type requestingUser struct{ acl.Subject }
 
 // callerOf returns the user who has sent a request.
-func (fas *FileAdminService) callerOf(ctx context.Context) requestingUser {
-	return newRequestingUser(toDriveIDs(fas.IDs, admin.CallerOf(ctx)), fas.Roster.Role())
+func (svc *FileAdminService) callerOf(ctx context.Context) requestingUser {
+	return newRequestingUser(toDriveIDs(svc.IDs, admin.CallerOf(ctx)), svc.Roster.Role())
 }
 
 // actorOf returns the user whose rights limit an administrative request. The daemon's own user counts as root.
@@ -36,11 +36,11 @@ func actorOf(ctx context.Context, ids people.IDs, role cluster.Role) requestingU
 
 // viewerOf returns the user whose rights limit the paths that a report names. It is actorOf, except that root and the
 // daemon's user have no more rights than in the mount unless this peer is an admin.
-func (fas *FileAdminService) viewerOf(ctx context.Context) requestingUser {
-	if role := fas.Roster.Role(); role == cluster.Admin {
-		return actorOf(ctx, fas.IDs, role)
+func (svc *FileAdminService) viewerOf(ctx context.Context) requestingUser {
+	if role := svc.Roster.Role(); role == cluster.Admin {
+		return actorOf(ctx, svc.IDs, role)
 	}
-	return fas.callerOf(ctx)
+	return svc.callerOf(ctx)
 }
 
 // toDriveIDs returns a user of this machine with the numbers of the drive.

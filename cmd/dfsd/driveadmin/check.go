@@ -11,13 +11,13 @@ import (
 	"dfs/fs/meta"
 )
 
-func (fas *FileAdminService) checker() check.Checker {
-	return check.Checker{Store: fas.Store, Roster: fas.Roster, Upkeep: fas.Upkeep, Logs: fas.Logs, CatchUp: fas.catchUp}
+func (svc *FileAdminService) checker() check.Checker {
+	return check.Checker{Store: svc.Store, Roster: svc.Roster, Upkeep: svc.Upkeep, Logs: svc.Logs, CatchUp: svc.catchUp}
 }
 
 // Fsck implements admin.ManagedPeer.
-func (fas *FileAdminService) Fsck(ctx context.Context, path string, quick bool) (doc admin.Fsck, err error) {
-	err = fas.FsckParts(ctx, path, quick, func(p admin.FsckPart) error {
+func (svc *FileAdminService) Fsck(ctx context.Context, path string, quick bool) (doc admin.Fsck, err error) {
+	err = svc.FsckParts(ctx, path, quick, func(p admin.FsckPart) error {
 		doc.Add(p, admin.DamagedMax)
 		return nil
 	})
@@ -25,11 +25,11 @@ func (fas *FileAdminService) Fsck(ctx context.Context, path string, quick bool) 
 }
 
 // FsckParts implements admin.ManagedPeer.
-func (fas *FileAdminService) FsckParts(
+func (svc *FileAdminService) FsckParts(
 	ctx context.Context, path string, quick bool, send func(admin.FsckPart) error,
 ) error {
 	var top meta.Inode
-	err := fas.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
+	err := svc.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
 		top = i
 		return nil
 	})
@@ -37,7 +37,7 @@ func (fas *FileAdminService) FsckParts(
 		return err
 	}
 
-	return fas.checker().Fsck(ctx, path, top, quick, func(report check.FsckReport) error {
+	return svc.checker().Fsck(ctx, path, top, quick, func(report check.FsckReport) error {
 		doc := admin.Fsck{Path: path, Files: report.Files, Extents: report.Extents, Bytes: report.Bytes,
 			Bad:          report.Bad,
 			DamagedFiles: report.DamagedFiles}
@@ -54,13 +54,13 @@ func (fas *FileAdminService) FsckParts(
 }
 
 // markSafeExtents says which extents of where are safe. extents has the same extents.
-func (fas *FileAdminService) markSafeExtents(
+func (svc *FileAdminService) markSafeExtents(
 	ctx context.Context, v *meta.MaintenanceQueryView, where *admin.Where, layout placement.Layout, extents extent.Map,
 ) {
-	ctx, cancel := context.WithTimeout(ctx, fas.Net.ScaleTimeout(whereLogsTimeout))
+	ctx, cancel := context.WithTimeout(ctx, svc.Net.ScaleTimeout(whereLogsTimeout))
 	defer cancel()
 	state := func(n, k int) *string { return &where.Extents[n].Replicas[k].State }
-	for n, why := range fas.checker().UnsafeReasons(ctx, v, layout, extents, state) {
+	for n, why := range svc.checker().UnsafeReasons(ctx, v, layout, extents, state) {
 		where.Extents[n].Safe = why == ""
 		if why != "" && where.Unsafe == "" {
 			where.Unsafe = fmt.Sprintf("the extent at %d %s", extents[n].Off, why)
@@ -69,9 +69,9 @@ func (fas *FileAdminService) markSafeExtents(
 }
 
 // Durable implements admin.ManagedPeer.
-func (fas *FileAdminService) Durable(ctx context.Context, path string) (bool, error) {
-	if err := fas.checkStuck(ctx, path); err != nil {
+func (svc *FileAdminService) Durable(ctx context.Context, path string) (bool, error) {
+	if err := svc.checkStuck(ctx, path); err != nil {
 		return false, err
 	}
-	return fas.checker().DurableAt(ctx, fas.Flushes, path, fas.WithInode)
+	return svc.checker().DurableAt(ctx, svc.Flushes, path, svc.WithInode)
 }

@@ -8,15 +8,15 @@ import (
 )
 
 // CloneSource implements admin.ManagedPeer.
-func (fas *FileAdminService) CloneSource(ctx context.Context, from, to string) (source admin.CloneSource, _ error) {
-	answers, err := fas.Writers(ctx, []string{from}) // it also checks the right to read
+func (svc *FileAdminService) CloneSource(ctx context.Context, from, to string) (source admin.CloneSource, _ error) {
+	answers, err := svc.Writers(ctx, []string{from}) // it also checks the right to read
 	if err != nil || answers[0].Written == 0 || answers[0].Lost {
 		return source, err
 	}
 
-	user := fas.callerOf(ctx)
+	user := svc.callerOf(ctx)
 	var target meta.Inode
-	err = fas.withInodeAs(ctx, user, to, func(_ *meta.MaintenanceQueryView, n meta.Inode) error {
+	err = svc.withInodeAs(ctx, user, to, func(_ *meta.MaintenanceQueryView, n meta.Inode) error {
 		target = n
 		return nil
 	})
@@ -24,11 +24,11 @@ func (fas *FileAdminService) CloneSource(ctx context.Context, from, to string) (
 		return source, err
 	}
 
-	err = fas.withInodeAs(ctx, user, from, func(v *meta.MaintenanceQueryView, n meta.Inode) error {
+	err = svc.withInodeAs(ctx, user, from, func(v *meta.MaintenanceQueryView, n meta.Inode) error {
 		if n.Type != meta.File || n.DataGen != answers[0].Written || !meta.SameLayout(n, target) {
 			return nil
 		}
-		safe, err := fas.checker().IsSafeToClone(ctx, v, n)
+		safe, err := svc.checker().IsSafeToClone(ctx, v, n)
 		if safe {
 			source = admin.CloneSource{Ino: uint64(n.Ino), Written: n.DataGen}
 		}

@@ -16,67 +16,67 @@ import (
 var _ echo.CloseChecker = (*FileAdminService)(nil)
 
 // ClosedFiles implements echo.CloseChecker.
-func (fas *FileAdminService) ClosedFiles(
+func (svc *FileAdminService) ClosedFiles(
 	ctx context.Context, w echo.FileWriterSessions, inos []meta.Ino,
 ) ([]meta.Ino, uint64, error) {
-	if fas.Machine.Level() < level.Programs {
+	if svc.Machine.Level() < level.Programs {
 		return nil, 0, fault.New("writers", fault.Ended, "older peers cannot tell which writers have died")
 	}
 
-	peer, err := fas.sessionPeer(w.Session)
+	peer, err := svc.sessionPeer(w.Session)
 	peers := []cluster.PeerID{peer}
 	if err == nil && w.Others {
-		if err = fas.Store.Barrier(ctx); err == nil {
-			peers, err = fas.Flushes.PossibleWriters()
+		if err = svc.Store.Barrier(ctx); err == nil {
+			peers, err = svc.Flushes.PossibleWriters()
 		}
 	}
-	if err != nil || slices.ContainsFunc(peers, fas.isSilent) { // other events would wait for its answer
+	if err != nil || slices.ContainsFunc(peers, svc.isSilent) { // other events would wait for its answer
 		return nil, 0, err
 	}
 
-	openForWrite, silentPeers, err := fas.queryWritersOn(ctx, peers, inos)
+	openForWrite, silentPeers, err := svc.queryWritersOn(ctx, peers, inos)
 	closed := slices.DeleteFunc(slices.Clone(inos), func(ino meta.Ino) bool { return openForWrite[ino] })
 	if err != nil || len(silentPeers) > 0 || len(closed) == 0 {
 		return nil, 0, err
 	}
 
-	redoCount, err := fas.queryRedoCount(ctx, peer)
+	redoCount, err := svc.queryRedoCount(ctx, peer)
 	if err != nil {
 		return nil, 0, err
 	}
 
-	if err := fas.Store.Barrier(ctx); err != nil {
+	if err := svc.Store.Barrier(ctx); err != nil {
 		return nil, 0, err
 	}
 	// A peer that has just had a power cut reports no writer either.
-	if _, err := fas.sessionPeer(w.Session); err != nil {
+	if _, err := svc.sessionPeer(w.Session); err != nil {
 		return nil, 0, err
 	}
 	return closed, redoCount, nil
 }
 
-func (fas *FileAdminService) isSilent(p cluster.PeerID) bool {
-	return p != fas.ID.ID() && fas.Net.IsSilent(p)
+func (svc *FileAdminService) isSilent(p cluster.PeerID) bool {
+	return p != svc.ID.ID() && svc.Net.IsSilent(p)
 }
 
 // queryRedoCount returns another peer's drive.Mount.Redone.
-func (fas *FileAdminService) queryRedoCount(ctx context.Context, peer cluster.PeerID) (uint64, error) {
-	if peer.IsZero() || peer == fas.ID.ID() {
+func (svc *FileAdminService) queryRedoCount(ctx context.Context, peer cluster.PeerID) (uint64, error) {
+	if peer.IsZero() || peer == svc.ID.ID() {
 		return 0, nil
 	}
 	var reply openForWriteQueryMessage
-	errs := fas.Flushes.ForEachPeer(ctx, []cluster.PeerID{peer}, func(ctx context.Context, p cluster.PeerID) error {
-		return fas.Net.Call(ctx, p, &openForWriteQueryMessage{}, &reply)
+	errs := svc.Flushes.ForEachPeer(ctx, []cluster.PeerID{peer}, func(ctx context.Context, p cluster.PeerID) error {
+		return svc.Net.Call(ctx, p, &openForWriteQueryMessage{}, &reply)
 	})
 	return reply.Redone, errs[0]
 }
 
 // sessionPeer returns the peer of a session, or fault.Ended. The session 0 has no peer, and never ends.
-func (fas *FileAdminService) sessionPeer(session uint64) (peer cluster.PeerID, err error) {
+func (svc *FileAdminService) sessionPeer(session uint64) (peer cluster.PeerID, err error) {
 	if session == 0 {
 		return peer, nil
 	}
-	err = fas.Store.ReadFacts(func(v state.View) error {
+	err = svc.Store.ReadFacts(func(v state.View) error {
 		s, err := v.Session(session)
 		peer = s.Peer
 		return err

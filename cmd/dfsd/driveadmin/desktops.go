@@ -12,8 +12,8 @@ import (
 )
 
 // desktopsNote is zoneAdvice for the layout of the drive's top directory.
-func (csr *ClusterStatusReporter) desktopsNote(v cluster.View) string {
-	image := csr.Store.FullView(0)
+func (r *ClusterStatusReporter) desktopsNote(v cluster.View) string {
+	image := r.Store.FullView(0)
 	defer image.Close()
 	root, _ := image.Stat(meta.Root) // without a state, the layout is the default
 	return zoneAdvice(v, root.Layout)

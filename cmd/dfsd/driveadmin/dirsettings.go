@@ -13,14 +13,14 @@ import (
 )
 
 // TreeSettings implements admin.ManagedPeer. Layouts have no index, so it reads all names and each directory.
-func (fas *FileAdminService) TreeSettings(
+func (svc *FileAdminService) TreeSettings(
 	ctx context.Context, path string, onlyTop bool,
 ) (doc admin.TreeSettings, err error) {
-	if err := fas.Rewrites.SpreadLayouts(ctx); err != nil {
+	if err := svc.Rewrites.SpreadLayouts(ctx); err != nil {
 		return doc, err
 	}
 
-	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, top meta.Inode) error {
+	err = svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, top meta.Inode) error {
 		if top.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "only directories have settings")
 		}
@@ -50,7 +50,7 @@ func (fas *FileAdminService) TreeSettings(
 				settings.Layout = dir.Layout.String()
 			}
 			if dir.Shared == dir.Ino {
-				settings.SharedBy = new(fas.IDs.Groups.Here(dir.GID))
+				settings.SharedBy = new(svc.IDs.Groups.Here(dir.GID))
 			}
 
 			if settings != (admin.DirSettings{}) {

@@ -32,13 +32,13 @@ func (m *diskListQueryMessage) Decode(b []byte) error     { return wire.ReadKnow
 func (m *diskListQueryMessage) fields(f *wire.FieldCodec) { wire.CopiedBytes(f, &m.Doc, disksMax) }
 
 // ServeDisks answers KindDisks.
-func (csr *ClusterStatusReporter) ServeDisks(
+func (r *ClusterStatusReporter) ServeDisks(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	if err := body.DecodeInto(&diskListQueryMessage{}); err != nil {
 		return nil, err
 	}
-	doc, err := json.Marshal(csr.localDisks())
+	doc, err := json.Marshal(r.localDisks())
 	return &diskListQueryMessage{doc}, err
 }
 
@@ -50,59 +50,59 @@ func DescribeDisk(info disks.DiskInfo) admin.Disk {
 		Copied: info.Copied, Kind: string(info.Kind), SSD: info.SSD}
 }
 
-func (csr *ClusterStatusReporter) localDisks() (list []admin.Disk) {
-	for _, i := range csr.Upkeep.Blocks.Disks() {
+func (r *ClusterStatusReporter) localDisks() (list []admin.Disk) {
+	for _, i := range r.Upkeep.Blocks.Disks() {
 		d := DescribeDisk(i)
-		d.Verification = csr.Upkeep.Verification(i.ID)
+		d.Verification = r.Upkeep.Verification(i.ID)
 		list = append(list, d)
 	}
 	return list
 }
 
 // diskTrouble names a disk that a member goes on without, or returns "".
-func (csr *ClusterStatusReporter) diskTrouble(p cluster.Peer) string {
+func (r *ClusterStatusReporter) diskTrouble(p cluster.Peer) string {
 	switch {
-	case p.ID == csr.ID.ID():
-		return csr.Upkeep.DiskTrouble()
+	case p.ID == r.ID.ID():
+		return r.Upkeep.DiskTrouble()
 	case p.Seen == cluster.Dead:
 		return ""
 	}
-	return admin.Printable(csr.Roster.AllHints()[p.ID].DiskTrouble)
+	return admin.Printable(r.Roster.AllHints()[p.ID].DiskTrouble)
 }
 
 // Disks implements admin.ManagedPeer.
-func (csr *ClusterStatusReporter) Disks(ctx context.Context, localOnly bool) (admin.Disks, error) {
-	peers := slices.DeleteFunc(csr.Roster.View().Peers, func(p cluster.Peer) bool {
-		return localOnly || p.ID == csr.ID.ID()
+func (r *ClusterStatusReporter) Disks(ctx context.Context, localOnly bool) (admin.Disks, error) {
+	peers := slices.DeleteFunc(r.Roster.View().Peers, func(p cluster.Peer) bool {
+		return localOnly || p.ID == r.ID.ID()
 	})
 	perPeer := make([]admin.PeerDisks, len(peers))
 	var wg sync.WaitGroup
 	for i, p := range peers {
-		wg.Go(func() { perPeer[i] = csr.queryPeerDisks(ctx, p) })
+		wg.Go(func() { perPeer[i] = r.queryPeerDisks(ctx, p) })
 	}
 	wg.Wait()
 
-	self, _ := csr.Roster.Member(csr.ID.ID())
-	perPeer = append(perPeer, admin.PeerDisks{Peer: csr.ID.ID().String(), Name: cmp.Or(self.Name, csr.Name),
-		Disks: csr.localDisks()})
+	self, _ := r.Roster.Member(r.ID.ID())
+	perPeer = append(perPeer, admin.PeerDisks{Peer: r.ID.ID().String(), Name: cmp.Or(self.Name, r.Name),
+		Disks: r.localDisks()})
 	slices.SortFunc(perPeer, func(a, b admin.PeerDisks) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Peer, b.Peer))
 	})
 	return admin.Disks{Peers: perPeer}, nil
 }
 
-func (csr *ClusterStatusReporter) queryPeerDisks(ctx context.Context, p cluster.Peer) admin.PeerDisks {
+func (r *ClusterStatusReporter) queryPeerDisks(ctx context.Context, p cluster.Peer) admin.PeerDisks {
 	doc := admin.PeerDisks{Peer: p.ID.String(), Name: p.Name, Disks: []admin.Disk{}}
-	if csr.Store.Machine.Level() < level.Safety {
+	if r.Store.Machine.Level() < level.Safety {
 		doc.Unknown = "not all peers are updated"
 		return doc
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, csr.Net.ScaleTimeout(disksTimeout))
+	ctx, cancel := context.WithTimeout(ctx, r.Net.ScaleTimeout(disksTimeout))
 	defer cancel()
 	var reply diskListQueryMessage
 	var list []admin.Disk
-	if p.Seen == cluster.Dead || csr.Net.Call(ctx, p.ID, &diskListQueryMessage{}, &reply) != nil ||
+	if p.Seen == cluster.Dead || r.Net.Call(ctx, p.ID, &diskListQueryMessage{}, &reply) != nil ||
 		json.Unmarshal(reply.Doc, &list) != nil {
 		doc.Unknown = "it does not answer"
 		return doc
@@ -122,49 +122,49 @@ func (csr *ClusterStatusReporter) queryPeerDisks(ctx context.Context, p cluster.
 }
 
 // AddDisk implements admin.ManagedPeer.
-func (csr *ClusterStatusReporter) AddDisk(_ context.Context, req admin.DiskAsk) (admin.Disk, error) {
-	if csr.Store.Machine.Level() < level.Safety {
+func (r *ClusterStatusReporter) AddDisk(_ context.Context, req admin.DiskAsk) (admin.Disk, error) {
+	if r.Store.Machine.Level() < level.Safety {
 		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "all peers must be updated first: %s",
-			cmp.Or(csr.Levels.HeldBack(), "the leader has not noticed that yet")),
+			cmp.Or(r.Levels.HeldBack(), "the leader has not noticed that yet")),
 			"install the newest dfs on every peer")
 	}
-	if self, _ := csr.Roster.Member(csr.ID.ID()); self.NoStore {
+	if self, _ := r.Roster.Member(r.ID.ID()); self.NoStore {
 		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "this peer stores nothing"),
 			"dfsd config set no-store false")
 	}
 
-	id, err := csr.Upkeep.Blocks.Add(disks.DiskSpec{Path: req.Path, Limit: req.Bytes})
+	id, err := r.Upkeep.Blocks.Add(disks.DiskSpec{Path: req.Path, Limit: req.Bytes})
 	if err != nil {
 		return admin.Disk{}, err
 	}
-	i, err := csr.Upkeep.Blocks.Find(id)
+	i, err := r.Upkeep.Blocks.Find(id)
 	return DescribeDisk(i), err
 }
 
 // RaiseCapacity implements admin.ManagedPeer.
-func (csr *ClusterStatusReporter) RaiseCapacity(_ context.Context, bytes int64) error {
-	return csr.Upkeep.Blocks.RaiseCapacity(bytes)
+func (r *ClusterStatusReporter) RaiseCapacity(_ context.Context, bytes int64) error {
+	return r.Upkeep.Blocks.RaiseCapacity(bytes)
 }
 
 // RemoveDisk implements admin.ManagedPeer.
-func (csr *ClusterStatusReporter) RemoveDisk(ctx context.Context, req admin.DiskAsk) (admin.Disk, error) {
-	info, err := csr.Upkeep.Blocks.Find(req.Path)
+func (r *ClusterStatusReporter) RemoveDisk(ctx context.Context, req admin.DiskAsk) (admin.Disk, error) {
+	info, err := r.Upkeep.Blocks.Find(req.Path)
 	if err == nil {
-		err = csr.Upkeep.RemoveDisk(ctx, info, req.ForceLost)
+		err = r.Upkeep.RemoveDisk(ctx, info, req.ForceLost)
 	}
 	if err != nil {
 		return admin.Disk{}, err
 	}
-	if now, err := csr.Upkeep.Blocks.Find(info.ID); err == nil {
+	if now, err := r.Upkeep.Blocks.Find(info.ID); err == nil {
 		return DescribeDisk(now), nil
 	}
 	return admin.Disk{ID: info.ID, Path: info.Path, State: admin.DiskRemoved, Problem: info.Problem}, nil
 }
 
 // diskMetrics returns the metrics of this peer's disks.
-func (csr *ClusterStatusReporter) diskMetrics() (metrics []admin.Metric) {
+func (r *ClusterStatusReporter) diskMetrics() (metrics []admin.Metric) {
 	seen := map[string]bool{}
-	for _, d := range csr.localDisks() {
+	for _, d := range r.localDisks() {
 		if seen[d.Path] { // a series must be unique
 			continue
 		}

@@ -14,16 +14,16 @@ import (
 )
 
 // failedSavesStatus returns the files whose old texts the trash holds. It is zero while the state cannot be read.
-func (csr *ClusterStatusReporter) failedSavesStatus(ctx context.Context) admin.FailedSaves {
-	v := csr.Store.FullView(0)
+func (r *ClusterStatusReporter) failedSavesStatus(ctx context.Context) admin.FailedSaves {
+	v := r.Store.FullView(0)
 	defer v.Close()
 	saves, _ := v.FailedSaves()
-	return describeFailedSaves(ctx, v, actorOf(ctx, csr.Snapshotter.IDs, csr.Roster.Role()), saves,
-		csr.Store.Cramped.Load())
+	return describeFailedSaves(ctx, v, actorOf(ctx, r.Snapshotter.IDs, r.Roster.Role()), saves,
+		r.Store.Cramped.Load())
 }
 
 // describeHeldSaves returns the files whose texts stay when the caller empties a directory.
-func (fas *FileAdminService) describeHeldSaves(
+func (svc *FileAdminService) describeHeldSaves(
 	ctx context.Context, v *meta.MaintenanceQueryView, heldEntries []trash.PathEntry,
 ) (admin.FailedSaves, error) {
 	files := map[meta.Ino]bool{}
@@ -32,7 +32,7 @@ func (fas *FileAdminService) describeHeldSaves(
 	}
 	saves, err := v.FailedSaves()
 	saves = slices.DeleteFunc(saves, func(s meta.IncompletelySavedFile) bool { return !files[s.File.Ino] })
-	return describeFailedSaves(ctx, v, fas.callerOf(ctx), saves, fas.Store.Cramped.Load()), err
+	return describeFailedSaves(ctx, v, svc.callerOf(ctx), saves, svc.Store.Cramped.Load()), err
 }
 
 // describeFailedSaves counts all saves. It names a file only to its owner, and to users who may read its old text.

@@ -13,11 +13,11 @@ import (
 )
 
 // farStatus returns how far a peer is behind, or nil if it is not far.
-func (csr *ClusterStatusReporter) farStatus(p cluster.Peer) *admin.FarStatus {
-	if p.CopyLater == 0 || !slices.Contains(placement.RedundancyCheckerFor(csr.Roster.View()).FarMembers(), p.ID) {
+func (r *ClusterStatusReporter) farStatus(p cluster.Peer) *admin.FarStatus {
+	if p.CopyLater == 0 || !slices.Contains(placement.RedundancyCheckerFor(r.Roster.View()).FarMembers(), p.ID) {
 		return nil
 	}
-	safety := csr.Store.Safety()
+	safety := r.Store.Safety()
 	status := &admin.FarStatus{BytesPerSecond: p.CopyLater, BehindBytes: safety.Late[p.ID].Bytes(),
 		ExcludedBytes: safety.KeptNear.Bytes()}
 	status.Full = status.BehindBytes > 0 && placement.LacksRoom(&p,
@@ -25,17 +25,17 @@ func (csr *ClusterStatusReporter) farStatus(p cluster.Peer) *admin.FarStatus {
 	if status.BehindBytes > 0 && p.BehindSince != 0 {
 		status.BehindSince = new(time.Unix(0, p.BehindSince).UTC())
 	}
-	csr.describeFarState(status, p)
+	r.describeFarState(status, p)
 	return status
 }
 
 // describeFarState sets the time of the whole state that a far peer has, or the reason why it has none.
-func (csr *ClusterStatusReporter) describeFarState(status *admin.FarStatus, p cluster.Peer) {
-	v := csr.Store.FullView(0)
+func (r *ClusterStatusReporter) describeFarState(status *admin.FarStatus, p cluster.Peer) {
+	v := r.Store.FullView(0)
 	defer v.Close()
 
 	states, err := v.FarStates()
-	hints := csr.Roster.AllHints()[p.ID] // the log never learns of a bad copy that is the only one
+	hints := r.Roster.AllHints()[p.ID] // the log never learns of a bad copy that is the only one
 	switch newestState := states.NewestOn(p.ID); {
 	case err != nil:
 		status.NoState = "the metadata cannot be read here"
@@ -46,13 +46,13 @@ func (csr *ClusterStatusReporter) describeFarState(status *admin.FarStatus, p cl
 		status.StateCurrent = states.Current && newestState == states.Newest()
 	case newestState != nil:
 		status.NoState = "its last one may have gaps, after lost copies or a change of a layout"
-	case csr.Store.Machine.Level() < level.Programs:
+	case r.Store.Machine.Level() < level.Programs:
 		status.NoState = "all peers must be updated first"
 	case status.Full:
 		status.NoState = "it is too full for the first one"
 	case !p.Available():
 		status.NoState = "it is away, and has not got the first one"
-	case hasLostFarData(v, csr.Roster.View()):
+	case hasLostFarData(v, r.Roster.View()):
 		status.NoState = "lost bytes hold it up; dfsctl fsck names the files"
 	case len(states.List) == 0 && states.Last != 0:
 		status.NoState = "the last one has given way or become a snapshot; the next begins within an hour"
@@ -91,9 +91,9 @@ func farTrouble(peers []admin.PeerStatus) string {
 }
 
 // staysOffFarPeers reports whether there are far peers, and data with the layout layout will not be on them in the end.
-func (fas *FileAdminService) staysOffFarPeers(checker *placement.RedundancyChecker, layout placement.Layout) bool {
+func (svc *FileAdminService) staysOffFarPeers(checker *placement.RedundancyChecker, layout placement.Layout) bool {
 	willBeStriped := layout.IsStriped() && int(layout.Data)+int(layout.Parity) <= checker.MemberCount()
-	stripesStay := fas.Machine.Level() < level.Programs
+	stripesStay := svc.Machine.Level() < level.Programs
 	return len(checker.FarMembers()) > 0 &&
 		((willBeStriped && stripesStay) || len(checker.FarMembersFor(layout.Goal())) == 0)
 }

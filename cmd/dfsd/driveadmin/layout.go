@@ -22,8 +22,8 @@ import (
 const layoutChangesMax = 64 // maximum of files whose layout changes at once
 
 // ConvertLayout implements admin.ManagedPeer.
-func (fas *FileAdminService) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
-	top, err := fas.lookupDir(ctx, path)
+func (svc *FileAdminService) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
+	top, err := svc.lookupDir(ctx, path)
 	if err != nil {
 		return admin.Conversion{}, err
 	}
@@ -31,7 +31,7 @@ func (fas *FileAdminService) ConvertLayout(ctx context.Context, path string) (ad
 	files := []meta.Ino{} // nil would convert the whole drive
 	var changes errgroup.Group
 	changes.SetLimit(layoutChangesMax)
-	_, err = fas.walkBelow(ctx, top, func(i meta.Inode, linkedOutside bool) {
+	_, err = svc.walkBelow(ctx, top, func(i meta.Inode, linkedOutside bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
@@ -41,25 +41,25 @@ func (fas *FileAdminService) ConvertLayout(ctx context.Context, path string) (ad
 			want = i.Layout.MovedTo(top.Layout, true)
 		}
 		if i.Layout != want && (i.Type == meta.File || i.Type == meta.Dir) {
-			changes.Go(func() error { return ignoreNotExist(fas.changeLayout(ctx, i.Ino, want)) })
+			changes.Go(func() error { return ignoreNotExist(svc.changeLayout(ctx, i.Ino, want)) })
 		}
 	})
 	if err = errors.Join(err, changes.Wait()); err != nil {
 		return admin.Conversion{}, err
 	}
 
-	if role := fas.Roster.Role(); role != cluster.Admin {
+	if role := svc.Roster.Role(); role != cluster.Admin {
 		// The log would refuse the new stripes and packs, and the other peers would refuse to delete them.
 		return admin.Conversion{}, fault.Advise(fault.New("convert", fault.Permission,
 			"the files have the layout now, but a peer with the role %s cannot convert them", role),
 			"wait until the leader does it, an hour after their last write; or use an admin's machine")
 	}
-	return conversionOf(fas.Rewrites.RequestConversion(path, files))
+	return conversionOf(svc.Rewrites.RequestConversion(path, files))
 }
 
 // Conversion implements admin.ManagedPeer.
-func (fas *FileAdminService) Conversion(_ context.Context, path string) (admin.Conversion, error) {
-	return conversionOf(fas.Rewrites.ConversionStatus(path))
+func (svc *FileAdminService) Conversion(_ context.Context, path string) (admin.Conversion, error) {
+	return conversionOf(svc.Rewrites.ConversionStatus(path))
 }
 
 func conversionOf(r rewrite.ConvertStatus, err error) (admin.Conversion, error) {
@@ -68,8 +68,8 @@ func conversionOf(r rewrite.ConvertStatus, err error) (admin.Conversion, error) 
 }
 
 // PlanLayout implements admin.ManagedPeer.
-func (fas *FileAdminService) PlanLayout(ctx context.Context, path, text string) (admin.LayoutPlan, error) {
-	top, err := fas.lookupDir(ctx, path)
+func (svc *FileAdminService) PlanLayout(ctx context.Context, path, text string) (admin.LayoutPlan, error) {
+	top, err := svc.lookupDir(ctx, path)
 	if err != nil {
 		return admin.LayoutPlan{}, err
 	}
@@ -83,17 +83,17 @@ func (fas *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 		return admin.LayoutPlan{}, err
 	}
 
-	checker := placement.RedundancyCheckerFor(fas.Roster.View())
+	checker := placement.RedundancyCheckerFor(svc.Roster.View())
 	plan := layoutCost(layout, checker.MemberCount())
-	if far := len(checker.FarMembers()); !fas.staysOffFarPeers(checker, layout) {
+	if far := len(checker.FarMembers()); !svc.staysOffFarPeers(checker, layout) {
 		plan.Space += float64(far)
 		plan.Failures += far
 	}
 	plan.Path = path
-	plan.Layout = fas.describeLayout(layout)
+	plan.Layout = svc.describeLayout(layout)
 
 	var files []meta.Ino
-	unlistedDirs, err := fas.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
+	unlistedDirs, err := svc.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
@@ -106,7 +106,7 @@ func (fas *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 			"contents are left out", plan.Layout.Note, unlistedDirs), "; ")
 	}
 
-	v, err := fas.Store.NewestFullView()
+	v, err := svc.Store.NewestFullView()
 	if err != nil {
 		return plan, err
 	}
@@ -161,8 +161,8 @@ func layoutCost(layout placement.Layout, members int) admin.LayoutPlan {
 }
 
 // lookupDir returns the inode that a path names, which must be a directory.
-func (fas *FileAdminService) lookupDir(ctx context.Context, path string) (top meta.Inode, err error) {
-	err = fas.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
+func (svc *FileAdminService) lookupDir(ctx context.Context, path string) (top meta.Inode, err error) {
+	err = svc.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
 		top = i
 		if i.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "a layout is a directory's")
@@ -175,10 +175,10 @@ func (fas *FileAdminService) lookupDir(ctx context.Context, path string) (top me
 // walkBelow calls fn for all files and directories below a directory, once for each inode. linkedOutside says that a
 // file also has a name outside. It leaves out the contents of the directories that the user may not list, and counts
 // these.
-func (fas *FileAdminService) walkBelow(
+func (svc *FileAdminService) walkBelow(
 	ctx context.Context, top meta.Inode, fn func(i meta.Inode, linkedOutside bool),
 ) (int, error) {
-	user := actorOf(ctx, fas.IDs, fas.Roster.Role())
+	user := actorOf(ctx, svc.IDs, svc.Roster.Role())
 	unlistedDirs := 0
 	hardLinkedFiles := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen
 	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
@@ -187,7 +187,7 @@ func (fas *FileAdminService) walkBelow(
 				return unlistedDirs, fault.WrapKind("layout", fault.Canceled, err)
 			}
 
-			v, err := fas.Store.NewestFullView()
+			v, err := svc.Store.NewestFullView()
 			if err != nil {
 				return unlistedDirs, err
 			}
@@ -232,18 +232,18 @@ func (fas *FileAdminService) walkBelow(
 }
 
 // changeLayout changes the layout of a file or directory, but not its timestamps.
-func (fas *FileAdminService) changeLayout(ctx context.Context, ino meta.Ino, layout placement.Layout) error {
+func (svc *FileAdminService) changeLayout(ctx context.Context, ino meta.Ino, layout placement.Layout) error {
 	set := meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: layout}
-	_, err := fas.setAttr(ctx, set)
+	_, err := svc.setAttr(ctx, set)
 	return err
 }
 
-func (fas *FileAdminService) setAttr(ctx context.Context, set meta.SetAttr) (meta.Result, error) {
-	if fas.Delegations == nil {
-		return fas.Store.Apply(ctx, set)
+func (svc *FileAdminService) setAttr(ctx context.Context, set meta.SetAttr) (meta.Result, error) {
+	if svc.Delegations == nil {
+		return svc.Store.Apply(ctx, set)
 	}
-	if err := fas.Delegations.GiveUp(ctx, set.Ino); err != nil { // with commit=close it is never delegated
+	if err := svc.Delegations.GiveUp(ctx, set.Ino); err != nil { // with commit=close it is never delegated
 		return meta.Result{}, err
 	}
-	return fas.Delegations.Apply(ctx, set)
+	return svc.Delegations.Apply(ctx, set)
 }

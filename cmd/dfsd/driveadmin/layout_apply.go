@@ -10,19 +10,19 @@ import (
 )
 
 // ApplyLayouts implements admin.ManagedPeer.
-func (fas *FileAdminService) ApplyLayouts(ctx context.Context, path string) (admin.Conversion, error) {
-	if role := fas.Roster.Role(); role != cluster.Admin {
+func (svc *FileAdminService) ApplyLayouts(ctx context.Context, path string) (admin.Conversion, error) {
+	if role := svc.Roster.Role(); role != cluster.Admin {
 		return admin.Conversion{}, fault.New("convert", fault.Permission, "this peer has the role %s", role)
 	}
-	if fas.FS != nil { // a paused writer has open files, and a conversion sees only their committed bytes
-		_ = fas.FS.LogAll(ctx) // a flush that fails may need the room that the conversion makes
+	if svc.FS != nil { // a paused writer has open files, and a conversion sees only their committed bytes
+		_ = svc.FS.LogAll(ctx) // a flush that fails may need the room that the conversion makes
 	}
-	top, err := fas.lookupDir(ctx, path)
+	top, err := svc.lookupDir(ctx, path)
 	if err != nil {
 		return admin.Conversion{}, err
 	}
 	files := []meta.Ino{} // nil would convert the whole drive
-	_, err = fas.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
+	_, err = svc.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
 		if i.Type == meta.File && i.Layout.IsStriped() {
 			files = append(files, i.Ino)
 		}
@@ -30,5 +30,5 @@ func (fas *FileAdminService) ApplyLayouts(ctx context.Context, path string) (adm
 	if err != nil {
 		return admin.Conversion{}, err
 	}
-	return conversionOf(fas.Rewrites.RequestConversion(path, files))
+	return conversionOf(svc.Rewrites.RequestConversion(path, files))
 }

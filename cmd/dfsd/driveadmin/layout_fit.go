@@ -15,36 +15,36 @@ import (
 const unmetPage = 4 << 10 // extents or inodes per view
 
 // FitLayouts implements admin.ManagedPeer.
-func (fas *FileAdminService) FitLayouts(ctx context.Context, yes bool) (admin.UnmetLayouts, error) {
-	if _, err := fas.Flushes.FlushAll(ctx); err != nil {
+func (svc *FileAdminService) FitLayouts(ctx context.Context, yes bool) (admin.UnmetLayouts, error) {
+	if _, err := svc.Flushes.FlushAll(ctx); err != nil {
 		return admin.UnmetLayouts{}, err
 	}
 	if !yes {
-		return fas.previewFit(ctx)
+		return svc.previewFit(ctx)
 	}
 
-	lowered, err := fas.lowerLayouts(ctx)
+	lowered, err := svc.lowerLayouts(ctx)
 	if err != nil {
 		return admin.UnmetLayouts{}, err
 	}
-	if err := fas.lowerGoals(ctx); err != nil {
+	if err := svc.lowerGoals(ctx); err != nil {
 		return admin.UnmetLayouts{}, err
 	}
 
-	doc, err := fas.UnmetLayouts(ctx, 0)
+	doc, err := svc.UnmetLayouts(ctx, 0)
 	doc.Lowered = lowered
 	return doc, err
 }
 
 // previewFit counts the layouts that FitLayouts would lower. They include those of directories without data.
-func (fas *FileAdminService) previewFit(ctx context.Context) (admin.UnmetLayouts, error) {
-	doc, err := fas.UnmetLayouts(ctx, 0)
+func (svc *FileAdminService) previewFit(ctx context.Context) (admin.UnmetLayouts, error) {
+	doc, err := svc.UnmetLayouts(ctx, 0)
 	if err != nil {
 		return doc, err
 	}
 
 	for after := meta.Ino(0); ; {
-		err := fas.withPageView(ctx, func(v *meta.MaintenanceQueryView) (err error) {
+		err := svc.withPageView(ctx, func(v *meta.MaintenanceQueryView) (err error) {
 			var inodes []meta.Inode
 			inodes, after, err = v.UnmetLayouts(after, unmetPage)
 			doc.Pending += len(inodes)
@@ -57,11 +57,11 @@ func (fas *FileAdminService) previewFit(ctx context.Context) (admin.UnmetLayouts
 }
 
 // withPageView runs one step of a long walk on the newest state.
-func (fas *FileAdminService) withPageView(ctx context.Context, fn func(*meta.MaintenanceQueryView) error) error {
+func (svc *FileAdminService) withPageView(ctx context.Context, fn func(*meta.MaintenanceQueryView) error) error {
 	if err := ctx.Err(); err != nil {
 		return fault.WrapKind("layout", fault.KindOfContext(ctx), err)
 	}
-	v, err := fas.Store.NewestFullView()
+	v, err := svc.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
@@ -70,10 +70,10 @@ func (fas *FileAdminService) withPageView(ctx context.Context, fn func(*meta.Mai
 }
 
 // lowerLayouts makes the layouts of all inodes fit the members, and counts those that it has changed.
-func (fas *FileAdminService) lowerLayouts(ctx context.Context) (count int, err error) {
+func (svc *FileAdminService) lowerLayouts(ctx context.Context) (count int, err error) {
 	for after := meta.Ino(0); ; {
 		var ops []meta.Op
-		err := fas.withPageView(ctx, func(v *meta.MaintenanceQueryView) (err error) {
+		err := svc.withPageView(ctx, func(v *meta.MaintenanceQueryView) (err error) {
 			var inodes []meta.Inode
 			if inodes, after, err = v.UnmetLayouts(after, unmetPage); err == nil {
 				ops, err = planLowering(v, inodes)
@@ -89,9 +89,9 @@ func (fas *FileAdminService) lowerLayouts(ctx context.Context) (count int, err e
 		for _, op := range ops {
 			changes.Go(func() (err error) {
 				if set, ok := op.(meta.SetAttr); ok {
-					_, err = fas.setAttr(ctx, set)
+					_, err = svc.setAttr(ctx, set)
 				} else {
-					_, err = fas.Store.Apply(ctx, op)
+					_, err = svc.Store.Apply(ctx, op)
 				}
 				if errors.Is(err, fault.Stale) { // the inode is gone
 					return nil
@@ -130,14 +130,14 @@ func planLowering(v *meta.MaintenanceQueryView, inodes []meta.Inode) (ops []meta
 
 // lowerGoals makes the extents that ask for too much follow the layouts of their files. The leader would do that only
 // later, and not for versions in the trash.
-func (fas *FileAdminService) lowerGoals(ctx context.Context) error {
+func (svc *FileAdminService) lowerGoals(ctx context.Context) error {
 	var after meta.ExtentScanCursor
 	var lastFirst meta.FileOffset
 	for {
 		var spots []meta.FileOffset
 		var next meta.ExtentScanCursor
 		var done bool
-		err := fas.withPageView(ctx, func(v *meta.MaintenanceQueryView) (err error) {
+		err := svc.withPageView(ctx, func(v *meta.MaintenanceQueryView) (err error) {
 			var unmet []meta.UnderReplicated
 			if unmet, next, done, err = v.UnmetExtents(after, unmetPage); err == nil {
 				spots, err = outdatedGoals(v, unmet)
@@ -151,7 +151,7 @@ func (fas *FileAdminService) lowerGoals(ctx context.Context) error {
 			return err
 		case len(spots) > 0 && spots[0] != lastFirst:
 			lastFirst = spots[0]
-			if _, err := fas.Store.Apply(ctx, meta.UpdateReplicaGoals{Spots: spots}); err != nil {
+			if _, err := svc.Store.Apply(ctx, meta.UpdateReplicaGoals{Spots: spots}); err != nil {
 				return err
 			}
 		case done:

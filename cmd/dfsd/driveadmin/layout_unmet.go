@@ -16,9 +16,9 @@ import (
 const unmetNamedMax = 5 // paths in a report
 
 // UnmetLayouts implements admin.ManagedPeer.
-func (fas *FileAdminService) UnmetLayouts(ctx context.Context, limit time.Duration) (admin.UnmetLayouts, error) {
-	doc := admin.UnmetLayouts{Bytes: fas.Store.Safety().Unmet.Bytes(),
-		CopiesMax: placement.RedundancyCheckerFor(fas.Roster.View()).CopiesMax()}
+func (svc *FileAdminService) UnmetLayouts(ctx context.Context, limit time.Duration) (admin.UnmetLayouts, error) {
+	doc := admin.UnmetLayouts{Bytes: svc.Store.Safety().Unmet.Bytes(),
+		CopiesMax: placement.RedundancyCheckerFor(svc.Roster.View()).CopiesMax()}
 	if doc.Bytes == 0 {
 		return doc, nil
 	}
@@ -30,11 +30,11 @@ func (fas *FileAdminService) UnmetLayouts(ctx context.Context, limit time.Durati
 		defer cancel()
 	}
 
-	search := unmetSearch{user: fas.viewerOf(ctx), users: fas.IDs.Users, trashed: map[meta.Ino]bool{}}
+	search := unmetSearch{user: svc.viewerOf(ctx), users: svc.IDs.Users, trashed: map[meta.Ino]bool{}}
 	var err error
 	var after meta.ExtentScanCursor
 	for done := false; !done && !search.isFull() && err == nil; {
-		err = fas.withPageView(searchCtx, func(v *meta.MaintenanceQueryView) (err error) {
+		err = svc.withPageView(searchCtx, func(v *meta.MaintenanceQueryView) (err error) {
 			var unmet []meta.UnderReplicated
 			if unmet, after, done, err = v.UnmetExtents(after, unmetPage); err != nil {
 				return err
@@ -43,7 +43,7 @@ func (fas *FileAdminService) UnmetLayouts(ctx context.Context, limit time.Durati
 		})
 	}
 	if err == nil {
-		err = fas.withPageView(searchCtx, func(v *meta.MaintenanceQueryView) error {
+		err = svc.withPageView(searchCtx, func(v *meta.MaintenanceQueryView) error {
 			return search.nameTrashed(searchCtx, v)
 		})
 	}

@@ -23,16 +23,16 @@ const (
 type unresponsiveSessionSet map[uint64]bool
 
 // Locks implements admin.ManagedPeer.
-func (fas *FileAdminService) Locks(ctx context.Context, path string) (doc admin.Locks, err error) {
+func (svc *FileAdminService) Locks(ctx context.Context, path string) (doc admin.Locks, err error) {
 	doc.Files = []admin.LockedFile{}
 	if path == "" {
-		return fas.allLocks(ctx, doc)
+		return svc.allLocks(ctx, doc)
 	}
-	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
+	err = svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
 		if i.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it, or none for all")
 		}
-		f, err := fas.locksOf(ctx, v, i.Ino, unresponsiveSessionSet{})
+		f, err := svc.locksOf(ctx, v, i.Ino, unresponsiveSessionSet{})
 		f.Path = path
 		doc.Files = append(doc.Files, f)
 		return err
@@ -40,8 +40,8 @@ func (fas *FileAdminService) Locks(ctx context.Context, path string) (doc admin.
 	return doc, err
 }
 
-func (fas *FileAdminService) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks, error) {
-	v, err := fas.Store.NewestFullView()
+func (svc *FileAdminService) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks, error) {
+	v, err := svc.Store.NewestFullView()
 	if err != nil {
 		return doc, err
 	}
@@ -56,10 +56,10 @@ func (fas *FileAdminService) allLocks(ctx context.Context, doc admin.Locks) (adm
 		inos = inos[:admin.LockedMax]
 	}
 
-	user := fas.viewerOf(ctx)
+	user := svc.viewerOf(ctx)
 	silentSessions := unresponsiveSessionSet{}
 	for _, ino := range inos {
-		f, err := fas.locksOf(ctx, v, ino, silentSessions)
+		f, err := svc.locksOf(ctx, v, ino, silentSessions)
 		if err != nil {
 			return doc, err
 		}
@@ -71,19 +71,19 @@ func (fas *FileAdminService) allLocks(ctx context.Context, doc admin.Locks) (adm
 	return doc, nil
 }
 
-func (fas *FileAdminService) locksOf(
+func (svc *FileAdminService) locksOf(
 	ctx context.Context, v *meta.MaintenanceQueryView, ino meta.Ino, silentSessions unresponsiveSessionSet,
 ) (file admin.LockedFile, err error) {
 	file = admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{}, Waiting: []admin.Lock{}}
 	table, err := v.Locks(ino)
-	if err == nil && fas.FS != nil {
-		table, err = fas.resolveReservations(ctx, ino, table, silentSessions)
+	if err == nil && svc.FS != nil {
+		table, err = svc.resolveReservations(ctx, ino, table, silentSessions)
 	}
 	if err != nil {
 		return file, err
 	}
 
-	err = fas.Store.ReadFacts(func(facts state.View) error {
+	err = svc.Store.ReadFacts(func(facts state.View) error {
 		for _, l := range table.Held {
 			x, err := describeLock(facts, l)
 			if err != nil {
@@ -106,7 +106,7 @@ func (fas *FileAdminService) locksOf(
 // resolveReservations returns the locks of an inode that programs have. In table, which is from the log, a mount may
 // have a reservation instead of locks that it granted itself. This mount knows its own, and others bring theirs into
 // the log.
-func (fas *FileAdminService) resolveReservations(
+func (svc *FileAdminService) resolveReservations(
 	ctx context.Context, ino meta.Ino, table lock.Table, silentSessions unresponsiveSessionSet,
 ) (lock.Table, error) {
 	for range reservationTries {
@@ -115,15 +115,15 @@ func (fas *FileAdminService) resolveReservations(
 		}
 		for _, l := range table.Held { // several mounts may have shared reservations
 			session := l.Owner.Session
-			if l.Owner.ID != lock.Reservation || session == fas.Session.ID.Load() || silentSessions[session] {
+			if l.Owner.ID != lock.Reservation || session == svc.Session.ID.Load() || silentSessions[session] {
 				continue
 			}
-			recallCtx, cancel := context.WithTimeout(ctx, fas.Net.ScaleTimeout(reservationTimeout))
-			silentSessions[session] = fas.recallDelegation(recallCtx, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
+			recallCtx, cancel := context.WithTimeout(ctx, svc.Net.ScaleTimeout(reservationTimeout))
+			silentSessions[session] = svc.recallDelegation(recallCtx, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
 			cancel()
 		}
 		var err error
-		if table, err = fas.FS.Locks().Table(ino); err != nil {
+		if table, err = svc.FS.Locks().Table(ino); err != nil {
 			return table, err
 		}
 	}

@@ -13,10 +13,10 @@ import (
 )
 
 // Metrics implements admin.ManagedPeer.
-func (csr *ClusterStatusReporter) Metrics() []admin.Metric {
-	logStatus := csr.Store.Group.Status()
-	usage := csr.Store.Usage()
-	storeUsage := csr.Upkeep.Blocks.Usage()
+func (r *ClusterStatusReporter) Metrics() []admin.Metric {
+	logStatus := r.Store.Group.Status()
+	usage := r.Store.Usage()
+	storeUsage := r.Upkeep.Blocks.Usage()
 	out := []admin.Metric{
 		{Name: "dfs_raft_term", Help: "Term of the log.", Value: float64(logStatus.Term)},
 		{Name: "dfs_raft_applied_index", Help: "Newest log index applied here.", Value: float64(logStatus.Applied)},
@@ -30,46 +30,46 @@ func (csr *ClusterStatusReporter) Metrics() []admin.Metric {
 			Value: float64(usage.Blocks) * blockstore.Size},
 		{Name: "dfs_extents", Help: "Extents of the drive.", Value: float64(usage.Extents)},
 		{Name: "dfs_below_target_bytes", Help: "Another name for dfs_bytes_below_target; prefer that one.",
-			Value: float64(csr.Store.UnderReplicatedBytes())},
+			Value: float64(r.Store.UnderReplicatedBytes())},
 		{Name: "dfs_defragmented_bytes_total", Help: "Bytes this peer has rewritten as fewer, larger extents.",
-			Counter: true, Value: float64(csr.Rewrites.DefragmentedBytes())},
+			Counter: true, Value: float64(r.Rewrites.DefragmentedBytes())},
 		{Name: "dfs_store_live_bytes", Help: "Bytes of live blocks in this peer's store.",
 			Value: float64(storeUsage.Live)},
 		{Name: "dfs_store_disk_bytes", Help: "Bytes the store's files take.", Value: float64(storeUsage.Disk)},
 	}
 
-	out = append(out, scrubService{csr.Upkeep}.replicaMetrics()...)
-	out = append(out, csr.diskMetrics()...)
-	out = append(out, csr.trashMetrics()...)
-	out = append(out, csr.Pinner.metrics()...)
-	out = append(out, csr.Plane.Metrics()...)
-	out = append(out, snapshotMetrics(csr.Snapshotter.SnapshotStatus())...)
-	out = append(out, mountMetrics(csr.Mounted.RequestStats())...)
+	out = append(out, scrubService{r.Upkeep}.replicaMetrics()...)
+	out = append(out, r.diskMetrics()...)
+	out = append(out, r.trashMetrics()...)
+	out = append(out, r.Pinner.metrics()...)
+	out = append(out, r.Plane.Metrics()...)
+	out = append(out, snapshotMetrics(r.Snapshotter.SnapshotStatus())...)
+	out = append(out, mountMetrics(r.Mounted.RequestStats())...)
 
-	if csr.Mounted.FS != nil {
-		delegations := csr.Mounted.Delegations.Status()
+	if r.Mounted.FS != nil {
+		delegations := r.Mounted.Delegations.Status()
 		out = append(out,
 			admin.Metric{Name: "dfs_dirty_bytes", Help: "Bytes written here and not yet placed.",
-				Value: float64(csr.Mounted.FS.DirtyBytes())},
+				Value: float64(r.Mounted.FS.DirtyBytes())},
 			admin.Metric{Name: "dfs_delegated_inodes", Help: "Inodes this mount has to itself.",
 				Value: float64(delegations.Held)},
 			admin.Metric{Name: "dfs_delegated_queue", Help: "Changes made in them that are not in the log yet.",
 				Value: float64(delegations.Queue)},
 			admin.Metric{Name: "dfs_journal_bytes", Help: "Size of the journal of those.",
-				Value: float64(csr.Mounted.Journal.Size())})
+				Value: float64(r.Mounted.Journal.Size())})
 	}
 
-	for _, p := range csr.Roster.View().Peers {
-		s := csr.Pool.Stats(p.ID)
+	for _, p := range r.Roster.View().Peers {
+		s := r.Pool.Stats(p.ID)
 		label := peerLabels(p.ID, p.Name)
 		out = append(out,
 			admin.Metric{Name: "dfs_peer_put_seconds", Help: "EWMA of an acknowledged block write, disk included.",
 				Labels: label, Value: s.Put.Seconds()},
 			admin.Metric{Name: "dfs_peer_rtt_seconds", Help: "Smoothed round-trip time.", Labels: label,
-				Value: csr.Net.RTT(p.ID).Seconds()})
+				Value: r.Net.RTT(p.ID).Seconds()})
 	}
 
-	return slices.Concat(out, linkMetrics(csr.Net, csr.Roster), relayMetrics(csr.Net, csr.Roster))
+	return slices.Concat(out, linkMetrics(r.Net, r.Roster), relayMetrics(r.Net, r.Roster))
 }
 
 // peerLabels returns the labels of a series that has the name of a peer in "peer".

@@ -90,30 +90,30 @@ func pathError(path, name string, err error) error {
 
 // WithInode runs fn on the newest state, with the inode at the end of path. If an inode on the path is delegated to
 // another mount, that mount must first end the delegation. An ordinary user must have the right to search the path.
-func (fas *FileAdminService) WithInode(
+func (svc *FileAdminService) WithInode(
 	ctx context.Context, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error,
 ) error {
-	return fas.withInodeAs(ctx, actorOf(ctx, fas.IDs, fas.Roster.Role()), path, fn)
+	return svc.withInodeAs(ctx, actorOf(ctx, svc.IDs, svc.Roster.Role()), path, fn)
 }
 
 // withInodeAs is WithInode for a user, who must have the right to search the directories on the way.
-func (fas *FileAdminService) withInodeAs(
+func (svc *FileAdminService) withInodeAs(
 	ctx context.Context, user requestingUser, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error,
 ) error {
 	for caughtUp := false; ; {
-		if fas.Delegations != nil {
-			if err := fas.Delegations.WaitLogged(ctx); err != nil {
+		if svc.Delegations != nil {
+			if err := svc.Delegations.WaitLogged(ctx); err != nil {
 				return err
 			}
 		}
 
-		v, err := fas.Store.NewestFullView()
+		v, err := svc.Store.NewestFullView()
 		if err != nil {
 			return err
 		}
 
-		inode, err := resolvePath(permissionCheckedView{v, user}, path, fas.isOwnDelegation)
-		if err == nil && (inode.DelegatedTo == 0 || fas.isOwnDelegation(inode)) {
+		inode, err := resolvePath(permissionCheckedView{v, user}, path, svc.isOwnDelegation)
+		if err == nil && (inode.DelegatedTo == 0 || svc.isOwnDelegation(inode)) {
 			err = fn(v, inode)
 			v.Close()
 			return err
@@ -122,13 +122,13 @@ func (fas *FileAdminService) withInodeAs(
 
 		// Another machine may just have created the name, so the lookup is repeated once after catching up.
 		if errors.Is(err, fault.NotExist) && !caughtUp {
-			fas.catchUp(ctx)
+			svc.catchUp(ctx)
 			caughtUp = true
 			continue
 		}
 
 		if err == nil {
-			err = fas.recallDelegation(ctx, inode)
+			err = svc.recallDelegation(ctx, inode)
 		}
 		if err != nil {
 			return err
@@ -138,36 +138,36 @@ func (fas *FileAdminService) withInodeAs(
 
 // catchUp waits for changes that have returned on other machines. They wait only until this mount has dropped its
 // caches, and not until the state has them. A peer that is cut off goes on with the state that it has.
-func (fas *FileAdminService) catchUp(ctx context.Context) {
-	if fas.Store.Group.Status().Leader.IsZero() {
+func (svc *FileAdminService) catchUp(ctx context.Context) {
+	if svc.Store.Group.Status().Leader.IsZero() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, fas.Net.ScaleTimeout(catchUpTimeout))
+	ctx, cancel := context.WithTimeout(ctx, svc.Net.ScaleTimeout(catchUpTimeout))
 	defer cancel()
-	_ = fas.Store.Barrier(ctx)
+	_ = svc.Store.Barrier(ctx)
 }
 
 // catchUpUnmounted is catchUp on a peer without a mount, for which no change waits at all.
-func (fas *FileAdminService) catchUpUnmounted(ctx context.Context) {
-	if fas.FS == nil {
-		fas.catchUp(ctx)
+func (svc *FileAdminService) catchUpUnmounted(ctx context.Context) {
+	if svc.FS == nil {
+		svc.catchUp(ctx)
 	}
 }
 
 // isOwnDelegation reports whether an inode is delegated to this daemon's own mount. If so, the state has all its
 // flushed changes after a call of WaitLogged.
-func (fas *FileAdminService) isOwnDelegation(i meta.Inode) bool {
-	return fas.FS != nil && i.DelegatedTo == fas.Session.ID.Load()
+func (svc *FileAdminService) isOwnDelegation(i meta.Inode) bool {
+	return svc.FS != nil && i.DelegatedTo == svc.Session.ID.Load()
 }
 
 // recallDelegation makes a mount end its delegation of an inode. After nil, the caller should check the state again.
-func (fas *FileAdminService) recallDelegation(ctx context.Context, i meta.Inode) error {
-	if err := fas.requireQuorum("ask another machine for its changes"); err != nil {
+func (svc *FileAdminService) recallDelegation(ctx context.Context, i meta.Inode) error {
+	if err := svc.requireQuorum("ask another machine for its changes"); err != nil {
 		return err
 	}
-	recallCtx, cancel := progress.WithIdleTimeout(ctx, fas.Net.ScaleTimeout(catchUpTimeout))
+	recallCtx, cancel := progress.WithIdleTimeout(ctx, svc.Net.ScaleTimeout(catchUpTimeout))
 	defer cancel()
-	_ = fas.Recall(recallCtx, i.DelegatedTo, i.Ino) // the delegations of a dead mount end with its lease
+	_ = svc.Recall(recallCtx, i.DelegatedTo, i.Ino) // the delegations of a dead mount end with its lease
 	if !clock.Sleep(ctx, recallRetryDelay) {
 		return fault.WrapKind("look at inode", fault.Timeout, ctx.Err())
 	}
@@ -175,13 +175,13 @@ func (fas *FileAdminService) recallDelegation(ctx context.Context, i meta.Inode)
 }
 
 // requireQuorum returns an error if the log cannot grow. Unlike Store.CutOff, it also does so while the mount rests.
-func (fas *FileAdminService) requireQuorum(op string) error {
-	s := fas.Store.Group.Status()
-	absent := slices.DeleteFunc(slices.Clone(s.Voters), func(p cluster.PeerID) bool { return !fas.isSilent(p) })
+func (svc *FileAdminService) requireQuorum(op string) error {
+	s := svc.Store.Group.Status()
+	absent := slices.DeleteFunc(slices.Clone(s.Voters), func(p cluster.PeerID) bool { return !svc.isSilent(p) })
 	if !s.Leader.IsZero() || 2*len(absent) < len(s.Voters) {
 		return nil
 	}
-	err := fas.Store.CutOff.Err() // it names the voters, and its kind follows --when-cut-off
+	err := svc.Store.CutOff.Err() // it names the voters, and its kind follows --when-cut-off
 	if err == nil {
 		err = fault.Advise(fault.New(op, fault.CutOff, "too few voters answer"), "dfsctl status shows which are away")
 	}
@@ -189,9 +189,9 @@ func (fas *FileAdminService) requireQuorum(op string) error {
 }
 
 // Stat implements admin.ManagedPeer.
-func (fas *FileAdminService) Stat(ctx context.Context, path string) (stat admin.FileStat, err error) {
-	fas.catchUpUnmounted(ctx)
-	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
+func (svc *FileAdminService) Stat(ctx context.Context, path string) (stat admin.FileStat, err error) {
+	svc.catchUpUnmounted(ctx)
+	err = svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
 		extents, err := v.ExtentCount(inode.Ino)
 		if err != nil {
 			return err
@@ -203,11 +203,11 @@ func (fas *FileAdminService) Stat(ctx context.Context, path string) (stat admin.
 		stat = admin.FileStat{
 			Extents: extents,
 			Path:    path, Ino: uint64(inode.Ino), Type: typeText[inode.Type], Mode: fmt.Sprintf("%04o", inode.Mode),
-			UID: fas.IDs.Users.Here(inode.UID), GID: fas.IDs.Groups.Here(inode.GID), Nlink: inode.Nlink,
+			UID: svc.IDs.Users.Here(inode.UID), GID: svc.IDs.Groups.Here(inode.GID), Nlink: inode.Nlink,
 			Size:   inode.Size,
 			Blocks: blocks,
 			Mtime:  time.Unix(0, int64(inode.Mtime)).UTC(), Ctime: time.Unix(0, int64(inode.Ctime)).UTC(),
-			Changed: inode.Changed, Written: inode.DataGen, Layout: fas.describeLayout(inode.Layout),
+			Changed: inode.Changed, Written: inode.DataGen, Layout: svc.describeLayout(inode.Layout),
 		}
 		return nil
 	})
@@ -220,10 +220,10 @@ var typeText = map[meta.InodeType]string{
 }
 
 // describeLayout describes a requested layout, and what it means with the present number of members that store.
-func (fas *FileAdminService) describeLayout(layout placement.Layout) admin.Layout {
+func (svc *FileAdminService) describeLayout(layout placement.Layout) admin.Layout {
 	return admin.Layout{
-		Note:       fas.unfulfilledNote(layout),
-		Copies:     placement.TargetCopies(layout, len(fas.Roster.Storing())),
+		Note:       svc.unfulfilledNote(layout),
+		Copies:     placement.TargetCopies(layout, len(svc.Roster.Storing())),
 		UnitBlocks: int(layout.Unit()),
 		Policy:     string(layout.PolicyName()),
 		Zones:      int(layout.Zones),
@@ -235,12 +235,12 @@ func (fas *FileAdminService) describeLayout(layout placement.Layout) admin.Layou
 
 // unfulfilledNote describes the part of a requested layout that the present members cannot provide, or returns "". Root
 // and the peer's owner may set the layout anyway, because more members may join.
-func (fas *FileAdminService) unfulfilledNote(layout placement.Layout) string {
-	checker := placement.RedundancyCheckerFor(fas.Roster.View())
+func (svc *FileAdminService) unfulfilledNote(layout placement.Layout) string {
+	checker := placement.RedundancyCheckerFor(svc.Roster.View())
 	nearPeers := checker.MemberCount()
 	farPeers := len(checker.FarMembers())
 	var notes []string
-	if fas.staysOffFarPeers(checker, layout) {
+	if svc.staysOffFarPeers(checker, layout) {
 		notes = append(notes, "this layout keeps the data from peers with --copy-later")
 	}
 	if want := int(layout.Copies); want > nearPeers+farPeers {
@@ -252,7 +252,7 @@ func (fas *FileAdminService) unfulfilledNote(layout placement.Layout) string {
 			peerCount(nearPeers), want))
 	}
 	if want, zones := int(layout.Zones),
-		placement.RedundancyCheckerFor(placement.TreatFarAsNear(fas.Roster.View())).ZoneCount(); want >
+		placement.RedundancyCheckerFor(placement.TreatFarAsNear(svc.Roster.View())).ZoneCount(); want >
 		zones {
 		notes = append(notes, fmt.Sprintf("the peers lie in %d of %d zones: copies share zones until others join",
 			zones, want))
@@ -268,10 +268,10 @@ func peerCount(n int) string {
 }
 
 // Layout implements admin.ManagedPeer.
-func (fas *FileAdminService) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
-	fas.catchUpUnmounted(ctx)
-	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
-		l = fas.describeLayout(i.Layout)
+func (svc *FileAdminService) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
+	svc.catchUpUnmounted(ctx)
+	err = svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
+		l = svc.describeLayout(i.Layout)
 		return addTrashRule(&l, v, i)
 	})
 	return l, err
@@ -279,15 +279,15 @@ func (fas *FileAdminService) Layout(ctx context.Context, path string) (l admin.L
 
 // SetLayout implements admin.ManagedPeer. New files and directories in it get the whole layout. Existing ones follow
 // its number of copies or shards: see meta.PropagateLayout.
-func (fas *FileAdminService) SetLayout(ctx context.Context, path, text string) (admin.Layout, error) {
-	fas.catchUp(ctx) // the path may just have got another directory
+func (svc *FileAdminService) SetLayout(ctx context.Context, path, text string) (admin.Layout, error) {
+	svc.catchUp(ctx) // the path may just have got another directory
 
 	var set meta.SetAttr
 	var rule *meta.SetTrashRetention
 	var oldRedundancy placement.Redundancy
 	layoutText := text
-	user := actorOf(ctx, fas.IDs, fas.Roster.Role())
-	err := fas.withInodeAs(ctx, user, path, func(_ *meta.MaintenanceQueryView, inode meta.Inode) (err error) {
+	user := actorOf(ctx, svc.IDs, svc.Roster.Role())
+	err := svc.withInodeAs(ctx, user, path, func(_ *meta.MaintenanceQueryView, inode meta.Inode) (err error) {
 		if err := user.checkOwner("layout set", path, inode.UID); err != nil {
 			return err
 		}
@@ -309,21 +309,21 @@ func (fas *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 		if err != nil {
 			return err
 		}
-		return LayoutLimit{Roster: fas.Roster}.check(admin.CallerOf(ctx), inode.Layout, set.Layout)
+		return LayoutLimit{Roster: svc.Roster}.check(admin.CallerOf(ctx), inode.Layout, set.Layout)
 	})
 
 	if err == nil && rule != nil {
-		err = fas.setTrashRule(ctx, *rule)
+		err = svc.setTrashRule(ctx, *rule)
 	}
 	if err == nil && layoutText != "" {
-		_, err = fas.setAttr(ctx, set)
+		_, err = svc.setAttr(ctx, set)
 	}
 	if err != nil {
 		return admin.Layout{}, err
 	}
 
-	layout := fas.describeLayout(set.Layout)
-	v := fas.Store.FullView(0)
+	layout := svc.describeLayout(set.Layout)
+	v := svc.Store.FullView(0)
 	defer v.Close()
 	if dir, statErr := v.Stat(set.Ino); statErr == nil {
 		err = addTrashRule(&layout, v, dir)
@@ -331,7 +331,7 @@ func (fas *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 	if rule != nil && !strings.Contains(layout.Text, "trash=") {
 		layout.Text += ",trash=" + layout.Trash
 	}
-	if oldRedundancy != set.Layout.Redundancy() && fas.Machine.Level() < level.Relayouts {
+	if oldRedundancy != set.Layout.Redundancy() && svc.Machine.Level() < level.Relayouts {
 		layout.Note = strings.TrimPrefix(layout.Note+
 			"; some peers run an older dfs: what is there already keeps its layout until "+
 			"dfsctl layout convert", "; ")
@@ -340,8 +340,8 @@ func (fas *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 }
 
 // Where returns all pages of WhereFrom. It makes every peer read its replicas of every extent.
-func (fas *FileAdminService) Where(ctx context.Context, path string) (admin.Where, error) {
-	return admin.MergeWherePages(func(from int64) (admin.Where, error) { return fas.WhereFrom(ctx, path, from) })
+func (svc *FileAdminService) Where(ctx context.Context, path string) (admin.Where, error) {
+	return admin.MergeWherePages(func(from int64) (admin.Where, error) { return svc.WhereFrom(ctx, path, from) })
 }
 
 // Limits of one page of Where.
@@ -373,14 +373,14 @@ func (q *peerReplicaQueryBatch) add(id blockstore.ID, piece replicaSpanQuery) {
 }
 
 // WhereFrom implements admin.ManagedPeer.
-func (fas *FileAdminService) WhereFrom(ctx context.Context, path string, from int64) (where admin.Where, err error) {
-	fas.catchUpUnmounted(ctx)
-	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
+func (svc *FileAdminService) WhereFrom(ctx context.Context, path string, from int64) (where admin.Where, err error) {
+	svc.catchUpUnmounted(ctx)
+	err = svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
 		if inode.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it")
 		}
 		where = admin.Where{Path: path, Ino: uint64(inode.Ino), Size: inode.Size,
-			Layout:  fas.describeLayout(inode.Layout),
+			Layout:  svc.describeLayout(inode.Layout),
 			Extents: []admin.Extent{}}
 		extents, err := v.ExtentsFrom(inode.Ino, from, wherePage+1)
 		if err != nil {
@@ -392,14 +392,14 @@ func (fas *FileAdminService) WhereFrom(ctx context.Context, path string, from in
 		}
 
 		queriesByPeer := map[cluster.PeerID]*peerReplicaQueryBatch{}
-		filter := check.NewReplicaFilter(fas.Roster.View())
+		filter := check.NewReplicaFilter(svc.Roster.View())
 		for n, e := range extents {
 			e = filter.WithoutReplaced(e, inode.Layout)
 			extents[n] = e
 			described := admin.Extent{Offset: e.Off, Blocks: int(e.Span.Count), ID: e.Span.Extent.String(),
 				Replicas: make([]admin.Replica, len(e.Location.Peers))}
 			if e.Inline != "" {
-				described.Replicas = fas.inlineReplicas()
+				described.Replicas = svc.inlineReplicas()
 			}
 			if e.Location.IsStriped() {
 				described.Data = int(e.Location.Data)
@@ -422,7 +422,7 @@ func (fas *FileAdminService) WhereFrom(ctx context.Context, path string, from in
 		for p, query := range queriesByPeer {
 			wg.Go(func() {
 				name := p.String()
-				for n, reply := range fas.examineExtents(ctx, p, query.extents) {
+				for n, reply := range svc.examineExtents(ctx, p, query.extents) {
 					for _, piece := range query.pieces[query.extents[n]] {
 						*piece.answer = admin.Replica{Peer: name, State: check.StateOf(reply, piece.span)}
 					}
@@ -434,7 +434,7 @@ func (fas *FileAdminService) WhereFrom(ctx context.Context, path string, from in
 			return err
 		}
 
-		fas.markSafeExtents(ctx, v, &where, inode.Layout, extents)
+		svc.markSafeExtents(ctx, v, &where, inode.Layout, extents)
 		return nil
 	})
 	return where, err
@@ -442,19 +442,19 @@ func (fas *FileAdminService) WhereFrom(ctx context.Context, path string, from in
 
 // examineExtents asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
 // answer. The result is nil for each extent about which a member has not answered.
-func (fas *FileAdminService) examineExtents(
+func (svc *FileAdminService) examineExtents(
 	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
 ) []*upkeep.ExamineReply {
 	results := make([]*upkeep.ExamineReply, len(ids))
 	for done, failures := 0, 0; done < len(ids) && ctx.Err() == nil; {
-		replies, err := fas.Upkeep.ExamineManyAt(ctx, p, ids[done:], false)
+		replies, err := svc.Upkeep.ExamineManyAt(ctx, p, ids[done:], false)
 		if err == nil {
 			done += copy(results[done:], replies)
 			failures = 0
 			continue
 		}
 		failures++
-		if failures == whereTries || !fas.mayBeAlive(p) {
+		if failures == whereTries || !svc.mayBeAlive(p) {
 			break
 		}
 		clock.Sleep(ctx, whereRetryDelay)
@@ -464,8 +464,8 @@ func (fas *FileAdminService) examineExtents(
 
 // inlineReplicas returns the replicas of a block that is in its inode: each member has one. Nobody relies on those of
 // optional members.
-func (fas *FileAdminService) inlineReplicas() (replicas []admin.Replica) {
-	for _, p := range fas.Roster.View().Peers {
+func (svc *FileAdminService) inlineReplicas() (replicas []admin.Replica) {
+	for _, p := range svc.Roster.View().Peers {
 		if p.Optional() {
 			continue
 		}
@@ -479,8 +479,8 @@ func (fas *FileAdminService) inlineReplicas() (replicas []admin.Replica) {
 }
 
 // mayBeAlive reports whether a peer may be alive, as far as this one knows.
-func (fas *FileAdminService) mayBeAlive(id cluster.PeerID) bool {
-	v := fas.Roster.View()
+func (svc *FileAdminService) mayBeAlive(id cluster.PeerID) bool {
+	v := svc.Roster.View()
 	p := v.Find(id)
 	return p != nil && (p.Seen == cluster.Alive || p.Seen == cluster.Suspect)
 }

@@ -26,10 +26,10 @@ type CachePinService struct {
 }
 
 // PinRights returns the access checker for a pin's user.
-func (fas *FileAdminService) PinRights(owner pin.Pin) pin.ReadAccessChecker {
+func (svc *FileAdminService) PinRights(owner pin.Pin) pin.ReadAccessChecker {
 	return pinRights{func() requestingUser {
-		return newRequestingUser(toDriveIDs(fas.IDs, admin.CallerCredentials{UID: owner.UID, Groups: owner.Groups}),
-			fas.Roster.Role())
+		return newRequestingUser(toDriveIDs(svc.IDs, admin.CallerCredentials{UID: owner.UID, Groups: owner.Groups}),
+			svc.Roster.Role())
 	}}
 }
 

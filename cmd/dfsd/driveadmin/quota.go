@@ -13,8 +13,8 @@ import (
 )
 
 // Quotas implements admin.ManagedPeer.
-func (fas *FileAdminService) Quotas(ctx context.Context, path string) (doc admin.DirQuotas, err error) {
-	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) (err error) {
+func (svc *FileAdminService) Quotas(ctx context.Context, path string) (doc admin.DirQuotas, err error) {
+	err = svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) (err error) {
 		if path == "" {
 			doc, err = allQuotas(v)
 			return err
@@ -83,10 +83,10 @@ func countFullQuotas(s *drive.MetaStore) int {
 }
 
 // SetQuota implements admin.ManagedPeer.
-func (fas *FileAdminService) SetQuota(
+func (svc *FileAdminService) SetQuota(
 	ctx context.Context, path string, limits admin.QuotaLimits,
 ) (admin.DirQuotas, error) {
-	if fas.Machine.Level() < level.Safety {
+	if svc.Machine.Level() < level.Safety {
 		return admin.DirQuotas{}, fault.Advise(fault.New("quota", fault.Unsupported,
 			"some peers run an older dfs, and all peers must be updated for quotas on directories"),
 			"dfsctl status names them")
@@ -100,7 +100,7 @@ func (fas *FileAdminService) SetQuota(
 		op.MaxFiles = *limits.Files
 	}
 
-	err := fas.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
+	err := svc.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
 		op.Dir = i.Ino
 		switch {
 		case i.Type != meta.Dir:
@@ -112,10 +112,10 @@ func (fas *FileAdminService) SetQuota(
 		return nil
 	})
 	if err == nil {
-		_, err = fas.Store.Apply(ctx, op)
+		_, err = svc.Store.Apply(ctx, op)
 	}
 	if err != nil {
 		return admin.DirQuotas{}, err
 	}
-	return fas.Quotas(ctx, cmp.Or(path, "/"))
+	return svc.Quotas(ctx, cmp.Or(path, "/"))
 }

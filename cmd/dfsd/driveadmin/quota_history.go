@@ -21,10 +21,10 @@ import (
 const historyProgressInterval = 500 * time.Millisecond
 
 // QuotaHistory implements admin.ManagedPeer.
-func (fas *FileAdminService) QuotaHistory(
+func (svc *FileAdminService) QuotaHistory(
 	ctx context.Context, progress func(admin.HistoryProgress),
 ) (doc admin.QuotaHistory, err error) {
-	note, err := fas.collectChanges(ctx)
+	note, err := svc.collectChanges(ctx)
 	if err != nil {
 		return doc, err
 	}
@@ -40,7 +40,7 @@ func (fas *FileAdminService) QuotaHistory(
 		}
 	})
 
-	err = fas.withSizingView(ctx, "quota list", func(v *meta.MaintenanceQueryView) error {
+	err = svc.withSizingView(ctx, "quota list", func(v *meta.MaintenanceQueryView) error {
 		usage, err := v.CountHistory(ctx, func(files, allFiles int64) {
 			total.Store(allFiles)
 			done.Store(files)
@@ -57,17 +57,17 @@ func (fas *FileAdminService) QuotaHistory(
 		}
 
 		doc.History = admin.HistorySummary{Bytes: usage.Total, OutsideBytes: usage.Outside, Note: note}
-		return fas.addDesktopTrash(ctx, v, &doc.History)
+		return svc.addDesktopTrash(ctx, v, &doc.History)
 	})
 	return doc, err
 }
 
 // addDesktopTrash adds up the directories /.Trash/UID and /.Trash-UID, with the rights that the caller has for du. The
 // number in a name is that of some machine, so only the owner says whose trash it is.
-func (fas *FileAdminService) addDesktopTrash(
+func (svc *FileAdminService) addDesktopTrash(
 	ctx context.Context, v *meta.MaintenanceQueryView, summary *admin.HistorySummary,
 ) error {
-	user := fas.callerOf(ctx)
+	user := svc.callerOf(ctx)
 	summary.DesktopTrash = []admin.DesktopTrash{}
 	for _, place := range []struct{ dir, prefix string }{{"/.Trash", ""}, {"/", ".Trash-"}} {
 		err := eachNumberedDir(ctx, v, user, place.dir, place.prefix, func(dirPath string, owner uint32) error {
@@ -75,7 +75,7 @@ func (fas *FileAdminService) addDesktopTrash(
 			summary.Unlisted += sizes.Unlisted
 			if sizes.Used > 0 {
 				summary.DesktopTrash = append(summary.DesktopTrash,
-					admin.DesktopTrash{Path: admin.Path(dirPath), UID: fas.IDs.Users.Here(owner), Bytes: sizes.Used})
+					admin.DesktopTrash{Path: admin.Path(dirPath), UID: svc.IDs.Users.Here(owner), Bytes: sizes.Used})
 			}
 			return countIfUnlisted(summary, err)
 		})

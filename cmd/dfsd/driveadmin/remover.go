@@ -18,8 +18,8 @@ type removerDescriber struct {
 	known   map[meta.Remover]*admin.Remover
 }
 
-func (fas *FileAdminService) newRemoverDescriber() removerDescriber {
-	return removerDescriber{fas, map[meta.Remover]*admin.Remover{}}
+func (svc *FileAdminService) newRemoverDescriber() removerDescriber {
+	return removerDescriber{svc, map[meta.Remover]*admin.Remover{}}
 }
 
 // describe returns nil for nil, which stands for a remover that the caller may not see.
@@ -46,23 +46,23 @@ func (d removerDescriber) describe(r *meta.Remover) *admin.Remover {
 }
 
 // registeredUsers returns the users of the drive's register that match.
-func (fas *FileAdminService) registeredUsers(match func(people.UnixIDOwnerRecord) bool) people.UnixIDRegistry {
-	return slices.DeleteFunc(slices.Clone(fas.Register.Get()), func(r people.UnixIDOwnerRecord) bool {
+func (svc *FileAdminService) registeredUsers(match func(people.UnixIDOwnerRecord) bool) people.UnixIDRegistry {
+	return slices.DeleteFunc(slices.Clone(svc.Register.Get()), func(r people.UnixIDOwnerRecord) bool {
 		return r.Kind != people.User || !match(r)
 	})
 }
 
 // userName returns the name for a number of the drive, or "". The register comes first: it also knows those who have
 // left, and an account of this machine may have the number by accident. A disputed number gets no name.
-func (fas *FileAdminService) userName(uid uint32) string {
-	switch found := fas.registeredUsers(func(r people.UnixIDOwnerRecord) bool { return r.Number == uid }); {
+func (svc *FileAdminService) userName(uid uint32) string {
+	switch found := svc.registeredUsers(func(r people.UnixIDOwnerRecord) bool { return r.Number == uid }); {
 	case len(found) == 1:
 		return found[0].Name
 	case len(found) > 1:
 		return ""
 	}
 
-	account, err := nss.LookupID(strconv.FormatUint(uint64(fas.IDs.Users.Here(uid)), 10))
+	account, err := nss.LookupID(strconv.FormatUint(uint64(svc.IDs.Users.Here(uid)), 10))
 	if err != nil {
 		return ""
 	}
@@ -70,9 +70,9 @@ func (fas *FileAdminService) userName(uid uint32) string {
 }
 
 // parseActor reads a number of this machine, or a name. It is the inverse of userName.
-func (fas *FileAdminService) parseActor(text string) (meta.Actor, error) {
+func (svc *FileAdminService) parseActor(text string) (meta.Actor, error) {
 	text = strings.TrimSpace(text)
-	found := fas.registeredUsers(func(r people.UnixIDOwnerRecord) bool { return r.Name == text && text != "" })
+	found := svc.registeredUsers(func(r people.UnixIDOwnerRecord) bool { return r.Name == text && text != "" })
 	if len(found) == 1 {
 		return meta.ActorOf(found[0].Number), nil
 	}
@@ -86,7 +86,7 @@ func (fas *FileAdminService) parseActor(text string) (meta.Actor, error) {
 		number = account.Uid
 	}
 	uid, err := strconv.ParseUint(number, 10, 32)
-	actor := meta.ActorOf(fas.IDs.Users.Drive(uint32(uid)))
+	actor := meta.ActorOf(svc.IDs.Users.Drive(uint32(uid)))
 	if err != nil || actor == 0 {
 		return 0, fault.Advise(fault.New("--by", fault.NotExist, "the user %q", text),
 			"the same command with a name or number that dfsctl trash list shows")

@@ -10,10 +10,10 @@ import (
 )
 
 // unfinishedRestores returns the restores of this peer whose marks still exist.
-func (csr *ClusterStatusReporter) unfinishedRestores(ctx context.Context) (restores []admin.UnfinishedRestore) {
-	v := csr.Store.FullView(0)
+func (r *ClusterStatusReporter) unfinishedRestores(ctx context.Context) (restores []admin.UnfinishedRestore) {
+	v := r.Store.FullView(0)
 	defer v.Close()
-	for _, note := range backups.Restores(csr.Data.Path) {
+	for _, note := range backups.Restores(r.Data.Path) {
 		if _, err := resolvePath(v, string(note.Mark), func(meta.Inode) bool { return true }); err != nil {
 			continue
 		}

@@ -56,8 +56,8 @@ func (s scrubService) serve(
 }
 
 // Scrub implements admin.ManagedPeer.
-func (fas *FileAdminService) Scrub(ctx context.Context, verb string) (admin.Scrub, error) {
-	local, err := scrubService{fas.Upkeep}.scrubLocal(verb)
+func (svc *FileAdminService) Scrub(ctx context.Context, verb string) (admin.Scrub, error) {
+	local, err := scrubService{svc.Upkeep}.scrubLocal(verb)
 	if err != nil {
 		return admin.Scrub{}, err
 	}
@@ -65,12 +65,12 @@ func (fas *FileAdminService) Scrub(ctx context.Context, verb string) (admin.Scru
 	out := admin.Scrub{Peers: []admin.ScrubPeer{local}}
 	var mu sync.Mutex // guards out
 	var wg sync.WaitGroup
-	for _, p := range fas.Roster.View().Peers {
-		if p.ID == fas.ID.ID() || (p.NoStore && p.Seen != cluster.Alive) {
+	for _, p := range svc.Roster.View().Peers {
+		if p.ID == svc.ID.ID() || (p.NoStore && p.Seen != cluster.Alive) {
 			continue
 		}
 		wg.Go(func() {
-			remote := scrubService{fas.Upkeep}.scrubRemote(ctx, p, verb)
+			remote := scrubService{svc.Upkeep}.scrubRemote(ctx, p, verb)
 			mu.Lock()
 			defer mu.Unlock()
 			out.Peers = append(out.Peers, remote)
@@ -171,9 +171,9 @@ func (s scrubService) replicaMetrics() []admin.Metric {
 }
 
 // ServeScrub answers another peer's request about the scrub of this peer's store.
-func (fas *FileAdminService) ServeScrub(
+func (svc *FileAdminService) ServeScrub(
 	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
 	error) {
-	return scrubService{fas.Upkeep}.serve(ctx, from, kind, body)
+	return scrubService{svc.Upkeep}.serve(ctx, from, kind, body)
 }

@@ -1,7 +1,7 @@
 package driveadmin
 
 // ReadyAt implements admin.ManagedPeer.
-func (csr *ClusterStatusReporter) ReadyAt() (mount string, ready bool) {
-	ready, _ = csr.Ready()
-	return csr.Mounted.Config.Mount, ready
+func (r *ClusterStatusReporter) ReadyAt() (mount string, ready bool) {
+	ready, _ = r.Ready()
+	return r.Mounted.Config.Mount, ready
 }

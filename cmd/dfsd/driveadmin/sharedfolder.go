@@ -23,11 +23,11 @@ var stageText = map[meta.FolderSharingProgress]string{
 }
 
 // SharedFolders implements admin.ManagedPeer.
-func (fas *FileAdminService) SharedFolders(ctx context.Context) (l admin.SharedFolders, err error) {
-	fas.catchUp(ctx)
-	user := actorOf(ctx, fas.IDs, fas.Roster.Role())
-	err = fas.WithInode(ctx, "/", func(v *meta.MaintenanceQueryView, _ meta.Inode) error {
-		all, err := fas.sharedFolders(v)
+func (svc *FileAdminService) SharedFolders(ctx context.Context) (l admin.SharedFolders, err error) {
+	svc.catchUp(ctx)
+	user := actorOf(ctx, svc.IDs, svc.Roster.Role())
+	err = svc.WithInode(ctx, "/", func(v *meta.MaintenanceQueryView, _ meta.Inode) error {
+		all, err := svc.sharedFolders(v)
 		l.Folders = slices.DeleteFunc(all, func(f admin.SharedFolder) bool { return !canReach(v, user, f.Path) })
 		return err
 	})
@@ -41,12 +41,12 @@ func canReach(v *meta.MaintenanceQueryView, user requestingUser, path admin.Path
 }
 
 // sharedFolders returns the folders that are in the tree, sorted by their paths.
-func (fas *FileAdminService) sharedFolders(v *meta.MaintenanceQueryView) ([]admin.SharedFolder, error) {
+func (svc *FileAdminService) sharedFolders(v *meta.MaintenanceQueryView) ([]admin.SharedFolder, error) {
 	all, err := v.SharedFolders()
 	list := []admin.SharedFolder{}
 	for i := 0; i < len(all) && err == nil; i++ {
 		var f admin.SharedFolder
-		if f, err = fas.describeFolder(v, all[i]); f.Path != "" {
+		if f, err = svc.describeFolder(v, all[i]); f.Path != "" {
 			list = append(list, f)
 		}
 	}
@@ -54,14 +54,14 @@ func (fas *FileAdminService) sharedFolders(v *meta.MaintenanceQueryView) ([]admi
 	return list, err
 }
 
-func (fas *FileAdminService) describeFolder(
+func (svc *FileAdminService) describeFolder(
 	v *meta.MaintenanceQueryView, f meta.GroupSharedFolder,
 ) (admin.SharedFolder, error) {
 	paths, err := v.Paths(f.Dir)
 	if err != nil {
 		return admin.SharedFolder{}, err
 	}
-	gid := fas.IDs.Groups.Here(f.GID)
+	gid := svc.IDs.Groups.Here(f.GID)
 	d := admin.SharedFolder{Path: admin.Path(paths[0]), Ino: uint64(f.Dir), GID: gid, Group: fmt.Sprint(gid),
 		State: stageText[f.Stage]}
 	if g, err := user.LookupGroupId(d.Group); err == nil {
@@ -78,22 +78,22 @@ type sharedFolderSetupRun struct {
 }
 
 // Share implements admin.ManagedPeer.
-func (fas *FileAdminService) Share(ctx context.Context, path string, req admin.ShareAsk) (admin.Sharing, error) {
-	if fas.Machine.Level() < level.Programs {
+func (svc *FileAdminService) Share(ctx context.Context, path string, req admin.ShareAsk) (admin.Sharing, error) {
+	if svc.Machine.Level() < level.Programs {
 		return admin.Sharing{}, fault.Advise(fault.New("shared", fault.Unsupported,
 			"some peers run an older dfs, and all peers must be updated for shared folders"),
 			"dfsctl status names them")
 	}
 
-	setup := sharedFolderSetupRun{service: fas,
-		FolderPermsConversion: sharing.FolderPermsConversion{Newest: fas.Store.NewestFullView,
-			Apply: fas.applyUndelegated}}
-	if _, err := fas.Flushes.FlushAll(ctx); err != nil {
+	setup := sharedFolderSetupRun{service: svc,
+		FolderPermsConversion: sharing.FolderPermsConversion{Newest: svc.Store.NewestFullView,
+			Apply: svc.applyUndelegated}}
+	if _, err := svc.Flushes.FlushAll(ctx); err != nil {
 		return setup.doc, err
 	}
 
-	fas.catchUp(ctx)
-	err := fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, dir meta.Inode) error {
+	svc.catchUp(ctx)
+	err := svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, dir meta.Inode) error {
 		if err := setup.prepare(v, dir, path, req); err != nil {
 			return err
 		}
@@ -175,12 +175,12 @@ func (s *sharedFolderSetupRun) prepare(
 }
 
 // applyUndelegated proposes op once its inodes are delegated to no mount.
-func (fas *FileAdminService) applyUndelegated(ctx context.Context, op meta.Op) error {
+func (svc *FileAdminService) applyUndelegated(ctx context.Context, op meta.Op) error {
 	for {
-		if err := fas.undelegate(ctx, meta.Touches(op).Inos...); err != nil {
+		if err := svc.undelegate(ctx, meta.Touches(op).Inos...); err != nil {
 			return err
 		}
-		if _, err := fas.Store.Apply(ctx, op); !errors.Is(err, fault.Delegated) {
+		if _, err := svc.Store.Apply(ctx, op); !errors.Is(err, fault.Delegated) {
 			return err
 		}
 	}

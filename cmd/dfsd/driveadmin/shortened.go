@@ -15,11 +15,11 @@ import (
 const shortenedNamedMax = 100 // files in a status
 
 // shortenedStatus returns the files that have lost their ends. It is zero while the state cannot be read.
-func (csr *ClusterStatusReporter) shortenedStatus(ctx context.Context) admin.Shortened {
-	v := csr.Store.FullView(0)
+func (r *ClusterStatusReporter) shortenedStatus(ctx context.Context) admin.Shortened {
+	v := r.Store.FullView(0)
 	defer v.Close()
-	files, _ := csr.Upkeep.CutFiles(v)
-	return describeShortened(v, actorOf(ctx, csr.Snapshotter.IDs, csr.Roster.Role()), files)
+	files, _ := r.Upkeep.CutFiles(v)
+	return describeShortened(v, actorOf(ctx, r.Snapshotter.IDs, r.Roster.Role()), files)
 }
 
 // describeShortened counts all files. To ordinary users it names only their own, where they can reach them.
@@ -45,20 +45,20 @@ func pathOrNumber(v *meta.MaintenanceQueryView, ino meta.Ino) string {
 }
 
 // AcceptShortened implements admin.ManagedPeer.
-func (csr *ClusterStatusReporter) AcceptShortened(
+func (r *ClusterStatusReporter) AcceptShortened(
 	ctx context.Context, top string, confirmed bool,
 ) (doc admin.Shortened, err error) {
 	const op = "repair accept"
-	if err := csr.Snapshotter.requireLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && confirmed {
+	if err := r.Snapshotter.requireLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && confirmed {
 		return doc, err
 	}
 
 	var inos []meta.Ino
 	var seenIndex uint64
 	doc.Files = []admin.Path{}
-	_, err = csr.Snapshotter.withCatalog(ctx, op, requestingUser{}, func(c *snapshotCatalog) error {
+	_, err = r.Snapshotter.withCatalog(ctx, op, requestingUser{}, func(c *snapshotCatalog) error {
 		topInode, err := resolvePath(c.view, top, func(meta.Inode) bool { return true })
-		files, listErr := csr.Upkeep.CutFiles(c.view)
+		files, listErr := r.Upkeep.CutFiles(c.view)
 		for _, n := range files {
 			filePath := pathOrNumber(c.view, n.Ino)
 			if _, below := relativePath(path.Clean(top), filePath); below || n.Ino == topInode.Ino {
@@ -73,7 +73,7 @@ func (csr *ClusterStatusReporter) AcceptShortened(
 
 	for part := range slices.Chunk(inos, meta.ReportMax) {
 		if err == nil && confirmed {
-			_, err = csr.Store.Apply(ctx, meta.RecordLostFileTails{Inos: part, Accept: seenIndex})
+			_, err = r.Store.Apply(ctx, meta.RecordLostFileTails{Inos: part, Accept: seenIndex})
 		}
 	}
 	return doc, err

@@ -23,15 +23,15 @@ const (
 )
 
 // Sizes implements admin.ManagedPeer. It ends no delegation.
-func (fas *FileAdminService) Sizes(ctx context.Context, targetPath string, entriesMax int) (admin.Sizes, error) {
-	note, err := fas.collectChanges(ctx)
+func (svc *FileAdminService) Sizes(ctx context.Context, targetPath string, entriesMax int) (admin.Sizes, error) {
+	note, err := svc.collectChanges(ctx)
 	if err != nil {
 		return admin.Sizes{}, err
 	}
 
 	var sizes admin.Sizes
-	err = fas.withSizingView(ctx, "du", func(v *meta.MaintenanceQueryView) (err error) {
-		sizes, err = sizesOf(ctx, v, fas.callerOf(ctx), targetPath, entriesMax)
+	err = svc.withSizingView(ctx, "du", func(v *meta.MaintenanceQueryView) (err error) {
+		sizes, err = sizesOf(ctx, v, svc.callerOf(ctx), targetPath, entriesMax)
 		return err
 	})
 	sizes.Note = note
@@ -39,18 +39,18 @@ func (fas *FileAdminService) Sizes(ctx context.Context, targetPath string, entri
 }
 
 // withSizingView calls fn with the newest state, as soon as fewer than sizesParallelMax others add up files.
-func (fas *FileAdminService) withSizingView(
+func (svc *FileAdminService) withSizingView(
 	ctx context.Context, op string, fn func(*meta.MaintenanceQueryView) error,
 ) error {
-	fas.sizeSlotsOnce.Do(func() { fas.sizeSlots = make(chan struct{}, sizesParallelMax) })
+	svc.sizeSlotsOnce.Do(func() { svc.sizeSlots = make(chan struct{}, sizesParallelMax) })
 	select {
-	case fas.sizeSlots <- struct{}{}:
-		defer func() { <-fas.sizeSlots }()
+	case svc.sizeSlots <- struct{}{}:
+		defer func() { <-svc.sizeSlots }()
 	case <-ctx.Done():
 		return fault.WrapKind(op, fault.Canceled, ctx.Err())
 	}
 
-	v, err := fas.Store.NewestFullView()
+	v, err := svc.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
@@ -219,22 +219,22 @@ func (c *dirDiskUsageCounter) countFile(to *admin.Size, n meta.Inode) error {
 
 // collectChanges brings the changes that mounts have answered into this peer's state, without ending a delegation. The
 // note says what may be missing.
-func (fas *FileAdminService) collectChanges(ctx context.Context) (note string, err error) {
+func (svc *FileAdminService) collectChanges(ctx context.Context) (note string, err error) {
 	const missingFormat = "the newest changes of %s may be missing"
-	if err := fas.requireQuorum("ask the other machines for their changes"); err != nil {
+	if err := svc.requireQuorum("ask the other machines for their changes"); err != nil {
 		return "", err
 	}
-	if fas.Machine.Level() >= level.Safety {
-		unflushedPeers, err := fas.Flushes.FlushAll(ctx)
+	if svc.Machine.Level() >= level.Safety {
+		unflushedPeers, err := svc.Flushes.FlushAll(ctx)
 		if len(unflushedPeers) > 0 {
 			note = fmt.Sprintf(missingFormat, strings.Join(unflushedPeers, ", "))
 		}
 		return note, err
 	}
-	if fas.Delegations != nil {
-		if err := fas.Delegations.WaitLogged(ctx); err != nil {
+	if svc.Delegations != nil {
+		if err := svc.Delegations.WaitLogged(ctx); err != nil {
 			return "", err
 		}
 	}
-	return fmt.Sprintf(missingFormat+" until all peers are updated", "other machines"), fas.Store.CatchUp(ctx)
+	return fmt.Sprintf(missingFormat+" until all peers are updated", "other machines"), svc.Store.CatchUp(ctx)
 }

@@ -70,15 +70,15 @@ type ClusterStatusReporter struct {
 }
 
 // Status implements admin.ManagedPeer.
-func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error) {
-	csr.RefreshHints(ctx)
+func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error) {
+	r.RefreshHints(ctx)
 	// It may wait, so it comes before all that must be current.
-	clockProblem := csr.Clocks.describeSkew(ctx, csr.Roster.View())
-	view := csr.Roster.View()
-	logStatus := csr.Store.Group.Status()
+	clockProblem := r.Clocks.describeSkew(ctx, r.Roster.View())
+	view := r.Roster.View()
+	logStatus := r.Store.Group.Status()
 	// The hints come before the state, because a peer withdraws lost replicas before it ends its survey.
-	hints := forgetEmptySurveys(csr.Store, csr.Roster.AllHints())
-	safety := csr.Store.Safety()
+	hints := forgetEmptySurveys(r.Store, r.Roster.AllHints())
+	safety := r.Store.Safety()
 
 	storingMembers := len(view.Peers)
 	votersTarget, _ := voters.Target(view.Peers)
@@ -90,32 +90,32 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 
 	status := admin.Status{
 		Cluster: admin.ClusterStatus{
-			ID:           csr.ID.Cluster.String(),
-			Name:         csr.ID.Name,
-			Epoch:        csr.ID.Epoch.String(),
+			ID:           r.ID.Cluster.String(),
+			Name:         r.ID.Name,
+			Epoch:        r.ID.Epoch.String(),
 			Term:         logStatus.Term,
-			Copies:       csr.Store.RootCopies(storingMembers),
+			Copies:       r.Store.RootCopies(storingMembers),
 			Voters:       len(logStatus.Voters),
-			VoteAdvice:   csr.voteAdvice(view),
+			VoteAdvice:   r.voteAdvice(view),
 			VotersTarget: votersTarget,
 			Index:        logStatus.Applied,
-			FormatLevel:  csr.Store.Machine.Level(),
-			FormatReason: csr.Levels.HeldBack(),
-			Full:         csr.isFull(view),
+			FormatLevel:  r.Store.Machine.Level(),
+			FormatReason: r.Levels.HeldBack(),
+			Full:         r.isFull(view),
 			ClockProblem: clockProblem,
-			Note: joinNotes(csr.lowSpaceNote(view), csr.Logins.statusNote(view), describeSharedMachines(view),
+			Note: joinNotes(r.lowSpaceNote(view), r.Logins.statusNote(view), describeSharedMachines(view),
 				similarZonesNote(view),
-				csr.desktopsNote(view)),
+				r.desktopsNote(view)),
 		},
 		Self: admin.SelfStatus{
-			ID:     csr.ID.ID().String(),
-			Name:   csr.Name,
-			Data:   csr.Data.Path,
-			Mount:  csr.Mounted.Config.Mount,
-			Listen: csr.Net.Addr(),
-			Plane:  csr.Plane.Worker.Address(),
+			ID:     r.ID.ID().String(),
+			Name:   r.Name,
+			Data:   r.Data.Path,
+			Mount:  r.Mounted.Config.Mount,
+			Listen: r.Net.Addr(),
+			Plane:  r.Plane.Worker.Address(),
 
-			Disks:          csr.localDisks(),
+			Disks:          r.localDisks(),
 			CatchUpPercent: member.CatchUpPercent(logStatus.CatchUp),
 		},
 		Repair: admin.RepairStatus{
@@ -123,26 +123,26 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 			BytesBelowTarget:   safety.Below.Bytes(),
 			CrowdedBytes:       safety.Crowded.Bytes(),
 			UnmetBytes:         safety.Unmet.Bytes(),
-			Running:            csr.Repairs.IsCopying(),
-			Here:               scrubService{csr.Upkeep}.healthOfReplicas(),
+			Running:            r.Repairs.IsCopying(),
+			Here:               scrubService{r.Upkeep}.healthOfReplicas(),
 		},
 	}
 
-	status.Cluster.Note = joinNotes(status.Cluster.Note, oldMetadataNote(csr.Data.Path))
-	if number, _, err := csr.Keys.Current(); err == nil {
+	status.Cluster.Note = joinNotes(status.Cluster.Note, oldMetadataNote(r.Data.Path))
+	if number, _, err := r.Keys.Current(); err == nil {
 		status.Cluster.DataKey = number.Generation()
 	}
-	bad, damaged := csr.Roster.BadReplicas()
+	bad, damaged := r.Roster.BadReplicas()
 	status.Repair.BadReplicas = int(bad)
 	status.Repair.DamagedReplicas = int(damaged)
 
-	if csr.Mounted.FS != nil {
-		f := csr.Mounted.RequestStats()
+	if r.Mounted.FS != nil {
+		f := r.Mounted.RequestStats()
 		status.Self.ReadBytes = f.Read
 		status.Self.WrittenBytes = f.Wrote
-		status.PendingBytes = csr.Mounted.FS.DirtyBytes()
+		status.PendingBytes = r.Mounted.FS.DirtyBytes()
 	}
-	if m := csr.Mounted; m.Echoes() {
+	if m := r.Mounted; m.Echoes() {
 		status.Self.Inotify = &admin.InotifyStatus{Mode: m.Config.Inotify, Changes: m.Echoed.Repeated.Load(),
 			Gaps: m.Echoed.Gaps.Load(), LastGap: m.Echoed.LastGap.Load()}
 	}
@@ -153,52 +153,52 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 
 	dividedView := placement.WithSharedRoomDivided(view)
 	for i, p := range view.Peers {
-		if p.ID == csr.ID.ID() {
+		if p.ID == r.ID.ID() {
 			status.Self.Name = p.Name
 		}
-		peerStatus := csr.peerStatus(p)
+		peerStatus := r.peerStatus(p)
 		peerStatus.OverlapBytes = dividedView.Peers[i].Reserve - p.Reserve
 		peerStatus.RepairDone = p.State == cluster.Dead && !p.NoStore && peerStatus.Far == nil &&
 			safety.Below.Extents == 0
 		status.Peers = append(status.Peers, peerStatus)
 	}
-	csr.Absences.Describe(status.Peers)
+	r.Absences.Describe(status.Peers)
 
-	status.Repair.DoneBytes, status.Repair.SecondsLeft = csr.Repairs.Progress.Estimate()
-	status.Space = csr.spaceStatus()
-	status.Trash = csr.trashStatus(view)
-	status.Rebalance = csr.Balancer.Progress()
-	status.Backups = csr.Registry.BackupStatus()
-	status.Restores = csr.unfinishedRestores(ctx)
-	status.Encryption = csr.Encrypter.Progress()
-	status.Snapshots = csr.Snapshotter.SnapshotStatus()
-	status.Snapshots.Excluded = csr.Snapshotter.excludedStatus(ctx)
-	status.Shortened = csr.shortenedStatus(ctx)
-	status.FailedSaves = csr.failedSavesStatus(ctx)
+	status.Repair.DoneBytes, status.Repair.SecondsLeft = r.Repairs.Progress.Estimate()
+	status.Space = r.spaceStatus()
+	status.Trash = r.trashStatus(view)
+	status.Rebalance = r.Balancer.Progress()
+	status.Backups = r.Registry.BackupStatus()
+	status.Restores = r.unfinishedRestores(ctx)
+	status.Encryption = r.Encrypter.Progress()
+	status.Snapshots = r.Snapshotter.SnapshotStatus()
+	status.Snapshots.Excluded = r.Snapshotter.excludedStatus(ctx)
+	status.Shortened = r.shortenedStatus(ctx)
+	status.FailedSaves = r.failedSavesStatus(ctx)
 
-	stuck := localStuckFiles(csr.Store, csr.Mounted.FS, actorOf(ctx, csr.Snapshotter.IDs, csr.Roster.Role()), "/")
+	stuck := localStuckFiles(r.Store, r.Mounted.FS, actorOf(ctx, r.Snapshotter.IDs, r.Roster.Role()), "/")
 	for _, at := range stuck.paths {
 		status.StuckFiles = append(status.StuckFiles, admin.Path(at))
 	}
-	status.FullQuotas = countFullQuotas(csr.Store)
+	status.FullQuotas = countFullQuotas(r.Store)
 
-	status.Self.Ready, status.Self.Reason = csr.Ready()
+	status.Self.Ready, status.Self.Reason = r.Ready()
 	var err error
-	status.Cluster.Losses, err = csr.Store.Losses()
+	status.Cluster.Losses, err = r.Store.Losses()
 	if err != nil && status.Self.Ready {
 		return status, err
 	}
-	status.Self.Unmounted = csr.Mounted.Unmounted.Load()
-	status.Self.Resting = csr.Mounted.Driver.IsIdle()
+	status.Self.Unmounted = r.Mounted.Unmounted.Load()
+	status.Self.Resting = r.Mounted.Driver.IsIdle()
 	if !status.Self.Ready {
-		status.Self.Reason = cmp.Or(csr.Epochs.RemovalText(), csr.Epochs.RecoveredWithout(), status.Self.Reason)
-		status.Self.Next = csr.Epochs.Advice()
-		status.Self.Advice = csr.Members.AddressAdvice()
-		status.Self.Meanwhile = csr.outageAccessAdvice(view)
-		status.Self.Removed = csr.Epochs.CannotRejoin()
-		if csr.Mounted.ReadsLastState() && csr.Epochs.HeldBack() == "" {
+		status.Self.Reason = cmp.Or(r.Epochs.RemovalText(), r.Epochs.RecoveredWithout(), status.Self.Reason)
+		status.Self.Next = r.Epochs.Advice()
+		status.Self.Advice = r.Members.AddressAdvice()
+		status.Self.Meanwhile = r.outageAccessAdvice(view)
+		status.Self.Removed = r.Epochs.CannotRejoin()
+		if r.Mounted.ReadsLastState() && r.Epochs.HeldBack() == "" {
 			status.Self.ReadsLastState = true
-			status.Self.LastChange = csr.Store.Group.Tail().Written
+			status.Self.LastChange = r.Store.Group.Tail().Written
 		}
 	}
 	if status.Self.Removed { // the return of other machines would not help
@@ -206,17 +206,17 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 		status.Self.Meanwhile = ""
 	}
 
-	status.Cluster.Health, status.Cluster.Reason = overallHealth(view, status, csr.Epochs.OtherEpochProblems())
-	checkpointCopyErr := csr.Upkeep.Checkpoints.CopyProblem()
-	switch names, unreadyPeer := SurveyingPeers(view, hints), csr.Absences.UnreadyHeir(); {
+	status.Cluster.Health, status.Cluster.Reason = overallHealth(view, status, r.Epochs.OtherEpochProblems())
+	checkpointCopyErr := r.Upkeep.Checkpoints.CopyProblem()
+	switch names, unreadyPeer := SurveyingPeers(view, hints), r.Absences.UnreadyHeir(); {
 	case status.Cluster.Health != admin.Healthy:
 	case len(names) > 0:
 		status.Cluster.Health = admin.Degraded
 		status.Cluster.Reason = names[0] + " is checking its copies after a start"
-	case csr.Upkeep.Checkpoints.Problem() != nil && storingMembers == 1:
+	case r.Upkeep.Checkpoints.Problem() != nil && storingMembers == 1:
 		status.Cluster.Health = admin.Degraded
 		status.Cluster.Reason = "the metadata has no second copy: " +
-			datadir.RootCause(csr.Upkeep.Checkpoints.Problem())
+			datadir.RootCause(r.Upkeep.Checkpoints.Problem())
 	case checkpointCopyErr != nil && storingMembers == 1:
 		status.Cluster.Health = admin.Degraded
 		status.Cluster.Reason = checkpointCopyErr.Error()
@@ -228,7 +228,7 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 		status.Cluster.Reason = "moved files are getting the layouts of their directories"
 	}
 
-	if why := csr.Members.ExplainRefusal(); why != "" {
+	if why := r.Members.ExplainRefusal(); why != "" {
 		status.Cluster.Reason = why
 	}
 	if status.Cluster.Health == admin.Unavailable {
@@ -244,7 +244,7 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 	if status.Cluster.Unverified != "" {
 		degrade(status.Cluster.Unverified)
 	}
-	if problem, names := csr.Mounted.HiddenFiles(); problem != "" {
+	if problem, names := r.Mounted.HiddenFiles(); problem != "" {
 		degrade(problem)
 		if !admin.CallerOf(ctx).IsOrdinary() {
 			status.HiddenFiles = names
@@ -253,36 +253,36 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 	if problem := cmp.Or(stuck.describe(nil), remoteStuckNote(view)); problem != "" {
 		degrade(problem)
 	}
-	if problem := csr.Mounted.JournalProblem("this machine"); problem != "" {
+	if problem := r.Mounted.JournalProblem("this machine"); problem != "" {
 		degrade(problem)
 	}
-	if rolledBack := csr.Upkeep.Checkpoints.RollbackDir(); rolledBack != "" {
-		degrade(csr.Data.RollbackAdvice(rolledBack))
+	if rolledBack := r.Upkeep.Checkpoints.RollbackDir(); rolledBack != "" {
+		degrade(r.Data.RollbackAdvice(rolledBack))
 	}
 
-	return status, csr.addForecast(&status, view, hints)
+	return status, r.addForecast(&status, view, hints)
 }
 
 // outageAccessAdvice says how to get at the files if this peer does not serve because most voters are silent.
-func (csr *ClusterStatusReporter) outageAccessAdvice(v cluster.View) string {
+func (r *ClusterStatusReporter) outageAccessAdvice(v cluster.View) string {
 	voterCount := 0
 	silentVoters := 0
 	for _, p := range v.Peers {
 		if p.Voter {
 			voterCount++
-			if p.ID != v.Self && (p.Seen != cluster.Alive || csr.Net.IsSilent(p.ID)) {
+			if p.ID != v.Self && (p.Seen != cluster.Alive || r.Net.IsSilent(p.ID)) {
 				silentVoters++
 			}
 		}
 	}
 
-	if silentVoters == 0 || voterCount-silentVoters > voterCount/2 || csr.Epochs.HeldBack() != "" ||
-		csr.Members.ExplainRefusal() != "" {
+	if silentVoters == 0 || voterCount-silentVoters > voterCount/2 || r.Epochs.HeldBack() != "" ||
+		r.Members.ExplainRefusal() != "" {
 		return ""
 	}
 
 	var suggestions []string
-	if c := csr.Mounted.Config; c.Mount != "" && drive.WhenCutOff(c.WhenCutOff) != coherence.Read {
+	if c := r.Mounted.Config; c.Mount != "" && drive.WhenCutOff(c.WhenCutOff) != coherence.Read {
 		suggestions = append(suggestions,
 			"to read meanwhile the files that this peer can reach: dfsd config set when-cut-off read")
 	}
@@ -293,10 +293,10 @@ func (csr *ClusterStatusReporter) outageAccessAdvice(v cluster.View) string {
 }
 
 // addForecast adds to s what cannot be read now, and what the next failure would cost.
-func (csr *ClusterStatusReporter) addForecast(
+func (r *ClusterStatusReporter) addForecast(
 	s *admin.Status, v cluster.View, hints map[cluster.PeerID]roster.GossipedPeerStatus,
 ) error {
-	risk, err := assessDataRisk(csr.Store, v, hints)
+	risk, err := assessDataRisk(r.Store, v, hints)
 	if err != nil {
 		return err
 	}
@@ -309,68 +309,68 @@ func (csr *ClusterStatusReporter) addForecast(
 
 	s.Cluster.NextFailure = risk.describeNextFailure(v)
 	s.Repair.Uncounted = risk.isUpperBound
-	s.Self.IfStopped = csr.describeStopCost(v, risk)
-	isRelaying := slices.ContainsFunc(csr.Net.Relays(), func(r peer.RelayStats) bool { return r.Conns > 0 })
+	s.Self.IfStopped = r.describeStopCost(v, risk)
+	isRelaying := slices.ContainsFunc(r.Net.Relays(), func(r peer.RelayStats) bool { return r.Conns > 0 })
 	if relay := soleRelay(*s, isRelaying); relay != "" {
 		s.Cluster.NextFailure = withRelay(s.Cluster.NextFailure, relay)
 	}
 	return nil
 }
 
-func (csr *ClusterStatusReporter) peerStatus(p cluster.Peer) admin.PeerStatus {
-	link, relay := describeLink(csr.Net, csr.Roster, p.ID)
+func (r *ClusterStatusReporter) peerStatus(p cluster.Peer) admin.PeerStatus {
+	link, relay := describeLink(r.Net, r.Roster, p.ID)
 	return admin.PeerStatus{
 		Link:          link,
 		Relay:         relay,
 		ID:            p.ID.String(),
 		Name:          p.Name,
-		Addr:          csr.Addresses.Best(p.ID),
+		Addr:          r.Addresses.Best(p.ID),
 		Zone:          p.Zone,
 		State:         roster.StateOf(p).String(),
 		Voter:         p.Voter,
 		Vote:          p.Vote.String(),
 		Role:          p.Role.String(),
-		Version:       csr.Roster.AllHints()[p.ID].Version,
-		StoredBytes:   csr.storedBytesOn(p),
+		Version:       r.Roster.AllHints()[p.ID].Version,
+		StoredBytes:   r.storedBytesOn(p),
 		CapacityBytes: p.Capacity,
 		NoStore:       p.NoStore,
-		Far:           csr.farStatus(p),
-		LatencyNS:     int64(csr.Pool.Stats(p.ID).Put),
+		Far:           r.farStatus(p),
+		LatencyNS:     int64(r.Pool.Stats(p.ID).Put),
 		Trouble:       p.Trouble,
-		DiskTrouble:   csr.diskTrouble(p),
+		DiskTrouble:   r.diskTrouble(p),
 		FormatLevel:   p.Level,
 		PrivateKey:    privateKeyText(p.Secrecy),
 	}
 }
 
 // PeerInfo implements admin.ManagedPeer.
-func (csr *ClusterStatusReporter) PeerInfo(ctx context.Context, peerName string) (info admin.PeerInfo, err error) {
-	csr.RefreshHints(ctx)
-	p, err := csr.Roster.Find("peer info", peerName)
+func (r *ClusterStatusReporter) PeerInfo(ctx context.Context, peerName string) (info admin.PeerInfo, err error) {
+	r.RefreshHints(ctx)
+	p, err := r.Roster.Find("peer info", peerName)
 	if err != nil {
 		return info, err
 	}
-	effect, _, err := csr.Holdings.EffectOfRemoval(p.ID)
+	effect, _, err := r.Holdings.EffectOfRemoval(p.ID)
 	if err != nil {
 		return info, err
 	}
 
-	logStatus := csr.Store.Group.Status()
+	logStatus := r.Store.Group.Status()
 	info = admin.PeerInfo{
-		PeerStatus:  csr.peerStatus(p),
-		Addrs:       csr.Addresses.Of(p.ID),
+		PeerStatus:  r.peerStatus(p),
+		Addrs:       r.Addresses.Of(p.ID),
 		Host:        p.Host,
 		Joined:      p.Joined,
 		Leader:      p.ID == logStatus.Leader,
 		Lease:       slices.Contains(logStatus.Holders, p.ID),
-		RTTNS:       int64(csr.Net.RTT(p.ID)),
+		RTTNS:       int64(r.Net.RTT(p.ID)),
 		HeldExtents: effect.Held.Extents,
 		HeldBytes:   int64(effect.Held.Blocks) * blockstore.Size,
 		OnlyExtents: effect.Only.Extents,
 		OnlyBytes:   int64(effect.Only.Blocks) * blockstore.Size,
 	}
 
-	info.Relayed, info.RelayedNow = relayTrafficOf(csr.Net, p.ID)
+	info.Relayed, info.RelayedNow = relayTrafficOf(r.Net, p.ID)
 	if m, ok := logStatus.Match[p.ID]; ok {
 		info.Log = m.Match
 		info.Behind = max(logStatus.Last, m.Match) - m.Match
@@ -380,44 +380,44 @@ func (csr *ClusterStatusReporter) PeerInfo(ctx context.Context, peerName string)
 }
 
 // Ready reports whether this peer serves reads and writes now, and otherwise the reason.
-func (csr *ClusterStatusReporter) Ready() (bool, string) {
-	if why := csr.Epochs.RemovalText(); why != "" {
+func (r *ClusterStatusReporter) Ready() (bool, string) {
+	if why := r.Epochs.RemovalText(); why != "" {
 		return false, why
 	}
 
-	v := csr.Roster.View()
-	logStatus := csr.Store.Group.Status()
-	if !csr.Started.Load() {
-		if why := csr.Epochs.HeldBack(); why != "" {
+	v := r.Roster.View()
+	logStatus := r.Store.Group.Status()
+	if !r.Started.Load() {
+		if why := r.Epochs.HeldBack(); why != "" {
 			return false, why
 		}
-		if why := csr.OwnLog.WaitsFor(logStatus); why != "" {
+		if why := r.OwnLog.WaitsFor(logStatus); why != "" {
 			return false, why
 		}
 		if text := member.CatchUpText(logStatus.CatchUp); text != "" {
 			return false, text
 		}
 		if logStatus.Leader.IsZero() &&
-			(len(logStatus.Voters) > 0 || csr.Net.UnreachedFor() > member.FirstCallTimeout) {
-			return false, "starting: " + csr.Members.ExplainNoQuorum(v)
+			(len(logStatus.Voters) > 0 || r.Net.UnreachedFor() > member.FirstCallTimeout) {
+			return false, "starting: " + r.Members.ExplainNoQuorum(v)
 		}
 		return false, "starting"
 	}
 
-	if csr.Mounted.Config.Mount == "" {
+	if r.Mounted.Config.Mount == "" {
 		if p := v.Find(logStatus.Leader); p == nil || p.Seen == cluster.Dead {
-			return false, csr.Members.ExplainNoQuorum(v)
+			return false, r.Members.ExplainNoQuorum(v)
 		}
 		return true, ""
 	}
 
-	if csr.Mounted.Unmounted.Load() {
+	if r.Mounted.Unmounted.Load() {
 		return false, "the drive is not mounted any more: dfsd stop, then dfsd up"
 	}
-	if p, ok := csr.Mounted.LeaseProblem(); !ok && !p.Busy {
+	if p, ok := r.Mounted.LeaseProblem(); !ok && !p.Busy {
 		return false, p.Why + "; " + p.State
 	}
-	if csr.Mounted.MarkedBriefly() {
+	if r.Mounted.MarkedBriefly() {
 		return false, "the mount is marked read-only for a moment yet"
 	}
 	return true, ""

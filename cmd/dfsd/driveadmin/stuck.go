@@ -88,12 +88,12 @@ func remoteStuckNote(v cluster.View) string {
 
 // checkStuck returns fault.Busy if bytes at or below top are stuck. Those of other mounts count for every path,
 // because their paths are unknown here.
-func (fas *FileAdminService) checkStuck(ctx context.Context, top string) error {
+func (svc *FileAdminService) checkStuck(ctx context.Context, top string) error {
 	top = path.Join("/", top)
-	stuck := localStuckFiles(fas.Store, fas.FS, actorOf(ctx, fas.IDs, fas.Roster.Role()), top)
+	stuck := localStuckFiles(svc.Store, svc.FS, actorOf(ctx, svc.IDs, svc.Roster.Role()), top)
 	problem := stuck.describe(stuck.paths)
 	if problem == "" {
-		problem = remoteStuckNote(fas.Roster.View())
+		problem = remoteStuckNote(svc.Roster.View())
 	}
 	if problem == "" {
 		return nil

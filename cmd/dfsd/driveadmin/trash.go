@@ -18,24 +18,24 @@ import (
 )
 
 // withTrash runs fn on the trash as the caller sees it. The state has all removals that any mount has answered.
-func (fas *FileAdminService) withTrash(
+func (svc *FileAdminService) withTrash(
 	ctx context.Context, fn func(*meta.MaintenanceQueryView, *trash.UserView) error,
 ) error {
-	if fas.Machine.Level() < level.Safety {
+	if svc.Machine.Level() < level.Safety {
 		return trash.UnsupportedError()
 	}
-	if err := fas.requireQuorum("trash"); err != nil {
+	if err := svc.requireQuorum("trash"); err != nil {
 		return err
 	}
-	if _, err := fas.Flushes.FlushAll(ctx); err != nil {
+	if _, err := svc.Flushes.FlushAll(ctx); err != nil {
 		return err
 	}
-	v, err := fas.Store.NewestFullView()
+	v, err := svc.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	userTrash, err := trash.Open(ctx, v, fas.callerOf(ctx).Subject)
+	userTrash, err := trash.Open(ctx, v, svc.callerOf(ctx).Subject)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func trashBytes(inode meta.Inode) int64 {
 }
 
 // ListTrash implements admin.ManagedPeer.
-func (fas *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) (list admin.TrashList, err error) {
+func (svc *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) (list admin.TrashList, err error) {
 	list = admin.TrashList{Path: cleanPath(req.Path), Entries: []admin.TrashEntry{}}
 	if req.Limit <= 0 || req.Limit > admin.TrashPage {
 		req.Limit = admin.TrashPage
@@ -70,14 +70,14 @@ func (fas *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) 
 
 	query := trash.ListQuery{Path: list.Path, Shallow: req.Shallow, Before: before, Limit: req.Limit, Brief: req.Brief}
 	if req.By != "" {
-		query.By, err = fas.parseActor(req.By)
+		query.By, err = svc.parseActor(req.By)
 		if err != nil {
 			return list, err
 		}
 	}
 
-	removers := fas.newRemoverDescriber()
-	err = fas.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
+	removers := svc.newRemoverDescriber()
+	err = svc.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
 		found, err := userTrash.List(ctx, query)
 		if err != nil {
 			return err
@@ -88,7 +88,7 @@ func (fas *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) 
 		list.ByOthers = found.ByOthers
 		list.Anonymous = found.Anonymous
 		list.More = found.More
-		if err := fas.describeDirectory(ctx, v, &list); err != nil {
+		if err := svc.describeDirectory(ctx, v, &list); err != nil {
 			return err
 		}
 
@@ -108,7 +108,7 @@ func (fas *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) 
 			}
 
 			e := admin.TrashEntry{ID: trash.ID(item.Key), Path: item.Path, Type: typeText[item.Type], Size: inode.Size,
-				UID: fas.IDs.Users.Here(inode.UID), Removed: timeOf(item.Time), Expires: timeOf(item.Expires()),
+				UID: svc.IDs.Users.Here(inode.UID), Removed: timeOf(item.Time), Expires: timeOf(item.Expires()),
 				Replaced: item.Replaced(), Older: item.Older, By: removers.describe(by)}
 			list.Entries = append(list.Entries, e)
 
@@ -128,10 +128,10 @@ const listBytesMax = 4 << 20
 
 // describeDirectory adds the rule of the listed directory. A path that is neither in the tree nor in the trash is an
 // error, because it is probably misspelled.
-func (fas *FileAdminService) describeDirectory(
+func (svc *FileAdminService) describeDirectory(
 	ctx context.Context, v *meta.MaintenanceQueryView, list *admin.TrashList,
 ) error {
-	dir, err := resolvePath(permissionCheckedView{v, fas.callerOf(ctx)}, list.Path, func(meta.Inode) bool {
+	dir, err := resolvePath(permissionCheckedView{v, svc.callerOf(ctx)}, list.Path, func(meta.Inode) bool {
 		return true
 	})
 	if err != nil && list.Total+list.Temporary+list.ByOthers+list.Anonymous == 0 {
@@ -148,7 +148,7 @@ func (fas *FileAdminService) describeDirectory(
 }
 
 // RestoreTrash implements admin.ManagedPeer.
-func (fas *FileAdminService) RestoreTrash(ctx context.Context, req admin.TrashAsk) (result admin.Restored, err error) {
+func (svc *FileAdminService) RestoreTrash(ctx context.Context, req admin.TrashAsk) (result admin.Restored, err error) {
 	query := trash.RestoreRequest{Path: cleanPath(req.Path), ID: req.ID, All: req.All}
 	if req.To != "" {
 		query.To = cleanPath(req.To)
@@ -158,7 +158,7 @@ func (fas *FileAdminService) RestoreTrash(ctx context.Context, req admin.TrashAs
 	}
 
 	var plan trash.RestorePlan
-	if err := fas.withTrash(ctx, func(_ *meta.MaintenanceQueryView, userTrash *trash.UserView) (err error) {
+	if err := svc.withTrash(ctx, func(_ *meta.MaintenanceQueryView, userTrash *trash.UserView) (err error) {
 		plan, err = userTrash.PlanRestore(ctx, query)
 		return err
 	}); err != nil {
@@ -176,14 +176,14 @@ func (fas *FileAdminService) RestoreTrash(ctx context.Context, req admin.TrashAs
 	}
 
 	if plan.Narrowing != nil {
-		if err := fas.narrowMode(ctx, *plan.Narrowing); err != nil {
+		if err := svc.narrowMode(ctx, *plan.Narrowing); err != nil {
 			return result, fault.Advise(err, "the same command again")
 		}
 		result.Narrowed = true
 	}
 
 	for steps := range slices.Chunk(plan.Steps, meta.RestoreMax) {
-		names, size, err := fas.restoreSteps(ctx, steps)
+		names, size, err := svc.restoreSteps(ctx, steps)
 		if err != nil {
 			next := "the same command again"
 			if result.Files+result.Directories > 0 {
@@ -198,7 +198,7 @@ func (fas *FileAdminService) RestoreTrash(ctx context.Context, req admin.TrashAs
 
 		if names == len(steps) {
 			countAllRestored(&result, steps, size)
-		} else if err := fas.countRestored(&result, steps); err != nil {
+		} else if err := svc.countRestored(&result, steps); err != nil {
 			return result, err
 		}
 	}
@@ -206,18 +206,18 @@ func (fas *FileAdminService) RestoreTrash(ctx context.Context, req admin.TrashAs
 }
 
 // narrowMode changes the mode of an inode in the trash.
-func (fas *FileAdminService) narrowMode(ctx context.Context, op meta.SetAttr) error {
-	if err := fas.undelegate(ctx, op.Ino); err != nil {
+func (svc *FileAdminService) narrowMode(ctx context.Context, op meta.SetAttr) error {
+	if err := svc.undelegate(ctx, op.Ino); err != nil {
 		return err
 	}
 	op.Time = metaNow()
-	_, err := fas.Store.Apply(ctx, op)
+	_, err := svc.Store.Apply(ctx, op)
 	return err
 }
 
 // restoreSteps carries out steps of a plan. Before that it ends the delegations of their inodes. The results are those
 // of meta.Result.Restored.
-func (fas *FileAdminService) restoreSteps(
+func (svc *FileAdminService) restoreSteps(
 	ctx context.Context, steps []trash.RestoreStep,
 ) (names int, size int64, err error) {
 	op := meta.RestoreFromTrash{Time: metaNow()}
@@ -225,7 +225,7 @@ func (fas *FileAdminService) restoreSteps(
 		op.Names = append(op.Names, meta.RestoreTarget{Key: s.Key, To: s.To})
 	}
 	for {
-		r, err := fas.Store.Apply(ctx, op)
+		r, err := svc.Store.Apply(ctx, op)
 		if !errors.Is(err, fault.Delegated) {
 			n, bytes := r.RestoreCounts()
 			names += n
@@ -236,7 +236,7 @@ func (fas *FileAdminService) restoreSteps(
 			continue
 		}
 		for _, s := range steps {
-			if err := fas.undelegate(ctx, s.To.Dir, s.Dir, s.Ino); err != nil {
+			if err := svc.undelegate(ctx, s.To.Dir, s.Dir, s.Ino); err != nil {
 				return names, size, err
 			}
 		}
@@ -244,19 +244,19 @@ func (fas *FileAdminService) restoreSteps(
 }
 
 // undelegate returns when none of the inodes is delegated to any mount.
-func (fas *FileAdminService) undelegate(ctx context.Context, inos ...meta.Ino) error {
+func (svc *FileAdminService) undelegate(ctx context.Context, inos ...meta.Ino) error {
 	for len(inos) > 0 {
-		v := fas.Store.FullView(0)
+		v := svc.Store.FullView(0)
 		inode, err := v.Stat(inos[0])
 		v.Close()
 		switch {
 		case err != nil || inode.DelegatedTo == 0:
 			inos = inos[1:]
 			err = ignoreNotExist(err)
-		case fas.isOwnDelegation(inode):
-			err = fas.FS.AnswerRecall(ctx, inode.Ino)
+		case svc.isOwnDelegation(inode):
+			err = svc.FS.AnswerRecall(ctx, inode.Ino)
 		default:
-			err = fas.recallDelegation(ctx, inode)
+			err = svc.recallDelegation(ctx, inode)
 		}
 		if err != nil {
 			return err
@@ -278,8 +278,8 @@ func countAllRestored(r *admin.Restored, steps []trash.RestoreStep, size int64) 
 }
 
 // countRestored adds the outcome of steps to r. It looks up each name.
-func (fas *FileAdminService) countRestored(r *admin.Restored, steps []trash.RestoreStep) error {
-	v := fas.Store.FullView(0)
+func (svc *FileAdminService) countRestored(r *admin.Restored, steps []trash.RestoreStep) error {
+	v := svc.Store.FullView(0)
 	defer v.Close()
 	for _, s := range steps {
 		inode, err := v.Lookup(s.To.Dir, s.To.Name)
@@ -302,17 +302,17 @@ func (fas *FileAdminService) countRestored(r *admin.Restored, steps []trash.Rest
 }
 
 // EmptyTrash implements admin.ManagedPeer.
-func (fas *FileAdminService) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result admin.Emptied, err error) {
+func (svc *FileAdminService) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result admin.Emptied, err error) {
 	result.Path = cleanPath(req.Path)
 	var entriesToDrop []meta.TrashEntry
-	err = fas.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
+	err = svc.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
 		plan, err := userTrash.PlanEmpty(ctx, result.Path)
 		if err != nil {
 			return err
 		}
 		entriesToDrop = plan.Drop
 		result.Left = plan.Left
-		result.Held, err = fas.describeHeldSaves(ctx, v, plan.Held)
+		result.Held, err = svc.describeHeldSaves(ctx, v, plan.Held)
 
 		counted := map[meta.Ino]bool{}
 		inFarState := v.InFarStates()
@@ -334,7 +334,7 @@ func (fas *FileAdminService) EmptyTrash(ctx context.Context, req admin.TrashAsk)
 		return result, err
 	}
 	result.Done = true
-	return result, trash.ProposeFunc(fas.Store.Apply).Drop(ctx, entriesToDrop, meta.Emptied, metaNow())
+	return result, trash.ProposeFunc(svc.Store.Apply).Drop(ctx, entriesToDrop, meta.Emptied, metaNow())
 }
 
 // addTrashRule adds the rule of a directory to its layout. The text names it only if somebody has chosen it.
@@ -351,19 +351,19 @@ func addTrashRule(l *admin.Layout, v *meta.MaintenanceQueryView, dir meta.Inode)
 }
 
 // setTrashRule proposes a rule for a directory.
-func (fas *FileAdminService) setTrashRule(ctx context.Context, set meta.SetTrashRetention) (err error) {
-	if fas.Machine.Level() < level.Safety {
+func (svc *FileAdminService) setTrashRule(ctx context.Context, set meta.SetTrashRetention) (err error) {
+	if svc.Machine.Level() < level.Safety {
 		return trash.UnsupportedError()
 	}
-	if _, err = fas.Flushes.FlushAll(ctx); err == nil { // earlier removals get the earlier rule
-		_, err = fas.Store.Apply(ctx, set)
+	if _, err = svc.Flushes.FlushAll(ctx); err == nil { // earlier removals get the earlier rule
+		_, err = svc.Store.Apply(ctx, set)
 	}
 	return err
 }
 
 // trashStatus describes the trash. It is empty while the state cannot be read.
-func (csr *ClusterStatusReporter) trashStatus(members cluster.View) (status admin.TrashStatus) {
-	v := csr.Store.FullView(0)
+func (r *ClusterStatusReporter) trashStatus(members cluster.View) (status admin.TrashStatus) {
+	v := r.Store.FullView(0)
 	defer v.Close()
 	root, err := v.Stat(meta.Root)
 	t, terr := v.Trash()
@@ -372,8 +372,8 @@ func (csr *ClusterStatusReporter) trashStatus(members cluster.View) (status admi
 		return status
 	}
 	status = admin.TrashStatus{Keep: trash.FormatRetention(retention), Entries: t.Entries,
-		Bytes: csr.Store.TrashSize.Bytes(t)}
-	status.LimitBytes = csr.Store.TrashSize.Limit(members, v, root.Layout)
+		Bytes: r.Store.TrashSize.Bytes(t)}
+	status.LimitBytes = r.Store.TrashSize.Limit(members, v, root.Layout)
 	if t.OverLimitAt != 0 {
 		status.OverLimit = new(timeOf(t.OverLimitAt))
 	}
@@ -383,11 +383,11 @@ func (csr *ClusterStatusReporter) trashStatus(members cluster.View) (status admi
 	return status
 }
 
-func (csr *ClusterStatusReporter) trashMetrics() []admin.Metric {
-	t := csr.Store.Trash()
+func (r *ClusterStatusReporter) trashMetrics() []admin.Metric {
+	t := r.Store.Trash()
 	return []admin.Metric{
 		{Name: "dfs_trash_bytes", Help: "Bytes of removed files in the trash, copies not counted.",
-			Value: float64(csr.Store.TrashSize.Bytes(t))},
+			Value: float64(r.Store.TrashSize.Bytes(t))},
 		{Name: "dfs_trash_entries", Help: "Removed names in the trash.", Value: float64(t.Entries)},
 	}
 }

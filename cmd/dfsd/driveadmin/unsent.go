@@ -8,8 +8,8 @@ import (
 )
 
 // UnsentFiles implements admin.ManagedPeer.
-func (csr *ClusterStatusReporter) UnsentFiles(ctx context.Context) (admin.UnsentFiles, error) {
-	u, err := salvage.UnsentOfRunning(ctx, csr.Data.Path, csr.ID, csr.Store.Machine)
-	lags := csr.Epochs.HeldBack() != "" // such a peer does not apply the end of its log
-	return admin.UnsentFiles{Paths: u.Paths, Files: u.Files, Unsure: u.Unsure || lags, Open: csr.Mounted.AtRisk()}, err
+func (r *ClusterStatusReporter) UnsentFiles(ctx context.Context) (admin.UnsentFiles, error) {
+	u, err := salvage.UnsentOfRunning(ctx, r.Data.Path, r.ID, r.Store.Machine)
+	lags := r.Epochs.HeldBack() != "" // such a peer does not apply the end of its log
+	return admin.UnsentFiles{Paths: u.Paths, Files: u.Files, Unsure: u.Unsure || lags, Open: r.Mounted.AtRisk()}, err
 }

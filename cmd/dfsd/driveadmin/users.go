@@ -51,7 +51,7 @@ func (m *fileOpenersResponse) fields(f *wire.FieldCodec) {
 }
 
 // ServeUsers tells another peer which programs have an inode open here.
-func (fas *FileAdminService) ServeUsers(
+func (svc *FileAdminService) ServeUsers(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
 	error) {
@@ -59,15 +59,15 @@ func (fas *FileAdminService) ServeUsers(
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	return &fileOpenersResponse{fas.localOpeners(m.Ino)}, nil
+	return &fileOpenersResponse{svc.localOpeners(m.Ino)}, nil
 }
 
 // localOpeners returns the programs that have an inode open in this peer's mount.
-func (fas *FileAdminService) localOpeners(ino meta.Ino) (openers []admin.User) {
-	if fas.FS == nil {
+func (svc *FileAdminService) localOpeners(ino meta.Ino) (openers []admin.User) {
+	if svc.FS == nil {
 		return nil
 	}
-	for _, o := range fas.FS.Openers(ino) {
+	for _, o := range svc.FS.Openers(ino) {
 		u := admin.User{PID: o.PID, Mode: "r"}
 		if o.Write {
 			u.Mode = "w"
@@ -86,9 +86,9 @@ func (fas *FileAdminService) localOpeners(ino meta.Ino) (openers []admin.User) {
 }
 
 // Users implements admin.ManagedPeer.
-func (fas *FileAdminService) Users(ctx context.Context, path string) (doc admin.Users, err error) {
+func (svc *FileAdminService) Users(ctx context.Context, path string) (doc admin.Users, err error) {
 	doc = admin.Users{Path: path, Open: []admin.User{}, Silent: []string{}}
-	err = fas.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
+	err = svc.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
 		doc.Ino = uint64(i.Ino)
 		return nil
 	})
@@ -100,14 +100,14 @@ func (fas *FileAdminService) Users(ctx context.Context, path string) (doc admin.
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, p := range fas.Roster.IDs() {
+	for _, p := range svc.Roster.IDs() {
 		wg.Go(func() {
 			reply := fileOpenersResponse{}
 			var err error
-			if p == fas.ID.ID() {
-				reply.Users = fas.localOpeners(meta.Ino(doc.Ino))
+			if p == svc.ID.ID() {
+				reply.Users = svc.localOpeners(meta.Ino(doc.Ino))
 			} else {
-				err = fas.Net.Call(ctx, p, &fileOpenersRequest{meta.Ino(doc.Ino)}, &reply)
+				err = svc.Net.Call(ctx, p, &fileOpenersRequest{meta.Ino(doc.Ino)}, &reply)
 			}
 
 			mu.Lock()
@@ -132,9 +132,9 @@ func (fas *FileAdminService) Users(ctx context.Context, path string) (doc admin.
 }
 
 // EvictSession implements admin.ManagedPeer.
-func (fas *FileAdminService) EvictSession(ctx context.Context, id string, yes bool) (s admin.Session, err error) {
+func (svc *FileAdminService) EvictSession(ctx context.Context, id string, yes bool) (s admin.Session, err error) {
 	const op = "session evict"
-	matches, err := fas.Sessions(ctx)
+	matches, err := svc.Sessions(ctx)
 	if err != nil {
 		return s, err
 	}
@@ -158,15 +158,15 @@ func (fas *FileAdminService) EvictSession(ctx context.Context, id string, yes bo
 
 	number, err := strconv.ParseUint(s.ID, 16, 64)
 	if err == nil {
-		_, err = fas.Store.Propose(ctx, state.EndSession{Session: number})
+		_, err = svc.Store.Propose(ctx, state.EndSession{Session: number})
 	}
 	return s, err
 }
 
 // Sessions implements admin.ManagedPeer.
-func (fas *FileAdminService) Sessions(context.Context) (doc admin.Sessions, err error) {
+func (svc *FileAdminService) Sessions(context.Context) (doc admin.Sessions, err error) {
 	doc.Sessions = []admin.Session{}
-	r, index := fas.Machine.At(0) // all from one state
+	r, index := svc.Machine.At(0) // all from one state
 	v := meta.NewView(r, index)
 	defer v.Close()
 	if index == 0 {
@@ -178,7 +178,7 @@ func (fas *FileAdminService) Sessions(context.Context) (doc admin.Sessions, err 
 		return doc, err
 	}
 
-	view := fas.Roster.View()
+	view := svc.Roster.View()
 	for _, s := range sessions {
 		described := admin.Session{ID: SessionText(s.ID), Peer: s.Peer.String(), Since: time.Unix(0, s.Since).UTC()}
 		for _, p := range view.Peers {

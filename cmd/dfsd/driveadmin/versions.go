@@ -19,28 +19,28 @@ import (
 type fileHistoryCallback func(*versions.FileHistory) error
 
 // withHistory runs fn on the past of the drive as the caller sees it.
-func (fas *FileAdminService) withHistory(ctx context.Context, req admin.VersionAsk, fn fileHistoryCallback) error {
-	if fas.Machine.Level() < level.Safety {
+func (svc *FileAdminService) withHistory(ctx context.Context, req admin.VersionAsk, fn fileHistoryCallback) error {
+	if svc.Machine.Level() < level.Safety {
 		return trash.UnsupportedError()
 	}
-	v, err := fas.Store.NewestFullView()
+	v, err := svc.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
 
-	user := fas.callerOf(ctx)
-	catalog, err := newCatalog("versions", v, user, fas.IDs.Users)
+	user := svc.callerOf(ctx)
+	catalog, err := newCatalog("versions", v, user, svc.IDs.Users)
 	if err != nil {
 		return err
 	}
 
-	history := &versions.FileHistory{View: v, Who: user.Subject, GID: nobody, Read: fas.FS.ReadStored}
+	history := &versions.FileHistory{View: v, Who: user.Subject, GID: nobody, Read: svc.FS.ReadStored}
 	history.Within = path.Dir(cleanPath(req.Path))
 	if req.Within != "" && isAtOrBelow(cleanPath(req.Within), history.Within) {
 		history.Within = cleanPath(req.Within)
 	}
-	if groups := toDriveIDs(fas.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && user.In(groups[0]) {
+	if groups := toDriveIDs(svc.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && user.In(groups[0]) {
 		history.GID = groups[0]
 	}
 
@@ -53,16 +53,16 @@ func (fas *FileAdminService) withHistory(ctx context.Context, req admin.VersionA
 }
 
 // withFlushedHistory is withHistory in a state with all saves that any mount has answered.
-func (fas *FileAdminService) withFlushedHistory(
+func (svc *FileAdminService) withFlushedHistory(
 	ctx context.Context, req admin.VersionAsk, fn fileHistoryCallback,
 ) error {
-	if err := fas.requireQuorum("versions"); err != nil {
+	if err := svc.requireQuorum("versions"); err != nil {
 		return err
 	}
-	if _, err := fas.Flushes.FlushAll(ctx); err != nil {
+	if _, err := svc.Flushes.FlushAll(ctx); err != nil {
 		return err
 	}
-	return fas.withHistory(ctx, req, fn)
+	return svc.withHistory(ctx, req, fn)
 }
 
 var errNoMount = fault.Advise(fault.New("versions", fault.Unsupported, "the drive is not mounted here"),
@@ -81,10 +81,10 @@ func describeVersion(v versions.Version) admin.FileVersion {
 }
 
 // Versions implements admin.ManagedPeer.
-func (fas *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk) (admin.FileVersions, error) {
+func (svc *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk) (admin.FileVersions, error) {
 	doc := admin.FileVersions{Path: admin.Path(cleanPath(req.Path)), Versions: []admin.FileVersion{},
-		OldPeer: fas.Machine.Level() < level.NoSurprises}
-	err := fas.withFlushedHistory(ctx, req, func(h *versions.FileHistory) error {
+		OldPeer: svc.Machine.Level() < level.NoSurprises}
+	err := svc.withFlushedHistory(ctx, req, func(h *versions.FileHistory) error {
 		current, earlier, err := h.List(ctx, string(doc.Path))
 		if err != nil {
 			return err
@@ -93,7 +93,7 @@ func (fas *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk)
 			doc.Present = new(describeVersion(current))
 		}
 		doc.Total = len(earlier)
-		removers := fas.newRemoverDescriber()
+		removers := svc.newRemoverDescriber()
 		for _, v := range earlier[:min(len(earlier), admin.VersionsMax)] {
 			by, err := h.RemoverOf(ctx, v)
 			if err != nil {
@@ -111,10 +111,10 @@ func (fas *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk)
 }
 
 // Sources implements admin.ManagedPeer.
-func (fas *FileAdminService) Sources(ctx context.Context, req admin.VersionAsk) (doc admin.Sources, err error) {
+func (svc *FileAdminService) Sources(ctx context.Context, req admin.VersionAsk) (doc admin.Sources, err error) {
 	var sources versions.RestoreSources
 	var lastRemover *meta.Remover
-	err = fas.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
+	err = svc.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
 		sources, err = h.Sources(ctx, cleanPath(req.Path))
 		if err == nil {
 			lastRemover, err = h.RemoverOf(ctx, sources.Last())
@@ -122,7 +122,7 @@ func (fas *FileAdminService) Sources(ctx context.Context, req admin.VersionAsk) 
 		return err
 	})
 
-	removers := fas.newRemoverDescriber()
+	removers := svc.newRemoverDescriber()
 	last := sources.Last()
 	doc = admin.Sources{Type: typeText[cmp.Or(sources.Present.Type, last.Type)], Missing: sources.Present.Ino == 0,
 		Move: describeMove(sources.Move), Journal: sources.Journal}
@@ -155,21 +155,21 @@ func describeMove(m *versions.MovedError) *admin.Move {
 }
 
 // ReadVersion implements admin.ManagedPeer.
-func (fas *FileAdminService) ReadVersion(
+func (svc *FileAdminService) ReadVersion(
 	ctx context.Context, req admin.VersionAsk,
 ) (part admin.VersionPart, err error) {
-	if fas.FS == nil {
+	if svc.FS == nil {
 		return part, errNoMount
 	}
 	if req.Offset < 0 || req.Length < 0 || req.Length > admin.VersionPartMax {
 		return part, fault.New("versions", fault.Invalid, "%d bytes at %d", req.Length, req.Offset)
 	}
-	if err := fas.Store.Barrier(ctx); err != nil { // the rights may just have changed
+	if err := svc.Store.Barrier(ctx); err != nil { // the rights may just have changed
 		return part, err
 	}
 
 	var v versions.Version
-	err = fas.withHistory(ctx, req, func(h *versions.FileHistory) (err error) {
+	err = svc.withHistory(ctx, req, func(h *versions.FileHistory) (err error) {
 		v, err = h.Find(ctx, cleanPath(req.Path), req.ID)
 		return err
 	})
@@ -177,21 +177,21 @@ func (fas *FileAdminService) ReadVersion(
 		return part, err
 	}
 	part.FileVersion = describeVersion(v)
-	part.Bytes, err = fas.FS.ReadStored(ctx, v.Inode, req.Offset, int64(req.Length))
+	part.Bytes, err = svc.FS.ReadStored(ctx, v.Inode, req.Offset, int64(req.Length))
 	return part, err
 }
 
 // RestoreVersions implements admin.ManagedPeer.
-func (fas *FileAdminService) RestoreVersions(
+func (svc *FileAdminService) RestoreVersions(
 	ctx context.Context, req admin.VersionAsk,
 ) (empty admin.VersionsRestored, _ error) {
-	plan, err := fas.planRestore(ctx, req)
+	plan, err := svc.planRestore(ctx, req)
 	if err != nil {
 		return empty, err
 	}
-	restorer := fas.newRestorer()
+	restorer := svc.newRestorer()
 	if admin.IsCallerKnown(ctx) {
-		restorer.By = meta.ActorOf(fas.callerOf(ctx).UID).At(fas.Machine.Level())
+		restorer.By = meta.ActorOf(svc.callerOf(ctx).UID).At(svc.Machine.Level())
 	}
 	if err := restorer.Review(ctx, plan); err != nil {
 		return empty, err
@@ -206,11 +206,11 @@ func (fas *FileAdminService) RestoreVersions(
 
 	if !req.DryRun && len(plan.Steps) > 0 {
 		// While a program changes a directory, this mount takes its own ops there for those that its kernel knows.
-		defer fas.Flushes.Mounted.Driver.ForgetAll()
+		defer svc.Flushes.Mounted.Driver.ForgetAll()
 		err = restorer.Run(ctx, plan)
 	}
 
-	describePlan(&doc, plan, fas.newRemoverDescriber())
+	describePlan(&doc, plan, svc.newRemoverDescriber())
 	if err != nil {
 		return doc, fault.Advise(err, "dfsctl status, then restore to the same time again; files done so far: %d",
 			len(plan.Steps))
@@ -218,10 +218,10 @@ func (fas *FileAdminService) RestoreVersions(
 	return doc, nil
 }
 
-func (fas *FileAdminService) planRestore(
+func (svc *FileAdminService) planRestore(
 	ctx context.Context, req admin.VersionAsk,
 ) (plan *versions.RestorePlan, err error) {
-	if fas.FS == nil {
+	if svc.FS == nil {
 		return nil, errNoMount
 	}
 	if !req.Newest && (req.ID == "") == req.At.IsZero() {
@@ -237,7 +237,7 @@ func (fas *FileAdminService) planRestore(
 	if req.To != "" {
 		query.To = cleanPath(req.To)
 	}
-	err = fas.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
+	err = svc.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
 		plan, err = h.PlanRestore(ctx, query)
 		for i := 0; err == nil && i < len(plan.Steps); i++ {
 			plan.Steps[i].By, err = h.RemoverOf(ctx, plan.Steps[i].From)
@@ -247,29 +247,29 @@ func (fas *FileAdminService) planRestore(
 	return plan, err
 }
 
-func (fas *FileAdminService) newRestorer() *versions.Restorer {
+func (svc *FileAdminService) newRestorer() *versions.Restorer {
 	return &versions.Restorer{
-		FS: fas.FS, View: fas.Store.NewestFullView, Apply: fas.Store.Apply, Now: metaNow, Undelegate: fas.undelegate,
-		Level: fas.Machine,
+		FS: svc.FS, View: svc.Store.NewestFullView, Apply: svc.Store.Apply, Now: metaNow, Undelegate: svc.undelegate,
+		Level: svc.Machine,
 		Space: func(w placement.Layout) placement.DriveSpace {
-			return fas.Store.SpaceWithoutTrash(fas.Flushes.Mounted.Pool.View(), w)
+			return svc.Store.SpaceWithoutTrash(svc.Flushes.Mounted.Pool.View(), w)
 		},
 		Writers: func(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, map[meta.Ino]string, error) {
-			if err := fas.Store.Barrier(ctx); err != nil {
+			if err := svc.Store.Barrier(ctx); err != nil {
 				return nil, nil, err
 			}
-			open, silentPeers, err := fas.queryAllWriters(ctx, files)
+			open, silentPeers, err := svc.queryAllWriters(ctx, files)
 			if err != nil {
 				return nil, nil, err
 			}
-			_, unflushed, err := fas.localOpenWrites(files)
+			_, unflushed, err := svc.localOpenWrites(files)
 			for _, ino := range unflushed {
 				open[ino] = true
 			}
-			if err := cmp.Or(err, fas.Store.Barrier(ctx)); err != nil || len(silentPeers) == 0 {
+			if err := cmp.Or(err, svc.Store.Barrier(ctx)); err != nil || len(silentPeers) == 0 {
 				return open, nil, err
 			}
-			possiblyOpen, err := fas.filesPossiblyOpenOn(silentPeers, files)
+			possiblyOpen, err := svc.filesPossiblyOpenOn(silentPeers, files)
 			return open, possiblyOpen, err
 		},
 	}
@@ -277,9 +277,9 @@ func (fas *FileAdminService) newRestorer() *versions.Restorer {
 
 // filesPossiblyOpenOn returns the files that the named peers, which have not answered, may be writing. An absent peer
 // counts only for the files that it has locked: it will rescue its other bytes as late ones. A slow peer would not.
-func (fas *FileAdminService) filesPossiblyOpenOn(peers []string, files []meta.Ino) (map[meta.Ino]string, error) {
+func (svc *FileAdminService) filesPossiblyOpenOn(peers []string, files []meta.Ino) (map[meta.Ino]string, error) {
 	var sessions []state.Session
-	err := fas.Store.ReadFacts(func(v state.View) (err error) {
+	err := svc.Store.ReadFacts(func(v state.View) (err error) {
 		sessions, err = v.Sessions()
 		return err
 	})
@@ -287,7 +287,7 @@ func (fas *FileAdminService) filesPossiblyOpenOn(peers []string, files []meta.In
 		return nil, err
 	}
 
-	v, err := fas.Store.NewestFullView()
+	v, err := svc.Store.NewestFullView()
 	if err != nil {
 		return nil, err
 	}
@@ -295,7 +295,7 @@ func (fas *FileAdminService) filesPossiblyOpenOn(peers []string, files []meta.In
 
 	peerByFile := map[meta.Ino]string{}
 	for _, s := range sessions {
-		name := fas.Roster.NameOf(s.Peer)
+		name := svc.Roster.NameOf(s.Peer)
 		if !slices.Contains(peers, name) {
 			continue
 		}
@@ -303,7 +303,7 @@ func (fas *FileAdminService) filesPossiblyOpenOn(peers []string, files []meta.In
 		if err != nil {
 			return nil, err
 		}
-		absent := fas.isSilent(s.Peer)
+		absent := svc.isSilent(s.Peer)
 		for _, ino := range files {
 			if !absent || len(locks[ino]) > 0 {
 				peerByFile[ino] = name

@@ -11,20 +11,20 @@ import (
 )
 
 // voteAdvice names the command that would let the cluster survive more, or returns "".
-func (csr *ClusterStatusReporter) voteAdvice(v cluster.View) string {
+func (r *ClusterStatusReporter) voteAdvice(v cluster.View) string {
 	self := v.Find(v.Self)
 	switch {
-	case self == nil || csr.Store.Machine.Level() < level.Homes:
+	case self == nil || r.Store.Machine.Level() < level.Homes:
 		return ""
 	case !self.MayVote() && (self.Vote == cluster.VoteYes || self.Vote == cluster.VoteSpare):
 		return "--vote has no effect here, because only admins vote; run on an admin: dfsctl peer role " + self.Name +
 			" admin"
 	}
-	return cmp.Or(csr.Absences.VoteWithheld(), voters.Advice(v.Peers))
+	return cmp.Or(r.Absences.VoteWithheld(), voters.Advice(v.Peers))
 }
 
 // describeStopCost says what a stop of this peer would cost the others, or returns "".
-func (csr *ClusterStatusReporter) describeStopCost(v cluster.View, risk dataLossRiskSummary) string {
+func (r *ClusterStatusReporter) describeStopCost(v cluster.View, risk dataLossRiskSummary) string {
 	if !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.ID != v.Self && isServing(&p) }) {
 		votingPeers := slices.DeleteFunc(slices.Clone(v.Peers), func(p cluster.Peer) bool { return !p.Voter })
 		if len(v.Peers) > 1 && voters.HasSpare(v.Peers) && len(votingPeers) == 1 && votingPeers[0].ID == v.Self {
@@ -46,7 +46,7 @@ func (csr *ClusterStatusReporter) describeStopCost(v cluster.View, risk dataLoss
 
 	var costs []string
 	if self := v.Find(v.Self); self != nil && self.Voter && otherServingVoters <= voterCount/2 &&
-		!csr.Absences.HasHeir() {
+		!r.Absences.HasHeir() {
 		costs = append(costs, "the drive stops on the other machines")
 	}
 	if soleBytes := risk.soleCopies[v.Self].Bytes(); soleBytes > 0 {

@@ -26,18 +26,18 @@ var eventText = map[meta.FileChangeKind]string{
 }
 
 // Watch implements admin.ManagedPeer. It ends no delegation.
-func (fas *FileAdminService) Watch(ctx context.Context, req admin.WatchAsk) (doc admin.FileEvents, err error) {
-	user := fas.callerOf(ctx)
+func (svc *FileAdminService) Watch(ctx context.Context, req admin.WatchAsk) (doc admin.FileEvents, err error) {
+	user := svc.callerOf(ctx)
 	if !req.Again {
-		if req, err = fas.beginWatch(ctx, user, req); err != nil {
+		if req, err = svc.beginWatch(ctx, user, req); err != nil {
 			return doc, err
 		}
 	}
 	if req.Passive {
-		fas.watchedAt.Store(new(time.Now()))
+		svc.watchedAt.Store(new(time.Now()))
 	}
 
-	ctx, end, err := fas.Store.CutOff.Context(ctx)
+	ctx, end, err := svc.Store.CutOff.Context(ctx)
 	if err != nil {
 		return doc, err
 	}
@@ -46,11 +46,11 @@ func (fas *FileAdminService) Watch(ctx context.Context, req admin.WatchAsk) (doc
 	defer cancel()
 
 	doc = admin.FileEvents{Path: req.Path, Next: req.From}
-	defer func() { doc.Losses, _ = fas.Store.Losses() }() // it is only a reason to ask for the status
+	defer func() { doc.Losses, _ = svc.Store.Losses() }() // it is only a reason to ask for the status
 	for {
 		// The channel is taken before the events are read, so that one which arrives in between ends the wait.
-		eventAdded := fas.Store.Recent.Added()
-		err := fas.nextEvents(ctx, watch.Filter{Path: string(req.Path), May: user.hasRights}, &doc)
+		eventAdded := svc.Store.Recent.Added()
+		err := svc.nextEvents(ctx, watch.Filter{Path: string(req.Path), May: user.hasRights}, &doc)
 		if err != nil || doc.Missed || len(doc.Events) > 0 {
 			return doc, statelog.CutOffCause(ctx, err)
 		}
@@ -62,24 +62,24 @@ func (fas *FileAdminService) Watch(ctx context.Context, req admin.WatchAsk) (doc
 
 // IsWatched reports whether a passive watcher waits for events. It stays true between two of its questions, because
 // each change costs a message to the leader.
-func (fas *FileAdminService) IsWatched() bool {
-	at := fas.watchedAt.Load()
+func (svc *FileAdminService) IsWatched() bool {
+	at := svc.watchedAt.Load()
 	return at != nil && time.Since(*at) < 2*watchWaitMax
 }
 
 // beginWatch returns req with the path that events have, and with its first index.
-func (fas *FileAdminService) beginWatch(
+func (svc *FileAdminService) beginWatch(
 	ctx context.Context, user requestingUser, req admin.WatchAsk,
 ) (admin.WatchAsk, error) {
-	if fas.Machine.Level() < level.Safety {
+	if svc.Machine.Level() < level.Safety {
 		return req, fault.Advise(fault.New("watch", fault.Unsupported, "all peers must be updated first"),
 			"install the newest dfs on every peer; dfsctl status shows their versions")
 	}
-	if _, err := fas.collectChanges(ctx); err != nil {
+	if _, err := svc.collectChanges(ctx); err != nil {
 		return req, err
 	}
 
-	v, err := fas.Store.NewestFullView()
+	v, err := svc.Store.NewestFullView()
 	if err != nil {
 		return req, err
 	}
@@ -145,17 +145,17 @@ func watchedPath(v *meta.MaintenanceQueryView, user requestingUser, requested st
 }
 
 // nextEvents adds the events from doc.Next on to doc, as soon as they are released.
-func (fas *FileAdminService) nextEvents(ctx context.Context, f watch.Filter, doc *admin.FileEvents) error {
-	v, err := fas.Store.NewestFullView()
+func (svc *FileAdminService) nextEvents(ctx context.Context, f watch.Filter, doc *admin.FileEvents) error {
+	v, err := svc.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	if err := fas.Store.Applied.Wait(ctx, v.Index()); err != nil { // the ring follows the state
+	if err := svc.Store.Applied.Wait(ctx, v.Index()); err != nil { // the ring follows the state
 		return err
 	}
 
-	events, complete := fas.Store.Recent.Between(doc.Next, v.Index())
+	events, complete := svc.Store.Recent.Between(doc.Next, v.Index())
 	if !complete {
 		doc.Missed = true
 		doc.Next = v.Index() + 1
@@ -167,7 +167,7 @@ func (fas *FileAdminService) nextEvents(ctx context.Context, f watch.Filter, doc
 		return err
 	}
 	for _, e := range page {
-		if err := fas.Store.Released(ctx, e.Index); err != nil {
+		if err := svc.Store.Released(ctx, e.Index); err != nil {
 			return err
 		}
 		doc.Events = append(doc.Events, admin.FileEvent{Index: e.Index, Time: time.Unix(0, int64(e.Time)).UTC(),

@@ -42,7 +42,7 @@ func (m *openForWriteQueryMessage) fields(f *wire.FieldCodec) {
 }
 
 // ServeWriters answers KindWriters.
-func (fas *FileAdminService) ServeWriters(
+func (svc *FileAdminService) ServeWriters(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
 	error) {
@@ -50,39 +50,39 @@ func (fas *FileAdminService) ServeWriters(
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	open, unflushed, err := fas.localOpenWrites(m.Inos)
-	return &openForWriteQueryMessage{append(open, unflushed...), fas.Flushes.Mounted.Redone.Load()}, err
+	open, unflushed, err := svc.localOpenWrites(m.Inos)
+	return &openForWriteQueryMessage{append(open, unflushed...), svc.Flushes.Mounted.Redone.Load()}, err
 }
 
-func (fas *FileAdminService) localOpenWrites(inos []meta.Ino) (open, unflushed []meta.Ino, err error) {
-	if fas.FS == nil {
+func (svc *FileAdminService) localOpenWrites(inos []meta.Ino) (open, unflushed []meta.Ino, err error) {
+	if svc.FS == nil {
 		return nil, nil, nil
 	}
-	if !fas.Flushes.Mounted.Started.Load() { // it may not have the handles of the last daemon yet
+	if !svc.Flushes.Mounted.Started.Load() { // it may not have the handles of the last daemon yet
 		return nil, nil, fault.New("writers", fault.Busy, "this daemon is starting or stopping")
 	}
-	open, unflushed = fas.FS.BeingWritten(inos)
+	open, unflushed = svc.FS.BeingWritten(inos)
 	return open, unflushed, nil
 }
 
 // Writers implements admin.ManagedPeer.
-func (fas *FileAdminService) Writers(ctx context.Context, paths []string) (_ []admin.Writing, err error) {
-	ctx, end, err := fas.Store.CutOff.Context(ctx)
+func (svc *FileAdminService) Writers(ctx context.Context, paths []string) (_ []admin.Writing, err error) {
+	ctx, end, err := svc.Store.CutOff.Context(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
 	defer func() { err = statelog.CutOffCause(ctx, err) }()
-	if err := fas.Store.Barrier(ctx); err != nil { // a name may just have got another file
+	if err := svc.Store.Barrier(ctx); err != nil { // a name may just have got another file
 		return nil, err
 	}
 
-	user := fas.callerOf(ctx)
+	user := svc.callerOf(ctx)
 	answers := make([]admin.Writing, len(paths))
 	answerIndexes := map[meta.Ino][]int{}
 	versions := map[meta.Ino]uint64{}
 	for i, path := range paths {
-		answers[i] = lookupAnswer(fas.withInodeAs(ctx, user, path,
+		answers[i] = lookupAnswer(svc.withInodeAs(ctx, user, path,
 			func(v *meta.MaintenanceQueryView, n meta.Inode) error {
 				err := user.checkAccess(v, n, acl.MayRead, path)
 				if err == nil {
@@ -93,18 +93,18 @@ func (fas *FileAdminService) Writers(ctx context.Context, paths []string) (_ []a
 			}))
 	}
 
-	openForWrite, silentPeers, err := fas.queryAllWriters(ctx, slices.Sorted(maps.Keys(answerIndexes)))
+	openForWrite, silentPeers, err := svc.queryAllWriters(ctx, slices.Sorted(maps.Keys(answerIndexes)))
 	if err != nil {
 		return nil, err
 	}
-	if err := fas.Store.CatchUp(ctx); err != nil { // with the commits of writers that have just ended
+	if err := svc.Store.CatchUp(ctx); err != nil { // with the commits of writers that have just ended
 		return nil, err
 	}
-	if err := fas.dropOutdated(ctx, versions); err != nil {
+	if err := svc.dropOutdated(ctx, versions); err != nil {
 		return nil, err
 	}
 
-	lost, err := fas.checker().LostFiles(ctx, slices.Sorted(maps.Keys(versions)))
+	lost, err := svc.checker().LostFiles(ctx, slices.Sorted(maps.Keys(versions)))
 	if err != nil {
 		return nil, err
 	}
@@ -126,14 +126,14 @@ func (fas *FileAdminService) Writers(ctx context.Context, paths []string) (_ []a
 
 // dropOutdated deletes the DataGen of each file that has newer bytes by now. It looks in the order in which bytes move:
 // at this mount, at its queued ops, and at the state.
-func (fas *FileAdminService) dropOutdated(ctx context.Context, versions map[meta.Ino]uint64) error {
+func (svc *FileAdminService) dropOutdated(ctx context.Context, versions map[meta.Ino]uint64) error {
 	if len(versions) == 0 {
 		return nil
 	}
 
-	open, unflushed, err := fas.localOpenWrites(slices.Collect(maps.Keys(versions)))
-	if err == nil && fas.Delegations != nil {
-		err = fas.Delegations.WaitLogged(ctx)
+	open, unflushed, err := svc.localOpenWrites(slices.Collect(maps.Keys(versions)))
+	if err == nil && svc.Delegations != nil {
+		err = svc.Delegations.WaitLogged(ctx)
 	}
 	if err != nil {
 		return err
@@ -142,7 +142,7 @@ func (fas *FileAdminService) dropOutdated(ctx context.Context, versions map[meta
 		delete(versions, ino)
 	}
 
-	v, err := fas.Store.NewestFullView()
+	v, err := svc.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
@@ -168,21 +168,21 @@ func lookupAnswer(err error) admin.Writing {
 }
 
 // queryAllWriters asks the peers that may write, and also names those that do not answer. A Barrier must precede it.
-func (fas *FileAdminService) queryAllWriters(ctx context.Context, inos []meta.Ino) (
+func (svc *FileAdminService) queryAllWriters(ctx context.Context, inos []meta.Ino) (
 	openForWrite map[meta.Ino]bool, silentPeers []string, err error,
 ) {
-	peers, err := fas.Flushes.PossibleWriters()
+	peers, err := svc.Flushes.PossibleWriters()
 	if err != nil || len(inos) == 0 {
 		return nil, nil, err
 	}
-	return fas.queryWritersOn(ctx, peers, inos)
+	return svc.queryWritersOn(ctx, peers, inos)
 }
 
 // queryWritersOn is queryAllWriters for this peer and the given ones.
-func (fas *FileAdminService) queryWritersOn(ctx context.Context, peers []cluster.PeerID, inos []meta.Ino) (
+func (svc *FileAdminService) queryWritersOn(ctx context.Context, peers []cluster.PeerID, inos []meta.Ino) (
 	openForWrite map[meta.Ino]bool, silentPeers []string, err error,
 ) {
-	local, _, err := fas.localOpenWrites(inos) // this mount shows its own unflushed bytes
+	local, _, err := svc.localOpenWrites(inos) // this mount shows its own unflushed bytes
 	if err != nil {
 		return nil, nil, err
 	}
@@ -197,20 +197,20 @@ func (fas *FileAdminService) queryWritersOn(ctx context.Context, peers []cluster
 		}
 	}
 	markOpen(local...)
-	peers = slices.DeleteFunc(peers, func(p cluster.PeerID) bool { return p == fas.ID.ID() })
-	for i, err := range fas.Flushes.ForEachPeer(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
-		if fas.Machine.Level() < level.Programs {
-			return fas.queryPerFile(ctx, p, inos, markOpen)
+	peers = slices.DeleteFunc(peers, func(p cluster.PeerID) bool { return p == svc.ID.ID() })
+	for i, err := range svc.Flushes.ForEachPeer(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
+		if svc.Machine.Level() < level.Programs {
+			return svc.queryPerFile(ctx, p, inos, markOpen)
 		}
 		var reply openForWriteQueryMessage
-		err := fas.Net.Call(ctx, p, &openForWriteQueryMessage{Inos: inos}, &reply)
+		err := svc.Net.Call(ctx, p, &openForWriteQueryMessage{Inos: inos}, &reply)
 		if err == nil {
 			markOpen(reply.Inos...)
 		}
 		return err
 	}) {
 		if err != nil {
-			silentPeers = append(silentPeers, fas.Roster.NameOf(peers[i]))
+			silentPeers = append(silentPeers, svc.Roster.NameOf(peers[i]))
 		}
 	}
 
@@ -220,7 +220,7 @@ func (fas *FileAdminService) queryWritersOn(ctx context.Context, peers []cluster
 
 // queryPerFile asks an older peer as lsof does. That leaves out the unflushed bytes of closed files, so a flush
 // follows.
-func (fas *FileAdminService) queryPerFile(
+func (svc *FileAdminService) queryPerFile(
 	ctx context.Context, p cluster.PeerID, inos []meta.Ino, markOpen func(...meta.Ino),
 ) error {
 	calls, groupCtx := errgroup.WithContext(ctx)
@@ -228,15 +228,15 @@ func (fas *FileAdminService) queryPerFile(
 	for _, ino := range inos {
 		calls.Go(func() error {
 			var reply fileOpenersResponse
-			err := fas.Net.Call(groupCtx, p, &fileOpenersRequest{ino}, &reply)
+			err := svc.Net.Call(groupCtx, p, &fileOpenersRequest{ino}, &reply)
 			if err == nil && slices.ContainsFunc(reply.Users, func(u admin.User) bool { return u.Mode != "r" }) {
 				markOpen(ino)
 			}
 			return err
 		})
 	}
-	if err := calls.Wait(); err != nil || fas.Machine.Level() < level.Safety {
+	if err := calls.Wait(); err != nil || svc.Machine.Level() < level.Safety {
 		return err
 	}
-	return fas.Net.Call(ctx, p, &message.FlushRequest{}, &message.FlushReply{})
+	return svc.Net.Call(ctx, p, &message.FlushRequest{}, &message.FlushReply{})
 }

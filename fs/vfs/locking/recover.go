@@ -271,21 +271,21 @@ func (lr *lockRegistry) adoptOwner(h holderKey, owner *ownerState) {
 }
 
 // inheritReservation restores a reservation. Tick replaces it.
-func (lgt *localGrantTable) inheritReservation(k localGrantKey, owners map[holderKey]*ownerState) {
-	r := &localGrantReservation{session: lgt.mount.Session(), kind: delegated, handoverPending: true}
+func (grants *localGrantTable) inheritReservation(k localGrantKey, owners map[holderKey]*ownerState) {
+	r := &localGrantReservation{session: grants.mount.Session(), kind: delegated, handoverPending: true}
 	for holder, owner := range owners {
 		if holder.ino == k.ino && holder.whole == k.whole {
 			for _, l := range owner.table.Held {
 				if ok, _ := r.TryLock(l); !ok { // the ledger lacks a call that made another owner's lock shared
-					lgt.manager.buffers.FailHandles(slices.Collect(maps.Keys(owner.handles)))
+					grants.manager.buffers.FailHandles(slices.Collect(maps.Keys(owner.handles)))
 				}
 			}
 		}
 	}
 
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	lgt.byKey[k] = r
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	grants.byKey[k] = r
 }
 
 // CheckHandover returns the reason why the next daemon could not inherit the locks of this mount's programs, or nil.

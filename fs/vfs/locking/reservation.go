@@ -92,59 +92,59 @@ func newLocalGrantTable(m *Manager) localGrantTable {
 }
 
 // markContended notes that k is not worth a reservation for a while.
-func (lgt *localGrantTable) markContended(k localGrantKey) {
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	lgt.interruptStreak(k)
-	lgt.markUsedByOthersLocked(k)
+func (grants *localGrantTable) markContended(k localGrantKey) {
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	grants.interruptStreak(k)
+	grants.markUsedByOthersLocked(k)
 }
 
 // markUsedByOthers is markContended, but still lets k earn a shared reservation.
-func (lgt *localGrantTable) markUsedByOthers(k localGrantKey) {
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	lgt.markUsedByOthersLocked(k)
+func (grants *localGrantTable) markUsedByOthers(k localGrantKey) {
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	grants.markUsedByOthersLocked(k)
 }
 
-func (lgt *localGrantTable) markUsedByOthersLocked(k localGrantKey) {
-	if len(lgt.contendedAt) >= reservationsMax {
-		clear(lgt.contendedAt)
+func (grants *localGrantTable) markUsedByOthersLocked(k localGrantKey) {
+	if len(grants.contendedAt) >= reservationsMax {
+		clear(grants.contendedAt)
 	}
-	lgt.contendedAt[k] = lgt.mount.Now()
-	if reserved := lgt.byKey[k]; reserved != nil && reserved.kind == tied {
+	grants.contendedAt[k] = grants.mount.Now()
+	if reserved := grants.byKey[k]; reserved != nil && reserved.kind == tied {
 		reserved.handoverPending = true
 	}
 }
 
 // sendUnlessReserved calls send, unless there is a reservation of k. A new reservation waits until send has returned.
-func (lgt *localGrantTable) sendUnlessReserved(k localGrantKey, send func()) (called bool) {
-	lgt.mu.Lock()
-	if lgt.byKey[k] != nil {
-		lgt.mu.Unlock()
+func (grants *localGrantTable) sendUnlessReserved(k localGrantKey, send func()) (called bool) {
+	grants.mu.Lock()
+	if grants.byKey[k] != nil {
+		grants.mu.Unlock()
 		return false
 	}
 
-	lgt.opsInFlight[k]++
-	lgt.mu.Unlock()
+	grants.opsInFlight[k]++
+	grants.mu.Unlock()
 	send()
 
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	lgt.opsInFlight[k]--
-	if lgt.opsInFlight[k] == 0 {
-		delete(lgt.opsInFlight, k)
-		lgt.opsReturned.Send()
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	grants.opsInFlight[k]--
+	if grants.opsInFlight[k] == 0 {
+		delete(grants.opsInFlight, k)
+		grants.opsReturned.Send()
 	}
 	return true
 }
 
 // awaitSent waits for the calls of sendUnlessReserved. It returns false if ctx ends first.
-func (lgt *localGrantTable) awaitSent(ctx context.Context, k localGrantKey) bool {
+func (grants *localGrantTable) awaitSent(ctx context.Context, k localGrantKey) bool {
 	for {
-		lgt.mu.Lock()
-		n := lgt.opsInFlight[k]
-		sent := lgt.opsReturned.C()
-		lgt.mu.Unlock()
+		grants.mu.Lock()
+		n := grants.opsInFlight[k]
+		sent := grants.opsReturned.C()
+		grants.mu.Unlock()
 		if n == 0 {
 			return true
 		}
@@ -157,16 +157,16 @@ func (lgt *localGrantTable) awaitSent(ctx context.Context, k localGrantKey) bool
 }
 
 // getSettled returns the reservation of k, once no change of it is under way; nil if there is none.
-func (lgt *localGrantTable) getSettled(ctx context.Context, k localGrantKey) (*localGrantReservation, error) {
+func (grants *localGrantTable) getSettled(ctx context.Context, k localGrantKey) (*localGrantReservation, error) {
 	for {
-		lgt.mu.Lock()
-		reservation := lgt.byKey[k]
+		grants.mu.Lock()
+		reservation := grants.byKey[k]
 		if reservation == nil || reservation.changeDone == nil {
-			lgt.mu.Unlock()
+			grants.mu.Unlock()
 			return reservation, nil
 		}
 		changed := reservation.changeDone
-		lgt.mu.Unlock()
+		grants.mu.Unlock()
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -177,25 +177,29 @@ func (lgt *localGrantTable) getSettled(ctx context.Context, k localGrantKey) (*l
 
 // beginReserve begins to make a reservation. The result is nil if there is one, or too many, or if the file is
 // contended. The caller must call endChange.
-func (lgt *localGrantTable) beginReserve(k localGrantKey, session uint64, kind reservationKind) *localGrantReservation {
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	contended := kind != earned && lgt.mount.Now().Sub(lgt.contendedAt[k]) < contentionBackoff // see hasEarned
-	if contended || lgt.byKey[k] != nil || len(lgt.byKey) >= reservationsMax {
+func (grants *localGrantTable) beginReserve(
+	k localGrantKey, session uint64, kind reservationKind,
+) *localGrantReservation {
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	contended := kind != earned && grants.mount.Now().Sub(grants.contendedAt[k]) < contentionBackoff // see hasEarned
+	if contended || grants.byKey[k] != nil || len(grants.byKey) >= reservationsMax {
 		return nil
 	}
 
 	reservation := &localGrantReservation{session: session, kind: kind, changeDone: make(chan struct{})}
-	lgt.byKey[k] = reservation
+	grants.byKey[k] = reservation
 	return reservation
 }
 
 // beginReplace begins to replace a reservation. The result is nil if it has changed meanwhile. The caller must call
 // endChange.
-func (lgt *localGrantTable) beginReplace(k localGrantKey, reservation *localGrantReservation) *localGrantReservation {
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	if lgt.byKey[k] != reservation || reservation.changeDone != nil {
+func (grants *localGrantTable) beginReplace(
+	k localGrantKey, reservation *localGrantReservation,
+) *localGrantReservation {
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	if grants.byKey[k] != reservation || reservation.changeDone != nil {
 		return nil
 	}
 	reservation.changeDone = make(chan struct{})
@@ -205,13 +209,15 @@ func (lgt *localGrantTable) beginReplace(k localGrantKey, reservation *localGran
 
 // endChange ends a change that beginReserve or beginReplace has begun. exists says whether the reservation exists
 // afterwards.
-func (lgt *localGrantTable) endChange(k localGrantKey, reservation *localGrantReservation, exists bool, now time.Time) {
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	if !exists && lgt.byKey[k] == reservation {
-		delete(lgt.byKey, k)
+func (grants *localGrantTable) endChange(
+	k localGrantKey, reservation *localGrantReservation, exists bool, now time.Time,
+) {
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	if !exists && grants.byKey[k] == reservation {
+		delete(grants.byKey, k)
 		if reservation.kind == earned {
-			lgt.notePayoff(k, reservation)
+			grants.notePayoff(k, reservation)
 		}
 	}
 	close(reservation.changeDone)
@@ -220,10 +226,10 @@ func (lgt *localGrantTable) endChange(k localGrantKey, reservation *localGrantRe
 }
 
 // updateIfGranting runs fn on the locks granted here, if locks of k are granted here now.
-func (lgt *localGrantTable) updateIfGranting(k localGrantKey, fn func(*localGrantReservation)) (done bool) {
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	reservation := lgt.byKey[k]
+func (grants *localGrantTable) updateIfGranting(k localGrantKey, fn func(*localGrantReservation)) (done bool) {
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	reservation := grants.byKey[k]
 	if reservation == nil || reservation.changeDone != nil || reservation.handoverPending {
 		return false
 	}
@@ -232,33 +238,33 @@ func (lgt *localGrantTable) updateIfGranting(k localGrantKey, fn func(*localGran
 }
 
 // forgetAll forgets all reservations, because their session has ended.
-func (lgt *localGrantTable) forgetAll() {
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	clear(lgt.byKey)
+func (grants *localGrantTable) forgetAll() {
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	clear(grants.byKey)
 }
 
 // forget forgets a reservation whose locks are lost.
-func (lgt *localGrantTable) forget(k localGrantKey) {
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	delete(lgt.byKey, k)
+func (grants *localGrantTable) forget(k localGrantKey) {
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	delete(grants.byKey, k)
 }
 
 // keys returns what is reserved.
-func (lgt *localGrantTable) keys() (keys []localGrantKey) {
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	return slices.Collect(maps.Keys(lgt.byKey))
+func (grants *localGrantTable) keys() (keys []localGrantKey) {
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	return slices.Collect(maps.Keys(grants.byKey))
 }
 
 // mergeInto puts the locks granted here into t, the locks of an inode in the log, in place of this mount's
 // reservations.
-func (lgt *localGrantTable) mergeInto(t *lock.Table, ino meta.Ino, session uint64) {
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
+func (grants *localGrantTable) mergeInto(t *lock.Table, ino meta.Ino, session uint64) {
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
 	for _, whole := range []bool{false, true} {
-		if reserved := lgt.byKey[localGrantKey{ino, whole}]; reserved != nil {
+		if reserved := grants.byKey[localGrantKey{ino, whole}]; reserved != nil {
 			t.Release(lock.Owner{Session: session, ID: lock.Reservation}, whole, 0, lock.EndOfAll)
 			for _, l := range reserved.Held {
 				l.Owner.Session = session
@@ -269,41 +275,41 @@ func (lgt *localGrantTable) mergeInto(t *lock.Table, ino meta.Ino, session uint6
 }
 
 // isUsable reports whether this mount may now answer from a reservation of k.
-func (lgt *localGrantTable) isUsable(k localGrantKey, kind reservationKind) bool {
+func (grants *localGrantTable) isUsable(k localGrantKey, kind reservationKind) bool {
 	if kind == tied || kind == earned {
-		return lgt.manager.opts.MayReserve() && lgt.manager.unconfirmed.Load() == nil
+		return grants.manager.opts.MayReserve() && grants.manager.unconfirmed.Load() == nil
 	}
-	return lgt.mount.InNewDir(k.ino)
+	return grants.mount.InNewDir(k.ino)
 }
 
 // tryLock decides a request here if the file is reserved, or can be. If decided is false, the log must decide, and has
 // all locks that were granted here.
-func (lgt *localGrantTable) tryLock(ctx context.Context, req *lockRequest, wait bool) (decided bool, err error) {
+func (grants *localGrantTable) tryLock(ctx context.Context, req *lockRequest, wait bool) (decided bool, err error) {
 	k := localGrantKey{req.ino, req.lock.Whole}
-	reservation, err := lgt.getSettled(ctx, k)
+	reservation, err := grants.getSettled(ctx, k)
 	if err != nil {
 		return true, err
 	}
 	if reservation == nil {
-		reservation = lgt.reserveEarned(ctx, k, req)
+		reservation = grants.reserveEarned(ctx, k, req)
 	}
 	if reservation == nil {
-		reservation = lgt.reserve(ctx, k, req, wait)
+		reservation = grants.reserve(ctx, k, req, wait)
 	}
-	if reservation == nil && lgt.kindOf(k) == earned { // by another request just now; beforeQueue would end it
-		return lgt.tryLock(ctx, req, wait)
+	if reservation == nil && grants.kindOf(k) == earned { // by another request just now; beforeQueue would end it
+		return grants.tryLock(ctx, req, wait)
 	}
 	if reservation == nil {
 		return false, nil
 	}
 	if reservation.kind == earned && req.lock.Write {
-		lgt.upgradeEarned(ctx, k, reservation, req)
+		grants.upgradeEarned(ctx, k, reservation, req)
 	}
 
-	decided, granted, err := lgt.grant(ctx, k, reservation, req)
+	decided, granted, err := grants.grant(ctx, k, reservation, req)
 	if decided && !granted && wait && reservation.kind == earned {
-		lgt.manager.DrainCloses(ctx, req.ino) // a loop of open, flock and close may overtake its own last close
-		decided, granted, err = lgt.grant(ctx, k, reservation, req)
+		grants.manager.DrainCloses(ctx, req.ino) // a loop of open, flock and close may overtake its own last close
+		decided, granted, err = grants.grant(ctx, k, reservation, req)
 	}
 
 	switch {
@@ -312,34 +318,34 @@ func (lgt *localGrantTable) tryLock(ctx context.Context, req *lockRequest, wait 
 	case decided && !wait:
 		return true, fault.New("vfs lock", fault.Locked, "inode %d", req.ino)
 	case decided:
-		lgt.markContended(k)
+		grants.markContended(k)
 	}
 
 	// The log must decide, so it needs the locks that were granted here.
-	err = lgt.handOver(ctx, k)
+	err = grants.handOver(ctx, k)
 	return err != nil, err
 }
 
 // grant decides a request under a reservation, unless that has ended or does not cover it.
-func (lgt *localGrantTable) grant(
+func (grants *localGrantTable) grant(
 	ctx context.Context, k localGrantKey, reservation *localGrantReservation, req *lockRequest,
 ) (decided, granted bool, err error) {
-	lgt.mu.Lock()
+	grants.mu.Lock()
 	index := reservation.tieIndex
-	lgt.mu.Unlock()
-	if err := lgt.manager.awaitCaughtUp(ctx, req.ino, index); err != nil {
+	grants.mu.Unlock()
+	if err := grants.manager.awaitCaughtUp(ctx, req.ino, index); err != nil {
 		return false, false, err
 	}
 
 	l := req.lock
 	l.Owner.Session = 0
-	renamedToMap := reservation.kind == earned && meta.MayBePresenceLock(l) && lgt.mayBeMapFile(k)
-	if renamedToMap || !lgt.isUsable(k, reservation.kind) {
+	renamedToMap := reservation.kind == earned && meta.MayBePresenceLock(l) && grants.mayBeMapFile(k)
+	if renamedToMap || !grants.isUsable(k, reservation.kind) {
 		return false, false, nil
 	}
 
 	// A recall that begins from now on brings this lock into the log.
-	lgt.updateIfGranting(k, func(current *localGrantReservation) {
+	grants.updateIfGranting(k, func(current *localGrantReservation) {
 		decided = current == reservation && reservation.session == req.sessionID && reservation.tieIndex == index &&
 			reservation.covers(l) && (reservation.kind == delegated || reservation.Len() < tiedLocksMax)
 		if !decided {
@@ -347,7 +353,7 @@ func (lgt *localGrantTable) grant(
 		}
 
 		granted, _ = reservation.TryLock(l)
-		reservation.lastUsed = lgt.mount.Now()
+		reservation.lastUsed = grants.mount.Now()
 		reservation.grants++
 		if l.Write {
 			reservation.lastExclusive = reservation.lastUsed
@@ -363,25 +369,25 @@ func (x *localGrantReservation) covers(l lock.Lock) bool { return !x.shared || !
 func (x *localGrantReservation) postponesFlushes() bool { return x.kind != earned }
 
 // reserve makes a tied reservation, or one in a new directory. The result is nil if it could not.
-func (lgt *localGrantTable) reserve(
+func (grants *localGrantTable) reserve(
 	ctx context.Context, k localGrantKey, req *lockRequest, wait bool,
 ) *localGrantReservation {
 	kind := delegated
-	if lgt.mayReserveTied(req) {
+	if grants.mayReserveTied(req) {
 		kind = tied
-	} else if !lgt.isUsable(k, delegated) {
+	} else if !grants.isUsable(k, delegated) {
 		return nil
 	}
 
-	reservation := lgt.beginReserve(k, req.sessionID, kind)
+	reservation := grants.beginReserve(k, req.sessionID, kind)
 	if reservation == nil {
 		return nil
 	}
 
-	ok := lgt.awaitSent(ctx, k) &&
-		((kind == tied && lgt.reserveTied(ctx, k, reservation, req, wait)) ||
-			(kind == delegated && lgt.reserveUnlocked(ctx, k, req)))
-	lgt.endChange(k, reservation, ok, lgt.mount.Now())
+	ok := grants.awaitSent(ctx, k) &&
+		((kind == tied && grants.reserveTied(ctx, k, reservation, req, wait)) ||
+			(kind == delegated && grants.reserveUnlocked(ctx, k, req)))
+	grants.endChange(k, reservation, ok, grants.mount.Now())
 	if !ok {
 		return nil
 	}
@@ -389,20 +395,21 @@ func (lgt *localGrantTable) reserve(
 }
 
 // reserveUnlocked enters the reservation of a file without locks in the log, and reports whether it could.
-func (lgt *localGrantTable) reserveUnlocked(ctx context.Context, k localGrantKey, req *lockRequest) bool {
-	t, err := lgt.manager.Table(k.ino)
+func (grants *localGrantTable) reserveUnlocked(ctx context.Context, k localGrantKey, req *lockRequest) bool {
+	t, err := grants.manager.Table(k.ino)
 	l := reservationOf(k, req.lock.PID, true)
 	sameKind := func(l lock.Lock) bool { return l.Whole == k.whole }
 	if err != nil || slices.ContainsFunc(t.Held, sameKind) || len(t.Waits) > 0 ||
-		lgt.manager.hasQueuedUnlock(k.ino, l) {
+		grants.manager.hasQueuedUnlock(k.ino, l) {
 		return false // locks of the file are in the log
 	}
 
-	_, err = lgt.mount.ApplyUnder(ctx, req.sessionID, meta.Lock{Ino: k.ino, Lock: l, ID: lgt.manager.nextRequestID()})
+	_, err = grants.mount.ApplyUnder(ctx, req.sessionID,
+		meta.Lock{Ino: k.ino, Lock: l, ID: grants.manager.nextRequestID()})
 
 	// The outcome is unknown, so the log may have the reservation.
 	if err != nil && !isRefusal(err) {
-		lgt.manager.queueUnlock(unreserveOp(k))
+		grants.manager.queueUnlock(unreserveOp(k))
 	}
 	return err == nil
 }
@@ -417,16 +424,16 @@ func unreserveOp(k localGrantKey) meta.Unlock {
 }
 
 // unlock gives up locks that were granted here. If it returns false, they are in the log.
-func (lgt *localGrantTable) unlock(ctx context.Context, op meta.Unlock) (done bool, err error) {
+func (grants *localGrantTable) unlock(ctx context.Context, op meta.Unlock) (done bool, err error) {
 	k := localGrantKey{op.Ino, op.Whole}
 	stillReserved := false
-	if _, err := lgt.getSettled(ctx, k); err != nil {
+	if _, err := grants.getSettled(ctx, k); err != nil {
 		return false, err
 	}
 
-	done = lgt.updateIfGranting(k, func(reserved *localGrantReservation) {
+	done = grants.updateIfGranting(k, func(reserved *localGrantReservation) {
 		reserved.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
-		reserved.lastUsed = lgt.mount.Now()
+		reserved.lastUsed = grants.mount.Now()
 		reserved.handoverPending = reserved.tiedLocksEnded() ||
 			(reserved.kind != delegated && reserved.Len() > tiedLocksMax)
 		stillReserved = !reserved.handoverPending
@@ -434,18 +441,18 @@ func (lgt *localGrantTable) unlock(ctx context.Context, op meta.Unlock) (done bo
 	if stillReserved {
 		return true, nil
 	}
-	return done, lgt.handOver(ctx, k)
+	return done, grants.handOver(ctx, k)
 }
 
 // findBlocker returns a lock that keeps l's owner from getting l, if locks of the file are granted here.
-func (lgt *localGrantTable) findBlocker(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, decidedHere bool) {
+func (grants *localGrantTable) findBlocker(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, decidedHere bool) {
 	k := localGrantKey{ino, l.Whole}
 	l.Owner.Session = 0
-	if !lgt.isUsable(k, lgt.kindOf(k)) {
+	if !grants.isUsable(k, grants.kindOf(k)) {
 		return held, false, false
 	}
 
-	lgt.updateIfGranting(k, func(reserved *localGrantReservation) {
+	grants.updateIfGranting(k, func(reserved *localGrantReservation) {
 		if list := reserved.Blockers(l); len(list) > 0 {
 			held = list[0]
 			locked = true
@@ -462,10 +469,10 @@ func (m *Manager) Reserved(ino meta.Ino) bool {
 		m.reservations.kindOf(localGrantKey{ino, true}) == delegated
 }
 
-func (lgt *localGrantTable) kindOf(k localGrantKey) reservationKind {
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	if reservation := lgt.byKey[k]; reservation != nil {
+func (grants *localGrantTable) kindOf(k localGrantKey) reservationKind {
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	if reservation := grants.byKey[k]; reservation != nil {
 		return reservation.kind
 	}
 	return unreserved

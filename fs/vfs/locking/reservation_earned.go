@@ -41,24 +41,24 @@ type lockHistory struct {
 }
 
 // historyOf returns the history of k, which it creates if necessary. The caller holds mu.
-func (lgt *localGrantTable) historyOf(k localGrantKey) *lockHistory {
-	history := lgt.histories[k]
+func (grants *localGrantTable) historyOf(k localGrantKey) *lockHistory {
+	history := grants.histories[k]
 	if history == nil {
-		if len(lgt.histories) >= historiesMax {
-			clear(lgt.histories)
+		if len(grants.histories) >= historiesMax {
+			clear(grants.histories)
 		}
 		history = &lockHistory{needed: streakMin}
-		lgt.histories[k] = history
+		grants.histories[k] = history
 	}
 	return history
 }
 
 // noteGrant records a lock that a program of this mount has got.
-func (lgt *localGrantTable) noteGrant(ino meta.Ino, l lock.Lock) {
-	now := lgt.mount.Now()
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	history := lgt.historyOf(localGrantKey{ino, l.Whole})
+func (grants *localGrantTable) noteGrant(ino meta.Ino, l lock.Lock) {
+	now := grants.mount.Now()
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	history := grants.historyOf(localGrantKey{ino, l.Whole})
 	if now.Sub(history.lastGrant) >= reservationIdleTTL {
 		history.streak = 0
 	}
@@ -71,24 +71,24 @@ func (lgt *localGrantTable) noteGrant(ino meta.Ino, l lock.Lock) {
 
 // noteForeignLock records that another mount has changed the locks of a file. contested says that they now include an
 // exclusive one, or a waiting request.
-func (lgt *localGrantTable) noteForeignLock(ino meta.Ino, contested bool) {
-	now := lgt.mount.Now()
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
+func (grants *localGrantTable) noteForeignLock(ino meta.Ino, contested bool) {
+	now := grants.mount.Now()
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
 	for _, k := range keysOf(ino) {
-		lgt.historyOf(k).sharedAt = now
+		grants.historyOf(k).sharedAt = now
 		if contested {
-			lgt.interruptStreak(k)
+			grants.interruptStreak(k)
 		}
 	}
 }
 
 // interruptStreak keeps k from earning a reservation for a while, and lets an earned one end. The caller holds mu.
-func (lgt *localGrantTable) interruptStreak(k localGrantKey) {
-	history := lgt.historyOf(k)
-	history.contendedAt = lgt.mount.Now()
+func (grants *localGrantTable) interruptStreak(k localGrantKey) {
+	history := grants.historyOf(k)
+	history.contendedAt = grants.mount.Now()
 	history.streak = 0
-	if reservation := lgt.byKey[k]; reservation != nil && reservation.kind == earned {
+	if reservation := grants.byKey[k]; reservation != nil && reservation.kind == earned {
 		reservation.handoverPending = true
 		reservation.contended = true
 	}
@@ -96,8 +96,8 @@ func (lgt *localGrantTable) interruptStreak(k localGrantKey) {
 
 // notePayoff is called at the end of an earned reservation. If that has cost more ops than it has saved, the next one
 // needs a longer streak. So machines that take short turns soon stop reserving. The caller holds mu.
-func (lgt *localGrantTable) notePayoff(k localGrantKey, reservation *localGrantReservation) {
-	history := lgt.historyOf(k)
+func (grants *localGrantTable) notePayoff(k localGrantKey, reservation *localGrantReservation) {
+	history := grants.historyOf(k)
 	switch {
 	case reservation.grants >= payoffLocks:
 		history.needed = streakMin
@@ -108,29 +108,29 @@ func (lgt *localGrantTable) notePayoff(k localGrantKey, reservation *localGrantR
 }
 
 // hasEarned reports whether a request completes a streak, and whether its reservation must be exclusive.
-func (lgt *localGrantTable) hasEarned(k localGrantKey, l lock.Lock) (ok, exclusive bool) {
-	now := lgt.mount.Now()
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	history := lgt.historyOf(k)
+func (grants *localGrantTable) hasEarned(k localGrantKey, l lock.Lock) (ok, exclusive bool) {
+	now := grants.mount.Now()
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	history := grants.historyOf(k)
 	exclusive = l.Write || now.Sub(history.lastExclusive) < reservationIdleTTL
-	hasRoom := len(lgt.byKey) < earnedMax || lgt.byKey[k] != nil
+	hasRoom := len(grants.byKey) < earnedMax || grants.byKey[k] != nil
 	return hasRoom && history.streak >= history.needed && now.Sub(history.lastGrant) < reservationIdleTTL &&
 		now.Sub(history.contendedAt) >= contentionBackoff &&
 		(!exclusive || now.Sub(history.sharedAt) >= contentionBackoff), exclusive
 }
 
 // mayEarn reports whether the mount may propose meta.ReserveFile now.
-func (lgt *localGrantTable) mayEarn() bool {
-	return lgt.manager.opts.MayEarn() && lgt.isUsable(localGrantKey{}, earned)
+func (grants *localGrantTable) mayEarn() bool {
+	return grants.manager.opts.MayEarn() && grants.isUsable(localGrantKey{}, earned)
 }
 
 // mayBeMapFile reports whether the locks of k may be those of a mapped database, which earn no reservation.
-func (lgt *localGrantTable) mayBeMapFile(k localGrantKey) (may bool) {
+func (grants *localGrantTable) mayBeMapFile(k localGrantKey) (may bool) {
 	if k.whole {
 		return false
 	}
-	err := lgt.mount.Newest(func(v meta.View) (err error) {
+	err := grants.mount.Newest(func(v meta.View) (err error) {
 		may, err = v.HasMapFileName(k.ino)
 		return err
 	})
@@ -138,22 +138,22 @@ func (lgt *localGrantTable) mayBeMapFile(k localGrantKey) (may bool) {
 }
 
 // reserveEarned makes a reservation, if the request has earned one. The result is nil if there is none.
-func (lgt *localGrantTable) reserveEarned(
+func (grants *localGrantTable) reserveEarned(
 	ctx context.Context, k localGrantKey, req *lockRequest,
 ) *localGrantReservation {
-	ok, exclusive := lgt.hasEarned(k, req.lock)
-	if !ok || !lgt.mayEarn() || lgt.isUsable(k, delegated) || lgt.mayBeMapFile(k) {
+	ok, exclusive := grants.hasEarned(k, req.lock)
+	if !ok || !grants.mayEarn() || grants.isUsable(k, delegated) || grants.mayBeMapFile(k) {
 		return nil
 	}
-	reservation := lgt.beginReserve(k, req.sessionID, earned)
+	reservation := grants.beginReserve(k, req.sessionID, earned)
 	if reservation == nil {
 		return nil
 	}
 
 	// A queued unlock may be the end of an earlier reservation, and would end this one too.
-	ok = lgt.awaitSent(ctx, k) && !lgt.manager.hasQueuedUnlocks() &&
-		lgt.proposeEarned(ctx, k, reservation, reservationOf(k, req.lock.PID, exclusive))
-	lgt.endChange(k, reservation, ok, lgt.mount.Now())
+	ok = grants.awaitSent(ctx, k) && !grants.manager.hasQueuedUnlocks() &&
+		grants.proposeEarned(ctx, k, reservation, reservationOf(k, req.lock.PID, exclusive))
+	grants.endChange(k, reservation, ok, grants.mount.Now())
 	if !ok {
 		return nil
 	}
@@ -161,11 +161,11 @@ func (lgt *localGrantTable) reserveEarned(
 }
 
 // upgradeEarned tries to make a shared reservation exclusive.
-func (lgt *localGrantTable) upgradeEarned(
+func (grants *localGrantTable) upgradeEarned(
 	ctx context.Context, k localGrantKey, reservation *localGrantReservation, req *lockRequest,
 ) {
 	begun := false
-	lgt.updateIfGranting(k, func(current *localGrantReservation) {
+	grants.updateIfGranting(k, func(current *localGrantReservation) {
 		if current == reservation && reservation.shared {
 			reservation.changeDone = make(chan struct{})
 			begun = true
@@ -175,19 +175,19 @@ func (lgt *localGrantTable) upgradeEarned(
 		return
 	}
 
-	if ok, _ := lgt.hasEarned(k, req.lock); ok && lgt.mayEarn() {
-		lgt.proposeEarned(ctx, k, reservation, reservationOf(k, req.lock.PID, true))
+	if ok, _ := grants.hasEarned(k, req.lock); ok && grants.mayEarn() {
+		grants.proposeEarned(ctx, k, reservation, reservationOf(k, req.lock.PID, true))
 	}
-	lgt.endChange(k, reservation, true, lgt.mount.Now())
+	grants.endChange(k, reservation, true, grants.mount.Now())
 }
 
 // proposeEarned replaces all that this mount has of k in the log by the reservation "wanted". That is either the locks
 // of its programs, or a shared reservation. It reports whether the log may have done so. The caller has begun a change.
-func (lgt *localGrantTable) proposeEarned(
+func (grants *localGrantTable) proposeEarned(
 	ctx context.Context, k localGrantKey, reservation *localGrantReservation, wanted lock.Lock,
 ) bool {
 	var table lock.Table
-	err := lgt.mount.Newest(func(v meta.View) (err error) {
+	err := grants.mount.Newest(func(v meta.View) (err error) {
 		table, err = v.Locks(k.ino)
 		return err
 	})
@@ -195,32 +195,32 @@ func (lgt *localGrantTable) proposeEarned(
 	wanted.Owner.Session = reservation.session
 	held := table.HeldIn(reservation.session, k.whole)
 	wanted.Write = wanted.Write || slices.ContainsFunc(held, isExclusive)
-	if err != nil || len(held) >= tiedLocksMax || (!k.whole && lgt.manager.anyMayQueue(held)) ||
+	if err != nil || len(held) >= tiedLocksMax || (!k.whole && grants.manager.anyMayQueue(held)) ||
 		!table.ReserveAs(wanted) {
 		return false
 	}
 
-	lgt.mu.Lock()
+	grants.mu.Lock()
 	for _, l := range held {
 		if l.Owner.ID != lock.Reservation {
 			l.Owner.Session = 0
 			reservation.TryLock(l)
 		}
 	}
-	lgt.mu.Unlock()
+	grants.mu.Unlock()
 
 	op := meta.ReserveFile{Ino: k.ino, PID: wanted.PID, Whole: k.whole, Write: wanted.Write, Held: held}
-	res, err := lgt.mount.ApplyUnder(ctx, reservation.session, op)
+	res, err := grants.mount.ApplyUnder(ctx, reservation.session, op)
 
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
 	if isRefusal(err) || errors.Is(err, fault.Conflict) || errors.Is(err, fault.Permission) {
-		lgt.interruptStreak(k)
+		grants.interruptStreak(k)
 		return false
 	}
 	reservation.shared = !wanted.Write
 	reservation.tieIndex = res.Index
-	reservation.lastExclusive = lgt.mount.Now()
+	reservation.lastExclusive = grants.mount.Now()
 	reservation.handoverPending = reservation.handoverPending || err != nil // replace undoes either outcome
 	return true
 }

@@ -13,20 +13,20 @@ import (
 )
 
 // handOver replaces a reservation by the locks that were granted here. After an error the reservation is still there.
-func (lgt *localGrantTable) handOver(ctx context.Context, k localGrantKey) error {
+func (grants *localGrantTable) handOver(ctx context.Context, k localGrantKey) error {
 	for {
-		reservation, err := lgt.getSettled(ctx, k)
+		reservation, err := grants.getSettled(ctx, k)
 		if reservation == nil || err != nil {
 			return err
 		}
-		if lgt.beginReplace(k, reservation) == nil {
+		if grants.beginReplace(k, reservation) == nil {
 			continue // somebody else replaces it
 		}
 
-		if err = lgt.replace(ctx, k, reservation); errors.Is(err, fault.Conflict) {
+		if err = grants.replace(ctx, k, reservation); errors.Is(err, fault.Conflict) {
 			err = nil // the reservation has ended with its session
 		}
-		lgt.endChange(k, reservation, err != nil, lgt.mount.Now())
+		grants.endChange(k, reservation, err != nil, grants.mount.Now())
 		return err
 	}
 }
@@ -39,8 +39,8 @@ func (lgt *localGrantTable) handOver(ctx context.Context, k localGrantKey) error
 // An exclusive lock would conflict with the reservation, so one meta.RegainLocks does both. Below its format level the
 // reservation ends first. A mount that waits for it, because this one was cut off, could then get its lock before ours
 // are in the log. This mount then treats its locks as lost. The other kinds always use meta.RegainLocks.
-func (lgt *localGrantTable) replace(ctx context.Context, k localGrantKey, reservation *localGrantReservation) error {
-	if err := lgt.manager.flushReserved(ctx, k.ino, reservation); err != nil {
+func (grants *localGrantTable) replace(ctx context.Context, k localGrantKey, reservation *localGrantReservation) error {
+	if err := grants.manager.flushReserved(ctx, k.ino, reservation); err != nil {
 		return err
 	}
 
@@ -49,29 +49,30 @@ func (lgt *localGrantTable) replace(ctx context.Context, k localGrantKey, reserv
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
 	if len(held) > 0 &&
 		(reservation.kind != delegated ||
-			(!shared && lgt.manager.opts.History != nil && lgt.manager.opts.History.CanReclaim())) {
+			(!shared && grants.manager.opts.History != nil && grants.manager.opts.History.CanReclaim())) {
 		op := meta.RegainLocks{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
-		if _, err := lgt.mount.ApplyUnder(ctx, session, op); !isRefusal(err) {
+		if _, err := grants.mount.ApplyUnder(ctx, session, op); !isRefusal(err) {
 			return err
 		}
 	}
 
 	if shared {
-		op := meta.Lock{Ino: k.ino, Lock: reservationOf(k, held[0].PID, false), ID: lgt.manager.nextRequestID()}
-		if _, err := lgt.mount.ApplyUnder(ctx, session, op); err != nil && !isRefusal(err) {
+		op := meta.Lock{Ino: k.ino, Lock: reservationOf(k, held[0].PID, false), ID: grants.manager.nextRequestID()}
+		if _, err := grants.mount.ApplyUnder(ctx, session, op); err != nil && !isRefusal(err) {
 			return err
 		}
-	} else if _, err := lgt.mount.ApplyUnder(ctx, session, unreserveOp(k)); err != nil && !isRefusal(err) {
+	} else if _, err := grants.mount.ApplyUnder(ctx, session, unreserveOp(k)); err != nil && !isRefusal(err) {
 		return err
 	}
 
 	for _, l := range held {
-		_, err := lgt.mount.ApplyUnder(ctx, session, meta.Lock{Ino: k.ino, Lock: l, ID: lgt.manager.nextRequestID()})
+		_, err := grants.mount.ApplyUnder(ctx, session,
+			meta.Lock{Ino: k.ino, Lock: l, ID: grants.manager.nextRequestID()})
 		switch {
 		case err == nil, errors.Is(err, fault.Stale): // Stale: the file is gone
 		case isRefusal(err):
-			lgt.mount.Log.Warn("a lock was lost: another machine has it", "ino", k.ino, "err", err)
-			lgt.manager.failOwner(holderKey{k.ino, ownerKey{l.Owner.ID, l.Whole}})
+			grants.mount.Log.Warn("a lock was lost: another machine has it", "ino", k.ino, "err", err)
+			grants.manager.failOwner(holderKey{k.ino, ownerKey{l.Owner.ID, l.Whole}})
 		default:
 			return err
 		}
@@ -80,7 +81,7 @@ func (lgt *localGrantTable) replace(ctx context.Context, k localGrantKey, reserv
 	if !shared {
 		return nil
 	}
-	_, err := lgt.mount.ApplyUnder(ctx, session, unreserveOp(k))
+	_, err := grants.mount.ApplyUnder(ctx, session, unreserveOp(k))
 	if isRefusal(err) {
 		return nil
 	}
@@ -115,38 +116,38 @@ func (m *Manager) RecallAll(ctx context.Context) (err error) {
 }
 
 // isObsolete reports whether the reservation of k is unused, is wanted by others, or has lost its reason.
-func (lgt *localGrantTable) isObsolete(k localGrantKey) bool {
-	inNewDir := lgt.isUsable(k, delegated)
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	reservation := lgt.byKey[k]
+func (grants *localGrantTable) isObsolete(k localGrantKey) bool {
+	inNewDir := grants.isUsable(k, delegated)
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
+	reservation := grants.byKey[k]
 	if reservation == nil || reservation.changeDone != nil {
 		return false
 	}
 
-	unused := lgt.mount.Now().Sub(reservation.lastUsed) >= reservationIdleTTL
+	unused := grants.mount.Now().Sub(reservation.lastUsed) >= reservationIdleTTL
 	switch reservation.kind {
 	case tied:
 		return reservation.handoverPending || reservation.tiedLocksEnded() ||
 			(unused && !reservation.presenceLock.Valid())
 	case earned:
-		return reservation.handoverPending || unused || reservation.hasOutlivedWriters(lgt.mount.Now())
+		return reservation.handoverPending || unused || reservation.hasOutlivedWriters(grants.mount.Now())
 	}
 	return reservation.handoverPending || !inNewDir || (unused && reservation.Empty())
 }
 
 // expire replaces the reservations that are obsolete.
-func (lgt *localGrantTable) expire() {
-	if lgt.mount.CutOff() != nil {
+func (grants *localGrantTable) expire() {
+	if grants.mount.CutOff() != nil {
 		return
 	}
-	for _, k := range lgt.keys() {
-		if !lgt.isObsolete(k) {
+	for _, k := range grants.keys() {
+		if !grants.isObsolete(k) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), lgt.mount.Stretch(lockOpTimeout))
-		if err := lgt.handOver(ctx, k); err != nil {
-			lgt.mount.Log.Info("cannot write the locks of a file to the log yet", "ino", k.ino, "err", err)
+		ctx, cancel := context.WithTimeout(context.Background(), grants.mount.Stretch(lockOpTimeout))
+		if err := grants.handOver(ctx, k); err != nil {
+			grants.mount.Log.Info("cannot write the locks of a file to the log yet", "ino", k.ino, "err", err)
 		}
 		cancel()
 	}

@@ -26,19 +26,19 @@ const (
 )
 
 // mayReserveTied reports whether a request is a reason for a tied reservation.
-func (lgt *localGrantTable) mayReserveTied(req *lockRequest) bool {
+func (grants *localGrantTable) mayReserveTied(req *lockRequest) bool {
 	match := func(l lock.Lock) bool { return !l.Whole && (req.lock.Write || meta.MayBePresenceLock(l)) }
-	return !req.lock.Whole && lgt.manager.anyOwnerHolds(req.ino, match) && lgt.manager.opts.MayReserve() &&
-		!lgt.manager.hasQueuedUnlocks()
+	return !req.lock.Whole && grants.manager.anyOwnerHolds(req.ino, match) && grants.manager.opts.MayReserve() &&
+		!grants.manager.hasQueuedUnlocks()
 }
 
 // reserveTied replaces this mount's locks in the log by a reservation. It reports whether the log may have it.
-func (lgt *localGrantTable) reserveTied(
+func (grants *localGrantTable) reserveTied(
 	ctx context.Context, k localGrantKey, reservation *localGrantReservation, req *lockRequest, wait bool,
 ) bool {
 	var table lock.Table
 	var presence lock.Lock
-	err := lgt.mount.Newest(func(v meta.View) (err error) {
+	err := grants.mount.Newest(func(v meta.View) (err error) {
 		if table, err = v.Locks(k.ino); err == nil {
 			presence, _, err = v.Rival(k.ino, lock.Lock{End: lock.EndOfAll})
 		}
@@ -56,26 +56,26 @@ func (lgt *localGrantTable) reserveTied(
 
 	l.Owner.Session = reservation.session
 	if (!l.Write && !presence.Valid()) || len(op.Held) >= tiedLocksMax || (wait && len(table.Blockers(l)) > 0) ||
-		lgt.manager.anyMayQueue(op.Held) || !table.Reserve(reservation.session, op.PID) {
-		lgt.markContended(k)
+		grants.manager.anyMayQueue(op.Held) || !table.Reserve(reservation.session, op.PID) {
+		grants.markContended(k)
 		return false
 	}
 
-	lgt.mu.Lock()
+	grants.mu.Lock()
 	for _, l := range op.Held {
 		l.Owner.Session = 0
 		reservation.TryLock(l)
 	}
-	lgt.mu.Unlock()
+	grants.mu.Unlock()
 
-	res, err := lgt.mount.ApplyUnder(ctx, reservation.session, op)
+	res, err := grants.mount.ApplyUnder(ctx, reservation.session, op)
 	if isRefusal(err) || errors.Is(err, fault.Conflict) {
-		lgt.markContended(k)
+		grants.markContended(k)
 		return false
 	}
 
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
+	grants.mu.Lock()
+	defer grants.mu.Unlock()
 	reservation.presenceLock = presence
 	reservation.tieIndex = res.Index
 	reservation.handoverPending = reservation.handoverPending || err != nil // meta.RegainLocks undoes either outcome
@@ -90,20 +90,20 @@ func (x *localGrantReservation) tiedLocksEnded() bool {
 }
 
 // handOverContended replaces a tied or earned reservation, if there is one, and prevents another for a while.
-func (lgt *localGrantTable) handOverContended(ctx context.Context, k localGrantKey) error {
-	if kind := lgt.kindOf(k); kind != tied && kind != earned {
+func (grants *localGrantTable) handOverContended(ctx context.Context, k localGrantKey) error {
+	if kind := grants.kindOf(k); kind != tied && kind != earned {
 		return nil
 	}
-	lgt.markContended(k)
-	return lgt.handOver(ctx, k)
+	grants.markContended(k)
+	return grants.handOver(ctx, k)
 }
 
 // beforeQueue puts the range locks of a request's owner into the log, which needs them to find deadlocks.
-func (lgt *localGrantTable) beforeQueue(ctx context.Context, req *lockRequest) error {
+func (grants *localGrantTable) beforeQueue(ctx context.Context, req *lockRequest) error {
 	req.mayQueue.Store(true)
-	for _, k := range lgt.keys() {
-		if !k.whole && lgt.manager.mayHold(k.ino, ownerKey{id: req.lock.Owner.ID}) {
-			if err := lgt.handOverContended(ctx, k); err != nil {
+	for _, k := range grants.keys() {
+		if !k.whole && grants.manager.mayHold(k.ino, ownerKey{id: req.lock.Owner.ID}) {
+			if err := grants.handOverContended(ctx, k); err != nil {
 				return err
 			}
 		}

@@ -56,18 +56,18 @@ func (c *copier) restoreDirInPlace(from, to dirEntry) error {
 }
 
 // forEach calls fn for the subdirs, and then for this directory. It goes on after an error.
-func (iprd *inPlaceRestoreDir) forEach(fn func(*inPlaceRestoreDir) error) (err error) {
-	for _, subdir := range iprd.subdirs {
+func (folder *inPlaceRestoreDir) forEach(fn func(*inPlaceRestoreDir) error) (err error) {
+	for _, subdir := range folder.subdirs {
 		err = errors.Join(err, subdir.forEach(fn))
 	}
-	return errors.Join(err, fn(iprd))
+	return errors.Join(err, fn(folder))
 }
 
-func (iprd *inPlaceRestoreDir) closeAll() {
-	for _, subdir := range iprd.subdirs {
+func (folder *inPlaceRestoreDir) closeAll() {
+	for _, subdir := range folder.subdirs {
 		subdir.closeAll()
 	}
-	for _, d := range []*openDir{iprd.openDir, iprd.stagingDir, iprd.asideDir} {
+	for _, d := range []*openDir{folder.openDir, folder.stagingDir, folder.asideDir} {
 		if d != nil {
 			d.Close()
 		}
@@ -75,36 +75,36 @@ func (iprd *inPlaceRestoreDir) closeAll() {
 }
 
 // entryOf returns the name of a private directory in this one.
-func (iprd *inPlaceRestoreDir) entryOf(d *openDir) dirEntry {
-	return dirEntry{iprd.openDir, filepath.Base(d.path)}
+func (folder *inPlaceRestoreDir) entryOf(d *openDir) dirEntry {
+	return dirEntry{folder.openDir, filepath.Base(d.path)}
 }
 
-func (iprd *inPlaceRestoreDir) mkdirPrivate(name string) (*openDir, error) {
-	d, err := dirEntry{iprd.openDir, name}.mkdirPrivate()
-	writable := iprd.liveAttrs
+func (folder *inPlaceRestoreDir) mkdirPrivate(name string) (*openDir, error) {
+	d, err := dirEntry{folder.openDir, name}.mkdirPrivate()
+	writable := folder.liveAttrs
 	writable.mode |= 0o200
-	if iprd.isSubdir && errors.Is(err, fs.ErrPermission) && chmod(iprd.self(), writable) == nil {
-		if d, err = (dirEntry{iprd.openDir, name}).mkdirPrivate(); err != nil {
-			err = errors.Join(err, chmod(iprd.self(), iprd.liveAttrs))
+	if folder.isSubdir && errors.Is(err, fs.ErrPermission) && chmod(folder.self(), writable) == nil {
+		if d, err = (dirEntry{folder.openDir, name}).mkdirPrivate(); err != nil {
+			err = errors.Join(err, chmod(folder.self(), folder.liveAttrs))
 		}
 	}
 	if err != nil {
-		return nil, &fs.PathError{Op: "write to", Path: iprd.path, Err: withoutPath(err)}
+		return nil, &fs.PathError{Op: "write to", Path: folder.path, Err: withoutPath(err)}
 	}
-	iprd.keepNames[name] = true
+	folder.keepNames[name] = true
 	return d, nil
 }
 
-func (iprd *inPlaceRestoreDir) open() (err error) {
-	iprd.openDir, err = iprd.location.open()
+func (folder *inPlaceRestoreDir) open() (err error) {
+	folder.openDir, err = folder.location.open()
 	if err == nil {
-		iprd.liveAttrs, err = attributesOf(iprd.self())
+		folder.liveAttrs, err = attributesOf(folder.self())
 	}
-	iprd.keepNames = map[string]bool{}
+	folder.keepNames = map[string]bool{}
 	if err == nil {
-		iprd.liveNames, err = iprd.names()
+		folder.liveNames, err = folder.names()
 	}
-	return iprd.location.wrapError(err)
+	return folder.location.wrapError(err)
 }
 
 // stageDir does all work for dir that needs room.
@@ -201,41 +201,41 @@ func (c *copier) isAnchored(a fileAttrs) bool {
 }
 
 // isUntouched reports whether the restore has no further use for this directory.
-func (iprd *inPlaceRestoreDir) isUntouched() bool {
-	return iprd.stagingDir == nil && iprd.asideDir == nil && iprd.subdirs == nil && !iprd.hasHardLink &&
-		iprd.snapshotAttrs.equal(iprd.liveAttrs) &&
-		slices.Equal(iprd.layout, layoutOf(iprd.self()))
+func (folder *inPlaceRestoreDir) isUntouched() bool {
+	return folder.stagingDir == nil && folder.asideDir == nil && folder.subdirs == nil && !folder.hasHardLink &&
+		folder.snapshotAttrs.equal(folder.liveAttrs) &&
+		slices.Equal(folder.layout, layoutOf(folder.self()))
 }
 
 // moveLiveEntriesAside moves the present entries of this directory and its subdirs away.
-func (iprd *inPlaceRestoreDir) moveLiveEntriesAside() error {
-	for _, subdir := range iprd.subdirs {
+func (folder *inPlaceRestoreDir) moveLiveEntriesAside() error {
+	for _, subdir := range folder.subdirs {
 		if err := subdir.moveLiveEntriesAside(); err != nil {
 			return err
 		}
 	}
-	if iprd.asideDir == nil {
+	if folder.asideDir == nil {
 		return nil
 	}
 
-	names, err := iprd.names()
+	names, err := folder.names()
 	for _, name := range names {
-		if iprd.keepNames[name] {
+		if folder.keepNames[name] {
 			continue
 		}
-		switch err := move(dirEntry{iprd.openDir, name}, dirEntry{iprd.asideDir, name}); {
+		switch err := move(dirEntry{folder.openDir, name}, dirEntry{folder.asideDir, name}); {
 		case err == nil:
-			iprd.movedAsideNames = append(iprd.movedAsideNames, name)
+			folder.movedAsideNames = append(folder.movedAsideNames, name)
 		case !errors.Is(err, fs.ErrNotExist): // otherwise a running program has removed it
-			return dirEntry{iprd.openDir, name}.wrapError(err)
+			return dirEntry{folder.openDir, name}.wrapError(err)
 		}
 	}
-	return iprd.location.wrapError(err)
+	return folder.location.wrapError(err)
 }
 
 // undo takes back stageDir and moveLiveEntriesAside.
-func (iprd *inPlaceRestoreDir) undo() error {
-	return iprd.forEach(func(s *inPlaceRestoreDir) (err error) {
+func (folder *inPlaceRestoreDir) undo() error {
+	return folder.forEach(func(s *inPlaceRestoreDir) (err error) {
 		if s.asideDir == nil && s.stagingDir == nil {
 			return nil
 		}
