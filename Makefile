@@ -20,6 +20,8 @@ STAMPED  = -X 'dfs/cmd/internal/cli.commit=$(STAMP)'
 # tally gives the same flag to the tests, so that they use what make build has compiled. Packages are built without it.
 NO_DEBUG = -gcflags=all=-dwarf=false
 PACKAGED = $(BUILD) -ldflags "$(STAMPED)" -o
+# go test accepts a pattern that selects nothing.
+SELECTED = .ci/require-tests $(GO) test
 
 .DEFAULT_GOAL := help
 # tally is built, not `go run`, so that its count stays the last line also when tests fail.
@@ -64,7 +66,7 @@ run: build ## a cluster of PEERS=3 real peers in RUN=run; Ctrl-C ends it
 	$(BIN)/dfsd dev --peers $(PEERS) --dir "$(RUN:~/%=$(HOME)/%)" --file-managers --trust-own-tasks --sample
 
 docs: ## docs/commands.md anew, from the programs
-	$(GO) test -count=1 -run TestCommandsPage ./integration/manual -update
+	$(SELECTED) -count=1 -run TestCommandsPage ./integration/manual -update
 
 QUICK = $(TALLY) $(if $(STUCK),-stuck $(STUCK))
 test: tally ## every package with few seeds, and ten tests with real daemons and mounts; IN=./fs/...
@@ -117,18 +119,18 @@ programs: ## databases, git and qemu through FAULTS=75 random faults, synced fol
 		-with '$(WITH)'
 
 test-guest: ## the package and the mount in an emulated Debian 12 (root); KERNEL=6.1 or 6.12, ONLY=regexp
-	DFS_GUEST=1 $(GO) test -count=1 -v -timeout 6h -run '/$(if $(KERNEL),^$(KERNEL)$$)/($(ONLY))' ./integration/guest
+	DFS_GUEST=1 $(SELECTED) -count=1 -v -timeout 6h -run '/$(if $(KERNEL),^$(KERNEL)$$)/($(ONLY))' ./integration/guest
 
 test-wine: ## the Windows programs, and tests built for Windows, under Wine; ONLY=regexp
-	DFS_WINE=1 $(GO) test -count=1 -p 1 -v -timeout 3h $(if $(ONLY),-run '$(ONLY)') ./integration/wine/...
+	DFS_WINE=1 $(SELECTED) -count=1 -p 1 -v -timeout 3h $(if $(ONLY),-run '$(ONLY)') ./integration/wine/...
 
 sim: ## the simulators of coherence and of written bytes on thousands of seeds, and of 100 peers; make sim SEED=n replays one
 ifdef SEED
-	$(GO) test -count=1 -v -run '^TestSim$$' ./fs/coherence/sim ./fs/writeback/sim -sim.seed=$(SEED) -sim.runs=1
+	$(SELECTED) -count=1 -v -run '^TestSim$$' ./fs/coherence/sim ./fs/writeback/sim -sim.seed=$(SEED) -sim.runs=1
 else
-	DFS_SOAK=1 GOGC=800 $(GO) test -count=1 -timeout 3h -v -run '^TestSim$$' ./fs/coherence/sim ./fs/writeback/sim
-	DFS_SOAK=1 $(GO) test -count=1 -timeout 30m -v -run 'OfACrowd$$' ./cluster/raft ./fs/coherence/sim
-	$(GO) test -count=1 -timeout 1h -run 'OfBystanders$$' ./cluster/raft -sim.runs=600
+	DFS_SOAK=1 GOGC=800 $(SELECTED) -count=1 -timeout 3h -v -run '^TestSim$$' ./fs/coherence/sim ./fs/writeback/sim
+	DFS_SOAK=1 $(SELECTED) -count=1 -timeout 30m -v -run 'OfACrowd$$' ./cluster/raft ./fs/coherence/sim
+	$(SELECTED) -count=1 -timeout 1h -run 'OfBystanders$$' ./cluster/raft -sim.runs=600
 endif
 
 windows: ## vet and build everything for Windows, amd64 and arm64

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 )
 
 // testRunner builds and runs the tests of packages, with switches at their syncs.
@@ -32,10 +33,13 @@ func newTestRunner(dir string, files map[string][]byte) (*testRunner, error) {
 
 func (t *testRunner) path(name string) string { return filepath.Join(t.dir, url.PathEscape(name)) }
 
+// homesPkg has the tests of whole peers.
+const homesPkg = "integration/home"
+
 // findFailingTest returns a test that needs a sync, or "". It tries the likely and cheap ones first.
 func (t *testRunner) findFailingTest(s syncSite, homes string) (failed string, err error) {
 	for _, try := range []struct{ pkg, pattern string }{
-		{s.dir, "^Test.*PowerCut"}, {s.dir, "^Test"}, {"integration/home", homes},
+		{s.dir, "^Test.*PowerCut"}, {s.dir, "^Test"}, {homesPkg, homes},
 	} {
 		if failed == "" && err == nil && try.pattern != "" {
 			failed, err = t.runWithoutSync(s, try.pkg, try.pattern)
@@ -65,6 +69,9 @@ func (t *testRunner) runWithoutSync(s syncSite, pkg, pattern string) (string, er
 	}
 
 	out, err := run(s.name, pattern)
+	if pkg == homesPkg && strings.Contains(string(out), "no tests to run") {
+		return "", fmt.Errorf("%s selects no test in %s", pattern, pkg)
+	}
 	if err == nil || errors.Is(err, os.ErrNotExist) { // a package without tests has no program
 		return "", nil
 	}

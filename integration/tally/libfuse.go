@@ -44,8 +44,9 @@ func testLibfuse(ctx context.Context, t *runTotals, opts options, r *resumeLog, 
 	}
 	opts.run = libfuseTests
 	t.progress.expect(1)
-	failed := t.failed
+	before, failed := t.count(), t.failed
 	runTests(ctx, t, opts, []string{"-tags", libfuseTag, windowsFront}, libfuseEnv...)
+	t.failEmptySelection(opts.run, before)
 	if t.failed == failed {
 		r.add(step)
 	}

@@ -47,3 +47,11 @@ func (t *runTotals) failMissing(listed []testKey, ended map[testKey]bool) {
 		}
 	}
 }
+
+// failEmptySelection fails a pattern if the count of tests is still the one from before its run. go test accepts a
+// pattern that selects nothing.
+func (t *runTotals) failEmptySelection(pattern string, before int) {
+	if pattern != "" && t.count() == before {
+		t.fail(pattern+": selects no test", "")
+	}
+}

@@ -158,6 +158,7 @@ func runAll(ctx context.Context, t *runTotals, opts options) {
 		}
 	})
 
+	before := t.count()
 	ended := map[testKey]bool{}
 	t.ended = func(k testKey) {
 		ended[k] = true
@@ -194,6 +195,9 @@ func runAll(ctx context.Context, t *runTotals, opts options) {
 		return
 	}
 	t.failMissing(opts.listed, ended)
+	if opts.fuzz == 0 && len(opts.listed) == 0 {
+		t.failEmptySelection(opts.run, before)
+	}
 }
 
 // setBuildFlags makes tests and checks compile packages with the flags of make build. Then the build cache serves all
@@ -240,6 +244,9 @@ func (t *runTotals) pass() {
 	t.passed++
 	t.progress.setCounts(t.passed+t.failed, t.failed)
 }
+
+// count returns the number of tests that have ended.
+func (t *runTotals) count() int { return t.passed + t.failed + len(t.skips) }
 
 // reportSlow prints a slow test that has passed.
 func (t *runTotals) reportSlow(name string, d time.Duration) {

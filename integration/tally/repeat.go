@@ -63,6 +63,7 @@ func repeatTests(ctx context.Context, t *runTotals, opts options) {
 	for range tests {
 		t.pass()
 	}
+	t.failEmptySelection(opts.run, 0)
 	if ctx.Err() != nil {
 		t.fail("interrupted", "")
 	}
