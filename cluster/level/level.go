@@ -136,7 +136,7 @@ const (
 	//   - Schedules say whether their snapshots give way: meta.SnapshotSchedule.Yields.
 	//   - The state lists the files that have lost their ends: meta.RecordLostFileTails.
 	//   - Peers tell which of their disks have some extents: upkeep.KindLocate.
-	//   - Peers gather a trickle of logged extents, and upkeep.Hurry ends that.
+	//   - Peers gather a trickle of logged extents, and upkeep.StoreMaintainer.RequestPromptStore ends that.
 	//   - A recall can ask a mount only to finish its closes, or to end only the delegations of files in use.
 	//   - A flush can ask whether files wait for their rescue.
 	OnlyCopy uint32 = 21

@@ -2,7 +2,7 @@ package suspend
 
 import _ "embed"
 
-// NetworkScript makes NetworkManager wait for all SleepWakeListeners of the machine. It belongs at NetworkScriptPath.
+// NetworkScript makes NetworkManager wait for all peers of the machine. It belongs at NetworkScriptPath.
 //
 //go:embed pre-down.sh
 var NetworkScript string

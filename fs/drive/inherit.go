@@ -179,7 +179,7 @@ func (d *Mount) awaitInherited(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// PrepareHandOver implements holder.Daemon.
+// PrepareHandOver implements holder.MountHandOverSource.
 func (d *Mount) PrepareHandOver(ctx context.Context) error {
 	if d.FS == nil || d.Unmounted.Load() {
 		return nil
@@ -215,7 +215,7 @@ func (d *Mount) flushForHandover(ctx context.Context) error {
 	return cmp.Or(locksErr, flushErr)
 }
 
-// HandOver implements holder.Daemon.
+// HandOver implements holder.MountHandOverSource.
 func (d *Mount) HandOver(ctx context.Context) error {
 	d.beginMu.Lock()
 	defer d.beginMu.Unlock()

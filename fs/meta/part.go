@@ -128,7 +128,7 @@ type opApplier struct {
 	change          Change
 	inodes          []*loadedInode
 	scratch         *applierScratch
-	inodesUsed      int          // of memory.inodes
+	inodesUsed      int          // of scratch.inodes
 	resultInode     *loadedInode // the inode in the result
 	counterDelta    counterDelta
 	trash           loadedTrashState

@@ -34,7 +34,7 @@ func (p *restorePlanner) planNarrowing(entry PathEntry, targetDir meta.Ino) erro
 	for _, bits := range withdrawals {
 		narrowed := file
 		narrowed.Mode &^= bits
-		// It is still shared when it is closed.
+		// A shared folder gives its group access whatever the mode says, so a narrower mode may not be enough.
 		after.File = dir.AccessInside(st.AccessInside(narrowed, st.Type), st.Type)
 		if after.WiderThan(before, p.user.UID) {
 			continue

@@ -12,7 +12,7 @@ const (
 	delayWorkersMax = 8                      // goroutines that carry out delayed flushes
 	batchFilesMax   = 64                     // files that a worker flushes together
 	batchBytesMax   = 32 << 20               // maximum bytes that a worker flushes together; a larger file goes alone
-	// flushes start at once if the buffers exceed 1/delayShare of their limit
+	// flushes start at once if the buffers exceed 1/eagerFlushDivisor of their limit
 	eagerFlushDivisor = 4
 )
 

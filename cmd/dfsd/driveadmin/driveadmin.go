@@ -1,13 +1,13 @@
 // Package driveadmin answers the requests of the control socket that concern the drive and its data.
 //
-//	ClusterStatusReporter  status, the cost of the next failure, and metrics
-//	FileAdminService  paths, layouts, replicas, fsck, scrubs, locks and sessions
-//	Balancer   plans, starts and stops balancing
+//	ClusterStatusReporter   status, the cost of the next failure, and metrics
+//	FileAdminService        paths, layouts, replicas, fsck, scrubs, locks and sessions
+//	RebalanceAdminService   plans, starts and stops balancing
 //	EncryptionAdminService  begins the encryption, and reports its progress
-//	SnapshotAdminService  takes, lists, compares and deletes snapshots
-//	Pinner     adds, lists and removes pins
-//	Logins     compares the users and groups of the peers
-//	AdminAuditLogger    records administrative acts
+//	SnapshotAdminService    takes, lists, compares and deletes snapshots
+//	CachePinService         adds, lists and removes pins
+//	UserAccountExchange     compares the users and groups of the peers
+//	AdminAuditLogger        records administrative acts
 //
 // It is not below fs, because it speaks the types of cluster/admin. Requests about members go to cluster/member.
 package driveadmin

@@ -12,18 +12,18 @@
 //
 // Other packages do the work:
 //
-//	cluster/datadir     the data directory
-//	cluster/roster      the members, as this peer knows them now
-//	cluster/statelog    the local state, and proposals to the log
-//	cluster/member      admission, presence, voters, removal
-//	cluster/recovery    a lost log or a lost majority
-//	fs/drive            the mount, its session and its store
-//	fs/pin              trees that are kept in the cache
-//	fs/upkeep           this peer's block store: sync, delete, scrub, heal
-//	fs/repair           the leader's jobs for missing copies
-//	fs/rewrite          the leader's jobs that rewrite sound data
-//	cmd/dfsd/driveadmin    status, metrics, and requests about the drive
-//	cmd/dfsd/planehost  the daemon's side of the control plane
+//	cluster/datadir      the data directory
+//	cluster/roster       the members, as this peer knows them now
+//	cluster/statelog     the local state, and proposals to the log
+//	cluster/member       admission, presence, voters, removal
+//	cluster/recovery     a lost log or a lost majority
+//	fs/drive             the mount, its session and its store
+//	fs/pin               trees that are kept in the cache
+//	fs/upkeep            this peer's block store: sync, delete, scrub, heal
+//	fs/repair            the leader's jobs for missing copies
+//	fs/rewrite           the leader's jobs that rewrite sound data
+//	cmd/dfsd/driveadmin  status, metrics, and requests about the drive
+//	cmd/dfsd/planehost   the daemon's side of the control plane
 package node
 
 import (

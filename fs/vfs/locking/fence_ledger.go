@@ -81,7 +81,8 @@ func (set *fenceSet) restoreFromLedger(l *ledger.Ledger) {
 	}
 }
 
-// adoptFences hangs the fences of an ended mount on orphans, because their processes may go on by path.
+// adoptFences copies the fences of an ended mount into the new ledger, each with an orphaned handle as its owner. The
+// fenced processes have lost their open files, but can still reach the directories by their paths.
 func adoptFences(oldLedger, newLedger *ledger.Ledger) {
 	const firstID = firstOrphanHandle + 1<<32 // above the orphans that have locks
 	fences := map[uint64]ledger.RecordContent{}

@@ -388,7 +388,7 @@ func (lr *lockRegistry) allRequests() []*lockRequest {
 	return slices.Collect(maps.Values(lr.requests))
 }
 
-// restartRequestsLocked makes all requests start again. Afterwards lr.files has only owners that hold locks.
+// restartRequestsLocked makes all requests start again. Afterwards ownersByFile has only owners with locks.
 func (lr *lockRegistry) restartRequestsLocked() {
 	for _, req := range lr.requests {
 		close(req.granted)

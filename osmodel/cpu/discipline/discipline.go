@@ -88,7 +88,7 @@ type queueEntry struct {
 	level         int   // mlfq
 	allotmentUsed int64 // mlfq: ticks used of the allotment on this level
 	pass          int64 // stride: in units of 1/Quantum
-	vruntime      int64 // cfs, eevdf: in units of 1/vUnit ticks
+	vruntime      int64 // cfs, eevdf: in units of 1/virtualTimeScale ticks
 }
 
 // arrivedBefore is the order of equal items.
