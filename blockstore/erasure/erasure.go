@@ -15,8 +15,7 @@ import (
 
 // Code encodes stripes of one shape. It is safe for concurrent use.
 type Code struct {
-	data, parity int
-	enc          reedsolomon.Encoder
+	enc reedsolomon.Encoder
 }
 
 // shardsMax is the most shards for which the library uses this code. Above, it uses one that does not work byte by
@@ -39,7 +38,7 @@ func CodeFor(data, parity int) (*Code, error) {
 	if err != nil {
 		return nil, fault.WrapKind("erasure code", fault.Invalid, err)
 	}
-	c, _ := codes.LoadOrStore(shardCounts{data, parity}, &Code{data: data, parity: parity, enc: enc})
+	c, _ := codes.LoadOrStore(shardCounts{data, parity}, &Code{enc: enc})
 	return c.(*Code), nil
 }
 

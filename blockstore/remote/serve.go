@@ -12,11 +12,6 @@ import (
 	"dfs/net/wire"
 )
 
-// Serve answers the requests of other peers' Stores from s. Call it before the transport's Run.
-func Serve(t peer.Transport, s blockstore.Store) {
-	t.Serve(wire.KindBlock, wire.KindRecall-1, Handler(s))
-}
-
 // UnsyncedDataLossCounter is implemented by stores that can lose unsynced extents without a restart, because one of
 // their disks fails.
 type UnsyncedDataLossCounter interface {

@@ -385,19 +385,6 @@ func (s LogIndexSet) highest() uint64 {
 	return s.Prefix
 }
 
-// LaggingHolders returns the holders that have not acknowledged every committed change, for status reports and to find
-// a stuck mount.
-func (t *HolderTable) LaggingHolders() []cluster.PeerID {
-	var ids []cluster.PeerID
-	for id, h := range t.holders {
-		if h.acked.Prefix < t.commitIndex {
-			ids = append(ids, id)
-		}
-	}
-	slices.SortFunc(ids, cluster.PeerID.Compare)
-	return ids
-}
-
 // advance drops holders whose lease is certainly over and releases the changes that all others have acknowledged.
 func (t *HolderTable) advance(now time.Duration) {
 	for id, h := range t.holders {

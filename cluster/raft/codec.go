@@ -18,9 +18,8 @@ const (
 	batchMax      = 256       // proposals in one entry
 	batchBytesMax = 512 << 10 // bytes of bodies in one entry that has several proposals
 
-	proposalMax = BodyMax + 64
-	membersMax  = 1 << 10 // peers in a configuration
-	messageMax  = 2<<20 - 1<<10
+	membersMax = 1 << 10 // peers in a configuration
+	messageMax = 2<<20 - 1<<10
 )
 
 // Message kinds between replicas.

@@ -45,10 +45,10 @@ type LogWrite struct {
 
 // SnapshotInstall is a snapshot to fetch from From, or from any peer that has one of at least Index.
 type SnapshotInstall struct {
-	Index, Term uint64
-	From        cluster.PeerID
-	Bytes       int64 // approximate size; 0: unknown
-	conf        groupConfig
+	Index uint64
+	From  cluster.PeerID
+	Bytes int64 // approximate size; 0: unknown
+	conf  groupConfig
 }
 
 // ApplyBatch holds committed entries.

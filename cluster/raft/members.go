@@ -322,8 +322,6 @@ type Status struct {
 	Changing         bool // on the leader: the last SetMembers is not met yet
 	Released         lease.LogIndexSet
 	Lease            lease.State
-	LeaseUntil       time.Duration
-	Behind           []cluster.PeerID // on the leader: mounts that have not acknowledged all entries
 	// on the leader: changes keep waiting for its mount; may be zero
 	Laggard      cluster.PeerID
 	Holders      []cluster.PeerID                   // on the leader: mounts that hold, or may hold, a lease
@@ -352,13 +350,12 @@ func (c *Core) Status(now time.Duration) Status {
 		Released: c.leaseHolder.Released(), Window: len(c.inFlight),
 	}
 	status.Voters, status.Learners = c.Members()
-	status.Lease, status.LeaseUntil = c.Lease(now)
+	status.Lease, _ = c.Lease(now)
 	if !c.leading {
 		return status
 	}
 
 	status.Changing = c.pendingChange != nil
-	status.Behind = c.leaseTable.LaggingHolders()
 	status.Laggard = c.worstLaggard()
 	status.Holders, status.HoldersKnown = c.leaseTable.Holders()
 	status.Proposed = maps.Clone(c.proposalCounts)

@@ -7,7 +7,6 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/cluster/member"
-	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -19,7 +18,6 @@ import (
 type LogSubscriber struct {
 	Log     *slog.Logger
 	Store   *MetaStore
-	Roster  *roster.Roster
 	Members *member.Membership
 	Keys    *crypt.KeyRing
 	Claims  *repair.MissingReplicaDetector

@@ -99,7 +99,7 @@ func (n *Node) prepareData() (err error) {
 
 // subscribe lets the parts follow the state. They hear of each entry in this order.
 func (n *Node) subscribe() {
-	n.subscriber = &drive.LogSubscriber{Log: n.log, Store: n.store, Roster: n.roster, Members: n.Membership,
+	n.subscriber = &drive.LogSubscriber{Log: n.log, Store: n.store, Members: n.Membership,
 		Keys:   n.keys,
 		Claims: n.upkeep.Claims, Mounted: n.mounted}
 	n.store.Recent.Reset(n.store.Machine.Applied())

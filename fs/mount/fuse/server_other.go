@@ -33,7 +33,6 @@ func (*Server) HiddenFiles() (string, []string)         { return "", nil }
 func (*Server) HadNestedMounts() bool                   { return false }
 func (*Server) CanExpire() bool                         { return false }
 func (*Server) Guard() coherence.LeaseExpiryWatchdog    { return nil }
-func (*Server) Inodes() int                             { return 0 }
 func (*Server) RequestStats() mount.Stats               { return mount.Stats{} }
 func (*Server) Has(meta.Ino) bool                       { return false }
 func (*Server) InvalAttrNow(meta.Ino) bool              { return false }

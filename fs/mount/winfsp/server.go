@@ -206,9 +206,6 @@ func (s *Server) HadNestedMounts() bool { return false }
 // Guard returns nil. The kernel caches nothing that could outlast a lease.
 func (s *Server) Guard() coherence.LeaseExpiryWatchdog { return nil }
 
-// InodeCount returns the number of inodes with a known path.
-func (s *Server) InodeCount() int { return s.fs.paths.len() }
-
 // Changed queues notifications about a change that another mount has made. It never blocks.
 func (s *Server) Changed(c *meta.Change) { s.notifier.enqueueChange(c) }
 
