@@ -52,7 +52,7 @@ func (c *ReplicationChain) headerAt(i int) chainedPutHeader {
 // Feed brings the bytes into the memory of holder i. Unless that is the first one, it depends on Feed(i-1).
 func (c *ReplicationChain) Feed(ctx context.Context, i int) error {
 	if i > 0 {
-		return c.stores[i-1].call(ctx, "remote forward", &relayToNextPeerRequest{c.headerAt(i - 1), c.stores[i].to},
+		return c.stores[i-1].call(ctx, "remote forward", &relayRequest{c.headerAt(i - 1), c.stores[i].to},
 			&emptyReply{})
 	}
 	n := -1
@@ -62,7 +62,7 @@ func (c *ReplicationChain) Feed(ctx context.Context, i int) error {
 // Put is Store.Put at store i, or PutSynced if withSync is set, with the bytes that Feed brings. The store itself
 // answers.
 func (c *ReplicationChain) Put(ctx context.Context, i int, withSync bool) error {
-	return c.stores[i].callAndReportStart(ctx, "remote put", &completeUploadRequest{c.headerAt(i), withSync})
+	return c.stores[i].callMutating(ctx, "remote put", &completeUploadRequest{c.headerAt(i), withSync})
 }
 
 // sendParts sends all parts of t, in the order in which nextPart names them. It does not read data after its return.

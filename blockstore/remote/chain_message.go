@@ -76,18 +76,18 @@ func (m *uploadPartRequest) SetPayload(p []byte) error {
 	return nil
 }
 
-// relayToNextPeerRequest asks the receiver to send each part on as it arrives. The answer says that the next holder has
+// relayRequest asks the receiver to send each part on as it arrives. The answer says that the next holder has
 // them all.
-type relayToNextPeerRequest struct {
+type relayRequest struct {
 	chainedPutHeader
 	nextPeer cluster.PeerID
 }
 
-func (*relayToNextPeerRequest) Kind() wire.Kind          { return kindForward }
-func (m *relayToNextPeerRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
-func (m *relayToNextPeerRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
+func (*relayRequest) Kind() wire.Kind          { return kindForward }
+func (m *relayRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
+func (m *relayRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
 
-func (m *relayToNextPeerRequest) list(f *wire.FieldCodec) {
+func (m *relayRequest) list(f *wire.FieldCodec) {
 	m.chainedPutHeader.list(f)
 	wire.Fixed(f, m.nextPeer[:])
 }

@@ -71,7 +71,7 @@ func (s *chainReplicationServer) handle(
 		m.id = m.id.scopedTo(from)
 		return &emptyReply{}, s.storePart(&m)
 	case kindForward:
-		var m relayToNextPeerRequest
+		var m relayRequest
 		if err := body.DecodeInto(&m); err != nil {
 			return nil, err
 		}
@@ -104,7 +104,7 @@ func (s *chainReplicationServer) storePart(m *uploadPartRequest) error {
 	return nil
 }
 
-func (s *chainReplicationServer) forward(ctx context.Context, m *relayToNextPeerRequest) error {
+func (s *chainReplicationServer) forward(ctx context.Context, m *relayRequest) error {
 	transfer, err := s.acquire(m.chainedPutHeader, kindForward)
 	if err != nil {
 		return err

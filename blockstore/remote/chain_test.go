@@ -68,7 +68,7 @@ func TestBadRequestsOfChains(t *testing.T) {
 		"a short part":            &uploadPartRequest{chainedPutHeader{payloadBytes: 2}, 0, one},
 		"an empty transfer":       &completeUploadRequest{},
 		"a huge transfer":         &completeUploadRequest{chainedPutHeader: chainedPutHeader{payloadBytes: 1 << 31}},
-		"a holder after the last": &relayToNextPeerRequest{chainedPutHeader: small},
+		"a holder after the last": &relayRequest{chainedPutHeader: small},
 	} {
 		if err := call(m); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%s: %v", name, err)
@@ -76,7 +76,7 @@ func TestBadRequestsOfChains(t *testing.T) {
 	}
 
 	h = Guard(h, func(cluster.PeerID) error { return fault.ReadOnly }, nil)
-	for _, m := range []wireMessage{&uploadPartRequest{}, &relayToNextPeerRequest{}, &completeUploadRequest{},
+	for _, m := range []wireMessage{&uploadPartRequest{}, &relayRequest{}, &completeUploadRequest{},
 		&bandwidthProbeRequest{}} {
 		if err := call(m); !errors.Is(err, fault.ReadOnly) {
 			t.Errorf("%T of a reader: %v", m, err)

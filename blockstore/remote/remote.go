@@ -64,8 +64,8 @@ func (s *Store) call(ctx context.Context, op string, req, reply wireMessage) err
 	return fault.Wrap(op, s.caller.Call(ctx, s.to, req, reply))
 }
 
-// callAndReportStart sends a request that changes or syncs the store, and reports the store's start to OnStart.
-func (s *Store) callAndReportStart(ctx context.Context, op string, req wireMessage) error {
+// callMutating sends a request that changes or syncs the store, and reports the store's start to OnStart.
+func (s *Store) callMutating(ctx context.Context, op string, req wireMessage) error {
 	var reply storedReply
 	err := s.call(ctx, op, req, &reply)
 	if err == nil {
@@ -111,7 +111,7 @@ func (s *Store) put(ctx context.Context, withSync bool, extents []blockstore.Ext
 	for len(extents) > 0 {
 		n := countFitting(extents)
 		m := &putRequest{extents: extents[:n], withSync: withSync && n == len(extents)}
-		if err := s.callAndReportStart(ctx, "remote put", m); err != nil {
+		if err := s.callMutating(ctx, "remote put", m); err != nil {
 			return err
 		}
 		extents = extents[n:]
@@ -180,7 +180,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 }
 
 func (s *Store) Sync(ctx context.Context) error {
-	return s.callAndReportStart(ctx, "remote sync", &syncRequest{})
+	return s.callMutating(ctx, "remote sync", &syncRequest{})
 }
 
 // pageExtents is the number of extents in a full page of a list.

@@ -12,9 +12,9 @@ import (
 	"dfs/net/wire"
 )
 
-// UnsyncedDataLossCounter is implemented by stores that can lose unsynced extents without a restart, because one of
+// LossCounter is implemented by stores that can lose unsynced extents without a restart, because one of
 // their disks fails.
-type UnsyncedDataLossCounter interface {
+type LossCounter interface {
 	// Losses returns a number that changes before a Sync succeeds without such extents. To other peers, a change looks
 	// like a restart.
 	Losses() uint64
@@ -25,7 +25,7 @@ type UnsyncedDataLossCounter interface {
 func Handler(s blockstore.Store) peer.Handler {
 	runID := rand.Uint64()
 	currentRunID := func() uint64 { return runID }
-	if l, ok := s.(UnsyncedDataLossCounter); ok {
+	if l, ok := s.(LossCounter); ok {
 		currentRunID = func() uint64 { return runID + l.Losses() }
 	}
 

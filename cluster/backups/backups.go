@@ -37,8 +37,8 @@ const (
 	doneEventIntervalMin = time.Hour
 )
 
-// PlanAndRunRegistry keeps the records of backups for admin.ManagedPeer. Set its fields before use.
-type PlanAndRunRegistry struct {
+// PlanRegistry keeps the records of backups for admin.ManagedPeer. Set its fields before use.
+type PlanRegistry struct {
 	Self    cluster.PeerID
 	Levels  level.FormatLevelSource
 	Facts   func(func(state.View) error) error
@@ -71,7 +71,7 @@ func ID(peer, dir, repository string) string {
 
 func idText(id state.BackupID) string { return hex.EncodeToString(id[:]) }
 
-func (reg *PlanAndRunRegistry) records() (records []state.Backup, err error) {
+func (reg *PlanRegistry) records() (records []state.Backup, err error) {
 	if reg.Levels.Level() < level.Safety {
 		return nil, fault.Advise(fault.New("backup", fault.Unsupported, "all peers must be updated first"),
 			"dfsctl status names the peers with an older version")
@@ -83,7 +83,7 @@ func (reg *PlanAndRunRegistry) records() (records []state.Backup, err error) {
 	return records, err
 }
 
-func (reg *PlanAndRunRegistry) findRecord(id string) (state.Backup, error) {
+func (reg *PlanRegistry) findRecord(id string) (state.Backup, error) {
 	records, err := reg.records()
 	if err != nil {
 		return state.Backup{}, err
@@ -95,7 +95,7 @@ func (reg *PlanAndRunRegistry) findRecord(id string) (state.Backup, error) {
 }
 
 // ownRecord is findRecord for the backups that this peer makes.
-func (reg *PlanAndRunRegistry) ownRecord(id string) (state.Backup, error) {
+func (reg *PlanRegistry) ownRecord(id string) (state.Backup, error) {
 	b, err := reg.findRecord(id)
 	if err == nil && b.Peer != reg.Self {
 		err = fault.New("backup", fault.Refused, "another peer makes %s", id)
@@ -103,14 +103,14 @@ func (reg *PlanAndRunRegistry) ownRecord(id string) (state.Backup, error) {
 	return b, err
 }
 
-func (reg *PlanAndRunRegistry) propose(ctx context.Context, c state.BackupUpdateKind, b state.Backup) error {
+func (reg *PlanRegistry) propose(ctx context.Context, c state.BackupUpdateKind, b state.Backup) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	_, err := reg.Propose(ctx, state.SetBackup{Change: c, Backup: b})
 	return err
 }
 
-func (reg *PlanAndRunRegistry) describe(b state.Backup, now time.Time) admin.Backup {
+func (reg *PlanRegistry) describe(b state.Backup, now time.Time) admin.Backup {
 	peer := b.Peer.Short()
 	m, isMember := reg.Member(b.Peer)
 	if isMember {
@@ -139,7 +139,7 @@ func (reg *PlanAndRunRegistry) describe(b state.Backup, now time.Time) admin.Bac
 }
 
 // Backups implements admin.ManagedPeer.
-func (reg *PlanAndRunRegistry) Backups(context.Context) (admin.Backups, error) {
+func (reg *PlanRegistry) Backups(context.Context) (admin.Backups, error) {
 	records, err := reg.records()
 	doc := admin.Backups{Backups: []admin.Backup{}}
 	for _, b := range records {
@@ -149,7 +149,7 @@ func (reg *PlanAndRunRegistry) Backups(context.Context) (admin.Backups, error) {
 }
 
 // BackupStatus returns what every user may know of the backups. It is empty while this peer has no state.
-func (reg *PlanAndRunRegistry) BackupStatus() (list []admin.BackupStatus) {
+func (reg *PlanRegistry) BackupStatus() (list []admin.BackupStatus) {
 	records, _ := reg.records()
 	for _, b := range records {
 		list = append(list, reg.describe(b, time.Now()).BackupStatus)
@@ -158,7 +158,7 @@ func (reg *PlanAndRunRegistry) BackupStatus() (list []admin.BackupStatus) {
 }
 
 // SetBackup implements admin.ManagedPeer.
-func (reg *PlanAndRunRegistry) SetBackup(ctx context.Context, plan admin.BackupPlan) (doc admin.Backup, err error) {
+func (reg *PlanRegistry) SetBackup(ctx context.Context, plan admin.BackupPlan) (doc admin.Backup, err error) {
 	if _, err := reg.records(); err != nil {
 		return doc, err
 	}
@@ -207,7 +207,7 @@ func (reg *PlanAndRunRegistry) SetBackup(ctx context.Context, plan admin.BackupP
 }
 
 // BackupAccess implements admin.ManagedPeer.
-func (reg *PlanAndRunRegistry) BackupAccess(_ context.Context, id string) (admin.BackupAccess, error) {
+func (reg *PlanRegistry) BackupAccess(_ context.Context, id string) (admin.BackupAccess, error) {
 	if _, err := reg.ownRecord(id); err != nil {
 		return admin.BackupAccess{}, err
 	}
@@ -215,7 +215,7 @@ func (reg *PlanAndRunRegistry) BackupAccess(_ context.Context, id string) (admin
 }
 
 // ReportBackup implements admin.ManagedPeer.
-func (reg *PlanAndRunRegistry) ReportBackup(ctx context.Context, report admin.BackupReport) error {
+func (reg *PlanRegistry) ReportBackup(ctx context.Context, report admin.BackupReport) error {
 	b, err := reg.ownRecord(report.ID)
 	if err != nil {
 		return err
@@ -268,7 +268,7 @@ func (reg *PlanAndRunRegistry) ReportBackup(ctx context.Context, report admin.Ba
 }
 
 // rememberReport remembers the parts of a report that stay on this peer.
-func (reg *PlanAndRunRegistry) rememberReport(id state.BackupID, r admin.BackupReport, now time.Time) {
+func (reg *PlanRegistry) rememberReport(id state.BackupID, r admin.BackupReport, now time.Time) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	if reg.reports == nil {
@@ -281,7 +281,7 @@ func (reg *PlanAndRunRegistry) rememberReport(id state.BackupID, r admin.BackupR
 }
 
 // RemoveBackup implements admin.ManagedPeer.
-func (reg *PlanAndRunRegistry) RemoveBackup(ctx context.Context, id string) error {
+func (reg *PlanRegistry) RemoveBackup(ctx context.Context, id string) error {
 	reg.changeMu.Lock()
 	defer reg.changeMu.Unlock()
 	b, err := reg.findRecord(id)
@@ -299,7 +299,7 @@ func (reg *PlanAndRunRegistry) RemoveBackup(ctx context.Context, id string) erro
 }
 
 // Jobs returns the background work for backups.
-func (reg *PlanAndRunRegistry) Jobs() []job.Job {
+func (reg *PlanRegistry) Jobs() []job.Job {
 	return []job.Job{
 		{Name: "overdue backups", Failure: "cannot report an overdue backup", Every: checkInterval, Level: level.Safety,
 			Step: func(ctx context.Context) (job.StepResult, error) {
@@ -312,7 +312,7 @@ func (reg *PlanAndRunRegistry) Jobs() []job.Job {
 }
 
 // reportOverdue adds one event for each backup that has become overdue.
-func (reg *PlanAndRunRegistry) reportOverdue(ctx context.Context, now time.Time) error {
+func (reg *PlanRegistry) reportOverdue(ctx context.Context, now time.Time) error {
 	records, err := reg.records()
 	for _, b := range records {
 		if b.Reminded || !isOverdue(b, now) {
@@ -331,7 +331,7 @@ func (reg *PlanAndRunRegistry) reportOverdue(ctx context.Context, now time.Time)
 }
 
 // eraseUnusedSecrets deletes the secrets of schedules that were removed on another peer.
-func (reg *PlanAndRunRegistry) eraseUnusedSecrets(ctx context.Context) error {
+func (reg *PlanRegistry) eraseUnusedSecrets(ctx context.Context) error {
 	reg.changeMu.Lock()
 	defer reg.changeMu.Unlock()
 	ids := ScheduledIDs(reg.Secrets.Data)

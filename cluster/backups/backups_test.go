@@ -52,7 +52,7 @@ func TestSchedules(t *testing.T) {
 }
 
 // newRegistries returns the registries of two peers, and the kinds of their events.
-func newRegistries(t *testing.T, formatLevel uint32) (a, b *PlanAndRunRegistry, events *[]string) {
+func newRegistries(t *testing.T, formatLevel uint32) (a, b *PlanRegistry, events *[]string) {
 	t.Helper()
 	log, err := statetest.New(mem.New(), nil, 2, 1, time.Now)
 	if err != nil {
@@ -71,8 +71,8 @@ func newRegistries(t *testing.T, formatLevel uint32) (a, b *PlanAndRunRegistry, 
 	}
 
 	events = new([]string)
-	registry := func(i int) *PlanAndRunRegistry {
-		return &PlanAndRunRegistry{Self: log.Peers()[i], Levels: log.Machine(), Propose: propose,
+	registry := func(i int) *PlanRegistry {
+		return &PlanRegistry{Self: log.Peers()[i], Levels: log.Machine(), Propose: propose,
 			Facts: func(fn func(state.View) error) error {
 				r, _ := log.Machine().At(0)
 				defer r.Close()

@@ -56,7 +56,7 @@ func (s SecretStore) saveRules(id string, r admin.BackupRules) error {
 }
 
 // pauseRetention stops the retention of a schedule until a person resumes it.
-func (reg *PlanAndRunRegistry) pauseRetention(id, cause string) error {
+func (reg *PlanRegistry) pauseRetention(id, cause string) error {
 	reg.changeMu.Lock()
 	defer reg.changeMu.Unlock()
 	r := reg.Secrets.rules(id)

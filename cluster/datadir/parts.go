@@ -48,13 +48,13 @@ func (r dirOwnershipRecord) checksum() string {
 	return fmt.Sprintf("%08x", crc32.Checksum([]byte(r.Peer.String()+r.Store), crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// ForeignOrMissingDataError is the error of a data directory whose parts are missing or belong to another peer.
-type ForeignOrMissingDataError struct{ error }
+// MismatchError is the error of a data directory whose parts are missing or belong to another peer.
+type MismatchError struct{ error }
 
-func (m *ForeignOrMissingDataError) Unwrap() error { return m.error }
+func (m *MismatchError) Unwrap() error { return m.error }
 
 func newMismatchError(advice, format string, args ...any) error {
-	return &ForeignOrMissingDataError{fault.Advise(fault.New("data directory", fault.Conflict, format, args...), "%s",
+	return &MismatchError{fault.Advise(fault.New("data directory", fault.Conflict, format, args...), "%s",
 		advice)}
 }
 
@@ -261,7 +261,7 @@ func (d *Dir) GuardParts(ctx context.Context) error {
 	}
 }
 
-// CheckInPlace returns a ForeignOrMissingDataError if a part was deleted or replaced since the first check.
+// CheckInPlace returns a MismatchError if a part was deleted or replaced since the first check.
 func (d *Dir) CheckInPlace() error {
 	for _, part := range []string{partsFile, filepath.Join("log", "id"), filepath.Join("blocks", "ID"), "state",
 		"identity"} {

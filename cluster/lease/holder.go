@@ -58,7 +58,7 @@ func NewHolder(mounted bool, firstLease uint64) *Holder {
 }
 
 // SetAcked records the changes that the kernel has acknowledged. If note is not nil, it is sent once, with the next
-// report (see RenewalAndAckReport.Note). If both the changes and the note are the same as before, no extra report
+// report (see HolderReport.Note). If both the changes and the note are the same as before, no extra report
 // becomes due: the note travels with the next renewal.
 func (h *Holder) SetAcked(acked LogIndexSet, note []byte) {
 	unchanged := note != nil && bytes.Equal(note, h.lastNote) &&
@@ -114,7 +114,7 @@ func (h *Holder) HasAcknowledged(now time.Duration, lease, index uint64) bool {
 
 // NextReport returns the report that is due now, if any. The caller must send it to the leader. It must not call
 // NextReport while no leader is known.
-func (h *Holder) NextReport(now time.Duration) (RenewalAndAckReport, bool) {
+func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
 	h.checkExpiry(now)
 
 	// The first grant is refused to a mount that has not caught up. A request waits for it, so ask after each step.
@@ -126,14 +126,14 @@ func (h *Holder) NextReport(now time.Duration) (RenewalAndAckReport, bool) {
 	needsLease := h.mounted && h.state != Idle
 	hasNews := h.mustReport || (needsLease && (resend || h.hasUnreportedAcks))
 	if !renew && !hasNews {
-		return RenewalAndAckReport{}, false
+		return HolderReport{}, false
 	}
 
 	h.lastReport = now
 	h.hasUnreportedAcks = false
 	h.mustReport = false
 	h.renewEarly = false
-	report := RenewalAndAckReport{Seen: h.acked, Note: h.note, Batches: h.wantsBatches, Standby: h.standby,
+	report := HolderReport{Seen: h.acked, Note: h.note, Batches: h.wantsBatches, Standby: h.standby,
 		Eager: h.wantsEagerLog}
 	h.note = nil
 

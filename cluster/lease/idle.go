@@ -30,13 +30,13 @@ func (h *Holder) AbortIdle() {
 // IsWaking reports whether an idle period has ended, and the first grant has not arrived yet.
 func (h *Holder) IsWaking() bool { return h.wakingFromIdle && h.state == Joining }
 
-// WantBatches sets RenewalAndAckReport.Batches. A change is reported at once.
+// WantBatches sets HolderReport.Batches. A change is reported at once.
 func (h *Holder) WantBatches(on bool) {
 	h.mustReport = h.mustReport || on != h.wantsBatches
 	h.wantsBatches = on
 }
 
-// SetStandby sets RenewalAndAckReport.Standby and RenewalAndAckReport.Eager. A change is reported at once.
+// SetStandby sets HolderReport.Standby and HolderReport.Eager. A change is reported at once.
 func (h *Holder) SetStandby(on, eager bool) {
 	h.mustReport = h.mustReport || on != h.standby || eager != h.wantsEagerLog
 	h.standby = on

@@ -20,11 +20,11 @@ func TestReportOfAnEarlierTermEndsNoHoldOff(t *testing.T) {
 			id := cluster.PeerID{1}
 			table := NewHolderTable(0, []cluster.PeerID{id}, false)
 			table.Committed(0, c.commit, c.commit)
-			table.HandleReport(0, id, RenewalAndAckReport{Lease: 1, Seq: c.seq, Seen: LogIndexSet{Prefix: 5}})
+			table.HandleReport(0, id, HolderReport{Lease: 1, Seq: c.seq, Seen: LogIndexSet{Prefix: 5}})
 			if released, _ := table.Released(); released.Has(6) {
 				t.Fatalf("%v is released, although the mount may have a lease", released)
 			}
-			table.HandleReport(0, id, RenewalAndAckReport{Lease: 1, Seq: 3, Holding: true,
+			table.HandleReport(0, id, HolderReport{Lease: 1, Seq: 3, Holding: true,
 				Seen: LogIndexSet{Prefix: 6}})
 			if released, _ := table.Released(); released.Prefix != 6 {
 				t.Errorf("%v is released, want all up to 6", released)

@@ -15,7 +15,7 @@
 //   - A HolderTable (the leader's, one for each term) releases an index only when every holder has acknowledged it, or
 //     has certainly lost its lease.
 //
-// A Holder sends a RenewalAndAckReport, which says which changes the kernel has acknowledged. Every 100 ms, a report
+// A Holder sends a HolderReport, which says which changes the kernel has acknowledged. Every 100 ms, a report
 // also asks for a renewal of the lease. When a renewal has arrived, the leader asks a quorum to confirm that it still
 // leads, and then answers with a Grant. The holder counts its lease from the moment it sent the renewal. The leader
 // counts from the later moment at which the renewal arrived, and adds a margin (ClockSlack). So a lease always ends at
@@ -148,8 +148,8 @@ func readIndexSet(r *wire.Reader) LogIndexSet {
 	return s
 }
 
-// RenewalAndAckReport is a holder's message to the leader.
-type RenewalAndAckReport struct {
+// HolderReport is a holder's message to the leader.
+type HolderReport struct {
 	Lease   uint64      // number of the holder's lease; a new one starts each time the lease is lost. 0: none needed
 	Seq     uint64      // number of a renewal; 0: no renewal
 	Holding bool        // the kernel may still answer from caches of this lease
@@ -188,19 +188,19 @@ const (
 	KindHurry    = wire.KindLease + 4
 )
 
-func (*RenewalAndAckReport) Kind() wire.Kind    { return KindReport }
+func (*HolderReport) Kind() wire.Kind           { return KindReport }
 func (*Grant) Kind() wire.Kind                  { return KindGrant }
 func (*AllAckedChangesNotice) Kind() wire.Kind  { return KindRelease }
 func (*EarlyInvalidationAck) Kind() wire.Kind   { return KindPrepared }
 func (*AllAckedChangesRequest) Kind() wire.Kind { return KindHurry }
 
 // Append implements wire.Message.
-func (m *RenewalAndAckReport) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *HolderReport) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *RenewalAndAckReport) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
+func (m *HolderReport) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *RenewalAndAckReport) fields(f *wire.FieldCodec) {
+func (m *HolderReport) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Lease, &m.Seq)
 	wire.Bools(f, &m.Holding)
 	indexSetField(f, &m.Seen)

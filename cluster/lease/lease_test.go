@@ -173,7 +173,7 @@ func TestOldLeaseIsRefused(t *testing.T) {
 
 	advanceLeader(tab, manyLeases, 1) // the leader has dropped the lease
 	tab.HandleReport(manyLeases, peerID(1),
-		RenewalAndAckReport{Lease: 1, Seq: 9, Holding: true, Seen: NewLogIndexSet(1, nil)})
+		HolderReport{Lease: 1, Seq: 9, Holding: true, Seen: NewLogIndexSet(1, nil)})
 	if l := tab.TakeGrants(); len(l) != 0 {
 		t.Fatalf("letters %+v by a leader that may have been replaced", l)
 	}
@@ -209,12 +209,12 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 	for _, removedLately := range []bool{false, true} {
 		tab := newShortLeaseTable(0, []cluster.PeerID{peerID(1), peerID(2)}, removedLately)
 		tab.Committed(0, 4, 2)
-		tab.HandleReport(0, peerID(1), RenewalAndAckReport{Lease: 1, Holding: true, Seen: NewLogIndexSet(4, nil)})
+		tab.HandleReport(0, peerID(1), HolderReport{Lease: 1, Holding: true, Seen: NewLogIndexSet(4, nil)})
 		if r, _ := tab.Released(); r.Prefix != 0 {
 			t.Fatal("released before every member reported")
 		}
 
-		tab.HandleReport(0, peerID(2), RenewalAndAckReport{})
+		tab.HandleReport(0, peerID(2), HolderReport{})
 		if r, _ := tab.Released(); (r.Prefix == 4) == removedLately {
 			t.Fatalf("removedLately=%v: released %+v after every member reported", removedLately, r)
 		}
@@ -228,7 +228,7 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 
 func TestNoGrantBeforeFirstEntryOfTerm(t *testing.T) {
 	tab := newShortLeaseTable(0, nil, false)
-	tab.HandleReport(0, peerID(1), RenewalAndAckReport{Lease: 1, Seq: 1, Seen: NewLogIndexSet(9, nil)})
+	tab.HandleReport(0, peerID(1), HolderReport{Lease: 1, Seq: 1, Seen: NewLogIndexSet(9, nil)})
 	if _, ok := tab.NextRound(0); ok {
 		t.Fatal("a round before the own-term entry is committed")
 	}
@@ -250,9 +250,9 @@ func TestGrantCountsFromSendingOfRenewal(t *testing.T) {
 }
 
 func TestMessagesRoundTrip(t *testing.T) {
-	rep := RenewalAndAckReport{Lease: 3, Seq: 9, Holding: true, Seen: LogIndexSet{5, []uint64{7, 1 << 40}},
+	rep := HolderReport{Lease: 3, Seq: 9, Holding: true, Seen: LogIndexSet{5, []uint64{7, 1 << 40}},
 		Note: []byte("n")}
-	var rep2 RenewalAndAckReport
+	var rep2 HolderReport
 	if err := rep2.Decode(rep.Append(nil)); err != nil || !reflect.DeepEqual(rep, rep2) {
 		t.Fatalf("%+v, %v", rep2, err)
 	}
@@ -267,8 +267,8 @@ func TestMessagesRoundTrip(t *testing.T) {
 func TestDecodeSkipsLaterFields(t *testing.T) {
 	seen := LogIndexSet{5, []uint64{7}}
 	for _, m := range []struct{ sent, got wire.Message }{
-		{&RenewalAndAckReport{Lease: 3, Seq: 9, Holding: true, Seen: seen, Note: []byte("n"), Batches: true,
-			Standby: true, Eager: true}, &RenewalAndAckReport{}},
+		{&HolderReport{Lease: 3, Seq: 9, Holding: true, Seen: seen, Note: []byte("n"), Batches: true,
+			Standby: true, Eager: true}, &HolderReport{}},
 		{&Grant{Lease: 3, Seq: 9, Refused: true, Released: seen, Extra: Length}, &Grant{}},
 		{&AllAckedChangesNotice{seen}, &AllAckedChangesNotice{}},
 		{&EarlyInvalidationAck{Lease: 3, Index: 9, Term: 2}, &EarlyInvalidationAck{}},
@@ -355,9 +355,9 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 }
 
 func FuzzReport(f *testing.F) {
-	f.Add((&RenewalAndAckReport{Lease: 3, Seq: 9, Seen: LogIndexSet{5, []uint64{7}}, Note: []byte("n")}).Append(nil))
+	f.Add((&HolderReport{Lease: 3, Seq: 9, Seen: LogIndexSet{5, []uint64{7}}, Note: []byte("n")}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var r RenewalAndAckReport
+		var r HolderReport
 		if r.Decode(b) != nil {
 			return
 		}
@@ -599,7 +599,7 @@ func TestHasAllRenewalsAndSteady(t *testing.T) {
 
 	for n := range byte(2) {
 		tab.HandleReport(RenewInterval, peerID(n+1),
-			RenewalAndAckReport{Lease: 1, Seq: 2, Holding: true, Seen: NewLogIndexSet(1, nil)})
+			HolderReport{Lease: 1, Seq: 2, Holding: true, Seen: NewLogIndexSet(1, nil)})
 		if tab.HasAllRenewals() != (n == 1) {
 			t.Errorf("after %d of 2 renewals all ask: %v", n+1, tab.HasAllRenewals())
 		}

@@ -90,7 +90,7 @@ func TestHoldOffFollowsTheLimit(t *testing.T) {
 		for _, reports := range []bool{false, true} {
 			tab := NewHolderTable(0, []cluster.PeerID{peerID(1)}, false)
 			if reports {
-				tab.HandleReport(0, peerID(1), RenewalAndAckReport{Lease: 1, Holding: true})
+				tab.HandleReport(0, peerID(1), HolderReport{Lease: 1, Holding: true})
 			}
 			tab.Committed(0, 1, 1)
 			if limit != 0 {

@@ -116,7 +116,7 @@ func (t *HolderTable) Committed(now time.Duration, index, termIndex uint64) {
 
 // HandleReport handles a mount's report. It records the changes that the mount has acknowledged, and queues a requested
 // renewal for the next quorum round.
-func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, report RenewalAndAckReport) {
+func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, report HolderReport) {
 	defer t.advance(now)
 	holder := t.holders[from]
 	if report.Lease == 0 { // the peer has no mount: it has given up any lease

@@ -20,7 +20,7 @@ func TestUnseen(t *testing.T) {
 	check("it may have a lease of the last term", dead, 0)
 	now := Length
 	renew := func(id cluster.PeerID, seen LogIndexSet) {
-		table.HandleReport(now, id, RenewalAndAckReport{Lease: 1, Seq: uint64(now), Holding: true, Seen: seen})
+		table.HandleReport(now, id, HolderReport{Lease: 1, Seq: uint64(now), Holding: true, Seen: seen})
 	}
 	confirm := func() {
 		round, _ := table.NextRound(now)

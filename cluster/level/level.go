@@ -78,7 +78,7 @@ const (
 	//   - Members can store nothing: NoStore in members, in SetMember and in join requests.
 	//   - A member that was declared dead may declare its return also if it is no admin.
 	//   - The op Lose of the control plane ends one attempt of a task.
-	//   - An idle peer asks for the log in batches (lease.RenewalAndAckReport.Batches).
+	//   - An idle peer asks for the log in batches (lease.HolderReport.Batches).
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
 	//   - The trash: the ops SetTrashRetention, RestoreFromTrash, DropTrash and RequestTrashEviction, Unlink.Unflushed,
 	//     and their keys and fields.
@@ -123,7 +123,7 @@ const (
 	//   - The removal of a disk counts on room from the trash.
 	//   - The op SwapLocksForReservation. The reservation of a database's map file counts as its presence lock.
 	//   - A sole voter passes acknowledgements on, and its logged extents await a second log.
-	//   - Peers go on standby: lease.RenewalAndAckReport.Standby and Eager, check-ins and notices of loss.
+	//   - Peers go on standby: lease.HolderReport.Standby and Eager, check-ins and notices of loss.
 	//   - Members say that they lack AES instructions: NoAES in members and in SetMember.
 	//   - Shared folders: meta.SetFolderSharingStage, ApplyFolderSharingToFiles and Inode.Shared.
 	//   - Tasks of the members of a task group (plane.MemberOwner), and the op CancelAll.

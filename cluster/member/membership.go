@@ -3,11 +3,11 @@
 //	Admitter            tokens, joins and roles
 //	Membership          this peer's membership; leaving and removing
 //	MaintenanceService  planned absences and drains
-//	StatusGossiper    this peer's reports by gossip, and those of the other peers
+//	StatusGossiper      this peer's reports by gossip, and those of the other peers
 //	AbsenceTracker      records in the log who is away
 //	BeaconService       finds members whose addresses have changed
 //	NewcomerExchange    finds members that joined while this peer was away
-//	IdentityAndRosterUpdater       keeps this peer's certificate and the stored list of members up to date
+//	IdentityUpdater     keeps this peer's certificate and the stored list of members up to date
 //	LeaderDuties        the leader's work: voters, ends of memberships, the format level, keys
 //
 // The package knows nothing of files. It asks a DataLocator which data depends on a member.
@@ -95,15 +95,15 @@ func (mb *Membership) ReadMembers() error {
 	return nil
 }
 
-// ExtentAndBlockCounts is a number of extents and their blocks.
-type ExtentAndBlockCounts struct{ Extents, Blocks uint64 }
+// ExtentTotals is a number of extents and their blocks.
+type ExtentTotals struct{ Extents, Blocks uint64 }
 
 // RemovalDataRisk is the effect of removing a member.
 type RemovalDataRisk struct {
-	Held ExtentAndBlockCounts // data that is placed on it
-	Only ExtentAndBlockCounts // the part without a replica on the remaining peers, which would be lost
+	Held ExtentTotals // data that is placed on it
+	Only ExtentTotals // the part without a replica on the remaining peers, which would be lost
 	// the part with fewer replicas than wanted, although the remaining peers are enough for more
-	Less ExtentAndBlockCounts
+	Less ExtentTotals
 
 	TooFew bool // the members that count are too few for the copies of some of the held data
 }
@@ -118,7 +118,7 @@ type DataLocator interface {
 	// FilesLostWith returns the paths of up to limit files that would lose data with a member.
 	FilesLostWith(id cluster.PeerID, limit int) ([]string, error)
 	// LostWithout returns the data that only the members in gone have, and the paths of up to limit of its files.
-	LostWithout(gone, stay []cluster.PeerID, limit int) (ExtentAndBlockCounts, []string, error)
+	LostWithout(gone, stay []cluster.PeerID, limit int) (ExtentTotals, []string, error)
 	// FarOffer returns the earlier state that people get if only the members in stay remain, or nil.
 	FarOffer(stay []cluster.PeerID) (*FarOffer, error)
 }

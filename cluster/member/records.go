@@ -21,8 +21,8 @@ import (
 
 const renewRetryDelay = 10 * time.Second // pause after a failed renewal
 
-// IdentityAndRosterUpdater keeps this peer's identity and its list of members up to date.
-type IdentityAndRosterUpdater struct {
+// IdentityUpdater keeps this peer's identity and its list of members up to date.
+type IdentityUpdater struct {
 	ID     *identity.Identity
 	Log    *slog.Logger
 	Data   *datadir.Dir
@@ -34,7 +34,7 @@ type IdentityAndRosterUpdater struct {
 }
 
 // Run keeps the records up to date until ctx ends.
-func (r *IdentityAndRosterUpdater) Run(ctx context.Context) error {
+func (r *IdentityUpdater) Run(ctx context.Context) error {
 	var retryAt time.Time // time of the next attempt, after a failure
 	for range clock.Ticks(ctx, stage.CheckInterval) {
 		if err := r.Data.SavePeers(r.Roster); err != nil {
@@ -56,7 +56,7 @@ func (r *IdentityAndRosterUpdater) Run(ctx context.Context) error {
 
 // RenewCertificate renews this peer's certificate when that is due. Every member can sign. So a peer that was off for
 // longer than its certificate lasts can return without help.
-func (r *IdentityAndRosterUpdater) RenewCertificate() error {
+func (r *IdentityUpdater) RenewCertificate() error {
 	const op = "renew certificate"
 	if !r.ID.NeedsRenewal() {
 		return nil
@@ -83,7 +83,7 @@ func (r *IdentityAndRosterUpdater) RenewCertificate() error {
 }
 
 // EncryptLocalData begins to encrypt the data that only this peer reads, once the cluster has a data key.
-func (r *IdentityAndRosterUpdater) EncryptLocalData() error {
+func (r *IdentityUpdater) EncryptLocalData() error {
 	if r.Data.Cipher.Enabled() {
 		r.Data.StateTried.Store(true) // below, or when the state was opened
 		return nil

@@ -26,7 +26,7 @@ func TestNoRemovalWhileADiskIsAwaited(t *testing.T) {
 		{roster.GossipedPeerStatus{DiskTrouble: trouble, Surveying: true}, nas, 1, false},
 	} {
 		got := describeMissingDisk(v, map[cluster.PeerID]roster.GossipedPeerStatus{nas: c.hints}, c.goes,
-			RemovalDataRisk{Held: ExtentAndBlockCounts{Extents: c.held}})
+			RemovalDataRisk{Held: ExtentTotals{Extents: c.held}})
 		if (got != "") != c.stays {
 			t.Errorf("%+v: %q", c, got)
 		}

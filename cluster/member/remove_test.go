@@ -31,8 +31,8 @@ func TestFarewell(t *testing.T) {
 }
 
 func TestConditionsForLeaving(t *testing.T) {
-	none, some := RemovalDataRisk{}, RemovalDataRisk{Less: ExtentAndBlockCounts{Extents: 1}}
-	lost := RemovalDataRisk{Only: ExtentAndBlockCounts{Extents: 1}}
+	none, some := RemovalDataRisk{}, RemovalDataRisk{Less: ExtentTotals{Extents: 1}}
+	lost := RemovalDataRisk{Only: ExtentTotals{Extents: 1}}
 	for _, c := range []struct {
 		all, there RemovalDataRisk
 		waited     time.Duration

@@ -36,20 +36,20 @@ type leaselessPeerTable struct {
 // leaselessPeerState is a peer whose last report asked for no lease.
 type leaselessPeerState struct {
 	lastReport    time.Duration
-	wantsBatches  bool          // see lease.RenewalAndAckReport.Batches
+	wantsBatches  bool          // see lease.HolderReport.Batches
 	noDelayUntil  time.Duration // until this time it waits for something, and its messages are not held
 	lastHeartbeat time.Duration // its last heartbeat
 	sentUpTo      uint64        // it was sent the entries up to this index, and their commit
 	readIndex     uint64        // the index of its newest read
 
-	standby, eager bool          // see lease.RenewalAndAckReport
+	standby, eager bool          // see lease.HolderReport
 	ackedUpTo      uint64        // it has reported on the entries up to this index
 	requestedUpTo  uint64        // see RequestReports
 	requestedAt    time.Duration // since then ackedUpTo is below requestedUpTo
 }
 
 // recordIdleReport records at the leader whether a peer is idle.
-func (c *Core) recordIdleReport(from cluster.PeerID, r lease.RenewalAndAckReport) {
+func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 	id := from.Raft()
 	idle := c.idlePeers.byID[id]
 

@@ -125,10 +125,10 @@ type Core struct {
 	delays            latencyAdaptiveTiming
 	idle              idleState
 	idlePeers         leaselessPeerTable
-	pendingWrites     []*LogWrite                 // handed out and not yet persisted, oldest first
-	hardState         wal.HardState               // the hard state in the newest write, or in the next one
-	hardUnsaved       bool                        // hard has a commit index that is in no write yet
-	awaitingRelease   []proposalAwaitingLeaseAcks // applied here, not known to be released
+	pendingWrites     []*LogWrite       // handed out and not yet persisted, oldest first
+	hardState         wal.HardState     // the hard state in the newest write, or in the next one
+	hardUnsaved       bool              // hard has a commit index that is in no write yet
+	awaitingRelease   []appliedProposal // applied here, not known to be released
 	ticks             int
 	heartbeatTick     int // tick at which the leader's last heartbeat arrived
 
@@ -173,8 +173,8 @@ type pendingProposal struct {
 	retryDelay time.Duration
 }
 
-// proposalAwaitingLeaseAcks is a proposal that was applied here.
-type proposalAwaitingLeaseAcks struct{ seq, index uint64 }
+// appliedProposal is a proposal that was applied here.
+type appliedProposal struct{ seq, index uint64 }
 
 // readIndexQuorumRound is one ReadIndex request. A quorum confirms the leader, and the answer has the commit index.
 type readIndexQuorumRound struct {
@@ -600,7 +600,7 @@ func (c *Core) applyOne(e *Entry) {
 
 		c.inFlight = slices.Delete(c.inFlight, n, n+1)
 		c.out.Applied = append(c.out.Applied, ProposalOutcome{Seq: p.Seq, Index: e.Index, Result: e.Results[i]})
-		c.awaitingRelease = append(c.awaitingRelease, proposalAwaitingLeaseAcks{p.Seq, e.Index})
+		c.awaitingRelease = append(c.awaitingRelease, appliedProposal{p.Seq, e.Index})
 	}
 }
 

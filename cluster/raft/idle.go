@@ -23,13 +23,13 @@ const (
 
 // IdlePolicy tells how peers may go idle. Its methods are called in turns, so they must not block.
 type IdlePolicy interface {
-	// Batches reports whether all members understand lease.RenewalAndAckReport.Batches.
+	// Batches reports whether all members understand lease.HolderReport.Batches.
 	Batches() bool
 	// Urgent reports whether an idle peer must learn of a proposal at once.
 	Urgent(body []byte) bool
 	// Unmounted returns how long after its start a peer without a mount goes idle.
 	Unmounted() time.Duration
-	// Standby reports whether this peer may go on standby, and whether it sets lease.RenewalAndAckReport.Eager then.
+	// Standby reports whether this peer may go on standby, and whether it sets lease.HolderReport.Eager then.
 	Standby() (allowed, eager bool)
 	// StandbyAfter returns how long an idle peer must have been without proposals and commands before its standby.
 	StandbyAfter() time.Duration

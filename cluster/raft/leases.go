@@ -64,7 +64,7 @@ func (c *Core) updateHolder() {
 func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage) error {
 	switch kind {
 	case lease.KindReport:
-		var m lease.RenewalAndAckReport
+		var m lease.HolderReport
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
@@ -109,7 +109,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Undec
 }
 
 // handleReport handles a peer's report at the leader.
-func (c *Core) handleReport(from cluster.PeerID, report lease.RenewalAndAckReport) {
+func (c *Core) handleReport(from cluster.PeerID, report lease.HolderReport) {
 	if !c.leading || !slices.Contains(c.conf.peers, from) {
 		return
 	}
@@ -236,7 +236,7 @@ func (c *Core) completeReleased() {
 		return
 	}
 	released := c.leaseHolder.Released()
-	c.awaitingRelease = slices.DeleteFunc(c.awaitingRelease, func(u proposalAwaitingLeaseAcks) bool {
+	c.awaitingRelease = slices.DeleteFunc(c.awaitingRelease, func(u appliedProposal) bool {
 		if !released.Has(u.index) {
 			return false
 		}
@@ -247,7 +247,7 @@ func (c *Core) completeReleased() {
 
 // Forget reports that the caller no longer waits for the release of a proposal.
 func (c *Core) Forget(seq uint64) {
-	c.awaitingRelease = slices.DeleteFunc(c.awaitingRelease, func(u proposalAwaitingLeaseAcks) bool {
+	c.awaitingRelease = slices.DeleteFunc(c.awaitingRelease, func(u appliedProposal) bool {
 		return u.seq == seq
 	})
 }

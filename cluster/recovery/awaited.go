@@ -13,14 +13,14 @@ const (
 	rejoinGrace = time.Minute // most survivors rejoin by themselves in this time, and need no alert
 )
 
-// survivorsNotYetRejoined says since when each survivor is known not to have rejoined.
-type survivorsNotYetRejoined map[cluster.PeerID]time.Time
+// pendingSurvivors says since when each survivor is known not to have rejoined.
+type pendingSurvivors map[cluster.PeerID]time.Time
 
 // filterGracePeriod removes the survivors within rejoinGrace from problems, and returns all that are awaited now.
-func (before survivorsNotYetRejoined) filterGracePeriod(
+func (before pendingSurvivors) filterGracePeriod(
 	problems map[cluster.PeerID]string, now time.Time,
-) survivorsNotYetRejoined {
-	current := survivorsNotYetRejoined{}
+) pendingSurvivors {
+	current := pendingSurvivors{}
 	for id, text := range problems {
 		if !strings.HasSuffix(text, notRejoinedText) {
 			continue

@@ -8,7 +8,7 @@ import (
 )
 
 func TestASurvivorGetsTimeToRejoinBeforeAnAlert(t *testing.T) {
-	var a survivorsNotYetRejoined
+	var a pendingSurvivors
 	for _, after := range []time.Duration{0, rejoinGrace - 1, rejoinGrace, time.Hour} {
 		problems := map[cluster.PeerID]string{{1}: "desktop" + notRejoinedText, {2}: "there are two drives"}
 		a = a.filterGracePeriod(problems, time.Unix(0, 0).Add(after))

@@ -61,7 +61,7 @@ type EpochManager struct {
 	refusedBy []peer.OtherEpochPeer
 
 	reportedProblems map[cluster.PeerID]string // last message about each member of another epoch
-	awaitedSurvivors survivorsNotYetRejoined
+	awaitedSurvivors pendingSurvivors
 
 	outage           majorityOutage
 	majorityLongAway bool // most voters have been away for long

@@ -241,7 +241,7 @@ func (e *entryApplier) dispatch(
 
 // notifyParts sends an event to all parts.
 func (e *entryApplier) notifyParts(
-	tx *proposalWriteOverlay, propCtx ProposalContext, ev SessionOrMemberEvent,
+	tx *proposalWriteOverlay, propCtx ProposalContext, ev MembershipEvent,
 ) ([]SubMachineChange, error) {
 	var changes []SubMachineChange
 	for _, tag := range e.machine.tags {

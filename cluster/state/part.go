@@ -36,11 +36,11 @@ type SubStateMachine interface {
 	Apply(tx Tx, c ProposalContext, body []byte) (result []byte, change any, err error)
 
 	// Event reports a fact that has just changed, in the same transaction. An error undoes the fact's change.
-	Event(tx Tx, c ProposalContext, e SessionOrMemberEvent) (change any, err error)
+	Event(tx Tx, c ProposalContext, e MembershipEvent) (change any, err error)
 }
 
-// SessionOrMemberEvent is a fact that concerns parts: SessionEnded or MembersChanged.
-type SessionOrMemberEvent interface{ event() }
+// MembershipEvent is a fact that concerns parts: SessionEnded or MembersChanged.
+type MembershipEvent interface{ event() }
 
 // SessionEnded reports that a session will never propose again, so a part frees everything that the session holds.
 type SessionEnded struct {

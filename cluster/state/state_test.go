@@ -54,7 +54,7 @@ func (scriptMachine) Apply(tx Tx, c ProposalContext, body []byte) (result []byte
 	return result, change, nil
 }
 
-func (scriptMachine) Event(tx Tx, c ProposalContext, e SessionOrMemberEvent) (any, error) {
+func (scriptMachine) Event(tx Tx, c ProposalContext, e MembershipEvent) (any, error) {
 	switch e := e.(type) {
 	case SessionEnded:
 		return e, tx.Set(fmt.Appendf([]byte{TagMeta}, "ended%d", e.Session), nil)

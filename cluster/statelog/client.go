@@ -48,7 +48,7 @@ const EntryFullDelay = 5 * time.Millisecond
 type Client struct {
 	Group    *raft.Group
 	Machine  *state.Machine
-	Releases *ReleasedLogIndexTracker
+	Releases *ReleaseTracker
 	Applied  *AppliedIndex // index up to which the log is applied here
 	CutOff   *PartitionWriteGuard
 	Session  *Session

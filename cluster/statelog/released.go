@@ -9,15 +9,15 @@ import (
 	"dfs/net/fault"
 )
 
-// ReleasedLogIndexTracker holds the set of released indexes, and lets callers wait for one.
-type ReleasedLogIndexTracker struct {
+// ReleaseTracker holds the set of released indexes, and lets callers wait for one.
+type ReleaseTracker struct {
 	mu       sync.Mutex
 	released lease.LogIndexSet
 	next     clock.ChangeBroadcaster // signals that more indexes are released
 }
 
 // Set replaces the set, and wakes the callers that wait.
-func (g *ReleasedLogIndexTracker) Set(released lease.LogIndexSet) {
+func (g *ReleaseTracker) Set(released lease.LogIndexSet) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.released = released
@@ -25,31 +25,31 @@ func (g *ReleasedLogIndexTracker) Set(released lease.LogIndexSet) {
 }
 
 // Has reports whether index is released.
-func (g *ReleasedLogIndexTracker) Has(index uint64) bool {
+func (g *ReleaseTracker) Has(index uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.released.Has(index)
 }
 
 // Prefix returns the index up to which all are released.
-func (g *ReleasedLogIndexTracker) Prefix() uint64 {
+func (g *ReleaseTracker) Prefix() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.released.Prefix
 }
 
 // Wait returns when index is released, or fault.Timeout.
-func (g *ReleasedLogIndexTracker) Wait(ctx context.Context, index uint64) error {
+func (g *ReleaseTracker) Wait(ctx context.Context, index uint64) error {
 	return g.wait(ctx, func(s lease.LogIndexSet) bool { return s.Has(index) })
 }
 
 // WaitUpTo is Wait for index and all earlier ones. Only then does no mount read an older state, because entries about
 // different objects are released in any order.
-func (g *ReleasedLogIndexTracker) WaitUpTo(ctx context.Context, index uint64) error {
+func (g *ReleaseTracker) WaitUpTo(ctx context.Context, index uint64) error {
 	return g.wait(ctx, func(s lease.LogIndexSet) bool { return s.Prefix >= index })
 }
 
-func (g *ReleasedLogIndexTracker) wait(ctx context.Context, isSatisfied func(lease.LogIndexSet) bool) error {
+func (g *ReleaseTracker) wait(ctx context.Context, isSatisfied func(lease.LogIndexSet) bool) error {
 	for {
 		g.mu.Lock()
 		satisfied := isSatisfied(g.released)

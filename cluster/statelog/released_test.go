@@ -14,7 +14,7 @@ import (
 
 func TestTheGateOpensForWhatIsReleased(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		g := &ReleasedLogIndexTracker{}
+		g := &ReleaseTracker{}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		ended := map[uint64]error{}

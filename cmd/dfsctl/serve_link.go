@@ -57,7 +57,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 	peerconf.PathFlag(f, "password-file", "", "file with a password that visitors must give")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		link := access.LoginOrShareLink{Account: cmp.Or(*account, invokingAccount())}
+		link := access.Credential{Account: cmp.Or(*account, invokingAccount())}
 		now := time.Now()
 		switch {
 		case f.Changed("for") && *until != "":
@@ -97,7 +97,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		}
 
 		var secret string
-		link.Name, secret, err = server.credentials.AddLink(link, access.LoginOrShareLink{}, password, now)
+		link.Name, secret, err = server.credentials.AddLink(link, access.Credential{}, password, now)
 		if err != nil {
 			return err
 		}
@@ -108,7 +108,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 
 // linkPassword returns the password for a new link, or "" if none is wanted. No flag takes the password itself, because
 // all users can read the arguments of a process.
-func linkPassword(c *cobra.Command, s previouslyRunWebDAVServer, prompt bool) (string, error) {
+func linkPassword(c *cobra.Command, s knownWebDAVServer, prompt bool) (string, error) {
 	switch file := c.Flag("password-file"); {
 	case !prompt && !file.Changed:
 		return "", nil
@@ -174,7 +174,7 @@ func expandDate(text string, now time.Time) string {
 	return text
 }
 
-func printNewLink(c *cobra.Command, s previouslyRunWebDAVServer, link webdavCredentialRow, secret string) error {
+func printNewLink(c *cobra.Command, s knownWebDAVServer, link webdavCredentialRow, secret string) error {
 	urls := s.urls(c)
 	for i := range urls {
 		urls[i] = strings.TrimSuffix(urls[i], "/") + access.LinkPath(secret)
@@ -235,7 +235,7 @@ func isLinkTargetGone(link webdavCredentialRow) bool {
 		return false
 	}
 	defer root.Close()
-	return webdav.IsObjectGone(root, string(link.Server), link.LoginOrShareLink)
+	return webdav.IsObjectGone(root, string(link.Server), link.Credential)
 }
 
 func removeLink(c *cobra.Command, args []string) error {
@@ -243,9 +243,9 @@ func removeLink(c *cobra.Command, args []string) error {
 	if u, err := url.Parse(args[0]); err == nil {
 		secret = access.SecretOf(u.Path)
 	}
-	return removeCredentials(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
-		return t.Remove(func(r access.LoginOrShareLink) bool {
-			_, matchesSecret := access.LoginsAndShareLinks{r}.FindLink(secret)
+	return removeCredentials(c, func(t *access.CredentialStore) (access.Credentials, error) {
+		return t.Remove(func(r access.Credential) bool {
+			_, matchesSecret := access.Credentials{r}.FindLink(secret)
 			return matchesSecret || (r.Kind.IsLink() && r.Name == args[0])
 		})
 	})

@@ -60,13 +60,13 @@ func (s *webdavServer) saveSettings(port string) error {
 	return disk.Replace(s.stateDir, serverSettingsFile, text)
 }
 
-// previouslyRunWebDAVServer is a WebDAV server that this user has started at least once.
-type previouslyRunWebDAVServer struct {
+// knownWebDAVServer is a WebDAV server that this user has started at least once.
+type knownWebDAVServer struct {
 	savedWebDAVSettings
 	credentials *access.CredentialStore
 }
 
-func (d previouslyRunWebDAVServer) isRunning() bool {
+func (d knownWebDAVServer) isRunning() bool {
 	return pidlock.Holder(filepath.Join(d.credentials.Dir, "lock")) != 0
 }
 
@@ -79,7 +79,7 @@ func withStateFlag(group *cobra.Command) *cobra.Command {
 }
 
 // knownServers returns the server of --state, or else all with a default state directory.
-func knownServers(c *cobra.Command) ([]previouslyRunWebDAVServer, error) {
+func knownServers(c *cobra.Command) ([]knownWebDAVServer, error) {
 	if runtime.GOOS != "linux" {
 		return nil, fault.New("serve", fault.Unsupported, "logins and links need a server on Linux")
 	}
@@ -100,9 +100,9 @@ func knownServers(c *cobra.Command) ([]previouslyRunWebDAVServer, error) {
 		}
 	}
 
-	var servers []previouslyRunWebDAVServer
+	var servers []knownWebDAVServer
 	for _, stateDir := range stateDirs {
-		s := previouslyRunWebDAVServer{credentials: &access.CredentialStore{Dir: stateDir}}
+		s := knownWebDAVServer{credentials: &access.CredentialStore{Dir: stateDir}}
 		file := filepath.Join(stateDir, serverSettingsFile)
 		info, err := os.Stat(file)
 		if errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR) {
@@ -136,31 +136,31 @@ func errNoServer(detail string) error {
 }
 
 // serverFor returns the server for a new credential: the nearest one above its path, and one that runs if possible.
-func serverFor(c *cobra.Command, credential access.LoginOrShareLink) (previouslyRunWebDAVServer, error) {
+func serverFor(c *cobra.Command, credential access.Credential) (knownWebDAVServer, error) {
 	servers, err := knownServers(c)
 	if err != nil {
-		return previouslyRunWebDAVServer{}, err
+		return knownWebDAVServer{}, err
 	}
-	servers = slices.DeleteFunc(servers, func(s previouslyRunWebDAVServer) bool {
+	servers = slices.DeleteFunc(servers, func(s knownWebDAVServer) bool {
 		_, ok := credential.NameWithin(string(s.Path))
 		return !ok
 	})
 	if len(servers) == 0 {
-		return previouslyRunWebDAVServer{}, errNoServer(" that includes " + cli.Printable(string(credential.Path)))
+		return knownWebDAVServer{}, errNoServer(" that includes " + cli.Printable(string(credential.Path)))
 	}
 
 	if credential.Kind == access.Writer || credential.Kind == access.Upload {
-		if servers = slices.DeleteFunc(servers, func(s previouslyRunWebDAVServer) bool {
+		if servers = slices.DeleteFunc(servers, func(s knownWebDAVServer) bool {
 			return s.ReadOnly
 		}); len(servers) == 0 {
-			return previouslyRunWebDAVServer{},
+			return knownWebDAVServer{},
 				cli.Hint(fault.New("serve", fault.Refused, "the server refuses all changes"),
 					"start it without --read-only")
 		}
 	}
 	// The longest path belongs to the nearest server above the credential's path.
-	slices.SortFunc(servers, func(a, b previouslyRunWebDAVServer) int { return len(b.Path) - len(a.Path) })
-	runningIndex := slices.IndexFunc(servers, previouslyRunWebDAVServer.isRunning)
+	slices.SortFunc(servers, func(a, b knownWebDAVServer) int { return len(b.Path) - len(a.Path) })
+	runningIndex := slices.IndexFunc(servers, knownWebDAVServer.isRunning)
 	if runningIndex < 0 {
 		c.PrintErrf("note: the server of %s does not run now\n", cli.Printable(string(servers[0].Path)))
 	}
@@ -210,12 +210,12 @@ func (d *networkSharedDir) checkAsAccount(name string, check func(*os.File) erro
 
 // webdavCredentialRow is a login or link as the commands list it.
 type webdavCredentialRow struct {
-	access.LoginOrShareLink
+	access.Credential
 	Server      admin.Path `json:"server"` // the served directory
 	HasPassword bool       `json:"protected,omitempty"`
 }
 
-func (d previouslyRunWebDAVServer) listEntryOf(r access.LoginOrShareLink) webdavCredentialRow {
+func (d knownWebDAVServer) listEntryOf(r access.Credential) webdavCredentialRow {
 	l := webdavCredentialRow{r, d.Path, r.IsProtected()}
 	l.Hash = ""
 	return l
@@ -223,7 +223,7 @@ func (d previouslyRunWebDAVServer) listEntryOf(r access.LoginOrShareLink) webdav
 
 // gatherCredentials returns the credentials that get returns for the stores of all servers.
 func gatherCredentials(
-	c *cobra.Command, get func(*access.CredentialStore) (access.LoginsAndShareLinks, error),
+	c *cobra.Command, get func(*access.CredentialStore) (access.Credentials, error),
 ) ([]webdavCredentialRow, error) {
 	servers, failure := knownServers(c)
 	entries := []webdavCredentialRow{}
@@ -238,8 +238,8 @@ func gatherCredentials(
 }
 
 func listCredentials(c *cobra.Command, wanted func(access.GrantKind) bool) ([]webdavCredentialRow, error) {
-	return gatherCredentials(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
+	return gatherCredentials(c, func(t *access.CredentialStore) (access.Credentials, error) {
 		credentials, err := t.Grants()
-		return credentials.Where(func(r access.LoginOrShareLink) bool { return wanted(r.Kind) }), err
+		return credentials.Where(func(r access.Credential) bool { return wanted(r.Kind) }), err
 	})
 }

@@ -54,7 +54,7 @@ server it has the rights of the server's user.`,
 			return err
 		}
 
-		login := access.LoginOrShareLink{Kind: access.Writer, Name: name, Path: admin.Path(dir.path),
+		login := access.Credential{Kind: access.Writer, Name: name, Path: admin.Path(dir.path),
 			Account: cmp.Or(*account, name)}
 		if os.Geteuid() != 0 {
 			login.Account = cmp.Or(*account, access.CurrentAccount())
@@ -115,14 +115,14 @@ func listLogins(c *cobra.Command, _ []string) error {
 }
 
 func removeLogin(c *cobra.Command, args []string) error {
-	return removeCredentials(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
+	return removeCredentials(c, func(t *access.CredentialStore) (access.Credentials, error) {
 		return t.Remove(access.IsLoginNamed(args[0]))
 	})
 }
 
 // removeCredentials calls remove for the stores of all servers, and prints the removed credentials.
 func removeCredentials(
-	c *cobra.Command, remove func(*access.CredentialStore) (access.LoginsAndShareLinks, error),
+	c *cobra.Command, remove func(*access.CredentialStore) (access.Credentials, error),
 ) error {
 	removed, err := gatherCredentials(c, remove)
 	if err != nil {

@@ -6,8 +6,8 @@ import "slices"
 // them: none, those of the world, and those of the group too.
 var Withdrawals = [...]uint32{0, 0o007, 0o077}
 
-// FileAndAncestorPerms is a file or a directory, and the directories through which people reach it.
-type FileAndAncestorPerms struct {
+// PathPerms is a file or a directory, and the directories through which people reach it.
+type PathPerms struct {
 	File  FilePerms
 	IsDir bool
 	Way   []FilePerms
@@ -16,11 +16,11 @@ type FileAndAncestorPerms struct {
 // WiderThan reports whether somebody may read p's file who was shut out of an earlier one. The file must be as tight as
 // the earlier one, and some required right as tight as each of its directories. Root, the earlier file's owner and the
 // restoring user do not count. A directory is read both by listing and by entering it.
-func (p FileAndAncestorPerms) WiderThan(earlier FileAndAncestorPerms, user uint32) bool {
+func (p PathPerms) WiderThan(earlier PathPerms, user uint32) bool {
 	return p.widerFor(MayRead, earlier, user) || (p.IsDir && p.widerFor(MaySearch, earlier, user))
 }
 
-func (p FileAndAncestorPerms) widerFor(right uint32, earlier FileAndAncestorPerms, user uint32) bool {
+func (p PathPerms) widerFor(right uint32, earlier PathPerms, user uint32) bool {
 	exempt := []uint32{0, earlier.File.UID, user}
 	current := p.requiredRights(right)
 	before := earlier.requiredRights(right)
@@ -40,7 +40,7 @@ func (p FileAndAncestorPerms) widerFor(right uint32, earlier FileAndAncestorPerm
 }
 
 // requiredRights returns the file's right first.
-func (p FileAndAncestorPerms) requiredRights(right uint32) []RequiredRight {
+func (p PathPerms) requiredRights(right uint32) []RequiredRight {
 	list := []RequiredRight{{FilePerms: p.File, Right: right}}
 	for _, dir := range p.Way {
 		list = append(list, RequiredRight{FilePerms: dir, Right: MaySearch})

@@ -71,7 +71,7 @@ type Core struct {
 	objects          map[CachedObject][]uint64 // per object, the indexes of the ops that changed it, ascending
 	revealingChanges []uint64                  // unacknowledged ops that have showsEarlier set, by ascending index
 	notifies         map[uint64]*pendingNotify // notifies that are not done
-	dirs             map[meta.Ino]*dirLockAndCacheState
+	dirs             map[meta.Ino]*kernelDir
 	lastID           uint64
 	queued           []Notify
 
@@ -105,9 +105,9 @@ type pendingNotify struct {
 	returned    bool          // InvalNames only: the kernel has handled it, but the names must still time out
 }
 
-// dirLockAndCacheState is a directory that the kernel has locked for a request in progress, or whose names the kernel
+// kernelDir is a directory that the kernel has locked for a request in progress, or whose names the kernel
 // may have cached.
-type dirLockAndCacheState struct {
+type kernelDir struct {
 	lockHolders     int           // number of requests in the daemon for which the kernel locks it exclusively
 	validUntil      time.Duration // latest end of a validity given for one of its names
 	pendingNotifies int           // number of name notifies that are neither done nor obsolete
@@ -140,7 +140,7 @@ func (m *Core) Reset(index uint64) {
 	m.objects = map[CachedObject][]uint64{}
 	m.notifies = map[uint64]*pendingNotify{}
 	if m.dirs == nil {
-		m.dirs = map[meta.Ino]*dirLockAndCacheState{}
+		m.dirs = map[meta.Ino]*kernelDir{}
 	}
 	for ino, d := range m.dirs {
 		d.pendingNotifies = 0

@@ -68,7 +68,7 @@ func (m *Core) EndLookup(dir meta.Ino, now func() time.Duration) {
 }
 
 // closeBarrier must precede the acknowledgement of a change whose names the kernel has not dropped.
-func (d *dirLockAndCacheState) closeBarrier() { d.closed = d.hasLateNames() }
+func (d *kernelDir) closeBarrier() { d.closed = d.hasLateNames() }
 
 // IsBarrierClosed reports whether obj is the attributes of a directory whose barrier is closed.
 func (m *Core) IsBarrierClosed(obj CachedObject) bool {

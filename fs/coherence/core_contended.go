@@ -18,10 +18,10 @@ import (
 // validity.
 const contendedFor = 5 * time.Second
 
-func (d *dirLockAndCacheState) isContended() bool { return d.conflict || d.contendedUntil != 0 }
+func (d *kernelDir) isContended() bool { return d.conflict || d.contendedUntil != 0 }
 
 // ageContention counts the time since the last conflict.
-func (d *dirLockAndCacheState) ageContention(now time.Duration) {
+func (d *kernelDir) ageContention(now time.Duration) {
 	switch {
 	case d.conflict:
 		d.conflict = false

@@ -99,7 +99,7 @@ func (m *Core) CachesDropped() {
 	}
 
 	for _, d := range m.dirs {
-		*d = dirLockAndCacheState{lockHolders: d.lockHolders, dirBarrier: d.dirBarrier}
+		*d = kernelDir{lockHolders: d.lockHolders, dirBarrier: d.dirBarrier}
 		d.closeBarrier()
 	}
 	m.queued = slices.DeleteFunc(m.queued, func(n Notify) bool { return n.Kind != Moved })

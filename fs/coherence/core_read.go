@@ -130,10 +130,10 @@ func (m *Core) RecordCachedName(dir meta.Ino, until time.Duration) {
 	d.validUntil = max(d.validUntil, until)
 }
 
-func (m *Core) dirOf(ino meta.Ino) *dirLockAndCacheState {
+func (m *Core) dirOf(ino meta.Ino) *kernelDir {
 	d := m.dirs[ino]
 	if d == nil {
-		d = &dirLockAndCacheState{}
+		d = &kernelDir{}
 		m.dirs[ino] = d
 	}
 	return d

@@ -43,7 +43,7 @@ func (m *Manager) exposeCommitBytes(commits []meta.Commit) (end func()) {
 }
 
 // ExposeUnsentBytes lets CarriedExtent find the bytes of the commits in s until end is called.
-func (m *Manager) ExposeUnsentBytes(s UnsentFileFromEarlierBoot) (end func()) {
+func (m *Manager) ExposeUnsentBytes(s UnsealedFile) (end func()) {
 	var commits []meta.Commit
 	for _, change := range s.Changes {
 		if c, is := change.Op.(meta.Commit); is {

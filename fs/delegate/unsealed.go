@@ -11,17 +11,17 @@ import (
 	"dfs/net/fault"
 )
 
-// UnsentFileFromEarlierBoot has the changes of one file that are in an unsealed journal of another boot, and perhaps
+// UnsealedFile has the changes of one file that are in an unsealed journal of another boot, and perhaps
 // nowhere else.
-type UnsentFileFromEarlierBoot struct {
+type UnsealedFile struct {
 	Key     int // the same each time that the journal is read
 	Ino     meta.Ino
 	Label   meta.LastKnownFileAttrs
-	Changes []writeback.JournaledWriteOrOp // in order
+	Changes []writeback.JournaledChange // in order
 }
 
 // UnsentFilesIn returns the changes in left that are not known to be committed or revoked.
-func (m *Manager) UnsentFilesIn(leftover journal.Leftover, files FileReplayer) ([]UnsentFileFromEarlierBoot, error) {
+func (m *Manager) UnsentFilesIn(leftover journal.Leftover, files FileReplayer) ([]UnsealedFile, error) {
 	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
@@ -58,17 +58,17 @@ func (m *Manager) UnsentFilesIn(leftover journal.Leftover, files FileReplayer) (
 		}
 	}
 	// This mount removed them.
-	return slices.DeleteFunc(unsentFiles, func(s UnsentFileFromEarlierBoot) bool { return s.Label.Name == "" }), nil
+	return slices.DeleteFunc(unsentFiles, func(s UnsealedFile) bool { return s.Label.Name == "" }), nil
 }
 
 // uncommittedFiles collects the changes of each file. A record is revoked as soon as its commit is queued. So a commit
 // that is not logged keeps the record, whose bytes its peers may have lost.
 func uncommittedFiles(
 	leftover journal.Leftover, logged func(op uint64) bool,
-) (unsentFiles []UnsentFileFromEarlierBoot) {
+) (unsentFiles []UnsealedFile) {
 	type file struct {
-		UnsentFileFromEarlierBoot
-		liveRecord []writeback.JournaledWriteOrOp // the record that is not revoked, if any
+		UnsealedFile
+		liveRecord []writeback.JournaledChange // the record that is not revoked, if any
 		number     uint64
 	}
 
@@ -76,7 +76,7 @@ func uncommittedFiles(
 	for at, rec := range leftover.Records {
 		fileOf := func(ino meta.Ino) *file {
 			if files[ino] == nil {
-				files[ino] = &file{UnsentFileFromEarlierBoot: UnsentFileFromEarlierBoot{Key: at, Ino: ino}}
+				files[ino] = &file{UnsealedFile: UnsealedFile{Key: at, Ino: ino}}
 			}
 			return files[ino]
 		}
@@ -84,7 +84,7 @@ func uncommittedFiles(
 		switch ino, number, _ := writeback.ReadNumbers(rec.Body); rec.Kind {
 		case writeback.KindChanges:
 			f := fileOf(ino)
-			f.liveRecord = []writeback.JournaledWriteOrOp{{Record: rec.Body}}
+			f.liveRecord = []writeback.JournaledChange{{Record: rec.Body}}
 			f.number = number
 		case writeback.KindRevoke:
 			if f := fileOf(ino); f.number <= number {
@@ -95,14 +95,14 @@ func uncommittedFiles(
 			switch o := op.(type) {
 			case meta.Commit:
 				if f := fileOf(o.Ino); !logged(n) {
-					f.Changes = append(append(f.Changes, f.liveRecord...), writeback.JournaledWriteOrOp{Op: o})
+					f.Changes = append(append(f.Changes, f.liveRecord...), writeback.JournaledChange{Op: o})
 					f.liveRecord = nil
 				} else if o.Record == f.number && !o.Partial {
 					f.liveRecord = nil
 				}
 			case meta.SetAttr:
 				if f := fileOf(o.Ino); o.Mask&meta.SetSize != 0 && len(f.Changes) > 0 {
-					f.Changes = append(f.Changes, writeback.JournaledWriteOrOp{Op: o})
+					f.Changes = append(f.Changes, writeback.JournaledChange{Op: o})
 				}
 			}
 		}
@@ -112,25 +112,25 @@ func uncommittedFiles(
 		f := files[ino]
 		f.Changes = append(f.Changes, f.liveRecord...)
 		if len(f.Changes) > 0 {
-			unsentFiles = append(unsentFiles, f.UnsentFileFromEarlierBoot)
+			unsentFiles = append(unsentFiles, f.UnsealedFile)
 		}
 	}
 	return unsentFiles
 }
 
 // unfinishedCopies returns the conflict copies that were not finished.
-func unfinishedCopies(leftover journal.Leftover) (unsentFiles []UnsentFileFromEarlierBoot) {
+func unfinishedCopies(leftover journal.Leftover) (unsentFiles []UnsealedFile) {
 	for i, rec := range pendingCopyRecords(leftover) {
-		s := UnsentFileFromEarlierBoot{Key: len(leftover.Records) + i}
+		s := UnsealedFile{Key: len(leftover.Records) + i}
 		if rec.Kind == kindOutdated {
 			body := readOutdated(rec).Body
 			s.Ino, _, _ = writeback.ReadNumbers(body)
-			s.Changes = []writeback.JournaledWriteOrOp{{Record: body}}
+			s.Changes = []writeback.JournaledChange{{Record: body}}
 		} else if lastKnown, commits, err := decodeRefusedCommits(rec); err == nil {
 			s.Ino = commits[0].Ino
 			s.Label = lastKnown
 			for _, c := range commits {
-				s.Changes = append(s.Changes, writeback.JournaledWriteOrOp{Op: c})
+				s.Changes = append(s.Changes, writeback.JournaledChange{Op: c})
 			}
 		}
 		unsentFiles = append(unsentFiles, s)

@@ -31,9 +31,9 @@ func (d *MemberDataDependencies) EffectOfRemoval(
 
 	riskWith := func(stay []cluster.PeerID) (member.RemovalDataRisk, error) {
 		e, err := v.EffectOfRemoving([]cluster.PeerID{id}, stay)
-		return member.RemovalDataRisk{Held: member.ExtentAndBlockCounts(e.Held),
-			Only: member.ExtentAndBlockCounts(e.Only),
-			Less: member.ExtentAndBlockCounts(e.Less), TooFew: e.TooFew}, err
+		return member.RemovalDataRisk{Held: member.ExtentTotals(e.Held),
+			Only: member.ExtentTotals(e.Only),
+			Less: member.ExtentTotals(e.Less), TooFew: e.TooFew}, err
 	}
 
 	members := d.Roster.View()
@@ -47,19 +47,19 @@ func (d *MemberDataDependencies) EffectOfRemoval(
 // LostWithout implements member.DataLocator.
 func (d *MemberDataDependencies) LostWithout(
 	gone, stay []cluster.PeerID, limit int,
-) (member.ExtentAndBlockCounts, []string, error) {
+) (member.ExtentTotals, []string, error) {
 	v, err := d.Store.NewestFullView()
 	if err != nil {
-		return member.ExtentAndBlockCounts{}, nil, err
+		return member.ExtentTotals{}, nil, err
 	}
 	defer v.Close()
 
 	e, err := v.EffectOfRemoving(gone, stay)
 	if err != nil || e.Only.Extents == 0 {
-		return member.ExtentAndBlockCounts{}, nil, err
+		return member.ExtentTotals{}, nil, err
 	}
 	paths, err := filesWithoutReplica(v, stay, limit)
-	return member.ExtentAndBlockCounts(e.Only), paths, err
+	return member.ExtentTotals(e.Only), paths, err
 }
 
 // FarOffer implements member.DataLocator.

@@ -27,17 +27,17 @@ const (
 // to eight members it excludes nothing.
 const broadcastMax = 256 << 10
 
-// WriteViaLogPolicy decides which synced writes travel in the log.
-type WriteViaLogPolicy struct {
+// LoggedWritePolicy decides which synced writes travel in the log.
+type LoggedWritePolicy struct {
 	Pool  *pool.Pool
 	Store *MetaStore
 	Logs  *LogReplicaWaiter
 }
 
-var _ vfs.InlineLogWriter = WriteViaLogPolicy{}
+var _ vfs.InlineLogWriter = LoggedWritePolicy{}
 
 // Seal implements vfs.InlineLogWriter.
-func (p WriteViaLogPolicy) Seal(
+func (p LoggedWritePolicy) Seal(
 	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, extent.Extent) {
 	if p.Store.Machine.Level() < level.Safety || p.Store.Cramped.Load() {
@@ -59,7 +59,7 @@ func (p WriteViaLogPolicy) Seal(
 	return x, extent.Extent{Span: piece.Span, Location: piece.Location}
 }
 
-func (p WriteViaLogPolicy) loggedBlocks() (blocks uint64, err error) {
+func (p LoggedWritePolicy) loggedBlocks() (blocks uint64, err error) {
 	v := p.Store.FullView(0)
 	defer v.Close()
 	return v.LoggedBlocks()
@@ -67,7 +67,7 @@ func (p WriteViaLogPolicy) loggedBlocks() (blocks uint64, err error) {
 
 // logMeetsLayout reports whether the entries of an fsync are on enough disks for the layout w when it returns. awaited
 // says that this takes a log for which LogReplicaWaiter.SecureNames waits; otherwise the commit is enough.
-func (p WriteViaLogPolicy) logMeetsLayout(w placement.Layout) (meets, awaited bool) {
+func (p LoggedWritePolicy) logMeetsLayout(w placement.Layout) (meets, awaited bool) {
 	s := p.Store.Group.Status()
 	members := p.Pool.View()
 	if s.Joint {
@@ -124,7 +124,7 @@ func everyMajoritySuffices(self cluster.PeerID, voters []cluster.PeerID, enough 
 
 // Secure implements vfs.InlineLogWriter. Like any fsync, it does without peers that are away or do not sync in time:
 // this peer's own log has the bytes.
-func (p WriteViaLogPolicy) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error {
+func (p LoggedWritePolicy) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error {
 	if meets, _ := p.logMeetsLayout(w); meets {
 		return nil
 	}
@@ -141,7 +141,7 @@ func (p WriteViaLogPolicy) Secure(ctx context.Context, ino meta.Ino, w placement
 }
 
 // hasPendingStore reports whether a peer that is present has yet to store a logged extent of a file.
-func (p WriteViaLogPolicy) hasPendingStore(ino meta.Ino) (bool, error) {
+func (p LoggedWritePolicy) hasPendingStore(ino meta.Ino) (bool, error) {
 	v := p.Store.FullView(0)
 	defer v.Close()
 	list, err := v.AllLogged()

@@ -2,7 +2,7 @@
 //
 //	MetaStore         the metadata: views of the local state, and ops through the log
 //	BlockPoolAdapter  the data: the pool of all block stores
-//	WriteViaLogPolicy decides which synced writes travel in the log
+//	LoggedWritePolicy decides which synced writes travel in the log
 //	LogReplicaWaiter  waits until synced changes are in the log of a second peer
 //	Mount             the mount from its early beginning to its end, with its session and journal
 //	LogSubscriber     passes each log entry to the mount and the roster

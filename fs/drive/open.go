@@ -187,7 +187,7 @@ func (d *Mount) newFS() *vfs.FS {
 		Processes:     mount.ProcessInspector{Point: d.Config.Mount},
 		DatabaseInUse: d.databaseEvents(), FenceRefused: d.fenceEvents(),
 	}
-	opts.Carrier = cachingWriteViaLogPolicy{WriteViaLogPolicy{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
+	opts.Carrier = cachingLogPolicy{LoggedWritePolicy{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Wait {
 		opts.FlushTimeout = Forever
 	}

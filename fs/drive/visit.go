@@ -36,7 +36,7 @@ func (d *Mount) WithTempFS(ctx context.Context, fn func(context.Context, *vfs.FS
 	opts.DirtyBytes = tempFSBufferBytes
 	opts.FileBytes = tempFSBufferBytes
 	opts.AheadBytes = tempFSBufferBytes
-	opts.Carrier = WriteViaLogPolicy{Pool: d.Pool, Store: d.Store, Logs: d.Logs}
+	opts.Carrier = LoggedWritePolicy{Pool: d.Pool, Store: d.Store, Logs: d.Logs}
 	opts.CutOff = func() error { return context.Cause(ctx) }
 	files := vfs.New(store, &d.Blocks.BlockPoolAdapter, store, opts)
 	workers.Go(func() { cancel(files.Run(ctx)) })

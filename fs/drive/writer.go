@@ -75,20 +75,20 @@ func (b *CachingBlockAdapter) cachePinned(
 	}
 }
 
-// cachingWriteViaLogPolicy caches logged extents too, because the state drops them as soon as their peers have stored
+// cachingLogPolicy caches logged extents too, because the state drops them as soon as their peers have stored
 // them.
-type cachingWriteViaLogPolicy struct {
-	WriteViaLogPolicy
+type cachingLogPolicy struct {
+	LoggedWritePolicy
 	blocks *CachingBlockAdapter
 }
 
-var _ vfs.InlineLogWriter = cachingWriteViaLogPolicy{}
+var _ vfs.InlineLogWriter = cachingLogPolicy{}
 
 // Seal implements vfs.InlineLogWriter.
-func (c cachingWriteViaLogPolicy) Seal(
+func (c cachingLogPolicy) Seal(
 	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, extent.Extent) {
-	x, e := c.WriteViaLogPolicy.Seal(data, owner, layout)
+	x, e := c.LoggedWritePolicy.Seal(data, owner, layout)
 	if x != nil {
 		c.blocks.cachePinned(context.Background(), data, owner, []extent.Extent{e})
 	}

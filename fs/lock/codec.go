@@ -110,13 +110,13 @@ func Decode(b []byte) (t Table, err error) {
 
 // check returns fault.Invalid if no sequence of requests can produce t.
 func (t *Table) check() error {
-	last := map[ownerAndLockStyleKey]Lock{}
+	last := map[ownerKey]Lock{}
 	for i, l := range t.Held {
 		switch {
 		case !l.Valid(), i > 0 && t.Held[i-1].compare(l) >= 0:
 			return fault.New("locks", fault.Invalid, "lock %d of %d is out of order", i, len(t.Held))
 		}
-		k := ownerAndLockStyleKey{l.Owner, l.Whole}
+		k := ownerKey{l.Owner, l.Whole}
 		if o, ok := last[k]; ok && (o.End > l.From || (o.End == l.From && o.Write == l.Write)) {
 			return fault.New("locks", fault.Invalid, "locks of one owner overlap or are not merged at %d", l.From)
 		}
@@ -125,8 +125,8 @@ func (t *Table) check() error {
 	return nil
 }
 
-// ownerAndLockStyleKey identifies all locks that one owner holds of one kind.
-type ownerAndLockStyleKey struct {
+// ownerKey identifies all locks that one owner holds of one kind.
+type ownerKey struct {
 	Owner
 	whole bool
 }

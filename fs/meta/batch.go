@@ -257,7 +257,7 @@ func encodeFailures(failed []BatchFailure) []byte {
 type conflictChecker struct {
 	journal       uint64 // the session that has carried out the ops
 	proposer      uint64 // that session or, after a crash, a later one of the same mount
-	hasMarks      bool   // inodes have inodeLastChangerSessions
+	hasMarks      bool   // inodes have lastChangers
 	compareCtimes bool   // changes from before level.Homes may matter, which only their ctime shows
 }
 

@@ -54,7 +54,7 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.trash != (inodeTrashFields{}) {
 		b = n.trash.append(append(b, fieldTrash))
 	}
-	if n.lastChangers != (inodeLastChangerSessions{}) {
+	if n.lastChangers != (lastChangers{}) {
 		b = n.lastChangers.append(append(b, fieldReplay))
 	}
 	if n.lineage != (fileLineage{}) {

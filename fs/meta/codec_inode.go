@@ -183,7 +183,7 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 	if markField(hasTrash, n.trash != inodeTrashFields{}) {
 		b = n.trash.append(b)
 	}
-	if markField(hasReplay, n.lastChangers != inodeLastChangerSessions{}) {
+	if markField(hasReplay, n.lastChangers != lastChangers{}) {
 		b = n.lastChangers.append(b)
 	}
 	if markField(hasLineage, n.lineage != fileLineage{}) {

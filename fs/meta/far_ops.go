@@ -20,18 +20,18 @@ type RequestFarSiteSnapshot struct{}
 // AdvanceFarSiteSnapshot takes one step in the life of a far state. Errors: fault.NotExist; Conflict (see FarYields).
 type AdvanceFarSiteSnapshot struct {
 	Number uint64
-	Step   FarSnapshotLifecycleStep
+	Step   FarSnapshotStep
 	Peer   cluster.PeerID // for FarStored and FarArrived
 }
 
-// FarSnapshotLifecycleStep is such a step.
-type FarSnapshotLifecycleStep uint8
+// FarSnapshotStep is such a step.
+type FarSnapshotStep uint8
 
 const (
 	// the peer knows of FarStored; the older state goes with its last holder
-	FarArrived  FarSnapshotLifecycleStep = iota + 1
-	FarObsolete                          // it is dropped
-	FarYields                            // it is dropped if it is still FarSiteSnapshotStatus.Unfinished
+	FarArrived  FarSnapshotStep = iota + 1
+	FarObsolete                 // it is dropped
+	FarYields                   // it is dropped if it is still FarSiteSnapshotStatus.Unfinished
 	// it becomes an ordinary snapshot of the root, under its PublicName
 	FarPublished
 	FarStored // the peer has all its bytes

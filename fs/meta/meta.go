@@ -115,7 +115,7 @@ type Inode struct {
 	backlink backlink // leads to one of its names
 
 	trash        inodeTrashFields
-	lastChangers inodeLastChangerSessions
+	lastChangers lastChangers
 	lineage      fileLineage
 	saveTracking editorSaveTracking
 

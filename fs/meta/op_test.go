@@ -235,7 +235,7 @@ func TestInodesReadBack(t *testing.T) {
 		blocksTooHigh: true,
 		inline:        "y", inlineSalt: 23, inlineAge: 24, Tree: 28, trash: inodeTrashFields{31, 32, 33},
 		backlink:     backlink{25, 1<<61 | 26},
-		lastChangers: inodeLastChangerSessions{34, 35, 36, true, 4},
+		lastChangers: lastChangers{34, 35, 36, true, 4},
 		lineage:      fileLineage{37, fileIdentity{38, 39, true}, "z", true},
 		Loss:         FileStampAfterTailLoss{40, 41}, Shared: 42,
 		saveTracking: editorSaveTracking{43, 44, 45, true, true, 46, 47},

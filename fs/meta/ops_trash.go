@@ -186,7 +186,7 @@ func (a *opApplier) setTrash(op SetTrashRetention) error {
 	if op.Inherit {
 		return a.setTrashRule(op.Dir, 0)
 	}
-	return a.setTrashRule(op.Dir, dirTrashRetentionSetting(op.Keep)+1)
+	return a.setTrashRule(op.Dir, dirRetention(op.Keep)+1)
 }
 
 // loadTrashEntry returns an entry of the trash and its inode. The inode is nil if the entry is gone.

@@ -92,7 +92,7 @@ func applyOne(a *opApplier, op Op) (Result, *Change, error) {
 
 // Event follows the facts. Delegations and locks end with their session, and the members determine which extents have
 // too few copies.
-func (FSStateMachine) Event(tx state.Tx, c state.ProposalContext, e state.SessionOrMemberEvent) (any, error) {
+func (FSStateMachine) Event(tx state.Tx, c state.ProposalContext, e state.MembershipEvent) (any, error) {
 	a := newOpApplier(tx, c)
 	var err error
 	switch e := e.(type) {

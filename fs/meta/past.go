@@ -142,7 +142,7 @@ func (r *snapshotAwareReader) readInode(ino Ino) (Inode, bool, error) {
 	n.shownSlot = s.shownSlot
 	n.DelegatedTo = 0
 	n.blocksTooHigh = false
-	n.lastChangers = inodeLastChangerSessions{}
+	n.lastChangers = lastChangers{}
 	switch {
 	case ino == s.Root():
 		n.Parent = snapshotDirSlot.inoOf(s.Dir)

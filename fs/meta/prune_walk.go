@@ -249,7 +249,7 @@ func (v *MaintenanceQueryView) BytesHeldBy(snapshots []Snapshot) (size int64, er
 
 // planMerge returns the future of a shadow, and whether that needs an op.
 func (sm *snapshotMembership) planMerge(
-	s snapshotShadowIndexEntry,
+	s shadowIndexEntry,
 ) (m SnapshotShadowMergePlan, needed bool, err error) {
 	m = SnapshotShadowMergePlan{File: s.file, Number: s.number}
 	m.Into, err = sm.newestContaining(s.file, 0, s.number)

@@ -108,7 +108,7 @@ func (c *historyCounter) countPass() (err error) {
 			return false, err
 		}
 		ino := Ino(uint64At(k, 2))
-		return true, c.countShadow(snapshotShadowIndexEntry{file: ino, ino: ino, number: math.MaxUint64})
+		return true, c.countShadow(shadowIndexEntry{file: ino, ino: ino, number: math.MaxUint64})
 	})
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (c *historyCounter) countPass() (err error) {
 }
 
 // countShadow leaves out the pieces that no snapshot needs. They wait for pruning, or belong to a far state.
-func (c *historyCounter) countShadow(s snapshotShadowIndexEntry) error {
+func (c *historyCounter) countShadow(s shadowIndexEntry) error {
 	shadow, found, err := getInode(c.view.r, s.ino)
 	if err != nil || !found || shadow.Type != File || shadow.InTrash() {
 		return err

@@ -9,9 +9,9 @@ import (
 	"dfs/net/wire"
 )
 
-// inodeLastChangerSessions let a mount that sends changes late, or replays its journal, find out what has happened to
+// lastChangers let a mount that sends changes late, or replays its journal, find out what has happened to
 // an inode meanwhile. They exist since level.Homes. Most inodes have none.
-type inodeLastChangerSessions struct {
+type lastChangers struct {
 	attrSetter      uint64 // session that last set attributes, unless the inode was still delegated to its creator
 	acquirer        uint64 // session that last acquired the inode, unless another one has changed it since
 	journalRecord   uint64 // see Inode.Record
@@ -20,13 +20,13 @@ type inodeLastChangerSessions struct {
 	rightsSetter uint64
 }
 
-func (s inodeLastChangerSessions) append(b []byte) []byte {
+func (s lastChangers) append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendBool(appendUints(b, s.attrSetter, s.acquirer, s.journalRecord),
 		s.recordIsPartial), s.rightsSetter)
 }
 
-func readLastChangers(d *wire.Reader) inodeLastChangerSessions {
-	return inodeLastChangerSessions{d.Uint(), d.Uint(), d.Uint(), d.Bool(), d.Uint()}
+func readLastChangers(d *wire.Reader) lastChangers {
+	return lastChangers{d.Uint(), d.Uint(), d.Uint(), d.Bool(), d.Uint()}
 }
 
 // Record returns the fields Record and Partial of the file's last commit that named a record. Commits of batches that
@@ -117,14 +117,14 @@ func commitOptionalFields(f *wire.FieldCodec, o *Commit) {
 	}
 }
 
-// tracksLastChangers reports whether inodes get inodeLastChangerSessions.
+// tracksLastChangers reports whether inodes get lastChangers.
 func (a *opApplier) tracksLastChangers() (bool, error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	return formatLevel >= level.Homes, err
 }
 
 // noteChangeBy notes that a session has changed the inode.
-func (s *inodeLastChangerSessions) noteChangeBy(session uint64) {
+func (s *lastChangers) noteChangeBy(session uint64) {
 	if s.acquirer != session {
 		s.acquirer = 0
 	}

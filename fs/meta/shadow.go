@@ -17,8 +17,8 @@ import (
 // snapshot s consists of the records born before s, in the live file and in its shadows from s on. Shadows have
 // ordinary maps, and all background work covers them.
 
-// snapshotShadowIndexEntry is an entry of the index of shadows.
-type snapshotShadowIndexEntry struct {
+// shadowIndexEntry is an entry of the index of shadows.
+type shadowIndexEntry struct {
 	file   Ino
 	number uint64 // of the newest snapshot that sees its records
 	ino    Ino
@@ -28,9 +28,9 @@ type snapshotShadowIndexEntry struct {
 func shadowPrefix(file Ino) []byte               { return appendUint64(keyPrefix('Y'), uint64(file)) }
 func shadowKey(file Ino, snapshot uint64) []byte { return appendUint64(shadowPrefix(file), snapshot) }
 
-func decodeShadow(k, b []byte) (snapshotShadowIndexEntry, error) {
+func decodeShadow(k, b []byte) (shadowIndexEntry, error) {
 	d := wire.NewReader(b)
-	s := snapshotShadowIndexEntry{file: Ino(uint64At(k, 2)), number: uint64At(k, 10),
+	s := shadowIndexEntry{file: Ino(uint64At(k, 2)), number: uint64At(k, 10),
 		ino:   shadowSlot.inoOf(Ino(d.Uint())),
 		index: d.Uint()}
 	return s, wrapCorrupt("shadow", d.Done())

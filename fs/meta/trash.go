@@ -197,17 +197,17 @@ type TrashState struct {
 	WantedAt   Time
 	WantedLoan int64
 
-	rootRule  dirTrashRetentionSetting // the rule of the root is here, so that most removals read no other
-	ruleCount uint64                   // of other directories
+	rootRule  dirRetention // the rule of the root is here, so that most removals read no other
+	ruleCount uint64       // of other directories
 }
 
 // Bytes returns the size of the blocks.
 func (t *TrashState) Bytes() int64 { return int64(t.Blocks) * blockstore.Size }
 
-// dirTrashRetentionSetting is the setting of one directory: 0 if it has none, and otherwise its Keep plus one.
-type dirTrashRetentionSetting uint64
+// dirRetention is the setting of one directory: 0 if it has none, and otherwise its Keep plus one.
+type dirRetention uint64
 
-func (r dirTrashRetentionSetting) retention() TrashRetention { return TrashRetention(max(r, 1) - 1) }
+func (r dirRetention) retention() TrashRetention { return TrashRetention(max(r, 1) - 1) }
 
 var trashStateKey = []byte{tag, 'z'}
 
@@ -232,7 +232,7 @@ func readTrash(r stateReader) (t TrashState, err error) {
 	}
 
 	d := wire.NewReader(b)
-	t = TrashState{Entries: d.Uint(), Blocks: d.Uint(), rootRule: dirTrashRetentionSetting(d.Uint()),
+	t = TrashState{Entries: d.Uint(), Blocks: d.Uint(), rootRule: dirRetention(d.Uint()),
 		ruleCount: d.Uint(),
 		DroppedAt: Time(d.Int()), OverLimitAt: Time(d.Int()), GaveWayAt: Time(d.Int()), WantedAt: Time(d.Int()),
 		Uptime: time.Duration(d.Int())}
@@ -243,14 +243,14 @@ func readTrash(r stateReader) (t TrashState, err error) {
 	return t, wrapCorrupt("trash", cmp.Or(err, d.Done()))
 }
 
-func readRule(r stateReader, dir Ino) (dirTrashRetentionSetting, error) {
+func readRule(r stateReader, dir Ino) (dirRetention, error) {
 	b, _, err := r.Get(ruleKey(dir))
-	return dirTrashRetentionSetting(uint64At(b, 0)), err
+	return dirRetention(uint64At(b, 0)), err
 }
 
 // ruleFor returns the rule of dir or of the nearest directory above it, and that directory. It loads no inode into an
 // op, because the op would then count as a change of inodes that are not delegated.
-func (t *TrashState) ruleFor(r stateReader, dir Inode) (dirTrashRetentionSetting, Ino, error) {
+func (t *TrashState) ruleFor(r stateReader, dir Inode) (dirRetention, Ino, error) {
 	for depth := 0; t.ruleCount > 0 && dir.Ino > Root && depth < depthMax; depth++ {
 		own, err := readRule(r, dir.Ino)
 		if err != nil || own != 0 {
@@ -407,7 +407,7 @@ func (a *opApplier) deleteTrashEntry(e TrashEntry) error {
 }
 
 // setTrashRule replaces the rule of a directory.
-func (a *opApplier) setTrashRule(dir Ino, r dirTrashRetentionSetting) error {
+func (a *opApplier) setTrashRule(dir Ino, r dirRetention) error {
 	t, err := a.trashState()
 	switch {
 	case err != nil || (r == 0 && t.ruleCount == 0 && dir != Root):

@@ -11,7 +11,7 @@ func (v *MaintenanceQueryView) LeastRetentionBelow(dir Inode) (TrashRetention, e
 	var shorterRuleDirs []Ino
 	retentions := map[Ino]TrashRetention{}
 	err = scan(v.r, keyPrefix('R'), keyPrefix('R'), func(k, b []byte) (bool, error) {
-		if ino, keep := Ino(uint64At(k, 2)), dirTrashRetentionSetting(uint64At(b, 0)).retention(); keep < least {
+		if ino, keep := Ino(uint64At(k, 2)), dirRetention(uint64At(b, 0)).retention(); keep < least {
 			shorterRuleDirs = append(shorterRuleDirs, ino)
 			retentions[ino] = keep
 		}

@@ -112,7 +112,7 @@ func obsoleteFarState(f meta.FarSiteSnapshotStatus, members cluster.View) *meta.
 	return nil
 }
 
-func (j *Jobs) advanceFarState(ctx context.Context, s *meta.FarSiteSnapshot, step meta.FarSnapshotLifecycleStep) error {
+func (j *Jobs) advanceFarState(ctx context.Context, s *meta.FarSiteSnapshot, step meta.FarSnapshotStep) error {
 	_, err := j.repairer.opts.Propose(ctx, meta.AdvanceFarSiteSnapshot{Number: s.Number, Step: step})
 	return err
 }
@@ -166,7 +166,7 @@ func (j *Jobs) recordFarStateArrival(ctx context.Context, id cluster.PeerID) err
 		return err
 	}
 	// Each step waits until the peer's log has the one before.
-	for _, step := range []meta.FarSnapshotLifecycleStep{meta.FarStored, meta.FarCommitted, meta.FarArrived} {
+	for _, step := range []meta.FarSnapshotStep{meta.FarStored, meta.FarCommitted, meta.FarArrived} {
 		has, err := j.hooks.Logged(ctx, index, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
 		if !has || err != nil {
 			return err

@@ -135,7 +135,7 @@ func (r *schedulerRig) snapshotNames() (names []string) {
 	return names
 }
 
-func (r *schedulerRig) totals() CountAndSizeSummary {
+func (r *schedulerRig) totals() Summary {
 	r.Helper()
 	t, err := (&SizeCounter{View: r.Taker.View}).Totals(r.now)
 	r.must(err)

@@ -22,8 +22,8 @@ const (
 	groupSize = 256
 )
 
-// CountAndSizeSummary describes all snapshots and schedules of a drive.
-type CountAndSizeSummary struct {
+// Summary describes all snapshots and schedules of a drive.
+type Summary struct {
 	Count                       int
 	Held                        *int64 // bytes that only snapshots hold; nil: not counted yet
 	Schedules, Resting, Overdue int    // a schedule rests while its directory is gone
@@ -106,7 +106,7 @@ func (c *SizeCounter) recount(v *meta.MaintenanceQueryView, changed []meta.Ino, 
 }
 
 // Totals returns the present numbers, and the bytes of the last count.
-func (c *SizeCounter) Totals(now time.Time) (t CountAndSizeSummary, err error) {
+func (c *SizeCounter) Totals(now time.Time) (t Summary, err error) {
 	v, err := c.View()
 	if err != nil {
 		return t, err

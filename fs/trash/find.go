@@ -12,7 +12,7 @@ import (
 // was removed, Find reads no other entries. So the UserView serves only questions about this one.
 func Find(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject, id string) (*UserView, PathEntry, error) {
 	view := &UserView{view: v, user: who, removedDirs: map[meta.Ino]meta.TrashEntry{},
-		dirs: map[meta.Ino]*ancestorPathAndAccess{}}
+		dirs: map[meta.Ino]*ancestorDir{}}
 	e, err := entryWithID(v, id)
 	if err != nil || e.Ino == 0 {
 		return view, PathEntry{}, err

@@ -84,7 +84,7 @@ func SpareTrash(v *meta.MaintenanceQueryView) (meta.TrashState, error) {
 func HeldTextPath(
 	ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject, text meta.UnevictableTrashVersion,
 ) (path string, ok bool) {
-	view := &UserView{view: v, user: who, dirs: map[meta.Ino]*ancestorPathAndAccess{}}
+	view := &UserView{view: v, user: who, dirs: map[meta.Ino]*ancestorDir{}}
 	entry, err := view.newEntry(text.TrashEntry)
 	if err != nil {
 		return "", false

@@ -25,8 +25,8 @@ func (p *restorePlanner) planNarrowing(entry PathEntry, targetDir meta.Ino) erro
 		return err
 	}
 
-	before := acl.FileAndAncestorPerms{File: file, Way: append(p.ancestorPerms(entry.parentDir), entry.DirAccess())}
-	after := acl.FileAndAncestorPerms{IsDir: entry.Type == meta.Dir, Way: p.ancestorPerms(p.dirs[targetDir])}
+	before := acl.PathPerms{File: file, Way: append(p.ancestorPerms(entry.parentDir), entry.DirAccess())}
+	after := acl.PathPerms{IsDir: entry.Type == meta.Dir, Way: p.ancestorPerms(p.dirs[targetDir])}
 	withdrawals := acl.Withdrawals[:]
 	if st.Nlink > 0 || (p.user.UID != 0 && p.user.UID != st.UID) { // the mode is also that of its other names
 		withdrawals = withdrawals[:1]
@@ -66,8 +66,8 @@ func (p *restorePlanner) checkNotShared(entry PathEntry) error {
 		return err
 	}
 
-	now := acl.FileAndAncestorPerms{File: top.AccessInside(file, st.Type), IsDir: st.Type == meta.Dir}
-	if now.WiderThan(acl.FileAndAncestorPerms{File: file}, p.user.UID) {
+	now := acl.PathPerms{File: top.AccessInside(file, st.Type), IsDir: st.Type == meta.Dir}
+	if now.WiderThan(acl.PathPerms{File: file}, p.user.UID) {
 		return moreReadersError(entry.Path)
 	}
 	return nil
@@ -80,7 +80,7 @@ func moreReadersError(at string) error {
 
 // ancestorPerms returns the rights to a directory and to those above it, also as they were when one of them was
 // removed.
-func (v *UserView) ancestorPerms(d *ancestorPathAndAccess) []acl.FilePerms {
+func (v *UserView) ancestorPerms(d *ancestorDir) []acl.FilePerms {
 	var perms []acl.FilePerms
 	for ; d != nil && len(perms) < pathMax; d = d.parent { // damage may have made a circle
 		perms = append(perms, d.access)

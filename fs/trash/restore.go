@@ -278,7 +278,7 @@ func (p *restorePlanner) addStep(entry PathEntry, to meta.NameInDir, newPath str
 
 	ok, err := p.mayRename(entry)
 	if ok && entry.Type == meta.Dir && to.Dir != entry.Dir { // as in a rename, because its ".." changes
-		var own *ancestorPathAndAccess
+		var own *ancestorDir
 		own, err = p.lookupDir(entry.Ino)
 		ok = p.allowed(own.access, acl.MayWrite)
 	}

@@ -32,12 +32,12 @@ const (
 	rankLongestLived // its contents have lasted longest; it may be the newest too
 )
 
-// newestAndLongestVersions are the two versions of a document that people most likely want back. They may be the same.
-type newestAndLongestVersions struct{ newest, longest *rankedVersion }
+// preferredVersions are the two versions of a document that people most likely want back. They may be the same.
+type preferredVersions struct{ newest, longest *rankedVersion }
 
 // findFavourites returns them by document. They point into list.
-func findFavourites(list []rankedVersion) map[meta.Ino]newestAndLongestVersions {
-	favourites := map[meta.Ino]newestAndLongestVersions{}
+func findFavourites(list []rankedVersion) map[meta.Ino]preferredVersions {
+	favourites := map[meta.Ino]preferredVersions{}
 	for i := range list {
 		v := &list[i]
 		f, known := favourites[v.document]
@@ -86,12 +86,12 @@ func weightOf(list []rankedVersion) (sum int64) {
 	return sum
 }
 
-// startFreeingForecastFunc begins a prediction of freed room. It decides whether deleted files and snapshots still keep
+// forecastFunc begins a prediction of freed room. It decides whether deleted files and snapshots still keep
 // their bytes.
-type startFreeingForecastFunc func(without []meta.Snapshot) (*meta.FreeingForecast, error)
+type forecastFunc func(without []meta.Snapshot) (*meta.FreeingForecast, error)
 
 // measureFreeableBytes takes the bytes that files and snapshots need anyway out of the weights.
-func (o *evictionOrder) measureFreeableBytes(list []rankedVersion, startForecast startFreeingForecastFunc) error {
+func (o *evictionOrder) measureFreeableBytes(list []rankedVersion, startForecast forecastFunc) error {
 	largest := make([]*rankedVersion, len(list))
 	for i := range list {
 		largest[i] = &list[i]
@@ -158,7 +158,7 @@ func excessVersions(ranked []rankedVersion, limit int64) (due []entryRef) {
 
 // rankedByBytes returns all versions. It may return none if they take at most limit bytes.
 func (o *evictionOrder) rankedByBytes(
-	ctx context.Context, limit int64, startForecast startFreeingForecastFunc,
+	ctx context.Context, limit int64, startForecast forecastFunc,
 ) ([]rankedVersion, error) {
 	list, err := o.readVersions(ctx)
 	if err != nil || weightOf(list) <= limit {

@@ -32,19 +32,19 @@ type UserView struct {
 	view            *meta.MaintenanceQueryView
 	user            acl.Subject
 	removedDirs     map[meta.Ino]meta.TrashEntry // the directories in the trash
-	dirs            map[meta.Ino]*ancestorPathAndAccess
+	dirs            map[meta.Ino]*ancestorDir
 	latestSuccessor map[meta.Ino]meta.Ino // the newest successor of each document; nil until FileOf needs it
 }
 
-// ancestorPathAndAccess describes a directory that has entries in the trash, or is above one that has.
-type ancestorPathAndAccess struct {
+// ancestorDir describes a directory that has entries in the trash, or is above one that has.
+type ancestorDir struct {
 	path         string // without a slash at its end, so "" for the root
 	inTree       bool
 	access       acl.FilePerms
 	sharedFolder meta.Ino // its shared folder
 	reachable    bool     // the user may search all directories above it
 
-	parent  *ancestorPathAndAccess
+	parent  *ancestorDir
 	removal *meta.TrashEntry // its entry, if it is in the trash
 }
 
@@ -53,7 +53,7 @@ type PathEntry struct {
 	meta.TrashEntry
 	Path string
 
-	parentDir     *ancestorPathAndAccess
+	parentDir     *ancestorDir
 	underLastName *PathEntry // if an editor had moved the file aside: the entry under the name that it had then
 }
 
@@ -90,7 +90,7 @@ func ParseID(id string) (meta.TrashKey, error) {
 // Open reads the trash of v. The user with the UID 0 has all rights.
 func Open(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject) (*UserView, error) {
 	view := &UserView{view: v, user: who, removedDirs: map[meta.Ino]meta.TrashEntry{},
-		dirs: map[meta.Ino]*ancestorPathAndAccess{}}
+		dirs: map[meta.Ino]*ancestorDir{}}
 	return view, forEachOldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type == meta.Dir {
 			view.removedDirs[e.Ino] = e
@@ -195,20 +195,20 @@ const pathMax = 16 << 10
 
 // lookupDir describes a directory. If it is gone, which takes a wrong clock or damage, or its path is beyond pathMax,
 // it has a path that only root reaches.
-func (v *UserView) lookupDir(ino meta.Ino) (_ *ancestorPathAndAccess, err error) {
+func (v *UserView) lookupDir(ino meta.Ino) (_ *ancestorDir, err error) {
 	type step struct {
-		*ancestorPathAndAccess
+		*ancestorDir
 		meta.TrashEntry
 		removed bool
 	}
 
 	var unresolved []step // upwards, until a directory that is known or has no name
 	for at := ino; v.dirs[at] == nil && err == nil; {
-		s := step{ancestorPathAndAccess: &ancestorPathAndAccess{path: fmt.Sprintf("/(lost directory %d)", at),
+		s := step{ancestorDir: &ancestorDir{path: fmt.Sprintf("/(lost directory %d)", at),
 			reachable: v.user.UID == 0}}
-		v.dirs[at] = s.ancestorPathAndAccess
+		v.dirs[at] = s.ancestorDir
 		s.TrashEntry, s.removed = v.removedDirs[at]
-		s.NameInDir, err = v.readDirInfo(at, s.ancestorPathAndAccess)
+		s.NameInDir, err = v.readDirInfo(at, s.ancestorDir)
 		if err == nil && s.Name != "" {
 			unresolved = append(unresolved, s)
 			at = s.Dir
@@ -235,7 +235,7 @@ func (v *UserView) lookupDir(ino meta.Ino) (_ *ancestorPathAndAccess, err error)
 
 // readDirInfo fills in the facts of a directory that do not depend on those above it. It returns its name, if it has
 // one.
-func (v *UserView) readDirInfo(ino meta.Ino, d *ancestorPathAndAccess) (name meta.NameInDir, err error) {
+func (v *UserView) readDirInfo(ino meta.Ino, d *ancestorDir) (name meta.NameInDir, err error) {
 	st, err := v.view.Stat(ino)
 	if fault.KindOf(err) == fault.NotExist {
 		return name, nil
@@ -291,7 +291,7 @@ func (v *UserView) allowed(f acl.FilePerms, want uint32) bool {
 }
 
 // accessAtRemoval returns the owner and the mode that an entry's directory had at the removal, with its present ACL.
-func accessAtRemoval(e meta.TrashEntry, dir *ancestorPathAndAccess) acl.FilePerms {
+func accessAtRemoval(e meta.TrashEntry, dir *ancestorDir) acl.FilePerms {
 	f := acl.FilePerms{UID: e.DirUID, GID: e.DirGID, Mode: e.DirMode}
 	if dir.access.List != nil {
 		f.List = slices.Clone(dir.access.List).Chmod(e.DirMode)

@@ -9,16 +9,16 @@ import (
 	"dfs/net/clock"
 )
 
-// delayedReplicaLossEvents delays the events about absent replicas after a start without some disk, which may only be
+// delayedLossEvents delays the events about absent replicas after a start without some disk, which may only be
 // mounted late. The status does not wait.
-type delayedReplicaLossEvents struct {
+type delayedLossEvents struct {
 	mu       sync.Mutex
 	delaying bool
 	events   []repair.BadReplicaEvent // at most two for each suspect in the healer's table
 }
 
 // tryDelay reports whether the event about f is delayed.
-func (d *delayedReplicaLossEvents) tryDelay(f repair.BadReplicaEvent) bool {
+func (d *delayedLossEvents) tryDelay(f repair.BadReplicaEvent) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	held := d.delaying && (f.State == repair.Missing || f.State == repair.Damaged)

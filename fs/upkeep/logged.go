@@ -21,7 +21,7 @@ const (
 	confirmInterval = time.Second
 
 	// A pass costs a disk about eight flushes, so a lasting trickle of small writes gets a longer pause. It must stay
-	// well below the wait of drive.WriteViaLogPolicy.Secure.
+	// well below the wait of drive.LoggedWritePolicy.Secure.
 	trickleInterval = 5 * time.Second
 	trickleAfter    = 3                         // confirmations in a row
 	trickleBlocks   = 1 << 20 / blockstore.Size // this number of logged and freed blocks end the pause

@@ -8,12 +8,12 @@ import (
 	"dfs/net/fault"
 )
 
-// sessionsAndViewFunc is the type of repair.OrphanSweeper.Latest.
-type sessionsAndViewFunc = func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error)
+// latestViewFunc is the type of repair.OrphanSweeper.Latest.
+type latestViewFunc = func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error)
 
 // blockSweepIfRestored stops the sweep while this peer may have been restored from a backup. The extents of later
 // files, on a disk that was not restored, then look like orphans.
-func (sm *StoreMaintainer) blockSweepIfRestored(latest sessionsAndViewFunc) sessionsAndViewFunc {
+func (sm *StoreMaintainer) blockSweepIfRestored(latest latestViewFunc) latestViewFunc {
 	return func(ctx context.Context) ([]uint64, *meta.MaintenanceQueryView, error) {
 		if !sm.Confirmed() {
 			return nil, nil, fault.New("sweep", fault.Busy, "a storing member has not compared its history yet")

@@ -101,7 +101,7 @@ type StoreMaintainer struct {
 	diskChangePending  atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
 	diskChanges        atomic.Uint64 // counts the calls of disksChanged
 	checkedDiskChanges uint64        // diskChanges + 1 at the last scrubReturnedDisks, which alone uses it
-	delayedEvents      delayedReplicaLossEvents
+	delayedEvents      delayedLossEvents
 	disksAdded         sync.Once
 	// the *repair.PreRemovalReplicaAudit of each member or disk that is about to go, by its ID as text
 	audits sync.Map

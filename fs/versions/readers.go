@@ -22,7 +22,7 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 	if err != nil {
 		return err
 	}
-	var oldPerms []acl.FileAndAncestorPerms
+	var oldPerms []acl.PathPerms
 	for _, guard := range protectors {
 		perms, err := h.effectivePerms(guard)
 		if err != nil {
@@ -38,8 +38,8 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 	for _, bits := range withdrawals {
 		file := s.attributes.FilePerms
 		file.Mode &^= bits
-		newPerms := acl.FileAndAncestorPerms{File: s.dir.existing.AccessInside(file, s.From.Type), Way: dirs}
-		if !slices.ContainsFunc(oldPerms, func(was acl.FileAndAncestorPerms) bool {
+		newPerms := acl.PathPerms{File: s.dir.existing.AccessInside(file, s.From.Type), Way: dirs}
+		if !slices.ContainsFunc(oldPerms, func(was acl.PathPerms) bool {
 			return newPerms.WiderThan(was, h.Who.UID)
 		}) {
 			s.Narrowed = bits != 0
@@ -81,7 +81,7 @@ func (h *FileHistory) ancestorPerms(dir meta.Ino, snapshot *SnapshotAtPath) (lis
 	return list, err
 }
 
-func (h *FileHistory) effectivePerms(v Version) (e acl.FileAndAncestorPerms, err error) {
+func (h *FileHistory) effectivePerms(v Version) (e acl.PathPerms, err error) {
 	e.File, err = h.View.Access(v.Inode)
 	if err != nil {
 		return e, err

@@ -15,13 +15,13 @@ import (
 
 const (
 	listedChangesMax = 10                         // the newest ones, which a list shows one by one
-	changePause      = meta.Time(2 * time.Second) // ends a SaveOrRemovalBurst
+	changePause      = meta.Time(2 * time.Second) // ends a ChangeBurst
 )
 
 // RestoreSources says from where a path can be restored.
 type RestoreSources struct {
 	Present meta.Inode
-	Changes []SaveOrRemovalBurst // below a present directory, the newest first
+	Changes []ChangeBurst // below a present directory, the newest first
 
 	// The last inodes at the path. Each may be absent.
 	InTrash, InSnapshot Version
@@ -31,8 +31,8 @@ type RestoreSources struct {
 	Journal             bool        // InTrash may be a database that was removed with its journal
 }
 
-// SaveOrRemovalBurst is a series of saves, or of removals.
-type SaveOrRemovalBurst struct {
+// ChangeBurst is a series of saves, or of removals.
+type ChangeBurst struct {
 	Began   meta.Time
 	Removal bool
 	Count   int
@@ -47,7 +47,7 @@ type SaveOrRemovalBurst struct {
 
 const removersMax = 3
 
-func (b *SaveOrRemovalBurst) addRemover(r *meta.Remover) {
+func (b *ChangeBurst) addRemover(r *meta.Remover) {
 	switch {
 	case r != nil && slices.Contains(b.By, *r):
 	case r == nil || len(b.By) == removersMax:
@@ -149,13 +149,13 @@ func (h *FileHistory) moveFrom(ctx context.Context, at string, last Version) (_ 
 }
 
 // changesBelow returns the changes that the trash shows below a directory, the newest first. Older ones are joined.
-func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]SaveOrRemovalBurst, error) {
+func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]ChangeBurst, error) {
 	trashView, err := trash.Open(ctx, h.View, h.Who)
 	if err != nil {
 		return nil, err
 	}
 
-	var series []SaveOrRemovalBurst
+	var series []ChangeBurst
 	lastIndexByKind := map[bool]int{} // the index of the last removal, and of the last save
 	err = trashView.Each(ctx, dir, func(entry trash.PathEntry) error {
 		if entry.Origin.Temporary() || trash.IsInternalName(entry.Name) {
@@ -174,7 +174,7 @@ func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]SaveOrRem
 		if !known || began-series[i].endedAt > changePause {
 			i = len(series)
 			lastIndexByKind[removal] = i
-			series = append(series, SaveOrRemovalBurst{Began: began, Removal: removal})
+			series = append(series, ChangeBurst{Began: began, Removal: removal})
 		}
 
 		c := &series[i]
@@ -197,14 +197,14 @@ func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]SaveOrRem
 	}
 	older := series[listedChangesMax:]
 	runs := slices.Concat(joinRuns(older, false), joinRuns(older, true))
-	slices.SortStableFunc(runs, func(a, b SaveOrRemovalBurst) int { return cmp.Compare(b.Began, a.Began) })
+	slices.SortStableFunc(runs, func(a, b ChangeBurst) int { return cmp.Compare(b.Began, a.Began) })
 	return slices.Concat(series[:listedChangesMax], runs), nil
 }
 
 // joinRuns shortens the saves or the removals in a list that has the newest first. No fixed pause tells where a run
 // began, because a job may overwrite a file every few seconds or once an hour. So a row begins after each pause that is
 // over twice as long as all later ones. A year has at most 25 such rows.
-func joinRuns(changes []SaveOrRemovalBurst, removal bool) (runs []SaveOrRemovalBurst) {
+func joinRuns(changes []ChangeBurst, removal bool) (runs []ChangeBurst) {
 	var longestPause meta.Time
 	for _, c := range changes {
 		if c.Removal != removal {

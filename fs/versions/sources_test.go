@@ -29,7 +29,7 @@ func TestTheListOffersTheBeginningOfASlowRun(t *testing.T) {
 
 			found, err := s.historyFor(teacher).Sources(t.Context(), "/p")
 			s.must(err)
-			undoesTheRun := func(c SaveOrRemovalBurst) bool {
+			undoesTheRun := func(c ChangeBurst) bool {
 				plan, err := s.historyFor(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/p", At: c.Began - 1})
 				s.must(err)
 				return len(plan.Steps) == files && plan.Unchanged == 1

@@ -143,7 +143,7 @@ type readAheadCache struct {
 	bytes         int64
 	activeFetches int
 	bytesInFlight int64 // bytes that the jobs read
-	readCounts    randomReadHotspotFinder[readAheadStepKey]
+	readCounts    hotspotFinder[readAheadStepKey]
 }
 
 // readAheadStepKey identifies a part of an extent that is read ahead as a whole: stepBlocks blocks.

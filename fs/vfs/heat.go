@@ -15,10 +15,10 @@ const (
 	smallReadBytes   = 64 << 10 // smaller steps are not fetched, and larger reads not counted
 )
 
-// randomReadHotspotFinder counts the small reads of each step (a part of an extent that is fetched as a whole). It
+// hotspotFinder counts the small reads of each step (a part of an extent that is fetched as a whole). It
 // finds the steps to which scattered reads return again and again, and reports them as hot. The count of such a step
 // then restarts at 0.
-type randomReadHotspotFinder[S comparable] struct {
+type hotspotFinder[S comparable] struct {
 	byStep map[S]*list.Element
 	lru    *list.List // of *hotspotReadCount, most recently read first
 }
@@ -29,7 +29,7 @@ type hotspotReadCount[S comparable] struct {
 }
 
 // countRead counts a read of s, and reports whether that makes it hot.
-func (h *randomReadHotspotFinder[S]) countRead(s S, threshold int) bool {
+func (h *hotspotFinder[S]) countRead(s S, threshold int) bool {
 	if h.byStep == nil {
 		h.byStep = map[S]*list.Element{}
 		h.lru = list.New()
@@ -56,7 +56,7 @@ func (h *randomReadHotspotFinder[S]) countRead(s S, threshold int) bool {
 	return true
 }
 
-// isSmallRead reports whether randomReadHotspotFinder counts a read of n bytes. The kernel always reads whole pages,
+// isSmallRead reports whether hotspotFinder counts a read of n bytes. The kernel always reads whole pages,
 // even if a program asks for less.
 func (f *FS) isSmallRead(n int) bool { return n < smallReadBytes || n <= f.opts.PageBytes }
 

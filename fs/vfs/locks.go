@@ -21,7 +21,7 @@ func (f *FS) newLockManager() *locking.Manager {
 		Thread: threadOf, Process: f.callerOf,
 		Go: f.tasks.run, Chores: f.backgroundCtx,
 		Now: f.opts.Now, Boot: f.opts.Boot, Stretch: f.opts.Stretch, FlushTimeout: f.opts.FlushTimeout,
-	}, lockFlushDiscardAdapter{f}, f.opts.Locks)
+	}, lockBuffers{f}, f.opts.Locks)
 }
 
 // lockStateView answers the lock manager's questions. Its interfaces describe the methods.

@@ -8,14 +8,14 @@ import (
 	"dfs/fs/vfs/loss"
 )
 
-// lockFlushDiscardAdapter carries out the lock manager's decisions about written bytes. Its interface describes the
+// lockBuffers carries out the lock manager's decisions about written bytes. Its interface describes the
 // methods.
-type lockFlushDiscardAdapter struct{ fs *FS }
+type lockBuffers struct{ fs *FS }
 
-var _ locking.BufferControl = lockFlushDiscardAdapter{}
+var _ locking.BufferControl = lockBuffers{}
 
 // withPinnedNode calls fn with the node of ino, if there is one.
-func (d lockFlushDiscardAdapter) withPinnedNode(ino meta.Ino, fn func(*node) error) error {
+func (d lockBuffers) withPinnedNode(ino meta.Ino, fn func(*node) error) error {
 	n := d.fs.files.pinExisting(ino)
 	if n == nil {
 		return nil
@@ -24,29 +24,29 @@ func (d lockFlushDiscardAdapter) withPinnedNode(ino meta.Ino, fn func(*node) err
 	return fn(n)
 }
 
-func (d lockFlushDiscardAdapter) Commit(ctx context.Context, ino meta.Ino) error {
+func (d lockBuffers) Commit(ctx context.Context, ino meta.Ino) error {
 	return d.withPinnedNode(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{skipRelease: true}) })
 }
 
-func (d lockFlushDiscardAdapter) Flush(ctx context.Context, ino meta.Ino) error {
+func (d lockBuffers) Flush(ctx context.Context, ino meta.Ino) error {
 	return d.withPinnedNode(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{}) })
 }
 
-func (d lockFlushDiscardAdapter) Publish(ctx context.Context, ino meta.Ino) error {
+func (d lockBuffers) Publish(ctx context.Context, ino meta.Ino) error {
 	return d.withPinnedNode(ino, func(n *node) error { return d.fs.publish(ctx, n) })
 }
 
-func (d lockFlushDiscardAdapter) TryPublish(ctx context.Context, ino meta.Ino) {
+func (d lockBuffers) TryPublish(ctx context.Context, ino meta.Ino) {
 	d.fs.tryPublish(ctx, ino)
 }
 
-func (d lockFlushDiscardAdapter) Background(ino meta.Ino, fn func(context.Context)) {
+func (d lockBuffers) Background(ino meta.Ino, fn func(context.Context)) {
 	n := d.fs.files.pin(ino)
 	defer d.fs.files.unpin(n)
 	d.fs.runInBackground(n, fn)
 }
 
-func (d lockFlushDiscardAdapter) DropUnclosed(ino meta.Ino) {
+func (d lockBuffers) DropUnclosed(ino meta.Ino) {
 	f := d.fs
 	n := f.files.pinExisting(ino)
 	if n == nil {
@@ -77,11 +77,11 @@ func (d lockFlushDiscardAdapter) DropUnclosed(ino meta.Ino) {
 	}
 }
 
-func (d lockFlushDiscardAdapter) DivertUnflushed(ino meta.Ino) {
+func (d lockBuffers) DivertUnflushed(ino meta.Ino) {
 	d.fs.files.withNode(ino, func(n *node) { n.file.MarkOvertaken() })
 }
 
-func (d lockFlushDiscardAdapter) DivertUnclosed(ino meta.Ino) {
+func (d lockBuffers) DivertUnclosed(ino meta.Ino) {
 	d.fs.files.withNode(ino, func(n *node) {
 		if n.file.Unclosed() {
 			n.file.MarkOvertaken()
@@ -89,10 +89,10 @@ func (d lockFlushDiscardAdapter) DivertUnclosed(ino meta.Ino) {
 	})
 }
 
-func (d lockFlushDiscardAdapter) FailHandles(ids []Handle) { d.fs.files.failHandles(ids) }
+func (d lockBuffers) FailHandles(ids []Handle) { d.fs.files.failHandles(ids) }
 
-func (d lockFlushDiscardAdapter) FailFile(ino meta.Ino) {
+func (d lockBuffers) FailFile(ino meta.Ino) {
 	d.fs.losses.Record(ino, loss.FailForGood, nil)
 }
 
-func (d lockFlushDiscardAdapter) CloseOrphan(id Handle) { d.fs.Release(id) }
+func (d lockBuffers) CloseOrphan(id Handle) { d.fs.Release(id) }

@@ -113,10 +113,10 @@ type journalRecordRef struct {
 
 // lockNode locks n for a change of n.file, and returns the time, session and record number that the methods of n.file
 // take as an argument. unlockNode must follow.
-func (f *FS) lockNode(n *node) writeback.TimeAndLogPosition {
+func (f *FS) lockNode(n *node) writeback.Moment {
 	applied := f.appliedIndex()
 	n.mu.Lock()
-	event := writeback.TimeAndLogPosition{Now: f.opts.Now(), Session: f.session.Load(),
+	event := writeback.Moment{Now: f.opts.Now(), Session: f.session.Load(),
 		Record:  f.lastRecordNumber.Add(1),
 		Applied: applied}
 	if n.file.Recorded() {

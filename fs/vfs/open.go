@@ -54,7 +54,7 @@ type openHandle struct {
 	mode        OpenMode
 	sequences   readSequences
 	lossErrors  loss.HandleErrors
-	save        atomic.Pointer[truncateAndRewriteSave] // that it has begun; see joinSave
+	save        atomic.Pointer[inPlaceSave] // that it has begun; see joinSave
 
 	countedAsSibling atomic.Bool // FS.siblings has counted its read
 	locks            locking.OpenFile

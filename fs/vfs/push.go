@@ -38,7 +38,7 @@ type kernelCachePreloader struct {
 	fs *FS
 
 	mu           sync.Mutex
-	readCounts   randomReadHotspotFinder[fileStretch]
+	readCounts   hotspotFinder[fileStretch]
 	activePushes int
 	freeBuffers  [][]byte
 }

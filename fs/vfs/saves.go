@@ -17,10 +17,10 @@ import (
 	"dfs/net/fault"
 )
 
-// truncateAndRewriteSave lasts from the truncation of a file to size 0 until the handle that has emptied it is
+// inPlaceSave lasts from the truncation of a file to size 0 until the handle that has emptied it is
 // released, and its bytes are committed. Meanwhile the trash keeps the old contents through any shortage
 // (meta.VersionBeforeUnfinishedSave).
-type truncateAndRewriteSave struct {
+type inPlaceSave struct {
 	hasLogFallback bool // the log may have a fallback for it
 
 	oldSize         atomic.Int64
@@ -55,7 +55,7 @@ func (f *FS) noteWrite(ctx context.Context, h *openHandle, err error) {
 }
 
 // reportRefusal makes the trash hold the old text of a save (meta.IncompletelySavedFile).
-func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *truncateAndRewriteSave) error {
+func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *inPlaceSave) error {
 	if !s.hasLogFallback || s.refusalReported.Load() || f.store.Level() < level.WayBack {
 		return nil
 	}
@@ -80,13 +80,13 @@ func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *truncateAndRewr
 }
 
 // oldSizeCovers reports whether the old contents reached up to end, in the blocks of a local disk. s may be nil.
-func (s *truncateAndRewriteSave) oldSizeCovers(end int64) bool {
+func (s *inPlaceSave) oldSizeCovers(end int64) bool {
 	return s != nil && end <= roundToDiskBlocks(max(s.oldSize.Load(), 1))
 }
 
 // overdraftBytes returns the room that may be borrowed for a write that ends at end. A longer file must find room as if
 // the old contents were gone.
-func (s *truncateAndRewriteSave) overdraftBytes(end int64) int64 {
+func (s *inPlaceSave) overdraftBytes(end int64) int64 {
 	if s.oldSizeCovers(end) {
 		return placement.WholeAllowance
 	}
@@ -94,11 +94,11 @@ func (s *truncateAndRewriteSave) overdraftBytes(end int64) int64 {
 }
 
 // mayBorrow reports whether a flush may store bytes up to end in the allowance. s may be nil.
-func (s *truncateAndRewriteSave) mayBorrow(end int64) bool {
+func (s *inPlaceSave) mayBorrow(end int64) bool {
 	return s != nil && (s.oldSizeCovers(end) || end <= roundToDiskBlocks(s.admittedEnd.Load()))
 }
 
-func (s *truncateAndRewriteSave) outcome() meta.FileSaveProgress {
+func (s *inPlaceSave) outcome() meta.FileSaveProgress {
 	switch {
 	case s.lastWriteFailed.Load():
 		return meta.SaveFailed
@@ -109,7 +109,7 @@ func (s *truncateAndRewriteSave) outcome() meta.FileSaveProgress {
 }
 
 // joinSave lets s last as long as h, in place of the handle's earlier save. s may be nil.
-func (h *openHandle) joinSave(s *truncateAndRewriteSave) {
+func (h *openHandle) joinSave(s *inPlaceSave) {
 	if s != nil {
 		s.handles.Add(1)
 	}
@@ -127,17 +127,17 @@ type inProgressRewriteTable struct {
 	endRunning       atomic.Bool // endSaves is running
 
 	mu        sync.Mutex
-	files     map[meta.Ino]*truncateAndRewriteSave
+	files     map[meta.Ino]*inPlaceSave
 	lastDueAt time.Time // when isDue was last true
 }
 
-func (t *inProgressRewriteTable) get(ino meta.Ino) *truncateAndRewriteSave {
+func (t *inProgressRewriteTable) get(ino meta.Ino) *inPlaceSave {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.files[ino]
 }
 
-func (t *inProgressRewriteTable) snapshot() map[meta.Ino]*truncateAndRewriteSave {
+func (t *inProgressRewriteTable) snapshot() map[meta.Ino]*inPlaceSave {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return maps.Clone(t.files)
@@ -158,14 +158,14 @@ func (t *inProgressRewriteTable) isDue(now time.Time, nearlyFull bool) bool {
 	return true
 }
 
-func (t *inProgressRewriteTable) set(ino meta.Ino, s *truncateAndRewriteSave) {
+func (t *inProgressRewriteTable) set(ino meta.Ino, s *inPlaceSave) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.files[ino] = s
 }
 
 // replace sets the save of a file if it is still old, and reports whether it did. nil stands for none.
-func (t *inProgressRewriteTable) replace(ino meta.Ino, old, s *truncateAndRewriteSave) bool {
+func (t *inProgressRewriteTable) replace(ino meta.Ino, old, s *inPlaceSave) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.files[ino] != old {
@@ -237,7 +237,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 		n.mu.Unlock()
 	}
 
-	save := &truncateAndRewriteSave{hasLogFallback: mask&meta.Saving != 0 ||
+	save := &inPlaceSave{hasLogFallback: mask&meta.Saving != 0 ||
 		(previous != nil && previous.hasLogFallback)}
 	save.oldSize.Store(oldSize)
 	f.saves.set(n.ino, save)
@@ -262,7 +262,7 @@ func (f *FS) beginRepeatedSave(ctx context.Context, n *node, h *openHandle) erro
 
 	switch {
 	case save == nil:
-		save = &truncateAndRewriteSave{}
+		save = &inPlaceSave{}
 	case save.handles.Load() == 0: // endSaves may be about to forget it
 		save = save.successor()
 	case save == h.save.Load() && save.anyWriteRefused.Load():
@@ -281,8 +281,8 @@ func (f *FS) beginRepeatedSave(ctx context.Context, n *node, h *openHandle) erro
 }
 
 // successor returns a save that takes the place of s.
-func (s *truncateAndRewriteSave) successor() *truncateAndRewriteSave {
-	next := &truncateAndRewriteSave{hasLogFallback: s.hasLogFallback}
+func (s *inPlaceSave) successor() *inPlaceSave {
+	next := &inPlaceSave{hasLogFallback: s.hasLogFallback}
 	next.oldSize.Store(s.oldSize.Load())
 	next.mayLackBytes.Store(s.mayLackBytes.Load())
 	next.lastWriteFailed.Store(s.lastWriteFailed.Load())
@@ -329,7 +329,7 @@ func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.VersionBefo
 
 // saveProgress reports whether s is closed and committed, or else waits for room. It does not wait for the bytes of
 // another program that keeps the file open, because an emptied log must give room.
-func (f *FS) saveProgress(ino meta.Ino, s *truncateAndRewriteSave) (finished, stuck bool) {
+func (f *FS) saveProgress(ino meta.Ino, s *inPlaceSave) (finished, stuck bool) {
 	finished = true
 	f.files.withNode(ino, func(n *node) {
 		stuck = n.file.WaitsForRoom()
@@ -408,7 +408,7 @@ func (f *FS) inheritSave(old *meta.VersionBeforeUnfinishedSave) {
 	if old.State != meta.SaveRuns || old.Peer != f.opts.Self {
 		return
 	}
-	s := &truncateAndRewriteSave{hasLogFallback: true}
+	s := &inPlaceSave{hasLogFallback: true}
 	s.oldSize.Store(old.OldSize())
 
 	// The last daemon may have refused writes of this save.

@@ -20,7 +20,7 @@ type powerCutJournalBytes struct {
 
 // newPowerCutJournalBytes leaves out the records that the file st has committed.
 func newPowerCutJournalBytes(
-	st meta.Inode, original meta.LastKnownFileAttrs, changes []writeback.JournaledWriteOrOp,
+	st meta.Inode, original meta.LastKnownFileAttrs, changes []writeback.JournaledChange,
 ) powerCutJournalBytes {
 	s := powerCutJournalBytes{original: original}
 	for _, c := range changes {
@@ -53,7 +53,7 @@ func newPowerCutJournalBytes(
 // the file itself. It returns the durable copy, or 0 if none is needed. partial says that the copy may lack bytes. A
 // call that has failed or was cut short can be repeated.
 func (f *FS) Rescue(
-	ctx context.Context, ino meta.Ino, original meta.LastKnownFileAttrs, changes []writeback.JournaledWriteOrOp,
+	ctx context.Context, ino meta.Ino, original meta.LastKnownFileAttrs, changes []writeback.JournaledChange,
 ) (copy meta.Ino, partial bool, err error) {
 	var st meta.Inode
 	if err := f.withNewest(func(v meta.View) (err error) {

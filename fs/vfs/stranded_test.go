@@ -25,10 +25,10 @@ func TestRescueComparesBytes(t *testing.T) {
 		must(t, d.FS.Flush(bg, h))
 
 		rescue := func(texts ...string) meta.Ino {
-			var changes []writeback.JournaledWriteOrOp
+			var changes []writeback.JournaledChange
 			for _, text := range texts {
 				op := meta.Commit{Ino: ino, End: int64(len(text)), Extents: []extent.Extent{extent.NewInline(1, text)}}
-				changes = append(changes, writeback.JournaledWriteOrOp{Op: op})
+				changes = append(changes, writeback.JournaledChange{Op: op})
 			}
 			copy, partial, err := d.FS.Rescue(bg, ino, meta.LastKnownFileAttrs{Name: "f"}, changes)
 			if err != nil || partial {
@@ -54,7 +54,7 @@ func TestRescueWaitsForAnAbsentDisk(t *testing.T) {
 	text := sampleText[:blockstore.Size]
 	stored, err := d.Blocks.Write(bg, []byte(text), blockstore.ExtentOwner{}, placement.Layout{}, true)
 	must(t, err)
-	changes := []writeback.JournaledWriteOrOp{{Op: meta.Commit{Ino: gone, End: blockstore.Size, Extents: stored}}}
+	changes := []writeback.JournaledChange{{Op: meta.Commit{Ino: gone, End: blockstore.Size, Extents: stored}}}
 
 	d.Blocks.OnRead = func(blockstore.Span) error { return fault.Damaged }
 	_, _, err = d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
@@ -76,7 +76,7 @@ func TestRescueOutlastsItsDraft(t *testing.T) {
 		return errorOf(d.Meta.Apply(bg, meta.ReapOrphans{Inos: d.FS.OpenOrphans()}))
 	}
 	const gone = 999
-	changes := []writeback.JournaledWriteOrOp{
+	changes := []writeback.JournaledChange{
 		{Op: meta.Commit{Ino: gone, End: 4, Extents: []extent.Extent{extent.NewInline(1, "text")}}},
 	}
 	_, _, err := d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)

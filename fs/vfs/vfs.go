@@ -289,7 +289,7 @@ func New(store MetaStore, blocks BlockPool, coh Coherence, opts Options) *FS {
 	f.readAhead = newReadAheadCache(blocks, opts.AheadBytes, &f.tasks)
 	f.siblings.fs = f
 	f.siblings.cache = newReadAheadCache(blocks, siblingCacheBytes, &f.tasks)
-	f.saves.files = map[meta.Ino]*truncateAndRewriteSave{}
+	f.saves.files = map[meta.Ino]*inPlaceSave{}
 	f.delegationEnds.recalled = map[meta.Ino]bool{}
 	f.noWriters.proposeLock = make(chan struct{}, 1)
 

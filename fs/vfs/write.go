@@ -26,7 +26,7 @@ func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv
 	if err := f.opts.Leaving(); err != nil {
 		return 0, err
 	}
-	return f.writeAndNoteResult(ctx, id, off, p, killPriv, false)
+	return f.writeHandle(ctx, id, off, p, killPriv, false)
 }
 
 // WriteMaybeMapped is Write for a system that does not say whether bytes come from a memory map. Only a handle that can
@@ -39,7 +39,7 @@ func (f *FS) WriteMaybeMapped(ctx context.Context, id Handle, off int64, p []byt
 	if err := f.opts.Leaving(); err != nil {
 		return 0, err
 	}
-	return f.writeAndNoteResult(ctx, id, off, p, killPriv, h.mode.Read)
+	return f.writeHandle(ctx, id, off, p, killPriv, h.mode.Read)
 }
 
 // WriteMapped is like Write, for pages that a program has changed earlier through a memory map. It works even while
@@ -50,7 +50,7 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 	n := 0
 	err := f.locks.CheckMappedWrite(ctx, id)
 	if err == nil {
-		n, err = f.writeAndNoteResult(ctx, id, off, p, killPriv, true)
+		n, err = f.writeHandle(ctx, id, off, p, killPriv, true)
 	}
 	if n == len(p) {
 		return n, err
@@ -72,7 +72,7 @@ func (f *FS) Refills(ino meta.Ino) (record *refill.ReadWriteRaceTracker) {
 	return record
 }
 
-func (f *FS) writeAndNoteResult(
+func (f *FS) writeHandle(
 	ctx context.Context, id Handle, off int64, p []byte, killPriv, mapped bool,
 ) (int, error) {
 	h, err := f.files.handle(id)
@@ -193,7 +193,7 @@ func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, 
 func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byte) error {
 	n := h.node
 	applied := f.opts.Applied()
-	return f.modifyFile(ctx, h, func(event writeback.TimeAndLogPosition) (done bool) {
+	return f.modifyFile(ctx, h, func(event writeback.Moment) (done bool) {
 		writtenOff := off
 		if off == AtEnd {
 			writtenOff = n.file.AppendOffset()
@@ -210,7 +210,7 @@ func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byt
 
 // modifyFile calls fn with the node of h locked. fn changes the file, or returns false if earlier changes must be
 // flushed first. In that case the file is flushed, and fn is called again.
-func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.TimeAndLogPosition) bool) error {
+func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.Moment) bool) error {
 	author := f.callerOf(ctx, h.mode.PID)
 	kind := f.authorKind(ctx, h, author)
 	for n := h.node; ; {

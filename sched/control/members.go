@@ -81,16 +81,16 @@ func notForMembersError(what string) error {
 	return fault.New("task-group", fault.Permission, "its members cannot use %s", what)
 }
 
-type callingMemberContextKey struct{}
+type callerKey struct{}
 
 // asMember returns the context for the requests of a member. owner comes from plane.MemberOwner.
 func asMember(ctx context.Context, owner string) context.Context {
-	return context.WithValue(ctx, callingMemberContextKey{}, owner)
+	return context.WithValue(ctx, callerKey{}, owner)
 }
 
 // memberOf returns the member who sent a request, or "" if the caller has all rights.
 func memberOf(ctx context.Context) string {
-	owner, _ := ctx.Value(callingMemberContextKey{}).(string)
+	owner, _ := ctx.Value(callerKey{}).(string)
 	return owner
 }
 

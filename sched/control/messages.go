@@ -22,7 +22,7 @@ func newJSONRequestHandlers(
 	for _, group := range []interface {
 		handlers() map[string]jsonRequestHandlerFunc
 	}{
-		&taskSubmitResultJSONAPI{log: s.log, submitter: s.submitter, tasks: s.tasks, outputs: s.outputs,
+		&taskJSONAPI{log: s.log, submitter: s.submitter, tasks: s.tasks, outputs: s.outputs,
 			nameIndex: taskNameIndex{tasks: s.tasks}},
 		keyValueJSONAPI{s.log}, fileReadWriteJSONAPI{mount, admin.ForGuest(daemon), tokenOptional},
 		processTableJSONAPI{s.processes}, clusterStatusJSONAPI{s.schedule, daemon},

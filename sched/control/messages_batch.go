@@ -12,7 +12,7 @@ import (
 
 // batch submits the tasks of an array, each with the fields of a CPU_TASK. If one of them is wrong, none is submitted.
 // It answers when all have ended, or at once if the client does not wait.
-func (t *taskSubmitResultJSONAPI) batch(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
+func (t *taskJSONAPI) batch(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	var rawTasks []json.RawMessage
 	field[[]any](f, "tasks", true)
 	if f.err == nil {
@@ -70,7 +70,7 @@ func (t *taskSubmitResultJSONAPI) batch(ctx context.Context, f *jsonRequestField
 }
 
 // cancelTask cancels a task, and answers when it no longer runs.
-func (t *taskSubmitResultJSONAPI) cancelTask(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
+func (t *taskJSONAPI) cancelTask(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	info, err := t.findTask(ctx, f)
 	if err == nil {
 		info, err = t.tasks.cancel(ctx, TaskName{ID: info.ID})
@@ -81,7 +81,7 @@ func (t *taskSubmitResultJSONAPI) cancelTask(ctx context.Context, f *jsonRequest
 }
 
 // history lists tasks that have ended, the newest last.
-func (t *taskSubmitResultJSONAPI) history(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
+func (t *taskJSONAPI) history(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	filter := TaskFilter{
 		Limit: f.unsigned("limit", 100), State: f.choice("state", "done", "failed", "cancelled"),
 		Owner: field[string](f, "owner", false),

@@ -13,8 +13,8 @@ import (
 	"dfs/sched/worker"
 )
 
-// taskSubmitResultJSONAPI submits tasks and returns their results.
-type taskSubmitResultJSONAPI struct {
+// taskJSONAPI submits tasks and returns their results.
+type taskJSONAPI struct {
 	log       stateClient
 	submitter *taskSubmitter
 	tasks     *taskHandler
@@ -22,7 +22,7 @@ type taskSubmitResultJSONAPI struct {
 	nameIndex taskNameIndex
 }
 
-func (t *taskSubmitResultJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
+func (t *taskJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
 	return map[string]jsonRequestHandlerFunc{
 		"CPU_TASK": t.submit, "CPU_BATCH": t.batch, "CPU_RESULT": t.result, "CPU_CANCEL": t.cancelTask,
 		"HISTORY": t.history,
@@ -30,7 +30,7 @@ func (t *taskSubmitResultJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
 }
 
 // taskRequest returns the task of a CPU_TASK.
-func (t *taskSubmitResultJSONAPI) taskRequest(f *jsonRequestFieldReader) TaskAsk {
+func (t *taskJSONAPI) taskRequest(f *jsonRequestFieldReader) TaskAsk {
 	req := TaskAsk{
 		Name: f.taskName(), Program: []byte(f.text("program")), Function: field[string](f, "function", false),
 		Args: f.raw("args"), Confidential: f.boolean("confidential", false), Priority: f.integer("priority", 0),
@@ -49,7 +49,7 @@ func (t *taskSubmitResultJSONAPI) taskRequest(f *jsonRequestFieldReader) TaskAsk
 }
 
 // submit runs a program. It answers when the program has ended, or at once if the client does not wait.
-func (t *taskSubmitResultJSONAPI) submit(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
+func (t *taskJSONAPI) submit(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	req := t.taskRequest(f)
 	wait := f.boolean("wait", true)
 	peer := field[string](f, "peer", false)
@@ -77,7 +77,7 @@ func (t *taskSubmitResultJSONAPI) submit(ctx context.Context, f *jsonRequestFiel
 }
 
 // submitTo submits a task to a peer, "" for any.
-func (t *taskSubmitResultJSONAPI) submitTo(ctx context.Context, req TaskAsk, peer string) (Submitted, error) {
+func (t *taskJSONAPI) submitTo(ctx context.Context, req TaskAsk, peer string) (Submitted, error) {
 	if peer == "" || (req.Confidential && peer == t.log.Self()) { // where a confidential task runs anyway
 		return t.submitter.submit(ctx, req)
 	}
@@ -108,7 +108,7 @@ func pendingAnswer(id string) map[string]any {
 }
 
 // cancelAbandoned cancels the task of a client that has gone.
-func (t *taskSubmitResultJSONAPI) cancelAbandoned(ctx context.Context, id string) {
+func (t *taskJSONAPI) cancelAbandoned(ctx context.Context, id string) {
 	cancelCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	if _, err := t.tasks.cancel(cancelCtx, TaskName{ID: id, Now: true}); err != nil {
@@ -117,7 +117,7 @@ func (t *taskSubmitResultJSONAPI) cancelAbandoned(ctx context.Context, id string
 }
 
 // result answers with the state of a task, and its result if it has ended.
-func (t *taskSubmitResultJSONAPI) result(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
+func (t *taskJSONAPI) result(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	info, err := t.findTask(ctx, f)
 	if err != nil {
 		return nil, err
@@ -125,7 +125,7 @@ func (t *taskSubmitResultJSONAPI) result(ctx context.Context, f *jsonRequestFiel
 	return f.withTaskID(t.resultAnswer(ctx, info)), nil
 }
 
-func (t *taskSubmitResultJSONAPI) resultAnswer(ctx context.Context, info TaskInfo) map[string]any {
+func (t *taskJSONAPI) resultAnswer(ctx context.Context, info TaskInfo) map[string]any {
 	answer := taskSummary(info)
 	answer["type"] = "CPU_RESULT"
 	if info.ExitCode == nil || (len(info.Result) > 0 && string(info.Result) != "null") {
@@ -173,7 +173,7 @@ const outputBytesMax = 1 << 20
 
 // readOutput returns the first outputBytesMax bytes that a task that has ended wrote to standard output, nil if they
 // are not available, and the same of standard error.
-func (t *taskSubmitResultJSONAPI) readOutput(ctx context.Context, id string) (output any, stderr string) {
+func (t *taskJSONAPI) readOutput(ctx context.Context, id string) (output any, stderr string) {
 	var stdoutBytes, stderrBytes []byte
 	for ask := (OutputAsk{ID: id, Now: true}); len(stdoutBytes) < outputBytesMax; {
 		doc, err := t.outputs.nextOutput(ctx, ask)
@@ -201,7 +201,7 @@ func (t *taskSubmitResultJSONAPI) readOutput(ctx context.Context, id string) (ou
 // "task_id" is the client's own name for it; if no task has that name, it is read as an id. Several tasks may have the
 // same name. A task of this connection is then preferred, and otherwise the newest. The error is fault.NotExist, or
 // fault.Conflict if task_id is the name of one task and the id of another.
-func (t *taskSubmitResultJSONAPI) findTask(ctx context.Context, f *jsonRequestFieldReader) (TaskInfo, error) {
+func (t *taskJSONAPI) findTask(ctx context.Context, f *jsonRequestFieldReader) (TaskInfo, error) {
 	if f.values["id"] != nil {
 		return t.taskByID(ctx, f, f.id("id"))
 	}
@@ -232,7 +232,7 @@ func (t *taskSubmitResultJSONAPI) findTask(ctx context.Context, f *jsonRequestFi
 }
 
 // taskByID returns the task with this whole id. The error is of kind fault.NotExist.
-func (t *taskSubmitResultJSONAPI) taskByID(
+func (t *taskJSONAPI) taskByID(
 	ctx context.Context, f *jsonRequestFieldReader, id string,
 ) (TaskInfo, error) {
 	n, err := strconv.ParseUint(id, 10, 64)

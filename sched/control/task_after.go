@@ -68,7 +68,7 @@ func (d *dependencyResolver) resolveAfter(ctx context.Context, idTexts []string)
 			idTexts[0])
 	}
 
-	var batches []ownerAndBatchName
+	var batches []batchKey
 	for _, text := range idTexts {
 		task, err := d.find(ctx, text)
 		if err != nil {

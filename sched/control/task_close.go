@@ -14,40 +14,40 @@ import (
 
 const closedBatchesMax = 1000 // batches that a sidecar remembers
 
-// ownerAndBatchName identifies a batch. It includes the member, who could copy the name of another's batch.
-type ownerAndBatchName struct {
+// batchKey identifies a batch. It includes the member, who could copy the name of another's batch.
+type batchKey struct {
 	member string
 	name   plane.BatchName
 }
 
-func batchKeyOf(owner string, spec *plane.Spec) ownerAndBatchName {
+func batchKeyOf(owner string, spec *plane.Spec) batchKey {
 	if !plane.IsMember(owner) {
 		owner = ""
 	}
 	opts, _ := spec.RunOptions()
-	return ownerAndBatchName{owner, opts.Batch}
+	return batchKey{owner, opts.Batch}
 }
 
 // includes reports whether other, whose whole Spec is spec, belongs to the batch k of task. A batch without a name has
 // the tasks of one Submit op.
-func (k ownerAndBatchName) includes(task, other *plane.Task, spec *plane.Spec) bool {
+func (k batchKey) includes(task, other *plane.Task, spec *plane.Spec) bool {
 	return batchKeyOf(other.Owner, spec) == k && (k.name.Size > 0 || other.Batch == task.Batch)
 }
 
 // sealedTaskBatches lists the newest batches that accept no more tasks.
 type sealedTaskBatches struct {
 	mu   sync.Mutex
-	keys []ownerAndBatchName
+	keys []batchKey
 }
 
-func (b *sealedTaskBatches) add(k ownerAndBatchName) {
+func (b *sealedTaskBatches) add(k batchKey) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.keys = append(b.keys, k)
 	b.keys = b.keys[max(0, len(b.keys)-closedBatchesMax):]
 }
 
-func (b *sealedTaskBatches) contains(k ownerAndBatchName) bool {
+func (b *sealedTaskBatches) contains(k batchKey) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return k.name.Size > 0 && slices.Contains(b.keys, k)

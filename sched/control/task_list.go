@@ -18,7 +18,7 @@ type OwnerTasks struct {
 
 // listedBatch identifies a batch by its name, or by its Submit op if this peer knows no name.
 type listedBatch struct {
-	ownerAndBatchName
+	batchKey
 	op uint64
 }
 
@@ -69,5 +69,5 @@ func (t *taskHandler) batchOf(task plane.Task) listedBatch {
 	if key.name.Size == 0 {
 		return listedBatch{op: task.Batch}
 	}
-	return listedBatch{ownerAndBatchName: key}
+	return listedBatch{batchKey: key}
 }

@@ -9,7 +9,7 @@ import (
 	"dfs/sched/trust"
 )
 
-type trustRegistryContextKey struct{}
+type trustKey struct{}
 
 // OwnerCaller is Caller for the socket in the data directory. Under `dfsd dev --trust-own-tasks`, the tasks that the
 // peer's own user submits there are trusted.
@@ -22,12 +22,12 @@ func (s *Service) withTrust(ctx context.Context, trusted bool) context.Context {
 	if trusted {
 		registry = s.trust
 	}
-	return context.WithValue(ctx, trustRegistryContextKey{}, registry)
+	return context.WithValue(ctx, trustKey{}, registry)
 }
 
 // trustOf returns the place for the marks of a trusted caller, and nil for all other callers.
 func trustOf(ctx context.Context) *trust.Client {
-	registry, _ := ctx.Value(trustRegistryContextKey{}).(*trust.Client)
+	registry, _ := ctx.Value(trustKey{}).(*trust.Client)
 	return registry
 }
 

@@ -144,7 +144,7 @@ func (p Part) Apply(tx state.Tx, opCtx state.ProposalContext, body []byte) ([]by
 
 // Event implements state.SubStateMachine. It is called when a daemon's session ends, and does nothing. This package has
 // sessions of its own, which belong to sidecars and clients, and which outlive a restart of the daemon.
-func (Part) Event(state.Tx, state.ProposalContext, state.SessionOrMemberEvent) (any, error) {
+func (Part) Event(state.Tx, state.ProposalContext, state.MembershipEvent) (any, error) {
 	return nil, nil
 }
 

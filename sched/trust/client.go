@@ -13,7 +13,7 @@ import (
 // Client is a sidecar's access to the OwnTaskRegistry. Safe for concurrent use.
 type Client struct {
 	dataDir   string
-	watchConn *trustRegistryClientConn // stays open, to show the end of the OwnTaskRegistry
+	watchConn *registryConn // stays open, to show the end of the OwnTaskRegistry
 }
 
 // Find returns a Client that lasts until ctx ends, or nil if no OwnTaskRegistry of this user serves the data directory.
@@ -74,14 +74,14 @@ func (c *Client) Lend(ctx context.Context, m Mark) (end func(), err error) {
 	return conn.close, nil
 }
 
-// trustRegistryClientConn is a connection that ends with its context at the latest.
-type trustRegistryClientConn struct {
+// registryConn is a connection that ends with its context at the latest.
+type registryConn struct {
 	conn    net.Conn
 	decoder *json.Decoder
 	close   context.CancelFunc
 }
 
-func dial(ctx context.Context, dataDir string) (*trustRegistryClientConn, error) {
+func dial(ctx context.Context, dataDir string) (*registryConn, error) {
 	conn, err := localrpc.Dial(ctx, dataDir, socketName)
 	if err != nil {
 		return nil, fault.Wrap("dfsd dev", err)
@@ -93,10 +93,10 @@ func dial(ctx context.Context, dataDir string) (*trustRegistryClientConn, error)
 
 	ctx, cancel := context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { conn.Close() })
-	return &trustRegistryClientConn{conn, json.NewDecoder(conn), cancel}, nil
+	return &registryConn{conn, json.NewDecoder(conn), cancel}, nil
 }
 
-func (x *trustRegistryClientConn) send(verb string, marks ...Mark) (answer bool, err error) {
+func (x *registryConn) send(verb string, marks ...Mark) (answer bool, err error) {
 	if err = json.NewEncoder(x.conn).Encode(taskDigestRequest{verb, marks}); err == nil {
 		err = x.decoder.Decode(&answer)
 	}

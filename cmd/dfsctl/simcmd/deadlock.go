@@ -46,14 +46,14 @@ does with each request; a process is older than those that the trace names later
 }
 
 type deadlockResult struct {
-	Schema        int                        `json:"schema"`
-	Deadlocked    []string                   `json:"deadlocked"`
-	BlockedBehind []string                   `json:"blocked_behind"`
-	Cycles        [][]string                 `json:"cycles"`
-	Waits         []waitEdge                 `json:"waits"`
-	Victims       []string                   `json:"victims"` // processes to end
-	Chase         *edgeChasingDeadlockResult `json:"chase,omitempty"`
-	Prevention    *deadlockPreventionResult  `json:"prevention,omitempty"`
+	Schema        int                       `json:"schema"`
+	Deadlocked    []string                  `json:"deadlocked"`
+	BlockedBehind []string                  `json:"blocked_behind"`
+	Cycles        [][]string                `json:"cycles"`
+	Waits         []waitEdge                `json:"waits"`
+	Victims       []string                  `json:"victims"` // processes to end
+	Chase         *edgeChasingResult        `json:"chase,omitempty"`
+	Prevention    *deadlockPreventionResult `json:"prevention,omitempty"`
 }
 
 // deadlockPreventionResult is the result of --prevent.
@@ -70,8 +70,8 @@ type waitDieWoundDecision struct {
 	Outcome  string  `json:"outcome"` // takes, wait, die, wound
 }
 
-// edgeChasingDeadlockResult is the result of --chase.
-type edgeChasingDeadlockResult struct {
+// edgeChasingResult is the result of --chase.
+type edgeChasingResult struct {
 	Initiator string             `json:"initiator"`
 	Probes    []edgeChasingProbe `json:"probes"` // in the order of delivery
 	Declared  bool               `json:"declared"`
@@ -198,7 +198,7 @@ func expectNames(want []string) func(string) bool {
 }
 
 // runChase lets a process send probes along the waits of g until all are delivered.
-func runChase(g *waitfor.Graph, initiator string) (*edgeChasingDeadlockResult, error) {
+func runChase(g *waitfor.Graph, initiator string) (*edgeChasingResult, error) {
 	if !slices.Contains(g.Processes(), initiator) {
 		return nil, fmt.Errorf("--chase %s: no such process in the trace", initiator)
 	}
@@ -209,7 +209,7 @@ func runChase(g *waitfor.Graph, initiator string) (*edgeChasingDeadlockResult, e
 	}
 	sites.Chase(initiator)
 
-	d := &edgeChasingDeadlockResult{Initiator: initiator, Probes: []edgeChasingProbe{}}
+	d := &edgeChasingResult{Initiator: initiator, Probes: []edgeChasingProbe{}}
 	for _, p := range sites.Run() {
 		d.Probes = append(d.Probes, edgeChasingProbe{p.Initiator, p.From, p.To})
 	}
@@ -269,7 +269,7 @@ func writeDeadlockResult(w io.Writer, d deadlockResult) {
 	fmt.Fprintf(w, "to break it, end %s\n", strings.Join(d.Victims, ", "))
 }
 
-func writeChaseResult(w io.Writer, d *edgeChasingDeadlockResult) {
+func writeChaseResult(w io.Writer, d *edgeChasingResult) {
 	if d == nil {
 		return
 	}

@@ -186,7 +186,7 @@ func reaches(edges []waitfor.Edge, from, to string) bool {
 }
 
 func addChaseScenes(
-	anim *solutionAnimation, layout allocationGraphLayout, g *waitfor.Graph, c *edgeChasingDeadlockResult,
+	anim *solutionAnimation, layout allocationGraphLayout, g *waitfor.Graph, c *edgeChasingResult,
 ) {
 	processLayout := layout.processes()
 	sentProbes := anim.newQueue("probes")
@@ -209,7 +209,7 @@ func addChaseScenes(
 
 	s := graphScene(layout, g, "", "")
 	s.Text = asOneLine(func(w io.Writer) {
-		writeChaseResult(w, &edgeChasingDeadlockResult{Initiator: c.Initiator, Declared: c.Declared})
+		writeChaseResult(w, &edgeChasingResult{Initiator: c.Initiator, Declared: c.Declared})
 	})
 	s.Tone = toneIf(c.Declared, toneBad)
 	s.Queues = []sceneQueue{sentProbes}

@@ -64,9 +64,9 @@ func (svc *FileAdminService) queryRedoCount(ctx context.Context, peer cluster.Pe
 	if peer.IsZero() || peer == svc.ID.ID() {
 		return 0, nil
 	}
-	var reply openForWriteQueryMessage
+	var reply writersQuery
 	errs := svc.Flushes.ForEachPeer(ctx, []cluster.PeerID{peer}, func(ctx context.Context, p cluster.PeerID) error {
-		return svc.Net.Call(ctx, p, &openForWriteQueryMessage{}, &reply)
+		return svc.Net.Call(ctx, p, &writersQuery{}, &reply)
 	})
 	return reply.Redone, errs[0]
 }

@@ -53,7 +53,7 @@ type ClusterStatusReporter struct {
 	Plane     *planehost.SidecarBackend
 	Rewrites  *rewrite.Jobs
 	Balancer  *RebalanceAdminService
-	Registry  *backups.PlanAndRunRegistry
+	Registry  *backups.PlanRegistry
 	Holdings  member.DataLocator
 	Absences  *member.AbsenceTracker
 	Repairs   *repair.Jobs

@@ -26,17 +26,17 @@ const (
 	singleQueriesMax = 32                  // questions to an older peer
 )
 
-// openForWriteQueryMessage has the files in question. In the answer it has those with a writer.
-type openForWriteQueryMessage struct {
+// writersQuery has the files in question. In the answer it has those with a writer.
+type writersQuery struct {
 	Inos   []meta.Ino
 	Redone uint64 // in the answer; see drive.Mount
 }
 
-func (*openForWriteQueryMessage) Kind() wire.Kind          { return KindWriters }
-func (m *openForWriteQueryMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *openForWriteQueryMessage) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+func (*writersQuery) Kind() wire.Kind          { return KindWriters }
+func (m *writersQuery) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *writersQuery) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *openForWriteQueryMessage) fields(f *wire.FieldCodec) {
+func (m *writersQuery) fields(f *wire.FieldCodec) {
 	wire.List(f, &m.Inos, writersMax, func(ino *meta.Ino) { wire.Uints(f, ino) })
 	wire.Uints(f, &m.Redone)
 }
@@ -46,12 +46,12 @@ func (svc *FileAdminService) ServeWriters(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
 	error) {
-	var m openForWriteQueryMessage
+	var m writersQuery
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	open, unflushed, err := svc.localOpenWrites(m.Inos)
-	return &openForWriteQueryMessage{append(open, unflushed...), svc.Flushes.Mounted.Redone.Load()}, err
+	return &writersQuery{append(open, unflushed...), svc.Flushes.Mounted.Redone.Load()}, err
 }
 
 func (svc *FileAdminService) localOpenWrites(inos []meta.Ino) (open, unflushed []meta.Ino, err error) {
@@ -202,8 +202,8 @@ func (svc *FileAdminService) queryWritersOn(ctx context.Context, peers []cluster
 		if svc.Machine.Level() < level.Programs {
 			return svc.queryPerFile(ctx, p, inos, markOpen)
 		}
-		var reply openForWriteQueryMessage
-		err := svc.Net.Call(ctx, p, &openForWriteQueryMessage{Inos: inos}, &reply)
+		var reply writersQuery
+		err := svc.Net.Call(ctx, p, &writersQuery{Inos: inos}, &reply)
 		if err == nil {
 			markOpen(reply.Inos...)
 		}

@@ -61,7 +61,7 @@ type AlertNotifier struct {
 	outage     majorityOutage
 	retryQueue alertQueue
 	// holds even if hookFile cannot be written; nil before the first poll
-	state        atomic.Pointer[savedAlertDeliveryState]
+	state        atomic.Pointer[deliveryState]
 	crashLoopDue atomic.Bool // a crash loop is still to be reported
 
 	mu                 sync.Mutex
@@ -86,8 +86,8 @@ type majorityOutage struct {
 	reported  bool
 }
 
-// savedAlertDeliveryState is the content of hookFile.
-type savedAlertDeliveryState struct {
+// deliveryState is the content of hookFile.
+type deliveryState struct {
 	Schema int       `json:"schema"`
 	Told   uint64    `json:"told"`         // number of the last event
 	Set    time.Time `json:"set,omitzero"` // when the hook first ran
@@ -161,7 +161,7 @@ func (n *AlertNotifier) deliverNewEvents(ctx context.Context) error {
 // predatesHook reports whether e happened before the hook was set. A peer that starts or joins learns the drive's
 // earlier events only after the first poll. Times count only for a short while, so that a wrong clock cannot silence
 // the hook.
-func (n *AlertNotifier) predatesHook(e admin.Event, state savedAlertDeliveryState) bool {
+func (n *AlertNotifier) predatesHook(e admin.Event, state deliveryState) bool {
 	return e.Time.Before(state.Set) && time.Since(state.Set).Abs() < n.settleTime
 }
 
@@ -188,29 +188,29 @@ func (n *AlertNotifier) checkOutage(ctx context.Context, events []admin.Event, n
 
 // loadState returns the state, and takes up the waiting events of the last run. An unreadable file counts as none,
 // because it must not silence the hook.
-func (n *AlertNotifier) loadState() (state savedAlertDeliveryState, known bool) {
+func (n *AlertNotifier) loadState() (state deliveryState, known bool) {
 	if cached := n.state.Load(); cached != nil {
 		return *cached, true
 	}
 	if state, known = readStateFile(n.dataDir); !known {
 		return state, false
 	}
-	n.state.Store(&savedAlertDeliveryState{Told: state.Told, Set: state.Set, Receipts: state.Receipts})
+	n.state.Store(&deliveryState{Told: state.Told, Set: state.Set, Receipts: state.Receipts})
 	for _, a := range state.Waiting {
 		n.retryQueue.add(a)
 	}
 	return state, true
 }
 
-func readStateFile(dataDir string) (state savedAlertDeliveryState, known bool) {
+func readStateFile(dataDir string) (state deliveryState, known bool) {
 	text, err := os.ReadFile(filepath.Join(dataDir, hookFile))
 	if err != nil || json.Unmarshal(text, &state) != nil {
-		return savedAlertDeliveryState{}, false
+		return deliveryState{}, false
 	}
 	return state, true
 }
 
-func (n *AlertNotifier) saveState(state savedAlertDeliveryState) error {
+func (n *AlertNotifier) saveState(state deliveryState) error {
 	state.Schema = 1
 	state.Waiting = n.retryQueue.takeSnapshot()
 	n.state.Store(&state)

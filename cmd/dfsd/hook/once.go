@@ -72,7 +72,7 @@ func (n *AlertNotifier) awaitPeerReceipts(ctx context.Context) []string {
 // notifyOnce is notify, unless another peer has a receipt for e. It adds the receipt to state if e has arrived either
 // way.
 func (n *AlertNotifier) notifyOnce(
-	ctx context.Context, e admin.Event, state *savedAlertDeliveryState, peerReceipts func() []string,
+	ctx context.Context, e admin.Event, state *deliveryState, peerReceipts func() []string,
 ) {
 	if !n.hasSharedReceiver() {
 		n.notify(ctx, e)

@@ -55,7 +55,7 @@ func deliverEventToHooks(t *testing.T, targets []string) {
 	for ahead, target := range targets {
 		h := New(peerconf.Config{Data: t.TempDir(), OnEvent: target}, slog.New(slog.DiscardHandler))
 		h.retryDelay = 0
-		h.state.Store(&savedAlertDeliveryState{})
+		h.state.Store(&deliveryState{})
 		h.fetchEvents = func(context.Context, uint64) (admin.Events, error) {
 			return admin.Events{Events: []admin.Event{{Number: 1, Kind: "peer away"}}}, nil
 		}

@@ -18,7 +18,7 @@ type adminAPIFacade struct {
 	*member.Membership
 	*member.MaintenanceService
 	*driveadmin.RebalanceAdminService
-	*backups.PlanAndRunRegistry
+	*backups.PlanRegistry
 	*member.BeaconService
 	*driveadmin.AdminAuditLogger
 	*driveadmin.EncryptionAdminService

@@ -149,7 +149,7 @@ type Node struct {
 	newcomers        *member.NewcomerExchange
 	epochs           *recovery.EpochManager
 	absences         *member.AbsenceTracker
-	identityUpdater  *member.IdentityAndRosterUpdater
+	identityUpdater  *member.IdentityUpdater
 	eventBroadcaster *events.ClusterBroadcaster
 
 	// The log and the state.

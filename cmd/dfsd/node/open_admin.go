@@ -62,7 +62,7 @@ func (n *Node) openAdmin() (err error) {
 		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.SnapshotAdminService,
 		Pinner:   n.CachePinService,
 		Rewrites: n.rewrites, Balancer: n.RebalanceAdminService, Holdings: n.Membership.Holdings, Absences: n.absences,
-		Repairs: n.repairs, Registry: n.PlanAndRunRegistry, Encrypter: n.EncryptionAdminService, Epochs: n.epochs,
+		Repairs: n.repairs, Registry: n.PlanRegistry, Encrypter: n.EncryptionAdminService, Epochs: n.epochs,
 		Started: &n.started,
 		Clocks:  &driveadmin.ClockSkewMonitor{Net: n.net, Now: n.cfg.Machine.Now},
 		Logins:  n.UserAccountExchange, RefreshHints: cyclicDependencyProxy{n}.refreshPresence,

@@ -46,7 +46,7 @@ func (n *Node) openJobs() {
 		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: n.foregroundActivity.Requests,
 	})
 
-	n.PlanAndRunRegistry = &backups.PlanAndRunRegistry{Self: n.id.ID(), Levels: n.store.Machine,
+	n.PlanRegistry = &backups.PlanRegistry{Self: n.id.ID(), Levels: n.store.Machine,
 		Facts:   n.store.ReadFacts,
 		Propose: n.store.Propose,
 		Member:  n.roster.Member, Serving: n.started.Load, Event: n.events.Add, Expected: n.expectedPeers,
@@ -54,7 +54,7 @@ func (n *Node) openJobs() {
 }
 
 func (n *Node) runJobs(ctx context.Context) error {
-	n.leader.jobs.Run(ctx, slices.Concat(n.PlanAndRunRegistry.Jobs(), n.repairs.Jobs(), n.rewrites.Jobs(),
+	n.leader.jobs.Run(ctx, slices.Concat(n.PlanRegistry.Jobs(), n.repairs.Jobs(), n.rewrites.Jobs(),
 		n.snapshotJobs())...)
 	return nil
 }

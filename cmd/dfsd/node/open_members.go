@@ -71,7 +71,7 @@ func (n *Node) openMembers(knownMembers []cluster.Member) (err error) {
 
 // openIdentityUpdater brings this peer's identity up to date.
 func (n *Node) openIdentityUpdater() error {
-	n.identityUpdater = &member.IdentityAndRosterUpdater{ID: n.id, Log: n.log, Data: n.data, Disk: n.state.Disk,
+	n.identityUpdater = &member.IdentityUpdater{ID: n.id, Log: n.log, Data: n.data, Disk: n.state.Disk,
 		State:  n.store.Client,
 		Roster: n.roster, Keys: n.keys, Events: n.events}
 	if err := n.identityUpdater.EncryptLocalData(); err != nil {

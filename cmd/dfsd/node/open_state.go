@@ -87,7 +87,7 @@ func (n *Node) tryOpenState(mayBeEmpty bool) error {
 
 	n.state.GateOnLog(group)
 	n.store = &drive.MetaStore{Log: n.log, Leaving: cyclicDependencyProxy{n}.leavingErr, Client: &statelog.Client{
-		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleasedLogIndexTracker{},
+		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleaseTracker{},
 		Applied: statelog.NewAppliedIndex(m.Applied(), group.ReadIndex, cyclicDependencyProxy{n}.recoveryAdvice,
 			n.net.ScaleTimeout),
 		CutOff: statelog.NewPartitionWriteGuard(cyclicDependencyProxy{n}.isCutOff),

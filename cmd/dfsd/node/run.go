@@ -47,7 +47,7 @@ func (n *Node) runToEnd(ctx context.Context) error {
 		err = nil // it was stopped while it waited for the others
 	}
 
-	var mismatch *datadir.ForeignOrMissingDataError
+	var mismatch *datadir.MismatchError
 	if err != nil && !errors.As(err, &mismatch) {
 		if missingDirErr := n.data.CheckInPlace(); missingDirErr != nil { // err only tells how the loss was noticed
 			n.log.Info("ended", "err", err)
@@ -206,7 +206,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 
 // failureReason returns what the others are told of an error that ends this peer. After other errors it is restarted.
 func (n *Node) failureReason(err error) state.AwayReason {
-	var mismatch *datadir.ForeignOrMissingDataError
+	var mismatch *datadir.MismatchError
 	switch {
 	case errors.As(err, &mismatch):
 		return state.DataMissing

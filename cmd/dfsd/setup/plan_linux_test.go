@@ -16,7 +16,7 @@ func configuredDesktop() machineState {
 		snapshotSchedule:  "weekly=9",
 		settings:          map[string]string{"vote": "spare", "on-event": "tell SECRET", "task-group": "3000"},
 		sharedFolderGroup: &sharedGroup{"home", 3000},
-		folders: map[string]folderOwnerAndAccess{"ann": {true, 1000, 1000, false}, sharedFolder: {true, 0, 3000, false},
+		folders: map[string]folderAccess{"ann": {true, 1000, 1000, false}, sharedFolder: {true, 0, 3000, false},
 			trashFolder: {isDir: true}, ".Trash/1000": {uid: 1000}},
 		backups: []admin.Backup{{Here: true, Repository: "/usb"}}}
 	s.checkMount = func(_, _ string) error { return nil }
@@ -50,11 +50,11 @@ func TestPlans(t *testing.T) {
 			"gpasswd -a bob home; install -d -m 700 -o bob -g 100 /dfs/bob; " +
 				"runuser -u bob -- mkdir -m 700 /dfs/.Trash/1001"},
 		"a taken trash": {func(s *machineState) {
-			s.folders[".Trash/1000"] = folderOwnerAndAccess{uid: 1001}
+			s.folders[".Trash/1000"] = folderAccess{uid: 1001}
 		}, flags{peopleQuestion: "ann"},
 			"install -d -m 700 -o ann -g 1000 /dfs/.Trash-1000"},
 		"a former member stays out": {func(s *machineState) { s.accounts[0].groups = nil }, nil, ""},
-		"a link is no folder": {func(s *machineState) { s.folders["ann"] = folderOwnerAndAccess{} },
+		"a link is no folder": {func(s *machineState) { s.folders["ann"] = folderAccess{} },
 			flags{peopleQuestion: "ann", ownersQuestion: yes}, ""},
 		"no folders with wrong numbers": {swapped, flags{peopleQuestion: "bob"}, ""},
 		"a map":                         {swapped, flags{mapQuestion: yes}, "dfsd config set map-user ann=20000"},
@@ -110,7 +110,7 @@ func TestPlansNameTheirCosts(t *testing.T) {
 	s := configuredDesktop()
 	d := &dialogue{out: &out, flagAnswers: map[*question]string{backupKeepQuestion: "3"},
 		usedFlags: map[*question]bool{}}
-	s.folders["ann"] = folderOwnerAndAccess{true, 1000, 1000, true}
+	s.folders["ann"] = folderAccess{true, 1000, 1000, true}
 
 	steps, err := newPlanner(d).plan(s)
 	d.showPlan(steps, true)

@@ -31,7 +31,7 @@ func TestALaterAccount(t *testing.T) {
 		"he has another one's number": {renumbered(true), ",,no", "[]", "needs an answer"},
 	} {
 		s := configuredDesktop()
-		s.folders["bob"] = folderOwnerAndAccess{isDir: true, uid: 1001}
+		s.folders["bob"] = folderAccess{isDir: true, uid: 1001}
 		if c.change != nil {
 			c.change(&s)
 		}

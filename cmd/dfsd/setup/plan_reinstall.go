@@ -60,7 +60,7 @@ func findOldDataDirs(mounts []mountinfo.Mount, extraDirs ...string) (dirs []stri
 
 // isPrivate reports whether only this user can write a directory. The settings in a data directory name commands.
 func isPrivate(info os.FileInfo) bool {
-	return info.IsDir() && int(newFolderOwnerAndAccess(info).uid) == os.Geteuid() && info.Mode()&0o022 == 0
+	return info.IsDir() && int(newFolderAccess(info).uid) == os.Geteuid() && info.Mode()&0o022 == 0
 }
 
 // isUntrustedDir reports whether another user could have made a private directory, or could replace it. Owners prove
@@ -75,7 +75,7 @@ func isUntrustedDir(mounts []mountinfo.Mount, data string) bool {
 		if err != nil {
 			return true
 		}
-		owner := int(newFolderOwnerAndAccess(info).uid)
+		owner := int(newFolderAccess(info).uid)
 		writableByOthers := info.Mode()&0o022 != 0 && info.Mode()&os.ModeSticky == 0
 		if writableByOthers || (owner != 0 && owner != os.Geteuid()) {
 			return true

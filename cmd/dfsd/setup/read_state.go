@@ -234,7 +234,7 @@ func (s *machineState) readFolders(ctx context.Context, client *admin.Client, id
 	for _, a := range s.accounts {
 		names = append(append(names, a.folder), a.trashFolders()...)
 	}
-	s.folders = map[string]folderOwnerAndAccess{}
+	s.folders = map[string]folderAccess{}
 	if err := s.statFolders(names); err != nil {
 		return err
 	}
@@ -255,7 +255,7 @@ func (s *machineState) readFolders(ctx context.Context, client *admin.Client, id
 func (s *machineState) statFolders(names []string) error {
 	for _, name := range names {
 		if info, err := os.Lstat(filepath.Join(s.mount, name)); err == nil {
-			s.folders[name] = newFolderOwnerAndAccess(info)
+			s.folders[name] = newFolderAccess(info)
 		} else if !errors.Is(err, fs.ErrNotExist) && !oserr.Is(err, syscall.ENOTDIR) {
 			return fault.WrapKind("setup", fault.Other, err)
 		}

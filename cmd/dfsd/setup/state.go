@@ -54,13 +54,13 @@ type machineState struct {
 	status            admin.Status
 	settings          map[string]string
 	logins            admin.Logins
-	unreservedIDs     []admin.Person                  // no account of this machine has their numbers
-	folders           map[string]folderOwnerAndAccess // those that setup would create
-	sharedFolderGroup *sharedGroup                    // nil: sharedFolder is not shared
-	snapshotSchedule  string                          // the schedule of the whole drive; "": none
-	backups           []admin.Backup                  // the schedules of the whole drive, of all peers
-	absentPeers       []admin.Removal                 // previews for the machines that should be on, and are away
-	taskNote          string                          // why tasks do not run here; only for the summary
+	unreservedIDs     []admin.Person          // no account of this machine has their numbers
+	folders           map[string]folderAccess // those that setup would create
+	sharedFolderGroup *sharedGroup            // nil: sharedFolder is not shared
+	snapshotSchedule  string                  // the schedule of the whole drive; "": none
+	backups           []admin.Backup          // the schedules of the whole drive, of all peers
+	absentPeers       []admin.Removal         // previews for the machines that should be on, and are away
+	taskNote          string                  // why tasks do not run here; only for the summary
 	// not nil: the drive lacks its voters, and only the status is known
 	recovery *admin.Recovery
 	// with recovery: another machine has recovered it, and a person must decide
@@ -81,7 +81,7 @@ func (a localAccount) trashFolders() []string {
 	return []string{fmt.Sprint(trashFolder, "/", a.uid), fmt.Sprint(trashFolder, "-", a.uid)}
 }
 
-type folderOwnerAndAccess struct {
+type folderAccess struct {
 	isDir           bool
 	uid, gid        uint32
 	worldSearchable bool // everybody may enter it

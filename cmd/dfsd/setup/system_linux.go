@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func newFolderOwnerAndAccess(info fs.FileInfo) folderOwnerAndAccess {
+func newFolderAccess(info fs.FileInfo) folderAccess {
 	st := info.Sys().(*syscall.Stat_t)
-	return folderOwnerAndAccess{info.IsDir(), st.Uid, st.Gid, info.IsDir() && info.Mode()&0o001 != 0}
+	return folderAccess{info.IsDir(), st.Uid, st.Gid, info.IsDir() && info.Mode()&0o001 != 0}
 }
 
 // discardInput drops the keys that were typed before a question appeared.

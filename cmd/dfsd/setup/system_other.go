@@ -9,7 +9,7 @@ import (
 
 // The command refuses other systems before it calls these.
 
-func newFolderOwnerAndAccess(fs.FileInfo) folderOwnerAndAccess { return folderOwnerAndAccess{} }
+func newFolderAccess(fs.FileInfo) folderAccess { return folderAccess{} }
 
 func discardInput(*os.File) {}
 

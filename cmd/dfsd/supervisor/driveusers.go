@@ -11,9 +11,9 @@ import (
 // sidecarStopTimeout is the time limit for the sidecar's end, before the daemon is told to end.
 const sidecarStopTimeout = 4500 * time.Millisecond
 
-// sidecarAndBackupRunner runs the processes of a supervisor that use the drive: the sidecar and backups. They end
+// driveClients runs the processes of a supervisor that use the drive: the sidecar and backups. They end
 // before the daemon.
-type sidecarAndBackupRunner struct {
+type driveClients struct {
 	supervisor *Supervisor
 
 	mu             sync.Mutex
@@ -23,7 +23,7 @@ type sidecarAndBackupRunner struct {
 }
 
 // start starts the processes, as soon as the earlier ones have ended.
-func (r *sidecarAndBackupRunner) start() {
+func (r *driveClients) start() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stoppedForGood {
@@ -52,7 +52,7 @@ func (r *sidecarAndBackupRunner) start() {
 }
 
 // end tells the processes to end, for good or until the next start. The channel is closed when they have.
-func (r *sidecarAndBackupRunner) end(forGood bool) <-chan struct{} {
+func (r *driveClients) end(forGood bool) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stoppedForGood = r.stoppedForGood || forGood

@@ -59,7 +59,7 @@ type Supervisor struct {
 	holder       *holder.Holder
 	reloader     *reloader
 	reloaded     bool // this program continues another one
-	driveUsers   *sidecarAndBackupRunner
+	driveUsers   *driveClients
 	stop         func()     // ends run
 	reloadMu     sync.Mutex // held during a request for a reload or a change of settings
 
@@ -125,7 +125,7 @@ func (s *Supervisor) run(parent context.Context) error {
 	daemonCtx, stopDaemon := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopDaemon()
 
-	driveUsers := &sidecarAndBackupRunner{supervisor: s}
+	driveUsers := &driveClients{supervisor: s}
 	s.driveUsers = driveUsers
 	s.stop = stop
 	driveUsers.start()

@@ -83,7 +83,7 @@ func (r *rawFS) remainingTTL(until time.Duration) time.Duration {
 
 // fillEntry fills the reply to a lookup. A name that does not exist has inode 0; the kernel then caches that the name
 // is absent.
-func (r *rawFS) fillEntry(request requestThreadAndTime, out *fuse.EntryOut, e *vfs.Entry) {
+func (r *rawFS) fillEntry(request requestStamp, out *fuse.EntryOut, e *vfs.Entry) {
 	out.NodeId = uint64(e.Inode.Ino)
 	// The kernel refuses new names in a directory that it has removed, for as long as a program is in it. With another
 	// generation it takes the restored directory for a new one.
@@ -105,7 +105,7 @@ func (r *rawFS) fillEntry(request requestThreadAndTime, out *fuse.EntryOut, e *v
 // until the next lease. Only then does the kernel enter the name, and the rest of a listing, with their full validity.
 func (r *rawFS) mayWaitForPages(ino meta.Ino) bool { return r.refs.count(ino) > 1 && r.fs.IsOpen(ino) }
 
-func (r *rawFS) fillAttrOut(request requestThreadAndTime, out *fuse.AttrOut, a *vfs.Attr) {
+func (r *rawFS) fillAttrOut(request requestStamp, out *fuse.AttrOut, a *vfs.Attr) {
 	r.fillAttr(&out.Attr, &a.Inode)
 	out.SetTimeout(r.attrValidity(request, &a.Inode, a.Until))
 }

@@ -34,7 +34,7 @@ const dyingPollInterval = 200 * time.Millisecond
 // requestCtx is the context of one request. It ends when the thread that made the request is dying, or before a
 // suspension (sleep_linux.go). It costs nothing until a caller waits for Done.
 type requestCtx struct {
-	requestThreadAndTime
+	requestStamp
 	raw    *rawFS
 	opcode uint32
 	actor  meta.Actor // with this machine's number
@@ -59,7 +59,7 @@ type waitingRequests struct {
 // newRequestCtx returns the context of a new request. The caller must end it, and must not read h.NodeId before.
 func (r *rawFS) newRequestCtx(h *fuse.InHeader) *requestCtx {
 	unaliasRoot(h)
-	return &requestCtx{requestThreadAndTime: requestThreadAndTime{h.Pid, time.Now()}, raw: r, opcode: h.Opcode,
+	return &requestCtx{requestStamp: requestStamp{h.Pid, time.Now()}, raw: r, opcode: h.Opcode,
 		actor: meta.ActorOf(h.Uid), node: meta.Ino(h.NodeId)}
 }
 

@@ -46,7 +46,7 @@ func (s *Server) intercept(req *requestBuffer) (reply []byte) {
 	body := []byte(nil)
 	err := error(unix.EAGAIN)
 	if step := s.echoRunner.ActiveStepOf(h.Pid); step != nil {
-		ctx := &requestCtx{raw: s.raw, requestThreadAndTime: requestThreadAndTime{h.Pid, time.Now()}}
+		ctx := &requestCtx{raw: s.raw, requestStamp: requestStamp{h.Pid, time.Now()}}
 		defer ctx.release()
 		step.Lock()
 		defer step.Unlock()

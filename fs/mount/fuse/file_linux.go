@@ -25,7 +25,7 @@ func (r *rawFS) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *f
 		return r.nameChangeStatus(ctx, err, nameInNode{in.NodeId, name})
 	}
 
-	r.fillEntry(ctx.requestThreadAndTime, &out.EntryOut, &entry)
+	r.fillEntry(ctx.requestStamp, &out.EntryOut, &entry)
 	r.fillOpen(&out.OpenOut, opened, mode, in.Flags)
 	return fuse.OK
 }
@@ -43,7 +43,7 @@ func (r *rawFS) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOu
 		return ctx.status(err)
 	}
 
-	r.fillEntry(ctx.requestThreadAndTime, &out.EntryOut, &entry)
+	r.fillEntry(ctx.requestStamp, &out.EntryOut, &entry)
 	r.fillOpen(&out.OpenOut, opened, mode, in.Flags)
 	return fuse.OK
 }

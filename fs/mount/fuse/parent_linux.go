@@ -28,7 +28,7 @@ type dirReplyTracker struct {
 }
 
 // noteReply notes a reply with the attributes, and reports whether the kernel may cache it.
-func (t *dirReplyTracker) noteReply(request requestThreadAndTime, now time.Time) bool {
+func (t *dirReplyTracker) noteReply(request requestStamp, now time.Time) bool {
 	if t.replies > 0 && t.thread != request.thread {
 		t.thread = 0
 	} else {

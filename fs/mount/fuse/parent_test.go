@@ -30,7 +30,7 @@ type parentModel struct {
 func (m *parentModel) getattr(thread uint32, pause func()) {
 	version := m.version
 	pause()
-	to := requestThreadAndTime{thread, m.now}
+	to := requestStamp{thread, m.now}
 	pause()
 	state := m.state
 	pause()

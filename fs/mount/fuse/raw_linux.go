@@ -90,7 +90,7 @@ func (r *rawFS) replyNewEntry(
 	if err != nil {
 		return r.nameChangeStatus(ctx, err, names...)
 	}
-	r.fillEntry(ctx.requestThreadAndTime, out, &e)
+	r.fillEntry(ctx.requestStamp, out, &e)
 	return fuse.OK
 }
 
@@ -138,7 +138,7 @@ func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, checke
 
 	faked := r.fakeInodeIfRacing(&e, h.Pid, ctx.began)
 	isLongName := r.tryLongName(entry, &e, changes, checker)
-	r.fillEntry(ctx.requestThreadAndTime, out, &e)
+	r.fillEntry(ctx.requestStamp, out, &e)
 	if isLongName && out.EntryTimeout() > 0 {
 		out.SetEntryTimeout(r.longNameTTL(e.Inode.Ino))
 	}
@@ -194,7 +194,7 @@ func (r *rawFS) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut
 	if err != nil {
 		return ctx.status(err)
 	}
-	r.fillAttrOut(ctx.requestThreadAndTime, out, &a)
+	r.fillAttrOut(ctx.requestStamp, out, &a)
 	return fuse.OK
 }
 
@@ -207,7 +207,7 @@ func (r *rawFS) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) f
 		return ctx.status(err)
 	}
 	r.fillStatx(out, &a.Inode)
-	out.SetTimeout(r.attrValidity(ctx.requestThreadAndTime, &a.Inode, a.Until))
+	out.SetTimeout(r.attrValidity(ctx.requestStamp, &a.Inode, a.Until))
 	return fuse.OK
 }
 
@@ -227,7 +227,7 @@ func (r *rawFS) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut
 
 	// An invalidation may overtake this reply, and the kernel would cache its attributes nevertheless.
 	a.Until = 0
-	r.fillAttrOut(ctx.requestThreadAndTime, out, &a)
+	r.fillAttrOut(ctx.requestStamp, out, &a)
 	return fuse.OK
 }
 

@@ -35,13 +35,13 @@ const (
 // kernelFileSizeTracker tracks the kernel's size of one file.
 type kernelFileSizeTracker struct {
 	phase       kernelSizeFreshness
-	lastRequest requestThreadAndTime // the request that the next one must follow
-	phaseStart  time.Time            // the begin of the phase
-	skippedAt   time.Time            // when a notify was last skipped
+	lastRequest requestStamp // the request that the next one must follow
+	phaseStart  time.Time    // the begin of the phase
+	skippedAt   time.Time    // when a notify was last skipped
 }
 
-// requestThreadAndTime describes the request that a reply answers.
-type requestThreadAndTime struct {
+// requestStamp describes the request that a reply answers.
+type requestStamp struct {
 	thread uint32 // 0 if unknown
 	began  time.Time
 }
@@ -52,7 +52,7 @@ func (t *kernelFileSizeTracker) notifyBegins() { t.phase = sizeNotifying }
 func (t *kernelFileSizeTracker) notifyEnded(now time.Time) {
 	if t.phase != sizeSettled {
 		t.phase = sizeNotified
-		t.lastRequest = requestThreadAndTime{}
+		t.lastRequest = requestStamp{}
 		t.phaseStart = now
 	}
 }
@@ -67,7 +67,7 @@ func (t *kernelFileSizeTracker) mustSkipNotify(now time.Time) bool {
 }
 
 // noteReply notes a reply with the current size, and reports whether the kernel may cache it.
-func (t *kernelFileSizeTracker) noteReply(request requestThreadAndTime, now time.Time) bool {
+func (t *kernelFileSizeTracker) noteReply(request requestStamp, now time.Time) bool {
 	if t.phase >= sizeNotified {
 		follows := request.began.Sub(t.phaseStart) >= settleTime ||
 			(request.thread != 0 && request.thread == t.lastRequest.thread && request.began.After(t.lastRequest.began))
@@ -108,7 +108,7 @@ func (r *kernelRefs) markSizeSettled(ino meta.Ino) {
 }
 
 // attrValidity is like remaining, for the attributes in a reply. It returns 0 while the file is unsettled.
-func (r *rawFS) attrValidity(request requestThreadAndTime, st *meta.Inode, until time.Duration) time.Duration {
+func (r *rawFS) attrValidity(request requestStamp, st *meta.Inode, until time.Duration) time.Duration {
 	left := r.remainingTTL(until)
 	if st.Type == meta.Dir {
 		r.hideLongNames(st)

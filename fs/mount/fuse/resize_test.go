@@ -26,7 +26,7 @@ func TestSizeSettles(t *testing.T) {
 		zero := time.Unix(1000, 0)
 		var tracker kernelFileSizeTracker
 		tracker.notifyBegins()
-		if tracker.mustSkipNotify(zero) || tracker.noteReply(requestThreadAndTime{7, zero}, zero) {
+		if tracker.mustSkipNotify(zero) || tracker.noteReply(requestStamp{7, zero}, zero) {
 			t.Errorf("%s: during the notify, another one is skipped or a reply is cached", name)
 		}
 		tracker.notifyEnded(zero)
@@ -34,7 +34,7 @@ func TestSizeSettles(t *testing.T) {
 		for i, r := range requests {
 			now := zero.Add(r.at)
 			last := i == len(requests)-1
-			if cached := tracker.noteReply(requestThreadAndTime{r.thread, now}, now); cached != last {
+			if cached := tracker.noteReply(requestStamp{r.thread, now}, now); cached != last {
 				t.Errorf("%s: reply %d is cached: %v", name, i, cached)
 			}
 			if skipped := tracker.mustSkipNotify(now); skipped == last {
@@ -49,10 +49,10 @@ func TestReplyFromBeforeASkippedNotifyIsNotCached(t *testing.T) {
 	var tracker kernelFileSizeTracker
 	tracker.notifyBegins()
 	tracker.notifyEnded(at(10))
-	tracker.noteReply(requestThreadAndTime{7, at(20)}, at(20))
+	tracker.noteReply(requestStamp{7, at(20)}, at(20))
 	tracker.mustSkipNotify(at(22))
-	if !tracker.noteReply(requestThreadAndTime{7, at(23)}, at(23)) ||
-		tracker.noteReply(requestThreadAndTime{8, at(21)}, at(24)) {
+	if !tracker.noteReply(requestStamp{7, at(23)}, at(23)) ||
+		tracker.noteReply(requestStamp{8, at(21)}, at(24)) {
 		t.Errorf("%+v", tracker)
 	}
 }

@@ -55,7 +55,7 @@ func (s *rootSquashFS) newAccessChecker(h *fuse.InHeader) *accessChecker {
 	}
 
 	checker := &accessChecker{fs: s.fs,
-		ctx: &requestCtx{raw: s.rawFS, requestThreadAndTime: requestThreadAndTime{thread: h.Pid}}}
+		ctx: &requestCtx{raw: s.rawFS, requestStamp: requestStamp{thread: h.Pid}}}
 	if h.Uid == 0 {
 		// root could have chosen any group
 		h.Uid = nobody

@@ -63,7 +63,7 @@ func (set *fenceSet) restoreFromLedger(l *ledger.Ledger) {
 		}
 
 		byHandle[e.ID] = &lostLockFence{handle: Handle(e.ID), ino: meta.Ino(e.Ino), lockerPID: e.PID, record: r,
-			lockHeldUntil: logIndexAndTime{e.Count, meta.Time(e.End)}, facts: map[fenceLedgerFactKey]fenceLedgerFact{}}
+			lockHeldUntil: logPosition{e.Count, meta.Time(e.End)}, facts: map[fenceLedgerFactKey]fenceLedgerFact{}}
 		set.activeFences = append(set.activeFences, byHandle[e.ID])
 		set.inUse.Store(true)
 	}

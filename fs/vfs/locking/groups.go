@@ -20,16 +20,16 @@ type lockOrWriteUse struct {
 	usersGone  bool // its handles have ended, or it has no lock and its processes have ended; so none is hidden
 }
 
-// inodeOrProcessKey is an inode or a process.
-type inodeOrProcessKey struct {
+// groupMember is an inode or a process.
+type groupMember struct {
 	ino     meta.Ino
 	process uint32
 }
 
 // disjointSets has disjoint sets. It maps each member to another of its set, except for the set's representative.
-type disjointSets map[inodeOrProcessKey]inodeOrProcessKey
+type disjointSets map[groupMember]groupMember
 
-func (s disjointSets) find(m inodeOrProcessKey) inodeOrProcessKey {
+func (s disjointSets) find(m groupMember) groupMember {
 	next, found := s[m]
 	if !found {
 		return m
@@ -38,7 +38,7 @@ func (s disjointSets) find(m inodeOrProcessKey) inodeOrProcessKey {
 	return s[m]
 }
 
-func (s disjointSets) join(a, b inodeOrProcessKey) {
+func (s disjointSets) join(a, b groupMember) {
 	if a, b := s.find(a), s.find(b); a != b {
 		s[a] = b
 	}
@@ -53,16 +53,16 @@ func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks
 		return [][]meta.FileLocks{attempt.Files}, nil
 	}
 
-	filesBySet := map[inodeOrProcessKey][]meta.FileLocks{}
-	locked := map[inodeOrProcessKey]bool{}
+	filesBySet := map[groupMember][]meta.FileLocks{}
+	locked := map[groupMember]bool{}
 	for _, u := range uses {
 		if u.holdsLocks {
-			locked[sets.find(inodeOrProcessKey{ino: u.ino})] = true
+			locked[sets.find(groupMember{ino: u.ino})] = true
 		}
 	}
 
 	for _, file := range attempt.Files {
-		if set := sets.find(inodeOrProcessKey{ino: file.Ino}); locked[set] {
+		if set := sets.find(groupMember{ino: file.Ino}); locked[set] {
 			filesBySet[set] = append(filesBySet[set], file)
 		} else {
 			unprotected = append(unprotected, file)
@@ -123,7 +123,7 @@ func (s disjointSets) joinByProcess(uses []lockOrWriteUse) bool {
 		for _, thread := range u.threads {
 			for _, process := range lineages[thread] {
 				if holders[process] {
-					s.join(inodeOrProcessKey{ino: u.ino}, inodeOrProcessKey{process: process})
+					s.join(groupMember{ino: u.ino}, groupMember{process: process})
 				}
 			}
 		}
@@ -140,14 +140,14 @@ func (m *Manager) joinByDirectory(sets disjointSets, uses []lockOrWriteUse) bool
 		}
 		for _, dir := range append(dirs, u.dirs...) {
 			if dir != 0 {
-				sets.join(inodeOrProcessKey{ino: u.ino}, inodeOrProcessKey{ino: dir})
+				sets.join(groupMember{ino: u.ino}, groupMember{ino: dir})
 			}
 		}
 	}
 
 	for _, database := range m.mappedDatabases() { // others may have moved some of its files
 		for _, ino := range database[1:] {
-			sets.join(inodeOrProcessKey{ino: ino}, inodeOrProcessKey{ino: database[0]})
+			sets.join(groupMember{ino: ino}, groupMember{ino: database[0]})
 		}
 	}
 	return true

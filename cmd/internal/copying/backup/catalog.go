@@ -24,7 +24,7 @@ type resticSnapshot struct {
 	Hostname string
 	Paths    []string
 	Tags     []string
-	Size     *fileAndByteTotals `json:"summary"` // since restic 0.17; otherwise nil until it is measured
+	Size     *fileTotals `json:"summary"` // since restic 0.17; otherwise nil until it is measured
 
 	source string // see readSources
 }

@@ -60,7 +60,7 @@ func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
 
 		got, err := r.chooseRun(t.Context(), runs, func(s *resticSnapshot) {
 			measured++
-			s.Size = (&fileAndByteTotals{Files: 20})
+			s.Size = (&fileTotals{Files: 20})
 			if s.ID < want {
 				s.Size.Files = 10
 			}

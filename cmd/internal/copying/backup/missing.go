@@ -15,7 +15,7 @@ import (
 
 // filesNeedingRestore is the part of a run that a directory lacks, has in another version, or cannot read.
 type filesNeedingRestore struct {
-	fileAndByteTotals
+	fileTotals
 	paths    []string // as restic lists them; a folder stands for all that it contains
 	examples []string // the first files
 }

@@ -109,11 +109,11 @@ func Restore(ctx context.Context, job RestoreJob) (doc RestoreResult, err error)
 		return doc, err
 	}
 
-	sum := cmp.Or(snapshot.Size, &fileAndByteTotals{})
+	sum := cmp.Or(snapshot.Size, &fileTotals{})
 	if job.MissingFrom == "" {
 		err = r.restore(ctx, restic, snapshot)
 	} else if err = r.restoreMissing(ctx, restic, snapshot); err == nil {
-		sum = &r.missingFiles.fileAndByteTotals
+		sum = &r.missingFiles.fileTotals
 	}
 
 	return RestoreResult{Schema: admin.Schema, Path: admin.Path(job.Dir), Snapshot: snapshot.ID, Taken: snapshot.Time,

@@ -21,13 +21,13 @@ const (
 	typedIDMin = 4               // characters, so that the number of a line is not taken for an id
 )
 
-// fileAndByteTotals is the count and the size of the regular files in a run.
-type fileAndByteTotals struct {
+// fileTotals is the count and the size of the regular files in a run.
+type fileTotals struct {
 	Files int64 `json:"total_files_processed"`
 	Bytes int64 `json:"total_bytes_processed"`
 }
 
-func (t *fileAndByteTotals) String() string {
+func (t *fileTotals) String() string {
 	if t == nil {
 		return "unknown size"
 	}
@@ -35,7 +35,7 @@ func (t *fileAndByteTotals) String() string {
 }
 
 // isAtMostHalfOf reports whether t is known to have at most half of the files of an earlier run.
-func (t *fileAndByteTotals) isAtMostHalfOf(earlier *fileAndByteTotals) bool {
+func (t *fileTotals) isAtMostHalfOf(earlier *fileTotals) bool {
 	return t != nil && earlier != nil && earlier.Files > 0 && t.Files <= earlier.Files/2
 }
 
@@ -67,7 +67,7 @@ func (r *resticRunner) list(ctx context.Context, visit func(resticEntry), id str
 
 // measure sets the size of a run. That of a damaged run stays unknown, because the damage must not stop a restore.
 func (r *resticRunner) measure(ctx context.Context, s *resticSnapshot) {
-	var sum fileAndByteTotals
+	var sum fileTotals
 	count := func(e resticEntry) {
 		if e.Type == "file" {
 			sum.Files++

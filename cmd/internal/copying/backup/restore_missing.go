@@ -76,7 +76,7 @@ func (r *restoreRun) planMissing(
 	}
 
 	r.Note(fmt.Sprintf("The backup of %s has %s, that the drive lacks, has in another version, or cannot read:",
-		takenText, &r.missingFiles.fileAndByteTotals))
+		takenText, &r.missingFiles.fileTotals))
 	for _, name := range r.missingFiles.examples {
 		r.Note("  " + cli.Printable(filepath.Join(top, name)))
 	}

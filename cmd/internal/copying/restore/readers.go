@@ -105,7 +105,7 @@ func (a fileAttrs) withoutModeBits(bits uint32) fileAttrs {
 
 // exposureOf returns the exposure that e has in a directory. In the drive, the directories above the mount point do not
 // count, because other machines have other ones.
-func (c *copier) exposureOf(e dirEntry, parent *openDir) (exposure acl.FileAndAncestorPerms, err error) {
+func (c *copier) exposureOf(e dirEntry, parent *openDir) (exposure acl.PathPerms, err error) {
 	exposure.File, err = permsOf(e)
 	if err != nil || runtime.GOOS != "linux" { // see permsOf
 		return exposure, e.wrapError(err)

@@ -132,7 +132,7 @@ func (pr *pageRequest) list() error {
 // readPage fills a listing with at most limit names behind ?after.
 func (pr *pageRequest) readPage(dir *os.Root, listing *dirListing, limit int) error {
 	after := naturalNameSortKey(pr.query("after"))
-	view := listingFilterAndOrder{pr.query("find"), sortOrder(pr.query("sort")),
+	view := listingQuery{pr.query("find"), sortOrder(pr.query("sort")),
 		RequestAccessScope{History: pr.History, Dashboard: pr.Dashboard}}
 	sorted, err := pr.windows.windowAfter(pr.r.Context(), dir, view, after, pr.sortLimit)
 	if err != nil {

@@ -62,14 +62,14 @@ func (o sortOrder) key(e dirEntry) naturalNameSortKey {
 	return byName[:1] + naturalNameSortKey(binary.BigEndian.AppendUint64(nil, key)) + byName[1:]
 }
 
-// listingFilterAndOrder selects and sorts the names of a directory.
-type listingFilterAndOrder struct {
+// listingQuery selects and sorts the names of a directory.
+type listingQuery struct {
 	searchText string
 	order      sortOrder
 	scope      RequestAccessScope // only the fields that hide names
 }
 
-func (o listingFilterAndOrder) key(parent *os.Root, name string, dir bool) naturalNameSortKey {
+func (o listingQuery) key(parent *os.Root, name string, dir bool) naturalNameSortKey {
 	if o.order.isByName() {
 		return nameKey(name, dir)
 	}
@@ -87,7 +87,7 @@ const sortedMax = 20_000
 // sortedListingWindow is a run of the sorted names in a directory that match a text.
 type sortedListingWindow struct {
 	dirInfo    os.FileInfo // before it was read
-	view       listingFilterAndOrder
+	view       listingQuery
 	after      naturalNameSortKey
 	keys       []naturalNameSortKey // the first ones behind after
 	hasMore    bool                 // others follow
@@ -98,7 +98,7 @@ type sortedListingWindow struct {
 
 // readWindow reads a whole directory, and keeps the first names of a view that sort behind after.
 func readWindow(
-	ctx context.Context, root *os.Root, view listingFilterAndOrder, after naturalNameSortKey, limit int,
+	ctx context.Context, root *os.Root, view listingQuery, after naturalNameSortKey, limit int,
 ) (*sortedListingWindow, error) {
 	w := &sortedListingWindow{view: view, after: after}
 	matches := newMatcher(view.searchText)
@@ -158,7 +158,7 @@ type listingWindowCache struct {
 
 // windowAfter returns a window that has the page behind after.
 func (c *listingWindowCache) windowAfter(
-	ctx context.Context, root *os.Root, view listingFilterAndOrder, after naturalNameSortKey, limit int,
+	ctx context.Context, root *os.Root, view listingQuery, after naturalNameSortKey, limit int,
 ) (*sortedListingWindow, error) {
 	dir, err := root.Stat(".")
 	if err != nil {
@@ -183,7 +183,7 @@ func (c *listingWindowCache) windowAfter(
 }
 
 func (c *listingWindowCache) find(
-	dir os.FileInfo, v listingFilterAndOrder, after naturalNameSortKey,
+	dir os.FileInfo, v listingQuery, after naturalNameSortKey,
 ) *sortedListingWindow {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -32,7 +32,7 @@ var errLimit = statusError{http.StatusRequestEntityTooLarge,
 // changes the count in the credential store, so that is read once.
 type uploadLinkQuotas struct{ byHash sync.Map }
 
-func (q *uploadLinkQuotas) usedBytes(link access.LoginOrShareLink) *atomic.Int64 {
+func (q *uploadLinkQuotas) usedBytes(link access.Credential) *atomic.Int64 {
 	counter := new(atomic.Int64)
 	counter.Store(link.Used)
 	used, _ := q.byHash.LoadOrStore(link.Hash, counter)

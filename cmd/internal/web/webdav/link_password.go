@@ -38,7 +38,7 @@ type linkPasswordChecker struct {
 
 // forLink returns the authenticator of a link, which is among credentials.
 func (l *linkAuthenticators) forLink(
-	link access.LoginOrShareLink, credentials access.LoginsAndShareLinks,
+	link access.Credential, credentials access.Credentials,
 ) *linkPasswordChecker {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -47,7 +47,7 @@ func (l *linkAuthenticators) forLink(
 	}
 	if l.byHash[link.Hash] == nil {
 		maps.DeleteFunc(l.byHash, func(hash string, _ *linkPasswordChecker) bool {
-			return !slices.ContainsFunc(credentials, func(r access.LoginOrShareLink) bool { return r.Hash == hash })
+			return !slices.ContainsFunc(credentials, func(r access.Credential) bool { return r.Hash == hash })
 		})
 		l.byHash[link.Hash] = &linkPasswordChecker{newLockedAuthenticator(), make(chan struct{}, 1)}
 	}
@@ -56,7 +56,7 @@ func (l *linkAuthenticators) forLink(
 
 // requirePassword returns nil only if the visitor of a protected link has given its password. Programs send it with
 // each request. Browsers send it once from a form, and get a cookie.
-func (q *request) requirePassword(auth *linkPasswordChecker, link access.LoginOrShareLink, secret string) error {
+func (q *request) requirePassword(auth *linkPasswordChecker, link access.Credential, secret string) error {
 	try := func(password string) error { return q.tryPassword(auth, link, secret, strings.TrimSpace(password)) }
 	if q.r.Method == http.MethodPost && q.r.Header.Get("Content-Type") == "application/x-www-form-urlencoded" &&
 		crossOriginGuard.Check(q.r) == nil {
@@ -89,7 +89,7 @@ func (q *request) requirePassword(auth *linkPasswordChecker, link access.LoginOr
 	return q.challenge("dfs link " + link.Name)
 }
 
-func (q *request) tryPassword(auth *linkPasswordChecker, link access.LoginOrShareLink, secret, password string) error {
+func (q *request) tryPassword(auth *linkPasswordChecker, link access.Credential, secret, password string) error {
 	if password == "" {
 		return errWrongPassword
 	}

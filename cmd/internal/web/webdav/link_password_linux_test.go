@@ -20,9 +20,9 @@ const (
 )
 
 func (f *fixture) addProtectedLink(kind access.GrantKind, name string) string {
-	_, secret, err := f.credentials().AddLink(access.LoginOrShareLink{Kind: kind, Path: admin.Path(f.path(name)),
+	_, secret, err := f.credentials().AddLink(access.Credential{Kind: kind, Path: admin.Path(f.path(name)),
 		Account: access.CurrentAccount(),
-		Until:   f.now.Add(time.Hour), Limit: 1 << 20}, access.LoginOrShareLink{}, linkPassword, f.now)
+		Until:   f.now.Add(time.Hour), Limit: 1 << 20}, access.Credential{}, linkPassword, f.now)
 	f.must(err)
 	return access.LinkPath(secret)
 }

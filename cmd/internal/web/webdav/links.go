@@ -33,7 +33,7 @@ type userShareLinkStore struct{ q *request }
 
 var _ filepage.LinkStore = userShareLinkStore{}
 
-func (l userShareLinkStore) owns(r access.LoginOrShareLink) bool {
+func (l userShareLinkStore) owns(r access.Credential) bool {
 	return r.Kind.IsLink() && r.Maker == l.q.credential.Name
 }
 
@@ -47,7 +47,7 @@ func (l userShareLinkStore) withCredentials(fn func(*access.CredentialStore) err
 }
 
 // LinkTo sets the kind and the object of a link to an open file or folder. It checks the calling goroutine's rights.
-func LinkTo(link *access.LoginOrShareLink, f *os.File, upload bool) (err error) {
+func LinkTo(link *access.Credential, f *os.File, upload bool) (err error) {
 	link.Kind, err = linkKind(f, upload)
 	if err == nil {
 		link.Object, err = identityOf(f)
@@ -82,7 +82,7 @@ func (l userShareLinkStore) Add(
 			access.PasswordMax))
 	}
 
-	credential := access.LoginOrShareLink{Path: admin.Path(path.Join(q.opts.Path, q.servedPath(name))),
+	credential := access.Credential{Path: admin.Path(path.Join(q.opts.Path, q.servedPath(name))),
 		Account: q.credential.Account,
 		Until:   until.UTC()}
 	if q.isOwner() {
@@ -111,7 +111,7 @@ func (l userShareLinkStore) Add(
 }
 
 // isUsable reports whether a link may still open something. That of a folder does if the folder moves back.
-func (l userShareLinkStore) isUsable(r access.LoginOrShareLink) bool {
+func (l userShareLinkStore) isUsable(r access.Credential) bool {
 	q := l.q
 	return !r.HasEnded(q.opts.Now()) &&
 		(r.Kind != access.File || !IsObjectGone(q.root, path.Join(q.opts.Path, q.rootDir), r))
@@ -132,9 +132,9 @@ func (l userShareLinkStore) List() (links []filepage.ShareLink, err error) {
 }
 
 func (l userShareLinkStore) Remove(id string) error {
-	var removed access.LoginsAndShareLinks
+	var removed access.Credentials
 	err := l.withCredentials(func(t *access.CredentialStore) (err error) {
-		removed, err = t.Remove(func(r access.LoginOrShareLink) bool { return l.owns(r) && r.Name == id })
+		removed, err = t.Remove(func(r access.Credential) bool { return l.owns(r) && r.Name == id })
 		return err
 	})
 	if err == nil && len(removed) == 0 {

@@ -34,7 +34,7 @@ func (f *fixture) credentials() *access.CredentialStore {
 
 // addLogin adds a login, and returns its header.
 func (f *fixture) addLogin(kind access.GrantKind, name, dir, account string) string {
-	password, err := f.credentials().AddLogin(access.LoginOrShareLink{Kind: kind, Name: name,
+	password, err := f.credentials().AddLogin(access.Credential{Kind: kind, Name: name,
 		Path: admin.Path(f.path(dir)), Account: cmp.Or(account, access.CurrentAccount())})
 	f.must(err)
 	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(strings.ToUpper(name)+":"+password))
@@ -42,9 +42,9 @@ func (f *fixture) addLogin(kind access.GrantKind, name, dir, account string) str
 
 // addLink adds a link for an hour, and returns its path.
 func (f *fixture) addLink(kind access.GrantKind, name string, limit int64) string {
-	_, secret, err := f.credentials().AddLink(access.LoginOrShareLink{Kind: kind, Path: admin.Path(f.path(name)),
+	_, secret, err := f.credentials().AddLink(access.Credential{Kind: kind, Path: admin.Path(f.path(name)),
 		Account: access.CurrentAccount(),
-		Until:   f.now.Add(time.Hour), Limit: limit}, access.LoginOrShareLink{}, "", f.now)
+		Until:   f.now.Add(time.Hour), Limit: limit}, access.Credential{}, "", f.now)
 	f.must(err)
 	return access.LinkPath(secret)
 }
@@ -104,7 +104,7 @@ func TestAnUploadLinkKeepsToItsLimit(t *testing.T) {
 	f.request(413, put+"d", "")
 
 	f.requestWithBody(404, "PUT "+f.addLink(access.Upload, ".", 1<<20)+"late", bodyThenCall("x", func() {
-		_, err := f.credentials().Remove(func(access.LoginOrShareLink) bool { return true })
+		_, err := f.credentials().Remove(func(access.Credential) bool { return true })
 		f.must(err)
 	}))
 	f.expectTree("a (2).txt", "a (3).txt", "a.txt", "c")
@@ -166,7 +166,7 @@ func TestRowsOpenNothingElse(t *testing.T) {
 	f.must(os.WriteFile(filepath.Join(f.opts.Table.Dir, "access.json"), []byte("{"), 0o600))
 	f.request(503, "GET /", "", ann)
 	f.request(200, "GET /", "")
-	if _, err := f.credentials().AddLogin(access.LoginOrShareLink{}); err == nil {
+	if _, err := f.credentials().AddLogin(access.Credential{}); err == nil {
 		t.Error("a damaged table was overwritten")
 	}
 }
@@ -215,7 +215,7 @@ func TestConcurrentRequestsKeepTheirAccounts(t *testing.T) {
 func TestTheSweepHasTheRightsOfTheAccount(t *testing.T) {
 	f := newMultiUserFixture(t)
 	q := &request{Server: f.Server,
-		authenticatedClient: authenticatedClient{credential: access.LoginOrShareLink{Kind: access.Writer,
+		authenticatedClient: authenticatedClient{credential: access.Credential{Kind: access.Writer,
 			Account: "1:1"},
 			rootDir: "."}}
 	staged, _, err := q.newStagedName("a")

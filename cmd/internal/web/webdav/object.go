@@ -46,7 +46,7 @@ func (q *request) checkObject() error {
 }
 
 // IsObjectGone reports whether a link has certainly lost its object. root is the open directory dir.
-func IsObjectGone(root *os.Root, dir string, link access.LoginOrShareLink) bool {
+func IsObjectGone(root *os.Root, dir string, link access.Credential) bool {
 	name, inside := link.NameWithin(dir)
 	if !inside || link.Object == "" || !hasIdentities(root) {
 		return false
@@ -65,7 +65,7 @@ func hasIdentities(root *os.Root) bool {
 // again.
 func (s *Server) bindLinksToObjects() {
 	unboundLinks, _ := s.opts.Table.Grants()
-	unboundLinks = unboundLinks.Where(func(r access.LoginOrShareLink) bool {
+	unboundLinks = unboundLinks.Where(func(r access.Credential) bool {
 		return r.Kind.IsLink() && r.Object == "" && !r.HasEnded(s.opts.Now())
 	})
 	if len(unboundLinks) == 0 {

@@ -15,7 +15,7 @@ import (
 
 // authenticatedClient is the sender of a request. The zero value has given the server's own password.
 type authenticatedClient struct {
-	credential access.LoginOrShareLink
+	credential access.Credential
 	account    *access.UnixAccount
 	urlPrefix  string      // of a link's URLs, without the last slash
 	rootDir    string      // the visitor's root, below the served directory
@@ -75,7 +75,7 @@ func (q *request) identifyClient() error {
 
 // useCredential makes a login or link the visitor. Its account is looked up each time, so that a change of its groups
 // counts at once.
-func (q *request) useCredential(credential access.LoginOrShareLink) (err error) {
+func (q *request) useCredential(credential access.Credential) (err error) {
 	dir, inside := credential.NameWithin(q.opts.Path)
 	if !inside {
 		return statusError{http.StatusForbidden, "the server now serves another directory"}

@@ -41,8 +41,8 @@ const (
 	FileCostMin  = 4 << 10 // so that the limit also bounds the number of files
 )
 
-// LoginOrShareLink is a login or a link.
-type LoginOrShareLink struct {
+// Credential is a login or a link.
+type Credential struct {
 	Kind    GrantKind  `json:"kind"`
 	Name    string     `json:"name"`             // of a link: its id
 	Hash    string     `json:"hash,omitempty"`   // fast, because secrets are random and long; but see password.go
@@ -56,39 +56,39 @@ type LoginOrShareLink struct {
 }
 
 // HasEnded reports whether l is a link whose time is over.
-func (l LoginOrShareLink) HasEnded(now time.Time) bool {
+func (l Credential) HasEnded(now time.Time) bool {
 	return l.Kind.IsLink() && !now.Before(l.Until)
 }
 
 // NameWithin returns the name of l's path within a directory, if it lies there.
-func (l LoginOrShareLink) NameWithin(dir string) (name string, ok bool) {
+func (l Credential) NameWithin(dir string) (name string, ok bool) {
 	name, err := filepath.Rel(dir, string(l.Path))
 	return name, err == nil && filepath.IsLocal(name)
 }
 
-// LoginsAndShareLinks are the logins and links of a server.
-type LoginsAndShareLinks []LoginOrShareLink
+// Credentials are the logins and links of a server.
+type Credentials []Credential
 
 // FindLogin returns the login with this name and password. Phones capitalise names, so the case of the name is ignored.
-func (l LoginsAndShareLinks) FindLogin(name, password string) (LoginOrShareLink, bool) {
+func (l Credentials) FindLogin(name, password string) (Credential, bool) {
 	login, ok := l.findBySecret(password)
 	return login, ok && login.Kind.IsLogin() && strings.EqualFold(login.Name, name)
 }
 
 // FindLink returns the link with this secret, even if it has ended or is IsProtected.
-func (l LoginsAndShareLinks) FindLink(secret string) (LoginOrShareLink, bool) {
+func (l Credentials) FindLink(secret string) (Credential, bool) {
 	link, ok := l.findBySecret(secret)
 	return link, ok && link.Kind.IsLink()
 }
 
-func (l LoginsAndShareLinks) findBySecret(secret string) (LoginOrShareLink, bool) {
+func (l Credentials) findBySecret(secret string) (Credential, bool) {
 	sum := []byte(hashSecret(secret))
 	for _, grant := range l {
 		if secretHash, _, _ := strings.Cut(grant.Hash, ":"); subtle.ConstantTimeCompare(sum, []byte(secretHash)) == 1 {
 			return grant, true
 		}
 	}
-	return LoginOrShareLink{}, false
+	return Credential{}, false
 }
 
 func hashSecret(secret string) string {

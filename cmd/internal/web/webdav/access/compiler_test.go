@@ -12,7 +12,7 @@ func TestPasswordsOfAllCompilersOpenTheirLinks(t *testing.T) {
 		t.Errorf("%+q, want %+q", got, want)
 	}
 	earlier, err := hashWithPassword("secret", "salt", norm.NFC.String(want))
-	if err != nil || !(LoginOrShareLink{Hash: earlier}).MatchesPassword("secret", typed) {
+	if err != nil || !(Credential{Hash: earlier}).MatchesPassword("secret", typed) {
 		t.Errorf("the link of an earlier release stays closed: %v", err)
 	}
 }

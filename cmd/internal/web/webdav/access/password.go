@@ -59,10 +59,10 @@ func linkHash(secret, password string) (string, error) {
 }
 
 // IsProtected reports whether l is a link with a password.
-func (l LoginOrShareLink) IsProtected() bool { return strings.Contains(l.Hash, ":") }
+func (l Credential) IsProtected() bool { return strings.Contains(l.Hash, ":") }
 
 // MatchesPassword checks the password of a protected link. It is slow.
-func (l LoginOrShareLink) MatchesPassword(secret, password string) bool {
+func (l Credential) MatchesPassword(secret, password string) bool {
 	matches := func(spelling string) bool {
 		sum, err := hashWithPassword(secret, strings.Split(l.Hash, ":")[1], spelling)
 		return err == nil && hmac.Equal([]byte(sum), []byte(l.Hash))
@@ -74,7 +74,7 @@ func (l LoginOrShareLink) MatchesPassword(secret, password string) bool {
 
 // Ticket returns the proof that a visitor has given the password of a protected link. Visitors do not know the salt, so
 // they cannot test passwords by making tickets.
-func (l LoginOrShareLink) Ticket(secret string) string {
+func (l Credential) Ticket(secret string) string {
 	mac := hmac.New(sha256.New, []byte(l.Hash))
 	mac.Write([]byte(secret))
 	return hex.EncodeToString(mac.Sum(nil))

@@ -33,19 +33,19 @@ type CredentialStore struct {
 }
 
 type credentialFileJSON struct {
-	Schema int                 `json:"schema"`
-	Rows   LoginsAndShareLinks `json:"rows"`
+	Schema int         `json:"schema"`
+	Rows   Credentials `json:"rows"`
 }
 
 // cachedCredentialFile is one version of the file.
 type cachedCredentialFile struct {
-	grants LoginsAndShareLinks
+	grants Credentials
 	info   fs.FileInfo
 	file   *os.File // stays open, so that no later version gets its inode number
 }
 
 // Grants returns the present grants, which the caller must not change. A nil CredentialStore has none.
-func (s *CredentialStore) Grants() (LoginsAndShareLinks, error) {
+func (s *CredentialStore) Grants() (Credentials, error) {
 	if s == nil {
 		return nil, nil
 	}
@@ -91,7 +91,7 @@ func readCredentialFile(name string) (*cachedCredentialFile, error) {
 }
 
 // update changes the grants durably.
-func (s *CredentialStore) update(change func(LoginsAndShareLinks) (LoginsAndShareLinks, error)) error {
+func (s *CredentialStore) update(change func(Credentials) (Credentials, error)) error {
 	ctx, cancel := context.WithTimeout(context.Background(), lockTimeout)
 	defer cancel()
 	lock, err := pidlock.TakeWithin(ctx, filepath.Join(s.Dir, "access.lock"))
@@ -116,10 +116,10 @@ func (s *CredentialStore) update(change func(LoginsAndShareLinks) (LoginsAndShar
 }
 
 // AddLogin stores a login, and returns its new password.
-func (s *CredentialStore) AddLogin(login LoginOrShareLink) (password string, err error) {
+func (s *CredentialStore) AddLogin(login Credential) (password string, err error) {
 	password = NewPassword()
 	login.Hash = hashSecret(password)
-	return password, s.update(func(grants LoginsAndShareLinks) (LoginsAndShareLinks, error) {
+	return password, s.update(func(grants Credentials) (Credentials, error) {
 		if slices.ContainsFunc(grants, IsLoginNamed(login.Name)) {
 			return nil, fault.New("login", fault.Exist, "%s", login.Name)
 		}
@@ -128,14 +128,14 @@ func (s *CredentialStore) AddLogin(login LoginOrShareLink) (password string, err
 }
 
 // IsLoginNamed returns a test for the login with a name.
-func IsLoginNamed(name string) func(LoginOrShareLink) bool {
-	return func(r LoginOrShareLink) bool { return r.Kind.IsLogin() && strings.EqualFold(r.Name, name) }
+func IsLoginNamed(name string) func(Credential) bool {
+	return func(r Credential) bool { return r.Kind.IsLogin() && strings.EqualFold(r.Name, name) }
 }
 
 // AddLink stores a link, and returns its new id and secret. maker is the login that asks for it, or the zero
-// LoginOrShareLink. The password may be "".
+// Credential. The password may be "".
 func (s *CredentialStore) AddLink(
-	link, maker LoginOrShareLink, password string, now time.Time,
+	link, maker Credential, password string, now time.Time,
 ) (id, secret string, err error) {
 	if link.HasEnded(now) {
 		return "", "", fault.New("link", fault.Invalid, "its end must be in the future")
@@ -149,21 +149,21 @@ func (s *CredentialStore) AddLink(
 
 	link.Name = randomText(8)
 	link.Maker = maker.Name
-	return link.Name, secret, s.update(func(grants LoginsAndShareLinks) (LoginsAndShareLinks, error) {
+	return link.Name, secret, s.update(func(grants Credentials) (Credentials, error) {
 		// The login may have been removed since it was authenticated, and its links must not outlive it.
-		if link.Maker != "" && !slices.ContainsFunc(grants, func(o LoginOrShareLink) bool {
+		if link.Maker != "" && !slices.ContainsFunc(grants, func(o Credential) bool {
 			return o.Hash == maker.Hash
 		}) {
 			return nil, fault.New("link", fault.Refused, "the login has been removed")
 		}
-		grants = slices.DeleteFunc(grants, func(o LoginOrShareLink) bool {
+		grants = slices.DeleteFunc(grants, func(o Credential) bool {
 			return o.HasEnded(now.Add(-endedRetention))
 		})
-		isSameMaker := func(o LoginOrShareLink) bool { return o.Kind.IsLink() && o.Maker == link.Maker }
+		isSameMaker := func(o Credential) bool { return o.Kind.IsLink() && o.Maker == link.Maker }
 
 		// At the limit, the maker's ended links make room before their retention is over.
 		if len(grants.Where(isSameMaker)) >= linksMax {
-			grants = slices.DeleteFunc(grants, func(o LoginOrShareLink) bool {
+			grants = slices.DeleteFunc(grants, func(o Credential) bool {
 				return isSameMaker(o) && o.HasEnded(now)
 			})
 		}
@@ -175,15 +175,15 @@ func (s *CredentialStore) AddLink(
 }
 
 // Where returns the grants that match.
-func (l LoginsAndShareLinks) Where(match func(LoginOrShareLink) bool) LoginsAndShareLinks {
-	return slices.DeleteFunc(slices.Clone(l), func(r LoginOrShareLink) bool { return !match(r) })
+func (l Credentials) Where(match func(Credential) bool) Credentials {
+	return slices.DeleteFunc(slices.Clone(l), func(r Credential) bool { return !match(r) })
 }
 
 // Remove removes the grants that match, and the links that such logins have made. It returns both.
-func (s *CredentialStore) Remove(match func(LoginOrShareLink) bool) (removed LoginsAndShareLinks, err error) {
-	err = s.update(func(grants LoginsAndShareLinks) (LoginsAndShareLinks, error) {
+func (s *CredentialStore) Remove(match func(Credential) bool) (removed Credentials, err error) {
+	err = s.update(func(grants Credentials) (Credentials, error) {
 		matched := grants.Where(match)
-		isRemoved := func(r LoginOrShareLink) bool {
+		isRemoved := func(r Credential) bool {
 			return match(r) || slices.ContainsFunc(matched, IsLoginNamed(r.Maker))
 		}
 		removed = grants.Where(isRemoved)
@@ -194,9 +194,9 @@ func (s *CredentialStore) Remove(match func(LoginOrShareLink) bool) (removed Log
 
 // Charge adds bytes, which may be negative, to the count of an upload link. It fails with fault.NotExist if the link
 // has been removed.
-func (s *CredentialStore) Charge(link LoginOrShareLink, bytes int64) error {
-	return s.update(func(grants LoginsAndShareLinks) (LoginsAndShareLinks, error) {
-		i := slices.IndexFunc(grants, func(r LoginOrShareLink) bool { return r.Hash == link.Hash })
+func (s *CredentialStore) Charge(link Credential, bytes int64) error {
+	return s.update(func(grants Credentials) (Credentials, error) {
+		i := slices.IndexFunc(grants, func(r Credential) bool { return r.Hash == link.Hash })
 		if i < 0 {
 			return nil, fault.New("link", fault.NotExist, "%s", link.Name)
 		}
@@ -207,7 +207,7 @@ func (s *CredentialStore) Charge(link LoginOrShareLink, bytes int64) error {
 
 // BindObjects gives links their objects, by their hashes. A link whose object is "" ends now.
 func (s *CredentialStore) BindObjects(objects map[string]string, now time.Time) error {
-	return s.update(func(grants LoginsAndShareLinks) (LoginsAndShareLinks, error) {
+	return s.update(func(grants Credentials) (Credentials, error) {
 		for i, r := range grants {
 			if object, found := objects[r.Hash]; object != "" {
 				grants[i].Object = object
