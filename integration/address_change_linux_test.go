@@ -12,7 +12,7 @@ import (
 // without a file being edited: by beacons in one network, and through a tracker between two. Then a running machine
 // moves.
 func TestAllMachinesMoveWhileAllAreOff(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Net: true, Env: []string{"DFS_NO_BEACON=false"},
 		Args: []string{"--listen", ":9001"}})
 

@@ -10,14 +10,14 @@ import (
 )
 
 func TestHookHearsOfItsOwnDeadDisk(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	disk := harness.NewLoopDisk(t, "ext4", 1<<30)
 	out := filepath.Join(t.TempDir(), "calls")
 	p := harness.Start(t, 1, harness.Options{Data: disk.Dir,
 		Args: []string{"--on-event", `echo "$DFS_EVENT_PEER, $DFS_EVENT_KIND: $DFS_EVENT_TEXT" >> ` + out}}).Peer(1)
 
-	disk.Cut(t)
+	disk.CutPower(t)
 	if writeSynced(p.Path("file"), []byte("x")) == nil {
 		t.Error("a file was synced without a disk")
 	}
@@ -30,7 +30,7 @@ func TestHookHearsOfItsOwnDeadDisk(t *testing.T) {
 }
 
 func TestHookHearsOfADiskThatIsDeadAtTheStart(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	disk := harness.NewLoopDisk(t, "ext4", 1<<30)
 	out := filepath.Join(t.TempDir(), "calls")
 	p := harness.Start(t, 1, harness.Options{Data: disk.Dir, Args: []string{"--plane", "off"}}).Peer(1)
@@ -40,7 +40,7 @@ func TestHookHearsOfADiskThatIsDeadAtTheStart(t *testing.T) {
 	}
 
 	p.Terminate()
-	disk.Cut(t)
+	disk.CutPower(t)
 	env := []string{"XDG_RUNTIME_DIR=" + t.TempDir(), "DFS_NAME=attic",
 		`DFS_ON_EVENT=echo "$DFS_EVENT_SEVERITY, $DFS_EVENT_KIND: $DFS_EVENT_TEXT" >> ` + out}
 	for range 2 { // as a service manager does

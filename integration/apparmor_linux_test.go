@@ -9,7 +9,7 @@ import (
 
 // The installer writes into a private /etc and /opt. A script stands in for AppArmor's parser, and records its calls.
 func TestAppArmorProfileOnlyForRootsPaths(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	testenv.Need(t, testenv.Mounts)
 	harness.Shell(t, "..", `unshare --mount sh -exc "$0"`, `
 		umask 022

@@ -27,7 +27,7 @@ func awaitAwayReason(t *testing.T, at *harness.Peer, name, reason string) {
 }
 
 func TestStatusTellsOfAFailedDataDisk(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	disk := harness.NewLoopDisk(t, "ext4", 2<<30)
 	dirs := []string{t.TempDir(), t.TempDir(), disk.Dir, t.TempDir()}
@@ -37,7 +37,7 @@ func TestStatusTellsOfAFailedDataDisk(t *testing.T) {
 	desk := c.AddWithFlags("--no-store")
 	desk.Terminate()
 
-	disk.Cut(t)
+	disk.CutPower(t)
 	must(t, writeSynced(p.Path("file"), seededBytes(1, 100_000)))
 	server.AwaitExit()
 	if server.CountInLog("permission denied") > 0 || server.CountInLog("has failed") == 0 {
@@ -63,7 +63,7 @@ func TestStatusTellsOfAFailedDataDisk(t *testing.T) {
 }
 
 func TestStatusTellsWhyAPeerIsAway(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}})
 	server := c.Peer(1)
 	desk := c.AddWithFlags("--no-store")

@@ -142,7 +142,7 @@ func wantNoSecrets(t *testing.T, c *harness.Cluster, env ...string) {
 
 func TestBackupToADisk(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	other, p := c.Peer(1), c.Peer(2)
 	dir := p.Path("photos")
@@ -210,7 +210,7 @@ func TestBackupToADisk(t *testing.T) {
 
 func TestBackupsThatAreNotGood(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	other, p := c.Peer(1), c.Peer(2)
 	dir := p.Path("photos")
@@ -332,7 +332,7 @@ func startS3(t *testing.T) (address string, keys []string) {
 
 func TestBackupToS3(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
-	harness.Together(t)
+	harness.Parallel(t)
 	address, keys := startS3(t)
 	c := harness.Start(t, 1, harness.Options{})
 	p := c.Peer(1)

@@ -16,7 +16,7 @@ type backupScript func(script string, want ...string)
 // startBackupShell starts a peer, and returns it with a function that runs scripts in its mount.
 func startBackupShell(t *testing.T) (*harness.Peer, backupScript) {
 	harness.NeedProgram(t, "restic", "restic")
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
 	return p, newBackupShell(t, p, filepath.Join(t.TempDir(), "backup"))
 }

@@ -13,7 +13,7 @@ func startServerAndDesktop(t *testing.T) (server, desktop *harness.Peer, onServe
 	testenv.Need(t, testenv.OtherUsers)
 	harness.NeedProgram(t, "restic", "restic")
 	harness.NeedProgram(t, "script", "bsdutils")
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off", "--cut-off-after", "2s"}})
 	repository := filepath.Join(t.TempDir(), "backup")
 	return c.Peer(1), c.Peer(2), newBackupShell(t, c.Peer(1), repository), newBackupShell(t, c.Peer(2), repository)
@@ -27,7 +27,7 @@ func TestABackupThatIsNewerThanTheRecoveredDrive(t *testing.T) {
 	onServer(`cd ann; mkdir trip; echo photo >trip/1; chown 1500 trip/1; chmod 600 trip/1; echo newer >letter
 		time=$(stat -c %y song); echo tag >song; touch -d "$time" song; $ctl backup run .. --to $repository`)
 	server.Kill()
-	server.Forget()
+	server.MarkRemoved()
 	desktop.Up()
 	recoverAlone(t, desktop)
 	onDesktop(`cp -a $repository $repository.2; $ctl backup run . --to $repository.2 2>$repository.log; test $(ls) = ann
@@ -46,7 +46,7 @@ func TestABackupThatTheRecoveredDriveKnows(t *testing.T) {
 		rm whole/removed; $ctl wait durable .`)
 	onDesktop(`test ! -e whole/removed`)
 	server.Kill()
-	server.Forget()
+	server.MarkRemoved()
 	recoverAlone(t, desktop)
 	onDesktop(`$ctl backup run whole --to $repository --restore-missing; test $(ls whole) = empty`)
 	onDesktop(`$ctl peer remove --force-lost `+server.Name()+`
@@ -64,7 +64,7 @@ func TestABackupOfASharedFolderWithLostFiles(t *testing.T) {
 	const backUp = `$ctl backup run family/films --to $repository --restore-missing; `
 	onDesktop(backUp)
 	server.Kill()
-	server.Forget()
+	server.MarkRemoved()
 	recoverAlone(t, desktop)
 	onDesktop(`$ctl peer remove --force-lost `+server.Name()+`; rm family/films/film; `+backUp+`
 		stat -c 'has %g %a' from-backup-*; seq 200000 | cmp - from-backup-*/film`, "Restored 1 file", "has 1600 770")

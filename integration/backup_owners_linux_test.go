@@ -15,7 +15,7 @@ func TestRestoreTranslatesOwnersOnce(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	harness.NeedProgram(t, "restic", "restic")
 	harness.NeedProgram(t, "setfacl", "acl")
-	harness.Together(t)
+	harness.Parallel(t)
 	start := func(names ...string) *harness.Peer {
 		p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
 		for i, name := range names {

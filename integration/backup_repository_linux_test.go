@@ -29,7 +29,7 @@ func leaveDeadLock(t *testing.T, repository string) {
 
 func TestBackupLooksAfterItsRepository(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
 	dir := p.Path("photos")
 	repository := t.TempDir()

@@ -14,7 +14,7 @@ import (
 func TestBackupIntoANewCluster(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
 	harness.NeedProgram(t, "setfacl", "acl")
-	harness.Together(t)
+	harness.Parallel(t)
 	options := harness.Options{Args: []string{"--plane", "off"}}
 	repository := filepath.Join(t.TempDir(), "backup")
 	env := []string{backupPassword, "TZ=America/Lima"}
@@ -87,7 +87,7 @@ func TestBackupIntoANewCluster(t *testing.T) {
 
 // A restore pauses restic in the middle of its files. The conversion must not miss their buffered bytes.
 func TestApplyLayoutsConvertsOpenFiles(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 3, harness.Options{}), t}
 	p := fx.Peer(1)
 	fx.WaitHealthy()
@@ -114,7 +114,7 @@ func TestApplyLayoutsConvertsOpenFiles(t *testing.T) {
 // The files need 84 % of the drive as stripes, and 112 % as copies. The restore is killed on the way.
 func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 3, harness.Options{Args: []string{"--capacity", "120M"}}), t}
 	p := fx.Peer(1)
 	old := harness.Start(t, 1, harness.Options{}).Peer(1)

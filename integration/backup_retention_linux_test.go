@@ -13,7 +13,7 @@ import (
 
 func TestRetentionRemovesOnlyOldScheduledRuns(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}})
 	p := c.Peer(1)
 	dir := p.Path("photos")

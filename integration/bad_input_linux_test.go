@@ -302,7 +302,7 @@ func TestDoctorFindsBadInput(t *testing.T) {
 
 // A missing mount point is created, even behind a symbolic link. After the unmount it is an empty directory.
 func TestMountPointIsCreated(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "real"), 0o755); err != nil {
@@ -355,7 +355,7 @@ func TestMountPointIsCreated(t *testing.T) {
 // A layout with more copies than peers is accepted with a note. The status is degraded, by its text and its exit code.
 // The files can be used.
 func TestMoreCopiesThanPeers(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	p := c.Peer(1)
 	if err := os.Mkdir(p.Path("dir"), 0o755); err != nil {
@@ -397,7 +397,7 @@ func TestMoreCopiesThanPeers(t *testing.T) {
 
 // A name consists of up to 255 bytes, anything but / and NUL. It is the same on every mount and for dfsctl.
 func TestNames(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	p, q := c.Peer(1), c.Peer(2)
 	for _, name := range []string{

@@ -42,7 +42,7 @@ func mustBeDeadMounts(t *testing.T, when string, dirs ...string) {
 }
 
 func TestCommandsThroughBindMounts(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	p, other := c.Peer(1), c.Peer(2)
 	harness.Shell(t, p.Mount, "mkdir d; echo old >d/f; echo top >f; echo x | tee kept d/gone; rm kept d/gone")
@@ -82,7 +82,7 @@ func TestCommandsThroughBindMounts(t *testing.T) {
 }
 
 func TestBindMountsOutliveTheDaemon(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	harness.Shell(t, p.Mount, "mkdir d; echo x >gone; rm gone")
 	bound := []string{bindMount(t, p.Path("d")), bindMount(t, p.Mount)}
@@ -121,13 +121,13 @@ func TestBindMountsOutliveTheDaemon(t *testing.T) {
 }
 
 func TestMountPointAfterTheDeathOfTheDisk(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	disk := harness.NewLoopDisk(t, "ext4", 2<<30)
 	p := harness.Start(t, 1, harness.Options{Data: disk.Dir}).Peer(1)
 	hidden := listBeneathMount(t, p)
 	must(t, writeSynced(p.Path("kept"), []byte("x")))
 
-	disk.Cut(t)
+	disk.CutPower(t)
 	expectSoon(t, "ended", func() bool {
 		_ = writeSynced(p.Path("late"), []byte("x"))
 		return !p.IsRunning()
@@ -195,7 +195,7 @@ func nestVolumes(t *testing.T, dir string) (write func() bool) {
 }
 
 func TestVolumeInsideAVolume(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	voter, p := c.Peer(1), c.Peer(2)
 	must(t, os.WriteFile(p.Path("cached"), nil, 0o644))

@@ -172,7 +172,7 @@ func wantEncrypted(t *testing.T, c *harness.Cluster, want map[string][]byte) {
 // is found by these reads, or by a request for the replica's state if the peer has the checksums in memory. It is
 // logged once for each replica and repaired within seconds.
 func TestFlippedBlocksAreRepaired(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 2})
 	p := c.Peer(1)
 	want := writeFiles(t, p, "d", 24, 200_000)
@@ -247,7 +247,7 @@ func sumScrubHealth(doc admin.Scrub) (h admin.Health) {
 // Hundreds of bits flip in one peer's segments while it runs. A scrub finds and repairs the damaged replicas, and the
 // counters, the events and the log agree.
 func TestScrubRepairsFlippedBits(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 2})
 	p := c.Peer(2)
 	want := writeFiles(t, p, "d", 40, 300_000)
@@ -367,7 +367,7 @@ func flipBitsBelowCache(t *testing.T, rng *rand.Rand, path string, flips int) {
 // Any file of a peer rots while the peer is stopped or after it was killed. The peer returns by itself, the drive shows
 // the same data, and all replicas become good again.
 func TestPeerSurvivesRotInAnyFile(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 2})
 	want := writeFiles(t, c.Peer(1), "d", 24, 200_000)
 	c.WaitHealthy()
@@ -432,7 +432,7 @@ func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 // The state, the block index or the log rots under a running peer. A scrub detects that, and the daemon restarts and
 // rebuilds it. Meanwhile the drive works.
 func TestRottenIndexIsRebuilt(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 2})
 	want := writeFiles(t, c.Peer(1), "d", 24, 200_000)
 	c.WaitHealthy()

@@ -98,7 +98,7 @@ func diskUsage(t *testing.T, dir string) (n int64) {
 
 // As in the textbook, a file is cut into blocks of 512 bytes, and the policy places each block separately.
 func TestExtentsOfSingleBlocks(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(1)
 	dir := makeSingleBlockDir(t, p)
@@ -193,7 +193,7 @@ func peersOf(e admin.Extent) string {
 
 // A hole of any length has no blocks and takes no disk space, memory or time.
 func TestHolesTakeNoSpace(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	p, q := c.Peer(1), c.Peer(2)
 	dir := makeSingleBlockDir(t, p)
@@ -291,7 +291,7 @@ func storedBytes(s admin.Status) (n int64) {
 // the number of extents, the time to read the file and the size of its metadata become those of a file that was written
 // at once. Its times do not change.
 func TestARandomlyWrittenFileIsDefragmented(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	const step = 4096
 	c := harness.Start(t, 3, harness.Options{Env: []string{"DFS_DEFRAG_AFTER=2s"}})
 	p, q := c.Peer(1), c.Peer(2)

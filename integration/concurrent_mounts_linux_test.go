@@ -26,7 +26,7 @@ func onBothPeers(t *testing.T, c *harness.Cluster, work func(*harness.Peer) erro
 
 // Both peers run "echo x > name" for the same new names.
 func TestTwoMountsCreateAndTruncate(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	for i := range 12 {
 		onBothPeers(t, c, func(p *harness.Peer) error { return writeFile(p.Path(fmt.Sprint(i)), []byte("x")) })

@@ -110,7 +110,7 @@ func (w *wireRecorder) contains(text string) bool {
 // Data of a confidential task never leaves its peer, even if others ask for it. The same search finds the data of other
 // tasks on the wire.
 func TestConfidentialDataIsNotSent(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	w := &wireRecorder{}
 	token := ""
 	var ctls []func(...string) (string, int)

@@ -20,7 +20,7 @@ func wantConfig(t *testing.T, p *harness.Peer, code int, want string, args ...st
 }
 
 func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs, Env: []string{"DFS_REPAIR_RATE=7M"}})
 	p := c.Peer(2)
 	py := startPython(t, p.Mount)
@@ -87,7 +87,7 @@ func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
 }
 
 func TestConfigChangesCachedOwnersAndACLs(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "setfacl", "acl")
 	programs := installForAllUsers(t)
 	p := harness.Start(t, 1, harness.Options{Args: longCutOffArgs}).Peer(1)
@@ -107,7 +107,7 @@ func TestConfigChangesCachedOwnersAndACLs(t *testing.T) {
 
 // Status gives this advice to a peer that is cut off.
 func TestConfigLetsAPeerReadThatIsCutOff(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	p := c.Peer(2)
 	harness.Shell(t, p.Mount, "printf a >f; sync f")
@@ -180,7 +180,7 @@ $user grep b mnt/f
 `
 
 func TestConfigWithoutRootAndWithALockedKey(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "fusermount3", "fuse3")
 	programs := installForAllUsers(t)
 	cmd := exec.Command("timeout", "3m", "unshare", "--mount", "--propagation", "private",

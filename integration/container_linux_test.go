@@ -51,7 +51,7 @@ func buildImage(t *testing.T, root string) (env, command []string) {
 // restart only if they have the parent of its mount point as rslave. `dfsd stop` on the host finds the peer, although
 // it has another process id there.
 func TestContainers(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	testenv.Need(t, testenv.Mounts)
 	harness.NeedProgram(t, "ip", "iproute2")

@@ -25,7 +25,7 @@ func wantRefusedJoin(t *testing.T, like, by *harness.Peer, zone, why string) {
 }
 
 func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	home, far := c.Peer(1), c.Peer(2)
 	ctl := func(p *harness.Peer, want string, args ...string) {
@@ -86,7 +86,7 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 	}
 	ctl(home, "peer-2 has the drive as it was", "status")
 	home.Kill()
-	home.Forget()
+	home.MarkRemoved()
 
 	far.Terminate()
 	newest, earlier := t.TempDir(), t.TempDir()
@@ -114,7 +114,7 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 }
 
 func TestCopyLaterWaitsForAllPeersToBeUpdated(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
 		if r.Level >= level.Homes { // this release has the flag
 			return
@@ -136,7 +136,7 @@ func TestCopyLaterWaitsForAllPeersToBeUpdated(t *testing.T) {
 
 // The far peer is updated last, so the leader stays while the format level rises.
 func TestUpdatedFarPeerGetsExistingStripes(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
 		if r.Level != level.Homes { // only this level has far peers without stripes
 			return

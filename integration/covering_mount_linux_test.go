@@ -12,7 +12,7 @@ import (
 
 // A path names only its topmost mount, so a peer cannot unmount a drive that somebody has covered.
 func TestStoppingSparesAMountOverTheDrive(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	if err := unix.Mount("tmpfs", p.Mount, "tmpfs", 0, "size=1m"); err != nil {
 		harness.SkipOrFail(t, "cannot mount a tmpfs: "+err.Error())

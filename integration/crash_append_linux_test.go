@@ -10,7 +10,7 @@ import (
 
 // Redis repeats a write that has failed. Here the write waits for its sync when the daemon dies.
 func TestInterruptedAppendIsNotRepeated(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: longCutOffArgs})
 	server := c.Peer(1)
 	p := c.AddWithFlags("--no-store")
@@ -22,7 +22,7 @@ os.write(idle, b"a"); os.write(log, b"b")`)
 	wrote := make(chan error, 1)
 	go func() { _, err := py.Run(`os.write(log, b"c")`); wrote <- err }()
 	waitUntil(t, "the daemon has the bytes", func() bool { return p.Status().PendingBytes > 0 })
-	restart := p.CrashAndWait()
+	restart := p.CrashWithoutRestart()
 	server.Thaw()
 	restart()
 
@@ -40,7 +40,7 @@ os.write(idle, b"a"); os.write(log, b"b")`)
 
 // The program shares a processor with the daemon, and stops it before it returns from sending the reply.
 func TestAnsweredAppendKeepsItsHandle(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{Args: longCutOffArgs}).Peer(1)
 	py := startPython(t, p.Mount)
 	py.Must(t, fmt.Sprintf(`import contextlib, signal

@@ -34,7 +34,7 @@ func crashAndLoseWrite(t *testing.T, p *harness.Peer) (py *harness.Python) {
 }
 
 func TestACrashThatLosesAWriteEndsTheMount(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	p := c.Peer(1)
 
@@ -63,7 +63,7 @@ subprocess.run(["flock", "0"], stdin=mine, check=True)`)
 
 // Another machine takes a name that is only in the journal.
 func TestACrashThatLosesANameEndsTheMount(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	p := c.Peer(2)
 
@@ -75,7 +75,7 @@ func TestACrashThatLosesANameEndsTheMount(t *testing.T) {
 import signal
 d = "%d/"; os.mkdir(d); f = rw(d + "f"); os.fsync(f)
 os.link(d + "f", d + "name"); os.kill(%d, signal.SIGSTOP)`, round, p.Daemon()))
-		restart := p.CrashAndWait()
+		restart := p.CrashWithoutRestart()
 		_, err := rival.Run(fmt.Sprintf(`os.mkdir("%d/name")`, round))
 		restart()
 		p.WaitReady()
@@ -86,7 +86,7 @@ os.link(d + "f", d + "name"); os.kill(%d, signal.SIGSTOP)`, round, p.Daemon()))
 }
 
 func TestSmallWritesOutliveACrash(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	other, p := c.Peer(1), c.Peer(2)
 	py, rival := startPython(t, p.Mount), startPython(t, other.Mount)
@@ -110,7 +110,7 @@ os.kill(%d, signal.SIGSTOP) # while only the journal has that file`, p.Daemon())
 	// Replayed writes never replace newer bytes.
 	waitUntil(t, "the daemon dies before its flush", func() bool {
 		py.Must(t, `os.pwrite(files[0], b"mine", 0)`)
-		restart := p.CrashAndWait()
+		restart := p.CrashWithoutRestart()
 		flushed := rival.Must(t, `before = open("old").read(); put("old", b"last"); before`) == "mine"
 		restart()
 		p.WaitReady()
@@ -129,7 +129,7 @@ var crashVariants = []func(*testing.T, *harness.Peer){
 
 // The checkpointer syncs files that other processes have written, and then gives up the log that could restore them.
 func TestPostgreSQLOutlivesACrash(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: longCutOffArgs})
 	p := c.Peer(1)
 	db := newPostgresServer(t, c)
@@ -164,7 +164,7 @@ func TestPostgreSQLOutlivesACrash(t *testing.T) {
 
 // An idle process keeps the index of the write-ahead log alive, which names the bytes of an unsynced commit.
 func TestSQLiteOutlivesACrash(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{Args: longCutOffArgs}).Peer(1)
 	for i, crash := range crashVariants {
 		connect := func() *harness.Python {

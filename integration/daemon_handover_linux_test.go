@@ -23,12 +23,12 @@ var longCutOffArgs = []string{"--cut-off-after", "2m"}
 
 // forCrashAndReload runs a test once with crashes, and once with reloads.
 func forCrashAndReload(t *testing.T, test func(t *testing.T, restart func(*harness.Peer))) {
-	harness.Together(t)
+	harness.Parallel(t)
 	for name, restart := range map[string]func(*harness.Peer){
 		"crash": (*harness.Peer).Crash, "reload": (*harness.Peer).Reload,
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.Together(t)
+			harness.Parallel(t)
 			test(t, restart)
 		})
 	}
@@ -131,7 +131,7 @@ func TestInnerMountsOutliveTheirDaemon(t *testing.T) {
 
 // Another machine changes files, and then takes a lock, while there is no daemon.
 func TestChangesBetweenTwoDaemons(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	other, p := c.Peer(1), c.Peer(2)
 	py, rival := startPython(t, p.Mount), startPython(t, other.Mount)
@@ -140,7 +140,7 @@ def put(name, text): f = rw(name); os.write(f, text); os.utime(f, (1, 1)); os.cl
 for name in "mapped", "cached", "removed", "lock", "data": put(name, b"old")`)
 	py.Want(t, `m = mmap.mmap(rw("mapped"), 3); os.stat("removed"); m[:] + open("cached", "rb").read()`, "oldold")
 
-	restart := p.CrashAndWait()
+	restart := p.CrashWithoutRestart()
 	rival.Must(t, `put("mapped", b"new"); put("cached", b"new"); os.unlink("removed")`)
 	restart()
 
@@ -148,7 +148,7 @@ for name in "mapped", "cached", "removed", "lock", "data": put(name, b"old")`)
 	py.Must(t, `lock, data, reader = rw("lock"), rw("data"), open("data"); fcntl.flock(lock, fcntl.LOCK_EX)`)
 	py.Want(t, `m[:] + open("cached", "rb").read()`, "newnew")
 
-	restart = p.CrashAndWait()
+	restart = p.CrashWithoutRestart()
 	rival.Must(t, `fcntl.flock(rw("lock"), fcntl.LOCK_EX); put("data", b"new")`)
 	restart()
 	mustHaveEnded(t, py, `os.write(data, b"bad")`, `os.write(lock, b"bad")`, `reader.read()`)
@@ -159,7 +159,7 @@ for name in "mapped", "cached", "removed", "lock", "data": put(name, b"old")`)
 
 // Programs wait for the cluster no longer than the limit, and go on when it is back. A close in between counts.
 func TestInheritedMountWithoutItsCluster(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
 	p := c.AddWithFlags("--cut-off-after", "8s")
@@ -182,7 +182,7 @@ func TestInheritedMountWithoutItsCluster(t *testing.T) {
 }
 
 func TestReadersOutliveTheirDaemonWhileCutOff(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "8s", "--when-cut-off", "read"}})
 	p := c.Peer(2)
 	py := startPython(t, p.Mount)
@@ -204,13 +204,13 @@ func TestReadersOutliveTheirDaemonWhileCutOff(t *testing.T) {
 
 // If no daemon can take the mount over safely, the mount ends and a new one replaces it.
 func TestMountsThatAreNotInherited(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	t.Run("a damaged journal", func(t *testing.T) {
-		harness.Together(t)
+		harness.Parallel(t)
 		p := harness.Start(t, 1, harness.Options{Args: longCutOffArgs}).Peer(1)
 		py := startPython(t, p.Mount)
 		py.Must(t, `f = rw("f")`)
-		restart := p.CrashAndWait()
+		restart := p.CrashWithoutRestart()
 		must(t, os.WriteFile(filepath.Join(p.Data, "journal", "journal.00000009"), seededBytes(1, 500), 0o600))
 		restart()
 		mustHaveEnded(t, py, `os.write(f, b"x")`)
@@ -218,7 +218,7 @@ func TestMountsThatAreNotInherited(t *testing.T) {
 		mustRead(t, p.Path("f"), nil)
 	})
 	t.Run("no daemon starts", func(t *testing.T) {
-		harness.Together(t)
+		harness.Parallel(t)
 		programs := installInTempDir(t, harness.Program(""))
 		p := harness.Start(t, 1, harness.Options{From: programs, Args: []string{"--cut-off-after", "3s"}}).Peer(1)
 		py := startPython(t, p.Mount)

@@ -259,11 +259,11 @@ func (fx *damageFixture) checkFault(p *harness.Peer, rng *rand.Rand, kind fileKi
 // Each kind of file of a data directory meets each kind of damage and error, on the only peer of a drive and on one of
 // three. Without DFS_SOAK a seeded sample runs.
 func TestDamageAndErrorsInEveryFile(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	for _, size := range []struct{ peers, sample int }{{1, 6}, {3, 2}} {
 		run := func(name string, cases []int) {
 			t.Run(fmt.Sprint(size.peers, "/", name), func(t *testing.T) {
-				harness.Together(t)
+				harness.Parallel(t)
 				fx := newDamageFixture(t, size.peers, "")
 				fx.cutLogs()
 				p := fx.Peer(1)
@@ -296,12 +296,12 @@ func TestDamageAndErrorsInEveryFile(t *testing.T) {
 // Different bits flip in the state of each peer, so none can send a snapshot. Each rebuilds its state by itself. The
 // data directories are from an earlier release, which made no checkpoints.
 func TestEveryStateRotsAtOnce(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.EachRelease(t, checkAllStatesRebuild)
 }
 
 func checkAllStatesRebuild(t *testing.T, r *harness.Release) {
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := newDamageFixture(t, 3, r.Programs(t))
 	if r != harness.Releases[0] { // the first release cuts its log only after many more entries
 		fx.cutLogs()

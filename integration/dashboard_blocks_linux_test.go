@@ -115,7 +115,7 @@ func (p blocksPage) makeLocalFile(name string, size int) (string, []byte) {
 }
 
 func TestHomeShowsTheBlocksOfADroppedFile(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	for name, mounts := range map[string]bool{"mounted": true, "bare": false} {
 		t.Run(name, func(t *testing.T) {
 			if mounts {
@@ -136,7 +136,7 @@ func TestHomeShowsTheBlocksOfADroppedFile(t *testing.T) {
 }
 
 func TestHomeShowsTheSampleUntilAnotherFileIsChosen(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	for name, mounts := range map[string]bool{"mounted": true, "bare": false} {
 		t.Run(name, func(t *testing.T) {
 			if mounts {

@@ -15,7 +15,7 @@ import (
 func TestHomeTellsAnOrdinaryUserOfFailedBackups(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	harness.NeedFUSE(t)
-	harness.Together(t)
+	harness.Parallel(t)
 	b := browser.Open(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 

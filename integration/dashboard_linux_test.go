@@ -95,7 +95,7 @@ const hostileMarkup = `<img src=x onerror="document.title='owned'">`
 
 func TestDashboardPage(t *testing.T) {
 	harness.NeedFUSE(t)
-	harness.Together(t)
+	harness.Parallel(t)
 	b := browser.Open(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(1)
@@ -258,7 +258,7 @@ func TestDashboardPage(t *testing.T) {
 }
 
 func TestLabInTheBrowser(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	b := browser.Open(t)
 	b.SetViewport(1280, 900, false)
 	link := openPage(t, "lab")()
@@ -385,7 +385,7 @@ func checkRedrawKeepsTyping(t *testing.T, b *browser.Browser) {
 
 // Somebody leaves the page open in a tab and uses the terminal for something else.
 func TestTheLabServesAsABackgroundJob(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	const job = `script -qec "sh -c 'set -m; \$LAB lab --listen 127.0.0.1:0 & read line; kill \$!'" /dev/null`
 	c := exec.Command("sh", "-c", job)
 	c.Env = append(os.Environ(), "LAB="+harness.Program("dfsctl"))

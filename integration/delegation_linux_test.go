@@ -112,7 +112,7 @@ func (m *treeMutator) applySteps(t *testing.T, n int, broken bool) (undecided fu
 // A mount works alone in a directory that it created. When another mount looks into the directory, it sees every
 // change, and both can go on working there.
 func TestDelegatedChangesAreSeenByOtherMounts(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	rounds := 10
 	if harness.Soak() {
@@ -136,7 +136,7 @@ func TestDelegatedChangesAreSeenByOtherMounts(t *testing.T) {
 
 // A daemon is killed at a random moment while its mount works alone. Every acknowledged change survives.
 func TestDelegatedChangesSurviveAKill(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	rounds := 4
 	if harness.Soak() {
@@ -179,7 +179,7 @@ func TestDelegatedChangesSurviveAKill(t *testing.T) {
 // A daemon had thousands of delegated files, and was killed and restarted before the others missed it. All mounts can
 // change the files again.
 func TestDelegationsEndWithTheirDaemon(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(2)
 

@@ -35,13 +35,13 @@ func repeatInBackground(t *testing.T, step func() error) (end func()) {
 // A mount keeps showing a file that it has synced while another mount recalls the file. Both also change names in one
 // directory, so the log entry of a commit often waits for a notify.
 func TestSyncedFileStaysWholeDuringItsRecall(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	var lanes sync.WaitGroup
 	defer lanes.Wait()
 	for lane := range 4 {
 		lanes.Go(func() {
-			for round := 0; round < harness.Size(8, 200) && !t.Failed(); round++ {
+			for round := 0; round < harness.SizeByTier(8, 200) && !t.Failed(); round++ {
 				syncAndReadTogether(t, c.Peers(), fmt.Sprint(lane, "-", round))
 			}
 		})

@@ -12,7 +12,7 @@ import (
 )
 
 func TestStatusGivesBoundsWhileADiskIsAway(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off", "--capacity", "8M"}})
 	a := c.Peer(1)
 	b := c.Peer(2)

@@ -14,7 +14,7 @@ import (
 // Another program fills the queue of a peer's slow disk. Programs wait and get all copies, and no fault is reported.
 // When the same device stops, that is reported.
 func TestBusyDiskIsNoFault(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	card := harness.NewSlowDisk(t, 4<<30)
 	dirs := []string{t.TempDir(), card.Dir}
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "5s"},
@@ -52,7 +52,7 @@ func TestBusyDiskIsNoFault(t *testing.T) {
 
 // A further disk hangs. Long before it is given up, fsync succeeds with all copies, and status names the disk.
 func TestHungFurtherDiskIsAvoidedAndReported(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	further := harness.NewLoopDisk(t, "ext4", 8<<30)
 	c := harness.Start(t, 1, harness.Options{})
 	nas := c.AddWithFlags("--capacity", "200M", "--disk", further.Dir)

@@ -16,7 +16,7 @@ func TestCopyOfADiskWaitsToBeAdded(t *testing.T) {
 	fresh := harness.NewLoopDisk(t, "ext4", 1<<30)
 	fx.writeFiles(30)
 
-	fx.diskB.Cut(t)
+	fx.diskB.CutPower(t)
 	fx.awaitDiskState(fx.diskB, admin.DiskFailed)
 	fx.diskB.Unplug(t)
 	fresh.Unplug(t)
@@ -46,7 +46,7 @@ func TestCopyOfADiskWaitsToBeAdded(t *testing.T) {
 }
 
 func TestFileSystemIsKnownOnAnotherDevice(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	for _, kind := range []string{"ext4", "xfs", "btrfs"} {
 		t.Run(kind, func(t *testing.T) {
 			d := harness.NewLoopDisk(t, kind, 400<<20)

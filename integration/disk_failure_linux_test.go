@@ -17,7 +17,7 @@ import (
 // notices, and both peers report it. The first peer's block store stays stopped and its daemon continues. The peer
 // without a log ends, and is not restarted over and over.
 func TestFailedDisks(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	blocks := harness.NewLoopDisk(t, "ext4", 1<<30)
 	log := harness.NewLoopDisk(t, "ext4", 1<<30)
@@ -54,7 +54,7 @@ func TestFailedDisks(t *testing.T) {
 
 	daemon := c.Peer(2).Daemon()
 	cut := time.Now()
-	blocks.Cut(t)
+	blocks.CutPower(t)
 	for p := 1; p <= 3; p++ {
 		write(p, "with the blocks of peer 2 gone")
 	}
@@ -104,7 +104,7 @@ func TestFailedDisks(t *testing.T) {
 	}
 	check(1, 2, 3)
 
-	log.Cut(t)
+	log.CutPower(t)
 	for p := 1; p <= 2; p++ {
 		write(p, "with the log of peer 3 gone")
 	}

@@ -97,7 +97,7 @@ func writeFile(path string, data []byte) error {
 // again, and no daemon restarts. When even the reserve of the log shrinks, new names are refused and deleting still
 // works.
 func TestFullDrive(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := startSmallDiskCluster(t, 3)
 	for i := range c.disks {
 		c.leaveFree(i+1, 256*mib+54*mib+32*mib+40*mib) // for the log, for compaction, for saves, for data
@@ -206,7 +206,7 @@ func TestFullDrive(t *testing.T) {
 // Other data fills the leader's disk. The leader stops before its own files fail, and the drive continues. When there
 // is space again, the peer returns by itself.
 func TestDiskFilledByOthers(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := startSmallDiskCluster(t, 3)
 	if err := writeFile(c.Peer(1).Path("f"), seededBytes(1, mib)); err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ type multiDiskCluster struct {
 }
 
 func startMultiDiskCluster(t *testing.T, peers int) *multiDiskCluster {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	fx := &multiDiskCluster{
 		t:     t,
@@ -118,7 +118,7 @@ func TestOneOfThreeDisksFails(t *testing.T) {
 	daemon := fx.nas.Daemon()
 	sent := `dfs_link_sent_bytes_total`
 	before := metricSum(t, fx.Peer(2), sent)
-	fx.diskB.Cut(t)
+	fx.diskB.CutPower(t)
 	fx.awaitDiskState(fx.diskB, admin.DiskFailed)
 	fx.awaitStored()
 
@@ -166,8 +166,8 @@ func TestOneOfThreeDisksFails(t *testing.T) {
 func TestDisksOfASinglePeer(t *testing.T) {
 	fx := startMultiDiskCluster(t, 1)
 	fx.writeFiles(30)
-	fx.diskB.Cut(t)
-	fx.diskC.Cut(t)
+	fx.diskB.CutPower(t)
+	fx.diskC.CutPower(t)
 	fx.nas.Kill()
 	fx.diskB.Unplug(t)
 	fx.diskC.Replug(t)
@@ -214,7 +214,7 @@ func TestDisksOfASinglePeer(t *testing.T) {
 		}
 	}
 
-	fx.diskC.Cut(t)
+	fx.diskC.CutPower(t)
 	var synced []int
 	for i, f := range open {
 		if f.Sync() == nil {

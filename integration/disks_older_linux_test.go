@@ -11,7 +11,7 @@ import (
 
 // A leader of 0.5.0 does not wait until the peer has taken its disk back.
 func TestDiskReturnsBesideAnOlderLeader(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })
 	c := harness.Start(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})

@@ -8,7 +8,7 @@ import (
 )
 
 func TestDrainKeepsTheSecondCopy(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{}), t}
 	p, old := fx.Peer(1), fx.Peer(2)
 	fx.save(p.Path("film"), seededBytes(1, mib))

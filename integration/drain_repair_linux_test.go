@@ -25,7 +25,7 @@ func mustHaveFiles(t *testing.T, dir string, want map[string][]byte) {
 
 // One of two peers has rot that nobody has noticed. The other one, which has the only vote, leaves.
 func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	leaver, keeper := c.Peer(1), c.Peer(2)
 	data := seededBytes(1, 1<<20)
@@ -44,7 +44,7 @@ func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
 	}
 
 	out, code := leaver.Dfsd("leave")
-	leaver.Forget()
+	leaver.MarkRemoved()
 	mustHaveFiles(t, keeper.Mount, map[string][]byte{"saved": data})
 	if code != 0 || !strings.Contains(out, "verifying the remaining") || !strings.Contains(out, "bad in all their") {
 		t.Errorf("leave (%d):\n%s", code, out)
@@ -53,7 +53,7 @@ func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
 
 // The same block is bad in both data shards of a stripe, and too few peers remain for the stripe.
 func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Args: []string{"--plane", "off"}})
 	p := c.Peer(1)
 
@@ -76,7 +76,7 @@ func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
 
 	for _, leaver := range []*harness.Peer{c.Peer(3), c.Peer(2)} {
 		out, code := leaver.Dfsd("leave")
-		leaver.Forget()
+		leaver.MarkRemoved()
 		if code != 0 || !strings.Contains(out, "bad in all their") {
 			t.Fatalf("leave (%d):\n%s", code, out)
 		}
@@ -109,7 +109,7 @@ func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
 
 // Repair writes edited files and those of snapshots anew, and so needs the room of their old copies.
 func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{
 		Args: []string{"--plane", "off", "--capacity", "8M", "--repair-after", "1s"}})
 	p := c.Peer(1)
@@ -171,7 +171,7 @@ func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 }
 
 func TestFullDriveBecomesStripes(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 2,
 		Args: []string{"--plane", "off", "--capacity", "80M"}})
 	p := c.Peer(1)
@@ -202,14 +202,14 @@ func TestFullDriveBecomesStripes(t *testing.T) {
 
 // A peer is restored from a backup that has files which were deleted since. Their writer still runs.
 func TestRestoredPeerDeletesFreedBlocks(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	t.Run("snapshot", func(t *testing.T) { restoreWithFreedBlocks(t, false) })
 	t.Run("log", func(t *testing.T) { restoreWithFreedBlocks(t, true) })
 }
 
 // A new leader does not know that the peer was set back, and sends it the log.
 func restoreWithFreedBlocks(t *testing.T, newLeader bool) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 3, Args: []string{"--plane", "off"}})
 	writer, p := c.Peer(2), c.Peer(3)
 	awaitStored := func(want int64) {

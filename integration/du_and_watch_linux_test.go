@@ -36,7 +36,7 @@ func watchFrom(t *testing.T, ctl *exec.Cmd, path string, from uint64) (next func
 
 func TestSizesAndEventsOnAnotherMachine(t *testing.T) {
 	harness.NeedFUSE(t)
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	writer, p := c.Peer(1), c.Peer(2)
 	var root admin.FileStat

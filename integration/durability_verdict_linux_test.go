@@ -64,7 +64,7 @@ func mustStop(t *testing.T, p *harness.Peer) {
 }
 
 func TestDurableAfterLostSegments(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 2})
 	emptied, stopped, reader := c.Peer(2), c.Peer(1), c.Peer(3)
 	want := writeFiles(t, stopped, "d", 24, 200_000)
@@ -79,7 +79,7 @@ func TestDurableAfterLostSegments(t *testing.T) {
 
 // Most voters lose their logs, and the only whole log is old. The recovery must begin from the newest state.
 func TestRecoveryAfterRotKeepsTheNewestFiles(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	stale, writer := c.Peer(1), c.Peer(2)
 	mustStop(t, stale)
@@ -113,7 +113,7 @@ func TestRecoveryAfterRotKeepsTheNewestFiles(t *testing.T) {
 }
 
 func TestADamagedSecretIsNamed(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	mustStop(t, p)
 	file := filepath.Join(p.Data, "identity", "secret")
@@ -135,7 +135,7 @@ func TestADamagedSecretIsNamed(t *testing.T) {
 }
 
 func TestCopiesReachEveryZone(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Zones: []string{"house", "house", "garage"}})
 	p, garage := c.Peer(1), c.Peer(3)
 	if s := p.Status(); !strings.Contains(s.Cluster.Note, "share one machine") {
@@ -177,7 +177,7 @@ func TestCopiesReachEveryZone(t *testing.T) {
 }
 
 func TestStatusBeginsWithUnreadableData(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p, holder := c.Peer(1), c.Peer(3)
 	must(t, os.Mkdir(holder.Path("single"), 0o755))

@@ -14,7 +14,7 @@ import (
 
 // While one of two peers is off, fsync succeeds, but nothing new is durable unless its layout asks for one copy.
 func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{
 		Args: []string{"--plane", "off", "--repair-after", "1s", "--repair-after-stop", "1s"}})
 	p, off := c.Peer(1), c.Peer(2)
@@ -54,7 +54,7 @@ func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 
 // The second server rests, and its log is slow. The voter is destroyed as soon as a call has promised safety.
 func TestSyncedNamesSurviveTheOnlyVoter(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	tiny := seededBytes(1, 20)
 	syncFile := func(t *testing.T, p *harness.Peer) { must(t, writeSynced(p.Path("new"), tiny)) }
 	for name, promise := range map[string]func(*testing.T, *harness.Peer){

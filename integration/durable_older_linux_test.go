@@ -10,7 +10,7 @@ import (
 
 // A writer of 0.5.0 cannot say that it has logged its changes, so the scan of the whole drive recalls its delegations.
 func TestDurableBesideAnOlderWriter(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })
 	c := harness.Start(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})

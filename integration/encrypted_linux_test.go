@@ -92,7 +92,7 @@ func wantMarkersEncrypted(t *testing.T, p *harness.Peer, when string) {
 // A cluster of the first release is encrypted, although all peers are killed meanwhile and one stays away. When the
 // command says that it is done, no disk shows a mark.
 func TestOlderClusterIsEncrypted(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{From: harness.Releases[0].Programs(t)})
 	first, late := c.Peer(1), c.Peer(3)
 	storeMarkers(t, first)

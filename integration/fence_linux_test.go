@@ -15,7 +15,7 @@ import (
 )
 
 func startServerAndLaptop(t *testing.T) (server, laptop *harness.Peer) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: longCutOffArgs})
 	return c.Peer(1), c.AddWithFlags("--no-store")
 }
@@ -65,7 +65,7 @@ db = connect(); fill(b"b", 20); db.close()`)
 // The link goes while a call waits for the queued commit of a record. The lock's next holder does not see that record,
 // so the call must not confirm it when the link is back.
 func TestWaitingCallConfirmsNothingWithoutItsLock(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Net: true, Args: longCutOffArgs})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")

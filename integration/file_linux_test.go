@@ -109,7 +109,7 @@ func (ctl ctlClient) wantExit(cmd *exec.Cmd, code int) {
 
 // TestFileCommands expects the same of a peer with a mount and of one without.
 func TestFileCommands(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	mounted := c.Peer(1)
 	bare := c.AddWithFlags("--no-mount")
@@ -306,7 +306,7 @@ func checkPutBesideMount(ctl ctlClient, dir, onMount string) {
 
 // TestFilesWithoutAnyMount takes a drive without mounts through crashes and the loss of peers.
 func TestFilesWithoutAnyMount(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Args: []string{"--no-mount", "--cut-off-after", "6s"}})
 	c.WaitHealthy()
 	one, two := ctlClient{c.Peer(1), t}, ctlClient{c.Peer(2), t}
@@ -362,7 +362,7 @@ func TestFilesWithoutAnyMount(t *testing.T) {
 }
 
 func TestPeerRestsAfterFileCommands(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := startResting(t, 3, harness.Options{})
 	ctl := ctlClient{c.AddWithFlags("--no-mount", "--no-store"), t}
 	rests := func() bool { return leaderViewOf(t, c, ctl.Peer).Batched }
@@ -376,7 +376,7 @@ func TestPeerRestsAfterFileCommands(t *testing.T) {
 }
 
 func TestPutsSyncFileAndDirectory(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	ctl := ctlClient{harness.Start(t, 1, harness.Options{}).Peer(1), t}
 	local, data := ctl.makeLocalFile(5000, 0o644)
 	must(t, ctl.dialPlane().PutFile(t.Context(), "new/one", data))

@@ -96,7 +96,7 @@ func (f filePage) awaitDownload(name string) (got []byte) {
 // openFilePage starts a peer, its server, and a browser as wide as a phone.
 func openFilePage(t *testing.T) filePage {
 	harness.NeedFUSE(t)
-	harness.Together(t)
+	harness.Parallel(t)
 	f := filePage{Browser: browser.Open(t), t: t, downloads: t.TempDir()}
 	f.peer = harness.Start(t, 1, harness.Options{}).Peer(1)
 	must(t, os.Mkdir(f.peer.Path("home"), 0o755))

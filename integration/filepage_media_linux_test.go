@@ -35,7 +35,7 @@ func TestAGuestWithAPasswordSeesHEICAndVideos(t *testing.T) {
 	harness.NeedProgram(t, "ffmpeg", "ffmpeg")
 	harness.NeedProgram(t, "heif-enc", "libheif-examples")
 	harness.NeedProgram(t, "heif-thumbnailer", "heif-thumbnailer")
-	harness.Together(t)
+	harness.Parallel(t)
 	f := filePage{Browser: browser.Open(t), t: t, peer: harness.Start(t, 1, harness.Options{}).Peer(1)}
 	harness.Shell(t, f.peer.Mount, `chmod 755 ../../..; mkdir home; cd home
 		ffmpeg -v error -f lavfi -i testsrc=1600x400 -frames:v 1 a.png -frames:v 2 -pix_fmt yuv420p IMG_3.MOV

@@ -50,7 +50,7 @@ func runFirstUp(t *testing.T, dfsd, home string) (output string) {
 
 // PREFIX/share/dfs is the default data directory if PREFIX is ~/.local. Only bash expands the tilde in that argument.
 func TestInstallationInTheHome(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "make", "make")
 	programs, home := t.TempDir(), t.TempDir()
 	harness.Shell(t, programs, `ln -s "$0"/dfs* . && ln -s dfsd mount.dfs`, harness.Program(""))
@@ -79,7 +79,7 @@ func TestInstallationInTheHome(t *testing.T) {
 
 // The log and the first lines share a terminal. The command to join has a line of its own, with empty lines around it.
 func TestJoinCommandStandsOut(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	block := regexp.MustCompile(`\n\ncreated cluster .*\nstatus page .*\njoin from another machine .*:\n\n` +
 		`    dfsd join dfs1\w+ --mount ~/dfs\n\n`)
 	if out := runFirstUp(t, harness.Program("dfsd"), t.TempDir()); !block.MatchString(out) {
@@ -90,7 +90,7 @@ func TestJoinCommandStandsOut(t *testing.T) {
 // A user without systemd has no control groups. `make run` says that commands will not run, and names a flag with which
 // they do.
 func TestDevSaysThatCommandsDoNotRun(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	testenv.Need(t, testenv.OtherUsers)
 	home := t.TempDir()
 	harness.Shell(t, home, `cp "$0"/dfs* . && chown -R 65534 . && chmod 755 ..`, harness.Program(""))

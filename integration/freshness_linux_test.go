@@ -37,7 +37,7 @@ func seededBytes(seed uint64, n int) []byte {
 
 // When a close has returned on one mount, a stat, a read and a listing on another mount show the new state.
 func TestFreshness(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	forEachKernel(t, func(t *testing.T, opts harness.Options) {
 		c := startPartlyWatched(t, opts)
 		rounds := 1000
@@ -259,7 +259,7 @@ func copyOver(from, to string) error {
 // Two mounts create, rename and remove in one directory as fast as they can. Both make progress at a fair rate, no
 // answer is stale, no call exceeds the promised time, and only one exclusive create succeeds.
 func TestContention(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	forEachKernel(t, checkContention)
 	t.Run("one processor", func(t *testing.T) { checkContention(t, harness.Options{Env: []string{"GOMAXPROCS=1"}}) })
 }
@@ -380,7 +380,7 @@ func createExclusively(rec *latencyRecorder, path string, holders *atomic.Int32)
 }
 
 func TestSizes(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	for i, n := range []int{0, 1, 511, 512, 513, 4095, 4096, 4097, 4<<20 - 1, 4 << 20, 4<<20 + 1} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {

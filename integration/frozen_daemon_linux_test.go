@@ -43,13 +43,13 @@ const openFileStaleLimit = 10 * time.Second
 // Programs on a frozen mount see the old size and times of their open files for ten seconds at most. Then they wait, as
 // programs that use paths do at once.
 func TestFrozenMountExpiresOpenFiles(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	t.Run("young files", func(t *testing.T) { freezeWithOpenFiles(t, harness.Options{}) })
 	t.Run("old files", func(t *testing.T) { freezeWithOpenFiles(t, harness.Options{Env: oldFilesEnv}) })
 }
 
 func freezeWithOpenFiles(t *testing.T, opts harness.Options) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, opts)
 	frozen, writer := c.Peer(1), c.Peer(2)
 	if err := errors.Join(os.Mkdir(writer.Path("dir"), 0o755),

@@ -25,7 +25,7 @@ type smallDrive struct {
 }
 
 func startSmallDrive(t *testing.T) *smallDrive {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := startSmallDiskCluster(t, 2)
 	d := &smallDrive{
 		clusterFixture: clusterFixture{c.Cluster, t},

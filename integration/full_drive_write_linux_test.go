@@ -30,7 +30,7 @@ func writeMapped(t *testing.T, path string, data []byte) error {
 
 // A snapshot holds the drive full. Shells ignore the result of close, so their writes must fail.
 func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	alerts := filepath.Join(t.TempDir(), "alerts")
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M",
 		"--on-event", `echo "$DFS_EVENT_SEVERITY: $DFS_EVENT_TEXT" >> ` + alerts}}), t}
@@ -135,7 +135,7 @@ func fillDrive(t *testing.T, p *harness.Peer) {
 }
 
 func TestRaisingTheCapacityStoresStuckBytes(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M"}}), t}
 	p, q := fx.Peer(1), fx.Peer(2)
 	p.Terminate()
@@ -172,7 +172,7 @@ func TestRaisingTheCapacityStoresStuckBytes(t *testing.T) {
 }
 
 func TestAnOpenDatabaseCanBeReadOnAFullDrive(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M"}, NoTrash: true}), t}
 	p := fx.Peer(1)
 	sqlite := mappedDatabases[0].program

@@ -11,7 +11,7 @@ import (
 
 // A job writes below the mount point while the peer is stopped.
 func TestStrayFilesAreHiddenOnlyAtTheUsualMountPoint(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	p.Terminate()
 	must(t, os.WriteFile(p.Path("stray"), []byte("local"), 0o644))
@@ -51,7 +51,7 @@ func TestStrayFilesAreHiddenOnlyAtTheUsualMountPoint(t *testing.T) {
 }
 
 func TestStrayFilesAreNotNamedToOrdinaryUsers(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	p.Terminate()

@@ -11,7 +11,7 @@ import (
 
 // A newcomer types commands of other tools, and then the line that dfsctl advises.
 func TestFirstHintsWorkAsPrinted(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	for name, hasMount := range map[string]bool{"with a mount": true, "without a mount": false} {
 		t.Run(name, func(t *testing.T) {
 			flags := []string{"--weaker-sandbox", "--no-mount=" + strconv.FormatBool(!hasMount)}

@@ -152,7 +152,7 @@ func trickleBytes(c net.Conn, first []byte) {
 // middle of a message, or stay idle in thousands. The peer's memory and descriptors stay bounded, every stranger is
 // disconnected in time, the drive works, and legitimate callers are served.
 func TestHostilePorts(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	const (
 		bound  = 20 * time.Second // 5 s for a handshake or a request, some margin, and twice that on a busy machine
 		growth = 96 << 20

@@ -19,7 +19,7 @@ func TestTasksOfAHungSidecarAndOfADrainedPeer(t *testing.T) {
 	if runtime.NumCPU() < 2 {
 		harness.SkipOrFail(t, "two tasks on one peer need two processors")
 	}
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 
 	// programOf waits for the only process that sleeps for so many seconds, apart from an earlier one.

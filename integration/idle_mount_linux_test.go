@@ -91,9 +91,9 @@ func changeWhileResting(t *testing.T, c *harness.Cluster, writer, reader *harnes
 
 // A leader, voters and a learner rest, each with a shell in one of its directories. They show every change afterwards.
 func TestRestingMountsShowNothingStale(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	forEachKernel(t, func(t *testing.T, opts harness.Options) {
-		for _, freeze := range []bool{true, false}[:harness.Size(1, 2)] {
+		for _, freeze := range []bool{true, false}[:harness.SizeByTier(1, 2)] {
 			c := startResting(t, 4, opts)
 			for i, reader := range c.Peers() {
 				changeWhileResting(t, c, c.Peers()[(i+1)%4], reader, freeze)
@@ -103,7 +103,7 @@ func TestRestingMountsShowNothingStale(t *testing.T) {
 }
 
 func TestMountRestsUnderOlderLeader(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
 		c := startResting(t, 2, harness.Options{From: r.Programs(t)})
 		p := c.Peer(2)
@@ -115,13 +115,13 @@ func TestMountRestsUnderOlderLeader(t *testing.T) {
 }
 
 func TestLaptopOnStandby(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := startResting(t, 2, harness.Options{})
 	idleWithOpenFiles(t, c, c.AddWithFlags("--no-store"), true)
 }
 
 func TestLaptopRestsBesideServersWithoutStandby(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Homes })
 	c := startResting(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})
 	laptop := c.AddWithFlags("--no-store")
@@ -186,7 +186,7 @@ while input() == "": print((m[:] + os.pread(f, 3, 0)).decode(), end="")`, laptop
 }
 
 func TestMountWithLockDoesNotRest(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := startResting(t, 2, harness.Options{})
 	p, other := c.Peer(1), c.Peer(2)
 	f, err := os.Create(p.Path("locked"))
@@ -210,7 +210,7 @@ func TestMountWithLockDoesNotRest(t *testing.T) {
 // A learner that gets the log in batches looks healthy, answers commands from the newest state, and does not keep
 // removed files from being deleted.
 func TestRestingLearner(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := startResting(t, 4, harness.Options{NoTrash: true})
 	c.WaitHealthy()
 	writer, p := c.Peer(1), c.Peer(4)
@@ -239,7 +239,7 @@ func TestRestingLearner(t *testing.T) {
 
 // A resting peer notices by itself that it is cut off, so its first request need not wait.
 func TestRestingMountNoticesCutOff(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := startResting(t, 2, harness.Options{Args: []string{"--when-cut-off", "read", "--cut-off-after", "2s"}})
 	server, laptop := c.Peer(1), c.Peer(2)
 	must(t, os.WriteFile(server.Path("file"), []byte("known"), 0o644))

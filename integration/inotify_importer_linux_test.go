@@ -66,7 +66,7 @@ func (imp *importer) finishAndImport(py *harness.Python, name string) {
 
 // Rule 6 of fs/mount/echo.
 func TestAnImporterNeverGetsHalfAFile(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, withInotify(harness.Options{Net: true, Args: longCutOffArgs}))
 	here := c.Peer(1)
 	there := c.AddWithFlags("--no-store")
@@ -92,7 +92,7 @@ func TestAnImporterNeverGetsHalfAFile(t *testing.T) {
 
 // The writer runs 0.5.0, which commits the ends of files before they are synced.
 func TestAnImporterGetsNoFileThatHasLostItsEnd(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	data := []string{filepath.Join(d.Dir, "data"), filepath.Join(t.TempDir(), "data")}
@@ -119,7 +119,7 @@ func TestAnImporterGetsNoFileThatHasLostItsEnd(t *testing.T) {
 		startPython(t, there.Mount).Must(t,
 			`f = rw("f", os.O_APPEND); os.write(f, os.urandom(9999)); os.close(os.dup(f))`)
 		before := size()
-		d.Cut(t)
+		d.CutPower(t)
 		there.Kill()
 		d.Replug(t)
 		there.Restart()
@@ -148,7 +148,7 @@ func echoPID(t *testing.T, p *harness.Peer) (pid int) {
 
 // Rule 1 of fs/mount/echo: 0.4.0 would take repeated calls for real.
 func TestAnOlderDaemonNeverInheritsRepeatedCalls(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.4.0" })
 	older := harness.Releases[i].Programs(t)
 	newer := harness.Program("")

@@ -63,7 +63,7 @@ func awaitEvents(t *testing.T, w *harness.TreeWatch, want ...string) (got []stri
 // Each kind of event arrives. Meanwhile a shell keeps asking for its directory and starting a program, which both get
 // events too. The emulated machines run this test, so it needs no further package.
 func TestEveryKindOfEventArrives(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, withInotify(harness.Options{}))
 	there, here := c.Peer(1), c.Peer(2)
 	w := harness.WatchTree(t, here.Mount)
@@ -105,13 +105,13 @@ func TestEveryKindOfEventArrives(t *testing.T) {
 
 // Both peers create, rename and remove the same few names. On each, a listing that is kept from events ends right.
 func TestListingKeptFromEvents(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, withInotify(harness.Options{}))
 	random := testenv.Rand(t)
 	watches := []*harness.TreeWatch{harness.WatchTree(t, c.Peer(1).Mount), harness.WatchTree(t, c.Peer(2).Mount)}
 	listings := []map[string]bool{{}, {}}
 
-	for range harness.Size(5, 100) {
+	for range harness.SizeByTier(5, 100) {
 		var both sync.WaitGroup
 		for _, p := range c.Peers() {
 			own := rand.New(rand.NewPCG(random.Uint64(), 0))

@@ -117,7 +117,7 @@ func (w watcherPrograms) awaitState(folder string) {
 }
 
 func TestProgramsFollowAnotherMachine(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedNet(t)
 	for program, pkg := range map[string]string{
 		"inotifywait": "inotify-tools", "gio": "libglib2.0-bin", "minidlnad": "minidlna", "pcmanfm": "pcmanfm",
@@ -158,7 +158,7 @@ func TestProgramsFollowAnotherMachine(t *testing.T) {
 
 // Another program looks each new name up before its event.
 func TestMediaServerFollowsBesideListings(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedNet(t)
 	for program, pkg := range map[string]string{"minidlnad": "minidlna", "sqlite3": "sqlite3", "ffmpeg": "ffmpeg"} {
 		harness.NeedProgram(t, program, pkg)

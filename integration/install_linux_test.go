@@ -27,7 +27,7 @@ func checkOutSource(t *testing.T, commit string, archive bool) string {
 // Two builds of one commit are identical to the last byte, in a clone and without git, and contain their version.
 // Uninstalling leaves no file.
 func TestBuildsAreIdentical(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "make", "make")
 	const sums = `find . -type f -exec sha256sum {} + | sort -k 2; find . -type l -printf '%p %l\n' | sort`
 	commit := strings.TrimSpace(harness.Shell(t, ".", "git rev-parse HEAD"))
@@ -57,7 +57,7 @@ func TestBuildsAreIdentical(t *testing.T) {
 
 // Under sudo, Go and its modules are usually out of reach.
 func TestInstallNeedsGoOnlyIfProgramsAreOutdated(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "make", "make")
 	src, to := checkOutSource(t, "HEAD", true), t.TempDir()
 	const withoutGo = `make install GO=/absent/go DESTDIR="$0"`
@@ -89,7 +89,7 @@ func TestInstallNeedsGoOnlyIfProgramsAreOutdated(t *testing.T) {
 // install` work without their source. The package also takes over a drive of the first release. Three machines with
 // NATs between them have their drive back after restarts in every order.
 func TestInstallation(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	testenv.Need(t, testenv.Mounts)
 	harness.NeedFUSE(t)
 	root := harness.DebianRoot(t, "fuse3", "mount", "systemd", "dbus")

@@ -14,7 +14,7 @@ import (
 // Keys are rotated without a pause while peers are killed, stay away and join. Then the majority is lost, and the peer
 // that joined last recovers alone. Files of all generations stay readable.
 func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 4, Args: []string{"--cut-off-after", "5s"}})
 	first, away := c.Peer(1), c.Peer(3)
 
@@ -54,7 +54,7 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 
 	write()
 	away.Kill()
-	for i := range harness.Size(2, 4) {
+	for i := range harness.SizeByTier(2, 4) {
 		write()
 		p := c.Peer(1 + i%2)
 		p.Kill()
@@ -81,7 +81,7 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 	waitUntil(t, "the survivor has all keys", func() bool { return joined.Status().Cluster.DataKey >= before })
 	for _, p := range lost {
 		p.Kill()
-		p.Forget()
+		p.MarkRemoved()
 	}
 	recoverAlone(t, joined)
 	for _, p := range lost {

@@ -14,7 +14,7 @@ import (
 
 // A key file on the drive could never be read at a start. It is refused, whichever path leads to it.
 func TestKeyFileOnTheDrive(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	check := func(err error) {

@@ -22,7 +22,7 @@ func wantSeededFile(t *testing.T, path string, seed uint64) {
 // Two laptops behind routers store nothing. The server's network gets new addresses while one of them runs and the
 // other is stopped.
 func TestLaptopsAfterTheNetworkWasRenumbered(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Net: true, Args: []string{"--listen", ":9001", "--plane", "off"},
 		Behind: map[int]harness.DialBarrier{2: harness.NAT, 3: harness.NAT}})
 	server := c.Peer(1)
@@ -71,7 +71,7 @@ func TestLaptopsAfterTheNetworkWasRenumbered(t *testing.T) {
 }
 
 func TestNoStoreWaitsForAllPeersToBeUpdated(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
 		c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
 		server, laptop := c.Peer(1), c.Peer(2)

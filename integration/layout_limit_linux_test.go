@@ -9,7 +9,7 @@ import (
 )
 
 func TestUsersCannotAskForMoreThanTheMembersProvide(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	python := harness.NeedProgram(t, "/usr/bin/python3", "python3")
 	setAttribute := func(dir, layout string) string {
 		return fmt.Sprintf(`%s -c 'import os; os.setxattr("%s", "user.dfs.layout", b"%s")'`, python, dir, layout)
@@ -41,7 +41,7 @@ func TestUsersCannotAskForMoreThanTheMembersProvide(t *testing.T) {
 
 // Root has given Ann's folder three copies on two peers. Her data is in files, in the trash and in snapshots.
 func TestStatusNamesTheEndOfUnmetLayouts(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	p := c.Peer(2)
@@ -100,7 +100,7 @@ func TestStatusNamesTheEndOfUnmetLayouts(t *testing.T) {
 
 // A server stores nothing for a while, and its replacement has a token.
 func TestLayoutFitAsksBeforeItGivesUpCopies(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 3, harness.Options{Args: []string{"--plane", "off"}})
 	root := shellUser{t: t, programs: programs, peer: c.Peer(1)}

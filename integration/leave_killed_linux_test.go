@@ -11,13 +11,13 @@ import (
 )
 
 func TestLeaveIsRepeatedAfterAKill(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	t.Run("removed after its restart", func(t *testing.T) { leaveAfterKill(t, 1, false) })
 	t.Run("removed while it is down", func(t *testing.T) { leaveAfterKill(t, 2, true) })
 }
 
 func leaveAfterKill(t *testing.T, n int, removed bool) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	keeper, leaver := c.Peer(3-n), c.Peer(n)
 
@@ -30,7 +30,7 @@ func leaveAfterKill(t *testing.T, n int, removed bool) {
 	waitUntil(t, "the other peer leads", func() bool { st := keeper.Status(); return st.Cluster.Leader == st.Self.ID })
 
 	leaver.Kill()
-	leaver.Forget()
+	leaver.MarkRemoved()
 	<-first
 	waitUntil(t, "the removal", func() bool { return !removed || len(keeper.Status().Peers) == 1 })
 

@@ -20,7 +20,7 @@ import (
 // peer is killed, cut off, or frozen with its programs. All answers must be possible for one file system on one
 // machine.
 func TestMountsAreLinearizable(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	seed := testenv.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	var env []string
@@ -127,7 +127,7 @@ func checkOneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int)
 // Two mounts create the same name, and the loser must see it. Its lock makes it propose the creation within a session.
 // The changes of other files are released before the winner's creation, which waits for the loser's directory.
 func TestRefusedCreateSeesTheName(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	must := func(err error) {
 		if err != nil {
@@ -155,7 +155,7 @@ func TestRefusedCreateSeesTheName(t *testing.T) {
 		})
 	}
 
-	for round := range harness.Size(40, 400) {
+	for round := range harness.SizeByTier(40, 400) {
 		dir := fmt.Sprint(round)
 		must(os.Mkdir(c.Peer(1).Path(dir), 0o755))
 		_, err := os.ReadDir(c.Peer(2).Path(dir)) // ends the delegation

@@ -13,7 +13,7 @@ import (
 // The kernels cache listings and links. After each kind of change, both mounts show the new state, also through a
 // directory that stays open. The directory's mtime is always set back, so that the kernels cannot notice by themselves.
 func TestCachedListingsAreFresh(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{}), t}
 	p, q := fx.Peer(1), fx.Peer(2)
 	old := time.Unix(1e9, 0)

@@ -67,7 +67,7 @@ func TestLostLockHarmsOnlyItsGroup(t *testing.T) {
 }
 
 func TestLocksOfAReleaseFormGroupsAfterAReload(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.6.0" })
 	older := harness.Releases[i].Programs(t)
 	programs := installInTempDir(t, older)

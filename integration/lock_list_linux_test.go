@@ -12,7 +12,7 @@ import (
 
 // Files of two people are locked on one machine, and listed on others.
 func TestLockListNamesFilesOnlyToThoseWhoMaySeeThem(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 2, harness.Options{})
 	holder, p := c.Peer(1), c.Peer(2)

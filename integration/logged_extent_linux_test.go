@@ -14,13 +14,13 @@ import (
 // Small synced writes travel in the log. All peers die before their stores have the last ones, by kill -9 and by a
 // power cut in turn. The file is whole in a salvage, in a snapshot and on every mount, and ends up in the stores.
 func TestLoggedWritesSurvive(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
 
 	const page, pages = 4096, 50
-	for round := range harness.Size(2, 4) {
+	for round := range harness.SizeByTier(2, 4) {
 		p := c.Peer(round%3 + 1)
 		dir := fmt.Sprint("d", round)
 		must(t, os.Mkdir(p.Path(dir), 0o755))
@@ -48,7 +48,7 @@ func TestLoggedWritesSurvive(t *testing.T) {
 		}
 
 		if round%2 == 1 {
-			d.Cut(t)
+			d.CutPower(t)
 		}
 		c.KillAll()
 		f.Close() // its daemon is dead

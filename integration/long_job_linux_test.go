@@ -60,7 +60,7 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 	if runtime.NumCPU() < 2 {
 		harness.SkipOrFail(t, "two tasks on one peer need two processors")
 	}
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Net: true, Env: []string{"DFS_ADDED_TASK_AGE=24h"},
 		Args: []string{"--cut-off-after", "30s"}})
 	client, host := c.Peer(1), c.Peer(3)
@@ -138,7 +138,7 @@ func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
 // A reload names its jobs and gives them their grace, and config set can wait for them instead.
 func TestAReloadAndItsJobs(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	const script = `save() { sleep 6; until [ -e "$1/named" ]; do sleep 0.1; done; echo >"$1/saved"; exit 1; }
 [ -e "$1/saved" ] || trap 'save "$1"' TERM

@@ -19,10 +19,10 @@ import (
 // file is still counted, and a sample of them is read. DFS_FILES sets another number.
 func TestFiveMillionFiles(t *testing.T) {
 	if !harness.Soak() { // long runs report their times
-		harness.Together(t)
+		harness.Parallel(t)
 	}
 	const perDir, writers = 1000, 2
-	files := harness.Size(4000, 5_000_000)
+	files := harness.SizeByTier(4000, 5_000_000)
 	if text := os.Getenv("DFS_FILES"); text != "" {
 		var err error
 		files, err = strconv.Atoi(text)
@@ -54,7 +54,7 @@ func TestFiveMillionFiles(t *testing.T) {
 			t.Fatalf("du ends with %d and counts %d files, want %d", code, got.Files, dirs*perDir)
 		}
 		rng := rand.New(rand.NewPCG(1, 2))
-		for range harness.Size(1000, 20_000) {
+		for range harness.SizeByTier(1000, 20_000) {
 			i := rng.IntN(dirs * perDir)
 			if got, err := os.ReadFile(p.Path(name(i))); err != nil || !bytes.Equal(got, data(i)) {
 				t.Fatalf("%s has other bytes (%v)", name(i), err)

@@ -42,7 +42,7 @@ func startSystemPython(t *testing.T, dir, program string) *harness.Python {
 
 // A database whose users share a memory map is open on one machine at a time.
 func TestMappedDatabaseHasOneMachine(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	for _, db := range mappedDatabases {
 		t.Run(db.name, func(t *testing.T) {
@@ -75,7 +75,7 @@ func TestMappedDatabaseHasOneMachine(t *testing.T) {
 // The holder sleeps past its session, and another machine opens the database. The old program cannot write any more,
 // not even to the file that it had not locked and that nobody has changed.
 func TestMappedDatabaseOfASleeper(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
@@ -119,7 +119,7 @@ func TestMappedDatabaseOfASleeper(t *testing.T) {
 // The kernel sends the pages of all programs through the descriptor that has mapped the file last. Here a crash during
 // an unlock has made that one fail.
 func TestMappedDatabaseBesideAFailedDescriptor(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	voter, p := c.Peer(1), c.Peer(2)
 	start := func() *harness.Python { return startSystemPython(t, p.Mount, mappedDatabases[0].program) }
@@ -136,7 +136,7 @@ f = open("db-shm", "r+b"); m = mmap.mmap(f.fileno(), 0); m.flush()`)
 		voter.Freeze()
 		failed.Must(t, `
 u = threading.Thread(target=fcntl.lockf, args=(f, fcntl.LOCK_UN, 1, 999)); u.start(); u.join(0.1)`)
-		restart := p.CrashAndWait()
+		restart := p.CrashWithoutRestart()
 		voter.Thaw()
 		restart()
 		p.WaitReady()
@@ -165,7 +165,7 @@ u = threading.Thread(target=fcntl.lockf, args=(f, fcntl.LOCK_UN, 1, 999)); u.sta
 
 // TDB holds no lock by which the drive could recognize it. These are the uses that the manual allows.
 func TestTDBOnTwoMachines(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	const program = `
 def connect(name, flags=0): return tdb.open(name, 0, flags, os.O_RDWR | os.O_CREAT)

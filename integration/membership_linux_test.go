@@ -24,7 +24,7 @@ import (
 // programs work in one mount. They see no error, the number of voters is right at every size, and no closed file is
 // lost. The first peer leads at the start and is the first to leave.
 func TestMembershipChangesUnderLoad(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	load := newWorkload(t)
 	load.pace = 30 * time.Millisecond // all data must be copied several times
@@ -53,7 +53,7 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 
 	dead.Kill()
 	removeDeadPeer(t, last, "peer-3")
-	dead.Forget()
+	dead.MarkRemoved()
 	wantVoters(3)
 
 	c.Peer(5).Leave()
@@ -120,7 +120,7 @@ func waitUntil(t *testing.T, what string, ok func() bool) {
 // serve. It reports the reason and ends, and the drive continues. A peer that lost its data joins again as a new one,
 // and all copies are restored.
 func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	first := c.Peer(1)
 	want := map[string][]byte{}
@@ -246,7 +246,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 // snapshot, and in the running process after it was frozen. Its mount then shows every change, and its store frees the
 // deleted data.
 func TestCatchUpBySnapshot(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{NoTrash: true, Env: []string{"DFS_LOG_KEEP=50"}})
 	first := c.Leader(t, c.Peer(1))
 	away := (*harness.Peer)(nil)
@@ -467,7 +467,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 // A peer was off while others joined, and knows only one of the three others. It returns while a new peer leads, the
 // only one from which it can get the log.
 func TestReturnWhileANewPeerLeads(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	first, away := c.Peer(1), c.Peer(2)
 	away.Terminate()

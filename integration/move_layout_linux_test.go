@@ -15,7 +15,7 @@ import (
 // Files that are moved or linked into a directory with more copies have them before wait durable or status say that all
 // is done.
 func TestMovedFilesGetTheirCopies(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(2)
 

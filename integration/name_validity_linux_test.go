@@ -161,7 +161,7 @@ func (f cachedFolder) betweenDaemons(fn func()) {
 		f.t.Fatal("the mount has no guard")
 	}
 	must(f.t, unix.Kill(guard, unix.SIGSTOP))
-	restart := f.reader.CrashAndWait()
+	restart := f.reader.CrashWithoutRestart()
 	defer restart()
 	must(f.t, unix.Kill(guard, unix.SIGKILL))
 	fn()
@@ -233,11 +233,11 @@ func (f cachedFolder) changeByRestore() {
 }
 
 func TestLongNamesStayFresh(t *testing.T) {
-	if harness.AllWatched() {
+	if harness.InotifyEnabled() {
 		t.Skip("a mount with inotify has no long names")
 	}
 	needLongNames(t)
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Env: oldFilesEnv, Args: longCutOffArgs})
 	for _, event := range []struct {
 		name string
@@ -264,7 +264,7 @@ func TestLongNamesStayFresh(t *testing.T) {
 
 func TestLongNamesEndBeforeARest(t *testing.T) {
 	needLongNames(t)
-	harness.Together(t)
+	harness.Parallel(t)
 	c := startResting(t, 2, harness.Options{Env: oldFilesEnv})
 	f := newCachedFolder(t, c.Peer(2), c.Peer(1), "dir")
 	f.awaitLongNames()
@@ -276,7 +276,7 @@ func TestLongNamesEndBeforeARest(t *testing.T) {
 // The attributes of a file last as long as its long name.
 func TestLongNamesSaveRequests(t *testing.T) {
 	needLongNames(t)
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{Env: oldFilesEnv}).Peer(1)
 	f := newCachedFolder(t, p, p, "dir")
 	for range 5 { // a late lease ends all long names
@@ -290,7 +290,7 @@ func TestLongNamesSaveRequests(t *testing.T) {
 
 // On old kernels each stat after 250 ms costs one request, also for old files. Only the directories cost some more.
 func TestNamesStayShortOnOldKernels(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	opts := harness.Options{Env: oldFilesEnv}
 	if kernelAtLeast(t, 6, 16) {
 		opts.Env = append(opts.Env, oldKernelEnv...)

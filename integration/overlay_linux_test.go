@@ -85,7 +85,7 @@ func needOverlay(t *testing.T) {
 
 // The drive can have all directories of an overlay, also of one in a user namespace. Other mounts see the whiteouts.
 func TestDriveUnderAnOverlay(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	needOverlay(t)
 	// On newer kernels a late lease breaks an overlay in its first seconds (fs/mount/DESIGN.md).
 	c := harness.Start(t, 2, harness.Options{Env: oldKernelEnv})
@@ -108,7 +108,7 @@ func TestDriveUnderAnOverlay(t *testing.T) {
 
 // An expiry of all names would break an overlay. So not even a lost lease causes one.
 func TestOverlayOutlivesConflictsAndLeases(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	needOverlay(t)
 	c := harness.Start(t, 3, harness.Options{})
 	useOverlay(t, c.Peer(1).Path("overlay"), true, func() {

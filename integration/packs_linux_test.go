@@ -61,12 +61,12 @@ func (tree *modelTree) changeRandomFile(peer int, r *rand.Rand) {
 // Small files change in every way while the leader packs those that have been unchanged for a second. Peers are killed,
 // also the leader, and all at once. Then packs rot, and peers that hold them are drained and lost.
 func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=1s"}})
 	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
 	r := testenv.PCG(t, 1, 2)
 
-	for round := range harness.Size(4, 16) {
+	for round := range harness.SizeByTier(4, 16) {
 		writer := 1 + round%4
 		for range 150 {
 			tree.changeRandomFile(writer, r)
@@ -75,7 +75,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 		if round%2 == 0 {              // the kill comes during a conversion; otherwise during the leader's walk
 			tree.mustCtl(writer, "layout", "convert", c.Peer(writer).Path("tree"))
 		}
-		if round%8 == harness.Size(2, 6) {
+		if round%8 == harness.SizeByTier(2, 6) {
 			c.KillAll()
 			c.RestartAll()
 		} else {
@@ -112,7 +112,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 
 	lost := c.Peer(3)
 	lost.Kill()
-	lost.Forget()
+	lost.MarkRemoved()
 	removeDeadPeer(t, c.Peer(1), lost.Name())
 	c.WaitHealthy()
 	harness.CheckCopies(t, c.Peer(1), "tree", 2)
@@ -127,7 +127,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 // TestRoomOfSmallFiles measures what small files take over three peers, before and after they are packed.
 // bench/DESIGN.md has its figures.
 func TestRoomOfSmallFiles(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	const files = 10_000
 	// The limits allow for the tenth of dead bytes that a store at rest may keep.
 	for size, most := range map[int]int64{300: 1200, 1024: 2350, 4096: 9250} {

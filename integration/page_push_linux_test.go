@@ -22,7 +22,7 @@ import (
 // one by one on changing mounts. No read may show a page that is older than the last commit before the read began, on a
 // file that stays open and on one that is opened again.
 func TestPushedPagesAreNeverStale(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	random := testenv.Rand(t)
 	const (
 		page  = 4096
@@ -128,7 +128,7 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 // Pushed pages never hide a change that a program on the same mount has just made to the file, nor one that was made on
 // another mount.
 func TestPushedPagesHideNoChange(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	long := 4 * time.Second
 	if harness.Soak() {
 		long = time.Minute

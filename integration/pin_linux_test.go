@@ -39,7 +39,7 @@ func cacheFiles(t *testing.T, p *harness.Peer) []string {
 // are killed, and the laptop starts alone.
 func TestPinnedFilesOnTheTrain(t *testing.T) {
 	harness.NeedFUSE(t)
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store", "--cache", "64 MiB")
@@ -136,7 +136,7 @@ func checkUserPins(t *testing.T, p *harness.Peer) {
 // A laptop saves pinned files in several ways, while a pin that is too large fills its cache. Then the server is gone.
 func TestFilesSavedJustBeforeTheTrain(t *testing.T) {
 	harness.NeedFUSE(t)
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store", "--cache", "16 MiB", "--when-cut-off", "read")

@@ -19,7 +19,7 @@ import (
 // turn.
 func TestPlaneIsLinearizable(t *testing.T) {
 	harness.NeedNet(t)
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Net: true})
 	rounds := 1
 	if harness.Soak() {

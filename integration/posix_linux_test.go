@@ -11,7 +11,7 @@ import (
 // On a cluster's mount, system calls behave as POSIX and the Linux manual say. Random operations, alternating between
 // two mounts, have the same effect as on byte arrays.
 func TestPosixOnACluster(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	mkdir := func(dir string) {
 		if err := os.Mkdir(c.Peer(1).Path(dir), 0o755); err != nil {

@@ -16,7 +16,7 @@ import (
 
 // All peers lose power at the same moment. Files whose fsync had returned are complete afterwards.
 func TestFsyncSurvivesAPowerCut(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
@@ -40,7 +40,7 @@ func TestFsyncSurvivesAPowerCut(t *testing.T) {
 			want[name] = data
 		}
 
-		d.Cut(t)
+		d.CutPower(t)
 		c.KillAll()
 		d.Replug(t)
 		c.RestartAll()
@@ -62,7 +62,7 @@ func TestFsyncSurvivesAPowerCut(t *testing.T) {
 
 // All peers lose power just after some files were closed. Each is whole as soon as the peers serve.
 func TestClosedFilesSurviveAPowerCut(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c, d := startPeersOnOneDisk(t, "")
 	if closeAndCut(t, c, d, 0) {
 		t.Error("a file is shorter")
@@ -72,7 +72,7 @@ func TestClosedFilesSurviveAPowerCut(t *testing.T) {
 // Files that 0.5.0 has just closed may be shorter when this version starts after the cut, and an event says so.
 func TestUnsyncedFilesOfAReleaseCanBeReadAfterAPowerCut(t *testing.T) {
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Programs })
-	harness.Together(t)
+	harness.Parallel(t)
 	for try := range 10 { // by chance the peers may have synced just before a cut
 		c, d := startPeersOnOneDisk(t, harness.Releases[i].Programs(t))
 		if !closeAndCut(t, c, d, try) {
@@ -119,7 +119,7 @@ func closeAndCut(t *testing.T, c *harness.Cluster, d *harness.LoopDisk, cut int)
 		t.Fatal(err)
 	}
 
-	d.Cut(t)
+	d.CutPower(t)
 	c.KillAll()
 	d.Replug(t)
 	for _, p := range c.Peers() {

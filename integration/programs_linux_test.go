@@ -18,7 +18,7 @@ import (
 // Common programs work on the drive, also when one mount continues the work of another. Package programs covers
 // databases.
 func TestPrograms(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	var mounts []string
 	for _, p := range c.Peers() {

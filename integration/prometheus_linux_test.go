@@ -71,7 +71,7 @@ var metricName = regexp.MustCompile(`\bdfs_[a-z_]+`)
 // Each alert and each panel of the board that packages bring asks for metrics that a peer has.
 func TestAlertsAndBoard(t *testing.T) {
 	harness.NeedFUSE(t)
-	harness.Together(t)
+	harness.Parallel(t)
 	alerts, err := filepath.Abs("../.package/alerts.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -164,7 +164,7 @@ func TestAlertsAndBoard(t *testing.T) {
 
 // Each alert fires for the trouble that it is about, and not before.
 func TestAlertsFire(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	program, err := exec.LookPath("promtool")
 	if err != nil {
 		t.Skip("promtool is missing: apt install prometheus")

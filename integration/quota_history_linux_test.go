@@ -26,7 +26,7 @@ func (fx clusterFixture) quotaHistory(peer int) (doc admin.QuotaHistory) {
 // Carl stays within his quota, and fills the drive by rewriting a file between snapshots.
 func TestHistoryShowsWhoFillsTheDrive(t *testing.T) {
 	testenv.NeedAll(t, "it fills two disks")
-	harness.Together(t)
+	harness.Parallel(t)
 	c := startSmallDiskCluster(t, 2)
 	fx := clusterFixture{c.Cluster, t}
 	p := c.Peer(1)
@@ -107,7 +107,7 @@ func TestHistoryShowsWhoFillsTheDrive(t *testing.T) {
 func TestHistoryShowsTheDesktopTrash(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	harness.NeedProgram(t, "gio", "libglib2.0-bin")
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{}), t}
 	p := fx.Peer(1)
 	fx.must(os.Chmod(filepath.Dir(t.TempDir()), 0o755), os.Chmod(p.Mount, 0o777))

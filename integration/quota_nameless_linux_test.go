@@ -14,7 +14,7 @@ import (
 )
 
 func TestFilesWithoutANameCountForTheirQuota(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{}), t}
 	p, other := fx.Peer(2), fx.Peer(1)
 

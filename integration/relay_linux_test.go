@@ -82,7 +82,7 @@ func (c *natCluster) awaitLinks() {
 // A machine behind a NAT and one behind a closed firewall are full members, also after the only machine that all can
 // dial has crashed. The long form restarts the machines in every order.
 func TestMachinesThatNobodyCanDial(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := startNATCluster(t, 3, map[int]harness.DialBarrier{2: harness.NAT, 3: harness.Firewall})
 	c.checkAllMounts()
 	c.awaitLinks()
@@ -130,7 +130,7 @@ func TestRelaysAreReplaced(t *testing.T) {
 	c := startNATCluster(t, 5, map[int]harness.DialBarrier{3: harness.NAT, 4: harness.NAT, 5: harness.Firewall})
 	c.checkAllMounts()
 	c.awaitLinks()
-	for range harness.Size(1, 4) {
+	for range harness.SizeByTier(1, 4) {
 		relay := 0
 		for _, q := range c.Peer(3).Status().Peers {
 			if q.Name == "peer-4" {

@@ -34,7 +34,7 @@ func wantReloadRefused(t *testing.T, p *harness.Peer, code int, cause string) {
 }
 
 func TestReloadStartsTheInstalledProgramsWithTheNewSettings(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installInTempDir(t, harness.Program(""))
 	p := harness.Start(t, 1, harness.Options{From: programs, Args: longCutOffArgs}).Peer(1)
 	py := startPython(t, p.Mount)
@@ -90,7 +90,7 @@ func kernelAtLeast(t *testing.T, leastMajor, leastMinor int) bool {
 }
 
 func TestWaitsForLocksOutlastAReload(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	p, other := c.Peer(1), c.Peer(2)
 	py := startPython(t, p.Mount)
@@ -126,7 +126,7 @@ func TestWaitsForLocksOutlastAReload(t *testing.T) {
 }
 
 func TestReloadIsRefusedWithBytesThatCannotBeStored(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
 	p := c.AddWithFlags("--no-store", "--when-cut-off", "wait")
@@ -165,7 +165,7 @@ fcntl.flock(f, fcntl.LOCK_EX); os.write(f, b"...."); m = mmap.mmap(f, 4)`)
 }
 
 func TestAReloadThatEndsTheMountSaysSo(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{Args: longCutOffArgs}).Peer(1)
 	must(t, os.WriteFile(filepath.Join(p.Data, "journal", "journal.00000009"), seededBytes(1, 500), 0o600))
 	if out, code := p.Dfsd("reload"); code != 1 || !strings.Contains(out, "its mount has ended") {
@@ -175,7 +175,7 @@ func TestAReloadThatEndsTheMountSaysSo(t *testing.T) {
 
 // Releases before 0.4.0 can neither reload nor take a mount over.
 func TestReloadFromAndToReleases(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.EachRelease(t, func(t *testing.T, release *harness.Release) {
 		programs := installInTempDir(t, release.Programs(t))
 		c := harness.Start(t, 2, harness.Options{From: release.Programs(t)})
@@ -214,7 +214,7 @@ func TestReloadFromAndToReleases(t *testing.T) {
 }
 
 func TestALaptopSeesNoErrorWhileItsOnlyServerRestarts(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: longCutOffArgs})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
@@ -236,7 +236,7 @@ func TestALaptopSeesNoErrorWhileItsOnlyServerRestarts(t *testing.T) {
 }
 
 func TestStopUnmountsBeforeAReloadedProgramHandlesSignals(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installInTempDir(t, harness.Program(""))
 	p := harness.Start(t, 1, harness.Options{From: programs, Args: longCutOffArgs}).Peer(1)
 	const slowStart = `#!/bin/sh

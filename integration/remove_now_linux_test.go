@@ -21,7 +21,7 @@ var shortCutOffArgs = []string{"--plane", "off", "--cut-off-after", "3s"}
 func removeNow(t *testing.T, server, stolen *harness.Peer, isFrozen bool) (output string) {
 	t.Helper()
 	output = ctlOK(t, server, "peer", "remove", stolen.Name(), "--now")
-	stolen.Forget()
+	stolen.MarkRemoved()
 	if slices.ContainsFunc(server.Status().Peers, func(p admin.PeerStatus) bool { return p.Name == stolen.Name() }) {
 		t.Error("it is still a member")
 	}

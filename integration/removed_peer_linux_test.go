@@ -12,7 +12,7 @@ import (
 
 // A removed server boots while the desktop is off, and takes a file before it learns of its removal.
 func TestRemovedServerMovesOn(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	server, desktop := c.Peer(1), c.Peer(2)
 
@@ -61,7 +61,7 @@ func TestRemovedServerMovesOn(t *testing.T) {
 	harness.Shell(t, t.TempDir(), `"$0" salvage "$1"/old-drives/* --to saved && cmp saved/apart "$2"`,
 		harness.Program("dfsd"), server.Data, server.Path("before"))
 	leave(0, "--put-aside") // and not rm -r, which would take the old drive along
-	server.Forget()
+	server.MarkRemoved()
 	server.WaitEnd()
 
 	// Each drive has a lock of its own.
@@ -77,7 +77,7 @@ func TestRemovedServerMovesOn(t *testing.T) {
 
 // The server knows the other peer as a user, whose own drive says that the server is no member.
 func TestOnlyAnAdminsRemovalStopsAServer(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	server, other := c.Peer(1), c.Peer(2)
 	if out, code := server.Ctl("peer", "role", other.Name(), "user"); code != 0 {

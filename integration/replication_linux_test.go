@@ -10,7 +10,7 @@ import (
 )
 
 func TestTreeIsTheSameOnEveryMount(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	for _, src := range sourceDirs() {
 		name := filepath.Base(src)
@@ -32,7 +32,7 @@ func TestTreeIsTheSameOnEveryMount(t *testing.T) {
 // A peer that is not involved in a copy dies during it. The copy continues. The cluster reports that it is degraded,
 // and recovers when the peer is back.
 func TestPeerDiesDuringACopy(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	src := sourceDirs()[0]
 	want := harness.ReadTree(t, src)
@@ -63,7 +63,7 @@ func TestPeerDiesDuringACopy(t *testing.T) {
 
 // All peers are killed. Then everything is still there, and no file on their disks shows users' data.
 func TestAllDataSurvivesTheDeathOfAllPeers(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	src := sourceDirs()[len(sourceDirs())-1]
 	want := harness.ReadTree(t, src)
@@ -90,7 +90,7 @@ func TestAllDataSurvivesTheDeathOfAllPeers(t *testing.T) {
 
 // Two peers join, one after the other. Existing data gets its second copy.
 func TestJoiningRaisesCopies(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	src := sourceDirs()[0]
 	want := harness.ReadTree(t, src)

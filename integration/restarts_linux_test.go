@@ -112,7 +112,7 @@ func (p *steadyProgram) verifyConfirmed(t *testing.T, reader *harness.Python) {
 
 // A reload gives no error, and a kill only on its own machine. Every confirmed byte is there once.
 func TestKillsAndReloadsUnderLoad(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		harness.SkipOrFail(t, "needs root, for a bind mount")
 	}
@@ -151,7 +151,7 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 
 	rng := testenv.PCG(t, 1, 1)
 	kills := 0
-	for round := 0; round < harness.Size(6, 200) && !t.Failed(); round++ {
+	for round := 0; round < harness.SizeByTier(6, 200) && !t.Failed(); round++ {
 		p := c.Peer(1 + rng.IntN(3))
 		kill := rng.IntN(2) == 0
 		if round < 4 { // each case once

@@ -12,7 +12,7 @@ import (
 // A teacher prepares an exam in her private home, takes the answers out, and publishes the folder. Her colleague may
 // change it, and the pupil may only read it.
 func TestPupilsGetNoRemovedAnswers(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	teacher := shellUser{t: t, programs: programs, peer: p, id: 3000}
@@ -63,7 +63,7 @@ func TestPupilsGetNoRemovedAnswers(t *testing.T) {
 
 // An ACL shuts Bob out of one directory of a shared folder.
 func TestARestoreKeepsAMemberShutOut(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "setfacl", "acl")
 	programs := installForAllUsers(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
@@ -92,7 +92,7 @@ func TestARestoreKeepsAMemberShutOut(t *testing.T) {
 }
 
 func TestOtherPathsGetNoReadersFromTrashOrSnapshots(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "setfacl", "acl")
 	programs := installForAllUsers(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)

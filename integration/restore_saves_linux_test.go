@@ -59,7 +59,7 @@ func (fx restoreFixture) restore(code int, name string, args ...string) (doc adm
 }
 
 func TestRestoreUndoesSaves(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	must(t, os.Mkdir(c.Peer(2).Path("new"), 0o755))
 	fx := restoreFixture{clusterFixture{c, t}, "new"}
@@ -70,7 +70,7 @@ func TestRestoreUndoesSaves(t *testing.T) {
 }
 
 func TestRestoreBesideAnOlderPeer(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.6.0" })
 	c := harness.Start(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})

@@ -10,7 +10,7 @@ import (
 )
 
 func TestRestoreFindsItsSource(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "git", "git")
 	harness.NeedProgram(t, "sqlite3", "sqlite3")
 	harness.NeedProgram(t, "script", "bsdutils")

@@ -24,7 +24,7 @@ func copyToTempDir(t *testing.T, dir string) string {
 
 // The system disk of a single peer dies. Two further disks and an old copy of identity/ are left.
 func TestSalvageFromFurtherDisks(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--capacity", "64M"}})
 	p := c.Peer(1)
 	further := []string{t.TempDir(), t.TempDir()}
@@ -89,7 +89,7 @@ func TestSalvageFromFurtherDisks(t *testing.T) {
 
 // The voter of two peers is restored from a backup, and goes on alone. Both sides then use the same inode numbers.
 func TestSalvageOfTwoHistories(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	voter, second := c.Peer(1), c.Peer(2)
 	write := func(name string, n int) harness.TreeDigest {
@@ -168,7 +168,7 @@ func TestSalvageOfTwoHistories(t *testing.T) {
 
 // syncfs does not reach a FUSE mount, so each file needs its own fsync.
 func TestSalvageIntoADriveSyncs(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	options := harness.Options{Args: []string{"--plane", "off"}}
 	old, fresh := harness.Start(t, 1, options).Peer(1), harness.Start(t, 1, options).Peer(1)
 	const files = 50 // more than the scratch databases sync

@@ -17,7 +17,7 @@ import (
 // With the printed share, Samba finds names in any case, and lists no folder for that.
 func TestSambaIgnoresCase(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	dir := t.TempDir()
 	p, other := c.Peer(1), c.Peer(2)

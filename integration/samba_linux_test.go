@@ -92,7 +92,7 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 }
 
 func TestSambaShare(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	testenv.Need(t, testenv.OtherUsers)
 	c := harness.Start(t, 2, harness.Options{})
 	dir := t.TempDir()

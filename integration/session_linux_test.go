@@ -17,7 +17,7 @@ import (
 // A peer is silent for so long that the others end its session and release its locks and delegations. When it wakes, it
 // continues by itself with the same process and the same mount. Its programs notice only a pause.
 func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Env: []string{"DFS_SESSION_EXPIRY=3s"}})
 	p := c.Peer(2)
 	if c.Leader(t, p) == p {

@@ -11,7 +11,7 @@ import (
 )
 
 func TestPeersCountASharedDiskOnce(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 3, harness.Options{DataOf: func(n int) string { return filepath.Join(d.Dir, fmt.Sprint(n)) }})

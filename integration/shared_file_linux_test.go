@@ -17,7 +17,7 @@ import (
 
 // Several mounts write and read one file at the same time.
 func TestOneFileOnEveryMount(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	long := 4 * time.Second
 	if harness.Soak() {
 		long = time.Minute

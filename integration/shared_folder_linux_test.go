@@ -9,7 +9,7 @@ import (
 
 // Ann and Bob are in the family, which is 4000 on the desktop and 4001 on the laptop. Eve is not.
 func TestSharedFolder(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "setfacl", "acl")
 	harness.NeedProgram(t, "rsync", "rsync")
 	programs := installForAllUsers(t)

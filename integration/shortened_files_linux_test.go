@@ -14,7 +14,7 @@ import (
 
 // A power cut empties files of the last release whose commits name unsynced bytes. Then its peers are updated.
 func TestStatusNamesShortenedFiles(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	old := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Programs })
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
@@ -33,7 +33,7 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 			fx.must(writeFile(p.Path(name(k)), seededBytes(1, 64<<10)))
 		}
 
-		d.Cut(t)
+		d.CutPower(t)
 		c.KillAll()
 		d.Replug(t)
 		c.RestartAll()

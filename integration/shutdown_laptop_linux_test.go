@@ -14,7 +14,7 @@ import (
 // A laptop on a slow link writes a folder, stops, and gets its disk back as after a boot. The second time its network
 // goes first, and the third time a program still has unflushed bytes.
 func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	disk := harness.NewLoopDisk(t, "ext4", 2<<30)
 	dirs := []string{t.TempDir(), disk.Dir}
 	c := harness.Start(t, 1, harness.Options{Net: true,
@@ -22,7 +22,7 @@ func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
 	c.WaitHealthy()
-	laptop.Host().Shape(10)
+	laptop.Host().LimitBandwidth(10)
 
 	for _, cut := range []bool{false, true} {
 		files := testenv.ByTier(10, 10, 200)

@@ -22,7 +22,7 @@ import (
 // SIGTERM arrives while files are written. The peer ends within ten seconds with exit code 0, unmounts, and keeps every
 // file that was closed.
 func TestTermWhileBusy(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	busy, other := c.Peer(1), c.Peer(2)
 	drive := deviceOf(t, busy.Mount)
@@ -106,7 +106,7 @@ func writeOnDevice(dev uint64, path string, data []byte) error {
 
 // A peer without a quorum ends in time, too.
 func TestTermWithoutAQuorum(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	c.Peer(2).Kill()
 	c.Peer(3).Kill()
@@ -158,7 +158,7 @@ func TestStaleMountIsCleared(t *testing.T) {
 
 // Only the daemon crashes. `dfsd up` restarts it, and the mount works again.
 func TestCrashedDaemonComesBack(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(2)
 	if err := os.WriteFile(p.Path("kept"), []byte("x"), 0o644); err != nil {
@@ -190,7 +190,7 @@ func TestCrashedDaemonComesBack(t *testing.T) {
 // another name in the same directory, and that program waits for the daemon. `dfsd up` resolves this, and the mount
 // works again.
 func TestUnkillableDaemonIsReplaced(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	other, p, frozen := c.Peer(1), c.Peer(2), c.Peer(3)
 	if err := os.Mkdir(other.Path("d"), 0o755); err != nil {
@@ -256,7 +256,7 @@ func isInvalidating(pid int) bool {
 
 // Ctrl-C on `dfsd dev` leaves no process and no mount, even after a peer was killed.
 func TestDevLeavesNothing(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 
 	dir := filepath.Join(t.TempDir(), "run")

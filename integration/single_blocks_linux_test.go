@@ -11,13 +11,13 @@ import (
 )
 
 func TestSingleBlocksAreReadDespiteRotAndLoss(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	readDamagedSingleBlocks(t, harness.Start(t, 3, harness.Options{}))
 }
 
 // The older peers do not know the request for many extents.
 func TestSingleBlocksAreReadBesideOlderPeers(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.WayBack })
 	c := harness.Start(t, 3, harness.Options{From: harness.Releases[i].Programs(t)})
@@ -31,7 +31,7 @@ func TestSingleBlocksAreReadBesideOlderPeers(t *testing.T) {
 }
 
 func TestSingleBlocksAreCached(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store", "--cache", "64M")

@@ -17,7 +17,7 @@ import (
 // Slow machines and links make the drive slow, but cause no error. The cluster starts healthy, and is slowed down from
 // one moment to the next.
 func TestSlowIsNoError(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	const pauses = "a twentieth of each second"
 	each := func(slow func(*harness.Peer) func()) func(*harness.Cluster) {
 		return func(c *harness.Cluster) {
@@ -36,12 +36,12 @@ func TestSlowIsNoError(t *testing.T) {
 		{pauses, harness.Options{Env: oldKernelEnv},
 			each(func(p *harness.Peer) func() { return p.Stutter(20, time.Second) })},
 		{"far and lossy", harness.Options{Net: true, Far: true},
-			func(c *harness.Cluster) { c.Distance(300*time.Millisecond, 0.02) }},
+			func(c *harness.Cluster) { c.SetDelayAndLoss(300*time.Millisecond, 0.02) }},
 		{"a round trip of 1.8 s", harness.Options{Net: true, Far: true},
-			func(c *harness.Cluster) { c.Distance(900*time.Millisecond, 0) }},
+			func(c *harness.Cluster) { c.SetDelayAndLoss(900*time.Millisecond, 0) }},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			harness.Together(t)
+			harness.Parallel(t)
 			tree := makeMixedTree(t)
 			test.opts.Copies = 2 // so some reads need another peer
 			c := harness.Start(t, 3, test.opts)
@@ -94,8 +94,8 @@ func TestSlowIsNoError(t *testing.T) {
 // makeMixedTree returns a directory with small files in a few directories, and a large file.
 func makeMixedTree(t *testing.T) string {
 	tree := t.TempDir()
-	err := writeFile(filepath.Join(tree, "large"), seededBytes(0, harness.Size(1, 5)<<20))
-	for i := range harness.Size(5, 59) {
+	err := writeFile(filepath.Join(tree, "large"), seededBytes(0, harness.SizeByTier(1, 5)<<20))
+	for i := range harness.SizeByTier(5, 59) {
 		dir := filepath.Join(tree, fmt.Sprint("dir", i%6))
 		file := filepath.Join(dir, fmt.Sprint(i))
 		err = errors.Join(err, os.MkdirAll(dir, 0o755), writeFile(file, seededBytes(uint64(i), 20*i*i)))

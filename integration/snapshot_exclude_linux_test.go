@@ -74,7 +74,7 @@ func checkExcludedDirectories(t *testing.T, c *harness.Cluster) {
 }
 
 func TestUsersLearnNoClosedPathOfAnExcludedDirectory(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	ann := shellUser{t: t, programs: programs, peer: p, id: 3000}

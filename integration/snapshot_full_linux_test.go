@@ -13,7 +13,7 @@ import (
 
 // Overwrites fill two real disks, and then other data takes the room for names too.
 func TestSnapshotsOnFullDisks(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	const photos = 30
 	c := startSmallDiskCluster(t, 2)
 	fx := clusterFixture{c.Cluster, t}

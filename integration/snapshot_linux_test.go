@@ -23,7 +23,7 @@ import (
 
 // Snapshots, as people use them on a cluster of three peers.
 func TestSnapshots(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	t.Run("one moment for all mounts", func(t *testing.T) { checkSnapshotOfAllMounts(t, c) })
 	t.Run("read-only and unlisted", func(t *testing.T) { checkSnapshotIsReadOnly(t, c) })
@@ -238,7 +238,7 @@ func checkSnapshotOfPostgres(t *testing.T, c *harness.Cluster) {
 
 	awaitClients := db.startClients(0)
 	var before []int
-	for round, rows := 0, 0; round < harness.Size(1, 3); round++ {
+	for round, rows := 0, 0; round < harness.SizeByTier(1, 3); round++ {
 		had := rows
 		waitUntil(t, "PostgreSQL commits", func() bool {
 			_, err := fmt.Sscan(db.query("select count(*) from told"), &rows)

@@ -126,7 +126,7 @@ func (tree *modelTree) mustCtl(peer int, args ...string) string {
 // repaired on another peer. Then files are rewritten, truncated, copied and removed. The tree always equals its plain
 // copy.
 func TestErasureCodedTree(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=2s"}})
 	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
 	if err := os.Mkdir(c.Peer(1).Path("tree"), 0o755); err != nil {
@@ -172,7 +172,7 @@ func TestErasureCodedTree(t *testing.T) {
 	t.Logf("read %d files on three mounts without a peer in %v", len(tree.want), time.Since(began))
 
 	t.Log(tree.mustCtl(1, "peer", "remove", "peer-4", "--yes"))
-	c.Peer(4).Forget()
+	c.Peer(4).MarkRemoved()
 	c.WaitHealthy()
 	tree.verifyOn(1, 2, 3)
 
@@ -204,7 +204,7 @@ func TestErasureCodedTree(t *testing.T) {
 
 	// Two peers cannot hold three shards. So the files are converted back to replicas before the third peer leaves.
 	tree.mustCtl(1, "peer", "remove", "peer-3", "--yes")
-	c.Peer(3).Forget()
+	c.Peer(3).MarkRemoved()
 	if in, all := tree.countStriped(1); in > 0 {
 		t.Errorf("%d of %d extents lie in stripes of three on two peers", in, all)
 	}
@@ -216,7 +216,7 @@ func TestErasureCodedTree(t *testing.T) {
 // writer's are killed and restarted all the time. In the end all data exists, and can be read without any one of the
 // peers.
 func TestConversionWhilePeersDie(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=1s"}})
 	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
 	if err := os.Mkdir(c.Peer(1).Path("tree"), 0o755); err != nil {
@@ -264,7 +264,7 @@ func TestConversionWhilePeersDie(t *testing.T) {
 // A tree of small files and a large one lie in stripes of 4+2 on six peers. They take at most 1.6 times their size, and
 // everything can be read while any two peers are dead.
 func TestSixPeersHoldFourAndTwo(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 6, harness.Options{})
 	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
 	if err := os.Mkdir(c.Peer(1).Path("tree"), 0o755); err != nil {

@@ -76,7 +76,7 @@ func (u homeUser) startSync() (stop func(syscall.Signal)) {
 
 // startAnnsLaptop starts a server, and a laptop on which Ann works.
 func startAnnsLaptop(t *testing.T) (server *harness.Peer, ann homeUser) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 1, harness.Options{})
 	return c.Peer(1), newHomeUser(t, programs, c.AddWithFlags("--no-store"), "ann", 3000)
@@ -187,7 +187,7 @@ print(db.execute(sys.argv[2]).fetchall()); db.close()' %s '%s'; `, file, stateme
 }
 
 func TestSyncKeepsTheWritesOfAPeerThatWasAway(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 1, harness.Options{Env: []string{"DFS_SESSION_EXPIRY=3s"}})
 	ann := newHomeUser(t, programs, c.Peer(1), "ann", 3000)
@@ -255,7 +255,7 @@ func TestSyncOfTwoAccounts(t *testing.T) {
 
 // The peer's own user asks on the control socket, and others on the public one.
 func TestSyncLetsTheLaptopRest(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c := startResting(t, 2, harness.Options{})
 	laptop := c.AddWithFlags("--no-store")
@@ -282,13 +282,13 @@ func TestSyncLetsTheLaptopRest(t *testing.T) {
 }
 
 func TestWriters(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	checkWriters(t, c.Peer(1), c.Peer(2))
 }
 
 func TestWritersOnAnOlderPeer(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Homes })
 	c := harness.Start(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})

@@ -32,7 +32,7 @@ func TestSyncOfALaptopThatWasOffWhileDataWasGivenUp(t *testing.T) {
 
 // The laptop's cache can still read the lost files.
 func TestSyncNeverCallsALostFileEqual(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 2, harness.Options{})
 	fx := clusterFixture{c, t}
@@ -49,7 +49,7 @@ func TestSyncNeverCallsALostFileEqual(t *testing.T) {
 		_, code := server.Ctl("peer", "remove", desktop.Name(), "--force-lost")
 		return code == 0
 	})
-	desktop.Forget()
+	desktop.MarkRemoved()
 
 	ann.awaitSuccess("dfsctl sync list | grep '" + dataLossMessage + "'")
 	ann.run("cmp docs/a $D/ann/a", 0)

@@ -16,7 +16,7 @@ func overwriteScript(file string, off, bytes int) string {
 func TestSyncUploadsOnlyChangedParts(t *testing.T) {
 	const mib = 1 << 20
 	harness.NeedNet(t)
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 1, harness.Options{Net: true})
 	server := c.Peer(1)
@@ -60,7 +60,7 @@ func TestSyncUploadsOnlyChangedParts(t *testing.T) {
 }
 
 func TestSyncClonesNothingThatAnAbsentPeerHolds(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 2, harness.Options{})
 	desktop := c.Peer(2)

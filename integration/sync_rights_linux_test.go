@@ -8,7 +8,7 @@ import (
 )
 
 func startTwoHomeUsers(t *testing.T) (server *harness.Peer, ann, bob homeUser) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	server = harness.Start(t, 1, harness.Options{}).Peer(1)
 	return server, newHomeUser(t, programs, server, "ann", 3000), newHomeUser(t, programs, server, "bob", 3001)
@@ -71,7 +71,7 @@ func TestSyncMakesAFileWritableAgain(t *testing.T) {
 }
 
 func TestWritersTellTheVersionOfTheBytes(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 
 	after := func(p *harness.Peer, script string) uint64 {

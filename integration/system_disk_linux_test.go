@@ -18,7 +18,7 @@ import (
 // A single peer has its blocks on a further disk. After a clean stop, its data directory is lost, or rolled back with
 // the rest of the system.
 func TestFurtherDiskOutlivesTheSystem(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--capacity", "1M"}})
 	p := c.Peer(1)
 	further := t.TempDir()
@@ -67,7 +67,7 @@ func TestFurtherDiskOutlivesTheSystem(t *testing.T) {
 }
 
 func TestSubvolumesAreOneDisk(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	disk := harness.NewLoopDisk(t, "btrfs", 1<<30)
 	harness.Shell(t, disk.Dir, "btrfs subvolume create a && btrfs subvolume create b")
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
@@ -79,7 +79,7 @@ func TestSubvolumesAreOneDisk(t *testing.T) {
 
 // Disks from a shop come with exFAT or NTFS. They can store blocks, but no data directory.
 func TestForeignFileSystemsAreOnlyFurtherDisks(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	testenv.Need(t, testenv.Mounts)
 	harness.NeedProgram(t, "mkfs.exfat", "exfatprogs")
 	harness.NeedProgram(t, "mount.exfat-fuse", "exfat-fuse")

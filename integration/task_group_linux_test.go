@@ -12,7 +12,7 @@ import (
 
 // startTaskGroup starts a peer on which Ann and Bob may run tasks. Ann is 3001 there, and 3000 on the drive.
 func startTaskGroup(t *testing.T) (c *harness.Cluster, ann, bob shellUser) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c = harness.Start(t, 1, harness.Options{})
 	p := c.AddWithFlags("--task-group", "4000", "--map-user", "3001=3000")

@@ -30,7 +30,7 @@ cancel() {
 
 // timeout puts its command into a process group of its own.
 func TestTimeoutWorksAsInAShell(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "ps", "procps")
 	const solver = `solve
 #!/bin/bash
@@ -66,7 +66,7 @@ echo "code $?"; cat checkpoint$1`}},
 }
 
 func TestResultsInTheHomeAreKeptOrNamed(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	site := startSandboxSite(t)
 	if err := os.Mkdir(site.parent+"/home", 0o755); err != nil {
 		t.Fatal(err)

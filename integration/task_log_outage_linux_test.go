@@ -42,7 +42,7 @@ func TestLogsOutliveACutLink(t *testing.T) {
 	if runtime.NumCPU() < 2 {
 		harness.SkipOrFail(t, "two tasks on one peer need two processors")
 	}
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Net: true, Env: []string{"DFS_ADDED_TASK_AGE=2h"}})
 	client, host := c.Peer(1), c.Peer(3)
 	const lines = 400

@@ -51,7 +51,7 @@ func TestOnlyFailuresOfTasksRestartTasks(t *testing.T) {
 	if runtime.NumCPU() < 2 {
 		harness.SkipOrFail(t, "two tasks on one peer need two processors")
 	}
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Net: true, Env: []string{"DFS_ADDED_TASK_AGE=24h"}})
 	client, host := c.Peer(1), c.Peer(3)
 	log := client.Path("job.log")
@@ -106,7 +106,7 @@ echo >../begun; while echo early; do sleep 0.05; done | tee b.csv >>appended.csv
 
 func TestCopiesOfALostAttemptGoToLostFound(t *testing.T) {
 	harness.NeedNet(t)
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Net: true})
 	first := c.Peer(1)
 	must(t, os.Mkdir(first.Path("results"), 0o755))

@@ -13,7 +13,7 @@ import (
 // A sidecar, a peer and the leader die while they run tasks. The tasks run again on other peers, and each publishes its
 // output once.
 func TestTasksOutliveTheirPeers(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	rounds := 1
 	if harness.Soak() {

@@ -17,7 +17,7 @@ func TestTasksAvoidBusyPeers(t *testing.T) {
 	}
 	c := harness.Start(t, 3, harness.Options{})
 	for i, p := range c.Peers() {
-		p.Confine(cpus[min(i, 1)])
+		p.PinToCPU(cpus[min(i, 1)])
 	}
 	harness.HogCPU(t, cpus[0])
 

@@ -165,7 +165,7 @@ func startBareSite(t *testing.T) projectSite {
 }
 
 func TestProjectsRunAsInAShell(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	for _, program := range []string{"make", "gcc", "perl"} {
 		harness.NeedProgram(t, program, program)
 	}
@@ -176,7 +176,7 @@ func TestProjectsRunAsInAShell(t *testing.T) {
 }
 
 func TestBatchScriptsRunAsInAShell(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "git-lfs", "git-lfs")
 	harness.NeedProgram(t, "javac", "default-jdk-headless")
 	scripts := readProjects(t, "scripts.txt", 20)

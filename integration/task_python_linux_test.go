@@ -71,7 +71,7 @@ func runForEffects(t *testing.T, dir string, command ...string) programEffects {
 }
 
 func TestPythonTasksAgreeWithPython3(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	python := harness.NeedProgram(t, "/usr/bin/python3", "python3")
 	text, err := os.ReadFile("testdata/beginners.txt")
 	programs := strings.Split(string(text), "\n-- ")[1:]
@@ -95,7 +95,7 @@ func TestPythonTasksAgreeWithPython3(t *testing.T) {
 }
 
 func TestPythonTaskEndsBesideAWaitingDaemonThread(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	if out, code := p.Ctl("queue", "create", "q"); code != 0 {
 		t.Fatal(out)
@@ -110,7 +110,7 @@ print("end")
 
 // Every way to submit a script chooses the same language, and says so if that is Starlark.
 func TestLanguagesOfScripts(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane-open"}}).Peer(1)
 	plain := scriptFile(t, "plain.py", cafeScript)
 	own := scriptFile(t, "own.py", "json.encode(1)\n"+cafeScript)
@@ -168,7 +168,7 @@ func programsWithoutPython(t *testing.T) string {
 
 // Starlark stands in only while no member has python3. A member that is away still counts.
 func TestScriptsWaitForThePeerWithPython(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{From: programsWithoutPython(t)})
 	server := c.Peer(1)
 	file := scriptFile(t, "cafe.py", cafeScript)
@@ -207,7 +207,7 @@ func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 
 // Beside a peer of 0.6.0, both versions run a script as that release does. Afterwards it is Python.
 func TestScriptsBesideAnOlderPeer(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{From: harness.Releases[5].Programs(t)})
 	old := c.Peer(1)
 	updated := c.AddFrom(old.Token(), "")

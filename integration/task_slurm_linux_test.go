@@ -20,7 +20,7 @@ const runAsSlurm = `run() {
 var slurmWarning = regexp.MustCompile(`(?m)^warning: the #SBATCH lines .*\n`)
 
 func TestSlurmArraysRunAsInAShell(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "python3", "python3")
 	tasks := startSandboxSite(t)
 

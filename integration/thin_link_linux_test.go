@@ -59,14 +59,14 @@ func mustHaveBytes(t *testing.T, path string, want []byte) {
 
 // A laptop on 2 Mbit/s sends both copies of a file, which a server looks at meanwhile. Then it reads another file.
 func TestLaptopOnAThinLink(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Net: true})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
 	c.WaitHealthy()
 	up, down := seededBytes(1, thinLinkFileSize()), seededBytes(2, thinLinkFileSize())
 	must(t, ddSynced(server.Path("down"), down))
-	laptop.Shape(2)
+	laptop.LimitBandwidth(2)
 
 	written := make(chan error, 1)
 	go func() { written <- ddSynced(laptop.Path("up"), up) }()
@@ -85,10 +85,10 @@ func TestLaptopOnAThinLink(t *testing.T) {
 
 // One of two storing peers is on 2 Mbit/s. Its fsync makes both copies, and it hands over its only copies to leave.
 func TestStoringPeerOnAThinLink(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Net: true})
 	server, thin := c.Peer(1), c.Peer(2)
-	thin.Shape(2)
+	thin.LimitBandwidth(2)
 	data := seededBytes(1, thinLinkFileSize())
 	must(t, ddSynced(thin.Path("both"), data))
 	harness.CheckCopies(t, server, "both", 2)
@@ -105,10 +105,10 @@ func TestStoringPeerOnAThinLink(t *testing.T) {
 
 // One of three peers is on 2 Mbit/s. Writes do without it, unless they need three copies: then even through a relay.
 func TestThirdPeerOnAThinLink(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Net: true, Copies: 2})
 	writer, thin := c.Peer(1), c.Peer(3)
-	thin.Shape(2)
+	thin.LimitBandwidth(2)
 	must(t, ddSynced(writer.Path("two"), seededBytes(1, 48<<20)))
 	if got := thin.Received(); got > 12<<20 { // half of its share
 		t.Errorf("the write has waited for %d bytes on the thin link", got)
@@ -133,12 +133,12 @@ func TestThirdPeerOnAThinLink(t *testing.T) {
 
 // A task gets its input over 2 Mbit/s. Then several readers of its output share the link, so each part takes long.
 func TestTasksOverAThinLink(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Net: true})
 	if out, code := c.Peer(1).Ctl("peer", "drain", "peer-2"); code != 0 { // it gets no tasks
 		t.Fatal(out)
 	}
-	c.Peer(2).Shape(2)
+	c.Peer(2).LimitBandwidth(2)
 	in := seededBytes(1, 256<<10)
 
 	prints := func(args ...string) {
@@ -172,11 +172,11 @@ func writeLongSymlinks(t *testing.T, dir string, bytes int) {
 
 // Small entries fill a link too, although each of them arrives quickly.
 func TestSmallEntriesOverAThinLink(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Net: true})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store", "--cut-off-after", "8s")
-	laptop.Shape(2)
+	laptop.LimitBandwidth(2)
 	must(t, os.Mkdir(server.Path("burst"), 0o755))
 	writeLongSymlinks(t, server.Path("burst", "first"), 64<<10)
 	laptop.FreezeDaemon() // without its lease, the server does not wait for it
@@ -193,11 +193,11 @@ func TestSmallEntriesOverAThinLink(t *testing.T) {
 // A laptop on 2 Mbit/s falls behind a server's changes for longer than it would wait for a lease. Later it catches up
 // after a restart, without many repetitions, and makes many changes itself.
 func TestMetadataOverAThinLink(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Net: true})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store", "--cut-off-after", "8s")
-	laptop.Shape(2)
+	laptop.LimitBandwidth(2)
 	writeLongSymlinks(t, server.Path("burst"), 3<<20)
 	harness.WantSameTree(t, "after the burst", harness.ReadTree(t, laptop.Mount), harness.ReadTree(t, server.Mount))
 
@@ -213,7 +213,7 @@ func TestMetadataOverAThinLink(t *testing.T) {
 
 // A peer needs a snapshot of the state, and gets half of a link of 2 Mbit/s.
 func TestStateOverAThinLink(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Net: true, Env: []string{"DFS_LOG_KEEP=50"}})
 	server, thin := c.Peer(1), c.Peer(2)
 
@@ -227,7 +227,7 @@ func TestStateOverAThinLink(t *testing.T) {
 		return server.Metric("dfs_raft_first_index") > needed
 	})
 
-	thin.Shape(1)
+	thin.LimitBandwidth(1)
 	thin.Restart()
 	if n := thin.CountInLog("snapshot begins"); n != 1 {
 		t.Errorf("%d snapshots", n)
@@ -255,14 +255,14 @@ func realTreeDirs(t *testing.T) (dirs []string) {
 // A laptop on 100 Mbit/s copies a real tree to two servers, and one of them is lost for good. After the steps of
 // docs/recovery.md the tree is identical.
 func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	for _, role := range []string{"voter", "learner"} {
 		t.Run(role, func(t *testing.T) {
-			harness.Together(t)
+			harness.Parallel(t)
 			c := harness.Start(t, 2, harness.Options{Net: true})
 			laptop := c.AddWithFlags("--no-store")
 			c.WaitHealthy()
-			laptop.Shape(100)
+			laptop.LimitBandwidth(100)
 
 			dirs := realTreeDirs(t)
 			for i, dir := range dirs {
@@ -280,7 +280,7 @@ func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
 				lost, left = left, lost
 			}
 			lost.Kill()
-			lost.Forget()
+			lost.MarkRemoved()
 			must(t, os.RemoveAll(lost.Data))
 
 			if role == "voter" {

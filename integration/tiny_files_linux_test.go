@@ -19,7 +19,7 @@ import (
 // TestRoomOfTinyFiles measures what a file of 100 bytes takes over three peers, with all its copies and metadata.
 // bench/DESIGN.md has its figures.
 func TestRoomOfTinyFiles(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	made := 0
 

@@ -62,7 +62,7 @@ func (fx clusterFixture) listTrash(path string) (l admin.TrashList) {
 }
 
 func TestTrash(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{}), t}
 	fx.checkTreeRestore()
 	fx.checkReplacedFileRestore()
@@ -169,7 +169,7 @@ func (fx clusterFixture) checkSalvageOfTrash() {
 
 // All that df offers can be written, although a part of it is in the trash.
 func TestTrashGivesWayToWrites(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "300M"}}), t}
 	p := fx.Peer(1)
 	_, empty := df(t, p.Mount)
@@ -201,9 +201,9 @@ func TestTrashGivesWayToWrites(t *testing.T) {
 
 func TestTrashSpeed(t *testing.T) {
 	if !harness.Soak() { // long runs report their speeds
-		harness.Together(t)
+		harness.Parallel(t)
 	}
-	dirs := harness.Size(2, 30)
+	dirs := harness.SizeByTier(2, 30)
 	files := 1000
 	fx := clusterFixture{harness.Start(t, 3, harness.Options{}), t}
 	p := fx.Peer(1)

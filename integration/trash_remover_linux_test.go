@@ -47,7 +47,7 @@ func (u shellUser) wantMatch(lines, pattern string) {
 
 // Ann is 3000 on the drive and 3001 on the laptop. Bob is 3002, and works on the server.
 func TestTrashNamesWhoRemoved(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
@@ -166,7 +166,7 @@ func TestTrashNamesWhoRemoved(t *testing.T) {
 
 	// The removals of a stolen machine can still be told from the others.
 	out := ctlOK(t, server, "peer", "remove", laptop.Name(), "--now", "--force-lost")
-	laptop.Forget()
+	laptop.MarkRemoved()
 	_, out, _ = strings.Cut(out, "its removals as on ")
 	id, _, _ := strings.Cut(out, "\n")
 	wantRemovers(t, server, "team/squashed", "65534@"+id)
@@ -174,7 +174,7 @@ func TestTrashNamesWhoRemoved(t *testing.T) {
 
 // Old and new peers keep the same entries, and those get no remover afterwards.
 func TestTrashNamesNobodyBesideOldPeers(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	r := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
 		return r.Level == level.Everyday
 	})]

@@ -43,7 +43,7 @@ func runRestores(t *testing.T, p *harness.Peer, scripts ...string) {
 }
 
 func TestTrashRestoresAStateThatExisted(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	for _, program := range []string{"sqlite3", "git", "python3"} {
 		harness.NeedProgram(t, program, program)
 	}
@@ -146,7 +146,7 @@ func checkRestoreAfterSamba(fx clusterFixture) {
 }
 
 func TestSnapshotRestoreKeepsSettingsAndFitsQuotas(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	const tight = `fill; for i in 1 2 3 4 5 6; do head -c 1M /dev/urandom > d/s/t/$i; done; ln d/s/t/1 d/s/z
 		limit() { says 0 '' quota set $1 $2; says 0 '' snapshot create d s; was=$(state); }; `
 	const killed = `mkdir d; put() { for i in 1 2 3 4; do head -c 1M /dev/urandom > d/$i; done; }

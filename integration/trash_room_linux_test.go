@@ -33,7 +33,7 @@ func (fx clusterFixture) restoreAfterDelay(dir string, files int) {
 }
 
 func TestTrashOutlastsAnAbsentDisk(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	disks := t.TempDir()
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "8M"}}), t}
 	for i, p := range fx.Peers() {
@@ -64,7 +64,7 @@ func TestTrashOutlastsAnAbsentDisk(t *testing.T) {
 }
 
 func TestTrashOutlastsASmallSecondPeer(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 1, harness.Options{}), t}
 	p := fx.Peer(1)
 	fx.fillTrash(p.Path("removed"), 15)
@@ -82,7 +82,7 @@ func TestTrashOutlastsASmallSecondPeer(t *testing.T) {
 }
 
 func TestTrashUsesTheFreeSpace(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "100M"}}), t}
 	p := fx.Peer(1)
 	fx.fillTrash(p.Path("thesis"), 20)
@@ -104,7 +104,7 @@ func TestTrashUsesTheFreeSpace(t *testing.T) {
 }
 
 func TestTrashGivesWayToADrain(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "60M"}}), t}
 	p := fx.Peer(1)
 	fx.ctl(1, 0, "", "layout", "set", p.Mount, "copies=1,policy=least-stored")
@@ -118,7 +118,7 @@ func TestTrashGivesWayToADrain(t *testing.T) {
 
 // The disk gets too full for blocks, and even for new names.
 func TestTrashOutlastsADownload(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := startSmallDiskCluster(t, 1)
 	fx := clusterFixture{c.Cluster, t}
 	p := c.Peer(1)
@@ -135,7 +135,7 @@ func TestTrashOutlastsADownload(t *testing.T) {
 
 // btrfs shows freed space late, and not at all while one of its snapshots has the bytes.
 func TestTrashOnBtrfs(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	disk := harness.NewLoopDisk(t, "btrfs", 1<<30)
 	fx := clusterFixture{harness.Start(t, 1, harness.Options{Data: disk.Dir}), t}
@@ -172,7 +172,7 @@ func TestTrashOnBtrfs(t *testing.T) {
 }
 
 func TestVersionsLeaveRoomForOtherPrograms(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := startSmallDiskCluster(t, 1)
 	fx := clusterFixture{c.Cluster, t}
 	p := c.Peer(1)
@@ -194,7 +194,7 @@ func TestVersionsLeaveRoomForOtherPrograms(t *testing.T) {
 }
 
 func TestStatusRestoresAFailedSaveWithHardLinks(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	fx := clusterFixture{harness.Start(t, 1, harness.Options{Args: []string{"--capacity", "30M"}}), t}
 	p := fx.Peer(1)

@@ -14,7 +14,7 @@ import (
 
 // Scrub, fsck, drain and salvage cover files that only the trash or only a snapshot holds.
 func TestCareOfRemovedFiles(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	const files, size = 8, 100_000
 	fx := clusterFixture{harness.Start(t, 3, harness.Options{Copies: 2}), t}
 	p := fx.Peer(1)

@@ -19,12 +19,12 @@ import (
 // They see no error. The format level rises only after the last update, and until then the status names the peers that
 // hold it back.
 func TestUpgradeOnePeerAtATime(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.EachRelease(t, checkRollingUpgrade)
 }
 
 func checkRollingUpgrade(t *testing.T, r *harness.Release) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{From: r.Programs(t)})
 	load := newWorkload(t)
 	// Snapshots and quotas came in the same release as the trash.
@@ -131,7 +131,7 @@ func startTaskLoad(t *testing.T, peers []*harness.Peer) (end func() int) {
 // While a cluster has members of the first release, machines of both versions can join through members of both. Once
 // all members are updated, an old version is refused, for a new machine and for an earlier member.
 func TestVersionsJoinEachOther(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	old := harness.Releases[0].Programs(t)
 	c := harness.Start(t, 1, harness.Options{From: old})
 	join := func(by *harness.Peer, from string) *harness.Peer {

@@ -57,7 +57,7 @@ func (u shellUser) run(lines string, code int, want string) string {
 
 // Ann is 3000 on the desktop and 3001 on the laptop, where Bob is 3000. Their family is 4000 there and 4001 here.
 func TestMappedUsers(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "setfacl", "acl")
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 1, harness.Options{})
@@ -120,7 +120,7 @@ func TestMappedUsers(t *testing.T) {
 }
 
 func TestUsersOwnSnapshotsAndLayouts(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	ann := shellUser{t: t, programs: programs, peer: p, id: 3000}
@@ -161,7 +161,7 @@ func TestUsersOwnSnapshotsAndLayouts(t *testing.T) {
 }
 
 func TestUsersLearnNothingOfClosedDirectories(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "curl", "curl")
 	programs := installForAllUsers(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
@@ -185,7 +185,7 @@ func TestUsersLearnNothingOfClosedDirectories(t *testing.T) {
 
 // Two machines have different accounts. The flags that join prints give each person the right files.
 func TestLoginsAreCompared(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedProgram(t, "fusermount3", "fuse3")
 	script, err := filepath.Abs("testdata/two-people.sh")
 	must(t, err)

@@ -56,7 +56,7 @@ func TestRecorderDeletesOnlyWhatItNeeds(t *testing.T) {
 	for _, keep := range []string{"off", "7d"} {
 		for i, machine := range []string{"server", "other"} {
 			t.Run("trash="+keep+","+machine, func(t *testing.T) {
-				harness.Together(t)
+				harness.Parallel(t)
 				fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "100M"}}), t}
 				p := fx.Peer(i + 1)
 				c := &camera{clusterFixture: fx, dir: p.Path("camera")}

@@ -96,7 +96,7 @@ func previewAndConfirm(t *testing.T, p *harness.Peer, verb string) {
 // The only voter starts from yesterday's copy while the other peer is off, and takes new files. When the two meet, both
 // stop and keep their files. A person can then choose either side.
 func TestRestoredVoterHasADifferentHistory(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	for _, x := range []struct {
 		name   string
 		sides  [2]fileSeries // of the voter and of the other
@@ -107,7 +107,7 @@ func TestRestoredVoterHasADifferentHistory(t *testing.T) {
 		{"the voter has fewer entries", [2]fileSeries{{"photo", 3}, {"tax", 30}}, terminatePeer, 0},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			harness.Together(t)
+			harness.Parallel(t)
 			c := harness.Start(t, 2, harness.Options{})
 			voter, other := c.Peer(1), c.Peer(2)
 
@@ -157,7 +157,7 @@ func TestRestoredVoterHasADifferentHistory(t *testing.T) {
 // The other peer runs when the restored voter starts, which at first only seems to be behind. With its newer data
 // directory back in place, the drive goes on by itself.
 func TestRestoreOfTheVoterIsUndone(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	voter := c.Peer(1)
 	other := c.Peer(2)
@@ -186,10 +186,10 @@ func TestRestoreOfTheVoterIsUndone(t *testing.T) {
 
 // A minority of three voters, or a peer that is no admin, stops only itself. It rejoins without a recovery.
 func TestDifferentHistoryOfAMinority(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	for name, peers := range map[string]int{"one of three voters": 3, "no admin": 2} {
 		t.Run(name, func(t *testing.T) {
-			harness.Together(t)
+			harness.Parallel(t)
 			c := harness.Start(t, peers, harness.Options{})
 			first := c.Peer(1)
 			restored := c.Peers()[:peers-1]
@@ -234,7 +234,7 @@ func TestDifferentHistoryOfAMinority(t *testing.T) {
 
 // A restored peer that was no majority is merely behind, and its first start succeeds.
 func TestRestoredFollowerCatchesUp(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	follower := c.Peer(2)
 	tax := fileSeries{"tax", 10}

@@ -81,7 +81,7 @@ func wantInStatus(t *testing.T, p *harness.Peer, text string) {
 }
 
 func TestTwoPeersStopInTurn(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	off, on := c.Peer(1), c.Peer(2)
 	const advice = "run on peer-2: dfsd config set vote spare"
@@ -118,7 +118,7 @@ func TestTwoPeersStopInTurn(t *testing.T) {
 }
 
 func TestTwoServersAndWitnessSurviveAnyKill(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	witness := c.AddWithFlags("--no-store", "--vote", "yes")
 	c.WaitHealthy()
@@ -135,7 +135,7 @@ func TestTwoServersAndWitnessSurviveAnyKill(t *testing.T) {
 }
 
 func TestVoteWaitsForAllPeersToBeUpdated(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
 		if r.Level >= level.Homes { // this release has the flag
 			return

@@ -134,7 +134,7 @@ func (s *davServer) startPartialUpload(name string) (finish func() int) {
 
 // The server and the daemon die during uploads, and come back.
 func TestWebDAVSurvives(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	state := t.TempDir()
 	s := startWebDAV(t, p.Mount, state)
@@ -199,7 +199,7 @@ func checkRefusedMoveKeepsTarget(t *testing.T, s *davServer, p *harness.Peer) {
 
 // All peers lose power right after an answer.
 func TestWebDAVAnswersAreDurable(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
@@ -223,7 +223,7 @@ func TestWebDAVAnswersAreDurable(t *testing.T) {
 			s.wantStatus(201, "MOVE", dir+"old", nil, "Destination: /"+dir+"a")
 		}
 
-		d.Cut(t)
+		d.CutPower(t)
 		c.KillAll()
 		d.Replug(t)
 		c.RestartAll()
@@ -234,7 +234,7 @@ func TestWebDAVAnswersAreDurable(t *testing.T) {
 }
 
 func TestWebDAVClients(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(1)
 	serve := func(t *testing.T, name string, flags ...string) *davServer {

@@ -46,7 +46,7 @@ func (fx davFixture) runServe(t *testing.T, line string) *davServer {
 
 func TestWebDAVLoginsAndLinks(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	harness.Together(t)
+	harness.Parallel(t)
 	fx := davFixture{peer: harness.Start(t, 1, harness.Options{}).Peer(1), state: t.TempDir()}
 	p := fx.peer
 	harness.Shell(t, p.Mount, `chmod 755 ../../..; mkdir ann bob litmus; echo BOBS >bob/f; cd ann; mkdir dir

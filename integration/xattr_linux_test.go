@@ -50,7 +50,7 @@ func aclFor(perm uint16) []byte {
 // An extended attribute or an ACL is set on one mount. All other mounts show and enforce it at once, in shared and in
 // delegated directories.
 func TestXattrsAndACLsAreFresh(t *testing.T) {
-	harness.Together(t)
+	harness.Parallel(t)
 	testenv.Need(t, testenv.OtherUsers)
 	const access = "system.posix_acl_access"
 	c := startPartlyWatched(t, harness.Options{})

@@ -15,9 +15,10 @@ import (
 // writeAs creates or opens a file as a process, writes to its beginning, closes it, and queues the commit.
 func (s lateMount) writeAs(t *testing.T, process uint32, file, text string) {
 	t.Helper()
-	ctx := fstest.CallOf(process)
+	ctx := fstest.ContextOfThread(process)
 	mode := vfs.OpenMode{Write: true, PID: process}
-	_, opened, err := s.fs.Create(ctx, fstest.Me, inoOf(t, s, path.Dir(file)), path.Base(file), 0o644, mode, nil)
+	_, opened, err := s.fs.Create(ctx, fstest.CurrentUser, inoOf(t, s, path.Dir(file)), path.Base(file),
+		0o644, mode, nil)
 	must(t, err)
 	_, err = s.fs.Write(ctx, opened.Handle, 0, []byte(text), false)
 	must(t, err)

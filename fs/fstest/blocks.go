@@ -142,8 +142,8 @@ func (b *Blocks) Sync(_ context.Context, at []placement.ExtentLocation, _ bool) 
 	return nil, nil
 }
 
-// Cut simulates a short power cut of the peer, which loses all unsynced extents.
-func (b *Blocks) Cut() {
+// CutPower simulates a short power cut of the peer, which loses all unsynced extents.
+func (b *Blocks) CutPower() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, id := range b.unsynced {

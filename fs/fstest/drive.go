@@ -29,18 +29,19 @@ type Drive struct {
 	mounts mountTable
 }
 
-// Me is the user who runs the tests; root on Windows. Me owns new drives and the files that Paths creates, so that a
-// kernel lets the tests use them.
-var Me = vfs.Caller{UID: uint32(max(os.Getuid(), 0)), GID: uint32(max(os.Getgid(), 0))}
+// CurrentUser is the user who runs the tests; root on Windows. It owns new drives and the files that Paths creates, so
+// that a kernel lets the tests use them.
+var CurrentUser = vfs.Caller{UID: uint32(max(os.Getuid(), 0)), GID: uint32(max(os.Getgid(), 0))}
 
 // LostFound is the directory into which the late bytes of Me's files are rescued.
-var LostFound = fmt.Sprint("lost+found-", Me.UID)
+var LostFound = fmt.Sprint("lost+found-", CurrentUser.UID)
 
 // NewDrive returns an empty drive. It sets opts.Session to the session of the metadata, and lowers the default of
 // opts.CloneMin, so that copies of small files share blocks, too.
 func NewDrive(t testing.TB, opts vfs.Options) *Drive {
 	t.Helper()
-	m, err := metatest.NewLocal(pruningStore{mem.New()}, metatest.LocalOptions{Peers: 2, UID: Me.UID, GID: Me.GID})
+	m, err := metatest.NewLocal(pruningStore{mem.New()},
+		metatest.LocalOptions{Peers: 2, UID: CurrentUser.UID, GID: CurrentUser.GID})
 	d := &Drive{Meta: m, Blocks: NewBlocks(), t: t}
 	d.must(err)
 	_, err = m.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))

@@ -59,7 +59,7 @@ func (t vfsTree) Open(p string, f Flags) (File, error) {
 		if err != nil {
 			return nil, err
 		}
-		e, o, err := t.fs.Create(ctx, Me, dir, name, 0o644, m, nil)
+		e, o, err := t.fs.Create(ctx, CurrentUser, dir, name, 0o644, m, nil)
 		return &pathFile{t.fs, o.Handle, e.Inode.Ino, f.Append}, err
 	}
 
@@ -79,7 +79,7 @@ func (t vfsTree) Open(p string, f Flags) (File, error) {
 func (t vfsTree) Mkdir(p string) error {
 	dir, name, err := t.parent(p)
 	if err == nil {
-		_, err = t.fs.Mkdir(ctx, Me, dir, name, 0o755, nil)
+		_, err = t.fs.Mkdir(ctx, CurrentUser, dir, name, 0o755, nil)
 	}
 	return err
 }
@@ -87,7 +87,7 @@ func (t vfsTree) Mkdir(p string) error {
 func (t vfsTree) Symlink(target, p string) error {
 	dir, name, err := t.parent(p)
 	if err == nil {
-		_, err = t.fs.Symlink(ctx, Me, dir, name, target, nil)
+		_, err = t.fs.Symlink(ctx, CurrentUser, dir, name, target, nil)
 	}
 	return err
 }

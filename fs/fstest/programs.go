@@ -29,8 +29,10 @@ func Describe(thread uint32) origin.Process {
 	return origin.Process{}
 }
 
-// CallOf returns the context of a thread's call.
-func CallOf(thread uint32) context.Context { return threadContext{context.Background(), thread} }
+// ContextOfThread returns the context of a thread's call.
+func ContextOfThread(thread uint32) context.Context {
+	return threadContext{context.Background(), thread}
+}
 
 type threadContext struct {
 	context.Context

@@ -314,7 +314,7 @@ func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 
 		proposed, goOn, slow := make(chan struct{}), make(chan struct{}), make(chan struct{})
 		first := true
-		m.Hold = func(op meta.Op) {
+		m.BeforeOp = func(op meta.Op) {
 			if _, ok := op.(meta.Commit); ok && first {
 				first = false
 				close(proposed)

@@ -80,7 +80,7 @@ func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 		t.Errorf("%d reads of the map", n)
 	}
 
-	d.Blocks.Cut()
+	d.Blocks.CutPower()
 	if readContent(t, fs, ino) != "bytes" {
 		t.Error("the bytes were not synced")
 	}
@@ -130,7 +130,7 @@ func TestConcurrentFsyncsShareOne(t *testing.T) {
 			t.Errorf("%d syncs, want 2", n)
 		}
 
-		d.Blocks.Cut()
+		d.Blocks.CutPower()
 		for i, c := range readContent(t, d.FS, ino) {
 			if (c == 'x') != (i%4096 == 0) {
 				t.Fatalf("%q at %d", c, i)

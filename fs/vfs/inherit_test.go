@@ -14,7 +14,7 @@ import (
 func TestUnsyncedBytesOfTheLastDaemonAreChecked(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
 	_, h := createUnsynced(t, d.Drive, "f", "bytes")
-	d.Blocks.Cut()
+	d.Blocks.CutPower()
 	d.Crash(t)
 	requireKind(t, d.FS.Fsync(bg, h), fault.Damaged)
 }

@@ -71,10 +71,10 @@ func (f lateWriteFixture) closeAndExpect(file, copied string) {
 func TestLateBytes(t *testing.T) {
 	changeUnnoticed := func(r lateWriteFixture, change func()) {
 		r.failFlushOnB()
-		r.Deaf.Store(true)
+		r.MuteChanges.Store(true)
 		change()
 		r.B.Reset()
-		r.Deaf.Store(false)
+		r.MuteChanges.Store(false)
 	}
 
 	for name, scenario := range map[string]func(*testing.T, lateWriteFixture){
@@ -155,14 +155,14 @@ func TestLateBytes(t *testing.T) {
 		"a busy writer elsewhere starves nobody": func(t *testing.T, r lateWriteFixture) {
 			writeString(t, r.B, r.handleB, 0, "b")
 			r.failFlushOnB()
-			r.Hold = func(meta.Op) { r.saveOnA(4096, "a") }
+			r.BeforeOp = func(meta.Op) { r.saveOnA(4096, "a") }
 			r.closeAndExpect("b...\x00\x00\x00\x00", "")
 		},
 		"a commit is overtaken on its way": func(t *testing.T, r lateWriteFixture) {
 			r.saveOnA(0, strings.Repeat(".", 512))
 			writeString(t, r.B, r.handleB, 0, strings.Repeat("b", 512))
-			r.Hold = func(meta.Op) {
-				r.Hold = nil
+			r.BeforeOp = func(meta.Op) {
+				r.BeforeOp = nil
 				r.B.LoseDelegations()
 				r.saveOnA(0, "a")
 			}
@@ -207,7 +207,7 @@ func TestLateBytes(t *testing.T) {
 		},
 		"a busy writer of the same bytes starves nobody": func(t *testing.T, r lateWriteFixture) {
 			writeString(t, r.B, r.handleB, 0, strings.Repeat("b", 512))
-			r.Hold = func(meta.Op) {
+			r.BeforeOp = func(meta.Op) {
 				for range 40 {
 					r.saveOnA(0, strings.Repeat("a", 512))
 				}
@@ -217,12 +217,12 @@ func TestLateBytes(t *testing.T) {
 		"an outage follows many tries": func(t *testing.T, r lateWriteFixture) {
 			writeString(t, r.B, r.handleB, 0, strings.Repeat("b", 512))
 			tries := 0
-			r.Hold = func(meta.Op) {
+			r.BeforeOp = func(meta.Op) {
 				tries++
 				if tries == 5 {
-					r.Hold = nil
+					r.BeforeOp = nil
 					r.B.LoseDelegations()
-					r.Skipped.Add(int64(meta.RaceWindow))
+					r.ClockSkew.Add(int64(meta.RaceWindow))
 				}
 				r.saveOnA(0, strings.Repeat("a", 512))
 			}

@@ -36,7 +36,7 @@ func TestClosedBytesSurviveAPowerCut(t *testing.T) {
 		ino, h := createFile(t, d.FS, "f")
 		writeString(t, d.FS, h, 0, text)
 		must(t, d.FS.Flush(bg, h))
-		d.Blocks.Cut()
+		d.Blocks.CutPower()
 		if st, _ := loggedInode(t, d, ino); st.Size != int64(size) {
 			t.Errorf("the log has %d of %d bytes", st.Size, size)
 		}
@@ -62,7 +62,7 @@ func loggedInode(t *testing.T, d *fstest.Drive, ino meta.Ino) (meta.Inode, meta.
 func TestFsyncFindsLostBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createUnsynced(t, d, "f", "bytes")
-	d.Blocks.Cut()
+	d.Blocks.CutPower()
 	requireKind(t, d.FS.Fsync(bg, h), fault.Damaged)
 	writeString(t, d.FS, h, 0, "again")
 	must(t, d.FS.Fsync(bg, h))
@@ -75,7 +75,7 @@ func TestFsyncMakesAnUnsyncedEndFirm(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createUnsynced(t, d, "f", "bytes")
 	must(t, d.FS.Fsync(bg, h))
-	d.Blocks.Cut()
+	d.Blocks.CutPower()
 	if _, end := loggedInode(t, d, ino); end != meta.EndFirm || readContent(t, d.FS, ino) != "bytes" {
 		t.Errorf("the end has the state %d", end)
 	}
@@ -91,7 +91,7 @@ func TestFsyncRewritesLostBytes(t *testing.T) {
 
 	d.Blocks.OnSync = func([]placement.ExtentLocation) {
 		d.Blocks.OnSync = nil
-		d.Blocks.Cut()
+		d.Blocks.CutPower()
 	}
 	must(t, d.FS.Fsync(bg, h))
 
@@ -126,7 +126,7 @@ func TestFsyncAfterARestart(t *testing.T) {
 func TestOverwritingHeals(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createUnsynced(t, d, "f", strings.Repeat("old", 300))
-	d.Blocks.Cut()
+	d.Blocks.CutPower()
 	writeString(t, d.FS, h, 0, strings.Repeat("n", 899))
 	if err := d.FS.Flush(bg, h); !errors.Is(err, fault.Damaged) {
 		t.Fatalf("one byte is missing: %v", err)
@@ -143,7 +143,7 @@ func TestRenameOfAFileWithLostBytes(t *testing.T) {
 	for kind, lose := range map[fault.Kind]func(*fstest.Drive){
 		fault.Damaged: func(d *fstest.Drive) {
 			createUnsynced(t, d, "new", "new")
-			d.Blocks.Cut()
+			d.Blocks.CutPower()
 		},
 		fault.Ended: func(d *fstest.Drive) {
 			_, h := createFile(t, d.FS, "new")

@@ -21,14 +21,14 @@ func newFixtureWithSidecar(t *testing.T) lateWriteFixture {
 func (f lateWriteFixture) openAs(process uint32, mode vfs.OpenMode) vfs.Handle {
 	f.t.Helper()
 	mode.PID = process
-	opened, err := f.B.Open(fstest.CallOf(process), f.ino, mode)
+	opened, err := f.B.Open(fstest.ContextOfThread(process), f.ino, mode)
 	must(f.t, err)
 	return opened.Handle
 }
 
 func (f lateWriteFixture) writeAs(process uint32, h vfs.Handle, off int64, text string) {
 	f.t.Helper()
-	must(f.t, errorOf(f.B.Write(fstest.CallOf(process), h, off, []byte(text), false)))
+	must(f.t, errorOf(f.B.Write(fstest.ContextOfThread(process), h, off, []byte(text), false)))
 }
 
 var writeOnly = vfs.OpenMode{Write: true}

@@ -20,7 +20,7 @@ var (
 	readContent     = vfstest.Content
 	readHandle      = vfstest.Read
 	runInBackground = vfstest.RunInBackground
-	startAsync      = vfstest.Begin
+	startAsync      = vfstest.StartAsync
 	requireKind     = vfstest.WantKind
 	exclusiveLock   = vfstest.Exclusive
 	rangeLock       = vfstest.RangeLock

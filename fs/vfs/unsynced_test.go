@@ -28,7 +28,7 @@ func TestBytesAfterATruncationByPath(t *testing.T) {
 		writeString(t, d.FS, o.Handle, size, "new")
 		must(t, d.FS.Flush(bg, o.Handle))
 
-		d.Blocks.Cut()
+		d.Blocks.CutPower()
 		if _, err := d.FS.Read(bg, o.Handle, 0, make([]byte, 2000)); err != nil {
 			t.Errorf("truncated to %d, after a power cut: %v", size, err)
 		}

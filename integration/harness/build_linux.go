@@ -102,9 +102,9 @@ func NeedFUSE(t testing.TB) {
 // Soak reports whether long tests are requested (make soak).
 func Soak() bool { return testenv.Soak() }
 
-// Size returns usual, or long in long runs.
-func Size(usual, long int) int { return testenv.ByTier(usual, usual, long) }
+// SizeByTier returns usual, or long in long runs.
+func SizeByTier(usual, long int) int { return testenv.ByTier(usual, usual, long) }
 
-// Together runs a test in parallel with others that call it. Tests that measure times do not call it, and run before.
+// Parallel runs a test in parallel with others that call it. Tests that measure times do not call it, and run before.
 // Clusters mostly wait, so two of them can share a machine.
-func Together(t *testing.T) { t.Parallel() }
+func Parallel(t *testing.T) { t.Parallel() }

@@ -55,7 +55,7 @@ type Options struct {
 	Copies int                 // 0: auto
 	From   string              // directory of the programs that the peers run, see Peer.From
 	Net    bool                // gives each peer a network namespace, see Net
-	Far    bool                // with Net: packets can be delayed and lost, see Cluster.Distance
+	Far    bool                // with Net: packets can be delayed and lost, see Cluster.SetDelayAndLoss
 	Behind map[int]DialBarrier // with Net: what keeps others from dialling a peer
 
 	Delay map[int]time.Duration // with Net: of the cables of single peers, in each direction
@@ -145,7 +145,7 @@ func (c *Cluster) AddFrom(token, dir string) *Peer {
 	c.t.Helper()
 	p := c.startPeer(token, dir)
 	p.WaitReady()
-	if AllWatched() {
+	if InotifyEnabled() {
 		WatchTree(c.t, p.Mount)
 	}
 	return p

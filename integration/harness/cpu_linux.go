@@ -31,9 +31,9 @@ func singleCPUSet(cpu int) *unix.CPUSet {
 	return &set
 }
 
-// Confine restricts the peer's sidecar, and the tasks that it starts from now on, to one CPU, as if the machine had no
+// PinToCPU restricts the peer's sidecar, and the tasks that it starts from now on, to one CPU, as if the machine had no
 // other.
-func (p *Peer) Confine(cpu int) {
+func (p *Peer) PinToCPU(cpu int) {
 	p.c.t.Helper()
 	pid := p.Sidecar()
 	for confined := 0; ; { // repeat: threads that started meanwhile have the old set

@@ -17,8 +17,9 @@ type linkConditions struct {
 	loss  float64 // share of the packets
 }
 
-// Distance delays every packet between two peers, in each direction, and drops a share of them. It needs Options.Far.
-func (c *Cluster) Distance(delay time.Duration, loss float64) {
+// SetDelayAndLoss delays every packet between two peers, in each direction, and drops a share of them. It needs
+// Options.Far.
+func (c *Cluster) SetDelayAndLoss(delay time.Duration, loss float64) {
 	c.net.distance.Store(&linkConditions{delay, loss})
 }
 

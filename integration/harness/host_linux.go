@@ -36,9 +36,9 @@ func (h Host) IP() string { return fmt.Sprint("10.9.0.", h.n) }
 // Do runs fn on the host. Sockets and processes that fn creates stay there.
 func (h Host) Do(fn func() error) error { return h.net.namespaces[h.n-1].run(fn) }
 
-// Shape limits the cable to mbit Mbit/s in each direction. Its queues are short, so that pings stay fast and a full
-// link loses packets.
-func (h Host) Shape(mbit int) {
+// LimitBandwidth limits the cable to mbit Mbit/s in each direction. Its queues are short, so that pings stay fast and a
+// full link loses packets.
+func (h Host) LimitBandwidth(mbit int) {
 	n := h.net
 	n.t.Helper()
 	NeedProgram(n.t, "tc", "iproute2")
@@ -72,8 +72,8 @@ func (h Host) linkCounters(column int) (sent, received int64) {
 	return sent, received
 }
 
-// Shape limits the peer's cable, see Host.Shape.
-func (p *Peer) Shape(mbit int) { p.Host().Shape(mbit) }
+// LimitBandwidth limits the peer's cable, see Host.Shape.
+func (p *Peer) LimitBandwidth(mbit int) { p.Host().LimitBandwidth(mbit) }
 
 // Received returns the bytes that the peer's cable has brought since it was plugged in.
 func (p *Peer) Received() int64 {

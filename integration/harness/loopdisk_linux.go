@@ -68,8 +68,8 @@ func NewLoopDisk(t testing.TB, fs string, size int64) *LoopDisk {
 	return d
 }
 
-// Cut stops the disk. Unsynced data is lost, and every later call fails.
-func (d *LoopDisk) Cut(t testing.TB) {
+// CutPower stops the disk. Unsynced data is lost, and every later call fails.
+func (d *LoopDisk) CutPower(t testing.TB) {
 	t.Helper()
 	f, err := os.Open(d.Dir)
 	if err != nil {

@@ -76,8 +76,8 @@ func (p *Peer) Leave() {
 	}
 }
 
-// Forget records that the peer is no longer a member.
-func (p *Peer) Forget() { p.left = true }
+// MarkRemoved records that the peer is no longer a member.
+func (p *Peer) MarkRemoved() { p.left = true }
 
 // WaitEnd waits until `dfsd up` has ended by itself, and returns its exit code.
 func (p *Peer) WaitEnd() int {

@@ -19,8 +19,8 @@ func (p *Peer) Crash() {
 	p.awaitExit(pid)
 }
 
-// CrashAndWait is Crash, but `dfsd up` is frozen until the caller calls restart.
-func (p *Peer) CrashAndWait() (restart func()) {
+// CrashWithoutRestart is Crash, but `dfsd up` is frozen until the caller calls restart.
+func (p *Peer) CrashWithoutRestart() (restart func()) {
 	p.c.t.Helper()
 	up := p.pid("up.lock")
 	p.freeze(up)

@@ -28,8 +28,8 @@ type TreeWatch struct {
 	events []string
 }
 
-// AllWatched reports whether the peers inherit the setting "inotify watched". Each new mount then gets a TreeWatch.
-func AllWatched() bool { return os.Getenv("DFS_INOTIFY") == "watched" }
+// InotifyEnabled reports whether the peers inherit the setting "inotify watched". Each new mount then gets a TreeWatch.
+func InotifyEnabled() bool { return os.Getenv("DFS_INOTIFY") == "watched" }
 
 // WatchTree watches root until the test ends. It leaves out the directories that it cannot reach.
 func WatchTree(t testing.TB, root string) *TreeWatch {

@@ -56,7 +56,7 @@ func serveSMTP(conn net.Conn, got chan<- string) {
 
 func TestAlertsByMailAndNtfy(t *testing.T) {
 	harness.NeedProgram(t, "curl", "curl")
-	harness.Together(t)
+	harness.Parallel(t)
 
 	got := make(chan string, 100)
 	dir := t.TempDir()

@@ -61,7 +61,7 @@ func TestRclone(t *testing.T) {
 		harness.NeedProgram(t, program, program)
 	}
 	harness.NeedProgram(t, "pgrep", "procps")
-	harness.Together(t)
+	harness.Parallel(t)
 
 	howTo := loadPage(t, "docs/serve.md")
 	peer := harness.Start(t, 1, harness.Options{}).Peer(1)

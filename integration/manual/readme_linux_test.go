@@ -27,7 +27,7 @@ func TestReadme(t *testing.T) {
 		"user in an old container": {uid: nobody, inContainer: true, oldKernel: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.Together(t)
+			harness.Parallel(t)
 			c := newRepoClone(t, who)
 			output, stop := c.startDev(makeRun)
 			if strings.Contains(output, "tasks run with little or no sandbox") != who.inContainer ||
@@ -167,7 +167,7 @@ func TestMakeRunWhereMountsAreForbidden(t *testing.T) {
 		"capability": {fuse: "666", dropFlags: []string{"--bounding-set=-sys_admin", "--inh-caps=-sys_admin"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.Together(t)
+			harness.Parallel(t)
 			c := newRepoClone(t, who)
 
 			output, stop := c.startDev(makeRun + " PEERS=1")
@@ -188,7 +188,7 @@ func TestMakeRunWhereMountsAreForbidden(t *testing.T) {
 // A trial mount that never ends, as under gVisor, counts as forbidden.
 func TestMakeRunWhereAMountHangs(t *testing.T) {
 	testenv.NeedAll(t, "waits for the limit of the trial mount")
-	harness.Together(t)
+	harness.Parallel(t)
 	c := newRepoClone(t, userProfile{uid: nobody, fuse: "666"})
 	c.run(`printf '#!/bin/sh\nexec sleep 600\n' > bin/fusermount3; chmod +x bin/fusermount3`)
 	output, _ := c.startDev(makeRun + " PEERS=1")
@@ -200,7 +200,7 @@ func TestMakeRunWhereAMountHangs(t *testing.T) {
 
 func TestMakeRunStoresTheSampleAfterAnInterruptedStart(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster twice")
-	harness.Together(t)
+	harness.Parallel(t)
 	c := newRepoClone(t, userProfile{uid: nobody})
 	c.run("dfsd dev --sample >/dev/null & until test -e run/2/log; do sleep 0.02; done; kill $!; wait")
 
@@ -211,7 +211,7 @@ func TestMakeRunStoresTheSampleAfterAnInterruptedStart(t *testing.T) {
 // The mounts of a start do not depend on those of the last one.
 func TestMakeRunDecidesAnew(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster five times")
-	harness.Together(t)
+	harness.Parallel(t)
 	c := newRepoClone(t, userProfile{fuse: "600"})
 	_, stop := c.startDev("dfsd dev --peers 2 --no-mount")
 	stop()

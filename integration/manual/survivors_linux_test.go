@@ -231,7 +231,7 @@ func notePath(day int) string  { return fmt.Sprintf("/ann/note-%d", day) }
 // newFamilyFixture sets up the three machines. A spare one only gets the accounts.
 func newFamilyFixture(t *testing.T, spare ...string) *familyFixture {
 	testenv.NeedAll(t, "boots a home")
-	harness.Together(t)
+	harness.Parallel(t)
 	host := harness.Hosts(t, 1, nil)[0]
 	all := bootMachines(t, host, append([]string{"server", "desktop", "laptop"}, spare...)...)
 	f := &familyFixture{t: t, server: all[0], desktop: all[1], laptop: all[2], sums: map[fileVersion]string{}}

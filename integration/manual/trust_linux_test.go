@@ -29,7 +29,7 @@ const trustShell = `set -xo pipefail; export DFS_DATA=$PWD/run/1/data
 // In a container, `make run` runs the tasks of its user, and no others.
 func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster three times")
-	harness.Together(t)
+	harness.Parallel(t)
 	c := newRepoClone(t, userProfile{uid: nobody, inContainer: true})
 	step := func(lines string) {
 		t.Helper()
@@ -109,7 +109,7 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 // Without namespaces, a task uses its submitter's mount. While that peer stops or starts, the path is on a local disk.
 func TestATaskWithoutNamespacesWritesToTheDrive(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster")
-	harness.Together(t)
+	harness.Parallel(t)
 	c := newRepoClone(t, userProfile{fuse: "666"})
 	c.run(`cat >steps <<'END'
 		` + trustShell + `

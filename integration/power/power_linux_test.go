@@ -86,7 +86,7 @@ func runPowerCuts(t *testing.T, fs string, cuts int, layout string) *durabilityM
 		}
 		left := 1 + rng.IntN(1+rng.IntN(1200)) // lines of output until the power fails
 		p.readOutput(t, a, func() bool { left--; return left <= 0 })
-		d.Cut(t)
+		d.CutPower(t)
 		p.kill()
 		p.readOutput(t, a, nil)
 		d.Replug(t)

@@ -41,7 +41,7 @@ func TestNoSyncSucceedsForWhatACutTakes(t *testing.T) {
 			done <- n
 		}()
 		time.Sleep(time.Duration(rng.IntN(5000)) * time.Microsecond)
-		d.Cut(t)
+		d.CutPower(t)
 		synced := <-done
 		d.Replug(t)
 

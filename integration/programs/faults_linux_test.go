@@ -201,7 +201,7 @@ func (h *homeCluster) powerOff(killPeers func(), machines ...*machine) (stopped 
 	defer h.cluster.Heal()
 	killPeers() // before the programs, whose end would flush their files
 	for _, m := range machines {
-		m.disk.Cut(h.t)
+		m.disk.CutPower(h.t)
 	}
 	stopped = h.writersOn(machines...)
 	for _, w := range stopped {

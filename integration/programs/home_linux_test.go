@@ -64,7 +64,7 @@ func newEmptyHomeCluster(t *testing.T, seed uint64, variables string) *homeClust
 func newHomeCluster(t *testing.T, k homeKind, seed uint64, from string) *homeCluster {
 	h := newEmptyHomeCluster(t, seed, "FAULTS=%d CUTS=0 WITH="+k.second)
 	h.homeKind = k
-	h.watched = (seed%2 == 1 || harness.AllWatched()) && from == ""
+	h.watched = (seed%2 == 1 || harness.InotifyEnabled()) && from == ""
 	h.startMachines(from)
 
 	for _, p := range programs {
@@ -134,7 +134,7 @@ func (h *homeCluster) startMachines(from string) {
 	}
 	h.cluster.WaitHealthy()
 	if h.hasSlowLink() {
-		second.Shape(h.mbit)
+		second.LimitBandwidth(h.mbit)
 	}
 }
 

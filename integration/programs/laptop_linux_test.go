@@ -34,7 +34,7 @@ func newSyncedHome(t *testing.T, seed uint64) *syncedHome {
 		folder: filepath.Join(h.userDir, "work")}
 	h.machines = []*machine{h.server, h.laptop}
 	h.cluster.WaitHealthy()
-	h.laptop.Shape(10) // so that copies last long enough to be cut
+	h.laptop.LimitBandwidth(10) // so that copies last long enough to be cut
 
 	for _, m := range h.machines {
 		h.must(os.Link(m.Log, filepath.Join(h.dir, m.name+".log")),

@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	faultCount = flag.Int("faults", harness.Size(-1, 100),
+	faultCount = flag.Int("faults", harness.SizeByTier(-1, 100),
 		"number of faults in all homes together; -1: the short form")
 	withFlag    = flag.String("with", "", "run only the homes with a desktop, or with a laptop")
 	onlyFlag    = flag.String("only", "", "run only the programs that match this regular expression")
@@ -123,7 +123,7 @@ func TestProgramsLoseNothing(t *testing.T) {
 		perHome := len(k.shortFaults) + len(k.longFaults)
 		for left, seed := k.faultCount(), testenv.FirstSeed(); left > 0; left, seed = left-perHome, seed+1 {
 			t.Run(fmt.Sprint(k.second, "-seed=", seed), func(t *testing.T) {
-				harness.Together(t)
+				harness.Parallel(t)
 				h := newHomeCluster(t, k, seed, from)
 				for _, f := range k.drawFaults(h.rng)[:min(left, perHome)] {
 					h.injectFault(f)

@@ -14,7 +14,7 @@ import (
 	"dfs/net/testenv"
 )
 
-var cutCount = flag.Int("cuts", harness.Size(3, 50), "number of cuts under synced folders, in all homes together")
+var cutCount = flag.Int("cuts", harness.SizeByTier(3, 50), "number of cuts under synced folders, in all homes together")
 
 // Near writers work in the laptop's folder, and far ones on the server's mount.
 var syncedPrograms = []program{
@@ -45,7 +45,7 @@ func TestSyncedFoldersLoseNothing(t *testing.T) {
 	const perHome = 17
 	for left, seed := *cutCount, testenv.FirstSeed(); left > 0; left, seed = left-perHome, seed+1 {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			harness.Together(t)
+			harness.Parallel(t)
 			h := newSyncedHome(t, seed)
 			for h.faults < min(left, perHome) && !t.Failed() {
 				h.cutLinkOnce()

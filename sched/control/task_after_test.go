@@ -18,7 +18,7 @@ func TestAfterBatch(t *testing.T) {
 	s := startService(t, cluster.Peer("host-a"))
 	ctx := t.Context()
 	var ringer sync.WaitGroup
-	ringer.Go(func() { cluster.Ring(ctx) })
+	ringer.Go(func() { cluster.RunAlarms(ctx) })
 	t.Cleanup(ringer.Wait)
 
 	submitPart := func() []string {

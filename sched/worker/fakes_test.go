@@ -227,7 +227,7 @@ func startCluster(t *testing.T, n int) *simulatedCluster {
 	l := &simulatedCluster{t: t, state: linktest.New(t), tracker: newAttemptTracker(t)}
 	ctx, cancel := context.WithCancel(context.Background())
 	rung := make(chan struct{})
-	go func() { defer close(rung); l.state.Ring(ctx) }()
+	go func() { defer close(rung); l.state.RunAlarms(ctx) }()
 
 	for i := range n {
 		name := fmt.Sprintf("host-%c", 'a'+i)

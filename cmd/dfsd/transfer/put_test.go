@@ -44,7 +44,7 @@ func TestDefaultACLLimitsANewFile(t *testing.T) {
 		{Tag: acl.Other, ID: acl.NoID}}
 	set := meta.SetXattr{Name: meta.DefaultACL, Value: list.Append(nil)}
 
-	if err := files.Setxattr(t.Context(), fstest.Me, meta.Root, set); err != nil {
+	if err := files.Setxattr(t.Context(), fstest.CurrentUser, meta.Root, set); err != nil {
 		t.Fatal(err)
 	}
 

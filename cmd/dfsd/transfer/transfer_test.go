@@ -78,8 +78,8 @@ func (fn callbackReader) Read([]byte) (int, error) {
 func TestOnlyTheOwnerOfAnAdminPeerIsServed(t *testing.T) {
 	must(t,
 		newFileService(t, cluster.Admin).checkRequestAllowed(admin.WithCaller(t.Context(),
-			admin.CallerCredentials{UID: fstest.Me.UID})))
-	refused := map[cluster.Role]uint32{cluster.Admin: fstest.Me.UID + 1, cluster.User: 0, cluster.Reader: 0}
+			admin.CallerCredentials{UID: fstest.CurrentUser.UID})))
+	refused := map[cluster.Role]uint32{cluster.Admin: fstest.CurrentUser.UID + 1, cluster.User: 0, cluster.Reader: 0}
 	for role, uid := range refused {
 		k := newFileService(t, role)
 		ctx := admin.WithCaller(t.Context(), admin.CallerCredentials{UID: uid})
@@ -133,7 +133,7 @@ func TestAnUploadIsPrivateUntilItIsDurable(t *testing.T) {
 			t.Errorf("during the upload the directory has %v: %v", list, err)
 		}
 	}))))
-	d.Blocks.Cut()
+	d.Blocks.CutPower()
 	expectFileContent(t, requestScopedVFS{FS: d.Bare(vfs.Options{})}, "/f", "text")
 }
 
@@ -153,11 +153,11 @@ func TestAReplacedFileKeepsItsACLAndGainsNone(t *testing.T) {
 
 	for name, want := range map[string][]byte{meta.AccessACL: list, meta.DefaultACL: nil} {
 		files, _ := newRequestVFS(t)
-		ino := putFile(t, files.FS, fstest.Me.UID, 0o640, "old").Ino
+		ino := putFile(t, files.FS, fstest.CurrentUser.UID, 0o640, "old").Ino
 		if name == meta.DefaultACL {
 			ino = meta.Root
 		}
-		must(t, files.Setxattr(t.Context(), fstest.Me, ino, meta.SetXattr{Name: name, Value: list}))
+		must(t, files.Setxattr(t.Context(), fstest.CurrentUser, ino, meta.SetXattr{Name: name, Value: list}))
 
 		got, err := files.Getxattr(t.Context(), putFile(t, files.FS, 0, 0o666, "new").Ino, meta.AccessACL)
 		if !slices.Equal(got, want) {

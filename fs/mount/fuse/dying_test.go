@@ -45,7 +45,7 @@ func (d hangingCreateStore) Apply(ctx context.Context, op meta.Op) (meta.Result,
 // runDeadlockingDaemon serves a drive at point. When a request creates a directory there, the daemon makes the kernel
 // drop another name of the root. That waits for the root's lock, which the kernel holds until the directory is created.
 func runDeadlockingDaemon(point string) error {
-	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: fstest.Me.UID})
+	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: fstest.CurrentUser.UID})
 	if err != nil {
 		return err
 	}

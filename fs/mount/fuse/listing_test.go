@@ -41,7 +41,7 @@ func newListingFixture(t *testing.T) *listingFixture {
 	if !s.raw.cachesListings {
 		t.Skip("Linux 6.9 to 6.13 cache no listings")
 	}
-	e, err := other.Mkdir(context.Background(), fstest.Me, meta.Root, "d", 0o755, nil)
+	e, err := other.Mkdir(context.Background(), fstest.CurrentUser, meta.Root, "d", 0o755, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func (l *listingFixture) changeEntries(add, remove string) {
 	ctx := context.Background()
 	var errs [3]error
 	if add != "" {
-		_, errs[0] = l.other.Symlink(ctx, fstest.Me, l.dir, add, "target", nil)
+		_, errs[0] = l.other.Symlink(ctx, fstest.CurrentUser, l.dir, add, "target", nil)
 	}
 	if remove != "" {
 		errs[1] = l.other.Unlink(ctx, l.dir, remove)

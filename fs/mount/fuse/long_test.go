@@ -206,7 +206,7 @@ func TestOnlyQuietFilesGetLongNames(t *testing.T) {
 	linked, err := m.other.Link(ctx, writeFile(t, m.other, "first", "x"), meta.Root, "linked", nil)
 	m.must(err)
 	m.backdate(linked.Inode.Ino)
-	symlink, err := m.other.Symlink(ctx, fstest.Me, meta.Root, "symlink", "a", nil)
+	symlink, err := m.other.Symlink(ctx, fstest.CurrentUser, meta.Root, "symlink", "a", nil)
 	m.must(err)
 	m.backdate(symlink.Inode.Ino)
 	open := writeFile(t, m.other, "open", "x")

@@ -53,7 +53,7 @@ func (k hourCachingCoherence) Read(
 // the kernel had cached it before.
 func TestNamesChangedByAKilledProgram(t *testing.T) {
 	mounttest.NeedFUSE(t)
-	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: fstest.Me.UID})
+	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: fstest.CurrentUser.UID})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,7 @@ func TestEndWaitsSparesPageFaults(t *testing.T) {
 		t.Skip("there is no python3")
 	}
 
-	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: fstest.Me.UID})
+	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: fstest.CurrentUser.UID})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -84,8 +84,8 @@ func TestLocksAreLostAtOnce(t *testing.T) {
 func TestALockThatIsLostBeforeItsAnswer(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, _, b := m.OpenOnBoth(t, "f")
-	m.Refuse.Store(new(func() error {
-		m.Refuse.Store(nil)
+	m.AnswerWith.Store(new(func() error {
+		m.AnswerWith.Store(nil)
 		next, err := m.MetaA.Join(vfstest.SessionOfB+1, 1)
 		must(t, err)
 		*m.MetaB = *next
@@ -106,12 +106,12 @@ func TestALockThatIsLostBeforeItsAnswer(t *testing.T) {
 func TestUnknownOutcomes(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, _, b := m.OpenOnBoth(t, "f")
-	m.Refuse.Store(new(func() error { return fault.Timeout }))
+	m.AnswerWith.Store(new(func() error { return fault.Timeout }))
 	requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Timeout)
 	if tab := m.LockTable(t, ino); len(tab.Held) != 1 {
 		t.Fatalf("%+v", tab)
 	}
-	m.Refuse.Store(nil)
+	m.AnswerWith.Store(nil)
 	runInBackground(t, m.B)
 	for !hasNoLocks(m, t, ino) {
 		runtime.Gosched()
@@ -132,9 +132,9 @@ func TestUnknownOutcomesOfASecondLock(t *testing.T) {
 	runInBackground(t, m.B)
 	must(t, m.B.Locks().Lock(bg, b, part(sharedLock(1), 10, 20), false, nil))
 
-	m.Refuse.Store(new(func() error { return fault.Timeout }))
+	m.AnswerWith.Store(new(func() error { return fault.Timeout }))
 	requireKind(t, m.B.Locks().Lock(bg, b, part(exclusiveLock(1), 0, 30), false, nil), fault.Timeout)
-	m.Refuse.Store(nil)
+	m.AnswerWith.Store(nil)
 	for tab := m.LockTable(t, ino); len(tab.Held) != 1 || tab.Held[0].From != 10 ||
 		tab.Held[0].End != 20; tab = m.LockTable(t, ino) {
 		runtime.Gosched()
@@ -145,9 +145,9 @@ func TestUnknownOutcomesOfASecondLock(t *testing.T) {
 	}
 
 	must(t, m.B.Locks().Lock(bg, b, part(exclusiveLock(1), 10, 20), false, nil))
-	m.Refuse.Store(new(func() error { return fault.Timeout }))
+	m.AnswerWith.Store(new(func() error { return fault.Timeout }))
 	requireKind(t, m.B.Locks().Lock(bg, b, part(sharedLock(1), 10, 20), false, nil), fault.Timeout)
-	m.Refuse.Store(nil)
+	m.AnswerWith.Store(nil)
 	_, err := m.B.Read(bg, b, 0, make([]byte, 1))
 	requireKind(t, err, fault.Ended)
 	for !hasNoLocks(m, t, ino) {
@@ -160,15 +160,15 @@ func TestUnlockSucceedsOrFailsItsHandle(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, _, b := m.OpenOnBoth(t, "f")
 	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
-	m.Refuse.Store(new(func() error { return fault.Timeout }))
+	m.AnswerWith.Store(new(func() error { return fault.Timeout }))
 	must(t, m.B.Locks().Unlock(bg, b, exclusiveLock(1)))
-	m.Refuse.Store(nil)
+	m.AnswerWith.Store(nil)
 
 	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
 	writeString(t, m.B, b, 0, "unflushed")
-	m.Refuse.Store(new(func() error { return fault.Timeout }))
+	m.AnswerWith.Store(new(func() error { return fault.Timeout }))
 	requireKind(t, m.B.Locks().Unlock(bg, b, exclusiveLock(1)), fault.Timeout)
-	m.Refuse.Store(nil)
+	m.AnswerWith.Store(nil)
 	_, err := m.B.Read(bg, b, 0, make([]byte, 1))
 	requireKind(t, err, fault.Ended)
 	if !hasNoLocks(m, t, ino) {
@@ -183,7 +183,7 @@ func TestWaitersLookAfterASnapshot(t *testing.T) {
 	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
 	got := startAsync(func() error { return m.B.Locks().Lock(bg, b, exclusiveLock(1), true, nil) })
 	m.AwaitQueue(t, ino, 1)
-	m.Deaf.Store(true)
+	m.MuteChanges.Store(true)
 	must(t, m.A.Locks().Unlock(bg, a, exclusiveLock(1)))
 	m.B.Reset()
 	must(t, <-got)
@@ -192,7 +192,7 @@ func TestWaitersLookAfterASnapshot(t *testing.T) {
 func TestNoLockWithoutALease(t *testing.T) {
 	for _, reserved := range []bool{false, true} {
 		m := vfstest.NewMountPair(t)
-		m.Tying.Store(reserved)
+		m.MayReserve.Store(reserved)
 		_, _, b := m.OpenOnBoth(t, "f")
 		must(t, m.B.Locks().Lock(bg, b, sharedLock(2), false, nil))
 		m.Leaseless.Store(true)

@@ -249,7 +249,7 @@ func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
 		must(t, m.B.Locks().Lock(bg, b, exclusiveFlock(1), false, nil))
 
 		end := make(chan struct{})
-		m.Hold = func(op meta.Op) {
+		m.BeforeOp = func(op meta.Op) {
 			if _, ok := op.(meta.Unlock); ok {
 				<-end
 			}
@@ -276,10 +276,10 @@ func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 		ino, _, b := m.OpenOnBoth(t, "f")
 		must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
 
-		m.Refuse.Store(new(func() error { return fault.Timeout }))
+		m.AnswerWith.Store(new(func() error { return fault.Timeout }))
 		must(t, m.B.Locks().Unlock(bg, b, exclusiveLock(1)))
 		requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Timeout)
-		m.Refuse.Store(nil)
+		m.AnswerWith.Store(nil)
 
 		must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
 		runInBackground(t, m.B)

@@ -34,7 +34,7 @@ func runWithEarning(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
 	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.WayBack}))
 		must(t, err)
-		m.Earning.Store(true)
+		m.MayEarn.Store(true)
 		test(t, m)
 	})
 }
@@ -115,7 +115,7 @@ func TestEarnedReservationsAgainstOneTable(t *testing.T) {
 // Reservations are earned, made exclusive and recalled while other requests are on their way.
 func TestEarnedReservationsAmongConcurrentRequests(t *testing.T) {
 	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
-		m.Hold = func(meta.Op) { runtime.Gosched() }
+		m.BeforeOp = func(meta.Op) { runtime.Gosched() }
 		const writer = 100
 		var inside atomic.Int32
 		work := func(fs *vfs.FS, h vfs.Handle, l lock.Lock, readsFirst int, wait bool) {
@@ -263,9 +263,9 @@ func TestUnknownOutcomeOfAnEarnedReservation(t *testing.T) {
 			for range streak {
 				must(t, m.B.Locks().Lock(bg, b, sharedLock(1), false, nil))
 			}
-			m.Refuse.Store(new(func() error { return fault.Timeout }))
+			m.AnswerWith.Store(new(func() error { return fault.Timeout }))
 			requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Timeout)
-			m.Refuse.Store(nil)
+			m.AnswerWith.Store(nil)
 			time.Sleep(time.Second)
 			if held := m.LockTable(t, ino).Held; len(held) != 1 || held[0].Write || isReserved(t, m, ino) {
 				t.Fatalf("%+v", held)

@@ -29,7 +29,7 @@ func runWithTies(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
 		m := vfstest.NewMountPair(t)
 		_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
 		must(t, err)
-		m.Tying.Store(true)
+		m.MayReserve.Store(true)
 		runInBackground(t, m.A)
 		runInBackground(t, m.B)
 		synctest.Wait() // until Run has begun, callers do the background work themselves
@@ -69,7 +69,7 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 			} else if r.IntN(10) == 0 {
 				time.Sleep(11 * time.Second)
 			}
-			m.Tying.Store(r.IntN(30) > 0)
+			m.MayReserve.Store(r.IntN(30) > 0)
 
 			fs, h := []*vfs.FS{m.A, m.B}[side], []vfs.Handle{a, b}[side]
 			l := exclusiveRange(1+r.Uint64N(2), r.Uint64N(20), 0)
@@ -116,7 +116,7 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
 	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, a, b := m.OpenOnBoth(t, "f")
-		m.Hold = func(meta.Op) { runtime.Gosched() }
+		m.BeforeOp = func(meta.Op) { runtime.Gosched() }
 		var inside atomic.Int32
 
 		work := func(fs *vfs.FS, h vfs.Handle, owner uint64, wait bool) {
@@ -194,9 +194,9 @@ func TestUnknownOutcomeOfATiedReservation(t *testing.T) {
 	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, _, b := m.OpenOnBoth(t, "f")
 		must(t, m.B.Locks().Lock(bg, b, exclusiveRange(1, 0, 1), false, nil))
-		m.Refuse.Store(new(func() error { return fault.Timeout }))
+		m.AnswerWith.Store(new(func() error { return fault.Timeout }))
 		requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Timeout)
-		m.Refuse.Store(nil)
+		m.AnswerWith.Store(nil)
 		time.Sleep(time.Second)
 		if held := m.LockTable(t, ino).Held; len(held) != 1 || held[0].End != 1 {
 			t.Fatalf("%+v", held)

@@ -30,7 +30,7 @@ func TestEndOfALockPublishesOtherFiles(t *testing.T) {
 	} {
 		for _, reserved := range []bool{false, true} {
 			m := vfstest.NewMountPair(t)
-			m.Tying.Store(reserved)
+			m.MayReserve.Store(reserved)
 			locked, lockFile, _ := m.OpenOnBoth(t, "lock")
 			earlier, e, _ := m.OpenOnBoth(t, "earlier")
 			counter, c, _ := m.OpenOnBoth(t, "counter")
@@ -197,7 +197,7 @@ func TestUnlockFlushesTheHoldersWritesAtAnySize(t *testing.T) {
 			m := vfstest.NewMountPair(t)
 			_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
 			must(t, err)
-			m.Tying.Store(reserved)
+			m.MayReserve.Store(reserved)
 			locked, lockFile, _ := m.OpenOnBoth(t, "lock")
 			data, dataFile, _ := m.OpenOnBoth(t, "data")
 			must(t, m.A.Locks().Lock(bg, lockFile, rangeLock(3, 3, 4, false), false, nil)) // keeps a reservation

@@ -25,14 +25,14 @@ type MountPair struct {
 	MetaA, MetaB *metatest.Local
 	Blocks       *fstest.Blocks
 	Ops          atomic.Int32                 // locks and unlocks that B asked for
-	Deaf         atomic.Bool                  // applied changes are not reported
-	Tying        atomic.Bool                  // see locking.Options.MayReserve
-	Earning      atomic.Bool                  // see locking.Options.MayEarn
-	Hold         func(meta.Op)                // of B's store: comes before each op
-	Refuse       atomic.Pointer[func() error] // its ops happen, and this is what is heard of them
+	MuteChanges  atomic.Bool                  // applied changes are not reported
+	MayReserve   atomic.Bool                  // see locking.Options.MayReserve
+	MayEarn      atomic.Bool                  // see locking.Options.MayEarn
+	BeforeOp     func(meta.Op)                // of B's store: comes before each op
+	AnswerWith   atomic.Pointer[func() error] // its ops happen, and this is what is heard of them
 
 	Leaseless atomic.Bool  // B gets no lease
-	Skipped   atomic.Int64 // nanoseconds by which A's clock is ahead
+	ClockSkew atomic.Int64 // nanoseconds by which A's clock is ahead
 }
 
 // SessionOfB is the session of MountPair.B.
@@ -58,10 +58,10 @@ func NewMountPairWith(t *testing.T, delegations func(*MountPair) vfs.Delegations
 	recall := func(fs **vfs.FS) func(context.Context, uint64, meta.Ino) error {
 		return func(ctx context.Context, _ uint64, ino meta.Ino) error { return (*fs).AnswerRecall(ctx, ino) }
 	}
-	locks := locking.Options{MayReserve: m.Tying.Load, MayEarn: m.Earning.Load}
+	locks := locking.Options{MayReserve: m.MayReserve.Load, MayEarn: m.MayEarn.Load}
 	m.A = fstest.NewFS(am.Machine(), am, blocks, coherencetest.SingleMount{Store: am},
 		vfs.Options{Session: am.Session(), Recall: recall(&m.B), Locks: locks,
-			Now: func() time.Time { return time.Now().Add(time.Duration(m.Skipped.Load())) }})
+			Now: func() time.Time { return time.Now().Add(time.Duration(m.ClockSkew.Load())) }})
 
 	opts := vfs.Options{Session: SessionOfB, Recall: recall(&m.A), Locks: locks}
 	if delegations != nil {
@@ -98,11 +98,11 @@ func (s hookedStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error)
 	case meta.Lock, meta.Unlock, meta.SwapLocksForReservation, meta.ReserveFile, meta.RegainLocks:
 		s.m.Ops.Add(1)
 	}
-	if s.m.Hold != nil {
-		s.m.Hold(op)
+	if s.m.BeforeOp != nil {
+		s.m.BeforeOp(op)
 	}
 	r, err := s.Local.Apply(ctx, op)
-	if f := s.m.Refuse.Load(); f != nil && err == nil {
+	if f := s.m.AnswerWith.Load(); f != nil && err == nil {
 		err = (*f)()
 	}
 	return r, err
@@ -111,7 +111,7 @@ func (s hookedStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error)
 // Applied implements state.Subscriber.
 func (m *MountPair) Applied(a state.AppliedEntry) {
 	for _, c := range a.Changes {
-		if ch, ok := c.What.(*meta.Change); ok && m.B != nil && !m.Deaf.Load() {
+		if ch, ok := c.What.(*meta.Change); ok && m.B != nil && !m.MuteChanges.Load() {
 			m.A.Applied(*ch)
 			m.B.Applied(*ch)
 		}

@@ -70,8 +70,8 @@ func Read(t *testing.T, fs *vfs.FS, h vfs.Handle) string {
 	return string(p[:n])
 }
 
-// Begin runs fn in a goroutine and returns a channel with its result.
-func Begin(fn func() error) <-chan error {
+// StartAsync runs fn in a goroutine and returns a channel with its result.
+func StartAsync(fn func() error) <-chan error {
 	done := make(chan error, 1)
 	go func() { done <- fn() }()
 	return done

@@ -45,7 +45,7 @@ func (m *machine) dataDir(t *trial) string {
 func (m *machine) connect(h harness.Host) {
 	m.host = h
 	if m.mbit > 0 {
-		h.Shape(m.mbit)
+		h.LimitBandwidth(m.mbit)
 	}
 }
 
@@ -212,7 +212,7 @@ func (d mountedDrive) countUnderReplicated(m *machine, s fileSet, copies int) (c
 // verify lifts the limits of the hardware, and checks bytes and copies. The reader should not have them in its cache.
 func (d mountedDrive) verify(reader *machine, copies int, sets ...fileSet) {
 	for _, m := range d.machines {
-		m.host.Shape(unshaped)
+		m.host.LimitBandwidth(unshaped)
 		if m.disk != nil {
 			m.disk.Pace(false)
 		}

@@ -33,7 +33,7 @@ func measureTransfer(h harness.Host, usefulBytes float64, work func()) transferS
 func rawTCP(t *trial) {
 	hosts := harness.Hosts(t, 2, nil)
 	for _, h := range hosts {
-		h.Shape(*mbit)
+		h.LimitBandwidth(*mbit)
 	}
 
 	var listener net.Listener
@@ -105,7 +105,7 @@ func laptopReads(t *trial) {
 
 func (d mountedDrive) shapeAll() {
 	for _, m := range d.machines {
-		m.host.Shape(*mbit)
+		m.host.LimitBandwidth(*mbit)
 	}
 }
 

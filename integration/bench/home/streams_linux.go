@@ -44,7 +44,7 @@ func alternatingStreams(t *trial) {
 		sets = append(sets, fileSet{fmt.Sprint("streams", i), 1, p.size})
 		d.storeOld(sets[i])
 	}
-	laptop.host.Shape(*mbit)
+	laptop.host.LimitBandwidth(*mbit)
 	laptop.setRoundTrip(awayTrip)
 
 	got := make([]byte, call)

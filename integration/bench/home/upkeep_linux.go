@@ -116,7 +116,7 @@ func startAfterCut(t *trial) {
 	d, m, s, extents := t.manyExtents()
 	time.Sleep(restTime)
 	m.peer.Kill()
-	m.disk.Cut(t)
+	m.disk.CutPower(t)
 	m.disk.Replug(t)
 	t.reportSeeks(t.countDiskWork(m.disk, func() { t.restart(m) }), extents)
 	d.verify(m, 1, s)

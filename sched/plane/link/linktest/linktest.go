@@ -99,8 +99,8 @@ func (c *Cluster) Applied(a state.AppliedEntry) {
 // Reset implements state.Subscriber.
 func (*Cluster) Reset(uint64) {}
 
-// Ring rings alarms until ctx ends.
-func (c *Cluster) Ring(ctx context.Context) {
+// RunAlarms rings alarms until ctx ends.
+func (c *Cluster) RunAlarms(ctx context.Context) {
 	tick := time.NewTicker(ringInterval)
 	defer tick.Stop()
 	for {
@@ -128,8 +128,8 @@ func (c *Cluster) dueAlarms(now time.Time) (rings []plane.Alarm) {
 	return rings
 }
 
-// Put adds a file of the drive for tasks that have it as an input.
-func (c *Cluster) Put(path string, in plane.Input) {
+// AddInput adds a file of the drive for tasks that have it as an input.
+func (c *Cluster) AddInput(path string, in plane.Input) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.inputs[path] = in
@@ -163,8 +163,8 @@ type Peer struct {
 	hub   link.Hub
 	local *plane.Local
 
-	// Near answers the questions of other sidecars to this peer's; nil: there is no sidecar.
-	Near func(ctx context.Context, verb string, ask []byte) ([]byte, error)
+	// RelayHandler answers the questions of other sidecars to this peer's; nil: there is no sidecar.
+	RelayHandler func(ctx context.Context, verb string, ask []byte) ([]byte, error)
 
 	// Guarded by the cluster's mu.
 	cut           bool
@@ -315,10 +315,10 @@ func (p *Peer) Relay(ctx context.Context, peer, verb string, ask []byte) ([]byte
 	if err := cmp.Or(p.checkReachable(ctx), to.checkReachable(ctx)); err != nil {
 		return nil, err
 	}
-	if to.Near == nil {
+	if to.RelayHandler == nil {
 		return nil, fault.New("relay", fault.Unreachable, "no control plane runs on %s", peer)
 	}
-	return to.Near(ctx, verb, ask)
+	return to.RelayHandler(ctx, verb, ask)
 }
 
 // Follow implements link.Daemon.
