@@ -129,8 +129,8 @@ ifdef SEED
 	$(SELECTED) -count=1 -v -run '^TestSim$$' ./fs/coherence/sim ./fs/writeback/sim -sim.seed=$(SEED) -sim.runs=1
 else
 	DFS_SOAK=1 GOGC=800 $(SELECTED) -count=1 -timeout 3h -v -run '^TestSim$$' ./fs/coherence/sim ./fs/writeback/sim
-	DFS_SOAK=1 $(SELECTED) -count=1 -timeout 30m -v -run 'OfACrowd$$' ./cluster/raft ./fs/coherence/sim
-	$(SELECTED) -count=1 -timeout 1h -run 'OfBystanders$$' ./cluster/raft -sim.runs=600
+	DFS_SOAK=1 $(SELECTED) -count=1 -timeout 30m -v -run 'OfHundred' ./cluster/raft ./fs/coherence/sim
+	$(SELECTED) -count=1 -timeout 1h -run '^TestSimulationWithLateSyncs' ./cluster/raft -sim.runs=600
 endif
 
 windows: ## vet and build everything for Windows, amd64 and arm64

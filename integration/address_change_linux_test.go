@@ -11,7 +11,7 @@ import (
 // All machines get new addresses while all are off, and one of them is in another network now. They find each other
 // without a file being edited: by beacons in one network, and through a tracker between two. Then a running machine
 // moves.
-func TestAllMachinesMoveWhileAllAreOff(t *testing.T) {
+func TestPeersReconnectAfterAllAddressesChange(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Net: true, Env: []string{"DFS_NO_BEACON=false"},
 		Args: []string{"--listen", ":9001"}})

@@ -9,7 +9,7 @@ import (
 	"dfs/integration/harness"
 )
 
-func TestHookHearsOfItsOwnDeadDisk(t *testing.T) {
+func TestEventHookReportsFailedDataDisk(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	disk := harness.NewLoopDisk(t, "ext4", 1<<30)
@@ -29,7 +29,7 @@ func TestHookHearsOfItsOwnDeadDisk(t *testing.T) {
 	}
 }
 
-func TestHookHearsOfADiskThatIsDeadAtTheStart(t *testing.T) {
+func TestEventHookReportsFailedDiskAtStartOnce(t *testing.T) {
 	harness.Parallel(t)
 	disk := harness.NewLoopDisk(t, "ext4", 1<<30)
 	out := filepath.Join(t.TempDir(), "calls")

@@ -26,7 +26,7 @@ func awaitAwayReason(t *testing.T, at *harness.Peer, name, reason string) {
 	})
 }
 
-func TestStatusTellsOfAFailedDataDisk(t *testing.T) {
+func TestStatusReportsFailedDataDisk(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	disk := harness.NewLoopDisk(t, "ext4", 2<<30)
@@ -89,8 +89,8 @@ func TestStatusTellsWhyAPeerIsAway(t *testing.T) {
 	awaitAwayReason(t, desk, "peer-1", admin.AwayDataMissing) // nothing can be logged without the only voter
 }
 
-// The test runs alone, like TestLidEndsWaitingCalls.
-func TestStatusTellsOfSleep(t *testing.T) {
+// The test runs alone, like TestSuspendEndsWaitingCalls.
+func TestStatusReportsSleepingPeer(t *testing.T) {
 	harness.NeedFUSE(t)
 	logind := suspendtest.Start(t)
 	env := []string{"DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + t.TempDir() + "/none"}

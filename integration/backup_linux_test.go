@@ -140,7 +140,7 @@ func wantNoSecrets(t *testing.T, c *harness.Cluster, env ...string) {
 	}
 }
 
-func TestBackupToADisk(t *testing.T) {
+func TestBackupToDiskIsIncrementalAndRestorable(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
@@ -208,7 +208,7 @@ func TestBackupToADisk(t *testing.T) {
 	harness.WantSameTree(t, "the restored tree", restoreWithoutCluster(t, c, env, repository), want)
 }
 
-func TestBackupsThatAreNotGood(t *testing.T) {
+func TestBackupReportsFailedIncompleteAndOverdueRuns(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
@@ -330,7 +330,7 @@ func startS3(t *testing.T) (address string, keys []string) {
 	return address, []string{"AWS_ACCESS_KEY_ID=the-key-id", "AWS_SECRET_ACCESS_KEY=the-secret-key"}
 }
 
-func TestBackupToS3(t *testing.T) {
+func TestBackupToS3IsIncrementalAndRestorable(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
 	harness.Parallel(t)
 	address, keys := startS3(t)

@@ -36,7 +36,7 @@ func newBackupShell(t *testing.T, p *harness.Peer, repository string) backupScri
 	}
 }
 
-func TestRestoreOfAnEmptiedBackup(t *testing.T) {
+func TestRestoreOfEmptiedBackupAsksForSnapshot(t *testing.T) {
 	_, run := startBackupShell(t)
 	run(`mkdir d; for i in $(seq 20); do echo text >d/$i; done; $ctl backup run d --to $repository
 		rm d/*; $ctl backup run d --to $repository
@@ -84,7 +84,7 @@ func sftpPrelude(t *testing.T) string {
 			$repository.offline $repository.offline >$repository.bin/ssh; chmod +x $repository.bin/ssh; `
 }
 
-func TestAFullRepositoryOverSFTP(t *testing.T) {
+func TestBackupCleansUpFullSFTPRepository(t *testing.T) {
 	testenv.Need(t, testenv.Mounts)
 	_, run := startBackupShell(t)
 	run(sftpPrelude(t)+`head -c 30M /dev/urandom >d/film; unshare --mount sh -ec '
@@ -93,7 +93,7 @@ func TestAFullRepositoryOverSFTP(t *testing.T) {
 		"free again", "failed with 0 packs")
 }
 
-func TestAMissedBackupWaitsForTheNetwork(t *testing.T) {
+func TestMissedBackupWaitsForNetwork(t *testing.T) {
 	p, run := startBackupShell(t)
 	run(sftpPrelude(t) + `touch d/letter; $ctl backup run d --to $to --every 40s; touch $repository.offline
 		timeout 150 sh -c 'until test -s $repository.offline; do sleep 0.2; done'; rm $repository.offline`)
@@ -101,7 +101,7 @@ func TestAMissedBackupWaitsForTheNetwork(t *testing.T) {
 	run(`! $ctl events | grep 'backup failed'`)
 }
 
-func TestBackupAfterAnOversizedRun(t *testing.T) {
+func TestOversizedBackupRunFreesItsSpace(t *testing.T) {
 	testenv.Need(t, testenv.Mounts)
 	p, run := startBackupShell(t)
 	// The film is far too large, because restic 0.14 can hang if only its last packs are refused.
@@ -117,7 +117,7 @@ func TestBackupAfterAnOversizedRun(t *testing.T) {
 }
 
 // The backup has another id at the repository's new path, as it has on a new server.
-func TestASuccessorHasTheSameBackup(t *testing.T) {
+func TestBackupContinuesInMovedRepository(t *testing.T) {
 	testenv.Need(t, testenv.Mounts)
 	_, run := startBackupShell(t)
 	run(`mkdir d $repository; echo old >d/letter; unshare --mount sh -ec '
@@ -150,7 +150,7 @@ func TestRestoreCreatesNoFolderThatWasLeftOut(t *testing.T) {
 }
 
 // The files of an incomplete restore have their full sizes, so the retention would replace the good runs with zeros.
-func TestAnIncompleteRestoreIsNotBackedUp(t *testing.T) {
+func TestIncompleteRestoreIsNotBackedUp(t *testing.T) {
 	p, run := startBackupShell(t)
 	run(`mkdir d $repository.bin; echo text >d/letter; $ctl backup run d --to $repository; rm d/letter
 		printf '#!/bin/sh\ntest $1 != restore && exec %s "$@"' $(command -v restic) >$repository.bin/restic

@@ -19,7 +19,7 @@ func startServerAndDesktop(t *testing.T) (server, desktop *harness.Peer, onServe
 	return c.Peer(1), c.Peer(2), newBackupShell(t, c.Peer(1), repository), newBackupShell(t, c.Peer(2), repository)
 }
 
-func TestABackupThatIsNewerThanTheRecoveredDrive(t *testing.T) {
+func TestBackupOffersFilesThatRecoveredDriveLacks(t *testing.T) {
 	server, desktop, onServer, onDesktop := startServerAndDesktop(t)
 	onServer(`mkdir -m 750 ann; chown 1500:1600 ann; echo old | tee ann/same ann/letter ann/song; ln -s same ann/link
 		$ctl backup run . --to $repository; $ctl wait durable .`)
@@ -38,7 +38,7 @@ func TestABackupThatIsNewerThanTheRecoveredDrive(t *testing.T) {
 		"keep their numbers", "ann/trip/1 1500:0 600", "6 files")
 }
 
-func TestABackupThatTheRecoveredDriveKnows(t *testing.T) {
+func TestBackupRestoresLostFilesButNotRemovedOnes(t *testing.T) {
 	server, desktop, onServer, onDesktop := startServerAndDesktop(t)
 	onServer(`mkdir whole single; $ctl layout set single copies=1,policy=local-first; echo text >whole/removed
 		seq 200000 >single/film; ln single/film single/link; touch single/empty whole/empty
@@ -56,7 +56,7 @@ func TestABackupThatTheRecoveredDriveKnows(t *testing.T) {
 }
 
 // Old snapshots keep the lost file unreadable. That is no reason to offer files that people remove later.
-func TestABackupOfASharedFolderWithLostFiles(t *testing.T) {
+func TestBackupRestoresLostFilesOfSharedFolderOnce(t *testing.T) {
 	server, desktop, onServer, onDesktop := startServerAndDesktop(t)
 	onServer(`mkdir -p family/films; $ctl shared add family --group 1600; chmod o= family; cd family/films
 		$ctl layout set . copies=1,policy=local-first; seq 200000 >film; touch note
@@ -71,7 +71,7 @@ func TestABackupOfASharedFolderWithLostFiles(t *testing.T) {
 	onDesktop(`rm -r from-backup-* family/films/note; `+backUp+`echo has $(ls) only`, "has family only")
 }
 
-func TestMissingFilesOfAFolderInAPrivateOne(t *testing.T) {
+func TestRestoredMissingFilesStayPrivate(t *testing.T) {
 	_, run := startBackupShell(t)
 	run(`mkdir -m 700 ann; mkdir -m 755 ann/d ann/d/inner; touch ann/d/diary; $ctl backup run ann/d --to $repository
 		rm ann/d/diary; restore="$ctl backup restore --from $repository --missing-from"
@@ -81,7 +81,7 @@ func TestMissingFilesOfAFolderInAPrivateOne(t *testing.T) {
 }
 
 // The file that is no longer missing must not stay with its zeros.
-func TestAnInterruptedRestoreOfMissingFiles(t *testing.T) {
+func TestInterruptedRestoreOfMissingFilesResumes(t *testing.T) {
 	_, run := startBackupShell(t)
 	run(`mkdir d $repository.bin; echo text | tee d/a d/b; $ctl backup run d --to $repository; mv d/a d/b .
 		printf '#!/bin/sh\ntest $1 != restore && exec %s "$@"; truncate -s 5 new/a new/b; exit 1' $(command -v restic) \

@@ -27,7 +27,7 @@ func leaveDeadLock(t *testing.T, repository string) {
 	_ = cmd.Wait()
 }
 
-func TestBackupLooksAfterItsRepository(t *testing.T) {
+func TestBackupUnlocksAndChecksItsRepository(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
 	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)

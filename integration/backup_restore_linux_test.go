@@ -11,7 +11,7 @@ import (
 	"dfs/integration/harness"
 )
 
-func TestBackupIntoANewCluster(t *testing.T) {
+func TestBackupRestoresFilesAndSettingsIntoNewCluster(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
 	harness.NeedProgram(t, "setfacl", "acl")
 	harness.Parallel(t)
@@ -112,7 +112,7 @@ func TestApplyLayoutsConvertsOpenFiles(t *testing.T) {
 }
 
 // The files need 84 % of the drive as stripes, and 112 % as copies. The restore is killed on the way.
-func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
+func TestRestoreFitsNearlyFullDriveWithParity(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
 	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 3, harness.Options{Args: []string{"--capacity", "120M"}}), t}

@@ -9,7 +9,7 @@ import (
 )
 
 // The user has another number than the files, and is in only one of their groups. Some files have the mode 000.
-func TestRestoreWithoutRoot(t *testing.T) {
+func TestRestoreWithoutRootGrantsNoExtraAccess(t *testing.T) {
 	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
 	harness.NeedProgram(t, "fusermount3", "fuse3")
 	harness.NeedProgram(t, "setfacl", "acl")
@@ -41,7 +41,7 @@ const rightsWithoutRoot = ".=700:65534 ours=640:5001 theirs=600:65534 sub=755:65
 	"user::rw- user:4002:r-- group::--- mask::r-- other::--- user::rwx group::--- other::---"
 
 // Only getent knows these people, and their numbers are swapped on the new machine.
-func TestRestoreForPeopleOfADirectoryService(t *testing.T) {
+func TestRestoreTranslatesDirectoryServiceUsers(t *testing.T) {
 	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
 	if _, err := os.Stat("/var/lib/extrausers"); err != nil {
 		t.Skip("needs libnss-extrausers")

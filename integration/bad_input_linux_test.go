@@ -99,7 +99,7 @@ func createToken(t *testing.T, p *harness.Peer, ask admin.TokenAsk) (text, id st
 
 // A user's mistake gets one line, the documented exit code and one next step. A join that fails for a local reason does
 // not use up its token.
-func TestBadInput(t *testing.T) {
+func TestBadInputGetsExitCodeAndNextStep(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
 	other := harness.Start(t, 1, harness.Options{})
 	a, b := c.Peer(1), c.Peer(2)
@@ -354,7 +354,7 @@ func TestMountPointIsCreated(t *testing.T) {
 
 // A layout with more copies than peers is accepted with a note. The status is degraded, by its text and its exit code.
 // The files can be used.
-func TestMoreCopiesThanPeers(t *testing.T) {
+func TestMoreCopiesThanPeersIsAcceptedAsDegraded(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	p := c.Peer(1)
@@ -396,7 +396,7 @@ func TestMoreCopiesThanPeers(t *testing.T) {
 }
 
 // A name consists of up to 255 bytes, anything but / and NUL. It is the same on every mount and for dfsctl.
-func TestNames(t *testing.T) {
+func TestOddFileNamesWorkOnEveryMount(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	p, q := c.Peer(1), c.Peer(2)

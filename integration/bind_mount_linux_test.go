@@ -41,7 +41,7 @@ func mustBeDeadMounts(t *testing.T, when string, dirs ...string) {
 	}
 }
 
-func TestCommandsThroughBindMounts(t *testing.T) {
+func TestCommandsResolvePathsThroughBindMounts(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	p, other := c.Peer(1), c.Peer(2)
@@ -120,7 +120,7 @@ func TestBindMountsOutliveTheDaemon(t *testing.T) {
 	mustBeDeadMounts(t, "after a start without a mount", bound...)
 }
 
-func TestMountPointAfterTheDeathOfTheDisk(t *testing.T) {
+func TestMountPointRefusesWritesAfterDiskFailure(t *testing.T) {
 	harness.Parallel(t)
 	disk := harness.NewLoopDisk(t, "ext4", 2<<30)
 	p := harness.Start(t, 1, harness.Options{Data: disk.Dir}).Peer(1)
@@ -194,7 +194,7 @@ func nestVolumes(t *testing.T, dir string) (write func() bool) {
 	}
 }
 
-func TestVolumeInsideAVolume(t *testing.T) {
+func TestNestedVolumeStaysMountedThroughOutages(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	voter, p := c.Peer(1), c.Peer(2)

@@ -97,7 +97,7 @@ func diskUsage(t *testing.T, dir string) (n int64) {
 }
 
 // As in the textbook, a file is cut into blocks of 512 bytes, and the policy places each block separately.
-func TestExtentsOfSingleBlocks(t *testing.T) {
+func TestSingleBlockExtentsAreSpreadOverPeers(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(1)
@@ -290,7 +290,7 @@ func storedBytes(s admin.Status) (n int64) {
 // A large file is overwritten at random in small steps, and then consists of many extents. The leader merges them soon:
 // the number of extents, the time to read the file and the size of its metadata become those of a file that was written
 // at once. Its times do not change.
-func TestARandomlyWrittenFileIsDefragmented(t *testing.T) {
+func TestRandomlyWrittenFileIsDefragmented(t *testing.T) {
 	harness.Parallel(t)
 	const step = 4096
 	c := harness.Start(t, 3, harness.Options{Env: []string{"DFS_DEFRAG_AFTER=2s"}})

@@ -24,7 +24,7 @@ func df(t *testing.T, dir string) (used, available int64) {
 
 // Two small peers and a large one. All that df offers can be written. Then the drive is full, although the large peer
 // is not, and every file has two copies. Files that were created after the death of a peer are freed without it.
-func TestUnequalPeersFillUp(t *testing.T) {
+func TestUnequalPeersStoreAllThatDfOffers(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{NoTrash: true, Args: []string{"--capacity", "24M"}})
 	p, large := c.Peer(1), c.Peer(3)
@@ -126,7 +126,7 @@ func TestCapacityFollowsTheDisk(t *testing.T) {
 }
 
 // Other data takes the last byte of a disk. The daemon ends with its message, and returns with all files.
-func TestDiskFilledAtOnce(t *testing.T) {
+func TestDaemonRecoversFromSuddenlyFullDisk(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	disk := t.TempDir()

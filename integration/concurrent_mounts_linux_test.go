@@ -25,7 +25,7 @@ func onBothPeers(t *testing.T, c *harness.Cluster, work func(*harness.Peer) erro
 }
 
 // Both peers run "echo x > name" for the same new names.
-func TestTwoMountsCreateAndTruncate(t *testing.T) {
+func TestConcurrentCreatesBlockNoInvalidation(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	for i := range 12 {

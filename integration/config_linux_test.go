@@ -19,7 +19,7 @@ func wantConfig(t *testing.T, p *harness.Peer, code int, want string, args ...st
 	}
 }
 
-func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
+func TestConfigChangesRunningAndStoppedPeers(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs, Env: []string{"DFS_REPAIR_RATE=7M"}})
 	p := c.Peer(2)
@@ -106,7 +106,7 @@ func TestConfigChangesCachedOwnersAndACLs(t *testing.T) {
 }
 
 // Status gives this advice to a peer that is cut off.
-func TestConfigLetsAPeerReadThatIsCutOff(t *testing.T) {
+func TestConfigEnablesReadsOnCutOffPeer(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	p := c.Peer(2)
@@ -179,7 +179,7 @@ $user dfsd config | grep -cE '^(zone +attic|vote +yes|cache +20M) +stored$' | gr
 $user grep b mnt/f
 `
 
-func TestConfigWithoutRootAndWithALockedKey(t *testing.T) {
+func TestConfigWorksWithoutRootAndWithLockedKey(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "fusermount3", "fuse3")
 	programs := installForAllUsers(t)

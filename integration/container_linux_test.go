@@ -50,7 +50,7 @@ func buildImage(t *testing.T, root string) (env, command []string) {
 // A peer runs and mounts in a root that has only what the Containerfile copies. Other containers keep the drive over a
 // restart only if they have the parent of its mount point as rslave. `dfsd stop` on the host finds the peer, although
 // it has another process id there.
-func TestContainers(t *testing.T) {
+func TestContainerImageSharesDriveAcrossRestarts(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	testenv.Need(t, testenv.Mounts)

@@ -33,7 +33,7 @@ func crashAndLoseWrite(t *testing.T, p *harness.Peer) (py *harness.Python) {
 	return py
 }
 
-func TestACrashThatLosesAWriteEndsTheMount(t *testing.T) {
+func TestCrashThatLosesWriteEndsMount(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	p := c.Peer(1)
@@ -62,7 +62,7 @@ subprocess.run(["flock", "0"], stdin=mine, check=True)`)
 }
 
 // Another machine takes a name that is only in the journal.
-func TestACrashThatLosesANameEndsTheMount(t *testing.T) {
+func TestCrashThatLosesNameEndsMount(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	p := c.Peer(2)

@@ -130,7 +130,7 @@ func TestInnerMountsOutliveTheirDaemon(t *testing.T) {
 }
 
 // Another machine changes files, and then takes a lock, while there is no daemon.
-func TestChangesBetweenTwoDaemons(t *testing.T) {
+func TestInheritedMountNoticesChangesAndLostLocks(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	other, p := c.Peer(1), c.Peer(2)
@@ -158,7 +158,7 @@ for name in "mapped", "cached", "removed", "lock", "data": put(name, b"old")`)
 }
 
 // Programs wait for the cluster no longer than the limit, and go on when it is back. A close in between counts.
-func TestInheritedMountWithoutItsCluster(t *testing.T) {
+func TestInheritedMountFailsCallsUntilClusterReturns(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
@@ -203,7 +203,7 @@ func TestReadersOutliveTheirDaemonWhileCutOff(t *testing.T) {
 }
 
 // If no daemon can take the mount over safely, the mount ends and a new one replaces it.
-func TestMountsThatAreNotInherited(t *testing.T) {
+func TestMountIsReplacedWhenHandoverFails(t *testing.T) {
 	harness.Parallel(t)
 	t.Run("a damaged journal", func(t *testing.T) {
 		harness.Parallel(t)

@@ -258,7 +258,7 @@ func (fx *damageFixture) checkFault(p *harness.Peer, rng *rand.Rand, kind fileKi
 
 // Each kind of file of a data directory meets each kind of damage and error, on the only peer of a drive and on one of
 // three. Without DFS_SOAK a seeded sample runs.
-func TestDamageAndErrorsInEveryFile(t *testing.T) {
+func TestPeerRecoversFromFaultsInAnyDataFile(t *testing.T) {
 	harness.Parallel(t)
 	for _, size := range []struct{ peers, sample int }{{1, 6}, {3, 2}} {
 		run := func(name string, cases []int) {
@@ -295,7 +295,7 @@ func TestDamageAndErrorsInEveryFile(t *testing.T) {
 
 // Different bits flip in the state of each peer, so none can send a snapshot. Each rebuilds its state by itself. The
 // data directories are from an earlier release, which made no checkpoints.
-func TestEveryStateRotsAtOnce(t *testing.T) {
+func TestAllPeersRebuildRottenStateFromCheckpoints(t *testing.T) {
 	harness.Parallel(t)
 	harness.EachRelease(t, checkAllStatesRebuild)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // POST /lab answers with a picture and the texts of the steps, as in release 0.2.0. The page does not use them.
-func TestTheLabAnswersWithAPicture(t *testing.T) {
+func TestLabEndpointReturnsPictureAndSteps(t *testing.T) {
 	harness.Parallel(t)
 	lab := exec.CommandContext(t.Context(), harness.Program("dfsctl"), "lab", "--listen", "127.0.0.1:0")
 	out, err := lab.StdoutPipe()

@@ -114,7 +114,7 @@ func (p blocksPage) makeLocalFile(name string, size int) (string, []byte) {
 	return name, data
 }
 
-func TestHomeShowsTheBlocksOfADroppedFile(t *testing.T) {
+func TestDashboardShowsBlocksOfDroppedFile(t *testing.T) {
 	harness.Parallel(t)
 	for name, mounts := range map[string]bool{"mounted": true, "bare": false} {
 		t.Run(name, func(t *testing.T) {
@@ -135,7 +135,7 @@ func TestHomeShowsTheBlocksOfADroppedFile(t *testing.T) {
 	}
 }
 
-func TestHomeShowsTheSampleUntilAnotherFileIsChosen(t *testing.T) {
+func TestDashboardShowsSampleUntilFileIsChosen(t *testing.T) {
 	harness.Parallel(t)
 	for name, mounts := range map[string]bool{"mounted": true, "bare": false} {
 		t.Run(name, func(t *testing.T) {

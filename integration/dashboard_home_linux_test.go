@@ -12,7 +12,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func TestHomeTellsAnOrdinaryUserOfFailedBackups(t *testing.T) {
+func TestDashboardShowsFailedBackupsToOrdinaryUser(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	harness.NeedFUSE(t)
 	harness.Parallel(t)

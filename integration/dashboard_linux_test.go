@@ -93,7 +93,7 @@ func saveScreenshots(b *browser.Browser, names ...string) {
 // hostileMarkup would run a script if the page took it for markup.
 const hostileMarkup = `<img src=x onerror="document.title='owned'">`
 
-func TestDashboardPage(t *testing.T) {
+func TestDashboardViewsWorkInBrowser(t *testing.T) {
 	harness.NeedFUSE(t)
 	harness.Parallel(t)
 	b := browser.Open(t)
@@ -257,7 +257,7 @@ func TestDashboardPage(t *testing.T) {
 	}
 }
 
-func TestLabInTheBrowser(t *testing.T) {
+func TestLabSolvesAndEditsProblemsInBrowser(t *testing.T) {
 	harness.Parallel(t)
 	b := browser.Open(t)
 	b.SetViewport(1280, 900, false)
@@ -384,7 +384,7 @@ func checkRedrawKeepsTyping(t *testing.T, b *browser.Browser) {
 }
 
 // Somebody leaves the page open in a tab and uses the terminal for something else.
-func TestTheLabServesAsABackgroundJob(t *testing.T) {
+func TestLabServesAsBackgroundJob(t *testing.T) {
 	harness.Parallel(t)
 	const job = `script -qec "sh -c 'set -m; \$LAB lab --listen 127.0.0.1:0 & read line; kill \$!'" /dev/null`
 	c := exec.Command("sh", "-c", job)

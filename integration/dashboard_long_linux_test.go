@@ -134,7 +134,7 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 }
 
 // The number of elements in the page depends on the rows shown, not on the size of the cluster.
-func TestDashboardOnALargeCluster(t *testing.T) {
+func TestDashboardStaysSmallOnLargeCluster(t *testing.T) {
 	b := browser.Open(t)
 	var streams atomic.Int64
 	served := httptest.NewServer(largeClusterHandler(&streams))

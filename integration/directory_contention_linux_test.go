@@ -48,7 +48,7 @@ func churnNames(t *testing.T, writer, watcher *harness.Peer, prefix string, roun
 
 // Two mounts change one directory at the same time, and each sees the other's changes at once. The test reports how
 // much slower a change is than with one mount alone.
-func TestTwoMountsChangeOneDirectory(t *testing.T) {
+func TestTwoMountsSeeConcurrentDirectoryChanges(t *testing.T) {
 	harness.Parallel(t)
 	forEachKernel(t, func(t *testing.T, opts harness.Options) {
 		c := harness.Start(t, 2, opts)

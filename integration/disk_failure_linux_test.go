@@ -16,7 +16,7 @@ import (
 // While files are written, the disk below one peer's blocks fails, and then the disk below another's log. No program
 // notices, and both peers report it. The first peer's block store stays stopped and its daemon continues. The peer
 // without a log ends, and is not restarted over and over.
-func TestFailedDisks(t *testing.T) {
+func TestFailedDisksAreReportedAndFailNoCalls(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	blocks := harness.NewLoopDisk(t, "ext4", 1<<30)

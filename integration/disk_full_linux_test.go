@@ -96,7 +96,7 @@ func writeFile(path string, data []byte) error {
 // The drive is filled completely. Writers get ENOSPC and no other error. Deleting works, the freed space can be written
 // again, and no daemon restarts. When even the reserve of the log shrinks, new names are refused and deleting still
 // works.
-func TestFullDrive(t *testing.T) {
+func TestFullDriveReturnsENOSPCAndRecovers(t *testing.T) {
 	harness.Parallel(t)
 	c := startSmallDiskCluster(t, 3)
 	for i := range c.disks {
@@ -205,7 +205,7 @@ func TestFullDrive(t *testing.T) {
 
 // Other data fills the leader's disk. The leader stops before its own files fail, and the drive continues. When there
 // is space again, the peer returns by itself.
-func TestDiskFilledByOthers(t *testing.T) {
+func TestLeaderStopsOnFullDiskAndReturns(t *testing.T) {
 	harness.Parallel(t)
 	c := startSmallDiskCluster(t, 3)
 	if err := writeFile(c.Peer(1).Path("f"), seededBytes(1, mib)); err != nil {

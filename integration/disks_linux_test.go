@@ -108,7 +108,7 @@ func (fx *multiDiskCluster) awaitStored() {
 }
 
 // One of three disks fails. Only its share is copied. It comes back, and is then removed while the daemon is killed.
-func TestOneOfThreeDisksFails(t *testing.T) {
+func TestFailedDiskRecopiesOnlyItsShare(t *testing.T) {
 	fx := startMultiDiskCluster(t, 2)
 	fx.writeFiles(90)
 	fx.awaitStored()
@@ -163,7 +163,7 @@ func TestOneOfThreeDisksFails(t *testing.T) {
 }
 
 // A single peer loses power with all its further disks, and starts before they are mounted again.
-func TestDisksOfASinglePeer(t *testing.T) {
+func TestSinglePeerKeepsSyncedDataThroughDiskOutages(t *testing.T) {
 	fx := startMultiDiskCluster(t, 1)
 	fx.writeFiles(30)
 	fx.diskB.CutPower(t)

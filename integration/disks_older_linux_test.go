@@ -10,7 +10,7 @@ import (
 )
 
 // A leader of 0.5.0 does not wait until the peer has taken its disk back.
-func TestDiskReturnsBesideAnOlderLeader(t *testing.T) {
+func TestReturnedDiskIsNotRefilledByOlderLeader(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })

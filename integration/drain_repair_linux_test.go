@@ -52,7 +52,7 @@ func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
 }
 
 // The same block is bad in both data shards of a stripe, and too few peers remain for the stripe.
-func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
+func TestLeaveKeepsReadablePartsOfDamagedStripe(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Args: []string{"--plane", "off"}})
 	p := c.Peer(1)
@@ -108,7 +108,7 @@ func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
 }
 
 // Repair writes edited files and those of snapshots anew, and so needs the room of their old copies.
-func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
+func TestReturnedDiskRestoresCopiesOnNearlyFullDrive(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{
 		Args: []string{"--plane", "off", "--capacity", "8M", "--repair-after", "1s"}})
@@ -170,7 +170,7 @@ func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 	mustHaveFiles(t, p.Path(".snapshots", "before"), removed)
 }
 
-func TestFullDriveBecomesStripes(t *testing.T) {
+func TestFullDriveConvertsToStripes(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 2,
 		Args: []string{"--plane", "off", "--capacity", "80M"}})

@@ -34,7 +34,7 @@ func watchFrom(t *testing.T, ctl *exec.Cmd, path string, from uint64) (next func
 	}
 }
 
-func TestSizesAndEventsOnAnotherMachine(t *testing.T) {
+func TestDuAndWatchSeeChangesOfAnotherPeer(t *testing.T) {
 	harness.NeedFUSE(t)
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})

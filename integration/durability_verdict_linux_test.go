@@ -63,7 +63,7 @@ func mustStop(t *testing.T, p *harness.Peer) {
 	}
 }
 
-func TestDurableAfterLostSegments(t *testing.T) {
+func TestWaitDurableAwaitsRepairOfLostSegments(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 2})
 	emptied, stopped, reader := c.Peer(2), c.Peer(1), c.Peer(3)
@@ -112,7 +112,7 @@ func TestRecoveryAfterRotKeepsTheNewestFiles(t *testing.T) {
 	mustReadUncached(t, best, want, "after the recovery")
 }
 
-func TestADamagedSecretIsNamed(t *testing.T) {
+func TestStartNamesDamagedSecretFile(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	mustStop(t, p)

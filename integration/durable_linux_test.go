@@ -53,7 +53,7 @@ func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 }
 
 // The second server rests, and its log is slow. The voter is destroyed as soon as a call has promised safety.
-func TestSyncedNamesSurviveTheOnlyVoter(t *testing.T) {
+func TestSyncedNamesSurviveLossOfOnlyVoter(t *testing.T) {
 	harness.Parallel(t)
 	tiny := seededBytes(1, 20)
 	syncFile := func(t *testing.T, p *harness.Peer) { must(t, writeSynced(p.Path("new"), tiny)) }

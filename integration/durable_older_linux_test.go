@@ -9,7 +9,7 @@ import (
 )
 
 // A writer of 0.5.0 cannot say that it has logged its changes, so the scan of the whole drive recalls its delegations.
-func TestDurableBesideAnOlderWriter(t *testing.T) {
+func TestWaitDurableRecallsDelegationsOfOlderWriter(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })

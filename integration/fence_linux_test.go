@@ -33,7 +33,7 @@ count = lambda: len(list(db.iterator(verify_checksums=True)))`, dir))
 	return py
 }
 
-func TestSleeperCannotWreckLevelDB(t *testing.T) {
+func TestLostLockCannotCorruptLevelDB(t *testing.T) {
 	server, laptop := startServerAndLaptop(t)
 	sleeper, rival := startLevelDB(t, laptop.Path("db")), startLevelDB(t, server.Path("db"))
 	sleeper.Must(t, `db = connect(); fill(b"a", 5)`)
@@ -64,7 +64,7 @@ db = connect(); fill(b"b", 20); db.close()`)
 
 // The link goes while a call waits for the queued commit of a record. The lock's next holder does not see that record,
 // so the call must not confirm it when the link is back.
-func TestWaitingCallConfirmsNothingWithoutItsLock(t *testing.T) {
+func TestPendingCallFailsAfterLosingItsLock(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Net: true, Args: longCutOffArgs})
 	server := c.Peer(1)

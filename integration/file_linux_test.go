@@ -107,8 +107,8 @@ func (ctl ctlClient) wantExit(cmd *exec.Cmd, code int) {
 	}
 }
 
-// TestFileCommands expects the same of a peer with a mount and of one without.
-func TestFileCommands(t *testing.T) {
+// TestFileCommandsWorkWithAndWithoutMount expects the same of a peer with a mount and of one without.
+func TestFileCommandsWorkWithAndWithoutMount(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	mounted := c.Peer(1)
@@ -304,8 +304,8 @@ func checkPutBesideMount(ctl ctlClient, dir, onMount string) {
 	}
 }
 
-// TestFilesWithoutAnyMount takes a drive without mounts through crashes and the loss of peers.
-func TestFilesWithoutAnyMount(t *testing.T) {
+// TestMountlessDriveSurvivesCrashesAndPeerLoss takes a drive without mounts through crashes and the loss of peers.
+func TestMountlessDriveSurvivesCrashesAndPeerLoss(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Args: []string{"--no-mount", "--cut-off-after", "6s"}})
 	c.WaitHealthy()

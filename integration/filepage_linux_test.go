@@ -108,7 +108,7 @@ func openFilePage(t *testing.T) filePage {
 	return f
 }
 
-func TestFilePage(t *testing.T) {
+func TestFilePageUploadsChangesAndSharesFiles(t *testing.T) {
 	f := openFilePage(t)
 	f.checkUploads()
 	f.checkChanges()

@@ -29,7 +29,7 @@ const slowPreviewJS = `void import(location.pathname + '.dfs-page/preview.js').t
 })`
 
 // A login shares an iPhone's files with a password, and a guest looks at them.
-func TestAGuestWithAPasswordSeesHEICAndVideos(t *testing.T) {
+func TestPasswordLinkShowsHEICAndVideoPreviews(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	harness.NeedFUSE(t)
 	harness.NeedProgram(t, "ffmpeg", "ffmpeg")

@@ -47,7 +47,7 @@ func (p *flakyProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.server.ServeHTTP(w, r)
 }
 
-func TestFilePageOnAPhone(t *testing.T) {
+func TestFilePageToleratesUnreliableNetwork(t *testing.T) {
 	f := openFilePage(t)
 	server, err := url.Parse(f.server.url)
 	must(t, err)

@@ -32,7 +32,7 @@ func (f filePage) awaitVersions(name string, want int) (rows []string) {
 	return rows
 }
 
-func TestFilePageVersions(t *testing.T) {
+func TestFilePageDownloadsAndRestoresVersions(t *testing.T) {
 	f := openFilePage(t)
 	const name = "50% #1 für Bob.txt"
 	third := seededBytes(3, admin.VersionPartMax+1000)

@@ -49,7 +49,7 @@ func runFirstUp(t *testing.T, dfsd, home string) (output string) {
 }
 
 // PREFIX/share/dfs is the default data directory if PREFIX is ~/.local. Only bash expands the tilde in that argument.
-func TestInstallationInTheHome(t *testing.T) {
+func TestInstallInHomeSparesDataDirectory(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "make", "make")
 	programs, home := t.TempDir(), t.TempDir()

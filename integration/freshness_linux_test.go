@@ -36,7 +36,7 @@ func seededBytes(seed uint64, n int) []byte {
 }
 
 // When a close has returned on one mount, a stat, a read and a listing on another mount show the new state.
-func TestFreshness(t *testing.T) {
+func TestChangesAreVisibleOnOtherMountsAfterClose(t *testing.T) {
 	harness.Parallel(t)
 	forEachKernel(t, func(t *testing.T, opts harness.Options) {
 		c := startPartlyWatched(t, opts)
@@ -258,7 +258,7 @@ func copyOver(from, to string) error {
 
 // Two mounts create, rename and remove in one directory as fast as they can. Both make progress at a fair rate, no
 // answer is stale, no call exceeds the promised time, and only one exclusive create succeeds.
-func TestContention(t *testing.T) {
+func TestContendingMountsMakeFairProgress(t *testing.T) {
 	harness.Parallel(t)
 	forEachKernel(t, checkContention)
 	t.Run("one processor", func(t *testing.T) { checkContention(t, harness.Options{Env: []string{"GOMAXPROCS=1"}}) })
@@ -379,7 +379,7 @@ func createExclusively(rec *latencyRecorder, path string, holders *atomic.Int32)
 	return errors.Join(err, rec.measure("remove", func() error { return os.Remove(path) }))
 }
 
-func TestSizes(t *testing.T) {
+func TestFilesOfBoundarySizesReadBackOnOtherMount(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	for i, n := range []int{0, 1, 511, 512, 513, 4095, 4096, 4097, 4<<20 - 1, 4 << 20, 4<<20 + 1} {

@@ -88,7 +88,7 @@ func (d *smallDrive) wantRestorable(name string) {
 	d.wantContent(d.p.Path(name), d.texts[name])
 }
 
-func TestSavesSucceedOnAFullDrive(t *testing.T) {
+func TestSavesSucceedOnFullDrive(t *testing.T) {
 	harness.NeedProgram(t, "python3", "python3")
 	d := startSmallDrive(t)
 	d.must(os.Mkdir(d.p.Path("new"), 0o755))
@@ -118,7 +118,7 @@ func TestSavesSucceedOnAFullDrive(t *testing.T) {
 	d.must(os.Remove(d.p.Path("film1M")), d.trySave(saveByCp, "after removing", 30*mib))
 }
 
-func TestAFailedSaveKeepsTheOldText(t *testing.T) {
+func TestFailedSaveKeepsOldContents(t *testing.T) {
 	harness.NeedProgram(t, "python3", "python3")
 	d := startSmallDrive(t)
 	d.must(os.Mkdir(d.p.Path("new"), 0o755))
@@ -165,7 +165,7 @@ func (d *smallDrive) statusCommand(part string) string {
 	return ""
 }
 
-func TestOldTextsOutliveFiveRunsOfAScript(t *testing.T) {
+func TestFallbacksSurviveRepeatedSavesOnFullDrive(t *testing.T) {
 	const texts = 22 // more than the status lists
 	harness.NeedProgram(t, "python3", "python3")
 	d := startSmallDrive(t)
@@ -205,7 +205,7 @@ func TestOldTextsOutliveFiveRunsOfAScript(t *testing.T) {
 	}
 }
 
-func TestAnOldTextOutlivesSavesByRenameAndTheRestoreOfAFragment(t *testing.T) {
+func TestFallbackSurvivesRenameSavesAndRestores(t *testing.T) {
 	d := startSmallDrive(t)
 	root := shellUser{t: t, programs: installForAllUsers(t), peer: d.p}
 	d.must(d.trySave(saveByCp, "t1", 405_000))
@@ -242,7 +242,7 @@ func TestAnOldTextOutlivesSavesByRenameAndTheRestoreOfAFragment(t *testing.T) {
 	}
 }
 
-func TestProgramsShareTheLastRoom(t *testing.T) {
+func TestConcurrentWritesToLastFreeSpaceAreKept(t *testing.T) {
 	d := startSmallDrive(t)
 	d.save(d.p.Path("film"), seededBytes(0, int(d.freeBytes()-12*mib)))
 	d.ctl(1, 0, "", "wait", "durable", d.p.Mount)

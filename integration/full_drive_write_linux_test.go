@@ -29,7 +29,7 @@ func writeMapped(t *testing.T, path string, data []byte) error {
 }
 
 // A snapshot holds the drive full. Shells ignore the result of close, so their writes must fail.
-func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
+func TestFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	harness.Parallel(t)
 	alerts := filepath.Join(t.TempDir(), "alerts")
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M",
@@ -171,7 +171,7 @@ func TestRaisingTheCapacityStoresStuckBytes(t *testing.T) {
 	}
 }
 
-func TestAnOpenDatabaseCanBeReadOnAFullDrive(t *testing.T) {
+func TestOpenDatabaseStaysReadableOnFullDrive(t *testing.T) {
 	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M"}, NoTrash: true}), t}
 	p := fx.Peer(1)

@@ -151,7 +151,7 @@ func trickleBytes(c net.Conn, first []byte) {
 // Strangers connect to every port and socket of a busy peer. They send garbage, announce huge lengths, stop in the
 // middle of a message, or stay idle in thousands. The peer's memory and descriptors stay bounded, every stranger is
 // disconnected in time, the drive works, and legitimate callers are served.
-func TestHostilePorts(t *testing.T) {
+func TestPeerWithstandsHostileConnections(t *testing.T) {
 	harness.Parallel(t)
 	const (
 		bound  = 20 * time.Second // 5 s for a handshake or a request, some margin, and twice that on a busy machine

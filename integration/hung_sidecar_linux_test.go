@@ -15,7 +15,7 @@ import (
 
 // The program of a stopped sidecar is gone before another attempt starts. And a drain does not end a task that may run
 // only once.
-func TestTasksOfAHungSidecarAndOfADrainedPeer(t *testing.T) {
+func TestHungSidecarAndDrainRunNoTaskTwice(t *testing.T) {
 	if runtime.NumCPU() < 2 {
 		harness.SkipOrFail(t, "two tasks on one peer need two processors")
 	}

@@ -114,7 +114,7 @@ func TestMountRestsUnderOlderLeader(t *testing.T) {
 	})
 }
 
-func TestLaptopOnStandby(t *testing.T) {
+func TestLaptopOnStandbySeesChangesAndTakesTasks(t *testing.T) {
 	harness.Parallel(t)
 	c := startResting(t, 2, harness.Options{})
 	idleWithOpenFiles(t, c, c.AddWithFlags("--no-store"), true)
@@ -209,7 +209,7 @@ func TestMountWithLockDoesNotRest(t *testing.T) {
 
 // A learner that gets the log in batches looks healthy, answers commands from the newest state, and does not keep
 // removed files from being deleted.
-func TestRestingLearner(t *testing.T) {
+func TestRestingLearnerStaysHealthyAndCurrent(t *testing.T) {
 	harness.Parallel(t)
 	c := startResting(t, 4, harness.Options{NoTrash: true})
 	c.WaitHealthy()

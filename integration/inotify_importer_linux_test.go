@@ -65,7 +65,7 @@ func (imp *importer) finishAndImport(py *harness.Python, name string) {
 }
 
 // Rule 6 of fs/mount/echo.
-func TestAnImporterNeverGetsHalfAFile(t *testing.T) {
+func TestCloseWriteIsNotSentForUnfinishedFile(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, withInotify(harness.Options{Net: true, Args: longCutOffArgs}))
 	here := c.Peer(1)
@@ -91,7 +91,7 @@ func TestAnImporterNeverGetsHalfAFile(t *testing.T) {
 }
 
 // The writer runs 0.5.0, which commits the ends of files before they are synced.
-func TestAnImporterGetsNoFileThatHasLostItsEnd(t *testing.T) {
+func TestCloseWriteIsNotSentForFileCutByPowerLoss(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
@@ -147,7 +147,7 @@ func echoPID(t *testing.T, p *harness.Peer) (pid int) {
 }
 
 // Rule 1 of fs/mount/echo: 0.4.0 would take repeated calls for real.
-func TestAnOlderDaemonNeverInheritsRepeatedCalls(t *testing.T) {
+func TestOlderDaemonNeverInheritsEchoedCalls(t *testing.T) {
 	harness.Parallel(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.4.0" })
 	older := harness.Releases[i].Programs(t)

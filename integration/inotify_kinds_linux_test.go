@@ -62,7 +62,7 @@ func awaitEvents(t *testing.T, w *harness.TreeWatch, want ...string) (got []stri
 
 // Each kind of event arrives. Meanwhile a shell keeps asking for its directory and starting a program, which both get
 // events too. The emulated machines run this test, so it needs no further package.
-func TestEveryKindOfEventArrives(t *testing.T) {
+func TestInotifyReportsEveryKindOfRemoteChange(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, withInotify(harness.Options{}))
 	there, here := c.Peer(1), c.Peer(2)
@@ -104,7 +104,7 @@ func TestEveryKindOfEventArrives(t *testing.T) {
 }
 
 // Both peers create, rename and remove the same few names. On each, a listing that is kept from events ends right.
-func TestListingKeptFromEvents(t *testing.T) {
+func TestInotifyEventsAddUpToListing(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, withInotify(harness.Options{}))
 	random := testenv.Rand(t)

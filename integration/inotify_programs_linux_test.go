@@ -116,7 +116,7 @@ func (w watcherPrograms) awaitState(folder string) {
 	w.awaitOutput(dlnaSongsCmd, exactly(`find * -name '*.mp3' -printf '%p|%s\n'`))
 }
 
-func TestProgramsFollowAnotherMachine(t *testing.T) {
+func TestWatchingProgramsSeeRemoteChanges(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedNet(t)
 	for program, pkg := range map[string]string{
@@ -157,7 +157,7 @@ func TestProgramsFollowAnotherMachine(t *testing.T) {
 }
 
 // Another program looks each new name up before its event.
-func TestMediaServerFollowsBesideListings(t *testing.T) {
+func TestMediaServerSeesChangesDespiteListings(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedNet(t)
 	for program, pkg := range map[string]string{"minidlnad": "minidlna", "sqlite3": "sqlite3", "ffmpeg": "ffmpeg"} {

@@ -14,7 +14,7 @@ import (
 )
 
 // One peer goes through the values of the setting, under a watch that lasts.
-func TestInotifySetting(t *testing.T) {
+func TestInotifySettingTurnsEventsOnAndOff(t *testing.T) {
 	harness.Parallel(t)
 	pgrep := harness.NeedProgram(t, "pgrep", "procps")
 	c := startResting(t, 2, harness.Options{})
@@ -66,7 +66,7 @@ func TestInotifySetting(t *testing.T) {
 }
 
 // A peer without root serves the watchers of its user. With "all" it also serves one that it cannot see.
-func TestInotifyWithoutRoot(t *testing.T) {
+func TestInotifyWorksWithoutRoot(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "fusermount3", "fuse3")
 	harness.NeedProgram(t, "inotifywait", "inotify-tools")

@@ -88,7 +88,7 @@ func TestInstallNeedsGoOnlyIfProgramsAreOutdated(t *testing.T) {
 // On a clean machine, the package installs, runs a cluster of two peers, and can be removed. The files of `make
 // install` work without their source. The package also takes over a drive of the first release. Three machines with
 // NATs between them have their drive back after restarts in every order.
-func TestInstallation(t *testing.T) {
+func TestInstallAndUpgradeWorkOnCleanMachine(t *testing.T) {
 	harness.Parallel(t)
 	testenv.Need(t, testenv.Mounts)
 	harness.NeedFUSE(t)

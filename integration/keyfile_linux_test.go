@@ -13,7 +13,7 @@ import (
 )
 
 // A key file on the drive could never be read at a start. It is refused, whichever path leads to it.
-func TestKeyFileOnTheDrive(t *testing.T) {
+func TestKeyFileOnDriveIsRefused(t *testing.T) {
 	harness.Parallel(t)
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }

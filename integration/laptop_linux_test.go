@@ -21,7 +21,7 @@ func wantSeededFile(t *testing.T, path string, seed uint64) {
 
 // Two laptops behind routers store nothing. The server's network gets new addresses while one of them runs and the
 // other is stopped.
-func TestLaptopsAfterTheNetworkWasRenumbered(t *testing.T) {
+func TestLaptopsRejoinAfterNetworkIsRenumbered(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Net: true, Args: []string{"--listen", ":9001", "--plane", "off"},
 		Behind: map[int]harness.DialBarrier{2: harness.NAT, 3: harness.NAT}})

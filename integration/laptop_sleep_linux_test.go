@@ -51,7 +51,7 @@ func (s *sqliteShell) want(t *testing.T, statements, want string) {
 }
 
 // A laptop sleeps in the middle of a transaction until its session has ended.
-func TestDatabaseOutlastsAClosedLid(t *testing.T) {
+func TestDatabaseTransactionSurvivesLaptopSleep(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
@@ -82,7 +82,7 @@ func TestDatabaseOutlastsAClosedLid(t *testing.T) {
 
 // A laptop without its server answers queries of pinned databases, also after a restart. A transaction that is still
 // open on its return gets its lock.
-func TestDatabaseOnTheTrain(t *testing.T) {
+func TestPinnedDatabaseIsReadableOffline(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)

@@ -8,7 +8,7 @@ import (
 	"dfs/integration/harness"
 )
 
-func TestUsersCannotAskForMoreThanTheMembersProvide(t *testing.T) {
+func TestUsersCannotSetLayoutsBeyondClusterSize(t *testing.T) {
 	harness.Parallel(t)
 	python := harness.NeedProgram(t, "/usr/bin/python3", "python3")
 	setAttribute := func(dir, layout string) string {
@@ -40,7 +40,7 @@ func TestUsersCannotAskForMoreThanTheMembersProvide(t *testing.T) {
 }
 
 // Root has given Ann's folder three copies on two peers. Her data is in files, in the trash and in snapshots.
-func TestStatusNamesTheEndOfUnmetLayouts(t *testing.T) {
+func TestStatusNamesCommandThatFitsUnmetLayouts(t *testing.T) {
 	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})

@@ -84,7 +84,7 @@ func TestCachedListingsAreFresh(t *testing.T) {
 
 // A directory is open, and the kernel has cached its listing. No new listing shows the old names while the daemon is
 // frozen, or after it was killed.
-func TestOpenDirectoryOfASilentDaemonShowsNoOldNames(t *testing.T) {
+func TestOpenDirectoryOfFailedDaemonIsNotStale(t *testing.T) {
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{}), t}
 	p, q := fx.Peer(1), fx.Peer(2)
 	for _, how := range []string{"frozen", "killed"} {

@@ -66,7 +66,7 @@ func TestLostLockHarmsOnlyItsGroup(t *testing.T) {
 	checkLossOfOneLockGroup(t, server, laptop, func() {})
 }
 
-func TestLocksOfAReleaseFormGroupsAfterAReload(t *testing.T) {
+func TestLocksOfOlderReleaseFormGroupsAfterReload(t *testing.T) {
 	harness.Parallel(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.6.0" })
 	older := harness.Releases[i].Programs(t)
@@ -80,7 +80,7 @@ func TestLocksOfAReleaseFormGroupsAfterAReload(t *testing.T) {
 	})
 }
 
-func TestFenceCoversDescendants(t *testing.T) {
+func TestFenceCoversChildProcesses(t *testing.T) {
 	server, laptop := startServerAndLaptop(t)
 	harness.Shell(t, server.Mount, `mkdir job`)
 	var container []string

@@ -20,7 +20,7 @@ import (
 
 // Locks hold across mounts. No update under a lock is lost, SQLite works on one database from all mounts at once, and
 // when the daemon that has a lock is killed or frozen, the lock goes to a waiter.
-func TestLocksAcrossMounts(t *testing.T) {
+func TestLocksHoldAcrossMounts(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	var mounts []string

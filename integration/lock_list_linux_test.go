@@ -11,7 +11,7 @@ import (
 )
 
 // Files of two people are locked on one machine, and listed on others.
-func TestLockListNamesFilesOnlyToThoseWhoMaySeeThem(t *testing.T) {
+func TestLockListHidesPathsFromUnauthorizedUsers(t *testing.T) {
 	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 2, harness.Options{})

@@ -13,7 +13,7 @@ import (
 
 // Small synced writes travel in the log. All peers die before their stores have the last ones, by kill -9 and by a
 // power cut in turn. The file is whole in a salvage, in a snapshot and on every mount, and ends up in the stores.
-func TestLoggedWritesSurvive(t *testing.T) {
+func TestLoggedWritesSurviveCrashOfAllPeers(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)

@@ -137,7 +137,7 @@ type writerFunc func([]byte) (int, error)
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
 // A reload names its jobs and gives them their grace, and config set can wait for them instead.
-func TestAReloadAndItsJobs(t *testing.T) {
+func TestReloadNamesJobsAndHonoursGracePeriod(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	const script = `save() { sleep 6; until [ -e "$1/named" ]; do sleep 0.1; done; echo >"$1/saved"; exit 1; }

@@ -16,9 +16,18 @@ func TestMain(m *testing.M) {
 	fstest.RunIfChild()
 	linear.RunIfChild()
 	fstest.IsolateMounts()
-	harness.ShortTier(TestTreeIsTheSameOnEveryMount, TestPeerDiesDuringACopy, TestJoiningRaisesCopies,
-		TestCopiesReachEveryZone, TestCrashedDaemonComesBack, TestFlippedBlocksAreRepaired, TestTrash,
-		TestCachedListingsAreFresh, TestDelegatedChangesAreSeenByOtherMounts, TestMountPointIsCreated)
+	harness.ShortTier(
+		TestTreeIsTheSameOnEveryMount,
+		TestCopyContinuesWhenAnotherPeerDies,
+		TestJoiningRaisesCopies,
+		TestCopiesReachEveryZone,
+		TestCrashedDaemonComesBack,
+		TestFlippedBlocksAreRepaired,
+		TestTrashRestoresRemovedAndReplacedFiles,
+		TestCachedListingsAreFresh,
+		TestDelegatedChangesAreSeenByOtherMounts,
+		TestMountPointIsCreated,
+	)
 	harness.Main(m)
 }
 

@@ -17,7 +17,7 @@ import (
 
 // One machine creates five million files. Then two more join, all are killed, and the first one goes for good. Every
 // file is still counted, and a sample of them is read. DFS_FILES sets another number.
-func TestFiveMillionFiles(t *testing.T) {
+func TestManyFilesSurviveJoinsKillsAndPeerLoss(t *testing.T) {
 	if !harness.Soak() { // long runs report their times
 		harness.Parallel(t)
 	}

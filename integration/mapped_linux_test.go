@@ -41,7 +41,7 @@ func startSystemPython(t *testing.T, dir, program string) *harness.Python {
 }
 
 // A database whose users share a memory map is open on one machine at a time.
-func TestMappedDatabaseHasOneMachine(t *testing.T) {
+func TestMappedDatabaseOpensOnOneMachineAtATime(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	for _, db := range mappedDatabases {
@@ -74,7 +74,7 @@ func TestMappedDatabaseHasOneMachine(t *testing.T) {
 
 // The holder sleeps past its session, and another machine opens the database. The old program cannot write any more,
 // not even to the file that it had not locked and that nobody has changed.
-func TestMappedDatabaseOfASleeper(t *testing.T) {
+func TestMappedDatabaseRefusesWritesOfFormerHolder(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
@@ -118,7 +118,7 @@ func TestMappedDatabaseOfASleeper(t *testing.T) {
 
 // The kernel sends the pages of all programs through the descriptor that has mapped the file last. Here a crash during
 // an unlock has made that one fail.
-func TestMappedDatabaseBesideAFailedDescriptor(t *testing.T) {
+func TestMappedDatabaseKeepsCommitsBesideFailedDescriptor(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	voter, p := c.Peer(1), c.Peer(2)
@@ -164,7 +164,7 @@ u = threading.Thread(target=fcntl.lockf, args=(f, fcntl.LOCK_UN, 1, 999)); u.sta
 }
 
 // TDB holds no lock by which the drive could recognize it. These are the uses that the manual allows.
-func TestTDBOnTwoMachines(t *testing.T) {
+func TestTDBWorksOnTwoMachinesUnmappedOrInTurn(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	const program = `

@@ -23,7 +23,7 @@ import (
 // The cluster grows from one peer to five and shrinks back to one, by leaving and by removal of dead peers, while
 // programs work in one mount. They see no error, the number of voters is right at every size, and no closed file is
 // lost. The first peer leads at the start and is the first to leave.
-func TestMembershipChangesUnderLoad(t *testing.T) {
+func TestMembershipChangesUnderLoadLoseNoFile(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	load := newWorkload(t)
@@ -119,7 +119,7 @@ func waitUntil(t *testing.T, what string, ok func() bool) {
 // A peer's data directory is deleted while it runs, or parts of it belong to another peer. The peer then does not
 // serve. It reports the reason and ends, and the drive continues. A peer that lost its data joins again as a new one,
 // and all copies are restored.
-func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
+func TestPeerRefusesRemovedOrSwappedDataDirectory(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	first := c.Peer(1)
@@ -245,7 +245,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 // A peer was away while the log was truncated, and catches up by snapshot: after a kill, after kills during the
 // snapshot, and in the running process after it was frozen. Its mount then shows every change, and its store frees the
 // deleted data.
-func TestCatchUpBySnapshot(t *testing.T) {
+func TestAbsentPeerCatchesUpByRaftSnapshot(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{NoTrash: true, Env: []string{"DFS_LOG_KEEP=50"}})
 	first := c.Leader(t, c.Peer(1))
@@ -466,7 +466,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 
 // A peer was off while others joined, and knows only one of the three others. It returns while a new peer leads, the
 // only one from which it can get the log.
-func TestReturnWhileANewPeerLeads(t *testing.T) {
+func TestReturningPeerFindsUnknownLeader(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	first, away := c.Peer(1), c.Peer(2)

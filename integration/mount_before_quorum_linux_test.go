@@ -75,7 +75,7 @@ func returnsWithin(d time.Duration, fn func()) bool {
 
 // A peer mounts the drive while it waits for the others after a start, and answers as --when-cut-off says. No write
 // reaches the directory below the mount. The same mount serves when the others are back.
-func TestMountWhileWaitingForPeers(t *testing.T) {
+func TestMountBeforeQuorumFollowsWhenCutOff(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	p := c.Peer(3)
@@ -223,7 +223,7 @@ func checkReadMode(t *testing.T, p *harness.Peer, old []byte) {
 
 // A daemon is killed while it waits for the others. It is restarted, and the directory below its mount never becomes
 // visible. SIGTERM ends the peer in time, even if programs wait in the mount.
-func TestStopWhileWaitingForPeers(t *testing.T) {
+func TestCrashAndStopBeforeQuorumKeepMountPointClean(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--when-cut-off", "wait"}})
 	voter, p := c.Peer(1), c.Peer(2)
@@ -268,7 +268,7 @@ func TestStopWhileWaitingForPeers(t *testing.T) {
 }
 
 // A peer has just been admitted and cannot reach the others yet. It mounts the drive, which is still empty.
-func TestMountOfANewPeerWithoutOthers(t *testing.T) {
+func TestNewPeerMountsBeforeReachingOthers(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--cut-off-after", "1s", "--when-cut-off", "read"}})
 	first := c.Peer(1)

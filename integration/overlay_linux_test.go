@@ -84,7 +84,7 @@ func needOverlay(t *testing.T) {
 }
 
 // The drive can have all directories of an overlay, also of one in a user namespace. Other mounts see the whiteouts.
-func TestDriveUnderAnOverlay(t *testing.T) {
+func TestOverlayfsWorksOnDrive(t *testing.T) {
 	harness.Parallel(t)
 	needOverlay(t)
 	// On newer kernels a late lease breaks an overlay in its first seconds (fs/mount/DESIGN.md).
@@ -107,7 +107,7 @@ func TestDriveUnderAnOverlay(t *testing.T) {
 }
 
 // An expiry of all names would break an overlay. So not even a lost lease causes one.
-func TestOverlayOutlivesConflictsAndLeases(t *testing.T) {
+func TestOverlayfsSurvivesConflictsAndLostLeases(t *testing.T) {
 	harness.Parallel(t)
 	needOverlay(t)
 	c := harness.Start(t, 3, harness.Options{})

@@ -124,9 +124,9 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 	tree.verifyOn(1, 2)
 }
 
-// TestRoomOfSmallFiles measures what small files take over three peers, before and after they are packed.
-// bench/DESIGN.md has its figures.
-func TestRoomOfSmallFiles(t *testing.T) {
+// TestPackedSmallFilesStayWithinSpaceLimit measures what small files take over three peers, before and after they are
+// packed. bench/DESIGN.md has its figures.
+func TestPackedSmallFilesStayWithinSpaceLimit(t *testing.T) {
 	harness.Parallel(t)
 	const files = 10_000
 	// The limits allow for the tenth of dead bytes that a store at rest may keep.

@@ -54,7 +54,7 @@ func (fx *partitionCluster) partialCuts() []partialCut {
 // Two of three peers cannot hear each other, or one cannot hear the other. Both hear the third. Programs on all three
 // mounts write, sync, read, list and rename all the time. They see no error and no stale answer, and wait no longer
 // than when a peer falls silent. If one of the two peers leads, the third takes over.
-func TestPartialPartitions(t *testing.T) {
+func TestMountsKeepWorkingInPartialPartitions(t *testing.T) {
 	fx := startPartitionCluster(t, 3)
 	fx.makeSingleCopyDir()
 	for n, c := range fx.partialCuts() {

@@ -102,7 +102,7 @@ func (fx *partitionCluster) healAndVerify() {
 
 // Operations on a minority's mount wait and then fail, while the others continue. A peer belongs to the minority even
 // if only one direction is cut.
-func TestMinorityFails(t *testing.T) {
+func TestMinorityMountFailsCallsAfterCutOff(t *testing.T) {
 	harness.Parallel(t)
 	const after = 3 * time.Second
 	fx := startPartitionCluster(t, 3, "--cut-off-after", after.String())
@@ -163,7 +163,7 @@ func TestMinorityFails(t *testing.T) {
 }
 
 // With `wait`, operations on a minority's mount wait for any length of time, unless the program is interrupted.
-func TestMinorityWaits(t *testing.T) {
+func TestMinorityMountWaitsInterruptibly(t *testing.T) {
 	harness.Parallel(t)
 	fx := startPartitionCluster(t, 3, "--when-cut-off", "wait", "--cut-off-after", "1s")
 	src := filepath.Join(t.TempDir(), "src")
@@ -225,7 +225,7 @@ func TestMinorityWaits(t *testing.T) {
 
 // With `read`, a minority's mount shows the last state it knew and is marked read-only. When the peer is back, it shows
 // none of the old state.
-func TestMinorityReads(t *testing.T) {
+func TestMinorityMountServesLastStateReadOnly(t *testing.T) {
 	harness.Parallel(t)
 	fx := startPartitionCluster(t, 3, "--when-cut-off", "read")
 	alone := fx.Peer(3)
@@ -356,7 +356,7 @@ func expectSoon(t *testing.T, what string, is func() bool) {
 
 // Of two peers, one is a voter and one a learner. The voter continues alone. The learner reports what it cannot do, and
 // why.
-func TestTwoPeers(t *testing.T) {
+func TestVoterOfTwoPeersContinuesAlone(t *testing.T) {
 	harness.Parallel(t)
 	fx := startPartitionCluster(t, 2, "--cut-off-after", "2s")
 	fx.Isolate(2)

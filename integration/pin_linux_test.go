@@ -37,7 +37,7 @@ func cacheFiles(t *testing.T, p *harness.Peer) []string {
 
 // A laptop that stores nothing pins a tree, which both machines then change. Its cache is damaged and mended. Then both
 // are killed, and the laptop starts alone.
-func TestPinnedFilesOnTheTrain(t *testing.T) {
+func TestPinnedFilesAreReadableOffline(t *testing.T) {
 	harness.NeedFUSE(t)
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
@@ -134,7 +134,7 @@ func checkUserPins(t *testing.T, p *harness.Peer) {
 }
 
 // A laptop saves pinned files in several ways, while a pin that is too large fills its cache. Then the server is gone.
-func TestFilesSavedJustBeforeTheTrain(t *testing.T) {
+func TestJustSavedPinnedFilesAreReadableOffline(t *testing.T) {
 	harness.NeedFUSE(t)
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})

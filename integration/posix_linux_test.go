@@ -10,7 +10,7 @@ import (
 
 // On a cluster's mount, system calls behave as POSIX and the Linux manual say. Random operations, alternating between
 // two mounts, have the same effect as on byte arrays.
-func TestPosixOnACluster(t *testing.T) {
+func TestClusterMountsFollowPosix(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	mkdir := func(dir string) {

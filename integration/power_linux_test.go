@@ -70,7 +70,7 @@ func TestClosedFilesSurviveAPowerCut(t *testing.T) {
 }
 
 // Files that 0.5.0 has just closed may be shorter when this version starts after the cut, and an event says so.
-func TestUnsyncedFilesOfAReleaseCanBeReadAfterAPowerCut(t *testing.T) {
+func TestPowerCutShortensOlderReleaseFilesWithEvent(t *testing.T) {
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Programs })
 	harness.Parallel(t)
 	for try := range 10 { // by chance the peers may have synced just before a cut

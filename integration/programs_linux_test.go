@@ -17,7 +17,7 @@ import (
 
 // Common programs work on the drive, also when one mount continues the work of another. Package programs covers
 // databases.
-func TestPrograms(t *testing.T) {
+func TestCommonProgramsWorkAcrossMounts(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	var mounts []string

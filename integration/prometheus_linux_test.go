@@ -69,7 +69,7 @@ func queryPrometheus(t *testing.T, address, expression string) (series int, prob
 var metricName = regexp.MustCompile(`\bdfs_[a-z_]+`)
 
 // Each alert and each panel of the board that packages bring asks for metrics that a peer has.
-func TestAlertsAndBoard(t *testing.T) {
+func TestPackagedAlertsAndBoardUseExistingMetrics(t *testing.T) {
 	harness.NeedFUSE(t)
 	harness.Parallel(t)
 	alerts, err := filepath.Abs("../.package/alerts.yaml")
@@ -163,7 +163,7 @@ func TestAlertsAndBoard(t *testing.T) {
 }
 
 // Each alert fires for the trouble that it is about, and not before.
-func TestAlertsFire(t *testing.T) {
+func TestPrometheusAlertsFireOnlyOnTheirFaults(t *testing.T) {
 	harness.Parallel(t)
 	program, err := exec.LookPath("promtool")
 	if err != nil {

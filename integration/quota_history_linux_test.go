@@ -24,7 +24,7 @@ func (fx clusterFixture) quotaHistory(peer int) (doc admin.QuotaHistory) {
 }
 
 // Carl stays within his quota, and fills the drive by rewriting a file between snapshots.
-func TestHistoryShowsWhoFillsTheDrive(t *testing.T) {
+func TestQuotaHistoryAttributesSnapshotSpace(t *testing.T) {
 	testenv.NeedAll(t, "it fills two disks")
 	harness.Parallel(t)
 	c := startSmallDiskCluster(t, 2)
@@ -104,7 +104,7 @@ func TestHistoryShowsWhoFillsTheDrive(t *testing.T) {
 }
 
 // A file manager moves files out of their quotas, into either kind of trash.
-func TestHistoryShowsTheDesktopTrash(t *testing.T) {
+func TestQuotaHistoryListsDesktopTrash(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	harness.NeedProgram(t, "gio", "libglib2.0-bin")
 	harness.Parallel(t)

@@ -36,7 +36,7 @@ func writeUntilRefused(dir string, mibs int) (accepted int64, err error) {
 }
 
 // Quotas work without the control plane, and hold on all mounts.
-func TestQuotasOnDirectories(t *testing.T) {
+func TestDirectoryQuotasHoldOnAllMounts(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	a, b := c.Peer(1), c.Peer(2)

@@ -17,7 +17,7 @@ import (
 
 // Of two machines, the one with the only vote dies for good while a program writes on the other. The other recovers the
 // cluster alone. It still has every file that was closed there, accepts writes, and can remove the dead machine.
-func TestRecoverWithoutTheOnlyVoter(t *testing.T) {
+func TestRecoveryWithoutOnlyVoterKeepsClosedFiles(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	lost, left := c.Peer(1), c.Peer(2)
@@ -125,7 +125,7 @@ func (w *backgroundWriter) verifyFiles(p *harness.Peer) {
 }
 
 // The machine without the vote is lost. There is nothing to recover: the command refuses, and names what helps.
-func TestNothingToRecoverWithoutTheLearner(t *testing.T) {
+func TestRecoveryIsRefusedWhenOnlyLearnerIsLost(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	left, lost := c.Peer(1), c.Peer(2)
@@ -143,7 +143,7 @@ func TestNothingToRecoverWithoutTheLearner(t *testing.T) {
 }
 
 // A recovery is interrupted by kills at many moments. One of the next starts completes it, and only once.
-func TestKillsDuringARecovery(t *testing.T) {
+func TestInterruptedRecoveryCompletesOnce(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	lost, left := c.Peer(1), c.Peer(2)
@@ -212,7 +212,7 @@ func recoverAlone(t *testing.T, p *harness.Peer) {
 
 // Two of three machines are lost while all three write. The third recovers the cluster. When the lost machines return,
 // they do not serve and say so, and rejoin when a person asks for it. Their own unshared data is moved aside.
-func TestTwoOfThreeAreLostAndComeBack(t *testing.T) {
+func TestLostPeersRejoinRecoveredClusterOnRequest(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 3, Args: []string{"--cut-off-after", "2s"},
 		Env: []string{"DFS_VOTER_GRACE=5s"}})
@@ -267,7 +267,7 @@ func TestTwoOfThreeAreLostAndComeBack(t *testing.T) {
 	}
 }
 
-func TestARemovedServerIsAdvisedToSalvage(t *testing.T) {
+func TestRemovedServerIsAdvisedToSalvage(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	server, desktop := c.Peer(1), c.Peer(2)
@@ -290,7 +290,7 @@ func TestARemovedServerIsAdvisedToSalvage(t *testing.T) {
 
 // The machine with the vote was only unreachable when the other one was recovered. Now there are two drives. Both
 // report that, until a person gives up one of them. Its data is moved aside.
-func TestMistakenRecovery(t *testing.T) {
+func TestMistakenRecoveryIsReportedAndUndone(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	first, other := c.Peer(1), c.Peer(2)

@@ -81,7 +81,7 @@ func (c *natCluster) awaitLinks() {
 
 // A machine behind a NAT and one behind a closed firewall are full members, also after the only machine that all can
 // dial has crashed. The long form restarts the machines in every order.
-func TestMachinesThatNobodyCanDial(t *testing.T) {
+func TestPeersBehindNATAndFirewallAreFullMembers(t *testing.T) {
 	harness.Parallel(t)
 	c := startNATCluster(t, 3, map[int]harness.DialBarrier{2: harness.NAT, 3: harness.Firewall})
 	c.checkAllMounts()

@@ -33,7 +33,7 @@ func wantReloadRefused(t *testing.T, p *harness.Peer, code int, cause string) {
 	}
 }
 
-func TestReloadStartsTheInstalledProgramsWithTheNewSettings(t *testing.T) {
+func TestReloadAppliesNewProgramsAndSettings(t *testing.T) {
 	harness.Parallel(t)
 	programs := installInTempDir(t, harness.Program(""))
 	p := harness.Start(t, 1, harness.Options{From: programs, Args: longCutOffArgs}).Peer(1)
@@ -164,7 +164,7 @@ fcntl.flock(f, fcntl.LOCK_EX); os.write(f, b"...."); m = mmap.mmap(f, 4)`)
 	rival.Want(t, `open("f").read() + open("log").read()`, "xxx.0123")
 }
 
-func TestAReloadThatEndsTheMountSaysSo(t *testing.T) {
+func TestReloadReportsEndedMount(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{Args: longCutOffArgs}).Peer(1)
 	must(t, os.WriteFile(filepath.Join(p.Data, "journal", "journal.00000009"), seededBytes(1, 500), 0o600))
@@ -174,7 +174,7 @@ func TestAReloadThatEndsTheMountSaysSo(t *testing.T) {
 }
 
 // Releases before 0.4.0 can neither reload nor take a mount over.
-func TestReloadFromAndToReleases(t *testing.T) {
+func TestReloadAcrossReleasesKeepsMountOrIsRefused(t *testing.T) {
 	harness.Parallel(t)
 	harness.EachRelease(t, func(t *testing.T, release *harness.Release) {
 		programs := installInTempDir(t, release.Programs(t))
@@ -213,7 +213,7 @@ func TestReloadFromAndToReleases(t *testing.T) {
 	})
 }
 
-func TestALaptopSeesNoErrorWhileItsOnlyServerRestarts(t *testing.T) {
+func TestLaptopSeesNoErrorWhileOnlyServerRestarts(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: longCutOffArgs})
 	server := c.Peer(1)

@@ -133,7 +133,7 @@ func TestRemoveNowShutsOutAVoter(t *testing.T) {
 }
 
 // Only the peer that gets the command needs to know --now.
-func TestRemoveNowAmongOlderPeers(t *testing.T) {
+func TestRemoveNowWorksAmongOlderPeers(t *testing.T) {
 	release := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
 		return r.Version == "0.8.0"
 	})]

@@ -11,7 +11,7 @@ import (
 )
 
 // A removed server boots while the desktop is off, and takes a file before it learns of its removal.
-func TestRemovedServerMovesOn(t *testing.T) {
+func TestRemovedServerPutsDriveAsideAndJoinsAgain(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	server, desktop := c.Peer(1), c.Peer(2)

@@ -31,7 +31,7 @@ func TestTreeIsTheSameOnEveryMount(t *testing.T) {
 
 // A peer that is not involved in a copy dies during it. The copy continues. The cluster reports that it is degraded,
 // and recovers when the peer is back.
-func TestPeerDiesDuringACopy(t *testing.T) {
+func TestCopyContinuesWhenAnotherPeerDies(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	src := sourceDirs()[0]
@@ -62,7 +62,7 @@ func TestPeerDiesDuringACopy(t *testing.T) {
 }
 
 // All peers are killed. Then everything is still there, and no file on their disks shows users' data.
-func TestAllDataSurvivesTheDeathOfAllPeers(t *testing.T) {
+func TestDataSurvivesKillOfAllPeersEncrypted(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	src := sourceDirs()[len(sourceDirs())-1]

@@ -15,7 +15,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// The programs of TestKillsAndReloadsUnderLoad. step stores a word, and returns when fsync or close has confirmed it.
+// The programs of TestKillsAndReloadsLoseNoConfirmedWrite. step stores a word, and returns when fsync or close has
+// confirmed it.
 const (
 	// In WAL mode SQLite takes any error of a lock for "busy", also that of an ended mount. statvfs tells them apart.
 	databaseSteps = `
@@ -111,7 +112,7 @@ func (p *steadyProgram) verifyConfirmed(t *testing.T, reader *harness.Python) {
 }
 
 // A reload gives no error, and a kill only on its own machine. Every confirmed byte is there once.
-func TestKillsAndReloadsUnderLoad(t *testing.T) {
+func TestKillsAndReloadsLoseNoConfirmedWrite(t *testing.T) {
 	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		harness.SkipOrFail(t, "needs root, for a bind mount")

@@ -11,7 +11,7 @@ import (
 
 // A teacher prepares an exam in her private home, takes the answers out, and publishes the folder. Her colleague may
 // change it, and the pupil may only read it.
-func TestPupilsGetNoRemovedAnswers(t *testing.T) {
+func TestReadOnlyUsersCannotRestoreRemovedContents(t *testing.T) {
 	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
@@ -62,7 +62,7 @@ func TestPupilsGetNoRemovedAnswers(t *testing.T) {
 }
 
 // An ACL shuts Bob out of one directory of a shared folder.
-func TestARestoreKeepsAMemberShutOut(t *testing.T) {
+func TestRestoreDoesNotBypassDirectoryACL(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "setfacl", "acl")
 	programs := installForAllUsers(t)
@@ -91,7 +91,7 @@ func TestARestoreKeepsAMemberShutOut(t *testing.T) {
 	bob.run("! grep -rs SECRET all ann", 0, "")
 }
 
-func TestOtherPathsGetNoReadersFromTrashOrSnapshots(t *testing.T) {
+func TestRestoreToOtherPathAddsNoReaders(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "setfacl", "acl")
 	programs := installForAllUsers(t)

@@ -69,7 +69,7 @@ func TestRestoreUndoesSaves(t *testing.T) {
 	runRestoreCases(t, c)
 }
 
-func TestRestoreBesideAnOlderPeer(t *testing.T) {
+func TestRestoreUndoesSavesOfOlderPeer(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.6.0" })

@@ -9,7 +9,7 @@ import (
 	"dfs/integration/harness"
 )
 
-func TestRestoreFindsItsSource(t *testing.T) {
+func TestRestoreChoosesAmongTrashVersionsAndSnapshots(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "git", "git")
 	harness.NeedProgram(t, "sqlite3", "sqlite3")

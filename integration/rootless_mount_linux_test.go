@@ -81,7 +81,7 @@ grep -c " $PWD/mnt " /proc/mounts || true
 //
 // Status and an event name the files that programs wrote below the mount, also after a reload, and their advice
 // works.
-func TestMountWithoutPrivileges(t *testing.T) {
+func TestUnprivilegedUserMountsThroughFusermount(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)

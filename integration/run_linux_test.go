@@ -12,7 +12,7 @@ import (
 )
 
 // `dfsctl run` with a task that runs on another peer: keystrokes, standard input and cached results reach it there.
-func TestRunAnywhere(t *testing.T) {
+func TestRunReachesTaskOnAnotherPeer(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	t.Run("at a terminal", func(t *testing.T) { checkRemoteTerminal(t, c) })

@@ -23,7 +23,7 @@ func copyToTempDir(t *testing.T, dir string) string {
 }
 
 // The system disk of a single peer dies. Two further disks and an old copy of identity/ are left.
-func TestSalvageFromFurtherDisks(t *testing.T) {
+func TestSalvageWorksFromFurtherDisksAlone(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--capacity", "64M"}})
 	p := c.Peer(1)
@@ -88,7 +88,7 @@ func TestSalvageFromFurtherDisks(t *testing.T) {
 }
 
 // The voter of two peers is restored from a backup, and goes on alone. Both sides then use the same inode numbers.
-func TestSalvageOfTwoHistories(t *testing.T) {
+func TestSalvageKeepsDivergedHistoriesApart(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	voter, second := c.Peer(1), c.Peer(2)

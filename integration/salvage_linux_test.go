@@ -241,7 +241,7 @@ func mustCtl(t *testing.T, p *harness.Peer, args ...string) {
 }
 
 // Three encrypted peers with replicas, stripes and packs are killed. Their directories are then damaged in many ways.
-func TestSalvageOfKilledPeers(t *testing.T) {
+func TestSalvageRecoversTreeFromDamagedPeers(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(1)
@@ -379,7 +379,7 @@ func TestSalvageOfKilledPeers(t *testing.T) {
 }
 
 // Every file whose close has returned is salvaged from a killed peer, also those that only its journal has.
-func TestSalvageOfClosedFiles(t *testing.T) {
+func TestSalvageRecoversJournaledFiles(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	p := c.Peer(1)
@@ -402,7 +402,7 @@ func TestSalvageOfClosedFiles(t *testing.T) {
 
 // The only peer has lost its state and the start of its log. The checkpoint replaces them. Without the rest of the log,
 // it has only the beginning of a file, which must not look whole.
-func TestSalvageFromACheckpoint(t *testing.T) {
+func TestSalvageFallsBackToCheckpoint(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	p := c.Peer(1)
@@ -464,7 +464,7 @@ func TestSalvageFromACheckpoint(t *testing.T) {
 }
 
 // After a recovery the new epoch counts, and the files of the old one can be asked for. Other clusters are refused.
-func TestSalvageOfTwoEpochs(t *testing.T) {
+func TestSalvagePrefersNewestEpoch(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "1s"}})
 	old, left := c.Peer(1), c.Peer(2)
@@ -500,7 +500,7 @@ func TestSalvageOfTwoEpochs(t *testing.T) {
 }
 
 // The directories of each release are salvaged, also when the log is gone and the only state is damaged.
-func TestSalvageOfReleases(t *testing.T) {
+func TestSalvageReadsDataOfEveryRelease(t *testing.T) {
 	harness.Parallel(t)
 	harness.EachRelease(t, func(t *testing.T, release *harness.Release) {
 		c := harness.Start(t, 1, harness.Options{From: release.Programs(t)})

@@ -91,7 +91,7 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 	}
 }
 
-func TestSambaShare(t *testing.T) {
+func TestSambaServesFilesAndSnapshots(t *testing.T) {
 	harness.Parallel(t)
 	testenv.Need(t, testenv.OtherUsers)
 	c := harness.Start(t, 2, harness.Options{})

@@ -22,7 +22,7 @@ func listVersions(t *testing.T, p *harness.Peer, file string, want int) []admin.
 }
 
 // Ann saves five times on her laptop. She gets the third save back on the server, and then undoes that on the laptop.
-func TestProgramsGetTheirThirdSaveBack(t *testing.T) {
+func TestSavesOfCommonProgramsCanBeRestored(t *testing.T) {
 	server, ann := startAnnsLaptop(t)
 	harness.Shell(t, "testdata", `install -m 644 writer.py "$0"`, ann.home)
 	dav := startWebDAV(t, ann.peer.Mount, t.TempDir())

@@ -16,7 +16,7 @@ import (
 )
 
 // Several mounts write and read one file at the same time.
-func TestOneFileOnEveryMount(t *testing.T) {
+func TestConcurrentWritesToOneFileStayConsistent(t *testing.T) {
 	harness.Parallel(t)
 	long := 4 * time.Second
 	if harness.Soak() {

@@ -8,7 +8,7 @@ import (
 )
 
 // Ann and Bob are in the family, which is 4000 on the desktop and 4001 on the laptop. Eve is not.
-func TestSharedFolder(t *testing.T) {
+func TestSharedFolderOpensFilesToItsGroupOnly(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "setfacl", "acl")
 	harness.NeedProgram(t, "rsync", "rsync")

@@ -21,7 +21,7 @@ import (
 
 // SIGTERM arrives while files are written. The peer ends within ten seconds with exit code 0, unmounts, and keeps every
 // file that was closed.
-func TestTermWhileBusy(t *testing.T) {
+func TestSIGTERMDuringWritesKeepsClosedFiles(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	busy, other := c.Peer(1), c.Peer(2)
@@ -105,7 +105,7 @@ func writeOnDevice(dev uint64, path string, data []byte) error {
 }
 
 // A peer without a quorum ends in time, too.
-func TestTermWithoutAQuorum(t *testing.T) {
+func TestSIGTERMEndsPeerWithoutQuorum(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	c.Peer(2).Kill()
@@ -255,7 +255,7 @@ func isInvalidating(pid int) bool {
 }
 
 // Ctrl-C on `dfsd dev` leaves no process and no mount, even after a peer was killed.
-func TestDevLeavesNothing(t *testing.T) {
+func TestInterruptedDevLeavesNoProcessOrMount(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 

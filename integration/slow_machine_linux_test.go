@@ -16,7 +16,7 @@ import (
 
 // Slow machines and links make the drive slow, but cause no error. The cluster starts healthy, and is slowed down from
 // one moment to the next.
-func TestSlowIsNoError(t *testing.T) {
+func TestSlowMachinesAndLinksCauseNoErrors(t *testing.T) {
 	harness.Parallel(t)
 	const pauses = "a twentieth of each second"
 	each := func(slow func(*harness.Peer) func()) func(*harness.Cluster) {

@@ -13,7 +13,7 @@ import (
 
 // One of two workstations beside three servers has a disk whose sync takes 400 ms. With -v this test prints the times
 // of the other's saves. It judges only the number of flushes, and that the slow machine sees each save at once.
-func TestSavesBesideASlowWorkstation(t *testing.T) {
+func TestWorkstationSeesSavesWithoutFlushPerEntry(t *testing.T) {
 	const saves = 60
 	model := harness.DiskModel{Flush: 200 * time.Millisecond, Rate: 500e6} // ext4 flushes twice for an fsync
 	slow := harness.NewModelDisk(t, 4<<30, model)

@@ -73,7 +73,7 @@ func checkExcludedDirectories(t *testing.T, c *harness.Cluster) {
 	ctlOK(t, q, "snapshot", "schedule", house, "off")
 }
 
-func TestUsersLearnNoClosedPathOfAnExcludedDirectory(t *testing.T) {
+func TestExcludedPathsStayHiddenFromOtherUsers(t *testing.T) {
 	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)

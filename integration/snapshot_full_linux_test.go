@@ -12,7 +12,7 @@ import (
 )
 
 // Overwrites fill two real disks, and then other data takes the room for names too.
-func TestSnapshotsOnFullDisks(t *testing.T) {
+func TestSnapshotsStayIntactOnFullDisks(t *testing.T) {
 	harness.Parallel(t)
 	const photos = 30
 	c := startSmallDiskCluster(t, 2)

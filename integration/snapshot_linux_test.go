@@ -22,7 +22,7 @@ import (
 )
 
 // Snapshots, as people use them on a cluster of three peers.
-func TestSnapshots(t *testing.T) {
+func TestSnapshotsKeepConsistentStates(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	t.Run("one moment for all mounts", func(t *testing.T) { checkSnapshotOfAllMounts(t, c) })

@@ -119,7 +119,7 @@ func (fx *faultFixture) killAndVerify(p, reader *harness.Peer, after string) {
 }
 
 // Whenever status says that any one peer may fail, that is true.
-func TestStatusTellsTheTruth(t *testing.T) {
+func TestStatusPromiseOfFaultToleranceHolds(t *testing.T) {
 	harness.Parallel(t)
 	rng := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	c := harness.Start(t, 3, harness.Options{Zones: []string{"house", "house", "garage"}})

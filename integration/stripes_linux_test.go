@@ -125,7 +125,7 @@ func (tree *modelTree) mustCtl(peer int, args ...string) string {
 // A tree of small and large files is converted to stripes. It is read on all mounts, read while a peer is missing, and
 // repaired on another peer. Then files are rewritten, truncated, copied and removed. The tree always equals its plain
 // copy.
-func TestErasureCodedTree(t *testing.T) {
+func TestErasureCodedTreeSurvivesChangesAndPeerLoss(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=2s"}})
 	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
@@ -215,7 +215,7 @@ func TestErasureCodedTree(t *testing.T) {
 // Files are written while the leader converts every file that has been unchanged for a second. Peers other than the
 // writer's are killed and restarted all the time. In the end all data exists, and can be read without any one of the
 // peers.
-func TestConversionWhilePeersDie(t *testing.T) {
+func TestConversionToStripesSurvivesPeerKills(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=1s"}})
 	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
@@ -263,7 +263,7 @@ func TestConversionWhilePeersDie(t *testing.T) {
 
 // A tree of small files and a large one lie in stripes of 4+2 on six peers. They take at most 1.6 times their size, and
 // everything can be read while any two peers are dead.
-func TestSixPeersHoldFourAndTwo(t *testing.T) {
+func TestFourPlusTwoStripesSurviveTwoDeadPeers(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 6, harness.Options{})
 	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}

@@ -16,7 +16,7 @@ import (
 //
 // The test runs alone. A process that another test starts would inherit logind's lock, and keep it while it waits to
 // close an inherited file on the frozen server.
-func TestLidEndsWaitingCalls(t *testing.T) {
+func TestSuspendEndsWaitingCalls(t *testing.T) {
 	harness.NeedFUSE(t)
 	for _, policy := range []string{"fail", "read", "wait"} {
 		t.Run(policy, func(t *testing.T) { checkSuspend(t, policy) })

@@ -82,7 +82,7 @@ func startAnnsLaptop(t *testing.T) (server *harness.Peer, ann homeUser) {
 	return c.Peer(1), newHomeUser(t, programs, c.AddWithFlags("--no-store"), "ann", 3000)
 }
 
-func TestSyncFromAddToRemove(t *testing.T) {
+func TestSyncKeepsFolderEqualFromAddToRemove(t *testing.T) {
 	server, ann := startAnnsLaptop(t)
 	const add = "dfsctl sync add docs $D/ann/docs "
 	ann.run("mkdir -p docs/sub; echo one >docs/sub/a; echo two >docs/b; touch docs/c.o", 0)
@@ -149,7 +149,7 @@ func TestSyncResumesWithoutSettingFilesBack(t *testing.T) {
 		"f:newer", "f.conflict-1:new\n", "g:since", "g.conflict-1:newer")
 }
 
-func TestSyncAsksBeforeIgnoredFilesTravel(t *testing.T) {
+func TestSyncAsksBeforeSyncingFormerlyIgnoredFiles(t *testing.T) {
 	_, ann := startAnnsLaptop(t)
 	const add = "dfsctl sync add docs $D/ann "
 	answers := func(word string) string {
@@ -226,7 +226,7 @@ func TestSyncGoesOnBesideStuckFiles(t *testing.T) {
 		echo changed | tee docs/0*; dfsctl sync run --once; grep changed $D/ann/0*`, 0, "equal: 3 files")
 }
 
-func TestSyncOfTwoAccounts(t *testing.T) {
+func TestSyncSharesFolderBetweenTwoAccounts(t *testing.T) {
 	server, ann := startAnnsLaptop(t)
 	bob := newHomeUser(t, ann.programs, server, "bob", 3001)
 	harness.Shell(t, server.Mount, "install -d -m 770 family")
@@ -281,13 +281,13 @@ func TestSyncLetsTheLaptopRest(t *testing.T) {
 	}
 }
 
-func TestWriters(t *testing.T) {
+func TestWritersReportsFilesOpenForWriting(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	checkWriters(t, c.Peer(1), c.Peer(2))
 }
 
-func TestWritersOnAnOlderPeer(t *testing.T) {
+func TestWritersReportsFilesOpenOnOlderPeer(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Homes })

@@ -8,7 +8,7 @@ import (
 
 const dataLossMessage = "has given up lost data"
 
-func TestSyncOfALaptopThatWasOffWhileDataWasGivenUp(t *testing.T) {
+func TestSyncPausesAndReuploadsAfterDataLoss(t *testing.T) {
 	server, ann := startAnnsLaptop(t)
 	disk := t.TempDir()
 	onServer := func(lines string) {

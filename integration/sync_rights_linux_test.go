@@ -34,7 +34,7 @@ func TestSyncKeepsPrivateFoldersPrivate(t *testing.T) {
 	bob.run("cat $D/open/had/f", 1, "Permission denied")
 }
 
-func TestSyncInAFolderOfAGroup(t *testing.T) {
+func TestSyncKeepsModesAndOwnersInGroupFolder(t *testing.T) {
 	server, ann, bob := startTwoHomeUsers(t)
 	harness.Shell(t, server.Mount, fmt.Sprint("install -d -m 2775 club -g ", sharedGroup))
 	bob.run("umask 002; echo 1 >$D/club/bobs", 0)
@@ -70,7 +70,7 @@ func TestSyncMakesAFileWritableAgain(t *testing.T) {
 	ann.awaitSuccess(modes + "'644 644'")
 }
 
-func TestWritersTellTheVersionOfTheBytes(t *testing.T) {
+func TestWritersVersionChangesOnlyOnWrite(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 

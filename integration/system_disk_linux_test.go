@@ -17,7 +17,7 @@ import (
 
 // A single peer has its blocks on a further disk. After a clean stop, its data directory is lost, or rolled back with
 // the rest of the system.
-func TestFurtherDiskOutlivesTheSystem(t *testing.T) {
+func TestFurtherDiskIsSalvageableWithoutSystemDisk(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--capacity", "1M"}})
 	p := c.Peer(1)

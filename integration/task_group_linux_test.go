@@ -95,7 +95,7 @@ func TestMembersRunTasksAsThemselves(t *testing.T) {
 		0, "user:3000")
 }
 
-func TestNotesOfRun(t *testing.T) {
+func TestRunPrintsNotesOnlyForLikelyMistakes(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 	ann.run("cd ann; echo kept > f; { dfsctl run -- cat; cat; } < f", 0, "dfsctl run -i")
 	ann.run("cd ann; { dfsctl run -- true; cat; } < f", 0, "kept")
@@ -142,7 +142,7 @@ func TestBatchOutlivesAReload(t *testing.T) {
 	ann.peer.Reload()
 }
 
-func TestATaskForEachInput(t *testing.T) {
+func TestRunEachStartsOneTaskPerInput(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 	names := []string{"a b", "two\nlines", "-n", "\xff", "$(x)'"}
 	for _, name := range names {
@@ -178,7 +178,7 @@ func TestATaskForEachInput(t *testing.T) {
 	ann.run("dfsctl task list", 0, "0 tasks")
 }
 
-func TestInputsKeepTheirNumbers(t *testing.T) {
+func TestRepeatedBatchKeepsInputNumbers(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 	line := "dfsctl run --each -j 7 --retries 1 -- mv {} 'trip-{#}' ::: $(seq 24)"
 	for _, round := range []struct{ arrive, want string }{
@@ -194,7 +194,7 @@ func TestInputsKeepTheirNumbers(t *testing.T) {
 }
 
 // The batch is cancelled on another peer, at a moment when none of its tasks waits or runs.
-func TestCancelBetweenTwoPartsOfABatch(t *testing.T) {
+func TestCancelStopsBatchBetweenSubmissions(t *testing.T) {
 	c, ann, _ := startTaskGroup(t)
 	root := ann
 	root.id = 0

@@ -65,7 +65,7 @@ echo "code $?"; cat checkpoint$1`}},
 	}
 }
 
-func TestResultsInTheHomeAreKeptOrNamed(t *testing.T) {
+func TestTaskKeepsOrNamesFilesInItsHome(t *testing.T) {
 	harness.Parallel(t)
 	site := startSandboxSite(t)
 	if err := os.Mkdir(site.parent+"/home", 0o755); err != nil {

@@ -33,7 +33,7 @@ func writeTestScripts(t *testing.T) string {
 }
 
 // Tasks on three peers without failures.
-func TestTasks(t *testing.T) {
+func TestTasksRunAndReportResultsOnThreePeers(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	for _, x := range []struct {

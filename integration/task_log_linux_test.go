@@ -11,7 +11,7 @@ import (
 )
 
 // A sweep writes a log for each input, in the order of its lines. The merge starts when all of them are whole.
-func TestMergeOfTheLogsOfABatch(t *testing.T) {
+func TestAfterBatchTaskSeesCompleteLogs(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--weaker-sandbox"}})
 	tasks := taskClient{t, c.Peer(1)}
 	const step = `while [ ! -e "$2" ]; do sleep 0.1; done; echo "$1"; echo error >&2; echo end`
@@ -34,7 +34,7 @@ func TestMergeOfTheLogsOfABatch(t *testing.T) {
 	}
 }
 
-func TestDependenciesAndLogsAsScriptsWriteThem(t *testing.T) {
+func TestRunValidatesDependencyListsAndLogPaths(t *testing.T) {
 	tasks := taskClient{t, harness.Start(t, 1, harness.Options{Args: []string{"--weaker-sandbox"}}).Peer(1)}
 	done := strings.Fields(tasks.mustCtl("run", "--detach", "--", "true"))[0]
 	tasks.awaitState(done, "done", "")
@@ -58,7 +58,7 @@ func TestDependenciesAndLogsAsScriptsWriteThem(t *testing.T) {
 }
 
 // A task whose log is cut fails, although its program succeeds.
-func TestLogInAFullQuota(t *testing.T) {
+func TestTaskFailsWhenItsLogExceedsQuota(t *testing.T) {
 	tasks := taskClient{t, harness.Start(t, 1, harness.Options{Args: []string{"--weaker-sandbox"}}).Peer(1)}
 	harness.Shell(t, tasks.peer.Mount, "mkdir logs")
 	tasks.mustCtl("quota", "set", tasks.peer.Path("logs"), "bytes=1M")
@@ -74,7 +74,7 @@ func TestLogInAFullQuota(t *testing.T) {
 	}
 }
 
-func TestLogsAndAwaitedBatchesBesideOlderPeers(t *testing.T) {
+func TestLogAndAfterBatchAreRefusedBesideOlderPeers(t *testing.T) {
 	older := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
 		return r.Version == "0.8.0"
 	})]

@@ -17,7 +17,7 @@ const leaveProcessScript = `echo "$1"; [ "$1" = clean ] || { while :; do :; done
 
 const leftProcessNote = "the program left processes behind"
 
-func TestNotesAndLabelsOfTasks(t *testing.T) {
+func TestTaskNotesAndLabelsAreReported(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--weaker-sandbox"}})
 	home := taskClient{t, c.Peer(1)}
 	other := taskClient{t, c.Peer(2)}
@@ -104,7 +104,7 @@ func TestNotesAndLabelsOfTasks(t *testing.T) {
 }
 
 // Beside a peer of 0.9.0, the end of a task is recorded without its notes.
-func TestNotesAndLabelsBesideOlderPeers(t *testing.T) {
+func TestNotesAreLoggedAndLabelsRefusedBesideOlderPeers(t *testing.T) {
 	older := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
 		return r.Version == "0.9.0"
 	})]

@@ -9,7 +9,7 @@ import (
 	"dfs/integration/harness"
 )
 
-func TestFurtherPathsOfTasks(t *testing.T) {
+func TestTaskPathsExposeOnlySafePathsReadOnly(t *testing.T) {
 	dir, err := os.MkdirTemp("/var/tmp", "dfs-test-") // a task has its own /tmp
 	if err != nil {
 		t.Fatal(err)

@@ -28,7 +28,7 @@ func awaitAttempt(t *testing.T, p *harness.Peer, id string, attempt uint64) (inf
 
 // A task loses four attempts by crashes, so any further loss that counted would fail it.
 //
-// The test runs alone, as TestLidEndsWaitingCalls does.
+// The test runs alone, as TestSuspendEndsWaitingCalls does.
 func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
 	harness.NeedFUSE(t)
 	logind := suspendtest.Start(t)
@@ -96,7 +96,7 @@ func TestRootsTasksWriteBesideAWorkstation(t *testing.T) {
 }
 
 // Ann's batch fills all slots, and only its first task can end before Bob's task has run.
-func TestASingleTaskPassesAnotherMembersBatch(t *testing.T) {
+func TestSingleTaskOvertakesAnotherMembersBatch(t *testing.T) {
 	_, ann, bob := startTaskGroup(t)
 	ann.run(`cd ann; dfsctl run --detach --array 1-1000 -- \
 		sh -c 'touch began$DFS_INDEX; until test -e go$DFS_INDEX; do sleep 0.5; done'

@@ -46,7 +46,7 @@ func TestLargeBinariesRunFromTheirOwnPlace(t *testing.T) {
 	ann.run("cd ann; dfsctl run /bin/bash", 125, "put it on the drive")
 }
 
-func TestScriptsOfOtherBatchSystems(t *testing.T) {
+func TestRunAcceptsScriptsOfOtherBatchSystems(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 	ann.run(`cd ann; printf '#SBATCH --mem=4G -t 10\necho ${BASH_VERSION:+bash} $1\n' >job.sh
 		dfsctl run job.sh ran`, 0, "bash ran")
@@ -60,7 +60,7 @@ func TestScriptsOfOtherBatchSystems(t *testing.T) {
 	ann.run("cd ann; head -1 batch | dfsctl task batch --wait --json -", 0, `"tasks":[`)
 }
 
-func TestTheSummaryNamesRestartedInputs(t *testing.T) {
+func TestBatchSummaryNamesRestartedInputs(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 	const once = ` -- sh -c 'test -e $0$DFS_INDEX || ! touch $0$DFS_INDEX' `
 	ann.run("cd ann; touch old; dfsctl run --retries 1 --each"+once+"::: old new", 0, "started again: new;")

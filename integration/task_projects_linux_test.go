@@ -185,7 +185,7 @@ func TestBatchScriptsRunAsInAShell(t *testing.T) {
 }
 
 // Each way to submit a script tells it where it lies. Equal scripts in two folders share no cached result.
-func TestScriptsKnowTheirPlace(t *testing.T) {
+func TestScriptsImportFromTheirOwnDirectory(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 	ann.run(`cd ann; mkdir a b; touch in; for d in a b; do
 		echo "name = 'from $d'" >$d/own.py

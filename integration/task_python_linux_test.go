@@ -109,7 +109,7 @@ print("end")
 }
 
 // Every way to submit a script chooses the same language, and says so if that is Starlark.
-func TestLanguagesOfScripts(t *testing.T) {
+func TestEverySubmissionChoosesSameScriptLanguage(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane-open"}}).Peer(1)
 	plain := scriptFile(t, "plain.py", cafeScript)
@@ -206,7 +206,7 @@ func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 }
 
 // Beside a peer of 0.6.0, both versions run a script as that release does. Afterwards it is Python.
-func TestScriptsBesideAnOlderPeer(t *testing.T) {
+func TestScriptsKeepOldLanguageUntilAllPeersUpdate(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{From: harness.Releases[5].Programs(t)})
 	old := c.Peer(1)

@@ -45,7 +45,7 @@ func (c taskClient) setConfig(settings ...string) {
 	}
 }
 
-func TestSizesOfTasks(t *testing.T) {
+func TestTasksWaitForRequestedCPUsAndMemory(t *testing.T) {
 	if len(harness.CPUs(t)) < 2 {
 		t.Skip("a wide task needs two CPUs")
 	}
@@ -78,7 +78,7 @@ func TestSizesOfTasks(t *testing.T) {
 	tasks.awaitState(small, "running", "")
 }
 
-func TestSizesBesideOlderPeers(t *testing.T) {
+func TestTaskCPUsAreRefusedBesideOlderPeers(t *testing.T) {
 	older := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
 		return r.Version == "0.8.0"
 	})]

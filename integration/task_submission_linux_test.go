@@ -9,7 +9,7 @@ import (
 	"dfs/integration/harness"
 )
 
-func TestARetriedMergeWaitsForAllParts(t *testing.T) {
+func TestRetriedMergeWaitsForAllParts(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 	ann.run(`cd ann; touch broken
 		dfsctl run --detach --array 1-4 -- sh -c 'until test -e go; do sleep 0.1; done
@@ -28,7 +28,7 @@ func TestARetriedMergeWaitsForAllParts(t *testing.T) {
 	ann.run("cd ann; touch go3; dfsctl task wait $(cat merge); echo $(cat all)", 0, "1 2 3 4")
 }
 
-func TestARetryBesideOlderPeersStartsNoTaskEarly(t *testing.T) {
+func TestRetryBesideOlderPeersStartsNoTaskEarly(t *testing.T) {
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.WayBack })
 	c := harness.Start(t, 1, harness.Options{From: harness.Releases[i].Programs(t), Args: []string{"--weaker-sandbox"}})
 	tasks := taskClient{t, c.AddFrom(c.Peer(1).Token(), "")}
@@ -52,7 +52,7 @@ func TestARetryBesideOlderPeersStartsNoTaskEarly(t *testing.T) {
 	}
 }
 
-func TestALargeProgramDoesNotWorkBesideItsFile(t *testing.T) {
+func TestLargeProgramDoesNotRunInItsOwnDirectory(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 	ann.run("cd ann; mkdir tools data; cp /bin/bash tools/shell; touch data/in", 0, "")
 	const run = `cd /; a=$0/ann; dfsctl run `
@@ -63,14 +63,14 @@ func TestALargeProgramDoesNotWorkBesideItsFile(t *testing.T) {
 	ann.run(run+`--out $a/out $a/tools/shell -- -c 'touch made'; test -e $a/out/made`, 0, "")
 }
 
-func TestTheHelpsFileOfCommandsReportsFailures(t *testing.T) {
+func TestCommandFileExampleOfHelpReportsFailures(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 
 	ann.run(`cd ann; echo 'false &>log' >commands.txt
 		eval "$(dfsctl run --help | grep ':::: commands.txt')"`, 1, "1 failed")
 }
 
-func TestADetachedTaskThatFitsNoMemberSaysSo(t *testing.T) {
+func TestDetachedRunWarnsIfTaskFitsNoMember(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 
 	ann.run("dfsctl task info $(dfsctl run --detach --cpus 999 -- true 2>ann/note)", 0, "is pending")
@@ -81,7 +81,7 @@ func TestADetachedTaskThatFitsNoMemberSaysSo(t *testing.T) {
 	ann.run("dfsctl run --detach --cpus 1 -- true 2>&1 | grep member", 1, "")
 }
 
-func TestAHugeFileIsNoProgramAndNoList(t *testing.T) {
+func TestHugeFileIsRefusedAsProgramOrInputList(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 	const limited = "cd ann; truncate -s 4G film; ulimit -d 1000000; dfsctl "
 

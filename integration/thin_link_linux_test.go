@@ -58,7 +58,7 @@ func mustHaveBytes(t *testing.T, path string, want []byte) {
 }
 
 // A laptop on 2 Mbit/s sends both copies of a file, which a server looks at meanwhile. Then it reads another file.
-func TestLaptopOnAThinLink(t *testing.T) {
+func TestLaptopWritesAndReadsOverThinLink(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Net: true})
 	server := c.Peer(1)
@@ -84,7 +84,7 @@ func TestLaptopOnAThinLink(t *testing.T) {
 }
 
 // One of two storing peers is on 2 Mbit/s. Its fsync makes both copies, and it hands over its only copies to leave.
-func TestStoringPeerOnAThinLink(t *testing.T) {
+func TestStoringPeerSyncsAndLeavesOverThinLink(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Net: true})
 	server, thin := c.Peer(1), c.Peer(2)
@@ -104,7 +104,7 @@ func TestStoringPeerOnAThinLink(t *testing.T) {
 }
 
 // One of three peers is on 2 Mbit/s. Writes do without it, unless they need three copies: then even through a relay.
-func TestThirdPeerOnAThinLink(t *testing.T) {
+func TestWritesAvoidThinLinkUnlessCopiesNeedIt(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Net: true, Copies: 2})
 	writer, thin := c.Peer(1), c.Peer(3)
@@ -132,7 +132,7 @@ func TestThirdPeerOnAThinLink(t *testing.T) {
 }
 
 // A task gets its input over 2 Mbit/s. Then several readers of its output share the link, so each part takes long.
-func TestTasksOverAThinLink(t *testing.T) {
+func TestTaskInputAndOutputCrossThinLink(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Net: true})
 	if out, code := c.Peer(1).Ctl("peer", "drain", "peer-2"); code != 0 { // it gets no tasks
@@ -171,7 +171,7 @@ func writeLongSymlinks(t *testing.T, dir string, bytes int) {
 }
 
 // Small entries fill a link too, although each of them arrives quickly.
-func TestSmallEntriesOverAThinLink(t *testing.T) {
+func TestBurstOfSmallLogEntriesCrossesThinLink(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Net: true})
 	server := c.Peer(1)
@@ -192,7 +192,7 @@ func TestSmallEntriesOverAThinLink(t *testing.T) {
 
 // A laptop on 2 Mbit/s falls behind a server's changes for longer than it would wait for a lease. Later it catches up
 // after a restart, without many repetitions, and makes many changes itself.
-func TestMetadataOverAThinLink(t *testing.T) {
+func TestLaptopCatchesUpOnMetadataOverThinLink(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Net: true})
 	server := c.Peer(1)
@@ -212,7 +212,7 @@ func TestMetadataOverAThinLink(t *testing.T) {
 }
 
 // A peer needs a snapshot of the state, and gets half of a link of 2 Mbit/s.
-func TestStateOverAThinLink(t *testing.T) {
+func TestRaftSnapshotCrossesThinLinkOnce(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Net: true, Env: []string{"DFS_LOG_KEEP=50"}})
 	server, thin := c.Peer(1), c.Peer(2)

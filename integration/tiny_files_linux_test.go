@@ -16,9 +16,9 @@ import (
 	"dfs/integration/harness"
 )
 
-// TestRoomOfTinyFiles measures what a file of 100 bytes takes over three peers, with all its copies and metadata.
-// bench/DESIGN.md has its figures.
-func TestRoomOfTinyFiles(t *testing.T) {
+// TestTinyFilesStayWithinSpaceLimit measures what a file of 100 bytes takes over three peers, with all its copies and
+// metadata. bench/DESIGN.md has its figures.
+func TestTinyFilesStayWithinSpaceLimit(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	made := 0

@@ -61,7 +61,7 @@ func (fx clusterFixture) listTrash(path string) (l admin.TrashList) {
 	return l
 }
 
-func TestTrash(t *testing.T) {
+func TestTrashRestoresRemovedAndReplacedFiles(t *testing.T) {
 	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{}), t}
 	fx.checkTreeRestore()
@@ -199,7 +199,7 @@ func TestTrashGivesWayToWrites(t *testing.T) {
 	})
 }
 
-func TestTrashSpeed(t *testing.T) {
+func TestTrashRestoresThousandsOfFiles(t *testing.T) {
 	if !harness.Soak() { // long runs report their speeds
 		harness.Parallel(t)
 	}

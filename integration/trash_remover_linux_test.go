@@ -46,7 +46,7 @@ func (u shellUser) wantMatch(lines, pattern string) {
 }
 
 // Ann is 3000 on the drive and 3001 on the laptop. Bob is 3002, and works on the server.
-func TestTrashNamesWhoRemoved(t *testing.T) {
+func TestTrashRecordsRemovingUserAndPeer(t *testing.T) {
 	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 1, harness.Options{})
@@ -173,7 +173,7 @@ func TestTrashNamesWhoRemoved(t *testing.T) {
 }
 
 // Old and new peers keep the same entries, and those get no remover afterwards.
-func TestTrashNamesNobodyBesideOldPeers(t *testing.T) {
+func TestTrashRecordsNoRemoverBesideOlderPeers(t *testing.T) {
 	harness.Parallel(t)
 	r := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
 		return r.Level == level.Everyday

@@ -117,7 +117,7 @@ func TestTrashGivesWayToADrain(t *testing.T) {
 }
 
 // The disk gets too full for blocks, and even for new names.
-func TestTrashOutlastsADownload(t *testing.T) {
+func TestTrashSurvivesDiskFilledByOtherData(t *testing.T) {
 	harness.Parallel(t)
 	c := startSmallDiskCluster(t, 1)
 	fx := clusterFixture{c.Cluster, t}
@@ -134,7 +134,7 @@ func TestTrashOutlastsADownload(t *testing.T) {
 }
 
 // btrfs shows freed space late, and not at all while one of its snapshots has the bytes.
-func TestTrashOnBtrfs(t *testing.T) {
+func TestTrashKeepsEntriesWhenBtrfsFreesNoSpace(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	disk := harness.NewLoopDisk(t, "btrfs", 1<<30)

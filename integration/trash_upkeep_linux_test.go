@@ -13,7 +13,7 @@ import (
 )
 
 // Scrub, fsck, drain and salvage cover files that only the trash or only a snapshot holds.
-func TestCareOfRemovedFiles(t *testing.T) {
+func TestMaintenanceCoversTrashAndSnapshotFiles(t *testing.T) {
 	harness.Parallel(t)
 	const files, size = 8, 100_000
 	fx := clusterFixture{harness.Start(t, 3, harness.Options{Copies: 2}), t}

@@ -18,7 +18,7 @@ import (
 // A cluster of each release is updated one peer at a time, while programs work on the other mounts and tasks run.
 // They see no error. The format level rises only after the last update, and until then the status names the peers that
 // hold it back.
-func TestUpgradeOnePeerAtATime(t *testing.T) {
+func TestRollingUpgradeFailsNoCallOrTask(t *testing.T) {
 	harness.Parallel(t)
 	harness.EachRelease(t, checkRollingUpgrade)
 }
@@ -130,7 +130,7 @@ func startTaskLoad(t *testing.T, peers []*harness.Peer) (end func() int) {
 
 // While a cluster has members of the first release, machines of both versions can join through members of both. Once
 // all members are updated, an old version is refused, for a new machine and for an earlier member.
-func TestVersionsJoinEachOther(t *testing.T) {
+func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 	harness.Parallel(t)
 	old := harness.Releases[0].Programs(t)
 	c := harness.Start(t, 1, harness.Options{From: old})

@@ -56,7 +56,7 @@ func (u shellUser) run(lines string, code int, want string) string {
 }
 
 // Ann is 3000 on the desktop and 3001 on the laptop, where Bob is 3000. Their family is 4000 there and 4001 here.
-func TestMappedUsers(t *testing.T) {
+func TestUserMappingAppliesToOwnersACLsAndTasks(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "setfacl", "acl")
 	programs := installForAllUsers(t)
@@ -119,7 +119,7 @@ func TestMappedUsers(t *testing.T) {
 	}
 }
 
-func TestUsersOwnSnapshotsAndLayouts(t *testing.T) {
+func TestUsersManageOnlyTheirOwnSnapshotsAndLayouts(t *testing.T) {
 	harness.Parallel(t)
 	programs := installForAllUsers(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
@@ -184,7 +184,7 @@ func TestUsersLearnNothingOfClosedDirectories(t *testing.T) {
 }
 
 // Two machines have different accounts. The flags that join prints give each person the right files.
-func TestLoginsAreCompared(t *testing.T) {
+func TestJoinSuggestsMappingForDifferentAccounts(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "fusermount3", "fuse3")
 	script, err := filepath.Abs("testdata/two-people.sh")

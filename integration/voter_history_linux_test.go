@@ -95,7 +95,7 @@ func previewAndConfirm(t *testing.T, p *harness.Peer, verb string) {
 
 // The only voter starts from yesterday's copy while the other peer is off, and takes new files. When the two meet, both
 // stop and keep their files. A person can then choose either side.
-func TestRestoredVoterHasADifferentHistory(t *testing.T) {
+func TestDivergedHistoriesStopUntilSideIsChosen(t *testing.T) {
 	harness.Parallel(t)
 	for _, x := range []struct {
 		name   string
@@ -156,7 +156,7 @@ func TestRestoredVoterHasADifferentHistory(t *testing.T) {
 
 // The other peer runs when the restored voter starts, which at first only seems to be behind. With its newer data
 // directory back in place, the drive goes on by itself.
-func TestRestoreOfTheVoterIsUndone(t *testing.T) {
+func TestDriveResumesWhenVoterRestoreIsUndone(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	voter := c.Peer(1)
@@ -185,7 +185,7 @@ func TestRestoreOfTheVoterIsUndone(t *testing.T) {
 }
 
 // A minority of three voters, or a peer that is no admin, stops only itself. It rejoins without a recovery.
-func TestDifferentHistoryOfAMinority(t *testing.T) {
+func TestDivergedMinorityStopsOnlyItself(t *testing.T) {
 	harness.Parallel(t)
 	for name, peers := range map[string]int{"one of three voters": 3, "no admin": 2} {
 		t.Run(name, func(t *testing.T) {

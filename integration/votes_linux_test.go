@@ -80,7 +80,7 @@ func wantInStatus(t *testing.T, p *harness.Peer, text string) {
 	}
 }
 
-func TestTwoPeersStopInTurn(t *testing.T) {
+func TestSpareVoteLetsTwoPeersStopInTurn(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	off, on := c.Peer(1), c.Peer(2)

@@ -133,7 +133,7 @@ func (s *davServer) startPartialUpload(name string) (finish func() int) {
 }
 
 // The server and the daemon die during uploads, and come back.
-func TestWebDAVSurvives(t *testing.T) {
+func TestWebDAVKeepsOldFileWhenUploadIsInterrupted(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	state := t.TempDir()
@@ -233,7 +233,7 @@ func TestWebDAVAnswersAreDurable(t *testing.T) {
 	}
 }
 
-func TestWebDAVClients(t *testing.T) {
+func TestWebDAVServesLitmusRcloneAndConditionalPuts(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(1)

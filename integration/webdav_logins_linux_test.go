@@ -44,7 +44,7 @@ func (fx davFixture) runServe(t *testing.T, line string) *davServer {
 	return &davServer{t: t, client: fx.client, url: doc.URLs[0], user: doc.User.Name, password: doc.Password}
 }
 
-func TestWebDAVLoginsAndLinks(t *testing.T) {
+func TestWebDAVLoginsAndLinksEnforceTheirRights(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	harness.Parallel(t)
 	fx := davFixture{peer: harness.Start(t, 1, harness.Options{}).Peer(1), state: t.TempDir()}

@@ -37,8 +37,8 @@ func requireWellFormed(t *testing.T, s Set) {
 	}
 }
 
-// TestModel compares every operation with the same one on a 64-bit mask.
-func TestModel(t *testing.T) {
+// TestSetOperationsMatchBitMask compares every operation with the same one on a 64-bit mask.
+func TestSetOperationsMatchBitMask(t *testing.T) {
 	rng := testenv.PCG(t, 3, 4)
 	for range 20000 {
 		a, b := randomSet(rng), randomSet(rng)

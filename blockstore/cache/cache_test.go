@@ -103,7 +103,7 @@ func must(t *testing.T, err error) {
 
 const threePages = 3 * pageBytes // room for three pieces of up to seven blocks
 
-func TestPiecesAreJoinedEncryptedAndSurvive(t *testing.T) {
+func TestPiecesAreJoinedEncryptedAndSurviveRestart(t *testing.T) {
 	r := newFixture(t, 8<<20)
 	r.addSpans(span(1, 3, 10), span(1, 20, 1))
 	if r.readHits(span(1, 3, 18)) || r.readHits(span(1, 2, 2)) || r.readHits(span(2, 3, 1)) {
@@ -131,7 +131,7 @@ func TestPiecesAreJoinedEncryptedAndSurvive(t *testing.T) {
 	}
 }
 
-func TestLeastRecentlyReadGoesUnlessHeld(t *testing.T) {
+func TestLeastRecentlyReadExtentIsEvictedUnlessHeld(t *testing.T) {
 	r := newFixture(t, threePages)
 	a, b, c, d, e := span(1, 0, 7), span(2, 0, 7), span(3, 0, 7), span(4, 0, 7), span(5, 0, 7)
 	r.Hold(a.Extent)
@@ -168,7 +168,7 @@ func TestLeastRecentlyReadGoesUnlessHeld(t *testing.T) {
 	}
 }
 
-func TestCacheGivesWayOnFullDisk(t *testing.T) {
+func TestCacheShrinksOnFullDisk(t *testing.T) {
 	r := newFixture(t, 1<<20)
 	disk := int64(threePages)
 	r.opts.Spare = func() int64 { _, size := r.filesOnDisk(); return disk - size }
@@ -188,7 +188,7 @@ func TestCacheGivesWayOnFullDisk(t *testing.T) {
 	}
 }
 
-func TestDamageIsAMissAndIsMended(t *testing.T) {
+func TestDamagedPieceMissesAndIsFetchedAgain(t *testing.T) {
 	s, other := span(1, 0, 20), span(2, 0, 20)
 	for name, damage := range map[string]func(path, otherPath string) error{
 		"removed":           func(path, _ string) error { return os.Remove(path) },
@@ -237,7 +237,7 @@ func TestDamageIsAMissAndIsMended(t *testing.T) {
 	}
 }
 
-func TestKeepFetchesOnlyMissingBlocks(t *testing.T) {
+func TestEnsureFetchesOnlyMissingBlocks(t *testing.T) {
 	r := newFixture(t, 1<<20)
 	s := span(1, 0, 30)
 	r.addSpans(span(1, 5, 10))
@@ -315,7 +315,7 @@ func TestConcurrentUseKeepsBytesAndBounds(t *testing.T) {
 	}
 }
 
-func TestForeignNamesAreLeftAlone(t *testing.T) {
+func TestParseNameAcceptsOnlyCanonicalNames(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	good := (&cachedSpan{serial: 7, span: span(1, 8000, 192), cipher: newPieceCipher}).name()
 	for range 20000 {

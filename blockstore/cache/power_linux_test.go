@@ -7,7 +7,7 @@ import (
 	"dfs/blockstore/disk/disktest"
 )
 
-func TestSoundPiecesOutlastAPowerCut(t *testing.T) {
+func TestSyncedPiecesSurvivePowerCut(t *testing.T) {
 	r := newFixture(t, threePages)
 	s := span(1, 0, 7)
 	m := disktest.Attach(t, filepath.Dir(r.opts.Dir))

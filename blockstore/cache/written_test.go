@@ -9,7 +9,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
+func TestWrittenExtentsStayCachedUntilPinOrTimeout(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(t, 3*pageBytes)
 		ended, cancel := context.WithCancel(t.Context())
@@ -53,7 +53,7 @@ func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
 	})
 }
 
-func TestStalledDiskDelaysOneWrite(t *testing.T) {
+func TestStalledDiskDelaysOnlyOneWrite(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(t, 1<<30)
 		began := time.Now()

@@ -36,7 +36,7 @@ func newTestCipher(t testing.TB, k Key, n KeyNumber, id blockstore.ID) *ExtentCi
 }
 
 // Every span of an extent can be decrypted from the runs around it, with both ciphers.
-func TestSpans(t *testing.T) {
+func TestEverySpanDecryptsWithBothCiphers(t *testing.T) {
 	k := NewKey()
 	id := blockstore.ID{1, 2}
 	for _, n := range []KeyNumber{2, 3} {
@@ -97,7 +97,7 @@ func TestForgeriesAreRefused(t *testing.T) {
 }
 
 // The format must not change: disks have it.
-func TestFormat(t *testing.T) {
+func TestExtentCiphertextMatchesGolden(t *testing.T) {
 	sealed := make([]byte, blockstore.SealedBytes(1))
 	for n, want := range map[KeyNumber]string{2: golden2, 3: golden3} {
 		newTestCipher(t, Key{1, 2, 3}, n, blockstore.ID{4, 5, 6}).Seal(sealed, make([]byte, blockstore.Size))
@@ -113,7 +113,7 @@ const (
 )
 
 // The processor decides the cipher of new extents.
-func TestChaChaWithoutAES(t *testing.T) {
+func TestChaChaIsChosenWithoutAESHardware(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the test knows only the flags of amd64")
 	}
@@ -129,7 +129,7 @@ func TestChaChaWithoutAES(t *testing.T) {
 }
 
 // A key that the cluster gets is used for the next extent, and one that cannot be read stops writes.
-func TestRing(t *testing.T) {
+func TestKeyRingUsesNewestKeyAndReportsLoadErrors(t *testing.T) {
 	var mu sync.Mutex
 	keys := map[uint32]Key{}
 	fail := error(nil)

@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestLocalRecords(t *testing.T) {
+func TestLocalCipherRoundTripsAndRefusesForgeries(t *testing.T) {
 	l, again := NewLocalCipher(Key{1}), NewLocalCipher(Key{1})
 	if off := l.Enabled() || (*LocalCipher)(nil).Enabled(); off {
 		t.Error("records are encrypted before Begin")
@@ -57,7 +57,7 @@ func TestLocalRecords(t *testing.T) {
 }
 
 // Records in this format are stored on disks, so it must not change.
-func TestLocalFormat(t *testing.T) {
+func TestLocalCipherOpensGoldenRecord(t *testing.T) {
 	sealed, err := hex.DecodeString(goldenLocal)
 	if err != nil {
 		t.Fatal(err)

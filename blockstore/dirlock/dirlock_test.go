@@ -6,7 +6,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestOneHolder(t *testing.T) {
+func TestAcquireIsExclusiveUntilRelease(t *testing.T) {
 	dir := t.TempDir()
 	first, err := Acquire(dir)
 	if err != nil {

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestAhead appends records. All of them must be there, the file must grow seldom, only zeros may follow the records,
-// and Trim must remove those.
-func TestAhead(t *testing.T) {
+// TestPreallocWriterGrowsFileRarelyAndTrims appends records. All of them must be there, the file must grow seldom, only
+// zeros may follow the records, and Trim must remove those.
+func TestPreallocWriterGrowsFileRarelyAndTrims(t *testing.T) {
 	for _, limit := range []int64{math.MaxInt64, 300 << 10} {
 		f, err := Dir(t.TempDir()).Open("f", true)
 		if err != nil {

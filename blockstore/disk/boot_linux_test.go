@@ -9,7 +9,7 @@ import (
 )
 
 // Only an id that is never reused tells a mount from a later one.
-func TestBootNeedsUniqueMountID(t *testing.T) {
+func TestMountIDIsUnknownWithoutUniqueKernelID(t *testing.T) {
 	idFromStatx := func(mask uint32, id uint64, err error) MountID {
 		return mountIDOf("/", nil, func(_ int, _ string, _, _ int, x *unix.Statx_t) error {
 			x.Mask = mask
@@ -39,7 +39,7 @@ func TestBootNeedsUniqueMountID(t *testing.T) {
 
 // With real mounts and the reusable ids of old kernels: a pinned mount lasts, and a disk that was removed and mounted
 // again does not.
-func TestPinProvesThatAMountLasted(t *testing.T) {
+func TestPinnedMountIDChangesOnlyOnRemount(t *testing.T) {
 	dir := t.TempDir()
 	if err := unix.Mount("none", dir, "tmpfs", 0, ""); err != nil {
 		testenv.Lacks(t, testenv.Mounts, err)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestBootLastsWhileTheLockIsHeld(t *testing.T) {
+func TestMountIDIsStableWhileLockIsHeld(t *testing.T) {
 	dir := t.TempDir()
 	pin, release := pinByLock(dir)
 	was := mountIDByLock(dir, &pin)
@@ -44,7 +44,7 @@ func TestBootLastsWhileTheLockIsHeld(t *testing.T) {
 }
 
 // The supervisor pins the mount, and its daemons trust the pin.
-func TestBootIsKnownWithAPin(t *testing.T) {
+func TestMountIDIsKnownWithTrustedPin(t *testing.T) {
 	dir := t.TempDir()
 	pin, release := PinMount(dir)
 	defer release()

@@ -25,13 +25,13 @@ func createTempFile(t *testing.T) *os.File {
 	return f
 }
 
-func TestFullDiskOfWindows(t *testing.T) {
+func TestWindowsDiskFullErrorMapsToNoSpace(t *testing.T) {
 	if err := WrapError("write", &os.PathError{Err: windows.ERROR_DISK_FULL}); !errors.Is(err, fault.NoSpace) {
 		t.Errorf("%v is not a lack of space", err)
 	}
 }
 
-func TestHeldFileIsWaitedFor(t *testing.T) {
+func TestBusyFileIsRetriedUntilClosed(t *testing.T) {
 	f := createTempFile(t)
 	calls := 0
 	err := retryWhileBusy(func() error {
@@ -64,7 +64,7 @@ func TestSharedFileCanBeRemoved(t *testing.T) {
 	}
 }
 
-func TestSyncReachesTheDirectory(t *testing.T) {
+func TestDirSyncFailsOnlyForMissingDirectory(t *testing.T) {
 	dir := t.TempDir()
 	if err := Dir(dir).Sync(); err != nil {
 		t.Error(err)

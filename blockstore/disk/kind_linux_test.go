@@ -59,7 +59,7 @@ func (s *sysfsTree) addPCIDevice(path, vendor, subsystemVendor string) string {
 	return dir
 }
 
-func TestKindsInSysfs(t *testing.T) {
+func TestDiskKindIsDetectedFromSysfs(t *testing.T) {
 	root, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

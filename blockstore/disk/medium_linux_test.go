@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestSerialsInSysfs(t *testing.T) {
+func TestSerialNumbersAreReadFromSysfs(t *testing.T) {
 	root := t.TempDir()
 	for name, text := range map[string]string{
 		"sda/device/vpd_pg80":           "\x00\x80\x00\x08  WD-123 beyond the page",
@@ -60,7 +60,7 @@ func TestSerialsInSysfs(t *testing.T) {
 	}
 }
 
-func TestMediumOverSeveralStarts(t *testing.T) {
+func TestMediumIDCountsNewDevicesAcrossRestarts(t *testing.T) {
 	var known MediumID
 	for _, c := range []struct {
 		name    string

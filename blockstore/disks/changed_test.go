@@ -51,7 +51,7 @@ func (r *disksFixture) addDiskB() {
 	must(r.t, err)
 }
 
-func TestWhichDisksMayHaveChanged(t *testing.T) {
+func TestScrubIsRequestedOnlyIfDiskMayHaveChanged(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	r.putExtents()
@@ -122,7 +122,7 @@ func TestEmptyDiskNeedsNoScrub(t *testing.T) {
 	}
 }
 
-func TestRunningPeerOpensNoCopy(t *testing.T) {
+func TestCopiedDiskStaysMissingUntilAdded(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	r.putExtents()

@@ -144,7 +144,7 @@ func (r *disksFixture) moveStoreFolder(from, to string) {
 	must(r.t, os.Rename(filepath.Join(from, Folder), filepath.Join(to, Folder)))
 }
 
-func TestContract(t *testing.T) {
+func TestStoreMeetsContract(t *testing.T) {
 	t.Parallel()
 	storetest.Run(t, func(t *testing.T) blockstore.Store {
 		s, err := Open(Options{Data: t.TempDir(), First: segment.Options{Capacity: diskLimit},
@@ -156,7 +156,7 @@ func TestContract(t *testing.T) {
 	})
 }
 
-func TestMissingDiskCostsOnlyItsShare(t *testing.T) {
+func TestMissingDiskLosesOnlyItsOwnExtents(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	r.putExtents()
@@ -197,7 +197,7 @@ func TestMissingDiskCostsOnlyItsShare(t *testing.T) {
 	r.requireMissing(0)
 }
 
-func TestReturnedDiskCatchesUp(t *testing.T) {
+func TestReturnedDiskAppliesMissedDeletes(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	ctx := t.Context()
@@ -234,7 +234,7 @@ func TestReturnedDiskCatchesUp(t *testing.T) {
 	}
 }
 
-func TestSwappedClonedAndForeignDisks(t *testing.T) {
+func TestSwappedClonedAndForeignDisksAreRecognized(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	other := t.TempDir()
@@ -288,7 +288,7 @@ func TestSwappedClonedAndForeignDisks(t *testing.T) {
 	}
 }
 
-func TestRefusedDirectories(t *testing.T) {
+func TestAddRefusesUnsuitableDirectories(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	file := filepath.Join(r.diskB, "file")
@@ -325,7 +325,7 @@ func TestDisksOnOneFileSystemShareItsSpace(t *testing.T) {
 }
 
 // A failed disk returns its synced extents. A writer must notice that the others are gone.
-func TestFailedDisk(t *testing.T) {
+func TestFailedDiskStillServesSyncedExtents(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	ctx := t.Context()
@@ -360,7 +360,7 @@ func TestFailedDisk(t *testing.T) {
 	r.requireMissing(0)
 }
 
-func TestHungDiskIsLost(t *testing.T) {
+func TestHungDiskIsMarkedMissing(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	d := r.openDiskOf(r.memberAt(r.diskB))
@@ -383,7 +383,7 @@ func TestHungDiskIsLost(t *testing.T) {
 	must(t, wait())
 }
 
-func TestRemoval(t *testing.T) {
+func TestDiskRemovalMovesExtentsAcrossRestart(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	ctx := t.Context()
@@ -452,7 +452,7 @@ func TestRemovalWaitsForRottenExtent(t *testing.T) {
 }
 
 // While data moves, no read misses an extent, and no delete is undone.
-func TestRemovalUnderLoad(t *testing.T) {
+func TestRemovalHidesNoExtentAndUndoesNoDelete(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	r.putExtents()

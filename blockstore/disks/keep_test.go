@@ -14,7 +14,7 @@ import (
 )
 
 // The removal of a disk must not take another one with it.
-func TestNoDiskInsideAnother(t *testing.T) {
+func TestDiskInsideAnotherDiskIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	inner := filepath.Join(r.diskB, Folder, "inner")
@@ -35,7 +35,7 @@ func TestNoDiskInsideAnother(t *testing.T) {
 }
 
 // A returned disk does not delete an extent that is needed again, also if it is the only disk by then.
-func TestMissedDeletesAreCanceled(t *testing.T) {
+func TestMissedDeletesOfNeededExtentsAreCanceled(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	ctx := t.Context()
@@ -69,7 +69,7 @@ func TestMissedDeletesAreCanceled(t *testing.T) {
 	r.requireMissing(len(r.extents) - 2)
 }
 
-func TestDiskThatWasGivenUpDropsItsDuplicates(t *testing.T) {
+func TestAbandonedDiskDropsDuplicatesWhenAddedAgain(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	ctx := t.Context()
@@ -89,7 +89,7 @@ func TestDiskThatWasGivenUpDropsItsDuplicates(t *testing.T) {
 	r.requireMissing(0)
 }
 
-func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
+func TestBlocksRepairedDuringMoveAreKept(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	ctx := t.Context()
@@ -116,7 +116,7 @@ func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 	r.requireMissing(0)
 }
 
-func TestRemovalWithoutRoomNamesTheTrash(t *testing.T) {
+func TestRemovalWithoutRoomSuggestsEmptyingTrash(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	r.putExtents()
@@ -127,7 +127,7 @@ func TestRemovalWithoutRoomNamesTheTrash(t *testing.T) {
 	}
 }
 
-func TestDiskThatIsTakenBackKeepsItsLimit(t *testing.T) {
+func TestDiskAddedAgainKeepsItsLimit(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	r.putExtents()

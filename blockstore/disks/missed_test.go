@@ -34,7 +34,7 @@ func rotMissedDelete(t *testing.T, dir string, n int) {
 	must(t, os.WriteFile(filepath.Join(dir, missedDeletesFile), freed, 0o600))
 }
 
-func TestMissedDeletesComeInPages(t *testing.T) {
+func TestMissedDeletesAreAppliedInPages(t *testing.T) {
 	caps.Shrink(t)
 	r := newFixture(t)
 	onB, dir := r.deleteAllWithoutDiskB()
@@ -60,7 +60,7 @@ func TestMissedDeletesComeInPages(t *testing.T) {
 	r.requireMissing(len(r.extents) - 4)
 }
 
-func TestRotInMissedDeletesHidesNoneFromKeep(t *testing.T) {
+func TestCancelDropsAllMissedDeletesIfFileIsDamaged(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	onB, dir := r.deleteAllWithoutDiskB()
@@ -72,7 +72,7 @@ func TestRotInMissedDeletesHidesNoneFromKeep(t *testing.T) {
 	r.requireMissing(len(r.extents) - len(onB))
 }
 
-func TestReturningDiskDeletesLater(t *testing.T) {
+func TestReturningDiskDefersDeletesUntilReclaim(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	ctx := t.Context()
@@ -93,7 +93,7 @@ func TestReturningDiskDeletesLater(t *testing.T) {
 	r.requireMissing(2)
 }
 
-func TestLossOfADiskOutlastsARestart(t *testing.T) {
+func TestDiskFailureIsRememberedAcrossRestart(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	r.putExtents()

@@ -25,7 +25,7 @@ func newPowerCutFixture(t *testing.T) (r *disksFixture, cut func()) {
 	}
 }
 
-func TestRemovalOutlastsAPowerCut(t *testing.T) {
+func TestDiskRemovalSurvivesPowerCut(t *testing.T) {
 	r, cut := newPowerCutFixture(t)
 	must(t, r.Remove(r.diskInfo(r.diskB).ID, false))
 	r.runMoves(t.Context())
@@ -36,7 +36,7 @@ func TestRemovalOutlastsAPowerCut(t *testing.T) {
 	r.requireMissing(0)
 }
 
-func TestRescueOutlastsAPowerCut(t *testing.T) {
+func TestRescuedExtentsSurvivePowerCut(t *testing.T) {
 	r, cut := newPowerCutFixture(t)
 	r.loseDisk(r.openDiskOf(r.memberAt(r.diskB)), Failed, "a test")
 	for _, b := range r.extents {
@@ -48,7 +48,7 @@ func TestRescueOutlastsAPowerCut(t *testing.T) {
 	r.requireMissing(0)
 }
 
-func TestEachKindOfSyncOutlastsAPowerCut(t *testing.T) {
+func TestEachKindOfSyncSurvivesPowerCut(t *testing.T) {
 	r, cut := newPowerCutFixture(t)
 	cancelDeletes := func(s *Store, ctx context.Context) error {
 		return s.CancelDeletes(ctx, r.extents[len(r.extents)-1].ID)
@@ -63,7 +63,7 @@ func TestEachKindOfSyncOutlastsAPowerCut(t *testing.T) {
 }
 
 // With another stamp, the disk would pass for a clone, and all of it would be read for a new index.
-func TestIndexOutlastsAPowerCut(t *testing.T) {
+func TestIndexIsNotRebuiltAfterPowerCut(t *testing.T) {
 	r, cut := newPowerCutFixture(t)
 	r.reopen()
 	witness := filepath.Join(r.stateDir(r.memberAt(r.diskB).id), "index", "witness")
@@ -72,7 +72,7 @@ func TestIndexOutlastsAPowerCut(t *testing.T) {
 	must(t, os.Remove(witness))
 }
 
-func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
+func TestMissedDeletesSurvivePowerCut(t *testing.T) {
 	r, cut := newPowerCutFixture(t)
 	ctx := t.Context()
 	d := r.openDiskOf(r.memberAt(r.diskB))
@@ -93,7 +93,7 @@ func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
 }
 
 // A start removes the legacyCanceledFile of an old version. The deletes that this file has canceled must not come back.
-func TestExtentKeptByAnOldVersionOutlastsAPowerCut(t *testing.T) {
+func TestLegacyCanceledDeleteSurvivesPowerCut(t *testing.T) {
 	r, cut := newPowerCutFixture(t)
 	onB, dir := r.deleteAllWithoutDiskB()
 	must(t, r.memberAt(r.diskB).missedDeletes.withFile(disk.File.Sync))
@@ -106,7 +106,7 @@ func TestExtentKeptByAnOldVersionOutlastsAPowerCut(t *testing.T) {
 }
 
 // CancelDeletes cancels all missed deletes if their file is damaged.
-func TestKeepAmongDamagedDeletesOutlastsAPowerCut(t *testing.T) {
+func TestCancelAmongDamagedDeletesSurvivesPowerCut(t *testing.T) {
 	r, cut := newPowerCutFixture(t)
 	onB, dir := r.deleteAllWithoutDiskB()
 	r.reopen()
@@ -117,7 +117,7 @@ func TestKeepAmongDamagedDeletesOutlastsAPowerCut(t *testing.T) {
 	r.requireMissing(len(r.extents) - len(onB))
 }
 
-func TestChangeOfMediumOutlastsAPowerCut(t *testing.T) {
+func TestScrubRequestForNewMediumSurvivesPowerCut(t *testing.T) {
 	r, cut := newPowerCutFixture(t)
 	cut()
 	if r.MayHaveChanged() {

@@ -104,7 +104,7 @@ func TestLostSSDIsNotPreferred(t *testing.T) {
 	r.checkExtentsOnB("a failed disk", 0, 1)
 }
 
-func TestOtherKindsCountOnlyByTheSetting(t *testing.T) {
+func TestOtherDiskKindsCountAsSSDOnlyBySetting(t *testing.T) {
 	for _, kind := range []disk.Kind{disk.KindUSB, disk.KindCard, disk.KindVirtual, disk.KindMixed, disk.KindUnknown} {
 		newSSDFixture(t, kind, nil).checkExtentsOnB(string(kind), 0, 1)
 	}
@@ -119,7 +119,7 @@ func TestOtherKindsCountOnlyByTheSetting(t *testing.T) {
 	}
 }
 
-func TestSettingCoversOneFileSystem(t *testing.T) {
+func TestSSDSettingCoversOneFileSystem(t *testing.T) {
 	dir := t.TempDir()
 	covers := func(named, dir string) bool { return SSDSetting{Dirs: []string{named}}.Covers(dir) }
 	if !covers(filepath.Dir(dir), dir) || covers(dir, filepath.Dir(dir)) || covers(dir[:len(dir)-1], dir) {

@@ -2,7 +2,7 @@ package disks
 
 import "testing"
 
-func TestOnlyTheDiskOfAReadIsInUse(t *testing.T) {
+func TestReadMarksOnlyItsDiskInUse(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t)
 	ctx := t.Context()

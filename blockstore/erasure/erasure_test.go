@@ -35,7 +35,7 @@ func randomStripe(t testing.TB, data, parity, size int) (*Code, [][]byte) {
 
 // As long as no more shards are lost than there is parity, each one is rebuilt; a byte range of the others gives that
 // range.
-func TestRebuildFromAnyShards(t *testing.T) {
+func TestRebuildWorksFromAnySufficientShards(t *testing.T) {
 	for _, s := range []shardCounts{{2, 1}, {3, 2}, {4, 2}, {8, 3}} {
 		c, shards := randomStripe(t, s.data, s.parity, 3*512)
 
@@ -69,7 +69,7 @@ func TestRebuildFromAnyShards(t *testing.T) {
 }
 
 // Parity is stored on disks, so a later version of the library must compute the same.
-func TestParityIsStable(t *testing.T) {
+func TestParityMatchesGolden(t *testing.T) {
 	c, err := CodeFor(4, 2)
 	if err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func TestParityIsStable(t *testing.T) {
 	}
 }
 
-func TestInvalidShapes(t *testing.T) {
+func TestInvalidShardCountsAreRefused(t *testing.T) {
 	for _, s := range []shardCounts{{0, 1}, {2, -1}, {200, 100}} {
 		if _, err := CodeFor(s.data, s.parity); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%v: %v", s, err)

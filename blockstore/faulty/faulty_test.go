@@ -13,11 +13,11 @@ import (
 	"dfs/net/fault"
 )
 
-func TestContractWithoutRules(t *testing.T) {
+func TestStoreWithoutRulesMeetsContract(t *testing.T) {
 	storetest.Run(t, func(*testing.T) blockstore.Store { return faulty.New(mem.New()) })
 }
 
-func TestRules(t *testing.T) {
+func TestRulesFailCorruptDropAndDelayCalls(t *testing.T) {
 	ctx := context.Background()
 	inner := mem.New()
 	s := faulty.New(inner)

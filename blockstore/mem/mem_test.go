@@ -10,11 +10,11 @@ import (
 	"dfs/net/fault"
 )
 
-func TestContract(t *testing.T) {
+func TestStoreMeetsContract(t *testing.T) {
 	storetest.Run(t, func(*testing.T) blockstore.Store { return mem.New() })
 }
 
-func TestCapacity(t *testing.T) {
+func TestPutFailsAtCapacityUntilDelete(t *testing.T) {
 	ctx := context.Background()
 	s := &mem.Store{Capacity: 10 * blockstore.Size}
 	a, b := storetest.Extent(1, 8), storetest.Extent(2, 3)

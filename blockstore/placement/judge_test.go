@@ -32,7 +32,7 @@ func peerIDs(numbers ...int) (ids []cluster.PeerID) {
 	return ids
 }
 
-func TestVerdicts(t *testing.T) {
+func TestVerdictReportsCrowdedSafeAndRepairable(t *testing.T) {
 	const threeZones = "x/a x/b x/c x/d y/e y/f z/g z/h"
 	two, wide := RedundancyGoal{Copies: 2}, RedundancyGoal{Data: 4, Parity: 2}
 	for _, c := range []struct {
@@ -70,7 +70,7 @@ func TestVerdicts(t *testing.T) {
 
 // In random clusters, following FindUncrowdingMove ends with a safe verdict. Where each machine is in one zone, the
 // result is the best of all placements, and the policy finds such a one at once.
-func TestReliefEndsAtTheBestPlacement(t *testing.T) {
+func TestUncrowdingMovesReachBestPlacement(t *testing.T) {
 	for seed := range testenv.Seeds(t, 2000) {
 		r := seededRand(seed)
 		nested := seed%4 > 0
@@ -148,7 +148,7 @@ func survivableLosses(v cluster.View, g RedundancyGoal, on []cluster.PeerID) (s 
 	return s
 }
 
-func TestDrainedMembersAreNeededUntilOthersCanReplaceThem(t *testing.T) {
+func TestDrainedMemberIsNeededUntilReplaceable(t *testing.T) {
 	replicas := func(on ...int) ExtentLocation { return ExtentLocation{Data: 1, Peers: peerIDs(on...)} }
 	coded := Layout{Data: 2, Parity: 1}
 	stripe := ExtentLocation{Data: 2, Parity: 1, Peers: peerIDs(1, 2, 3)}

@@ -31,7 +31,7 @@ func TestParseLayout(t *testing.T) {
 	}
 }
 
-func TestParseLayoutRefuses(t *testing.T) {
+func TestParseLayoutRefusesInvalidText(t *testing.T) {
 	for _, text := range []string{
 		"", "copies", "copies=", "copies=0", "copies=17", "copies=-1", "copies=1,copies=2", "policy=fastest", "unit=0",
 		"unit=513", "unit=8M", "unit=4G", "unit=99999999999999999999K", "zones=x",
@@ -51,7 +51,7 @@ func TestParseLayoutRefuses(t *testing.T) {
 	}
 }
 
-func TestWithKeepsOtherSettings(t *testing.T) {
+func TestLayoutWithKeepsOtherSettings(t *testing.T) {
 	w, err := Layout{Copies: 3, Policy: LeastStored, UnitBlocks: 128, Zones: 2}.With("copies=2")
 	if want := (Layout{Copies: 2, Policy: LeastStored, UnitBlocks: 128, Zones: 2}); err != nil || w != want {
 		t.Errorf("%+v, %v", w, err)
@@ -84,7 +84,7 @@ func TestLayoutRoundTrip(t *testing.T) {
 	}
 }
 
-func TestTarget(t *testing.T) {
+func TestTargetCopies(t *testing.T) {
 	for _, c := range []struct {
 		copies        uint8
 		members, want int
@@ -123,7 +123,7 @@ func FuzzLayout(f *testing.F) {
 }
 
 // The fast check of a stored layout agrees with the one by text.
-func TestSoundIsCheckText(t *testing.T) {
+func TestIsValidAgreesWithCheckText(t *testing.T) {
 	rng := testenv.PCG(t, 5, 6)
 	small := func(n int) uint8 { return uint8(max(0, rng.IntN(n+4)-2)) }
 	names := append([]PolicyName{"", "", "best"}, PolicyNames...)

@@ -6,7 +6,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestRaisesAndFits(t *testing.T) {
+func TestLayoutIsLimitedByStoringMembers(t *testing.T) {
 	// Three near members store, of which one is dead, and a far one.
 	office := NewRedundancyChecker([]cluster.Member{
 		{ID: cluster.PeerID{1}}, {ID: cluster.PeerID{2}}, {ID: cluster.PeerID{3}, State: cluster.Dead, Zone: "cellar"},

@@ -8,7 +8,7 @@ import (
 )
 
 // Peer 1 is the writer, the emptiest and the fastest, and in maintenance.
-func TestPeerInMaintenanceGetsOnlyWhatWouldBeLessSafe(t *testing.T) {
+func TestPeerInMaintenanceIsPickedOnlyForSafety(t *testing.T) {
 	peers := func(zone string) cluster.View {
 		v := viewOf(healthyPeer(1), healthyPeer(2), healthyPeer(3))
 		v.Peers[0].InMaintenance = true

@@ -7,7 +7,7 @@ import (
 )
 
 // A member that stores nothing changes no verdict and no space, wherever it is and whatever its state.
-func TestAMemberThatStoresNothingDoesNotCount(t *testing.T) {
+func TestNoStoreMemberAffectsNoSpaceOrVerdict(t *testing.T) {
 	server := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{1}, Zone: "home", Capacity: 1 << 30}}
 	second := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{2}, Zone: "home", Capacity: 1 << 30}}
 	for _, state := range []cluster.State{cluster.Alive, cluster.Dead} {

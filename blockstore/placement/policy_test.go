@@ -39,7 +39,7 @@ func mustPick(t *testing.T, p Policy, v cluster.View, n int, avoid ...cluster.Pe
 	return got
 }
 
-func TestEachFilterHasItsReason(t *testing.T) {
+func TestPickReportsWhyPeerIsFiltered(t *testing.T) {
 	for _, c := range []struct {
 		want   string
 		change func(*cluster.Peer)
@@ -75,7 +75,7 @@ func TestEachFilterHasItsReason(t *testing.T) {
 	}
 }
 
-func TestPoliciesFollowTheirNames(t *testing.T) {
+func TestEachPolicyPicksByItsCriterion(t *testing.T) {
 	full, slow, fine := healthyPeer(1), healthyPeer(2), healthyPeer(3)
 	full.Stored = 90 * gib
 	slow.Latency = 100 * time.Millisecond
@@ -98,7 +98,7 @@ func TestPoliciesFollowTheirNames(t *testing.T) {
 	}
 }
 
-func TestDistinctHostsBeforeScore(t *testing.T) {
+func TestPickPrefersDistinctHostsOverScore(t *testing.T) {
 	a, b, c := healthyPeer(1), healthyPeer(2), healthyPeer(3)
 	b.Host = a.Host
 	c.Stored = 90 * gib
@@ -123,7 +123,7 @@ func TestOneMachineStillGetsItsCopies(t *testing.T) {
 	}
 }
 
-func TestZones(t *testing.T) {
+func TestPickSpreadsOverRequestedZones(t *testing.T) {
 	var peers []cluster.Peer
 	for i := range 6 {
 		p := healthyPeer(i + 1)
@@ -154,7 +154,7 @@ func TestZones(t *testing.T) {
 	}
 }
 
-func TestAliveBeforeSuspect(t *testing.T) {
+func TestPickPrefersAlivePeersOverSuspect(t *testing.T) {
 	a, b, c := healthyPeer(1), healthyPeer(2), healthyPeer(3)
 	a.Seen = cluster.Suspect
 	if got := mustPick(t, PolicyFor(LocalFirst, seededRand(1)), viewOf(b, c, a), 3); !slices.Contains(got, a.ID) {
@@ -167,7 +167,7 @@ func TestAliveBeforeSuspect(t *testing.T) {
 	}
 }
 
-func TestRelayedPeersOnlyForAnotherHost(t *testing.T) {
+func TestRelayedPeerIsPickedOnlyForAnotherHost(t *testing.T) {
 	a, b, c := healthyPeer(1), healthyPeer(2), healthyPeer(3)
 	a.Relayed = true
 	b.Stored = 90 * gib
@@ -186,7 +186,7 @@ func TestRelayedPeersOnlyForAnotherHost(t *testing.T) {
 	}
 }
 
-func TestHaveCountsAsUsed(t *testing.T) {
+func TestPickAvoidsHostsOfExistingCopies(t *testing.T) {
 	a, b, c := healthyPeer(1), healthyPeer(2), healthyPeer(3)
 	b.Host = a.Host
 	c.Stored = 90 * gib
@@ -197,9 +197,9 @@ func TestHaveCountsAsUsed(t *testing.T) {
 	}
 }
 
-// TestPickProperties checks random views: Pick never returns a filtered peer, one peer twice or more than n, and
-// returns as many as there are. The same seed gives the same choice, and the explanation agrees with it.
-func TestPickProperties(t *testing.T) {
+// TestPickKeepsInvariantsInRandomViews checks random views: Pick never returns a filtered peer, one peer twice or more
+// than n, and returns as many as there are. The same seed gives the same choice, and the explanation agrees with it.
+func TestPickKeepsInvariantsInRandomViews(t *testing.T) {
 	for seed := range testenv.Seeds(t, 500) {
 		r := seededRand(seed)
 		var peers []cluster.Peer
@@ -247,8 +247,8 @@ func TestPickProperties(t *testing.T) {
 	}
 }
 
-// TestSharesEvenOut places 1,000 extents of 4 MiB on 5 peers of unequal capacity.
-func TestSharesEvenOut(t *testing.T) {
+// TestBalancedEvensOutUsedShares places 1,000 extents of 4 MiB on 5 peers of unequal capacity.
+func TestBalancedEvensOutUsedShares(t *testing.T) {
 	var peers []cluster.Peer
 	for i := range 5 {
 		p := healthyPeer(i + 1)
@@ -297,7 +297,7 @@ func TestLeastStoredCountsBytes(t *testing.T) {
 }
 
 // Reports do not change while 100 extents are sent, so bytes in flight must count.
-func TestWritersAtOnceSpread(t *testing.T) {
+func TestBytesInFlightSpreadConcurrentWrites(t *testing.T) {
 	for _, name := range []PolicyName{LeastStored, Balanced, LowestLatency} {
 		fast := healthyPeer(1)
 		fast.Latency = 900 * time.Microsecond
@@ -317,7 +317,7 @@ func TestWritersAtOnceSpread(t *testing.T) {
 
 // One of two copies of a new extent is on this peer, even with much in flight, until this peer is a tenth fuller than
 // the others. Later copies, such as those of repair, need not be here.
-func TestLocalCopyUntilPeerIsFuller(t *testing.T) {
+func TestBalancedKeepsLocalCopyUntilPeerIsFuller(t *testing.T) {
 	countLocalCopies := func(p Policy, stored int64, inFlight int64) (n int) {
 		self := healthyPeer(1)
 		self.Stored = stored

@@ -8,7 +8,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestDf(t *testing.T) {
+func TestDriveSpaceFollowsCopiesAndPeerStates(t *testing.T) {
 	peer := func(capacity, stored int64, change ...func(*cluster.Peer)) cluster.Peer {
 		p := cluster.Peer{Member: cluster.Member{Capacity: capacity}, Stored: stored}
 		for _, f := range change {
@@ -59,7 +59,7 @@ func TestDf(t *testing.T) {
 
 // With parity, df counts stripes as long as the peers have room for them, and replicas otherwise. It offers only
 // the room for replicas, because all data begins so.
-func TestDfCountsStripes(t *testing.T) {
+func TestDriveSpaceCountsStripesWhileTheyFit(t *testing.T) {
 	peers := func(rooms ...int64) (list []cluster.Peer) {
 		for _, room := range rooms {
 			list = append(list, cluster.Peer{Member: cluster.Member{Capacity: 30 + room}, Stored: 30})
@@ -88,7 +88,7 @@ func TestDfCountsStripes(t *testing.T) {
 }
 
 // The reference implementation places items one by one in the largest rooms.
-func TestFitting(t *testing.T) {
+func TestBytesThatFitMatchesGreedyPlacement(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
 		rooms := make([]int64, 1+r.IntN(5))

@@ -116,7 +116,7 @@ func TestBatchReadsBadAndMissingBlocksFromOtherHolders(t *testing.T) {
 	}
 }
 
-func TestBatchDoesNotBelieveForgedSums(t *testing.T) {
+func TestBatchRejectsReplicaWithForgedSums(t *testing.T) {
 	r := newBatchFixture(t, 1, 0, 1)
 	forged := make([]byte, blockstore.SealedBytes(1))
 	r.stores[0].Lose(r.extentID(3))
@@ -151,7 +151,7 @@ func TestBatchTakesTheFirstOfTwoAnswers(t *testing.T) {
 	}
 }
 
-func TestBatchLeavesOutASilentPeer(t *testing.T) {
+func TestBatchSkipsSilentPeer(t *testing.T) {
 	r := newBatchFixture(t, 1, 1, 2)
 	r.reads[9].Location.Peers = r.ids[1:2]
 	r.silent.Store(true)

@@ -122,7 +122,7 @@ func (e peerEndpoint) Call(ctx context.Context, id cluster.PeerID, req, reply wi
 	return reply.Decode(answer.Append(nil))
 }
 
-func TestChain(t *testing.T) {
+func TestChainedWriteFallsBackToDirectPuts(t *testing.T) {
 	broken := failOp("call", fault.Unreachable)
 	all := []int{1, 2, 3}
 	for name, c := range map[string]struct {
@@ -203,7 +203,7 @@ func TestRestartAfterForwardedPutIsNoticed(t *testing.T) {
 	})
 }
 
-func TestLateRouteRests(t *testing.T) {
+func TestRepeatedlyLateRouteBacksOff(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := newChainFixture(3)
 		m.setRouteHook(1, 2, delayOp("call", 50*time.Millisecond))

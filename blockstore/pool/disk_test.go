@@ -16,11 +16,11 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestDisksFailUnderOneOfThree fails each disk call of one peer's store in turn, once or from then on: with I/O
-// errors, a full disk, short writes and syncs that lose bytes. Writes and syncs must succeed through the other peers.
-// Synced extents must be readable, even after that peer's process was killed too. In the short tier, the kinds
+// TestWritesSurviveDiskFaultsOnOneOfThreePeers fails each disk call of one peer's store in turn, once or from then on:
+// with I/O errors, a full disk, short writes and syncs that lose bytes. Writes and syncs must succeed through the other
+// peers. Synced extents must be readable, even after that peer's process was killed too. In the short tier, the kinds
 // of faults take turns.
-func TestDisksFailUnderOneOfThree(t *testing.T) {
+func TestWritesSurviveDiskFaultsOnOneOfThreePeers(t *testing.T) {
 	first := int64(0)
 	stride := testenv.ByTier[int64](4, 1, 1)
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {

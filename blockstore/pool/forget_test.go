@@ -15,7 +15,7 @@ import (
 )
 
 // An orphaned extent is deleted within two minutes, with one lookup in the maps for all. One that a map names stays.
-func TestWastedExtentsAreDeleted(t *testing.T) {
+func TestOrphanedExtentsAreDeleted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var kept blockstore.ID
 		asked := 0
@@ -52,7 +52,7 @@ func TestWastedExtentsAreDeleted(t *testing.T) {
 
 // A write fails at one peer and is committed on another. Repair then puts the same extent at that first peer. The
 // pool must not delete it there, because it is a replica now. Once no map names the extent, the pool deletes it.
-func TestStrayThatBecameReplicaIsKept(t *testing.T) {
+func TestOrphanThatBecameReplicaIsKept(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var mu sync.Mutex
 		named := true

@@ -16,7 +16,7 @@ import (
 
 // Each letter is a peer: it has room (r), reports that it is full (f), refuses although it reports room (x), is away
 // (a), does not answer (s), or has a failed disk (d). Capitals are in a second zone.
-func TestStrictWriteOnFullPeers(t *testing.T) {
+func TestStrictWriteFailsIfFullPeersPreventCopies(t *testing.T) {
 	for _, c := range []struct {
 		peers  string
 		w      placement.Layout
@@ -73,7 +73,7 @@ func TestStrictWriteOnFullPeers(t *testing.T) {
 }
 
 // Bytes that a report already contains still count as in flight for a moment. That does not make the drive full.
-func TestBytesCountedTwiceRefuseNoWrite(t *testing.T) {
+func TestDoubleCountedBytesDoNotRefuseWrite(t *testing.T) {
 	r := newFixture(2, 1)
 	r.peers[1].Capacity = 20 * blockstore.Size
 	for range 2 {

@@ -9,7 +9,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestNoHedgeOnFullLink(t *testing.T) {
+func TestReadIsNotHedgedOnSaturatedLink(t *testing.T) {
 	for name, c := range map[string]struct {
 		own, all float64 // MB/s while the get is late; the link has carried 100
 		gets     int

@@ -28,7 +28,7 @@ func newKeyRing(generations uint32) KeySource {
 
 // Stores and repair see only ciphertext. A replica that somebody has changed together with its sums is not believed,
 // and extents of an earlier key stay readable.
-func TestEncrypted(t *testing.T) {
+func TestEncryptionHidesDataAndRejectsForgedReplica(t *testing.T) {
 	stores := map[cluster.PeerID]*mem.Store{}
 	keys := map[uint32]crypt.Key{1: {1}}
 	both := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
@@ -90,7 +90,7 @@ func TestEncrypted(t *testing.T) {
 }
 
 // Every extent gets a buffer of its length.
-func TestBuffers(t *testing.T) {
+func TestBorrowedBufferHasExactLength(t *testing.T) {
 	for blocks := uint32(1); blocks <= blockstore.MaxBlocks; blocks += 7 {
 		n := blockstore.SealedBytes(blocks)
 		b, release := borrowBuffer(n)
@@ -104,9 +104,9 @@ func TestBuffers(t *testing.T) {
 	}
 }
 
-// TestOverRealStores writes, loses replicas, reads random spans and repairs, over stores that pass the contract
-// suite.
-func TestOverRealStores(t *testing.T) {
+// TestReadAndCopySurviveLostReplica writes, loses replicas, reads random spans and repairs, over stores that pass the
+// contract suite.
+func TestReadAndCopySurviveLostReplica(t *testing.T) {
 	for seed := range testenv.Seeds(t, 20) {
 		rng := rand.New(rand.NewPCG(seed, 4))
 		stores := map[cluster.PeerID]*mem.Store{}
@@ -166,9 +166,9 @@ func TestOverRealStores(t *testing.T) {
 	}
 }
 
-// TestRotInDifferentPlaces reads an extent of which every replica has rotten blocks, but every block is good in some
-// replica.
-func TestRotInDifferentPlaces(t *testing.T) {
+// TestReadCombinesGoodBlocksOfRottenReplicas reads an extent of which every replica has rotten blocks, but every block
+// is good in some replica.
+func TestReadCombinesGoodBlocksOfRottenReplicas(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { checkReadOfRottenReplicas(t, 0) })
 	t.Run("encrypted", func(t *testing.T) { checkReadOfRottenReplicas(t, 1) })
 }

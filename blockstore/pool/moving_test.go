@@ -27,7 +27,7 @@ func delayWithProgress(d time.Duration) func(context.Context, string) error {
 }
 
 // The writer's own link is thin, so all peers are slow. No request is given up or repeated.
-func TestMovingRequestsHaveNoTimeLimit(t *testing.T) {
+func TestRequestsWithProgressHaveNoTimeLimit(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(4, 1, func(opts *Options) { opts.Answers = func(cluster.PeerID) bool { return true } })
 		r.peers[0].NoStore = true
@@ -85,7 +85,7 @@ func TestMuchSlowerPeerIsBypassed(t *testing.T) {
 
 // Large puts to the only peers with room succeed however thin the link is, also behind each other. If nothing moves,
 // they end.
-func TestPutsOverThinLink(t *testing.T) {
+func TestPutsOverSlowLinkFailOnlyWithoutProgress(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(3, 1)
 		r.stores[0].setHook(failOp("put", fault.NoSpace))
@@ -127,7 +127,7 @@ func TestPutsOverThinLink(t *testing.T) {
 	})
 }
 
-func TestBypassedRelayComesBeforeThePeerBehindIt(t *testing.T) {
+func TestBypassedRelayIsPreferredToRelayedPeer(t *testing.T) {
 	var r *poolFixture
 	r = newFixture(3, 1, func(opts *Options) { opts.Relayed = func(id cluster.PeerID) bool { return id == r.ids[2] } })
 	r.peers[1].Stored = 1 << 29

@@ -52,7 +52,7 @@ func TestReadPrefersTheLocalReplica(t *testing.T) {
 	}
 }
 
-func TestReadFailsOver(t *testing.T) {
+func TestReadFailsOverAndReportsBadReplicas(t *testing.T) {
 	for _, kind := range []fault.Kind{fault.Unreachable, fault.Corrupt, fault.NotExist, fault.Timeout} {
 		r := newFixture(3, 1)
 		x, data := putExtentOn(t, r, 0, 1, 2)
@@ -71,7 +71,7 @@ func TestReadFailsOver(t *testing.T) {
 	}
 }
 
-func TestReadVerdict(t *testing.T) {
+func TestFailedReadDistinguishesDamagedFromUnreachable(t *testing.T) {
 	for _, c := range []struct{ a, b, want fault.Kind }{
 		{fault.NotExist, fault.Corrupt, fault.Damaged},
 		{fault.NotExist, fault.Unreachable, fault.Unreachable},
@@ -102,9 +102,9 @@ func TestReadVerdict(t *testing.T) {
 	}
 }
 
-// TestHedge: a replica that does not answer delays a read by 50 ms, not by its deadline, and is asked last from then
-// on.
-func TestHedge(t *testing.T) {
+// TestHungReplicaIsHedgedAndThenAskedLast: a replica that does not answer delays a read by 50 ms, not by its deadline,
+// and is asked last from then on.
+func TestHungReplicaIsHedgedAndThenAskedLast(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(3, 1)
 		x, data := putExtentOn(t, r, 1, 2)
@@ -126,9 +126,9 @@ func TestHedge(t *testing.T) {
 	})
 }
 
-// TestSlowIsNotDead: where answers usually take long, no second request is sent. Of two slow answers the first is
-// used.
-func TestSlowIsNotDead(t *testing.T) {
+// TestUsuallySlowReplicaIsNotHedged: where answers usually take long, no second request is sent. Of two slow answers
+// the first is used.
+func TestUsuallySlowReplicaIsNotHedged(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(3, 1)
 		x, data := putExtentOn(t, r, 1, 2)
@@ -152,7 +152,7 @@ func TestSlowIsNotDead(t *testing.T) {
 	})
 }
 
-func TestAllHang(t *testing.T) {
+func TestReadFailsInTimeIfAllReplicasHang(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(3, 1)
 		x, _ := putExtentOn(t, r, 1, 2)
@@ -173,7 +173,7 @@ func TestAllHang(t *testing.T) {
 	})
 }
 
-func TestCopy(t *testing.T) {
+func TestCopyIsIdempotentAndRefusesDamagedSource(t *testing.T) {
 	r := newFixture(3, 1)
 	x, data := putExtentOn(t, r, 1)
 	note := blockstore.ExtentOwner{Ino: 3}
@@ -200,7 +200,7 @@ func TestCopy(t *testing.T) {
 }
 
 // The receiver reads a large copy by itself and syncs it. If it cannot, the bytes pass through the caller.
-func TestTheReceiverPullsALargeCopy(t *testing.T) {
+func TestLargeCopyIsPulledByReceiver(t *testing.T) {
 	for _, answer := range []error{nil, fault.Unsupported, fault.Unreachable, fault.NoSpace} {
 		r := newFixture(3, 1)
 		data := randomBlocks(pullBytesMin/blockstore.Size, 1)
@@ -238,9 +238,9 @@ func TestTheReceiverPullsALargeCopy(t *testing.T) {
 	}
 }
 
-// TestSyncIsShared: callers that arrive during a sync share the next one. A sync that began before a call never
-// serves it.
-func TestSyncIsShared(t *testing.T) {
+// TestConcurrentSyncsShareOneRequest: callers that arrive during a sync share the next one. A sync that began before a
+// call never serves it.
+func TestConcurrentSyncsShareOneRequest(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(2, 1)
 		var mu sync.Mutex

@@ -63,7 +63,7 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 }
 
 // The silence of a peer behind a full link costs no copy. A spare takes over at once, or else the write waits.
-func TestSilenceOfAFullLinkCostsNoCopy(t *testing.T) {
+func TestSilentPeerOnLoadedLinkDoesNotDegradeWrite(t *testing.T) {
 	for peers, want := range map[int]time.Duration{2: 3 * time.Second, 3: silentFirstCheck} {
 		clocktest.Run(t, func(t *testing.T) {
 			r := newFixture(peers, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
@@ -112,7 +112,7 @@ func TestSyncDoesNotWaitForSilentPeer(t *testing.T) {
 
 // A peer that the view regards as dead but that answers gets its copy: the partition is over, and the view is
 // outdated.
-func TestAnsweringPeerIsNotDead(t *testing.T) {
+func TestAnsweringPeerGetsCopyThoughMarkedDead(t *testing.T) {
 	for _, answers := range []bool{false, true} {
 		r := newFixture(2, 1, func(opts *Options) { opts.Answers = func(cluster.PeerID) bool { return answers } })
 		r.peers[1].Seen = cluster.Dead
@@ -157,7 +157,7 @@ func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
 	})
 }
 
-func TestSyncAnsweringWaitsOnlyForALastHolder(t *testing.T) {
+func TestSyncResponsivePeersWaitsOnlyForLastHolder(t *testing.T) {
 	for first, missed := range []int{1, 0} {
 		clocktest.Run(t, func(t *testing.T) {
 			r := newFixture(2, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })

@@ -65,7 +65,7 @@ func TestWriteWaitsForSlowPeers(t *testing.T) {
 
 // A get that hangs may last for minutes while its peer answers pings. So if the read has no room for a second buffer
 // at first, it must ask the next replica as soon as there is room.
-func TestHedgeWaitsForRoom(t *testing.T) {
+func TestHedgeStartsOnceMemoryIsAvailable(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(3, 1)
 		r.opts.Answers = func(cluster.PeerID) bool { return true }

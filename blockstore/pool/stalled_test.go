@@ -11,7 +11,7 @@ import (
 )
 
 // The disk of peer 1 stalls for three seconds. A sync waits for it only if no other peer has the bytes.
-func TestSyncWaitsForAStalledDiskOnlyIfItMust(t *testing.T) {
+func TestSyncWaitsForStalledDiskOnlyWithoutOtherCopy(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const stall = 3 * time.Second
 		r := newFixture(2, 1)

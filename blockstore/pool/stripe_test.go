@@ -84,7 +84,7 @@ func TestStripeIsReadWithoutLostPeers(t *testing.T) {
 	}
 }
 
-func TestLostStripe(t *testing.T) {
+func TestFailedStripeReadReportsDamagedOrUnreachable(t *testing.T) {
 	wants := map[fault.Kind]fault.Kind{fault.NotExist: fault.Damaged, fault.Unreachable: fault.Unreachable}
 	for kind, want := range wants {
 		r := newFixture(3, 3)
@@ -132,7 +132,7 @@ func TestStripeDoesNotWaitForSilentPeer(t *testing.T) {
 }
 
 // Shards that are rotten in different places still give all blocks.
-func TestRotInSeveralShards(t *testing.T) {
+func TestStripeIsReadDespiteRotInEveryShard(t *testing.T) {
 	r := newFixture(3, 3)
 	s, l, data := r.writeRandomStripe(t, twoPlusOneLayout, 8)
 	rot := map[cluster.PeerID]uint32{s.Peers[0]: 1, s.Peers[1]: 5, s.Peers[2]: 7}
@@ -185,7 +185,7 @@ func TestCopyRebuildsShard(t *testing.T) {
 	}
 }
 
-func TestStripesNeedTheirPeers(t *testing.T) {
+func TestWriteStripeFailsWithoutEnoughWorkingPeers(t *testing.T) {
 	r := newFixture(2, 3)
 	if _, err := r.WriteStripe(t.Context(), randomBlocks(4, 1), blockstore.ExtentOwner{},
 		twoPlusOneLayout); !errors.Is(err, fault.NoSpace) {
@@ -216,7 +216,7 @@ func TestStripesNeedTheirPeers(t *testing.T) {
 
 // If there are just enough peers for a stripe and one of them fails, there may be room again later. A caller that is
 // told that the disks are full would not try again.
-func TestABusyPeerIsNotAFullOne(t *testing.T) {
+func TestStripeTimeoutIsNotReportedAsNoSpace(t *testing.T) {
 	for put, want := range map[fault.Kind]fault.Kind{fault.Timeout: fault.Unreachable, fault.NoSpace: fault.NoSpace} {
 		r := newFixture(3, 3)
 		r.stores[1].setHook(failOp("put", put))

@@ -50,7 +50,7 @@ func TestWriteCutsExtentsAtUnit(t *testing.T) {
 }
 
 // WriteAll sends several buffers to each peer in one request. Each buffer gets extents of its own.
-func TestWriteAll(t *testing.T) {
+func TestWriteAllSendsOneRequestToEachPeer(t *testing.T) {
 	r := newFixture(3, 1)
 	var data [][]byte
 	var notes []blockstore.ExtentOwner
@@ -86,7 +86,7 @@ func TestWriteAll(t *testing.T) {
 	}
 }
 
-func TestWriteRefuses(t *testing.T) {
+func TestWriteRefusesEmptyOrUnalignedData(t *testing.T) {
 	r := newFixture(1, 1)
 	for n, kind := range map[int]fault.Kind{0: fault.Invalid, 511: fault.Invalid, 513: fault.Invalid} {
 		_, err := r.Write(t.Context(), make([]byte, n), blockstore.ExtentOwner{}, placement.Layout{})
@@ -105,7 +105,7 @@ func TestDataForStripeIsReplicatedFirst(t *testing.T) {
 	}
 }
 
-func TestOnePeerIsEnough(t *testing.T) {
+func TestWriteSucceedsInClusterOfOnePeer(t *testing.T) {
 	r := newFixture(1, 1)
 	x, err := r.Write(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 	if err != nil || x[0].Degraded {
@@ -150,7 +150,7 @@ func TestFarWriterReplacesAFailedPeer(t *testing.T) {
 	}
 }
 
-func TestDegradedWithoutOtherPeers(t *testing.T) {
+func TestWriteIsDegradedWithoutSparePeer(t *testing.T) {
 	r := newFixture(2, 1)
 	r.stores[1].setHook(failOp("put", fault.NoSpace))
 	x, err := r.Write(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
@@ -159,7 +159,7 @@ func TestDegradedWithoutOtherPeers(t *testing.T) {
 	}
 }
 
-func TestWriteFailsByKind(t *testing.T) {
+func TestFailedWriteReportsKindOfPeerErrors(t *testing.T) {
 	for _, c := range []struct{ each, want fault.Kind }{
 		{fault.NoSpace, fault.NoSpace}, {fault.Unreachable, fault.Unreachable}, {fault.ReadOnly, fault.Unreachable},
 		{fault.Exist, fault.Exist},
@@ -202,9 +202,9 @@ func TestWriteRetriesFailedPeer(t *testing.T) {
 	}
 }
 
-// TestStraggler: a peer that does not answer in time is replaced and not listed. If it has stored the extent after
-// all, the pool deletes it there.
-func TestStraggler(t *testing.T) {
+// TestLatePutIsNotListedAndIsDeleted: a peer that does not answer in time is replaced and not listed. If it has stored
+// the extent after all, the pool deletes it there.
+func TestLatePutIsNotListedAndIsDeleted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(3, 1)
 		var late sync.WaitGroup
@@ -258,7 +258,7 @@ func TestStraggler(t *testing.T) {
 	})
 }
 
-func TestForgottenExtentsAreDeleted(t *testing.T) {
+func TestDeleteLaterRetriesUntilExtentIsGone(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(2, 1, func(opts *Options) { opts.Tries = 1 })
 		r.peers[1].State = cluster.Draining
@@ -289,7 +289,7 @@ func TestForgottenExtentsAreDeleted(t *testing.T) {
 	})
 }
 
-func TestCanceledWrite(t *testing.T) {
+func TestCallerDeadlineDoesNotCountAsPeerError(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(2, 1)
 		r.stores[0].setHook(hangOp("put"))
@@ -306,8 +306,8 @@ func TestCanceledWrite(t *testing.T) {
 	})
 }
 
-// TestBytesAreBounded: writes beyond the limit wait for earlier ones.
-func TestBytesAreBounded(t *testing.T) {
+// TestWritesBeyondMemoryLimitWait: writes beyond the limit wait for earlier ones.
+func TestWritesBeyondMemoryLimitWait(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(1, 1, func(opts *Options) { opts.Bytes = 10 * blockstore.Size })
 		r.stores[0].setHook(delayOp("put", 100*time.Millisecond))
@@ -334,8 +334,8 @@ func TestBytesAreBounded(t *testing.T) {
 	})
 }
 
-// TestWritersAtOnceUseAllPeers: 40 writers use all peers evenly, though no report arrives meanwhile.
-func TestWritersAtOnceUseAllPeers(t *testing.T) {
+// TestConcurrentWritersSpreadOverAllPeers: 40 writers use all peers evenly, though no report arrives meanwhile.
+func TestConcurrentWritersSpreadOverAllPeers(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(4, 1)
 		for _, s := range r.stores {
@@ -362,7 +362,7 @@ func TestWritersAtOnceUseAllPeers(t *testing.T) {
 	})
 }
 
-func TestInFlightUntilReported(t *testing.T) {
+func TestBytesStayInFlightUntilReportOrTimeout(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(1, 1)
 		inFlight := func() int64 { return r.Stats(r.ids[0]).InFlight }
@@ -392,9 +392,10 @@ func TestInFlightUntilReported(t *testing.T) {
 	})
 }
 
-// TestWriteProperties: peers fail at random. Extents of a successful write are complete on every listed peer, and on
-// as many distinct peers as requested unless degraded. Every extent that a failed write left is queued for deletion.
-func TestWriteProperties(t *testing.T) {
+// TestWriteKeepsInvariantsUnderRandomFailures: peers fail at random. Extents of a successful write are complete on
+// every listed peer, and on as many distinct peers as requested unless degraded. Every extent that a failed write left
+// is queued for deletion.
+func TestWriteKeepsInvariantsUnderRandomFailures(t *testing.T) {
 	for seed := range testenv.Seeds(t, 200) {
 		r := newFixture(1+int(seed%5), seed)
 		rng := rand.New(rand.NewPCG(seed, 9))

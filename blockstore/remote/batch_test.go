@@ -13,7 +13,7 @@ import (
 	"dfs/net/wire"
 )
 
-func TestBatchIsOneRequestAndTellsRotFromLoss(t *testing.T) {
+func TestBatchIsOneRequestAndDistinguishesRotFromLoss(t *testing.T) {
 	store := mem.New()
 	var spans []blockstore.StoredSpan
 	for i := range uint64(300) {

@@ -42,7 +42,7 @@ func TestMemoryOfTransfersIsBoundedAndFreed(t *testing.T) {
 	})
 }
 
-func TestPartsOfAnotherPeerDoNotCount(t *testing.T) {
+func TestChainIgnoresPartsFromAnotherPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		c := newSingleHolderChain(WithChains(Handler(mem.New()), nil, nil), 3)
 		if err := errors.Join(c.Feed(t.Context(), 0), c.Put(t.Context(), 0, false)); !errors.Is(err, fault.Timeout) {
@@ -51,7 +51,7 @@ func TestPartsOfAnotherPeerDoNotCount(t *testing.T) {
 	})
 }
 
-func TestBadRequestsOfChains(t *testing.T) {
+func TestInvalidOrForbiddenChainRequestsAreRefused(t *testing.T) {
 	h := WithChains(Handler(mem.New()), nil, nil)
 	call := func(m wireMessage) error {
 		return concurrentCaller{h}.Call(context.Background(), cluster.PeerID{2}, m, &emptyReply{})

@@ -76,20 +76,20 @@ func (c callerFunc) Call(ctx context.Context, _ cluster.PeerID, req, reply wire.
 	return c(ctx, req, reply)
 }
 
-func TestContract(t *testing.T) {
+func TestStoreMeetsContract(t *testing.T) {
 	storetest.Run(t, func(*testing.T) blockstore.Store {
 		return New(concurrentCaller{Handler(mem.New())}, cluster.PeerID{2}, Options{})
 	})
 }
 
-func TestContractOverAPlainStore(t *testing.T) {
+func TestStoreWithoutOptionalInterfacesMeetsContract(t *testing.T) {
 	storetest.Run(t, func(*testing.T) blockstore.Store {
 		return plainStore{New(concurrentCaller{Handler(plainStore{mem.New()})}, cluster.PeerID{2}, Options{})}
 	})
 }
 
 // Small extents share requests: one request holds 8,192 extents of one block.
-func TestRequests(t *testing.T) {
+func TestSmallExtentsShareRequests(t *testing.T) {
 	l := &loopbackCaller{handler: Handler(mem.New())}
 	s := New(l, cluster.PeerID{2}, Options{})
 	data := make([]byte, blockstore.Size)
@@ -122,7 +122,7 @@ func TestRequests(t *testing.T) {
 
 // The caller's deadline holds: a request that waits behind other bytes on a slow network needs more time than one
 // alone.
-func TestCallerSetsDeadline(t *testing.T) {
+func TestRequestsKeepCallerDeadline(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
 	want, _ := ctx.Deadline()
@@ -144,7 +144,7 @@ func TestCallerSetsDeadline(t *testing.T) {
 }
 
 // The reader finds damage by the remote disk and by the network.
-func TestReaderVerifies(t *testing.T) {
+func TestGetDetectsDiskAndNetworkCorruption(t *testing.T) {
 	ctx := context.Background()
 	store := mem.New()
 	l := &loopbackCaller{handler: Handler(store)}
@@ -168,7 +168,7 @@ func TestReaderVerifies(t *testing.T) {
 	}
 }
 
-func TestErrorKindsTravel(t *testing.T) {
+func TestRemoteErrorsKeepTheirKind(t *testing.T) {
 	ctx := context.Background()
 	b := storetest.Extent(1, 1)
 	for _, k := range []fault.Kind{fault.NoSpace, fault.ReadOnly, fault.Exist} {
@@ -200,7 +200,7 @@ func TestSyncsReachTheStore(t *testing.T) {
 }
 
 // Answers that are too long, too short or of other blocks are refused.
-func TestLyingPeer(t *testing.T) {
+func TestReplyOfWrongLengthIsRefused(t *testing.T) {
 	ctx := context.Background()
 	data := make([]byte, 3*blockstore.Size)
 	for name, m := range map[string]*blocksReply{

@@ -76,7 +76,7 @@ func TestBatchReadsNeighboursAtOnce(t *testing.T) {
 	}
 }
 
-func TestPutOfManyFindsATakenIDInTheIndex(t *testing.T) {
+func TestBatchPutRefusesIDThatIsInIndex(t *testing.T) {
 	dir := t.TempDir()
 	extents := smallExtents(rand.New(rand.NewPCG(1, 1)), 90)
 	s := openStore(t, dir, Options{})
@@ -117,7 +117,7 @@ func (r watchedReader) Scan(prefix, from []byte, fn func(key, value []byte) bool
 	return r.Reader.Scan(prefix, from, fn)
 }
 
-func TestWalkOverNeighboursScansTheIndexAndSeesDeletes(t *testing.T) {
+func TestSequentialGetsScanIndexAndSeeDeletes(t *testing.T) {
 	for _, flushDuringScan := range []bool{false, true} {
 		index := &watchedIndex{Store: mem.New(), afterScan: func() {}}
 		s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: index})

@@ -24,7 +24,7 @@ import (
 )
 
 // Writers, readers and deleters work while one segment after another is compacted. No live extent is ever missing.
-func TestCompactionUnderLoad(t *testing.T) {
+func TestCompactionUnderLoadHidesNoLiveExtent(t *testing.T) {
 	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 64 << 10})
 	stop := make(chan struct{})
 	var compactions int
@@ -137,7 +137,7 @@ func TestCompactionFreesSpace(t *testing.T) {
 }
 
 // A rotten block is still detected as rotten after compaction, and its neighbours are intact.
-func TestCompactionKeepsRot(t *testing.T) {
+func TestRottenBlockStaysDetectableAfterCompaction(t *testing.T) {
 	d := disktest.NewMemory()
 	var reported []blockstore.ID
 	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10,
@@ -338,7 +338,7 @@ func TestUnreadableSegmentIsTriedOnce(t *testing.T) {
 }
 
 // Run syncs and compacts only when its clock ticks, and ends with its context.
-func TestRun(t *testing.T) {
+func TestRunSyncsAndCompactsOnTicks(t *testing.T) {
 	tick := make(chan time.Time)
 	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 8 << 10,
 		After: func(time.Duration) <-chan time.Time { return tick }})
@@ -360,7 +360,7 @@ func TestRun(t *testing.T) {
 }
 
 // A quarter of the bytes is dead, as after a conversion to stripes. Only a store at rest frees them.
-func TestStoreAtRestIsCompacted(t *testing.T) {
+func TestIdleStoreIsCompactedFurtherThanBusyOne(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 1 << 20})
 		run, cancel := context.WithCancel(ctx)
@@ -413,7 +413,7 @@ func TestSingleBlocksAreNotCompactedInAFullStore(t *testing.T) {
 }
 
 // Concurrent syncs share disk syncs.
-func TestGroupCommit(t *testing.T) {
+func TestConcurrentSyncsShareDiskSyncs(t *testing.T) {
 	entered, release := make(chan struct{}, 100), make(chan struct{})
 	var on atomic.Bool
 	gate := disktest.Faulty(disktest.NewMemory(), func(op disktest.Op, _ string) error {

@@ -19,7 +19,8 @@ import (
 	"dfs/net/testenv"
 )
 
-var historyRounds = flag.Int("segment.rounds", testenv.ByTier(12, 60, 600), "random histories in TestPowerCut")
+var historyRounds = flag.Int("segment.rounds", testenv.ByTier(12, 60, 600),
+	"random histories in TestPowerCutKeepsSyncedPutsAndDeletes")
 
 // allVersionsIndex is an index that keeps all versions, because a power cut may take it back to any of them.
 type allVersionsIndex struct{ *mem.Store }
@@ -198,10 +199,10 @@ func (m *crashModel) randomStep(rng *rand.Rand, s *Store, n int) error {
 	}
 }
 
-// TestPowerCut cuts the power between any two disk calls of random histories, several times in each, and takes the
-// index back to any of its versions. Synced extents must be there, and synced deletes must hold. Any other block must
-// be unchanged or absent.
-func TestPowerCut(t *testing.T) {
+// TestPowerCutKeepsSyncedPutsAndDeletes cuts the power between any two disk calls of random histories, several times in
+// each, and takes the index back to any of its versions. Synced extents must be there, and synced deletes must hold.
+// Any other block must be unchanged or absent.
+func TestPowerCutKeepsSyncedPutsAndDeletes(t *testing.T) {
 	rng := storetest.Rand(t)
 	for round := range *historyRounds {
 		d := newFaultyDisk(rng.Uint64())
@@ -259,10 +260,10 @@ func TestPowerCut(t *testing.T) {
 	}
 }
 
-// TestPowerCutWithUnreadablePage ends random histories with a power cut that leaves one page unreadable. The store
-// must open, return no wrong bytes, and keep later extents. That must also hold when the page is readable again and
-// the index has gone back.
-func TestPowerCutWithUnreadablePage(t *testing.T) {
+// TestPowerCutWithUnreadablePageGivesNoWrongBytes ends random histories with a power cut that leaves one page
+// unreadable. The store must open, return no wrong bytes, and keep later extents. That must also hold when the page is
+// readable again and the index has gone back.
+func TestPowerCutWithUnreadablePageGivesNoWrongBytes(t *testing.T) {
 	rng := storetest.Rand(t)
 	unread := 0
 	for round := range *historyRounds * 3 {
@@ -350,9 +351,10 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 	}
 }
 
-// TestFaults fails each disk call of a history in turn, with an I/O error and with a full disk. Every change that the
-// store has confirmed must be there, now and after a reopening. After a failed sync the store must refuse changes.
-func TestFaults(t *testing.T) {
+// TestDiskFaultLosesNoConfirmedChange fails each disk call of a history in turn, with an I/O error and with a full
+// disk. Every change that the store has confirmed must be there, now and after a reopening. After a failed sync the
+// store must refuse changes.
+func TestDiskFaultLosesNoConfirmedChange(t *testing.T) {
 	testenv.NeedAll(t, "tries every fault in turn")
 	for _, errno := range []error{syscall.EIO, syscall.ENOSPC} {
 		for failAt := 1; failAt < 300; failAt++ {
@@ -366,8 +368,8 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// TestFaultsOfTheIndex does the same with the calls of the index's store.
-func TestFaultsOfTheIndex(t *testing.T) {
+// TestIndexFaultLosesNoConfirmedChange does the same with the calls of the index's store.
+func TestIndexFaultLosesNoConfirmedChange(t *testing.T) {
 	for _, err := range []error{syscall.EIO, fault.WrapKind("kv commit", fault.NoSpace, syscall.ENOSPC)} {
 		for failAt := 1; ; failAt += testenv.ByTier(3, 1, 1) {
 			index := mem.New()

@@ -9,7 +9,7 @@ import (
 	"dfs/blockstore/storetest"
 )
 
-func TestPowerCutUndoesNoOpeningOrCompaction(t *testing.T) {
+func TestOpenAndCompactionSurvivePowerCut(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
 	s := openStore(t, m.Root(), Options{KV: mem.New()})
 	m.MustBeDurable()

@@ -22,7 +22,7 @@ func optionsWithFreeSpace(free *int64) Options {
 
 // On a full disk puts are refused, but deletes and syncs work, although the index is not written. The store reuses
 // the space that deletes free. Changes synced meanwhile survive the process.
-func TestFullDisk(t *testing.T) {
+func TestFullDiskRefusesPutsButAllowsDeletes(t *testing.T) {
 	free := int64(1 << 30)
 	dir, left := t.TempDir(), t.TempDir()
 	s := openStore(t, dir, optionsWithFreeSpace(&free))
@@ -115,7 +115,7 @@ func TestDeletesMakeRoomOnFullDisk(t *testing.T) {
 // An interrupted compaction without room to continue does not keep segments without live blocks from being removed.
 // An extent that it had moved and that was then deleted stays deleted, though the old segment still has it and the
 // index is lost.
-func TestNoRoomForInterruptedCompaction(t *testing.T) {
+func TestStalledCompactionDoesNotKeepDeadSegments(t *testing.T) {
 	free := int64(1 << 30)
 	d := disktest.NewMemory()
 	opts := optionsWithFreeSpace(&free)

@@ -18,7 +18,7 @@ import (
 )
 
 // A person puts segment files back after the store has run without them. They may be the only copy of their extents.
-func TestSegmentsThatComeBack(t *testing.T) {
+func TestRestoredSegmentFilesBringBackExtents(t *testing.T) {
 	halve := func(name string) error { return os.Truncate(name, 1<<15) }
 	for name, c := range map[string]struct {
 		numbers []uint64
@@ -86,7 +86,7 @@ func TestSegmentsThatComeBack(t *testing.T) {
 }
 
 // The bytes of a removed file can be read until the process ends. An idle store must not hide that they go then.
-func TestARemovedSegmentStopsTheStore(t *testing.T) {
+func TestRemovedSegmentFileFailsStore(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("Windows lets nobody remove a segment that the store has open")
 	}

@@ -9,7 +9,7 @@ import (
 
 // A killed process loses no changes, synced or not, because the page cache has them. The test copies the directory of
 // an open store, which is what a killed process leaves.
-func TestKill(t *testing.T) {
+func TestKillLosesNoUnsyncedChange(t *testing.T) {
 	rng := storetest.Rand(t)
 	dir, left := t.TempDir(), t.TempDir()
 	opts := Options{SegmentBytes: 1 << 17}

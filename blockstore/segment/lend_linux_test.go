@@ -14,7 +14,7 @@ import (
 )
 
 // Lend shows the same bytes from the page cache and past it, and rot in both cases.
-func TestLendLargeSpans(t *testing.T) {
+func TestLendGivesSameBytesWithAndWithoutPageCache(t *testing.T) {
 	dir := t.TempDir()
 	s, err := Open(dir, Options{})
 	if err != nil {

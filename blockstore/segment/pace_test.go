@@ -109,7 +109,7 @@ func TestBulkPutsKeepTheQueueShortAndTheDiskBusy(t *testing.T) {
 	}
 }
 
-func TestSlicesGrowBehindOtherPrograms(t *testing.T) {
+func TestWritebackSlicesGrowOnContendedDisk(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		s := openOnWritebackDisk(t, &writebackDisk{rate: 150e6, contentionDelay: 200 * time.Millisecond}, Options{})
 		measurePutRate(t, s)
@@ -119,7 +119,7 @@ func TestSlicesGrowBehindOtherPrograms(t *testing.T) {
 	})
 }
 
-func TestErrorOfAnAwaitedWriteStopsTheStore(t *testing.T) {
+func TestWritebackErrorMakesStoreReadOnly(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		s := openOnWritebackDisk(t, &writebackDisk{rate: 150e6, err: syscall.EIO}, Options{})
 		put := s.Put(ctx, storetest.Extent(1, blockstore.MaxBlocks))
@@ -130,7 +130,7 @@ func TestErrorOfAnAwaitedWriteStopsTheStore(t *testing.T) {
 }
 
 // Background work adds no syncs to a stream, and still every record is synced after about a second.
-func TestStreamSharesItsSyncs(t *testing.T) {
+func TestBackgroundWorkAddsNoSyncsToPutStream(t *testing.T) {
 	for segment, most := range map[int64]int32{2 << 20: 7, 64 << 20: 6} {
 		clocktest.Run(t, func(t *testing.T) {
 			d := &writebackDisk{rate: 150e6}
@@ -164,7 +164,7 @@ func TestStreamSharesItsSyncs(t *testing.T) {
 }
 
 // The sync at the end of a segment answers fsyncs. So its extents are safe even if the next segment never begins.
-func TestEndOfSegmentMakesItSafe(t *testing.T) {
+func TestFullSegmentIsDurableBeforeNextBegins(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := &writebackDisk{rate: 150e6}
 		s := openOnWritebackDisk(t, d, Options{SegmentBytes: 1 << 20})

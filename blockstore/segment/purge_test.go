@@ -12,7 +12,7 @@ import (
 
 // After plain extents were deleted, Purge removes their bytes from the disk, although most of each segment is alive.
 // Encrypted extents stay where they are unless a plain one lay beside them.
-func TestPurge(t *testing.T) {
+func TestPurgeErasesDeletedPlaintextFromDisk(t *testing.T) {
 	dir := t.TempDir()
 	s := openStore(t, dir, Options{SegmentBytes: 64 << 10})
 	var plain, sealed []blockstore.Extent

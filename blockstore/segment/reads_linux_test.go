@@ -49,7 +49,7 @@ func TestExamineReadsEachByteOnce(t *testing.T) {
 	}
 }
 
-func TestStartAfterAPowerCutAtRestReadsNoRecords(t *testing.T) {
+func TestOpenAfterPowerCutOfIdleStoreReadsLittle(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const extents = 600
 		dir := t.TempDir()

@@ -144,7 +144,7 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 	})
 }
 
-func TestUnfitListIsIgnored(t *testing.T) {
+func TestDamagedOrStaleRecordListIsIgnored(t *testing.T) {
 	list := listName(2)
 	seg := segmentName(2)
 	for name, spoil := range map[string]func(*testing.T, *disktest.Memory){
@@ -176,7 +176,7 @@ func TestUnfitListIsIgnored(t *testing.T) {
 }
 
 // A listed extent whose header has become unreadable stays known as damaged, as it was in the lost index.
-func TestListOutlivesUnreadableHeader(t *testing.T) {
+func TestListedExtentWithUnreadableHeaderStaysKnown(t *testing.T) {
 	d := &badPageDisk{Disk: disktest.NewMemory(), name: segmentName(1), to: pageSize}
 	fillSegments(t, d, 1, extentsPerSegment+1)
 	c, err := openStore(t, "", rebuildOptions(d)).Examine(ctx, storetest.Extent(1, 16).ID)
@@ -186,7 +186,7 @@ func TestListOutlivesUnreadableHeader(t *testing.T) {
 }
 
 // Random histories, partly without lists, lose their index. The power then fails again and again during the rebuild.
-func TestPowerCutsDuringRebuild(t *testing.T) {
+func TestIndexRebuildSurvivesRepeatedPowerCuts(t *testing.T) {
 	rng := storetest.Rand(t)
 	clocktest.RunFor(t, time.Duration(*historyRounds)*clocktest.Limit, func(t *testing.T) {
 		for range *historyRounds {
@@ -264,7 +264,7 @@ func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
 	})
 }
 
-func TestResumedRebuildKeepsItsFindings(t *testing.T) {
+func TestResumedRebuildTracksMissingAndUnreadSegments(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := &badPageDisk{Disk: withoutLists(disktest.NewMemory())}
 		fillSegments(t, d, 1, 8*extentsPerSegment)

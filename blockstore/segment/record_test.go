@@ -13,7 +13,7 @@ import (
 
 var storeID = [16]byte{7, 7, 7}
 
-func TestHeader(t *testing.T) {
+func TestRecordHeaderRoundTripsAndDetectsBitFlips(t *testing.T) {
 	b := storetest.Extent(3, 40)
 	h := recordHeader{kind: kindMove, segment: 9, offset: 4096, seq: 77, cluster: [16]byte{1}, extent: b.ID,
 		owner:  b.Note,

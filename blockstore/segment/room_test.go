@@ -11,7 +11,7 @@ import (
 )
 
 // The store takes as much as Room has promised: when it is empty, after deletes, and with a larger capacity.
-func TestRoomCanBeFilled(t *testing.T) {
+func TestPromisedRoomCanBeFilled(t *testing.T) {
 	const blocks, bytes = 100, 100 * blockstore.Size
 	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
 	var n uint64
@@ -88,7 +88,7 @@ func TestTombstonesDoNotEndTheLastSegment(t *testing.T) {
 	}
 }
 
-func TestSavesBorrowTheAllowanceButNotTheRoomOfCompaction(t *testing.T) {
+func TestSavesUseAllowanceButNotCompactionReserve(t *testing.T) {
 	const blocks, capacity = 20, 4 << 20
 	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: capacity, Lends: true})
 	var n uint64
@@ -113,7 +113,7 @@ func TestSavesBorrowTheAllowanceButNotTheRoomOfCompaction(t *testing.T) {
 	}
 }
 
-func TestGainPredictsTheRoom(t *testing.T) {
+func TestPredictGainMatchesRoomAfterDeletes(t *testing.T) {
 	const blocks = 8
 	for name, c := range map[string]struct {
 		step, count uint64

@@ -70,7 +70,7 @@ func TestRestOfFailedWriteIsIgnored(t *testing.T) {
 
 // An interrupted compaction is finished before another one starts, also after a restart. An extent that it had moved
 // and that was then deleted is still in the old segment. Its tombstone must not go before that segment does.
-func TestInterruptedCompactionComesFirst(t *testing.T) {
+func TestInterruptedCompactionIsFinishedFirst(t *testing.T) {
 	for name, restart := range map[string]bool{"running": false, "after a restart": true} {
 		t.Run(name, func(t *testing.T) {
 			m := disktest.NewMemory()
@@ -120,7 +120,7 @@ func TestInterruptedCompactionComesFirst(t *testing.T) {
 }
 
 // A segment is synced before the next one starts, so a sync of the last one covers all.
-func TestSyncAtTheRoll(t *testing.T) {
+func TestSyncCoversPreviousSegment(t *testing.T) {
 	m := disktest.NewMemory()
 	index := mem.New()
 	opts := Options{Disk: m, KV: index, SegmentBytes: 8 << 10}
@@ -283,7 +283,7 @@ func TestOpeningNeedsReadableDisk(t *testing.T) {
 }
 
 // DurableBlocks returns only blocks that are on disk, also after a failed sync.
-func TestSafe(t *testing.T) {
+func TestDurableBlocksReturnsOnlySyncedBlocks(t *testing.T) {
 	m := disktest.NewMemory()
 	bad := false
 	d := disktest.Faulty(m, func(op disktest.Op, _ string) error {

@@ -35,11 +35,11 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func TestContract(t *testing.T) {
+func TestStoreMeetsContract(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) blockstore.Store { return openStore(t, t.TempDir(), Options{}) })
 }
 
-func TestContractInMemory(t *testing.T) {
+func TestStoreOnMemoryDiskMeetsContract(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) blockstore.Store {
 		return openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 1 << 16})
 	})
@@ -53,7 +53,7 @@ func TestSecondOpenIsBusy(t *testing.T) {
 	}
 }
 
-func TestIdentity(t *testing.T) {
+func TestOpenChecksAndRepairsStoreIdentity(t *testing.T) {
 	dir := t.TempDir()
 	s := openStore(t, dir, Options{Cluster: [16]byte{1}})
 	id := s.Identity()
@@ -119,7 +119,7 @@ func TestIdentity(t *testing.T) {
 }
 
 // Random histories with compactions and reopenings, some of which lose the index.
-func TestReopen(t *testing.T) {
+func TestReopenKeepsExtentsEvenWithoutIndex(t *testing.T) {
 	rng := storetest.Rand(t)
 	dir := t.TempDir()
 	opts := Options{SegmentBytes: 1 << 17}
@@ -148,7 +148,7 @@ func TestReopen(t *testing.T) {
 	m.Check(t, s)
 }
 
-func TestClosed(t *testing.T) {
+func TestClosedStoreRefusesPut(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
 	b := storetest.Extent(1, 1)
 	must(t, s.Put(ctx, b))
@@ -159,7 +159,7 @@ func TestClosed(t *testing.T) {
 	}
 }
 
-func TestRot(t *testing.T) {
+func TestGetReportsRotInBlocksHeaderAndSums(t *testing.T) {
 	dir := t.TempDir()
 	s := openStore(t, dir, Options{SumsBytes: 1})
 	small, large := storetest.Extent(1, 4), storetest.Extent(2, 1000)
@@ -204,7 +204,7 @@ func TestRot(t *testing.T) {
 	}
 }
 
-func TestMark(t *testing.T) {
+func TestSyncedThroughReachesMarkAfterSync(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
 	must(t, s.Put(ctx, storetest.Extent(1, 1)))
 	mark := s.Mark()
@@ -218,7 +218,7 @@ func TestMark(t *testing.T) {
 	}
 }
 
-func TestCapacity(t *testing.T) {
+func TestPutFailsAtCapacityUntilCompaction(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{Capacity: 4 << 20})
 	var all []blockstore.Span
 	var err error

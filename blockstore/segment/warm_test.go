@@ -47,7 +47,7 @@ func TestBulkWritesLeavePageCache(t *testing.T) {
 
 // An extent with many small reads is read ahead as a whole, and once more after many further reads. An extent with
 // large reads is not, and neither are many extents with a few reads each.
-func TestReadAhead(t *testing.T) {
+func TestOnlyManySmallReadsStartReadAhead(t *testing.T) {
 	var warmed int64
 	s, err := Open("", Options{Disk: readAheadDisk{newFaultyDisk(1), &warmed}, KV: mem.New()})
 	must(t, err)

@@ -9,7 +9,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestWhenCopiesAreMadeElsewhere(t *testing.T) {
+func TestRepairTimeDependsOnKindOfDowntime(t *testing.T) {
 	start := time.Unix(1_000_000, 0)
 	at := func(d time.Duration) int64 { return start.Add(d).UnixNano() }
 	for _, c := range []struct {
@@ -50,7 +50,7 @@ func runUntilDead(
 	return -1
 }
 
-func TestAMemberIsDeclaredDeadAfterTheGraceTime(t *testing.T) {
+func TestMemberIsDeclaredDeadAfterGraceTime(t *testing.T) {
 	start := time.Unix(1_000_000, 0)
 	never := func(time.Duration) bool { return false }
 	p := &PeerReachability{ID: cluster.PeerID{1}}
@@ -70,7 +70,7 @@ func TestAMemberIsDeclaredDeadAfterTheGraceTime(t *testing.T) {
 	}
 }
 
-func TestNewLeaderContinuesTheCount(t *testing.T) {
+func TestNewLeaderContinuesGraceTime(t *testing.T) {
 	start := time.Unix(1_000_000, 0)
 	never := func(time.Duration) bool { return false }
 	p := &PeerReachability{ID: cluster.PeerID{1}}
@@ -112,7 +112,7 @@ func TestAbsenceIsLoggedOnce(t *testing.T) {
 }
 
 // An absence that was logged by a clock far ahead does not put off the repair until that time.
-func TestAbsenceFromTheFuture(t *testing.T) {
+func TestFutureAbsenceTimeDoesNotDelayRepair(t *testing.T) {
 	start := time.Unix(1_000_000, 0)
 	never := func(time.Duration) bool { return false }
 	for planned, want := range map[bool]time.Duration{false: Default.Vanished, true: Default.Planned} {

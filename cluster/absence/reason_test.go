@@ -9,7 +9,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestAReasonEndsWhenTheMemberIsHeardAgain(t *testing.T) {
+func TestAbsenceReasonIsClearedWhenMemberReturns(t *testing.T) {
 	var tracker Tracker
 	now := time.Now()
 	p := PeerReachability{ID: cluster.PeerID{1}, State: cluster.Alive,
@@ -27,7 +27,7 @@ func TestAReasonEndsWhenTheMemberIsHeardAgain(t *testing.T) {
 	check(true, ReasonFact(p.ID, state.NoReason))
 }
 
-func TestNotices(t *testing.T) {
+func TestNoticeStaysUntilLoggedOrOutdated(t *testing.T) {
 	id := cluster.PeerID{1}
 	there := PeerReachability{ID: id, There: true}
 	silent := PeerReachability{ID: id}

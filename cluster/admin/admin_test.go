@@ -105,7 +105,7 @@ func TestErrorsKeepTheirKind(t *testing.T) {
 	}
 }
 
-func TestNoDaemon(t *testing.T) {
+func TestClientReportsMissingOrDeadSocket(t *testing.T) {
 	data := t.TempDir()
 	c := admin.NewClient(data)
 	if _, err := c.Status(t.Context()); !errors.Is(err, fault.NotExist) {
@@ -139,7 +139,7 @@ func TestNoDaemon(t *testing.T) {
 	}
 }
 
-func TestLongDataPath(t *testing.T) {
+func TestControlSocketWorksInLongDataPath(t *testing.T) {
 	data := filepath.Join(t.TempDir(), strings.Repeat("long/", 30))
 	if err := os.MkdirAll(data, 0o700); err != nil {
 		t.Fatal(err)
@@ -153,7 +153,7 @@ func TestLongDataPath(t *testing.T) {
 	}
 }
 
-func TestWait(t *testing.T) {
+func TestWaitEndsOnConditionOrTimeout(t *testing.T) {
 	fake, _, c, _ := startServer(t, t.TempDir(), "off")
 	fake.Change(func(s *admin.Status) {
 		s.Self.Ready = false
@@ -191,7 +191,7 @@ func TestWait(t *testing.T) {
 	}
 }
 
-func TestBadQuestions(t *testing.T) {
+func TestMalformedRequestsAreRefused(t *testing.T) {
 	data := t.TempDir()
 	startServer(t, data, "off")
 	h := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -234,7 +234,7 @@ func httpGet(t *testing.T, url string, set func(*http.Request)) (int, string, ht
 	return resp.StatusCode, string(text), resp.Header
 }
 
-func TestDashboardMetricsHealth(t *testing.T) {
+func TestHTTPServesDashboardMetricsAndHealth(t *testing.T) {
 	fake, s, _, _ := startServer(t, t.TempDir(), "127.0.0.1:0")
 	base := "http://" + s.HTTP()
 	fake.Change(func(st *admin.Status) { st.Self.Name = "<script>" })
@@ -264,7 +264,7 @@ func TestDashboardMetricsHealth(t *testing.T) {
 	}
 }
 
-func TestForeignRequestsAreRefused(t *testing.T) {
+func TestForeignHostOrOriginIsRefused(t *testing.T) {
 	_, s, _, _ := startServer(t, t.TempDir(), "127.0.0.1:0")
 	base := "http://" + s.HTTP()
 	if code, _, _ := httpGet(t, base+"/",
@@ -292,7 +292,7 @@ func TestForeignRequestsAreRefused(t *testing.T) {
 	}
 }
 
-func TestAddressInUse(t *testing.T) {
+func TestServerFailsIfHTTPAddressIsInUse(t *testing.T) {
 	_, s, _, _ := startServer(t, t.TempDir(), "127.0.0.1:0")
 	data := t.TempDir()
 	_, err := admin.NewServer(admin.Options{Data: data, HTTP: s.HTTP()})
@@ -302,7 +302,7 @@ func TestAddressInUse(t *testing.T) {
 }
 
 // Scripts depend on the names in the documents. Names may be added, but not changed.
-func TestDocumentNames(t *testing.T) {
+func TestDocumentsKeepTheirJSONFieldNames(t *testing.T) {
 	for _, c := range []struct {
 		doc  any
 		want []string

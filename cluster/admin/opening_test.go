@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestOpeningPeerTellsItsProgress(t *testing.T) {
+func TestOpeningPeerReportsItsProgress(t *testing.T) {
 	data := t.TempDir()
 	s, err := admin.NewServer(admin.Options{Data: data})
 	if err != nil {

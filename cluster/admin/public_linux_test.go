@@ -37,7 +37,7 @@ func dialAs(user int, path string) (c net.Conn, err error) {
 
 // On the public socket root may do everything but transfer files. Other users may only ask for the status and for their
 // own files.
-func TestPublicSocket(t *testing.T) {
+func TestPublicSocketLimitsVerbsByUser(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	run, err := os.MkdirTemp("/tmp", "dfs-run-") // other users can enter it
 	if err == nil {
@@ -98,7 +98,7 @@ func TestPublicSocket(t *testing.T) {
 	}
 }
 
-func TestTheWayToAPublicSocketIgnoresTheUmask(t *testing.T) {
+func TestPublicSocketDirectoriesIgnoreUmask(t *testing.T) {
 	top := t.TempDir()
 	if err := os.Chmod(top, 0o710); err != nil {
 		t.Fatal(err)

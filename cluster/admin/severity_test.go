@@ -3,7 +3,7 @@ package admin
 import "testing"
 
 // The texts are those of the releases, whose events stay in the log.
-func TestSeverities(t *testing.T) {
+func TestSeverityOf(t *testing.T) {
 	for _, e := range [][3]string{
 		{"disk", "disk /mnt/b was added", SeverityInfo},
 		{"disk", "disk /mnt/b is in use again", SeverityInfo},

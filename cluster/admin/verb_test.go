@@ -115,7 +115,7 @@ func describeRights(t *testing.T, question string) string {
 }
 
 // Released verbs keep their arguments, their rights and their audit records.
-func TestVerbsKeepTheirRules(t *testing.T) {
+func TestVerbsKeepArgumentsRightsAndAuditRecords(t *testing.T) {
 	const file = "testdata/verbs.txt"
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -150,7 +150,7 @@ func TestVerbsKeepTheirRules(t *testing.T) {
 	}
 }
 
-func TestRefusedActsNameTheAdmins(t *testing.T) {
+func TestPermissionErrorNamesAdminPeers(t *testing.T) {
 	const admins = "the same command on host-a, or on host-b"
 	const setfattr = "for your own directory: setfattr -n user.dfs.layout -v copies=2 DIRECTORY, without sudo"
 	for _, c := range []struct{ role, question, next string }{
@@ -164,7 +164,7 @@ func TestRefusedActsNameTheAdmins(t *testing.T) {
 	}
 }
 
-func TestRestoresThatReplaceFilesAreRecordedForEverybody(t *testing.T) {
+func TestRestoreThatReplacesFilesIsAuditedForAnyUser(t *testing.T) {
 	for _, failure := range []error{nil, fault.New("restore", fault.CutOff, "midway")} {
 		for replaced := range 2 {
 			w := newRecordingPeer("admin")
@@ -181,7 +181,7 @@ func TestRestoresThatReplaceFilesAreRecordedForEverybody(t *testing.T) {
 	}
 }
 
-func TestRecordForOtherPrograms(t *testing.T) {
+func TestRecordVerbAddsSanitizedAuditRecord(t *testing.T) {
 	w := newRecordingPeer("admin")
 	askAs(t, w, root, `record {"act":{"who":"ann (7)","what":"quota\nset","on":"user:bob","result":"done"}}`)
 	want := []admin.Act{{Who: "ann (7)", What: "quota\ufffdset", On: "user:bob", Result: admin.Done}}
@@ -194,7 +194,7 @@ type removedPeer struct{ *recordingPeer }
 
 func (removedPeer) RemovedErr() error { return fault.New("change", fault.ReadOnly, "removed") }
 
-func TestRemovedPeerKeepsItsWaysOut(t *testing.T) {
+func TestRemovedPeerRefusesChangesButAllowsRecovery(t *testing.T) {
 	for question, refused := range map[string]bool{
 		`createsnapshot {"path":"/d"}`:                   true,
 		`trash-empty {"trash":{"path":"/d","yes":true}}`: true,

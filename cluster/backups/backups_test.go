@@ -21,7 +21,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestSchedules(t *testing.T) {
+func TestBackupStateAndNextRunFollowHistory(t *testing.T) {
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	ago := func(d time.Duration) int64 { return now.Add(-d).UnixNano() }
 	for name, x := range map[string]struct {
@@ -93,7 +93,7 @@ func newRegistries(t *testing.T, formatLevel uint32) (a, b *PlanRegistry, events
 var photosPlan = admin.BackupPlan{Path: "/photos", Repository: "/mnt/usb", Every: day,
 	Access: admin.BackupAccess{Password: []byte("open sesame"), Env: []string{"AWS_SECRET_ACCESS_KEY=hidden"}}}
 
-func TestLifeOfABackup(t *testing.T) {
+func TestBackupLifecycleUpdatesStatusEventsAndSecrets(t *testing.T) {
 	a, b, events := newRegistries(t, level.Safety)
 	ctx := t.Context()
 	must := func(errs ...error) {
@@ -152,7 +152,7 @@ func TestLifeOfABackup(t *testing.T) {
 	}
 }
 
-func TestBackupsWaitForAllPeers(t *testing.T) {
+func TestSetBackupIsRefusedBelowFormatLevel(t *testing.T) {
 	a, _, _ := newRegistries(t, level.Safety-1)
 	if _, err := a.SetBackup(t.Context(), photosPlan); !errors.Is(err, fault.Unsupported) ||
 		ScheduledIDs(a.Secrets.Data) != nil {
@@ -160,7 +160,7 @@ func TestBackupsWaitForAllPeers(t *testing.T) {
 	}
 }
 
-func TestABackupThatMissedALaptopIsNoAlarm(t *testing.T) {
+func TestBackupThatMissedLaptopRaisesNoWarning(t *testing.T) {
 	reg, _, events := newRegistries(t, level.Safety)
 	doc, err := reg.SetBackup(t.Context(), photosPlan)
 	if err == nil {
@@ -172,7 +172,7 @@ func TestABackupThatMissedALaptopIsNoAlarm(t *testing.T) {
 	}
 }
 
-func TestABackupThatMissedAMountIsAnEvent(t *testing.T) {
+func TestBackupThatMissedMountIsReportedIncomplete(t *testing.T) {
 	reg, _, events := newRegistries(t, level.Safety)
 	doc, err := reg.SetBackup(t.Context(), photosPlan)
 	if err == nil {
@@ -183,7 +183,7 @@ func TestABackupThatMissedAMountIsAnEvent(t *testing.T) {
 	}
 }
 
-func TestATimeOfDayGivesOneRunEachDay(t *testing.T) {
+func TestTimeOfDayScheduleRunsOnceEachDay(t *testing.T) {
 	for zone, at := range map[string]string{"Europe/Berlin": "02:30", "America/Havana": "00:30", "UTC": "23:59"} {
 		place, err := time.LoadLocation(zone)
 		if err != nil {

@@ -75,7 +75,7 @@ func (c *modelCluster) fillPercents() (all []int) {
 	return all
 }
 
-func TestANewPeerGetsItsShareOfAllData(t *testing.T) {
+func TestNewPeerGetsItsShareOfAllData(t *testing.T) {
 	c := newModelCluster(4000, 4000, 4000, 4000)
 	for i := range 900 {
 		c.addExtent(i%3, (i+1)%3)
@@ -112,7 +112,7 @@ func TestANewPeerGetsItsShareOfAllData(t *testing.T) {
 }
 
 // Peers with different capacities become equally full in percent.
-func TestFillsCountNotBytes(t *testing.T) {
+func TestPeersOfUnequalSizeReachEqualFill(t *testing.T) {
 	c := newModelCluster(8000, 4000, 4000, 2000)
 	for i := range 600 {
 		c.addExtent(i%4, (i+1)%4)
@@ -126,7 +126,7 @@ func TestFillsCountNotBytes(t *testing.T) {
 }
 
 // A new peer gets its share even if each of the others must give less than one extent.
-func TestManyPeersGiveLittle(t *testing.T) {
+func TestNewPeerGetsItsShareInLargeCluster(t *testing.T) {
 	c := newModelCluster(slices.Repeat([]int64{400}, 200)...)
 	for i := range 4000 {
 		c.addExtent(i%199, (i+1+i%7)%199)
@@ -140,7 +140,7 @@ func TestManyPeersGiveLittle(t *testing.T) {
 }
 
 // A peer that is much larger than the others holds one replica of everything. It cannot become fuller.
-func TestWhatCannotBeEvenIsAtRest(t *testing.T) {
+func TestUnavoidableImbalanceCausesNoMoreMoves(t *testing.T) {
 	c := newModelCluster(1000, 1000, 100_000)
 	for range 100 {
 		c.addExtent(0, 1)
@@ -157,7 +157,7 @@ func TestWhatCannotBeEvenIsAtRest(t *testing.T) {
 	}
 }
 
-func TestWhoTakesNothing(t *testing.T) {
+func TestUnsuitablePeerIsNoMoveTarget(t *testing.T) {
 	for name, spoil := range map[string]func(*cluster.Peer){
 		"draining":    func(p *cluster.Peer) { p.State = cluster.Draining },
 		"maintenance": func(p *cluster.Peer) { p.State = cluster.Maintenance },
@@ -196,7 +196,7 @@ func TestWhoTakesNothing(t *testing.T) {
 	}
 }
 
-func TestTheFullestTenthStaysFree(t *testing.T) {
+func TestMovesFillNoPeerBeyondNinetyPercent(t *testing.T) {
 	c := newModelCluster(1000, 1000)
 	for range 245 {
 		c.addExtent(0)
@@ -213,7 +213,7 @@ func TestTheFullestTenthStaysFree(t *testing.T) {
 }
 
 // With any set of peers, the moves end. Copies stay on different hosts and in different zones, and nothing moves back.
-func TestMovesEndInAnyCluster(t *testing.T) {
+func TestRebalanceConvergesInRandomClusters(t *testing.T) {
 	slow := 0 // about one cluster in a thousand has so few movable extents that it needs many walks
 	for seed := range testenv.Seeds(t, 200) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -267,7 +267,7 @@ func TestMovesEndInAnyCluster(t *testing.T) {
 	}
 }
 
-func TestWatch(t *testing.T) {
+func TestTriggerFiresAfterLastingImbalance(t *testing.T) {
 	var w Trigger
 	observe := func(minute int, apart, rest float64) bool {
 		return w.Observe(time.Unix(0, 0).Add(time.Duration(minute)*time.Minute), apart, rest, StartAfter)

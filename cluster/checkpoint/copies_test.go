@@ -143,7 +143,7 @@ func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
 	}
 }
 
-func TestStopWithoutTimeKeepsTheOldCopy(t *testing.T) {
+func TestCanceledFinishKeepsOldCopy(t *testing.T) {
 	r, d := newFixtureWithDisk(t, t.TempDir())
 	r.applyEntry(1)
 	r.RenewCopies(t.Context())
@@ -159,7 +159,7 @@ func TestStopWithoutTimeKeepsTheOldCopy(t *testing.T) {
 	}
 }
 
-func TestNoCopyIntoAnEmptyMountPoint(t *testing.T) {
+func TestCopyIsNotWrittenToEmptyMountPoint(t *testing.T) {
 	r, d := newFixtureWithDisk(t, t.TempDir()+"/dfs-blocks")
 	r.applyEntry(1)
 	r.RenewCopies(t.Context())

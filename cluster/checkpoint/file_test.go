@@ -29,7 +29,7 @@ func chunkSource(texts ...string) func() ([]byte, error) {
 
 func unlimitedRoom(int64) error { return nil }
 
-func TestEveryDamageIsFound(t *testing.T) {
+func TestVerifyDetectsDamageAtEveryByte(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
 		dir := t.TempDir()
 		cipher := crypt.NewLocalCipher(crypt.Key{1})

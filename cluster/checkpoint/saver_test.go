@@ -58,7 +58,7 @@ func (f *saverFixture) requireCheckpoint(index uint64) Header {
 	return head
 }
 
-func TestRottenStateNeverReplacesTheCheckpoint(t *testing.T) {
+func TestCorruptStateNeverReplacesCheckpoint(t *testing.T) {
 	r := newFixture(t, t.TempDir())
 	r.applyEntry(1)
 	must(t, r.renew(t.Context(), true))
@@ -86,7 +86,7 @@ func TestCheckpointIsNeverAheadOfTheLog(t *testing.T) {
 	r.requireCheckpoint(1)
 }
 
-func TestFullDiskLetsTheLogBeCutAndSaysSo(t *testing.T) {
+func TestFullDiskAllowsLogCompactionAndIsReported(t *testing.T) {
 	r := newFixture(t, t.TempDir())
 	r.applyEntry(1)
 	must(t, r.renew(t.Context(), true))
@@ -105,7 +105,7 @@ func TestFullDiskLetsTheLogBeCutAndSaysSo(t *testing.T) {
 	must(t, r.Problem())
 }
 
-func TestStateStaysUntilTheWholeSnapshotIsHere(t *testing.T) {
+func TestRestoreKeepsStateUntilSnapshotIsComplete(t *testing.T) {
 	from, r := newFixture(t, t.TempDir()), newFixture(t, t.TempDir())
 	from.applyEntry(9)
 	r.applyEntry(1)
@@ -132,7 +132,7 @@ func TestStateStaysUntilTheWholeSnapshotIsHere(t *testing.T) {
 	r.requireCheckpoint(9)
 }
 
-func TestDamagedPartGoesOnlyAfterItsReplacement(t *testing.T) {
+func TestDamagedPartIsDeletedOnlyAfterReplacement(t *testing.T) {
 	r := newFixture(t, t.TempDir())
 	moves := map[string]func(string, ...string) (string, error){"a": disk.Quarantine, "b": disk.QuarantineForGood}
 	for name, move := range moves {

@@ -11,7 +11,7 @@ import (
 )
 
 // A failed disk ends the peer for good. A full disk does not.
-func TestDiskFailed(t *testing.T) {
+func TestWrapDiskFailure(t *testing.T) {
 	n := New("/data", keylock.Key{}, false, nil)
 	for _, c := range []struct {
 		err  error

@@ -8,7 +8,7 @@ import (
 	"dfs/cluster/mountinfo"
 )
 
-func TestDirectoriesThatAreNoDisks(t *testing.T) {
+func TestAllowDiskRefusesUnmountedDisksAndDrives(t *testing.T) {
 	mounts := []mountinfo.Mount{{Point: "/no/a"}, {Point: "/no/drive", Type: driveType}}
 	const fstab = "UUID=1 / ext4\nUUID=2 /no/a/ ext4 nofail\n#UUID=3 /no/c ext4\nUUID=4 /no/b\\040b xfs\nx none swap\n"
 	for dir, allowed := range map[string]bool{

@@ -35,7 +35,7 @@ func countParts(dir string) (n int) {
 	return n
 }
 
-func TestPowerCutWhileADriveIsPutAside(t *testing.T) {
+func TestPutAsideCanBeFinishedAfterPowerCut(t *testing.T) {
 	data := createOldDrive(t)
 
 	put := func(data string) {
@@ -69,7 +69,7 @@ func TestDriveStaysWholeIfAPartCannotMove(t *testing.T) {
 	}
 }
 
-func TestNoAdviceDeletesUnsentFiles(t *testing.T) {
+func TestAdviceNeverDeletesUnsentFiles(t *testing.T) {
 	data := createOldDrive(t)
 	for _, text := range []string{FarewellText(data), fault.NextStep(RefuseIfLeft(data))} {
 		if strings.Contains(text, "rm -r") || !strings.Contains(text, "--put-aside") {

@@ -173,7 +173,7 @@ func (p *testPeer) waitForHint(t *testing.T, state string, of *testPeer, ok func
 func seenAlive(h PeerLivenessHint) bool { return h.Seen == cluster.Alive }
 func seenDead(h PeerLivenessHint) bool  { return h.Seen == cluster.Dead }
 
-func TestReportsSpread(t *testing.T) {
+func TestReportsReachAllPeers(t *testing.T) {
 	runInCluster(t, func(t *testing.T, w *testCluster) {
 		all := []*testPeer{w.join(1), w.join(2), w.join(3)}
 		for _, c := range all {
@@ -197,7 +197,7 @@ func TestReportsSpread(t *testing.T) {
 }
 
 // Where UDP does not get through, packets use the links between peers, and a death is still noticed.
-func TestPacketsUseLinks(t *testing.T) {
+func TestPacketsUseLinksWhenUDPIsBlocked(t *testing.T) {
 	runInCluster(t, func(t *testing.T, w *testCluster) {
 		var mu sync.Mutex
 		all := map[cluster.PeerID]*Gossip{}
@@ -243,7 +243,7 @@ func TestPacketsUseLinks(t *testing.T) {
 
 // A stopped peer is dead. When it starts again at another address, the others find it by its id, although their peers
 // file still has the old address.
-func TestBackAtAnotherAddress(t *testing.T) {
+func TestRestartedPeerIsFoundAtNewAddress(t *testing.T) {
 	t.Run("after a stop", func(t *testing.T) { checkReturnAtNewAddress(t, func(c *testPeer) { c.stop() }) })
 	t.Run("after a crash", func(t *testing.T) { checkReturnAtNewAddress(t, func(c *testPeer) { c.crash() }) })
 }
@@ -271,7 +271,7 @@ func checkReturnAtNewAddress(t *testing.T, end func(*testPeer)) {
 
 // When a peer restarts before the others miss it, its new reports count, although those of its earlier run had higher
 // incarnation numbers.
-func TestRestartUnnoticed(t *testing.T) {
+func TestReportsCountAfterUnnoticedRestart(t *testing.T) {
 	runInCluster(t, func(t *testing.T, w *testCluster) {
 		a, b := w.join(1), w.join(2)
 		for n := range int64(5) {
@@ -288,7 +288,7 @@ func TestRestartUnnoticed(t *testing.T) {
 	})
 }
 
-func TestStrangersAreIgnored(t *testing.T) {
+func TestPeersWithoutMembershipOrKeyAreIgnored(t *testing.T) {
 	runInCluster(t, func(t *testing.T, w *testCluster) {
 		a, b := w.join(1), w.join(2)
 		noMember := w.startPeer(3) // has the key and knows all members
@@ -313,7 +313,7 @@ func TestStrangersAreIgnored(t *testing.T) {
 	})
 }
 
-func TestRemovedMemberDisappears(t *testing.T) {
+func TestRemovedMemberHasNoHint(t *testing.T) {
 	runInCluster(t, func(t *testing.T, w *testCluster) {
 		a, b := w.join(1), w.join(2)
 		a.waitForHint(t, "alive", b, seenAlive)
@@ -344,7 +344,7 @@ func TestOnChangeIsCalled(t *testing.T) {
 }
 
 // Where no packet gets through, streams keep a peer alive.
-func TestStreamsAlone(t *testing.T) {
+func TestStreamsKeepPeerAliveWithoutPackets(t *testing.T) {
 	runInCluster(t, func(t *testing.T, w *testCluster) {
 		hole, err := w.host.ListenPacket(w.host.FreeAddr()) // never reads or answers
 		if err != nil {

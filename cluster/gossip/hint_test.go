@@ -50,7 +50,7 @@ func TestOlderReportIsAccepted(t *testing.T) {
 	}
 }
 
-func TestReportFits(t *testing.T) {
+func TestLargestReportFitsIn512Bytes(t *testing.T) {
 	r := PeerSelfReport{
 		Addr: strings.Repeat("a", 1000), Version: strings.Repeat("v", 1000),
 		Stored: math.MaxInt64, Capacity: math.MaxInt64,
@@ -68,7 +68,7 @@ func TestReportFits(t *testing.T) {
 }
 
 // All addresses of a peer reach the others, as far as there is room for them.
-func TestAddressesOfAReport(t *testing.T) {
+func TestReportCarriesAsManyAddressesAsFit(t *testing.T) {
 	addrs := strings.Fields("192.168.1.5:9001 [fd00::5]:9001 172.17.0.1:9001")
 	r := PeerSelfReport{Version: "v1"}
 	r.SetAddrs(addrs)
@@ -89,7 +89,7 @@ func TestAddressesOfAReport(t *testing.T) {
 	}
 }
 
-func TestMadeUpAddressesAreLocalAndDistinct(t *testing.T) {
+func TestSyntheticIPsArePrivateAndDistinct(t *testing.T) {
 	a, b := syntheticIP(cluster.PeerID{1}), syntheticIP(cluster.PeerID{2})
 	if len(a) != 16 || !a.IsPrivate() || a.Equal(b) {
 		t.Error(a, b)

@@ -10,7 +10,7 @@ import (
 )
 
 // A stranger's packets cannot fill the log.
-func TestLogIsLimited(t *testing.T) {
+func TestMemberlistLogIsRateLimited(t *testing.T) {
 	var out bytes.Buffer
 	now := time.Unix(0, 0)
 	w := &memberlistLogAdapter{log: slog.New(slog.NewTextHandler(&out, nil)), now: func() time.Time { return now }}

@@ -27,7 +27,7 @@ func TestSlowPeerStaysAlive(t *testing.T) {
 	})
 }
 
-func TestAnAcceptedStreamWaitsForASlowPeer(t *testing.T) {
+func TestAcceptedStreamWaitsForSlowPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		for _, slow := range []bool{false, true} {
 			g := &Gossip{opts: Options{Slow: func(cluster.PeerID) bool { return slow }},

@@ -11,7 +11,7 @@ import (
 
 // A machine that joins a recovered cluster receives and saves its epoch. A version without epochs is refused before
 // it becomes a member.
-func TestJoinRecoveredCluster(t *testing.T) {
+func TestJoinerOfRecoveredClusterGetsEpoch(t *testing.T) {
 	epoch := cluster.Epoch{}.Next(7, 3, time.Now())
 	c := newClusterInEpoch(t, epoch)
 	token := c.createToken(1)
@@ -43,7 +43,7 @@ func TestJoinRecoveredCluster(t *testing.T) {
 }
 
 // ParseEpoch reads back every epoch and refuses other texts.
-func TestEpochsAsText(t *testing.T) {
+func TestEpochTextRoundTrip(t *testing.T) {
 	for _, e := range []cluster.Epoch{{}, cluster.Epoch{}.Next(1, 1, time.Now()),
 		cluster.Epoch{Number: 99}.Next(1, 1, time.Now())} {
 		if back, err := cluster.ParseEpoch(e.String()); err != nil || !back.Same(e) {

@@ -120,7 +120,7 @@ func TestCertificateIdentifiesPeer(t *testing.T) {
 }
 
 // The issuer's clock may be ahead by any time. It may be behind by a certificate's life and ten minutes.
-func TestClocksMayDiffer(t *testing.T) {
+func TestVerifyToleratesClockSkew(t *testing.T) {
 	for _, c := range []struct {
 		ahead time.Duration // of the issuer's clock
 		ok    bool
@@ -146,7 +146,7 @@ func TestClocksMayDiffer(t *testing.T) {
 }
 
 // A cluster that was founded while the clock was a month ahead goes on after the clock is corrected.
-func TestFoundedInTheFuture(t *testing.T) {
+func TestCertificatesStayValidAfterClockIsSetBack(t *testing.T) {
 	c := &fakeClock{t: noon.Add(30 * 24 * time.Hour)}
 	i, ca := createIdentity(t, c.now)
 	early := issueCert(t, ca, publicKeyOf(newKey(t)), c.now())
@@ -361,7 +361,7 @@ func TestSecretsDoNotPrint(t *testing.T) {
 	}
 }
 
-func TestSaveAndLoad(t *testing.T) {
+func TestIdentitySurvivesSaveAndLoad(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data", "identity")
 	if _, err := identity.Load(dir, nil); !errors.Is(err, fault.NotExist) {
 		t.Errorf("nothing there: %v, want NotExist", err)
@@ -428,7 +428,7 @@ func TestSaveAndLoad(t *testing.T) {
 	}
 }
 
-func TestLooserModesAreRefused(t *testing.T) {
+func TestLoadRefusesGroupReadableFiles(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("rights are inherited there")
 	}
@@ -495,7 +495,7 @@ func chainOf(i *identity.Identity) []*x509.Certificate {
 
 // A password outlives its daemon. If a power cut has emptied the file, a new password is made, because an empty one
 // would admit everybody.
-func TestPassword(t *testing.T) {
+func TestPasswordPersistsAndIsReplacedIfEmpty(t *testing.T) {
 	dir := t.TempDir()
 	first, err := identity.Password(dir, "s")
 	if err != nil || len(first) < 20 {

@@ -158,7 +158,7 @@ func TestJoinTriesTheTokensAddresses(t *testing.T) {
 	}
 }
 
-func TestJoinWithToken(t *testing.T) {
+func TestJoinWithTokenGivesTrustedIdentity(t *testing.T) {
 	c := newTestCluster(t)
 	if i, _, err := c.join(t, c.createToken(1), newKey(t)); err != nil || i.Encrypts.Load() {
 		t.Errorf("a joiner of a cluster that does not encrypt: %v", err)
@@ -235,7 +235,7 @@ func TestRepeatedJoinUsesTokenOnce(t *testing.T) {
 	}
 }
 
-func TestEveryRefusalHasItsReason(t *testing.T) {
+func TestJoinRefusalGivesReasonAndNextStep(t *testing.T) {
 	for name, test := range map[string]struct {
 		token func(c *testCluster) identity.Token
 		why   fault.Kind
@@ -282,7 +282,7 @@ func TestEveryRefusalHasItsReason(t *testing.T) {
 	}
 }
 
-func TestUnreachableIsNoRefusal(t *testing.T) {
+func TestUnreachableClusterIsNotReportedAsRefusal(t *testing.T) {
 	c := newTestCluster(t)
 	dead := porttest.Reserve(t)
 	if _, _, err := c.join(t, c.createToken(1, dead), newKey(t)); !errors.Is(err, fault.Unreachable) ||
@@ -318,7 +318,7 @@ func TestUnreachableIsNoRefusal(t *testing.T) {
 	}
 }
 
-func TestGuessingIsLimited(t *testing.T) {
+func TestFailedJoinsAreRateLimited(t *testing.T) {
 	c := newTestCluster(t)
 	good, bad := c.createToken(-1), c.createToken(-1)
 	bad.Secret[0] ^= 1
@@ -369,7 +369,7 @@ func TestProofIsValidOnOneConnectionOnly(t *testing.T) {
 	}
 }
 
-func TestJoinNeedsOwnKey(t *testing.T) {
+func TestJoinRequiresProofOfPrivateKey(t *testing.T) {
 	c := newTestCluster(t)
 	conn := dialJoin(t, c.addr)
 	frame, err := identity.JoinFrameFor(conn, c.createToken(-1), newKey(t),

@@ -15,9 +15,9 @@ import (
 	"dfs/net/wire"
 )
 
-// TestIdentitiesCarryLinks connects with net/peer: a peer with an identity from admission is accepted, others are
-// not.
-func TestIdentitiesCarryLinks(t *testing.T) {
+// TestPeerLinksAcceptOnlyValidIdentities connects with net/peer: a peer with an identity from admission is accepted,
+// others are not.
+func TestPeerLinksAcceptOnlyValidIdentities(t *testing.T) {
 	c := newTestCluster(t)
 	old, _, err := c.join(t, c.createToken(1), newKey(t))
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 )
 
 // Disks are encrypted with this key, so the derivation must not change.
-func TestLocalKey(t *testing.T) {
+func TestLocalKeyDerivationIsStable(t *testing.T) {
 	keyOf := func(seed byte) string {
 		key := ed25519.NewKeyFromSeed(append(make([]byte, ed25519.SeedSize-1), seed))
 		return fmt.Sprintf("%x", (&Identity{key: key}).LocalKey())

@@ -9,7 +9,7 @@ import (
 	"dfs/cluster/identity/keylock"
 )
 
-func TestPowerCutBringsNoPlainKeyBack(t *testing.T) {
+func TestRelockLeavesNoPlainKeyAfterPowerCut(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
 	d := identity.Dir{Path: filepath.Join(m.Root(), "identity")}
 	if err := d.Save(newTestCluster(t).Identity); err != nil {

@@ -16,7 +16,7 @@ import (
 
 // A change of the lock may end after any file. Then the key opens what is locked, and the next change, in either
 // direction, finishes.
-func TestInterruptedLock(t *testing.T) {
+func TestInterruptedRelockCanBeFinished(t *testing.T) {
 	c := newTestCluster(t)
 	plain, locked := identity.Dir{Path: filepath.Join(t.TempDir(), "p")}, identity.Dir{
 		Path: filepath.Join(t.TempDir(), "l"), Lock: keylock.NewKey(),

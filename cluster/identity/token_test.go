@@ -10,7 +10,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestTokenTextIsRobust(t *testing.T) {
+func TestParseTokenIgnoresCaseAndWhiteSpace(t *testing.T) {
 	i, _ := createIdentity(t, (&fakeClock{t: noon}).now)
 	for _, token := range []identity.Token{
 		i.NewToken(noon.Add(24*time.Hour),
@@ -34,7 +34,7 @@ func TestTokenTextIsRobust(t *testing.T) {
 	}
 }
 
-func TestTypingErrorIsInvalid(t *testing.T) {
+func TestMistypedTokenIsInvalid(t *testing.T) {
 	i, _ := createIdentity(t, nil)
 	text := i.NewToken(noon, []string{"10.0.0.1:9001"}).Text()
 	bad := map[string]string{
@@ -55,7 +55,7 @@ func TestTypingErrorIsInvalid(t *testing.T) {
 	}
 }
 
-func TestClusterStoresOnlyTokenHash(t *testing.T) {
+func TestTokensAreDistinctAndTheirIDsParse(t *testing.T) {
 	i, _ := createIdentity(t, nil)
 	a, b := i.NewToken(noon, nil), i.NewToken(noon, nil)
 	if a.ID == b.ID || a.Secret == b.Secret || a.Key() == b.Key() {

@@ -10,7 +10,7 @@ import (
 )
 
 // Any peer can read a key that was encrypted for its public key, and no other peer can.
-func TestWrapFor(t *testing.T) {
+func TestKeyWrappedForPeerOpensOnlyThere(t *testing.T) {
 	var other *identity.Identity
 	for range 100 {
 		id, _, err := identity.Create(newKey(t), nil)

@@ -8,7 +8,7 @@ import (
 	"dfs/net/clock"
 )
 
-func TestBurstMakesUpForMissedHours(t *testing.T) {
+func TestMaintenanceWindowMakesUpMissedHours(t *testing.T) {
 	var now time.Time
 	start := func() *DailyMaintenanceWindow {
 		return &DailyMaintenanceWindow{Hours: clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour},

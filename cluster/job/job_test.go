@@ -54,7 +54,7 @@ func advanceMinute() {
 	synctest.Wait()
 }
 
-func TestWhenStepsRun(t *testing.T) {
+func TestJobRunsOnlyWhenItsConditionsHold(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		jobs := []Job{{Name: "plain"}, {Name: "early", Early: true}, {Name: "level", Level: 2},
 			{Name: "change", OnChange: true}, {Name: "peer", EveryPeer: true}}
@@ -96,7 +96,7 @@ func TestWhenStepsRun(t *testing.T) {
 	})
 }
 
-func TestAStepEndsWithItsTerm(t *testing.T) {
+func TestStepIsCanceledWhenTermEnds(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var begun, running atomic.Int32
 		p := startRunner(t, Job{Every: time.Second, Begin: func() { begun.Add(1) },
@@ -124,7 +124,7 @@ func TestAStepEndsWithItsTerm(t *testing.T) {
 	})
 }
 
-func TestResultsSetThePauses(t *testing.T) {
+func TestStepResultSetsNextPause(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		results := []StepResult{Retry, Retry, Retry, Retry, More, Retry, Fruitless, Done}
 		want := []int{2, 4, 8, 10, 2, 2, 9}

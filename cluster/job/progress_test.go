@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestMeter(t *testing.T) {
+func TestProgressMeterEstimatesTimeLeft(t *testing.T) {
 	p := &ProgressMeter{}
 	now := time.Unix(100, 0)
 	check := func(what string, done int64, left float64) {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestWorkKeepsToItsRate(t *testing.T) {
+func TestRateLimiterSpacesReservations(t *testing.T) {
 	p := RateLimiter{Limit: 1000}
 	now := time.Unix(100, 0)
 	for i, want := range []time.Duration{0, time.Second / 2, time.Second} {

@@ -168,7 +168,7 @@ func (sim *simulation) ackNextChange(i int) {
 
 // No change is released before every mount with a running lease has acknowledged it, and every change is released in
 // the end.
-func TestHistories(t *testing.T) {
+func TestRandomHistoriesReleaseOnlyAckedChanges(t *testing.T) {
 	held := 0
 	for seed := range testenv.Seeds(t, 160) {
 		sim := &simulation{rng: rand.New(rand.NewPCG(seed, 5)), commit: 1, limit: Length, longLeases: seed%160 >= 80}

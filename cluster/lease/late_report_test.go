@@ -7,7 +7,7 @@ import (
 )
 
 // A mount reports just before its first grant arrives. The leader is elected again, and only then gets that report.
-func TestReportOfAnEarlierTermEndsNoHoldOff(t *testing.T) {
+func TestReportOfEarlierTermDoesNotEndHoldOff(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		seq, commit uint64

@@ -164,7 +164,7 @@ func TestStuckJoinerDelaysOneRelease(t *testing.T) {
 	}
 }
 
-func TestOldLeaseIsRefused(t *testing.T) {
+func TestRenewalOfExpiredLeaseIsRefused(t *testing.T) {
 	tab := newShortLeaseTable(0, nil, false)
 	tab.Committed(0, 1, 1)
 	h := NewHolder(true, 1)
@@ -493,7 +493,7 @@ func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
 }
 
 // A proposer that releases an entry itself does not wait for mounts that came later. So they must show the entry.
-func TestJoinerNeedsADelegatedEntry(t *testing.T) {
+func TestJoinerMustAckShortcutEntryBeforeGrant(t *testing.T) {
 	tab := newShortLeaseTable(0, nil, false)
 	tab.Committed(0, 7, 3)
 	if holders, ok := tab.AllowShortcut(8); !ok || len(holders) != 0 {
@@ -515,7 +515,7 @@ func TestJoinerNeedsADelegatedEntry(t *testing.T) {
 	}
 }
 
-func TestNoReleaseIsDelegatedDuringTheHoldOff(t *testing.T) {
+func TestShortcutIsRefusedDuringHoldOff(t *testing.T) {
 	tab := newShortLeaseTable(0, []cluster.PeerID{peerID(1)}, false)
 	tab.Committed(0, 7, 3)
 	if _, ok := tab.AllowShortcut(8); ok {
@@ -542,7 +542,7 @@ func TestLeaseEndsWithAPreparedEntryOfAnEarlierLeader(t *testing.T) {
 }
 
 // A tick that comes a moment too early for a renewal still renews. Other events do not.
-func TestRenewalsStayWithTicks(t *testing.T) {
+func TestRenewalsAreAlignedWithTicks(t *testing.T) {
 	h := NewHolder(true, 1)
 	h.NextReport(0)
 	h.Tick(RenewInterval / 2)
@@ -580,7 +580,7 @@ func TestRepeatedNoteWaitsForRenewal(t *testing.T) {
 }
 
 // The table tells when no further renewal is to be expected, and when a lease needs watching.
-func TestHasAllRenewalsAndSteady(t *testing.T) {
+func TestTableReportsSteadyLeasesAndAllRenewals(t *testing.T) {
 	tab := newShortLeaseTable(0, nil, false)
 	if tab.IsSteady(0) {
 		t.Error("calm before the first commit")

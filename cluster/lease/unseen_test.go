@@ -6,7 +6,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestUnseen(t *testing.T) {
+func TestFirstUnseenIsReportedOnlyAfterLeaseEnds(t *testing.T) {
 	a, b, dead := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	table := newShortLeaseTable(0, []cluster.PeerID{a, b, dead}, false)
 	check := func(when string, id cluster.PeerID, want uint64) {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestFiguresComeFromTheSystem(t *testing.T) {
+func TestFreeMemoryAndBusyTimeArePlausible(t *testing.T) {
 	if free := MemoryFree(); free == 0 || free > 1<<50 || free%memoryUnit != 0 {
 		t.Errorf("%d bytes are free", free)
 	}

@@ -9,7 +9,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestWhoIsFitToLead(t *testing.T) {
+func TestOnlyHealthyPeersAreFitToLead(t *testing.T) {
 	now := time.Unix(1000, 0)
 	for _, c := range []struct {
 		name string

@@ -6,7 +6,7 @@ import (
 	"dfs/cluster/raft"
 )
 
-func TestCatchingUp(t *testing.T) {
+func TestCatchUpText(t *testing.T) {
 	for _, c := range []struct {
 		raft.CatchUpProgress
 		want string

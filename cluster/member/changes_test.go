@@ -8,7 +8,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestPeopleAreToldWhoComesAndGoes(t *testing.T) {
+func TestMembershipChangesProduceNotices(t *testing.T) {
 	peer := func(name string) cluster.Peer {
 		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name}}
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // The hook is called for "peer returned", but not for "peer back".
-func TestTheReturnOfAPeerThatStoresNothingIsOrdinary(t *testing.T) {
+func TestReturnOfNoStorePeerIsReportedAsPeerBack(t *testing.T) {
 	var w joinLeaveDetector
 	laptop := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{1}, State: cluster.Dead, NoStore: true}}
 	w.detectChanges([]cluster.Peer{laptop}, map[cluster.PeerID]state.MemberDowntime{laptop.ID: {Since: 1}})

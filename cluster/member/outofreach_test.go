@@ -8,7 +8,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestMessagesWithoutAMajority(t *testing.T) {
+func TestExplainNoQuorum(t *testing.T) {
 	const alive, dead, suspect = cluster.Alive, cluster.Dead, cluster.Suspect
 	peer := func(name string, voter bool, seen cluster.State) cluster.Peer {
 		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name}, Voter: voter, Seen: seen}
@@ -41,7 +41,7 @@ func TestMessagesWithoutAMajority(t *testing.T) {
 }
 
 // A voter whose link is down does not answer, although gossip still believes in it.
-func TestSilentVoterIsNoElection(t *testing.T) {
+func TestVoterWithLinkDownIsExplainedAsSilent(t *testing.T) {
 	a, b := cluster.PeerID{'a'}, cluster.PeerID{'b'}
 	v := cluster.NewView(a, 1, []cluster.Peer{
 		{Member: cluster.Member{ID: a, Name: "a"}}, {Member: cluster.Member{ID: b, Name: "b"}, Voter: true},

@@ -12,7 +12,7 @@ import (
 )
 
 // Peer 1 leads; peers 1 to 5 vote.
-func TestWhenALeaderHandsOver(t *testing.T) {
+func TestLeaderHandsOverToBetterConnectedVoter(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		silent []byte // to the leader
@@ -79,7 +79,7 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 }
 
 // The leadership does not move back and forth, whatever the peers report about each other.
-func TestNoSecondHandOverAtOnce(t *testing.T) {
+func TestSecondHandOverWaitsForCooldown(t *testing.T) {
 	st := raft.Status{Self: peerID(1), Leading: true, Voters: peerIDs(3, 2, 1),
 		Match: map[cluster.PeerID]raft.ReplicaProgress{peerID(2): {Recent: true}}}
 	all := map[cluster.PeerID]roster.GossipedPeerStatus{peerID(2): {Seen: cluster.Alive},
@@ -96,7 +96,7 @@ func TestNoSecondHandOverAtOnce(t *testing.T) {
 }
 
 // If gossip hears a peer and no link reaches it, all peers miss it alike, so no other leader would be better.
-func TestMissedMembers(t *testing.T) {
+func TestCountUnreachable(t *testing.T) {
 	var peers []cluster.Peer
 	for i, seen := range []cluster.State{cluster.Alive, cluster.Alive, cluster.Alive, cluster.Suspect, cluster.Dead} {
 		peers = append(peers, cluster.Peer{Member: cluster.Member{ID: peerID(byte(i + 1))}, Seen: seen})

@@ -7,7 +7,7 @@ import (
 
 // A refused peer may have been removed, or may have a wrong clock. The message names the clock first, because setting
 // it costs nothing.
-func TestMessageForARefusedPeer(t *testing.T) {
+func TestRefusedTextNamesClockFirst(t *testing.T) {
 	now := time.Date(2031, 5, 6, 7, 8, 9, 0, time.UTC)
 	for want, by := range map[string][]string{
 		"b no longer takes this peer for a member of home: a clock is wrong (here it is 2031-05-06 07:08 UTC), or " +

@@ -8,7 +8,7 @@ import (
 )
 
 // While the maps count the copies on a missing disk, a member that seems to have only second copies must stay.
-func TestNoRemovalWhileADiskIsAwaited(t *testing.T) {
+func TestRemovalWaitsForMissingDisk(t *testing.T) {
 	const trouble = "disk /b is missing"
 	nas, other := cluster.PeerID{1}, cluster.PeerID{2}
 	v := cluster.NewView(nas, 1, []cluster.Peer{
@@ -34,7 +34,7 @@ func TestNoRemovalWhileADiskIsAwaited(t *testing.T) {
 }
 
 // A peer that started without its block files is named in the maps until its survey has found that.
-func TestNoRemovalDuringASurvey(t *testing.T) {
+func TestRemovalWaitsForSurvey(t *testing.T) {
 	started, other := cluster.PeerID{1}, cluster.PeerID{2}
 	v := cluster.NewView(started, 1, []cluster.Peer{
 		{Member: cluster.Member{ID: started}}, {Member: cluster.Member{ID: other}}})

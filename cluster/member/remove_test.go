@@ -10,7 +10,7 @@ import (
 )
 
 // The leader does not remove a live member that has not heard of its removal yet, or that still has changes to send.
-func TestFarewell(t *testing.T) {
+func TestLeavingMemberMustAckAndFlushFirst(t *testing.T) {
 	now := time.Now()
 	f := leavingMember{noticedAt: now, stateIndex: 7}
 	for _, c := range []struct {
@@ -30,7 +30,7 @@ func TestFarewell(t *testing.T) {
 	}
 }
 
-func TestConditionsForLeaving(t *testing.T) {
+func TestMayLeave(t *testing.T) {
 	none, some := RemovalDataRisk{}, RemovalDataRisk{Less: ExtentTotals{Extents: 1}}
 	lost := RemovalDataRisk{Only: ExtentTotals{Extents: 1}}
 	for _, c := range []struct {
@@ -50,7 +50,7 @@ func TestConditionsForLeaving(t *testing.T) {
 	}
 }
 
-func TestAStall(t *testing.T) {
+func TestStallIsDetectedWithoutProgress(t *testing.T) {
 	var s stuckProgressDetector
 	now := time.Unix(100, 0)
 	for i, c := range []struct {
@@ -68,7 +68,7 @@ func TestAStall(t *testing.T) {
 	}
 }
 
-func TestOnlyTheLastMemberIsToldToDeleteItsData(t *testing.T) {
+func TestOnlyLastMemberIsAdvisedToDeleteData(t *testing.T) {
 	self := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{1}}}
 	nas := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{2}, Name: "nas"}, Seen: cluster.Dead}
 	laptop := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{3}, NoStore: true}, Seen: cluster.Dead}
@@ -83,7 +83,7 @@ func TestOnlyTheLastMemberIsToldToDeleteItsData(t *testing.T) {
 	}
 }
 
-func TestTheLastMemberIsNotToldToDeleteOldDrives(t *testing.T) {
+func TestLastMemberIsNotAdvisedToDeleteOldDrives(t *testing.T) {
 	data := t.TempDir()
 	if _, err := datadir.PutAside(data, "old", nil); err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 )
 
 // The last admin keeps its role, also if it is alone.
-func TestTheLastAdminStays(t *testing.T) {
+func TestLastAdminKeepsItsRole(t *testing.T) {
 	admin := cluster.Member{ID: peerID(1)}
 	dead := cluster.Member{ID: peerID(2), State: cluster.Dead}
 	user, other := cluster.Member{ID: peerID(3), Role: cluster.User}, cluster.Member{ID: peerID(4)}

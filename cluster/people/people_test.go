@@ -35,7 +35,7 @@ func TestMapsArePermutations(t *testing.T) {
 	}
 }
 
-func TestBadMaps(t *testing.T) {
+func TestParseRefusesInvalidMaps(t *testing.T) {
 	for _, text := range []string{"1", "1=", "=1", "0=1", "1=0", "root=1", "1=65534", "1=4294967295", "1=4294967296",
 		"-1=2", "1=2,1=3", "1=3,2=3", "no-such-login=1", "1=a;b:2", "1=2=3", "off,1=2", "daemon=daemon"} {
 		if _, err := Parse(User, text); !errors.Is(err, fault.Invalid) || fault.NextStep(err) == "" {
@@ -57,7 +57,7 @@ func newMachineLogins(t *testing.T, name, pairs string, users ...string) Machine
 	}
 }
 
-func TestAdvice(t *testing.T) {
+func TestCompareSuggestsMappingForConflicts(t *testing.T) {
 	for _, c := range []struct{ pairs, users, want string }{
 		{"", "ann bob eve", ""},
 		{"", "bob ann", "bob=1001,ann=1000"},
@@ -110,7 +110,7 @@ func TestAdviceEndsAllConflicts(t *testing.T) {
 	}
 }
 
-func TestOtherPeersCannotWriteTheAdvice(t *testing.T) {
+func TestCheckedDropsUnsafeLoginsOfOtherPeers(t *testing.T) {
 	good := Login{"ann", Pair{1, 2, ""}}
 	got := Logins{Users: []Login{{"a;b", good.Pair}, good, {"bob", Pair{1, 2, "$x"}}, {"eve", Pair{1, 0, ""}}}}
 	if !slices.Equal(got.Checked().Users, []Login{good}) {

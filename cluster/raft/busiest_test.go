@@ -8,7 +8,7 @@ import (
 )
 
 // Peer 1 leads, and peers 1 to 3 vote.
-func TestWhoShouldLead(t *testing.T) {
+func TestBusiestEligibleVoterIsPickedAsLeader(t *testing.T) {
 	id := func(n byte) cluster.PeerID { return cluster.PeerID{n} }
 	for _, c := range []struct {
 		name     string

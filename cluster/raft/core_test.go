@@ -15,7 +15,7 @@ import (
 
 // A snapshot may arrive while the machine applies an older change of the members. That change must not alter the
 // members of the snapshot.
-func TestSnapshotOvertakesAChangeOfMembers(t *testing.T) {
+func TestOlderConfChangeDoesNotAlterSnapshotMembers(t *testing.T) {
 	self, first, leader := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	log, err := wal.Open(disktest.NewMemory(), "test", wal.Options{})
 	if err != nil {

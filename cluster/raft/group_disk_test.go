@@ -54,9 +54,9 @@ func failLeader(t *testing.T, okCalls int, errno syscall.Errno, arm func(l *repl
 	return err
 }
 
-// TestLeaderDiskFailures fails each call to the disk of the leader's log in turn, with an I/O error and with a full
-// disk.
-func TestLeaderDiskFailures(t *testing.T) {
+// TestLeaderLogFailureLosesNoOps fails each call to the disk of the leader's log in turn, with an I/O error and with a
+// full disk.
+func TestLeaderLogFailureLosesNoOps(t *testing.T) {
 	for n := range 24 {
 		runInVirtualTime(t, func(t *testing.T) {
 			errno := []syscall.Errno{syscall.EIO, syscall.ENOSPC}[n%2]
@@ -75,9 +75,9 @@ func TestLeaderDiskFailures(t *testing.T) {
 	}
 }
 
-// TestLeaderStateFailures fails the disk under the leader's state at each entry in turn. After the restart, the log
-// provides the missing entries.
-func TestLeaderStateFailures(t *testing.T) {
+// TestLeaderStateFailureLosesNoOps fails the disk under the leader's state at each entry in turn. After the restart,
+// the log provides the missing entries.
+func TestLeaderStateFailureLosesNoOps(t *testing.T) {
 	for n := range 12 {
 		runInVirtualTime(t, func(t *testing.T) {
 			_ = failLeader(t, n, []syscall.Errno{syscall.EIO, syscall.ENOSPC}[n%2],

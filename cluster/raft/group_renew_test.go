@@ -86,8 +86,8 @@ func TestLastingProposalIsResent(t *testing.T) {
 	})
 }
 
-// TestRenew gives a peer a new session while it waits for proposals of the old one.
-func TestRenew(t *testing.T) {
+// TestRenewSessionEndsProposalsOfOldSession gives a peer a new session while it waits for proposals of the old one.
+func TestRenewSessionEndsProposalsOfOldSession(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
@@ -140,7 +140,7 @@ func TestRenew(t *testing.T) {
 }
 
 // A session is opened even if its caller stopped waiting.
-func TestRenewGoesOnWithoutAWaiter(t *testing.T) {
+func TestRenewSessionCompletesAfterCallerTimesOut(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
@@ -164,7 +164,7 @@ func TestRenewGoesOnWithoutAWaiter(t *testing.T) {
 }
 
 // A proposal in the state has happened, even if its session ends before the proposer learns of it.
-func TestRenewLosesNoResult(t *testing.T) {
+func TestRenewSessionKeepsResultOfAppliedProposal(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 1)
 		c.setVoterCount(1)

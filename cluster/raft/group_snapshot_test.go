@@ -71,7 +71,7 @@ func TestLearnerCatchesUpBySnapshot(t *testing.T) {
 }
 
 // A peer may stop when a snapshot is installed and the log does not know of it yet. It must lose nothing.
-func TestStoppedWhileASnapshotIsInstalled(t *testing.T) {
+func TestStopDuringSnapshotInstallLosesNothing(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 2)
 		l, r := c.replicas[0], c.replicas[1]
@@ -110,7 +110,7 @@ func TestStoppedWhileASnapshotIsInstalled(t *testing.T) {
 	})
 }
 
-func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
+func TestSnapshotTransferResumesAfterOutage(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 2)
 		l, r := c.replicas[0], c.replicas[1]
@@ -152,7 +152,7 @@ func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
 	})
 }
 
-func TestStateThatDoesNotFitTheLog(t *testing.T) {
+func TestStateAheadOfLogIsCorrupt(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 1)
 		c.replicas[0].mustPropose("op")

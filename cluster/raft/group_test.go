@@ -19,7 +19,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func TestOneVoter(t *testing.T) {
+func TestSingleVoterKeepsOpsAcrossPowerLoss(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 1)
 		for i := range 50 {
@@ -42,7 +42,7 @@ func TestOneVoter(t *testing.T) {
 	})
 }
 
-func TestThreeVotersAndLearners(t *testing.T) {
+func TestVotersAndLearnersAgreeOnOps(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 5)
 		c.replicas[0].mustPropose("alone")
@@ -147,7 +147,7 @@ func TestEarlyProposalsStayOutOfTheLog(t *testing.T) {
 	})
 }
 
-func TestLeaderDies(t *testing.T) {
+func TestProposalsCommitSoonAfterLeaderDies(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
@@ -199,9 +199,9 @@ func TestVoterChangeWaitsForAbsentPeer(t *testing.T) {
 	})
 }
 
-// TestUnderLoad changes the number of voters from one to three, five, three and one, and kills replicas while every
-// peer proposes. Each op must be there once, and every acknowledged op must be there.
-func TestUnderLoad(t *testing.T) {
+// TestVoterChangesUnderLoadApplyEachOpOnce changes the number of voters from one to three, five, three and one, and
+// kills replicas while every peer proposes. Each op must be there once, and every acknowledged op must be there.
+func TestVoterChangesUnderLoadApplyEachOpOnce(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 5)
 		c.net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 4 * time.Millisecond, Loss: 0.01})
@@ -257,7 +257,7 @@ func TestUnderLoad(t *testing.T) {
 	})
 }
 
-func TestTransferAndStop(t *testing.T) {
+func TestLeadershipMovesOnTransferAndCleanStop(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
@@ -323,9 +323,9 @@ func TestStoppedReplicaDropsPreparedEntry(t *testing.T) {
 	})
 }
 
-// TestLeasesAndReleases has two mounts. A proposal is answered when both kernels have acknowledged it, or one has
-// certainly lost its lease.
-func TestLeasesAndReleases(t *testing.T) {
+// TestReleaseWaitsForAcksOrLeaseExpiry has two mounts. A proposal is answered when both kernels have acknowledged it,
+// or one has certainly lost its lease.
+func TestReleaseWaitsForAcksOrLeaseExpiry(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 2)
 		c.setVoterCount(1)
@@ -440,8 +440,8 @@ func (r *replica) waitForLease(held chan time.Duration, step func()) bool {
 	return false
 }
 
-// TestInRealTime runs once outside the bubble, on real files.
-func TestInRealTime(t *testing.T) {
+// TestReplicasAgreeWithRealClockAndFiles runs once outside the bubble, on real files.
+func TestReplicasAgreeWithRealClockAndFiles(t *testing.T) {
 	c := &testCluster{T: t, net: simnet.NewRealTimeNet(1)}
 	for i := range 3 {
 		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newListMachine(),

@@ -60,7 +60,7 @@ func (c *testCluster) readmit(ctx context.Context, returning *replica) (raft.Los
 
 // A voter that lost its log stays silent until the leader has admitted it again. Together with a replica that lacks
 // an acknowledged entry, it must not elect a leader. Afterwards it learns, and votes again.
-func TestLostLog(t *testing.T) {
+func TestVoterWithLostLogWaitsForReadmission(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
@@ -108,7 +108,7 @@ func TestLostLog(t *testing.T) {
 }
 
 // Replicas lose their logs in turn, under load, including the leader. Every acknowledged op must remain.
-func TestLostLogsUnderLoad(t *testing.T) {
+func TestLogLossUnderLoadKeepsAcknowledgedOps(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
@@ -149,7 +149,7 @@ func TestLostLogsUnderLoad(t *testing.T) {
 }
 
 // A log that ends before the state has lost entries, even if the rest is intact.
-func TestTruncatedLog(t *testing.T) {
+func TestLogEndingBeforeStateIsCorrupt(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 1)
 		c.replicas[0].mustPropose("op")
@@ -171,7 +171,7 @@ func TestTruncatedLog(t *testing.T) {
 
 // A replica that is reset to an earlier state, as by a backup, has forgotten its promises. It must report that as
 // soon as the leader relies on them, and must then start again.
-func TestReplicaSetBack(t *testing.T) {
+func TestRolledBackReplicaIsDetectedAndReadmitted(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)

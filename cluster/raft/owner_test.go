@@ -42,7 +42,7 @@ func TestProposalsOfForeignSessionsAreSkipped(t *testing.T) {
 }
 
 // A peer that may never lead cannot pose as a leader or candidate, unless it still has a vote to hand over.
-func TestStrangersToLeadershipAreNotFollowed(t *testing.T) {
+func TestLeaderMessagesOfIneligiblePeerAreRefused(t *testing.T) {
 	self, peer := cluster.PeerID{1}, cluster.PeerID{2}
 	c := &Core{id: self.Raft(), opts: CoreOptions{MayLead: func(id cluster.PeerID) bool { return id == self }},
 		conf: groupConfig{state: &pb.ConfState{}}}

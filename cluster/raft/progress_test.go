@@ -2,7 +2,7 @@ package raft
 
 import "testing"
 
-func TestLag(t *testing.T) {
+func TestLagTrackerReportsCatchUpPercent(t *testing.T) {
 	var l lagTracker
 	for _, c := range []struct {
 		applied, committed uint64

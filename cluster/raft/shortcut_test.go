@@ -35,7 +35,7 @@ func (r *replica) restartWithMount(far bool) {
 }
 
 // The clock is virtual, so the times count messages.
-func TestShortcutsSaveTrips(t *testing.T) {
+func TestShortcutsSaveMessageDelays(t *testing.T) {
 	const oneWay = 20 * time.Millisecond
 	for _, c := range []struct {
 		peers, voters     int

@@ -22,9 +22,9 @@ func newBystanderSim(t *testing.T, seed uint64) *simulation {
 	return s
 }
 
-// TestSimulationOfBystanders has the faults and checks of TestSimulation. Learners sync late, lose power before their
-// syncs, and are promoted.
-func TestSimulationOfBystanders(t *testing.T) {
+// TestSimulationWithLateSyncsKeepsInvariants has the faults and checks of TestSimulation. Learners sync late, lose
+// power before their syncs, and are promoted.
+func TestSimulationWithLateSyncsKeepsInvariants(t *testing.T) {
 	var total simCounts
 	for i := range uint64(max(1, *simRuns/2)) {
 		t.Run(fmt.Sprint(*simSeed+i), func(t *testing.T) {

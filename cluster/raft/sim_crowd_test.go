@@ -9,8 +9,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestSimulationOfACrowd is TestSimulation with a hundred replicas, of which up to five vote.
-func TestSimulationOfACrowd(t *testing.T) {
+// TestSimulationOfHundredReplicasKeepsInvariants is TestSimulation with a hundred replicas, of which up to five vote.
+func TestSimulationOfHundredReplicasKeepsInvariants(t *testing.T) {
 	testenv.NeedAll(t, "simulates a hundred peers")
 	for i := range testenv.ByTier(1, 1, max(*simRuns/4, 1)) {
 		seed := *simSeed + uint64(i)

@@ -57,9 +57,9 @@ func (s *simulation) runUntilMessage() {
 	s.RunUntil(at)
 }
 
-// TestSimulationOfAHandOver causes a fault after each message of a hand-over. No commit may be lost, and both replicas
-// together must complete the move.
-func TestSimulationOfAHandOver(t *testing.T) {
+// TestSimulationOfHandOverMovesVoteDespiteFaults causes a fault after each message of a hand-over. No commit may be
+// lost, and both replicas together must complete the move.
+func TestSimulationOfHandOverMovesVoteDespiteFaults(t *testing.T) {
 	faults := map[string]func(s *simulation, from, to *simReplica){
 		"cut": func(s *simulation, from, to *simReplica) {
 			s.Net.Cut(from.ID, to.ID)
@@ -105,7 +105,7 @@ func TestSimulationOfAHandOver(t *testing.T) {
 }
 
 // The heir leads alone after a power cut, although no entry has followed the hand-over.
-func TestHeirRemembersItsVote(t *testing.T) {
+func TestNewSoleVoterLeadsAfterPowerLoss(t *testing.T) {
 	s := beginHandOver(t, *simSeed)
 	s.Quiet = true
 	s.RunUntil(s.Now + 500*time.Millisecond)

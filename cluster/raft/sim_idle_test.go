@@ -40,8 +40,8 @@ func newIdleSim(t *testing.T, seed uint64) *simulation {
 	return s
 }
 
-// TestSimulationWithRests is TestSimulation with mounts that rest and wake.
-func TestSimulationWithRests(t *testing.T) {
+// TestSimulationWithIdleMountsKeepsInvariants is TestSimulation with mounts that rest and wake.
+func TestSimulationWithIdleMountsKeepsInvariants(t *testing.T) {
 	batched := 0
 	standby := 0
 	for i := 0; i < *simRuns/12 || (standby == 0 && i < 10); i++ { // in some histories all replicas vote
@@ -146,7 +146,7 @@ func (r *simReplica) commit(body string) (index uint64) {
 	return s.acknowledged[body]
 }
 
-func TestRestingLearnerGetsBatches(t *testing.T) {
+func TestIdleLearnerGetsEntriesInBatches(t *testing.T) {
 	s, leader, learner := newIdleLearnerSim(t)
 
 	steps := 0
@@ -178,7 +178,7 @@ func TestRestingLearnerGetsBatches(t *testing.T) {
 	}
 }
 
-func TestRestingLearnerWakesAtOnce(t *testing.T) {
+func TestIdleLearnerRegainsLeaseAtOnce(t *testing.T) {
 	s, leader, learner := newIdleLearnerSim(t)
 	for n := range 20 {
 		index := leader.commit(fmt.Sprint(n, "x"))
@@ -194,7 +194,7 @@ func TestRestingLearnerWakesAtOnce(t *testing.T) {
 }
 
 // While all mounts rest, the voters tick seldom. They keep their leader, and replace a dead one as fast as ever.
-func TestRestingVotersElect(t *testing.T) {
+func TestIdleVotersKeepLeaderUntilItDies(t *testing.T) {
 	s, leader, _ := newIdleLearnerSim(t)
 	for _, r := range s.replicas {
 		r.After(0, r.enterIdle)
@@ -217,7 +217,7 @@ func TestRestingVotersElect(t *testing.T) {
 }
 
 // A resting mount that is cut off delays nothing. It notices, and asks for a lease.
-func TestRestingLearnerIsCutOff(t *testing.T) {
+func TestCutOffIdleLearnerAsksForLease(t *testing.T) {
 	s, leader, learner := newIdleLearnerSim(t)
 	s.Net.Cut(learner.ID, leader.ID) // it still hears the leader
 	leader.commit("x")
@@ -234,7 +234,7 @@ func TestRestingLearnerIsCutOff(t *testing.T) {
 }
 
 // A learner on standby gets an entry late, unless there is a reason. Then a lost message is repeated, too.
-func TestLearnerOnStandby(t *testing.T) {
+func TestStandbyLearnerGetsEntriesLateUnlessUrgent(t *testing.T) {
 	testenv.NeedAll(t, "it takes about a second")
 	for _, reason := range []string{"none", "eager", "asked", "urgent00"} {
 		s, leader, learner := newIdleLearnerSim(t)
@@ -262,7 +262,7 @@ func TestLearnerOnStandby(t *testing.T) {
 }
 
 // If a learner on standby has the only other log, it gets an entry soon, even if the first message is lost.
-func TestOnlyOtherLogOnStandby(t *testing.T) {
+func TestStandbyLearnerWithOnlyOtherLogGetsEntrySoon(t *testing.T) {
 	s, leader, learner := newIdleLearnerSimWithVoters(t, 1)
 	s.Rests.(*fakeIdlePolicy).standby = true
 	for _, r := range s.replicas[1:4] {

@@ -11,11 +11,12 @@ import (
 	"dfs/cluster/raft/wal"
 )
 
-// TestSimulationOfALostMajority kills all replicas but one, at any moment during the usual faults. The survivor is
-// recovered and continues alone. The others then return with their old state. They continue among themselves if they
-// can, and must not affect the survivor. Later each one discards its log and joins the survivor. The test checks the
-// usual invariants, and two more: no entry that the survivor had applied is lost, and no index is used twice.
-func TestSimulationOfALostMajority(t *testing.T) {
+// TestSimulationOfLostMajorityKeepsSurvivorEntries kills all replicas but one, at any moment during the usual faults.
+// The survivor is recovered and continues alone. The others then return with their old state. They continue among
+// themselves if they can, and must not affect the survivor. Later each one discards its log and joins the survivor. The
+// test checks the usual invariants, and two more: no entry that the survivor had applied is lost, and no index is used
+// twice.
+func TestSimulationOfLostMajorityKeepsSurvivorEntries(t *testing.T) {
 	recovered := 0
 	rivals := 0
 	for i := range *simRuns {

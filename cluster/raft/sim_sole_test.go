@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// TestSimulationOfASoleVoter has the faults and checks of TestSimulation, and one vote that moves now and then.
-func TestSimulationOfASoleVoter(t *testing.T) {
+// TestSimulationOfSoleVoterKeepsInvariants has the faults and checks of TestSimulation, and one vote that moves now and
+// then.
+func TestSimulationOfSoleVoterKeepsInvariants(t *testing.T) {
 	var ahead, matches int
 	for i := range uint64(max(1, *simRuns/3)) {
 		t.Run(fmt.Sprint(*simSeed+i), func(t *testing.T) {

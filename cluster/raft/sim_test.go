@@ -44,8 +44,8 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// TestSimulationRepeats runs some seeds twice. Every event must be the same.
-func TestSimulationRepeats(t *testing.T) {
+// TestSimulationIsDeterministic runs some seeds twice. Every event must be the same.
+func TestSimulationIsDeterministic(t *testing.T) {
 	testenv.NeedAll(t, "tests the simulator itself")
 	for seed := range uint64(2) {
 		var sums [2]string

@@ -28,8 +28,8 @@ func newSteadySim(t *testing.T, seed uint64) *simulation {
 	return s
 }
 
-// TestSimulationOfLongLeases is TestSimulation with leases whose lengths change all the time.
-func TestSimulationOfLongLeases(t *testing.T) {
+// TestSimulationOfLongLeasesKeepsInvariants is TestSimulation with leases whose lengths change all the time.
+func TestSimulationOfLongLeasesKeepsInvariants(t *testing.T) {
 	long := 0
 	for i := range (*simRuns + 5) / 6 {
 		seed := *simSeed + uint64(i)

@@ -23,7 +23,7 @@ func (s *fakeStalls) LogStalled() bool               { return false }
 func (s *fakeStalls) Shared() bool                   { return s.shared.Load() }
 
 // Two of five voters have stalled disks. The leadership goes to a third one, and not back and forth between the two.
-func TestStalledLeaderHandsOverToAWellVoter(t *testing.T) {
+func TestStalledLeaderHandsOverToHealthyVoter(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 5)
 		c.setVoterCount(5)

@@ -10,7 +10,7 @@ import (
 )
 
 // A log that was compacted since the survivor's last entry no longer has all the changes that the survivor lacked.
-func TestAloneAfterCompaction(t *testing.T) {
+func TestEntriesBeyondEpochAreCountedAfterCompaction(t *testing.T) {
 	for _, c := range []struct {
 		what       string
 		base, last uint64

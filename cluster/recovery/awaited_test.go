@@ -7,7 +7,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestASurvivorGetsTimeToRejoinBeforeAnAlert(t *testing.T) {
+func TestSurvivorGetsTimeToRejoinBeforeAlert(t *testing.T) {
 	var a pendingSurvivors
 	for _, after := range []time.Duration{0, rejoinGrace - 1, rejoinGrace, time.Hour} {
 		problems := map[cluster.PeerID]string{{1}: "desktop" + notRejoinedText, {2}: "there are two drives"}

@@ -64,7 +64,7 @@ func parseHistory(t *testing.T, text string, cut bool) (*ownHistory, logHistoryH
 	return h, logHistoryHandshake{tip: tip, lastEntry: log[index]}
 }
 
-func TestCompareHistories(t *testing.T) {
+func TestHistoryComparisonDetectsDivergence(t *testing.T) {
 	for _, c := range []struct {
 		name, own, other string
 		cut              bool
@@ -94,7 +94,7 @@ func TestCompareHistories(t *testing.T) {
 }
 
 // The installation of a snapshot empties the state. Its missing chapters prove nothing.
-func TestEmptiedStateJudgesNobody(t *testing.T) {
+func TestEmptiedStateReportsNoDivergence(t *testing.T) {
 	own, _ := parseHistory(t, "lalb/c", false)
 	empty, _ := parseHistory(t, "", false)
 	own.machine = empty.machine
@@ -104,7 +104,7 @@ func TestEmptiedStateJudgesNobody(t *testing.T) {
 	}
 }
 
-func TestWhoStops(t *testing.T) {
+func TestPeerStopsIfMajorityOfVotersDiverges(t *testing.T) {
 	ids := func(names string) (all []cluster.PeerID) {
 		for _, c := range []byte(names) {
 			all = append(all, cluster.PeerID{c})
@@ -124,7 +124,7 @@ func TestWhoStops(t *testing.T) {
 	}
 }
 
-func TestMajorityGoesOnWhenItsVotersChange(t *testing.T) {
+func TestMajorityKeepsRunningWhenVotersChange(t *testing.T) {
 	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	type ids = []cluster.PeerID
 	var o divergedMinorityAdmins

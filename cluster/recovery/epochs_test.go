@@ -13,7 +13,7 @@ import (
 )
 
 // A recovery is allowed only after the loss of a majority, and only from the survivor with the newest log.
-func TestConditionsForARecovery(t *testing.T) {
+func TestRecoveryNeedsLostMajorityAndNewestLog(t *testing.T) {
 	member := func(name string, last, term uint64, change ...func(*surveyedMember)) surveyedMember {
 		w := surveyedMember{id: cluster.PeerID{name[0]}, name: name, voter: true, responded: true,
 			logSummary: logSummary{tail: raft.LastEntrySummary{Last: last, Term: term}}}
@@ -78,7 +78,7 @@ func TestConditionsForARecovery(t *testing.T) {
 
 // When the others have been away for long, people are told once how to continue without them. The advice ends when the
 // others are back.
-func TestWhenAMajorityIsHopeless(t *testing.T) {
+func TestLongMajorityOutageIsReportedOnce(t *testing.T) {
 	view := func(seen ...cluster.State) cluster.View {
 		var peers []cluster.Peer
 		for i, s := range seen {
@@ -115,7 +115,7 @@ func TestWhenAMajorityIsHopeless(t *testing.T) {
 }
 
 // A daemon that cannot end yet stores no request. Otherwise a later start would carry it out.
-func TestNoRequestWhileTheDaemonStarts(t *testing.T) {
+func TestRestartRequestIsRefusedDuringStartup(t *testing.T) {
 	e :=
 		&EpochManager{Dependencies: Dependencies{LocalPeer: LocalPeer{Exit: &stage.DaemonShutdownTrigger{}}}}
 	asked := 0

@@ -10,7 +10,7 @@ import (
 	"dfs/net/peer"
 )
 
-func TestASurvivorWithWorkOfItsOwnWaitsForAPerson(t *testing.T) {
+func TestUnsentChangesBlockAutomaticRejoin(t *testing.T) {
 	id, _, err := identity.Create(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), nil)
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 )
 
 // A peer moves its own drive aside only if it can get the other one now.
-func TestRejoinNeedsADriveThatAnswers(t *testing.T) {
+func TestRejoinNeedsAnsweringMemberOfOtherEpoch(t *testing.T) {
 	asked := time.Now()
 	one, two := cluster.Epoch{}.Next(7, 2, asked), cluster.Epoch{}.Next(8, 3, asked)
 	heard := func(name string, e cluster.Epoch, after time.Duration) peer.OtherEpochPeer {

@@ -7,7 +7,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestTheAlertAdvisesSetupWhereItCanRecover(t *testing.T) {
+func TestOutageAdviceNamesSetupOnlyForLinuxAdmin(t *testing.T) {
 	for _, c := range []struct {
 		role         cluster.Role
 		system, want string

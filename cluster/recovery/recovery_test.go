@@ -204,7 +204,7 @@ var errInterrupted = errors.New("the process ends here")
 
 // The process may end after any step of a recovery, and the disk may have any part of the state by then. The next
 // start must finish the recovery, and only once.
-func TestInterruptedRecovery(t *testing.T) {
+func TestInterruptedRecoveryFinishesOnceAtNextStart(t *testing.T) {
 	testenv.NeedAll(t, "tries every fault in turn")
 	const tokens = 20
 	steps := []string{"inspect", "replay", "fact", "advance", "begin", "epoch"}
@@ -260,7 +260,7 @@ func TestRecoveryReplaysLog(t *testing.T) {
 
 // A peer without the role admin can restart the cluster, and is an admin then. Otherwise the data would be lost with
 // the last admin.
-func TestRecoveryFromAUser(t *testing.T) {
+func TestPeerWithUserRoleCanRecover(t *testing.T) {
 	h := newSurvivorFixture(t, 1)
 	h.runSession(3, func(propose func(state.ClusterFactOp)) {
 		propose(state.OpenSession{Peer: h.id.ID(), Incarnation: uint64(time.Now().UnixNano())})
@@ -300,7 +300,7 @@ func TestImpossibleRecoveryChangesNothing(t *testing.T) {
 }
 
 // A rejoin moves the old data aside, wherever it is interrupted, and deletes nothing.
-func TestInterruptedRejoin(t *testing.T) {
+func TestInterruptedRejoinFinishesAndKeepsOldData(t *testing.T) {
 	to := cluster.Epoch{}.Next(7, 2, time.Now())
 	for _, fails := range []int{0, 1} {
 		h := newSurvivorFixture(t, 5)
@@ -368,7 +368,7 @@ func (h *survivorFixture) requireRequestDropped(p *OfflineSurvivorPeer, epoch cl
 }
 
 // A peer that has put its log and state aside has no drive until the others have sent it theirs.
-func TestPeerWithoutStateIsNoSurvivor(t *testing.T) {
+func TestPeerWithoutStateCannotRecover(t *testing.T) {
 	h := newSurvivorFixture(t, 1)
 	to := cluster.Epoch{}.Next(7, 2, time.Now())
 	_, err := RequestRejoin(h.data, h.id.Epoch, to)
@@ -385,7 +385,7 @@ func TestPeerWithoutStateIsNoSurvivor(t *testing.T) {
 }
 
 // A log that lacks the beginning of the cluster is no drive, even if it has entries.
-func TestLogWithoutGenesisIsNoSurvivor(t *testing.T) {
+func TestLogWithoutGenesisCannotBeRecovered(t *testing.T) {
 	h := newSurvivorFixture(t, 1)
 	h.must(os.RemoveAll(filepath.Join(h.data, "log")))
 	h.must(os.RemoveAll(filepath.Join(h.data, "state")))
@@ -397,7 +397,7 @@ func TestLogWithoutGenesisIsNoSurvivor(t *testing.T) {
 }
 
 // A request is for the start that follows at once. A later one may belong to a majority that is well again.
-func TestOldRequestIsDropped(t *testing.T) {
+func TestStaleRecoveryRequestIsDropped(t *testing.T) {
 	for name, w := range map[string]recoveryRequest{
 		"asked long ago":            {Asked: time.Now().Add(-2 * time.Minute), Boot: bootID()},
 		"the clock was set back":    {Asked: time.Now().Add(time.Hour), Boot: bootID()},
@@ -435,7 +435,7 @@ func TestBegunRecoveryDoesNotExpire(t *testing.T) {
 
 // A person can take a rejoin back with the files that were put aside, as the manual describes. The first epoch has no
 // epoch.json.
-func TestRejoinCanBeTakenBackByHand(t *testing.T) {
+func TestRejoinCanBeUndoneByHand(t *testing.T) {
 	first := cluster.Epoch{}
 	for _, own := range []cluster.Epoch{first, first.Next(3, 1, time.Now())} {
 		h := newSurvivorFixture(t, 5)

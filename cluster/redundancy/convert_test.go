@@ -4,7 +4,7 @@ import "testing"
 
 // Like the daemons, the simulation keeps less than 1 MiB as replicas, until more data has come with which it can share
 // a stripe.
-func TestALittleDataWaitsForMoreBeforeItBecomesAStripe(t *testing.T) {
+func TestSmallDataStaysReplicatedUntilMoreArrives(t *testing.T) {
 	const part = 600 << 10
 	o := defaultConfig(t, 8, "ec=4+2")
 	o.Failures = 0

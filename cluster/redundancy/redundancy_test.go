@@ -100,7 +100,7 @@ const day = 24 * time.Hour
 
 // As many peers as a layout survives fail at the same time, again and again. Nothing is lost, and everything is
 // repaired in between.
-func TestNothingIsLostWithinWhatTheLayoutSurvives(t *testing.T) {
+func TestFailuresWithinLayoutToleranceLoseNoData(t *testing.T) {
 	for _, c := range []struct {
 		layout       string
 		peers, fails int
@@ -141,7 +141,7 @@ func TestOneFailureTooManyLosesData(t *testing.T) {
 }
 
 // A new peer gets its share of the data. After that nothing moves any more.
-func TestBalancingComesToRest(t *testing.T) {
+func TestRebalanceEndsAfterPeerJoins(t *testing.T) {
 	for _, peers := range []int{3, 10, testenv.ByTier(30, 100, 100)} {
 		for _, layout := range []string{"copies=2", "ec=4+2"} {
 			o := defaultConfig(t, peers, layout)
@@ -178,7 +178,7 @@ func TestRepairLeavesATenthFree(t *testing.T) {
 
 // Six peers with 4+2 shrink to four. The stripes become three copies, which take twice the space. Without that space
 // they stay on the drained peers.
-func TestShrinkingFromSixToFour(t *testing.T) {
+func TestDrainConvertsStripesToCopiesIfSpaceAllows(t *testing.T) {
 	o := defaultConfig(t, 6, "ec=4+2")
 	o.Failures = 0
 	o.Years = 0
@@ -200,7 +200,7 @@ func TestShrinkingFromSixToFour(t *testing.T) {
 
 // Two of six peers fail at the same time. Four shards are left, which are just enough. They become copies while there
 // is space.
-func TestTwoOfSixDieForGood(t *testing.T) {
+func TestStripesSurvivePermanentLossOfTwoOfSixPeers(t *testing.T) {
 	o := defaultConfig(t, 6, "ec=4+2")
 	o.Failures = 0
 	o.Years = 0
@@ -216,7 +216,7 @@ func TestTwoOfSixDieForGood(t *testing.T) {
 
 // A peer that returns within its grace time causes no copying. If it returns later, its data was copied, and the
 // surplus copies are deleted.
-func TestGraceTimes(t *testing.T) {
+func TestRepairStartsOnlyAfterGraceTime(t *testing.T) {
 	o := defaultConfig(t, 6, "copies=2")
 	o.Failures = 0
 	o.Years = 0
@@ -233,7 +233,7 @@ func TestGraceTimes(t *testing.T) {
 	}
 }
 
-func TestEqualSeedsHaveEqualFates(t *testing.T) {
+func TestEqualSeedsGiveEqualRuns(t *testing.T) {
 	o := defaultConfig(t, 30, "ec=4+2")
 	o.Failures = 1
 	if a, b := formatLog(mustRun(t, o)), formatLog(mustRun(t, o)); a != b || a == "" {
@@ -243,7 +243,7 @@ func TestEqualSeedsHaveEqualFates(t *testing.T) {
 
 // The simulated probability agrees with the usual formula where that is valid: if failures are rare compared with
 // repairs.
-func TestRisk(t *testing.T) {
+func TestSimulatedRiskAgreesWithFormula(t *testing.T) {
 	for _, c := range []struct {
 		peers    int
 		layout   string

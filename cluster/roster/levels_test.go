@@ -16,7 +16,7 @@ type fakeLevel uint32
 
 func (l *fakeLevel) Level() uint32 { return uint32(*l) }
 
-func TestTheLevelWaitsForAllMembers(t *testing.T) {
+func TestFormatLevelWaitsForAllMembers(t *testing.T) {
 	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	members := []cluster.Member{{ID: a, Name: "a"}, {ID: b, Name: "b"}, {ID: c, Name: "c"}}
 	heard := func(reported uint32) GossipedPeerStatus {
@@ -72,7 +72,7 @@ func TestTheLevelWaitsForAllMembers(t *testing.T) {
 	}
 }
 
-func TestAMemberThatJoinsMeanwhileIsWaitedFor(t *testing.T) {
+func TestJoiningMemberRestartsLevelDelay(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
 	r := New(a.ID, []cluster.Member{a})
 	now := fakeLevel(level.First)
@@ -88,7 +88,7 @@ func TestAMemberThatJoinsMeanwhileIsWaitedFor(t *testing.T) {
 }
 
 // A member that was started with an earlier version is stopped by a log entry, again and again while it is present.
-func TestAMemberThatWasSetBackIsStopped(t *testing.T) {
+func TestDowngradedMemberCausesLevelToBeLoggedAgain(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
 	r := New(a.ID, []cluster.Member{a, b})
 	now := fakeLevel(level.Newest)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestAdvertisedAddresses(t *testing.T) {
+func TestAdvertisedAddressesFollowFlagAndListener(t *testing.T) {
 	own := []netip.Addr{netip.MustParseAddr("192.168.1.5"), netip.MustParseAddr("172.17.0.1")}
 	for _, c := range []struct {
 		given, listen string

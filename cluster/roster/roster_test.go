@@ -18,7 +18,7 @@ func peerIDs(ns ...byte) (ids []cluster.PeerID) {
 }
 
 // A beacon tells where a member may be, and never who is one.
-func TestSightings(t *testing.T) {
+func TestSightingAddsAddressButNoMember(t *testing.T) {
 	r := New(peerID(1), []cluster.Member{{ID: peerID(1)}, {ID: peerID(2), Addr: "old:2"}})
 	r.SetReportedAddrs(peerID(2), "older:2")
 	r.RecordSighting(peerID(2), []string{"new:2"})
@@ -31,7 +31,7 @@ func TestSightings(t *testing.T) {
 	}
 }
 
-func TestTheRosterJoinsFactsAndHints(t *testing.T) {
+func TestRosterViewMergesMembersAndHints(t *testing.T) {
 	r := New(peerID(1), nil)
 	if !r.IsMember(peerID(9)) {
 		t.Error("a peer that knows nobody yet refuses those who know it")

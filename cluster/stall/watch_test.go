@@ -127,7 +127,7 @@ func (c *monitorCluster) collectVerdicts(
 }
 
 // A probe waits for two minutes. The disk works for others during the first, and then hangs.
-func TestBusyDiskIsWellUntilItStops(t *testing.T) {
+func TestBusyDiskIsNotStalledWhileItProgresses(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		c := startMonitors(t, 3, level.Safety)
 		d := c.logs[0]
@@ -151,7 +151,7 @@ func TestBusyDiskIsWellUntilItStops(t *testing.T) {
 	})
 }
 
-func TestVerdicts(t *testing.T) {
+func TestDiskVerdictDependsOnOtherPeersDisks(t *testing.T) {
 	const s = time.Second
 	hangFirstLog := func(c *monitorCluster) { c.logs[0].hang(10 * s) }
 	hangAllLogs := func(length time.Duration) func(*monitorCluster) {
@@ -233,7 +233,7 @@ func TestStutteringDiskDoesNotFlap(t *testing.T) {
 }
 
 // The mount needs only the log. It keeps its lease if the blocks are on a disk of their own.
-func TestOnlyTheLogCostsTheLease(t *testing.T) {
+func TestStalledBlockDiskDoesNotCountAsStalledLog(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		c := startMonitors(t, 5, level.Safety)
 		c.logs[0].hang(3 * time.Second)
@@ -246,7 +246,7 @@ func TestOnlyTheLogCostsTheLease(t *testing.T) {
 	})
 }
 
-func TestIdleDisksStayAsleep(t *testing.T) {
+func TestIdleDisksAreNotProbed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		c := startMonitors(t, 3, level.Safety)
 		time.Sleep(time.Minute)
@@ -257,7 +257,7 @@ func TestIdleDisksStayAsleep(t *testing.T) {
 }
 
 // A stall is shared only while the other disks hang too.
-func TestShared(t *testing.T) {
+func TestStallIsSharedOnlyWhileOtherDisksHang(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		c := startMonitors(t, 3, level.Safety)
 		c.logs[0].hang(4 * time.Second)

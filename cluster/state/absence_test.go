@@ -6,7 +6,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestAbsences(t *testing.T) {
+func TestSetMemberDowntimeChangesOnlyMaskedFields(t *testing.T) {
 	l := newFixtureWithGenesis(t)
 	id := newGenesis().First.ID
 	set := func(seq uint64, mask uint32, a MemberDowntime, want MemberDowntime) {
@@ -32,7 +32,7 @@ func TestAbsences(t *testing.T) {
 			MemberDowntime: MemberDowntime{Peer: cluster.PeerID{77}, Since: 1}}))
 }
 
-func TestARemovedMemberIsNotAway(t *testing.T) {
+func TestRemovingMemberDeletesItsDowntime(t *testing.T) {
 	l := newFixtureWithGenesis(t)
 	b := newMember(2, "b")
 	l.mustApply(factProposal(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}}),

@@ -3,7 +3,7 @@ package state
 import "testing"
 
 // An admin's request and the leader's progress report set different fields, and do not undo each other.
-func TestBalancing(t *testing.T) {
+func TestSetRebalanceStatusKeepsWishAndRunApart(t *testing.T) {
 	l := newFixtureWithGenesis(t)
 	seq := uint64(2)
 	set := func(mask uint32, b, want BalanceStatus) {

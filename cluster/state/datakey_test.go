@@ -5,7 +5,7 @@ import (
 )
 
 // Data keys are added one after the other, and none is ever replaced.
-func TestDataKeys(t *testing.T) {
+func TestDataKeysAreAddedInOrderAndNeverReplaced(t *testing.T) {
 	l := newFixtureWithGenesis(t)
 	add := func(g uint32, text string) ClusterFactOp { return AddDataKey{DataKey{g, []byte(text)}} }
 	l.requireResults([]string{"conflict"}, factProposal(1, 3, add(2, "b")))

@@ -124,7 +124,7 @@ func TestGenesisSucceedsOnce(t *testing.T) {
 	}
 }
 
-func TestAdmission(t *testing.T) {
+func TestAdmitMemberChecksTokenAndMakesNameUnique(t *testing.T) {
 	l := newFixtureWithGenesis(t)
 	b, c, d := newMember(2, "host-a"), newMember(3, "host-a"), newMember(4, "")
 	l.mustApply(factProposal(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2, Expiry: 2000}}),
@@ -223,7 +223,7 @@ func TestDeadTokensAreKeptForADay(t *testing.T) {
 		at(day, tokensMax+5, CreateJoinToken{JoinToken{ID: JoinTokenID{6}, Uses: 1}}))
 }
 
-func TestSetAndRemoveMember(t *testing.T) {
+func TestMemberCanBeChangedAndRemovedWithItsSession(t *testing.T) {
 	l := newFixtureWithGenesis(t)
 	b := newMember(2, "b")
 	l.mustApply(factProposal(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}}),
@@ -258,7 +258,7 @@ func TestSetAndRemoveMember(t *testing.T) {
 		factProposal(1, 10, RemoveMember{ID: newMember(1, "").ID}))
 }
 
-func TestSessions(t *testing.T) {
+func TestNewSessionEndsOlderSessionOfItsPeer(t *testing.T) {
 	l := newFixtureWithGenesis(t)
 	a := newMember(1, "").ID
 	l.mustApply(factProposal(2, 1, OpenSession{Peer: a, Incarnation: 5}))

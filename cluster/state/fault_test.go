@@ -60,10 +60,10 @@ func applySampleEntries(s kv.Store) error {
 	return nil
 }
 
-// TestEveryStoreCallFails makes each call of the store fail in turn, once or from then on, with an I/O error or a
-// full disk. The machine must report the error or lose nothing. It must never store a disk error as the result of a
-// proposal. After a restart, replaying the log must give the same state as on other replicas.
-func TestEveryStoreCallFails(t *testing.T) {
+// TestFailureOfAnyStoreCallLosesNoState makes each call of the store fail in turn, once or from then on, with an I/O
+// error or a full disk. The machine must report the error or lose nothing. It must never store a disk error as the
+// result of a proposal. After a restart, replaying the log must give the same state as on other replicas.
+func TestFailureOfAnyStoreCallLosesNoState(t *testing.T) {
 	reference := mem.New()
 	if err := applySampleEntries(reference); err != nil {
 		t.Fatal(err)

@@ -140,7 +140,7 @@ func TestStateOfLaterLevelIsRefused(t *testing.T) {
 	}
 }
 
-func TestFactsOfEarlierLevels(t *testing.T) {
+func TestFactEncodingMatchesSamplesOfAllLevels(t *testing.T) {
 	leveltest.Check(t, leveltest.OpCodec{
 		Tag: TagFacts, First: 8,
 		Decode:  func(b []byte) (any, error) { return Decode(b) },

@@ -2,7 +2,7 @@ package state
 
 import "testing"
 
-func TestTheLastEventsAreKept(t *testing.T) {
+func TestOnlyNewestNoticesAreKept(t *testing.T) {
 	l := newFixtureWithGenesis(t)
 	for i := range uint64(EventsMax + 5) {
 		l.mustApply(factProposal(1, 3+i, AddNotice{ClusterEventNotice{Time: int64(i), Kind: "disk"}}))

@@ -7,7 +7,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestADeadUserDeclaresItsReturn(t *testing.T) {
+func TestDeadUserMayDeclareItselfAlive(t *testing.T) {
 	l := newFixtureWithRoles(t)
 	user := newMember(2, "").ID
 	back := SetMember{ID: user, Mask: SetState, State: cluster.Alive}

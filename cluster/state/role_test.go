@@ -45,7 +45,7 @@ func TestMembersHaveTheRoleOfTheirToken(t *testing.T) {
 		factProposal(2, 2, CreateJoinToken{JoinToken{ID: JoinTokenID{9}, Uses: 1}}))
 }
 
-func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
+func TestNonAdminMayProposeOnlyFactsAboutItself(t *testing.T) {
 	self, other := newMember(2, "").ID, newMember(1, "").ID
 	const no, ok = "permission denied", "ok"
 	for _, x := range []struct {
@@ -90,7 +90,7 @@ func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
 	}
 }
 
-func TestOneAdminRemains(t *testing.T) {
+func TestLastAdminCannotBeDemotedOrRemoved(t *testing.T) {
 	l := newFixtureWithRoles(t)
 	a := newMember(1, "").ID
 	l.requireResults([]string{"refused", "refused", "refused", "ok"},

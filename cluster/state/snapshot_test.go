@@ -74,7 +74,7 @@ func chunkSource(chunks [][]byte) func() ([]byte, error) {
 	}
 }
 
-func TestSnapshotsMakeEqualMachines(t *testing.T) {
+func TestRestoredSnapshotGivesEqualState(t *testing.T) {
 	l, chunks, index := newLargeSnapshot(t)
 	o := newFixture(t)
 	o.mustApply(factProposal(5, 1, OpenSession{})) // Restore must remove the old state
@@ -97,7 +97,7 @@ func TestSnapshotsMakeEqualMachines(t *testing.T) {
 }
 
 // A snapshot of an early index may have fewer versions than chunks.
-func TestSnapshotOfFirstEntries(t *testing.T) {
+func TestRestoreAcceptsMoreChunksThanVersions(t *testing.T) {
 	for index := uint64(1); index < 4; index++ {
 		kvs := mem.New()
 		tx := kvs.Begin(index)
@@ -321,7 +321,7 @@ func TestReadersSeeWholeStateOrNone(t *testing.T) {
 }
 
 // A chunk may hold tens of thousands of small pairs. A store on disk must accept them.
-func TestChunksOfSmallPairs(t *testing.T) {
+func TestRestoreOnDiskAcceptsManySmallPairs(t *testing.T) {
 	o := newFixtureWithGenesis(t)
 	tx := o.kv.Begin(o.index + 1)
 	for i := range 60_000 {

@@ -186,7 +186,7 @@ func TestProposalsAreAppliedExactlyOnce(t *testing.T) {
 	}
 }
 
-func TestWindowIsLimited(t *testing.T) {
+func TestProposalBeyondResultWindowIsInvalid(t *testing.T) {
 	l := newFixtureWithGenesis(t)
 	l.requireResults([]string{"invalid", "ok", "invalid"},
 		scriptProposal(1, ResultWindow+1, 1, "sx"),
@@ -234,7 +234,7 @@ func TestFailuresUndoTheirWrites(t *testing.T) {
 }
 
 // An entry accepts proposals as long as they fit into its transaction. The others get fault.Busy.
-func TestEntriesAreLimited(t *testing.T) {
+func TestProposalsBeyondEntryLimitAreBusy(t *testing.T) {
 	l := newFixtureWithGenesis(t)
 	l.requireResults([]string{"too big"}, scriptProposal(1, 3, 1, "w\x0d"))
 	l.requireResults([]string{"ok", "busy", "busy", "ok"},
@@ -243,7 +243,7 @@ func TestEntriesAreLimited(t *testing.T) {
 	l.requireResults([]string{"ok"}, scriptProposal(1, 8, 1, "w\x01"))
 }
 
-func TestFollowersReceiveAllChangesInOrder(t *testing.T) {
+func TestSubscribersReceiveAllChangesInOrder(t *testing.T) {
 	l := newFixtureWithGenesis(t)
 	l.applied = nil
 	l.mustApply(scriptProposal(1, 3, 1, "sx"), scriptProposal(1, 4, 1, ""), scriptProposal(1, 5, 1, "sy"))
@@ -273,7 +273,7 @@ func TestFollowersReceiveAllChangesInOrder(t *testing.T) {
 
 // A prepared entry is invisible until it is applied, gives the same state as an unprepared one, and can be replaced
 // by any other entry.
-func TestPreparedEntries(t *testing.T) {
+func TestPreparedEntryIsInvisibleAndReplaceable(t *testing.T) {
 	with, without := newFixtureWithGenesis(t), newFixtureWithGenesis(t)
 	entries := [][]raft.Proposal{
 		{scriptProposal(1, 3, 1, "sagagb"), scriptProposal(1, 4, 1, "sbf\x03")},
@@ -327,7 +327,7 @@ func TestPreparedEntries(t *testing.T) {
 	}
 }
 
-func TestResultsKeepErrors(t *testing.T) {
+func TestEncodedResultKeepsErrorKind(t *testing.T) {
 	for _, err := range []error{fault.New("op", fault.Loop, "d %d", 1),
 		fault.WrapKind("op", fault.NoSpace, errors.New("cause")),
 		fault.Quota, errors.New("plain"), fault.New("op", fault.Busy, "%s", bytes.Repeat([]byte("é"), 900))} {

@@ -51,7 +51,7 @@ func (l *machineFixture) checkWrapped(keys int, mark string) {
 
 // In whichever order admissions, removals and rotations arrive, no data key is dropped or left under an old wrapping
 // key, and every member has the present one.
-func TestRewrap(t *testing.T) {
+func TestRewrapKeepsAllKeysCurrentForAllMembers(t *testing.T) {
 	l := newFixtureWithGenesis(t)
 	seq := uint64(2)
 	try := func(want string, f ClusterFactOp) {

@@ -8,7 +8,7 @@ import (
 )
 
 // A fact that did not fit into its entry is proposed again too, so a peer can start while others write much.
-func TestAFullEntryRefusesNoFact(t *testing.T) {
+func TestProposalIsRetriedWhileEntryIsFull(t *testing.T) {
 	tries := 0
 	raw, err := retryWhileBusy(t.Context(), func() ([]byte, error) {
 		tries++

@@ -48,7 +48,7 @@ func TestCutOffRefusesChangesWhileItLasts(t *testing.T) {
 }
 
 // Waiting changes fail as soon as the peer is cut off, and new ones at once. None fail once the cluster is back.
-func TestCutOff(t *testing.T) {
+func TestCutOffFailsChangesWithGivenCause(t *testing.T) {
 	is := false
 	c := NewPartitionWriteGuard(func() bool { return is })
 	ctx, end, err := c.Context(t.Context())

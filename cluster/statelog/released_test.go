@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestTheGateOpensForWhatIsReleased(t *testing.T) {
+func TestWaitReturnsOnlyForReleasedIndexes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		g := &ReleaseTracker{}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

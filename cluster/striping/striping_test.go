@@ -37,7 +37,7 @@ func TestFits(t *testing.T) {
 	}
 }
 
-func TestOldEnough(t *testing.T) {
+func TestIsOldEnough(t *testing.T) {
 	before := time.Unix(100, 0)
 	if !IsOldEnough(before.Add(-1), before) || IsOldEnough(before, before) || IsOldEnough(before.Add(1), before) {
 		t.Error("only older data is ripe")
@@ -46,7 +46,7 @@ func TestOldEnough(t *testing.T) {
 
 // Each stripe has as much as fits, each piece is in one stripe, and layouts do not mix. Settings that do not matter for
 // a stripe do not separate pieces.
-func TestCollector(t *testing.T) {
+func TestCollectorFillsStripesOfOneLayout(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	layouts := []placement.Layout{
 		fourAndTwo, {Data: 4, Parity: 2, CommitClose: true}, {Data: 2, Parity: 1}, {Data: 30, Parity: 2},
@@ -90,7 +90,7 @@ func TestCollector(t *testing.T) {
 	}
 }
 
-func TestRest(t *testing.T) {
+func TestRemainingSkipsTooSmallStripes(t *testing.T) {
 	for _, c := range []struct {
 		blocks  uint32
 		awaited bool
@@ -107,7 +107,7 @@ func TestRest(t *testing.T) {
 	}
 }
 
-func TestPeers(t *testing.T) {
+func TestPickPeersNeedsLivePeerForEachShard(t *testing.T) {
 	var peers []cluster.Peer
 	for i := range 6 {
 		peers = append(peers, cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{byte(i + 1)}, Host: fmt.Sprint(i),

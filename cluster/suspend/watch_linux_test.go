@@ -120,7 +120,7 @@ func sendForeignWakeSignal(t *testing.T, address string) {
 	}
 }
 
-func TestNoBus(t *testing.T) {
+func TestWatchFailsWithoutBus(t *testing.T) {
 	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", "unix:path="+t.TempDir()+"/none")
 	if err := Watch(t.Context(), make(channelSleeper)); err == nil {
 		t.Fatal("there is no bus")

@@ -8,7 +8,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestMembersThatStoreNothing(t *testing.T) {
+func TestNoStoreMembersVoteOnlyAsStandIns(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		members     string // s stores, u stores and is a user, n stores nothing; capitals are away

@@ -19,7 +19,7 @@ func newLeaderOfMembers(members string, votes ...byte) *fakeLeader {
 	return l
 }
 
-func TestYesComesFirst(t *testing.T) {
+func TestMembersWithVoteYesArePreferredAsVoters(t *testing.T) {
 	five := []byte{1, 2, 3, 4, 5}
 	for _, c := range []struct {
 		name, members string
@@ -125,7 +125,7 @@ func TestSpreadingTakesNoVoteFromAServer(t *testing.T) {
 	}
 }
 
-func TestAdviceForAnOffice(t *testing.T) {
+func TestAdviceWarnsIfDesktopsHoldMajority(t *testing.T) {
 	for _, c := range []struct {
 		members string
 		votes   int

@@ -18,7 +18,7 @@ func peerIDs(ns ...byte) (ids []cluster.PeerID) {
 }
 
 // Members are numbered in the order in which they joined.
-func TestChoiceOfVoters(t *testing.T) {
+func TestPlanVoters(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		members []byte
@@ -133,7 +133,7 @@ func TestChoiceOfVoters(t *testing.T) {
 
 // For any members and any configuration, a plan never has two voters, nor voters of which most are away, and never
 // removes a leader that stays.
-func TestPlansAreSound(t *testing.T) {
+func TestPlansKeepLiveMajorityAndLeader(t *testing.T) {
 	for bits := range 1 << 15 {
 		st := raft.Status{Self: peerID(1), Commit: 5000, Match: map[cluster.PeerID]raft.ReplicaProgress{}}
 		var peers []cluster.Peer

@@ -33,7 +33,7 @@ func parseLeaderView(members string, votes ...byte) LeaderView {
 	return s
 }
 
-func TestVoteSettings(t *testing.T) {
+func TestPlanFollowsVoteSettings(t *testing.T) {
 	for _, c := range []struct {
 		name, members     string
 		votes, away, want []byte
@@ -66,7 +66,7 @@ func TestVoteSettings(t *testing.T) {
 	}
 }
 
-func TestAdvice(t *testing.T) {
+func TestAdviceSuggestsSpareOrThirdVoter(t *testing.T) {
 	const spare = "to keep the drive going while m1 is stopped or asleep, run on m2: dfsd config set vote spare"
 	const yes = "if m3 is always on, any one machine may fail once you run there: dfsd config set vote yes"
 	for members, want := range map[string]string{

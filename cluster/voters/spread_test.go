@@ -67,7 +67,7 @@ func (l *fakeLeader) checkVoters(t *testing.T, when string, changes int, votes .
 	}
 }
 
-func TestVotersSpread(t *testing.T) {
+func TestVotersSpreadAcrossZonesAndHosts(t *testing.T) {
 	for _, c := range []struct {
 		members     string
 		self        byte
@@ -91,7 +91,7 @@ func TestVotersSpread(t *testing.T) {
 	}
 }
 
-func TestSpreadingWaitsUntilAllIsWell(t *testing.T) {
+func TestSpreadingWaitsUntilMembersAreHealthy(t *testing.T) {
 	l := newLeaderInZones("house house garage office", 1, 1, 2, 3)
 	l.advance(steadyAfter / 2)
 	l.checkVoters(t, "the office has just come", 0, 1, 2, 3)
@@ -136,7 +136,7 @@ func TestVoterWithAStalledDiskIsReplacedAfterTheGrace(t *testing.T) {
 
 // Under changing leaders, votes move one at a time and come to rest. Then the voters survive the loss of any zone, if
 // the members allow that and each has a machine of its own.
-func TestSpreadingComesToRest(t *testing.T) {
+func TestSpreadingConvergesUnderChangingLeaders(t *testing.T) {
 	for seed := range testenv.Seeds(t, 300) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var members string

@@ -8,7 +8,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-func TestOnlyItsOwnPeerKnowsWhenABackupRuns(t *testing.T) {
+func TestBackupListShowsExactTimeOnlyForLocalBackups(t *testing.T) {
 	daily := admin.BackupStatus{EverySeconds: 86400, Next: new(time.Now().Add(5*time.Hour + 59*time.Minute))}
 	for here, want := range map[bool]string{true: "\tin 5h", false: "\twithin 5h"} {
 		var text strings.Builder

@@ -48,7 +48,7 @@ func readArchive(t *testing.T, name string) map[string]string {
 }
 
 // A support archive has the status and the events. It never replaces a file.
-func TestBundle(t *testing.T) {
+func TestBundleHasStatusAndEventsAndNeverOverwrites(t *testing.T) {
 	p := startFakePeer(t)
 	name := filepath.Join(t.TempDir(), "help.tar.gz")
 	if code, out, errs := p.runCtl(t, "bundle", name, "--data", p.data); code != 0 || out != name+"\n" {
@@ -69,7 +69,7 @@ func TestBundle(t *testing.T) {
 }
 
 // Help is needed most when the daemon does not start.
-func TestBundleWithoutADaemon(t *testing.T) {
+func TestBundleWorksWithoutDaemon(t *testing.T) {
 	p := startFakePeer(t)
 	data := t.TempDir()
 	name := filepath.Join(t.TempDir(), "help.tar.gz")
@@ -89,14 +89,14 @@ func TestBundleWithoutADaemon(t *testing.T) {
 	}
 }
 
-func TestMetricsWithoutNames(t *testing.T) {
+func TestBundleMetricsOmitQueueNames(t *testing.T) {
 	got := withoutQueueNames([]byte("a 1\ndfs_queue_ready_messages{queue=\"secret\"} 3\nb 2\n"))
 	if string(got) != "a 1\nb 2\n" {
 		t.Errorf("%q", got)
 	}
 }
 
-func TestTop(t *testing.T) {
+func TestTopPrintsStatusAsTextAndJSON(t *testing.T) {
 	p := startFakePeer(t)
 	code, out, errs := p.runCtl(t, "top", "--data", p.data)
 	if code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\ntasks: unknown (") ||

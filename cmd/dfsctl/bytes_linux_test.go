@@ -7,7 +7,7 @@ import (
 )
 
 // Arguments, variables and names of programs may have any bytes.
-func TestBytesReachTheProgram(t *testing.T) {
+func TestRunPassesNonUTF8BytesToProgram(t *testing.T) {
 	s := newSidecar(t)
 	s.skipWithoutSandbox()
 	program := filepath.Join(t.TempDir(), "caf\xe9.sh")

@@ -58,7 +58,7 @@ func (all fakePeerGroup) expectOutput(t *testing.T, text string, args ...string)
 	}
 }
 
-func TestOneOfSeveralPeersIsAsked(t *testing.T) {
+func TestClusterCommandsPickOneOfSeveralLocalPeers(t *testing.T) {
 	all := startFakePeers(t, "aaa")
 	all.expectOutput(t, "via-0 is healthy", "status")
 	all.expectOutput(t, "healthy\n", "wait", "healthy")
@@ -99,7 +99,7 @@ func TestPathOfATaskChoosesThePeer(t *testing.T) {
 }
 
 // A link from outside stands for its target only where a shell would enter it, or if that is the whole drive.
-func TestPathsBelowALinkToTheDrive(t *testing.T) {
+func TestMountOfResolvesSymlinksIntoDrive(t *testing.T) {
 	home, err := filepath.EvalSymlinks(t.TempDir())
 	point := filepath.Join(home, "mnt")
 	if err = errors.Join(err, os.MkdirAll(point+"/a", 0o755), os.Symlink(point, home+"/drive"),
@@ -126,7 +126,7 @@ func TestClusterCommandsExist(t *testing.T) {
 	}
 }
 
-func TestSuggestions(t *testing.T) {
+func TestMistypedCommandsGetSuggestions(t *testing.T) {
 	all := fakePeerGroup{startFakePeer(t)}
 	for args, next := range map[string]string{
 		"df":      "dfsctl status for the space",

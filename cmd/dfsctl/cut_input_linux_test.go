@@ -30,7 +30,7 @@ func (s sidecarFixture) runCtlWithStreams(
 	return cli.Main(ctx, c, shown)
 }
 
-func TestAReadErrorIsNotTheEndOfInput(t *testing.T) {
+func TestStdinReadErrorIsNotEndOfInput(t *testing.T) {
 	s := newSidecar(t)
 	s.skipWithoutSandbox()
 	for _, test := range []struct {
@@ -122,7 +122,7 @@ func (w interruptingWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestInterruptWhileSubmitting(t *testing.T) {
+func TestInterruptDuringSubmitLeavesNoTask(t *testing.T) {
 	s := newSidecar(t)
 	forever := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
 

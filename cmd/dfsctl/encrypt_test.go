@@ -8,7 +8,7 @@ import (
 )
 
 // The output names the change that the command has made.
-func TestEncryptionText(t *testing.T) {
+func TestEncryptionOutputSaysWhatChanged(t *testing.T) {
 	rotated := "new data gets another key from now on (key 2); older data keeps its key\n"
 	for _, c := range []struct {
 		before uint32

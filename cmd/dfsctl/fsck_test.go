@@ -59,7 +59,7 @@ func TestFsckCountsAndListsAllFiles(t *testing.T) {
 	}
 }
 
-func TestFsckThatBreaksOffHasNoResult(t *testing.T) {
+func TestAbortedFsckPrintsNoResult(t *testing.T) {
 	p := startCustomFakePeer(t, func(f *admintest.Fake) admin.ManagedPeer {
 		return damagedPeer{f, fault.New("map", fault.Corrupt, "rotten")}
 	})
@@ -68,7 +68,7 @@ func TestFsckThatBreaksOffHasNoResult(t *testing.T) {
 	}
 }
 
-func TestFsckTellsTheTimeLeft(t *testing.T) {
+func TestFsckProgressShowsTimeLeft(t *testing.T) {
 	if got := formatFsckProgress(admin.FsckPart{Checked: 1 << 40, Total: 4 << 40}, time.Hour); !strings.Contains(got,
 		"3h") {
 		t.Error(got)

@@ -10,7 +10,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-func TestScrub(t *testing.T) {
+func TestScrubCommandsReportPeerState(t *testing.T) {
 	p := startFakePeer(t)
 	for verb, want := range map[string]string{"start": "running", "status": "idle", "pause": "paused"} {
 		code, out, errs := p.runCtl(t, "scrub", verb, "--data", p.data)
@@ -27,7 +27,7 @@ func TestScrub(t *testing.T) {
 	}
 }
 
-func TestRepairStatus(t *testing.T) {
+func TestRepairStatusCountsBadReplicas(t *testing.T) {
 	p := startFakePeer(t)
 	code, out, errs := p.runCtl(t, "repair", "status", "--data", p.data)
 	if code != 0 || !strings.HasPrefix(out, "nothing to repair\n") || errs != "" {
@@ -76,7 +76,7 @@ func TestFsckListsDamagedFiles(t *testing.T) {
 	}
 }
 
-func TestEvents(t *testing.T) {
+func TestEventsCommandListsEvents(t *testing.T) {
 	p := startFakePeer(t)
 	if code, out, errs := p.runCtl(t, "events", "--data", p.data); code != 0 ||
 		!strings.Contains(out, "replica rotten") {
@@ -84,7 +84,7 @@ func TestEvents(t *testing.T) {
 	}
 }
 
-func TestScrubOfAStoreThatHasGrown(t *testing.T) {
+func TestScrubTotalIsAtLeastBytesChecked(t *testing.T) {
 	var out strings.Builder
 	printScrub(&out, admin.Scrub{Peers: []admin.ScrubPeer{{Looked: 1e6}}})
 	if !strings.Contains(out.String(), "1.0 MB of 1.0 MB") {

@@ -8,7 +8,7 @@ import (
 	"dfs/cluster/admin/admintest"
 )
 
-func TestLockList(t *testing.T) {
+func TestLockListShowsHoldersAndWaiters(t *testing.T) {
 	p := startFakePeer(t)
 	const head = "1 locks held, 1 waited for\n"
 	for _, c := range []struct {

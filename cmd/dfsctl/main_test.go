@@ -64,7 +64,7 @@ func (p fakePeer) runCtl(t *testing.T, args ...string) (code int, stdout, stderr
 	return code, out.String(), errs.String()
 }
 
-func TestStatus(t *testing.T) {
+func TestStatusReportsHealthFormatKeysAndSpace(t *testing.T) {
 	p := startFakePeer(t)
 	code, out, errs := p.runCtl(t, "status", "--data", p.data)
 	if code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\n") || errs != "" {
@@ -143,7 +143,7 @@ func TestPathSelectsTheCluster(t *testing.T) {
 	}
 }
 
-func TestLayout(t *testing.T) {
+func TestLayoutCommandsSetGetAndRejectBadInput(t *testing.T) {
 	p := startFakePeer(t)
 	if code, out, _ := p.runCtl(t, "layout", "set", p.mnt, "copies=3"); code != 0 ||
 		!strings.HasPrefix(out, "copies=3,") {
@@ -159,7 +159,7 @@ func TestLayout(t *testing.T) {
 	}
 }
 
-func TestTokens(t *testing.T) {
+func TestTokenCommandsCreateListAndRevoke(t *testing.T) {
 	p := startFakePeer(t)
 	code, out, _ := p.runCtl(t, "token", "create", "--ttl", "2d", "--uses", "3", "--data", p.data)
 	if code != 0 || out != "dfs1secret1\n" {
@@ -187,7 +187,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-func TestWait(t *testing.T) {
+func TestWaitSucceedsTimesOutOrRejectsArguments(t *testing.T) {
 	p := startFakePeer(t)
 	if code, out, _ := p.runCtl(t, "wait", "healthy", "--data", p.data); code != 0 || out != "healthy\n" {
 		t.Errorf("%d %q", code, out)
@@ -207,7 +207,7 @@ func TestWait(t *testing.T) {
 	}
 }
 
-func TestPeerList(t *testing.T) {
+func TestPeerListShowsRoleAndSize(t *testing.T) {
 	p := startFakePeer(t)
 	code, out, _ := p.runCtl(t, "peer", "list", "--data", p.data)
 	if code != 0 || !strings.Contains(out, "leader") || !strings.Contains(out, "1.2 MB") {
@@ -215,7 +215,7 @@ func TestPeerList(t *testing.T) {
 	}
 }
 
-func TestNoDaemonRuns(t *testing.T) {
+func TestStatusWithoutDaemonSaysHowToStartOne(t *testing.T) {
 	p := startFakePeer(t)
 	empty := t.TempDir()
 	code, _, errs := p.runCtl(t, "status", "--data", empty)
@@ -243,7 +243,7 @@ func TestNoDaemonRuns(t *testing.T) {
 }
 
 // Without --data, and without a peer in the default directory, dfsctl asks the peer that has a mount here.
-func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
+func TestSingleMountSelectsTheCluster(t *testing.T) {
 	p := startFakePeer(t)
 	if code, out, errs := p.runCtl(t, "status"); code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\n") {
 		t.Errorf("one mount: %d %s %s", code, out, errs)
@@ -279,7 +279,7 @@ func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
 	}
 }
 
-func TestWhichPeerIsAsked(t *testing.T) {
+func TestDefaultPeerIsPickedOnlyIfUnambiguous(t *testing.T) {
 	mounts := []mounttab.Mount{{Point: "/m/1", Data: "/d/1"}, {Point: "/m/2", Data: "/d/2"}}
 	for _, c := range []struct {
 		what    string
@@ -329,7 +329,7 @@ func TestAdviceNamesTheRightCommand(t *testing.T) {
 	}
 }
 
-func TestFewThingsInWords(t *testing.T) {
+func TestOutputWordsZeroAndOneCorrectly(t *testing.T) {
 	var out strings.Builder
 	printEvents(&out, admin.Events{})
 	if out.String() != "no events yet\n" {
@@ -346,7 +346,7 @@ func TestFewThingsInWords(t *testing.T) {
 }
 
 // Unknown commands are usage errors with a next step.
-func TestUnknownCommands(t *testing.T) {
+func TestUnknownCommandsAreUsageErrors(t *testing.T) {
 	p := startFakePeer(t)
 	for _, args := range [][]string{{"snapshot", "create"}, {"peer", "label", "x"}, {"nonsense"}, {}, {"token"}} {
 		code, _, errs := p.runCtl(t, args...)

@@ -8,7 +8,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-func TestPeerRemove(t *testing.T) {
+func TestPeerRemoveNeedsConfirmationForLivePeer(t *testing.T) {
 	p := startFakePeer(t)
 	p.fake.Change(func(s *admin.Status) {
 		s.Peers = append(s.Peers, admin.PeerStatus{ID: strings.Repeat("b", 32), Name: "host-b", State: "dead"},
@@ -35,7 +35,7 @@ func TestPeerRemove(t *testing.T) {
 	}
 }
 
-func TestPeerInfo(t *testing.T) {
+func TestPeerInfoFindsPeerByNameOrIDPrefix(t *testing.T) {
 	p := startFakePeer(t)
 	code, out, errs := p.runCtl(t, "peer", "info", "host-a", "--data", p.data)
 	if code != 0 || !strings.HasPrefix(out, "host-a is alive, voter\n") || !strings.Contains(out, "3 extents") {

@@ -15,7 +15,7 @@ import (
 	"dfs/sched/control"
 )
 
-func TestSemaphores(t *testing.T) {
+func TestSemaphoreCommandsGrantFenceAndRelease(t *testing.T) {
 	s := newSidecar(t)
 	s.expectOutput(cli.NotFound, "", "sem", "wait", "s", "--try")
 	s.expectOutput(0, "created s with 1 permits\n", "sem", "create", "s", "--binary")
@@ -55,7 +55,7 @@ func TestSemaphores(t *testing.T) {
 	s.expectOutput(0, "deleted s\n", "sem", "delete", "s", "--force")
 }
 
-func TestCommandKilledByASignal(t *testing.T) {
+func TestKilledCommandReturnsItsPermitAndMessage(t *testing.T) {
 	s := newSidecar(t)
 	s.expectOutput(0, "", "sem", "create", "s")
 	s.expectOutput(0, "", "queue", "create", "q")
@@ -72,7 +72,7 @@ func TestCommandKilledByASignal(t *testing.T) {
 }
 
 // A command waits for one permit while dfsctl holds another for it. Both are one process, also in a deadlock.
-func TestDeadlocksOfCommands(t *testing.T) {
+func TestDeadlockBetweenNestedCommandsIsDetected(t *testing.T) {
 	s := newSidecar(t)
 	dir := t.TempDir()
 	for _, name := range []string{"a", "b"} {
@@ -104,7 +104,7 @@ func TestDeadlocksOfCommands(t *testing.T) {
 	})
 }
 
-func TestDeadlocks(t *testing.T) {
+func TestSemaphoreDeadlockIsRefusedOrReported(t *testing.T) {
 	s := newSidecar(t)
 	s.expectOutput(0, "nobody is deadlocked\n", "deadlock", "check")
 	for _, name := range []string{"A", "B"} {
@@ -149,7 +149,7 @@ func TestDeadlocks(t *testing.T) {
 }
 
 // P1 waits for an answer from P2, and P2 waits for a permit that P1 has.
-func TestDeadlocksOverMessages(t *testing.T) {
+func TestDeadlockDetectionIncludesMessageWaits(t *testing.T) {
 	s := newSidecar(t)
 	s.expectOutput(0, "", "sem", "create", "A")
 	s.expectOutput(0, "", "queue", "create", "answers")
@@ -176,7 +176,7 @@ func TestDeadlocksOverMessages(t *testing.T) {
 	s.expectOutput(0, "0 wait\n", "deadlock", "graph")
 }
 
-func TestQueues(t *testing.T) {
+func TestQueueCommandsDeliverRetryAndBroadcast(t *testing.T) {
 	s := newSidecar(t)
 	s.expectOutput(cli.NotFound, "", "queue", "send", "q", "m")
 	s.expectOutput(0, "created dead\n", "queue", "create", "dead")
@@ -248,7 +248,7 @@ func TestQueues(t *testing.T) {
 	s.expectOutput(0, "deleted q\n", "queue", "delete", "q", "--force")
 }
 
-func TestQuotaCommands(t *testing.T) {
+func TestQuotaCommandsLimitKeysAndTasks(t *testing.T) {
 	s := newSidecar(t)
 	me, err := user.Current()
 	if err != nil {
@@ -287,7 +287,7 @@ func TestQuotaCommands(t *testing.T) {
 	s.expectOutput(cli.Usage, "", "quota", "get", "somebody")
 }
 
-func TestBank(t *testing.T) {
+func TestBankCommandsGrantOnlySafeRequests(t *testing.T) {
 	s := newSidecar(t)
 	s.expectOutput(0, "the state is safe: 2 resources", "bank", "resource", "cpu=3", "memory=4K")
 	s.expectOutput(cli.Refused, "", "bank", "register", "P0", "cpu=4")
@@ -320,7 +320,7 @@ func TestBank(t *testing.T) {
 	s.expectOutput(cli.NotFound, "", "bank", "release", "P2", "--all")
 }
 
-func TestMemories(t *testing.T) {
+func TestMemCommandsAllocateFreeAndCompact(t *testing.T) {
 	s := newSidecar(t)
 	s.expectOutput(0, "created m of 100 units, best\n", "mem", "create", "m", "100", "--fit", "best")
 	s.expectOutput(cli.Conflict, "", "mem", "create", "m", "100")

@@ -156,7 +156,7 @@ func (s sidecarFixture) expectOutput(code int, prefix string, args ...string) st
 	return out
 }
 
-func TestKV(t *testing.T) {
+func TestKVCommandsReadWriteAndTransact(t *testing.T) {
 	s := newSidecar(t)
 	s.expectOutput(cli.NotFound, "dfsctl: kv get: a: does not exist\n", "kv", "get", "a")
 	s.expectOutput(0, "set at revision 1\n", "kv", "set", "a", "1")
@@ -219,7 +219,7 @@ func TestKVWatchPrintsLaterChanges(t *testing.T) {
 	}
 }
 
-func TestAPeersOwnMemory(t *testing.T) {
+func TestKVPeerKeysAreSeparateFromClusterKeys(t *testing.T) {
 	s := newSidecar(t)
 	s.expectOutput(0, "", "kv", "set", "a", "mine", "--peer", "host-a")
 	s.expectOutput(0, "mine\n", "kv", "get", "a", "--peer", "host-a")
@@ -228,7 +228,7 @@ func TestAPeersOwnMemory(t *testing.T) {
 	s.expectOutput(0, "", "kv", "delete", "a", "--peer", "host-a")
 }
 
-func TestNoSidecar(t *testing.T) {
+func TestKVFailsWithoutControlPlane(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
 	s := sidecarFixture{t, t.TempDir()}
 	s.expectOutput(cli.Failed, "dfsctl: kv/get: no control plane runs on ", "kv", "get", "a")

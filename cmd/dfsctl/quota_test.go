@@ -8,7 +8,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestLimitsOfDirectories(t *testing.T) {
+func TestParseDirLimits(t *testing.T) {
 	for text, want := range map[string]string{
 		"bytes=100G,files=50000":          "bytes=107374182400,files=50000",
 		" Files = 50K , BYTES = 100 GiB,": "bytes=107374182400,files=50000",

@@ -7,7 +7,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-func TestAFailedSaveWithHardLinksIsCopiedBack(t *testing.T) {
+func TestHintForHardLinkedFailedSaveCopiesItBack(t *testing.T) {
 	var out strings.Builder
 	saves := admin.FailedSaves{Count: 1, Files: []admin.FailedSave{{Path: "/f", ID: "1.0", HardLinked: true}}}
 	printFailedSaves(&out, saves, drivePathArgument{})
@@ -18,7 +18,7 @@ func TestAFailedSaveWithHardLinksIsCopiedBack(t *testing.T) {
 	}
 }
 
-func TestTheStatusNamesEveryEndOfAHold(t *testing.T) {
+func TestFailedSaveStatusSaysHowToFreeHeldContents(t *testing.T) {
 	var out strings.Builder
 	saves := admin.FailedSaves{Count: 1, Files: []admin.FailedSave{{Path: "/f", ID: "1.0"}}}
 
@@ -31,7 +31,7 @@ func TestTheStatusNamesEveryEndOfAHold(t *testing.T) {
 	}
 }
 
-func TestASkippedCopyDoesNotSuggestACopy(t *testing.T) {
+func TestSkippedRestoreHintDependsOnToFlag(t *testing.T) {
 	doc := admin.VersionsRestored{Skipped: 1, Skips: []admin.SkippedFile{{Path: "/f", Cause: "no-version"}}}
 	for to, want := range map[admin.Path]string{"": "--to NEW", "/g": "dfsctl versions FILE"} {
 		var out strings.Builder

@@ -47,7 +47,7 @@ func TestDryRunAgreesWithGNUParallel(t *testing.T) {
 	}
 }
 
-func TestFormsThatStayText(t *testing.T) {
+func TestEachKeepsUnsupportedPlaceholdersAsText(t *testing.T) {
 	s := newSidecar(t)
 	for warnings, forms := range [][]string{
 		{"${#}", "${1}", "${1/.}", "${1#}", "{print $1}", "a{1,2}", "50%>", "<b>"},
@@ -63,7 +63,7 @@ func TestFormsThatStayText(t *testing.T) {
 	}
 }
 
-func TestNumbersOfADryRun(t *testing.T) {
+func TestDryRunUsesGivenNumbersAndSubmitsNothing(t *testing.T) {
 	s := newSidecar(t)
 	program := writeScript(t, "print(1)")
 	rest := []string{program, "--", "{#}", ":::", "a", "b", "c"}

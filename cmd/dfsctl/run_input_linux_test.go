@@ -30,7 +30,7 @@ func (s sidecarFixture) skipWithoutSandbox() {
 }
 
 // The program gets all of standard input and then its end.
-func TestRunWithInput(t *testing.T) {
+func TestRunForwardsStandardInput(t *testing.T) {
 	s := newSidecar(t)
 	s.skipWithoutSandbox()
 	long := strings.Repeat("0123456789abcdef", 100_000)
@@ -97,7 +97,7 @@ func openTerminal(t *testing.T, columns, rows uint16) (keyboard, terminal *os.Fi
 }
 
 // The program has a terminal of the same size and gets Ctrl-C itself. At the end the terminal has its old settings.
-func TestRunAtATerminal(t *testing.T) {
+func TestRunAtTerminalForwardsKeysAndSize(t *testing.T) {
 	s := newSidecar(t)
 	s.skipWithoutSandbox()
 	keyboard, terminal := openTerminal(t, 91, 33)

@@ -39,7 +39,7 @@ func (s sidecarFixture) startCtlProcess(args ...string) *ctlProcess {
 }
 
 // A task does not outlive the dfsctl that shows its output, however that ends. If it waits, dfsctl says why, once.
-func TestTaskEndsWithItsRun(t *testing.T) {
+func TestTaskEndsWhenDfsctlRunEnds(t *testing.T) {
 	s := newSlowSidecar(t, "task/attach")
 	printingScript := writeScript(t, `
 def main():

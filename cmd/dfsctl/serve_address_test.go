@@ -11,7 +11,7 @@ import (
 	"dfs/cmd/internal/web/webdav"
 )
 
-func TestOnlyCoveredAddressesArePrinted(t *testing.T) {
+func TestServePrintsOnlyAddressesInCertificate(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "private.pem")
 	reloader := &webdav.TLSCertificateReloader{File: file, KeyFile: file, Now: time.Now,
 		Hosts: func() []string { return []string{"nas.example", "*.example", mdnsName(), "192.0.2.1"} }}

@@ -30,7 +30,7 @@ func requireNoErrors(t *testing.T, errs ...error) {
 	}
 }
 
-func TestListenAddresses(t *testing.T) {
+func TestParseListenAddress(t *testing.T) {
 	for text, want := range map[string]string{"8443": ":8443", ":8443": ":8443", "nas": "nas:7422", "::1": "[::1]:7422",
 		"[::]:0": "[::]:0", "https://nas:443/": "nas:443", "": "", "nas:x": "", "99999": "", "http://nas": ""} {
 		if got, err := parseListenAddress(text); got != want || (err != nil) != (want == "") {
@@ -68,7 +68,7 @@ func TestServeRefusesBadInput(t *testing.T) {
 	p.expectOutput(t, cli.OK, "path = "+in("dir")+"\n", "serve", "samba", filepath.Join(home, "into")+"/", "--print")
 }
 
-func TestSharesStayText(t *testing.T) {
+func TestSambaShareRefusesConfigInjection(t *testing.T) {
 	good := sambaShare{name: "a b", path: "/dfs/a", users: []string{"ann", "@staff"}}
 	for _, text := range []string{"a\n[b]", "a\rb", "%U", `a\`, "a  b", "a ", "\x1b[0m", "\xff", "a\u0085"} {
 		for _, s := range []sambaShare{{name: text, path: good.path}, {name: good.name, path: "/dfs/" + text},
@@ -108,7 +108,7 @@ func TestShareNamesOnlyInstalledModules(t *testing.T) {
 	p.expectOutput(t, cli.OK, " shadow_copy2\n", "serve", "samba", p.mnt, "--print", "--map-names")
 }
 
-func TestWebDAVService(t *testing.T) {
+func TestWebDAVServiceInstallsRollsBackAndUninstalls(t *testing.T) {
 	p := startFakePeer(t)
 	tools := t.TempDir()
 	units := filepath.Join(tools, "systemd", "user")

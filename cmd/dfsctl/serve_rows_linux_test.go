@@ -11,7 +11,7 @@ import (
 	"dfs/cmd/internal/web/webdav/access"
 )
 
-func TestCommandsForLoginsAndLinks(t *testing.T) {
+func TestServeCommandsManageLoginsAndLinks(t *testing.T) {
 	p := startFakePeer(t)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv("SUDO_USER", "")

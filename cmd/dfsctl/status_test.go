@@ -21,7 +21,7 @@ func TestStatusPromisesNoImpossibleRepair(t *testing.T) {
 	}
 }
 
-func TestFirstLineTellsOfAFullDrive(t *testing.T) {
+func TestStatusHeadlineReportsFullDrive(t *testing.T) {
 	for _, health := range []string{admin.Healthy, admin.Degraded} {
 		var out strings.Builder
 		printStatus(&out, admin.Status{Cluster: admin.ClusterStatus{Name: "otter", Health: health, Full: true}})

@@ -51,7 +51,7 @@ func (s sidecarFixture) expectExitCode(code int, args ...string) {
 	}
 }
 
-func TestRun(t *testing.T) {
+func TestRunExecutesScriptsAndRejectsBadFlags(t *testing.T) {
 	s := newSidecar(t)
 	square := writeScript(t, "def main(x):\n    print('squares')\n    return x * x\n")
 	s.expectOutput(0, "squares\n25\n", "run", "--function", "main", "--args", "[5]", square)
@@ -95,7 +95,7 @@ func TestRunExplainsArguments(t *testing.T) {
 }
 
 // With --json there is one document on standard output and nothing else, however the task ends.
-func TestRunPrintsADocument(t *testing.T) {
+func TestRunWithJSONPrintsOneDocument(t *testing.T) {
 	s := newSidecar(t)
 	program := writeScript(t, "def main(x):\n    print('{')\n    return 10 // x\n")
 	for _, x := range []struct {
@@ -132,7 +132,7 @@ func TestRunPrintsADocument(t *testing.T) {
 
 // A function whose result depends on its program and arguments alone runs once. A task that prints or reads files runs
 // again, unless --cached promises that its result is the same.
-func TestResultsAreUsedAgain(t *testing.T) {
+func TestResultCacheReusesOnlyPureOrCachedTasks(t *testing.T) {
 	testenv.NeedAll(t, "it runs many tasks")
 	s := newSidecar(t)
 	program := writeScript(t, `
@@ -188,7 +188,7 @@ def looks(x):
 	}
 }
 
-func TestTaskCommands(t *testing.T) {
+func TestTaskAndSchedCommandsFollowTaskLifecycle(t *testing.T) {
 	s := newSidecar(t)
 	s.expectOutput(cli.NotFound, "", "task", "info", "77777")
 	s.expectOutput(cli.Usage, "", "task", "info", "x")
@@ -266,7 +266,7 @@ func TestTaskCommands(t *testing.T) {
 	s.expectOutput(0, "", "sched", "gantt", "--svg", filepath.Join(t.TempDir(), "gantt.svg"))
 }
 
-func TestProcesses(t *testing.T) {
+func TestProcCommandsCreateSignalAndWait(t *testing.T) {
 	s := newSidecar(t)
 	parent := strings.TrimSpace(s.expectOutput(0, "", "proc", "create", "parent"))
 	child := strings.TrimSpace(s.expectOutput(0, "", "proc", "create", "child", "--parent", parent))
@@ -283,7 +283,7 @@ func TestProcesses(t *testing.T) {
 }
 
 // Ctrl-C cancels the task.
-func TestInterruptCancels(t *testing.T) {
+func TestInterruptCancelsRunningTask(t *testing.T) {
 	s := newSidecar(t)
 	forever := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
 	ctx, interrupt := context.WithCancel(t.Context())
@@ -301,7 +301,7 @@ func TestInterruptCancels(t *testing.T) {
 }
 
 // Ctrl-C while the task is being submitted leaves no task behind.
-func TestInterruptBeforeSubmitting(t *testing.T) {
+func TestInterruptBeforeSubmitLeavesNoTask(t *testing.T) {
 	s := newSidecar(t)
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()

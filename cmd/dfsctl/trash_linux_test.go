@@ -9,7 +9,7 @@ import (
 	"dfs/cmd/internal/host/peerconf"
 )
 
-func TestTrashDoesNotFollowTheLastName(t *testing.T) {
+func TestTrashPathDoesNotFollowFinalSymlink(t *testing.T) {
 	point := peerconf.ResolveParent(t.TempDir())
 	if err := os.Mkdir(filepath.Join(point, "target"), 0o755); err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestRemoveIsAlsoDelete(t *testing.T) {
+func TestDeleteIsAliasOfRemove(t *testing.T) {
 	nouns := 0
 	for _, noun := range newRootCmd(&app{}).Commands() {
 		remove, _, _ := noun.Find([]string{"remove"})
@@ -29,7 +29,7 @@ func TestRemoveIsAlsoDelete(t *testing.T) {
 	}
 }
 
-func TestListIsAlsoLs(t *testing.T) {
+func TestLsIsAliasOfList(t *testing.T) {
 	lists := 0
 	for todo := newRootCmd(&app{}).Commands(); len(todo) > 0; todo = todo[1:] {
 		c := todo[0]
@@ -100,7 +100,7 @@ func TestQuotaIsShownAsTyped(t *testing.T) {
 	}
 }
 
-func TestTrashKeep(t *testing.T) {
+func TestTrashKeepParsesAndEchoesRetention(t *testing.T) {
 	for _, c := range []struct{ typed, rule, answer string }{
 		{"1 month", "30d", "kept for 1 month (30 days)\n"},
 		{"1y", "365d", "kept for 1 year (365 days)\n"},
@@ -124,7 +124,7 @@ func TestTrashKeep(t *testing.T) {
 	}
 }
 
-func TestSnapshotByTime(t *testing.T) {
+func TestSnapshotIsChosenByTimeOrName(t *testing.T) {
 	zone := time.FixedZone("", -8*3600)
 	at := func(day, hour int) time.Time { return time.Date(2026, 12, day, hour, 0, 0, 0, zone) }
 	listed := admin.Snapshots{Path: "/a", Snapshots: []admin.Snapshot{
@@ -177,7 +177,7 @@ func TestNamesAreNeverPrintedRaw(t *testing.T) {
 	}
 }
 
-func TestCountInFlag(t *testing.T) {
+func TestCountFlagAcceptsThousandsSeparator(t *testing.T) {
 	p := startFakePeer(t)
 	_, out, errs := p.runCtl(t, "token", "create", "--uses", "1,000", "--json", "--data", p.data)
 	if !strings.Contains(out, ":1000") {
@@ -185,9 +185,9 @@ func TestCountInFlag(t *testing.T) {
 	}
 }
 
-func TestEverySpelling(t *testing.T) { clitest.Flags(t, newRootCmd(&app{})) }
+func TestFlagsAcceptEverySpelling(t *testing.T) { clitest.Flags(t, newRootCmd(&app{})) }
 
-func TestLayoutSpellings(t *testing.T) {
+func TestLayoutSpellingsAreNormalized(t *testing.T) {
 	for typed, want := range map[string]string{
 		"unit=64 KiB": "unit=65536", "unit=1m, Policy=Balanced": "unit=1048576,policy=balanced",
 		"trash=2 weeks copies=3": "trash=2 weeks,copies=3", "trash=2 weeks,ec=4+2": "trash=2 weeks,ec=4+2",
@@ -200,7 +200,7 @@ func TestLayoutSpellings(t *testing.T) {
 	}
 }
 
-func TestLinkUntil(t *testing.T) {
+func TestParseLinkExpiry(t *testing.T) {
 	now := time.Date(2026, 12, 30, 17, 0, 0, 0, time.FixedZone("", -8*3600)) // a Wednesday
 	for typed, want := range map[string]string{
 		"today": "12-30 23:59", "Tomorrow": "12-31 23:59", "friday": "01-01 23:59", "Friday at 6 pm": "01-01 18:00",

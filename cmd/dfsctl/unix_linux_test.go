@@ -68,7 +68,7 @@ func TestEndlessCommandsExist(t *testing.T) {
 	}
 }
 
-func TestOneFileKeepsTheOrderOfLines(t *testing.T) {
+func TestMergedStdoutAndStderrKeepLineOrder(t *testing.T) {
 	s := newSidecar(t)
 	s.skipWithoutSandbox()
 	const job = ` -- sh -c 'for i in $(seq 200); do echo out $i; echo err $i >&2; done'`

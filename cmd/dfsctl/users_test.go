@@ -8,7 +8,7 @@ import (
 	"dfs/cluster/admin/admintest"
 )
 
-func TestSessionList(t *testing.T) {
+func TestSessionListPrintsTableAndJSON(t *testing.T) {
 	p := startFakePeer(t)
 	code, out, errs := p.runCtl(t, "session", "list", "--data", p.data)
 	want := "1 sessions\nPEER    STATE  SINCE                LOCKS  ALONE  SESSION\nhost-a  alive  " + time.Unix(1,
@@ -22,7 +22,7 @@ func TestSessionList(t *testing.T) {
 	}
 }
 
-func TestSessionEvict(t *testing.T) {
+func TestSessionEvictNeedsConfirmationForLivePeer(t *testing.T) {
 	p := startFakePeer(t)
 	for _, c := range []struct {
 		args []string
@@ -42,7 +42,7 @@ func TestSessionEvict(t *testing.T) {
 	}
 }
 
-func TestLsof(t *testing.T) {
+func TestLsofListsOpenersAndSilentPeers(t *testing.T) {
 	p := startFakePeer(t)
 	code, out, errs := p.runCtl(t, "lsof", admintest.File, "--data", p.data)
 	if want := "/a.txt: opened 1 times\nno answer from zzzzzzz, so programs there are missing\nPEER    PID  " +

@@ -37,7 +37,7 @@ func killProcess(t *testing.T, pid int) {
 	}
 }
 
-func TestDev(t *testing.T) {
+func TestDevStartsStopsAndRestartsCluster(t *testing.T) {
 	programs := installPrograms(t)
 	dir := filepath.Join(t.TempDir(), "run")
 	devArgs := []string{"dev", "--peers", "3", "--dir", dir, "--no-mount"}
@@ -122,7 +122,7 @@ func TestDevNamesTheRemedyForAnUnusableDirectory(t *testing.T) {
 }
 
 // A step that ignores its context, as a system call does, holds up neither the start nor Ctrl-C.
-func TestDevLeavesAHungStepBehind(t *testing.T) {
+func TestDevAbandonsHungStep(t *testing.T) {
 	hang := func(context.Context) error {
 		<-t.Context().Done()
 		return nil
@@ -138,7 +138,7 @@ func TestDevLeavesAHungStepBehind(t *testing.T) {
 	}
 }
 
-func TestLeave(t *testing.T) {
+func TestLeaveStopsPeerAndSaysHowToRejoin(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	r := startDfsd(t, dir, "", peerArgs("up", data)...)
@@ -167,7 +167,7 @@ func TestLeave(t *testing.T) {
 }
 
 // The machine through which others reach each other leaves only with --yes.
-func TestTheRelayMayNotLeave(t *testing.T) {
+func TestLeaveIsRefusedForSoleRelay(t *testing.T) {
 	data := t.TempDir()
 	f := admintest.New(data, "")
 	server, err := admin.NewServer(admin.Options{Data: data, HTTP: "off", Log: slog.New(slog.DiscardHandler)})
@@ -215,7 +215,7 @@ func TestTheRelayMayNotLeave(t *testing.T) {
 	}
 }
 
-func TestDoctor(t *testing.T) {
+func TestDoctorReportsProblemsWithFixes(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	r := startDfsd(t, dir, "", peerArgs("doctor", data)...)
@@ -246,7 +246,7 @@ func TestDoctor(t *testing.T) {
 	}
 }
 
-func TestVersion(t *testing.T) {
+func TestVersionPrintsJSON(t *testing.T) {
 	r := startDfsd(t, installPrograms(t), "", "version", "--json")
 	if code := r.waitForExit(t); code != 0 || !strings.Contains(r.stdout(), `"os":"`) {
 		t.Errorf("exit code %d: %s", code, r.stdout())

@@ -13,7 +13,7 @@ import (
 )
 
 // The locks of root's peer cannot be read by others, who must not be told to unmount its drive.
-func TestOnlyDeadMountsWereLeftBehind(t *testing.T) {
+func TestOnlyDeadMountCountsAsLeftBehind(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	m := mounttab.Mount{Point: t.TempDir(), Data: t.TempDir()} // no lock
 	subtype := strings.TrimPrefix(mounttab.FSType, "fuse.")
@@ -32,7 +32,7 @@ func TestOnlyDeadMountsWereLeftBehind(t *testing.T) {
 	}
 }
 
-func TestWhatKernelsLack(t *testing.T) {
+func TestMissingKernelFeatures(t *testing.T) {
 	for release, want := range map[string]int{"6.18.5": 0, "7.0.0-rc1": 0, "6.16.0": 0, "6.12.48+deb13": 2, "6.6.0": 3,
 		"6.1.0-18-amd64": 5, "5.15.0-91-generic": 5, "unknown": 0} {
 		if got := missingKernelFeatures(release); len(got) != want {
@@ -41,7 +41,7 @@ func TestWhatKernelsLack(t *testing.T) {
 	}
 }
 
-func TestDescriptorsFollowTheCapacity(t *testing.T) {
+func TestRequiredFileLimitGrowsWithCapacity(t *testing.T) {
 	data, further := t.TempDir(), t.TempDir()
 	for _, x := range []struct {
 		cfg         peerconf.Config

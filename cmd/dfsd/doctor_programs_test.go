@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestJudgePrograms(t *testing.T) {
+func TestEvaluateRuntimes(t *testing.T) {
 	works := taskRuntimeAvailability{Runtime: "native"}
 	python := taskRuntimeAvailability{Runtime: "python3", Missing: "there is no python3"}
 	for _, c := range []struct {
@@ -28,7 +28,7 @@ func TestJudgePrograms(t *testing.T) {
 	}
 }
 
-func TestAWeakerSandboxIsAProblemOnlyForATaskGroup(t *testing.T) {
+func TestWeakSandboxIsProblemOnlyWithTaskGroup(t *testing.T) {
 	weaker := taskAbilities{Runtimes: []taskRuntimeAvailability{{Runtime: "native"}}, SandboxIncomplete: true}
 
 	for _, hasTaskGroup := range []bool{false, true} {

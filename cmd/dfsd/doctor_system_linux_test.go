@@ -11,7 +11,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestDoctorKnowsWhatTimeshiftRollsBack(t *testing.T) {
+func TestDoctorNamesPathsThatTimeshiftRollsBack(t *testing.T) {
 	mounts := []mountinfo.Mount{{Point: "/", Root: "/@", Type: "btrfs"},
 		{Point: "/home", Root: "/@home", Type: "btrfs"}, {Point: "/srv/dfs", Root: "/@dfs", Type: "btrfs"}}
 	service := peerconf.Config{Data: "/var/lib/dfs", Mount: "/dfs"}

@@ -42,7 +42,7 @@ func openTerminal(t *testing.T) (master, slave *os.File) {
 }
 
 // Closing the terminal ends the peer like SIGTERM. The daemon ends by itself, without being killed.
-func TestClosingTheTerminalEndsUp(t *testing.T) {
+func TestClosingTerminalStopsPeer(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	person, program := openTerminal(t)
@@ -78,7 +78,7 @@ func TestClosingTheTerminalEndsUp(t *testing.T) {
 }
 
 // With nohup the peer continues after the terminal is closed, because both processes leave SIGHUP ignored.
-func TestNohup(t *testing.T) {
+func TestPeerUnderNohupIgnoresSIGHUP(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	up := exec.Command("sh", append([]string{"-c", `trap "" HUP; exec "$0" "$@"`, filepath.Join(dir, "dfsd")},
@@ -123,7 +123,7 @@ func remembersPort(data string) bool {
 }
 
 // If the reader of a peer's output has closed the pipe, the peer continues, and ends as usual.
-func TestTheReaderOfTheLogLeaves(t *testing.T) {
+func TestPeerSurvivesClosedOutputPipe(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	up := exec.Command(filepath.Join(dir, "dfsd"), peerArgs("up", data)...)
@@ -186,7 +186,7 @@ func (c *terminalSession) readUntil(text string) {
 }
 
 // On a terminal, a passphrase is asked for and not shown.
-func TestPassphraseIsNotShown(t *testing.T) {
+func TestPassphraseIsNotEchoed(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	up := startOnTerminal(t, dir, append(peerArgs("up", data), "--unlock")...)

@@ -18,7 +18,7 @@ import (
 
 // A passphrase is set, asked for, changed, joined by a key file and taken away. Each mistake is named with a way out,
 // and changes nothing.
-func TestLock(t *testing.T) {
+func TestLockSetsChangesAndRemovesPassphrase(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	key := filepath.Join(t.TempDir(), "key")
@@ -128,7 +128,7 @@ func TestLock(t *testing.T) {
 }
 
 // A peer whose private key and secret are away is not taken for a new one: lock.json must still open them.
-func TestLockOutlivesMissingSecrets(t *testing.T) {
+func TestKeyLockSurvivesMissingSecretFiles(t *testing.T) {
 	testenv.NeedAll(t, "it derives keys from a passphrase")
 	data := t.TempDir()
 	cfg := peerconf.Config{Data: data, UnlockFile: filepath.Join(data, "key")}

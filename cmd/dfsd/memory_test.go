@@ -11,7 +11,7 @@ import (
 )
 
 // The daemon's heap is bounded more tightly than a Go program's, unless its environment says otherwise.
-func TestHeapIsBounded(t *testing.T) {
+func TestHeapGrowthIsLimitedUnlessGOGCIsSet(t *testing.T) {
 	before := debug.SetGCPercent(100)
 	defer debug.SetGCPercent(before)
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
@@ -29,7 +29,7 @@ func TestHeapIsBounded(t *testing.T) {
 }
 
 // The limit always leaves room for the collector. Buffers earn little room, and pointers the full growth.
-func TestTheHeapsLimitFollowsIt(t *testing.T) {
+func TestMemoryLimitFollowsLiveHeap(t *testing.T) {
 	for _, c := range []struct {
 		live, scanned, limit int64 // MiB
 		growth               int
@@ -43,7 +43,7 @@ func TestTheHeapsLimitFollowsIt(t *testing.T) {
 }
 
 // The bounds follow each collection: up with a large buffer, and down again without it.
-func TestBoundsFollowCollections(t *testing.T) {
+func TestMemoryLimitIsUpdatedAfterEachGC(t *testing.T) {
 	if testenv.RanInOwnProcess(t) {
 		return
 	}

@@ -47,7 +47,7 @@ restart)
 esac
 `
 
-func TestService(t *testing.T) {
+func TestServiceInstallsRollsBackAndRemoves(t *testing.T) {
 	dir := installPrograms(t)
 	tools := t.TempDir()
 	data := filepath.Join(t.TempDir(), "data")
@@ -140,7 +140,7 @@ func listenAsManager(t *testing.T) (waitForMessages func(want ...string)) {
 }
 
 // The service manager learns when the peer serves and when it begins to end.
-func TestReadiness(t *testing.T) {
+func TestServiceManagerIsNotifiedOfReadyAndStopping(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	waitForMessages := listenAsManager(t)
@@ -169,7 +169,7 @@ func TestStartCompletesWithoutMajority(t *testing.T) {
 	r.waitForExit(t)
 }
 
-func TestUnit(t *testing.T) {
+func TestUnitFilesQuotePathsAndFitTheirScope(t *testing.T) {
 	units := unitFiles("/opt/my dfs/dfsd", "/data/100% full", false)
 	for name, lines := range map[string][]string{
 		unitName: {`ExecStart="/opt/my dfs/dfsd" up --data "/data/100%% full"`,
@@ -208,7 +208,7 @@ func TestDeadMountIsNotServed(t *testing.T) {
 	}
 }
 
-func TestMountOptions(t *testing.T) {
+func TestMountHelperTranslatesOrRejectsOptions(t *testing.T) {
 	got, err := mountSettings([]string{"rw", "_netdev", "nofail", "x-systemd.automount", "allow-other",
 		"when-cut-off=wait"}, false)
 	if want := []string{"--allow-other=true", "--when-cut-off=wait"}; err != nil || !reflect.DeepEqual(got, want) {
@@ -235,7 +235,7 @@ func TestMountOptions(t *testing.T) {
 	}
 }
 
-func TestNamesData(t *testing.T) {
+func TestIsDataDirArg(t *testing.T) {
 	near := t.TempDir()
 	for word, want := range map[string]bool{"dfs": false, "none": false, "/dfs": false, near + "/dfs": false,
 		"/data/peer": true} {

@@ -9,7 +9,7 @@ import (
 )
 
 // systemd stops units in the opposite order of their start. It proves an order by refusing the contrary one.
-func TestDriveOutlastsLoginsAndServers(t *testing.T) {
+func TestServiceStopsAfterLoginsAndServers(t *testing.T) {
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
 		t.Skip("systemd-analyze is missing: apt-get install systemd")
 	}

@@ -6,7 +6,7 @@ import (
 	"dfs/cmd/internal/cli/clitest"
 )
 
-func TestEverySpelling(t *testing.T) {
+func TestFlagsAndSettingsAcceptEverySpelling(t *testing.T) {
 	clitest.Flags(t, rootCommand())
 	clitest.Settings(t)
 }

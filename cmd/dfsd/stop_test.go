@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestAMistypedDirectoryIsNotToBeStarted(t *testing.T) {
+func TestMistypedDataDirGetsHintToFindPeers(t *testing.T) {
 	for _, c := range []*cobra.Command{stopCommand(), reloadCommand(), leaveCommand()} {
 		c.SetArgs([]string{"--data", filepath.Join(t.TempDir(), "typo")})
 		c.SetOut(io.Discard)
@@ -23,7 +23,7 @@ func TestAMistypedDirectoryIsNotToBeStarted(t *testing.T) {
 	}
 }
 
-func TestStopTellsItsOutcome(t *testing.T) {
+func TestStopReportsUnsentChanges(t *testing.T) {
 	data := t.TempDir()
 	if err := printStopOutcome(io.Discard, data); err != nil {
 		t.Errorf("a released daemon leaves no report: %v", err)

@@ -22,7 +22,7 @@ func peerArgs(verb, data string, more ...string) []string {
 		"--plane", "127.0.0.1:0"}, more...)
 }
 
-func TestUpCreatesAndStartsAgain(t *testing.T) {
+func TestUpCreatesClusterAndRestartsOnSamePort(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	r := startDfsd(t, dir, "", peerArgs("up", data, "--name", "host-a")...)
@@ -91,7 +91,7 @@ func TestFlagsOfAFailedStartAreForgotten(t *testing.T) {
 }
 
 // After umount by hand, a second start and doctor say how to mount the drive again.
-func TestAdviceAfterUnmounting(t *testing.T) {
+func TestUpAndDoctorAdviseRestartAfterUnmount(t *testing.T) {
 	data := t.TempDir()
 	f := admintest.New(data, "/dfs")
 	f.Change(func(s *admin.Status) {
@@ -126,7 +126,7 @@ func TestAdviceAfterUnmounting(t *testing.T) {
 	}
 }
 
-func TestOnePeerADirectory(t *testing.T) {
+func TestDataDirRefusesSecondUpOrJoin(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	r := startDfsd(t, dir, "", peerArgs("up", data)...)
@@ -157,7 +157,7 @@ func TestOnePeerADirectory(t *testing.T) {
 	}
 }
 
-func TestJoin(t *testing.T) {
+func TestJoinAcceptsOnlyValidTokenFromStdin(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	r := startDfsd(t, dir, "wrong\n", peerArgs("join", data, "-")...)
@@ -215,7 +215,7 @@ func TestCrashedSidecarIsStartedAgain(t *testing.T) {
 }
 
 // A killed daemon has printed no reason, so its supervisor does.
-func TestADaemonKilledAtItsStart(t *testing.T) {
+func TestDaemonKilledAtStartIsReported(t *testing.T) {
 	r := startDfsd(t, installPrograms(t), "", peerArgs("join", filepath.Join(t.TempDir(), "data"), "killed")...)
 	if code := r.waitForExit(t); code != cli.Failed ||
 		!strings.Contains(r.stderr.String(), "killed before it served") ||
@@ -225,7 +225,7 @@ func TestADaemonKilledAtItsStart(t *testing.T) {
 }
 
 // A daemon that is killed while it waits for the others is restarted, although it has never served.
-func TestADaemonKilledWhileItWaits(t *testing.T) {
+func TestDaemonKilledWhileWaitingIsRestarted(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	r := startDfsd(t, installPrograms(t), "", peerArgs("join", data, "waits")...)
 	eventually(t, "its supervisor has heard of it", func() bool {
@@ -255,7 +255,7 @@ func TestKilledSupervisorLeavesNoProcess(t *testing.T) {
 	eventually(t, "another start", func() bool { return strings.HasPrefix(r.stdout(), "started ") })
 }
 
-func TestErrorsAtTheStart(t *testing.T) {
+func TestStartupErrorsNameTheNextStep(t *testing.T) {
 	dir := installPrograms(t)
 	t.Setenv("HOME", t.TempDir()) // so that ~/dfs is free
 	if r := startDfsd(t, dir, "", "up", "--data", t.TempDir()); r.waitForExit(t) != cli.Usage ||

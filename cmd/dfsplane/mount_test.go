@@ -9,7 +9,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-func TestDaemonTellsWhereTheDriveIs(t *testing.T) {
+func TestMountFinderFollowsDaemonStatus(t *testing.T) {
 	var self admin.SelfStatus
 	var failure error
 	status := func(context.Context) (admin.Status, error) { return admin.Status{Self: self}, failure }

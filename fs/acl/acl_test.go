@@ -22,7 +22,7 @@ var (
 	}
 )
 
-func TestReadBack(t *testing.T) {
+func TestACLSurvivesEncodingRoundTrip(t *testing.T) {
 	for _, a := range []acl.ACL{trivialACL, extendedACL} {
 		got, err := acl.Parse(a.Append(nil))
 		if err != nil || !reflect.DeepEqual(got, a) {
@@ -34,7 +34,7 @@ func TestReadBack(t *testing.T) {
 	}
 }
 
-func TestUnsoundLists(t *testing.T) {
+func TestParseRejectsInvalidACLs(t *testing.T) {
 	u := entry(acl.UserObj, 7)
 	g := entry(acl.GroupObj, 7)
 	o := entry(acl.Other, 7)
@@ -70,7 +70,7 @@ func TestUnsoundLists(t *testing.T) {
 	}
 }
 
-func TestModes(t *testing.T) {
+func TestModeAndChmodUseTheMaskEntry(t *testing.T) {
 	if got := trivialACL.Mode(); got != 0o640 {
 		t.Errorf("plain: %o", got)
 	}
@@ -86,7 +86,7 @@ func TestModes(t *testing.T) {
 	}
 }
 
-func TestInherit(t *testing.T) {
+func TestInheritedACLIsLimitedByCreateMode(t *testing.T) {
 	a, mode := extendedACL.Inherit(0o640)
 	if mode != 0o640 || a.Mode() != 0o640 || a[0].Perm != 6 || a[1].Perm != 6 ||
 		a[3].Perm != 5 || a[5].Perm != 4 || a[6].Perm != 0 {

@@ -39,7 +39,7 @@ func readersOf(f FilePerms, users []uint32) (bits int) {
 	return bits
 }
 
-func TestAudiencesAgreeWithAccessChecks(t *testing.T) {
+func TestRightHolderSubsetsAgreeWithAccessChecks(t *testing.T) {
 	files := allReadPermissions()
 	for _, exempt := range []uint32{1, 5} {
 		users := slices.DeleteFunc([]uint32{5, 6}, func(uid uint32) bool { return uid == exempt })

@@ -17,7 +17,7 @@ func peerIDs(ns ...byte) (ids []cluster.PeerID) {
 	return ids
 }
 
-func TestWhyAnExtentIsUnsafe(t *testing.T) {
+func TestWhyUnsafeNamesTheMissingRedundancy(t *testing.T) {
 	checker := placement.NewRedundancyChecker([]cluster.Member{
 		{ID: peerID(1), Zone: "house"}, {ID: peerID(2), Zone: "house"}, {ID: peerID(3), Zone: "garage"},
 		{ID: peerID(4), State: cluster.Lost},

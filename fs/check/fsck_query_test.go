@@ -55,7 +55,7 @@ func (s *threeDiskPeers) ReportBad(context.Context, cluster.PeerID, blockstore.I
 	s.badReports.Add(1)
 }
 
-func TestEachDiskReadsOneStream(t *testing.T) {
+func TestFsckReadsDisksInParallelWithOneStreamEach(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		s := &threeDiskPeers{}
 		began := time.Now()

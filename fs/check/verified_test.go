@@ -19,7 +19,7 @@ func (u uniformPeers) ExamineAt(
 	return new(upkeep.ExamineReply(u)), nil
 }
 
-func TestVerifiedKeepsPeersApartAndAsksAgainAboutDamage(t *testing.T) {
+func TestVerifiedCacheIsPerPeerAndRechecksDamage(t *testing.T) {
 	var v verifiedCache
 	whole := uniformPeers{Live: blockset.Of(0, 16)}
 	rotten := uniformPeers{Live: whole.Live, Bad: blockset.Of(8, 2)}
@@ -36,7 +36,7 @@ func TestVerifiedKeepsPeersApartAndAsksAgainAboutDamage(t *testing.T) {
 	}
 }
 
-func TestVerifiedIsBounded(t *testing.T) {
+func TestVerifiedCacheIsBounded(t *testing.T) {
 	var v verifiedCache
 	large := make(blockset.Set, 0, verifiedBytes/runBytes/10)
 	for i := range byte(100) {

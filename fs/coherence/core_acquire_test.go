@@ -61,7 +61,7 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 
 // The holder's change may follow its acquisition in the log before other kernels have dropped the directory's names.
 // Then it is an ordinary change: it is neither acknowledged nor shown before they have.
-func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
+func TestHolderChangeBeforeAcquireReleaseIsOrdinary(t *testing.T) {
 	m := newLeasedCore(ownSession, 0)
 	m.RecordCachedName(dirD, NameValidity)
 	change := func(index uint64) {

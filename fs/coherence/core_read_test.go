@@ -16,7 +16,7 @@ func writeAndCreateChange(index, session uint64) meta.Change {
 }
 
 // The entry of the holder's change is not acknowledged, because it also has another mount's change of a name.
-func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
+func TestHolderNeverReadsStateOlderThanItsChange(t *testing.T) {
 	for name, tc := range map[string]struct{ local, batched, earlier, acquires bool }{
 		"a direct commit":               {local: true},
 		"a commit behind an Acquire":    {local: true, acquires: true},

@@ -46,7 +46,7 @@ func completeAllNotifies(m *Core, stuck ...meta.Ino) (held []Notify) {
 	}
 }
 
-func TestAnswersBeforeAndAfterRelease(t *testing.T) {
+func TestReadShowsChangeOnlyAfterRelease(t *testing.T) {
 	m := newLeasedCore(ownSession, 4)
 	m.Release(lease.NewLogIndexSet(4, nil))
 	obj := Entry(dirD, "a")
@@ -100,7 +100,7 @@ func TestLockedDirectoryWithoutNamesDelaysNothing(t *testing.T) {
 	}
 }
 
-func TestConflictWaitsForValidities(t *testing.T) {
+func TestConflictWaitsUntilCachedNamesExpire(t *testing.T) {
 	m := newLeasedCore(ownSession, 0)
 	m.RecordCachedName(dirD, 250*time.Millisecond)
 	m.Hold(dirD)
@@ -149,7 +149,7 @@ func TestNotifyThatDoesNotReturnIsGivenUp(t *testing.T) {
 	}
 }
 
-func TestChangesOfAnObjectAreTakenInInOrder(t *testing.T) {
+func TestChangesOfOneObjectAreAckedInOrder(t *testing.T) {
 	m := newLeasedCore(ownSession, 0)
 	m.Apply(createChange(1, otherSession, "a"))
 	first := m.TakeNotifies()
@@ -305,7 +305,7 @@ func TestNoNotifiesWithoutALease(t *testing.T) {
 }
 
 // A prepared entry is acknowledged like a change. Nothing is answered about its objects until its fate is known.
-func TestPreparedEntryIsTakenInEarly(t *testing.T) {
+func TestPreparedEntryIsAckedEarly(t *testing.T) {
 	m := newLeasedCore(ownSession, 4)
 	m.Release(lease.NewLogIndexSet(4, nil))
 	obj := Entry(dirD, "a")
@@ -393,7 +393,7 @@ func TestAppliedEntryReplacesThePreparedOne(t *testing.T) {
 	}
 }
 
-func TestMoveOutlivesTheDropOfTheCaches(t *testing.T) {
+func TestMoveNotifySurvivesCacheDrop(t *testing.T) {
 	m := newLeasedCore(ownSession, 4)
 	m.Apply(meta.Change{Index: 5, Session: otherSession, Attrs: []meta.Ino{dirD},
 		Names: []meta.NameChange{{Dir: dirD, Name: "job", Child: fileF}, {Dir: dirD, Name: "taken", Child: fileF}}})

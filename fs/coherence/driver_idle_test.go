@@ -41,7 +41,7 @@ func (b *idleFixture) requireIdleAfter(d time.Duration, rests bool, why string) 
 	}
 }
 
-func TestUnusedMountRestsAndWakes(t *testing.T) {
+func TestUnusedMountGoesIdleAndWakes(t *testing.T) {
 	runWithIdleDriver(t, Options{RestAfter: time.Minute}, func(b *idleFixture) {
 		for range 3 {
 			b.requireAnswer(b.startRead(Attr(fileF), 0))
@@ -74,7 +74,7 @@ func TestUnusedMountRestsAndWakes(t *testing.T) {
 	})
 }
 
-func TestLockPreventsRest(t *testing.T) {
+func TestLockPreventsIdleState(t *testing.T) {
 	runWithIdleDriver(t, Options{RestAfter: time.Minute}, func(b *idleFixture) {
 		b.locked.Store(true)
 		b.requireIdleAfter(150*time.Second, false, "a file is locked")
@@ -87,7 +87,7 @@ func TestLockPreventsRest(t *testing.T) {
 }
 
 // A request that arrives while the cache is emptied does not wait, and its answer may be cached.
-func TestRequestEndsAttemptToRest(t *testing.T) {
+func TestRequestAbortsTransitionToIdle(t *testing.T) {
 	runWithIdleDriver(t, Options{RestAfter: time.Minute}, func(b *idleFixture) {
 		stuck := make(chan struct{})
 		b.fakeKernel.mu.Lock()
@@ -106,7 +106,7 @@ func TestRequestEndsAttemptToRest(t *testing.T) {
 }
 
 // The wait for the cluster begins when a resting peer loses touch with it, or else with the first request.
-func TestRestingMountIsCutOff(t *testing.T) {
+func TestIdleMountIsCutOffOnlyAfterWaiting(t *testing.T) {
 	for _, noticed := range []bool{false, true} {
 		runWithIdleDriver(t, Options{RestAfter: time.Minute, CutOffAfter: 5 * time.Second}, func(b *idleFixture) {
 			b.requireIdleAfter(time.Hour, true, "it is unused")
@@ -131,7 +131,7 @@ func TestRestingMountIsCutOff(t *testing.T) {
 }
 
 // A program that works on a mapped file asks for its pages right after each rest.
-func TestBusyMapMakesRestsRarer(t *testing.T) {
+func TestBusyMappedFileBacksOffIdleState(t *testing.T) {
 	runWithIdleDriver(t, Options{RestAfter: time.Minute, Open: func() []meta.Ino { return []meta.Ino{fileF} }},
 		func(b *idleFixture) {
 			for _, minutes := range []time.Duration{1, 2, 4, 1} {

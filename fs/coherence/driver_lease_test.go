@@ -14,7 +14,7 @@ import (
 )
 
 // The time without a lease counts from the end of the lease, however long ago the last read was.
-func TestCutOffFails(t *testing.T) {
+func TestCutOffModeFailFailsReadsAfterDelay(t *testing.T) {
 	runWithDriver(t, Options{WhenCutOff: Fail, CutOffAfter: 5 * time.Second}, true, func(b *driverFixture) {
 		for range 20 { // a quiet mount
 			b.grantLease(2 * time.Second)
@@ -106,7 +106,7 @@ func TestRevokedLeaseEndsAtOnce(t *testing.T) {
 	})
 }
 
-func TestCutOffWaits(t *testing.T) {
+func TestCutOffModeWaitBlocksReads(t *testing.T) {
 	runWithDriver(t, Options{WhenCutOff: Wait, CutOffAfter: time.Second}, true, func(b *driverFixture) {
 		ch := b.startRead(Attr(fileF), 0)
 		time.Sleep(30 * time.Second)
@@ -274,7 +274,7 @@ func TestSnapshotDropsEveryCache(t *testing.T) {
 	})
 }
 
-func TestHastenedReadsNeedNoLease(t *testing.T) {
+func TestSkipLeaseWaitAnswersReadsWithoutLease(t *testing.T) {
 	runWithDriver(t, Options{WhenCutOff: Read, CutOffAfter: time.Minute}, true, func(b *driverFixture) {
 		b.grantLease(time.Second)
 		time.Sleep(2 * time.Second)

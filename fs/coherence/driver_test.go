@@ -255,7 +255,7 @@ func TestStuckNotifiesDelayNoOthers(t *testing.T) {
 }
 
 // A failed notify is not acknowledged. The lease ends, and that drops everything.
-func TestFailedNotifyIsNotTakenIn(t *testing.T) {
+func TestFailedNotifyIsNotAcknowledged(t *testing.T) {
 	runWithDriver(t, Options{}, true, func(b *driverFixture) {
 		b.grantLease(time.Second)
 		b.fakeKernel.fails["bytes 11"] = true
@@ -295,7 +295,7 @@ func TestRunReturnsAfterTheLastNotify(t *testing.T) {
 }
 
 // Without a kernel every change is acknowledged at once, and no answer may be cached.
-func TestWithoutAKernel(t *testing.T) {
+func TestDriverWithoutKernelAcksAtOnceAndCachesNothing(t *testing.T) {
 	runWithDriver(t, Options{}, true, func(b *driverFixture) {
 		b.Driver.Attach(nil, true, nil)
 		b.grantLease(time.Second)

@@ -72,7 +72,7 @@ func TestEarlyMountWaitsOnlyOnceBeforeItFails(t *testing.T) {
 }
 
 // Serve is called when the cluster was reached. If there is no lease at that moment, programs wait for one again.
-func TestServeEndsTheErrors(t *testing.T) {
+func TestServeMakesReadsWaitForLeaseAgain(t *testing.T) {
 	runWithDriver(t, Options{
 		WhenCutOff:  Fail,
 		CutOffAfter: 5 * time.Second,

@@ -11,7 +11,7 @@ import (
 	"dfs/fs/meta"
 )
 
-func TestGuardDue(t *testing.T) {
+func TestNextGuardStep(t *testing.T) {
 	const lease = time.Hour
 	begin := lease - GuardMargin
 	for _, c := range []struct {
@@ -234,7 +234,7 @@ func TestNoLongValidityWithoutAGuard(t *testing.T) {
 }
 
 // While something is mounted inside the drive, expiring names would detach it. So the guard soon has no work.
-func TestMountInsideEndsTheGuardsWork(t *testing.T) {
+func TestInnerMountDisablesGuardAndLongValidity(t *testing.T) {
 	runWithGuard(t, func(b *driverFixture, g *fakeGuard) {
 		b.grantLease(time.Second)
 		b.SetCanExpire(false)
@@ -260,7 +260,7 @@ func TestMountInsideEndsTheGuardsWork(t *testing.T) {
 }
 
 // Names that can no longer be expired must have timed out before the next lease.
-func TestMountInsideDelaysTheNextLease(t *testing.T) {
+func TestInnerMountDelaysNextLease(t *testing.T) {
 	runWithGuard(t, func(b *driverFixture, _ *fakeGuard) {
 		b.grantLease(time.Second)
 		b.SetLease(0)

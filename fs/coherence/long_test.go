@@ -37,7 +37,7 @@ func TestNameThatMayHaveChangedStaysShort(t *testing.T) {
 	}
 }
 
-func TestWhichChangesOfALongNameNeedANotify(t *testing.T) {
+func TestLongNameChangeUnknownToKernelNeedsNotify(t *testing.T) {
 	for _, c := range []struct {
 		what           string
 		session        uint64

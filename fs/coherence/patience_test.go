@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestOnlyTheDefaultPatienceGrows(t *testing.T) {
+func TestOnlyDefaultCutOffTimeoutIsStretched(t *testing.T) {
 	const s = time.Second
 	for given, want := range map[time.Duration]time.Duration{0: 45 * s, 15 * s: 45 * s, 2 * s: 2 * s, 60 * s: 60 * s} {
 		d := NewDriver(0, Options{CutOffAfter: given, Now: func() time.Duration { return 0 },

@@ -115,7 +115,7 @@ func TestPagesInFlightAreDroppedToo(t *testing.T) {
 	})
 }
 
-func TestPushNeedsAStorer(t *testing.T) {
+func TestPushIsUnsupportedIfKernelCannotStore(t *testing.T) {
 	runWithDriver(t, Options{}, true, func(b *driverFixture) {
 		b.grantLease(2 * time.Second)
 		if err := b.Push(fileF, samplePage); fault.KindOf(err) != fault.Unsupported {

@@ -24,7 +24,7 @@ func removeInOrder(t *testing.T, p *simulatedMount, count int) (waited int) {
 	return waited
 }
 
-func TestRemovalsInALargeOldDirectoryRarelyWait(t *testing.T) {
+func TestRemovalsInLargeExistingDirectoryRarelyWait(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const files, removed = 6 * meta.ListMax, 600
 		sim := newSimulatedCluster(t, 1, 2)
@@ -43,7 +43,7 @@ func TestRemovalsInALargeOldDirectoryRarelyWait(t *testing.T) {
 	})
 }
 
-func TestOnlyAPartOfAHugeDirectoryIsAcquired(t *testing.T) {
+func TestHugeDirectoryIsOnlyPartlyAcquired(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const files, share = 6 * meta.ListMax, 2 * meta.ListMax
 		sim := newSimulatedCluster(t, 1, 2)

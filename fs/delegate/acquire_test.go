@@ -59,7 +59,7 @@ func makeExistingDir(t *testing.T, l interface {
 
 // A mount that removes files from an old directory acquires it. Then removals need no round of the log. Other changes
 // are in the log when they return.
-func TestOldDirectoriesAreAcquired(t *testing.T) {
+func TestRemovalsAcquireAnExistingDirectory(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		sim := newSimulatedCluster(t, 1, 2)
 		sim.start()
@@ -119,7 +119,7 @@ func TestOldDirectoriesAreAcquired(t *testing.T) {
 
 // A mount acquires a directory while another one has a file in it open, which has a second name elsewhere. The other
 // mount sees the removal at once, keeps its bytes, and can write.
-func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
+func TestAcquiredFileStaysUsableWhereItIsOpen(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		sim := newSimulatedCluster(t, 2, 2)
 		sim.start()
@@ -206,7 +206,7 @@ func TestRemovalsSurviveACrash(t *testing.T) {
 
 // Mounts are cut off again and again, and lose their leases, while they acquire a directory from each other. In the end
 // all of them agree with the log, and nothing waits.
-func TestAcquiredDirectoriesAndLostLeases(t *testing.T) {
+func TestMountsAgreeWithLogAfterLostLeases(t *testing.T) {
 	for seed := range testenv.Seeds(t, seedCount()) {
 		clocktest.Run(t, func(t *testing.T) { runLeaseLossStorm(t, seed) })
 		if t.Failed() {
@@ -272,7 +272,7 @@ func runLeaseLossStorm(t *testing.T, seed uint64) {
 }
 
 // Two mounts change names in one directory in turns. They soon stop acquiring it from each other.
-func TestAlternatingMountsLeaveADirectory(t *testing.T) {
+func TestAlternatingMountsStopAcquiringADirectory(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		sim := newSimulatedCluster(t, 2, 2)
 		sim.start()

@@ -92,7 +92,7 @@ func TestFailedRemovalKeepsClosedBytes(t *testing.T) {
 	})
 }
 
-func TestLaterCallsAwaitTheVerdict(t *testing.T) {
+func TestCallsWaitForTheOutcomeOfAFailedOp(t *testing.T) {
 	for ended, size := range map[bool]int64{false: 0, true: 5} {
 		clocktest.Run(t, func(t *testing.T) {
 			r := newMount(t, "")
@@ -146,7 +146,7 @@ func TestReadOnlyMountShowsNoFailedCall(t *testing.T) {
 }
 
 // The overlay still has the creation of a file when the state gets its awaited rename.
-func TestAcceptedOpIsSeenWhole(t *testing.T) {
+func TestAwaitedRenameNeverShowsBothNames(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newMount(t, "")
 		tree := r.startJournaledTree(t)
@@ -176,7 +176,7 @@ func (l endingLease) LeaseUntil() (time.Duration, bool) {
 	return time.Hour, over == nil || !(*over)()
 }
 
-func TestLeaseEndsWhileTheJournalIsWritten(t *testing.T) {
+func TestOpFailsIfLeaseEndsDuringJournalWrite(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var over atomic.Pointer[func() bool]
 		coherence := func(l alwaysLeased) delegate.CoherenceDriver { return endingLease{l, &over} }
@@ -218,7 +218,7 @@ func TestOpsHaveNoConditionsBelowTheirLevel(t *testing.T) {
 	})
 }
 
-func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
+func TestOpsBesideAnExclusiveLockWaitForTheLog(t *testing.T) {
 	for name, change := range changesOfDoc {
 		for _, state := range []string{"exclusive", "shared", "released", "elsewhere"} {
 			clocktest.Run(t, func(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 )
 
 // A replay and a late batch keep another mount's chmod, and lose none of their own, whatever that mount's clock says.
-func TestLateChangesIgnoreClocks(t *testing.T) {
+func TestLateChmodsIgnoreClockSkew(t *testing.T) {
 	for _, skew := range []time.Duration{-5 * time.Second, 5 * time.Second} {
 		for _, crash := range []bool{true, false} {
 			t.Run(fmt.Sprint(skew, ", crash ", crash), func(t *testing.T) { checkLateChmods(t, skew, crash) })
@@ -80,7 +80,7 @@ func checkLateChmods(t *testing.T, skew time.Duration, crash bool) {
 }
 
 // Changes from before a mount has acquired a file do not count against it, but those of a later holder do.
-func TestLateChangesOfAcquiredFiles(t *testing.T) {
+func TestLateChmodYieldsOnlyToALaterHolder(t *testing.T) {
 	r := newMount(t, "")
 	one := r.log.Local
 	two, err := one.Join(77, 1)
@@ -112,7 +112,7 @@ func TestLateChangesOfAcquiredFiles(t *testing.T) {
 }
 
 // The daemon dies between a commit and the revocation of the record that it completes.
-func TestCrashAfterTheCommitOfARecord(t *testing.T) {
+func TestReplaySkipsRecordSupersededByACommit(t *testing.T) {
 	for _, format := range []uint32{level.Safety, level.Homes} {
 		dir := t.TempDir()
 		ctx := t.Context()

@@ -16,7 +16,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestContractBesideDelegations(t *testing.T) {
+func TestContractOutsideADelegation(t *testing.T) {
 	fstest.Run(t, func(t *testing.T) fstest.Tree { return fstest.Paths(newMount(t, "").fs) })
 }
 
@@ -101,7 +101,7 @@ func TestCrashOfTheDaemonLosesNothing(t *testing.T) {
 }
 
 // Before a delegation ends, all its ops are in the log. After that, ops go through the log.
-func TestEndOfADelegation(t *testing.T) {
+func TestRecallSendsQueuedOpsAndEndsDelegation(t *testing.T) {
 	r := newMount(t, t.TempDir())
 	tree := r.newDelegatedTree()
 	writeFile(t, tree, "f", "text")
@@ -151,7 +151,7 @@ func TestEndOfADelegation(t *testing.T) {
 }
 
 // With commit=close only open files are delegated.
-func TestCommitClose(t *testing.T) {
+func TestCommitCloseLayoutBypassesTheQueue(t *testing.T) {
 	r := newMount(t, t.TempDir())
 	set := meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout}
 	set.Layout.CommitClose = true
@@ -180,7 +180,7 @@ func TestCommitClose(t *testing.T) {
 }
 
 // While the log stands still, new ops wait, so that the queue stays bounded.
-func TestOpsWaitForAnOldQueue(t *testing.T) {
+func TestNewOpsWaitBehindAStalledQueue(t *testing.T) {
 	r := newMount(t, "")
 	tree := r.newDelegatedTree()
 	writeFile(t, tree, "first", "")

@@ -78,7 +78,7 @@ func recallTree(t *testing.T, r *mountFixture, dir meta.Ino) (recalls int) {
 }
 
 // Another mount lists a tree that was copied a moment ago. Its recalls are for hundreds of inodes each.
-func TestRecallEndsTheTreeBelow(t *testing.T) {
+func TestRecallEndsSubtreeDelegationsInBulk(t *testing.T) {
 	testenv.NeedAll(t, "it creates thousands of files")
 	clocktest.Run(t, func(t *testing.T) {
 		r := newMount(t, "")
@@ -151,7 +151,7 @@ func TestRepeatedRecallWaitsForTheFirst(t *testing.T) {
 }
 
 // Another mount looks at a directory while a program here works in one below. The program does not slow down.
-func TestRecallLeavesBusyDirectories(t *testing.T) {
+func TestRecallKeepsBusySubdirectoryDelegated(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newMount(t, "")
 		defer r.stop()
@@ -170,7 +170,7 @@ func TestRecallLeavesBusyDirectories(t *testing.T) {
 }
 
 // Before there are too many delegations, those end that were not touched for longest.
-func TestDelegationsMakeRoom(t *testing.T) {
+func TestLeastRecentlyUsedDelegationsEndAtTheLimit(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		_, m, _, _, tree := startCustomMount(t, plainCoherence, delegate.Options{DelegatedMax: 64}, 0)
 		for i := range 200 {

@@ -15,7 +15,7 @@ import (
 )
 
 // If the log accepts no more ops, because its disk failed or the process ends, nothing is lost: the journal has them.
-func TestClosedLogLeavesTheJournal(t *testing.T) {
+func TestJournalKeepsOpsWhenTheLogCloses(t *testing.T) {
 	dir := t.TempDir()
 	r := newMount(t, dir)
 	tree := r.startJournaledTree(t)
@@ -37,7 +37,7 @@ func TestClosedLogLeavesTheJournal(t *testing.T) {
 }
 
 // While a journal record counts, EndJournal leaves the session's journal in the state.
-func TestEndWaitsForTheJournal(t *testing.T) {
+func TestEndJournalKeepsSessionWithLiveRecords(t *testing.T) {
 	dir := t.TempDir()
 	r := newMount(t, dir)
 	r.startJournaledTree(t)
@@ -110,7 +110,7 @@ func TestFullJournalRecovers(t *testing.T) {
 }
 
 // A journal whose disk fails is given up as a whole, and nobody waits for it.
-func TestSpoiltJournalDelaysNothing(t *testing.T) {
+func TestDisabledJournalMakesCloseCommit(t *testing.T) {
 	dir := t.TempDir()
 	r := newMount(t, dir)
 	tree := r.startJournaledTree(t)

@@ -106,7 +106,7 @@ func (r *mountFixture) renewSession(session uint64) {
 
 // A daemon may have several sessions, one after the other, if its peer was suspended. Its writes in one session must
 // not cause a refusal of its ops in the next.
-func TestSessionsOfOneDaemonAreOneMount(t *testing.T) {
+func TestSessionsOfOneDaemonDoNotConflict(t *testing.T) {
 	begin := func(t *testing.T, dir string) (*mountFixture, fstest.Tree) {
 		r := newMount(t, dir)
 		r.startJournaledTree(t)
@@ -215,7 +215,7 @@ func TestDelegatedFilesAreNotDefragmented(t *testing.T) {
 }
 
 // Closed files are flushed in the order of their closes, however often another file is written meanwhile.
-func TestDelayedFlushComesInOrder(t *testing.T) {
+func TestDelayedFlushIsNotStarvedByABusyFile(t *testing.T) {
 	r := newMount(t, t.TempDir())
 	tree := r.startJournaledTree(t)
 	writeFile(t, tree, "status", "0")
@@ -277,7 +277,7 @@ func TestCloseWaitsForBytesInFlight(t *testing.T) {
 }
 
 // A delegation may end to make room, and its inode be touched before the end. Nothing blocks then.
-func TestInodeTouchedBeforeItsEnd(t *testing.T) {
+func TestOpDuringDelegationEvictionDoesNotBlock(t *testing.T) {
 	var armed atomic.Bool
 	var m *delegate.Manager
 	fired := make(chan struct{})
@@ -334,7 +334,7 @@ func TestInodeTouchedBeforeItsEnd(t *testing.T) {
 }
 
 // A snapshot may contain the end of a delegation.
-func TestSnapshotEndsDelegations(t *testing.T) {
+func TestResetDropsDelegationsThatTheStateEnded(t *testing.T) {
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)

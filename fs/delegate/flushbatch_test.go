@@ -49,7 +49,7 @@ func TestClosedFilesAreStoredTogether(t *testing.T) {
 }
 
 // A caller that waits for the log speeds up only the files that were closed before. Later ones share their puts again.
-func TestHasteEndsWithTheWait(t *testing.T) {
+func TestFlushesAreBatchedAgainAfterWaitLogged(t *testing.T) {
 	dir := t.TempDir()
 	clocktest.Run(t, func(t *testing.T) {
 		r := newMount(t, dir)
@@ -82,7 +82,7 @@ func TestHasteEndsWithTheWait(t *testing.T) {
 }
 
 // If one file cannot be stored, the others that were to share its put are.
-func TestOneOfManyClosedFilesIsNotStored(t *testing.T) {
+func TestFailedFileDoesNotFailItsFlushBatch(t *testing.T) {
 	dir := t.TempDir()
 	clocktest.Run(t, func(t *testing.T) {
 		r := newMount(t, dir)

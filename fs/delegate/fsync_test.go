@@ -11,7 +11,7 @@ import (
 
 // If no op is queued, fsync sends the file's commit to the log without a batch. Otherwise the commit follows all
 // earlier ops.
-func TestFsyncKeepsTheOrder(t *testing.T) { clocktest.Run(t, checkFsyncOrder) }
+func TestFsyncDoesNotOvertakeQueuedOps(t *testing.T) { clocktest.Run(t, checkFsyncOrder) }
 
 func checkFsyncOrder(t *testing.T) {
 	r := newMount(t, t.TempDir())

@@ -30,7 +30,7 @@ func (b *singleCopyBlocks) Write(
 }
 
 // The drive fills up after a close has returned. These bytes are kept as one copy, and others are refused.
-func TestClosedFileIsKeptAsOneCopy(t *testing.T) {
+func TestClosedFileGetsOneCopyOnAFullDrive(t *testing.T) {
 	r := newMount(t, t.TempDir())
 	r.startJournaledTree(t)
 	b := &singleCopyBlocks{Blocks: r.blocks}

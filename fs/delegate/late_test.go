@@ -231,7 +231,7 @@ func TestLateChangesSpareWrittenFiles(t *testing.T) {
 }
 
 // Another mount wrote the files long ago. Only a write after the removal keeps a file.
-func TestLateRemovalOfOldFiles(t *testing.T) {
+func TestLateRemovalSparesOnlyFilesWrittenSince(t *testing.T) {
 	forEachLateMount(t, "unlink", func(t *testing.T, s lateMount) {
 		ctx := t.Context()
 		top := fstest.Paths(s.fs)

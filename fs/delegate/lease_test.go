@@ -123,7 +123,7 @@ func TestCloseWithoutALeaseCommits(t *testing.T) {
 
 // An op that replaces more than the log accepts in one op is refused here, too. Later, the log would refuse it when
 // nobody has the bytes any more.
-func TestOpsTooLargeForTheLogAreRefusedHere(t *testing.T) {
+func TestOverwriteTooLargeForOneOpReachesTheLog(t *testing.T) {
 	testenv.NeedAll(t, "it writes 16,000 extents")
 	r := newMount(t, t.TempDir())
 	tree := r.newDelegatedTree()
@@ -260,7 +260,7 @@ func TestMovedAppendIsNoFailure(t *testing.T) {
 }
 
 // A file that is closed while the delegation of its directory ends is in the log before the end.
-func TestCloseWhileTheDelegationEnds(t *testing.T) {
+func TestFileClosedDuringARecallReachesTheLog(t *testing.T) {
 	var hook atomic.Pointer[func()]
 	var skew atomic.Int64
 	l, m, fs, _, tree := startCustomMount(t, plainCoherence, delegate.Options{
@@ -301,7 +301,7 @@ func TestCloseWhileTheDelegationEnds(t *testing.T) {
 func emptyBlocks(*vfs.FS) vfs.BlockPool { return fstest.NewBlocks() } // the test only looks at sizes
 
 // Closed bytes stay, although another program of this mount loses its lock on the file.
-func TestClosedBytesAndLostLocks(t *testing.T) {
+func TestClosedBytesSurviveALostLock(t *testing.T) {
 	for name, first := range map[string]bool{"locked before": true, "locked after it": false} {
 		t.Run(name, func(t *testing.T) { checkCloseBesideLostLock(t, first) })
 	}
@@ -333,7 +333,7 @@ func checkCloseBesideLostLock(t *testing.T, lockFirst bool) {
 }
 
 // The end of such a lock could drop the closed bytes.
-func TestNoLockWhileClosedBytesFindNoRoom(t *testing.T) {
+func TestLockFailsWhileClosedBytesFindNoRoom(t *testing.T) {
 	r := newMount(t, t.TempDir())
 	tree := r.newDelegatedTree()
 	var room atomic.Bool

@@ -18,7 +18,7 @@ import (
 )
 
 // The peer with the bytes of a refused commit is away. They reach exactly one copy, whatever happens meanwhile.
-func TestConflictCopyOutlastsItsObstacle(t *testing.T) {
+func TestConflictCopyIsMadeOnceAfterAPeerReturns(t *testing.T) {
 	for _, event := range []string{"stop", "long wait, then crash"} {
 		t.Run(event, func(t *testing.T) { clocktest.Run(t, func(t *testing.T) { checkConflictCopyAfter(t, event) }) })
 	}

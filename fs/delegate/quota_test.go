@@ -75,7 +75,7 @@ func requireQuotaError(t *testing.T, what string, err error) {
 	}
 }
 
-func TestQueuedCreatesKeepTheLimit(t *testing.T) {
+func TestQueuedCreatesRespectTheFileQuota(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newMount(t, t.TempDir())
 		own := r.newDelegatedTree()
@@ -99,7 +99,7 @@ func TestQueuedCreatesKeepTheLimit(t *testing.T) {
 	})
 }
 
-func TestOneMountKeepsTheLimitOnBytes(t *testing.T) {
+func TestSingleMountRespectsTheByteQuota(t *testing.T) {
 	for _, pieces := range []int{1, 1000} {
 		clocktest.Run(t, func(t *testing.T) {
 			r := newMount(t, t.TempDir())

@@ -176,7 +176,7 @@ func interruptRedo(t *testing.T) {
 }
 
 // The journal of a session that ended cleanly is not redone, whatever it contains.
-func TestNothingIsRedoneAfterACleanEnd(t *testing.T) {
+func TestRedoIgnoresCleanlyEndedSession(t *testing.T) {
 	dir := t.TempDir()
 	r := newMount(t, dir)
 	tree := r.startJournaledTree(t)
@@ -317,7 +317,7 @@ func TestJournaledBytesDoNotReplaceSyncedOnes(t *testing.T) {
 }
 
 // Journaled bytes are committed before later changes.
-func TestRedoKeepsTheOrder(t *testing.T) {
+func TestRedoCommitsBytesBeforeLaterChanges(t *testing.T) {
 	dir := t.TempDir()
 	r := newMount(t, dir)
 	tree := r.startJournaledTree(t)
@@ -355,7 +355,7 @@ func (r *mountFixture) fillDrive() *atomic.Bool {
 
 // Redo sets the attributes that the dead daemon had set, unless another mount has changed some since.
 // Here the journal is from before level.Homes.
-func TestRedoResetsNoAttributes(t *testing.T) {
+func TestRedoKeepsAttributesSetByAnotherMount(t *testing.T) {
 	dir := t.TempDir()
 	r := newMountAtLevel(t, dir, level.Safety)
 	tree := r.startJournaledTree(t)
@@ -393,7 +393,7 @@ func TestRedoResetsNoAttributes(t *testing.T) {
 }
 
 // A closed file stays in the journal when it has too many dirty bytes for a new record.
-func TestClosedBytesAfterACut(t *testing.T) {
+func TestClosedBytesSurviveTruncationAndCrash(t *testing.T) {
 	dir := t.TempDir()
 	r := newMount(t, dir)
 	tree := r.newDelegatedTree()
@@ -418,7 +418,7 @@ func TestClosedBytesAfterACut(t *testing.T) {
 }
 
 // After a crash a file is as before its truncation, or as after it.
-func TestCrashInATruncation(t *testing.T) {
+func TestTruncationIsAtomicAcrossACrash(t *testing.T) {
 	dir := t.TempDir()
 	r := newMount(t, dir)
 	tree := r.newDelegatedTree()

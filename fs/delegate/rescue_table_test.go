@@ -26,7 +26,7 @@ type rescueScenario struct {
 }
 
 // Each cause meets a full drive, and a crash after each entry that the rescue adds to the log.
-func TestConfirmedBytesEndInOneCopy(t *testing.T) {
+func TestConfirmedBytesAreRescuedIntoExactlyOneCopy(t *testing.T) {
 	for _, cause := range []string{"overwritten", "removed", "refused", "power cut"} {
 		for _, queued := range []bool{false, true} {
 			for _, refusal := range []error{nil, fault.NoSpace} {
@@ -41,7 +41,7 @@ func TestConfirmedBytesEndInOneCopy(t *testing.T) {
 	}
 }
 
-func TestNoCountOfTriesEndsARescue(t *testing.T) {
+func TestRescueRetriesThroughALongOutage(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		rescueScenario{"overwritten", true, fault.Other, 15 * time.Minute}.run(t, 0)
 	})

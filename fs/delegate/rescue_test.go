@@ -30,7 +30,7 @@ func (s lateMount) queueCommits(t *testing.T) {
 }
 
 // Editors move a finished file into place with a rename. git and mail servers use a link and an unlink.
-func TestMovedFileOutlastsTheLossOfItsPlace(t *testing.T) {
+func TestMovedFileSurvivesConflictAtSourceOrTarget(t *testing.T) {
 	late := strings.Repeat("late", 4000)
 	for _, move := range []string{"rename", "link"} {
 		for _, action := range []string{"take new/f", "take tmp/f", "remove new", "remove tmp"} {

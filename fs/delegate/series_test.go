@@ -15,7 +15,7 @@ import (
 
 // A closed file is opened again and gets so many scattered writes that its flush needs two commits. The daemon dies
 // between them. The closed bytes must stay, and so must a mode that was set before the newest bytes.
-func TestCrashInASeriesOfCommits(t *testing.T) {
+func TestCrashBetweenCommitsKeepsBytesAndMode(t *testing.T) {
 	chmod := func(mode uint32) meta.SetAttr { return meta.SetAttr{Mask: meta.SetMode, Mode: mode} }
 	atime := meta.SetAttr{Mask: meta.SetAtime, Atime: 5}
 	for name, c := range map[string]struct {

@@ -15,7 +15,7 @@ import (
 
 // This machine is lost for good after any batch. Where the log has a name that was made after the close of a file, it
 // has the bytes of the file.
-func TestNamesDoNotOutliveEarlierBytes(t *testing.T) {
+func TestClosedBytesReachTheLogBeforeLaterNames(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newMount(t, t.TempDir())
 		defer r.stop()
@@ -73,7 +73,7 @@ func TestNamesDoNotOutliveEarlierBytes(t *testing.T) {
 }
 
 // The daemon crashes while some slots are filled and others are not. The next one finds every file whole.
-func TestPlacesSurviveACrash(t *testing.T) {
+func TestPartlyFilledSlotsSurviveACrash(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
 		r := newMount(t, dir)
@@ -101,7 +101,7 @@ func TestPlacesSurviveACrash(t *testing.T) {
 
 // Another mount looks into a new directory while files there wait for their flush. It waits for a moment only, and sees
 // every closed file whole.
-func TestRecallsBesidePlaces(t *testing.T) {
+func TestRecallPromptlyShowsClosedFilesWhole(t *testing.T) {
 	for seed := range testenv.Seeds(t, seedCount()) {
 		clocktest.Run(t, func(t *testing.T) {
 			sim := newSimulatedCluster(t, seed, 2)

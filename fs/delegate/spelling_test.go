@@ -9,7 +9,7 @@ import (
 )
 
 // A search without regard to case sees the changes that have not reached the log.
-func TestSpellingOfQueuedNames(t *testing.T) {
+func TestLookupSpellingSeesQueuedNames(t *testing.T) {
 	r := newMount(t, t.TempDir())
 	tree := r.newDelegatedTree()
 	writeFile(t, tree, "Before", "")

@@ -160,7 +160,7 @@ func TestFileOpenedDuringItsRemovalIsNotDelegated(t *testing.T) {
 }
 
 // Programs write to files while another removes them. A removed file is never left undelegated without its bytes.
-func TestRemovalRacesWithAWriter(t *testing.T) {
+func TestRemovalRacingWithAWriterLosesNoBytes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newTrashFixture(t, level.Newest)
 		for i := range 200 {
@@ -218,7 +218,7 @@ func TestDelegationOutlastsARefusedRemoval(t *testing.T) {
 }
 
 // A recall of a removed file waits for the queued removal. Then another machine can restore the file.
-func TestRecallOfARemovedFile(t *testing.T) {
+func TestRemovedFileIsRestorableAfterARecall(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newTrashFixture(t, level.Newest)
 		ino := r.writeFlushedFile("f")

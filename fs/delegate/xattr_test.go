@@ -36,7 +36,7 @@ func xattrsOf(t *testing.T, fs *vfs.FS, ino meta.Ino) (all []string) {
 
 // Extended attributes are set and ACLs are inherited here, like all other changes, and a crash of the daemon loses none
 // of them.
-func TestXattrsAreSetHere(t *testing.T) {
+func TestXattrsAreQueuedAndSurviveACrash(t *testing.T) {
 	dir := t.TempDir()
 	r := newMount(t, dir)
 	ctx := t.Context()
@@ -101,7 +101,7 @@ func TestXattrsAreSetHere(t *testing.T) {
 
 // A caller may reuse the buffer of a value after the call, though the op is still queued. A FUSE server uses its
 // buffers for the next request.
-func TestCallerMayReuseTheValue(t *testing.T) {
+func TestSetxattrCopiesItsValue(t *testing.T) {
 	r := newMount(t, "")
 	ctx := t.Context()
 	own, err := r.fs.Mkdir(ctx, vfs.Caller{}, meta.Root, "own", 0o755, nil)

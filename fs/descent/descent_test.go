@@ -10,7 +10,7 @@ import (
 	"dfs/fs/meta/metatest"
 )
 
-func TestDescentOfADeepAndWideTree(t *testing.T) {
+func TestWalkerVisitsEachEntryOnceWithBoundedBuffers(t *testing.T) {
 	d, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 1})
 	if err != nil {
 		t.Fatal(err)

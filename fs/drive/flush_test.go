@@ -8,7 +8,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestAHoldThatHasRunOutMissesAllPeers(t *testing.T) {
+func TestExpiredFlushHoldReportsAllPeersAsMissed(t *testing.T) {
 	f := &ClusterFlusher{Roster: &roster.Roster{}}
 	peers := []cluster.PeerID{{1}, {2}}
 	names := []string{peers[0].Short(), peers[1].Short()}

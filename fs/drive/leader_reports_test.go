@@ -11,7 +11,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestRemovedFilesDoNotWaitForAnAbsentPeerThatStoresNothing(t *testing.T) {
+func TestRemovalsDoNotWaitForLongAbsentStorelessPeer(t *testing.T) {
 	for bits := range 8 {
 		noStore, away, long := bits&1 != 0, bits&2 != 0, bits&4 != 0
 		p := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{1}, NoStore: noStore}}

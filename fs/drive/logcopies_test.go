@@ -25,7 +25,7 @@ func (followerLog) AwaitMatch(ctx context.Context, _ cluster.PeerID, _ uint64) (
 }
 
 // An fsync on a laptop awaits entry 10 of term 2 on the second server.
-func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
+func TestFsyncAwaitsSecondLogWhileItMakesProgress(t *testing.T) {
 	voter, second, laptop := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	const never = time.Hour
 	for name, c := range map[string]struct {

@@ -7,7 +7,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestTheLogMeetsALayout(t *testing.T) {
+func TestMajoritiesMeetGoal(t *testing.T) {
 	for _, c := range []struct {
 		name         string
 		zones, hosts string // a letter for each member
@@ -41,7 +41,7 @@ func TestTheLogMeetsALayout(t *testing.T) {
 	}
 }
 
-func TestASecondLogMeetsALayout(t *testing.T) {
+func TestTwoLogsMeetLayout(t *testing.T) {
 	for _, c := range []struct {
 		name, zones string // a letter for each member, or - if it stores nothing; the first one votes
 		copies      uint8

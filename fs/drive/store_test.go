@@ -32,7 +32,7 @@ func TestOpIsRepeatedAfterAFullEntry(t *testing.T) {
 }
 
 // A caller that is cut off from a pending append learns its outcome as soon as it is known.
-func TestOutcomeOfAnAppend(t *testing.T) {
+func TestInterruptedAppendReportsItsLaterOutcome(t *testing.T) {
 	s := &MetaStore{Client: &statelog.Client{CutOff: statelog.NewPartitionWriteGuard(func() bool { return false }),
 		Session: &statelog.Session{}}}
 	var raw []byte
@@ -82,7 +82,7 @@ func TestOutcomeOfAnAppend(t *testing.T) {
 func peerID(n byte) cluster.PeerID { return cluster.PeerID{n} }
 
 // The last space on nearly full disks is for deletes, and for commits of bytes that are already placed.
-func TestNamesAreRefusedFirst(t *testing.T) {
+func TestNearlyFullDisksRefuseOnlyOpsThatGrowMetadata(t *testing.T) {
 	s := MetaStore{Client: &statelog.Client{}}
 	ops := []struct {
 		op   meta.Op

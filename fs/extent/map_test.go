@@ -61,7 +61,7 @@ func randomExtent(r *rand.Rand, n uint64) Extent {
 }
 
 // A map shows the same blocks as an array of blocks after the same random changes.
-func TestMapIsAnArrayOfBlocks(t *testing.T) {
+func TestMapMatchesBlockArrayModel(t *testing.T) {
 	s := testenv.Seed(t)
 	r := rand.New(rand.NewPCG(s, 1))
 	var m Map
@@ -109,7 +109,7 @@ func TestMapIsAnArrayOfBlocks(t *testing.T) {
 }
 
 // Slice shows exactly the blocks that the range touches.
-func TestSliceIsAWindow(t *testing.T) {
+func TestSliceReturnsTheBlocksOfItsRange(t *testing.T) {
 	r := testenv.PCG(t, 7, 7)
 	for range 500 {
 		var m Map
@@ -141,7 +141,7 @@ func TestSliceIsAWindow(t *testing.T) {
 }
 
 // Maps are values: no method changes its receiver.
-func TestMapsAreValues(t *testing.T) {
+func TestMapMethodsDoNotModifyTheReceiver(t *testing.T) {
 	r := testenv.PCG(t, 3, 9)
 	var m Map
 	for n := range uint64(10) {
@@ -195,7 +195,7 @@ func FuzzMap(f *testing.F) {
 	})
 }
 
-func TestShownEndsWithTheTail(t *testing.T) {
+func TestValidEndAccountsForTheTail(t *testing.T) {
 	e := Extent{Off: 512, Span: blockstore.Span{Count: 2}}
 	if e.ValidEnd() != 1536 {
 		t.Errorf("a whole extent shows bytes up to %d", e.ValidEnd())
@@ -206,7 +206,7 @@ func TestShownEndsWithTheTail(t *testing.T) {
 	}
 }
 
-func TestJoinedShowsTheSameBlocks(t *testing.T) {
+func TestJoinedMergesOnlyContiguousExtents(t *testing.T) {
 	whole := Extent{Span: blockstore.Span{Extent: blockstore.ID{1}, Count: 9}, Tail: 7}
 	parts := Map{whole}.Split(3 * blockstore.Size).Split(6 * blockstore.Size)
 	if m := parts.Joined(); len(m) != 1 || !m[0].Same(whole) || parts[0].Span.Count != 3 {

@@ -20,14 +20,14 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestCore runs the conformance cases on the core.
-func TestCore(t *testing.T) { RunCore(t, NewDrive(t, vfs.Options{}).FS) }
+// TestConformanceCasesPassOnTheCore runs the conformance cases on the core.
+func TestConformanceCasesPassOnTheCore(t *testing.T) { RunCore(t, NewDrive(t, vfs.Options{}).FS) }
 
-// TestExt4 checks the conformance cases themselves.
-func TestExt4(t *testing.T) { RunDir(t, "ext4", requireExt4Dir(t)) }
+// TestConformanceCasesPassOnExt4 checks the conformance cases themselves.
+func TestConformanceCasesPassOnExt4(t *testing.T) { RunDir(t, "ext4", requireExt4Dir(t)) }
 
-// TestRandomExt4 checks the random operations themselves.
-func TestRandomExt4(t *testing.T) {
+// TestRandomOperationsMatchModelOnExt4 checks the random operations themselves.
+func TestRandomOperationsMatchModelOnExt4(t *testing.T) {
 	root := requireExt4Dir(t)
 	RunRandom(t, testenv.ByTier(1000, 5000, 5000), root, root)
 }

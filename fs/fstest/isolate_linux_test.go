@@ -21,7 +21,7 @@ func printMountVisibility(point string) {
 }
 
 // A program that has called IsolateMounts has no copies of others' mounts, so it does not keep them busy.
-func TestApart(t *testing.T) {
+func TestIsolateMountsDropsForeignMounts(t *testing.T) {
 	testenv.Need(t, testenv.Mounts)
 	point := t.TempDir()
 	if err := unix.Mount("none", point, "tmpfs", 0, ""); err != nil {

@@ -295,7 +295,7 @@ func TestConvertedFlockQueuesBehindWaiters(t *testing.T) {
 }
 
 // The end of a session frees all its locks.
-func TestDropFreesTheSession(t *testing.T) {
+func TestDropSessionFreesItsLocks(t *testing.T) {
 	var tab Table
 	a, b := exclusiveLock(1, 0, 10), exclusiveLock(1, 0, 10)
 	b.Owner.Session = 2

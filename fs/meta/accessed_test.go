@@ -8,7 +8,7 @@ import (
 )
 
 // Accesses only move atimes forward. They skip inodes that are gone or delegated to another session.
-func TestAccessedOnlyAdvancesAtimes(t *testing.T) {
+func TestSetAccessTimesOnlyAdvancesAtimes(t *testing.T) {
 	op := SetAccessTimes{Inos: []Ino{1, 2}, Times: []Time{3, -4}}
 	if got, err := Decode(Encode(op)); err != nil || !reflect.DeepEqual(got, op) {
 		t.Fatalf("%+v, %v", got, err)

@@ -8,7 +8,7 @@ import (
 )
 
 // A joined change has the same effect as the two changes one after the other.
-func TestJoinedChangesDoWhatBothDo(t *testing.T) {
+func TestMergedSetAttrEqualsBothInSequence(t *testing.T) {
 	rng := testenv.PCG(t, 1, 2)
 	time := func() Time { return Time(rng.Int64N(100)) }
 	draw := func() SetAttr {

@@ -111,7 +111,7 @@ func TestOlderNamesGetBacklinks(t *testing.T) {
 	}
 }
 
-func TestBacklinksOfNamesWithOneHash(t *testing.T) {
+func TestBacklinksDistinguishNamesWithOneHash(t *testing.T) {
 	was := hashName
 	hashName = func(bool, string) uint64 { return 5 << 40 }
 	defer func() { hashName = was }()
@@ -129,7 +129,7 @@ func TestBacklinksOfNamesWithOneHash(t *testing.T) {
 }
 
 // All names of a file may lie in the range of its rough backlink, among those of other files.
-func TestHardLinksInTheRangeOfARoughBacklink(t *testing.T) {
+func TestNamesFindsAllHardLinksInRangeOfTruncatedBacklink(t *testing.T) {
 	names := []string{"abc", "Abc", "aBc", "ABC"} // they differ only in case, so they are adjacent
 	for first := range names {
 		d := newDrive(t, 1)

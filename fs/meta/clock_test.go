@@ -67,7 +67,7 @@ func TestLateChangesKeepLaterTimes(t *testing.T) {
 	}
 }
 
-func TestAFileRecordsTheTimeOfItsLastWrite(t *testing.T) {
+func TestDataTimeRecordsLastWrite(t *testing.T) {
 	const born, written, renamed, now = Time(1e18), Time(1e18 + 2e9), Time(1e18 + 3e9), Time(1e18 + 4e9)
 	for _, format := range []uint32{level.WayBack - 1, level.WayBack} {
 		d := newDrive(t, 2)
@@ -104,7 +104,7 @@ func TestAFileRecordsTheTimeOfItsLastWrite(t *testing.T) {
 	}
 }
 
-func TestTheUsualTimesOfWritesTakeNoBytes(t *testing.T) {
+func TestDataTimeEqualToMtimeOrCtimeTakesNoBytes(t *testing.T) {
 	n := Inode{Ino: 1, Type: File, Nlink: 1, Size: 1, Blocks: 1, inline: "x", Btime: 10, Mtime: 20, Ctime: 30,
 		backlink: backlink{1, 1 << 60}.truncated()}
 	without := len(appendCompactInode(nil, &n))

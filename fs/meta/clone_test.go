@@ -154,7 +154,7 @@ func (w *randomWorkload) isExtentReferenced(key string) bool {
 }
 
 // refCounts match an array with one count per block.
-func TestTallies(t *testing.T) {
+func TestRefCountsMatchArrayModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 9))
 	for range 200 {
 		var ts refCounts
@@ -223,7 +223,7 @@ func (d *driveFixture) takeFreedBlocks() map[cluster.PeerID]int {
 
 // A clone copies no bytes, and costs a record and a count. Blocks are freed on every peer when the last file with them
 // is gone.
-func TestClone(t *testing.T) {
+func TestCloneSharesBlocksUntilLastReferenceIsGone(t *testing.T) {
 	d := newDrive(t, 3)
 	a, b := d.createFile("a"), d.createFile("b")
 	e := d.newExtent(0, 8, 2)
@@ -269,7 +269,7 @@ func TestClone(t *testing.T) {
 
 // Each record has its own replicas. A replica that one record gives up stays if another record needs it, and a freed
 // replica is never used again.
-func TestReplicasOfSharedExtents(t *testing.T) {
+func TestSharedReplicaIsFreedWhenNoRecordNeedsIt(t *testing.T) {
 	d := newDrive(t, 4)
 	a, b := d.createFile("a"), d.createFile("b")
 	e := d.newExtent(0, 8, 2)
@@ -324,7 +324,7 @@ func TestReplicasOfSharedExtents(t *testing.T) {
 }
 
 // A clone of data that is not on disk is unsynced, too, and the data that it replaced waits with it.
-func TestCloneOfUnsyncedData(t *testing.T) {
+func TestCloneOfUnsyncedDataDefersFreeing(t *testing.T) {
 	d := newDrive(t, 2)
 	a, b := d.createFile("a"), d.createFile("b")
 	was := d.newExtent(0, 2, 1)
@@ -351,7 +351,7 @@ func TestCloneOfUnsyncedData(t *testing.T) {
 	}
 }
 
-func TestClonesThatAreRefused(t *testing.T) {
+func TestInvalidClonesAreRefused(t *testing.T) {
 	d := newDrive(t, 1)
 	a, b := d.createFile("a"), d.createFile("b")
 	d.fillWithExtents(a, 2000)
@@ -445,7 +445,7 @@ func TestManyReplacedSharedExtentsAreFreed(t *testing.T) {
 }
 
 // The counts of a fragmented extent are long. They limit an op, too.
-func TestLongCountsOfReplacedSharedExtents(t *testing.T) {
+func TestReplacedExtentsWithLongRefCountsAreFreed(t *testing.T) {
 	const n, copies = 512, 1
 	d := newDrive(t, copies)
 	d.shareAndReplace(n, copies)
@@ -475,7 +475,7 @@ func TestLongCountsOfReplacedSharedExtents(t *testing.T) {
 
 // An entry from before ops were limited by their writes has its old effect, because some peers have applied it that
 // way.
-func TestOldStableSettlesWholeParts(t *testing.T) {
+func TestLegacyMarkDurableOpIgnoresWriteLimit(t *testing.T) {
 	d := newDrive(t, 3)
 	d.shareAndReplace(1024, 3) // more than a new op does at once
 	if d.mustApply(MarkCommitsDurable{Marks: d.syncMarks(d.Index(), d.peers...), legacyLimit: true}).More {

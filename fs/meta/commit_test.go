@@ -25,7 +25,7 @@ func (c *scanCountingTx) Scan(prefix, from []byte, fn func(key, value []byte) bo
 }
 
 // Pieces that are near each other share a scan, and no scan walks from one distant piece to the next.
-func TestScatteredCommitReadsLittle(t *testing.T) {
+func TestScatteredCommitScansFewKeys(t *testing.T) {
 	d := newDrive(t, 2)
 	ino := d.createFile("f")
 	d.fillWithExtents(ino, 4000)

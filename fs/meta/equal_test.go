@@ -191,7 +191,7 @@ func newStateMachine(t *testing.T, s kv.Store) *state.Machine {
 
 // The same entries produce the same state, byte for byte: in memory and on disk, applied from the start, continued
 // after a restart, or continued from a snapshot.
-func TestEqualEntriesMakeEqualStates(t *testing.T) {
+func TestSameEntriesProduceIdenticalStates(t *testing.T) {
 	s := testenv.Seed(t)
 	disk, err := badger.Open(t.TempDir(), badger.Options{})
 	if err != nil {

@@ -19,7 +19,7 @@ func (d *driveFixture) takeScheduledSnapshot(dir Ino, name string) Snapshot {
 }
 
 // A file moves into and out of an excluded directory in every order, and is partly overwritten after each snapshot.
-func TestFilesCrossTheBorderOfAnExcludedDirectory(t *testing.T) {
+func TestSnapshotsKeepFilesMovedAcrossExclusions(t *testing.T) {
 	const steps = 4
 	for way := range 1 << steps {
 		d := newDriveForSnapshots(t)
@@ -70,7 +70,7 @@ func (d *driveFixture) blocksOf(file Ino) (list []string) {
 	return list
 }
 
-func TestOnlySchedulesAboveLeaveADirectoryOut(t *testing.T) {
+func TestExclusionAppliesOnlyToScheduledSnapshotsAbove(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	camera := d.createDir(Root, "camera")
 	d.takeScheduledSnapshot(Root, "earlier")
@@ -99,7 +99,7 @@ func TestOnlySchedulesAboveLeaveADirectoryOut(t *testing.T) {
 	}
 }
 
-func TestLimitsOfExclusions(t *testing.T) {
+func TestInvalidAndExcessExclusionsAreRefused(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	d.requireRefused(fault.Invalid, ExcludeFromSnapshots{Dir: Root})
 	d.requireRefused(fault.NotDir,

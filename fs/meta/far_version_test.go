@@ -8,7 +8,7 @@ import (
 	"dfs/fs/extent"
 )
 
-func TestAVersionLosesAllMarksBeforeItGetsAName(t *testing.T) {
+func TestRestoreClearsKeepNearMarksBeforeNamingVersion(t *testing.T) {
 	d := newTrashDrive(t)
 	ino := d.createFile("f")
 	var list []extent.Extent

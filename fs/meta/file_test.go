@@ -90,7 +90,7 @@ func TestTruncationIsImmediate(t *testing.T) {
 
 // A file with very many pieces is truncated in the middle. The truncation itself counts neither the remaining pieces
 // nor the dropped ones.
-func TestBlocksOfATruncatedFile(t *testing.T) {
+func TestBlockCountIsExactWhileTrimIsPending(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	const all = 2*doomScanMax + 4*DropMax
@@ -141,7 +141,7 @@ func TestBlocksOfATruncatedFile(t *testing.T) {
 }
 
 // Any number of trims may come between truncations and writes.
-func TestTrimAfterEveryKindOfCut(t *testing.T) {
+func TestTrimBetweenTruncationsKeepsFileContents(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	d.fillWithExtents(f, 4000)
@@ -190,7 +190,7 @@ func TestReapingAHugeFileTakesManyOps(t *testing.T) {
 }
 
 // A truncation inside a block leaves a tail. A later truncation shortens it, and overwriting the block replaces it.
-func TestTails(t *testing.T) {
+func TestTruncationInsideBlockLeavesTail(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	d.write(f, d.newExtent(0, 4, 1))
@@ -217,7 +217,7 @@ func TestTails(t *testing.T) {
 	}
 }
 
-func TestCommitsMerge(t *testing.T) {
+func TestCommitsMergeAndConflictingOnesAreRefused(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	a, b, c := d.newExtent(0, 4, 1), d.newExtent(10, 2, 1), d.newExtent(2, 9, 1)
@@ -272,7 +272,7 @@ func TestCommitsMerge(t *testing.T) {
 }
 
 // A whole unit of one-block extents that replaces another one fits into one op, and its encoding into a log entry.
-func TestTheLargestCommit(t *testing.T) {
+func TestLargestCommitFitsOneLogEntry(t *testing.T) {
 	d := newDrive(t, 2)
 	f := d.createFile("f")
 	for range 2 {
@@ -310,7 +310,7 @@ func TestTheLargestCommit(t *testing.T) {
 
 // Data replaced by an unsynced commit is freed only when every replica of the new data is synced or belongs to an
 // absent peer.
-func TestStable(t *testing.T) {
+func TestReplacedDataIsFreedOnceNewDataIsDurable(t *testing.T) {
 	d := newDrive(t, 3)
 	f := d.createFile("f")
 	d.write(f, d.newExtent(0, 4, 2))
@@ -419,7 +419,7 @@ func TestSyncedCommitsFreeAtOnce(t *testing.T) {
 	}
 }
 
-func TestDelegations(t *testing.T) {
+func TestDelegationEndsByCommitOpOrSessionEnd(t *testing.T) {
 	d := newDrive(t, 1)
 	create := func(name string) Ino {
 		return d.mustApply(Create{Dir: Root, Name: name, Type: File, Delegate: true}).Inode.Ino
@@ -464,7 +464,7 @@ func TestDelegations(t *testing.T) {
 }
 
 // Merged tells a writer that its own cache is wrong, because another session has written next to its bytes.
-func TestMerged(t *testing.T) {
+func TestWriteAfterAnotherSessionIsMarkedMerged(t *testing.T) {
 	d := newDrive(t, 2)
 	f := d.createFile("f")
 	open := state.Encode(state.OpenSession{Peer: d.peers[1]})
@@ -494,7 +494,7 @@ func TestMerged(t *testing.T) {
 	}
 }
 
-func TestReplace(t *testing.T) {
+func TestReplaceExtentsMovesReplicasAndChecksRanges(t *testing.T) {
 	d := newDrive(t, 3)
 	f := d.createFile("f")
 	e := d.newExtent(0, 4, 1)
@@ -544,7 +544,7 @@ func TestReplace(t *testing.T) {
 }
 
 // The number of extents below their target follows the current members.
-func TestTargetsFollowTheMembers(t *testing.T) {
+func TestReplicaTargetsFollowMembership(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	d.write(f, d.newExtent(0, 8, 1))
@@ -596,7 +596,7 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 }
 
 // A view keeps showing the state of its index.
-func TestViewsDoNotChange(t *testing.T) {
+func TestViewKeepsStateOfItsIndex(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	e := d.newExtent(0, 4, 1)
@@ -626,7 +626,7 @@ func TestViewsDoNotChange(t *testing.T) {
 	}
 }
 
-func TestChownTakesSetuid(t *testing.T) {
+func TestChownClearsSetuidOfFilesOnly(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.mustApply(Create{Dir: Root, Name: "f", Type: File, Mode: 0o6755}).Inode.Ino
 	if n := d.mustApply(SetAttr{Ino: f, Mask: SetUID, UID: 5, Time: 9}).Inode; n.Mode != 0o755 ||

@@ -51,7 +51,7 @@ func (d *driveFixture) requireNameResolves(dir Ino, name string, want Ino) {
 }
 
 // Peers may have one name under either key, so both must give the same results.
-func TestNamesOfBothCompilersStayReachable(t *testing.T) {
+func TestNamesFoldedByEitherGoVersionStayReachable(t *testing.T) {
 	changes := map[string]func(d *driveFixture, dir, file Ino){
 		"create": func(d *driveFixture, dir, _ Ino) {
 			d.requireRefused(fault.Exist, Create{Dir: dir, Name: misfoldedName, Type: File})
@@ -97,7 +97,7 @@ func TestNamesOfBothCompilersStayReachable(t *testing.T) {
 	}
 }
 
-func TestNameThatWasStoredTwice(t *testing.T) {
+func TestNameStoredUnderBothFoldsShowsOneEntryAtATime(t *testing.T) {
 	d := newTrashDrive(t)
 	for _, prefix := range strings.Split("abcdefgh", "") { // so that either entry comes first
 		name := prefix + misfoldedName

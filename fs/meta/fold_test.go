@@ -12,7 +12,7 @@ import (
 	"dfs/net/frozen"
 )
 
-func TestFold(t *testing.T) {
+func TestFoldCase(t *testing.T) {
 	for name, want := range map[string]string{
 		"":               "",
 		"plain-name.txt": "plain-name.txt",
@@ -110,7 +110,7 @@ func TestLookupFold(t *testing.T) {
 }
 
 // Names that differ only in case do not use up the room for names with one hash.
-func TestManySpellingsOfOneName(t *testing.T) {
+func TestCaseVariantsDoNotExhaustHashCollisionSlots(t *testing.T) {
 	d := newDrive(t, 1)
 	spell := func(n int) string {
 		b := []byte("abcdefghijkl")
@@ -133,7 +133,7 @@ func TestManySpellingsOfOneName(t *testing.T) {
 }
 
 // A directory from before folds existed keeps its keys.
-func TestFoldsInAnOldDirectory(t *testing.T) {
+func TestFoldedLookupWorksWithLegacyKeys(t *testing.T) {
 	s := mem.New()
 	old := &Inode{Ino: 7, Type: Dir}
 	tx := s.Begin(1)
@@ -168,7 +168,7 @@ func TestFoldsInAnOldDirectory(t *testing.T) {
 
 // Inodes without flags and folds are stored as they were before those existed, and so are ops that set neither flags
 // nor a birth time.
-func TestOldInodesReadBack(t *testing.T) {
+func TestInodesWithoutFlagsKeepLegacyEncoding(t *testing.T) {
 	file := Inode{Ino: 5, Type: File, Mode: 0o644, Nlink: 1, Btime: 3}
 	dir := Inode{Ino: 6, Type: Dir, Mode: 0o755, Nlink: 2, Parent: 1}
 	for _, n := range []Inode{file, dir} {
@@ -192,7 +192,7 @@ func TestOldInodesReadBack(t *testing.T) {
 	}
 }
 
-func TestFlagsAndBirth(t *testing.T) {
+func TestSetAttrSetsFlagsAndBirthTime(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	d.mustApply(SetAttr{Ino: f, Mask: SetFlags | SetBtime, Flags: Hidden | ReadOnly, Btime: 12345, Time: 9})

@@ -9,7 +9,7 @@ import (
 )
 
 // The walk finds every fragmented window once, whatever the size of its steps.
-func TestFragmentedWindows(t *testing.T) {
+func TestScanFindsEachFragmentedWindowOnce(t *testing.T) {
 	d := newDrive(t, 2)
 	const window = WindowBytes / blockstore.Size
 	put := func(name string, blocks ...int64) Ino {

@@ -9,7 +9,7 @@ import (
 	"dfs/cluster/level"
 )
 
-func TestIdentityOfAName(t *testing.T) {
+func TestFileIdentitySurvivesOnlySaveByRename(t *testing.T) {
 	for script, stays := range map[string]bool{
 		"new t, mv t f":                                true,
 		"new t, swap t f":                              true,
@@ -74,7 +74,7 @@ func TestIdentityOfAName(t *testing.T) {
 	}
 }
 
-func TestIdentitiesWaitForTheirLevel(t *testing.T) {
+func TestLineageIsNotStoredBelowItsFormatLevel(t *testing.T) {
 	d, dirs := newDriveWithCopyDirs(t, level.Homes)
 	f := d.createFileIn(dirs[1], "f")
 	d.move(dirs[1], dirs[2], "f")

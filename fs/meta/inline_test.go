@@ -8,7 +8,7 @@ import (
 )
 
 // A commit may bring at most 256 bytes, and only those of the first block.
-func TestInlineCommitsAreChecked(t *testing.T) {
+func TestInvalidInlineCommitsAreRefused(t *testing.T) {
 	d := newDrive(t, 1)
 	ino := d.createFile("f")
 	long := extent.NewInline(1, string(make([]byte, extent.InlineMax+1)))

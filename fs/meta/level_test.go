@@ -6,7 +6,7 @@ import (
 	"dfs/cluster/level/leveltest"
 )
 
-func TestOpsOfEarlierLevels(t *testing.T) {
+func TestOpsOfEarlierLevelsStayCompatible(t *testing.T) {
 	leveltest.Check(t, leveltest.OpCodec{
 		Tag: tag, First: 25,
 		Decode:  func(b []byte) (any, error) { return Decode(b) },

@@ -49,7 +49,7 @@ func TestReserveReplacesOnlyKnownLocksOfItsSession(t *testing.T) {
 	}
 }
 
-func TestReserveFile(t *testing.T) {
+func TestReserveFileSucceedsOnlyWithoutConflictingLocks(t *testing.T) {
 	d := newDrive(t, 3)
 	d.applyFact(state.RaiseFormatLevel{Level: level.WayBack})
 	a, b := d.openSession(10, 1), d.openSession(20, 2)

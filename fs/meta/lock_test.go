@@ -80,7 +80,7 @@ func (d *driveFixture) requireNoLocks() {
 	}
 }
 
-func TestLocksAcrossSessions(t *testing.T) {
+func TestLocksConflictAndQueueAcrossSessions(t *testing.T) {
 	d := newDrive(t, 3)
 	f := d.createFile("f")
 	a, b := d.openSession(10, 1), d.openSession(20, 2)
@@ -114,7 +114,7 @@ func TestLocksAcrossSessions(t *testing.T) {
 	}
 }
 
-func TestCancelledLocks(t *testing.T) {
+func TestCancelRemovesQueuedLockRequest(t *testing.T) {
 	d := newDrive(t, 2)
 	f := d.createFile("f")
 	a := d.openSession(10, 1)
@@ -130,7 +130,7 @@ func TestCancelledLocks(t *testing.T) {
 }
 
 // A request that would finally wait for itself fails at once, across files and sessions.
-func TestDeadlocks(t *testing.T) {
+func TestDeadlockIsDetectedAcrossFilesAndSessions(t *testing.T) {
 	d := newDrive(t, 3)
 	f, g, h := d.createFile("f"), d.createFile("g"), d.createFile("h")
 	a, b := d.openSession(10, 1), d.openSession(20, 2)
@@ -241,7 +241,7 @@ func TestLocksAreBounded(t *testing.T) {
 }
 
 // Reaping a file removes its locks.
-func TestLocksOfAReapedFile(t *testing.T) {
+func TestReapingFileRemovesItsLocks(t *testing.T) {
 	d := newDrive(t, 2)
 	f := d.createFile("f")
 	a := d.openSession(10, 1)

@@ -72,7 +72,7 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 	}
 }
 
-func TestLoggedExtentsAreChecked(t *testing.T) {
+func TestInvalidLoggedExtentsAreRefused(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	ino := d.createFile("f")
 	for name, spoil := range map[string]func(*Commit){

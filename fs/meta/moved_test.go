@@ -80,7 +80,7 @@ func TestMovedFileGetsTheSaferLayout(t *testing.T) {
 	d.requireCopies(3, "exchanged", f, g)
 }
 
-func TestMovedDirectoryTakesItsEntriesAlong(t *testing.T) {
+func TestMovedDirectoryPropagatesLayoutToEntries(t *testing.T) {
 	d, dirs := newDriveWithCopyDirs(t, level.Safety)
 	tree, own := d.createDir(dirs[2], "tree"), d.createDir(dirs[2], "own")
 	sub, scratch := d.createDir(tree, "sub"), d.createDir(tree, "scratch")
@@ -119,7 +119,7 @@ func TestMovedDirectoryTakesItsEntriesAlong(t *testing.T) {
 }
 
 // Moves meet directories whose entries have not followed their new layout yet.
-func TestMoveDuringARelayout(t *testing.T) {
+func TestMoveDuringRelayoutKeepsSaferLayout(t *testing.T) {
 	d, dirs := newDriveWithCopyDirs(t, level.Safety)
 	sub := d.createDir(dirs[1], "sub")
 	d.setLayout(dirs[1], placement.Layout{Copies: 2})
@@ -159,7 +159,7 @@ func TestMovesKeepLayoutsAtAnEarlierLevel(t *testing.T) {
 	d.requireCopies(1, "moved", f)
 }
 
-func TestLayoutAfterAMove(t *testing.T) {
+func TestLayoutMovedTo(t *testing.T) {
 	for _, c := range []struct {
 		own, dir string
 		inherits bool

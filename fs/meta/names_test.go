@@ -29,8 +29,8 @@ func newRenameDrive(t *testing.T) (*driveFixture, map[string]Ino) {
 	return d, m
 }
 
-// TestRenameTable checks rename(2) and renameat2(2) case by case.
-func TestRenameTable(t *testing.T) {
+// TestRenameFollowsRenameat2Semantics checks rename(2) and renameat2(2) case by case.
+func TestRenameFollowsRenameat2Semantics(t *testing.T) {
 	const no, swap = RenameNoReplace, RenameExchange
 	for _, c := range []struct {
 		old, new string
@@ -120,7 +120,7 @@ func (d *driveFixture) lookupPath(path string) (Inode, error) {
 	return n, err
 }
 
-func TestNamesThatAreRefused(t *testing.T) {
+func TestInvalidNamespaceOpsAreRefused(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	for name, kind := range map[string]fault.Kind{"": fault.Invalid, ".": fault.Invalid,
@@ -194,7 +194,7 @@ func TestDirectoryMtimeStrictlyIncreases(t *testing.T) {
 }
 
 // A listing that continues while names come and go shows each remaining name exactly once.
-func TestListingSurvivesChange(t *testing.T) {
+func TestListingShowsStableNamesOnceDuringChanges(t *testing.T) {
 	for _, collide := range []bool{false, true} {
 		t.Run(fmt.Sprintf("colliding %v", collide), func(t *testing.T) {
 			if collide {
@@ -266,7 +266,7 @@ func TestListingSurvivesChange(t *testing.T) {
 }
 
 // Too many names with one hash are refused, without other effects.
-func TestTooManyNamesOfOneHash(t *testing.T) {
+func TestTooManyNamesWithOneHashAreRefused(t *testing.T) {
 	was := hashName
 	hashName = func(bool, string) uint64 { return 5 << 40 }
 	defer func() { hashName = was }()
@@ -319,7 +319,7 @@ func TestLinksAreCounted(t *testing.T) {
 
 // A file created without a name is an orphan. It is not reaped while its creator may still name it. It can get names
 // until it loses its last one.
-func TestNamelessFiles(t *testing.T) {
+func TestNamelessFileCanBeLinkedWhileDelegated(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.mustApply(Create{Dir: Root, Name: Nameless, Type: File, Mode: 0o600, Time: 5, Delegate: true}).Inode
 	if f.Nlink != 0 || f.DelegatedTo == 0 || d.stat(Root).Size != 0 ||

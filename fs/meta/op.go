@@ -13,7 +13,7 @@ import (
 // each type of op once, and everything else asks that description.
 type Op interface{ kind() *opDescriptor }
 
-// opSpec describes the ops of type T. TestOpsAreComplete fails if a required field is missing.
+// opSpec describes the ops of type T. TestOpsHaveCompleteSpecs fails if a required field is missing.
 type opSpec[T Op] struct {
 	OpTraits
 	number byte   // in logs, and so never changed or used again

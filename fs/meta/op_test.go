@@ -135,7 +135,7 @@ func changeValue(v reflect.Value) bool {
 }
 
 // Every op has a whole description. Otherwise it would skip a check, such as that of delegations or of a full disk.
-func TestOpsAreComplete(t *testing.T) {
+func TestOpsHaveCompleteSpecs(t *testing.T) {
 	for _, k := range opsByNumber {
 		if k == nil {
 			continue
@@ -162,7 +162,7 @@ func TestOpsAreComplete(t *testing.T) {
 	}
 }
 
-func TestOpsReadBack(t *testing.T) {
+func TestOpsSurviveEncodingRoundTrip(t *testing.T) {
 	seen := map[byte]bool{}
 	for _, op := range sampleOps() {
 		seen[op.kind().number] = true
@@ -183,7 +183,7 @@ func TestOpsReadBack(t *testing.T) {
 }
 
 // An op of a later version is not taken for an invalid one, not even in a batch.
-func TestLaterOpsAreUnknown(t *testing.T) {
+func TestFutureOpsDecodeAsUnknown(t *testing.T) {
 	batch := Encode(Batch{Ops: []Op{Link{Ino: 4, Dir: 5, Name: "n"}}})[1:]
 	later := bytes.Clone(batch)
 	later[bytes.IndexByte(later, linkOp.number)] = 99
@@ -199,7 +199,7 @@ func TestLaterOpsAreUnknown(t *testing.T) {
 	}
 }
 
-func TestTriedOpsDoNotNest(t *testing.T) {
+func TestConditionalOpsDoNotNest(t *testing.T) {
 	for _, inner := range []Op{ConditionalOp{Op: Unlink{}}, Batch{}} {
 		if _, err := Decode(Encode(ConditionalOp{Op: inner})); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%T: %v", inner, err)
@@ -208,7 +208,7 @@ func TestTriedOpsDoNotNest(t *testing.T) {
 }
 
 // Optional fields at the end of an op are read back, too.
-func TestLateFieldsReadBack(t *testing.T) {
+func TestOptionalOpFieldsSurviveRoundTrip(t *testing.T) {
 	for _, op := range []Op{
 		Create{Dir: 1, Name: "n", Type: File, Ino: 7},
 		Create{Dir: 1, Name: "n", Type: File, Umask: 0o22},
@@ -226,7 +226,7 @@ func TestLateFieldsReadBack(t *testing.T) {
 	}
 }
 
-func TestInodesReadBack(t *testing.T) {
+func TestInodesSurviveEncodingRoundTrip(t *testing.T) {
 	n := Inode{Ino: 1, Type: 2, Mode: 3, UID: 4, GID: 5, Nlink: 6, Size: 7, Blocks: 8, Atime: 9, Mtime: 10, Ctime: 11,
 		Btime: -12, Rdev: 13,
 		TruncGen: 14, Changed: 15, DataGen: 16, Writer: 17, DelegatedTo: 18, Parent: 19, Target: "x",

@@ -6,7 +6,7 @@ import (
 )
 
 // The overlay changes in place while no view is open. An open view must keep showing the names of its beginning.
-func TestViewsOfAnOverlayDoNotChange(t *testing.T) {
+func TestOpenOverlayViewsDoNotChange(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	f := d.createFile("f")
 	r := d.kv.At(d.kv.Newest())

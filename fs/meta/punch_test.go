@@ -24,7 +24,7 @@ func (w *randomWorkload) punchRandomHole() {
 
 // A hole removes the extents inside it and splits those that cross its borders. It changes neither the size nor the
 // data next to it.
-func TestPunch(t *testing.T) {
+func TestPunchHoleRemovesAndSplitsExtents(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	a, b, c := d.newExtent(0, 8, 1), d.newExtent(10, 4, 1), d.newExtent(14, 8, 1)
@@ -95,7 +95,7 @@ func TestHugeHoleTakesManyOps(t *testing.T) {
 	}
 }
 
-func TestPunchesThatAreRefused(t *testing.T) {
+func TestInvalidPunchHolesAreRefused(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	d.mustApply(Create{Dir: Root, Name: "l", Type: Symlink, Target: "t"})

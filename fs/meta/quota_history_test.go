@@ -69,7 +69,7 @@ func TestHistoryCountsEachBlockOnce(t *testing.T) {
 	d.requireHistoryUsage("shared by two histories", 1111, map[Ino]int64{ann: 1051, 0: 60})
 }
 
-func TestHistoryFollowsDirectories(t *testing.T) {
+func TestHistoryUsageFollowsMovesAndQuotaChanges(t *testing.T) {
 	for _, keep := range []TrashRetention{0, 3600} {
 		d := newTrashDrive(t)
 		d.mustApply(SetTrashRetention{Dir: Root, Keep: keep})
@@ -112,7 +112,7 @@ func TestHistoryFollowsDirectories(t *testing.T) {
 	}
 }
 
-func TestHistoryHasFilesThatAreNotReapedYet(t *testing.T) {
+func TestHistoryUsageIncludesUnreapedFiles(t *testing.T) {
 	d := newQuotaDrive(t)
 	ann := d.createQuotaDir(Root, "ann")
 	file := d.createFilledFile(ann, "file", 8)
@@ -124,7 +124,7 @@ func TestHistoryHasFilesThatAreNotReapedYet(t *testing.T) {
 	d.requireHistoryUsage("reaped", 8, map[Ino]int64{ann: 8})
 }
 
-func TestHistoryLeavesOutWhatNoSnapshotSees(t *testing.T) {
+func TestHistoryUsageExcludesBlocksInNoSnapshot(t *testing.T) {
 	d := newQuotaDrive(t)
 	file := d.createFilledFile(Root, "file", 8)
 	d.takeSnapshot(d.createDir(Root, "other"), "first")

@@ -126,7 +126,7 @@ func TestQuotaRefusesGrowth(t *testing.T) {
 	d.requireRefused(fault.Invalid, SetQuota{Dir: top, MaxBytes: -3})
 }
 
-func TestQuotaBorders(t *testing.T) {
+func TestQuotaBoundaryRefusesLinksAndDirectoryMoves(t *testing.T) {
 	d := newQuotaDrive(t)
 	top := d.createDir(Root, "top")
 	a, b := d.createDir(top, "a"), d.createDir(top, "b")
@@ -156,7 +156,7 @@ func TestQuotaBorders(t *testing.T) {
 	d.requireQuotaUsage(top, 0, 4)
 }
 
-func TestNestedQuotas(t *testing.T) {
+func TestOuterQuotaCountsAndLimitsInnerTree(t *testing.T) {
 	d := newQuotaDrive(t)
 	outer := d.createDir(Root, "outer")
 	inner := d.createDir(d.createDir(outer, "between"), "inner")
@@ -173,7 +173,7 @@ func TestNestedQuotas(t *testing.T) {
 }
 
 // Two moves that a mount has answered turn two trees inside out, before the walk has seen the first.
-func TestTreesSwapPlaces(t *testing.T) {
+func TestQuotaCountsSurviveSwapOfNestedTrees(t *testing.T) {
 	d := newQuotaDrive(t)
 	a := d.createDir(Root, "a")
 	b := d.createDir(d.createDir(a, "between"), "b")
@@ -193,7 +193,7 @@ func TestTreesSwapPlaces(t *testing.T) {
 }
 
 // A directory of long symbolic links does not fit into one op.
-func TestTreeWalkIsBounded(t *testing.T) {
+func TestQuotaWalkSplitsLargeDirectoryIntoOps(t *testing.T) {
 	d := newQuotaDrive(t)
 	top := d.createDir(Root, "top")
 	for i := range 480 {

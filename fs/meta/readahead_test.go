@@ -74,7 +74,7 @@ func TestReadAheadChangesNoAnswer(t *testing.T) {
 }
 
 // A restore of many names says how many it gave, and skips those that are taken.
-func TestRestoreOfManyNames(t *testing.T) {
+func TestBulkRestoreCountsNamesAndSkipsTakenOnes(t *testing.T) {
 	d := newTrashDrive(t)
 	const files = 4 * prefetchKeysMin
 	for i := range files {

@@ -33,7 +33,7 @@ func (d *driveFixture) propagateLayouts() (ops int) {
 }
 
 // A new layout reaches everything below a directory, except for inodes with a layout of their own.
-func TestEntriesFollowTheirDirectory(t *testing.T) {
+func TestNewLayoutPropagatesExceptToExplicitLayouts(t *testing.T) {
 	d := newDrive(t, 3)
 	d.applyFact(state.RaiseFormatLevel{Level: level.Relayouts})
 	dir := d.mustApply(Create{Dir: Root, Name: "dir", Type: Dir}).Inode.Ino
@@ -77,7 +77,7 @@ func TestEntriesFollowTheirDirectory(t *testing.T) {
 }
 
 // Before all members know PropagateLayout, a new layout is for new entries only, and nothing of it is stored.
-func TestNothingFollowsAtAnEarlierLevel(t *testing.T) {
+func TestLayoutDoesNotPropagateBelowItsFormatLevel(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	d.setLayout(Root, placement.Layout{Copies: 1})
@@ -87,7 +87,7 @@ func TestNothingFollowsAtAnEarlierLevel(t *testing.T) {
 }
 
 // UpdateReplicaGoals changes the number of wanted replicas and nothing else.
-func TestRecount(t *testing.T) {
+func TestUpdateReplicaGoalsChangesOnlyTheGoals(t *testing.T) {
 	d := newDrive(t, 3)
 	f, g := d.createFile("f"), d.createFile("g")
 	d.fillWithExtents(f, DropMax+100)

@@ -74,7 +74,7 @@ func (g *guardedDrive) applyAsAdmin(op Op) Result {
 	return r
 }
 
-func TestWhatRolesMayChange(t *testing.T) {
+func TestRolesRestrictOps(t *testing.T) {
 	i := newGuardedDrive(t).inos // the same in each drive
 	held := func(write bool) Lock {
 		return Lock{Ino: i["root/f"], ID: 1, Lock: lock.Lock{Owner: lock.Owner{ID: 1}, Write: write, End: 9}}
@@ -162,7 +162,7 @@ func TestWhatRolesMayChange(t *testing.T) {
 }
 
 // Every peer says so when its disk has lost a replica, but only that.
-func TestReplicasThatRolesMayWithdraw(t *testing.T) {
+func TestReportsLostReplica(t *testing.T) {
 	a, b := statetest.Member(0).ID, statetest.Member(1).ID
 	was := extent.Extent{Location: placement.ExtentLocation{Peers: []cluster.PeerID{a, b}}}
 	less := was
@@ -186,7 +186,7 @@ func TestReplicasThatRolesMayWithdraw(t *testing.T) {
 	}
 }
 
-func TestUserMayRescueIntoTheRootOfRoot(t *testing.T) {
+func TestUserMayCreateLostFoundInRootOwnedDirectory(t *testing.T) {
 	g := newGuardedDrive(t)
 	user := g.roles[cluster.User]
 	apply := func(op Op) (Result, error) { return user.Apply(t.Context(), op) }

@@ -7,7 +7,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestRetentionAsPeopleWriteIt(t *testing.T) {
+func TestParseSchedule(t *testing.T) {
 	for text, want := range map[string]string{
 		"hourly=24,daily=7": "hourly=24,daily=7", " Monthly = 12, WEEKLY=4 ": "weekly=4,monthly=12",
 		"daily=7 hourly=0,": "daily=7", "OFF": "off", "daily=0": "off",

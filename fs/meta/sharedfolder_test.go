@@ -20,7 +20,7 @@ func (d *driveFixture) checkSharedRights(ino, folder Ino, gid, mode uint32) {
 	}
 }
 
-func TestAnUnfinishedSharedFolderHasItsBorder(t *testing.T) {
+func TestPartlySharedFolderRefusesMovesAcrossItsBoundary(t *testing.T) {
 	d := newQuotaDrive(t)
 	top := d.createDir(Root, "top")
 	sub := d.createDir(top, "sub")
@@ -47,7 +47,7 @@ func TestAnUnfinishedSharedFolderHasItsBorder(t *testing.T) {
 	d.move(top, Root, "sub")
 }
 
-func TestChangesFromBeforeAFolderWasShared(t *testing.T) {
+func TestSharedFolderHandlesChangesBegunBeforeSharing(t *testing.T) {
 	d := newQuotaDrive(t)
 	top := d.createDir(Root, "top")
 	draft := func(dir Ino) Ino {

@@ -115,7 +115,7 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 	}
 }
 
-func TestAReplacedSnapshotShowsTheSameNumbers(t *testing.T) {
+func TestReplacedSnapshotKeepsShownInodeNumbers(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	f := d.createFile("f")
 	first := d.stat(d.takeSnapshot(Root, "backup").slot.inoOf(f))
@@ -129,7 +129,7 @@ func TestAReplacedSnapshotShowsTheSameNumbers(t *testing.T) {
 	}
 }
 
-func TestSlotsAreUsedInTurn(t *testing.T) {
+func TestSnapshotSlotsAreAllocatedRoundRobin(t *testing.T) {
 	used := []Snapshot{{slot: 1, shownSlot: 2}, {slot: 4, shownSlot: 4}}
 	for last, want := range map[inodeNumberSnapshotBits]inodeNumberSnapshotBits{0: 3, 3: 5, 9: 10, shadowSlot - 1: 3} {
 		if got := last.nextFree(used); got != want {
@@ -139,7 +139,7 @@ func TestSlotsAreUsedInTurn(t *testing.T) {
 }
 
 // A long truncation leaves records to TrimTruncated. Snapshots before it see them, and those after it do not.
-func TestSnapshotsAroundALongTruncation(t *testing.T) {
+func TestSnapshotsKeepTheirExtentsAcrossPendingTrim(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	f := d.createFile("f")
 	all := d.writeFragments(f, 3*DropMax)
@@ -182,7 +182,7 @@ func TestSnapshotsAroundALongTruncation(t *testing.T) {
 }
 
 // The history makes ops write more. The leader repeats a refused ReapOrphans for ever, so it must still fit.
-func TestReapingFitsWithASnapshot(t *testing.T) {
+func TestReapingWithSnapshotStaysWithinOpLimit(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	var inos []Ino
 	for i := range ListMax {
@@ -230,7 +230,7 @@ func TestReapingFitsWithASnapshot(t *testing.T) {
 	}
 }
 
-func TestReapingLongSymlinksFitsWithASnapshot(t *testing.T) {
+func TestReapingLongSymlinksWithSnapshotStaysWithinOpLimit(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	var inos []Ino
 	for range 512 {
@@ -262,7 +262,7 @@ func TestTemporaryFilesLeaveNoHistory(t *testing.T) {
 }
 
 // A mount's own changes save no history before they reach the log.
-func TestAnOverlayDoesNotShowInSnapshots(t *testing.T) {
+func TestOverlayDoesNotShowInSnapshots(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	f := d.createFile("f")
 	all := d.writeFragments(f, 3*DropMax)

@@ -7,7 +7,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestLimitsOfUsersSnapshots(t *testing.T) {
+func TestUserSnapshotsAreLimitedByOwnerAndCount(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	home := func(user uint32) Ino {
 		return d.mustApply(Create{Dir: Root, Name: fmt.Sprint(user), Type: Dir, UID: user}).Inode.Ino

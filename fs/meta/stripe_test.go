@@ -146,7 +146,7 @@ func newStripedDrive(t *testing.T) (d *driveFixture, a, b Ino, s Stripe) {
 	return d, a, b, s
 }
 
-func TestFilesShareAStripe(t *testing.T) {
+func TestSharedStripeIsFreedWithItsLastFile(t *testing.T) {
 	d, a, b, s := newStripedDrive(t)
 	v := d.view()
 	got, ok, err := v.Stripe(placement.ShardOf(s.ID, 2))
@@ -193,7 +193,7 @@ func TestFilesShareAStripe(t *testing.T) {
 	}
 }
 
-func TestPackRefuses(t *testing.T) {
+func TestInvalidStripeOpsAreRefused(t *testing.T) {
 	d := newDrive(t, 4)
 	i := d.createFile("a")
 	e := d.newExtent(0, 4, 2)
@@ -231,7 +231,7 @@ func TestPackRefuses(t *testing.T) {
 }
 
 // MakeStripe skips a file whose newest bytes may still be lost in a power cut, and a delegated file.
-func TestPackLeavesBusyFilesAlone(t *testing.T) {
+func TestMakeStripeRefusesUnsyncedAndDelegatedFiles(t *testing.T) {
 	for name, last := range map[string]Commit{"unsynced": {}, "alone": {Synced: true}} {
 		d := newDrive(t, 3)
 		i := d.mustApply(Create{Dir: Root, Name: "a", Type: File, Time: 1, Delegate: name == "alone"}).Inode.Ino
@@ -251,7 +251,7 @@ func TestPackLeavesBusyFilesAlone(t *testing.T) {
 	}
 }
 
-func TestFailuresThatAStripeSurvives(t *testing.T) {
+func TestEffectOfRemovingPeersCountsStripeShards(t *testing.T) {
 	d, a, b, s := newStripedDrive(t)
 	v := d.view()
 	defer v.Close()
@@ -285,7 +285,7 @@ func TestFailuresThatAStripeSurvives(t *testing.T) {
 }
 
 // A replica of an older version must never receive an op with stripes.
-func TestStripesHaveTheirLevel(t *testing.T) {
+func TestStripeOpsRequireTheirFormatLevel(t *testing.T) {
 	ec := placement.Layout{Data: 2, Parity: 1}
 	set := SetAttr{Mask: SetLayout, Layout: ec}
 	for _, op := range []Op{MakeStripe{}, MoveShard{}, set, Commit{Attrs: set}} {

@@ -6,7 +6,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestSupplantNeedsOnlyTheDifference(t *testing.T) {
+func TestLinkAndReplaceChargesQuotaOnlyTheDifference(t *testing.T) {
 	d := newQuotaDrive(t)
 	top := d.createDir(Root, "top")
 	old := d.createFilledFile(top, "doc", 6)

@@ -38,10 +38,10 @@ type modelSnapshot struct {
 	excludedPaths map[Ino]string // the excluded directories, and their paths
 }
 
-// TestSnapshotsAndTrashKeepTheirFiles applies random histories with snapshots, the trash, quotas, restores, rewrites,
-// exclusions, pruning, sweeps and crashes. The tree and the trash must equal the model, and every snapshot its copy.
-// No block that they need may be freed or swept, and all others must be freed in the end.
-func TestSnapshotsAndTrashKeepTheirFiles(t *testing.T) {
+// TestSnapshotsAndTrashMatchModelUnderRandomOps applies random histories with snapshots, the trash, quotas, restores,
+// rewrites, exclusions, pruning, sweeps and crashes. The tree and the trash must equal the model, and every snapshot
+// its copy. No block that they need may be freed or swept, and all others must be freed in the end.
+func TestSnapshotsAndTrashMatchModelUnderRandomOps(t *testing.T) {
 	seed := testenv.Seed(t)
 	runs := testenv.ByTier[uint64](2, 3, 300)
 	for i := range runs {

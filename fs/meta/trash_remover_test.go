@@ -8,7 +8,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestEntriesRecordTheirRemover(t *testing.T) {
+func TestTrashEntriesRecordTheirRemover(t *testing.T) {
 	d := newTrashDrive(t)
 	for _, name := range []string{"removed", "unknown", "replaced", "draft"} {
 		d.createFile(name)
@@ -36,7 +36,7 @@ func TestEntriesRecordTheirRemover(t *testing.T) {
 }
 
 // Older peers write the same entries.
-func TestNoRemoverBelowItsLevel(t *testing.T) {
+func TestRemoverIsNotRecordedBelowItsFormatLevel(t *testing.T) {
 	d := newDrive(t, 3)
 	d.applyFact(state.RaiseFormatLevel{Level: level.Everyday})
 	d.mustApply(SetTrashRetention{Dir: Root, Keep: 3600})
@@ -47,7 +47,7 @@ func TestNoRemoverBelowItsLevel(t *testing.T) {
 	}
 }
 
-func TestOnlyAdminsVouchForRoot(t *testing.T) {
+func TestUserPeerCannotClaimRootAsRemover(t *testing.T) {
 	d := newTrashDrive(t)
 	peer := cluster.PeerID{1}
 	layer := NewWriteLayer(d.kv.At(d.kv.Newest()), WriteSet{})
@@ -60,7 +60,7 @@ func TestOnlyAdminsVouchForRoot(t *testing.T) {
 }
 
 // Without a known user, a mount gives new files the owner of their directory.
-func TestAFileThatWasMovedAsideRecordsItsMover(t *testing.T) {
+func TestFileMovedAsideRecordsItsMover(t *testing.T) {
 	for _, by := range []Actor{ActorOf(7), 0} {
 		d := newTrashDrive(t)
 		old := d.createFile("f")

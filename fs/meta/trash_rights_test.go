@@ -8,7 +8,7 @@ import (
 )
 
 // Without the ACL, the mask in the mode would let the whole group read.
-func TestAVersionKeepsItsACL(t *testing.T) {
+func TestTrashedVersionKeepsItsACL(t *testing.T) {
 	d := newTrashDrive(t)
 	ino := d.createFile("f")
 	list := acl.ACL{{Tag: acl.UserObj, Perm: 6, ID: acl.NoID}, {Tag: acl.User, Perm: 4, ID: 7},

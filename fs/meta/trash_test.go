@@ -45,7 +45,7 @@ func allTrashEntries(t *testing.T, l *Local) (all []TrashEntry) {
 	return all
 }
 
-func TestTrashOpsWaitForTheLevel(t *testing.T) {
+func TestTrashOpsRequireTheirFormatLevel(t *testing.T) {
 	for _, op := range []Op{
 		SetTrashRetention{Dir: 2, Keep: 3, Inherit: true},
 		RestoreFromTrash{Names: []RestoreTarget{{TrashKey{1, 2, 1 << 31}, NameInDir{4, "n"}}}, Time: 5},
@@ -60,7 +60,7 @@ func TestTrashOpsWaitForTheLevel(t *testing.T) {
 }
 
 // An entry of the trash takes the place of an orphan's key. A whole batch adds one key, the size of the trash.
-func TestRemovalsWriteNoFurtherKeys(t *testing.T) {
+func TestTrashAddsOneKeyPerBatchOfRemovals(t *testing.T) {
 	const files = 200
 	changed := func(keep TrashRetention) (n int) {
 		d := newTrashDrive(t)
@@ -174,7 +174,7 @@ func TestRestoredTreeTakesASaferLayout(t *testing.T) {
 }
 
 // The trash does not count for a quota. A restored tree counts again, with the quota that it had, and needs room.
-func TestTrashAndQuotas(t *testing.T) {
+func TestTrashedFilesCountForQuotaOnlyOnceRestored(t *testing.T) {
 	d := newTrashDrive(t)
 	top := d.createDir(Root, "top")
 	dir := d.createDir(top, "d")
@@ -210,7 +210,7 @@ func TestTrashAndQuotas(t *testing.T) {
 	}
 }
 
-func TestRolesHoldForTheTrash(t *testing.T) {
+func TestRolesRestrictTrashOps(t *testing.T) {
 	g := newGuardedDrive(t)
 	g.applyAsAdmin(SetTrashRetention{Dir: Root, Keep: 3600})
 	for _, dir := range []string{"root", "tmp", "home"} {

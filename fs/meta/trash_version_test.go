@@ -8,13 +8,13 @@ import (
 	"dfs/fs/extent"
 )
 
-func TestKeepOldWaitsForTheLevel(t *testing.T) {
+func TestKeepOldRequiresItsFormatLevel(t *testing.T) {
 	if got := levelOf(SetAttr{Mask: SetSize | KeepOld}); got != level.NoSurprises {
 		t.Errorf("level %d", got)
 	}
 }
 
-func TestAVersionNeverMakesATruncationFail(t *testing.T) {
+func TestTruncationSucceedsWhenVersionIsTooLarge(t *testing.T) {
 	for records, versions := range map[int]int{CloneMax: 1, CloneMax + 1: 0} {
 		d := newTrashDrive(t)
 		ino := d.createFile("f")
@@ -32,7 +32,7 @@ func TestAVersionNeverMakesATruncationFail(t *testing.T) {
 	}
 }
 
-func TestNoOtherMountHasAPartInAVersion(t *testing.T) {
+func TestTrashedVersionDoesNotInvolveOtherMounts(t *testing.T) {
 	d := newTrashDrive(t)
 	ino := d.mustApply(Create{Dir: Root, Name: "f", Type: File, Mode: 0o4755, Delegate: true}).Inode.Ino
 	d.write(ino, d.newExtent(0, 4, 2))
@@ -57,7 +57,7 @@ func TestNoOtherMountHasAPartInAVersion(t *testing.T) {
 	}
 }
 
-func TestSaveByRemovalAndCreationGetsTheFullTime(t *testing.T) {
+func TestSaveByUnlinkAndCreateGetsFullRetention(t *testing.T) {
 	d := newTrashDrive(t)
 	for _, c := range []struct {
 		name          string
@@ -79,7 +79,7 @@ func TestSaveByRemovalAndCreationGetsTheFullTime(t *testing.T) {
 	}
 }
 
-func TestAVersionKnowsWhenItsContentsBegan(t *testing.T) {
+func TestVersionRecordsWhenItsContentsBegan(t *testing.T) {
 	d := newTrashDrive(t)
 	ino := d.createFile("f")
 	for _, at := range []Time{100, 200} {
@@ -91,7 +91,7 @@ func TestAVersionKnowsWhenItsContentsBegan(t *testing.T) {
 	}
 }
 
-func TestASaveOverAnEmptyFileIsDatedButKeepsNothing(t *testing.T) {
+func TestSaveOverEmptyFileIsDatedButKeepsNoVersion(t *testing.T) {
 	d := newTrashDrive(t)
 	ino := d.createFile("f")
 	d.mustApply(SetAttr{Ino: ino, Mask: SetSize | KeepOld, Time: 100})
@@ -100,7 +100,7 @@ func TestASaveOverAnEmptyFileIsDatedButKeepsNothing(t *testing.T) {
 	}
 }
 
-func TestALateReportDoesNotEndTheNextSave(t *testing.T) {
+func TestLateSaveReportDoesNotEndNextSave(t *testing.T) {
 	d := newTrashDrive(t)
 	ino := d.createFile("f")
 	d.write(ino, d.newExtent(0, 4, 2))
@@ -125,7 +125,7 @@ func TestALateReportDoesNotEndTheNextSave(t *testing.T) {
 	}
 }
 
-func TestAnEditorsBackupRemembersItsPredecessor(t *testing.T) {
+func TestEditorBackupKeepsItsReplacedMark(t *testing.T) {
 	d := newTrashDrive(t)
 	d.createFile("f")
 	ino := d.createFile("new")

@@ -7,7 +7,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestPeersNeededForData(t *testing.T) {
+func TestSoleHolderAmountsCountLastReplicas(t *testing.T) {
 	d := newDrive(t, 3)
 	i := d.mustApply(Create{Dir: Root, Name: "a", Type: File, Time: 1}).Inode.Ino
 	alone, both := d.newExtent(0, 4, 1), d.newExtent(2048, 3, 2)
@@ -35,7 +35,7 @@ func TestPeersNeededForData(t *testing.T) {
 	}
 }
 
-func TestPeersNeededForStripes(t *testing.T) {
+func TestSoleHolderAmountsCountStripesWithoutSpareShard(t *testing.T) {
 	d, _, _, s := newStripedDrive(t)
 	v := d.view()
 	defer v.Close()

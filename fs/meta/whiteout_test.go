@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestWhiteoutsWaitForTheirLevel(t *testing.T) {
+func TestWhiteoutsRequireTheirFormatLevel(t *testing.T) {
 	op := Rename{OldDir: Root, OldName: "a", NewDir: Root, NewName: "b", Flags: RenameWhiteout}
 	if got := levelOf(op); got != level.Safety {
 		t.Errorf("a rename with a whiteout has the level %d", got)

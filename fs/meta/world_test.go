@@ -62,9 +62,9 @@ func forEachPeerBlock(s blockstore.Span, peers []cluster.PeerID, fn func(peerBlo
 	}
 }
 
-// TestTheMachineIsATree applies random histories to the machine and the model. Results, trees and bytes must be equal,
-// and no named block may be freed.
-func TestTheMachineIsATree(t *testing.T) {
+// TestStateMachineMatchesTreeModelUnderRandomOps applies random histories to the machine and the model. Results, trees
+// and bytes must be equal, and no named block may be freed.
+func TestStateMachineMatchesTreeModelUnderRandomOps(t *testing.T) {
 	s := testenv.Seed(t)
 	for i := range testenv.ByTier[uint64](2, 6, 6) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {

@@ -50,8 +50,8 @@ func trivialACL(owner, group, other uint16) acl.ACL {
 	}
 }
 
-// TestXattrTable checks setxattr(2) and removexattr(2) case by case.
-func TestXattrTable(t *testing.T) {
+// TestXattrOpsFollowSetxattrSemantics checks setxattr(2) and removexattr(2) case by case.
+func TestXattrOpsFollowSetxattrSemantics(t *testing.T) {
 	d := newDrive(t, 1)
 	ino := map[InodeType]Ino{File: d.createFile("f"), Dir: d.createDir(Root, "d")}
 	for typ, op := range map[InodeType]Create{Symlink: {Target: "t"}, Fifo: {}, Socket: {}, CharDev: {}} {
@@ -138,7 +138,7 @@ func TestXattrTable(t *testing.T) {
 }
 
 // The size of an inode's attributes is limited, and removing attributes frees it.
-func TestXattrBounds(t *testing.T) {
+func TestXattrNamesAndValuesAreLimitedPerInode(t *testing.T) {
 	d := newDrive(t, 1)
 	f, g := d.createFile("f"), d.createFile("g")
 	long := strings.Repeat("n", XattrNameMax-9)
@@ -160,7 +160,7 @@ func TestXattrBounds(t *testing.T) {
 }
 
 // Attributes exist as long as the inode, with or without names. They are removed with it, in as many ops as necessary.
-func TestXattrsGoWithTheInode(t *testing.T) {
+func TestXattrsAreReapedWithTheirInode(t *testing.T) {
 	d := newDrive(t, 1)
 	before := len(d.dumpKeys())
 	f, other := d.createFile("f"), d.createFile("other")
@@ -190,7 +190,7 @@ func TestXattrsGoWithTheInode(t *testing.T) {
 }
 
 // An access ACL and the mode show the same permissions.
-func TestACLsAndModes(t *testing.T) {
+func TestAccessACLAndModeStayConsistent(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	set := func(a acl.ACL) { d.mustApply(SetXattr{Ino: f, Name: AccessACL, Value: a.Append(nil), Time: 5}) }
@@ -225,7 +225,7 @@ func TestACLsAndModes(t *testing.T) {
 
 // A new file in a directory with a default ACL gets the permissions that both the ACL and the creator's mode grant. The
 // umask does not count then.
-func TestDefaultACLs(t *testing.T) {
+func TestNewFilesInheritDefaultACL(t *testing.T) {
 	d := newDrive(t, 1)
 	dir := d.createDir(Root, "d")
 	def := aclForUser7(7, 6, 5, 7, 0)
@@ -275,7 +275,7 @@ func TestDefaultACLs(t *testing.T) {
 }
 
 // A program's capabilities end with a change of its owner, and with a truncation or extension.
-func TestCapabilitiesAreDropped(t *testing.T) {
+func TestChownAndTruncateDropCapabilities(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	for what, c := range map[string]struct {

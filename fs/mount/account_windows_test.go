@@ -8,7 +8,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestAccount(t *testing.T) {
+func TestAccountResolvesNamesToSIDs(t *testing.T) {
 	self, err := user.Current()
 	if err != nil {
 		t.Fatal(err)

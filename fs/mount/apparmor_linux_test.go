@@ -14,7 +14,7 @@ profile fusermount3 /usr/bin/fusermount3 {
 }
 `
 
-func TestWhereAppArmorLetsUsersMount(t *testing.T) {
+func TestAppArmorProfileDecidesAllowedMountPoints(t *testing.T) {
 	for point, want := range map[string]bool{
 		"/home/ann/dfs": true, "/home/ann/a/b": true, "/home/ann": false, "/home/bob/dfs": false, "/mnt": true,
 		"/mnt/dfs": true, "/run/user/1000/dfs": true, "/run/user/1001/dfs": false, "/srv/dfs": false, "/dfs": false,

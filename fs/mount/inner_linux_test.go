@@ -9,7 +9,7 @@ import (
 	"dfs/cluster/mountinfo"
 )
 
-func TestMountsThatBuildOnTheDrive(t *testing.T) {
+func TestNestedMountsOnTheDriveAreFound(t *testing.T) {
 	const drives = "2 1 0:9 / /dfs rw - fuse.dfs d rw\n3 1 0:9 /a/b /vol rw - fuse.dfs d rw\n"
 	for _, c := range []struct {
 		line, names string

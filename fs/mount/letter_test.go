@@ -2,7 +2,7 @@ package mount
 
 import "testing"
 
-func TestLetter(t *testing.T) {
+func TestDriveLetter(t *testing.T) {
 	for point, want := range map[string]string{
 		"X:": "X:", "x:": "X:", `z:\`: "Z:", "q:/": "Q:", "": "", "X": "",
 		"7:": "", "XY:": "", "/x": "", `X:\drive`: "", "[:": "",

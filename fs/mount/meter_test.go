@@ -7,7 +7,7 @@ import (
 )
 
 // The kernel has two requests for renames. Prometheus refuses all metrics if a series appears twice.
-func TestKindsOfOneNameAreAddedUp(t *testing.T) {
+func TestMeterSumsRequestKindsWithTheSameName(t *testing.T) {
 	m := RequestMeter{Names: [64]string{1: "rename", 2: "read", 3: "rename"}}
 	for number := range uint32(4) {
 		m.RecordLatency(number, time.Duration(number)*time.Second)
@@ -18,7 +18,7 @@ func TestKindsOfOneNameAreAddedUp(t *testing.T) {
 	}
 }
 
-func TestOnlyFailuresThatMayBeATasksCountForTasks(t *testing.T) {
+func TestMeterCountsPossibleTaskFailuresSeparately(t *testing.T) {
 	var m RequestMeter
 
 	m.RecordFailureOf(syscall.EIO, func() bool { return false })

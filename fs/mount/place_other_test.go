@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestCheck(t *testing.T) {
+func TestCheckPointRejectsUnusableMountPoints(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
 	full := filepath.Join(dir, "full")

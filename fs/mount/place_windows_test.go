@@ -9,7 +9,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestCheck(t *testing.T) {
+func TestCheckPointRejectsUnusableMountPoints(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, nil, 0o644); err != nil {
@@ -39,7 +39,7 @@ func TestCheck(t *testing.T) {
 }
 
 // Without WinFsp, CheckReady returns an error with a next step.
-func TestReady(t *testing.T) {
+func TestCheckReadyErrorHasNextStep(t *testing.T) {
 	if err := CheckReady(); err != nil && (!errors.Is(err, fault.Unsupported) || fault.NextStep(err) == "") {
 		t.Errorf("%v, next: %q", err, fault.NextStep(err))
 	}

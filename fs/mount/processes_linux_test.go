@@ -10,7 +10,7 @@ import (
 	"dfs/net/clock"
 )
 
-func TestProcessesKnowHeirsAndStarts(t *testing.T) {
+func TestInspectorFindsStartTimeAndInheritedFiles(t *testing.T) {
 	f, err := os.Open("/proc/version")
 	if err != nil {
 		t.Fatal(err)

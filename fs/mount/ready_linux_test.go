@@ -14,7 +14,7 @@ import (
 )
 
 // A user without rights on /dev/fuse learns that before the mount.
-func TestReadyAsUser(t *testing.T) {
+func TestCheckReadyReportsMissingAccessToDevFuse(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	var st unix.Stat_t
 	if err := cmp.Or(CheckReady(), unix.Stat("/dev/fuse", &st)); err != nil {

@@ -299,7 +299,7 @@ func TestPinFollowsRewrittenData(t *testing.T) {
 	}
 }
 
-func TestPinTellsWhatIsLacking(t *testing.T) {
+func TestIncompletePinReportsItsProblem(t *testing.T) {
 	r := newRig(t, 3*extentRoom)
 	top := r.mkdir(meta.Root, "top")
 	for i := range 4 {
@@ -335,7 +335,7 @@ func TestPinTellsWhatIsLacking(t *testing.T) {
 	r.requireState("no cache", Incomplete)
 }
 
-func TestPinReadsAllAgainAfterMissedChanges(t *testing.T) {
+func TestPinRescansAfterMissedChanges(t *testing.T) {
 	r := newRig(t, 1<<20)
 	top := r.mkdir(meta.Root, "top")
 	for i := range stepInodes + 10 {
@@ -351,7 +351,7 @@ func TestPinReadsAllAgainAfterMissedChanges(t *testing.T) {
 	r.requireState("after a snapshot of the state", Complete)
 }
 
-func TestListOfPins(t *testing.T) {
+func TestPinListIsPersistentAndEncrypted(t *testing.T) {
 	r := newRig(t, 1<<20)
 	pins := []Pin{{Path: "/secret\n\xff", UID: 5, Groups: []uint32{7}}, {Path: "/secret\n\xff", UID: 6}, {Path: "/x"}}
 	for _, p := range slices.Concat(pins, pins) {

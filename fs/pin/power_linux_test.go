@@ -9,7 +9,7 @@ import (
 	"dfs/fs/meta"
 )
 
-func TestCompletePinOutlastsAPowerCut(t *testing.T) {
+func TestCompletePinSurvivesPowerCut(t *testing.T) {
 	r := newRig(t, 3*extentRoom)
 	m := disktest.Attach(t, r.dir)
 	r.createFile(r.mkdir(meta.Root, "top"), "f")

@@ -27,7 +27,7 @@ func (r *pinRig) waitForAllPins() {
 	}
 }
 
-func TestOversizedPinGivesWay(t *testing.T) {
+func TestOversizedPinYieldsCacheToPinsThatFit(t *testing.T) {
 	r := newRig(t, 10*extentRoom)
 	a, b := r.mkdir(meta.Root, "a"), r.mkdir(meta.Root, "b")
 	r.createFiles(b, 11)
@@ -52,7 +52,7 @@ func TestOversizedPinGivesWay(t *testing.T) {
 	r.requireState("a smaller cache", Complete)
 }
 
-func TestCoversFilesThatNoTreeHasYet(t *testing.T) {
+func TestCoversIncludesFilesNotYetScanned(t *testing.T) {
 	r := newRig(t, 2*extentRoom)
 	a, b, c := r.mkdir(meta.Root, "a"), r.mkdir(meta.Root, "b"), r.mkdir(meta.Root, "c")
 	r.createFile(b, "file")

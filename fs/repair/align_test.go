@@ -66,7 +66,7 @@ func (r *repairRig) totalBlocks() (sum int64) {
 	return sum
 }
 
-func TestANewLeaderFreesTheCopiesOfAnInterruptedMove(t *testing.T) {
+func TestNewLeaderFreesCopiesOfInterruptedMove(t *testing.T) {
 	r, inos, contents, _ := newInterruptedMoveRig(t)
 	extra := int(r.totalBlocks()-240) / 10
 	if n, left, err := r.AlignReplicas(ctx, alwaysContinue); n != extra || left != 0 || err != nil {
@@ -119,7 +119,7 @@ func TestAlignKeepsCopiesWhileOthersAreNotVerified(t *testing.T) {
 }
 
 // While AlignReplicas reads copies back, a file is overwritten, or another leader moves the rest of an extent.
-func TestAlignBesideOtherChanges(t *testing.T) {
+func TestAlignToleratesConcurrentChanges(t *testing.T) {
 	r, inos, contents, _ := newInterruptedMoveRig(t)
 	spoiled := map[meta.Ino]bool{}
 	wantPeers := map[meta.Ino][]cluster.PeerID{} // set by the hook, because AlignReplicas may move either clone
@@ -178,7 +178,7 @@ func TestAlignBesideOtherChanges(t *testing.T) {
 }
 
 // Files that share an extent may ask for different numbers of replicas. Each gets its own, from the same ones.
-func TestAlignFilesWithDifferentCounts(t *testing.T) {
+func TestAlignKeepsReplicaCountOfEachFile(t *testing.T) {
 	r, inos, contents, _ := newInterruptedMoveRig(t)
 	for i, ino := range inos {
 		if i%2 == 0 {
@@ -225,7 +225,7 @@ func TestAlignFilesWithDifferentCounts(t *testing.T) {
 	r.checkStoresMatchMaps(inos...)
 }
 
-func TestAlignEndsWhenItMayNotGoOn(t *testing.T) {
+func TestAlignStopsWhenItsCheckFails(t *testing.T) {
 	r, _, _, _ := newInterruptedMoveRig(t)
 	before := r.proposalCount()
 	stop := errors.New("data moves")

@@ -21,7 +21,7 @@ func (r *repairRig) setMemberState(id cluster.PeerID, s cluster.State) {
 	r.members[slices.Index(r.ids, id)].State = s
 }
 
-func TestCopiesOfADeadMemberAreMadeElsewhereAndItsOwnCountWhenItIsBack(t *testing.T) {
+func TestDeadMemberIsReplacedAndSurplusDroppedOnReturn(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createFile("f", twoCopies)
 	data := testBlocks(30, 2)
@@ -60,7 +60,7 @@ func TestCopiesOfADeadMemberAreMadeElsewhereAndItsOwnCountWhenItIsBack(t *testin
 	r.requireContent(ino, data)
 }
 
-func TestASurplusStaysWhileAPeerIsAway(t *testing.T) {
+func TestSurplusReplicaStaysWhileHoldersAreAway(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(3, 2))
@@ -76,7 +76,7 @@ func TestASurplusStaysWhileAPeerIsAway(t *testing.T) {
 }
 
 // While a member is dead, a drained one keeps its replica if only one other would remain.
-func TestEmptyKeepsTheSecondCopy(t *testing.T) {
+func TestDrainKeepsSecondCopyWhileMemberIsDead(t *testing.T) {
 	r := newRig(t, 3)
 	r.setAway(true, r.ids[2])
 	ino := r.createFile("f", placement.Layout{})
@@ -96,7 +96,7 @@ func TestEmptyKeepsTheSecondCopy(t *testing.T) {
 }
 
 // Blocks that were freed while a member was dead are deleted there once it is back.
-func TestADeadMemberDeletesWhatWasFreed(t *testing.T) {
+func TestReturningMemberDeletesFreedBlocks(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(5, 1))
@@ -109,7 +109,7 @@ func TestADeadMemberDeletesWhatWasFreed(t *testing.T) {
 	r.checkStoresMatchMaps(ino)
 }
 
-func TestTheMostEndangeredIsCopiedFirst(t *testing.T) {
+func TestRepairCopiesMostEndangeredExtentFirst(t *testing.T) {
 	r := newRig(t, 5)
 	three := placement.Layout{Copies: 3}
 	safe := r.createFile("a", three)
@@ -139,7 +139,7 @@ func TestTheMostEndangeredIsCopiedFirst(t *testing.T) {
 }
 
 // A second member dies during a repair. The extent that has one copy left does not wait for the rest of the walk.
-func TestASecondDeathChangesTheOrder(t *testing.T) {
+func TestSecondFailureReordersRunningRepair(t *testing.T) {
 	r := newRig(t, 6)
 	setPresentPeers := func(peers ...int) {
 		r.setAway(true, r.ids...)
@@ -186,7 +186,7 @@ func (o *repairOrderRecorder) Applied(e state.AppliedEntry) {
 }
 
 // Peers keep a tenth of their capacity free when they take over the replicas of a dead member.
-func TestATenthStaysFree(t *testing.T) {
+func TestReplacingDeadMemberLeavesTenthOfCapacityFree(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(30, 2))
@@ -210,7 +210,7 @@ func TestATenthStaysFree(t *testing.T) {
 	}
 }
 
-func TestObstaclesToReplacingAMember(t *testing.T) {
+func TestObstacleWithoutExplainsBlockedRepair(t *testing.T) {
 	for _, c := range []struct {
 		layout placement.Layout
 		peers  int

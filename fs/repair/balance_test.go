@@ -58,7 +58,7 @@ func (r *repairRig) blocksPerMember() (all []int64) {
 }
 
 // Placement follows measured times. With a fake clock, only the seed decides where the replicas begin.
-func TestANewPeerGetsItsShare(t *testing.T) { clocktest.Run(t, testBalanceGivesNewPeerItsShare) }
+func TestBalanceGivesNewPeerItsShare(t *testing.T) { clocktest.Run(t, testBalanceGivesNewPeerItsShare) }
 
 func testBalanceGivesNewPeerItsShare(t *testing.T) {
 	r := newRig(t, 3)
@@ -135,7 +135,7 @@ func TestShardsMoveToANewPeer(t *testing.T) {
 }
 
 // The copies of a file share its blocks, and go on doing so: its extents move once, and all names follow.
-func TestSharedExtentsMoveWithAllTheirNames(t *testing.T) {
+func TestBalanceMovesSharedExtentsForAllClones(t *testing.T) {
 	r := newRig(t, 3)
 	var inos []meta.Ino
 	var contents [][]byte
@@ -172,7 +172,7 @@ func TestSharedExtentsMoveWithAllTheirNames(t *testing.T) {
 }
 
 // Whatever goes wrong between the copy and the op, the old replica stays until the new one is named.
-func TestAMoveThatFailsLosesNothing(t *testing.T) {
+func TestFailedMoveLosesNoData(t *testing.T) {
 	for name, spoil := range map[string]func(r *repairRig, f *meta.Inode, to cluster.PeerID) (data []byte){
 		"the file is overwritten": func(r *repairRig, f *meta.Inode, _ cluster.PeerID) []byte {
 			r.mustWrite(f.Ino, 0, testBlocks(10, 99))
@@ -227,7 +227,7 @@ func TestAMoveThatFailsLosesNothing(t *testing.T) {
 	}
 }
 
-func TestAReplicaThatCannotBeReadBackIsNotNamed(t *testing.T) {
+func TestBalanceDoesNotCommitUnreadableReplica(t *testing.T) {
 	r := newRig(t, 2)
 	for i := range 6 {
 		r.mustWrite(r.createFile(string(rune('A'+i)), twoCopies), 0, testBlocks(10, byte(i)))
@@ -253,7 +253,7 @@ func TestAReplicaThatCannotBeReadBackIsNotNamed(t *testing.T) {
 }
 
 // A stopped run moves nothing more, and a dry run (Look) moves nothing at all.
-func TestBalancingThatMayNotGoOn(t *testing.T) {
+func TestStoppedOrDryRunBalanceMovesNothing(t *testing.T) {
 	r := newRig(t, 2)
 	for i := range 10 {
 		r.mustWrite(r.createFile(string(rune('A'+i)), twoCopies), 0, testBlocks(10, byte(i)))

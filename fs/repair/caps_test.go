@@ -17,7 +17,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestLargeLossPassesTheGate(t *testing.T) {
+func TestDropCheckEventuallyAcceptsLargeLoss(t *testing.T) {
 	caps.Shrink(t)
 	r := newRig(t, 2)
 	ino := r.createFile("f", placement.Layout{Copies: 2, UnitBlocks: 8})

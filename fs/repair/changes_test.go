@@ -20,7 +20,7 @@ import (
 
 var threeCopies = placement.Layout{Copies: 3}
 
-func TestConversionFollowsTheChanges(t *testing.T) {
+func TestConversionVisitsOnlyChangedFiles(t *testing.T) {
 	runWithRig(t, 3, func(r *repairRig) {
 		s := newSmallFilesRig(r, 0, twoCopies)
 		var changes rewrite.DirtyFileTracker
@@ -76,7 +76,7 @@ func (r *repairRig) scanCountingView(kind byte, scans *int) *meta.MaintenanceQue
 	return meta.NewView(scanCounter{kvs, kind, scans}, at)
 }
 
-func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
+func TestRedundancySummaryRescansOnlyAfterRelevantChanges(t *testing.T) {
 	r := newRig(t, 3)
 	var c meta.RedundancySummaryCache
 	r.machine.Subscribe(&c)
@@ -126,7 +126,7 @@ func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
 	checkRescans("a snapshot", true, true)
 }
 
-func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
+func TestSnapshotTrackerCountsOnlySnapshotChanges(t *testing.T) {
 	r := newSnapshotRig(newRig(t, 3))
 	var h meta.SnapshotChangeTracker
 	r.machine.Subscribe(&h)
@@ -149,7 +149,7 @@ func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
 	after("a file that no snapshot has", false, func() { r.mustWrite(young, 0, testBlocks(1, 3)) })
 }
 
-func TestHistoryCountsNewLayouts(t *testing.T) {
+func TestSnapshotTrackerCountsLayoutChanges(t *testing.T) {
 	r := newSnapshotRig(newRig(t, 3))
 	var h meta.SnapshotChangeTracker
 	r.machine.Subscribe(&h)

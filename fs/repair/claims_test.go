@@ -24,7 +24,7 @@ func (r *repairRig) writeUncommitted(ino meta.Ino, data []byte) []pool.WrittenEx
 
 // A commit may come long after its bytes were put. If a peer lost the bytes in between, after it had checked its store,
 // it must not count as a replica.
-func TestCommitAfterAPowerCut(t *testing.T) {
+func TestReplicaLostToPowerCutBeforeCommitIsRestored(t *testing.T) {
 	for _, synced := range []bool{false, true} {
 		r := newRig(t, 2)
 		ino := r.createFile("f", placement.Layout{})
@@ -50,7 +50,7 @@ func TestCommitAfterAPowerCut(t *testing.T) {
 }
 
 // If the only copy is lost, that is reported, and the extent stays in the map. A read of it fails.
-func TestCommitAfterAPowerCutTookTheOnlyCopy(t *testing.T) {
+func TestOnlyCopyLostToPowerCutIsReportedAsDamaged(t *testing.T) {
 	r := newRig(t, 1)
 	ino := r.createFile("f", placement.Layout{})
 	op := r.commitOp(ino, 0, r.writeUncommitted(ino, testBlocks(5, 1)))
@@ -63,7 +63,7 @@ func TestCommitAfterAPowerCutTookTheOnlyCopy(t *testing.T) {
 }
 
 // After a snapshot, or after more entries than it can remember, a peer checks all extents that it should hold.
-func TestClaimsAfterSkippedEntries(t *testing.T) {
+func TestPeerRechecksAllReplicasAfterSkippedEntries(t *testing.T) {
 	r := newRig(t, 2)
 	ino, gone := r.createFile("f", placement.Layout{}), r.createFile("gone", placement.Layout{})
 	r.mustWrite(ino, 0, testBlocks(5, 1))

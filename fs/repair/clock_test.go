@@ -16,7 +16,7 @@ import (
 const clockError = 30 * 24 * time.Hour
 
 // Data that was written while a clock was far ahead does not wait for that time.
-func TestDataFromTheFutureIsConverted(t *testing.T) {
+func TestDataWithFutureTimestampIsConverted(t *testing.T) {
 	r := newRig(t, 3)
 	r.pool = pool.New(pool.Options{View: r.clusterView, Store: r.store, Keys: r.keys,
 		Now: func() time.Time { return time.Now().Add(clockError) }})
@@ -30,7 +30,7 @@ func TestDataFromTheFutureIsConverted(t *testing.T) {
 	}
 }
 
-func TestScrubAfterAPassInTheFuture(t *testing.T) {
+func TestScrubRunsDespiteFutureTimestampOfLastPass(t *testing.T) {
 	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 		r := newRig(t, 1)
 		r.mustWrite(r.createFile("f", placement.Layout{Copies: 1}), 0, testBlocks(8, 1))

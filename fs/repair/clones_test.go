@@ -15,7 +15,7 @@ import (
 
 // Files that share blocks are repaired jointly. The second file names the new replicas of the first, and no bytes are
 // copied for it.
-func TestRaisingSharedExtents(t *testing.T) {
+func TestRepairKeepsClonesSharingTheirExtent(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
 		a, b := r.createFile("a", placement.Layout{}), r.createFile("b", placement.Layout{})
@@ -41,7 +41,7 @@ func TestRaisingSharedExtents(t *testing.T) {
 }
 
 // A part of a shared extent must not be copied as if it were the whole extent. It is written as a new one.
-func TestRaisingPartOfASharedExtent(t *testing.T) {
+func TestRepairRestoresPartlySharedExtent(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 1)
 		a, b := r.createFile("a", placement.Layout{}), r.createFile("b", placement.Layout{})
@@ -67,7 +67,7 @@ func TestRaisingPartOfASharedExtent(t *testing.T) {
 }
 
 // The sweep spares an extent whose file is gone if another file shares it.
-func TestSharedExtentsAreNoOrphans(t *testing.T) {
+func TestSweepKeepsExtentsThatCloneStillUses(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 2)
 		a, b := r.createFile("a", placement.Layout{}), r.createFile("b", placement.Layout{})

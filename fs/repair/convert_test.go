@@ -56,7 +56,7 @@ func (r *repairRig) requireContents(want map[meta.Ino][]byte) {
 	}
 }
 
-func TestFilesBecomeStripes(t *testing.T) {
+func TestConversionTurnsReplicasIntoStripes(t *testing.T) {
 	r := newRig(t, 4)
 	inos, want := r.createErasureCodedFiles(30)
 	done := r.convert(inos...)
@@ -97,7 +97,7 @@ func TestFilesBecomeStripes(t *testing.T) {
 
 // Recently written files, files whose mount does not end the delegation, and files with a replicated layout stay
 // replicated.
-func TestConversionLeavesAlone(t *testing.T) {
+func TestConversionSkipsRecentAndReplicatedFiles(t *testing.T) {
 	r := newRig(t, 4)
 	plain, ec := r.createFile("plain", placement.Layout{Copies: 2}), r.createFile("ec", twoPlusOneStripe)
 	r.mustWrite(plain, 0, testBlocks(8, 1))
@@ -121,7 +121,7 @@ func TestConversionLeavesAlone(t *testing.T) {
 }
 
 // A conversion that fails at any step keeps the old data, and nothing else remains in the end.
-func TestConversionThatFails(t *testing.T) {
+func TestFailedConversionKeepsReplicas(t *testing.T) {
 	for name, breaks := range map[string]func(r *repairRig){
 		"a peer dies": func(r *repairRig) { r.setAway(true, r.ids[0], r.ids[1]) },
 		"the leader's session ends before the op": func(r *repairRig) {
@@ -171,7 +171,7 @@ func TestConversionThatFails(t *testing.T) {
 	}
 }
 
-func TestRivalConversionsWasteNoRoom(t *testing.T) {
+func TestConcurrentConversionsWasteNoSpace(t *testing.T) {
 	r := newRig(t, 3)
 	inos, want := r.createErasureCodedFiles(30)
 	r.settle()
@@ -239,7 +239,7 @@ func TestLostShardIsRebuilt(t *testing.T) {
 }
 
 // If fewer peers are left than a stripe has shards, its files become replicated again and lose nothing.
-func TestTooFewPeersForAStripe(t *testing.T) {
+func TestStripeBecomesReplicasWhenPeersAreTooFew(t *testing.T) {
 	r := newRig(t, 3)
 	inos, want := r.createErasureCodedFiles(20)
 	r.convert(inos...)
@@ -305,7 +305,7 @@ func TestSparseStripeIsRewritten(t *testing.T) {
 }
 
 // Rotten and missing blocks in a data or parity shard are rebuilt from the others.
-func TestHealerMendsShards(t *testing.T) {
+func TestHealerRebuildsRottenAndMissingShards(t *testing.T) {
 	r := newRig(t, 3)
 	inos, want := r.createErasureCodedFiles(12)
 	r.convert(inos...)
@@ -341,7 +341,7 @@ func TestHealerMendsShards(t *testing.T) {
 	}
 }
 
-func TestNoStripeWithoutEnoughPeers(t *testing.T) {
+func TestConversionFailsWithoutEnoughPeers(t *testing.T) {
 	r := newRig(t, 2)
 	inos, want := r.createErasureCodedFiles(3)
 	r.settle()
@@ -355,7 +355,7 @@ func TestNoStripeWithoutEnoughPeers(t *testing.T) {
 
 // A tree of small files takes little more space than the shape of the stripes requires, because files of any size are
 // packed tightly.
-func TestSmallFilesTakeLittle(t *testing.T) {
+func TestStripedSmallFilesHaveLowOverhead(t *testing.T) {
 	r := newRig(t, 6)
 	rng := rand.New(rand.NewPCG(1, 1))
 	var inos []meta.Ino
@@ -385,7 +385,7 @@ func TestSmallFilesTakeLittle(t *testing.T) {
 
 // Two of six peers fail at any step of a conversion. No written data is lost, and repair finishes whatever the step
 // left.
-func TestPeersFailAtEveryStep(t *testing.T) {
+func TestConversionSurvivesPeerFailuresAtEveryStep(t *testing.T) {
 	for step := range 12 {
 		r := newRig(t, 7)
 		var inos []meta.Ino

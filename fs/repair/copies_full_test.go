@@ -9,7 +9,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func TestRepairRestsUntilThereIsRoom(t *testing.T) {
+func TestRepairBacksOffWhilePeersAreFull(t *testing.T) {
 	clocktest.Run(t, testRepairBacksOffWhilePeersAreFull)
 }
 

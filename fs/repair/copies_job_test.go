@@ -7,7 +7,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestWhichRepairsEndWithAnEvent(t *testing.T) {
+func TestOnlyRepairsAfterMemberLossReportTheirEnd(t *testing.T) {
 	members := func(states ...cluster.State) (all []cluster.Peer) {
 		for i, s := range states {
 			all = append(all, cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{byte(i)}, State: s}})
@@ -41,7 +41,7 @@ func TestWhichRepairsEndWithAnEvent(t *testing.T) {
 	}
 }
 
-func TestAStuckRepairIsReportedOnce(t *testing.T) {
+func TestStuckRepairIsReportedOnce(t *testing.T) {
 	r := repairEpisode{isActive: true}
 	for i, raised := range []int{0, 0, 5, 0, 0, 0, 0, 0} {
 		if got := r.recordWalk(raised); got != (i == 5) {
@@ -50,7 +50,7 @@ func TestAStuckRepairIsReportedOnce(t *testing.T) {
 	}
 }
 
-func TestARepairThatLeavesCopiesMissingIsNotDone(t *testing.T) {
+func TestRepairWithMissingCopiesIsReportedAsStuck(t *testing.T) {
 	var kinds []string
 	j := NewJobs(New(Options{}), ClusterHooks{
 		Roster: func() cluster.View { return cluster.View{} },

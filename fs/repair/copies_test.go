@@ -29,7 +29,7 @@ func newOneCopyRig(t *testing.T, n int) (*repairRig, meta.Ino, []byte) {
 	return r, ino, data
 }
 
-func TestRaiseLiftsOneCopyToTwo(t *testing.T) {
+func TestRepairRestoresSecondCopy(t *testing.T) {
 	r, ino, data := newOneCopyRig(t, 9)
 	mtime := r.stat(ino).Mtime
 	if r.extentsBelowTarget() != 1 {
@@ -58,7 +58,7 @@ func TestRaiseLiftsOneCopyToTwo(t *testing.T) {
 
 // Many small extents are copied at once, with one sync for all of them. Of large extents only so many are copied that
 // they fit into memory.
-func TestSmallExtentsAreRaisedTogether(t *testing.T) {
+func TestRepairCopiesExtentsInBoundedBatches(t *testing.T) {
 	for _, c := range []struct{ extents, blocks, together int }{{100, 1, 64}, {6, blockstore.MaxBlocks, 4}} {
 		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(t, 2)
@@ -93,7 +93,7 @@ func TestSmallExtentsAreRaisedTogether(t *testing.T) {
 }
 
 // A new copy is on its peer's disk before the map names it.
-func TestRaiseSyncsBeforeItCommits(t *testing.T) {
+func TestRepairSyncsBeforeItCommits(t *testing.T) {
 	r, ino, data := newOneCopyRig(t, 4)
 	r.setAway(false, r.ids[1])
 	r.restoreCopies()
@@ -119,7 +119,7 @@ func TestUnsyncedCopyDoesNotCount(t *testing.T) {
 	r.checkStoresMatchMaps(ino)
 }
 
-func TestRaiseNeedsAnAvailablePeer(t *testing.T) {
+func TestRepairNeedsAnAvailablePeer(t *testing.T) {
 	r, ino, data := newOneCopyRig(t, 4)
 	if raised, left := r.restoreCopies(); raised != 0 || left != 1 {
 		t.Fatalf("raised %d, left %d", raised, left)
@@ -174,7 +174,7 @@ func TestRemovedMemberIsReplaced(t *testing.T) {
 
 // Pieces that remain after overwriting are rewritten as new extents, because a copy of one piece would pass for the
 // whole extent.
-func TestPiecesAreRewritten(t *testing.T) {
+func TestRepairRewritesPartialExtents(t *testing.T) {
 	r, ino, data := newOneCopyRig(t, 16)
 	copy(data[5*512:], testBlocks(4, 9))
 	r.mustWrite(ino, 5*512, testBlocks(4, 9))
@@ -206,7 +206,7 @@ func TestPiecesAreRewritten(t *testing.T) {
 
 // An open file may be delegated to its mount for as long as it is open. Its pieces must not stay at one copy for so
 // long.
-func TestPiecesOfAnOpenFileAreRewritten(t *testing.T) {
+func TestRepairRewritesPartialExtentsOfOpenFile(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createOpenFile("f", twoCopies)
 	r.setAway(true, r.ids[1])
@@ -235,7 +235,7 @@ func TestPiecesOfAnOpenFileAreRewritten(t *testing.T) {
 
 // After a truncation inside a block, the rest of that block reads as zeros. That also holds after the piece was
 // rewritten and the file was extended.
-func TestTailIsKept(t *testing.T) {
+func TestRepairKeepsTailOfTruncatedBlock(t *testing.T) {
 	for _, overwritten := range []bool{false, true} {
 		r, ino, data := newOneCopyRig(t, 8)
 		if overwritten {
@@ -262,7 +262,7 @@ func TestTailIsKept(t *testing.T) {
 }
 
 // If a write comes between the copy and the commit, it wins. The useless copy is deleted.
-func TestConflictWhileRaisingLeavesNoCopies(t *testing.T) {
+func TestWriteDuringRepairLeavesNoOrphanedCopies(t *testing.T) {
 	for _, pieces := range []bool{false, true} {
 		clocktest.Run(t, func(t *testing.T) {
 			r, ino, data := newOneCopyRig(t, 8)
@@ -323,7 +323,7 @@ func TestUselessRewriteIsDeleted(t *testing.T) {
 }
 
 // A longer copy from a failed attempt does not prevent a shorter one.
-func TestRaiseWithALongerCopyInTheWay(t *testing.T) {
+func TestRepairSucceedsDespiteLongerLeftoverCopy(t *testing.T) {
 	r, ino, data := newOneCopyRig(t, 8)
 	r.setAway(false, r.ids[1])
 	e := r.extents(ino)[0]

@@ -37,7 +37,7 @@ func (s *snapshotRig) patchImage(pages, n int) {
 }
 
 // Random histories of one image. Each walk leaves few pieces, all snapshots, no further blocks, and no further work.
-func TestAnImageDoesNotAge(t *testing.T) {
+func TestDefragmentationBoundsPiecesUnderRandomSnapshots(t *testing.T) {
 	s, ino := newImageRig(t)
 	rng := testenv.Rand(t)
 	snapshots := map[string][]meta.Ino{}
@@ -69,7 +69,7 @@ func TestAnImageDoesNotAge(t *testing.T) {
 	}
 }
 
-func TestRecordsAreJoinedAfterTheirSnapshot(t *testing.T) {
+func TestRecordsAreJoinedOnceTheirSnapshotIsDropped(t *testing.T) {
 	s, ino := newImageRig(t)
 	old := s.takeSnapshot("s")
 	s.patchImage(40, 8)
@@ -165,7 +165,7 @@ func (p *slowReadPool) Read(ctx context.Context, s blockstore.Span, l placement.
 }
 
 // The leader's walk and a mount's queue find the same window.
-func TestRivalRewritesWasteFewReads(t *testing.T) {
+func TestConcurrentDefragmentationsWasteFewReads(t *testing.T) {
 	for _, onePeer := range []bool{true, false} {
 		clocktest.Run(t, func(t *testing.T) {
 			r, ino, data := newFragmentedRig(t, twoCopies, 300, 200)

@@ -87,7 +87,7 @@ func TestFragmentedWindowIsRewritten(t *testing.T) {
 	}
 }
 
-func TestDefragmentationFollowsTheChanges(t *testing.T) {
+func TestDefragmentationVisitsOnlyChangedFiles(t *testing.T) {
 	r := newRig(t, 3)
 	var changes rewrite.DirtyFileTracker
 	unheard, a, b := r.createFile("unheard", twoCopies), r.createFile("a", twoCopies), r.createFile("b", twoCopies)
@@ -134,7 +134,7 @@ func TestOpenFileIsDefragmented(t *testing.T) {
 }
 
 // No piece becomes larger than the layout's unit, and small gains are not worth a rewrite.
-func TestTheUnitOfTheLayoutIsKept(t *testing.T) {
+func TestDefragmentationRespectsLayoutUnit(t *testing.T) {
 	size := testenv.ByTier(256, 1024, 1024)
 	for unit, want := range map[uint32]int{16: size / 16, 4: 0, 1: 0} {
 		r := newRig(t, 2)
@@ -180,7 +180,7 @@ func TestActiveWindowIsNotRewritten(t *testing.T) {
 }
 
 // Holes stay holes, and the bytes after a truncation inside a block stay zeros.
-func TestHolesAndTailsAreKept(t *testing.T) {
+func TestDefragmentationKeepsHolesAndTails(t *testing.T) {
 	r, ino, data := newFragmentedRig(t, twoCopies, 600, 300)
 	cut := 400*blockstore.Size + 77
 	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: int64(cut)})
@@ -254,7 +254,7 @@ func TestDefragmentationNeedsAllItsPeers(t *testing.T) {
 }
 
 // One piece that was written while a peer was away must not cost the other pieces their second copy.
-func TestDegradedPieceCostsTheOthersNoCopies(t *testing.T) {
+func TestDefragmentationKeepsCopiesBesideDegradedPiece(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", twoCopies)
 	data := r.writeFragmented(ino, 300, 200)
@@ -335,7 +335,7 @@ func (p syncHookPool) SyncEach(ctx context.Context, peers []cluster.PeerID) []er
 }
 
 // The leader's term ends between the sync and the commit. Its session goes on, so no sweep would delete the extents.
-func TestARewriteAtTheEndOfATermLeavesNoExtents(t *testing.T) {
+func TestRewriteInterruptedByTermEndLeavesNoExtents(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r, ino, data := newFragmentedRig(t, twoCopies, 300, 200)
 		defer r.startPool()()

@@ -86,7 +86,7 @@ func (missingDiskHolders) CheckAllDisks(context.Context, cluster.PeerID) error {
 	return fault.New("ask", fault.Unreachable, "a disk is missing")
 }
 
-func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
+func TestDropCheckAcceptsOnlyConfirmedDamage(t *testing.T) {
 	sealed := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
 	for name, c := range map[string]struct {
 		rotten uint32 // in the copy that is to go; the other has block 2 rotten
@@ -226,7 +226,7 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 	}
 }
 
-func TestCleanCheckForgetsADoubt(t *testing.T) {
+func TestCleanDropCheckClearsEarlierDamageFinding(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createFile("f", placement.Layout{Copies: 3})
 	r.mustWrite(ino, 0, testBlocks(100, 1))

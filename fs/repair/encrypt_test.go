@@ -37,7 +37,7 @@ func (r *repairRig) encrypt(may func() error) (walks int) {
 
 // Everything that was stored before the cluster had a key is encrypted: replicas, pieces, stripes and clones, with the
 // same bytes. Nothing plain is left on any peer, and clones still share their blocks.
-func TestOldDataIsEncrypted(t *testing.T) {
+func TestEncryptCoversAllExistingPlainData(t *testing.T) {
 	var sealed atomic.Bool
 	ring := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
 		if !sealed.Load() {
@@ -131,7 +131,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 }
 
 // A shared extent that was freed while its other files were still to follow is not named again.
-func TestRenewedExtentsAreNotNamedAfterTheyWereFreed(t *testing.T) {
+func TestEncryptDoesNotReuseFreedSharedExtent(t *testing.T) {
 	var sealed atomic.Bool
 	ring := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
 		return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[sealed.Load()], nil

@@ -47,7 +47,7 @@ func (r lostTailRig) writeFromStart(n int) meta.Op {
 	return op
 }
 
-func TestShortenedFileStaysNamed(t *testing.T) {
+func TestLostTailIsListedUntilOverwrittenOrAccepted(t *testing.T) {
 	accept := func(r lostTailRig, upto uint64) meta.Op {
 		return meta.RecordLostFileTails{Inos: []meta.Ino{r.ino}, Accept: upto}
 	}
@@ -80,7 +80,7 @@ func TestShortenedFileStaysNamed(t *testing.T) {
 	}
 }
 
-func TestFileThatAReleaseHasShortenedIsNamed(t *testing.T) {
+func TestLostTailFromOlderFormatLevelIsFoundAndListed(t *testing.T) {
 	r := newLostTailRig(t, twoCopies)
 	r.loseTail()
 	if r.isListedAsLost(false) || !r.isListedAsLost(true) {

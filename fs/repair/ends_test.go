@@ -76,7 +76,7 @@ func (r lostTailRig) checkSizeAndPending(commits int64, checks int) {
 	}
 }
 
-func TestLostEndWaitsForEveryDisk(t *testing.T) {
+func TestLostTailIsCutOnlyAfterAllDisksAreChecked(t *testing.T) {
 	r := newLostTailRig(t, placement.Layout{UnitBlocks: 1})
 	r.mustApply(r.appendOp())
 	r.cutPower()
@@ -94,7 +94,7 @@ func TestLostEndWaitsForEveryDisk(t *testing.T) {
 	r.checkStoresMatchMaps(r.ino)
 }
 
-func TestEndIsNotCutBelowAnFsync(t *testing.T) {
+func TestLostTailIsNotCutBelowFsyncedSize(t *testing.T) {
 	r := newLostTailRig(t, twoCopies)
 	r.mustApply(r.appendOp())
 	fsync := meta.RecordFsync{Ino: r.ino, Size: r.stat(r.ino).Size}
@@ -136,7 +136,7 @@ func (r lostTailRig) checkDataCommits(commits uint64) {
 	}
 }
 
-func TestMissingOverwriteOfALostEndIsNoHole(t *testing.T) {
+func TestMissingOverwriteOfLostTailDoesNotBecomeHole(t *testing.T) {
 	r := newLostTailRig(t, twoCopies)
 	lost := r.appendOp()
 	r.mustApply(lost)
@@ -154,7 +154,7 @@ func TestMissingOverwriteOfALostEndIsNoHole(t *testing.T) {
 	r.checkDataCommits(2)
 }
 
-func TestSecondPowerCutWhileAHolderIsOff(t *testing.T) {
+func TestLostTailsOfTwoPowerCutsAreBothDropped(t *testing.T) {
 	r := newLostTailRig(t, placement.Layout{UnitBlocks: 1})
 	r.mustApply(r.appendOp())
 	r.cutPower()
@@ -172,7 +172,7 @@ func TestSecondPowerCutWhileAHolderIsOff(t *testing.T) {
 	r.checkDataCommits(1)
 }
 
-func TestStableBytesShieldAnEarlierEnd(t *testing.T) {
+func TestDurableAppendPreventsCutOfEarlierTail(t *testing.T) {
 	r := newLostTailRig(t, twoCopies)
 	r.mustApply(r.appendOp())
 	later := r.appendOp()
@@ -185,7 +185,7 @@ func TestStableBytesShieldAnEarlierEnd(t *testing.T) {
 	r.checkSizeAndPending(3, 0)
 }
 
-func TestFilledHoleBelongsToTheEnd(t *testing.T) {
+func TestFilledHoleIsCutWithLostTail(t *testing.T) {
 	r := newLostTailRig(t, twoCopies)
 	r.mustApply(r.appendOp())
 	filling := r.appendOp()
@@ -200,7 +200,7 @@ func TestFilledHoleBelongsToTheEnd(t *testing.T) {
 	r.checkSizeAndPending(1, 0)
 }
 
-func TestUnsyncedBytesReplaceNoOthers(t *testing.T) {
+func TestGrowingCommitOverExistingBytesConflicts(t *testing.T) {
 	r := newLostTailRig(t, twoCopies)
 	late := r.appendOp()
 	r.mustApply(r.appendOp())

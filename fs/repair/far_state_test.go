@@ -13,7 +13,7 @@ import (
 )
 
 // The far peer withdraws a copy during each of the three waits for its log, and then during none.
-func TestFarStateDoesNotArriveWithAGap(t *testing.T) {
+func TestFarStateIsIncompleteIfCopyIsWithdrawnMeanwhile(t *testing.T) {
 	for at, arrives := range []bool{false, false, false, true} {
 		r := newRig(t, 2)
 		ino := r.createFile("f", placement.Layout{Copies: 2})

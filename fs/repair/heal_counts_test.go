@@ -57,7 +57,7 @@ func TestRotIsRememberedWhileItsDiskIsAway(t *testing.T) {
 }
 
 // Lost parity counts only in place of a data shard whose peer cannot count it.
-func TestLostParityIsNoUnreadableData(t *testing.T) {
+func TestLostParityDoesNotCountAsUnreadableData(t *testing.T) {
 	r, inos, _ := newStripedRig(t, 6)
 	v := r.metaView()
 	s, _, err := v.Stripe(r.extents(inos[0])[0].Span.Extent)

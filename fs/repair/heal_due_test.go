@@ -6,7 +6,7 @@ import (
 	"dfs/blockstore"
 )
 
-func TestNewReportPassesALargeLoss(t *testing.T) {
+func TestNewSuspectIsHealedBeforeBacklogOfMissingExtents(t *testing.T) {
 	var h LocalReplicaRepairer
 	for i := range 4000 {
 		h.addSuspect(&suspectExtent{id: blockstore.ID{1, byte(i), byte(i >> 8)}, knownMissing: true})

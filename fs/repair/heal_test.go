@@ -188,7 +188,7 @@ func TestReplicasHealEachOther(t *testing.T) {
 
 // A block without a good replica is reported as damaged once, and the other blocks are saved. The damaged one is
 // checked again. It is forgotten when it was overwritten, and healed when another replica is back.
-func TestTheLastGoodCopyIsNeverLost(t *testing.T) {
+func TestHealerSavesGoodBlocksAndReportsDamageOnce(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createFile("f", placement.Layout{Copies: 2})
 	data := testBlocks(16, 1)
@@ -248,7 +248,7 @@ func TestHealingWaitsForPeers(t *testing.T) {
 }
 
 // A store that accepts no bytes gives up its replica only if another one was read completely.
-func TestAFullStoreRetiresItsReplica(t *testing.T) {
+func TestFullStoreRetiresItsRottenReplica(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createFile("f", placement.Layout{Copies: 2})
 	data := testBlocks(4, 1)
@@ -290,7 +290,7 @@ func TestAFullStoreRetiresItsReplica(t *testing.T) {
 
 // After many random histories of writes, deletions and rot, the stores hold exactly the blocks of the maps, and the
 // files have the right content.
-func TestHealingOverManyHistories(t *testing.T) {
+func TestHealingRestoresAllReplicasUnderRandomDamage(t *testing.T) {
 	for seed := range testenv.Seeds(t, 20) {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		r := newRig(t, 3)

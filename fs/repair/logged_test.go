@@ -141,7 +141,7 @@ func TestLoggedExtentOutlivesItsPeers(t *testing.T) {
 }
 
 // A store that is full leaves the location, so that another peer gets the copy.
-func TestLoggedExtentOnAFullPeer(t *testing.T) {
+func TestLoggedExtentMovesOffFullPeer(t *testing.T) {
 	r, ino, data, holders := newLoggedExtentRig(t)
 	i := slices.Index(r.ids, holders[0])
 	full := true
@@ -172,7 +172,7 @@ func TestLoggedExtentOnAFullPeer(t *testing.T) {
 	r.checkStoresMatchMaps(ino)
 }
 
-func TestWritesThatAreNotLogged(t *testing.T) {
+func TestSealForLogRefusesUnsuitableWrites(t *testing.T) {
 	r, _, data, _ := newLoggedExtentRig(t)
 	expect := func(why string, w placement.Layout) {
 		t.Helper()

@@ -11,7 +11,7 @@ import (
 
 // The data of moved files, and of the files in a moved directory, gets the copies or the parity of the new directory.
 // Until then the state shows that work is left.
-func TestDataFollowsAMove(t *testing.T) {
+func TestMovedFilesGetRedundancyOfNewDirectory(t *testing.T) {
 	for _, c := range []struct {
 		from, to string
 		survives int

@@ -56,7 +56,7 @@ func TestAbsentMountKeepsOnlyFilesItMayKnow(t *testing.T) {
 	}
 }
 
-func TestManyOrphansGoInTwoPasses(t *testing.T) {
+func TestManyOrphansAreReapedInTwoPasses(t *testing.T) {
 	r := newRig(t, 1)
 	for range 1500 {
 		r.createFile("f", twoCopies)
@@ -74,7 +74,7 @@ func TestManyOrphansGoInTwoPasses(t *testing.T) {
 	}
 }
 
-func TestLargeOrphanOnASlowLogIsFreedWithinThePassesTimeLimit(t *testing.T) {
+func TestReapingLargeOrphanOnSlowLogKeepsPassTimeLimit(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r, _ := newSingleBlockRig(t, 8*meta.DropMax)
 		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "f"})

@@ -193,7 +193,7 @@ func TestSparsePacksAreRewritten(t *testing.T) {
 }
 
 // Files that change between the reading and the op keep their new contents, and their places are freed.
-func TestFilesChangeWhileTheyArePacked(t *testing.T) {
+func TestPackingSkipsFilesThatChangeMeanwhile(t *testing.T) {
 	runWithRig(t, 2, func(r *repairRig) {
 		s := newSmallFilesRig(r, 24, twoCopies)
 		inos := s.inos()
@@ -310,7 +310,7 @@ func TestPackedFilesMoveToANewPeer(t *testing.T) {
 }
 
 // Small files change in every way, also during a walk, while members are away, join and leave.
-func TestHistoriesOfSmallFiles(t *testing.T) {
+func TestPackingMatchesModelUnderRandomOps(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.ByTier(3, 12, 12)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			runWithRig(t, 2, func(r *repairRig) {

@@ -32,7 +32,7 @@ func (s *deleteIgnoringStore) Live(ctx context.Context, id blockstore.ID) (block
 }
 
 // A peer gives up the replicas of a missing disk. The other peer fails, and the disk comes back with the last copies.
-func TestReturnedDiskHasTheLastCopy(t *testing.T) {
+func TestLastCopyOnReturnedDiskIsReclaimed(t *testing.T) {
 	for _, removed := range []bool{false, true} {
 		r := newRig(t, 2)
 		ino := r.createFile("f", placement.Layout{})
@@ -95,7 +95,7 @@ func (r *repairRig) withdrawReplicas(i int, ino meta.Ino) *repair.ReturnedReplic
 		Propose: r.propose}
 }
 
-func TestReturnedCopiesShareOpsAndReplaceNoneUnread(t *testing.T) {
+func TestReturnedCopiesAreBatchedAndVerifiedBeforeDrops(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", twoCopies)
 	data := testBlocks(100, 1)

@@ -27,7 +27,7 @@ func (r *repairRig) copiesOf(ino meta.Ino) (least, most int) {
 
 // The data of a directory follows its layout: to stripes, to stripes of another shape, back to replicas, and to another
 // number of them. Nothing of the earlier layout remains on any peer.
-func TestDataFollowsTheLayout(t *testing.T) {
+func TestDataIsConvertedToEachNewLayout(t *testing.T) {
 	r := newRig(t, 6)
 	r.applyFact(state.RaiseFormatLevel{Level: level.Relayouts})
 	dir := r.mustApply(meta.Create{Dir: meta.Root, Name: "dir", Type: meta.Dir, Mode: 0o755}).Inode.Ino

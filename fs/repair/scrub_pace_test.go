@@ -32,7 +32,7 @@ func (d *hardDisk) Examine(context.Context, blockstore.ID) (blockstore.ExtentHea
 
 // The default hours verify 8 TB in two weeks, although the machine is off for two days. The store and the hours have a
 // 60th of their size here, so the rates are the real ones.
-func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
+func TestScrubOfLargeDiskStaysWithinMaintenanceHours(t *testing.T) {
 	testenv.NeedAll(t, "it scrubs for weeks")
 	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 		const scale = 60

@@ -29,7 +29,7 @@ func (f *failOnceStore) Examine(ctx context.Context, id blockstore.ID) (blocksto
 }
 
 // The first piece of the clone needs no read. Its last piece does, after the read that fails.
-func TestInterruptedScrubAwaitsNoLaterRead(t *testing.T) {
+func TestInterruptedScrubStillFindsRotInClone(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r, w := newRig(t, 1), placement.Layout{Copies: 1}
 		first := r.createFile("a", w)

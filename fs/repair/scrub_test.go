@@ -75,7 +75,7 @@ func (s *scrubFixture) runDuring(fn func()) {
 }
 
 // A requested pass finds every rotten and missing replica, and reports no others.
-func TestScrubFindsAllThatIsBad(t *testing.T) {
+func TestScrubFindsAllRottenAndMissingReplicas(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(t, 2)
 		ino := r.createFile("f", placement.Layout{Copies: 2, UnitBlocks: 4})
@@ -122,7 +122,7 @@ func TestScrubFindsAllThatIsBad(t *testing.T) {
 
 // A normal pass begins every two weeks and reads at least 1 MiB a second. It can be paused, and continues at its
 // position after a restart.
-func TestScrubByItself(t *testing.T) {
+func TestScheduledScrubPausesResumesAndRepeats(t *testing.T) {
 	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 		r := newRig(t, 1)
 		ino := r.createFile("f", placement.Layout{Copies: 1, UnitBlocks: 64})

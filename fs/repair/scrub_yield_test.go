@@ -79,7 +79,7 @@ func newScrubOnDisks(t *testing.T, h *simulatedDisks, disks, extents int) *scrub
 	return scrub
 }
 
-func TestScrubGivesWayToPhotos(t *testing.T) {
+func TestScrubYieldsToForegroundReads(t *testing.T) {
 	rng := rand.New(rand.NewPCG(uint64(testenv.Seed(t)), 0))
 	for _, stored := range []int64{8e12, 20e12} {
 		for _, pause := range []time.Duration{1, 400 * time.Millisecond} {
@@ -129,7 +129,7 @@ func TestScrubOfADiskThatIsNeverIdleEndsInTime(t *testing.T) {
 	}
 }
 
-func TestScrubReadsDisksAtOnce(t *testing.T) {
+func TestScrubReadsDisksInParallel(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const extents = 2000
 		h := &simulatedDisks{readTime: extentReadTime}

@@ -140,7 +140,7 @@ func TestAbsentPeerDeletesFreedBlocksLater(t *testing.T) {
 	r.requireContent(ino, testBlocks(3, 2))
 }
 
-func TestNothingIsDroppedBeforeItIsReleased(t *testing.T) {
+func TestFreedBlocksAreDeletedOnlyAfterRelease(t *testing.T) {
 	r := newRig(t, 1)
 	ino := r.createFile("f", placement.Layout{Copies: 1})
 	var frees []uint64
@@ -208,7 +208,7 @@ func TestFailedDeletionIsRepeated(t *testing.T) {
 	}
 }
 
-func TestOrphanIsReapedWhenNobodyHasItOpen(t *testing.T) {
+func TestOrphanIsReapedOnceClosedOnAllMounts(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(2, 1))

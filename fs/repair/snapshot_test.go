@@ -236,7 +236,7 @@ func TestBackgroundWorkKeepsSnapshotsAndTrash(t *testing.T) {
 	s.checkAgainstModel()
 }
 
-func TestTheSweepSparesTruncatedBytesOfASnapshot(t *testing.T) {
+func TestSweepSparesTruncatedBytesOfSnapshot(t *testing.T) {
 	s := newSnapshotRig(newRig(t, 2))
 	s.writeFile("f", placement.Layout{Copies: 2, UnitBlocks: 1}, 0, testBlocks(meta.DropMax+9, 1))
 	s.takeSnapshot("s")
@@ -361,7 +361,7 @@ func TestHealedReplicasOutliveTheirSharing(t *testing.T) {
 }
 
 // A move copies only the shared part of a plain extent, so the live rest must not follow it.
-func TestTheLiveRestOfAnExtentDoesNotFollowItsShadow(t *testing.T) {
+func TestBalanceKeepsLivePartOfExtentSharedWithSnapshot(t *testing.T) {
 	plain := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return nil, nil })
 	s := newSnapshotRig(newRigWith(t, 2, plain))
 	for _, n := range []int{40, 20} {

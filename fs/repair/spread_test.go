@@ -134,7 +134,7 @@ func TestShardsMoveUntilAStripeSurvivesAZone(t *testing.T) {
 	r.checkStoresMatchMaps(ino)
 }
 
-func TestAnImpossibleLayoutLeavesRepairIdle(t *testing.T) {
+func TestImpossibleLayoutLeavesRepairIdle(t *testing.T) {
 	r := newZonedRig(t, "house", "house")
 	r.mustWrite(r.createFile("copies", placement.Layout{Copies: 3}), 0, testBlocks(3, 1))
 	r.mustWrite(r.createFile("zones", placement.Layout{Copies: 2, Zones: 2}), 0, testBlocks(5, 1))

@@ -10,7 +10,7 @@ import (
 )
 
 // Rot is unknown until a read or the scrub finds it. So a surplus replica may be the only good one.
-func TestTheLastGoodReplicaIsNoSurplus(t *testing.T) {
+func TestDropSurplusKeepsLastGoodReplica(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createFile("f", twoCopies)
 	data := testBlocks(30, 2)
@@ -40,7 +40,7 @@ func TestTheLastGoodReplicaIsNoSurplus(t *testing.T) {
 	r.requireContent(ino, data)
 }
 
-func TestDrainedPeersKeepTheDataThatTheOthersCannot(t *testing.T) {
+func TestDrainedPeersKeepCopiesThatCannotBeReplaced(t *testing.T) {
 	for name, write := range map[string]func(*repairRig) (meta.Ino, []byte){
 		"fragments": func(r *repairRig) (meta.Ino, []byte) {
 			ino := r.createFile("f", placement.Layout{})

@@ -16,7 +16,7 @@ type syncFailingStore struct{ repair.HealableStore }
 
 func (syncFailingStore) Sync(context.Context) error { return fault.ReadOnly }
 
-func TestCopyThatAPowerCutCouldTakeReplacesNone(t *testing.T) {
+func TestCopyAtRiskOfPowerCutCannotReplaceAnother(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(100, 1))

@@ -79,7 +79,7 @@ func TestVerifyReportsExtentsLostInAPowerCut(t *testing.T) {
 }
 
 // One rotten block is no reason to give up the rest of a replica, which may be the only one left.
-func TestVerifyLeavesRotToOthers(t *testing.T) {
+func TestVerifyKeepsReplicaWithRottenBlock(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(9, 1))
@@ -114,7 +114,7 @@ func TestVerifyKeepsTheOnlyReadableReplica(t *testing.T) {
 
 // Another mount may overwrite a part of a lost extent just before the peer leaves the layout. The map then still names
 // the peer for the rest.
-func TestVerifyOfAFileThatIsBeingWritten(t *testing.T) {
+func TestVerifyWithdrawsLostReplicaDespiteConcurrentWrite(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(9, 1))
@@ -136,7 +136,7 @@ func TestVerifyOfAFileThatIsBeingWritten(t *testing.T) {
 }
 
 // An extent that all peers have lost is reported and stays in the map. A read of it fails, and overwriting heals it.
-func TestVerifyTellsOfDamage(t *testing.T) {
+func TestVerifyReportsExtentLostOnAllPeers(t *testing.T) {
 	r := newRig(t, 1)
 	ino := r.createFile("f", placement.Layout{})
 	r.mustWrite(ino, 0, make([]byte, 3*blockstore.Size))
@@ -150,7 +150,7 @@ func TestVerifyTellsOfDamage(t *testing.T) {
 
 // The same holds if the others continued without the peer, and the commit was stable before it was back. It also holds
 // for a copy that was made meanwhile.
-func TestVerifyAfterAnAbsence(t *testing.T) {
+func TestVerifyChecksCommitsSettledDuringAbsence(t *testing.T) {
 	for _, cut := range []bool{true, false} {
 		r := newRig(t, 2)
 		ino, copied := r.createFile("f", placement.Layout{}), r.createFile("copy", placement.Layout{})

@@ -50,7 +50,7 @@ func (r *repairRig) withEachPairAway(fn func()) {
 }
 
 // A cluster shrinks from six peers to four, which cannot hold a stripe of 4+2. At any time two peers may fail.
-func TestShrinkingBelowTheStripe(t *testing.T) {
+func TestShrinkingBelowStripeWidthKeepsRedundancy(t *testing.T) {
 	r, inos, want := newStripedRig(t, 6)
 	r.withEachPairAway(func() { r.requireContents(want) })
 
@@ -78,7 +78,7 @@ func TestShrinkingBelowTheStripe(t *testing.T) {
 
 // Disks fill while the shards of a lost peer are rebuilt. Those that found room count, the others are rebuilt later,
 // and nothing is left behind.
-func TestDisksFillDuringRepair(t *testing.T) {
+func TestShardRepairResumesAfterDisksWereFull(t *testing.T) {
 	r, inos, want := newStripedRig(t, 8)
 	now := r.extents(inos[0])[0].Location.Peers
 	r.removeMember(now[slices.IndexFunc(now, func(id cluster.PeerID) bool { return id != r.ids[0] })])
@@ -103,7 +103,7 @@ func TestDisksFillDuringRepair(t *testing.T) {
 }
 
 // A shard has rotted, and a peer with another one is away: the remaining shards are just enough.
-func TestARottenShardAndALostPeer(t *testing.T) {
+func TestStripeSurvivesRottenShardAndAbsentPeer(t *testing.T) {
 	r, inos, want := newStripedRig(t, 6)
 	v := r.metaView()
 	s, _, err := v.Stripe(r.extents(inos[0])[0].Span.Extent)
@@ -130,7 +130,7 @@ func TestARottenShardAndALostPeer(t *testing.T) {
 
 // Two of six peers fail at any step while stripes become replicas. No data is lost, and a later conversion finishes the
 // work.
-func TestPeersFailWhileStripesAreGivenUp(t *testing.T) {
+func TestConversionToReplicasSurvivesPeerFailures(t *testing.T) {
 	for step := 0; step < 10; step += testenv.ByTier(3, 1, 1) {
 		r, inos, want := newStripedRig(t, 6)
 		for _, ino := range inos {
@@ -171,7 +171,7 @@ func TestPeersFailWhileStripesAreGivenUp(t *testing.T) {
 }
 
 // One block is not enough for four data shards. It stays replicated, and the conversion is finished all the same.
-func TestATinyRestStaysReplicated(t *testing.T) {
+func TestDataTooSmallForStripeStaysReplicated(t *testing.T) {
 	r := newRig(t, 6)
 	ino := r.createFile("f", fourPlusTwoStripe)
 	r.mustWrite(ino, 0, testBlocks(1, 1))
@@ -185,7 +185,7 @@ func TestATinyRestStaysReplicated(t *testing.T) {
 }
 
 // A disk fails and accepts no more bytes. Its shard is rebuilt on another peer.
-func TestTheShardOfAFailedDiskMoves(t *testing.T) {
+func TestShardOfFailedDiskMovesToAnotherPeer(t *testing.T) {
 	r, inos, want := newStripedRig(t, 7)
 	e := r.extents(inos[0])[0]
 	failed := slices.Index(r.ids, e.Holders()[0])
@@ -202,7 +202,7 @@ func TestTheShardOfAFailedDiskMoves(t *testing.T) {
 }
 
 // Stripes that become replicas because a member is away leave a tenth of each peer free, like other repairs.
-func TestATenthStaysFreeWhenStripesAreGivenUp(t *testing.T) {
+func TestReplacingStripesLeavesTenthOfCapacityFree(t *testing.T) {
 	r := newRig(t, 6)
 	ino := r.createFile("f", fourPlusTwoStripe)
 	r.mustWrite(ino, 0, testBlocks(120, 1))
@@ -242,7 +242,7 @@ func TestATenthStaysFreeWhenStripesAreGivenUp(t *testing.T) {
 }
 
 // A shard was rebuilt and never committed. It is swept once its stripe is gone, although the leader lives on.
-func TestAnUncommittedShardIsSwept(t *testing.T) {
+func TestUncommittedShardIsSweptOnceItsStripeIsGone(t *testing.T) {
 	r, inos, _ := newStripedRig(t, 7)
 	e := r.extents(inos[0])[0]
 	spare := slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(e.Location.Peers, id) })

@@ -10,7 +10,7 @@ import (
 )
 
 // The removal of a few files can leave a pack sparse. The daily walk must find it, also if nothing else happens.
-func TestOneChangeIsFollowedByOneWholeWalk(t *testing.T) {
+func TestChangeCausesOneFullWalkADayLater(t *testing.T) {
 	clocktest.RunFor(t, 7*clock.Day, func(t *testing.T) {
 		var c DirtyFileTracker
 

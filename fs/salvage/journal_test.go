@@ -111,7 +111,7 @@ func (c *crashedMount) salvageAndCompare(want map[string]string) Report {
 	return r.report
 }
 
-func TestFilesThatOnlyAJournalHas(t *testing.T) {
+func TestChangesOnlyInJournalAreSalvaged(t *testing.T) {
 	c := newCrashedMount(t)
 	ino := c.applyToLog(meta.ReserveInos{Count: 8})
 	c.appendToJournal(createFileOp("temporary", ino))
@@ -152,7 +152,7 @@ func TestOldBytesOfAJournalDoNotReplaceNewOnes(t *testing.T) {
 	}
 }
 
-func TestFileInADamagedJournalDoesNotLookWhole(t *testing.T) {
+func TestFileInDamagedJournalIsMarkedPartial(t *testing.T) {
 	c := newCrashedMount(t)
 	c.journalWrite(c.applyToLog(createFileOp("f", 0)), 0, "its bytes")
 	path := filepath.Join(c.data, "journal", "journal.00000000")

@@ -11,7 +11,7 @@ import (
 	"dfs/fs/meta"
 )
 
-func TestASnapshotOfARemovedDirectoryIsSalvaged(t *testing.T) {
+func TestSnapshotOfRemovedDirectoryIsSalvaged(t *testing.T) {
 	c := newCrashedMount(t)
 	_, err := c.log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	must(t, err)

@@ -9,7 +9,7 @@ import (
 )
 
 // Differences are the same whether they come at once or one by one.
-func TestDifferencesInPages(t *testing.T) {
+func TestDifferencesAreTheSameForAnyPageSize(t *testing.T) {
 	r := newRig(t)
 	a := r.create(meta.Root, "a", meta.Dir)
 	b := r.create(a, "b", meta.Dir)

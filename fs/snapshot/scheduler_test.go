@@ -26,7 +26,7 @@ func (r *schedulerRig) requireSnapshots(names string) {
 	}
 }
 
-func TestScheduleOverMonths(t *testing.T) {
+func TestScheduleKeepsItsRetentionOverMonths(t *testing.T) {
 	testenv.NeedAll(t, "it plays four months")
 	r := newRig(t)
 	r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "named"})
@@ -58,7 +58,7 @@ func TestScheduleOverMonths(t *testing.T) {
 	}
 }
 
-func TestScheduleWithAClockThatJumps(t *testing.T) {
+func TestScheduleToleratesClockJumps(t *testing.T) {
 	r := newRig(t)
 	r.now = time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	r.setSchedule(meta.Root, "daily=4")
@@ -95,7 +95,7 @@ func TestScheduleWithAClockThatJumps(t *testing.T) {
 	}
 }
 
-func TestScheduleThatCannotBeKept(t *testing.T) {
+func TestFailingScheduleIsReportedOnceAndRetried(t *testing.T) {
 	r := newRig(t)
 	dir := r.create(meta.Root, "d", meta.Dir)
 	r.setSchedule(dir, "hourly=1")
@@ -127,7 +127,7 @@ func TestScheduleThatCannotBeKept(t *testing.T) {
 	}
 }
 
-func TestDropSparesASnapshotThatHasTakenTheName(t *testing.T) {
+func TestDropSparesNewerSnapshotOfSameName(t *testing.T) {
 	r := newRig(t)
 	r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "s", Scheduled: true})
 	listed := r.snapshots()
@@ -152,7 +152,7 @@ func (r *schedulerRig) prune() {
 	r.mustApply(meta.ConfirmFreed{Peer: r.log.Peers()[0], Index: r.log.Index()})
 }
 
-func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
+func TestNearlyFullDriveDropsOldestScheduledSnapshots(t *testing.T) {
 	r := newRig(t)
 	r.now = time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	file := r.create(meta.Root, "f", meta.File)
@@ -227,7 +227,7 @@ func (r *schedulerRig) createDirWithSnapshots(name string, files, snapshots int)
 	return dir
 }
 
-func TestOnlySchedulesThatSaySoGiveWay(t *testing.T) {
+func TestOnlyWhenFullDeleteSchedulesLoseSnapshots(t *testing.T) {
 	r := newRig(t)
 	r.setSchedule(r.createDirWithSnapshots("usual", 1, 2), "daily=9")
 	r.setSchedule(r.createDirWithSnapshots("ended", 1, 2), "off")
@@ -241,7 +241,7 @@ func TestOnlySchedulesThatSaySoGiveWay(t *testing.T) {
 	}
 }
 
-func TestOnlySnapshotsThatHelpGiveWay(t *testing.T) {
+func TestFullDriveDropsOnlySnapshotsThatFreeSpace(t *testing.T) {
 	r := newRig(t)
 	r.createDirWithSnapshots("thesis", 0, 3)
 	r.createDirWithSnapshots("video", 1, 3)
@@ -280,7 +280,7 @@ func TestSnapshotsStayForSpaceThatIsAboutToBeFreed(t *testing.T) {
 	r.requireSnapshots("s1 s2") // one makes up for the rest
 }
 
-func TestChoiceOfSnapshots(t *testing.T) {
+func TestDroppedSnapshotsMatchTheMissingSpace(t *testing.T) {
 	for lacking, want := range map[int64]string{
 		3:  "small1 large0 large1 large2",
 		30: "small0 small1 large2",
@@ -305,7 +305,7 @@ func (r *schedulerRig) emptyTrash(keep meta.TrashRetention) {
 	r.mustApply(meta.DropTrash{Keys: []meta.TrashKey{entries[0].Key}, Cause: meta.GaveWay})
 }
 
-func TestAPeerThatIsAwayIsNotExpected(t *testing.T) {
+func TestExpectedPeersOmitsAbsentAndStorelessPeers(t *testing.T) {
 	v := cluster.View{Peers: []cluster.Peer{
 		{Member: cluster.Member{Name: "busy"}, Seen: cluster.Alive},
 		{Member: cluster.Member{Name: "closing"}, Seen: cluster.Suspect},

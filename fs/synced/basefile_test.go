@@ -27,7 +27,7 @@ func TestOnlyTheLastRecordMayBeTorn(t *testing.T) {
 	}
 }
 
-func TestDamagedBaseUnitesBothSides(t *testing.T) {
+func TestDamagedBaselineMergesBothSides(t *testing.T) {
 	sim := newSimWithFiles(t, "f", "1", "g", "2")
 	sim.a.remove("f")
 	sim.drive.remove("g")

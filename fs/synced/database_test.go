@@ -27,7 +27,7 @@ func TestDatabaseWaitsForItsJournal(t *testing.T) {
 	}
 }
 
-func TestOnlySidecarsStayBehind(t *testing.T) {
+func TestOnlySQLiteSidecarFilesAreNotSynced(t *testing.T) {
 	sim := newSimWithFiles(t, "db", sqliteMagic, "db-wal", "", "db-shm", "index",
 		"db-journal", string(make([]byte, 512)), "travel", "plans", "travel-journal", "day 1", "old-journal/1", "day 2")
 	sim.b.requireFiles("db", sqliteMagic, "travel", "plans", "travel-journal", "day 1", "old-journal/1", "day 2")

@@ -22,7 +22,7 @@ func (p *site) saveAndKeepOpen(name, data string) *memInode {
 	return p.find(name)
 }
 
-func TestOpenDocumentTravelsInOneRound(t *testing.T) {
+func TestOpenDocumentSyncsInOneRound(t *testing.T) {
 	sim := newSimWithFiles(t)
 	for _, text := range []string{"first", "other", "a longer one"} {
 		sim.a.saveAndKeepOpen("d/up.odt", zipDocument(text))
@@ -49,7 +49,7 @@ func TestOtherOpenFilesWait(t *testing.T) {
 }
 
 // A write through a mapping may leave the times as they are.
-func TestDocumentThatIsTornAtAnyCallStaysBehind(t *testing.T) {
+func TestDocumentTornAtAnyCallIsNotSynced(t *testing.T) {
 	torn := strings.Replace(zipDocument("text"), "text", "next", 1)
 	tear := disruption{"a write", func(sim *simulation, _ *treeCall) { sim.a.find("a.odt").data = torn }}
 	injectAtEveryCall(t, 1, []disruption{tear},

@@ -3,7 +3,7 @@ package synced
 import "testing"
 
 // The peer of a laptop that was off may catch up in the middle of a round.
-func TestLossThatArrivesDuringARoundPauses(t *testing.T) {
+func TestDriveLossDuringRoundPausesSync(t *testing.T) {
 	sim := newSimWithFiles(t, "f", "1", "g", "2")
 	sim.a.notify(".")
 	sim.onceBefore(func(c *treeCall) bool { return c.op == "list" }, func(*treeCall) {

@@ -90,7 +90,7 @@ func TestCommitAtAnyCallIsKept(t *testing.T) {
 	})
 }
 
-func TestChangedRepositoryOutlastsItsRemoval(t *testing.T) {
+func TestChangedRepositorySurvivesRemoteRemoval(t *testing.T) {
 	for _, removed := range []string{"d", "d/r/.git"} {
 		sim := newSimWithFiles(t, "d/r/f", "1")
 		sim.a.commit("d/r/.git", "one")
@@ -102,7 +102,7 @@ func TestChangedRepositoryOutlastsItsRemoval(t *testing.T) {
 	}
 }
 
-func TestRepositoryAtTheTopPauses(t *testing.T) {
+func TestConflictInTopLevelRepositoryPausesSync(t *testing.T) {
 	sim := newSimWithFiles(t)
 	sim.a.commit(gitDir, "one")
 	sim.settle()

@@ -81,7 +81,7 @@ func (h *rightsHistory) check(settled bool) {
 	}
 }
 
-func TestHistoriesOfTwoUsers(t *testing.T) {
+func TestRandomHistoriesOfTwoUsersKeepRights(t *testing.T) {
 	t.Parallel()
 	for seed := range testenv.Seeds(t, testenv.ByTier(20, 1000, 50_000)) {
 		h := newRightsHistory(newSimulation(t, seed))

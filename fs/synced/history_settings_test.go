@@ -117,7 +117,7 @@ func (h *settingsHistory) check() {
 	}
 }
 
-func TestHistoriesWithSettingsAndPauses(t *testing.T) {
+func TestRandomHistoriesWithIgnoresAndPausesConverge(t *testing.T) {
 	t.Parallel()
 	for seed := range testenv.Seeds(t, testenv.ByTier(6, 200, 20_000)) {
 		h := &settingsHistory{

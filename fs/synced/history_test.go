@@ -250,7 +250,7 @@ func (h *randomHistory) finishAndVerify() {
 	}
 }
 
-func TestHistories(t *testing.T) {
+func TestRandomHistoriesConverge(t *testing.T) {
 	t.Parallel()
 	for seed := range testenv.Seeds(t, testenv.ByTier(30, 2000, 100_000)) {
 		h := newRandomHistory(newSimulation(t, seed))
@@ -259,7 +259,7 @@ func TestHistories(t *testing.T) {
 	}
 }
 
-func TestHistoriesWithAccidents(t *testing.T) {
+func TestRandomHistoriesConvergeDespiteFaults(t *testing.T) {
 	t.Parallel()
 	for seed := range testenv.Seeds(t, testenv.ByTier(60, 4000, 100_000)) {
 		h := newRandomHistory(newSimulation(t, seed))
@@ -269,7 +269,7 @@ func TestHistoriesWithAccidents(t *testing.T) {
 	}
 }
 
-func TestHistoriesWithAnAccidentAtEveryCall(t *testing.T) {
+func TestRandomHistoriesConvergeWithFaultAtEveryCall(t *testing.T) {
 	t.Parallel()
 	var h *randomHistory
 	disruptions := append([]disruption{

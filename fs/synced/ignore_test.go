@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestFilesThatWereIgnoredAreNeitherRemovedNorSetBack(t *testing.T) {
+func TestUnignoredFilesAreNeitherRemovedNorReverted(t *testing.T) {
 	injectAtCalls(t, 1, longStride, []disruption{injectedFaults[1], injectedFaults[4]}, func(sim *simulation) {
 		sim.writeAndSettle("videos/d/f", "1", "videos/edited", "2", "removed", "3")
 		sim.a.setIgnore("videos")
@@ -76,7 +76,7 @@ func TestNewDirectoryWithAnOldInodeIsNotIgnoredSilently(t *testing.T) {
 	sim.require(sim.a.pair.Report().State == Waiting, "it claims that all is sent")
 }
 
-func TestPreviewOfANewList(t *testing.T) {
+func TestPreviewShowsEffectOfNewIgnoreList(t *testing.T) {
 	sim := newSimulation(t, 1, "private")
 	sim.writeAndSettle("private/f", "1", "videos/f", "2", "d/a.o", "3", "d/b", "4")
 	sim.a.remove("videos")

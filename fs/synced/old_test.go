@@ -45,7 +45,7 @@ func TestOnlyALateWriteBringsAnOldVersionBack(t *testing.T) {
 	sim.require(slices.Equal(sim.a.pair.Report().Old.Changed, []string{old["3"]}), "the report does not name it")
 }
 
-func TestOldVersionsWithOnlyAStamp(t *testing.T) {
+func TestOldVersionWithMismatchedStampIsKept(t *testing.T) {
 	sim := newSimWithFiles(t)
 	const dir = oldDir + "/2001-01-01/"
 	sim.a.write(dir+"00000001-00000000.touched", "1")

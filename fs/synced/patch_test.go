@@ -56,7 +56,7 @@ func TestUploadsWriteOnlyChangedChunks(t *testing.T) {
 	}
 }
 
-func TestHashesFollowTheirFile(t *testing.T) {
+func TestChunkHashesFollowTheirFile(t *testing.T) {
 	sim := newSimWithLargeFile(t, "f")
 	data := largeData
 
@@ -89,7 +89,7 @@ func TestHashesFollowTheirFile(t *testing.T) {
 	sim.require(sim.a.find(chunksDir) == nil, "the hashes have outlasted the pair")
 }
 
-func TestDoubtMeansAWholeCopy(t *testing.T) {
+func TestUnverifiableCloneFallsBackToFullCopy(t *testing.T) {
 	other := overwritten(largeData, 40, "other")
 	// rewrite changes the drive's bytes and leaves the times, as a write through a map may.
 	rewrite := func(sim *simulation, version uint64) {
@@ -167,7 +167,7 @@ func TestGitsIndexAndConflictsAreCopiedWhole(t *testing.T) {
 	sim.require(sim.patched == 0, "a conflict was cloned")
 }
 
-func TestPatchWithAnAccidentAtEveryCall(t *testing.T) {
+func TestPatchUploadSurvivesFaultAtEveryCall(t *testing.T) {
 	t.Parallel()
 	edit := func(name string, at func(*simulation) *site, change func(*simulation, string) string) disruption {
 		return disruption{name, func(sim *simulation, _ *treeCall) {
@@ -197,7 +197,7 @@ func TestPatchWithAnAccidentAtEveryCall(t *testing.T) {
 }
 
 // The other histories have large files too, but seldom edit one twice.
-func TestHistoriesOfLargeFiles(t *testing.T) {
+func TestRandomHistoriesOfLargeFilesConverge(t *testing.T) {
 	t.Parallel()
 	seeds, patched := 0, 0
 	for seed := range testenv.Seeds(t, testenv.ByTier(20, 2000, 100_000)) {

@@ -27,10 +27,10 @@ func (sim *simulation) requireDurable() {
 	sim.require(maps.Equal(state(), before), "before the power cut: %q", before)
 }
 
-func TestPowerCutAfterTheStart(t *testing.T) { newSimulation(t, 1).requireDurable() }
+func TestInitialStateSurvivesPowerCut(t *testing.T) { newSimulation(t, 1).requireDurable() }
 
 // The round after a fault relies on changes that the failed one has not synced.
-func TestPowerCutAfterAFaultAndARound(t *testing.T) {
+func TestRoundAfterFaultSurvivesPowerCut(t *testing.T) {
 	for source := range 2 {
 		injectAtEveryCall(t, 1, injectedFaults, func(sim *simulation) {
 			sim.sites()[source].write("x", "new")
@@ -42,7 +42,7 @@ func TestPowerCutAfterAFaultAndARound(t *testing.T) {
 	}
 }
 
-func TestPowerCutBeforeADatabaseJoinsItsCopiedJournal(t *testing.T) {
+func TestJournalCopySurvivesPowerCutBeforeDatabaseRename(t *testing.T) {
 	sim := newSimWithFiles(t, "db", sqliteMagic+"1")
 	journal := sidecarMagic["-wal"][0]
 	sim.a.write("db", sqliteMagic+"2")

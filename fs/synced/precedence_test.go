@@ -32,7 +32,7 @@ func (l *laptop) resumeWithKeep() {
 	l.sim.must(l.runRound())
 }
 
-func TestFolderThatIsPutBackTakesNoNames(t *testing.T) {
+func TestRestoredLocalFolderYieldsNamesToDrive(t *testing.T) {
 	for _, inPlace := range []bool{false, true} {
 		for _, era := range []string{"", "recovered"} {
 			sim := newSimWithFiles(t, "f", "1")
@@ -86,7 +86,7 @@ func TestLocalVersionsKeepTheirNamesIfTheDriveWentBack(t *testing.T) {
 	}
 }
 
-func TestLaptopThatIsOlderThanTheBackupSetsNoFileBack(t *testing.T) {
+func TestLaptopOlderThanBackupRevertsNoFile(t *testing.T) {
 	sim := newSimWithFiles(t, "here", "1", "there", "2")
 	sim.a.write("here", "3")
 	sim.drive.write("there", "4")

@@ -106,7 +106,7 @@ func TestRepositoriesStayWholeInAPause(t *testing.T) {
 	sim.require(len(files) == 36 && files["gone/.git/refs/m"] == "2", "the repository is not back")
 }
 
-func TestRestoredDriveSetsNoFileBack(t *testing.T) {
+func TestRestoredDriveRevertsNoFile(t *testing.T) {
 	sim := newSimWithFiles(t, "f", "1")
 	backup := sim.drive.root.clone()
 	sim.writeAndSettle("f", "2")

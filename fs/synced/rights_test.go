@@ -24,7 +24,7 @@ func (sim *simulation) requireModes(name string, want ...uint16) {
 	sim.require(slices.Equal(got, want), "%s has the modes %o, not %o", name, got, want)
 }
 
-func TestRemovedRightsTravelBesideOtherChanges(t *testing.T) {
+func TestRemovedRightsSyncAlongsideOtherChanges(t *testing.T) {
 	sim := newSimWithFiles(t, "here", "1", "there", "2", "d/f", "3")
 
 	sim.a.chmod("here", 0o600)
@@ -40,7 +40,7 @@ func TestRemovedRightsTravelBesideOtherChanges(t *testing.T) {
 	sim.requireModes("e", 0o640, 0o640, 0o640)
 }
 
-func TestRenameThatBecomesACopyOpensNothing(t *testing.T) {
+func TestRenameByCopyAddsNoReaders(t *testing.T) {
 	sim := newSimWithFiles(t, "f", "1")
 	sim.drive.chmod("f", 0o600)
 	sim.a.move("f", "g")
@@ -79,7 +79,7 @@ func TestOtherUsersFilesKeepTheirRights(t *testing.T) {
 	sim.requireModes("edited", 0o600, 0o644, 0o644)
 }
 
-func TestNewFilesOfAClosedDirectoryArrivePrivate(t *testing.T) {
+func TestNewFilesOfPrivateDirectoryArrivePrivate(t *testing.T) {
 	sim := newSimWithFiles(t)
 
 	sim.drive.ensureInode("d", Dir)
@@ -127,7 +127,7 @@ func TestNoRightIsRemovedInASharedFolder(t *testing.T) {
 }
 
 // Pairs also get such different modes when they begin.
-func TestNameThatOnlyTheDriveClosesStaysClosed(t *testing.T) {
+func TestPathPrivateOnlyOnDriveStaysPrivate(t *testing.T) {
 	keep := func(sim *simulation) {
 		sim.drive.remove("d")
 		sim.drive.remove("many")
@@ -165,7 +165,7 @@ func TestNameThatOnlyTheDriveClosesStaysClosed(t *testing.T) {
 	}
 }
 
-func TestPrivateFolderThatIsMadeAnewIsPrivateAgain(t *testing.T) {
+func TestRecreatedRootGetsItsOldMode(t *testing.T) {
 	for _, perm := range []uint16{0o700, 0o755} {
 		sim := newSimWithFiles(t, "f", "1")
 		sim.drive.chmod(".", perm)
@@ -182,7 +182,7 @@ func TestPrivateFolderThatIsMadeAnewIsPrivateAgain(t *testing.T) {
 	}
 }
 
-func TestOwnersRightToWriteTravelsBothWays(t *testing.T) {
+func TestOwnerWriteBitSyncsBothWays(t *testing.T) {
 	for i := range 3 {
 		sim := newSimWithFiles(t, "f", "1", "edited", "2", "renamed", "3")
 		p := sim.sites()[i]

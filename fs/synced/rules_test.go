@@ -63,7 +63,7 @@ func (l *laptop) requirePause(cause PauseCause) {
 	l.runRound()
 }
 
-func TestChangesOnBothSides(t *testing.T) {
+func TestChangesOnBothSidesMergeOrConflict(t *testing.T) {
 	sim := newSimWithFiles(t, "same", "1", "both.txt", "2", "d/kept", "3", "d/gone", "4")
 
 	for _, p := range []*site{sim.a.site, sim.drive} {
@@ -137,7 +137,7 @@ func TestRenameAcrossQuotasCopies(t *testing.T) {
 	sim.drive.requireFiles("e/f", "1")
 }
 
-func TestAttributesTravel(t *testing.T) {
+func TestModeAndMtimeAreSynced(t *testing.T) {
 	sim := newSimWithFiles(t, "script", "1", "secret", "2")
 	want := map[string]uint16{"script": 0o755, "secret": 0o600}
 	for name, perm := range want {
@@ -184,7 +184,7 @@ func TestDailyScanFindsChangesWithoutEvents(t *testing.T) {
 	sim.a.requireFiles("f", "2")
 }
 
-func TestUnknownIsNotAbsent(t *testing.T) {
+func TestUnscannedPathsAreNotTreatedAsRemoved(t *testing.T) {
 	sim := newSimWithFiles(t, "unreadable/f", "1", "mount/f", "2", "ignored/f", "3", "d/f", "4")
 	sim.a.ignore = []string{"ignored/"}
 	sim.a.start()
@@ -210,7 +210,7 @@ func TestUnknownIsNotAbsent(t *testing.T) {
 	sim.require(sim.drive.find("d") == nil && sim.a.pair.Report().StuckCount == 1, "the empty folder stays")
 }
 
-func TestPatterns(t *testing.T) {
+func TestIgnorePatternsMatchOrAreRefused(t *testing.T) {
 	ps, _ := parsePatterns([]string{"*.o", "logs/", "/top", "./photos/raw", "**/.env", "a/**/z", "all/**",
 		"/home/[a]/own", "x/[^/]y"}, "/home/[a]")
 	for name, want := range map[string]bool{"d/a.o": true, "d/logs/x": true, "top": true, "photos/raw/1": true,
@@ -249,7 +249,7 @@ func TestStuckFileStopsNoOther(t *testing.T) {
 	}
 }
 
-func TestOnlyQuietFilesTravel(t *testing.T) {
+func TestOnlyClosedAndQuietFilesAreSynced(t *testing.T) {
 	sim := newSimWithFiles(t, "open here", "1", "open there", "2", "busy", "3")
 
 	for name := range sim.a.files() {
@@ -275,7 +275,7 @@ func TestOnlyQuietFilesTravel(t *testing.T) {
 	sim.requireConvergesTo("open here", "new open here", "open there", "new open there", "busy", "again")
 }
 
-func TestAFirstCopyDraftsEarlyAndNamesOnlyQuietFiles(t *testing.T) {
+func TestFirstCopyDraftsEarlyAndPublishesQuietFiles(t *testing.T) {
 	sim := newSimWithFiles(t)
 	sim.a.write("calm", "1")
 	sim.a.write("busy", "2")
@@ -297,7 +297,7 @@ func TestAFirstCopyDraftsEarlyAndNamesOnlyQuietFiles(t *testing.T) {
 	sim.requireConvergesTo("calm", "1", "busy", "newer")
 }
 
-func TestRenameIntoANameThatTheOtherSideHasRenamed(t *testing.T) {
+func TestRenameIntoPathRenamedByOtherSideConverges(t *testing.T) {
 	sim := newSimWithFiles(t, "d/f", "1", "e", "2")
 	sim.drive.move("e", "x")
 	sim.a.remove("e")
@@ -369,7 +369,7 @@ func TestPowerCutAfterARoundUndoesNothing(t *testing.T) {
 	sim.requireConvergesTo("changed", "5", "d", "/", "same", "4")
 }
 
-func TestPauseBeforeMostFilesGo(t *testing.T) {
+func TestMassRemovalPausesUntilKeptOrAllowed(t *testing.T) {
 	paused := func() *simulation {
 		sim := newSimWithFiles(t, append(manyFiles("d", 10), manyFiles("e", 10)...)...)
 		sim.a.remove("d")
@@ -390,7 +390,7 @@ func TestPauseBeforeMostFilesGo(t *testing.T) {
 	sim.require(len(sim.drive.files()) == 10, "the files stay")
 }
 
-func TestPauseIfASideIsNotTheSame(t *testing.T) {
+func TestReplacedOrRestoredSidePausesSync(t *testing.T) {
 	for name, c := range map[string]struct {
 		cause  PauseCause
 		change func(sim *simulation, backups [2]*memInode)
@@ -448,7 +448,7 @@ func TestFileThatIsOpenedDuringItsCopyWaits(t *testing.T) {
 	sim.drive.requireFiles("f", "1")
 }
 
-func TestLoneWriterAfterAFaultInNewDirectories(t *testing.T) {
+func TestFileReplacesNewDirectoryAfterFault(t *testing.T) {
 	injectAtEveryCall(t, 1, injectedFaults, func(sim *simulation) {
 		sim.a.ensureInode("d/e", Dir)
 	}, func(sim *simulation) {
@@ -508,7 +508,7 @@ func TestRenameOfALargeFolderNeedsFewItems(t *testing.T) {
 	}))
 }
 
-func TestDirectoryBecomesPrivateBeforeItsNewFilesTravel(t *testing.T) {
+func TestDirectoryBecomesPrivateBeforeNewFilesSync(t *testing.T) {
 	injectAtEveryCall(t, 1, injectedFaults, func(sim *simulation) {
 		sim.writeAndSettle("d/f", "1")
 		sim.a.setAttrs("d", 0o700, 0)

@@ -2,7 +2,7 @@ package synced
 
 import "testing"
 
-func TestOldNameStaysUntilTheNewOneTravels(t *testing.T) {
+func TestOldNameStaysUntilNewNameIsSynced(t *testing.T) {
 	const before, after = sqliteMagic + "1", sqliteMagic + "2"
 	for _, rename := range [][3]string{{"d", "e", "e/db"}, {"d/db", "moved", "moved"}} {
 		for _, others := range [][]string{nil, {"d/other", "text"}} {

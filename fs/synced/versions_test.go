@@ -36,7 +36,7 @@ func TestRenameTouchAndChmodMoveNoBytes(t *testing.T) {
 	sim.requireConvergesTo(name, "2")
 }
 
-func TestBaseWithoutVersionsGetsThem(t *testing.T) {
+func TestBaselineWithoutVersionsIsUpgraded(t *testing.T) {
 	sim := newSimWithFiles(t, "f", "1", "edited", "2")
 	sim.a.pair.base.top.walk(".", func(_ string, n *lastSyncedTreeNode) { n.version = 0 })
 	sim.must(sim.a.pair.base.rewrite(sim.a.memDisk))

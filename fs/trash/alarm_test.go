@@ -11,7 +11,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestAlarmComesEarlyAndSeldom(t *testing.T) {
+func TestSpaceAlarmFiresEarlyAndIsRateLimited(t *testing.T) {
 	clocktest.RunFor(t, 7*clock.Day, func(t *testing.T) {
 		r := newDriveFixture(t)
 		events := 0
@@ -52,7 +52,7 @@ func TestAlarmComesEarlyAndSeldom(t *testing.T) {
 	})
 }
 
-func TestAlarmKnowsTheLayoutsOfSchedules(t *testing.T) {
+func TestShortageNoteCoversLayoutsOfSnapshotSchedules(t *testing.T) {
 	r := newDriveFixture(t)
 	var members cluster.View
 	for i, id := range r.Peers() { // only the last is nearly full

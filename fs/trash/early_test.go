@@ -43,7 +43,7 @@ func (r *purgerFixture) clone(from string, to ...string) {
 	}
 }
 
-func TestTrashGivesWay(t *testing.T) {
+func TestOldestEntryIsEvictedForWaitingWrite(t *testing.T) {
 	r := newTrashWithFiveFiles(t)
 	r.leaveRoom(-20, 0, 0)
 	r.checkPurgeLeaves(fivePaths) // nothing waits
@@ -85,7 +85,7 @@ func TestAllUnconfirmedDeletionsCountAsRoom(t *testing.T) {
 	r.checkPurgeLeaves("/3 /4 /5")
 }
 
-func TestBatchesGrowWhileWritesUseThem(t *testing.T) {
+func TestEvictionBatchesGrowWhileWritesUseThem(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.createAndRemove(4, "/1", "/2", "/3", "/4", "/5", "/6", "/7", "/8", "/9")
 	r.leaveRoom(0, 0, 0)
@@ -102,7 +102,7 @@ func TestBatchesGrowWhileWritesUseThem(t *testing.T) {
 	round("/9")
 }
 
-func TestNothingMoreGoesIfDeletionsBringNoRoom(t *testing.T) {
+func TestEvictionStopsIfDeletionsFreeNoRoom(t *testing.T) {
 	for name, c := range map[string]struct {
 		then   func(*cluster.Peer)
 		want   string
@@ -150,7 +150,7 @@ func TestLateCountOfWritesIsNoLossOfRoom(t *testing.T) {
 	r.checkPurgeLeaves("/3")
 }
 
-func TestAbsentCapacityIsNotFullness(t *testing.T) {
+func TestAbsentCapacityCausesNoEviction(t *testing.T) {
 	for name, away := range map[string]func(*cluster.Peer){
 		"disk":    func(p *cluster.Peer) { p.DiskAway = true },
 		"store":   func(p *cluster.Peer) { p.Trouble = "its block store has stopped" },
@@ -173,7 +173,7 @@ func TestAbsentCapacityIsNotFullness(t *testing.T) {
 	}
 }
 
-func TestNothingGoesUnlessItIsEnough(t *testing.T) {
+func TestEvictionHappensOnlyIfItFreesEnough(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.createAndRemove(1, "/a", "/b")
 	r.leaveRoom(100, 100, 0)
@@ -188,7 +188,7 @@ func TestNothingGoesUnlessItIsEnough(t *testing.T) {
 	r.checkPurgeLeaves("")
 }
 
-func TestTrashGivesWayToADrainThatThenFits(t *testing.T) {
+func TestTrashIsEvictedForDrainOnlyIfItThenFits(t *testing.T) {
 	for room, want := range map[int64]string{200: fivePaths, 125: "/4 /5", 90: fivePaths, 0: fivePaths} {
 		r := newTrashWithFiveFiles(t)
 		r.createWithSize("/film", 100)
@@ -201,7 +201,7 @@ func TestTrashGivesWayToADrainThatThenFits(t *testing.T) {
 	}
 }
 
-func TestOnlyFilesThatFreeBlocksGo(t *testing.T) {
+func TestOnlyFilesThatFreeBlocksAreEvicted(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.create(0, 0o755, "/dir/", "/empty")
 	r.createWithSize("/seen", 10)
@@ -226,7 +226,7 @@ func TestOnlyFilesThatFreeBlocksGo(t *testing.T) {
 	r.checkPurgeLeaves("/c /copy /dir /empty /open /seen")
 }
 
-func TestAFileGoesWithTheScheduledSnapshotThatHasIt(t *testing.T) {
+func TestFileIsEvictedWithItsScheduledSnapshot(t *testing.T) {
 	r := newPurgerFixture(t)
 	take := func(name string) { r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: name, Scheduled: true}) }
 	r.mustApply(meta.SnapshotSchedule{Dir: meta.Root, Keep: meta.SnapshotRetention{9}, Yields: true})
@@ -246,7 +246,7 @@ func TestAFileGoesWithTheScheduledSnapshotThatHasIt(t *testing.T) {
 	}
 }
 
-func TestAStripeIsFreedByItsLastFile(t *testing.T) {
+func TestStripeIsEvictedOnlyWithItsLastFile(t *testing.T) {
 	r := newPurgerFixture(t)
 	op := meta.MakeStripe{Stripe: meta.Stripe{ID: blockstore.ID{99}, Data: 2, Parity: 1, Blocks: 2048,
 		Peers: r.Peers()}}
@@ -266,7 +266,7 @@ func TestAStripeIsFreedByItsLastFile(t *testing.T) {
 	r.checkPurgeLeaves("")
 }
 
-func TestOrderOfGivingWay(t *testing.T) {
+func TestEvictionTakesScratchAndOverQuotaFilesFirst(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.create(0, 0o755, "/q/", "/scratch")
 	r.mustApply(meta.SetQuota{Dir: r.stat("/q").Ino, MaxBytes: 5 * mib, MaxFiles: meta.NoLimit})
@@ -284,7 +284,7 @@ func TestOrderOfGivingWay(t *testing.T) {
 	}
 }
 
-func TestEntriesAreBounded(t *testing.T) {
+func TestOldestEntriesAreDroppedAtEntryLimit(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.purger.entriesMax = 3
 	r.createAndRemove(0, "/1", "/2", "/3", "/4", "/5")
@@ -294,7 +294,7 @@ func TestEntriesAreBounded(t *testing.T) {
 	}
 }
 
-func TestTrashGivesWayToMetadata(t *testing.T) {
+func TestTrashIsEvictedForMetadataRoom(t *testing.T) {
 	for _, c := range []struct {
 		lack, room int64
 		want       string
@@ -314,7 +314,7 @@ func TestTrashGivesWayToMetadata(t *testing.T) {
 	}
 }
 
-func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
+func TestFailedEvictionIsCachedForSimilarWrites(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newTrashWithFiveFiles(t)
 		refusal := &FailedEvictionCache{}
@@ -341,7 +341,7 @@ func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
 	})
 }
 
-func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
+func TestUserSnapshotsAreEvictedBeforeScheduledOnes(t *testing.T) {
 	for lack, want := range map[int64]string{0: "a b user named idle newest ", 5: "a b named idle newest ",
 		15: "b named idle newest "} {
 		r := newPurgerFixture(t)

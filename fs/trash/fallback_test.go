@@ -24,7 +24,7 @@ func (r *driveFixture) reportSave(p string, state meta.FileSaveProgress) {
 		Seen: r.Index(), Time: r.metaTime()})
 }
 
-func TestNoShortageDropsTheFallbackOfARunningSave(t *testing.T) {
+func TestFallbackOfRunningSaveIsNeverEvicted(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.createWithSize("/doc", 8)
 	before := r.Index()
@@ -46,7 +46,7 @@ func TestNoShortageDropsTheFallbackOfARunningSave(t *testing.T) {
 	r.must(r.view().EachFallback(func(f *meta.VersionBeforeUnfinishedSave) { t.Errorf("%+v has no entry", f) }))
 }
 
-func TestTheFallbackOfAnIncompleteSaveCountsAsARemovedFile(t *testing.T) {
+func TestFallbackOfIncompleteSaveCountsAsRemovedFile(t *testing.T) {
 	for name, c := range map[string]struct {
 		size  int64
 		state meta.FileSaveProgress
@@ -74,7 +74,7 @@ func TestTheFallbackOfAnIncompleteSaveCountsAsARemovedFile(t *testing.T) {
 	}
 }
 
-func TestAFallbackDoesNotGiveWayToItsRefusedWrite(t *testing.T) {
+func TestFallbackIsNotEvictedForItsRefusedWrite(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.createWithSize("/doc", 8)
 	r.beginSave("/doc")
@@ -86,7 +86,7 @@ func TestAFallbackDoesNotGiveWayToItsRefusedWrite(t *testing.T) {
 	r.checkPurgeLeaves("/doc")
 }
 
-func TestTheFallbackOfAKilledSaveGivesWayOnlyToLaterWrites(t *testing.T) {
+func TestFallbackOfKilledSaveIsEvictedOnlyForLaterWrites(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.createWithSize("/doc", 8)
 	r.beginSave("/doc")
@@ -98,7 +98,7 @@ func TestTheFallbackOfAKilledSaveGivesWayOnlyToLaterWrites(t *testing.T) {
 	r.checkPurgeLeaves("")
 }
 
-func TestTheSaveAfterAKilledOneKeepsTheWholeText(t *testing.T) {
+func TestSaveAfterKilledSaveKeepsBothFallbacks(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.createWithSize("/doc", 8)
 	r.beginSave("/doc")
@@ -111,7 +111,7 @@ func TestTheSaveAfterAKilledOneKeepsTheWholeText(t *testing.T) {
 	r.checkPurgeLeaves("/doc")
 }
 
-func TestTheFallbackOfABusyFileGetsTheFullTime(t *testing.T) {
+func TestFallbackOfFailedSaveGetsFullRetention(t *testing.T) {
 	r := newPurgerFixture(t)
 	for p, state := range map[string]meta.FileSaveProgress{"/failed": meta.SaveFailed, "/saved": meta.SaveClosed} {
 		r.createWithSize(p, 1)
@@ -125,7 +125,7 @@ func TestTheFallbackOfABusyFileGetsTheFullTime(t *testing.T) {
 	r.checkTrashAfter(DefaultRetention.Duration(), "")
 }
 
-func TestVersionsGiveWayToASaveThatFindsTheAllowanceUsed(t *testing.T) {
+func TestVersionsAreEvictedForSaveIfAllowanceIsUsed(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.createWithSize("/doc", 8)
 	r.truncate("/doc")

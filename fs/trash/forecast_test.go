@@ -60,7 +60,7 @@ func TestForecastCountsADeletionOnce(t *testing.T) {
 	}
 }
 
-func TestForecastBesideSnapshotsAndClones(t *testing.T) {
+func TestForecastKeepsBytesOfSnapshotsAndClones(t *testing.T) {
 	runForecast(t, func(r *forecastFixture) {
 		r.clone("/film", "/copy")
 		r.mustApply(meta.TakeSnapshot{Dir: r.stat("/photos").Ino, Name: "old"})
@@ -77,7 +77,7 @@ func TestForecastBesideSnapshotsAndClones(t *testing.T) {
 	})
 }
 
-func TestForecastOfOpenFiles(t *testing.T) {
+func TestForecastKeepsBytesOfRemovedOpenFiles(t *testing.T) {
 	runForecast(t, func(r *forecastFixture) {
 		film := r.stat("/film").Ino
 		r.forecast.Open = func() []meta.Ino { return []meta.Ino{film} }

@@ -27,7 +27,7 @@ func (r *purgerFixture) scatterExtents() {
 	}
 }
 
-func TestNothingGoesThatNoCompactionWouldFree(t *testing.T) {
+func TestEvictionSkipsFilesThatCompactionCannotFree(t *testing.T) {
 	r := newTrashWithFiveFiles(t)
 	r.scatterExtents()
 	r.causeShortage(4)
@@ -47,7 +47,7 @@ func TestAllBytesCountOnAPeerThatDoesNotAnswer(t *testing.T) {
 	r.checkPurgeLeaves("/2 /3 /4 /5")
 }
 
-func TestAHopelessWriteFailsSoon(t *testing.T) {
+func TestWriteFailsSoonIfEvictionCannotHelp(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newTrashWithFiveFiles(t)
 		r.scatterExtents()
@@ -73,7 +73,7 @@ func TestAHopelessWriteFailsSoon(t *testing.T) {
 	})
 }
 
-func TestAWriteFailsSoonAfterTheLastEntryHasGone(t *testing.T) {
+func TestWriteFailsSoonAfterTrashIsEmptied(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newTrashWithFiveFiles(t)
 		r.now = time.Now()

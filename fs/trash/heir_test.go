@@ -68,7 +68,7 @@ func (r *driveFixture) requireNoHold() {
 	}
 }
 
-func TestAShorterReplacementInheritsAHold(t *testing.T) {
+func TestShorterReplacementInheritsHold(t *testing.T) {
 	for name, replace := range replacements {
 		t.Run(name, func(t *testing.T) {
 			r := newTrashWithHeldText(t)
@@ -93,7 +93,7 @@ func TestAShorterReplacementInheritsAHold(t *testing.T) {
 	}
 }
 
-func TestALongEnoughReplacementEndsAHoldForGood(t *testing.T) {
+func TestLongEnoughReplacementEndsHoldForGood(t *testing.T) {
 	for name, replace := range replacements {
 		t.Run(name, func(t *testing.T) {
 			for _, shorten := range []func(*driveFixture){
@@ -112,7 +112,7 @@ func TestALongEnoughReplacementEndsAHoldForGood(t *testing.T) {
 	}
 }
 
-func TestAShorterReplacementEndsAHoldBelowTrueResults(t *testing.T) {
+func TestShorterReplacementEndsHoldAtOlderFormatLevel(t *testing.T) {
 	for name, replace := range replacements {
 		t.Run(name, func(t *testing.T) {
 			r := newDriveFixtureAtLevel(t, level.WayBack)
@@ -127,7 +127,7 @@ func TestAShorterReplacementEndsAHoldBelowTrueResults(t *testing.T) {
 	}
 }
 
-func TestAHoldOutlivesAnEditorThatMovesItsBackupBack(t *testing.T) {
+func TestHoldSurvivesEditorMovingBackupBack(t *testing.T) {
 	r := newTrashWithHeldText(t)
 	original := r.firstHeld().Key
 
@@ -139,7 +139,7 @@ func TestAHoldOutlivesAnEditorThatMovesItsBackupBack(t *testing.T) {
 	r.requireHold("/d/doc", original)
 }
 
-func TestAFileWithAFurtherNameKeepsItsHold(t *testing.T) {
+func TestHardLinkedFileKeepsItsHold(t *testing.T) {
 	r := newTrashWithHeldText(t)
 	original := r.firstHeld().Key
 	r.mustApply(meta.Link{Ino: r.stat("/d/doc").Ino, Dir: meta.Root, Name: "link", Time: r.metaTime()})
@@ -149,7 +149,7 @@ func TestAFileWithAFurtherNameKeepsItsHold(t *testing.T) {
 	r.requireHold("/link", original)
 }
 
-func TestALongFragmentEndsNoHoldByARename(t *testing.T) {
+func TestRenameOfFailedSaveDoesNotEndHold(t *testing.T) {
 	r := newTrashWithHeldText(t)
 	original := r.firstHeld().Key
 	r.createWithSize("/d/new", 1)
@@ -163,7 +163,7 @@ func TestALongFragmentEndsNoHoldByARename(t *testing.T) {
 	}
 }
 
-func TestAnInheritedHoldFollowsItsTextToTheFullTime(t *testing.T) {
+func TestInheritedHoldSurvivesProlongedRetention(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.create(0, 0o755, "/d/")
 	r.createWithSize("/d/doc", 8)
@@ -179,7 +179,7 @@ func TestAnInheritedHoldFollowsItsTextToTheFullTime(t *testing.T) {
 	}
 }
 
-func TestTheOwnerOfAnHeirGetsNoRightsToTheText(t *testing.T) {
+func TestOwnerOfReplacementGetsNoRightsToHeldText(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.create(0, 0o777, "/d/")
 	r.createWithSize("/d/doc", 8)

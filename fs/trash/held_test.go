@@ -31,7 +31,7 @@ func newTrashWithHeldText(t *testing.T) *purgerFixture {
 	return r
 }
 
-func TestAHeldTextGivesWayToNoWrite(t *testing.T) {
+func TestHeldTextIsNotEvictedForWrites(t *testing.T) {
 	r := newTrashWithHeldText(t)
 	r.createAndRemove(8, "/film")
 	r.causeShortage(4)
@@ -46,7 +46,7 @@ func TestAHeldTextGivesWayToNoWrite(t *testing.T) {
 	r.checkPurgeLeaves("/d/doc")
 }
 
-func TestAHeldTextCountsAsUsed(t *testing.T) {
+func TestHeldTextCountsAsUsed(t *testing.T) {
 	r := newTrashWithHeldText(t)
 	r.createAndRemove(4, "/film")
 	r.leaveRoom(0, 0, 0)
@@ -65,7 +65,7 @@ func TestAHeldTextCountsAsUsed(t *testing.T) {
 	}
 }
 
-func TestTheEndsOfAHold(t *testing.T) {
+func TestHoldEndsOnRemovalFullSaveEmptyingOrExpiry(t *testing.T) {
 	save := func(size int64) func(*purgerFixture) {
 		return func(r *purgerFixture) { r.saveOfSize("/d/doc", size) }
 	}
@@ -128,7 +128,7 @@ func TestShorterSavesKeepAHold(t *testing.T) {
 	}
 }
 
-func TestAShorterSaveEndsAHoldBelowTrueResults(t *testing.T) {
+func TestShorterSaveEndsHoldAtOlderFormatLevel(t *testing.T) {
 	r := newDriveFixtureAtLevel(t, level.WayBack)
 	r.createWithSize("/doc", 8)
 	r.failSave("/doc", 0)
@@ -140,7 +140,7 @@ func TestAShorterSaveEndsAHoldBelowTrueResults(t *testing.T) {
 	}
 }
 
-func TestTheLongestTextStaysHeldAndDecidesTheEnd(t *testing.T) {
+func TestHoldEndsOnlyWithSaveAsLongAsLongestText(t *testing.T) {
 	r := newTrashWithHeldText(t)
 	for _, fragment := range []int64{100, 200, 9 * mib, 300, 400, 0} {
 		r.failSave("/d/doc", fragment)
@@ -155,7 +155,7 @@ func TestTheLongestTextStaysHeldAndDecidesTheEnd(t *testing.T) {
 	}
 }
 
-func TestTheFreeSpaceDoesNotReadManyHolds(t *testing.T) {
+func TestFreeSpaceEstimateDoesNotReadEveryHold(t *testing.T) {
 	const holds = 100
 	r := newPurgerFixture(t)
 	for i := range holds {
@@ -229,7 +229,7 @@ func TestEmptyingAFolderKeepsAHeldText(t *testing.T) {
 }
 
 // The trash is on the first two peers. The third is drained, so the first must take a copy of a present file.
-func TestAHeldTextGivesWayLastToMissingCopies(t *testing.T) {
+func TestHeldTextIsEvictedLastForMissingCopies(t *testing.T) {
 	fromOlderPeer := func(t *testing.T) *purgerFixture { // it reports only the end of the save
 		r := newPurgerFixture(t)
 		r.create(0, 0o755, "/d/")
@@ -261,7 +261,7 @@ func TestAHeldTextGivesWayLastToMissingCopies(t *testing.T) {
 	}
 }
 
-func TestTheWholeTextComesBeforeTheFragmentOfAKilledSave(t *testing.T) {
+func TestWholeTextIsHeldBeforeFragmentOfKilledSave(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.create(0, 0o755, "/d/")
 	r.createWithSize("/d/doc", 8)
@@ -276,7 +276,7 @@ func TestTheWholeTextComesBeforeTheFragmentOfAKilledSave(t *testing.T) {
 	}
 }
 
-func TestTheFirstTextStaysHeldWhenALaterOneLeaves(t *testing.T) {
+func TestFirstTextStaysHeldWhenLaterOneIsDropped(t *testing.T) {
 	r := newTrashWithHeldText(t)
 	first := r.entriesAt("/d/doc")[0].Key
 	r.write("/d/doc", 1)
@@ -292,7 +292,7 @@ func TestTheFirstTextStaysHeldWhenALaterOneLeaves(t *testing.T) {
 	}
 }
 
-func TestAQuotaLimitsItsHeldTexts(t *testing.T) {
+func TestQuotaLimitsItsHeldTexts(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.create(0, 0o755, "/d/")
 	r.mustApply(meta.SetQuota{Dir: r.stat("/d").Ino, MaxBytes: 10 * mib, MaxFiles: meta.NoLimit})
@@ -307,7 +307,7 @@ func TestAQuotaLimitsItsHeldTexts(t *testing.T) {
 	r.checkPurgeLeaves("/d/a /d/b")
 }
 
-func TestAHeldTextDoesNotGoForItsOwnMissingCopy(t *testing.T) {
+func TestHeldTextIsNotEvictedForItsOwnMissingCopy(t *testing.T) {
 	r := newTrashWithHeldText(t)
 	r.createAndRemove(4, "/film")
 	r.createWithSize("/present", 16)
@@ -317,7 +317,7 @@ func TestAHeldTextDoesNotGoForItsOwnMissingCopy(t *testing.T) {
 	r.checkPurgeLeaves("/d/doc /film")
 }
 
-func TestTheAlarmCountsFailedSavesWithoutPaths(t *testing.T) {
+func TestAlarmCountsFailedSavesWithoutPaths(t *testing.T) {
 	r := newTrashWithHeldText(t)
 	var events []string
 	a := SpaceAlarm{Event: func(kind, text string, _ ...any) { events = append(events, kind+": "+text) }}

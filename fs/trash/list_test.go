@@ -29,7 +29,7 @@ func (r *driveFixture) listAllPages(who acl.Subject, q ListQuery) string {
 	}
 }
 
-func TestBriefLists(t *testing.T) {
+func TestBriefListHidesTemporaryFilesAndOlderVersions(t *testing.T) {
 	r := newDriveFixture(t)
 	r.create(0, 0o700, "/d/")
 	dir := r.stat("/d").Ino
@@ -76,7 +76,7 @@ func TestBriefLists(t *testing.T) {
 	}
 }
 
-func TestBriefListsShowAnOldFileThatWentLikeAJournal(t *testing.T) {
+func TestBriefListShowsOldFileRemovedAsSideFile(t *testing.T) {
 	r := newDriveFixture(t)
 	r.createWithSize("/doc", 1)
 	r.now = r.now.Add(time.Hour)

@@ -78,7 +78,7 @@ func (r *driveFixture) emptyAs(uid uint32, p string) {
 	r.must(ProposeFunc(r.Apply).Drop(r.t.Context(), plan.Drop, meta.Emptied, r.metaTime()))
 }
 
-func TestOnlyBusyContentsGoAfterTenMinutes(t *testing.T) {
+func TestOnlyShortLivedVersionsGetBriefRetention(t *testing.T) {
 	forEachSaveStyle(t, func(r *driveFixture, save func(string)) {
 		r.saveInPlace("/doc")
 		r.now = r.now.Add(time.Hour)
@@ -122,7 +122,7 @@ func TestEmptyingAFileFollowsItsRenames(t *testing.T) {
 	})
 }
 
-func TestARestoredVersionIsAnotherDocument(t *testing.T) {
+func TestRestoredVersionHasItsOwnHistory(t *testing.T) {
 	forEachSaveStyle(t, func(r *driveFixture, save func(string)) {
 		r.saveInPlace("/doc")
 		save("/doc")
@@ -173,7 +173,7 @@ func TestReadingAVersionNeedsThreeRights(t *testing.T) {
 	}
 }
 
-func TestClosingAFileClosesItsVersions(t *testing.T) {
+func TestMovingFileToPrivateDirProtectsItsVersions(t *testing.T) {
 	forEachSaveStyle(t, func(r *driveFixture, save func(string)) {
 		r.create(1, 0o777, "/d/")
 		r.create(1, 0o700, "/private/")
@@ -200,7 +200,7 @@ func TestOwnersGetTheirReplacedFilesBack(t *testing.T) {
 	r.must(err)
 }
 
-func TestARestoredVersionHasNoNewReaders(t *testing.T) {
+func TestRestoredVersionHasNoNewReaders(t *testing.T) {
 	for _, mode := range []uint32{0o644, 0o600} {
 		r := newDriveFixture(t)
 		r.saveInPlace("/f")
@@ -214,7 +214,7 @@ func TestARestoredVersionHasNoNewReaders(t *testing.T) {
 	}
 }
 
-func TestATreeComesBackWithItsCopiesButWithoutVersions(t *testing.T) {
+func TestTreeRestoreIncludesBackupFilesButNoVersions(t *testing.T) {
 	r := newDriveFixture(t)
 	r.create(1, 0o755, "/d/")
 	r.saveInPlace("/d/f")
@@ -232,7 +232,7 @@ func TestATreeComesBackWithItsCopiesButWithoutVersions(t *testing.T) {
 	}
 }
 
-func TestVersionsGoFirstAtTheLimitOfEntries(t *testing.T) {
+func TestVersionsAreDroppedFirstAtEntryLimit(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.saveInPlace("/doc")
 	r.now = r.now.Add(time.Hour)

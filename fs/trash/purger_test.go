@@ -102,7 +102,7 @@ func (r *purgerFixture) reapOrphans() {
 	}
 }
 
-func TestExpiry(t *testing.T) {
+func TestEntriesExpireByRetentionOfTheirDirectory(t *testing.T) {
 	const day = 24 * time.Hour
 	r := newPurgerFixture(t)
 	r.create(0, 0o755, "/old", "/ahead", "/a/", "/a/long/", "/a/long/f", "/off/", "/off/f")
@@ -180,7 +180,7 @@ func TestFullTrashIsNotReadAgain(t *testing.T) {
 }
 
 // After random changes of files and names, a Purger knows the same priority entries as a new one.
-func TestSearchesFindAllIntruders(t *testing.T) {
+func TestIncrementalSearchFindsAllPriorityEntries(t *testing.T) {
 	r := newPurgerFixture(t)
 	rng := testenv.Rand(t)
 	r.create(0, 0o755, "/short/")

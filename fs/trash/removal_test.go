@@ -34,7 +34,7 @@ func (r *driveFixture) checkRestore(p string, steps, earlier, missing int) {
 	}
 }
 
-func TestOverlappingRemovalsAreOne(t *testing.T) {
+func TestOverlappingRemovalsAreRestoredTogether(t *testing.T) {
 	r := newDriveFixture(t)
 	r.create(0, 0o755, "/d/", "/d/a", "/d/b", "/d/c", "/d/x", "/d/y")
 	r.remove("/d/x", "/d/y") // without an origin
@@ -46,7 +46,7 @@ func TestOverlappingRemovalsAreOne(t *testing.T) {
 	r.checkRestore("/d", 2, 0, 0)
 }
 
-func TestLossesAreCountedForTheirTree(t *testing.T) {
+func TestPurgedEntriesCountAsMissingInTheirTree(t *testing.T) {
 	r := newDriveFixture(t)
 	r.create(0, 0o755, "/d/", "/d/a", "/e/", "/e/b", "/f/", "/f/c")
 	r.removeAs(1, "/d/a", "/e/b", "/f/c")
@@ -66,7 +66,7 @@ func TestLossesAreCountedForTheirTree(t *testing.T) {
 	}))
 }
 
-func TestAnOlderRemovalDoesNotHideADroppedOne(t *testing.T) {
+func TestOlderRemovalDoesNotHideDroppedOne(t *testing.T) {
 	r := newDriveFixture(t)
 	r.create(0, 0o755, "/d/", "/d/old", "/d/new")
 	r.removeAs(1, "/d/old")

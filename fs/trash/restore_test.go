@@ -33,7 +33,7 @@ func TestRestoreAvoidsAMoreOpenDirectory(t *testing.T) {
 	r.must(err)
 }
 
-func TestAnotherPathAddsNoReaders(t *testing.T) {
+func TestRestoreToAnotherPathAddsNoReaders(t *testing.T) {
 	r := newDriveFixture(t)
 	r.create(1, 0o700, "/home/", "/private/")
 	r.create(1, 0o750, "/team/")
@@ -78,7 +78,7 @@ func TestRestoreOfARecreatedDirectoryIsRefused(t *testing.T) {
 	r.checkTrashPaths(root, "/", "/p /p/work")
 }
 
-func TestPresentModeOfAnAncestorCounts(t *testing.T) {
+func TestVisibilityFollowsPresentModeOfAncestor(t *testing.T) {
 	r := newDriveFixture(t)
 	r.create(1, 0o700, "/home/")
 	r.create(1, 0o777, "/home/sub/")
@@ -89,7 +89,7 @@ func TestPresentModeOfAnAncestorCounts(t *testing.T) {
 	r.checkTrashPaths(user(2), "/", "/home/sub/secret")
 }
 
-func TestPathsInTheTrashHaveALimit(t *testing.T) {
+func TestOverlongPathIsListedUnderLostDirectory(t *testing.T) {
 	r := newDriveFixture(t)
 	at := ""
 	for len(at) < pathMax {
@@ -103,7 +103,7 @@ func TestPathsInTheTrashHaveALimit(t *testing.T) {
 	r.checkTrashPaths(user(1), "/", "")
 }
 
-func TestATreeComesBackWithoutStagedNames(t *testing.T) {
+func TestTreeRestoreSkipsStagedNames(t *testing.T) {
 	r := newDriveFixture(t)
 	r.create(0, 0o755, "/p/", "/p/work", "/p/.dfs-restore-X/", "/p/.dfs-restore-X/half")
 	r.remove("/p")

@@ -2,7 +2,7 @@ package trash
 
 import "testing"
 
-func TestHistoryIsForWriters(t *testing.T) {
+func TestOnlyWritersAndOwnersMayReadEntries(t *testing.T) {
 	const other, me = 1, 2
 	for name, c := range map[string]struct {
 		dirOwner, fileOwner uint32

@@ -7,7 +7,7 @@ import (
 )
 
 // Ann keeps three films of 10 MiB in her snapshots. Bob's thesis is the oldest entry of the trash.
-func TestSnapshotsBeyondAQuotaGoBeforeTheTrashOfOthers(t *testing.T) {
+func TestSnapshotsOverQuotaAreEvictedBeforeOthersTrash(t *testing.T) {
 	for name, c := range map[string]struct {
 		keep             string // Ann's trash
 		quota, lack      int64

@@ -108,7 +108,7 @@ func TestFileThatWasDeletedByAnotherNameIsNotRescued(t *testing.T) {
 	}
 }
 
-func TestWriteJustBeforeTheRemovalOfADisplacedFile(t *testing.T) {
+func TestDisplacedFileWrittenBeforeRemovalIsRescued(t *testing.T) {
 	prefix := ".dfs-sync-" + strings.Repeat("1", 40) + "."
 	r := newPurgerFixture(t)
 	r.create(7, 0o700, "/late", "/quiet")
@@ -127,7 +127,7 @@ func TestWriteJustBeforeTheRemovalOfADisplacedFile(t *testing.T) {
 	}
 }
 
-func TestWriteWhileADisplacedFileExpires(t *testing.T) {
+func TestDisplacedFileWrittenDuringExpiryIsRescued(t *testing.T) {
 	staged := "/.dfs-sync-" + strings.Repeat("1", 40) + ".late"
 	r := newPurgerFixture(t)
 	r.create(7, 0o700, staged)

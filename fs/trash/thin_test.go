@@ -94,7 +94,7 @@ func TestEmptyingFindsAVersionThatWasProlongedMeanwhile(t *testing.T) {
 }
 
 // A twentieth of the drive is 30 MiB.
-func TestVersionsWithinTheirShareGoByAge(t *testing.T) {
+func TestVersionsWithinTheirShareAreEvictedByAge(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.createAndRemove(8, "/a")
 	r.overwrite("/letter", 8, 1)
@@ -106,7 +106,7 @@ func TestVersionsWithinTheirShareGoByAge(t *testing.T) {
 	}
 }
 
-func TestVersionsBeyondTheirShareGoFromTheLargestFile(t *testing.T) {
+func TestVersionsBeyondShareAreEvictedFromLargestFile(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.createAndRemove(100, "/a")
 	r.overwrite("/letter", 1, 2)
@@ -126,7 +126,7 @@ func TestVersionsBeyondTheirShareGoFromTheLargestFile(t *testing.T) {
 	}
 }
 
-func TestAFileThatARestoreHasReplacedCountsAsRemoved(t *testing.T) {
+func TestFileReplacedByRestoreCountsAsRemoved(t *testing.T) {
 	for draft, left := range map[string]string{"/new": "/a", "/" + cluster.RestorePrefix + "x": "/film"} {
 		r := newPurgerFixture(t)
 		r.createAndRemove(8, "/a")
@@ -155,7 +155,7 @@ func TestVersionsTakeAtMostHalfOfTheRoom(t *testing.T) {
 	checkBusyVersions(7) // the room is not reported yet
 }
 
-func TestTheCeilingSparesTheNewestVersionsAndATwentieth(t *testing.T) {
+func TestVersionCapSparesNewestVersionsAndTheirShare(t *testing.T) {
 	r := newPurgerFixture(t)
 	r.overwrite("/letter", 1, 2)
 	r.overwrite("/film", 70, 2)
@@ -208,7 +208,7 @@ func TestVersionsCountInFullOnceNothingElseKeepsThem(t *testing.T) {
 }
 
 // The versions take 120 of 250 MiB. But the last count of the trash still says that snapshots keep their room.
-func TestTheCeilingTakesNothingBecauseSnapshotsWereDeleted(t *testing.T) {
+func TestVersionCapDropsNothingAfterSnapshotDeletion(t *testing.T) {
 	for _, c := range []struct{ renames, counted, pruned bool }{
 		{}, {counted: true}, {counted: true, pruned: true}, {renames: true},
 	} {
@@ -291,7 +291,7 @@ func (r *purgerFixture) checkPurgeKeeps(entries int, keys []meta.TrashKey) {
 	}
 }
 
-func TestTheCeilingSparesTheContentsThatLastedLongest(t *testing.T) {
+func TestVersionCapSparesLongestLivedContents(t *testing.T) {
 	for _, rename := range []bool{false, true} {
 		r := newPurgerFixture(t)
 		originals := r.overwriteTwice(10, rename)
@@ -301,7 +301,7 @@ func TestTheCeilingSparesTheContentsThatLastedLongest(t *testing.T) {
 }
 
 // The versions of two files are within their share, and those of ten are beyond it.
-func TestAWaitingWriteTakesTheLongestContentsOfAFileLast(t *testing.T) {
+func TestLongestLivedVersionIsEvictedLast(t *testing.T) {
 	for _, files := range []int{2, 10} {
 		r := newPurgerFixture(t)
 		originals := r.overwriteTwice(files, false)

@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestTreeComesBack(t *testing.T) {
+func TestTreeRestoreKeepsLinksOwnersAndModes(t *testing.T) {
 	r := newDriveFixture(t)
 	r.create(7, 0o750, "/a/", "/a/b/", "/a/b/f", "/a/g", "/ab")
 	r.remove("/a/g")
@@ -76,7 +76,7 @@ func TestRestoringNeverOverwrites(t *testing.T) {
 	}
 }
 
-func TestUsersGetOnlyWhatTheyHadTheRightTo(t *testing.T) {
+func TestListRestoreAndEmptyRespectPermissions(t *testing.T) {
 	r := newDriveFixture(t)
 	r.create(0, 0o1777, "/tmp/")
 	r.create(0, 0o1733, "/box/")
@@ -138,7 +138,7 @@ func TestEntriesComeInTheOrderOfTheirRemoval(t *testing.T) {
 	}
 }
 
-func TestRulesInLayouts(t *testing.T) {
+func TestCutRule(t *testing.T) {
 	for text, want := range map[string]string{
 		"trash=30d": "30d ", "trash = 1 Week": "7d ", "trash=OFF": "off ", "trash=0": "off ", "trash=90s": "90s ",
 		"copies=3, trash=36h,unit=4K": "36h copies=3,unit=4K",

@@ -37,7 +37,7 @@ func TestYoungEntriesStayWithTheirOldDirectory(t *testing.T) {
 	}
 }
 
-func TestALargeTreeComesBackWithItsYoungFiles(t *testing.T) {
+func TestLargeTreeIsRestoredWithItsYoungFiles(t *testing.T) {
 	r := newProject(t)
 	for i := range meta.ProlongMax {
 		r.create(0, 0o755, fmt.Sprintf("/p/%d/", i), fmt.Sprintf("/p/%d/f", i))
@@ -50,7 +50,7 @@ func TestALargeTreeComesBackWithItsYoungFiles(t *testing.T) {
 	r.checkRestore("/p", 1+2*meta.ProlongMax, 0, 0)
 }
 
-func TestScratchFilesAndYoungTreesGoSoon(t *testing.T) {
+func TestScratchFilesAndYoungTreesExpireSoon(t *testing.T) {
 	r := newProject(t, "/p/earlier", "/p/f", "/beside", "/young/", "/young/f")
 	r.mustApply(meta.Create{
 		Dir:  r.stat("/young").Ino,
@@ -63,7 +63,7 @@ func TestScratchFilesAndYoungTreesGoSoon(t *testing.T) {
 	r.checkTrashAfter(11*time.Minute, "/p /p/f /young /young/old")
 }
 
-func TestYoungEntriesFollowTheirRuleButDoNotOutliveTheirDirectory(t *testing.T) {
+func TestYoungEntriesExpireByRuleOrWithTheirDirectory(t *testing.T) {
 	r := newProject(t, "/p/f", "/p/short/", "/p/short/f")
 	r.mustApply(meta.SetTrashRetention{Dir: r.stat("/p/short").Ino, Keep: 3600})
 	r.remove("/p")

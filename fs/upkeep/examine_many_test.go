@@ -14,7 +14,7 @@ import (
 	"dfs/net/wire"
 )
 
-func TestAnErrorSpoilsOnlyItsOwnAnswer(t *testing.T) {
+func TestExamineManyErrorAffectsOnlyItsOwnExtent(t *testing.T) {
 	rotten := &ExamineReply{Live: blockset.Of(0, 9), Bad: blockset.Of(2, 1)}
 	examine := func(_ context.Context, m ExtentHealthRequest) (*ExamineReply, error) {
 		if m.Extent[0] == 2 {
@@ -34,7 +34,7 @@ func TestAnErrorSpoilsOnlyItsOwnAnswer(t *testing.T) {
 	}
 }
 
-func TestManyAnswersComeInTimeAndFitAFrame(t *testing.T) {
+func TestExamineManyKeepsTimeAndFrameLimits(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var comb blockset.Set
 		for b := uint32(0); b < blockstore.MaxBlocks; b += 2 {
@@ -56,7 +56,7 @@ func TestManyAnswersComeInTimeAndFitAFrame(t *testing.T) {
 	})
 }
 
-func TestOnlyAQuickRequestForManyHasANewForm(t *testing.T) {
+func TestExamineManyKeepsOldEncodingUnlessQuick(t *testing.T) {
 	ids := []blockstore.ID{{1}, {2}}
 	if got := (&examineManyRequest{extents: ids}).Append(nil); !bytes.Equal(got, appendIDs(nil, ids)) {
 		t.Errorf("older peers cannot read %x", got)

@@ -7,7 +7,7 @@ import (
 	"dfs/blockstore"
 )
 
-func TestLocateSurvivesTheWire(t *testing.T) {
+func TestExtentDiskRequestSurvivesEncodingRoundTrip(t *testing.T) {
 	var got extentDiskRequest
 	sent := extentDiskRequest{[]blockstore.ID{{1}, {2, 3}}}
 	b := sent.Append(nil)

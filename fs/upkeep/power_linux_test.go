@@ -22,7 +22,7 @@ import (
 )
 
 // Once the holders report a commit as synced, the leader frees the bytes that the commit has replaced.
-func TestCommitReportedAsSyncedOutlastsAPowerCut(t *testing.T) {
+func TestCommitReportedAsSyncedSurvivesPowerCut(t *testing.T) {
 	ctx := t.Context()
 	m := disktest.Attach(t, t.TempDir())
 	opts := disks.Options{Data: m.Root(), First: segment.Options{Capacity: 256 << 20},

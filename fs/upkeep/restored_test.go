@@ -15,7 +15,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestSweepSparesOtherHistories(t *testing.T) {
+func TestSweepIsBlockedWhileStateMayBeRestored(t *testing.T) {
 	store, err := disks.Open(disks.Options{Data: t.TempDir(), First: segment.Options{Capacity: 256 << 20},
 		Free: func(string) (int64, error) { return 1 << 40, nil }})
 	if err != nil {

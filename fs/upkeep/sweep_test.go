@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSweepFollowsTheSessions(t *testing.T) {
+func TestSweepIsDueAfterSessionAndLogChanges(t *testing.T) {
 	var s sweepSchedule
 	var passes []int
 	for hour := range 100 {

@@ -14,7 +14,7 @@ import (
 
 // An extent is elsewhere only if a live peer confirms that it has the whole extent. A peer that does not answer is
 // asked only once.
-func TestElsewhere(t *testing.T) {
+func TestElsewhereNeedsLivePeerWithWholeExtent(t *testing.T) {
 	const self, off, silent, partly, whole = 1, 2, 3, 4, 5
 	id := func(b byte) cluster.PeerID { return cluster.PeerID{b} }
 	var peers []cluster.Peer

@@ -64,7 +64,7 @@ func (s *scenario) runScript(story string) (then meta.Time) {
 	return then
 }
 
-func TestASnapshotShowsWhichFileHadAName(t *testing.T) {
+func TestSnapshotIdentifiesDisplacedFile(t *testing.T) {
 	const (
 		dated     = "/d/f@1"
 		undated   = "/d/f@1 /d/f:other-time"
@@ -132,7 +132,7 @@ func TestASnapshotShowsWhichFileHadAName(t *testing.T) {
 	}
 }
 
-func TestCtimesOfTheFoldersAboveDateASwap(t *testing.T) {
+func TestAncestorCtimesDateFolderSwap(t *testing.T) {
 	for story, want := range map[string]string{
 		"new /d/sub.new/ /d/sub.new/f, snapshot, swap /d/sub, then, new /d/sub/x /d/sub.old/x": "",
 
@@ -147,7 +147,7 @@ func TestCtimesOfTheFoldersAboveDateASwap(t *testing.T) {
 	}
 }
 
-func TestASwappedFolderIsNamedAsMoved(t *testing.T) {
+func TestSwappedFolderIsReportedAsMoved(t *testing.T) {
 	s := newScenario(t)
 	s.createTree("/d/ /d/f /d/only-old /d.new/ /d.new/only-new")
 	then := s.runScript("save /d.new/f, snapshot, then, swap /d")
@@ -156,7 +156,7 @@ func TestASwappedFolderIsNamedAsMoved(t *testing.T) {
 	s.requirePlan(teacher, RestoreRequest{Path: "/d/only-old", At: then}, "/d:moved")
 }
 
-func TestAFolderInThePlaceOfAFileIsNamed(t *testing.T) {
+func TestFolderInPlaceOfFileIsReported(t *testing.T) {
 	const named = "/f:type"
 	for story, want := range map[string]string{
 		"snapshot, then, swap /f":                             named,
@@ -178,7 +178,7 @@ func TestAFolderInThePlaceOfAFileIsNamed(t *testing.T) {
 	}
 }
 
-func TestAnUnknownPathMayHaveBeenMoved(t *testing.T) {
+func TestUnknownPathErrorSuggestsMove(t *testing.T) {
 	for _, story := range []string{"then, mv /d /d.old, new /d/", "then, mv /d /d.old, new /d/ /d/f"} {
 		s := newScenario(t)
 		s.createTree("/d/ /d/f")
@@ -192,7 +192,7 @@ func TestAnUnknownPathMayHaveBeenMoved(t *testing.T) {
 	}
 }
 
-func TestContentsComeBackAfterAChangeOfAttributes(t *testing.T) {
+func TestContentsAreRestorableAfterAttributeChange(t *testing.T) {
 	const (
 		present   = "/out/f /out/f:other-time"
 		noVersion = "/f:no-version"
@@ -221,7 +221,7 @@ func TestContentsComeBackAfterAChangeOfAttributes(t *testing.T) {
 	}
 }
 
-func TestACopyOfATouchedOrDisplacedFileAddsNoReaders(t *testing.T) {
+func TestCopyOfTouchedOrDisplacedFileAddsNoReaders(t *testing.T) {
 	for _, story := range []string{
 		"then, chmod /d/f",
 		"then, touch /d/f, chmod /d",

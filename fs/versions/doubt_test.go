@@ -16,7 +16,7 @@ func (s *scenario) setMtime(at string, mtime meta.Time) {
 	s.mustApply(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetMtime, Mtime: mtime, Time: s.now})
 }
 
-func TestAStateFromAfterTheTimeIsNamed(t *testing.T) {
+func TestVersionNewerThanRequestedTimeIsFlagged(t *testing.T) {
 	for story, want := range map[string]string{
 		"then edit backdate save":                 otherTimePlan,
 		"then edit backdate rm":                   otherTimePlan,
@@ -43,7 +43,7 @@ func TestAStateFromAfterTheTimeIsNamed(t *testing.T) {
 	}
 }
 
-func TestTheTimeOfTheLastWriteDecides(t *testing.T) {
+func TestVersionIsDatedByLastWrite(t *testing.T) {
 	for story, want := range map[string]struct{ now, belowWayBack string }{
 		"then retag rm":                 {otherTimePlan, "/f"},
 		"then retag replace":            {otherTimePlan, "/f"},
@@ -62,7 +62,7 @@ func TestTheTimeOfTheLastWriteDecides(t *testing.T) {
 	}
 }
 
-func TestAFileThatTookTheNameLaterIsNoVersion(t *testing.T) {
+func TestFileThatTookNameLaterIsNoVersion(t *testing.T) {
 	for story, want := range map[string]string{
 		"then switch rm":          "/f:no-version",
 		"then switch save":        "/f:no-version",
@@ -139,7 +139,7 @@ func (s *scenario) requirePlanAfter(story, want string) {
 	s.requirePlan(teacher, ask, want)
 }
 
-func TestABackupThatWasWrittenIsNoVersionWhateverItsMtime(t *testing.T) {
+func TestModifiedBackupIsNoVersionDespiteOldMtime(t *testing.T) {
 	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x.bak")
 	mtime := s.stat("/p/x.bak").Mtime

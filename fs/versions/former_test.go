@@ -140,7 +140,7 @@ func TestBackupsAreVersionsUntilTheirSuccessorsArrive(t *testing.T) {
 	}
 }
 
-func TestABackupStaysARemovedFile(t *testing.T) {
+func TestRemovedBackupKeepsItsOwnTrashEntry(t *testing.T) {
 	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x.bak")
 	s.pause(time.Hour)
@@ -165,7 +165,7 @@ func TestABackupStaysARemovedFile(t *testing.T) {
 	}
 }
 
-func TestAQuickSaveIsListedAtItsOwnTime(t *testing.T) {
+func TestQuickSaveIsListedAtItsOwnTime(t *testing.T) {
 	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x1")
 	s.pause(30 * time.Second)
@@ -178,7 +178,7 @@ func TestAQuickSaveIsListedAtItsOwnTime(t *testing.T) {
 	}
 }
 
-func TestOnlyAnUnchangedBackupInTheSameFolderIsAVersion(t *testing.T) {
+func TestOnlyUnchangedBackupInSameFolderIsVersion(t *testing.T) {
 	for name, c := range map[string]struct {
 		backup    string
 		meanwhile func(*editorScenario)
@@ -208,7 +208,7 @@ func TestOnlyAnUnchangedBackupInTheSameFolderIsAVersion(t *testing.T) {
 	}
 }
 
-func TestABackupThatIsRemovedLateDoesNotHideALaterSave(t *testing.T) {
+func TestLateRemovedBackupDoesNotHideLaterSave(t *testing.T) {
 	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x.bak")
 	s.pause(time.Hour)
@@ -221,7 +221,7 @@ func TestABackupThatIsRemovedLateDoesNotHideALaterSave(t *testing.T) {
 	s.requirePlan(teacher, RestoreRequest{Path: "/p/x", At: then}, "/p/x:no-version")
 }
 
-func TestAFileWithALivingBackupIsNotTakenForANewerOne(t *testing.T) {
+func TestFileWithExistingBackupIsNotTreatedAsNew(t *testing.T) {
 	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x.bak")
 	s.save("/p/x", "third")
@@ -229,7 +229,7 @@ func TestAFileWithALivingBackupIsNotTakenForANewerOne(t *testing.T) {
 	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.moments[0]}, "/p/x:no-version /p/x.bak:no-version")
 }
 
-func TestABackupThatIsMovedBackIsDatedByItsLastSave(t *testing.T) {
+func TestBackupMovedBackIsDatedByLastSave(t *testing.T) {
 	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x1")
 	s.pause(time.Hour)
@@ -269,7 +269,7 @@ func TestQuickSavesThroughOneDraftNameKeepTheirTimes(t *testing.T) {
 	}
 }
 
-func TestASnapshotDoesNotStandForATimeAtWhichItsFileWasABackup(t *testing.T) {
+func TestSnapshotOfFileRenamedToBackupIsNotTrusted(t *testing.T) {
 	for name, c := range map[string]struct {
 		slow, chmod, replaces bool
 	}{

@@ -51,7 +51,7 @@ func (s *scenario) dropFromTrash(at string) {
 	s.mustApply(op)
 }
 
-func TestAUnitHasOneSourceAndOneMoment(t *testing.T) {
+func TestRepositoryOrDatabaseIsRestoredFromOneSource(t *testing.T) {
 	for _, unit := range []struct{ tree, top, part, cause string }{
 		{"/p/ /p/.git/ /p/.git/HEAD /p/.git/index", "/p/.git", "/p/.git/index", "git"},
 		{"/p/ /p/a.db /p/a.db-wal", "/p/a.db", "/p/a.db-wal", "database"},
@@ -120,7 +120,7 @@ func TestDroppedNamesAreCountedUnlessASnapshotHasThem(t *testing.T) {
 	s.requirePlan(teacher, ask, "/p /p/d@1 /p/d/old@1 /p:dropped /p/d/old:other-time")
 }
 
-func TestDroppedFilesOfALaterTimeAreNotMissed(t *testing.T) {
+func TestDroppedFilesCreatedLaterAreNotReported(t *testing.T) {
 	const project, scratch = "/p/ /p/.git/ /p/.git/HEAD /p/a.db /p/f", "/p/tmp /p/.git/tmp"
 	s := newScenario(t)
 	s.createTree(project)
@@ -136,7 +136,7 @@ func TestDroppedFilesOfALaterTimeAreNotMissed(t *testing.T) {
 	s.requirePlan(teacher, ask, "/p /p/a.db /p/f /p/.git:git")
 }
 
-func TestADroppedLaterSaveIsMissed(t *testing.T) {
+func TestDroppedLaterSaveIsReported(t *testing.T) {
 	s := newScenario(t)
 	s.createTree("/p/ /p/f")
 	ask := RestoreRequest{Path: "/p", At: s.tick()}
@@ -148,7 +148,7 @@ func TestADroppedLaterSaveIsMissed(t *testing.T) {
 	s.requirePlan(teacher, ask, "/p /p:dropped")
 }
 
-func TestANamedDatabaseGetsItsJournal(t *testing.T) {
+func TestDatabaseRestoreIncludesItsJournal(t *testing.T) {
 	const files = "/a.db /a.db-wal /travel /travel-journal"
 	s := newScenario(t)
 	s.createTree(files)
@@ -172,7 +172,7 @@ func TestANamedDatabaseGetsItsJournal(t *testing.T) {
 	}
 }
 
-func TestADatabaseThatWasWrittenAfterItsJournalWentComesBackAlone(t *testing.T) {
+func TestDatabaseNewerThanItsJournalIsRestoredAlone(t *testing.T) {
 	s := newScenario(t)
 	s.createTree("/a.db /a.db-wal")
 	s.removeTree("/a.db-wal")
@@ -183,7 +183,7 @@ func TestADatabaseThatWasWrittenAfterItsJournalWentComesBackAlone(t *testing.T) 
 	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: last}, "/a.db")
 }
 
-func TestABackupThatIsRemovedLastDoesNotHideItsFile(t *testing.T) {
+func TestBackupRemovedLastDoesNotHideItsFile(t *testing.T) {
 	s := newScenario(t)
 	s.createTree("/p/ /p/f")
 	s.move("/p/f", "/p/f~")
@@ -194,7 +194,7 @@ func TestABackupThatIsRemovedLastDoesNotHideItsFile(t *testing.T) {
 	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: then}, "/p /p/f")
 }
 
-func TestASnapshotGivesNoUnitInPartAndAddsNoReaders(t *testing.T) {
+func TestSnapshotRestoreAddsNoPartialRepoOrReaders(t *testing.T) {
 	const all = "/home/p/ /home/p/.git/ /home/p/.git/a /home/p/.git/b /home/p/f"
 	s := newScenario(t)
 	s.mustApply(meta.SetTrashRetention{Dir: meta.Root})
@@ -223,7 +223,7 @@ func TestASnapshotGivesNoUnitInPartAndAddsNoReaders(t *testing.T) {
 	}
 }
 
-func TestLossesOfAnOlderLevelHaveNoBirth(t *testing.T) {
+func TestDropsAtOlderFormatLevelAreAlwaysReported(t *testing.T) {
 	s := newScenarioAtLevel(t, level.Everyday-1)
 	s.createTree("/p/")
 	ask := RestoreRequest{Path: "/p", At: s.tick()}

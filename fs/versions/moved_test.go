@@ -74,7 +74,7 @@ func TestSnapshotsFollowAFolderWithTheRightsOfItsOldPath(t *testing.T) {
 	}
 }
 
-func TestMovedFoldersAreNamed(t *testing.T) {
+func TestMovedFoldersAreReported(t *testing.T) {
 	s := newScenario(t)
 	s.createTree("/a/ /a/sub/ /a/sub/f /a/g /home/")
 	s.chmod("/home", 0o711)
@@ -96,7 +96,7 @@ func TestMovedFoldersAreNamed(t *testing.T) {
 	s.requirePlan(teacher, RestoreRequest{Path: "/b", At: then}, "/b/sub:moved")
 }
 
-func TestAFolderTakesTheNameOfAnother(t *testing.T) {
+func TestRestoreHandlesFolderRenamedToUsedName(t *testing.T) {
 	for removed, want := range map[bool]string{
 		true:  "/a/f@1 /a/g@1 /a/f:other-time /a/g:other-time",
 		false: "/a/g@1 /a:moved /a/g:other-time",

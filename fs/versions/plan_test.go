@@ -16,7 +16,7 @@ func (s *scenario) edit(at, text string) {
 		Extents: []extent.Extent{extent.NewInline(1, text)}})
 }
 
-func TestOnlyMissingFilesComeBack(t *testing.T) {
+func TestOnlyMissingOptionSkipsExistingFiles(t *testing.T) {
 	const removed = "/p/d/ /p/d/f /p/gone /p/same /p/taken"
 	s := newScenario(t)
 	s.createTree("/p/ /p/letter /p/log /p/early " + removed)
@@ -38,7 +38,7 @@ func TestOnlyMissingFilesComeBack(t *testing.T) {
 		"/p/d/f /p/early /p/gone /p/letter /p/log@1 /p/taken /p/log:other-time")
 }
 
-func TestAStateFromBeforeTheTimeIsNamed(t *testing.T) {
+func TestVersionOlderThanRequestedTimeIsFlagged(t *testing.T) {
 	const named = "/f@1 /f:other-time"
 	for story, want := range map[string]string{
 		"snapshot edit then edit":                   named,

@@ -40,7 +40,7 @@ func (s *scenario) pupilCanRead(at string) bool {
 	return reads
 }
 
-func TestARestoreKeepsAMemberShutOut(t *testing.T) {
+func TestRestoreKeepsACLDenialOfGroupMember(t *testing.T) {
 	const hr = "/all/hr/ /all/hr/pay"
 	s := newSharedFolderScenario(t)
 	s.createTree(hr)
@@ -71,7 +71,7 @@ func TestARestoreKeepsAMemberShutOut(t *testing.T) {
 	s.requirePlan(teacher, RestoreRequest{Path: "/all/hr/pay", At: then}, "/all/hr/pay")
 }
 
-func TestARestoreMayLeaveAFolderThatTheWholeGroupEnters(t *testing.T) {
+func TestRestoreMayCopyOutOfGroupAccessibleFolder(t *testing.T) {
 	s := newSharedFolderScenario(t)
 	s.createTree("/all/team/ /all/team/plan")
 	s.chmod("/all/team", 0o770)
@@ -86,7 +86,7 @@ func TestARestoreMayLeaveAFolderThatTheWholeGroupEnters(t *testing.T) {
 	}
 }
 
-func TestOwnersOfNewNamesAreReadersToo(t *testing.T) {
+func TestRestoreCountsNewOwnersAsReaders(t *testing.T) {
 	s := newScenario(t)
 	s.create("/hr", meta.Dir, 0o700)
 	s.save("/hr/pay", "first")

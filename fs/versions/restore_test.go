@@ -8,7 +8,7 @@ import (
 	"dfs/fs/meta"
 )
 
-func TestAReplacementNeedsOnlyTheDifferenceInItsQuota(t *testing.T) {
+func TestReplacementNeedsOnlyQuotaDifference(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		format uint32
@@ -48,7 +48,7 @@ func TestAReplacementNeedsOnlyTheDifferenceInItsQuota(t *testing.T) {
 	}
 }
 
-func TestAReplacementThatDoesNotFitChangesNothing(t *testing.T) {
+func TestReplacementOverQuotaChangesNothing(t *testing.T) {
 	s := newScenario(t)
 	s.createTree("/q/")
 	s.mustApply(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512, MaxFiles: meta.NoLimit})
@@ -66,7 +66,7 @@ func TestAReplacementThatDoesNotFitChangesNothing(t *testing.T) {
 	}
 }
 
-func TestTheRetryOfAYoungFileDoesNotFindItChanged(t *testing.T) {
+func TestRetriedYoungFileIsNotReportedAsChanged(t *testing.T) {
 	const files = "/q/a /q/b"
 	s := newScenario(t)
 	s.createTree("/q/")

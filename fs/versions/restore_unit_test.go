@@ -60,7 +60,7 @@ func isRenameToDatabase(op meta.Op) bool {
 	return is && rename.NewName == "a.db"
 }
 
-func TestADatabaseAppearsAfterItsJournal(t *testing.T) {
+func TestDatabaseIsRestoredAfterItsJournal(t *testing.T) {
 	s := newScenario(t)
 	plan := s.planDatabase()
 	var journal meta.Inode
@@ -76,7 +76,7 @@ func TestADatabaseAppearsAfterItsJournal(t *testing.T) {
 	}
 }
 
-func TestAUnitNeverReplacesANewFile(t *testing.T) {
+func TestDatabaseRestoreNeverReplacesNewFile(t *testing.T) {
 	s := newScenario(t)
 	plan := s.planDatabase()
 	var created meta.Ino
@@ -96,7 +96,7 @@ func TestAUnitNeverReplacesANewFile(t *testing.T) {
 }
 
 // SQLite removes a log that lies beside an empty database, and makes its own.
-func TestAUnitLeavesNoCopyBesideAReplacedJournal(t *testing.T) {
+func TestDatabaseRestoreKeepsNewJournalAndNoDraft(t *testing.T) {
 	s := newScenario(t)
 	plan := s.planDatabase()
 	var own meta.Ino
@@ -127,7 +127,7 @@ func TestAUnitLeavesNoCopyBesideAReplacedJournal(t *testing.T) {
 	s.expectAllSkipped(plan, Changed)
 }
 
-func TestANewDatabaseGetsNoOldJournal(t *testing.T) {
+func TestNewDatabaseGetsNoOldJournal(t *testing.T) {
 	s := newScenario(t)
 	plan := s.planDatabase()
 	s.save("/a.db", "new")

@@ -154,7 +154,7 @@ func runWithSaveAndRemoval(t *testing.T, play func(s *scenario, discard func(str
 	})
 }
 
-func TestAPublishedFolderKeepsItsPastPrivate(t *testing.T) {
+func TestPublishedFolderKeepsOldVersionsPrivate(t *testing.T) {
 	runWithSaveAndRemoval(t, func(s *scenario, discard func(string)) {
 		s.create("/home", meta.Dir, 0o700)
 		s.create("/home/exam", meta.Dir, 0o755)
@@ -171,7 +171,7 @@ func TestAPublishedFolderKeepsItsPastPrivate(t *testing.T) {
 	})
 }
 
-func TestAFileInASnapshotNeedsTheRightToRead(t *testing.T) {
+func TestSnapshotVersionNeedsReadPermission(t *testing.T) {
 	for mode, want := range map[uint32]bool{0o644: true, 0o640: false} {
 		for _, keep := range []bool{true, false} {
 			runWithSaveAndRemoval(t, func(s *scenario, discard func(string)) {
@@ -190,7 +190,7 @@ func TestAFileInASnapshotNeedsTheRightToRead(t *testing.T) {
 	}
 }
 
-func TestAPlanTellsNothingAboutClosedContents(t *testing.T) {
+func TestPlanRevealsNothingAboutUnreadableContents(t *testing.T) {
 	s := newScenario(t)
 	s.save("/guessed", "42")
 	s.create("/pages", meta.File, 0o644)

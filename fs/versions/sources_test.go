@@ -9,7 +9,7 @@ import (
 	"dfs/fs/meta"
 )
 
-func TestTheListOffersTheBeginningOfASlowRun(t *testing.T) {
+func TestSourcesOfferStartOfSlowMassChange(t *testing.T) {
 	for _, files := range []int{11, 13, 30} {
 		for _, pause := range []time.Duration{0, time.Hour} {
 			s := newScenario(t)

@@ -13,7 +13,7 @@ import (
 
 // The first read after each change updates the atime and nothing else, here at once and on other mounts a moment later.
 // A program that sets the atime overrules that.
-func TestReadsMarkAccess(t *testing.T) {
+func TestFirstReadAfterAChangeUpdatesAtime(t *testing.T) {
 	bg := context.Background()
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Bare(vfs.Options{})
@@ -70,7 +70,7 @@ func TestReadsMarkAccess(t *testing.T) {
 }
 
 // An atime that was set before a read does not replace the read's, although it is committed later.
-func TestReadOutlastsAnUnflushedAtime(t *testing.T) {
+func TestUnflushedAtimeDoesNotReplaceALaterRead(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		ctx := t.Context()
 		d := fstest.NewDrive(t, vfs.Options{})

@@ -32,7 +32,7 @@ func (s *answerLosingStore) Apply(ctx context.Context, op meta.Op) (meta.Result,
 }
 
 // If a commit was applied but its answer lost, the flush does not replace bytes that another mount has written since.
-func TestUnheardCommitDoesNotReplaceNewerBytes(t *testing.T) {
+func TestCommitWithLostAnswerKeepsNewerBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &answerLosingStore{Local: d.Meta}
 	a := d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})

@@ -104,7 +104,7 @@ func (f *readAheadFixture) awaitSentBytes() int64 {
 
 // A file that is read from start to end is sent once, in whatever order the kernel's read-ahead arrives. Nothing of it
 // stays in the cache.
-func TestReadAheadTravelsOnce(t *testing.T) {
+func TestSequentialReadFetchesEachByteOnce(t *testing.T) {
 	for name, order := range map[string][]int{"in order": {0, 1, 2, 3}, "as a kernel sends it": {1, 0, 3, 2}} {
 		t.Run(name, func(t *testing.T) {
 			const unit = 128 << 10
@@ -248,7 +248,7 @@ func TestInterleavedTracksShareTheirSteps(t *testing.T) {
 }
 
 // The kernel's requests overtake each other. One that meets the end of an earlier part is no return to that part.
-func TestBackwardWalkContinuesNoEarlierPart(t *testing.T) {
+func TestReorderedBackwardReadsStartNoReadAhead(t *testing.T) {
 	const unit = 128 << 10
 	l := newReadAheadFixture(t, 8, 64<<20)
 	for at := range int64(16) {
@@ -267,7 +267,7 @@ func TestBackwardWalkContinuesNoEarlierPart(t *testing.T) {
 }
 
 // Players look for tags at the end of a file before they play it.
-func TestALookAtTheEndKeepsTheReadAhead(t *testing.T) {
+func TestReadAheadStartsAfterAReadAtTheEnd(t *testing.T) {
 	const unit, played = 128 << 10, 2 << 20
 	l := newReadAheadFixture(t, 2, 64<<20)
 	l.read(t, l.size()-4096, 4096)
@@ -302,7 +302,7 @@ func TestReadAheadIsBounded(t *testing.T) {
 
 // A program that reads a film's first MiB and its end causes little more than the kernel's requests. One that goes on
 // gets the whole read-ahead.
-func TestHeaderOfAFilmCostsLittle(t *testing.T) { clocktest.Run(t, testHeaderOfAFilm) }
+func TestHeaderReadCausesLittleReadAhead(t *testing.T) { clocktest.Run(t, testHeaderOfAFilm) }
 
 func testHeaderOfAFilm(t *testing.T) {
 	for name, requests := range map[string][]int{ // in KiB, as Linux sends them

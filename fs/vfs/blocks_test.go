@@ -36,7 +36,7 @@ func (b *blockModel) punch(off, n int64) {
 }
 
 // A file's number of blocks is exact, flushed or not.
-func TestBlocksAreCountedOnce(t *testing.T) {
+func TestBlockCountMatchesModel(t *testing.T) {
 	ops := []string{"truncate", "punch", "flush", "append", "fsync", "copy", "write", "write", "write",
 		"write", "write"}
 	for seed := range testenv.Seeds(t, testenv.ByTier(40, 200, 200)) {
@@ -118,7 +118,7 @@ func TestBlocksAreCountedOnce(t *testing.T) {
 }
 
 // The number of blocks is exact for any distance between the writes.
-func TestBlocksOfScatteredWrites(t *testing.T) {
+func TestBlockCountIsExactForScatteredWrites(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
 	const windows = 1500

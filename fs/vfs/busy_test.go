@@ -11,7 +11,7 @@ import (
 )
 
 // A log that gets a line every half second is committed every few seconds, not line by line.
-func TestAFileThatIsNeverLeftAloneIsFlushed(t *testing.T) {
+func TestBusyFileIsFlushedPeriodically(t *testing.T) {
 	for _, m := range []vfs.OpenMode{{Write: true}, {Write: true, Append: true}} {
 		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})

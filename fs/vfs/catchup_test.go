@@ -33,7 +33,7 @@ func (d *deadPeer) Read(ctx context.Context, s blockstore.Span, l placement.Exte
 }
 
 // A leader may commit a new replica, and die with the old one before a mount has learnt of it.
-func TestAReadFindsAReplicaThatWasJustAdded(t *testing.T) {
+func TestReadFindsNewlyAddedReplica(t *testing.T) {
 	for _, added := range []bool{false, true} {
 		m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
 		must(t, err)
@@ -82,7 +82,7 @@ func (h *healingBlocks) Read(ctx context.Context, s blockstore.Span, l placement
 }
 
 // While rotten bytes cross a slow link, their replica may be healed and the other holder may leave.
-func TestAReadFindsAReplicaThatWasJustHealed(t *testing.T) {
+func TestReadFindsNewlyHealedReplica(t *testing.T) {
 	for rotten, want := range map[int]error{1: nil, 2: fault.Unreachable} {
 		m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
 		must(t, err)

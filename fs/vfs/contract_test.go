@@ -14,8 +14,8 @@ func TestContract(t *testing.T) {
 	})
 }
 
-// TestContractRunning runs the contract with background work, and tiny files in their inodes.
-func TestContractRunning(t *testing.T) {
+// TestContractWithBackgroundWork runs the contract with background work, and tiny files in their inodes.
+func TestContractWithBackgroundWork(t *testing.T) {
 	fstest.Run(t, func(t *testing.T) fstest.Tree {
 		d := fstest.NewDrive(t, vfs.Options{Inline: func() bool { return true }})
 		runInBackground(t, d.FS)
@@ -23,16 +23,16 @@ func TestContractRunning(t *testing.T) {
 	})
 }
 
-// TestContractSmallBuffers runs the contract with buffers so small that writes flush all the time.
-func TestContractSmallBuffers(t *testing.T) {
+// TestContractWithSmallBuffers runs the contract with buffers so small that writes flush all the time.
+func TestContractWithSmallBuffers(t *testing.T) {
 	fstest.Run(t, func(t *testing.T) fstest.Tree {
 		d := fstest.NewDrive(t, vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10})
 		return fstest.Paths(d.FS)
 	})
 }
 
-// TestContractUnreleased runs the contract on a store that can answer before a release.
-func TestContractUnreleased(t *testing.T) {
+// TestContractWithAnswersBeforeRelease runs the contract on a store that can answer before a release.
+func TestContractWithAnswersBeforeRelease(t *testing.T) {
 	fstest.Run(t, func(t *testing.T) fstest.Tree {
 		fs, _, _, _ := newGatedMounts(t, vfs.Options{DirtyBytes: 64 << 10, FileBytes: 32 << 10})
 		runInBackground(t, fs)

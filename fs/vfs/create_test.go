@@ -12,7 +12,7 @@ import (
 )
 
 // If another mount creates the file first, Create opens that file only for a caller who needs no permission check.
-func TestCreateWhereAnotherWasQuicker(t *testing.T) {
+func TestCreateOpensExistingFileOnlyForItsOwner(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	alice, bob := vfs.Caller{UID: 1001, GID: 100}, vfs.Caller{UID: 1002, GID: 100}
 	refs := refCounts{}
@@ -56,7 +56,7 @@ func TestCreateWhereAnotherWasQuicker(t *testing.T) {
 }
 
 // Create succeeds if the name existed for a moment and is gone.
-func TestCreateOfANameThatComesAndGoes(t *testing.T) {
+func TestCreateSucceedsIfExistingNameVanishes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := createFile(t, d.FS, "lock")
 	c := &leaseCoherence{}

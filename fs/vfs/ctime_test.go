@@ -10,7 +10,7 @@ import (
 )
 
 // ETags and backup programs rely on this. The first rounds change a delegated file, and the others a closed one.
-func TestCtimeRevealsAWriteByAClockThatIsBehind(t *testing.T) {
+func TestWriteAdvancesCtimeDespiteASlowClock(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	now := time.Now()
 	fs := d.Bare(vfs.Options{Now: func() time.Time { return now }})

@@ -34,7 +34,7 @@ func (s *noReleaseStore) Released(context.Context, uint64) error {
 
 // An applied truncation drops the uncommitted bytes beyond the new size, even if its caller gets an error because the
 // release is unknown.
-func TestATruncationThatIsNotReleased(t *testing.T) {
+func TestUnreleasedTruncationDropsDirtyBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &noReleaseStore{Store: d.Meta}
 	fs := d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
@@ -57,7 +57,7 @@ func TestATruncationThatIsNotReleased(t *testing.T) {
 
 // On a full drive a log that other mounts can write to can be truncated to nothing. That also drops earlier appends for
 // which there was no room, but not later ones.
-func TestAFullDrivesLogCanBeEmptied(t *testing.T) {
+func TestAppendedFileCanBeEmptiedOnAFullDrive(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "log")
 	writeString(t, d.FS, h, 0, "old ")

@@ -17,7 +17,7 @@ import (
 
 // A mount that is cut off refuses every change at once, answers reads, and keeps earlier writes until it can flush
 // them.
-func TestCutOffRefusesChanges(t *testing.T) {
+func TestCutOffMountRefusesChanges(t *testing.T) {
 	var cut error
 	d := fstest.NewDrive(t, vfs.Options{CutOff: func() error { return cut }})
 	ino, h := createFile(t, d.FS, "f")
@@ -53,7 +53,7 @@ func TestCutOffRefusesChanges(t *testing.T) {
 }
 
 // A mount whose peer is leaving refuses changes, but it flushes earlier writes and answers all reads.
-func TestAMountThatLeavesFlushes(t *testing.T) {
+func TestLeavingMountRefusesChangesButFlushes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var leaves atomic.Pointer[fault.Error]
 		d := fstest.NewDrive(t, vfs.Options{Leaving: func() error {
@@ -96,7 +96,7 @@ func TestAMountThatLeavesFlushes(t *testing.T) {
 }
 
 // A mount that is cut off shows the committed state of files that are delegated to other mounts.
-func TestCutOffShowsFilesOfOthers(t *testing.T) {
+func TestCutOffMountShowsCommittedStateOfDelegatedFile(t *testing.T) {
 	var cut error
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
@@ -118,7 +118,7 @@ func TestCutOffShowsFilesOfOthers(t *testing.T) {
 }
 
 // If the caller of a flush gives up, the flush continues.
-func TestAFlushGoesOnWithoutItsCaller(t *testing.T) {
+func TestFlushContinuesAfterItsCallerCancels(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		ctx, stop := context.WithCancel(bg)

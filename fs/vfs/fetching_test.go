@@ -38,7 +38,7 @@ func newFetchingFS(t *testing.T, opts vfs.Options) (*vfs.FS, *fetchingStore) {
 }
 
 // While the state is being fetched, close, fsync and append wait for it, and no file counts as missing.
-func TestNothingIsLostWhileTheStateIsFetched(t *testing.T) {
+func TestFlushesWaitWhileTheStateIsFetched(t *testing.T) {
 	for what, do := range map[string]func(*vfs.FS, vfs.Handle) error{
 		"close": func(fs *vfs.FS, h vfs.Handle) error { return fs.Flush(bg, h) },
 		"fsync": func(fs *vfs.FS, h vfs.Handle) error { return fs.Fsync(bg, h) },
@@ -72,7 +72,7 @@ func TestNothingIsLostWhileTheStateIsFetched(t *testing.T) {
 }
 
 // If the peer is cut off, calls that wait for the state return, and the written bytes stay in the buffer.
-func TestCutOffWhileTheStateIsFetched(t *testing.T) {
+func TestCutOffDuringStateFetchKeepsDirtyBytes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var cut atomic.Bool
 		fs, s := newFetchingFS(t, vfs.Options{CutOff: func() error {
@@ -103,7 +103,7 @@ func TestCutOffWhileTheStateIsFetched(t *testing.T) {
 }
 
 // While the state is being fetched, every open file counts as held, because it may have no name.
-func TestHeldWhileTheStateIsFetched(t *testing.T) {
+func TestOpenOrphanIsListedDuringStateFetch(t *testing.T) {
 	fs, s := newFetchingFS(t, vfs.Options{})
 	ino, _ := createFile(t, fs, "f")
 	must(t, fs.Unlink(bg, meta.Root, "f"))

@@ -21,7 +21,7 @@ import (
 )
 
 // A failed flush is reported once for each open, and the bytes stay in the buffer until a later flush succeeds.
-func TestErrorsStick(t *testing.T) {
+func TestFlushErrorIsReportedOncePerHandle(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
 	o, err := d.FS.Open(bg, ino, readWrite)
@@ -52,7 +52,7 @@ func TestErrorsStick(t *testing.T) {
 
 // If the base of a commit has changed, the flush starts again from the new base. So two writers of one block lose
 // nothing.
-func TestConflict(t *testing.T) {
+func TestConflictingFlushKeepsBothWritersBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Bare(vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
@@ -80,7 +80,7 @@ func TestConflict(t *testing.T) {
 }
 
 // The appends of two mounts follow each other, each whole, even if they consist of whole blocks.
-func TestAppendsOfTwoMounts(t *testing.T) {
+func TestAppendsOfTwoMountsStayWhole(t *testing.T) {
 	for _, n := range []int{1, 128} {
 		one, two := strings.Repeat("one ", n), strings.Repeat("two ", n)
 		d := fstest.NewDrive(t, vfs.Options{})
@@ -114,7 +114,7 @@ func TestAppendsOfTwoMounts(t *testing.T) {
 }
 
 // A new file is delegated to its creator until the close. If another mount looks at it, the creator flushes first.
-func TestDelegationRecalled(t *testing.T) {
+func TestRecallFlushesANewFile(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	recalls := 0
 	other := d.Bare(vfs.Options{
@@ -145,7 +145,7 @@ func TestDelegationRecalled(t *testing.T) {
 
 // On a full drive other mounts can look at and remove a new file whose bytes found no room, while its creator has it
 // open. They see what was committed, with the mode that was set.
-func TestAFileWithoutRoomIsRecalled(t *testing.T) {
+func TestRecallSucceedsOnAFullDrive(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, h := createFile(t, m.A, "f")
 	writeString(t, m.A, h, 0, "too much")
@@ -166,7 +166,7 @@ func TestAFileWithoutRoomIsRecalled(t *testing.T) {
 }
 
 // The delegations of files that were closed empty are given up in a batch.
-func TestDelegationsGivenUp(t *testing.T) {
+func TestDelegationsOfEmptyFilesEndInOneOp(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	var inos []meta.Ino
 	for _, name := range []string{"a", "b", "c"} {
@@ -193,7 +193,7 @@ func TestDelegationsGivenUp(t *testing.T) {
 }
 
 // If extents are gone, others have replaced them, and the reader reads the map again.
-func TestReadLooksAgain(t *testing.T) {
+func TestReadRetriesAfterExtentsAreReplaced(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
 	writeString(t, d.FS, h, 0, "first")
@@ -224,7 +224,7 @@ func TestReadLooksAgain(t *testing.T) {
 }
 
 // Idle files are flushed in the background, and full windows at once.
-func TestBackground(t *testing.T) {
+func TestIdleFilesAndFullWindowsFlushInBackground(t *testing.T) {
 	var writes atomic.Int64
 	wrote := make(chan struct{}, 100)
 	d := fstest.NewDrive(t, vfs.Options{Idle: 20 * time.Millisecond})
@@ -247,7 +247,7 @@ func TestBackground(t *testing.T) {
 }
 
 // Open files without a name are held.
-func TestHeld(t *testing.T) {
+func TestOpenOrphansListsUnlinkedFileUntilRelease(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
 	must(t, d.FS.Unlink(bg, meta.Root, "f"))
@@ -263,7 +263,7 @@ func TestHeld(t *testing.T) {
 
 // A recall is repeated until the holder has given up the file; a commit of its is not enough. The inode is not counted
 // meanwhile, because the holder waits until this mount has acknowledged its commit.
-func TestAHolderThatDoesNotAnswer(t *testing.T) {
+func TestRecallIsRetriedUntilAnswerOrTimeout(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	refs := refCounts{}
 	tries := 0
@@ -304,7 +304,7 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 }
 
 // A reader that waits for the outcome of a flush's op is answered as soon as the op is refused.
-func TestARefusedOpLetsReadersGoOn(t *testing.T) {
+func TestRefusedCommitWakesWaitingReaders(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := vfstest.NewMountPair(t)
 		ino, h := createFile(t, m.B, "f")
@@ -352,7 +352,7 @@ func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 }
 
 // The commit of a full window with new bytes removes the setuid bit.
-func TestAWindowRemovesSetuid(t *testing.T) {
+func TestCommitOfAFullWindowClearsSetuid(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := vfstest.NewMountPair(t)
 		runInBackground(t, m.A)

@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestSpelling(t *testing.T) {
+func TestLookupSpellingIgnoresCase(t *testing.T) {
 	ctx := context.Background()
 	f := fstest.NewDrive(t, vfs.Options{}).FS
 	for _, name := range []string{"One", "Two", "two"} {
@@ -28,7 +28,7 @@ func TestSpelling(t *testing.T) {
 }
 
 // The flags and the birth time of an open delegated file wait for its commit, like other attributes.
-func TestFlagsOfAnOpenFile(t *testing.T) {
+func TestFlagsAndBirthTimeSurviveAFlush(t *testing.T) {
 	ctx := context.Background()
 	f := fstest.NewDrive(t, vfs.Options{}).FS
 	e, o, err := f.Create(ctx, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Write: true}, nil)

@@ -13,7 +13,7 @@ import (
 
 // A program that follows a file to which another mount appends always sees a prefix of the written bytes, never zeros:
 // one op makes bytes, size and time visible.
-func TestAFollowedLogHasNoZeros(t *testing.T) {
+func TestReaderOfGrowingFileSeesOnlyWrittenBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	store := newGatedStore(d.Meta)
 	writer := d.BareOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})

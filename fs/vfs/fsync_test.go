@@ -106,7 +106,7 @@ func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 }
 
 // All fsyncs that arrive during another one share the next, and each covers its own bytes.
-func TestConcurrentFsyncsShareOne(t *testing.T) {
+func TestConcurrentFsyncsShareOneSync(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		ino, h := createFile(t, d.FS, "f")

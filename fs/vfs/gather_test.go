@@ -78,7 +78,7 @@ func TestScatteredWritesAreGathered(t *testing.T) {
 
 // If a block from which a gathered extent was completed has changed, the whole extent is written again. No extent
 // remains of which the map uses only some blocks.
-func TestAConflictPlacesTheGatheredAgain(t *testing.T) {
+func TestConflictRewritesTheWholeGatheredExtent(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Bare(vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
@@ -117,7 +117,7 @@ func TestAConflictPlacesTheGatheredAgain(t *testing.T) {
 }
 
 // If the bytes of an fsync fit into one put, the same request syncs them, and no further sync follows.
-func TestAnFsyncIsOneRequest(t *testing.T) {
+func TestSmallFsyncNeedsOneRequest(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	_, h := createFile(t, d.FS, "f")
 	writeString(t, d.FS, h, 0, "a")
@@ -135,7 +135,7 @@ func TestAnFsyncIsOneRequest(t *testing.T) {
 }
 
 // Writes that replace more extents than one op may are committed by several ops.
-func TestManyPiecesAreReplacedAtOnce(t *testing.T) {
+func TestFlushReplacesMoreExtentsThanOneOpHolds(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{DirtyBytes: 1 << 30})
 	unit := func(ino meta.Ino, blocks uint32) {
 		_, err := d.FS.Setattr(bg, ino,
@@ -167,7 +167,7 @@ func TestManyPiecesAreReplacedAtOnce(t *testing.T) {
 }
 
 // Partly written blocks that are close together in one extent are completed with one request.
-func TestNeighboursAreCompletedTogether(t *testing.T) {
+func TestNearbyPartialBlocksShareOneRead(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
 	want := bytes.Repeat([]byte("0123456789abcdef"), 64<<10)
@@ -190,7 +190,7 @@ func TestNeighboursAreCompletedTogether(t *testing.T) {
 }
 
 // If another mount has changed one of many partly written blocks, only that one is read again.
-func TestAConflictReadsOneBlockAgain(t *testing.T) {
+func TestConflictRereadsOnlyTheChangedBlock(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Bare(vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")

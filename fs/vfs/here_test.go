@@ -56,7 +56,7 @@ func (s *hookedCoherence) Read(
 
 // A reader sees written bytes that are committed locally while it reads, although such a commit has no index to compare
 // with its view.
-func TestACommitHereWhileSomebodyLooks(t *testing.T) {
+func TestReadSeesConcurrentLocalCommit(t *testing.T) {
 	for _, obj := range []func(meta.Ino) coherence.CachedObject{coherence.Attr, coherence.Bytes} {
 		d := fstest.NewDrive(t, vfs.Options{})
 		c := &hookedCoherence{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
@@ -87,7 +87,7 @@ func TestACommitHereWhileSomebodyLooks(t *testing.T) {
 }
 
 // The same holds for a commit that went through the log and was released meanwhile, so that its overlay is gone.
-func TestACommitThatIsReleasedWhileSomebodyLooks(t *testing.T) {
+func TestReadSeesConcurrentlyReleasedCommit(t *testing.T) {
 	for _, obj := range []func(meta.Ino) coherence.CachedObject{coherence.Attr, coherence.Bytes} {
 		for _, closed := range []bool{false, true} {
 			d := fstest.NewDrive(t, vfs.Options{})
@@ -136,7 +136,7 @@ func (p *pinnedCoherence) Read(
 
 // Two mounts append to a file. While this kernel has not acknowledged the first append, readers here see the file as it
 // was before both, and never zeros in place of the other mount's bytes.
-func TestAnAppendBehindOneThatIsBeingTakenIn(t *testing.T) {
+func TestAppendBehindUnacknowledgedOneShowsNoZeros(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Bare(vfs.Options{})
 	store := newGatedStore(d.Meta)

@@ -30,7 +30,7 @@ func (h *holdRecorder) Hold(exclusive bool, dirs ...meta.Ino) func() {
 
 // A request holds all directories that the kernel has locked for it, also the one that is moved, replaced, removed or
 // changed.
-func TestDirectoriesAreHeld(t *testing.T) {
+func TestRequestsHoldAllKernelLockedDirectories(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	h := &holdRecorder{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := d.Remount(d.Meta, d.Blocks, h, vfs.Options{})
@@ -76,7 +76,7 @@ func (l *laggingStore) At(index uint64) (meta.View, error) {
 }
 
 // The log decides whether a name exists, not the state that is applied here.
-func TestTheLogDecidesAboutNames(t *testing.T) {
+func TestLogDecidesWhetherANameExists(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	v, err := d.Meta.At(0)
 	must(t, err)

@@ -19,7 +19,7 @@ func TestUnsyncedBytesOfTheLastDaemonAreChecked(t *testing.T) {
 	requireKind(t, d.FS.Fsync(bg, h), fault.Damaged)
 }
 
-func TestAnErrorThatWasNotReportedBeforeACrash(t *testing.T) {
+func TestUnreportedErrorSurvivesACrash(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
 	ino, reported := createFile(t, d.FS, "f")
 	unreported, err := d.FS.Open(bg, ino, readWrite)
@@ -32,7 +32,7 @@ func TestAnErrorThatWasNotReportedBeforeACrash(t *testing.T) {
 }
 
 // LMDB never syncs its mapped lock file, so its handle may carry an error for weeks.
-func TestAFlushThatFailedOnceBreaksNoInheritedHandle(t *testing.T) {
+func TestTransientFlushErrorBreaksNoInheritedHandle(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
 	ino, h := createFile(t, d.FS, "f")
 	idle, err := d.FS.Open(bg, ino, readWrite)
@@ -72,7 +72,7 @@ func TestClosedFilesLeaveTheLedger(t *testing.T) {
 	}
 }
 
-func TestRefusedChangesAreNoLostWrites(t *testing.T) {
+func TestLostFilesSeparatesRefusedFromDropped(t *testing.T) {
 	const dropped, refused, replayed = 100, 101, 102
 	d := vfstest.NewCrashableDrive(t)
 	ended := ledger.Open(d.Memory)

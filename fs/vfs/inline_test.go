@@ -14,7 +14,7 @@ import (
 func alwaysTrue() bool { return true }
 
 // A file of up to 256 bytes takes no request to a peer, whoever writes, syncs or reads it, and whatever it was before.
-func TestTinyFilesLiveInTheirInodes(t *testing.T) {
+func TestTinyFilesAreStoredInline(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{Inline: alwaysTrue})
 	ino, h := createFile(t, d.FS, "f")
 
@@ -70,7 +70,7 @@ func TestTinyFilesLiveInTheirInodes(t *testing.T) {
 }
 
 // The first block of a larger file may stay in its inode. It is copied with the file.
-func TestATinyFileGrowsElsewhere(t *testing.T) {
+func TestInlineHeadSurvivesGrowthAndCopy(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{Inline: alwaysTrue})
 	ino, h := createFile(t, d.FS, "f")
 	writeString(t, d.FS, h, 0, "head")
@@ -99,7 +99,7 @@ func TestATinyFileGrowsElsewhere(t *testing.T) {
 }
 
 // Tiny files stay on peers where each block has an extent of its own, and while older peers are in the cluster.
-func TestTinyFilesOnPeers(t *testing.T) {
+func TestTinyFilesStayOnPeersWhenInliningIsOff(t *testing.T) {
 	older := false
 	d := fstest.NewDrive(t, vfs.Options{Inline: func() bool { return !older }})
 	for _, c := range []struct {

@@ -68,7 +68,7 @@ func (f lateWriteFixture) closeAndExpect(file, copied string) {
 	}
 }
 
-func TestLateBytes(t *testing.T) {
+func TestLateBytesGoIntoFileOrConflictCopy(t *testing.T) {
 	changeUnnoticed := func(r lateWriteFixture, change func()) {
 		r.failFlushOnB()
 		r.MuteChanges.Store(true)

@@ -25,7 +25,7 @@ import (
 var appendMode = vfs.OpenMode{Read: true, Write: true, Append: true}
 
 // Bytes that are written while an append fails are not lost when both are repeated, whoever repeats them.
-func TestWrittenWhileAnAppendFails(t *testing.T) {
+func TestWriteDuringAFailedAppendIsKept(t *testing.T) {
 	for name, again := range map[string]func(*vfs.FS, meta.Ino, vfs.Handle) error{
 		"fsync": func(fs *vfs.FS, _ meta.Ino, h vfs.Handle) error { return fs.Fsync(bg, h) },
 		"truncate": func(fs *vfs.FS, ino meta.Ino, _ vfs.Handle) error {
@@ -76,7 +76,7 @@ func (w observedContext) Done() <-chan struct{} {
 }
 
 // If a mount appends to a delegated file while another one recalls it, its bytes replace none that the other appends.
-func TestAppendWhileTheFileIsRecalled(t *testing.T) {
+func TestAppendDuringARecallLosesNoBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
@@ -129,7 +129,7 @@ func (s *releaseHookStore) Released(ctx context.Context, index uint64) error {
 }
 
 // A writer does not get NoSpace because another writer has taken the room that it made.
-func TestRoomTakenByAnother(t *testing.T) {
+func TestWriteSucceedsIfAnotherTakesItsBufferRoom(t *testing.T) {
 	opts := vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10}
 	d := fstest.NewDrive(t, opts)
 	s := &releaseHookStore{gatedStore: newGatedStore(d.Meta)}
@@ -150,7 +150,7 @@ func TestRoomTakenByAnother(t *testing.T) {
 }
 
 // A writer that makes room skips files whose flushes fail. It gets an error only if no file can be flushed.
-func TestRoomBesideAFileThatFails(t *testing.T) {
+func TestMakingBufferRoomSkipsFailingFiles(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10})
 	bad := "a"
 	d.Blocks.OnWrite = func(p []byte) error {
@@ -180,7 +180,7 @@ func TestRoomBesideAFileThatFails(t *testing.T) {
 }
 
 // The commit of a write removes bits of the mode, but does not undo a later chmod.
-func TestModeSetAfterAWrite(t *testing.T) {
+func TestCommitKeepsALaterChmod(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "tool")
 	must(t, d.FS.Flush(bg, h))
@@ -206,7 +206,7 @@ func TestModeSetAfterAWrite(t *testing.T) {
 }
 
 // The commit of a write does not undo a chmod on another mount.
-func TestModeSetByAnotherAfterAWrite(t *testing.T) {
+func TestCommitKeepsALaterChmodOfAnotherMount(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
 	ino, h := createFile(t, d.FS, "tool")
@@ -280,7 +280,7 @@ func TestRefusedSizeChangesNothing(t *testing.T) {
 }
 
 // A caller that waits until no flush is in progress does not wait for one that has failed already.
-func TestAWaitForFlushesIsOne(t *testing.T) {
+func TestWaitForFlushesDoesNotSpinOnAFailedOne(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		ino, h := createFile(t, d.FS, "f")
@@ -333,7 +333,7 @@ func TestAWaitForFlushesIsOne(t *testing.T) {
 }
 
 // Appended bytes can be read from memory if the drive has no room for them.
-func TestReadOfAnAppendThatFails(t *testing.T) {
+func TestUnstoredAppendIsReadFromMemory(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "log")
 	writeString(t, d.FS, h, 0, "one ")
@@ -370,7 +370,7 @@ func loseLeaseToAppender(t *testing.T, d *fstest.Drive, other *vfs.FS, ino meta.
 }
 
 // If the lease is lost while an append of any size is being committed, its bytes replace none that other mounts append.
-func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
+func TestInFlightAppendSurvivesALostLease(t *testing.T) {
 	for name, of := range map[string]struct {
 		size int
 		unit uint32
@@ -422,7 +422,7 @@ func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
 }
 
 // An append whose flush fails, before or after the lease is lost, replaces no bytes that other mounts append.
-func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
+func TestFailedAppendSurvivesALostLease(t *testing.T) {
 	for name, during := range map[string]bool{"during the flush": true, "after it": false} {
 		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
@@ -470,7 +470,7 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 
 // If a mount appends to a delegated file and loses its lease, its bytes replace none that other mounts have appended
 // meanwhile.
-func TestAppendWhenTheLeaseIsLost(t *testing.T) {
+func TestAppendFollowsOthersAfterALostLease(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
@@ -509,7 +509,7 @@ func (s *cutOffStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error
 
 // An append with an unknown outcome is in the file exactly once, whether the log had it or not, and whatever other
 // mounts have appended since.
-func TestAppendWithUnknownOutcome(t *testing.T) {
+func TestAppendWithUnknownOutcomeHappensOnce(t *testing.T) {
 	for _, happens := range []bool{true, false} {
 		for _, own := range []bool{true, false} {
 			d := fstest.NewDrive(t, vfs.Options{})
@@ -550,7 +550,7 @@ func TestAppendWithUnknownOutcome(t *testing.T) {
 }
 
 // A file that was removed while the drive was full is dropped with its unflushed bytes.
-func TestARemovedFileIsLetGoOnAFullDrive(t *testing.T) {
+func TestRemovedFileDropsDirtyBytesOnAFullDrive(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
@@ -576,7 +576,7 @@ func TestARemovedFileIsLetGoOnAFullDrive(t *testing.T) {
 }
 
 // An append that was applied but whose answer was lost is read once, not twice.
-func TestAnUnheardAppendIsReadOnce(t *testing.T) {
+func TestAppendWithLostAnswerIsReadOnce(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &cutOffStore{Local: d.Meta, applies: true}
 	d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
@@ -621,7 +621,7 @@ func TestBytesWithoutRoomDoNotReplaceNewerOnes(t *testing.T) {
 
 // Appended bytes follow those of other mounts, even if the beginning of the file was also written when the lease was
 // lost.
-func TestAppendAndHeadWhenTheLeaseIsLost(t *testing.T) {
+func TestAppendAndOverwriteSurviveALostLease(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)

@@ -71,7 +71,7 @@ func TestFsyncFindsLostBytes(t *testing.T) {
 	}
 }
 
-func TestFsyncMakesAnUnsyncedEndFirm(t *testing.T) {
+func TestFsyncMakesAnUnsyncedEndDurable(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createUnsynced(t, d, "f", "bytes")
 	must(t, d.FS.Fsync(bg, h))
@@ -104,7 +104,7 @@ func TestFsyncRewritesLostBytes(t *testing.T) {
 }
 
 // A peer that was killed and restarted has all its extents, so an fsync reports no error.
-func TestFsyncAfterARestart(t *testing.T) {
+func TestFsyncSucceedsAfterAPeerRestart(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	_, h := createFile(t, d.FS, "f")
 	writeString(t, d.FS, h, 0, "bytes")
@@ -123,7 +123,7 @@ func TestFsyncAfterARestart(t *testing.T) {
 
 // Lost bytes are repaired by a program that overwrites all of them; in the last block, that is only the part that
 // belongs to the file.
-func TestOverwritingHeals(t *testing.T) {
+func TestFullOverwriteRepairsLostBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createUnsynced(t, d, "f", strings.Repeat("old", 300))
 	d.Blocks.CutPower()
@@ -139,7 +139,7 @@ func TestOverwritingHeals(t *testing.T) {
 }
 
 // A file with lost bytes cannot replace another one.
-func TestRenameOfAFileWithLostBytes(t *testing.T) {
+func TestFileWithLostBytesCannotReplaceAnother(t *testing.T) {
 	for kind, lose := range map[fault.Kind]func(*fstest.Drive){
 		fault.Damaged: func(d *fstest.Drive) {
 			createUnsynced(t, d, "new", "new")

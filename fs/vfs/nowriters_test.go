@@ -9,7 +9,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestAnOpenForWritingEndsThePromiseOfNoWriters(t *testing.T) {
+func TestOpenForWritingEndsTheNoWritersPromise(t *testing.T) {
 	var promised bool
 	var refusal error
 	fs := fstest.NewDrive(t, vfs.Options{SetNoWriters: func(_ context.Context, on bool) error {

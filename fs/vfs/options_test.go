@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestOnlyRequiredPartsAreMissed(t *testing.T) {
+func TestMissingPartsListsOnlyRequiredOptions(t *testing.T) {
 	opts := Options{CutOff: func() error { return nil }}
 	missing := opts.missingParts()
 	for name, want := range map[string]bool{"DiskAway": true, "CutOff": false, "Delegations": false, "Now": false} {

@@ -8,7 +8,7 @@ import (
 )
 
 // The windows of a growing file are committed from the front. So other mounts can read everything up to its size.
-func TestAGrowingFileHasNoHoles(t *testing.T) {
+func TestGrowingFileIsCommittedWithoutHoles(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "download")
 	writeString(t, d.FS, h, 0, string(make([]byte, 1<<20)))

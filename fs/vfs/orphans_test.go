@@ -17,7 +17,7 @@ import (
 
 // Two mounts append to one file at the same time. One of them has to write its bytes again, and its first extents are
 // deleted.
-func TestAnAppendThatWasOvertakenLeavesNothingBehind(t *testing.T) {
+func TestOvertakenAppendLeavesNoOrphanedExtents(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
 	ino, h := createFile(t, d.FS, "log")
@@ -44,7 +44,7 @@ func TestAnAppendThatWasOvertakenLeavesNothingBehind(t *testing.T) {
 }
 
 // If a drive has room for a part of a flush only, the repeated tries do not fill it.
-func TestAFlushThatFindsNoRoomLeavesNothingBehind(t *testing.T) {
+func TestFlushWithoutRoomLeavesNoOrphanedExtents(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	_, h := createFile(t, d.FS, "f")
 
@@ -79,7 +79,7 @@ func (acquiredDirDelegations) InNewDir(meta.Ino) bool { return false }
 func (acquiredDirDelegations) InOldDir(meta.Ino) bool { return true }
 
 // A closed file stays delegated in such a directory. That does not protect it once it is removed.
-func TestADelegationDoesNotHoldARemovedFile(t *testing.T) {
+func TestDelegationDoesNotHoldARemovedFile(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{Delegations: acquiredDirDelegations{}})
 	ino, h := createFile(t, d.FS, "f")
 	writeString(t, d.FS, h, 0, strings.Repeat("a", blockstore.Size))

@@ -12,7 +12,7 @@ import (
 )
 
 // A commit names only synced bytes. So a change is safe once it is committed, and its entry in the log is secured.
-func TestChangesWithOSyncLeaveNothingToAPowerCut(t *testing.T) {
+func TestOSyncChangesSurvivePowerCut(t *testing.T) {
 	const size = 1 << 20
 	type change func(*vfs.FS, vfs.Handle) error
 	write := func(f *vfs.FS, h vfs.Handle) error {

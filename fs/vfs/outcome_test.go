@@ -31,7 +31,7 @@ func (s *outcomeLosingStore) Apply(ctx context.Context, op meta.Op) (meta.Result
 }
 
 // If the outcome of an append stays unknown forever, the program gets one error, and no bytes are lost.
-func TestAppendWhoseOutcomeStaysUnknown(t *testing.T) {
+func TestAppendWithForeverUnknownOutcomeIsKept(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &outcomeLosingStore{Local: d.Meta}
 	d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})

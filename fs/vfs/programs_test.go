@@ -33,7 +33,7 @@ func (f lateWriteFixture) writeAs(process uint32, h vfs.Handle, off int64, text 
 
 var writeOnly = vfs.OpenMode{Write: true}
 
-func TestFailedFlushCountsOnlyIfATaskMayHaveTheFileOpen(t *testing.T) {
+func TestFailedFlushIsALossOnlyForFilesOfTasks(t *testing.T) {
 	for name, c := range map[string]struct {
 		writer, reader uint32
 		counts         bool
@@ -62,7 +62,7 @@ func TestFailedFlushCountsOnlyIfATaskMayHaveTheFileOpen(t *testing.T) {
 	}
 }
 
-func TestLostBytesOfAPersonCount(t *testing.T) {
+func TestConflictCopyOfAPersonCountsAsLoss(t *testing.T) {
 	r := newFixtureWithSidecar(t)
 	r.handleB = r.openAs(fstest.Person, writeOnly)
 	r.writeAs(fstest.Person, r.handleB, 0, "bb")

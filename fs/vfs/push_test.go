@@ -86,7 +86,7 @@ func readPagesOf(t *testing.T, fs *vfs.FS, h vfs.Handle, page, first, n int) {
 	}
 }
 
-func TestPiecesThatAreReadHereAndThereAreGivenToTheKernel(t *testing.T) {
+func TestScatteredReadsPushPagesToTheKernel(t *testing.T) {
 	for _, page := range []int{4 << 10, 16 << 10, 64 << 10} {
 		t.Run(fmt.Sprintf("pages of %d bytes", page), func(t *testing.T) { checkScatteredReadsPush(t, page) })
 	}
@@ -123,7 +123,7 @@ func checkScatteredReadsPush(t *testing.T, page int) {
 }
 
 // Pages of files that programs here may write are not pushed, because they could replace newly written bytes.
-func TestNoPushOfFilesThatMayBeWritten(t *testing.T) {
+func TestPushesAndWritersExcludeEachOther(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		fs, k, ino, _ := newPushFS(t, 4096)
 		r, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
@@ -165,7 +165,7 @@ func TestNoPushOfFilesThatMayBeWritten(t *testing.T) {
 	})
 }
 
-func TestReadsThatTheKernelDoesNotKeepAreNoReasonToGiveItAny(t *testing.T) {
+func TestUncachedReadsPushNoPages(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		fs, k, ino, _ := newPushFS(t, 4096)
 		o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true, Uncached: true})
@@ -180,7 +180,7 @@ func TestReadsThatTheKernelDoesNotKeepAreNoReasonToGiveItAny(t *testing.T) {
 }
 
 // A push continues after the reader that caused it has closed the file.
-func TestAPushOutlastsItsReader(t *testing.T) {
+func TestPushContinuesAfterItsReaderCloses(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		fs, k, ino, _ := newPushFS(t, 4096)
 		r, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
@@ -210,7 +210,7 @@ func TestAPushOutlastsItsReader(t *testing.T) {
 }
 
 // A request that must wait for pushes stops those that are still reading, perhaps from a peer that does not answer.
-func TestNobodyWaitsForAPushThatIsStillReading(t *testing.T) {
+func TestOpenForWritingCancelsAPushThatStillReads(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d, k, ino, _ := newPushDrive(t)
 		fs := d.Remount(d.Meta, hangingBlocks{d.Blocks}, k, vfs.Options{Self: d.Blocks.Peer, Pusher: k})

@@ -127,7 +127,7 @@ func newGatedMounts(t *testing.T, opts vfs.Options) (fs, other *vfs.FS, s *gated
 
 // The kernel locks pages during a WRITE, and another mount's release may need the same pages. So neither a WRITE nor
 // its flushes wait for a release, even while a close does.
-func TestOnlyCloseWaitsForTheRelease(t *testing.T) {
+func TestCloseWaitsForReleaseButWriteDoesNot(t *testing.T) {
 	fs, _, s, _ := newGatedMounts(t, vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10, Idle: time.Millisecond})
 	_, h := createFile(t, fs, "f")
 
@@ -198,7 +198,7 @@ func TestAppendsWaitForNoRelease(t *testing.T) {
 }
 
 // The overlay of an applied commit does not hide later commits, even before its release.
-func TestACommitDoesNotHideLaterOnes(t *testing.T) {
+func TestOverlayDoesNotHideLaterCommits(t *testing.T) {
 	fs, other, s, _ := newGatedMounts(t, vfs.Options{})
 	ino, h := createFile(t, fs, "f")
 	writeString(t, fs, h, 0, "aaaa")
@@ -227,7 +227,7 @@ func TestACommitDoesNotHideLaterOnes(t *testing.T) {
 
 // Between the application of an op and its answer it is unknown which of two commits was first. So a reader waits for
 // the answer.
-func TestAReaderWaitsToKnowWhatIsCommitted(t *testing.T) {
+func TestReaderWaitsForTheOutcomeOfACommit(t *testing.T) {
 	fs, other, s, c := newGatedMounts(t, vfs.Options{})
 	ino, h := createFile(t, fs, "f")
 	o, err := other.Open(bg, ino, readWrite)
@@ -257,7 +257,7 @@ func TestAReaderWaitsToKnowWhatIsCommitted(t *testing.T) {
 
 // While another mount's earlier commit is being acknowledged, readers get an older view, and still see this mount's
 // commit.
-func TestACommitLiesOverOlderViews(t *testing.T) {
+func TestOwnCommitOverlaysOlderViews(t *testing.T) {
 	fs, other, s, c := newGatedMounts(t, vfs.Options{})
 	ino, h := createFile(t, fs, "f")
 	writeString(t, fs, h, 0, "aaaa")
@@ -341,7 +341,7 @@ func (s *lateTruncationStore) Released(_ context.Context, index uint64) error {
 }
 
 // A write that needs room does not wait for the release of another file's truncation.
-func TestAWriteDoesNotWaitForTheReleaseOfATruncation(t *testing.T) {
+func TestWriteDoesNotWaitForATruncationsRelease(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &lateTruncationStore{Local: d.Meta, releaseGate: make(chan struct{})}

@@ -12,7 +12,7 @@ import (
 
 // If the only peer that has the bytes is removed before the commit, they are written to another one, and close and
 // fsync succeed.
-func TestWrittenToAPeerThatIsRemoved(t *testing.T) {
+func TestBytesOnARemovedPeerAreWrittenAgain(t *testing.T) {
 	for name, end := range map[string]func(*vfs.FS, vfs.Handle) error{
 		"close":  func(fs *vfs.FS, h vfs.Handle) error { return fs.Flush(bg, h) },
 		"fsync":  func(fs *vfs.FS, h vfs.Handle) error { return fs.Fsync(bg, h) },

@@ -50,7 +50,7 @@ func (d *tightDrive) requireSaveState(t *testing.T, ino meta.Ino, want meta.File
 	}
 }
 
-func TestASaveLastsUntilItIsClosedAndCommitted(t *testing.T) {
+func TestSaveLastsUntilClosedAndCommitted(t *testing.T) {
 	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
 		ino := d.createDocument(t, dir)
 		h := d.openTruncated(t, ino)
@@ -87,7 +87,7 @@ func TestRepeatedFailedSavesKeepTheFirstText(t *testing.T) {
 	})
 }
 
-func TestASaveKeepsAClosedTextThatWaitsForRoom(t *testing.T) {
+func TestSaveKeepsClosedTextThatWaitsForRoom(t *testing.T) {
 	for _, recalled := range []bool{false, true} {
 		runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
 			dir, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
@@ -111,7 +111,7 @@ func TestASaveKeepsAClosedTextThatWaitsForRoom(t *testing.T) {
 	}
 }
 
-func TestTheSaveAfterAKilledOneBorrowsForTheWholeText(t *testing.T) {
+func TestSaveAfterAKilledSaveBorrowsForTheWholeText(t *testing.T) {
 	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
 		ino := d.createDocument(t, dir)
 		d.setRoom(0)
@@ -134,7 +134,7 @@ func TestEmptyingALogDoesNotWaitForItsWriter(t *testing.T) {
 	})
 }
 
-func TestASaveBorrowsUpToItsOldSize(t *testing.T) {
+func TestSaveBorrowsUpToItsOldSize(t *testing.T) {
 	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
 		ino := d.createDocument(t, dir)
 		d.setRoom(0)
@@ -161,7 +161,7 @@ func (d *tightDrive) requireOldTextHeld(t *testing.T, want bool) {
 	}
 }
 
-func TestARefusedWriteHoldsTheOldTextAtOnce(t *testing.T) {
+func TestRefusedWriteHoldsTheOldTextAtOnce(t *testing.T) {
 	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
 		ino := d.createDocument(t, dir)
 		d.setRoom(0)
@@ -186,7 +186,7 @@ func TestARefusedWriteHoldsTheOldTextAtOnce(t *testing.T) {
 	})
 }
 
-func TestASaveBorrowsForTheHeldTextAfterShorterSaves(t *testing.T) {
+func TestSaveBorrowsForHeldTextAfterShorterSaves(t *testing.T) {
 	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
 		ino := d.createDocument(t, dir)
 
@@ -215,7 +215,7 @@ func TestASaveBorrowsForTheHeldTextAfterShorterSaves(t *testing.T) {
 }
 
 // Within the drive, cp shares the blocks of its source.
-func TestARefusedCloneHoldsTheOldText(t *testing.T) {
+func TestRefusedCloneHoldsTheOldText(t *testing.T) {
 	runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
 		const size = 2 << 20
 		dir, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "limited", 0o755, nil)
@@ -240,7 +240,7 @@ func TestARefusedCloneHoldsTheOldText(t *testing.T) {
 	})
 }
 
-func TestCleaningUpAfterARefusalIsNoGoodSave(t *testing.T) {
+func TestTruncationAfterARefusalKeepsTheOldTextHeld(t *testing.T) {
 	for _, retries := range []bool{false, true} {
 		runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
 			ino := d.createDocument(t, meta.Root)
@@ -267,7 +267,7 @@ func (d *tightDrive) truncateThroughHandle(t *testing.T, ino meta.Ino, h vfs.Han
 	must(t, err)
 }
 
-func TestASecondSaveThroughOneHandleBorrows(t *testing.T) {
+func TestSecondSaveThroughOneHandleBorrows(t *testing.T) {
 	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
 		e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.OpenMode{Write: true}, nil)
 		must(t, err)

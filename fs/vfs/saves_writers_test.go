@@ -8,7 +8,7 @@ import (
 	"dfs/fs/vfs"
 )
 
-func TestAStuckSaveKeepsItsFallbackBesideAnotherWriter(t *testing.T) {
+func TestStuckSaveKeepsItsFallbackBesideAnotherWriter(t *testing.T) {
 	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
 		ino := d.createDocument(t, dir)
 		other, err := d.FS.Open(bg, ino, vfs.OpenMode{Write: true})

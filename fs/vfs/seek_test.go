@@ -13,7 +13,7 @@ import (
 )
 
 // The cost of SEEK_DATA, fallocate and fsync does not depend on the size of holes.
-func TestAFileThatIsNearlyAllHole(t *testing.T) {
+func TestSeekAndFallocateHandleHugeHoles(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{Space: func(placement.Layout) placement.DriveSpace {
 		return placement.DriveSpace{Total: 1 << 40, Free: 1 << 40, Writable: 1 << 30}
 	}})

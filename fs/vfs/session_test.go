@@ -23,7 +23,7 @@ import (
 
 // A mount that has lost its lease may have lost its delegations: it flushes everything that it had delayed, and delays
 // nothing more.
-func TestLoseDelegations(t *testing.T) {
+func TestLoseDelegationsFlushesDelayedChanges(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ctx, cancel := context.WithCancel(bg)
 	var run sync.WaitGroup
@@ -96,7 +96,7 @@ func (s *sessionEndingStore) ApplyUnder(ctx context.Context, session uint64, op 
 
 // A peer is frozen until its session ends, and learns that only from its programs' next ops. Other mounts may have
 // their locks by then, so these ops change nothing.
-func TestNothingIsChangedUnderLostLocks(t *testing.T) {
+func TestChangesUnderLostLocksAreRefused(t *testing.T) {
 	const size = 16 * blockstore.Size
 	for name, change := range map[string]func(fs *vfs.FS, h, other vfs.Handle) error{
 		"truncate": func(fs *vfs.FS, h, _ vfs.Handle) error {
@@ -143,7 +143,7 @@ func TestNothingIsChangedUnderLostLocks(t *testing.T) {
 
 // A peer is frozen while it creates a file. Others remove the file, and the peer's session ends. The program still gets
 // its file, because the kernel asks for the attributes before open(2) returns.
-func TestAFileThatIsGoneBeforeItsMakerWakes(t *testing.T) {
+func TestReapedFileKeepsAttributesForItsCreator(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
 	writeString(t, d.FS, h, 0, "lost")
@@ -190,7 +190,7 @@ func (b staleBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Ex
 
 // If a flush finds that old bytes were freed, it waits until this peer's state is up to date, and then completes its
 // blocks from the new extents.
-func TestAFlushWaitsForTheLeaseWhenItsStateIsOld(t *testing.T) {
+func TestFlushOnStaleStateWaitsForTheLease(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	r := &returningMount{BlockPool: d.Blocks, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := d.Remount(d.Meta, staleBlocks{r}, r, vfs.Options{})
@@ -249,7 +249,7 @@ func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 }
 
 // A file stays truncated if the session ends while its truncation waits for the log.
-func TestTruncationWhenTheSessionEnds(t *testing.T) {
+func TestTruncationSurvivesTheEndOfASession(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &sessionEndingStore{Store: d.Meta, next: 4711}

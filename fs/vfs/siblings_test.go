@@ -127,7 +127,7 @@ func TestSiblingsAreFetchedOnceInEachOrder(t *testing.T) {
 	})
 }
 
-func TestSiblingsInASnapshot(t *testing.T) {
+func TestSiblingsInASnapshotArePrefetched(t *testing.T) {
 	runWithSiblings(t, vfs.Options{}, func(t *testing.T, a *siblingFixture) {
 		dir, inos := a.createFolder(100, 1000)
 		_, err := a.Meta.Apply(bg, meta.TakeSnapshot{Dir: dir, Name: "backup", Path: "/"})
@@ -151,7 +151,7 @@ func TestSiblingsInASnapshot(t *testing.T) {
 	})
 }
 
-func TestSiblingsHaveABudgetAndExpire(t *testing.T) {
+func TestSiblingPrefetchIsBoundedAndExpires(t *testing.T) {
 	for size, most := range map[int]int{1000: 32, 128 << 10: 8, 257 << 10: 0} {
 		runWithSiblings(t, vfs.Options{}, func(t *testing.T, a *siblingFixture) {
 			_, inos := a.createFolder(60, size)
@@ -167,7 +167,7 @@ func TestSiblingsHaveABudgetAndExpire(t *testing.T) {
 	}
 }
 
-func TestSiblingsStopWhenUnused(t *testing.T) {
+func TestSiblingPrefetchStopsWhenUnused(t *testing.T) {
 	runWithSiblings(t, vfs.Options{}, func(t *testing.T, a *siblingFixture) {
 		var pairs []meta.Ino
 		for range 40 {
@@ -180,7 +180,7 @@ func TestSiblingsStopWhenUnused(t *testing.T) {
 	})
 }
 
-func TestSiblingsYieldToAWaitingRead(t *testing.T) {
+func TestSiblingPrefetchYieldsToAWaitingRead(t *testing.T) {
 	runWithSiblings(t, vfs.Options{}, func(t *testing.T, a *siblingFixture) {
 		_, film := a.createFolder(1, 300<<10)
 		_, inos := a.createFolder(20, 1000)
@@ -196,7 +196,7 @@ func TestSiblingsYieldToAWaitingRead(t *testing.T) {
 	})
 }
 
-func TestSiblingsAreNeverStale(t *testing.T) {
+func TestPrefetchedSiblingsAreNeverStale(t *testing.T) {
 	runWithSiblings(t, vfs.Options{}, func(t *testing.T, a *siblingFixture) {
 		_, inos := a.createFolder(4, 4000)
 		if _, fetches := a.readFiles(inos[:2]...); fetches != len(inos) {
@@ -219,7 +219,7 @@ func TestSiblingsAreNeverStale(t *testing.T) {
 	})
 }
 
-func TestSiblingsRecallNothing(t *testing.T) {
+func TestSiblingPrefetchRecallsNoDelegation(t *testing.T) {
 	var recalls atomic.Int64
 	opts := vfs.Options{Recall: func(context.Context, uint64, meta.Ino) error { recalls.Add(1); return nil }}
 	runWithSiblings(t, opts, func(t *testing.T, a *siblingFixture) {
@@ -259,7 +259,7 @@ func TestOnlyLargeFilesOnFarPeersAreDistant(t *testing.T) {
 	})
 }
 
-func TestSiblingsCostLocalReadsNothing(t *testing.T) {
+func TestLocalReadsStartNoSiblingPrefetch(t *testing.T) {
 	always := func(blockstore.Span) bool { return true }
 	for _, opts := range []vfs.Options{{Self: fstest.NewBlocks().Peer}, {Cached: always}} {
 		runWithSiblings(t, opts, func(t *testing.T, a *siblingFixture) {

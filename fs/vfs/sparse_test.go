@@ -7,9 +7,9 @@ import (
 	"dfs/fs/vfs"
 )
 
-// TestHoles runs the contract for holes without background work, with buffers so small that writes flush all the time,
-// and on a store that can answer before a release.
-func TestHoles(t *testing.T) {
+// TestSparseFileContract runs the contract for holes without background work, with buffers so small that writes flush
+// all the time, and on a store that can answer before a release.
+func TestSparseFileContract(t *testing.T) {
 	for name, opts := range map[string]vfs.Options{"plain": {}, "small buffers": {DirtyBytes: 16 << 10,
 		FileBytes: 8 << 10}} {
 		t.Run(name, func(t *testing.T) {
@@ -27,8 +27,8 @@ func TestHoles(t *testing.T) {
 	})
 }
 
-// TestCopies does the same with the contract for copies.
-func TestCopies(t *testing.T) {
+// TestCopyRangeContract does the same with the contract for copies.
+func TestCopyRangeContract(t *testing.T) {
 	t.Run("plain", func(t *testing.T) {
 		fstest.RunCopies(t, func(t *testing.T) fstest.Tree {
 			return fstest.Paths(fstest.NewDrive(t, vfs.Options{}).FS)
@@ -44,7 +44,7 @@ func TestCopies(t *testing.T) {
 }
 
 // A copy of whole blocks transfers no bytes.
-func TestCopyMovesNothing(t *testing.T) {
+func TestCopyOfWholeBlocksTransfersNoBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	tree := fstest.Paths(d.FS)
 	const size = 64<<20 + 1000
@@ -73,7 +73,7 @@ func TestCopyMovesNothing(t *testing.T) {
 }
 
 // Fallocate and copies of whole blocks return after the release, when every mount sees them.
-func TestRangesWaitForTheRelease(t *testing.T) {
+func TestFallocateAndCopyWaitForTheRelease(t *testing.T) {
 	fs, other, s, _ := newGatedMounts(t, vfs.Options{})
 	const size = 256 << 10
 	_, from := createFile(t, fs, "from")

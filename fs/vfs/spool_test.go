@@ -40,7 +40,7 @@ func (s *crashingStore) Apply(ctx context.Context, op meta.Op) (meta.Result, err
 }
 
 // After each crash the file has every write once, or the loss is noticed.
-func TestWritesAreRepeatedOnce(t *testing.T) {
+func TestSpooledWritesAreReplayedOnceAfterACrash(t *testing.T) {
 	rng := testenv.PCG(t, 1, 1)
 	crashes := 0
 	losses := 0

@@ -69,7 +69,7 @@ func TestRescueWaitsForAnAbsentDisk(t *testing.T) {
 }
 
 // The drive deletes a draft before it has heard that the file is in use.
-func TestRescueOutlastsItsDraft(t *testing.T) {
+func TestRescueCanBeRetriedAfterItsDraftIsReaped(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	d.Blocks.OnWrite = func([]byte) error {
 		d.Blocks.OnWrite = nil

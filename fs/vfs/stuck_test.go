@@ -109,7 +109,7 @@ func runInOldAndNewDir(t *testing.T, test func(*testing.T, *tightDrive, meta.Ino
 
 var sampleText = strings.Repeat("essay", 1000)
 
-func TestAFullDriveRefusesWrites(t *testing.T) {
+func TestFullDriveRefusesWrites(t *testing.T) {
 	runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
 		d.setRoom(0)
 		ino, h := createFile(t, d.FS, "f")
@@ -172,7 +172,7 @@ func TestStuckBytesWaitWithoutLimit(t *testing.T) {
 	})
 }
 
-func TestALaterLockDropsNoStuckBytes(t *testing.T) {
+func TestLaterLockDropsNoStuckBytes(t *testing.T) {
 	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
 		ino := d.writeStuckFile(t, dir, "f", sampleText)
 		o, err := d.FS.Open(bg, ino, appendMode)

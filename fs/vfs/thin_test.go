@@ -39,7 +39,7 @@ func (s *slowLinkBlocks) Write(
 }
 
 // A large file is stored over any slow link; its writer only has to wait.
-func TestLargeFileOverThinLink(t *testing.T) {
+func TestLargeFileIsStoredOverASlowLink(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &slowLinkBlocks{Blocks: d.Blocks, turn: make(chan struct{}, 1), rate: 100 << 10}

@@ -11,7 +11,7 @@ import (
 
 // If a closed file is truncated by its path, later bytes are synced before their commit, because no older bytes are
 // left.
-func TestBytesAfterATruncationByPath(t *testing.T) {
+func TestBytesAfterTruncationByPathAreDurable(t *testing.T) {
 	for _, size := range []int64{0, 3, 512, 700} {
 		d := fstest.NewDrive(t, vfs.Options{})
 		ino, h := createFile(t, d.FS, "f")

@@ -61,7 +61,7 @@ func remountWithLease(d *fstest.Drive, c *leaseCoherence) *vfs.FS {
 }
 
 // The validity of a name ends with the lease under which it was read, however long reading the attributes took.
-func TestValidityIsNotStretchedByAWait(t *testing.T) {
+func TestNameValidityIsNotExtendedByAWait(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := createFile(t, d.FS, "f")
 	c := &leaseCoherence{until: 2 * time.Second}
@@ -85,7 +85,7 @@ func TestValidityIsNotStretchedByAWait(t *testing.T) {
 }
 
 // A name that was read under one lease may not be cached under the next one.
-func TestNoNameOutlastsItsLease(t *testing.T) {
+func TestLookedUpNameIsNotCachedAcrossLeases(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := createFile(t, d.FS, "f")
 	c := &leaseCoherence{until: time.Minute}
@@ -106,7 +106,7 @@ func TestNoNameOutlastsItsLease(t *testing.T) {
 }
 
 // A name is not cached across leases if Create opens an existing file.
-func TestNoNameOutlastsItsLeaseWhereAFileIsOpened(t *testing.T) {
+func TestNameOpenedByCreateIsNotCachedAcrossLeases(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := createFile(t, d.FS, "f")
 	c := &leaseCoherence{until: time.Minute}
@@ -151,7 +151,7 @@ func (s *commitHookStore) Apply(ctx context.Context, op meta.Op) (meta.Result, e
 }
 
 // The name of a new link is not cached across leases. Its reply waits until the file's attributes are known.
-func TestNoNameOutlastsItsLeaseWhereAFileIsLinked(t *testing.T) {
+func TestLinkedNameIsNotCachedAcrossLeases(t *testing.T) {
 	for _, lost := range []uint64{0, 1} {
 		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
@@ -183,7 +183,7 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsLinked(t *testing.T) {
 }
 
 // An inode is counted before its attributes are read, and no longer counted if the look-up fails.
-func TestLookupCountsBeforeItReads(t *testing.T) {
+func TestLookupCountsReferenceBeforeReadingAttributes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := createFile(t, d.FS, "f")
 	refs := refCounts{}
@@ -362,7 +362,7 @@ func (p *transientChange) Read(
 }
 
 // If attributes change while a listing is read, it does not contain them, because they may be the old ones.
-func TestListingsCarryNothingThatChangesMeanwhile(t *testing.T) {
+func TestListingOmitsAttributesThatChangeMeanwhile(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
 	must(t, d.FS.Flush(bg, h))
@@ -409,7 +409,7 @@ func (p *pendingChange) Read(
 }
 
 // A reply about an inode waits for a change of it only while the inode is not counted.
-func TestReplyDoesNotWaitForItself(t *testing.T) {
+func TestLookupHoldsNoReferenceWhileItWaits(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
 	must(t, d.FS.Flush(bg, h))
@@ -445,7 +445,7 @@ func (r *volatileAttrs) Read(
 	return r.SingleMount.Read(ctx, o, fn)
 }
 
-func TestALookupOfWhatChangesAllTheTimeEnds(t *testing.T) {
+func TestLookupOfConstantlyChangingInodeEnds(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := createFile(t, d.FS, "f")
 	refs := refCounts{}

@@ -12,7 +12,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func TestATightLoopOfSavesIsNotFlushedEachTime(t *testing.T) {
+func TestRapidSavesAreNotEachFlushed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		_, err := d.Meta.Apply(bg, meta.SetTrashRetention{Dir: meta.Root, Keep: 3600})
@@ -48,7 +48,7 @@ func (fullOfTrash) IsScarce(context.Context, placement.Layout, int64) bool   { r
 func (fullOfTrash) AwaitReports(context.Context, placement.Layout, int64)    {}
 func (fullOfTrash) AwaitRoom(context.Context, placement.Layout, int64) error { return nil }
 
-func TestRoomThatTheTrashHoldsIsRoomForAVersion(t *testing.T) {
+func TestTrashSpaceCountsAsRoomForAVersion(t *testing.T) {
 	for room, versions := range map[int64]uint64{0: 0, 1 << 30: 1} {
 		clocktest.Run(t, func(t *testing.T) {
 			space := func(placement.Layout) placement.DriveSpace {

@@ -80,7 +80,7 @@ func (f xattrFile) expectAttrs(what string, mode uint32, want map[string]string)
 
 // Modes, owners and attributes of a delegated file take effect in the order in which they were set, whether they wait
 // for its close or not.
-func TestXattrsOfANewFile(t *testing.T) {
+func TestXattrsAndModesOfANewFileApplyInOrder(t *testing.T) {
 	text := string(extendedACL.Append(nil))
 	for name, c := range map[string]struct {
 		do   func(o xattrFile)
@@ -143,7 +143,7 @@ func writeText(o xattrFile, text string) {
 }
 
 // Programs get the right errors for impossible names and removed inodes.
-func TestXattrErrors(t *testing.T) {
+func TestInvalidXattrCallsReturnTheRightErrors(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	o := createXattrFile(t, d.FS)
 	ctx := context.Background()
@@ -190,7 +190,7 @@ func TestXattrErrors(t *testing.T) {
 }
 
 // Only root sees trusted attributes.
-func TestTrustedNames(t *testing.T) {
+func TestTrustedXattrsAreListedOnlyForRoot(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	o := createXattrFile(t, d.FS)
 	o.setXattr("trusted.a", nil)
@@ -228,7 +228,7 @@ type invalidationRecorder struct {
 func (d invalidationRecorder) InvalidateAttrs(ino meta.Ino) { *d.inos = append(*d.inos, ino) }
 
 // The kernel caches every ACL that it gets. If it may not, it is told to drop it.
-func TestACLsThatMayNotBeKept(t *testing.T) {
+func TestUncacheableACLsAreInvalidated(t *testing.T) {
 	for _, kept := range []bool{false, true} {
 		d := fstest.NewDrive(t, vfs.Options{})
 		o := createXattrFile(t, d.FS)

@@ -155,7 +155,7 @@ func applyEventToTree(t *testing.T, tree map[string]meta.Ino, e Event) {
 
 // The events of random histories rebuild the tree. They are the same whether they are read at once or much later, when
 // their directories have moved, are gone, or have other modes.
-func TestEventsMirrorTheTree(t *testing.T) {
+func TestEventsRebuildTreeUnderRandomOps(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 1))
 	r := newRig(t)
 	first := r.Index() + 1
@@ -204,7 +204,7 @@ func formatEvents(events []Event) (all []string) {
 	return all
 }
 
-func TestUsersSeeWhatTheyMayList(t *testing.T) {
+func TestUsersSeeOnlyEventsInListableDirectories(t *testing.T) {
 	r := newRig(t)
 	top := r.create(meta.Root, "top", meta.Dir, 0o711)
 	w := r.create(top, "w", meta.Dir, 0o755)
@@ -239,7 +239,7 @@ func TestUsersSeeWhatTheyMayList(t *testing.T) {
 	}
 }
 
-func TestRingKnowsWhatItLacks(t *testing.T) {
+func TestEventRingReportsOverwrittenAndSkippedEntries(t *testing.T) {
 	r := &watchRig{t: t}
 	r.ring.Reset(10)
 	const each = 1000 // does not divide RingCapacity, so the oldest entry is there only in part
@@ -269,7 +269,7 @@ func TestRingKnowsWhatItLacks(t *testing.T) {
 	}
 }
 
-func TestPagesEndBetweenEntries(t *testing.T) {
+func TestPagingLosesNoEventsOfLargeEntries(t *testing.T) {
 	r := newRig(t)
 	from := r.Index() + 1
 	for entry := range 5 {

@@ -84,7 +84,7 @@ var splitCommitCases = map[string]func(l *fileFixture, after func()){
 
 // A daemon may die between two commits. The bytes of the first one must then have the mode under which they were
 // written.
-func TestTheModeOfEachCommit(t *testing.T) {
+func TestEachCommitCarriesModeOfItsWrites(t *testing.T) {
 	chmod := func(mode uint32) func(*fileFixture) {
 		return func(l *fileFixture) { l.setAttrs(meta.SetAttr{Mask: meta.SetMode, Mode: mode}) }
 	}
@@ -125,7 +125,7 @@ func TestTheModeOfEachCommit(t *testing.T) {
 }
 
 // After a failed flush, the later one of a write and a call of utimes still decides the mtime.
-func TestTheMtimeAfterAFailedFlush(t *testing.T) {
+func TestLaterChangeDecidesMtimeAfterFailedFlush(t *testing.T) {
 	write := func(l *fileFixture) { l.write(0, "a") }
 	utimes := func(l *fileFixture) { l.setAttrs(meta.SetAttr{Mask: meta.SetMtime, Mtime: 5}) }
 	for _, c := range []struct {
@@ -144,7 +144,7 @@ func TestTheMtimeAfterAFailedFlush(t *testing.T) {
 }
 
 // A truncation through the log is newer than the attributes that wait for a flush.
-func TestATruncationOvertakesPendingAttributes(t *testing.T) {
+func TestTruncationOvertakesPendingAttributes(t *testing.T) {
 	l := newFileFixture(t)
 	l.committedSize = 5000
 	l.file.Delegate(l.committedSize)
@@ -168,7 +168,7 @@ func TestATruncationOvertakesPendingAttributes(t *testing.T) {
 }
 
 // A truncation clears setuid for the first commit of a series, too. It adds no attribute to the next commit.
-func TestATruncationBeforeASeries(t *testing.T) {
+func TestTruncationClearsSetuidForAllSplitCommits(t *testing.T) {
 	l := newFileFixture(t)
 	l.committedSize = 8 << 20
 	l.file.Delegate(l.committedSize)

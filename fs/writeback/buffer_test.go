@@ -9,7 +9,7 @@ import (
 )
 
 // Random writes, truncations and takes are compared with a byte array and a map of the dirty bytes.
-func TestBufferModel(t *testing.T) {
+func TestWriteBufferMatchesByteArrayModel(t *testing.T) {
 	for seed := range testenv.Seeds(t, 30) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		const size = WindowBytes + 4096 // across a window's border

@@ -124,7 +124,7 @@ func (l *fileFixture) loseProposeResult(a ActionResult) ActionResult {
 
 // An op whose answer was lost may have made the file longer than this mount knows. A truncation then goes through the
 // log: cut here only, the old bytes would come back.
-func TestTruncationAfterALostAnswer(t *testing.T) {
+func TestTruncationAfterUnknownOutcomeGoesThroughLog(t *testing.T) {
 	l := newFileFixture(t)
 	l.file.Delegate(0)
 	l.write(0, strings.Repeat("x", 1000))
@@ -142,7 +142,7 @@ func TestTruncationAfterALostAnswer(t *testing.T) {
 }
 
 // A truncation changes what a closed file owes. The journal has the new size in the same event.
-func TestTheJournalFollowsATruncation(t *testing.T) {
+func TestJournalRecordsTruncationOfClosedFile(t *testing.T) {
 	l := newFileFixture(t)
 	l.file.Delegate(0)
 	l.write(4000, "gone")
@@ -178,7 +178,7 @@ func TestTheJournalFollowsATruncation(t *testing.T) {
 }
 
 // An append is committed after earlier writes, also if a flush fails and the delegation ends meanwhile.
-func TestAnAppendFollowsEarlierBytes(t *testing.T) {
+func TestAppendIsCommittedAfterEarlierBytes(t *testing.T) {
 	l := newFileFixture(t)
 	l.file.Delegate(0)
 	l.write(100, "first")
@@ -213,7 +213,7 @@ func TestAnAppendFollowsEarlierBytes(t *testing.T) {
 }
 
 // An append whose answer was lost is not made again. This mount reads it although its view is older.
-func TestAnAppendThatHappenedUnheard(t *testing.T) {
+func TestCommittedAppendWithLostAnswerIsNotRepeated(t *testing.T) {
 	l := newFileFixture(t)
 	if !l.file.Append(l.now(), []byte("once")) {
 		t.Fatal("not appended")
@@ -247,7 +247,7 @@ func TestAnAppendThatHappenedUnheard(t *testing.T) {
 }
 
 // The first op of a series has happened without an answer. Only the rest is committed again.
-func TestAPartThatHappenedUnheard(t *testing.T) {
+func TestCommittedPartWithLostAnswerIsNotRepeated(t *testing.T) {
 	l := newFileFixture(t)
 	l.write(0, strings.Repeat("a", sharedExtentBelow))
 	l.write(1<<20, strings.Repeat("b", sharedExtentBelow))
@@ -309,7 +309,7 @@ func TestExtentsOfAnUnknownOutcomeAreNeverProposedAgain(t *testing.T) {
 }
 
 // A peer that has restarted before it synced may have lost what it was given. It is placed again, and synced then.
-func TestAPeerRestartsBeforeItSyncs(t *testing.T) {
+func TestExtentsArePlacedAgainIfPeerRestartsUnsynced(t *testing.T) {
 	l := newFileFixture(t)
 	l.write(0, strings.Repeat("a", sharedExtentBelow))
 	l.write(1<<20, strings.Repeat("b", sharedExtentBelow)) // an extent of its own: the sync is a request of its own
@@ -367,7 +367,7 @@ func TestFlushesAreCommittedInOrder(t *testing.T) {
 }
 
 // Writes under lost locks stay dropped, also if their flush had failed while another one was under way.
-func TestLostLocksBesideAFailedFlush(t *testing.T) {
+func TestWritesUnderLostLocksStayDroppedAfterFailedFlush(t *testing.T) {
 	l := newFileFixture(t)
 	l.write(0, strings.Repeat("x", 512))
 	first := l.file.TakeFlush(FlushOptions{})
@@ -385,7 +385,7 @@ func TestLostLocksBesideAFailedFlush(t *testing.T) {
 }
 
 // One extent may replace more pieces than an op can keep for a snapshot.
-func TestAnExtentThatIsTooBigForOneOpIsHalved(t *testing.T) {
+func TestExtentTooBigForOneOpIsHalved(t *testing.T) {
 	l := newFileFixture(t)
 	l.write(0, strings.Repeat("a", 64*512))
 
@@ -412,7 +412,7 @@ func TestAnExtentThatIsTooBigForOneOpIsHalved(t *testing.T) {
 
 // A flush takes appended and other bytes to the log, and the lease is lost meanwhile. Another mount's append stays,
 // and the bytes appended here follow it.
-func TestAppendedBesideOthersWhenTheLeaseIsLost(t *testing.T) {
+func TestAppendMovesToEndIfLeaseIsLostDuringFlush(t *testing.T) {
 	for name, steps := range map[string]int{"before it looks": 0, "before it proposes": 2} {
 		t.Run(name, func(t *testing.T) {
 			l := newFileFixture(t)
@@ -454,7 +454,7 @@ func TestAppendedBesideOthersWhenTheLeaseIsLost(t *testing.T) {
 }
 
 // When the delegation of a file ends, exactly the appended bytes lose their offset.
-func TestWhichBytesLoseTheirPlace(t *testing.T) {
+func TestOnlyAppendsLoseOffsetWhenDelegationEnds(t *testing.T) {
 	head := func(l *fileFixture) { l.write(0, "HEAD") }
 	tail := func(l *fileFixture) {
 		if !l.file.Append(l.now(), []byte("tail")) {

@@ -77,7 +77,7 @@ func TestCloseTakesGatheredWindowsAlong(t *testing.T) {
 	}
 }
 
-func TestGatheringEnds(t *testing.T) {
+func TestGatheredWindowsAreCommittedOnInterruption(t *testing.T) {
 	for name, event := range map[string]func(*fileFixture){
 		"a caller waits": func(l *fileFixture) { l.file.ExpediteLastFlush() },
 		"time passes":    func(l *fileFixture) { l.at.Now = l.at.Now.Add(mergeWaitMax) },

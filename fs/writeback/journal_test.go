@@ -29,7 +29,7 @@ func unhex(t *testing.T, s string) []byte {
 }
 
 // A daemon replays the journal that the first release has left.
-func TestRecordsOfTheFirstRelease(t *testing.T) {
+func TestJournalOfFirstReleaseIsReplayed(t *testing.T) {
 	r, err := ReadChanges(unhex(t, firstReleaseChanges))
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func TestRecordsOfTheFirstRelease(t *testing.T) {
 }
 
 // An older daemon can replay what this one writes: the records are the same.
-func TestRecordsHaveNotChanged(t *testing.T) {
+func TestJournalRecordEncodingIsUnchanged(t *testing.T) {
 	old := unhex(t, firstReleaseChanges)
 	r, err := ReadChanges(old)
 	if err != nil {

@@ -44,7 +44,7 @@ func TestOnlyTimelyCommitPassesOverOtherWrites(t *testing.T) {
 	}
 }
 
-func TestWritesThatOvertakeLateBytes(t *testing.T) {
+func TestOvertakenLateBytesGoIntoConflictCopy(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		other     meta.WrittenRanges

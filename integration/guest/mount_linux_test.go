@@ -20,7 +20,7 @@ func providePrograms(t *testing.T, dir string) {
 // The tests of the package integration that depend most on the kernel pass on Debian's kernels.
 //
 // With the variable COMMAND, the guest runs those lines of shell instead.
-func TestMount(t *testing.T) {
+func TestMountWorksOnDebianKernels(t *testing.T) {
 	forEachKernel(t, func(t *testing.T, k Kernel) {
 		machine := lazyMachine(t, k, providePrograms)
 		run := func(name, lines string) {
@@ -49,22 +49,22 @@ func TestMount(t *testing.T) {
 type kernelTest struct{ scenario, test, subtests string }
 
 var kernelTests = []kernelTest{
-	{"freshness", "TestFreshness", "this_kernel"},
-	{"one directory", "TestTwoMountsChangeOneDirectory", "this_kernel"},
+	{"freshness", "TestChangesAreVisibleOnOtherMountsAfterClose", "this_kernel"},
+	{"one directory", "TestTwoMountsSeeConcurrentDirectoryChanges", "this_kernel"},
 	{"short names", "TestNamesStayShortOnOldKernels", ""},
-	{"locks", "TestLocksAcrossMounts", "(counter|size|deadlock|listed|killed)"},
-	{"overlay", "TestDriveUnderAnOverlay", ""},
-	{"inotify", "TestEveryKindOfEventArrives", ""},
+	{"locks", "TestLocksHoldAcrossMounts", "(counter|size|deadlock|listed|killed)"},
+	{"overlay", "TestOverlayfsWorksOnDrive", ""},
+	{"inotify", "TestInotifyReportsEveryKindOfRemoteChange", ""},
 	restartTest("TestProgramsOutliveTheirDaemon"),
 	restartTest("TestWaitsForLocksOutlastAReload"),
-	restartTest("TestKillsAndReloadsUnderLoad"),
+	restartTest("TestKillsAndReloadsLoseNoConfirmedWrite"),
 	restartTest("TestLocksOutliveTheirDaemon"),
-	restartTest("TestACrashThatLosesAWriteEndsTheMount"),
-	restartTest("TestACrashThatLosesANameEndsTheMount"),
+	restartTest("TestCrashThatLosesWriteEndsMount"),
+	restartTest("TestCrashThatLosesNameEndsMount"),
 	restartTest("TestSmallWritesOutliveACrash"),
-	restartTest("TestChangesBetweenTwoDaemons"),
-	restartTest("TestInheritedMountWithoutItsCluster"),
-	restartTest("TestMountsThatAreNotInherited"),
+	restartTest("TestInheritedMountNoticesChangesAndLostLocks"),
+	restartTest("TestInheritedMountFailsCallsUntilClusterReturns"),
+	restartTest("TestMountIsReplacedWhenHandoverFails"),
 	restartTest("TestInnerMountsOutliveTheirDaemon"),
 	restartTest("TestReadersOutliveTheirDaemonWhileCutOff"),
 }

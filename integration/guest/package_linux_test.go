@@ -12,7 +12,7 @@ import (
 )
 
 // The package works under systemd. Each scenario begins without peers, and can run alone.
-func TestPackage(t *testing.T) {
+func TestPackageWorksUnderSystemd(t *testing.T) {
 	forEachKernel(t, func(t *testing.T, k Kernel) {
 		machine := lazyMachine(t, k, providePackages)
 		for _, s := range []struct {

@@ -20,12 +20,12 @@ func TestMain(m *testing.M) {
 	harness.Main(m)
 }
 
-func TestEveryPair(t *testing.T) {
+func TestHandoverMatchesExt4ForEveryPair(t *testing.T) {
 	testenv.NeedAll(t, "it builds the programs, and starts a cluster")
 	newExt4Checker(t).checkRows(t, healthy, pairwiseRows(t))
 }
 
-func TestNamedCases(t *testing.T) {
+func TestHandoverMatchesExt4InCommonCases(t *testing.T) {
 	testenv.NeedAll(t, "it fills and stalls drives")
 	j := newExt4Checker(t)
 	for _, c := range namedCases {
@@ -33,7 +33,7 @@ func TestNamedCases(t *testing.T) {
 	}
 }
 
-func TestEveryCombination(t *testing.T) {
+func TestHandoverMatchesExt4ForEveryCombination(t *testing.T) {
 	testenv.NeedAll(t, "it has thousands of cases")
 	j := newExt4Checker(t)
 	// Each handover gets its own drive, because an unlock also flushes the files of other cases.
@@ -44,7 +44,7 @@ func TestEveryCombination(t *testing.T) {
 	}
 }
 
-func TestEveryPairInTrouble(t *testing.T) {
+func TestHandoverMatchesExt4OnFullOrStalledDrives(t *testing.T) {
 	testenv.NeedAll(t, "it fills and stalls drives")
 	j := newExt4Checker(t)
 	for _, tr := range []driveCondition{full, stalled} {

@@ -33,7 +33,7 @@ func (c *homeFixture) isImageDefragmented() bool {
 	})
 }
 
-func TestAnAgedImageIsReadLikeANewOne(t *testing.T) {
+func TestDefragmentedImageReadsAsCheaplyAsNewFile(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
 	runWithServers(t, 1, func(c *homeFixture) {
 		c.save(c.first, "/new", 4*miB)
@@ -57,7 +57,7 @@ func TestAnAgedImageIsReadLikeANewOne(t *testing.T) {
 	})
 }
 
-func TestDefragmentationPushesNothingOut(t *testing.T) {
+func TestDefragmentationDoesNotEvictTrash(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
 	Run(t, func(h *Home) {
 		a := h.Add(Hardware{Capacity: 43 * miB, Link: serverHardware.Link}, nil)

@@ -60,7 +60,7 @@ func (c *homeFixture) recycleFilms(months int) error {
 	return nil
 }
 
-func TestExcludedCameraRecordsForAYear(t *testing.T) {
+func TestFolderExcludedFromSnapshotsDoesNotFillDrive(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runCameraCase(t, func(c *homeFixture) {
 		mustCtl(c.first, func(ctx context.Context, n *node.Node) (any, error) {
@@ -81,7 +81,7 @@ func TestExcludedCameraRecordsForAYear(t *testing.T) {
 	})
 }
 
-func TestCameraThatFillsTheDriveGetsAdvice(t *testing.T) {
+func TestDriveFilledBySnapshotsAdvisesExclusion(t *testing.T) {
 	testenv.NeedAll(t, "it fills a drive")
 	runCameraCase(t, func(c *homeFixture) {
 		off := mustCtl(c.first, func(ctx context.Context, n *node.Node) (admin.SnapshotSchedule, error) {

@@ -27,7 +27,7 @@ func setLayoutOn(m *Machine, dir, layout string) error {
 }
 
 // With tiny caps the damage fills many batches and reports. The result is the same.
-func TestFsckTellsAllOfALoss(t *testing.T) {
+func TestFsckReportsEveryDamagedFile(t *testing.T) {
 	Run(t, func(h *Home) {
 		const files, blocks = 8, 25
 		m := h.Add(Hardware{Capacity: roomyCapacity / 16, Disk: roomyCapacity, Link: serverHardware.Link}, nil)
@@ -178,7 +178,7 @@ func TestDurableCountsNoCopyOnAnAbsentDisk(t *testing.T) {
 	})
 }
 
-func TestDurableScanKnowsStripesAndAbsentPeers(t *testing.T) {
+func TestDurableScanAccountsForStripesAndAbsentPeers(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 3, func(c *homeFixture) {
 		c.Must(c.first.Use(func(d Mount) error { return d.SaveFile("/film", c.rng.bytes(miB)) }))

@@ -91,7 +91,7 @@ func (c diskFixture) requireNoTransfer(back func()) {
 	c.checkSaved(c.nas)
 }
 
-func TestReturnedDiskIsNotFilledAgain(t *testing.T) {
+func TestReturnedDiskNeedsNoDataTransfer(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	caps.Shrink(t)
 	runDiskFixture(t, false, func(c diskFixture) {
@@ -103,7 +103,7 @@ func TestReturnedDiskIsNotFilledAgain(t *testing.T) {
 }
 
 // The disk is back before the peer has got the deletes of the copies that it has given up.
-func TestDiskReturnsWhileItsCopiesAreGivenUp(t *testing.T) {
+func TestDiskReturningBeforeDeletesNeedsNoDataTransfer(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runDiskFixture(t, false, func(c diskFixture) {
 		plugIn := c.nas.UnplugDisk()
@@ -199,7 +199,7 @@ func (c diskFixture) removeOtherAfterScrub() {
 }
 
 // The other peer is off first, so the maps never stop naming the copies of the disk.
-func TestReturnedDiskIsVerifiedThoughItStayedInTheMaps(t *testing.T) {
+func TestReturnedDiskIsVerifiedEvenIfStillInFileMaps(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runDiskFixture(t, true, func(c diskFixture) {
 		c.other.Stop()
@@ -250,7 +250,7 @@ func TestReturnedDiskWithRotStaysUnverifiedAfterARestart(t *testing.T) {
 	})
 }
 
-func TestNobodyVouchesForAnUnreadDisk(t *testing.T) {
+func TestUnverifiedDiskKeepsClusterDegraded(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runDiskFixture(t, false, func(c diskFixture) {
 		c.scrubNAS("pause")
@@ -320,7 +320,7 @@ func TestWaitDurableReadsAnUnverifiedDiskOnce(t *testing.T) {
 }
 
 // A peer's report tells of its returned disk only a moment later.
-func TestWaitDurableKnowsOfADiskThatHasJustReturned(t *testing.T) {
+func TestWaitDurableReportsJustReturnedDisk(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runDiskFixture(t, false, func(c diskFixture) {
 		c.scrubNAS("pause")
@@ -346,7 +346,7 @@ func TestWaitDurableKnowsOfADiskThatHasJustReturned(t *testing.T) {
 }
 
 // The maps never stop naming shards, so nothing but the opening of the disk can ask for the scrub.
-func TestDiskThatIsAddedAgainIsScrubbed(t *testing.T) {
+func TestReaddedDiskIsScrubbed(t *testing.T) {
 	testenv.NeedAll(t, "it converts a file to stripes")
 	runDiskFixture(t, true, func(c diskFixture) {
 		c.join(serverHardware)

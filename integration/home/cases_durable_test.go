@@ -41,7 +41,7 @@ func TestDurableRecallsAllDelegationsAtOnce(t *testing.T) {
 }
 
 // The other machine has a closed file and an open one in a delegated directory, and the log has the bytes of neither.
-func TestDurableLeavesIdleDelegations(t *testing.T) {
+func TestDurableDoesNotRecallIdleDelegations(t *testing.T) {
 	runWithServers(t, 2, func(c *homeFixture) {
 		logged := func(dir string) meta.Inode { return inodeInLog(c.first, dir, "f") }
 		c.Must(c.members[1].Use(func(d Mount) error {
@@ -155,7 +155,7 @@ func (s slowWalk) Err() error {
 }
 
 // A file is flushed during the walk, whose view still shows it as empty. The other machine cannot have its bytes.
-func TestDurableSeesAFlushDuringItsWalk(t *testing.T) {
+func TestDurableNoticesFlushDuringItsWalk(t *testing.T) {
 	runWithServers(t, 2, func(c *homeFixture) {
 		var question sync.WaitGroup
 		var claimed bool

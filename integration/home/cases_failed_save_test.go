@@ -25,7 +25,7 @@ func expectBytes(m *Machine, path string, want []byte) {
 	}))
 }
 
-func TestFailedSavesKeepTheirOldTexts(t *testing.T) {
+func TestFailedSavesKeepOldContentsRestorable(t *testing.T) {
 	const docs = 3
 	Run(t, func(h *Home) {
 		a := h.Add(Hardware{Capacity: 60 * miB, Link: serverHardware.Link}, nil)

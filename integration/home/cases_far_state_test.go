@@ -75,7 +75,7 @@ func (c *homeFixture) restartAnHourLater() {
 	c.Await("the drive works", c.first.Healthy)
 }
 
-func TestHomeIsLostWhileFarCopyIsBehind(t *testing.T) {
+func TestLaggingFarPeerRecoversLastCompleteState(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 1, func(c *homeFixture) {
 		slow := farHardware
@@ -136,7 +136,7 @@ func TestFarStateAdvancesUnderSteadyWrites(t *testing.T) {
 	})
 }
 
-func TestOldBytesOfFarStateLeaveHome(t *testing.T) {
+func TestBytesOnlyInFarStateAreFreedAtHome(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
 	runWithServers(t, 2, func(c *homeFixture) {
 		far := c.join(farHardware)
@@ -211,7 +211,7 @@ func TestStripesHaveFarCopy(t *testing.T) {
 	})
 }
 
-func TestUnfinishedFarStateYieldsBeforeTrash(t *testing.T) {
+func TestUnfinishedFarStateIsEvictedBeforeTrash(t *testing.T) {
 	testenv.NeedAll(t, "it fills a drive")
 	runWithServers(t, 1, func(c *homeFixture) {
 		c.first.Stop()
@@ -246,7 +246,7 @@ func (c *homeFixture) dropState(ask admin.DropStateAsk, want error) {
 	}
 }
 
-func TestFullFarPeerGoesOnWithoutItsState(t *testing.T) {
+func TestFullFarPeerResumesAfterDropState(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 1, func(c *homeFixture) {
 		small := farHardware
@@ -282,7 +282,7 @@ func TestFullFarPeerGoesOnWithoutItsState(t *testing.T) {
 	})
 }
 
-func TestFarStateStaysWhileHomeLacksData(t *testing.T) {
+func TestDropStateNeedsForceWhileDataIsDamaged(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
 	runWithServers(t, 1, func(c *homeFixture) {
 		far := c.join(farHardware)

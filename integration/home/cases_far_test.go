@@ -114,7 +114,7 @@ func linkTraffic(m *Machine, direction string) int64 {
 }
 
 // The clock is fake, so a call that takes less than a round trip to the far peer has not waited for it.
-func TestFarPeerDelaysNobody(t *testing.T) {
+func TestFarPeerDoesNotDelaySaves(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	for _, servers := range []int{1, 2, 3} {
 		t.Run(fmt.Sprint(servers), func(t *testing.T) { runWithServers(t, servers, checkFarPeerDelaysNoSave) })
@@ -177,7 +177,7 @@ func checkFarPeerDelaysNoSave(c *homeFixture) {
 }
 
 // Defragmenting, packing and repair replace extents by new ones. No byte may leave the far peer meanwhile.
-func TestDurableStaysOnFarPeer(t *testing.T) {
+func TestFarCopySurvivesDefragmentPackAndRepair(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runWithServers(t, 3, func(c *homeFixture) {
 		for _, m := range c.members { // idle minutes are costly
@@ -244,7 +244,7 @@ func TestDurableStaysOnFarPeer(t *testing.T) {
 	})
 }
 
-func TestFarPeerFallsBehind(t *testing.T) {
+func TestLaggingFarPeerIsReportedInStatus(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runWithServers(t, 2, func(c *homeFixture) {
 		far := c.join(farHardware)
@@ -283,7 +283,7 @@ func TestFarPeerFallsBehind(t *testing.T) {
 	})
 }
 
-func TestLeaderBecomesFarAndNearAgain(t *testing.T) {
+func TestVoteAndCopiesFollowLeaderSwitchingToFarAndBack(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 3, func(c *homeFixture) {
 		far := c.first
@@ -358,7 +358,7 @@ func TestDrainWaitsForFarCopy(t *testing.T) {
 	})
 }
 
-func TestNewFarPeerHoldsNoOtherUp(t *testing.T) {
+func TestSlowFarPeerDoesNotDelayOtherFarPeer(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 1, func(c *homeFixture) {
 		first := c.join(farHardware)
@@ -381,7 +381,7 @@ func TestNewFarPeerHoldsNoOtherUp(t *testing.T) {
 }
 
 // The third server has no room, so the second one has a copy that nobody at home can replace.
-func TestFarCopyLetsNoServerLeave(t *testing.T) {
+func TestFarCopyDoesNotPermitServerToLeave(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 2, func(c *homeFixture) {
 		c.save(c.first, "/film", 2*miB)
@@ -402,7 +402,7 @@ func TestFarCopyLetsNoServerLeave(t *testing.T) {
 }
 
 // Pieces of extents are repaired by writing them anew, for which the far peer has no room.
-func TestFullFarPeerStopsNoRepair(t *testing.T) {
+func TestFullFarPeerDoesNotBlockRepair(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 2, func(c *homeFixture) {
 		far := c.join(farHardware)

@@ -20,7 +20,7 @@ var officeHardware = Hardware{
 	Link:      serverHardware.Link,
 }
 
-func TestRottenFarStateIsNotCalledWhole(t *testing.T) {
+func TestCorruptFarStateIsNotReportedComplete(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
 	runWithServers(t, 1, func(c *homeFixture) {
 		far := c.join(farHardware)
@@ -62,7 +62,7 @@ func TestDamagedFarStateIsReplacedEarly(t *testing.T) {
 	})
 }
 
-func TestDeletedFileDoesNotKeepDeadFarDisk(t *testing.T) {
+func TestDeletedFileDoesNotBlockRemovalOfDeadFarDisk(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
 	runWithServers(t, 1, func(c *homeFixture) {
 		withDisk := farHardware
@@ -102,7 +102,7 @@ func TestDurableAsksForStateOfNewFarPeer(t *testing.T) {
 }
 
 // One far peer has a state with a film, for which the other has no room.
-func TestDeletionHelpsOneOfTwoFarPeers(t *testing.T) {
+func TestDeletionUnblocksTheFullOneOfTwoFarPeers(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
 	runWithServers(t, 1, func(c *homeFixture) {
 		small := farHardware
@@ -122,7 +122,7 @@ func TestDeletionHelpsOneOfTwoFarPeers(t *testing.T) {
 	})
 }
 
-func TestLostFileHoldsNextFarStateUp(t *testing.T) {
+func TestLostFileBlocksNextFarState(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
 	runWithServers(t, 1, func(c *homeFixture) {
 		c.join(farHardware)
@@ -140,7 +140,7 @@ func TestLostFileHoldsNextFarStateUp(t *testing.T) {
 }
 
 // The far peer never gets the entry of the log after which the status names the state.
-func TestFarStateIsOfferedAsSoonAsItIsNamed(t *testing.T) {
+func TestFarStateIsRecoverableOnceStatusShowsIt(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
 	runWithServers(t, 1, func(c *homeFixture) {
 		far := c.join(farHardware)

@@ -30,7 +30,7 @@ func (c *homeFixture) saveOver(path string, times int) {
 	}
 }
 
-func TestVersionsStayAtHome(t *testing.T) {
+func TestVersionsAreNotCopiedToFarPeer(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 1, func(c *homeFixture) {
 		far := c.join(farHardware)
@@ -67,7 +67,7 @@ func TestVersionsStayAtHome(t *testing.T) {
 	})
 }
 
-func TestAServerLeavesBesideVersionsWithoutAFarCopy(t *testing.T) {
+func TestVersionsWithoutFarCopyDoNotBlockPeerRemoval(t *testing.T) {
 	testenv.NeedAll(t, "it plays a minute of a home")
 	runWithServers(t, 2, func(c *homeFixture) {
 		c.join(farHardware)
@@ -78,7 +78,7 @@ func TestAServerLeavesBesideVersionsWithoutAFarCopy(t *testing.T) {
 }
 
 // The maps go on naming a server that has left. No copy of a version takes its place, and none is missing.
-func TestFsckMissesNoFarCopyOfAVersion(t *testing.T) {
+func TestFsckExpectsNoFarCopyOfVersions(t *testing.T) {
 	testenv.NeedAll(t, "it plays a minute of a home")
 	runWithServers(t, 2, func(c *homeFixture) {
 		c.join(farHardware)

@@ -57,7 +57,7 @@ func lostWrites(m *Machine) (paths []string) {
 	return paths
 }
 
-func TestAcceptedBytesWaitForRoom(t *testing.T) {
+func TestAcceptedWritesWaitForFreeSpace(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		a := h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil)
@@ -96,7 +96,7 @@ func TestAcceptedBytesWaitForRoom(t *testing.T) {
 	})
 }
 
-func TestBytesThatEndWithTheirPeerAreNamed(t *testing.T) {
+func TestWritesLostAtStopOrCrashAreReported(t *testing.T) {
 	Run(t, func(h *Home) {
 		m := h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil)
 		writeUntilFull(m)
@@ -120,7 +120,7 @@ func TestBytesThatEndWithTheirPeerAreNamed(t *testing.T) {
 	})
 }
 
-func TestAnAbsentServerIsNotAFullDrive(t *testing.T) {
+func TestAbsentServerIsNotReportedAsFullDrive(t *testing.T) {
 	Run(t, func(h *Home) {
 		laptop := h.Add(Hardware{Link: serverHardware.Link},
 			h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil))

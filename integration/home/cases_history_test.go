@@ -155,7 +155,7 @@ func TestAdviceForAFullDriveMakesRoom(t *testing.T) {
 	})
 }
 
-func TestScheduleMayLetItsSnapshotsGiveWay(t *testing.T) {
+func TestWhenFullDeleteEvictsScheduledSnapshots(t *testing.T) {
 	testenv.NeedAll(t, "it fills a drive")
 	runAlbumCase(t, 1, "hourly=24,when-full=delete", func(c *homeFixture, good admin.Snapshot) {
 		c.Must(c.overwriteAroundSnapshot())

@@ -36,7 +36,7 @@ func rescuedFiles(m *Machine) map[string]string {
 
 // A laptop leaves just after some closes, and the server removes what it sees of these files. Their bytes end in a
 // directory of their owner, however far they had come.
-func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
+func TestClosedBytesOfRemovedFilesReachLostAndFound(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.join(Hardware{Link: serverHardware.Link})
@@ -116,7 +116,7 @@ func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
 }
 
 // A laptop sleeps with unflushed bytes in a file, which leaves the tree and the trash meanwhile.
-func TestUnflushedBytesOutlastTheirFile(t *testing.T) {
+func TestUnflushedBytesOfDeletedFileAreRescued(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.join(Hardware{Link: serverHardware.Link})
@@ -169,7 +169,7 @@ func TestUnflushedBytesOutlastTheirFile(t *testing.T) {
 	})
 }
 
-func TestSleeperWithoutWritersHoldsNothingBack(t *testing.T) {
+func TestSleepingPeerWithoutWritersReportsNoWriter(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.join(Hardware{Link: serverHardware.Link})

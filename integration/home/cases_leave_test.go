@@ -152,7 +152,7 @@ func (c *homeFixture) checkRescued(laptop *Machine, want ...string) {
 }
 
 // The power fails again after the second copy has got its name. The owner has removed the first one by the next start.
-func TestPowerCutDuringARescueOfUnsealedBytes(t *testing.T) {
+func TestPowerCutOnlyDelaysRescueOfUnsealedBytes(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.join(Hardware{Link: serverHardware.Link})
@@ -195,7 +195,7 @@ func (c *homeFixture) fillWithFilms() {
 	}))
 }
 
-func TestUnsealedBytesWaitForRoom(t *testing.T) {
+func TestRescueOfUnsealedBytesWaitsForFreeSpace(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runWithServers(t, 1, func(c *homeFixture) {
 		a := c.first
@@ -229,7 +229,7 @@ func TestUnsealedBytesWaitForRoom(t *testing.T) {
 }
 
 // The start cannot send the sealed bytes, and moves them into its own journal. Then the power fails.
-func TestPowerCutBeforeSealedBytesAreSent(t *testing.T) {
+func TestPowerCutKeepsUnsentSealedBytes(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.join(Hardware{Link: serverHardware.Link})

@@ -70,7 +70,7 @@ func TestBytesCrossLinkOfLaptopOnce(t *testing.T) {
 	})
 }
 
-func TestForwardingHolderCrashes(t *testing.T) {
+func TestSaveSurvivesCrashOfForwardingPeer(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		a := h.Add(serverHardware, nil)
@@ -136,7 +136,7 @@ func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 }
 
 // The leader learns of a receiver's earlier restart only in the middle of a long batch, and must repeat that batch.
-func TestLeaveToASlowPeerThatHasRestarted(t *testing.T) {
+func TestLeaveCompletesWithSlowRestartedReceiver(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
 		thin := serverHardware
@@ -166,7 +166,7 @@ func TestLeaveToASlowPeerThatHasRestarted(t *testing.T) {
 
 // The first burst on a thin link delays the pings to all peers, before any frame is seen to crawl. It is one put that
 // is too small to count as load, or the probes before a large one.
-func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
+func TestFsyncGetsAllCopiesDuringFirstBurst(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	for _, size := range []int{400 << 10, miB} {
 		for phase := time.Duration(0); phase < 100*time.Millisecond; phase += 25 * time.Millisecond {
@@ -201,7 +201,7 @@ func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
 }
 
 // With --when-cut-off wait, a cut in the middle of a request for bytes only delays a program.
-func TestWaitingProgramsOutlastALongCut(t *testing.T) {
+func TestWhenCutOffWaitSurvivesLongNetworkOutage(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
 		_, laptop := startRemoteLaptopHome(h, 20*mbit)
@@ -225,7 +225,7 @@ func TestWaitingProgramsOutlastALongCut(t *testing.T) {
 }
 
 // A cut that is shorter than --cut-off-after only delays the programs of a laptop.
-func TestProgramsOutlastAShortCut(t *testing.T) {
+func TestShortNetworkOutageCausesNoErrors(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
 		_, laptop := startRemoteLaptopHome(h, 20*mbit)

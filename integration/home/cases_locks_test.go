@@ -44,7 +44,7 @@ func (c *homeFixture) requireLockCount(when string, want uint64) {
 }
 
 // A program locks two files, and has unflushed bytes in the first and in a third. Then its laptop sleeps.
-func TestLocksReturnAllOrNone(t *testing.T) {
+func TestLocksAreRestoredAllOrNoneAfterSleep(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	read := func(d Mount, path string) error { _, err := d.ReadFile(path); return err }
 	cases := []struct {
@@ -124,7 +124,7 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 }
 
 // The drive deletes a temporary file when the session of its machine ends. That costs no other lock.
-func TestLocksReturnWithoutATemporaryFile(t *testing.T) {
+func TestLocksAreRestoredDespiteDeletedTemporaryFile(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.join(Hardware{Link: serverHardware.Link})
@@ -144,7 +144,7 @@ func TestLocksReturnWithoutATemporaryFile(t *testing.T) {
 }
 
 // A laptop that is cut off grants shared locks. It keeps them on its return unless another machine has used the file.
-func TestSharedLocksWhileCutOff(t *testing.T) {
+func TestOfflineSharedLocksLastUnlessFileIsUsed(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.join(Hardware{Link: serverHardware.Link})

@@ -14,7 +14,7 @@ import (
 )
 
 // The laptop keeps its connections while it leaves home, as in a VPN.
-func TestRoundTripsOfSavesSoonAfterAMove(t *testing.T) {
+func TestSavesNeedFewRoundTripsAfterLatencyRises(t *testing.T) {
 	const documents = 5
 	runWithOneVoter(t, func(c *oneVoterFixture) {
 		defer c.voter.SystemDisk().Slow(time.Millisecond)()
@@ -56,7 +56,7 @@ func (c *oneVoterFixture) trickleFsyncs(times int) {
 	}
 }
 
-func TestTrickleOfFsyncsSharesItsUpkeep(t *testing.T) {
+func TestTrickleOfFsyncsIsBatchedIntoFewDiskSyncs(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	const times = 10
 	runWithOneVoter(t, func(c *oneVoterFixture) {
@@ -89,7 +89,7 @@ func runDuringFsyncBatching(t *testing.T, play func(c *oneVoterFixture)) {
 	})
 }
 
-func TestWaitDurableEndsThePauseOfATrickle(t *testing.T) {
+func TestWaitDurableEndsBatchingOfFsyncs(t *testing.T) {
 	runDuringFsyncBatching(t, func(c *oneVoterFixture) {
 		time.Sleep(time.Second)
 		if isDurable(c.laptop, "/note") {
@@ -114,7 +114,7 @@ func TestTrickleDoesNotHoldBackFreedSpace(t *testing.T) {
 	})
 }
 
-func TestGatheredFsyncsOutliveAPowerCutAndTheVoter(t *testing.T) {
+func TestBatchedFsyncsSurvivePowerCutAndVoterLoss(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runDuringFsyncBatching(t, func(c *oneVoterFixture) {
 		c.saved.save(c.voter, 10*kiB, 20*kiB)

@@ -11,7 +11,7 @@ import (
 )
 
 // The kernel keeps the pages of a file at each moment while the time of the first read travels to the other mounts.
-func TestAccessTimeKeepsPages(t *testing.T) {
+func TestAccessTimeUpdateKeepsCachedPages(t *testing.T) {
 	runWithServers(t, 2, func(c *homeFixture) {
 		reader := c.members[1]
 		c.Must(reader.Use(func(d Mount) error { return d.Mkdir("/delegated") }))

@@ -154,7 +154,7 @@ func appendAndLosePower(writer *Machine, servers ...*Machine) {
 	h.CutPower(servers...)
 }
 
-func TestLostEndWaitsForAnAbsentHolder(t *testing.T) {
+func TestUnsyncedTailFailsUntilAbsentHolderReturns(t *testing.T) {
 	testenv.NeedAll(t, "waits beyond the grace time")
 	for name, kept := range map[string]int{"it lacks the bytes": 0, "it has them": 64 * kiB} {
 		t.Run(name, func(t *testing.T) {
@@ -236,7 +236,7 @@ func TestWriterThatOutlivesAPowerCutGetsErrors(t *testing.T) {
 }
 
 // The server is in use for a long time before the desktop returns, and shows that the appended bytes are lost.
-func TestLostEndOfAFileInUse(t *testing.T) {
+func TestLostTailOfFileInUseBecomesAHole(t *testing.T) {
 	testenv.NeedAll(t, "waits beyond the grace time")
 	const n, file = 64 * kiB, "/file"
 	old := oldBytes(n)
@@ -288,7 +288,7 @@ func TestLostEndOfAFileInUse(t *testing.T) {
 
 // A logger's next line belongs into a block that only the absent desktop may have. The file is shortened after
 // the failed flush, so the line goes into a conflict copy.
-func TestLineBehindALostEnd(t *testing.T) {
+func TestAppendBehindLostTailGoesToConflictCopy(t *testing.T) {
 	testenv.NeedAll(t, "starts four daemons")
 	Run(t, func(h *Home) {
 		a, b := startTwoServers(h)

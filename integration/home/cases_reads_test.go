@@ -62,7 +62,7 @@ func writePackedLetters(m *Machine, count int) (names []string) {
 	return names
 }
 
-func TestSmallFilesInARowShareRoundTrips(t *testing.T) {
+func TestSequentialSmallFileReadsShareRoundTrips(t *testing.T) {
 	testenv.NeedAll(t, "it writes 1,000 files")
 	Run(t, func(h *Home) {
 		pc, laptop := startRemoteLaptopHome(h, 50*mbit)

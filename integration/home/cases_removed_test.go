@@ -99,7 +99,7 @@ func TestRemovedServerBecomesReadOnly(t *testing.T) {
 	})
 }
 
-func TestRemovedVotersServeWhileTheyAreTogether(t *testing.T) {
+func TestRemovedVotersServeOnlyWhileTheyHaveQuorum(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runWithServers(t, 3, func(c *homeFixture) {
 		second, third := c.members[1], c.members[2]
@@ -119,7 +119,7 @@ func TestRemovedVotersServeWhileTheyAreTogether(t *testing.T) {
 	})
 }
 
-func TestUnsentFilesAreNamedWithoutTheOthers(t *testing.T) {
+func TestUnsentFilesAreListedWhileCutOff(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.join(slowLaptop)

@@ -97,7 +97,7 @@ func (c *lockFixture) listLocks(path string) (held []admin.Lock) {
 	return held
 }
 
-func TestLocksOfOneMachineCostNoEntry(t *testing.T) {
+func TestReservedLocksNeedNoLogEntry(t *testing.T) {
 	runLockFixture(t, func(c *lockFixture) {
 		for _, tc := range []struct {
 			name     string
@@ -142,7 +142,7 @@ func TestLocksOfOneMachineCostNoEntry(t *testing.T) {
 }
 
 // The holder would also notice a waiting request in the log, but only at its next tick.
-func TestReservedLockIsFreeAtOnce(t *testing.T) {
+func TestIdleReservationIsHandedOverQuickly(t *testing.T) {
 	runLockFixture(t, func(c *lockFixture) {
 		steps := []lockStep{flockStep(true, false), flockStep(true, true), flockStep(false, true), lockForCommit}
 		earners := []lockStep{flockStep(true, true), flockStep(false, true), flockStep(true, true), queryDatabase}
@@ -162,7 +162,7 @@ func TestReservedLockIsFreeAtOnce(t *testing.T) {
 }
 
 // Without reservations, each flock and each close would cost an entry and a round trip.
-func TestTurnsCostNoMoreThanWithoutReservations(t *testing.T) {
+func TestReservationsAddNoCostToAlternatingLocks(t *testing.T) {
 	runLockFixture(t, func(c *lockFixture) {
 		step := flockStep(true, false)
 		for _, pause := range []time.Duration{0, 11 * time.Second} {
@@ -197,7 +197,7 @@ func TestTurnsCostNoMoreThanWithoutReservations(t *testing.T) {
 }
 
 // The other peers cannot tell which locks a silent machine has granted.
-func TestReservationOfASleeper(t *testing.T) {
+func TestUnannouncedSleepKeepsReservationUntilExpiry(t *testing.T) {
 	runLockFixture(t, func(c *lockFixture) {
 		try := func(write bool, path string) error {
 			return c.two.Use(func(d Mount) error { return flockStep(write, false)(d, path) })
@@ -241,7 +241,7 @@ func TestReservationOfASleeper(t *testing.T) {
 }
 
 // A lock under a reservation returns after an absence like any other.
-func TestReservationOfAReaderThatIsCutOff(t *testing.T) {
+func TestReservedReadLockSurvivesOutageUnlessContested(t *testing.T) {
 	runLockFixture(t, func(c *lockFixture) {
 		laptop := c.joinWithPins()
 		for _, meanwhile := range []lockStep{nil, lockForCommit} {

@@ -26,7 +26,7 @@ func (c *homeFixture) requireFileContent(m *Machine, p string, want []byte) {
 
 // A laptop loses its link during a cp, which fails. The server saves another version. The commit of a small draft is
 // already on its way then.
-func TestFailedDraftYieldsToANewerVersion(t *testing.T) {
+func TestFailedSaveBecomesConflictCopyOfNewerVersion(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.join(Hardware{Link: serverHardware.Link})
@@ -73,7 +73,7 @@ func TestFailedDraftYieldsToANewerVersion(t *testing.T) {
 }
 
 // A laptop is away with unflushed bytes in open files, and the server changes each of these files.
-func TestUnflushedBytesAfterAnAbsence(t *testing.T) {
+func TestUnflushedBytesMergeOrConflictAfterAbsence(t *testing.T) {
 	at := func(off int, text string) func(File) error {
 		return func(f File) error { return f.WriteAt([]byte(text), off) }
 	}

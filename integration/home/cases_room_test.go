@@ -14,7 +14,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func TestTrashGivesWayToADiskRemoval(t *testing.T) {
+func TestDiskRemovalEvictsOnlyPartOfTheTrash(t *testing.T) {
 	Run(t, func(h *Home) {
 		m := h.Add(Hardware{Capacity: 30 << 20, Disk: 60 << 20, Link: serverHardware.Link}, nil)
 		for i := range 40 {
@@ -31,7 +31,7 @@ func TestTrashGivesWayToADiskRemoval(t *testing.T) {
 	})
 }
 
-func TestNoWriteCountsOnTrashThatGivesNoRoom(t *testing.T) {
+func TestWritesDoNotCountOnUnreclaimableTrash(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	const files = 24
 	for name, c := range map[string]struct {

@@ -13,7 +13,7 @@ import (
 
 // The first holder of an extent is removed, and another has a rotten block. That block is lost, but the last holder
 // must be able to leave, and the rest of the file must stay.
-func TestLeaveAfterRotAndRemoval(t *testing.T) {
+func TestLastHolderCanLeaveAfterCorruptionAndRemoval(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	cases := []struct{ servers, holders, rotten int }{{3, 3, 1}, {5, 3, 2}, {3, 2, 1}, {3, 3, 2}, {4, 3, 1}, {5, 3, 1}}
 	for _, c := range cases[:testenv.ByTier(1, 3, len(cases))] {

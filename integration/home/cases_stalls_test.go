@@ -91,7 +91,7 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 }
 
 // Writes go on when a disk hangs, and the disk is used again once it answers.
-func TestFurtherDiskHangs(t *testing.T) {
+func TestHangingExtraDiskIsAvoidedThenReused(t *testing.T) {
 	testenv.NeedAll(t, "lets minutes pass")
 	Run(t, func(h *Home) {
 		a := h.Add(Hardware{Capacity: roomyCapacity, Disk: 1 << 30, Link: serverHardware.Link}, nil)
@@ -152,7 +152,7 @@ func (m *sleepingDisk) request(c disk.Syscall) error {
 
 // The further disks of both servers get no request while a laptop comes and goes. Then programs wake them, and get
 // their bytes and all copies.
-func TestFurtherDisksSleepAndWake(t *testing.T) {
+func TestIdleExtraDisksSleepAndWakeWithoutErrors(t *testing.T) {
 	testenv.NeedAll(t, "lets minutes pass")
 	Run(t, func(h *Home) {
 		a := h.Add(extraDiskServer, nil)

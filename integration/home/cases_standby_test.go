@@ -110,7 +110,7 @@ func (c *standbyFixture) requireLittleTraffic(last time.Duration) {
 }
 
 // In the smallest home, the laptop has the only other log, and only it can tell of the server's death.
-func TestStandbyBesideOneServer(t *testing.T) {
+func TestStandbyBesideOneServerKeepsLogCurrent(t *testing.T) {
 	testenv.NeedAll(t, "its machines idle for minutes")
 	runWithServers(t, 1, func(f *homeFixture) {
 		f.Configure = func(c *node.Config) { c.RestAfter = shortRestDelay }
@@ -142,7 +142,7 @@ func TestStandbyBesideOneServer(t *testing.T) {
 	})
 }
 
-func TestIdleLaptopIsCheap(t *testing.T) {
+func TestIdleLaptopCausesLittleTrafficAndFewSyncs(t *testing.T) {
 	runStandbyFixture(t, 0, func(c *standbyFixture) {
 		c.saveText("/trashed", "the trash needs no reports")
 		c.withFile(func(f File) {
@@ -181,7 +181,7 @@ func TestIdleLaptopIsCheap(t *testing.T) {
 }
 
 // No machine seems to fail because of a standby, even if that ends at once or another machine restarts.
-func TestStandbyLooksLikeNoFailure(t *testing.T) {
+func TestStandbyIsNotMistakenForFailure(t *testing.T) {
 	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
 		for _, last := range []time.Duration{0, 100 * time.Millisecond, time.Second, 40 * time.Second} {
 			for began := time.Now(); !c.laptopInfo().Batched; c.requireAllAliveFor(time.Millisecond) {
@@ -263,7 +263,7 @@ func TestDeathsAreNoticedDespiteStandby(t *testing.T) {
 	})
 }
 
-func TestWhichOpenFilesPreventRest(t *testing.T) {
+func TestLockedAndUnlinkedOpenFilesPreventStandby(t *testing.T) {
 	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
 		staysAwake := func(why string) {
 			for range 20 {
@@ -311,7 +311,7 @@ func TestWhichOpenFilesPreventRest(t *testing.T) {
 }
 
 // These calls depend on the file's map, and the kernel need not ask for attributes before them.
-func TestFirstCallOnOpenFileIsFresh(t *testing.T) {
+func TestFirstCallAfterStandbySeesRemoteWrites(t *testing.T) {
 	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
 		c.withFile(func(f File) {
 			writeElsewhere := func(data []byte) {
@@ -357,7 +357,7 @@ func TestOpenFileOutlastsShortAbsenceOnStandby(t *testing.T) {
 	})
 }
 
-func TestRoomDoesNotWaitForStandby(t *testing.T) {
+func TestFileDeletionDoesNotWaitForStandbyPeer(t *testing.T) {
 	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
 		c.awaitStandby()
 		for range 4 { // at several moments between two reports
@@ -378,7 +378,7 @@ func TestRoomDoesNotWaitForStandby(t *testing.T) {
 	})
 }
 
-func TestPinsFollowOnStandby(t *testing.T) {
+func TestPinnedFilesAreFetchedOnStandby(t *testing.T) {
 	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
 		mustCtl(c.laptop, func(ctx context.Context, n *node.Node) (admin.Pins, error) {
 			return n.Pin(ctx, admin.PinAsk{Do: admin.PinAdd, Path: "/"})
@@ -395,7 +395,7 @@ func TestPinsFollowOnStandby(t *testing.T) {
 }
 
 // Each command changes the pace of a resting leader's ticks twice. Its heartbeats must go on.
-func TestCommandsInARowDoNotSilenceARestingLeader(t *testing.T) {
+func TestRepeatedCommandsKeepIdleLeaderHeartbeating(t *testing.T) {
 	runStandbyFixture(t, shortRestDelay, func(c *standbyFixture) {
 		time.Sleep(coherence.IdleAfter) // the servers rest, too
 		c.awaitStandby()

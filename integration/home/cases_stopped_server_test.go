@@ -76,7 +76,7 @@ func TestStoppedServerLeavesNoReservation(t *testing.T) {
 }
 
 // Nobody can end the delegations and reservations of a dead server, so commands must not wait for that.
-func TestQuestionsEndWhileCutOff(t *testing.T) {
+func TestAdminQueriesReturnPromptlyWhileCutOff(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.joinWithPins()

@@ -118,7 +118,7 @@ func (b *recoveryFixture) removeServer(alsoLost ...string) error {
 	})
 }
 
-func TestSurvivorsActTogether(t *testing.T) {
+func TestRecoveryOnNewestSurvivorBringsOthersAlong(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runRecoveryFixture(t, func(b *recoveryFixture) {
 		b.desktop.Stop()
@@ -137,7 +137,7 @@ func TestSurvivorsActTogether(t *testing.T) {
 	})
 }
 
-func TestASurvivorRejoinsByItself(t *testing.T) {
+func TestSurvivorRejoinsRecoveredDriveAutomatically(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	for name, play := range map[string]func(*recoveryFixture){
 		"while it runs": func(b *recoveryFixture) {
@@ -172,7 +172,7 @@ func TestASurvivorRejoinsByItself(t *testing.T) {
 	}
 }
 
-func TestASurvivorWaitsForAPerson(t *testing.T) {
+func TestUnsafeRejoinWaitsForOperator(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	for name, play := range map[string]func(*recoveryFixture){
 		"newer changes":      (*recoveryFixture).newerChanges,

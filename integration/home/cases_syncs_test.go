@@ -141,7 +141,7 @@ func cutPowerAtEachSync(h *Home, saved *savedFiles, lucks func() []float64, acti
 // Sizes of files whose bytes are in their op, in the log for a while, and in the stores at once.
 var sizesOfEachStoragePath = []int{100, 10 * kiB, 100 * kiB}
 
-func TestPowerCutWhileFilesAreSaved(t *testing.T) {
+func TestPowerCutDuringSavesKeepsSyncedFiles(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		m := h.Add(serverHardware, nil)
@@ -153,7 +153,7 @@ func TestPowerCutWhileFilesAreSaved(t *testing.T) {
 	})
 }
 
-func TestPowerCutWhileADiskIsRemoved(t *testing.T) {
+func TestPowerCutDuringDiskRemovalKeepsSyncedFiles(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
 		m := h.Add(Hardware{Capacity: roomyCapacity, Disk: 1 << 30}, nil)
@@ -165,7 +165,7 @@ func TestPowerCutWhileADiskIsRemoved(t *testing.T) {
 	})
 }
 
-func TestPowerCutWhileADriveIsCreated(t *testing.T) {
+func TestPowerCutDuringCreationLeavesUsableDrive(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
 		m := h.Build(extraDiskServer, nil)
@@ -178,7 +178,7 @@ func TestPowerCutWhileADriveIsCreated(t *testing.T) {
 	})
 }
 
-func TestPowerCutDuringARestart(t *testing.T) {
+func TestPowerCutDuringRestartKeepsSyncedFiles(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
 		m := h.Add(extraDiskServer, nil)
@@ -192,7 +192,7 @@ func TestPowerCutDuringARestart(t *testing.T) {
 	})
 }
 
-func TestPowerCutWhileAMachineJoins(t *testing.T) {
+func TestPowerCutDuringJoinKeepsSyncedFiles(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
 		a := h.Add(serverHardware, nil)
@@ -208,7 +208,7 @@ func TestPowerCutWhileAMachineJoins(t *testing.T) {
 }
 
 // The machine that leaves has the only copies, and is wiped afterwards.
-func TestPowerCutAfterALeave(t *testing.T) {
+func TestPowerCutAfterLeaveKeepsSyncedFiles(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
 		a := h.Add(serverHardware, nil)
@@ -230,7 +230,7 @@ func TestPowerCutAfterALeave(t *testing.T) {
 }
 
 // A file that was only closed outlasts a power cut as soon as anything has promised that.
-func TestPowerCutAfterAPromise(t *testing.T) {
+func TestPowerCutKeepsFileReportedDurable(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	for name, promise := range map[string]func(m *Machine, path string){
 		"a later fsync": func(m *Machine, path string) {
@@ -274,7 +274,7 @@ func TestPowerCutAfterAPromise(t *testing.T) {
 }
 
 // The notes that ask for a recovery and a rejoin must not come back, and undo the work that was done since.
-func TestPowerCutAfterARecovery(t *testing.T) {
+func TestPowerCutAfterRecoveryKeepsSyncedFiles(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
 		a := h.Add(serverHardware, nil)

@@ -18,7 +18,7 @@ import (
 
 var serverHardware = Hardware{Capacity: 1 << 30, Link: memnet.Link{Rate: 100e6, Delay: time.Millisecond}}
 
-func TestFileOutlivesCrash(t *testing.T) {
+func TestSyncedFileSurvivesDaemonCrash(t *testing.T) {
 	Run(t, func(h *Home) {
 		a := h.Add(serverHardware, nil)
 		b := h.Add(serverHardware, a)
@@ -41,7 +41,7 @@ func TestFileOutlivesCrash(t *testing.T) {
 
 // The daemon ends with a change that waits for the lost voter. It must give up before the request for a recovery
 // expires.
-func TestStopJustAfterLossOfVoter(t *testing.T) {
+func TestStopIsPromptAfterLossOfVoter(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	for _, whenCutOff := range []string{"fail", "read", "wait"} {
 		t.Run(whenCutOff, func(t *testing.T) { stopJustAfterLossOfVoter(t, whenCutOff) })
@@ -78,7 +78,7 @@ func stopJustAfterLossOfVoter(t *testing.T, whenCutOff string) {
 }
 
 // Neither an access time nor the end of a delegation is worth the wait for an absent voter.
-func TestStopJustAfterStopOfVoter(t *testing.T) {
+func TestStopIsPromptAfterVoterHasStopped(t *testing.T) {
 	for name, last := range map[string]func(Mount) error{
 		"read":   func(d Mount) error { _, err := d.ReadFile("/letter"); return err },
 		"create": func(d Mount) error { return d.Create("/empty", func(File) error { return nil }) },

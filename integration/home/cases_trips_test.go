@@ -72,7 +72,7 @@ func writeAndSync(f File, size int) error {
 	return cmp.Or(f.WriteAt(newRandomSource(1).bytes(size), 0), f.Sync())
 }
 
-func TestRoundTripsWithOneVote(t *testing.T) {
+func TestSavesWithOneVoterNeedFewRoundTrips(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithOneVoter(t, func(c *oneVoterFixture) {
 		c.Must(c.voter.Use(saveNote))
@@ -123,7 +123,7 @@ func TestSmallFsyncOfTheOnlyVoterSyncsOnce(t *testing.T) {
 }
 
 // The power fails as a small fsync returns, and only one server comes back. It has the slower disk.
-func TestSmallFsyncOutlivesEitherServer(t *testing.T) {
+func TestSmallFsyncSurvivesLossOfEitherServer(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	for name, roles := range map[string]func(*oneVoterFixture) (writer, survivor *Machine){
 		"from laptop to voter":  func(c *oneVoterFixture) (_, _ *Machine) { return c.laptop, c.voter },
@@ -158,7 +158,7 @@ func TestSmallFsyncOutlivesEitherServer(t *testing.T) {
 	}
 }
 
-func TestPowerCutDuringSmallFsyncsWithOneVote(t *testing.T) {
+func TestPowerCutKeepsSmallFsyncsWithOneVoter(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	runWithOneVoter(t, func(c *oneVoterFixture) {
 		cutPowerAtEachSync(c.Home, &c.saved, someCutPoints(t), func() {
@@ -169,7 +169,7 @@ func TestPowerCutDuringSmallFsyncsWithOneVote(t *testing.T) {
 	})
 }
 
-func TestSmallFsyncsWhileTheVoteMoves(t *testing.T) {
+func TestSmallFsyncsSurviveVoteHandOver(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	runWithOneVoter(t, func(c *oneVoterFixture) {
 		var stop sync.WaitGroup

@@ -46,7 +46,7 @@ func TestStopCountsBytesOfQueuedCommits(t *testing.T) {
 }
 
 // The bytes of a small fsync travel in their commit, so no store has them when the log refuses it.
-func TestRefusedCommitThatCarriesItsBytes(t *testing.T) {
+func TestRefusedInlineCommitBecomesConflictCopy(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithOneVoter(t, func(c *oneVoterFixture) {
 		c.Must(c.laptop.Use(func(d Mount) error {

@@ -38,7 +38,7 @@ func (s *scenario) checkWaitsForVoter(m, voter *Machine, wait time.Duration) {
 	}
 }
 
-func TestSilenceMovesNoVote(t *testing.T) {
+func TestSpareDoesNotTakeVoteOfSilentServer(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		s, holder, spare := startServerAndSpare(h)
@@ -78,7 +78,7 @@ func TestVoteMovesBeforeSleep(t *testing.T) {
 }
 
 // A returning server would refuse a machine that has joined meanwhile, so that one must not have the only vote.
-func TestVoteStaysWhereTheServerFindsIt(t *testing.T) {
+func TestOnlyVoteMovesOnlyToPeersTheServerKnows(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		s, holder, spare := startServerAndSpare(h)
@@ -112,7 +112,7 @@ func TestVoteStaysWhereTheServerFindsIt(t *testing.T) {
 }
 
 // However two stops overlap, one of the machines can serve without the other afterwards.
-func TestBothStopAtOnce(t *testing.T) {
+func TestOverlappingStopsLeaveExactlyOneVoter(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
 		s, holder, spare := startServerAndSpare(h)
@@ -138,7 +138,7 @@ func TestBothStopAtOnce(t *testing.T) {
 }
 
 // A rotten log may have hidden a hand-over, so its peer must not take the vote. A recovery keeps the newer files.
-func TestRottenLogBesideSpare(t *testing.T) {
+func TestPeerWithCorruptLogDoesNotTakeTheVote(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
 		s, holder, spare := startServerAndSpare(h)

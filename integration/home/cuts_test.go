@@ -111,9 +111,9 @@ func cutsOf(s saveSequence, folder string) (all []linkCut) {
 	})
 }
 
-// TestCutsDuringSaves cuts a laptop's link at each call of each save. The cuts of one save in one kind of folder share
-// a home.
-func TestCutsDuringSaves(t *testing.T) {
+// TestLinkLossDuringSavesKeepsFilesConsistent cuts a laptop's link at each call of each save. The cuts of one save in
+// one kind of folder share a home.
+func TestLinkLossDuringSavesKeepsFilesConsistent(t *testing.T) {
 	for _, s := range saveSequences {
 		for _, folder := range []string{newFolder, oldFolder, acquiredFolder, editedFolder} {
 			if cuts := cutsOf(s, folder); len(cuts) > 0 {

@@ -354,8 +354,8 @@ func locksChangeHands(s *scenario) {
 	s.discardDir(dir)
 }
 
-// TestDaysOfLocks plays only locksChangeHands, in homes of two to four machines.
-func TestDaysOfLocks(t *testing.T) {
+// TestLocksStayExclusiveUnderRandomOutages plays only locksChangeHands, in homes of two to four machines.
+func TestLocksStayExclusiveUnderRandomOutages(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	rng := newRandomSource(testenv.Seed(t))
 	for i := range testenv.ByTier(0, 3, 30) {

@@ -8,7 +8,8 @@
 //	Machine  starts, stops, crashes, sleeps and loses power; its disks vanish and rot
 //	Mount    the system calls of programs, through a kernel that caches names and attributes
 //
-// TestHomes plays random days in random homes. DESIGN.md says how to extend it, and what it cannot show.
+// TestRandomHomesKeepInvariants plays random days in random homes. DESIGN.md says how to extend it, and what it cannot
+// show.
 package home
 
 import (

@@ -16,8 +16,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestHomesCrossEachCap plays random events between those that overflow all queues and tables.
-func TestHomesCrossEachCap(t *testing.T) {
+// TestRandomHomesReachEveryCap plays random events between those that overflow all queues and tables.
+func TestRandomHomesReachEveryCap(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	for i := range testenv.ByTier(1, 1, 10) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {

@@ -17,8 +17,9 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestHomesWithFarPeer is TestHomes with a peer in another building, which is the only one left in the end.
-func TestHomesWithFarPeer(t *testing.T) {
+// TestRandomHomesWithFarPeerSurviveSiteLoss is TestRandomHomesKeepInvariants with a peer in another building, which is
+// the only one left in the end.
+func TestRandomHomesWithFarPeerSurviveSiteLoss(t *testing.T) {
 	testenv.NeedAll(t, "it plays random homes")
 	sizes := []int{2, 1, 3, 2}
 	wanted := regexp.MustCompile(*eventFilter)

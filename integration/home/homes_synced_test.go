@@ -22,9 +22,10 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestHomesWithSyncedFolders is TestHomes with two machines that sync one folder, in which a third person works through
-// a mount. Each home has power cuts, and ends with a recovery or with a drive that goes back in time.
-func TestHomesWithSyncedFolders(t *testing.T) {
+// TestRandomHomesKeepSyncedFoldersEqual is TestRandomHomesKeepInvariants with two machines that sync one folder, in
+// which a third person works through a mount. Each home has power cuts, and ends with a recovery or with a drive that
+// goes back in time.
+func TestRandomHomesKeepSyncedFoldersEqual(t *testing.T) {
 	testenv.NeedAll(t, "it plays random homes")
 	if err := realfolder.Check(scratchDir(t)); err != nil {
 		t.Skip(err)

@@ -19,9 +19,9 @@ import (
 
 var eventFilter = flag.String("events", "", "play only the events whose names match this regular expression")
 
-// TestHomes draws homes, and lets things happen to them while programs use the drive. After each event the drive must
-// become healthy by itself or as the manual says, and all checkers must pass.
-func TestHomes(t *testing.T) {
+// TestRandomHomesKeepInvariants draws homes, and lets things happen to them while programs use the drive. After each
+// event the drive must become healthy by itself or as the manual says, and all checkers must pass.
+func TestRandomHomesKeepInvariants(t *testing.T) {
 	sizes := []int{2, 3, 1, 2, 5, 2, 3, 4}
 	wanted := regexp.MustCompile(*eventFilter)
 	for i := range testenv.ByTier(1, 12, 120) {
@@ -49,8 +49,9 @@ func TestHomes(t *testing.T) {
 	}
 }
 
-// TestEachEvent plays the events that the random homes of this run have not drawn, each in the smallest home that fits.
-func TestEachEvent(t *testing.T) {
+// TestEachEventKeepsInvariants plays the events that the random homes of this run have not drawn, each in the smallest
+// home that fits.
+func TestEachEventKeepsInvariants(t *testing.T) {
 	testenv.NeedAll(t, "it plays a home for each event")
 	withDisk, spare := plainServer, plainServer
 	withDisk.Capacity = roomyCapacity

@@ -15,8 +15,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestHomesWithVotes is TestHomes with machines that run with --vote.
-func TestHomesWithVotes(t *testing.T) {
+// TestRandomHomesWithVoteSettingsKeepInvariants is TestRandomHomesKeepInvariants with machines that run with --vote.
+func TestRandomHomesWithVoteSettingsKeepInvariants(t *testing.T) {
 	testenv.NeedAll(t, "it plays random homes")
 	homes := []string{"auto spare", "auto auto witness", "spare spare", "no yes no", "spare spare auto"}
 	wanted := regexp.MustCompile(*eventFilter)

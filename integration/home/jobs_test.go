@@ -43,8 +43,8 @@ var chores = []jobWorkload{
 	{"an old drive is encrypted", 0, []string{"backlinks", "encryption"}, oldDriveIsEncrypted},
 }
 
-// TestEachJobWorks plays each workload until its jobs have worked. Then all checkers must pass.
-func TestEachJobWorks(t *testing.T) {
+// TestEachBackgroundJobDoesWork plays each workload until its jobs have worked. Then all checkers must pass.
+func TestEachBackgroundJobDoesWork(t *testing.T) {
 	testenv.NeedAll(t, "it plays a home for each chore")
 	for _, c := range chores {
 		t.Run(c.name, func(t *testing.T) {
@@ -70,8 +70,9 @@ func TestEachJobWorks(t *testing.T) {
 	}
 }
 
-// TestReplayWorks fails if the event no longer reaches the replay of files, or if that loses one.
-func TestReplayWorks(t *testing.T) {
+// TestCrashAfterCloseReplaysJournaledFiles fails if the event no longer reaches the replay of files, or if that loses
+// one.
+func TestCrashAfterCloseReplaysJournaledFiles(t *testing.T) {
 	rng := newRandomSource(testenv.Seed(t))
 	Run(t, func(h *Home) {
 		w := plainServer
@@ -88,7 +89,7 @@ func TestReplayWorks(t *testing.T) {
 	})
 }
 
-func TestEachJobHasAChore(t *testing.T) {
+func TestEachBackgroundJobHasAWorkload(t *testing.T) {
 	Run(t, func(h *Home) {
 		work := newScenario(h, newRandomSource(0), plainServer).jobWork()
 		for _, c := range chores {

@@ -160,7 +160,7 @@ func parseFiles(text string) dirContents {
 	return fs
 }
 
-func TestModel(t *testing.T) {
+func TestFolderModelAcceptsOnlyPossibleOutcomes(t *testing.T) {
 	doubts := map[string]folderModel{"failed": {confirmed: 1}, "lost": {}, "crossed": {unordered: true}}
 	for _, c := range []struct{ name, states, seen, acceptedIf string }{
 		{"a rename is done", "x=aa > y=aa", "y=aa", "crossed failed lost"},
@@ -198,7 +198,7 @@ func TestModel(t *testing.T) {
 }
 
 // A machine has removed x, and then overwritten y.
-func TestModelOfPowerCuts(t *testing.T) {
+func TestFolderModelLimitsLossesOfPowerCuts(t *testing.T) {
 	writer, other := &Machine{}, &Machine{}
 	inOldDir, inNewDir := earlyChange{by: writer, removed: "x"}, earlyChange{by: writer}
 	for _, c := range []struct {

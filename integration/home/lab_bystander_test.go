@@ -47,7 +47,7 @@ func (l *labFixture) timeSaves(n int, pause time.Duration) (times []time.Duratio
 }
 
 // This test gives the figures of the manual. The clock is fake, so its times count syncs and round trips.
-func TestSavesInALab(t *testing.T) {
+func TestLabSavesAreCheapDespiteSlowWorkstation(t *testing.T) {
 	testenv.NeedAll(t, "starts 30 daemons")
 	const saves = 60
 	runLab(t, labWorkstations, func(l *labFixture) {
@@ -87,7 +87,7 @@ func (l *labFixture) saveUntilUnsyncedOn(m *Machine) (applied uint64) {
 	return applied
 }
 
-func TestPowerCutOfABystander(t *testing.T) {
+func TestPowerCutLetsNonVoterCatchUp(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runLab(t, 3, func(l *labFixture) {
 		m := l.workstations[2]
@@ -122,7 +122,7 @@ func TestPowerCutOfABystander(t *testing.T) {
 	})
 }
 
-func TestRecoveryFromABystanderWarns(t *testing.T) {
+func TestRecoveryFromNonVoterWarns(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	runLab(t, 3, func(l *labFixture) {
 		preview := func(ctx context.Context, n *node.Node) (admin.Recovery, error) { return n.Recover(ctx, false) }

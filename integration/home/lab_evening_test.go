@@ -219,7 +219,7 @@ func TestFaultyServerTakesNoVoteDuringAReboot(t *testing.T) {
 }
 
 // Seven desktops join with the defaults, and three servers after them. The desktops keep --vote auto.
-func TestEveningOfDesktopsThatJoinedFirst(t *testing.T) {
+func TestServersTakeOverFromDesktopsWithoutErrors(t *testing.T) {
 	testenv.NeedAll(t, "it simulates ten machines")
 	Run(t, func(h *Home) {
 		w := &officeWorkload{Home: h}
@@ -262,7 +262,7 @@ func TestEveningOfDesktopsThatJoinedFirst(t *testing.T) {
 }
 
 // Programs on the running machines of a lab see no error, however the others go off and on.
-func TestLabGoesOffAndOn(t *testing.T) {
+func TestLabShutdownAndRestartCauseNoErrors(t *testing.T) {
 	testenv.NeedAll(t, "it simulates thirty machines")
 	runLab(t, labWorkstations, func(l *labFixture) {
 		w := &officeWorkload{Home: l.Home}

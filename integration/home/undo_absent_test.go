@@ -14,7 +14,7 @@ import (
 )
 
 // A laptop vanishes with unflushed bytes in a file, which the server then restores.
-func TestAnAbsentWriterBlocksNoRestore(t *testing.T) {
+func TestAbsentWriterDoesNotBlockRestore(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runWithServers(t, 1, func(c *homeFixture) {
 		laptop := c.join(Hardware{Link: serverHardware.Link})

@@ -24,7 +24,7 @@ func newHistory(steps ...[]Op) (ops []Op) {
 
 const unknownOutcome = 1
 
-func TestHistories(t *testing.T) {
+func TestCheckAcceptsOnlyLinearizableHistories(t *testing.T) {
 	created := func(name string, ino uint64) Op { return Op{Do: Create, Name: name, Ino: ino, There: true} }
 	seen := func(name string, ino uint64) Op { return Op{Do: Stat, Name: name, Ino: ino, There: ino != 0} }
 	moved := Op{Do: Rename, Name: "a", To: "b", There: true}

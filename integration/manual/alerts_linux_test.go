@@ -54,7 +54,7 @@ func serveSMTP(conn net.Conn, got chan<- string) {
 	}
 }
 
-func TestAlertsByMailAndNtfy(t *testing.T) {
+func TestAlertScriptsDeliverByMailAndNtfy(t *testing.T) {
 	harness.NeedProgram(t, "curl", "curl")
 	harness.Parallel(t)
 
@@ -116,7 +116,7 @@ func TestAlertsByMailAndNtfy(t *testing.T) {
 }
 
 // In the morning, the desktop does not repeat the server's message of the night.
-func TestThePhoneGetsAnEventOnce(t *testing.T) {
+func TestAlertIsSentOnceAcrossMachines(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
 	host := harness.Hosts(t, 1, nil)[0]
 	machines := bootMachines(t, host, "server", "desktop")

@@ -27,7 +27,7 @@ func (m machine) stopWithUnsentLetter() {
 }
 
 // Only the laptop survives, with a letter that it could not send. The new server has the old one's address.
-func TestLaptopSurvivesTheFire(t *testing.T) {
+func TestLaptopJoinsNewDriveAndSalvagesUnsentFile(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
 	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "laptop")
 	server, laptop := machines[0], machines[1]

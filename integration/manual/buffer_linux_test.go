@@ -15,7 +15,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func TestBoundedBufferOnTwoMachines(t *testing.T) {
+func TestBoundedBufferExampleWorksOnTwoPeers(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster")
 	c := harness.Start(t, 2, harness.Options{})
 	page := loadPage(t, "docs/tasks.md")

@@ -70,7 +70,7 @@ func (m machine) waitForAppNotes(words string) {
 
 // The server has a peer of its own, and the box has one in a container. Both run apps, and get their addresses late
 // after a restart.
-func TestContainersPage(t *testing.T) {
+func TestContainersPageWorksWithPodman(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
 	machines := bootMachinesWith(t, harness.Hosts(t, 1, nil)[0],
 		[]string{"podman", "runc", "busybox-static"}, "server", "box")

@@ -9,7 +9,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func TestDataDirectoryMoves(t *testing.T) {
+func TestDataDirectoryMovesAsDocumented(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
 	m := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server")[0]
 	storage := loadPage(t, "docs/storage.md")
@@ -42,7 +42,7 @@ func TestDataDirectoryMoves(t *testing.T) {
 	m.run("dfsd service install; dfsctl wait healthy; seq 999999 | cmp - /dfs/film; cmp /dfs/film /dfs/other")
 }
 
-func TestErrorsLeadToTheFilesOfAFurtherDisk(t *testing.T) {
+func TestErrorAdviceSalvagesFilesOfExtraDisk(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
 	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
 	server, desktop := machines[0], machines[1]

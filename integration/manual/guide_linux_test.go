@@ -55,7 +55,7 @@ func uninstallCommand(variables string) string {
 
 // The guide's dialogues and commands work as printed, although Ann and Bob have each other's numbers on the desktop.
 // Then the home loses its server.
-func TestGuide(t *testing.T) {
+func TestGuideWorksAsPrinted(t *testing.T) {
 	testenv.NeedAll(t, "follows the guide")
 	host := harness.Hosts(t, 1, nil)[0]
 	guide := loadPage(t, "docs/guide.md")
@@ -132,7 +132,7 @@ func checkDesktopTrash(m machine) {
 }
 
 // One person without root declines a plan, interrupts a question and a command, and goes on as setup advises.
-func TestSetupWithoutRoot(t *testing.T) {
+func TestSetupWithoutRootResumesAfterInterrupts(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
 	m := bootMachines(t, harness.Hosts(t, 1, nil)[0], "laptop")[0]
 	m.run("useradd -m ann; systemctl start user@1000; sudo -u ann install -D /dev/null ~ann/dfs/README.md")
@@ -165,7 +165,7 @@ func TestSetupWithoutRoot(t *testing.T) {
 }
 
 // On a drive that was made by hand, only explicit flags change owners and rights.
-func TestSetupOfAnExistingDrive(t *testing.T) {
+func TestSetupChangesExistingOwnersOnlyWithFlags(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
 	m := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server")[0]
 	m.run("mv /usr/local/bin/dfs* /usr/bin") // where the packages have them
@@ -191,7 +191,7 @@ func TestSetupOfAnExistingDrive(t *testing.T) {
 
 // Joining is interrupted while the server is off, and a script completes it. Ann has another name on the desktop, and
 // the number of the family's group is taken there.
-func TestSetupJoinsAtTheSecondTry(t *testing.T) {
+func TestSetupCompletesInterruptedJoin(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
 	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
 	server, desktop := machines[0], machines[1]

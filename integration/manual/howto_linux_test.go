@@ -13,7 +13,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// howTos are the pages whose examples need more than the cluster of TestExamples, and have their own tests.
+// howTos are the pages whose examples need more than the cluster of TestExamplesWorkAsPrinted, and have their own
+// tests.
 var howTos = []string{"README.md", "docs/guide.md", "docs/serve.md"}
 
 // terminal runs the commands of a how-to, with the test's paths and addresses in place of those on the page.

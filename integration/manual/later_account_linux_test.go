@@ -8,7 +8,7 @@ import (
 )
 
 // Bob gets his account on the desktop after its setup, and so with another number. Enter is all that he needs.
-func TestAnAccountIsMadeLater(t *testing.T) {
+func TestSetupMapsAccountCreatedLater(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
 	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
 	server, desktop := machines[0], machines[1]

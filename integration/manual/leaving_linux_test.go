@@ -7,7 +7,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func TestSomebodyLeavesAndReturns(t *testing.T) {
+func TestRemovedUsersFilesStayPrivateUntilReturn(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
 	m := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server")[0]
 	const doctorSays = "(dfsd doctor || true) | grep " // its exit code covers the rest of the machine too

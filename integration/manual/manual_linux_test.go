@@ -141,7 +141,7 @@ func TestNamesOnPagesExist(t *testing.T) {
 }
 
 // Every setting is documented, and every message of the JSON protocol has an example.
-func TestPagesAreComplete(t *testing.T) {
+func TestPagesCoverAllSettingsAndMessages(t *testing.T) {
 	all := loadPages(t)
 	named := func(name string) page { return all[slices.IndexFunc(all, func(p page) bool { return p.name == name })] }
 	commands := loadManuals(t)[0].Root.Commands
@@ -178,7 +178,7 @@ func TestPagesAreComplete(t *testing.T) {
 }
 
 // Prose is wrapped at column 120. Tables and examples cannot be wrapped.
-func TestLinesAreShort(t *testing.T) {
+func TestProseLinesFit120Columns(t *testing.T) {
 	for _, p := range loadPages(t) {
 		for line := range strings.Lines(p.prose) {
 			if line = strings.TrimRight(line, "\n"); utf8.RuneCountInString(line) > lineMax &&
@@ -189,7 +189,7 @@ func TestLinesAreShort(t *testing.T) {
 	}
 }
 
-func TestLinksWork(t *testing.T) {
+func TestPageLinksResolve(t *testing.T) {
 	for _, p := range loadPages(t) {
 		for _, m := range linkPattern.FindAllStringSubmatch(p.prose, -1) {
 			if strings.Contains(m[1], "://") {
@@ -224,7 +224,7 @@ func headingAnchors(p page) (all []string) {
 }
 
 // The examples work on a real cluster as the pages show them.
-func TestExamples(t *testing.T) {
+func TestExamplesWorkAsPrinted(t *testing.T) {
 	testenv.NeedAll(t, "runs the whole manual")
 	harness.NeedProgram(t, "python3", "python3")
 	// Convert files after a second instead of a minute.

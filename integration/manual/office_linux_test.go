@@ -46,7 +46,7 @@ func (o *officeFixture) copyToAll(from machine, file string) {
 	}
 }
 
-func TestOfficePage(t *testing.T) {
+func TestOfficePageWorksAsPrinted(t *testing.T) {
 	testenv.NeedAll(t, "boots five machines")
 	o := &officeFixture{t, map[string]machine{}, strings.Split(loadPage(t, officePage).text, "\n## ")[1:]}
 	names := []string{"server1", "server2", "server3", "desk1", "desk2"}
@@ -71,7 +71,7 @@ func TestOfficePage(t *testing.T) {
 	o.runSection("Who removed it, and who fills the drive")
 	server.await("dfsctl trash list /dfs/projects --by ann --all | grep 'ann on desk1.*draft'")
 
-	o.sections = o.sections[2:] // see TestOfficeTasks
+	o.sections = o.sections[2:] // see TestOfficePageTasksWorkAsPrinted
 	desk1.run("until sudo -u ann dfsctl task list; do sleep 0.1; done")
 
 	server.run("dfsctl token create >/root/token")
@@ -92,7 +92,7 @@ func TestOfficePage(t *testing.T) {
 }
 
 // Booted machines cannot limit memory, and so run no tasks of a group. These peers have the whole sandbox.
-func TestOfficeTasks(t *testing.T) {
+func TestOfficePageTasksWorkAsPrinted(t *testing.T) {
 	testenv.NeedAll(t, "follows a page of the manual")
 	testenv.Need(t, testenv.OtherUsers)
 	programs := t.TempDir()

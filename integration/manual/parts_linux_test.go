@@ -22,7 +22,7 @@ func loadPage(t *testing.T, name string) page {
 }
 
 // README lists each page in one part.
-func TestPartsOfTheManual(t *testing.T) {
+func TestReadmeListsEachPageOnce(t *testing.T) {
 	_, contents, _ := strings.Cut(loadPage(t, "README.md").prose, "\n## Documentation\n")
 	parts := map[string][]string{} // by the name of a page
 	for _, part := range strings.Split(contents, "\n### ")[1:] {

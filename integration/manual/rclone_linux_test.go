@@ -55,7 +55,7 @@ func rcloneWithS3(t *testing.T) string {
 }
 
 // The how-tos for machines without FUSE and for S3 clients work, and their warnings are true.
-func TestRclone(t *testing.T) {
+func TestRcloneHowTosWorkAsPrinted(t *testing.T) {
 	testenv.NeedAll(t, "follows the how-tos for rclone")
 	for _, program := range []string{"rclone", "restic", "curl"} {
 		harness.NeedProgram(t, program, program)

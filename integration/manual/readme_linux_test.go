@@ -159,7 +159,7 @@ func checkDashboardLink(t *testing.T, output string) {
 }
 
 // /dev/fuse exists, as in some containers, but mounts are forbidden. The printed commands work, and `up` still refuses.
-func TestMakeRunWhereMountsAreForbidden(t *testing.T) {
+func TestMakeRunSkipsForbiddenMounts(t *testing.T) {
 	testenv.NeedAll(t, "starts three clusters")
 	for name, who := range map[string]userProfile{
 		"device":     {uid: nobody, fuse: "600"},
@@ -186,7 +186,7 @@ func TestMakeRunWhereMountsAreForbidden(t *testing.T) {
 }
 
 // A trial mount that never ends, as under gVisor, counts as forbidden.
-func TestMakeRunWhereAMountHangs(t *testing.T) {
+func TestMakeRunSkipsMountsIfTrialMountHangs(t *testing.T) {
 	testenv.NeedAll(t, "waits for the limit of the trial mount")
 	harness.Parallel(t)
 	c := newRepoClone(t, userProfile{uid: nobody, fuse: "666"})
@@ -209,7 +209,7 @@ func TestMakeRunStoresTheSampleAfterAnInterruptedStart(t *testing.T) {
 }
 
 // The mounts of a start do not depend on those of the last one.
-func TestMakeRunDecidesAnew(t *testing.T) {
+func TestMakeRunChoosesMountsAtEachStart(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster five times")
 	harness.Parallel(t)
 	c := newRepoClone(t, userProfile{fuse: "600"})

@@ -18,7 +18,7 @@ func (m machine) reinstall() {
 
 // The server is reinstalled and keeps its data, the desktop loses its own, and at last the server retires. Enter
 // answers each question that has a default.
-func TestReinstallsAndARetirement(t *testing.T) {
+func TestDriveSurvivesReinstallsAndServerRetirement(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
 	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
 	server, desktop := machines[0], machines[1]

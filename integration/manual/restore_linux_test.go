@@ -10,7 +10,7 @@ import (
 )
 
 // Only the backup's disk is left. On the new machine, Ann and Bob have each other's numbers, and Carl has Dora's.
-func TestAllMachinesAreLost(t *testing.T) {
+func TestSetupRestoresBackupAfterLossOfAllMachines(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
 	m := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server")[0]
 	const (

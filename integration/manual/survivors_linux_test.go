@@ -34,13 +34,13 @@ func TestServerLostAfterBackupLaptopDesktop(t *testing.T) {
 }
 
 // In these orders setup asks whether to give files up. Enter keeps them, and so the server stays a member.
-func TestEnterAfterDesktopLaptopBackup(t *testing.T) {
+func TestServerLostWithDefaultsDesktopLaptopBackup(t *testing.T) {
 	checkServerLossWith(t, "desktop laptop backup", true)
 }
-func TestEnterAfterDesktopBackupLaptop(t *testing.T) {
+func TestServerLostWithDefaultsDesktopBackupLaptop(t *testing.T) {
 	checkServerLossWith(t, "desktop backup laptop", true)
 }
-func TestEnterAfterBackupDesktopLaptop(t *testing.T) {
+func TestServerLostWithDefaultsBackupDesktopLaptop(t *testing.T) {
 	checkServerLossWith(t, "backup desktop laptop", true)
 }
 
@@ -182,7 +182,7 @@ func expectedFolder(day, until int) string {
 }
 
 // The family gives up a server that still runs, and both sides go on writing.
-func TestServerWasOnlyUnplugged(t *testing.T) {
+func TestServerGivenUpWhileUnpluggedKeepsItsFiles(t *testing.T) {
 	f := newFamilyFixture(t)
 	f.writeDayFiles(f.server, 0)
 	f.updateSurvivor("laptop")

@@ -107,7 +107,7 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 }
 
 // Without namespaces, a task uses its submitter's mount. While that peer stops or starts, the path is on a local disk.
-func TestATaskWithoutNamespacesWritesToTheDrive(t *testing.T) {
+func TestTaskWithoutNamespacesWritesToTheDrive(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster")
 	harness.Parallel(t)
 	c := newRepoClone(t, userProfile{fuse: "666"})

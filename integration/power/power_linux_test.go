@@ -62,11 +62,17 @@ func cutCount() int {
 	return shortCuts
 }
 
-func TestPowerCutsOnExt4(t *testing.T) { t.Parallel(); runPowerCuts(t, "ext4", cutCount(), "") }
-func TestPowerCutsOnXFS(t *testing.T)  { t.Parallel(); runPowerCuts(t, "xfs", cutCount(), "") }
+func TestSyncedDataSurvivesPowerCutsOnExt4(t *testing.T) {
+	t.Parallel()
+	runPowerCuts(t, "ext4", cutCount(), "")
+}
+func TestSyncedDataSurvivesPowerCutsOnXFS(t *testing.T) {
+	t.Parallel()
+	runPowerCuts(t, "xfs", cutCount(), "")
+}
 
 // The power of all peers fails while files become stripes, and while stripes are overwritten and freed.
-func TestPowerCutsWithStripes(t *testing.T) {
+func TestSyncedDataSurvivesPowerCutsWithStripes(t *testing.T) {
 	if a := runPowerCuts(t, "ext4", cutCount()/3, "ec=2+1"); a.stripes < cutCount()/3 {
 		t.Errorf("only %d stripes were made", a.stripes)
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // Linux stops ext4 in the same way when its disk is unplugged.
-func TestNoSyncSucceedsForWhatACutTakes(t *testing.T) {
+func TestSyncNeverSucceedsForDataLostInPowerCut(t *testing.T) {
 	testenv.NeedAll(t, "cuts the power of a disk image")
 	t.Parallel()
 	d := harness.NewLoopDisk(t, "ext4", 256<<20)

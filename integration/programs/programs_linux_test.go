@@ -110,7 +110,7 @@ func peerPrograms(t *testing.T) string {
 }
 
 // The faults are divided among homes with consecutive seeds. Homes mostly wait, so several run side by side.
-func TestProgramsLoseNothing(t *testing.T) {
+func TestProgramsKeepConfirmedRecordsUnderFaults(t *testing.T) {
 	testenv.NeedAll(t, "runs databases through faults")
 	needSelected(t, programs)
 	needPrograms(t)

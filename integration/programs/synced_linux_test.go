@@ -30,7 +30,7 @@ var syncedPrograms = []program{
 	{name: "synced-long-both", script: "use_editor.py", args: []string{"in-place", "1200"}, near: 1, far: 1},
 }
 
-func TestSyncedFoldersLoseNothing(t *testing.T) {
+func TestSyncedFoldersKeepRecordsUnderLinkCuts(t *testing.T) {
 	testenv.NeedAll(t, "cuts a link under programs")
 	needSelected(t, syncedPrograms)
 	harness.NeedFUSE(t)

@@ -31,7 +31,7 @@ type mixedCluster struct {
 	random              *rand.ChaCha8
 }
 
-func TestWindowsPeer(t *testing.T) {
+func TestWindowsPeerWorksInLinuxCluster(t *testing.T) {
 	Program(t, "dfsd") // build before the cluster runs
 	c := harness.Start(t, 2, harness.Options{Copies: 2})
 	x := &mixedCluster{t: t, reader: c.Peer(1), writer: c.Peer(2), windows: NewPeer(t, "windows"),

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestPackages runs the tests of the packages in testdata/packages.txt as Windows programs.
-func TestPackages(t *testing.T) {
+// TestPackageTestsPassUnderWine runs the tests of the packages in testdata/packages.txt as Windows programs.
+func TestPackageTestsPassUnderWine(t *testing.T) {
 	list, err := os.ReadFile("testdata/packages.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 )
 
 // Wine has a real service manager. Its netsh accepts every rule and does nothing.
-func TestService(t *testing.T) {
+func TestWindowsServiceInstallsAndRemoves(t *testing.T) {
 	Program(t, "dfsd") // build before the cluster runs
 	c := harness.Start(t, 1, harness.Options{})
 	w := NewPeer(t, "windows")

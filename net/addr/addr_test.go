@@ -19,7 +19,7 @@ func parseAddrs(text string) (all []netip.Addr) {
 	return all
 }
 
-func TestBridgesOfContainersComeLast(t *testing.T) {
+func TestRankPutsContainerBridgesLast(t *testing.T) {
 	got := Rank([]Interface{
 		{Name: "docker0", Addrs: parseAddrs("172.17.0.1"), Bridge: true},
 		{Name: "virbr0", Addrs: parseAddrs("192.168.122.1")},
@@ -33,7 +33,7 @@ func TestBridgesOfContainersComeLast(t *testing.T) {
 	}
 }
 
-func TestAListenerOnAllAddressesHasThemAll(t *testing.T) {
+func TestForListenerExpandsWildcardAddresses(t *testing.T) {
 	own := parseAddrs("192.168.1.5 2001:db8::5")
 	for listen, want := range map[string]string{
 		":9001":          "192.168.1.5:9001 [2001:db8::5]:9001",
@@ -51,7 +51,7 @@ func TestAListenerOnAllAddressesHasThemAll(t *testing.T) {
 	}
 }
 
-func TestAnAddressThatDoesNotAnswerCostsLittle(t *testing.T) {
+func TestFirstSkipsSilentAddressesAfterStagger(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		refused := errors.New("refused")
 		var dropped []string

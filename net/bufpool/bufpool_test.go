@@ -2,7 +2,7 @@ package bufpool
 
 import "testing"
 
-func TestBuffersHaveTheirLengthAndLittleMore(t *testing.T) {
+func TestGetReturnsExactLengthAndBoundedCapacity(t *testing.T) {
 	for n := 0; n < 2*Max; n += 1 + n/50 {
 		b := Get(n)
 		if len(b) != n || cap(b) > 2*n+n/16 {
@@ -13,7 +13,7 @@ func TestBuffersHaveTheirLengthAndLittleMore(t *testing.T) {
 }
 
 // An encrypted megabyte has 16 bytes more for every 4 KiB. It must not take the memory of two.
-func TestEncryptedBlocksFitIntoTheBufferOfPlainOnes(t *testing.T) {
+func TestEncryptedBlocksShareSizeClassWithPlainOnes(t *testing.T) {
 	for _, n := range []int{128 << 10, 1 << 20, 4 << 20} {
 		plain, _ := sizeClass(n)
 		if sealed, _ := sizeClass(n + n/256); sealed != plain || plain == nil {
@@ -22,7 +22,7 @@ func TestEncryptedBlocksFitIntoTheBufferOfPlainOnes(t *testing.T) {
 	}
 }
 
-func TestBuffersAreUsedAgain(t *testing.T) {
+func TestBuffersAreReused(t *testing.T) {
 	for range 100 { // under the race detector a pool drops some
 		b := Get(1 << 20)
 		Put(b)
@@ -33,7 +33,7 @@ func TestBuffersAreUsedAgain(t *testing.T) {
 	t.Error("no buffer came back")
 }
 
-func TestOtherMemoryIsNotKept(t *testing.T) {
+func TestPutIgnoresForeignSlices(t *testing.T) {
 	theirs := make([]byte, 100<<10)
 	Put(theirs)
 	if b := Get(len(theirs)); &b[0] == &theirs[0] {

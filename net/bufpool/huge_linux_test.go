@@ -8,7 +8,7 @@ import (
 )
 
 // Lent buffers keep their bytes through garbage collections, also beyond the limit. Unused ones are unmapped.
-func TestContiguousBuffers(t *testing.T) {
+func TestContiguousBuffersSurviveGCUntilUnused(t *testing.T) {
 	var nest func(depth byte)
 	nest = func(depth byte) {
 		want := bytes.Repeat([]byte{depth}, hugeBytes+1-int(depth))

@@ -30,7 +30,7 @@ func TestAnyBytesSurviveJSON(t *testing.T) {
 	}
 }
 
-func TestForeignJSON(t *testing.T) {
+func TestTextDecodesJSONOfOtherEncoders(t *testing.T) {
 	for text, want := range map[string]string{
 		`"caf\udcE9"`: "caf\xe9", "\"caf\xe9\"": "caf\xe9", `"\ud83d\ude00"`: "\U0001F600", `"\u00e9\n"`: "é\n",
 		`null`:           "",

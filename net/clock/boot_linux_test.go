@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestBootFollowsTheKernel(t *testing.T) {
+func TestBootMatchesKernelBootTime(t *testing.T) {
 	kernel := func() time.Duration {
 		var ts unix.Timespec
 		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {

@@ -25,7 +25,7 @@ func TestSleep(t *testing.T) {
 	})
 }
 
-func TestSignalWakesAllWaiters(t *testing.T) {
+func TestChangeBroadcasterWakesAllWaiters(t *testing.T) {
 	var s ChangeBroadcaster
 	s.Send() // without a waiter
 	a, b := s.C(), s.C()
@@ -45,7 +45,7 @@ func TestSignalWakesAllWaiters(t *testing.T) {
 	}
 }
 
-func TestBootGoesOn(t *testing.T) {
+func TestBootTimeAdvances(t *testing.T) {
 	before := Boot()
 	time.Sleep(time.Millisecond)
 	if after := Boot(); after-before < time.Millisecond {
@@ -54,7 +54,7 @@ func TestBootGoesOn(t *testing.T) {
 }
 
 // Tickers that begin at different moments tick together, and stop.
-func TestTickersTickTogether(t *testing.T) {
+func TestAlignedTickersTickTogether(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const every = 50 * time.Millisecond
 		a := NewAlignedTicker(t.Context(), every)
@@ -80,7 +80,7 @@ func TestTickersTickTogether(t *testing.T) {
 	})
 }
 
-func TestRestingTickerLeavesOutOddTicks(t *testing.T) {
+func TestIdleTickerSkipsOddTicks(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const every = 50 * time.Millisecond
 		start := time.Now()

@@ -8,7 +8,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func TestFreezerHoldsOnlyItsOwnWaits(t *testing.T) {
+func TestSuspendSimulatorDelaysOnlyItsOwnWaits(t *testing.T) {
 	waits := map[string]func(context.Context){
 		"sleep": func(ctx context.Context) { Sleep(ctx, time.Second) },
 		"tick":  func(ctx context.Context) { Ticks(ctx, time.Second)(func() bool { return false }) },

@@ -21,7 +21,7 @@ func TestParseHours(t *testing.T) {
 }
 
 // Summer time skips or repeats the first of the hours.
-func TestHoursBeginOnceOnEveryDay(t *testing.T) {
+func TestDailyWindowBeginsOncePerDayAcrossDST(t *testing.T) {
 	for _, name := range []string{"Europe/Berlin", "America/New_York", "America/Santiago"} {
 		zone, err := time.LoadLocation(name)
 		if err != nil {
@@ -43,7 +43,7 @@ func TestHoursBeginOnceOnEveryDay(t *testing.T) {
 	}
 }
 
-func TestHoursAsTypedAndShown(t *testing.T) {
+func TestDailyWindowStringIsNormalized(t *testing.T) {
 	for text, want := range map[string]string{"2 - 5": "2:00-5:00", "22:30–1": "22:30-1:00", "0-24": "0:00-24:00"} {
 		if h, err := ParseHours(text); err != nil || h.String() != want {
 			t.Errorf("%q is %v (%v), want %s", text, h, err, want)

@@ -8,7 +8,7 @@ import (
 )
 
 // A file stands in for the hypervisor's page.
-func TestAResumeMovesTheClockOn(t *testing.T) {
+func TestVMResumeAdvancesBootClock(t *testing.T) {
 	t.Cleanup(func() { vmResumeCounter.Store(nil) })
 	device := filepath.Join(t.TempDir(), "vmclock0")
 	if countResumes(device) {

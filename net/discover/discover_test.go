@@ -90,7 +90,7 @@ func FuzzDecode(f *testing.F) {
 }
 
 // Strangers can neither move a member nor displace one, and cause little work.
-func TestForgedBeaconsDoNoHarm(t *testing.T) {
+func TestForgedBeaconsCannotDisplaceMembers(t *testing.T) {
 	var reported []string
 	d := New(Options{Key: clusterKey, OnPeer: func(h NearbyPeer) { reported = append(reported, h.At[0]) }})
 	now := testTime
@@ -124,7 +124,7 @@ func TestForgedBeaconsDoNoHarm(t *testing.T) {
 }
 
 // Members register with a tracker and learn of each other; each new address goes to all.
-func TestTracker(t *testing.T) {
+func TestTrackerRelaysNewAddressesToMembers(t *testing.T) {
 	d := New(Options{Key: clusterKey, Beacon: func() Beacon { return beaconOfPeer(1) }})
 	from := func(n byte) netip.AddrPort { return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, n, 1}), 9050) }
 
@@ -157,7 +157,7 @@ func TestTracker(t *testing.T) {
 }
 
 // Three peers of one machine receive each other's beacons over loopback.
-func TestPeersOfOneMachineHearEachOther(t *testing.T) {
+func TestPeersOnOneMachineDiscoverEachOther(t *testing.T) {
 	probe, err := listen(t.Context(), "udp4", 0) // shares its port with the peers, and keeps it from others
 	if err != nil {
 		t.Fatal(err)

@@ -73,7 +73,7 @@ func TestOnlyBestEffortChangesTheOwner(t *testing.T) {
 	wantOnlyFile(t, root, "new")
 }
 
-func TestAnInterruptedStoreGivesNoName(t *testing.T) {
+func TestCanceledStoreCreatesNoFile(t *testing.T) {
 	root, err := os.OpenRoot(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -99,7 +99,7 @@ func wantMode(t *testing.T, root *os.Root, want fs.FileMode) {
 	}
 }
 
-func TestReplacedLinkPassesOnNoRights(t *testing.T) {
+func TestReplacedSymlinkDoesNotPassOnItsMode(t *testing.T) {
 	for _, target := range []string{t.TempDir(), "target", "missing"} {
 		root := newRootWithOldFile(t)
 		if err := errors.Join(root.Rename("f", "target"), root.Symlink(target, "f")); err != nil {
@@ -153,7 +153,7 @@ func TestDefaultACLLimitsANewFile(t *testing.T) {
 }
 
 // A kernel that does not know O_TMPFILE answers EISDIR. Here a seccomp filter does that, for one thread.
-func TestStoreOnAKernelWithoutUnnamedFiles(t *testing.T) {
+func TestStoreWorksWithoutTmpfileSupport(t *testing.T) {
 	root := newRootWithOldFile(t)
 	runtime.LockOSThread() // never unlocked: the thread ends with the test, and its filter with it
 	const load, thirdArgument = unix.BPF_LD | unix.BPF_ABS, 32

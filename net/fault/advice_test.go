@@ -7,7 +7,7 @@ import (
 )
 
 // Advice changes only the next step of an error. The outermost advice wins.
-func TestAdvice(t *testing.T) {
+func TestAdviseChangesOnlyTheNextStep(t *testing.T) {
 	err := New("join", Refused, "no")
 	advised := Advise(Wrap("up", Advise(err, "ask")), "ask %s", "again")
 	if !errors.Is(advised, Refused) || KindOf(advised) != Refused || advised.Error() != Wrap("up", err).Error() {

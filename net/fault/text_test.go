@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestTextHasNoStrayKind(t *testing.T) {
+func TestTextOmitsRedundantKind(t *testing.T) {
 	size := New("size", Invalid, "%q: write 512 or 64K", "x")
 	denied := &fs.PathError{Op: "mkdir", Path: "/m", Err: fs.ErrPermission}
 	for want, err := range map[string]error{

@@ -49,7 +49,7 @@ func TestTablesAgreeWithTheCompiler(t *testing.T) {
 }
 
 // Stored hashes of passwords depend on strings.TrimSpace. If this test fails, they need a function of this package.
-func TestCompilerHasTheSameSpaces(t *testing.T) {
+func TestUnicodeSpacesAreUnchanged(t *testing.T) {
 	const spaces = "\t\n\v\f\r \u0085\u00a0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a" +
 		"\u2028\u2029\u202f\u205f\u3000"
 	for r := range unicode.MaxRune + 1 {

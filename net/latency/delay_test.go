@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestStretch(t *testing.T) {
+func TestScaleTimeout(t *testing.T) {
 	for delay, want := range map[time.Duration]time.Duration{
 		0: time.Second, Usual: time.Second, 3 * Usual: 3 * time.Second, time.Hour: ScaleMax * time.Second,
 	} {
@@ -18,7 +18,7 @@ func TestStretch(t *testing.T) {
 	}
 }
 
-func TestDelayFollowsFrequentDelaysOnly(t *testing.T) {
+func TestDelayEstimatorIgnoresRareDelays(t *testing.T) {
 	var d DelayEstimator
 	var now time.Duration
 	observe := func(n int, took time.Duration) {

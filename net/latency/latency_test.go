@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestRequestsFallIntoClasses(t *testing.T) {
+func TestHistogramCountsDurationsPerBucket(t *testing.T) {
 	var h Histogram
 	for _, d := range []time.Duration{0, BucketBounds[0], BucketBounds[0] + 1, time.Second, time.Minute} {
 		h.Observe(d)

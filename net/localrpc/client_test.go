@@ -43,7 +43,7 @@ func newClientWithRawServer(t *testing.T, answer string) (c *Client, requests ch
 }
 
 // Programs of different releases share the sockets.
-func TestBytesOnTheWire(t *testing.T) {
+func TestWireFormatIsStable(t *testing.T) {
 	const refused = `{"kind":%d,"op":"stat","detail":"/a: gone","next":"ls"}` + "\n"
 	sent := fault.Advise(&fault.Error{Op: "stat", Kind: fault.NotExist, Detail: "/a", Err: errors.New("gone")}, "ls")
 	w := httptest.NewRecorder()
@@ -64,7 +64,7 @@ func TestBytesOnTheWire(t *testing.T) {
 	}
 }
 
-func TestHalfAnAnswerHasAnUnknownOutcome(t *testing.T) {
+func TestTruncatedAnswerIsUnreachableError(t *testing.T) {
 	for _, answer := range []string{"", "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{", "HTTP/1.1 200 OK\r\n\r\n{"} {
 		c, _ := newClientWithRawServer(t, answer)
 		if err := c.PostJSON(t.Context(), "stat", nil, new(any)); !errors.Is(err, fault.Unreachable) {
@@ -73,7 +73,7 @@ func TestHalfAnAnswerHasAnUnknownOutcome(t *testing.T) {
 	}
 }
 
-func TestRead(t *testing.T) {
+func TestReadRequest(t *testing.T) {
 	for body, want := range map[string]struct {
 		more bool
 		err  error

@@ -65,7 +65,7 @@ func wantNoConnection(t *testing.T, dir string, kind fault.Kind, text string) {
 	}
 }
 
-func TestEverySpellingFindsThePipe(t *testing.T) {
+func TestDialFindsPipeByAnyPathSpelling(t *testing.T) {
 	parent := t.TempDir()
 	name := strings.Repeat("Long name ", 12) + "ü"
 	dir := filepath.Join(parent, name)
@@ -131,7 +131,7 @@ func TestPipeIsOpenToItsUserAndAdministrators(t *testing.T) {
 	}
 }
 
-func TestKilledServerAndItsSuccessor(t *testing.T) {
+func TestNewServerStartsAfterKilledOne(t *testing.T) {
 	dir := t.TempDir()
 	wantNoConnection(t, dir, fault.NotExist, "no daemon runs")
 	wantNoConnection(t, filepath.Join(dir, "none"), fault.NotExist, "no daemon runs")
@@ -167,7 +167,7 @@ func TestPipeOfAnotherUserIsRefused(t *testing.T) {
 	wantNoConnection(t, dir, fault.Unreachable, "has taken its pipe")
 }
 
-func TestCopiedAndDamagedNotesLeadNowhere(t *testing.T) {
+func TestDialFailsOnCopiedOrDamagedPipeNote(t *testing.T) {
 	dir, copied := t.TempDir(), t.TempDir()
 	startGreeter(t, dir)
 	note, err := os.ReadFile(filepath.Join(dir, testSocket))

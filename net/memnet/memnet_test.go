@@ -35,7 +35,7 @@ func connect(t *testing.T, from, to *Host) (near, far net.Conn) {
 	return near, far
 }
 
-func TestContractOfConnections(t *testing.T) {
+func TestConnMeetsNetConnContract(t *testing.T) {
 	nettest.TestConn(t, func() (near, far net.Conn, stop func(), err error) {
 		var n Network
 		near, far = connect(t, n.Add(Link{}), n.Add(Link{}))

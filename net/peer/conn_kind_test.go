@@ -59,7 +59,7 @@ func (n *Net) kindOfLinkTo(to *Net) ConnKind {
 }
 
 // A peer that nobody can dial is called over connections that it dials, and others like it by way of a third member.
-func TestPeersThatNobodyCanDialAreCalled(t *testing.T) {
+func TestUndialablePeersAreCalledInboundOrByRelay(t *testing.T) {
 	all := newUndialableGroup(t, 3)
 	froms := make(chan cluster.PeerID, 10)
 	for _, n := range all {
@@ -105,7 +105,7 @@ func TestPeersThatNobodyCanDialAreCalled(t *testing.T) {
 }
 
 // While the kind of connection between two peers changes, notices may be lost, but none overtakes another.
-func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
+func TestNoticesStayOrderedWhenConnKindChanges(t *testing.T) {
 	var all []*Net
 	var mode atomic.Int32 // how well the second peer can be dialled: by all, by the third alone, or by nobody
 	all = newGroup(t, 3, restrictDialing(&all, func(from, to int) bool {
@@ -207,7 +207,7 @@ func TestAnotherRelayTakesOver(t *testing.T) {
 }
 
 // Gossip packets for a peer that cannot be dialled use its links, and no others do.
-func TestPacketsUseLinksToClosedPeers(t *testing.T) {
+func TestPacketsUseLinksOnlyToUndialablePeers(t *testing.T) {
 	all := newUndialableGroup(t, 3)
 	type arrival struct {
 		from cluster.PeerID
@@ -237,7 +237,7 @@ func TestPacketsUseLinksToClosedPeers(t *testing.T) {
 }
 
 // One pair cannot fill a relay, with connections or with bytes.
-func TestARelayHasLimits(t *testing.T) {
+func TestRelayLimitsConnectionsAndRatePerPair(t *testing.T) {
 	var tr relayTrafficTracker
 	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	var ends []net.Conn

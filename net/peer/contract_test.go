@@ -29,19 +29,19 @@ func asLinkedMembers(t *testing.T, nets []*peer.Net) []peertest.Member {
 	return all
 }
 
-func TestNetIsATransport(t *testing.T) {
+func TestNetMeetsTransportContract(t *testing.T) {
 	peertest.Run(t, func(t *testing.T, n int) []peertest.Member { return asMembers(peer.NewGroup(t, n, nil)) })
 }
 
 // The contract holds for a peer that dials others and cannot be dialled.
-func TestNetIsATransportToAClosedPeer(t *testing.T) {
+func TestNetMeetsTransportContractWithUndialablePeer(t *testing.T) {
 	peertest.Run(t, func(t *testing.T, n int) []peertest.Member {
 		return asLinkedMembers(t, peer.NewUndialableGroup(t, n))
 	})
 }
 
 // The contract holds between peers that cannot dial each other.
-func TestNetIsATransportThroughARelay(t *testing.T) {
+func TestNetMeetsTransportContractThroughRelay(t *testing.T) {
 	peertest.Run(t, func(t *testing.T, n int) []peertest.Member {
 		all := peer.NewUndialableGroup(t, n+1)
 		ctx, cancel := context.WithCancel(context.Background())

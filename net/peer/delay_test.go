@@ -6,7 +6,7 @@ import (
 )
 
 // A link may be silent for longer if its pings are slow, if its last one was, and while its first ping is on the way.
-func TestSilenceFollowsTheDelay(t *testing.T) {
+func TestSilenceTimeoutScalesWithPingDelay(t *testing.T) {
 	n := &Net{opts: Options{}.withDefaults()}
 	for _, test := range []struct {
 		last, delay, limit time.Duration

@@ -13,7 +13,7 @@ import (
 
 // A peer is found behind an address that does not answer and one where another peer answers, and is called at the good
 // one from then on.
-func TestAPeerIsFoundAtOneOfItsAddresses(t *testing.T) {
+func TestDialFindsAndRemembersWorkingAddress(t *testing.T) {
 	nets := newGroup(t, 3, nil)
 	for _, n := range nets[1:] {
 		n.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)

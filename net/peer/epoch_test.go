@@ -70,7 +70,7 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 
 // A caller without epochs gets no frame that it could mistake for an answer. A server without epochs is recognized by
 // its refusal.
-func TestVersionWithoutEpochs(t *testing.T) {
+func TestPeerWithoutEpochsIsRefusedAndRecognized(t *testing.T) {
 	nets := newGroup(t, 2, func(i int, opts *Options) {
 		if i == 0 {
 			opts.Epoch = cluster.Epoch{}.Next(7, 3, time.Now())

@@ -31,7 +31,7 @@ func (d *fakeChecker) Greeted(_ cluster.PeerID, g []byte) (answer []byte, err er
 
 // Either side can refuse before the first request, and the caller gets its answer all the same. A later refusal ends
 // the connections that are open.
-func TestGreetings(t *testing.T) {
+func TestEitherSideCanRefuseGreeting(t *testing.T) {
 	for refuser, name := range []string{"the caller refuses", "the server refuses"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

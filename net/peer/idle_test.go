@@ -11,7 +11,7 @@ import (
 	"dfs/net/wire"
 )
 
-func TestWhichLinksRest(t *testing.T) {
+func TestOnlyIdleLinksSkipPings(t *testing.T) {
 	const now = int64(time.Hour)
 	for name, wake := range map[string]func(*conn){
 		"":                    func(*conn) {},
@@ -38,7 +38,7 @@ func TestWhichLinksRest(t *testing.T) {
 	}
 }
 
-func TestRestingLinksShareTheirPings(t *testing.T) {
+func TestIdleLinksShareOnePingRate(t *testing.T) {
 	opts := Options{}.withDefaults()
 	for links := 1; links < 1000; links++ {
 		for _, bulk := range []bool{false, true} {
@@ -53,7 +53,7 @@ func TestRestingLinksShareTheirPings(t *testing.T) {
 }
 
 // A peer freezes while its link is idle. Each of these events detects that before the link's next ping is due.
-func TestRestingLinkFindsAFrozenPeer(t *testing.T) {
+func TestIdleLinkDetectsFrozenPeer(t *testing.T) {
 	for _, event := range []string{"call", "bulk call", "notice", "doubt"} {
 		t.Run(event, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {

@@ -26,7 +26,7 @@ func (b *throttledRecorder) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestCallsLastWhileBytesMove(t *testing.T) {
+func TestCallOutlastsTimeoutWhileBytesFlow(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const limit = 2 * time.Second
 		large := blobMessage{make([]byte, 1<<20)} // takes twice the limit

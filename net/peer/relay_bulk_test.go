@@ -179,7 +179,7 @@ func TestBulkConnectionStaysIfNoneCanReplaceIt(t *testing.T) {
 }
 
 // No pings cover a bulk connection that was replaced. Its calls must end when the peer or the old relay falls silent.
-func TestReplacedBulkConnectionEndsWithSilence(t *testing.T) {
+func TestReplacedBulkConnectionClosesOnSilence(t *testing.T) {
 	for _, who := range []string{"relay", "peer"} {
 		t.Run(who, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {

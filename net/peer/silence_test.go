@@ -272,7 +272,7 @@ func TestLinksAreReported(t *testing.T) {
 }
 
 // A process that was stopped finds all its links silent, and must not close them.
-func TestOwnPauseIsExcused(t *testing.T) {
+func TestOwnPauseDoesNotCountAsPeerSilence(t *testing.T) {
 	nets := newGroup(t, 2, nil)
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 	runNets(t, nets...)
@@ -345,7 +345,7 @@ func TestIncomingCallEndsBackoff(t *testing.T) {
 }
 
 // Unreached is zero only at the peer that was called.
-func TestUnreached(t *testing.T) {
+func TestUnreachedForIsZeroOnlyAtCalledPeer(t *testing.T) {
 	nets := newGroup(t, 2, nil)
 	nets[0].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)

@@ -21,7 +21,7 @@ import (
 	"dfs/net/wire"
 )
 
-func TestOnlyMembersGetIn(t *testing.T) {
+func TestOnlyMembersCanConnect(t *testing.T) {
 	nets := newGroup(t, 2, nil)
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 	runNets(t, nets...)
@@ -83,7 +83,7 @@ func TestWrongPeerAtAddressIsRefused(t *testing.T) {
 	}
 }
 
-func TestRecheckEndsLiveLinks(t *testing.T) {
+func TestCloseDisallowedEndsLiveLinks(t *testing.T) {
 	var gone atomic.Bool
 	nets := newGroup(t, 2, func(i int, opts *Options) {
 		if i == 1 {
@@ -217,7 +217,7 @@ func TestSlowSendersTimeOut(t *testing.T) {
 }
 
 // A frame may take long as long as its bytes move.
-func TestFrameOverThinLink(t *testing.T) {
+func TestSlowFrameDoesNotTimeOutWhileBytesFlow(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		nets := newGroupInMemory(t, 2, func(_ int, opts *Options) {
 			opts.Ping = 5 * time.Millisecond
@@ -291,7 +291,7 @@ func TestConnectionsOfOnePeerAreLimited(t *testing.T) {
 }
 
 // Members can connect however many connections are stuck in their handshakes, because the oldest are closed.
-func TestStrangersAreLimited(t *testing.T) {
+func TestStuckHandshakesDoNotBlockMembers(t *testing.T) {
 	nets := newGroup(t, 2, func(_ int, opts *Options) { opts.Handshake = time.Hour })
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 	runNets(t, nets...)

@@ -166,7 +166,7 @@ func TestJoinConnectionsReachHandlerAndEnd(t *testing.T) {
 
 // To open a connection takes several round trips. Few bytes do not wait for that, and more bytes do not if another
 // connection is open.
-func TestBytesDoNotWaitForADial(t *testing.T) {
+func TestPayloadsDoNotWaitForBulkDial(t *testing.T) {
 	nets := newGroup(t, 2, nil)
 	nets[1].Serve(wire.KindRaft, wire.KindRaft, emptyHandler)
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)

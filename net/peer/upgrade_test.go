@@ -14,7 +14,7 @@ import (
 )
 
 // A link changes to a better kind of connection as soon as one is possible, and no call fails.
-func TestLinksGetBetter(t *testing.T) {
+func TestLinksUpgradeWithoutFailingCalls(t *testing.T) {
 	testenv.NeedAll(t, "it takes a second")
 	for _, c := range []struct {
 		name    string

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestAReservedPortServesAgainAndRefusesInBetween(t *testing.T) {
+func TestReservedPortIsReusableAndRefusesWhenIdle(t *testing.T) {
 	at := Reserve(t)
 	for range 2 {
 		if _, err := net.Dial("tcp", at); !errors.Is(err, syscall.ECONNREFUSED) {
@@ -32,7 +32,7 @@ func TestAReservedPortServesAgainAndRefusesInBetween(t *testing.T) {
 }
 
 // The kernel chooses among 7,000 ports here. Without reservations, 500 choices would have about 18 repeats.
-func TestTheKernelPassesOverReservedPorts(t *testing.T) {
+func TestReserveNeverReturnsAPortTwice(t *testing.T) {
 	taken := map[string]bool{}
 	for range 500 {
 		at := Reserve(t)

@@ -8,7 +8,7 @@ import (
 const fieldsAfterName = " S 1 77 77 0 -1 4194560 900 0 3 0 120 30 7 3 20 0 4 0 5012 9000 600 18446744073709551615 " +
 	"1 1 0 0 0 256 0 0 0 0 0 0 17 1 0 0 0 0 0 0 0 0 0 0 0 0 9\n"
 
-func TestAnyNameGivesTheSameFields(t *testing.T) {
+func TestParseHandlesAnyProcessName(t *testing.T) {
 	want := Stat{State: 'S', CPU: 1500 * time.Millisecond, ChildCPU: 100 * time.Millisecond, StartTicks: 5012,
 		Pending: 256, ExitCode: 9}
 

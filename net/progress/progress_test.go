@@ -8,7 +8,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func TestPatienceEndsOnlyAStandstill(t *testing.T) {
+func TestIdleTimeoutFiresOnlyWithoutProgress(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		outer, cancel := WithIdleTimeout(t.Context(), time.Second)
 		defer cancel()

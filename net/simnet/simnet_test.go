@@ -52,7 +52,7 @@ func withRunningNet(t *testing.T, serve func(p *simnet.Endpoint, id cluster.Peer
 	})
 }
 
-func TestCallsAreAnswered(t *testing.T) {
+func TestCallsGetRepliesOrLinkErrors(t *testing.T) {
 	double := func(p *simnet.Endpoint, id cluster.PeerID) {
 		p.Serve(wire.KindAdmin, wire.KindAdmin, func(
 			_ context.Context, from cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
@@ -184,7 +184,7 @@ func TestNetIsDeterministic(t *testing.T) {
 
 var _ peer.Transport = (*simnet.Endpoint)(nil)
 
-func TestLoopIsATransport(t *testing.T) {
+func TestRealTimeNetMeetsTransportContract(t *testing.T) {
 	peertest.Run(t, func(t *testing.T, n int) []peertest.Member {
 		loop := simnet.NewRealTimeNet(1)
 		var all []peertest.Member

@@ -6,7 +6,7 @@ import (
 )
 
 // The tools of util-linux are the reference, in each environment in which the tests run.
-func TestAbilitiesAgreeWithTools(t *testing.T) {
+func TestHostCapabilitiesAgreeWithUtilLinux(t *testing.T) {
 	for ability, command := range map[HostCapability][]string{
 		OtherUsers:     {"setpriv", "--reuid", "65534", "--regid", "65534", "--groups", "65534", "true"},
 		Mounts:         {"unshare", "--mount", "true"},

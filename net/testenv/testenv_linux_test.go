@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestSeedsRepeat(t *testing.T) {
+func TestRandDependsOnSeedAndTestName(t *testing.T) {
 	t.Setenv("DFS_SOAK", "")
 	draw := func(seed string) uint64 {
 		t.Setenv("DFS_SEED", seed)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestTiersAndTheirSeeds(t *testing.T) {
+func TestTierAndSeedsFollowEnvironment(t *testing.T) {
 	for _, c := range []struct{ all, soak, want string }{{"", "", "short"}, {"1", "", "all"}, {"", "1", "soak"}} {
 		t.Setenv("DFS_SEED", "")
 		t.Setenv("DFS_ALL", c.all)

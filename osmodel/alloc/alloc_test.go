@@ -11,7 +11,7 @@ import (
 	"dfs/osmodel/trace"
 )
 
-func TestErrorsAreDefined(t *testing.T) {
+func TestAllocatorsRejectInvalidRequests(t *testing.T) {
 	slabs, err := NewSlab(64, 8, 4)
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +60,7 @@ func TestErrorsAreDefined(t *testing.T) {
 	}
 }
 
-func TestFragmentation(t *testing.T) {
+func TestFragmentationMeasuresBeforeAndAfterCompaction(t *testing.T) {
 	f, err := NewFit(First, []int64{100}, Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -95,7 +95,7 @@ func TestFragmentation(t *testing.T) {
 	}
 }
 
-func TestSlabLists(t *testing.T) {
+func TestSlabsMoveBetweenFullPartialAndEmptyLists(t *testing.T) {
 	s, err := NewSlab(100, 10, 3)
 	if err != nil {
 		t.Fatal(err)
@@ -145,7 +145,7 @@ func TestSlabLists(t *testing.T) {
 	}
 }
 
-func TestReplay(t *testing.T) {
+func TestReplayReportsErrorOfEachStep(t *testing.T) {
 	ops, err := ReadTrace(strings.NewReader(`
 		allocate A 30
 		allocate B 40
@@ -187,7 +187,7 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-func TestTraceErrors(t *testing.T) {
+func TestReadTraceRejectsMalformedInput(t *testing.T) {
 	for _, bad := range []string{"", "allocate A", "allocate A x", "allocate A -1", "free", "free A B", "grow A 1",
 		"compact now"} {
 		_, err := ReadTrace(strings.NewReader(bad))

@@ -8,7 +8,7 @@ import (
 
 // Holes 100, 500, 200, 300, 600; requests 212, 417, 112, 426. OSC, older editions, an exercise with a published
 // solution; next fit is derived.
-func TestG29_Fits_OSC(t *testing.T) {
+func TestFitPoliciesMatchTextbookExample(t *testing.T) {
 	for _, c := range []struct {
 		name Name
 		want []int64 // the chosen hole; 0: the request waits
@@ -37,7 +37,7 @@ func TestG29_Fits_OSC(t *testing.T) {
 }
 
 // Source: OSC, section 10.8.1, and OSTEP.
-func TestG30_Buddy_OSC_10_8_1_and_OSTEP(t *testing.T) {
+func TestBuddySplitsMatchTextbookExamples(t *testing.T) {
 	for _, c := range []struct {
 		memory, request, block int64
 		splits                 []int64

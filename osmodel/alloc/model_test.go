@@ -69,7 +69,7 @@ func (m byteMapModel) expectedRun(n Name, size, rover int64) freeRun {
 }
 
 // Every allocator behaves like the map in random histories.
-func TestAgainstAByteMap(t *testing.T) {
+func TestAllocatorsMatchByteMapModel(t *testing.T) {
 	for s := *seed; s < *seed+400; s++ {
 		r := rand.New(rand.NewPCG(s, 1))
 		n := Names[r.IntN(len(Names))]
@@ -206,7 +206,7 @@ func checkMatchesModel(t *testing.T, seed uint64, n Name, a Allocator, model byt
 
 // A TLSF request fails only if every list above its class is empty: then every free block is smaller than the rounded
 // request.
-func TestTLSFFindsWhatFits(t *testing.T) {
+func TestTLSFFailsOnlyWithoutLargeEnoughHole(t *testing.T) {
 	r := rand.New(rand.NewPCG(*seed, 2))
 	a := newTLSF(100_000)
 	var held []int64
@@ -229,7 +229,7 @@ func TestTLSFFindsWhatFits(t *testing.T) {
 	}
 }
 
-func TestAlignmentAndHeaders(t *testing.T) {
+func TestFitRespectsAlignmentAndHeaders(t *testing.T) {
 	for s := *seed; s < *seed+200; s++ {
 		r := rand.New(rand.NewPCG(s, 3))
 		opts := Options{Align: 1 << r.IntN(5), Header: r.Int64N(9)}

@@ -16,7 +16,7 @@ func usedBlocks(a Allocator) (used []Block) {
 }
 
 // A restored allocator has the same blocks and, except for the lists of TLSF, gives the same grants.
-func TestRestoredAllocatorAnswersTheSame(t *testing.T) {
+func TestRestoredAllocatorMatchesOriginal(t *testing.T) {
 	t.Log("seed", *seed)
 	rng := rand.New(rand.NewPCG(*seed, 0))
 	for _, n := range Names {

@@ -54,7 +54,7 @@ func isSafeByBruteForce(work []int64, left []Process) bool {
 	return false
 }
 
-func TestSafetyAgainstBruteForce(t *testing.T) {
+func TestSafeMatchesBruteForceSearch(t *testing.T) {
 	safe := 0
 	for s := *seed; s < *seed+3000; s++ {
 		b := randomBank(t, rand.New(rand.NewPCG(s, 1)))
@@ -75,7 +75,7 @@ func TestSafetyAgainstBruteForce(t *testing.T) {
 }
 
 // A safe state stays safe after any request and release. No unit is lost, and every process can finish.
-func TestSafeStaysSafe(t *testing.T) {
+func TestSafeStateStaysSafeAfterAnyRequest(t *testing.T) {
 	for s := *seed; s < *seed+300; s++ {
 		r := rand.New(rand.NewPCG(s, 2))
 		b := randomBank(t, r)
@@ -124,7 +124,7 @@ func TestSafeStaysSafe(t *testing.T) {
 	}
 }
 
-func TestErrors(t *testing.T) {
+func TestBankRejectsInvalidCalls(t *testing.T) {
 	b := newTextbookBank(t)
 	for _, c := range []struct {
 		err, want error
@@ -176,7 +176,7 @@ func TestWaitingRequestsAreGrantedInOrder(t *testing.T) {
 }
 
 // A stream of small requests that come and go does not starve a large one.
-func TestNobodyStarves(t *testing.T) {
+func TestLargeRequestDoesNotStarve(t *testing.T) {
 	b := newTestBank(t, []int64{4}, []string{"big", "s0"}, [][]int64{{4}, {1}}, [][]int64{{0}, {1}})
 	checkRequest(t, b, "big", "4", Waits)
 	last := "s0"
@@ -215,7 +215,7 @@ func TestHoldersMayOvertake(t *testing.T) {
 	}
 }
 
-func TestRecovery(t *testing.T) {
+func TestRecoverPicksVictimsAndEndsDeadlock(t *testing.T) {
 	hs := textbookHolders("001")
 	for i := range hs {
 		hs[i].Priority, hs[i].Started = 5, int64(i)

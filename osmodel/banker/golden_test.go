@@ -77,7 +77,7 @@ func checkRequest(t *testing.T, b *Bank, id, want string, outcome Outcome) {
 }
 
 // Source: OSC, section 8.6.3.
-func TestG16_Snapshot_OSC_8_6_3(t *testing.T) {
+func TestSafeSequenceMatchesTextbookExample(t *testing.T) {
 	b := newTextbookBank(t)
 	for i, want := range digitVectors("743", "122", "600", "011", "431") {
 		if got := b.Processes()[i].Need(); !slices.Equal(got, want) {
@@ -94,7 +94,7 @@ func TestG16_Snapshot_OSC_8_6_3(t *testing.T) {
 }
 
 // Source: OSC, section 8.6.3.
-func TestG17_Request_OSC_8_6_3(t *testing.T) {
+func TestGrantedRequestMatchesTextbookExample(t *testing.T) {
 	b := newTextbookBank(t)
 	checkRequest(t, b, "P1", "102", Granted)
 	if !slices.Equal(b.Available(), digits("230")) {
@@ -104,7 +104,7 @@ func TestG17_Request_OSC_8_6_3(t *testing.T) {
 }
 
 // Source: OSC, section 8.6.3.
-func TestG18_WaitingAndUnsafe_OSC_8_6_3(t *testing.T) {
+func TestWaitingAndDeniedRequestsMatchTextbookExample(t *testing.T) {
 	b := newTextbookBank(t)
 	checkRequest(t, b, "P1", "102", Granted)
 	checkRequest(t, b, "P4", "330", Waits)
@@ -116,7 +116,7 @@ func TestG18_WaitingAndUnsafe_OSC_8_6_3(t *testing.T) {
 }
 
 // Source: OSC, section 8.6.1.
-func TestG19_TwelveUnits_OSC_8_6_1(t *testing.T) {
+func TestUnsafeRequestIsDeniedInTwelveUnitExample(t *testing.T) {
 	claims, held := [][]int64{{10}, {4}, {9}}, [][]int64{{5}, {2}, {2}}
 	b := newTestBank(t, []int64{12}, processIDs("P", 0, 3), claims, held)
 	checkSafeOrders(t, b, "P1,P0,P2")
@@ -130,7 +130,7 @@ func TestG19_TwelveUnits_OSC_8_6_1(t *testing.T) {
 	}
 }
 
-func TestG20_TenUnits_MOS(t *testing.T) { // Tanenbaum, Modern Operating Systems, deadlock chapter
+func TestUnsafeRequestIsDeniedInTenUnitExample(t *testing.T) { // Tanenbaum, Modern Operating Systems, deadlock chapter
 	claims, held := [][]int64{{9}, {4}, {7}}, [][]int64{{3}, {2}, {2}}
 	b := newTestBank(t, []int64{10}, []string{"A", "B", "C"}, claims, held)
 	checkSafeOrders(t, b, "B,C,A")
@@ -152,7 +152,7 @@ func textbookHolders(p2 string) []Holder {
 }
 
 // Source: OSC, section 8.7.2.
-func TestG21_Detection_OSC_8_7_2(t *testing.T) {
+func TestDetectFindsNoDeadlockInTextbookExample(t *testing.T) {
 	deadlocked, finished := Detect(digits("000"), textbookHolders("000"))
 	if len(deadlocked) != 0 || len(finished) != 5 {
 		t.Errorf("deadlocked %v, finished %v", deadlocked, finished)
@@ -168,7 +168,7 @@ func TestG21_Detection_OSC_8_7_2(t *testing.T) {
 }
 
 // Source: OSC, section 8.7.2.
-func TestG22_Deadlock_OSC_8_7_2(t *testing.T) {
+func TestDetectFindsDeadlockInTextbookExample(t *testing.T) {
 	deadlocked, finished := Detect(digits("000"), textbookHolders("001"))
 	if !slices.Equal(deadlocked, processIDs("P", 1, 4)) || !slices.Equal(finished, []string{"P0"}) {
 		t.Errorf("deadlocked %v, finished %v", deadlocked, finished)

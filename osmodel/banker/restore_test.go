@@ -8,7 +8,7 @@ import (
 )
 
 // A bank that is restored after every step gives the same answers as one that is not.
-func TestRestoredBankAnswersTheSame(t *testing.T) {
+func TestRestoredBankMatchesOriginal(t *testing.T) {
 	t.Log("seed", *seed)
 	rng := rand.New(rand.NewPCG(*seed, 0))
 	original, err := New([]int64{6, 4})

@@ -38,7 +38,7 @@ func mustReadSnapshot(t *testing.T, text string) Snapshot {
 }
 
 // The two examples of OSC, section 8.7.2, as a trace.
-func TestSnapshotOfTheBook(t *testing.T) {
+func TestSnapshotAnalysisMatchesTextbookExample(t *testing.T) {
 	s := mustReadSnapshot(t, textbookSnapshot)
 	if !slices.Equal(s.Available, digits("000")) || !slices.Equal(s.Resources, []string{"A", "B", "C"}) {
 		t.Errorf("%+v", s)
@@ -53,7 +53,7 @@ func TestSnapshotOfTheBook(t *testing.T) {
 	}
 }
 
-func TestSnapshotErrors(t *testing.T) {
+func TestReadSnapshotRejectsMalformedInput(t *testing.T) {
 	for _, bad := range []string{"", "R has 2", "A holds", "R has x", "R has 1 2", "A eats R", "A holds R 2",
 		"A holds R\nB holds R", "A wants R -1",
 		"A wants R 1000000000000\nA wants R 1", "A", "A holds R 1 2"} {
@@ -66,7 +66,7 @@ func TestSnapshotErrors(t *testing.T) {
 }
 
 // Everybody is in exactly one of the three lists, and those that finish do so in their order.
-func TestSnapshotsAreSettled(t *testing.T) {
+func TestAnalyseClassifiesEveryProcessOnce(t *testing.T) {
 	for n := *seed; n < *seed+500; n++ {
 		r := rand.New(rand.NewPCG(n, 9))
 		text := "R0 has 4\nR1 has 3\n"

@@ -68,7 +68,7 @@ func almostEqual(a, b float64) bool { return math.Abs(a-b) < 1e-9*max(1, math.Ab
 // Arpaci-Dusseau, Operating Systems: Three Easy Pieces.
 
 // Source: OSC, section 5.3.1.
-func TestG1_FCFS_OSC_5_3_1(t *testing.T) {
+func TestFCFSMatchesTextbookExample(t *testing.T) {
 	r := simulate(t, arrivingAtZero(1, 24, 3, 3), d.Options{Name: d.FCFS})
 	wantWaits(t, r, 17, 0, 24, 27)
 	if !almostEqual(r.Mean.Turnaround, 27) {
@@ -77,14 +77,14 @@ func TestG1_FCFS_OSC_5_3_1(t *testing.T) {
 }
 
 // Source: OSC, section 5.3.1.
-func TestG2_FCFSConvoyTurned_OSC_5_3_1(t *testing.T) {
+func TestFCFSWithShortJobsFirstMatchesTextbookExample(t *testing.T) {
 	ps := arrivingAtZero(1, 24, 3, 3)
 	r := simulate(t, []Process{ps[1], ps[2], ps[0]}, d.Options{})
 	wantWaits(t, r, 3, 0, 3, 6) // P2, P3, P1
 }
 
 // Source: OSC, section 5.3.2.
-func TestG3_SJF_OSC_5_3_2(t *testing.T) {
+func TestSJFMatchesTextbookExample(t *testing.T) {
 	r := simulate(t, arrivingAtZero(1, 6, 8, 7, 3), d.Options{Name: d.SJF})
 	wantChart(t, r, "P4 0-3, P1 3-9, P3 9-16, P2 16-24")
 	wantWaits(t, r, 7, 3, 16, 9, 0)
@@ -94,7 +94,7 @@ func TestG3_SJF_OSC_5_3_2(t *testing.T) {
 }
 
 // Source: OSC, section 5.3.2.
-func TestG4_SRTF_OSC_5_3_2(t *testing.T) {
+func TestSRTFMatchesTextbookExample(t *testing.T) {
 	ps := arrivingAt(1, []int64{0, 1, 2, 3}, 8, 4, 9, 5)
 	r := simulate(t, ps, d.Options{Name: d.SRTF})
 	wantChart(t, r, "P1 0-1, P2 1-5, P4 5-10, P1 10-17, P3 17-26")
@@ -105,7 +105,7 @@ func TestG4_SRTF_OSC_5_3_2(t *testing.T) {
 }
 
 // Source: OSC, section 5.3.2.
-func TestG5_BurstPrediction_OSC_5_3_2(t *testing.T) {
+func TestBurstPredictionMatchesTextbookExample(t *testing.T) {
 	got := Predictions(0.5, 10, []float64{6, 4, 6, 4, 13, 13, 13})
 	if want := []float64{10, 8, 6, 6, 5, 9, 11, 12}; !reflect.DeepEqual(got, want) {
 		t.Errorf("%v, want %v", got, want)
@@ -113,7 +113,7 @@ func TestG5_BurstPrediction_OSC_5_3_2(t *testing.T) {
 }
 
 // Source: OSC, section 5.3.3.
-func TestG6_RoundRobin_OSC_5_3_3(t *testing.T) {
+func TestRoundRobinMatchesTextbookExample(t *testing.T) {
 	r := simulate(t, arrivingAtZero(1, 24, 3, 3), d.Options{Name: d.RR, Quantum: 4})
 	wantWaits(t, r, 17./3, 6, 4, 7)
 	if !almostEqual(r.Mean.Turnaround, 47./3) {
@@ -122,7 +122,7 @@ func TestG6_RoundRobin_OSC_5_3_3(t *testing.T) {
 }
 
 // Source: OSC, section 5.3.3.
-func TestG7_TurnaroundByQuantum_OSC_5_3_3(t *testing.T) {
+func TestTurnaroundByQuantumMatchesTextbookExample(t *testing.T) {
 	for i, want := range []float64{11, 11.5, 10.75, 11.5, 12.25, 10.5, 10.5} {
 		r := simulate(t, arrivingAtZero(1, 6, 3, 1, 7), d.Options{Name: d.RR, Quantum: int64(i + 1)})
 		if !almostEqual(r.Mean.Turnaround, want) {
@@ -132,7 +132,7 @@ func TestG7_TurnaroundByQuantum_OSC_5_3_3(t *testing.T) {
 }
 
 // Source: OSC, section 5.3.4.
-func TestG8_Priority_OSC_5_3_4(t *testing.T) {
+func TestPriorityMatchesTextbookExample(t *testing.T) {
 	ps := arrivingAtZero(1, 10, 1, 2, 1, 5)
 	for i, n := range []int{3, 1, 4, 5, 2} {
 		ps[i].Priority = n
@@ -147,7 +147,7 @@ func TestG8_Priority_OSC_5_3_4(t *testing.T) {
 }
 
 // Source: OSC, section 5.3.4.
-func TestG9_PriorityWithRoundRobin_OSC_5_3_4(t *testing.T) {
+func TestPriorityWithRoundRobinMatchesTextbookExample(t *testing.T) {
 	ps := arrivingAtZero(1, 4, 5, 8, 7, 3)
 	for i, n := range []int{3, 2, 2, 1, 3} {
 		ps[i].Priority = n
@@ -158,7 +158,7 @@ func TestG9_PriorityWithRoundRobin_OSC_5_3_4(t *testing.T) {
 }
 
 // Source: OSTEP.
-func TestG10_FIFOTurnaround_OSTEP(t *testing.T) {
+func TestFIFOTurnaroundMatchesTextbookExample(t *testing.T) {
 	for _, c := range []struct {
 		bursts []int64
 		want   float64
@@ -170,7 +170,7 @@ func TestG10_FIFOTurnaround_OSTEP(t *testing.T) {
 }
 
 // Source: OSTEP.
-func TestG11_SJFAndLateArrivals_OSTEP(t *testing.T) {
+func TestSJFWithLateArrivalsMatchesTextbookExample(t *testing.T) {
 	r := simulate(t, arrivingAtZero(1, 100, 10, 10), d.Options{Name: d.SJF})
 	late := simulate(t, arrivingAt(1, []int64{0, 10, 10}, 100, 10, 10), d.Options{Name: d.SJF})
 	if !almostEqual(r.Mean.Turnaround, 50) || !almostEqual(late.Mean.Turnaround, 310./3) {
@@ -179,7 +179,7 @@ func TestG11_SJFAndLateArrivals_OSTEP(t *testing.T) {
 }
 
 // Source: OSTEP.
-func TestG12_STCF_OSTEP(t *testing.T) {
+func TestSTCFMatchesTextbookExample(t *testing.T) {
 	r := simulate(t, arrivingAt(1, []int64{0, 10, 10}, 100, 10, 10), d.Options{Name: d.SRTF})
 	if !almostEqual(r.Mean.Turnaround, 50) {
 		t.Errorf("%v", r.Mean.Turnaround)
@@ -187,7 +187,7 @@ func TestG12_STCF_OSTEP(t *testing.T) {
 }
 
 // Source: OSTEP.
-func TestG13_ResponseTime_OSTEP(t *testing.T) {
+func TestResponseTimeMatchesTextbookExample(t *testing.T) {
 	sjf := simulate(t, arrivingAtZero(1, 5, 5, 5), d.Options{Name: d.SJF})
 	rr := simulate(t, arrivingAtZero(1, 5, 5, 5), d.Options{Name: d.RR, Quantum: 1})
 	if !almostEqual(sjf.Mean.Response, 5) || !almostEqual(rr.Mean.Response, 1) || !almostEqual(rr.Mean.Turnaround, 14) {
@@ -201,7 +201,7 @@ func TestG13_ResponseTime_OSTEP(t *testing.T) {
 }
 
 // Source: OSTEP.
-func TestG14_Stride_OSTEP(t *testing.T) {
+func TestStrideMatchesTextbookExample(t *testing.T) {
 	ps := []Process{{"A", 0, []int64{20}, 100}, {"B", 0, []int64{20}, 50}, {"C", 0, []int64{20}, 250}}
 	r := simulate(t, ps, d.Options{Name: d.Stride})
 	if want := "A 0-1, B 1-2, C 2-5, A 5-6, C 6-8, "; !strings.HasPrefix(r.chart(), want) {
@@ -210,7 +210,7 @@ func TestG14_Stride_OSTEP(t *testing.T) {
 }
 
 // Source: OSTEP.
-func TestG15_CFSSlices_OSTEP(t *testing.T) {
+func TestCFSSlicesMatchTextbookExample(t *testing.T) {
 	heavy, light := d.Weight(-5), d.Weight(0)
 	if heavy != 3121 || light != 1024 || d.Weight(5) != 335 {
 		t.Fatalf("weights %d %d %d", heavy, light, d.Weight(5))
@@ -234,7 +234,7 @@ func TestG15_CFSSlices_OSTEP(t *testing.T) {
 }
 
 // Source: OSC, sections 4.2 and 5.8.
-func TestG37_AmdahlAndLittle_OSC_4_2_and_5_8(t *testing.T) {
+func TestAmdahlAndLittleMatchTextbookExamples(t *testing.T) {
 	if a, b := Amdahl(0.75, 2), Amdahl(0.75, 4); !almostEqual(a, 1.6) || math.Abs(b-2.29) > 0.005 {
 		t.Errorf("Amdahl %v, %v", a, b)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // On two CPUs with one queue, the third process runs on the CPU that is free first.
-func TestTwoCPUs(t *testing.T) {
+func TestWaitingProcessRunsOnFirstFreeCPU(t *testing.T) {
 	ps := []Process{{"A", 0, []int64{5}, 0}, {"B", 0, []int64{2}, 0}, {"C", 1, []int64{4}, 0}, {"D", 1, []int64{1}, 0}}
 	for name, want := range map[d.Name][]int64{d.FCFS: {0, 0, 1, 4}, d.SJF: {0, 0, 2, 1}, d.SRTF: {1, 0, 1, 0}} {
 		r, err := Simulate(ps, Options{Options: d.Options{Name: name}, CPUs: 2})
@@ -24,7 +24,7 @@ func TestTwoCPUs(t *testing.T) {
 }
 
 // Under every discipline a process is on one CPU at a time, and no CPU is idle while a process waits.
-func TestEveryScheduleOfManyCPUs(t *testing.T) {
+func TestMultiCPUSchedulesAreWorkConserving(t *testing.T) {
 	for s := *seed; s < *seed+2000; s++ {
 		r := rand.New(rand.NewPCG(s, 3))
 		ps := randomProcesses(r)

@@ -208,7 +208,7 @@ func randomOptions(r *rand.Rand) d.Options {
 	}
 }
 
-func TestAgainstATickByTickScheduler(t *testing.T) {
+func TestSimulateMatchesTickByTickModel(t *testing.T) {
 	for s := *seed; s < *seed+4000; s++ {
 		r := rand.New(rand.NewPCG(s, 1))
 		ps := randomProcesses(r)
@@ -221,7 +221,7 @@ func TestAgainstATickByTickScheduler(t *testing.T) {
 	}
 }
 
-func TestEverySchedule(t *testing.T) {
+func TestRandomSchedulesKeepInvariants(t *testing.T) {
 	for s := *seed; s < *seed+2000; s++ {
 		r := rand.New(rand.NewPCG(s, 2))
 		ps := randomProcesses(r)
@@ -341,7 +341,7 @@ func forEachPermutation(n int, do func([]int)) {
 }
 
 // In round robin no process waits longer than (n-1) quanta for its next turn.
-func TestRoundRobinBound(t *testing.T) {
+func TestRoundRobinBoundsWaitBetweenTurns(t *testing.T) {
 	for s := *seed; s < *seed+500; s++ {
 		r := rand.New(rand.NewPCG(s, 4))
 		ps := randomProcesses(r)
@@ -366,7 +366,7 @@ func TestRoundRobinBound(t *testing.T) {
 	}
 }
 
-func TestSameSeedSameLottery(t *testing.T) {
+func TestLotteryIsRepeatableAndProportional(t *testing.T) {
 	ps := []Process{{"A", 0, []int64{3000}, 3}, {"B", 0, []int64{3000}, 1}}
 	a := simulate(t, ps, d.Options{Name: d.Lottery, Seed: 5})
 	b := simulate(t, ps, d.Options{Name: d.Lottery, Seed: 5})
@@ -399,7 +399,7 @@ func worstShareError(ps []Process, r Result, share func(p Process) float64) (wor
 	return worst
 }
 
-func TestProportionalSharesStayClose(t *testing.T) {
+func TestProportionalSchedulersStayNearIdealShare(t *testing.T) {
 	ps := []Process{{"A", 0, []int64{5000}, 1}, {"B", 0, []int64{5000}, 2}, {"C", 0, []int64{5000}, 5}}
 	stride := simulate(t, ps, d.Options{Name: d.Stride})
 	if f := worstShareError(ps, stride, func(p Process) float64 { return float64(p.Priority) }); f > 2 {
@@ -428,7 +428,7 @@ func TestAgingPreventsStarvation(t *testing.T) {
 	}
 }
 
-func TestContextSwitchesCost(t *testing.T) {
+func TestSwitchCostLowersUtilisation(t *testing.T) {
 	r, err := Simulate(arrivingAtZero(1, 4, 3), Options{Options: d.Options{Name: d.RR, Quantum: 2}, SwitchCost: 1})
 	if err != nil {
 		t.Fatal(err)

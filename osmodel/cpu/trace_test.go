@@ -29,7 +29,7 @@ func TestReadTrace(t *testing.T) {
 	}
 }
 
-func TestInvalidProcessesAndOptions(t *testing.T) {
+func TestSimulateRejectsInvalidProcessesAndOptions(t *testing.T) {
 	for _, c := range []struct {
 		p    Process
 		opts Options
@@ -81,7 +81,7 @@ func FuzzReadTrace(f *testing.F) {
 	})
 }
 
-func TestGanttAsText(t *testing.T) {
+func TestWriteGanttMatchesGoldenFile(t *testing.T) {
 	r := simulate(t, arrivingAt(1, []int64{0, 1, 30, 31}, 8, 4, 9, 5), d.Options{Name: d.SRTF})
 	var b bytes.Buffer
 	if err := r.WriteGantt(&b, 30); err != nil {

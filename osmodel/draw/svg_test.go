@@ -29,7 +29,7 @@ func TestPicturesAreWellFormed(t *testing.T) {
 	}
 }
 
-func TestWordsFitTheirBox(t *testing.T) {
+func TestFitTextTruncatesToWidth(t *testing.T) {
 	for _, c := range []struct {
 		words string
 		width float64

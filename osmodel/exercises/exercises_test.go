@@ -65,7 +65,7 @@ func TestEveryExerciseIsWellFormed(t *testing.T) {
 	}
 }
 
-func TestGeneratedProblems(t *testing.T) {
+func TestGeneratedProblemsParseAndFollowSeed(t *testing.T) {
 	for _, kind := range []string{"sched", "mem", "paging", "banker", "deadlock", "ipc-monitor", "ipc-posix",
 		"ipc-sysv"} {
 		for seed := range uint64(200) {

@@ -17,7 +17,7 @@ func wantError(t *testing.T, got, want error) {
 }
 
 // Source: mq_overview(7).
-func TestG33_PriorityQueue_mq_overview(t *testing.T) {
+func TestPriorityQueueMatchesManPage(t *testing.T) {
 	q, err := NewQueue(4, 8)
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +59,7 @@ func TestG33_PriorityQueue_mq_overview(t *testing.T) {
 }
 
 // Source: msgrcv(2).
-func TestG34_TypedQueue_msgrcv(t *testing.T) {
+func TestTypedQueueMatchesManPage(t *testing.T) {
 	q, err := NewTypedQueue(0)
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func TestG34_TypedQueue_msgrcv(t *testing.T) {
 }
 
 // Source: sem_overview(7).
-func TestG35_Semaphore_sem_overview(t *testing.T) {
+func TestSemaphoreMatchesManPage(t *testing.T) {
 	s, err := NewSemaphore(2, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestG35_Semaphore_sem_overview(t *testing.T) {
 }
 
 // Source: Kleppmann's example of fencing tokens.
-func TestG36_Fencing_Kleppmann(t *testing.T) {
+func TestFenceRejectsStaleToken(t *testing.T) {
 	var storage Fence
 	// Client 1 has token 33 and pauses until its lease is over. Client 2 gets token 34 and writes. Then client 1
 	// writes.

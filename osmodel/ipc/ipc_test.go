@@ -13,7 +13,7 @@ import (
 
 var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
-func TestBlockedSendersAndReceivers(t *testing.T) {
+func TestQueueBlocksAndWakesSendersAndReceivers(t *testing.T) {
 	q, err := NewQueue(1, 8)
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func TestBlockedSendersAndReceivers(t *testing.T) {
 	}
 }
 
-func TestQueueNames(t *testing.T) {
+func TestNamedQueuesOpenAndUnlinkLikePOSIX(t *testing.T) {
 	n := NewNames()
 	for _, bad := range []string{"", "/", "q", "/a/b", "/" + strings.Repeat("x", 255)} {
 		_, err := n.Open(bad, true, false, 0, 0)
@@ -137,7 +137,7 @@ func TestTypedQueueWaitsAndWakes(t *testing.T) {
 	wantError(t, err, ErrRemoved)
 }
 
-func TestBroadcast(t *testing.T) {
+func TestTopicDeliversToEachCurrentSubscriber(t *testing.T) {
 	top := NewTopic(2)
 	wantError(t, top.Subscribe("a"), nil)
 	wantError(t, top.Subscribe("b"), nil)
@@ -169,7 +169,7 @@ func TestBroadcast(t *testing.T) {
 }
 
 // value = initial + posts - completed waits, and never below 0. No caller waits while the value is above 0.
-func TestSemaphoreInvariant(t *testing.T) {
+func TestSemaphoreValueMatchesPostsAndWaits(t *testing.T) {
 	for s := *seed; s < *seed+300; s++ {
 		r := rand.New(rand.NewPCG(s, 1))
 		initial := r.IntN(4)
@@ -231,7 +231,7 @@ func TestSemaphoreInvariant(t *testing.T) {
 	wantError(t, err, ErrInvalid)
 }
 
-func TestSemaphoreSets(t *testing.T) {
+func TestSemaphoreSetOpsAreAtomicAndUndoneOnExit(t *testing.T) {
 	s, err := NewSet(2)
 	if err != nil {
 		t.Fatal(err)
@@ -286,7 +286,7 @@ func TestSemaphoreSets(t *testing.T) {
 	wantError(t, err, ErrRemoved)
 }
 
-func TestMesaMonitor(t *testing.T) {
+func TestMesaMonitorLetsSignallerContinue(t *testing.T) {
 	m := NewMonitor(Mesa)
 	checkEnter(t, m, "a", false)
 	_, err := m.Enter("a")
@@ -317,7 +317,7 @@ func TestMesaMonitor(t *testing.T) {
 	wantError(t, err, ErrNotOwner)
 }
 
-func TestHoareMonitor(t *testing.T) {
+func TestHoareMonitorRunsSignalledProcessFirst(t *testing.T) {
 	m := NewMonitor(Hoare)
 	checkEnter(t, m, "a", false)
 	if _, err := m.Wait("a", "full"); err != nil {
@@ -347,7 +347,7 @@ func checkEnter(t *testing.T, m *Monitor, who string, blocked bool) {
 	}
 }
 
-func TestBroadcastInAMonitor(t *testing.T) {
+func TestMonitorBroadcastWakesAllWaitersInOrder(t *testing.T) {
 	m := NewMonitor(Mesa)
 	for _, who := range []string{"a", "b"} {
 		checkEnter(t, m, who, false)
@@ -375,7 +375,7 @@ func TestBroadcastInAMonitor(t *testing.T) {
 	}
 }
 
-func TestReadWriteLockInvariant(t *testing.T) {
+func TestRWLockNeverMixesReadersAndWriter(t *testing.T) {
 	for s := *seed; s < *seed+300; s++ {
 		r := rand.New(rand.NewPCG(s, 2))
 		l := NewRWLock(Preference(r.IntN(3)))
@@ -412,7 +412,7 @@ func TestReadWriteLockInvariant(t *testing.T) {
 	}
 }
 
-func TestPreferences(t *testing.T) {
+func TestRWLockOrderFollowsPreference(t *testing.T) {
 	for p, want := range map[Preference]string{Fair: "w r2", ReadersFirst: "r2 w", WritersFirst: "w r2"} {
 		l := NewRWLock(p)
 		var order []string
@@ -445,7 +445,7 @@ func TestPreferences(t *testing.T) {
 }
 
 // In many random orders, the right form of each classic problem never deadlocks, and the wrong form deadlocks in some.
-func TestClassicProblems(t *testing.T) {
+func TestClassicProblemsDeadlockOnlyInWrongForm(t *testing.T) {
 	for name, make := range map[string]func(wrong bool) *Stage{
 		"philosophers": func(wrong bool) *Stage { return Philosophers(5, 3, !wrong) },
 		"buffer":       func(wrong bool) *Stage { return Buffer(2, 4, 2, wrong) },
@@ -467,7 +467,7 @@ func TestClassicProblems(t *testing.T) {
 	}
 }
 
-func TestNothingIsLostInTheBuffer(t *testing.T) {
+func TestBoundedBufferDeliversAllItemsInOrder(t *testing.T) {
 	for s := *seed; s < *seed+100; s++ {
 		stage := Buffer(3, 5, 2, false)
 		stage.Play(rand.New(rand.NewPCG(s, 4)), 10_000)

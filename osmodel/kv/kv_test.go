@@ -24,7 +24,7 @@ func mustCommit(t *testing.T, s *Store, x Txn) Outcome {
 
 func setTxn(k, v string) Txn { return Txn{Then: []Step{{Do: Set, Key: k, Value: []byte(v)}}} }
 
-func TestVersionsAndRevisions(t *testing.T) {
+func TestEntriesTrackVersionsAndRevisions(t *testing.T) {
 	s := NewStore(Options{})
 	mustCommit(t, s, setTxn("a", "1"))
 	mustCommit(t, s, setTxn("b", "1"))
@@ -41,7 +41,7 @@ func TestVersionsAndRevisions(t *testing.T) {
 	}
 }
 
-func TestCompareAndSwap(t *testing.T) {
+func TestTxnConditionsCompareEntryFields(t *testing.T) {
 	s := NewStore(Options{})
 	swap := func(c Condition) bool {
 		return mustCommit(t, s, Txn{If: []Condition{c}, Then: []Step{{Do: Set, Key: "a", Value: []byte("x")}},
@@ -71,7 +71,7 @@ func TestCompareAndSwap(t *testing.T) {
 	}
 }
 
-func TestHistory(t *testing.T) {
+func TestSinceReturnsWholeRevisionsUntilCompacted(t *testing.T) {
 	s := NewStore(Options{History: 3})
 	for i := range 4 {
 		mustCommit(t, s, setTxn(fmt.Sprint(i), ""))
@@ -93,7 +93,7 @@ func TestHistory(t *testing.T) {
 	}
 }
 
-func TestLimits(t *testing.T) {
+func TestCommitRejectsTxnBeyondLimits(t *testing.T) {
 	s := NewStore(Options{Keys: 2, Bytes: 10})
 	mustCommit(t, s, setTxn("a", "12"))
 	mustCommit(t, s, setTxn("b", "12"))
@@ -113,7 +113,7 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-func TestLeases(t *testing.T) {
+func TestDropDeletesOnlyKeysOfItsLease(t *testing.T) {
 	s := NewStore(Options{})
 	mustCommit(t, s, Txn{Then: []Step{{Do: Set, Key: "a", Lease: 7}, {Do: Set, Key: "b", Lease: 7},
 		{Do: Set, Key: "c", Lease: 8}}})
@@ -127,7 +127,7 @@ func TestLeases(t *testing.T) {
 }
 
 // The store agrees with a plain map, and with another map that replays its history.
-func TestAgainstAMap(t *testing.T) {
+func TestStoreMatchesMapModel(t *testing.T) {
 	t.Log("seed", *seed)
 	rng := rand.New(rand.NewPCG(*seed, 0))
 	s := NewStore(Options{History: 100_000})

@@ -27,7 +27,7 @@ func countFaults(t *testing.T, rs []Ref, frames int, n Name) int {
 // Arpaci-Dusseau, Operating Systems: Three Easy Pieces.
 
 // Source: OSC, section 10.4.
-func TestG23_ReplacementPolicies_OSC_10_4(t *testing.T) {
+func TestReplacementPoliciesMatchTextbookExample(t *testing.T) {
 	rs := refs(7, 0, 1, 2, 0, 3, 0, 4, 2, 3, 0, 3, 2, 1, 2, 0, 1, 7, 0, 1)
 	for n, want := range map[Name]int{FIFO: 15, LRU: 12, OPT: 9, Clock: 14} { // the value for Clock is derived
 		if got := countFaults(t, rs, 3, n); got != want {
@@ -37,7 +37,7 @@ func TestG23_ReplacementPolicies_OSC_10_4(t *testing.T) {
 }
 
 // Source: OSC, section 10.4.2.
-func TestG24_BeladysAnomaly_OSC_10_4_2(t *testing.T) {
+func TestBeladysAnomalyMatchesTextbookExample(t *testing.T) {
 	rs := refs(1, 2, 3, 4, 1, 2, 5, 1, 2, 3, 4, 5)
 	for n, want := range map[Name][]int{FIFO: {12, 12, 9, 10, 5, 5, 5}, LRU: {12, 12, 10, 8, 5, 5, 5}} {
 		if got, err := FaultCurve(rs, 7, n); err != nil || !reflect.DeepEqual(got, want) {
@@ -47,7 +47,7 @@ func TestG24_BeladysAnomaly_OSC_10_4_2(t *testing.T) {
 }
 
 // Source: OSTEP.
-func TestG25_HitRates_OSTEP(t *testing.T) {
+func TestHitRatesMatchTextbookExample(t *testing.T) {
 	rs := refs(0, 1, 2, 0, 1, 3, 0, 3, 1, 2, 1)
 	for n, want := range map[Name]int{OPT: 6, FIFO: 4, LRU: 6} {
 		r, err := Simulate(rs, 3, n)
@@ -58,7 +58,7 @@ func TestG25_HitRates_OSTEP(t *testing.T) {
 }
 
 // Source: OSC, section 10.2.3.
-func TestG26_EffectiveAccessTime_OSC_10_2_3(t *testing.T) {
+func TestEffectiveAccessTimeMatchesTextbookExample(t *testing.T) {
 	got := EffectiveAccess(0.001, 200, 8_000_000)
 	if math.Abs(got-8199.8) > 1e-9 || math.Round(got/200) != 41 { // the book says about 40 times
 		t.Errorf("%v ns", got)
@@ -69,14 +69,14 @@ func TestG26_EffectiveAccessTime_OSC_10_2_3(t *testing.T) {
 }
 
 // Source: OSC, section 9.3.2.
-func TestG27_TLBHitRatio_OSC_9_3_2(t *testing.T) {
+func TestTLBAccessTimeMatchesTextbookExample(t *testing.T) {
 	if a, b := TLBAccess(0.8, 10), TLBAccess(0.99, 10); math.Abs(a-12) > 1e-9 || math.Abs(b-10.1) > 1e-9 {
 		t.Errorf("%v, %v ns", a, b)
 	}
 }
 
 // Source: OSC, section 9.3.1.
-func TestG28_Translation_OSC_9_3_1(t *testing.T) {
+func TestTranslationMatchesTextbookExample(t *testing.T) {
 	s, err := NewSpace(2, []int{2}, 0)
 	if err != nil {
 		t.Fatal(err)

@@ -86,7 +86,7 @@ func simulateNaively(rs []Ref, frames int, n Name) (count int, evicted []int64) 
 	return count, evicted
 }
 
-func TestAgainstTheDefinitions(t *testing.T) {
+func TestPoliciesMatchNaiveModel(t *testing.T) {
 	for s := *seed; s < *seed+2000; s++ {
 		r := rand.New(rand.NewPCG(s, 1))
 		rs := randomRefs(r, 60)
@@ -147,7 +147,7 @@ func TestOPTIsOptimal(t *testing.T) {
 }
 
 // LRU and OPT are stack algorithms: n+1 frames contain the pages of n frames, so more frames never cause more faults.
-func TestStackProperty(t *testing.T) {
+func TestLRUAndOPTHaveStackProperty(t *testing.T) {
 	for s := *seed; s < *seed+500; s++ {
 		r := rand.New(rand.NewPCG(s, 3))
 		rs := randomRefs(r, 80)
@@ -198,7 +198,7 @@ func TestDirtyPagesAreWrittenBack(t *testing.T) {
 	}
 }
 
-func TestWorkingSet(t *testing.T) {
+func TestWorkingSetMatchesSlidingWindowModel(t *testing.T) {
 	for s := *seed; s < *seed+300; s++ {
 		r := rand.New(rand.NewPCG(s, 4))
 		rs := randomRefs(r, 40)
@@ -227,7 +227,7 @@ func TestWorkingSet(t *testing.T) {
 	}
 }
 
-func TestTranslationInLevels(t *testing.T) {
+func TestMultiLevelTranslationMatchesMapModel(t *testing.T) {
 	for s := *seed; s < *seed+100; s++ {
 		r := rand.New(rand.NewPCG(s, 5))
 		space, err := NewSpace(r.IntN(6), []int{1 + r.IntN(4), 1 + r.IntN(4), 1 + r.IntN(4)}[:1+r.IntN(3)], r.IntN(4))

@@ -30,7 +30,7 @@ func TestReadTrace(t *testing.T) {
 	}
 }
 
-func TestTable(t *testing.T) {
+func TestWriteTableShowsFramesAndFaults(t *testing.T) {
 	r, err := Simulate(refs(7, 0, 1, 2, 0), 3, FIFO)
 	if err != nil {
 		t.Fatal(err)

@@ -57,7 +57,7 @@ func wantError(t *testing.T, got, want error) {
 	}
 }
 
-func TestStates(t *testing.T) {
+func TestMoveAllowsOnlyListedTransitions(t *testing.T) {
 	all := []State{New, Ready, Running, Waiting, Zombie, Terminated}
 	for _, from := range all[:4] {
 		for _, to := range all {
@@ -72,7 +72,7 @@ func TestStates(t *testing.T) {
 	}
 }
 
-func TestAZombieWaitsForItsParent(t *testing.T) {
+func TestZombieStaysUntilParentWaits(t *testing.T) {
 	w, init := newTestTable(t)
 	parent := mustFork(t, w, init, "sh")
 	child := mustFork(t, w, parent, "ls")
@@ -144,7 +144,7 @@ func TestTerminateCascades(t *testing.T) {
 	wantError(t, err, ErrInit)
 }
 
-func TestSignals(t *testing.T) {
+func TestSignalsStopContinueAndEndProcesses(t *testing.T) {
 	w, init := newTestTable(t)
 	parent := mustFork(t, w, init, "sh")
 	p := mustFork(t, w, parent, "p")
@@ -191,7 +191,7 @@ func TestSignals(t *testing.T) {
 	wantError(t, w.Signal(999, Kill), ErrNoProcess)
 }
 
-func TestGroups(t *testing.T) {
+func TestSignalGroupReachesOnlyItsMembers(t *testing.T) {
 	w, init := newTestTable(t)
 	leader := mustFork(t, w, init, "job")
 	a, b := mustFork(t, w, leader, "a"), mustFork(t, w, leader, "b")
@@ -212,7 +212,7 @@ func TestGroups(t *testing.T) {
 	wantError(t, w.SetGroup(b, 999), ErrNoProcess)
 }
 
-func TestRemovedNode(t *testing.T) {
+func TestRemoveNodeKillsOnlyItsProcesses(t *testing.T) {
 	w, init := newTestTable(t)
 	bInit, err := w.AddNode("b")
 	must(t, err)

@@ -49,7 +49,7 @@ func TestRestoredTableIsEqual(t *testing.T) {
 	}
 }
 
-func TestRestoreRefusesNonsense(t *testing.T) {
+func TestRestoreRejectsInconsistentTables(t *testing.T) {
 	w, init := newTestTable(t)
 	mustFork(t, w, init, "a")
 	good := w.List()

@@ -22,7 +22,7 @@ func inUTF16(text string, order binary.AppendByteOrder) string {
 }
 
 // A table is read as the same words, whichever editor or spreadsheet has saved it.
-func TestTablesAsTheyAreSaved(t *testing.T) {
+func TestFormReadsTablesInAnySavedFormat(t *testing.T) {
 	const want = "P1 0 24 3|P2 1 3 1"
 	plain := "ID,Arrival,Burst,Priority\nP1,0,24,3\nP2,1,3,1\n"
 	for name, text := range map[string]string{
@@ -63,7 +63,7 @@ func TestTablesAsTheyAreSaved(t *testing.T) {
 	}
 }
 
-func TestMistakesInTablesNameTheirLine(t *testing.T) {
+func TestTableErrorsNameTheirLine(t *testing.T) {
 	for text, want := range map[string]string{
 		"id,arrival,burst\nP1,0,24\nTotal,0,24\n": "trace: line 3: Total is a row of sums below the data: delete it",
 		"P1,0,24\nP2,3,1\nSum,3,25":               "trace: line 3: Sum is a row of sums below the data: delete it",
@@ -79,7 +79,7 @@ func TestMistakesInTablesNameTheirLine(t *testing.T) {
 }
 
 // Commas separate words only if nothing else does: a list such as 3,10,2 is one word.
-func TestWordsOfALine(t *testing.T) {
+func TestSplitWords(t *testing.T) {
 	for line, want := range map[string][]string{
 		"P1 0 3,10,2":              {"P1", "0", "3,10,2"},
 		"P1;0;3,10,2":              {"P1", "0", "3,10,2"},
@@ -104,7 +104,7 @@ func TestWordsOfALine(t *testing.T) {
 	}
 }
 
-func TestTitlesOfLinesWithoutDigits(t *testing.T) {
+func TestFactsSkipsTitlesButKeepsMisspelledFacts(t *testing.T) {
 	for text, want := range map[string]int{
 		"Dining philosophers\n\nA holds R\nB wants R\n":     2,
 		"A holds R\n\nB wants R\n":                          2,

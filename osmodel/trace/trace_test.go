@@ -15,7 +15,7 @@ func TestLines(t *testing.T) {
 	}
 }
 
-func TestATraceIsBounded(t *testing.T) {
+func TestLinesRejectsOversizedTrace(t *testing.T) {
 	_, err := Lines(strings.NewReader(strings.Repeat("a ", MaxBytes)))
 	var e *Error
 	if !errors.As(err, &e) || e.Line != 0 {
@@ -23,7 +23,7 @@ func TestATraceIsBounded(t *testing.T) {
 	}
 }
 
-func TestNumbersAndNames(t *testing.T) {
+func TestLineValidatesNumbersAndNames(t *testing.T) {
 	l := Line{Number: 7}
 	for _, c := range []struct {
 		word string

@@ -34,7 +34,7 @@ func mustReadGraph(t *testing.T, text string) *Graph {
 	return g
 }
 
-func TestG31_Cycle_MOS(t *testing.T) {
+func TestCycleDetectionMatchesTextbookExample(t *testing.T) {
 	r := mustReadGraph(t, textbookGraph).Analyse()
 	want := Report{[]string{"D", "E", "G"}, []string{"B"}, [][]string{{"D", "E", "G"}}}
 	if !reflect.DeepEqual(r, want) {
@@ -50,7 +50,7 @@ func formatProbes(ps []Probe) (text []string) {
 }
 
 // Source: Chandy, Misra and Haas, 1983.
-func TestG32_EdgeChasing_ChandyMisraHaas1983(t *testing.T) {
+func TestEdgeChasingFollowsChandyMisraHaas(t *testing.T) {
 	s := NewSites()
 	s.Wait("1", "2")
 	s.Wait("2", "3")

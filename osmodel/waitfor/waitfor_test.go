@@ -17,7 +17,7 @@ import (
 var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
 // A wait that ends while its probe is on its way causes a phantom. Confirm recognizes it.
-func TestPhantomsAreNotConfirmed(t *testing.T) {
+func TestPhantomDeadlocksAreNotConfirmed(t *testing.T) {
 	s := NewSites()
 	s.Wait("1", "2")
 	s.Wait("2", "3")
@@ -106,7 +106,7 @@ func randomGraph(r *rand.Rand) (processes []string, edges []Edge, out [][]int) {
 	return processes, edges, out
 }
 
-func TestCyclesAgainstTarjan(t *testing.T) {
+func TestAnalyseMatchesTarjansAlgorithm(t *testing.T) {
 	for s := *seed; s < *seed+5000; s++ {
 		processes, edges, out := randomGraph(rand.New(rand.NewPCG(s, 1)))
 		group := tarjan(len(processes), out)
@@ -155,7 +155,7 @@ func TestCyclesAgainstTarjan(t *testing.T) {
 }
 
 // Edge chasing is right about every initiator: a deadlock is declared and confirmed if and only if it is on a cycle.
-func TestEdgeChasingAgainstTheWholeGraph(t *testing.T) {
+func TestEdgeChasingMatchesGlobalAnalysis(t *testing.T) {
 	for s := *seed; s < *seed+2000; s++ {
 		processes, edges, _ := randomGraph(rand.New(rand.NewPCG(s, 2)))
 		sites := NewSites()
@@ -181,7 +181,7 @@ func TestEdgeChasingAgainstTheWholeGraph(t *testing.T) {
 	}
 }
 
-func TestDeadlocksOfTheORModel(t *testing.T) {
+func TestORModelDeadlocksOnlyOnKnots(t *testing.T) {
 	ps := []string{"a", "b", "c", "d"}
 	ring := []Edge{{"a", "b", ""}, {"b", "c", ""}, {"c", "a", ""}}
 	if got := AnalyseAny(ps, ring); !slices.Equal(got, []string{"a", "b", "c"}) {
@@ -277,7 +277,7 @@ func TestPreventionClosesNoCycle(t *testing.T) {
 
 // In every graph, prevention leaves no deadlock, every wait points the way that the rule allows, and the oldest process
 // is never rolled back.
-func TestPreventedGraphs(t *testing.T) {
+func TestPreventEndsDeadlocksAndSparesOldestProcess(t *testing.T) {
 	for s := *seed; s < *seed+2000; s++ {
 		r := rand.New(rand.NewPCG(s, 6))
 		g := NewGraph()
@@ -322,7 +322,7 @@ func TestPreventedGraphs(t *testing.T) {
 	}
 }
 
-func TestVictimAndDecider(t *testing.T) {
+func TestVictimAndDeciderFollowTieBreakRules(t *testing.T) {
 	ms := []Member{{"a", 5, 1, 1}, {"b", 2, 1, 3}, {"c", 2, 9, 2}, {"d", 2, 9, 1}, {"e", 2, 9, 1}}
 	for n, want := range map[int]string{0: "", 1: "a", 2: "b", 3: "c", 4: "d", 5: "e"} {
 		if got := Victim(ms[:n]); got != want {
@@ -374,7 +374,7 @@ func TestWouldDeadlock(t *testing.T) {
 	}
 }
 
-func TestTraceErrors(t *testing.T) {
+func TestReadTraceRejectsMalformedInput(t *testing.T) {
 	for _, bad := range []string{"", "A holds", "A has R", "A holds R S", "A holds R\nB holds R"} {
 		_, err := ReadTrace(strings.NewReader(bad))
 		var e *trace.Error
@@ -387,7 +387,7 @@ func TestTraceErrors(t *testing.T) {
 	}
 }
 
-func TestDOT(t *testing.T) {
+func TestWriteDOTMarksDeadlocksAndEscapesNames(t *testing.T) {
 	var b bytes.Buffer
 	if err := mustReadGraph(t, "A holds R\nB holds S\nA wants S\nB wants R\nC wants \"R\"").WriteDOT(&b); err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ func newCandidate(name string, running, busy uint64) CandidatePeer {
 	return CandidatePeer{Report: w, Running: running}
 }
 
-func TestTheLeastLoadedRuns(t *testing.T) {
+func TestLeastLoadedPeerGetsTask(t *testing.T) {
 	one := []plane.Ready{{ID: 1, Runtime: "auto"}}
 	for _, x := range []struct {
 		peers []CandidatePeer
@@ -74,7 +74,7 @@ func TestTerminalsTakeNoSlot(t *testing.T) {
 }
 
 // All peers get the same number of tasks, up to their room. Tasks that wait for a resource do not hold up others.
-func TestPlanFillsEveryRoom(t *testing.T) {
+func TestPlanFillsEveryFreeSlotInOrder(t *testing.T) {
 	work := []plane.Ready{{ID: 1, Runtime: "wasm"}}
 	for id := uint64(2); id < 20; id++ {
 		work = append(work, plane.Ready{ID: id, Runtime: "auto"})
@@ -94,7 +94,7 @@ func TestPlanFillsEveryRoom(t *testing.T) {
 }
 
 // Equal peers take turns.
-func TestEqualsShare(t *testing.T) {
+func TestEqualPeersGetSimilarShares(t *testing.T) {
 	count := map[string]int{}
 	for id := range uint64(300) {
 		count[Plan([]plane.Ready{{ID: id}},
@@ -108,7 +108,7 @@ func TestEqualsShare(t *testing.T) {
 }
 
 // Among peers with similar load, the one that holds most of the input gets the task. A lower load comes first.
-func TestInputsDrawTasks(t *testing.T) {
+func TestPeerWithMostInputGetsTask(t *testing.T) {
 	task := plane.Ready{ID: 1, Input: 100, Near: []plane.PeerBlocks{{Peer: "c", Blocks: 80}, {Peer: "b", Blocks: 20}}}
 	for _, x := range []struct {
 		peers     []CandidatePeer
@@ -139,7 +139,7 @@ func TestInputsDrawTasks(t *testing.T) {
 }
 
 // All claims of a task are met together or not at all. A task that waits for a claim does not hold up others.
-func TestClaims(t *testing.T) {
+func TestUnmetClaimDoesNotBlockOtherTasks(t *testing.T) {
 	two := []plane.Amount{{Resource: "gpu", N: 2}}
 	work := []plane.Ready{{ID: 1, Claims: two}, {ID: 2, Claims: two}, {ID: 3}}
 	plan := Plan(work, []CandidatePeer{newCandidate("a", 0, 0), newCandidate("b", 0, 0)}, map[string]int64{"gpu": 3})

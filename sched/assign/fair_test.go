@@ -24,7 +24,7 @@ func tasksOwnedBy(owners string) (all []plane.Task) {
 	return all
 }
 
-func TestMembersShareTheSlots(t *testing.T) {
+func TestMembersGetFairShareOfSlots(t *testing.T) {
 	for name, x := range map[string]struct {
 		served, running, ready string   // served has the order of the last turns
 		want                   []uint64 // one for each free slot

@@ -8,7 +8,7 @@ import (
 	"dfs/sched/plane"
 )
 
-func TestKeptRoom(t *testing.T) {
+func TestRoomIsKeptForFirstLargeTask(t *testing.T) {
 	wide := plane.Ready{ID: 1, CPUs: 2}
 	small := plane.Ready{ID: 2}
 	for name, x := range map[string]struct {
@@ -46,7 +46,7 @@ func TestKeptRoom(t *testing.T) {
 	}
 }
 
-func TestRoomGoesToTheYoungestAndMovesAtFourTimes(t *testing.T) {
+func TestKeptRoomMovesOnlyToPeerWithMuchYoungerTasks(t *testing.T) {
 	const now = 1_000
 	for name, x := range map[string]struct {
 		ages           [2]int64 // of the task on a, and of that on b
@@ -86,7 +86,7 @@ func TestRoomGoesToTheYoungestAndMovesAtFourTimes(t *testing.T) {
 	}
 }
 
-func TestSharesCountCPUs(t *testing.T) {
+func TestFairShareCountsCPUsNotTasks(t *testing.T) {
 	work := tasksOwnedBy("ab")
 	running := tasksOwnedBy("abb")
 	for i := range running {
@@ -103,7 +103,7 @@ func TestSharesCountCPUs(t *testing.T) {
 }
 
 // A peer that pauses gets the same tasks in the plans of earlier versions, which do not know its bit.
-func TestAPausingPeerGetsOnlyConfidentialTasks(t *testing.T) {
+func TestPausingPeerGetsOnlyConfidentialTasks(t *testing.T) {
 	p := newCandidate("a", 0, 0)
 	p.Runtimes |= plane.OnlyConfidential
 	earlier := CandidatePeer{Report: p.ForEarlierVersions()}

@@ -160,7 +160,7 @@ func (c *simulatedCluster) runUntilLargeStarts(now, deadline int, smallLength fu
 }
 
 // The endless task, a notebook, may be old, and have its machine to itself. It may also be the youngest task of all.
-func TestALargeTaskDoesNotWaitForANotebook(t *testing.T) {
+func TestLargeTaskDoesNotStarveBehindEndlessTask(t *testing.T) {
 	const (
 		lengthMax = 20
 		arrival   = 1_000
@@ -189,7 +189,7 @@ func TestALargeTaskDoesNotWaitForANotebook(t *testing.T) {
 }
 
 // Each machine starts its two tasks shortly after each other, when those of the other machine are half done.
-func TestRoomDoesNotAlternateForEver(t *testing.T) {
+func TestKeptRoomDoesNotAlternateForever(t *testing.T) {
 	const (
 		length   = 20
 		deadline = 10 * length

@@ -159,7 +159,7 @@ func askForAnswerType(t *testing.T, conn net.Conn, m map[string]any) string {
 	return answer.Type
 }
 
-func TestWhoMayAsk(t *testing.T) {
+func TestGateAdmitsOnlyTokenOrMemberCertificate(t *testing.T) {
 	var members []cluster.PeerID
 	d := startGate(t, func() []cluster.PeerID { return members })
 	member, shown := issueCertificate(t, d.ca)
@@ -205,7 +205,7 @@ func TestWhoMayAsk(t *testing.T) {
 }
 
 // A peer that is removed from the cluster while it is connected may not ask any more.
-func TestARemovedPeerIsRefused(t *testing.T) {
+func TestRemovedPeerIsRefusedOnOpenConnection(t *testing.T) {
 	var members []cluster.PeerID
 	d := startGate(t, func() []cluster.PeerID { return members })
 	member, _ := issueCertificate(t, d.ca)
@@ -226,7 +226,7 @@ func TestARemovedPeerIsRefused(t *testing.T) {
 }
 
 // Many idle strangers keep out neither a new client that has the token nor one that was admitted earlier.
-func TestIdleStrangersKeepNobodyOut(t *testing.T) {
+func TestIdleConnectionsDoNotLockOutClients(t *testing.T) {
 	d := startGate(t, nil)
 	set := map[string]any{"type": "SET_MEM", "key": "k", "value": 1, "token": d.token}
 	early := d.connect()

@@ -34,7 +34,7 @@ func readFrame(t *testing.T, conn net.Conn) string {
 }
 
 // A client whose first messages are wrong learns what is wrong with them, before it has shown the token.
-func TestFirstFramesThatAreWrong(t *testing.T) {
+func TestMalformedFirstFramesAreExplained(t *testing.T) {
 	d := startGate(t, nil)
 	frame := func(s string) string { return string(frameWithLength(len(s), s)) }
 	good := `{"type": "GET_MEM", "key": "é", "token": "` + d.token + `\r\n"}` // the token as it stands in its file
@@ -71,7 +71,7 @@ func TestFirstFramesThatAreWrong(t *testing.T) {
 }
 
 // A client that closes its sending half while it waits reads why it gets nothing.
-func TestClosedSendingHalf(t *testing.T) {
+func TestHalfClosedClientGetsExplanation(t *testing.T) {
 	d := startGate(t, nil)
 	conn := d.connect()
 	conn.SetDeadline(time.Now().Add(time.Minute))

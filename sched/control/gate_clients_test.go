@@ -17,7 +17,7 @@ import (
 )
 
 // The first message of a client may be large, because the shipped clients show their token in a small one before it.
-func TestClientsBeginWithALargeMessage(t *testing.T) {
+func TestShippedClientsMaySendLargeFirstMessage(t *testing.T) {
 	d := startGate(t, nil)
 	large := strings.Repeat("x", 2*unauthenticatedMax)
 	ctx := context.Background()

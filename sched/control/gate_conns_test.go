@@ -60,7 +60,7 @@ func (c *textClient) checkAnswer(message string, parts ...string) string {
 }
 
 // A signal without a grant gives back the newest grant of its caller. A caller without one adds a permit.
-func TestSignalsOfCallers(t *testing.T) {
+func TestSignalReturnsCallersGrantOrAddsPermit(t *testing.T) {
 	d := startGate(t, nil)
 	ann, bob := d.newTextClient(), d.newTextClient()
 	ann.checkAnswer(`{"type": "CREATE_SEMAPHORE", "name": "s", "value": 1}`, `"existed":false`)
@@ -84,7 +84,7 @@ func TestSignalsOfCallers(t *testing.T) {
 }
 
 // A consumer uses permits up: they do not come back when it ends.
-func TestPermitsThatAreUsedUp(t *testing.T) {
+func TestConsumedPermitsAreNotReturnedOnDisconnect(t *testing.T) {
 	d := startGate(t, nil)
 	producer, consumer := d.newTextClient(), d.newTextClient()
 	producer.checkAnswer(`{"type": "CREATE_SEMAPHORE", "name": "full", "value": 0}`, `"existed":false`)
@@ -102,7 +102,7 @@ func TestPermitsThatAreUsedUp(t *testing.T) {
 }
 
 // A client keeps its grant while it is connected, and gives it back when its connection ends.
-func TestGrantsOfConnections(t *testing.T) {
+func TestGrantEndsWithConnectionUnlessTimed(t *testing.T) {
 	d := startGate(t, nil)
 	ann, bob := d.newTextClient(), d.newTextClient()
 	ann.request(`{"type": "CREATE_SEMAPHORE", "name": "s"}`)
@@ -123,7 +123,7 @@ func TestGrantsOfConnections(t *testing.T) {
 }
 
 // The waits and the holds of a caller are those of one process, over semaphores and the bank.
-func TestDeadlocksOfCallers(t *testing.T) {
+func TestDeadlockAcrossSemaphoreAndBankIsDetected(t *testing.T) {
 	d := startGate(t, nil)
 	ann, bob := d.newTextClient(), d.newTextClient()
 	ann.request(`{"type": "CREATE_SEMAPHORE", "name": "a"}`)
@@ -147,7 +147,7 @@ func TestDeadlocksOfCallers(t *testing.T) {
 }
 
 // A broadcast reaches everybody who receives from the queue, or from any queue, once.
-func TestBroadcasts(t *testing.T) {
+func TestBroadcastReachesEachReceiverOnce(t *testing.T) {
 	d := startGate(t, nil)
 	ann, bob, carl := d.newTextClient(), d.newTextClient(), d.newTextClient()
 	ann.request(`{"type": "CREATE_QUEUE", "name": "news"}`)
@@ -167,7 +167,7 @@ func TestBroadcasts(t *testing.T) {
 }
 
 // A named process gets the broadcasts that were sent between two of its connections.
-func TestBroadcastsBetweenConnections(t *testing.T) {
+func TestNamedProcessGetsBroadcastAfterReconnect(t *testing.T) {
 	d := startGate(t, nil)
 	const receive = `{"type": "RECEIVE_MESSAGE", "receiver": "bob", "process": "bob"}`
 	bob := d.newTextClient()
@@ -190,7 +190,7 @@ func (l signalRacingLog) Propose(ctx context.Context, op plane.Op) (plane.Result
 }
 
 // Concurrent signals of a binary semaphore both succeed, whether it is held or has no permit.
-func TestSignalsAtTheSameTime(t *testing.T) {
+func TestConcurrentSignalsOfBinarySemaphoreSucceed(t *testing.T) {
 	g := must[*Gate](t)(New(signalRacingLog{newTestPeer(t)}, nil).NewGate(t.TempDir(), true,
 		func() string { return "" }))
 	request := func(text string) map[string]any {
@@ -207,7 +207,7 @@ func TestSignalsAtTheSameTime(t *testing.T) {
 }
 
 // A caller can claim several resources with its first request, as the banker's algorithm needs it.
-func TestClaimsOfSeveralResources(t *testing.T) {
+func TestFirstRequestMayClaimSeveralResources(t *testing.T) {
 	d := startGate(t, nil)
 	ann, bob := d.newTextClient(), d.newTextClient()
 	ann.request(`{"type": "SET_RESOURCE", "resource": "tape"}`)

@@ -37,7 +37,7 @@ func readAllMessages(t testing.TB, text []byte) (all []string, err error) {
 }
 
 // The reader accepts JSON as people type it: with or without frames, line breaks and a byte order mark.
-func TestMessagesAsPeopleSendThem(t *testing.T) {
+func TestReaderAcceptsFramedAndUnframedJSON(t *testing.T) {
 	frame := func(s string) string { return string(frameWithLength(len(s), s)) }
 	const mark = "\uFEFF"
 	for _, x := range []struct {
@@ -65,7 +65,7 @@ func TestMessagesAsPeopleSendThem(t *testing.T) {
 }
 
 // A client that sends text may end it and still get its answer. One that has gone does not wait any longer.
-func TestTextsThatEnd(t *testing.T) {
+func TestHalfClosedTextClientStillGetsAnswer(t *testing.T) {
 	d := startGate(t, nil)
 	ann, bob := d.newTextClient(), d.newTextClient()
 	ann.request(`{"type": "CREATE_QUEUE", "name": "q"}`)
@@ -88,7 +88,7 @@ func TestTextsThatEnd(t *testing.T) {
 }
 
 // An error names the wrong value, the allowed values and a next step.
-func TestRefusalsNameTheValue(t *testing.T) {
+func TestErrorsNameBadValueAndNextStep(t *testing.T) {
 	p := startGate(t, nil).newTextClient()
 	for _, x := range []struct{ message, want string }{
 		{`{"type": "GET_MEMORY", "key": "k"}`, `there are ALLOCATE_MEMORY, CPU_BATCH,`},
@@ -140,7 +140,7 @@ func FuzzMessages(f *testing.F) {
 }
 
 // An object that is too long is refused before it is read whole.
-func TestObjectsAreBounded(t *testing.T) {
+func TestOversizedObjectIsRefusedEarly(t *testing.T) {
 	endless := io.MultiReader(strings.NewReader(`{"a": "`), endlessReader{})
 	_, err := readObject(bufio.NewReader(endless), 10*partBytes, func() {})
 	if err != errTooLong {
@@ -158,7 +158,7 @@ func (endlessReader) Read(b []byte) (int, error) {
 }
 
 // A length that nothing can have is answered in a frame, because no text begins like that.
-func TestAnAbsurdLengthIsAnsweredInAFrame(t *testing.T) {
+func TestImpossibleLengthGetsFramedError(t *testing.T) {
 	c := startGate(t, nil).connect()
 	if _, err := c.Write([]byte{0xFF, 0xFF, 0xFF, 0xFF}); err != nil {
 		t.Fatal(err)

@@ -30,7 +30,7 @@ func (e firstReleaseLog) Ask(ctx context.Context, a plane.Ask, fresh bool) (plan
 }
 
 // Beside members of the first release, everything that it could do works as it did.
-func TestAmongEarlierVersions(t *testing.T) {
+func TestGateWorksAtFirstFormatLevel(t *testing.T) {
 	s := New(firstReleaseLog{newTestPeer(t)}, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)

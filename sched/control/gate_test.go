@@ -60,7 +60,7 @@ func TestSlowSendersAreDisconnected(t *testing.T) {
 }
 
 // A large message may take as long as a slow line needs. If no more of it arrives, it is given up after a minute.
-func TestLargeMessagesOnSlowLines(t *testing.T) {
+func TestLargeMessageTimesOutOnlyWithoutProgress(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const rate = 100 << 10 // bytes a second
 		text := `{"data": "` + strings.Repeat("x", 3*partBytes) + `"}`
@@ -92,7 +92,7 @@ func TestLargeMessagesOnSlowLines(t *testing.T) {
 
 // A client that has not shown the token may send short messages only. A client that announces more than a message can
 // hold is disconnected at once.
-func TestMessagesAreBounded(t *testing.T) {
+func TestMessageSizeLimitDependsOnAuthentication(t *testing.T) {
 	d := startGate(t, nil)
 	message := func(token string, size int) map[string]any {
 		m := map[string]any{"type": "SET_MEM", "key": "k", "value": 1, "token": token, "more": ""}

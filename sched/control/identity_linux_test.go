@@ -10,7 +10,7 @@ import (
 )
 
 // A task runs as the user whose process asked for it. A client cannot choose another one.
-func TestTasksBelongToTheCaller(t *testing.T) {
+func TestTasksRunAsCallingUser(t *testing.T) {
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	if err != nil {
 		t.Fatal(err)
@@ -42,7 +42,7 @@ func TestTasksBelongToTheCaller(t *testing.T) {
 	}
 }
 
-func TestProtocolTasksAreNeverRoots(t *testing.T) {
+func TestProtocolTasksNeverRunAsRoot(t *testing.T) {
 	data := t.TempDir()
 	want := os.Getuid()
 	if want == 0 {

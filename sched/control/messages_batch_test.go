@@ -3,7 +3,7 @@ package control
 import "testing"
 
 // The gate submits batches, cancels tasks and lists their history. No worker runs, so tasks stay pending.
-func TestBatchesAndHistory(t *testing.T) {
+func TestGateSubmitsCancelsAndListsTasks(t *testing.T) {
 	p := startGate(t, nil).newTextClient()
 	for _, x := range []struct{ message, want string }{
 		{`{"type": "CPU_BATCH", "wait": false, "tasks": [{"program": "a", "task_id": "one"}, {"program": "b"}]}`,

@@ -43,7 +43,7 @@ func (d *singleFileDaemon) FetchFile(
 	return fault.New("path", fault.NotExist, "%q", ask.Path)
 }
 
-func TestAnOpenPortServesNoFilesWithoutAMount(t *testing.T) {
+func TestTokenlessGateServesNoFilesWithoutMount(t *testing.T) {
 	daemon := &singleFileDaemon{t: t, path: "/a"}
 	files := fileReadWriteJSONAPI{mount: func() string { return "" }, daemon: daemon, tokenOptional: true}
 
@@ -54,7 +54,7 @@ func TestAnOpenPortServesNoFilesWithoutAMount(t *testing.T) {
 	}
 }
 
-func TestFilesWithoutAMount(t *testing.T) {
+func TestFilesGoThroughDaemonWithoutMount(t *testing.T) {
 	daemon := &singleFileDaemon{t: t}
 	files := fileReadWriteJSONAPI{mount: func() string { return "" }, daemon: daemon}
 	get := func(path string) (map[string]any, error) {

@@ -3,7 +3,7 @@ package control
 import "testing"
 
 // A process allocates as often as it likes, by the strategy that it names, and frees by address.
-func TestMemoryOfProcesses(t *testing.T) {
+func TestAllocateMemoryFollowsNamedStrategy(t *testing.T) {
 	p := startGate(t, nil).newTextClient()
 	for _, x := range []struct{ message, want string }{
 		// Holes of 100, 500, 200, 300 and 600 units, one unit apart.

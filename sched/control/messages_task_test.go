@@ -24,7 +24,7 @@ func (printingTaskIO) Read(_ context.Context, _, _ uint64, from int64) ([]worker
 }
 
 // A result says what a function printed that returned nothing, and names the field that gives a task more time.
-func TestResultsOfTasks(t *testing.T) {
+func TestCPUResultIncludesOutputIfNothingIsReturned(t *testing.T) {
 	l := newTestPeer(t)
 	s := startService(t, l)
 	s.outputs.taskIO = printingTaskIO{}
@@ -64,7 +64,7 @@ func TestResultsOfTasks(t *testing.T) {
 }
 
 // A task with a long timeout is not ended earlier by the default limit of CPU time.
-func TestLongTimeoutsAreTheOnlyLimit(t *testing.T) {
+func TestLongTimeoutLiftsDefaultCPULimit(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	answer := must[map[string]any](t)(g.dispatch(t.Context(),
@@ -75,7 +75,7 @@ func TestLongTimeoutsAreTheOnlyLimit(t *testing.T) {
 	}
 }
 
-func TestTasksOfTheProtocolHaveSizes(t *testing.T) {
+func TestProtocolTaskKeepsRequestedCPUsAndMemory(t *testing.T) {
 	cluster := linktest.New(t)
 	cluster.RaiseLevel(level.WayBack)
 	s := startService(t, cluster.Peer("host-a"))

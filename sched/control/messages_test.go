@@ -28,7 +28,7 @@ func withTaskIDs(f *jsonRequestFieldReader, own map[string]string) *jsonRequestF
 }
 
 // Everything that clients of the JSON protocol set counts for one user.
-func TestProtocolHasAQuota(t *testing.T) {
+func TestProtocolClientsShareOneQuota(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	g, err := s.NewGate(t.TempDir(), true, func() string { return "" })
 	if err != nil {
@@ -48,7 +48,7 @@ func TestProtocolHasAQuota(t *testing.T) {
 }
 
 // A client that goes while it waits takes no message and no permit with it.
-func TestClientsThatHaveGoneGetNothing(t *testing.T) {
+func TestDisconnectedWaiterTakesNoMessageOrPermit(t *testing.T) {
 	g, err := startService(t, newTestPeer(t)).NewGate(t.TempDir(), true, func() string { return "" })
 	if err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func TestClientsThatHaveGoneGetNothing(t *testing.T) {
 }
 
 // A full or failing drive is not reported as a mistake in the message.
-func TestErrorsOfFiles(t *testing.T) {
+func TestFileErrorsMapToKindsAndHideMountPath(t *testing.T) {
 	for errno, kind := range map[syscall.Errno]fault.Kind{
 		syscall.ENOSPC: fault.Quota, syscall.EIO: fault.Unreachable, syscall.EROFS: fault.Permission,
 		syscall.EACCES: fault.Permission, syscall.ENOENT: fault.NotExist, syscall.ENAMETOOLONG: fault.Invalid,
@@ -97,7 +97,7 @@ func TestErrorsOfFiles(t *testing.T) {
 }
 
 // Numbers keep their digits, fields may be null, and an error names the field that is missing or wrong.
-func TestFieldsOfMessages(t *testing.T) {
+func TestMessageFieldsAreValidatedAndNamedInErrors(t *testing.T) {
 	g, err := startService(t, newTestPeer(t)).NewGate(t.TempDir(), true, func() string { return t.TempDir() })
 	if err != nil {
 		t.Fatal(err)
@@ -135,7 +135,7 @@ func TestFieldsOfMessages(t *testing.T) {
 
 // A client finds its task by its own name for it, also on a new connection. A task of the same name of another client
 // does not replace it.
-func TestTasksByClientNames(t *testing.T) {
+func TestClientFindsTaskByItsOwnTaskID(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	ask := func(own map[string]string, text string) map[string]any {
@@ -184,7 +184,7 @@ func TestTasksByClientNames(t *testing.T) {
 }
 
 // An update changes the fields that it names and no others.
-func TestUpdateLoadChangesTheLoad(t *testing.T) {
+func TestUpdateLoadKeepsOtherFields(t *testing.T) {
 	g := must[*Gate](t)(startService(t, newTestPeer(t)).NewGate(t.TempDir(), true, func() string { return "" }))
 	for _, x := range []struct{ say, want string }{
 		{`{"type": "UPDATE_LOAD", "name": "a", "load": 1}`, `[{"load":1,"name":"a","type":"UPDATE_LOAD"}]`},
@@ -217,7 +217,7 @@ func (d *failingConn) Write(b []byte) (int, error) {
 }
 
 // A message or a grant goes to another client if the answer that carries it cannot be written.
-func TestUnwrittenAnswersAreTakenBack(t *testing.T) {
+func TestFailedAnswerReturnsMessageAndGrant(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	request := func(shut bool, text string) (answer map[string]any) {

@@ -12,7 +12,7 @@ import (
 )
 
 // The states of processes occur where textbooks have them.
-func TestStatesOfProcesses(t *testing.T) {
+func TestProcessTreeShowsTextbookStates(t *testing.T) {
 	d := startGate(t, nil)
 	ann, bob := d.newTextClient(), d.newTextClient()
 	treeContains := func(what string) func() bool {
@@ -69,7 +69,7 @@ func TestStatesOfProcesses(t *testing.T) {
 }
 
 // The session of a machine lasts while it has created processes, and its end is theirs.
-func TestProcessesOfADeadMachine(t *testing.T) {
+func TestProcessesEndWithMachineSession(t *testing.T) {
 	l := newTestPeer(t)
 	s := startService(t, l)
 	made := must[ProcessDone](t)(s.processes.change(t.Context(), plane.ProcessCreate, ProcessAsk{Name: "ann"}))
@@ -109,7 +109,7 @@ func TestProcessesOfADeadMachine(t *testing.T) {
 }
 
 // Sessions of one process, however many, cost one lookup of that process.
-func TestSessionsOfOneProcess(t *testing.T) {
+func TestOrphanCheckLooksUpEachProcessOnce(t *testing.T) {
 	s := newSessionRenewer(stateClient{State: newTestPeer(t)})
 	for i := range 1000 {
 		s.sessionsByHome[sessionHome("host-a", os.Getpid(), fmt.Sprint("client ", i))] = uint64(i)
@@ -130,7 +130,7 @@ func (m fakePeerStatus) Status(context.Context) (admin.Status, error) {
 }
 
 // The first process of a dead peer has ended once all others there have.
-func TestFirstProcessOfADeadPeer(t *testing.T) {
+func TestInitOfDeadPeerEndsAfterItsOtherProcesses(t *testing.T) {
 	l := newTestPeer(t)
 	s := startService(t, l)
 	for _, peer := range []string{"host-a", "host-b", "host-c"} {

@@ -18,7 +18,7 @@ func (a *auditRecorder) Record(_ context.Context, act admin.Act) error {
 }
 
 // The audit has every change of a quota, also a refused one.
-func TestQuotasAreRecorded(t *testing.T) {
+func TestQuotaChangesAreAudited(t *testing.T) {
 	var recorded auditRecorder
 	s := startService(t, newTestPeer(t))
 	s.audit.recorder = &recorded
@@ -38,7 +38,7 @@ func TestQuotasAreRecorded(t *testing.T) {
 }
 
 // The audit has the other acts that need the role admin.
-func TestSchedulingIsRecorded(t *testing.T) {
+func TestSchedulerChangesAreAudited(t *testing.T) {
 	var recorded auditRecorder
 	s := startService(t, newTestPeer(t))
 	s.audit.recorder = &recorded

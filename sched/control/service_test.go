@@ -48,7 +48,7 @@ func mustPropose(t *testing.T, l *linktest.Peer, op plane.Op) plane.Result {
 }
 
 // A hundred clients of one semaphore never hold more than its permits, and each gets its turns.
-func TestAHundredClientsOfASemaphore(t *testing.T) {
+func TestSemaphoreNeverExceedsPermitsUnderContention(t *testing.T) {
 	const permits, turns = 3, 4
 	l := newTestPeer(t)
 	s := startService(t, l)
@@ -87,7 +87,7 @@ func TestAHundredClientsOfASemaphore(t *testing.T) {
 }
 
 // A client that gives up waiting holds nothing afterwards, whatever made it give up.
-func TestGivingUpAWait(t *testing.T) {
+func TestAbandonedWaitHoldsNoPermit(t *testing.T) {
 	l := newTestPeer(t)
 	s := startService(t, l)
 	mustPropose(t, l, &plane.CreateSemaphore{Name: "s", Permits: 1})
@@ -160,7 +160,7 @@ func TestGrantsEndWithTheirProcess(t *testing.T) {
 }
 
 // If a receiver dies before it acknowledged a message, the message goes to another receiver at once.
-func TestMessagesOfACrashedReceiver(t *testing.T) {
+func TestMessageOfCrashedReceiverIsRedelivered(t *testing.T) {
 	l := newTestPeer(t)
 	s := startService(t, l)
 	mustPropose(t, l, &plane.CreateQueue{Name: "q"})

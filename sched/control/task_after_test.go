@@ -12,7 +12,7 @@ import (
 	"dfs/sched/plane/link/linktest"
 )
 
-func TestAfterBatch(t *testing.T) {
+func TestAfterBatchWaitsForWholeBatch(t *testing.T) {
 	cluster := linktest.New(t)
 	cluster.RaiseLevel(level.WayBack)
 	s := startService(t, cluster.Peer("host-a"))

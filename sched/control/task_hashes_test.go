@@ -8,7 +8,7 @@ import (
 )
 
 // Every change of something that a result depends on changes the digest. Tasks that may have other effects have none.
-func TestSameResultDigest(t *testing.T) {
+func TestCacheKeyCoversAllInputsOfResult(t *testing.T) {
 	yes := true
 	no := false
 	var none plane.RunOptions

@@ -9,7 +9,7 @@ import (
 	"dfs/sched/worker"
 )
 
-func TestAHostKnowsItsGrantsAndLostCalls(t *testing.T) {
+func TestHostTracksGrantsAndLostCalls(t *testing.T) {
 	peer := linktest.New(t).Peer("host-a")
 	for _, op := range []plane.Op{
 		&plane.CreateSemaphore{Name: "s", Permits: 1}, &plane.CreateQueue{Name: "q", MessagesMax: 5},
@@ -41,7 +41,7 @@ func TestAHostKnowsItsGrantsAndLostCalls(t *testing.T) {
 	call("kv.set", `{"key": "k", "value": 1}`, false, false)
 }
 
-func TestATaskWithANetworkMayHoldTheGrantsOfTheGate(t *testing.T) {
+func TestNetworkedTaskCountsAsHolderOfGateGrants(t *testing.T) {
 	for _, fields := range []map[string]any{{}, {"process": "ann"}, {"hold": json.Number("30")}} {
 		service := New(linktest.New(t).Peer("host-a"), nil)
 		job := worker.Job{ID: "1.2"}

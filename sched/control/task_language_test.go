@@ -56,7 +56,7 @@ func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 	}
 }
 
-func TestAChildWithTheSameProgramKeepsTheLanguage(t *testing.T) {
+func TestChildWithSameProgramKeepsLanguage(t *testing.T) {
 	s := startServiceWithoutPython(t)
 	for _, parent := range []taskLanguage{{"starlark", plane.NoPython}, {runtime: plane.Python}, {runtime: "auto"}} {
 		env := plane.RunOptions{WhyStarlark: parent.whyStarlark}.Variables(nil)

@@ -11,7 +11,7 @@ import (
 )
 
 // The reasons name everything that a task waits for: earlier tasks, resources of the bank, and each peer's obstacles.
-func TestEveryReasonIsNamed(t *testing.T) {
+func TestPendingTaskListsAllReasonsToWait(t *testing.T) {
 	c := linktest.New(t)
 	a, b := c.Peer("host-a"), c.Peer("host-b")
 	c.Peer("host-c") // has no sidecar
@@ -76,7 +76,7 @@ func TestEveryReasonIsNamed(t *testing.T) {
 }
 
 // A task that pauses after a failed attempt also names what else it would wait for.
-func TestReasonsDuringThePauseAfterAFailure(t *testing.T) {
+func TestTaskInRetryBackoffListsOtherReasonsToo(t *testing.T) {
 	l := newTestPeer(t)
 	s := startService(t, l)
 	mustPropose(t, l, &plane.SetResource{Name: "gpu", Total: 1})

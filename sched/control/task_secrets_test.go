@@ -10,7 +10,7 @@ import (
 )
 
 // If the answer to a confidential submission with a key is lost, the repetition keeps the secret of the first try.
-func TestSecretOutlivesALostAnswer(t *testing.T) {
+func TestConfidentialSubmitSurvivesLostAnswer(t *testing.T) {
 	l := newTestPeer(t)
 	s := New(l, nil)
 	s.Work(worker.New(worker.Options{Daemon: l, Dir: t.TempDir()}))
@@ -25,7 +25,7 @@ func TestSecretOutlivesALostAnswer(t *testing.T) {
 }
 
 // Secrets of confidential tasks are removed after the cluster has forgotten the tasks.
-func TestSecretsAreForgotten(t *testing.T) {
+func TestSweepRemovesSecretsOfUnknownTasks(t *testing.T) {
 	l := newTestPeer(t)
 	s := New(l, nil)
 	s.Work(worker.New(worker.Options{Daemon: l, Dir: t.TempDir()}))

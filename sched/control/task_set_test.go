@@ -30,7 +30,7 @@ func (l *opCountingLog) Propose(ctx context.Context, op plane.Op) (plane.Result,
 	return res, err
 }
 
-func TestCancelAll(t *testing.T) {
+func TestCancelAllUsesFewOpsAndOnlyOwnTasks(t *testing.T) {
 	for _, c := range []struct {
 		old               bool
 		tasks, bytes, ops int

@@ -10,7 +10,7 @@ import (
 )
 
 // The fast decoder of handleStdin gives the same answers as the plain JSON decoder.
-func TestStdinIsDecodedAsJSON(t *testing.T) {
+func TestFastStdinDecoderMatchesJSONDecoder(t *testing.T) {
 	mux := http.NewServeMux()
 	echo := func(_ context.Context, req FeedAsk) (FeedAsk, error) { return req, nil }
 	handle(mux, "plain", echo)

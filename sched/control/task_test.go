@@ -13,7 +13,7 @@ import (
 )
 
 // A batch is split into as many ops as it needs, however long its paths are.
-func TestBatchWithLongPaths(t *testing.T) {
+func TestBatchWithLongPathsIsSubmittedWhole(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	dir := "/" + strings.Repeat("d", 500)
 	b := Batch{Tasks: make([]BatchTask, plane.TasksAtOnce)}
@@ -41,7 +41,7 @@ func TestBatchIsAllOrNothing(t *testing.T) {
 	}
 }
 
-func TestAListCanBeLimited(t *testing.T) {
+func TestTaskListHonorsLimit(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	one := BatchTask{TaskAsk: TaskAsk{Command: []string{"true"}}}
 	if _, err := s.submitter.batch(t.Context(), Batch{Tasks: []BatchTask{one, one, one}}); err != nil {
@@ -109,7 +109,7 @@ func (c unreachableLog) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane
 
 // A task that has succeeded never runs again, so waiting for it costs no round through the cluster. One that has failed
 // may run again without this peer's knowledge.
-func TestWaitForAnEndedTask(t *testing.T) {
+func TestWaitNeedsNoClusterOnlyForSucceededTask(t *testing.T) {
 	l := newTestPeer(t)
 	s := startService(t, l)
 	ids := must[Submitted](t)(s.submitter.batch(t.Context(), Batch{Tasks: []BatchTask{
@@ -138,7 +138,7 @@ func TestWaitForAnEndedTask(t *testing.T) {
 }
 
 // The error for a claim beyond the bank's total names the command that raises the total.
-func TestClaimsBeyondTheBank(t *testing.T) {
+func TestClaimBeyondBankSuggestsAddingResource(t *testing.T) {
 	l := newTestPeer(t)
 	s := startService(t, l)
 	mustPropose(t, l, &plane.SetResource{Name: "gpu", Total: 8})

@@ -7,7 +7,7 @@ import (
 	"dfs/sched/plane"
 )
 
-func TestTheBeginningOfAnIDNamesNoTask(t *testing.T) {
+func TestIDPrefixMatchesNoTask(t *testing.T) {
 	l := newTestPeer(t)
 	s := startService(t, l)
 	ctx := t.Context()

@@ -56,7 +56,7 @@ func TestValuesKeepTheirType(t *testing.T) {
 }
 
 // Values that dfsctl or an earlier version have stored keep their meaning.
-func TestValuesOfEarlierVersions(t *testing.T) {
+func TestValuesStoredByEarlierVersionsKeepMeaning(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	for b, want := range map[string]string{

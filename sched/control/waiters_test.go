@@ -9,7 +9,7 @@ import (
 )
 
 // A message costs the log the same, however many calls wait for it, and each call gets its turn.
-func TestManyWaitForMessages(t *testing.T) {
+func TestManyReceiversCostFewLogEntriesPerMessage(t *testing.T) {
 	const callers = 300
 	l := newTestPeer(t)
 	s := startService(t, l)
@@ -53,7 +53,7 @@ func TestManyWaitForMessages(t *testing.T) {
 }
 
 // Calls with the same question share an answer that is newer than each of them.
-func TestQuestionsAreShared(t *testing.T) {
+func TestCoalescedReadsAreNeverStale(t *testing.T) {
 	l := newTestPeer(t)
 	q := newReadCoalescer(stateClient{State: l})
 	mustPropose(t, l, &plane.CreateSemaphore{Name: "s"})

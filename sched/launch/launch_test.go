@@ -8,7 +8,7 @@ import (
 	"dfs/sched/worker"
 )
 
-func TestDirectoriesLieInTheDrive(t *testing.T) {
+func TestSandboxDirectoriesLieBelowDriveMount(t *testing.T) {
 	for _, c := range []struct{ submitter, here, want string }{
 		{"/mnt/a", "/mnt/b", "/mnt/a"}, {"/mnt/a", `X:\`, "/mnt/a"}, {"", "/mnt/b", "/mnt/b"}, {"", `X:\`, "/dfs"},
 	} {

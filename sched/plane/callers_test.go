@@ -66,7 +66,7 @@ func TestProcessesEndWithTheirMachine(t *testing.T) {
 }
 
 // A permit that is used up is gone, and a signal brings one.
-func TestPermitsAreUsedUp(t *testing.T) {
+func TestUsedUpPermitReturnsOnlyBySignal(t *testing.T) {
 	w := newFixture(t)
 	ann := w.openSession("ann")
 	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1, Binary: true})
@@ -82,7 +82,7 @@ func TestPermitsAreUsedUp(t *testing.T) {
 }
 
 // Only the named peer takes a task that was submitted to it.
-func TestTasksForOnePeer(t *testing.T) {
+func TestOnlyNamedPeerTakesTaskSubmittedToIt(t *testing.T) {
 	w := newFixture(t)
 	id := w.mustPropose(&SubmitTo{Submit: Submit{Owner: "ann", Program: []byte("x"),
 		Tasks: []Spec{{Name: "p", Runtime: "auto", Home: "a"}}}, Peer: "b"}).ID

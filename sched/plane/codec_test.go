@@ -94,7 +94,7 @@ var releasedTypeNames = map[string]string{
 }
 
 // Stored and sent types keep the encoding of the released version, byte for byte.
-func TestEncodingsStay(t *testing.T) {
+func TestEncodingsMatchGolden(t *testing.T) {
 	all := exampleEncodings()
 
 	if *update {

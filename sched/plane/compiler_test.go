@@ -10,7 +10,7 @@ import (
 
 const newUnicodeName = "tired \U0001fae9" // printable since Go 1.27
 
-func TestNewNamesFollowTheFrozenTable(t *testing.T) {
+func TestNewNamesAreCheckedByFrozenUnicodeTable(t *testing.T) {
 	w := newFixture(t)
 	for _, op := range []Op{
 		&CreateQueue{Name: newUnicodeName},
@@ -24,7 +24,7 @@ func TestNewNamesFollowTheFrozenTable(t *testing.T) {
 	}
 }
 
-func TestNamesOfALaterCompilerStayReachable(t *testing.T) {
+func TestExistingNamesWithNewerUnicodeStayUsable(t *testing.T) {
 	tx := newFixture(t).kv.Begin(1 << 20)
 	defer tx.Close()
 	m := &stateMutator{tx: tx}
@@ -45,7 +45,7 @@ func TestNamesOfALaterCompilerStayReachable(t *testing.T) {
 }
 
 // The compiler's JSON parser judges the arguments of tasks on every peer.
-func TestValidArgumentsNeverChange(t *testing.T) {
+func TestArgumentValidationIsStableAcrossCompilers(t *testing.T) {
 	nested := func(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
 	for args, want := range map[string]bool{
 		`null`: true, " [] \n": true, "[\"\xff\"]": true, `["\ud800"]`: true, `[{"a":1,"a":2}]`: true, `[1e999]`: true,

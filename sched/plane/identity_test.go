@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestRunOptionsTravelWithTheVariables(t *testing.T) {
+func TestRunOptionsRoundTripThroughEnv(t *testing.T) {
 	opts := RunOptions{As: &Identity{UID: 1000, GID: 100, Groups: []uint32{4, 27}}, Grace: 3 * time.Second}
 	s := Spec{Env: opts.Variables([]string{"A=b", "DFS_TASK_AS=0:0", "DFS_TASK_GRACE=1h"})}
 	got, env := s.RunOptions()

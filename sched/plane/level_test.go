@@ -7,7 +7,7 @@ import (
 	"dfs/cluster/state"
 )
 
-func TestOpsOfEarlierLevels(t *testing.T) {
+func TestOpsOfEarlierLevelsStayCompatible(t *testing.T) {
 	leveltest.Check(t, leveltest.OpCodec{
 		Tag: state.TagPlane, First: 40,
 		Decode:  func(b []byte) (any, error) { return Decode(b) },

@@ -7,7 +7,7 @@ import (
 	"dfs/cluster/level"
 )
 
-func TestPeersForAMembersTask(t *testing.T) {
+func TestMemberTaskNeedsPeerWithSandboxAndRights(t *testing.T) {
 	task := Task{Owner: MemberOwner(1000), Spec: Spec{Runtime: "native", Network: true}}
 	all := RuntimesOf("native") | WholeSandbox | MemberNetwork
 	for bits, want := range map[uint64]string{
@@ -22,7 +22,7 @@ func TestPeersForAMembersTask(t *testing.T) {
 }
 
 // Earlier versions would run such a task with all rights in the control plane.
-func TestMembersTasksNeedTheirLevel(t *testing.T) {
+func TestMemberTasksNeedProgramsLevel(t *testing.T) {
 	s := Submit{Owner: MemberOwner(1000), Program: []byte("x"), Tasks: []Spec{taskSpec("a")}}
 	for _, op := range []Op{&s, &SubmitTo{s, "host-a"}, &SubmitAll{All: []Submit{s}}} {
 		if got := (Part{}).LevelOf(Encode(op)[1:]); got != level.Programs {

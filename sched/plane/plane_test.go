@@ -19,7 +19,7 @@ import (
 
 const daemonSession = 77 // the session of all proposals
 
-func TestSessionsEndWithWhatTheyHave(t *testing.T) {
+func TestExpiredSessionReleasesEverythingItOwns(t *testing.T) {
 	w := newFixture(t)
 	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1})
 	w.mustPropose(&CreateQueue{Name: "q"})
@@ -79,7 +79,7 @@ func TestSessionsEndWithWhatTheyHave(t *testing.T) {
 	}
 }
 
-func TestTheSharedMemory(t *testing.T) {
+func TestKVListsCommitsAndEnforcesLimits(t *testing.T) {
 	w := newFixture(t)
 	for i := range 5 {
 		w.mustPropose(setKeyOp(fmt.Sprintf("k%d", i), "v"))
@@ -118,7 +118,7 @@ func TestTheSharedMemory(t *testing.T) {
 	w.requireRefused(fault.TooBig, big)
 }
 
-func TestTheHistoryIsBounded(t *testing.T) {
+func TestKVHistoryIsBounded(t *testing.T) {
 	w := newFixture(t)
 	for range HistoryMax + 10 {
 		w.mustPropose(setKeyOp("k", ""))
@@ -137,7 +137,7 @@ func TestTheHistoryIsBounded(t *testing.T) {
 }
 
 // The model's store in memory gives the same answers as the machine.
-func TestTheSharedMemoryIsTheModel(t *testing.T) {
+func TestKVMatchesModel(t *testing.T) {
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	w := newFixture(t)
@@ -184,7 +184,7 @@ func (*panickingOp) apply(m *stateMutator) (Result, error) {
 	panic("a bug")
 }
 
-func TestAPanicStopsThePlaneAlone(t *testing.T) {
+func TestPanicStopsPlaneButNotLog(t *testing.T) {
 	w := newFixture(t)
 	w.mustPropose(setKeyOp("k", "v"))
 	opsByNumber = append(opsByNumber, func() Op { return &panickingOp{} })
@@ -213,7 +213,7 @@ func TestAPanicStopsThePlaneAlone(t *testing.T) {
 }
 
 // The write of a holder that was paused past the end of its session is refused, whoever holds the semaphore now.
-func TestFencing(t *testing.T) {
+func TestFencingTokenRejectsWriteOfExpiredHolder(t *testing.T) {
 	w := newFixture(t)
 	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1, Binary: true})
 	paused, other := w.openSession("paused"), w.openSession("other")
@@ -247,7 +247,7 @@ func TestFencing(t *testing.T) {
 }
 
 // A wait that arrives after it was cancelled is refused.
-func TestLateWaits(t *testing.T) {
+func TestWaitArrivingAfterItsCancelIsRefused(t *testing.T) {
 	w := newFixture(t)
 	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1})
 	s := w.openSession("")
@@ -261,7 +261,7 @@ func TestLateWaits(t *testing.T) {
 	}
 }
 
-func TestWhoWaitsIsServedInOrder(t *testing.T) {
+func TestSemaphoreServesWaitersInOrder(t *testing.T) {
 	w := newFixture(t)
 	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 3})
 	s := w.openSession("")
@@ -285,7 +285,7 @@ func TestWhoWaitsIsServedInOrder(t *testing.T) {
 }
 
 // The matrix algorithm of the model, on full matrices, gives the same result as the sparse one here.
-func TestTheGraphIsTheModel(t *testing.T) {
+func TestDeadlockGraphMatchesMatrixAlgorithm(t *testing.T) {
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	found := 0

@@ -18,7 +18,7 @@ func (w *planeFixture) checkDeadlock() Deadlock {
 }
 
 // A client waits for the answer of a server, and holds what the server needs to answer.
-func TestWaitingForNamedSenders(t *testing.T) {
+func TestWaitForNamedSenderCanDeadlock(t *testing.T) {
 	w := newFixture(t)
 	w.mustPropose(&CreateQueue{Name: "answers"})
 	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1})
@@ -67,7 +67,7 @@ func TestWaitingForNamedSenders(t *testing.T) {
 }
 
 // Messages represent things that are lent: the process that has the last one may give it back.
-func TestWaitingForALentMessage(t *testing.T) {
+func TestWaitForInFlightMessageCanDeadlock(t *testing.T) {
 	w := newFixture(t)
 	w.mustPropose(&CreateQueue{Name: "printers"})
 	w.mustPropose(&CreateQueue{Name: "scanners"})
@@ -89,7 +89,7 @@ func TestWaitingForALentMessage(t *testing.T) {
 	}
 }
 
-func TestWaitsForMessagesEnd(t *testing.T) {
+func TestListenerEndsOnStopOrSessionClose(t *testing.T) {
 	w := newFixture(t)
 	w.mustPropose(&CreateQueue{Name: "q"})
 	s := w.openSession("p")

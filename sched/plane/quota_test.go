@@ -33,7 +33,7 @@ func (w *planeFixture) account(name string) Account {
 }
 
 // Tasks are limited within a time, by user and by peer. An op of the test takes 1,000 ns.
-func TestTaskQuotas(t *testing.T) {
+func TestTaskQuotaLimitsRateByUserAndPeer(t *testing.T) {
 	w := newFixture(t)
 	submit := func(owner string, tasks int) *Submit {
 		op := &Submit{Owner: owner, Program: []byte("x")}
@@ -64,7 +64,7 @@ func TestTaskQuotas(t *testing.T) {
 }
 
 // Keys count for their last setter until they are gone, however they end.
-func TestMemoryQuotas(t *testing.T) {
+func TestKVQuotaChargesLastSetterOfKey(t *testing.T) {
 	w := newFixture(t)
 	setAs := func(user, k, v string) *Commit {
 		op := setKeyOp(k, v)
@@ -105,7 +105,7 @@ func TestMemoryQuotas(t *testing.T) {
 }
 
 // Accounts without usage make room for new ones.
-func TestAccountsAreLimited(t *testing.T) {
+func TestIdleAccountMakesRoomAtAccountLimit(t *testing.T) {
 	w := newFixture(t)
 	w.mustPropose(&SetQuota{Account: "user:*", Limits: []Limit{{OfTasks, 9, int64(time.Second)}}})
 	submit := func(i int) *Submit {

@@ -12,7 +12,7 @@ import (
 )
 
 // The same ops make the same bytes, whether they are replayed or applied one by one.
-func TestReplayMakesTheSameBytes(t *testing.T) {
+func TestSameOpsProduceSameState(t *testing.T) {
 	seed := testenv.Seed(t)
 	a, b := newFixture(t), newFixture(t)
 	rng := rand.New(rand.NewPCG(seed, 0))

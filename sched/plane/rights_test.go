@@ -13,7 +13,7 @@ func submitOpAs(as *Identity) *Submit {
 	return &Submit{Tasks: []Spec{{Env: RunOptions{As: as}.Variables([]string{"A=1"})}}}
 }
 
-func TestWhatRolesMayPropose(t *testing.T) {
+func TestRoleLimitsProposableOps(t *testing.T) {
 	const ok = fault.Kind(0)
 	user, root := &Identity{UID: 7, GID: 7}, &Identity{}
 	for _, x := range []struct {

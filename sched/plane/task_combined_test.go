@@ -9,7 +9,7 @@ import (
 )
 
 // The ends of many attempts in one op have the effect of one op each.
-func TestFinishAll(t *testing.T) {
+func TestFinishAllEqualsSingleFinishes(t *testing.T) {
 	var after [2][]any
 	for i, together := range []bool{false, true} {
 		w := newFixture(t)
@@ -61,7 +61,7 @@ func TestFinishAll(t *testing.T) {
 	}
 }
 
-func TestSubmitAll(t *testing.T) {
+func TestSubmitAllIsAtomic(t *testing.T) {
 	w := newFixture(t)
 	one := Submit{Owner: "ann", Program: []byte("x"), Tasks: []Spec{taskSpec("a"), taskSpec("b")}}
 	two := Submit{Owner: "bob", Program: []byte("y"), Tasks: []Spec{taskSpec("c")}}

@@ -9,7 +9,7 @@ import (
 )
 
 // The whole history can be read page by page.
-func TestHistoryHasPages(t *testing.T) {
+func TestTaskHistoryIsReadableInPages(t *testing.T) {
 	w := newFixture(t)
 	s := w.openSession("host-a")
 	var want, got []uint64
@@ -35,7 +35,7 @@ func TestHistoryHasPages(t *testing.T) {
 	}
 }
 
-func TestSubmittedOnce(t *testing.T) {
+func TestSubmitWithKeyIsIdempotent(t *testing.T) {
 	w := newFixture(t)
 	op := &Submit{Key: "monday", Program: []byte("x"), Tasks: []Spec{taskSpec("a"), taskSpec("b")}}
 	first := w.mustPropose(op)
@@ -45,7 +45,7 @@ func TestSubmittedOnce(t *testing.T) {
 }
 
 // A result that depends on nothing else is used for later equal tasks, for a limited time, and only the newest results.
-func TestResultsAreUsedAgain(t *testing.T) {
+func TestResultCacheReusesFreshRepeatableResults(t *testing.T) {
 	w := newFixture(t)
 	s := w.openSession("host-a")
 	w.mustPropose(&SetResults{Most: 2, Fresh: 40_000}) // each op takes 1,000 ns
@@ -104,7 +104,7 @@ func TestResultsAreUsedAgain(t *testing.T) {
 }
 
 // Of a confidential task the log has id, owner, state and times. Only its own peer can take it.
-func TestConfidential(t *testing.T) {
+func TestConfidentialTaskKeepsSecretsOutOfLog(t *testing.T) {
 	w := newFixture(t)
 	s := w.openSession("host-b")
 	secret := Spec{Home: "host-b", Private: "p1"}
@@ -132,7 +132,7 @@ func TestConfidential(t *testing.T) {
 
 // Without an estimate, a task is expected to take as long as the most similar earlier ones: golden case G5 of the
 // textbook, after a first run of 10.
-func TestExpectedTimesOfSimilarTasks(t *testing.T) {
+func TestExpectedRunTimeFollowsSimilarTasks(t *testing.T) {
 	w := newFixture(t)
 	s := w.openSession("host-a")
 	w.mustPropose(&SetDiscipline{Discipline: "sjf"})

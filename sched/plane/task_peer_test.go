@@ -79,7 +79,7 @@ func TestRootsTasksOnTheDriveAvoidSquashedPeers(t *testing.T) {
 	}
 }
 
-func TestABatchForOnePeerHidesNoOtherMember(t *testing.T) {
+func TestLargeBatchForOnePeerHidesNoOtherMembersTask(t *testing.T) {
 	w := newFixture(t)
 	w.raiseLevel(level.Everyday)
 	one := []Spec{taskSpecWith(RunOptions{Peer: "host-a"})}

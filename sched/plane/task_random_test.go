@@ -14,7 +14,7 @@ import (
 
 // In random histories with dying peers, no task is lost or ends twice, no late attempt publishes a result, no task
 // starts before those that it follows, also after a retry, and all tasks end.
-func TestTaskInvariants(t *testing.T) {
+func TestTaskInvariantsHoldInRandomHistories(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.ByTier(2, 4, 2_000)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runRandomTaskHistory(t, rand.New(rand.NewPCG(seed, 1))) })
 	}

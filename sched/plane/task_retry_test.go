@@ -36,7 +36,7 @@ func TestRequeueWaitsAgainAndRetryDoesNot(t *testing.T) {
 	}
 }
 
-func TestAForgottenDependencyHoldsBackOnlyTasksThatNeverStarted(t *testing.T) {
+func TestForgottenDependencyBlocksOnlyUnstartedTasks(t *testing.T) {
 	testenv.NeedAll(t, "it fills the history")
 	w := newFixture(t)
 	w.raiseLevel(level.TrueResults)

@@ -122,7 +122,7 @@ func TestRetriesBackOff(t *testing.T) {
 	}
 }
 
-func TestCancel(t *testing.T) {
+func TestCancelEndsPendingAndRunningTasks(t *testing.T) {
 	w := newFixture(t)
 	s := w.openSession("host-a")
 	waiting, running := w.submit(taskSpec("a")), w.submit(taskSpec("b"))
@@ -144,7 +144,7 @@ func TestCancel(t *testing.T) {
 	}
 }
 
-func TestDependentsAndArrays(t *testing.T) {
+func TestDependenciesAndArrayLimitGateReadiness(t *testing.T) {
 	w := newFixture(t)
 	s := w.openSession("host-a")
 	first, second := w.submit(taskSpec("a")), w.submit(taskSpec("b"))
@@ -214,7 +214,7 @@ func TestClaimsAreHeldWhileTasksRun(t *testing.T) {
 }
 
 // A moved task ends on its old peer, which is not a failure. Only the new peer can take it, from its checkpoint.
-func TestMove(t *testing.T) {
+func TestMovedTaskResumesFromCheckpointOnNewPeer(t *testing.T) {
 	w := newFixture(t)
 	s := w.openSession("host-a")
 	id := w.submit(taskSpec("long"))
@@ -275,7 +275,7 @@ func TestMovedTaskOutlivesItsPeer(t *testing.T) {
 }
 
 // The process table has the running tasks, and signals reach them.
-func TestTasksAreProcesses(t *testing.T) {
+func TestRunningTasksAppearInProcessTable(t *testing.T) {
 	w := newFixture(t)
 	s := w.openSession("host-a")
 	id := w.submit(taskSpec("a"))
@@ -311,7 +311,7 @@ func TestTasksAreProcesses(t *testing.T) {
 	}
 }
 
-func TestDisciplinesOrderWhatWaits(t *testing.T) {
+func TestDisciplineOrdersReadyTasks(t *testing.T) {
 	w := newFixture(t)
 	specs := []Spec{taskSpec("a"), taskSpec("b"), taskSpec("c")}
 	specs[0].Estimate, specs[1].Priority, specs[2].Estimate = int64(time.Minute), 1, int64(time.Second)
@@ -348,7 +348,7 @@ func TestAgingPreventsStarvation(t *testing.T) {
 }
 
 // Tasks that no peer can run do not hide those behind them.
-func TestWorkShowsEveryKind(t *testing.T) {
+func TestUnrunnableTasksDoNotHideLaterOnes(t *testing.T) {
 	w := newFixture(t)
 	strange := make([]Spec, 500)
 	for i := range strange {

@@ -10,7 +10,7 @@ import (
 )
 
 // Without namespaces the kernel ends no process for us, not even a daemon in a session of its own.
-func TestNothingSurvivesWithoutNamespaces(t *testing.T) {
+func TestNoProcessOrFileRemainsWithoutNamespaces(t *testing.T) {
 	r, err := New(Options{Warm: -1})
 	if err != nil {
 		t.Fatal(err)

@@ -46,7 +46,7 @@ gradle -g . --no-daemon --offline a`, "42"},
 	{"lscpu", "bin/lscpu", `lscpu`, "Core(s) per"},
 }
 
-func TestProgramsOfTheDistribution(t *testing.T) {
+func TestCommonDistributionProgramsRunInSandbox(t *testing.T) {
 	testenv.NeedAll(t, "it starts large programs")
 	r := startSandboxRunner(t)
 	view := ProgramEnvironment{Env: []string{"PATH=/usr/bin:/bin"}}
@@ -80,7 +80,7 @@ func TestJavaFitsItsHeapToTheTask(t *testing.T) {
 	}
 }
 
-func TestATaskReadsOnlyItsOwnLimits(t *testing.T) {
+func TestTaskSeesOnlyItsOwnCgroupLimits(t *testing.T) {
 	const script = `cd /sys/fs/cgroup
 		for file in memory.max memory/memory.limit_in_bytes; do
 			test -e $file && cat $file && echo 1000000000 2>&- >$file
@@ -101,7 +101,7 @@ func TestATaskReadsOnlyItsOwnLimits(t *testing.T) {
 	}
 }
 
-func TestATaskKnowsTheNameOfItsUser(t *testing.T) {
+func TestTaskEnvironmentHasUserName(t *testing.T) {
 	const script = `name=$(id -un 2>/dev/null) || name=${USER:?}; test "$USER" = "$name" && echo "$LOGNAME"`
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
 		users := []*Identity{nil}
@@ -118,7 +118,7 @@ func TestATaskKnowsTheNameOfItsUser(t *testing.T) {
 	})
 }
 
-func TestOtherSettingsAndStateStayHidden(t *testing.T) {
+func TestSandboxHidesHostConfigAndState(t *testing.T) {
 	var text syncBuffer
 	runJob(t, startSandboxRunner(t), Job{Stdout: &text,
 		Command: []string{"ls", "-d", "/etc/passwd", "/etc/shadow", "/etc/apt", "/var/lib/dpkg", "/var/log"}})

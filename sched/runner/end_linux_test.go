@@ -24,7 +24,7 @@ func processesOfTask(id string) []string {
 	return all
 }
 
-func TestNothingSurvivesKill(t *testing.T) {
+func TestKillLeavesNoProcess(t *testing.T) {
 	r := startSandboxRunner(t)
 	for name, script := range map[string]string{
 		"sleep":       "echo; sleep 3600",
@@ -54,7 +54,7 @@ func TestNothingSurvivesKill(t *testing.T) {
 	}
 }
 
-func TestBombs(t *testing.T) {
+func TestResourceHogsAreStoppedAtTheirLimits(t *testing.T) {
 	r := startSandboxRunner(t)
 	const memory = 64 << 20
 	for _, c := range []struct {
@@ -84,7 +84,7 @@ func TestBombs(t *testing.T) {
 }
 
 // A parent may go on after the kernel has killed its child, so the attempt says it.
-func TestAChildOutOfMemoryIsMentioned(t *testing.T) {
+func TestOOMKillOfChildIsReported(t *testing.T) {
 	r := startWholeSandboxRunner(t)
 	child := `python3 -c 'x = bytearray(200 << 20)'; echo "child $?"; exit 0`
 	var text syncBuffer
@@ -94,7 +94,7 @@ func TestAChildOutOfMemoryIsMentioned(t *testing.T) {
 	}
 }
 
-func TestTerminate(t *testing.T) {
+func TestTermSignalRunsHandlerOfProgram(t *testing.T) {
 	r := startSandboxRunner(t)
 	var text syncBuffer
 	p := startJob(t, r,
@@ -109,7 +109,7 @@ func TestTerminate(t *testing.T) {
 	}
 }
 
-func TestSignals(t *testing.T) {
+func TestSignalsReachProgram(t *testing.T) {
 	r := startSandboxRunner(t)
 	for _, s := range []Signal{INT, HUP, USR1, USR2} {
 		var text syncBuffer
@@ -134,7 +134,7 @@ func advanceWallTime(p *Process, by time.Duration) {
 }
 
 // A program that is to end can clean up, and its exit code counts. One that does not end is killed.
-func TestProgramsEndInTheirOwnWay(t *testing.T) {
+func TestStopAllowsCleanupBeforeKill(t *testing.T) {
 	r := startSandboxRunner(t)
 	python := "import os, signal, sys, time\ndef bye(*_):\n  os.write(1, b'bye\\n')\n  sys.exit(5)\n" +
 		"signal.signal(signal.SIGTERM, bye)\nprint('hi', flush=True)\nwhile True: time.sleep(0.01)"
@@ -176,7 +176,7 @@ func TestProgramsEndInTheirOwnWay(t *testing.T) {
 }
 
 // A shell without a trap dies of TERM at once. Its command still has time to clean up, but no more than the grace.
-func TestChildrenHaveTimeToEnd(t *testing.T) {
+func TestChildrenGetGraceAfterShellDies(t *testing.T) {
 	r := startSandboxRunner(t)
 	// The handler goes on only when the shell, whose pid is $0, has been reaped.
 	const polite = `trap 'while kill -0 $0; do :; done; sleep 0.1; echo bye; exit' TERM; echo hi; while :; do :; done`
@@ -243,7 +243,7 @@ func TestStopKillsOtherGroupsAfterTheGrace(t *testing.T) {
 }
 
 // Whole process trees share one processor by being frozen in turns, as the scheduler does it.
-func TestRoundRobin(t *testing.T) {
+func TestFrozenProcessesUseLittleCPUBetweenTurns(t *testing.T) {
 	r := startSandboxRunner(t)
 	const quantum = 20 * time.Millisecond
 	var all []*Process

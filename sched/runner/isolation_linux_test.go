@@ -24,7 +24,7 @@ import (
 )
 
 // The owner of a task's directory could put a link there to see or change more than his own files.
-func TestLinksDoNotWidenDirectories(t *testing.T) {
+func TestSymlinksDoNotEscapeBoundDirectories(t *testing.T) {
 	r := startSandboxRunner(t)
 	drive, victim := t.TempDir(), t.TempDir()
 	os.WriteFile(filepath.Join(victim, "secret"), nil, 0o644)
@@ -56,7 +56,7 @@ func TestLinksDoNotWidenDirectories(t *testing.T) {
 }
 
 // Root runs the programs of other users with their rights, even if the drive is mounted where only root may look.
-func TestProgramsOfOtherUsers(t *testing.T) {
+func TestProgramRunsWithRightsOfItsUser(t *testing.T) {
 	r := startSandboxRunner(t)
 	testenv.Need(t, testenv.OtherUsers)
 	defer unix.Umask(unix.Umask(0o022))
@@ -117,7 +117,7 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 }
 
 // The processes of a task can talk by sockets, also by one in its directory. They cannot connect to one made outside.
-func TestSocketsWithinATask(t *testing.T) {
+func TestTaskReachesOnlyItsOwnSockets(t *testing.T) {
 	r := startSandboxRunner(t)
 	dir := t.TempDir()
 	outside, err := net.Listen("unix", filepath.Join(dir, "outside"))
@@ -177,7 +177,7 @@ def main(port):
 	}
 }
 
-func TestNetworkIfAsked(t *testing.T) {
+func TestNetworkIsAvailableOnlyOnRequest(t *testing.T) {
 	r := startSandboxRunner(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -195,7 +195,7 @@ func TestNetworkIfAsked(t *testing.T) {
 }
 
 // A worker is kept for the next program with the same directories, but does not keep them open.
-func TestWorkersCloseDirectories(t *testing.T) {
+func TestIdleWorkerKeepsNoDirectoryOpen(t *testing.T) {
 	r := startRunner(t, Options{Warm: -1})
 	dir := filepath.Join(t.TempDir(), "d")
 	j := Job{Runtime: Starlark,
@@ -238,7 +238,7 @@ func TestWorkersCloseDirectories(t *testing.T) {
 }
 
 // The escape attempts run at two removes from this machine: in a sandbox, inside private namespaces.
-func TestEscapes(t *testing.T) {
+func TestSandboxBlocksEscapeAttempts(t *testing.T) {
 	if os.Getenv("DFS_OUTER_MOUNTS") == "" {
 		startWholeSandboxRunner(t)
 		rerunInChildProcess(t, nil, unix.CLONE_NEWNS|unix.CLONE_NEWPID|unix.CLONE_NEWNET|unix.CLONE_NEWIPC)
@@ -297,7 +297,7 @@ func TestEscapes(t *testing.T) {
 }
 
 // An ordinary user has namespaces, but usually no control groups. No layer is left out unless the job allows it.
-func TestOrdinaryUser(t *testing.T) {
+func TestRunnerWorksForUnprivilegedUser(t *testing.T) {
 	const nobody = 65534
 	r := startSandboxRunner(t)
 	if os.Getuid() == 0 {

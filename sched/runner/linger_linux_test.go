@@ -21,7 +21,7 @@ func withAndWithoutNamespaces(t *testing.T, f func(t *testing.T, r *Runner)) {
 	}
 }
 
-func TestATaskWaitsForItsProcessGroup(t *testing.T) {
+func TestTaskWaitsForItsProcessGroup(t *testing.T) {
 	const (
 		afterShell = `while kill -0 $$ 2>&-; do sleep 0.01; done`
 		killed     = "note: the program left processes behind, which were killed (sleep); let the program wait for them"
@@ -54,7 +54,7 @@ func leaveSleeperScript(launcher string) string {
 	return `read < <(exec ` + launcher + ` perl -e '$0 = "sleep"; close STDOUT; sleep 3600')`
 }
 
-func TestATimeOutOnlyEndsTheWaitForTheGroup(t *testing.T) {
+func TestTimeoutWhileLingeringKeepsExitCode(t *testing.T) {
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
 		var text syncBuffer
 		p := startJob(t, r, Job{Command: []string{"bash", "-c", leaveSleeperScript("") + "; exit 0"},

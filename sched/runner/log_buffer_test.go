@@ -11,7 +11,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func TestLinesOfDfsDoNotCutTheLinesOfTheProgram(t *testing.T) {
+func TestLogNotesDoNotSplitProgramLines(t *testing.T) {
 	b := newLogBuffer()
 
 	b.addLine("first")
@@ -28,7 +28,7 @@ func TestLinesOfDfsDoNotCutTheLinesOfTheProgram(t *testing.T) {
 	}
 }
 
-func TestBacklogOfALogIsReadInWholeLines(t *testing.T) {
+func TestLogBacklogIsReadInWholeLines(t *testing.T) {
 	b := newLogBuffer()
 	b.write([]byte(strings.Repeat("seven b\n", 3)))
 
@@ -40,7 +40,7 @@ func TestBacklogOfALogIsReadInWholeLines(t *testing.T) {
 	}
 }
 
-func TestWritesWaitAtTheBoundOfALog(t *testing.T) {
+func TestLogWritesBlockWhenBufferIsFull(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		b := newLogBuffer()
 		piece := bytes.Repeat([]byte("x"), logBufferMax/4)
@@ -65,7 +65,7 @@ func TestWritesWaitAtTheBoundOfALog(t *testing.T) {
 	})
 }
 
-func TestPatienceOfALogRunsOnlyWhileTheAttemptDoes(t *testing.T) {
+func TestLogRetryTimeoutPausesWhileFrozen(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		p := newProcess(t.Context(), Job{Log: &LogFile{}})
 		retryFor := func(d time.Duration) (err error) {

@@ -20,7 +20,7 @@ func newLogFile(t *testing.T, name string) (log *LogFile, content func() string)
 	}
 }
 
-func TestLogHasEachAttempt(t *testing.T) {
+func TestLogAppendsOutputOfEachAttempt(t *testing.T) {
 	r := startRunner(t, Options{Warm: -1})
 	log, content := newLogFile(t, "new/job.log")
 	var out Outcome
@@ -32,7 +32,7 @@ func TestLogHasEachAttempt(t *testing.T) {
 	}
 }
 
-func TestLogLiftsTheLimitOfOutput(t *testing.T) {
+func TestLogIsExemptFromOutputLimit(t *testing.T) {
 	log, content := newLogFile(t, "job.log")
 	var stdout, stderr syncBuffer
 	out := runJob(t, startSandboxRunner(t), Job{Command: []string{"head", "-c", "1000000", "/dev/zero"}, Log: log,
@@ -45,7 +45,7 @@ func TestLogLiftsTheLimitOfOutput(t *testing.T) {
 	}
 }
 
-func TestLogOfAKilledProgram(t *testing.T) {
+func TestLogKeepsOutputOfKilledProgram(t *testing.T) {
 	log, content := newLogFile(t, "job.log")
 	p := startJob(t, startSandboxRunner(t),
 		Job{Command: []string{"sh", "-c", "printf half >&2; exec sleep 1000"}, Log: log})
@@ -57,7 +57,7 @@ func TestLogOfAKilledProgram(t *testing.T) {
 }
 
 // The runner cannot know whether the task is cancelled, or starts again after a reload.
-func TestLogOfAStoppedProgram(t *testing.T) {
+func TestLogNotesThatAttemptWasStopped(t *testing.T) {
 	log, content := newLogFile(t, "job.log")
 	p := startJob(t, startSandboxRunner(t),
 		Job{Command: []string{"sh", "-c", "printf half; exec sleep 1000"}, Log: log})
@@ -88,7 +88,7 @@ func TestNotesReachTheLogAndTheOutcome(t *testing.T) {
 	}
 }
 
-func TestLogIsARegularFileOnTheDrive(t *testing.T) {
+func TestLogPathMustBeRegularFileOnDrive(t *testing.T) {
 	r := startRunner(t, Options{Warm: -1})
 	outside := t.TempDir()
 	for name, prepare := range map[string]func(string) error{

@@ -21,7 +21,7 @@ func TestHomeIsEmptyAndApartFromTemporaryFiles(t *testing.T) {
 	})
 }
 
-func TestTheAccountNamesTheHome(t *testing.T) {
+func TestPasswdEntryNamesHomeOfTask(t *testing.T) {
 	r := startSandboxRunner(t)
 	for _, user := range []*Identity{nil, {UID: 54321, GID: 54321}} {
 		for variable, want := range map[string]string{
@@ -38,7 +38,7 @@ func TestTheAccountNamesTheHome(t *testing.T) {
 	}
 }
 
-func TestANoteNamesLostFiles(t *testing.T) {
+func TestNoteNamesFilesLostWithSandbox(t *testing.T) {
 	inHome := func(files, advice string) []string {
 		return []string{"files in the task's private home are lost (" + files + "); to keep them, " + advice}
 	}
@@ -80,7 +80,7 @@ func TestANoteNamesLostFiles(t *testing.T) {
 	})
 }
 
-func TestAKilledTaskNamesItsLostFiles(t *testing.T) {
+func TestKilledTaskNamesItsLostFiles(t *testing.T) {
 	var text syncBuffer
 	p := startJob(t, startSandboxRunner(t),
 		Job{Command: []string{"sh", "-c", "touch ~/state; echo; sleep 3600"}, Stdout: &text})

@@ -13,7 +13,7 @@ import (
 	"dfs/sched/runner/jail"
 )
 
-func TestCommands(t *testing.T) {
+func TestCommandsGiveExpectedOutputAndExitCode(t *testing.T) {
 	r := startSandboxRunner(t)
 	for _, c := range []struct {
 		job  Job
@@ -44,7 +44,7 @@ func TestCommands(t *testing.T) {
 }
 
 // The exit codes are those of a shell.
-func TestProgramsThatCannotStart(t *testing.T) {
+func TestUnstartableProgramGetsShellExitCode(t *testing.T) {
 	r := startSandboxRunner(t)
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "script"), []byte("#! /nosuch/interp -x\n"), 0o755); err != nil {
@@ -83,7 +83,7 @@ type uncomparableWriter []*syncBuffer
 
 func (l uncomparableWriter) Write(b []byte) (int, error) { return l[0].Write(b) }
 
-func TestOutputAndErrors(t *testing.T) {
+func TestStdoutAndStderrStaySeparate(t *testing.T) {
 	r := startSandboxRunner(t)
 	var text, errs syncBuffer
 	out := runJob(t, r, Job{Command: []string{"sh", "-c", "echo a; echo b >&2"}, Stdout: uncomparableWriter{&text},
@@ -93,7 +93,7 @@ func TestOutputAndErrors(t *testing.T) {
 	}
 }
 
-func TestDirectoriesAreAtTheirPaths(t *testing.T) {
+func TestBindsAppearAtTheirPathsWithTheirMode(t *testing.T) {
 	r := startSandboxRunner(t)
 	drive, inputs := t.TempDir(), t.TempDir()
 	os.WriteFile(filepath.Join(inputs, "in"), []byte("data"), 0o644)
@@ -122,7 +122,7 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 	}
 }
 
-func TestCallsEndWithTheirProgram(t *testing.T) {
+func TestPendingHostCallEndsWithProgram(t *testing.T) {
 	r := startSandboxRunner(t)
 	program := "import os, threading\nthreading.Timer(0.05, os._exit, [3]).start()\nsem.wait('s')"
 	out := runJob(t, r, Job{Code: Code{Program: []byte(program)},
@@ -132,7 +132,7 @@ func TestCallsEndWithTheirProgram(t *testing.T) {
 	}
 }
 
-func TestAuto(t *testing.T) {
+func TestAutoRuntimeFallsBackFromStarlarkToPython(t *testing.T) {
 	r := startSandboxRunner(t)
 	for _, c := range []struct{ program, runtime, result string }{
 		{"def main(x): return x * x", Starlark, "25"},
@@ -162,7 +162,7 @@ func TestAuto(t *testing.T) {
 	}
 }
 
-func TestTerminal(t *testing.T) {
+func TestTerminalPassesSizeInputAndCtrlC(t *testing.T) {
 	r := startSandboxRunner(t)
 	keys, keyboard := io.Pipe()
 	defer keyboard.Close()
@@ -219,7 +219,7 @@ func BenchmarkSandbox(b *testing.B) {
 }
 
 // Everything that a sandbox shows of the machine is read-only, and the devices still work.
-func TestTheMachineIsReadOnly(t *testing.T) {
+func TestHostMountsAreReadOnlyInSandbox(t *testing.T) {
 	var text syncBuffer
 	out := runJob(t, startSandboxRunner(t),
 		Job{Command: []string{"sh", "-c", "echo >/dev/null && cat /proc/self/mountinfo"}, Stdout: &text})
@@ -236,7 +236,7 @@ func TestTheMachineIsReadOnly(t *testing.T) {
 }
 
 // The start methods spawn and forkserver read the main module from its file, also if the program was sent here.
-func TestMultiprocessingOfAProgramThatWasSent(t *testing.T) {
+func TestMultiprocessingWorksInSubmittedProgram(t *testing.T) {
 	const program = `import multiprocessing
 def square(x): return x * x
 if __name__ == "__main__":

@@ -2,7 +2,7 @@ package runner
 
 import "testing"
 
-func TestANoteCannotControlATerminal(t *testing.T) {
+func TestNoteHasNoTerminalControlCharacters(t *testing.T) {
 	got := oneLine("Größe 1\x1b[2J\n\u202e\u2028\xff")
 
 	if want := "Größe 1\ufffd[2J\ufffd\ufffd\ufffd\ufffd"; got != want {

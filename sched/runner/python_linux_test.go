@@ -46,7 +46,7 @@ func TestOnlyPurePythonIsRepeatable(t *testing.T) {
 	}
 }
 
-func TestAFunctionSkipsTheMainBlock(t *testing.T) {
+func TestFunctionCallSkipsMainBlock(t *testing.T) {
 	const program = `import multiprocessing
 def square(x): return x * x
 def main(x):

@@ -158,7 +158,7 @@ func forEachPythonRuntime(t *testing.T, f func(t *testing.T, r *Runner, runtime 
 	t.Run(Native, func(t *testing.T) { f(t, startSandboxRunner(t), Native) })
 }
 
-func TestFunction(t *testing.T) {
+func TestFunctionResultIsReturnedAsJSON(t *testing.T) {
 	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
 		for _, c := range []struct{ program, args, result string }{
 			{"def main(x): return x * x", `[5]`, `25`},
@@ -207,7 +207,7 @@ func TestErrorsHaveATraceback(t *testing.T) {
 	})
 }
 
-func TestExitCodeAndOutput(t *testing.T) {
+func TestOutputIsStreamedAndLimitedAndExitCodeKept(t *testing.T) {
 	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
 		var text syncBuffer
 		p := startJob(t, r, Job{Runtime: runtime,
@@ -232,7 +232,7 @@ func TestExitCodeAndOutput(t *testing.T) {
 	})
 }
 
-func TestReadableSizes(t *testing.T) {
+func TestFormatSize(t *testing.T) {
 	for size, want := range map[int64]string{0: "0 bytes", 1000: "1000 bytes", 3 << 10: "3 KiB", 64 << 20: "64 MiB",
 		1 << 40: "1024 GiB"} {
 		if got := formatSize(size); got != want {
@@ -241,7 +241,7 @@ func TestReadableSizes(t *testing.T) {
 	}
 }
 
-func TestLimits(t *testing.T) {
+func TestTimeCPUAndMemoryLimitsEndProgram(t *testing.T) {
 	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
 		for _, c := range []struct {
 			name, program string
@@ -263,7 +263,7 @@ func TestLimits(t *testing.T) {
 	})
 }
 
-func TestHost(t *testing.T) {
+func TestProgramCallsControlPlaneThroughHost(t *testing.T) {
 	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
 		host := &fakePlane{values: map[string]json.RawMessage{}}
 		program := "def main():\n  kv.set('k', {'n': 1})\n  checkpoint(state=[1, 2])\n" +
@@ -324,7 +324,7 @@ func checkFrozenCPU(t *testing.T, p *Process) time.Duration {
 	return total
 }
 
-func TestFreeze(t *testing.T) {
+func TestFrozenProgramUsesNoCPUUntilThawed(t *testing.T) {
 	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
 		p := startJob(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("while True: pass")}})
 		waitUntil(t, "work", func() bool { return p.CPU() > 10*time.Millisecond })
@@ -364,7 +364,7 @@ func TestFrozenTimeDoesNotCount(t *testing.T) {
 	}
 }
 
-func TestTerminateWhatCannotHear(t *testing.T) {
+func TestTermSignalKillsStarlarkProgram(t *testing.T) {
 	r := startRunner(t, Options{Warm: -1})
 	p := startJob(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("time.sleep(3600)")}})
 	if err := p.Signal(TERM); err != nil {
@@ -395,7 +395,7 @@ func TestWorkersAreNotSharedBetweenUsers(t *testing.T) {
 	}
 }
 
-func TestJobsThatMakeNoSense(t *testing.T) {
+func TestInvalidAndDuplicateJobsAreRefused(t *testing.T) {
 	r := startRunner(t, Options{Warm: -1})
 	for _, j := range []Job{
 		{}, {ID: "a"}, {ID: "a", Command: []string{"true"}, Runtime: "pascal"},

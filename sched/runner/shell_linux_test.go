@@ -20,7 +20,7 @@ func runForOutput(t *testing.T, r *Runner, j Job) (string, Outcome) {
 	return text.String(), out
 }
 
-func TestTheSubmittedTextRunsAsItsFile(t *testing.T) {
+func TestSubmittedScriptRunsUnderItsOriginalPath(t *testing.T) {
 	r := startSandboxRunner(t)
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "src"), 0o755); err != nil {
@@ -58,7 +58,7 @@ if __name__ == "__main__": multiprocessing.get_context("spawn").Process(target=s
 	}
 }
 
-func TestAProgramRunsFromItsOwnPlace(t *testing.T) {
+func TestUnchangedProgramRunsFromItsOriginalFile(t *testing.T) {
 	readlink, err := os.ReadFile("/bin/readlink")
 	if err != nil {
 		t.Fatal(err)
@@ -120,7 +120,7 @@ def main(): return 1
 	}
 }
 
-func TestNeighboursHaveTheirOwnNumbersAndNames(t *testing.T) {
+func TestSandboxesHaveDistinctPIDsAndHostnames(t *testing.T) {
 	r := startSandboxRunner(t)
 	var pids []int
 	for i, user := range []*Identity{nil, nil, {UID: 1234, GID: 1234}, {UID: 1234, GID: 1234}} {
@@ -141,7 +141,7 @@ func TestNeighboursHaveTheirOwnNumbersAndNames(t *testing.T) {
 	}
 }
 
-func TestAFailureNamesItsLimit(t *testing.T) {
+func TestFailureNamesExceededLimit(t *testing.T) {
 	r := startWholeSandboxRunner(t)
 	const threads = "import threading\n" +
 		"for _ in range(200): threading.Thread(target=time.sleep, args=[600], daemon=True).start()\n"
@@ -167,7 +167,7 @@ func TestAFailureNamesItsLimit(t *testing.T) {
 }
 
 // Each worker gets the answers to its own calls, and none leaves a file in /tmp.
-func TestWorkersOfPythonCallTheControlPlane(t *testing.T) {
+func TestMultiprocessingWorkersCallControlPlane(t *testing.T) {
 	const program = `import multiprocessing, os
 def echo(i):
     kv.set(str(i), i)

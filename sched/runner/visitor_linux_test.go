@@ -9,7 +9,7 @@ import (
 )
 
 // The user has no account here, and has mounted the drive below one of this peer's further paths.
-func TestTaskFromADifferentMachine(t *testing.T) {
+func TestTaskOfUnknownUserGetsAccountAndDrive(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	drive := t.TempDir()
 	if err := errors.Join(os.Chmod(drive, 0o755), os.Mkdir(drive+"/photos", 0o755)); err != nil {

@@ -42,7 +42,7 @@ var sampleModule = func() []byte {
 		section(11, vector("\x00\x41\x00\x0b"+sized("\x08\x00\x00\x00\x06\x00\x00\x00hello\n"))))
 }()
 
-func TestWasm(t *testing.T) {
+func TestWasmModuleRunsWithinLimits(t *testing.T) {
 	r := startRunner(t, Options{Warm: -1})
 	for _, c := range []struct {
 		function, args, result string

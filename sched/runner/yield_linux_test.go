@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestProgramsYieldTheProcessor(t *testing.T) {
+func TestProgramsRunAtLowPriority(t *testing.T) {
 	own, err := os.ReadFile("/proc/self/autogroup")
 	script := `test $(nice) -ge 10`
 	if err == nil && len(own) > 0 && os.Getuid() == 0 { // other users are limited to ten changes a second
@@ -26,7 +26,7 @@ func TestProgramsYieldTheProcessor(t *testing.T) {
 	}
 }
 
-func TestMemoryInUse(t *testing.T) {
+func TestMemoryInUseCountsTemporaryFiles(t *testing.T) {
 	const script = `head -c 40M /dev/zero >/tmp/f; sleep 999`
 	p := startJob(t, startWholeSandboxRunner(t), Job{Command: []string{"sh", "-c", script}})
 	waitUntil(t, "the temporary file counts", func() bool { return p.MemoryInUse() >= 40<<20 })
@@ -34,7 +34,7 @@ func TestMemoryInUse(t *testing.T) {
 	p.Wait()
 }
 
-func TestTheKernelKillsProgramsBeforeTheirHelpers(t *testing.T) {
+func TestProgramGetsMaxOOMScoreButNotItsParent(t *testing.T) {
 	own, err := os.ReadFile("/proc/self/oom_score_adj")
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func TestTheKernelKillsProgramsBeforeTheirHelpers(t *testing.T) {
 	})
 }
 
-func TestTheKernelKillsInterpretersFirst(t *testing.T) {
+func TestInterpreterWorkerGetsMaxOOMScore(t *testing.T) {
 	r := startRunner(t, Options{Warm: -1})
 	runJob(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("x = 1")}})
 
@@ -64,7 +64,7 @@ func TestTheKernelKillsInterpretersFirst(t *testing.T) {
 	}
 }
 
-func TestAProgramSeesTheCPUsThatItAskedFor(t *testing.T) {
+func TestProgramSeesRequestedCPUCount(t *testing.T) {
 	all := runtime.NumCPU()
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
 		for asked, want := range map[int]int{0: all, 1: 1, all + 1: all} {

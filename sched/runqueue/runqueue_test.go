@@ -20,7 +20,7 @@ import (
 
 // Real tasks and the simulator are scheduled by the same code: both import the package of disciplines, and neither has
 // an order of its own.
-func TestTheSimulatorRunsTheSameCode(t *testing.T) {
+func TestQueueAndSimulatorImportSameDisciplines(t *testing.T) {
 	const shared = "dfs/osmodel/cpu/discipline"
 	for _, file := range []string{"runqueue.go", "../../osmodel/cpu/machine.go"} {
 		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
@@ -150,7 +150,7 @@ func mustPush(t *testing.T, q *Queue, tasks ...Task) {
 	}
 }
 
-func TestRoundRobinOfRealTasks(t *testing.T) {
+func TestRoundRobinRotatesTasks(t *testing.T) {
 	q, c := newQueue(t, Options{Discipline: discipline.Options{Name: discipline.RR, Quantum: 20}})
 	mustPush(t, q, Task{ID: "a"}, Task{ID: "b"}, Task{ID: "c"})
 
@@ -184,7 +184,7 @@ func TestEstimatesOrderShortestFirst(t *testing.T) {
 	}
 }
 
-func TestTheDisciplineChangesLive(t *testing.T) {
+func TestDisciplineCanBeSwitchedWhileTasksRun(t *testing.T) {
 	q, c := newQueue(t, Options{})
 	mustPush(t, q, Task{ID: "a", Priority: 1}, Task{ID: "b", Priority: 1}, Task{ID: "c", Priority: 9})
 	if id, _, _ := q.Pop(); id != "a" {
@@ -213,7 +213,7 @@ func TestTheDisciplineChangesLive(t *testing.T) {
 	}
 }
 
-func TestTheQueueIsBounded(t *testing.T) {
+func TestPushRefusesDuplicatesAndOverflow(t *testing.T) {
 	q, _ := newQueue(t, Options{Max: 2})
 	mustPush(t, q, Task{ID: "a"}, Task{ID: "b"})
 	if err := q.Push(Task{ID: "a"}); !errors.Is(err, fault.Exist) {
@@ -229,7 +229,7 @@ func TestTheQueueIsBounded(t *testing.T) {
 }
 
 // With many workers on one queue, each task runs once at a time and gets all its turns.
-func TestManyWorkers(t *testing.T) {
+func TestConcurrentWorkersNeverShareTask(t *testing.T) {
 	q, err := New(Options{Discipline: discipline.Options{Name: discipline.RR, Quantum: 1}})
 	if err != nil {
 		t.Fatal(err)

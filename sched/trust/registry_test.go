@@ -7,7 +7,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func TestQuestionsWaitForSubmissions(t *testing.T) {
+func TestMarkLookupWaitsForPendingSubmission(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := NewOwnTaskRegistry()
 		defer r.Close()

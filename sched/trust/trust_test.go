@@ -2,7 +2,7 @@ package trust
 
 import "testing"
 
-func TestAMarkAdmitsNoOtherInput(t *testing.T) {
+func TestInputMarkAdmitsNoOtherInput(t *testing.T) {
 	r := NewOwnTaskRegistry()
 	defer r.Close()
 	r.adjustLent(InputMark(1, 0, []byte("ls"), false), 1)

@@ -17,7 +17,7 @@ import (
 
 // The sidecar encrypts output and confidential tasks from the moment when the peer begins with that, and still reads
 // what it stored before.
-func TestTasksAreEncrypted(t *testing.T) {
+func TestOutputAndSecretsAreEncryptedOnceEnabled(t *testing.T) {
 	dir := t.TempDir()
 	cipher := crypt.NewLocalCipher(crypt.Key{1})
 	open := func(c *crypt.LocalCipher) *Worker {

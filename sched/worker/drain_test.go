@@ -8,7 +8,7 @@ import (
 )
 
 // A task that may run only once runs to its end on a drained peer. The other tasks do not wait for it.
-func TestADrainLetsAtMostOnceTasksFinish(t *testing.T) {
+func TestDrainLetsAtMostOnceTasksFinish(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := startCluster(t, 2)
 		drained, other := l.hosts[0], l.hosts[1]

@@ -18,7 +18,7 @@ import (
 
 // Output and secrets from before the encryption are encrypted afterwards. Readers keep their positions, and the output
 // of a running attempt follows when that has ended.
-func TestOlderTasksAreEncrypted(t *testing.T) {
+func TestOldOutputAndSecretsAreEncryptedAfterwards(t *testing.T) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

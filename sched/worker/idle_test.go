@@ -32,7 +32,7 @@ func (c countingDaemon) ReportCapacity(ctx context.Context, w plane.Report) erro
 }
 
 // A worker without tasks leaves its daemon alone. It stays available, reports a change, and starts a task at once.
-func TestAnUnusedWorkerSleeps(t *testing.T) {
+func TestIdleWorkerMakesNoDaemonCalls(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := startCluster(t, 1)
 		h := l.hosts[0]

@@ -121,7 +121,7 @@ func (l *simulatedCluster) checkState(id uint64, state plane.TaskState) {
 
 const day = 24 * time.Hour
 
-func TestAJobOutlivesATwentiethOfItsAge(t *testing.T) {
+func TestJobSurvivesOutageUpToTwentiethOfItsAge(t *testing.T) {
 	for _, c := range []struct {
 		age, outage time.Duration
 		attempt     uint64
@@ -204,7 +204,7 @@ func TestJobsDoNotWaitForAPeerWithoutExtensions(t *testing.T) {
 	}
 }
 
-func TestACancelledJobDoesNotWaitForItsExtension(t *testing.T) {
+func TestCancelledJobDoesNotWaitForItsExtension(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l, hosts := startOutageCluster(t, 1, day)
 		id := l.submit(sleepSpec(day))
@@ -220,7 +220,7 @@ func TestACancelledJobDoesNotWaitForItsExtension(t *testing.T) {
 }
 
 // The loss shows only with a flush after the outage. No program that sees the drive runs before that.
-func TestJobsOfAHarmedMountStartAgain(t *testing.T) {
+func TestJobsRestartIfMountLostWritesInOutage(t *testing.T) {
 	for name, harm := range map[string]func(*link.MountHealth){
 		"none":       func(m *link.MountHealth) { m.Unflushed = []uint64{8} },
 		"loss":       func(m *link.MountHealth) { m.Unflushed, m.Failures = nil, 1 },
@@ -261,7 +261,7 @@ func runMountFaultScenario(t *testing.T, harm func(*link.MountHealth), isHarmful
 	}
 }
 
-func TestAnAttemptStartsWhenItsMountServes(t *testing.T) {
+func TestAttemptStartsWhenItsMountServes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l, hosts := startOutageCluster(t, 1, 0)
 		hosts[0].changeMount(func(m *link.MountHealth) { m.Serves = false })
@@ -283,7 +283,7 @@ func TestAnAttemptStartsWhenItsMountServes(t *testing.T) {
 	})
 }
 
-func TestAnAttemptDoesNotWaitForItsMountForEver(t *testing.T) {
+func TestAttemptDoesNotWaitForMountForever(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l, hosts := startOutageCluster(t, 1, 0)
 		hosts[0].changeMount(func(m *link.MountHealth) { m.Serves = false })

@@ -23,7 +23,7 @@ func openOutputs(t *testing.T, dir string) *Worker {
 
 // An attempt that wrote nothing has an empty output, also after a restart of the sidecar. One that this peer does not
 // know has none.
-func TestSilentAttempts(t *testing.T) {
+func TestSilentAttemptHasEmptyOutputAfterRestart(t *testing.T) {
 	dir := t.TempDir()
 	w := openOutputs(t, dir)
 	quiet, loud := w.outputs.create(1, 1), w.outputs.create(2, 1)
@@ -51,7 +51,7 @@ func TestSilentAttempts(t *testing.T) {
 	}
 }
 
-func TestSilentAttemptsAreBounded(t *testing.T) {
+func TestListOfSilentAttemptsIsBounded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "silent")
 	s := attemptList{namesMax: 10}
 	if err := s.open(path); err != nil {
@@ -68,7 +68,7 @@ func TestSilentAttemptsAreBounded(t *testing.T) {
 }
 
 // Output that cannot be stored is not taken for silence.
-func TestLostOutput(t *testing.T) {
+func TestLostOutputIsNotReportedAsEmpty(t *testing.T) {
 	dir := t.TempDir()
 	w := openOutputs(t, dir)
 	if err := os.Remove(filepath.Join(dir, "output")); err != nil {

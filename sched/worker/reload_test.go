@@ -9,7 +9,7 @@ import (
 	"dfs/sched/plane"
 )
 
-func TestOnlyAReloadHonoursTheGrace(t *testing.T) {
+func TestOnlyReloadHonoursGraceOfTask(t *testing.T) {
 	for _, c := range []struct {
 		grace, want time.Duration
 		reloads     bool
@@ -49,7 +49,7 @@ func TestOnlyAReloadHonoursTheGrace(t *testing.T) {
 	}
 }
 
-func TestAPauseLetsJobsFinishAndEndsByItself(t *testing.T) {
+func TestPauseLetsJobsFinishAndExpires(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := startCluster(t, 1)
 		w := l.hosts[0].worker

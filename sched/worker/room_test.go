@@ -9,7 +9,7 @@ import (
 )
 
 // A long task, the notebook, starts last, and has its machine to itself. So the room begins there, and has to move.
-func TestRoomLeavesTheMachineOfANotebook(t *testing.T) {
+func TestKeptRoomMovesAwayFromLongRunningTask(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l, pass := startSizedCluster(t, 2, level.TrueResults)
 		pinned := func(peer string, d time.Duration) uint64 {

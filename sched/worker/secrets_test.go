@@ -10,7 +10,7 @@ import (
 )
 
 // A checkpoint of a confidential task stays on this peer, has the same limits as others, and starts its next attempt.
-func TestConfidentialCheckpoints(t *testing.T) {
+func TestConfidentialCheckpointIsStoredLocally(t *testing.T) {
 	w := New(Options{Dir: t.TempDir()})
 	name, err := w.SaveSecret(Secret{Spec: plane.Spec{Name: "it"}, Program: []byte("x")})
 	if err != nil {
@@ -32,7 +32,7 @@ func TestConfidentialCheckpoints(t *testing.T) {
 }
 
 // Stored secrets have the names that two fields had in the first release.
-func TestStoredNamesOfSecrets(t *testing.T) {
+func TestSecretDecodesFieldNamesOfFirstRelease(t *testing.T) {
 	var s Secret
 	err := json.Unmarshal([]byte(`{"Spec":{"Name":"it","Certain":true},"Kept":"MQ=="}`), &s)
 	if err != nil || s.Spec.Name != "it" || !s.Spec.TrustCache || string(s.Checkpoint) != "1" {

@@ -16,7 +16,7 @@ import (
 
 var simSeed = flag.Uint64("worker.seed", 0, "play this one history; 0: several")
 
-func TestTasksSpread(t *testing.T) {
+func TestTasksSpreadEvenlyOverPeers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := startCluster(t, 3)
 		time.Sleep(2 * time.Second)
@@ -79,7 +79,7 @@ func TestTasksBehindLongOnesAreGivenBack(t *testing.T) {
 }
 
 // If a peer counts as present but does not take its tasks, others take them after a moment.
-func TestAbsentPeersArePassedOver(t *testing.T) {
+func TestTasksOfUnresponsivePeerAreTakenByOthers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := startCluster(t, 2)
 		time.Sleep(2 * time.Second)
@@ -125,7 +125,7 @@ func TestTasksWithAMissingRuntimeGoToOtherPeers(t *testing.T) {
 }
 
 // Tasks that work on the drive run on peers that have mounted it. If there is none they wait, and hold up no others.
-func TestTasksOnTheDrive(t *testing.T) {
+func TestDriveTasksRunOnlyOnPeersWithMount(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := startCluster(t, 3)
 		b := l.hosts[1]
@@ -157,7 +157,7 @@ func TestTasksOnTheDrive(t *testing.T) {
 }
 
 // Many tasks that no peer can run now, because they need more memory than there is, keep no other task from running.
-func TestImpossibleTasksHideNoOthers(t *testing.T) {
+func TestUnrunnableTasksDoNotBlockOthers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := startCluster(t, 2)
 		time.Sleep(2 * time.Second)
@@ -208,7 +208,7 @@ func TestTasksOfADeadPeerRunElsewhere(t *testing.T) {
 }
 
 // If the cluster does not answer for some seconds, no work is lost: programs are frozen and then continue.
-func TestAShortOutageCostsNoAttempt(t *testing.T) {
+func TestShortOutageCostsNoAttempt(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := startCluster(t, 1)
 		time.Sleep(2 * time.Second)
@@ -232,7 +232,7 @@ func TestAShortOutageCostsNoAttempt(t *testing.T) {
 	})
 }
 
-func TestCancelEndsWhatRuns(t *testing.T) {
+func TestCancelEndsRunningTask(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := startCluster(t, 1)
 		id := l.submit(sleepSpec(time.Hour))
@@ -251,7 +251,7 @@ func TestCancelEndsWhatRuns(t *testing.T) {
 
 // While the programs of a worker that ends take their time, no other peer may run their tasks. Then these run
 // elsewhere.
-func TestAPeerThatEndsWaitsForItsPrograms(t *testing.T) {
+func TestStoppingWorkerWaitsForItsPrograms(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := startCluster(t, 2)
 		time.Sleep(2 * time.Second)
@@ -368,7 +368,7 @@ func TestOpenShellsTakeNoSlot(t *testing.T) {
 	})
 }
 
-func TestOutputIsReadWhileItRuns(t *testing.T) {
+func TestOutputIsReadableWhileTaskRuns(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := startCluster(t, 1)
 		id := l.submit(sleepSpec(time.Minute))
@@ -393,7 +393,7 @@ func TestOutputIsReadWhileItRuns(t *testing.T) {
 }
 
 // An idle peer starts a task in the same moment in which it takes it.
-func TestATaskOfAnIdlePeerStartsAtOnce(t *testing.T) {
+func TestIdlePeerStartsTaskAtOnce(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := startCluster(t, 1)
 		time.Sleep(2*time.Second + reportInterval/2)
@@ -407,7 +407,7 @@ func TestATaskOfAnIdlePeerStartsAtOnce(t *testing.T) {
 }
 
 // The reason why a program cannot start is the error of its task, and not also its output.
-func TestARefusedTaskPrintsNothing(t *testing.T) {
+func TestRefusedTaskHasErrorButNoOutput(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l := startCluster(t, 1)
 		x := l.waitForEnd(l.submit(plane.Spec{Name: "impossible"}))
@@ -419,7 +419,7 @@ func TestARefusedTaskPrintsNothing(t *testing.T) {
 }
 
 // With turns, tasks that start together end together; without turns, one after the other.
-func TestRoundRobinShares(t *testing.T) {
+func TestOnlyRoundRobinInterleavesTasks(t *testing.T) {
 	for discipline, want := range map[string]time.Duration{"rr": 4 * time.Second, "fcfs": time.Second,
 		"priority": time.Second} {
 		inVirtualTime(t, func(t *testing.T) {
@@ -455,7 +455,7 @@ func TestRoundRobinShares(t *testing.T) {
 
 // Random histories: peers are cut off, crash and come back while tasks run. No task is lost, none runs twice at the
 // same time, and all end.
-func TestNoTaskIsLost(t *testing.T) {
+func TestNoTaskIsLostUnderRandomFailures(t *testing.T) {
 	if *simSeed != 0 {
 		inVirtualTime(t, func(t *testing.T) { runRandomFailures(t, *simSeed) })
 		return

@@ -147,7 +147,7 @@ func TestSizedTasksOverbookNoMachine(t *testing.T) {
 }
 
 // Workers step in for each other, and take short tasks in advance. Neither uses the kept room.
-func TestALargeTaskPassesLaterSmallOnes(t *testing.T) {
+func TestLargeTaskIsNotStarvedByLaterSmallOnes(t *testing.T) {
 	for _, length := range []time.Duration{10 * time.Millisecond, time.Second} {
 		inVirtualTime(t, func(t *testing.T) {
 			l, pass := startSizedCluster(t, 2, level.WayBack)
@@ -169,7 +169,7 @@ func TestALargeTaskPassesLaterSmallOnes(t *testing.T) {
 	}
 }
 
-func TestLimitsApplyWhileTasksRun(t *testing.T) {
+func TestChangedLimitsApplyWithoutRestart(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l, pass := startSizedCluster(t, 1, level.WayBack)
 		w := l.hosts[0].worker
@@ -200,7 +200,7 @@ func TestLimitsApplyWhileTasksRun(t *testing.T) {
 	})
 }
 
-func TestAnEvictedAttemptIsLost(t *testing.T) {
+func TestEvictedAttemptCountsAsLostNotFailed(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		l, _ := startSizedCluster(t, 1, level.WayBack)
 		x := l.waitForEnd(l.submit(plane.Spec{Name: "evicted"}))

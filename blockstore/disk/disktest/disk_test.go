@@ -33,7 +33,7 @@ func readContent(t *testing.T, f disk.File) []byte {
 }
 
 // Every Disk passes the same checks.
-func TestContract(t *testing.T) {
+func TestDisksMeetContract(t *testing.T) {
 	never := func(Op, string) error { return nil }
 	for name, d := range map[string]disk.Disk{
 		"directory": disk.Dir(t.TempDir()), "memory": NewMemory(), "no faults": Faulty(NewMemory(), never),
@@ -99,7 +99,7 @@ func TestContract(t *testing.T) {
 
 // After a power cut synced bytes are there. Unsynced ones are old or new, sector by sector, and every outcome
 // happens.
-func TestCut(t *testing.T) {
+func TestCutKeepsSyncedBytesAndMixesOthers(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range uint64(200) {
 		m := NewMemory()
@@ -137,7 +137,7 @@ func TestCut(t *testing.T) {
 }
 
 // A killed process loses no bytes and makes none durable.
-func TestKill(t *testing.T) {
+func TestKillKeepsBytesButDoesNotSyncThem(t *testing.T) {
 	m := NewMemory()
 	f, err := m.Open("f", true)
 	must(t, err)
@@ -168,7 +168,7 @@ func TestKill(t *testing.T) {
 
 // After a failed sync the bytes still read as written and a second sync succeeds, but a power cut shows that they are
 // lost. Refresh reveals that at once.
-func TestFailedSync(t *testing.T) {
+func TestFailedSyncLosesBytesThatStayReadable(t *testing.T) {
 	m := NewMemory()
 	bad := false
 	d := Faulty(m, func(op Op, _ string) error {
@@ -203,7 +203,7 @@ func TestFailedSync(t *testing.T) {
 }
 
 // A failed write may have written none, some or all of its bytes.
-func TestShortWrite(t *testing.T) {
+func TestFailedWriteLeavesPrefixOfAnyLength(t *testing.T) {
 	m := NewMemory()
 	d := Faulty(m, func(op Op, _ string) error {
 		if op == Write {

@@ -35,7 +35,7 @@ func describeFiles(dir string) (text string) {
 	return text
 }
 
-func TestDriverLeavesEveryPossibleOutcome(t *testing.T) {
+func TestDriverProducesEveryOutcomeOfACut(t *testing.T) {
 	failSync := func(m Machine, f disk.File) {
 		defer m.Before(func(disk.Syscall) error { return syscall.EIO })()
 		f.Sync()

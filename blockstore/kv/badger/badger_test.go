@@ -56,12 +56,12 @@ func openReopenable(t *testing.T, dir string, deadRangeMin int) reopenableStore 
 	return reopenableStore{s, dir, deadRangeMin}
 }
 
-func TestContract(t *testing.T) {
+func TestStoreMeetsContract(t *testing.T) {
 	kvtest.Run(t, func(t *testing.T) kv.Store { return openReopenable(t, t.TempDir(), gapMin) })
 }
 
 // Scans must find every key even if a single dead entry is remembered as a gap. This store is encrypted, too.
-func TestContractWithGaps(t *testing.T) {
+func TestEncryptedStoreWithDeadRangesMeetsContract(t *testing.T) {
 	kvtest.Run(t, func(t *testing.T) kv.Store { return openReopenable(t, t.TempDir(), 1) })
 }
 
@@ -76,7 +76,7 @@ func TestSecondOpenIsBusy(t *testing.T) {
 	}
 }
 
-func TestTooBig(t *testing.T) {
+func TestOversizedCommitFailsAndChangesNothing(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{MemtableBytes: 1 << 20})
 	x := s.Begin(1)
 	for i := range 10 {
@@ -208,7 +208,7 @@ func copyAsKilled(t *testing.T, s *Store) string {
 }
 
 // A killed process loses no commit. A crash of the machine leaves one whole version, at or above Durable.
-func TestUncleanStops(t *testing.T) {
+func TestKillKeepsAllCommitsAndCrashKeepsDurableOnes(t *testing.T) {
 	left, last, durable := commitAndKill(t, "one")
 	same := openStore(t, mustCopy(t, left), Options{MemtableBytes: 2 << 20, Boot: fixedMountID("one")})
 	if n := same.Newest(); n != last {
@@ -221,7 +221,7 @@ func TestUncleanStops(t *testing.T) {
 }
 
 // Without an id of the mount every unclean stop counts as a crash.
-func TestUncleanStopOnUnknownBootIsCrash(t *testing.T) {
+func TestUncleanStopOnUnknownMountCountsAsCrash(t *testing.T) {
 	left, last, durable := commitAndKill(t, disk.UnknownMount)
 	checkCrashRecovery(t, left, disk.UnknownMount, last, durable)
 }
@@ -260,7 +260,7 @@ func checkCrashRecovery(t *testing.T, left string, boot disk.MountID, last, dura
 }
 
 // Opening finds damage to any file. A discarded store starts empty.
-func TestDamage(t *testing.T) {
+func TestOpenReportsDamageAndPutAsideKeepsFiles(t *testing.T) {
 	dir := t.TempDir()
 	s := openStore(t, dir, Options{})
 	for v := range uint64(100) {
@@ -317,7 +317,7 @@ func TestDamage(t *testing.T) {
 }
 
 // Verify finds rot that sets in while the store is open.
-func TestVerify(t *testing.T) {
+func TestVerifyFindsRotInOpenStore(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { checkVerifyFindsRot(t, Options{}) })
 	t.Run("encrypted", func(t *testing.T) { checkVerifyFindsRot(t, encryptedOptions) })
 }
@@ -380,7 +380,7 @@ func checkVerifyFindsRot(t *testing.T, opts Options) {
 }
 
 // A reader stays usable after a wipe and after a close.
-func TestHeldReader(t *testing.T) {
+func TestOpenReaderSurvivesWipeAndClose(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
 	commitVersion(t, s, 7)
 	r := s.At(7)
@@ -408,7 +408,7 @@ func TestHeldReader(t *testing.T) {
 }
 
 // Once the floor has passed old versions, compaction removes them and frees their space.
-func TestFloorFreesSpace(t *testing.T) {
+func TestCompactionFreesVersionsBelowFloor(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{MemtableBytes: 1 << 20})
 	for v := uint64(1); v <= 1500; v++ {
 		commitVersion(t, s, v)

@@ -16,7 +16,7 @@ import (
 )
 
 // A compaction that cannot create its table makes the store corrupt, for good. One that can does not.
-func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
+func TestTableLostInCompactionMakesStoreCorrupt(t *testing.T) {
 	for _, blocked := range []bool{false, true} {
 		dir := t.TempDir()
 		opts := Options{MemtableBytes: 1 << 20}
@@ -72,7 +72,7 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 }
 
 // Compactions with several tables, on both compactors and beside checks, are never taken for a loss.
-func TestManyCompactionsLoseNothing(t *testing.T) {
+func TestNormalCompactionsAreNotReportedAsLoss(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{MemtableBytes: 1 << 20})
 	rng := rand.New(rand.NewPCG(1, 2))
 	for v := uint64(1); v <= 400; v++ {

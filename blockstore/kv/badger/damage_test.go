@@ -154,7 +154,7 @@ func damagedCopies(rng *rand.Rand, b []byte, at int) []damagedCopy {
 
 // No damage to any file ends the process or takes much memory. The store is reported as corrupt, or it has all keys
 // up to some version. DFS_SOAK=1 damages every byte.
-func TestDamageAnywhere(t *testing.T) {
+func TestDamagedFileGivesCorruptErrorOrWholeVersion(t *testing.T) {
 	if testenv.RanInOwnProcess(t) {
 		return
 	}
@@ -199,7 +199,7 @@ func TestDamageAnywhere(t *testing.T) {
 }
 
 // The checks before an opening find damage to every byte of a table, the manifest and the key registry.
-func TestEveryByteIsVerified(t *testing.T) {
+func TestVerifyClosedFindsDamageInEveryByte(t *testing.T) {
 	runPlainAndEncrypted(t, func(t *testing.T, opts Options) {
 		files := killedImage(t, opts)
 		dir := t.TempDir()
@@ -252,7 +252,7 @@ func TestEveryByteIsVerified(t *testing.T) {
 
 // A kill leaves an empty file while badger creates or deletes a log, and a power cut may leave half a record in the
 // manifest. Neither is damage.
-func TestInterruptedWritesAreNoDamage(t *testing.T) {
+func TestInterruptedWritesAreNotReportedAsCorruption(t *testing.T) {
 	runPlainAndEncrypted(t, func(t *testing.T, opts Options) {
 		files := killedImage(t, opts)
 		dir := t.TempDir()
@@ -274,7 +274,7 @@ func TestInterruptedWritesAreNoDamage(t *testing.T) {
 }
 
 // A person's directory with a number as its name, such as the date of a copy, does not replace the store.
-func TestStrayDirectoryIsNoWipe(t *testing.T) {
+func TestNumberedDirectoryDoesNotReplaceStore(t *testing.T) {
 	for name, opens := range map[string]bool{"2": true, "20261226": false, "261226": false} {
 		dir := t.TempDir()
 		s := openStore(t, dir, Options{})

@@ -27,7 +27,7 @@ func withRlimit(t *testing.T, resource int, limit uint64, fn func()) {
 
 // A system error is not damage, although badger turns it into text. The store is whole once the cause is gone, even
 // if a Wipe has failed. The limits hold for a whole process, so the test runs in its own.
-func TestSystemErrorIsNoDamage(t *testing.T) {
+func TestSystemErrorIsNotReportedAsCorruption(t *testing.T) {
 	if testenv.RanInOwnProcess(t) {
 		return
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // On a nearly full disk a commit fails and changes nothing. Once space is free it succeeds.
-func TestSpare(t *testing.T) {
+func TestCommitFailsWithoutSpareSpace(t *testing.T) {
 	free := int64(10 << 20)
 	s := openStore(t, t.TempDir(), Options{Free: func() (int64, error) { return free, nil }, Spare: 8 << 20})
 	commitVersion(t, s, 1)
@@ -35,7 +35,7 @@ func TestSpare(t *testing.T) {
 
 // When badger cannot write its tables, the store refuses commits instead of blocking, and closes at once. Reopened,
 // it has every earlier commit.
-func TestFlushFails(t *testing.T) {
+func TestFailedTableWriteMakesStoreReadOnly(t *testing.T) {
 	dir, err := os.MkdirTemp("", "dfs-badger")
 	if err != nil {
 		t.Fatal(err)
@@ -82,7 +82,7 @@ func TestFlushFails(t *testing.T) {
 }
 
 // When badger cannot create its next memtable, reads and commits fail, and the process lives.
-func TestNoNewMemtable(t *testing.T) {
+func TestFailedMemtableCreationFailsCallsWithoutCrash(t *testing.T) {
 	dir, err := os.MkdirTemp("", "dfs-badger")
 	if err != nil {
 		t.Fatal(err)

@@ -49,7 +49,7 @@ func TestFlushMakesVersionsDurable(t *testing.T) {
 }
 
 // A flush of a small change makes a small table, without the bytes that filled the memtable.
-func TestFlushWritesLittle(t *testing.T) {
+func TestFlushOfSmallChangeWritesSmallTable(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
 	flushes := testenv.ByTier[int64](6, 20, 20)
 	for v := uint64(1); v <= uint64(flushes); v++ {
@@ -66,7 +66,7 @@ func TestFlushWritesLittle(t *testing.T) {
 	}
 }
 
-func TestFlushEnds(t *testing.T) {
+func TestFlushFailsAfterCancelOrClose(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
 	commitVersion(t, s, 1)
 	over, cancel := context.WithCancel(t.Context())
@@ -99,7 +99,7 @@ func BenchmarkFlush(b *testing.B) {
 }
 
 // Verify does not report a table as rotten while badger writes it.
-func TestVerifyWhileTablesAreWritten(t *testing.T) {
+func TestVerifyReportsNoRotWhileTablesAreWritten(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
 	over := make(chan error, 1)
 	go func() {

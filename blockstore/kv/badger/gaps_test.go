@@ -62,7 +62,7 @@ func formatDeadRanges(s *Store) string {
 }
 
 // A second search for the first live key skips the dead ones before it, and still finds every key that was set since.
-func TestGaps(t *testing.T) {
+func TestDeadRangesAreRecordedAndHideNoNewKey(t *testing.T) {
 	dir := t.TempDir()
 	s := openReopenable(t, dir, 1)
 	expect := func(at uint64, want, gaps string) {
@@ -110,7 +110,7 @@ func TestGaps(t *testing.T) {
 
 // Dead entries between live keys become gaps too, wherever scans begin. The map of a file that was written in many
 // pieces looks like that.
-func TestGapsBetweenKeys(t *testing.T) {
+func TestDeadRangesBetweenLiveKeysAreRecorded(t *testing.T) {
 	s := openReopenable(t, t.TempDir(), 4)
 	commitChanges(t, s, 1, "x1 x2 x3 x4 x5 x6 x7 x8 x9 y", "")
 	commitChanges(t, s, 2, "x4", "x1 x2 x3 x5 x7 x8 x9")
@@ -137,7 +137,7 @@ func TestGapsBetweenKeys(t *testing.T) {
 }
 
 // A reader does not know which keys were set after its version, so it must not record a gap.
-func TestOldReaderRecordsNoGap(t *testing.T) {
+func TestOldReaderRecordsNoDeadRange(t *testing.T) {
 	s := openReopenable(t, t.TempDir(), 1)
 	commitChanges(t, s, 1, "q1 q3", "")
 	commitChanges(t, s, 2, "", "q1")
@@ -150,7 +150,7 @@ func TestOldReaderRecordsNoGap(t *testing.T) {
 }
 
 // The number of remembered gaps is limited.
-func TestGapsAreLimited(t *testing.T) {
+func TestDeadRangeCountIsBounded(t *testing.T) {
 	g := newDeadRangeSet(0)
 	for i := range 2 * gapsMax {
 		g.record(fmt.Appendf(nil, "q%d", i), fmt.Appendf(nil, "q%d+", i), 0)
@@ -176,7 +176,7 @@ func scanKeys(t testing.TB, s kv.Store, version uint64, prefix, from string, n i
 }
 
 // For random changes and versions, a scan with gaps returns the same keys as one without.
-func TestGapsModel(t *testing.T) {
+func TestScanWithDeadRangesMatchesMemoryStore(t *testing.T) {
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	s := openReopenable(t, t.TempDir(), 1+rng.IntN(3))

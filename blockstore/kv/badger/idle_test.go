@@ -39,7 +39,7 @@ func waitForIdlePause(t *testing.T, s *Store) {
 }
 
 // A store without commits stops its compactors by itself. It can be read meanwhile, and compacts again after commits.
-func TestIdlePause(t *testing.T) {
+func TestIdleStorePausesCompactorsUntilNextCommit(t *testing.T) {
 	if testenv.RanInOwnProcess(t) {
 		return
 	}
@@ -69,7 +69,7 @@ func TestIdlePause(t *testing.T) {
 }
 
 // A store that was only opened rests without rewriting its tables, and loses nothing by a kill or a Close.
-func TestIdlePauseAfterOpening(t *testing.T) {
+func TestIdlePauseAfterOpenRewritesNoTable(t *testing.T) {
 	dir := t.TempDir()
 	opts := Options{Boot: fixedMountID("one")}
 	s := openStore(t, dir, opts)

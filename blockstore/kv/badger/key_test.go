@@ -36,7 +36,7 @@ func filesContain(t *testing.T, dir, text string) (found bool) {
 }
 
 // A store that began plain is encrypted when it is opened. It has the same versions and keys then, and no others.
-func TestAnOldStoreIsEncrypted(t *testing.T) {
+func TestPlainStoreIsEncryptedOnOpen(t *testing.T) {
 	dir := t.TempDir()
 	s := openStore(t, dir, Options{MemtableBytes: 2 << 20})
 	last := uint64(0)
@@ -97,7 +97,7 @@ func TestAnOldStoreIsEncrypted(t *testing.T) {
 	}
 }
 
-func TestKeysOfStores(t *testing.T) {
+func TestEncryptedStoreRefusesWrongOrDamagedKey(t *testing.T) {
 	dir := t.TempDir()
 	opts := encryptedOptions
 	on := false
@@ -155,7 +155,7 @@ func TestKeysOfStores(t *testing.T) {
 
 // A plain store is encrypted while it is used. Readers and a transaction that began before go on, and every version
 // from the floor on can still be read.
-func TestEncryptInUse(t *testing.T) {
+func TestEncryptInUseKeepsReadersAndVersions(t *testing.T) {
 	dir := t.TempDir()
 	on := false
 	opts := encryptedOptions
@@ -228,7 +228,7 @@ func TestEncryptInUse(t *testing.T) {
 
 // A damaged table is an error at the start, wherever the damage is: not a panic of badger, which would come again at
 // every start.
-func TestEncryptedRotIsFoundAtTheStart(t *testing.T) {
+func TestOpenFindsRotInEncryptedTable(t *testing.T) {
 	dir := t.TempDir()
 	opts := encryptedOptions
 	s, err := Open(dir, opts)

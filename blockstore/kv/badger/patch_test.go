@@ -12,7 +12,7 @@ import (
 )
 
 // After Patch, every key outside the gaps has its value. One flipped bit leaves no gap.
-func TestPatchOfACopy(t *testing.T) {
+func TestPatchKeepsAllKeysOutsideLostRanges(t *testing.T) {
 	const keys = 5000
 	key, name := [32]byte{1}, func(i int) []byte { return fmt.Appendf(nil, "key %05d", i) }
 	must := func(err error) {

@@ -31,7 +31,7 @@ func interceptTableSyncs(t *testing.T, before func(name string) error) {
 }
 
 // This test also fails if a new version of badger stops calling syncManifest.
-func TestTablesAreSyncedBeforeTheyCount(t *testing.T) {
+func TestTablesAreSyncedBeforeManifest(t *testing.T) {
 	var mu sync.Mutex
 	var synced []uint64
 	compacted := make(chan struct{})

@@ -7,7 +7,7 @@ import (
 )
 
 // Advice about the caches comes every minute, and nobody can follow it.
-func TestAdviceAboutCachesIsNoWarning(t *testing.T) {
+func TestCacheAdviceIsNotLoggedAsWarning(t *testing.T) {
 	var out bytes.Buffer
 	l := &badgerLogger{log: slog.New(slog.NewTextHandler(&out, nil))}
 	l.Warningf("%s might be too small. Metrics: %s\n", "Block cache", "hit: 1")

@@ -8,12 +8,12 @@ import (
 	"dfs/blockstore/kv/mem"
 )
 
-func TestContract(t *testing.T) {
+func TestStoreMeetsContract(t *testing.T) {
 	kvtest.Run(t, func(*testing.T) kv.Store { return mem.New() })
 }
 
 // A clone and its origin change independently. A clone at the durable version is the state after a crash.
-func TestClone(t *testing.T) {
+func TestCloneIsIndependentOfOriginal(t *testing.T) {
 	s := mem.New()
 	commitKey(t, s, 1, "a")
 	commitKey(t, s, 2, "b")

@@ -24,7 +24,7 @@ func (s treeScanner) Scan(prefix, from []byte, fn func(key, value []byte) bool) 
 }
 
 // ScanOver returns the same pairs as a scan of one tree that holds both.
-func TestScanOverEqualsScanOfBoth(t *testing.T) {
+func TestScanOverMatchesScanOfMergedTree(t *testing.T) {
 	rng := testenv.PCG(t, 3, 4)
 	key := func() []byte { return fmt.Append(nil, rng.IntN(150)) }
 	for round := range 2000 {

@@ -18,8 +18,9 @@ func pairsFrom(t Tree, from string) (out []string) {
 	return out
 }
 
-// TestModel compares random histories with a plain map. Every earlier version must stay as it was.
-func TestModel(t *testing.T) {
+// TestTreeMatchesMapAndKeepsOldVersions compares random histories with a plain map. Every earlier version must stay as
+// it was.
+func TestTreeMatchesMapAndKeepsOldVersions(t *testing.T) {
 	rng := testenv.PCG(t, 1, 2)
 	var tr Tree
 	model := map[string]string{}
@@ -111,7 +112,7 @@ func TestOrderedInsertStaysShallow(t *testing.T) {
 }
 
 // An Editor gives the same tree as single Sets, and changes no tree that existed before.
-func TestEditModel(t *testing.T) {
+func TestEditorMatchesSingleSetsAndKeepsOldTrees(t *testing.T) {
 	rng := testenv.PCG(t, 3, 4)
 	var plain Tree
 	var e Editor

@@ -17,7 +17,7 @@ func (l *manualSyncLog) SyncUpTo(index uint64) error {
 	return nil
 }
 
-func TestStoreBelowStaysBehindTheLog(t *testing.T) {
+func TestBaseStoreNeverGetsAheadOfSyncedLog(t *testing.T) {
 	below := mem.New()
 	log := &manualSyncLog{synced: 2}
 	s := New(below, Options{FlushVersions: 2, MaxVersions: 10, LargeBytes: 500})

@@ -38,7 +38,7 @@ func openStore(t *testing.T, dir string, opts Options) reopenableStore {
 	return reopenableStore{s, dir, opts}
 }
 
-func TestContract(t *testing.T) {
+func TestStoreMeetsContract(t *testing.T) {
 	for _, opts := range []Options{
 		{}, {FlushVersions: 2, FlushBytes: 200, MaxVersions: 5, MaxBytes: 1000, LargeBytes: 300},
 	} {
@@ -151,7 +151,7 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 }
 
 // Transactions that write the same keys are merged into few once the floor has passed them.
-func TestTransactionsAreMerged(t *testing.T) {
+func TestTransactionsBelowFloorAreMerged(t *testing.T) {
 	s := New(mem.New(), Options{})
 	for v := uint64(1); v <= 1000; v++ {
 		x := s.Begin(v)
@@ -174,7 +174,7 @@ func TestTransactionsAreMerged(t *testing.T) {
 }
 
 // Flush makes every earlier commit durable, held or not, while the writer goes on.
-func TestFlushDuringCommits(t *testing.T) {
+func TestFlushDuringCommitsMakesEarlierOnesDurable(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
 	commit := func(v uint64) {
 		x := s.Begin(v)
@@ -255,7 +255,7 @@ func BenchmarkCommit(b *testing.B) {
 
 // A drain may come while a transaction is open, and again during the next one. What it has written stays written: the
 // merged transactions do not grow until the store below refuses them.
-func TestDrainsDuringTransactions(t *testing.T) {
+func TestDrainDuringTransactionsLosesNoKey(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
 	const versions = 100 // 3 MiB together
 	value := make([]byte, 32<<10)

@@ -14,7 +14,7 @@ import (
 var cheapCost = Argon2Cost{Passes: 1, KiB: 8, Threads: 1}
 
 // Each way opens the slots, whether its secret ends with a line break or not, and no other secret does.
-func TestEachWayOpens(t *testing.T) {
+func TestEachUnlockMethodOpensSlots(t *testing.T) {
 	k := NewKey()
 	now := time.Now()
 	var s Slots
@@ -73,7 +73,7 @@ func TestFilesAreBoundToNameAndKey(t *testing.T) {
 func errorOf(_ []byte, err error) error { return err }
 
 // Damaged slots are refused before they cost memory or time.
-func TestDamagedSlots(t *testing.T) {
+func TestDecodeRefusesDamagedSlots(t *testing.T) {
 	for text, want := range map[string]fault.Kind{
 		``:                          fault.Corrupt,
 		`{"schema":1}`:              fault.Corrupt,
@@ -88,7 +88,7 @@ func TestDamagedSlots(t *testing.T) {
 }
 
 // The format must not change: disks have it.
-func TestFormat(t *testing.T) {
+func TestStoredSlotFormatStillOpens(t *testing.T) {
 	s, err := Decode([]byte(storedSlots))
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ printf 'passwd: files extrausers\ngroup: files extrausers\n' >conf
 mount --bind conf /etc/nsswitch.conf
 IN_DIRECTORY=1 exec "$@"`
 
-func TestNamesThatOnlyGetentKnows(t *testing.T) {
+func TestLookupFindsNamesKnownOnlyToGetent(t *testing.T) {
 	if os.Getenv("IN_DIRECTORY") == "" {
 		testenv.Need(t, testenv.Mounts)
 		if _, err := os.Stat("/var/lib/extrausers"); err != nil {

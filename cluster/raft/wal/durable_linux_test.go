@@ -10,7 +10,7 @@ import (
 )
 
 // A peer makes promises about the log that it has found, even if its predecessor has synced nothing.
-func TestPowerCutUndoesNoOpening(t *testing.T) {
+func TestOpenAndDiscardSurvivePowerCut(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
 	d := disk.Dir(m.Root())
 	must := func(err error) {

@@ -60,11 +60,11 @@ func checkPromisedEntries(l *Log, promised []Entry, term uint64) error {
 	return nil
 }
 
-// TestEveryCallFails fails each call of a history in turn, including reads and opens. It simulates I/O errors, a full
-// disk, short writes, and syncs that lose data. The log must then refuse every further Save with the same error.
-// After the process has ended, the log must open again with all promised entries. The same must hold if the power
-// fails too.
-func TestEveryCallFails(t *testing.T) {
+// TestFailureOfAnyDiskCallLosesNoSavedEntry fails each call of a history in turn, including reads and opens. It
+// simulates I/O errors, a full disk, short writes, and syncs that lose data. The log must then refuse every further
+// Save with the same error. After the process has ended, the log must open again with all promised entries. The same
+// must hold if the power fails too.
+func TestFailureOfAnyDiskCallLosesNoSavedEntry(t *testing.T) {
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
 		swept := 0
 		for n := 1; ; n++ {

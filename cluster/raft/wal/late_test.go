@@ -81,7 +81,7 @@ func TestSegmentStaysOpenDuringItsSync(t *testing.T) {
 	}
 }
 
-func TestBatchAmongLateOnesSurvivesAPowerCut(t *testing.T) {
+func TestSyncedBatchAmongLateOnesSurvivesPowerCut(t *testing.T) {
 	for seed := range uint64(30) {
 		d := disktest.NewMemory()
 		batches := []Batch{lateSyncBatch(1), lateSyncBatch(2), lateSyncBatch(3)}

@@ -14,7 +14,7 @@ import (
 
 // A log that began plain goes on encrypted. Then its new data is on the disk only in encrypted form, and a salvage
 // needs no key for everything else.
-func TestALogBecomesEncrypted(t *testing.T) {
+func TestPlainLogContinuesEncrypted(t *testing.T) {
 	d := disktest.NewMemory()
 	opts := Options{SegmentBytes: 4 << 10, CacheBytes: 1, Cipher: crypt.NewLocalCipher(crypt.Key{1})}
 	open := func() *Log {

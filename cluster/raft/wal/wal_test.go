@@ -66,7 +66,7 @@ func sameEntries(a, b []Entry) bool {
 	})
 }
 
-func TestReopen(t *testing.T) {
+func TestReopenedLogKeepsEntriesAndHardState(t *testing.T) {
 	for name, d := range map[string]disk.Disk{"memory": disktest.NewMemory(), "directory": disk.Dir(t.TempDir())} {
 		t.Run(name, func(t *testing.T) {
 			l := mustOpen(t, d)
@@ -124,9 +124,9 @@ func TestReopen(t *testing.T) {
 	}
 }
 
-// TestPowerCuts runs random histories and cuts the power at a random call. Every entry that Save confirmed must be
-// there. Any other entry that is there must have been in a Save.
-func TestPowerCuts(t *testing.T) {
+// TestRandomPowerCutsLoseNoSavedEntry runs random histories and cuts the power at a random call. Every entry that Save
+// confirmed must be there. Any other entry that is there must have been in a Save.
+func TestRandomPowerCutsLoseNoSavedEntry(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.ByTier(60, 300, 300)) {
 		if err := runPowerCutHistory(t, seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
@@ -272,9 +272,9 @@ func runPowerCutHistory(t *testing.T, seed uint64) error {
 	return nil
 }
 
-// TestDamageIsNoTornTail flips bits of a log that was synced and marked. Open must refuse the log or lose nothing,
-// not even the very last record. Verify must give the same verdict, and Salvage must find the same entries.
-func TestDamageIsNoTornTail(t *testing.T) {
+// TestBitFlipIsNotMistakenForTornTail flips bits of a log that was synced and marked. Open must refuse the log or lose
+// nothing, not even the very last record. Verify must give the same verdict, and Salvage must find the same entries.
+func TestBitFlipIsNotMistakenForTornTail(t *testing.T) {
 	d := newDiskWithLog(t)
 	want := makeEntries(1, 150, 1)
 	names, _ := d.Names()
@@ -323,7 +323,7 @@ func TestDamageIsNoTornTail(t *testing.T) {
 
 // MarkSynced marks synced records soon after a save. If the process is then killed, damage to those records must not
 // look like a torn tail.
-func TestMarkerDetectsDamage(t *testing.T) {
+func TestSyncMarkerTellsDamageFromTornTail(t *testing.T) {
 	for _, marked := range []bool{false, true} {
 		d := disktest.NewMemory()
 		l := mustOpen(t, d)
@@ -378,7 +378,7 @@ func TestMarkerDetectsDamage(t *testing.T) {
 }
 
 // A discarded log is empty and keeps its owner. One of the two files that name the owner may be damaged.
-func TestDiscardAndOwner(t *testing.T) {
+func TestDiscardedLogIsEmptyAndKeepsOwner(t *testing.T) {
 	d := newDiskWithLog(t)
 	if err := Discard(d); err != nil {
 		t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 )
 
 // The weight must be correct after the log has grown, and after it was cut, replaced or opened again.
-func TestWeight(t *testing.T) {
+func TestWeightFollowsAppendsCompactionAndReopen(t *testing.T) {
 	d := disktest.NewMemory()
 	l, err := Open(d, "test", Options{SegmentBytes: 1 << 10})
 	if err != nil {

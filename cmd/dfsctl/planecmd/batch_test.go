@@ -24,7 +24,7 @@ func readBatch(t *testing.T, text string) ([]control.BatchTask, error) {
 	return b.Tasks, err
 }
 
-func TestBatchInput(t *testing.T) {
+func TestBatchInputIsParsedOrRefusedByLine(t *testing.T) {
 	one := `{"program": "print(1)"}`
 	two := `{"command": ["echo", "x"]}`
 	for _, text := range []string{
@@ -64,7 +64,7 @@ func TestBatchInput(t *testing.T) {
 }
 
 // A field of a task has the name and the values of a flag of run, or of a field of the request.
-func TestBatchFieldsAreFlags(t *testing.T) {
+func TestBatchFieldsMatchRunFlags(t *testing.T) {
 	flags := &cobra.Command{}
 	(&taskFlags{}).register(flags)
 	flags.Flags().VisitAll(func(f *pflag.Flag) {
@@ -94,7 +94,7 @@ func TestBatchFieldsAreFlags(t *testing.T) {
 }
 
 // The files of a task are named as on this machine.
-func TestBatchFilesOnTheDrive(t *testing.T) {
+func TestBatchAcceptsLocalAndDrivePaths(t *testing.T) {
 	t.Setenv("DFS_DATA", "")
 	drive, data := t.TempDir(), t.TempDir()
 	if err := os.WriteFile(filepath.Join(drive, "in"), nil, 0o600); err != nil {
@@ -118,7 +118,7 @@ func TestBatchFilesOnTheDrive(t *testing.T) {
 }
 
 // A task may take as long as it likes, unless its submitter sets a limit.
-func TestNoTimeLimitUnlessAskedFor(t *testing.T) {
+func TestTasksHaveNoTimeLimitByDefault(t *testing.T) {
 	x := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) { return nil, nil }}
 	for _, c := range []struct {
 		args []string

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestListsOfInputs(t *testing.T) {
+func TestInputListsAreDecodedOrRefused(t *testing.T) {
 	for _, list := range []string{
 		"a b\nü", "a b\r\n\r\n \r\nü\r\n", "\ufeffa b\nü\n", "a b\x00ü\x00",
 		"\xff\xfea\x00 \x00b\x00\r\x00\n\x00\xfc\x00", "\xfe\xff\x00a\x00 \x00b\x00\n\x00\xfc",
@@ -40,7 +40,7 @@ func FuzzList(f *testing.F) {
 	})
 }
 
-func TestPlaceholders(t *testing.T) {
+func TestPlaceholdersExpandButNotInShellScripts(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("-r.x", nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -19,7 +19,7 @@ func TestFractionsAreRefusedWithTheirName(t *testing.T) {
 	}
 }
 
-func TestSeparatorsOfThousands(t *testing.T) {
+func TestNumbersAcceptThousandsSeparators(t *testing.T) {
 	l, err := parseLimits("tasks=1,000/1 month, Keys=50,000")
 	if err != nil || l["tasks"].Most != 1000 || l["tasks"].Within.Hours() != 720 || l["keys"].Most != 50000 {
 		t.Error(l, err)

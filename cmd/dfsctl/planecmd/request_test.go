@@ -9,7 +9,7 @@ import (
 )
 
 // After an update, dfsctl is newer than the sidecar until the reload.
-func TestNewFlagAtAnOlderSidecar(t *testing.T) {
+func TestNewFlagOnOlderSidecarAdvisesReload(t *testing.T) {
 	decoder := json.NewDecoder(strings.NewReader(`{"after_batch": ["1"]}`))
 	decoder.DisallowUnknownFields()
 

@@ -27,7 +27,7 @@ func newLinkedDrive(t *testing.T) (x *SubcommandFactory, home string) {
 	}}, home
 }
 
-func TestTaskBelowALinkToTheDrive(t *testing.T) {
+func TestTaskPathsResolveSymlinkToDrive(t *testing.T) {
 	x, home := newLinkedDrive(t)
 	t.Chdir(home + "/drive/a")
 	c := &cobra.Command{}
@@ -40,7 +40,7 @@ func TestTaskBelowALinkToTheDrive(t *testing.T) {
 	}
 }
 
-func TestATaskLearnsHowToGetAHomeOnTheDrive(t *testing.T) {
+func TestHomeOnDriveYieldsEnvFlagHint(t *testing.T) {
 	x, top := newLinkedDrive(t)
 	for home, want := range map[string]string{
 		top:              "",
@@ -54,7 +54,7 @@ func TestATaskLearnsHowToGetAHomeOnTheDrive(t *testing.T) {
 	}
 }
 
-func TestNotesOnPathsFromOutside(t *testing.T) {
+func TestPathFromOutsideMountGetsNote(t *testing.T) {
 	x, home := newLinkedDrive(t)
 	t.Chdir(home)
 	for name, hasNote := range map[string]bool{"mnt/a/f": true, home + "/drive/a/f": true, home + "/mnt/a/f": false} {
@@ -77,7 +77,7 @@ func TestNotesOnPathsFromOutside(t *testing.T) {
 	}
 }
 
-func TestParentOfALink(t *testing.T) {
+func TestDotDotAfterSymlinkUsesTargetsParent(t *testing.T) {
 	x, home := newLinkedDrive(t)
 	if err := errors.Join(os.Mkdir(home+"/mnt/a/b", 0o755), os.Symlink("a/b", home+"/mnt/link")); err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func TestParentOfALink(t *testing.T) {
 	}
 }
 
-func TestNotesOnPathsWithinWords(t *testing.T) {
+func TestUnreachablePathInsideArgumentGetsNote(t *testing.T) {
 	x, home := newLinkedDrive(t)
 	t.Chdir(home + "/drive")
 	for _, word := range []string{"rm -rf HOME/drive/a; ls", "--to=HOME/drive/a", `echo >"HOME/drive/a"`} {

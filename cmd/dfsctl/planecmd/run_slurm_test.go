@@ -9,7 +9,7 @@ import (
 	"dfs/sched/control"
 )
 
-func TestSlurmWarning(t *testing.T) {
+func TestSbatchLinesGetWarningWithEquivalentFlags(t *testing.T) {
 	for script, want := range map[string]string{
 		"#!/bin/sh\n\n#SBATCH --mem=1G -t10 # -w a\n":   "dfsctl run --memory for --mem, --timeout for -t",
 		"\ufeff#SBATCH\t--array 1-4\r\n#SBATCH --array": "dfsctl run --array",

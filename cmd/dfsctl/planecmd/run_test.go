@@ -27,7 +27,7 @@ func writeScript(t *testing.T, text string) string {
 }
 
 // Only a program has an exit code.
-func TestEndingWithoutAProgram(t *testing.T) {
+func TestExitCodeIsShownOnlyIfProgramExited(t *testing.T) {
 	code := int64(0)
 	for cause, want := range map[string]string{
 		"exited": "exited, exit code 0", "lost": "lost", "cancelled": "cancelled", "": "cancelled",
@@ -39,7 +39,7 @@ func TestEndingWithoutAProgram(t *testing.T) {
 }
 
 // A confidential task comes with a note about its parts on the drive, which other peers can read.
-func TestConfidentialTaskWithFilesOnTheDrive(t *testing.T) {
+func TestConfidentialTaskWithDriveFilesGetsNote(t *testing.T) {
 	drive := t.TempDir()
 	x := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) {
 		return []mounttab.Mount{{Point: drive, Data: "data"}},
@@ -65,7 +65,7 @@ func TestConfidentialTaskWithFilesOnTheDrive(t *testing.T) {
 }
 
 // Tasks of a batch work in the directory of dfsctl, except those that may be answered by an earlier result.
-func TestDirectoryOfABatch(t *testing.T) {
+func TestBatchSetsWorkDirAndSendsProgramOnce(t *testing.T) {
 	t.Setenv("DFS_DATA", "")
 	drive, data := t.TempDir(), t.TempDir()
 	t.Chdir(drive)

@@ -19,7 +19,7 @@ import (
 )
 
 // The workload has all tasks, however many, and leaves out idle times.
-func TestWorkloadOfTasks(t *testing.T) {
+func TestWorkloadKeepsAllTasksAndDropsIdleTime(t *testing.T) {
 	at := func(s float64) time.Time { return time.Unix(1e9, 0).Add(time.Duration(s * 1e9)) }
 	ps := workloadOf([]control.TaskInfo{
 		{ID: "late", Submitted: at(3600), Execution: 1, Priority: 5}, {ID: "a", Submitted: at(0), Execution: 2},
@@ -35,7 +35,7 @@ func TestWorkloadOfTasks(t *testing.T) {
 }
 
 // Every discipline can run tasks of any priority, and gives those of higher priority more of the CPU.
-func TestCompareTasksOfAnyPriority(t *testing.T) {
+func TestComparisonAcceptsAnyTaskPriority(t *testing.T) {
 	for _, top := range []int{0, 1, 5, 19, 20, 10_000, plane.PriorityMax} {
 		for _, least := range []int{0, -1, -30, -plane.PriorityMax} {
 			ps := []cpu.Process{{ID: "a", Bursts: []int64{100}, Priority: least},
@@ -52,7 +52,7 @@ func TestCompareTasksOfAnyPriority(t *testing.T) {
 }
 
 // Drawings of hundreds of tasks fit on a screen.
-func TestDrawingsOfManyTasks(t *testing.T) {
+func TestChartsOfManyTasksFitOnScreen(t *testing.T) {
 	begun := time.Unix(1e9, 0)
 	var many []control.TaskInfo
 	for i := range testenv.ByTier(300, 1000, 1000) {

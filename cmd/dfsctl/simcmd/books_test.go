@@ -83,7 +83,7 @@ var textbookProblems = []struct {
 	{"ipc --object posix --json", `"hello."`, []string{"S send hello.\nR receive."}},
 }
 
-func TestProblemsAsBooksPrintThem(t *testing.T) {
+func TestProblemsInTextbookNotationAreSolved(t *testing.T) {
 	for _, c := range textbookProblems {
 		for _, text := range c.traces {
 			code, out, errs := runSim(t, text, append(strings.Fields(c.args), "--trace", "-")...)
@@ -94,7 +94,7 @@ func TestProblemsAsBooksPrintThem(t *testing.T) {
 	}
 }
 
-func TestUnclearProblemsGetNoAnswer(t *testing.T) {
+func TestAmbiguousProblemsAreRefused(t *testing.T) {
 	for _, c := range []struct{ kind, text, want string }{
 		{"sched", "A 1.250 3", "two ways"},
 		{"sched", "A 1s 3ms", "different units"},

@@ -9,7 +9,7 @@ import (
 )
 
 // A table with a header is the same problem as the plain trace.
-func TestHeadersNameTheColumns(t *testing.T) {
+func TestTableWithHeaderEqualsPlainTrace(t *testing.T) {
 	const bank = "total 6 4\nprocess P0 max 5 3 allocated 1 1\nprocess P1 max 3 2 allocated 2 0\n"
 	for _, c := range []struct {
 		args, plain string
@@ -139,7 +139,7 @@ func TestMissingColumnsAreRefusedByName(t *testing.T) {
 }
 
 // Release 0.2.0 took the second column for the arrival, whatever its name.
-func TestAnUnknownNameAtThePlaceOfTheArrival(t *testing.T) {
+func TestUnknownSecondColumnIsReadAsArrival(t *testing.T) {
 	_, want, _ := runSim(t, "P1 2 10\nP2 0 1", "sched", "--trace", "-")
 	_, got, errs := runSim(t, "Process,Tiba,Burst\nP1,2,10\nP2,0,1", "sched", "--trace", "-")
 	if got != want || !strings.Contains(errs, `note: line 1: column "Tiba" is read as arrival`) {
@@ -191,7 +191,7 @@ func TestAnswersSayHowUnknownColumnsWereRead(t *testing.T) {
 	}
 }
 
-func TestNumberUnderAUnit(t *testing.T) {
+func TestCellTakesUnitOfItsColumn(t *testing.T) {
 	for cell, want := range map[string]string{
 		"1,500": "is ambiguous: write 1500 or 1.5", "2,000": "is ambiguous: write 2000 or 2",
 		"1,5": "1.5GB", "1'500": "1500GB", "1,500,000": "1500000GB", "2TB": "2TB",

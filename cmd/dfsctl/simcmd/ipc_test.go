@@ -42,7 +42,7 @@ func loadIPCExercise(t *testing.T, name string) (trace string, args []string) {
 }
 
 // The golden cases of queues: the highest priority first, in order within one; types selected as msgrcv(2) says.
-func TestSimQueuesGolden(t *testing.T) {
+func TestSimQueuesDeliverByPriorityAndType(t *testing.T) {
 	for name, want := range map[string]string{
 		"ipc-priorities": "done done done done EAGAIN EMSGSIZE b c a d EAGAIN",
 		"ipc-types":      "done done done done x z y w ENOMSG",
@@ -75,7 +75,7 @@ func TestSimQueuesWaitAndWake(t *testing.T) {
 
 // After a signal the signaller goes on (Mesa), or the signalled process runs at once and the signaller before all that
 // wait to enter (Hoare).
-func TestSimMonitorSignals(t *testing.T) {
+func TestSimMonitorFollowsMesaOrHoareSemantics(t *testing.T) {
 	trace, _ := loadIPCExercise(t, "ipc-signal")
 	for signal, want := range map[string]string{
 		"mesa":  "done waits done waits done done+rival done+consumer done",
@@ -96,7 +96,7 @@ func TestSimMonitorSignals(t *testing.T) {
 	expectJSON(t, "free", []any{doc["inside"], doc["conditions"]}, `[null,{"c":["A"]}]`)
 }
 
-func TestSimIPCMistakes(t *testing.T) {
+func TestSimIPCRejectsInvalidCallsAndFlags(t *testing.T) {
 	for text, args := range map[string][]string{
 		"A enter":     {"--object", "posix"},
 		"A send x":    {"--object", "sysv"},

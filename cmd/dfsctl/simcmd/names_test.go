@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestLookalikesGetANote(t *testing.T) {
+func TestLookalikeNamesGetANote(t *testing.T) {
 	const note = "note: Editor and EDITOR differ only in case"
 	for _, c := range []struct{ kind, trace, want string }{
 		{"deadlock", "Editor holds A\nB holds C\nB wants A\nEDITOR wants C", note},
@@ -27,7 +27,7 @@ func TestLookalikesGetANote(t *testing.T) {
 	}
 }
 
-func TestCellsOfSpreadsheets(t *testing.T) {
+func TestSpreadsheetCellsAreReadLikePlainText(t *testing.T) {
 	const cell = "\"first, \"\"1\"\"\r\n\r\nsecond line\""
 	for _, c := range []struct{ kind, form, saved, plain string }{
 		{"banker", "Process,Allocation,Max,Available,Note\nP0,1,2,3,@\nP1,1,2,,\nrequest P0 1", cell, "x"},

@@ -8,7 +8,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-func TestSimRedundancy(t *testing.T) {
+func TestSimRedundancyRunsTracesAndRejectsBadInput(t *testing.T) {
 	simulate := func(trace string, args ...string) (doc dataLossSimResult) {
 		t.Helper()
 		code, out, errs := runSim(t, trace, append([]string{"redundancy", "--json"}, args...)...)

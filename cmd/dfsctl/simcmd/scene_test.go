@@ -61,7 +61,7 @@ func describeScene(s animationScene) []string {
 }
 
 // The states between the steps are those of the textbooks.
-func TestScenesOfTextbookProblems(t *testing.T) {
+func TestScenesMatchTextbookStates(t *testing.T) {
 	for _, c := range []struct {
 		args string
 		step int // from 1
@@ -105,7 +105,7 @@ func TestScenesOfTextbookProblems(t *testing.T) {
 }
 
 // A problem's table, written with its header, is the same problem. So an edit changes only the edited cell.
-func TestSheetsAreTheirProblems(t *testing.T) {
+func TestProblemSheetRoundTrips(t *testing.T) {
 	all, err := exercises.All()
 	if err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestSheetsAreTheirProblems(t *testing.T) {
 	}
 }
 
-func TestAQuizHasNoScenes(t *testing.T) {
+func TestQuizHasNoScenes(t *testing.T) {
 	if doc := runLab(t, "", "sched", "--exercise", "sched-rr", "--quiz"); len(doc.Scenes) > 0 || doc.Sheet == nil {
 		t.Errorf("%+v", doc)
 	}

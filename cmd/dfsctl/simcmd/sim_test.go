@@ -59,7 +59,7 @@ func expectJSON(t *testing.T, what string, got any, want string) {
 	}
 }
 
-func TestSimSchedDocument(t *testing.T) {
+func TestSimSchedJSONHasTimesAndGanttChart(t *testing.T) {
 	doc := runSimJSON(t, "P1 0 8\nP2 1 4\nP3 2 9\nP4 3 5\n", "sched", "--discipline", "srtf")
 	expectJSON(t, "schema", doc["schema"], "1")
 	expectJSON(t, "processes", doc["processes"], `[{"id":"P1","waiting":9,"turnaround":17,"response":0,"completion":17},
@@ -77,7 +77,7 @@ func TestSimSchedDocument(t *testing.T) {
 	}
 }
 
-func TestSimSchedFlags(t *testing.T) {
+func TestSimSchedFlagsMustFitDiscipline(t *testing.T) {
 	trace := "P1 0 4 3\nP2 0 5 2\nP3 0 8 2\nP4 0 7 1\nP5 0 3 3\n"
 	doc := runSimJSON(t, trace, "sched", "--discipline", "priority", "--lower-first", "--quantum", "2")
 	if got := len(doc["gantt"].([]any)); got != 11 {
@@ -112,7 +112,7 @@ func TestSimSchedFlags(t *testing.T) {
 	}
 }
 
-func TestSimMemDocument(t *testing.T) {
+func TestSimMemJSONHasStepsAndFragmentation(t *testing.T) {
 	trace := "allocate P1 212\nallocate P2 417\nallocate P3 112\nallocate P4 426\nfree P1\nfree P1\nfree X\n"
 	doc := runSimJSON(t, trace, "mem", "--fit", "first", "--holes", "100,500,200,300,600")
 
@@ -153,7 +153,7 @@ func TestSimMemDocument(t *testing.T) {
 	}
 }
 
-func TestSimPagingDocument(t *testing.T) {
+func TestSimPagingJSONHasFaultsAndEvictions(t *testing.T) {
 	doc := runSimJSON(t, "7 0 1 2 0 3\n0 4w", "paging", "--policy", "lru", "--frames", "3")
 	expectJSON(t, "faults", doc["faults"], "6")
 	expectJSON(t, "hits", doc["hits"], "2")
@@ -191,7 +191,7 @@ process P3 max 2 2 2 allocated 2 1 1
 process P4 max 4 3 3 allocated 0 0 2
 `
 
-func TestSimBankerDocument(t *testing.T) {
+func TestSimBankerJSONHasOutcomesAndSafeSequence(t *testing.T) {
 	doc := runSimJSON(t,
 		textbookBankerTrace+"request P1 1 0 2\nrequest P4 3 3 0\nrequest P0 0 2 0\nrequest P0 9 9 9\n"+
 			"release P1 9 9 9\nprocess P9 max 99 0 0 allocated 0 0 0\nrelease P2 3 0 2\n", "banker")
@@ -216,7 +216,7 @@ func TestSimBankerDocument(t *testing.T) {
 	expectJSON(t, "steps", doc["steps"], "[]")
 }
 
-func TestSimDeadlockDocument(t *testing.T) {
+func TestSimDeadlockJSONListsBlockedProcesses(t *testing.T) {
 	e, err := exercises.Find("deadlock-seven")
 	if err != nil {
 		t.Fatal(err)
@@ -273,7 +273,7 @@ func TestSimReadsSavedProblems(t *testing.T) {
 	}
 }
 
-func TestSimSourcesOfProblems(t *testing.T) {
+func TestSimChecksProblemSourceAndFlagCombinations(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "trace")
 	if err := os.WriteFile(file, []byte("P1 0 1\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -307,7 +307,7 @@ func TestSimSourcesOfProblems(t *testing.T) {
 }
 
 // Every exercise, and one generated problem of each kind, can be shown in every form.
-func TestSimEveryExerciseInEveryForm(t *testing.T) {
+func TestSimShowsEveryExerciseInEveryForm(t *testing.T) {
 	all, err := exercises.All()
 	if err != nil {
 		t.Fatal(err)
@@ -348,7 +348,7 @@ func TestSimEveryExerciseInEveryForm(t *testing.T) {
 }
 
 // A generated problem has the same solution when it is read from a trace.
-func TestSimMadeProblems(t *testing.T) {
+func TestSimGeneratedProblemsRoundTrip(t *testing.T) {
 	for _, kind := range []string{"sched", "mem", "paging", "banker", "deadlock", "ipc"} {
 		_, out, errs := runSim(t, "", kind, "--seed", "11", "--json")
 		var doc map[string]any
@@ -363,7 +363,7 @@ func TestSimMadeProblems(t *testing.T) {
 	}
 }
 
-func TestSimQuiz(t *testing.T) {
+func TestSimQuizHidesSolutionAndGradesAnswers(t *testing.T) {
 	rr := []string{"sched", "--exercise", "sched-rr"}
 	_, out, _ := runSim(t, "", append(rr, "--quiz")...)
 	if !strings.Contains(out, "P1 0 24") || !strings.Contains(out, "--answer") || strings.Contains(out, "6,4,7") {
@@ -476,7 +476,7 @@ func TestSimQuizNamesAllSettings(t *testing.T) {
 	}
 }
 
-func TestSimSlabs(t *testing.T) {
+func TestSimSlabAllocatorPlacesObjects(t *testing.T) {
 	doc := runSimJSON(t, "allocate A 7\nallocate B 10\nallocate C 11\nallocate D 1\n",
 		"mem", "--fit", "slab", "--object", "10", "--per-slab", "2", "--size", "45")
 
@@ -496,7 +496,7 @@ func TestSimSlabs(t *testing.T) {
 	}
 }
 
-func TestSimTranslation(t *testing.T) {
+func TestSimPagingTranslatesAddressesThroughTLB(t *testing.T) {
 	args := []string{"paging", "--policy", "lru", "--frames", "2", "--page-bytes", "4", "--tlb", "1"}
 	doc := runSimJSON(t, "0 3w 4 13 1", args...)
 
@@ -523,7 +523,7 @@ func TestSimTranslation(t *testing.T) {
 	}
 }
 
-func TestSimInstancesVictimsAndProbes(t *testing.T) {
+func TestSimDeadlockReportsVictimsProbesAndPrevention(t *testing.T) {
 	e, err := exercises.Find("deadlock-matrix")
 	if err != nil {
 		t.Fatal(err)
@@ -560,14 +560,14 @@ func TestSimInstancesVictimsAndProbes(t *testing.T) {
 	}
 }
 
-func TestSimBankerWithoutProcesses(t *testing.T) {
+func TestSimBankerWithoutProcessesIsSafe(t *testing.T) {
 	_, out, _ := runSim(t, "total 1\nprocess A max 1 allocated 1\nexit A\n", "banker", "--trace", "-")
 	if !strings.HasPrefix(out, "safe: nobody is registered\nexit A") || strings.Contains(out, "unsafe") {
 		t.Error(out)
 	}
 }
 
-func TestSimClassicProblems(t *testing.T) {
+func TestSimClassicProblemsDeadlockOnlyIfWrong(t *testing.T) {
 	for _, p := range classicProblems {
 		for _, args := range [][]string{{}, {"--seed", "3"}, {"--json"}, {"--step"}, {"--quiz"}} {
 			code, out, errs := runSim(t, "\n\nb\n", append([]string{"classic", p.name}, args...)...)
@@ -609,7 +609,7 @@ func TestSimClassicProblems(t *testing.T) {
 }
 
 // A page or a script gets a text for each step, and the picture without a file.
-func TestSimForOtherPrograms(t *testing.T) {
+func TestSimWritesStepTextsAndSVGToStdout(t *testing.T) {
 	code, out, errs := runSim(t, "A 0 2\nB 0 1\n", "sched", "--trace", "-", "--step", "--json")
 	var doc struct {
 		Processes []struct{ ID string }

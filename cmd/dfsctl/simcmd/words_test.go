@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestUsualWords(t *testing.T) {
+func TestSimFlagsAcceptCommonSynonyms(t *testing.T) {
 	for typed, plain := range map[string]string{
 		"sched --discipline round-robin --exercise sched-rr": "sched --exercise sched-rr",
 		"sched --discipline Shortest_Job_First --seed 1":     "sched --discipline sjf --seed 1",
@@ -25,7 +25,7 @@ func TestUsualWords(t *testing.T) {
 	}
 }
 
-func TestSizesWithUnits(t *testing.T) {
+func TestSimMemAcceptsSizesWithUnits(t *testing.T) {
 	_, want, _ := runSim(t, "allocate A 217088\n", "mem", "--trace", "-", "--holes", "102400,524288", "--json")
 	for _, trace := range []string{
 		"allocate A 212K", "allocate A 212kb\r\n", "allocate A 212 KiB", "allocate,A,212 KB",

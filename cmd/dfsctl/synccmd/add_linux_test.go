@@ -35,7 +35,7 @@ func makeDirs(t *testing.T, mode fs.FileMode, dirs ...string) {
 }
 
 // A sync of the data directory would publish the peer's keys, and one of the mount would copy the drive into itself.
-func TestALocalFolderLiesApartFromTheFilesOfDfs(t *testing.T) {
+func TestLocalFolderMustNotOverlapMountOrDataDir(t *testing.T) {
 	home, _ := newHome(t)
 	t.Chdir(home)
 	mounts := []mounttab.Mount{{Point: home + "/dfs", Data: home + "/var/peer"},
@@ -64,7 +64,7 @@ func TestALocalFolderLiesApartFromTheFilesOfDfs(t *testing.T) {
 	}
 }
 
-func TestNoFileBelongsToTwoFolders(t *testing.T) {
+func TestOverlappingSyncedFoldersAreRefused(t *testing.T) {
 	first := syncer.FolderConfig{Local: "/home/a", Drive: "/dfs/a"}
 	for path, want := range map[string]error{"/ab": nil, "": fault.Conflict, "/a": fault.Conflict,
 		"/a/b": fault.Conflict} {
@@ -77,7 +77,7 @@ func TestNoFileBelongsToTwoFolders(t *testing.T) {
 	}
 }
 
-func TestAnIgnoredPathMayLeadThroughTheHomeOrALink(t *testing.T) {
+func TestIgnoredPathResolvesTildeAndSymlinks(t *testing.T) {
 	home, f := newHome(t)
 	t.Setenv("HOME", home)
 	for given, want := range map[string]string{
@@ -92,7 +92,7 @@ func TestAnIgnoredPathMayLeadThroughTheHomeOrALink(t *testing.T) {
 }
 
 // The private home guards only the local side, because other machines mount the drive elsewhere.
-func TestFoldersThatArePrivateOnlyHereAreReported(t *testing.T) {
+func TestFoldersPrivateOnlyLocallyAreReported(t *testing.T) {
 	_, f := newHome(t)
 	makeDirs(t, 0o755, f.Drive+"/open", f.Drive+"/family")
 	makeDirs(t, 0o700, f.Drive+"/closed")
@@ -109,7 +109,7 @@ func TestFoldersThatArePrivateOnlyHereAreReported(t *testing.T) {
 	}
 }
 
-func TestClosingLocksNobodyOutOfASharedFolder(t *testing.T) {
+func TestSharedFolderIsNeverMadePrivate(t *testing.T) {
 	_, f := newHome(t)
 	p := folderExposureCheck{f, filepath.Dir(f.Drive), []string{"a/family"}}
 	for dir, want := range map[string]bool{"a/own": true, ".": false, "a": false, "a/family": false,

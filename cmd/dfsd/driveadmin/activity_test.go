@@ -7,7 +7,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-func TestActivity(t *testing.T) {
+func TestTrafficHistorySurvivesSleepResetAndClockJump(t *testing.T) {
 	var a ioTrafficHistory
 	var c ioTrafficCounters
 	now := time.Date(2026, 3, 2, 10, 0, 0, 0, time.UTC)

@@ -7,7 +7,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-func TestActsFitIntoNotices(t *testing.T) {
+func TestAuditRecordsAreTruncatedToFitNotices(t *testing.T) {
 	long := strings.Repeat("ä", 200)
 	for _, a := range []admin.Act{
 		{Who: "alice (1000)", What: "peer remove", On: "host-b", Result: admin.Done, Peer: "host-a"},
@@ -36,7 +36,7 @@ func TestActsFitIntoNotices(t *testing.T) {
 }
 
 // A refusal is whole where the other fields leave room, and otherwise ends with a whole word.
-func TestRefusalsAreReadable(t *testing.T) {
+func TestAuditedRefusalIsCutAtWordBoundary(t *testing.T) {
 	refused := admin.Act{Who: "ann (1000)", What: "peer role reader", On: "host-a", Peer: "host-a",
 		Result: "this peer has the role user, and only an admin may do that: permission denied"}
 	if got := decodeAct(encodeAct(refused)); got.Result != refused.Result {
@@ -49,7 +49,7 @@ func TestRefusalsAreReadable(t *testing.T) {
 }
 
 // The daemon's log names no files.
-func TestLogHasNoPaths(t *testing.T) {
+func TestAuditLogRedactsPaths(t *testing.T) {
 	for _, c := range []struct{ on, result, logged, why string }{
 		{"/secret", admin.Done, "a path", admin.Done},
 		{"/secret", "\"/secret\": not found", "a path", "refused"},

@@ -19,7 +19,7 @@ func viewOfClocks(peers int) cluster.View {
 	return v
 }
 
-func TestNoteAboutClocks(t *testing.T) {
+func TestDescribeClocks(t *testing.T) {
 	const h = time.Hour
 	for _, tc := range []struct {
 		offsets []time.Duration // of b, c, ...
@@ -44,7 +44,7 @@ func TestNoteAboutClocks(t *testing.T) {
 	}
 }
 
-func TestStampsShowTheClockOfAPeerThatCannotBeAsked(t *testing.T) {
+func TestClockSkewOfOldPeerIsInferredFromStamps(t *testing.T) {
 	clocktest.RunFor(t, 2*readingLifetime, func(t *testing.T) {
 		const slow = "the clock of b is 2h0m0s behind that of a"
 		v := viewOfClocks(2)

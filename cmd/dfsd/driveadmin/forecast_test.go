@@ -7,7 +7,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestTheCostOfTheNextFailure(t *testing.T) {
+func TestDescribeNextFailure(t *testing.T) {
 	peer := func(name string, seen cluster.State, voter bool) cluster.Peer {
 		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name}, Seen: seen, Voter: voter}
 	}
@@ -51,7 +51,7 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 	}
 }
 
-func TestAnUnfinishedCountOfALossSaysSo(t *testing.T) {
+func TestLossHeadlineSaysCountIsUnfinished(t *testing.T) {
 	const want = "2.0 MB cannot be read now (dfsctl fsck lists the files); the count is not finished"
 	if got := (dataLossRiskSummary{unreadableBytes: 2e6, hasDamagedData: true, stillCounting: true}).headline(); got !=
 		want {

@@ -9,7 +9,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestSimilarZones(t *testing.T) {
+func TestSimilarZoneNamesGetANote(t *testing.T) {
 	for zones, want := range map[string]int{
 		"Cellar,attic,cellar": 1, "cellar,cellar\r": 1, "living room,Living-Room": 1, "B\u00fcro,Bu\u0308ro": 1,
 		"a,A,b,B": 2, "cellar,cellar,,": 0, "room1,room2": 0,
@@ -24,7 +24,7 @@ func TestSimilarZones(t *testing.T) {
 	}
 }
 
-func TestStatusNamesMetadataThatLiesAside(t *testing.T) {
+func TestStatusNamesOldMetadataSetAside(t *testing.T) {
 	data := t.TempDir()
 	if note := oldMetadataNote(data); note != "" {
 		t.Error(note)

@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestWalk(t *testing.T) {
+func TestResolvePath(t *testing.T) {
 	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"dfs/cluster/people"
 )
 
-func TestTakenNumbersRingOnce(t *testing.T) {
+func TestUIDConflictRaisesOneAlarm(t *testing.T) {
 	type conflicts = []people.Conflict
 	joined := people.Conflict{Text: "joined", Shared: true, Peer: "a"}
 	reused := people.Conflict{Text: "reused", Shared: true, Peer: "a", Former: "carl"}
@@ -37,7 +37,7 @@ func TestTakenNumbersRingOnce(t *testing.T) {
 	}
 }
 
-func TestDamagedRegisterMovesAside(t *testing.T) {
+func TestDamagedUIDRegisterIsMovedAside(t *testing.T) {
 	f := UIDRegisterFile{Dir: t.TempDir(), Cipher: crypt.NewLocalCipher(crypt.Key{}),
 		Log: slog.New(slog.DiscardHandler)}
 	path := filepath.Join(f.Dir, peopleFile)

@@ -58,7 +58,7 @@ func (d treeBuilder) createFile(in meta.Ino, name string, size int64) meta.Ino {
 	return d.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size})
 }
 
-func TestSizes(t *testing.T) {
+func TestSizesCountOnlyFilesVisibleToUser(t *testing.T) {
 	d := newTreeBuilder(t, mem.New())
 	top := d.createDir(meta.Root, "top", 0o755, 0)
 	many := d.createDir(top, "many", 0o755, 0)

@@ -10,7 +10,7 @@ import (
 
 func peerID(n byte) cluster.PeerID { return cluster.PeerID{n} }
 
-func TestHealth(t *testing.T) {
+func TestOverallHealth(t *testing.T) {
 	peer := func(name string, fact, seen cluster.State) cluster.Peer {
 		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name, State: fact}, Seen: seen}
 	}
@@ -54,7 +54,7 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-func TestADrainedPeerThatIsAwayDegradesTheCluster(t *testing.T) {
+func TestAbsentDrainingPeerDegradesCluster(t *testing.T) {
 	gone := cluster.Peer{Member: cluster.Member{Name: "c", State: cluster.Draining}, Seen: cluster.Dead}
 	s := admin.Status{Self: admin.SelfStatus{Ready: true}, Cluster: admin.ClusterStatus{Leader: "a"}}
 	if h, why := overallHealth(cluster.View{Peers: []cluster.Peer{gone}}, s, nil); h != admin.Degraded ||

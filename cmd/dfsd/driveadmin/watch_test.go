@@ -10,7 +10,7 @@ import (
 )
 
 // The path that a snapshot has recorded leads back to the first link here.
-func TestWatchOfALinkInARenamedSnapshot(t *testing.T) {
+func TestWatchRefusesSymlinkLoopThroughSnapshot(t *testing.T) {
 	d := newTreeBuilder(t, mem.New())
 	link := func(in meta.Ino, name, to string) {
 		d.mustApply(meta.Create{Dir: in, Name: name, Type: meta.Symlink, Target: to})

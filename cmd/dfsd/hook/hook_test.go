@@ -85,7 +85,7 @@ func newRecordingHook(t *testing.T, events *[]admin.Event) (h *AlertNotifier, ki
 	}
 }
 
-func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
+func TestNewHookSkipsOldEventsThatArriveLate(t *testing.T) {
 	var all []admin.Event
 	h, kinds := newRecordingHook(t, &all)
 	h.createdAt = time.Now()
@@ -112,7 +112,7 @@ func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
 	}
 }
 
-func TestAClosedLaptopDoesNotCallTheHook(t *testing.T) {
+func TestBriefAbsenceDoesNotCallHook(t *testing.T) {
 	var all []admin.Event
 	h, kinds := newRecordingHook(t, &all)
 	for i, kind := range []string{"before the hook was set", "peer stopped", "peer silent", "peer back", "cut off",
@@ -127,7 +127,7 @@ func TestAClosedLaptopDoesNotCallTheHook(t *testing.T) {
 	}
 }
 
-func TestALostMajorityCallsTheHookAfterTheGraceTime(t *testing.T) {
+func TestLostMajorityCallsHookAfterGraceTime(t *testing.T) {
 	began := time.Unix(100, 0)
 	lost := []admin.Event{{Number: 1, Kind: "disk"}, {Kind: majorityAway, Time: began}, {Kind: "cut off"}}
 	over := []admin.Event{{Number: 2, Kind: majorityAway, Time: began.Add(time.Hour)}}
@@ -146,7 +146,7 @@ func TestALostMajorityCallsTheHookAfterTheGraceTime(t *testing.T) {
 	}
 }
 
-func TestTheHookIsACommand(t *testing.T) {
+func TestHookCommandGetsEventInEnvAndStdin(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the command is one of a Unix shell")
 	}

@@ -21,7 +21,7 @@ echo message >>"$0.calls"
 [ "$(wc -l <"$0.calls")" -gt "$REFUSED" ] && echo arrived >>"$0.got" && echo 200
 `
 
-func TestOneAddressGetsEachEventOnce(t *testing.T) {
+func TestSharedAddressGetsEachEventOnce(t *testing.T) {
 	phone, local := PostCommand("https://ntfy.invalid/a"), PostCommand("http://localhost/a")
 	for name, c := range map[string]struct {
 		targets []string

@@ -17,7 +17,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func TestAlertsWaitForTheInternet(t *testing.T) {
+func TestFailedAlertsAreRetriedForADay(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the command is one of a Unix shell")
 	}

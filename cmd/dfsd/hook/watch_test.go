@@ -16,7 +16,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func TestHookHearsOfFailuresWithoutTheLog(t *testing.T) {
+func TestHookReportsUnloggedEventsCrashesAndHangs(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the command is one of a Unix shell")
 	}
@@ -63,7 +63,7 @@ func TestHookHearsOfFailuresWithoutTheLog(t *testing.T) {
 	})
 }
 
-func TestHookGoesOnWithoutItsFile(t *testing.T) {
+func TestHookDeliversDespiteUnwritableStateFile(t *testing.T) {
 	var all []admin.Event
 	h, kinds := newRecordingHook(t, &all)
 	if err := os.Mkdir(filepath.Join(h.dataDir, hookFile), 0o700); err != nil {

@@ -28,7 +28,7 @@ func (peer *testPeer) stateOf(p *testPeer) cluster.State {
 	return m.State
 }
 
-func TestCopiesOfAPeerThatIsAwayAreMadeElsewhere(t *testing.T) {
+func TestCopiesOfAbsentPeerAreRestoredElsewhere(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"), withShortGrace)
@@ -82,7 +82,7 @@ func TestCopiesOfAPeerThatIsAwayAreMadeElsewhere(t *testing.T) {
 	})
 }
 
-func TestAPeerInMaintenanceIsNotRepairedAround(t *testing.T) {
+func TestMaintenancePostponesRepair(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"), withShortGrace)
@@ -128,7 +128,7 @@ func TestAPeerInMaintenanceIsNotRepairedAround(t *testing.T) {
 }
 
 // A machine that is about to be suspended says so. It takes that back when it is awake, and not before.
-func TestAPeerThatFallsAsleepIsExpectedBack(t *testing.T) {
+func TestSuspendIsRecordedAsPlannedAbsence(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
 		a.waitUntil("it is there", a.isHealthy)

@@ -60,7 +60,7 @@ func watchDisk(t *testing.T, dir string) func() string {
 
 // A laptop comes and goes, and has left an orphaned extent on the server's further disk. Except in the long run, an
 // hour takes a minute, and the server's clock skips the rest of the day.
-func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
+func TestIdleDiskIsAccessedOnlyInDailyBurst(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runOnFakeClockFor(t, 20*clock.Day, func(t *testing.T) {
 		hour := testenv.ByTier(time.Minute, time.Minute, time.Hour)
@@ -135,7 +135,7 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 }
 
 // The first sync after a rest takes more than ten seconds. The writer keeps that copy, and no fault is reported.
-func TestWakingDiskIsNoFault(t *testing.T) {
+func TestSlowDiskSpinUpIsNotAFault(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()

@@ -13,7 +13,7 @@ import (
 
 // A copy of a data directory does not start while the original runs, and does not disturb it. Once the original has
 // stopped, the copy is accepted.
-func TestACloneIsRefused(t *testing.T) {
+func TestClonedDataDirIsRefusedWhileOriginalRuns(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"))

@@ -14,7 +14,7 @@ import (
 
 // A data directory with a missing or foreign part is refused. The error names both owners and a next step. Nothing is
 // changed: once the part is back, the peer starts as before.
-func TestADirectoryBelongsTogether(t *testing.T) {
+func TestDataDirWithMissingOrForeignPartIsRefused(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"))
@@ -117,7 +117,7 @@ func must(t testing.TB, err error) {
 }
 
 // A peer that has lived in a directory does not start from scratch when the directory is empty.
-func TestAPeerIsNotBegunTwice(t *testing.T) {
+func TestExistingPeerRefusesEmptyDataDir(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		n, err := Open(t.Context(), newConfig(t, t.TempDir(), func(c *Config) { c.Existing = true }))
 		if err == nil {
@@ -131,7 +131,7 @@ func TestAPeerIsNotBegunTwice(t *testing.T) {
 }
 
 // A peer that was killed while it created its cluster has created nothing, and can try again.
-func TestACreationThatWasCutShortIsForgotten(t *testing.T) {
+func TestInterruptedClusterCreationCanBeRetried(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		cfg := newConfig(t, t.TempDir())
 		n, err := Open(t.Context(), cfg)
@@ -147,7 +147,7 @@ func TestACreationThatWasCutShortIsForgotten(t *testing.T) {
 
 // If a peer ends right after its join, it is a member that has never served. It comes back at an address that no other
 // peer knows, so it must know theirs.
-func TestAJoinThatWasCutShortIsFinished(t *testing.T) {
+func TestInterruptedJoinCompletesOnRestart(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
 		cfg := newConfig(t, t.TempDir(), func(c *Config) { c.Log = a.log })
@@ -161,7 +161,7 @@ func TestAJoinThatWasCutShortIsFinished(t *testing.T) {
 }
 
 // If the directory of a running peer is deleted, the peer ends. It does not promise durability for deleted files.
-func TestARemovedDirectoryEndsThePeer(t *testing.T) {
+func TestPeerExitsWhenDataDirIsRemoved(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	t.Parallel()
 	for _, part := range []string{".", "log", "blocks", "state", "identity"} {

@@ -25,7 +25,7 @@ func (peer *testPeer) currentKeys() (generation uint32, key identity.ClusterSecr
 
 // After a rotation and after a removal, no retired key opens a stored data key. A peer that was away and one that joins
 // later read old files.
-func TestRetiredKeysOpenNothing(t *testing.T) {
+func TestRetiredWrappingKeysOpenNoDataKey(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()

@@ -17,7 +17,7 @@ import (
 
 // A peer awaits a missing disk, and the other peer names it. The disk cannot be given up while it has the last copies
 // within reach. Once it is given up, the peer gets its copies again.
-func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
+func TestMissingDiskIsReportedAndRepaired(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -89,7 +89,7 @@ func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 }
 
 // With nofail in /etc/fstab, a peer may start before its disk is mounted.
-func TestLateDiskRaisesNoAlarm(t *testing.T) {
+func TestLateMountedDiskRaisesNoAlarm(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		dir, disk := t.TempDir(), t.TempDir()

@@ -12,7 +12,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func TestADrainedPeerIsEmptied(t *testing.T) {
+func TestDrainMovesAllExtentsOffPeer(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a, b, c := startThreePeers(t)
 		names := []string{"f", "g", "h", "i", "j", "k"}
@@ -52,7 +52,7 @@ func TestADrainedPeerIsEmptied(t *testing.T) {
 }
 
 // A dead member does not hold up a drain.
-func TestAPeerIsDrainedWhileAnotherIsDead(t *testing.T) {
+func TestDrainCompletesWhileAnotherPeerIsDead(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		a, _, c := startThreePeers(t)
@@ -77,7 +77,7 @@ func TestAPeerIsDrainedWhileAnotherIsDead(t *testing.T) {
 	})
 }
 
-func TestTheOnlyPeerIsNotDrained(t *testing.T) {
+func TestDrainOfOnlyPeerIsRefused(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
 		if _, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "a"}); !errors.Is(err, fault.Refused) ||
@@ -88,7 +88,7 @@ func TestTheOnlyPeerIsNotDrained(t *testing.T) {
 }
 
 // A dead peer does not delay one that leaves, although it could take copies if it were present.
-func TestAPeerLeavesWhileAnotherIsDead(t *testing.T) {
+func TestLeaveCompletesWhileAnotherPeerIsDead(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		a, b, c := startThreePeers(t)
@@ -114,7 +114,7 @@ func TestAPeerLeavesWhileAnotherIsDead(t *testing.T) {
 	})
 }
 
-func TestNothingIsMissingAfterAPeerHasLeft(t *testing.T) {
+func TestNoReplicaIsMissingAfterLeave(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		a, _, c := startThreePeers(t)

@@ -58,7 +58,7 @@ func TestEventsReachAllPeersAndSurviveRestarts(t *testing.T) {
 	})
 }
 
-func TestAFloodOfEventsIsOneForAll(t *testing.T) {
+func TestBurstOfRotEventsIsSharedAsOne(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
 		for range 500 {

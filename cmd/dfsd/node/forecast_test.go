@@ -11,7 +11,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
+func TestReplicaOnDeadPeerIsReportedUnreachable(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		a, b, c := startThreePeers(t)

@@ -7,7 +7,7 @@ import (
 	"dfs/fs/meta"
 )
 
-func TestAPeerThatFillsCausesAnEvent(t *testing.T) {
+func TestFullAndFreedDiskRaiseEvents(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"), func(c *Config) { c.Capacity = 8 << 20 })
 		a.writeFile("f", testBlocks(10<<10))

@@ -312,7 +312,7 @@ func TestNoCopyIsGivenUpUnverified(t *testing.T) {
 }
 
 // An extent with a block that is bad everywhere cannot be copied whole. Its other blocks must not be left behind.
-func TestLeaveHandsOverTheRemainsOfDamagedExtents(t *testing.T) {
+func TestLeaveHandsOverIntactBlocksOfDamagedExtents(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		f := newHandoverFixture(t)
@@ -328,7 +328,7 @@ func TestLeaveHandsOverTheRemainsOfDamagedExtents(t *testing.T) {
 
 // A member that is switched off while it leaves is not removed on the word of the maps, nor by an ordinary request
 // once a bad copy is known.
-func TestDeadLeaverWithTheLastGoodCopiesStays(t *testing.T) {
+func TestDeadLeaverWithLastGoodCopiesNeedsForceLost(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		f := newHandoverFixture(t)
@@ -345,7 +345,7 @@ func TestDeadLeaverWithTheLastGoodCopiesStays(t *testing.T) {
 	})
 }
 
-func TestRemovalOfADeadPeerAwaitsSurveysAndReadsNothing(t *testing.T) {
+func TestDeadPeerRemovalAwaitsSurveyWithoutVerifying(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		f := newHandoverFixture(t)

@@ -11,7 +11,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func TestOnlyPossibleRepairsArePromised(t *testing.T) {
+func TestStatusAndEventsPromiseOnlyPossibleRepairs(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	for _, c := range []struct {
 		name    string

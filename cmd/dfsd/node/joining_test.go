@@ -15,7 +15,7 @@ import (
 
 // Joining a drive with a long history is as fast as joining an empty one: the new peer gets the state and only the end
 // of the log.
-func TestJoiningADriveWithALongPast(t *testing.T) {
+func TestJoinSkipsLongLogHistory(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -47,7 +47,7 @@ func TestJoiningADriveWithALongPast(t *testing.T) {
 
 // A peer that is still catching up reports its own name, although its state does not contain it yet. It does
 // not report members or tokens as missing.
-func TestStatusOfAPeerWithoutState(t *testing.T) {
+func TestPeerWithoutStateReportsNameButNoMissingMembers(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		n, err := Open(t.Context(), newConfig(t, t.TempDir(), func(c *Config) { c.Name = "early" }))
 		if err != nil {
@@ -69,7 +69,7 @@ func TestStatusOfAPeerWithoutState(t *testing.T) {
 }
 
 // A peer that is stopped while it waits for the others has not failed.
-func TestAStopWhileWaitingIsNoError(t *testing.T) {
+func TestStopWhileWaitingForQuorumIsNoError(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"))

@@ -14,7 +14,7 @@ import (
 
 // Locks hold in the whole cluster: one peer's lock keeps the other out, both peers list it, and it is free once its
 // peer is gone.
-func TestLocksOfTwoPeers(t *testing.T) {
+func TestFileLockExcludesOtherPeerUntilHolderStops(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"))

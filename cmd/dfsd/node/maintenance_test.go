@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestAPeerInMaintenanceGetsNoNewExtents(t *testing.T) {
+func TestPeerInMaintenanceGetsNoNewExtents(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"))

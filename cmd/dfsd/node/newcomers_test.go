@@ -14,7 +14,7 @@ import (
 )
 
 // A peer returns while the leader is a peer that it does not know.
-func TestBackWhenANewcomerLeads(t *testing.T) {
+func TestPeerReturnsUnderUnknownLeader(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		away, a, b := startClusterWithNewcomers(t)
@@ -32,7 +32,7 @@ func TestBackWhenANewcomerLeads(t *testing.T) {
 }
 
 // All peers that it knew are gone. A person gives it the peers file of a present member.
-func TestBackByTheBookOfANewcomer(t *testing.T) {
+func TestPeerReturnsUsingCopiedPeersFile(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		away, a, b := startClusterWithNewcomers(t)

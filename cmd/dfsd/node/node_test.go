@@ -240,7 +240,7 @@ func TestFirstWriteKeepsANewDriveHealthy(t *testing.T) {
 }
 
 // This test has real sockets and the real clock.
-func TestTwoPeers(t *testing.T) {
+func TestTwoPeersReplicateAndRecoverOverRealSockets(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	a := startPeer(t, filepath.Join(dir, "a"))
@@ -309,7 +309,7 @@ func TestTwoPeers(t *testing.T) {
 }
 
 // The peer that made the cluster, its only voter, can leave: its data and its vote go to the other first.
-func TestFirstPeerLeaves(t *testing.T) {
+func TestFirstPeerHandsOverDataAndVoteOnLeave(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"))

@@ -31,7 +31,7 @@ func (peer *testPeer) isSoleVoter() bool {
 }
 
 // The first peer has the only copy and the only vote when it is told to store nothing.
-func TestAPeerThatStoresNothing(t *testing.T) {
+func TestNoStorePeerGivesUpCopiesAndVote(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		laptop := startPeer(t, filepath.Join(dir, "laptop"), withShortGrace)
@@ -95,7 +95,7 @@ func TestAPeerThatStoresNothing(t *testing.T) {
 }
 
 // Three admins usually have three votes. With two laptops the server has the only one, so nobody could admit it again.
-func TestAServerWithTwoLaptopsReplacesItsDamagedLog(t *testing.T) {
+func TestSoleVoterReplacesItsDamagedLog(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		server := startPeer(t, filepath.Join(dir, "server"))

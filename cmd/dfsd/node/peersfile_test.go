@@ -13,7 +13,7 @@ import (
 
 // The log has each peer's address at its last start, and the peers file has the address at which the others last
 // reached it.
-func TestTheBookKnowsBetterThanTheLogWhereOthersAre(t *testing.T) {
+func TestPeersFileAddressOverridesLoggedAddress(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"))
@@ -35,7 +35,7 @@ func TestTheBookKnowsBetterThanTheLogWhereOthersAre(t *testing.T) {
 }
 
 // The peers file still names a removed peer if the daemon ends right after the removal.
-func TestARemovedPeerInThePeersFileIsTurnedAway(t *testing.T) {
+func TestRemovedPeerIsRefusedDespiteStalePeersFile(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"))

@@ -55,7 +55,7 @@ func findPersonAtMount(
 	return p, err
 }
 
-func TestUnclearPersonGetsNoMount(t *testing.T) {
+func TestFindPersonRefusesUnknownOrAmbiguousName(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
 		must(t, a.RememberPeople(t.Context(), []admin.Person{{Kind: people.User, Name: "former", Number: 41000},

@@ -41,7 +41,7 @@ func setKeyOp(k, v string) *plane.Commit {
 }
 
 // All sidecars see a change at once. Only the peer itself sees its own memory.
-func TestThePlaneOfTwoPeers(t *testing.T) {
+func TestControlPlaneStateIsSharedBetweenPeers(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"))
@@ -121,7 +121,7 @@ func TestThePlaneOfTwoPeers(t *testing.T) {
 }
 
 // The hint for a task's input names the peers that have it. For a directory it includes the contents.
-func TestInputHint(t *testing.T) {
+func TestInputHintNamesPeersWithTheData(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"))
@@ -154,7 +154,7 @@ func TestInputHint(t *testing.T) {
 }
 
 // A cycle through a semaphore and a file lock is a deadlock.
-func TestDeadlocksThroughFileLocks(t *testing.T) {
+func TestDeadlockDetectionIncludesFileLocks(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
 		ino := a.writeFile("f", testBlocks(1))

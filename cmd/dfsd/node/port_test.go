@@ -11,7 +11,7 @@ import (
 )
 
 // A peer holds its port while it joins. Otherwise it could become a member that cannot listen at its address.
-func TestThePortIsHeldDuringAJoin(t *testing.T) {
+func TestListenPortIsHeldDuringJoin(t *testing.T) {
 	t.Parallel()
 	a := startPeer(t, filepath.Join(t.TempDir(), "a"))
 	cfg := Config{Listen: porttest.Reserve(t)}

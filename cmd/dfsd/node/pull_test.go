@@ -8,7 +8,7 @@ import (
 	"dfs/blockstore/pool"
 )
 
-func TestAPeerPullsACopyFromAnother(t *testing.T) {
+func TestPeerPullsExtentOnRequest(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a, b, c := startThreePeers(t)
 		data := testBlocks(1024)

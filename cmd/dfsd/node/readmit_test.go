@@ -15,7 +15,7 @@ import (
 
 // A peer whose machine was restored from a backup has forgotten its promises. It restarts, and its next start is
 // that of a peer that lost its log.
-func TestPeerThatWasSetBackIsReadmitted(t *testing.T) {
+func TestPeerRestoredFromBackupIsReadmitted(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		a, _, c := startThreePeers(t)

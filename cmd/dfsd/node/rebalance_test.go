@@ -13,7 +13,7 @@ import (
 )
 
 // A peer that joins gets its share by itself, unless somebody has stopped that; all stays readable.
-func TestANewPeerGetsItsShareByItself(t *testing.T) {
+func TestRebalanceFillsNewPeerUnlessStopped(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()

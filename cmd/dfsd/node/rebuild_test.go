@@ -83,7 +83,7 @@ const stateTablesGlob = "state/0*/*.sst"
 
 // A single peer loses nothing by damage to one copy of its metadata. With damage to both it refuses to start, says what
 // to do, and leaves everything in place.
-func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
+func TestSinglePeerSurvivesDamageToOneMetadataCopy(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		data := t.TempDir()
@@ -137,7 +137,7 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 }
 
 // After a crash the state is behind the log. Damage to an entry that the state has does not cost the later ones.
-func TestEntriesBehindDamageAreApplied(t *testing.T) {
+func TestLogEntriesAfterDamagedEntryAreApplied(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		data := t.TempDir()
 		old := filepath.Join(t.TempDir(), "state")
@@ -158,7 +158,7 @@ func TestEntriesBehindDamageAreApplied(t *testing.T) {
 
 // A peer that has neither a state nor a checkpoint says what it waits for. Its damaged state stays until another peer
 // has sent a new one.
-func TestPeerWithoutStateSaysWhatItWaitsFor(t *testing.T) {
+func TestPeerWithDamagedStateWaitsForReplacement(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, t.TempDir(), withShortLog)

@@ -142,7 +142,7 @@ func TestRemoveNowRefusesAVoteThatCannotMove(t *testing.T) {
 	})
 }
 
-func TestRemoveNowOfAMemberThatTakesItsMarkBack(t *testing.T) {
+func TestRemoveNowSucceedsAgainstResistingMember(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a, _, c := startThreePeers(t)
 		ctx, cancel := context.WithCancel(t.Context())

@@ -49,7 +49,7 @@ func (peer *testPeer) lacksMember(p *testPeer) func() bool {
 	return func() bool { _, ok := peer.roster.Member(p.id.ID()); return !ok }
 }
 
-func TestADeadMemberIsRemoved(t *testing.T) {
+func TestDeadMemberRemovalRestoresCopiesAndRotatesKey(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a, b, c := startThreePeers(t)
 		for _, name := range []string{"f", "g", "h", "i"} {
@@ -109,7 +109,7 @@ func (peer *testPeer) expectRefusedOnReturn() {
 }
 
 // A peer without a vote opens no connections by itself. After a refusal it must do so.
-func TestARemovedPeerWithoutAVoteIsTurnedAway(t *testing.T) {
+func TestRemovedLearnerIsRefusedOnReturn(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"))
@@ -202,7 +202,7 @@ func TestRemovalNeedsConsentToDataLoss(t *testing.T) {
 	})
 }
 
-func TestALiveMemberIsRemovedOnlyWhenThatIsMeant(t *testing.T) {
+func TestLiveMemberRemovalNeedsConfirmation(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a, b, c := startThreePeers(t)
 		c.writeSingleCopy("only")
@@ -244,7 +244,7 @@ func TestALiveMemberIsRemovedOnlyWhenThatIsMeant(t *testing.T) {
 }
 
 // If a peer dies while it leaves, the leader completes the removal.
-func TestALeaveThatWasCutShortIsFinished(t *testing.T) {
+func TestLeaderCompletesInterruptedLeave(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a, b, c := startThreePeers(t)
 		c.writeFile("f", testBlocks(5))
@@ -259,7 +259,7 @@ func TestALeaveThatWasCutShortIsFinished(t *testing.T) {
 }
 
 // The leader leaves while another voter is away. The third voter continues alone.
-func TestTheLeaderLeavesWhileAVoterIsAway(t *testing.T) {
+func TestLeaderLeavesWhileVoterIsAway(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a, b, c := startThreePeers(t)
 		if !a.store.Group.Status().Leading {
@@ -295,7 +295,7 @@ func TestLeaveWaitsForPendingWrites(t *testing.T) {
 }
 
 // A machine that was admitted and never appeared is removed like a dead member.
-func TestAMemberThatNeverCameIsRemoved(t *testing.T) {
+func TestMemberThatNeverStartedCanBeRemoved(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
 		tok, err := a.CreateToken(t.Context(), admin.TokenAsk{})
@@ -322,7 +322,7 @@ func TestAMemberThatNeverCameIsRemoved(t *testing.T) {
 }
 
 // The removal of a member can be cancelled.
-func TestARemovalIsTakenBack(t *testing.T) {
+func TestPendingRemovalCanBeCanceled(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a, _, c := startThreePeers(t)
 		c.writeSingleCopy("f")
@@ -340,7 +340,7 @@ func TestARemovalIsTakenBack(t *testing.T) {
 	})
 }
 
-func TestAnAbsentVoterIsReplaced(t *testing.T) {
+func TestAbsentVoterIsReplacedByLearner(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()

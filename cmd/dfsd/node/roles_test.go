@@ -26,7 +26,7 @@ func (peer *testPeer) withRoleToken(role string) func(*Config) {
 }
 
 // The log and the other peers decide, not the daemon that asks. So here nothing asks the daemon first.
-func TestRolesOfPeers(t *testing.T) {
+func TestPeerRolesAreEnforcedChangedAndAudited(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"))

@@ -12,7 +12,7 @@ import (
 )
 
 // A peer was killed while its clock was an hour ahead. It starts again with the right time.
-func TestStartAfterTheClockWentBack(t *testing.T) {
+func TestPeerStartsAfterClockWentBack(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, t.TempDir())
 		a.started.Store(false) // from now on its chores do not touch sessions
@@ -26,7 +26,7 @@ func TestStartAfterTheClockWentBack(t *testing.T) {
 }
 
 // Two machines with one identity cannot both stay: the older daemon ends, and says what to do with the copy.
-func TestAPeerIsToldOfItsClone(t *testing.T) {
+func TestOlderDaemonExitsWhenCloneOpensSession(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, t.TempDir())
 		later := uint64(time.Now().Add(time.Hour).UnixNano())

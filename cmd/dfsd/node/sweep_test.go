@@ -12,7 +12,7 @@ import (
 )
 
 // The hour between two passes of the sweep goes on while the peer is off, and a restart does not shorten it.
-func TestAPeerThatNeverRunsAnHourSweeps(t *testing.T) {
+func TestSweepIntervalSpansRestarts(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
@@ -36,7 +36,7 @@ func TestAPeerThatNeverRunsAnHourSweeps(t *testing.T) {
 	})
 }
 
-func TestOnlyAFullPeerSweepsOutsideItsHours(t *testing.T) {
+func TestOnlyFullPeerSweepsOutsideUpkeepHours(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	for name, capacity := range map[string]int64{"full": 8 << 20, "roomy": 1 << 30} {
 		t.Run(name, func(t *testing.T) {

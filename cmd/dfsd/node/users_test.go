@@ -13,7 +13,7 @@ import (
 
 // Every peer lists the programs that have a file open (none here, because these peers have no mounts). Each peer has
 // one session.
-func TestUsersAndSessions(t *testing.T) {
+func TestOpenFilesAndSessionsAreListedAndEvicted(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := startPeer(t, filepath.Join(dir, "a"))

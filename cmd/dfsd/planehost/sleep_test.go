@@ -9,7 +9,7 @@ import (
 	"dfs/sched/plane"
 )
 
-func TestExtensionsNeedTheirLevelAndAnAwakeMachine(t *testing.T) {
+func TestAttemptExtensionNeedsFormatLevelAndAwakeHost(t *testing.T) {
 	op := &plane.ExtendAttempts{}
 	old, _ := newBackendWithSession(t, level.Everyday, 0, "tasks:host-a")
 	if err := old.checkExtend(op); !errors.Is(err, fault.Unsupported) {

@@ -44,7 +44,7 @@ func newBackendWithSession(
 	return p, session
 }
 
-func TestOnlySessionsOfSlowMachinesGrow(t *testing.T) {
+func TestSessionTTLGrowsOnlyOnSlowMachines(t *testing.T) {
 	for _, c := range []struct {
 		format uint32
 		delay  time.Duration
@@ -67,7 +67,7 @@ func TestOnlySessionsOfSlowMachinesGrow(t *testing.T) {
 	}
 }
 
-func TestLeaderAwaitsRenewalsOfMachines(t *testing.T) {
+func TestLeaderDelaysExpiryOfMachineSessions(t *testing.T) {
 	for _, c := range []struct {
 		home            string
 		delay, now, led time.Duration

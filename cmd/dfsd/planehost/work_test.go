@@ -10,7 +10,7 @@ import (
 	"dfs/sched/control"
 )
 
-func TestOtherPeersReachOnlyTheirVerbs(t *testing.T) {
+func TestRemotePeersMayCallOnlyPeerVerbs(t *testing.T) {
 	data := t.TempDir()
 	l, err := localrpc.Listen(data, control.SocketName)
 	if err != nil {

@@ -79,7 +79,7 @@ func TestEnterContinuesAStoppedBackup(t *testing.T) {
 	}
 }
 
-func TestEnterGoesOnWithKeptData(t *testing.T) {
+func TestEnterAdoptsOnlyUnambiguousOldDataDir(t *testing.T) {
 	for _, c := range []struct{ kept, typed, want string }{
 		{"/srv/a", "", "/srv/a"},
 		{"/srv/a", "none", "new"},
@@ -104,7 +104,7 @@ func TestEnterGoesOnWithKeptData(t *testing.T) {
 	}
 }
 
-func TestKeptPeers(t *testing.T) {
+func TestFindOldDataDirs(t *testing.T) {
 	disk := t.TempDir()
 	for name, mode := range map[string]os.FileMode{"peer": 0o700, "open": 0o777, "nfs": 0o700} {
 		keys := filepath.Join(disk, name, "identity")
@@ -124,7 +124,7 @@ func TestKeptPeers(t *testing.T) {
 	}
 }
 
-func TestEnterAdoptsNoDataThatAUserMayHavePlanted(t *testing.T) {
+func TestEnterDoesNotAdoptUntrustedDataDir(t *testing.T) {
 	for _, c := range []struct {
 		options string
 		parent  os.FileMode
@@ -158,7 +158,7 @@ func TestEnterAdoptsNoDataThatAUserMayHavePlanted(t *testing.T) {
 	}
 }
 
-func TestTheOwnerOfAnyFolderAboveTheDataMayHavePlantedIt(t *testing.T) {
+func TestDataDirBelowAnotherUsersFolderIsUntrusted(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	for _, theirs := range []string{"ann", "ann/old"} {
 		disk := t.TempDir()

@@ -31,7 +31,7 @@ func newScriptedTerminal(t *testing.T, lines []string) *os.File {
 	return tty
 }
 
-func TestMachinesAndTheirLoss(t *testing.T) {
+func TestPlanFollowsMachineKindAndPeerLoss(t *testing.T) {
 	fresh := func(s *machineState) {
 		s.isMember = false
 		s.running = false
@@ -111,7 +111,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 	}
 }
 
-func TestFurtherDisks(t *testing.T) {
+func TestExtraDiskMountPoints(t *testing.T) {
 	mounts, err := mountinfo.Parse(`1 0 8:1 / / rw - ext4 /dev/sda1 rw
 2 1 8:2 / /boot rw - ext4 /dev/sda2 rw
 3 1 8:3 / /srv/disk rw - xfs /dev/sdb rw
@@ -125,7 +125,7 @@ func TestFurtherDisks(t *testing.T) {
 	}
 }
 
-func TestOnlyBadNewsAndTestsRing(t *testing.T) {
+func TestNtfyPriorityFollowsSeverity(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("needs curl")
 	}
@@ -151,7 +151,7 @@ func TestOnlyBadNewsAndTestsRing(t *testing.T) {
 	}
 }
 
-func TestALaptopPromisesNoReportOfTheServer(t *testing.T) {
+func TestAlertPlanSaysLaptopDoesNotReportDeadServer(t *testing.T) {
 	for kind, want := range map[string]string{laptop: "does not report a dead server", sometimesOff: "each reports"} {
 		var out strings.Builder
 		p := newPlanner(&dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{},

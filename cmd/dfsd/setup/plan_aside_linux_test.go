@@ -8,7 +8,7 @@ import (
 	"dfs/cluster/identity"
 )
 
-func TestOnlyTheTypedWordPutsADriveAside(t *testing.T) {
+func TestPuttingDriveAsideNeedsTypedConfirmation(t *testing.T) {
 	token := identity.Token{Cluster: identity.ClusterID{7}, Addrs: []string{"127.0.0.1:9001"}}.Text()
 	stopped := func(s *machineState) { s.recovery = &admin.Recovery{Unreachable: []string{"server"}} }
 	for name, c := range map[string]struct {

@@ -30,7 +30,7 @@ func configuredDesktop() machineState {
 	return s
 }
 
-func TestPlans(t *testing.T) {
+func TestPlanCommandsFollowStateAndFlags(t *testing.T) {
 	type flags = map[*question]string
 	swapped := func(s *machineState) {
 		s.logins.Fixes = []people.Fix{{Peer: "laptop", Setting: "map-group", Value: "x=7"},
@@ -105,7 +105,7 @@ func TestPlans(t *testing.T) {
 	}
 }
 
-func TestPlansNameTheirCosts(t *testing.T) {
+func TestPlanWarnsOfOpenFoldersAndDeletedBackups(t *testing.T) {
 	var out strings.Builder
 	s := configuredDesktop()
 	d := &dialogue{out: &out, flagAnswers: map[*question]string{backupKeepQuestion: "3"},
@@ -121,7 +121,7 @@ func TestPlansNameTheirCosts(t *testing.T) {
 	}
 }
 
-func TestAlertsThatCannotWork(t *testing.T) {
+func TestParseAlertRejectsUnusableTargets(t *testing.T) {
 	for text, works := range map[string]bool{"ann@example.org": false, "dfs-topic": false, "example.org/topic": false,
 		"ntfy.sh/topic": true, "cat": true, "~/alert": true, "mail ann@example.org": true} {
 		if _, err := parseAlert(text); (err == nil) != works {

@@ -30,7 +30,7 @@ func (u *scriptedUser) answer(p questionWithDefault) (string, bool, error) {
 	return text, true, nil
 }
 
-func TestPlansOfSurvivors(t *testing.T) {
+func TestRecoveryPlansGiveUpDataOnlyWithConsent(t *testing.T) {
 	behind := func(role string) func(*planner) {
 		return func(p *planner) {
 			p.status.Peers = append(p.status.Peers, admin.PeerStatus{ID: "3", Name: "laptop", Role: role})

@@ -9,7 +9,7 @@ import (
 )
 
 // Bob has a folder on the drive, and gets his account on this machine later.
-func TestALaterAccount(t *testing.T) {
+func TestLaterAccountGetsGroupAndUIDInteractively(t *testing.T) {
 	renumbered := func(shared bool) func(*machineState) {
 		return func(s *machineState) {
 			s.logins.Conflicts = []people.Conflict{{Shared: shared}}

@@ -10,7 +10,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func TestOtherAnswersOnAMember(t *testing.T) {
+func TestRepeatedSetupAppliesChangedAnswersOnce(t *testing.T) {
 	type flags = map[*question]string
 	const restores = "[dfsctl backup restore /dfs --from /usb --confirm --replace-empty]"
 	for _, c := range []struct {
@@ -44,7 +44,7 @@ func TestOtherAnswersOnAMember(t *testing.T) {
 	}
 }
 
-func TestWhichAbsentMachinesMayBeLost(t *testing.T) {
+func TestAbsentPeerMayBeLostUnlessNonVoting(t *testing.T) {
 	for vote, want := range map[string]bool{yes: true, "auto": true, "spare": true, no: false} {
 		if mayBeLost(admin.PeerStatus{Role: "admin", Vote: vote, State: cluster.Dead.String()}) != want {
 			t.Errorf("vote %s: want %v", vote, want)
@@ -53,7 +53,7 @@ func TestWhichAbsentMachinesMayBeLost(t *testing.T) {
 }
 
 // The server's system was installed anew, and its data disk is whole.
-func TestADiskWithAPeerIsPointedOut(t *testing.T) {
+func TestDiskChoiceNotesExistingPeer(t *testing.T) {
 	var out strings.Builder
 	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{},
 		tty: newScriptedTerminal(t, nil)})

@@ -7,7 +7,7 @@ import (
 )
 
 // The first peer's last report may be older than its newest files.
-func TestRoomForCopiesWithAnOldReport(t *testing.T) {
+func TestRoomForCopiesToleratesStaleReport(t *testing.T) {
 	var st admin.Status
 	st.Self.ID = "new"
 	st.Cluster.Copies = 2

@@ -10,7 +10,7 @@ import (
 )
 
 // A service writes no token into the journal. Whoever sends the output to a file finds it there.
-func TestToJournal(t *testing.T) {
+func TestIsJournal(t *testing.T) {
 	f, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
 		t.Fatal(err)

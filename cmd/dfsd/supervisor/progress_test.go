@@ -8,7 +8,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-func TestCatchUpLines(t *testing.T) {
+func TestCatchUpProgressIsPrintedPerTenPercent(t *testing.T) {
 	var out strings.Builder
 	lines := catchUpPrinter{out: &out}
 	for _, percent := range []int{-1, 3, 5, 9, 10, 31, 39, 99, 99} {

@@ -55,7 +55,7 @@ func newSupervisor(t *testing.T) *Supervisor {
 }
 
 // After this check the old daemon ends, so a later refusal would cost programs their open files.
-func TestTheNewProgramRefusesAPeerThatItCannotContinue(t *testing.T) {
+func TestReloadCheckRefusesIncompatibleChanges(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer taken.Close()
@@ -90,7 +90,7 @@ func TestTheNewProgramRefusesAPeerThatItCannotContinue(t *testing.T) {
 	}
 }
 
-func TestARefusedSettingStaysOnlyIfARestartWouldTakeIt(t *testing.T) {
+func TestRefusedSettingIsKeptOnlyIfRestartAppliesIt(t *testing.T) {
 	for program, stays := range map[string]bool{
 		`echo '{"Refusal": "no", "Restart": true}'`: true,
 		fmt.Sprint("exit ", cli.Usage):              true, // a version without reloads
@@ -117,7 +117,7 @@ func TestARefusedSettingStaysOnlyIfARestartWouldTakeIt(t *testing.T) {
 	}
 }
 
-func TestAPeerDoesNotReloadBeforeItHasJoinedOrTwiceAtOnce(t *testing.T) {
+func TestReloadIsRefusedWhileJoiningOrReloading(t *testing.T) {
 	joining, reloading := newSupervisor(t), newSupervisor(t)
 	joining.isNewPeer = true // a reload would lose its token
 	reloading.reloader.pendingReload.Store(&upsocket.ReloadRequest{})

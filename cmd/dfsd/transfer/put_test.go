@@ -28,7 +28,7 @@ func putFile(t *testing.T, files *vfs.FS, uid uint32, mode fs.FileMode, text str
 	return file
 }
 
-func TestAReplacedFileKeepsItsOwnerAndMode(t *testing.T) {
+func TestReplacedFileKeepsOwnerAndMode(t *testing.T) {
 	for _, mode := range []fs.FileMode{0o600, 0o750} {
 		files := fstest.NewDrive(t, vfs.Options{}).Bare(vfs.Options{})
 		putFile(t, files, 7, mode, "first")

@@ -75,7 +75,7 @@ func (fn callbackReader) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
-func TestOnlyTheOwnerOfAnAdminPeerIsServed(t *testing.T) {
+func TestFileRequestsNeedOwnerOfAdminPeer(t *testing.T) {
 	must(t,
 		newFileService(t, cluster.Admin).checkRequestAllowed(admin.WithCaller(t.Context(),
 			admin.CallerCredentials{UID: fstest.CurrentUser.UID})))
@@ -98,7 +98,7 @@ func TestOnlyTheOwnerOfAnAdminPeerIsServed(t *testing.T) {
 	}
 }
 
-func TestAFailedUploadLeavesTheOldFile(t *testing.T) {
+func TestFailedUploadKeepsOldFile(t *testing.T) {
 	for _, cause := range []string{"broken source", "full drive", "client gone"} {
 		t.Run(cause, func(t *testing.T) {
 			files, d := newRequestVFS(t)
@@ -124,7 +124,7 @@ func TestAFailedUploadLeavesTheOldFile(t *testing.T) {
 	}
 }
 
-func TestAnUploadIsPrivateUntilItIsDurable(t *testing.T) {
+func TestUploadIsPrivateUntilDurable(t *testing.T) {
 	files, d := newRequestVFS(t)
 	u := newUpload(files, false)
 	must(t, u.store(t.Context(), io.MultiReader(strings.NewReader("text"), callbackReader(func() {
@@ -137,7 +137,7 @@ func TestAnUploadIsPrivateUntilItIsDurable(t *testing.T) {
 	expectFileContent(t, requestScopedVFS{FS: d.Bare(vfs.Options{})}, "/f", "text")
 }
 
-func TestAFileThatAppearsDuringAnUploadIsNotReplaced(t *testing.T) {
+func TestFileCreatedDuringUploadIsNotReplaced(t *testing.T) {
 	files, _ := newRequestVFS(t)
 	rival := callbackReader(func() { putFile(t, files.FS, 0, 0o644, "rival") })
 	if err := newUpload(files, false).store(t.Context(), rival); !errors.Is(err, fault.Exist) {
@@ -146,7 +146,7 @@ func TestAFileThatAppearsDuringAnUploadIsNotReplaced(t *testing.T) {
 	expectFileContent(t, files, "/f", "rival")
 }
 
-func TestAReplacedFileKeepsItsACLAndGainsNone(t *testing.T) {
+func TestReplacedFileKeepsItsACLAndInheritsNone(t *testing.T) {
 	list := acl.ACL{{Tag: acl.UserObj, Perm: 6, ID: acl.NoID}, {Tag: acl.User, Perm: 4, ID: 9},
 		{Tag: acl.GroupObj, ID: acl.NoID}, {Tag: acl.Mask, Perm: 4, ID: acl.NoID}, {Tag: acl.Other, ID: acl.NoID},
 	}.Append(nil)
@@ -166,7 +166,7 @@ func TestAReplacedFileKeepsItsACLAndGainsNone(t *testing.T) {
 	}
 }
 
-func TestADownloadNoticesThatItsFileIsGoneOrShorter(t *testing.T) {
+func TestDownloadFailsIfFileIsRemovedOrTruncated(t *testing.T) {
 	for name, change := range map[string]func(fstest.Tree) error{
 		"removed":   func(p fstest.Tree) error { return p.Remove("f") },
 		"shortened": func(p fstest.Tree) error { return p.Truncate("f", 2) },
@@ -197,7 +197,7 @@ func TestLinksAreFollowedOnlyWithinTheDrive(t *testing.T) {
 	}
 }
 
-func TestASweepRemovesOnlyAbandonedDraftsOfItsPeer(t *testing.T) {
+func TestSweepRemovesOnlyOwnAbandonedDrafts(t *testing.T) {
 	files, _ := newRequestVFS(t)
 	p := fstest.Paths(files.FS)
 	draft := func(k *FileService) string {

@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestExitCodes(t *testing.T) {
+func TestExitCodeFollowsErrorKind(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want int
@@ -57,7 +57,7 @@ func TestErrorsEndWithOneNextStep(t *testing.T) {
 	}
 }
 
-func TestUsageErrors(t *testing.T) {
+func TestBadArgumentsExitWithUsageCode(t *testing.T) {
 	root := func() *cobra.Command {
 		r := &cobra.Command{Use: "prog"}
 		Group(r, &cobra.Command{Use: "one ARG", Args: cobra.ExactArgs(1), RunE: func(*cobra.Command, []string) error {
@@ -88,7 +88,7 @@ func TestUsageErrors(t *testing.T) {
 	}
 }
 
-func TestTheClosestCommandIsSuggested(t *testing.T) {
+func TestClosestCommandIsSuggested(t *testing.T) {
 	root := &cobra.Command{Use: "dfsx"}
 	for _, name := range []string{"mem", "sem", "sim", "stat", "status"} {
 		root.AddCommand(&cobra.Command{Use: name, Run: func(*cobra.Command, []string) {}})
@@ -103,7 +103,7 @@ func TestTheClosestCommandIsSuggested(t *testing.T) {
 	}
 }
 
-func TestArgumentsAreNamed(t *testing.T) {
+func TestUsageErrorNamesTheArgument(t *testing.T) {
 	run := func(args ...string) string {
 		do := func(*cobra.Command, []string) error { return nil }
 		root := &cobra.Command{Use: "dfsx"}
@@ -141,7 +141,7 @@ func TestArgumentsAreNamed(t *testing.T) {
 }
 
 // A command that fails does not advise itself.
-func TestAdviceLeadsOnward(t *testing.T) {
+func TestFailedCommandDoesNotSuggestItself(t *testing.T) {
 	for _, c := range []struct{ program, command, next, want string }{
 		{"dfsctl", "status", "", "dfsd doctor"},
 		{"dfsctl", "status", "dfsctl status, then try again", "dfsd doctor"},

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func TestManPage(t *testing.T) {
+func TestManPageRendersWithoutWarnings(t *testing.T) {
 	man, err := exec.LookPath("groff")
 	if err != nil {
 		t.Skip("no groff")

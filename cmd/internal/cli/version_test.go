@@ -37,7 +37,7 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-func TestEveryProgramKnowsItsVersion(t *testing.T) {
+func TestRootCommandHasVersionFlag(t *testing.T) {
 	var out bytes.Buffer
 	root := Group(&cobra.Command{Use: "dfsx"}, &cobra.Command{Use: "verb", Run: func(*cobra.Command, []string) {}})
 	root.SetOut(&out)

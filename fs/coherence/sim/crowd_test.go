@@ -6,8 +6,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestSimOfACrowd runs histories in which a hundred mounts have leases, or rest.
-func TestSimOfACrowd(t *testing.T) {
+// TestSimOfHundredMountsStaysCoherent runs histories in which a hundred mounts have leases, or rest.
+func TestSimOfHundredMountsStaysCoherent(t *testing.T) {
 	testenv.NeedAll(t, "simulates a hundred peers")
 	n := *runs
 	if n == 0 {

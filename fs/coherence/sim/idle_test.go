@@ -6,8 +6,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestSimWithRests runs histories in which mounts rest and wake. No promise may be broken.
-func TestSimWithRests(t *testing.T) {
+// TestSimWithIdleMountsStaysCoherent runs histories in which mounts rest and wake. No promise may be broken.
+func TestSimWithIdleMountsStaysCoherent(t *testing.T) {
 	n := *runs
 	if n == 0 {
 		n = testenv.ByTier(1, 2, 1000)

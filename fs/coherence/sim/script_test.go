@@ -32,7 +32,7 @@ var raceScripts = []struct {
 	{RestWithNames, Options{Guard: true, OldFiles: true, Rests: true}, raceFixture.removalDuringRest},
 }
 
-func TestScriptedRaces(t *testing.T) {
+func TestScriptedRacesFailOnlyWithBrokenRule(t *testing.T) {
 	for _, script := range raceScripts {
 		t.Run(string(script.rule), func(t *testing.T) {
 			opts := script.opts

@@ -12,7 +12,7 @@ import (
 )
 
 // A journal begins to encrypt while it is written. It then shows no new names, and only its own key opens it.
-func TestAJournalBecomesEncrypted(t *testing.T) {
+func TestJournalEncryptsRecordsOnceCipherIsEnabled(t *testing.T) {
 	dir := t.TempDir()
 	opts := Options{Boot: fixedBoot("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}
 	j, _ := mustOpen(t, dir, 7, opts)
@@ -45,7 +45,7 @@ func TestAJournalBecomesEncrypted(t *testing.T) {
 }
 
 // Plain records leave the disk once they do not count any more, also if nothing else is written.
-func TestPurge(t *testing.T) {
+func TestPurgeDeletesPlaintextOnceRecordsAreDone(t *testing.T) {
 	dir := t.TempDir()
 	opts := Options{Boot: fixedBoot("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}
 	j, _ := mustOpen(t, dir, 7, opts)

@@ -34,7 +34,7 @@ func mustAppend(t *testing.T, j *Journal, kind byte, text string) Ticket {
 	return k
 }
 
-func TestOpenReturnsRecordsThatCount(t *testing.T) {
+func TestOpenReturnsLiveRecords(t *testing.T) {
 	dir := t.TempDir()
 	j, left := mustOpen(t, dir, 7, Options{Boot: fixedBoot("this")})
 	if len(left) != 0 {

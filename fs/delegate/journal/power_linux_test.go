@@ -77,7 +77,7 @@ func TestSyncedRecordsAreRescuedOnceAndNeverReplayed(t *testing.T) {
 }
 
 // A mark may lose its path. But it must not vanish, nor come back for bytes that have been stored since.
-func TestMarksOfRiskOutlastAPowerCut(t *testing.T) {
+func TestAtRiskMarksSurviveAPowerCut(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
 	j, _ := mustOpen(t, m.Root(), 7, Options{})
 	for _, ino := range []uint64{11, 12} {

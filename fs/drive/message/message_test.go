@@ -7,7 +7,7 @@ import (
 	"dfs/fs/meta"
 )
 
-func TestNotesTravel(t *testing.T) {
+func TestPeerReportSurvivesEncodingRoundTrip(t *testing.T) {
 	for _, n := range []PeerReport{
 		{},
 		{Session: 1<<64 - 1, Acked: 5, Synced: 7, Confirmed: 9, Mounted: true, Many: true},

@@ -18,7 +18,7 @@ inotify wd:2 ino:5 sdev:2f0 mask:2 ignored_mask:0
 inotify wd:1 ino:6 sdev:80002f mask:2 ignored_mask:0
 inotify wd:5 ino:7 sdev:2f`
 
-func TestMarksOfOtherDevicesAndCutLinesAreLeftOut(t *testing.T) {
+func TestWatchParserSkipsOtherDevicesAndTruncatedLines(t *testing.T) {
 	marks := map[meta.Ino]bool{1: true}
 	addWatchedInodes(marks, fdinfo, 0x2f)
 	if !maps.Equal(marks, map[meta.Ino]bool{1: true, 0x7ef82a: true, 1<<64 - 1: true}) {

@@ -11,7 +11,7 @@ func newWriteChange(ino meta.Ino, index, session uint64) *meta.Change {
 		Events: []meta.FileChangeEvent{{Kind: meta.EventChange, Type: meta.File, Ino: ino}}}
 }
 
-func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
+func TestQueueCoalescesChangesOfOneInode(t *testing.T) {
 	q := NewQueue()
 	q.startAccepting(false)
 	chmod := newWriteChange(7, 3, 2)

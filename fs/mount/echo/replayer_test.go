@@ -141,7 +141,7 @@ func (r *replayFixture) appendToFile(name string) error {
 	return errors.Join(f.Append([]byte("x")), f.Sync(), f.Close())
 }
 
-func TestOnlyWatchedEventsAreRepeatedAndThenNoTimerRuns(t *testing.T) {
+func TestReplayerRepeatsOnlyWatchedEventsThenIdles(t *testing.T) {
 	runWithReplayer(t, func(r *replayFixture) {
 		r.expectSteps("create d", r.Mkdir("d"), r.appendToFile("d/f"))
 		r.expectSteps("move f g", r.Rename("d/f", "g"))
@@ -156,7 +156,7 @@ func TestOnlyWatchedEventsAreRepeatedAndThenNoTimerRuns(t *testing.T) {
 	})
 }
 
-func TestAnEventIsDiscardedOnlyAfterALaterSearch(t *testing.T) {
+func TestEventIsDiscardedOnlyAfterALaterWatchSearch(t *testing.T) {
 	runWithReplayer(t, func(r *replayFixture) {
 		r.watched[meta.Root] = false
 		r.searchCost = searchBurst + 150*time.Second/searchTimeDivisor
@@ -171,7 +171,7 @@ func TestAnEventIsDiscardedOnlyAfterALaterSearch(t *testing.T) {
 	})
 }
 
-func TestSearchesKeepToTheirShare(t *testing.T) {
+func TestWatchSearchesStayWithinTimeBudget(t *testing.T) {
 	runWithReplayer(t, func(r *replayFixture) {
 		r.watched = nil
 		r.searchCost = 20 * time.Millisecond
@@ -192,7 +192,7 @@ func TestSearchesKeepToTheirShare(t *testing.T) {
 	})
 }
 
-func TestAFloodInBurstsIsFollowedFromBehind(t *testing.T) {
+func TestEventFloodIsThrottledAndReplayedLater(t *testing.T) {
 	runWithReplayer(t, func(r *replayFixture) {
 		const events = 3 * floodEvents
 		r.stepCost = time.Millisecond
@@ -234,7 +234,7 @@ func TestEventsWaitForTheirRelease(t *testing.T) {
 }
 
 // Rule 6.
-func TestACommitIsNoClose(t *testing.T) {
+func TestCloseIsReplayedOnlyAfterTheWriterCloses(t *testing.T) {
 	runWithReplayer(t, func(r *replayFixture) {
 		reportOpen := func(err error) { r.onClosedFiles = func() (bool, error) { return false, err } }
 		reportOpen(nil)
@@ -255,7 +255,7 @@ func TestACommitIsNoClose(t *testing.T) {
 	})
 }
 
-func TestFilesThatAPowerCutHasLeftAreNotClosed(t *testing.T) {
+func TestCloseIsNotReplayedForFilesDamagedByPowerCut(t *testing.T) {
 	runWithReplayer(t, func(r *replayFixture) {
 		err := r.appendToFile("f")
 		r.redoneIndex = r.drive.Meta.Index()
@@ -272,7 +272,7 @@ func TestFilesThatAPowerCutHasLeftAreNotClosed(t *testing.T) {
 	}
 }
 
-func TestRefusedStepsGiveWayToWeakerOnes(t *testing.T) {
+func TestRefusedStepsFallBackToWeakerEvents(t *testing.T) {
 	runWithReplayer(t, func(r *replayFixture) {
 		r.expectSteps("create a", r.Mkdir("a"))
 		r.refusals = map[CallKind]error{Move: Outdated, Remove: Outdated}
@@ -289,7 +289,7 @@ func TestRefusedStepsGiveWayToWeakerOnes(t *testing.T) {
 	})
 }
 
-func TestWatchedDirectoriesHearOfAGap(t *testing.T) {
+func TestGapTouchesWatchedDirectories(t *testing.T) {
 	runWithReplayer(t, func(r *replayFixture) {
 		r.replayer.Queue.NoteLoss()
 		r.expectSteps("touch .")
@@ -333,14 +333,14 @@ func TestEventsWaitForABusyDirectory(t *testing.T) {
 	})
 }
 
-func TestTwoRenamesAreNoRemoval(t *testing.T) {
+func TestChainedRenamesAreNotReplayedAsRemoval(t *testing.T) {
 	runWithReplayer(t, func(r *replayFixture) {
 		r.expectSteps("create a", r.Mkdir("a"))
 		r.expectSteps("move a b, move passing b", r.Rename("a", "passing"), r.Rename("passing", "b"))
 	})
 }
 
-func TestOnlyAFileThatStaysEmptyIsAGap(t *testing.T) {
+func TestNewFileCountsAsGapOnlyIfItStaysEmpty(t *testing.T) {
 	runWithReplayer(t, func(r *replayFixture) {
 		for _, name := range []string{"empty", "filled"} {
 			f, err := r.Open(name, fstest.Log)

@@ -36,7 +36,7 @@ func (s blockingLookupDriver) Hold(exclusive bool, dirs ...meta.Ino) func() {
 }
 
 // The kernel enters the names of a listing only after a look-up of the first one. The lease is lost in between.
-func TestNamesOfALateListingAreNotUsed(t *testing.T) {
+func TestListingAcrossLeaseLossLeavesNoStaleNames(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	for _, old := range []bool{false, true} {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -115,7 +115,7 @@ func (s blockingReadDriver) Read(
 }
 
 // A reply with a new mtime makes the kernel wait for a page that a read has locked. The lease is lost meanwhile.
-func TestNamesBehindALockedPageAreNotUsed(t *testing.T) {
+func TestReplyDelayedByLockedPageLeavesNoStaleNames(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	t.Run("listing", func(t *testing.T) {
 		checkRequestBehindLockedPage(t, Options{}, func(dir int, _ string) {

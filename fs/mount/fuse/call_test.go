@@ -20,7 +20,7 @@ import (
 	"dfs/fs/fstest"
 )
 
-func TestDyingIsReadFromStatus(t *testing.T) {
+func TestDyingThreadIsDetectedFromProcStatus(t *testing.T) {
 	const lives = "Name:\tcp\nState:\tD (disk sleep)\nPPid:\t77\nKthread:\t0\n" +
 		"VmSize:\t 12 kB\nSigPnd:\t%s\nShdPnd:\t%s\n"
 	const none, kill, interrupt = "0000000000000000", "0000000000000100", "0000000000000002"
@@ -48,7 +48,7 @@ func TestDyingIsReadFromStatus(t *testing.T) {
 }
 
 // Contexts derived from a call end with it. An answered call leaves nothing behind.
-func TestCallEnds(t *testing.T) {
+func TestRequestContextCancelsChildrenAndUnregisters(t *testing.T) {
 	r := newRawFS(nil)
 	c := r.newRequestCtx(&fuse.InHeader{Caller: fuse.Caller{Pid: 1}})
 	if c.Err() != nil || len(r.waitingRequests.all()) != 0 {
@@ -74,7 +74,7 @@ func TestCallEnds(t *testing.T) {
 }
 
 // Ctrl-C ends a program whose request waits for ever. A signal with a handler does not make the call fail.
-func TestCtrlC(t *testing.T) {
+func TestSIGINTEndsWaitingProgramUnlessHandled(t *testing.T) {
 	asked, answer := make(chan struct{}, 1), make(chan struct{})
 	release := sync.OnceFunc(func() { close(answer) })
 	defer release()

@@ -14,14 +14,14 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestConformance runs the conformance cases through the kernel.
-func TestConformance(t *testing.T) {
+// TestMountPassesConformanceCases runs the conformance cases through the kernel.
+func TestMountPassesConformanceCases(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	fstest.RunDir(t, "mount", s.Point())
 }
 
-// TestRandom runs random operations through the kernel.
-func TestRandom(t *testing.T) {
+// TestMountPassesRandomOperations runs random operations through the kernel.
+func TestMountPassesRandomOperations(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	fstest.RunRandom(t, testenv.ByTier(1000, 5000, 5000), s.Point(), s.Point())
 }
@@ -31,8 +31,8 @@ var skippedPosixTests = map[string]string{
 	"FcntlFlockLocksFile": "it expects that a POSIX lock blocks its own process; ext4 grants that lock, too",
 }
 
-// TestPosix runs the tests that go-fuse has for any file system.
-func TestPosix(t *testing.T) {
+// TestMountPassesGoFusePosixSuite runs the tests that go-fuse has for any file system.
+func TestMountPassesGoFusePosixSuite(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o022)) // the suite expects it
 	for _, name := range slices.Sorted(maps.Keys(posixtest.All)) {
 		if skippedPosixTests[name] != "" {

@@ -57,7 +57,7 @@ func TestDisconnectedMountStaysInPlace(t *testing.T) {
 }
 
 // A user cannot abort a connection without fusectl. Writes must fail all the same, because nothing would flush them.
-func TestConnectionThatOutlivesItsEndRefusesWrites(t *testing.T) {
+func TestDisconnectWithoutAbortRefusesWrites(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	f, err := os.Create(filepath.Join(s.Point(), "f"))
 	if err != nil {

@@ -80,7 +80,7 @@ func isStuckInInvalidation(pid int) bool {
 // A daemon is killed while one of its threads waits for a directory's lock, and the holder of the lock waits for the
 // daemon. The guard ends both waits. The mount stays and returns errors, so that programs do not write into the
 // directory below it.
-func TestKilledDaemonEnds(t *testing.T) {
+func TestKilledDaemonExitsDespiteKernelDeadlock(t *testing.T) {
 	t.Run("this kernel", func(t *testing.T) { killStuckDaemon(t, false) })
 	t.Run("old kernel", func(t *testing.T) { killStuckDaemon(t, true) })
 }

@@ -101,7 +101,7 @@ func TestEchoWaitsForProgramsThatNeedNoLookUp(t *testing.T) {
 }
 
 // Rule 5. A shell enters and leaves the directory all the time.
-func TestEchoTakesNoPathFromAProgramThatEnters(t *testing.T) {
+func TestEchoKeepsWorkingDirectoryOfEnteringProgram(t *testing.T) {
 	r := startEchoRig(t, Options{})
 	r.queueCreateEvent("d/dir")
 	var wrong strings.Builder
@@ -155,7 +155,7 @@ func (c stallingDriver) Read(
 }
 
 // Rule 8.
-func TestEchoThatWaitsBlocksNoReload(t *testing.T) {
+func TestWaitingEchoDoesNotBlockReload(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	r := newEchoRig(t)
 	cut := new(atomic.Bool)

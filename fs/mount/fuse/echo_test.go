@@ -142,7 +142,7 @@ func TestEchoTouchesALinkAndNotItsTarget(t *testing.T) {
 }
 
 // Rule 3. The kernel still has the old name of a directory.
-func TestEchoRemovesAndRenamesOnlyGhosts(t *testing.T) {
+func TestEchoRemovesAndRenamesNoRealEntry(t *testing.T) {
 	r := startEchoRig(t, Options{})
 	writeFile(t, r.remoteFS, "d/dir/inside", "x")
 	dir, expect := r.open("d/dir", os.O_RDONLY), r.watchEvents(r.path("d"), r.path("d/dir"))
@@ -312,7 +312,7 @@ func TestEchoLosesNoDirtyPage(t *testing.T) {
 	}
 }
 
-func TestEchoShowsNoGhostToOtherPrograms(t *testing.T) {
+func TestEchoIsInvisibleToConcurrentPrograms(t *testing.T) {
 	r := startEchoRig(t, Options{})
 	writeFile(t, r.remoteFS, "d/dir/program", "#!/bin/sh\nexec env pwd -P\n")
 	r.must(r.remote.Chmod("d/dir/program", 0o755))
@@ -362,7 +362,7 @@ func TestEchoShowsNoGhostToOtherPrograms(t *testing.T) {
 	}
 }
 
-func TestEchoProcessLastsAndIsReplaced(t *testing.T) {
+func TestEchoProcessIsReusedAndReplacedAfterKill(t *testing.T) {
 	r := startEchoRig(t, Options{})
 	first := r.thread.Load()
 

@@ -61,7 +61,7 @@ func openMountRoot(t *testing.T, s *Server) (look func(name string) error) {
 }
 
 // The kernel answers from its cache even after the connection has ended. So names must be expired at the end.
-func TestNamesExpireAtTheEnd(t *testing.T) {
+func TestNamesExpireWhenTheConnectionEnds(t *testing.T) {
 	skipUnlessAbortable(t)
 	for name, end := range map[string]func(*Server) error{
 		"unmounted": (*Server).Unmount, "disconnected": (*Server).Disconnect,
@@ -148,7 +148,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 }
 
 // A notify that is refused because the connection has ended is no error. One that is refused before is an error.
-func TestNotifiesAfterTheEnd(t *testing.T) {
+func TestRefusedNotifyIsNoErrorAfterUnmount(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	refusals := []error{unix.ENOSYS, unix.EINVAL}
 	for _, st := range refusals {

@@ -18,7 +18,7 @@ import (
 
 // A program reads beyond the new end of a file that another mount has shortened. The kernel still has the old size, and
 // gets a notify about another change while the empty reply is in flight. It must not fill the page with zeros.
-func TestNoZerosBeyondTheNewEnd(t *testing.T) {
+func TestReadBeyondRemoteTruncationReturnsNoZeros(t *testing.T) {
 	for name, off := range map[string]int64{"bytes": 0, "attributes": -1} {
 		t.Run(name, func(t *testing.T) {
 			st := &stallingCoherence{obj: make(chan coherence.CachedObject, 1), read: make(chan struct{}),

@@ -14,7 +14,7 @@ import (
 )
 
 // A daemon reads a RELEASE, then another request, and dies before it has answered either.
-func TestReleaseOutlivesItsReader(t *testing.T) {
+func TestUnansweredReleaseSurvivesDaemonCrash(t *testing.T) {
 	device, kernel, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +46,7 @@ func TestReleaseOutlivesItsReader(t *testing.T) {
 	}
 }
 
-func TestRequestsWhoseLossEndsTheMount(t *testing.T) {
+func TestUnrecoverableLostRequestsInvalidateLedger(t *testing.T) {
 	for name, c := range map[string]struct {
 		op, flags  uint32
 		open       int

@@ -12,7 +12,7 @@ import (
 )
 
 // NFS servers keep handles for days. They open files whose inodes the kernel has long forgotten.
-func TestHandlesOutliveTheKernelsCache(t *testing.T) {
+func TestFileHandlesOutliveTheKernelCache(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	dir := filepath.Join(s.Point(), "d", "e")
 	if err := os.MkdirAll(dir, 0o755); err != nil {

@@ -28,8 +28,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestErrno checks the whole table. Kinds without an entry are EIO.
-func TestErrno(t *testing.T) {
+// TestFaultKindsMapToErrnos checks the whole table. Kinds without an entry are EIO.
+func TestFaultKindsMapToErrnos(t *testing.T) {
 	want := map[fault.Kind]syscall.Errno{
 		fault.Invalid: syscall.EINVAL, fault.NotExist: syscall.ENOENT, fault.Exist: syscall.EEXIST,
 		fault.NotDir: syscall.ENOTDIR, fault.IsDir: syscall.EISDIR, fault.NotEmpty: syscall.ENOTEMPTY,
@@ -99,7 +99,7 @@ func writeFile(t *testing.T, fs *vfs.FS, name, data string) meta.Ino {
 }
 
 // The kernel caches attributes and pages until a notify drops them.
-func TestInvalidateInode(t *testing.T) {
+func TestInvalInodeDropsCachedAttributesAndPages(t *testing.T) {
 	s, other := mountCached(t, Options{})
 	ino := writeFile(t, other, "f", "old")
 	path := filepath.Join(s.Point(), "f")
@@ -139,7 +139,7 @@ func TestInvalidateInode(t *testing.T) {
 }
 
 // Opening a file again finds its pages in the kernel's cache until they are invalidated.
-func TestOpenKeepsPages(t *testing.T) {
+func TestReopenKeepsCachedPagesUntilInvalidation(t *testing.T) {
 	s, other := mountCached(t, Options{})
 	ino := writeFile(t, other, "f", "old")
 	path := filepath.Join(s.Point(), "f")
@@ -194,7 +194,7 @@ func (s *stallingCoherence) Read(
 
 // A notify does not return before the kernel has taken an earlier reply that is in flight. Then it drops that reply's
 // content.
-func TestInvalidateReplyInFlight(t *testing.T) {
+func TestInvalInodeWaitsForReplyInFlight(t *testing.T) {
 	st := &stallingCoherence{
 		obj:  make(chan coherence.CachedObject, 1),
 		read: make(chan struct{}),
@@ -232,7 +232,7 @@ func TestInvalidateReplyInFlight(t *testing.T) {
 }
 
 // Cached names, and cached absences, are dropped by a notify and by ExpireNames.
-func TestInvalidateNames(t *testing.T) {
+func TestInvalEntryAndExpireNamesDropCachedNames(t *testing.T) {
 	s, other := mountCached(t, Options{})
 	exists := func(name string) bool {
 		_, err := os.Stat(filepath.Join(s.Point(), name))
@@ -280,7 +280,7 @@ func TestInvalidateNames(t *testing.T) {
 }
 
 // A mount on a kernel without the notify that expires names reports that.
-func TestOldKernel(t *testing.T) {
+func TestExpireNamesIsUnsupportedOnOldKernel(t *testing.T) {
 	s, _ := mountDrive(t, Options{NoExpiry: true})
 	if err := s.ExpireNames(); s.CanExpire() || !errors.Is(err, fault.Unsupported) {
 		t.Fatalf("%v, %v", s.CanExpire(), err)
@@ -288,7 +288,7 @@ func TestOldKernel(t *testing.T) {
 }
 
 // FORGET requests shrink the inode table.
-func TestReferencesForgotten(t *testing.T) {
+func TestForgetShrinksTheInodeTable(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	before := s.InodeCount()
 
@@ -363,7 +363,7 @@ func waitForForgets(t *testing.T, s *Server, before int) {
 }
 
 // A point that is mounted already is refused.
-func TestRefusedPoints(t *testing.T) {
+func TestMountRefusesAnOccupiedMountPoint(t *testing.T) {
 	s, d := mountDrive(t, Options{})
 	if _, err := Mount(context.Background(), s.Point(), d.FS, Options{}); !errors.Is(err, fault.Busy) {
 		t.Fatalf("mounted twice: %v", err)
@@ -372,7 +372,7 @@ func TestRefusedPoints(t *testing.T) {
 
 // The mount of a dead daemon is replaced. If root does that, programs never see the directory below it meanwhile. A
 // user is told what they have put there. The mount of a living daemon is not taken for dead.
-func TestDeadMount(t *testing.T) {
+func TestDeadMountIsDetectedAndReplaced(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	if dead, err := mount.IsDead(s.Point(), Subtype); dead || err != nil {
 		t.Fatalf("a living mount: %v, %v", dead, err)
@@ -441,7 +441,7 @@ func TestDeadMount(t *testing.T) {
 }
 
 // A program that stays inside the mount does not keep the daemon from ending.
-func TestBusyUnmount(t *testing.T) {
+func TestUnmountSucceedsDespiteOpenFile(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	f, err := os.Create(filepath.Join(s.Point(), "f"))
 	if err != nil {
@@ -459,7 +459,7 @@ func TestBusyUnmount(t *testing.T) {
 // Two mounts rename one file to the same name, and the other mount is first. Our kernel still knows the old name and
 // finds the same file under the new one. Two names of one file are left alone, so without help it would report a
 // successful rename.
-func TestRenameThatAnotherMountHasDone(t *testing.T) {
+func TestRenameAlreadyDoneByAnotherMountFails(t *testing.T) {
 	for _, over := range []bool{false, true} { // replace an existing file
 		s, other := mountCached(t, Options{})
 		ino := writeFile(t, other, "job", "x")
@@ -490,7 +490,7 @@ func TestRenameThatAnotherMountHasDone(t *testing.T) {
 }
 
 // A file that others have renamed can be renamed again at once, repeatedly. It keeps its inode number.
-func TestRenameAfterRenamesByOthers(t *testing.T) {
+func TestRenameAfterRemoteRenameKeepsInode(t *testing.T) {
 	s, other := mountCached(t, Options{})
 	tree := fstest.Paths(other)
 	at := func(name string) string { return filepath.Join(s.Point(), name) }
@@ -529,7 +529,7 @@ func TestRenameAfterRenamesByOthers(t *testing.T) {
 
 // Opening a file shows all bytes that others had appended before, even if they go on appending. The kernel ignores a
 // reply with attributes that the next notify overtakes, and would use its old size.
-func TestReadAfterAppendsByOthers(t *testing.T) {
+func TestOpenSeesAllEarlierRemoteAppends(t *testing.T) {
 	s, other := mountCached(t, Options{})
 	if !s.raw.canMapDirect {
 		t.Skip("needs Linux 6.6, to map files that are read with direct I/O")
@@ -570,7 +570,7 @@ func TestReadAfterAppendsByOthers(t *testing.T) {
 }
 
 // A rename finds its path through directories that others have just renamed.
-func TestRenameBelowRenamedDirectories(t *testing.T) {
+func TestRenameWorksBelowRemotelyRenamedDirectory(t *testing.T) {
 	s, other := mountCached(t, Options{})
 	tree := fstest.Paths(other)
 	at := func(name string) string { return filepath.Join(s.Point(), name) }
@@ -629,7 +629,7 @@ func inoOf(t *testing.T, path string) meta.Ino {
 }
 
 // A path is found after others have just renamed all its parts.
-func TestLookupOfAFullyRenamedPath(t *testing.T) {
+func TestLookupFindsFullyRenamedPath(t *testing.T) {
 	s, other := mountCached(t, Options{})
 	tree := fstest.Paths(other)
 	for _, dir := range []string{"a", "a/b"} {

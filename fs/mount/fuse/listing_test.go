@@ -144,7 +144,7 @@ func TestOpenKeepsOnlyTheCurrentListing(t *testing.T) {
 }
 
 // A listing from the cache would leave a walk with one look-up for each name.
-func TestListingEndsWithItsNames(t *testing.T) {
+func TestCachedListingExpiresWithItsNames(t *testing.T) {
 	l := newListingFixture(t)
 	l.changeEntries("a", "")
 	for range 2 {
@@ -208,7 +208,7 @@ func TestListingContinuesAfterARemovedEntry(t *testing.T) {
 }
 
 // The kernel would list an open directory from its cache even after the connection has ended.
-func TestListingsExpireAtTheEnd(t *testing.T) {
+func TestListingsExpireWhenTheConnectionEnds(t *testing.T) {
 	l := newListingFixture(t)
 	l.changeEntries("a", "")
 	f := l.open()
@@ -249,7 +249,7 @@ func TestFaultyKernelsCacheNoListings(t *testing.T) {
 	}
 }
 
-func TestKernelCachesLinks(t *testing.T) {
+func TestKernelCachesSymlinkTargets(t *testing.T) {
 	l := newListingFixture(t)
 	l.changeEntries("a", "")
 	for range 3 {

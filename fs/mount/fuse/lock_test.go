@@ -177,7 +177,7 @@ func (p *lockClient) sendAndAwaitQueued(d *fstest.Drive, name, line string) {
 	}
 }
 
-func TestLocksOfPrograms(t *testing.T) {
+func TestFileLocksFollowPosixAcrossProcesses(t *testing.T) {
 	s, d := mountDriveWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(changeForwarder{d}) })
 	startClients := func(t *testing.T, name string) (a, b, c *lockClient) {
 		a = startLockClient(t, s.Point())

@@ -199,7 +199,7 @@ func (m *longNameMount) listRoot() {
 	waitUntil(m.t, "the close", func() bool { return len(m.s.raw.fs.OpenInodes()) == 0 })
 }
 
-func TestOnlyQuietFilesGetLongNames(t *testing.T) {
+func TestOnlyOldClosedFilesGetLongNameValidity(t *testing.T) {
 	m := newLongNameMount(t, Options{})
 	ctx := t.Context()
 	writeFile(t, m.other, "young", "x")
@@ -226,7 +226,7 @@ func TestOnlyQuietFilesGetLongNames(t *testing.T) {
 	}
 }
 
-func TestListingsAndLongNames(t *testing.T) {
+func TestListingOfOnlyLongNamesStaysCached(t *testing.T) {
 	m := newLongNameMount(t, Options{})
 	m.listRoot()
 	if m.hasLongNameMark() || m.countRequests("readdirplus", m.listRoot) == 0 {
@@ -300,7 +300,7 @@ func TestOpenFileLosesItsLongName(t *testing.T) {
 }
 
 // The reply with the long name may be waiting for the page of the read.
-func TestStuckReadKeepsTheMark(t *testing.T) {
+func TestStuckReadPreventsShorteningALongName(t *testing.T) {
 	m := newLongNameMount(t, Options{})
 	fd := m.open("a", 0)
 	defer unix.Close(fd)
@@ -313,7 +313,7 @@ func TestStuckReadKeepsTheMark(t *testing.T) {
 	}
 }
 
-func TestWaitForALockDoesNotKeepTheMark(t *testing.T) {
+func TestLockWaitDoesNotKeepALongName(t *testing.T) {
 	skipUnlessAbortable(t)
 	m := newLongNameMount(t, Options{})
 	m.waitForLongName()

@@ -11,7 +11,7 @@ import (
 )
 
 // The byte that a program changes through its map is in a hole. The cases differ in how its page got into the cache.
-func TestDirtyPageIsNoHole(t *testing.T) {
+func TestDirtyMappedPageIsNotReportedAsHole(t *testing.T) {
 	const changed, size = 3000, 1 << 30
 	s, _ := mountDrive(t, Options{})
 	write := func(f *os.File, off int64, length int) error {

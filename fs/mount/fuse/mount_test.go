@@ -137,8 +137,8 @@ func mountDriveWith(t *testing.T, opts Options, change func(*fstest.Drive)) (*Se
 	return s, d
 }
 
-// TestContract runs the contract through the kernel.
-func TestContract(t *testing.T) {
+// TestMountPassesFileSystemContract runs the contract through the kernel.
+func TestMountPassesFileSystemContract(t *testing.T) {
 	fstest.Run(t, func(t *testing.T) fstest.Tree {
 		s, _ := mountDrive(t, Options{})
 		return fstest.Dir(s.Point())

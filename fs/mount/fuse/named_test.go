@@ -51,7 +51,7 @@ func (k hourCachingCoherence) Read(
 
 // A program is killed while its change of a name waits for other mounts. The name shows the change afterwards, even if
 // the kernel had cached it before.
-func TestNamesChangedByAKilledProgram(t *testing.T) {
+func TestNameChangeOfKilledProgramBecomesVisible(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: fstest.CurrentUser.UID})
 	if err != nil {

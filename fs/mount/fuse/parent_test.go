@@ -111,7 +111,7 @@ func (m *parentModel) runThreads(seed uint64, threads int) {
 	}
 }
 
-func TestParentWithoutNotifyShowsNoOldTimes(t *testing.T) {
+func TestSkippedParentNotifyLeavesNoStaleTimes(t *testing.T) {
 	for threads := 1; threads <= 4; threads++ {
 		skips := 0
 		checks := 0

@@ -11,8 +11,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestXattrRules checks names, namespaces, flags and sizes against setxattr(2) and xattr(7).
-func TestXattrRules(t *testing.T) {
+// TestXattrNamespacesAndFlagsMatchLinux checks names, namespaces, flags and sizes against setxattr(2) and xattr(7).
+func TestXattrNamespacesAndFlagsMatchLinux(t *testing.T) {
 	script(`
 		root create f 644
 		root get f user.a               -> ENODATA
@@ -66,8 +66,8 @@ func TestXattrRules(t *testing.T) {
 	`).runOnMountAndHost(t)
 }
 
-// TestACLRules checks POSIX ACLs and their effect on modes.
-func TestACLRules(t *testing.T) {
+// TestAccessACLsGovernPermissionsAndMode checks POSIX ACLs and their effect on modes.
+func TestAccessACLsGovernPermissionsAndMode(t *testing.T) {
 	script(`
 		alice create f 644              -> EACCES
 		root chmod . 777
@@ -109,8 +109,8 @@ func TestACLRules(t *testing.T) {
 	`).runOnMountAndHost(t)
 }
 
-// TestDefaultACLRules checks files created in a directory with a default ACL.
-func TestDefaultACLRules(t *testing.T) {
+// TestDefaultACLIsInheritedByNewFiles checks files created in a directory with a default ACL.
+func TestDefaultACLIsInheritedByNewFiles(t *testing.T) {
 	script(`
 		root mkdir d 755
 		root default d u::rwx,u:1002:rwx,g::r-x,m::rwx,o::---
@@ -150,7 +150,7 @@ func TestDefaultACLRules(t *testing.T) {
 }
 
 // Setuid, setgid and capabilities end when a user writes, truncates or gives away a file.
-func TestPrivilegesEnd(t *testing.T) {
+func TestWriteAndChownClearSetuidAndCapabilities(t *testing.T) {
 	script(`
 		root chmod . 777
 		root umask 0
@@ -212,8 +212,8 @@ func TestPrivilegesEnd(t *testing.T) {
 	`).runOnMountAndHost(t)
 }
 
-// TestGroups checks setgid directories, supplementary groups, and who may keep setgid.
-func TestGroups(t *testing.T) {
+// TestSetgidAndSupplementaryGroupsMatchLinux checks setgid directories, supplementary groups, and who may keep setgid.
+func TestSetgidAndSupplementaryGroupsMatchLinux(t *testing.T) {
 	script(`
 		root umask 0
 		root mkdir shared 777
@@ -243,7 +243,7 @@ func TestGroups(t *testing.T) {
 }
 
 // In a sticky directory only the owner of a file may rename or remove it.
-func TestSticky(t *testing.T) {
+func TestStickyDirectoryProtectsFilesOfOtherUsers(t *testing.T) {
 	script(`
 		root umask 0
 		root mkdir tmp 1777
@@ -270,7 +270,7 @@ func TestSticky(t *testing.T) {
 
 // A program opens a name to create a file, and another machine has just created it. The program gets the file only if
 // it has the permission.
-func TestOpenOfAFileCreatedElsewhere(t *testing.T) {
+func TestOpenOfRemotelyCreatedFileChecksPermission(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	s, other := mountCached(t, Options{AllowOther: true})
 	makeReachable(t, s.Point())

@@ -7,13 +7,13 @@ import (
 )
 
 // An update of go-fuse, or another capability, can change the reply to INIT.
-func TestProtocolIsThatOfTheReleases(t *testing.T) {
+func TestProtocolMatchesReleasedVersions(t *testing.T) {
 	if got := Protocol(); got != FirstProtocol {
 		t.Errorf("running releases cannot reload into this version: %q, was %q", got, FirstProtocol)
 	}
 }
 
-func TestOnlyTheProtocolMustStayForAMount(t *testing.T) {
+func TestTermsSumCoversProtocolButNotTuning(t *testing.T) {
 	sum := func(change func(*fuse.MountOptions)) [32]byte {
 		in := fuse.InitIn{Major: 7, Minor: 40, MaxReadAhead: 128 << 10, Flags: fuse.CAP_POSIX_LOCKS}
 		in.Opcode, in.Length = opInit, uint32(len(bytesOf(&in)))

@@ -68,7 +68,7 @@ func (c *simulatedWorkers) serveQuickRequests(n int) (next workerNextReadMode) {
 	return next
 }
 
-func TestWhichRequestsAreAnsweredAlone(t *testing.T) {
+func TestSerialModeDependsOnOriginAndLatency(t *testing.T) {
 	for name, c := range map[string]struct {
 		from          requestOrigin
 		took          time.Duration
@@ -122,7 +122,7 @@ func TestChangesOfOneDirectoryNeedOneWorker(t *testing.T) {
 	}
 }
 
-func TestOneSlowAnswerAmongManyKeepsTheMode(t *testing.T) {
+func TestOneSlowAnswerKeepsSerialMode(t *testing.T) {
 	w := newSimulatedWorkers(2)
 	w.serveQuickRequests(trustedStreak)
 	for i, want := range []bool{true, true, false} {
@@ -147,7 +147,7 @@ func TestPollsThatFailEveryThirdTimeStayRare(t *testing.T) {
 }
 
 // Many quick threads may begin to wait at the same moment. Only the first of them may stall the mount.
-func TestStallsDoNotAddUp(t *testing.T) {
+func TestSimultaneousWaitsStallTheMountOnlyOnce(t *testing.T) {
 	const threads = 60
 	w := newSimulatedWorkers(2)
 	for i := range uint32(2 * serialStreakMin * threads) {
@@ -167,7 +167,7 @@ func TestStallsDoNotAddUp(t *testing.T) {
 	}
 }
 
-func TestVainPollsBecomeRare(t *testing.T) {
+func TestUnsuccessfulPollsBackOff(t *testing.T) {
 	polls := func(w *simulatedWorkers, found bool) (n int) {
 		for range 1000 {
 			if w.serveQuickRequests(1) == stepPoll {
@@ -190,7 +190,7 @@ func TestVainPollsBecomeRare(t *testing.T) {
 }
 
 // Whatever has happened, a worker reads after at most two checks. An idle mount needs no timer.
-func TestSomebodyAlwaysReads(t *testing.T) {
+func TestSchedulerRestoresAReaderWithinTwoChecks(t *testing.T) {
 	for seed := range testenv.Seeds(t, 500) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		w := newSimulatedWorkers(1 + rng.IntN(20))

@@ -19,7 +19,7 @@ import (
 )
 
 // Requests before Run wait, fail together after Patience, and are answered as soon as there is a file system.
-func TestMountBeforeItsFileSystem(t *testing.T) {
+func TestRequestsTimeOutUntilFileSystemIsSet(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	const patience = 500 * time.Millisecond
 	point := t.TempDir()

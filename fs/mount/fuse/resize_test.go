@@ -8,7 +8,7 @@ import (
 )
 
 // Each case begins with a notify about the bytes. Only the reply to its last request may be cached.
-func TestSizeSettles(t *testing.T) {
+func TestSizeIsCachedOnlyAfterItSettles(t *testing.T) {
 	type request struct {
 		thread uint32
 		at     time.Duration

@@ -17,16 +17,16 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestHoles runs the contract of holes through the kernel.
-func TestHoles(t *testing.T) {
+// TestMountPassesSparseFileContract runs the contract of holes through the kernel.
+func TestMountPassesSparseFileContract(t *testing.T) {
 	fstest.RunSparse(t, 512, false, func(t *testing.T) fstest.Tree {
 		s, _ := mountDrive(t, Options{})
 		return fstest.Dir(s.Point())
 	})
 }
 
-// TestCopies runs the contract of copies through the kernel.
-func TestCopies(t *testing.T) {
+// TestMountPassesCopyRangeContract runs the contract of copies through the kernel.
+func TestMountPassesCopyRangeContract(t *testing.T) {
 	fstest.RunCopies(t, func(t *testing.T) fstest.Tree {
 		s, _ := mountDrive(t, Options{})
 		return fstest.Dir(s.Point())
@@ -179,8 +179,9 @@ var errnoCases = []errnoCase{
 	}, unix.ESPIPE, 0},
 }
 
-// TestRefusals checks the error numbers of calls with ranges, and compares them with those of ext4.
-func TestRefusals(t *testing.T) {
+// TestFallocateAndCopyRangeReturnExpectedErrnos checks the error numbers of calls with ranges, and compares them with
+// those of ext4.
+func TestFallocateAndCopyRangeReturnExpectedErrnos(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	checkErrnoCases(t, s.Point(), func(r errnoCase) unix.Errno { return r.want })
 

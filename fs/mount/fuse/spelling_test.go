@@ -9,7 +9,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func TestSpellingForSamba(t *testing.T) {
+func TestRealFilenameXattrResolvesCaseForSamba(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	var squashed atomic.Bool
 	srv, _ := mountDrive(t, Options{AllowOther: true, Squash: squashed.Load})

@@ -12,7 +12,7 @@ import (
 )
 
 // Where root is squashed it is an ordinary user without a group: capabilities open nothing, and its files are nobody's.
-func TestRootIsNobody(t *testing.T) {
+func TestSquashedRootActsAsNobody(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	var on atomic.Bool
 	srv, _ := mountDrive(t, Options{AllowOther: true, Squash: on.Load})

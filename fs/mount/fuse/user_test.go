@@ -27,7 +27,7 @@ exec setpriv --reuid 65534 --regid 65534 --clear-groups env TMPDIR=/tmp /tmp/tes
 
 // A user's mount ends in other ways than root's. So root repeats the tests of these ends as a user, and some of
 // the ends of long names.
-func TestEndsAsUser(t *testing.T) {
+func TestUnmountTestsPassAsUnprivilegedUser(t *testing.T) {
 	testenv.NeedAll(t, "it repeats other tests")
 	mounttest.NeedFUSE(t)
 	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
@@ -35,15 +35,27 @@ func TestEndsAsUser(t *testing.T) {
 		t.Skip("needs fusermount3")
 	}
 	for control, tests := range map[string][]string{
-		"fusectl": {"TestDeadMount", "TestBusyUnmount", "TestMountEndsWhileALockIsAwaited", "TestNamesExpireAtTheEnd",
-			"TestListingsExpireAtTheEnd", "TestDisconnectedMountStaysInPlace", "TestKilledDaemonEnds",
-			"TestConflictPrunesALongName", "TestConflictExpiresALongNameInUse", "TestOpenFileLosesItsLongName"},
-		"tmpfs": {"TestBusyUnmount", "TestListingsExpireAtTheEnd"}, // no connection can be aborted
+		"fusectl": {
+			"TestDeadMountIsDetectedAndReplaced",
+			"TestUnmountSucceedsDespiteOpenFile",
+			"TestMountEndsWhileALockIsAwaited",
+			"TestNamesExpireWhenTheConnectionEnds",
+			"TestListingsExpireWhenTheConnectionEnds",
+			"TestDisconnectedMountStaysInPlace",
+			"TestKilledDaemonExitsDespiteKernelDeadlock",
+			"TestConflictPrunesALongName",
+			"TestConflictExpiresALongNameInUse",
+			"TestOpenFileLosesItsLongName",
+		},
+		"tmpfs": { // no connection can be aborted
+			"TestUnmountSucceedsDespiteOpenFile",
+			"TestListingsExpireWhenTheConnectionEnds",
+		},
 	} {
 		t.Run(control, func(t *testing.T) {
 			out, err := exec.Command("unshare", "--mount", "--propagation", "private", "sh", "-ec", runAsUserScript,
 				os.Args[0], control, "^("+strings.Join(tests, "|")+")$").CombinedOutput()
-			if err != nil || !strings.Contains(string(out), "--- PASS: TestBusyUnmount") ||
+			if err != nil || !strings.Contains(string(out), "--- PASS: TestUnmountSucceedsDespiteOpenFile") ||
 				strings.Count(string(out), "\n--- ") != len(tests) {
 				t.Errorf("%v\n%s", err, out)
 			}

@@ -73,7 +73,7 @@ func waitUntil(t *testing.T, what string, done func() bool) {
 	}
 }
 
-func TestWaitingRequestsHoldUpNoOthers(t *testing.T) {
+func TestWaitingRequestsDoNotBlockOthers(t *testing.T) {
 	if testenv.RanInOwnProcess(t) {
 		return
 	}
@@ -96,7 +96,7 @@ func TestWaitingRequestsHoldUpNoOthers(t *testing.T) {
 }
 
 // Quick requests of one thread make the mount serial. If its next request waits, other programs must be answered.
-func TestWaitingRequestInSerialMode(t *testing.T) {
+func TestWaitingRequestInSerialModeBlocksNoOthers(t *testing.T) {
 	if testenv.RanInOwnProcess(t) {
 		return
 	}

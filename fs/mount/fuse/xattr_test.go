@@ -27,8 +27,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// TestXattrErrno checks the failures with another error number for extended attributes.
-func TestXattrErrno(t *testing.T) {
+// TestXattrFaultKindsMapToErrnos checks the failures with another error number for extended attributes.
+func TestXattrFaultKindsMapToErrnos(t *testing.T) {
 	for k := fault.Other; k <= fault.Damaged; k++ {
 		want := toStatus(fault.New("x", k, ""))
 		switch k {
@@ -48,8 +48,8 @@ func TestXattrErrno(t *testing.T) {
 	}
 }
 
-// TestXattrSizes checks the limits of names and values, and the errors for buffers that are too small.
-func TestXattrSizes(t *testing.T) {
+// TestXattrSizeLimitsAreEnforced checks the limits of names and values, and the errors for buffers that are too small.
+func TestXattrSizeLimitsAreEnforced(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	path := filepath.Join(s.Point(), "f")
 	if err := os.WriteFile(path, nil, 0o644); err != nil {
@@ -97,7 +97,7 @@ func TestXattrSizes(t *testing.T) {
 }
 
 // A directory's layout is an attribute. It is read and set in the syntax of dfsctl, and not listed.
-func TestLayoutXattr(t *testing.T) {
+func TestLayoutXattrReadsAndSetsDirectoryLayout(t *testing.T) {
 	s, d := mountDrive(t, Options{})
 	dir := filepath.Join(s.Point(), "d")
 	if err := errors.Join(os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777), os.WriteFile(dir+"/f", nil, 0o644)); err != nil {
@@ -162,7 +162,7 @@ func TestLayoutXattr(t *testing.T) {
 }
 
 // The kernel caches an ACL until a notify about the inode's attributes.
-func TestInvalidateACL(t *testing.T) {
+func TestInvalInodeDropsCachedACL(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	s, other := mountCached(t, Options{AllowOther: true})
 	makeReachable(t, s.Point())
@@ -222,7 +222,7 @@ func (c *requestCounter) take() map[string]int {
 
 // Extended attributes and ACLs cost no requests where there are none, except one for capabilities before the first
 // write to a file.
-func TestXattrRequests(t *testing.T) {
+func TestAbsentXattrsCauseNoRepeatedRequests(t *testing.T) {
 	c := &requestCounter{n: map[string]int{}}
 	s, _ := mountCached(t, Options{
 		Debug: true, Log: slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{Level: slog.LevelDebug})),

@@ -153,7 +153,7 @@ func TestGuardEndsWithTheDaemon(t *testing.T) {
 	g.Watch(bootTimeNow(t)) // late, but harmless
 }
 
-func TestBeginRefusesAProgramThatIsNoGuard(t *testing.T) {
+func TestStartProcessRefusesAProgramThatIsNoGuard(t *testing.T) {
 	fd, _ := newFakeDevice(t)
 	defer unix.Close(fd)
 	for _, program := range []string{"/bin/false", "/nowhere/guard"} {

@@ -109,7 +109,7 @@ func TestGuardEndsWithTheConnection(t *testing.T) {
 }
 
 // A guard without a lease sleeps for longer than a lease lasts, so the daemon must wake it for the next one.
-func TestALeaseAfterAPauseWakesTheGuard(t *testing.T) {
+func TestLeaseAfterAPauseWakesTheGuard(t *testing.T) {
 	daemon, guard := newLifeSocket(t)
 	g := &Guard{leaseEnd: new(atomic.Int64)}
 	g.lifeSocket.Store(os.NewFile(uintptr(daemon), "life"))

@@ -49,7 +49,7 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 	}
 }
 
-func TestInboxesAreLentOnce(t *testing.T) {
+func TestInboxIsLentToOneBorrowerAtATime(t *testing.T) {
 	l := New(make([]byte, SizeFor(1)), MountTerms{})
 	loans := map[*RequestInbox]uint64{}
 	for inbox, loan := l.BorrowInbox(); inbox != nil; inbox, loan = l.BorrowInbox() {

@@ -11,7 +11,7 @@ import (
 )
 
 // integration/wine tries these options with a stand-in for WinFsp.
-func TestArgumentsOnWindows(t *testing.T) {
+func TestOptionsBecomeWinFspArguments(t *testing.T) {
 	const list = "D:P(A;;FA;;;SY)(A;;FA;;;BA)"
 	for want, opts := range map[string]Options{
 		"FileSecurity=O:BAG:BA" + list:                                  {},
@@ -40,7 +40,7 @@ func (f pathFixture) attrs(path string) *meta.Inode {
 	return &st
 }
 
-func TestNewFilesInSharedDirectories(t *testing.T) {
+func TestNewFileModeFollowsDirectoryMode(t *testing.T) {
 	f := newPathFixture(t, true)
 	for dir, want := range map[uint32]uint32{0o755: 0o644, 0o770: 0o664, 0o777: 0o666, 0o1777: 0o644} {
 		f.chmod("/", dir)
@@ -100,7 +100,7 @@ func TestOnlyAdminsHaveTheRightsOfRoot(t *testing.T) {
 	}
 }
 
-func TestDirectoriesAreInCapitals(t *testing.T) {
+func TestNormalizePathUppercasesDirectories(t *testing.T) {
 	f := newPathFixture(t, true)
 	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
 	for _, dir := range []string{"/Über", "/Über/Sub", "/twin", "/TWIN"} {
@@ -128,7 +128,7 @@ func TestDirectoriesAreInCapitals(t *testing.T) {
 	}
 }
 
-func TestLongPathsAreNotCutOff(t *testing.T) {
+func TestOverlongPathsFailInsteadOfBeingTruncated(t *testing.T) {
 	f := newPathFixture(t, true)
 	path := ""
 	for len(path) < pathBytes {

@@ -7,7 +7,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestNumbersOnLinux(t *testing.T) {
+func TestFaultKindsMapToLinuxErrnos(t *testing.T) {
 	for k, want := range map[fault.Kind]syscall.Errno{
 		fault.Invalid: syscall.EINVAL, fault.NotExist: syscall.ENOENT, fault.Exist: syscall.EEXIST,
 		fault.NotDir: syscall.ENOTDIR,

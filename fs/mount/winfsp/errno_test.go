@@ -17,7 +17,7 @@ func allFaultKinds() (all []fault.Kind) {
 	return all
 }
 
-func TestEveryKindHasANumber(t *testing.T) {
+func TestEveryFaultKindHasAnErrno(t *testing.T) {
 	for _, k := range allFaultKinds() {
 		if _, ok := errnos[k]; !ok {
 			t.Errorf("%v has no number", k)
@@ -36,7 +36,7 @@ var ucrtErrnos = map[string]int{
 	"ENOTEMPTY": 41, "EHOSTUNREACH": 110, "ENOTCONN": 126, "ETIMEDOUT": 138,
 }
 
-func TestNumbersOnWindows(t *testing.T) {
+func TestFaultKindsMapToWindowsErrnos(t *testing.T) {
 	for k, name := range map[fault.Kind]string{
 		fault.Invalid: "EINVAL", fault.NotExist: "ENOENT", fault.Exist: "EEXIST", fault.NotDir: "ENOTDIR",
 		fault.IsDir:    "EISDIR",
@@ -57,7 +57,7 @@ func TestNumbersOnWindows(t *testing.T) {
 	}
 }
 
-func TestNumberOfAnyError(t *testing.T) {
+func TestErrnoOfHandlesNilPlainAndWrappedErrors(t *testing.T) {
 	for _, windows := range []bool{false, true} {
 		if got := errnoOf(nil, windows); got != 0 {
 			t.Errorf("no error: %d", got)

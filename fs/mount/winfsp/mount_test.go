@@ -93,16 +93,16 @@ func mountDrive(t *testing.T, opts Options) (*Server, *fstest.Drive) {
 	return s, d
 }
 
-// TestLibfuseContract runs the contract through libfuse and the kernel.
-func TestLibfuseContract(t *testing.T) {
+// TestLibfuseMountPassesFileSystemContract runs the contract through libfuse and the kernel.
+func TestLibfuseMountPassesFileSystemContract(t *testing.T) {
 	fstest.Run(t, func(t *testing.T) fstest.Tree {
 		s, _ := mountDrive(t, Options{})
 		return fstest.Dir(s.Point())
 	})
 }
 
-// TestLibfuseConformance runs the conformance cases through libfuse and the kernel.
-func TestLibfuseConformance(t *testing.T) {
+// TestLibfuseMountPassesConformanceCases runs the conformance cases through libfuse and the kernel.
+func TestLibfuseMountPassesConformanceCases(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	fstest.RunDir(t, "libfuse", s.Point(), func(name string) string {
 		for _, e := range conformanceExceptions {
@@ -135,8 +135,9 @@ var conformanceExceptions = []struct{ part, why string }{
 	{"a map of a file opened to append", "needs a flag that libfuse does not request"},
 }
 
-// TestLibfuseWindows mounts the drive with the rules of Windows. The kernel asks for names as programs spell them.
-func TestLibfuseWindows(t *testing.T) {
+// TestLibfuseMountAppliesWindowsNameRules mounts the drive with the rules of Windows. The kernel asks for names as
+// programs spell them.
+func TestLibfuseMountAppliesWindowsNameRules(t *testing.T) {
 	s, _ := mountDrive(t, Options{Windows: true})
 	at := func(p string) string { return filepath.Join(s.Point(), p) }
 	must := func(err error) {
@@ -171,7 +172,7 @@ func TestLibfuseWindows(t *testing.T) {
 }
 
 // An impossible mount returns an error and leaves nothing behind.
-func TestLibfuseMountIsRefused(t *testing.T) {
+func TestLibfuseMountRefusesInvalidMountPoints(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	for _, point := range []string{"relative", "/nowhere/at/all"} {
 		if s, err := Mount(context.Background(), point, d.FS, Options{}); err == nil {
@@ -180,7 +181,7 @@ func TestLibfuseMountIsRefused(t *testing.T) {
 	}
 }
 
-func TestLibfuseArguments(t *testing.T) {
+func TestLibfuseArgumentsHaveSanitizedLabel(t *testing.T) {
 	opts := Options{Label: `my, drive: "a"/` + strings.Repeat("x", 40)}
 	opts.setDefaults()
 	if want := "my drive a" + strings.Repeat("x", 22); opts.Label != want {
@@ -194,7 +195,7 @@ func TestLibfuseArguments(t *testing.T) {
 
 // Windows asks whether a file may be deleted when a program marks it for deletion with its last handle. The error of
 // the removal itself reaches nobody.
-func TestLibfuseDeleteOnClose(t *testing.T) {
+func TestLibfuseDeleteOnCloseFailsAtAccessCheck(t *testing.T) {
 	var cut error
 	d := fstest.NewDrive(t, vfs.Options{CutOff: func() error { return cut }})
 	h := &cgofuseHost{pathFS: newPathFS(context.Background(), d.FS, true)}
@@ -228,7 +229,7 @@ func TestLibfuseDeleteOnClose(t *testing.T) {
 }
 
 // Requests are counted in the same way as on Linux.
-func TestLibfuseFigures(t *testing.T) {
+func TestLibfuseMountCountsRequestsAndBytes(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	f := filepath.Join(s.Point(), "f")
 	if err := os.WriteFile(f, []byte("hello"), 0o644); err != nil {
@@ -254,7 +255,7 @@ func TestLibfuseFigures(t *testing.T) {
 	}
 }
 
-func TestLibfuseXattrs(t *testing.T) {
+func TestLibfuseMountSupportsXattrs(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	f := filepath.Join(s.Point(), "f")
 	if err := os.WriteFile(f, nil, 0o644); err != nil {

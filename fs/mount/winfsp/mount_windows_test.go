@@ -12,7 +12,7 @@ import (
 )
 
 // Without WinFsp, Mount returns an error with a next step. cgofuse would panic.
-func TestMountWithoutWinFsp(t *testing.T) {
+func TestMountWithoutWinFspReturnsAdvice(t *testing.T) {
 	if mount.CheckReady() == nil {
 		t.Skip("WinFsp is installed")
 	}

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-func TestNames(t *testing.T) {
+func TestNamesRoundTripThroughWindowsEscaping(t *testing.T) {
 	for name, want := range map[string]string{
 		"plain.txt":      "plain.txt",
 		".hidden":        ".hidden", // a leading dot needs no replacement
@@ -49,7 +49,7 @@ func TestNames(t *testing.T) {
 }
 
 // WinFsp restores replaced characters itself, and with \\?\ a program may ask for any name.
-func TestNamesWithoutTheirReplacements(t *testing.T) {
+func TestFromWindowsAcceptsUnescapedNames(t *testing.T) {
 	for _, name := range []string{"a:b", "what?", "CON", "trailing.", "trailing ", "con:x?", "tab\t"} {
 		if back, ok := fromWindows(name); !ok || back != name {
 			t.Errorf("%q became %q, %v", name, back, ok)
@@ -57,7 +57,7 @@ func TestNamesWithoutTheirReplacements(t *testing.T) {
 	}
 }
 
-func TestInvalidWindowsNames(t *testing.T) {
+func TestFromWindowsRejectsNeedlessEscapes(t *testing.T) {
 	for _, shown := range []string{
 		"\uf041",       // an A needs no replacement
 		"\uf000",       // a zero byte

@@ -82,7 +82,7 @@ func TestChangesOfKnownPathsAreQueued(t *testing.T) {
 	}
 }
 
-func TestFlagsFromTheDriversRequest(t *testing.T) {
+func TestDriverRequestYieldsOpenAndRenameFlags(t *testing.T) {
 	var r driverRequest
 	if got := [...]uintptr{unsafe.Offsetof(r.kind), unsafe.Offsetof(r.options), unsafe.Offsetof(r.access)}; got !=
 		[...]uintptr{4, 16, 48} {
@@ -145,7 +145,7 @@ func TestMappedPagesAreWrittenThroughAReadersHandle(t *testing.T) {
 	}
 }
 
-func TestPathOfARequest(t *testing.T) {
+func TestDriverRequestYieldsItsPath(t *testing.T) {
 	var sent struct {
 		driverRequest
 		behind [16]uint16

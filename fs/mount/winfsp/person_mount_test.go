@@ -164,7 +164,7 @@ func collectPermissionResults(t *testing.T, point string, d *fstest.Drive, asAnn
 }
 
 // Root uses the adapter, so the kernel refuses nothing there.
-func TestLibfusePersonGetsTheAnswersOfLinux(t *testing.T) {
+func TestLibfusePersonPermissionsMatchLinux(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	s, d := mountDrive(t, Options{Windows: true, Person: annIdentity})
 	got := collectPermissionResults(t, s.Point(), d, false)

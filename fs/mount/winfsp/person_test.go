@@ -62,7 +62,7 @@ func withNamedACLEntry(r acl.FilePerms, tag acl.Tag, id uint32, perm uint16) acl
 	return r
 }
 
-func TestPersonOpensForAttributesOnly(t *testing.T) {
+func TestPersonWithoutReadRightOpensOnlyForAttributes(t *testing.T) {
 	f := newPathFixture(t, true)
 	f.createRemotely("/f", meta.File, ownedBy(bob, bob, 0o600))
 	f.createRemotely("/d", meta.Dir, ownedBy(bob, bob, 0o711))
@@ -88,7 +88,7 @@ func TestPersonOpensForAttributesOnly(t *testing.T) {
 	f.requireKind("list", f.list("/d", dir, 0, func(string, *meta.Inode, int64) bool { return true }), fault.Permission)
 }
 
-func TestPersonInCallsThatLinuxLacks(t *testing.T) {
+func TestPersonPermissionsApplyToWindowsOnlyCalls(t *testing.T) {
 	f := newPathFixture(t, true)
 	f.chmod("/", 0o1777)
 	f.createRemotely("/shared", meta.File, ownedBy(bob, family, 0o664))
@@ -147,7 +147,7 @@ func TestPersonClearsAttributesToDelete(t *testing.T) {
 	}
 }
 
-func TestPersonLearnsNothingOfClosedDirectories(t *testing.T) {
+func TestPersonSeesNoDetailsOfUnsearchableDirectories(t *testing.T) {
 	f := newPathFixture(t, true)
 	f.person = annIdentity
 	for dir, mode := range map[string]uint32{"/closed": 0o700, "/listed": 0o744} {
@@ -173,7 +173,7 @@ func TestPersonLearnsNothingOfClosedDirectories(t *testing.T) {
 	}))
 }
 
-func TestPersonHearsNoNamesBelowClosedDirectories(t *testing.T) {
+func TestPersonGetsNoEventsBelowUnsearchableDirectory(t *testing.T) {
 	f := newPathFixture(t, true)
 	f.person = annIdentity
 	f.createRemotely("/bob", meta.Dir, ownedBy(bob, bob, 0o700))
@@ -186,7 +186,7 @@ func TestPersonHearsNoNamesBelowClosedDirectories(t *testing.T) {
 	newChangeNotifier(f.pathFS, notify).handle(f.ctx, changeEvent{plans, "secret"})
 }
 
-func TestPersonWritesThroughReadingHandle(t *testing.T) {
+func TestPagingWriteThroughReadHandleNeedsWriteRight(t *testing.T) {
 	f := newPathFixture(t, true)
 	f.createRemotely("/f", meta.File, ownedBy(bob, bob, 0o644))
 	f.person = annIdentity

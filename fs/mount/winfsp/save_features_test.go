@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestSaveSparesAnotherSpelling(t *testing.T) {
+func TestSaveLeavesCaseVariantUntouched(t *testing.T) {
 	for _, way := range []string{"office", "keep a backup"} {
 		t.Run(way, func(t *testing.T) {
 			f := newPathFixture(t, true)
@@ -54,7 +54,7 @@ func TestMoveFromAnotherDirectoryAddsNoReaders(t *testing.T) {
 	}
 }
 
-func TestSaveThroughAVacatedName(t *testing.T) {
+func TestSaveThroughAVacatedNameKeepsRights(t *testing.T) {
 	f := newPathFixture(t, true)
 	f.createRemotely("/doc", meta.File, ownedBy(ann, ann, 0o600))
 	f.createRemotely("/tmp", meta.File, ownedBy(bob, bob, 0o666))
@@ -84,7 +84,7 @@ func TestSaveKeepsIdentity(t *testing.T) {
 	}
 }
 
-func TestSaveInSharedFolderWithSnapshot(t *testing.T) {
+func TestSaveRespectsSharedFolderAndSnapshot(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	f := pathFixture{newPathFS(t.Context(), d.FS, true), t}
 	f.chmod("/", 0o777)

@@ -10,7 +10,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestInterruptedSaveSparesAnotherSpelling(t *testing.T) {
+func TestInterruptedSaveLeavesCaseVariantUntouched(t *testing.T) {
 	for name, meanwhile := range map[string]func(pathFixture){
 		"time passes": func(pathFixture) { time.Sleep(2 * saveWindow) },
 		"many files leave": func(f pathFixture) {
@@ -47,7 +47,7 @@ func TestInterruptedSaveSparesAnotherSpelling(t *testing.T) {
 	}
 }
 
-func TestTwinsKeepTheirOwnRights(t *testing.T) {
+func TestCaseVariantsKeepTheirOwnRights(t *testing.T) {
 	f := newPathFixture(t, true)
 	f.createRemotely("/doc", meta.File, ownedBy(ann, ann, 0o600))
 	f.createRemotely("/Doc", meta.File, ownedBy(bob, bob, 0o666))

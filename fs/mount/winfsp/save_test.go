@@ -89,7 +89,7 @@ func TestSaveKeepsRights(t *testing.T) {
 	}
 }
 
-func TestOnlySavesPassRightsOn(t *testing.T) {
+func TestRightsAreInheritedOnlyBySaves(t *testing.T) {
 	usual := ownedBy(0, 0, 0o644)
 	for name, play := range map[string]func(pathFixture){
 		"an old file": func(f pathFixture) {

@@ -115,7 +115,7 @@ func TestWindowsIgnoresCase(t *testing.T) {
 	f.requireKind("stat", f.unlink("/Documents"), fault.NotExist)
 }
 
-func TestSeveralSpellingsOfAName(t *testing.T) {
+func TestExactSpellingWinsAmongCaseVariants(t *testing.T) {
 	f := newPathFixture(t, true)
 	other := pathFixture{newPathFS(f.ctx, f.fs, false), t} // with the rules of Linux
 	for _, name := range []string{"File", "file"} {
@@ -141,7 +141,7 @@ func TestSeveralSpellingsOfAName(t *testing.T) {
 	}
 }
 
-func TestRenameOnWindows(t *testing.T) {
+func TestRenameOnWindowsIgnoresCase(t *testing.T) {
 	f := newPathFixture(t, true)
 	f.writeFile("/name", "1")
 	f.must("another case", f.rename(vfs.Caller{}, "/NAME", "/Name", 0))
@@ -166,7 +166,7 @@ func TestRenameOnWindows(t *testing.T) {
 	f.requireShownPath("/dir/NEW:NAME", "/dir/new\uf03aname")
 }
 
-func TestNamesOnWindows(t *testing.T) {
+func TestReservedNamesAreReachableOnWindows(t *testing.T) {
 	f := newPathFixture(t, true)
 	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
 	names := []string{"a:b", "CON", "dot.", "space ", "what?", "\xff", "\uf03a", "tab\t", ".hidden", "nul.txt"}
@@ -194,7 +194,7 @@ func TestNamesOnWindows(t *testing.T) {
 	f.requireKind("mkdir with an invalid name", f.mkdir(vfs.Caller{}, "/\uf041", 0), fault.Invalid)
 }
 
-func TestSymlinks(t *testing.T) {
+func TestSymlinkTargetsAreEscapedOnWindows(t *testing.T) {
 	f := newPathFixture(t, true)
 	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
 	f.must("mkdir", f.mkdir(vfs.Caller{}, "/dir", 0))
@@ -215,7 +215,7 @@ func TestSymlinks(t *testing.T) {
 	f.requireKind("below a link, on Linux", err, fault.NotDir)
 }
 
-func TestOwnersOnWindows(t *testing.T) {
+func TestNewFilesOnWindowsInheritDirectoryOwner(t *testing.T) {
 	f := newPathFixture(t, true)
 	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
 	f.must("mkdir", other.mkdir(vfs.Caller{UID: 1000, GID: 100}, "/home", 0o700))
@@ -229,7 +229,7 @@ func TestOwnersOnWindows(t *testing.T) {
 	}
 }
 
-func TestAttributesOfOpenFiles(t *testing.T) {
+func TestUnlinkedOpenFileKeepsItsAttributes(t *testing.T) {
 	f := newPathFixture(t, true)
 	fh, _, err := f.create(vfs.Caller{}, "/f", 0, vfs.OpenMode{Write: true, Read: true})
 	f.must("create", err)
@@ -254,7 +254,7 @@ func TestAttributesOfOpenFiles(t *testing.T) {
 
 // WinFsp asks two questions at its start. The answer that the root is not a link tells it that this file system has
 // links. The answer that "/." does not exist tells it that the file system does not follow them.
-func TestFirstRequestsOfWinFsp(t *testing.T) {
+func TestStartupProbesOfWinFspGetExpectedErrors(t *testing.T) {
 	f := newPathFixture(t, true)
 	_, err := f.readlink("/")
 	f.requireKind("readlink of the root", err, fault.Invalid)
@@ -265,7 +265,7 @@ func TestFirstRequestsOfWinFsp(t *testing.T) {
 	}
 }
 
-func TestLinksAndSpecialFiles(t *testing.T) {
+func TestHardLinksAndFifosIgnoreCase(t *testing.T) {
 	f := newPathFixture(t, true)
 	f.writeFile("/One", "text")
 	f.must("link", f.link("/ONE", "/Two"))
@@ -280,7 +280,7 @@ func TestLinksAndSpecialFiles(t *testing.T) {
 	}
 }
 
-func TestListing(t *testing.T) {
+func TestPagedListingReturnsEachNameOnce(t *testing.T) {
 	f := newPathFixture(t, false)
 	f.must("mkdir", f.mkdir(vfs.Caller{}, "/d", 0o755))
 	for i := range 1000 {
@@ -320,7 +320,7 @@ func TestListing(t *testing.T) {
 	f.requireKind("opendir of a link", err, fault.NotDir)
 }
 
-func TestNotifications(t *testing.T) {
+func TestChangesBecomeWindowsNotifications(t *testing.T) {
 	f := newPathFixture(t, true)
 	type notification struct {
 		path string
@@ -367,7 +367,7 @@ func TestNotifications(t *testing.T) {
 	}
 }
 
-func TestSeen(t *testing.T) {
+func TestPathCacheIsBoundedAndKeepsNewestPaths(t *testing.T) {
 	s := newPathCache()
 	for i := range 5 * pathCacheMax {
 		s.add(meta.Ino(i), fmt.Sprint(i))

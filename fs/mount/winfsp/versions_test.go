@@ -35,7 +35,7 @@ func TestOnlyTheFirstTruncationOfAHandleKeepsAVersion(t *testing.T) {
 }
 
 // Without a person, the owner of new files says nothing about the caller.
-func TestTheTrashNamesOnlyAPerson(t *testing.T) {
+func TestTrashRecordsUserOnlyWithConfiguredPerson(t *testing.T) {
 	actors := map[*mount.WindowsUserIdentity]meta.Actor{nil: 0, annIdentity: meta.ActorOf(annIdentity.UID)}
 	for person, want := range actors {
 		d := fstest.NewDrive(t, vfs.Options{})

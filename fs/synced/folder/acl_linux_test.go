@@ -7,7 +7,7 @@ import (
 	"dfs/fs/synced"
 )
 
-func TestCopyWithoutItsACLLetsNobodyElseIn(t *testing.T) {
+func TestCopyWithoutACLGrantsNoExtraAccess(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o022)) // copies get the modes of their sources, less the umask
 	r := newPairFixture(t, "setfacl")
 	r.sh("cd a; mkdir -m 700 dir; touch granted denied writer; chmod 600 granted")

@@ -82,7 +82,7 @@ func (r *pairFixture) syncTo(want synced.PairState) {
 	}
 }
 
-func TestKindsRightsAndOddNames(t *testing.T) {
+func TestFileKindsModesAndOddNamesAreSynced(t *testing.T) {
 	r := newPairFixture(t)
 	for _, data := range []string{"first", "second"} {
 		for _, name := range []string{"new\nline", "\xff", " ", "-wal", "..-wal", strings.Repeat("x", 255)} {
@@ -154,7 +154,7 @@ func TestStoppedPeerIsOffline(t *testing.T) {
 	}
 }
 
-func TestSQLiteAfterACrash(t *testing.T) {
+func TestSQLiteDatabaseWaitsForLeftoverWAL(t *testing.T) {
 	r := newPairFixture(t, "sqlite3")
 	r.sh(`sqlite3 a/notes 'pragma journal_mode=wal; create table t(x)'`)
 	r.syncTo(synced.Equal)
@@ -168,7 +168,7 @@ func TestSQLiteAfterACrash(t *testing.T) {
 	r.requireOutput(`for f in a/notes b/notes.conflict-1; do sqlite3 $f 'select x from t'; done`, "1 2")
 }
 
-func TestGit(t *testing.T) {
+func TestGitRepositorySyncsAndConflictsAsAWhole(t *testing.T) {
 	for _, init := range []string{"", "--object-format=sha256; git config index.version 4"} {
 		t.Run("init "+init, func(t *testing.T) {
 			r := newPairFixture(t, "git")

@@ -35,7 +35,7 @@ func TestFetchIsNotMixedWithPruning(t *testing.T) {
 	r.sh("for r in a/* b/*; do git -C $r fsck; done")
 }
 
-func TestWorkTreeInsideABareRepository(t *testing.T) {
+func TestWorkTreeInBareRepositorySyncsAsPlainFiles(t *testing.T) {
 	r := newPairFixture(t, "git")
 	r.sh(initOrigin + "git clone --template= --bare up a/r.git; git -C a/r.git worktree add main")
 	r.syncTo(synced.Equal)

@@ -45,7 +45,7 @@ func (r *trackerFixture) remove(id uint32) meta.RemovalOrigin {
 	return o
 }
 
-func TestWhereARemovalEnds(t *testing.T) {
+func TestRelatedUnlinksAreGroupedIntoOneRemoval(t *testing.T) {
 	nothing := func(*trackerFixture) {}
 	pause := func(d time.Duration) func(*trackerFixture) { return func(r *trackerFixture) { r.advance(d) } }
 	many := func(r *trackerFixture) {
@@ -89,7 +89,7 @@ func TestWhereARemovalEnds(t *testing.T) {
 	}
 }
 
-func TestTemporaryFiles(t *testing.T) {
+func TestRemovalCauseIdentifiesTemporaryFiles(t *testing.T) {
 	for name, c := range map[string]struct {
 		before func(*trackerFixture)
 		want   meta.RemovalCause

@@ -13,7 +13,7 @@ import (
 
 // When a mount's session ends, its locks are lost, bytes written under them are dropped, and their handles fail.
 // Waiting requests start again.
-func TestLocksLostWithTheSession(t *testing.T) {
+func TestSessionEndRevokesLocksAndFailsHandles(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	two, a2, b2 := m.OpenOnBoth(t, "g")
@@ -59,7 +59,7 @@ func TestLocksLostWithTheSession(t *testing.T) {
 }
 
 // After a lock is lost, nothing is read or written under it, even before the mount's next session begins.
-func TestLocksAreLostAtOnce(t *testing.T) {
+func TestRevokedLockFailsItsHandleAtOnce(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, _, b := m.OpenOnBoth(t, "f")
 	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
@@ -81,7 +81,7 @@ func TestLocksAreLostAtOnce(t *testing.T) {
 }
 
 // If the session ends between the grant of a lock and its answer, the lock is lost, and the request starts again.
-func TestALockThatIsLostBeforeItsAnswer(t *testing.T) {
+func TestLockLostBeforeItsAnswerIsRequestedAgain(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, _, b := m.OpenOnBoth(t, "f")
 	m.AnswerWith.Store(new(func() error {
@@ -103,7 +103,7 @@ func TestALockThatIsLostBeforeItsAnswer(t *testing.T) {
 }
 
 // A lock with an unknown outcome is given up as soon as possible.
-func TestUnknownOutcomes(t *testing.T) {
+func TestLockWithUnknownOutcomeIsReleased(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, _, b := m.OpenOnBoth(t, "f")
 	m.AnswerWith.Store(new(func() error { return fault.Timeout }))
@@ -120,7 +120,7 @@ func TestUnknownOutcomes(t *testing.T) {
 
 // If the outcome of a request for a larger or exclusive lock is unknown, the owner keeps exactly the locks that it had.
 // If it is unknown whether a lock became shared, the owner loses it, and its handles fail.
-func TestUnknownOutcomesOfASecondLock(t *testing.T) {
+func TestUnknownUpgradeKeepsLockAndDowngradeLosesIt(t *testing.T) {
 	part := func(l lock.Lock, from, end uint64) lock.Lock {
 		l.From = from
 		l.End = end
@@ -177,7 +177,7 @@ func TestUnlockSucceedsOrFailsItsHandle(t *testing.T) {
 }
 
 // A snapshot reports no grants, so waiting requests look into the new state.
-func TestWaitersLookAfterASnapshot(t *testing.T) {
+func TestWaiterFindsItsGrantAfterASnapshot(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
@@ -189,7 +189,7 @@ func TestWaitersLookAfterASnapshot(t *testing.T) {
 	must(t, <-got)
 }
 
-func TestNoLockWithoutALease(t *testing.T) {
+func TestLockFailsWithoutALease(t *testing.T) {
 	for _, reserved := range []bool{false, true} {
 		m := vfstest.NewMountPair(t)
 		m.MayReserve.Store(reserved)

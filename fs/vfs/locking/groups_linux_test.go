@@ -58,7 +58,7 @@ func (m *fenceFixture) overtakeFromB(dir meta.Ino, name string) {
 }
 
 // One process has locked a file in db, which B overwrites. Another has locked one in sub.
-func TestLocksReturnInGroups(t *testing.T) {
+func TestOvertakenLockHarmsOnlyItsGroup(t *testing.T) {
 	var m *fenceFixture
 	var loser, other callerContext
 	for _, tc := range []struct {
@@ -122,7 +122,7 @@ func TestOvertakenFileOfNoGroupCostsNoLock(t *testing.T) {
 }
 
 // The log fails to answer one of the ops.
-func TestGroupsReturnInSeveralAttempts(t *testing.T) {
+func TestReclaimResumesAfterAFailedOp(t *testing.T) {
 	for answered := range 6 {
 		m := newFenceFixture(t, false)
 		m.A.Release(m.lock)

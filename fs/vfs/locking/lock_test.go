@@ -23,7 +23,7 @@ import (
 )
 
 // A program that gets a lock sees what the last holder has written on another mount, without a close.
-func TestALockShowsWritesOfTheLastHolder(t *testing.T) {
+func TestLockShowsWritesOfTheLastHolder(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), true, nil))
@@ -67,7 +67,7 @@ func TestUnlockOfADelegatedFileCostsOneOp(t *testing.T) {
 }
 
 // An interrupt ends one wait and nothing else.
-func TestInterruptedWaits(t *testing.T) {
+func TestInterruptCancelsOnlyTheWait(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
@@ -84,7 +84,7 @@ func TestInterruptedWaits(t *testing.T) {
 }
 
 // If a lock was granted before the interrupt, the waiter has it.
-func TestGrantedBeforeTheInterrupt(t *testing.T) {
+func TestLockGrantedBeforeAnInterruptIsKept(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
@@ -144,7 +144,7 @@ func TestLocksOutlastTheirProgramsFlush(t *testing.T) {
 	}
 }
 
-func TestDeadlockAcrossMounts(t *testing.T) {
+func TestDeadlockAcrossMountsIsDetected(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	_, a1, b1 := m.OpenOnBoth(t, "f")
 	two, a2, b2 := m.OpenOnBoth(t, "g")
@@ -193,7 +193,7 @@ func TestClosesEndLocks(t *testing.T) {
 
 // The kernel need not report closes of files that are open only for reading, until somebody locks ranges. Earlier opens
 // of such files are remembered.
-func TestQuietOpens(t *testing.T) {
+func TestReadOnlyOpensSkipFlushUntilARangeIsLocked(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, _ := m.OpenOnBoth(t, "f")
 	open := func(pid uint32) vfs.OpenResult {
@@ -225,7 +225,7 @@ func TestQuietOpens(t *testing.T) {
 
 // An open may end long after its last close, because of a memory map or a child process. That does not end locks that
 // the program has taken through another open since.
-func TestOpensThatEndLate(t *testing.T) {
+func TestLateReleaseKeepsLocksOfAnotherOpen(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	old, err := m.A.Open(bg, ino, vfs.OpenMode{Read: true, PID: 1001})
@@ -240,7 +240,7 @@ func TestOpensThatEndLate(t *testing.T) {
 
 // No program waits for the end of an open, and the kernel may soon reuse the owner's number. Locks that the new owner
 // takes meanwhile stay.
-func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
+func TestLockTakenDuringAReleaseIsKept(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := vfstest.NewMountPair(t)
 		ino, _, b := m.OpenOnBoth(t, "f")
@@ -270,7 +270,7 @@ func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
 
 // An unlock with an unknown outcome is repeated as soon as possible. It does not end locks that its program has taken
 // since.
-func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
+func TestRetriedUnlockKeepsLaterLocks(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := vfstest.NewMountPair(t)
 		ino, _, b := m.OpenOnBoth(t, "f")
@@ -292,7 +292,7 @@ func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 
 // A flock that cannot be made exclusive at once is lost, as on Linux. So if two programs hold one and keep trying, one
 // succeeds.
-func TestAConversionThatFails(t *testing.T) {
+func TestFailedFlockUpgradeDropsTheLock(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	_, a, b := m.OpenOnBoth(t, "f")
 	shared := exclusiveFlock(1)
@@ -303,7 +303,7 @@ func TestAConversionThatFails(t *testing.T) {
 	must(t, m.B.Locks().Lock(bg, b, exclusiveFlock(1), false, nil))
 }
 
-func TestWhoHoldsALock(t *testing.T) {
+func TestLockQueryReportsTheConflictingHolder(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	_, a, b := m.OpenOnBoth(t, "f")
 	l := sharedLock(4)
@@ -332,7 +332,7 @@ func TestWhoHoldsALock(t *testing.T) {
 }
 
 // Requests for the same bytes are granted in their order, on whichever mount they wait.
-func TestTheQueueIsFair(t *testing.T) {
+func TestWaitersAreGrantedInOrder(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(100), false, nil))
@@ -371,7 +371,7 @@ func TestTheQueueIsFair(t *testing.T) {
 
 // Programs on two mounts lock, wait, are interrupted and close at random. Conflicting locks are never held at the same
 // time. When all files are closed, neither the metadata nor the mounts have any locks left.
-func TestRandomLocks(t *testing.T) {
+func TestRandomLocksNeverConflictOrLeak(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	runInBackground(t, m.A)
 	runInBackground(t, m.B)

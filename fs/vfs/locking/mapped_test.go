@@ -31,7 +31,7 @@ func newMappedDatabase(t *testing.T) (*vfstest.MountPair, meta.Ino, vfs.Handle) 
 }
 
 // The bytes are flushed with the unlock, or never.
-func TestNoBytesOutliveTheirLock(t *testing.T) {
+func TestDirtyBytesDoNotOutliveTheirLock(t *testing.T) {
 	for _, name := range []string{"locked", "db-wal", "db"} {
 		for _, refusal := range []error{nil, fault.NoSpace} {
 			m, _, locked := newMappedDatabase(t)
@@ -57,7 +57,7 @@ func TestNoBytesOutliveTheirLock(t *testing.T) {
 	}
 }
 
-func TestBytesStayWhileAProgramIsPresent(t *testing.T) {
+func TestDirtyBytesStayWhileAPresenceLockIsHeld(t *testing.T) {
 	m, _, shared := newMappedDatabase(t)
 	must(t, m.A.Locks().Lock(bg, shared, presenceLock(sharedLock(2)), false, nil))
 	_, log, _ := m.OpenOnBoth(t, "db-wal")
@@ -69,7 +69,7 @@ func TestBytesStayWhileAProgramIsPresent(t *testing.T) {
 	}
 }
 
-func TestNoJournalIsRemovedWithoutItsLock(t *testing.T) {
+func TestJournalUnlinkFailsAfterALostLock(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, h := createFile(t, m.A, "db")
 	must(t, m.A.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
@@ -82,7 +82,7 @@ func TestNoJournalIsRemovedWithoutItsLock(t *testing.T) {
 }
 
 // SQLite would trust the outdated index, and write over committed frames.
-func TestBrokenMapKeepsNewcomersOut(t *testing.T) {
+func TestBrokenMappingRefusesNewPresenceLocks(t *testing.T) {
 	for _, loser := range []string{"db-shm", "db-wal"} {
 		m, ino, idle := newMappedDatabase(t)
 		_, log := createFile(t, m.A, "db-wal")
@@ -107,7 +107,7 @@ func TestBrokenMapKeepsNewcomersOut(t *testing.T) {
 }
 
 // Only its size tells the map of LMDB from an ordinary lock file, and a delegated file keeps that from the state.
-func TestDataFailsWithAMapThatWasNeverFlushed(t *testing.T) {
+func TestLostLockOnUnflushedMappingFailsDataWrites(t *testing.T) {
 	for size, want := range map[int64]error{0: nil, 8192: fault.Ended} {
 		m, _, _ := newMappedDatabase(t)
 		_, shared := createFile(t, m.A, "keys-lock")
@@ -130,7 +130,7 @@ func TestDataFailsWithAMapThatWasNeverFlushed(t *testing.T) {
 }
 
 // Another mount mistakes the mapped file of a suspended machine for a stale lock file, and removes it.
-func TestDataFailsWithAMapThatHasLostItsName(t *testing.T) {
+func TestLostLockOnUnlinkedMappingFailsDataWrites(t *testing.T) {
 	m, _, shared := newMappedDatabase(t)
 	_, log, _ := m.OpenOnBoth(t, "db-wal")
 	must(t, m.A.Locks().Lock(bg, shared, presenceLock(sharedLock(2)), false, nil))

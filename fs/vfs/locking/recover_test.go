@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestLocksOfCallsThatACrashHasEndedAreGivenUp(t *testing.T) {
+func TestLocksOfCallsEndedByACrashAreReleased(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
 	ino, h := createFile(t, d.FS, "f")
 	must(t, d.FS.Locks().Lock(bg, h, rangeLock(1, 10, 20, true), false, nil))
@@ -36,7 +36,7 @@ func TestLocksOfCallsThatACrashHasEndedAreGivenUp(t *testing.T) {
 	}
 }
 
-func TestLocksThatTheLogLacksAfterACrash(t *testing.T) {
+func TestLocksMissingFromTheLogAreLostInACrash(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
 	ino, h := createFile(t, d.FS, "f")
 	_, other := createFile(t, d.FS, "other")
@@ -54,7 +54,7 @@ func TestLocksThatTheLogLacksAfterACrash(t *testing.T) {
 }
 
 // Under a reservation, one owner has made its lock shared and another has got it. The ledger lacks the first call.
-func TestConflictingLocksUnderAnInheritedReservation(t *testing.T) {
+func TestInheritedReservationKeepsOneOfConflictingLocks(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
 	ino, first := createFile(t, d.FS, "f")
 	second, err := d.FS.Open(bg, ino, readWrite)

@@ -47,7 +47,7 @@ func earnReservation(t *testing.T, fs *vfs.FS, h vfs.Handle, l lock.Lock) {
 	}
 }
 
-func TestEarnedReservationsAgainstOneTable(t *testing.T) {
+func TestEarnedReservationsMatchModelTable(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 3))
 	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
 		idleReservations := 0
@@ -113,7 +113,7 @@ func TestEarnedReservationsAgainstOneTable(t *testing.T) {
 }
 
 // Reservations are earned, made exclusive and recalled while other requests are on their way.
-func TestEarnedReservationsAmongConcurrentRequests(t *testing.T) {
+func TestEarnedReservationsKeepMutualExclusion(t *testing.T) {
 	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
 		m.BeforeOp = func(meta.Op) { runtime.Gosched() }
 		const writer = 100
@@ -161,7 +161,7 @@ func TestEarnedReservationsAmongConcurrentRequests(t *testing.T) {
 }
 
 // Recalls must not run one after another, because together they would exceed their time limit.
-func TestFreeLockAmongManySharedReservations(t *testing.T) {
+func TestLockRecallsManySharedReservationsInTime(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const readers, recallDelay = 30, 80 * time.Millisecond
 		first, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: readers + 1})
@@ -204,7 +204,7 @@ func TestFreeLockAmongManySharedReservations(t *testing.T) {
 	})
 }
 
-func TestNothingIsEarnedBelowItsLevel(t *testing.T) {
+func TestReservationIsNotEarnedBelowItsLevel(t *testing.T) {
 	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, _, b := m.OpenOnBoth(t, "f")
 		earnReservation(t, m.B, b, exclusiveFlock(1))
@@ -239,7 +239,7 @@ func TestEarnedReservationGrantsNothingWithoutALease(t *testing.T) {
 	})
 }
 
-func TestDeadlockThroughAnEarnedReservation(t *testing.T) {
+func TestDeadlockThroughEarnedReservationIsDetected(t *testing.T) {
 	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
 		_, fOnA, fOnB := m.OpenOnBoth(t, "f")
 		_, gOnA, gOnB := m.OpenOnBoth(t, "g")
@@ -256,7 +256,7 @@ func TestDeadlockThroughAnEarnedReservation(t *testing.T) {
 }
 
 // The owner keeps exactly the lock that it had, whether the op made the reservation or made it exclusive.
-func TestUnknownOutcomeOfAnEarnedReservation(t *testing.T) {
+func TestUnknownOutcomeOfEarningKeepsTheOldLock(t *testing.T) {
 	for _, streak := range []int{4, 6} {
 		runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
 			ino, _, b := m.OpenOnBoth(t, "f")
@@ -293,7 +293,7 @@ func TestLateCloseDoesNotEndAnEarnedReservation(t *testing.T) {
 	})
 }
 
-func TestFileThatBecomesAMapLosesItsEarnedReservation(t *testing.T) {
+func TestPresenceLockEndsAnEarnedReservation(t *testing.T) {
 	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, _, b := m.OpenOnBoth(t, "f")
 		earnReservation(t, m.B, b, sharedLock(1))

@@ -68,7 +68,7 @@ func exclusiveRange(owner, from, end uint64) lock.Lock {
 
 // Only the first lock on a delegated file costs an op. The other locks are listed all the same, and are in the log
 // before another mount sees the file.
-func TestLocksOnWhatIsAloneAreGrantedHere(t *testing.T) {
+func TestLocksOnDelegatedFilesAreGrantedLocally(t *testing.T) {
 	m, _ := newDelegatingPair(t)
 	ino, h := createFile(t, m.B, "f")
 	for range 10 {
@@ -105,7 +105,7 @@ func TestLocksOnWhatIsAloneAreGrantedHere(t *testing.T) {
 }
 
 // Programs on one machine that have to wait for each other find their deadlocks, too.
-func TestWaitsForLocksGrantedHere(t *testing.T) {
+func TestDeadlockAmongLocalLocksIsDetected(t *testing.T) {
 	m, _ := newDelegatingPair(t)
 	_, f := createFile(t, m.B, "f")
 	two, g := createFile(t, m.B, "g")
@@ -119,7 +119,7 @@ func TestWaitsForLocksGrantedHere(t *testing.T) {
 }
 
 // A mount that was cut off has lost its delegations, and not its locks.
-func TestLocksGrantedHereOutlastTheDelegation(t *testing.T) {
+func TestLocalLocksOutlastTheDelegation(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m, l := newDelegatingPair(t)
 		ino, h := createFile(t, m.B, "f")
@@ -141,7 +141,7 @@ func TestLocksGrantedHereOutlastTheDelegation(t *testing.T) {
 }
 
 // When the session has ended, others have the locks, and the handles fail.
-func TestLocksGrantedHereEndWithTheSession(t *testing.T) {
+func TestLocalLocksEndWithTheSession(t *testing.T) {
 	m, _ := newDelegatingPair(t)
 	ino, h := createFile(t, m.B, "f")
 	must(t, m.B.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
@@ -155,7 +155,7 @@ func TestLocksGrantedHereEndWithTheSession(t *testing.T) {
 }
 
 // Nothing stays in the log for a file that nobody locks any more.
-func TestReservationsEnd(t *testing.T) {
+func TestReservationEndsAfterTheLastUnlock(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m, _ := newDelegatingPair(t)
 		runInBackground(t, m.B)
@@ -177,7 +177,7 @@ func TestReservationsEnd(t *testing.T) {
 
 // Whether locks are granted here or in the log makes no difference, and neither does the moment at which another mount
 // looks.
-func TestLocksHereAreThoseOfTheLog(t *testing.T) {
+func TestLocalLocksMatchLoggedLocks(t *testing.T) {
 	seed := testenv.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 1))
 	for range 50 {

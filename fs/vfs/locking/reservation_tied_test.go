@@ -56,7 +56,7 @@ func openReservedFile(t *testing.T, m *vfstest.MountPair, name string) (ino meta
 }
 
 // Two mounts answer as one table does, and the log is empty whenever that table is.
-func TestTiedReservationsAgainstOneTable(t *testing.T) {
+func TestTiedReservationsMatchModelTable(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 2))
 	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, a, b := m.OpenOnBoth(t, "f")
@@ -113,7 +113,7 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 }
 
 // Reservations begin and end while other requests are on their way to the log.
-func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
+func TestTiedReservationsKeepMutualExclusion(t *testing.T) {
 	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, a, b := m.OpenOnBoth(t, "f")
 		m.BeforeOp = func(meta.Op) { runtime.Gosched() }
@@ -176,7 +176,7 @@ func TestFileThatOthersLockIsNotReserved(t *testing.T) {
 	})
 }
 
-func TestDeadlockThroughATiedReservation(t *testing.T) {
+func TestDeadlockThroughTiedReservationIsDetected(t *testing.T) {
 	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		_, fOnA, fOnB := openReservedFile(t, m, "f")
 		_, gOnA, gOnB := m.OpenOnBoth(t, "g")
@@ -190,7 +190,7 @@ func TestDeadlockThroughATiedReservation(t *testing.T) {
 }
 
 // The owner keeps exactly the locks that it had.
-func TestUnknownOutcomeOfATiedReservation(t *testing.T) {
+func TestUnknownOutcomeOfTyingKeepsTheOldLock(t *testing.T) {
 	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, _, b := m.OpenOnBoth(t, "f")
 		must(t, m.B.Locks().Lock(bg, b, exclusiveRange(1, 0, 1), false, nil))

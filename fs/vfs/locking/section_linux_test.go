@@ -58,7 +58,7 @@ func downgradeAndRecall(f *vfs.FS, ino meta.Ino, h vfs.Handle) error {
 	return f.AnswerRecall(bg, ino)
 }
 
-func TestOtherFilesFailureDropsNothingAndKeepsNoLock(t *testing.T) {
+func TestUnlockSucceedsIfAnotherFilesFlushFails(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	_, a, b := m.OpenOnBoth(t, "lock")
 	data, d, _ := m.OpenOnBoth(t, "data")
@@ -84,7 +84,7 @@ func TestOtherFilesFailureDropsNothingAndKeepsNoLock(t *testing.T) {
 	}
 }
 
-func TestUnlockLeavesUnrelatedLargeCopiesAlone(t *testing.T) {
+func TestUnlockDoesNotFlushUnrelatedLargeWrites(t *testing.T) {
 	m := newFenceFixture(t, false)
 	first := m.startChild()
 	second := m.startChild()

@@ -30,7 +30,7 @@ func ledgerWith(entries ...ledger.RecordContent) []byte {
 	return memory
 }
 
-func TestEffectsOutliveTheirDaemon(t *testing.T) {
+func TestRecordedErrorsSurviveACrash(t *testing.T) {
 	calls := [...]ReportingCall{Close, Close, Sync, Sync}
 	for effect, want := range map[FailingCallMask][len(calls)]bool{
 		FailOnce: {true}, FailForGood: {true, true, true, true}, FailNextSync: {2: true}, FailDirSync: {}, Pages: {},

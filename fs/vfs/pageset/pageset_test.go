@@ -9,7 +9,7 @@ import (
 
 var page = int64(os.Getpagesize())
 
-func TestFewRangesAreExact(t *testing.T) {
+func TestSetWithFewRangesIsExact(t *testing.T) {
 	s := Set{}.Add(page+1, 9*page+1).Remove(2*page+1, 5*page+1).Remove(8*page, math.MaxInt64)
 	got, want := maps.Collect(s.Within(0, 8*page-1)), map[int64]int64{page: 3 * page, 5 * page: 8*page - 1}
 	if !maps.Equal(got, want) {
@@ -17,7 +17,7 @@ func TestFewRangesAreExact(t *testing.T) {
 	}
 }
 
-func TestBoundLosesNoPage(t *testing.T) {
+func TestSetStaysBoundedWithoutLosingPages(t *testing.T) {
 	for _, step := range []int64{3 * page, math.MaxInt64 / (2 * runsMax)} {
 		var s Set
 		for i := range int64(2*runsMax + 1) {

@@ -13,7 +13,7 @@ import (
 
 // A write covers old and appended bytes. The session ends, so the appended bytes need a commit of their own, and the
 // daemon is killed before it. Only a close promises that the whole write survives.
-func TestKillBetweenTheCommitsOfOneWrite(t *testing.T) {
+func TestSplitWriteSurvivesKillWholeOnlyIfClosed(t *testing.T) {
 	for closed, size := range map[bool]int64{false: 500, true: 600} {
 		s := &sim{r: rand.New(rand.NewPCG(0, 0)), disk: newDisk(), hash: func(string) {}}
 		if err := s.begin(); err != nil {
@@ -51,7 +51,7 @@ func TestKillBetweenTheCommitsOfOneWrite(t *testing.T) {
 
 // A closed file is overwritten, and the answer to that commit is lost. A third write waits while the commit is
 // repeated. The next daemon must not replay the journal's older bytes over the committed ones.
-func TestKillAfterARepeatedCommit(t *testing.T) {
+func TestReplayAfterRepeatedCommitKeepsNewerBytes(t *testing.T) {
 	s := &sim{r: rand.New(rand.NewPCG(0, 0)), disk: newDisk(), hash: func(string) {}}
 	if err := s.begin(); err != nil {
 		t.Fatal(err)

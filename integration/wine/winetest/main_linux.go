@@ -1,6 +1,6 @@
 // Command winetest is `go test` for Windows, under Wine. It takes the same arguments:
 //
-//	go run ./integration/wine/winetest -run TestContract ./blockstore/segment
+//	go run ./integration/wine/winetest -run MeetsContract ./blockstore/segment
 package main
 
 import (

@@ -37,9 +37,9 @@ const (
 
 var lastYear = time.Date(2020, 2, 3, 4, 5, 6, 0, time.UTC)
 
-func TestWindowsDrive(t *testing.T) { runDriveScenarios(t, false) }
+func TestWindowsDriveServesFileOperations(t *testing.T) { runDriveScenarios(t, false) }
 
-func TestWindowsDriveOfAPerson(t *testing.T) { runDriveScenarios(t, true) }
+func TestWindowsDriveMountedAsUserServesOperations(t *testing.T) { runDriveScenarios(t, true) }
 
 func runDriveScenarios(t *testing.T, mountedAsUser bool) {
 	flags := []string{"--mount", "X:", "--cut-off-after", "5s"}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestEndlessWaitIsNamed(t *testing.T) {
+func TestEndlessWaitPanicsWithTestName(t *testing.T) {
 	if place := os.Getenv("DFS_WAIT_IN"); place != "" {
 		Run(t, func(t *testing.T) {
 			t.Cleanup(pollForever)

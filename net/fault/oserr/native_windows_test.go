@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-func TestSharingViolation(t *testing.T) {
+func TestSharingViolationIsEBUSY(t *testing.T) {
 	f, err := os.Create(filepath.Join(t.TempDir(), "file"))
 	if err != nil {
 		t.Fatal(err)
@@ -18,7 +18,7 @@ func TestSharingViolation(t *testing.T) {
 	checkErrno(t, os.Remove(f.Name()), syscall.EBUSY)
 }
 
-func TestNumbersHaveOneMeaning(t *testing.T) {
+func TestNativeErrnosMapToOneErrnoEach(t *testing.T) {
 	seen := map[syscall.Errno]bool{}
 	for _, numbers := range nativeErrnos {
 		for _, no := range numbers {

@@ -20,7 +20,7 @@ func checkErrno(t *testing.T, err error, name syscall.Errno) {
 	}
 }
 
-func TestPortInUse(t *testing.T) {
+func TestPortInUseIsEADDRINUSE(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func TestPortInUse(t *testing.T) {
 	checkErrno(t, err, syscall.EADDRINUSE)
 }
 
-func TestRefusedConnection(t *testing.T) {
+func TestRefusedConnectionIsECONNREFUSED(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -45,7 +45,7 @@ func TestRefusedConnection(t *testing.T) {
 	checkErrno(t, err, syscall.ECONNREFUSED)
 }
 
-func TestReaderHasLeft(t *testing.T) {
+func TestWriteToClosedPipeIsEPIPE(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestReaderHasLeft(t *testing.T) {
 	checkErrno(t, err, syscall.EPIPE)
 }
 
-func TestFileInPlaceOfADirectory(t *testing.T) {
+func TestPathBelowFileIsENOTDIR(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestFileInPlaceOfADirectory(t *testing.T) {
 	checkErrno(t, err, syscall.ENOTDIR)
 }
 
-func TestNoError(t *testing.T) {
+func TestNilMatchesNoErrno(t *testing.T) {
 	if Is(nil, syscall.EIO) {
 		t.Error("nil is an error")
 	}

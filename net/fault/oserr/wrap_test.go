@@ -9,7 +9,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestWrapBlamesRightsOnlyIfTheyAreMissing(t *testing.T) {
+func TestWrapMapsErrnosToFaultKinds(t *testing.T) {
 	for errno, want := range map[syscall.Errno]fault.Kind{
 		syscall.EACCES: fault.Permission,
 		syscall.EIO:    fault.ReadOnly,

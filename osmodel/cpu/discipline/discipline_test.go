@@ -17,7 +17,7 @@ func newTestQueue(t *testing.T, opts Options) *Queue {
 }
 
 // The example of OSTEP: after A,B,C,C,C,A,C,C all three are at 200.
-func TestG14_StridePasses_OSTEP(t *testing.T) {
+func TestStridePassesMatchTextbookExample(t *testing.T) {
 	q := newTestQueue(t, Options{Name: Stride})
 	for i, it := range []Item{{ID: "A", Priority: 100}, {ID: "B", Priority: 50}, {ID: "C", Priority: 250}} {
 		it.Seq = i
@@ -49,7 +49,7 @@ func TestG14_StridePasses_OSTEP(t *testing.T) {
 	}
 }
 
-func TestFeedbackLevels(t *testing.T) {
+func TestMLFQDemotesAfterAllotmentAndBoosts(t *testing.T) {
 	q := newTestQueue(t, Options{Name: MLFQ, Quantum: 2, Levels: 3, Allotment: 4, Boost: 100})
 	q.Push(0, Item{ID: "A", Burst: 50})
 	run := func(now, ticks int64) {
@@ -90,7 +90,7 @@ func TestFeedbackLevels(t *testing.T) {
 	}
 }
 
-func TestQueueKeepsItsItems(t *testing.T) {
+func TestQueueNeitherLosesNorDuplicatesItems(t *testing.T) {
 	for _, n := range Names {
 		q := newTestQueue(t, Options{Name: n})
 		q.Push(0, Item{ID: "A", Burst: 3})
@@ -126,7 +126,7 @@ func TestQueueKeepsItsItems(t *testing.T) {
 	}
 }
 
-func TestInvalidOptions(t *testing.T) {
+func TestNewRejectsInvalidOptions(t *testing.T) {
 	for _, opts := range []Options{{Name: "?"}, {Quantum: -1}, {Name: MLFQ, Levels: 1 << 20}} {
 		if _, err := New(opts); err == nil {
 			t.Errorf("%+v: no error", opts)
@@ -148,7 +148,7 @@ func TestVirtualTimeDoesNotOverflow(t *testing.T) {
 }
 
 // For any numbers, some item is at or below the mean: EEVDF always finds an eligible item.
-func TestAnItemIsAlwaysEligible(t *testing.T) {
+func TestEEVDFAlwaysHasEligibleItem(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	for range 2000 {
 		es := make([]*queueEntry, 1+r.IntN(6))

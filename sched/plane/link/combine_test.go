@@ -52,7 +52,7 @@ func submitOp(name string) *plane.Submit {
 	return &plane.Submit{Program: []byte("x"), Tasks: []plane.Spec{{Name: name, Runtime: "auto", Home: "host-a"}}}
 }
 
-func TestCombineOps(t *testing.T) {
+func TestCombinedOpsKeepIndividualResults(t *testing.T) {
 	for name, old := range map[string]bool{"of this level": false, "of an earlier level": true} {
 		t.Run(name, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
@@ -134,7 +134,7 @@ func TestCombineOps(t *testing.T) {
 }
 
 // An op is not proposed if its caller times out while it waits behind another op.
-func TestCombineOpsWithAProposerThatGivesUp(t *testing.T) {
+func TestCombineOpsDropsOpsOfTimedOutCallers(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		s := &slowLog{Daemon: linktest.New(t).Peer("host-a")}
 		log := link.CombineOps(s)

@@ -10,7 +10,7 @@ import (
 
 // The report of a resting sidecar does not expire, and follows the machine. A change of tasks ends that, even if the
 // sidecar hangs.
-func TestAReportLastsUntilTasksChange(t *testing.T) {
+func TestIdleReportLastsUntilTasksChange(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var l LastReport
 		var hub Hub

@@ -17,7 +17,7 @@ type keyHoldingDaemon struct {
 
 func (h *keyHoldingDaemon) LocalKey() ([32]byte, bool) { return [32]byte{7}, h.encrypts.Load() }
 
-func TestTheDaemonHasTheKey(t *testing.T) {
+func TestLocalCipherUsesKeyOfDaemon(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		daemon Daemon

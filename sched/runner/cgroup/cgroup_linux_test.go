@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 }
 
 // A process that is alone in its group moves into a child. One that has company stays.
-func TestSettle(t *testing.T) {
+func TestMoveIntoChildMovesOnlySoleProcess(t *testing.T) {
 	top := unifiedDir()
 	if top == "" {
 		testenv.Lacks(t, testenv.UnifiedGroups, "none is mounted")

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestNamesStayInside(t *testing.T) {
+func TestPathsCannotEscapeBinds(t *testing.T) {
 	outer, inner := t.TempDir(), t.TempDir()
 	os.WriteFile(filepath.Join(outer, "a"), []byte("outer"), 0o600)
 	os.WriteFile(filepath.Join(inner, "a"), []byte("inner"), 0o600)

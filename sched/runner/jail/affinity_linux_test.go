@@ -28,7 +28,7 @@ func TestAffinitiesTakeTheLeastUsedCPUsOnSeparateCores(t *testing.T) {
 	}
 }
 
-func TestEqualCPUsAreChosenByChance(t *testing.T) {
+func TestEquallyUsedCPUsAreChosenRandomly(t *testing.T) {
 	seen := map[int]bool{}
 	for range 200 {
 		uses := cpuUses{byCPU: map[int]int{}}

@@ -42,7 +42,7 @@ func makeCgroupTree(t *testing.T, groups map[string]string) string {
 	return top
 }
 
-func TestWhereGroupsGo(t *testing.T) {
+func TestFindHierarchyPicksUsableParentCgroup(t *testing.T) {
 	const mount = "30 20 0:26 %s %s rw,relatime shared:4 - %s cgroup %s\n"
 	v2 := makeCgroupTree(t, map[string]string{"": "cpu memory pids", "user.slice": "memory pids",
 		"user.slice/a.scope": "busy", "user.slice/free": "cpu"})
@@ -145,7 +145,7 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 }
 
 // A sandbox that cannot enter its group ends at once.
-func TestSandboxWithoutItsGroup(t *testing.T) {
+func TestStartFailsIfCgroupIsMissing(t *testing.T) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func TestSandboxWithoutItsGroup(t *testing.T) {
 }
 
 // A runner in a container sees the groups of the machine, but not their runners, and removes one that is still empty.
-func TestARemovedGroupIsMadeAgain(t *testing.T) {
+func TestCgroupRemovedDuringStartIsRecreated(t *testing.T) {
 	h := ownHierarchy()
 	if !h.canLimit() {
 		testenv.Lacks(t, testenv.ControlGroups, prereq.Groups(hostFeatureReader{}))
@@ -231,7 +231,7 @@ func TestLimitsAreSetInSpiteOfSignals(t *testing.T) {
 	}
 }
 
-func TestTheLowestLimitAboveDecidesTheShareOfProcesses(t *testing.T) {
+func TestProcessShareFollowsLowestAncestorLimit(t *testing.T) {
 	machine := cgroupHierarchy{}.sandboxProcessMax()
 	for _, c := range []struct {
 		slice, service string
@@ -254,7 +254,7 @@ func TestTheLowestLimitAboveDecidesTheShareOfProcesses(t *testing.T) {
 	}
 }
 
-func TestASandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
+func TestSandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -286,7 +286,7 @@ func TestASandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 	}
 }
 
-func TestGroupsOfAnotherRunnerAreNotInTheWay(t *testing.T) {
+func TestNewCgroupAvoidsNamesOfOtherRunners(t *testing.T) {
 	h := cgroupHierarchy{unifiedDir: t.TempDir()}
 	for i := range 200 {
 		if err := os.Mkdir(fmt.Sprintf("%s/%s%d.%d", h.unifiedDir, groupPrefix, os.Getpid(), i), 0o755); err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // The test runs the filter in a virtual machine that reads big-endian words, so it gets them in this form.
-func TestFilter(t *testing.T) {
+func TestSeccompFilterBlocksDangerousCalls(t *testing.T) {
 	const arch = unix.AUDIT_ARCH_X86_64
 	for _, c := range []struct {
 		network bool
@@ -54,7 +54,7 @@ func TestFilter(t *testing.T) {
 }
 
 // Joining calls into ranges allows no call that is not listed, and none without the check of its arguments.
-func TestFilterOfEveryNumber(t *testing.T) {
+func TestSeccompFilterMatchesRulesForEverySyscall(t *testing.T) {
 	const arch = unix.AUDIT_ARCH_X86_64
 	for _, calls := range [][]syscallRule{sandboxCalls(false), sandboxCalls(true), interpreterCalls} {
 		raw, err := assembleFilter(arch, calls)

@@ -64,7 +64,7 @@ func (s *sandboxShell) requireOutput(command, want string) {
 // connectCommand is a command that connects to a closed port of the sandbox's own loopback interface.
 const connectCommand = "true </dev/tcp/127.0.0.1/1"
 
-func TestConnectorsStartEarlyOrLate(t *testing.T) {
+func TestConnectWorksWithEarlyOrLateConnector(t *testing.T) {
 	defer func() { forceEarlyConnector = false }()
 	for _, forceEarlyConnector = range []bool{false, true} {
 		s := startShell(t)
@@ -77,7 +77,7 @@ func TestConnectorsStartEarlyOrLate(t *testing.T) {
 }
 
 // At the limit of processes, a connect call does not hang, and signals still arrive.
-func TestASandboxAtItsLimitOfProcesses(t *testing.T) {
+func TestConnectFailsAndSignalsArriveAtProcessLimit(t *testing.T) {
 	s := startShell(t)
 	s.requireOutput("trap 'exit 5' TERM; echo ready", "ready")
 	if !s.group.hasLimits {
@@ -114,7 +114,7 @@ func TestASandboxAtItsLimitOfProcesses(t *testing.T) {
 }
 
 // Sandboxes do not depend on their spawner, and the next one gets another spawner.
-func TestTheSpawnerMayEnd(t *testing.T) {
+func TestSandboxesSurviveEndOfSpawner(t *testing.T) {
 	s := startShell(t)
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -139,7 +139,7 @@ func TestTheSpawnerMayEnd(t *testing.T) {
 	}
 }
 
-func TestEnvironment(t *testing.T) {
+func TestDedupeEnvKeepsLastValidValue(t *testing.T) {
 	got := dedupeEnv([]string{"A=1", "B", "=x", "A=2=3", "C=\x00"})
 	if want := []string{"A=2=3", "B="}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)

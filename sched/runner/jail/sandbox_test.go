@@ -8,7 +8,7 @@ import (
 )
 
 // On systems that cannot show a directory at another path, paths of the program are translated to those of the machine.
-func TestOutside(t *testing.T) {
+func TestHostPathTranslatesThroughBinds(t *testing.T) {
 	binds := []Bind{{Host: "drive", Inside: "/dfs"}, {Host: "work", Inside: "/dfs/a"}}
 	for name, want := range map[string]string{"/dfs": "drive", "/dfs/x/y": "drive/x/y", "/dfs/a/b": "work/b",
 		"/dfsx": "", "/": ""} {

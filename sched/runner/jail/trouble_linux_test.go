@@ -17,7 +17,7 @@ import (
 )
 
 // A connect call fails if the connector dies while it carries out the call.
-func TestTheConnectorMayDieDuringACall(t *testing.T) {
+func TestConnectFailsIfConnectorDies(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers) // only root sees the system calls of the connector
 	if _, err := os.Stat("/usr/bin/python3"); err != nil {
 		t.Skip("needs /usr/bin/python3")
@@ -56,7 +56,7 @@ func isConnectorInConnect(pid int) bool {
 }
 
 // With a tiny limit of memory, the sandbox starts and is killed. The machine and the spawner are not to blame.
-func TestATinyLimitOfMemory(t *testing.T) {
+func TestTinyMemoryLimitFailsProgramButNotStart(t *testing.T) {
 	if lack := SandboxMissing("/proc/self/exe", false); lack.Problem != "" {
 		testenv.Lacks(t, testenv.WholeSandbox, lack)
 	}
@@ -79,7 +79,7 @@ func TestATinyLimitOfMemory(t *testing.T) {
 }
 
 // A freeze interrupts some calls, such as fallocate on older kernels. Here a pending signal does that.
-func TestAnInterruptedStepIsRepeated(t *testing.T) {
+func TestInterruptedSetupStepIsRepeated(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	s := newScript()
@@ -108,7 +108,7 @@ func TestAnInterruptedStepIsRepeated(t *testing.T) {
 }
 
 // On a kernel that ignores CLONE_PARENT, the runner cannot wait for process 1. That is no sign of a kill.
-func TestAFirstProcessThatIsNoChild(t *testing.T) {
+func TestWaitWorksIfProcess1IsNotOurChild(t *testing.T) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)

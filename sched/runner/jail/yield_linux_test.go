@@ -11,7 +11,7 @@ import (
 )
 
 // A group above stands for a machine that runs out of memory.
-func TestAKillBelowTheOwnLimitIsRecognised(t *testing.T) {
+func TestOOMKillByOuterLimitIsDistinguished(t *testing.T) {
 	self, _ := os.ReadFile("/proc/self/cgroup")
 	mounts, _ := os.ReadFile(mountinfo.Self)
 	hierarchy := findHierarchy(self, mounts)

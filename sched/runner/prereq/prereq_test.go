@@ -32,7 +32,7 @@ const (
 )
 
 // Each system gets the step that helps there.
-func TestRemedies(t *testing.T) {
+func TestFindSuggestsFixForEachSystem(t *testing.T) {
 	pi := func(cmdline string, more ...string) map[string]string {
 		files := map[string]string{
 			kernelReleasePath:            "6.12.34+rpt-rpi-2712\n",
@@ -111,7 +111,7 @@ func TestRemedies(t *testing.T) {
 	}
 }
 
-func TestGroups(t *testing.T) {
+func TestMissingCgroupsGetSuitableFix(t *testing.T) {
 	const own, login = "/proc/self/cgroup", "0::/user.slice/user-1000.slice/session-3.scope"
 	type files = map[string]string
 	off := files{"/proc/cmdline": "quiet cgroup_disable=memory"}
@@ -138,7 +138,7 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-func TestNoSettingReplacesNamespaces(t *testing.T) {
+func TestMissingNamespacesSuggestNoWeakerSandbox(t *testing.T) {
 	if got := Essentials(fakeMachine{landlock: LandlockNone}); got.Fix != "" {
 		t.Errorf("for an unknown reason: %v", got)
 	}

@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestLines(t *testing.T) {
+func TestMessagesRoundTrip(t *testing.T) {
 	var wire bytes.Buffer
 	c := New(&wire, &wire, 100_000)
 	for _, m := range []Message{
@@ -32,7 +32,7 @@ func TestLines(t *testing.T) {
 	}
 }
 
-func TestNonsense(t *testing.T) {
+func TestReadRefusesMalformedLines(t *testing.T) {
 	for text, want := range map[string]error{
 		"{}\n":                             fault.Invalid,
 		"[]\n":                             fault.Invalid,

@@ -9,7 +9,7 @@ import (
 	"go.starlark.net/starlark"
 )
 
-func TestOwnName(t *testing.T) {
+func TestStarlarkOnlyName(t *testing.T) {
 	for program, want := range map[string]string{
 		"print(json.encode(1))":               "json.encode",
 		"\uFEFFx = 1\r\nfail(x)\r\n":          "fail",
@@ -32,7 +32,7 @@ func TestOwnName(t *testing.T) {
 }
 
 // python3 itself says which names of Starlark it lacks.
-func TestOwnNamesAreComplete(t *testing.T) {
+func TestStarlarkOnlyNamesMatchPython3(t *testing.T) {
 	python, err := exec.LookPath("/usr/bin/python3")
 	if err != nil {
 		t.Skip("needs python3")

@@ -22,7 +22,7 @@ func (h *echoHost) Ask(name string, args json.RawMessage) (json.RawMessage, erro
 	return args, nil
 }
 
-func TestRun(t *testing.T) {
+func TestRunReportsResultErrorAndExitCode(t *testing.T) {
 	dir := t.TempDir()
 	tree, err := files.Open("/d", []files.Bind{{Host: dir, Inside: "/d", Writable: true}})
 	if err != nil {
@@ -83,7 +83,7 @@ func TestRun(t *testing.T) {
 }
 
 // A result is repeatable if it depends on program and arguments only, and there was no other effect.
-func TestRepeatableResults(t *testing.T) {
+func TestOnlyResultsWithoutEffectsAreRepeatable(t *testing.T) {
 	tree, err := files.Open("/d", []files.Bind{{Host: t.TempDir(), Inside: "/d", Writable: true}})
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"dfs/sched/runner/files"
 )
 
-func TestDrive(t *testing.T) {
+func TestDriveFSDoesFileOpsOnlyWithinBinds(t *testing.T) {
 	out, in := t.TempDir(), t.TempDir()
 	os.WriteFile(filepath.Join(in, "a"), []byte("data"), 0o644)
 	os.Symlink("/etc/passwd", filepath.Join(in, "leak"))

@@ -10,7 +10,7 @@ import (
 )
 
 // A peer of 0.8.0 gives the reference itself to wazero.
-func TestAReferenceAsksOlderPeersForAnUpdate(t *testing.T) {
+func TestModuleReferenceAsksOlderPeersForUpdate(t *testing.T) {
 	runtime := wazero.NewRuntime(t.Context())
 	defer runtime.Close(t.Context())
 	compiled, err := runtime.CompileModule(t.Context(), wasmref.Reference{Path: "/m.wasm"}.Encode())

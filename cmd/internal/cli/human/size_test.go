@@ -8,7 +8,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestSizes(t *testing.T) {
+func TestParseSize(t *testing.T) {
 	for s, want := range map[string]int64{
 		"0": 0, "512": 512, "512B": 512, "64K": 64 << 10, "64k": 64 << 10, "4MiB": 4 << 20, "1.5GB": 15e8,
 		" 2 TiB ": 2 << 40, "1kB": 1000, "1P": 1 << 50, "0.1K": 102, "1024.5": 1024, "966367641.6": 966367641,
@@ -25,7 +25,7 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-func TestDurations(t *testing.T) {
+func TestParseDuration(t *testing.T) {
 	for s, want := range map[string]time.Duration{
 		"15s": 15 * time.Second, "1h30m": 90 * time.Minute, "7d": 168 * time.Hour, "1w1d1h": 193 * time.Hour, "0": 0,
 		"7D": 168 * time.Hour, "1 week": 168 * time.Hour, "2 Days 3 hours": 51 * time.Hour, "10 min": 10 * time.Minute,
@@ -44,7 +44,7 @@ func TestDurations(t *testing.T) {
 	}
 }
 
-func TestLimitHasTheTypedUnit(t *testing.T) {
+func TestFormatLimitKeepsTypedUnit(t *testing.T) {
 	for typed, want := range map[string]string{
 		"100G": "100 GiB", "100GB": "100 GB", "1.5T": "1.5 TiB", "1500G": "1500 GiB", "1000M": "1000 MiB",
 		"2.3G": "2.3 GiB", "4TB": "4 TB", "0": "0 B", "123,456,789": "123.5 MB", "12.25G": "12.25 GiB",

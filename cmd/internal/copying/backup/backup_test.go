@@ -36,7 +36,7 @@ func TestParseRepository(t *testing.T) {
 	}
 }
 
-func TestAbsentDisks(t *testing.T) {
+func TestUnmountedDiskPath(t *testing.T) {
 	needUnixPaths(t)
 	const fstab = "UUID=1 / ext4\n#UUID=2 /old ext4\nUUID=3 /my\\040disk/ ext4 noauto\n" +
 		"UUID=4 /srv xfs\nUUID=5 /auto xfs"
@@ -52,7 +52,7 @@ func TestAbsentDisks(t *testing.T) {
 }
 
 // restic runs in a directory whose names other users choose.
-func TestVariablesHaveNoRelativePaths(t *testing.T) {
+func TestResticEnvHasNoRelativePaths(t *testing.T) {
 	needUnixPaths(t)
 	t.Chdir("/")
 	env := []string{"PATH=.:/bin::x", "HOME=h", "RESTIC_PASSWORD_COMMAND=./x", "RESTIC_CACERT=a,/b",
@@ -64,7 +64,7 @@ func TestVariablesHaveNoRelativePaths(t *testing.T) {
 	}
 }
 
-func TestPasswordFiles(t *testing.T) {
+func TestReadPassword(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
 	for text, want := range map[string]string{"a b\n": "a b", "\uFEFFa\r\n": "a", "\n": "", "a\x00": ""} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -114,7 +114,7 @@ func parseResticOutput(text string) *resticOutput {
 	return out
 }
 
-func TestFailuresOfRestic(t *testing.T) {
+func TestResticFailuresAreClassifiedByCause(t *testing.T) {
 	for _, x := range resticFailures {
 		out := parseResticOutput(x.stderr)
 		err := (&resticRunner{repository: "s3:h/b"}).explainExit(x.code, out.stderrTail(), out)

@@ -10,7 +10,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-func TestARestoreDoesNotGuessItsSnapshot(t *testing.T) {
+func TestRestoreRefusesAmbiguousSnapshot(t *testing.T) {
 	var all []resticSnapshot
 	add := func(id, path string, tags ...string) {
 		all = append(all, resticSnapshot{ID: id, Time: time.Unix(int64(len(all)), 0), Paths: []string{path},
@@ -40,7 +40,7 @@ func TestARestoreDoesNotGuessItsSnapshot(t *testing.T) {
 	expect("", "")
 }
 
-func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
+func TestRestoreOffersLastRunBeforeFileLoss(t *testing.T) {
 	for _, emptied := range []int{0, 1, 3, 9, 77, 299} {
 		runs := make([]resticSnapshot, 300)
 		measured := 0
@@ -71,7 +71,7 @@ func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
 	}
 }
 
-func TestARunFromTheFutureIsInDoubt(t *testing.T) {
+func TestRunFromFutureIsFlagged(t *testing.T) {
 	now := time.Now()
 	for ahead, want := range map[time.Duration]bool{time.Minute: false, time.Hour: true} {
 		_, doubt := compareRuns([]resticSnapshot{{Time: now.Add(ahead)}, {Time: now}}, now, func(*resticSnapshot) {})
@@ -81,7 +81,7 @@ func TestARunFromTheFutureIsInDoubt(t *testing.T) {
 	}
 }
 
-func TestSettingsStayWithinTheBackup(t *testing.T) {
+func TestSettingsPathsMustStayInsideBackup(t *testing.T) {
 	for path, ok := range map[admin.Path]bool{".": true, "a/..b": true, "..": false, "a/../..": false, "/a": false} {
 		s := backedUpDriveSettings{Schema: settingsSchema, Snapshot: "a",
 			Directories: []admin.DirSettings{{Path: path}}}
@@ -91,7 +91,7 @@ func TestSettingsStayWithinTheBackup(t *testing.T) {
 	}
 }
 
-func TestOnlyASuccessorContinuesABackup(t *testing.T) {
+func TestInterleavedBackupsOfOneDriveAreFlagged(t *testing.T) {
 	for ids, want := range map[string]bool{"new new old": false, "old new old": true} {
 		var runs []resticSnapshot
 		for id := range strings.FieldsSeq(ids) {

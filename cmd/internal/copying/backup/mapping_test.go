@@ -33,7 +33,7 @@ func newFakeAccountIndex(drive, accounts namedOwners) accountIndex {
 	return c
 }
 
-func TestMapping(t *testing.T) {
+func TestOwnerMappingTranslatesUIDsByName(t *testing.T) {
 	for _, c := range []struct{ name, saved, drive, accounts, want string }{
 		{"swapped", "ann=1000 bob=1001", "", "bob=1000 ann=1001", "1000=1001 1001=1000 0=0"},
 		{"absent", "ann=1000", "old=20000", "bob=20010", "1000=20030 20020=20020"},
@@ -79,7 +79,7 @@ func TestMapping(t *testing.T) {
 	}
 }
 
-func TestARunKnowsItsDrive(t *testing.T) {
+func TestRunIsAttributedOnlyToItsDrive(t *testing.T) {
 	for at, dir := range map[string]string{
 		"/dfs/.snapshots/backup-0a": "/", "/mnt/d/a/.snapshots/backup-0a/b c": "/a/b c",
 	} {

@@ -16,7 +16,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-func TestAScheduleGetsOnlyItsStoredVariables(t *testing.T) {
+func TestScheduledBackupGetsOnlyStoredEnv(t *testing.T) {
 	shell := []string{"PATH=/opt", "https_proxy=p", "NO_PROXY=", "SSH_AUTH_SOCK=/s", "TMPDIR=" + t.TempDir() + "/gone"}
 	stored := StorageEnv([]string{"NO_PROXY=old"}, shell)
 	daemon := []string{"PATH=/bin", "HTTP_PROXY=q"}
@@ -34,7 +34,7 @@ func TestAScheduleGetsOnlyItsStoredVariables(t *testing.T) {
 	}
 }
 
-func TestARunWithoutProgressEnds(t *testing.T) {
+func TestStalledRunIsAborted(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "restic")
 	const script = `#!/bin/sh
 while :; do echo '{"message_type":"status","bytes_done":1,"seconds_remaining":'$((n+=1))'}'; sleep 0.02; done`
@@ -48,7 +48,7 @@ while :; do echo '{"message_type":"status","bytes_done":1,"seconds_remaining":'$
 }
 
 // As under a quota, the disk has room, so that no version of restic sees the cause.
-func TestARunEndsWhenSFTPRefusesItsWrites(t *testing.T) {
+func TestRunEndsWhenSFTPRefusesWrites(t *testing.T) {
 	const server = "/usr/lib/openssh/sftp-server"
 	bin := t.TempDir()
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
@@ -70,7 +70,7 @@ func TestARunEndsWhenSFTPRefusesItsWrites(t *testing.T) {
 	}
 }
 
-func TestARestServerGetsTheLogin(t *testing.T) {
+func TestRESTServerGetsCredentials(t *testing.T) {
 	const password = "hush/@ hush"
 	var admitted atomic.Bool
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

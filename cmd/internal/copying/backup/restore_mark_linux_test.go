@@ -6,7 +6,7 @@ import (
 )
 
 // A move keeps the times of the files inside a folder. A resumed restore would overwrite them, and remove their links.
-func TestARestoreDoesNotResumeOverAMovedFolder(t *testing.T) {
+func TestRestoreDoesNotResumeOverMovedFolder(t *testing.T) {
 	const interrupted = `mkdir -m 700 top top/restored mine; echo >top/restored/file; ln -s target mine/link
 		echo >mine/other; echo >$0; until [ clock -nt $0 ]; do touch clock; done; `
 	for script, resumes := range map[string]bool{

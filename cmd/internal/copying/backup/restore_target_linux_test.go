@@ -38,7 +38,7 @@ func TestOnlyEmptyFoldersAreReplaced(t *testing.T) {
 	}
 }
 
-func TestARemoteRepositoryIsFoundWithoutItsPassword(t *testing.T) {
+func TestRemoteRepositoryIsDetectedWithoutPassword(t *testing.T) {
 	dir := t.TempDir()
 	tool, err := newRestic(Repository(dir+"/old"), admin.BackupAccess{Password: []byte("a")}, t.TempDir(), false, nil)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAHalvedSourceIsRememberedUntilItIsAccepted(t *testing.T) {
+func TestHalvedSourceIsFlaggedUntilAccepted(t *testing.T) {
 	for name, x := range map[string]struct {
 		sizes []int64 // negative: accepted
 		want  bool
@@ -29,7 +29,7 @@ func TestAHalvedSourceIsRememberedUntilItIsAccepted(t *testing.T) {
 	}
 }
 
-func TestOnlyRecordedAndPresentRunsCount(t *testing.T) {
+func TestRetentionCountsOnlyRecordedAndPresentRuns(t *testing.T) {
 	var all []resticSnapshot
 	add := func(id, backup string, tags ...string) {
 		all = append(all,

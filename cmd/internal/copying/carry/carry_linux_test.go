@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestOnlyCopiedBytesAreRemoved(t *testing.T) {
+func TestMoveRemovesOnlyUnchangedSources(t *testing.T) {
 	root, err := os.OpenRoot(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -54,7 +54,7 @@ func expectTree(t *testing.T, top, text string) {
 	}
 }
 
-func TestBothVersionsOfATreeKeepTheirBytesAndRights(t *testing.T) {
+func TestInPlaceRestorePreservesBothVersions(t *testing.T) {
 	from, to, opts := createTwoVersions(t)
 	must(t, os.Chmod(from, 0o750), os.Chmod(to, 0o710), os.Chmod(from+"/f", 0o440), os.Link(from+"/f", from+"/sub/f"),
 		os.Symlink("sub", from+"/link"), syscall.Mkfifo(from+"/pipe", 0o600), os.Truncate(from+"/sub/g", 1<<20),
@@ -93,7 +93,7 @@ func TestRepeatedRestoresOverwriteNothing(t *testing.T) {
 	}
 }
 
-func TestAFailedRestoreChangesNothing(t *testing.T) {
+func TestFailedRestoreChangesNothing(t *testing.T) {
 	interrupted, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	for _, c := range []struct {
@@ -133,7 +133,7 @@ func TestExcludedDirectoriesStayInPlace(t *testing.T) {
 	expectFileContent(t, r.Aside+"/sub/g", "now")
 }
 
-func TestARemadeDirectoryIsAsPrivateAsItWas(t *testing.T) {
+func TestRecreatedParentGetsItsOldMode(t *testing.T) {
 	from, to, opts := createTwoVersions(t)
 	must(t, os.Chmod(from+"/sub", 0o710), os.RemoveAll(to+"/sub"))
 	opts.Depth = 1
@@ -142,7 +142,7 @@ func TestARemadeDirectoryIsAsPrivateAsItWas(t *testing.T) {
 	expectTree(t, to+"/sub", describeTree(t, from+"/sub"))
 }
 
-func TestWithoutRoomOnlyEqualFilesAreSpared(t *testing.T) {
+func TestLowSpaceRestoreSkipsOnlyIdenticalFiles(t *testing.T) {
 	from, to, opts := createTwoVersions(t)
 	for name, now := range map[string]string{"/equal": "then", "/edited": "them", "/opened": "then"} {
 		for path, text := range map[string]string{from + name: "then", to + name: now} {

@@ -52,7 +52,7 @@ func TestLinksAboveTheTargetAreNotFollowed(t *testing.T) {
 	expectFileContent(t, outside+"/f", "then")
 }
 
-func TestANameThatIsCreatedMeanwhileGivesWay(t *testing.T) {
+func TestFileCreatedDuringRestoreIsMovedAside(t *testing.T) {
 	top := t.TempDir()
 	d, err := openPath(top)
 	must(t, err)
@@ -76,7 +76,7 @@ func TestANameThatIsCreatedMeanwhileGivesWay(t *testing.T) {
 	}
 }
 
-func TestALateErrorNamesThePresentVersion(t *testing.T) {
+func TestLateErrorNamesSetAsideVersion(t *testing.T) {
 	from, mount := t.TempDir(), t.TempDir()
 	writeFile(t, from+"/f", "then")
 	writeFile(t, mount+"/d/f", "now")
@@ -94,7 +94,7 @@ func TestALateErrorNamesThePresentVersion(t *testing.T) {
 	expectFileContent(t, mount+"/d/f", "then")
 }
 
-func TestTheStageOfARunningRestoreStays(t *testing.T) {
+func TestStagingDirOfRunningRestoreIsKept(t *testing.T) {
 	from, mount := t.TempDir(), t.TempDir()
 	writeFile(t, from+"/f", "then")
 	writeFile(t, mount+"/d/f", "now")

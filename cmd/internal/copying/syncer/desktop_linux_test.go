@@ -12,7 +12,7 @@ import (
 	"dfs/fs/synced"
 )
 
-func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
+func TestDesktopIsNotifiedOfPausesAndNewConflicts(t *testing.T) {
 	bus := suspendtest.Bus(t)
 	notifications := make(chan string, 8)
 	desktop, err := dbus.Connect(bus)

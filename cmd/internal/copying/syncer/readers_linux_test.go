@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestNewFolderLetsInNobodyElse(t *testing.T) {
+func TestNewFolderModeAdmitsNoExtraReaders(t *testing.T) {
 	const family, club = 54321, 54322
 	for _, c := range []struct {
 		home, want fs.FileMode

@@ -11,7 +11,7 @@ import (
 )
 
 // If a restart fails for a moment, it is repeated until it works.
-func TestAStartThatFailsForAMoment(t *testing.T) {
+func TestTransientStartFailureIsRetried(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "program")
 	installScript := func(text string) {
 		if err := os.WriteFile(program+".new", []byte("#!/bin/sh\n"+text), 0o700); err != nil {

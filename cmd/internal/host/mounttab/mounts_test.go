@@ -12,7 +12,7 @@ garbage
 - - - - - - -
 `
 
-func TestMountTable(t *testing.T) {
+func TestMountTableMapsPathsToDrives(t *testing.T) {
 	ms := ParseMounts([]byte(sampleMountinfo))
 	if len(ms) != 3 || ms[0].Point != "/home/a/my drive" || ms[0].Data != "/home/a/.local/share/dfs" ||
 		ms[1].Data != `/run/2/data\x` {
@@ -34,7 +34,7 @@ func TestMountTable(t *testing.T) {
 	}
 }
 
-func TestMountedAtTheRoot(t *testing.T) {
+func TestContainingHandlesMountAtRoot(t *testing.T) {
 	m, inside, ok := Containing([]Mount{{Point: "/", Data: "d"}}, "/a/b")
 	if !ok || m.Data != "d" || inside != "/a/b" {
 		t.Errorf("%+v %q %v", m, inside, ok)

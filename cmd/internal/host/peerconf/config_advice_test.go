@@ -10,7 +10,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestWrongLineIsCorrected(t *testing.T) {
+func TestInvalidTOMLLineGetsCorrectionHint(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "dfsd.toml")
 	for line, want := range map[string]string{
 		`capacity = 200G`:         `capacity = "200G"`,
@@ -38,7 +38,7 @@ func TestWrongLineIsCorrected(t *testing.T) {
 	}
 }
 
-func TestWarnings(t *testing.T) {
+func TestSuspiciousSettingsGetWarnings(t *testing.T) {
 	for c, want := range map[Config]string{
 		{RepairRate: 50}:              "50 bytes per second",
 		{TaskGroup: "famly"}:          "no group famly",

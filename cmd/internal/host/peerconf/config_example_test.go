@@ -11,7 +11,7 @@ import (
 )
 
 // dfsd accepts the example file with all settings enabled, and the result equals the defaults.
-func TestExampleSettings(t *testing.T) {
+func TestExampleFileEqualsDefaults(t *testing.T) {
 	text := regexp.MustCompile(`(?m)^#([a-z-]+ =)`).ReplaceAllString(exampleSettings(), "$1")
 	// The name has no fixed default that the file could show.
 	text = strings.Replace(text, `name = ""`, `name = "host"`, 1)

@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestSettingsAsStoredAndAnswered(t *testing.T) {
+func TestSettingsAreNormalizedAndEchoedInWords(t *testing.T) {
 	for _, c := range []struct{ typed, stored, answer string }{
 		{"capacity=200 GB", "200 GB", "200 GB (200,000,000,000 bytes)"},
 		{"capacity auto", "0", "0 (the free space)"},
@@ -36,7 +36,7 @@ func TestSettingsAsStoredAndAnswered(t *testing.T) {
 	}
 }
 
-func TestOnlyOffEndsAlerts(t *testing.T) {
+func TestOnlyOffDisablesAlerts(t *testing.T) {
 	data := newDataDir(t)
 	for typed, want := range map[string]string{"off": "", "Off": "", "false": "false", "none": "none"} {
 		f := parseFlags(t, "--on-event", typed)
@@ -48,7 +48,7 @@ func TestOnlyOffEndsAlerts(t *testing.T) {
 	}
 }
 
-func TestOnlyUnitsAreJoined(t *testing.T) {
+func TestJoinUnitsJoinsOnlyNumberAndUnit(t *testing.T) {
 	t.Chdir(t.TempDir())
 	writeFile(t, "h", "")
 	root := &cobra.Command{}
@@ -65,7 +65,7 @@ func TestOnlyUnitsAreJoined(t *testing.T) {
 	}
 }
 
-func TestUserAndGroupInOnePair(t *testing.T) {
+func TestUIDColonGIDMappingIsRefusedOrWarnedOf(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("accounts have no numbers there")
 	}

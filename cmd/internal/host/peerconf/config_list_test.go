@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestAListInTheFileMeansTheSameAsCommas(t *testing.T) {
+func TestTOMLArrayEqualsCommaSeparatedList(t *testing.T) {
 	data := newDataDir(t)
 	resolve := func(format string, args ...any) (Config, error) {
 		writeFile(t, filepath.Join(data, "dfsd.toml"), fmt.Sprintf(format, args...))

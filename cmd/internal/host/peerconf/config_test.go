@@ -58,7 +58,7 @@ func writeFile(t *testing.T, path, text string) {
 	}
 }
 
-func TestDefaults(t *testing.T) {
+func TestUnsetSettingsGetDefaults(t *testing.T) {
 	data := newDataDir(t)
 	c, keep, err := Resolve(data, parseFlags(t, "--mount", "/m"), fakeEnv())
 	if err != nil {
@@ -72,7 +72,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-func TestPrecedence(t *testing.T) {
+func TestSettingSourcesApplyInOrderOfPrecedence(t *testing.T) {
 	data := newDataDir(t)
 	if err := RememberFlags(data, map[string]string{"zone": "memory", "copies": "1"}); err != nil {
 		t.Fatal(err)
@@ -152,7 +152,7 @@ func TestFlagsAreRememberedAndOverruled(t *testing.T) {
 	}
 }
 
-func TestInotifySpellings(t *testing.T) {
+func TestInotifySettingAcceptsSynonyms(t *testing.T) {
 	data := newDataDir(t)
 	for typed, want := range map[string]string{
 		`"Watched"`: "watched", `" ALL "`: "all", `"on"`: "watched", `"yes"`: "watched", "true": "watched",
@@ -165,7 +165,7 @@ func TestInotifySpellings(t *testing.T) {
 	}
 }
 
-func TestBadSettings(t *testing.T) {
+func TestInvalidSettingsAreRefused(t *testing.T) {
 	data := newDataDir(t)
 	for _, args := range [][]string{
 		{"--listen", "nowhere"}, {"--listen", "h:99999"}, {"--listen", "off"}, {"--capacity", "much"},
@@ -188,7 +188,7 @@ func TestBadSettings(t *testing.T) {
 	}
 }
 
-func TestDataDirectory(t *testing.T) {
+func TestDataDirComesFromFlagEnvOrDefault(t *testing.T) {
 	newDataDir(t)
 	want, err := DataDir()
 	if err != nil {
@@ -209,7 +209,7 @@ func TestDataDirectory(t *testing.T) {
 }
 
 // A leading ~ is the user's home in every source of a path. A ~ elsewhere is a name.
-func TestHomeInPaths(t *testing.T) {
+func TestLeadingTildeExpandsInEverySource(t *testing.T) {
 	data := newDataDir(t)
 	home := filepath.Dir(data)
 	user, err := ConfigDir()
@@ -263,7 +263,7 @@ func TestHomeInPaths(t *testing.T) {
 }
 
 // To join again after dfsd leave, people remove the data directory, and with it the link to the settings in /etc.
-func TestSettingsOfTheMachineOutliveItsData(t *testing.T) {
+func TestMachineSettingsApplyAfterDataDirIsRemoved(t *testing.T) {
 	newDataDir(t)
 	olddata := machineData
 	oldfile := machineFile
@@ -286,7 +286,7 @@ func TestSettingsOfTheMachineOutliveItsData(t *testing.T) {
 }
 
 // A capacity below 1 MiB is refused, unless the peer has run with it before.
-func TestTinyCapacity(t *testing.T) {
+func TestTinyCapacityIsRefusedUnlessAlreadyInUse(t *testing.T) {
 	data := newDataDir(t)
 	check := func(what string, refused bool, e EnvLookup, args ...string) {
 		t.Helper()
@@ -313,7 +313,7 @@ func TestTinyCapacity(t *testing.T) {
 	check("another one", true, fakeEnv(), "--capacity", "200")
 }
 
-func TestABadValueNamesItsSource(t *testing.T) {
+func TestInvalidValueErrorNamesItsSource(t *testing.T) {
 	data := newDataDir(t)
 	for want, args := range map[string][]string{"DFS_REPAIR_RATE": nil, "--repair-rate": {"--repair-rate=quick"}} {
 		_, _, err := Resolve(data, parseFlags(t, args...), fakeEnv("DFS_REPAIR_RATE", "fast"))
@@ -323,7 +323,7 @@ func TestABadValueNamesItsSource(t *testing.T) {
 	}
 }
 
-func TestReplicasAreCopies(t *testing.T) {
+func TestReplicasIsAliasOfCopies(t *testing.T) {
 	f := pflag.NewFlagSet("up", pflag.ContinueOnError)
 	AddFlags(f)
 	if err := f.Parse([]string{"--replicas", "3"}); err != nil || f.Lookup("copies").Value.String() != "3" {

@@ -2,7 +2,7 @@ package peerconf
 
 import "testing"
 
-func TestCopyLaterIsRememberedUntilTakenBack(t *testing.T) {
+func TestCopyLaterIsRememberedUntilTurnedOff(t *testing.T) {
 	data := newDataDir(t)
 	for _, x := range []struct {
 		args []string

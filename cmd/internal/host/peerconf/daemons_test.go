@@ -2,7 +2,7 @@ package peerconf
 
 import "testing"
 
-func TestListeningSockets(t *testing.T) {
+func TestBoundSockets(t *testing.T) {
 	const listing = `Num       RefCount Protocol Flags    Type St Inode Path
 00000000a12cc3b7: 00000002 00000000 00010000 0001 01 1459187 /home/a/my data/control.sock
 00000000a59f01a7: 00000003 00000000 00000000 0001 03 1459049 /connected/control.sock

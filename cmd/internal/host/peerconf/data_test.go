@@ -52,7 +52,7 @@ func TestCheckFresh(t *testing.T) {
 	}
 }
 
-func TestRealMount(t *testing.T) {
+func TestResolveMountPoint(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("links need a privilege there")
 	}

@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestDriveLettersOfDisks(t *testing.T) {
+func TestSplitDiskKeepsDriveLetters(t *testing.T) {
 	for text, want := range map[string][2]string{
 		`D:`: {`D:\`, ""}, `D:\`: {`D:\`, ""}, `D:\dfs`: {`D:\dfs`, ""}, `D:/dfs`: {`D:/dfs`, ""},
 		`D:\dfs:2T`: {`D:\dfs`, "2T"}, `D::2T`: {`D:\`, "2T"}, `D:2T`: {`D:\`, "2T"}, `d`: {`d`, ""},
@@ -23,7 +23,7 @@ func TestDriveLettersOfDisks(t *testing.T) {
 	}
 }
 
-func TestDiskSettings(t *testing.T) {
+func TestDiskSettingIsResolvedFromEverySource(t *testing.T) {
 	data := newDataDir(t)
 	home := filepath.Dir(data)
 	t.Chdir(home)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestMountAs(t *testing.T) {
+func TestMountAsIsValidatedAndDescribed(t *testing.T) {
 	c := Config{MountAs: "1000:100"}
 	if got := c.RightsOnWindows(); !strings.Contains(got, "rights of 1000:100") {
 		t.Errorf("with a person: %q", got)

@@ -11,7 +11,7 @@ import (
 )
 
 // A peer that has a service is started as that, and not in the terminal.
-func TestStartCommandOfAService(t *testing.T) {
+func TestStartCommandUsesEnabledService(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_CONFIG_HOME", "")
@@ -48,7 +48,7 @@ func TestStartCommandOfAService(t *testing.T) {
 }
 
 // A user without a peer means the machine's service, unless the user names a data directory.
-func TestExistingData(t *testing.T) {
+func TestExistingDataFallsBackToMachineService(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_CONFIG_HOME", "")
@@ -84,7 +84,7 @@ func TestExistingData(t *testing.T) {
 	check("an own peer", "", own)
 }
 
-func TestServiceNamesThePeerAfterAMove(t *testing.T) {
+func TestServiceUnitLocatesMovedDataDir(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_CONFIG_HOME", "")

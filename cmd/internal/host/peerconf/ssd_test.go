@@ -10,7 +10,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestSSDSetting(t *testing.T) {
+func TestSSDSettingIsParsedOrRefused(t *testing.T) {
 	data := newDataDir(t)
 	further := filepath.Join(filepath.Dir(data), "b")
 	for _, c := range []struct {

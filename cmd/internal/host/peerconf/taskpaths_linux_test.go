@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestTaskPathsSpareLinkedDataAndOtherAccounts(t *testing.T) {
+func TestTaskPathsMustNotExposeAnyPeerData(t *testing.T) {
 	dir := ResolveMountPoint(t.TempDir())
 	defer func(old string) { accountsFile = old }(accountsFile)
 	accountsFile = dir + "/passwd"

@@ -46,7 +46,7 @@ func (p pageFixture) listPaths(address string) (paths []string) {
 	return paths
 }
 
-func TestMoveAndDelete(t *testing.T) {
+func TestMoveAndDeleteCheckTargetsAndStayInDrive(t *testing.T) {
 	p := startDashboard(t, Options{})
 	p.createFiles("a", "b", "dir/inner", "empty/")
 	outside := pageFixture{T: t, drive: t.TempDir()}

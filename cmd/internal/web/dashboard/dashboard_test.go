@@ -93,7 +93,7 @@ func (p pageFixture) request(method, path, body string, head ...string) (int, st
 	return res.StatusCode, string(text)
 }
 
-func TestOnlyWhoOpenedALinkComesIn(t *testing.T) {
+func TestAccessNeedsSessionFromOneTimeLink(t *testing.T) {
 	p := startDashboard(t, Options{})
 	if code, text := p.request(http.MethodGet, "/", ""); code != http.StatusOK || !strings.Contains(text, "app.js") {
 		t.Errorf("with a session: %d", code)
@@ -118,7 +118,7 @@ func TestOnlyWhoOpenedALinkComesIn(t *testing.T) {
 	}
 }
 
-func TestForeignPagesAreRefused(t *testing.T) {
+func TestCrossOriginRequestsAreRefused(t *testing.T) {
 	p := startDashboard(t, Options{})
 	for _, c := range []struct {
 		method string
@@ -136,7 +136,7 @@ func TestForeignPagesAreRefused(t *testing.T) {
 	}
 }
 
-func TestThePageIsSmall(t *testing.T) {
+func TestEmbeddedAssetsStayUnderSizeLimit(t *testing.T) {
 	total := int64(0)
 	add := func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -152,7 +152,7 @@ func TestThePageIsSmall(t *testing.T) {
 	}
 }
 
-func TestCommands(t *testing.T) {
+func TestRunRouteExecutesOnlyAllowedCommands(t *testing.T) {
 	p := startDashboard(t, Options{})
 	code, text := p.request(http.MethodPost, "/run", `{"args":["kv","set","--","a b","<b>"],"in":"x"}`)
 	if want := `{\"args\":[\"kv\",\"set\",\"--\",\"a b\",\"\\u003cb\\u003e\"],\"in\":\"x\"}`; code != http.StatusOK ||
@@ -172,7 +172,7 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-func TestTheLabAloneHasNothingElse(t *testing.T) {
+func TestLabOnlyServerOffersNoOtherRoutes(t *testing.T) {
 	s := New(Options{Command: echoCommand})
 	served := httptest.NewServer(s.handler)
 	defer served.Close()
@@ -232,7 +232,7 @@ func TestOtherMachinesNeedThePassword(t *testing.T) {
 	}
 }
 
-func TestFiles(t *testing.T) {
+func TestFileRoutesUploadReplaceAndDownload(t *testing.T) {
 	p := startDashboard(t, Options{})
 	odd := "<b>ü &?#%.html"
 	at := "/file/" + url.PathEscape(odd)
@@ -279,7 +279,7 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-func TestNoFileOutsideOfTheDrive(t *testing.T) {
+func TestFileRoutesCannotEscapeTheDrive(t *testing.T) {
 	p := startDashboard(t, Options{})
 	out := t.TempDir()
 	if err := os.WriteFile(filepath.Join(out, "secret"), []byte("x"), 0o600); err != nil {
@@ -300,7 +300,7 @@ func TestNoFileOutsideOfTheDrive(t *testing.T) {
 }
 
 // Names of files may be no text at all, and JSON carries only text.
-func TestACommandForAFileWithAnOddName(t *testing.T) {
+func TestCommandGetsDecodedPathInsideDrive(t *testing.T) {
 	var asked []string
 	p := startDashboard(t, Options{Command: func(_ context.Context, args []string, _ io.Reader, _, _ io.Writer) int {
 		asked = args
@@ -367,7 +367,7 @@ func TestDocumentsAreSentWhenTheyChange(t *testing.T) {
 }
 
 // The document of a directory changes when somebody creates a file in it, and keys can be limited to a prefix.
-func TestDocumentsOfAPart(t *testing.T) {
+func TestFeedTopicsTakeDirectoryOrKeyPrefix(t *testing.T) {
 	p := startDashboard(t, Options{})
 	if err := os.Mkdir(filepath.Join(p.drive, "a b"), 0o700); err != nil {
 		t.Fatal(err)
@@ -389,7 +389,7 @@ func TestDocumentsOfAPart(t *testing.T) {
 }
 
 // The page shows no old document for long: not while the daemon hangs, and not after it has answered slowly once.
-func TestASlowDaemon(t *testing.T) {
+func TestSlowDaemonLeavesNoStaleDocument(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var takes time.Duration
 		var health string
@@ -428,7 +428,7 @@ func TestASlowDaemon(t *testing.T) {
 	})
 }
 
-func TestTheOutputOfATask(t *testing.T) {
+func TestTaskOutputIsStreamedAsValidUTF8(t *testing.T) {
 	p := startDashboard(t, Options{Command: func(_ context.Context, _ []string, _ io.Reader, out, errs io.Writer) int {
 		for _, b := range []byte("ü😀\xff.") { // pieces may end within a character
 			_, _ = out.Write([]byte{b})
@@ -454,7 +454,7 @@ func TestTheOutputOfATask(t *testing.T) {
 	}
 }
 
-func TestAnUploadKeepsTheModeOfTheFileThatItReplaces(t *testing.T) {
+func TestUploadKeepsModeOfReplacedFile(t *testing.T) {
 	p := startDashboard(t, Options{})
 	name := strings.Repeat("長", 85) // 255 bytes, the longest name
 	full := filepath.Join(p.drive, name)
@@ -472,7 +472,7 @@ func TestAnUploadKeepsTheModeOfTheFileThatItReplaces(t *testing.T) {
 	}
 }
 
-func TestAnInterruptedUploadLeavesNoFile(t *testing.T) {
+func TestInterruptedUploadLeavesNoFile(t *testing.T) {
 	p := startDashboard(t, Options{})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -41,7 +41,7 @@ func startWithCountingFiles(t *testing.T, mode string) (pageFixture, *countingFi
 	}), files
 }
 
-func TestARefusedDropLeavesNothing(t *testing.T) {
+func TestRefusedDropLeavesNoFiles(t *testing.T) {
 	const layout = "?unit=1&copies=2&policy="
 	for _, c := range []struct {
 		route, mode string
@@ -63,7 +63,7 @@ func TestARefusedDropLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestABrokenDownloadIsNoFile(t *testing.T) {
+func TestBrokenDownloadFailsInClient(t *testing.T) {
 	p, _ := startWithCountingFiles(t, "")
 	res, err := p.client.Get(p.url + "/whole/a")
 	if err == nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestAPipeIsNotOpenedAsAFolder(t *testing.T) {
+func TestFIFOIsNotOpenedAsFolder(t *testing.T) {
 	p := startDashboard(t, Options{})
 	if err := syscall.Mkfifo(p.drive+"/pipe", 0o600); err != nil {
 		t.Fatal(err)

@@ -83,7 +83,7 @@ func (p pageFixture) fetchListing(address string) (l dirListing, paths []string)
 	return l, paths
 }
 
-func TestOrderOfNames(t *testing.T) {
+func TestNamesSortNaturallyWithFoldersFirst(t *testing.T) {
 	want := []string{"a/", "Z/", "0", "00", "9", "10", "99999999999999999999", "100000000000000000000", "a",
 		"ä1", "Ä2", "A\u03083", "B", "b",
 		"IMG_02.jpg", "IMG_2.jpg", "img_3.jpg", "IMG_10.jpg", "IMG_10a.jpg", "Łódź", "Maße", "Mast", "v1.9", "v1.10",
@@ -99,7 +99,7 @@ func TestOrderOfNames(t *testing.T) {
 	}
 }
 
-func TestALargeDirectoryIsSortedAcrossItsPages(t *testing.T) {
+func TestLargeDirectoryIsSortedAcrossPages(t *testing.T) {
 	p := newPageFixture(t)
 	p.handler.sortLimit = pageSize + 20
 	p.createFiles("z/")
@@ -135,7 +135,7 @@ func TestALargeDirectoryIsSortedAcrossItsPages(t *testing.T) {
 	}
 }
 
-func TestSearch(t *testing.T) {
+func TestSearchMatchesWordsAndGlobsWithinLimits(t *testing.T) {
 	p := newPageFixture(t)
 	p.createFiles("Tax 2024.pdf", "b/deep/tax [old].PDF", "a/taxes/x", "a/other.pdf")
 	p.createSymlink("..", "a/loop")
@@ -184,7 +184,7 @@ func TestOnlyLinksToFilesOfTheDriveCanBeDownloaded(t *testing.T) {
 	}
 }
 
-func TestALargeDirectoryComesInPages(t *testing.T) {
+func TestPaginationListsEveryNameOnce(t *testing.T) {
 	p := newPageFixture(t)
 	const n = 2*pageSize + 100
 	for i := range n {
@@ -227,7 +227,7 @@ func TestALargeDirectoryComesInPages(t *testing.T) {
 	}
 }
 
-func TestADirectoryWithAMillionNames(t *testing.T) {
+func TestHugeDirectoryIsListedCompletely(t *testing.T) {
 	testenv.NeedAll(t, "makes many files")
 	p := newPageFixture(t)
 	n := testenv.ByTier(20_000, 20_000, 1_000_000)

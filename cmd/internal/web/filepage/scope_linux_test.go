@@ -92,7 +92,7 @@ func TestHiddenNamesCannotBeReached(t *testing.T) {
 	refused("", "a", "dir/b", "shared")
 }
 
-func TestArchives(t *testing.T) {
+func TestZipHasSelectedFilesAndListsOmittedOnes(t *testing.T) {
 	p := newGuestFixture(t)
 	p.scope.ReadOnly = false
 	for address, want := range map[string]string{
@@ -137,7 +137,7 @@ func TestOnlyHarmlessFilesOpenInPlace(t *testing.T) {
 	}
 }
 
-func TestOrdersByTimeAndSize(t *testing.T) {
+func TestListAndSearchSortByNameTimeOrSize(t *testing.T) {
 	p := newPageFixture(t)
 	for i, name := range []string{"bbb", "z/", "a", "cc"} {
 		p.createFiles(name)
@@ -158,7 +158,7 @@ func TestOrdersByTimeAndSize(t *testing.T) {
 	}
 }
 
-func TestAReadOnlyArchiveNotesNoHiddenNames(t *testing.T) {
+func TestReadOnlyZipRevealsNoHiddenNames(t *testing.T) {
 	p := newGuestFixture(t)
 	p.createSymlink("dir", "listed")
 	_, text := p.request("GET", "/zip/")

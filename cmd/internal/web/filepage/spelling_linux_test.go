@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestTheOtherSpelling(t *testing.T) {
+func TestLookupAndSearchMatchEitherUnicodeForm(t *testing.T) {
 	const one, two = "\u00fc", "u\u0308"
 	p := newPageFixture(t)
 	p.scope.Dashboard = false
@@ -42,7 +42,7 @@ func TestTheOtherSpelling(t *testing.T) {
 	}
 }
 
-func TestNamesAreShownAsWritten(t *testing.T) {
+func TestNamesAreShownVerbatimUnlessMisleading(t *testing.T) {
 	p := newPageFixture(t)
 	for name, plain := range map[string]bool{"9.41\u202fAM.png": true, "👩\u200d👧": true, "\u202egnp.exe": false} {
 		p.createFiles(name)

@@ -17,7 +17,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func TestTheDeflatedSizeIsExact(t *testing.T) {
+func TestDeflatedSizeIsExact(t *testing.T) {
 	for _, size := range []int64{0, 1, 65534, 65535, 65536, 2 * 65535, 1 << 20} {
 		var out bytes.Buffer
 		w, _ := flate.NewWriter(&out, flate.NoCompression)
@@ -48,7 +48,7 @@ func (p *pipedResponse) ReadAt(b []byte, at int64) (int, error) {
 	return bytes.NewReader(p.last).ReadAt(b, at-p.size+int64(len(p.last)))
 }
 
-func TestAnArchiveWithAHugeFileCanBeStreamed(t *testing.T) {
+func TestZipWithHugeFileCanBeStreamed(t *testing.T) {
 	testenv.NeedAll(t, "it sends 4 GiB")
 	bsdtar := exec.Command("bsdtar", "-xvOf", "-")
 	if bsdtar.Err != nil {

@@ -38,7 +38,7 @@ func createSamples(t *testing.T, script string) {
 	}
 }
 
-func TestPhotosAndVideosOfPhones(t *testing.T) {
+func TestPhonePhotosAndVideosGetThumbnails(t *testing.T) {
 	testenv.NeedAll(t, "it encodes videos")
 	needSandbox(t)
 	createSamples(t, `each='-s 256x128 -pix_fmt yuv420p -frames:v'
@@ -94,7 +94,7 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 	}
 }
 
-func TestOutsideDecodersKeepTheColours(t *testing.T) {
+func TestExternalDecodersPreserveColours(t *testing.T) {
 	testenv.NeedAll(t, "it encodes videos")
 	needSandbox(t)
 	createSamples(t, `ffmpeg -f lavfi -i color=0xd02020:s=1000x102,format=gbrp -frames:v 1 -c:v libx265 \
@@ -116,7 +116,7 @@ func TestOutsideDecodersKeepTheColours(t *testing.T) {
 	}
 }
 
-func TestAnOutsideDecoderHasOnlyItsInput(t *testing.T) {
+func TestExternalDecoderSeesOnlyItsInput(t *testing.T) {
 	needSandbox(t)
 	run := func(ctx context.Context, argv ...string) ([]byte, error) {
 		return runSandboxed(ctx, argv, io.NewSectionReader(strings.NewReader("photo"), 0, 5),

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestTheDecoderIsNotRoot(t *testing.T) {
+func TestDecoderRunsUnprivileged(t *testing.T) {
 	c, err := decoderCommand(t.Context(), decodeOptions{})
 	must(t, err)
 	in, err := c.StdinPipe()
@@ -31,7 +31,7 @@ func TestTheDecoderIsNotRoot(t *testing.T) {
 }
 
 // Both pictures need more memory than a decoder gets. The larger one is refused before it asks for any.
-func TestLimitsOfPixelsAndMemory(t *testing.T) {
+func TestDecoderEnforcesPixelAndMemoryLimits(t *testing.T) {
 	for n, want := range map[uint32]int{10_900: exitCrashed, 11_000: 0} {
 		size := binary.BigEndian.AppendUint32(nil, n)
 		photo := slices.Concat([]byte("\x89PNG\r\n\x1a\n"),

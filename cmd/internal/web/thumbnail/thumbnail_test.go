@@ -115,7 +115,7 @@ func TestDamagedFilesHaveNoThumbnail(t *testing.T) {
 	}
 }
 
-func TestOldThumbnailsGiveWay(t *testing.T) {
+func TestCacheEvictsOldestThumbnails(t *testing.T) {
 	m := newPictureCache(3000)
 	for _, key := range []string{"a", "b", "b", "c"} {
 		m.add(key, make([]byte, 1000))
@@ -125,7 +125,7 @@ func TestOldThumbnailsGiveWay(t *testing.T) {
 	}
 }
 
-func TestCutExifIsHarmless(t *testing.T) {
+func TestTruncatedExifGivesNoWrongOrientation(t *testing.T) {
 	photos := quadrantPhotos(t, 6)
 	webp := slices.Concat([]byte("RIFF....WEBPVP8X\x01\x00\x00\x00..EXIF\x16\x00\x00\x00"), exifOf("png", photos[1]))
 	for format, photo := range map[string][]byte{"jpeg": photos[0], "png": photos[1], "webp": webp} {

@@ -17,7 +17,7 @@ func basicAuthHeader(password string) string {
 	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("ann:"+password))
 }
 
-func TestGuessingIsSlowed(t *testing.T) {
+func TestPasswordGuessingIsRateLimited(t *testing.T) {
 	f := newFixture(t)
 	for range 20 {
 		f.request(401, "GET /", "", "Authorization: ")
@@ -44,7 +44,7 @@ func TestGuessingIsSlowed(t *testing.T) {
 	f.expectTree()
 }
 
-func TestPhonesOfRemovedLoginsLockNobodyOut(t *testing.T) {
+func TestRepeatedStalePasswordsCauseNoLockout(t *testing.T) {
 	f := newFixture(t)
 	for i := range 20 {
 		f.request(401, "GET /", "", basicAuthHeader(fmt.Sprint("old password ", i%3)))
@@ -52,7 +52,7 @@ func TestPhonesOfRemovedLoginsLockNobodyOut(t *testing.T) {
 	f.request(200, "GET /", "")
 }
 
-func TestManyAddressesGuessNoFaster(t *testing.T) {
+func TestGuessLimitHoldsAcrossManyAddresses(t *testing.T) {
 	g := newAuthenticator(password)
 	now := time.Unix(1e9, 0)
 	phone := clientAddress("192.0.2.1:1")
@@ -74,7 +74,7 @@ func TestManyAddressesGuessNoFaster(t *testing.T) {
 	}
 }
 
-func TestCertificatesLastAndAreRenewed(t *testing.T) {
+func TestCertificatesPersistRenewAndReload(t *testing.T) {
 	f := newFixture(t)
 	load := func(c *TLSCertificateReloader) *TLSCertificateReloader {
 		c.Now = f.opts.Now
@@ -130,7 +130,7 @@ func TestCertificatesLastAndAreRenewed(t *testing.T) {
 	}
 }
 
-func TestAccentsMatchInBothEncodings(t *testing.T) {
+func TestPasswordMatchesEitherUnicodeForm(t *testing.T) {
 	const composed, decomposed = "caf\u00e9 noir", "cafe\u0301 noir"
 	for _, set := range []string{composed, decomposed} {
 		for given, want := range map[string]bool{composed: true, decomposed: true, "cafe noir": false} {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestAnAuthorityVouchesForTheServer(t *testing.T) {
+func TestOwnCertificateIsSignedBySeparateCA(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "private.pem")
 	c := &TLSCertificateReloader{File: file, KeyFile: file, Now: time.Now, Hosts: func() []string {

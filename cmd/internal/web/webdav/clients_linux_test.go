@@ -18,7 +18,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func TestAnswersForAMac(t *testing.T) {
+func TestMacClientGetsAdaptedResponses(t *testing.T) {
 	const agent = "WebDAVFS/3.0.0 (03008000) Darwin/24.4.0"
 	f := newFixture(t)
 	f.expectBody(f.request(207, "PROPFIND /", `<propfind xmlns="DAV:"><prop><quota-available-bytes/></prop></propfind>`,
@@ -42,7 +42,7 @@ func TestAnswersForAMac(t *testing.T) {
 	f.request(0, "GET /a", "", "User-Agent: "+agent)
 }
 
-func TestXMLInUTF16(t *testing.T) {
+func TestPropfindAcceptsUTF16(t *testing.T) {
 	f := newFixture(t)
 	const text = `<?xml version="1.0" encoding="UTF-16"?><propfind xmlns="DAV:"><prop><größe/></prop></propfind>`
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
@@ -53,7 +53,7 @@ func TestXMLInUTF16(t *testing.T) {
 	}
 }
 
-func TestTheTagChangesAlthoughSizeAndTimeStay(t *testing.T) {
+func TestETagChangesDespiteEqualSizeAndMtime(t *testing.T) {
 	f := newFixture(t)
 	tag := f.request(201, "PUT /a", "one", "X-OC-Mtime: 5").Header().Get("ETag")
 	current := func() inodeCtimeCacheKey {
@@ -84,7 +84,7 @@ func (l pipeListener) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-func TestFirstRequestsOnThePortForTLS(t *testing.T) {
+func TestTLSPortRedirectsHTTPAndAwaitsSlowClient(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		f := newFixture(t)
 		l := make(pipeListener)

@@ -27,7 +27,7 @@ func (f *fixture) addProtectedLink(kind access.GrantKind, name string) string {
 	return access.LinkPath(secret)
 }
 
-func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
+func TestLinkPasswordGuardsEveryRoute(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("party/a", "cake")
 	ticket := "Cookie: " + ticketCookie + "=" // later that of the previous link
@@ -74,7 +74,7 @@ func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
 	f.expectTree("party", "party/a")
 }
 
-func TestGuessingALinksPasswordLocksOnlyThatLink(t *testing.T) {
+func TestGuessingLinkPasswordLocksOnlyThatLink(t *testing.T) {
 	testenv.NeedAll(t, "it hashes many passwords")
 	f := newFixture(t)
 	link, other := f.addProtectedLink(access.Folder, "."), f.addProtectedLink(access.Folder, ".")
@@ -96,7 +96,7 @@ func TestGuessingALinksPasswordLocksOnlyThatLink(t *testing.T) {
 	}
 }
 
-func TestABadPasswordMakesNoOpenLink(t *testing.T) {
+func TestInvalidPasswordCreatesNoUnprotectedLink(t *testing.T) {
 	f := newFixture(t)
 	f.credentials()
 	const add = "POST /.dfs-page/links/?until=2999-01-01T00:00:00Z"

@@ -49,7 +49,7 @@ func (f *fixture) addLink(kind access.GrantKind, name string, limit int64) strin
 	return access.LinkPath(secret)
 }
 
-func TestLocksBindAllLogins(t *testing.T) {
+func TestLocksApplyAcrossLogins(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("home/ann/a", "old")
 	f.writeFile("home/a", "other")
@@ -77,7 +77,7 @@ func TestLocksBindAllLogins(t *testing.T) {
 	f.expectBody(f.request(207, "PROPFIND /a", "", ann), "<D:lockroot><D:href>/<", "!home")
 }
 
-func TestAnUploadLinkKeepsToItsLimit(t *testing.T) {
+func TestUploadLinkEnforcesItsSizeLimit(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("a.txt", "kept")
 	f.must(os.Symlink("nowhere", f.path("a (2).txt")))
@@ -110,7 +110,7 @@ func TestAnUploadLinkKeepsToItsLimit(t *testing.T) {
 	f.expectTree("a (2).txt", "a (3).txt", "a.txt", "c")
 }
 
-func TestRowsFollowNoSymbolicLinks(t *testing.T) {
+func TestLoginAndLinkPathsFollowNoSymlinks(t *testing.T) {
 	f := newFixture(t)
 	for _, name := range []string{"a/dir/f", "private/dir/f", "file", "sibling"} {
 		f.writeFile(name, name)
@@ -140,7 +140,7 @@ func TestRowsFollowNoSymbolicLinks(t *testing.T) {
 	}
 }
 
-func TestRowsOpenNothingElse(t *testing.T) {
+func TestLoginsAndLinksGrantNoExtraAccess(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile(".link/real", "x")
 	ann := f.addLogin(access.Writer, "ann", ".", "")
@@ -212,7 +212,7 @@ func TestConcurrentRequestsKeepTheirAccounts(t *testing.T) {
 	f.request(503, "GET /1", "", logins[1])
 }
 
-func TestTheSweepHasTheRightsOfTheAccount(t *testing.T) {
+func TestSweepRunsWithUploadersRights(t *testing.T) {
 	f := newMultiUserFixture(t)
 	q := &request{Server: f.Server,
 		authenticatedClient: authenticatedClient{credential: access.Credential{Kind: access.Writer,

@@ -13,7 +13,7 @@ import (
 
 const acceptsHTML, navigationHeader = "Accept: text/html", "Sec-Fetch-Dest: document"
 
-func TestThePageLinksToEveryNameOnce(t *testing.T) {
+func TestHTMLListingLinksToEveryNameOnce(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("zoo/a", "text")
 	f.must(os.Symlink("../secret", f.path("out")))
@@ -45,7 +45,7 @@ func TestThePageLinksToEveryNameOnce(t *testing.T) {
 	f.expectBody(f.request(200, "GET /zoo?after=", "", acceptsHTML, navigationHeader), `"/zoo/a"`, "!refresh")
 }
 
-func TestThePagesOfLinksListOnlySharedNames(t *testing.T) {
+func TestLinkPagesListOnlySharedNames(t *testing.T) {
 	f := newFixture(t)
 	for _, name := range []string{"a#", "sibling", ".snapshots/old"} {
 		f.writeFile(name, "text")
@@ -59,7 +59,7 @@ func TestThePagesOfLinksListOnlySharedNames(t *testing.T) {
 	f.expectBody(f.request(200, "GET "+f.addLink(access.Upload, ".", 1<<20)+"?after=", ""), "!sibling")
 }
 
-func TestAReadOnlyPasswordOpensOnlyTheSnapshotsInItsDirectory(t *testing.T) {
+func TestReadOnlyServerOffersSnapshotsButNoHistory(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile(".snapshots/s/a", "old")
 	f.opts.ReadOnly = true

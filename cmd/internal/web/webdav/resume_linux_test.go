@@ -25,7 +25,7 @@ func (f *fixture) expectUploaded(want, line string, headers ...string) {
 	}
 }
 
-func TestAnUploadResumes(t *testing.T) {
+func TestInterruptedUploadResumes(t *testing.T) {
 	f := newFixture(t)
 	f.requestWithBody(400, patchLine("/a", 1, 9, 0),
 		io.MultiReader(strings.NewReader("123"), iotest.ErrReader(io.ErrUnexpectedEOF)))
@@ -62,7 +62,7 @@ func TestAnUploadResumes(t *testing.T) {
 	f.expectTree("a", "c", "empty")
 }
 
-func TestResumingAtAnUploadLink(t *testing.T) {
+func TestResumableUploadObeysUploadLinkLimit(t *testing.T) {
 	const size = access.FileCostMin
 	f := newFixture(t)
 	f.writeFile("a", "private")

@@ -7,7 +7,7 @@ import (
 	"dfs/cmd/internal/web/webdav/access"
 )
 
-func TestTheOtherSpelling(t *testing.T) {
+func TestOtherUnicodeFormMatchesExceptForSyncClients(t *testing.T) {
 	const one, two, mac = "%C3%BC", "u%CC%88", "User-Agent: WebDAVFS/3.0.0"
 	f := newFixture(t)
 	f.writeFile("ü/ü", "first")

@@ -127,7 +127,7 @@ type readerFunc func([]byte) (int, error)
 
 func (r readerFunc) Read(p []byte) (int, error) { return r(p) }
 
-func TestAnUnfinishedUploadKeepsTheOldFile(t *testing.T) {
+func TestUnfinishedUploadKeepsOldFile(t *testing.T) {
 	f := newFixture(t)
 	f.request(201, "PUT /a", "old")
 
@@ -150,7 +150,7 @@ func TestAnUnfinishedUploadKeepsTheOldFile(t *testing.T) {
 	f.expectTree("a")
 }
 
-func TestConditionsHoldAtTheEndOfAnUpload(t *testing.T) {
+func TestPreconditionsAreRecheckedAtEndOfUpload(t *testing.T) {
 	f := newFixture(t)
 	first := f.request(201, "PUT /a", "one", "If-None-Match: *", "X-OC-Mtime: 5").Header().Get("ETag")
 
@@ -184,7 +184,7 @@ func TestConditionsHoldAtTheEndOfAnUpload(t *testing.T) {
 	f.expectTree("a", "b")
 }
 
-func TestAReplacedFileKeepsItsAttributes(t *testing.T) {
+func TestReplacedFileKeepsItsAttributes(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("a", "old")
 	if os.Geteuid() == 0 {
@@ -228,7 +228,7 @@ func TestSweepRemovesOnlyRecordedNames(t *testing.T) {
 	f.expectTree(foreign, "dir")
 }
 
-func TestNothingLeadsOut(t *testing.T) {
+func TestNoRequestEscapesServedDirectory(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("dir/a", "inner")
 	for name, target := range map[string]string{"up": "..", "out": "../secret", "absolute": f.path("../secret"),
@@ -308,7 +308,7 @@ func patchBody(properties string) string {
 }
 
 // The requests with which Explorer and Finder store a file.
-func TestExplorerAndFinder(t *testing.T) {
+func TestSaveSequencesOfExplorerAndFinderSucceed(t *testing.T) {
 	f := newFixture(t)
 	h := map[string][]string(f.request(200, "OPTIONS /", "").Header()) // the names in their exact case
 	if h["DAV"][0] != "1, 2" || h["MS-Author-Via"][0] != "DAV" {
@@ -343,7 +343,7 @@ func TestExplorerAndFinder(t *testing.T) {
 	}
 }
 
-func TestNewFilesAreAskedForPropertiesAgain(t *testing.T) {
+func TestNegativePropertyCacheExpiresForNewFiles(t *testing.T) {
 	info, err := os.Stat(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -362,7 +362,7 @@ func TestNewFilesAreAskedForPropertiesAgain(t *testing.T) {
 	}
 }
 
-func TestLocks(t *testing.T) {
+func TestLocksBlockWritesUntilTheyExpire(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("dir/other", "")
 	token := "If: (" + f.request(201, "LOCK /dir/a", lockBody("exclusive"), "Timeout: Second-60").Header().
@@ -413,7 +413,7 @@ func TestUsersFilesNeverRunAsScript(t *testing.T) {
 	f.request(405, "POST /b", "x")
 }
 
-func TestReadOnlyAndMissingDrive(t *testing.T) {
+func TestReadOnlyOrMissingDriveRefusesRequests(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("a", "text")
 	f.opts.ReadOnly = true
@@ -429,7 +429,7 @@ func TestReadOnlyAndMissingDrive(t *testing.T) {
 	f.expectBody(f.request(503, "PROPFIND /", "", "Depth: 1"), "!"+f.dir)
 }
 
-func TestAFailedAnswerIsCutOff(t *testing.T) {
+func TestFailedResponseAbortsConnection(t *testing.T) {
 	f := newFixture(t)
 	q := &request{Server: f.Server, w: &deadlineWriter{ResponseWriter: httptest.NewRecorder()},
 		r: httptest.NewRequest("GET", "/", nil)}
@@ -443,7 +443,7 @@ func TestAFailedAnswerIsCutOff(t *testing.T) {
 }
 
 // A client that closes its connection early, with a length or with chunks.
-func TestCutConnections(t *testing.T) {
+func TestTruncatedRequestKeepsOldFile(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("a", "old")
 
@@ -471,7 +471,7 @@ func TestCutConnections(t *testing.T) {
 	f.expectTree("a")
 }
 
-func TestTurns(t *testing.T) {
+func TestSubtreeLockBlocksAncestorsAndDescendants(t *testing.T) {
 	var all pathSubtreeLocks
 	release, _ := all.acquire(t.Context(), "a/b")
 	ended, cancel := context.WithCancel(t.Context())

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-func TestPasswordsOfAllCompilersOpenTheirLinks(t *testing.T) {
+func TestLinkPasswordsMatchAcrossGoVersions(t *testing.T) {
 	const typed, want = " a\u0308 \U000105d2\u0307", "ä \U000105d2\u0307" // Go 1.27 would compose the last two
 	if got := normalizePassword(typed); got != want {
 		t.Errorf("%+q, want %+q", got, want)
