@@ -41,7 +41,7 @@ func serve(t *testing.T, data, name string, h http.Handler) {
 }
 
 // A Service works on the interface of either release, also if the value has no method of the other one.
-func TestCallsOfNew(t *testing.T) {
+func TestReleasedCallsOfNewStillWork(t *testing.T) {
 	for name, call := range map[string]func(*link.Remote) *control.Service{
 		"Dial": func(r *link.Remote) *control.Service { return control.New(r, nil) },
 		"Log": func(r *link.Remote) *control.Service {
@@ -72,20 +72,20 @@ func TestCallsOfNew(t *testing.T) {
 	}
 }
 
-// heard is a Daemon that keeps the last report.
-type heard struct {
+// capacityRecorder is a Daemon that keeps the last report.
+type capacityRecorder struct {
 	link.Daemon
 	reports chan plane.Report
 }
 
-func (h heard) ReportCapacity(_ context.Context, r plane.Report) error {
+func (h capacityRecorder) ReportCapacity(_ context.Context, r plane.Report) error {
 	h.reports <- r
 	return nil
 }
 
 func TestTellReportsCapacity(t *testing.T) {
 	data := t.TempDir()
-	daemon := heard{reports: make(chan plane.Report, 1)}
+	daemon := capacityRecorder{reports: make(chan plane.Report, 1)}
 	serve(t, data, link.SocketName, link.Serve(daemon))
 	must(t, link.Dial(data).Tell(t.Context(),
 		plane.Worker{Peer: "a", Here: true, Slots: 1, Room: 2, Busy: 3, Memory: 4, Runtimes: 5, Gate: "a:1"}))

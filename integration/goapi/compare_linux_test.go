@@ -31,7 +31,8 @@ var harmless = map[string][]string{
 	},
 }
 
-// widened is the report that New accepts more than the interface of one release. TestCallsOfNew tries both.
+// widened is the report that New accepts more than the interface of one release. TestReleasedCallsOfNewStillWork tries
+// both.
 func widened(name string) string {
 	const signature = "func(dfs/sched/plane/link.%s, *log/slog.Logger) *Service"
 	return fmt.Sprintf("dfs/sched/control: New: changed from "+signature+" to "+signature, name, "State")
@@ -41,7 +42,7 @@ func TestReleasedAPIStays(t *testing.T) {
 	testenv.NeedAll(t, "needs the releases")
 	today := load(t, os.DirFS("../.."))
 	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
-		changes := breaks(load(t, relocated(t, untar(t, r.Source(t)))), today)
+		changes := breakingChanges(load(t, relocated(t, untar(t, r.Source(t)))), today)
 		for _, change := range changes {
 			if !slices.Contains(harmless[r.Version], change) {
 				t.Error(change)
@@ -58,12 +59,12 @@ func TestReleasedAPIStays(t *testing.T) {
 // subject finds the name of the object at the start of a message of apidiff, such as T in "(*T).Close: removed".
 var subject = regexp.MustCompile(`\w+`)
 
-// breaks lists the incompatible changes of the released packages, and of the types that their API names.
-func breaks(old, today *tree) (changes []string) {
+// breakingChanges lists the incompatible changes of the released packages, and of the types that their API names.
+func breakingChanges(old, today *tree) (changes []string) {
 	named := map[types.Object]bool{}
 	for path, pkg := range old.checked {
 		for _, name := range pkg.Scope().Names() {
-			if object := pkg.Scope().Lookup(name); released(path) && object.Exported() {
+			if object := pkg.Scope().Lookup(name); isReleasedPackage(path) && object.Exported() {
 				collect(object.Type(), named)
 				named[object] = true
 			}
@@ -80,7 +81,8 @@ func breaks(old, today *tree) (changes []string) {
 			continue
 		}
 		for _, c := range apidiff.Changes(pkg, now).Changes {
-			if !c.Compatible && (released(pkg.Path()) || named[pkg.Scope().Lookup(subject.FindString(c.Message))]) {
+			if !c.Compatible && (isReleasedPackage(pkg.Path()) ||
+				named[pkg.Scope().Lookup(subject.FindString(c.Message))]) {
 				changes = append(changes, pkg.Path()+": "+c.Message)
 			}
 		}
@@ -98,11 +100,11 @@ func collect(typ types.Type, named map[types.Object]bool) {
 		}
 
 		object := typ.Obj()
-		if object.Pkg() == nil || !ours(object.Pkg().Path()) || named[object] {
+		if object.Pkg() == nil || !isOwnPackage(object.Pkg().Path()) || named[object] {
 			return
 		}
 		named[object] = true
-		if !released(object.Pkg().Path()) {
+		if !isReleasedPackage(object.Pkg().Path()) {
 			return
 		}
 

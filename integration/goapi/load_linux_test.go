@@ -30,9 +30,9 @@ type tree struct {
 	outside types.Importer // of the standard library and of other modules
 }
 
-func ours(path string) bool { return strings.HasPrefix(path, "dfs/") }
+func isOwnPackage(path string) bool { return strings.HasPrefix(path, "dfs/") }
 
-func released(path string) bool {
+func isReleasedPackage(path string) bool {
 	return strings.HasPrefix(path, "dfs/osmodel/") || path == "dfs/sched/control" || path == "dfs/sched/client"
 }
 
@@ -62,7 +62,7 @@ func load(t *testing.T, files fs.FS) *tree {
 	outside := map[string]bool{}
 	var parse func(pkg string)
 	parse = func(pkg string) {
-		if !ours(pkg) {
+		if !isOwnPackage(pkg) {
 			outside[pkg] = true
 			return
 		}
@@ -92,7 +92,7 @@ func load(t *testing.T, files fs.FS) *tree {
 
 	for _, top := range []string{"osmodel", "sched"} {
 		must(t, fs.WalkDir(files, top, func(dir string, d fs.DirEntry, err error) error {
-			if err == nil && d.IsDir() && released("dfs/"+dir) {
+			if err == nil && d.IsDir() && isReleasedPackage("dfs/"+dir) {
 				parse("dfs/" + dir)
 			}
 			return err
@@ -126,7 +126,7 @@ func compiled(t *testing.T, fset *token.FileSet, paths []string) types.Importer 
 
 // Import implements types.Importer.
 func (tr *tree) Import(path string) (pkg *types.Package, err error) {
-	if !ours(path) {
+	if !isOwnPackage(path) {
 		return tr.outside.Import(path)
 	}
 	if tr.checked[path] == nil {

@@ -19,7 +19,7 @@ git clone -q -c core.autocrlf=true origin 'my clone'
 git -C origin rev-parse HEAD
 'my clone/.package/stamp'`
 
-func TestACloneWithASpaceAndCRLFKnowsItsCommit(t *testing.T) {
+func TestStampWorksInCloneWithSpaceAndCRLF(t *testing.T) {
 	if _, err := exec.LookPath("git"); err != nil {
 		t.Skip("no git")
 	}

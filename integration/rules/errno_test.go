@@ -22,7 +22,7 @@ func TestPortableCodeComparesNoErrno(t *testing.T) {
 	windows := build.Default
 	windows.GOOS = "windows"
 	ask := regexp.MustCompile(`oserr\.\w+\([^()]*\)`)
-	for _, f := range tree(t) {
+	for _, f := range parseTree(t) {
 		if f.Test || !bytes.Contains(f.Source, []byte("syscall.E")) {
 			continue
 		}

@@ -28,7 +28,7 @@ func TestStorageChangesFilesThroughDisk(t *testing.T) {
 	comment := regexp.MustCompile(`//.*`)
 	used := map[string]bool{}
 files:
-	for _, f := range tree(t) {
+	for _, f := range parseTree(t) {
 		if f.Test || (!Within(f.Dir, "blockstore") && !Within(f.Dir, "cluster") && !Within(f.Dir, "fs")) {
 			continue
 		}

@@ -22,8 +22,8 @@ var layers = [][]string{
 // aliases lists the packages that exist only for programs outside the tree.
 var aliases = []string{"dfs/cluster", "dfs/cluster/fault", "dfs/cluster/vault"}
 
-// never lists further imports that a part of the tree must not have.
-var never = map[string][]string{
+// forbiddenImports lists further imports that a part of the tree must not have.
+var forbiddenImports = map[string][]string{
 	"fs":    {"dfs/sched", "dfs/osmodel", "dfs/cluster/admin"},
 	"sched": {"dfs/fs"},
 }
@@ -43,8 +43,8 @@ func layerOf(dir string) int {
 	return at
 }
 
-// only lists the directories that may import a library.
-var only = map[string][]string{
+// allowedImporters lists the directories that may import a library.
+var allowedImporters = map[string][]string{
 	"github.com/hanwen/go-fuse":        {"fs/mount/fuse", "integration/harness"},
 	"github.com/winfsp/cgofuse":        {"fs/mount/winfsp"},
 	"github.com/Microsoft/go-winio":    {"net/localrpc"},
@@ -78,7 +78,7 @@ var only = map[string][]string{
 	"github.com/dgraph-io/ristretto": {},
 }
 
-func tree(t *testing.T) []File {
+func parseTree(t *testing.T) []File {
 	t.Helper()
 	root, err := Root(".")
 	if err != nil {
@@ -95,7 +95,7 @@ func tree(t *testing.T) []File {
 }
 
 func TestImportsPointOneWay(t *testing.T) {
-	for _, f := range tree(t) {
+	for _, f := range parseTree(t) {
 		for _, imp := range f.Imports {
 			if dir, ours := strings.CutPrefix(imp, "dfs/"); ours && layerOf(dir) > layerOf(f.Dir) {
 				t.Errorf("%s imports %s, which lies above it", f.Path, imp)
@@ -103,7 +103,7 @@ func TestImportsPointOneWay(t *testing.T) {
 			if slices.Contains(aliases, imp) && f.Dir != "integration/goapi" {
 				t.Errorf("%s imports %s, which has only aliases", f.Path, imp)
 			}
-			for part, dirs := range never {
+			for part, dirs := range forbiddenImports {
 				if Within(f.Dir, part) && anyWithin(imp, dirs) {
 					t.Errorf("%s imports %s, which %s must not", f.Path, imp, part)
 				}
@@ -116,7 +116,7 @@ func TestImportsPointOneWay(t *testing.T) {
 // data.
 func TestLocksCannotReachBuffers(t *testing.T) {
 	checked := 0
-	for _, f := range tree(t) {
+	for _, f := range parseTree(t) {
 		if f.Test || !Within(f.Dir, "fs/vfs/locking") {
 			continue
 		}
@@ -133,7 +133,7 @@ func TestLocksCannotReachBuffers(t *testing.T) {
 }
 
 func TestModelsImportTheStandardLibraryAlone(t *testing.T) {
-	for _, f := range tree(t) {
+	for _, f := range parseTree(t) {
 		if !Within(f.Dir, "osmodel") {
 			continue
 		}
@@ -147,9 +147,9 @@ func TestModelsImportTheStandardLibraryAlone(t *testing.T) {
 }
 
 func TestLibrariesHaveTheirImporters(t *testing.T) {
-	for _, f := range tree(t) {
+	for _, f := range parseTree(t) {
 		for _, imp := range f.Imports {
-			for lib, dirs := range only {
+			for lib, dirs := range allowedImporters {
 				if Within(imp, lib) && !anyWithin(f.Dir, dirs) && !(f.Test && lib == "os/exec") {
 					t.Errorf("%s imports %s, which belongs to %s", f.Path, imp, strings.Join(dirs, ", "))
 				}

@@ -36,7 +36,7 @@ func TestProgramsBuildForUntestedSystems(t *testing.T) {
 			if p.Error != nil {
 				t.Fatalf("GOOS=%s: %s: %s", name, path, p.Error.Err)
 			}
-			if ours(path) && (!slices.Equal(p.GoFiles, mac[path].GoFiles) || slices.Contains(p.Imports, unix)) {
+			if isOwnPackage(path) && (!slices.Equal(p.GoFiles, mac[path].GoFiles) || slices.Contains(p.Imports, unix)) {
 				due = append(due, path)
 			}
 		}
@@ -55,7 +55,7 @@ func TestProgramsBuildForUntestedSystems(t *testing.T) {
 	}
 }
 
-func ours(path string) bool { return strings.HasPrefix(path, "dfs/") }
+func isOwnPackage(path string) bool { return strings.HasPrefix(path, "dfs/") }
 
 // listed is a package as `go list` describes it.
 type listed struct {
@@ -108,14 +108,14 @@ func (s *system) check(path string) (*types.Package, error) {
 			return nil, err
 		}
 		for _, d := range f.Decls {
-			if fn, ok := d.(*ast.FuncDecl); ok && fn.Body != nil && !ours(path) {
+			if fn, ok := d.(*ast.FuncDecl); ok && fn.Body != nil && !isOwnPackage(path) {
 				fn.Body.List = nil // frees its memory
 			}
 		}
 		files = append(files, f)
 	}
 	imports := func(path string) (*types.Package, error) { return s.imported(cmp.Or(p.ImportMap[path], path)) }
-	config := types.Config{Importer: importer(imports), IgnoreFuncBodies: !ours(path)}
+	config := types.Config{Importer: importer(imports), IgnoreFuncBodies: !isOwnPackage(path)}
 	return config.Check(path, s.fset, files, nil)
 }
 

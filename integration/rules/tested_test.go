@@ -18,13 +18,13 @@ const untestedLinesMax = 600
 
 // Whoever changes a package runs its tests first, and must learn from them what the change has broken.
 func TestLargePackagesHaveTheirOwnTests(t *testing.T) {
-	for _, dir := range untested(t, tree(t), "cmd/dfsd", "cmd/dfsplane", "cmd/dfsctl") {
+	for _, dir := range untestedPackages(t, parseTree(t), "cmd/dfsd", "cmd/dfsplane", "cmd/dfsctl") {
 		t.Errorf("%s has over %d lines, and no test of its own", dir, untestedLinesMax)
 	}
 }
 
-// untested returns the large packages without a test, among the programs and their imports on any system.
-func untested(t *testing.T, files []File, programs ...string) []string {
+// untestedPackages returns the large packages without a test, among the programs and their imports on any system.
+func untestedPackages(t *testing.T, files []File, programs ...string) []string {
 	lines, imports, tested := map[string]int{}, map[string][]string{}, map[string]bool{}
 	for _, f := range files {
 		if f.Test {
@@ -100,7 +100,7 @@ func TestUntestedPackagesAreFound(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := untested(t, files, "program"); slices.Contains(got, "large") != c.found {
+		if got := untestedPackages(t, files, "program"); slices.Contains(got, "large") != c.found {
 			t.Errorf("%s: the untested packages are %q", name, got)
 		}
 	}

@@ -18,10 +18,12 @@ import (
 // folders are the allowed folders at the top of the tree. Dot files and ignored files are not checked.
 var folders = []string{"blockstore", "cluster", "cmd", "docs", "fs", "integration", "net", "osmodel", "sched"}
 
-// empty lists package names that say nothing about their content.
-var empty = []string{"util", "utils", "common", "helper", "helpers", "types", "manager", "misc", "base", "shared"}
+// meaninglessNames lists package names that say nothing about their content.
+var meaninglessNames = []string{
+	"util", "utils", "common", "helper", "helpers", "types", "manager", "misc", "base", "shared",
+}
 
-func TestTopLevel(t *testing.T) {
+func TestTopLevelHasOnlyAllowedEntries(t *testing.T) {
 	root, err := Root(".")
 	if err != nil {
 		t.Fatal(err)
@@ -42,7 +44,7 @@ func TestTopLevel(t *testing.T) {
 
 func TestFilesAreFormatted(t *testing.T) {
 	testenv.NeedAll(t, "it formats the whole tree")
-	for _, f := range tree(t) {
+	for _, f := range parseTree(t) {
 		want, err := format.Source(f.Source)
 		if err != nil {
 			t.Errorf("%s: %v", f.Path, err)
@@ -58,8 +60,8 @@ func TestFilesAreFormatted(t *testing.T) {
 const columnsMax = 120
 
 func TestLinesAreShort(t *testing.T) {
-	for _, f := range tree(t) {
-		shortLines(t, f.Path, f.Source)
+	for _, f := range parseTree(t) {
+		requireShortLines(t, f.Path, f.Source)
 	}
 	root, err := Root(".")
 	if err != nil {
@@ -71,7 +73,7 @@ func TestLinesAreShort(t *testing.T) {
 				return err
 			}
 			text, err := os.ReadFile(p)
-			shortLines(t, p, text)
+			requireShortLines(t, p, text)
 			return err
 		})
 		if err != nil {
@@ -80,7 +82,7 @@ func TestLinesAreShort(t *testing.T) {
 	}
 }
 
-func shortLines(t *testing.T, path string, text []byte) {
+func requireShortLines(t *testing.T, path string, text []byte) {
 	t.Helper()
 	n := 0
 	for line := range bytes.Lines(text) {
@@ -93,10 +95,10 @@ func shortLines(t *testing.T, path string, text []byte) {
 }
 
 func TestPackageNamesHaveAMeaning(t *testing.T) {
-	for _, f := range tree(t) {
+	for _, f := range parseTree(t) {
 		stem := strings.TrimSuffix(strings.TrimSuffix(path.Base(f.Path), ".go"), "_test")
 		for _, part := range append(strings.Split(f.Dir, "/"), stem) {
-			if slices.Contains(empty, part) {
+			if slices.Contains(meaninglessNames, part) {
 				t.Errorf("%s: %q says nothing of what is inside", f.Path, part)
 			}
 		}
@@ -106,7 +108,7 @@ func TestPackageNamesHaveAMeaning(t *testing.T) {
 func TestPackagesExplainThemselves(t *testing.T) {
 	type about struct{ name, comment string }
 	packages := map[string]about{}
-	for _, f := range tree(t) {
+	for _, f := range parseTree(t) {
 		if f.Test {
 			continue
 		}
@@ -129,8 +131,8 @@ func TestPackagesExplainThemselves(t *testing.T) {
 }
 
 // The folders fs and net contain no Go files themselves, because they would hide packages of the standard library.
-func TestFoldersThatAreOnlyFolders(t *testing.T) {
-	for _, f := range tree(t) {
+func TestFsAndNetContainNoGoFiles(t *testing.T) {
+	for _, f := range parseTree(t) {
 		if f.Dir == "fs" || f.Dir == "net" || f.Dir == "." {
 			t.Errorf("%s: Go files belong further down", f.Path)
 		}

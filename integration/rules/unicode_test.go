@@ -45,7 +45,7 @@ var quotingVerb = regexp.MustCompile(`%[-#\d.*\[\]]*q|%#[vU]`)
 var mayQuote = []string{"dfs/net/fault.New", "fmt.Errorf"}
 
 func TestCompilerDoesNotDecideTheFormat(t *testing.T) {
-	files := slices.DeleteFunc(tree(t), func(f File) bool { return f.Test })
+	files := slices.DeleteFunc(parseTree(t), func(f File) bool { return f.Test })
 	covered := withImports(t, files, formatMakers)
 	needed := map[string]bool{}
 	for _, f := range files {

@@ -8,7 +8,7 @@ import (
 // A test that wires its own file system tends to leave out parts that always ship. See fs/fstest/DESIGN.md.
 func TestFileSystemsOfTestsComeFromFstest(t *testing.T) {
 	allowed := 0
-	for _, f := range tree(t) {
+	for _, f := range parseTree(t) {
 		if !usesNewOfVFS(f) {
 			continue
 		}

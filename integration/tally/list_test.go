@@ -14,15 +14,15 @@ func TestListSelectsTestsAndMissesNone(t *testing.T) {
 	if err := m.options.selectList("list"); err != nil {
 		t.Fatal(err)
 	}
-	m.run("with a list", 1, 1)
+	m.runAndExpect("with a list", 1, 1)
 }
 
 func TestPatternThatSelectsNothingFails(t *testing.T) {
 	m := newModule(t, options{run: "TestB$"})
-	m.run("with a match in one package", 1, 0)
+	m.runAndExpect("with a match in one package", 1, 0)
 
 	m.options.run = "TestRenamed"
-	if out := m.run("without a match", 0, 1); !strings.Contains(out, "TestRenamed: selects no test") {
+	if out := m.runAndExpect("without a match", 0, 1); !strings.Contains(out, "TestRenamed: selects no test") {
 		t.Errorf("the output does not name the pattern:\n%s", out)
 	}
 }

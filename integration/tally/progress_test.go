@@ -44,7 +44,7 @@ func watch(t *testing.T, terminal bool, hangs time.Duration) string {
 
 const ending = "FAIL dfs/b.TestHangs/x\nfailed  dfs/b.TestHangs/x\n1 passed, 1 failed, 0 skipped\n"
 
-func TestProgressInALog(t *testing.T) {
+func TestProgressPrintsPlainLinesToLog(t *testing.T) {
 	const want = "ok   dfs/a 31s\n" +
 		" 0:20 packages 1/2, tests 1, failures 0; b.TestHangs (20s)\n" +
 		" 0:40 packages 1/2, tests 1, failures 0; b.TestHangs (40s)\n" + ending
@@ -53,7 +53,7 @@ func TestProgressInALog(t *testing.T) {
 	}
 }
 
-func TestProgressOnATerminal(t *testing.T) {
+func TestProgressRewritesOneLineOnTerminal(t *testing.T) {
 	const want = "ok   dfs/a 31s\n" +
 		"\r\x1b[K\x1b[?7l 0:01 packages 1/2, tests 1, failures 0; b.TestHangs (1s)\x1b[?7h\r\x1b[K" + ending
 	if got := watch(t, true, 1500*time.Millisecond); got != want {

@@ -11,18 +11,18 @@ import (
 	"dfs/net/testenv"
 )
 
-// module is a small tree in the current directory. Its TestBad in package b fails until MENDED is set.
-type module struct {
+// testModule is a small tree in the current directory. Its TestBad in package b fails until MENDED is set.
+type testModule struct {
 	*testing.T
 	options options
 }
 
-func newModule(t *testing.T, opts options) module {
+func newModule(t *testing.T, opts options) testModule {
 	testenv.NeedAll(t, "builds programs")
 	t.Chdir(t.TempDir())
 	opts.timeout = time.Hour
 	opts.packages = []string{"./..."}
-	m := module{t, opts}
+	m := testModule{t, opts}
 	m.write("go.mod", "module m\n")
 	m.write("lib/lib.go", "package lib")
 	m.write("a/a_test.go", `package a; import ("testing"; _ "m/lib"); func TestBad(*testing.T) {}`)
@@ -31,14 +31,14 @@ func newModule(t *testing.T, opts options) module {
 	return m
 }
 
-func (m module) write(name, text string) {
+func (m testModule) write(name, text string) {
 	os.Mkdir(filepath.Dir(name), 0o755)
 	if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
 		m.Fatal(err)
 	}
 }
 
-func (m module) run(when string, passed, failed int) (printed string) {
+func (m testModule) runAndExpect(when string, passed, failed int) (printed string) {
 	m.Helper()
 	var out strings.Builder
 	n := newTotals(&out, m.options.ci)
@@ -51,14 +51,14 @@ func (m module) run(when string, passed, failed int) (printed string) {
 
 func TestResumeRunsWhatFailedOrChanged(t *testing.T) {
 	m := newModule(t, options{resume: "passed", byPackage: true})
-	m.run("at first", 2, 1)
+	m.runAndExpect("at first", 2, 1)
 	t.Setenv("MENDED", "1")
-	m.run("after a failure", 1, 0)
-	m.run("after a success", 0, 0)
+	m.runAndExpect("after a failure", 1, 0)
+	m.runAndExpect("after a success", 0, 0)
 	m.write("lib/lib.go", "package lib // changed")
-	m.run("after a change of an import", 1, 0)
+	m.runAndExpect("after a change of an import", 1, 0)
 	m.write("b/testdata/case", "new")
-	m.run("after a change of test data", 2, 0)
+	m.runAndExpect("after a change of test data", 2, 0)
 }
 
 func TestResumeNeedsAnUnchangedTree(t *testing.T) {
@@ -68,21 +68,21 @@ func TestResumeNeedsAnUnchangedTree(t *testing.T) {
 	if out, err := exec.Command("sh", "-c", commit).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	m.run("at first", 2, 1)
+	m.runAndExpect("at first", 2, 1)
 	t.Setenv("MENDED", "1")
-	m.run("after a failure", 1, 0)
-	m.run("after a success", 0, 0)
+	m.runAndExpect("after a failure", 1, 0)
+	m.runAndExpect("after a success", 0, 0)
 	m.write("README.md", "no package imports this")
-	m.run("after a change", 3, 0)
+	m.runAndExpect("after a change", 3, 0)
 }
 
 func TestResumeTriesSkippedTestsAgain(t *testing.T) {
 	m := newModule(t, options{resume: "passed", byPackage: true})
 	m.write("b/b_test.go", `package b; import ("testing"; "os")
 		func TestB(t *testing.T) { t.Run("part", func(t *testing.T) { if os.Getenv("TOOL") == "" { t.Skip() } }) }`)
-	m.run("without the tool", 1, 0)
+	m.runAndExpect("without the tool", 1, 0)
 	t.Setenv("TOOL", "1")
-	m.run("with it", 1, 0)
+	m.runAndExpect("with it", 1, 0)
 }
 
 func TestResumeHidesNoFailureThatNoTestReports(t *testing.T) {
@@ -92,6 +92,6 @@ func TestResumeHidesNoFailureThatNoTestReports(t *testing.T) {
 	m.write("b/b_test.go", `package b; import ("testing"; "os"); var leaked int
 		func TestLeaks(*testing.T) { leaked++ }
 		func TestMain(m *testing.M) { m.Run(); os.Exit(leaked) }`)
-	m.run("at first", 1, 2)
-	m.run("again", 1, 2)
+	m.runAndExpect("at first", 1, 2)
+	m.runAndExpect("again", 1, 2)
 }

@@ -53,7 +53,7 @@ func TestStuckTestIsNamedWithItsStack(t *testing.T) {
 	}
 	m := newModule(t, options{stuck: 10 * time.Second})
 	m.write("b/b_test.go", `package b; import "testing"; func TestHangs(*testing.T) { select {} }`)
-	out := m.run("with a stuck test", 1, 1)
+	out := m.runAndExpect("with a stuck test", 1, 1)
 	if !strings.Contains(out, "FAIL m/b.TestHangs\nstuck: ") || !strings.Contains(out, "m/b.TestHangs(") {
 		t.Errorf("printed\n%s", out)
 	}

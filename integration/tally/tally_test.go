@@ -30,7 +30,7 @@ func collect(t *testing.T, ci bool, stream string) (*runTotals, string) {
 	return n, string(text)
 }
 
-func TestLeavesAreCounted(t *testing.T) {
+func TestOnlyLeafTestsAreCounted(t *testing.T) {
 	n, text := collect(t, false, `
 {"Action":"run","Package":"p","Test":"TestA"}
 {"Action":"run","Package":"p","Test":"TestA/x"}
@@ -75,7 +75,7 @@ func TestSlowTestsArePrinted(t *testing.T) {
 	}
 }
 
-func TestPackageThatDoesNotBuild(t *testing.T) {
+func TestBuildErrorCountsAsFailure(t *testing.T) {
 	n, text := collect(t, false, `
 {"ImportPath":"p [p.test]","Action":"build-output","Output":"p.go:1: syntax\n"}
 {"ImportPath":"p [p.test]","Action":"build-fail"}
@@ -86,7 +86,7 @@ func TestPackageThatDoesNotBuild(t *testing.T) {
 	}
 }
 
-func TestPackageThatPanics(t *testing.T) {
+func TestPanicCountsAsFailure(t *testing.T) {
 	n, text := collect(t, false, `
 {"Action":"run","Package":"p","Test":"TestA"}
 {"Action":"output","Package":"p","Test":"TestA","Output":"half\n"}
@@ -180,7 +180,7 @@ func TestCostsArePrinted(t *testing.T) {
 	}
 }
 
-func TestLastLine(t *testing.T) {
+func TestLastLineHasTheCounts(t *testing.T) {
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
 		t.Fatal(err)
@@ -214,7 +214,7 @@ func TestFuzzTargetsAreFound(t *testing.T) {
 	}
 }
 
-func TestFuzzRunThatOnlyReachedItsEnd(t *testing.T) {
+func TestFuzzDeadlineIsNoFailure(t *testing.T) {
 	const end = "FAIL\n"
 	for name, c := range map[string]struct {
 		out  string
