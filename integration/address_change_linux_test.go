@@ -13,8 +13,11 @@ import (
 // moves.
 func TestPeersReconnectAfterAllAddressesChange(t *testing.T) {
 	harness.Parallel(t)
-	c := harness.Start(t, 3, harness.Options{Net: true, Env: []string{"DFS_NO_BEACON=false"},
-		Args: []string{"--listen", ":9001"}})
+	c := harness.Start(t, 3, harness.Options{
+		Net:  true,
+		Env:  []string{"DFS_NO_BEACON=false"},
+		Args: []string{"--listen", ":9001"},
+	})
 
 	for _, p := range c.Peers() {
 		if code, _ := p.Terminate(); code != 0 {

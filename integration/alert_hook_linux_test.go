@@ -14,8 +14,10 @@ func TestEventHookReportsFailedDataDisk(t *testing.T) {
 	harness.NeedFUSE(t)
 	disk := harness.NewLoopDisk(t, "ext4", 1<<30)
 	out := filepath.Join(t.TempDir(), "calls")
-	p := harness.Start(t, 1, harness.Options{Data: disk.Dir,
-		Args: []string{"--on-event", `echo "$DFS_EVENT_PEER, $DFS_EVENT_KIND: $DFS_EVENT_TEXT" >> ` + out}}).Peer(1)
+	p := harness.Start(t, 1, harness.Options{
+		Data: disk.Dir,
+		Args: []string{"--on-event", `echo "$DFS_EVENT_PEER, $DFS_EVENT_KIND: $DFS_EVENT_TEXT" >> ` + out},
+	}).Peer(1)
 
 	disk.CutPower(t)
 	if writeSynced(p.Path("file"), []byte("x")) == nil {

@@ -31,8 +31,10 @@ func TestStatusReportsFailedDataDisk(t *testing.T) {
 	harness.NeedFUSE(t)
 	disk := harness.NewLoopDisk(t, "ext4", 2<<30)
 	dirs := []string{t.TempDir(), t.TempDir(), disk.Dir, t.TempDir()}
-	c := harness.Start(t, 3, harness.Options{Args: []string{"--plane", "off"},
-		DataOf: func(n int) string { return filepath.Join(dirs[n-1], "data") }})
+	c := harness.Start(t, 3, harness.Options{
+		Args:   []string{"--plane", "off"},
+		DataOf: func(n int) string { return filepath.Join(dirs[n-1], "data") },
+	})
 	p, server := c.Peer(1), c.Peer(3)
 	desk := c.AddWithFlags("--no-store")
 	desk.Terminate()

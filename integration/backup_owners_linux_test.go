@@ -21,7 +21,8 @@ func TestRestoreTranslatesOwnersOnce(t *testing.T) {
 		for i, name := range names {
 			must(t, p.Admin.RememberPeople(t.Context(), []admin.Person{
 				{Kind: people.User, Name: name, Number: uint32(4001 + i)},
-				{Kind: people.Group, Name: name, Number: uint32(5001 + i)}}))
+				{Kind: people.Group, Name: name, Number: uint32(5001 + i)},
+			}))
 		}
 		return p
 	}
@@ -46,8 +47,14 @@ func TestRestoreTranslatesOwnersOnce(t *testing.T) {
 		setfacl -m u:4002:r,g:5001:r d/file; setfacl -m u:4004:r d/empty; setfacl -m u:4002:x,d:u:4001:rx . d
 		$ctl backup run . --to $repository >&2; `+describe)
 
-	numbers := map[string]string{"4001": "4002", "4002": "4001", "5001": "5002", "5002": "5001", "4003": "20000",
-		"4004": "20010"}
+	numbers := map[string]string{
+		"4001": "4002",
+		"4002": "4001",
+		"5001": "5002",
+		"5002": "5001",
+		"4003": "20000",
+		"4004": "20010",
+	}
 	var pairs []string
 	for from, to := range numbers {
 		pairs = append(pairs, " "+from, " "+to, ":"+from, ":"+to)

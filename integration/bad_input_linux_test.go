@@ -78,8 +78,7 @@ func (tc badInputCase) run(t *testing.T) {
 // dfsdUpArgs returns the arguments of a complete `dfsd up`, followed by more. Later flags win.
 func dfsdUpArgs(more ...string) []string {
 	return append([]string{"dfsd", "up", "--data", "DIR/data", "--mount", "DIR/mnt", "--listen", "127.0.0.1:0",
-		"--http", "127.0.0.1:0",
-		"--plane", "off"}, more...)
+		"--http", "127.0.0.1:0", "--plane", "off"}, more...)
 }
 
 func dfsdJoinArgs(token string, more ...string) []string {
@@ -238,8 +237,7 @@ func TestBadInputGetsExitCodeAndNextStep(t *testing.T) {
 		{"unknown token", "", []string{"dfsctl", "token", "revoke", "zzz", "--data", a.Data}, 3, `no token "zzz"`,
 			"dfsctl token list"},
 		{"invalid lifetime of a token", "", []string{"dfsctl", "token", "create", "--ttl", "long", "--data", a.Data}, 2,
-			"15s",
-			"dfsctl token create --help"},
+			"15s", "dfsctl token create --help"},
 		{"unknown condition to wait for", "", []string{"dfsctl", "wait", "godot", "--data", a.Data}, 2,
 			"ready, healthy or durable", "dfsctl wait --help"},
 		{"wait that times out", "", []string{"dfsctl", "wait", "ready", "--timeout", "50ms", "--data", "DIR/data"}, 5,
@@ -445,11 +443,15 @@ func TestOddFileNamesWorkOnEveryMount(t *testing.T) {
 		t.Fatal(err)
 	}
 	for what, err := range map[string]error{
-		"create": os.WriteFile(tooLong, nil, 0o644), "mkdir": os.Mkdir(tooLong, 0o755),
+		"create":  os.WriteFile(tooLong, nil, 0o644),
+		"mkdir":   os.Mkdir(tooLong, 0o755),
 		"symlink": os.Symlink("x", tooLong),
-		"link":    os.Link(p.Path("file"), tooLong), "rename": os.Rename(p.Path("file"), tooLong),
-		"mknod": unix.Mknod(tooLong, unix.S_IFIFO|0o644, 0),
-		"stat":  unix.Stat(tooLong, new(unix.Stat_t)), "unlink": unix.Unlink(tooLong), "rmdir": unix.Rmdir(tooLong),
+		"link":    os.Link(p.Path("file"), tooLong),
+		"rename":  os.Rename(p.Path("file"), tooLong),
+		"mknod":   unix.Mknod(tooLong, unix.S_IFIFO|0o644, 0),
+		"stat":    unix.Stat(tooLong, new(unix.Stat_t)),
+		"unlink":  unix.Unlink(tooLong),
+		"rmdir":   unix.Rmdir(tooLong),
 	} {
 		if !errors.Is(err, unix.ENAMETOOLONG) {
 			t.Errorf("%s of 256 bytes: %v, want ENAMETOOLONG", what, err)

@@ -116,8 +116,14 @@ func TestConfidentialDataIsNotSent(t *testing.T) {
 	var ctls []func(...string) (string, int)
 	for i := range 3 {
 		data := t.TempDir()
-		n := startInProcessPeer(t, node.Config{Data: data, Name: fmt.Sprint("peer-", i+1), Listen: "127.0.0.1:0",
-			Capacity: 1 << 30, Token: token, Record: w})
+		n := startInProcessPeer(t, node.Config{
+			Data:     data,
+			Name:     fmt.Sprint("peer-", i+1),
+			Listen:   "127.0.0.1:0",
+			Capacity: 1 << 30,
+			Token:    token,
+			Record:   w,
+		})
 		made, err := n.CreateToken(t.Context(), admin.TokenAsk{})
 		if err != nil {
 			t.Fatal(err)

@@ -25,7 +25,8 @@ var longCutOffArgs = []string{"--cut-off-after", "2m"}
 func forCrashAndReload(t *testing.T, test func(t *testing.T, restart func(*harness.Peer))) {
 	harness.Parallel(t)
 	for name, restart := range map[string]func(*harness.Peer){
-		"crash": (*harness.Peer).Crash, "reload": (*harness.Peer).Reload,
+		"crash":  (*harness.Peer).Crash,
+		"reload": (*harness.Peer).Reload,
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Parallel(t)

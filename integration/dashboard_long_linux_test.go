@@ -31,21 +31,40 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 	activity := func(n int, step time.Duration) doc { // with one gap
 		from := gone.Truncate(step).Add(-time.Duration(n) * step)
 		steps := list(n, func(i int) doc {
-			return doc{"start": from.Add(time.Duration(i) * step), "read_bytes_per_second": i * i % 37 * 1e5,
-				"written_bytes_per_second": i / 9 % 3 * 4e6, "sent_bytes_per_second": i / 9 % 3 * 5e6,
-				"received_bytes_per_second": i * i % 37 * 5e4, "operations_per_second": i * i % 37 * 20,
-				"used_bytes": 9e12 + i*1e10, "free_bytes": 37e12}
+			return doc{
+				"start":                     from.Add(time.Duration(i) * step),
+				"read_bytes_per_second":     i * i % 37 * 1e5,
+				"written_bytes_per_second":  i / 9 % 3 * 4e6,
+				"sent_bytes_per_second":     i / 9 % 3 * 5e6,
+				"received_bytes_per_second": i * i % 37 * 5e4,
+				"operations_per_second":     i * i % 37 * 20,
+				"used_bytes":                9e12 + i*1e10,
+				"free_bytes":                37e12,
+			}
 		})
-		return doc{"from": from, "to": gone.Truncate(step), "step_seconds": step.Seconds(),
-			"steps": slices.Delete(steps, n/3, n/2)}
+		return doc{
+			"from":         from,
+			"to":           gone.Truncate(step),
+			"step_seconds": step.Seconds(),
+			"steps":        slices.Delete(steps, n/3, n/2),
+		}
 	}
 
 	docs := map[string]doc{
-		"status": {"cluster": doc{"name": "amber-otter", "health": "degraded", "reason": "peer-7 is away", "copies": 2},
-			"self": doc{"name": "peer-0", "ready": true, "mount": "/mnt", "read_bytes": 1, "written_bytes": 1},
+		"status": {
+			"cluster": doc{"name": "amber-otter", "health": "degraded", "reason": "peer-7 is away", "copies": 2},
+			"self":    doc{"name": "peer-0", "ready": true, "mount": "/mnt", "read_bytes": 1, "written_bytes": 1},
 			"peers": list(100, func(i int) doc {
-				p := doc{"id": name("id", i), "name": name("peer", i), "state": "alive", "stored_bytes": 5e9 * i,
-					"capacity_bytes": 1e12, "latency_ns": 1e6, "voter": i < 5, "version": "0.10.0"}
+				p := doc{
+					"id":             name("id", i),
+					"name":           name("peer", i),
+					"state":          "alive",
+					"stored_bytes":   5e9 * i,
+					"capacity_bytes": 1e12,
+					"latency_ns":     1e6,
+					"voter":          i < 5,
+					"version":        "0.10.0",
+				}
 				if i == 8 {
 					p["state"], p["away_since"], p["repair_at"], p["repair_done"] = "dead", gone, gone, true
 					p["version"] = "0.9.1"
@@ -56,7 +75,8 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 				return p
 			}),
 			"space":  doc{"used_bytes": 12e12, "free_bytes": 37e12},
-			"repair": doc{"extents_below_target": 0}},
+			"repair": doc{"extents_below_target": 0},
+		},
 		"hour":  activity(120, 30*time.Second),
 		"day":   activity(288, 5*time.Minute),
 		"queue": {"discipline": "fcfs", "running": 4, "pending": 20_000},
@@ -65,13 +85,22 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 			if i >= 996 {
 				state = "running"
 			}
-			return doc{"id": fmt.Sprint(i + 1), "name": "sh", "command": []string{"sh", "-c", "sleep 1"},
-				"state": state,
-				"owner": "ann"}
+			return doc{
+				"id":      fmt.Sprint(i + 1),
+				"name":    "sh",
+				"command": []string{"sh", "-c", "sleep 1"},
+				"state":   state,
+				"owner":   "ann",
+			}
 		})},
 		"history": {"tasks": list(200, func(i int) doc {
-			return doc{"id": fmt.Sprint(90_000 + i), "name": "convert", "state": "done",
-				"peer": "peer-1", "owner": "ann"}
+			return doc{
+				"id":    fmt.Sprint(90_000 + i),
+				"name":  "convert",
+				"state": "done",
+				"peer":  "peer-1",
+				"owner": "ann",
+			}
 		})},
 		"gantt": {"lanes": list(100, func(i int) doc {
 			return doc{"peer": name("peer", i), "tasks": list(2, func(k int) doc {
@@ -122,10 +151,14 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 		w.Header().Set("Content-Type", "text/event-stream")
 	})
 	mux.HandleFunc("/list/", func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(doc{"full": "/mnt", "total": 1_000_000, "more": "after=f",
+		_ = json.NewEncoder(w).Encode(doc{
+			"full":  "/mnt",
+			"total": 1_000_000,
+			"more":  "after=f",
 			"entries": list(500, func(i int) doc {
 				return doc{"name": name("f", i), "path": name("f", i), "kind": "file", "size": i, "time": gone}
-			})})
+			}),
+		})
 	})
 	mux.HandleFunc("/run", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"code":0,"out":"","err":""}`)

@@ -17,8 +17,10 @@ func TestBusyDiskIsNoFault(t *testing.T) {
 	harness.Parallel(t)
 	card := harness.NewSlowDisk(t, 4<<30)
 	dirs := []string{t.TempDir(), card.Dir}
-	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "5s"},
-		DataOf: func(n int) string { return filepath.Join(dirs[n-1], "data") }})
+	c := harness.Start(t, 2, harness.Options{
+		Args:   []string{"--cut-off-after", "5s"},
+		DataOf: func(n int) string { return filepath.Join(dirs[n-1], "data") },
+	})
 
 	defer card.Rate.Store(0)
 	card.Rate.Store(8 << 20)

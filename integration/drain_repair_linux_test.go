@@ -172,8 +172,10 @@ func TestReturnedDiskRestoresCopiesOnNearlyFullDrive(t *testing.T) {
 
 func TestFullDriveConvertsToStripes(t *testing.T) {
 	harness.Parallel(t)
-	c := harness.Start(t, 3, harness.Options{Copies: 2,
-		Args: []string{"--plane", "off", "--capacity", "80M"}})
+	c := harness.Start(t, 3, harness.Options{
+		Copies: 2,
+		Args:   []string{"--plane", "off", "--capacity", "80M"},
+	})
 	p := c.Peer(1)
 	must(t, os.Mkdir(p.Path("tree"), 0o755))
 

@@ -72,8 +72,10 @@ func TestSyncedNamesSurviveLossOfOnlyVoter(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := harness.Start(t, 2, harness.Options{Env: []string{"DFS_REST_AFTER=1s"},
-				Args: []string{"--plane", "off"}})
+			c := harness.Start(t, 2, harness.Options{
+				Env:  []string{"DFS_REST_AFTER=1s"},
+				Args: []string{"--plane", "off"},
+			})
 			writer, second := c.Peer(1), c.Peer(2)
 			if strings.HasSuffix(name, "laptop") {
 				writer = c.AddWithFlags("--no-store")

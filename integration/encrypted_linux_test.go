@@ -53,7 +53,8 @@ func wantMarkersReadable(t *testing.T, p *harness.Peer) {
 		t.Errorf("%s: the file has %.20q and %q, %v", p.Name(), b, attribute[:max(n, 0)], err)
 	}
 	for want, args := range map[string][]string{
-		"mark-in-value": {"kv", "get", "mark-in-key"}, "mark-in-message": {"queue", "peek", "q"},
+		"mark-in-value":   {"kv", "get", "mark-in-key"},
+		"mark-in-message": {"queue", "peek", "q"},
 	} {
 		if out, code := p.Ctl(args...); code != 0 || !strings.Contains(out, want) {
 			t.Errorf("%s: %q: %d %s", p.Name(), args, code, out)

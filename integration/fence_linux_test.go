@@ -204,8 +204,16 @@ for name in "doc", "sub/theirs": f = rw(name); os.write(f, b"new"); os.close(f)`
 
 	dav.wantStatus(204, "PUT", "sub/dav", []byte("dav"))
 	dav.wantStatus(204, "PUT", "sheet", []byte("dav"))
-	for name, want := range map[string]string{"doc": "new", "sub/theirs": "new", "copy": "mine", "child": "free",
-		"fresh": "smb", "sub/smb": "smb", "sub/dav": "dav", "sheet": "dav"} {
+	for name, want := range map[string]string{
+		"doc":        "new",
+		"sub/theirs": "new",
+		"copy":       "mine",
+		"child":      "free",
+		"fresh":      "smb",
+		"sub/smb":    "smb",
+		"sub/dav":    "dav",
+		"sheet":      "dav",
+	} {
 		mustRead(t, server.Path(name), []byte(want))
 	}
 	editor.Must(t, `os.close(doc); save("doc")`)

@@ -117,8 +117,12 @@ func TestFileCommandsWorkWithAndWithoutMount(t *testing.T) {
 
 	for name, p := range map[string]*harness.Peer{"mounted": mounted, "bare": bare} {
 		for what, test := range map[string]func(ctl ctlClient, dir, onMount string){
-			"sizes": checkPutSizes, "paths": checkPutPaths, "rights": checkPutKeepsRights, "halves": checkPutIsAtomic,
-			"neighbours": checkPutBesideMount, "removals": checkRemoveUsesTrash,
+			"sizes":      checkPutSizes,
+			"paths":      checkPutPaths,
+			"rights":     checkPutKeepsRights,
+			"halves":     checkPutIsAtomic,
+			"neighbours": checkPutBesideMount,
+			"removals":   checkRemoveUsesTrash,
 		} {
 			dir := name + "-" + what
 			t.Run(dir, func(t *testing.T) { test(ctlClient{p, t}, "/"+dir, mounted.Path(dir)) })

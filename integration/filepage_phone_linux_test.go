@@ -145,8 +145,14 @@ func (f filePage) checkKeepBoth(proxy *flakyProxy) {
 	f.click("dialog", "Keep both")
 	f.awaitNotice("Uploaded 2 files.")
 	f.awaitListing("Mu\u0308ller", "Müller (2)", "image (2).jpg", "image (3).jpg", "image (4).jpg", "image.jpg")
-	for name, want := range map[string]string{"image.jpg": "a", "image (2).jpg": "b", "image (3).jpg": "c",
-		"image (4).jpg": "d", "Mu\u0308ller": "old", "Müller (2)": "new"} {
+	for name, want := range map[string]string{
+		"image.jpg":     "a",
+		"image (2).jpg": "b",
+		"image (3).jpg": "c",
+		"image (4).jpg": "d",
+		"Mu\u0308ller":  "old",
+		"Müller (2)":    "new",
+	} {
 		f.wantContent("Twins/"+name, want)
 	}
 }

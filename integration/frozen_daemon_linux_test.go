@@ -122,8 +122,14 @@ const (
 
 func newStalenessProbe(t *testing.T, frozen, writer *harness.Peer, promise time.Duration) *stalenessProbe {
 	t.Helper()
-	probe := &stalenessProbe{t: t, frozen: frozen, writer: writer, stallLimit: promise, stop: make(chan struct{}),
-		expected: map[string]string{}}
+	probe := &stalenessProbe{
+		t:          t,
+		frozen:     frozen,
+		writer:     writer,
+		stallLimit: promise,
+		stop:       make(chan struct{}),
+		expected:   map[string]string{},
+	}
 	probe.dir = fmt.Sprintf("memory-%d", time.Now().UnixNano())
 	if err := os.Mkdir(writer.Path(probe.dir), 0o755); err != nil {
 		t.Fatal(err)

@@ -97,8 +97,11 @@ func TestCloseWriteIsNotSentForFileCutByPowerLoss(t *testing.T) {
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	data := []string{filepath.Join(d.Dir, "data"), filepath.Join(t.TempDir(), "data")}
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })
-	c := harness.Start(t, 1, withInotify(harness.Options{Args: longCutOffArgs, From: harness.Releases[i].Programs(t),
-		DataOf: func(n int) string { return data[n-1] }}))
+	c := harness.Start(t, 1, withInotify(harness.Options{
+		Args:   longCutOffArgs,
+		From:   harness.Releases[i].Programs(t),
+		DataOf: func(n int) string { return data[n-1] },
+	}))
 
 	there := c.Peer(1)
 	here := c.AddWithFlags("--no-store")

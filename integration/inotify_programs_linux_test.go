@@ -120,9 +120,18 @@ func TestWatchingProgramsSeeRemoteChanges(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedNet(t)
 	for program, pkg := range map[string]string{
-		"inotifywait": "inotify-tools", "gio": "libglib2.0-bin", "minidlnad": "minidlna", "pcmanfm": "pcmanfm",
-		"Xvfb": "xvfb", "xdotool": "xdotool", "xclip": "xclip", "smbd": "samba samba-vfs-modules",
-		"smbclient": "smbclient", "sqlite3": "sqlite3", "ffmpeg": "ffmpeg", "rsync": "rsync",
+		"inotifywait": "inotify-tools",
+		"gio":         "libglib2.0-bin",
+		"minidlnad":   "minidlna",
+		"pcmanfm":     "pcmanfm",
+		"Xvfb":        "xvfb",
+		"xdotool":     "xdotool",
+		"xclip":       "xclip",
+		"smbd":        "samba samba-vfs-modules",
+		"smbclient":   "smbclient",
+		"sqlite3":     "sqlite3",
+		"ffmpeg":      "ffmpeg",
+		"rsync":       "rsync",
 	} {
 		harness.NeedProgram(t, program, pkg)
 	}

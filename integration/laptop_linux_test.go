@@ -23,8 +23,11 @@ func wantSeededFile(t *testing.T, path string, seed uint64) {
 // other is stopped.
 func TestLaptopsRejoinAfterNetworkIsRenumbered(t *testing.T) {
 	harness.Parallel(t)
-	c := harness.Start(t, 1, harness.Options{Net: true, Args: []string{"--listen", ":9001", "--plane", "off"},
-		Behind: map[int]harness.DialBarrier{2: harness.NAT, 3: harness.NAT}})
+	c := harness.Start(t, 1, harness.Options{
+		Net:    true,
+		Args:   []string{"--listen", ":9001", "--plane", "off"},
+		Behind: map[int]harness.DialBarrier{2: harness.NAT, 3: harness.NAT},
+	})
 	server := c.Peer(1)
 	running := c.AddWithFlags("--no-store")
 	stopped := c.AddWithFlags("--no-store")

@@ -318,8 +318,11 @@ func checkDelegatedLockIsListed(t *testing.T, holder, other *harness.Peer) {
 	}
 	defer unix.Close(fd)
 
-	if err := unix.FcntlFlock(uintptr(fd), unix.F_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: 5,
-		Len: 10}); err != nil {
+	if err := unix.FcntlFlock(uintptr(fd), unix.F_SETLK, &unix.Flock_t{
+		Type:  unix.F_RDLCK,
+		Start: 5,
+		Len:   10,
+	}); err != nil {
 		t.Fatal(err)
 	}
 

@@ -61,8 +61,11 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 		harness.SkipOrFail(t, "two tasks on one peer need two processors")
 	}
 	harness.Parallel(t)
-	c := harness.Start(t, 3, harness.Options{Net: true, Env: []string{"DFS_ADDED_TASK_AGE=24h"},
-		Args: []string{"--cut-off-after", "30s"}})
+	c := harness.Start(t, 3, harness.Options{
+		Net:  true,
+		Env:  []string{"DFS_ADDED_TASK_AGE=24h"},
+		Args: []string{"--cut-off-after", "30s"},
+	})
 	client, host := c.Peer(1), c.Peer(3)
 	file := client.Path("lines")
 	id := submitTask(client, "--peer", host.Name(), "--input", client.Path(), "--", "sh", "-c", countingJob, "sh", file)

@@ -343,8 +343,13 @@ func TestAbsentPeerCatchesUpByRaftSnapshot(t *testing.T) {
 	verifyChanges := func() {
 		t.Helper()
 		for _, kind := range []string{"stays", "changes", "moved", "shrinks", "appears"} {
-			want := map[string][]byte{"stays": now, "changes": then, "moved": now, "shrinks": now[:100],
-				"appears": then}[kind]
+			want := map[string][]byte{
+				"stays":   now,
+				"changes": then,
+				"moved":   now,
+				"shrinks": now[:100],
+				"appears": then,
+			}[kind]
 			got, err := os.ReadFile(path(away, kind))
 			if err != nil || !bytes.Equal(got, want) {
 				t.Errorf("round %d, %s: %d bytes, %v", round, kind, len(got), err)

@@ -139,8 +139,13 @@ func TestPushedPagesHideNoChange(t *testing.T) {
 	m.must(os.WriteFile(c.Peer(1).Path("from"), bytes.Repeat([]byte("from"), modelFileMax/4), 0o644))
 	m.rewrite(c.Peer(1))
 	ways := map[string]func(*harness.Peer){
-		"write": m.write, "a map": m.writeMapped, "truncate": m.truncate, "an open that cuts": m.rewrite,
-		"a copy": m.copyRange, "a hole": m.punchHole, "rename": m.replace,
+		"write":             m.write,
+		"a map":             m.writeMapped,
+		"truncate":          m.truncate,
+		"an open that cuts": m.rewrite,
+		"a copy":            m.copyRange,
+		"a hole":            m.punchHole,
+		"rename":            m.replace,
 	}
 	names := slices.Sorted(maps.Keys(ways))
 	rounds := 0

@@ -211,8 +211,7 @@ func (fx *partitionCluster) checkRelayedRead(c partialCut) {
 		}
 		if !errors.Is(err, syscall.EIO) || took > withMargin(relayStallLimit) {
 			fx.t.Errorf("%s: mount %d reads %d bytes whose only copy is with peer %d: %v after %v",
-				c.name, c.b, len(got),
-				c.a, err, took)
+				c.name, c.b, len(got), c.a, err, took)
 			break
 		}
 		sleep(50 * time.Millisecond)

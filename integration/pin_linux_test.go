@@ -47,8 +47,15 @@ func TestPinnedFilesAreReadableOffline(t *testing.T) {
 	for _, dir := range []string{"top/sub", "top/leaves", "comes"} {
 		must(t, os.MkdirAll(server.Path(dir), 0o755))
 	}
-	for name, size := range map[string]int{"top/large": 5<<20 + 7, "top/sub/a\n\xff": 3000, "top/tiny": 9,
-		"top/leaves/f": 5000, "comes/f": 70_000, "seen": 600_000, "unseen": 20_000} {
+	for name, size := range map[string]int{
+		"top/large":       5<<20 + 7,
+		"top/sub/a\n\xff": 3000,
+		"top/tiny":        9,
+		"top/leaves/f":    5000,
+		"comes/f":         70_000,
+		"seen":            600_000,
+		"unseen":          20_000,
+	} {
 		must(t, os.WriteFile(server.Path(name), seededBytes(uint64(size), size), 0o644))
 	}
 

@@ -214,8 +214,11 @@ func recoverAlone(t *testing.T, p *harness.Peer) {
 // they do not serve and say so, and rejoin when a person asks for it. Their own unshared data is moved aside.
 func TestLostPeersRejoinRecoveredClusterOnRequest(t *testing.T) {
 	harness.Parallel(t)
-	c := harness.Start(t, 3, harness.Options{Copies: 3, Args: []string{"--cut-off-after", "2s"},
-		Env: []string{"DFS_VOTER_GRACE=5s"}})
+	c := harness.Start(t, 3, harness.Options{
+		Copies: 3,
+		Args:   []string{"--cut-off-after", "2s"},
+		Env:    []string{"DFS_VOTER_GRACE=5s"},
+	})
 	left := c.Peer(1)
 	lost := []*harness.Peer{c.Peer(2), c.Peer(3)}
 

@@ -63,8 +63,11 @@ func holdUnsentBytes(t *testing.T, server, desk *harness.Peer) {
 func TestRemoveNowShutsOutAWorkstation(t *testing.T) {
 	for _, how := range []string{"connected", "relayed", "relayed and frozen"} {
 		t.Run(how, func(t *testing.T) {
-			c := harness.Start(t, 3, harness.Options{Net: true, NoTrash: true,
-				Args: append([]string{"--capacity", "24M"}, shortCutOffArgs...)})
+			c := harness.Start(t, 3, harness.Options{
+				Net:     true,
+				NoTrash: true,
+				Args:    append([]string{"--capacity", "24M"}, shortCutOffArgs...),
+			})
 			server := c.Peer(1)
 			c.AddWithFlags("--no-store")
 			stolen := c.AddWithFlags("--no-store")

@@ -284,8 +284,14 @@ func (fx restoreFixture) checkSkippedFiles() {
 	f, err := os.OpenFile(fx.Peer(2).Path(fx.dir, "open"), os.O_WRONLY, 0)
 	fx.must(err)
 	defer f.Close()
-	fx.wantSkipped(fx.restore(6, "", "--at", before), map[string]string{"open": "open", "linked": "hard-links",
-		".git": "git", "pg": "database", "places": "database", "log": "no-version"})
+	fx.wantSkipped(fx.restore(6, "", "--at", before), map[string]string{
+		"open":   "open",
+		"linked": "hard-links",
+		".git":   "git",
+		"pg":     "database",
+		"places": "database",
+		"log":    "no-version",
+	})
 	fx.ctl(1, 4, "--to", "restore", fx.path("places"), "--at", before)
 	fx.restore(0, "places", "--at", before, "--to", fx.path("old"))
 	fx.wantOutput("cat places "+files+"; head -c 6 old", "2 2 2 2 2 1 1 SQLite")

@@ -41,16 +41,27 @@ func TestSavesOfCommonProgramsCanBeRestored(t *testing.T) {
 		{name: "cp-within", saves: each("echo save$i >$F.$i; cp $F.$i $F")},
 		{name: "shell", saves: each("echo save$i >$F")},
 		{name: "vim", program: "vim", pkg: "vim", saves: each(vim + `-c "call setline(1, 'save$i')" -c wq $F`)},
-		{name: "vim-open", program: "vim", pkg: "vim",
-			saves: vim + `-c 'for i in range(1, 5) | call setline(1, "save" . i) | write | endfor' -c q $F`},
-		{name: "office.odt", program: "lowriter", pkg: "libreoffice-writer python3-uno",
-			saves: "/usr/bin/python3 writer.py --save $F save1 save2 save3 save4 save5",
-			shows: "python3 -m zipfile -e $F parts; cat parts/content.xml"},
+		{
+			name:    "vim-open",
+			program: "vim",
+			pkg:     "vim",
+			saves:   vim + `-c 'for i in range(1, 5) | call setline(1, "save" . i) | write | endfor' -c q $F`,
+		},
+		{
+			name:    "office.odt",
+			program: "lowriter",
+			pkg:     "libreoffice-writer python3-uno",
+			saves:   "/usr/bin/python3 writer.py --save $F save1 save2 save3 save4 save5",
+			shows:   "python3 -m zipfile -e $F parts; cat parts/content.xml",
+		},
 		{name: "webdav", program: "curl", pkg: "curl", older: 1, saves: "touch $F; " + each(fmt.Sprintf(
 			"echo save$i | curl -fsS --cacert server.pem -u ann:%s -T - %sann/webdav/webdav", dav.password, dav.url))},
-		{name: "synced", saves: "mkdir docs; dfsctl sync add docs ${F%/*}; " +
-			each("echo save$i >docs/synced; dfsctl sync run --once"),
-			shows: "dfsctl sync run --once; cmp $F docs/synced; cat docs/synced"},
+		{
+			name: "synced",
+			saves: "mkdir docs; dfsctl sync add docs ${F%/*}; " +
+				each("echo save$i >docs/synced; dfsctl sync run --once"),
+			shows: "dfsctl sync run --once; cmp $F docs/synced; cat docs/synced",
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.program != "" {

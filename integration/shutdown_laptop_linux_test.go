@@ -17,8 +17,10 @@ func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
 	harness.Parallel(t)
 	disk := harness.NewLoopDisk(t, "ext4", 2<<30)
 	dirs := []string{t.TempDir(), disk.Dir}
-	c := harness.Start(t, 1, harness.Options{Net: true,
-		DataOf: func(n int) string { return filepath.Join(dirs[n-1], "data") }})
+	c := harness.Start(t, 1, harness.Options{
+		Net:    true,
+		DataOf: func(n int) string { return filepath.Join(dirs[n-1], "data") },
+	})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
 	c.WaitHealthy()

@@ -146,7 +146,8 @@ func TestEverySubmissionChoosesSameScriptLanguage(t *testing.T) {
 	}
 	defer gate.Close()
 	for want, task := range map[string]client.Task{
-		"4\n": {Program: cafeScript}, "5\n": {Program: cafeScript, Runtime: "starlark"},
+		"4\n":       {Program: cafeScript},
+		"5\n":       {Program: cafeScript, Runtime: "starlark"},
 		"5\n" + why: {Program: "json.encode(1)\n" + cafeScript},
 	} {
 		if r, err := gate.Run(t.Context(), task); err != nil || r.Output+r.WhyStarlark != want {

@@ -45,8 +45,10 @@ func (u shellUser) run(lines string, code int, want string) string {
 	cmd := exec.Command("sh", "-ec", `cd "$0"; `+lines, u.peer.Mount)
 	cmd.Dir = "/"
 	cmd.Env = []string{"HOME=/nonexistent", "PATH=" + u.programs + ":/usr/bin:/bin"}
-	cmd.SysProcAttr = &syscall.SysProcAttr{AmbientCaps: u.caps,
-		Credential: &syscall.Credential{Uid: u.id, Gid: u.id, Groups: u.groups}}
+	cmd.SysProcAttr = &syscall.SysProcAttr{
+		AmbientCaps: u.caps,
+		Credential:  &syscall.Credential{Uid: u.id, Gid: u.id, Groups: u.groups},
+	}
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), want) {
 		u.t.Errorf("user %d on %s: %s: %v, want exit code %d and %q:\n%s", u.id, u.peer.Name(), lines, err, code, want,

@@ -89,12 +89,17 @@ func Open(opts Options) *Cache {
 		opts.Spare = func() int64 { return math.MaxInt64 }
 	}
 
-	c := &Cache{opts: opts, piecesMax: extraPiecesMax + int(min(opts.Size>>20, 1<<24)),
+	c := &Cache{
+		opts:             opts,
+		piecesMax:        extraPiecesMax + int(min(opts.Size>>20, 1<<24)),
 		extents:          map[blockstore.ID]*extentEntry{},
-		unverifiedSignal: make(chan struct{}, 1), syncSlot: make(chan struct{}, 1),
-		readAheadQueue:  make(chan *cachedSpan, readAheadQueueMax),
-		smallReadCounts: map[*cachedSpan]int{}, fillQueue: make(chan queuedCacheFill, queueBytes/queueCostMin),
-		fillQueueRoom: semaphore.NewWeighted(queueBytes)}
+		unverifiedSignal: make(chan struct{}, 1),
+		syncSlot:         make(chan struct{}, 1),
+		readAheadQueue:   make(chan *cachedSpan, readAheadQueueMax),
+		smallReadCounts:  map[*cachedSpan]int{},
+		fillQueue:        make(chan queuedCacheFill, queueBytes/queueCostMin),
+		fillQueueRoom:    semaphore.NewWeighted(queueBytes),
+	}
 
 	names, err := disk.Dir(opts.Dir).Names()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -198,8 +203,16 @@ func (c *Cache) Usage() Usage {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	held := c.tiers[rankLoose].bytes + c.tiers[rankHeld].bytes
-	return Usage{Size: c.opts.Size, Used: c.usedBytes, Held: held, Hit: c.hitBytes.Load(), Missed: c.missedBytes.Load(),
-		Evicted: c.evictedBytes.Load(), Damaged: c.damagedPieces.Load(), Failed: c.failedWrites.Load()}
+	return Usage{
+		Size:    c.opts.Size,
+		Used:    c.usedBytes,
+		Held:    held,
+		Hit:     c.hitBytes.Load(),
+		Missed:  c.missedBytes.Load(),
+		Evicted: c.evictedBytes.Load(),
+		Damaged: c.damagedPieces.Load(),
+		Failed:  c.failedWrites.Load(),
+	}
 }
 
 // overlappingLocked returns the pieces that have blocks of s, as a part of the index.

@@ -55,8 +55,10 @@ func parseName(name string) (p *cachedSpan, ok bool) {
 		return nil, false
 	}
 	p = &cachedSpan{serial: binary.BigEndian.Uint64(b), cipher: crypt.KeyNumber(b[28]), span: blockstore.Span{
-		Extent: blockstore.ID(b[8:24]), First: uint32(binary.BigEndian.Uint16(b[24:])),
-		Count: uint32(binary.BigEndian.Uint16(b[26:]))}}
+		Extent: blockstore.ID(b[8:24]),
+		First:  uint32(binary.BigEndian.Uint16(b[24:])),
+		Count:  uint32(binary.BigEndian.Uint16(b[26:])),
+	}}
 	return p, p.span.Count > 0 && spanEnd(p.span) <= blockstore.MaxBlocks && p.serial < 1<<63 && p.name() == name
 }
 

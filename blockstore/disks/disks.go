@@ -250,8 +250,10 @@ func (s *Store) openFirst() error {
 
 	firstMember := func(id segment.StoreIdentity) *memberDisk {
 		if s.first == nil {
-			s.first = s.newMember(extraDiskRecord{Store: id.Store,
-				DiskSpec: DiskSpec{s.opts.Data, s.opts.First.Capacity}})
+			s.first = s.newMember(extraDiskRecord{
+				Store:    id.Store,
+				DiskSpec: DiskSpec{s.opts.Data, s.opts.First.Capacity},
+			})
 		}
 		return s.first
 	}
@@ -261,9 +263,13 @@ func (s *Store) openFirst() error {
 	if err != nil {
 		return err
 	}
-	d := &diskWithOpenStore{Store: store, memberDisk: firstMember(store.Identity()), dir: dir,
+	d := &diskWithOpenStore{
+		Store:      store,
+		memberDisk: firstMember(store.Identity()),
+		dir:        dir,
 		fileSystem: disk.FileSystemOf(dir),
-		lostSignal: make(chan struct{})}
+		lostSignal: make(chan struct{}),
+	}
 	if err := d.missedDeletes.load(store); err != nil {
 		return errors.Join(err, store.Close())
 	}
@@ -277,8 +283,12 @@ func (s *Store) openFirst() error {
 }
 
 func (s *Store) newMember(e extraDiskRecord) *memberDisk {
-	return &memberDisk{id: e.Store, extraDiskRecord: e, wakeWatcher: make(chan struct{}, 1),
-		missedDeletes: &missedDeletes{dir: s.stateDir(e.Store)}}
+	return &memberDisk{
+		id:              e.Store,
+		extraDiskRecord: e,
+		wakeWatcher:     make(chan struct{}, 1),
+		missedDeletes:   &missedDeletes{dir: s.stateDir(e.Store)},
+	}
 }
 
 // stateDir returns the directory in which the data directory keeps what it knows of a disk.

@@ -43,10 +43,14 @@ func must(t *testing.T, err error) {
 
 func newFixture(t *testing.T) *disksFixture {
 	r := &disksFixture{t: t, diskB: t.TempDir(), diskC: t.TempDir()}
-	r.options = Options{Data: t.TempDir(), Grace: time.Hour, Outdated: r.approveMissedDeletes,
-		First: segment.Options{Owner: "me", Capacity: diskLimit, OnBad: func(blockstore.ID) { r.badReports.Add(1) }},
-		Free:  func(string) (int64, error) { return 1 << 40, nil },
-		Now:   func() time.Time { return time.Now().Add(time.Duration(r.clockOffset.Load())) }}
+	r.options = Options{
+		Data:     t.TempDir(),
+		Grace:    time.Hour,
+		Outdated: r.approveMissedDeletes,
+		First:    segment.Options{Owner: "me", Capacity: diskLimit, OnBad: func(blockstore.ID) { r.badReports.Add(1) }},
+		Free:     func(string) (int64, error) { return 1 << 40, nil },
+		Now:      func() time.Time { return time.Now().Add(time.Duration(r.clockOffset.Load())) },
+	}
 	r.reopen()
 	t.Cleanup(func() { must(t, r.Close()) })
 	must(t, r.Apply([]DiskSpec{{r.diskB, diskLimit}, {r.diskC, diskLimit}}))
@@ -147,8 +151,11 @@ func (r *disksFixture) moveStoreFolder(from, to string) {
 func TestStoreMeetsContract(t *testing.T) {
 	t.Parallel()
 	storetest.Run(t, func(t *testing.T) blockstore.Store {
-		s, err := Open(Options{Data: t.TempDir(), First: segment.Options{Capacity: diskLimit},
-			Free: func(string) (int64, error) { return 1 << 40, nil }})
+		s, err := Open(Options{
+			Data:  t.TempDir(),
+			First: segment.Options{Capacity: diskLimit},
+			Free:  func(string) (int64, error) { return 1 << 40, nil },
+		})
 		must(t, err)
 		t.Cleanup(func() { must(t, s.Close()) })
 		must(t, s.Apply([]DiskSpec{{t.TempDir(), diskLimit}}))

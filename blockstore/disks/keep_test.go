@@ -97,9 +97,14 @@ func TestBlocksRepairedDuringMoveAreKept(t *testing.T) {
 	from := r.Store.allMembers()[1].openDisk
 	r.extents = append(r.extents, b)
 	heal := func(first, end uint32) error {
-		return from.Mend(ctx, blockstore.RepairPatch{ID: b.ID, Blocks: 20, Set: blockset.Of(first, end-first),
-			Note: b.Note,
-			Data: b.Data[first*blockstore.Size : end*blockstore.Size], Sums: b.Sums[first:end]})
+		return from.Mend(ctx, blockstore.RepairPatch{
+			ID:     b.ID,
+			Blocks: 20,
+			Set:    blockset.Of(first, end-first),
+			Note:   b.Note,
+			Data:   b.Data[first*blockstore.Size : end*blockstore.Size],
+			Sums:   b.Sums[first:end],
+		})
 	}
 
 	must(t, heal(0, 10))

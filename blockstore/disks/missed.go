@@ -67,8 +67,11 @@ func decodeSpans(b []byte) (spans []blockstore.Span, intact bool) {
 			intact = false
 			continue
 		}
-		spans = append(spans, blockstore.Span{Extent: blockstore.ID(b), First: le.Uint32(b[16:]),
-			Count: le.Uint32(b[20:])})
+		spans = append(spans, blockstore.Span{
+			Extent: blockstore.ID(b),
+			First:  le.Uint32(b[16:]),
+			Count:  le.Uint32(b[20:]),
+		})
 		b = b[spanBytes:]
 	}
 	return spans, intact && len(b) == 0

@@ -30,8 +30,13 @@ func readIdentity(path string) (segment.StoreIdentity, error) {
 func (s *Store) openAt(m *memberDisk, spec DiskSpec, create bool) (*diskWithOpenStore, error) {
 	dir := filepath.Join(spec.Path, Folder)
 	stateDir := s.stateDir(m.id)
-	d := &diskWithOpenStore{memberDisk: m, dir: dir, hangDetector: &disk.HangDetectingDir{Dir: disk.Dir(dir)},
-		fileSystem: disk.FileSystemOf(spec.Path), lostSignal: make(chan struct{})}
+	d := &diskWithOpenStore{
+		memberDisk:   m,
+		dir:          dir,
+		hangDetector: &disk.HangDetectingDir{Dir: disk.Dir(dir)},
+		fileSystem:   disk.FileSystemOf(spec.Path),
+		lostSignal:   make(chan struct{}),
+	}
 
 	opts := s.opts.First
 	opts.Disk = d.hangDetector

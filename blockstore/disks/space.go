@@ -218,8 +218,13 @@ func (s *Store) Disks() []DiskInfo {
 	var infos []DiskInfo
 	fileSystems := map[string]string{}
 	for _, m := range s.members {
-		info := DiskInfo{ID: m.Store.String(), DiskSpec: m.DiskSpec, First: m == s.first, State: m.state,
-			Problem: m.problem}
+		info := DiskInfo{
+			ID:       m.Store.String(),
+			DiskSpec: m.DiskSpec,
+			First:    m == s.first,
+			State:    m.state,
+			Problem:  m.problem,
+		}
 		switch d := m.openDisk; {
 		case m.state != OK:
 			info.Since = m.lostAt

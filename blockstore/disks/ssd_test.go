@@ -83,8 +83,13 @@ func TestSmallExtentsPreferAnSSD(t *testing.T) {
 
 	repaired := storetest.Extent(1000, 8)
 	before := r.diskInfo(r.diskB).Stored
-	must(t, r.Mend(t.Context(), blockstore.RepairPatch{ID: repaired.ID, Blocks: 8, Set: blockset.Set{{End: 8}},
-		Data: repaired.Data, Sums: repaired.Sums}))
+	must(t, r.Mend(t.Context(), blockstore.RepairPatch{
+		ID:     repaired.ID,
+		Blocks: 8,
+		Set:    blockset.Set{{End: 8}},
+		Data:   repaired.Data,
+		Sums:   repaired.Sums,
+	}))
 	if r.diskInfo(r.diskB).Stored == before {
 		t.Error("a repaired extent went to a hard disk")
 	}

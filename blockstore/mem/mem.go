@@ -97,8 +97,12 @@ func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 		if s.Capacity > 0 && s.liveBytes+int64(len(extent.Data)) > s.Capacity {
 			return fault.New("mem put", fault.NoSpace, "%d of %d bytes are taken", s.liveBytes, s.Capacity)
 		}
-		s.extents[extent.ID] = storedExtent{data: bytes.Clone(extent.Data), sums: slices.Clone(extent.Sums),
-			owner: extent.Note, key: extent.Key}
+		s.extents[extent.ID] = storedExtent{
+			data:  bytes.Clone(extent.Data),
+			sums:  slices.Clone(extent.Sums),
+			owner: extent.Note,
+			key:   extent.Key,
+		}
 		s.liveBytes += int64(len(extent.Sums)) * blockstore.Size
 		s.puts++
 	}

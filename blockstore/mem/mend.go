@@ -22,8 +22,13 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (health blockstor
 		return health, nil
 	}
 
-	health = blockstore.ExtentHealth{Blocks: uint32(len(e.sums)), Live: e.liveBlocks(), Note: e.owner, Noted: true,
-		Key: e.key}
+	health = blockstore.ExtentHealth{
+		Blocks: uint32(len(e.sums)),
+		Live:   e.liveBlocks(),
+		Note:   e.owner,
+		Noted:  true,
+		Key:    e.key,
+	}
 	for _, run := range e.readableBlocks() {
 		for b := run.First; b < run.End; b++ {
 			if blockstore.SumOf(e.block(b)) != e.sums[b] {
@@ -65,9 +70,13 @@ func (s *Store) Mend(ctx context.Context, patch blockstore.RepairPatch) error {
 	e, known := s.extents[patch.ID]
 	if !known {
 		n := int(patch.Blocks)
-		e = storedExtent{data: make([]byte, blockstore.BytesOf(patch.Blocks, patch.Key != 0)),
-			sums:  make([]blockstore.Sum, n),
-			owner: patch.Note, missingBlocks: blockset.Of(0, patch.Blocks), key: patch.Key}
+		e = storedExtent{
+			data:          make([]byte, blockstore.BytesOf(patch.Blocks, patch.Key != 0)),
+			sums:          make([]blockstore.Sum, n),
+			owner:         patch.Note,
+			missingBlocks: blockset.Of(0, patch.Blocks),
+			key:           patch.Key,
+		}
 	} else if len(e.sums) != int(patch.Blocks) || e.key != patch.Key {
 		return fault.New("mem mend", fault.Exist, "extent %v has %d blocks and key %d, the patch says %d and %d",
 			patch.ID, len(e.sums), e.key, patch.Blocks, patch.Key)

@@ -31,8 +31,12 @@ func (l Layout) Append(b []byte) []byte {
 func ReadLayout(r *wire.Reader) (Layout, error) {
 	format := r.Byte()
 	l := Layout{
-		Copies: r.Byte(), Zones: r.Byte(), Data: r.Byte(), Parity: r.Byte(),
-		UnitBlocks: r.Uint32(), Policy: PolicyName(r.String(64)),
+		Copies:     r.Byte(),
+		Zones:      r.Byte(),
+		Data:       r.Byte(),
+		Parity:     r.Byte(),
+		UnitBlocks: r.Uint32(),
+		Policy:     PolicyName(r.String(64)),
 	}
 	if err := r.Err(); err != nil {
 		return Layout{}, err

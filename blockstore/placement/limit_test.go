@@ -13,8 +13,11 @@ func TestLayoutIsLimitedByStoringMembers(t *testing.T) {
 		{ID: cluster.PeerID{4}, CopyLater: 1, Zone: "home"}, {ID: cluster.PeerID{5}, NoStore: true, Zone: "train"},
 		{ID: cluster.PeerID{6}, State: cluster.Lost},
 	})
-	draining := NewRedundancyChecker([]cluster.Member{{ID: cluster.PeerID{1}}, {ID: cluster.PeerID{2}},
-		{ID: cluster.PeerID{3}, State: cluster.Draining}})
+	draining := NewRedundancyChecker([]cluster.Member{
+		{ID: cluster.PeerID{1}},
+		{ID: cluster.PeerID{2}},
+		{ID: cluster.PeerID{3}, State: cluster.Draining},
+	})
 	single := NewRedundancyChecker([]cluster.Member{{ID: cluster.PeerID{1}}})
 
 	for _, c := range []struct {

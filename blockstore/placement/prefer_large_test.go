@@ -32,8 +32,11 @@ func TestPromisedSpaceCanBeWritten(t *testing.T) {
 		}
 
 		v := viewOf(peers...)
-		w := Layout{Copies: uint8(1 + r.IntN(4)), Policy: PolicyNames[r.IntN(len(PolicyNames))],
-			Zones: uint8(r.IntN(4))}
+		w := Layout{
+			Copies: uint8(1 + r.IntN(4)),
+			Policy: PolicyNames[r.IntN(len(PolicyNames))],
+			Zones:  uint8(r.IntN(4)),
+		}
 		if seed%5 == 0 {
 			w = w.As(Redundancy{Data: 2, Parity: uint8(1 + r.IntN(2))})
 		}

@@ -120,8 +120,12 @@ func TestBatchRejectsReplicaWithForgedSums(t *testing.T) {
 	r := newBatchFixture(t, 1, 0, 1)
 	forged := make([]byte, blockstore.SealedBytes(1))
 	r.stores[0].Lose(r.extentID(3))
-	err := r.stores[0].Put(t.Context(), blockstore.Extent{ID: r.extentID(3), Data: forged,
-		Sums: blockstore.SumsOf(forged, 1, true), Key: r.reads[3].Location.Key})
+	err := r.stores[0].Put(t.Context(), blockstore.Extent{
+		ID:   r.extentID(3),
+		Data: forged,
+		Sums: blockstore.SumsOf(forged, 1, true),
+		Key:  r.reads[3].Location.Key,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

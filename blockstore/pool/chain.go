@@ -125,9 +125,16 @@ func (p *Pool) addChain(
 	}
 	var hop *replicationChainHop
 	for i, s := range stores {
-		hop = &replicationChainHop{Store: s, pool: p, chain: chain, index: i, peer: s.Peer(), prev: hop,
+		hop = &replicationChainHop{
+			Store:        s,
+			pool:         p,
+			chain:        chain,
+			index:        i,
+			peer:         s.Peer(),
+			prev:         hop,
 			startedAt:    time.Now(),
-			outcomeKnown: make(chan struct{})}
+			outcomeKnown: make(chan struct{}),
+		}
 		hops[hop.peer] = hop
 	}
 }

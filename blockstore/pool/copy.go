@@ -107,9 +107,13 @@ func (p *Pool) copyThrough(ctx context.Context, req CopyRequest, to cluster.Peer
 		return fault.Wrap("pool copy", err)
 	}
 
-	extent := blockstore.Extent{ID: s.Extent, Data: data, Sums: blockstore.SumsOf(data, s.Count, sealed),
+	extent := blockstore.Extent{
+		ID:   s.Extent,
+		Data: data,
+		Sums: blockstore.SumsOf(data, s.Count, sealed),
 		Note: req.Note,
-		Key:  req.From.Key}
+		Key:  req.From.Key,
+	}
 	ctx, stopWatching := p.cancelWhenGone(ctx, to)
 	defer stopWatching()
 	err = p.putExtents(ctx, to, store, s.Bytes(), []blockstore.Extent{extent}, withSync, copyIdleTimeout)

@@ -174,8 +174,11 @@ func newFixture(n int, seed uint64, change ...func(*Options)) *poolFixture {
 	for i := range n {
 		id := cluster.PeerID{byte(i + 1)}
 		r.ids = append(r.ids, id)
-		r.stores = append(r.stores, &fakeStore{extents: map[blockstore.ID][]byte{},
-			notes: map[blockstore.ID]blockstore.ExtentOwner{}, calls: map[string]int{}})
+		r.stores = append(r.stores, &fakeStore{
+			extents: map[blockstore.ID][]byte{},
+			notes:   map[blockstore.ID]blockstore.ExtentOwner{},
+			calls:   map[string]int{},
+		})
 		r.peers = append(r.peers, cluster.Peer{Member: cluster.Member{ID: id, Host: fmt.Sprint(i), Capacity: 1 << 30}})
 	}
 

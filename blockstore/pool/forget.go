@@ -68,8 +68,11 @@ func (p *Pool) Discard(s blockstore.Span, owner blockstore.ExtentOwner, peers []
 }
 
 func (p *Pool) queueOrphan(peer cluster.PeerID, s blockstore.Span, owner blockstore.ExtentOwner) {
-	p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, owner}, peer: peer,
-		dueAt: p.opts.Now().Add(p.opts.ForgetAfter)})
+	p.queueDelete(pendingDelete{
+		OrphanReplica: OrphanReplica{s, owner},
+		peer:          peer,
+		dueAt:         p.opts.Now().Add(p.opts.ForgetAfter),
+	})
 }
 
 func (p *Pool) queueDelete(orphan pendingDelete) {

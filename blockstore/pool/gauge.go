@@ -144,8 +144,12 @@ func (t *peerLatencyTracker) stats(now time.Time) PeerStats {
 	if now.Sub(t.reportedAt) > reportTimeout {
 		t.rotateReport(now)
 	}
-	return PeerStats{Put: t.putLatency.value, Get: t.getLatency.value, Errors: t.errorRate(now),
-		InFlight: t.sendingBytes + t.unreportedBytes[0] + t.unreportedBytes[1]}
+	return PeerStats{
+		Put:      t.putLatency.value,
+		Get:      t.getLatency.value,
+		Errors:   t.errorRate(now),
+		InFlight: t.sendingBytes + t.unreportedBytes[0] + t.unreportedBytes[1],
+	}
 }
 
 func (t *peerLatencyTracker) rotateReport(now time.Time) {

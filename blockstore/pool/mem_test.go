@@ -67,8 +67,12 @@ func TestEncryptionHidesDataAndRejectsForgedReplica(t *testing.T) {
 	if err := stores[first].Delete(t.Context(), x.Span); err != nil {
 		t.Fatal(err)
 	}
-	forged := blockstore.Extent{ID: x.Span.Extent, Data: stored, Sums: blockstore.SumsOf(stored, x.Span.Count, true),
-		Key: x.Location.Key}
+	forged := blockstore.Extent{
+		ID:   x.Span.Extent,
+		Data: stored,
+		Sums: blockstore.SumsOf(stored, x.Span.Count, true),
+		Key:  x.Location.Key,
+	}
 	if err := stores[first].Put(t.Context(), forged); err != nil {
 		t.Fatal(err)
 	}

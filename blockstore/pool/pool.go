@@ -191,8 +191,10 @@ func New(opts Options) *Pool {
 		trackers:       map[cluster.PeerID]*peerLatencyTracker{},
 		routeBackoffs:  map[forwardingPeerPair]routeBackoff{},
 		syncCoalescers: map[cluster.PeerID]*syncCoalescer{},
-		restarts: peerRestartTracker{lastRunID: map[cluster.PeerID]uint64{},
-			countAtRestart: map[cluster.PeerID]uint64{}},
+		restarts: peerRestartTracker{
+			lastRunID:      map[cluster.PeerID]uint64{},
+			countAtRestart: map[cluster.PeerID]uint64{},
+		},
 	}
 }
 

@@ -37,11 +37,19 @@ func TestRestartedStoreIsDetected(t *testing.T) {
 	id := cluster.PeerID{2}
 	store := remote.New(link, id, remote.Options{OnStart: func(start uint64) { p.RecordStart(id, start) }})
 	v := cluster.NewView(cluster.PeerID{1}, 1, []cluster.Peer{{Member: cluster.Member{ID: id, Capacity: 1 << 30}}})
-	p = New(Options{Self: cluster.PeerID{1}, View: func() cluster.View { return v },
-		Store: func(cluster.PeerID) blockstore.Store { return store }})
+	p = New(Options{
+		Self:  cluster.PeerID{1},
+		View:  func() cluster.View { return v },
+		Store: func(cluster.PeerID) blockstore.Store { return store },
+	})
 
-	for i, c := range []struct{ before, between bool }{{false, false}, {false, true}, {false, false}, {true, false},
-		{false, false}} {
+	for i, c := range []struct{ before, between bool }{
+		{false, false},
+		{false, true},
+		{false, false},
+		{true, false},
+		{false, false},
+	} {
 		restart := func(yes bool) {
 			if yes {
 				link.Handler = remote.Handler(mem.New())

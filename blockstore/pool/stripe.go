@@ -92,8 +92,13 @@ func (p *Pool) WriteStripe(
 
 	s = Stripe{ID: placement.ShardOf(id, 0), Blocks: uint32(size / blockstore.Size), Key: uint32(sealer.keyNumber)}
 	for i := k; i < n; i++ {
-		extents[i] = blockstore.Extent{ID: placement.ShardOf(id, i), Data: shards[i], Note: owner, Key: s.Key,
-			Sums: blockstore.SumsOf(shards[i], s.Blocks, s.Key != 0)}
+		extents[i] = blockstore.Extent{
+			ID:   placement.ShardOf(id, i),
+			Data: shards[i],
+			Note: owner,
+			Key:  s.Key,
+			Sums: blockstore.SumsOf(shards[i], s.Blocks, s.Key != 0),
+		}
 	}
 	s.Peers, err = p.putShards(ctx, s, extents, layout, assumeRoomOn)
 	return s, err

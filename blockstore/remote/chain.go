@@ -29,8 +29,11 @@ func NewReplicationChain(self cluster.PeerID, stores []*Store, extents []blockst
 	}
 	m := putRequest{extents: extents}
 	fields := m.Append(nil)
-	t := chainedPutHeader{fieldBytes: uint32(len(fields)), fieldsSum: uint32(blockstore.SumOf(fields)),
-		remainingHops: uint8(len(stores) - 1)}
+	t := chainedPutHeader{
+		fieldBytes:    uint32(len(fields)),
+		fieldsSum:     uint32(blockstore.SumOf(fields)),
+		remainingHops: uint8(len(stores) - 1),
+	}
 	rand.Read(t.id[:])
 	for i := range extents {
 		t.payloadBytes += uint32(len(extents[i].Data))

@@ -28,8 +28,12 @@ var errIndirect = fault.New("forward", fault.Refused, "no direct link to the nex
 // WithChains returns h, which must be a Handler, with the requests of a ReplicationChain. It forwards parts with
 // caller, to the peers for which hasDirectLink returns true.
 func WithChains(h peer.Handler, caller peer.Caller, hasDirectLink func(cluster.PeerID) bool) peer.Handler {
-	return (&chainReplicationServer{storeHandler: h, caller: caller, hasDirectLink: hasDirectLink,
-		transfers: map[chainedPutHeader]*uploadReassemblyBuffer{}}).handle
+	return (&chainReplicationServer{
+		storeHandler:  h,
+		caller:        caller,
+		hasDirectLink: hasDirectLink,
+		transfers:     map[chainedPutHeader]*uploadReassemblyBuffer{},
+	}).handle
 }
 
 // chainReplicationServer is one peer's side of all chains.
@@ -144,8 +148,10 @@ func (s *chainReplicationServer) put(
 		progress.Report(ctx)
 	}
 
-	body := wire.UndecodedMessage{Payload: transfer.data[:transfer.payloadBytes],
-		Fields: transfer.data[transfer.payloadBytes:]}
+	body := wire.UndecodedMessage{
+		Payload: transfer.data[:transfer.payloadBytes],
+		Fields:  transfer.data[transfer.payloadBytes:],
+	}
 	if uint32(blockstore.SumOf(body.Fields)) != transfer.fieldsSum {
 		return nil, fault.New("remote serve", fault.Corrupt, "a put has changed on its way")
 	}
@@ -182,8 +188,11 @@ func (s *chainReplicationServer) findOrCreateLocked(t chainedPutHeader) (*upload
 		return nil, fault.New("remote serve", fault.Busy, "%d puts are arriving already", s.bufferCount)
 	}
 
-	transfer := &uploadReassemblyBuffer{chainedPutHeader: t, data: bufpool.Get(t.bytes()),
-		awaitedRequests: []wire.Kind{kindPutParts}}
+	transfer := &uploadReassemblyBuffer{
+		chainedPutHeader: t,
+		data:             bufpool.Get(t.bytes()),
+		awaitedRequests:  []wire.Kind{kindPutParts},
+	}
 	if t.remainingHops > 0 {
 		transfer.awaitedRequests = append(transfer.awaitedRequests, kindForward)
 	}

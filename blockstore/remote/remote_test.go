@@ -255,8 +255,7 @@ func FuzzHandler(f *testing.F) {
 		_, _ = Handler(store)(context.Background(), cluster.PeerID{}, k, body)
 
 		for _, m := range []wire.Message{&putRequest{}, &putRequest{withSync: true}, &getRequest{}, &deleteRequest{},
-			&syncRequest{}, &listRequest{}, &listReply{},
-			&blocksReply{limit: 100}, &emptyReply{}} {
+			&syncRequest{}, &listRequest{}, &listReply{}, &blocksReply{limit: 100}, &emptyReply{}} {
 			if m.Kind() != k || body.DecodeInto(m) != nil {
 				continue
 			}

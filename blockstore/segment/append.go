@@ -99,11 +99,20 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, syncFollow
 		}
 
 		n := uint32(len(extent.Sums))
-		r := pendingRecord{header: recordHeader{kind: kindPut, extent: extent.ID, owner: extent.Note, blocks: n,
-			heldBlocks: n,
-			key:        extent.Key},
-			sums: extent.Sums, data: extent.Data, newEntry: &indexEntry{blocks: n, sealed: extent.Key != 0},
-			syncFollows: syncFollows}
+		r := pendingRecord{
+			header: recordHeader{
+				kind:       kindPut,
+				extent:     extent.ID,
+				owner:      extent.Note,
+				blocks:     n,
+				heldBlocks: n,
+				key:        extent.Key,
+			},
+			sums:        extent.Sums,
+			data:        extent.Data,
+			newEntry:    &indexEntry{blocks: n, sealed: extent.Key != 0},
+			syncFollows: syncFollows,
+		}
 		neededBytes += r.header.size()
 		records = append(records, r)
 	}
@@ -191,9 +200,17 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 		if len(newlyDead) == 0 {
 			continue
 		}
-		records = append(records, pendingRecord{header: recordHeader{kind: kindTombstone, extent: id, blocks: e.blocks,
-			sourceSegment: e.segment},
-			set: newlyDead, newEntry: e.without(newlyDead), oldEntry: e})
+		records = append(records, pendingRecord{
+			header: recordHeader{
+				kind:          kindTombstone,
+				extent:        id,
+				blocks:        e.blocks,
+				sourceSegment: e.segment,
+			},
+			set:      newlyDead,
+			newEntry: e.without(newlyDead),
+			oldEntry: e,
+		})
 	}
 	return s.appendRecords(ctx, "segment delete", records)
 }

@@ -346,8 +346,11 @@ func (s *Store) newMoveRecord(victim *segmentFile, r *scannedRecord, e *indexEnt
 		return nil, err
 	}
 
-	rec := &pendingRecord{header: r.recordHeader, oldEntry: e,
-		newEntry: &indexEntry{blocks: e.blocks, sealed: e.sealed}}
+	rec := &pendingRecord{
+		header:   r.recordHeader,
+		oldEntry: e,
+		newEntry: &indexEntry{blocks: e.blocks, sealed: e.sealed},
+	}
 	rec.header.kind = kindMove
 	rec.header.sourceSegment = victim.number
 	if liveBlocks.Len() < e.blocks {

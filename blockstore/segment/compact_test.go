@@ -140,8 +140,12 @@ func TestCompactionFreesSpace(t *testing.T) {
 func TestRottenBlockStaysDetectableAfterCompaction(t *testing.T) {
 	d := disktest.NewMemory()
 	var reported []blockstore.ID
-	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10,
-		OnBad: func(id blockstore.ID) { reported = append(reported, id) }})
+	s := openStore(t, "", Options{
+		Disk:         d,
+		KV:           mem.New(),
+		SegmentBytes: 8 << 10,
+		OnBad:        func(id blockstore.ID) { reported = append(reported, id) },
+	})
 	b := storetest.Extent(1, 8)
 	filler := storetest.Extent(2, 20)
 	must(t, s.Put(ctx, b, filler))
@@ -273,8 +277,12 @@ func (f *badPageFile) ReadAt(p []byte, off int64) (int, error) {
 func TestCompactionSkipsUnreadablePage(t *testing.T) {
 	d := &badPageDisk{Disk: disktest.NewMemory(), name: segmentName(1)}
 	var reported []blockstore.ID
-	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 128 << 10,
-		OnBad: func(id blockstore.ID) { reported = append(reported, id) }})
+	s := openStore(t, "", Options{
+		Disk:         d,
+		KV:           mem.New(),
+		SegmentBytes: 128 << 10,
+		OnBad:        func(id blockstore.ID) { reported = append(reported, id) },
+	})
 
 	var files []blockstore.Extent
 	for i := range uint64(60) { // two segments and a part of a third
@@ -340,8 +348,12 @@ func TestUnreadableSegmentIsTriedOnce(t *testing.T) {
 // Run syncs and compacts only when its clock ticks, and ends with its context.
 func TestRunSyncsAndCompactsOnTicks(t *testing.T) {
 	tick := make(chan time.Time)
-	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 8 << 10,
-		After: func(time.Duration) <-chan time.Time { return tick }})
+	s := openStore(t, "", Options{
+		Disk:         disktest.NewMemory(),
+		KV:           mem.New(),
+		SegmentBytes: 8 << 10,
+		After:        func(time.Duration) <-chan time.Time { return tick },
+	})
 	for i := range uint64(20) {
 		b := storetest.Extent(i+1, 8)
 		must(t, s.Put(ctx, b))
@@ -401,8 +413,13 @@ func TestIdleStoreIsCompactedFurtherThanBusyOne(t *testing.T) {
 // Headers take more than a tenth of extents with a single block. Compaction cannot free that, and would never end.
 func TestSingleBlocksAreNotCompactedInAFullStore(t *testing.T) {
 	free := int64(1 << 30)
-	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 16 << 10, Reserve: 1,
-		Free: func() (int64, error) { return free, nil }})
+	s := openStore(t, "", Options{
+		Disk:         disktest.NewMemory(),
+		KV:           mem.New(),
+		SegmentBytes: 16 << 10,
+		Reserve:      1,
+		Free:         func() (int64, error) { return free, nil },
+	})
 	for i := range uint64(600) {
 		must(t, s.Put(ctx, storetest.Extent(i+1, 1)))
 	}

@@ -39,8 +39,11 @@ type crashModel struct {
 }
 
 func newCrashModel() *crashModel {
-	return &crashModel{extents: map[blockstore.ID]blockstore.Extent{}, live: map[blockstore.ID][]bool{},
-		allowed: map[blockstore.ID][]allowedStates{}}
+	return &crashModel{
+		extents: map[blockstore.ID]blockstore.Extent{},
+		live:    map[blockstore.ID][]bool{},
+		allowed: map[blockstore.ID][]allowedStates{},
+	}
 }
 
 // Call recordPut and recordDelete with done false before the call of the store, because a call that fails may have
@@ -169,8 +172,11 @@ func (m *crashModel) randomStep(rng *rand.Rand, s *Store, n int) error {
 			if rng.IntN(2) == 0 {
 				first = rng.IntN(len(b.Sums))
 			}
-			spans = append(spans, blockstore.Span{Extent: b.ID, First: uint32(first),
-				Count: uint32(1 + rng.IntN(len(b.Sums)))})
+			spans = append(spans, blockstore.Span{
+				Extent: b.ID,
+				First:  uint32(first),
+				Count:  uint32(1 + rng.IntN(len(b.Sums))),
+			})
 		}
 
 		for _, x := range spans {

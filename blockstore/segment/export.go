@@ -14,8 +14,13 @@ func (s *Store) Export(
 	err = s.withRecord(ctx, "segment export", id, func(seg *segmentFile, e *indexEntry) error {
 		var read scrubbedBlockData
 		health, read = s.examine(seg, id, e)
-		patch = blockstore.RepairPatch{ID: id, Blocks: health.Blocks, Set: read.set.Minus(health.Bad),
-			Note: health.Note, Key: health.Key}
+		patch = blockstore.RepairPatch{
+			ID:     id,
+			Blocks: health.Blocks,
+			Set:    read.set.Minus(health.Bad),
+			Note:   health.Note,
+			Key:    health.Key,
+		}
 		if len(health.Bad) == 0 {
 			patch.Data = read.data
 			patch.Sums = read.sums

@@ -16,8 +16,12 @@ import (
 
 // optionsWithFreeSpace returns Options for a disk with *free bytes.
 func optionsWithFreeSpace(free *int64) Options {
-	return Options{Free: func() (int64, error) { return *free, nil }, Reserve: 2 << 20, Spare: 1 << 20,
-		SegmentBytes: 1 << 20}
+	return Options{
+		Free:         func() (int64, error) { return *free, nil },
+		Reserve:      2 << 20,
+		Spare:        1 << 20,
+		SegmentBytes: 1 << 20,
+	}
 }
 
 // On a full disk puts are refused, but deletes and syncs work, although the index is not written. The store reuses
@@ -79,9 +83,13 @@ func TestDeletesMakeRoomOnFullDisk(t *testing.T) {
 	tick := make(chan time.Time)
 	var s *Store
 	s = openStore(t, "", Options{
-		Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 1 << 30, SegmentBytes: 2 << 20, Reserve: 2 << 20,
-		Free:  func() (int64, error) { return 40<<20 - s.Usage().Disk, nil },
-		After: func(time.Duration) <-chan time.Time { return tick },
+		Disk:         disktest.NewMemory(),
+		KV:           mem.New(),
+		Capacity:     1 << 30,
+		SegmentBytes: 2 << 20,
+		Reserve:      2 << 20,
+		Free:         func() (int64, error) { return 40<<20 - s.Usage().Disk, nil },
+		After:        func(time.Duration) <-chan time.Time { return tick },
 	})
 	var n uint64
 	for err := error(nil); err == nil; n++ {

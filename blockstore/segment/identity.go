@@ -141,8 +141,7 @@ func loadOrCreateIdentity(d disk.Disk, opts Options) (StoreIdentity, error) {
 			opts.Store)
 	case opts.Cluster != [16]byte{} && opts.Cluster != id.Cluster:
 		return StoreIdentity{}, fault.New("segment open", fault.Conflict, "cluster %x here, %x was expected",
-			id.Cluster,
-			opts.Cluster)
+			id.Cluster, opts.Cluster)
 	}
 
 	if len(badFiles) > 0 {

@@ -80,8 +80,12 @@ func decodeList(id StoreIdentity, number uint64, b []byte, fn func(*scannedRecor
 		copy(r.extent[:], reader.Fixed(len(r.extent)))
 		r.kind = recordKind(min(reader.Uint(), 255))
 		r.seq = reader.Uint()
-		r.owner = blockstore.ExtentOwner{Ino: reader.Uint(), Off: int64(reader.Uint()), Session: reader.Uint(),
-			Time: int64(reader.Uint())}
+		r.owner = blockstore.ExtentOwner{
+			Ino:     reader.Uint(),
+			Off:     int64(reader.Uint()),
+			Session: reader.Uint(),
+			Time:    int64(reader.Uint()),
+		}
 		r.blocks = reader.Uint32()
 		r.heldBlocks = reader.Uint32()
 		r.key = reader.Uint32()
@@ -168,8 +172,10 @@ func (s *Store) completeList(ctx context.Context) {
 		return ctx.Err()
 	})
 	if err == nil && beforeOpen.endOffset == sinceOpen.startOffset {
-		s.saveList(seg, recordListBuilder{endOffset: sinceOpen.endOffset,
-			records: append(beforeOpen.records, sinceOpen.records...)})
+		s.saveList(seg, recordListBuilder{
+			endOffset: sinceOpen.endOffset,
+			records:   append(beforeOpen.records, sinceOpen.records...),
+		})
 	}
 }
 

@@ -89,7 +89,8 @@ func newRecord(
 	sealed := p.Key != 0
 	rec := &pendingRecord{
 		header:   recordHeader{kind: kindMove, extent: p.ID, owner: owner, blocks: p.Blocks, key: p.Key},
-		newEntry: &indexEntry{blocks: p.Blocks, sealed: sealed}, oldEntry: prev,
+		newEntry: &indexEntry{blocks: p.Blocks, sealed: sealed},
+		oldEntry: prev,
 	}
 	if set.Len() < p.Blocks {
 		rec.set = set

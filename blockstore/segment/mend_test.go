@@ -231,8 +231,12 @@ func TestMendRestoresLostButNotDeletedBlocks(t *testing.T) {
 func TestMendFreesStuckSegment(t *testing.T) {
 	d := disktest.NewMemory()
 	var reported []blockstore.ID
-	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10,
-		OnBad: func(id blockstore.ID) { reported = append(reported, id) }})
+	s := openStore(t, "", Options{
+		Disk:         d,
+		KV:           mem.New(),
+		SegmentBytes: 8 << 10,
+		OnBad:        func(id blockstore.ID) { reported = append(reported, id) },
+	})
 	b, filler := storetest.Extent(1, 4), storetest.Extent(2, 20)
 	must(t, s.Put(ctx, b, filler))
 	d.Flip(segmentName(1), 80, 0) // the header of b

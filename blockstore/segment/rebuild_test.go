@@ -193,8 +193,11 @@ func TestIndexRebuildSurvivesRepeatedPowerCuts(t *testing.T) {
 			d := newFaultyDisk(rng.Uint64())
 			model := newCrashModel()
 			for turn := range 3 {
-				s := openStore(t, "", Options{Disk: []disk.Disk{d, withoutLists(d)}[turn%2], KV: mem.New(),
-					SegmentBytes: 24 << 10})
+				s := openStore(t, "", Options{
+					Disk:         []disk.Disk{d, withoutLists(d)}[turn%2],
+					KV:           mem.New(),
+					SegmentBytes: 24 << 10,
+				})
 				for n := range 60 {
 					must(t, model.randomStep(rng, s, turn*100+n))
 				}
@@ -213,8 +216,11 @@ func rebuildWithCuts(t *testing.T, rng *rand.Rand, d *faultyDisk) *Store {
 	index := mem.New()
 	for try := 1; ; try++ {
 		d.powerOffAt = d.calls + 1 + rng.IntN(40*try)
-		s, err := Open("", Options{Disk: withReadDelay(d, saveInterval/4), KV: allVersionsIndex{index},
-			OnReplay: func(ReplayProgress) bool { return rng.IntN(20) > 0 }})
+		s, err := Open("", Options{
+			Disk:     withReadDelay(d, saveInterval/4),
+			KV:       allVersionsIndex{index},
+			OnReplay: func(ReplayProgress) bool { return rng.IntN(20) > 0 },
+		})
 		d.powerOffAt = 0
 		if err == nil && !d.poweredOff {
 			return s
@@ -242,8 +248,11 @@ func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
 		index := &flushTrackingIndex{allVersionsIndex: allVersionsIndex{mem.New()}}
 		fillSegments(t, withoutLists(d), 1, 10*extentsPerSegment+1)
 		var last ReplayProgress
-		opts := Options{Disk: withReadDelay(d, time.Second), KV: index,
-			OnReplay: func(p ReplayProgress) bool { last, d.poweredOff = p, p.Done > p.Total/2; return true }}
+		opts := Options{
+			Disk:     withReadDelay(d, time.Second),
+			KV:       index,
+			OnReplay: func(p ReplayProgress) bool { last, d.poweredOff = p, p.Done > p.Total/2; return true },
+		}
 		if _, err := Open("", opts); err == nil || last.String() != "50 %, about 3 min left" {
 			t.Fatalf("%v at %v", err, last)
 		}
@@ -269,8 +278,11 @@ func TestResumedRebuildTracksMissingAndUnreadSegments(t *testing.T) {
 		d := &badPageDisk{Disk: withoutLists(disktest.NewMemory())}
 		fillSegments(t, d, 1, 8*extentsPerSegment)
 		stopHalfway := func(opts Options) Options {
-			_, err := Open("", Options{Disk: withReadDelay(d, time.Second), KV: opts.KV,
-				OnReplay: func(p ReplayProgress) bool { return p.Done < p.Total/2 }})
+			_, err := Open("", Options{
+				Disk:     withReadDelay(d, time.Second),
+				KV:       opts.KV,
+				OnReplay: func(p ReplayProgress) bool { return p.Done < p.Total/2 },
+			})
 			if !errors.Is(err, ErrStopped) {
 				t.Fatal(err)
 			}

@@ -161,12 +161,24 @@ func decodeHeader(store [16]byte, b []byte) (h recordHeader, err error) {
 	}
 
 	h = recordHeader{
-		kind: recordKind(b[5]), segment: le.Uint64(b[8:]), offset: int64(le.Uint64(b[16:])), seq: le.Uint64(b[24:]),
-		cluster: [16]byte(b[32:]), extent: blockstore.ID(b[48:]),
-		owner: blockstore.ExtentOwner{Ino: le.Uint64(b[64:]), Off: int64(le.Uint64(b[72:])),
-			Session: le.Uint64(b[80:]), Time: int64(le.Uint64(b[88:]))},
-		blocks: le.Uint32(b[96:]), heldBlocks: le.Uint32(b[100:]), runs: le.Uint32(b[104:]),
-		key: le.Uint32(b[108:]), sourceSegment: le.Uint64(b[112:]), metaSum: le.Uint32(b[120:]),
+		kind:    recordKind(b[5]),
+		segment: le.Uint64(b[8:]),
+		offset:  int64(le.Uint64(b[16:])),
+		seq:     le.Uint64(b[24:]),
+		cluster: [16]byte(b[32:]),
+		extent:  blockstore.ID(b[48:]),
+		owner: blockstore.ExtentOwner{
+			Ino:     le.Uint64(b[64:]),
+			Off:     int64(le.Uint64(b[72:])),
+			Session: le.Uint64(b[80:]),
+			Time:    int64(le.Uint64(b[88:])),
+		},
+		blocks:        le.Uint32(b[96:]),
+		heldBlocks:    le.Uint32(b[100:]),
+		runs:          le.Uint32(b[104:]),
+		key:           le.Uint32(b[108:]),
+		sourceSegment: le.Uint64(b[112:]),
+		metaSum:       le.Uint32(b[120:]),
 	}
 
 	flags := le.Uint16(b[6:])

@@ -15,9 +15,17 @@ var storeID = [16]byte{7, 7, 7}
 
 func TestRecordHeaderRoundTripsAndDetectsBitFlips(t *testing.T) {
 	b := storetest.Extent(3, 40)
-	h := recordHeader{kind: kindMove, segment: 9, offset: 4096, seq: 77, cluster: [16]byte{1}, extent: b.ID,
-		owner:  b.Note,
-		blocks: 60, sourceSegment: 8}
+	h := recordHeader{
+		kind:          kindMove,
+		segment:       9,
+		offset:        4096,
+		seq:           77,
+		cluster:       [16]byte{1},
+		extent:        b.ID,
+		owner:         b.Note,
+		blocks:        60,
+		sourceSegment: 8,
+	}
 	set := blockset.Set{{First: 0, End: 30}, {First: 50, End: 60}}
 	enc := h.encode(storeID, set, b.Sums)
 	if int64(len(enc)) != h.dataOffset() || h.size() != h.dataOffset()+40*512 || h.dataOffset()%alignment != 0 {
@@ -108,8 +116,12 @@ func FuzzSegmentHeader(f *testing.F) {
 func FuzzEntry(f *testing.F) {
 	f.Add((&indexEntry{segment: 3, offset: 640, blocks: 20, deadBlocks: blockset.Set{{First: 2, End: 5}}}).appendTo(
 		nil))
-	f.Add((&indexEntry{segment: 3, blocks: 20, keptBlocks: blockset.Set{{First: 0, End: 9}},
-		deadBlocks: blockset.Set{{First: 2, End: 5}}}).appendTo(nil))
+	f.Add((&indexEntry{
+		segment:    3,
+		blocks:     20,
+		keptBlocks: blockset.Set{{First: 0, End: 9}},
+		deadBlocks: blockset.Set{{First: 2, End: 5}},
+	}).appendTo(nil))
 	f.Add([]byte("00\x00\x00\x0100")) // more blocks than an extent can have
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := decodeEntry(b)

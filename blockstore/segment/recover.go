@@ -456,8 +456,13 @@ func (s *Store) applyRecord(r *scannedRecord) error {
 	var next *indexEntry
 	switch r.kind {
 	case kindPut, kindMove:
-		next = &indexEntry{segment: r.segment, offset: r.offset, blocks: r.blocks, keptBlocks: r.set,
-			sealed: r.key != 0}
+		next = &indexEntry{
+			segment:    r.segment,
+			offset:     r.offset,
+			blocks:     r.blocks,
+			keptBlocks: r.set,
+			sealed:     r.key != 0,
+		}
 		if r.kind == kindMove && s.segments[r.sourceSegment] != nil {
 			s.compactingSegment = r.sourceSegment
 		}

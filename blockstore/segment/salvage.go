@@ -111,8 +111,13 @@ func (s *SalvageStore) addSegment(
 		if s.OnExtent != nil {
 			s.OnExtent(rec.extent, rec.owner)
 		}
-		e := indexEntry{segment: rec.segment, offset: rec.offset, blocks: rec.blocks, keptBlocks: rec.set,
-			sealed: rec.key != 0}
+		e := indexEntry{
+			segment:    rec.segment,
+			offset:     rec.offset,
+			blocks:     rec.blocks,
+			keptBlocks: rec.set,
+			sealed:     rec.key != 0,
+		}
 		err = txn.Set(binary.BigEndian.AppendUint64(slices.Concat(rec.extent[:], segmentKey), uint64(e.offset)),
 			e.appendTo(nil))
 		recordCount++

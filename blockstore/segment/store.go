@@ -286,9 +286,14 @@ var (
 // already, and fault.Conflict when dir belongs to another store or cluster or has lost its identity. It changes
 // nothing then.
 func Open(dir string, opts Options) (*Store, error) {
-	s := &Store{opts: opts.withDefaults(), segments: map[uint64]*segmentFile{}, wakeCompactor: make(chan struct{}, 1),
-		pendingUpdates: pendingIndexUpdates{}, flushingUpdates: pendingIndexUpdates{},
-		pacer: writePacer{sliceBytes: sliceFirst}}
+	s := &Store{
+		opts:            opts.withDefaults(),
+		segments:        map[uint64]*segmentFile{},
+		wakeCompactor:   make(chan struct{}, 1),
+		pendingUpdates:  pendingIndexUpdates{},
+		flushingUpdates: pendingIndexUpdates{},
+		pacer:           writePacer{sliceBytes: sliceFirst},
+	}
 	s.sums = newChecksumCache(s.opts.SumsBytes)
 	s.hotExtents = newHotExtentDetector()
 	s.SetCapacity(opts.Capacity)

@@ -261,8 +261,11 @@ func TestPutFailsAtCapacityUntilCompaction(t *testing.T) {
 // Another log shares the disk: puts leave the reserve to it, while deletes still work.
 func TestPutsLeaveTheReserve(t *testing.T) {
 	free := int64(1 << 20)
-	s, err := Open(t.TempDir(), Options{Free: func() (int64, error) { return free, nil }, Reserve: 1 << 19,
-		SegmentBytes: 1 << 16})
+	s, err := Open(t.TempDir(), Options{
+		Free:         func() (int64, error) { return free, nil },
+		Reserve:      1 << 19,
+		SegmentBytes: 1 << 16,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

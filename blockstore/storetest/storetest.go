@@ -51,8 +51,10 @@ func RandomExtent(rng *rand.Rand, n uint64, blocks int) blockstore.Extent {
 func Run(t *testing.T, open func(t *testing.T) blockstore.Store) {
 	sample := open(t)
 	lacks := map[string]bool{
-		"list": !implements[blockstore.Lister](sample), "usage": !implements[blockstore.UsageReporter](sample),
-		"raw": !implements[blockstore.RawReader](sample), "note": !implements[blockstore.ExtentOwnerLookup](sample),
+		"list":  !implements[blockstore.Lister](sample),
+		"usage": !implements[blockstore.UsageReporter](sample),
+		"raw":   !implements[blockstore.RawReader](sample),
+		"note":  !implements[blockstore.ExtentOwnerLookup](sample),
 	}
 
 	for _, c := range []struct {

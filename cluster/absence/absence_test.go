@@ -83,8 +83,10 @@ func TestNewLeaderContinuesGraceTime(t *testing.T) {
 	}
 
 	// The whole cluster was off for the night. A member that starts a little later than the others is not dead.
-	p = &PeerReachability{ID: cluster.PeerID{1},
-		Known: state.MemberDowntime{Since: start.Add(-9 * time.Hour).UnixNano()}}
+	p = &PeerReachability{
+		ID:    cluster.PeerID{1},
+		Known: state.MemberDowntime{Since: start.Add(-9 * time.Hour).UnixNano()},
+	}
 	late := func(d time.Duration) bool { return d >= 40*time.Second }
 	if at := runUntilDead(&Tracker{}, p, start, late, time.Hour); at >= 0 {
 		t.Errorf("a member that starts a little later is dead after %v", at)

@@ -14,14 +14,18 @@ const noticeLifetime = time.Minute
 
 // ReasonFact returns the fact that a member is away for a reason.
 func ReasonFact(id cluster.PeerID, reason state.AwayReason) state.ClusterFactOp {
-	return state.SetMemberDowntime{Mask: state.SetReason,
-		MemberDowntime: state.MemberDowntime{Peer: id, Reason: reason}}
+	return state.SetMemberDowntime{
+		Mask:           state.SetReason,
+		MemberDowntime: state.MemberDowntime{Peer: id, Reason: reason},
+	}
 }
 
 // DepartureFact returns the fact that a member stops or sleeps now. Before level.WayBack the reason must be NoReason.
 func DepartureFact(id cluster.PeerID, now time.Time, reason state.AwayReason) state.ClusterFactOp {
-	fact := state.SetMemberDowntime{Mask: state.SetAway,
-		MemberDowntime: state.MemberDowntime{Peer: id, Since: now.UnixNano(), Planned: true, Reason: reason}}
+	fact := state.SetMemberDowntime{
+		Mask:           state.SetAway,
+		MemberDowntime: state.MemberDowntime{Peer: id, Since: now.UnixNano(), Planned: true, Reason: reason},
+	}
 	if reason != state.NoReason {
 		fact.Mask |= state.SetReason
 	}

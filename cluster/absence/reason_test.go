@@ -12,8 +12,11 @@ import (
 func TestAbsenceReasonIsClearedWhenMemberReturns(t *testing.T) {
 	var tracker Tracker
 	now := time.Now()
-	p := PeerReachability{ID: cluster.PeerID{1}, State: cluster.Alive,
-		Known: state.MemberDowntime{Since: now.UnixNano(), Planned: true, Reason: state.Stopped}}
+	p := PeerReachability{
+		ID:    cluster.PeerID{1},
+		State: cluster.Alive,
+		Known: state.MemberDowntime{Since: now.UnixNano(), Planned: true, Reason: state.Stopped},
+	}
 	check := func(there bool, want ...state.ClusterFactOp) {
 		t.Helper()
 		p.There = there

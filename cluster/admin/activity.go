@@ -28,7 +28,8 @@ type ActivityStep struct {
 const lastDay = "day" // the text of a question for the last day
 
 var activityVerb = registerVerb(verbSpec[Activity]{
-	name: "activity", access: everybody,
+	name:   "activity",
+	access: everybody,
 	answer: func(r verbCall) (Activity, error) { return r.node.Activity(r.ctx, r.Text == lastDay) },
 })
 

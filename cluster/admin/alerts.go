@@ -8,8 +8,10 @@ type SentAlerts struct {
 	Receipts []string `json:"receipts"` // of their hooks and the later ones
 }
 
-var sentAlertsVerb = registerVerb(verbSpec[SentAlerts]{name: "sent-alerts",
-	answer: withoutArgs(ManagedPeer.SentAlerts)})
+var sentAlertsVerb = registerVerb(verbSpec[SentAlerts]{
+	name:   "sent-alerts",
+	answer: withoutArgs(ManagedPeer.SentAlerts),
+})
 
 func (c *Client) SentAlerts(ctx context.Context) (SentAlerts, error) {
 	return sentAlertsVerb.call(ctx, c, verbArgs{})

@@ -80,8 +80,12 @@ var recordVerb = registerVerb(verbSpec[noReply]{
 		if act == nil {
 			return nil, fault.New("record", fault.Invalid, "which act?")
 		}
-		r.node.Record(Act{Who: Printable(act.Who), What: Printable(act.What), On: Printable(act.On),
-			Result: Printable(act.Result)})
+		r.node.Record(Act{
+			Who:    Printable(act.Who),
+			What:   Printable(act.What),
+			On:     Printable(act.On),
+			Result: Printable(act.Result),
+		})
 		return nil, nil
 	},
 })
@@ -106,7 +110,8 @@ func (c *Client) Audit(ctx context.Context) (Audit, error) {
 }
 
 var enteredVerb = registerVerb(verbSpec[noReply]{
-	name: "entered", allowedIfRemoved: always,
+	name:             "entered",
+	allowedIfRemoved: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "dashboard login", target: q.Text, ownerAllowed: true}, true
 	},

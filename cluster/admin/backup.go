@@ -146,24 +146,39 @@ func backupMetrics(backups []BackupStatus) (metrics []Metric) {
 		troubled += boolToFloat(b.InTrouble())
 		labels := []MetricLabel{{"backup", b.ID}, {"name", b.Peer}}
 		metrics = append(metrics,
-			Metric{Name: "dfs_backup_failures", Help: "Failed runs of the backup since its last good one.",
-				Labels: labels, Value: float64(b.Failures)},
-			Metric{Name: "dfs_backup_overdue", Help: "1 while the backup is older than its schedule allows.",
-				Labels: labels, Value: boolToFloat(b.State == BackupOverdue)})
+			Metric{
+				Name:   "dfs_backup_failures",
+				Help:   "Failed runs of the backup since its last good one.",
+				Labels: labels,
+				Value:  float64(b.Failures),
+			},
+			Metric{
+				Name:   "dfs_backup_overdue",
+				Help:   "1 while the backup is older than its schedule allows.",
+				Labels: labels,
+				Value:  boolToFloat(b.State == BackupOverdue),
+			})
 		if b.AgeSeconds != nil {
-			metrics = append(metrics, Metric{Name: "dfs_backup_age_seconds",
+			metrics = append(metrics, Metric{
+				Name:   "dfs_backup_age_seconds",
 				Help:   "Age of the files in the last good backup.",
-				Labels: labels, Value: *b.AgeSeconds})
+				Labels: labels,
+				Value:  *b.AgeSeconds,
+			})
 		}
 	}
-	return append(metrics, Metric{Name: "dfs_backups_in_trouble", Help: "Backups that have failed or are overdue.",
-		Value: troubled})
+	return append(metrics, Metric{
+		Name:  "dfs_backups_in_trouble",
+		Help:  "Backups that have failed or are overdue.",
+		Value: troubled,
+	})
 }
 
 // The type of the answer depends on the question.
 var backupVerb = registerVerb(verbSpec[any]{
-	name: "backup", isPassive: always,
-	action: func(q verbArgs) (auditedClusterChange, bool) { return q.Backup.action() },
+	name:      "backup",
+	isPassive: always,
+	action:    func(q verbArgs) (auditedClusterChange, bool) { return q.Backup.action() },
 	// No run succeeds on a removed peer, so its owner must be able to end the schedule.
 	allowedIfRemoved: func(q verbArgs) bool { return q.Backup.Set == nil },
 	answer: func(r verbCall) (any, error) {

@@ -21,8 +21,12 @@ func NewClient(dataDir string) *Client {
 
 func newClient(dataDir string, connect func(context.Context) (net.Conn, error)) *Client {
 	return &Client{dataDir,
-		localrpc.NewClient(localrpc.Options{Host: "control", Server: "daemon", AnswerMax: replyBytesMax,
-			Dial: connect})}
+		localrpc.NewClient(localrpc.Options{
+			Host:      "control",
+			Server:    "daemon",
+			AnswerMax: replyBytesMax,
+			Dial:      connect,
+		})}
 }
 
 // Data returns the data directory.

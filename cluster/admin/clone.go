@@ -13,7 +13,8 @@ type CloneSource struct {
 }
 
 var cloneSourceVerb = registerVerb(verbSpec[CloneSource]{
-	name: "clone-source", access: checkedByNode,
+	name:   "clone-source",
+	access: checkedByNode,
 	answer: func(r verbCall) (CloneSource, error) {
 		if len(r.Paths) != 2 {
 			return CloneSource{}, fault.New("clone-source", fault.Invalid, "%d paths instead of two", len(r.Paths))

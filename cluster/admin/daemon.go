@@ -32,7 +32,8 @@ func (c *controlServer) handleServing(w http.ResponseWriter, r *http.Request) {
 }
 
 var statusVerb = registerVerb(verbSpec[Status]{
-	name: "status", access: everybody,
+	name:   "status",
+	access: everybody,
 	answer: func(r verbCall) (Status, error) { return r.status(r.ctx) },
 })
 
@@ -41,8 +42,9 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 }
 
 var unmountVerb = registerVerb(verbSpec[noReply]{
-	name: "unmount", isPassive: always,
-	answer: func(r verbCall) (noReply, error) { return nil, r.node.Unmount(r.ctx) },
+	name:      "unmount",
+	isPassive: always,
+	answer:    func(r verbCall) (noReply, error) { return nil, r.node.Unmount(r.ctx) },
 })
 
 func (c *Client) Unmount(ctx context.Context) error {
@@ -50,7 +52,8 @@ func (c *Client) Unmount(ctx context.Context) error {
 }
 
 var stopVerb = registerVerb(verbSpec[noReply]{
-	name: "stop", isPassive: always,
+	name:      "stop",
+	isPassive: always,
 	answer: func(r verbCall) (noReply, error) {
 		r.stop()
 		return nil, nil

@@ -86,7 +86,8 @@ func (d Disk) Advice() string {
 }
 
 var disksVerb = registerVerb(verbSpec[Disks]{
-	name: "disks", access: everybody,
+	name:   "disks",
+	access: everybody,
 	answer: func(r verbCall) (Disks, error) { return r.node.Disks(r.ctx, r.Quick) },
 })
 
@@ -107,7 +108,8 @@ func withDiskRequest(
 }
 
 var addDiskVerb = registerVerb(verbSpec[Disk]{
-	name: "disk-add", allowedIfRemoved: always,
+	name:             "disk-add",
+	allowedIfRemoved: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "disk add", target: q.Disk.Path, ownerAllowed: true}, true
 	},
@@ -119,11 +121,14 @@ func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
 }
 
 var removeDiskVerb = registerVerb(verbSpec[Disk]{
-	name: "disk-remove", allowedIfRemoved: always,
+	name:             "disk-remove",
+	allowedIfRemoved: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
-		return auditedClusterChange{command: "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"),
+		return auditedClusterChange{
+			command:      "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"),
 			target:       q.Disk.Path,
-			ownerAllowed: true}, true
+			ownerAllowed: true,
+		}, true
 	},
 	answer: withDiskRequest(ManagedPeer.RemoveDisk),
 })

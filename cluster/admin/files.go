@@ -51,8 +51,11 @@ func streamHandler(answer func(ManagedPeer, context.Context, FileAsk, FileStream
 	}
 }
 
-var putFileVerb = registerVerb(verbSpec[noReply]{name: "file-put", access: privateSocket,
-	serve: streamHandler(ManagedPeer.PutFile)})
+var putFileVerb = registerVerb(verbSpec[noReply]{
+	name:   "file-put",
+	access: privateSocket,
+	serve:  streamHandler(ManagedPeer.PutFile),
+})
 
 // PutFile stores src as a file, and returns when it is synced. After an error of src nothing is stored.
 func (c *Client) PutFile(ctx context.Context, ask FileAsk, src io.Reader) error {
@@ -64,7 +67,8 @@ func (c *Client) PutFile(ctx context.Context, ask FileAsk, src io.Reader) error 
 }
 
 var getFileVerb = registerVerb(verbSpec[FileEntry]{
-	name: "file-get", access: privateSocket,
+	name:   "file-get",
+	access: privateSocket,
 	serve: streamHandler(func(n ManagedPeer, ctx context.Context, ask FileAsk, stream FileStream) error {
 		return n.GetFile(ctx, ask, stream, func(e FileEntry) error {
 			head, err := json.Marshal(e)
@@ -97,7 +101,8 @@ func (c *Client) FetchFile(ctx context.Context, ask FileAsk, use func(FileEntry,
 }
 
 var listFilesVerb = registerVerb(verbSpec[[]FileEntry]{
-	name: "file-list", access: privateSocket,
+	name:   "file-list",
+	access: privateSocket,
 	serve: streamHandler(func(n ManagedPeer, ctx context.Context, ask FileAsk, stream FileStream) error {
 		entries, err := n.ListFiles(ctx, string(ask.Path))
 		if err != nil {
@@ -119,10 +124,13 @@ func (c *Client) ListFiles(ctx context.Context, path string) (entries []FileEntr
 
 // nameVerb describes a verb that changes one name.
 func nameVerb(name string, change func(ManagedPeer, context.Context, string) error) *verbSpec[noReply] {
-	return registerVerb(verbSpec[noReply]{name: name, access: privateSocket,
+	return registerVerb(verbSpec[noReply]{
+		name:   name,
+		access: privateSocket,
 		answer: func(r verbCall) (noReply, error) {
 			return nil, change(r.node, r.ctx, r.path())
-		}})
+		},
+	})
 }
 
 var removeFileVerb = nameVerb("file-remove", ManagedPeer.RemoveFile)

@@ -74,8 +74,10 @@ func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) 
 	}
 }
 
-var fsckPartsVerb = registerVerb(verbSpec[fsckReplyLine]{name: "fsck-parts",
-	serve: (*controlServer).handleFsckParts})
+var fsckPartsVerb = registerVerb(verbSpec[fsckReplyLine]{
+	name:  "fsck-parts",
+	serve: (*controlServer).handleFsckParts,
+})
 
 // FsckParts is ManagedPeer.FsckParts. An older daemon answers with one part, which has at most DamagedMax files.
 func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send func(FsckPart) error) error {

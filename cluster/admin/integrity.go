@@ -106,7 +106,8 @@ type Event struct {
 }
 
 var scrubVerb = registerVerb(verbSpec[Scrub]{
-	name: "scrub", allowedIfRemoved: always,
+	name:             "scrub",
+	allowedIfRemoved: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
 	},
@@ -127,8 +128,9 @@ func (c *Client) Fsck(ctx context.Context, path string, quick bool) (Fsck, error
 }
 
 var eventsVerb = registerVerb(verbSpec[Events]{
-	name: "events", isPassive: always,
-	answer: func(r verbCall) (Events, error) { return r.node.Events(r.ctx, r.After) },
+	name:      "events",
+	isPassive: always,
+	answer:    func(r verbCall) (Events, error) { return r.node.Events(r.ctx, r.After) },
 })
 
 func (c *Client) Events(ctx context.Context, after uint64) (Events, error) {

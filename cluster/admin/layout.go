@@ -33,15 +33,19 @@ func convertAction(q verbArgs) (auditedClusterChange, bool) {
 	return auditedClusterChange{command: "layout convert", target: q.path(), ownerAllowed: true}, true
 }
 
-var convertVerb = registerVerb(verbSpec[Conversion]{name: "convert", action: convertAction,
-	answer: withPath(ManagedPeer.ConvertLayout)})
+var convertVerb = registerVerb(verbSpec[Conversion]{
+	name:   "convert",
+	action: convertAction,
+	answer: withPath(ManagedPeer.ConvertLayout),
+})
 
 func (c *Client) ConvertLayout(ctx context.Context, path string) (Conversion, error) {
 	return convertVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
 var applyLayoutsVerb = registerVerb(verbSpec[Conversion]{
-	name: "apply-layouts", action: convertAction,
+	name:   "apply-layouts",
+	action: convertAction,
 	answer: withPath(ManagedPeer.ApplyLayouts),
 })
 
@@ -49,15 +53,18 @@ func (c *Client) ApplyLayouts(ctx context.Context, path string) (Conversion, err
 	return applyLayoutsVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var conversionVerb = registerVerb(verbSpec[Conversion]{name: "conversion",
-	answer: withPath(ManagedPeer.Conversion)})
+var conversionVerb = registerVerb(verbSpec[Conversion]{
+	name:   "conversion",
+	answer: withPath(ManagedPeer.Conversion),
+})
 
 func (c *Client) Conversion(ctx context.Context, path string) (Conversion, error) {
 	return conversionVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
 var planLayoutVerb = registerVerb(verbSpec[LayoutPlan]{
-	name: "planlayout", access: fileOwner,
+	name:   "planlayout",
+	access: fileOwner,
 	answer: func(r verbCall) (LayoutPlan, error) { return r.node.PlanLayout(r.ctx, r.path(), r.Text) },
 })
 
@@ -65,19 +72,27 @@ func (c *Client) PlanLayout(ctx context.Context, path, text string) (LayoutPlan,
 	return planLayoutVerb.call(ctx, c, verbArgs{Path: Path(path), Text: text})
 }
 
-var layoutVerb = registerVerb(verbSpec[Layout]{name: "layout", access: fileOwner,
-	answer: withPath(ManagedPeer.Layout)})
+var layoutVerb = registerVerb(verbSpec[Layout]{
+	name:   "layout",
+	access: fileOwner,
+	answer: withPath(ManagedPeer.Layout),
+})
 
 func (c *Client) Layout(ctx context.Context, path string) (Layout, error) {
 	return layoutVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
 var setLayoutVerb = registerVerb(verbSpec[Layout]{
-	name: "setlayout", access: checkedByNode,
+	name:   "setlayout",
+	access: checkedByNode,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
-		return auditedClusterChange{command: "layout set " + q.Text, target: q.path(), ownerAllowed: true,
+		return auditedClusterChange{
+			command:       "layout set " + q.Text,
+			target:        q.path(),
+			ownerAllowed:  true,
 			skipUserAudit: true,
-			userAdvice:    ownLayoutAdvice}, true
+			userAdvice:    ownLayoutAdvice,
+		}, true
 	},
 	answer: func(r verbCall) (Layout, error) { return r.node.SetLayout(r.ctx, r.path(), r.Text) },
 })

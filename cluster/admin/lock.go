@@ -40,8 +40,11 @@ type Lock struct {
 	Session string `json:"session"`
 }
 
-var locksVerb = registerVerb(verbSpec[Locks]{name: "locks", access: fileOwner,
-	answer: withPath(ManagedPeer.Locks)})
+var locksVerb = registerVerb(verbSpec[Locks]{
+	name:   "locks",
+	access: fileOwner,
+	answer: withPath(ManagedPeer.Locks),
+})
 
 func (c *Client) Locks(ctx context.Context, path string) (Locks, error) {
 	return locksVerb.call(ctx, c, verbArgs{Path: Path(path)})

@@ -18,8 +18,11 @@ type Logins struct {
 	Groups map[uint32]string `json:"groups,omitempty"` // the names of the drive's numbers
 }
 
-var loginsVerb = registerVerb(verbSpec[Logins]{name: "logins", access: everybody,
-	answer: withoutArgs(ManagedPeer.CompareLogins)})
+var loginsVerb = registerVerb(verbSpec[Logins]{
+	name:   "logins",
+	access: everybody,
+	answer: withoutArgs(ManagedPeer.CompareLogins),
+})
 
 func (c *Client) CompareLogins(ctx context.Context) (Logins, error) {
 	return loginsVerb.call(ctx, c, verbArgs{})

@@ -21,8 +21,11 @@ func (c metricsCollector) Collect(out chan<- prometheus.Metric) {
 	if status, err := c.server.status(ctx); err == nil {
 		metrics = append(metrics, statusMetrics(status)...)
 	}
-	metrics = append(metrics, Metric{Name: "dfs_uptime_seconds", Help: "Time since this daemon started.",
-		Value: time.Since(c.server.startTime).Seconds()})
+	metrics = append(metrics, Metric{
+		Name:  "dfs_uptime_seconds",
+		Help:  "Time since this daemon started.",
+		Value: time.Since(c.server.startTime).Seconds(),
+	})
 
 	for _, m := range metrics {
 		names := make([]string, len(m.Labels))
@@ -53,40 +56,77 @@ func (c metricsCollector) Collect(out chan<- prometheus.Metric) {
 func statusMetrics(status Status) []Metric {
 	metrics := []Metric{
 		{Name: "dfs_ready", Help: "1 while this mount serves reads and writes.", Value: boolToFloat(status.Self.Ready)},
-		{Name: "dfs_healthy", Help: "1 while the cluster is healthy in this peer's view.",
-			Value: boolToFloat(status.Cluster.Health == Healthy)},
-		{Name: "dfs_extents_below_target", Help: "Extents that lack a copy, a machine or a zone.",
-			Value: float64(status.Repair.ExtentsBelowTarget)},
-		{Name: "dfs_bytes_below_target", Help: "Bytes that lack a copy, a machine or a zone.",
-			Value: float64(status.Repair.BytesBelowTarget)},
-		{Name: "dfs_unreadable_bytes", Help: "Bytes that no peer can supply now.",
-			Value: float64(status.Repair.UnreadableBytes)},
-		{Name: "dfs_pending_bytes", Help: "Dirty bytes on this peer, not yet placed.",
-			Value: float64(status.PendingBytes)},
+		{
+			Name:  "dfs_healthy",
+			Help:  "1 while the cluster is healthy in this peer's view.",
+			Value: boolToFloat(status.Cluster.Health == Healthy),
+		},
+		{
+			Name:  "dfs_extents_below_target",
+			Help:  "Extents that lack a copy, a machine or a zone.",
+			Value: float64(status.Repair.ExtentsBelowTarget),
+		},
+		{
+			Name:  "dfs_bytes_below_target",
+			Help:  "Bytes that lack a copy, a machine or a zone.",
+			Value: float64(status.Repair.BytesBelowTarget),
+		},
+		{
+			Name:  "dfs_unreadable_bytes",
+			Help:  "Bytes that no peer can supply now.",
+			Value: float64(status.Repair.UnreadableBytes),
+		},
+		{
+			Name:  "dfs_pending_bytes",
+			Help:  "Dirty bytes on this peer, not yet placed.",
+			Value: float64(status.PendingBytes),
+		},
 	}
 
 	for _, p := range status.Peers {
 		labels := PeerLabels(p.ID, p.Name, MetricLabel{"peer", p.ID}, MetricLabel{"name", p.Name})
 		if p.Far != nil {
-			metrics = append(metrics, Metric{Name: "dfs_peer_behind_bytes", Labels: labels,
-				Value: float64(p.Far.BehindBytes),
-				Help:  "Bytes that wait for a peer with --copy-later."})
+			metrics = append(metrics, Metric{
+				Name:   "dfs_peer_behind_bytes",
+				Labels: labels,
+				Value:  float64(p.Far.BehindBytes),
+				Help:   "Bytes that wait for a peer with --copy-later.",
+			})
 		}
 		if p.Optional() { // alerts on the usual series must not fire for it
-			metrics = append(metrics, Metric{Name: "dfs_no_store_peer_alive", Labels: labels,
-				Value: boolToFloat(p.State == "alive"),
-				Help:  "dfs_peer_alive for a peer that neither stores nor votes."})
+			metrics = append(metrics, Metric{
+				Name:   "dfs_no_store_peer_alive",
+				Labels: labels,
+				Value:  boolToFloat(p.State == "alive"),
+				Help:   "dfs_peer_alive for a peer that neither stores nor votes.",
+			})
 			continue
 		}
 		metrics = append(metrics,
-			Metric{Name: "dfs_peer_alive", Help: "1 while the peer is alive in this peer's view.", Labels: labels,
-				Value: boolToFloat(p.State == "alive")},
-			Metric{Name: "dfs_peer_stored_bytes", Help: "Bytes of extents the peer keeps.", Labels: labels,
-				Value: float64(p.StoredBytes)},
-			Metric{Name: "dfs_peer_capacity_bytes", Help: "Bytes the peer offers.", Labels: labels,
-				Value: float64(p.CapacityBytes)},
-			Metric{Name: "dfs_peer_latency_seconds", Help: "Mean time of a block write to the peer.", Labels: labels,
-				Value: float64(p.LatencyNS) / 1e9})
+			Metric{
+				Name:   "dfs_peer_alive",
+				Help:   "1 while the peer is alive in this peer's view.",
+				Labels: labels,
+				Value:  boolToFloat(p.State == "alive"),
+			},
+			Metric{
+				Name:   "dfs_peer_stored_bytes",
+				Help:   "Bytes of extents the peer keeps.",
+				Labels: labels,
+				Value:  float64(p.StoredBytes),
+			},
+			Metric{
+				Name:   "dfs_peer_capacity_bytes",
+				Help:   "Bytes the peer offers.",
+				Labels: labels,
+				Value:  float64(p.CapacityBytes),
+			},
+			Metric{
+				Name:   "dfs_peer_latency_seconds",
+				Help:   "Mean time of a block write to the peer.",
+				Labels: labels,
+				Value:  float64(p.LatencyNS) / 1e9,
+			})
 	}
 
 	return append(metrics, backupMetrics(status.Backups)...)

@@ -23,8 +23,11 @@ type NearbyPeer struct {
 	Proven    bool     `json:"proven"` // a member of this cluster
 }
 
-var nearbyVerb = registerVerb(verbSpec[Nearby]{name: "nearby", access: everybody,
-	answer: withoutArgs(ManagedPeer.Nearby)})
+var nearbyVerb = registerVerb(verbSpec[Nearby]{
+	name:   "nearby",
+	access: everybody,
+	answer: withoutArgs(ManagedPeer.Nearby),
+})
 
 func (c *Client) Nearby(ctx context.Context) (Nearby, error) {
 	return nearbyVerb.call(ctx, c, verbArgs{})

@@ -60,7 +60,8 @@ type PeerInfo struct {
 }
 
 var peerInfoVerb = registerVerb(verbSpec[PeerInfo]{
-	name: "peer", access: everybody,
+	name:   "peer",
+	access: everybody,
 	answer: func(r verbCall) (PeerInfo, error) { return r.node.PeerInfo(r.ctx, r.Text) },
 })
 
@@ -69,7 +70,8 @@ func (c *Client) PeerInfo(ctx context.Context, peer string) (PeerInfo, error) {
 }
 
 var removePeerVerb = registerVerb(verbSpec[Removal]{
-	name: "remove", allowedIfRemoved: always,
+	name:             "remove",
+	allowedIfRemoved: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Remove == nil || q.Remove.DryRun {
 			return auditedClusterChange{}, false
@@ -91,7 +93,8 @@ func (c *Client) RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error)
 }
 
 var leaveVerb = registerVerb(verbSpec[noReply]{
-	name: "leave", allowedIfRemoved: always,
+	name:             "leave",
+	allowedIfRemoved: always,
 	action: func(verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "leave", ownerAllowed: true, isFinal: true}, true
 	},

@@ -24,15 +24,20 @@ type People struct {
 
 const peoplePerRequest = 250 // they fit into requestBytesMax
 
-var peopleVerb = registerVerb(verbSpec[People]{name: "people", access: everybody, needsUpdate: true,
-	answer: withoutArgs(ManagedPeer.People)})
+var peopleVerb = registerVerb(verbSpec[People]{
+	name:        "people",
+	access:      everybody,
+	needsUpdate: true,
+	answer:      withoutArgs(ManagedPeer.People),
+})
 
 func (c *Client) People(ctx context.Context) (People, error) {
 	return peopleVerb.call(ctx, c, verbArgs{})
 }
 
 var rememberPeopleVerb = registerVerb(verbSpec[noReply]{
-	name: "people-remember", needsUpdate: true,
+	name:        "people-remember",
+	needsUpdate: true,
 	action: func(verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "people remember"}, true
 	},
@@ -49,7 +54,8 @@ func (c *Client) RememberPeople(ctx context.Context, persons []Person) error {
 }
 
 var forgetPersonVerb = registerVerb(verbSpec[noReply]{
-	name: "people-forget", needsUpdate: true,
+	name:        "people-forget",
+	needsUpdate: true,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "people forget", target: q.Text}, true
 	},

@@ -63,7 +63,8 @@ type Pin struct {
 }
 
 var pinVerb = registerVerb(verbSpec[Pins]{
-	name: "pin", access: checkedByNode,
+	name:   "pin",
+	access: checkedByNode,
 	answer: func(r verbCall) (Pins, error) {
 		if r.Pin == nil {
 			return Pins{}, fault.New("pin", fault.Invalid, "list, add or remove?")

@@ -65,8 +65,11 @@ func FullQuotasText(n int) string {
 	return fmt.Sprintf("the quotas of %d directories are full or nearly full (dfsctl quota list)", n)
 }
 
-var quotasVerb = registerVerb(verbSpec[DirQuotas]{name: "quotas", access: fileOwner,
-	answer: withPath(ManagedPeer.Quotas)})
+var quotasVerb = registerVerb(verbSpec[DirQuotas]{
+	name:   "quotas",
+	access: fileOwner,
+	answer: withPath(ManagedPeer.Quotas),
+})
 
 func (c *Client) Quotas(ctx context.Context, path string) (DirQuotas, error) {
 	return quotasVerb.call(ctx, c, verbArgs{Path: Path(path)})

@@ -45,8 +45,10 @@ type historyReplyLine struct {
 	Error    string           `json:"error,omitempty"`
 }
 
-var quotaHistoryVerb = registerVerb(verbSpec[historyReplyLine]{name: "quota-history",
-	serve: (*controlServer).handleQuotaHistory})
+var quotaHistoryVerb = registerVerb(verbSpec[historyReplyLine]{
+	name:  "quota-history",
+	serve: (*controlServer).handleQuotaHistory,
+})
 
 func (c *controlServer) handleQuotaHistory(w http.ResponseWriter, r *http.Request) {
 	if _, err := readRequestBody(w, r); err != nil {

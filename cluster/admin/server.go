@@ -119,19 +119,28 @@ func (s *Server) serve() {
 	errorLog := slog.NewLogLogger(s.opts.Log.Handler(), slog.LevelDebug)
 
 	servers := []*http.Server{{
-		Handler: s.delayUntilOpen(private), BaseContext: baseContext, ConnContext: withUser, ErrorLog: errorLog,
+		Handler:     s.delayUntilOpen(private),
+		BaseContext: baseContext,
+		ConnContext: withUser,
+		ErrorLog:    errorLog,
 	}}
 	listeners := []net.Listener{s.socket}
 	if s.publicListener != nil {
 		servers = append(servers, &http.Server{
-			Handler: s.delayUntilOpen(public), BaseContext: baseContext, ConnContext: withUser, ErrorLog: errorLog,
+			Handler:     s.delayUntilOpen(public),
+			BaseContext: baseContext,
+			ConnContext: withUser,
+			ErrorLog:    errorLog,
 		})
 		listeners = append(listeners, s.publicListener)
 	}
 	if s.webListener != nil {
 		servers = append(servers, &http.Server{
-			Handler: s.delayUntilOpen(s.webHandler), BaseContext: baseContext, ReadTimeout: localrpc.RequestTimeout,
-			WriteTimeout: 30 * time.Second, ErrorLog: errorLog,
+			Handler:      s.delayUntilOpen(s.webHandler),
+			BaseContext:  baseContext,
+			ReadTimeout:  localrpc.RequestTimeout,
+			WriteTimeout: 30 * time.Second,
+			ErrorLog:     errorLog,
 		})
 		listeners = append(listeners, s.webListener)
 	}

@@ -11,7 +11,8 @@ type Shortened struct {
 }
 
 var acceptVerb = registerVerb(verbSpec[Shortened]{
-	name: "accept", needsUpdate: true,
+	name:        "accept",
+	needsUpdate: true,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "repair accept", target: q.path()}, q.Yes
 	},

@@ -175,7 +175,8 @@ func withTrashRequest[D any](
 }
 
 var listTrashVerb = registerVerb(verbSpec[TrashList]{
-	name: "trash-list", access: checkedByNode,
+	name:   "trash-list",
+	access: checkedByNode,
 	answer: withTrashRequest(ManagedPeer.ListTrash),
 })
 
@@ -192,7 +193,8 @@ func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error)
 }
 
 var restoreTrashVerb = registerVerb(verbSpec[Restored]{
-	name: "trash-restore", access: checkedByNode,
+	name:   "trash-restore",
+	access: checkedByNode,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Trash == nil {
 			return auditedClusterChange{}, false
@@ -207,7 +209,8 @@ func (c *Client) RestoreTrash(ctx context.Context, ask TrashAsk) (Restored, erro
 }
 
 var emptyTrashVerb = registerVerb(verbSpec[Emptied]{
-	name: "trash-empty", access: checkedByNode,
+	name:   "trash-empty",
+	access: checkedByNode,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Trash == nil {
 			return auditedClusterChange{}, false

@@ -42,8 +42,10 @@ func (u UnsentFiles) Describe(limit int) string {
 	return strings.Join(lines, "\n")
 }
 
-var unsentVerb = registerVerb(verbSpec[UnsentFiles]{name: "unsent",
-	answer: withoutArgs(ManagedPeer.UnsentFiles)})
+var unsentVerb = registerVerb(verbSpec[UnsentFiles]{
+	name:   "unsent",
+	answer: withoutArgs(ManagedPeer.UnsentFiles),
+})
 
 // UnsentFiles asks the daemon. The result is Unsure if that does not run, is older, or cannot tell.
 func (c *Client) UnsentFiles(ctx context.Context) UnsentFiles {

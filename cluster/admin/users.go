@@ -40,8 +40,10 @@ type User struct {
 	Mode    string `json:"mode"`    // r, w or rw
 }
 
-var sessionsVerb = registerVerb(verbSpec[Sessions]{name: "sessions",
-	answer: withoutArgs(ManagedPeer.Sessions)})
+var sessionsVerb = registerVerb(verbSpec[Sessions]{
+	name:   "sessions",
+	answer: withoutArgs(ManagedPeer.Sessions),
+})
 
 func (c *Client) Sessions(ctx context.Context) (Sessions, error) {
 	return sessionsVerb.call(ctx, c, verbArgs{})
@@ -59,8 +61,11 @@ func (c *Client) EvictSession(ctx context.Context, id string, yes bool) (Session
 	return evictVerb.call(ctx, c, verbArgs{Text: id, Yes: yes})
 }
 
-var usersVerb = registerVerb(verbSpec[Users]{name: "users", access: fileOwner,
-	answer: withPath(ManagedPeer.Users)})
+var usersVerb = registerVerb(verbSpec[Users]{
+	name:   "users",
+	access: fileOwner,
+	answer: withPath(ManagedPeer.Users),
+})
 
 func (c *Client) Users(ctx context.Context, path string) (Users, error) {
 	return usersVerb.call(ctx, c, verbArgs{Path: Path(path)})

@@ -151,8 +151,10 @@ func withVersionRequest[D any](
 }
 
 var versionsVerb = registerVerb(verbSpec[FileVersions]{
-	name: "versions", access: checkedByNode, needsUpdate: true,
-	answer: withVersionRequest(ManagedPeer.Versions),
+	name:        "versions",
+	access:      checkedByNode,
+	needsUpdate: true,
+	answer:      withVersionRequest(ManagedPeer.Versions),
 })
 
 func (c *Client) Versions(ctx context.Context, ask VersionAsk) (FileVersions, error) {
@@ -160,8 +162,10 @@ func (c *Client) Versions(ctx context.Context, ask VersionAsk) (FileVersions, er
 }
 
 var sourcesVerb = registerVerb(verbSpec[Sources]{
-	name: "version-sources", access: checkedByNode, needsUpdate: true,
-	answer: withVersionRequest(ManagedPeer.Sources),
+	name:        "version-sources",
+	access:      checkedByNode,
+	needsUpdate: true,
+	answer:      withVersionRequest(ManagedPeer.Sources),
 })
 
 func (c *Client) Sources(ctx context.Context, ask VersionAsk) (Sources, error) {
@@ -169,8 +173,10 @@ func (c *Client) Sources(ctx context.Context, ask VersionAsk) (Sources, error) {
 }
 
 var readVersionVerb = registerVerb(verbSpec[VersionPart]{
-	name: "version-read", access: checkedByNode, needsUpdate: true,
-	answer: withVersionRequest(ManagedPeer.ReadVersion),
+	name:        "version-read",
+	access:      checkedByNode,
+	needsUpdate: true,
+	answer:      withVersionRequest(ManagedPeer.ReadVersion),
 })
 
 func (c *Client) ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error) {
@@ -178,10 +184,16 @@ func (c *Client) ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, 
 }
 
 var restoreVersionsVerb = registerVerb(verbSpec[VersionsRestored]{
-	name: "version-restore", access: checkedByNode, needsUpdate: true,
+	name:        "version-restore",
+	access:      checkedByNode,
+	needsUpdate: true,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
-		return auditedClusterChange{command: "restore", target: string(q.Version.Path), ownerAllowed: true,
-				skipUserAudit: true},
+		return auditedClusterChange{
+				command:       "restore",
+				target:        string(q.Version.Path),
+				ownerAllowed:  true,
+				skipUserAudit: true,
+			},
 			!q.Version.DryRun
 	},
 	isNotable: func(doc VersionsRestored) bool { return doc.Replaced > 0 },

@@ -18,15 +18,19 @@ const (
 
 const waitPollInterval = 100 * time.Millisecond
 
-var durableVerb = registerVerb(verbSpec[bool]{name: "durable", access: fileOwner,
-	answer: withPath(ManagedPeer.Durable)})
+var durableVerb = registerVerb(verbSpec[bool]{
+	name:   "durable",
+	access: fileOwner,
+	answer: withPath(ManagedPeer.Durable),
+})
 
 func (c *Client) Durable(ctx context.Context, path string) (bool, error) {
 	return durableVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
 var waitVerb = registerVerb(verbSpec[noReply]{
-	name: "wait", access: everybody,
+	name:   "wait",
+	access: everybody,
 	answer: func(r verbCall) (noReply, error) { return nil, r.wait(r.ctx, r.verbArgs) },
 })
 

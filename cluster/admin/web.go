@@ -55,8 +55,12 @@ func (s *Server) handlePage(w http.ResponseWriter, r *http.Request) {
 // handleHealth answers 200 while reads and writes work here, even if the cluster is degraded, and 503 otherwise.
 func (s *Server) handleHealth(w http.ResponseWriter, r *http.Request) {
 	status, err := s.status(r.Context())
-	doc := map[string]any{"schema": Schema, "health": status.Cluster.Health, "reason": status.Cluster.Reason,
-		"ready": status.Self.Ready}
+	doc := map[string]any{
+		"schema": Schema,
+		"health": status.Cluster.Health,
+		"reason": status.Cluster.Reason,
+		"ready":  status.Self.Ready,
+	}
 	code := http.StatusOK
 	if err != nil || !status.Self.Ready || status.Cluster.Health == Unavailable {
 		code = http.StatusServiceUnavailable

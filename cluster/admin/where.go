@@ -30,7 +30,8 @@ func MergeWherePages(page func(from int64) (Where, error)) (Where, error) {
 }
 
 var whereVerb = registerVerb(verbSpec[Where]{
-	name: "where", access: fileOwner,
+	name:   "where",
+	access: fileOwner,
 	answer: func(r verbCall) (Where, error) { return r.node.WhereFrom(r.ctx, r.path(), r.From) },
 })
 
@@ -40,8 +41,11 @@ func (c *Client) Where(ctx context.Context, path string) (Where, error) {
 	})
 }
 
-var statVerb = registerVerb(verbSpec[FileStat]{name: "stat", access: fileOwner,
-	answer: withPath(ManagedPeer.Stat)})
+var statVerb = registerVerb(verbSpec[FileStat]{
+	name:   "stat",
+	access: fileOwner,
+	answer: withPath(ManagedPeer.Stat),
+})
 
 func (c *Client) Stat(ctx context.Context, path string) (FileStat, error) {
 	return statVerb.call(ctx, c, verbArgs{Path: Path(path)})

@@ -23,7 +23,9 @@ const (
 )
 
 var writersVerb = registerVerb(verbSpec[[]Writing]{
-	name: "writers", access: checkedByNode, needsUpdate: true,
+	name:        "writers",
+	access:      checkedByNode,
+	needsUpdate: true,
 	answer: func(r verbCall) ([]Writing, error) {
 		paths := make([]string, len(r.Paths))
 		for i, p := range r.Paths {

@@ -121,8 +121,14 @@ func (reg *PlanRegistry) describe(b state.Backup, now time.Time) admin.Backup {
 	if b.Peer == reg.Self {
 		rules = reg.Secrets.rules(idText(b.ID))
 	}
-	doc := admin.Backup{BackupStatus: statusOf(b, rules, peer, now), Path: admin.Path(b.Dir),
-		Repository: admin.Path(b.Repository), Here: b.Peer == reg.Self, Files: b.Files, Bytes: b.Bytes}
+	doc := admin.Backup{
+		BackupStatus: statusOf(b, rules, peer, now),
+		Path:         admin.Path(b.Dir),
+		Repository:   admin.Path(b.Repository),
+		Here:         b.Peer == reg.Self,
+		Files:        b.Files,
+		Bytes:        b.Bytes,
+	}
 	if !isMember && !doc.Here && b.Every > 0 { // its peer was removed, so no run will come
 		doc.State = admin.BackupOverdue
 		doc.Next = nil
@@ -163,9 +169,13 @@ func (reg *PlanRegistry) SetBackup(ctx context.Context, plan admin.BackupPlan) (
 		return doc, err
 	}
 
-	b := state.Backup{Peer: reg.Self, Dir: string(plan.Path), Repository: string(plan.Repository),
-		Every: int64(plan.Every),
-		Since: time.Now().UnixNano()}
+	b := state.Backup{
+		Peer:       reg.Self,
+		Dir:        string(plan.Path),
+		Repository: string(plan.Repository),
+		Every:      int64(plan.Every),
+		Since:      time.Now().UnixNano(),
+	}
 	switch {
 	case plan.Every != 0 && (plan.Every < IntervalMin || plan.Every > IntervalMax):
 		return doc, fault.New("backup", fault.Invalid, "every %s", plan.Every)
@@ -254,8 +264,13 @@ func (reg *PlanRegistry) ReportBackup(ctx context.Context, report admin.BackupRe
 	if report.Taken.IsZero() {
 		return fault.New("backup", fault.Invalid, "a report without a result")
 	}
-	err = reg.propose(ctx, state.BackupGood, state.Backup{ID: b.ID, Good: report.Taken.UnixNano(),
-		Took: int64(max(0, now.Sub(report.Taken))), Files: report.Files, Bytes: report.Bytes})
+	err = reg.propose(ctx, state.BackupGood, state.Backup{
+		ID:    b.ID,
+		Good:  report.Taken.UnixNano(),
+		Took:  int64(max(0, now.Sub(report.Taken))),
+		Files: report.Files,
+		Bytes: report.Bytes,
+	})
 	if missedPeers := reg.Expected(report.Missed); err == nil && len(missedPeers) > 0 {
 		reg.Event("snapshot incomplete", fmt.Sprintf("backup %s may lack the newest changes of %s", report.ID,
 			admin.Printable(strings.Join(missedPeers, ", "))))
@@ -301,13 +316,25 @@ func (reg *PlanRegistry) RemoveBackup(ctx context.Context, id string) error {
 // Jobs returns the background work for backups.
 func (reg *PlanRegistry) Jobs() []job.Job {
 	return []job.Job{
-		{Name: "overdue backups", Failure: "cannot report an overdue backup", Every: checkInterval, Level: level.Safety,
+		{
+			Name:    "overdue backups",
+			Failure: "cannot report an overdue backup",
+			Every:   checkInterval,
+			Level:   level.Safety,
 			Step: func(ctx context.Context) (job.StepResult, error) {
 				return job.Done, reg.reportOverdue(ctx, time.Now())
-			}},
-		{Name: "passwords of backups", Failure: "cannot delete the password of a removed backup", Every: checkInterval,
-			Level: level.Safety, EveryPeer: true,
-			Step: func(ctx context.Context) (job.StepResult, error) { return job.Done, reg.eraseUnusedSecrets(ctx) }},
+			},
+		},
+		{
+			Name:      "passwords of backups",
+			Failure:   "cannot delete the password of a removed backup",
+			Every:     checkInterval,
+			Level:     level.Safety,
+			EveryPeer: true,
+			Step: func(ctx context.Context) (job.StepResult, error) {
+				return job.Done, reg.eraseUnusedSecrets(ctx)
+			},
+		},
 	}
 }
 

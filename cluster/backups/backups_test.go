@@ -72,7 +72,10 @@ func newRegistries(t *testing.T, formatLevel uint32) (a, b *PlanRegistry, events
 
 	events = new([]string)
 	registry := func(i int) *PlanRegistry {
-		return &PlanRegistry{Self: log.Peers()[i], Levels: log.Machine(), Propose: propose,
+		return &PlanRegistry{
+			Self:    log.Peers()[i],
+			Levels:  log.Machine(),
+			Propose: propose,
 			Facts: func(fn func(state.View) error) error {
 				r, _ := log.Machine().At(0)
 				defer r.Close()
@@ -90,8 +93,12 @@ func newRegistries(t *testing.T, formatLevel uint32) (a, b *PlanRegistry, events
 	return registry(0), registry(1), events
 }
 
-var photosPlan = admin.BackupPlan{Path: "/photos", Repository: "/mnt/usb", Every: day,
-	Access: admin.BackupAccess{Password: []byte("open sesame"), Env: []string{"AWS_SECRET_ACCESS_KEY=hidden"}}}
+var photosPlan = admin.BackupPlan{
+	Path:       "/photos",
+	Repository: "/mnt/usb",
+	Every:      day,
+	Access:     admin.BackupAccess{Password: []byte("open sesame"), Env: []string{"AWS_SECRET_ACCESS_KEY=hidden"}},
+}
 
 func TestBackupLifecycleUpdatesStatusEventsAndSecrets(t *testing.T) {
 	a, b, events := newRegistries(t, level.Safety)
@@ -164,8 +171,11 @@ func TestBackupThatMissedLaptopRaisesNoWarning(t *testing.T) {
 	reg, _, events := newRegistries(t, level.Safety)
 	doc, err := reg.SetBackup(t.Context(), photosPlan)
 	if err == nil {
-		err = reg.ReportBackup(t.Context(), admin.BackupReport{ID: doc.ID, Taken: time.Now(),
-			Missed: []string{"laptop"}})
+		err = reg.ReportBackup(t.Context(), admin.BackupReport{
+			ID:     doc.ID,
+			Taken:  time.Now(),
+			Missed: []string{"laptop"},
+		})
 	}
 	if err != nil || !slices.Equal(*events, []string{"backup done"}) {
 		t.Errorf("events %q, %v", *events, err)

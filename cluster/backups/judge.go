@@ -47,8 +47,14 @@ func isOverdue(b state.Backup, now time.Time) bool {
 
 // statusOf returns the status of a backup that the named peer makes.
 func statusOf(b state.Backup, rules admin.BackupRules, peer string, now time.Time) admin.BackupStatus {
-	status := admin.BackupStatus{ID: idText(b.ID), Peer: peer, State: admin.BackupNone,
-		EverySeconds: time.Duration(b.Every).Seconds(), Failures: int(b.Failures), Cause: b.Cause}
+	status := admin.BackupStatus{
+		ID:           idText(b.ID),
+		Peer:         peer,
+		State:        admin.BackupNone,
+		EverySeconds: time.Duration(b.Every).Seconds(),
+		Failures:     int(b.Failures),
+		Cause:        b.Cause,
+	}
 	if good := plausibleTime(b.Good, now); good.UnixNano() != 0 {
 		status.State = admin.BackupGood
 		status.LastGood = &good

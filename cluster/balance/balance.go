@@ -39,12 +39,18 @@ type peerLoad struct {
 // NewPlan creates a plan for the peers in v. A peer holds at most one replica or shard of each extent. perPeerMax is
 // the maximum of bytes that this allows; 0 is no limit.
 func NewPlan(v cluster.View, perPeerMax int64) *Plan {
-	p := &Plan{view: placement.WithFreeReserve(v), checker: placement.RedundancyCheckerFor(v),
-		loads: make([]peerLoad, len(v.Peers))}
+	p := &Plan{
+		view:    placement.WithFreeReserve(v),
+		checker: placement.RedundancyCheckerFor(v),
+		loads:   make([]peerLoad, len(v.Peers)),
+	}
 	for i := range p.view.Peers {
 		peer := &p.view.Peers[i]
-		l := peerLoad{takesPart: takesPart(peer) && !v.Far(peer.ID), capacity: peer.Capacity,
-			storedBytes: peer.Stored + peer.InFlight}
+		l := peerLoad{
+			takesPart:   takesPart(peer) && !v.Far(peer.ID),
+			capacity:    peer.Capacity,
+			storedBytes: peer.Stored + peer.InFlight,
+		}
 		l.unscannedBytes = l.storedBytes
 		l.limitBytes = max(l.storedBytes, peer.Capacity-peer.Reserve)
 		// If many peers must each give less than one extent, the right number of them gives one.

@@ -22,8 +22,11 @@ type modelCluster struct {
 func newModelCluster(capacities ...int64) *modelCluster {
 	c := &modelCluster{}
 	for i, size := range capacities {
-		p := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{byte(i + 1)}, Capacity: size * mib,
-			Host: fmt.Sprint("host", i)}}
+		p := cluster.Peer{Member: cluster.Member{
+			ID:       cluster.PeerID{byte(i + 1)},
+			Capacity: size * mib,
+			Host:     fmt.Sprint("host", i),
+		}}
 		c.peers = append(c.peers, p)
 	}
 	return c
@@ -182,8 +185,11 @@ func TestUnsuitablePeerIsNoMoveTarget(t *testing.T) {
 		c.peers[0].Stored = 800 * mib
 		c.peers[1].Stored = 600 * mib
 		c.peers[2].Stored = 600 * mib
-		e := MoveCandidate{Bytes: 400 * mib, Holders: []cluster.PeerID{c.peers[0].ID},
-			Others: []cluster.PeerID{c.peers[1].ID, c.peers[2].ID}}
+		e := MoveCandidate{
+			Bytes:   400 * mib,
+			Holders: []cluster.PeerID{c.peers[0].ID},
+			Others:  []cluster.PeerID{c.peers[1].ID, c.peers[2].ID},
+		}
 		if _, to, ok := c.newPlan().Move(e); ok {
 			t.Errorf("%s: it goes to %v", name, to)
 		}

@@ -189,10 +189,14 @@ func (sv *Saver) renewCopy(
 
 	index, err := sv.writeCopy(ctx, d, now)
 	if err == nil {
-		*diskState = extraDiskCopyStatus{searched: true, index: index, lastAttempt: now,
+		*diskState = extraDiskCopyStatus{
+			searched:    true,
+			index:       index,
+			lastAttempt: now,
 			changeMark:  diskState.changeMark,
 			burstStart:  diskState.burstStart,
-			rollbackDir: diskState.rollbackDir}
+			rollbackDir: diskState.rollbackDir,
+		}
 	}
 	return err
 }

@@ -92,8 +92,12 @@ var (
 // NewSaver returns the saver of m's checkpoint. It does not look at the disk.
 func NewSaver(m *state.Machine, opts Options) *Saver {
 	opts.Parts = append(slices.Clone(opts.Parts), opts.Dir)
-	return &Saver{Machine: m, opts: opts, checkpointRequests: make(chan struct{}, 1),
-		copies: extraDiskCopyTracker{byDisk: map[CopyTargetDisk]*extraDiskCopyStatus{}}}
+	return &Saver{
+		Machine:            m,
+		opts:               opts,
+		checkpointRequests: make(chan struct{}, 1),
+		copies:             extraDiskCopyTracker{byDisk: map[CopyTargetDisk]*extraDiskCopyStatus{}},
+	}
 }
 
 // Open finds the checkpoint of an earlier run. One beyond the log's last entry is from before a backup of log and state

@@ -32,12 +32,20 @@ func newFixture(t *testing.T, dir string) *saverFixture {
 	must(t, err)
 	r := &saverFixture{t: t, partDir: t.TempDir(), freeBytes: 1 << 30}
 	r.Saver = NewSaver(m, Options{
-		Dir: dir, Owner: "me", Cipher: crypt.NewLocalCipher(crypt.Key{1}), Log: slog.New(slog.DiscardHandler),
-		Verify: func() error { return r.verifyErr },
-		Free:   func() (int64, error) { return r.freeBytes, nil }, Spare: 1 << 20,
-		Serves: func() bool { return !r.starting }, Alone: func() bool { return true }, Parts: []string{r.partDir},
-		SyncLog: func(uint64) error { return r.syncErr },
-		OnChunk: func() {}, OnProblem: func(error) { r.problems++ }, OnRollback: func(string) { r.problems++ },
+		Dir:        dir,
+		Owner:      "me",
+		Cipher:     crypt.NewLocalCipher(crypt.Key{1}),
+		Log:        slog.New(slog.DiscardHandler),
+		Verify:     func() error { return r.verifyErr },
+		Free:       func() (int64, error) { return r.freeBytes, nil },
+		Spare:      1 << 20,
+		Serves:     func() bool { return !r.starting },
+		Alone:      func() bool { return true },
+		Parts:      []string{r.partDir},
+		SyncLog:    func(uint64) error { return r.syncErr },
+		OnChunk:    func() {},
+		OnProblem:  func(error) { r.problems++ },
+		OnRollback: func(string) { r.problems++ },
 	})
 	return r
 }

@@ -147,8 +147,7 @@ func (d *Dir) checkBlocks(record dirOwnershipRecord, hasRecord bool) error {
 	if errors.Is(err, fault.NotExist) {
 		if hasRecord {
 			return newMismatchError(d.missingPartAdvice(self), "the blocks of peer %s (store %.8s) are missing from %s",
-				self.Short(),
-				record.Store, d.PartPath("blocks"))
+				self.Short(), record.Store, d.PartPath("blocks"))
 		}
 		return nil
 	}
@@ -163,8 +162,7 @@ func (d *Dir) checkBlocks(record dirOwnershipRecord, hasRecord bool) error {
 			d.PartPath("blocks"), identity.ClusterID(store.Cluster), d.id.Cluster)
 	case store.Owner != "" && store.Owner != self.String():
 		return newMismatchError(advice, "%s are the blocks of peer %.7s, and this is peer %s", d.PartPath("blocks"),
-			store.Owner,
-			self.Short())
+			store.Owner, self.Short())
 	case hasRecord && !record.damaged && storeText(store) != record.Store:
 		return newMismatchError(d.missingPartAdvice(self),
 			"%s is store %.8s, but peer %s keeps its blocks in store %.8s",

@@ -51,9 +51,16 @@ func (d *Dir) WatchDisks(members *roster.Roster, levels level.FormatLevelSource,
 	s := &DiskStallMonitor{
 		Entries: &disk.HangDetectingDir{Dir: disk.Dir(d.PartPath("log"))},
 		Blocks:  &disk.HangDetectingDir{Dir: disk.Dir(d.PartPath("blocks"))},
-		roster:  members, log: d.log,
+		roster:  members,
+		log:     d.log,
 	}
-	s.DiskMonitor = stall.New(stall.Options{Log: s.Entries, Blocks: s.Blocks, View: members.View, Levels: levels,
-		Net: net, Delay: net.Delay})
+	s.DiskMonitor = stall.New(stall.Options{
+		Log:    s.Entries,
+		Blocks: s.Blocks,
+		View:   members.View,
+		Levels: levels,
+		Net:    net,
+		Delay:  net.Delay,
+	})
 	d.Stalls = s
 }

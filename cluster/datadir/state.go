@@ -20,8 +20,11 @@ type ReplicatedStateStore struct {
 func (d *Dir) OpenState(id *identity.Identity) (*ReplicatedStateStore, error) {
 	key := [32]byte(crypt.DatabaseKey(id.LocalKey()))
 	disk, err := badger.Open(d.PartPath("state"), badger.Options{
-		Log: d.log, Free: func() (int64, error) { return d.Free("state") }, Spare: StateReserve,
-		Key: &key, Encrypt: id.Encrypts.Load,
+		Log:     d.log,
+		Free:    func() (int64, error) { return d.Free("state") },
+		Spare:   StateReserve,
+		Key:     &key,
+		Encrypt: id.Encrypts.Load,
 	})
 	if errors.Is(err, fault.Refused) {
 		err = newMismatchError("put the state back that belongs here, or the identity that belongs to it",

@@ -113,8 +113,12 @@ func (b *ClusterBroadcaster) proposeEvent(ctx context.Context, e admin.Event) bo
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
 	_, err := b.State.Propose(ctx,
-		state.AddNotice{ClusterEventNotice: state.ClusterEventNotice{Time: e.Time.UnixNano(), Peer: b.Self,
-			Kind: e.Kind, Text: e.Text}})
+		state.AddNotice{ClusterEventNotice: state.ClusterEventNotice{
+			Time: e.Time.UnixNano(),
+			Peer: b.Self,
+			Kind: e.Kind,
+			Text: e.Text,
+		}})
 	return err == nil
 }
 
@@ -144,8 +148,13 @@ func (b *ClusterBroadcaster) readShared(afterSeq uint64, startTime time.Time) ui
 			b.Log.Info("event", "peer", peerName, "kind", e.Kind, "text", e.Text)
 		}
 
-		event := admin.Event{Time: time.Unix(0, e.Time).UTC(), Kind: e.Kind, Text: e.Text, Number: e.Seq,
-			Peer: peerName}
+		event := admin.Event{
+			Time:   time.Unix(0, e.Time).UTC(),
+			Kind:   e.Kind,
+			Text:   e.Text,
+			Number: e.Seq,
+			Peer:   peerName,
+		}
 		if e.Peer == b.Self {
 			event.With = b.Paths.take(event)
 		}

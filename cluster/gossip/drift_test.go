@@ -9,8 +9,13 @@ import (
 
 // Small changes of load and free space wait some rounds. All other changes count at once.
 func TestSmallReportChangesAreDelayed(t *testing.T) {
-	first := PeerSelfReport{Stored: 900e6, Capacity: 1000e6, Free: 1e9, Load: 0.5,
-		Work: TaskCapacity{Busy: 10, Memory: 1e9}}
+	first := PeerSelfReport{
+		Stored:   900e6,
+		Capacity: 1000e6,
+		Free:     1e9,
+		Load:     0.5,
+		Work:     TaskCapacity{Busy: 10, Memory: 1e9},
+	}
 	for name, c := range map[string]struct {
 		change func(*PeerSelfReport)
 		waits  bool

@@ -114,9 +114,12 @@ func New(opts Options) (*Gossip, error) {
 	}
 
 	g := &Gossip{
-		opts: opts, hintsChanged: make(chan struct{}, 1), reportUrgent: make(chan struct{}, 1),
+		opts:           opts,
+		hintsChanged:   make(chan struct{}, 1),
+		reportUrgent:   make(chan struct{}, 1),
 		peers:          map[cluster.PeerID]*peerStatus{},
-		standbyChanged: make(chan struct{}, 1), checkInDue: make(chan struct{}, 1),
+		standbyChanged: make(chan struct{}, 1),
+		checkInDue:     make(chan struct{}, 1),
 	}
 	g.transport = newTransport(opts.Self, opts.Packets, g.addrs, g.dial)
 	g.transport.sendOverLink = opts.Link

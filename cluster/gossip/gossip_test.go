@@ -38,9 +38,11 @@ func runInCluster(t *testing.T, test func(*testing.T, *testCluster)) {
 	clocktest.Run(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Hour) }) // the last goroutines of memberlist end by timers
 		test(t, &testCluster{
-			t: t, host: new(memnet.Network).Add(memnet.Link{Delay: 50 * time.Microsecond}),
-			members: map[cluster.PeerID]bool{},
-			streams: map[cluster.PeerID]string{}, peersFile: map[cluster.PeerID]string{},
+			t:         t,
+			host:      new(memnet.Network).Add(memnet.Link{Delay: 50 * time.Microsecond}),
+			members:   map[cluster.PeerID]bool{},
+			streams:   map[cluster.PeerID]string{},
+			peersFile: map[cluster.PeerID]string{},
 		})
 	})
 }
@@ -71,7 +73,11 @@ func (tc *testCluster) startPeer(i byte, change ...func(*Options)) *testPeer {
 	}
 
 	opts := Options{
-		Self: id, Packets: packets, Key: testKey, Probe: 100 * time.Millisecond, Refresh: 100 * time.Millisecond,
+		Self:    id,
+		Packets: packets,
+		Key:     testKey,
+		Probe:   100 * time.Millisecond,
+		Refresh: 100 * time.Millisecond,
 		Members: tc.memberIDs,
 		Addrs: func(id cluster.PeerID) []string {
 			tc.mu.Lock()
@@ -184,8 +190,15 @@ func TestReportsReachAllPeers(t *testing.T) {
 
 		for stored := range int64(3) {
 			want := PeerSelfReport{
-				Addr: all[0].Addr(), Version: "v1", Stored: stored, Capacity: 10, Reserve: 1,
-				Load: 1.5, Errors: 0.25, Latency: time.Millisecond, Synced: 42,
+				Addr:     all[0].Addr(),
+				Version:  "v1",
+				Stored:   stored,
+				Capacity: 10,
+				Reserve:  1,
+				Load:     1.5,
+				Errors:   0.25,
+				Latency:  time.Millisecond,
+				Synced:   42,
 			}
 			all[0].SetReport(want)
 			for _, c := range all {

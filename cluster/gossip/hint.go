@@ -229,14 +229,23 @@ func decodeReport(b []byte) (PeerSelfReport, error) {
 	r := wire.NewReader(append(slices.Clip(b), make([]byte, fieldsMax)...))
 	format := r.Byte()
 	report := PeerSelfReport{
-		Addr: r.String(addrMax), Version: r.String(versionMax),
-		Stored: r.Int(), Capacity: r.Int(), Reserve: r.Int(),
-		Load: float64(r.Uint()) / 1000, Errors: float64(r.Uint()) / 1000,
-		Latency: time.Duration(r.Int()), Synced: r.Uint(), Bad: r.Uint(), Damaged: r.Uint(), Free: r.Int(),
+		Addr:     r.String(addrMax),
+		Version:  r.String(versionMax),
+		Stored:   r.Int(),
+		Capacity: r.Int(),
+		Reserve:  r.Int(),
+		Load:     float64(r.Uint()) / 1000,
+		Errors:   float64(r.Uint()) / 1000,
+		Latency:  time.Duration(r.Int()),
+		Synced:   r.Uint(),
+		Bad:      r.Uint(),
+		Damaged:  r.Uint(),
+		Free:     r.Int(),
 		Trouble:  r.String(troubleMax),
-		NoLeader: r.Bool(), Misses: r.Uint(),
-		Work:  TaskCapacity{Slots: r.Uint(), Room: r.Uint(), Busy: r.Uint(), Memory: r.Uint(), Runtimes: r.Uint()},
-		Level: r.Uint32(),
+		NoLeader: r.Bool(),
+		Misses:   r.Uint(),
+		Work:     TaskCapacity{Slots: r.Uint(), Room: r.Uint(), Busy: r.Uint(), Memory: r.Uint(), Runtimes: r.Uint()},
+		Level:    r.Uint32(),
 	}
 
 	others := wire.NewReader(r.Bytes(len(report.Others) * 17))

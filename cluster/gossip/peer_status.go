@@ -37,9 +37,13 @@ func (g *Gossip) Hints() map[cluster.PeerID]PeerLivenessHint {
 	for _, id := range members {
 		hint := PeerLivenessHint{Seen: cluster.Dead}
 		if status := g.peers[id]; status != nil {
-			hint = PeerLivenessHint{Seen: status.state(), Since: status.stateSince, RTT: status.rtt,
+			hint = PeerLivenessHint{
+				Seen:    status.state(),
+				Since:   status.stateSince,
+				RTT:     status.rtt,
 				Report:  status.report,
-				Reports: status.reportCount}
+				Reports: status.reportCount,
+			}
 		}
 		if id == g.opts.Self {
 			hint.Seen = cluster.Alive

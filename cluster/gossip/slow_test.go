@@ -30,8 +30,10 @@ func TestSlowPeerStaysAlive(t *testing.T) {
 func TestAcceptedStreamWaitsForSlowPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		for _, slow := range []bool{false, true} {
-			g := &Gossip{opts: Options{Slow: func(cluster.PeerID) bool { return slow }},
-				transport: newTransport(cluster.PeerID{}, nil, nil, nil)}
+			g := &Gossip{
+				opts:      Options{Slow: func(cluster.PeerID) bool { return slow }},
+				transport: newTransport(cluster.PeerID{}, nil, nil, nil),
+			}
 
 			near, far := net.Pipe()
 			g.Accept(near, cluster.PeerID{1})

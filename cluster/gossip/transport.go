@@ -57,10 +57,15 @@ var _ memberlist.NodeAwareTransport = (*transport)(nil)
 func newTransport(self cluster.PeerID, packets net.PacketConn, addrs func(cluster.PeerID) []string,
 	dial func(context.Context, cluster.PeerID) (net.Conn, error)) *transport {
 	return &transport{
-		self: self, packetConn: packets, addrs: addrs, dial: dial, ctx: context.Background(),
+		self:          self,
+		packetConn:    packets,
+		addrs:         addrs,
+		dial:          dial,
+		ctx:           context.Background(),
 		resolvedAddrs: map[string]resolvedAddr{},
-		inbox:         make(chan *memberlist.Packet, packetQueue), streams: make(chan net.Conn, streamQueue),
-		done: make(chan struct{}),
+		inbox:         make(chan *memberlist.Packet, packetQueue),
+		streams:       make(chan net.Conn, streamQueue),
+		done:          make(chan struct{}),
 	}
 }
 

@@ -18,8 +18,10 @@ func RefuseCopyLater(why string) error { return fault.New(opCopyLater, fault.Ref
 // copyLaterRefusal returns the error for the user, for an error that satisfies isFlagRefusal.
 func copyLaterRefusal(err error) error {
 	if !errors.Is(err, fault.Unsupported) {
-		err = &joinRefusedError{reason: fault.Unsupported,
-			text: CopyLaterNeedsUpdate + ": the one that answered runs an older dfs"}
+		err = &joinRefusedError{
+			reason: fault.Unsupported,
+			text:   CopyLaterNeedsUpdate + ": the one that answered runs an older dfs",
+		}
 	}
 	return fault.Advise(err, "change that and use the same token again, or join without --copy-later")
 }

@@ -44,8 +44,11 @@ func TestJoinerOfRecoveredClusterGetsEpoch(t *testing.T) {
 
 // ParseEpoch reads back every epoch and refuses other texts.
 func TestEpochTextRoundTrip(t *testing.T) {
-	for _, e := range []cluster.Epoch{{}, cluster.Epoch{}.Next(1, 1, time.Now()),
-		cluster.Epoch{Number: 99}.Next(1, 1, time.Now())} {
+	for _, e := range []cluster.Epoch{
+		{},
+		cluster.Epoch{}.Next(1, 1, time.Now()),
+		cluster.Epoch{Number: 99}.Next(1, 1, time.Now()),
+	} {
 		if back, err := cluster.ParseEpoch(e.String()); err != nil || !back.Same(e) {
 			t.Errorf("%s became %s, %v", e, back, err)
 		}

@@ -57,7 +57,8 @@ func AcceptReply(t Token, r JoinReply, key ed25519.PrivateKey, now func() time.T
 func JoinAsOldVersion(ctx context.Context, t Token, key ed25519.PrivateKey, now func() time.Time) (JoinReply, error) {
 	req := JoinRequest{TokenID: t.ID, PublicKey: key.Public().(ed25519.PublicKey), Name: "old"}
 	_, reply, _, errs := joinFirstReachable(ctx, t.Addrs[:1], Protocol, t, key, req, JoinOptions{
-		Now: now, Patience: time.Minute,
+		Now:      now,
+		Patience: time.Minute,
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
 		},

@@ -472,8 +472,11 @@ func TestDamagedFilesAreDetected(t *testing.T) {
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
 		good, _ := os.ReadFile(path)
-		for name, bad := range map[string][]byte{"empty": {}, "cut": good[:len(good)/2],
-			"zeros": make([]byte, len(good))} {
+		for name, bad := range map[string][]byte{
+			"empty": {},
+			"cut":   good[:len(good)/2],
+			"zeros": make([]byte, len(good)),
+		} {
 			os.WriteFile(path, bad, 0o600)
 			if _, err := identity.Load(dir, nil); !errors.Is(err, fault.Corrupt) {
 				t.Errorf("%s %s: %v, want Corrupt", e.Name(), name, err)

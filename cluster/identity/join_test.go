@@ -66,8 +66,15 @@ func (c *testCluster) Admit(ctx context.Context, req identity.JoinRequest) (iden
 		return identity.JoinReply{}, c.admitErr
 	}
 
-	self := cluster.Member{ID: req.ID(), Key: req.PublicKey, Name: req.Name, Addr: req.Addr, Zone: req.Zone,
-		Host: req.Host, Capacity: req.Capacity}
+	self := cluster.Member{
+		ID:       req.ID(),
+		Key:      req.PublicKey,
+		Name:     req.Name,
+		Addr:     req.Addr,
+		Zone:     req.Zone,
+		Host:     req.Host,
+		Capacity: req.Capacity,
+	}
 	known := false
 	for _, m := range c.members {
 		known = known || m.ID == self.ID
@@ -84,8 +91,16 @@ func (c *testCluster) Admit(ctx context.Context, req identity.JoinRequest) (iden
 	}
 
 	cert, err := c.ca.Issue(req.PublicKey, c.now())
-	return identity.JoinReply{Cert: cert, CA: c.CA(), Cluster: c.Cluster, Name: c.Name, Secret: c.Secret,
-		Encrypts: c.Encrypts.Load(), Members: c.members, Self: self}, err
+	return identity.JoinReply{
+		Cert:     cert,
+		CA:       c.CA(),
+		Cluster:  c.Cluster,
+		Name:     c.Name,
+		Secret:   c.Secret,
+		Encrypts: c.Encrypts.Load(),
+		Members:  c.members,
+		Self:     self,
+	}, err
 }
 
 func newTestCluster(t *testing.T) *testCluster { return newClusterInEpoch(t, cluster.Epoch{}) }
@@ -100,11 +115,17 @@ func newClusterAtLevel(t *testing.T, epoch cluster.Epoch, needs uint32) *testClu
 	c.Identity, c.ca = createIdentity(t, c.now)
 	c.members = []cluster.Member{{ID: c.ID(), Key: c.PublicKey(), Name: "first"}}
 	admission := identity.NewAdmissionServer(identity.AdmissionOptions{
-		Admitter: c, Epoch: epoch, Level: func() uint32 { return needs }, Now: c.now,
+		Admitter: c,
+		Epoch:    epoch,
+		Level:    func() uint32 { return needs },
+		Now:      c.now,
 	})
 
-	c.net = peer.New(peer.Options{Identity: c.Identity, Epoch: epoch,
-		Addrs: func(cluster.PeerID) []string { return nil }})
+	c.net = peer.New(peer.Options{
+		Identity: c.Identity,
+		Epoch:    epoch,
+		Addrs:    func(cluster.PeerID) []string { return nil },
+	})
 	c.net.OnJoin(admission.Serve)
 	addr, err := c.net.Listen("127.0.0.1:0")
 	if err != nil {
@@ -134,8 +155,13 @@ func (c *testCluster) createToken(uses int, addrs ...string) identity.Token {
 func (c *testCluster) join(
 	t *testing.T, token identity.Token, key ed25519.PrivateKey,
 ) (*identity.Identity, identity.JoinReply, error) {
-	return identity.Join(t.Context(), token, key, identity.JoinRequest{Name: "host-b", Addr: ":9001", Zone: "z",
-		Host: "h", Capacity: 1 << 40}, identity.JoinOptions{Now: c.now})
+	return identity.Join(t.Context(), token, key, identity.JoinRequest{
+		Name:     "host-b",
+		Addr:     ":9001",
+		Zone:     "z",
+		Host:     "h",
+		Capacity: 1 << 40,
+	}, identity.JoinOptions{Now: c.now})
 }
 
 // The first address of the token does not answer, and another machine answers at the second.
@@ -180,8 +206,15 @@ func TestJoinWithTokenGivesTrustedIdentity(t *testing.T) {
 	if len(reply.Members) != 3 || reply.Members[0].Name != "first" {
 		t.Errorf("members: %+v", reply.Members)
 	}
-	want := cluster.Member{ID: i.ID(), Key: i.PublicKey(), Name: "host-b", Addr: "127.0.0.1:9001", Zone: "z",
-		Host: "h", Capacity: 1 << 40}
+	want := cluster.Member{
+		ID:       i.ID(),
+		Key:      i.PublicKey(),
+		Name:     "host-b",
+		Addr:     "127.0.0.1:9001",
+		Zone:     "z",
+		Host:     "h",
+		Capacity: 1 << 40,
+	}
 	if got := reply.Self; got.ID != want.ID || !got.Key.Equal(want.Key) || got.Name != want.Name ||
 		got.Addr != want.Addr || got.Zone != want.Zone || got.Host != want.Host || got.Capacity != want.Capacity {
 		t.Errorf("self is %+v, want %+v (an unspecified host is the caller's)", got, want)
@@ -444,7 +477,8 @@ func TestForeignServerLearnsNothing(t *testing.T) {
 		}
 		defer conn.Close()
 		s := tls.Server(recordingConn{conn, &h.raw}, &tls.Config{
-			Certificates: []tls.Certificate{*stranger.Certificate()}, NextProtos: []string{identity.Protocol},
+			Certificates: []tls.Certificate{*stranger.Certificate()},
+			NextProtos:   []string{identity.Protocol},
 		})
 		_, h.err = io.Copy(&h.plain, s)
 		io.Copy(io.Discard, recordingConn{conn, &h.raw})
@@ -539,8 +573,13 @@ func FuzzJoinRequest(f *testing.F) {
 func FuzzJoinReply(f *testing.F) {
 	_, key, _ := ed25519.GenerateKey(nil)
 	m := cluster.Member{ID: cluster.IDOf(publicKeyOf(key)), Key: publicKeyOf(key), Name: "a", Addr: "b:1"}
-	f.Add((&identity.JoinReply{Cert: []byte{1}, CA: []byte{2}, Name: "amber-otter", Members: []cluster.Member{m, m},
-		Self: m}).Append(nil))
+	f.Add((&identity.JoinReply{
+		Cert:    []byte{1},
+		CA:      []byte{2},
+		Name:    "amber-otter",
+		Members: []cluster.Member{m, m},
+		Self:    m,
+	}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var r, back identity.JoinReply
 		if r.Decode(b) != nil {

@@ -56,8 +56,10 @@ func TestPeerLinksAcceptOnlyValidIdentities(t *testing.T) {
 		who                   *identity.Identity
 		in, refused, untimely bool
 	}{
-		"joined": {who: joined, in: true}, "joined, saved and loaded": {who: loaded, in: true},
-		"of another cluster": {who: stranger}, "with an expired certificate": {who: old, refused: true},
+		"joined":                            {who: joined, in: true},
+		"joined, saved and loaded":          {who: loaded, in: true},
+		"of another cluster":                {who: stranger},
+		"with an expired certificate":       {who: old, refused: true},
 		"with a clock that is years behind": {who: behind, untimely: true},
 	} {
 		n := peer.New(peer.Options{

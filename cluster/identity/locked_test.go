@@ -19,7 +19,8 @@ import (
 func TestInterruptedRelockCanBeFinished(t *testing.T) {
 	c := newTestCluster(t)
 	plain, locked := identity.Dir{Path: filepath.Join(t.TempDir(), "p")}, identity.Dir{
-		Path: filepath.Join(t.TempDir(), "l"), Lock: keylock.NewKey(),
+		Path: filepath.Join(t.TempDir(), "l"),
+		Lock: keylock.NewKey(),
 	}
 	slots := keylock.Slots{}.With(locked.Lock, keylock.Passphrase, []byte("p"),
 		keylock.Argon2Cost{Passes: 1, KiB: 8, Threads: 1},

@@ -34,6 +34,8 @@ func noStoreRefusal(err error) error {
 	if errors.Is(err, fault.Unsupported) {
 		return err
 	}
-	return &joinRefusedError{reason: fault.Unsupported,
-		text: NoStoreNeedsUpdate + ": the one that answered runs an older dfs"}
+	return &joinRefusedError{
+		reason: fault.Unsupported,
+		text:   NoStoreNeedsUpdate + ": the one that answered runs an older dfs",
+	}
 }

@@ -22,7 +22,8 @@ func TestParseTokenIgnoresCaseAndWhiteSpace(t *testing.T) {
 			t.Errorf("%q", text)
 		}
 		for name, s := range map[string]string{
-			"as printed": text, "in capitals": strings.ToUpper(text),
+			"as printed":       text,
+			"in capitals":      strings.ToUpper(text),
 			"with white space": "  " + text[:50] + "\n  " + text[50:] + "\r\n",
 		} {
 			back, err := identity.ParseToken(s)
@@ -38,8 +39,14 @@ func TestMistypedTokenIsInvalid(t *testing.T) {
 	i, _ := createIdentity(t, nil)
 	text := i.NewToken(noon, []string{"10.0.0.1:9001"}).Text()
 	bad := map[string]string{
-		"nothing": "", "a word": "hello", "the prefix": "dfs1", "cut off": text[:len(text)-3], "doubled": text + text,
-		"longer": text + "a", "a foreign character": text[:20] + "!" + text[21:], "huge": strings.Repeat("dfs1", 10000),
+		"nothing":             "",
+		"a word":              "hello",
+		"the prefix":          "dfs1",
+		"cut off":             text[:len(text)-3],
+		"doubled":             text + text,
+		"longer":              text + "a",
+		"a foreign character": text[:20] + "!" + text[21:],
+		"huge":                strings.Repeat("dfs1", 10000),
 	}
 	for at := 4; at < len(text); at += 7 {
 		c := byte('a')

@@ -21,8 +21,10 @@ func RefuseVote(oldMembers string) error {
 // voteRefusal returns the error for the user, for an error that satisfies isFlagRefusal.
 func voteRefusal(err error) error {
 	if !errors.Is(err, fault.Unsupported) {
-		err = &joinRefusedError{reason: fault.Unsupported,
-			text: VoteNeedsUpdate + ": the one that answered runs an older dfs"}
+		err = &joinRefusedError{
+			reason: fault.Unsupported,
+			text:   VoteNeedsUpdate + ": the one that answered runs an older dfs",
+		}
 	}
 	return fault.Advise(err, "install the newest dfs on every peer of the cluster, or join without --vote")
 }

@@ -11,8 +11,10 @@ import (
 func TestMaintenanceWindowMakesUpMissedHours(t *testing.T) {
 	var now time.Time
 	start := func() *DailyMaintenanceWindow {
-		return &DailyMaintenanceWindow{Hours: clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour},
-			Now: func() time.Time { return now }}
+		return &DailyMaintenanceWindow{
+			Hours: clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour},
+			Now:   func() time.Time { return now },
+		}
 	}
 
 	b := start()

@@ -56,8 +56,13 @@ func advanceMinute() {
 
 func TestJobRunsOnlyWhenItsConditionsHold(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		jobs := []Job{{Name: "plain"}, {Name: "early", Early: true}, {Name: "level", Level: 2},
-			{Name: "change", OnChange: true}, {Name: "peer", EveryPeer: true}}
+		jobs := []Job{
+			{Name: "plain"},
+			{Name: "early", Early: true},
+			{Name: "level", Level: 2},
+			{Name: "change", OnChange: true},
+			{Name: "peer", EveryPeer: true},
+		}
 		ran := make([]atomic.Bool, len(jobs))
 		for i := range jobs {
 			jobs[i].Every = time.Second
@@ -99,13 +104,16 @@ func TestJobRunsOnlyWhenItsConditionsHold(t *testing.T) {
 func TestStepIsCanceledWhenTermEnds(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var begun, running atomic.Int32
-		p := startRunner(t, Job{Every: time.Second, Begin: func() { begun.Add(1) },
+		p := startRunner(t, Job{
+			Every: time.Second,
+			Begin: func() { begun.Add(1) },
 			Step: func(ctx context.Context) (StepResult, error) {
 				running.Add(1)
 				defer running.Add(-1)
 				<-ctx.Done()
 				return Retry, ctx.Err()
-			}})
+			},
+		})
 
 		for i, c := range []struct {
 			leading        bool
@@ -146,7 +154,8 @@ func TestStepResultSetsNextPause(t *testing.T) {
 					err = errors.New("the cause")
 				}
 				return r, err
-			}})
+			},
+		})
 
 		p.SetLeading(true)
 		advanceMinute()

@@ -133,8 +133,13 @@ func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
 	h.hasUnreportedAcks = false
 	h.mustReport = false
 	h.renewEarly = false
-	report := HolderReport{Seen: h.acked, Note: h.note, Batches: h.wantsBatches, Standby: h.standby,
-		Eager: h.wantsEagerLog}
+	report := HolderReport{
+		Seen:    h.acked,
+		Note:    h.note,
+		Batches: h.wantsBatches,
+		Standby: h.standby,
+		Eager:   h.wantsEagerLog,
+	}
 	h.note = nil
 
 	if !needsLease {

@@ -24,8 +24,12 @@ func TestReportOfEarlierTermDoesNotEndHoldOff(t *testing.T) {
 			if released, _ := table.Released(); released.Has(6) {
 				t.Fatalf("%v is released, although the mount may have a lease", released)
 			}
-			table.HandleReport(0, id, HolderReport{Lease: 1, Seq: 3, Holding: true,
-				Seen: LogIndexSet{Prefix: 6}})
+			table.HandleReport(0, id, HolderReport{
+				Lease:   1,
+				Seq:     3,
+				Holding: true,
+				Seen:    LogIndexSet{Prefix: 6},
+			})
 			if released, _ := table.Released(); released.Prefix != 6 {
 				t.Errorf("%v is released, want all up to 6", released)
 			}

@@ -250,8 +250,13 @@ func TestGrantCountsFromSendingOfRenewal(t *testing.T) {
 }
 
 func TestMessagesRoundTrip(t *testing.T) {
-	rep := HolderReport{Lease: 3, Seq: 9, Holding: true, Seen: LogIndexSet{5, []uint64{7, 1 << 40}},
-		Note: []byte("n")}
+	rep := HolderReport{
+		Lease:   3,
+		Seq:     9,
+		Holding: true,
+		Seen:    LogIndexSet{5, []uint64{7, 1 << 40}},
+		Note:    []byte("n"),
+	}
 	var rep2 HolderReport
 	if err := rep2.Decode(rep.Append(nil)); err != nil || !reflect.DeepEqual(rep, rep2) {
 		t.Fatalf("%+v, %v", rep2, err)
@@ -267,8 +272,16 @@ func TestMessagesRoundTrip(t *testing.T) {
 func TestDecodeSkipsLaterFields(t *testing.T) {
 	seen := LogIndexSet{5, []uint64{7}}
 	for _, m := range []struct{ sent, got wire.Message }{
-		{&HolderReport{Lease: 3, Seq: 9, Holding: true, Seen: seen, Note: []byte("n"), Batches: true,
-			Standby: true, Eager: true}, &HolderReport{}},
+		{&HolderReport{
+			Lease:   3,
+			Seq:     9,
+			Holding: true,
+			Seen:    seen,
+			Note:    []byte("n"),
+			Batches: true,
+			Standby: true,
+			Eager:   true,
+		}, &HolderReport{}},
 		{&Grant{Lease: 3, Seq: 9, Refused: true, Released: seen, Extra: Length}, &Grant{}},
 		{&AllAckedChangesNotice{seen}, &AllAckedChangesNotice{}},
 		{&EarlyInvalidationAck{Lease: 3, Index: 9, Term: 2}, &EarlyInvalidationAck{}},

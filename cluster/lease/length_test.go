@@ -85,7 +85,9 @@ func TestLimitOutlastsLongLeases(t *testing.T) {
 // holds for a mount that has reported once.
 func TestHoldOffFollowsTheLimit(t *testing.T) {
 	for limit, wait := range map[time.Duration]time.Duration{
-		0: LeaderWait(LengthMax), Length: 770 * time.Millisecond, 3 * Length: LeaderWait(3 * Length),
+		0:          LeaderWait(LengthMax),
+		Length:     770 * time.Millisecond,
+		3 * Length: LeaderWait(3 * Length),
 	} {
 		for _, reports := range []bool{false, true} {
 			tab := NewHolderTable(0, []cluster.PeerID{peerID(1)}, false)

@@ -145,8 +145,12 @@ func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, repor
 			return
 		}
 
-		holder = &holderEntry{leaseNumber: report.Lease, granted: report.Holding, expiry: now + Length + ClockSlack,
-			requiredIndex: t.shortcutIndex}
+		holder = &holderEntry{
+			leaseNumber:   report.Lease,
+			granted:       report.Holding,
+			expiry:        now + Length + ClockSlack,
+			requiredIndex: t.shortcutIndex,
+		}
 		t.holders[from] = holder
 		delete(t.awaitedMembers, from)
 		delete(t.stuckAtIndex, from)

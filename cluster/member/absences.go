@@ -155,8 +155,12 @@ func (a *AbsenceTracker) otherMembers(
 		if p.ID != a.Self {
 			// A peer that answers Raft is present, even if gossip does not hear it.
 			present := p.Seen != cluster.Dead || match[p.ID].Recent
-			members = append(members, absence.PeerReachability{ID: p.ID, State: p.State, There: present,
-				Known: absences[p.ID]})
+			members = append(members, absence.PeerReachability{
+				ID:    p.ID,
+				State: p.State,
+				There: present,
+				Known: absences[p.ID],
+			})
 		}
 	}
 	return members

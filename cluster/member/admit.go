@@ -83,8 +83,16 @@ func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, 
 // Admit implements identity.Admitter.
 func (a *Admitter) Admit(ctx context.Context, req identity.JoinRequest) (reply identity.JoinReply, err error) {
 	fact := state.AdmitMember{Token: state.JoinTokenID(req.TokenID), Member: cluster.Member{
-		ID: req.ID(), Key: req.PublicKey, Name: req.Name, Addr: req.Addr, Zone: req.Zone, Host: req.Host,
-		Capacity: req.Capacity, NoStore: req.NoStore, CopyLater: req.CopyLater, Vote: req.Vote,
+		ID:        req.ID(),
+		Key:       req.PublicKey,
+		Name:      req.Name,
+		Addr:      req.Addr,
+		Zone:      req.Zone,
+		Host:      req.Host,
+		Capacity:  req.Capacity,
+		NoStore:   req.NoStore,
+		CopyLater: req.CopyLater,
+		Vote:      req.Vote,
 	}}
 
 	if req.NoStore && a.State.Machine.Level() < level.Safety {

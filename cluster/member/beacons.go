@@ -111,8 +111,14 @@ func (s *BeaconService) Nearby(context.Context) (admin.Nearby, error) {
 	}
 	for _, h := range s.discover.Nearby() {
 		doc.Peers = append(doc.Peers,
-			admin.NearbyPeer{Cluster: h.Name, ClusterID: identity.ClusterID(h.Cluster).String(),
-				Name: h.PeerName, ID: h.Peer.String(), Addrs: h.At, Proven: h.Proven})
+			admin.NearbyPeer{
+				Cluster:   h.Name,
+				ClusterID: identity.ClusterID(h.Cluster).String(),
+				Name:      h.PeerName,
+				ID:        h.Peer.String(),
+				Addrs:     h.At,
+				Proven:    h.Proven,
+			})
 	}
 	return doc, nil
 }

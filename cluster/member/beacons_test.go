@@ -9,10 +9,18 @@ import (
 
 // A peer announces itself only where others reach it. One that listens on loopback sends nothing.
 func TestBeaconsGoWhereOthersReachThePeer(t *testing.T) {
-	all := []discover.LocalSubnet{{Addr: netip.MustParseAddr("10.0.0.1")}, {Addr: netip.MustParseAddr("10.1.0.1")},
-		{Zone: "eth0"}}
-	for listen, want := range map[string]int{"[::]:9001": 3, "0.0.0.0:9001": 3, ":9001": 3, "10.1.0.1:9001": 1,
-		"10.2.0.1:9001": 0} {
+	all := []discover.LocalSubnet{
+		{Addr: netip.MustParseAddr("10.0.0.1")},
+		{Addr: netip.MustParseAddr("10.1.0.1")},
+		{Zone: "eth0"},
+	}
+	for listen, want := range map[string]int{
+		"[::]:9001":     3,
+		"0.0.0.0:9001":  3,
+		":9001":         3,
+		"10.1.0.1:9001": 1,
+		"10.2.0.1:9001": 0,
+	} {
 		if got := reachableSubnets(listen, all); len(got) != want || isLoopback(listen) {
 			t.Errorf("%s: %v", listen, got)
 		}

@@ -39,8 +39,13 @@ func TestOnlyHealthyPeersAreFitToLead(t *testing.T) {
 		own    time.Duration
 		others []time.Duration
 		want   bool
-	}{{10 * ms, nil, false}, {0, []time.Duration{ms}, false}, {6 * ms, []time.Duration{ms, 0}, false},
-		{12 * ms, []time.Duration{10 * ms, 11 * ms}, false}, {50 * ms, []time.Duration{ms, 60 * ms}, true}} {
+	}{
+		{10 * ms, nil, false},
+		{0, []time.Duration{ms}, false},
+		{6 * ms, []time.Duration{ms, 0}, false},
+		{12 * ms, []time.Duration{10 * ms, 11 * ms}, false},
+		{50 * ms, []time.Duration{ms, 60 * ms}, true},
+	} {
 		if got := isMuchSlower(c.own, c.others); got != c.want {
 			t.Errorf("%v beside %v: %v", c.own, c.others, got)
 		}

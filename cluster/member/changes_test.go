@@ -35,8 +35,10 @@ func TestMembershipChangesProduceNotices(t *testing.T) {
 			[]membershipNotice{{"peer silent", "b does not answer"}}},
 		{[]cluster.Peer{peer("a"), peer("b"), peer("c")}, away(false, "b"), nil},
 		{[]cluster.Peer{peer("a"), peer("c")}, away(true, "c"),
-			[]membershipNotice{{"peer removed", "b is no member any more"},
-				{"peer stopped", "c was stopped or suspended"}}},
+			[]membershipNotice{
+				{"peer removed", "b is no member any more"},
+				{"peer stopped", "c was stopped or suspended"},
+			}},
 		{[]cluster.Peer{peer("a"), dead}, away(true, "c"), nil},
 		{[]cluster.Peer{peer("a"), peer("c")}, away(true, "c"), nil},
 		{[]cluster.Peer{peer("a"), peer("c")}, nil,

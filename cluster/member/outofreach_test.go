@@ -69,8 +69,11 @@ func TestClosedPortIsDetected(t *testing.T) {
 	} {
 		var peers []cluster.Peer
 		for _, name := range c.known {
-			p := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{byte(name)}},
-				Voter: strings.ContainsRune(c.voters, name), Seen: cluster.Dead}
+			p := cluster.Peer{
+				Member: cluster.Member{ID: cluster.PeerID{byte(name)}},
+				Voter:  strings.ContainsRune(c.voters, name),
+				Seen:   cluster.Dead,
+			}
 			if strings.ContainsRune(c.there, name) {
 				p.Seen = cluster.Alive
 			}

@@ -31,19 +31,41 @@ func TestLeaderHandsOverToBetterConnectedVoter(t *testing.T) {
 		{name: "not to whom the leader's word does not reach", silent: []byte{2}, unled: []byte{2, 3}, want: 4},
 		{name: "not to whom lags", silent: []byte{2}, unled: []byte{2}, behind: []byte{3, 4}, want: 5},
 		{name: "not to whom is dead", silent: []byte{2}, unled: []byte{2}, dead: []byte{3}, want: 4},
-		{name: "to whom misses nobody", silent: []byte{2}, unled: []byte{2}, misses: map[byte]uint64{3: 1, 4: 1},
-			want: 5},
-		{name: "to whom misses fewer", silent: []byte{2, 3}, unled: []byte{2, 3}, misses: map[byte]uint64{4: 2, 5: 1},
-			want: 5},
-		{name: "a ring: nobody is better", silent: []byte{2, 3}, unled: []byte{2, 3},
-			misses: map[byte]uint64{4: 2, 5: 2}},
+		{
+			name:   "to whom misses nobody",
+			silent: []byte{2},
+			unled:  []byte{2},
+			misses: map[byte]uint64{3: 1, 4: 1},
+			want:   5,
+		},
+		{
+			name:   "to whom misses fewer",
+			silent: []byte{2, 3},
+			unled:  []byte{2, 3},
+			misses: map[byte]uint64{4: 2, 5: 1},
+			want:   5,
+		},
+		{
+			name:   "a ring: nobody is better",
+			silent: []byte{2, 3},
+			unled:  []byte{2, 3},
+			misses: map[byte]uint64{4: 2, 5: 2},
+		},
 	} {
-		st := raft.Status{Self: peerID(1), Leading: true, Voters: peerIDs(5, 4, 3, 2, 1), Commit: 5000,
-			Match: map[cluster.PeerID]raft.ReplicaProgress{}}
+		st := raft.Status{
+			Self:    peerID(1),
+			Leading: true,
+			Voters:  peerIDs(5, 4, 3, 2, 1),
+			Commit:  5000,
+			Match:   map[cluster.PeerID]raft.ReplicaProgress{},
+		}
 		all := map[cluster.PeerID]roster.GossipedPeerStatus{}
 		for i := byte(1); i <= 5; i++ {
-			h := roster.GossipedPeerStatus{Seen: cluster.Alive, NoLeader: slices.Contains(c.unled, i),
-				Misses: c.misses[i]}
+			h := roster.GossipedPeerStatus{
+				Seen:     cluster.Alive,
+				NoLeader: slices.Contains(c.unled, i),
+				Misses:   c.misses[i],
+			}
 			if slices.Contains(c.silent, i) {
 				h.Seen = cluster.Suspect
 			}
@@ -80,10 +102,16 @@ func TestLeaderHandsOverToBetterConnectedVoter(t *testing.T) {
 
 // The leadership does not move back and forth, whatever the peers report about each other.
 func TestSecondHandOverWaitsForCooldown(t *testing.T) {
-	st := raft.Status{Self: peerID(1), Leading: true, Voters: peerIDs(3, 2, 1),
-		Match: map[cluster.PeerID]raft.ReplicaProgress{peerID(2): {Recent: true}}}
-	all := map[cluster.PeerID]roster.GossipedPeerStatus{peerID(2): {Seen: cluster.Alive},
-		peerID(3): {Seen: cluster.Alive, NoLeader: true}}
+	st := raft.Status{
+		Self:    peerID(1),
+		Leading: true,
+		Voters:  peerIDs(3, 2, 1),
+		Match:   map[cluster.PeerID]raft.ReplicaProgress{peerID(2): {Recent: true}},
+	}
+	all := map[cluster.PeerID]roster.GossipedPeerStatus{
+		peerID(2): {Seen: cluster.Alive},
+		peerID(3): {Seen: cluster.Alive, NoLeader: true},
+	}
 	silent := func(id cluster.PeerID) bool { return id == peerID(3) }
 	now := time.Unix(1000, 0)
 	l := &LeaderDuties{handedOverAt: now, noLeaderSince: map[cluster.PeerID]time.Time{peerID(3): now}}

@@ -244,15 +244,33 @@ func (g *StatusGossiper) updateRoster(selfStatus roster.GossipedPeerStatus) {
 			h.Report.Reserve = 0
 		}
 
-		hints[id] = roster.GossipedPeerStatus{Seen: h.Seen, Stored: h.Report.Stored, Capacity: h.Report.Capacity,
-			Load: h.Report.Load,
-			Bad:  h.Report.Bad, Damaged: h.Report.Damaged, Free: h.Report.Free, Trouble: h.Report.Trouble,
-			NoLeader: h.Report.NoLeader, Misses: h.Report.Misses, Work: h.Report.Work, Level: roster.LevelOf(h),
-			Stalled: h.Report.Stalled && h.Seen != cluster.Dead, Secrecy: h.Report.Secrecy, Reserve: h.Report.Reserve,
-			Version: h.Report.Version, Waits: h.Report.Waits, Unverified: h.Report.Unverified,
-			Unreadable: int64(h.Report.Unreadable), DiskTrouble: h.Report.DiskTrouble,
-			Surveying: h.Report.Unchecked(), ScrubLeft: h.Report.ScrubLeft, Allowance: h.Report.Allowance,
-			Volumes: h.Report.Volumes, Laggard: h.Report.Laggard}
+		hints[id] = roster.GossipedPeerStatus{
+			Seen:        h.Seen,
+			Stored:      h.Report.Stored,
+			Capacity:    h.Report.Capacity,
+			Load:        h.Report.Load,
+			Bad:         h.Report.Bad,
+			Damaged:     h.Report.Damaged,
+			Free:        h.Report.Free,
+			Trouble:     h.Report.Trouble,
+			NoLeader:    h.Report.NoLeader,
+			Misses:      h.Report.Misses,
+			Work:        h.Report.Work,
+			Level:       roster.LevelOf(h),
+			Stalled:     h.Report.Stalled && h.Seen != cluster.Dead,
+			Secrecy:     h.Report.Secrecy,
+			Reserve:     h.Report.Reserve,
+			Version:     h.Report.Version,
+			Waits:       h.Report.Waits,
+			Unverified:  h.Report.Unverified,
+			Unreadable:  int64(h.Report.Unreadable),
+			DiskTrouble: h.Report.DiskTrouble,
+			Surveying:   h.Report.Unchecked(),
+			ScrubLeft:   h.Report.ScrubLeft,
+			Allowance:   h.Report.Allowance,
+			Volumes:     h.Report.Volumes,
+			Laggard:     h.Report.Laggard,
+		}
 	}
 
 	hints[g.ID] = selfStatus

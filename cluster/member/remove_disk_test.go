@@ -12,7 +12,9 @@ func TestRemovalWaitsForMissingDisk(t *testing.T) {
 	const trouble = "disk /b is missing"
 	nas, other := cluster.PeerID{1}, cluster.PeerID{2}
 	v := cluster.NewView(nas, 1, []cluster.Peer{
-		{Member: cluster.Member{ID: nas, Name: "nas"}}, {Member: cluster.Member{ID: other}}})
+		{Member: cluster.Member{ID: nas, Name: "nas"}},
+		{Member: cluster.Member{ID: other}},
+	})
 	for _, c := range []struct {
 		hints roster.GossipedPeerStatus
 		goes  cluster.PeerID
@@ -37,7 +39,9 @@ func TestRemovalWaitsForMissingDisk(t *testing.T) {
 func TestRemovalWaitsForSurvey(t *testing.T) {
 	started, other := cluster.PeerID{1}, cluster.PeerID{2}
 	v := cluster.NewView(started, 1, []cluster.Peer{
-		{Member: cluster.Member{ID: started}}, {Member: cluster.Member{ID: other}}})
+		{Member: cluster.Member{ID: started}},
+		{Member: cluster.Member{ID: other}},
+	})
 	for bits := range 8 {
 		surveying, holds, itself := bits&1 != 0, bits&2 != 0, bits&4 != 0
 		goes := other

@@ -57,8 +57,14 @@ func TestStallIsDetectedWithoutProgress(t *testing.T) {
 		after time.Duration
 		left  uint64
 		want  bool
-	}{{0, 9, false}, {50 * time.Second, 8, false}, {100 * time.Second, 8, false}, {110 * time.Second, 8, true},
-		{120 * time.Second, 20, true}, {130 * time.Second, 15, false}} {
+	}{
+		{0, 9, false},
+		{50 * time.Second, 8, false},
+		{100 * time.Second, 8, false},
+		{110 * time.Second, 8, true},
+		{120 * time.Second, 20, true},
+		{130 * time.Second, 15, false},
+	} {
 		if got := s.isStalled(now.Add(c.after), c.left, time.Minute); got != c.want {
 			t.Errorf("look %d: %v", i, got)
 		}

@@ -43,9 +43,14 @@ func (a *Admitter) CreateToken(ctx context.Context, req admin.TokenAsk) (admin.T
 
 	now := time.Now()
 	token := a.ID.NewToken(now.Add(req.TTL), a.reachableAddrs())
-	stored := state.JoinToken{ID: state.JoinTokenID(token.ID), Key: token.Key(), Expiry: token.Expiry.UnixNano(),
+	stored := state.JoinToken{
+		ID:      state.JoinTokenID(token.ID),
+		Key:     token.Key(),
+		Expiry:  token.Expiry.UnixNano(),
 		Uses:    anyUses,
-		Created: now.UnixNano(), Role: role}
+		Created: now.UnixNano(),
+		Role:    role,
+	}
 	if req.Uses > 0 {
 		stored.Uses = uint32(min(req.Uses, anyUses/2))
 	}
@@ -98,8 +103,12 @@ func validTokens(s *statelog.Client) (out []admin.Token, err error) {
 }
 
 func toAdminToken(t state.JoinToken) admin.Token {
-	return admin.Token{ID: identity.TokenID(t.ID).String(), Expires: time.Unix(0, t.Expiry).UTC(),
-		Uses: max(usesLeft(t), 0), Role: t.Role.String()}
+	return admin.Token{
+		ID:      identity.TokenID(t.ID).String(),
+		Expires: time.Unix(0, t.Expiry).UTC(),
+		Uses:    max(usesLeft(t), 0),
+		Role:    t.Role.String(),
+	}
 }
 
 // RevokeToken implements admin.ManagedPeer.

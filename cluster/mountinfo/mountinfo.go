@@ -47,9 +47,17 @@ func Parse(table string) (mounts []Mount, err error) {
 			err = fault.New("mount table", fault.Invalid, "line %q", line)
 			continue
 		}
-		mounts = append(mounts, Mount{ID: before[0], Parent: before[1], Device: before[2], Root: unescape(before[3]),
-			Point: unescape(before[4]), Options: before[5], Type: after[0], Source: unescape(after[1]),
-			FSOptions: after[2]})
+		mounts = append(mounts, Mount{
+			ID:        before[0],
+			Parent:    before[1],
+			Device:    before[2],
+			Root:      unescape(before[3]),
+			Point:     unescape(before[4]),
+			Options:   before[5],
+			Type:      after[0],
+			Source:    unescape(after[1]),
+			FSOptions: after[2],
+		})
 	}
 	return mounts, err
 }

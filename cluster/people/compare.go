@@ -97,8 +97,12 @@ type uidAssignmentTable struct {
 }
 
 func newUIDAssignmentTable(k Kind, machines []MachineLogins, reg UnixIDRegistry) *uidAssignmentTable {
-	t := &uidAssignmentTable{kind: k, numberByPerson: map[string]uint32{}, personByNumber: map[uint32]string{},
-		hasNewNumber: map[string]bool{}}
+	t := &uidAssignmentTable{
+		kind:           k,
+		numberByPerson: map[string]uint32{},
+		personByNumber: map[uint32]string{},
+		hasNewNumber:   map[string]bool{},
+	}
 	usedNumbers := map[uint32]bool{}
 	for _, m := range machines {
 		t.accounts = append(t.accounts, accountsOf(k, m))
@@ -171,13 +175,20 @@ func (t *uidAssignmentTable) addRegistered(reg UnixIDRegistry, accounts []accoun
 
 	for _, a := range accounts {
 		if formerName := t.personByNumber[a.Drive]; formerName != "" && !numberHasAccount[a.Drive] {
-			t.sharedConflicts = append(t.sharedConflicts, Conflict{Shared: true, Peer: a.machine, Former: formerName,
+			t.sharedConflicts = append(t.sharedConflicts, Conflict{
+				Shared: true,
+				Peer:   a.machine,
+				Former: formerName,
 				Text: fmt.Sprintf("%s %d was %s and is %s on %s", t.kind, a.Drive, formerName, a.displayName(),
-					a.machine)})
+					a.machine),
+			})
 		}
 		if formerNumber := t.numberByPerson[a.person]; formerNumber != 0 && !numberHasAccount[formerNumber] {
-			t.splitConflicts = append(t.splitConflicts, Conflict{Peer: a.machine, Former: a.person,
-				Text: fmt.Sprintf("%s %s was %d and is %d on %s", t.kind, a.person, formerNumber, a.Drive, a.machine)})
+			t.splitConflicts = append(t.splitConflicts, Conflict{
+				Peer:   a.machine,
+				Former: a.person,
+				Text:   fmt.Sprintf("%s %s was %d and is %d on %s", t.kind, a.person, formerNumber, a.Drive, a.machine),
+			})
 		}
 	}
 }

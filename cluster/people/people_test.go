@@ -23,8 +23,13 @@ func mustParse(t *testing.T, text string) *Map {
 
 func TestMapsArePermutations(t *testing.T) {
 	for text, want := range map[string][]uint32{
-		"": {0, 1, 2, 3, 4}, "off": {0, 1, 2, 3, 4}, "1=1": {0, 1, 2, 3, 4}, "1=2, 1=2": {0, 2, 1, 3, 4},
-		"1=2,2=1": {0, 2, 1, 3, 4}, "1=ann:2,2=3": {0, 2, 3, 1, 4}, "3=4,1=2,2=3": {0, 2, 3, 4, 1},
+		"":            {0, 1, 2, 3, 4},
+		"off":         {0, 1, 2, 3, 4},
+		"1=1":         {0, 1, 2, 3, 4},
+		"1=2, 1=2":    {0, 2, 1, 3, 4},
+		"1=2,2=1":     {0, 2, 1, 3, 4},
+		"1=ann:2,2=3": {0, 2, 3, 1, 4},
+		"3=4,1=2,2=3": {0, 2, 3, 4, 1},
 	} {
 		m := mustParse(t, mustParse(t, text).String())
 		for here, drive := range want {

@@ -49,9 +49,13 @@ type catchUpChooser struct {
 
 func newCatchUpChooser(log *wal.Log, snapshotCost int64) catchUpChooser {
 	snapshotCost = cmp.Or(snapshotCost, stateWeight)
-	return catchUpChooser{log: log, snapshotCost: snapshotCost, matchIndex: map[uint64]uint64{},
+	return catchUpChooser{
+		log:               log,
+		snapshotCost:      snapshotCost,
+		matchIndex:        map[uint64]uint64{},
 		awaitingSnapshot:  map[uint64]uint64{},
-		sentSnapshotIndex: map[uint64]uint64{}}
+		sentSnapshotIndex: map[uint64]uint64{},
+	}
 }
 
 // breakEvenIndex returns the index after which the log is cheaper for a follower than a snapshot.

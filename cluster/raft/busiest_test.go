@@ -33,8 +33,14 @@ func TestBusiestEligibleVoterIsPickedAsLeader(t *testing.T) {
 		{name: "it does not vote", proposed: [5]uint64{0, 0, 0, 100}},
 		{name: "the voters change", proposed: [5]uint64{0, 100}, joint: true},
 	} {
-		st := Status{Self: id(1), Leading: true, Term: 7, Commit: 5000,
-			Voters: []cluster.PeerID{id(1), id(2), id(3)}, Match: map[cluster.PeerID]ReplicaProgress{}}
+		st := Status{
+			Self:    id(1),
+			Leading: true,
+			Term:    7,
+			Commit:  5000,
+			Voters:  []cluster.PeerID{id(1), id(2), id(3)},
+			Match:   map[cluster.PeerID]ReplicaProgress{},
+		}
 		counts := func(times uint64) {
 			st.Proposed = map[cluster.PeerID]uint64{}
 			for i, n := range c.proposed {

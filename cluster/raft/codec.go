@@ -117,9 +117,18 @@ func (m *etcdMessageEnvelope) Decode(b []byte) error {
 
 // sentToPeers lists the message types that one core may send to another. A core sends all other types only to itself.
 var sentToPeers = map[pb.MessageType]bool{
-	pb.MsgApp: true, pb.MsgAppResp: true, pb.MsgVote: true, pb.MsgVoteResp: true, pb.MsgPreVote: true,
-	pb.MsgPreVoteResp: true, pb.MsgSnap: true, pb.MsgHeartbeat: true, pb.MsgHeartbeatResp: true,
-	pb.MsgTimeoutNow: true, pb.MsgReadIndex: true, pb.MsgReadIndexResp: true,
+	pb.MsgApp:           true,
+	pb.MsgAppResp:       true,
+	pb.MsgVote:          true,
+	pb.MsgVoteResp:      true,
+	pb.MsgPreVote:       true,
+	pb.MsgPreVoteResp:   true,
+	pb.MsgSnap:          true,
+	pb.MsgHeartbeat:     true,
+	pb.MsgHeartbeatResp: true,
+	pb.MsgTimeoutNow:    true,
+	pb.MsgReadIndex:     true,
+	pb.MsgReadIndexResp: true,
 }
 
 // groupConfig is the set of voters and learners as of one index. The consensus library knows peers only by number;

@@ -209,8 +209,15 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 	}
 
 	c := &Core{
-		opts: opts, id: opts.Self.Raft(), log: log, storage: storage, now: now,
-		conf: conf, appliedIndex: start, confIndex: start, peerIDs: map[uint64]cluster.PeerID{},
+		opts:               opts,
+		id:                 opts.Self.Raft(),
+		log:                log,
+		storage:            storage,
+		now:                now,
+		conf:               conf,
+		appliedIndex:       start,
+		confIndex:          start,
+		peerIDs:            map[uint64]cluster.PeerID{},
 		leaseHolder:        lease.NewHolder(opts.Mounted, opts.Lease),
 		lastRemoval:        now - lease.LeaderWait(lease.LengthMax),
 		catchUpChooser:     newCatchUpChooser(log, opts.SnapshotWeight),
@@ -621,7 +628,8 @@ func (c *Core) SnapshotOpened(now time.Duration, index uint64) {
 	c.storage.snap = &pb.Snapshot{
 		Data: c.conf.appendTo(nil),
 		Metadata: &pb.SnapshotMetadata{
-			Index: new(index), Term: new(term),
+			Index:     new(index),
+			Term:      new(term),
 			ConfState: proto.Clone(c.conf.state).(*pb.ConfState),
 		},
 	}

@@ -110,8 +110,12 @@ func (c *Core) queueWrite(m *pb.Message) {
 		c.dropPrepared()
 		// The snapshot contains the dropped entry, which may be released before the snapshot is installed.
 		c.leaseHolder.EntriesUndone()
-		w.Install = &SnapshotInstall{Index: base.Index, From: c.snapFrom, Bytes: c.snapSize,
-			conf: conf}
+		w.Install = &SnapshotInstall{
+			Index: base.Index,
+			From:  c.snapFrom,
+			Bytes: c.snapSize,
+			conf:  conf,
+		}
 	}
 
 	c.emitWrite(w, voteChanged)

@@ -86,10 +86,16 @@ func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
 
 	state := &pb.ConfState{Voters: []uint64{self.Raft()}}
 	err = c.stepLibrary(leader, &pb.Message{
-		Type: pb.MsgSnap.Enum(), From: new(leader.Raft()), To: new(self.Raft()), Term: new(uint64(2)),
+		Type: pb.MsgSnap.Enum(),
+		From: new(leader.Raft()),
+		To:   new(self.Raft()),
+		Term: new(uint64(2)),
 		Snapshot: &pb.Snapshot{
-			Data: groupConfig{state: state, peers: []cluster.PeerID{self},
-				leaseLimit: lease.LengthMax}.appendTo(nil),
+			Data: groupConfig{
+				state:      state,
+				peers:      []cluster.PeerID{self},
+				leaseLimit: lease.LengthMax,
+			}.appendTo(nil),
 			Metadata: &pb.SnapshotMetadata{Index: new(uint64(10)), Term: new(uint64(2)), ConfState: state},
 		},
 	})

@@ -172,14 +172,20 @@ func Open(opts Options) (*Group, error) {
 		d = disk.Dir(opts.Dir)
 	}
 	log, err := wal.Open(d, ownerText(opts.Cluster, opts.Self),
-		wal.Options{SegmentBytes: opts.SegmentBytes, CacheBytes: opts.CacheBytes, Cipher: opts.Cipher,
-			Secret: proposalsKind})
+		wal.Options{
+			SegmentBytes: opts.SegmentBytes,
+			CacheBytes:   opts.CacheBytes,
+			Cipher:       opts.Cipher,
+			Secret:       proposalsKind,
+		})
 	if err != nil {
 		return nil, err
 	}
 
 	g := &Group{
-		options: opts, log: log, appliedAtOpen: opts.Machine.Applied(),
+		options:         opts,
+		log:             log,
+		appliedAtOpen:   opts.Machine.Applied(),
 		proposalSlots:   make(chan struct{}, WindowMax),
 		loopEnd:         make(chan error, 1),
 		intervalChanged: make(chan struct{}, 1),
@@ -253,10 +259,17 @@ func (g *Group) createCore() (err error) {
 	}
 
 	opts := CoreOptions{
-		Self: g.options.Self, Session: g.options.Session, Applied: g.options.Machine.Applied(),
-		Mounted: g.options.Mounted,
-		Lease:   uint64(g.options.Wall().UnixNano()), Log: g.options.Log, Far: g.options.Far, Stalls: g.options.Stalls,
-		Delays: g.options.Delays, Rests: g.options.Rests, Ahead: g.options.Ahead,
+		Self:          g.options.Self,
+		Session:       g.options.Session,
+		Applied:       g.options.Machine.Applied(),
+		Mounted:       g.options.Mounted,
+		Lease:         uint64(g.options.Wall().UnixNano()),
+		Log:           g.options.Log,
+		Far:           g.options.Far,
+		Stalls:        g.options.Stalls,
+		Delays:        g.options.Delays,
+		Rests:         g.options.Rests,
+		Ahead:         g.options.Ahead,
 		StoresNothing: g.options.StoresNothing,
 	}
 

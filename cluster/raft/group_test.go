@@ -444,8 +444,15 @@ func (r *replica) waitForLease(held chan time.Duration, step func()) bool {
 func TestReplicasAgreeWithRealClockAndFiles(t *testing.T) {
 	c := &testCluster{T: t, net: simnet.NewRealTimeNet(1)}
 	for i := range 3 {
-		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newListMachine(),
-			session: uint64(i+1) << 32, boot: time.Now().Add(-time.Hour)}
+		r := &replica{
+			t:       t,
+			net:     c.net,
+			id:      peerID(i),
+			disk:    disktest.NewMemory(),
+			machine: newListMachine(),
+			session: uint64(i+1) << 32,
+			boot:    time.Now().Add(-time.Hour),
+		}
 		r.opts.Bootstrap = i == 0
 		r.opts.Dir = t.TempDir()
 		r.start()
@@ -474,8 +481,14 @@ func BenchmarkPropose(b *testing.B) {
 			t := &testing.T{}
 			c := &testCluster{T: t, net: simnet.NewRealTimeNet(1)}
 			for i := range 3 {
-				r := &replica{t: t, net: c.net, id: peerID(i), machine: newListMachine(), session: uint64(i+1) << 32,
-					boot: time.Now().Add(-time.Hour)}
+				r := &replica{
+					t:       t,
+					net:     c.net,
+					id:      peerID(i),
+					machine: newListMachine(),
+					session: uint64(i+1) << 32,
+					boot:    time.Now().Add(-time.Hour),
+				}
 				r.opts.Bootstrap = i == 0
 				r.opts.Dir = b.TempDir()
 				r.opts.SegmentBytes = 16 << 20

@@ -153,8 +153,7 @@ func (c *Core) syncIfDue() {
 		return
 	}
 	if lateSync.wantedSeq > lateSync.syncStartedSeq || lateSync.writtenSeq-lateSync.syncStartedSeq >= lateWritesMax ||
-		lateSync.unsyncedBytes >= lateBytesMax ||
-		c.now-lateSync.firstWriteAt >= lateDelayMax {
+		lateSync.unsyncedBytes >= lateBytesMax || c.now-lateSync.firstWriteAt >= lateDelayMax {
 		lateSync.syncRunning = true
 		lateSync.syncStartedSeq = lateSync.writtenSeq
 		lateSync.ackAfterThisSync = lateSync.ackAfterNextSync

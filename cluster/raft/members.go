@@ -344,10 +344,17 @@ type ReplicaProgress struct {
 // Status returns the replica's state.
 func (c *Core) Status(now time.Duration) Status {
 	status := Status{
-		Self: c.opts.Self, Leader: c.leader, Leading: c.leading, Term: c.term,
-		Commit: c.commitIndex, Applied: c.appliedIndex, First: c.log.First(), Last: c.log.Last(),
+		Self:     c.opts.Self,
+		Leader:   c.leader,
+		Leading:  c.leading,
+		Term:     c.term,
+		Commit:   c.commitIndex,
+		Applied:  c.appliedIndex,
+		First:    c.log.First(),
+		Last:     c.log.Last(),
 		Joint:    len(c.conf.state.GetVotersOutgoing()) > 0,
-		Released: c.leaseHolder.Released(), Window: len(c.inFlight),
+		Released: c.leaseHolder.Released(),
+		Window:   len(c.inFlight),
 	}
 	status.Voters, status.Learners = c.Members()
 	status.Lease, _ = c.Lease(now)
@@ -363,8 +370,7 @@ func (c *Core) Status(now time.Duration) Status {
 	for id, pr := range c.progress() {
 		peer := c.peerIDs[id]
 		status.Match[peer] = ReplicaProgress{pr.Match, pr.RecentActive, c.leaseTable.FirstUnseen(peer),
-			c.isPeerIdle(peer),
-			c.getsBatches(id)}
+			c.isPeerIdle(peer), c.getsBatches(id)}
 	}
 	return status
 }

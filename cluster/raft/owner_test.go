@@ -15,12 +15,17 @@ import (
 func TestProposalsOfForeignSessionsAreSkipped(t *testing.T) {
 	a, b := cluster.PeerID{1}, cluster.PeerID{2}
 	asked := 0
-	c := &Core{sessionOwner: map[uint64]cluster.PeerID{},
-		opts: CoreOptions{Session: 9, Log: slog.New(slog.DiscardHandler),
+	c := &Core{
+		sessionOwner: map[uint64]cluster.PeerID{},
+		opts: CoreOptions{
+			Session: 9,
+			Log:     slog.New(slog.DiscardHandler),
 			Owns: func(peer cluster.PeerID, session uint64, _ []byte) bool {
 				asked++
 				return session > 2 || peer == a == (session == 1)
-			}}}
+			},
+		},
+	}
 
 	for _, x := range []struct {
 		from    cluster.PeerID
@@ -44,8 +49,11 @@ func TestProposalsOfForeignSessionsAreSkipped(t *testing.T) {
 // A peer that may never lead cannot pose as a leader or candidate, unless it still has a vote to hand over.
 func TestLeaderMessagesOfIneligiblePeerAreRefused(t *testing.T) {
 	self, peer := cluster.PeerID{1}, cluster.PeerID{2}
-	c := &Core{id: self.Raft(), opts: CoreOptions{MayLead: func(id cluster.PeerID) bool { return id == self }},
-		conf: groupConfig{state: &pb.ConfState{}}}
+	c := &Core{
+		id:   self.Raft(),
+		opts: CoreOptions{MayLead: func(id cluster.PeerID) bool { return id == self }},
+		conf: groupConfig{state: &pb.ConfState{}},
+	}
 	for n := range pb.MessageType_name {
 		m := &pb.Message{Type: pb.MessageType(n).Enum(), From: new(peer.Raft()), To: new(self.Raft())}
 		if !isLeaderMessage(m) {

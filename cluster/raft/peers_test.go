@@ -284,8 +284,15 @@ func peerID(n int) cluster.PeerID { return cluster.PeerID{0: byte(n + 1), 19: 7}
 func startCluster(t *testing.T, n int) *testCluster {
 	c := &testCluster{T: t, net: simnet.NewRealTimeNet(1)}
 	for i := range n {
-		r := &replica{t: t, net: c.net, id: peerID(i), disk: disktest.NewMemory(), machine: newListMachine(),
-			session: uint64(i+1) << 32, boot: time.Now().Add(-time.Hour)}
+		r := &replica{
+			t:       t,
+			net:     c.net,
+			id:      peerID(i),
+			disk:    disktest.NewMemory(),
+			machine: newListMachine(),
+			session: uint64(i+1) << 32,
+			boot:    time.Now().Add(-time.Hour),
+		}
 		r.opts.Bootstrap = i == 0
 		r.start()
 		c.replicas = append(c.replicas, r)

@@ -45,8 +45,11 @@ func (l *lagTracker) progress(applied uint64) CatchUpProgress {
 	if !l.active {
 		return CatchUpProgress{}
 	}
-	return CatchUpProgress{Active: true, Done: applied - min(l.startIndex, applied),
-		Total: l.targetIndex - l.startIndex}
+	return CatchUpProgress{
+		Active: true,
+		Done:   applied - min(l.startIndex, applied),
+		Total:  l.targetIndex - l.startIndex,
+	}
 }
 
 // snapshotDownloadProgress counts the bytes of a snapshot that is being installed. It is safe for concurrent use.
@@ -63,8 +66,11 @@ func (p *snapshotDownloadProgress) begin() {
 func (p *snapshotDownloadProgress) end() { p.active.Store(false) }
 
 func (p *snapshotDownloadProgress) progress() CatchUpProgress {
-	return CatchUpProgress{Active: p.active.Load(), Done: uint64(p.doneBytes.Load()),
-		Total: uint64(p.totalBytes.Load())}
+	return CatchUpProgress{
+		Active: p.active.Load(),
+		Done:   uint64(p.doneBytes.Load()),
+		Total:  uint64(p.totalBytes.Load()),
+	}
 }
 
 // A leader adds the approximate size of a snapshot to the message that offers it. The consensus library does not use

@@ -22,8 +22,9 @@ func (c *Core) Propose(now time.Duration, wallTime int64, body []byte) (seq uint
 	}
 	c.lastSeq++
 	p := &pendingProposal{
-		proposal: Proposal{Session: c.opts.Session, Seq: c.lastSeq, Time: wallTime, Body: body},
-		resendAt: now, retryDelay: c.scaleTimeout(retryFirst),
+		proposal:   Proposal{Session: c.opts.Session, Seq: c.lastSeq, Time: wallTime, Body: body},
+		resendAt:   now,
+		retryDelay: c.scaleTimeout(retryFirst),
 	}
 	c.inFlight = append(c.inFlight, p)
 	return c.lastSeq, nil

@@ -92,8 +92,13 @@ func (c *Core) confChangesSaved(b *wal.Batch) {
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		if to, known := c.peerIDs[id]; known && id != c.id && st.RaftState == etcd.StateLeader {
 			c.sendNow(to,
-				&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(c.id), To: new(id), Term: new(st.GetTerm()),
-					Commit: new(min(pr.Match, b.Hard.Commit))})
+				&pb.Message{
+					Type:   pb.MsgHeartbeat.Enum(),
+					From:   new(c.id),
+					To:     new(id),
+					Term:   new(st.GetTerm()),
+					Commit: new(min(pr.Match, b.Hard.Commit)),
+				})
 		}
 	})
 	c.advanceChange()

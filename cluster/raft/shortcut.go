@@ -102,8 +102,11 @@ func (c *Core) sendRequiredAcks() {
 		return
 	}
 
-	required := &fastCommitRequiredAcks{term: c.term, index: offer.index,
-		voters: slices.Clone(c.conf.state.GetVoters())}
+	required := &fastCommitRequiredAcks{
+		term:   c.term,
+		index:  offer.index,
+		voters: slices.Clone(c.conf.state.GetVoters()),
+	}
 	if !c.leaseTable.LacksAck(c.opts.Self, offer.index) {
 		var holders []lease.AwaitedHolder
 		holders, required.hasHolders = c.leaseTable.AllowShortcut(offer.index)
@@ -168,8 +171,13 @@ func (c *Core) takeShortcut() {
 		required.commitReported = true
 		// Tell the library of the commit with the message that the leader will send anyway.
 		_ = c.node.Step(&pb.Message{
-			Type: pb.MsgApp.Enum(), From: new(c.leader.Raft()), To: new(c.id), Term: new(required.term),
-			Index: new(required.index), LogTerm: new(required.term), Commit: new(required.index),
+			Type:    pb.MsgApp.Enum(),
+			From:    new(c.leader.Raft()),
+			To:      new(c.id),
+			Term:    new(required.term),
+			Index:   new(required.index),
+			LogTerm: new(required.term),
+			Commit:  new(required.index),
 		})
 	}
 	isAwaited := func(h leaseHolder) bool { return c.lacksAck(required, h) }

@@ -60,8 +60,15 @@ func TestRoundReplacesHeartbeat(t *testing.T) {
 		to    cluster.PeerID
 		round []byte
 		sent  bool
-	}{{0, a, nil, true}, {0, a, []byte{1}, true}, {1, a, []byte{2}, true}, {3, a, nil, false}, {3, b, nil, true},
-		{5, a, nil, true}, {7, a, nil, true}} {
+	}{
+		{0, a, nil, true},
+		{0, a, []byte{1}, true},
+		{1, a, []byte{2}, true},
+		{3, a, nil, false},
+		{3, b, nil, true},
+		{5, a, nil, true},
+		{7, a, nil, true},
+	} {
 		c.now = step.ticks * Tick
 		c.out = PendingIOActions{}
 		c.send(&pb.Message{Type: pb.MsgHeartbeat.Enum(), To: new(step.to.Raft()), Context: step.round})

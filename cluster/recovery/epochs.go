@@ -84,18 +84,28 @@ func FinishRequest(
 	data *datadir.Dir, parts map[byte]state.SubStateMachine, eventList *events.RecentRing, log *slog.Logger,
 ) error {
 	open := func(id *identity.Identity) (kv.Store, error) { return data.OpenState(id) }
-	survivor := OfflineSurvivorPeer{Data: data.Path, Lock: data.Lock, Parts: parts, Log: log, State: open,
+	survivor := OfflineSurvivorPeer{
+		Data:  data.Path,
+		Lock:  data.Lock,
+		Parts: parts,
+		Log:   log,
+		State: open,
 		Begun: func() error { return errors.Join(data.FinishRecovery(), clearDivergence(data)) },
 		Dropped: func(why error) {
 			eventList.Add("recovery dropped", fault.Text(why)+"; if it is still needed, ask again: "+adviceRecover)
-		}}
+		},
+	}
 
 	if _, err := survivor.Finish(); err != nil {
 		return err
 	}
 
-	rejoiner := Rejoiner{Data: data.Path, Lock: data.Lock, Log: log,
-		Lost: func(why error) error { return errors.Join(data.MarkRejoin(why), clearDivergence(data)) }}
+	rejoiner := Rejoiner{
+		Data: data.Path,
+		Lock: data.Lock,
+		Log:  log,
+		Lost: func(why error) error { return errors.Join(data.MarkRejoin(why), clearDivergence(data)) },
+	}
 	done, err := rejoiner.Finish()
 	if done {
 		eventList.Add("rejoined",

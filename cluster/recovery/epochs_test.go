@@ -15,8 +15,13 @@ import (
 // A recovery is allowed only after the loss of a majority, and only from the survivor with the newest log.
 func TestRecoveryNeedsLostMajorityAndNewestLog(t *testing.T) {
 	member := func(name string, last, term uint64, change ...func(*surveyedMember)) surveyedMember {
-		w := surveyedMember{id: cluster.PeerID{name[0]}, name: name, voter: true, responded: true,
-			logSummary: logSummary{tail: raft.LastEntrySummary{Last: last, Term: term}}}
+		w := surveyedMember{
+			id:         cluster.PeerID{name[0]},
+			name:       name,
+			voter:      true,
+			responded:  true,
+			logSummary: logSummary{tail: raft.LastEntrySummary{Last: last, Term: term}},
+		}
 		for _, f := range change {
 			f(&w)
 		}
@@ -82,8 +87,11 @@ func TestLongMajorityOutageIsReportedOnce(t *testing.T) {
 	view := func(seen ...cluster.State) cluster.View {
 		var peers []cluster.Peer
 		for i, s := range seen {
-			peers = append(peers, cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{byte(i + 1)}}, Voter: true,
-				Seen: s})
+			peers = append(peers, cluster.Peer{
+				Member: cluster.Member{ID: cluster.PeerID{byte(i + 1)}},
+				Voter:  true,
+				Seen:   s,
+			})
 		}
 		return cluster.NewView(cluster.PeerID{1}, 1, peers)
 	}

@@ -15,8 +15,10 @@ func TestUnsentChangesBlockAutomaticRejoin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &EpochManager{Dependencies: Dependencies{LocalPeer: LocalPeer{ID: id,
-		Net: &peer.Net{}}}}
+	e := &EpochManager{Dependencies: Dependencies{LocalPeer: LocalPeer{
+		ID:  id,
+		Net: &peer.Net{},
+	}}}
 	const lesser = "a doubt" // the last obstacle that needs no running log
 	for want, rejoins := range map[string][]admin.Rejoin{
 		"has not sent":          {{UnsentFiles: 1}, {UnsentChanges: 1}, {UnsentUnknown: true}},

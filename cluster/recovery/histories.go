@@ -72,9 +72,12 @@ var _ peer.CompatibilityChecker = (*SplitBrainGuard)(nil)
 
 // openSplitBrainGuard returns the history guard of epochs, which greets each new connection.
 func openSplitBrainGuard(epochs *EpochManager) (*SplitBrainGuard, error) {
-	h := &SplitBrainGuard{epochs: epochs,
-		history: ownHistory{machine: epochs.State.Machine, entryIDAt: epochs.State.Group.EntryIDAt},
-		wake:    make(chan struct{}, 1), peerResults: map[cluster.PeerID]peerDivergenceResult{}}
+	h := &SplitBrainGuard{
+		epochs:      epochs,
+		history:     ownHistory{machine: epochs.State.Machine, entryIDAt: epochs.State.Group.EntryIDAt},
+		wake:        make(chan struct{}, 1),
+		peerResults: map[cluster.PeerID]peerDivergenceResult{},
+	}
 
 	unapplied := func(visit func(uint64, []raft.Proposal)) error {
 		return epochs.State.Group.ForEachUnapplied(func(index uint64, ps []raft.Proposal) {
@@ -287,8 +290,12 @@ func (a *divergedMinorityAdmins) mustStop(voters, admins []cluster.PeerID) bool 
 func (s *SplitBrainGuard) recordDivergence(divergedPeers, voterIDs []cluster.PeerID) error {
 	s.epochs.Log.Error("stopping: other peers have a different history", "peers",
 		strings.Join(s.sortedNames(divergedPeers), ", "))
-	text, err := json.Marshal(divergenceRecord{Schema: 1, Peers: s.filterAdmins(divergedPeers), Voters: voterIDs,
-		Spare: voters.HasSpare(s.epochs.Roster.View().Peers)})
+	text, err := json.Marshal(divergenceRecord{
+		Schema: 1,
+		Peers:  s.filterAdmins(divergedPeers),
+		Voters: voterIDs,
+		Spare:  voters.HasSpare(s.epochs.Roster.View().Peers),
+	})
 	if err != nil {
 		return err
 	}

@@ -120,10 +120,14 @@ func (e *EpochManager) driveToRejoin(
 		}
 	}
 
-	candidates := otherEpochMembers{ownEpoch: e.ID.Epoch, members: e.otherEpochMembers(),
-		refuserNames: e.refuserNames(), askedAt: start,
+	candidates := otherEpochMembers{
+		ownEpoch:      e.ID.Epoch,
+		members:       e.otherEpochMembers(),
+		refuserNames:  e.refuserNames(),
+		askedAt:       start,
 		nameOf:        e.nameOf,
-		removedAdvice: e.adviceRemoved()}
+		removedAdvice: e.adviceRemoved(),
+	}
 	return candidates.chooseEpoch(prefix)
 }
 

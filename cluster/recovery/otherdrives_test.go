@@ -16,8 +16,13 @@ func TestRejoinNeedsAnsweringMemberOfOtherEpoch(t *testing.T) {
 	asked := time.Now()
 	one, two := cluster.Epoch{}.Next(7, 2, asked), cluster.Epoch{}.Next(8, 3, asked)
 	heard := func(name string, e cluster.Epoch, after time.Duration) peer.OtherEpochPeer {
-		return peer.OtherEpochPeer{Peer: cluster.PeerID{name[0]}, Epoch: e, Answered: true, Member: true,
-			Heard: asked.Add(after)}
+		return peer.OtherEpochPeer{
+			Peer:     cluster.PeerID{name[0]},
+			Epoch:    e,
+			Answered: true,
+			Member:   true,
+			Heard:    asked.Add(after),
+		}
 	}
 	removed := heard("b", one, 1)
 	removed.Member = false
@@ -39,8 +44,12 @@ func TestRejoinNeedsAnsweringMemberOfOtherEpoch(t *testing.T) {
 		{"a person chose", []peer.OtherEpochPeer{heard("b", one, 1), heard("c", two, -1)}, nil, one.String(), "b", ""},
 		{"it was removed", []peer.OtherEpochPeer{removed}, nil, "", "", "has removed this peer"},
 	} {
-		o := otherEpochMembers{members: c.apart, refuserNames: c.holders, askedAt: asked,
-			nameOf: func(id cluster.PeerID) string { return string(id[:1]) }}
+		o := otherEpochMembers{
+			members:      c.apart,
+			refuserNames: c.holders,
+			askedAt:      asked,
+			nameOf:       func(id cluster.PeerID) string { return string(id[:1]) },
+		}
 		to, by, err := o.chooseEpoch(c.prefix)
 		if c.refused != "" {
 			if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), c.refused) {

@@ -109,9 +109,16 @@ func (h *survivorFixture) runSession(session uint64, do func(propose func(state.
 
 	port := simnet.NewRealTimeNet(1).NewEndpoint(h.id.ID())
 	g, err := raft.Open(raft.Options{
-		Self: h.id.ID(), Cluster: h.id.Cluster.String(), Dir: filepath.Join(h.data, "log"), Transport: port, Machine: m,
-		Session: session, Bootstrap: true, Cipher: h.cipher(),
-		Now: func() time.Duration { return time.Since(bootTime) }, Wall: time.Now,
+		Self:      h.id.ID(),
+		Cluster:   h.id.Cluster.String(),
+		Dir:       filepath.Join(h.data, "log"),
+		Transport: port,
+		Machine:   m,
+		Session:   session,
+		Bootstrap: true,
+		Cipher:    h.cipher(),
+		Now:       func() time.Duration { return time.Since(bootTime) },
+		Wall:      time.Now,
 	})
 	h.must(err)
 
@@ -374,8 +381,12 @@ func TestPeerWithoutStateCannotRecover(t *testing.T) {
 	_, err := RequestRejoin(h.data, h.id.Epoch, to)
 	h.must(err)
 
-	r := Rejoiner{Data: h.data, Lock: identityLock, Log: slog.New(slog.DiscardHandler),
-		Lost: func(error) error { return nil }}
+	r := Rejoiner{
+		Data: h.data,
+		Lock: identityLock,
+		Log:  slog.New(slog.DiscardHandler),
+		Lost: func(error) error { return nil },
+	}
 	if done, err := r.Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
@@ -443,8 +454,12 @@ func TestRejoinCanBeUndoneByHand(t *testing.T) {
 		h.must(identity.SaveEpoch(filepath.Join(h.data, "identity"), own))
 		aside, err := RequestRejoin(h.data, own, own.Next(7, 2, time.Now()))
 		h.must(err)
-		r := Rejoiner{Data: h.data, Lock: identityLock, Log: slog.New(slog.DiscardHandler),
-			Lost: func(error) error { return nil }}
+		r := Rejoiner{
+			Data: h.data,
+			Lock: identityLock,
+			Log:  slog.New(slog.DiscardHandler),
+			Lost: func(error) error { return nil },
+		}
 		if done, err := r.Finish(); !done || err != nil {
 			t.Fatal(done, err)
 		}

@@ -59,8 +59,13 @@ func RequestRejoin(data string, from, to cluster.Epoch) (aside string, err error
 }
 
 func requestRejoin(data string, from, to cluster.Epoch, automatic bool) (aside string, err error) {
-	req := rejoinRequest{Schema: 1, To: to, Same: from.Same(to), ByItself: automatic,
-		Aside: "epoch-" + from.String() + "-" + time.Now().UTC().Format("20060102T150405")}
+	req := rejoinRequest{
+		Schema:   1,
+		To:       to,
+		Same:     from.Same(to),
+		ByItself: automatic,
+		Aside:    "epoch-" + from.String() + "-" + time.Now().UTC().Format("20060102T150405"),
+	}
 	return filepath.Join(data, asideDir, req.Aside), writeJSONFile(data, rejoinRequestFile, req)
 }
 
@@ -105,8 +110,12 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 
 	var lastRecord rejoinRecord
 	_ = readJSONFile(r.Data, rejoinedFile, &lastRecord) // a damaged one is replaced
-	record := rejoinRecord{Schema: 1, To: req.To, Highest: max(lastRecord.Highest, id.Epoch.Number, req.To.Number),
-		ByItself: req.ByItself}
+	record := rejoinRecord{
+		Schema:   1,
+		To:       req.To,
+		Highest:  max(lastRecord.Highest, id.Epoch.Number, req.To.Number),
+		ByItself: req.ByItself,
+	}
 	if err := writeJSONFile(r.Data, rejoinedFile, record); err != nil {
 		return false, err
 	}

@@ -107,8 +107,12 @@ func (e *EpochManager) reportedRemoval() *datadir.PeerEvictionNotice {
 		if !hasRemoved(a) || a.Epoch.Number < ownEpoch.Number || !e.knowsAsAdmin(a.Peer) {
 			continue
 		}
-		r := &datadir.PeerEvictionNotice{By: a.Peer, Epoch: ownEpoch, Shared: a.Epoch.Index,
-			Index: max(e.State.Machine.Applied(), e.unappliedRoles.lastIndex)}
+		r := &datadir.PeerEvictionNotice{
+			By:     a.Peer,
+			Epoch:  ownEpoch,
+			Shared: a.Epoch.Index,
+			Index:  max(e.State.Machine.Applied(), e.unappliedRoles.lastIndex),
+		}
 		if a.Epoch.Number != ownEpoch.Number+1 { // that index is not from this peer's epoch
 			r.Shared = min(ownEpoch.Index, a.Epoch.Index)
 		}

@@ -66,8 +66,11 @@ func (e *EpochManager) ownLogSummary() logSummary {
 		e.Log.Warn("cannot tell whether this peer has a state", "err", err)
 	}
 
-	summary := logSummary{tail: e.State.Group.Tail(), logLost: e.OwnLog.Lost.Load(),
-		heldBack: len(e.refuserNames()) > 0 || e.Histories.Stopped()}
+	summary := logSummary{
+		tail:     e.State.Group.Tail(),
+		logLost:  e.OwnLog.Lost.Load(),
+		heldBack: len(e.refuserNames()) > 0 || e.Histories.Stopped(),
+	}
 	if summary.logLost { // its state has all that it knows
 		summary.tail = raft.LastEntrySummary{Last: e.State.Machine.Applied()}
 	}

@@ -13,8 +13,7 @@ import (
 func (e *EpochManager) TailOf(ctx context.Context, id cluster.PeerID) (raft.LastEntrySummary, error) {
 	var summary logSummary
 	if err := e.Net.Call(ctx, id, &logSummaryRequest{}, &summary); err != nil || summary.logLost ||
-		summary.stateMissing ||
-		summary.heldBack {
+		summary.stateMissing || summary.heldBack {
 		return raft.LastEntrySummary{}, err
 	}
 	return summary.tail, nil

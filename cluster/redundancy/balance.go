@@ -52,8 +52,11 @@ func (w *simulation) startBalanceWalk(p *balance.Plan) {
 		}
 		others := slices.Clone(e.location.Peers)
 		for i := range e.location.Peers {
-			candidate := balance.MoveCandidate{Bytes: e.bytesPerHolder(), Holders: e.location.Peers[i : i+1 : i+1],
-				Others: others}
+			candidate := balance.MoveCandidate{
+				Bytes:   e.bytesPerHolder(),
+				Holders: e.location.Peers[i : i+1 : i+1],
+				Others:  others,
+			}
 			if to, ok := w.planMove(e, candidate); ok {
 				others = append(others, to)
 			}

@@ -82,8 +82,11 @@ func (w *simulation) makeStripe(stripe striping.PendingStripe[*simulatedExtent])
 		for _, id := range e.location.Peers {
 			w.addStored(id, -e.bytesPerHolder())
 		}
-		e.location = placement.ExtentLocation{Data: stripe.Layout.Data, Parity: stripe.Layout.Parity,
-			Peers: slices.Clone(shardPeers)}
+		e.location = placement.ExtentLocation{
+			Data:   stripe.Layout.Data,
+			Parity: stripe.Layout.Parity,
+			Peers:  slices.Clone(shardPeers),
+		}
 		for _, id := range shardPeers {
 			w.addStored(id, e.bytesPerHolder())
 			w.outcome.Traffic.Converted += e.bytesPerHolder()

@@ -25,9 +25,18 @@ func mustParseLayout(t *testing.T, text string) placement.Layout {
 // defaultConfig is a cluster with the given number of peers and layout.
 func defaultConfig(t *testing.T, peers int, layout string) SimulationConfig {
 	t.Helper()
-	return SimulationConfig{Peers: peers, Capacity: 4 << 40, Fill: 0.5, Layout: mustParseLayout(t, layout), Years: 1,
+	return SimulationConfig{
+		Peers:    peers,
+		Capacity: 4 << 40,
+		Fill:     0.5,
+		Layout:   mustParseLayout(t, layout),
+		Years:    1,
 		Failures: 0.04,
-		Replace:  24 * time.Hour, Grace: absence.Default, Rate: 100 << 20, Seed: 1}
+		Replace:  24 * time.Hour,
+		Grace:    absence.Default,
+		Rate:     100 << 20,
+		Seed:     1,
+	}
 }
 
 // simulateWithChecks simulates a cluster. After every eighth event it checks that the peers hold exactly the parts that
@@ -104,8 +113,14 @@ func TestFailuresWithinLayoutToleranceLoseNoData(t *testing.T) {
 	for _, c := range []struct {
 		layout       string
 		peers, fails int
-	}{{"copies=2", 3, 1}, {"copies=3", 5, 2}, {"ec=4+2", 8, 2}, {"copies=2", 60, 1}, {"ec=4+2", 60, 2},
-		{"ec=8+3", 100, 3}} {
+	}{
+		{"copies=2", 3, 1},
+		{"copies=3", 5, 2},
+		{"ec=4+2", 8, 2},
+		{"copies=2", 60, 1},
+		{"ec=4+2", 60, 2},
+		{"ec=8+3", 100, 3},
+	} {
 		for seed := range testenv.ByTier[uint64](1, 2, 2) {
 			o := defaultConfig(t, c.peers, c.layout)
 			o.Years = 0
@@ -114,16 +129,18 @@ func TestFailuresWithinLayoutToleranceLoseNoData(t *testing.T) {
 			o.Fill = 0.4
 			for round := range 3 {
 				for i := range c.fails {
-					o.Steps = append(o.Steps, ScenarioEvent{At: time.Duration(round) * 20 * day, Verb: Die,
-						Peer: 1 + round*c.fails + i})
+					o.Steps = append(o.Steps, ScenarioEvent{
+						At:   time.Duration(round) * 20 * day,
+						Verb: Die,
+						Peer: 1 + round*c.fails + i,
+					})
 				}
 			}
 
 			r := simulateWithChecks(t, o)
 			if r.Lost > 0 || r.Deaths != 3*c.fails || len(r.Repairs) != r.Deaths {
 				t.Errorf("%s on %d peers, seed %d: %d bytes lost, %d of %d deaths repaired\n%s", c.layout, c.peers,
-					seed, r.Lost,
-					len(r.Repairs), r.Deaths, formatLog(r))
+					seed, r.Lost, len(r.Repairs), r.Deaths, formatLog(r))
 			}
 		}
 	}
@@ -153,8 +170,7 @@ func TestRebalanceEndsAfterPeerJoins(t *testing.T) {
 			long := simulateWithChecks(t, o)
 			if short.Rests == 0 || short.Least < short.Most-0.05 || short.Traffic != long.Traffic {
 				t.Errorf("%s on %d peers: %.2f to %.2f, %d rests, %+v, and in ten years %+v\n%s", layout, peers,
-					short.Least,
-					short.Most, short.Rests, short.Traffic, long.Traffic, formatLog(short))
+					short.Least, short.Most, short.Rests, short.Traffic, long.Traffic, formatLog(short))
 			}
 		}
 	}
@@ -206,8 +222,14 @@ func TestStripesSurvivePermanentLossOfTwoOfSixPeers(t *testing.T) {
 	o.Years = 0
 	o.Replace = 0
 	o.Fill = 0.2
-	o.Steps = []ScenarioEvent{{Verb: Die, Peer: 5}, {Verb: Die, Peer: 6}, {At: 10 * day, Verb: Die, Peer: 1},
-		{At: 20 * day, Verb: Join}, {At: 20 * day, Verb: Join}, {At: 20 * day, Verb: Join}}
+	o.Steps = []ScenarioEvent{
+		{Verb: Die, Peer: 5},
+		{Verb: Die, Peer: 6},
+		{At: 10 * day, Verb: Die, Peer: 1},
+		{At: 20 * day, Verb: Join},
+		{At: 20 * day, Verb: Join},
+		{At: 20 * day, Verb: Join},
+	}
 	r := simulateWithChecks(t, o)
 	if r.Lost > 0 || r.Mean > 0.22 || r.Traffic.Converted == 0 {
 		t.Errorf("%d bytes lost, %.2f full: with six peers there are stripes again\n%s", r.Lost, r.Mean, formatLog(r))
@@ -248,9 +270,17 @@ func TestSimulatedRiskAgreesWithFormula(t *testing.T) {
 		peers    int
 		layout   string
 		failures float64
-	}{{3, "copies=2", 0.04}, {10, "copies=2", 0.04}, {100, "copies=2", 0.04}, {1000, "copies=2", 0.04},
+	}{
+		{3, "copies=2", 0.04},
+		{10, "copies=2", 0.04},
+		{100, "copies=2", 0.04},
+		{1000, "copies=2", 0.04},
 		{5, "copies=3", 3},
-		{100, "copies=3", 0.2}, {6, "ec=4+2", 1}, {100, "ec=4+2", 0.04}, {1000, "ec=4+2", 0.04}} {
+		{100, "copies=3", 0.2},
+		{6, "ec=4+2", 1},
+		{100, "ec=4+2", 0.04},
+		{1000, "ec=4+2", 0.04},
+	} {
 		o := defaultConfig(t, c.peers, c.layout)
 		o.Failures = c.failures
 		r, err := Risk(o, testenv.ByTier(1000, 3000, 3000))

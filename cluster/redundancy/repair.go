@@ -66,8 +66,7 @@ func (w *simulation) listRepairs() {
 		w.tooFewMembers = tooFew
 		if tooFew && w.Layout.IsStriped() {
 			w.logf("%d peers are too few for %d+%d shards: data becomes %d copies again, as far as there is room",
-				members,
-				w.Layout.Data, w.Layout.Parity, min(placement.TargetCopies(w.Layout, members), members))
+				members, w.Layout.Data, w.Layout.Parity, min(placement.TargetCopies(w.Layout, members), members))
 		} else if !tooFew && w.Layout.IsStriped() {
 			w.scheduleConvert(striping.WalkInterval)
 		}
@@ -180,8 +179,7 @@ func (w *simulation) prepareRepair(e *simulatedExtent) (bytes int64, apply func(
 	}
 
 	newHolders, _, err := w.policy(w.Layout, currentHolders).Pick(placement.WithFreeReserve(w.members), want-have,
-		blocksOf(e.bytesPerHolder()),
-		e.location.Peers)
+		blocksOf(e.bytesPerHolder()), e.location.Peers)
 	if err != nil {
 		return 0, nil
 	}

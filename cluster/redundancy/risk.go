@@ -54,9 +54,16 @@ type riskModel struct {
 func newRiskModel(c SimulationConfig) *riskModel {
 	n, bytesPerByte := storageShape(c.Layout, c.Peers)
 	data := c.Fill * float64(c.Capacity) * float64(c.Peers) / (float64(n) * bytesPerByte)
-	r := &riskModel{peerCount: float64(c.Peers), n: n, k: 1, failureRate: c.Failures, years: c.Years,
-		graceYears: float64(c.Grace.Vanished) / float64(Year), restoreYears: data / float64(c.Rate) / Year.Seconds(),
-		extentCount: math.Ceil(data / (blockstore.MaxBlocks * blockstore.Size))}
+	r := &riskModel{
+		peerCount:    float64(c.Peers),
+		n:            n,
+		k:            1,
+		failureRate:  c.Failures,
+		years:        c.Years,
+		graceYears:   float64(c.Grace.Vanished) / float64(Year),
+		restoreYears: data / float64(c.Rate) / Year.Seconds(),
+		extentCount:  math.Ceil(data / (blockstore.MaxBlocks * blockstore.Size)),
+	}
 	if bytesPerByte < 1 {
 		// The more stripes there are, the more probable it is that one of them is on exactly the peers that fail
 		// together.

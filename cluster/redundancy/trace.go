@@ -7,8 +7,16 @@ import (
 )
 
 // verbs has the verbs and what follows them: a peer's number, a size, or an optional size.
-var verbs = map[string]string{Join: "size?", Die: "peer", Away: "peer", Stop: "peer", Back: "peer", Drain: "peer",
-	Write: "size", Delete: "size"}
+var verbs = map[string]string{
+	Join:   "size?",
+	Die:    "peer",
+	Away:   "peer",
+	Stop:   "peer",
+	Back:   "peer",
+	Drain:  "peer",
+	Write:  "size",
+	Delete: "size",
+}
 
 // Verbs lists the verbs of a ScenarioEvent.
 func Verbs() []string { return []string{Join, Die, Away, Stop, Back, Drain, Write, Delete} }

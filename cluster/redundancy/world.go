@@ -87,8 +87,12 @@ func newSimulation(c SimulationConfig) (*simulation, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
-	sim := &simulation{SimulationConfig: c, rng: newRand(c.Seed), absences: map[cluster.PeerID]state.MemberDowntime{},
-		diskLost: map[cluster.PeerID]bool{}}
+	sim := &simulation{
+		SimulationConfig: c,
+		rng:              newRand(c.Seed),
+		absences:         map[cluster.PeerID]state.MemberDowntime{},
+		diskLost:         map[cluster.PeerID]bool{},
+	}
 	for range c.Peers {
 		sim.join(0)
 	}
@@ -191,9 +195,14 @@ func (w *simulation) applyEvent(event ScenarioEvent) {
 func (w *simulation) join(capacity int64) {
 	capacity = cmp.Or(capacity, w.Capacity)
 	w.lastNumber++
-	p := cluster.Peer{Member: cluster.Member{ID: peerIDOf(w.lastNumber), Capacity: capacity,
-		Host: fmt.Sprint("host", w.lastNumber)},
-		Reserve: capacity / 100}
+	p := cluster.Peer{
+		Member: cluster.Member{
+			ID:       peerIDOf(w.lastNumber),
+			Capacity: capacity,
+			Host:     fmt.Sprint("host", w.lastNumber),
+		},
+		Reserve: capacity / 100,
+	}
 	if w.Zones > 0 {
 		p.Zone = fmt.Sprint("zone", w.lastNumber%w.Zones)
 	}
@@ -350,8 +359,11 @@ func (w *simulation) writeData(bytes, extentSize int64) {
 			w.logf("no room for new data")
 			break
 		}
-		e := &simulatedExtent{bytes: extentSize, location: placement.ExtentLocation{Data: 1, Peers: picked},
-			writtenAt: w.time()}
+		e := &simulatedExtent{
+			bytes:     extentSize,
+			location:  placement.ExtentLocation{Data: 1, Peers: picked},
+			writtenAt: w.time(),
+		}
 		for _, id := range picked {
 			w.addStored(id, extentSize)
 			w.outcome.Traffic.Written += extentSize

@@ -20,8 +20,10 @@ func TestFormatLevelWaitsForAllMembers(t *testing.T) {
 	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	members := []cluster.Member{{ID: a, Name: "a"}, {ID: b, Name: "b"}, {ID: c, Name: "c"}}
 	heard := func(reported uint32) GossipedPeerStatus {
-		return GossipedPeerStatus{Level: LevelOf(gossip.PeerLivenessHint{Reports: 1,
-			Report: gossip.PeerSelfReport{Level: reported}})}
+		return GossipedPeerStatus{Level: LevelOf(gossip.PeerLivenessHint{
+			Reports: 1,
+			Report:  gossip.PeerSelfReport{Level: reported},
+		})}
 	}
 	newest := heard(level.Newest)
 	away := newest
@@ -117,8 +119,10 @@ func TestDowngradedMemberCausesLevelToBeLoggedAgain(t *testing.T) {
 	for _, after := range []time.Duration{0, time.Second, levelRepeatInterval} {
 		raise(after, GossipedPeerStatus{Level: level.First})
 	}
-	if want := []state.ClusterFactOp{state.RaiseFormatLevel{Level: level.Newest},
-		state.RaiseFormatLevel{Level: level.Newest}}; !slices.Equal(logged, want) {
+	if want := []state.ClusterFactOp{
+		state.RaiseFormatLevel{Level: level.Newest},
+		state.RaiseFormatLevel{Level: level.Newest},
+	}; !slices.Equal(logged, want) {
 		t.Errorf("%v, want %v", logged, want)
 	}
 }

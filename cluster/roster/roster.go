@@ -289,10 +289,22 @@ func (r *Roster) View() cluster.View {
 	peers := make([]cluster.Peer, 0, len(r.members))
 	for id, m := range r.members {
 		h, known := r.hints[id]
-		p := cluster.Peer{Member: m, Voter: r.voters[id], Seen: h.Seen, Stored: h.Stored, Load: h.Load,
-			Trouble: h.Trouble, Level: h.Level, Secrecy: h.Secrecy, Stalled: h.Stalled,
-			DiskAway: h.DiskTrouble != "", Surveying: h.Surveying, StateFree: h.Free, Waits: h.Waits,
-			Volumes: h.Volumes}
+		p := cluster.Peer{
+			Member:    m,
+			Voter:     r.voters[id],
+			Seen:      h.Seen,
+			Stored:    h.Stored,
+			Load:      h.Load,
+			Trouble:   h.Trouble,
+			Level:     h.Level,
+			Secrecy:   h.Secrecy,
+			Stalled:   h.Stalled,
+			DiskAway:  h.DiskTrouble != "",
+			Surveying: h.Surveying,
+			StateFree: h.Free,
+			Waits:     h.Waits,
+			Volumes:   h.Volumes,
+		}
 
 		if until := r.absences[id].Until; until != 0 {
 			p.InMaintenance = until > time.Now().UnixNano()

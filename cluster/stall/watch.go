@@ -57,8 +57,11 @@ type DiskMonitor struct {
 
 // New returns a DiskMonitor. The caller must start Run, and pass requests of the kind Kind to Serve.
 func New(opts Options) *DiskMonitor {
-	return &DiskMonitor{opts: opts, probers: [2]*diskProber{newDiskProber(opts.Log), newDiskProber(opts.Blocks)},
-		verdictChanged: make(chan struct{}, 1)}
+	return &DiskMonitor{
+		opts:           opts,
+		probers:        [2]*diskProber{newDiskProber(opts.Log), newDiskProber(opts.Blocks)},
+		verdictChanged: make(chan struct{}, 1),
+	}
 }
 
 // Verdict returns the present condition of the disks.

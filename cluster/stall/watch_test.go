@@ -95,9 +95,14 @@ func startMonitors(t *testing.T, n int, at uint32) *monitorCluster {
 		all = append(all, cluster.Peer{Member: cluster.Member{ID: id}})
 		c.logs = append(c.logs, &fakeDisk{})
 		c.blocks = append(c.blocks, &fakeDisk{})
-		c.monitors = append(c.monitors, New(Options{Log: c.logs[i], Blocks: c.blocks[i], Levels: c, Net: c,
-			Delay: func(cluster.PeerID) time.Duration { return time.Duration(c.delay.Load()) },
-			View:  func() cluster.View { return cluster.View{Self: id, Peers: all} }}))
+		c.monitors = append(c.monitors, New(Options{
+			Log:    c.logs[i],
+			Blocks: c.blocks[i],
+			Levels: c,
+			Net:    c,
+			Delay:  func(cluster.PeerID) time.Duration { return time.Duration(c.delay.Load()) },
+			View:   func() cluster.View { return cluster.View{Self: id, Peers: all} },
+		}))
 	}
 
 	var wg sync.WaitGroup

@@ -28,8 +28,10 @@ func TestSetMemberDowntimeChangesOnlyMaskedFields(t *testing.T) {
 	set(6, SetUntil, MemberDowntime{}, MemberDowntime{Since: 5, Planned: true})
 	set(7, SetAway, MemberDowntime{}, MemberDowntime{})
 	l.requireResults([]string{"does not exist"},
-		factProposal(1, 8, SetMemberDowntime{Mask: SetAway,
-			MemberDowntime: MemberDowntime{Peer: cluster.PeerID{77}, Since: 1}}))
+		factProposal(1, 8, SetMemberDowntime{
+			Mask:           SetAway,
+			MemberDowntime: MemberDowntime{Peer: cluster.PeerID{77}, Since: 1},
+		}))
 }
 
 func TestRemovingMemberDeletesItsDowntime(t *testing.T) {

@@ -70,15 +70,22 @@ func (e *speculativelyAppliedEntry) matches(index uint64, ps []raft.Proposal) bo
 }
 
 func (e *speculativelyAppliedEntry) toAppliedEntry() AppliedEntry {
-	return AppliedEntry{Index: e.entry.index, Changes: e.entry.changes, Keys: e.entry.keys,
+	return AppliedEntry{
+		Index:        e.entry.index,
+		Changes:      e.entry.changes,
+		Keys:         e.entry.keys,
 		ShowsEarlier: e.entry.showsEarlier,
-		Stamp:        e.entry.stamp}
+		Stamp:        e.entry.stamp,
+	}
 }
 
 // applyUncommitted applies an entry in a new transaction and does not commit it.
 func (m *Machine) applyUncommitted(index uint64, proposals []raft.Proposal) (_ *speculativelyAppliedEntry, err error) {
-	p := &speculativelyAppliedEntry{proposals: proposals, results: make([][]byte, len(proposals)),
-		entry: entryApplier{machine: m, tx: m.store.Begin(index), index: index}}
+	p := &speculativelyAppliedEntry{
+		proposals: proposals,
+		results:   make([][]byte, len(proposals)),
+		entry:     entryApplier{machine: m, tx: m.store.Begin(index), index: index},
+	}
 	defer func() {
 		if err != nil {
 			p.entry.tx.Close()

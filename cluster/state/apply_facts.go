@@ -408,8 +408,14 @@ func (a *clusterOpApplier) openSession(f OpenSession) error {
 	}
 
 	a.summary.Opened = a.proposal.Session
-	s := Session{ID: a.proposal.Session, Peer: f.Peer, Incarnation: f.Incarnation, Opened: a.proposal.Index,
-		Since: a.proposal.Time, Low: 1}
+	s := Session{
+		ID:          a.proposal.Session,
+		Peer:        f.Peer,
+		Incarnation: f.Incarnation,
+		Opened:      a.proposal.Index,
+		Since:       a.proposal.Time,
+		Low:         1,
+	}
 	return a.tx.Set(sessionKey(s.ID), s.encode())
 }
 

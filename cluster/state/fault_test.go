@@ -74,8 +74,14 @@ func TestFailureOfAnyStoreCallLosesNoState(t *testing.T) {
 	for _, c := range []struct {
 		gathered, forGood bool
 		err               error
-	}{{false, false, syscall.EIO}, {false, true, syscall.EIO}, {false, true, full}, {true, false, syscall.EIO},
-		{true, true, syscall.EIO}, {true, false, full}} {
+	}{
+		{false, false, syscall.EIO},
+		{false, true, syscall.EIO},
+		{false, true, full},
+		{true, false, syscall.EIO},
+		{true, true, syscall.EIO},
+		{true, false, full},
+	} {
 		for at := 1; ; at++ {
 			what := fmt.Sprintf("%+v, call %d", c, at)
 			disk := mem.New()

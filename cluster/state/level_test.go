@@ -142,7 +142,8 @@ func TestStateOfLaterLevelIsRefused(t *testing.T) {
 
 func TestFactEncodingMatchesSamplesOfAllLevels(t *testing.T) {
 	leveltest.Check(t, leveltest.OpCodec{
-		Tag: TagFacts, First: 8,
+		Tag:     TagFacts,
+		First:   8,
 		Decode:  func(b []byte) (any, error) { return Decode(b) },
 		Encode:  func(f any) []byte { return Encode(f.(ClusterFactOp)) },
 		Knows:   (&Machine{}).Knows,

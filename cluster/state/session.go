@@ -35,8 +35,14 @@ func (s Session) encode() []byte {
 
 func decodeSession(id uint64, v []byte) (Session, error) {
 	d := wire.NewReader(v)
-	s := Session{ID: id, Peer: cluster.PeerID(d.Fixed(20)), Incarnation: d.Uint(), Opened: d.Uint(), Since: d.Int(),
-		Low: d.Uint()}
+	s := Session{
+		ID:          id,
+		Peer:        cluster.PeerID(d.Fixed(20)),
+		Incarnation: d.Uint(),
+		Opened:      d.Uint(),
+		Since:       d.Int(),
+		Low:         d.Uint(),
+	}
 	s.NoWriters = d.Len() > 0 && d.Bool()
 	return s, wrapCorrupt("session", d.Done())
 }

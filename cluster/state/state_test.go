@@ -146,13 +146,24 @@ func factProposal(session, seq uint64, f ClusterFactOp) raft.Proposal {
 func newMember(n byte, name string) cluster.Member {
 	key := make([]byte, 32)
 	key[0] = n
-	return cluster.Member{ID: cluster.IDOf(key), Key: key, Name: name, Addr: fmt.Sprintf("h%d:7420", n),
-		Capacity: 1 << 30}
+	return cluster.Member{
+		ID:       cluster.IDOf(key),
+		Key:      key,
+		Name:     name,
+		Addr:     fmt.Sprintf("h%d:7420", n),
+		Capacity: 1 << 30,
+	}
 }
 
 func newGenesis() Genesis {
-	return Genesis{ClusterID: [16]byte{1, 2}, Name: "amber-otter", CACert: []byte("cert"), WrappedKey: []byte("key"),
-		Time: 5, First: newMember(1, "host-a")}
+	return Genesis{
+		ClusterID:  [16]byte{1, 2},
+		Name:       "amber-otter",
+		CACert:     []byte("cert"),
+		WrappedKey: []byte("key"),
+		Time:       5,
+		First:      newMember(1, "host-a"),
+	}
 }
 
 // newFixtureWithGenesis returns a state with an open session 1 and a first member.

@@ -131,8 +131,10 @@ func PickPeers(
 	}
 
 	if err == nil && len(picked) >= shards {
-		if absentCount > 0 && !placement.RedundancyCheckerFor(v).Verdict(placement.RedundancyGoal{Data: layout.Data,
-			Parity: layout.Parity}, picked).Safe() {
+		if absentCount > 0 && !placement.RedundancyCheckerFor(v).Verdict(placement.RedundancyGoal{
+			Data:   layout.Data,
+			Parity: layout.Parity,
+		}, picked).Safe() {
 			return nil, fault.New("convert", fault.Unreachable, "a stripe needs a machine or a zone that is away")
 		}
 		return picked, nil

@@ -110,8 +110,11 @@ func TestRemainingSkipsTooSmallStripes(t *testing.T) {
 func TestPickPeersNeedsLivePeerForEachShard(t *testing.T) {
 	var peers []cluster.Peer
 	for i := range 6 {
-		peers = append(peers, cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{byte(i + 1)}, Host: fmt.Sprint(i),
-			Capacity: 1 << 30}})
+		peers = append(peers, cluster.Peer{Member: cluster.Member{
+			ID:       cluster.PeerID{byte(i + 1)},
+			Host:     fmt.Sprint(i),
+			Capacity: 1 << 30,
+		}})
 	}
 	pick := func() ([]cluster.PeerID, error) {
 		p := placement.New(placement.Options{}, rand.New(rand.NewPCG(1, 2)))

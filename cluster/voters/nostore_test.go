@@ -27,8 +27,11 @@ func TestNoStoreMembersVoteOnlyAsStandIns(t *testing.T) {
 		{"no admin stores", "nnnu", []byte{2, 1, 3}, []byte{2}, 1, 0},
 		{"the last storing admin becomes a user", "unn", []byte{1}, []byte{2}, 1, 0},
 	} {
-		st := raft.Status{Self: peerID(c.votes[0]), Voters: peerIDs(c.votes...),
-			Match: map[cluster.PeerID]raft.ReplicaProgress{}}
+		st := raft.Status{
+			Self:   peerID(c.votes[0]),
+			Voters: peerIDs(c.votes...),
+			Match:  map[cluster.PeerID]raft.ReplicaProgress{},
+		}
 		var peers []cluster.Peer
 		var absent []cluster.PeerID
 		for i, kind := range c.members {

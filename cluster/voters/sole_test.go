@@ -13,12 +13,20 @@ import (
 // parseLeaderView returns members m1, m2, ... with the --vote auto, yes, spare or no. w is a witness, l a laptop, and u
 // a spare that is no admin. Capitals are silent. The first voter leads.
 func parseLeaderView(members string, votes ...byte) LeaderView {
-	s := LeaderView{Well: func(*cluster.Peer) bool { return true }, Log: raft.Status{Self: peerID(votes[0]),
-		Voters: peerIDs(votes...), Commit: 10, Match: map[cluster.PeerID]raft.ReplicaProgress{}}}
+	s := LeaderView{Well: func(*cluster.Peer) bool { return true }, Log: raft.Status{
+		Self:   peerID(votes[0]),
+		Voters: peerIDs(votes...),
+		Commit: 10,
+		Match:  map[cluster.PeerID]raft.ReplicaProgress{},
+	}}
 	for i, letter := range members {
 		kind := unicode.ToLower(letter)
-		p := cluster.Peer{Member: cluster.Member{ID: peerID(byte(i + 1)), Name: "m" + string(rune('1'+i)),
-			Joined: uint64(i), NoStore: kind == 'w' || kind == 'l'}}
+		p := cluster.Peer{Member: cluster.Member{
+			ID:      peerID(byte(i + 1)),
+			Name:    "m" + string(rune('1'+i)),
+			Joined:  uint64(i),
+			NoStore: kind == 'w' || kind == 'l',
+		}}
 		p.Vote = cluster.Vote(strings.IndexRune("aysnlwu", kind) % 4)
 		p.Voter = slices.Contains(s.Log.Voters, p.ID)
 		if kind == 'u' {

@@ -30,8 +30,11 @@ can also be restored with only restic and the password: restic -r REPOSITORY res
 }
 
 func (x *app) backupListCmd() *cobra.Command {
-	c := &cobra.Command{Use: "list", Args: cobra.NoArgs,
-		Short: "the backups of all peers; exit code 6 if one has failed or is overdue"}
+	c := &cobra.Command{
+		Use:   "list",
+		Args:  cobra.NoArgs,
+		Short: "the backups of all peers; exit code 6 if one has failed or is overdue",
+	}
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Backups(c.Context())
 		if err != nil {

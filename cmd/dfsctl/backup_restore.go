@@ -45,12 +45,17 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		progress := newProgressLine(c.ErrOrStderr())
-		job := backup.RestoreJob{Snapshot: *id, Note: progress.printNote, Ask: newRestorePrompt(c),
-			Confirm: *confirm, ReplaceEmpty: *replace,
-			Progress: func(written int64) { progress.show(cluster.FormatBytes(written) + " written") },
+		job := backup.RestoreJob{
+			Snapshot:     *id,
+			Note:         progress.printNote,
+			Ask:          newRestorePrompt(c),
+			Confirm:      *confirm,
+			ReplaceEmpty: *replace,
+			Progress:     func(written int64) { progress.show(cluster.FormatBytes(written) + " written") },
 			Access: func(ctx context.Context) (admin.BackupAccess, error) {
 				return collectBackupAccess(ctx, c, *passwordFile, nil, false)
-			}}
+			},
+		}
 		job.Repository, err = backup.ParseRepository("--from", *repository)
 		if err != nil {
 			return err

@@ -117,8 +117,20 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 // parseInterval reads the interval of a schedule. "off" is 0.
 func parseInterval(text string) (*time.Duration, error) {
 	word := strings.ToLower(strings.TrimSpace(text))
-	if same, ok := map[string]string{"off": "0", "never": "0", "hour": "1h", "hourly": "1h", "day": "1d", "daily": "1d",
-		"week": "1w", "weekly": "1w", "month": "1mo", "monthly": "1mo", "year": "1y", "yearly": "1y"}[word]; ok {
+	if same, ok := map[string]string{
+		"off":     "0",
+		"never":   "0",
+		"hour":    "1h",
+		"hourly":  "1h",
+		"day":     "1d",
+		"daily":   "1d",
+		"week":    "1w",
+		"weekly":  "1w",
+		"month":   "1mo",
+		"monthly": "1mo",
+		"year":    "1y",
+		"yearly":  "1y",
+	}[word]; ok {
 		text = same
 	}
 	d, err := human.ParseDuration(text)

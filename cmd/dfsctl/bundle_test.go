@@ -56,8 +56,12 @@ func TestBundleHasStatusAndEventsAndNeverOverwrites(t *testing.T) {
 	}
 
 	found := readArchive(t, name)
-	for name, want := range map[string]string{"dfs/status.json": "amber-otter", "dfs/events.json": `"schema":1`,
-		"dfs/goroutines.txt": "goroutine profile", "dfs/version.txt": "dfsctl"} {
+	for name, want := range map[string]string{
+		"dfs/status.json":    "amber-otter",
+		"dfs/events.json":    `"schema":1`,
+		"dfs/goroutines.txt": "goroutine profile",
+		"dfs/version.txt":    "dfsctl",
+	} {
 		if !strings.Contains(found[name], want) {
 			t.Errorf("%s lacks %s: %.300s", name, want, found[name])
 		}
@@ -113,18 +117,34 @@ func TestTopPrintsStatusAsTextAndJSON(t *testing.T) {
 
 func TestBundleNamesNoFiles(t *testing.T) {
 	paths := []admin.Path{"/diary"}
-	details := map[string]string{"file": "/diary", "files": "/diary", "names": "/diary", "original": "/diary",
-		"extent": "c0ffee"}
-	folder := syncer.FolderStatus{FolderConfig: syncer.FolderConfig{Local: "/diary", Drive: "/diary"},
-		PairReport: synced.PairReport{State: synced.Waiting, Reason: "diary",
-			Stuck: []synced.StuckPath{{Path: "diary"}}}}
+	details := map[string]string{
+		"file":     "/diary",
+		"files":    "/diary",
+		"names":    "/diary",
+		"original": "/diary",
+		"extent":   "c0ffee",
+	}
+	folder := syncer.FolderStatus{
+		FolderConfig: syncer.FolderConfig{Local: "/diary", Drive: "/diary"},
+		PairReport: synced.PairReport{
+			State:  synced.Waiting,
+			Reason: "diary",
+			Stuck:  []synced.StuckPath{{Path: "diary"}},
+		},
+	}
 
 	for kept, doc := range map[string]any{
 		"waiting": synccmd.SyncedFoldersStatus{Folders: []syncer.FolderStatus{folder}, Problem: "/diary"},
-		`"count":7`: admin.Status{StuckFiles: paths, Shortened: admin.Shortened{Count: 7, Files: paths},
-			HiddenFiles: []string{string(paths[0])}},
-		`"count":9`: admin.Status{FailedSaves: admin.FailedSaves{Count: 9,
-			Files: []admin.FailedSave{{Path: "/diary"}}, Folder: admin.FailedSavesFolder{Path: "/diary"}}},
+		`"count":7`: admin.Status{
+			StuckFiles:  paths,
+			Shortened:   admin.Shortened{Count: 7, Files: paths},
+			HiddenFiles: []string{string(paths[0])},
+		},
+		`"count":9`: admin.Status{FailedSaves: admin.FailedSaves{
+			Count:  9,
+			Files:  []admin.FailedSave{{Path: "/diary"}},
+			Folder: admin.FailedSavesFolder{Path: "/diary"},
+		}},
 		`"count":8`: admin.Status{Snapshots: admin.SnapshotStatus{Count: 8, Excluded: paths}},
 		"schema":    admin.Status{Restores: []admin.UnfinishedRestore{{Path: "/diary"}}},
 		"c0ffee":    admin.Events{Events: []admin.Event{{}, {With: details}}},

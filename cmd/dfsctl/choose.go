@@ -88,8 +88,10 @@ func (x *app) findPeer(c *cobra.Command, args []string) (string, error) {
 		return "", err
 	}
 
-	candidates := defaultPeerCandidates{defaultDataDir: defaultDataDir,
-		defaultHasPeer: peerconf.IsKnownPeer(defaultDataDir)}
+	candidates := defaultPeerCandidates{
+		defaultDataDir: defaultDataDir,
+		defaultHasPeer: peerconf.IsKnownPeer(defaultDataDir),
+	}
 	candidates.mounts, err = x.listMounts()
 	if err != nil {
 		return defaultDataDir, nil

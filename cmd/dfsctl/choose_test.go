@@ -88,8 +88,13 @@ func TestPathOfATaskChoosesThePeer(t *testing.T) {
 
 	all.expectOutput(t, "several peers run here", "status")
 	all.expectOutput(t, "several peers run here", "run", outside)
-	for _, args := range [][]string{{"run", inside}, {"run", "--", inside}, {"run", "--input", inside, outside},
-		{"run", "--out", inside, outside}, {"task", "batch", inside}} {
+	for _, args := range [][]string{
+		{"run", inside},
+		{"run", "--", inside},
+		{"run", "--input", inside, outside},
+		{"run", "--out", inside, outside},
+		{"task", "batch", inside},
+	} {
 		all.expectOutput(t, "no control plane runs on "+all[1].data, args...)
 	}
 
@@ -109,7 +114,11 @@ func TestMountOfResolvesSymlinksIntoDrive(t *testing.T) {
 
 	t.Chdir(home + "/part")
 	for path, want := range map[string]string{
-		".": "/a", "new/dir/f": "/a/new/dir/f", home + "/drive": "/", home + "/part/": "/a", home + "/part": "",
+		".":             "/a",
+		"new/dir/f":     "/a/new/dir/f",
+		home + "/drive": "/",
+		home + "/part/": "/a",
+		home + "/part":  "",
 	} {
 		_, below, ok := mountOf([]mounttab.Mount{{Point: point}}, path)
 		if ok != (want != "") || (ok && below != want) {

@@ -67,14 +67,19 @@ fingerprint is printed.`,
 		}
 
 		return x.servePage(c, *listen, *browse,
-			dashboard.Options{Mount: findMountPoint, Command: x.commandRunner(client.Data()),
+			dashboard.Options{
+				Mount:   findMountPoint,
+				Command: x.commandRunner(client.Data()),
 				Files: func(ctx context.Context) (dashboard.FileTransfer, error) {
 					return x.openDriveFiles(ctx, client)
 				},
-				Umask: umask, DevPeers: peers, Sample: sample,
+				Umask:    umask,
+				DevPeers: peers,
+				Sample:   sample,
 				Entered: func(ctx context.Context, from string, ok bool) {
 					_ = client.Entered(ctx, from, ok) // the daemon records it, and refuses what it records as a refusal
-				}})
+				},
+			})
 	})
 	return c
 }

@@ -40,8 +40,10 @@ func devPeers(data string) map[string]dashboard.DevPeerCommands {
 		if cfg, _, err := peerconf.Resolve(otherDataDir, pflag.NewFlagSet("", pflag.ContinueOnError),
 			noEnv); err == nil {
 			flag := " --data " + cli.ShellQuote(otherDataDir)
-			peers[cfg.Name] = dashboard.DevPeerCommands{Stop: dfsd + " stop" + flag,
-				Start: dfsd + " up" + flag}
+			peers[cfg.Name] = dashboard.DevPeerCommands{
+				Stop:  dfsd + " stop" + flag,
+				Start: dfsd + " up" + flag,
+			}
 		}
 	}
 	return peers

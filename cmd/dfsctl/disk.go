@@ -259,8 +259,13 @@ func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, 
 
 		// A disk that is no longer listed has been removed.
 		if i < 0 {
-			return admin.Disk{Schema: d.Schema, ID: d.ID, Path: d.Path, State: admin.DiskRemoved,
-				MovedBytes: d.MovedBytes + d.StoredBytes}, nil
+			return admin.Disk{
+				Schema:     d.Schema,
+				ID:         d.ID,
+				Path:       d.Path,
+				State:      admin.DiskRemoved,
+				MovedBytes: d.MovedBytes + d.StoredBytes,
+			}, nil
 		}
 		ownDisks[i].Schema = d.Schema
 		d = ownDisks[i]

@@ -38,7 +38,8 @@ on other peers. The command returns at once. Run it again to see how much is lef
 wait for the end. "peer undrain PEER" stops the draining.
 
 While the other peers are too few for the copies, the data stays, new files lack a copy, and --wait fails.`,
-		Args: cobra.ExactArgs(1), ValidArgsFunction: x.completePeerNames,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: x.completePeerNames,
 	}
 
 	wait := c.Flags().Bool("wait", false, "return when the peer is empty, and print the progress")
@@ -82,8 +83,7 @@ func followDrain(
 	for drain.HeldExtents > 0 && drain.State == "draining" {
 		if drain.TooFewPeers {
 			return drain, cli.Hint(fault.New("peer drain", fault.Refused, tooFewPeersFormat, drain.Peer),
-				tooFewPeersHint,
-				drain.Peer)
+				tooFewPeersHint, drain.Peer)
 		}
 		if timeout > 0 && time.Since(began) >= timeout {
 			return drain, cli.Hint(fault.New("peer drain", fault.Timeout, "%s still holds %s", drain.Peer,
@@ -111,8 +111,7 @@ func followDrain(
 		if time.Since(lastReport) >= 5*time.Second {
 			lastReport = time.Now()
 			fmt.Fprintf(w, "%s to be copied from %s%s; %s to be verified\n", cluster.FormatBytes(drain.CopyBytes),
-				drain.Peer,
-				formatTimeLeft(drain.SecondsLeft), cluster.FormatBytes(drain.HeldBytes))
+				drain.Peer, formatTimeLeft(drain.SecondsLeft), cluster.FormatBytes(drain.HeldBytes))
 		}
 	}
 	return drain, nil
@@ -128,14 +127,18 @@ func printDrain(w io.Writer, d admin.Drain) {
 		fmt.Fprintf(w, tooFewPeersFormat+"\nnext: "+tooFewPeersHint+"\n", d.Peer)
 	default:
 		fmt.Fprintf(w, "%s is being emptied: it has %d extents, %s, of which %s are to be copied%s\n",
-			d.Peer, d.HeldExtents,
-			cluster.FormatBytes(d.HeldBytes), cluster.FormatBytes(d.CopyBytes), formatTimeLeft(d.SecondsLeft))
+			d.Peer, d.HeldExtents, cluster.FormatBytes(d.HeldBytes), cluster.FormatBytes(d.CopyBytes),
+			formatTimeLeft(d.SecondsLeft))
 	}
 }
 
 func (x *app) peerUndrainCmd() *cobra.Command {
-	c := &cobra.Command{Use: "undrain PEER", Short: "stop draining a peer; it gets new data again",
-		Args: cobra.ExactArgs(1), ValidArgsFunction: x.completePeerNames}
+	c := &cobra.Command{
+		Use:               "undrain PEER",
+		Short:             "stop draining a peer; it gets new data again",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: x.completePeerNames,
+	}
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		d, err := client.DrainPeer(c.Context(), admin.Drain{Peer: args[0], Undo: true})
 		if err != nil {

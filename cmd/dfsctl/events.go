@@ -66,8 +66,11 @@ func (x *app) eventsCmd() *cobra.Command {
 }
 
 func (x *app) eventsTestCmd() *cobra.Command {
-	c := &cobra.Command{Use: "test", Short: "make this peer call its hook once, and show the result",
-		Args: cobra.NoArgs}
+	c := &cobra.Command{
+		Use:   "test",
+		Short: "make this peer call its hook once, and show the result",
+		Args:  cobra.NoArgs,
+	}
 	severity := human.Keyword.Flag(c.Flags(), "severity", admin.SeverityError, "of the event: info, warning or error")
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if !slices.Contains([]string{admin.SeverityInfo, admin.SeverityWarning, admin.SeverityError}, *severity) {

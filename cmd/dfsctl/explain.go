@@ -20,7 +20,8 @@ func (x *app) explainCmd() *cobra.Command {
 		Long: `For a task, explain gives the reason why it runs on its peer, or for each peer the reason why it does not
 run there. For a file it lists the peers that have it, and for a peer it shows its state. A number means a task, unless
 a file in the current directory has that name.`,
-		Args: cobra.ExactArgs(1), ValidArgsFunction: task.ValidArgsFunction,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: task.ValidArgsFunction,
 	}
 
 	c.RunE = func(c *cobra.Command, args []string) error {

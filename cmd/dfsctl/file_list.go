@@ -33,8 +33,13 @@ type fileListEntry struct {
 
 // fileTypes has the words of dfsctl stat.
 var fileTypes = map[fs.FileMode]string{
-	0: "file", fs.ModeDir: "directory", fs.ModeSymlink: "symlink", fs.ModeNamedPipe: "fifo", fs.ModeSocket: "socket",
-	fs.ModeDevice | fs.ModeCharDevice: "character device", fs.ModeDevice: "block device",
+	0:                                 "file",
+	fs.ModeDir:                        "directory",
+	fs.ModeSymlink:                    "symlink",
+	fs.ModeNamedPipe:                  "fifo",
+	fs.ModeSocket:                     "socket",
+	fs.ModeDevice | fs.ModeCharDevice: "character device",
+	fs.ModeDevice:                     "block device",
 }
 
 func (x *app) fileListCmd() *cobra.Command {

@@ -106,6 +106,10 @@ func (m mountPointFileAccess) MakePrivateDir(_ context.Context, name string) err
 }
 
 func fileEntryOf(info fs.FileInfo) admin.FileEntry {
-	return admin.FileEntry{Name: bytetext.Text(info.Name()), Mode: info.Mode(), Size: info.Size(),
-		Mtime: info.ModTime().UTC()}
+	return admin.FileEntry{
+		Name:  bytetext.Text(info.Name()),
+		Mode:  info.Mode(),
+		Size:  info.Size(),
+		Mtime: info.ModTime().UTC(),
+	}
 }

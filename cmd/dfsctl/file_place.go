@@ -61,9 +61,13 @@ func (x *app) locateFile(c *cobra.Command, name string) (fileLocation, error) {
 	if m, below, ok := mountOf(mounts, name); ok {
 		top, err := m.Locate("/")
 		peer := admin.NewClient(m.Data).Through(x.callerName)
-		return fileLocation{files: mountPointFileAccess(m.Point), peer: peer, path: pathFromDriveRoot(below),
+		return fileLocation{
+			files:    mountPointFileAccess(m.Point),
+			peer:     peer,
+			path:     pathFromDriveRoot(below),
 			bindRoot: top,
-			inMount:  true}, err
+			inMount:  true,
+		}, err
 	}
 
 	client, err := x.client(c)
@@ -147,8 +151,11 @@ func (l fileLocation) addHint(c *cobra.Command, err error) error {
 }
 
 var errnoKinds = map[syscall.Errno]fault.Kind{
-	syscall.ENOTDIR: fault.NotDir, syscall.ENAMETOOLONG: fault.NameTooLong, syscall.EROFS: fault.ReadOnly,
-	syscall.ENOSPC: fault.NoSpace, syscall.EDQUOT: fault.Quota,
+	syscall.ENOTDIR:      fault.NotDir,
+	syscall.ENAMETOOLONG: fault.NameTooLong,
+	syscall.EROFS:        fault.ReadOnly,
+	syscall.ENOSPC:       fault.NoSpace,
+	syscall.EDQUOT:       fault.Quota,
 }
 
 // fileError gives an error of the operating system the kind and the words that a daemon would use.

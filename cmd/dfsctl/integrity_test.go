@@ -61,8 +61,11 @@ func TestFsckListsDamagedFiles(t *testing.T) {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
 
-	p.fake.SetDamaged(admin.DamagedFile{Path: "/a\n.txt", Ino: 2,
-		Ranges: []admin.DamagedRange{{Offset: 512, Bytes: 1024, State: "damaged"}}})
+	p.fake.SetDamaged(admin.DamagedFile{
+		Path:   "/a\n.txt",
+		Ino:    2,
+		Ranges: []admin.DamagedRange{{Offset: 512, Bytes: 1024, State: "damaged"}},
+	})
 	code, out, _ := p.runCtl(t, "fsck", "--data", p.data)
 	if code != cli.Degraded || !strings.Contains(out, `"/a\n.txt"`) || !strings.Contains(out, "512") {
 		t.Errorf("%d %q", code, out)

@@ -97,22 +97,20 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 	c.PersistentFlags().BoolVar(&x.json, "json", false, "print JSON")
 
 	cli.AddSection(c, "Files", x.fileCmd(), x.whereCmd(), x.statCmd(), x.duCmd(), x.watchCmd(), x.layoutCmd(),
-		x.lockCmd(), x.lsofCmd(),
-		x.fsckCmd(), x.versionsCmd(), x.restoreCmd(), x.trashCmd(), x.snapshotCmd(), x.quotaCmd(), x.sharedCmd(),
-		x.pinCmd(),
-		synccmd.Command(newSyncProgress), x.serveCmd())
+		x.lockCmd(), x.lsofCmd(), x.fsckCmd(), x.versionsCmd(), x.restoreCmd(), x.trashCmd(), x.snapshotCmd(),
+		x.quotaCmd(), x.sharedCmd(), x.pinCmd(), synccmd.Command(newSyncProgress), x.serveCmd())
 	cli.AddSection(c, "Cluster", x.statusCmd(), x.waitCmd(), x.eventsCmd(), x.explainCmd(), x.peerCmd(), x.diskCmd(),
-		x.tokenCmd(),
-		x.peopleCmd(), x.sessionCmd(), x.repairCmd(),
-		x.rebalanceCmd(), x.scrubCmd(), x.backupCmd(), x.clusterCmd(), x.dashboardCmd(), x.topCmd(), x.activityCmd(),
-		x.bundleCmd(),
-		cli.VersionCommand())
+		x.tokenCmd(), x.peopleCmd(), x.sessionCmd(), x.repairCmd(), x.rebalanceCmd(), x.scrubCmd(), x.backupCmd(),
+		x.clusterCmd(), x.dashboardCmd(), x.topCmd(), x.activityCmd(), x.bundleCmd(), cli.VersionCommand())
 
-	plane := planecmd.SubcommandFactory{Mounts: x.listMounts, PeerNames: x.completePeerNames,
+	plane := planecmd.SubcommandFactory{
+		Mounts:    x.listMounts,
+		PeerNames: x.completePeerNames,
 		Progress: func(w io.Writer) (func(string), func()) {
 			line := newProgressLine(w)
 			return line.show, line.clear
-		}}
+		},
+	}
 	cli.AddSection(c, "Programs", plane.Programs()...)
 	cli.AddSection(c, "Shared objects", plane.Objects()...)
 	cli.AddSection(c, "Models of operating systems", append(plane.Models(), simcmd.Command(), x.labCmd())...)

@@ -100,8 +100,12 @@ func TestStatusReportsHealthFormatKeysAndSpace(t *testing.T) {
 
 	p.fake.Change(func(s *admin.Status) {
 		s.Cluster.DataKey = 1
-		s.Peers = []admin.PeerStatus{{Name: "a", PrivateKey: admin.KeyPlain}, {Name: "b", PrivateKey: admin.KeyLocked},
-			{Name: "old"}, {Name: "c", PrivateKey: admin.KeyPlain}}
+		s.Peers = []admin.PeerStatus{
+			{Name: "a", PrivateKey: admin.KeyPlain},
+			{Name: "b", PrivateKey: admin.KeyLocked},
+			{Name: "old"},
+			{Name: "c", PrivateKey: admin.KeyPlain},
+		}
 	})
 	if _, out, _ = p.runCtl(t, "status", "--data", p.data); !strings.Contains(out, "a key file on b\n") ||
 		!strings.Contains(out, "the files on a, c, because the key is stored there too (dfsd lock protects it)\n") {
@@ -290,11 +294,17 @@ func TestDefaultPeerIsPickedOnlyIfUnambiguous(t *testing.T) {
 		{"nobody runs", defaultPeerCandidates{defaultDataDir: "/h"}, "/h", ""},
 		{"nobody runs, the user has a peer", defaultPeerCandidates{defaultDataDir: "/h", defaultHasPeer: true}, "/h",
 			""},
-		{"the user's runs beside others", defaultPeerCandidates{defaultDataDir: "/h", defaultHasPeer: true,
-			runningDataDirs: []string{"/d/1", "/h"}},
+		{"the user's runs beside others", defaultPeerCandidates{
+			defaultDataDir:  "/h",
+			defaultHasPeer:  true,
+			runningDataDirs: []string{"/d/1", "/h"},
+		},
 			"/h", ""},
-		{"the user's is off", defaultPeerCandidates{defaultDataDir: "/h", defaultHasPeer: true,
-			runningDataDirs: []string{"/d/1"}}, "",
+		{"the user's is off", defaultPeerCandidates{
+			defaultDataDir:  "/h",
+			defaultHasPeer:  true,
+			runningDataDirs: []string{"/d/1"},
+		}, "",
 			"no daemon runs on /h"},
 		{"the service is off", defaultPeerCandidates{defaultDataDir: "/h", serviceDataDir: "/s"}, "",
 			"no daemon runs on /s"},
@@ -302,9 +312,13 @@ func TestDefaultPeerIsPickedOnlyIfUnambiguous(t *testing.T) {
 			""},
 		{"two", defaultPeerCandidates{defaultDataDir: "/h", mounts: mounts, runningDataDirs: []string{"/d/1", "/d/9"}},
 			"", "/m/1, /d/9"},
-		{"in a mount of two", defaultPeerCandidates{workDir: "/m/2/x", defaultDataDir: "/h", defaultHasPeer: true,
+		{"in a mount of two", defaultPeerCandidates{
+			workDir:         "/m/2/x",
+			defaultDataDir:  "/h",
+			defaultHasPeer:  true,
 			mounts:          mounts,
-			runningDataDirs: []string{"/d/1", "/d/2", "/h"}}, "/d/2", ""},
+			runningDataDirs: []string{"/d/1", "/d/2", "/h"},
+		}, "/d/2", ""},
 	} {
 		data, err := c.s.pick()
 		if data != c.want || (err == nil) != (c.problem == "") || (err != nil &&
@@ -317,9 +331,15 @@ func TestDefaultPeerIsPickedOnlyIfUnambiguous(t *testing.T) {
 // Users mix up the two programs, and the two forms of run.
 func TestAdviceNamesTheRightCommand(t *testing.T) {
 	p := startFakePeer(t)
-	for args, next := range map[string]string{"up": "dfsd up", "join": "dfsd join", "doctor": "dfsd doctor",
-		"leave": "dfsd leave", "stop": "dfsd stop", "evnts": "dfsctl events",
-		"run no-such-file-here": "dfsctl run -- no-such-file-here"} {
+	for args, next := range map[string]string{
+		"up":                    "dfsd up",
+		"join":                  "dfsd join",
+		"doctor":                "dfsd doctor",
+		"leave":                 "dfsd leave",
+		"stop":                  "dfsd stop",
+		"evnts":                 "dfsctl events",
+		"run no-such-file-here": "dfsctl run -- no-such-file-here",
+	} {
 		if _, _, errs := p.runCtl(t, strings.Fields(args)...); !strings.HasSuffix(errs, "\nnext: "+next+"\n") {
 			t.Errorf("%s: %s", args, errs)
 		}

@@ -90,8 +90,7 @@ func (x *app) statCmd() *cobra.Command {
 		}
 		return x.printResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%s: %s, %d bytes, mode %s, owner %d:%d\n", printablePath(doc.Path, doc.Name), doc.Type,
-				doc.Size,
-				doc.Mode, doc.UID, doc.GID)
+				doc.Size, doc.Mode, doc.UID, doc.GID)
 			fmt.Fprintf(w, "inode\t%d, %d links, %d blocks of 512 bytes in %d extents\n", doc.Ino, doc.Nlink,
 				doc.Blocks, doc.Extents)
 			fmt.Fprintf(w, "modified\t%s\n", doc.Mtime.Local().Format(time.RFC3339Nano))

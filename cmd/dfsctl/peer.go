@@ -42,8 +42,8 @@ func (x *app) peerCmd() *cobra.Command {
 	})
 
 	return cli.Group(&cobra.Command{Use: "peer", Short: "the peers of the cluster"}, list, x.peerInfoCmd(),
-		x.peerMaintenanceCmd(), x.peerDropStateCmd(),
-		x.peerDrainCmd(), x.peerUndrainCmd(), x.peerRoleCmd(), x.peerRemoveCmd())
+		x.peerMaintenanceCmd(), x.peerDropStateCmd(), x.peerDrainCmd(), x.peerUndrainCmd(), x.peerRoleCmd(),
+		x.peerRemoveCmd())
 }
 
 func printNearby(w io.Writer, doc admin.Nearby) {
@@ -68,8 +68,12 @@ func printNearby(w io.Writer, doc admin.Nearby) {
 }
 
 func (x *app) peerInfoCmd() *cobra.Command {
-	c := &cobra.Command{Use: "info PEER", Short: "the details of a member", Args: cobra.ExactArgs(1),
-		ValidArgsFunction: x.completePeerNames}
+	c := &cobra.Command{
+		Use:               "info PEER",
+		Short:             "the details of a member",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: x.completePeerNames,
+	}
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		info, err := client.PeerInfo(c.Context(), args[0])
 		if err != nil {
@@ -132,7 +136,8 @@ func (x *app) peerMaintenanceCmd() *cobra.Command {
 before that time is over. Without an announcement, copying begins 10 minutes after the peer vanished, or 24 hours
 after it was stopped (--repair-after and --repair-after-stop of dfsd). The peer works as usual until it is stopped,
 but gets new data only if that data would be less safe without it.`,
-		Args: cobra.ExactArgs(1), ValidArgsFunction: x.completePeerNames,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: x.completePeerNames,
 	}
 
 	duration := human.Duration.OrOff("0").Flag(c.Flags(), "for", "2h", "how long, from now; 0 ends the maintenance")

@@ -21,7 +21,8 @@ the trash and from snapshots.
 
 Until the next state has arrived, a loss of the home leaves no version of the files that wait for their far copy.
 Without --yes the command only says which state it would delete.`,
-		Args: cobra.ExactArgs(1), ValidArgsFunction: x.completePeerNames,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: x.completePeerNames,
 	}
 
 	var req admin.DropStateAsk

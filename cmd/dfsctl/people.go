@@ -16,7 +16,8 @@ func (x *app) peopleCmd() *cobra.Command {
 		Short: "the users and groups of the drive, also former ones",
 		Long: `list shows each user and group with the number that its files have on this machine, and its account here.
 "absent" means that no machine that this peer has heard from since its start has the account.`,
-		Args: cobra.NoArgs, RunE: x.withPeer(x.listPeople),
+		Args: cobra.NoArgs,
+		RunE: x.withPeer(x.listPeople),
 	}
 
 	forget := &cobra.Command{
@@ -27,7 +28,8 @@ after you have renamed an account, or have given its files to others.
 
 It changes no file. The account that has such a number, now or later, owns all files that still have it, also in the
 trash and in snapshots, and nothing warns of that.`,
-		Args: cobra.ExactArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	forget.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		if err := client.ForgetPerson(c.Context(), args[0]); err != nil {

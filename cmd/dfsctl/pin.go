@@ -245,8 +245,12 @@ func sumOfPins(doc admin.Pins) (sum admin.Pin) {
 
 // formatPinProgress describes the progress from initial to current.
 func formatPinProgress(initial, current admin.Pin, elapsed time.Duration) string {
-	p := admin.BackupProgress{Files: current.Files, FilesDone: current.FilesHere, Bytes: current.Bytes,
-		BytesDone: current.BytesHere}
+	p := admin.BackupProgress{
+		Files:     current.Files,
+		FilesDone: current.FilesHere,
+		Bytes:     current.Bytes,
+		BytesDone: current.BytesHere,
+	}
 	if done := current.BytesHere - initial.BytesHere; done > 0 && current.State != admin.PinScanning &&
 		current.Problem == "" {
 		p.SecondsLeft = int64(elapsed.Seconds() * float64(current.Bytes-current.BytesHere) / float64(done))

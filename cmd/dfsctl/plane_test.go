@@ -49,8 +49,12 @@ func newSlowSidecar(t *testing.T, verb string) sidecarFixture {
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("DFS_DATA", "")
 	s := sidecarFixture{t, t.TempDir()}
-	n, err := node.Open(t.Context(), node.Config{Data: s.data, Listen: "127.0.0.1:0", Capacity: 1 << 30,
-		Name: "host-a"})
+	n, err := node.Open(t.Context(), node.Config{
+		Data:     s.data,
+		Listen:   "127.0.0.1:0",
+		Capacity: 1 << 30,
+		Name:     "host-a",
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,8 +77,11 @@ func newSlowSidecar(t *testing.T, verb string) sidecarFixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tasks := worker.New(worker.Options{Daemon: link.Dial(s.data), Launcher: launch.New(programs, service),
-		Dir: filepath.Join(s.data, "tasks")})
+	tasks := worker.New(worker.Options{
+		Daemon:   link.Dial(s.data),
+		Launcher: launch.New(programs, service),
+		Dir:      filepath.Join(s.data, "tasks"),
+	})
 	service.Work(tasks)
 
 	mux := http.NewServeMux()

@@ -25,8 +25,12 @@ import (
 )
 
 func (x *app) quotaCmd() *cobra.Command {
-	get := &cobra.Command{Use: "get PATH|ACCOUNT", Short: "the quotas that limit a path or an account, and their usage",
-		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQuota}
+	get := &cobra.Command{
+		Use:               "get PATH|ACCOUNT",
+		Short:             "the quotas that limit a path or an account, and their usage",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeQuota,
+	}
 	get.RunE = accountOrPath(planecmd.GetQuota, x.withPath(x.getQuota))
 
 	set := &cobra.Command{
@@ -46,15 +50,20 @@ Its limits concern the control plane, and are no limits on files:
 		Example: `  dfsctl quota set ./photos bytes=100G,files=50000
   dfsctl quota set user:ann tasks=100/1h,keys=1000,bytes=4M
   dfsctl quota set 'user:*' tasks=1000/1d`,
-		Args: cobra.MinimumNArgs(2), ValidArgsFunction: completeQuota,
+		Args:              cobra.MinimumNArgs(2),
+		ValidArgsFunction: completeQuota,
 	}
 	set.RunE = accountOrPath(planecmd.SetQuota,
 		x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 			return x.setQuota(c, client, path, args[0], human.JoinSettings(args[1:]))
 		}))
 
-	remove := &cobra.Command{Use: "remove DIR|ACCOUNT", Short: "remove all limits of a directory or an account",
-		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQuota}
+	remove := &cobra.Command{
+		Use:               "remove DIR|ACCOUNT",
+		Short:             "remove all limits of a directory or an account",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeQuota,
+	}
 	remove.RunE = accountOrPath(planecmd.RemoveQuota,
 		x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 			return x.setQuota(c, client, path, args[0], "bytes=none,files=none")

@@ -384,8 +384,7 @@ func printFollowers(w io.Writer, r admin.Rejoin) {
 func printUnsentChanges(w io.Writer, r admin.Rejoin, dir string) {
 	if r.UnsentChanges+r.UnsentFiles > 0 {
 		fmt.Fprintf(w, "%d changes and %d files closed here were never sent; they are put aside, in %s\n",
-			r.UnsentChanges,
-			r.UnsentFiles, dir)
+			r.UnsentChanges, r.UnsentFiles, dir)
 	}
 	if r.UnsentUnknown {
 		fmt.Fprintf(w, "the journal may have more that was never sent; it is put aside, in %s\n", dir)

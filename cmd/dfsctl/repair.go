@@ -12,8 +12,11 @@ import (
 )
 
 func (x *app) repairCmd() *cobra.Command {
-	status := &cobra.Command{Use: "status", Short: "missing copies, bad replicas and completed repairs",
-		Args: cobra.NoArgs}
+	status := &cobra.Command{
+		Use:   "status",
+		Short: "missing copies, bad replicas and completed repairs",
+		Args:  cobra.NoArgs,
+	}
 	status.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		status, err := client.Status(c.Context())
 		if err != nil {

@@ -13,8 +13,12 @@ import (
 
 func TestServePrintsOnlyAddressesInCertificate(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "private.pem")
-	reloader := &webdav.TLSCertificateReloader{File: file, KeyFile: file, Now: time.Now,
-		Hosts: func() []string { return []string{"nas.example", "*.example", mdnsName(), "192.0.2.1"} }}
+	reloader := &webdav.TLSCertificateReloader{
+		File:    file,
+		KeyFile: file,
+		Now:     time.Now,
+		Hosts:   func() []string { return []string{"nas.example", "*.example", mdnsName(), "192.0.2.1"} },
+	}
 	if _, err := reloader.Load(); err != nil {
 		t.Fatal(err)
 	}

@@ -26,8 +26,12 @@ func (x *app) serveLinkCmd() *cobra.Command {
 	return withStateFlag(cli.Group(&cobra.Command{Use: "link", Short: "share a file or a folder, or collect uploads"},
 		x.serveLinkAddCmd(),
 		&cobra.Command{Use: "list", Short: "the links, without their addresses", Args: cobra.NoArgs, RunE: listLinks},
-		&cobra.Command{Use: "remove ID|ADDRESS", Short: "end a link; its files stay", Args: cobra.ExactArgs(1),
-			RunE: removeLink}))
+		&cobra.Command{
+			Use:   "remove ID|ADDRESS",
+			Short: "end a link; its files stay",
+			Args:  cobra.ExactArgs(1),
+			RunE:  removeLink,
+		}))
 }
 
 func (x *app) serveLinkAddCmd() *cobra.Command {

@@ -31,8 +31,18 @@ func requireNoErrors(t *testing.T, errs ...error) {
 }
 
 func TestParseListenAddress(t *testing.T) {
-	for text, want := range map[string]string{"8443": ":8443", ":8443": ":8443", "nas": "nas:7422", "::1": "[::1]:7422",
-		"[::]:0": "[::]:0", "https://nas:443/": "nas:443", "": "", "nas:x": "", "99999": "", "http://nas": ""} {
+	for text, want := range map[string]string{
+		"8443":             ":8443",
+		":8443":            ":8443",
+		"nas":              "nas:7422",
+		"::1":              "[::1]:7422",
+		"[::]:0":           "[::]:0",
+		"https://nas:443/": "nas:443",
+		"":                 "",
+		"nas:x":            "",
+		"99999":            "",
+		"http://nas":       "",
+	} {
 		if got, err := parseListenAddress(text); got != want || (err != nil) != (want == "") {
 			t.Errorf("%q: %q, %v", text, got, err)
 		}
@@ -71,8 +81,11 @@ func TestServeRefusesBadInput(t *testing.T) {
 func TestSambaShareRefusesConfigInjection(t *testing.T) {
 	good := sambaShare{name: "a b", path: "/dfs/a", users: []string{"ann", "@staff"}}
 	for _, text := range []string{"a\n[b]", "a\rb", "%U", `a\`, "a  b", "a ", "\x1b[0m", "\xff", "a\u0085"} {
-		for _, s := range []sambaShare{{name: text, path: good.path}, {name: good.name, path: "/dfs/" + text},
-			{name: good.name, path: good.path, users: []string{text}}} {
+		for _, s := range []sambaShare{
+			{name: text, path: good.path},
+			{name: good.name, path: "/dfs/" + text},
+			{name: good.name, path: good.path, users: []string{text}},
+		} {
 			if printed, err := s.render(); err == nil {
 				t.Errorf("%+v: %s", s, printed)
 			}

@@ -43,8 +43,13 @@ type savedWebDAVSettings struct {
 
 func (s *webdavServer) savedSettings(port string) savedWebDAVSettings {
 	host, _, _ := net.SplitHostPort(s.listenAddr)
-	settings := savedWebDAVSettings{Path: admin.Path(s.dir.path), Listen: net.JoinHostPort(host, port), NoTLS: s.noTLS,
-		ReadOnly: s.readOnly, LinkPasswords: true}
+	settings := savedWebDAVSettings{
+		Path:          admin.Path(s.dir.path),
+		Listen:        net.JoinHostPort(host, port),
+		NoTLS:         s.noTLS,
+		ReadOnly:      s.readOnly,
+		LinkPasswords: true,
+	}
 	if s.certificate != nil {
 		settings.Certificate = admin.Path(s.certificate.File)
 		settings.OwnCertificate = s.certFile == ""

@@ -26,8 +26,11 @@ func TestServeCommandsManageLoginsAndLinks(t *testing.T) {
 	run(cli.NotFound, "no WebDAV server", "link add top")
 
 	for dir, port := range map[string]string{"top": "1", "top/inner": "2"} {
-		s := &webdavServer{dir: &networkSharedDir{path: filepath.Join(p.mnt, dir)}, listenAddr: "nas:0",
-			readOnly: port == "2"}
+		s := &webdavServer{
+			dir:        &networkSharedDir{path: filepath.Join(p.mnt, dir)},
+			listenAddr: "nas:0",
+			readOnly:   port == "2",
+		}
 		config, err := peerconf.ConfigDir()
 		s.stateDir = filepath.Join(config, "webdav", s.id())
 		requireNoErrors(t, err, os.MkdirAll(s.stateDir, 0o700), s.saveSettings(port))

@@ -48,8 +48,15 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 		}
 
 		_, hasModule := samba.Installed()
-		s := sambaShare{name: cmp.Or(*name, dir.title()), path: dir.path, users: *users, readOnly: *readOnly,
-			isMountPoint: dir.pathInMount == "/", mapNames: *mapNames, hasModule: hasModule}
+		s := sambaShare{
+			name:         cmp.Or(*name, dir.title()),
+			path:         dir.path,
+			users:        *users,
+			readOnly:     *readOnly,
+			isMountPoint: dir.pathInMount == "/",
+			mapNames:     *mapNames,
+			hasModule:    hasModule,
+		}
 		if len(s.users) == 0 {
 			s.users = []string{currentUserName()}
 		}

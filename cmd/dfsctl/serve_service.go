@@ -43,8 +43,12 @@ WantedBy=%s
 `
 
 func (s *webdavServer) service() systemd.Service {
-	return systemd.Service{Unit: "dfs-webdav-" + s.id() + ".service", User: os.Geteuid() != 0, Program: "dfsctl",
-		Foreground: "the same command without --install"}
+	return systemd.Service{
+		Unit:       "dfs-webdav-" + s.id() + ".service",
+		User:       os.Geteuid() != 0,
+		Program:    "dfsctl",
+		Foreground: "the same command without --install",
+	}
 }
 
 // renderUnit returns the text of a unit that runs program with these settings.
@@ -53,8 +57,12 @@ func (s *webdavServer) renderUnit(program string, user bool) string {
 	if !s.generatedPassword {
 		words = append(words, "--password-file", s.passwordFile)
 	}
-	for _, flag := range [][2]string{{"--listen", s.listenAddr}, {"--state", s.stateDir}, {"--cert", s.certFile},
-		{"--key", s.keyFile}} {
+	for _, flag := range [][2]string{
+		{"--listen", s.listenAddr},
+		{"--state", s.stateDir},
+		{"--cert", s.certFile},
+		{"--key", s.keyFile},
+	} {
 		if flag[1] != "" {
 			words = append(words, flag[:]...)
 		}

@@ -21,8 +21,12 @@ func (x *app) serveUserCmd() *cobra.Command {
 	return withStateFlag(cli.Group(&cobra.Command{Use: "user", Short: "give each person a login to the WebDAV server"},
 		x.serveUserAddCmd(),
 		&cobra.Command{Use: "list", Short: "the logins", Args: cobra.NoArgs, RunE: listLogins},
-		&cobra.Command{Use: "remove NAME", Short: "end a login, and the links that it has made; its files stay",
-			Args: cobra.ExactArgs(1), RunE: removeLogin}))
+		&cobra.Command{
+			Use:   "remove NAME",
+			Short: "end a login, and the links that it has made; its files stay",
+			Args:  cobra.ExactArgs(1),
+			RunE:  removeLogin,
+		}))
 }
 
 // loginName allows only ASCII, because clients differ in how they encode other letters.
@@ -54,8 +58,12 @@ server it has the rights of the server's user.`,
 			return err
 		}
 
-		login := access.Credential{Kind: access.Writer, Name: name, Path: admin.Path(dir.path),
-			Account: cmp.Or(*account, name)}
+		login := access.Credential{
+			Kind:    access.Writer,
+			Name:    name,
+			Path:    admin.Path(dir.path),
+			Account: cmp.Or(*account, name),
+		}
 		if os.Geteuid() != 0 {
 			login.Account = cmp.Or(*account, access.CurrentAccount())
 		}

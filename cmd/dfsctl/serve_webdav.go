@@ -78,9 +78,16 @@ With --install, systemd runs the server with the same flags, now and whenever th
 	uninstall := f.Bool("uninstall", false, "stop and remove the service of DIR; its password and certificate stay")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		s := &webdavServer{listenAddr: *listen, stateDir: *state, passwordFile: *passwordFile, certFile: *cert,
-			keyFile: *key,
-			noTLS:   *noTLS, readOnly: *readOnly, log: slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))}
+		s := &webdavServer{
+			listenAddr:   *listen,
+			stateDir:     *state,
+			passwordFile: *passwordFile,
+			certFile:     *cert,
+			keyFile:      *key,
+			noTLS:        *noTLS,
+			readOnly:     *readOnly,
+			log:          slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil)),
+		}
 		if *install && *uninstall {
 			return fault.New("serve", fault.Invalid, "--install and --uninstall exclude each other")
 		}
@@ -280,8 +287,15 @@ func (s *webdavServer) run(c *cobra.Command) error {
 	}
 	defer listener.Close()
 
-	opts := webdav.Options{Open: s.dir.open, Title: s.dir.title(), Password: s.password, ReadOnly: s.readOnly,
-		Pending: filepath.Join(s.stateDir, "pending"), Log: s.log, Now: time.Now}
+	opts := webdav.Options{
+		Open:     s.dir.open,
+		Title:    s.dir.title(),
+		Password: s.password,
+		ReadOnly: s.readOnly,
+		Pending:  filepath.Join(s.stateDir, "pending"),
+		Log:      s.log,
+		Now:      time.Now,
+	}
 	if s.certificate != nil {
 		opts.TLS = s.certificate.Config()
 	}

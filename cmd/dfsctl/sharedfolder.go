@@ -18,11 +18,18 @@ import (
 )
 
 func (x *app) sharedCmd() *cobra.Command {
-	list := &cobra.Command{Use: "list", Short: "the shared folders and their groups", Args: cobra.NoArgs,
-		RunE: x.withPeer(x.listSharedFolders)}
+	list := &cobra.Command{
+		Use:   "list",
+		Short: "the shared folders and their groups",
+		Args:  cobra.NoArgs,
+		RunE:  x.withPeer(x.listSharedFolders),
+	}
 
-	remove := &cobra.Command{Use: "remove DIR", Short: "make a shared folder an ordinary one; its files stay",
-		Args: cobra.ExactArgs(1)}
+	remove := &cobra.Command{
+		Use:   "remove DIR",
+		Short: "make a shared folder an ordinary one; its files stay",
+		Args:  cobra.ExactArgs(1),
+	}
 	remove.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		s, err := requestSharing(c, client, path, admin.ShareAsk{Remove: true})
 		if err != nil {

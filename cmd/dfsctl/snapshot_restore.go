@@ -120,15 +120,21 @@ func restoreVersion(
 	c *cobra.Command, p drivePathArgument, v admin.Version, to string, skipDamaged bool,
 ) (doc snapshotRestoreResult, err error) {
 	lastReport := time.Now()
-	opts := restore.Options{InPlace: to == "", Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"),
-		Mount: p.mountPoint, Ino: v.Ino, Anchored: v.Anchored, SkipDamaged: skipDamaged,
+	opts := restore.Options{
+		InPlace:     to == "",
+		Depth:       strings.Count(string(v.At[len(v.Snapshot.At):]), "/"),
+		Mount:       p.mountPoint,
+		Ino:         v.Ino,
+		Anchored:    v.Anchored,
+		SkipDamaged: skipDamaged,
 		Progress: func(r restore.Result) {
 			if time.Since(lastReport) >= 5*time.Second {
 				lastReport = time.Now()
 				fmt.Fprintf(c.ErrOrStderr(), "%s, %s so far\n", cli.Count(r.Files, "file"),
 					cluster.FormatBytes(r.Bytes))
 			}
-		}}
+		},
+	}
 
 	if opts.InPlace {
 		to = p.localPath(admin.Path(p.path))
@@ -141,10 +147,17 @@ func restoreVersion(
 	}
 
 	result, err := restore.Run(c.Context(), p.localPath(v.At), to, opts)
-	doc = snapshotRestoreResult{Schema: admin.Schema, Snapshot: v.Snapshot, To: admin.Path(to),
-		Aside: admin.Path(result.Aside),
-		Files: result.Files, Bytes: result.Bytes, Unreadable: result.Unreadable, Skipped: []admin.Path{},
-		Unset: result.Unset}
+	doc = snapshotRestoreResult{
+		Schema:     admin.Schema,
+		Snapshot:   v.Snapshot,
+		To:         admin.Path(to),
+		Aside:      admin.Path(result.Aside),
+		Files:      result.Files,
+		Bytes:      result.Bytes,
+		Unreadable: result.Unreadable,
+		Skipped:    []admin.Path{},
+		Unset:      result.Unset,
+	}
 	doc.Unchanged = result.Unchanged
 	doc.leftovers = result.Left
 	doc.Narrowed = result.Narrowed

@@ -259,9 +259,8 @@ func printPeers(w io.Writer, status admin.Status) {
 			latency = time.Duration(p.LatencyNS).Round(10 * time.Microsecond).String()
 		}
 		fmt.Fprintf(w, "%s\t%.7s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Name, p.ID, p.StateText(), vote,
-			formatRole(p),
-			orDash(p.Zone), human.FormatUsed(p.StoredBytes, p.CapacityBytes), formatCapacity(p), latency, formatLink(p),
-			p.Addr)
+			formatRole(p), orDash(p.Zone), human.FormatUsed(p.StoredBytes, p.CapacityBytes), formatCapacity(p), latency,
+			formatLink(p), p.Addr)
 	}
 }
 

@@ -12,8 +12,12 @@ func TestStatusNamesMissingProtection(t *testing.T) {
 	expect := func(missing bool) {
 		t.Helper()
 		code, out, _ := p.runCtl(t, "status", "--data", p.data)
-		for text, want := range map[string]bool{"for another copy": missing, "dfsctl snapshot schedule": missing,
-			"dfsctl backup run": missing, "warning: a backup by nas has failed": !missing} {
+		for text, want := range map[string]bool{
+			"for another copy":                    missing,
+			"dfsctl snapshot schedule":            missing,
+			"dfsctl backup run":                   missing,
+			"warning: a backup by nas has failed": !missing,
+		} {
 			if code != 0 || strings.Contains(out, text) != want {
 				t.Errorf("exit code %d; want %q: %v\n%s", code, text, want, out)
 			}

@@ -233,8 +233,11 @@ func TestTaskAndSchedCommandsFollowTaskLifecycle(t *testing.T) {
 	s.expectOutput(cli.Usage, "", "task", "history", "--state", "over")
 
 	batch := filepath.Join(t.TempDir(), "batch")
-	line, _ := json.Marshal(map[string]any{"file": writeScript(t, "def main(x):\n    print(x)\n    return x\n"),
-		"function": "main", "args": []int{7}})
+	line, _ := json.Marshal(map[string]any{
+		"file":     writeScript(t, "def main(x):\n    print(x)\n    return x\n"),
+		"function": "main",
+		"args":     []int{7},
+	})
 	if err := os.WriteFile(batch, []byte(strings.Repeat(string(line)+"\n", 20)), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -78,8 +78,11 @@ func (x *app) tokenCmd() *cobra.Command {
 		return x.printResult(c, doc, func(w io.Writer) { printTokens(w, tokens) })
 	})
 
-	revoke := &cobra.Command{Use: "revoke ID", Short: "invalidate a token, so that no more peers join with it",
-		Args: cobra.ExactArgs(1)}
+	revoke := &cobra.Command{
+		Use:   "revoke ID",
+		Short: "invalidate a token, so that no more peers join with it",
+		Args:  cobra.ExactArgs(1),
+	}
 	revoke.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		if err := client.RevokeToken(c.Context(), args[0]); err != nil {
 			return cli.Hint(hintIfNotRunning(client, err), "dfsctl token list")

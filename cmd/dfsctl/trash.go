@@ -120,8 +120,13 @@ own users. Writes in place leave no entry.`,
 			return err
 		}
 
-		req := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow, By: *by,
-			Brief: !*showAll && !cli.WantsJSON(c)}
+		req := admin.TrashAsk{
+			Path:    path,
+			Limit:   int(*limit),
+			Shallow: *shallow,
+			By:      *by,
+			Brief:   !*showAll && !cli.WantsJSON(c),
+		}
 		listing, err := client.ListTrash(c.Context(), req)
 		for err == nil && listing.More && len(listing.Entries) != int(*limit) {
 			var next admin.TrashList

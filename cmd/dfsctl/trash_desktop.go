@@ -32,8 +32,7 @@ func (p drivePathArgument) errInDesktopTrash(e *desktoptrash.Entry, code int) er
 	original := p.localPath(admin.Path(p.path))
 	err := fmt.Errorf("%s lies in your desktop's trash, as %s", cli.Printable(original), cli.Printable(e.Path))
 	return cli.Hint(cli.WithExitCode(err, code), "restore it in your file manager, or: mv -n %s %s",
-		cli.ShellQuote(e.Path),
-		cli.ShellQuote(original))
+		cli.ShellQuote(e.Path), cli.ShellQuote(original))
 }
 
 func (p drivePathArgument) printDesktopTrashNote(w io.Writer) {

@@ -19,7 +19,11 @@ func TestTrashPathDoesNotFollowFinalSymlink(t *testing.T) {
 	}
 
 	for path, want := range map[string]string{
-		"": "/", "/link": "/link", "/link/": "/link", "/link/gone": "/target/gone", "/link/gone/f": "/target/gone/f",
+		"":             "/",
+		"/link":        "/link",
+		"/link/":       "/link",
+		"/link/gone":   "/target/gone",
+		"/link/gone/f": "/target/gone/f",
 	} {
 		if _, got, _ := nameInMount([]mounttab.Mount{{Point: point}}, point+path); got != want {
 			t.Errorf("%q is %q, want %q", path, got, want)

@@ -189,9 +189,13 @@ func TestFlagsAcceptEverySpelling(t *testing.T) { clitest.Flags(t, newRootCmd(&a
 
 func TestLayoutSpellingsAreNormalized(t *testing.T) {
 	for typed, want := range map[string]string{
-		"unit=64 KiB": "unit=65536", "unit=1m, Policy=Balanced": "unit=1048576,policy=balanced",
-		"trash=2 weeks copies=3": "trash=2 weeks,copies=3", "trash=2 weeks,ec=4+2": "trash=2 weeks,ec=4+2",
-		"trash=6M": "trash=6M", "trash=none": "trash=none", "Photos copies=1": "Photos,copies=1",
+		"unit=64 KiB":                    "unit=65536",
+		"unit=1m, Policy=Balanced":       "unit=1048576,policy=balanced",
+		"trash=2 weeks copies=3":         "trash=2 weeks,copies=3",
+		"trash=2 weeks,ec=4+2":           "trash=2 weeks,ec=4+2",
+		"trash=6M":                       "trash=6M",
+		"trash=none":                     "trash=none",
+		"Photos copies=1":                "Photos,copies=1",
 		"Replicas=3 policy=least_stored": "copies=3,policy=least-stored",
 	} {
 		if got := human.PlainLayout(strings.Fields(typed)...); got != want {

@@ -84,8 +84,15 @@ func (r versionRestoreCommand) backupAdvice() string {
 
 // newResult returns the result of a restore that has done nothing yet.
 func (r versionRestoreCommand) newResult(s admin.Sources) admin.VersionsRestored {
-	doc := admin.VersionsRestored{Schema: admin.Schema, Path: r.req.Path, Directory: s.Type == "directory",
-		DryRun: r.dryRun, Began: time.Now().UTC(), Files: []admin.RestoredFile{}, Skips: []admin.SkippedFile{}}
+	doc := admin.VersionsRestored{
+		Schema:    admin.Schema,
+		Path:      r.req.Path,
+		Directory: s.Type == "directory",
+		DryRun:    r.dryRun,
+		Began:     time.Now().UTC(),
+		Files:     []admin.RestoredFile{},
+		Skips:     []admin.SkippedFile{},
+	}
 	r.addMove(&doc, s.Move)
 	return doc
 }
@@ -166,8 +173,11 @@ func addTrashResult(doc *admin.VersionsRestored, restored admin.Restored) {
 
 	if restored.Missing > 0 {
 		doc.Skipped++
-		doc.Skips = append(doc.Skips, admin.SkippedFile{Path: doc.Path, Cause: causeDropped,
-			Reason: "the trash had dropped " + cli.Count(restored.Missing, "name")})
+		doc.Skips = append(doc.Skips, admin.SkippedFile{
+			Path:   doc.Path,
+			Cause:  causeDropped,
+			Reason: "the trash had dropped " + cli.Count(restored.Missing, "name"),
+		})
 	}
 }
 

@@ -98,8 +98,13 @@ func (w *watchChangesCommand) run(c *cobra.Command) error {
 		}
 
 		if doc.Missed {
-			printFileEvent(c, out, admin.FileEvent{Schema: admin.Schema, Index: doc.Next - 1, Time: time.Now().UTC(),
-				Event: "missed", Path: string(doc.Path)})
+			printFileEvent(c, out, admin.FileEvent{
+				Schema: admin.Schema,
+				Index:  doc.Next - 1,
+				Time:   time.Now().UTC(),
+				Event:  "missed",
+				Path:   string(doc.Path),
+			})
 			err = fault.New("watch", fault.Conflict,
 				"changes up to index %d were missed, so read the files again", doc.Next-1)
 		} else if left := w.idleTimeout - time.Since(lastEvent); w.idleTimeout > 0 {

@@ -23,14 +23,19 @@ func companionArgs(name string) []string {
 
 func guardCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: guardName, Short: "the guard of a mount; the daemon starts it", Hidden: true, DisableFlagParsing: true,
-		RunE: func(*cobra.Command, []string) error { return guard.Main(os.Args[1:]) },
+		Use:                guardName,
+		Short:              "the guard of a mount; the daemon starts it",
+		Hidden:             true,
+		DisableFlagParsing: true,
+		RunE:               func(*cobra.Command, []string) error { return guard.Main(os.Args[1:]) },
 	}
 }
 
 func echoCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: echoName, Short: "repeats changes for inotify; the daemon starts it", Hidden: true,
-		RunE: func(*cobra.Command, []string) error { return echo.Main() },
+		Use:    echoName,
+		Short:  "repeats changes for inotify; the daemon starts it",
+		Hidden: true,
+		RunE:   func(*cobra.Command, []string) error { return echo.Main() },
 	}
 }

@@ -58,8 +58,9 @@ const hookBytesMax = 4096 // bytes of a hook on standard input
 
 func configUnsetCommand() *cobra.Command {
 	return withWaitFlag(&cobra.Command{
-		Use: "unset NAME...", Short: "return settings to their defaults, and reload the peer",
-		Args: cobra.MinimumNArgs(1),
+		Use:   "unset NAME...",
+		Short: "return settings to their defaults, and reload the peer",
+		Args:  cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, names []string) error {
 			return changeConfig(c, peerconf.SettingsChange{Unset: names})
 		},

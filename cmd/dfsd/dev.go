@@ -79,8 +79,13 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 			return fault.New("dev", fault.Invalid, "--peers must be 1 to %d", devPeersMax)
 		}
 
-		d := &devCluster{copies: *copies, noMountFlag: *noMount, fileManagersFlag: *fileManagers, displayDir: *dir,
-			out: c.OutOrStdout()}
+		d := &devCluster{
+			copies:           *copies,
+			noMountFlag:      *noMount,
+			fileManagersFlag: *fileManagers,
+			displayDir:       *dir,
+			out:              c.OutOrStdout(),
+		}
 		d.sampleFlag = *sample
 		if c.Flags().Changed("weaker-sandbox") {
 			d.peerFlags = []string{"--weaker-sandbox=" + strconv.FormatBool(*weakerSandbox)}
@@ -427,8 +432,7 @@ func (d *devCluster) watchPeers(ctx context.Context) {
 			case <-exited:
 				d.removeMountPoint(i)
 				fmt.Fprintf(d.out, "peer %d has ended; start it again with: %s up --data %s\n", i,
-					d.commandName("dfsd"),
-					d.displayDataDir(i))
+					d.commandName("dfsd"), d.displayDataDir(i))
 				d.followRestarts(ctx, i)
 			case <-ctx.Done():
 			}

@@ -41,8 +41,7 @@ func (d *devCluster) printUsage(ctx context.Context, peerCount int, startTime ti
 		return
 	}
 	fmt.Fprintf(d.out, "cluster %s: %s, %s after %.1f s\n", status.Cluster.Name, cli.Count(len(status.Peers), "peer"),
-		status.Cluster.Health,
-		time.Since(startTime).Seconds())
+		status.Cluster.Health, time.Since(startTime).Seconds())
 	if waitErr != nil && status.Cluster.Reason != "" {
 		fmt.Fprintf(d.out, "note: %s\n", status.Cluster.Reason)
 	}

@@ -116,8 +116,7 @@ func (d *devCluster) clearMountPoint(i int) error {
 
 	displayPath := cli.Printable(d.displayMountDir(i))
 	fmt.Fprintf(d.out, "note: the files in %s were on the local disk, not in the drive; they are now in %s\n",
-		displayPath,
-		displayPath+suffix)
+		displayPath, displayPath+suffix)
 	return nil
 }
 

@@ -192,8 +192,12 @@ func TestLeaveIsRefusedForSoleRelay(t *testing.T) {
 			s.Peers = s.Peers[:1]
 			for i, link := range c.links {
 				id := strings.Repeat(itoa(i+1), 32)
-				s.Peers = append(s.Peers, admin.PeerStatus{ID: id, Name: "host-" + itoa(i+1),
-					State: "alive", Link: link})
+				s.Peers = append(s.Peers, admin.PeerStatus{
+					ID:    id,
+					Name:  "host-" + itoa(i+1),
+					State: "alive",
+					Link:  link,
+				})
 			}
 		})
 

@@ -84,8 +84,11 @@ flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 
 		out := c.OutOrStdout()
 		if *asJSON {
-			if err := json.NewEncoder(out).Encode(map[string]any{"schema": 1, "problems": problems,
-				"checks": results}); err != nil {
+			if err := json.NewEncoder(out).Encode(map[string]any{
+				"schema":   1,
+				"problems": problems,
+				"checks":   results,
+			}); err != nil {
 				return err
 			}
 		} else {

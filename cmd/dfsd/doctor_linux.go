@@ -168,8 +168,7 @@ func checkMemory() doctorCheckResult {
 	}
 	if free < memoryMin {
 		return failedCheck("memory", "end other programs: a peer needs about "+cluster.FormatBytes(memoryMin),
-			"%s available",
-			cluster.FormatBytes(free))
+			"%s available", cluster.FormatBytes(free))
 	}
 	return passedCheck("memory", "%s available", cluster.FormatBytes(free))
 }
@@ -211,8 +210,7 @@ func evaluateFileLimit(cfg peerconf.Config, limit uint64) doctorCheckResult {
 			return bytes
 		}
 		need += uint64(disks.CountDescriptors(disks.DiskSpec{Path: cfg.Data, Limit: cfg.Capacity},
-			peerdir.DiskSettings(cfg),
-			free))
+			peerdir.DiskSettings(cfg), free))
 	}
 
 	if limit >= need {

@@ -33,8 +33,16 @@ func TestOnlyDeadMountCountsAsLeftBehind(t *testing.T) {
 }
 
 func TestMissingKernelFeatures(t *testing.T) {
-	for release, want := range map[string]int{"6.18.5": 0, "7.0.0-rc1": 0, "6.16.0": 0, "6.12.48+deb13": 2, "6.6.0": 3,
-		"6.1.0-18-amd64": 5, "5.15.0-91-generic": 5, "unknown": 0} {
+	for release, want := range map[string]int{
+		"6.18.5":            0,
+		"7.0.0-rc1":         0,
+		"6.16.0":            0,
+		"6.12.48+deb13":     2,
+		"6.6.0":             3,
+		"6.1.0-18-amd64":    5,
+		"5.15.0-91-generic": 5,
+		"unknown":           0,
+	} {
 		if got := missingKernelFeatures(release); len(got) != want {
 			t.Errorf("%s: %v", release, got)
 		}

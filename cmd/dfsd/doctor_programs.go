@@ -154,8 +154,7 @@ func evaluateRuntimes(runtimes []taskRuntimeAvailability, system string) doctorC
 				programs = "commands and python3 programs"
 			}
 			return failedCheck("programs", cmp.Or(status.Fix, "run them on other peers"), "%s do not run here: %s",
-				programs,
-				status.Missing)
+				programs, status.Missing)
 		}
 	}
 	return passedCheck("programs", "%s", note)
@@ -166,8 +165,12 @@ func askSidecar(ctx context.Context, socket string) (abilities taskAbilities, er
 	ctx, cancel := context.WithTimeout(ctx, runtimeProbeTimeout)
 	defer cancel()
 	dir, name := filepath.Split(socket)
-	client := localrpc.NewClient(localrpc.Options{Host: "plane", Server: "control plane", AnswerMax: 1 << 20,
-		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, dir, name) }})
+	client := localrpc.NewClient(localrpc.Options{
+		Host:      "plane",
+		Server:    "control plane",
+		AnswerMax: 1 << 20,
+		Dial:      func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, dir, name) },
+	})
 
 	health, _, err := client.Call(ctx, "health", http.MethodGet, "/health", nil)
 	if err != nil {

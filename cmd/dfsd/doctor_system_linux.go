@@ -39,8 +39,7 @@ func checkSamba() []doctorCheckResult {
 			samba.Module)}
 	}
 	return []doctorCheckResult{passedCheck("samba", "large shared folders are slow without the module %s; %s",
-		samba.Module,
-		fix)}
+		samba.Module, fix)}
 }
 
 // checkNetworkManager looks for suspend.NetworkScript. Only a spare fails without it; other peers send their bytes

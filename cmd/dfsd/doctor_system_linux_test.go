@@ -12,8 +12,11 @@ import (
 )
 
 func TestDoctorNamesPathsThatTimeshiftRollsBack(t *testing.T) {
-	mounts := []mountinfo.Mount{{Point: "/", Root: "/@", Type: "btrfs"},
-		{Point: "/home", Root: "/@home", Type: "btrfs"}, {Point: "/srv/dfs", Root: "/@dfs", Type: "btrfs"}}
+	mounts := []mountinfo.Mount{
+		{Point: "/", Root: "/@", Type: "btrfs"},
+		{Point: "/home", Root: "/@home", Type: "btrfs"},
+		{Point: "/srv/dfs", Root: "/@dfs", Type: "btrfs"},
+	}
 	service := peerconf.Config{Data: "/var/lib/dfs", Mount: "/dfs"}
 	own := peerconf.Config{Data: "/home/ann/.local/share/dfs", Mount: "/home/ann/dfs"}
 

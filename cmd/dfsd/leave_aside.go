@@ -93,11 +93,18 @@ func describeOldDrive(c *cobra.Command, oldDriveDir string) {
 	}
 	printLine("The old drive and its settings are now in %s. Nothing was deleted.", oldDriveDir)
 	unsent, err := salvage.UnsentOfStopped(c.Context(),
-		salvage.Options{Data: []string{oldDriveDir}, To: oldDriveDir + ".scratch",
-			Parts: node.StateParts(), Unlock: (&identityUnlocker{cmd: c}).unlock})
+		salvage.Options{
+			Data:   []string{oldDriveDir},
+			To:     oldDriveDir + ".scratch",
+			Parts:  node.StateParts(),
+			Unlock: (&identityUnlocker{cmd: c}).unlock,
+		})
 	printLine("%s",
-		admin.UnsentFiles{Paths: unsent.Paths, Files: unsent.Files,
-			Unsure: unsent.Unsure || err != nil}.Describe(len(unsent.Paths)))
+		admin.UnsentFiles{
+			Paths:  unsent.Paths,
+			Files:  unsent.Files,
+			Unsure: unsent.Unsure || err != nil,
+		}.Describe(len(unsent.Paths)))
 	printLine("To copy its files out: dfsd salvage %s --to DIR", cli.ShellQuote(oldDriveDir))
 	if locked, _ := peerdir.Identity(oldDriveDir).Locked(); locked {
 		printLine(

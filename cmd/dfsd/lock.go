@@ -84,8 +84,12 @@ type identityKeyLockCommand struct {
 }
 
 func newIdentityKeyLockCommand(c *cobra.Command, dataDir string) (*identityKeyLockCommand, error) {
-	l := &identityKeyLockCommand{cmd: c, dataDir: dataDir, identityDir: peerdir.Identity(dataDir),
-		prompter: newPassphrasePrompter(c)}
+	l := &identityKeyLockCommand{
+		cmd:         c,
+		dataDir:     dataDir,
+		identityDir: peerdir.Identity(dataDir),
+		prompter:    newPassphrasePrompter(c),
+	}
 	var err error
 	l.cfg, _, err = peerconf.Resolve(dataDir, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err != nil {

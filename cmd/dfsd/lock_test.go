@@ -145,8 +145,7 @@ func TestKeyLockSurvivesMissingSecretFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if now, err := openIdentity(peerdir.Identity(data), unlockSecret{text: []byte("words")}); err != nil ||
-		now != key ||
-		key.IsZero() {
+		now != key || key.IsZero() {
 		t.Errorf("the lock holds another key: %v", err)
 	}
 }

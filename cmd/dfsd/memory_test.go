@@ -33,8 +33,14 @@ func TestMemoryLimitFollowsLiveHeap(t *testing.T) {
 	for _, c := range []struct {
 		live, scanned, limit int64 // MiB
 		growth               int
-	}{{0, 0, 80, heapGrowth}, {40, 4, 84, 50}, {120, 4, 174, 25}, {120, 20, 184, 34}, {1024, 800, 1560, 50},
-		{4096, 1, 5144, 25}} {
+	}{
+		{0, 0, 80, heapGrowth},
+		{40, 4, 84, 50},
+		{120, 4, 174, 25},
+		{120, 20, 184, 34},
+		{1024, 800, 1560, 50},
+		{4096, 1, 5144, 25},
+	} {
 		h := heapStats{c.live << 20, c.scanned << 20}
 		if h.memoryLimit() != c.limit<<20 || h.gcPercent() != c.growth {
 			t.Errorf("%+v: a limit of %d MiB, a growth of %d", c, h.memoryLimit()>>20, h.gcPercent())

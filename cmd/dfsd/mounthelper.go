@@ -112,10 +112,8 @@ func isDataDirArg(word, point string) bool {
 
 // ignoredMountOptions lists options that mount(8) or systemd handle, or that always hold for this drive.
 var ignoredMountOptions = []string{"defaults", "rw", "auto", "noauto", "user", "users", "nouser", "owner", "group",
-	"nofail",
-	"_netdev",
-	"suid", "nosuid", "dev", "nodev", "exec", "async", "atime", "noatime", "relatime", "diratime", "nodiratime",
-	"allow_other"}
+	"nofail", "_netdev", "suid", "nosuid", "dev", "nodev", "exec", "async", "atime", "noatime", "relatime", "diratime",
+	"nodiratime", "allow_other"}
 
 // mountSettings converts mount options to flags of `dfsd up`. It refuses options that would have no effect: a user who
 // asks for a read-only mount must not get a writable one.
@@ -158,8 +156,7 @@ func mountPeer(ctx context.Context, dataDir, point string, settings []string) er
 		case "": // the drive was unmounted by hand
 		default:
 			return cli.Hint(fault.New("mount", fault.Busy, "the drive is mounted at %s", current), "mount --bind %s %s",
-				current,
-				point)
+				current, point)
 		}
 	}
 

@@ -68,9 +68,17 @@ that list in DIR. The exit code is then 6.`,
 
 		localDataDir, _ := peerconf.ExistingData(flags, os.LookupEnv) // salvage needs no peer here
 		report, err := salvage.Run(c.Context(),
-			salvage.Options{Data: args, To: *to, Only: *only, MetadataFrom: *metadataFrom,
-				Parts: node.StateParts(), Unlock: unlocker.unlock, Progress: progress.show, Trash: *trash,
-				LocalPeer: localDataDir})
+			salvage.Options{
+				Data:         args,
+				To:           *to,
+				Only:         *only,
+				MetadataFrom: *metadataFrom,
+				Parts:        node.StateParts(),
+				Unlock:       unlocker.unlock,
+				Progress:     progress.show,
+				Trash:        *trash,
+				LocalPeer:    localDataDir,
+			})
 		progress.end()
 		if err != nil {
 			return err

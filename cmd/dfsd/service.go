@@ -56,19 +56,28 @@ dfsd.`,
 	}
 
 	remove := &cobra.Command{
-		Use: "remove", Short: "stop and remove the service; the peer remains a member", Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return removeService(c) },
+		Use:   "remove",
+		Short: "stop and remove the service; the peer remains a member",
+		Args:  cobra.NoArgs,
+		RunE:  func(c *cobra.Command, _ []string) error { return removeService(c) },
 	}
 
-	status := &cobra.Command{Use: "status", Short: "show whether the service is installed and running",
-		Args: cobra.NoArgs,
+	status := &cobra.Command{
+		Use:   "status",
+		Short: "show whether the service is installed and running",
+		Args:  cobra.NoArgs,
 		Long: `status shows whether the service is installed and running. The exit code is 3 if it is not installed, and
-6 if it is not running.`}
+6 if it is not running.`,
+	}
 	asJSON := status.Flags().Bool("json", false, "as JSON")
 	status.RunE = func(c *cobra.Command, _ []string) error { return serviceStatus(c, *asJSON) }
 
-	unit := &cobra.Command{Use: "unit", Short: "print the systemd unit, for packages", Hidden: true,
-		Args: cobra.NoArgs}
+	unit := &cobra.Command{
+		Use:    "unit",
+		Short:  "print the systemd unit, for packages",
+		Hidden: true,
+		Args:   cobra.NoArgs,
+	}
 	program := unit.Flags().String("program", "/usr/bin/dfsd", "path of dfsd on the machine")
 	user := unit.Flags().Bool("user", false, "the unit of a user's own manager")
 	ready := unit.Flags().Bool("ready", false, "the unit that waits until the drive works")
@@ -94,7 +103,8 @@ const installSleepScript = "dfsd service sleep-script | sudo install -D /dev/std
 
 func sleepScriptCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "sleep-script", Short: "print the script that makes NetworkManager wait before a suspension",
+		Use:   "sleep-script",
+		Short: "print the script that makes NetworkManager wait before a suspension",
 		Long: `sleep-script prints a script for NetworkManager. Before a suspension, it keeps the network up until all
 peers of this machine have saved their files and handed their vote over. The packages install it.`,
 		Example: "  " + installSleepScript,

@@ -237,8 +237,13 @@ func TestMountHelperTranslatesOrRejectsOptions(t *testing.T) {
 
 func TestIsDataDirArg(t *testing.T) {
 	near := t.TempDir()
-	for word, want := range map[string]bool{"dfs": false, "none": false, "/dfs": false, near + "/dfs": false,
-		"/data/peer": true} {
+	for word, want := range map[string]bool{
+		"dfs":         false,
+		"none":        false,
+		"/dfs":        false,
+		near + "/dfs": false,
+		"/data/peer":  true,
+	} {
 		if got := isDataDirArg(word, "/dfs"); got != want {
 			t.Errorf("%s names a data directory: %v", word, got)
 		}

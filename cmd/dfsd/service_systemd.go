@@ -272,9 +272,13 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 	activeState := props["ActiveState"]
 	startsAtBoot := isUnitEnabled(props)
 	if asJSON {
-		err = json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "installed": installed,
+		err = json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{
+			"schema":         1,
+			"installed":      installed,
 			"state":          activeState,
-			"starts_at_boot": startsAtBoot, "unit": props["FragmentPath"]})
+			"starts_at_boot": startsAtBoot,
+			"unit":           props["FragmentPath"],
+		})
 	} else if installed {
 		when := "starts with the machine"
 		if !startsAtBoot {

@@ -170,8 +170,12 @@ func installService(c *cobra.Command, token string) error {
 		}
 
 		command := []string{self, "up", "--data", dataDir}
-		cfg := mgr.Config{DisplayName: "dfs", StartType: mgr.StartAutomatic, DelayedAutoStart: true,
-			Description: "Joins the disks of several machines into one drive."}
+		cfg := mgr.Config{
+			DisplayName:      "dfs",
+			StartType:        mgr.StartAutomatic,
+			DelayedAutoStart: true,
+			Description:      "Joins the disks of several machines into one drive.",
+		}
 		if s == nil {
 			var err error
 			if s, err = m.CreateService(serviceName, self, cfg, command[1:]...); err != nil {
@@ -328,14 +332,22 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 				return fault.WrapKind("service", fault.Other, err)
 			}
 			startsAtBoot = cfg.StartType == mgr.StartAutomatic
-			state = map[svc.State]string{svc.Running: "active", svc.StartPending: "activating",
-				svc.StopPending: "deactivating"}[st.State]
+			state = map[svc.State]string{
+				svc.Running:      "active",
+				svc.StartPending: "activating",
+				svc.StopPending:  "deactivating",
+			}[st.State]
 			state = cmp.Or(state, "inactive")
 		}
 
 		if asJSON {
-			if err := json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "installed": s != nil,
-				"state": state, "starts_at_boot": startsAtBoot, "unit": serviceName}); err != nil {
+			if err := json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{
+				"schema":         1,
+				"installed":      s != nil,
+				"state":          state,
+				"starts_at_boot": startsAtBoot,
+				"unit":           serviceName,
+			}); err != nil {
 				return err
 			}
 		} else {

@@ -20,8 +20,12 @@ const (
 // awaitOthersCommand is the unit's ExecStop. systemd stops units without a mutual order at the same time. The unit
 // cannot name every service that uses the drive, nor the applications in a user's manager.
 func awaitOthersCommand() *cobra.Command {
-	c := &cobra.Command{Use: "await-others", Short: "at a shutdown, wait until other programs have saved", Hidden: true,
-		Args: cobra.NoArgs}
+	c := &cobra.Command{
+		Use:    "await-others",
+		Short:  "at a shutdown, wait until other programs have saved",
+		Hidden: true,
+		Args:   cobra.NoArgs,
+	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		ownUnit().awaitOthers(c.Context())
 		return nil

@@ -18,7 +18,8 @@ func TestServiceStopsAfterLoginsAndServers(t *testing.T) {
 	verify := func(order string) string {
 		const service = "[Service]\nExecStart=/bin/true\n"
 		for name, text := range map[string]string{
-			unitName: unitFiles("/bin/true", "/var/lib/dfs", false)[unitName], "smbd.service": service,
+			unitName:       unitFiles("/bin/true", "/var/lib/dfs", false)[unitName],
+			"smbd.service": service,
 			"probe.service": service + "[Unit]\nRequires=dfsd.service smbd.service systemd-user-sessions.service " +
 				"remote-fs.target\n" + order,
 		} {

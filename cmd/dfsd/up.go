@@ -141,8 +141,13 @@ func runUp(c *cobra.Command, token string) (err error) {
 		return err
 	}
 
-	start := supervisor.StartOptions{DataLock: lock, Fresh: isNewPeer, Token: token, Flags: flagsToRemember,
-		JoinWarning: loginsWarning}
+	start := supervisor.StartOptions{
+		DataLock:    lock,
+		Fresh:       isNewPeer,
+		Token:       token,
+		Flags:       flagsToRemember,
+		JoinWarning: loginsWarning,
+	}
 	start.Key, err = prepareStart(c, cfg, token, isNewPeer, log)
 	if err != nil {
 		return err

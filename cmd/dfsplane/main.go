@@ -92,9 +92,15 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		ctx, stop := context.WithCancel(c.Context())
 		defer stop()
 		paths.Data = data
-		settings := sidecarSettings{dataDir: data, listenAddr: *listen, allowWithoutToken: *allowWithoutToken,
-			weakerSandbox: *weakerSandbox,
-			taskGroup:     *taskGroup, taskNetwork: *taskNetwork, paths: paths}
+		settings := sidecarSettings{
+			dataDir:           data,
+			listenAddr:        *listen,
+			allowWithoutToken: *allowWithoutToken,
+			weakerSandbox:     *weakerSandbox,
+			taskGroup:         *taskGroup,
+			taskNetwork:       *taskNetwork,
+			paths:             paths,
+		}
 		settings.ids, err = people.ParseIDs(*users, *groups)
 		if err != nil {
 			return err
@@ -128,7 +134,10 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 // runtimesCommand is what `dfsd doctor` calls if no sidecar runs.
 func runtimesCommand(weakerSandbox *bool) *cobra.Command {
 	return &cobra.Command{
-		Use: "runtimes", Short: "which programs this machine can run, as JSON", Args: cobra.NoArgs, Hidden: true,
+		Use:    "runtimes",
+		Short:  "which programs this machine can run, as JSON",
+		Args:   cobra.NoArgs,
+		Hidden: true,
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := runner.New(runner.Options{Weaker: *weakerSandbox})
 			if err != nil {
@@ -175,8 +184,11 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	}
 
 	logger := slog.New(slog.NewTextHandler(os.Stderr, nil))
-	taskRunner, err := runner.New(runner.Options{Weaker: settings.weakerSandbox, Log: logger,
-		Further: extraTaskPaths(settings.paths, logger)})
+	taskRunner, err := runner.New(runner.Options{
+		Weaker:  settings.weakerSandbox,
+		Log:     logger,
+		Further: extraTaskPaths(settings.paths, logger),
+	})
 	if err != nil {
 		return err
 	}
@@ -220,11 +232,22 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	}
 
 	taskWorker := worker.New(worker.Options{
-		Daemon: link.CombineOps(link.Dial(data)), Launcher: launcher, Trust: registry,
-		Dir: filepath.Join(data, "tasks"), Mount: findMount, Gate: server.Addr, Logger: logger, IDs: settings.ids,
-		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline, Rest: link.Dial(data).ReportWhileIdle,
-		MountHealth: link.Dial(data).MountHealth, AddedAge: addedAge,
-		WholeSandbox: wholeSandbox, MemberNetwork: settings.taskNetwork, Limits: worker.Limits(settings.taskLimits),
+		Daemon:        link.CombineOps(link.Dial(data)),
+		Launcher:      launcher,
+		Trust:         registry,
+		Dir:           filepath.Join(data, "tasks"),
+		Mount:         findMount,
+		Gate:          server.Addr,
+		Logger:        logger,
+		IDs:           settings.ids,
+		Cipher:        link.Dial(data).Cipher().Local,
+		Deadline:      deadline,
+		Rest:          link.Dial(data).ReportWhileIdle,
+		MountHealth:   link.Dial(data).MountHealth,
+		AddedAge:      addedAge,
+		WholeSandbox:  wholeSandbox,
+		MemberNetwork: settings.taskNetwork,
+		Limits:        worker.Limits(settings.taskLimits),
 	})
 
 	server.onAddrChange = taskWorker.Changed
@@ -304,7 +327,8 @@ func serveMembers(ctx context.Context, data string, h http.Handler, logger *slog
 func serve(ctx context.Context, l net.Listener, h http.Handler, caller func(context.Context, net.Conn) context.Context,
 	logger *slog.Logger) error {
 	s := &http.Server{
-		Handler: localrpc.LimitRequestTime(h), BaseContext: func(net.Listener) context.Context { return ctx },
+		Handler:     localrpc.LimitRequestTime(h),
+		BaseContext: func(net.Listener) context.Context { return ctx },
 		ConnContext: caller,
 		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}

@@ -112,13 +112,19 @@ func (c Checker) newDurabilityCheck(v *meta.MaintenanceQueryView) *durabilityChe
 			return v.Missed(p.ID, i, n)
 		}}
 	}
-	return &durabilityCheck{Checker: c, view: v, members: members,
-		redundancy: placement.RedundancyCheckerFor(members).WithAbsent(),
-		hints:      c.Roster.AllHints(), metInlineGoals: map[placement.RedundancyGoal]bool{},
-		hasLog:        map[cluster.PeerID]bool{},
-		unsyncedFiles: inoListCursor{listAfter: v.UnsyncedInos}, missedFiles: missedFiles,
+	return &durabilityCheck{
+		Checker:        c,
+		view:           v,
+		members:        members,
+		redundancy:     placement.RedundancyCheckerFor(members).WithAbsent(),
+		hints:          c.Roster.AllHints(),
+		metInlineGoals: map[placement.RedundancyGoal]bool{},
+		hasLog:         map[cluster.PeerID]bool{},
+		unsyncedFiles:  inoListCursor{listAfter: v.UnsyncedInos},
+		missedFiles:    missedFiles,
 		safePlacements: map[safetyVerdictCacheKey]bool{},
-		verified:       verifiedCache{examineOnce: true}}
+		verified:       verifiedCache{examineOnce: true},
+	}
 }
 
 // awaitLogCopies reports whether enough peers have the log up to d.view. It waits for those that are present. If that

@@ -40,8 +40,10 @@ func TestDurableCoversSnapshotsAndTrash(t *testing.T) {
 			defer v.Close()
 			root, err := v.Stat(meta.Root)
 			c := Checker{Roster: &roster.Roster{}}
-			idle := UnflushedChangeProbes{Unflushed: func(meta.Ino) bool { return false },
-				Current: func(meta.Inode) bool { return true }}
+			idle := UnflushedChangeProbes{
+				Unflushed: func(meta.Ino) bool { return false },
+				Current:   func(meta.Inode) bool { return true },
+			}
 
 			scanned, scanErr := c.Durable(t.Context(), v, root, idle)
 			walked, walkErr := c.DurableByWalk(t.Context(), v, root, idle)

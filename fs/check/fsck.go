@@ -91,8 +91,11 @@ func (c Checker) Fsck(ctx context.Context, path string, top meta.Inode, quick bo
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
-	run := &fsckRun{Checker: c, replicaReader: replicaReader{stores: c.Upkeep, quick: quick},
-		tick: time.Tick(reportInterval)}
+	run := &fsckRun{
+		Checker:       c,
+		replicaReader: replicaReader{stores: c.Upkeep, quick: quick},
+		tick:          time.Tick(reportInterval),
+	}
 	run.send = func(r FsckReport) {
 		if ctx.Err() != nil { // all peers seem to be away then
 			return
@@ -279,8 +282,11 @@ func (f *fsckRun) recordPieceDamage(
 		f.report.Bad += bad
 	}
 	for _, r := range lost {
-		f.addDamage(piece.checkedFile, DamagedRange{State: state, Bytes: int64(r.End-r.First) * blockstore.Size,
-			Offset: piece.Off + int64(r.First-piece.Span.First)*blockstore.Size})
+		f.addDamage(piece.checkedFile, DamagedRange{
+			State:  state,
+			Bytes:  int64(r.End-r.First) * blockstore.Size,
+			Offset: piece.Off + int64(r.First-piece.Span.First)*blockstore.Size,
+		})
 	}
 
 	for i := 0; i < len(movedParts) && err == nil; i++ {

@@ -121,8 +121,12 @@ type kernelDir struct {
 // NewCore returns the state of a mount with an empty kernel cache and a replica at index applied.
 // session identifies the mount's own changes.
 func NewCore(session, applied uint64) *Core {
-	core := &Core{session: session, cacheEmpty: true, marks: new(LongTTLDentryTable),
-		nameRequests: map[meta.Ino][]meta.NameChange{}}
+	core := &Core{
+		session:      session,
+		cacheEmpty:   true,
+		marks:        new(LongTTLDentryTable),
+		nameRequests: map[meta.Ino][]meta.NameChange{},
+	}
 	core.Reset(applied)
 	return core
 }

@@ -10,8 +10,11 @@ import (
 )
 
 func acquireChange(index, session uint64) meta.Change {
-	return meta.Change{Index: index, Session: session,
-		Acquired: []meta.AcquiredInode{{Ino: dirD, Dir: true}, {Ino: fileF}}}
+	return meta.Change{
+		Index:    index,
+		Session:  session,
+		Acquired: []meta.AcquiredInode{{Ino: dirD, Dir: true}, {Ino: fileF}},
+	}
 }
 
 // completeDueNotifies completes the notifies that are due now, and returns them.
@@ -66,8 +69,11 @@ func TestHolderChangeBeforeAcquireReleaseIsOrdinary(t *testing.T) {
 	m.RecordCachedName(dirD, NameValidity)
 	change := func(index uint64) {
 		m.Apply(meta.Change{
-			Index: index, Session: otherSession, Local: true,
-			Attrs: []meta.Ino{dirD}, Names: []meta.NameChange{{Dir: dirD, Name: "a"}},
+			Index:   index,
+			Session: otherSession,
+			Local:   true,
+			Attrs:   []meta.Ino{dirD},
+			Names:   []meta.NameChange{{Dir: dirD, Name: "a"}},
 		})
 	}
 

@@ -20,8 +20,11 @@ type RetriableObjectRead struct {
 
 // NewRetriableObjectRead returns a query about obj.
 func NewRetriableObjectRead(obj CachedObject) *RetriableObjectRead {
-	return &RetriableObjectRead{object: obj.changeKey(), continuesListing: obj.kind == kindListRest,
-		seenIndex: obj.firstPartIndex}
+	return &RetriableObjectRead{
+		object:           obj.changeKey(),
+		continuesListing: obj.kind == kindListRest,
+		seenIndex:        obj.firstPartIndex,
+	}
 }
 
 // fixWaitLimit decides for which changes a query may have to wait, and stores the index of the last one in q.waitUpTo.
@@ -144,8 +147,7 @@ func (m *Core) dirOf(ino meta.Ino) *kernelDir {
 func (m *Core) pruneDir(ino meta.Ino) {
 	d := m.dirs[ino]
 	if d != nil && d.lockHolders+d.activeLookups == 0 && d.pendingNotifies == 0 && d.validUntil == 0 &&
-		!d.isContended() &&
-		!d.hasLateNames() {
+		!d.isContended() && !d.hasLateNames() {
 		delete(m.dirs, ino)
 	}
 }

@@ -38,8 +38,12 @@ func TestHolderNeverReadsStateOlderThanItsChange(t *testing.T) {
 		own := writeAndCreateChange(2, ownSession)
 		own.Local = tc.local
 		own.Batched = tc.batched
-		m.Apply(own, meta.Change{Index: 2, Session: otherSession, Attrs: []meta.Ino{dirE},
-			Names: []meta.NameChange{{Dir: dirE, Name: "b"}}})
+		m.Apply(own, meta.Change{
+			Index:   2,
+			Session: otherSession,
+			Attrs:   []meta.Ino{dirE},
+			Names:   []meta.NameChange{{Dir: dirE, Name: "b"}},
+		})
 
 		objects := []CachedObject{Attr(fileF), Bytes(fileF), Entry(dirD, "a"), List(dirD), ListRest(dirD, 0)}
 		for _, obj := range objects {

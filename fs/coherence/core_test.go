@@ -17,8 +17,12 @@ const (
 )
 
 func createChange(index, session uint64, name string) meta.Change {
-	return meta.Change{Index: index, Session: session,
-		Attrs: []meta.Ino{dirD}, Names: []meta.NameChange{{Dir: dirD, Name: name}}}
+	return meta.Change{
+		Index:   index,
+		Session: session,
+		Attrs:   []meta.Ino{dirD},
+		Names:   []meta.NameChange{{Dir: dirD, Name: name}},
+	}
 }
 
 // newLeasedCore returns a mount that has a lease.
@@ -122,8 +126,11 @@ func TestRenameMovesTheValidity(t *testing.T) {
 	m := newLeasedCore(ownSession, 0)
 	m.RecordCachedName(dirD, 250*time.Millisecond)
 	m.Hold(dirD, dirE)
-	m.Apply(meta.Change{Index: 1, Session: ownSession,
-		Names: []meta.NameChange{{Dir: dirD, Name: "a"}, {Dir: dirE, Name: "a"}}})
+	m.Apply(meta.Change{
+		Index:   1,
+		Session: ownSession,
+		Names:   []meta.NameChange{{Dir: dirD, Name: "a"}, {Dir: dirE, Name: "a"}},
+	})
 	m.Apply(meta.Change{Index: 2, Session: otherSession, Names: []meta.NameChange{{Dir: dirE, Name: "a"}}})
 	completeAllNotifies(m, dirE)
 	m.Tick(0)
@@ -202,8 +209,12 @@ func TestOldBytesReadAfterInvalidationAreDroppedAgain(t *testing.T) {
 	m := newLeasedCore(ownSession, 0)
 	m.Apply(createChange(1, otherSession, "a"))
 	held := m.TakeNotifies()
-	m.Apply(meta.Change{Index: 2, Session: otherSession, Data: []meta.DataChange{{Ino: fileF}},
-		Attrs: []meta.Ino{fileF, dirD}})
+	m.Apply(meta.Change{
+		Index:   2,
+		Session: otherSession,
+		Data:    []meta.DataChange{{Ino: fileF}},
+		Attrs:   []meta.Ino{fileF, dirD},
+	})
 	completeAllNotifies(m)
 	if d := m.Read(Bytes(fileF)); d.At != 1 || d.Wait {
 		t.Fatalf("%+v", d)
@@ -228,7 +239,10 @@ func TestOldBytesBehindAnOwnChangeAreDroppedAgain(t *testing.T) {
 	m.Apply(meta.Change{Index: 1, Session: ownSession, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
 	own := m.TakeNotifies()[0]
 	m.Apply(meta.Change{
-		Index: 2, Session: otherSession, Data: []meta.DataChange{{Ino: fileF, Merged: true}}, Attrs: []meta.Ino{fileF},
+		Index:   2,
+		Session: otherSession,
+		Data:    []meta.DataChange{{Ino: fileF, Merged: true}},
+		Attrs:   []meta.Ino{fileF},
 	})
 	completeAllNotifies(m)
 	if d := m.Read(Bytes(fileF)); d.At != 0 || d.Wait {
@@ -344,7 +358,10 @@ func TestUnprepareRemovesTheEntry(t *testing.T) {
 	m := newLeasedCore(ownSession, 4)
 	m.Release(lease.NewLogIndexSet(4, nil))
 	m.Prepare(meta.Change{
-		Index: 5, Session: otherSession, Attrs: []meta.Ino{fileF}, Names: []meta.NameChange{{Dir: dirD, Name: "a"}},
+		Index:   5,
+		Session: otherSession,
+		Attrs:   []meta.Ino{fileF},
+		Names:   []meta.NameChange{{Dir: dirD, Name: "a"}},
 	}, meta.Change{Index: 5, ShowsEarlier: true})
 	late := completeAllNotifies(m, dirD)
 
@@ -395,8 +412,12 @@ func TestAppliedEntryReplacesThePreparedOne(t *testing.T) {
 
 func TestMoveNotifySurvivesCacheDrop(t *testing.T) {
 	m := newLeasedCore(ownSession, 4)
-	m.Apply(meta.Change{Index: 5, Session: otherSession, Attrs: []meta.Ino{dirD},
-		Names: []meta.NameChange{{Dir: dirD, Name: "job", Child: fileF}, {Dir: dirD, Name: "taken", Child: fileF}}})
+	m.Apply(meta.Change{
+		Index:   5,
+		Session: otherSession,
+		Attrs:   []meta.Ino{dirD},
+		Names:   []meta.NameChange{{Dir: dirD, Name: "job", Child: fileF}, {Dir: dirD, Name: "taken", Child: fileF}},
+	})
 	m.CachesDropped()
 	ns := m.TakeNotifies()
 	if len(ns) != 1 || ns[0].Kind != Moved || ns[0].Ino != fileF || m.Acked().Has(5) {

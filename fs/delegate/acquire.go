@@ -62,7 +62,12 @@ type recallBackoff struct{ until, pause time.Duration }
 // newDelegation returns the state of an inode that was just acquired. The kernel may have cached its attributes.
 func (p *dirAcquisitionPlanner) newDelegation(inode meta.AcquiredInode, now time.Duration) *delegation {
 	return &delegation{
-		inOldDir: true, unreleased: true, confirmed: true, attrsCached: true, lastUsed: now, dir: p.dirOf[inode.Ino],
+		inOldDir:    true,
+		unreleased:  true,
+		confirmed:   true,
+		attrsCached: true,
+		lastUsed:    now,
+		dir:         p.dirOf[inode.Ino],
 	}
 }
 

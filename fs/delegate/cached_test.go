@@ -34,7 +34,12 @@ func TestKernelKeepsAttributesOfDirectoryInUse(t *testing.T) {
 	create := func(dir meta.Ino, name string, kind meta.InodeType) meta.Inode {
 		t.Helper()
 		r, err := m.Apply(t.Context(), meta.Create{
-			Dir: dir, Name: name, Type: kind, Mode: 0o755, Time: 1, Delegate: true,
+			Dir:      dir,
+			Name:     name,
+			Type:     kind,
+			Mode:     0o755,
+			Time:     1,
+			Delegate: true,
 		})
 		if err != nil {
 			t.Fatal(err)

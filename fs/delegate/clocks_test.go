@@ -37,8 +37,12 @@ func checkLateChmods(t *testing.T, skew time.Duration, crash bool) {
 	r.log.freeze()
 	written := inoOf(t, tree, "written")
 	now := meta.Time(time.Now().UnixNano())
-	_, err := r.manager.Apply(ctx, meta.Commit{Ino: written, End: 9, Time: now,
-		Attrs: meta.SetAttr{Ino: written, Mask: meta.SetMode, Mode: 0o664, Time: now}})
+	_, err := r.manager.Apply(ctx, meta.Commit{
+		Ino:   written,
+		End:   9,
+		Time:  now,
+		Attrs: meta.SetAttr{Ino: written, Mask: meta.SetMode, Mode: 0o664, Time: now},
+	})
 	must(t, err)
 	for _, name := range append(names, "dir") {
 		must(t, tree.Chmod(name, 0o640))
@@ -51,8 +55,12 @@ func checkLateChmods(t *testing.T, skew time.Duration, crash bool) {
 	other := subtree{fstest.Paths(newPlainFS(two, r.blocks,
 		vfs.Options{Now: func() time.Time { return time.Now().Add(skew) }})), "own"}
 	for name, mode := range map[string]uint32{"secret": 0o600, "written": 0o600, "dir": 0o700} {
-		_, err := two.Apply(ctx, meta.SetAttr{Ino: inoOf(t, other, name), Mask: meta.SetMode, Mode: mode,
-			Time: meta.Time(time.Now().Add(skew).UnixNano())})
+		_, err := two.Apply(ctx, meta.SetAttr{
+			Ino:  inoOf(t, other, name),
+			Mask: meta.SetMode,
+			Mode: mode,
+			Time: meta.Time(time.Now().Add(skew).UnixNano()),
+		})
 		must(t, err)
 	}
 	must(t, other.Rename("renamed", "moved"))
@@ -68,7 +76,11 @@ func checkLateChmods(t *testing.T, skew time.Duration, crash bool) {
 	}
 
 	for name, want := range map[string]uint32{
-		"dir": 0o700, "secret": 0o600, "written": 0o600, "moved": 0o640, "plain": 0o640,
+		"dir":     0o700,
+		"secret":  0o600,
+		"written": 0o600,
+		"moved":   0o640,
+		"plain":   0o640,
 	} {
 		if st, err := other.Stat(name); err != nil || st.Perm != want {
 			t.Errorf("%s has mode %o, want %o (%v)", name, st.Perm, want, err)

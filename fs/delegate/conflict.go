@@ -23,8 +23,10 @@ func (m *Manager) addRemovedFileFailures(
 		if len(failures) > 0 && failures[0].At == i {
 			merged, failures = append(merged, failures[0]), failures[1:]
 		} else if c, is := op(i).(meta.Commit); is && m.lostFiles[c.Ino].Name != "" && m.isNamelessInLog(c.Ino) {
-			merged = append(merged, meta.BatchFailure{At: i,
-				Err: fault.New("batch", fault.Stale, "inode %d was removed", c.Ino)})
+			merged = append(merged, meta.BatchFailure{
+				At:  i,
+				Err: fault.New("batch", fault.Stale, "inode %d was removed", c.Ino),
+			})
 		}
 	}
 	return merged

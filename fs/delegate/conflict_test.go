@@ -93,7 +93,9 @@ func TestOvertakenFileGetsAConflictCopy(t *testing.T) {
 
 			other := s.deliverLate(t, func(other fstest.Tree, _ meta.Store) { writeFile(t, other, "f.txt", "newer") })
 			for name, want := range map[string]string{
-				"f.txt": "newer", "f.conflict-1.txt": "taken", "f.conflict-2.txt": older,
+				"f.txt":            "newer",
+				"f.conflict-1.txt": "taken",
+				"f.conflict-2.txt": older,
 			} {
 				if got := readText(t, other, name); got != want {
 					t.Errorf("%s has %.20q, want %.20q", name, got, want)

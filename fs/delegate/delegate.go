@@ -264,14 +264,23 @@ func New(metadata Metadata, coh CoherenceDriver, opts Options) *Manager {
 
 	opts.DelegatedMax = cmp.Or(opts.DelegatedMax, delegatedMax)
 	m := &Manager{
-		metadata: metadata, coherence: coh, opts: opts, startedAt: opts.Now(),
-		opsQueued: make(chan struct{}, 1), sendNow: make(chan struct{}, 1), nearLimit: make(chan struct{}, 1),
+		metadata:      metadata,
+		coherence:     coh,
+		opts:          opts,
+		startedAt:     opts.Now(),
+		opsQueued:     make(chan struct{}, 1),
+		sendNow:       make(chan struct{}, 1),
+		nearLimit:     make(chan struct{}, 1),
 		acquireWanted: make(chan struct{}, 1),
 		slots:         queuedCommitPlaceholders{byFile: map[meta.Ino]uint64{}, flushWanted: make(chan struct{}, 1)},
-		delegationEnds: endingDelegationTracker{inFlight: map[meta.Ino]int{},
-			backgroundQueue: make(chan []meta.Ino, 1)},
-		session: opts.Session, waiters: map[*opWaiter]bool{},
-		lastOp: beginOp, lastAppliedOp: beginOp,
+		delegationEnds: endingDelegationTracker{
+			inFlight:        map[meta.Ino]int{},
+			backgroundQueue: make(chan []meta.Ino, 1),
+		},
+		session:       opts.Session,
+		waiters:       map[*opWaiter]bool{},
+		lastOp:        beginOp,
+		lastAppliedOp: beginOp,
 	}
 	m.delegationEnds.anyTrashed = make(chan struct{}, 1)
 	m.initTables()
@@ -297,9 +306,13 @@ func (m *Manager) Applied(c meta.Change) {
 
 	// The lists are used after this call has returned, so they are copied.
 	c = meta.Change{
-		Session: c.Session, Delegated: slices.Clone(c.Delegated), Acquired: slices.Clone(c.Acquired),
-		Ended: slices.Clone(c.Ended), Gone: slices.Clone(c.Gone), Retreed: slices.Clone(c.Retreed),
-		Trashed: slices.Clone(c.Trashed),
+		Session:   c.Session,
+		Delegated: slices.Clone(c.Delegated),
+		Acquired:  slices.Clone(c.Acquired),
+		Ended:     slices.Clone(c.Ended),
+		Gone:      slices.Clone(c.Gone),
+		Retreed:   slices.Clone(c.Retreed),
+		Trashed:   slices.Clone(c.Trashed),
 	}
 
 	m.incomingMu.Lock()

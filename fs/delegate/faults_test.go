@@ -199,7 +199,9 @@ func TestDelegatedFilesAreNotDefragmented(t *testing.T) {
 	n := old[0]
 	n.Span = w[0].Span
 	if _, err := r.log.Local.Apply(t.Context(), meta.ReplaceExtents{
-		Ino: i, Old: []extent.Extent{old[0]}, New: []extent.Extent{n},
+		Ino: i,
+		Old: []extent.Extent{old[0]},
+		New: []extent.Extent{n},
 	}); fault.KindOf(err) != fault.Conflict {
 		t.Errorf("replaced: %v", err)
 	}
@@ -289,7 +291,8 @@ func TestOpDuringDelegationEvictionDoesNotBlock(t *testing.T) {
 	l.Local = local
 
 	m = delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}}, delegate.Options{
-		Session: l.Session(), DelegatedMax: 8,
+		Session:      l.Session(),
+		DelegatedMax: 8,
 		InUse: func(i meta.Ino) bool {
 			if armed.Swap(false) {
 				go func() {
@@ -406,7 +409,10 @@ func TestManyLargeInodesEndInSeveralOps(t *testing.T) {
 
 	for i := range 1000 {
 		if _, err := r.manager.Apply(t.Context(), meta.Create{
-			Dir: d, Name: strconv.Itoa(i), Type: meta.Symlink, Target: strings.Repeat("x", 4000),
+			Dir:    d,
+			Name:   strconv.Itoa(i),
+			Type:   meta.Symlink,
+			Target: strings.Repeat("x", 4000),
 		}); err != nil {
 			t.Fatal(err)
 		}

@@ -51,8 +51,12 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 	waits := 0
 	release := func() { driver.Released(lease.NewLogIndexSet(newest(), nil)) }
 	driver = coherence.NewDriver(newest(), coherence.Options{
-		Session: l.Session(), Views: local.At, Now: func() time.Duration { return time.Hour },
-		Acked: func(lease.LogIndexSet) {}, Rejoin: func() {}, Hurry: func() { waits++; release() },
+		Session: l.Session(),
+		Views:   local.At,
+		Now:     func() time.Duration { return time.Hour },
+		Acked:   func(lease.LogIndexSet) {},
+		Rejoin:  func() {},
+		Hurry:   func() { waits++; release() },
 	})
 	driver.SetLease(2 * time.Hour)
 

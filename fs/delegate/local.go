@@ -222,7 +222,12 @@ func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fillsSlot bool) 
 		if len(change.Delegated) > 0 {
 			old := o.Type != meta.Dir && m.delegations[o.Dir].inOldDir
 			m.addDelegation(o.Ino, &delegation{
-				typ: o.Type, inNewDir: !old, inOldDir: old, lastUsed: now, harmlessUpTo: queued.number, dir: o.Dir,
+				typ:          o.Type,
+				inNewDir:     !old,
+				inOldDir:     old,
+				lastUsed:     now,
+				harmlessUpTo: queued.number,
+				dir:          o.Dir,
 			})
 		}
 	case meta.SetAccessTimes:

@@ -276,8 +276,15 @@ func newMountAtLevel(t testing.TB, dir string, format uint32) *mountFixture {
 
 // fsOptions returns the options of a file system on m.
 func fsOptions(m *delegate.Manager, session uint64, j *journal.Journal) vfs.Options {
-	return vfs.Options{Session: session, Journal: j, Proposer: m, Delegations: m, Labels: m, Pusher: m,
-		Describe: fstest.Describe}
+	return vfs.Options{
+		Session:     session,
+		Journal:     j,
+		Proposer:    m,
+		Delegations: m,
+		Labels:      m,
+		Pusher:      m,
+		Describe:    fstest.Describe,
+	}
 }
 
 // newFS returns a file system on the fixture's delegations and journal. It does not run yet.

@@ -39,8 +39,13 @@ func (m *Manager) ReserveSlot(ino meta.Ino) (slot uint64) {
 		return 0
 	}
 
-	q := queuedOp{number: m.lastOp + 1, op: placeholderOp(), opWithConditions: placeholderOp(), placeholderFor: ino,
-		queuedAt: m.opts.Now()}
+	q := queuedOp{
+		number:           m.lastOp + 1,
+		op:               placeholderOp(),
+		opWithConditions: placeholderOp(),
+		placeholderFor:   ino,
+		queuedAt:         m.opts.Now(),
+	}
 	if m.appendToJournal(&q) != nil {
 		return 0
 	}

@@ -36,8 +36,11 @@ type dentry struct {
 
 func newFakeKernel(cluster *simulatedCluster, fs *vfs.FS) *fakeKernel {
 	return &fakeKernel{
-		cluster: cluster, fs: fs,
-		known: map[meta.Ino]int{}, names: map[dentryKey]dentry{}, locks: map[meta.Ino]chan struct{}{},
+		cluster: cluster,
+		fs:      fs,
+		known:   map[meta.Ino]int{},
+		names:   map[dentryKey]dentry{},
+		locks:   map[meta.Ino]chan struct{}{},
 	}
 }
 

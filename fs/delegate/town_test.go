@@ -207,15 +207,21 @@ func newSimulatedCluster(t *testing.T, seed uint64, mounts int) *simulatedCluste
 		p := &simulatedMount{cluster: sim, inWaitSet: true}
 		p.log = &simulatedLog{&fakeLog{Local: l}, p}
 		p.driver = coherence.NewDriver(sim.index(), coherence.Options{
-			Session: l.Session(), Views: l.At, Now: sim.now, WhenCutOff: coherence.Wait,
-			Acked:  func(lease.LogIndexSet) {},
-			Rejoin: func() {},
+			Session:    l.Session(),
+			Views:      l.At,
+			Now:        sim.now,
+			WhenCutOff: coherence.Wait,
+			Acked:      func(lease.LogIndexSet) {},
+			Rejoin:     func() {},
 		})
 
 		j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: fixedBoot("this")})
 		must(t, err)
 		p.manager = delegate.New(p.log, p.driver, delegate.Options{
-			Session: l.Session(), Peer: l.Peers()[i], Recall: sim.recall, Journal: j,
+			Session:     l.Session(),
+			Peer:        l.Peers()[i],
+			Recall:      sim.recall,
+			Journal:     j,
 			InUse:       func(ino meta.Ino) bool { return p.fs.InUse(ino) },
 			FlushClosed: func() { p.fs.FlushClosed() },
 		})

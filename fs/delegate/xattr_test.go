@@ -14,8 +14,8 @@ import (
 
 // defaultACL is a default ACL.
 var defaultACL = acl.ACL{{Tag: acl.UserObj, Perm: 7, ID: acl.NoID}, {Tag: acl.User, Perm: 7, ID: 7},
-	{Tag: acl.GroupObj, Perm: 5, ID: acl.NoID},
-	{Tag: acl.Mask, Perm: 7, ID: acl.NoID}, {Tag: acl.Other, Perm: 0, ID: acl.NoID}}
+	{Tag: acl.GroupObj, Perm: 5, ID: acl.NoID}, {Tag: acl.Mask, Perm: 7, ID: acl.NoID},
+	{Tag: acl.Other, Perm: 0, ID: acl.NoID}}
 
 // xattrsOf lists the extended attributes of an inode.
 func xattrsOf(t *testing.T, fs *vfs.FS, ino meta.Ino) (all []string) {

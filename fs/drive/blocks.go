@@ -72,9 +72,15 @@ func (d BlockPoolAdapter) newRoomWaiter(ctx context.Context, layout placement.La
 	isSpaceBeingFreed := func() bool {
 		return d.Store.deletionsWillMakeRoom(placement.WithOverdraft(d.View(), overdraftBytes), layout, int64(bytes))
 	}
-	return &trash.RoomWaiter{View: d.Store.NewestFullView, Propose: d.Store.ApplyUnreleased,
+	return &trash.RoomWaiter{
+		View:    d.Store.NewestFullView,
+		Propose: d.Store.ApplyUnreleased,
 		Refusal: &d.Store.failedEviction,
-		Layout:  layout, Bytes: bytes, Loan: overdraftBytes, Coming: isSpaceBeingFreed}
+		Layout:  layout,
+		Bytes:   bytes,
+		Loan:    overdraftBytes,
+		Coming:  isSpaceBeingFreed,
+	}
 }
 
 // Write implements vfs.BlockPool. If the drive is full, it waits while the trash gives way.

@@ -26,8 +26,15 @@ func (d *Mount) RunEchoes(ctx context.Context, w echo.CloseChecker) error {
 		return nil
 	}
 	front := d.Early.server.(echo.WatchedMount) // an inherited mount may not answer requests yet
-	r := echo.Replayer{Queue: d.inotifyQueue, Mount: front, State: d.Store, Writers: w,
+	r := echo.Replayer{
+		Queue:     d.inotifyQueue,
+		Mount:     front,
+		State:     d.Store,
+		Writers:   w,
 		All:       d.Config.Inotify == echo.All,
-		Inherited: d.Early.ledger().Inherited(), Counts: &d.Echoed, Log: d.Log}
+		Inherited: d.Early.ledger().Inherited(),
+		Counts:    &d.Echoed,
+		Log:       d.Log,
+	}
 	return r.Run(ctx)
 }

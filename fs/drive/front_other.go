@@ -21,10 +21,19 @@ func mountFront(ctx context.Context, c Config, members *roster.Roster, log *slog
 	}
 
 	s, err := fuse.Mount(ctx, c.Mount, nil, fuse.Options{
-		Source: c.Data, AllowOther: c.AllowOther, NoExpiry: c.OldKernel, Guard: c.Guard, Echo: c.Echo,
-		Patience: timeout, Log: log, IDs: c.IDs, Holder: c.Holder, Identity: c.Identity, OldFiles: c.OldFiles,
-		MayHide: datadir.HasMounted(c.Data, c.Mount),
-		Squash:  func() bool { return members.Role() != cluster.Admin },
+		Source:     c.Data,
+		AllowOther: c.AllowOther,
+		NoExpiry:   c.OldKernel,
+		Guard:      c.Guard,
+		Echo:       c.Echo,
+		Patience:   timeout,
+		Log:        log,
+		IDs:        c.IDs,
+		Holder:     c.Holder,
+		Identity:   c.Identity,
+		OldFiles:   c.OldFiles,
+		MayHide:    datadir.HasMounted(c.Data, c.Mount),
+		Squash:     func() bool { return members.Role() != cluster.Admin },
 	})
 	if err != nil {
 		return nil, err

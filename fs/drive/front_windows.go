@@ -39,9 +39,14 @@ func (d *Mount) connectFront(ctx context.Context) (OSMountFrontend, error) {
 	}
 
 	s, err := winfsp.Mount(ctx, d.Config.Mount, d.FS, winfsp.Options{
-		Source: d.Config.Data, Label: d.ID.Name, Serial: crc32.ChecksumIEEE(d.ID.Cluster[:]),
-		Users: slices.Compact(users), AllowOther: d.Config.AllowOther, Person: person, Log: d.Log,
-		Squash: func() bool { return d.Roster.Role() != cluster.Admin },
+		Source:     d.Config.Data,
+		Label:      d.ID.Name,
+		Serial:     crc32.ChecksumIEEE(d.ID.Cluster[:]),
+		Users:      slices.Compact(users),
+		AllowOther: d.Config.AllowOther,
+		Person:     person,
+		Log:        d.Log,
+		Squash:     func() bool { return d.Roster.Role() != cluster.Admin },
 	})
 	if err != nil {
 		return nil, err

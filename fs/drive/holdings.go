@@ -31,9 +31,12 @@ func (d *MemberDataDependencies) EffectOfRemoval(
 
 	riskWith := func(stay []cluster.PeerID) (member.RemovalDataRisk, error) {
 		e, err := v.EffectOfRemoving([]cluster.PeerID{id}, stay)
-		return member.RemovalDataRisk{Held: member.ExtentTotals(e.Held),
-			Only: member.ExtentTotals(e.Only),
-			Less: member.ExtentTotals(e.Less), TooFew: e.TooFew}, err
+		return member.RemovalDataRisk{
+			Held:   member.ExtentTotals(e.Held),
+			Only:   member.ExtentTotals(e.Only),
+			Less:   member.ExtentTotals(e.Less),
+			TooFew: e.TooFew,
+		}, err
 	}
 
 	members := d.Roster.View()

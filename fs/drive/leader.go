@@ -64,8 +64,13 @@ func (l *LeaderDuties) HandleReport(from cluster.PeerID, report message.PeerRepo
 		session = 0 // then no deleted file is removed, because the list of this session is missing
 	}
 	l.peerReports[from] = repair.PeerSyncWatermarks{
-		Peer: from, Session: session, Acked: report.Acked, Synced: report.Synced, Dropped: report.Confirmed,
-		Held: slices.Clone(report.Held), NoMount: !report.Mounted,
+		Peer:    from,
+		Session: session,
+		Acked:   report.Acked,
+		Synced:  report.Synced,
+		Dropped: report.Confirmed,
+		Held:    slices.Clone(report.Held),
+		NoMount: !report.Mounted,
 	}
 }
 

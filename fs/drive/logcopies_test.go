@@ -44,8 +44,14 @@ func TestFsyncAwaitsSecondLogWhileItMakesProgress(t *testing.T) {
 		"a full link":          {perEntry: time.Second, term: 2, silent: 1, loaded: true, want: 10 * time.Second},
 		"stands still":         {perEntry: never, term: 2, want: logStuckAfter},
 		"entries of old terms": {perEntry: time.Second, term: 1, want: 10*time.Second + logStuckAfter},
-		"the voter has died": {perEntry: never, term: 2, leaderless: true, cutOff: time.Minute, want: time.Minute,
-			err: fault.CutOff},
+		"the voter has died": {
+			perEntry:   never,
+			term:       2,
+			leaderless: true,
+			cutOff:     time.Minute,
+			want:       time.Minute,
+			err:        fault.CutOff,
+		},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
 			began := time.Now()
@@ -55,10 +61,14 @@ func TestFsyncAwaitsSecondLogWhileItMakesProgress(t *testing.T) {
 				s.Leader = voter
 			}
 
-			members := cluster.NewView(laptop, 1, []cluster.Peer{{Member: cluster.Member{ID: voter}},
+			members := cluster.NewView(laptop, 1, []cluster.Peer{
+				{Member: cluster.Member{ID: voter}},
 				{Member: cluster.Member{ID: second}, Stalled: c.stalled},
-				{Member: cluster.Member{ID: laptop, NoStore: true}}})
-			l := &LogReplicaWaiter{Log: followerLog{status: s}, Stretch: latency.Unscaled,
+				{Member: cluster.Member{ID: laptop, NoStore: true}},
+			})
+			l := &LogReplicaWaiter{
+				Log:     followerLog{status: s},
+				Stretch: latency.Unscaled,
 				Members: func() cluster.View { return members },
 				Silent:  func(cluster.PeerID) bool { return after(c.silent) },
 				Loaded:  func(cluster.PeerID) bool { return c.loaded },
@@ -70,7 +80,8 @@ func TestFsyncAwaitsSecondLogWhileItMakesProgress(t *testing.T) {
 						return fault.CutOff
 					}
 					return nil
-				}}
+				},
+			}
 
 			for range 2 { // the second fsync does not wait again
 				err := l.SecureNames(t.Context(), 10, placement.Layout{Copies: c.copies})

@@ -52,9 +52,15 @@ type MountDeps struct {
 func OpenMount(deps MountDeps, files vfs.Options) (_ *Mount, err error) {
 	d := &Mount{MountDeps: deps}
 	d.Driver = d.newDriver()
-	d.Blocks = &CachingBlockAdapter{BlockPoolAdapter: BlockPoolAdapter{Pool: deps.Pool, Store: deps.Store},
-		Self: deps.ID.ID(), Cache: deps.Cache,
-		Silent: deps.Net.IsSilent, CutOff: d.cutOffElapsed, newestView: d.newestView, retry: d.retryAcrossOutages}
+	d.Blocks = &CachingBlockAdapter{
+		BlockPoolAdapter: BlockPoolAdapter{Pool: deps.Pool, Store: deps.Store},
+		Self:             deps.ID.ID(),
+		Cache:            deps.Cache,
+		Silent:           deps.Net.IsSilent,
+		CutOff:           d.cutOffElapsed,
+		newestView:       d.newestView,
+		retry:            d.retryAcrossOutages,
+	}
 	d.fsOptions = d.commonOptions(files)
 	if deps.Config.Mount == "" {
 		return d, nil
@@ -183,9 +189,13 @@ func (d *Mount) newFS() *vfs.FS {
 	opts.Cached = d.Blocks.isCached
 
 	opts.Locks = locking.Options{
-		History: d.Store, MayReserve: d.mayReserve, MayEarn: d.mayEarn, DrainCloses: d.Recalls.drainCloses,
+		History:       d.Store,
+		MayReserve:    d.mayReserve,
+		MayEarn:       d.mayEarn,
+		DrainCloses:   d.Recalls.drainCloses,
 		Processes:     mount.ProcessInspector{Point: d.Config.Mount},
-		DatabaseInUse: d.databaseEvents(), FenceRefused: d.fenceEvents(),
+		DatabaseInUse: d.databaseEvents(),
+		FenceRefused:  d.fenceEvents(),
 	}
 	opts.Carrier = cachingLogPolicy{LoggedWritePolicy{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Wait {

@@ -176,8 +176,13 @@ func (s *MetaStore) CanReclaim() bool { return s.Machine.Level() >= level.Homes 
 // LeaderReport returns this peer's report to the leader. It reads the mount's progress before the list of open files,
 // so that the list is complete as of that progress.
 func (d *Mount) LeaderReport(synced, dropped uint64, leaving bool) message.PeerReport {
-	report := message.PeerReport{Session: d.Store.Session.ID.Load(), Acked: d.Driver.Acked().Prefix,
-		Synced: synced, Confirmed: dropped, Mounted: d.FS != nil}
+	report := message.PeerReport{
+		Session:   d.Store.Session.ID.Load(),
+		Acked:     d.Driver.Acked().Prefix,
+		Synced:    synced,
+		Confirmed: dropped,
+		Mounted:   d.FS != nil,
+	}
 	if d.FS != nil {
 		report.Held = d.FS.OpenOrphans()
 		if len(report.Held) > message.HeldMax {

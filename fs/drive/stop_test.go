@@ -20,8 +20,11 @@ func TestTimerSealsJournalOfStuckStop(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := &Mount{Journal: j, FS: fstest.NewDrive(t, vfs.Options{Journal: j}).FS,
-			Delegations: delegate.New(nil, nil, delegate.Options{})}
+		d := &Mount{
+			Journal:     j,
+			FS:          fstest.NewDrive(t, vfs.Options{Journal: j}).FS,
+			Delegations: delegate.New(nil, nil, delegate.Options{}),
+		}
 		d.Early = &StartupWriteGate{}
 		ctx, stop := context.WithCancel(t.Context())
 		defer d.SealInTime(ctx)()

@@ -16,8 +16,10 @@ import (
 // An op that did not fit into its entry is proposed again. A program that syncs while others write much does not notice
 // that.
 func TestOpIsRepeatedAfterAFullEntry(t *testing.T) {
-	s := &MetaStore{Client: &statelog.Client{CutOff: statelog.NewPartitionWriteGuard(func() bool { return false }),
-		Session: &statelog.Session{}}}
+	s := &MetaStore{Client: &statelog.Client{
+		CutOff:  statelog.NewPartitionWriteGuard(func() bool { return false }),
+		Session: &statelog.Session{},
+	}}
 	tries := 0
 	_, err := s.apply(t.Context(), 0, meta.TrimTruncated{Ino: 5}, func(context.Context, []byte) ([]byte, error) {
 		tries++
@@ -33,8 +35,10 @@ func TestOpIsRepeatedAfterAFullEntry(t *testing.T) {
 
 // A caller that is cut off from a pending append learns its outcome as soon as it is known.
 func TestInterruptedAppendReportsItsLaterOutcome(t *testing.T) {
-	s := &MetaStore{Client: &statelog.Client{CutOff: statelog.NewPartitionWriteGuard(func() bool { return false }),
-		Session: &statelog.Session{}}}
+	s := &MetaStore{Client: &statelog.Client{
+		CutOff:  statelog.NewPartitionWriteGuard(func() bool { return false }),
+		Session: &statelog.Session{},
+	}}
 	var raw []byte
 	var end error
 	pending := &raft.UnknownOutcomeError{Err: fault.Canceled, Wait: func(context.Context) ([]byte, error) {
@@ -60,8 +64,11 @@ func TestInterruptedAppendReportsItsLaterOutcome(t *testing.T) {
 		"it never will":   {end: fault.Ended},
 		"the peer closes": {end: fault.Closed, err: fault.Closed},
 
-		"its session ended in a part of the log that a snapshot skipped": {end: fault.Ended, skipped: true,
-			err: fault.Ended},
+		"its session ended in a part of the log that a snapshot skipped": {
+			end:     fault.Ended,
+			skipped: true,
+			err:     fault.Ended,
+		},
 		"it was sent again after that": {raw: state.EncodeResult(nil,
 			fault.New("apply", fault.Ended, "")), skipped: true, err: fault.Ended},
 		"a part was skipped, and its session goes on: that knows what it answered": {raw: state.EncodeResult(make(

@@ -45,16 +45,24 @@ func (c vfsCalls) fullPath(p string) string { return path.Join(c.dir, p) }
 
 // typeNames are the names of types in scripts.
 var typeNames = map[meta.InodeType]string{
-	meta.File: "file", meta.Dir: "dir", meta.Symlink: "link", meta.Fifo: "fifo", meta.Socket: "socket",
-	meta.CharDev: "char", meta.BlockDev: "block",
+	meta.File:     "file",
+	meta.Dir:      "dir",
+	meta.Symlink:  "link",
+	meta.Fifo:     "fifo",
+	meta.Socket:   "socket",
+	meta.CharDev:  "char",
+	meta.BlockDev: "block",
 }
 
 func (c vfsCalls) open(p string, flags []string, mode uint32) (openFile, error) {
 	has := func(f string) bool { return slices.Contains(flags, f) }
 	m := vfs.OpenMode{
-		Read: !has("wronly"), Write: has("wronly") || has("rdwr"), Append: has("append"),
-		Trunc: has("trunc"), Excl: has("excl"),
-		Sync: has("sync") || has("dsync"),
+		Read:   !has("wronly"),
+		Write:  has("wronly") || has("rdwr"),
+		Append: has("append"),
+		Trunc:  has("trunc"),
+		Excl:   has("excl"),
+		Sync:   has("sync") || has("dsync"),
 	}
 
 	st, err := c.walk(c.fullPath(p))
@@ -138,7 +146,9 @@ func (c vfsCalls) rename(old, p string, flags []string) error {
 	bits := uint32(0)
 	for _, f := range flags {
 		bits |= map[string]uint32{
-			"noreplace": meta.RenameNoReplace, "exchange": meta.RenameExchange, "whiteout": meta.RenameWhiteout,
+			"noreplace": meta.RenameNoReplace,
+			"exchange":  meta.RenameExchange,
+			"whiteout":  meta.RenameWhiteout,
 		}[f]
 	}
 	return c.fs.Rename(ctx, from, oldName, to, name, bits)
@@ -183,10 +193,19 @@ func (c vfsCalls) stat(p string, _ bool) (statResult, error) {
 func attrsOf(st meta.Inode) statResult {
 	at := func(t meta.Time) time.Time { return time.Unix(0, int64(t)) }
 	return statResult{
-		kind: typeNames[st.Type], mode: st.Mode, nlink: uint64(st.Nlink), uid: st.UID, gid: st.GID,
-		rdev: uint64(st.Rdev), size: st.Size,
-		blocks: st.Blocks, ino: uint64(st.Ino), atime: at(st.Atime), mtime: at(st.Mtime),
-		ctime: at(st.Ctime), btime: at(st.Btime),
+		kind:   typeNames[st.Type],
+		mode:   st.Mode,
+		nlink:  uint64(st.Nlink),
+		uid:    st.UID,
+		gid:    st.GID,
+		rdev:   uint64(st.Rdev),
+		size:   st.Size,
+		blocks: st.Blocks,
+		ino:    uint64(st.Ino),
+		atime:  at(st.Atime),
+		mtime:  at(st.Mtime),
+		ctime:  at(st.Ctime),
+		btime:  at(st.Btime),
 	}
 }
 

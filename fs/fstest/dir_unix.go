@@ -25,7 +25,10 @@ func (d osDir) Open(p string, f Flags) (File, error) {
 		}
 	}
 	for on, bit := range map[*bool]int{
-		&f.Create: os.O_CREATE, &f.Excl: os.O_EXCL, &f.Trunc: os.O_TRUNC, &f.Append: os.O_APPEND,
+		&f.Create: os.O_CREATE,
+		&f.Excl:   os.O_EXCL,
+		&f.Trunc:  os.O_TRUNC,
+		&f.Append: os.O_APPEND,
 	} {
 		if *on {
 			flags |= bit
@@ -63,8 +66,14 @@ func (d osDir) Stat(p string) (Stat, error) {
 func osStat(fi os.FileInfo) Stat {
 	st := fi.Sys().(*syscall.Stat_t)
 	return Stat{
-		Ino: uint64(st.Ino), Dir: fi.IsDir(), Link: fi.Mode()&os.ModeSymlink != 0, Perm: uint32(st.Mode) & 07777,
-		Nlink: uint32(st.Nlink), Size: fi.Size(), Blocks: uint64(st.Blocks), Mtime: fi.ModTime().UnixNano(),
+		Ino:    uint64(st.Ino),
+		Dir:    fi.IsDir(),
+		Link:   fi.Mode()&os.ModeSymlink != 0,
+		Perm:   uint32(st.Mode) & 07777,
+		Nlink:  uint32(st.Nlink),
+		Size:   fi.Size(),
+		Blocks: uint64(st.Blocks),
+		Mtime:  fi.ModTime().UnixNano(),
 	}
 }
 

@@ -98,9 +98,15 @@ func (k kernelCalls) mkdir(path string, mode uint32) error {
 
 // typeBits maps names to the type bits of st_mode.
 var typeBits = map[string]uint32{
-	"file": unix.S_IFREG, "dir": unix.S_IFDIR, "link": unix.S_IFLNK, "fifo": unix.S_IFIFO,
-	"socket": unix.S_IFSOCK, "char": unix.S_IFCHR, "block": unix.S_IFBLK,
-	"none": 0, "wrong": unix.S_IFMT,
+	"file":   unix.S_IFREG,
+	"dir":    unix.S_IFDIR,
+	"link":   unix.S_IFLNK,
+	"fifo":   unix.S_IFIFO,
+	"socket": unix.S_IFSOCK,
+	"char":   unix.S_IFCHR,
+	"block":  unix.S_IFBLK,
+	"none":   0,
+	"wrong":  unix.S_IFMT,
 }
 
 func (k kernelCalls) mknod(path, kind string, mode, dev uint32) error {
@@ -137,8 +143,10 @@ func (k kernelCalls) rmdir(path string) error {
 }
 
 var renameFlags = map[string]int{
-	"noreplace": unix.RENAME_NOREPLACE, "exchange": unix.RENAME_EXCHANGE, "whiteout": unix.RENAME_WHITEOUT,
-	"unknown": 1 << 7,
+	"noreplace": unix.RENAME_NOREPLACE,
+	"exchange":  unix.RENAME_EXCHANGE,
+	"whiteout":  unix.RENAME_WHITEOUT,
+	"unknown":   1 << 7,
 }
 
 func (k kernelCalls) rename(old, path string, flags []string) error {
@@ -203,10 +211,18 @@ func statx(dir int, rel string, flags int) (statResult, error) {
 
 	at := func(t unix.StatxTimestamp) time.Time { return time.Unix(t.Sec, int64(t.Nsec)) }
 	a := statResult{
-		mode: uint32(st.Mode) & 07777, nlink: uint64(st.Nlink), uid: st.Uid, gid: st.Gid,
-		rdev: unix.Mkdev(st.Rdev_major, st.Rdev_minor),
-		size: int64(st.Size), blocks: st.Blocks, ino: st.Ino, atime: at(st.Atime), mtime: at(st.Mtime),
-		ctime: at(st.Ctime), btime: at(st.Btime),
+		mode:   uint32(st.Mode) & 07777,
+		nlink:  uint64(st.Nlink),
+		uid:    st.Uid,
+		gid:    st.Gid,
+		rdev:   unix.Mkdev(st.Rdev_major, st.Rdev_minor),
+		size:   int64(st.Size),
+		blocks: st.Blocks,
+		ino:    st.Ino,
+		atime:  at(st.Atime),
+		mtime:  at(st.Mtime),
+		ctime:  at(st.Ctime),
+		btime:  at(st.Btime),
 	}
 
 	for name, f := range typeBits {
@@ -255,7 +271,9 @@ func getdents(fd, size int) (list []dirent, err error) {
 		size := binary.NativeEndian.Uint16(buf[unsafe.Offsetof(unix.Dirent{}.Reclen):])
 		name := buf[unsafe.Offsetof(unix.Dirent{}.Name):size]
 		list = append(list, dirent{
-			name: unix.ByteSliceToString(name), ino: word(buf), next: int64(word(buf[8:])),
+			name: unix.ByteSliceToString(name),
+			ino:  word(buf),
+			next: int64(word(buf[8:])),
 			kind: buf[unsafe.Offsetof(unix.Dirent{}.Type)],
 		})
 		buf = buf[size:]

@@ -24,13 +24,22 @@ func callFlock(fd int, a []string) (any, error) {
 
 var (
 	lockTypes = map[string]int16{"read": unix.F_RDLCK, "write": unix.F_WRLCK, "none": unix.F_UNLCK, "wrong": 77}
-	flockBits = map[string]int{"sh": unix.LOCK_SH, "ex": unix.LOCK_EX, "un": unix.LOCK_UN, "nb": unix.LOCK_NB,
-		"wrong": 64}
+	flockBits = map[string]int{
+		"sh":    unix.LOCK_SH,
+		"ex":    unix.LOCK_EX,
+		"un":    unix.LOCK_UN,
+		"nb":    unix.LOCK_NB,
+		"wrong": 64,
+	}
 )
 
 func setRecordLock(fd, cmd int, pid uint32, a []string) error {
 	return unix.FcntlFlock(uintptr(fd), cmd, &unix.Flock_t{
-		Type: lockTypes[a[1]], Whence: int16(whences[a[2]]), Start: intArg(a, 3), Len: intArg(a, 4), Pid: int32(pid),
+		Type:   lockTypes[a[1]],
+		Whence: int16(whences[a[2]]),
+		Start:  intArg(a, 3),
+		Len:    intArg(a, 4),
+		Pid:    int32(pid),
 	})
 }
 

@@ -127,8 +127,13 @@ func callSeekdir(_ *scriptRunner, a []string) (any, error) {
 
 // dirTypes maps the types of getdents64(2) to names.
 var dirTypes = map[byte]string{
-	unix.DT_REG: "file", unix.DT_DIR: "dir", unix.DT_LNK: "link", unix.DT_FIFO: "fifo",
-	unix.DT_SOCK: "socket", unix.DT_CHR: "char", unix.DT_BLK: "block",
+	unix.DT_REG:  "file",
+	unix.DT_DIR:  "dir",
+	unix.DT_LNK:  "link",
+	unix.DT_FIFO: "fifo",
+	unix.DT_SOCK: "socket",
+	unix.DT_CHR:  "char",
+	unix.DT_BLK:  "block",
 }
 
 // callTypes compares the types and inode numbers of a listing with stat, including "." and "..". It returns "right" if

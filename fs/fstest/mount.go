@@ -39,9 +39,14 @@ func (d *Drive) mount(l localLog, b vfs.BlockPool, c vfs.Coherence, opts vfs.Opt
 
 	m := &sessionMount{}
 	m.delegations = delegate.New(l, alwaysLeased{c}, delegate.Options{
-		Session: opts.Session, Journal: opts.Journal, Peer: d.Blocks.Peer, Recall: opts.Recall, Log: opts.Log,
+		Session: opts.Session,
+		Journal: opts.Journal,
+		Peer:    d.Blocks.Peer,
+		Recall:  opts.Recall,
+		Log:     opts.Log,
 		Rescued: opts.Rescued,
-		UID:     CurrentUser.UID, GID: CurrentUser.GID,
+		UID:     CurrentUser.UID,
+		GID:     CurrentUser.GID,
 
 		LockedIn:    func(dir meta.Ino) bool { return m.fs.Locks().LockedIn(dir) },
 		InUse:       func(ino meta.Ino) bool { return m.fs.InUse(ino) },

@@ -161,9 +161,12 @@ func (t vfsTree) Chmod(p string, perm uint32) error {
 }
 
 func (t vfsTree) Chtimes(p string, mtime int64) error {
-	return t.setAttrs(p, meta.SetAttr{Mask: meta.SetMtime | meta.SetAtime, Mtime: meta.Time(mtime),
+	return t.setAttrs(p, meta.SetAttr{
+		Mask:  meta.SetMtime | meta.SetAtime,
+		Mtime: meta.Time(mtime),
 		Atime: meta.Time(mtime),
-		Time:  meta.Time(time.Now().UnixNano())})
+		Time:  meta.Time(time.Now().UnixNano()),
+	})
 }
 
 func (t vfsTree) Stat(p string) (Stat, error) {
@@ -173,8 +176,14 @@ func (t vfsTree) Stat(p string) (Stat, error) {
 
 func statOf(st meta.Inode) Stat {
 	return Stat{
-		Ino: uint64(st.Ino), Dir: st.Type == meta.Dir, Link: st.Type == meta.Symlink, Perm: st.Mode,
-		Nlink: st.Nlink, Size: st.Size, Blocks: st.Blocks, Mtime: int64(st.Mtime),
+		Ino:    uint64(st.Ino),
+		Dir:    st.Type == meta.Dir,
+		Link:   st.Type == meta.Symlink,
+		Perm:   st.Mode,
+		Nlink:  st.Nlink,
+		Size:   st.Size,
+		Blocks: st.Blocks,
+		Mtime:  int64(st.Mtime),
 	}
 }
 

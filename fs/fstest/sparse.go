@@ -427,7 +427,11 @@ func testModelSparse(t *testing.T, fs Tree) {
 // Fallocate implements SparseFile.
 func (f *pathFile) Fallocate(what AllocMode, off, n int64) error {
 	how := map[AllocMode]vfs.FallocateMode{
-		Allocate: vfs.Allocate, AllocateKeep: vfs.Allocate, PunchKeep: vfs.Punch, Zero: vfs.Zero, ZeroKeep: vfs.Zero,
+		Allocate:     vfs.Allocate,
+		AllocateKeep: vfs.Allocate,
+		PunchKeep:    vfs.Punch,
+		Zero:         vfs.Zero,
+		ZeroKeep:     vfs.Zero,
 	}
 	keep := what == AllocateKeep || what == PunchKeep || what == ZeroKeep
 	return f.fs.Fallocate(ctx, f.h, how[what], off, n, keep, false)

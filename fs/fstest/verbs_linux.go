@@ -160,23 +160,31 @@ func callStatfs(_ *scriptRunner, a []string) (any, error) {
 	var st unix.Statfs_t
 	_, err := retryOnEINTR(func() (int, error) { return 0, unix.Statfs(a[0], &st) })
 	return map[string]string{
-		"namelen": fmt.Sprint(st.Namelen), "bsize": fmt.Sprint(st.Bsize), "frsize": fmt.Sprint(st.Frsize),
-		"blocks": fmt.Sprint(st.Blocks),
-		"bavail": fmt.Sprint(st.Bavail), "files": fmt.Sprint(st.Files), "ffree": fmt.Sprint(st.Ffree),
+		"namelen": fmt.Sprint(st.Namelen),
+		"bsize":   fmt.Sprint(st.Bsize),
+		"frsize":  fmt.Sprint(st.Frsize),
+		"blocks":  fmt.Sprint(st.Blocks),
+		"bavail":  fmt.Sprint(st.Bavail),
+		"files":   fmt.Sprint(st.Files),
+		"ffree":   fmt.Sprint(st.Ffree),
 	}, err
 }
 
 var resolveBits = map[string]int{
-	"none": 0, "beneath": unix.RESOLVE_BENEATH, "inroot": unix.RESOLVE_IN_ROOT,
-	"nomagic": unix.RESOLVE_NO_MAGICLINKS, "nosymlinks": unix.RESOLVE_NO_SYMLINKS,
-	"noxdev": unix.RESOLVE_NO_XDEV,
+	"none":       0,
+	"beneath":    unix.RESOLVE_BENEATH,
+	"inroot":     unix.RESOLVE_IN_ROOT,
+	"nomagic":    unix.RESOLVE_NO_MAGICLINKS,
+	"nosymlinks": unix.RESOLVE_NO_SYMLINKS,
+	"noxdev":     unix.RESOLVE_NO_XDEV,
 }
 
 // callOpenat2 is openat2 NAME PATH FLAGS RESOLVE [MODE].
 func callOpenat2(p *scriptRunner, a []string) (any, error) {
 	dir, rel := kernelCalls{p}.splitPath(a[1])
 	how := &unix.OpenHow{
-		Flags: uint64(sumFlags(openFlags, strings.Split(a[2], ","))) | unix.O_CLOEXEC, Mode: uint64(octalArg(a, 4, 0)),
+		Flags:   uint64(sumFlags(openFlags, strings.Split(a[2], ","))) | unix.O_CLOEXEC,
+		Mode:    uint64(octalArg(a, 4, 0)),
 		Resolve: uint64(sumFlags(resolveBits, strings.Split(a[3], ","))),
 	}
 	f, err := newDescriptor(retryOnEINTR(func() (int, error) { return unix.Openat2(dir, rel, how) }))
@@ -218,7 +226,11 @@ func callWritev(fd int, a []string) (any, error) {
 }
 
 var rwfBits = map[string]int{
-	"none": 0, "dsync": unix.RWF_DSYNC, "sync": unix.RWF_SYNC, "append": unix.RWF_APPEND, "hipri": unix.RWF_HIPRI,
+	"none":   0,
+	"dsync":  unix.RWF_DSYNC,
+	"sync":   unix.RWF_SYNC,
+	"append": unix.RWF_APPEND,
+	"hipri":  unix.RWF_HIPRI,
 	"nowait": unix.RWF_NOWAIT,
 }
 
@@ -345,9 +357,14 @@ func callBusy(p *scriptRunner, a []string) (any, error) {
 }
 
 var eventBits = map[string]int{
-	"create": unix.IN_CREATE, "delete": unix.IN_DELETE, "modify": unix.IN_MODIFY, "attrib": unix.IN_ATTRIB,
-	"movedfrom": unix.IN_MOVED_FROM,
-	"movedto":   unix.IN_MOVED_TO, "closewrite": unix.IN_CLOSE_WRITE, "open": unix.IN_OPEN,
+	"create":     unix.IN_CREATE,
+	"delete":     unix.IN_DELETE,
+	"modify":     unix.IN_MODIFY,
+	"attrib":     unix.IN_ATTRIB,
+	"movedfrom":  unix.IN_MOVED_FROM,
+	"movedto":    unix.IN_MOVED_TO,
+	"closewrite": unix.IN_CLOSE_WRITE,
+	"open":       unix.IN_OPEN,
 	"deleteself": unix.IN_DELETE_SELF,
 }
 

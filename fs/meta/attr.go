@@ -185,8 +185,10 @@ func (a *opApplier) setAccessTimes(op SetAccessTimes) error {
 // noteWrite notes that n's bytes changed at the time "at". The flag "bypassedCache" says that the write bypassed the
 // page cache of the writer's kernel.
 func (a *opApplier) noteWrite(n *loadedInode, at Time, bypassedCache bool) {
-	a.change.Data = append(a.change.Data, DataChange{Ino: n.Ino,
-		Merged: bypassedCache || (n.Writer != 0 && n.Writer != a.proposal.Session)})
+	a.change.Data = append(a.change.Data, DataChange{
+		Ino:    n.Ino,
+		Merged: bypassedCache || (n.Writer != 0 && n.Writer != a.proposal.Session),
+	})
 	n.DataGen = a.proposal.Index
 	n.Writer = a.proposal.Session
 	a.setDataTime(n, at)

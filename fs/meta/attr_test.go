@@ -13,10 +13,16 @@ func TestMergedSetAttrEqualsBothInSequence(t *testing.T) {
 	time := func() Time { return Time(rng.Int64N(100)) }
 	draw := func() SetAttr {
 		return SetAttr{
-			Mask: rng.Uint32N(KillPriv<<1) &^ (SetSize | SetCtime),
-			Mode: rng.Uint32N(modeBits + 1), UID: rng.Uint32N(9), GID: rng.Uint32N(9),
-			Atime: time(), Mtime: time(), Btime: time(), Time: time(),
-			Layout: placement.Layout{Copies: uint8(rng.UintN(4))}, Flags: WindowsFlags(rng.UintN(16)),
+			Mask:   rng.Uint32N(KillPriv<<1) &^ (SetSize | SetCtime),
+			Mode:   rng.Uint32N(modeBits + 1),
+			UID:    rng.Uint32N(9),
+			GID:    rng.Uint32N(9),
+			Atime:  time(),
+			Mtime:  time(),
+			Btime:  time(),
+			Time:   time(),
+			Layout: placement.Layout{Copies: uint8(rng.UintN(4))},
+			Flags:  WindowsFlags(rng.UintN(16)),
 		}
 	}
 

@@ -14,10 +14,13 @@ type AddBacklinks struct{}
 func (AddBacklinks) kind() *opDescriptor { return addBacklinksOp }
 
 var addBacklinksOp = registerOp(opSpec[AddBacklinks]{
-	number: 65, name: "add backlinks", level: level.Safety, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
-	sender: admins,
-	fields: func(*wire.FieldCodec, *AddBacklinks) {},
-	apply:  (*opApplier).addBacklinks,
+	number:   65,
+	name:     "add backlinks",
+	level:    level.Safety,
+	OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
+	sender:   admins,
+	fields:   func(*wire.FieldCodec, *AddBacklinks) {},
+	apply:    (*opApplier).addBacklinks,
 })
 
 // The value of backlinkWalkKey is the key of the dentry at which the walk continues. It is empty after the walk.

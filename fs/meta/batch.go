@@ -151,9 +151,13 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 	appliedUpto := uint64At(stored, 0)
 	opNumberBase := b.Upto - uint64(len(b.Ops))
 	combined := Change{
-		Index: c.Index, Session: c.Session, Local: true, Batched: true,
-		Attrs: make([]Ino, 0, 2*len(b.Ops)), Names: make([]NameChange, 0, len(b.Ops)),
-		Events: make([]FileChangeEvent, 0, len(b.Ops)),
+		Index:   c.Index,
+		Session: c.Session,
+		Local:   true,
+		Batched: true,
+		Attrs:   make([]Ino, 0, 2*len(b.Ops)),
+		Names:   make([]NameChange, 0, len(b.Ops)),
+		Events:  make([]FileChangeEvent, 0, len(b.Ops)),
 	}
 
 	if tx, err = prefetchInodes(tx, b.namedInodes()); err != nil {
@@ -171,8 +175,12 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		return nil, nil, err
 	}
 
-	checker := conflictChecker{journal: b.For, proposer: c.Session, hasMarks: hasReplayMarks,
-		compareCtimes: !readJournal(b.For, stored).Marked}
+	checker := conflictChecker{
+		journal:       b.For,
+		proposer:      c.Session,
+		hasMarks:      hasReplayMarks,
+		compareCtimes: !readJournal(b.For, stored).Marked,
+	}
 	if hasReplayMarks && b.For == c.Session {
 		j := readJournal(b.For, append(appendUint64(nil, b.Upto), ownerBytes...))
 		ownerBytes = append(appendUint64(j.Peer[:], j.In), 1)

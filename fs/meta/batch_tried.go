@@ -21,9 +21,13 @@ type ConditionalOp struct {
 func (ConditionalOp) kind() *opDescriptor { return conditionalOp }
 
 var conditionalOp = registerOp(opSpec[ConditionalOp]{
-	number: 151, name: "tried op", OpTraits: OpTraits{Bookkeeping, FitsAlways, Batched}, sender: admins,
-	level: level.NoSurprises, levelOf: func(o ConditionalOp) uint32 { return levelOf(o.Op) },
-	touches: func(o ConditionalOp) TouchedInodes { return Touches(o.Op) },
+	number:   151,
+	name:     "tried op",
+	OpTraits: OpTraits{Bookkeeping, FitsAlways, Batched},
+	sender:   admins,
+	level:    level.NoSurprises,
+	levelOf:  func(o ConditionalOp) uint32 { return levelOf(o.Op) },
+	touches:  func(o ConditionalOp) TouchedInodes { return Touches(o.Op) },
 	fields: func(f *wire.FieldCodec, o *ConditionalOp) {
 		wire.Uints(f, &o.Index, &o.Holder)
 		wire.CheckedField(f, &o.Op, appendBatched, readConditionalOp)

@@ -49,7 +49,12 @@ func benchmarkSmallFiles(b *testing.B, s kv.Store) {
 		e := extent.Extent{Location: placement.ExtentLocation{Data: 1, Peers: l.peers}, Span: blockstore.Span{Count: 8}}
 		appendUint64(e.Span.Extent[:0], uint64(i))
 		_, err = l.Apply(ctx, Commit{
-			Ino: r.Inode.Ino, Extents: []extent.Extent{e}, End: 4096, Mtime: 1, EndDelegation: true, Time: Time(i),
+			Ino:           r.Inode.Ino,
+			Extents:       []extent.Extent{e},
+			End:           4096,
+			Mtime:         1,
+			EndDelegation: true,
+			Time:          Time(i),
 		})
 		if err != nil {
 			b.Fatal(err)
@@ -117,7 +122,12 @@ func BenchmarkScattered(b *testing.B) {
 			appendUint64(es[i].Span.Extent[:0], made)
 		}
 		if _, err := l.Apply(ctx, Commit{
-			Ino: r.Inode.Ino, Extents: es, End: es[len(es)-1].End(), Mtime: 1, Synced: true, Time: Time(made),
+			Ino:     r.Inode.Ino,
+			Extents: es,
+			End:     es[len(es)-1].End(),
+			Mtime:   1,
+			Synced:  true,
+			Time:    Time(made),
 		}); err != nil {
 			b.Fatal(err)
 		}
@@ -161,8 +171,13 @@ func benchmarkRemovals(b *testing.B, formatLevel uint32) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := range b.N {
-		must(l.Apply(b.Context(), Unlink{Dir: Root, Name: fmt.Sprint(i), Time: 2,
-			Origin: RemovalOrigin{Removal: 1 << 30, Kind: Deliberate}, By: ActorOf(1000).At(formatLevel)}))
+		must(l.Apply(b.Context(), Unlink{
+			Dir:    Root,
+			Name:   fmt.Sprint(i),
+			Time:   2,
+			Origin: RemovalOrigin{Removal: 1 << 30, Kind: Deliberate},
+			By:     ActorOf(1000).At(formatLevel),
+		}))
 		s.SetFloor(l.Index())
 	}
 	b.StopTimer()

@@ -105,8 +105,18 @@ func TestDataTimeRecordsLastWrite(t *testing.T) {
 }
 
 func TestDataTimeEqualToMtimeOrCtimeTakesNoBytes(t *testing.T) {
-	n := Inode{Ino: 1, Type: File, Nlink: 1, Size: 1, Blocks: 1, inline: "x", Btime: 10, Mtime: 20, Ctime: 30,
-		backlink: backlink{1, 1 << 60}.truncated()}
+	n := Inode{
+		Ino:      1,
+		Type:     File,
+		Nlink:    1,
+		Size:     1,
+		Blocks:   1,
+		inline:   "x",
+		Btime:    10,
+		Mtime:    20,
+		Ctime:    30,
+		backlink: backlink{1, 1 << 60}.truncated(),
+	}
 	without := len(appendCompactInode(nil, &n))
 
 	for dataTime, extra := range map[Time]int{n.Mtime: 0, n.Ctime: 0, 25: 4} {

@@ -115,8 +115,11 @@ func (w *randomWorkload) replaceRandomExtent() {
 		w.owners[next.Span.Extent] = blockstore.ExtentOwner{Ino: uint64(i), Off: next.Off}
 	}
 
-	_, err := w.Apply(context.Background(), ReplaceExtents{Ino: i, Old: []extent.Extent{old},
-		New: []extent.Extent{next}})
+	_, err := w.Apply(context.Background(), ReplaceExtents{
+		Ino: i,
+		Old: []extent.Extent{old},
+		New: []extent.Extent{next},
+	})
 	if err == nil {
 		forEachPeerBlock(next.Span, next.Location.Peers, func(h peerBlock) { w.received[h] = true })
 	} else if !errors.Is(err, fault.Conflict) || old.Span != next.Span ||
@@ -403,7 +406,11 @@ func (d *driveFixture) shareAndReplace(n, copies int) {
 	d.write(a, all()...)
 	for at := 0; at < n; at += CloneMax {
 		d.mustApply(CloneRange{
-			Src: a, Dst: b, SrcOff: int64(at) * 512, DstOff: int64(at) * 512, N: int64(min(CloneMax, n-at)) * 512,
+			Src:    a,
+			Dst:    b,
+			SrcOff: int64(at) * 512,
+			DstOff: int64(at) * 512,
+			N:      int64(min(CloneMax, n-at)) * 512,
 		})
 	}
 

@@ -159,10 +159,23 @@ func readInode(d *wire.Reader) (Inode, error) {
 		return Inode{}, fault.New("decode inode", fault.Invalid, "format %d", f)
 	}
 
-	n := Inode{Type: InodeType(d.Byte()), Ino: Ino(d.Uint()), Mode: d.Uint32(), UID: d.Uint32(),
-		GID: d.Uint32(), Nlink: d.Uint32(),
-		Blocks: d.Uint(), Rdev: d.Uint32(), TruncGen: d.Uint(), Changed: d.Uint(), DataGen: d.Uint(), Writer: d.Uint(),
-		DelegatedTo: d.Uint(), Parent: Ino(d.Uint()), pendingCuts: uint8(d.Uint())}
+	n := Inode{
+		Type:        InodeType(d.Byte()),
+		Ino:         Ino(d.Uint()),
+		Mode:        d.Uint32(),
+		UID:         d.Uint32(),
+		GID:         d.Uint32(),
+		Nlink:       d.Uint32(),
+		Blocks:      d.Uint(),
+		Rdev:        d.Uint32(),
+		TruncGen:    d.Uint(),
+		Changed:     d.Uint(),
+		DataGen:     d.Uint(),
+		Writer:      d.Uint(),
+		DelegatedTo: d.Uint(),
+		Parent:      Ino(d.Uint()),
+		pendingCuts: uint8(d.Uint()),
+	}
 	n.Size = d.Int()
 	n.Atime = Time(d.Int())
 	n.Mtime = Time(d.Int())
@@ -231,8 +244,11 @@ func readExtents(d *wire.Reader) []extent.Extent {
 	var last extent.Extent
 	for range d.Count(CommitExtentsMax) {
 		sameLocation := d.Bool()
-		e := extent.Extent{Off: last.End() + d.Int(), Span: readSpan(d),
-			Tail: uint16(min(d.Uint(), 1<<16-1)), Location: last.Location,
+		e := extent.Extent{
+			Off:      last.End() + d.Int(),
+			Span:     readSpan(d),
+			Tail:     uint16(min(d.Uint(), 1<<16-1)),
+			Location: last.Location,
 		}
 		if !sameLocation {
 			e.Location = placement.ReadLocation(d)

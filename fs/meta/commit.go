@@ -376,7 +376,8 @@ func unusedParts(piece FreedSpan, records []extent.Extent) []FreedSpan {
 		// The blocks that both use are freed only on the peers that the new record does not name.
 		if ps := withoutPeers(piece.Peers, e.Location.Peers); len(ps) > 0 {
 			rest = append(rest, FreedSpan{
-				Span: blockstore.Span{Extent: piece.Span.Extent, First: from, Count: to - from}, Peers: ps,
+				Span:  blockstore.Span{Extent: piece.Span.Extent, First: from, Count: to - from},
+				Peers: ps,
 			})
 		}
 		return rest

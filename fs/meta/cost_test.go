@@ -59,8 +59,11 @@ func TestTinyFileCost(t *testing.T) {
 		name  string
 		level uint32
 		most  float64
-	}{{"on peers", level.Sealed, 130}, {"in the inode", level.Inline, 185},
-		{"with backlink", level.Safety, 173}} {
+	}{
+		{"on peers", level.Sealed, 130},
+		{"in the inode", level.Inline, 185},
+		{"with backlink", level.Safety, 173},
+	} {
 		files := testenv.ByTier(2000, 10_000, 10_000)
 		dir := t.TempDir()
 		s, err := badger.Open(dir, badger.Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }})
@@ -85,8 +88,11 @@ func TestTinyFileCost(t *testing.T) {
 func createTinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 	t.Helper()
 	clock := time.Unix(1_800_000_000, 0)
-	l, err := NewLocal(s, LocalOptions{Peers: 3, Session: 0xe123_4567_89ab_cdef,
-		Now: func() time.Time { return clock }})
+	l, err := NewLocal(s, LocalOptions{
+		Peers:   3,
+		Session: 0xe123_4567_89ab_cdef,
+		Now:     func() time.Time { return clock },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,14 +121,32 @@ func createTinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 		if now < level.Inline {
 			id := blockstore.ID{}
 			appendUint64(appendUint64(id[:0], r.Uint64()), r.Uint64())
-			e = extent.Extent{Span: blockstore.Span{Extent: id, Count: 1},
-				Location: placement.ExtentLocation{Data: 1, Peers: l.peers[:2], Key: 1, Blocks: 1}}
+			e = extent.Extent{
+				Span:     blockstore.Span{Extent: id, Count: 1},
+				Location: placement.ExtentLocation{Data: 1, Peers: l.peers[:2], Key: 1, Blocks: 1},
+			}
 		}
 
-		b.Ops = append(b.Ops, Create{Dir: Root, Name: fmt.Sprintf("file-%d", i), Type: File, Mode: 0o644, UID: 1000,
-			GID: 1000, Time: made, Delegate: true, Ino: ino},
-			Commit{Ino: ino, Extents: []extent.Extent{e}, End: 100, Mtime: made + 30_000, Time: made + 30_000,
-				EndDelegation: true, Synced: true})
+		b.Ops = append(b.Ops, Create{
+			Dir:      Root,
+			Name:     fmt.Sprintf("file-%d", i),
+			Type:     File,
+			Mode:     0o644,
+			UID:      1000,
+			GID:      1000,
+			Time:     made,
+			Delegate: true,
+			Ino:      ino,
+		},
+			Commit{
+				Ino:           ino,
+				Extents:       []extent.Extent{e},
+				End:           100,
+				Mtime:         made + 30_000,
+				Time:          made + 30_000,
+				EndDelegation: true,
+				Synced:        true,
+			})
 		b.Upto += 2
 		if len(b.Ops) == 1000 {
 			if _, err := l.ApplyBatch(b); err != nil {
@@ -157,7 +181,8 @@ func measureMapBytes(t *testing.T, s kv.Store, blocks uint32, n int) (bytes int)
 			appendUint64(id[8:8], uint64(at)*0xD1B54A32D192ED03)
 			peers := []cluster.PeerID{l.peers[at%3], l.peers[(at+1)%3]}
 			op.Extents = append(op.Extents, extent.Extent{
-				Off: size, Span: blockstore.Span{Extent: id, Count: blocks},
+				Off:      size,
+				Span:     blockstore.Span{Extent: id, Count: blocks},
 				Location: placement.ExtentLocation{Data: 1, Peers: peers},
 			})
 			size += int64(blocks) * blockstore.Size

@@ -48,9 +48,16 @@ func (c PowerCutTailCheck) append(b []byte) []byte {
 }
 
 func readTailCheck(d *wire.Reader) PowerCutTailCheck {
-	c := PowerCutTailCheck{DataGen: d.Uint(), Writer: d.Uint(), minBornAfter: d.Uint(), Lost: d.Int(), from: d.Int(),
-		to:      d.Int(),
-		fsynced: d.Bool(), Waiting: readPeers(d, peersMax)}
+	c := PowerCutTailCheck{
+		DataGen:      d.Uint(),
+		Writer:       d.Uint(),
+		minBornAfter: d.Uint(),
+		Lost:         d.Int(),
+		from:         d.Int(),
+		to:           d.Int(),
+		fsynced:      d.Bool(),
+		Waiting:      readPeers(d, peersMax),
+	}
 	wire.Fixed(d.Fields(), c.newestExtent[:])
 	return c
 }
@@ -110,8 +117,14 @@ func (checks PowerCutTailChecks) byDataGen(dataGen uint64) *PowerCutTailCheck {
 // nextCheck returns the check for the unsynced end that n has got since its other checks began. Without such an end, it
 // waits for no peer.
 func (checks PowerCutTailChecks) nextCheck(r stateReader, n *Inode) (PowerCutTailCheck, error) {
-	c := PowerCutTailCheck{DataGen: n.DataGen, Writer: n.Writer, Lost: SizeMax, from: n.Size, to: n.Size,
-		minBornAfter: math.MaxUint64}
+	c := PowerCutTailCheck{
+		DataGen:      n.DataGen,
+		Writer:       n.Writer,
+		Lost:         SizeMax,
+		from:         n.Size,
+		to:           n.Size,
+		minBornAfter: math.MaxUint64,
+	}
 	unsyncedCommits, err := unsyncedEnd(r, n, DropMax)
 	if err != nil || len(checks) == tailChecksMax {
 		return c, err

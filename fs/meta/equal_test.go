@@ -33,8 +33,11 @@ type entryGenerator struct {
 }
 
 func newEntryGenerator(seed uint64) *entryGenerator {
-	return &entryGenerator{r: rand.New(rand.NewPCG(seed, 5)), seqs: map[uint64]uint64{},
-		peers: []cluster.PeerID{statetest.Member(0).ID, statetest.Member(1).ID, statetest.Member(2).ID}}
+	return &entryGenerator{
+		r:     rand.New(rand.NewPCG(seed, 5)),
+		seqs:  map[uint64]uint64{},
+		peers: []cluster.PeerID{statetest.Member(0).ID, statetest.Member(1).ID, statetest.Member(2).ID},
+	}
 }
 
 // genesisProposals makes the peers members.
@@ -119,22 +122,37 @@ func (g *entryGenerator) randomOp() Op {
 	case 5:
 		return Unlink{Dir: g.randomIno(), Name: g.randomName(), Time: now, EndDelegation: g.r.IntN(2) == 0}
 	case 6:
-		return Rename{OldDir: g.randomIno(), OldName: g.randomName(), NewDir: g.randomIno(),
-			NewName: g.randomName(), Flags: uint32(g.r.IntN(3)), Time: now}
+		return Rename{
+			OldDir:  g.randomIno(),
+			OldName: g.randomName(),
+			NewDir:  g.randomIno(),
+			NewName: g.randomName(),
+			Flags:   uint32(g.r.IntN(3)),
+			Time:    now,
+		}
 	case 7:
 		return SetAttr{Ino: g.randomIno(), Mask: uint32(g.r.IntN(128)), Size: g.r.Int64N(9000), Mode: 0o755, Time: now}
 	case 8:
 		return ReapOrphans{Inos: []Ino{g.randomIno(), g.randomIno()}}
 	case 9:
-		return MarkCommitsDurable{Marks: []PeerSyncedIndex{{g.peers[0], g.index}, {g.peers[1], g.index},
-			{g.peers[2], g.index}}}
+		return MarkCommitsDurable{Marks: []PeerSyncedIndex{
+			{g.peers[0], g.index},
+			{g.peers[1], g.index},
+			{g.peers[2], g.index},
+		}}
 	case 10:
 		return FormatDrive{Mode: 0o755}
 	case 11:
 		return EndDelegation{Session: 1 + g.r.Uint64N(3)}
 	case 12:
-		return SetXattr{Ino: g.randomIno(), Name: g.randomXattrName(), Value: g.randomACL(),
-			Flags: uint32(g.r.IntN(3)), KillSetgid: true, Time: now}
+		return SetXattr{
+			Ino:        g.randomIno(),
+			Name:       g.randomXattrName(),
+			Value:      g.randomACL(),
+			Flags:      uint32(g.r.IntN(3)),
+			KillSetgid: true,
+			Time:       now,
+		}
 	case 13:
 		return RemoveXattr{Ino: g.randomIno(), Name: g.randomXattrName(), Time: now}
 	case 14, 15:
@@ -148,8 +166,14 @@ func (g *entryGenerator) randomOp() Op {
 		if g.r.IntN(3) == 0 {
 			return PunchHole{Ino: g.randomIno(), Off: 512 * g.r.Int64N(12), N: 512 * (1 + g.r.Int64N(4)), Time: now}
 		}
-		return CloneRange{Src: g.randomIno(), Dst: g.randomIno(), SrcOff: 512 * g.r.Int64N(4),
-			DstOff: 512 * g.r.Int64N(12), N: 1 + g.r.Int64N(1500), Time: now}
+		return CloneRange{
+			Src:    g.randomIno(),
+			Dst:    g.randomIno(),
+			SrcOff: 512 * g.r.Int64N(4),
+			DstOff: 512 * g.r.Int64N(12),
+			N:      1 + g.r.Int64N(1500),
+			Time:   now,
+		}
 	}
 
 	op := Commit{Ino: g.randomIno(), Time: now, TruncGen: g.r.Uint64N(3), Synced: g.r.IntN(4) == 0}

@@ -27,7 +27,11 @@ type ExcludeFromSnapshots struct {
 func (ExcludeFromSnapshots) kind() *opDescriptor { return excludeOp }
 
 var excludeOp = registerOp(opSpec[ExcludeFromSnapshots]{
-	number: 76, name: "exclude from schedules", level: level.NoSurprises, OpTraits: upkeepTraits, sender: admins,
+	number:   76,
+	name:     "exclude from schedules",
+	level:    level.NoSurprises,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *ExcludeFromSnapshots) {
 		wire.Uints(f, &o.Dir)
 		wire.Bools(f, &o.Undo)

@@ -37,7 +37,11 @@ const FarOnlyMax = DropMax / 4
 func (KeepFarOnly) kind() *opDescriptor { return keepFarOnlyOp }
 
 var keepFarOnlyOp = registerOp(opSpec[KeepFarOnly]{
-	number: 118, name: "leave old bytes to far peers", level: level.Programs, OpTraits: upkeepTraits, sender: admins,
+	number:   118,
+	name:     "leave old bytes to far peers",
+	level:    level.Programs,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *KeepFarOnly) {
 		wire.List(f, &o.States, farStatesMax, func(n *uint64) { wire.Uints(f, n) })
 		for _, list := range []*[]ExtentScanCursor{&o.Leave, &o.Return} {

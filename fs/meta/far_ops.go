@@ -44,14 +44,21 @@ func (RequestFarSiteSnapshot) kind() *opDescriptor { return requestFarStateOp }
 func (AdvanceFarSiteSnapshot) kind() *opDescriptor { return advanceFarStateOp }
 
 var takeFarStateOp = registerOp(opSpec[TakeFarSiteSnapshot]{
-	number: 115, name: "take a far state", level: level.Programs, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
-	sender: admins,
-	fields: func(f *wire.FieldCodec, o *TakeFarSiteSnapshot) { wire.Ints(f, &o.Time) },
-	apply:  onFarStates((*opApplier).takeFarState),
+	number:   115,
+	name:     "take a far state",
+	level:    level.Programs,
+	OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
+	sender:   admins,
+	fields:   func(f *wire.FieldCodec, o *TakeFarSiteSnapshot) { wire.Ints(f, &o.Time) },
+	apply:    onFarStates((*opApplier).takeFarState),
 })
 
 var requestFarStateOp = registerOp(opSpec[RequestFarSiteSnapshot]{
-	number: 116, name: "ask for a far state", level: level.Programs, OpTraits: upkeepTraits, sender: users,
+	number:    116,
+	name:      "ask for a far state",
+	level:     level.Programs,
+	OpTraits:  upkeepTraits,
+	sender:    users,
 	readerMay: func(RequestFarSiteSnapshot, state.ProposalContext) bool { return true },
 	fields:    func(*wire.FieldCodec, *RequestFarSiteSnapshot) {},
 	apply: onFarStates(func(_ *opApplier, f *FarSiteSnapshotStatus, _ RequestFarSiteSnapshot) error {
@@ -61,7 +68,11 @@ var requestFarStateOp = registerOp(opSpec[RequestFarSiteSnapshot]{
 })
 
 var advanceFarStateOp = registerOp(opSpec[AdvanceFarSiteSnapshot]{
-	number: 117, name: "settle a far state", level: level.Programs, OpTraits: upkeepTraits, sender: admins,
+	number:   117,
+	name:     "settle a far state",
+	level:    level.Programs,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *AdvanceFarSiteSnapshot) {
 		wire.Uints(f, &o.Number)
 		wire.Byte(f, &o.Step)
@@ -100,8 +111,11 @@ func (a *opApplier) takeFarState(f *FarSiteSnapshotStatus, op TakeFarSiteSnapsho
 		return err
 	}
 	s, err := a.beginSnapshotHistory(Snapshot{Dir: Root, Path: "/", Time: op.Time}, snapshots)
-	*f = FarSiteSnapshotStatus{List: append(f.List, FarSiteSnapshot{Snapshot: s, Index: a.proposal.Index}),
-		Last: op.Time, Current: true}
+	*f = FarSiteSnapshotStatus{
+		List:    append(f.List, FarSiteSnapshot{Snapshot: s, Index: a.proposal.Index}),
+		Last:    op.Time,
+		Current: true,
+	}
 	return cmp.Or(err, a.tx.Set(snapshotKey(s.slot), s.encode()))
 }
 

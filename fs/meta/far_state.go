@@ -78,9 +78,13 @@ func readFarStates(r stateReader) (f FarSiteSnapshotStatus, err error) {
 	f.Last = Time(d.Int())
 	f.Wanted = d.Bool()
 	for range d.Count(farStatesMax) {
-		f.List = append(f.List, FarSiteSnapshot{Snapshot: Snapshot{slot: inodeNumberSnapshotBits(d.Uint())},
-			Index:   d.Uint(),
-			Holders: readPeers(d, peersMax), Gapped: readPeers(d, peersMax), Stored: readPeers(d, peersMax)})
+		f.List = append(f.List, FarSiteSnapshot{
+			Snapshot: Snapshot{slot: inodeNumberSnapshotBits(d.Uint())},
+			Index:    d.Uint(),
+			Holders:  readPeers(d, peersMax),
+			Gapped:   readPeers(d, peersMax),
+			Stored:   readPeers(d, peersMax),
+		})
 	}
 
 	for i, s := range f.List {

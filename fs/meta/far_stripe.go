@@ -25,7 +25,11 @@ type AddFarShards struct {
 func (AddFarShards) kind() *opDescriptor { return addFarShardsOp }
 
 var addFarShardsOp = registerOp(opSpec[AddFarShards]{
-	number: 119, name: "add the far copy of a stripe", level: level.Programs, OpTraits: upkeepTraits, sender: admins,
+	number:   119,
+	name:     "add the far copy of a stripe",
+	level:    level.Programs,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *AddFarShards) {
 		wire.Fixed(f, o.Stripe[:])
 		wire.Fixed(f, o.Peer[:])

@@ -30,7 +30,11 @@ const KeepNearMax = DropMax / 4
 func (KeepVersionsNear) kind() *opDescriptor { return keepNearOp }
 
 var keepNearOp = registerOp(opSpec[KeepVersionsNear]{
-	number: 166, name: "keep versions near", level: level.Everyday, OpTraits: upkeepTraits, sender: admins,
+	number:   166,
+	name:     "keep versions near",
+	level:    level.Everyday,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *KeepVersionsNear) {
 		wire.List(f, &o.Records, KeepNearMax, func(r *TrashedVersionExtentRef) {
 			trashKeyFields(f, &r.Key)

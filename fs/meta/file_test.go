@@ -243,11 +243,18 @@ func TestCommitsMergeAndConflictingOnesAreRefused(t *testing.T) {
 		Extents: []extent.Extent{d.newExtent(1, 1, 1)},
 		End:     1,
 	})
-	d.requireRefused(fault.Conflict, Commit{Ino: f, Edges: []ReadModifyWriteBlock{edge},
+	d.requireRefused(fault.Conflict, Commit{
+		Ino:     f,
+		Edges:   []ReadModifyWriteBlock{edge},
 		Extents: []extent.Extent{d.newExtent(1, 1, 1)},
-		End:     1})
-	d.requireRefused(fault.Conflict, Commit{Ino: f, Edges: []ReadModifyWriteBlock{{Off: 0}},
-		Extents: []extent.Extent{d.newExtent(0, 1, 1)}, End: 1})
+		End:     1,
+	})
+	d.requireRefused(fault.Conflict, Commit{
+		Ino:     f,
+		Edges:   []ReadModifyWriteBlock{{Off: 0}},
+		Extents: []extent.Extent{d.newExtent(0, 1, 1)},
+		End:     1,
+	})
 	d.mustApply(Commit{
 		Ino:     f,
 		Edges:   []ReadModifyWriteBlock{{Off: 15 * 512}},
@@ -431,7 +438,12 @@ func TestDelegationEndsByCommitOpOrSessionEnd(t *testing.T) {
 
 	attrs := SetAttr{Mask: SetMode | SetMtime | SetUID, Mode: 0o4711, UID: 3, Mtime: 77}
 	n := d.mustApply(Commit{
-		Ino: a, Extents: []extent.Extent{d.newExtent(0, 1, 1)}, End: 9, Mtime: 5, Attrs: attrs, EndDelegation: true,
+		Ino:           a,
+		Extents:       []extent.Extent{d.newExtent(0, 1, 1)},
+		End:           9,
+		Mtime:         5,
+		Attrs:         attrs,
+		EndDelegation: true,
 	}).Inode
 	if n.DelegatedTo != 0 || n.Mode != 0o4711 || n.UID != 3 || n.Mtime != 77 || n.Size != 9 {
 		t.Fatalf("%+v", n)
@@ -452,8 +464,12 @@ func TestDelegationEndsByCommitOpOrSessionEnd(t *testing.T) {
 	}
 	v.Close()
 
-	other := raft.Proposal{Session: 99, Seq: 1, Low: 1,
-		Body: state.Encode(state.OpenSession{Peer: d.peers[0], Incarnation: 9})}
+	other := raft.Proposal{
+		Session: 99,
+		Seq:     1,
+		Low:     1,
+		Body:    state.Encode(state.OpenSession{Peer: d.peers[0], Incarnation: 9}),
+	}
 	d.applyEntry(other) // a new incarnation: the old session ends, and its delegations with it
 	if ch := d.lastChange(); !slices.Equal(ch.Ended, []Ino{c, e}) {
 		t.Fatalf("%+v", ch)
@@ -528,12 +544,18 @@ func TestReplaceExtentsMovesReplicasAndChecksRanges(t *testing.T) {
 	whole := d.newExtent(0, 4, 2)
 	d.mustApply(ReplaceExtents{Ino: f, Old: parts, New: []extent.Extent{whole}})
 
-	d.requireRefused(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole},
-		New: []extent.Extent{d.newExtent(0, 3, 1)}})
+	d.requireRefused(fault.Invalid, ReplaceExtents{
+		Ino: f,
+		Old: []extent.Extent{whole},
+		New: []extent.Extent{d.newExtent(0, 3, 1)},
+	})
 	d.requireRefused(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole}})
 	half, _ := whole.Clip(0, 1024)
-	d.requireRefused(fault.Invalid, ReplaceExtents{Ino: f, Old: []extent.Extent{whole},
-		New: []extent.Extent{half, d.newExtent(2, 2, 1)}})
+	d.requireRefused(fault.Invalid, ReplaceExtents{
+		Ino: f,
+		Old: []extent.Extent{whole},
+		New: []extent.Extent{half, d.newExtent(2, 2, 1)},
+	})
 
 	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 1300})
 	cut := d.extents(f)[0]

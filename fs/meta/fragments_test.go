@@ -15,8 +15,12 @@ func TestScanFindsEachFragmentedWindowOnce(t *testing.T) {
 	put := func(name string, blocks ...int64) Ino {
 		ino := d.createFile(name)
 		for _, at := range blocks {
-			d.mustApply(Commit{Ino: ino, Extents: []extent.Extent{d.newExtent(at, 1, 1)},
-				End: (at + 1) * blockstore.Size, Synced: true})
+			d.mustApply(Commit{
+				Ino:     ino,
+				Extents: []extent.Extent{d.newExtent(at, 1, 1)},
+				End:     (at + 1) * blockstore.Size,
+				Synced:  true,
+			})
 		}
 		return ino
 	}

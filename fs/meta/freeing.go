@@ -52,10 +52,15 @@ type peerExtent struct {
 // NewFreeingForecast begins a prediction in which the given snapshots are deleted.
 func (v *MaintenanceQueryView) NewFreeingForecast(without []Snapshot) (*FreeingForecast, error) {
 	r, err := v.membershipExcluding(without)
-	return &FreeingForecast{view: v, keptSnapshots: r, Bytes: map[cluster.PeerID]int64{},
-		remainingRefs: map[peerExtent]refCounts{},
-		liveBlocks:    map[blockstore.ID]uint32{}, missingIndexByBucket: map[string]int{},
-		freesNoSpace: map[peerExtent]bool{}}, err
+	return &FreeingForecast{
+		view:                 v,
+		keptSnapshots:        r,
+		Bytes:                map[cluster.PeerID]int64{},
+		remainingRefs:        map[peerExtent]refCounts{},
+		liveBlocks:           map[blockstore.ID]uint32{},
+		missingIndexByBucket: map[string]int{},
+		freesNoSpace:         map[peerExtent]bool{},
+	}, err
 }
 
 // membershipExcluding leaves out the far states too, because they keep no room on the near peers that is needed.

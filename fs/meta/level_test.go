@@ -8,7 +8,8 @@ import (
 
 func TestOpsOfEarlierLevelsStayCompatible(t *testing.T) {
 	leveltest.Check(t, leveltest.OpCodec{
-		Tag: tag, First: 25,
+		Tag:     tag,
+		First:   25,
 		Decode:  func(b []byte) (any, error) { return Decode(b) },
 		Encode:  func(op any) []byte { return Encode(op.(Op)) },
 		Knows:   func(b []byte) bool { return FSStateMachine{}.Knows(b[1:]) },

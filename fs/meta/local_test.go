@@ -29,8 +29,10 @@ type driveFixture struct {
 func newDrive(t *testing.T, peers int) *driveFixture {
 	t.Helper()
 	d := &driveFixture{t: t, kv: mem.New()}
-	l, err := NewLocal(d.kv, LocalOptions{Peers: peers,
-		Now: func() time.Time { d.clock++; return time.Unix(0, d.clock) }})
+	l, err := NewLocal(d.kv, LocalOptions{
+		Peers: peers,
+		Now:   func() time.Time { d.clock++; return time.Unix(0, d.clock) },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,15 +123,24 @@ func (d *driveFixture) newExtent(block int64, count uint32, copies int) extent.E
 	d.lastExtentID++
 	var id blockstore.ID
 	appendUint64(id[:0], d.lastExtentID)
-	return extent.Extent{Off: block * 512, Span: blockstore.Span{Extent: id, Count: count},
-		Location: placement.ExtentLocation{Data: 1, Peers: d.peers[:copies]}}
+	return extent.Extent{
+		Off:      block * 512,
+		Span:     blockstore.Span{Extent: id, Count: count},
+		Location: placement.ExtentLocation{Data: 1, Peers: d.peers[:copies]},
+	}
 }
 
 // write commits whole blocks.
 func (d *driveFixture) write(ino Ino, es ...extent.Extent) Result {
 	d.t.Helper()
-	return d.mustApply(Commit{Ino: ino, Extents: es, End: es[len(es)-1].End(),
-		TruncGen: d.stat(ino).TruncGen, Time: 5, Mtime: 5})
+	return d.mustApply(Commit{
+		Ino:      ino,
+		Extents:  es,
+		End:      es[len(es)-1].End(),
+		TruncGen: d.stat(ino).TruncGen,
+		Time:     5,
+		Mtime:    5,
+	})
 }
 
 // belowTarget returns the amount of data with less redundancy than its layout asks for.

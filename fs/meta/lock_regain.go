@@ -34,8 +34,12 @@ type FileLocks struct {
 func (RegainLocks) kind() *opDescriptor { return regainLocksOp }
 
 var regainLocksOp = registerOp(opSpec[RegainLocks]{
-	number: 92, name: "regain locks", level: level.Homes, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
-	sender: users, readerMay: func(o RegainLocks, _ state.ProposalContext) bool {
+	number:   92,
+	name:     "regain locks",
+	level:    level.Homes,
+	OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
+	sender:   users,
+	readerMay: func(o RegainLocks, _ state.ProposalContext) bool {
 		return !slices.ContainsFunc(o.Files, func(f FileLocks) bool {
 			return slices.ContainsFunc(f.Held, func(l lock.Lock) bool { return l.Write })
 		})

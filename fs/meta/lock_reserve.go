@@ -24,8 +24,11 @@ type SwapLocksForReservation struct {
 func (SwapLocksForReservation) kind() *opDescriptor { return reserveLocksOp }
 
 var reserveLocksOp = registerOp(opSpec[SwapLocksForReservation]{
-	number: 124, name: "reserve locks", level: level.Programs, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
-	sender: users,
+	number:   124,
+	name:     "reserve locks",
+	level:    level.Programs,
+	OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
+	sender:   users,
 	fields: func(f *wire.FieldCodec, o *SwapLocksForReservation) {
 		wire.Uints(f, &o.Ino)
 		wire.Uint32s(f, &o.PID)
@@ -77,8 +80,11 @@ type ReserveFile struct {
 func (ReserveFile) kind() *opDescriptor { return reserveFileOp }
 
 var reserveFileOp = registerOp(opSpec[ReserveFile]{
-	number: 125, name: "reserve a file", level: level.WayBack, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
-	sender: users,
+	number:   125,
+	name:     "reserve a file",
+	level:    level.WayBack,
+	OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
+	sender:   users,
 	fields: func(f *wire.FieldCodec, o *ReserveFile) {
 		wire.Uints(f, &o.Ino)
 		wire.Uint32s(f, &o.PID)
@@ -109,8 +115,13 @@ func (a *opApplier) reserveFile(op ReserveFile) error {
 		return err
 	}
 	session := a.proposal.Session
-	reservation := lock.Lock{Owner: lock.Owner{Session: session, ID: lock.Reservation}, PID: op.PID, Whole: op.Whole,
-		Write: op.Write, End: lock.EndOfAll}
+	reservation := lock.Lock{
+		Owner: lock.Owner{Session: session, ID: lock.Reservation},
+		PID:   op.PID,
+		Whole: op.Whole,
+		Write: op.Write,
+		End:   lock.EndOfAll,
+	}
 	if !slices.Equal(t.HeldIn(session, op.Whole), op.Held) || !t.ReserveAs(reservation) {
 		return fault.New("reserve a file", fault.Locked, "inode %d has other locks", op.Ino)
 	}

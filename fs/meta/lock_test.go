@@ -149,8 +149,12 @@ func TestDeadlockIsDetectedAcrossFilesAndSessions(t *testing.T) {
 	}
 
 	a.requireQueued(true)(a.lock(f, 4, 2, 3, true)) // a.4 holds nothing, so there is no circle
-	whole := Lock{Ino: f, Lock: lock.Lock{Owner: lock.Owner{ID: 5}, Whole: true,
-		Write: true, End: lock.EndOfAll}, Wait: true, ID: 9}
+	whole := Lock{Ino: f, Lock: lock.Lock{
+		Owner: lock.Owner{ID: 5},
+		Whole: true,
+		Write: true,
+		End:   lock.EndOfAll,
+	}, Wait: true, ID: 9}
 	a.requireQueued(false)(func() (bool, error) { r, err := a.apply(whole); return r.More, err }())
 }
 

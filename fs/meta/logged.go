@@ -48,8 +48,12 @@ type ConfirmLoggedExtents struct {
 func (ConfirmLoggedExtents) kind() *opDescriptor { return confirmStoredOp }
 
 var confirmStoredOp = registerOp(opSpec[ConfirmLoggedExtents]{
-	number: 90, name: "confirm logged extents", level: level.Safety, OpTraits: upkeepTraits,
-	sender: admins, readerMay: func(o ConfirmLoggedExtents, c state.ProposalContext) bool {
+	number:   90,
+	name:     "confirm logged extents",
+	level:    level.Safety,
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	readerMay: func(o ConfirmLoggedExtents, c state.ProposalContext) bool {
 		return o.Peer == c.Peer
 	},
 	fields: func(f *wire.FieldCodec, o *ConfirmLoggedExtents) {
@@ -120,8 +124,11 @@ func (a *opApplier) storeLoggedExtent(op Commit) error {
 		return err
 	}
 
-	info := LoggedExtentInfo{Span: blockstore.Span{Extent: logged.ID, Count: location.Blocks}, Note: logged.Note,
-		Waiting: location.Peers}
+	info := LoggedExtentInfo{
+		Span:    blockstore.Span{Extent: logged.ID, Count: location.Blocks},
+		Note:    logged.Note,
+		Waiting: location.Peers,
+	}
 	c, err := a.editCounters()
 	if err != nil {
 		return err

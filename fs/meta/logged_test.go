@@ -19,14 +19,19 @@ func commitWithLoggedExtent(ino Ino, e extent.Extent) Commit {
 	e.Location.Key = 1
 	e.Location.Blocks = n
 	return Commit{Ino: ino, Extents: []extent.Extent{e}, End: e.End(), Synced: true, Logged: &blockstore.Extent{
-		ID: e.Span.Extent, Data: data, Sums: blockstore.SumsOf(data, n, true), Key: 1,
+		ID:   e.Span.Extent,
+		Data: data,
+		Sums: blockstore.SumsOf(data, n, true),
+		Key:  1,
 		Note: blockstore.ExtentOwner{Ino: uint64(ino), Off: e.Off, Session: 1, Time: -5},
 	}}
 }
 
 func sampleLoggedCommit() Commit {
-	return commitWithLoggedExtent(4, extent.Extent{Span: blockstore.Span{Extent: blockstore.ID{6}, Count: 1},
-		Location: placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{{1, 2}}}})
+	return commitWithLoggedExtent(4, extent.Extent{
+		Span:     blockstore.Span{Extent: blockstore.ID{6}, Count: 1},
+		Location: placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{{1, 2}}},
+	})
 }
 
 // The state keeps a logged extent until its last peer has stored it, and nothing of it remains.

@@ -34,8 +34,12 @@ const ReportMax = 128
 func (ReportMissingFileTail) kind() *opDescriptor { return reportMissingEndOp }
 
 var reportMissingEndOp = registerOp(opSpec[ReportMissingFileTail]{
-	number: 106, name: "report on an unsynced end", level: level.Programs, OpTraits: upkeepTraits,
-	sender: admins, readerMay: func(o ReportMissingFileTail, c state.ProposalContext) bool { return o.Peer == c.Peer },
+	number:    106,
+	name:      "report on an unsynced end",
+	level:     level.Programs,
+	OpTraits:  upkeepTraits,
+	sender:    admins,
+	readerMay: func(o ReportMissingFileTail, c state.ProposalContext) bool { return o.Peer == c.Peer },
 	fields: func(f *wire.FieldCodec, o *ReportMissingFileTail) {
 		wire.Uints(f, &o.Ino, &o.In)
 		wire.Uints(f, &o.DataGen)
@@ -139,11 +143,15 @@ type TruncateLostFileTail struct{ Ino Ino }
 func (TruncateLostFileTail) kind() *opDescriptor { return cutLostEndOp }
 
 var cutLostEndOp = registerOp(opSpec[TruncateLostFileTail]{
-	number: 107, name: "cut off a lost end", level: level.Programs, OpTraits: OpTraits{Contents, FitsAlways, Proposed},
-	sender: admins, readerMay: func(TruncateLostFileTail, state.ProposalContext) bool { return true },
-	touches: func(o TruncateLostFileTail) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
-	fields:  func(f *wire.FieldCodec, o *TruncateLostFileTail) { wire.Uints(f, &o.Ino) },
-	apply:   withoutResult((*opApplier).truncateLostTail),
+	number:    107,
+	name:      "cut off a lost end",
+	level:     level.Programs,
+	OpTraits:  OpTraits{Contents, FitsAlways, Proposed},
+	sender:    admins,
+	readerMay: func(TruncateLostFileTail, state.ProposalContext) bool { return true },
+	touches:   func(o TruncateLostFileTail) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
+	fields:    func(f *wire.FieldCodec, o *TruncateLostFileTail) { wire.Uints(f, &o.Ino) },
+	apply:     withoutResult((*opApplier).truncateLostTail),
 })
 
 func (a *opApplier) truncateLostTail(op TruncateLostFileTail) error {
@@ -185,10 +193,13 @@ type PunchLostFileTail struct {
 func (PunchLostFileTail) kind() *opDescriptor { return punchLostEndOp }
 
 var punchLostEndOp = registerOp(opSpec[PunchLostFileTail]{
-	number: 108, name: "punch out a lost end", level: level.Programs,
-	OpTraits: OpTraits{Contents, FitsAlways, Proposed},
-	sender:   admins, readerMay: func(o PunchLostFileTail, c state.ProposalContext) bool { return o.Peer == c.Peer },
-	touches: func(o PunchLostFileTail) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
+	number:    108,
+	name:      "punch out a lost end",
+	level:     level.Programs,
+	OpTraits:  OpTraits{Contents, FitsAlways, Proposed},
+	sender:    admins,
+	readerMay: func(o PunchLostFileTail, c state.ProposalContext) bool { return o.Peer == c.Peer },
+	touches:   func(o PunchLostFileTail) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
 	fields: func(f *wire.FieldCodec, o *PunchLostFileTail) {
 		wire.Uints(f, &o.Ino)
 		wire.Uints(f, &o.DataGen)

@@ -31,8 +31,12 @@ type RecordLostFileTails struct {
 func (RecordLostFileTails) kind() *opDescriptor { return noteLostEndsOp }
 
 var noteLostEndsOp = registerOp(opSpec[RecordLostFileTails]{
-	number: 150, name: "note lost ends", level: level.OnlyCopy, OpTraits: upkeepTraits,
-	sender: admins, readerMay: func(o RecordLostFileTails, _ state.ProposalContext) bool { return o.Accept == 0 },
+	number:    150,
+	name:      "note lost ends",
+	level:     level.OnlyCopy,
+	OpTraits:  upkeepTraits,
+	sender:    admins,
+	readerMay: func(o RecordLostFileTails, _ state.ProposalContext) bool { return o.Accept == 0 },
 	fields: func(f *wire.FieldCodec, o *RecordLostFileTails) {
 		wire.List(f, &o.Inos, ReportMax, func(i *Ino) { wire.Uints(f, i) })
 		wire.Uints(f, &o.Accept)

@@ -18,9 +18,20 @@ func (a *opApplier) formatDrive(op FormatDrive) error {
 	} else if n != nil {
 		return fault.New("format", fault.Exist, "the drive has a root")
 	}
-	n := &loadedInode{Inode: Inode{Ino: Root, Type: Dir, Mode: op.Mode & modeBits, UID: op.UID,
-		GID: op.GID, Nlink: 2, Parent: Root, hasFoldedKeys: true,
-		Atime: op.Time, Mtime: op.Time, Ctime: op.Time, Btime: op.Time}}
+	n := &loadedInode{Inode: Inode{
+		Ino:           Root,
+		Type:          Dir,
+		Mode:          op.Mode & modeBits,
+		UID:           op.UID,
+		GID:           op.GID,
+		Nlink:         2,
+		Parent:        Root,
+		hasFoldedKeys: true,
+		Atime:         op.Time,
+		Mtime:         op.Time,
+		Ctime:         op.Time,
+		Btime:         op.Time,
+	}}
 	if err := a.skipBacklinkWalk(); err != nil {
 		return err
 	}
@@ -77,10 +88,23 @@ func (a *opApplier) create(op Create) error {
 		return err
 	}
 
-	n := a.allocInode(Inode{Ino: ino, Type: op.Type, Mode: op.Mode & modeBits &^ (op.Umask & 0o777),
-		UID: op.UID, GID: op.GID, Nlink: 1, Rdev: op.Rdev,
-		Size: int64(len(op.Target)), Target: op.Target, Atime: op.Time, Mtime: op.Time, Ctime: op.Time,
-		Btime: op.Time, Layout: dir.Layout, Tree: dir.Tree})
+	n := a.allocInode(Inode{
+		Ino:    ino,
+		Type:   op.Type,
+		Mode:   op.Mode & modeBits &^ (op.Umask & 0o777),
+		UID:    op.UID,
+		GID:    op.GID,
+		Nlink:  1,
+		Rdev:   op.Rdev,
+		Size:   int64(len(op.Target)),
+		Target: op.Target,
+		Atime:  op.Time,
+		Mtime:  op.Time,
+		Ctime:  op.Time,
+		Btime:  op.Time,
+		Layout: dir.Layout,
+		Tree:   dir.Tree,
+	})
 	if n.Type != CharDev && n.Type != BlockDev {
 		n.Rdev = 0
 	}
@@ -252,8 +276,13 @@ func (a *opApplier) unlink(op Unlink) error {
 	if err != nil {
 		return err
 	}
-	err = a.dropNameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin,
-		By: Remover{User: op.By}, TrashSuccessorLink: save})
+	err = a.dropNameToTrash(n, dir, TrashEntry{
+		NameInDir:          NameInDir{dir.Ino, e.name},
+		Time:               op.Time,
+		Origin:             op.Origin,
+		By:                 Remover{User: op.By},
+		TrashSuccessorLink: save,
+	})
 	if err != nil || !op.EndDelegation {
 		return err
 	}
@@ -275,8 +304,12 @@ func (a *opApplier) rmdir(op Rmdir) error {
 	if err := a.removeDirEntry(dir, e, op.Time); err != nil {
 		return err
 	}
-	err = a.dropNameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time,
-		Origin: op.Origin, By: Remover{User: op.By}})
+	err = a.dropNameToTrash(n, dir, TrashEntry{
+		NameInDir: NameInDir{dir.Ino, e.name},
+		Time:      op.Time,
+		Origin:    op.Origin,
+		By:        Remover{User: op.By},
+	})
 	if err != nil || !op.EndDelegation {
 		return err
 	}

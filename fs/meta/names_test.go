@@ -123,9 +123,15 @@ func (d *driveFixture) lookupPath(path string) (Inode, error) {
 func TestInvalidNamespaceOpsAreRefused(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
-	for name, kind := range map[string]fault.Kind{"": fault.Invalid, ".": fault.Invalid,
-		"..": fault.Invalid, "a/b": fault.Invalid,
-		"a\x00": fault.Invalid, strings.Repeat("x", 256): fault.NameTooLong, "f": fault.Exist} {
+	for name, kind := range map[string]fault.Kind{
+		"":                       fault.Invalid,
+		".":                      fault.Invalid,
+		"..":                     fault.Invalid,
+		"a/b":                    fault.Invalid,
+		"a\x00":                  fault.Invalid,
+		strings.Repeat("x", 256): fault.NameTooLong,
+		"f":                      fault.Exist,
+	} {
 		d.requireRefused(kind, Create{Dir: Root, Name: name, Type: File})
 		d.requireRefused(kind, Link{Ino: f, Dir: Root, Name: name})
 	}

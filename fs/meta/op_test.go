@@ -28,23 +28,60 @@ func sampleOps() []Op {
 	es := []extent.Extent{
 		{Off: 512, Span: blockstore.Span{Extent: blockstore.ID{9}, First: 3, Count: 4}, Location: l},
 		{Off: 5120, Span: blockstore.Span{Extent: blockstore.ID{8}, Count: 1}, Location: l, Tail: 77},
-		{Off: 8192, Span: blockstore.Span{Extent: blockstore.ID{7}, Count: 1},
-			Location: placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{q}}},
+		{
+			Off:      8192,
+			Span:     blockstore.Span{Extent: blockstore.ID{7}, Count: 1},
+			Location: placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{q}},
+		},
 	}
-	set := SetAttr{Ino: 3, Mask: 1<<11 - 1, Mode: 0o644, UID: 1, GID: 2, Size: 4, Atime: 5, Mtime: 6, Ctime: -7,
-		Layout: placement.Layout{Copies: 3}, Time: 8, Flags: Hidden, Btime: -9}
+	set := SetAttr{
+		Ino:    3,
+		Mask:   1<<11 - 1,
+		Mode:   0o644,
+		UID:    1,
+		GID:    2,
+		Size:   4,
+		Atime:  5,
+		Mtime:  6,
+		Ctime:  -7,
+		Layout: placement.Layout{Copies: 3},
+		Time:   8,
+		Flags:  Hidden,
+		Btime:  -9,
+	}
 
 	return []Op{
-		Create{Dir: 1, Name: "n", Type: CharDev, Mode: 0o7777, UID: 1, GID: 2, Rdev: 3, Target: "t", Time: -4,
-			Delegate: true},
+		Create{
+			Dir:      1,
+			Name:     "n",
+			Type:     CharDev,
+			Mode:     0o7777,
+			UID:      1,
+			GID:      2,
+			Rdev:     3,
+			Target:   "t",
+			Time:     -4,
+			Delegate: true,
+		},
 		Link{Ino: 1 << 60, Dir: 2, Name: "n", Time: 3},
 		Unlink{Dir: 1, Name: strings.Repeat("x", 255), Time: 2},
 		Rmdir{Dir: 1, Name: "n", Time: 2},
 		Rename{OldDir: 1, OldName: "a", NewDir: 2, NewName: "b", Flags: 2, Time: 3},
 		set,
-		Commit{Ino: 1, Edges: []ReadModifyWriteBlock{{Off: 512, Span: es[0].Span}, {Off: 9}}, TruncGen: 2,
-			Extents: es, End: 3, Append: true, AppendAt: 4, Attrs: set,
-			Mtime: 5, EndDelegation: true, Synced: true, Time: 6},
+		Commit{
+			Ino:           1,
+			Edges:         []ReadModifyWriteBlock{{Off: 512, Span: es[0].Span}, {Off: 9}},
+			TruncGen:      2,
+			Extents:       es,
+			End:           3,
+			Append:        true,
+			AppendAt:      4,
+			Attrs:         set,
+			Mtime:         5,
+			EndDelegation: true,
+			Synced:        true,
+			Time:          6,
+		},
 		Commit{},
 		ConfirmLoggedExtents{Peer: q, Extents: []blockstore.ID{{6}, {7}}},
 		EndDelegation{Session: 5, Inos: []Ino{1, 2, 3}},
@@ -57,17 +94,30 @@ func sampleOps() []Op {
 		PunchHole{Ino: 4, Off: 512, N: 1024, Mtime: 5, Time: 6},
 		SetXattr{Ino: 4, Name: "user.n", Value: []byte("v"), Flags: XattrCreate, KillSetgid: true, Time: 5},
 		RemoveXattr{Ino: 4, Name: "user.n", Time: 5},
-		Lock{Ino: 5, Lock: lock.Lock{Owner: lock.Owner{ID: 1 << 63}, PID: 7, Write: true, From: 1, End: lock.EndOfAll},
-			Wait: true, ID: 9},
+		Lock{
+			Ino:  5,
+			Lock: lock.Lock{Owner: lock.Owner{ID: 1 << 63}, PID: 7, Write: true, From: 1, End: lock.EndOfAll},
+			Wait: true,
+			ID:   9,
+		},
 		Unlock{Ino: 5, Owner: 1 << 63, Whole: true, From: 1, End: lock.EndOfAll, Cancel: 3},
 		ReleaseEndedSessionLocks{Session: 1 << 62},
 		CloneRange{Src: 4, Dst: 5, SrcOff: 512, DstOff: 1024, N: 99, Mtime: 6, Time: 7},
-		MakeStripe{Stripe: Stripe{ID: blockstore.ID{9}, Data: 2, Parity: 1, Blocks: 8,
-			Peers: []cluster.PeerID{p, q, {4}}},
-			Pieces: []PackedPiece{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}}},
-		PackSmallFiles{Span: blockstore.Span{Extent: blockstore.ID{8}, Count: 9},
+		MakeStripe{
+			Stripe: Stripe{
+				ID:     blockstore.ID{9},
+				Data:   2,
+				Parity: 1,
+				Blocks: 8,
+				Peers:  []cluster.PeerID{p, q, {4}},
+			},
+			Pieces: []PackedPiece{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}},
+		},
+		PackSmallFiles{
+			Span:     blockstore.Span{Extent: blockstore.ID{8}, Count: 9},
 			Location: placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{p, q}, Key: 2, Blocks: 9},
-			Pieces:   []PackedPiece{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}}},
+			Pieces:   []PackedPiece{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}},
+		},
 		MoveShard{Shard: blockstore.ID{9, 15: 2}, From: p, To: q},
 	}
 }
@@ -217,8 +267,11 @@ func TestOptionalOpFieldsSurviveRoundTrip(t *testing.T) {
 		Rmdir{Dir: 1, Name: "n", Origin: RemovalOrigin{7, Deliberate}},
 		sampleLoggedCommit(),
 		Commit{Ino: 1, Extents: []extent.Extent{extent.NewInline(7, "tiny")}, End: 4, Time: 5},
-		Commit{Ino: 1, Extents: []extent.Extent{extent.NewInline(7, strings.Repeat("x", extent.InlineMax))},
-			Attrs: SetAttr{Ino: 1, Mask: SetMode}},
+		Commit{
+			Ino:     1,
+			Extents: []extent.Extent{extent.NewInline(7, strings.Repeat("x", extent.InlineMax))},
+			Attrs:   SetAttr{Ino: 1, Mask: SetMode},
+		},
 	} {
 		if got, err := Decode(Encode(op)); err != nil || !reflect.DeepEqual(got, op) {
 			t.Errorf("%+v (%v), want %+v", got, err, op)
@@ -227,19 +280,50 @@ func TestOptionalOpFieldsSurviveRoundTrip(t *testing.T) {
 }
 
 func TestInodesSurviveEncodingRoundTrip(t *testing.T) {
-	n := Inode{Ino: 1, Type: 2, Mode: 3, UID: 4, GID: 5, Nlink: 6, Size: 7, Blocks: 8, Atime: 9, Mtime: 10, Ctime: 11,
-		Btime: -12, Rdev: 13,
-		TruncGen: 14, Changed: 15, DataGen: 16, Writer: 17, DelegatedTo: 18, Parent: 19, Target: "x",
-		Layout: placement.Layout{Copies: 2}, pendingCuts: 3,
-		Xattrs: 20, Special: HasCapability, xattrBytes: 21, Flags: Archive, hasFoldedKeys: true, doomedBlocks: 22,
+	n := Inode{
+		Ino:           1,
+		Type:          2,
+		Mode:          3,
+		UID:           4,
+		GID:           5,
+		Nlink:         6,
+		Size:          7,
+		Blocks:        8,
+		Atime:         9,
+		Mtime:         10,
+		Ctime:         11,
+		Btime:         -12,
+		Rdev:          13,
+		TruncGen:      14,
+		Changed:       15,
+		DataGen:       16,
+		Writer:        17,
+		DelegatedTo:   18,
+		Parent:        19,
+		Target:        "x",
+		Layout:        placement.Layout{Copies: 2},
+		pendingCuts:   3,
+		Xattrs:        20,
+		Special:       HasCapability,
+		xattrBytes:    21,
+		Flags:         Archive,
+		hasFoldedKeys: true,
+		doomedBlocks:  22,
 		blocksTooHigh: true,
-		inline:        "y", inlineSalt: 23, inlineAge: 24, Tree: 28, trash: inodeTrashFields{31, 32, 33},
-		backlink:     backlink{25, 1<<61 | 26},
-		lastChangers: lastChangers{34, 35, 36, true, 4},
-		lineage:      fileLineage{37, fileIdentity{38, 39, true}, "z", true},
-		Loss:         FileStampAfterTailLoss{40, 41}, Shared: 42,
-		saveTracking: editorSaveTracking{43, 44, 45, true, true, 46, 47},
-		Aside:        SaveByRenameHistory{48, NameInDir{49, "f"}, 50, 52, Remover{53, [20]byte{54}}}, DataTime: 51}
+		inline:        "y",
+		inlineSalt:    23,
+		inlineAge:     24,
+		Tree:          28,
+		trash:         inodeTrashFields{31, 32, 33},
+		backlink:      backlink{25, 1<<61 | 26},
+		lastChangers:  lastChangers{34, 35, 36, true, 4},
+		lineage:       fileLineage{37, fileIdentity{38, 39, true}, "z", true},
+		Loss:          FileStampAfterTailLoss{40, 41},
+		Shared:        42,
+		saveTracking:  editorSaveTracking{43, 44, 45, true, true, 46, 47},
+		Aside:         SaveByRenameHistory{48, NameInDir{49, "f"}, 50, 52, Remover{53, [20]byte{54}}},
+		DataTime:      51,
+	}
 
 	v := reflect.ValueOf(n)
 	for i := range v.NumField() {
@@ -273,12 +357,35 @@ func TestInodesSurviveEncodingRoundTrip(t *testing.T) {
 
 // FuzzInode reads any bytes as an inode in a short form. An accepted inode survives a round trip.
 func FuzzInode(f *testing.F) {
-	f.Add(appendCompactInode(nil, &Inode{Type: File, Mode: 0o644, UID: 1000, GID: 1000, Nlink: 1, Size: 3, Blocks: 1,
-		Btime: 1 << 60, Mtime: 1<<60 + 5, inline: "abc", inlineSalt: 5, Changed: 7, DataGen: 7, Writer: 9}))
+	f.Add(appendCompactInode(nil, &Inode{
+		Type:       File,
+		Mode:       0o644,
+		UID:        1000,
+		GID:        1000,
+		Nlink:      1,
+		Size:       3,
+		Blocks:     1,
+		Btime:      1 << 60,
+		Mtime:      1<<60 + 5,
+		inline:     "abc",
+		inlineSalt: 5,
+		Changed:    7,
+		DataGen:    7,
+		Writer:     9,
+	}))
 	f.Add(appendCompactInode(nil, &Inode{Type: Dir, Mode: 0o755, Nlink: 2, hasFoldedKeys: true, Parent: 1}))
 	f.Add(appendCompactInode(nil,
-		&Inode{Type: File, Nlink: 1, Size: 3, Blocks: 1, inline: "abc", Changed: 7, DataGen: 7,
-			Writer: 9, backlink: backlink{1, 1 << 60}.truncated()}))
+		&Inode{
+			Type:     File,
+			Nlink:    1,
+			Size:     3,
+			Blocks:   1,
+			inline:   "abc",
+			Changed:  7,
+			DataGen:  7,
+			Writer:   9,
+			backlink: backlink{1, 1 << 60}.truncated(),
+		}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n, err := decodeInode(5, b)
 		if err != nil || b[0] == inodeFormat {

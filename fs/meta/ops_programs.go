@@ -26,9 +26,13 @@ func entryFields(f *wire.FieldCodec, dir *Ino, name *string) {
 func (Create) kind() *opDescriptor { return createOp }
 
 var createOp = registerOp(opSpec[Create]{
-	number: 1, name: "create", level: level.First, OpTraits: OpTraits{Naming, NeedsRoom, Batched},
-	sender: users, userMay: (*opApplier).mayCreate,
-	touches: func(o Create) TouchedInodes { return TouchedInodes{New: NameInDir{o.Dir, o.Name}} },
+	number:   1,
+	name:     "create",
+	level:    level.First,
+	OpTraits: OpTraits{Naming, NeedsRoom, Batched},
+	sender:   users,
+	userMay:  (*opApplier).mayCreate,
+	touches:  func(o Create) TouchedInodes { return TouchedInodes{New: NameInDir{o.Dir, o.Name}} },
 	fields: func(f *wire.FieldCodec, o *Create) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Byte(f, &o.Type)
@@ -49,8 +53,12 @@ var createOp = registerOp(opSpec[Create]{
 func (Link) kind() *opDescriptor { return linkOp }
 
 var linkOp = registerOp(opSpec[Link]{
-	number: 2, name: "link", level: level.First, OpTraits: OpTraits{Naming, NeedsRoom, Batched},
-	sender: users, userMay: func(a *opApplier, o Link) (bool, error) {
+	number:   2,
+	name:     "link",
+	level:    level.First,
+	OpTraits: OpTraits{Naming, NeedsRoom, Batched},
+	sender:   users,
+	userMay: func(a *opApplier, o Link) (bool, error) {
 		return a.nonRootMay(o.Dir, acl.MayWrite|acl.MaySearch)
 	},
 	touches: func(o Link) TouchedInodes { return TouchedInodes{New: NameInDir{o.Dir, o.Name}, Inos: []Ino{o.Ino}} },
@@ -65,10 +73,13 @@ var linkOp = registerOp(opSpec[Link]{
 func (Unlink) kind() *opDescriptor { return unlinkOp }
 
 var unlinkOp = registerOp(opSpec[Unlink]{
-	number: 3, name: "unlink", OpTraits: OpTraits{Removal, FitsAlways, Batched},
-	level:   level.First,
-	levelOf: func(o Unlink) uint32 { return levelOfRemoval(levelOfUnlink(o), o.By, o.EndDelegation) },
-	sender:  users, userMay: func(a *opApplier, o Unlink) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
+	number:   3,
+	name:     "unlink",
+	OpTraits: OpTraits{Removal, FitsAlways, Batched},
+	level:    level.First,
+	levelOf:  func(o Unlink) uint32 { return levelOfRemoval(levelOfUnlink(o), o.By, o.EndDelegation) },
+	sender:   users,
+	userMay:  func(a *opApplier, o Unlink) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
 	touches: func(o Unlink) TouchedInodes {
 		return TouchedInodes{Old: []NameInDir{{o.Dir, o.Name}}, Overwrites: o.Ino}
 	},
@@ -115,11 +126,14 @@ func levelOfRemoval(earlier uint32, by Actor, endDelegation bool) uint32 {
 func (Rmdir) kind() *opDescriptor { return rmdirOp }
 
 var rmdirOp = registerOp(opSpec[Rmdir]{
-	number: 4, name: "rmdir", OpTraits: OpTraits{Removal, FitsAlways, Batched},
-	level:   level.First,
-	levelOf: func(o Rmdir) uint32 { return levelOfRemoval(o.Origin.level(), o.By, o.EndDelegation) },
-	sender:  users, userMay: func(a *opApplier, o Rmdir) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
-	touches: func(o Rmdir) TouchedInodes { return TouchedInodes{Old: []NameInDir{{o.Dir, o.Name}}} },
+	number:   4,
+	name:     "rmdir",
+	OpTraits: OpTraits{Removal, FitsAlways, Batched},
+	level:    level.First,
+	levelOf:  func(o Rmdir) uint32 { return levelOfRemoval(o.Origin.level(), o.By, o.EndDelegation) },
+	sender:   users,
+	userMay:  func(a *opApplier, o Rmdir) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
+	touches:  func(o Rmdir) TouchedInodes { return TouchedInodes{Old: []NameInDir{{o.Dir, o.Name}}} },
 	fields: func(f *wire.FieldCodec, o *Rmdir) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
@@ -138,9 +152,13 @@ var rmdirOp = registerOp(opSpec[Rmdir]{
 func (Rename) kind() *opDescriptor { return renameOp }
 
 var renameOp = registerOp(opSpec[Rename]{
-	number: 5, name: "rename", OpTraits: OpTraits{Naming, FitsAlways, Batched},
-	level: level.First, levelOf: func(o Rename) uint32 { return max(levelOfRename(o), o.By.level()) },
-	sender: users, userMay: (*opApplier).mayRename,
+	number:   5,
+	name:     "rename",
+	OpTraits: OpTraits{Naming, FitsAlways, Batched},
+	level:    level.First,
+	levelOf:  func(o Rename) uint32 { return max(levelOfRename(o), o.By.level()) },
+	sender:   users,
+	userMay:  (*opApplier).mayRename,
 	touches: func(o Rename) TouchedInodes {
 		t := TouchedInodes{Old: []NameInDir{{o.OldDir, o.OldName}, {o.NewDir, o.NewName}}}
 		if o.Flags&RenameExchange == 0 {
@@ -182,12 +200,16 @@ func touchedByAttrs(ino Ino, attrsOnly bool, at Time) TouchedInodes {
 func (SetAttr) kind() *opDescriptor { return setAttrOp }
 
 var setAttrOp = registerOp(opSpec[SetAttr]{
-	number: 6, name: "set attributes", OpTraits: OpTraits{Contents, FitsAlways, Batched},
-	level: level.First, levelOf: levelOfAttrs,
-	sender: users, userMay: func(a *opApplier, o SetAttr) (bool, error) { return a.maySetAttrs(o.Ino, o) },
-	touches: func(o SetAttr) TouchedInodes { return touchedByAttrs(o.Ino, o.Mask&SetSize == 0, o.Time) },
-	fields:  setAttrFields,
-	apply:   withoutResult((*opApplier).setAttr),
+	number:   6,
+	name:     "set attributes",
+	OpTraits: OpTraits{Contents, FitsAlways, Batched},
+	level:    level.First,
+	levelOf:  levelOfAttrs,
+	sender:   users,
+	userMay:  func(a *opApplier, o SetAttr) (bool, error) { return a.maySetAttrs(o.Ino, o) },
+	touches:  func(o SetAttr) TouchedInodes { return touchedByAttrs(o.Ino, o.Mask&SetSize == 0, o.Time) },
+	fields:   setAttrFields,
+	apply:    withoutResult((*opApplier).setAttr),
 })
 
 func setAttrFields(f *wire.FieldCodec, o *SetAttr) {
@@ -234,9 +256,13 @@ func levelOfAttrs(o SetAttr) uint32 {
 func (Commit) kind() *opDescriptor { return commitOp }
 
 var commitOp = registerOp(opSpec[Commit]{
-	number: 7, name: "write", OpTraits: OpTraits{Contents, FitsAlways, Batched},
-	level: level.First, levelOf: levelOfCommit,
-	sender: users, userMay: (*opApplier).mayCommit,
+	number:   7,
+	name:     "write",
+	OpTraits: OpTraits{Contents, FitsAlways, Batched},
+	level:    level.First,
+	levelOf:  levelOfCommit,
+	sender:   users,
+	userMay:  (*opApplier).mayCommit,
 	touches: func(o Commit) TouchedInodes {
 		t := touchedByAttrs(o.Ino, o.Attrs.Mask != 0 && len(o.Extents) == 0 && o.End == 0, o.Attrs.Time)
 		if o.EndDelegation {
@@ -325,8 +351,12 @@ func levelOfExtents(list []extent.Extent) uint32 {
 func (Lock) kind() *opDescriptor { return lockOp }
 
 var lockOp = registerOp(opSpec[Lock]{
-	number: 17, name: "lock", level: level.First, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
-	sender: users, readerMay: func(o Lock, _ state.ProposalContext) bool { return !o.Lock.Write },
+	number:    17,
+	name:      "lock",
+	level:     level.First,
+	OpTraits:  OpTraits{Bookkeeping, FitsAlways, Proposed},
+	sender:    users,
+	readerMay: func(o Lock, _ state.ProposalContext) bool { return !o.Lock.Write },
 	fields: func(f *wire.FieldCodec, o *Lock) {
 		wire.Uints(f, &o.Ino)
 		wire.CheckedField(f, &o.Lock, lock.Lock.Append, lock.ReadLock)
@@ -339,8 +369,12 @@ var lockOp = registerOp(opSpec[Lock]{
 func (Unlock) kind() *opDescriptor { return unlockOp }
 
 var unlockOp = registerOp(opSpec[Unlock]{
-	number: 18, name: "unlock", level: level.First, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
-	sender: users, readerMay: func(Unlock, state.ProposalContext) bool { return true },
+	number:    18,
+	name:      "unlock",
+	level:     level.First,
+	OpTraits:  OpTraits{Bookkeeping, FitsAlways, Proposed},
+	sender:    users,
+	readerMay: func(Unlock, state.ProposalContext) bool { return true },
 	fields: func(f *wire.FieldCodec, o *Unlock) {
 		wire.Uints(f, &o.Ino)
 		wire.Uints(f, &o.Owner)
@@ -353,9 +387,13 @@ var unlockOp = registerOp(opSpec[Unlock]{
 func (SetXattr) kind() *opDescriptor { return setXattrOp }
 
 var setXattrOp = registerOp(opSpec[SetXattr]{
-	number: 20, name: "set an extended attribute", level: level.First, OpTraits: OpTraits{Xattrs, NeedsRoom, Batched},
-	sender: users, userMay: func(a *opApplier, o SetXattr) (bool, error) { return a.mayChangeXattr(o.Ino, o.Name) },
-	touches: func(o SetXattr) TouchedInodes { return touchedByAttrs(o.Ino, true, o.Time) },
+	number:   20,
+	name:     "set an extended attribute",
+	level:    level.First,
+	OpTraits: OpTraits{Xattrs, NeedsRoom, Batched},
+	sender:   users,
+	userMay:  func(a *opApplier, o SetXattr) (bool, error) { return a.mayChangeXattr(o.Ino, o.Name) },
+	touches:  func(o SetXattr) TouchedInodes { return touchedByAttrs(o.Ino, true, o.Time) },
 	fields: func(f *wire.FieldCodec, o *SetXattr) {
 		entryFields(f, &o.Ino, &o.Name)
 		wire.Bytes(f, &o.Value, 2*XattrValueMax)
@@ -369,10 +407,13 @@ var setXattrOp = registerOp(opSpec[SetXattr]{
 func (RemoveXattr) kind() *opDescriptor { return removeXattrOp }
 
 var removeXattrOp = registerOp(opSpec[RemoveXattr]{
-	number: 21, name: "remove an extended attribute", level: level.First,
+	number:   21,
+	name:     "remove an extended attribute",
+	level:    level.First,
 	OpTraits: OpTraits{Xattrs, FitsAlways, Batched},
-	sender:   users, userMay: (*opApplier).mayRemoveXattr,
-	touches: func(o RemoveXattr) TouchedInodes { return touchedByAttrs(o.Ino, true, o.Time) },
+	sender:   users,
+	userMay:  (*opApplier).mayRemoveXattr,
+	touches:  func(o RemoveXattr) TouchedInodes { return touchedByAttrs(o.Ino, true, o.Time) },
 	fields: func(f *wire.FieldCodec, o *RemoveXattr) {
 		entryFields(f, &o.Ino, &o.Name)
 		wire.Ints(f, &o.Time)
@@ -383,9 +424,13 @@ var removeXattrOp = registerOp(opSpec[RemoveXattr]{
 func (PunchHole) kind() *opDescriptor { return punchOp }
 
 var punchOp = registerOp(opSpec[PunchHole]{
-	number: 22, name: "punch a hole", level: level.First, OpTraits: OpTraits{Contents, FitsAlways, Proposed},
-	sender: users, userMay: func(a *opApplier, o PunchHole) (bool, error) { return a.nonRootMay(o.Ino, acl.MayWrite) },
-	touches: func(o PunchHole) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
+	number:   22,
+	name:     "punch a hole",
+	level:    level.First,
+	OpTraits: OpTraits{Contents, FitsAlways, Proposed},
+	sender:   users,
+	userMay:  func(a *opApplier, o PunchHole) (bool, error) { return a.nonRootMay(o.Ino, acl.MayWrite) },
+	touches:  func(o PunchHole) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
 	fields: func(f *wire.FieldCodec, o *PunchHole) {
 		wire.Uints(f, &o.Ino)
 		wire.Ints(f, &o.Off, &o.N)
@@ -397,9 +442,13 @@ var punchOp = registerOp(opSpec[PunchHole]{
 func (CloneRange) kind() *opDescriptor { return cloneOp }
 
 var cloneOp = registerOp(opSpec[CloneRange]{
-	number: 23, name: "clone", level: level.First, OpTraits: OpTraits{Contents, NeedsRoom, Proposed},
-	sender: users, userMay: func(a *opApplier, o CloneRange) (bool, error) { return a.nonRootMay(o.Dst, acl.MayWrite) },
-	touches: func(o CloneRange) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Src, o.Dst}} },
+	number:   23,
+	name:     "clone",
+	level:    level.First,
+	OpTraits: OpTraits{Contents, NeedsRoom, Proposed},
+	sender:   users,
+	userMay:  func(a *opApplier, o CloneRange) (bool, error) { return a.nonRootMay(o.Dst, acl.MayWrite) },
+	touches:  func(o CloneRange) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Src, o.Dst}} },
 	fields: func(f *wire.FieldCodec, o *CloneRange) {
 		wire.Uints(f, &o.Src, &o.Dst)
 		wire.Ints(f, &o.SrcOff, &o.DstOff, &o.N)
@@ -411,9 +460,12 @@ var cloneOp = registerOp(opSpec[CloneRange]{
 func (SetAccessTimes) kind() *opDescriptor { return accessedOp }
 
 var accessedOp = registerOp(opSpec[SetAccessTimes]{
-	number: 24, name: "set access times", level: level.First, OpTraits: OpTraits{AccessTime, FitsAlways, Batched},
-	sender:  users,
-	touches: func(o SetAccessTimes) TouchedInodes { return TouchedInodes{Inos: o.Inos} },
+	number:   24,
+	name:     "set access times",
+	level:    level.First,
+	OpTraits: OpTraits{AccessTime, FitsAlways, Batched},
+	sender:   users,
+	touches:  func(o SetAccessTimes) TouchedInodes { return TouchedInodes{Inos: o.Inos} },
 	fields: func(f *wire.FieldCodec, o *SetAccessTimes) {
 		inosFields(f, &o.Inos)
 		if f.Reading() && len(o.Inos) > 0 {

@@ -13,9 +13,13 @@ type AddDamagedExtentReplica struct{ ReplaceExtents }
 func (AddDamagedExtentReplica) kind() *opDescriptor { return addDamagedReplicaOp }
 
 var addDamagedReplicaOp = registerOp(opSpec[AddDamagedExtentReplica]{
-	number: 97, name: "name the remains of extents", level: level.Homes, OpTraits: upkeepTraits, sender: admins,
-	fields: func(f *wire.FieldCodec, o *AddDamagedExtentReplica) { replaceFields(f, &o.ReplaceExtents) },
-	apply:  withoutResult((*opApplier).addDamagedReplica),
+	number:   97,
+	name:     "name the remains of extents",
+	level:    level.Homes,
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	fields:   func(f *wire.FieldCodec, o *AddDamagedExtentReplica) { replaceFields(f, &o.ReplaceExtents) },
+	apply:    withoutResult((*opApplier).addDamagedReplica),
 })
 
 // addDamagedReplica refuses pieces on which a PowerCutTailCheck awaits reports, because a new holder would hide their

@@ -74,9 +74,13 @@ type RequestTrashEviction struct {
 func (SetTrashRetention) kind() *opDescriptor { return setTrashOp }
 
 var setTrashOp = registerOp(opSpec[SetTrashRetention]{
-	number: 60, name: "set the trash", level: level.Safety, OpTraits: upkeepTraits,
-	sender: users, userMay: func(a *opApplier, o SetTrashRetention) (bool, error) { return a.isOwnedByNonRoot(o.Dir) },
-	touches: func(o SetTrashRetention) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Dir}} },
+	number:   60,
+	name:     "set the trash",
+	level:    level.Safety,
+	OpTraits: upkeepTraits,
+	sender:   users,
+	userMay:  func(a *opApplier, o SetTrashRetention) (bool, error) { return a.isOwnedByNonRoot(o.Dir) },
+	touches:  func(o SetTrashRetention) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Dir}} },
 	fields: func(f *wire.FieldCodec, o *SetTrashRetention) {
 		wire.Uints(f, &o.Dir)
 		wire.Uint32s(f, (*uint32)(&o.Keep))
@@ -88,8 +92,12 @@ var setTrashOp = registerOp(opSpec[SetTrashRetention]{
 func (RestoreFromTrash) kind() *opDescriptor { return restoreOp }
 
 var restoreOp = registerOp(opSpec[RestoreFromTrash]{
-	number: 61, name: "restore", level: level.Safety, OpTraits: OpTraits{Naming, FitsAlways, Proposed},
-	sender: users, userMay: (*opApplier).mayRestore,
+	number:   61,
+	name:     "restore",
+	level:    level.Safety,
+	OpTraits: OpTraits{Naming, FitsAlways, Proposed},
+	sender:   users,
+	userMay:  (*opApplier).mayRestore,
 	touches: func(o RestoreFromTrash) (t TouchedInodes) {
 		for _, r := range o.Names {
 			t.Inos = append(t.Inos, r.To.Dir)
@@ -109,8 +117,13 @@ var restoreOp = registerOp(opSpec[RestoreFromTrash]{
 func (DropTrash) kind() *opDescriptor { return dropTrashOp }
 
 var dropTrashOp = registerOp(opSpec[DropTrash]{
-	number: 62, name: "drop trash", level: level.Safety, levelOf: levelOfDropTrash, OpTraits: upkeepTraits,
-	sender: users, userMay: (*opApplier).mayDropTrash,
+	number:   62,
+	name:     "drop trash",
+	level:    level.Safety,
+	levelOf:  levelOfDropTrash,
+	OpTraits: upkeepTraits,
+	sender:   users,
+	userMay:  (*opApplier).mayDropTrash,
 	fields: func(f *wire.FieldCodec, o *DropTrash) {
 		wire.List(f, &o.Keys, ListMax, func(k *TrashKey) { trashKeyFields(f, k) })
 		wire.Byte(f, &o.Cause)
@@ -139,8 +152,12 @@ func levelOfDropTrash(o DropTrash) uint32 {
 func (RequestTrashEviction) kind() *opDescriptor { return requestRoomOp }
 
 var requestRoomOp = registerOp(opSpec[RequestTrashEviction]{
-	number: 63, name: "ask for room", level: level.Safety, levelOf: levelOfRequestRoom, OpTraits: upkeepTraits,
-	sender: users,
+	number:   63,
+	name:     "ask for room",
+	level:    level.Safety,
+	levelOf:  levelOfRequestRoom,
+	OpTraits: upkeepTraits,
+	sender:   users,
 	fields: func(f *wire.FieldCodec, o *RequestTrashEviction) {
 		wire.CheckedField(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
 		wire.Ints(f, &o.Time)

@@ -17,9 +17,13 @@ var upkeepTraits = OpTraits{Bookkeeping, FitsAlways, Proposed}
 func (EndDelegation) kind() *opDescriptor { return endDelegationOp }
 
 var endDelegationOp = registerOp(opSpec[EndDelegation]{
-	number: 8, name: "end delegations", level: level.First, OpTraits: upkeepTraits,
-	sender: admins, readerMay: func(o EndDelegation, c state.ProposalContext) bool { return o.Session == c.Session },
-	touches: func(o EndDelegation) TouchedInodes { return TouchedInodes{Inos: o.Inos, Ending: o.Inos} },
+	number:    8,
+	name:      "end delegations",
+	level:     level.First,
+	OpTraits:  upkeepTraits,
+	sender:    admins,
+	readerMay: func(o EndDelegation, c state.ProposalContext) bool { return o.Session == c.Session },
+	touches:   func(o EndDelegation) TouchedInodes { return TouchedInodes{Inos: o.Inos, Ending: o.Inos} },
 	fields: func(f *wire.FieldCodec, o *EndDelegation) {
 		wire.Uints(f, &o.Session)
 		inosFields(f, &o.Inos)
@@ -30,17 +34,25 @@ var endDelegationOp = registerOp(opSpec[EndDelegation]{
 func (ReapOrphans) kind() *opDescriptor { return reapOp }
 
 var reapOp = registerOp(opSpec[ReapOrphans]{
-	number: 9, name: "reap", level: level.First, OpTraits: upkeepTraits, sender: admins,
-	fields: func(f *wire.FieldCodec, o *ReapOrphans) { inosFields(f, &o.Inos) },
-	apply:  (*opApplier).reapOrphans,
+	number:   9,
+	name:     "reap",
+	level:    level.First,
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	fields:   func(f *wire.FieldCodec, o *ReapOrphans) { inosFields(f, &o.Inos) },
+	apply:    (*opApplier).reapOrphans,
 })
 
 func (TrimTruncated) kind() *opDescriptor { return trimOp }
 
 var trimOp = registerOp(opSpec[TrimTruncated]{
-	number: 10, name: "trim", level: level.First, OpTraits: upkeepTraits, sender: admins,
-	fields: func(f *wire.FieldCodec, o *TrimTruncated) { wire.Uints(f, &o.Ino) },
-	apply:  (*opApplier).trimTruncated,
+	number:   10,
+	name:     "trim",
+	level:    level.First,
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	fields:   func(f *wire.FieldCodec, o *TrimTruncated) { wire.Uints(f, &o.Ino) },
+	apply:    (*opApplier).trimTruncated,
 })
 
 func (o MarkCommitsDurable) kind() *opDescriptor {
@@ -55,7 +67,11 @@ var legacyMarkDurableOp, markDurableOp = registerOp(markDurableSpec(11, true)), 
 
 func markDurableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDurable] {
 	return opSpec[MarkCommitsDurable]{
-		number: number, name: "settle commits", level: level.First, OpTraits: upkeepTraits, sender: admins,
+		number:   number,
+		name:     "settle commits",
+		level:    level.First,
+		OpTraits: upkeepTraits,
+		sender:   admins,
 		fields: func(f *wire.FieldCodec, o *MarkCommitsDurable) {
 			o.legacyLimit = legacyLimit
 			wire.List(f, &o.Marks, ListMax, func(m *PeerSyncedIndex) {
@@ -71,8 +87,13 @@ func markDurableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDurable] {
 func (ReplaceExtents) kind() *opDescriptor { return replaceOp }
 
 var replaceOp = registerOp(opSpec[ReplaceExtents]{
-	number: 12, name: "replace extents", level: level.First, levelOf: levelOfReplace, OpTraits: upkeepTraits,
-	sender: users, userMay: func(a *opApplier, o ReplaceExtents) (bool, error) {
+	number:   12,
+	name:     "replace extents",
+	level:    level.First,
+	levelOf:  levelOfReplace,
+	OpTraits: upkeepTraits,
+	sender:   users,
+	userMay: func(a *opApplier, o ReplaceExtents) (bool, error) {
 		return a.nonRootMay(o.Ino, acl.MayWrite)
 	},
 	readerMay: func(o ReplaceExtents, c state.ProposalContext) bool { return reportsLostReplica(o, c.Peer) },
@@ -95,7 +116,11 @@ func replaceFields(f *wire.FieldCodec, o *ReplaceExtents) {
 func (ConfirmFreed) kind() *opDescriptor { return confirmFreedOp }
 
 var confirmFreedOp = registerOp(opSpec[ConfirmFreed]{
-	number: 13, name: "confirm deletions", level: level.First, OpTraits: upkeepTraits, sender: admins,
+	number:   13,
+	name:     "confirm deletions",
+	level:    level.First,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *ConfirmFreed) {
 		wire.Fixed(f, o.Peer[:])
 		wire.Uints(f, &o.Index)
@@ -106,7 +131,11 @@ var confirmFreedOp = registerOp(opSpec[ConfirmFreed]{
 func (FormatDrive) kind() *opDescriptor { return formatOp }
 
 var formatOp = registerOp(opSpec[FormatDrive]{
-	number: 14, name: "format", level: level.First, OpTraits: upkeepTraits, sender: admins,
+	number:   14,
+	name:     "format",
+	level:    level.First,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *FormatDrive) {
 		wire.Uint32s(f, &o.Mode, &o.UID, &o.GID)
 		wire.Ints(f, &o.Time)
@@ -117,17 +146,25 @@ var formatOp = registerOp(opSpec[FormatDrive]{
 func (ReserveInos) kind() *opDescriptor { return reserveOp }
 
 var reserveOp = registerOp(opSpec[ReserveInos]{
-	number: 15, name: "reserve inode numbers", level: level.First, OpTraits: upkeepTraits, sender: users,
-	fields: func(f *wire.FieldCodec, o *ReserveInos) { wire.Uints(f, &o.Count) },
-	apply:  (*opApplier).reserveInos,
+	number:   15,
+	name:     "reserve inode numbers",
+	level:    level.First,
+	OpTraits: upkeepTraits,
+	sender:   users,
+	fields:   func(f *wire.FieldCodec, o *ReserveInos) { wire.Uints(f, &o.Count) },
+	apply:    (*opApplier).reserveInos,
 })
 
 func (Batch) kind() *opDescriptor { return batchOp }
 
 // FSStateMachine.Apply carries out the ops of a batch one by one, each by its own description.
 var batchOp = registerOp(opSpec[Batch]{
-	number: 16, name: "batch", OpTraits: upkeepTraits, sender: admins,
-	level: level.First, levelOf: func(o Batch) (lowest uint32) {
+	number:   16,
+	name:     "batch",
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	level:    level.First,
+	levelOf: func(o Batch) (lowest uint32) {
 		for _, op := range o.Ops {
 			lowest = max(lowest, levelOf(op))
 		}
@@ -164,16 +201,24 @@ func decodeBatched(b []byte) (Op, error) {
 func (ReleaseEndedSessionLocks) kind() *opDescriptor { return endLocksOp }
 
 var endLocksOp = registerOp(opSpec[ReleaseEndedSessionLocks]{
-	number: 19, name: "end locks", level: level.First, OpTraits: upkeepTraits, sender: admins,
-	fields: func(f *wire.FieldCodec, o *ReleaseEndedSessionLocks) { wire.Uints(f, &o.Session) },
-	apply:  (*opApplier).endLocks,
+	number:   19,
+	name:     "end locks",
+	level:    level.First,
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	fields:   func(f *wire.FieldCodec, o *ReleaseEndedSessionLocks) { wire.Uints(f, &o.Session) },
+	apply:    (*opApplier).endLocks,
 })
 
 func (MakeStripe) kind() *opDescriptor { return makeStripeOp }
 
 var makeStripeOp = registerOp(opSpec[MakeStripe]{
-	number: 26, name: "make a stripe", OpTraits: upkeepTraits, sender: admins,
-	level: level.Stripes, levelOf: func(o MakeStripe) uint32 {
+	number:   26,
+	name:     "make a stripe",
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	level:    level.Stripes,
+	levelOf: func(o MakeStripe) uint32 {
 		if len(o.Stripe.Far) > 0 {
 			return level.Programs
 		}
@@ -205,7 +250,11 @@ func packedFields(f *wire.FieldCodec, pieces *[]PackedPiece) {
 func (MoveShard) kind() *opDescriptor { return moveShardOp }
 
 var moveShardOp = registerOp(opSpec[MoveShard]{
-	number: 27, name: "move a shard", level: level.Stripes, OpTraits: upkeepTraits, sender: admins,
+	number:   27,
+	name:     "move a shard",
+	level:    level.Stripes,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *MoveShard) {
 		wire.Fixed(f, o.Shard[:])
 		wire.Fixed(f, o.From[:])
@@ -217,15 +266,23 @@ var moveShardOp = registerOp(opSpec[MoveShard]{
 func (PropagateLayout) kind() *opDescriptor { return relayoutOp }
 
 var relayoutOp = registerOp(opSpec[PropagateLayout]{
-	number: 28, name: "pass on a layout", level: level.Relayouts, OpTraits: upkeepTraits, sender: admins,
-	fields: func(f *wire.FieldCodec, o *PropagateLayout) { wire.Uints(f, &o.Dir) },
-	apply:  (*opApplier).propagateLayout,
+	number:   28,
+	name:     "pass on a layout",
+	level:    level.Relayouts,
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	fields:   func(f *wire.FieldCodec, o *PropagateLayout) { wire.Uints(f, &o.Dir) },
+	apply:    (*opApplier).propagateLayout,
 })
 
 func (UpdateReplicaGoals) kind() *opDescriptor { return updateReplicaGoalsOp }
 
 var updateReplicaGoalsOp = registerOp(opSpec[UpdateReplicaGoals]{
-	number: 29, name: "recount replicas", level: level.Relayouts, OpTraits: upkeepTraits, sender: admins,
+	number:   29,
+	name:     "recount replicas",
+	level:    level.Relayouts,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *UpdateReplicaGoals) {
 		wire.List(f, &o.Spots, ListMax, func(s *FileOffset) {
 			wire.Uints(f, &s.Ino)
@@ -238,15 +295,23 @@ var updateReplicaGoalsOp = registerOp(opSpec[UpdateReplicaGoals]{
 func (AcquireDelegations) kind() *opDescriptor { return acquireOp }
 
 var acquireOp = registerOp(opSpec[AcquireDelegations]{
-	number: 30, name: "delegate", level: level.Acquisitions, OpTraits: upkeepTraits, sender: admins,
-	fields: func(f *wire.FieldCodec, o *AcquireDelegations) { inosFields(f, &o.Inos) },
-	apply:  withoutResult((*opApplier).acquire),
+	number:   30,
+	name:     "delegate",
+	level:    level.Acquisitions,
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	fields:   func(f *wire.FieldCodec, o *AcquireDelegations) { inosFields(f, &o.Inos) },
+	apply:    withoutResult((*opApplier).acquire),
 })
 
 func (ReplaceSharedExtents) kind() *opDescriptor { return replaceSharedOp }
 
 var replaceSharedOp = registerOp(opSpec[ReplaceSharedExtents]{
-	number: 31, name: "encrypt shared extents", level: level.Encryption, OpTraits: upkeepTraits, sender: admins,
+	number:   31,
+	name:     "encrypt shared extents",
+	level:    level.Encryption,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *ReplaceSharedExtents) {
 		wire.Bools(f, &o.Again)
 		replaceFields(f, &o.ReplaceExtents)
@@ -261,7 +326,11 @@ var replaceSharedOp = registerOp(opSpec[ReplaceSharedExtents]{
 func (PackSmallFiles) kind() *opDescriptor { return packSmallOp }
 
 var packSmallOp = registerOp(opSpec[PackSmallFiles]{
-	number: 32, name: "pack small files", level: level.Packs, OpTraits: upkeepTraits, sender: admins,
+	number:   32,
+	name:     "pack small files",
+	level:    level.Packs,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *PackSmallFiles) {
 		wire.Field(f, &o.Span, appendSpan, readSpan)
 		wire.Field(f, &o.Location, func(b []byte, l placement.ExtentLocation) []byte { return l.Append(b) },

@@ -180,13 +180,22 @@ func (a *opApplier) begin(tx state.Tx, c state.ProposalContext) {
 
 	// The slices of the previous op keep their memory, because a batch has many small ops.
 	*a = opApplier{
-		history: historyTx{Tx: tx, index: c.Index}, proposal: c, inodeFormat: a.inodeFormat, inodes: a.inodes[:0],
-		scratch: a.scratch,
+		history:     historyTx{Tx: tx, index: c.Index},
+		proposal:    c,
+		inodeFormat: a.inodeFormat,
+		inodes:      a.inodes[:0],
+		scratch:     a.scratch,
 		change: Change{
-			Index: c.Index, Session: c.Session, Attrs: a.change.Attrs[:0], Names: a.change.Names[:0],
+			Index:     c.Index,
+			Session:   c.Session,
+			Attrs:     a.change.Attrs[:0],
+			Names:     a.change.Names[:0],
 			Events:    a.change.Events[:0],
-			Delegated: a.change.Delegated[:0], Orphaned: a.change.Orphaned[:0], Trashed: a.change.Trashed[:0],
-			Data: a.change.Data[:0], Ended: a.change.Ended[:0],
+			Delegated: a.change.Delegated[:0],
+			Orphaned:  a.change.Orphaned[:0],
+			Trashed:   a.change.Trashed[:0],
+			Data:      a.change.Data[:0],
+			Ended:     a.change.Ended[:0],
 		},
 	}
 	a.tx = &a.history

@@ -39,7 +39,11 @@ const (
 func (PruneHistory) kind() *opDescriptor { return pruneOp }
 
 var pruneOp = registerOp(opSpec[PruneHistory]{
-	number: 72, name: "prune history", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
+	number:   72,
+	name:     "prune history",
+	level:    level.Safety,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *PruneHistory) {
 		wire.List(f, &o.Versions, pruneVersionsMax, func(k *[]byte) { wire.Bytes(f, k, kv.MaxKey/2) })
 		wire.List(f, &o.Shadows, pruneShadowsMax, func(m *SnapshotShadowMergePlan) {

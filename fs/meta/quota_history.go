@@ -26,8 +26,13 @@ var historyRefsMax int64 = 1 << 19
 func (v *MaintenanceQueryView) CountHistory(
 	ctx context.Context, progress func(done, total int64),
 ) (HistoryUsage, error) {
-	c := &historyCounter{ctx: ctx, view: v, progress: progress, bytesByTree: map[Ino]int64{},
-		trees: map[snapshotDirCacheKey]Ino{}}
+	c := &historyCounter{
+		ctx:         ctx,
+		view:        v,
+		progress:    progress,
+		bytesByTree: map[Ino]int64{},
+		trees:       map[snapshotDirCacheKey]Ino{},
+	}
 	err := c.plan()
 	for ; err == nil && c.pass < c.passes; c.pass++ {
 		err = c.countPass()

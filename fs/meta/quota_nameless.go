@@ -26,8 +26,12 @@ const NamelessMax = 256
 func (ChargeUnlinkedFilesToQuota) kind() *opDescriptor { return chargeUnlinkedOp }
 
 var chargeUnlinkedOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]{
-	number: 91, name: "count files without a name", level: level.Homes, OpTraits: upkeepTraits,
-	sender: users, userMay: (*opApplier).mayChargeUnlinkedFiles,
+	number:   91,
+	name:     "count files without a name",
+	level:    level.Homes,
+	OpTraits: upkeepTraits,
+	sender:   users,
+	userMay:  (*opApplier).mayChargeUnlinkedFiles,
 	fields: func(f *wire.FieldCodec, o *ChargeUnlinkedFilesToQuota) {
 		wire.List(f, &o.Open, NamelessMax, func(g *OpenUnlinkedFile) {
 			wire.Uints(f, &g.Ino)
@@ -64,8 +68,10 @@ func (a *opApplier) chargeUnlinkedFiles(op ChargeUnlinkedFilesToQuota) error {
 		}
 		_, found, err := readUnlinkedUsage(a.tx, file.Ino)
 		if err == nil && !found && n.Type == File && n.Nlink == 0 && n.Tree != 0 {
-			err = a.saveUnlinkedUsage(&n, unlinkedFileQuotaUsage{session: a.proposal.Session,
-				exemptBlocks: file.Exempt})
+			err = a.saveUnlinkedUsage(&n, unlinkedFileQuotaUsage{
+				session:      a.proposal.Session,
+				exemptBlocks: file.Exempt,
+			})
 		}
 		if err != nil {
 			return err

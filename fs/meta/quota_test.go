@@ -306,8 +306,13 @@ func (d *driveFixture) randomQuotaOp(r *rand.Rand, s treeListing) Op {
 	case n < 46:
 		return Rmdir{Dir: e.Dir, Name: e.Name}
 	case n < 68:
-		return Rename{OldDir: e.Dir, OldName: e.Name, NewDir: dir, NewName: name,
-			Flags: []uint32{0, 0, RenameExchange, RenameWhiteout}[r.IntN(4)]}
+		return Rename{
+			OldDir:  e.Dir,
+			OldName: e.Name,
+			NewDir:  dir,
+			NewName: name,
+			Flags:   []uint32{0, 0, RenameExchange, RenameWhiteout}[r.IntN(4)],
+		}
 	case n < 76:
 		x := d.newExtent(r.Int64N(20), 1+r.Uint32N(8), 1)
 		return Commit{Ino: ino, Extents: []extent.Extent{x}, End: x.End(), TruncGen: s.inodes[ino].TruncGen}

@@ -26,7 +26,11 @@ type CountQuotaTrees struct{ Dirs []Ino }
 func (SetQuota) kind() *opDescriptor { return setQuotaOp }
 
 var setQuotaOp = registerOp(opSpec[SetQuota]{
-	number: 80, name: "set a quota", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
+	number:   80,
+	name:     "set a quota",
+	level:    level.Safety,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *SetQuota) {
 		wire.Uints(f, &o.Dir)
 		wire.Ints(f, &o.MaxBytes, &o.MaxFiles)
@@ -37,9 +41,13 @@ var setQuotaOp = registerOp(opSpec[SetQuota]{
 func (CountQuotaTrees) kind() *opDescriptor { return countQuotaTreesOp }
 
 var countQuotaTreesOp = registerOp(opSpec[CountQuotaTrees]{
-	number: 81, name: "count for quotas", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
-	fields: func(f *wire.FieldCodec, o *CountQuotaTrees) { inosFields(f, &o.Dirs) },
-	apply:  withoutResult((*opApplier).countQuotaTrees),
+	number:   81,
+	name:     "count for quotas",
+	level:    level.Safety,
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	fields:   func(f *wire.FieldCodec, o *CountQuotaTrees) { inosFields(f, &o.Dirs) },
+	apply:    withoutResult((*opApplier).countQuotaTrees),
 })
 
 // Limits of the walk. They are part of the format.

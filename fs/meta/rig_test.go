@@ -29,14 +29,17 @@ func NewLocal(kvs kv.Store, opts LocalOptions) (*Local, error) {
 		opts.Now = time.Now
 	}
 	log, err := statetest.New(kvs, map[byte]state.SubStateMachine{tag: FSStateMachine{}}, max(opts.Peers, 1),
-		max(opts.Session, 1),
-		opts.Now)
+		max(opts.Session, 1), opts.Now)
 	if err != nil {
 		return nil, err
 	}
 	l := &Local{log, log.Machine(), log.Peers()}
-	_, err = l.Apply(context.Background(), FormatDrive{Mode: 0o755, UID: opts.UID, GID: opts.GID,
-		Time: Time(opts.Now().UnixNano())})
+	_, err = l.Apply(context.Background(), FormatDrive{
+		Mode: 0o755,
+		UID:  opts.UID,
+		GID:  opts.GID,
+		Time: Time(opts.Now().UnixNano()),
+	})
 	return l, err
 }
 

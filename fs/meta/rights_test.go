@@ -55,12 +55,20 @@ func newGuardedDrive(t *testing.T) *guardedDrive {
 		{"root/f", "root", 0o644, 0, File}, {"root/open", "root", 0o666, 0, File}, {"root/acl", "root", 0o600, 0, File},
 		{"tmp/f", "tmp", 0o644, 0, File}, {"tmp/own", "tmp", 0o600, 7, File}, {"home/f", "home", 0o600, 7, File},
 	} {
-		g.inos[x.path] = g.applyAsAdmin(Create{Dir: g.inos[x.in], Name: path.Base(x.path), Type: x.typ, Mode: x.mode,
-			UID: x.uid, GID: x.uid}).Inode.Ino
+		g.inos[x.path] = g.applyAsAdmin(Create{
+			Dir:  g.inos[x.in],
+			Name: path.Base(x.path),
+			Type: x.typ,
+			Mode: x.mode,
+			UID:  x.uid,
+			GID:  x.uid,
+		}).Inode.Ino
 	}
 
-	list := acl.ACL{{Tag: acl.UserObj, Perm: 6}, {Tag: acl.User, Perm: 6, ID: 7}, {Tag: acl.GroupObj}, {Tag: acl.Mask,
-		Perm: 6}, {Tag: acl.Other}}
+	list := acl.ACL{{Tag: acl.UserObj, Perm: 6}, {Tag: acl.User, Perm: 6, ID: 7}, {Tag: acl.GroupObj}, {
+		Tag:  acl.Mask,
+		Perm: 6,
+	}, {Tag: acl.Other}}
 	g.applyAsAdmin(SetXattr{Ino: g.inos["root/acl"], Name: AccessACL, Value: list.Append(nil)})
 	return g
 }
@@ -127,7 +135,9 @@ func TestRolesRestrictOps(t *testing.T) {
 		{"own delegations", EndDelegation{Session: 2}, ok},
 	} {
 		for role, want := range map[cluster.Role]fault.Kind{
-			cluster.Admin: ok, cluster.User: x.want, cluster.Reader: fault.ReadOnly,
+			cluster.Admin:  ok,
+			cluster.User:   x.want,
+			cluster.Reader: fault.ReadOnly,
 		} {
 			if l, is := x.op.(Lock); is && !l.Lock.Write {
 				want = ok

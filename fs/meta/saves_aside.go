@@ -40,8 +40,12 @@ func (h SaveByRenameHistory) append(b []byte) []byte {
 }
 
 func readRenameHistory(d *wire.Reader) SaveByRenameHistory {
-	h := SaveByRenameHistory{Succeeded: Time(d.Int()), Former: NameInDir{Ino(d.Uint()), d.String(NameMax)},
-		Until: Time(d.Int()), Arrived: Time(d.Int())}
+	h := SaveByRenameHistory{
+		Succeeded: Time(d.Int()),
+		Former:    NameInDir{Ino(d.Uint()), d.String(NameMax)},
+		Until:     Time(d.Int()),
+		Arrived:   Time(d.Int()),
+	}
 	if d.Bool() {
 		h.By = readRemover(d)
 	}

@@ -130,7 +130,11 @@ func (s SnapshotSchedule) Text() string {
 func (SnapshotSchedule) kind() *opDescriptor { return scheduleOp }
 
 var scheduleOp = registerOp(opSpec[SnapshotSchedule]{
-	number: 75, name: "schedule snapshots", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
+	number:   75,
+	name:     "schedule snapshots",
+	level:    level.Safety,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	levelOf: func(o SnapshotSchedule) uint32 {
 		if o.Yields {
 			return level.OnlyCopy

@@ -30,9 +30,12 @@ func shadowKey(file Ino, snapshot uint64) []byte { return appendUint64(shadowPre
 
 func decodeShadow(k, b []byte) (shadowIndexEntry, error) {
 	d := wire.NewReader(b)
-	s := shadowIndexEntry{file: Ino(uint64At(k, 2)), number: uint64At(k, 10),
-		ino:   shadowSlot.inoOf(Ino(d.Uint())),
-		index: d.Uint()}
+	s := shadowIndexEntry{
+		file:   Ino(uint64At(k, 2)),
+		number: uint64At(k, 10),
+		ino:    shadowSlot.inoOf(Ino(d.Uint())),
+		index:  d.Uint(),
+	}
 	return s, wrapCorrupt("shadow", d.Done())
 }
 
@@ -95,9 +98,16 @@ func (a *opApplier) newShadow(file Ino, snapshot uint64, layout placement.Layout
 	if err != nil {
 		return nil, err
 	}
-	s := &loadedInode{Inode: Inode{Ino: shadowSlot.inoOf(inoNumber), Type: File, Nlink: 1, Parent: file,
-		Layout: layout},
-		dirty: true}
+	s := &loadedInode{
+		Inode: Inode{
+			Ino:    shadowSlot.inoOf(inoNumber),
+			Type:   File,
+			Nlink:  1,
+			Parent: file,
+			Layout: layout,
+		},
+		dirty: true,
+	}
 	a.inodes = append(a.inodes, s)
 	a.history.bytesWritten += 2 * keyBytes
 	return s, a.tx.Set(shadowKey(file, snapshot), appendUints(nil, uint64(inoNumber), a.proposal.Index))

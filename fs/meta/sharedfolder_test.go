@@ -30,8 +30,13 @@ func TestPartlySharedFolderRefusesMovesAcrossItsBoundary(t *testing.T) {
 	for _, stage := range []FolderSharingProgress{SharingBegins, SharingEnds} {
 		d.setSharingStage(top, stage)
 		d.requireRefused(fault.Cross, Rename{OldDir: Root, OldName: "outside", NewDir: sub, NewName: "in"})
-		d.requireRefused(fault.Cross, Rename{OldDir: Root, OldName: "outside", NewDir: sub, NewName: "f",
-			Flags: RenameExchange})
+		d.requireRefused(fault.Cross, Rename{
+			OldDir:  Root,
+			OldName: "outside",
+			NewDir:  sub,
+			NewName: "f",
+			Flags:   RenameExchange,
+		})
 		d.requireRefused(fault.Cross, Rename{OldDir: top, OldName: "sub", NewDir: Root, NewName: "out"})
 		d.requireRefused(fault.Invalid, SetFolderSharingStage{Folder: GroupSharedFolder{sub, familyGID, SharingBegins}})
 		d.move(sub, top, "f")

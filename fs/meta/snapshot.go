@@ -71,8 +71,12 @@ type DropSnapshot struct {
 func (TakeSnapshot) kind() *opDescriptor { return takeSnapshotOp }
 
 var takeSnapshotOp = registerOp(opSpec[TakeSnapshot]{
-	number: 70, name: "take a snapshot", level: level.Safety, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
-	sender: admins, levelOf: levelOfTakeSnapshot,
+	number:   70,
+	name:     "take a snapshot",
+	level:    level.Safety,
+	OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
+	sender:   admins,
+	levelOf:  levelOfTakeSnapshot,
 	fields: func(f *wire.FieldCodec, o *TakeSnapshot) {
 		wire.Uints(f, &o.Dir)
 		wire.String(f, &o.Name, pathMax)
@@ -89,7 +93,11 @@ var takeSnapshotOp = registerOp(opSpec[TakeSnapshot]{
 func (DropSnapshot) kind() *opDescriptor { return dropSnapshotOp }
 
 var dropSnapshotOp = registerOp(opSpec[DropSnapshot]{
-	number: 71, name: "delete a snapshot", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
+	number:   71,
+	name:     "delete a snapshot",
+	level:    level.Safety,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *DropSnapshot) {
 		wire.Uints(f, &o.Dir)
 		wire.String(f, &o.Name, pathMax)
@@ -120,8 +128,12 @@ func readSnapshotInfo(r stateReader) (latestSnapshotInfo, error) {
 		return latestSnapshotInfo{}, err
 	}
 	d := wire.NewReader(b)
-	e := latestSnapshotInfo{lastNumber: d.Uint(), lastIndex: d.Uint(), lastSlot: inodeNumberSnapshotBits(d.Uint()),
-		newestNumber: d.Uint()}
+	e := latestSnapshotInfo{
+		lastNumber:   d.Uint(),
+		lastIndex:    d.Uint(),
+		lastSlot:     inodeNumberSnapshotBits(d.Uint()),
+		newestNumber: d.Uint(),
+	}
 	e.farStateCurrent = d.Len() > 0 && d.Bool()
 	return e, wrapCorrupt("snapshots", d.Done())
 }
@@ -149,9 +161,17 @@ func (s Snapshot) encode() []byte {
 
 func decodeSnapshot(slot inodeNumberSnapshotBits, b []byte) (Snapshot, error) {
 	d := wire.NewReader(b)
-	s := Snapshot{slot: slot, Number: d.Uint(), Dir: Ino(d.Uint()), shownSlot: inodeNumberSnapshotBits(d.Uint()),
-		Time:      Time(d.Int()),
-		Scheduled: d.Bool(), allBacklinked: d.Bool(), Name: d.String(NameMax), Path: d.String(pathMax)}
+	s := Snapshot{
+		slot:          slot,
+		Number:        d.Uint(),
+		Dir:           Ino(d.Uint()),
+		shownSlot:     inodeNumberSnapshotBits(d.Uint()),
+		Time:          Time(d.Int()),
+		Scheduled:     d.Bool(),
+		allBacklinked: d.Bool(),
+		Name:          d.String(NameMax),
+		Path:          d.String(pathMax),
+	}
 	if d.Len() > 0 {
 		s.Owner = d.Uint32()
 	}
@@ -196,9 +216,14 @@ func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 		return err
 	}
 
-	s, err := a.beginSnapshotHistory(Snapshot{Dir: op.Dir, Name: op.Name, Path: op.Path, Time: op.Time,
+	s, err := a.beginSnapshotHistory(Snapshot{
+		Dir:       op.Dir,
+		Name:      op.Name,
+		Path:      op.Path,
+		Time:      op.Time,
 		Scheduled: op.Scheduled,
-		Owner:     op.Owner}, snapshots)
+		Owner:     op.Owner,
+	}, snapshots)
 	if err == nil && op.Scheduled {
 		s.excludedDirs, err = excludedDirsBelow(a.tx, op.Dir)
 	}
@@ -292,8 +317,20 @@ func (a *opApplier) loadSnapshotDir(dir Inode, now Time) (*loadedInode, error) {
 		return nil, err
 	}
 	if !found {
-		in = Inode{Ino: snapshotDirSlot.inoOf(dir.Ino), Type: Dir, Mode: 0o555, UID: dir.UID, GID: dir.GID, Nlink: 2,
-			Parent: dir.Ino, hasFoldedKeys: true, Atime: now, Mtime: now, Ctime: now, Btime: now}
+		in = Inode{
+			Ino:           snapshotDirSlot.inoOf(dir.Ino),
+			Type:          Dir,
+			Mode:          0o555,
+			UID:           dir.UID,
+			GID:           dir.GID,
+			Nlink:         2,
+			Parent:        dir.Ino,
+			hasFoldedKeys: true,
+			Atime:         now,
+			Mtime:         now,
+			Ctime:         now,
+			Btime:         now,
+		}
 		a.change.Names = append(a.change.Names, NameChange{Dir: dir.Ino, Name: SnapshotsName, Child: in.Ino})
 	}
 

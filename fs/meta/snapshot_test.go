@@ -63,8 +63,13 @@ func (d *driveFixture) writeFragments(ino Ino, n int) (all []extent.Extent) {
 		all = append(all, d.newExtent(int64(i), 1, 3))
 	}
 	for some := range slices.Chunk(all, 1000) {
-		d.mustApply(Commit{Ino: ino, Extents: some, End: some[len(some)-1].End(), TruncGen: d.stat(ino).TruncGen,
-			Synced: true})
+		d.mustApply(Commit{
+			Ino:      ino,
+			Extents:  some,
+			End:      some[len(some)-1].End(),
+			TruncGen: d.stat(ino).TruncGen,
+			Synced:   true,
+		})
 	}
 	return all
 }

@@ -87,8 +87,11 @@ func decodeUnsynced(k, v []byte) (unsyncedCommitPart, error) {
 	}
 
 	d := wire.NewReader(v)
-	w := unsyncedCommitPart{index: uint64At(k, 2), op: binary.BigEndian.Uint32(k[10:]),
-		part: binary.BigEndian.Uint16(k[14:])}
+	w := unsyncedCommitPart{
+		index: uint64At(k, 2),
+		op:    binary.BigEndian.Uint32(k[10:]),
+		part:  binary.BigEndian.Uint16(k[14:]),
+	}
 	w.ino = Ino(d.Uint())
 	w.peers = readPeers(d, peersMax)
 	var last []cluster.PeerID

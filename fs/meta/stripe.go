@@ -37,8 +37,10 @@ func (s *Stripe) Location() placement.ExtentLocation {
 
 // Shard returns the whole shard i as an extent.
 func (s *Stripe) Shard(i int) extent.Extent {
-	return extent.Extent{Span: blockstore.Span{Extent: placement.ShardOf(s.ID, i), Count: s.Blocks},
-		Location: s.Location()}
+	return extent.Extent{
+		Span:     blockstore.Span{Extent: placement.ShardOf(s.ID, i), Count: s.Blocks},
+		Location: s.Location(),
+	}
 }
 
 // Striped stands for the file of a whole shard, which belongs to no single file.
@@ -375,8 +377,12 @@ func (a *opApplier) movePieceToStripe(s *loadedStripe, p PackedPiece, uncoveredF
 		return err
 	}
 
-	next := storedFileExtent{truncGen: rec.truncGen, bornAfter: rec.bornAfter,
-		goal: placement.RedundancyGoal{Copies: n.Layout.Replicas()}, shared: true}
+	next := storedFileExtent{
+		truncGen:  rec.truncGen,
+		bornAfter: rec.bornAfter,
+		goal:      placement.RedundancyGoal{Copies: n.Layout.Replicas()},
+		shared:    true,
+	}
 	next.Location = placement.ExtentLocation{Data: s.Data, Parity: s.Parity}
 
 	// A piece that crosses the end of a shard needs one record for each shard.
@@ -468,8 +474,14 @@ func eachStripeBucket(r stateReader, fn func(stripeCountByPeerSet)) error {
 		d := wire.NewReader(v)
 		g, peers := splitBucketKey(k)
 		n := min(len(peers), int(g.Data)+int(g.Parity))
-		fn(stripeCountByPeerSet{data: g.Data, parity: g.Parity, peers: peers[:n:n], far: peers[n:], stripes: d.Uint(),
-			blocks: d.Uint()})
+		fn(stripeCountByPeerSet{
+			data:    g.Data,
+			parity:  g.Parity,
+			peers:   peers[:n:n],
+			far:     peers[n:],
+			stripes: d.Uint(),
+			blocks:  d.Uint(),
+		})
 		return true, wrapCorrupt("stripes", d.Done())
 	})
 }

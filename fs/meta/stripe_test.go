@@ -135,7 +135,12 @@ func newStripedDrive(t *testing.T) (d *driveFixture, a, b Ino, s Stripe) {
 	for i, n := range map[Ino]uint32{a: 3, b: 1} {
 		e := d.newExtent(0, n, 2)
 		d.mustApply(Commit{
-			Ino: i, Extents: []extent.Extent{e}, End: int64(n) * 512, Synced: true, EndDelegation: true, Time: 5,
+			Ino:           i,
+			Extents:       []extent.Extent{e},
+			End:           int64(n) * 512,
+			Synced:        true,
+			EndDelegation: true,
+			Time:          5,
 		})
 		op.Pieces = append(op.Pieces, PackedPiece{Ino: i, Span: e.Span, At: at})
 		at += n
@@ -198,8 +203,10 @@ func TestInvalidStripeOpsAreRefused(t *testing.T) {
 	i := d.createFile("a")
 	e := d.newExtent(0, 4, 2)
 	d.mustApply(Commit{Ino: i, Extents: []extent.Extent{e}, End: 2048, Synced: true, Time: 5})
-	good := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers[:3]},
-		Pieces: []PackedPiece{{Ino: i, Span: e.Span}}}
+	good := MakeStripe{
+		Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers[:3]},
+		Pieces: []PackedPiece{{Ino: i, Span: e.Span}},
+	}
 
 	change := func(fn func(*MakeStripe)) MakeStripe {
 		op := good

@@ -21,8 +21,12 @@ type LinkAndReplace struct {
 func (LinkAndReplace) kind() *opDescriptor { return linkAndReplaceOp }
 
 var linkAndReplaceOp = registerOp(opSpec[LinkAndReplace]{
-	number: 180, name: "supplant", level: level.WayBack, OpTraits: OpTraits{Naming, NeedsRoom, Proposed},
-	sender: users, userMay: func(a *opApplier, o LinkAndReplace) (bool, error) {
+	number:   180,
+	name:     "supplant",
+	level:    level.WayBack,
+	OpTraits: OpTraits{Naming, NeedsRoom, Proposed},
+	sender:   users,
+	userMay: func(a *opApplier, o LinkAndReplace) (bool, error) {
 		return a.mayRemoveName(o.Dir, o.Name)
 	},
 	touches: func(o LinkAndReplace) TouchedInodes {
@@ -55,6 +59,13 @@ func (a *opApplier) linkAndReplace(op LinkAndReplace) error {
 		return err
 	}
 	a.change.Names = a.change.Names[:namesBefore] // the rename lists that name again, and mounts expect exactly its two
-	return a.rename(Rename{OldDir: op.Dir, OldName: op.Via, NewDir: op.Dir, NewName: op.Name, Over: op.Over,
-		Time: op.Time, By: op.By})
+	return a.rename(Rename{
+		OldDir:  op.Dir,
+		OldName: op.Via,
+		NewDir:  op.Dir,
+		NewName: op.Name,
+		Over:    op.Over,
+		Time:    op.Time,
+		By:      op.By,
+	})
 }

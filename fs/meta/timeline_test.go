@@ -320,8 +320,13 @@ func (w *snapshotWorkload) rewriteRandomFile() {
 		return
 	}
 
-	s := Stripe{ID: blockstore.ID{0xee, byte(w.lastExtentID >> 8), byte(w.lastExtentID)}, Data: 2, Parity: 1,
-		Blocks: (next.Span.Count + 1) / 2, Peers: w.peers[:3]}
+	s := Stripe{
+		ID:     blockstore.ID{0xee, byte(w.lastExtentID >> 8), byte(w.lastExtentID)},
+		Data:   2,
+		Parity: 1,
+		Blocks: (next.Span.Count + 1) / 2,
+		Peers:  w.peers[:3],
+	}
 	if _, err := w.Apply(context.Background(), MakeStripe{s, pieces}); errors.Is(err, fault.Conflict) {
 		return // the file is unsynced
 	} else if err != nil {

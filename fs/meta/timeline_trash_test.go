@@ -24,8 +24,11 @@ func (w *snapshotWorkload) trashStep() {
 		}
 	case n < 10:
 		dir := w.randomDir()
-		w.applyToBoth(SetTrashRetention{Dir: dir, Keep: []TrashRetention{0, 60, 3600, 30 * 24 * 3600}[w.rng.IntN(4)],
-			Inherit: dir != Root && w.rng.IntN(2) == 0})
+		w.applyToBoth(SetTrashRetention{
+			Dir:     dir,
+			Keep:    []TrashRetention{0, 60, 3600, 30 * 24 * 3600}[w.rng.IntN(4)],
+			Inherit: dir != Root && w.rng.IntN(2) == 0,
+		})
 	case n < 13: // only the orphans may go
 		w.applyToBoth(ReapOrphans{Inos: slices.Sorted(maps.Keys(w.model.files))})
 	case len(w.model.trash) == 0:

@@ -147,17 +147,29 @@ func (e *TrashEntry) encode() []byte {
 
 func decodeTrashEntry(key TrashKey, b []byte) (TrashEntry, error) {
 	d := wire.NewReader(b)
-	e := TrashEntry{Key: key, Type: InodeType(d.Byte()), Ino: Ino(d.Uint()), NameInDir: NameInDir{Dir: Ino(d.Uint())},
-		DirUID: d.Uint32(), DirGID: d.Uint32(), DirMode: d.Uint32(), Time: Time(d.Int()),
-		Uptime: time.Duration(d.Int()), inheritedLayout: d.Bool()}
+	e := TrashEntry{
+		Key:             key,
+		Type:            InodeType(d.Byte()),
+		Ino:             Ino(d.Uint()),
+		NameInDir:       NameInDir{Dir: Ino(d.Uint())},
+		DirUID:          d.Uint32(),
+		DirGID:          d.Uint32(),
+		DirMode:         d.Uint32(),
+		Time:            Time(d.Int()),
+		Uptime:          time.Duration(d.Int()),
+		inheritedLayout: d.Bool(),
+	}
 	if e.Type&hasOrigin != 0 {
 		e.Type = e.Type &^ hasOrigin
 		e.Origin = RemovalOrigin{d.Uint32(), RemovalCause(d.Byte())}
 	}
 	if e.Type&hasSave != 0 {
 		e.Type = e.Type &^ hasSave
-		e.TrashSuccessorLink = TrashSuccessorLink{Successor: Ino(d.Uint()), Document: Ino(d.Uint()),
-			SavedAs: d.String(NameMax)}
+		e.TrashSuccessorLink = TrashSuccessorLink{
+			Successor: Ino(d.Uint()),
+			Document:  Ino(d.Uint()),
+			SavedAs:   d.String(NameMax),
+		}
 	}
 	if e.Type&hasRemover != 0 {
 		e.Type = e.Type &^ hasRemover
@@ -232,10 +244,17 @@ func readTrash(r stateReader) (t TrashState, err error) {
 	}
 
 	d := wire.NewReader(b)
-	t = TrashState{Entries: d.Uint(), Blocks: d.Uint(), rootRule: dirRetention(d.Uint()),
-		ruleCount: d.Uint(),
-		DroppedAt: Time(d.Int()), OverLimitAt: Time(d.Int()), GaveWayAt: Time(d.Int()), WantedAt: Time(d.Int()),
-		Uptime: time.Duration(d.Int())}
+	t = TrashState{
+		Entries:     d.Uint(),
+		Blocks:      d.Uint(),
+		rootRule:    dirRetention(d.Uint()),
+		ruleCount:   d.Uint(),
+		DroppedAt:   Time(d.Int()),
+		OverLimitAt: Time(d.Int()),
+		GaveWayAt:   Time(d.Int()),
+		WantedAt:    Time(d.Int()),
+		Uptime:      time.Duration(d.Int()),
+	}
 	t.Wanted, err = placement.ReadLayout(d)
 	if d.Len() > 0 {
 		t.WantedLoan = d.Int()

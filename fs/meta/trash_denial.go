@@ -36,8 +36,12 @@ func (e *DenyTrashEviction) fields(f *wire.FieldCodec) {
 }
 
 var denyRoomOp = registerOp(opSpec[DenyTrashEviction]{
-	number: 170, name: "deny room", level: level.WayBack, OpTraits: upkeepTraits, sender: admins,
-	fields: func(f *wire.FieldCodec, o *DenyTrashEviction) { o.fields(f) },
+	number:   170,
+	name:     "deny room",
+	level:    level.WayBack,
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	fields:   func(f *wire.FieldCodec, o *DenyTrashEviction) { o.fields(f) },
 	apply: withoutResult(func(a *opApplier, o DenyTrashEviction) error {
 		return a.tx.Set(denialKey, wire.AppendFields(nil, o.fields))
 	}),

@@ -193,8 +193,12 @@ const EndSavesMax = 256
 func (ReportFileSaveOutcomes) kind() *opDescriptor { return endSavesOp }
 
 var endSavesOp = registerOp(opSpec[ReportFileSaveOutcomes]{
-	number: 160, name: "end saves", level: level.Everyday, levelOf: levelOfEndSaves, OpTraits: upkeepTraits,
-	sender: users,
+	number:   160,
+	name:     "end saves",
+	level:    level.Everyday,
+	levelOf:  levelOfEndSaves,
+	OpTraits: upkeepTraits,
+	sender:   users,
 	fields: func(f *wire.FieldCodec, o *ReportFileSaveOutcomes) {
 		wire.List(f, &o.Saves, EndSavesMax, func(s *FileSaveOutcome) {
 			wire.Uints(f, &s.File)

@@ -20,7 +20,11 @@ const ProlongMax = 128
 func (ProlongTrash) kind() *opDescriptor { return prolongOp }
 
 var prolongOp = registerOp(opSpec[ProlongTrash]{
-	number: 165, name: "prolong entries", level: level.Everyday, OpTraits: upkeepTraits, sender: admins,
+	number:   165,
+	name:     "prolong entries",
+	level:    level.Everyday,
+	OpTraits: upkeepTraits,
+	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *ProlongTrash) {
 		wire.List(f, &o.Keys, ProlongMax, func(k *TrashKey) { trashKeyFields(f, k) })
 	},

@@ -70,8 +70,13 @@ func (a *opApplier) keepOverwritten(n *loadedInode, at Time, by Actor) (TrashKey
 	}
 
 	version.saveTracking.emptiedAt = contentsBegan
-	e := TrashEntry{NameInDir: name, Time: at, Origin: RemovalOrigin{Kind: Overwritten}, By: Remover{User: by},
-		TrashSuccessorLink: TrashSuccessorLink{Successor: n.Ino, Document: n.Document()}}
+	e := TrashEntry{
+		NameInDir:          name,
+		Time:               at,
+		Origin:             RemovalOrigin{Kind: Overwritten},
+		By:                 Remover{User: by},
+		TrashSuccessorLink: TrashSuccessorLink{Successor: n.Ino, Document: n.Document()},
+	}
 	return TrashKey{retention, a.proposal.Index, a.proposal.Op}, a.addTrashEntry(version, &dir, e, retention)
 }
 
@@ -89,9 +94,25 @@ func (a *opApplier) cloneWhole(n *loadedInode) (*loadedInode, error) {
 	}
 
 	a.counterDelta.totals.inodes++
-	version := a.allocInode(Inode{Ino: ino, Type: File, Mode: ClearSetID(n.Mode), UID: n.UID, GID: n.GID, Size: n.Size,
-		Atime: n.Atime, Mtime: n.Mtime, Ctime: n.Ctime, Btime: n.Btime, Changed: a.proposal.Index, DataGen: n.DataGen,
-		DataTime: n.DataTime, Writer: n.Writer, Layout: n.Layout, Flags: n.Flags, Shared: n.Shared})
+	version := a.allocInode(Inode{
+		Ino:      ino,
+		Type:     File,
+		Mode:     ClearSetID(n.Mode),
+		UID:      n.UID,
+		GID:      n.GID,
+		Size:     n.Size,
+		Atime:    n.Atime,
+		Mtime:    n.Mtime,
+		Ctime:    n.Ctime,
+		Btime:    n.Btime,
+		Changed:  a.proposal.Index,
+		DataGen:  n.DataGen,
+		DataTime: n.DataTime,
+		Writer:   n.Writer,
+		Layout:   n.Layout,
+		Flags:    n.Flags,
+		Shared:   n.Shared,
+	})
 	version.Aside.Arrived = n.Aside.Arrived
 	version.dirty = true
 	a.inodes = append(a.inodes, version)

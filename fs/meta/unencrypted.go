@@ -47,8 +47,12 @@ func (u *relayoutExtentScanner) asUnencrypted(rec storedFileExtent) (ExtentNeedi
 		return ExtentNeedingRelayout{}, false, err
 	}
 	refs, err := u.view.refCount(rec)
-	found := ExtentNeedingRelayout{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout,
+	found := ExtentNeedingRelayout{
+		Ino:         u.file.Ino,
+		Extent:      m[0],
+		Layout:      u.file.Layout,
 		DelegatedTo: u.file.DelegatedTo,
-		Names:       refs}
+		Names:       refs,
+	}
 	return found, err == nil, err
 }

@@ -114,8 +114,12 @@ type RecordFsync struct {
 func (RecordFsync) kind() *opDescriptor { return recordFsyncOp }
 
 var recordFsyncOp = registerOp(opSpec[RecordFsync]{
-	number: 105, name: "record an fsync", level: level.Programs, OpTraits: upkeepTraits,
-	sender: users, readerMay: func(RecordFsync, state.ProposalContext) bool { return true },
+	number:    105,
+	name:      "record an fsync",
+	level:     level.Programs,
+	OpTraits:  upkeepTraits,
+	sender:    users,
+	readerMay: func(RecordFsync, state.ProposalContext) bool { return true },
 	// it must follow the file's queued commits
 	touches: func(o RecordFsync) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
 	fields: func(f *wire.FieldCodec, o *RecordFsync) {

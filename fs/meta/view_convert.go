@@ -202,8 +202,13 @@ func (u *relayoutExtentScanner) asRewritable(
 	if err := u.view.fillStripePeers(m); err != nil {
 		return nil, false, err
 	}
-	return &ExtentNeedingRelayout{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
-			Names: refs},
+	return &ExtentNeedingRelayout{
+			Ino:         u.file.Ino,
+			Extent:      m[0],
+			Layout:      u.file.Layout,
+			DelegatedTo: u.file.DelegatedTo,
+			Names:       refs,
+		},
 		false, nil
 }
 

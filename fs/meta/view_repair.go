@@ -53,8 +53,12 @@ func (v *MaintenanceQueryView) Repairs(
 			piece.RedundancyVerdict = j.Verdict(rec.goal, l.Peers)
 		case int(l.Data)+int(l.Parity) > j.MemberCount() || needsFarCopy(rec):
 			want := min(int(l.Parity)+1, j.MemberCount())
-			piece.RedundancyVerdict = placement.RedundancyVerdict{Have: want - 1, Want: want, Need: int(l.Data),
-				Repairable: true}
+			piece.RedundancyVerdict = placement.RedundancyVerdict{
+				Have:       want - 1,
+				Want:       want,
+				Need:       int(l.Data),
+				Repairable: true,
+			}
 		}
 		if !piece.Safe() {
 			list = append(list, repairCandidate{piece, rec})
@@ -83,8 +87,12 @@ func (s *Stripe) shardsToRepair(j *placement.RedundancyChecker) (list []UnderRep
 	crowded, _ := j.FindUncrowdingMove(goal, s.Peers)
 	for i, p := range s.Peers {
 		if !j.Counts(p) || p == crowded {
-			list = append(list, UnderReplicated{Ino: Striped, Extent: s.Shard(i), Goal: goal,
-				RedundancyVerdict: verdict})
+			list = append(list, UnderReplicated{
+				Ino:               Striped,
+				Extent:            s.Shard(i),
+				Goal:              goal,
+				RedundancyVerdict: verdict,
+			})
 		}
 	}
 	return list

@@ -34,9 +34,16 @@ type randomWorkload struct {
 }
 
 func newRandomWorkload(t *testing.T, seed, run uint64) *randomWorkload {
-	return &randomWorkload{driveFixture: newDrive(t, 4), model: newModel(), rng: rand.New(rand.NewPCG(seed, run)),
-		blocks: map[blockstore.ID][]byte{}, received: map[peerBlock]bool{}, freed: map[peerBlock]bool{},
-		owners: map[blockstore.ID]blockstore.ExtentOwner{}, swept: map[blockstore.ID]bool{}}
+	return &randomWorkload{
+		driveFixture: newDrive(t, 4),
+		model:        newModel(),
+		rng:          rand.New(rand.NewPCG(seed, run)),
+		blocks:       map[blockstore.ID][]byte{},
+		received:     map[peerBlock]bool{},
+		freed:        map[peerBlock]bool{},
+		owners:       map[blockstore.ID]blockstore.ExtentOwner{},
+		swept:        map[blockstore.ID]bool{},
+	}
 }
 
 // storeExtent gives the peers of a new extent its bytes.
@@ -166,8 +173,14 @@ func (w *randomWorkload) applyRandomOp() {
 			EndDelegation: w.randomEndDelegation(),
 		})
 	case n < 52:
-		w.applyToBoth(Rename{OldDir: w.randomDir(), OldName: w.randomName(), NewDir: w.randomDir(),
-			NewName: w.randomName(), Flags: w.randomRenameFlags(), Time: now})
+		w.applyToBoth(Rename{
+			OldDir:  w.randomDir(),
+			OldName: w.randomName(),
+			NewDir:  w.randomDir(),
+			NewName: w.randomName(),
+			Flags:   w.randomRenameFlags(),
+			Time:    now,
+		})
 	case n < 55:
 		w.changeRandomXattr(now)
 	case n < 60:
@@ -314,8 +327,16 @@ func (w *randomWorkload) writeRandomRange() {
 		at = e.End()
 	}
 
-	op := Commit{Ino: i, Edges: edges, TruncGen: f.gen, Extents: list, End: int64(off + n), Time: Time(w.clock),
-		Synced: w.rng.IntN(3) == 0, EndDelegation: w.rng.IntN(2) == 0}
+	op := Commit{
+		Ino:           i,
+		Edges:         edges,
+		TruncGen:      f.gen,
+		Extents:       list,
+		End:           int64(off + n),
+		Time:          Time(w.clock),
+		Synced:        w.rng.IntN(3) == 0,
+		EndDelegation: w.rng.IntN(2) == 0,
+	}
 	w.mustApply(op)
 	if w.rng.IntN(5) == 0 { // proposed again with an unknown outcome, perhaps after others have shared it
 		w.cloneRandomRange(i)

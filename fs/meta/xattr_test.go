@@ -39,8 +39,8 @@ func (d *driveFixture) xattrs(ino Ino) []string {
 // aclForUser7 returns an ACL with an entry for user 7.
 func aclForUser7(owner, user, group, mask, other uint16) acl.ACL {
 	return acl.ACL{{Tag: acl.UserObj, Perm: owner, ID: acl.NoID}, {Tag: acl.User, Perm: user, ID: 7},
-		{Tag: acl.GroupObj, Perm: group, ID: acl.NoID},
-		{Tag: acl.Mask, Perm: mask, ID: acl.NoID}, {Tag: acl.Other, Perm: other, ID: acl.NoID}}
+		{Tag: acl.GroupObj, Perm: group, ID: acl.NoID}, {Tag: acl.Mask, Perm: mask, ID: acl.NoID},
+		{Tag: acl.Other, Perm: other, ID: acl.NoID}}
 }
 
 func trivialACL(owner, group, other uint16) acl.ACL {

@@ -14,7 +14,10 @@ func TestAccountResolvesNamesToSIDs(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{
-		"": self.Uid, self.Username: self.Uid, "S-1-5-32-545": "S-1-5-32-545", "s-1-5-32-545": "S-1-5-32-545",
+		"":             self.Uid,
+		self.Username:  self.Uid,
+		"S-1-5-32-545": "S-1-5-32-545",
+		"s-1-5-32-545": "S-1-5-32-545",
 	} {
 		if got, err := Account(name); got != want || err != nil {
 			t.Errorf("%q: %q, %v; want %q", name, got, err, want)

@@ -16,8 +16,16 @@ profile fusermount3 /usr/bin/fusermount3 {
 
 func TestAppArmorProfileDecidesAllowedMountPoints(t *testing.T) {
 	for point, want := range map[string]bool{
-		"/home/ann/dfs": true, "/home/ann/a/b": true, "/home/ann": false, "/home/bob/dfs": false, "/mnt": true,
-		"/mnt/dfs": true, "/run/user/1000/dfs": true, "/run/user/1001/dfs": false, "/srv/dfs": false, "/dfs": false,
+		"/home/ann/dfs":      true,
+		"/home/ann/a/b":      true,
+		"/home/ann":          false,
+		"/home/bob/dfs":      false,
+		"/mnt":               true,
+		"/mnt/dfs":           true,
+		"/run/user/1000/dfs": true,
+		"/run/user/1001/dfs": false,
+		"/srv/dfs":           false,
+		"/dfs":               false,
 	} {
 		if got := profileAllows(ubuntuProfile, point, "/home/ann", 1000); got != want {
 			t.Errorf("%s: %v", point, got)

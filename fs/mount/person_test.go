@@ -9,7 +9,10 @@ import (
 
 func TestParsePerson(t *testing.T) {
 	for text, want := range map[string]*WindowsUserIdentity{
-		"": nil, "off": nil, "1000:100": {1000, []uint32{100}}, "7:9,8": {7, []uint32{9, 8}},
+		"":         nil,
+		"off":      nil,
+		"1000:100": {1000, []uint32{100}},
+		"7:9,8":    {7, []uint32{9, 8}},
 	} {
 		if got, err := ParsePerson(text); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: %v, %v", text, got, err)

@@ -30,7 +30,10 @@ func TestCheckPointRejectsUnusableMountPoints(t *testing.T) {
 	}
 
 	for point, kind := range map[string]fault.Kind{
-		file: fault.NotDir, full: fault.NotEmpty, filepath.Join(dir, "none"): fault.NotExist, "relative": fault.Invalid,
+		file:                       fault.NotDir,
+		full:                       fault.NotEmpty,
+		filepath.Join(dir, "none"): fault.NotExist,
+		"relative":                 fault.Invalid,
 	} {
 		if err := CheckPoint(point); !errors.Is(err, kind) {
 			t.Errorf("%s: %v, want %v", point, err, kind)

@@ -16,8 +16,13 @@ func TestCheckPointRejectsUnusableMountPoints(t *testing.T) {
 		t.Fatal(err)
 	}
 	for point, kind := range map[string]fault.Kind{
-		"C:": fault.Busy, `c:\`: fault.Busy, "relative": fault.Invalid, dir: fault.Exist, file: fault.Exist,
-		filepath.Join(file, "drive"): fault.NotDir, filepath.Join(dir, "none", "drive"): fault.NotExist,
+		"C:":                                fault.Busy,
+		`c:\`:                               fault.Busy,
+		"relative":                          fault.Invalid,
+		dir:                                 fault.Exist,
+		file:                                fault.Exist,
+		filepath.Join(file, "drive"):        fault.NotDir,
+		filepath.Join(dir, "none", "drive"): fault.NotExist,
 	} {
 		if err := CheckPoint(point); !errors.Is(err, kind) || fault.NextStep(err) == "" {
 			t.Errorf("%s: %v, want %v", point, err, kind)

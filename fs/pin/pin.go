@@ -83,8 +83,12 @@ type Set struct {
 
 // Open reads the list of pins. If that fails, List says so.
 func Open(opts Options) *Set {
-	set := &Set{opts: opts, followerWake: make(chan struct{}, 1), fetcherWake: make(chan struct{}, 1),
-		treesLock: make(chan struct{}, 1)}
+	set := &Set{
+		opts:         opts,
+		followerWake: make(chan struct{}, 1),
+		fetcherWake:  make(chan struct{}, 1),
+		treesLock:    make(chan struct{}, 1),
+	}
 	var pins []Pin
 	if pins, set.loadErr = loadPins(opts.File, opts.Cipher); set.loadErr != nil {
 		opts.Log.Error("cannot read the list of pins: no files are kept for reading without the cluster", "err",

@@ -78,17 +78,23 @@ func (r *pinRig) saveState(context.Context) error {
 
 func (r *pinRig) restart(size int64) {
 	r.stop()
-	r.Set = Open(Options{File: filepath.Join(r.dir, "pins"), Cipher: crypt.NewLocalCipher(crypt.Key{1}),
-		Cache: cache.Open(cache.Options{Dir: filepath.Join(r.dir, "cache"), Size: size}), View: r.view,
-		RightsOf: func(Pin) ReadAccessChecker { return unprivilegedUser{} }, Log: slog.New(slog.DiscardHandler),
-		Touched: &r.touched, SaveState: r.saveState,
+	r.Set = Open(Options{
+		File:      filepath.Join(r.dir, "pins"),
+		Cipher:    crypt.NewLocalCipher(crypt.Key{1}),
+		Cache:     cache.Open(cache.Options{Dir: filepath.Join(r.dir, "cache"), Size: size}),
+		View:      r.view,
+		RightsOf:  func(Pin) ReadAccessChecker { return unprivilegedUser{} },
+		Log:       slog.New(slog.DiscardHandler),
+		Touched:   &r.touched,
+		SaveState: r.saveState,
 		Fetch: func(_ context.Context, _ blockstore.Span, _ placement.ExtentLocation, dst []byte) error {
 			clear(dst)
 			if r.offline.Load() {
 				return fault.Unreachable
 			}
 			return nil
-		}})
+		},
+	})
 	r.start()
 }
 
@@ -131,8 +137,11 @@ const extentRoom = 4096 // room for one extent of these tests
 
 func (r *pinRig) newExtent(off int64) extent.Extent {
 	r.extentCount++
-	return extent.Extent{Off: off, Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[:2]},
-		Span: blockstore.Span{Extent: blockstore.ID{1, byte(r.extentCount), byte(r.extentCount >> 8)}, Count: 2}}
+	return extent.Extent{
+		Off:      off,
+		Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[:2]},
+		Span:     blockstore.Span{Extent: blockstore.ID{1, byte(r.extentCount), byte(r.extentCount >> 8)}, Count: 2},
+	}
 }
 
 func (r *pinRig) commitOp(ino meta.Ino, off int64) meta.Op {
@@ -286,8 +295,11 @@ func TestPinFollowsRewrittenData(t *testing.T) {
 	r.mustApply(meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{old()}, New: []extent.Extent{r.newExtent(0)}})
 	r.requireState("defragmented", Complete)
 	pack := r.newExtent(0)
-	r.mustApply(meta.PackSmallFiles{Span: pack.Span, Location: pack.Location,
-		Pieces: []meta.PackedPiece{{Ino: ino, Span: old().Span}}})
+	r.mustApply(meta.PackSmallFiles{
+		Span:     pack.Span,
+		Location: pack.Location,
+		Pieces:   []meta.PackedPiece{{Ino: ino, Span: old().Span}},
+	})
 	r.requireState("packed", Complete)
 	r.mustApply(meta.MakeStripe{
 		Stripe: meta.Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 1, Peers: r.Peers()},

@@ -50,8 +50,13 @@ type treeNode struct {
 }
 
 func (set *Set) newPinnedTree(p Pin) *pinnedTree {
-	return &pinnedTree{Pin: p, set: set, rights: set.opts.RightsOf(p), nodes: map[meta.Ino]*treeNode{},
-		incompleteFiles: map[meta.Ino]error{}}
+	return &pinnedTree{
+		Pin:             p,
+		set:             set,
+		rights:          set.opts.RightsOf(p),
+		nodes:           map[meta.Ino]*treeNode{},
+		incompleteFiles: map[meta.Ino]error{},
+	}
 }
 
 // markStale notes that some inodes must be read again, or all.

@@ -12,8 +12,15 @@ import (
 
 // backlinksJob lets the files of an updated cluster find their names.
 func (j *Jobs) backlinksJob() job.Job {
-	return job.Job{Name: "backlinks", Level: level.Safety, OnChange: true, Pause: time.Second, PauseMax: time.Minute,
-		Step: j.addBacklinks, Failure: "the names of older files are not indexed"}
+	return job.Job{
+		Name:     "backlinks",
+		Level:    level.Safety,
+		OnChange: true,
+		Pause:    time.Second,
+		PauseMax: time.Minute,
+		Step:     j.addBacklinks,
+		Failure:  "the names of older files are not indexed",
+	}
 }
 
 func (j *Jobs) addBacklinks(ctx context.Context) (job.StepResult, error) {

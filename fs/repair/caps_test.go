@@ -115,10 +115,13 @@ func testOneRunBalancesManyClones(t *testing.T) {
 	r.addMember()
 	caps.Shrink(t)
 
-	opts := rewrite.BalanceOptions{Shared: &rewrite.MovedSharedExtents{}, Go: func(context.Context) error {
-		return nil
-	},
-		Moved: func(_, _ cluster.PeerID, _ int64) {}}
+	opts := rewrite.BalanceOptions{
+		Shared: &rewrite.MovedSharedExtents{},
+		Go: func(context.Context) error {
+			return nil
+		},
+		Moved: func(_, _ cluster.PeerID, _ int64) {},
+	}
 	for walks := 0; walks < 24 || opts.Shared.Unfinished(); walks++ {
 		opts.Plan = nil
 		if !opts.Shared.Unfinished() {

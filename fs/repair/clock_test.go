@@ -18,8 +18,12 @@ const clockError = 30 * 24 * time.Hour
 // Data that was written while a clock was far ahead does not wait for that time.
 func TestDataWithFutureTimestampIsConverted(t *testing.T) {
 	r := newRig(t, 3)
-	r.pool = pool.New(pool.Options{View: r.clusterView, Store: r.store, Keys: r.keys,
-		Now: func() time.Time { return time.Now().Add(clockError) }})
+	r.pool = pool.New(pool.Options{
+		View:  r.clusterView,
+		Store: r.store,
+		Keys:  r.keys,
+		Now:   func() time.Time { return time.Now().Add(clockError) },
+	})
 	ino := r.createFile("f", twoPlusOneStripe)
 	r.mustWrite(ino, 0, testBlocks(8, 1))
 	r.settle()

@@ -104,8 +104,11 @@ func TestConversionSkipsRecentAndReplicatedFiles(t *testing.T) {
 	r.mustWrite(ec, 0, testBlocks(8, 2))
 	r.settle()
 
-	done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now().Add(-time.Hour), Rate: 1 << 40,
-		Files: []meta.Ino{plain, ec}})
+	done, err := r.Convert(ctx, rewrite.ConvertOptions{
+		Before: time.Now().Add(-time.Hour),
+		Rate:   1 << 40,
+		Files:  []meta.Ino{plain, ec},
+	})
 	if err != nil || done.Stripes != 0 || !done.Young {
 		t.Fatalf("%+v %v", done, err)
 	}

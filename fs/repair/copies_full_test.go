@@ -19,8 +19,15 @@ func testRepairBacksOffWhilePeersAreFull(t *testing.T) {
 	r.addMember()
 	slowView := func() (*meta.MaintenanceQueryView, error) { time.Sleep(time.Second); return r.newestView() }
 	j := repair.NewJobs(repair.New(repair.Options{
-		Session: 1, View: slowView, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
-		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: r.newDropCheck(),
+		Session:      1,
+		View:         slowView,
+		Propose:      r.propose,
+		ProposeUnder: r.proposeUnder,
+		Recall:       r.recall,
+		Members:      r.pool.View,
+		Pool:         r.pool,
+		Pick:         r.pool.Policy,
+		Gate:         r.newDropCheck(),
 	}), repair.ClusterHooks{})
 
 	for _, step := range []struct {

@@ -11,8 +11,14 @@ import (
 
 // copiesJob makes missing copies.
 func (j *Jobs) copiesJob() job.Job {
-	return job.Job{Name: "missing copies", Every: job.ShortInterval, Pause: 2 * time.Second, PauseMax: time.Minute,
-		Early: true, Step: j.makeCopies}
+	return job.Job{
+		Name:     "missing copies",
+		Every:    job.ShortInterval,
+		Pause:    2 * time.Second,
+		PauseMax: time.Minute,
+		Early:    true,
+		Step:     j.makeCopies,
+	}
 }
 
 // IsCopying reports whether this peer is making missing copies.

@@ -75,8 +75,12 @@ func (h rigHolders) Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExt
 	if err := h.CheckAllDisks(ctx, p); err != nil {
 		return err
 	}
-	return (&repair.LocalReplicaRepairer{Self: p, Store: h.storeOf(p), Read: h.pool.ReadStored,
-		Intact: h.IntactBlocks}).Adopt(ctx, k)
+	return (&repair.LocalReplicaRepairer{
+		Self:   p,
+		Store:  h.storeOf(p),
+		Read:   h.pool.ReadStored,
+		Intact: h.IntactBlocks,
+	}).Adopt(ctx, k)
 }
 
 // missingDiskHolders are holders that lack a disk.
@@ -129,8 +133,11 @@ func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 		r := newRigWith(t, 1, crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
 		s := newSmallFilesRig(r, 64, placement.Layout{Copies: 1})
 		r.runUntilIdle()
-		done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now().Add(time.Hour), Rate: 1 << 40,
-			Pack: true})
+		done, err := r.Convert(ctx, rewrite.ConvertOptions{
+			Before: time.Now().Add(time.Hour),
+			Rate:   1 << 40,
+			Pack:   true,
+		})
 		if err != nil || done.Packed != 64 {
 			t.Fatalf("%+v, %v", done, err)
 		}
@@ -207,13 +214,18 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 			r.stores[0].Rot(e.Span.Extent, 2)
 		}
 
-		o := repair.OutdatedCopyPruner{Gate: r.newDropCheck(),
+		o := repair.OutdatedCopyPruner{
+			Gate: r.newDropCheck(),
 			Latest: func(context.Context) (*meta.MaintenanceQueryView, error) {
 				return r.newestView()
 			},
-			ReturnedReplicaRegistrar: repair.ReturnedReplicaRegistrar{Self: r.ids[1], Members: r.clusterView,
+			ReturnedReplicaRegistrar: repair.ReturnedReplicaRegistrar{
+				Self:    r.ids[1],
+				Members: r.clusterView,
 				Propose: r.propose,
-				Store:   returnedStore{liveIndexStore{Store: r.stores[1]}, r.stores[1]}}}
+				Store:   returnedStore{liveIndexStore{Store: r.stores[1]}, r.stores[1]},
+			},
+		}
 
 		drops := 0
 		_, err := o.Prune(ctx, []blockstore.Span{e.Span}, c.needed, func(list []blockstore.Span) error {

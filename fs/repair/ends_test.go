@@ -56,9 +56,14 @@ func (r lostTailRig) cutPower() {
 
 // checkTailsOn runs the LostFileTailChecker of peer i. whole says that all its disks are present.
 func (r lostTailRig) checkTailsOn(i int, whole bool) {
-	c := repair.LostFileTailChecker{Self: r.ids[i], View: r.newestView, Store: r.stores[i], Propose: r.propose,
-		Recall: r.recall,
-		Whole:  func() bool { return whole }}
+	c := repair.LostFileTailChecker{
+		Self:    r.ids[i],
+		View:    r.newestView,
+		Store:   r.stores[i],
+		Propose: r.propose,
+		Recall:  r.recall,
+		Whole:   func() bool { return whole },
+	}
 	begun := c.BeginChecks(ctx)
 	if _, err := c.ContinueChecks(ctx); begun != nil || err != nil {
 		r.t.Fatal(begun, err)
@@ -83,8 +88,10 @@ func TestLostTailIsCutOnlyAfterAllDisksAreChecked(t *testing.T) {
 
 	r.checkTailsOn(0, true)
 	r.checkTailsOn(1, false)
-	r.mustApply(meta.MarkCommitsDurable{Marks: []meta.PeerSyncedIndex{{Peer: r.ids[0], Index: r.logIndex()},
-		{Peer: r.ids[1], Index: r.logIndex()}}})
+	r.mustApply(meta.MarkCommitsDurable{Marks: []meta.PeerSyncedIndex{
+		{Peer: r.ids[0], Index: r.logIndex()},
+		{Peer: r.ids[1], Index: r.logIndex()},
+	}})
 	r.mustApply(meta.AcquireDelegations{Inos: []meta.Ino{r.ino}})
 	r.checkSizeAndPending(2, 1)
 	r.checkTailsOn(1, true)

@@ -46,8 +46,11 @@ func (f *farCopyThrottlesByPeer) throttleFor(p *cluster.Peer) *farCopyThrottle {
 	}
 	if l := f.byPeer[p.ID]; l == nil || l.rate.Limit != p.CopyLater {
 		window := p.CopyLater / 4
-		f.byPeer[p.ID] = &farCopyThrottle{rate: job.RateLimiter{Limit: p.CopyLater}, inFlightBytesMax: window,
-			inFlightBytes: semaphore.NewWeighted(window)}
+		f.byPeer[p.ID] = &farCopyThrottle{
+			rate:             job.RateLimiter{Limit: p.CopyLater},
+			inFlightBytesMax: window,
+			inFlightBytes:    semaphore.NewWeighted(window),
+		}
 	}
 	return f.byPeer[p.ID]
 }

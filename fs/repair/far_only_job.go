@@ -13,15 +13,22 @@ import (
 // farOnlyJob frees the near copies of old bytes that only far states need, and has those of a published state repaired
 // again. It needs no Gate: without the far states these copies would be gone already.
 func (j *Jobs) farOnlyJob() job.Job {
-	return job.Job{Name: "old bytes of far states", Failure: "old bytes of far states stay on the near peers",
-		Level: level.Programs, Every: time.Second, Pause: time.Second, PauseMax: time.Minute,
-		Begin: j.Late.changedShadows.MarkAll, Step: func(ctx context.Context) (job.StepResult, error) {
+	return job.Job{
+		Name:     "old bytes of far states",
+		Failure:  "old bytes of far states stay on the near peers",
+		Level:    level.Programs,
+		Every:    time.Second,
+		Pause:    time.Second,
+		PauseMax: time.Minute,
+		Begin:    j.Late.changedShadows.MarkAll,
+		Step: func(ctx context.Context) (job.StepResult, error) {
 			err := j.repairer.keepFarOnly(ctx, &j.Late.changedShadows)
 			if err != nil {
 				j.Late.changedShadows.MarkAll()
 			}
 			return stepResult(err)
-		}}
+		},
+	}
 }
 
 func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.ExtentScanCursor]) error {

@@ -20,9 +20,15 @@ const farStateInterval = time.Hour
 
 // farStateJob takes, drops and publishes the far states. The late copies report their arrival.
 func (j *Jobs) farStateJob() job.Job {
-	return job.Job{Name: "far states", Failure: "the state on the far peers is not renewed", Level: level.Programs,
-		Every: time.Second, Pause: time.Second, PauseMax: time.Minute,
-		Step: func(ctx context.Context) (job.StepResult, error) { return stepResult(j.renewFarStates(ctx)) }}
+	return job.Job{
+		Name:     "far states",
+		Failure:  "the state on the far peers is not renewed",
+		Level:    level.Programs,
+		Every:    time.Second,
+		Pause:    time.Second,
+		PauseMax: time.Minute,
+		Step:     func(ctx context.Context) (job.StepResult, error) { return stepResult(j.renewFarStates(ctx)) },
+	}
 }
 
 // stepResult returns the result of a step. An op that another one has overtaken is no failure.

@@ -107,8 +107,13 @@ func (rep *LocalReplicaRepairer) reportDamage(
 	var list []BadReplicaEvent
 	for _, k := range pieces {
 		for _, r := range lostBlocks.Intersect(blocksOf(k.Extent)) {
-			list = append(list, BadReplicaEvent{State: Damaged, Ino: k.Ino, Extent: s.id, Blocks: r.End - r.First,
-				Off: k.Extent.Off + int64(r.First-k.Extent.Span.First)*blockstore.Size})
+			list = append(list, BadReplicaEvent{
+				State:  Damaged,
+				Ino:    k.Ino,
+				Extent: s.id,
+				Blocks: r.End - r.First,
+				Off:    k.Extent.Off + int64(r.First-k.Extent.Span.First)*blockstore.Size,
+			})
 		}
 	}
 

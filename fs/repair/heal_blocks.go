@@ -288,7 +288,8 @@ func (g *fetchedBlocks) repairPatch(
 	l := pieces[0].Extent.Location
 	p := blockstore.RepairPatch{ID: s.id, Blocks: health.Blocks, Set: g.blocks, Key: l.Key}
 	p.Note = blockstore.ExtentOwner{
-		Ino: uint64(s.ino), Off: pieces[0].Extent.Off - int64(pieces[0].Extent.Span.First)*blockstore.Size,
+		Ino: uint64(s.ino),
+		Off: pieces[0].Extent.Off - int64(pieces[0].Extent.Span.First)*blockstore.Size,
 	}
 
 	for _, k := range pieces {

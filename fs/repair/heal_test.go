@@ -55,11 +55,16 @@ func newHealer(r *repairRig, peer int) *healerFixture {
 		wakeups: make(chan chan time.Time),
 	}
 	healer.LocalReplicaRepairer = &repair.LocalReplicaRepairer{
-		Self: r.ids[peer], Store: healer.store, Propose: r.propose, Read: r.pool.ReadStored, MoveShard: r.MoveShard,
-		Intact: rigHolders{r}.IntactBlocks, Members: r.clusterView,
-		Latest: func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newestView() },
-		Now:    func() time.Time { healer.mu.Lock(); defer healer.mu.Unlock(); return healer.time },
-		After:  func(time.Duration) <-chan time.Time { c := make(chan time.Time, 1); healer.wakeups <- c; return c },
+		Self:      r.ids[peer],
+		Store:     healer.store,
+		Propose:   r.propose,
+		Read:      r.pool.ReadStored,
+		MoveShard: r.MoveShard,
+		Intact:    rigHolders{r}.IntactBlocks,
+		Members:   r.clusterView,
+		Latest:    func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newestView() },
+		Now:       func() time.Time { healer.mu.Lock(); defer healer.mu.Unlock(); return healer.time },
+		After:     func(time.Duration) <-chan time.Time { c := make(chan time.Time, 1); healer.wakeups <- c; return c },
 		Told: func(f repair.BadReplicaEvent) {
 			healer.mu.Lock()
 			defer healer.mu.Unlock()

@@ -112,9 +112,16 @@ func (f *FarBacklogs) forPeer(id cluster.PeerID) *farBacklog {
 
 // farCopiesJob gives far peers their replicas. No other job waits for it.
 func (j *Jobs) farCopiesJob() job.Job {
-	return job.Job{Name: "late copies", Failure: "a far peer does not get all its copies", Level: level.Homes,
-		Every: 2 * time.Second, Pause: 2 * time.Second, PauseMax: time.Minute,
-		Begin: func() { j.Late.keepOnly(nil) }, Step: j.copyToFarPeers}
+	return job.Job{
+		Name:     "late copies",
+		Failure:  "a far peer does not get all its copies",
+		Level:    level.Homes,
+		Every:    2 * time.Second,
+		Pause:    2 * time.Second,
+		PauseMax: time.Minute,
+		Begin:    func() { j.Late.keepOnly(nil) },
+		Step:     j.copyToFarPeers,
+	}
 }
 
 func (j *Jobs) copyToFarPeers(ctx context.Context) (job.StepResult, error) {
@@ -225,8 +232,12 @@ func compareCursors(x, y meta.ExtentScanCursor) int {
 // advance takes one step of the pass, which it begins if there is none.
 func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error {
 	if b.pass == nil {
-		b.pass = &farPeerCatchUpPass{Repairer: j.repairer, farBacklog: b, changedShadowSet: &j.Late.changedShadows,
-			began: time.Now()}
+		b.pass = &farPeerCatchUpPass{
+			Repairer:         j.repairer,
+			farBacklog:       b,
+			changedShadowSet: &j.Late.changedShadows,
+			began:            time.Now(),
+		}
 		b.pass.cursorsToCheck, b.pass.scanAll = b.changedRecords.Take(compareCursors)
 	}
 
@@ -420,6 +431,12 @@ func (j *Jobs) farLagJob() job.Job {
 		}
 		return job.Done, err
 	}
-	return job.Job{Name: "age of late copies", Failure: "cannot record how far a peer is behind", Level: level.Homes,
-		Every: 2 * time.Second, Begin: func() { clear(waitingSince) }, Step: step}
+	return job.Job{
+		Name:    "age of late copies",
+		Failure: "cannot record how far a peer is behind",
+		Level:   level.Homes,
+		Every:   2 * time.Second,
+		Begin:   func() { clear(waitingSince) },
+		Step:    step,
+	}
 }

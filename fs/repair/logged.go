@@ -133,11 +133,15 @@ func confirmStored(
 
 // loggedJob drops logged extents that wait for former members.
 func (j *Jobs) loggedJob() job.Job {
-	return job.Job{Name: "logged extents", Level: level.Safety, Every: 10 * time.Second,
+	return job.Job{
+		Name:    "logged extents",
+		Level:   level.Safety,
+		Every:   10 * time.Second,
 		Failure: "logged extents still wait for former members",
 		Step: func(ctx context.Context) (job.StepResult, error) {
 			return job.Done, j.repairer.ExcuseFormerPeers(ctx)
-		}}
+		},
+	}
 }
 
 // ExcuseFormerPeers stops waiting for removed and lost peers to store logged extents. But if no peer has stored an

@@ -93,8 +93,12 @@ func TestLoggedExtentWaitsForAnAbsentPeer(t *testing.T) {
 	r.requireContent(ino, data)
 
 	r.mustWrite(ino, int64(len(data)), testBlocks(1, 2)) // the StartupVerifier looks at files with unsynced commits
-	v := repair.StartupVerifier{Self: holders[0], View: r.newestView, Store: liveIndexStore{Store: r.stores[i]},
-		Propose: r.propose}
+	v := repair.StartupVerifier{
+		Self:    holders[0],
+		View:    r.newestView,
+		Store:   liveIndexStore{Store: r.stores[i]},
+		Propose: r.propose,
+	}
 	if lost, damaged, err := v.Run(ctx); lost+damaged+r.checkReplicas(i) != 0 || err != nil {
 		t.Fatalf("%d lost, %d damaged, %v", lost, damaged, err)
 	}

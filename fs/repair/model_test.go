@@ -47,8 +47,12 @@ type randomHistory struct {
 }
 
 func runRandomHistory(t *testing.T, seed uint64) {
-	h := &randomHistory{repairRig: newRig(t, 3+int(seed%2)), rng: rand.New(rand.NewPCG(seed, 1)),
-		files: map[meta.Ino][]byte{}, names: map[meta.Ino]string{}}
+	h := &randomHistory{
+		repairRig: newRig(t, 3+int(seed%2)),
+		rng:       rand.New(rand.NewPCG(seed, 1)),
+		files:     map[meta.Ino][]byte{},
+		names:     map[meta.Ino]string{},
+	}
 	stop := h.startPool()
 	defer stop()
 	for range 80 {
@@ -275,8 +279,13 @@ func (h *randomHistory) clone() {
 	have := len(h.files[src]) / block
 	from, to := h.rng.IntN(have), h.rng.IntN(24)
 	n := 1 + h.rng.IntN(have-from)
-	op := meta.CloneRange{Src: src, Dst: dst, SrcOff: int64(from * block), DstOff: int64(to * block),
-		N: int64(n * block)}
+	op := meta.CloneRange{
+		Src:    src,
+		Dst:    dst,
+		SrcOff: int64(from * block),
+		DstOff: int64(to * block),
+		N:      int64(n * block),
+	}
 	if _, err := h.apply(op); err != nil {
 		return // the layouts differ, or the ranges overlap
 	}

@@ -17,8 +17,13 @@ const (
 
 // orphansJob deletes files without a name.
 func (j *Jobs) orphansJob() job.Job {
-	return job.Job{Name: "orphans", Every: job.ShortInterval, Early: true, Step: j.reapOrphansStep,
-		Failure: "orphans are not reaped"}
+	return job.Job{
+		Name:    "orphans",
+		Every:   job.ShortInterval,
+		Early:   true,
+		Step:    j.reapOrphansStep,
+		Failure: "orphans are not reaped",
+	}
 }
 
 func (j *Jobs) reapOrphansStep(ctx context.Context) (job.StepResult, error) {

@@ -250,8 +250,10 @@ func FindUnreferenced(
 			return nil, nil, err
 		}
 		for _, k := range list {
-			if s := k.Extent.Span; candidateBlocks[s.Extent].Overlaps(blockset.Run{First: s.First,
-				End: s.First + s.Count}) {
+			if s := k.Extent.Span; candidateBlocks[s.Extent].Overlaps(blockset.Run{
+				First: s.First,
+				End:   s.First + s.Count,
+			}) {
 				referenced = append(referenced, k)
 				referencedBlocks.add(s)
 			}

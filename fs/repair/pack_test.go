@@ -354,8 +354,12 @@ func runRandomPacking(s *smallFilesRig, rng *rand.Rand) {
 		}
 		s.settle()
 		time.Sleep(time.Second)
-		done, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true,
-			Files: s.inos()})
+		done, err := s.Convert(ctx, rewrite.ConvertOptions{
+			Before: time.Now(),
+			Rate:   1 << 40,
+			Pack:   true,
+			Files:  s.inos(),
+		})
 		packed += done.Packed
 		if err != nil {
 			s.t.Fatal(err)

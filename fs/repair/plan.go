@@ -110,8 +110,12 @@ const pieceDistanceMax = blockstore.MaxBlocks * blockstore.Size
 // Count returns the number of pieces of the extent of s in the map. Call it in the order of the map.
 func (w *PieceCountsByExtent) Count(v *meta.MaintenanceQueryView, s meta.UnderReplicated) (int, error) {
 	if off := s.Extent.Off; s.Ino != w.ino || off+pieceDistanceMax > w.end {
-		*w = PieceCountsByExtent{ino: s.Ino, off: max(0, off-pieceDistanceMax), end: off + 5*pieceDistanceMax,
-			count: map[blockstore.ID]int{}}
+		*w = PieceCountsByExtent{
+			ino:   s.Ino,
+			off:   max(0, off-pieceDistanceMax),
+			end:   off + 5*pieceDistanceMax,
+			count: map[blockstore.ID]int{},
+		}
 		m, err := v.Extents(w.ino, w.off, w.end-w.off)
 		if err != nil {
 			return 0, err

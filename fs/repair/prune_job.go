@@ -31,13 +31,25 @@ type snapshotHistoryPruner struct {
 // pruneJob drops the history that no snapshot needs, and so frees the space of deleted snapshots.
 func (j *Jobs) pruneJob() job.Job {
 	p := &snapshotHistoryPruner{repairer: j.repairer}
-	return job.Job{Name: "history", Level: level.Safety, Every: time.Second, Begin: p.reset,
-		Step: p.step, Pause: time.Second, PauseMax: time.Minute, Failure: "the history of snapshots is not pruned"}
+	return job.Job{
+		Name:     "history",
+		Level:    level.Safety,
+		Every:    time.Second,
+		Begin:    p.reset,
+		Step:     p.step,
+		Pause:    time.Second,
+		PauseMax: time.Minute,
+		Failure:  "the history of snapshots is not pruned",
+	}
 }
 
 func (p *snapshotHistoryPruner) reset() {
-	*p = snapshotHistoryPruner{repairer: p.repairer, resetAt: time.Now(), indexAtReset: p.newestIndex(),
-		layoutsAtReset: p.repairer.opts.History.Layouts()}
+	*p = snapshotHistoryPruner{
+		repairer:       p.repairer,
+		resetAt:        time.Now(),
+		indexAtReset:   p.newestIndex(),
+		layoutsAtReset: p.repairer.opts.History.Layouts(),
+	}
 }
 
 // newestIndex returns the index of the newest state, or 0.

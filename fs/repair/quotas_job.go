@@ -13,8 +13,15 @@ const uncountedBatch = 256 // directories in one op
 
 // quotasJob counts the files below directories whose quota was set or removed.
 func (j *Jobs) quotasJob() job.Job {
-	return job.Job{Name: "quotas", Level: level.Safety, OnChange: true, Pause: job.ShortInterval, PauseMax: time.Minute,
-		Step: j.countTrees, Failure: "the files below a new quota are not counted yet"}
+	return job.Job{
+		Name:     "quotas",
+		Level:    level.Safety,
+		OnChange: true,
+		Pause:    job.ShortInterval,
+		PauseMax: time.Minute,
+		Step:     j.countTrees,
+		Failure:  "the files below a new quota are not counted yet",
+	}
 }
 
 // countTrees goes round the listed directories until none is left. One of them may have to wait for the others.

@@ -53,8 +53,13 @@ func TestLastCopyOnReturnedDiskIsReclaimed(t *testing.T) {
 		}
 
 		r.detectors[0].Live = live
-		x := repair.ReturnedReplicaRegistrar{Self: r.ids[0], View: r.newestView, Members: r.clusterView, Store: store,
-			Propose: r.propose}
+		x := repair.ReturnedReplicaRegistrar{
+			Self:    r.ids[0],
+			View:    r.newestView,
+			Members: r.clusterView,
+			Store:   store,
+			Propose: r.propose,
+		}
 		pass := func(when string, want, wantLater int) {
 			t.Helper()
 			n, later, err := x.Pass(ctx)
@@ -91,8 +96,13 @@ func (r *repairRig) withdrawReplicas(i int, ino meta.Ino) *repair.ReturnedReplic
 	}
 	r.settle()
 	r.settle()
-	return &repair.ReturnedReplicaRegistrar{Self: r.ids[i], View: r.newestView, Members: r.clusterView, Store: store,
-		Propose: r.propose}
+	return &repair.ReturnedReplicaRegistrar{
+		Self:    r.ids[i],
+		View:    r.newestView,
+		Members: r.clusterView,
+		Store:   store,
+		Propose: r.propose,
+	}
 }
 
 func TestReturnedCopiesAreBatchedAndVerifiedBeforeDrops(t *testing.T) {

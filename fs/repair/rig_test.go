@@ -103,8 +103,15 @@ func (r *repairRig) electLeader() { r.electLeaderWith(r.newDropCheck()) }
 
 func (r *repairRig) electLeaderWith(g *repair.ReplicaDropSafetyCheck) {
 	r.Repairer = repair.New(repair.Options{
-		Session: 1, View: r.newestView, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
-		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: g,
+		Session:      1,
+		View:         r.newestView,
+		Propose:      r.propose,
+		ProposeUnder: r.proposeUnder,
+		Recall:       r.recall,
+		Members:      r.pool.View,
+		Pool:         r.pool,
+		Pick:         r.pool.Policy,
+		Gate:         g,
 	})
 	r.Rewriter = rewrite.New(r.Repairer)
 }

@@ -30,7 +30,9 @@ type scrubFixture struct {
 func newScrubFixture(r *repairRig, kept repair.ScrubState) *scrubFixture {
 	scrub := &scrubFixture{savedState: kept}
 	scrub.Scrubber = &repair.Scrubber{
-		Self: r.ids[0], Store: r.stores[0], Stored: func() int64 { return r.stores[0].Usage().Live },
+		Self:   r.ids[0],
+		Store:  r.stores[0],
+		Stored: func() int64 { return r.stores[0].Usage().Live },
 		Disks:  idleDisk{},
 		Burst:  &job.DailyMaintenanceWindow{Hours: clock.DailyWindow{Length: clock.Day}, Now: time.Now},
 		Latest: func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newestView() },

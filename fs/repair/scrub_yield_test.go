@@ -61,8 +61,11 @@ func newScrubOnDisks(t *testing.T, h *simulatedDisks, disks, extents int) *scrub
 	var pieces []pool.WrittenExtent
 	for i := range extents {
 		span := blockstore.Span{Extent: blockstore.ID{1, byte(i >> 8), byte(i)}, Count: blockstore.MaxBlocks}
-		pieces = append(pieces, pool.WrittenExtent{Off: int64(i) * fullExtentBytes, Span: span,
-			Location: placement.ExtentLocation{Data: 1, Peers: r.ids}})
+		pieces = append(pieces, pool.WrittenExtent{
+			Off:      int64(i) * fullExtentBytes,
+			Span:     span,
+			Location: placement.ExtentLocation{Data: 1, Peers: r.ids},
+		})
 		if len(pieces) == 256 || i == extents-1 {
 			r.mustApply(r.commitOp(ino, 0, pieces))
 			pieces = nil

@@ -99,7 +99,10 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, targets *shardTa
 
 // commitShard records the new peer of a shard. That frees the old copy.
 func (rp *Repairer) commitShard(ctx context.Context, p *CopyPlan) error {
-	_, err := rp.opts.Propose(ctx, meta.MoveShard{Shard: p.Extent.Span.Extent, From: p.Extent.Holders()[0],
-		To: p.New[0]})
+	_, err := rp.opts.Propose(ctx, meta.MoveShard{
+		Shard: p.Extent.Span.Extent,
+		From:  p.Extent.Holders()[0],
+		To:    p.New[0],
+	})
 	return err
 }

@@ -28,8 +28,12 @@ func TestCopyAtRiskOfPowerCutCannotReplaceAnother(t *testing.T) {
 		t.Error("the gate lets the other copy go")
 	}
 
-	h := repair.LocalReplicaRepairer{Self: r.ids[0], Store: syncFailingStore{r.stores[0]}, Read: r.pool.ReadStored,
-		Intact: rigHolders{r}.IntactBlocks}
+	h := repair.LocalReplicaRepairer{
+		Self:   r.ids[0],
+		Store:  syncFailingStore{r.stores[0]},
+		Read:   r.pool.ReadStored,
+		Intact: rigHolders{r}.IntactBlocks,
+	}
 	if err := h.Adopt(ctx, meta.InodeExtentPair{Ino: ino, Extent: e}); !errors.Is(err, fault.ReadOnly) {
 		t.Errorf("the adoption: %v", err)
 	}

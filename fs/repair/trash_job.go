@@ -13,22 +13,36 @@ import (
 // trashJob turns entries of the trash into orphans when their time has come.
 func (j *Jobs) trashJob() job.Job {
 	began := time.Now()
-	purger := &trash.Purger{Running: func() time.Duration { return time.Since(began) },
-		View: j.repairer.opts.View, Members: j.hooks.Roster, Cramped: j.hooks.Cramped, Open: j.openFiles,
-		Recall: j.repairer.Recall,
+	purger := &trash.Purger{
+		Running: func() time.Duration { return time.Since(began) },
+		View:    j.repairer.opts.View,
+		Members: j.hooks.Roster,
+		Cramped: j.hooks.Cramped,
+		Open:    j.openFiles,
+		Recall:  j.repairer.Recall,
 		Propose: func(ctx context.Context, op meta.Op) (meta.Result, error) {
 			ctx, cancel := context.WithTimeout(ctx, reapTimeout)
 			defer cancel()
 			return j.repairer.opts.Propose(ctx, op)
 		},
-		Stuck: func() bool { return j.isStuck.Load() && j.hooks.Safety().Repairable.Extents > 0 },
-		Event: j.hooks.Event, Now: time.Now, Changes: &j.Trash, Size: j.hooks.TrashSize, Gain: j.hooks.Gain}
+		Stuck:   func() bool { return j.isStuck.Load() && j.hooks.Safety().Repairable.Extents > 0 },
+		Event:   j.hooks.Event,
+		Now:     time.Now,
+		Changes: &j.Trash,
+		Size:    j.hooks.TrashSize,
+		Gain:    j.hooks.Gain,
+	}
 
-	return job.Job{Name: "trash", Level: level.Safety, Begin: purger.Begin, Failure: "the trash is not cleared",
+	return job.Job{
+		Name:    "trash",
+		Level:   level.Safety,
+		Begin:   purger.Begin,
+		Failure: "the trash is not cleared",
 		Step: func(ctx context.Context) (job.StepResult, error) {
 			_, err := purger.Step(ctx)
 			return job.More, err
-		}}
+		},
+	}
 }
 
 // openFiles returns the files without a name that mounts have reported as open.

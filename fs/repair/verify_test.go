@@ -99,8 +99,13 @@ func TestVerifyKeepsTheOnlyReadableReplica(t *testing.T) {
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(9, 1))
 	there := false
-	v := repair.StartupVerifier{Self: r.ids[1], View: r.newestView, Store: blockmem.New(), Propose: r.propose,
-		Elsewhere: func(context.Context, extent.Extent) bool { return there }}
+	v := repair.StartupVerifier{
+		Self:      r.ids[1],
+		View:      r.newestView,
+		Store:     blockmem.New(),
+		Propose:   r.propose,
+		Elsewhere: func(context.Context, extent.Extent) bool { return there },
+	}
 	for _, there = range []bool{false, true} {
 		lost, only, err := v.Run(ctx)
 		if err != nil || (lost == 1) != there || (only == 1) == there {

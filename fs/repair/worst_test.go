@@ -227,8 +227,11 @@ func TestReplacingStripesLeavesTenthOfCapacityFree(t *testing.T) {
 	}
 
 	offer(1<<20, 2, 3, 4)
-	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetLayout,
-		Layout: placement.Layout{Data: 4, Parity: 2, Policy: placement.LocalFirst}})
+	r.mustApply(meta.SetAttr{
+		Ino:    ino,
+		Mask:   meta.SetLayout,
+		Layout: placement.Layout{Data: 4, Parity: 2, Policy: placement.LocalFirst},
+	})
 	r.pool = pool.New(pool.Options{Self: r.ids[0], View: r.clusterView, Store: r.store, Keys: r.keys})
 	r.electLeader()
 	r.runUntilIdle()

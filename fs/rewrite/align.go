@@ -197,8 +197,10 @@ func (rw *Rewriter) planAlignments(
 		if err != nil {
 			return nil, err
 		}
-		p := repair.CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: record.Ino, Extent: e},
-			New: repair.Without(newHolders, holders)}
+		p := repair.CopyPlan{
+			UnderReplicated: meta.UnderReplicated{Ino: record.Ino, Extent: e},
+			New:             repair.Without(newHolders, holders),
+		}
 		if len(repair.Without(p.New, holdersOf(shared, e.Span))) > 0 {
 			continue // they have only a part of what this file needs
 		}

@@ -16,7 +16,8 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 	healthy := true
 	var during func()
 	a := leftoverReplicaCleaner{
-		log: slog.New(slog.DiscardHandler), retryPause: time.Hour,
+		log:              slog.New(slog.DiscardHandler),
+		retryPause:       time.Hour,
 		balanceStatus:    func() (state.BalanceStatus, error) { return run, nil },
 		isClusterHealthy: func() bool { return healthy },
 		align: func(_ context.Context, may func() error) (int, int, error) {

@@ -181,8 +181,10 @@ func (rw *Rewriter) chooseMoves(
 	var lastStripe blockstore.ID      // that was seen last, and
 	var shardTargets []cluster.PeerID // peers that get a shard of it
 	for _, record := range list {
-		m := &replicaMove{CopyPlan: repair.CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: record.Ino,
-			Extent: record.Extent}}}
+		m := &replicaMove{CopyPlan: repair.CopyPlan{UnderReplicated: meta.UnderReplicated{
+			Ino:    record.Ino,
+			Extent: record.Extent,
+		}}}
 		m.from, m.to, m.followsPriorMove = opts.Shared.priorMove(record)
 		if m.followsPriorMove {
 			moves = append(moves, m)
@@ -342,8 +344,7 @@ func (rw *Rewriter) moveBatch(ctx context.Context, opts BalanceOptions, moves []
 		opts.Plan.Undo(m.candidate, m.from, m.to)
 		if !errors.Is(m.Err, fault.Conflict) && ctx.Err() == nil {
 			rw.repairOpts.Log.Debug("an extent was not moved", "extent", m.Extent.Span.Extent, "from", m.from.Short(),
-				"to",
-				m.to.Short(), "err", m.Err)
+				"to", m.to.Short(), "err", m.Err)
 		}
 	}
 }

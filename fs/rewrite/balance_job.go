@@ -44,7 +44,9 @@ type balancer struct {
 func (j *Jobs) balanceJob() job.Job {
 	b := &balancer{Jobs: j, startAfter: cmp.Or(j.opts.BalanceAfter, balance.StartAfter)}
 	return job.Job{
-		Name: "balancing", Every: min(balancePollInterval, b.startAfter/4), Level: level.Balance,
+		Name:    "balancing",
+		Every:   min(balancePollInterval, b.startAfter/4),
+		Level:   level.Balance,
 		Failure: "data is not moved",
 		Step:    b.step,
 		Begin: func() {
@@ -77,14 +79,18 @@ func (j *Jobs) StartBalancing(ctx context.Context) error {
 	if err != nil || (status.IsRunning() && !status.Held) {
 		return err
 	}
-	return j.recordFact(ctx, state.SetRebalanceStatus{Mask: state.SetWanted,
-		BalanceStatus: state.BalanceStatus{Wanted: true}})
+	return j.recordFact(ctx, state.SetRebalanceStatus{
+		Mask:          state.SetWanted,
+		BalanceStatus: state.BalanceStatus{Wanted: true},
+	})
 }
 
 // StopBalancing ends the run, and keeps others from beginning.
 func (j *Jobs) StopBalancing(ctx context.Context) error {
-	return j.recordFact(ctx, state.SetRebalanceStatus{Mask: state.SetWanted,
-		BalanceStatus: state.BalanceStatus{Held: true}})
+	return j.recordFact(ctx, state.SetRebalanceStatus{
+		Mask:          state.SetWanted,
+		BalanceStatus: state.BalanceStatus{Held: true},
+	})
 }
 
 // recordRun records the leader's progress in the log.
@@ -278,8 +284,7 @@ func (b *balancer) endRun(ctx context.Context, run state.BalanceStatus, spread f
 	b.log.Info("data was moved to even out the peers", "bytes", run.Moved, "took", took, "why it ended", why)
 	if run.Moved > 0 {
 		text := fmt.Sprintf("%s moved in %v: the fills of the peers differ by %.0f %%", cluster.FormatBytes(run.Moved),
-			took,
-			100*spread)
+			took, 100*spread)
 		if why != "" {
 			text += "; " + why
 		}

@@ -356,8 +356,14 @@ func (rw *Rewriter) makeStripe(
 		return 0, err
 	}
 
-	op.Stripe = meta.Stripe{ID: s.ID, Data: layout.Data, Parity: layout.Parity, Blocks: s.Blocks, Peers: s.Peers,
-		Key: s.Key}
+	op.Stripe = meta.Stripe{
+		ID:     s.ID,
+		Data:   layout.Data,
+		Parity: layout.Parity,
+		Blocks: s.Blocks,
+		Peers:  s.Peers,
+		Key:    s.Key,
+	}
 	err = rw.repairer.SendStripe(ctx, &op.Stripe, owner, far...)
 	op.Stripe.Far = far
 	if err != nil {
@@ -429,8 +435,13 @@ func (rw *Rewriter) readPieces(
 		}
 		if errs[slot] == nil {
 			e := u.Extent
-			list = append(list, meta.PackedPiece{Ino: u.Ino, Off: e.Off, Span: e.Span, Tail: e.Tail,
-				At: blockOffsets[slot]})
+			list = append(list, meta.PackedPiece{
+				Ino:  u.Ino,
+				Off:  e.Off,
+				Span: e.Span,
+				Tail: e.Tail,
+				At:   blockOffsets[slot],
+			})
 		}
 	}
 	return list

@@ -31,8 +31,11 @@ func (c *conversionRun) beginStripe(
 ) error {
 	layout := pending.Layout
 	shardBlocks := striping.ShardBlocks(pending.Blocks, layout)
-	stripe := &stripeInFlight{pieceCount: len(pending.Pieces), done: make(chan error, 1),
-		shardBytes: (int64(layout.Data) + int64(layout.Parity)) * int64(shardBlocks) * blockstore.Size}
+	stripe := &stripeInFlight{
+		pieceCount: len(pending.Pieces),
+		done:       make(chan error, 1),
+		shardBytes: (int64(layout.Data) + int64(layout.Parity)) * int64(shardBlocks) * blockstore.Size,
+	}
 
 	// On a full drive, stripes could take the last room from each other, so that none succeeds.
 	_, pickErr := striping.PickPeers(c.Rewriter.repairOpts.Pick(layout, nil), c.Rewriter.repairOpts.Members(), layout,

@@ -33,7 +33,8 @@ func (j *Jobs) convertJob() job.Job {
 	quietPeriod := cmp.Or(j.opts.ConvertAfter, striping.QuietTime)
 	var from blockstore.Span
 	return job.Job{
-		Name: "conversion", Every: min(max(quietPeriod/4, job.ShortInterval), striping.WalkInterval),
+		Name:    "conversion",
+		Every:   min(max(quietPeriod/4, job.ShortInterval), striping.WalkInterval),
 		Level:   level.Stripes,
 		Step:    func(ctx context.Context) (job.StepResult, error) { return j.convertAll(ctx, quietPeriod, &from) },
 		Failure: "files are not stored as their layouts ask yet",
@@ -55,8 +56,13 @@ func (j *Jobs) convertAll(
 	for backoff, again := (roomBackoff{}), true; again; {
 		earlier := result
 		result, err = j.rewriter.Convert(ctx,
-			ConvertOptions{Before: began.Add(-quietPeriod), Rate: convertRate, Pack: j.canPack(), Changes: &j.Changes,
-				From: *from})
+			ConvertOptions{
+				Before:  began.Add(-quietPeriod),
+				Rate:    convertRate,
+				Pack:    j.canPack(),
+				Changes: &j.Changes,
+				From:    *from,
+			})
 		again = backoff.awaitRetry(ctx, result, errors.Join(err, result.Err))
 		result.Bytes += earlier.Bytes
 		result.Stripes += earlier.Stripes
@@ -138,7 +144,9 @@ func (j *Jobs) ConversionStatus(path string) (ConvertStatus, error) {
 
 // requestsJob carries out the requests, one after the other.
 func (j *Jobs) requestsJob() job.Job {
-	return job.Job{Name: "requested conversions", EveryPeer: true,
+	return job.Job{
+		Name:      "requested conversions",
+		EveryPeer: true,
 		Step: func(ctx context.Context) (job.StepResult, error) {
 			select {
 			case <-ctx.Done():
@@ -146,7 +154,8 @@ func (j *Jobs) requestsJob() job.Job {
 				j.convertNow(ctx, r)
 			}
 			return job.Done, nil
-		}}
+		},
+	}
 }
 
 // convertNow converts files until none are left, or no progress is possible.

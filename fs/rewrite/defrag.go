@@ -236,8 +236,12 @@ func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defra
 		return err
 	}
 
-	owner := blockstore.ExtentOwner{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.repairer.Session(),
-		Time: int64(file.Mtime)}
+	owner := blockstore.ExtentOwner{
+		Ino:     uint64(file.Ino),
+		Off:     old[0].Off,
+		Session: rw.repairer.Session(),
+		Time:    int64(file.Mtime),
+	}
 	restartMark := rw.repairOpts.Pool.RestartMark()
 	pieces, err := rw.writeReplacement(ctx, old, data, owner, file.Layout)
 	if err != nil {

@@ -30,8 +30,13 @@ func (j *Jobs) defragJob() job.Job {
 		}
 		return job.Done, nil
 	}
-	return job.Job{Name: "defragmentation", Every: max(quietPeriod/2, job.ShortInterval), OnChange: true, Step: step,
-		Failure: "the walk for defragmentation ended early"}
+	return job.Job{
+		Name:     "defragmentation",
+		Every:    max(quietPeriod/2, job.ShortInterval),
+		OnChange: true,
+		Step:     step,
+		Failure:  "the walk for defragmentation ended early",
+	}
 }
 
 // DefragmentedBytes returns the number of bytes that this peer has defragmented.
@@ -47,7 +52,9 @@ func (j *Jobs) QueueFragmented(ino meta.Ino, off int64) {
 
 // fragmentedJob rewrites the queued windows at once.
 func (j *Jobs) fragmentedJob() job.Job {
-	return job.Job{Name: "fragmented windows", EveryPeer: true,
+	return job.Job{
+		Name:      "fragmented windows",
+		EveryPeer: true,
 		Step: func(ctx context.Context) (job.StepResult, error) {
 			select {
 			case <-ctx.Done():
@@ -60,5 +67,6 @@ func (j *Jobs) fragmentedJob() job.Job {
 				}
 			}
 			return job.Done, nil
-		}}
+		},
+	}
 }

@@ -240,8 +240,12 @@ func (e *encryptionRun) writeEncrypted(ctx context.Context, r *extentEncryptionP
 		return err
 	}
 
-	owner := blockstore.ExtentOwner{Ino: uint64(r.Ino), Off: old.Off, Session: e.repairer.Session(),
-		Time: int64(file.Mtime)}
+	owner := blockstore.ExtentOwner{
+		Ino:     uint64(r.Ino),
+		Off:     old.Off,
+		Session: e.repairer.Session(),
+		Time:    int64(file.Mtime),
+	}
 	pieces, err := e.writeReplacement(ctx, extent.Map{old}, data, owner, file.Layout)
 	if err != nil {
 		return err

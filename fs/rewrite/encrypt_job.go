@@ -18,8 +18,14 @@ const encryptReportInterval = 2 * time.Second // time between two records of the
 
 // encryptJob encrypts data that was stored before the cluster had a data key, while the log says that a run goes on.
 func (j *Jobs) encryptJob() job.Job {
-	return job.Job{Name: "encryption", Every: time.Second, Pause: time.Second, PauseMax: time.Minute, Step: j.encrypt,
-		Failure: "not all data could be encrypted yet"}
+	return job.Job{
+		Name:     "encryption",
+		Every:    time.Second,
+		Pause:    time.Second,
+		PauseMax: time.Minute,
+		Step:     j.encrypt,
+		Failure:  "not all data could be encrypted yet",
+	}
 }
 
 // Encryption returns the present or last run, and the number of data keys.
@@ -38,8 +44,10 @@ func (j *Jobs) Encryption() (run state.EncryptionProgress, keys int, err error) 
 // BeginEncryption begins a run.
 func (j *Jobs) BeginEncryption(ctx context.Context) error {
 	return j.recordFact(ctx,
-		state.SetEncryptionProgress{EncryptionProgress: state.EncryptionProgress{Began: time.Now().UnixNano(),
-			Left: -1}})
+		state.SetEncryptionProgress{EncryptionProgress: state.EncryptionProgress{
+			Began: time.Now().UnixNano(),
+			Left:  -1,
+		}})
 }
 
 // ReportPlainData begins a run if a peer stored plain data after the last one: it did not know of the key yet.

@@ -47,9 +47,13 @@ type Jobs struct {
 // NewJobs returns the jobs of rw.
 func NewJobs(rw *Rewriter, opts Options) *Jobs {
 	rw.loadYielder.Requests = opts.Requests
-	return &Jobs{rewriter: rw, opts: opts, log: rw.repairOpts.Log,
+	return &Jobs{
+		rewriter:          rw,
+		opts:              opts,
+		log:               rw.repairOpts.Log,
 		fragmentedWindows: make(chan fileWindow, fragmentedQueueMax),
-		pendingRequests:   make(chan *convertRequest, queuedRequestsMax)}
+		pendingRequests:   make(chan *convertRequest, queuedRequestsMax),
+	}
 }
 
 // Jobs lists the jobs for the runner.

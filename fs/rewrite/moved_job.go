@@ -25,6 +25,12 @@ func movedJob(name string, interval time.Duration, follow func(context.Context) 
 		}
 		return job.Done, nil
 	}
-	return job.Job{Name: name, Every: interval, Pause: interval, PauseMax: time.Minute, Step: step,
-		Failure: "moved files are not stored as their new directories ask yet"}
+	return job.Job{
+		Name:     name,
+		Every:    interval,
+		Pause:    interval,
+		PauseMax: time.Minute,
+		Step:     step,
+		Failure:  "moved files are not stored as their new directories ask yet",
+	}
 }

@@ -144,8 +144,11 @@ func (rw *Rewriter) writePack(ctx context.Context, pack *pendingPack) (int, erro
 		return 0, fault.New("pack", fault.Unreachable, "none of %d pieces can be read", len(pack.pieces))
 	}
 
-	owner := blockstore.ExtentOwner{Ino: uint64(meta.InPack), Session: rw.repairer.Session(),
-		Time: time.Now().UnixNano()}
+	owner := blockstore.ExtentOwner{
+		Ino:     uint64(meta.InPack),
+		Session: rw.repairer.Session(),
+		Time:    time.Now().UnixNano(),
+	}
 	written, err := rw.writeAndVerify(ctx, data, owner, pack.peers)
 	if err != nil {
 		return 0, err
@@ -236,8 +239,12 @@ func (rw *Rewriter) unpack(ctx context.Context, m *replicaMove) error {
 		return err
 	}
 
-	owner := blockstore.ExtentOwner{Ino: uint64(m.Ino), Off: e.Off, Session: rw.repairer.Session(),
-		Time: time.Now().UnixNano()}
+	owner := blockstore.ExtentOwner{
+		Ino:     uint64(m.Ino),
+		Off:     e.Off,
+		Session: rw.repairer.Session(),
+		Time:    time.Now().UnixNano(),
+	}
 	x, err := rw.writeAndVerify(ctx, data, owner, m.newHolders())
 	if err != nil {
 		return err

@@ -40,9 +40,13 @@ type Rewriter struct {
 // New returns a Rewriter with the options and the session of rp.
 func New(rp *repair.Repairer) *Rewriter {
 	opts := rp.Options()
-	return &Rewriter{repairer: rp, repairOpts: opts, moveRate: job.RateLimiter{Limit: opts.Rate},
+	return &Rewriter{
+		repairer:    rp,
+		repairOpts:  opts,
+		moveRate:    job.RateLimiter{Limit: opts.Rate},
 		encryptRate: job.RateLimiter{Limit: opts.Rate},
-		defragSlot:  make(chan struct{}, 1)}
+		defragSlot:  make(chan struct{}, 1),
+	}
 }
 
 // walkExtents goes over all extents once. For each part, find reads a view and returns the next place and whether that

@@ -35,7 +35,9 @@ func (j *Jobs) surplusJob() job.Job {
 	s := &surplusRemover{Jobs: j, startAfter: cmp.Or(j.opts.SurplusAfter, surplusAfter)}
 	s.interval = min(max(s.startAfter/4, job.ShortInterval), surplusInterval)
 	s.aligner = leftoverReplicaCleaner{
-		log: j.log, align: j.rewriter.AlignReplicas, retryPause: s.startAfter,
+		log:           j.log,
+		align:         j.rewriter.AlignReplicas,
+		retryPause:    s.startAfter,
 		balanceStatus: func() (state.BalanceStatus, error) { return readFact(j, state.View.Balancing) },
 		isClusterHealthy: func() bool { // a drained peer must not wait for a long walk
 			view := j.opts.Roster()
@@ -43,8 +45,11 @@ func (j *Jobs) surplusJob() job.Job {
 		},
 	}
 	return job.Job{
-		Name: "surplus copies", Every: s.interval, Level: level.Absences, Early: true,
-		Step: func(ctx context.Context) (job.StepResult, error) { return s.step(ctx), nil },
+		Name:  "surplus copies",
+		Every: s.interval,
+		Level: level.Absences,
+		Early: true,
+		Step:  func(ctx context.Context) (job.StepResult, error) { return s.step(ctx), nil },
 		Begin: func() {
 			s.healthySince = time.Time{}
 			s.aligner.reset()

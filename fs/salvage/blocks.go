@@ -71,8 +71,10 @@ func (r *salvageRun) openBlocks(
 	}
 
 	keys := r.dataKeys(metadata)
-	return &extentReader{index: index, storedBytes: store.Bytes(),
-		buffer: make([]byte, blockstore.MaxBlocks*blockstore.Size),
+	return &extentReader{
+		index:       index,
+		storedBytes: store.Bytes(),
+		buffer:      make([]byte, blockstore.MaxBlocks*blockstore.Size),
 		pool: pool.New(pool.Options{
 			Self:       self,
 			View:       func() cluster.View { return cluster.View{} },
@@ -80,7 +82,8 @@ func (r *salvageRun) openBlocks(
 			Keys:       crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil }),
 			Logged:     drive.view,
 			GetTimeout: 24 * time.Hour, // a failing disk is slow, and there is no other
-		})}, nil
+		}),
+	}, nil
 }
 
 func (r *extentReader) close() { r.index.Close() }

@@ -64,8 +64,14 @@ func (r *salvageRun) checkpointIn(dir string) (*sourceDir, error) {
 
 	keys := r.peers[i].keys
 	e, err := cluster.ParseEpoch(epoch) // a saved identity may be from before a recovery
-	return &sourceDir{path: dir, peer: keys.ID(), keys: keys, checkpoint: &file.Header, epoch: e,
-		knowsEpoch: err == nil}, nil
+	return &sourceDir{
+		path:       dir,
+		peer:       keys.ID(),
+		keys:       keys,
+		checkpoint: &file.Header,
+		epoch:      e,
+		knowsEpoch: err == nil,
+	}, nil
 }
 
 // warnCheckpointAge tells that the metadata ends with the checkpoint on a further disk.

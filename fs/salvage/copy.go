@@ -42,8 +42,10 @@ func (c *treeCopier) copyDirectory(ctx context.Context, dir meta.Ino, from, to s
 	})
 	if !whole {
 		c.report.Missing = append(c.report.Missing,
-			LostFile{Path: c.displayPath(from),
-				Cause: "names in this directory may be lost, because " + damagedMetadataCause})
+			LostFile{
+				Path:  c.displayPath(from),
+				Cause: "names in this directory may be lost, because " + damagedMetadataCause,
+			})
 	}
 	return err
 }
@@ -81,8 +83,10 @@ func (c *treeCopier) copySubdirectory(ctx context.Context, attrs fileAttributes,
 	c.report.Directories++
 	if cause := c.drive.doubtReasons[attrs.Ino]; cause != "" {
 		c.report.Missing = append(c.report.Missing,
-			LostFile{Path: c.displayPath(from),
-				Cause: "the owner and rights of this directory may be wrong, because " + cause})
+			LostFile{
+				Path:  c.displayPath(from),
+				Cause: "the owner and rights of this directory may be wrong, because " + cause,
+			})
 	}
 	if err := c.copyDirectory(ctx, attrs.Ino, from, to); err != nil {
 		return err

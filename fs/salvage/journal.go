@@ -23,10 +23,14 @@ import (
 func (r *salvageRun) applyJournals(ctx context.Context, metadata *tempMetadataStore) (*recoveredMetadata, error) {
 	reader, index := metadata.machine.At(0)
 	layer := meta.NewWriteLayer(reader, meta.WriteSet{})
-	drive := &recoveredMetadata{journaledWrites: map[meta.Ino][]writeback.JournaledWrites{},
-		doubtReasons:   map[meta.Ino]string{},
-		unreadSessions: map[uint64]bool{}, gaps: metadata.gaps, mayBeOutdated: metadata.mayBeOutdated,
-		laterExtents: map[meta.Ino]extentWithWriteTime{}}
+	drive := &recoveredMetadata{
+		journaledWrites: map[meta.Ino][]writeback.JournaledWrites{},
+		doubtReasons:    map[meta.Ino]string{},
+		unreadSessions:  map[uint64]bool{},
+		gaps:            metadata.gaps,
+		mayBeOutdated:   metadata.mayBeOutdated,
+		laterExtents:    map[meta.Ino]extentWithWriteTime{},
+	}
 	if !r.report.Checkpoint.IsZero() {
 		drive.checkpointTime = r.report.Checkpoint.UnixNano()
 		drive.unknownFiles = map[meta.Ino]bool{}

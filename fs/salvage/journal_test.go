@@ -73,8 +73,12 @@ func (c *crashedMount) journalWrite(ino meta.Ino, off int64, text string) {
 }
 
 func (c *crashedMount) commitText(ino meta.Ino, text string, at time.Time) {
-	c.applyToLog(meta.Commit{Ino: ino, Extents: []extent.Extent{extent.NewInline(1, text)}, End: int64(len(text)),
-		Time: meta.Time(at.UnixNano())})
+	c.applyToLog(meta.Commit{
+		Ino:     ino,
+		Extents: []extent.Extent{extent.NewInline(1, text)},
+		End:     int64(len(text)),
+		Time:    meta.Time(at.UnixNano()),
+	})
 }
 
 func createFileOp(name string, ino meta.Ino) meta.Create {
@@ -134,8 +138,10 @@ func TestFailedTruncationIsLeftOut(t *testing.T) {
 	for _, name := range []string{"failed", "answered"} {
 		ino = c.applyToLog(createFileOp(name, 0))
 		c.commitText(ino, "whole", c.now)
-		c.appendToJournal(meta.ConditionalOp{Op: meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 3},
-			Holder: c.log.Session()})
+		c.appendToJournal(meta.ConditionalOp{
+			Op:     meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 3},
+			Holder: c.log.Session(),
+		})
 	}
 	c.appendToJournal(meta.SetAttr{Ino: ino, Mask: meta.SetMode, Mode: 0o600})
 	c.salvageAndCompare(map[string]string{"failed": "whole", "answered": "who"})

@@ -88,8 +88,10 @@ func Run(ctx context.Context, opts Options) (_ Report, err error) {
 	if opts.Progress == nil {
 		opts.Progress = func(Progress) {}
 	}
-	r := &salvageRun{opts: opts,
-		report: Report{Schema: 1, Missing: []LostFile{}, Doubts: []string{}, Notes: []string{}}}
+	r := &salvageRun{
+		opts:   opts,
+		report: Report{Schema: 1, Missing: []LostFile{}, Doubts: []string{}, Notes: []string{}},
+	}
 	defer r.releaseLocks()
 	if err := r.findSources(); err != nil {
 		return Report{}, err

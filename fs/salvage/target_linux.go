@@ -33,8 +33,12 @@ func reachedBySyncAll(dir string) bool {
 func syncAll(dir *os.File) error { return os.NewSyscallError("sync", unix.Syncfs(int(dir.Fd()))) }
 
 func makeNode(path string, st meta.Inode) error {
-	kind := map[meta.InodeType]uint32{meta.Fifo: unix.S_IFIFO, meta.Socket: unix.S_IFSOCK, meta.CharDev: unix.S_IFCHR,
-		meta.BlockDev: unix.S_IFBLK}[st.Type]
+	kind := map[meta.InodeType]uint32{
+		meta.Fifo:     unix.S_IFIFO,
+		meta.Socket:   unix.S_IFSOCK,
+		meta.CharDev:  unix.S_IFCHR,
+		meta.BlockDev: unix.S_IFBLK,
+	}[st.Type]
 	return unix.Mknod(path, kind|0o600, int(st.Rdev))
 }
 

@@ -68,10 +68,12 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 		r, h, overwrite := newRigWithSnapshot(t, files)
 		var reads int
 
-		c := &SizeCounter{Changes: h,
+		c := &SizeCounter{
+			Changes: h,
 			View: func() (*meta.MaintenanceQueryView, error) {
 				return metatest.CountingView(r.log.Machine(), &reads), nil
-			}}
+			},
+		}
 		count := func(shadows int64) {
 			t.Helper()
 			reads = 0

@@ -32,9 +32,15 @@ func TestDifferencesAreTheSameForAnyPageSize(t *testing.T) {
 		r.mustApply(meta.SetAttr{Ino: dir, Mask: meta.SetMode, Mode: 0o700})
 	}
 
-	want := []Difference{{Attributes, "", meta.Dir}, {Attributes, "a/b", meta.Dir}, {Removed, "a/b/removed", meta.Fifo},
-		{Modified, "a/b/written", meta.File}, {Replaced, "a/kind", meta.Dir}, {Attributes, "a-marked", meta.File},
-		{Unreadable, "closed", meta.Dir}}
+	want := []Difference{
+		{Attributes, "", meta.Dir},
+		{Attributes, "a/b", meta.Dir},
+		{Removed, "a/b/removed", meta.Fifo},
+		{Modified, "a/b/written", meta.File},
+		{Replaced, "a/kind", meta.Dir},
+		{Attributes, "a-marked", meta.File},
+		{Unreadable, "closed", meta.Dir},
+	}
 
 	v, err := r.Taker.View()
 	r.must(err)
@@ -46,8 +52,11 @@ func TestDifferencesAreTheSameForAnyPageSize(t *testing.T) {
 
 	for page := 1; page <= len(want)+1; page++ {
 		var got []Difference
-		c := TreeComparison{View: v, MayList: func(n meta.Inode) (bool, error) { return n.Ino != closed, nil },
-			Found: func(d Difference) bool { got = append(got, d); return len(got)%page != 0 }}
+		c := TreeComparison{
+			View:    v,
+			MayList: func(n meta.Inode) (bool, error) { return n.Ino != closed, nil },
+			Found:   func(d Difference) bool { got = append(got, d); return len(got)%page != 0 },
+		}
 		var after *string
 		for had := -1; had < len(got) && len(got) <= len(want); after = &got[len(got)-1].Path {
 			had = len(got)
@@ -77,8 +86,11 @@ func TestComparisonHasALimitedDepth(t *testing.T) {
 	r.must(err)
 
 	var got []Difference
-	c := TreeComparison{View: v, MayList: func(meta.Inode) (bool, error) { return true, nil },
-		Found: func(d Difference) bool { got = append(got, d); return true }}
+	c := TreeComparison{
+		View:    v,
+		MayList: func(meta.Inode) (bool, error) { return true, nil },
+		Found:   func(d Difference) bool { got = append(got, d); return true },
+	}
 	r.must(c.Run(t.Context(), then, now, nil))
 	if len(got) != 1 || got[0].Kind != Unreadable || len(got[0].Path) > pathMax+200 {
 		t.Errorf("%.20v", got)

@@ -48,20 +48,36 @@ func newRig(t *testing.T) *schedulerRig {
 	_, err = r.log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	r.must(err)
 
-	r.Scheduler = &Scheduler{Now: now, Event: func(kind, _ string, _ ...any) { r.events = append(r.events, kind) },
+	r.Scheduler = &Scheduler{
+		Now:   now,
+		Event: func(kind, _ string, _ ...any) { r.events = append(r.events, kind) },
 		Members: func() cluster.View {
 			m := cluster.Member{ID: r.log.Peers()[0], State: cluster.Alive, Capacity: 1 << 30}
 			return cluster.View{Peers: []cluster.Peer{{Member: m, Seen: cluster.Alive, Stored: m.Capacity - r.free}}}
 		},
-		Taker: &Taker{Mounts: noMounts{}, Apply: r.log.Apply, Members: r.log.Peers,
+		Taker: &Taker{
+			Mounts:  noMounts{},
+			Apply:   r.log.Apply,
+			Members: r.log.Peers,
 			View:    func() (*meta.MaintenanceQueryView, error) { return meta.NewView(r.log.Machine().At(0)), nil },
-			Stretch: func(d time.Duration) time.Duration { return d }}}
+			Stretch: func(d time.Duration) time.Duration { return d },
+		},
+	}
 
 	no := func() bool { return false }
-	r.purger = &trash.Purger{View: r.Taker.View, Propose: r.log.Apply, Members: r.Members, Stuck: no, Cramped: no,
-		Size: &trash.SizeEstimator{},
-		Open: func() map[meta.Ino]bool { return nil }, Event: r.Event, Now: now, Changes: &trash.LateWriteCandidates{},
-		Running: func() time.Duration { return time.Duration(r.now.UnixNano()) }}
+	r.purger = &trash.Purger{
+		View:    r.Taker.View,
+		Propose: r.log.Apply,
+		Members: r.Members,
+		Stuck:   no,
+		Cramped: no,
+		Size:    &trash.SizeEstimator{},
+		Open:    func() map[meta.Ino]bool { return nil },
+		Event:   r.Event,
+		Now:     now,
+		Changes: &trash.LateWriteCandidates{},
+		Running: func() time.Duration { return time.Duration(r.now.UnixNano()) },
+	}
 
 	r.begin()
 	return r
@@ -91,8 +107,10 @@ func (r *schedulerRig) write(file meta.Ino) {
 	r.Helper()
 	r.extents++
 	id := blockstore.ID{byte(r.extents), byte(r.extents >> 8)}
-	e := extent.Extent{Span: blockstore.Span{Extent: id, Count: 4 << 20 / blockstore.Size},
-		Location: placement.ExtentLocation{Data: 1, Peers: r.log.Peers()}}
+	e := extent.Extent{
+		Span:     blockstore.Span{Extent: id, Count: 4 << 20 / blockstore.Size},
+		Location: placement.ExtentLocation{Data: 1, Peers: r.log.Peers()},
+	}
 	r.mustApply(meta.Commit{Ino: file, Extents: []extent.Extent{e}, End: 4 << 20, Synced: true})
 }
 

@@ -37,8 +37,16 @@ type lastFailure struct{ failedAt, reportedAt time.Time }
 
 // Job returns the work of s for the runner.
 func (s *Scheduler) Job() job.Job {
-	return job.Job{Name: "snapshots", Level: level.Safety, Every: time.Second, Begin: s.begin, Step: s.step,
-		Pause: time.Second, PauseMax: time.Minute, Failure: "the schedules of snapshots are not kept"}
+	return job.Job{
+		Name:     "snapshots",
+		Level:    level.Safety,
+		Every:    time.Second,
+		Begin:    s.begin,
+		Step:     s.step,
+		Pause:    time.Second,
+		PauseMax: time.Minute,
+		Failure:  "the schedules of snapshots are not kept",
+	}
 }
 
 func (s *Scheduler) begin() { s.lastFailures = map[meta.Ino]lastFailure{} }

@@ -45,8 +45,14 @@ type SizeCounter struct {
 
 // Job returns the work of c for the runner.
 func (c *SizeCounter) Job() job.Job {
-	return job.Job{Name: "size of snapshots", Level: level.Safety, Every: countInterval, EveryPeer: true, Step: c.count,
-		Failure: "the size of the snapshots is not known"}
+	return job.Job{
+		Name:      "size of snapshots",
+		Level:     level.Safety,
+		Every:     countInterval,
+		EveryPeer: true,
+		Step:      c.count,
+		Failure:   "the size of the snapshots is not known",
+	}
 }
 
 func (c *SizeCounter) count(ctx context.Context) (job.StepResult, error) {

@@ -52,9 +52,11 @@ func TestCompactionSurvivesFaults(t *testing.T) {
 
 func FuzzReadBase(f *testing.F) {
 	dir := lastSyncedFileState{info: [2]FileInfo{{Kind: Dir}, {Kind: Dir}}}
-	f.Add(baselineLogRecord{changes: []baselinePathUpdate{{path: ".", lastSyncedFileState: dir},
+	f.Add(baselineLogRecord{changes: []baselinePathUpdate{
+		{path: ".", lastSyncedFileState: dir},
 		{path: "d", lastSyncedFileState: dir},
-		{path: "e", from: "d", lastSyncedFileState: dir}}}.encode()[headBytes:])
+		{path: "e", from: "d", lastSyncedFileState: dir},
+	}}.encode()[headBytes:])
 	f.Fuzz(func(t *testing.T, body []byte) {
 		readBase(bytes.NewReader(body))
 		b, err := readBase(bytes.NewReader(fillHeader(append(make([]byte, headBytes), body...))))

@@ -80,8 +80,13 @@ type lastSyncedTree struct {
 }
 
 func newLastSyncedTree(roots [2]FileInfo, era string) *lastSyncedTree {
-	return &lastSyncedTree{top: &lastSyncedTreeNode{lastSyncedFileState: lastSyncedFileState{info: roots}}, era: era,
-		intents: map[string]baselinePathUpdate{}, conflicts: map[string]bool{}, privateOnlyLocally: map[string]bool{}}
+	return &lastSyncedTree{
+		top:                &lastSyncedTreeNode{lastSyncedFileState: lastSyncedFileState{info: roots}},
+		era:                era,
+		intents:            map[string]baselinePathUpdate{},
+		conflicts:          map[string]bool{},
+		privateOnlyLocally: map[string]bool{},
+	}
 }
 
 func (l *lastSyncedTree) find(path string) *lastSyncedTreeNode {

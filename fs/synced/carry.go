@@ -54,8 +54,12 @@ func (r *syncRound) rulesIn(dir string) (rules ignoreRules) {
 			continue
 		}
 		if between, is := strings.CutPrefix(string(rule.Dir), dir+"/"); is && between != "" {
-			rules = append(rules, ignoreRule{Given: rule.Given, Dir: []byte(between), Parts: rule.Parts,
-				Unsure: rule.Unsure})
+			rules = append(rules, ignoreRule{
+				Given:  rule.Given,
+				Dir:    []byte(between),
+				Parts:  rule.Parts,
+				Unsure: rule.Unsure,
+			})
 		}
 		for _, used := range rule.matchedPartCounts(dir) {
 			if used < len(rule.Parts) {

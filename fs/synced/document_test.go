@@ -39,8 +39,12 @@ func TestOtherOpenFilesWait(t *testing.T) {
 	sim := newSimWithFiles(t)
 	whole := zipDocument("text")
 	sim.hook = func(c *treeCall) { sim.require(c.op != "create" || c.side != drive, "%s is sent in vain", c.path) }
-	for name, data := range map[string]string{"a.zip": whole, "cut.odt": whole[:len(whole)-1], "empty.odt": "",
-		"mixed.odt": strings.Replace(whole, "text", "next", 1)} {
+	for name, data := range map[string]string{
+		"a.zip":     whole,
+		"cut.odt":   whole[:len(whole)-1],
+		"empty.odt": "",
+		"mixed.odt": strings.Replace(whole, "text", "next", 1),
+	} {
 		sim.a.saveAndKeepOpen(name, data)
 		sim.settle()
 		sim.a.requireStuck(name, "close it")

@@ -274,7 +274,8 @@ func TestRandomHistoriesConvergeWithFaultAtEveryCall(t *testing.T) {
 	var h *randomHistory
 	disruptions := append([]disruption{
 		{"a rival", func(sim *simulation, c *treeCall) { h.raceWithCall(sim, c) }},
-		{"another round", runOtherLaptop}}, injectedFaults...)
+		{"another round", runOtherLaptop},
+	}, injectedFaults...)
 	for seed := range testenv.Seeds(t, testenv.ByTier(1, 5, 200)) {
 		injectAtCalls(t, seed, longStride, disruptions, func(sim *simulation) {
 			h = newRandomHistory(sim)

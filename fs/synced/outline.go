@@ -18,8 +18,7 @@ func (s *diffScanner) reduceToOutline(dir *diffItem) {
 
 	s.itemCount += len(dir.children)
 	if !s.mayUseOutline || s.itemCount < s.round.outlineThreshold || dir.current[presentSide.other()].Kind != Absent ||
-		dir.isGitDir ||
-		dir.inGit {
+		dir.isGitDir || dir.inGit {
 		return
 	}
 

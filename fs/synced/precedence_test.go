@@ -143,7 +143,11 @@ func TestOldVersionHasNoMoreReadersThanTheLocalOne(t *testing.T) {
 		"r/.git/HEAD", "8", "r/f", "4", "r.conflict-1/.git/HEAD", "3", "r.conflict-1/f", "4")
 
 	for name, want := range map[string]uint16{
-		"f": 0o600, "f.conflict-1": 0o600, "d/f.conflict-1": 0o600, "r.conflict-1": 0o600, "open.conflict-1": 0o644,
+		"f":               0o600,
+		"f.conflict-1":    0o600,
+		"d/f.conflict-1":  0o600,
+		"r.conflict-1":    0o600,
+		"open.conflict-1": 0o644,
 	} {
 		got := sim.drive.find(name).Perm
 		sim.require(got == want, "%s has the mode %o, not %o", name, got, want)

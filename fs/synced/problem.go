@@ -162,6 +162,11 @@ func (p syncProblem) afterFailure(err error, now time.Time, delayMax time.Durati
 }
 
 func (p syncProblem) describe(path string) StuckPath {
-	return StuckPath{Path: path, Reason: p.err.Error(), Since: p.stuckSince, Skipped: isSkipped(p.err),
-		Cure: cmp.Or(adviceFor(p.err), "it is tried again; if it stays, check the disk and dfsctl status")}
+	return StuckPath{
+		Path:    path,
+		Reason:  p.err.Error(),
+		Since:   p.stuckSince,
+		Skipped: isSkipped(p.err),
+		Cure:    cmp.Or(adviceFor(p.err), "it is tried again; if it stays, check the disk and dfsctl status"),
+	}
 }

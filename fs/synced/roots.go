@@ -19,8 +19,13 @@ const keepAdvice = "dfsctl sync resume DIR --keep unites both sides, and removes
 func (p *FolderPair) withTrees(ctx context.Context, work func(*syncRound) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	r := &syncRound{FolderPair: p, ctx: ctx, stop: stop, stuckPaths: map[string]error{},
-		largeCopySlots: make(chan struct{}, largeCopiesMax)}
+	r := &syncRound{
+		FolderPair:     p,
+		ctx:            ctx,
+		stop:           stop,
+		stuckPaths:     map[string]error{},
+		largeCopySlots: make(chan struct{}, largeCopiesMax),
+	}
 	for s, open := range [...]TreeOpener{p.opts.Local, p.opts.Drive} {
 		t, err := open(ctx)
 		if isAbsent(err) {

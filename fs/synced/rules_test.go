@@ -213,10 +213,28 @@ func TestUnscannedPathsAreNotTreatedAsRemoved(t *testing.T) {
 func TestIgnorePatternsMatchOrAreRefused(t *testing.T) {
 	ps, _ := parsePatterns([]string{"*.o", "logs/", "/top", "./photos/raw", "**/.env", "a/**/z", "all/**",
 		"/home/[a]/own", "x/[^/]y"}, "/home/[a]")
-	for name, want := range map[string]bool{"d/a.o": true, "d/logs/x": true, "top": true, "photos/raw/1": true,
-		"d/.dfs-sync-1": true, "d/top": false, "d/photos/raw": false, "d/.git/logs/HEAD": false, ".": false,
-		".env": true, "d/e/.env": true, "a/z": true, "a/b/c/z": true, "d/a/z": false, "all": false, "all/d/f": true,
-		"own/f": true, "d/own": false, "home/a/own": true, "x/yy": true} {
+	for name, want := range map[string]bool{
+		"d/a.o":            true,
+		"d/logs/x":         true,
+		"top":              true,
+		"photos/raw/1":     true,
+		"d/.dfs-sync-1":    true,
+		"d/top":            false,
+		"d/photos/raw":     false,
+		"d/.git/logs/HEAD": false,
+		".":                false,
+		".env":             true,
+		"d/e/.env":         true,
+		"a/z":              true,
+		"a/b/c/z":          true,
+		"d/a/z":            false,
+		"all":              false,
+		"all/d/f":          true,
+		"own/f":            true,
+		"d/own":            false,
+		"home/a/own":       true,
+		"x/yy":             true,
+	} {
 		if ps.covers(name) != want {
 			t.Errorf("%s: ignored is not %v", name, want)
 		}
@@ -230,8 +248,12 @@ func TestIgnorePatternsMatchOrAreRefused(t *testing.T) {
 }
 
 func TestStuckFileStopsNoOther(t *testing.T) {
-	for errno, cure := range map[syscall.Errno]string{syscall.ENOSPC: "add a disk", syscall.EDQUOT: "quota",
-		syscall.ENAMETOOLONG: "shorter", syscall.EIO: "tried again"} {
+	for errno, cure := range map[syscall.Errno]string{
+		syscall.ENOSPC:       "add a disk",
+		syscall.EDQUOT:       "quota",
+		syscall.ENAMETOOLONG: "shorter",
+		syscall.EIO:          "tried again",
+	} {
 		sim := newSimWithFiles(t)
 		sim.a.write("bad", "1")
 		sim.a.write("good", "2")

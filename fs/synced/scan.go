@@ -56,9 +56,14 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, hints *subtreesToResca
 	slices.Sort(names)
 
 	for _, name := range slices.Compact(names) {
-		it := &diffItem{name: name, parent: dir, base: dir.base.child(name), holdReason: holdReasons[name],
-			inGit:   dir.isGitDir || dir.inGit,
-			current: [2]FileInfo{list[local][name], list[drive][name]}}
+		it := &diffItem{
+			name:       name,
+			parent:     dir,
+			base:       dir.base.child(name),
+			holdReason: holdReasons[name],
+			inGit:      dir.isGitDir || dir.inGit,
+			current:    [2]FileInfo{list[local][name], list[drive][name]},
+		}
 		s.noteMovedDir(it, path)
 		if it.holdReason == nil && (it.current[local].Kind == Dir || it.current[drive].Kind == Dir) {
 			it.holdReason = s.scanDir(it, join(path, name), hints.child(name))

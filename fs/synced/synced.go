@@ -90,9 +90,16 @@ func New(opts Options) (*FolderPair, error) {
 	}
 
 	opts.Workers = cmp.Or(opts.Workers, 16)
-	p := &FolderPair{opts: opts, ignore: ignore, batchBytes: batchBytesMax, outlineThreshold: outlineItemsMin,
-		chunking: defaultChunkRules, hints: &subtreesToRescan{all: true},
-		failedRenames: map[string]bool{}, problems: map[string]syncProblem{}}
+	p := &FolderPair{
+		opts:             opts,
+		ignore:           ignore,
+		batchBytes:       batchBytesMax,
+		outlineThreshold: outlineItemsMin,
+		chunking:         defaultChunkRules,
+		hints:            &subtreesToRescan{all: true},
+		failedRenames:    map[string]bool{},
+		problems:         map[string]syncProblem{},
+	}
 	p.notes.Pair = opts.ID
 	p.notes.storedText = p.notes.text()
 	p.tempNameCounter.Store(uint32(opts.Now().UnixMicro()))

@@ -117,15 +117,21 @@ func (l *laptop) start() {
 	sim.now = sim.now.Add(time.Second)
 	l.failure = [2]error{}
 	var err error
-	l.pair, err = New(Options{ID: strings.Repeat(l.name, 8), Local: open(local, l.site), Drive: open(drive, sim.drive),
-		Ignore: l.ignore, Workers: 1, Now: func() time.Time { return sim.now },
+	l.pair, err = New(Options{
+		ID:      strings.Repeat(l.name, 8),
+		Local:   open(local, l.site),
+		Drive:   open(drive, sim.drive),
+		Ignore:  l.ignore,
+		Workers: 1,
+		Now:     func() time.Time { return sim.now },
 		Sleep: func(_ context.Context, d time.Duration) bool {
 			sim.now = sim.now.Add(max(d, 0))
 			if sim.onSleep != nil {
 				sim.onSleep()
 			}
 			return true
-		}})
+		},
+	})
 	if err != nil {
 		sim.t.Fatal(err)
 	}

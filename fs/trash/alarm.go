@@ -51,8 +51,14 @@ type SpaceAlarm struct {
 func (a *SpaceAlarm) Job() job.Job {
 	a.lastSeenAt = map[lowSpaceWarning]time.Time{}
 	a.reportedAt = map[lowSpaceWarning]time.Time{}
-	return job.Job{Name: "alerts about room", Level: level.Safety, Every: time.Second, PauseMax: time.Minute,
-		Step: a.step, Failure: "the room of the drive is not known"}
+	return job.Job{
+		Name:     "alerts about room",
+		Level:    level.Safety,
+		Every:    time.Second,
+		PauseMax: time.Minute,
+		Step:     a.step,
+		Failure:  "the room of the drive is not known",
+	}
 }
 
 // step reports the shortages that it finds twice in a row, because the reports of the peers lag behind the state.

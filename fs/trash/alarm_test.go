@@ -15,14 +15,19 @@ func TestSpaceAlarmFiresEarlyAndIsRateLimited(t *testing.T) {
 	clocktest.RunFor(t, 7*clock.Day, func(t *testing.T) {
 		r := newDriveFixture(t)
 		events := 0
-		p := cluster.Peer{Member: cluster.Member{ID: r.Peers()[0], State: cluster.Alive, Capacity: 100 << 20},
-			Seen: cluster.Alive}
-		alarm := (&SpaceAlarm{View: func() (*meta.MaintenanceQueryView, error) {
-			return meta.NewView(r.Machine().At(0)), nil
-		},
+		p := cluster.Peer{
+			Member: cluster.Member{ID: r.Peers()[0], State: cluster.Alive, Capacity: 100 << 20},
+			Seen:   cluster.Alive,
+		}
+		alarm := (&SpaceAlarm{
+			View: func() (*meta.MaintenanceQueryView, error) {
+				return meta.NewView(r.Machine().At(0)), nil
+			},
 			Members: func() cluster.View { return cluster.View{Peers: []cluster.Peer{p}} },
-			Cramped: func() bool { return false }, Size: &SizeEstimator{},
-			Event: func(string, string, ...any) { events++ }}).Job()
+			Cramped: func() bool { return false },
+			Size:    &SizeEstimator{},
+			Event:   func(string, string, ...any) { events++ },
+		}).Job()
 
 		expect := func(percent int64, minutes, want int) {
 			t.Helper()
@@ -56,8 +61,11 @@ func TestShortageNoteCoversLayoutsOfSnapshotSchedules(t *testing.T) {
 	r := newDriveFixture(t)
 	var members cluster.View
 	for i, id := range r.Peers() { // only the last is nearly full
-		members.Peers = append(members.Peers, cluster.Peer{Seen: cluster.Alive, Stored: int64(i) * 48 << 20,
-			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 100 << 20}})
+		members.Peers = append(members.Peers, cluster.Peer{
+			Seen:   cluster.Alive,
+			Stored: int64(i) * 48 << 20,
+			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 100 << 20},
+		})
 	}
 
 	r.create(0, 0o755, "/photos/")

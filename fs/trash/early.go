@@ -55,9 +55,14 @@ func (pg *Purger) evictEarly(ctx context.Context, trash meta.TrashState, now tim
 		choice.entries, err = order.takeFirst(ctx, int(trash.Entries-entriesMax), int(excess),
 			pg.lateWrites.protectedFiles())
 	} else if err == nil {
-		chooser := &evictionChooser{view: order.view, members: members, order: order, openFiles: pg.filesInUse(),
+		chooser := &evictionChooser{
+			view:         order.view,
+			members:      members,
+			order:        order,
+			openFiles:    pg.filesInUse(),
 			noYieldPeers: noYieldPeers,
-			estimateGain: pg.Gain}
+			estimateGain: pg.Gain,
+		}
 		choice, fruitless, err = pg.chooseEviction(ctx, chooser, needs, trash)
 	}
 

@@ -32,8 +32,10 @@ func (r *purgerFixture) createAndRemove(mibs int, paths ...string) {
 
 // requestEviction reports that a write of so many MiB waits for room.
 func (r *purgerFixture) requestEviction(copies uint8, mibs uint32) {
-	r.mustApply(meta.RequestTrashEviction{Layout: placement.Layout{Copies: copies, UnitBlocks: mibs % 4 * 2048},
-		Time: r.metaTime()})
+	r.mustApply(meta.RequestTrashEviction{
+		Layout: placement.Layout{Copies: copies, UnitBlocks: mibs % 4 * 2048},
+		Time:   r.metaTime(),
+	})
 }
 
 func (r *purgerFixture) clone(from string, to ...string) {
@@ -248,12 +250,20 @@ func TestFileIsEvictedWithItsScheduledSnapshot(t *testing.T) {
 
 func TestStripeIsEvictedOnlyWithItsLastFile(t *testing.T) {
 	r := newPurgerFixture(t)
-	op := meta.MakeStripe{Stripe: meta.Stripe{ID: blockstore.ID{99}, Data: 2, Parity: 1, Blocks: 2048,
-		Peers: r.Peers()}}
+	op := meta.MakeStripe{Stripe: meta.Stripe{
+		ID:     blockstore.ID{99},
+		Data:   2,
+		Parity: 1,
+		Blocks: 2048,
+		Peers:  r.Peers(),
+	}}
 	for i, p := range []string{"/a", "/b"} {
 		r.createWithSize(p, 1)
-		op.Pieces = append(op.Pieces, meta.PackedPiece{Ino: r.stat(p).Ino, At: uint32(i) * 2048,
-			Span: blockstore.Span{Extent: blockstore.ID{r.extents}, Count: 2048}})
+		op.Pieces = append(op.Pieces, meta.PackedPiece{
+			Ino:  r.stat(p).Ino,
+			At:   uint32(i) * 2048,
+			Span: blockstore.Span{Extent: blockstore.ID{r.extents}, Count: 2048},
+		})
 	}
 	r.mustApply(op)
 	r.reapOrphans()
@@ -342,8 +352,11 @@ func TestFailedEvictionIsCachedForSimilarWrites(t *testing.T) {
 }
 
 func TestUserSnapshotsAreEvictedBeforeScheduledOnes(t *testing.T) {
-	for lack, want := range map[int64]string{0: "a b user named idle newest ", 5: "a b named idle newest ",
-		15: "b named idle newest "} {
+	for lack, want := range map[int64]string{
+		0:  "a b user named idle newest ",
+		5:  "a b named idle newest ",
+		15: "b named idle newest ",
+	} {
 		r := newPurgerFixture(t)
 		off, err := ParseRetention("off")
 		r.must(err)
@@ -352,8 +365,12 @@ func TestUserSnapshotsAreEvictedBeforeScheduledOnes(t *testing.T) {
 		dir := r.stat("/ann").Ino
 		r.mustApply(meta.SnapshotSchedule{Dir: dir, Keep: meta.SnapshotRetention{9}, Yields: true})
 
-		for _, op := range []meta.TakeSnapshot{{Name: "a", Scheduled: true}, {Name: "b", Scheduled: true},
-			{Name: "user", Owner: 1000}, {Name: "named"}} {
+		for _, op := range []meta.TakeSnapshot{
+			{Name: "a", Scheduled: true},
+			{Name: "b", Scheduled: true},
+			{Name: "user", Owner: 1000},
+			{Name: "named"},
+		} {
 			r.createWithSize("/ann/f", 10)
 			op.Dir = dir
 			r.mustApply(op)

@@ -20,8 +20,11 @@ func (r *driveFixture) endSave(p string, size int64, state meta.FileSaveProgress
 }
 
 func (r *driveFixture) reportSave(p string, state meta.FileSaveProgress) {
-	r.mustApply(meta.ReportFileSaveOutcomes{Saves: []meta.FileSaveOutcome{{File: r.stat(p).Ino, State: state}},
-		Seen: r.Index(), Time: r.metaTime()})
+	r.mustApply(meta.ReportFileSaveOutcomes{
+		Saves: []meta.FileSaveOutcome{{File: r.stat(p).Ino, State: state}},
+		Seen:  r.Index(),
+		Time:  r.metaTime(),
+	})
 }
 
 func TestFallbackOfRunningSaveIsNeverEvicted(t *testing.T) {

@@ -11,8 +11,12 @@ import (
 // Find returns the entry with an ID, or a zero PathEntry if there is none that the user may see. Unless its directory
 // was removed, Find reads no other entries. So the UserView serves only questions about this one.
 func Find(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject, id string) (*UserView, PathEntry, error) {
-	view := &UserView{view: v, user: who, removedDirs: map[meta.Ino]meta.TrashEntry{},
-		dirs: map[meta.Ino]*ancestorDir{}}
+	view := &UserView{
+		view:        v,
+		user:        who,
+		removedDirs: map[meta.Ino]meta.TrashEntry{},
+		dirs:        map[meta.Ino]*ancestorDir{},
+	}
 	e, err := entryWithID(v, id)
 	if err != nil || e.Ino == 0 {
 		return view, PathEntry{}, err

@@ -10,8 +10,14 @@ import (
 
 func (r *driveFixture) exchange(first, second string) {
 	dir := r.stat("/d").Ino
-	r.mustApply(meta.Rename{OldDir: dir, OldName: first, NewDir: dir, NewName: second, Flags: meta.RenameExchange,
-		Time: r.metaTime()})
+	r.mustApply(meta.Rename{
+		OldDir:  dir,
+		OldName: first,
+		NewDir:  dir,
+		NewName: second,
+		Flags:   meta.RenameExchange,
+		Time:    r.metaTime(),
+	})
 }
 
 // replacements put a new file of so many MiB in the place of /d/doc.

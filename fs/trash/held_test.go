@@ -247,9 +247,11 @@ func TestHeldTextIsEvictedLastForMissingCopies(t *testing.T) {
 			r.create(0, 0o644, "/present")
 			op := meta.Commit{Ino: r.stat("/present").Ino, End: 16 * mib, Synced: true}
 			for i := range int64(16) {
-				op.Extents = append(op.Extents, extent.Extent{Off: i * mib,
+				op.Extents = append(op.Extents, extent.Extent{
+					Off:      i * mib,
 					Span:     blockstore.Span{Extent: blockstore.ID{200, byte(i)}, Count: 2048},
-					Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[1:]}})
+					Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[1:]},
+				})
 			}
 			r.mustApply(op)
 

@@ -12,8 +12,14 @@ import (
 )
 
 func (r *driveFixture) move(from, to string) {
-	r.mustApply(meta.Rename{OldDir: r.stat(path.Dir(from)).Ino, OldName: path.Base(from),
-		NewDir: r.stat(path.Dir(to)).Ino, NewName: path.Base(to), UID: 1, Time: r.metaTime()})
+	r.mustApply(meta.Rename{
+		OldDir:  r.stat(path.Dir(from)).Ino,
+		OldName: path.Base(from),
+		NewDir:  r.stat(path.Dir(to)).Ino,
+		NewName: path.Base(to),
+		UID:     1,
+		Time:    r.metaTime(),
+	})
 }
 
 func (r *driveFixture) truncate(p string) {

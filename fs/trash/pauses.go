@@ -43,8 +43,11 @@ func (pg *Purger) prolongEntries(ctx context.Context, due []meta.TrashEntry) err
 		return err
 	}
 	if checkpointDue {
-		next = retentionExtendCursor{judgedIndex: max(next.judgedIndex, next.checkpointIndex),
-			checkpointIndex: v.Index(), checkpointAt: pg.stepStart}
+		next = retentionExtendCursor{
+			judgedIndex:     max(next.judgedIndex, next.checkpointIndex),
+			checkpointIndex: v.Index(),
+			checkpointAt:    pg.stepStart,
+		}
 	}
 
 	last, err := lastBeforePauses(ctx, v, pg.prolongCursor.judgedIndex, next.judgedIndex)

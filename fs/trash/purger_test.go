@@ -33,19 +33,27 @@ type purgerFixture struct {
 func newPurgerFixture(t *testing.T) *purgerFixture {
 	r := &purgerFixture{driveFixture: newDriveFixture(t)}
 	for _, id := range r.Peers() {
-		r.members.Peers = append(r.members.Peers, cluster.Peer{Seen: cluster.Alive,
-			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 400 * mib}})
+		r.members.Peers = append(r.members.Peers, cluster.Peer{
+			Seen:   cluster.Alive,
+			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 400 * mib},
+		})
 	}
 	r.members = cluster.NewView(cluster.PeerID{}, 0, r.members.Peers)
-	r.purger = &Purger{View: func() (*meta.MaintenanceQueryView, error) {
-		return metatest.CountingView(r.Machine(), &r.reads), nil
-	},
-		Propose: r.Apply, Changes: &LateWriteCandidates{}, Size: &SizeEstimator{},
-		Members: func() cluster.View { return r.members }, Now: func() time.Time { return r.now },
-		Stuck: func() bool { return r.stuck }, Cramped: func() bool { return r.cramped },
+	r.purger = &Purger{
+		View: func() (*meta.MaintenanceQueryView, error) {
+			return metatest.CountingView(r.Machine(), &r.reads), nil
+		},
+		Propose: r.Apply,
+		Changes: &LateWriteCandidates{},
+		Size:    &SizeEstimator{},
+		Members: func() cluster.View { return r.members },
+		Now:     func() time.Time { return r.now },
+		Stuck:   func() bool { return r.stuck },
+		Cramped: func() bool { return r.cramped },
 		Open:    func() map[meta.Ino]bool { return r.open },
 		Running: func() time.Duration { return r.running },
-		Event:   func(string, string, ...any) { r.events++ }}
+		Event:   func(string, string, ...any) { r.events++ },
+	}
 	r.Machine().Subscribe(r.purger.Changes)
 	return r
 }
@@ -142,9 +150,11 @@ func (r *purgerFixture) growFile(ino meta.Ino, mibs int) {
 		r.must(err)
 		id := blockstore.ID{}
 		copy(id[:], fmt.Sprint(r.Index()))
-		r.mustApply(meta.Commit{Ino: ino, End: st.Size + mib, Synced: true, Extents: []extent.Extent{{Off: st.Size,
+		r.mustApply(meta.Commit{Ino: ino, End: st.Size + mib, Synced: true, Extents: []extent.Extent{{
+			Off:      st.Size,
 			Span:     blockstore.Span{Extent: id, Count: 2048},
-			Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[:2]}}}})
+			Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[:2]},
+		}}})
 	}
 }
 

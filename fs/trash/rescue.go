@@ -70,8 +70,11 @@ func (l *lateWriteFinder) readWritten(
 		}
 	}
 
-	found := writtenAfterUnlinkFiles{files: map[meta.Ino]writtenAfterUnlinkFile{}, searchedIndex: l.searchedIndex,
-		displacedNames: displaced}
+	found := writtenAfterUnlinkFiles{
+		files:          map[meta.Ino]writtenAfterUnlinkFile{},
+		searchedIndex:  l.searchedIndex,
+		displacedNames: displaced,
+	}
 	err := found.searchEntries(ctx, v, candidates)
 	for ino, file := range found.files {
 		if e := file.entries[len(file.entries)-1]; isDisplaced(e) {
@@ -146,8 +149,14 @@ func (pg *Purger) rescueFile(ctx context.Context, v *meta.MaintenanceQueryView, 
 
 	store := restoreOnCreateStore{pg, e}
 	apply := func(op meta.Op) (meta.Result, error) { return store.Apply(ctx, op) }
-	file := meta.Create{Dir: e.Dir, Name: withUserVisibleName(e).Name, Type: meta.File, UID: st.UID, GID: st.GID,
-		Time: meta.Time(pg.Now().UnixNano())}
+	file := meta.Create{
+		Dir:  e.Dir,
+		Name: withUserVisibleName(e).Name,
+		Type: meta.File,
+		UID:  st.UID,
+		GID:  st.GID,
+		Time: meta.Time(pg.Now().UnixNano()),
+	}
 	if dir.Nlink > 0 && dir.UID == e.DirUID && dir.GID == e.DirGID && dir.Mode == e.DirMode && dir.Shared == st.Shared {
 		_, _, err = meta.CreateConflictCopy(file, apply)
 	} else {
@@ -211,8 +220,10 @@ func (r restoreOnCreateStore) Apply(ctx context.Context, op meta.Op) (none meta.
 		}
 	}
 
-	result, err := r.purger.Propose(ctx, meta.RestoreFromTrash{Time: file.Time,
-		Names: []meta.RestoreTarget{{Key: r.entry.Key, To: meta.NameInDir{Dir: file.Dir, Name: file.Name}}}})
+	result, err := r.purger.Propose(ctx, meta.RestoreFromTrash{
+		Time:  file.Time,
+		Names: []meta.RestoreTarget{{Key: r.entry.Key, To: meta.NameInDir{Dir: file.Dir, Name: file.Name}}},
+	})
 	if names, _ := result.RestoreCounts(); err == nil && names == 0 {
 		r.purger.Changes.writtenFiles.MarkAll() // the file may have another entry now
 		err = fault.New("rescue", fault.Busy, "inode %d or its new name has just changed", r.entry.Ino)

@@ -61,8 +61,11 @@ type restorePlanner struct {
 //
 // Errors: fault.NotExist (also for an entry that the user may not see), Exist, Permission, NotDir, Invalid.
 func (v *UserView) PlanRestore(ctx context.Context, req RestoreRequest) (RestorePlan, error) {
-	p := restorePlanner{UserView: v, chosenByDir: map[meta.Ino]map[string]PathEntry{},
-		sharedFolderOf: map[meta.Ino]meta.Ino{}}
+	p := restorePlanner{
+		UserView:       v,
+		chosenByDir:    map[meta.Ino]map[string]PathEntry{},
+		sharedFolderOf: map[meta.Ino]meta.Ino{},
+	}
 	var top PathEntry
 	var items []PathEntry
 	removedFromLiveDir := false // something was removed from a directory that is still in the tree

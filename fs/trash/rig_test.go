@@ -80,8 +80,15 @@ func (r *driveFixture) stat(p string) meta.Inode {
 func (r *driveFixture) create(uid, mode uint32, paths ...string) {
 	r.t.Helper()
 	for _, p := range paths {
-		op := meta.Create{Dir: r.stat(path.Dir(path.Clean(p))).Ino, Name: path.Base(p), Type: meta.File, Mode: mode,
-			UID: uid, GID: uid, Time: r.metaTime()}
+		op := meta.Create{
+			Dir:  r.stat(path.Dir(path.Clean(p))).Ino,
+			Name: path.Base(p),
+			Type: meta.File,
+			Mode: mode,
+			UID:  uid,
+			GID:  uid,
+			Time: r.metaTime(),
+		}
 		if strings.HasSuffix(p, "/") {
 			op.Type = meta.Dir
 		}
@@ -101,9 +108,11 @@ func (r *driveFixture) write(p string, mib int) {
 	op := meta.Commit{Ino: r.stat(p).Ino, TruncGen: r.stat(p).TruncGen, End: int64(mib) << 20, Synced: true}
 	for i := range int64(mib) {
 		r.extents++
-		op.Extents = append(op.Extents, extent.Extent{Off: i << 20,
+		op.Extents = append(op.Extents, extent.Extent{
+			Off:      i << 20,
 			Span:     blockstore.Span{Extent: blockstore.ID{r.extents}, Count: 2048},
-			Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[:2]}})
+			Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[:2]},
+		})
 	}
 	r.mustApply(op)
 }

@@ -21,8 +21,12 @@ func TestOnlyWritersAndOwnersMayReadEntries(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newDriveFixture(t)
 			r.create(c.dirOwner, c.then, "/d/")
-			for file, end := range map[string]func(string){"/d/overwritten": r.saveInPlace, "/d/vim": r.saveLikeVim,
-				"/d/replaced": r.saveByRename, "/d/removed": func(p string) { r.remove(p) }} {
+			for file, end := range map[string]func(string){
+				"/d/overwritten": r.saveInPlace,
+				"/d/vim":         r.saveLikeVim,
+				"/d/replaced":    r.saveByRename,
+				"/d/removed":     func(p string) { r.remove(p) },
+			} {
 				r.create(c.fileOwner, 0o644, file)
 				r.saveInPlace(file)
 				end(file)

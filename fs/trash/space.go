@@ -58,8 +58,13 @@ const (
 // Job returns the counting for the runner.
 func (s *SizeEstimator) Job(view func() (*meta.MaintenanceQueryView, error), safety func() meta.SafetySummary) job.Job {
 	var heldIndex, index uint64 // of the states that were counted last
-	return job.Job{Name: "size of the trash", Level: level.Safety, Every: time.Second, EveryPeer: true,
-		Failure: "the size of the trash is not known", Step: func(ctx context.Context) (job.StepResult, error) {
+	return job.Job{
+		Name:      "size of the trash",
+		Level:     level.Safety,
+		Every:     time.Second,
+		EveryPeer: true,
+		Failure:   "the size of the trash is not known",
+		Step: func(ctx context.Context) (job.StepResult, error) {
 			v, err := view()
 			if err != nil {
 				return job.Done, nil // the state is being fetched
@@ -81,7 +86,8 @@ func (s *SizeEstimator) Job(view func() (*meta.MaintenanceQueryView, error), saf
 				err = s.recount(ctx, v, safety().Below)
 			}
 			return job.Done, err
-		}}
+		},
+	}
 }
 
 func (s *SizeEstimator) recount(
@@ -99,8 +105,12 @@ func (s *SizeEstimator) recount(
 		return err
 	}
 
-	totals := sizeScanFingerprint{entries: t.Entries, trashBlocks: t.Blocks, totalBlocks: u.Blocks,
-		underReplicated: underReplicated}
+	totals := sizeScanFingerprint{
+		entries:         t.Entries,
+		trashBlocks:     t.Blocks,
+		totalBlocks:     u.Blocks,
+		underReplicated: underReplicated,
+	}
 	last := s.lastScan.Load()
 	if n := len(snapshots); n > 0 {
 		totals.snapshots = [2]uint64{uint64(n), snapshots[n-1].Number}
@@ -140,8 +150,13 @@ func (s *SizeEstimator) countFrom(
 		return nil, 0, err
 	}
 
-	scan = &trashSizeScan{totals: sums, freeableByPeer: f.Bytes, index: v.Index(), fullReadAt: time.Now(),
-		startedAt: time.Now()}
+	scan = &trashSizeScan{
+		totals:         sums,
+		freeableByPeer: f.Bytes,
+		index:          v.Index(),
+		fullReadAt:     time.Now(),
+		startedAt:      time.Now(),
+	}
 	held, err := s.held(v)
 	if err != nil {
 		return nil, 0, err

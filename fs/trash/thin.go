@@ -71,8 +71,12 @@ func (o *evictionOrder) readVersions(ctx context.Context) (list []rankedVersion,
 	err = o.view.EachVersion(func(v meta.TrashVersion) (bool, error) {
 		if _, fallback := o.fallbacks[v.Key]; !fallback {
 			list = append(list,
-				rankedVersion{entryRef: entryRef{v.Key, v.Ino}, document: v.Document, lifetime: v.Lasted,
-					weight: v.Bytes})
+				rankedVersion{
+					entryRef: entryRef{v.Key, v.Ino},
+					document: v.Document,
+					lifetime: v.Lasted,
+					weight:   v.Bytes,
+				})
 		}
 		return true, ctx.Err()
 	})
@@ -142,8 +146,7 @@ func rankVersions(list []rankedVersion) {
 
 	slices.SortFunc(list, func(a, b rankedVersion) int {
 		return cmp.Or(cmp.Compare(b.remainingWeight, a.remainingWeight), cmp.Compare(a.rank, b.rank),
-			cmp.Compare(a.key.Keep, b.key.Keep),
-			a.key.Compare(b.key))
+			cmp.Compare(a.key.Keep, b.key.Keep), a.key.Compare(b.key))
 	})
 }
 

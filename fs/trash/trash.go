@@ -89,8 +89,12 @@ func ParseID(id string) (meta.TrashKey, error) {
 
 // Open reads the trash of v. The user with the UID 0 has all rights.
 func Open(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject) (*UserView, error) {
-	view := &UserView{view: v, user: who, removedDirs: map[meta.Ino]meta.TrashEntry{},
-		dirs: map[meta.Ino]*ancestorDir{}}
+	view := &UserView{
+		view:        v,
+		user:        who,
+		removedDirs: map[meta.Ino]meta.TrashEntry{},
+		dirs:        map[meta.Ino]*ancestorDir{},
+	}
 	return view, forEachOldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type == meta.Dir {
 			view.removedDirs[e.Ino] = e
@@ -204,8 +208,10 @@ func (v *UserView) lookupDir(ino meta.Ino) (_ *ancestorDir, err error) {
 
 	var unresolved []step // upwards, until a directory that is known or has no name
 	for at := ino; v.dirs[at] == nil && err == nil; {
-		s := step{ancestorDir: &ancestorDir{path: fmt.Sprintf("/(lost directory %d)", at),
-			reachable: v.user.UID == 0}}
+		s := step{ancestorDir: &ancestorDir{
+			path:      fmt.Sprintf("/(lost directory %d)", at),
+			reachable: v.user.UID == 0,
+		}}
 		v.dirs[at] = s.ancestorDir
 		s.TrashEntry, s.removed = v.removedDirs[at]
 		s.NameInDir, err = v.readDirInfo(at, s.ancestorDir)

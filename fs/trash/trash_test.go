@@ -140,10 +140,19 @@ func TestEntriesComeInTheOrderOfTheirRemoval(t *testing.T) {
 
 func TestCutRule(t *testing.T) {
 	for text, want := range map[string]string{
-		"trash=30d": "30d ", "trash = 1 Week": "7d ", "trash=OFF": "off ", "trash=0": "off ", "trash=90s": "90s ",
+		"trash=30d":                   "30d ",
+		"trash = 1 Week":              "7d ",
+		"trash=OFF":                   "off ",
+		"trash=0":                     "off ",
+		"trash=90s":                   "90s ",
 		"copies=3, trash=36h,unit=4K": "36h copies=3,unit=4K",
 
-		"trash": "", "trash=7": "", "trash=-1d": "", "trash=9999w": "", "trash=1d,trash=2d": "", "trash=inherit": "",
+		"trash":             "",
+		"trash=7":           "",
+		"trash=-1d":         "",
+		"trash=9999w":       "",
+		"trash=1d,trash=2d": "",
+		"trash=inherit":     "",
 	} {
 		set, rest, err := CutRule(meta.Root, text)
 		if (want == "" && !errors.Is(err, fault.Invalid)) ||

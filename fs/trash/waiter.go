@@ -66,8 +66,7 @@ type FailedEvictionCache struct{ last atomic.Pointer[RoomWaiter] }
 func (c *FailedEvictionCache) covers(w *RoomWaiter, s evictableSupply, now time.Time) bool {
 	refused := c.last.Load()
 	return refused != nil && refused.lastSupply == s && refused.Layout == w.Layout && refused.Bytes <= w.Bytes &&
-		refused.Loan >= w.Loan &&
-		now.Before(refused.refusedUntil)
+		refused.Loan >= w.Loan && now.Before(refused.refusedUntil)
 }
 
 func (w *RoomWaiter) readSupply() (t meta.TrashState, s evictableSupply, err error) {

@@ -39,8 +39,11 @@ func (sm *StoreMaintainer) pruneOutdated(
 		return false, nil
 	}
 	stored, capacity, reserve := sm.Blocks.Measure()
-	pruner := repair.OutdatedCopyPruner{ReturnedReplicaRegistrar: sm.newReplicaRegistrar(), Gate: sm.Gate,
-		Latest: sm.settledView}
+	pruner := repair.OutdatedCopyPruner{
+		ReturnedReplicaRegistrar: sm.newReplicaRegistrar(),
+		Gate:                     sm.Gate,
+		Latest:                   sm.settledView,
+	}
 	return pruner.Prune(ctx, spans, capacity/repairRoomDivisor-(capacity-reserve-stored), drop)
 }
 
@@ -75,9 +78,13 @@ func (sm *StoreMaintainer) lostBlocks(id blockstore.ID) blockset.Set {
 }
 
 func (sm *StoreMaintainer) newReplicaRegistrar() repair.ReturnedReplicaRegistrar {
-	return repair.ReturnedReplicaRegistrar{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Members: sm.Roster.View,
+	return repair.ReturnedReplicaRegistrar{
+		Self:    sm.ID.ID(),
+		View:    sm.Store.NewestFullView,
+		Members: sm.Roster.View,
 		Store:   sm.Blocks,
-		Propose: sm.Store.Apply}
+		Propose: sm.Store.Apply,
+	}
 }
 
 // reclaimInterval is the time between two checks for data that no present peer is known to have.

@@ -19,9 +19,14 @@ const (
 )
 
 func (sm *StoreMaintainer) newTailChecker() *repair.LostFileTailChecker {
-	return &repair.LostFileTailChecker{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: sm.Blocks,
+	return &repair.LostFileTailChecker{
+		Self:    sm.ID.ID(),
+		View:    sm.Store.NewestFullView,
+		Store:   sm.Blocks,
 		Propose: sm.Store.Apply,
-		Recall:  sm.Recall, Whole: func() bool { return sm.Blocks.AllDisksInUse() && sm.Blocks.UnreadPages() == 0 }}
+		Recall:  sm.Recall,
+		Whole:   func() bool { return sm.Blocks.AllDisksInUse() && sm.Blocks.UnreadPages() == 0 },
+	}
 }
 
 // TruncateLostTails shortens the files whose ends a power cut has taken. It is called before this peer serves, so that

@@ -125,8 +125,12 @@ func (sm *StoreMaintainer) ServeStoreCondition(
 }
 
 func (sm *StoreMaintainer) localStoreCondition() member.StoreCondition {
-	s := member.StoreCondition{Surveying: sm.Claims.IsSurveying(), DiskTrouble: sm.DiskTrouble(), Copying: sm.Copying(),
-		Leaving: sm.Verification(sm.ID.ID().String())}
+	s := member.StoreCondition{
+		Surveying:   sm.Claims.IsSurveying(),
+		DiskTrouble: sm.DiskTrouble(),
+		Copying:     sm.Copying(),
+		Leaving:     sm.Verification(sm.ID.ID().String()),
+	}
 	s.Unverified = sm.Unverified()
 	h := sm.Healer.Stats() // includes the findings of a survey that had ended
 	s.Bad = uint64(h.Waiting)

@@ -25,8 +25,11 @@ import (
 func TestCommitReportedAsSyncedSurvivesPowerCut(t *testing.T) {
 	ctx := t.Context()
 	m := disktest.Attach(t, t.TempDir())
-	opts := disks.Options{Data: m.Root(), First: segment.Options{Capacity: 256 << 20},
-		Free: func(string) (int64, error) { return 1 << 40, nil }}
+	opts := disks.Options{
+		Data:  m.Root(),
+		First: segment.Options{Capacity: 256 << 20},
+		Free:  func(string) (int64, error) { return 1 << 40, nil },
+	}
 	store, err := disks.Open(opts)
 	must(t, err)
 	stored := storetest.Extent(1, 4)

@@ -16,8 +16,11 @@ import (
 )
 
 func TestSweepIsBlockedWhileStateMayBeRestored(t *testing.T) {
-	store, err := disks.Open(disks.Options{Data: t.TempDir(), First: segment.Options{Capacity: 256 << 20},
-		Free: func(string) (int64, error) { return 1 << 40, nil }})
+	store, err := disks.Open(disks.Options{
+		Data:  t.TempDir(),
+		First: segment.Options{Capacity: 256 << 20},
+		Free:  func(string) (int64, error) { return 1 << 40, nil },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

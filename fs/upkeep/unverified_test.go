@@ -27,8 +27,12 @@ func must(t *testing.T, err error) {
 // second disk is missing.
 func newMaintainerWithLostIndex(t *testing.T, away bool) *StoreMaintainer {
 	further := t.TempDir()
-	opts := disks.Options{Data: t.TempDir(), First: segment.Options{Capacity: 256 << 20}, Grace: time.Hour,
-		Free: func(string) (int64, error) { return 1 << 40, nil }}
+	opts := disks.Options{
+		Data:  t.TempDir(),
+		First: segment.Options{Capacity: 256 << 20},
+		Grace: time.Hour,
+		Free:  func(string) (int64, error) { return 1 << 40, nil },
+	}
 	store, err := disks.Open(opts)
 	must(t, err)
 	must(t, store.Put(t.Context(), storetest.Extent(1, 1)))
@@ -41,17 +45,24 @@ func newMaintainerWithLostIndex(t *testing.T, away bool) *StoreMaintainer {
 	store, err = disks.Open(opts)
 	must(t, err)
 	t.Cleanup(func() { must(t, store.Close()) })
-	return &StoreMaintainer{Dependencies: Dependencies{Data: &datadir.Dir{Path: opts.Data},
-		Events: events.NewRecentRing()},
+	return &StoreMaintainer{
+		Dependencies: Dependencies{
+			Data:   &datadir.Dir{Path: opts.Data},
+			Events: events.NewRecentRing(),
+		},
 		Blocks: store,
-		Healer: &repair.LocalReplicaRepairer{}}
+		Healer: &repair.LocalReplicaRepairer{},
+	}
 }
 
 // unverifiedAt lets u look at a scrub that has reached a state.
 func unverifiedAt(t *testing.T, u *StoreMaintainer, st repair.ScrubState) bool {
-	u.Scrubber = &repair.Scrubber{Disks: u.Blocks, Stored: func() int64 { return u.Blocks.Usage().Live },
-		Load: func() (repair.ScrubState, error) { return st, nil },
-		Save: func(repair.ScrubState) error { return nil }}
+	u.Scrubber = &repair.Scrubber{
+		Disks:  u.Blocks,
+		Stored: func() int64 { return u.Blocks.Usage().Live },
+		Load:   func() (repair.ScrubState, error) { return st, nil },
+		Save:   func(repair.ScrubState) error { return nil },
+	}
 	must(t, u.scrubReturnedDisks())
 	return u.Unverified()
 }

@@ -134,9 +134,13 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 
 	sm.delayedEvents.delaying = !sm.Blocks.AllDisksInUse()
 	sm.Pool.RecordStart(sm.ID.ID(), sm.Blocks.Losses())
-	sm.Gate = &repair.ReplicaDropSafetyCheck{Holders: sm, Pool: sm.Pool, Members: sm.Roster.View,
+	sm.Gate = &repair.ReplicaDropSafetyCheck{
+		Holders: sm,
+		Pool:    sm.Pool,
+		Members: sm.Roster.View,
 		Indexed: sm.indexedBlocks,
-		Confirm: confirmLossAfter}
+		Confirm: confirmLossAfter,
+	}
 	sm.Healer = sm.newHealer()
 	sm.Scrubber = sm.newScrubber() // uses the healer
 
@@ -145,8 +149,12 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 	sm.loggedFlusher.Store = sm.Blocks
 	sm.loggedFlusher.Propose = sm.confirmLogged
 	sm.freedDeleter = repair.FreedBlockDeleter{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: sm.Blocks}
-	sm.sweeper = repair.OrphanSweeper{Store: sm.Blocks, Latest: sm.blockSweepIfRestored(sm.latestView),
-		Released: sm.Store.AwaitReleasedUpTo, Rest: sm.pauseSweep}
+	sm.sweeper = repair.OrphanSweeper{
+		Store:    sm.Blocks,
+		Latest:   sm.blockSweepIfRestored(sm.latestView),
+		Released: sm.Store.AwaitReleasedUpTo,
+		Rest:     sm.pauseSweep,
+	}
 	return sm, nil
 }
 
@@ -244,9 +252,13 @@ func (sm *StoreMaintainer) verifyAfterStart(ctx context.Context) bool {
 		return false
 	}
 
-	v := repair.StartupVerifier{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: sm.Blocks,
+	v := repair.StartupVerifier{
+		Self:    sm.ID.ID(),
+		View:    sm.Store.NewestFullView,
+		Store:   sm.Blocks,
 		Propose: sm.Store.Apply,
-		Damaged: sm.reportDamaged}
+		Damaged: sm.reportDamaged,
+	}
 	if !sm.Blocks.AllDisksInUse() { // the disk may come back with the last copy
 		v.Elsewhere = newElsewhereCheck(sm.Roster.View(), sm.ExamineAt)
 		if err := sm.Blocks.RecordAbsentDisks(); err != nil {
@@ -342,9 +354,13 @@ func (s syncedOnlyStore) Live(ctx context.Context, id blockstore.ID) (blockset.S
 // unsynced extents, if live peers have them too. Other unsynced extents can still be read here, and are lost when the
 // machine stops. It reports whether no unsynced extent is left.
 func (sm *StoreMaintainer) dropUnsyncedReplicas(ctx context.Context) bool {
-	v := repair.StartupVerifier{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: syncedOnlyStore{sm.Blocks},
+	v := repair.StartupVerifier{
+		Self:      sm.ID.ID(),
+		View:      sm.Store.NewestFullView,
+		Store:     syncedOnlyStore{sm.Blocks},
 		Propose:   sm.Store.Apply,
-		Elsewhere: newElsewhereCheck(sm.Roster.View(), sm.ExamineAt)}
+		Elsewhere: newElsewhereCheck(sm.Roster.View(), sm.ExamineAt),
+	}
 	heldElsewhere, onlyHere, err := v.Run(ctx)
 	if heldElsewhere > 0 || (onlyHere > 0 && !sm.OnlyHere.Swap(true)) {
 		sm.Log.Error("the block store has stopped; other peers have its unsynced extents", "extents", heldElsewhere,

@@ -84,16 +84,25 @@ func (r *benchFixture) applyBatch(ops []meta.Op) {
 // save overwrites the fixture's only file with 4 KiB, after each of some pauses. All its ops form one batch.
 func (r *benchFixture) save(file meta.Ino, times int, pause time.Duration) {
 	const blocks = 8
-	e := extent.Extent{Span: blockstore.Span{Count: blocks},
-		Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()}}
+	e := extent.Extent{
+		Span:     blockstore.Span{Count: blocks},
+		Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()},
+	}
 
 	var ops []meta.Op
 	for range times {
 		r.now = r.now.Add(pause)
 		binary.BigEndian.PutUint64(e.Span.Extent[:], r.saves+1)
 		ops = append(ops, meta.SetAttr{Ino: file, Mask: meta.SetSize | meta.KeepOld, Time: r.time()},
-			meta.Commit{Ino: file, TruncGen: r.saves, Extents: []extent.Extent{e}, End: blocks * blockstore.Size,
-				Synced: true, Mtime: r.time(), Time: r.time()})
+			meta.Commit{
+				Ino:      file,
+				TruncGen: r.saves,
+				Extents:  []extent.Extent{e},
+				End:      blocks * blockstore.Size,
+				Synced:   true,
+				Mtime:    r.time(),
+				Time:     r.time(),
+			})
 		r.saves++
 	}
 	r.applyBatch(ops)
@@ -153,7 +162,10 @@ func (r *benchFixture) rewritePeriodically(every time.Duration) {
 	file := r.create("status", meta.File)
 	began := r.now
 
-	purger := &trash.Purger{Propose: r.Apply, Now: r.clock, Changes: &trash.LateWriteCandidates{},
+	purger := &trash.Purger{
+		Propose: r.Apply,
+		Now:     r.clock,
+		Changes: &trash.LateWriteCandidates{},
 		Size:    &trash.SizeEstimator{},
 		View:    func() (*meta.MaintenanceQueryView, error) { return r.view(), nil },
 		Members: func() cluster.View { return cluster.View{} },
@@ -212,6 +224,10 @@ func (r *benchFixture) costs() map[string]float64 {
 		live += len(key) + len(value)
 		return true
 	}))
-	return map[string]float64{"entries": float64(t.Entries), "MB-blocks": float64(t.Bytes()) / 1e6,
-		"MB-keys": float64(live) / 1e6, "MB-tables": float64(r.store.Size()) / 1e6}
+	return map[string]float64{
+		"entries":   float64(t.Entries),
+		"MB-blocks": float64(t.Bytes()) / 1e6,
+		"MB-keys":   float64(live) / 1e6,
+		"MB-tables": float64(r.store.Size()) / 1e6,
+	}
 }

@@ -53,8 +53,12 @@ func (s *scenario) runScript(story string) (then meta.Time) {
 		case "touch":
 			s.setMtime(args, s.tick())
 		case "ln":
-			s.mustApply(meta.Link{Ino: s.stat(args).Ino, Dir: meta.Root, Name: path.Base(args) + ".link",
-				Time: s.tick()})
+			s.mustApply(meta.Link{
+				Ino:  s.stat(args).Ino,
+				Dir:  meta.Root,
+				Name: path.Base(args) + ".link",
+				Time: s.tick(),
+			})
 		case "xattr":
 			s.mustApply(meta.SetXattr{Ino: s.stat(args).Ino, Name: "user.tag", Value: []byte("red"), Time: s.tick()})
 		default:

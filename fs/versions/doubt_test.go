@@ -105,8 +105,13 @@ func (s *scenario) requirePlanAfter(story, want string) {
 			if event == "replace-backdated" {
 				s.setMtime("/new", longAgo)
 			}
-			s.mustApply(meta.Rename{OldDir: meta.Root, OldName: "new", NewDir: meta.Root, NewName: "f",
-				Time: s.tick()})
+			s.mustApply(meta.Rename{
+				OldDir:  meta.Root,
+				OldName: "new",
+				NewDir:  meta.Root,
+				NewName: "f",
+				Time:    s.tick(),
+			})
 		case "other":
 			s.save("/other", text)
 		case "late":
@@ -121,8 +126,13 @@ func (s *scenario) requirePlanAfter(story, want string) {
 			s.mustApply(meta.Rename{OldDir: meta.Root, OldName: "f", NewDir: meta.Root, NewName: "old", Time: at})
 			s.mustApply(meta.Rename{OldDir: meta.Root, OldName: "other", NewDir: meta.Root, NewName: "f", Time: at + 1})
 		case "shorten":
-			s.mustApply(meta.SetAttr{Ino: s.stat("/f").Ino, Mask: meta.SetSize | meta.SetMtime, Size: 1,
-				Mtime: s.stat("/f").Mtime, Time: s.tick()})
+			s.mustApply(meta.SetAttr{
+				Ino:   s.stat("/f").Ino,
+				Mask:  meta.SetSize | meta.SetMtime,
+				Size:  1,
+				Mtime: s.stat("/f").Mtime,
+				Time:  s.tick(),
+			})
 		case "delayed-flush":
 			now := s.now
 			s.now = ask.At - meta.Time(90*time.Second)

@@ -40,8 +40,11 @@ func (h *FileHistory) tenuresOf(p *pathHistory, entry trash.PathEntry) ([]pathTe
 	}
 
 	var list []pathTenure
-	former := pathTenure{PathEntry: entry.WithRemover(saveHistory.By),
-		path: path.Join(path.Dir(entry.Path), saveHistory.Former.Name), replacedAt: saveHistory.Until}
+	former := pathTenure{
+		PathEntry:  entry.WithRemover(saveHistory.By),
+		path:       path.Join(path.Dir(entry.Path), saveHistory.Former.Name),
+		replacedAt: saveHistory.Until,
+	}
 	former.Origin.Kind = meta.Superseded
 
 	// A draft such as x.new also gets a successor, if the next save follows soon. Only the names tell it from a

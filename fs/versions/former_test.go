@@ -42,28 +42,51 @@ func (s *editorScenario) pause(d time.Duration) {
 func (s *editorScenario) write(at, text string) {
 	file := s.stat(at)
 	now := s.tickMillisecond()
-	s.mustApply(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: int64(len(text)), Mtime: now, Time: now,
-		Extents: []extent.Extent{extent.NewInline(1, text)}})
+	s.mustApply(meta.Commit{
+		Ino:      file.Ino,
+		TruncGen: file.TruncGen,
+		End:      int64(len(text)),
+		Mtime:    now,
+		Time:     now,
+		Extents:  []extent.Extent{extent.NewInline(1, text)},
+	})
 }
 
 func (s *editorScenario) writeNew(at string) {
-	s.mustApply(meta.Create{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Type: meta.File, Mode: 0o644,
-		UID: teacher, GID: teacher, Time: s.tickMillisecond()})
+	s.mustApply(meta.Create{
+		Dir:  s.stat(path.Dir(at)).Ino,
+		Name: path.Base(at),
+		Type: meta.File,
+		Mode: 0o644,
+		UID:  teacher,
+		GID:  teacher,
+		Time: s.tickMillisecond(),
+	})
 	s.write(at, fmt.Sprint("save ", len(s.files)))
 }
 
 // rename ignores a missing file, as does unlink.
 func (s *editorScenario) rename(from, to string) {
 	if s.stat(from).Ino != 0 {
-		s.mustApply(meta.Rename{OldDir: s.stat(path.Dir(from)).Ino, OldName: path.Base(from), UID: teacher,
-			NewDir: s.stat(path.Dir(to)).Ino, NewName: path.Base(to), Time: s.tickMillisecond()})
+		s.mustApply(meta.Rename{
+			OldDir:  s.stat(path.Dir(from)).Ino,
+			OldName: path.Base(from),
+			UID:     teacher,
+			NewDir:  s.stat(path.Dir(to)).Ino,
+			NewName: path.Base(to),
+			Time:    s.tickMillisecond(),
+		})
 	}
 }
 
 func (s *editorScenario) unlink(at string) {
 	if s.stat(at).Ino != 0 {
-		s.mustApply(meta.Unlink{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Time: s.tickMillisecond(),
-			Origin: meta.RemovalOrigin{Kind: meta.Deliberate}})
+		s.mustApply(meta.Unlink{
+			Dir:    s.stat(path.Dir(at)).Ino,
+			Name:   path.Base(at),
+			Time:   s.tickMillisecond(),
+			Origin: meta.RemovalOrigin{Kind: meta.Deliberate},
+		})
 	}
 }
 

@@ -12,8 +12,13 @@ import (
 )
 
 func (s *scenario) move(from, to string) {
-	s.mustApply(meta.Rename{OldDir: s.stat(path.Dir(from)).Ino, OldName: path.Base(from),
-		NewDir: s.stat(path.Dir(to)).Ino, NewName: path.Base(to), Time: s.tick()})
+	s.mustApply(meta.Rename{
+		OldDir:  s.stat(path.Dir(from)).Ino,
+		OldName: path.Base(from),
+		NewDir:  s.stat(path.Dir(to)).Ino,
+		NewName: path.Base(to),
+		Time:    s.tick(),
+	})
 }
 
 // requirePlan compares a plan with a text that has PATH for an entry of the trash, PATH@N for a snapshot, and

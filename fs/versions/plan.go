@@ -121,8 +121,12 @@ type restorePlanner struct {
 
 // PlanRestore plans a restore. Errors: fault.NotExist, IsDir, Exist (To), Permission, Refused (a database), TooBig.
 func (h *FileHistory) PlanRestore(ctx context.Context, req RestoreRequest) (*RestorePlan, error) {
-	pl := &restorePlanner{FileHistory: h, RestoreRequest: req, dirs: map[string]*targetDir{},
-		movedDirs: map[meta.Ino]bool{}}
+	pl := &restorePlanner{
+		FileHistory:    h,
+		RestoreRequest: req,
+		dirs:           map[string]*targetDir{},
+		movedDirs:      map[meta.Ino]bool{},
+	}
 	if req.Newest {
 		return &pl.plan, pl.planFromNewest(ctx)
 	}

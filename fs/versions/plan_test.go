@@ -12,8 +12,14 @@ import (
 func (s *scenario) edit(at, text string) {
 	file := s.stat(at)
 	now := s.tick()
-	s.mustApply(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: int64(len(text)), Mtime: now, Time: now,
-		Extents: []extent.Extent{extent.NewInline(1, text)}})
+	s.mustApply(meta.Commit{
+		Ino:      file.Ino,
+		TruncGen: file.TruncGen,
+		End:      int64(len(text)),
+		Mtime:    now,
+		Time:     now,
+		Extents:  []extent.Extent{extent.NewInline(1, text)},
+	})
 }
 
 func TestOnlyMissingOptionSkipsExistingFiles(t *testing.T) {

@@ -11,8 +11,11 @@ import (
 func newSharedFolderScenario(t *testing.T) *scenario {
 	s := newScenario(t)
 	s.create("/all", meta.Dir, 0o775)
-	s.mustApply(meta.SetFolderSharingStage{Folder: meta.GroupSharedFolder{Dir: s.stat("/all").Ino, GID: pupil,
-		Stage: meta.SharingBegins}})
+	s.mustApply(meta.SetFolderSharingStage{Folder: meta.GroupSharedFolder{
+		Dir:   s.stat("/all").Ino,
+		GID:   pupil,
+		Stage: meta.SharingBegins,
+	}})
 	return s
 }
 

@@ -218,8 +218,15 @@ func (r *Restorer) ensureDir(ctx context.Context, d *targetDir) error {
 	if err := r.ensureDir(ctx, d.parent); err != nil {
 		return err
 	}
-	created, err := r.apply(ctx, meta.Create{Dir: d.parent.ino, Name: d.name, Type: meta.Dir, Mode: 0o700,
-		UID: d.attributes.UID, GID: d.attributes.GID, Time: r.Now()}, d.parent.ino)
+	created, err := r.apply(ctx, meta.Create{
+		Dir:  d.parent.ino,
+		Name: d.name,
+		Type: meta.Dir,
+		Mode: 0o700,
+		UID:  d.attributes.UID,
+		GID:  d.attributes.GID,
+		Time: r.Now(),
+	}, d.parent.ino)
 	if err != nil {
 		return err
 	}
@@ -237,9 +244,14 @@ func (r *Restorer) setAttributes(ctx context.Context, inode meta.Inode, attrs in
 		ops = append(ops, meta.RemoveXattr{Ino: inode.Ino, Name: meta.AccessACL, Time: r.Now()})
 	}
 
-	set := meta.SetAttr{Ino: inode.Ino, Mask: meta.SetMode | meta.SetGID | meta.SetFlags, Mode: attrs.Mode,
+	set := meta.SetAttr{
+		Ino:   inode.Ino,
+		Mask:  meta.SetMode | meta.SetGID | meta.SetFlags,
+		Mode:  attrs.Mode,
 		GID:   attrs.GID,
-		Flags: attrs.flags, Time: r.Now()}
+		Flags: attrs.flags,
+		Time:  r.Now(),
+	}
 	if inode.Layout != attrs.layout {
 		set.Mask = set.Mask | meta.SetLayout
 		set.Layout = attrs.layout
@@ -290,8 +302,16 @@ func (r *Restorer) restore(ctx context.Context, s *RestoreStep) error {
 	case meta.Symlink:
 		e := s.entry()
 		a := s.attributes
-		link, err := r.apply(ctx, meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.Symlink, Target: s.From.Target,
-			Mode: s.From.Mode, UID: a.UID, GID: a.GID, Time: r.Now()}, e.Dir)
+		link, err := r.apply(ctx, meta.Create{
+			Dir:    e.Dir,
+			Name:   e.Name,
+			Type:   meta.Symlink,
+			Target: s.From.Target,
+			Mode:   s.From.Mode,
+			UID:    a.UID,
+			GID:    a.GID,
+			Time:   r.Now(),
+		}, e.Dir)
 		if err == nil {
 			s.createdIno = link.Inode.Ino
 		}
@@ -343,8 +363,15 @@ func (r *Restorer) replace(ctx context.Context, s *RestoreStep, draft meta.Ino) 
 	tempName := cmp.Or(s.Aside, cluster.RestorePrefix+rand.Text())
 	if s.Aside == "" && r.Level.Level() >= level.WayBack {
 		return r.displace(ctx, s, func(now meta.Time) meta.Op {
-			return meta.LinkAndReplace{Ino: draft, Dir: dir, Name: name, Via: tempName, Over: s.Over.Ino, Time: now,
-				By: r.By}
+			return meta.LinkAndReplace{
+				Ino:  draft,
+				Dir:  dir,
+				Name: name,
+				Via:  tempName,
+				Over: s.Over.Ino,
+				Time: now,
+				By:   r.By,
+			}
 		})
 	}
 

@@ -65,8 +65,15 @@ func (r *Restorer) revealUnit(ctx context.Context, unit []*RestoreStep) error {
 	}
 	for _, s := range slices.Backward(topSteps) {
 		e := s.entry()
-		_, err := r.apply(ctx, meta.Rename{OldDir: e.Dir, OldName: e.Name, NewDir: e.Dir, NewName: path.Base(s.Path),
-			Ino: s.createdIno, Flags: meta.RenameNoReplace, Time: r.Now()}, e.Dir)
+		_, err := r.apply(ctx, meta.Rename{
+			OldDir:  e.Dir,
+			OldName: e.Name,
+			NewDir:  e.Dir,
+			NewName: path.Base(s.Path),
+			Ino:     s.createdIno,
+			Flags:   meta.RenameNoReplace,
+			Time:    r.Now(),
+		}, e.Dir)
 		if err != nil {
 			return err
 		}

@@ -62,8 +62,12 @@ func (s *scenario) tick() meta.Time {
 }
 
 func (s *scenario) historyFor(uid uint32) *FileHistory {
-	h := &FileHistory{View: meta.NewView(s.Machine().At(0)), GID: uid, Within: "/",
-		Who: acl.Subject{UID: uid, In: func(gid uint32) bool { return gid == uid }}}
+	h := &FileHistory{
+		View:   meta.NewView(s.Machine().At(0)),
+		GID:    uid,
+		Within: "/",
+		Who:    acl.Subject{UID: uid, In: func(gid uint32) bool { return gid == uid }},
+	}
 	s.t.Cleanup(h.View.Close)
 	all, err := h.View.Snapshots()
 	s.must(err)
@@ -83,8 +87,15 @@ func (s *scenario) stat(at string) meta.Inode {
 }
 
 func (s *scenario) create(at string, typ meta.InodeType, mode uint32) {
-	s.mustApply(meta.Create{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Type: typ, Mode: mode, UID: teacher,
-		GID: teacher, Time: s.tick()})
+	s.mustApply(meta.Create{
+		Dir:  s.stat(path.Dir(at)).Ino,
+		Name: path.Base(at),
+		Type: typ,
+		Mode: mode,
+		UID:  teacher,
+		GID:  teacher,
+		Time: s.tick(),
+	})
 }
 
 // save truncates and writes a file, as the shell's > does.
@@ -95,8 +106,14 @@ func (s *scenario) save(at, text string) {
 	s.mustApply(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
 	file := s.stat(at)
 	size := int64(len(text))
-	s.mustApply(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: size, Mtime: s.now, Time: s.now,
-		Extents: []extent.Extent{extent.NewInline(1, text)}})
+	s.mustApply(meta.Commit{
+		Ino:      file.Ino,
+		TruncGen: file.TruncGen,
+		End:      size,
+		Mtime:    s.now,
+		Time:     s.now,
+		Extents:  []extent.Extent{extent.NewInline(1, text)},
+	})
 }
 
 func (s *scenario) chmod(at string, mode uint32) {
@@ -163,8 +180,13 @@ func TestPublishedFolderKeepsOldVersionsPrivate(t *testing.T) {
 		then := s.tick()
 
 		discard("/home/exam/f")
-		s.mustApply(meta.Rename{OldDir: s.stat("/home").Ino, OldName: "exam", NewDir: meta.Root, NewName: "exam",
-			Time: s.tick()})
+		s.mustApply(meta.Rename{
+			OldDir:  s.stat("/home").Ino,
+			OldName: "exam",
+			NewDir:  meta.Root,
+			NewName: "exam",
+			Time:    s.tick(),
+		})
 
 		s.expectVersionAccess(teacher, "/exam/f", then, true)
 		s.expectVersionAccess(pupil, "/exam/f", then, false)

@@ -168,8 +168,13 @@ type readAheadStepBuffer struct {
 type afterFetchFunc func(e extent.Extent, x *readAheadStepBuffer)
 
 func newReadAheadCache(blocks BlockPool, limit int64, tasks *taskGroup) *readAheadCache {
-	return &readAheadCache{blocks: blocks, limit: limit, tasks: tasks, steps: map[readAheadStepKey]*list.Element{},
-		lru: list.New()}
+	return &readAheadCache{
+		blocks: blocks,
+		limit:  limit,
+		tasks:  tasks,
+		steps:  map[readAheadStepKey]*list.Element{},
+		lru:    list.New(),
+	}
 }
 
 // fetchRange starts to read the steps of e that begin between two file offsets. It returns how far it got, which is
@@ -204,8 +209,13 @@ func (a *readAheadCache) fetchStep(
 	}
 
 	// The step starts with two users: the cache, and the goroutine that fetches it.
-	step := &readAheadStepBuffer{readAheadStepKey: key, span: span, unreadBytes: span.Bytes(), refs: 2,
-		done: make(chan struct{})}
+	step := &readAheadStepBuffer{
+		readAheadStepKey: key,
+		span:             span,
+		unreadBytes:      span.Bytes(),
+		refs:             2,
+		done:             make(chan struct{}),
+	}
 	started := a.tasks.start(func() {
 		ctx, cancel := progress.WithIdleTimeout(context.Background(), readAheadTimeout)
 		defer cancel()

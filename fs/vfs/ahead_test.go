@@ -57,9 +57,11 @@ func newReadAheadFixture(t *testing.T, extents int, aheadBytes int64) *readAhead
 	l.fs.pusher.fs = l.fs
 	l.handle = &openHandle{node: l.fs.files.pin(7)}
 	for i := range extents {
-		l.extents = append(l.extents, extent.Extent{Off: int64(i) * fixtureExtentSize,
+		l.extents = append(l.extents, extent.Extent{
+			Off:      int64(i) * fixtureExtentSize,
 			Span:     blockstore.Span{Extent: blockstore.ID{byte(i)}, Count: fixtureExtentSize / blockstore.Size},
-			Location: placement.ExtentLocation{Peers: []cluster.PeerID{{1}}}})
+			Location: placement.ExtentLocation{Peers: []cluster.PeerID{{1}}},
+		})
 	}
 	l.fs.tasks.begin()
 	t.Cleanup(l.fs.tasks.end)

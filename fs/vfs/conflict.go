@@ -347,6 +347,13 @@ func (f *FS) beginCopyOfNamed(ctx context.Context, c *conflictCopy, st, dir meta
 	if !isSharedLikeDir {
 		return fault.New("conflict copy", fault.Permission, "it would be shared, unlike its original")
 	}
-	return f.rescueBeside(ctx, &c.rescueCopy, meta.Create{Dir: name.Dir, Name: name.Name, Type: meta.File,
-		Mode: st.Mode & 0o700, UID: st.UID, GID: st.GID, Time: f.now()})
+	return f.rescueBeside(ctx, &c.rescueCopy, meta.Create{
+		Dir:  name.Dir,
+		Name: name.Name,
+		Type: meta.File,
+		Mode: st.Mode & 0o700,
+		UID:  st.UID,
+		GID:  st.GID,
+		Time: f.now(),
+	})
 }

@@ -52,8 +52,15 @@ func (f *FS) CopyRange(
 		return 0, nil
 	}
 
-	c := rangeCopy{fs: f, srcHandle: from, dstHandle: to, src: src.node, dst: dst.node, killPriv: killPriv,
-		lockFiles: []*locking.OpenFile{&src.locks, &dst.locks}}
+	c := rangeCopy{
+		fs:        f,
+		srcHandle: from,
+		dstHandle: to,
+		src:       src.node,
+		dst:       dst.node,
+		killPriv:  killPriv,
+		lockFiles: []*locking.OpenFile{&src.locks, &dst.locks},
+	}
 	n, err := c.copy(ctx, fromOff, toOff, size)
 	f.noteWrite(ctx, dst, err)
 	if n == 0 {

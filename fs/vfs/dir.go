@@ -52,7 +52,11 @@ func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.L
 	f.removalTracker.NoteDirOpen(threadOf(ctx), uint64(d.Handle), ino, st.Size == 0)
 	if claim != nil && !ino.InSnapshot() { // snapshots come and go without a notify for each of their directories
 		d.UseCache, d.KeepCache = claim.Open(coherence.DirVersion{
-			Mtime: st.Mtime, Ctime: st.Ctime, Entries: st.Size, Parent: st.Parent, Lease: lease,
+			Mtime:   st.Mtime,
+			Ctime:   st.Ctime,
+			Entries: st.Size,
+			Parent:  st.Parent,
+			Lease:   lease,
 		}, f.opts.Boot(), a.Until)
 	}
 	return d, nil

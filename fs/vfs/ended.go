@@ -75,7 +75,10 @@ func carryOverLosses(oldLedger, newLedger *ledger.Ledger) {
 	}
 	for ino, flags := range files {
 		onlyRefused := flags&(flagTooLate|flagAtRisk) == flagTooLate
-		newLedger.Add(ledger.RecordContent{Kind: ledger.File, Ino: ino,
-			Flags: loss.Unreported | flagTooLate.If(onlyRefused)})
+		newLedger.Add(ledger.RecordContent{
+			Kind:  ledger.File,
+			Ino:   ino,
+			Flags: loss.Unreported | flagTooLate.If(onlyRefused),
+		})
 	}
 }

@@ -159,8 +159,13 @@ func (f *FS) zeroRange(ctx context.Context, h *openHandle, off, end int64) error
 
 	// One op removes only a bounded part of the map, so it is repeated until nothing is left.
 	for more := from < to; more; {
-		res, err := f.locks.ApplyLocked(ctx, meta.PunchHole{Ino: n.ino, Off: from, N: to - from, Mtime: f.now(),
-			Time: f.now()}, h.lockFile())
+		res, err := f.locks.ApplyLocked(ctx, meta.PunchHole{
+			Ino:   n.ino,
+			Off:   from,
+			N:     to - from,
+			Mtime: f.now(),
+			Time:  f.now(),
+		}, h.lockFile())
 		if err != nil {
 			return asStale(err)
 		}

@@ -125,9 +125,11 @@ func (f *FS) placeInOneRequest(ctx context.Context, runs []*flushRun, layout pla
 	}
 
 	for i, run := range runs {
-		f.stepFlush(run, writeback.PayloadPlacementResult{Payloads: [][]extent.Extent{placed[i]},
-			Notes: owners[i : i+1],
-			Since: restartMark})
+		f.stepFlush(run, writeback.PayloadPlacementResult{
+			Payloads: [][]extent.Extent{placed[i]},
+			Notes:    owners[i : i+1],
+			Since:    restartMark,
+		})
 	}
 }
 

@@ -118,9 +118,15 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.RecordContent) {
 		f.files.handles[Handle(e.ID)] = &openHandle{ledgerRecord: r, dir: meta.Ino(e.Ino)}
 		return
 	}
-	h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), OpenMode{Read: e.Has(flagRead), Write: e.Has(flagWrite),
-		Append: e.Has(flagAppend), Sync: e.Has(flagSync), NoAtime: e.Has(flagNoAtime), Uncached: e.Has(flagUncached),
-		PID: e.PID})
+	h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), OpenMode{
+		Read:     e.Has(flagRead),
+		Write:    e.Has(flagWrite),
+		Append:   e.Has(flagAppend),
+		Sync:     e.Has(flagSync),
+		NoAtime:  e.Has(flagNoAtime),
+		Uncached: e.Has(flagUncached),
+		PID:      e.PID,
+	})
 	f.files.handles[Handle(e.ID)] = h
 	h.ledgerRecord = r
 	h.node.addHandle(h)

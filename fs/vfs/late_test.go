@@ -28,8 +28,11 @@ func newLateWriteFixture(t *testing.T) lateWriteFixture {
 	_, err := r.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	must(t, err)
 	r.B = fstest.NewFS(r.MetaA.Machine(), r.StoreOfB(), r.Blocks, coherencetest.SingleMount{Store: r.MetaB},
-		vfs.Options{Session: vfstest.SessionOfB, Describe: fstest.Describe,
-			HasLease: func() bool { return !r.Leaseless.Load() }})
+		vfs.Options{
+			Session:  vfstest.SessionOfB,
+			Describe: fstest.Describe,
+			HasLease: func() bool { return !r.Leaseless.Load() },
+		})
 	r.ino, r.handleA = createFile(t, r.A, "f")
 	r.saveOnA(0, "....")
 	o, err := r.B.Open(bg, r.ino, readWrite)

@@ -14,13 +14,26 @@ func (f *FS) Locks() *locking.Manager { return f.locks }
 func (f *FS) newLockManager() *locking.Manager {
 	view := lockStateView{f}
 	return locking.New(locking.MountDependencies{
-		HandleTable: view, WriteBuffers: view, StateReader: view, SessionInfo: view, Proposer: f.proposer,
-		Coherence: f.coherence,
-		Ledger:    f.opts.Ledger, Log: f.opts.Log,
-		Apply: f.store.Apply, Barrier: f.opts.Barrier, CutOff: f.opts.CutOff, AwaitOldPages: f.awaitOldPages,
-		Thread: threadOf, Process: f.callerOf,
-		Go: f.tasks.run, Chores: f.backgroundCtx,
-		Now: f.opts.Now, Boot: f.opts.Boot, Stretch: f.opts.Stretch, FlushTimeout: f.opts.FlushTimeout,
+		HandleTable:   view,
+		WriteBuffers:  view,
+		StateReader:   view,
+		SessionInfo:   view,
+		Proposer:      f.proposer,
+		Coherence:     f.coherence,
+		Ledger:        f.opts.Ledger,
+		Log:           f.opts.Log,
+		Apply:         f.store.Apply,
+		Barrier:       f.opts.Barrier,
+		CutOff:        f.opts.CutOff,
+		AwaitOldPages: f.awaitOldPages,
+		Thread:        threadOf,
+		Process:       f.callerOf,
+		Go:            f.tasks.run,
+		Chores:        f.backgroundCtx,
+		Now:           f.opts.Now,
+		Boot:          f.opts.Boot,
+		Stretch:       f.opts.Stretch,
+		FlushTimeout:  f.opts.FlushTimeout,
 	}, lockBuffers{f}, f.opts.Locks)
 }
 
@@ -58,8 +71,11 @@ func lockFilesOf(handles map[Handle]*openHandle) map[Handle]*locking.OpenFile {
 func (v lockStateView) Status(ino meta.Ino) (s locking.WriteBufferStatus) {
 	v.fs.files.withNode(ino, func(n *node) {
 		s = locking.WriteBufferStatus{
-			Journaled: n.file.Recorded(), Stuck: n.file.Stuck(), WaitsForRoom: n.file.WaitsForRoom(),
-			HadName: n.lastName.Load() != nil, Unlinked: n.nameless.Load(),
+			Journaled:    n.file.Recorded(),
+			Stuck:        n.file.Stuck(),
+			WaitsForRoom: n.file.WaitsForRoom(),
+			HadName:      n.lastName.Load() != nil,
+			Unlinked:     n.nameless.Load(),
 		}
 	})
 	return s
@@ -75,8 +91,11 @@ func (v lockStateView) DirtyFiles() (files []locking.DirtyFile) {
 	for _, n := range v.fs.files.pinAll() {
 		n.mu.Lock()
 		if !n.file.Idle() {
-			files = append(files, locking.DirtyFile{Ino: n.ino, Bytes: n.file.Cost(),
-				Stamp: n.writeAttribution.Clone()})
+			files = append(files, locking.DirtyFile{
+				Ino:   n.ino,
+				Bytes: n.file.Cost(),
+				Stamp: n.writeAttribution.Clone(),
+			})
 		}
 		n.mu.Unlock()
 		v.fs.files.unpin(n)

@@ -122,8 +122,15 @@ func (f *FS) Create(
 		// Another mount may recall the new file before the op returns its inode number.
 		f.delegationEnds.beginCreate()
 		res, err := f.locks.ApplyCreate(ctx, mode.Excl, meta.Create{
-			Dir: dir, Name: name, Type: meta.File, Mode: perm, UID: caller.UID, GID: caller.GID, Umask: caller.Umask,
-			Time: f.now(), Delegate: true,
+			Dir:      dir,
+			Name:     name,
+			Type:     meta.File,
+			Mode:     perm,
+			UID:      caller.UID,
+			GID:      caller.GID,
+			Umask:    caller.Umask,
+			Time:     f.now(),
+			Delegate: true,
 		})
 		if err == nil {
 			opened := f.openNew(res.Inode, name, mode, refs)
@@ -155,8 +162,15 @@ func (f *FS) Tmpfile(
 
 	f.delegationEnds.beginCreate()
 	res, err := f.locks.Apply(ctx, meta.Create{
-		Dir: dir, Name: meta.Nameless, Type: meta.File, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
-		Time: f.now(), Delegate: true,
+		Dir:      dir,
+		Name:     meta.Nameless,
+		Type:     meta.File,
+		Mode:     perm,
+		UID:      c.UID,
+		GID:      c.GID,
+		Umask:    c.Umask,
+		Time:     f.now(),
+		Delegate: true,
 	})
 	if err != nil {
 		f.delegationEnds.endCreate(0)
@@ -243,7 +257,13 @@ func (f *FS) Mkdir(
 	ctx context.Context, c Caller, dir meta.Ino, name string, perm uint32, refs KernelRefs,
 ) (Entry, error) {
 	return f.createInode(ctx, meta.Create{
-		Dir: dir, Name: name, Type: meta.Dir, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
+		Dir:      dir,
+		Name:     name,
+		Type:     meta.Dir,
+		Mode:     perm,
+		UID:      c.UID,
+		GID:      c.GID,
+		Umask:    c.Umask,
 		Delegate: f.delegations != nil,
 	}, refs)
 }
@@ -253,7 +273,14 @@ func (f *FS) Mknod(
 	ctx context.Context, c Caller, dir meta.Ino, name string, t meta.InodeType, perm, rdev uint32, refs KernelRefs,
 ) (Entry, error) {
 	return f.createInode(ctx, meta.Create{
-		Dir: dir, Name: name, Type: t, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask, Rdev: rdev,
+		Dir:   dir,
+		Name:  name,
+		Type:  t,
+		Mode:  perm,
+		UID:   c.UID,
+		GID:   c.GID,
+		Umask: c.Umask,
+		Rdev:  rdev,
 	}, refs)
 }
 
@@ -263,7 +290,13 @@ func (f *FS) Symlink(ctx context.Context, c Caller, dir meta.Ino, name, target s
 		return Entry{}, fault.New("vfs symlink", fault.NameTooLong, "target of %d bytes", len(target))
 	}
 	return f.createInode(ctx, meta.Create{
-		Dir: dir, Name: name, Type: meta.Symlink, Mode: 0o777, UID: c.UID, GID: c.GID, Target: target,
+		Dir:    dir,
+		Name:   name,
+		Type:   meta.Symlink,
+		Mode:   0o777,
+		UID:    c.UID,
+		GID:    c.GID,
+		Target: target,
 	}, refs)
 }
 

@@ -50,7 +50,8 @@ func runWithStream(t *testing.T, name string, test func(*streamFixture)) {
 			must(t, err)
 			must(t, d.FS.Flush(bg, h))
 			s.kernel = &delayedPushKernel{pushRecorder: pushRecorder{
-				SingleMount: coherencetest.SingleMount{Store: d.Meta}, pages: map[int64][]byte{},
+				SingleMount: coherencetest.SingleMount{Store: d.Meta},
+				pages:       map[int64][]byte{},
 			}}
 			s.fs = d.Remount(d.Meta, d.Blocks, s.kernel,
 				vfs.Options{Self: d.Blocks.Peer, Pusher: s.kernel, PageBytes: 4096})

@@ -116,9 +116,12 @@ type journalRecordRef struct {
 func (f *FS) lockNode(n *node) writeback.Moment {
 	applied := f.appliedIndex()
 	n.mu.Lock()
-	event := writeback.Moment{Now: f.opts.Now(), Session: f.session.Load(),
+	event := writeback.Moment{
+		Now:     f.opts.Now(),
+		Session: f.session.Load(),
 		Record:  f.lastRecordNumber.Add(1),
-		Applied: applied}
+		Applied: applied,
+	}
 	if n.file.Recorded() {
 		event.Numbered = f.store.Level() >= level.Homes
 	}

@@ -211,8 +211,11 @@ func (f *FS) createHandle(n *node, mode OpenMode, isNew bool) OpenResult {
 	if mode.Trunc && mode.Write {
 		h.joinSave(f.saves.get(n.ino))
 	}
-	return OpenResult{Handle: f.files.newHandle(h), Direct: mode.Append,
-		NoFlush: !mode.Write && f.locks.NeverRangeLocked(n.ino)}
+	return OpenResult{
+		Handle:  f.files.newHandle(h),
+		Direct:  mode.Append,
+		NoFlush: !mode.Write && f.locks.NeverRangeLocked(n.ino),
+	}
 }
 
 // Flush implements close(2). It can be called several times for one handle, because dup and fork make descriptors that

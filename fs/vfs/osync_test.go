@@ -33,8 +33,12 @@ func TestOSyncChangesSurvivePowerCut(t *testing.T) {
 	}
 
 	for name, change := range map[string]change{
-		"write": write, "copy": copyRange(100), "share blocks": copyRange(size),
-		"allocate": fallocate(vfs.Allocate), "punch": fallocate(vfs.Punch), "zero": fallocate(vfs.Zero),
+		"write":        write,
+		"copy":         copyRange(100),
+		"share blocks": copyRange(size),
+		"allocate":     fallocate(vfs.Allocate),
+		"punch":        fallocate(vfs.Punch),
+		"zero":         fallocate(vfs.Zero),
 	} {
 		var secured atomic.Uint64
 		d := fstest.NewDrive(t, vfs.Options{

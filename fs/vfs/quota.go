@@ -53,9 +53,13 @@ type fileCharge struct {
 }
 
 func newQuotaAccount(f *FS) quotaAccount {
-	return quotaAccount{fs: f, settleLock: make(chan struct{}, 1), chargeByFile: map[meta.Ino]*fileCharge{},
+	return quotaAccount{
+		fs:            f,
+		settleLock:    make(chan struct{}, 1),
+		chargeByFile:  map[meta.Ino]*fileCharge{},
 		chargeByDir:   map[meta.Ino]int64{},
-		unlinkedFiles: map[meta.Ino]*unlinkedFileQuotaState{}}
+		unlinkedFiles: map[meta.Ino]*unlinkedFileQuotaState{},
+	}
 }
 
 // adjust adds bytes to a charge. The caller holds mu.

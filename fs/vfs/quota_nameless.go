@@ -93,8 +93,10 @@ func (a *quotaAccount) namelessUpdate(recount bool) (op meta.ChargeUnlinkedFiles
 func (a *quotaAccount) countNameless(ctx context.Context, update meta.ChargeUnlinkedFilesToQuota) error {
 	session := a.fs.session.Load()
 	for len(update.Open)+len(update.Closed) > 0 {
-		op := meta.ChargeUnlinkedFilesToQuota{Open: update.Open[:min(len(update.Open), meta.NamelessMax)],
-			Closed: update.Closed[:min(len(update.Closed), meta.NamelessMax)]}
+		op := meta.ChargeUnlinkedFilesToQuota{
+			Open:   update.Open[:min(len(update.Open), meta.NamelessMax)],
+			Closed: update.Closed[:min(len(update.Closed), meta.NamelessMax)],
+		}
 		update.Open = update.Open[len(op.Open):]
 		update.Closed = update.Closed[len(op.Closed):]
 

@@ -30,8 +30,14 @@ func (f *FS) rescueBeside(ctx context.Context, r *rescueCopy, file meta.Create) 
 
 // rescueInLostFound makes the copy in the lost+found directory of the original's owner.
 func (f *FS) rescueInLostFound(ctx context.Context, r *rescueCopy, original meta.LastKnownFileAttrs) error {
-	file := meta.Create{Name: original.Name, Type: meta.File, Mode: 0o600, UID: original.UID, GID: original.GID,
-		Time: f.now()}
+	file := meta.Create{
+		Name: original.Name,
+		Type: meta.File,
+		Mode: 0o600,
+		UID:  original.UID,
+		GID:  original.GID,
+		Time: f.now(),
+	}
 	_, _, err := meta.CreateInLostFound(file, f.store, f.rescueApplier(ctx, r))
 	return err
 }

@@ -69,9 +69,11 @@ func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *inPlaceSave) er
 		return nil
 	}
 
-	op := meta.ReportFileSaveOutcomes{Saves: []meta.FileSaveOutcome{{File: ino, State: meta.SaveRefused}},
-		Seen: appliedIndex,
-		Time: f.now()}
+	op := meta.ReportFileSaveOutcomes{
+		Saves: []meta.FileSaveOutcome{{File: ino, State: meta.SaveRefused}},
+		Seen:  appliedIndex,
+		Time:  f.now(),
+	}
 	if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil {
 		return err
 	}

@@ -81,8 +81,10 @@ func TestNoExtentIsCommittedTwice(t *testing.T) {
 			s.fs = d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
 
 			ino, h := createFile(t, s.fs, "f")
-			for _, op := range []meta.Op{meta.EndDelegation{Session: d.Meta.Session()}, // others may use the file
-				meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{UnitBlocks: uint32(c.unit)}}} {
+			for _, op := range []meta.Op{
+				meta.EndDelegation{Session: d.Meta.Session()}, // others may use the file
+				meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{UnitBlocks: uint32(c.unit)}},
+			} {
 				_, err := d.Meta.Apply(bg, op)
 				must(t, err)
 			}

@@ -115,7 +115,8 @@ func TestChangesUnderLostLocksAreRefused(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			s := &sessionEndingStore{Store: d.Meta, next: 4711}
 			s.fs = d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{
-				Proposer: s, CloneMin: blockstore.Size,
+				Proposer: s,
+				CloneMin: blockstore.Size,
 			})
 
 			ino, h := createFile(t, s.fs, "f")

@@ -10,8 +10,10 @@ import (
 // TestSparseFileContract runs the contract for holes without background work, with buffers so small that writes flush
 // all the time, and on a store that can answer before a release.
 func TestSparseFileContract(t *testing.T) {
-	for name, opts := range map[string]vfs.Options{"plain": {}, "small buffers": {DirtyBytes: 16 << 10,
-		FileBytes: 8 << 10}} {
+	for name, opts := range map[string]vfs.Options{"plain": {}, "small buffers": {
+		DirtyBytes: 16 << 10,
+		FileBytes:  8 << 10,
+	}} {
 		t.Run(name, func(t *testing.T) {
 			fstest.RunSparse(t, 512, false, func(t *testing.T) fstest.Tree {
 				return fstest.Paths(fstest.NewDrive(t, opts).FS)

@@ -17,7 +17,12 @@ import (
 func TestRescueComparesBytes(t *testing.T) {
 	const want = "new text"
 	for has, needsCopy := range map[string]bool{
-		want: false, want + " and more": false, "new": true, "old text": true, "new texT": true, "a longer text": true,
+		want:               false,
+		want + " and more": false,
+		"new":              true,
+		"old text":         true,
+		"new texT":         true,
+		"a longer text":    true,
 	} {
 		d := fstest.NewDrive(t, vfs.Options{})
 		ino, h := createFile(t, d.FS, "f")

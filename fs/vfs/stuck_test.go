@@ -34,11 +34,15 @@ func runOnTightDrive(t *testing.T, test func(*testing.T, *tightDrive)) {
 		d := &tightDrive{dropped: make(chan string, 10)}
 		d.maxExtentBytes.Store(ampleRoom)
 		d.reportedRoom.Store(ampleRoom)
-		d.Drive = fstest.NewDrive(t, vfs.Options{Room: d, DirtyBytes: 1 << 20, Inline: func() bool { return true },
+		d.Drive = fstest.NewDrive(t, vfs.Options{
+			Room:       d,
+			DirtyBytes: 1 << 20,
+			Inline:     func() bool { return true },
 			Space: func(placement.Layout) placement.DriveSpace {
 				return placement.DriveSpace{Writable: d.reportedRoom.Load()}
 			},
-			Dropped: func(_ meta.Ino, name, _ string) { d.dropped <- name }})
+			Dropped: func(_ meta.Ino, name, _ string) { d.dropped <- name },
+		})
 
 		d.Blocks.Lends = func() bool { return d.allowance.Load() > 0 }
 		d.Blocks.OnWrite = func(p []byte) error {

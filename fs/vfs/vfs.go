@@ -269,9 +269,13 @@ func New(store MetaStore, blocks BlockPool, coh Coherence, opts Options) *FS {
 
 	opts.setDefaults()
 	f := &FS{
-		store: store, proposer: opts.Proposer, delegations: opts.Delegations, blocks: blocks, coherence: coh,
-		opts:     opts,
-		programs: program.NewClassifier(time.Now, opts.Describe),
+		store:       store,
+		proposer:    opts.Proposer,
+		delegations: opts.Delegations,
+		blocks:      blocks,
+		coherence:   coh,
+		opts:        opts,
+		programs:    program.NewClassifier(time.Now, opts.Describe),
 	}
 	f.removalTracker = origin.New(time.Now, f.programs.Describe) // so both share one read of /proc
 

@@ -17,8 +17,8 @@ import (
 )
 
 var extendedACL = acl.ACL{{Tag: acl.UserObj, Perm: 6, ID: acl.NoID}, {Tag: acl.User, Perm: 7, ID: 7},
-	{Tag: acl.GroupObj, Perm: 4, ID: acl.NoID},
-	{Tag: acl.Mask, Perm: 5, ID: acl.NoID}, {Tag: acl.Other, Perm: 0, ID: acl.NoID}}
+	{Tag: acl.GroupObj, Perm: 4, ID: acl.NoID}, {Tag: acl.Mask, Perm: 5, ID: acl.NoID},
+	{Tag: acl.Other, Perm: 0, ID: acl.NoID}}
 
 var minimalACL = acl.ACL{{Tag: acl.UserObj, Perm: 7, ID: acl.NoID}, {Tag: acl.GroupObj, Perm: 5, ID: acl.NoID},
 	{Tag: acl.Other, Perm: 1, ID: acl.NoID}}
@@ -179,8 +179,10 @@ func TestInvalidXattrCallsReturnTheRightErrors(t *testing.T) {
 			fault.Refused},
 		"an ACL that is none": {d.FS.Setxattr(ctx, vfs.Caller{}, o.ino, meta.SetXattr{Name: meta.AccessACL}),
 			fault.Invalid},
-		"a file's default ACL": {d.FS.Setxattr(ctx, vfs.Caller{}, o.ino, meta.SetXattr{Name: meta.DefaultACL,
-			Value: minimalACL.Append(nil)}), fault.Permission},
+		"a file's default ACL": {d.FS.Setxattr(ctx, vfs.Caller{}, o.ino, meta.SetXattr{
+			Name:  meta.DefaultACL,
+			Value: minimalACL.Append(nil),
+		}), fault.Permission},
 		"that again, taken away": {d.FS.Removexattr(ctx, o.ino, meta.DefaultACL), 0},
 	} {
 		if got := fault.KindOf(c.err); got != c.want || (c.err == nil) != (c.want == 0) {

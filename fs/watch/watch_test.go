@@ -113,8 +113,13 @@ func randomOp(rnd *rand.Rand, tree map[string]meta.Ino) meta.Op {
 	case 7:
 		return meta.SetAttr{Ino: ino(), Mask: meta.SetMode, Mode: mode}
 	}
-	return meta.Rename{OldDir: ino(), OldName: name(), NewDir: ino(), NewName: name(),
-		Flags: []uint32{0, 0, meta.RenameExchange, meta.RenameWhiteout}[rnd.IntN(4)]}
+	return meta.Rename{
+		OldDir:  ino(),
+		OldName: name(),
+		NewDir:  ino(),
+		NewName: name(),
+		Flags:   []uint32{0, 0, meta.RenameExchange, meta.RenameWhiteout}[rnd.IntN(4)],
+	}
 }
 
 // applyEventToTree applies an event to a copy of the tree.
@@ -247,8 +252,10 @@ func TestEventRingReportsOverwrittenAndSkippedEntries(t *testing.T) {
 	last := uint64(10)
 	for range 2 * RingCapacity / each {
 		last++
-		r.ring.Applied(state.AppliedEntry{Index: last,
-			Changes: []state.SubMachineChange{{What: &meta.Change{Events: events}}}})
+		r.ring.Applied(state.AppliedEntry{
+			Index:   last,
+			Changes: []state.SubMachineChange{{What: &meta.Change{Events: events}}},
+		})
 	}
 
 	first := last - RingCapacity/each + 1

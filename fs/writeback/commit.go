@@ -152,8 +152,7 @@ func (f *File) handleProposed(ev Moment, fl *Flush, answer ProposeResult) FlushA
 		return f.nextAction(ev, fl)
 	case errors.As(err, &unknown):
 		fl.unansweredCommit = &unknownCommit{proposal.op, proposal.baseIndex, try.base.session, proposal.committedTo,
-			proposal.isLastOp, len(fl.tail) > 0,
-			*unknown}
+			proposal.isLastOp, len(fl.tail) > 0, *unknown}
 		if proposal.op.Appends() {
 			// If the op was applied, the file is longer than this mount knows. So the end of the file is uncertain.
 			// Treat the file as not delegated, so that later appends get their offset only at their commit.

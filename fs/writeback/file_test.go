@@ -82,8 +82,11 @@ func (l *fileFixture) performAction(a FlushAction) ActionResult {
 	case AwaitFlushWithTimeout:
 		return FlushWaitTimedOut{}
 	case ReadFileState:
-		return FileStateResult{Index: 1, Inode: meta.Inode{Size: l.committedSize},
-			Blocks: make([]extent.Extent, len(a.PartialBlocks(l.committedSize)))}
+		return FileStateResult{
+			Index:  1,
+			Inode:  meta.Inode{Size: l.committedSize},
+			Blocks: make([]extent.Extent, len(a.PartialBlocks(l.committedSize))),
+		}
 	case PlacePayloads:
 		p := PayloadPlacementResult{Since: 1}
 		for _, payload := range a.Payloads {

@@ -170,9 +170,11 @@ func (f *File) TakeFlush(opts FlushOptions) *Flush {
 	// The tail is older than the other bytes, and needs a commit of its own. The rest stays for the next flush.
 	if len(oldest.tail) > 0 && (!oldest.bytes.empty() || oldest.extendTo > 0) {
 		fl.changeSet = changeSet{
-			tail: oldest.tail, unansweredCommit: oldest.unansweredCommit, mtime: oldest.mtime,
-			staleWriteState: oldest.staleWriteState,
-			closeAcked:      oldest.closeAcked,
+			tail:             oldest.tail,
+			unansweredCommit: oldest.unansweredCommit,
+			mtime:            oldest.mtime,
+			staleWriteState:  oldest.staleWriteState,
+			closeAcked:       oldest.closeAcked,
 		}
 		fl.takeLeadingAttrs(oldest)
 		oldest.tail = nil
@@ -374,8 +376,12 @@ func (f *File) requeueFailed() {
 			fl.coversRecord = 0 // only the last part completes a record
 			f.mergeChanges(fl.changeSet, fl.committedTo)
 			if len(fl.movedAppends) > 0 {
-				f.mergeChanges(changeSet{tail: fl.movedAppends, mtime: fl.mtime, closeAcked: fl.closeAcked,
-					staleWriteState: fl.staleWriteState}, 0)
+				f.mergeChanges(changeSet{
+					tail:            fl.movedAppends,
+					mtime:           fl.mtime,
+					closeAcked:      fl.closeAcked,
+					staleWriteState: fl.staleWriteState,
+				}, 0)
 			}
 			f.buffered.coversRecord = max(f.buffered.coversRecord, covers)
 		}

@@ -68,8 +68,7 @@ func (f *File) awaitOrMergeNext(ev Moment, fl *Flush) FlushAction {
 // isJoinable reports whether the flush is a plain write in its first try.
 func (fl *Flush) isJoinable() bool {
 	return !fl.ended && fl.attempt.retries == 0 && fl.lostErr == nil && fl.unansweredCommit == nil &&
-		fl.conflictCopy == nil &&
-		len(fl.tail)+len(fl.appends)+len(fl.movedAppends) == 0
+		fl.conflictCopy == nil && len(fl.tail)+len(fl.appends)+len(fl.movedAppends) == 0
 }
 
 // continues reports whether one op can commit the extents of the earlier flush, followed by those of fl.

@@ -31,8 +31,7 @@ type staleWriteState struct {
 // mergedWith returns the state of two merged changes.
 func (s staleWriteState) mergedWith(b staleWriteState) staleWriteState {
 	return staleWriteState{min(s.baseIndex, b.baseIndex), min(s.truncGen, b.truncGen), s.late || b.late,
-		s.overtaken || b.overtaken,
-		s.conflictCopy}
+		s.overtaken || b.overtaken, s.conflictCopy}
 }
 
 // ConflictCopy is a conflict copy that several flushes fill, one after the other.

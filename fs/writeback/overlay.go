@@ -72,8 +72,14 @@ func (f *File) addOverlay(op *meta.Commit, index uint64, written []Range) {
 	if op.Appends() && len(written) == 0 {
 		written = []Range{{Off: op.AppendAt, End: op.End}}
 	}
-	o := &commitOverlay{index: index, writtenRanges: written, extents: op.Extents, end: op.End, mtime: op.Mtime,
-		attrs: op.Attrs}
+	o := &commitOverlay{
+		index:         index,
+		writtenRanges: written,
+		extents:       op.Extents,
+		end:           op.End,
+		mtime:         op.Mtime,
+		attrs:         op.Attrs,
+	}
 	if op.Append {
 		o.appendAt = op.AppendAt
 	}

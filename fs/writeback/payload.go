@@ -259,8 +259,12 @@ func pendingChunks(parts []*blockRangeUpload, maxExtents int) []commitChunk {
 	chunks := make([]commitChunk, 0, len(parts))
 	for _, part := range parts {
 		if !part.committed {
-			chunks = append(chunks, commitChunk{part: part, extents: part.extents, expectedBlocks: part.expectedBlocks,
-				isLastOfPart: true})
+			chunks = append(chunks, commitChunk{
+				part:           part,
+				extents:        part.extents,
+				expectedBlocks: part.expectedBlocks,
+				isLastOfPart:   true,
+			})
 		}
 	}
 	return splitChunks(chunks, maxExtents)
@@ -275,8 +279,11 @@ func splitChunks(chunks []commitChunk, maxExtents int) []commitChunk {
 	for _, c := range chunks {
 		for len(c.extents) > maxExtents {
 			cut := c.extents[maxExtents].Off
-			out = append(out, commitChunk{part: c.part, extents: c.extents[:maxExtents],
-				expectedBlocks: edgesWithin(c.expectedBlocks, 0, cut)})
+			out = append(out, commitChunk{
+				part:           c.part,
+				extents:        c.extents[:maxExtents],
+				expectedBlocks: edgesWithin(c.expectedBlocks, 0, cut),
+			})
 			c.extents = c.extents[maxExtents:]
 			c.expectedBlocks = edgesWithin(c.expectedBlocks, cut, infinity)
 		}

@@ -12,8 +12,14 @@ func (w JournaledWrites) Each(fn func(off int64, data []byte)) {
 // Commit returns the op that gives the file st the size, the times and the attributes in the record, but no bytes.
 func (w JournaledWrites) Commit(st meta.Inode) meta.Commit {
 	c := w.ForInode(st).change
-	op := meta.Commit{Ino: w.Ino, TruncGen: st.TruncGen, End: c.extendTo, Mtime: c.mtime, Attrs: c.attrs,
-		Time: max(c.mtime, c.attrs.Time)}
+	op := meta.Commit{
+		Ino:      w.Ino,
+		TruncGen: st.TruncGen,
+		End:      c.extendTo,
+		Mtime:    c.mtime,
+		Attrs:    c.attrs,
+		Time:     max(c.mtime, c.attrs.Time),
+	}
 	op.Attrs.Ino = w.Ino
 	op.Attrs.Time = op.Time
 	w.Each(func(off int64, data []byte) { op.End = max(op.End, off+int64(len(data))) })

@@ -260,8 +260,12 @@ func (b *Browser) AwaitFrame() {
 // SetViewport sets the size of the window, and whether its user likes it dark.
 func (b *Browser) SetViewport(width, height int, dark bool) {
 	b.t.Helper()
-	b.Call(b.session, "Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height,
-		"deviceScaleFactor": 1, "mobile": width < 600}, nil)
+	b.Call(b.session, "Emulation.setDeviceMetricsOverride", map[string]any{
+		"width":             width,
+		"height":            height,
+		"deviceScaleFactor": 1,
+		"mobile":            width < 600,
+	}, nil)
 	scheme := map[bool]string{false: "light", true: "dark"}[dark]
 	b.Call(b.session, "Emulation.setEmulatedMedia", map[string]any{
 		"features": []map[string]string{{"name": "prefers-color-scheme", "value": scheme}}}, nil)

@@ -89,8 +89,16 @@ func TestTellReportsCapacity(t *testing.T) {
 	serve(t, data, link.SocketName, link.Serve(daemon))
 	must(t, link.Dial(data).Tell(t.Context(),
 		plane.Worker{Peer: "a", Here: true, Slots: 1, Room: 2, Busy: 3, Memory: 4, Runtimes: 5, Gate: "a:1"}))
-	want := plane.Report{Peer: "a", Available: true, Slots: 1, Capacity: 2, OtherLoad: 3, Memory: 4, Runtimes: 5,
-		Gate: "a:1"}
+	want := plane.Report{
+		Peer:      "a",
+		Available: true,
+		Slots:     1,
+		Capacity:  2,
+		OtherLoad: 3,
+		Memory:    4,
+		Runtimes:  5,
+		Gate:      "a:1",
+	}
 	if got := <-daemon.reports; got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -19,18 +19,38 @@ type writeMethod struct {
 var (
 	write     = &writeMethod{name: "write", code: `os.lseek(f, 9000, 0); write(f, NEW[9000:30000])`}
 	appending = &writeMethod{name: "append", flags: "| os.O_APPEND", code: `write(f, NEW[20000:30000])`}
-	save      = &writeMethod{name: "save", empties: true,
-		code: `f = open_file("file", os.O_WRONLY | os.O_TRUNC); write(f, NEW[:20000])`}
-	mapOpen = &writeMethod{name: "map before close", mapped: true,
-		code: `os.ftruncate(f, 30000); map_file(f); store(NEW[:30000])`}
-	mapClosed = &writeMethod{name: "map after close", mapped: true, closes: true, empties: true,
-		code: `os.ftruncate(f, 0); os.ftruncate(f, 30000); map_file(f); close(f); f = None; store(NEW[:30000])`}
-	direct = &writeMethod{name: "O_DIRECT", flags: "| os.O_DIRECT",
-		code: `os.lseek(f, 8192, 0); write(f, aligned(NEW[8192:32768]))`}
-	copyIn = &writeMethod{name: "copy_file_range", prepare: `create("source", NEW[:30000])`,
-		code: `copy(open_file("source", os.O_RDONLY), f)`}
-	clone = &writeMethod{name: "copy that shares blocks", prepare: `create("source", NEW[:1060000])`,
-		code: copyIn.code}
+	save      = &writeMethod{
+		name:    "save",
+		empties: true,
+		code:    `f = open_file("file", os.O_WRONLY | os.O_TRUNC); write(f, NEW[:20000])`,
+	}
+	mapOpen = &writeMethod{
+		name:   "map before close",
+		mapped: true,
+		code:   `os.ftruncate(f, 30000); map_file(f); store(NEW[:30000])`,
+	}
+	mapClosed = &writeMethod{
+		name:    "map after close",
+		mapped:  true,
+		closes:  true,
+		empties: true,
+		code:    `os.ftruncate(f, 0); os.ftruncate(f, 30000); map_file(f); close(f); f = None; store(NEW[:30000])`,
+	}
+	direct = &writeMethod{
+		name:  "O_DIRECT",
+		flags: "| os.O_DIRECT",
+		code:  `os.lseek(f, 8192, 0); write(f, aligned(NEW[8192:32768]))`,
+	}
+	copyIn = &writeMethod{
+		name:    "copy_file_range",
+		prepare: `create("source", NEW[:30000])`,
+		code:    `copy(open_file("source", os.O_RDONLY), f)`,
+	}
+	clone = &writeMethod{
+		name:    "copy that shares blocks",
+		prepare: `create("source", NEW[:1060000])`,
+		code:    copyIn.code,
+	}
 	shorten  = &writeMethod{name: "truncation", atOnce: true, code: `os.ftruncate(f, 9000)`}
 	lengthen = &writeMethod{name: "longer truncation", atOnce: true, code: `os.ftruncate(f, 30000)`}
 	punch    = &writeMethod{name: "punched hole", code: `punch(f, 3000, 10000)`}
@@ -60,8 +80,13 @@ var (
 	rename    = &handover{name: "rename", code: `unmap(); os.rename("file", "renamed")`}
 	exit      = &handover{name: "exit", code: `os._exit(0)`}
 	flockFile = &handover{name: "flock", locks: "file", acquire: flock, code: unflock, receive: flock}
-	fcntlFile = &handover{name: "fcntl", locks: "file", acquire: `fcntl.lockf(lock, fcntl.LOCK_EX)`,
-		code: `msync(); fcntl.lockf(lock, fcntl.LOCK_UN)`, receive: `fcntl.lockf(lock, fcntl.LOCK_SH)`}
+	fcntlFile = &handover{
+		name:    "fcntl",
+		locks:   "file",
+		acquire: `fcntl.lockf(lock, fcntl.LOCK_EX)`,
+		code:    `msync(); fcntl.lockf(lock, fcntl.LOCK_UN)`,
+		receive: `fcntl.lockf(lock, fcntl.LOCK_SH)`,
+	}
 	flockOther = &handover{name: "flock on another file", locks: "lock", acquire: flock, code: unflock, receive: flock}
 
 	handovers = []*handover{none, closing, fsync, msync, rename, exit, flockFile, fcntlFile, flockOther}
@@ -85,11 +110,21 @@ var (
 	stat     = &readMethod{name: "stat", code: `by_stat(f)`}
 	seek     = &readMethod{name: "SEEK_DATA", code: `by_seek(f)`}
 	sendfile = &readMethod{name: "sendfile", usesCachedSize: true, code: `by_sendfile(f)`}
-	copyOut  = &readMethod{name: "copy_file_range", usesCachedSize: true, writes: true, code: `by_copy(f, target)`,
-		prepare: `target = open_file(folder + ".copy", os.O_RDWR | os.O_CREAT)`}
+	copyOut  = &readMethod{
+		name:           "copy_file_range",
+		usesCachedSize: true,
+		writes:         true,
+		code:           `by_copy(f, target)`,
+		prepare:        `target = open_file(folder + ".copy", os.O_RDWR | os.O_CREAT)`,
+	}
 	execute = &readMethod{name: "exec", code: `by_exec(name)`}
-	offset  = &readMethod{name: "offset after append", usesCachedSize: true, writes: true,
-		flags: "| os.O_RDWR | os.O_APPEND", code: `by_append(f)`}
+	offset  = &readMethod{
+		name:           "offset after append",
+		usesCachedSize: true,
+		writes:         true,
+		flags:          "| os.O_RDWR | os.O_APPEND",
+		code:           `by_append(f)`,
+	}
 
 	readMethods = []*readMethod{read, mapping, stat, seek, sendfile, copyOut, execute, offset}
 )

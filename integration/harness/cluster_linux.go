@@ -160,8 +160,14 @@ func (c *Cluster) AddWithoutWaiting(token string) *Peer {
 func (c *Cluster) startPeer(token, dir string) *Peer {
 	c.t.Helper()
 	n := len(c.peers) + 1
-	p := &Peer{c: c, n: n, Data: c.dataOf(n), Mount: filepath.Join(c.dir, "mnt", strconv.Itoa(n)),
-		Log: filepath.Join(c.dir, fmt.Sprintf("log.%d", n)), From: dir}
+	p := &Peer{
+		c:     c,
+		n:     n,
+		Data:  c.dataOf(n),
+		Mount: filepath.Join(c.dir, "mnt", strconv.Itoa(n)),
+		Log:   filepath.Join(c.dir, fmt.Sprintf("log.%d", n)),
+		From:  dir,
+	}
 	p.Admin = admin.NewClient(p.Data)
 
 	if c.net != nil {
@@ -183,8 +189,7 @@ func (p *Peer) startFresh(token string) {
 	}
 
 	args = append(args, "--data", p.Data, "--mount", p.Mount, "--name", fmt.Sprintf("peer-%d", p.n), "--listen",
-		p.listen,
-		"--http", "127.0.0.1:0", "--plane", "127.0.0.1:0", "--copies", strconv.Itoa(p.c.opts.Copies))
+		p.listen, "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0", "--copies", strconv.Itoa(p.c.opts.Copies))
 	if zones := p.c.opts.Zones; p.n <= len(zones) {
 		args = append(args, "--zone", zones[p.n-1])
 	}

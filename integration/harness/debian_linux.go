@@ -59,8 +59,7 @@ func DebianRoot(t testing.TB, packages ...string) string {
 	include := "--include=" + strings.Join(packages, ",")
 	return CachedDir(t, "bookworm", include, func(dir string) {
 		out, err := exec.Command(NeedProgram(t, "debootstrap", "debootstrap"), "--variant=minbase", include, "bookworm",
-			dir,
-			DebianMirror("Debian")).CombinedOutput()
+			dir, DebianMirror("Debian")).CombinedOutput()
 		if err != nil {
 			t.Fatalf("debootstrap: %v\n%s", err, out)
 		}

@@ -84,8 +84,12 @@ func installNotifyFilter(calls []uint32) (int, error) {
 	for _, call := range calls {
 		then := []unix.SockFilter{notify}
 		if call == unix.SYS_MMAP { // only for files: Go's runtime maps memory while the test cannot answer
-			then = []unix.SockFilter{{Code: load, K: fourthArgument},
-				{Code: unix.BPF_JMP | unix.BPF_JSET, K: unix.MAP_SHARED, Jf: 1}, notify, allow}
+			then = []unix.SockFilter{
+				{Code: load, K: fourthArgument},
+				{Code: unix.BPF_JMP | unix.BPF_JSET, K: unix.MAP_SHARED, Jf: 1},
+				notify,
+				allow,
+			}
 		}
 		filter = append(append(filter, unix.SockFilter{Code: equal, K: call, Jf: uint8(len(then))}), then...)
 	}

@@ -52,8 +52,10 @@ func newServedDisk(t testing.TB, size int64, maxRequest int, serve func(diskImag
 	syscall.ForkLock.RLock() // the library opens a file in the mount; a child with it would wait for this process
 	server, err := fs.Mount(dir, root, &fs.Options{
 		MountOptions: fuse.MountOptions{
-			DirectMountStrict: true, DisableXAttrs: true, MaxWrite: maxRequest,
-			DisableSplice: true, // a pipe cannot hold the largest replies
+			DirectMountStrict: true,
+			DisableXAttrs:     true,
+			MaxWrite:          maxRequest,
+			DisableSplice:     true, // a pipe cannot hold the largest replies
 		},
 		OnAdd: func(ctx context.Context) {
 			image := serve(diskImage{file, size})

@@ -14,8 +14,13 @@ import (
 )
 
 var eventNames = map[uint32]string{
-	unix.IN_CREATE: "CREATE", unix.IN_DELETE: "DELETE", unix.IN_MOVED_FROM: "MOVED_FROM", unix.IN_MOVED_TO: "MOVED_TO",
-	unix.IN_ATTRIB: "ATTRIB", unix.IN_MODIFY: "MODIFY", unix.IN_CLOSE_WRITE: "CLOSE_WRITE",
+	unix.IN_CREATE:      "CREATE",
+	unix.IN_DELETE:      "DELETE",
+	unix.IN_MOVED_FROM:  "MOVED_FROM",
+	unix.IN_MOVED_TO:    "MOVED_TO",
+	unix.IN_ATTRIB:      "ATTRIB",
+	unix.IN_MODIFY:      "MODIFY",
+	unix.IN_CLOSE_WRITE: "CLOSE_WRITE",
 }
 
 // TreeWatch watches a tree with inotify, and its new directories too.

@@ -86,9 +86,11 @@ func scanAndWalk(m *Machine) bool {
 	return mustCtl(m, func(ctx context.Context, n *node.Node) (bool, error) {
 		in := n.FileAdminService
 		c := check.Checker{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs}
-		mounts := check.UnflushedChangeProbes{Unflushed: in.FS.Unflushed,
+		mounts := check.UnflushedChangeProbes{
+			Unflushed:   in.FS.Unflushed,
 			Current:     func(i meta.Inode) bool { return i.DelegatedTo == in.Session.ID.Load() },
-			RecallBelow: func(context.Context, meta.Inode) error { return nil }}
+			RecallBelow: func(context.Context, meta.Inode) error { return nil },
+		}
 		v := in.Store.FullView(0)
 		defer v.Close()
 		root, err := v.Stat(meta.Root)

@@ -19,8 +19,12 @@ import (
 	"dfs/net/testenv"
 )
 
-var farHardware = Hardware{Capacity: 1 << 30, Zone: "parents", CopyLater: 512 * kiB,
-	Link: memnet.Link{Rate: 10 * mbit, Delay: 40 * time.Millisecond}}
+var farHardware = Hardware{
+	Capacity:  1 << 30,
+	Zone:      "parents",
+	CopyLater: 512 * kiB,
+	Link:      memnet.Link{Rate: 10 * mbit, Delay: 40 * time.Millisecond},
+}
 
 // homeFixture is a home of equal servers, and the files that a test has saved.
 type homeFixture struct {

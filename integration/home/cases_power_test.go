@@ -141,8 +141,15 @@ func (m Mount) appendUnsynced(path string, n int) error {
 	}
 
 	stored[0].Off = st.Size
-	_, err = peer.Delegations.Apply(m.ctx, meta.Commit{Ino: st.Ino, TruncGen: st.TruncGen, Extents: stored,
-		End: st.Size + int64(n), Grows: true, Time: st.Mtime + 1, Mtime: st.Mtime + 1})
+	_, err = peer.Delegations.Apply(m.ctx, meta.Commit{
+		Ino:      st.Ino,
+		TruncGen: st.TruncGen,
+		Extents:  stored,
+		End:      st.Size + int64(n),
+		Grows:    true,
+		Time:     st.Mtime + 1,
+		Mtime:    st.Mtime + 1,
+	})
 	return err
 }
 

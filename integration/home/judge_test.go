@@ -215,8 +215,12 @@ func TestFolderModelLimitsLossesOfPowerCuts(t *testing.T) {
 		{"another machine has lost power", inNewDir, writer, other, "y=bb", false},
 		{"another machine has seen the close", inNewDir, other, writer, "y=bb", false},
 	} {
-		f := folderModel{earlier: []dirContents{parseFiles("x=aa y=bb"), parseFiles("y=bb")}, files: parseFiles("y=BB"),
-			confirmed: 2, early: []earlyChange{c.early}}
+		f := folderModel{
+			earlier:   []dirContents{parseFiles("x=aa y=bb"), parseFiles("y=bb")},
+			files:     parseFiles("y=BB"),
+			confirmed: 2,
+			early:     []earlyChange{c.early},
+		}
 		f.markSeenBy(c.reader)
 		f.allowLossOfEarlyChanges(c.dark)
 		if err := f.checkFinalState(parseFiles(c.seen)); (err == nil) != c.accepted {

@@ -82,7 +82,10 @@ func TestBothVersionsStayAfterAbsence(t *testing.T) {
 		goes.Move(0)
 		for _, m := range []*Machine{stays, goes} {
 			for name, want := range map[string][]byte{
-				"known": newer, "unknown": newer, "known.conflict-1": older, "unknown.conflict-1": older,
+				"known":              newer,
+				"unknown":            newer,
+				"known.conflict-1":   older,
+				"unknown.conflict-1": older,
 			} {
 				h.Await(m.Name+" reads "+name, func() error {
 					return m.Use(func(d Mount) error {

@@ -66,8 +66,14 @@ func (t driveTree) Stat(p string) (synced.FileInfo, error) {
 	if err != nil {
 		return synced.FileInfo{Kind: synced.Unknown}, treeError(err)
 	}
-	info := synced.FileInfo{Kind: synced.File, Ino: uint64(st.Ino), Size: st.Size, Perm: uint16(st.Mode & 0o777),
-		Mtime: int64(st.Mtime), Ctime: int64(st.Ctime)}
+	info := synced.FileInfo{
+		Kind:  synced.File,
+		Ino:   uint64(st.Ino),
+		Size:  st.Size,
+		Perm:  uint16(st.Mode & 0o777),
+		Mtime: int64(st.Mtime),
+		Ctime: int64(st.Ctime),
+	}
 	if st.Type == meta.Dir {
 		info.Kind = synced.Dir
 	}

@@ -39,8 +39,14 @@ type syncedFolder struct {
 }
 
 func (s *scenario) addSyncedFolder(name string, m *Machine) {
-	l := &syncedFolder{scenario: s, name: name, path: filepath.Join(s.dir, name), machine: m, own: documents{},
-		id: synced.NewID()}
+	l := &syncedFolder{
+		scenario: s,
+		name:     name,
+		path:     filepath.Join(s.dir, name),
+		machine:  m,
+		own:      documents{},
+		id:       synced.NewID(),
+	}
 	s.Must(os.Mkdir(l.path, 0o755))
 	l.restart()
 	s.Must(l.unite())

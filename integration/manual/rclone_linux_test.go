@@ -67,9 +67,13 @@ func TestRcloneHowTosWorkAsPrinted(t *testing.T) {
 	peer := harness.Start(t, 1, harness.Options{}).Peer(1)
 	block := func(start string) string { return findOnPage(t, howTo, "("+start+"[^`]*)```") }
 	webdav, s3 := porttest.Reserve(t), porttest.Reserve(t)
-	x := terminal{t: t, home: t.TempDir(), env: []string{"DFS_DATA=" + peer.Data, "RESTIC_PASSWORD=written down"},
+	x := terminal{
+		t:    t,
+		home: t.TempDir(),
+		env:  []string{"DFS_DATA=" + peer.Data, "RESTIC_PASSWORD=written down"},
 		replacer: strings.NewReplacer("~/dfs", peer.Mount, findOnPage(t, howTo, `_URL=https://(.*)/`), webdav,
-			findOnPage(t, howTo, `--addr (\S+)`), s3)}
+			findOnPage(t, howTo, `--addr (\S+)`), s3),
+	}
 
 	x.serve("exec dfsctl serve webdav ~/dfs --state state --listen "+webdav, webdav)
 	x.run("until test -s state/password -a -s state/certificate.crt; do sleep 0.1; done\n" +

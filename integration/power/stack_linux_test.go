@@ -81,7 +81,10 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	cipher := crypt.NewLocalCipher(key)
 	cipher.Enable()
 	s.kv, err = badger.Open(filepath.Join(dir, "state"), badger.Options{
-		Log: log, MemtableBytes: 1 << 20, Key: (*[32]byte)(&key), Encrypt: cipher.Enabled,
+		Log:           log,
+		MemtableBytes: 1 << 20,
+		Key:           (*[32]byte)(&key),
+		Encrypt:       cipher.Enabled,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("state: %w", err)
@@ -95,10 +98,19 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	port := simnet.NewRealTimeNet(1).NewEndpoint(s.self.ID)
 	began := time.Now()
 	s.group, err = raft.Open(raft.Options{
-		Self: s.self.ID, Cluster: "power", Dir: filepath.Join(dir, "log"), Transport: port, Machine: s.machine,
-		Session:   s.session,
-		Bootstrap: true, Now: func() time.Duration { return time.Since(began) }, Wall: time.Now, Log: log,
-		Keep: 100, SegmentBytes: 256 << 10, Cipher: cipher,
+		Self:         s.self.ID,
+		Cluster:      "power",
+		Dir:          filepath.Join(dir, "log"),
+		Transport:    port,
+		Machine:      s.machine,
+		Session:      s.session,
+		Bootstrap:    true,
+		Now:          func() time.Duration { return time.Since(began) },
+		Wall:         time.Now,
+		Log:          log,
+		Keep:         100,
+		SegmentBytes: 256 << 10,
+		Cipher:       cipher,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("log: %w", err)
@@ -108,7 +120,10 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	members := []cluster.Peer{}
 	for i, h := range s.peers {
 		h.blocks, err = segment.Open(filepath.Join(dir, fmt.Sprint("blocks", i)), segment.Options{
-			Cluster: clusterID, SegmentBytes: 1 << 20, SyncEvery: 30 * time.Millisecond, Log: log,
+			Cluster:      clusterID,
+			SegmentBytes: 1 << 20,
+			SyncEvery:    30 * time.Millisecond,
+			Log:          log,
 		})
 		if err != nil {
 			return nil, fmt.Errorf("blocks: %w", err)
@@ -129,7 +144,13 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	})
 
 	s.repairer = repair.New(repair.Options{
-		Session: s.session, View: s.view, Propose: s.Apply, Members: p.View, Pool: p, Pick: p.Policy, Log: log,
+		Session:      s.session,
+		View:         s.view,
+		Propose:      s.Apply,
+		Members:      p.View,
+		Pool:         p,
+		Pick:         p.Policy,
+		Log:          log,
 		ProposeUnder: func(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) { return s.Apply(ctx, op) },
 		Recall:       func(ctx context.Context, _ uint64, ino meta.Ino) error { return s.fs.AnswerRecall(ctx, ino) },
 	})
@@ -214,8 +235,11 @@ func (s *storageStack) initialize(ctx context.Context, layout placement.Layout) 
 	}
 
 	token := state.JoinToken{ID: state.JoinTokenID{1}, Uses: uint32(len(s.peers))}
-	facts := []state.ClusterFactOp{state.Genesis{First: s.self}, state.RaiseFormatLevel{Level: level.Newest},
-		state.CreateJoinToken{Token: token}}
+	facts := []state.ClusterFactOp{
+		state.Genesis{First: s.self},
+		state.RaiseFormatLevel{Level: level.Newest},
+		state.CreateJoinToken{Token: token},
+	}
 	for _, h := range s.peers[1:] {
 		facts = append(facts, state.AdmitMember{Token: token.ID, Member: h.Member})
 	}
@@ -236,8 +260,13 @@ func (s *storageStack) initialize(ctx context.Context, layout placement.Layout) 
 // verify finds the replicas that the cut has lost, and shortens the files whose ends are gone.
 func (s *storageStack) verify(ctx context.Context) error {
 	for _, h := range slices.Repeat(s.peers, 2) { // a later peer may begin a check that waits for an earlier one
-		ends := repair.LostFileTailChecker{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply,
-			Whole: func() bool { return true }}
+		ends := repair.LostFileTailChecker{
+			Self:    h.ID,
+			View:    s.view,
+			Store:   h.blocks,
+			Propose: s.Apply,
+			Whole:   func() bool { return true },
+		}
 		if err := ends.BeginChecks(ctx); err != nil {
 			return err
 		}
@@ -273,8 +302,12 @@ func (s *storageStack) runMaintenance(ctx context.Context, l *progressLog) {
 			if h.blocks.Sync(ctx) == nil {
 				h.synced = at
 			}
-			watermarks = append(watermarks, repair.PeerSyncWatermarks{Peer: h.ID, Acked: at, Synced: h.synced,
-				Dropped: h.dropped})
+			watermarks = append(watermarks, repair.PeerSyncWatermarks{
+				Peer:    h.ID,
+				Acked:   at,
+				Synced:  h.synced,
+				Dropped: h.dropped,
+			})
 		}
 
 		watermarks[0].Session = s.session

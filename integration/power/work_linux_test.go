@@ -93,8 +93,14 @@ func runWorkload(dir string, round uint64, layout placement.Layout, readOnly boo
 	go s.runMaintenance(ctx, l)
 	for w := range workers {
 		go func() {
-			k := worker{s: s, l: l, witness: witness, n: w, rng: rand.New(rand.NewPCG(round, uint64(w))),
-				version: round << 32}
+			k := worker{
+				s:       s,
+				l:       l,
+				witness: witness,
+				n:       w,
+				rng:     rand.New(rand.NewPCG(round, uint64(w))),
+				version: round << 32,
+			}
 			err := k.run(ctx)
 			l.printf("stopped %q", err.Error()) // the disk has stopped
 		}()

@@ -123,8 +123,12 @@ func (h *homeCluster) startMachines(from string) {
 	if h.watched {
 		flags = []string{"--inotify", "watched"}
 	}
-	h.cluster = harness.Start(h.t, 1, harness.Options{Net: true, From: from, Args: flags,
-		DataOf: func(n int) string { return filepath.Join(h.machines[n-1].disk.Dir, "dfs") }})
+	h.cluster = harness.Start(h.t, 1, harness.Options{
+		Net:    true,
+		From:   from,
+		Args:   flags,
+		DataOf: func(n int) string { return filepath.Join(h.machines[n-1].disk.Dir, "dfs") },
+	})
 	server.Peer = h.cluster.Peer(1)
 	second.Peer = h.cluster.AddWithFlags(h.flags...)
 

@@ -17,7 +17,8 @@ type homeKind struct {
 }
 
 var withDesktop = homeKind{
-	second: "desktop", flags: []string{"--vote", "spare"},
+	second: "desktop",
+	flags:  []string{"--vote", "spare"},
 	shortFaults: []fault{
 		{killDaemon, 0, 0},
 		{reloadPeer, 0, 0},
@@ -35,7 +36,9 @@ var withDesktop = homeKind{
 }
 
 var withLaptop = homeKind{
-	second: "laptop", flags: []string{"--no-store"}, mbit: 10,
+	second:      "laptop",
+	flags:       []string{"--no-store"},
+	mbit:        10,
 	shortFaults: []fault{{onSecondMachine(reboot), 0, 1}, {onSecondMachine(sleepAndTakeOver), 0, 0}},
 	longFaults: slices.Concat(commonFaults, []fault{
 		{onSecondMachine(rebootOffline), 0, 10},

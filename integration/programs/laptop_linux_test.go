@@ -30,8 +30,12 @@ func newSyncedHome(t *testing.T, seed uint64) *syncedHome {
 
 	h.cluster = harness.Start(t, 1, harness.Options{Net: true})
 	h.server = &machine{name: "server", Peer: h.cluster.Peer(1), folder: h.cluster.Peer(1).Path("work")}
-	h.laptop = &machine{name: "laptop", Peer: h.cluster.AddWithFlags("--no-store"), other: h.server,
-		folder: filepath.Join(h.userDir, "work")}
+	h.laptop = &machine{
+		name:   "laptop",
+		Peer:   h.cluster.AddWithFlags("--no-store"),
+		other:  h.server,
+		folder: filepath.Join(h.userDir, "work"),
+	}
 	h.machines = []*machine{h.server, h.laptop}
 	h.cluster.WaitHealthy()
 	h.laptop.LimitBandwidth(10) // so that copies last long enough to be cut

@@ -51,8 +51,14 @@ var programs = []program{
 	{name: "sqlite-delete-full", script: "use_sqlite.py", args: []string{"delete", "full"}, near: 2, far: 1},
 	{name: "sqlite-delete-normal", script: "use_sqlite.py", args: []string{"delete", "normal"}, near: 1, far: 1},
 	{name: "sqlite-wal-full", script: "use_sqlite.py", args: []string{"wal", "full"}, near: 2, locks: true},
-	{name: "sqlite-wal-normal", script: "use_sqlite.py", args: []string{"wal", "normal"}, near: 1, idle: true,
-		locks: true},
+	{
+		name:   "sqlite-wal-normal",
+		script: "use_sqlite.py",
+		args:   []string{"wal", "normal"},
+		near:   1,
+		idle:   true,
+		locks:  true,
+	},
 	{name: "sqlite-wal-turns", script: "use_sqlite.py", args: []string{"wal", "full", "turns"}, near: 1, far: 1},
 	{name: "lmdb", script: "use_lmdb.py", near: 2, locks: true},
 	{name: "git", script: "use_git.py", near: 1, forks: true},
@@ -84,8 +90,12 @@ func needPrograms(t *testing.T) {
 	harness.NeedFUSE(t)
 	harness.NeedNet(t)
 	for program, pkg := range map[string]string{
-		"initdb": "postgresql", "mariadb-install-db": "mariadb-server", "git": "git", "qemu-io": "qemu-utils",
-		"redis-server": "redis-server", "rsync": "rsync",
+		"initdb":             "postgresql",
+		"mariadb-install-db": "mariadb-server",
+		"git":                "git",
+		"qemu-io":            "qemu-utils",
+		"redis-server":       "redis-server",
+		"rsync":              "rsync",
 	} {
 		harness.NeedProgram(t, program, pkg)
 	}

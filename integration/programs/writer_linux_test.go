@@ -46,8 +46,16 @@ type confirmation struct {
 
 func (f *workload) newWriter(m *machine, idle bool) *writer {
 	id := len(f.writers)
-	return &writer{workload: f, id: id, idle: idle, machine: m, next: id, newest: -1,
-		confirmed: map[int]confirmation{}, stop: func() {}}
+	return &writer{
+		workload:  f,
+		id:        id,
+		idle:      idle,
+		machine:   m,
+		next:      id,
+		newest:    -1,
+		confirmed: map[int]confirmation{},
+		stop:      func() {},
+	}
 }
 
 func (f *workload) addWriter(m *machine, idle bool) {

@@ -74,10 +74,18 @@ func TestUsesOfUnicodeTablesAreFound(t *testing.T) {
 	const head = `package p; import ("fmt"; "regexp"; "strconv"; "strings"; u "unicode"; "unicode/utf8"
 		"golang.org/x/text/unicode/norm"); var v = `
 	for code, want := range map[string]int{
-		`u.IsPrint`: 1, `strings.ToLower(s)`: 1, `strings.Fields(s)`: 1, `strconv.Quote(s)`: 1, `norm.NFC.String(s)`: 1,
-		`regexp.MustCompile(s)`: 1, `fmt.Sprintf("%.9q", s)`: 1, `fmt.Errorf("%q", strings.ToUpper(s))`: 1,
-		`utf8.ValidString(s)`: 0, `strings.FieldsFunc(s, f)`: 0, `strconv.QuoteToASCII(s)`: 0,
-		`fmt.Sprintf("%+q", s)`: 0,
+		`u.IsPrint`:                            1,
+		`strings.ToLower(s)`:                   1,
+		`strings.Fields(s)`:                    1,
+		`strconv.Quote(s)`:                     1,
+		`norm.NFC.String(s)`:                   1,
+		`regexp.MustCompile(s)`:                1,
+		`fmt.Sprintf("%.9q", s)`:               1,
+		`fmt.Errorf("%q", strings.ToUpper(s))`: 1,
+		`utf8.ValidString(s)`:                  0,
+		`strings.FieldsFunc(s, f)`:             0,
+		`strconv.QuoteToASCII(s)`:              0,
+		`fmt.Sprintf("%+q", s)`:                0,
 	} {
 		if got := tableUses(t, []byte(head+code)); len(got) != want {
 			t.Errorf("%s: %v, want %d uses", code, got, want)

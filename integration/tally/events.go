@@ -48,8 +48,15 @@ type collector struct {
 }
 
 func newCollector(t *runTotals) *collector {
-	return &collector{t: t, output: map[testKey]*bytes.Buffer{}, parent: map[testKey]bool{}, broken: map[testKey]bool{},
-		gaps: map[testKey]bool{}, builds: map[string]*bytes.Buffer{}, unfinished: runningTests{}}
+	return &collector{
+		t:          t,
+		output:     map[testKey]*bytes.Buffer{},
+		parent:     map[testKey]bool{},
+		broken:     map[testKey]bool{},
+		gaps:       map[testKey]bool{},
+		builds:     map[string]*bytes.Buffer{},
+		unfinished: runningTests{},
+	}
 }
 
 func (c *collector) read(r io.Reader) error {

@@ -236,8 +236,13 @@ type runTotals struct {
 }
 
 func newTotals(out io.Writer, ci bool) *runTotals {
-	return &runTotals{out: out, ci: ci, ended: func(testKey) {}, judged: func(testKey, bool) {},
-		costs: timeReport{began: time.Now(), busy: machineBusy()}}
+	return &runTotals{
+		out:    out,
+		ci:     ci,
+		ended:  func(testKey) {},
+		judged: func(testKey, bool) {},
+		costs:  timeReport{began: time.Now(), busy: machineBusy()},
+	}
 }
 
 func (t *runTotals) pass() {

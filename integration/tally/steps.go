@@ -23,11 +23,19 @@ var staticChecks = []staticCheck{
 	{name: "gofmt", silent: true, args: []string{"gofmt", "-l", "."}},
 	{name: "vet linux", args: []string{"go", "vet", "./..."}},
 	{name: "vet windows", env: []string{"GOOS=windows", "CGO_ENABLED=0"}, args: []string{"go", "vet", "./..."}},
-	{name: "vet libfuse", env: libfuseEnv, missingTools: missingForLibfuse,
-		args: []string{"go", "vet", "-tags", libfuseTag, windowsFront}},
+	{
+		name:         "vet libfuse",
+		env:          libfuseEnv,
+		missingTools: missingForLibfuse,
+		args:         []string{"go", "vet", "-tags", libfuseTag, windowsFront},
+	},
 	{name: "staticcheck", args: []string{"go", "tool", "staticcheck", "./..."}},
-	{name: "staticcheck libfuse", env: libfuseEnv, missingTools: missingForLibfuse,
-		args: []string{"go", "tool", "staticcheck", "-tags", libfuseTag, windowsFront}},
+	{
+		name:         "staticcheck libfuse",
+		env:          libfuseEnv,
+		missingTools: missingForLibfuse,
+		args:         []string{"go", "tool", "staticcheck", "-tags", libfuseTag, windowsFront},
+	},
 }
 
 // checkOutcome is the outcome of a step.

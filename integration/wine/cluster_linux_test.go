@@ -34,8 +34,14 @@ type mixedCluster struct {
 func TestWindowsPeerWorksInLinuxCluster(t *testing.T) {
 	Program(t, "dfsd") // build before the cluster runs
 	c := harness.Start(t, 2, harness.Options{Copies: 2})
-	x := &mixedCluster{t: t, reader: c.Peer(1), writer: c.Peer(2), windows: NewPeer(t, "windows"),
-		files: map[string][]byte{}, random: rand.NewChaCha8([32]byte{})}
+	x := &mixedCluster{
+		t:       t,
+		reader:  c.Peer(1),
+		writer:  c.Peer(2),
+		windows: NewPeer(t, "windows"),
+		files:   map[string][]byte{},
+		random:  rand.NewChaCha8([32]byte{}),
+	}
 
 	// Each step builds on those before it.
 	for _, step := range []struct {

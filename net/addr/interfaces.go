@@ -23,8 +23,12 @@ func listInterfaces() []Interface {
 			continue
 		}
 
-		iface := Interface{Name: i.Name, Default: details.isDefault(i.Name), Bridge: details.isBridge(i.Name),
-			Tunnel: i.Flags&net.FlagPointToPoint != 0}
+		iface := Interface{
+			Name:    i.Name,
+			Default: details.isDefault(i.Name),
+			Bridge:  details.isBridge(i.Name),
+			Tunnel:  i.Flags&net.FlagPointToPoint != 0,
+		}
 		for _, a := range addrs {
 			if n, ok := a.(*net.IPNet); ok {
 				if ip, ok := netip.AddrFromSlice(n.IP); ok && !details.isUnstable(ip.Unmap()) {

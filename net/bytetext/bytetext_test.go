@@ -32,9 +32,14 @@ func TestAnyBytesSurviveJSON(t *testing.T) {
 
 func TestTextDecodesJSONOfOtherEncoders(t *testing.T) {
 	for text, want := range map[string]string{
-		`"caf\udcE9"`: "caf\xe9", "\"caf\xe9\"": "caf\xe9", `"\ud83d\ude00"`: "\U0001F600", `"\u00e9\n"`: "é\n",
+		`"caf\udcE9"`:    "caf\xe9",
+		"\"caf\xe9\"":    "caf\xe9",
+		`"\ud83d\ude00"`: "\U0001F600",
+		`"\u00e9\n"`:     "é\n",
 		`null`:           "",
-		`"\ud83d\udce9"`: "\U0001F4E9", `"\\udce9"`: `\udce9`, `"\ud83d"`: "\uFFFD",
+		`"\ud83d\udce9"`: "\U0001F4E9",
+		`"\\udce9"`:      `\udce9`,
+		`"\ud83d"`:       "\uFFFD",
 	} {
 		var got Text
 		if err := json.Unmarshal([]byte(text), &got); err != nil || string(got) != want {

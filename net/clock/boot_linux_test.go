@@ -35,8 +35,10 @@ func TestAnchorIsNotUsedAfterASuspend(t *testing.T) {
 		t.Errorf("%v, %v", boot, ok)
 	}
 	for name, c := range map[string][2]time.Duration{
-		"a suspend": {5 * ms, 6 * ms}, "a wall clock that was set back": {5 * ms, -time.Hour},
-		"an old anchor": {time.Second, time.Second}, "an anchor from the future": {-ms, -ms},
+		"a suspend":                      {5 * ms, 6 * ms},
+		"a wall clock that was set back": {5 * ms, -time.Hour},
+		"an old anchor":                  {time.Second, time.Second},
+		"an anchor from the future":      {-ms, -ms},
 	} {
 		if _, ok := a.extrapolate(c[0], c[1]); ok {
 			t.Errorf("%s is not noticed", name)

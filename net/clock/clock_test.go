@@ -91,8 +91,15 @@ func TestIdleTickerSkipsOddTicks(t *testing.T) {
 			after time.Duration // since the last tick
 			rest  bool
 			want  time.Duration
-		}{{0, false, 50}, {0, true, 100}, {0, true, 200}, {20, false, 250}, {45, true, 300}, {70, false, 370},
-			{0, false, 400}} {
+		}{
+			{0, false, 50},
+			{0, true, 100},
+			{0, true, 200},
+			{20, false, 250},
+			{45, true, 300},
+			{70, false, 370},
+			{0, false, 400},
+		} {
 			time.Sleep(step.after * time.Millisecond)
 			tick.SetIdle(step.rest)
 			if got := (<-tick.C).Sub(start); got != step.want*time.Millisecond {

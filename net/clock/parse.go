@@ -34,9 +34,20 @@ var longUnits = []struct {
 	length  time.Duration
 }{{"y", 365 * day}, {"mo", 30 * day}, {"w", 7 * day}, {"d", day}}
 
-var unitNames = map[string]string{"y": "year", "mo": "month", "w": "week", "d": "day", "h": "hour", "m": "minute",
-	"s": "second", "ms": "millisecond", "us": "microsecond", "µs": "microsecond", "μs": "microsecond",
-	"ns": "nanosecond"}
+var unitNames = map[string]string{
+	"y":  "year",
+	"mo": "month",
+	"w":  "week",
+	"d":  "day",
+	"h":  "hour",
+	"m":  "minute",
+	"s":  "second",
+	"ms": "millisecond",
+	"us": "microsecond",
+	"µs": "microsecond",
+	"μs": "microsecond",
+	"ns": "nanosecond",
+}
 
 // ParseDuration reads "1.5s", "30m", "24h" and, beyond the standard library, "1y", "6mo", "2w" and "7d" in front of
 // them. A month has 30 days, and a year 365. Units may be words or capitals, as in "1 week" and "7D". It may fail with

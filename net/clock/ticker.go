@@ -26,8 +26,12 @@ type AlignedTicker struct {
 // NewAlignedTicker returns a ticker. Like time.Ticker it drops ticks for a slow receiver, and runs until Stop. It obeys
 // the SuspendSimulator and the StandbyThrottle of ctx.
 func NewAlignedTicker(ctx context.Context, period time.Duration) *AlignedTicker {
-	t := &AlignedTicker{ticks: make(chan time.Time, 1), period: period, suspendSim: suspendSimulatorOf(ctx),
-		lastTick: time.Now()}
+	t := &AlignedTicker{
+		ticks:      make(chan time.Time, 1),
+		period:     period,
+		suspendSim: suspendSimulatorOf(ctx),
+		lastTick:   time.Now(),
+	}
 	t.C = t.ticks
 	t.standby = standbyOf(ctx)
 	if t.standby != nil {

@@ -250,8 +250,13 @@ func (s *Service) handlePacket(packet []byte, source netip.AddrPort, now time.Ti
 		return nil
 	}
 
-	sender := NearbyPeer{Beacon: beacon, At: beacon.addresses(source.Addr()), Proven: proven, When: now,
-		sourceAddr: source.String()}
+	sender := NearbyPeer{
+		Beacon:     beacon,
+		At:         beacon.addresses(source.Addr()),
+		Proven:     proven,
+		When:       now,
+		sourceAddr: source.String(),
+	}
 	fresh, moved := s.table.add(sender)
 	if !fresh {
 		s.dropped.Add(1)

@@ -176,8 +176,10 @@ func TestPeersOnOneMachineDiscoverEachOther(t *testing.T) {
 			Port:   port,
 			Every:  50 * time.Millisecond,
 			Networks: func() []LocalSubnet {
-				return []LocalSubnet{{Addr: netip.MustParseAddr("127.0.0.1"),
-					Broadcast: netip.MustParseAddr("127.255.255.255")}}
+				return []LocalSubnet{{
+					Addr:      netip.MustParseAddr("127.0.0.1"),
+					Broadcast: netip.MustParseAddr("127.255.255.255"),
+				}}
 			},
 			OnPeer: func(h NearbyPeer) {
 				if h.At[0] != "127.0.0.1:9001" {

@@ -7,7 +7,10 @@ import (
 
 func TestScaleTimeout(t *testing.T) {
 	for delay, want := range map[time.Duration]time.Duration{
-		0: time.Second, Usual: time.Second, 3 * Usual: 3 * time.Second, time.Hour: ScaleMax * time.Second,
+		0:         time.Second,
+		Usual:     time.Second,
+		3 * Usual: 3 * time.Second,
+		time.Hour: ScaleMax * time.Second,
 	} {
 		if got := ScaleTimeout(time.Second, delay); got != want {
 			t.Errorf("a delay of %v stretches a second to %v", delay, got)

@@ -9,8 +9,7 @@ import (
 
 // BucketBounds are the upper ends of the classes. What takes longer falls into one more.
 var BucketBounds = [...]time.Duration{100 * time.Microsecond, time.Millisecond, 10 * time.Millisecond,
-	100 * time.Millisecond,
-	time.Second, 10 * time.Second}
+	100 * time.Millisecond, time.Second, 10 * time.Second}
 
 // Histogram counts requests. The zero value is ready. Its methods cost some nanoseconds and may be called concurrently.
 type Histogram struct {

@@ -38,8 +38,12 @@ func newClientWithRawServer(t *testing.T, answer string) (c *Client, requests ch
 		requests <- raw.String()
 		io.WriteString(conn, answer)
 	}()
-	return NewClient(Options{Host: "control", Server: "daemon", AnswerMax: 100,
-		Dial: func(ctx context.Context) (net.Conn, error) { return Dial(ctx, dir, "s") }}), requests
+	return NewClient(Options{
+		Host:      "control",
+		Server:    "daemon",
+		AnswerMax: 100,
+		Dial:      func(ctx context.Context) (net.Conn, error) { return Dial(ctx, dir, "s") },
+	}), requests
 }
 
 // Programs of different releases share the sockets.
@@ -78,8 +82,12 @@ func TestReadRequest(t *testing.T) {
 		more bool
 		err  error
 	}{
-		"{\"A\":1} \n": {}, `{"A":1}{}`: {more: true}, `{"B":1}`: {err: fault.Invalid}, "": {err: fault.Invalid},
-		`{"A":123456789}`: {err: fault.TooBig}, `{"A":1}        `: {err: fault.TooBig},
+		"{\"A\":1} \n":    {},
+		`{"A":1}{}`:       {more: true},
+		`{"B":1}`:         {err: fault.Invalid},
+		"":                {err: fault.Invalid},
+		`{"A":123456789}`: {err: fault.TooBig},
+		`{"A":1}        `: {err: fault.TooBig},
 	} {
 		r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body))
 		more, err := ReadRequest(httptest.NewRecorder(), r, "op", 10, &struct{ A int }{})

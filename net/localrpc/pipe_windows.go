@@ -75,7 +75,9 @@ func listenAndNote(note *os.File, user string) (net.Listener, error) {
 	// go-winio refuses a name that exists, and clients on other machines.
 	l, err := winio.ListenPipe(pipe, &winio.PipeConfig{
 		SecurityDescriptor: fmt.Sprintf("O:%sD:P(A;;GA;;;%[1]s)(A;;GA;;;BA)(A;;GA;;;SY)", user),
-		InputBufferSize:    pipeBuffer, OutputBufferSize: pipeBuffer})
+		InputBufferSize:    pipeBuffer,
+		OutputBufferSize:   pipeBuffer,
+	})
 	if err != nil {
 		return nil, err
 	}

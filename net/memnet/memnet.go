@@ -50,8 +50,14 @@ type Host struct {
 func (n *Network) Add(l Link) *Host {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	h := &Host{net: n, ip: netip.AddrFrom4([4]byte{192, 0, 2, byte(len(n.hosts) + 1)}), link: l,
-		listeners: map[uint16]*listener{}, sockets: map[uint16]*packetConn{}, conns: map[*conn]struct{}{}}
+	h := &Host{
+		net:       n,
+		ip:        netip.AddrFrom4([4]byte{192, 0, 2, byte(len(n.hosts) + 1)}),
+		link:      l,
+		listeners: map[uint16]*listener{},
+		sockets:   map[uint16]*packetConn{},
+		conns:     map[*conn]struct{}{},
+	}
 	n.hosts = append(n.hosts, h)
 	return h
 }

@@ -99,9 +99,15 @@ func (n receivedNotice) bytes() int64 { return int64(len(n.body.Fields) + len(n.
 
 func newConn(n *Net, tlsConn *tls.Conn, rawConn *activityTrackingConn, peer cluster.PeerID, bulk, outbound bool) *conn {
 	c := &conn{
-		net: n, tls: tlsConn, rawConn: rawConn, peer: peer, bulk: bulk, outbound: outbound,
-		sendQueue: make(chan *outgoingFrame, sendQueueFrames), sendQueueRoom: semaphore.NewWeighted(sendQueueBytes),
-		noticesDone: make(chan struct{}),
+		net:           n,
+		tls:           tlsConn,
+		rawConn:       rawConn,
+		peer:          peer,
+		bulk:          bulk,
+		outbound:      outbound,
+		sendQueue:     make(chan *outgoingFrame, sendQueueFrames),
+		sendQueueRoom: semaphore.NewWeighted(sendQueueBytes),
+		noticesDone:   make(chan struct{}),
 	}
 	if outbound {
 		c.calls = map[uint64]call{}

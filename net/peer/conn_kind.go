@@ -104,9 +104,14 @@ type dialResult struct {
 func (n *Net) openConn(
 	ctx context.Context, to cluster.PeerID, proto string, bestKind, worstKind ConnKind,
 ) (establishedClientConn, error) {
-	attempt := &dialAttempt{net: n, to: to, bestKind: bestKind, worstKind: worstKind,
+	attempt := &dialAttempt{
+		net:         n,
+		to:          to,
+		bestKind:    bestKind,
+		worstKind:   worstKind,
 		tcpAccepted: make(chan struct{}, 1),
-		results:     make(chan dialResult)}
+		results:     make(chan dialResult),
+	}
 	attempt.config = firstHandshakeOnly(n.clientTLS(protoForEpoch(proto, n.opts.Epoch), to))
 	defer attempt.wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)

@@ -17,8 +17,12 @@ func TestSilenceTimeoutScalesWithPingDelay(t *testing.T) {
 		{0, 0, 5 * time.Second},
 		{1600 * time.Millisecond, 0, 8 * time.Second},
 	} {
-		c := &conn{net: n, rawConn: &activityTrackingConn{}, outbound: true,
-			link: &outboundConnPool{control: redialingConnSlot{net: n}}}
+		c := &conn{
+			net:      n,
+			rawConn:  &activityTrackingConn{},
+			outbound: true,
+			link:     &outboundConnPool{control: redialingConnSlot{net: n}},
+		}
 		c.pendingPingAt.Store(1)
 		c.lastPingRTT.Store(int64(test.last))
 		c.delay.Store(int64(test.delay))

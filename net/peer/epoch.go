@@ -214,8 +214,13 @@ func (n *Net) handleOtherEpoch(from cluster.PeerID, body wire.UndecodedMessage) 
 	if err := body.DecodeInto(&m); err != nil {
 		return err
 	}
-	n.otherEpochs.recordAnswer(OtherEpochPeer{Peer: from, Epoch: m.epoch, Answered: true, Member: m.isMember,
-		Answer: m.answer})
+	n.otherEpochs.recordAnswer(OtherEpochPeer{
+		Peer:     from,
+		Epoch:    m.epoch,
+		Answered: true,
+		Member:   m.isMember,
+		Answer:   m.answer,
+	})
 	return &epochError{n.opts.Epoch, m.epoch}
 }
 

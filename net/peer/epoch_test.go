@@ -78,8 +78,9 @@ func TestPeerWithoutEpochsIsRefusedAndRecognized(t *testing.T) {
 	})
 	runNets(t, nets[0])
 	c, err := tls.Dial("tcp", nets[0].Addr(), &tls.Config{
-		InsecureSkipVerify: true, NextProtos: []string{"dfs/1"},
-		Certificates: []tls.Certificate{*nets[1].opts.Identity.Certificate()},
+		InsecureSkipVerify: true,
+		NextProtos:         []string{"dfs/1"},
+		Certificates:       []tls.Certificate{*nets[1].opts.Identity.Certificate()},
 	})
 	if err != nil {
 		t.Fatal(err)

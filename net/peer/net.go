@@ -100,7 +100,9 @@ type handlerRoute struct {
 func New(opts Options) *Net {
 	opts = opts.withDefaults()
 	n := &Net{
-		opts: opts, self: opts.Identity.ID(), clockStart: time.Now(),
+		opts:             opts,
+		self:             opts.Identity.ID(),
+		clockStart:       time.Now(),
 		selfNotices:      make(chan receivedNotice, noticeFrames),
 		runStarted:       make(chan struct{}),
 		links:            map[cluster.PeerID]*outboundConnPool{},

@@ -41,8 +41,13 @@ func readRaw(c net.Conn, raw syscall.RawConn, p []byte) (int, error) {
 	case err != nil:
 		return 0, err
 	case got.err != nil:
-		return 0, &net.OpError{Op: "read", Net: c.LocalAddr().Network(), Source: c.LocalAddr(), Addr: c.RemoteAddr(),
-			Err: os.NewSyscallError("read", got.err)}
+		return 0, &net.OpError{
+			Op:     "read",
+			Net:    c.LocalAddr().Network(),
+			Source: c.LocalAddr(),
+			Addr:   c.RemoteAddr(),
+			Err:    os.NewSyscallError("read", got.err),
+		}
 	case got.n == 0 && len(p) > 0:
 		return 0, io.EOF
 	}

@@ -27,8 +27,11 @@ type testIdentity struct {
 func newIdentity(t testing.TB, seed string, group map[cluster.PeerID]bool) *testIdentity {
 	sum := sha256.Sum256([]byte(seed))
 	key := ed25519.NewKeyFromSeed(sum[:])
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Unix(0, 0),
-		NotAfter: time.Unix(1<<33, 0)}
+	template := &x509.Certificate{
+		SerialNumber: big.NewInt(1),
+		NotBefore:    time.Unix(0, 0),
+		NotAfter:     time.Unix(1<<33, 0),
+	}
 	der, err := x509.CreateCertificate(nil, template, template, key.Public(), key)
 	if err != nil {
 		t.Fatal(err)

@@ -193,8 +193,12 @@ func (n *Net) servePassThrough(ctx context.Context, c *tls.Conn, pending *uniden
 	if err == nil && to == n.self {
 		if _, err = c.Write([]byte{passAccepted}); err == nil {
 			c.SetDeadline(time.Time{})
-			inner := &unidentifiedConn{conn: pending.conn, host: pending.host, acceptSeq: pending.acceptSeq,
-				viaPeer: from}
+			inner := &unidentifiedConn{
+				conn:      pending.conn,
+				host:      pending.host,
+				acceptSeq: pending.acceptSeq,
+				viaPeer:   from,
+			}
 			n.trackUnidentified(inner)
 			n.serveAccepted(ctx, inner)
 			return

@@ -62,8 +62,10 @@ func (n *Net) serveSelfCall(ctx context.Context, req receivedNotice) callResult 
 
 // asReceived returns the message as another peer would receive it, with a copy of the payload.
 func (o *outgoingFrame) asReceived(kind wire.Kind) receivedNotice {
-	return receivedNotice{kind: kind,
-		body: wire.UndecodedMessage{Fields: o.encoded[wire.HeaderBytes:], Payload: bytes.Join(o.payload, nil)}}
+	return receivedNotice{
+		kind: kind,
+		body: wire.UndecodedMessage{Fields: o.encoded[wire.HeaderBytes:], Payload: bytes.Join(o.payload, nil)},
+	}
 }
 
 // sendSelf queues a notice to self, or drops it when the queue is full.

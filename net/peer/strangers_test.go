@@ -53,8 +53,10 @@ func TestOnlyMembersCanConnect(t *testing.T) {
 	}
 
 	old, err := tls.Dial("tcp", nets[1].Addr(), &tls.Config{
-		InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, NextProtos: []string{protoControl},
-		Certificates: []tls.Certificate{*nets[0].opts.Identity.Certificate()},
+		InsecureSkipVerify: true,
+		MaxVersion:         tls.VersionTLS12,
+		NextProtos:         []string{protoControl},
+		Certificates:       []tls.Certificate{*nets[0].opts.Identity.Certificate()},
 	})
 	if err == nil {
 		old.Close()

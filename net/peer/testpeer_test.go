@@ -82,7 +82,9 @@ func dialRaw(t *testing.T, id Identity, to *Net, proto string) *tls.Conn {
 		t.Fatal(err)
 	}
 	c := tls.Client(raw, &tls.Config{
-		InsecureSkipVerify: true, NextProtos: []string{proto}, Certificates: []tls.Certificate{*id.Certificate()},
+		InsecureSkipVerify: true,
+		NextProtos:         []string{proto},
+		Certificates:       []tls.Certificate{*id.Certificate()},
 	})
 	t.Cleanup(func() { c.Close() })
 	c.SetDeadline(time.Now().Add(waitTimeout))

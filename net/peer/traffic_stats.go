@@ -85,8 +85,12 @@ func (n *Net) TrafficStats() []TrafficStats {
 	out := make([]TrafficStats, 0, len(n.counters.byPeer))
 	for id, counters := range n.counters.byPeer {
 		out = append(out, TrafficStats{
-			Peer: id, Sent: counters.sent.Load(), Received: counters.received.Load(), Relayed: counters.relayed.Load(),
-			Reconnects: max(counters.controlDials.Load(), 1) - 1, Blocks: counters.blockLatency.Stats(),
+			Peer:       id,
+			Sent:       counters.sent.Load(),
+			Received:   counters.received.Load(),
+			Relayed:    counters.relayed.Load(),
+			Reconnects: max(counters.controlDials.Load(), 1) - 1,
+			Blocks:     counters.blockLatency.Stats(),
 			Unanswered: counters.unanswered.Load(),
 		})
 	}

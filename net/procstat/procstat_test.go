@@ -9,8 +9,14 @@ const fieldsAfterName = " S 1 77 77 0 -1 4194560 900 0 3 0 120 30 7 3 20 0 4 0 5
 	"1 1 0 0 0 256 0 0 0 0 0 0 17 1 0 0 0 0 0 0 0 0 0 0 0 0 9\n"
 
 func TestParseHandlesAnyProcessName(t *testing.T) {
-	want := Stat{State: 'S', CPU: 1500 * time.Millisecond, ChildCPU: 100 * time.Millisecond, StartTicks: 5012,
-		Pending: 256, ExitCode: 9}
+	want := Stat{
+		State:      'S',
+		CPU:        1500 * time.Millisecond,
+		ChildCPU:   100 * time.Millisecond,
+		StartTicks: 5012,
+		Pending:    256,
+		ExitCode:   9,
+	}
 
 	for _, name := range []string{"sh", "", "Web Content", "a) Z 1 (b", "two\nlines"} {
 		got, err := parse([]byte("77 (" + name + ")" + fieldsAfterName))

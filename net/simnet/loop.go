@@ -32,8 +32,11 @@ type RealTimeNet struct {
 
 // NewRealTimeNet returns a network without peers, delays or losses. The seed draws delays and losses.
 func NewRealTimeNet(seed uint64) *RealTimeNet {
-	return &RealTimeNet{endpoints: map[cluster.PeerID]*Endpoint{}, links: newLinkFaults(),
-		rng: rand.New(rand.NewPCG(seed, seed))}
+	return &RealTimeNet{
+		endpoints: map[cluster.PeerID]*Endpoint{},
+		links:     newLinkFaults(),
+		rng:       rand.New(rand.NewPCG(seed, seed)),
+	}
 }
 
 // NewEndpoint returns a new transport for the peer. It replaces an earlier endpoint of the same peer, which receives no

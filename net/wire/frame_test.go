@@ -86,7 +86,8 @@ func TestFrameRoundTrip(t *testing.T) {
 	}
 
 	for name, r := range map[string]io.Reader{
-		"whole": bytes.NewReader(stream), "halves": iotest.HalfReader(bytes.NewReader(stream)),
+		"whole":  bytes.NewReader(stream),
+		"halves": iotest.HalfReader(bytes.NewReader(stream)),
 	} {
 		f := wire.NewFrameReader(r, nil)
 		for i, s := range sent {

@@ -22,14 +22,23 @@ type Op struct {
 // requestForm is the table in which requests are saved. A request such as "free A" has no digit.
 var requestForm = trace.Form{
 	Columns: []trace.Column{
-		{Names: []string{"op", "operation", "request", "action", "verb"}, Default: "allocate",
-			Also: []string{"command", "cmd", "call", "event", "request type", "type", "kind"}},
-		{Names: []string{"name", "process", "block", "id"},
+		{
+			Names:   []string{"op", "operation", "request", "action", "verb"},
+			Default: "allocate",
+			Also:    []string{"command", "cmd", "call", "event", "request type", "type", "kind"},
+		},
+		{
+			Names: []string{"name", "process", "block", "id"},
 			Also: []string{"pid", "job", "process id", "process name", "block id", "block name", "job id", "task",
-				"proc", "object", "variable", "pointer", "label"}, Corner: true},
-		{Names: []string{"size", "units", "bytes"}, Optional: true,
+				"proc", "object", "variable", "pointer", "label"},
+			Corner: true,
+		},
+		{
+			Names:    []string{"size", "units", "bytes"},
+			Optional: true,
 			Also: []string{"memory", "length", "process size", "request size", "job size", "memory size", "block size",
-				"memory required", "amount", "mem", "kb", "mb"}},
+				"memory required", "amount", "mem", "kb", "mb"},
+		},
 	},
 	Data: func(words []string) bool { return trace.Like(words[0], "allocate", "free", "compact") },
 }

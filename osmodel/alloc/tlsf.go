@@ -112,8 +112,11 @@ func (t *tlsfAllocator) Allocate(size int64) (Grant, error) {
 	holeSize := block.Size
 	t.remove(block)
 	if block.Size > size {
-		remainder := &linkedBlock{Block: Block{Start: block.Start + size, Size: block.Size - size}, below: block,
-			above: block.above}
+		remainder := &linkedBlock{
+			Block: Block{Start: block.Start + size, Size: block.Size - size},
+			below: block,
+			above: block.above,
+		}
 		if block.above != nil {
 			block.above.below = remainder
 		}

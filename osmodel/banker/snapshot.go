@@ -108,8 +108,12 @@ func (s *Snapshot) addFact(l trace.Line) error {
 		}
 		i = len(s.Holders)
 		zeros := make([]int64, len(s.Resources))
-		s.Holders = append(s.Holders, Holder{ID: l.Words[0], Allocated: zeros, Request: slices.Clone(zeros),
-			Started: int64(i)})
+		s.Holders = append(s.Holders, Holder{
+			ID:        l.Words[0],
+			Allocated: zeros,
+			Request:   slices.Clone(zeros),
+			Started:   int64(i),
+		})
 	}
 
 	k := slices.Index(s.Resources, l.Words[2])

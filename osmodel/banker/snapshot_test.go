@@ -55,8 +55,7 @@ func TestSnapshotAnalysisMatchesTextbookExample(t *testing.T) {
 
 func TestReadSnapshotRejectsMalformedInput(t *testing.T) {
 	for _, bad := range []string{"", "R has 2", "A holds", "R has x", "R has 1 2", "A eats R", "A holds R 2",
-		"A holds R\nB holds R", "A wants R -1",
-		"A wants R 1000000000000\nA wants R 1", "A", "A holds R 1 2"} {
+		"A holds R\nB holds R", "A wants R -1", "A wants R 1000000000000\nA wants R 1", "A", "A holds R 1 2"} {
 		_, err := ReadSnapshot(strings.NewReader(bad))
 		var e *trace.Error
 		if !errors.As(err, &e) {

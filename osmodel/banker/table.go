@@ -25,18 +25,42 @@ const (
 
 var processForm = trace.Form{
 	Columns: []trace.Column{
-		verbColumn: {Names: []string{"op", "operation", "action", "verb"}, Optional: true,
-			Also: []string{"command", "event"}},
-		idColumn: {Names: []string{"process", "id", "pid"}, Corner: true,
-			Also: []string{"name", "process id", "process name", "processes", "thread", "task", "job", "customer"}},
-		maxColumn: {Names: []string{"max", "maximum", "claim"}, Optional: true, Vector: true,
-			Also: []string{"max need", "maximum need", "maximum needs", "max claim", "max demand", "maximum demand"}},
-		allocatedColumn: {Names: []string{"allocation", "allocated", "alloc"}, Optional: true, Vector: true,
-			Also: []string{"held", "has", "holds", "current allocation", "currently allocated"}},
-		needColumn: {Names: []string{"need", "needs"}, Optional: true, Vector: true,
-			Also: []string{"remaining need"}},
-		amountColumn: {Names: []string{"amount", "request", "resources"}, Optional: true, Vector: true,
-			Also: []string{"requests", "requested", "current request"}},
+		verbColumn: {
+			Names:    []string{"op", "operation", "action", "verb"},
+			Optional: true,
+			Also:     []string{"command", "event"},
+		},
+		idColumn: {
+			Names:  []string{"process", "id", "pid"},
+			Corner: true,
+			Also:   []string{"name", "process id", "process name", "processes", "thread", "task", "job", "customer"},
+		},
+		maxColumn: {
+			Names:    []string{"max", "maximum", "claim"},
+			Optional: true,
+			Vector:   true,
+			Also: []string{
+				"max need", "maximum need", "maximum needs", "max claim", "max demand", "maximum demand",
+			},
+		},
+		allocatedColumn: {
+			Names:    []string{"allocation", "allocated", "alloc"},
+			Optional: true,
+			Vector:   true,
+			Also:     []string{"held", "has", "holds", "current allocation", "currently allocated"},
+		},
+		needColumn: {
+			Names:    []string{"need", "needs"},
+			Optional: true,
+			Vector:   true,
+			Also:     []string{"remaining need"},
+		},
+		amountColumn: {
+			Names:    []string{"amount", "request", "resources"},
+			Optional: true,
+			Vector:   true,
+			Also:     []string{"requests", "requested", "current request"},
+		},
 		availableColumn: {Names: []string{"available", "avail", "free"}, Optional: true, Vector: true},
 		totalColumn:     {Names: []string{"total", "existing"}, Optional: true, Vector: true},
 	},

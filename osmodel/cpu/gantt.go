@@ -71,8 +71,7 @@ func (r Result) SVG(title string) *draw.Picture {
 
 	for _, s := range r.Away[:min(len(r.Away), slicesMax)] {
 		p.Box(x(s.Start), float64(chartTop+rowHeight*(rowByID[s.ID]+1)+7), x(s.End)-x(s.Start), rowHeight-14,
-			draw.Empty,
-			labelIfFits("I/O", x(s.End)-x(s.Start)))
+			draw.Empty, labelIfFits("I/O", x(s.End)-x(s.Start)))
 	}
 	for _, s := range r.Gantt[:min(len(r.Gantt), slicesMax)] {
 		s.drawBox(p, x, chartTop, rowByID, false)

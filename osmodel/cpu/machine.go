@@ -70,14 +70,21 @@ func (h *eventHeap) Pop() any {
 }
 
 func newSimulator(processes []Process, opts Options, q *discipline.Queue) *simulator {
-	m := &simulator{opts: opts, queue: q, unfinishedCount: len(processes),
+	m := &simulator{
+		opts:            opts,
+		queue:           q,
+		unfinishedCount: len(processes),
 		cores: slices.Repeat([]core{{runningIndex: -1, previousIndex: -1, lastSpan: -1}},
-			max(opts.CPUs, 1))}
+			max(opts.CPUs, 1)),
+	}
 	m.processes = make([]simProcess, len(processes))
 	m.outcome.Processes = make([]Times, len(processes))
 	for i, p := range processes {
-		m.processes[i] = simProcess{Process: p, ticksLeft: p.Bursts[0],
-			predictedBurst: firstGuess * opts.Decimals.Unit()}
+		m.processes[i] = simProcess{
+			Process:        p,
+			ticksLeft:      p.Bursts[0],
+			predictedBurst: firstGuess * opts.Decimals.Unit(),
+		}
 		m.outcome.Processes[i].ID = p.ID
 		m.events = append(m.events, readyEvent{p.Arrival, i})
 	}

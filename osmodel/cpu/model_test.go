@@ -203,8 +203,14 @@ func randomProcesses(r *rand.Rand) []Process {
 func randomOptions(r *rand.Rand) d.Options {
 	names := []d.Name{d.FCFS, d.SJF, d.SRTF, d.Priority, d.RR, d.MLFQ}
 	return d.Options{
-		Name: names[r.IntN(len(names))], Quantum: r.Int64N(5), LowerFirst: r.IntN(2) == 0, Preemptive: r.IntN(2) == 0,
-		Aging: max(0, r.Int64N(8)-3), Levels: r.IntN(5), Allotment: r.Int64N(8), Boost: max(0, r.Int64N(40)-20),
+		Name:       names[r.IntN(len(names))],
+		Quantum:    r.Int64N(5),
+		LowerFirst: r.IntN(2) == 0,
+		Preemptive: r.IntN(2) == 0,
+		Aging:      max(0, r.Int64N(8)-3),
+		Levels:     r.IntN(5),
+		Allotment:  r.Int64N(8),
+		Boost:      max(0, r.Int64N(40)-20),
 	}
 }
 

@@ -12,21 +12,32 @@ import (
 
 // processForm is a table of processes, with the names that textbooks give its columns.
 var processForm = trace.Form{Columns: []trace.Column{
-	{Names: []string{"id", "pid", "process", "process id", "name", "job", "task"},
+	{
+		Names: []string{"id", "pid", "process", "process id", "name", "job", "task"},
 		Also: []string{"process name", "job id", "job name", "task id", "task name", "proc", "processes", "jobs",
 			"tasks", "thread", "tid", "program", "prozess", "proceso", "processus", "processo", "p", "no", "s no",
-			"number"}, Corner: true},
-	{Names: []string{"arrival", "arrival time", "arrives", "at"}, Default: "0",
+			"number"},
+		Corner: true,
+	},
+	{
+		Names:   []string{"arrival", "arrival time", "arrives", "at"},
+		Default: "0",
 		Also: []string{"arrive", "arrived", "arrivals", "arriving", "arr", "submit", "submitted", "submission",
-			"release", "ready", "entry", "ankunft", "ankunftszeit", "llegada", "arrivée", "chegada", "start"}},
-	{Names: []string{"burst", "burst time", "cpu burst", "cpu time", "service time", "length"},
+			"release", "ready", "entry", "ankunft", "ankunftszeit", "llegada", "arrivée", "chegada", "start"},
+	},
+	{
+		Names: []string{"burst", "burst time", "cpu burst", "cpu time", "service time", "length"},
 		Also: []string{"bt", "duration", "bursts", "cpu bursts", "burst length", "cpu burst length", "burst duration",
 			"execution", "exec", "et", "run", "running", "processing", "job length", "job size", "required",
 			"cpu required", "work", "need", "needed", "dauer", "rechenzeit", "laufzeit", "duración", "ráfaga", "durée",
-			"duração", "time", "ticks"}},
-	{Names: []string{"priority", "prio", "nice", "tickets"}, Optional: true,
+			"duração", "time", "ticks"},
+	},
+	{
+		Names:    []string{"priority", "prio", "nice", "tickets"},
+		Optional: true,
 		Also: []string{"pri", "pr", "priority level", "priorities", "niceness", "importance", "priorität", "prioridad",
-			"priorité", "prioridade"}},
+			"priorité", "prioridade"},
+	},
 }}
 
 // ReadTrace reads processes, one a line, with or without a header:

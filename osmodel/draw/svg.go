@@ -58,8 +58,7 @@ func (p *Picture) Text(x, y float64, anchor string, size int, colour, words stri
 func (p *Picture) Label(x, y float64, words string) {
 	w := float64(7*utf8.RuneCountInString(words) + 4)
 	fmt.Fprintf(&p.shapes, `<rect x="%s" y="%s" width="%s" height="14" fill="#ffffff"/>`+"\n", formatNumber(x-w/2),
-		formatNumber(y-7),
-		formatNumber(w))
+		formatNumber(y-7), formatNumber(w))
 	p.Text(x, y+4, "middle", 12, Ink, words)
 }
 
@@ -77,15 +76,13 @@ func (p *Picture) Arrow(x1, y1, x2, y2 float64, colour string, width float64) {
 		return formatNumber(x2-10*math.Cos(a+angle)) + "," + formatNumber(y2-10*math.Sin(a+angle))
 	}
 	fmt.Fprintf(&p.shapes, `<polygon points="%s,%s %s %s" fill="%s"/>`+"\n", formatNumber(x2), formatNumber(y2),
-		headPoint(0.4), headPoint(-0.4),
-		colour)
+		headPoint(0.4), headPoint(-0.4), colour)
 }
 
 // Circle draws a disc with words in its middle.
 func (p *Picture) Circle(x, y, r float64, fill, words string) {
 	fmt.Fprintf(&p.shapes, `<circle cx="%s" cy="%s" r="%s" fill="%s" stroke="%s" stroke-width="1"/>`+"\n",
-		formatNumber(x),
-		formatNumber(y), formatNumber(r), fill, Ink)
+		formatNumber(x), formatNumber(y), formatNumber(r), fill, Ink)
 	if words = fitText(words, 2*r); words != "" {
 		p.Text(x, y+4, "middle", 12, Ink, words)
 	}

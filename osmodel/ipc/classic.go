@@ -35,8 +35,10 @@ func Philosophers(n, rounds int, ordered bool) *Stage {
 func Buffer(producers, itemCount, capacity int, lockFirst bool) *Stage {
 	freeSlots := &Semaphore{value: capacity, limit: capacity}
 	fullSlots := &Semaphore{limit: MaxSemaphore}
-	lock := &Semaphore{value: 1,
-		limit: 1}
+	lock := &Semaphore{
+		value: 1,
+		limit: 1,
+	}
 	s := &Stage{}
 	var buffer []string
 	produced := 0
@@ -111,8 +113,10 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 			script = append([]Line{acquire(lock.Read, "the lock to read"), acquire(lock.Upgrade, "to write as well")},
 				write...)
 		}
-		s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{Name: fmt.Sprintf("writer%d", i+1),
-			Script: repeat(rounds, script...)}})
+		s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{
+			Name:   fmt.Sprintf("writer%d", i+1),
+			Script: repeat(rounds, script...),
+		}})
 	}
 	return s
 }
@@ -123,8 +127,10 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 func Barber(customers, chairs int, lockFirst bool) *Stage {
 	customerWaiting := &Semaphore{limit: MaxSemaphore}
 	barberReady := &Semaphore{limit: MaxSemaphore}
-	lock := &Semaphore{value: 1,
-		limit: 1}
+	lock := &Semaphore{
+		value: 1,
+		limit: 1,
+	}
 	seatedCount := 0
 	s := &Stage{}
 

@@ -22,8 +22,12 @@ func TestPriorityQueueMatchesManPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range []Message{{Body: body("a"), Priority: 1}, {Body: body("b"), Priority: 5},
-		{Body: body("c"), Priority: 5}, {Body: body("d"), Priority: 0}} {
+	for _, m := range []Message{
+		{Body: body("a"), Priority: 1},
+		{Body: body("b"), Priority: 5},
+		{Body: body("c"), Priority: 5},
+		{Body: body("d"), Priority: 0},
+	} {
 		if _, _, err := q.TrySend(m); err != nil {
 			t.Fatal(err)
 		}

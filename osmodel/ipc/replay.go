@@ -82,8 +82,13 @@ func Errno(object string, err error) string {
 		return "E2BIG"
 	}
 	for name, e := range map[string]error{
-		"EAGAIN": ErrAgain, "EMSGSIZE": ErrSize, "ETIMEDOUT": ErrTimedOut, "ENOMSG": ErrNoMsg, "EIDRM": ErrRemoved,
-		"EINVAL": ErrInvalid, "EBUSY": ErrBusy,
+		"EAGAIN":    ErrAgain,
+		"EMSGSIZE":  ErrSize,
+		"ETIMEDOUT": ErrTimedOut,
+		"ENOMSG":    ErrNoMsg,
+		"EIDRM":     ErrRemoved,
+		"EINVAL":    ErrInvalid,
+		"EBUSY":     ErrBusy,
 	} {
 		if errors.Is(err, e) {
 			return name
@@ -117,8 +122,12 @@ func (m monitorAdapter) Do(c Call) Step {
 
 // State implements Object.
 func (m monitorAdapter) State() State {
-	s := State{Inside: m.holder, Urgent: slices.Clone(m.urgentQueue), Entry: slices.Clone(m.entryQueue),
-		Conditions: map[string][]string{}}
+	s := State{
+		Inside:     m.holder,
+		Urgent:     slices.Clone(m.urgentQueue),
+		Entry:      slices.Clone(m.entryQueue),
+		Conditions: map[string][]string{},
+	}
 	for name, waiting := range m.conditionQueues {
 		if len(waiting) > 0 {
 			s.Conditions[name] = slices.Clone(waiting)

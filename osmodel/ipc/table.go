@@ -23,17 +23,27 @@ const (
 
 var callForm = trace.Form{
 	Columns: []trace.Column{
-		whoColumn: {Names: []string{"process", "who", "from"},
+		whoColumn: {
+			Names: []string{"process", "who", "from"},
 			Also: []string{"pid", "thread", "id", "process id", "process name", "caller", "actor", "task", "proc",
-				"name"}},
-		verbColumn: {Names: []string{"call", "verb", "relation", "state"},
-			Also: []string{"op", "operation", "action", "command", "event", "function"}},
-		textColumn: {Names: []string{"text", "resource", "what", "to"}, Optional: true,
+				"name"},
+		},
+		verbColumn: {
+			Names: []string{"call", "verb", "relation", "state"},
+			Also:  []string{"op", "operation", "action", "command", "event", "function"},
+		},
+		textColumn: {
+			Names:    []string{"text", "resource", "what", "to"},
+			Optional: true,
 			Also: []string{"message", "condition", "msg", "body", "payload", "content", "cond", "condition variable",
-				"cv", "variable", "argument", "arg", "arg 1"}},
+				"cv", "variable", "argument", "arg", "arg 1"},
+		},
 		numberColumn: {Names: []string{"n", "number", "amount", "instances"}, Optional: true, Also: []string{"arg 2"}},
-		priorityColumn: {Names: []string{"priority", "prio"}, Optional: true,
-			Also: []string{"pri", "message priority"}},
+		priorityColumn: {
+			Names:    []string{"priority", "prio"},
+			Optional: true,
+			Also:     []string{"pri", "message priority"},
+		},
 		typeColumn:     {Names: []string{"type"}, Optional: true, Also: []string{"mtype", "message type", "msg type"}},
 		bufferColumn:   {Names: []string{"buffer"}, Optional: true, Also: []string{"buffer size", "buf"}},
 		truncateColumn: {Names: []string{"truncate"}, Optional: true},

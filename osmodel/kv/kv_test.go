@@ -44,8 +44,11 @@ func TestEntriesTrackVersionsAndRevisions(t *testing.T) {
 func TestTxnConditionsCompareEntryFields(t *testing.T) {
 	s := NewStore(Options{})
 	swap := func(c Condition) bool {
-		return mustCommit(t, s, Txn{If: []Condition{c}, Then: []Step{{Do: Set, Key: "a", Value: []byte("x")}},
-			Else: []Step{{Do: Get, Key: "a"}}}).Held
+		return mustCommit(t, s, Txn{
+			If:   []Condition{c},
+			Then: []Step{{Do: Set, Key: "a", Value: []byte("x")}},
+			Else: []Step{{Do: Get, Key: "a"}},
+		}).Held
 	}
 	absent := Condition{Key: "a", Field: Value, Absent: true}
 
@@ -115,8 +118,11 @@ func TestCommitRejectsTxnBeyondLimits(t *testing.T) {
 
 func TestDropDeletesOnlyKeysOfItsLease(t *testing.T) {
 	s := NewStore(Options{})
-	mustCommit(t, s, Txn{Then: []Step{{Do: Set, Key: "a", Lease: 7}, {Do: Set, Key: "b", Lease: 7},
-		{Do: Set, Key: "c", Lease: 8}}})
+	mustCommit(t, s, Txn{Then: []Step{
+		{Do: Set, Key: "a", Lease: 7},
+		{Do: Set, Key: "b", Lease: 7},
+		{Do: Set, Key: "c", Lease: 8},
+	}})
 	mustCommit(t, s, setTxn("b", "free"))
 	if es := s.Drop(7); len(es) != 1 || es[0].Key != "a" || !es[0].Deleted {
 		t.Fatalf("%+v", es)

@@ -64,8 +64,15 @@ func (r Result) WatchTranslation(addresses []Ref, pageBytes int64, levelBits []i
 			return nil, nil, fmt.Errorf("%w: %d", err, logical)
 		}
 
-		results[i] = Translated{Step: step, Logical: logical, Physical: walk.Address, Offset: walk.Offset,
-			Indices: space.indices(walk.Page), TLBHit: walk.TLBHit, Accesses: walk.Accesses}
+		results[i] = Translated{
+			Step:     step,
+			Logical:  logical,
+			Physical: walk.Address,
+			Offset:   walk.Offset,
+			Indices:  space.indices(walk.Page),
+			TLBHit:   walk.TLBHit,
+			Accesses: walk.Accesses,
+		}
 		observe(space)
 	}
 	return results, space, nil

@@ -182,8 +182,16 @@ func TestLRUAndOPTHaveStackProperty(t *testing.T) {
 }
 
 func TestDirtyPagesAreWrittenBack(t *testing.T) {
-	r, err := Simulate([]Ref{{1, true}, {2, false}, {3, false}, {1, false}, {2, true}, {2, false}, {4, false},
-		{5, false}}, 2, FIFO)
+	r, err := Simulate([]Ref{
+		{1, true},
+		{2, false},
+		{3, false},
+		{1, false},
+		{2, true},
+		{2, false},
+		{4, false},
+		{5, false},
+	}, 2, FIFO)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,13 +12,18 @@ import (
 
 // referenceForm is the table that references are saved as. Either of its last two columns may mark the writes.
 var referenceForm = trace.Form{Columns: []trace.Column{
-	{Names: []string{"page", "pages", "page number", "reference", "references", "reference string", "address",
-		"addresses"},
+	{
+		Names: []string{"page", "pages", "page number", "reference", "references", "reference string", "address",
+			"addresses"},
 		Also: []string{"vpn", "ref", "refs", "page id", "page reference", "page references", "page reference string",
 			"ref string", "virtual page", "logical page", "page request", "virtual address", "logical address", "addr",
-			"va", "pg", "request"}},
-	{Names: []string{"access"}, Optional: true,
-		Also: []string{"r/w", "read/write", "op", "operation", "mode", "access type", "action", "type", "kind"}},
+			"va", "pg", "request"},
+	},
+	{
+		Names:    []string{"access"},
+		Optional: true,
+		Also:     []string{"r/w", "read/write", "op", "operation", "mode", "access type", "action", "type", "kind"},
+	},
 	{Names: []string{"write"}, Optional: true, Also: []string{"is write", "writes", "w", "dirty", "modified"}},
 }}
 

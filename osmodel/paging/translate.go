@@ -52,9 +52,13 @@ func NewSpace(offsetBits int, levelBits []int, tlbSize int) (*Space, error) {
 		return nil, fmt.Errorf("paging: offset %d, levels %v and a TLB of %d make no address space", offsetBits,
 			levelBits, tlbSize)
 	}
-	return &Space{offsetBits: offsetBits, levelBits: append([]int(nil), levelBits...), root: &pageTable{},
+	return &Space{
+		offsetBits: offsetBits,
+		levelBits:  append([]int(nil), levelBits...),
+		root:       &pageTable{},
 		tlbSize:    tlbSize,
-		tableCount: 1}, nil
+		tableCount: 1,
+	}, nil
 }
 
 func (s *Space) pageBits() (bits int) {

@@ -33,8 +33,14 @@ const (
 	Terminated
 )
 
-var stateText = map[State]string{New: "NEW", Ready: "READY", Running: "RUNNING", Waiting: "WAITING", Zombie: "ZOMBIE",
-	Terminated: "TERMINATED"}
+var stateText = map[State]string{
+	New:        "NEW",
+	Ready:      "READY",
+	Running:    "RUNNING",
+	Waiting:    "WAITING",
+	Zombie:     "ZOMBIE",
+	Terminated: "TERMINATED",
+}
 
 func (s State) String() string {
 	if t, ok := stateText[s]; ok {

@@ -8,18 +8,27 @@ import (
 )
 
 var (
-	subjectColumn = Column{Names: []string{"process", "who", "from"},
+	subjectColumn = Column{
+		Names: []string{"process", "who", "from"},
 		Also: []string{"pid", "id", "process id", "process name", "thread", "task", "job", "transaction", "proc",
-			"name"}}
+			"name"},
+	}
 
 	factColumns = []Column{
 		subjectColumn,
-		{Names: []string{"relation", "verb", "state", "holds/wants", "holds or wants"},
-			Also: []string{"action", "op", "operation", "relationship", "status", "edge", "event", "type", "kind"}},
-		{Names: []string{"resource", "what", "to"},
-			Also: []string{"rid", "res", "resource id", "resource name", "resource type", "lock", "object", "item"}},
-		{Names: []string{"n", "number", "amount", "instances"}, Optional: true,
-			Also: []string{"count", "units", "quantity", "qty"}},
+		{
+			Names: []string{"relation", "verb", "state", "holds/wants", "holds or wants"},
+			Also:  []string{"action", "op", "operation", "relationship", "status", "edge", "event", "type", "kind"},
+		},
+		{
+			Names: []string{"resource", "what", "to"},
+			Also:  []string{"rid", "res", "resource id", "resource name", "resource type", "lock", "object", "item"},
+		},
+		{
+			Names:    []string{"n", "number", "amount", "instances"},
+			Optional: true,
+			Also:     []string{"count", "units", "quantity", "qty"},
+		},
 	}
 
 	// perProcessForm is a table with one row for each process. A cell lists resources.

@@ -170,8 +170,11 @@ func splitRows(text string) (rows []rawRow, sep rune, err error) {
 		case len(rows) == 0 && len(data) == 5 && strings.EqualFold(data[:4], "sep="):
 			sep = rune(data[4])
 		default:
-			rows = append(rows, rawRow{number: number, text: data,
-				indent: len(line) - len(strings.TrimLeft(line, "\t"))})
+			rows = append(rows, rawRow{
+				number: number,
+				text:   data,
+				indent: len(line) - len(strings.TrimLeft(line, "\t")),
+			})
 		}
 	}
 	return rows, sep, nil

@@ -170,8 +170,12 @@ func (h headerLayout) columnCount() (n int) {
 
 // locateColumns finds the columns among the cells of a header.
 func (resolver columnNameResolver) locateColumns(cells []string) headerLayout {
-	h := headerLayout{cells: cells, cellIndices: make([][]int, len(resolver.columns)), missingColumn: -1,
-		hasExactNames: true}
+	h := headerLayout{
+		cells:         cells,
+		cellIndices:   make([][]int, len(resolver.columns)),
+		missingColumn: -1,
+		hasExactNames: true,
+	}
 	ranks := make([]int, len(resolver.columns))
 	elements := make([]string, len(cells))
 	vector := -1 // the Vector column of the cell before

@@ -57,8 +57,13 @@ func TestLineValidatesNumbersAndNames(t *testing.T) {
 		}
 	}
 
-	for word, good := range map[string]bool{"P1": true, "größer": true, "a\x00": false, "\xff": false,
-		strings.Repeat("x", 65): false} {
+	for word, good := range map[string]bool{
+		"P1":                    true,
+		"größer":                true,
+		"a\x00":                 false,
+		"\xff":                  false,
+		strings.Repeat("x", 65): false,
+	} {
 		if _, err := l.Name(word, "process"); (err == nil) != good {
 			t.Errorf("%q: %v", word, err)
 		}

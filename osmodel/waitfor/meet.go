@@ -28,8 +28,13 @@ func (g *Graph) Prevent(rule func(requester, holder Stamp) Verdict) Prevention {
 func (g *Graph) WatchPrevention(
 	rule func(requester, holder Stamp) Verdict, observe func(Meeting, *Graph) bool,
 ) Prevention {
-	sim := &deadlockPreventionSim{rule: rule, observe: observe, processes: g.processes, age: map[string]Stamp{},
-		holder: map[string]string{}}
+	sim := &deadlockPreventionSim{
+		rule:      rule,
+		observe:   observe,
+		processes: g.processes,
+		age:       map[string]Stamp{},
+		holder:    map[string]string{},
+	}
 	for i, p := range g.processes {
 		sim.age[p] = Stamp{Time: uint64(i), Node: p}
 		for _, r := range g.holds[p] {

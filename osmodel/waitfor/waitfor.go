@@ -207,8 +207,12 @@ type Graph struct {
 
 // NewGraph makes an empty graph.
 func NewGraph() *Graph {
-	return &Graph{known: map[string]bool{}, holder: map[string]string{}, holds: map[string][]string{},
-		wants: map[string][]string{}}
+	return &Graph{
+		known:  map[string]bool{},
+		holder: map[string]string{},
+		holds:  map[string][]string{},
+		wants:  map[string][]string{},
+	}
 }
 
 func (g *Graph) addProcess(process string) {
@@ -273,8 +277,11 @@ func (g *Graph) Victims() (victims []string) {
 		}
 		var members []Member
 		for _, id := range cycles[0] {
-			members = append(members, Member{ID: id, Started: int64(slices.Index(g.processes, id)),
-				Held: len(g.holds[id])})
+			members = append(members, Member{
+				ID:      id,
+				Started: int64(slices.Index(g.processes, id)),
+				Held:    len(g.holds[id]),
+			})
 		}
 		v := Victim(members)
 		victims = append(victims, v)

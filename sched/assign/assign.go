@@ -60,8 +60,12 @@ func Candidates(reply plane.Reply) (peers []CandidatePeer) {
 			report.Capacity = tasksPerSlot * report.Slots
 		}
 		indexOf[report.Peer] = i
-		peers = append(peers, CandidatePeer{Report: report, isTimeSliced: isTimeSliced, runningPIDs: runningPIDs,
-			recordedRoom: reply.Room.Kept})
+		peers = append(peers, CandidatePeer{
+			Report:       report,
+			isTimeSliced: isTimeSliced,
+			runningPIDs:  runningPIDs,
+			recordedRoom: reply.Room.Kept,
+		})
 	}
 
 	for n, a := range reply.Attempts {

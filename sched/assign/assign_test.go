@@ -8,8 +8,15 @@ import (
 )
 
 func newCandidate(name string, running, busy uint64) CandidatePeer {
-	w := plane.Report{Peer: name, Available: true, Slots: 2, Capacity: 2, OtherLoad: busy, Memory: 1 << 30,
-		Runtimes: plane.RuntimesOf("auto", "native")}
+	w := plane.Report{
+		Peer:      name,
+		Available: true,
+		Slots:     2,
+		Capacity:  2,
+		OtherLoad: busy,
+		Memory:    1 << 30,
+		Runtimes:  plane.RuntimesOf("auto", "native"),
+	}
 	return CandidatePeer{Report: w, Running: running}
 }
 
@@ -56,8 +63,15 @@ func TestUnableOrBusyPeersGetNoTask(t *testing.T) {
 
 // Tasks with a terminal take no slot, and find a place even if all peers are busy.
 func TestTerminalsTakeNoSlot(t *testing.T) {
-	work := []plane.Ready{{ID: 1, Terminal: true}, {ID: 2, Terminal: true}, {ID: 3, Terminal: true}, {ID: 4}, {ID: 5},
-		{ID: 6}, {ID: 7, Terminal: true}}
+	work := []plane.Ready{
+		{ID: 1, Terminal: true},
+		{ID: 2, Terminal: true},
+		{ID: 3, Terminal: true},
+		{ID: 4},
+		{ID: 5},
+		{ID: 6},
+		{ID: 7, Terminal: true},
+	}
 	given := map[uint64]bool{}
 	for _, c := range Plan(work, []CandidatePeer{newCandidate("a", 0, 0)}, nil) {
 		given[c.Task] = true

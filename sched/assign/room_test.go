@@ -30,8 +30,11 @@ func TestRoomIsKeptForFirstLargeTask(t *testing.T) {
 		"also beside a bound task": {[]plane.Ready{{ID: 3, CPUs: 2, OnlyPeer: "a"}, wide, small}, nil,
 			[2]uint64{3, 1}},
 	} {
-		reply := plane.Reply{Reports: []plane.Report{newCandidate("a", 0, 0).Report, newCandidate("b", 0, 0).Report},
-			Attempts: []plane.Attempt{{Peer: "a", PID: 7}, {Peer: "b"}}, Schedule: plane.Schedule{Discipline: "fcfs"}}
+		reply := plane.Reply{
+			Reports:  []plane.Report{newCandidate("a", 0, 0).Report, newCandidate("b", 0, 0).Report},
+			Attempts: []plane.Attempt{{Peer: "a", PID: 7}, {Peer: "b"}},
+			Schedule: plane.Schedule{Discipline: "fcfs"},
+		}
 		reply.Reports[0].Runtimes |= plane.Unmounted
 		peers := Candidates(reply)
 

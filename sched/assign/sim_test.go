@@ -135,8 +135,12 @@ func (c *simulatedCluster) keepRoom(op *plane.KeepRoom, now int) {
 func newUniformCluster(t *testing.T, machines int, slots uint64) *simulatedCluster {
 	sim := &simulatedCluster{t: t, lastTurns: map[string]uint64{}, rooms: map[uint64]plane.KeptRoom{}}
 	for i := range machines {
-		sim.machines = append(sim.machines, plane.Report{Peer: string(rune('a' + i)), Available: true, Slots: slots,
-			Capacity: slots})
+		sim.machines = append(sim.machines, plane.Report{
+			Peer:      string(rune('a' + i)),
+			Available: true,
+			Slots:     slots,
+			Capacity:  slots,
+		})
 	}
 	return sim
 }
@@ -221,8 +225,14 @@ func TestNoMachineIsOverbookedAndNoTaskStarves(t *testing.T) {
 			sim.rooms = map[uint64]plane.KeptRoom{}
 		}
 		for i, slots := range []uint64{8, 8, 4} {
-			sim.machines = append(sim.machines, plane.Report{Peer: "abc"[i : i+1], Available: true, Slots: slots,
-				Capacity: slots, Memory: 2 * slots * gib, Runtimes: plane.WholeSandbox})
+			sim.machines = append(sim.machines, plane.Report{
+				Peer:      "abc"[i : i+1],
+				Available: true,
+				Slots:     slots,
+				Capacity:  slots,
+				Memory:    2 * slots * gib,
+				Runtimes:  plane.WholeSandbox,
+			})
 		}
 		sim.machines[1].TaskMemory.Limit = 7 * gib
 

@@ -36,8 +36,12 @@ func (a *auditLog) record(ctx context.Context, command, object string, result er
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
-	if err := a.recorder.Record(ctx, admin.Act{Who: who, What: command, On: object,
-		Result: admin.ResultOf(result)}); err !=
+	if err := a.recorder.Record(ctx, admin.Act{
+		Who:    who,
+		What:   command,
+		On:     object,
+		Result: admin.ResultOf(result),
+	}); err !=
 		nil {
 		a.logger.Warn("an act is missing in the audit", "what", command, "err", err)
 	}

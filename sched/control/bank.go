@@ -175,8 +175,12 @@ func (b *bankersAlgorithmHandler) release(ctx context.Context, req BankAsk) (Ban
 func (b *bankersAlgorithmHandler) state(ctx context.Context, _ BankAsk) (BankState, error) {
 	reply, err := b.log.askFresh(ctx, plane.Ask{What: plane.AskBank})
 	doc := BankState{
-		Schema: Schema, Resources: []Resource{}, Processes: []Banker{}, Waiting: []BankWait{},
-		Safe: true, SafeSequence: []string{},
+		Schema:       Schema,
+		Resources:    []Resource{},
+		Processes:    []Banker{},
+		Waiting:      []BankWait{},
+		Safe:         true,
+		SafeSequence: []string{},
 	}
 	if err != nil || len(reply.Bank.Types) == 0 {
 		return doc, err

@@ -44,8 +44,10 @@ func dial(ctx context.Context, dataDir string, wasMember *atomic.Bool) (net.Conn
 func NewClient(dataDir string) *Client {
 	var wasMember atomic.Bool
 	return &Client{localrpc.NewClient(localrpc.Options{
-		Host: "plane", Server: "control plane", AnswerMax: answerBytesMax,
-		Dial: func(ctx context.Context) (net.Conn, error) { return dial(ctx, dataDir, &wasMember) },
+		Host:      "plane",
+		Server:    "control plane",
+		AnswerMax: answerBytesMax,
+		Dial:      func(ctx context.Context) (net.Conn, error) { return dial(ctx, dataDir, &wasMember) },
 		Explain: func(verb string, err error) error {
 			if !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Unreachable) {
 				return err

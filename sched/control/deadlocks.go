@@ -56,8 +56,11 @@ func (d *deadlockHandler) check(ctx context.Context, _ struct{}) (Deadlock, erro
 	found := r.Graph().Check()
 	nonNil := func(names []string) []string { return append([]string{}, names...) } // [] in JSON instead of null
 	return Deadlock{
-		Schema: Schema, Deadlocked: nonNil(found.Deadlocked), BlockedBehind: nonNil(found.BlockedBehind),
-		Cycles: append([][]string{}, found.Cycles...), Victims: nonNil(found.Victims),
+		Schema:        Schema,
+		Deadlocked:    nonNil(found.Deadlocked),
+		BlockedBehind: nonNil(found.BlockedBehind),
+		Cycles:        append([][]string{}, found.Cycles...),
+		Victims:       nonNil(found.Victims),
 	}, nil
 }
 

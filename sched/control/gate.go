@@ -46,7 +46,8 @@ type Gate struct {
 // DATA/plane.token, which is created if it is missing. Mount returns where the drive is mounted, "" if it is not.
 func (s *Service) NewGate(dataDir string, tokenOptional bool, mount func() string) (*Gate, error) {
 	g := &Gate{
-		dataDir: dataDir, listAdmins: adminLister(dataDir),
+		dataDir:    dataDir,
+		listAdmins: adminLister(dataDir),
 		handlers:   newJSONRequestHandlers(s, dataDir, tokenOptional, mount),
 		largeSlots: make(chan struct{}, largeMessagesMax),
 		callers:    newClientSessionTable(s),

@@ -53,8 +53,10 @@ func (g *Gate) handshake(ctx context.Context, raw net.Conn) (net.Conn, *clientAu
 		return nil, nil, err
 	}
 	tlsConn := tls.Server(conn, &tls.Config{
-		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{*self.Certificate()},
-		ClientAuth: tls.RequestClientCert, SessionTicketsDisabled: true,
+		MinVersion:             tls.VersionTLS13,
+		Certificates:           []tls.Certificate{*self.Certificate()},
+		ClientAuth:             tls.RequestClientCert,
+		SessionTicketsDisabled: true,
 	})
 
 	handshakeCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)

@@ -197,8 +197,12 @@ func TestGateAdmitsOnlyTokenOrMemberCertificate(t *testing.T) {
 		{"a peer that was removed", d.dialTLS(removed), "", "refused"},
 		{"another cluster's peer", d.dialTLS(foreign), token, "refused"},
 	} {
-		if got := askForAnswerType(t, c.conn, map[string]any{"type": "SET_MEM", "key": "k", "value": 1,
-			"token": c.token}); got != c.want {
+		if got := askForAnswerType(t, c.conn, map[string]any{
+			"type":  "SET_MEM",
+			"key":   "k",
+			"value": 1,
+			"token": c.token,
+		}); got != c.want {
 			t.Errorf("%s: %s, want %s", c.who, got, c.want)
 		}
 	}

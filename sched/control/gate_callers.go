@@ -52,17 +52,24 @@ type clientConnState struct {
 }
 
 func newClientSessionTable(s *Service) *clientSessionTable {
-	return &clientSessionTable{log: s.log, sessions: s.sessions, processes: s.processes, holds: &s.gateHolds,
-		callersByName: map[string]*clientSessionState{}}
+	return &clientSessionTable{
+		log:           s.log,
+		sessions:      s.sessions,
+		processes:     s.processes,
+		holds:         &s.gateHolds,
+		callersByName: map[string]*clientSessionState{},
+	}
 }
 
 // newConnState returns the state for a new connection. from is the client's address, and addr is the gate's. The caller
 // must call disconnect when the connection ends.
 func (v *clientSessionTable) newConnState(from, addr string) *clientConnState {
 	return &clientConnState{
-		table: v, defaultCaller: &clientSessionState{name: v.log.Self() + "/" + from, sessionMu: newCtxMutex()},
-		addr:          addr,
-		callersByName: map[string]*clientSessionState{}, subscribedQueues: map[string]bool{},
+		table:            v,
+		defaultCaller:    &clientSessionState{name: v.log.Self() + "/" + from, sessionMu: newCtxMutex()},
+		addr:             addr,
+		callersByName:    map[string]*clientSessionState{},
+		subscribedQueues: map[string]bool{},
 	}
 }
 

@@ -69,10 +69,22 @@ func TestPythonClientShowsFailedPrograms(t *testing.T) {
 		out    string
 		code   int
 	}{
-		{map[string]any{"state": "done", "exit_code": 0, "error": nil, "result": nil, "output": "one\n",
-			"stderr": "two\n"}, "one\ntwo\n", 0},
-		{map[string]any{"state": "failed", "exit_code": 3, "error": "exited with code 3", "result": nil,
-			"output": "one\n", "stderr": "two\n"}, "one\ntwo\n", 3},
+		{map[string]any{
+			"state":     "done",
+			"exit_code": 0,
+			"error":     nil,
+			"result":    nil,
+			"output":    "one\n",
+			"stderr":    "two\n",
+		}, "one\ntwo\n", 0},
+		{map[string]any{
+			"state":     "failed",
+			"exit_code": 3,
+			"error":     "exited with code 3",
+			"result":    nil,
+			"output":    "one\n",
+			"stderr":    "two\n",
+		}, "one\ntwo\n", 3},
 		{map[string]any{"state": "failed", "exit_code": nil, "error": "it has lost five machines", "result": nil},
 			"it has lost five machines\n", 1},
 		{map[string]any{"state": "cancelled", "exit_code": 143, "error": "cancelled", "result": nil, "output": ""},

@@ -40,7 +40,10 @@ func field[T any](f *jsonRequestFieldReader, name string, required bool) (v T) {
 }
 
 var typeNames = map[string]string{
-	"string": "a text", "bool": "true or false", "json.Number": "a number", "[]interface {}": "an array",
+	"string":         "a text",
+	"bool":           "true or false",
+	"json.Number":    "a number",
+	"[]interface {}": "an array",
 }
 
 // abbreviate returns a value for an error.

@@ -21,8 +21,11 @@ func readAllMessages(t testing.TB, text []byte) (all []string, err error) {
 		there.Close()
 	}()
 	defer here.Close()
-	box := &jsonRequestStreamReader{conn: here, in: bufio.NewReader(here),
-		largeSlots: make(chan struct{}, largeMessagesMax)}
+	box := &jsonRequestStreamReader{
+		conn:       here,
+		in:         bufio.NewReader(here),
+		largeSlots: make(chan struct{}, largeMessagesMax),
+	}
 	for {
 		x, err := box.read(true, false)
 		if err != nil {

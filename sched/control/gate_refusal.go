@@ -11,8 +11,10 @@ import (
 func errorAnswer(message map[string]any, err error) map[string]any {
 	f := jsonRequestFieldReader{values: message}
 	answer := map[string]any{
-		"type": "ERROR", "error": fault.Text(err), "kind": fault.KindOf(err).String(),
-		"next": cmp.Or(commandToMessage(fault.NextStep(err)), defaultNextStep(f.kind(), fault.KindOf(err))),
+		"type":  "ERROR",
+		"error": fault.Text(err),
+		"kind":  fault.KindOf(err).String(),
+		"next":  cmp.Or(commandToMessage(fault.NextStep(err)), defaultNextStep(f.kind(), fault.KindOf(err))),
 	}
 	if kind, found := message["type"]; found {
 		answer["of"] = kind

@@ -65,8 +65,11 @@ func TestLargeMessageTimesOutOnlyWithoutProgress(t *testing.T) {
 		const rate = 100 << 10 // bytes a second
 		text := `{"data": "` + strings.Repeat("x", 3*partBytes) + `"}`
 		here, there := net.Pipe()
-		box := &jsonRequestStreamReader{conn: here, in: bufio.NewReader(here),
-			largeSlots: make(chan struct{}, largeMessagesMax)}
+		box := &jsonRequestStreamReader{
+			conn:       here,
+			in:         bufio.NewReader(here),
+			largeSlots: make(chan struct{}, largeMessagesMax),
+		}
 
 		var sender sync.WaitGroup
 		defer sender.Wait()

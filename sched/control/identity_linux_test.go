@@ -28,8 +28,11 @@ func TestTasksRunAsCallingUser(t *testing.T) {
 	defer conn.Close()
 
 	s := startService(t, newTestPeer(t))
-	op, err := s.submitter.buildSubmitOp(Caller(t.Context(), conn), TaskAsk{Command: []string{"true"},
-		Env: []string{"DFS_TASK_AS=7:7", "A=b"}, Array: &Array{First: 1, Last: 2}}, s.submitter.newLanguageChooser())
+	op, err := s.submitter.buildSubmitOp(Caller(t.Context(), conn), TaskAsk{
+		Command: []string{"true"},
+		Env:     []string{"DFS_TASK_AS=7:7", "A=b"},
+		Array:   &Array{First: 1, Last: 2},
+	}, s.submitter.newLanguageChooser())
 	if err != nil {
 		t.Fatal(err)
 	}

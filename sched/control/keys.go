@@ -24,8 +24,12 @@ type Entry struct {
 
 func entryOf(e kv.Entry) Entry {
 	return Entry{
-		Key: e.Key, Text: TextOf(stripTextMark(e.Value)), Created: e.Created, Modified: e.Modified, Version: e.Version,
-		Lease: e.Lease,
+		Key:      e.Key,
+		Text:     TextOf(stripTextMark(e.Value)),
+		Created:  e.Created,
+		Modified: e.Modified,
+		Version:  e.Version,
+		Lease:    e.Lease,
 	}
 }
 
@@ -95,8 +99,12 @@ func (k *kvHandler) get(ctx context.Context, req KVAsk) (Entries, error) {
 }
 
 func (k *kvHandler) list(ctx context.Context, req KVAsk) (Entries, error) {
-	doc, _, err := k.query(ctx, req, plane.Ask{What: plane.AskList, Name: req.Prefix, After: req.After,
-		Limit: req.Limit})
+	doc, _, err := k.query(ctx, req, plane.Ask{
+		What:  plane.AskList,
+		Name:  req.Prefix,
+		After: req.After,
+		Limit: req.Limit,
+	})
 	return doc, err
 }
 

@@ -22,8 +22,13 @@ func newJSONRequestHandlers(
 	for _, group := range []interface {
 		handlers() map[string]jsonRequestHandlerFunc
 	}{
-		&taskJSONAPI{log: s.log, submitter: s.submitter, tasks: s.tasks, outputs: s.outputs,
-			nameIndex: taskNameIndex{tasks: s.tasks}},
+		&taskJSONAPI{
+			log:       s.log,
+			submitter: s.submitter,
+			tasks:     s.tasks,
+			outputs:   s.outputs,
+			nameIndex: taskNameIndex{tasks: s.tasks},
+		},
 		keyValueJSONAPI{s.log}, fileReadWriteJSONAPI{mount, admin.ForGuest(daemon), tokenOptional},
 		processTableJSONAPI{s.processes}, clusterStatusJSONAPI{s.schedule, daemon},
 		bankersAlgorithmJSONAPI{s.log, s.bank, s.deadlocks}, simulatedMemoryJSONAPI{s.log, s.memories},

@@ -17,8 +17,11 @@ type bankersAlgorithmJSONAPI struct {
 
 func (b bankersAlgorithmJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
 	return map[string]jsonRequestHandlerFunc{
-		"REQUEST_RESOURCE": b.request, "RELEASE_RESOURCE": b.release, "SET_RESOURCE": b.set, "LIST_RESOURCES": b.list,
-		"DEADLOCK_CHECK": b.check,
+		"REQUEST_RESOURCE": b.request,
+		"RELEASE_RESOURCE": b.release,
+		"SET_RESOURCE":     b.set,
+		"LIST_RESOURCES":   b.list,
+		"DEADLOCK_CHECK":   b.check,
 	}
 }
 
@@ -29,7 +32,9 @@ func (b bankersAlgorithmJSONAPI) request(ctx context.Context, f *jsonRequestFiel
 	resource := f.text("resource")
 	amount := int64(f.unsigned("amount", 1))
 	req := BankAsk{
-		Process: process, Amounts: map[string]int64{resource: amount}, Try: !f.boolean("wait", false),
+		Process: process,
+		Amounts: map[string]int64{resource: amount},
+		Try:     !f.boolean("wait", false),
 		Timeout: f.seconds("timeout"),
 	}
 	claim := BankAsk{Process: process, Amounts: claimOf(f, resource, amount)}
@@ -56,8 +61,11 @@ func (b bankersAlgorithmJSONAPI) request(ctx context.Context, f *jsonRequestFiel
 	}
 
 	answer := map[string]any{
-		"type": "REQUEST_RESOURCE", "process": process, "resource": resource, "granted": err == nil,
-		"outcome": doc.Outcome,
+		"type":     "REQUEST_RESOURCE",
+		"process":  process,
+		"resource": resource,
+		"granted":  err == nil,
+		"outcome":  doc.Outcome,
 	}
 	if fault.KindOf(err) == fault.Refused {
 		answer["outcome"] = "denied"
@@ -108,15 +116,21 @@ func (b bankersAlgorithmJSONAPI) set(ctx context.Context, f *jsonRequestFieldRea
 func (b bankersAlgorithmJSONAPI) list(ctx context.Context, _ *jsonRequestFieldReader) (map[string]any, error) {
 	doc, err := b.bank.state(ctx, BankAsk{})
 	return map[string]any{
-		"type": "LIST_RESOURCES", "resources": doc.Resources, "processes": doc.Processes, "waiting": doc.Waiting,
-		"safe": doc.Safe, "safe_sequence": doc.SafeSequence,
+		"type":          "LIST_RESOURCES",
+		"resources":     doc.Resources,
+		"processes":     doc.Processes,
+		"waiting":       doc.Waiting,
+		"safe":          doc.Safe,
+		"safe_sequence": doc.SafeSequence,
 	}, err
 }
 
 func (b bankersAlgorithmJSONAPI) check(ctx context.Context, _ *jsonRequestFieldReader) (map[string]any, error) {
 	doc, err := b.deadlocks.check(ctx, struct{}{})
 	return map[string]any{
-		"type": "DEADLOCK_CHECK", "deadlock": len(doc.Deadlocked) > 0, "processes": doc.Deadlocked,
-		"cycles": doc.Cycles,
+		"type":      "DEADLOCK_CHECK",
+		"deadlock":  len(doc.Deadlocked) > 0,
+		"processes": doc.Deadlocked,
+		"cycles":    doc.Cycles,
 	}, err
 }

@@ -30,8 +30,13 @@ func (t *taskJSONAPI) batch(ctx context.Context, f *jsonRequestFieldReader) (map
 	var taskFields []*jsonRequestFieldReader
 	for i, text := range rawTasks {
 		message := parseMessages(text)[0]
-		entry := &jsonRequestFieldReader{values: message.values, body: message.body, taskIDs: f.taskIDs, conn: f.conn,
-			err: message.parseErr}
+		entry := &jsonRequestFieldReader{
+			values:  message.values,
+			body:    message.body,
+			taskIDs: f.taskIDs,
+			conn:    f.conn,
+			err:     message.parseErr,
+		}
 		if message.parseErr == nil {
 			batch.Tasks = append(batch.Tasks, BatchTask{TaskAsk: t.taskRequest(entry)})
 		}
@@ -75,15 +80,20 @@ func (t *taskJSONAPI) cancelTask(ctx context.Context, f *jsonRequestFieldReader)
 	if err == nil {
 		info, err = t.tasks.cancel(ctx, TaskName{ID: info.ID})
 	}
-	return f.withTaskID(map[string]any{"type": "CPU_CANCEL", "task_id": clientName(info), "id": info.ID,
-			"state": info.State}),
+	return f.withTaskID(map[string]any{
+			"type":    "CPU_CANCEL",
+			"task_id": clientName(info),
+			"id":      info.ID,
+			"state":   info.State,
+		}),
 		err
 }
 
 // history lists tasks that have ended, the newest last.
 func (t *taskJSONAPI) history(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	filter := TaskFilter{
-		Limit: f.unsigned("limit", 100), State: f.choice("state", "done", "failed", "cancelled"),
+		Limit: f.unsigned("limit", 100),
+		State: f.choice("state", "done", "failed", "cancelled"),
 		Owner: field[string](f, "owner", false),
 	}
 	if f.err != nil {

@@ -117,8 +117,13 @@ func putMounted(ctx context.Context, mount, name string, data []byte) error {
 		return fault.New("plane file", fault.Invalid, "%s exists and is not a regular file", name)
 	}
 
-	opts := drafts.AtomicWriteOptions{Mode: 0o644, Size: int64(len(data)), Replace: true, BestEffort: true,
-		UseUmask: true}
+	opts := drafts.AtomicWriteOptions{
+		Mode:       0o644,
+		Size:       int64(len(data)),
+		Replace:    true,
+		BestEffort: true,
+		UseUmask:   true,
+	}
 	if _, err := drafts.Store(ctx, root, name, bytes.NewReader(data), opts); err != nil {
 		return fileError(name, err)
 	}
@@ -141,7 +146,10 @@ func (d fileReadWriteJSONAPI) get(ctx context.Context, f *jsonRequestFieldReader
 		return nil, err
 	}
 	return map[string]any{
-		"type": "FILE_RESPONSE", "path": "/" + name, "size": len(data), "data": base64.StdEncoding.EncodeToString(data),
+		"type": "FILE_RESPONSE",
+		"path": "/" + name,
+		"size": len(data),
+		"data": base64.StdEncoding.EncodeToString(data),
 	}, nil
 }
 

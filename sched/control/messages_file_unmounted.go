@@ -30,7 +30,11 @@ func (d fileReadWriteJSONAPI) putUnmounted(ctx context.Context, name string, dat
 	}
 
 	req := admin.FileAsk{
-		Path: admin.Path("/" + name), Mode: 0o644, Umask: 0o022, Size: int64(len(data)), Replace: true,
+		Path:        admin.Path("/" + name),
+		Mode:        0o644,
+		Umask:       0o022,
+		Size:        int64(len(data)),
+		Replace:     true,
 		CheckRights: true,
 	}
 	return daemonFileError(name, d.daemon.PutFile(ctx, req, bytes.NewReader(data)))

@@ -50,7 +50,10 @@ func strategyField(f *jsonRequestFieldReader) string {
 // allocate allocates in a simulated memory. It creates the memory if there is none.
 func (m simulatedMemoryJSONAPI) allocate(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	op := &plane.Place{
-		Arena: memoryName(f), Process: f.id("process"), Size: int64(f.unsigned("size", 0)), Fit: strategyField(f),
+		Arena:   memoryName(f),
+		Process: f.id("process"),
+		Size:    int64(f.unsigned("size", 0)),
+		Fit:     strategyField(f),
 	}
 	units := int64(f.unsigned("units", defaultUnits))
 	create := &plane.CreateArena{Name: op.Arena, Fit: cmp.Or(op.Fit, "first"), Size: units}
@@ -78,8 +81,13 @@ func (m simulatedMemoryJSONAPI) allocate(ctx context.Context, f *jsonRequestFiel
 		err = fault.Advise(err, "FREE_MEMORY, or dfsctl mem compact %s", op.Arena)
 	}
 	return map[string]any{
-		"type": "ALLOCATE_MEMORY", "process": op.Process, "address": res.Count, "size": op.Size, "memory": op.Arena,
-		"strategy": cmp.Or(op.Fit, doc.Fit), "fragmentation": doc.Fragmentation,
+		"type":          "ALLOCATE_MEMORY",
+		"process":       op.Process,
+		"address":       res.Count,
+		"size":          op.Size,
+		"memory":        op.Arena,
+		"strategy":      cmp.Or(op.Fit, doc.Fit),
+		"fragmentation": doc.Fragmentation,
 	}, err
 }
 
@@ -114,7 +122,10 @@ func (m simulatedMemoryJSONAPI) free(ctx context.Context, f *jsonRequestFieldRea
 	}
 	doc, err := m.memories.show(ctx, req)
 	return map[string]any{
-		"type": "FREE_MEMORY", "process": req.Block, "size": freed.Size, "memory": req.Name,
+		"type":          "FREE_MEMORY",
+		"process":       req.Block,
+		"size":          freed.Size,
+		"memory":        req.Name,
 		"fragmentation": doc.Fragmentation,
 	}, err
 }

@@ -25,7 +25,10 @@ type externalProcessJSONAPI struct {
 
 func (p externalProcessJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
 	return map[string]jsonRequestHandlerFunc{
-		"REGISTER": p.register, "UPDATE_LOAD": p.updateLoad, "UNREGISTER": p.unregister, "REQUEST_CPU": p.requestCPU,
+		"REGISTER":    p.register,
+		"UPDATE_LOAD": p.updateLoad,
+		"UNREGISTER":  p.unregister,
+		"REQUEST_CPU": p.requestCPU,
 	}
 }
 

@@ -18,7 +18,10 @@ type messageQueueJSONAPI struct {
 
 func (q messageQueueJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
 	return map[string]jsonRequestHandlerFunc{
-		"CREATE_QUEUE": q.create, "SEND_MESSAGE": q.send, "RECEIVE_MESSAGE": q.receive, "LIST_QUEUES": q.list,
+		"CREATE_QUEUE":    q.create,
+		"SEND_MESSAGE":    q.send,
+		"RECEIVE_MESSAGE": q.receive,
+		"LIST_QUEUES":     q.list,
 	}
 }
 

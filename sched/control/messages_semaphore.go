@@ -15,14 +15,20 @@ type semaphoreJSONAPI struct {
 
 func (s semaphoreJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
 	return map[string]jsonRequestHandlerFunc{
-		"CREATE_SEMAPHORE": s.create, "WAIT_SEMAPHORE": s.wait, "SIGNAL_SEMAPHORE": s.signal, "LIST_SEMAPHORES": s.list,
+		"CREATE_SEMAPHORE": s.create,
+		"WAIT_SEMAPHORE":   s.wait,
+		"SIGNAL_SEMAPHORE": s.signal,
+		"LIST_SEMAPHORES":  s.list,
 	}
 }
 
 // create makes a semaphore. If it is there it stays as it is, because signals may have changed its permits.
 func (s semaphoreJSONAPI) create(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
-	op := &plane.CreateSemaphore{Name: f.text("name"), Permits: f.unsigned("value", 1),
-		Binary: f.boolean("binary", false)}
+	op := &plane.CreateSemaphore{
+		Name:    f.text("name"),
+		Permits: f.unsigned("value", 1),
+		Binary:  f.boolean("binary", false),
+	}
 	if f.err != nil {
 		return nil, f.err
 	}

@@ -22,8 +22,14 @@ func (s clusterStatusJSONAPI) status(ctx context.Context, f *jsonRequestFieldRea
 		return nil, err
 	}
 	answer := map[string]any{
-		"type": "STATUS", "peer": s.policy.log.Self(), "address": f.conn.addr, "health": "unknown",
-		"discipline": doc.Discipline, "pending": doc.Pending, "running": doc.Running, "peers": doc.Peers,
+		"type":       "STATUS",
+		"peer":       s.policy.log.Self(),
+		"address":    f.conn.addr,
+		"health":     "unknown",
+		"discipline": doc.Discipline,
+		"pending":    doc.Pending,
+		"running":    doc.Running,
+		"peers":      doc.Peers,
 	}
 
 	statusCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)

@@ -24,18 +24,29 @@ type taskJSONAPI struct {
 
 func (t *taskJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
 	return map[string]jsonRequestHandlerFunc{
-		"CPU_TASK": t.submit, "CPU_BATCH": t.batch, "CPU_RESULT": t.result, "CPU_CANCEL": t.cancelTask,
-		"HISTORY": t.history,
+		"CPU_TASK":   t.submit,
+		"CPU_BATCH":  t.batch,
+		"CPU_RESULT": t.result,
+		"CPU_CANCEL": t.cancelTask,
+		"HISTORY":    t.history,
 	}
 }
 
 // taskRequest returns the task of a CPU_TASK.
 func (t *taskJSONAPI) taskRequest(f *jsonRequestFieldReader) TaskAsk {
 	req := TaskAsk{
-		Name: f.taskName(), Program: []byte(f.text("program")), Function: field[string](f, "function", false),
-		Args: f.raw("args"), Confidential: f.boolean("confidential", false), Priority: f.integer("priority", 0),
-		Retries: f.unsigned("max_retries", 0), Timeout: f.seconds("timeout"), Owner: protocolUser,
-		Runtime: field[string](f, "runtime", false), CPUs: f.unsigned("cpus", 0), Memory: f.integer("memory", 0),
+		Name:         f.taskName(),
+		Program:      []byte(f.text("program")),
+		Function:     field[string](f, "function", false),
+		Args:         f.raw("args"),
+		Confidential: f.boolean("confidential", false),
+		Priority:     f.integer("priority", 0),
+		Retries:      f.unsigned("max_retries", 0),
+		Timeout:      f.seconds("timeout"),
+		Owner:        protocolUser,
+		Runtime:      field[string](f, "runtime", false),
+		CPUs:         f.unsigned("cpus", 0),
+		Memory:       f.integer("memory", 0),
 	}
 	if req.Timeout > time.Minute {
 		req.CPU = Unlimited // the protocol has no field for it, so its default must not end the task before the timeout
@@ -145,9 +156,17 @@ func (t *taskJSONAPI) resultAnswer(ctx context.Context, info TaskInfo) map[strin
 // taskSummary returns the fields of a CPU_RESULT, except for what the program printed.
 func taskSummary(info TaskInfo) map[string]any {
 	answer := map[string]any{
-		"task_id": clientName(info), "id": info.ID, "state": info.State, "result": info.Result, "error": nil,
-		"exit_code": info.ExitCode, "peer": info.Peer, "attempt": info.Attempt,
-		"execution_time": info.Execution, "waiting_time": info.Waiting, "turnaround_time": info.Turnaround,
+		"task_id":         clientName(info),
+		"id":              info.ID,
+		"state":           info.State,
+		"result":          info.Result,
+		"error":           nil,
+		"exit_code":       info.ExitCode,
+		"peer":            info.Peer,
+		"attempt":         info.Attempt,
+		"execution_time":  info.Execution,
+		"waiting_time":    info.Waiting,
+		"turnaround_time": info.Turnaround,
 	}
 	if info.WhyStarlark != "" {
 		answer["why_starlark"] = info.WhyStarlark

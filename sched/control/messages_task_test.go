@@ -19,8 +19,10 @@ func (printingTaskIO) Read(_ context.Context, _, _ uint64, from int64) ([]worker
 	if from > 0 {
 		return nil, from, true, nil
 	}
-	return []worker.Piece{{Stream: worker.Stdout, Data: []byte("hello")},
-		{Stream: worker.Stderr, Data: []byte("careful")}}, 5, true, nil
+	return []worker.Piece{
+		{Stream: worker.Stdout, Data: []byte("hello")},
+		{Stream: worker.Stderr, Data: []byte("careful")},
+	}, 5, true, nil
 }
 
 // A result says what a function printed that returned nothing, and names the field that gives a task more time.

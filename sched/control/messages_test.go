@@ -18,8 +18,12 @@ import (
 // parseRequest returns the fields of a message from a connection of its own.
 func parseRequest(g *Gate, text string) *jsonRequestFieldReader {
 	x := parseMessages([]byte(text))[0]
-	return &jsonRequestFieldReader{values: x.values, body: x.body, err: x.parseErr,
-		conn: g.callers.newConnState("test", "gate:9000")}
+	return &jsonRequestFieldReader{
+		values: x.values,
+		body:   x.body,
+		err:    x.parseErr,
+		conn:   g.callers.newConnState("test", "gate:9000"),
+	}
 }
 
 func withTaskIDs(f *jsonRequestFieldReader, own map[string]string) *jsonRequestFieldReader {
@@ -34,12 +38,16 @@ func TestProtocolClientsShareOneQuota(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.log.propose(t.Context(), &plane.SetQuota{Account: plane.UserAccount + protocolUser,
-		Limits: []plane.Limit{{Of: plane.OfKeys}}}); err != nil {
+	if _, err := s.log.propose(t.Context(), &plane.SetQuota{
+		Account: plane.UserAccount + protocolUser,
+		Limits:  []plane.Limit{{Of: plane.OfKeys}},
+	}); err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range []map[string]any{{"type": "SET_MEM", "key": "k", "value": 1.0},
-		{"type": "REGISTER", "name": "n"}} {
+	for _, m := range []map[string]any{
+		{"type": "SET_MEM", "key": "k", "value": 1.0},
+		{"type": "REGISTER", "name": "n"},
+	} {
 		f := &jsonRequestFieldReader{values: m, conn: g.callers.newConnState("test", "")}
 		if _, err := g.dispatch(t.Context(), f); fault.KindOf(err) != fault.Quota {
 			t.Errorf("%v: %v", m, err)
@@ -85,8 +93,12 @@ func TestDisconnectedWaiterTakesNoMessageOrPermit(t *testing.T) {
 // A full or failing drive is not reported as a mistake in the message.
 func TestFileErrorsMapToKindsAndHideMountPath(t *testing.T) {
 	for errno, kind := range map[syscall.Errno]fault.Kind{
-		syscall.ENOSPC: fault.Quota, syscall.EIO: fault.Unreachable, syscall.EROFS: fault.Permission,
-		syscall.EACCES: fault.Permission, syscall.ENOENT: fault.NotExist, syscall.ENAMETOOLONG: fault.Invalid,
+		syscall.ENOSPC:       fault.Quota,
+		syscall.EIO:          fault.Unreachable,
+		syscall.EROFS:        fault.Permission,
+		syscall.EACCES:       fault.Permission,
+		syscall.ENOENT:       fault.NotExist,
+		syscall.ENAMETOOLONG: fault.Invalid,
 	} {
 		a := errorAnswer(map[string]any{"type": "PUT_FILE"}, fileError("f", &os.LinkError{Old: "/mount/f", Err: errno}))
 		if said := string(compactJSON(a)); a["kind"] != kind.String() || strings.Contains(said, "token") ||
@@ -172,8 +184,10 @@ func TestClientFindsTaskByItsOwnTaskID(t *testing.T) {
 	}
 
 	for text, want := range map[string]fault.Kind{
-		`"task_id": "` + third + `"`: fault.Conflict, `"task_id": 70000`: fault.NotExist,
-		`"task_id": "program"`: fault.NotExist, `"task_id": []`: fault.Invalid,
+		`"task_id": "` + third + `"`:                fault.Conflict,
+		`"task_id": 70000`:                          fault.NotExist,
+		`"task_id": "program"`:                      fault.NotExist,
+		`"task_id": []`:                             fault.Invalid,
 		`"task_id": "` + first[:len(first)-1] + `"`: fault.NotExist, // the beginning of an id is not enough
 	} {
 		if _, err := g.dispatch(t.Context(), parseRequest(g, `{"type": "CPU_RESULT", `+text+

@@ -73,8 +73,10 @@ type taskWaiter interface {
 
 func (p *processHandler) registerRoutes(mux *http.ServeMux) {
 	for verb, action := range map[string]uint8{
-		"create": plane.ProcessCreate, "terminate": plane.ProcessTerminate, "join": plane.ProcessGroup,
-		"exit": plane.ProcessExit,
+		"create":    plane.ProcessCreate,
+		"terminate": plane.ProcessTerminate,
+		"join":      plane.ProcessGroup,
+		"exit":      plane.ProcessExit,
 	} {
 		handle(mux, "proc/"+verb, func(ctx context.Context, a ProcessAsk) (ProcessDone, error) {
 			return p.change(ctx, action, a)
@@ -94,7 +96,12 @@ func (p *processHandler) registerRoutes(mux *http.ServeMux) {
 // change changes the table. If it ends processes that are tasks, it returns when these no longer run.
 func (p *processHandler) change(ctx context.Context, action uint8, req ProcessAsk) (ProcessDone, error) {
 	op := &plane.Processes{
-		Do: action, PID: req.PID, Other: req.Other, Node: req.Peer, Name: req.Name, Status: req.Status,
+		Do:     action,
+		PID:    req.PID,
+		Other:  req.Other,
+		Node:   req.Peer,
+		Name:   req.Name,
+		Status: req.Status,
 		Signal: strings.TrimPrefix(strings.ToUpper(req.Signal), "SIG"),
 	}
 	if op.Node == "" {
@@ -216,8 +223,15 @@ func (p *processHandler) list(ctx context.Context, _ struct{}) (ProcessList, err
 
 func processInfo(p plane.Process) ProcessInfo {
 	doc := ProcessInfo{
-		PID: uint64(p.PID), Parent: uint64(p.Parent), Group: uint64(p.Group), Peer: p.Node, Name: p.Name,
-		State: p.State.String(), Stopped: p.Stopped, Status: p.Status, Children: []uint64{},
+		PID:      uint64(p.PID),
+		Parent:   uint64(p.Parent),
+		Group:    uint64(p.Group),
+		Peer:     p.Node,
+		Name:     p.Name,
+		State:    p.State.String(),
+		Stopped:  p.Stopped,
+		Status:   p.Status,
+		Children: []uint64{},
 	}
 	for _, c := range p.Children {
 		doc.Children = append(doc.Children, uint64(c))

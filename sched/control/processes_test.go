@@ -58,8 +58,11 @@ func TestProcessTreeShowsTextbookStates(t *testing.T) {
 	ann.checkAnswer(`{"type": "PROCESS_TREE"}`, `first READY`)
 	var task struct{ ID string }
 	mustUnmarshal(t, first, &task)
-	must[Submitted](t)(d.service.submitter.submit(t.Context(), TaskAsk{Name: "then", Program: []byte("x"),
-		After: []string{task.ID}}))
+	must[Submitted](t)(d.service.submitter.submit(t.Context(), TaskAsk{
+		Name:    "then",
+		Program: []byte("x"),
+		After:   []string{task.ID},
+	}))
 	ann.checkAnswer(`{"type": "PROCESS_TREE"}`, `then NEW`)
 
 	var id uint64

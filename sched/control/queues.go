@@ -87,7 +87,11 @@ type queueHandler struct {
 func (q *queueHandler) registerRoutes(mux *http.ServeMux) {
 	handleOp(q.log, mux, "queue/create", func(a QueueAsk) (plane.Op, string) {
 		return &plane.CreateQueue{
-			Name: a.Name, MessagesMax: a.Messages, Visible: int64(a.Visible), TriesMax: a.Tries, Dead: a.Dead,
+			Name:        a.Name,
+			MessagesMax: a.Messages,
+			Visible:     int64(a.Visible),
+			TriesMax:    a.Tries,
+			Dead:        a.Dead,
 		}, a.Name
 	})
 	for verb, action := range map[string]uint8{"ack": plane.Ack, "back": plane.Back, "extend": plane.Extend} {
@@ -286,15 +290,28 @@ func (q *queueHandler) list(ctx context.Context, _ struct{}) (Queues, error) {
 
 func queueInfo(q plane.Queue) QueueInfo {
 	return QueueInfo{
-		Name: q.Name, Ready: q.Ready, InFlight: q.InFlight, Bytes: q.Bytes, Sent: q.Sent, Max: q.MessagesMax,
-		VisibleNS: q.Visible, Tries: q.TriesMax, Dead: q.Dead, Subscribers: len(q.Subscribers),
+		Name:        q.Name,
+		Ready:       q.Ready,
+		InFlight:    q.InFlight,
+		Bytes:       q.Bytes,
+		Sent:        q.Sent,
+		Max:         q.MessagesMax,
+		VisibleNS:   q.Visible,
+		Tries:       q.TriesMax,
+		Dead:        q.Dead,
+		Subscribers: len(q.Subscribers),
 	}
 }
 
 func messageOf(m plane.Message) Message {
 	return Message{
-		Number: m.Number, Receipt: m.Receipt, Text: TextOf(stripTextMark(m.Body)), Sent: time.Unix(0, m.Sent).UTC(),
-		Tries: m.Tries,
-		Key:   m.Key, From: m.From, storedBody: m.Body,
+		Number:     m.Number,
+		Receipt:    m.Receipt,
+		Text:       TextOf(stripTextMark(m.Body)),
+		Sent:       time.Unix(0, m.Sent).UTC(),
+		Tries:      m.Tries,
+		Key:        m.Key,
+		From:       m.From,
+		storedBody: m.Body,
 	}
 }

@@ -95,15 +95,24 @@ func (s *schedulingPolicyHandler) setResultCache(ctx context.Context, req Result
 func (s *schedulingPolicyHandler) resultCache(ctx context.Context, _ struct{}) (Results, error) {
 	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskEnded, Limit: 1})
 	schedule := r.Schedule
-	return Results{Schema: Schema, Most: schedule.Results, Fresh: time.Duration(schedule.Fresh), Hits: schedule.Hits,
-		Misses: schedule.Misses}, err
+	return Results{
+		Schema: Schema,
+		Most:   schedule.Results,
+		Fresh:  time.Duration(schedule.Fresh),
+		Hits:   schedule.Hits,
+		Misses: schedule.Misses,
+	}, err
 }
 
 func (s *schedulingPolicyHandler) runQueue(ctx context.Context, _ struct{}) (RunQueue, error) {
 	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	doc := RunQueue{
-		Schema: Schema, Discipline: r.Schedule.Discipline, Pending: r.Schedule.Pending, Running: r.Schedule.Running,
-		Next: []string{}, Peers: []WorkingPeer{},
+		Schema:     Schema,
+		Discipline: r.Schedule.Discipline,
+		Pending:    r.Schedule.Pending,
+		Running:    r.Schedule.Running,
+		Next:       []string{},
+		Peers:      []WorkingPeer{},
 	}
 
 	for _, t := range r.Work {
@@ -112,9 +121,12 @@ func (s *schedulingPolicyHandler) runQueue(ctx context.Context, _ struct{}) (Run
 
 	for _, report := range r.Reports {
 		peer := WorkingPeer{
-			Peer: report.Peer, Here: report.Available, Slots: report.Slots, Running: []string{},
-			Busy:   float64(report.OtherLoad) / 1000,
-			Memory: report.Memory,
+			Peer:    report.Peer,
+			Here:    report.Available,
+			Slots:   report.Slots,
+			Running: []string{},
+			Busy:    float64(report.OtherLoad) / 1000,
+			Memory:  report.Memory,
 		}
 		for _, a := range r.Attempts {
 			if a.Peer == report.Peer {

@@ -98,7 +98,12 @@ func (s *semaphoreHandler) wait(ctx context.Context, req SemaphoreAsk) (Grant, e
 
 	grant.Session = id
 	op := &plane.Wait{
-		Name: req.Name, Session: id, Ask: rand.Uint64(), Permits: max(req.Permits, 1), Try: req.Try, Avoid: req.Avoid,
+		Name:    req.Name,
+		Session: id,
+		Ask:     rand.Uint64(),
+		Permits: max(req.Permits, 1),
+		Try:     req.Try,
+		Avoid:   req.Avoid,
 	}
 	waitCtx, cancel := withClientTimeout(ctx, req.Timeout)
 	defer cancel()
@@ -266,7 +271,11 @@ func semaphoreInfo(sem plane.Semaphore, r plane.Reply) SemaphoreInfo {
 		return out
 	}
 	return SemaphoreInfo{
-		Name: sem.Name, Permits: sem.Permits, Free: sem.Free(), Binary: sem.Binary,
-		Holders: claimants(sem.Holders), Waiters: claimants(sem.Waiters),
+		Name:    sem.Name,
+		Permits: sem.Permits,
+		Free:    sem.Free(),
+		Binary:  sem.Binary,
+		Holders: claimants(sem.Holders),
+		Waiters: claimants(sem.Waiters),
 	}
 }

@@ -51,8 +51,12 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 	}
 
 	client := stateClient{memberState{accountingState{daemon}}, logger}
-	s := &Service{log: client, topics: newTopicWatcher(), sessions: newSessionRenewer(client),
-		audit: &auditLog{logger: logger}}
+	s := &Service{
+		log:      client,
+		topics:   newTopicWatcher(),
+		sessions: newSessionRenewer(client),
+		audit:    &auditLog{logger: logger},
+	}
 
 	s.keys = &kvHandler{client, s.topics, s.sessions}
 	s.semaphores = &semaphoreHandler{client, s.topics, s.sessions, newReadCoalescer(client)}
@@ -66,7 +70,12 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 	s.signals = &signalSender{log: client}
 	s.tasks = &taskHandler{log: client, topics: s.topics, signals: s.signals}
 	s.processes = &processHandler{
-		log: client, topics: s.topics, sessions: s.sessions, tasks: s.tasks, bindMu: newCtxMutex(), signals: s.signals,
+		log:      client,
+		topics:   s.topics,
+		sessions: s.sessions,
+		tasks:    s.tasks,
+		bindMu:   newCtxMutex(),
+		signals:  s.signals,
 	}
 
 	s.submitter = &taskSubmitter{log: client, tasks: s.tasks, runtimes: &installedRuntimesCache{log: client}}

@@ -113,8 +113,11 @@ func TestAbandonedWaitHoldsNoPermit(t *testing.T) {
 		t.Fatal("a client that has gone still waits")
 	}
 
-	if _, err := s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{PID: os.Getpid()},
-		Timeout: time.Millisecond}); !errors.Is(err, fault.Timeout) {
+	if _, err := s.semaphores.wait(t.Context(), SemaphoreAsk{
+		Name:    "s",
+		Hold:    Hold{PID: os.Getpid()},
+		Timeout: time.Millisecond,
+	}); !errors.Is(err, fault.Timeout) {
 		t.Fatal(err)
 	}
 
@@ -153,8 +156,11 @@ func TestGrantsEndWithTheirProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = child.Wait() // an error: it was killed
-	if g, err := again.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{TTL: time.Hour},
-		Timeout: 30 * time.Second}); err != nil {
+	if g, err := again.semaphores.wait(t.Context(), SemaphoreAsk{
+		Name:    "s",
+		Hold:    Hold{TTL: time.Hour},
+		Timeout: 30 * time.Second,
+	}); err != nil {
 		t.Fatal(g, err)
 	}
 }

@@ -42,8 +42,13 @@ type sessionRenewer struct {
 }
 
 func newSessionRenewer(log stateClient) *sessionRenewer {
-	return &sessionRenewer{log: log, startStamp: processStartStamp, sessionAdded: make(chan struct{}, 1),
-		sessionsByHome: map[string]uint64{}, extraSessions: map[uint64]struct{}{}}
+	return &sessionRenewer{
+		log:            log,
+		startStamp:     processStartStamp,
+		sessionAdded:   make(chan struct{}, 1),
+		sessionsByHome: map[string]uint64{},
+		extraSessions:  map[uint64]struct{}{},
+	}
 }
 
 // startRenewing renews a session until stopRenewing is called for it.

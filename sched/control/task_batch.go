@@ -91,8 +91,10 @@ func (s *taskSubmitter) buildBatchOps(
 		}
 
 		next := batchSubmitChunk{
-			Submit: op, confidential: t.Confidential, exclusive: t.Confidential || t.Array != nil || t.Key != "",
-			size: len(plane.Encode(&plane.Submit{Tasks: op.Tasks})),
+			Submit:       op,
+			confidential: t.Confidential,
+			exclusive:    t.Confidential || t.Array != nil || t.Key != "",
+			size:         len(plane.Encode(&plane.Submit{Tasks: op.Tasks})),
 		}
 		if n := len(ops); n > 0 && ops[n-1].canMerge(&next) {
 			ops[n-1].Tasks = append(ops[n-1].Tasks, op.Tasks...)

@@ -130,8 +130,12 @@ func (h *Host) dispatch(ctx context.Context, name string, args hostCallArgs) (an
 	case "sem.wait":
 		h.mayHoldGrants = true
 		grant, err := h.service.semaphores.wait(ctx, SemaphoreAsk{
-			Name: args.Name, Permits: args.Count, Hold: h.hold, Timeout: args.waitTimeout(),
-			Try: args.Timeout != nil && *args.Timeout <= 0, Consume: args.Consume,
+			Name:    args.Name,
+			Permits: args.Count,
+			Hold:    h.hold,
+			Timeout: args.waitTimeout(),
+			Try:     args.Timeout != nil && *args.Timeout <= 0,
+			Consume: args.Consume,
 		})
 		if args.Timeout != nil && (fault.KindOf(err) == fault.Timeout || fault.KindOf(err) == fault.Refused) {
 			return nil, nil
@@ -216,8 +220,15 @@ func (h *Host) callKV(ctx context.Context, name string, args hostCallArgs) (any,
 func (h *Host) spawn(ctx context.Context, args hostCallArgs) (any, error) {
 	parent := h.job.Task
 	req := TaskAsk{
-		Name: parent.Name, Program: h.job.Program, Function: args.Function, Args: args.Args, Dir: parent.Dir,
-		Mount: parent.Mount, Priority: parent.Priority, Owner: parent.Owner, Parent: parent.PID,
+		Name:         parent.Name,
+		Program:      h.job.Program,
+		Function:     args.Function,
+		Args:         args.Args,
+		Dir:          parent.Dir,
+		Mount:        parent.Mount,
+		Priority:     parent.Priority,
+		Owner:        parent.Owner,
+		Parent:       parent.PID,
 		Confidential: parent.Private != "",
 	}
 	// A child inherits time limits that exceed the default.

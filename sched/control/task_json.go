@@ -29,8 +29,7 @@ type taskRequestJSON struct {
 
 func (a TaskAsk) toJSON() taskRequestJSON {
 	return taskRequestJSON{taskRequestFields(a), bytetext.Text(a.Name), a.Command, bytetext.Text(a.Dir),
-		bytetext.Text(a.Mount),
-		bytetext.Text(a.Out), a.Inputs, a.Env, bytetext.Text(a.Log)}
+		bytetext.Text(a.Mount), bytetext.Text(a.Out), a.Inputs, a.Env, bytetext.Text(a.Log)}
 }
 
 func (j taskRequestJSON) toRequest() TaskAsk {

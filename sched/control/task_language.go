@@ -166,8 +166,10 @@ func (c *languageChooser) anyMemberRuns(req TaskAsk, runtime string) bool {
 	if req.Confidential {
 		onlyPeer = c.log.Self()
 	}
-	t := plane.Task{Owner: req.Owner,
-		Spec: plane.Spec{Runtime: runtime, Network: req.Network, Dir: req.Dir, Out: req.Out, Reads: req.Inputs}}
+	t := plane.Task{
+		Owner: req.Owner,
+		Spec:  plane.Spec{Runtime: runtime, Network: req.Network, Dir: req.Dir, Out: req.Out, Reads: req.Inputs},
+	}
 	return slices.ContainsFunc(c.abilitiesReply.Reports, func(report plane.Report) bool {
 		switch {
 		case report.Lacks(t.Ready()) != "":

@@ -60,8 +60,10 @@ func TestChildWithSameProgramKeepsLanguage(t *testing.T) {
 	s := startServiceWithoutPython(t)
 	for _, parent := range []taskLanguage{{"starlark", plane.NoPython}, {runtime: plane.Python}, {runtime: "auto"}} {
 		env := plane.RunOptions{WhyStarlark: parent.whyStarlark}.Variables(nil)
-		host := s.NewHost(worker.Job{Program: []byte("x = 1"),
-			Task: plane.Task{Spec: plane.Spec{Name: "a.star", Runtime: parent.runtime, Env: env}}})
+		host := s.NewHost(worker.Job{
+			Program: []byte("x = 1"),
+			Task:    plane.Task{Spec: plane.Spec{Name: "a.star", Runtime: parent.runtime, Env: env}},
+		})
 		for program, want := range map[string]taskLanguage{"": parent, "y = 2": {runtime: plane.Python}} {
 			id := must[any](t)(host.spawn(t.Context(), hostCallArgs{Program: program}))
 			child := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: id.(string)}))

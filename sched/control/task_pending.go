@@ -41,7 +41,10 @@ func withPending(table []plane.Process, tasks []plane.Task) []plane.Process {
 
 	for _, t := range tasks {
 		process := plane.Process{Process: proc.Process{
-			PID: proc.PID(pendingPIDBase + t.ID), Node: t.Home, Name: t.Name, State: proc.New,
+			PID:   proc.PID(pendingPIDBase + t.ID),
+			Node:  t.Home,
+			Name:  t.Name,
+			State: proc.New,
 		}, Task: t.ID}
 		process.Group = process.PID
 		if t.Waits == plane.ForPeer {

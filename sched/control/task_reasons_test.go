@@ -61,8 +61,7 @@ func TestPendingTaskListsAllReasonsToWait(t *testing.T) {
 				"host-a: it cannot run wasm programs", "host-a: it has 1 tasks, and room for 1",
 				"host-b: it could run it"}},
 		{submit(plane.Submit{}, plane.Spec{Dir: "/films"}), []string{"host-a: it cannot run wasm programs",
-			"host-a: it has 1 tasks, and room for 1",
-			"host-b: it has not mounted the drive, on which the task works"}},
+			"host-a: it has 1 tasks, and room for 1", "host-b: it has not mounted the drive, on which the task works"}},
 		{submit(plane.Submit{}, plane.Spec{}), []string{"host-a: it cannot run wasm programs",
 			"host-a: it has 1 tasks, and room for 1",
 			"host-b: it is about to take it, or another that is before it"}},
@@ -83,10 +82,20 @@ func TestTaskInRetryBackoffListsOtherReasonsToo(t *testing.T) {
 	session := mustPropose(t, l, &plane.Open{TTL: int64(plane.TTLMax)}).ID
 	claims := []plane.Amount{{Resource: "gpu", N: 1}}
 	begin := func() (id, token uint64) {
-		id = mustPropose(t, l, &plane.Submit{Tasks: []plane.Spec{{Name: "x", Runtime: "auto", Home: "host-a",
-			Command: []string{"x"}, Retries: 1, Claims: claims}}}).ID
-		return id, mustPropose(t, l, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id},
-			Why: []string{""}}).Tokens[0]
+		id = mustPropose(t, l, &plane.Submit{Tasks: []plane.Spec{{
+			Name:    "x",
+			Runtime: "auto",
+			Home:    "host-a",
+			Command: []string{"x"},
+			Retries: 1,
+			Claims:  claims,
+		}}}).ID
+		return id, mustPropose(t, l, &plane.Take{
+			Session: session,
+			Peer:    "host-a",
+			IDs:     []uint64{id},
+			Why:     []string{""},
+		}).Tokens[0]
 	}
 	id, token := begin()
 	mustPropose(t, l, &plane.Finish{ID: id, Token: token, Ending: plane.Ending{Cause: plane.Exited, ExitCode: 1}})

@@ -87,8 +87,7 @@ func (p *processHandler) signal(ctx context.Context, req ProcessAsk, group bool)
 	if name != string(proc.Term) && !slices.Contains(programSignals, name) {
 		if !slices.Contains(tableSignals, name) {
 			return ProcessDone{}, fault.New("process", fault.Invalid, "there is no signal %q: use one of %s",
-				req.Signal,
-				strings.Join(slices.Concat(tableSignals, programSignals), " "))
+				req.Signal, strings.Join(slices.Concat(tableSignals, programSignals), " "))
 		}
 		return p.change(ctx, action, req)
 	}
@@ -131,11 +130,13 @@ func (p *processHandler) signalOne(ctx context.Context, process plane.Process, n
 		return p.signals.send(ctx, process.Task, name)
 	case name != string(proc.Term):
 		return fault.New("process", fault.Refused, "%d has no program of ours that could receive %s: use %s",
-			process.PID,
-			name,
-			strings.Join(tableSignals, ", "))
+			process.PID, name, strings.Join(tableSignals, ", "))
 	}
-	_, err := p.log.propose(ctx, &plane.Processes{Do: plane.ProcessSignal, PID: uint64(process.PID), Node: p.log.Self(),
-		Signal: name})
+	_, err := p.log.propose(ctx, &plane.Processes{
+		Do:     plane.ProcessSignal,
+		PID:    uint64(process.PID),
+		Node:   p.log.Self(),
+		Signal: name,
+	})
 	return err
 }

@@ -66,9 +66,16 @@ func (t *taskHandler) stats(ctx context.Context, _ struct{}) (TaskStats, error) 
 	r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskEnded})
 	sched := r.Schedule
 	doc := TaskStats{
-		Schema: Schema, Pending: sched.Pending, Running: sched.Running, Done: sched.Done, Failed: sched.Failed,
+		Schema:    Schema,
+		Pending:   sched.Pending,
+		Running:   sched.Running,
+		Done:      sched.Done,
+		Failed:    sched.Failed,
 		Cancelled: sched.Canceled,
-		Hits:      sched.Hits, Misses: sched.Misses, All: PeerStats{Peer: "all"}, Peers: []PeerStats{},
+		Hits:      sched.Hits,
+		Misses:    sched.Misses,
+		All:       PeerStats{Peer: "all"},
+		Peers:     []PeerStats{},
 	}
 
 	for _, task := range r.Tasks {

@@ -137,14 +137,35 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 	options.Peer = req.Peer
 
 	spec := plane.Spec{
-		Name: req.Name, Runtime: s.trustedRuntime(ctx, req.Runtime), Function: req.Function, Args: req.Args,
-		Command: req.Command, Label: req.Label,
-		Dir: req.Dir, Mount: req.Mount, Out: req.Out, Log: req.Log, CPUs: req.CPUs,
-		Env:      options.Variables(req.Env),
-		Priority: req.Priority, Estimate: int64(req.Estimate), Retries: req.Retries, Timeout: int64(req.Timeout),
-		CPU: int64(req.CPU), Memory: req.Memory, Output: req.Output, Network: req.Network, Once: req.Once || req.Fed,
-		Fed: req.Fed, Columns: uint64(req.Columns), Rows: uint64(req.Rows), Home: s.log.Self(), Parent: req.Parent,
-		Claims: sortedAmounts(req.Claims), Like: similarityHashes(req), TrustCache: req.Cached != nil && *req.Cached,
+		Name:       req.Name,
+		Runtime:    s.trustedRuntime(ctx, req.Runtime),
+		Function:   req.Function,
+		Args:       req.Args,
+		Command:    req.Command,
+		Label:      req.Label,
+		Dir:        req.Dir,
+		Mount:      req.Mount,
+		Out:        req.Out,
+		Log:        req.Log,
+		CPUs:       req.CPUs,
+		Env:        options.Variables(req.Env),
+		Priority:   req.Priority,
+		Estimate:   int64(req.Estimate),
+		Retries:    req.Retries,
+		Timeout:    int64(req.Timeout),
+		CPU:        int64(req.CPU),
+		Memory:     req.Memory,
+		Output:     req.Output,
+		Network:    req.Network,
+		Once:       req.Once || req.Fed,
+		Fed:        req.Fed,
+		Columns:    uint64(req.Columns),
+		Rows:       uint64(req.Rows),
+		Home:       s.log.Self(),
+		Parent:     req.Parent,
+		Claims:     sortedAmounts(req.Claims),
+		Like:       similarityHashes(req),
+		TrustCache: req.Cached != nil && *req.Cached,
 	}
 
 	if req.Fed && (req.Retries > 0 || req.Array != nil) {
@@ -255,8 +276,13 @@ func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submi
 		}
 		secretNames = append(secretNames, name)
 		op.Tasks[i] = plane.Spec{
-			Home: spec.Home, Private: name, Priority: spec.Priority, Retries: spec.Retries,
-			Once: spec.Once, After: spec.After, Network: spec.Network && plane.IsMember(op.Owner),
+			Home:         spec.Home,
+			Private:      name,
+			Priority:     spec.Priority,
+			Retries:      spec.Retries,
+			Once:         spec.Once,
+			After:        spec.After,
+			Network:      spec.Network && plane.IsMember(op.Owner),
 			AfterBatches: spec.AfterBatches,
 		}
 	}

@@ -61,12 +61,19 @@ func TestHistoryFindsOldTasks(t *testing.T) {
 	s := startService(t, l)
 	session := mustPropose(t, l, &plane.Open{TTL: int64(plane.TTLMax)}).ID
 	run := func(name string, code int64) {
-		id := mustPropose(t, l, &plane.Submit{Owner: "ann", Program: []byte("x"),
-			Tasks: []plane.Spec{{Name: name, Runtime: "auto", Home: "host-a"}}}).ID
+		id := mustPropose(t, l, &plane.Submit{
+			Owner:   "ann",
+			Program: []byte("x"),
+			Tasks:   []plane.Spec{{Name: name, Runtime: "auto", Home: "host-a"}},
+		}).ID
 		token := mustPropose(t, l,
 			&plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
-		mustPropose(t, l, &plane.Finish{ID: id, Token: token, NoRetry: true,
-			Ending: plane.Ending{Cause: plane.Exited, ExitCode: code}})
+		mustPropose(t, l, &plane.Finish{
+			ID:      id,
+			Token:   token,
+			NoRetry: true,
+			Ending:  plane.Ending{Cause: plane.Exited, ExitCode: code},
+		})
 	}
 
 	run("a", 1)
@@ -113,14 +120,23 @@ func TestWaitNeedsNoClusterOnlyForSucceededTask(t *testing.T) {
 	l := newTestPeer(t)
 	s := startService(t, l)
 	ids := must[Submitted](t)(s.submitter.batch(t.Context(), Batch{Tasks: []BatchTask{
-		{TaskAsk: TaskAsk{Command: []string{"true"}}}, {TaskAsk: TaskAsk{Command: []string{"false"}}}}})).IDs
+		{TaskAsk: TaskAsk{Command: []string{"true"}}},
+		{TaskAsk: TaskAsk{Command: []string{"false"}}},
+	}})).IDs
 	session := must[plane.Result](t)(l.Propose(t.Context(), &plane.Open{TTL: int64(time.Minute)})).ID
 	for i, text := range ids {
 		id, _ := strconv.ParseUint(text, 10, 64)
-		taken := must[plane.Result](t)(l.Propose(t.Context(), &plane.Take{Session: session, Peer: "host-a",
-			IDs: []uint64{id}, Why: []string{""}}))
-		must[plane.Result](t)(l.Propose(t.Context(), &plane.Finish{ID: id, Token: taken.Tokens[0],
-			Ending: plane.Ending{Cause: plane.Exited, ExitCode: int64(i)}}))
+		taken := must[plane.Result](t)(l.Propose(t.Context(), &plane.Take{
+			Session: session,
+			Peer:    "host-a",
+			IDs:     []uint64{id},
+			Why:     []string{""},
+		}))
+		must[plane.Result](t)(l.Propose(t.Context(), &plane.Finish{
+			ID:     id,
+			Token:  taken.Tokens[0],
+			Ending: plane.Ending{Cause: plane.Exited, ExitCode: int64(i)},
+		}))
 	}
 
 	alone := taskHandler{log: stateClient{State: unreachableLog{l}}, topics: s.tasks.topics}

@@ -62,7 +62,9 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 	other := worker.StdinChunk{Data: []byte("id")}
 	defer must[func()](t)(s.trust.Lend(t.Context(), forwardStdinRequest{own.ID, typed}.mark()))()
 	for part, want := range map[*forwardStdinRequest]error{
-		{own.ID, typed}: nil, {own.ID, other}: fault.Permission, {foreign.ID, other}: nil,
+		{own.ID, typed}:     nil,
+		{own.ID, other}:     fault.Permission,
+		{foreign.ID, other}: nil,
 	} {
 		// Relayed requests come from the daemon, which is a process of the owner.
 		if err := s.feeder.checkOrigin(owner, *part); !errors.Is(err, want) {

@@ -132,7 +132,11 @@ func (c Committed) withResult(res plane.Result) Committed {
 
 var (
 	fieldNames = map[string]kv.Field{
-		"": kv.Value, "value": kv.Value, "version": kv.Version, "created": kv.Created, "modified": kv.Modified,
+		"":         kv.Value,
+		"value":    kv.Value,
+		"version":  kv.Version,
+		"created":  kv.Created,
+		"modified": kv.Modified,
 	}
 	relationNames = map[string]kv.Relation{"": kv.Equal, "=": kv.Equal, "!=": kv.Unequal, "<": kv.Less, ">": kv.Greater}
 	actionNames   = map[string]kv.Action{"get": kv.Get, "set": kv.Set, "delete": kv.Delete}
@@ -149,7 +153,12 @@ func (q KVTxn) toOp() (op *plane.Commit, err error) {
 				"a condition on %q that is %q: value, version, created or modified; = != < >", c.Field, c.Is)
 		}
 		op.If = append(op.If, kv.Condition{
-			Key: c.Key, Field: field, Is: relation, Number: c.Number, Value: c.Value, Absent: c.Absent,
+			Key:    c.Key,
+			Field:  field,
+			Is:     relation,
+			Number: c.Number,
+			Value:  c.Value,
+			Absent: c.Absent,
 		})
 	}
 

@@ -60,8 +60,13 @@ func TestValuesStoredByEarlierVersionsKeepMeaning(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	for b, want := range map[string]string{
-		`90210`: `90210`, `null`: `null`, `hello`: `"hello"`, `"5"`: `"5"`, "5\n": `5`, `{"a": 1}`: `{"a":1}`,
-		"\xff": `"\ufffd"`,
+		`90210`:    `90210`,
+		`null`:     `null`,
+		`hello`:    `"hello"`,
+		`"5"`:      `"5"`,
+		"5\n":      `5`,
+		`{"a": 1}`: `{"a":1}`,
+		"\xff":     `"\ufffd"`,
 	} {
 		set := kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "k", Value: []byte(b)}}}
 		must[plane.Result](t)(s.log.propose(t.Context(), &plane.Commit{Txn: set}))

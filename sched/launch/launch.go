@@ -90,15 +90,30 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 
 	host := s.service.NewHost(attempt)
 	job := runner.Job{
-		ID: attempt.ID, User: task.Owner, Runtime: task.PlainRuntime(), Trusted: attempt.Trusted, Command: task.Command,
-		Code: runner.Code{Name: task.Name, Program: attempt.Program, Function: task.Function,
+		ID:      attempt.ID,
+		User:    task.Owner,
+		Runtime: task.PlainRuntime(),
+		Trusted: attempt.Trusted,
+		Command: task.Command,
+		Code: runner.Code{
+			Name:     task.Name,
+			Program:  attempt.Program,
+			Function: task.Function,
 			Args:     task.Args,
-			Restored: attempt.Restored},
+			Restored: attempt.Restored,
+		},
 		ProgramEnvironment: sandboxView(attempt, env, options),
-		Grace:              options.Grace, Network: task.Network, Host: host,
-		Limits: runner.Limits{Time: time.Duration(task.Timeout), CPU: time.Duration(task.CPU), Memory: task.Memory,
-			Output: task.Output},
-		Stdout: attempt.Output.Writer(worker.Stdout), Stderr: attempt.Output.Writer(worker.Stderr),
+		Grace:              options.Grace,
+		Network:            task.Network,
+		Host:               host,
+		Limits: runner.Limits{
+			Time:   time.Duration(task.Timeout),
+			CPU:    time.Duration(task.CPU),
+			Memory: task.Memory,
+			Output: task.Output,
+		},
+		Stdout: attempt.Output.Writer(worker.Stdout),
+		Stderr: attempt.Output.Writer(worker.Stderr),
 	}
 
 	job.Umask = options.Umask
@@ -165,9 +180,12 @@ func sandboxView(job worker.Job, env []string, options plane.RunOptions) runner.
 		env = slices.Concat([]string{fmt.Sprint("OMP_NUM_THREADS=", task.CPUs)}, env,
 			[]string{fmt.Sprint("DFS_CPUS=", task.CPUs)})
 	}
-	view := runner.ProgramEnvironment{Env: append([]string{"DFS_PEER=" + task.Peer}, env...),
+	view := runner.ProgramEnvironment{
+		Env:      append([]string{"DFS_PEER=" + task.Peer}, env...),
 		As:       (*runner.Identity)(options.As),
-		Hostname: hostname(task.Peer, task.Token), Serial: task.Token}
+		Hostname: hostname(task.Peer, task.Token),
+		Serial:   task.Token,
+	}
 
 	// The program sees the drive under the same path as the submitter does. If the submitter has not mounted the drive,
 	// the path is this peer's mount point.
@@ -208,8 +226,10 @@ func logFile(job worker.Job) *runner.LogFile {
 		return nil
 	}
 	root := cmp.Or(job.Task.Mount, plane.SeenAs(job.Mount))
-	return &runner.LogFile{Drive: runner.Bind{Host: job.Mount, Inside: root, Writable: true},
-		Path: path.Join(root, job.Task.Log)}
+	return &runner.LogFile{
+		Drive: runner.Bind{Host: job.Mount, Inside: root, Writable: true},
+		Path:  path.Join(root, job.Task.Log),
+	}
 }
 
 // scriptPath returns RunOptions.Script as the program sees it, or "" if the program sees no drive.
@@ -288,7 +308,14 @@ func (p taskProcess) Wait() plane.Ending {
 		outcome.Err = p.errorPrefix + outcome.Err
 	}
 
-	return plane.Ending{Cause: outcome.Cause.String(), ExitCode: int64(outcome.ExitCode), Result: outcome.Result,
-		Error: outcome.Err, Notes: outcome.Notes,
-		Used: int64(outcome.CPU), Peak: outcome.MemoryPeak, Repeatable: outcome.Repeatable}
+	return plane.Ending{
+		Cause:      outcome.Cause.String(),
+		ExitCode:   int64(outcome.ExitCode),
+		Result:     outcome.Result,
+		Error:      outcome.Err,
+		Notes:      outcome.Notes,
+		Used:       int64(outcome.CPU),
+		Peak:       outcome.MemoryPeak,
+		Repeatable: outcome.Repeatable,
+	}
 }

@@ -56,8 +56,7 @@ func (a *Arena) allocate(m *stateMutator, name string, size int64, fit string) (
 	if fit != "" && fit != a.Fit {
 		if hasOwnLayout(a.Fit) || hasOwnLayout(fit) {
 			return Result{}, fault.New("memory", fault.Refused, "%s is divided by %s, so %s cannot choose in it",
-				a.Name,
-				a.Fit, fit)
+				a.Name, a.Fit, fit)
 		}
 		arenaWithFit.Fit = fit
 	}

@@ -89,8 +89,15 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 func idName(id uint64) string { return string(binary.BigEndian.AppendUint64(nil, id)) }
 
 func (m *stateMutator) saveAttempt(t *Task) {
-	attempt := Attempt{ID: t.ID, Token: t.Token, Session: t.Session, Peer: t.Peer,
-		Terminal: t.HasTerminal(), Cancelled: t.Cancelled || t.Moving, Stopped: t.Stopped}
+	attempt := Attempt{
+		ID:        t.ID,
+		Token:     t.Token,
+		Session:   t.Session,
+		Peer:      t.Peer,
+		Terminal:  t.HasTerminal(),
+		Cancelled: t.Cancelled || t.Moving,
+		Stopped:   t.Stopped,
+	}
 	if m.hasLevel(level.WayBack) {
 		attempt.CPUs = t.CPUs
 		attempt.Memory = t.Memory

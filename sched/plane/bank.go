@@ -194,8 +194,12 @@ func (o *Register) apply(m *stateMutator) (Result, error) {
 		}
 	}
 
-	bank.Processes = append(bank.Processes, Banker{Name: o.Name, Session: o.Session, Claim: claim,
-		Allocated: make([]int64, len(claim))})
+	bank.Processes = append(bank.Processes, Banker{
+		Name:      o.Name,
+		Session:   o.Session,
+		Claim:     claim,
+		Allocated: make([]int64, len(claim)),
+	})
 
 	// The model checks the new claim. An error undoes the whole op, including addOwned.
 	if _, err := bank.Model(); err != nil {
@@ -363,8 +367,12 @@ func (b *Bank) sessionOf(name string) uint64 {
 func (b *Bank) setFromModel(model *banker.Bank) {
 	var processes []Banker
 	for _, p := range model.Processes() {
-		processes = append(processes, Banker{Name: p.ID, Session: b.sessionOf(p.ID), Claim: p.Max,
-			Allocated: p.Allocated})
+		processes = append(processes, Banker{
+			Name:      p.ID,
+			Session:   b.sessionOf(p.ID),
+			Claim:     p.Max,
+			Allocated: p.Allocated,
+		})
 	}
 
 	b.Processes = processes

@@ -46,8 +46,11 @@ func TestProcessesEndWithTheirMachine(t *testing.T) {
 
 	w.requireRefused(fault.NotExist, &Processes{Do: ProcessPause, PID: 99})
 	w.fireAlarm(machine)
-	for name, want := range map[string]proc.State{"init": proc.Terminated, "ann": proc.Terminated,
-		"child": proc.Terminated} {
+	for name, want := range map[string]proc.State{
+		"init":  proc.Terminated,
+		"ann":   proc.Terminated,
+		"child": proc.Terminated,
+	} {
 		if got := w.processStates("a")[name]; got != want {
 			t.Errorf("%s is %v", name, got)
 		}
@@ -84,8 +87,11 @@ func TestUsedUpPermitReturnsOnlyBySignal(t *testing.T) {
 // Only the named peer takes a task that was submitted to it.
 func TestOnlyNamedPeerTakesTaskSubmittedToIt(t *testing.T) {
 	w := newFixture(t)
-	id := w.mustPropose(&SubmitTo{Submit: Submit{Owner: "ann", Program: []byte("x"),
-		Tasks: []Spec{{Name: "p", Runtime: "auto", Home: "a"}}}, Peer: "b"}).ID
+	id := w.mustPropose(&SubmitTo{Submit: Submit{
+		Owner:   "ann",
+		Program: []byte("x"),
+		Tasks:   []Spec{{Name: "p", Runtime: "auto", Home: "a"}},
+	}, Peer: "b"}).ID
 	for _, peer := range []string{"a", "b"} {
 		s := w.openSession("tasks of " + peer)
 		token := w.mustPropose(&Take{Session: s, Peer: peer, IDs: []uint64{id}, Why: []string{""}}).Tokens[0]

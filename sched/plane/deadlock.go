@@ -159,8 +159,11 @@ func (g *Graph) edgesAmong(indexes []int) (edges []waitfor.Edge) {
 				continue
 			}
 			for _, h := range holders[w.resource] {
-				edges = append(edges, waitfor.Edge{From: p.name, To: g.processes[h].name,
-					Over: g.resources[w.resource]})
+				edges = append(edges, waitfor.Edge{
+					From: p.name,
+					To:   g.processes[h].name,
+					Over: g.resources[w.resource],
+				})
 			}
 		}
 	}
@@ -211,8 +214,12 @@ func (g *Graph) chooseVictims(stuck []int) []string {
 	var holders []banker.Holder
 	for _, i := range stuck {
 		p := &g.processes[i]
-		holders = append(holders, banker.Holder{ID: p.name, Allocated: row(p.heldUnits), Request: row(p.wantedUnits),
-			Started: int64(p.newestSession)})
+		holders = append(holders, banker.Holder{
+			ID:        p.name,
+			Allocated: row(p.heldUnits),
+			Request:   row(p.wantedUnits),
+			Started:   int64(p.newestSession),
+		})
 	}
 	return banker.Recover(free, holders)
 }
@@ -250,8 +257,7 @@ func (g *Graph) DOT() string {
 	for _, p := range g.processes {
 		for _, h := range p.heldUnits {
 			fmt.Fprintf(&b, "  %s -> %s [label=\"%d\"];\n", quoteDOT("r:"+g.resources[h.resource]),
-				quoteDOT("p:"+p.name),
-				h.count)
+				quoteDOT("p:"+p.name), h.count)
 		}
 		for _, w := range p.wantedUnits {
 			fmt.Fprintf(&b, "  %s -> %s [label=\"%d\", style=dashed];\n", quoteDOT("p:"+p.name),

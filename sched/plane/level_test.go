@@ -9,7 +9,8 @@ import (
 
 func TestOpsOfEarlierLevelsStayCompatible(t *testing.T) {
 	leveltest.Check(t, leveltest.OpCodec{
-		Tag: state.TagPlane, First: 40,
+		Tag:     state.TagPlane,
+		First:   40,
 		Decode:  func(b []byte) (any, error) { return Decode(b) },
 		Encode:  func(op any) []byte { return Encode(op.(Op)) },
 		Knows:   func(b []byte) bool { return Part{}.Knows(b[1:]) },

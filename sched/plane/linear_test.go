@@ -55,8 +55,12 @@ type raftCluster struct {
 func startRaftCluster(t *testing.T) *raftCluster {
 	c := &raftCluster{t: t, net: simnet.NewRealTimeNet(1)}
 	for i := range 3 {
-		r := &replica{id: cluster.PeerID{0: byte(i + 1)}, disk: disktest.NewMemory(), boot: time.Now().Add(-time.Hour),
-			session: uint64(i+1) << 32}
+		r := &replica{
+			id:      cluster.PeerID{0: byte(i + 1)},
+			disk:    disktest.NewMemory(),
+			boot:    time.Now().Add(-time.Hour),
+			session: uint64(i+1) << 32,
+		}
 		c.replicas = append(c.replicas, r)
 		c.startReplica(r, i == 0)
 	}
@@ -102,10 +106,18 @@ func (c *raftCluster) startReplica(r *replica, first bool) {
 
 	port := c.net.NewEndpoint(r.id)
 	g, err := raft.Open(raft.Options{
-		Self: r.id, Cluster: "test", Disk: r.disk, Transport: port, Machine: m, Session: r.session, Bootstrap: first,
+		Self:         r.id,
+		Cluster:      "test",
+		Disk:         r.disk,
+		Transport:    port,
+		Machine:      m,
+		Session:      r.session,
+		Bootstrap:    first,
 		Keep:         1 << 20,
-		SegmentBytes: 64 << 10, Now: func() time.Duration { return time.Since(r.boot) }, Wall: time.Now,
-		OnApplied: func(uint64) { r.notifyApplied() },
+		SegmentBytes: 64 << 10,
+		Now:          func() time.Duration { return time.Since(r.boot) },
+		Wall:         time.Now,
+		OnApplied:    func(uint64) { r.notifyApplied() },
 	})
 	if err != nil {
 		c.t.Fatal(err)
@@ -137,8 +149,10 @@ func (c *raftCluster) startReplica(r *replica, first bool) {
 // openSession opens the session of the replica.
 func (c *raftCluster) openSession(r *replica) {
 	c.retryUntilSuccess("session", func(ctx context.Context) error {
-		_, raw, err := r.group.ProposeApplied(ctx, 0, state.Encode(state.OpenSession{Peer: r.id,
-			Incarnation: r.session}))
+		_, raw, err := r.group.ProposeApplied(ctx, 0, state.Encode(state.OpenSession{
+			Peer:        r.id,
+			Incarnation: r.session,
+		}))
 		if err == nil {
 			_, err = state.DecodeResult(raw)
 		}

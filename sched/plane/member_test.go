@@ -11,8 +11,12 @@ func TestMemberTaskNeedsPeerWithSandboxAndRights(t *testing.T) {
 	task := Task{Owner: MemberOwner(1000), Spec: Spec{Runtime: "native", Network: true}}
 	all := RuntimesOf("native") | WholeSandbox | MemberNetwork
 	for bits, want := range map[uint64]string{
-		all: "", all | RunBy(1000): "", all | RunBy(100): "neither root", all &^ WholeSandbox: "whole sandbox",
-		all &^ MemberNetwork: "task-network", all &^ RuntimesOf("native"): "cannot run native programs",
+		all:                         "",
+		all | RunBy(1000):           "",
+		all | RunBy(100):            "neither root",
+		all &^ WholeSandbox:         "whole sandbox",
+		all &^ MemberNetwork:        "task-network",
+		all &^ RuntimesOf("native"): "cannot run native programs",
 	} {
 		got := (&Report{Runtimes: bits}).Lacks(task.Ready())
 		if !strings.Contains(got, want) || (want == "" && got != "") {

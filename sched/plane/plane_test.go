@@ -94,8 +94,11 @@ func TestKVListsCommitsAndEnforcesLimits(t *testing.T) {
 
 	r := w.mustPropose(&Commit{Txn: kv.Txn{
 		If: []kv.Condition{{Key: "k0", Field: kv.Version, Number: 1}},
-		Then: []kv.Step{{Do: kv.Set, Key: "k0", Value: []byte("w")}, {Do: kv.Delete, Key: "k1"},
-			{Do: kv.Get, Key: "k2"}},
+		Then: []kv.Step{
+			{Do: kv.Set, Key: "k0", Value: []byte("w")},
+			{Do: kv.Delete, Key: "k1"},
+			{Do: kv.Get, Key: "k2"},
+		},
 	}})
 	if !r.KV.Held || r.Revision != 6 || len(r.KV.Found) != 3 || r.KV.Found[0].Value != nil ||
 		string(r.KV.Found[2].Value) != "v" {
@@ -147,8 +150,14 @@ func TestKVMatchesModel(t *testing.T) {
 	for range 1500 {
 		var x kv.Txn
 		for range rng.IntN(3) {
-			x.If = append(x.If, kv.Condition{Key: key(), Field: kv.Field(rng.IntN(4)), Is: kv.Relation(rng.IntN(4)),
-				Number: rng.Uint64N(4), Value: value(), Absent: rng.IntN(4) == 0})
+			x.If = append(x.If, kv.Condition{
+				Key:    key(),
+				Field:  kv.Field(rng.IntN(4)),
+				Is:     kv.Relation(rng.IntN(4)),
+				Number: rng.Uint64N(4),
+				Value:  value(),
+				Absent: rng.IntN(4) == 0,
+			})
 		}
 		for _, steps := range []*[]kv.Step{&x.Then, &x.Else} {
 			for range rng.IntN(4) {
@@ -201,8 +210,12 @@ func TestPanicStopsPlaneButNotLog(t *testing.T) {
 	w.requireRefused(fault.Closed, setKeyOp("k", "w"))
 	w.index++
 	w.seq++
-	if rs, err := w.machine.Apply(w.index, []raft.Proposal{{Session: 5, Seq: 1, Low: 1,
-		Body: state.Encode(state.OpenSession{Peer: cluster.PeerID{2}})}}); err != nil {
+	if rs, err := w.machine.Apply(w.index, []raft.Proposal{{
+		Session: 5,
+		Seq:     1,
+		Low:     1,
+		Body:    state.Encode(state.OpenSession{Peer: cluster.PeerID{2}}),
+	}}); err != nil {
 		t.Fatal("the log stopped: ", err)
 	} else if _, err := state.DecodeResult(rs[0]); err != nil {
 		t.Fatal("the facts stopped: ", err)

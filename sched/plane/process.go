@@ -64,8 +64,10 @@ type processTable struct {
 
 func (m *stateMutator) loadProcesses() *processTable {
 	const typicalSize = 2 * ProcessesKept
-	procs := &processTable{taskByPID: make(map[proc.PID]uint64, typicalSize),
-		storedByPID: make(map[proc.PID]*Process, typicalSize)}
+	procs := &processTable{
+		taskByPID:   make(map[proc.PID]uint64, typicalSize),
+		storedByPID: make(map[proc.PID]*Process, typicalSize),
+	}
 	processes := make([]proc.Process, 0, typicalSize)
 	if err := forEachRecord(m.tx, key(keyProcess), nil, noLimit, func(p *Process) bool {
 		processes = append(processes, p.Process)

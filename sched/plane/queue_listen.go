@@ -94,8 +94,12 @@ func (o *Listen) apply(m *stateMutator) (Result, error) {
 	if err := m.addOwned(o.Session, keyListener, o.Name); err != nil {
 		return Result{}, err
 	}
-	m.save(key(keyListener, o.Name, nameTerminator, o.Session), &Listener{Queue: o.Name, Session: o.Session, Ask: o.Ask,
-		From: o.From})
+	m.save(key(keyListener, o.Name, nameTerminator, o.Session), &Listener{
+		Queue:   o.Name,
+		Session: o.Session,
+		Ask:     o.Ask,
+		From:    o.From,
+	})
 	return Result{}, nil
 }
 

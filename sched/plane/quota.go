@@ -220,8 +220,7 @@ func (m *stateMutator) chargeTasks(user, peer string, tasks uint64) error {
 		if a.Tasks+tasks > l.Most {
 			timeLeft := time.Duration(a.Since + l.Within - m.opCtx.Time).Round(time.Second)
 			return quotaError(a, l, "at most %d within %v, and it has submitted %d; the count begins anew in %v",
-				l.Most,
-				time.Duration(l.Within), a.Tasks, timeLeft)
+				l.Most, time.Duration(l.Within), a.Tasks, timeLeft)
 		}
 		a.Tasks += tasks
 	}

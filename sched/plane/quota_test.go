@@ -99,8 +99,10 @@ func TestKVQuotaChargesLastSetterOfKey(t *testing.T) {
 
 	w.requireRefused(fault.Invalid, &SetQuota{Account: "ann"})
 	w.requireRefused(fault.Invalid, &SetQuota{Account: "user:ann", Lift: []string{"disks"}})
-	w.requireRefused(fault.Invalid, &SetQuota{Account: "user:ann",
-		Limits: []Limit{{Of: OfKeys, Most: 1}, {Of: OfKeys, Most: 2}}})
+	w.requireRefused(fault.Invalid, &SetQuota{
+		Account: "user:ann",
+		Limits:  []Limit{{Of: OfKeys, Most: 1}, {Of: OfKeys, Most: 2}},
+	})
 	w.requireRefused(fault.Invalid, &SetQuota{Account: "user:ann", Limits: []Limit{{Of: OfTasks, Most: 1}}})
 }
 

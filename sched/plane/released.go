@@ -10,6 +10,14 @@ type Worker struct {
 
 // Report returns w in today's form.
 func (w Worker) Report() Report {
-	return Report{Peer: w.Peer, Available: w.Here, Slots: w.Slots, Capacity: w.Room, OtherLoad: w.Busy,
-		Memory: w.Memory, Runtimes: w.Runtimes, Gate: w.Gate}
+	return Report{
+		Peer:      w.Peer,
+		Available: w.Here,
+		Slots:     w.Slots,
+		Capacity:  w.Room,
+		OtherLoad: w.Busy,
+		Memory:    w.Memory,
+		Runtimes:  w.Runtimes,
+		Gate:      w.Gate,
+	}
 }

@@ -29,7 +29,10 @@ func TestRoleLimitsProposableOps(t *testing.T) {
 		{&SubmitAll{All: []Submit{*submitOpAs(user), *submitOpAs(root)}}, fault.Permission},
 	} {
 		for role, want := range map[cluster.Role]fault.Kind{
-			cluster.Admin: ok, cluster.User: x.want, cluster.Reader: fault.ReadOnly, cluster.Reader + 1: fault.ReadOnly,
+			cluster.Admin:      ok,
+			cluster.User:       x.want,
+			cluster.Reader:     fault.ReadOnly,
+			cluster.Reader + 1: fault.ReadOnly,
 		} {
 			if err := checkPermission(role, x.op); (want == ok && err != nil) || (want != ok && !errors.Is(err, want)) {
 				t.Errorf("%s by %v: %v, want %v", opName(x.op), role, err, want)

@@ -38,8 +38,7 @@ func (s *Schedule) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &s.Quantum)
 	wire.Ints(f, &s.Aging)
 	for _, v := range []*uint64{&s.orderVersion, &s.oldestOrderVersion, &s.Pending, &s.Running, &s.Remembered, &s.Done,
-		&s.Failed,
-		&s.Canceled, &s.Hits, &s.Misses, &s.Results, &s.cachedResults} {
+		&s.Failed, &s.Canceled, &s.Hits, &s.Misses, &s.Results, &s.cachedResults} {
 		wire.Uints(f, v)
 	}
 	wire.Ints(f, &s.Fresh)
@@ -53,8 +52,13 @@ const (
 )
 
 func defaultSchedule() Schedule {
-	return Schedule{Discipline: defaultDiscipline, Quantum: int64(defaultQuantum), Aging: int64(defaultAging),
-		Results: defaultResults, Fresh: int64(defaultResultTTL)}
+	return Schedule{
+		Discipline: defaultDiscipline,
+		Quantum:    int64(defaultQuantum),
+		Aging:      int64(defaultAging),
+		Results:    defaultResults,
+		Fresh:      int64(defaultResultTTL),
+	}
 }
 
 // TimeSliced reports whether running tasks take turns.
@@ -90,9 +94,20 @@ func (s *Schedule) rankOf(t *Task) uint64 {
 
 // Ready returns the fields of t that sched/assign needs.
 func (t *Task) Ready() Ready {
-	ready := Ready{ID: t.ID, Runtime: t.requiredRuntime(), Memory: t.Memory, Estimate: t.Expected,
-		OnlyPeer: t.onlyPeer(), Claims: t.Claims, Input: t.Input, Near: t.Near, Terminal: t.HasTerminal(),
-		CPUs: t.CPUs, Parent: t.Parent, Reserves: t.Memory > 0}
+	ready := Ready{
+		ID:       t.ID,
+		Runtime:  t.requiredRuntime(),
+		Memory:   t.Memory,
+		Estimate: t.Expected,
+		OnlyPeer: t.onlyPeer(),
+		Claims:   t.Claims,
+		Input:    t.Input,
+		Near:     t.Near,
+		Terminal: t.HasTerminal(),
+		CPUs:     t.CPUs,
+		Parent:   t.Parent,
+		Reserves: t.Memory > 0,
+	}
 	ready.OnDrive = ready.IsLarge() && t.OnDrive()
 	return ready
 }

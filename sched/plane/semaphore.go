@@ -184,8 +184,7 @@ func (o *Wait) apply(m *stateMutator) (Result, error) {
 	grantable := len(sem.Waiters) == 0 && o.Permits <= sem.Free()
 	if !grantable && o.Try {
 		return Result{}, fault.New("semaphore", fault.Refused, "%s has %d free permits, and %d wait", o.Name,
-			sem.Free(),
-			len(sem.Waiters))
+			sem.Free(), len(sem.Waiters))
 	}
 
 	if err := m.addOwned(o.Session, keySemaphore, o.Name); err != nil {

@@ -98,8 +98,10 @@ func (m *stateMutator) updateDependents(schedule *Schedule, t *Task) {
 func (m *stateMutator) updateDependent(schedule *Schedule, t, dependent *Task) {
 	if t.State != TaskDone {
 		m.removePending(schedule, dependent)
-		dependent.Ending = Ending{Cause: "cancelled",
-			Error: fmt.Sprintf("task %d, which it follows, has %s", t.ID, t.State)}
+		dependent.Ending = Ending{
+			Cause: "cancelled",
+			Error: fmt.Sprintf("task %d, which it follows, has %s", t.ID, t.State),
+		}
 		m.endTask(schedule, dependent, TaskCancelled)
 		return
 	}

@@ -94,8 +94,11 @@ func TestLargeBatchForOnePeerHidesNoOtherMembersTask(t *testing.T) {
 		t.Error("the single task is not offered")
 	}
 	r, err := w.view().Answer(Ask{What: AskWork})
-	want := []Task{{Owner: MemberOwner(1000), Token: token}, {Owner: MemberOwner(1001)},
-		{Owner: MemberOwner(1000), State: TaskRunning}}
+	want := []Task{
+		{Owner: MemberOwner(1000), Token: token},
+		{Owner: MemberOwner(1001)},
+		{Owner: MemberOwner(1000), State: TaskRunning},
+	}
 	if err != nil || !reflect.DeepEqual(r.Tasks, want) {
 		t.Errorf("the members' turns: %+v, %v", r.Tasks, err)
 	}

@@ -37,8 +37,12 @@ func newFixture(t testing.TB) *planeFixture {
 	m.Subscribe(w)
 	w.seq++
 	w.index++
-	if _, err := m.Apply(w.index, []raft.Proposal{{Session: daemonSession, Seq: w.seq, Low: 1,
-		Body: state.Encode(state.OpenSession{Peer: cluster.PeerID{1}})}}); err != nil {
+	if _, err := m.Apply(w.index, []raft.Proposal{{
+		Session: daemonSession,
+		Seq:     w.seq,
+		Low:     1,
+		Body:    state.Encode(state.OpenSession{Peer: cluster.PeerID{1}}),
+	}}); err != nil {
 		t.Fatal(err)
 	}
 	return w
@@ -65,8 +69,13 @@ func (w *planeFixture) Reset(uint64) {}
 func (w *planeFixture) proposeBody(body []byte) (Result, error) {
 	w.seq++
 	w.index++
-	rs, err := w.machine.Apply(w.index, []raft.Proposal{{Session: daemonSession, Seq: w.seq, Low: w.seq,
-		Time: int64(w.index)*1000 + int64(w.clockAhead), Body: body}})
+	rs, err := w.machine.Apply(w.index, []raft.Proposal{{
+		Session: daemonSession,
+		Seq:     w.seq,
+		Low:     w.seq,
+		Time:    int64(w.index)*1000 + int64(w.clockAhead),
+		Body:    body,
+	}})
 	if err != nil {
 		panic(fmt.Sprintf("the replica stops: %v", err))
 	}

@@ -34,9 +34,13 @@ func TestNoProcessOrFileRemainsWithoutNamespaces(t *testing.T) {
 	} {
 		stdin, input := io.Pipe()
 		output, stdout := io.Pipe()
-		p, err := r.Start(t.Context(), Job{ID: name, Trusted: true,
-			Code:  Code{Program: []byte(program)},
-			Stdin: stdin, Stdout: stdout})
+		p, err := r.Start(t.Context(), Job{
+			ID:      name,
+			Trusted: true,
+			Code:    Code{Program: []byte(program)},
+			Stdin:   stdin,
+			Stdout:  stdout,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -97,8 +97,11 @@ func (p *Process) outcomeOf(done protocol.DoneReport) Outcome {
 	}
 
 	if int64(len(done.Result)) > p.job.Limits.Output {
-		return Outcome{Cause: TooMuchOutput, ExitCode: 1,
-			Err: fmt.Sprintf("a result of more than %d bytes: --output allows more", p.job.Limits.Output)}
+		return Outcome{
+			Cause:    TooMuchOutput,
+			ExitCode: 1,
+			Err:      fmt.Sprintf("a result of more than %d bytes: --output allows more", p.job.Limits.Output),
+		}
 	}
 	return out
 }

@@ -59,8 +59,13 @@ func TestCommonDistributionProgramsRunInSandbox(t *testing.T) {
 				t.Skip("it is not installed")
 			}
 			var text syncBuffer
-			out := runJob(t, r, Job{Command: []string{"sh", "-ec", p.script}, Stdout: &text, Stderr: &text,
-				ProgramEnvironment: view, Limits: Limits{Time: 5 * time.Minute}})
+			out := runJob(t, r, Job{
+				Command:            []string{"sh", "-ec", p.script},
+				Stdout:             &text,
+				Stderr:             &text,
+				ProgramEnvironment: view,
+				Limits:             Limits{Time: 5 * time.Minute},
+			})
 			if out.ExitCode != 0 || !strings.Contains(text.String(), p.want) {
 				t.Errorf("%+v\n%.1000s", out, text.String())
 			}
@@ -73,8 +78,10 @@ func TestJavaFitsItsHeapToTheTask(t *testing.T) {
 	if _, err := os.Stat("/usr/bin/java"); err != nil {
 		t.Skip("it is not installed")
 	}
-	got, out := runForOutput(t, startWholeSandboxRunner(t), Job{Limits: Limits{Memory: 1 << 30},
-		Command: []string{"/usr/bin/java", "-XX:+PrintCommandLineFlags", "-XshowSettings:system", "-version"}})
+	got, out := runForOutput(t, startWholeSandboxRunner(t), Job{
+		Limits:  Limits{Memory: 1 << 30},
+		Command: []string{"/usr/bin/java", "-XX:+PrintCommandLineFlags", "-XshowSettings:system", "-version"},
+	})
 	if !strings.Contains(got, "MaxHeapSize=268435456") || out.ExitCode != 0 {
 		t.Errorf("%+v\n%s", out, got)
 	}
@@ -93,8 +100,11 @@ func TestTaskSeesOnlyItsOwnCgroupLimits(t *testing.T) {
 	r := startWholeSandboxRunner(t)
 	online, _ := os.ReadFile("/sys/devices/system/cpu/online") // a container may lack it
 	for _, user := range []*Identity{nil, {UID: 1234, GID: 1234}} {
-		got, out := runForOutput(t, r, Job{Command: []string{"bash", "-c", script}, Limits: Limits{Memory: 64 << 20},
-			ProgramEnvironment: ProgramEnvironment{As: user}})
+		got, out := runForOutput(t, r, Job{
+			Command:            []string{"bash", "-c", script},
+			Limits:             Limits{Memory: 64 << 20},
+			ProgramEnvironment: ProgramEnvironment{As: user},
+		})
 		if got != "67108864\n"+string(online)+"67108864\n" {
 			t.Errorf("user %v: %+v\n%s", user, out, got)
 		}
@@ -109,8 +119,11 @@ func TestTaskEnvironmentHasUserName(t *testing.T) {
 			users = append(users, &Identity{UID: 54321, GID: 54321})
 		}
 		for _, user := range users {
-			got, out := runForOutput(t, r, Job{Command: []string{"sh", "-c", script}, Trusted: true,
-				ProgramEnvironment: ProgramEnvironment{As: user, Env: []string{"LOGNAME=given"}}})
+			got, out := runForOutput(t, r, Job{
+				Command:            []string{"sh", "-c", script},
+				Trusted:            true,
+				ProgramEnvironment: ProgramEnvironment{As: user, Env: []string{"LOGNAME=given"}},
+			})
 			if got != "given\n" {
 				t.Errorf("user %v: %q %+v", user, got, out)
 			}
@@ -120,8 +133,10 @@ func TestTaskEnvironmentHasUserName(t *testing.T) {
 
 func TestSandboxHidesHostConfigAndState(t *testing.T) {
 	var text syncBuffer
-	runJob(t, startSandboxRunner(t), Job{Stdout: &text,
-		Command: []string{"ls", "-d", "/etc/passwd", "/etc/shadow", "/etc/apt", "/var/lib/dpkg", "/var/log"}})
+	runJob(t, startSandboxRunner(t), Job{
+		Stdout:  &text,
+		Command: []string{"ls", "-d", "/etc/passwd", "/etc/shadow", "/etc/apt", "/var/lib/dpkg", "/var/log"},
+	})
 	if text.String() != "/etc/passwd\n" {
 		t.Error(text.String())
 	}

@@ -98,8 +98,10 @@ func TestTermSignalRunsHandlerOfProgram(t *testing.T) {
 	r := startSandboxRunner(t)
 	var text syncBuffer
 	p := startJob(t, r,
-		Job{Command: []string{"sh", "-c", "trap 'echo bye; exit 5' TERM; echo hi; while :; do sleep 0.01; done"},
-			Stdout: &text})
+		Job{
+			Command: []string{"sh", "-c", "trap 'echo bye; exit 5' TERM; echo hi; while :; do sleep 0.01; done"},
+			Stdout:  &text,
+		})
 	waitUntil(t, "its start", func() bool { return text.String() != "" })
 	if err := p.Signal(TERM); err != nil {
 		t.Fatal(err)
@@ -211,8 +213,11 @@ func TestStopReachesEveryProcessGroup(t *testing.T) {
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
 		for _, launcher := range []string{"timeout 1h", "setsid", "set -m;"} {
 			var text syncBuffer
-			p := startJob(t, r, Job{Command: []string{"bash", "-c", launcher + ` bash -c "$0" $$ & wait`, child},
-				Trusted: true, Stdout: &text})
+			p := startJob(t, r, Job{
+				Command: []string{"bash", "-c", launcher + ` bash -c "$0" $$ & wait`, child},
+				Trusted: true,
+				Stdout:  &text,
+			})
 			waitUntil(t, "its start", func() bool { return text.String() != "" })
 
 			p.Stop(time.Hour)
@@ -228,8 +233,11 @@ func TestStopKillsOtherGroupsAfterTheGrace(t *testing.T) {
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
 		var text syncBuffer
 		p := startJob(t, r,
-			Job{Command: []string{"sh", "-c", `setsid sh -c 'trap "" TERM; echo; exec sleep 3600' & wait`},
-				Trusted: true, Stdout: &text})
+			Job{
+				Command: []string{"sh", "-c", `setsid sh -c 'trap "" TERM; echo; exec sleep 3600' & wait`},
+				Trusted: true,
+				Stdout:  &text,
+			})
 		waitUntil(t, "its start", func() bool { return text.String() != "" })
 
 		p.Stop(time.Hour)

@@ -106,10 +106,12 @@ func startWorker(binary string) (*workerProcess, error) {
 		return nil, errors.Join(err, childStdin.Close(), toWorker.Close())
 	}
 
-	w := &workerProcess{pipes: [2]*os.File{toWorker, fromWorker},
+	w := &workerProcess{
+		pipes:  [2]*os.File{toWorker, fromWorker},
 		conn:   protocol.New(fromWorker, toWorker, protocol.ToRunnerMax),
 		stderr: &prefixBuffer{},
-		exited: make(chan struct{})}
+		exited: make(chan struct{}),
+	}
 	w.cmd = exec.Command(binary)
 	w.cmd.Args = []string{os.Args[0], workerEntry}
 	w.cmd.Env = []string{"GOMAXPROCS=2", "GOTRACEBACK=none"}
@@ -220,16 +222,22 @@ func (w *workerProcess) deathOutcome(err error) Outcome {
 const killedExternallyText = "killed from outside, as the system does where it runs out of memory"
 
 func outOfMemoryOutcome(limit int64) Outcome {
-	return Outcome{Cause: OutOfMemory, ExitCode: 137,
-		Err: fmt.Sprintf("needs more than %s of memory: --memory gives it more", formatSize(limit))}
+	return Outcome{
+		Cause:    OutOfMemory,
+		ExitCode: 137,
+		Err:      fmt.Sprintf("needs more than %s of memory: --memory gives it more", formatSize(limit)),
+	}
 }
 
 // protocolErrorOutcome returns the outcome of a program that broke the protocol.
 func protocolErrorOutcome(err error) (Outcome, bool) {
 	switch {
 	case errors.Is(err, fault.TooBig):
-		return Outcome{Cause: TooMuchOutput, ExitCode: 1,
-			Err: fmt.Sprintf("a result or call of more than %d MiB", protocol.ToRunnerMax>>20)}, true
+		return Outcome{
+			Cause:    TooMuchOutput,
+			ExitCode: 1,
+			Err:      fmt.Sprintf("a result or call of more than %d MiB", protocol.ToRunnerMax>>20),
+		}, true
 	case errors.Is(err, fault.Invalid):
 		return Outcome{Cause: Crashed, ExitCode: 1, Err: err.Error()}, true
 	}

@@ -28,8 +28,11 @@ func TestSymlinksDoNotEscapeBoundDirectories(t *testing.T) {
 	r := startSandboxRunner(t)
 	drive, victim := t.TempDir(), t.TempDir()
 	os.WriteFile(filepath.Join(victim, "secret"), nil, 0o644)
-	for link, to := range map[string]string{"abs": victim, "rel": "../../.." + victim,
-		"up": "../../../../../../old" + victim} {
+	for link, to := range map[string]string{
+		"abs": victim,
+		"rel": "../../.." + victim,
+		"up":  "../../../../../../old" + victim,
+	} {
 		if err := os.Symlink(to, filepath.Join(drive, link)); err != nil {
 			t.Fatal(err)
 		}
@@ -41,10 +44,14 @@ func TestSymlinksDoNotEscapeBoundDirectories(t *testing.T) {
 			{{Host: filepath.Join(drive, "rel"), Inside: "/d"}},
 			{{Host: drive, Inside: "/d", Writable: true}, {Host: drive, Inside: "/d/up/made"}},
 		} {
-			out := runJob(t, r, Job{Runtime: runtime,
-				Code: Code{Program: []byte("def main(): return files.list('/d')"),
-					Function: "main"},
-				ProgramEnvironment: ProgramEnvironment{Binds: binds}})
+			out := runJob(t, r, Job{
+				Runtime: runtime,
+				Code: Code{
+					Program:  []byte("def main(): return files.list('/d')"),
+					Function: "main",
+				},
+				ProgramEnvironment: ProgramEnvironment{Binds: binds},
+			})
 			if strings.Contains(string(out.Result), "secret") || (runtime == Native && out.Cause != Refused) {
 				t.Errorf("%s %v: %s %+v", runtime, binds, out.Result, out)
 			}
@@ -78,8 +85,10 @@ func TestProgramRunsWithRightsOfItsUser(t *testing.T) {
 	bind := Bind{Host: drive, Inside: "/root/dfs", Writable: true}
 	const script = "id -u; id -G; cat team; cat secret || echo >/dev/stderr refused; echo x >new || echo refused; " +
 		"echo x >ann/new"
-	for _, j := range []Job{{ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}}},
-		{ProgramEnvironment: ProgramEnvironment{Drive: &bind}}} {
+	for _, j := range []Job{
+		{ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}}},
+		{ProgramEnvironment: ProgramEnvironment{Drive: &bind}},
+	} {
 		var text, errs syncBuffer
 		j.Command = []string{"sh", "-c", "cd /root/dfs; " + script}
 		j.As = ann
@@ -97,18 +106,22 @@ func TestProgramRunsWithRightsOfItsUser(t *testing.T) {
 
 	for _, runtime := range []string{Starlark, Native} {
 		for _, file := range []string{"secret", "new"} {
-			out := runJob(t, r, Job{Runtime: runtime,
+			out := runJob(t, r, Job{
+				Runtime:            runtime,
 				Code:               Code{Program: []byte("files.append('" + file + "', 'x')")},
-				ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}, As: ann}})
+				ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}, As: ann},
+			})
 			if out.ExitCode != 1 || !strings.Contains(out.Err, "ermission") {
 				t.Errorf("%s changed %s: %+v", runtime, file, out)
 			}
 		}
 
-		out := runJob(t, r, Job{Runtime: runtime,
+		out := runJob(t, r, Job{
+			Runtime: runtime,
 			Code: Code{Program: []byte("files.write('ann/" + runtime +
 				"', files.read('team'))")},
-			ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}, As: ann}})
+			ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}, As: ann},
+		})
 		if i, err := os.Stat(filepath.Join(drive, "ann", runtime)); err != nil ||
 			i.Sys().(*syscall.Stat_t).Uid != 1234 {
 			t.Errorf("%s: %v, %v %+v", runtime, i, err, out)
@@ -167,10 +180,15 @@ def main(port):
         ask(socket.AF_INET, ("127.0.0.1", 0)), shared, refused("outside"), refused("/d/outside"),
         unreachable(port)]`
 
-	out := runJob(t, r, Job{Runtime: Native,
-		Code: Code{Program: []byte(program), Function: "main",
-			Args: fmt.Appendf(nil, "[%d]", service.Addr().(*net.TCPAddr).Port)},
-		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d", Writable: true}}}})
+	out := runJob(t, r, Job{
+		Runtime: Native,
+		Code: Code{
+			Program:  []byte(program),
+			Function: "main",
+			Args:     fmt.Appendf(nil, "[%d]", service.Addr().(*net.TCPAddr).Port),
+		},
+		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d", Writable: true}}},
+	})
 	want := `["HELLO","HELLO","HELLO","HELLO",[1,2],true,true,true]`
 	if got := strings.ReplaceAll(string(out.Result), " ", ""); got != want {
 		t.Errorf("%s, want %s: %+v", got, want, out)
@@ -187,8 +205,10 @@ func TestNetworkIsAvailableOnlyOnRequest(t *testing.T) {
 	connect := fmt.Sprintf("import socket\nsocket.create_connection(('127.0.0.1', %d), 5)",
 		l.Addr().(*net.TCPAddr).Port)
 	for _, network := range []bool{false, true} {
-		if out := runJob(t, r, Job{Code: Code{Program: []byte(connect)},
-			Network: network}); (out.ExitCode == 0) != network {
+		if out := runJob(t, r, Job{
+			Code:    Code{Program: []byte(connect)},
+			Network: network,
+		}); (out.ExitCode == 0) != network {
 			t.Errorf("network %v: %+v", network, out)
 		}
 	}
@@ -198,9 +218,11 @@ func TestNetworkIsAvailableOnlyOnRequest(t *testing.T) {
 func TestIdleWorkerKeepsNoDirectoryOpen(t *testing.T) {
 	r := startRunner(t, Options{Warm: -1})
 	dir := filepath.Join(t.TempDir(), "d")
-	j := Job{Runtime: Starlark,
+	j := Job{
+		Runtime:            Starlark,
 		Code:               Code{Program: []byte("def main(): return files.list()"), Function: "main"},
-		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d"}}}}
+		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d"}}},
+	}
 
 	if out := runJob(t, r, j); out.Cause != Refused {
 		t.Errorf("a directory that is not there: %+v", out)
@@ -265,15 +287,20 @@ func TestSandboxBlocksEscapeAttempts(t *testing.T) {
 	}
 
 	r := startSandboxRunner(t)
-	out := runJob(t, r, Job{Runtime: Native, Code: Code{Program: escapeProbes, Function: "main"},
-		ProgramEnvironment: ProgramEnvironment{Env: []string{"VICTIM=" + strconv.Itoa(victim.Process.Pid)}}})
+	out := runJob(t, r, Job{
+		Runtime:            Native,
+		Code:               Code{Program: escapeProbes, Function: "main"},
+		ProgramEnvironment: ProgramEnvironment{Env: []string{"VICTIM=" + strconv.Itoa(victim.Process.Pid)}},
+	})
 	var got map[string]string
 	if err := json.Unmarshal(out.Result, &got); err != nil {
 		t.Fatalf("%v %+v", err, out)
 	}
 
 	allowed := map[string][]string{
-		"fill /tmp": {"ENOSPC"}, "other processes": {"got []"}, "open files": {"EMFILE"},
+		"fill /tmp":           {"ENOSPC"},
+		"other processes":     {"got []"},
+		"open files":          {"EMFILE"},
 		"the machine's pages": {"got b''", "EACCES", "ENOENT"},
 	}
 	for probe, result := range got {
@@ -324,18 +351,26 @@ func TestRunnerWorksForUnprivilegedUser(t *testing.T) {
 		t.Errorf("%+v %q", out, text.String())
 	}
 
-	j = Job{Runtime: Native, Code: Code{Program: []byte("x = bytearray(1 << 30)")},
-		Limits: Limits{Memory: 128 << 20}, Weaker: true}
+	j = Job{
+		Runtime: Native,
+		Code:    Code{Program: []byte("x = bytearray(1 << 30)")},
+		Limits:  Limits{Memory: 128 << 20},
+		Weaker:  true,
+	}
 	if out := runJob(t, r, j); out.Cause != OutOfMemory {
 		t.Errorf("%+v", out)
 	}
-	if out := runJob(t, r, Job{Runtime: Starlark,
-		Code: Code{Program: []byte("exit(3)")}}); out.ExitCode != 3 {
+	if out := runJob(t, r, Job{
+		Runtime: Starlark,
+		Code:    Code{Program: []byte("exit(3)")},
+	}); out.ExitCode != 3 {
 		t.Errorf("%+v", out)
 	}
 
-	p := startJob(t, r, Job{Command: []string{"sh", "-c", "sh -c 'while :; do :; done' & while :; do :; done"},
-		Weaker: true})
+	p := startJob(t, r, Job{
+		Command: []string{"sh", "-c", "sh -c 'while :; do :; done' & while :; do :; done"},
+		Weaker:  true,
+	})
 	waitUntil(t, "work", func() bool { return p.CPU() > 50*time.Millisecond })
 	if err := p.Freeze(); err != nil {
 		t.Fatal(err)

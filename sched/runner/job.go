@@ -90,7 +90,12 @@ type Limits struct {
 
 // DefaultLimits are the limits of a zero Options.
 var DefaultLimits = Limits{
-	Time: time.Minute, CPU: time.Hour, Steps: 10_000_000_000, Memory: 512 << 20, Output: 64 << 20, Processes: 4096,
+	Time:      time.Minute,
+	CPU:       time.Hour,
+	Steps:     10_000_000_000,
+	Memory:    512 << 20,
+	Output:    64 << 20,
+	Processes: 4096,
 }
 
 // defaultGrace is the time that a program has to end after TERM.
@@ -98,9 +103,11 @@ const defaultGrace = 10 * time.Second
 
 func (l Limits) withDefaults(defaults Limits) Limits {
 	return Limits{
-		Time: firstNonZero(l.Time, defaults.Time), CPU: firstNonZero(l.CPU, defaults.CPU),
-		Steps:  firstNonZero(l.Steps, defaults.Steps),
-		Memory: firstNonZero(l.Memory, defaults.Memory), Output: firstNonZero(l.Output, defaults.Output),
+		Time:      firstNonZero(l.Time, defaults.Time),
+		CPU:       firstNonZero(l.CPU, defaults.CPU),
+		Steps:     firstNonZero(l.Steps, defaults.Steps),
+		Memory:    firstNonZero(l.Memory, defaults.Memory),
+		Output:    firstNonZero(l.Output, defaults.Output),
 		Processes: firstNonZero(l.Processes, defaults.Processes),
 	}
 }
@@ -127,8 +134,13 @@ func formatSize(size int64) string {
 
 // runMessage returns the Run message for an interpreter, with the fields that all interpreters need.
 func (j *Job) runMessage() *protocol.RunRequest {
-	return &protocol.RunRequest{Code: j.Code, Command: j.Command, Memory: j.Limits.Memory,
-		As: j.As, Umask: j.Umask}
+	return &protocol.RunRequest{
+		Code:    j.Code,
+		Command: j.Command,
+		Memory:  j.Limits.Memory,
+		As:      j.As,
+		Umask:   j.Umask,
+	}
 }
 
 // programMax is small enough that the program, encoded as base64, fits into protocol.ToProgramMax.

@@ -40,8 +40,12 @@ func TestTaskWaitsForItsProcessGroup(t *testing.T) {
 			{"late daemon", `perl -MPOSIX -e '$0 = "sleep"; select undef, undef, undef, 0.01 while kill 0, $ARGV[0];
 				setsid; sleep 3600' $$ &`, time.Hour, killed + "\n"},
 		} {
-			got, out := runForOutput(t, r, Job{Command: []string{"bash", "-c", c.script + "\nexit 3"}, Grace: c.grace,
-				Trusted: true, Notes: true})
+			got, out := runForOutput(t, r, Job{
+				Command: []string{"bash", "-c", c.script + "\nexit 3"},
+				Grace:   c.grace,
+				Trusted: true,
+				Notes:   true,
+			})
 			if got != c.want || out.Cause != Exited || out.ExitCode != 3 || out.Err != "" {
 				t.Errorf("%s: printed %q, want %q: %+v", c.name, got, c.want, out)
 			}
@@ -57,8 +61,14 @@ func leaveSleeperScript(launcher string) string {
 func TestTimeoutWhileLingeringKeepsExitCode(t *testing.T) {
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
 		var text syncBuffer
-		p := startJob(t, r, Job{Command: []string{"bash", "-c", leaveSleeperScript("") + "; exit 0"},
-			Grace: 2 * time.Hour, Limits: Limits{Time: time.Hour}, Trusted: true, Notes: true, Stderr: &text})
+		p := startJob(t, r, Job{
+			Command: []string{"bash", "-c", leaveSleeperScript("") + "; exit 0"},
+			Grace:   2 * time.Hour,
+			Limits:  Limits{Time: time.Hour},
+			Trusted: true,
+			Notes:   true,
+			Stderr:  &text,
+		})
 		waitUntil(t, "the program's end", func() bool {
 			p.mu.Lock()
 			defer p.mu.Unlock()

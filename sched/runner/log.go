@@ -89,7 +89,10 @@ func (r *Runner) runWithLog(p *Process, runProgram runFunc) Outcome {
 // startLogWriter starts the worker that writes the log of p. It ends after its input, or soon after p is killed.
 func (r *Runner) startLogWriter(p *Process) *Process {
 	writer := newProcess(context.WithoutCancel(p.ctx), Job{
-		User: p.job.User, Command: []string{p.job.Log.Path}, Stdin: p.log, Limits: Limits{Memory: logWriterMemory},
+		User:               p.job.User,
+		Command:            []string{p.job.Log.Path},
+		Stdin:              p.log,
+		Limits:             Limits{Memory: logWriterMemory},
 		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{p.job.Log.Drive}, As: p.job.As, Umask: p.job.Umask},
 	})
 	writer.awaitRetry = p.log.awaitRetry

@@ -35,8 +35,13 @@ func TestLogAppendsOutputOfEachAttempt(t *testing.T) {
 func TestLogIsExemptFromOutputLimit(t *testing.T) {
 	log, content := newLogFile(t, "job.log")
 	var stdout, stderr syncBuffer
-	out := runJob(t, startSandboxRunner(t), Job{Command: []string{"head", "-c", "1000000", "/dev/zero"}, Log: log,
-		Limits: Limits{Output: 1000}, Stdout: &stdout, Stderr: &stderr})
+	out := runJob(t, startSandboxRunner(t), Job{
+		Command: []string{"head", "-c", "1000000", "/dev/zero"},
+		Log:     log,
+		Limits:  Limits{Output: 1000},
+		Stdout:  &stdout,
+		Stderr:  &stderr,
+	})
 	if out.Cause != Exited || out.Err != "" || len(content()) != 1000000 || len(stdout.String()) != 1000 {
 		t.Errorf("%+v; %d bytes in the log, %d beside it", out, len(content()), len(stdout.String()))
 	}
@@ -72,8 +77,11 @@ func TestNotesReachTheLogAndTheOutcome(t *testing.T) {
 	log, content := newLogFile(t, "job.log")
 	stdin, keyboard := io.Pipe()
 	p := startJob(t, startSandboxRunner(t),
-		Job{Command: []string{"bash", "-c", "printf half; read; echo; " + leaveSleeperScript("setsid")},
-			Stdin: stdin, Log: log})
+		Job{
+			Command: []string{"bash", "-c", "printf half; read; echo; " + leaveSleeperScript("setsid")},
+			Stdin:   stdin,
+			Log:     log,
+		})
 	waitUntil(t, "output in the log", func() bool { return content() == "half" })
 
 	p.AddNote("from\nthe worker")

@@ -29,8 +29,10 @@ func TestPasswdEntryNamesHomeOfTask(t *testing.T) {
 			"HOME=/dfs/a":  "/dfs/a",
 			"HOME=/a:b\nc": jail.HomeDir,
 		} {
-			got, out := runForOutput(t, r, Job{Command: []string{"sh", "-c", "getent passwd $(id -u) | cut -d: -f6"},
-				ProgramEnvironment: ProgramEnvironment{As: user, Env: []string{variable}}})
+			got, out := runForOutput(t, r, Job{
+				Command:            []string{"sh", "-c", "getent passwd $(id -u) | cut -d: -f6"},
+				ProgramEnvironment: ProgramEnvironment{As: user, Env: []string{variable}},
+			})
 			if got != want+"\n" {
 				t.Errorf("user %v with %q has the home %q: %+v", user, variable, got, out)
 			}
@@ -60,8 +62,12 @@ func TestNoteNamesFilesLostWithSandbox(t *testing.T) {
 			{script: "mkdir -p .a empty ~/.m2 ~/empty; touch .a/b .c ~/.m2/d ~/empty/.e; mkfifo pipe"},
 			{script: "mktemp", worksOnDrive: true},
 			{script: "mkdir ~/r; touch ~/r/table", want: inHome("~/r/table", "write them to the drive")},
-			{script: "touch ~/a; exit 1", homeFlag: "--env HOME", worksOnDrive: true,
-				want: inHome("~/a", "pass your home with --env HOME")},
+			{
+				script:       "touch ~/a; exit 1",
+				homeFlag:     "--env HOME",
+				worksOnDrive: true,
+				want:         inHome("~/a", "pass your home with --env HOME"),
+			},
 			{script: "ln -s /usr link", want: inDir("link")},
 			{script: "touch a b c d e f g", want: inDir("a, b, c, d, e, and more")},
 			{script: "touch " + strings.Repeat("x", 200), want: inDir("..." + strings.Repeat("x", 60))},

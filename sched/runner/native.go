@@ -54,11 +54,15 @@ func (r *Runner) runNative(p *Process) Outcome {
 	refusal := func(reason string) Outcome { return Outcome{Cause: Refused, ExitCode: 1, Err: reason, Runtime: Native} }
 
 	spec := jail.Spec{
-		Argv: job.Command, ProgramEnvironment: job.ProgramEnvironment, Network: job.Network,
-		Terminal: job.Terminal != nil,
-		Weaker:   job.Weaker,
-		Memory:   job.Limits.Memory, Scratch: job.Limits.Memory / 2, Processes: job.Limits.Processes,
-		CPUs: job.CPUs,
+		Argv:               job.Command,
+		ProgramEnvironment: job.ProgramEnvironment,
+		Network:            job.Network,
+		Terminal:           job.Terminal != nil,
+		Weaker:             job.Weaker,
+		Memory:             job.Limits.Memory,
+		Scratch:            job.Limits.Memory / 2,
+		Processes:          job.Limits.Processes,
+		CPUs:               job.CPUs,
 	}
 	spec.OnLinger = p.beginLinger
 	spec.Binds = slices.Clone(job.Binds)

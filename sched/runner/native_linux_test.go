@@ -26,10 +26,14 @@ func TestCommandsGiveExpectedOutputAndExitCode(t *testing.T) {
 		// the last one is the directory itself
 		{Job{Command: []string{"sh", "-c", "exec ls /proc/self/fd"}}, 0, "0\n1\n2\n3\n"},
 		{Job{Command: []string{"cat"}, Stdin: strings.NewReader("typed")}, 0, "typed"},
-		{Job{Command: []string{"sh", "-c", "echo $A $PWD $HOME"},
-			ProgramEnvironment: ProgramEnvironment{Env: []string{"A=b", "HOME=/"}}}, 0, "b /tmp /\n"},
-		{Job{Code: Code{Program: []byte("#!/bin/sh\necho $0 $1"), Name: "dir/hi.sh"},
-			Command: []string{"one"}}, 0,
+		{Job{
+			Command:            []string{"sh", "-c", "echo $A $PWD $HOME"},
+			ProgramEnvironment: ProgramEnvironment{Env: []string{"A=b", "HOME=/"}},
+		}, 0, "b /tmp /\n"},
+		{Job{
+			Code:    Code{Program: []byte("#!/bin/sh\necho $0 $1"), Name: "dir/hi.sh"},
+			Command: []string{"one"},
+		}, 0,
 			"/run/hi.sh one\n"},
 		{Job{Command: []string{"sh", "-c", "mktemp -u | cut -c1-5; test -t 0 || echo no terminal"}}, 0,
 			"/tmp/\nno terminal\n"},
@@ -69,9 +73,13 @@ func TestUnstartableProgramGetsShellExitCode(t *testing.T) {
 		{"/usr", "", 126, "cannot start /usr: is a directory"},
 		{"true", "/nowhere", 126, "/nowhere"},
 	} {
-		out := runJob(t, r, Job{Command: []string{c.command},
-			ProgramEnvironment: ProgramEnvironment{Dir: bytetext.Text(c.dir),
-				Binds: []Bind{{Host: dir, Inside: "/dir"}}}})
+		out := runJob(t, r, Job{
+			Command: []string{c.command},
+			ProgramEnvironment: ProgramEnvironment{
+				Dir:   bytetext.Text(c.dir),
+				Binds: []Bind{{Host: dir, Inside: "/dir"}},
+			},
+		})
 		if out.Cause != Refused || out.ExitCode != c.code || !strings.Contains(out.Err, c.err) {
 			t.Errorf("%s: %+v", c.command, out)
 		}
@@ -86,8 +94,11 @@ func (l uncomparableWriter) Write(b []byte) (int, error) { return l[0].Write(b) 
 func TestStdoutAndStderrStaySeparate(t *testing.T) {
 	r := startSandboxRunner(t)
 	var text, errs syncBuffer
-	out := runJob(t, r, Job{Command: []string{"sh", "-c", "echo a; echo b >&2"}, Stdout: uncomparableWriter{&text},
-		Stderr: uncomparableWriter{&errs}})
+	out := runJob(t, r, Job{
+		Command: []string{"sh", "-c", "echo a; echo b >&2"},
+		Stdout:  uncomparableWriter{&text},
+		Stderr:  uncomparableWriter{&errs},
+	})
 	if out.ExitCode != 0 || text.String() != "a\n" || errs.String() != "b\n" {
 		t.Errorf("%q %q %+v", text.String(), errs.String(), out)
 	}
@@ -102,9 +113,11 @@ func TestBindsAppearAtTheirPathsWithTheirMode(t *testing.T) {
 	for _, runtime := range []string{Starlark, Native} {
 		program := "def main():\n  files.write('result', files.read('../in') + '!')\n  files.mkdir('d')\n" +
 			"  files.rename('result', 'd/r')\n  return [files.list(), files.exists('/home/ann/dfs/in')]"
-		out := runJob(t, r, Job{Runtime: runtime,
+		out := runJob(t, r, Job{
+			Runtime:            runtime,
 			Code:               Code{Program: []byte(program), Function: "main"},
-			ProgramEnvironment: ProgramEnvironment{Binds: binds}})
+			ProgramEnvironment: ProgramEnvironment{Binds: binds},
+		})
 		if got := strings.ReplaceAll(string(out.Result), " ", ""); got != `[["d"],true]` {
 			t.Errorf("%s: %s %+v", runtime, got, out)
 		}
@@ -113,9 +126,11 @@ func TestBindsAppearAtTheirPathsWithTheirMode(t *testing.T) {
 		}
 		os.RemoveAll(filepath.Join(drive, "d"))
 
-		out = runJob(t, r, Job{Runtime: runtime,
+		out = runJob(t, r, Job{
+			Runtime:            runtime,
 			Code:               Code{Program: []byte("files.write('/home/ann/dfs/in', 'x')")},
-			ProgramEnvironment: ProgramEnvironment{Binds: binds}})
+			ProgramEnvironment: ProgramEnvironment{Binds: binds},
+		})
 		if b, _ := os.ReadFile(filepath.Join(inputs, "in")); out.ExitCode != 1 || string(b) != "data" {
 			t.Errorf("%s wrote to a read-only directory: %q %+v", runtime, b, out)
 		}
@@ -125,8 +140,10 @@ func TestBindsAppearAtTheirPathsWithTheirMode(t *testing.T) {
 func TestPendingHostCallEndsWithProgram(t *testing.T) {
 	r := startSandboxRunner(t)
 	program := "import os, threading\nthreading.Timer(0.05, os._exit, [3]).start()\nsem.wait('s')"
-	out := runJob(t, r, Job{Code: Code{Program: []byte(program)},
-		Host: &fakePlane{values: map[string]json.RawMessage{}}})
+	out := runJob(t, r, Job{
+		Code: Code{Program: []byte(program)},
+		Host: &fakePlane{values: map[string]json.RawMessage{}},
+	})
 	if out.Cause != Exited || out.ExitCode != 3 {
 		t.Errorf("%+v", out)
 	}
@@ -145,16 +162,22 @@ func TestAutoRuntimeFallsBackFromStarlarkToPython(t *testing.T) {
 		{"def main(x): return 1 // 0", Native, ""},
 		{"def main(x): fail('no')", Starlark, ""},
 	} {
-		out := runJob(t, r, Job{Code: Code{Program: []byte(c.program), Function: "main",
-			Args: json.RawMessage("[5]")}})
+		out := runJob(t, r, Job{Code: Code{
+			Program:  []byte(c.program),
+			Function: "main",
+			Args:     json.RawMessage("[5]"),
+		}})
 		if out.Runtime != c.runtime || string(out.Result) != c.result || (out.ExitCode == 0) != (c.result != "") {
 			t.Errorf("%s: %s %+v", c.program, out.Result, out)
 		}
 	}
 
 	r.python = ""
-	for program, unfit := range map[string]bool{"import math": true, "print(1)\n[c for c in 'a']": false,
-		"fail('no')": false} {
+	for program, unfit := range map[string]bool{
+		"import math":                true,
+		"print(1)\n[c for c in 'a']": false,
+		"fail('no')":                 false,
+	} {
 		if out := runJob(t, r, Job{Code: Code{Program: []byte(program)}}); out.ExitCode != 1 ||
 			out.LackedRuntime != unfit {
 			t.Errorf("without python3, %s: %+v", program, out)
@@ -169,7 +192,9 @@ func TestTerminalPassesSizeInputAndCtrlC(t *testing.T) {
 	var screen syncBuffer
 	p := startJob(t, r, Job{
 		Command:  []string{"sh", "-c", "stty size; exec 3</dev/tty; read x <&3; echo got $x; stty size; sleep 3600"},
-		Terminal: &TerminalSize{80, 25}, Stdin: keys, Stdout: &screen,
+		Terminal: &TerminalSize{80, 25},
+		Stdin:    keys,
+		Stdout:   &screen,
 	})
 	go func() { // nobody reads keys that are pressed later
 		<-p.done
@@ -204,9 +229,14 @@ func BenchmarkSandbox(b *testing.B) {
 	r := startSandboxRunner(b)
 	for name, c := range map[string]Job{
 		"command": {Command: []string{"true"}},
-		"python3": {Runtime: Native,
-			Code: Code{Program: []byte("def main(x): return x * x"), Function: "main",
-				Args: json.RawMessage(`[5]`)}},
+		"python3": {
+			Runtime: Native,
+			Code: Code{
+				Program:  []byte("def main(x): return x * x"),
+				Function: "main",
+				Args:     json.RawMessage(`[5]`),
+			},
+		},
 	} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
@@ -245,9 +275,12 @@ if __name__ == "__main__":
             print(__file__, pool.map_async(square, [2, 3]).get(50))
 `
 	var text, errors syncBuffer
-	out := runJob(t, startSandboxRunner(t), Job{Code: Code{Name: "pool.py", Program: []byte(program)},
+	out := runJob(t, startSandboxRunner(t), Job{
+		Code:    Code{Name: "pool.py", Program: []byte(program)},
 		Runtime: Native,
-		Stdout:  &text, Stderr: &errors})
+		Stdout:  &text,
+		Stderr:  &errors,
+	})
 	if out.ExitCode != 0 || text.String() != "pool.py [4, 9]\npool.py [4, 9]\n" {
 		t.Errorf("%+v %q %.500s", out, text.String(), errors.String())
 	}

@@ -9,8 +9,10 @@ import (
 
 // jobCallingMain returns the job that calls main(3) with python3.
 func jobCallingMain(program string) Job {
-	return Job{Runtime: Python,
-		Code: Code{Program: []byte(program), Function: "main", Args: []byte("[3]")}}
+	return Job{
+		Runtime: Python,
+		Code:    Code{Program: []byte(program), Function: "main", Args: []byte("[3]")},
+	}
 }
 
 func TestOnlyPurePythonIsRepeatable(t *testing.T) {

@@ -168,9 +168,14 @@ func TestFunctionResultIsReturnedAsJSON(t *testing.T) {
 			{"def main(): return json.loads(json.dumps([math.floor(2.5), hashing.crc32('a'), hashing.md5('a')]))", ``,
 				`[2,3904355907,"0cc175b9c0f1b6a831c399e269772661"]`},
 		} {
-			out := runJob(t, r, Job{Runtime: runtime,
-				Code: Code{Program: []byte(c.program), Function: "main",
-					Args: json.RawMessage(c.args)}})
+			out := runJob(t, r, Job{
+				Runtime: runtime,
+				Code: Code{
+					Program:  []byte(c.program),
+					Function: "main",
+					Args:     json.RawMessage(c.args),
+				},
+			})
 			var got, want any
 			json.Unmarshal(out.Result, &got)
 			json.Unmarshal([]byte(c.result), &want)
@@ -185,9 +190,15 @@ func TestFunctionResultIsReturnedAsJSON(t *testing.T) {
 func TestErrorsHaveATraceback(t *testing.T) {
 	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
 		program := "def inner(x):\n  return 1 // x\ndef main(x):\n  return inner(x)\n"
-		out := runJob(t, r, Job{Runtime: runtime,
-			Code: Code{Name: "sums.py", Program: []byte(program), Function: "main",
-				Args: json.RawMessage(`[0]`)}})
+		out := runJob(t, r, Job{
+			Runtime: runtime,
+			Code: Code{
+				Name:     "sums.py",
+				Program:  []byte(program),
+				Function: "main",
+				Args:     json.RawMessage(`[0]`),
+			},
+		})
 		if out.Cause != Exited || out.ExitCode != 1 {
 			t.Errorf("%+v", out)
 		}
@@ -198,8 +209,10 @@ func TestErrorsHaveATraceback(t *testing.T) {
 		}
 
 		for _, program := range []string{"def main(: return 1", "x = 1", "def main(): return main"} {
-			out := runJob(t, r, Job{Runtime: runtime,
-				Code: Code{Program: []byte(program), Function: "main"}})
+			out := runJob(t, r, Job{
+				Runtime: runtime,
+				Code:    Code{Program: []byte(program), Function: "main"},
+			})
 			if out.Cause != Exited || out.ExitCode != 1 || out.Err == "" {
 				t.Errorf("%s: %+v", program, out)
 			}
@@ -210,21 +223,30 @@ func TestErrorsHaveATraceback(t *testing.T) {
 func TestOutputIsStreamedAndLimitedAndExitCodeKept(t *testing.T) {
 	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
 		var text syncBuffer
-		p := startJob(t, r, Job{Runtime: runtime,
-			Code: Code{Program: []byte("print('one', 1)\ntime.sleep(3600)")}, Stdout: &text})
+		p := startJob(t, r, Job{
+			Runtime: runtime,
+			Code:    Code{Program: []byte("print('one', 1)\ntime.sleep(3600)")},
+			Stdout:  &text,
+		})
 		waitUntil(t, "output while it runs", func() bool { return text.String() == "one 1\n" })
 		p.Kill()
 
-		if out := runJob(t, r, Job{Runtime: runtime,
-			Code: Code{Program: []byte("exit(7)")}}); out.Cause != Exited ||
+		if out := runJob(t, r, Job{
+			Runtime: runtime,
+			Code:    Code{Program: []byte("exit(7)")},
+		}); out.Cause != Exited ||
 			out.ExitCode != 7 {
 			t.Errorf("%+v", out)
 		}
 
 		text = syncBuffer{}
 		flood := "while True:\n  print('0123456789')\n"
-		out := runJob(t, r, Job{Runtime: runtime, Code: Code{Program: []byte(flood)}, Stdout: &text,
-			Limits: Limits{Output: 100_000}})
+		out := runJob(t, r, Job{
+			Runtime: runtime,
+			Code:    Code{Program: []byte(flood)},
+			Stdout:  &text,
+			Limits:  Limits{Output: 100_000},
+		})
 		if out.Cause != TooMuchOutput || len(text.String()) != 100_000 ||
 			out.Err != "wrote more than 100000 bytes: --output allows more" {
 			t.Errorf("%d bytes came through; %+v", len(text.String()), out)
@@ -233,8 +255,13 @@ func TestOutputIsStreamedAndLimitedAndExitCodeKept(t *testing.T) {
 }
 
 func TestFormatSize(t *testing.T) {
-	for size, want := range map[int64]string{0: "0 bytes", 1000: "1000 bytes", 3 << 10: "3 KiB", 64 << 20: "64 MiB",
-		1 << 40: "1024 GiB"} {
+	for size, want := range map[int64]string{
+		0:        "0 bytes",
+		1000:     "1000 bytes",
+		3 << 10:  "3 KiB",
+		64 << 20: "64 MiB",
+		1 << 40:  "1024 GiB",
+	} {
 		if got := formatSize(size); got != want {
 			t.Errorf("%d: %s, want %s", size, got, want)
 		}
@@ -254,8 +281,11 @@ func TestTimeCPUAndMemoryLimitsEndProgram(t *testing.T) {
 			{"memory, at once", "x = [0] * (1 << 28)", Limits{Memory: 128 << 20}, OutOfMemory},
 			{"memory, by and by", "x = 'x'\nwhile True: x += x", Limits{Memory: 128 << 20}, OutOfMemory},
 		} {
-			out := runJob(t, r, Job{Runtime: runtime, Code: Code{Program: []byte(c.program)},
-				Limits: c.limits})
+			out := runJob(t, r, Job{
+				Runtime: runtime,
+				Code:    Code{Program: []byte(c.program)},
+				Limits:  c.limits,
+			})
 			if out.Cause != c.want || out.ExitCode == 0 || out.Err == "" {
 				t.Errorf("%s: %+v", c.name, out)
 			}
@@ -269,9 +299,15 @@ func TestProgramCallsControlPlaneThroughHost(t *testing.T) {
 		program := "def main():\n  kv.set('k', {'n': 1})\n  checkpoint(state=[1, 2])\n" +
 			"  return [kv.get('k'), kv.get('none'), restored]"
 
-		out := runJob(t, r, Job{Runtime: runtime,
-			Code: Code{Program: []byte(program), Function: "main",
-				Restored: json.RawMessage(`[1]`)}, Host: host})
+		out := runJob(t, r, Job{
+			Runtime: runtime,
+			Code: Code{
+				Program:  []byte(program),
+				Function: "main",
+				Restored: json.RawMessage(`[1]`),
+			},
+			Host: host,
+		})
 		if got := strings.ReplaceAll(string(out.Result), " ", ""); got != `[{"n":1},null,[1]]` {
 			t.Errorf("%s %+v", got, out)
 		}
@@ -280,20 +316,28 @@ func TestProgramCallsControlPlaneThroughHost(t *testing.T) {
 		}
 
 		for _, program := range []string{"queue.send('q', 1)", "kv.get('a', 'b')", "kv.get(nokey=1)"} {
-			if out := runJob(t, r, Job{Runtime: runtime,
-				Code: Code{Program: []byte(program)}, Host: host}); out.ExitCode != 1 {
+			if out := runJob(t, r, Job{
+				Runtime: runtime,
+				Code:    Code{Program: []byte(program)},
+				Host:    host,
+			}); out.ExitCode != 1 {
 				t.Errorf("%s: %+v", program, out)
 			}
 		}
 
-		if out := runJob(t, r, Job{Runtime: runtime,
-			Code: Code{Program: []byte("kv.get('k')")}}); !strings.Contains(out.Err,
+		if out := runJob(t, r, Job{
+			Runtime: runtime,
+			Code:    Code{Program: []byte("kv.get('k')")},
+		}); !strings.Contains(out.Err,
 			"no control plane") {
 			t.Errorf("%+v", out)
 		}
 
-		p := startJob(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("sem.wait('s')")},
-			Host: host})
+		p := startJob(t, r, Job{
+			Runtime: runtime,
+			Code:    Code{Program: []byte("sem.wait('s')")},
+			Host:    host,
+		})
 		waitUntil(t, "the call", func() bool {
 			host.mu.Lock()
 			defer host.mu.Unlock()
@@ -401,21 +445,30 @@ func TestInvalidAndDuplicateJobsAreRefused(t *testing.T) {
 		{}, {ID: "a"}, {ID: "a", Command: []string{"true"}, Runtime: "pascal"},
 		{ID: "a", Command: []string{"x"}, Runtime: Starlark},
 		{ID: "a", Code: Code{Program: []byte("1"), Args: json.RawMessage(`{}`)}},
-		{ID: "a", Code: Code{Program: []byte("1")},
-			ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: "/", Inside: "/"}}}},
+		{
+			ID:                 "a",
+			Code:               Code{Program: []byte("1")},
+			ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: "/", Inside: "/"}}},
+		},
 	} {
 		if _, err := r.Start(t.Context(), j); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%+v: %v", j, err)
 		}
 	}
 
-	p, err := r.Start(t.Context(), Job{ID: "twice", Runtime: Starlark,
-		Code: Code{Program: []byte("time.sleep(3600)")}})
+	p, err := r.Start(t.Context(), Job{
+		ID:      "twice",
+		Runtime: Starlark,
+		Code:    Code{Program: []byte("time.sleep(3600)")},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.Start(t.Context(), Job{ID: "twice", Runtime: Starlark,
-		Code: Code{Program: []byte("1")}}); !errors.Is(err,
+	if _, err := r.Start(t.Context(), Job{
+		ID:      "twice",
+		Runtime: Starlark,
+		Code:    Code{Program: []byte("1")},
+	}); !errors.Is(err,
 		fault.Exist) {
 		t.Error(err)
 	}
@@ -424,9 +477,14 @@ func TestInvalidAndDuplicateJobsAreRefused(t *testing.T) {
 
 func BenchmarkStarlark(b *testing.B) {
 	r := startRunner(b, Options{})
-	j := Job{Runtime: Starlark,
-		Code: Code{Program: []byte("def main(x): return x * x"), Function: "main",
-			Args: json.RawMessage(`[5]`)}}
+	j := Job{
+		Runtime: Starlark,
+		Code: Code{
+			Program:  []byte("def main(x): return x * x"),
+			Function: "main",
+			Args:     json.RawMessage(`[5]`),
+		},
+	}
 	runJob(b, r, j)
 	b.ReportAllocs()
 	for b.Loop() {

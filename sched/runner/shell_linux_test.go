@@ -27,8 +27,13 @@ func TestSubmittedScriptRunsUnderItsOriginalPath(t *testing.T) {
 		t.Fatal(err)
 	}
 	const unchanged = "#!/usr/bin/perl -l\nprint qq($0 @ARGV)"
-	for name, text := range map[string]string{"src/x": unchanged, "src/both.py": "at = 'beside'",
-		"both.py": "at = 'wrong'", "here.py": "at = 'here'", "src/lib.sh": `echo "${BASH_SOURCE[@]}"`} {
+	for name, text := range map[string]string{
+		"src/x":       unchanged,
+		"src/both.py": "at = 'beside'",
+		"both.py":     "at = 'wrong'",
+		"here.py":     "at = 'here'",
+		"src/lib.sh":  `echo "${BASH_SOURCE[@]}"`,
+	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -49,9 +54,13 @@ if __name__ == "__main__": multiprocessing.get_context("spawn").Process(target=s
 		{unchanged + ", 1",
 			"note: src/x has changed since it was submitted, so its earlier text runs as /run/x\n/run/x a b1\n"},
 	} {
-		got, out := runForOutput(t, r, Job{Runtime: Native,
-			Code: Code{Name: "x", Program: []byte(c[0])}, Path: "src/x",
-			Command: []string{"a b"}, ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d"}}}})
+		got, out := runForOutput(t, r, Job{
+			Runtime:            Native,
+			Code:               Code{Name: "x", Program: []byte(c[0])},
+			Path:               "src/x",
+			Command:            []string{"a b"},
+			ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d"}}},
+		})
 		if got != c[1] || out.Err != "" {
 			t.Errorf("%s\nprinted %q, want %q: %+v", c[0], got, c[1], out)
 		}
@@ -82,9 +91,13 @@ func TestUnchangedProgramRunsFromItsOriginalFile(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			got, out := runForOutput(t, r, Job{Code: Code{Name: "readlink", Program: []byte(c.submitted)},
-				Path: "bin/readlink", Command: []string{"/proc/self/exe"}, Trusted: true,
-				ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: dir}}}})
+			got, out := runForOutput(t, r, Job{
+				Code:               Code{Name: "readlink", Program: []byte(c.submitted)},
+				Path:               "bin/readlink",
+				Command:            []string{"/proc/self/exe"},
+				Trusted:            true,
+				ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: dir}}},
+			})
 			if !regexp.MustCompile(c.want).MatchString(got) {
 				t.Errorf("printed %q, want %s: %+v", got, c.want, out)
 			}
@@ -126,8 +139,10 @@ func TestSandboxesHaveDistinctPIDsAndHostnames(t *testing.T) {
 	for i, user := range []*Identity{nil, nil, {UID: 1234, GID: 1234}, {UID: 1234, GID: 1234}} {
 		name := fmt.Sprint("peer-task-", i)
 		text, out := runForOutput(t, r,
-			Job{Command: []string{"sh", "-c", "sh -c 'echo $$'; getent ahostsv4 $(uname -n)"},
-				ProgramEnvironment: ProgramEnvironment{Hostname: name, Serial: uint64(i), As: user}})
+			Job{
+				Command:            []string{"sh", "-c", "sh -c 'echo $$'; getent ahostsv4 $(uname -n)"},
+				ProgramEnvironment: ProgramEnvironment{Hostname: name, Serial: uint64(i), As: user},
+			})
 		var pid int
 		if _, err := fmt.Sscan(text, &pid); err != nil || !strings.Contains(text, name) {
 			t.Fatalf("%q %+v", text, out)
@@ -158,8 +173,11 @@ func TestFailureNamesExceededLimit(t *testing.T) {
 		{"#!/bin/sh\ncat /dev/zero >/tmp/x; rm /tmp/x; false", 0, "/tmp holds at most 32 MiB"},
 		{"import os\nwhile True: os.dup(0)", 0, "ulimit -n 4096"},
 	} {
-		out := runJob(t, r, Job{Runtime: Native, Code: Code{Program: []byte(c.program)},
-			Limits: Limits{Memory: 64 << 20, Processes: c.processes}})
+		out := runJob(t, r, Job{
+			Runtime: Native,
+			Code:    Code{Program: []byte(c.program)},
+			Limits:  Limits{Memory: 64 << 20, Processes: c.processes},
+		})
 		if out.ExitCode == 0 || !strings.Contains(out.Err, c.want) || (c.want == "") != (out.Err == "") {
 			t.Errorf("%s\n%+v", c.program, out)
 		}
@@ -183,10 +201,14 @@ if __name__ == "__main__":
 		t.Fatal(err)
 	}
 	for _, network := range []bool{false, true} {
-		text, out := runForOutput(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program)},
-			Network: network,
-			Notes:   true, Host: &fakePlane{values: map[string]json.RawMessage{}},
-			ProgramEnvironment: ProgramEnvironment{As: &Identity{UID: 1234}}})
+		text, out := runForOutput(t, r, Job{
+			Runtime:            Python,
+			Code:               Code{Program: []byte(program)},
+			Network:            network,
+			Notes:              true,
+			Host:               &fakePlane{values: map[string]json.RawMessage{}},
+			ProgramEnvironment: ProgramEnvironment{As: &Identity{UID: 1234}},
+		})
 		if text != "{0}\n{0}\n{0}\n" {
 			t.Errorf("network %v: %s %+v", network, text, out)
 		}

@@ -18,10 +18,15 @@ func TestTaskOfUnknownUserGetsAccountAndDrive(t *testing.T) {
 	r := startSandboxRunner(t)
 	r.opts.Further = func() map[string]string { return map[string]string{"/srv": "/usr", "/srv/d": "/usr"} }
 	var text syncBuffer
-	out := runJob(t, r, Job{Stdout: &text, Stderr: &text,
+	out := runJob(t, r, Job{
+		Stdout:  &text,
+		Stderr:  &text,
 		Command: []string{"sh", "-c", "id -un; id -un 0; ls -d /srv/d/bin /srv/dfs/*"},
-		ProgramEnvironment: ProgramEnvironment{As: &Identity{UID: 54321, GID: 54321},
-			Binds: []Bind{{Host: drive, Inside: "/srv/dfs"}}}})
+		ProgramEnvironment: ProgramEnvironment{
+			As:    &Identity{UID: 54321, GID: 54321},
+			Binds: []Bind{{Host: drive, Inside: "/srv/dfs"}},
+		},
+	})
 	if text.String() != "user54321\nroot\n/srv/d/bin\n/srv/dfs/photos\n" {
 		t.Errorf("%+v\n%s", out, text.String())
 	}

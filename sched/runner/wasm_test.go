@@ -53,8 +53,11 @@ func TestWasmModuleRunsWithinLimits(t *testing.T) {
 	} {
 		var text syncBuffer
 		out := runJob(t, r,
-			Job{Code: Code{Program: sampleModule, Function: c.function, Args: json.RawMessage(c.args)},
-				Stdout: &text, Limits: Limits{Memory: 128 << 20}})
+			Job{
+				Code:   Code{Program: sampleModule, Function: c.function, Args: json.RawMessage(c.args)},
+				Stdout: &text,
+				Limits: Limits{Memory: 128 << 20},
+			})
 		if out.Cause != Exited || out.Runtime != Wasm || string(out.Result) != c.result || out.ExitCode != c.code ||
 			(out.Err != "") != (c.code == 1) {
 			t.Errorf("%s%s = %s %+v", c.function, c.args, out.Result, out)
@@ -64,8 +67,10 @@ func TestWasmModuleRunsWithinLimits(t *testing.T) {
 		}
 	}
 
-	if out := runJob(t, r, Job{Code: Code{Program: sampleModule, Function: "spin"},
-		Limits: Limits{Time: 50 * time.Millisecond}}); out.Cause != TimedOut {
+	if out := runJob(t, r, Job{
+		Code:   Code{Program: sampleModule, Function: "spin"},
+		Limits: Limits{Time: 50 * time.Millisecond},
+	}); out.Cause != TimedOut {
 		t.Errorf("%+v", out)
 	}
 	if out := runJob(t, r, Job{Code: Code{Program: sampleModule[:60]}}); out.Cause != Exited ||

@@ -44,8 +44,10 @@ func TestProgramGetsMaxOOMScoreButNotItsParent(t *testing.T) {
 		// Process 1 takes its own score back after the program has started.
 		const script = `cat /proc/self/oom_score_adj
 			until [ "$(cat /proc/$PPID/oom_score_adj)" = $0 ]; do sleep 0.01; done`
-		got, out := runForOutput(t, r, Job{Command: []string{"sh", "-c", script, strings.TrimSpace(string(own))},
-			Trusted: true})
+		got, out := runForOutput(t, r, Job{
+			Command: []string{"sh", "-c", script, strings.TrimSpace(string(own))},
+			Trusted: true,
+		})
 		if got != "1000\n" || out.Cause != Exited {
 			t.Errorf("%q %+v", got, out)
 		}

@@ -48,13 +48,20 @@ func TestRealTasksRunInTheSimulatorsOrder(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		names := []discipline.Name{discipline.FCFS, discipline.SJF, discipline.SRTF, discipline.Priority, discipline.RR,
 			discipline.MLFQ}
-		opts := discipline.Options{Name: names[r.IntN(len(names))], Quantum: 1 + r.Int64N(4),
-			Preemptive: r.IntN(2) == 0}
+		opts := discipline.Options{
+			Name:       names[r.IntN(len(names))],
+			Quantum:    1 + r.Int64N(4),
+			Preemptive: r.IntN(2) == 0,
+		}
 		var ps []cpu.Process
 		var at int64
 		for i := range 1 + r.IntN(6) {
-			ps = append(ps, cpu.Process{ID: strconv.Itoa(i), Arrival: at, Bursts: []int64{1 + r.Int64N(8)},
-				Priority: r.IntN(4)})
+			ps = append(ps, cpu.Process{
+				ID:       strconv.Itoa(i),
+				Arrival:  at,
+				Bursts:   []int64{1 + r.Int64N(8)},
+				Priority: r.IntN(4),
+			})
 			at += r.Int64N(4)
 		}
 
@@ -95,8 +102,11 @@ func runOnOneCPU(t *testing.T, opts discipline.Options, ps []cpu.Process) (chart
 		for _, p := range ps {
 			if p.Arrival == now {
 				left[p.ID] = p.Bursts[0]
-				mustPush(t, q, Task{ID: p.ID, Priority: p.Priority,
-					Estimate: time.Duration(p.Bursts[0]) * time.Millisecond})
+				mustPush(t, q, Task{
+					ID:       p.ID,
+					Priority: p.Priority,
+					Estimate: time.Duration(p.Bursts[0]) * time.Millisecond,
+				})
 			}
 		}
 

@@ -31,8 +31,11 @@ type OwnTaskRegistry struct {
 
 // NewOwnTaskRegistry returns an empty OwnTaskRegistry, which the caller must close.
 func NewOwnTaskRegistry() *OwnTaskRegistry {
-	r := &OwnTaskRegistry{grantedMarks: map[Mark]bool{}, lentMarks: map[Mark]int{},
-		pendingSubmits: map[chan struct{}]bool{}}
+	r := &OwnTaskRegistry{
+		grantedMarks:   map[Mark]bool{},
+		lentMarks:      map[Mark]int{},
+		pendingSubmits: map[chan struct{}]bool{},
+	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r
 }

@@ -120,8 +120,13 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 		return markRefused(op, err)
 	}
 
-	job := Job{ID: jobID(a.ID, a.Token), Task: reply.Tasks[0], Program: reply.Program, Restored: reply.Checkpoint,
-		Mount: w.opts.Mount()}
+	job := Job{
+		ID:       jobID(a.ID, a.Token),
+		Task:     reply.Tasks[0],
+		Program:  reply.Program,
+		Restored: reply.Checkpoint,
+		Mount:    w.opts.Mount(),
+	}
 	secretName := job.Task.Private
 	job.SaveCheckpoint = func(ctx context.Context, state []byte) error {
 		op := &plane.Keep{ID: a.ID, Token: a.Token, State: state}
@@ -287,8 +292,12 @@ const refusedCause = "refused" // the value of Ending.Cause for an attempt whose
 // markRefused fills op with the result of an attempt whose program could not start.
 func markRefused(op *plane.Finish, err error) *plane.Finish {
 	op.NoRetry = true
-	op.Ending = plane.Ending{Cause: refusedCause, ExitCode: 126, Error: truncate(fault.Text(err), plane.ErrorMax),
-		Notes: op.Notes}
+	op.Ending = plane.Ending{
+		Cause:    refusedCause,
+		ExitCode: 126,
+		Error:    truncate(fault.Text(err), plane.ErrorMax),
+		Notes:    op.Notes,
+	}
 	return op
 }
 

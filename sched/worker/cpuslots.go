@@ -93,8 +93,11 @@ func (c *cpuSlotScheduler) notifyLocked() {
 // most giveBackAfter. Then it sets attemptCPUSlotState.gaveUpWaiting, and the caller gives the task back to the
 // cluster.
 func (c *cpuSlotScheduler) awaitSlot(ctx context.Context, id string, task plane.Task) (*attemptCPUSlotState, error) {
-	state := &attemptCPUSlotState{firstSlot: make(chan struct{}), done: make(chan struct{}),
-		width: int(task.Slots())}
+	state := &attemptCPUSlotState{
+		firstSlot: make(chan struct{}),
+		done:      make(chan struct{}),
+		width:     int(task.Slots()),
+	}
 	c.mu.Lock()
 	state.halted = c.halted
 
@@ -105,8 +108,11 @@ func (c *cpuSlotScheduler) awaitSlot(ctx context.Context, id string, task plane.
 		return state, nil
 	}
 
-	if err := c.queue.Push(runqueue.Task{ID: id, Priority: int(task.Priority),
-		Estimate: time.Duration(cmp.Or(task.Estimate, task.Expected))}); err != nil {
+	if err := c.queue.Push(runqueue.Task{
+		ID:       id,
+		Priority: int(task.Priority),
+		Estimate: time.Duration(cmp.Or(task.Estimate, task.Expected)),
+	}); err != nil {
 		c.mu.Unlock()
 		return nil, err
 	}

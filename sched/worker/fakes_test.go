@@ -56,8 +56,15 @@ func (m fakeMachine) Start(ctx context.Context, j Job) (Process, error) {
 		return nil, errImpossible
 	}
 	ctx, stop := context.WithCancel(ctx)
-	p := &fakeProcess{machine: m, job: j, ctx: ctx, stop: stop, done: make(chan struct{}), since: time.Now(),
-		frozenChanged: make(chan struct{}, 1)}
+	p := &fakeProcess{
+		machine:       m,
+		job:           j,
+		ctx:           ctx,
+		stop:          stop,
+		done:          make(chan struct{}),
+		since:         time.Now(),
+		frozenChanged: make(chan struct{}, 1),
+	}
 	p.setRunning(true)
 	m.tracker.mu.Lock()
 	m.tracker.attemptsByPeer[m.peer]++
@@ -188,8 +195,14 @@ type workerHost struct {
 func (h *workerHost) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	begun := time.Now()
-	opts := Options{Daemon: h.daemon, Launcher: h.machine, Dir: h.dir, Slots: 2, Rest: h.daemon.ReportWhileIdle,
-		Mount: func() string { return h.mount }}
+	opts := Options{
+		Daemon:   h.daemon,
+		Launcher: h.machine,
+		Dir:      h.dir,
+		Slots:    2,
+		Rest:     h.daemon.ReportWhileIdle,
+		Mount:    func() string { return h.mount },
+	}
 	if h.options != nil {
 		h.options(&opts)
 	}

@@ -51,7 +51,10 @@ func (w *Worker) memoryReport() plane.Report {
 	w.mu.Unlock()
 
 	return plane.Report{Memory: w.opts.MemoryFree(), TaskMemory: plane.TaskMemory{
-		Limit: uint64(w.limits.Load().Memory), UsedReserved: memoryOf(reserving), UsedByOthers: memoryOf(others)}}
+		Limit:        uint64(w.limits.Load().Memory),
+		UsedReserved: memoryOf(reserving),
+		UsedByOthers: memoryOf(others),
+	}}
 }
 
 func memoryOf(users []MemoryUser) (bytes uint64) {

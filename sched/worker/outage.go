@@ -61,8 +61,13 @@ type sessionOutageState struct {
 
 func newAttemptOutageState(job *Job, now time.Duration) attemptOutageState {
 	t := &job.Task
-	return attemptOutageState{launchedAt: now, hasClaims: len(t.Claims) > 0, output: job.Output,
-		seesDrive: job.seesDrive(), isLast: t.Once || t.Lost+1 >= plane.LostMax}
+	return attemptOutageState{
+		launchedAt: now,
+		hasClaims:  len(t.Claims) > 0,
+		output:     job.Output,
+		seesDrive:  job.seesDrive(),
+		isLast:     t.Once || t.Lost+1 >= plane.LostMax,
+	}
 }
 
 // seesDrive reports whether the program may use this peer's mount.
@@ -119,7 +124,9 @@ func (w *Worker) renewWithExtensions(ctx context.Context, session uint64) (r ren
 	if len(r.extensions) > 0 {
 		r.mount, _ = w.askMount(ctx, false) // after an error, the next outage counts as harmful
 		r.Result, err = w.opts.Daemon.Propose(ctx, &plane.ExtendAttempts{
-			Prolong: plane.Prolong{Session: session, TTL: int64(sessionTTL)}, Extensions: r.extensions})
+			Prolong:    plane.Prolong{Session: session, TTL: int64(sessionTTL)},
+			Extensions: r.extensions,
+		})
 		if err == nil || errors.Is(err, fault.Unreachable) || errors.Is(err, fault.Timeout) || ctx.Err() != nil {
 			return r, err
 		}

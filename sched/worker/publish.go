@@ -94,8 +94,7 @@ func (w *Worker) publishOutDir(ctx context.Context, a *localAttempt, job *Job, o
 	}
 	if err := job.asOwner(func(mount string) error { return os.RemoveAll(filepath.Join(mount, job.Out)) }); err != nil {
 		w.opts.Logger.Warn("cannot publish or remove the files of an attempt", "task", job.Task.ID, "dir", job.Out,
-			"err",
-			err)
+			"err", err)
 	}
 }
 

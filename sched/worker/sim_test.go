@@ -420,8 +420,11 @@ func TestRefusedTaskHasErrorButNoOutput(t *testing.T) {
 
 // With turns, tasks that start together end together; without turns, one after the other.
 func TestOnlyRoundRobinInterleavesTasks(t *testing.T) {
-	for discipline, want := range map[string]time.Duration{"rr": 4 * time.Second, "fcfs": time.Second,
-		"priority": time.Second} {
+	for discipline, want := range map[string]time.Duration{
+		"rr":       4 * time.Second,
+		"fcfs":     time.Second,
+		"priority": time.Second,
+	} {
 		inVirtualTime(t, func(t *testing.T) {
 			l := startCluster(t, 1)
 			if _, err := l.hosts[0].daemon.Propose(t.Context(),

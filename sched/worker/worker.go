@@ -220,13 +220,24 @@ func New(opts Options) *Worker {
 		opts.Cipher = func(context.Context) (*crypt.LocalCipher, error) { return nil, nil }
 	}
 
-	w := &Worker{opts: opts, clock: clock.Boot, stepRequested: make(chan struct{}, 1),
-		tasksChanged: make(chan struct{}, 1), optionsChanged: make(chan struct{}, 1),
-		sessionOpened: make(chan struct{}, 1),
-		slots:         newCPUSlotScheduler(),
-		outputs: outputStore{dir: filepath.Join(opts.Dir, "output"), cipher: opts.Cipher,
-			emptyOutputs: attemptList{namesMax: attemptListMax}, failures: attemptList{namesMax: attemptListMax}},
-		attempts: map[uint64]*localAttempt{}, feeds: map[uint64]*Feed{}, driveTasks: tasksNeedingMount{}}
+	w := &Worker{
+		opts:           opts,
+		clock:          clock.Boot,
+		stepRequested:  make(chan struct{}, 1),
+		tasksChanged:   make(chan struct{}, 1),
+		optionsChanged: make(chan struct{}, 1),
+		sessionOpened:  make(chan struct{}, 1),
+		slots:          newCPUSlotScheduler(),
+		outputs: outputStore{
+			dir:          filepath.Join(opts.Dir, "output"),
+			cipher:       opts.Cipher,
+			emptyOutputs: attemptList{namesMax: attemptListMax},
+			failures:     attemptList{namesMax: attemptListMax},
+		},
+		attempts:   map[uint64]*localAttempt{},
+		feeds:      map[uint64]*Feed{},
+		driveTasks: tasksNeedingMount{},
+	}
 	w.limits.Store(&opts.Limits)
 	w.slots.setSlots(w.slotCount())
 	return w

@@ -36,7 +36,9 @@ func readContent(t *testing.T, f disk.File) []byte {
 func TestDisksMeetContract(t *testing.T) {
 	never := func(Op, string) error { return nil }
 	for name, d := range map[string]disk.Disk{
-		"directory": disk.Dir(t.TempDir()), "memory": NewMemory(), "no faults": Faulty(NewMemory(), never),
+		"directory": disk.Dir(t.TempDir()),
+		"memory":    NewMemory(),
+		"no faults": Faulty(NewMemory(), never),
 	} {
 		t.Run(name, func(t *testing.T) {
 			lock, err := d.Lock()

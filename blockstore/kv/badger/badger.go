@@ -267,8 +267,13 @@ func openWith(dir string, opts Options, encrypted bool, tune func(*bdg.Options))
 
 	_ = log.compactions.check() // reads the manifest while that is easy; the first compaction tries again
 	return &refCountedDB{
-		db: db, log: log, dir: dir, refs: 1, readers: map[uint64]int{}, deadRanges: newDeadRangeSet(db.MaxVersion()),
-		encrypted: encrypted,
+		db:         db,
+		log:        log,
+		dir:        dir,
+		refs:       1,
+		readers:    map[uint64]int{},
+		deadRanges: newDeadRangeSet(db.MaxVersion()),
+		encrypted:  encrypted,
 	}, nil
 }
 

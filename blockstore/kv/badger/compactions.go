@@ -62,8 +62,10 @@ func (c *compactionTracker) handleLogMessage(format string, args []any) {
 	current := c.running[id]
 	if isTableBuilt {
 		if current == nil {
-			current = &runningCompaction{mayLackRecord: c.readManifestLocked() != nil && c.manifest == nil,
-				done: make(chan struct{})}
+			current = &runningCompaction{
+				mayLackRecord: c.readManifestLocked() != nil && c.manifest == nil,
+				done:          make(chan struct{}),
+			}
 			c.running[id] = current
 		}
 		if keys, _ := args[1].(uint64); keys > 0 {

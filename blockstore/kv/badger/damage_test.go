@@ -263,7 +263,10 @@ func TestInterruptedWritesAreNotReportedAsCorruption(t *testing.T) {
 		}
 
 		for name, content := range map[string][]byte{
-			"00000.mem": {}, "00003.mem": {}, "00004.mem": make([]byte, 4096), "000009.vlog": {},
+			"00000.mem":   {},
+			"00003.mem":   {},
+			"00004.mem":   make([]byte, 4096),
+			"000009.vlog": {},
 		} {
 			newest, err := openAndCheckImage(t, dir, files.withFile("000001/"+name, content), opts)
 			if newest != imageVersions || err != nil {

@@ -203,7 +203,11 @@ func TestEncryptInUseKeepsReadersAndVersions(t *testing.T) {
 
 	for range 2 {
 		for version, want := range map[uint64]string{
-			3: "second secret", 4: "second", 5: "second secret", 6: "secret", 7: "secret third",
+			3: "second secret",
+			4: "second",
+			5: "second secret",
+			6: "secret",
+			7: "secret third",
 		} {
 			got := ""
 			for _, key := range []string{"old", "gone", "new", "late"} {

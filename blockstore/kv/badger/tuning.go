@@ -135,8 +135,12 @@ func kindOf(err error) fault.Kind {
 		return fault.TooBig
 	}
 	for errno, kind := range map[syscall.Errno]fault.Kind{
-		syscall.ENOSPC: fault.NoSpace, syscall.EDQUOT: fault.NoSpace, syscall.EROFS: fault.ReadOnly,
-		syscall.EIO: fault.ReadOnly, syscall.EACCES: fault.Permission, syscall.EPERM: fault.Permission,
+		syscall.ENOSPC: fault.NoSpace,
+		syscall.EDQUOT: fault.NoSpace,
+		syscall.EROFS:  fault.ReadOnly,
+		syscall.EIO:    fault.ReadOnly,
+		syscall.EACCES: fault.Permission,
+		syscall.EPERM:  fault.Permission,
 	} {
 		if oserr.Is(err, errno) || oserr.InText(err.Error(), errno) {
 			return kind

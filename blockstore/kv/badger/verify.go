@@ -142,8 +142,11 @@ func readRegistry(opts bdg.Options) (*bdg.KeyRegistry, error) {
 	if err == nil && (len(b) < head || !hasWholeRecords(b[head:])) {
 		return nil, corruptError(bdg.KeyRegistryFileName + " does not match its sums")
 	}
-	r, err := bdg.OpenKeyRegistry(bdg.KeyRegistryOptions{Dir: opts.Dir, ReadOnly: true,
-		EncryptionKey: opts.EncryptionKey})
+	r, err := bdg.OpenKeyRegistry(bdg.KeyRegistryOptions{
+		Dir:           opts.Dir,
+		ReadOnly:      true,
+		EncryptionKey: opts.EncryptionKey,
+	})
 	if errors.Is(err, bdg.ErrEncryptionKeyMismatch) { // Open tells another key from damage
 		err = fault.WrapKind(bdg.KeyRegistryFileName, fault.Corrupt, err)
 	}

@@ -23,8 +23,11 @@ type undeletedKeyIterator struct {
 func (r *snapshotReader) newIterator(prefix, from []byte) (_ *undeletedKeyIterator, err error) {
 	defer r.recoverMemtablePanic(&err)
 	return &undeletedKeyIterator{
-		reader: r, prefix: prefix, nextKey: bytes.Clone(from), nextGap: r.gen.deadRanges.next(from, r.version),
-		it: r.readTxn().NewIterator(bdg.IteratorOptions{Prefix: storedKey(prefix), AllVersions: true}),
+		reader:  r,
+		prefix:  prefix,
+		nextKey: bytes.Clone(from),
+		nextGap: r.gen.deadRanges.next(from, r.version),
+		it:      r.readTxn().NewIterator(bdg.IteratorOptions{Prefix: storedKey(prefix), AllVersions: true}),
 	}, nil
 }
 

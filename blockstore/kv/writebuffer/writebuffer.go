@@ -81,8 +81,13 @@ func New(below kv.Store, opts Options) *Store {
 	setDefault(&opts.MaxVersions, 1024)
 	setDefault(&opts.MaxBytes, 2<<20)
 	setDefault(&opts.LargeBytes, 128<<10)
-	return &Store{opts: opts, base: below, log: noopLogSyncer{}, newest: below.Newest(),
-		cache: newReadCache(below.Newest())}
+	return &Store{
+		opts:   opts,
+		base:   below,
+		log:    noopLogSyncer{},
+		newest: below.Newest(),
+		cache:  newReadCache(below.Newest()),
+	}
 }
 
 // At implements kv.Store.
@@ -109,9 +114,14 @@ func (s *Store) Begin(version uint64) kv.Txn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.readerLocked(s.newest)
-	return &txn{bufferOverlayReader: *r, editor: r.bufferedWrites.Edit(), store: s, baseVersion: s.newest,
-		flushSeq: s.flushSeq,
-		version:  version}
+	return &txn{
+		bufferOverlayReader: *r,
+		editor:              r.bufferedWrites.Edit(),
+		store:               s,
+		baseVersion:         s.newest,
+		flushSeq:            s.flushSeq,
+		version:             version,
+	}
 }
 
 // Newest implements kv.Store.

@@ -74,8 +74,11 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		below := mem.New()
 		s := New(below, Options{
-			FlushVersions: 1 + rng.IntN(9), FlushBytes: 1 + rng.IntN(2000),
-			MaxVersions: 10 + rng.IntN(20), MaxBytes: 4000, LargeBytes: 500,
+			FlushVersions: 1 + rng.IntN(9),
+			FlushBytes:    1 + rng.IntN(2000),
+			MaxVersions:   10 + rng.IntN(20),
+			MaxBytes:      4000,
+			LargeBytes:    500,
 		})
 
 		states := contentsByVersion{0: {}}

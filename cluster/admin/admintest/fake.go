@@ -41,17 +41,47 @@ func New(data, mount string) *Fake {
 		Stub: func(string, any, ...any) error {
 			return fault.New("control", fault.Unsupported, "this dfsd cannot do that")
 		},
-		layout: admin.Layout{Copies: 2, UnitBlocks: 8192, Policy: "balanced", Data: 1,
-			Text: "copies=2,policy=balanced,unit=4M"},
+		layout: admin.Layout{
+			Copies:     2,
+			UnitBlocks: 8192,
+			Policy:     "balanced",
+			Data:       1,
+			Text:       "copies=2,policy=balanced,unit=4M",
+		},
 		status: admin.Status{
-			Cluster: admin.ClusterStatus{ID: "c1", Name: "amber-otter", Epoch: "0", Health: admin.Healthy, Term: 2,
-				Leader: id,
-				Copies: 1, Voters: 1, VotersTarget: 1, Index: 7},
-			Self: admin.SelfStatus{ID: id, Name: "host-a", Data: data, Mount: mount, Listen: "127.0.0.1:9001",
-				Ready: true},
-			Peers: []admin.PeerStatus{{ID: id, Name: "host-a", Addr: "127.0.0.1:9001", State: "alive", Voter: true,
-				Role: "admin", StoredBytes: 1234567, CapacityBytes: 10e9, LatencyNS: 250_000}},
-		}}
+			Cluster: admin.ClusterStatus{
+				ID:           "c1",
+				Name:         "amber-otter",
+				Epoch:        "0",
+				Health:       admin.Healthy,
+				Term:         2,
+				Leader:       id,
+				Copies:       1,
+				Voters:       1,
+				VotersTarget: 1,
+				Index:        7,
+			},
+			Self: admin.SelfStatus{
+				ID:     id,
+				Name:   "host-a",
+				Data:   data,
+				Mount:  mount,
+				Listen: "127.0.0.1:9001",
+				Ready:  true,
+			},
+			Peers: []admin.PeerStatus{{
+				ID:            id,
+				Name:          "host-a",
+				Addr:          "127.0.0.1:9001",
+				State:         "alive",
+				Voter:         true,
+				Role:          "admin",
+				StoredBytes:   1234567,
+				CapacityBytes: 10e9,
+				LatencyNS:     250_000,
+			}},
+		},
+	}
 }
 
 // Change changes the status.
@@ -91,15 +121,29 @@ func (f *Fake) checkPath(op, path string) error {
 func (f *Fake) WhereFrom(_ context.Context, path string, _ int64) (admin.Where, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return admin.Where{Path: path, Ino: 2, Size: 5, Layout: f.layout, Extents: []admin.Extent{{Blocks: 1,
-		ID: "00", Replicas: []admin.Replica{{Peer: f.status.Self.ID, State: "ok"}}}}}, f.checkPath("where", path)
+	return admin.Where{Path: path, Ino: 2, Size: 5, Layout: f.layout, Extents: []admin.Extent{{
+		Blocks:   1,
+		ID:       "00",
+		Replicas: []admin.Replica{{Peer: f.status.Self.ID, State: "ok"}},
+	}}}, f.checkPath("where", path)
 }
 
 func (f *Fake) Stat(_ context.Context, path string) (admin.FileStat, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return admin.FileStat{Path: path, Ino: 2, Type: "file", Mode: "0644", UID: 65534, Nlink: 1, Size: 5, Blocks: 1,
-		Mtime: time.Unix(1, 0).UTC(), Ctime: time.Unix(1, 0).UTC(), Layout: f.layout}, f.checkPath("stat", path)
+	return admin.FileStat{
+		Path:   path,
+		Ino:    2,
+		Type:   "file",
+		Mode:   "0644",
+		UID:    65534,
+		Nlink:  1,
+		Size:   5,
+		Blocks: 1,
+		Mtime:  time.Unix(1, 0).UTC(),
+		Ctime:  time.Unix(1, 0).UTC(),
+		Layout: f.layout,
+	}, f.checkPath("stat", path)
 }
 
 func (f *Fake) Layout(_ context.Context, path string) (admin.Layout, error) {
@@ -123,8 +167,12 @@ func (f *Fake) CreateToken(_ context.Context, req admin.TokenAsk) (admin.Token, 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.created++
-	t := admin.Token{ID: fmt.Sprintf("t%d", f.created), Text: fmt.Sprintf("dfs1secret%d", f.created),
-		Expires: time.Unix(0, 0).Add(req.TTL).UTC(), Uses: req.Uses}
+	t := admin.Token{
+		ID:      fmt.Sprintf("t%d", f.created),
+		Text:    fmt.Sprintf("dfs1secret%d", f.created),
+		Expires: time.Unix(0, 0).Add(req.TTL).UTC(),
+		Uses:    req.Uses,
+	}
 	f.tokens = append(f.tokens, admin.Token{ID: t.ID, Expires: t.Expires, Uses: t.Uses})
 	return t, nil
 }
@@ -171,9 +219,18 @@ func (f *Fake) Scrub(_ context.Context, verb string) (admin.Scrub, error) {
 	defer f.mu.Unlock()
 	f.scrub = verb
 	state := map[string]string{admin.ScrubStart: "running", admin.ScrubPause: "paused"}[verb]
-	return admin.Scrub{Peers: []admin.ScrubPeer{{Peer: f.status.Self.ID, Name: "host-a", State: max(state, "idle"),
-		Looked: 1e9, Total: 4e9,
-		Rate: 64 << 20, ETA: 45, Extents: 250, Found: 3, Health: admin.Health{Rotten: 2, Missing: 1, Healed: 3}}}}, nil
+	return admin.Scrub{Peers: []admin.ScrubPeer{{
+		Peer:    f.status.Self.ID,
+		Name:    "host-a",
+		State:   max(state, "idle"),
+		Looked:  1e9,
+		Total:   4e9,
+		Rate:    64 << 20,
+		ETA:     45,
+		Extents: 250,
+		Found:   3,
+		Health:  admin.Health{Rotten: 2, Missing: 1, Healed: 3},
+	}}}, nil
 }
 
 // Scrubbed returns the last verb passed to Scrub.
@@ -202,18 +259,34 @@ func (f *Fake) Locks(_ context.Context, path string) (admin.Locks, error) {
 		}
 	}
 	id := f.status.Self.ID
-	return admin.Locks{Files: []admin.LockedFile{{Path: path, Ino: 2,
-		Held: []admin.Lock{{Kind: admin.LockRange, Mode: admin.LockExcl, Offset: 10, Length: 5, Peer: id, PID: 42,
-			Session: "1"}},
-		Waiting: []admin.Lock{{Kind: admin.LockRange, Mode: admin.LockShared, Peer: id, PID: 43, Session: "1"}}}}}, nil
+	return admin.Locks{Files: []admin.LockedFile{{
+		Path: path,
+		Ino:  2,
+		Held: []admin.Lock{{
+			Kind:    admin.LockRange,
+			Mode:    admin.LockExcl,
+			Offset:  10,
+			Length:  5,
+			Peer:    id,
+			PID:     42,
+			Session: "1",
+		}},
+		Waiting: []admin.Lock{{Kind: admin.LockRange, Mode: admin.LockShared, Peer: id, PID: 43, Session: "1"}},
+	}}}, nil
 }
 
 // Sessions returns one session of this peer.
 func (f *Fake) Sessions(context.Context) (admin.Sessions, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return admin.Sessions{Sessions: []admin.Session{{ID: "1", Peer: f.status.Self.ID, Since: time.Unix(1, 0).UTC(),
-		State: "alive", Locks: 2, Alone: 3}}}, nil
+	return admin.Sessions{Sessions: []admin.Session{{
+		ID:    "1",
+		Peer:  f.status.Self.ID,
+		Since: time.Unix(1, 0).UTC(),
+		State: "alive",
+		Locks: 2,
+		Alone: 3,
+	}}}, nil
 }
 
 // EvictSession ends that session, and the peer begins it again.
@@ -238,13 +311,21 @@ func (f *Fake) Users(_ context.Context, path string) (admin.Users, error) {
 	if err := f.checkPath("lsof", path); err != nil {
 		return admin.Users{}, err
 	}
-	return admin.Users{Path: path, Ino: 2, Open: []admin.User{{Peer: f.status.Self.ID, PID: 42, Program: "vi",
-		Mode: "rw"}}, Silent: []string{"zzzzzzzzzz"}}, nil
+	return admin.Users{Path: path, Ino: 2, Open: []admin.User{{
+		Peer:    f.status.Self.ID,
+		PID:     42,
+		Program: "vi",
+		Mode:    "rw",
+	}}, Silent: []string{"zzzzzzzzzz"}}, nil
 }
 
 func (f *Fake) Events(_ context.Context, after uint64) (admin.Events, error) {
-	e := admin.Events{Next: 1, Events: []admin.Event{{Seq: 1, Time: time.Unix(1, 0).UTC(), Kind: "replica rotten",
-		Text: "2 blocks"}}}
+	e := admin.Events{Next: 1, Events: []admin.Event{{
+		Seq:  1,
+		Time: time.Unix(1, 0).UTC(),
+		Kind: "replica rotten",
+		Text: "2 blocks",
+	}}}
 	if after >= 1 {
 		e.Events = nil
 	}
@@ -288,15 +369,24 @@ func (f *Fake) PeerInfo(_ context.Context, peer string) (admin.PeerInfo, error) 
 }
 
 func (f *Fake) Metrics() []admin.Metric {
-	return []admin.Metric{{Name: "dfs_reads_total", Help: "Reads.", Counter: true,
-		Labels: []admin.MetricLabel{{Name: "kind", Value: "local"}}, Value: 3}}
+	return []admin.Metric{{
+		Name:    "dfs_reads_total",
+		Help:    "Reads.",
+		Counter: true,
+		Labels:  []admin.MetricLabel{{Name: "kind", Value: "local"}},
+		Value:   3,
+	}}
 }
 
 func (f *Fake) Recover(_ context.Context, yes bool) (admin.Recovery, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	r := admin.Recovery{Peer: f.status.Self.Name, Epoch: f.status.Cluster.Epoch, Index: f.status.Cluster.Index,
-		Unreachable: []string{"host-b"}}
+	r := admin.Recovery{
+		Peer:        f.status.Self.Name,
+		Epoch:       f.status.Cluster.Epoch,
+		Index:       f.status.Cluster.Index,
+		Unreachable: []string{"host-b"},
+	}
 	if f.status.Cluster.Leader != "" {
 		r.Refused = "the cluster has a leader"
 		r.Next = "dfsctl status"

@@ -69,8 +69,13 @@ func (a *Counts) Add(b Counts) {
 
 // New returns a cluster without replicas. It reports a broken rule to fail, and runs no event after that.
 func New(rng *rand.Rand, fail func(format string, args ...any)) *Cluster {
-	c := &Cluster{Rand: rng, Net: simnet.NewVirtualNet(rng), History: map[uint64]string{}, fail: fail,
-		trace: sha256.New()}
+	c := &Cluster{
+		Rand:    rng,
+		Net:     simnet.NewVirtualNet(rng),
+		History: map[uint64]string{},
+		fail:    fail,
+		trace:   sha256.New(),
+	}
 	c.snapshotWeight = []int64{16 << 20, 400 << 10, 80 << 10, 1}[rng.IntN(4)] // as heavy as 2000, 50, 10 and no entries
 	c.far = rng.IntN(3) != 0
 	c.Net.SetConditions(simnet.LinkConditions{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond, Loss: 0.01})
@@ -81,9 +86,15 @@ func New(rng *rand.Rand, fail func(format string, args ...any)) *Cluster {
 func (c *Cluster) Add(id cluster.PeerID, h Host) *Replica {
 	n := len(c.Replicas)
 	r := &Replica{
-		c: c, host: h, N: n, ID: id, Disk: disktest.NewMemory(), Session: uint64(n+1) << 32,
-		skew: 1 + (c.Rand.Float64()-0.5)/25, offset: time.Duration(c.Rand.Int64N(int64(time.Hour))),
-		delays: map[cluster.PeerID]time.Duration{},
+		c:       c,
+		host:    h,
+		N:       n,
+		ID:      id,
+		Disk:    disktest.NewMemory(),
+		Session: uint64(n+1) << 32,
+		skew:    1 + (c.Rand.Float64()-0.5)/25,
+		offset:  time.Duration(c.Rand.Int64N(int64(time.Hour))),
+		delays:  map[cluster.PeerID]time.Duration{},
 	}
 	c.Replicas = append(c.Replicas, r)
 	return r
@@ -178,7 +189,8 @@ func (c *Cluster) Disturb() {
 		c.Net.Heal()
 	case 6:
 		c.Net.SetConditions(simnet.LinkConditions{
-			Min: 100 * time.Microsecond, Max: c.Between(time.Millisecond, 60*time.Millisecond),
+			Min:  100 * time.Microsecond,
+			Max:  c.Between(time.Millisecond, 60*time.Millisecond),
 			Loss: c.Rand.Float64() / 15,
 		})
 	case 7:

@@ -135,7 +135,8 @@ func (r *Replica) Start() {
 		entry, conf := raft.Bootstrap(r.ID)
 		r.save(wal.Batch{
 			Entries: []wal.Entry{{Index: 1, Term: 1, Kind: uint8(pb.EntryConfChangeV2), Data: entry}},
-			Hard:    &wal.HardState{Term: 1, Commit: 1}, Conf: &wal.EncodedMembership{Index: 1, Data: conf},
+			Hard:    &wal.HardState{Term: 1, Commit: 1},
+			Conf:    &wal.EncodedMembership{Index: 1, Data: conf},
 		})
 	}
 
@@ -147,9 +148,16 @@ func (r *Replica) Start() {
 	}
 
 	r.Core, err = raft.NewCore(raft.CoreOptions{
-		Self: r.ID, Session: r.Session, Applied: r.machine.Applied(), Mounted: true, Lease: r.Session << 8,
-		SnapshotWeight: c.snapshotWeight, Far: func(cluster.PeerID) bool { return c.far }, Delays: r, Rests: c.Rests,
-		StoresNothing: func() bool { return r.StoresNothing },
+		Self:           r.ID,
+		Session:        r.Session,
+		Applied:        r.machine.Applied(),
+		Mounted:        true,
+		Lease:          r.Session << 8,
+		SnapshotWeight: c.snapshotWeight,
+		Far:            func(cluster.PeerID) bool { return c.far },
+		Delays:         r,
+		Rests:          c.Rests,
+		StoresNothing:  func() bool { return r.StoresNothing },
 	}, log, r.Clock())
 	if !r.succeeded("start", err) {
 		return

@@ -129,9 +129,14 @@ func (l *Log) addEntries(entries []Entry) error {
 		if data == nil {
 			data = []byte{} // nil means not cached
 		}
-		l.bufferedSlots = append(l.bufferedSlots, entrySlot{term: e.Term, seg: seg, off: off, kind: e.Kind,
+		l.bufferedSlots = append(l.bufferedSlots, entrySlot{
+			term: e.Term,
+			seg:  seg,
+			off:  off,
+			kind: e.Kind,
 			size: uint32(len(data)),
-			data: data})
+			data: data,
+		})
 	}
 	return nil
 }
@@ -294,8 +299,14 @@ func (l *Log) beginSegment(base LogPosition, reset bool, need int64) error {
 	if err != nil {
 		return disk.WrapError("log create", err)
 	}
-	seg := &segment{seq: head.seq, base: base, file: file, size: size, end: int64(len(rec)),
-		syncedOffset: int64(len(rec))}
+	seg := &segment{
+		seq:          head.seq,
+		base:         base,
+		file:         file,
+		size:         size,
+		end:          int64(len(rec)),
+		syncedOffset: int64(len(rec)),
+	}
 	l.segs = append(l.segs, seg)
 	l.syncMarkerWritten = false
 

@@ -28,8 +28,12 @@ func TestPlainLogContinuesEncrypted(t *testing.T) {
 	batchOf := func(i uint64, kind uint8, text string) Batch {
 		return Batch{Entries: []Entry{{Index: i, Term: 3, Kind: kind, Data: []byte(text)}}}
 	}
-	want := []Entry{{1, 3, 0, []byte("an old name")}, {2, 3, 0, []byte("a new name")}, {3, 3, 1, []byte("a member")},
-		{4, 3, 0, []byte{}}}
+	want := []Entry{
+		{1, 3, 0, []byte("an old name")},
+		{2, 3, 0, []byte("a new name")},
+		{3, 3, 1, []byte("a member")},
+		{4, 3, 0, []byte{}},
+	}
 
 	l := open()
 	mustSave(t, l, batchOf(1, 0, "an old name"))
@@ -57,8 +61,10 @@ func TestPlainLogContinuesEncrypted(t *testing.T) {
 		t.Errorf("verify: %v", err)
 	}
 
-	for name, other := range map[string]*crypt.LocalCipher{"another key": crypt.NewLocalCipher(crypt.Key{2}),
-		"no key": nil} {
+	for name, other := range map[string]*crypt.LocalCipher{
+		"another key": crypt.NewLocalCipher(crypt.Key{2}),
+		"no key":      nil,
+	} {
 		if _, err := Open(d, "me", Options{Cipher: other}); !errors.Is(err, fault.Refused) ||
 			errors.Is(err, fault.Corrupt) {
 			t.Errorf("%s: %v", name, err)

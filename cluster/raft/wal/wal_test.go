@@ -17,8 +17,12 @@ import (
 func makeEntries(lo, hi, term uint64) []Entry {
 	var es []Entry
 	for i := lo; i < hi; i++ {
-		es = append(es, Entry{Index: i, Term: term, Kind: uint8(i % 3),
-			Data: fmt.Appendf(nil, "entry %d of term %d", i, term)})
+		es = append(es, Entry{
+			Index: i,
+			Term:  term,
+			Kind:  uint8(i % 3),
+			Data:  fmt.Appendf(nil, "entry %d of term %d", i, term),
+		})
 	}
 	return es
 }
@@ -70,8 +74,11 @@ func TestReopenedLogKeepsEntriesAndHardState(t *testing.T) {
 	for name, d := range map[string]disk.Disk{"memory": disktest.NewMemory(), "directory": disk.Dir(t.TempDir())} {
 		t.Run(name, func(t *testing.T) {
 			l := mustOpen(t, d)
-			mustSave(t, l, Batch{Entries: makeEntries(1, 300, 1), Hard: &HardState{1, 7, 12},
-				Conf: &EncodedMembership{1, []byte("conf")}})
+			mustSave(t, l, Batch{
+				Entries: makeEntries(1, 300, 1),
+				Hard:    &HardState{1, 7, 12},
+				Conf:    &EncodedMembership{1, []byte("conf")},
+			})
 			mustSave(t, l, Batch{Entries: makeEntries(200, 210, 2), Hard: &HardState{2, 9, 150}})
 			want := append(makeEntries(1, 200, 1), makeEntries(200, 210, 2)...)
 			if got := readAllEntries(t, l); !sameEntries(got, want) {
@@ -111,8 +118,11 @@ func TestReopenedLogKeepsEntriesAndHardState(t *testing.T) {
 				t.Fatal("after compaction:", l.First(), l.Last(), l.Conf())
 			}
 
-			mustSave(t, l, Batch{Base: &LogPosition{1000, 5}, Conf: &EncodedMembership{1000, []byte("snap")},
-				Entries: makeEntries(1001, 1003, 5)})
+			mustSave(t, l, Batch{
+				Base:    &LogPosition{1000, 5},
+				Conf:    &EncodedMembership{1000, []byte("snap")},
+				Entries: makeEntries(1001, 1003, 5),
+			})
 			l.Close()
 			l = mustOpen(t, d)
 			defer l.Close()

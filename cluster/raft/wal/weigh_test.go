@@ -19,8 +19,11 @@ func TestWeightFollowsAppendsCompactionAndReopen(t *testing.T) {
 		t.Helper()
 		for i := first; i <= last; i++ {
 			sizes[i] = size + int(i%7)
-			if err := l.Save(Batch{Entries: []Entry{{Index: i, Term: uint64(size),
-				Data: make([]byte, sizes[i])}}}); err != nil {
+			if err := l.Save(Batch{Entries: []Entry{{
+				Index: i,
+				Term:  uint64(size),
+				Data:  make([]byte, sizes[i]),
+			}}}); err != nil {
 				t.Fatal(err)
 			}
 		}

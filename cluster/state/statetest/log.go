@@ -50,8 +50,11 @@ func New(
 
 	l := &Log{sharedLog: &sharedLog{machine: m, parts: parts, now: now}, session: session}
 	token := state.JoinToken{ID: state.JoinTokenID{1}, Uses: uint32(members)}
-	facts := []state.ClusterFactOp{state.OpenSession{Peer: Member(0).ID}, state.Genesis{First: Member(0)},
-		state.CreateJoinToken{Token: token}}
+	facts := []state.ClusterFactOp{
+		state.OpenSession{Peer: Member(0).ID},
+		state.Genesis{First: Member(0)},
+		state.CreateJoinToken{Token: token},
+	}
 	for i := range members {
 		l.peers = append(l.peers, Member(i).ID)
 		if i > 0 {

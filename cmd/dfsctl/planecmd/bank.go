@@ -93,8 +93,12 @@ func formatAmounts(m map[string]int64) string {
 }
 
 func bankResourceCmd() *cobra.Command {
-	c := &cobra.Command{Use: "resource NAME=TOTAL...", Short: "set the total of a resource",
-		Example: "  dfsctl bank resource cpu=8 memory=16G", Args: cobra.MinimumNArgs(1)}
+	c := &cobra.Command{
+		Use:     "resource NAME=TOTAL...",
+		Short:   "set the total of a resource",
+		Example: "  dfsctl bank resource cpu=8 memory=16G",
+		Args:    cobra.MinimumNArgs(1),
+	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		amounts, err := parseAmounts(args)
 		if err != nil {
@@ -146,9 +150,10 @@ everything the process holds is given back, with "bank release PROCESS --all"; w
 
 func bankRequestCmd() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "request PROCESS NAME=N...",
-		Short: "request units, and wait until they are available; exit code 4 if it would be unsafe",
-		Args:  cobra.MinimumNArgs(2), ValidArgsFunction: completeBankProcess,
+		Use:               "request PROCESS NAME=N...",
+		Short:             "request units, and wait until they are available; exit code 4 if it would be unsafe",
+		Args:              cobra.MinimumNArgs(2),
+		ValidArgsFunction: completeBankProcess,
 	}
 
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
@@ -176,8 +181,12 @@ func bankRequestCmd() *cobra.Command {
 }
 
 func bankReleaseCmd() *cobra.Command {
-	c := &cobra.Command{Use: "release PROCESS NAME=N... | PROCESS --all", Short: "give units back",
-		Args: cobra.MinimumNArgs(1), ValidArgsFunction: completeBankProcess}
+	c := &cobra.Command{
+		Use:               "release PROCESS NAME=N... | PROCESS --all",
+		Short:             "give units back",
+		Args:              cobra.MinimumNArgs(1),
+		ValidArgsFunction: completeBankProcess,
+	}
 	all := c.Flags().Bool("all", false, "give everything back, and end the registration")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -207,8 +216,11 @@ func bankReleaseCmd() *cobra.Command {
 }
 
 func bankSafeCmd() *cobra.Command {
-	c := &cobra.Command{Use: "safe", Short: "an order in which all can finish; exit code 7 if there is none",
-		Args: cobra.NoArgs}
+	c := &cobra.Command{
+		Use:   "safe",
+		Short: "an order in which all can finish; exit code 7 if there is none",
+		Args:  cobra.NoArgs,
+	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		doc, err := callPlane[control.BankState](c, "bank/state", control.BankAsk{})
 		if err != nil {

@@ -74,8 +74,12 @@ var batchFields = map[string]taskFieldParser{
 	"cpus":   {parse: returningAny(parseCPUs), expectedForm: wantWhole + " from 1 on"},
 	"memory": {parse: returningAny(human.ParseSize), expectedForm: wantSize},
 	"output": {parse: returningAny(human.ParseSize), expectedForm: wantSize},
-	"claim": {requestField: "claims", parse: returningAny(parseClaims), repeated: true,
-		expectedForm: `a text, such as "cpu=2"`},
+	"claim": {
+		requestField: "claims",
+		parse:        returningAny(parseClaims),
+		repeated:     true,
+		expectedForm: `a text, such as "cpu=2"`,
+	},
 	"claims": {expectedForm: `an object, such as {"cpu": 2}`},
 	"array":  {parse: returningAny(parseArray), expectedForm: `a text, such as "1-100%4"`},
 }

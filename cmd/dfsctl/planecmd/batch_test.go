@@ -39,8 +39,10 @@ func TestBatchInputIsParsedOrRefusedByLine(t *testing.T) {
 
 	const module = "\x00asm\x01\x00\x00\x00\xff\xfe\xfd\xfc\xfb"
 	for text, want := range map[string]string{
-		"x = 1\n": "x = 1\n", "pass": "pass", base64.StdEncoding.EncodeToString([]byte("x = 1\n")): "x = 1\n",
-		base64.StdEncoding.EncodeToString([]byte(module)): module,
+		"x = 1\n": "x = 1\n",
+		"pass":    "pass",
+		base64.StdEncoding.EncodeToString([]byte("x = 1\n")): "x = 1\n",
+		base64.StdEncoding.EncodeToString([]byte(module)):    module,
 	} {
 		if got := string(decodeSource(text)); got != want {
 			t.Errorf("%q is %q, want %q", text, got, want)
@@ -48,8 +50,10 @@ func TestBatchInputIsParsedOrRefusedByLine(t *testing.T) {
 	}
 
 	for text, want := range map[string]string{
-		one + "\n" + `{"pogram": "x"}`: "line 2: ", one + "\n\n{": "line 3: ",
-		"[" + one: "line 1: ", "5": "line 1: a task is a JSON object",
+		one + "\n" + `{"pogram": "x"}`:        "line 2: ",
+		one + "\n\n{":                         "line 3: ",
+		"[" + one:                             "line 1: ",
+		"5":                                   "line 1: a task is a JSON object",
 		one + "\n" + `{"command": "echo hi"}`: `line 2: the field command is "echo hi": write an array of texts`,
 		`{"memory": "2X"}`:                    `the field memory is "2X": write bytes, such as 1000 or "2G"`,
 		`{"timeout": 5}`:                      `the field timeout is 5: write a time, such as "10s"`,
@@ -123,8 +127,11 @@ func TestTasksHaveNoTimeLimitByDefault(t *testing.T) {
 	for _, c := range []struct {
 		args []string
 		want time.Duration
-	}{{nil, control.Unlimited}, {[]string{"--timeout", "5s"}, 5 * time.Second},
-		{[]string{"--timeout", "0s"}, control.Unlimited}} {
+	}{
+		{nil, control.Unlimited},
+		{[]string{"--timeout", "5s"}, 5 * time.Second},
+		{[]string{"--timeout", "0s"}, control.Unlimited},
+	} {
 		f := &taskFlags{}
 		cmd := &cobra.Command{}
 		f.register(cmd)

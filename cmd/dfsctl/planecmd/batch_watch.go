@@ -70,8 +70,12 @@ type batchWatcher struct {
 }
 
 func (x *SubcommandFactory) newBatchWatcher(c *cobra.Command, inputs []string) (b *batchWatcher, err error) {
-	b = &batchWatcher{cmd: c, results: make([]batchTaskOutcome, len(inputs)), pendingIndexByID: map[string]int{},
-		counts: map[string]int{stateNotSubmitted: len(inputs)}}
+	b = &batchWatcher{
+		cmd:              c,
+		results:          make([]batchTaskOutcome, len(inputs)),
+		pendingIndexByID: map[string]int{},
+		counts:           map[string]int{stateNotSubmitted: len(inputs)},
+	}
 	for i, input := range inputs {
 		b.results[i] = batchTaskOutcome{Input: bytetext.Text(input), State: stateNotSubmitted}
 	}

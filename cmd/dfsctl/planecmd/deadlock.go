@@ -12,8 +12,11 @@ import (
 )
 
 func deadlockCmd() *cobra.Command {
-	check := &cobra.Command{Use: "check",
-		Short: "find deadlocked processes, and which of them to end; exit code 7 if there are any", Args: cobra.NoArgs}
+	check := &cobra.Command{
+		Use:   "check",
+		Short: "find deadlocked processes, and which of them to end; exit code 7 if there are any",
+		Args:  cobra.NoArgs,
+	}
 	check.RunE = func(c *cobra.Command, _ []string) error {
 		doc, err := callPlane[control.Deadlock](c, "deadlock/check", struct{}{})
 		if err != nil {

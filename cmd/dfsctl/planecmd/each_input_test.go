@@ -61,9 +61,18 @@ func TestPlaceholdersExpandButNotInShellScripts(t *testing.T) {
 	}
 
 	for line, refused := range map[string]bool{
-		"sh -c cat<{}": true, "nice /bin/bash -ec {.}": true, "sh -c cat sh {}": false, "gzip -c {}": false,
-		"bash -c -- {}": true, "bash -Ec {}": true, "bash -ceo pipefail {}": true, "sh -c -e cat {}": false,
-		"sh -co": false, "sh -c {1.}": true, "sh -c cat>{#}": false, "bash -c ${1/.}": false,
+		"sh -c cat<{}":           true,
+		"nice /bin/bash -ec {.}": true,
+		"sh -c cat sh {}":        false,
+		"gzip -c {}":             false,
+		"bash -c -- {}":          true,
+		"bash -Ec {}":            true,
+		"bash -ceo pipefail {}":  true,
+		"sh -c -e cat {}":        false,
+		"sh -co":                 false,
+		"sh -c {1.}":             true,
+		"sh -c cat>{#}":          false,
+		"bash -c ${1/.}":         false,
 	} {
 		if err := checkScript(strings.Fields(line)); (err != nil) != refused {
 			t.Errorf("%s: %v", line, err)

@@ -80,8 +80,14 @@ const shellExample = `sh -c 'gzip <"$1" >"$2"' sh {} {.}.gz`
 func expandPlaceholders(words []string, input string, number int) (expanded []string) {
 	_, base := path.Split(input)
 	ext := path.Ext(strings.TrimLeft(base, "."))
-	parts := map[string]string{"": input, ".": strings.TrimSuffix(input, ext), "/": base,
-		"//": dirname(input), "/.": strings.TrimSuffix(base, ext), "#": strconv.Itoa(number)}
+	parts := map[string]string{
+		"":   input,
+		".":  strings.TrimSuffix(input, ext),
+		"/":  base,
+		"//": dirname(input),
+		"/.": strings.TrimSuffix(base, ext),
+		"#":  strconv.Itoa(number),
+	}
 	for _, word := range words {
 		text := replacePlaceholders(word, func(kind string) string { return parts[kind] })
 		if strings.HasPrefix(text, "-") && !strings.HasPrefix(word, "-") {

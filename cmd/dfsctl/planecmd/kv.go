@@ -49,8 +49,12 @@ func (x *SubcommandFactory) addPeerFlag(c *cobra.Command) func() *string {
 }
 
 func (x *SubcommandFactory) kvGetCmd() *cobra.Command {
-	c := &cobra.Command{Use: "get KEY", Short: "print a value; exit code 3 if the key does not exist",
-		Args: cobra.ExactArgs(1), ValidArgsFunction: completeKeys}
+	c := &cobra.Command{
+		Use:               "get KEY",
+		Short:             "print a value; exit code 3 if the key does not exist",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeKeys,
+	}
 	stale := c.Flags().Bool("stale", false,
 		"what this peer knows, without asking the others; says how old it is at most")
 	peer := x.addPeerFlag(c)
@@ -132,8 +136,12 @@ func (k kvExpiryFlags) newTxn(peer *string) (t control.KVTxn, err error) {
 }
 
 func (x *SubcommandFactory) kvSetCmd() *cobra.Command {
-	c := &cobra.Command{Use: "set KEY VALUE|-", Short: "set a value; - reads it from standard input",
-		Args: cobra.ExactArgs(2), ValidArgsFunction: completeKeys}
+	c := &cobra.Command{
+		Use:               "set KEY VALUE|-",
+		Short:             "set a value; - reads it from standard input",
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: completeKeys,
+	}
 	expiry := addKVExpiryFlags(c)
 	peer := x.addPeerFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -187,9 +195,10 @@ func commitTxn(c *cobra.Command, t control.KVTxn, text func(io.Writer, control.C
 
 func (x *SubcommandFactory) kvCasCmd() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "cas KEY OLD NEW | KEY NEW --absent | KEY NEW --revision N",
-		Short: "compare and set; exit code 7 if the value is not the expected one",
-		Args:  cobra.RangeArgs(2, 3), ValidArgsFunction: completeKeys,
+		Use:               "cas KEY OLD NEW | KEY NEW --absent | KEY NEW --revision N",
+		Short:             "compare and set; exit code 7 if the value is not the expected one",
+		Args:              cobra.RangeArgs(2, 3),
+		ValidArgsFunction: completeKeys,
 	}
 
 	absent := c.Flags().Bool("absent", false, "only if the key does not exist")
@@ -224,8 +233,12 @@ func (x *SubcommandFactory) kvCasCmd() *cobra.Command {
 }
 
 func (x *SubcommandFactory) kvDeleteCmd() *cobra.Command {
-	c := &cobra.Command{Use: "remove KEY", Short: "remove a key; exit code 3 if it does not exist",
-		Args: cobra.ExactArgs(1), ValidArgsFunction: completeKeys}
+	c := &cobra.Command{
+		Use:               "remove KEY",
+		Short:             "remove a key; exit code 3 if it does not exist",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeKeys,
+	}
 	peer := x.addPeerFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		t := control.KVTxn{Peer: peer(), Then: []control.KVStep{{Do: "delete", Key: args[0]}}}

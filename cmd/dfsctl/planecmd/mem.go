@@ -75,9 +75,12 @@ func memCreateCmd() *cobra.Command {
 }
 
 func memAllocateCmd() *cobra.Command {
-	c := &cobra.Command{Use: "allocate NAME BLOCK SIZE",
-		Short: "allocate SIZE units as BLOCK; exit code 4 if no hole is large enough",
-		Args:  cobra.ExactArgs(3), ValidArgsFunction: completeMem}
+	c := &cobra.Command{
+		Use:               "allocate NAME BLOCK SIZE",
+		Short:             "allocate SIZE units as BLOCK; exit code 4 if no hole is large enough",
+		Args:              cobra.ExactArgs(3),
+		ValidArgsFunction: completeMem,
+	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		size, err := human.ParseSize(args[2])
 		if err != nil {
@@ -94,8 +97,12 @@ func memAllocateCmd() *cobra.Command {
 }
 
 func memFreeCmd() *cobra.Command {
-	c := &cobra.Command{Use: "free NAME BLOCK", Short: "give a block back, or all blocks with this name",
-		Args: cobra.ExactArgs(2), ValidArgsFunction: completeMem}
+	c := &cobra.Command{
+		Use:               "free NAME BLOCK",
+		Short:             "give a block back, or all blocks with this name",
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: completeMem,
+	}
 	at := c.Flags().Int64("address", 0, "only the block that begins there")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		req := control.ArenaAsk{Name: args[0], Block: args[1]}
@@ -112,8 +119,12 @@ func memFreeCmd() *cobra.Command {
 }
 
 func memCompactCmd() *cobra.Command {
-	c := &cobra.Command{Use: "compact NAME", Short: "move all blocks to the low end", Args: cobra.ExactArgs(1),
-		ValidArgsFunction: completeMem}
+	c := &cobra.Command{
+		Use:               "compact NAME",
+		Short:             "move all blocks to the low end",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeMem,
+	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		doc, err := callPlane[control.Allocated](c, "mem/compact", control.ArenaAsk{Name: args[0]})
 		if err != nil {
@@ -187,8 +198,12 @@ func memListCmd() *cobra.Command {
 }
 
 func memDeleteCmd() *cobra.Command {
-	c := &cobra.Command{Use: "remove NAME", Short: "remove a memory with everything in it (--yes)",
-		Args: cobra.ExactArgs(1), ValidArgsFunction: completeMem}
+	c := &cobra.Command{
+		Use:               "remove NAME",
+		Short:             "remove a memory with everything in it (--yes)",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeMem,
+	}
 	yes := c.Flags().Bool("yes", false, "confirm the deletion")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if !*yes {

@@ -88,8 +88,12 @@ func queueCreateCmd() *cobra.Command {
 }
 
 func queueSendCmd() *cobra.Command {
-	c := &cobra.Command{Use: "send NAME MESSAGE|-", Short: "send a message; - reads it from standard input",
-		Args: cobra.ExactArgs(2), ValidArgsFunction: completeQueue}
+	c := &cobra.Command{
+		Use:               "send NAME MESSAGE|-",
+		Short:             "send a message; - reads it from standard input",
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: completeQueue,
+	}
 	key := c.Flags().String("key", "", "idempotency key: a message with the same key is sent only once")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		body, err := readArgOrStdin(c, args[1], plane.MessageMax)
@@ -113,9 +117,10 @@ func queueSendCmd() *cobra.Command {
 
 func queueBroadcastCmd() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "broadcast NAME MESSAGE|-",
-		Short: "send a copy to each current subscriber (queue receive NAME --subscribe)",
-		Args:  cobra.ExactArgs(2), ValidArgsFunction: completeQueue,
+		Use:               "broadcast NAME MESSAGE|-",
+		Short:             "send a copy to each current subscriber (queue receive NAME --subscribe)",
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: completeQueue,
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		body, err := readArgOrStdin(c, args[1], plane.MessageMax)
@@ -147,7 +152,8 @@ until Ctrl-C or --count.
 "dfsctl deadlock check" assumes that any process may send the message, so a receiver is never
 deadlocked. Name the only possible senders with --from, or say --lent, to include this receiver
 in the check; the message then belongs to the process, and is given back when the process ends.`,
-		Args: argsThenCommand(1), ValidArgsFunction: completeQueue,
+		Args:              argsThenCommand(1),
+		ValidArgsFunction: completeQueue,
 	}
 
 	var senders []string
@@ -238,8 +244,12 @@ func receiveOne(c *cobra.Command, req control.QueueAsk, command []string, ack bo
 }
 
 func queueSettleCmd(verb, short string) *cobra.Command {
-	c := &cobra.Command{Use: verb + " NAME RECEIPT", Short: short + "; exit code 7 if the receipt is no longer valid",
-		Args: cobra.ExactArgs(2), ValidArgsFunction: completeQueue}
+	c := &cobra.Command{
+		Use:               verb + " NAME RECEIPT",
+		Short:             short + "; exit code 7 if the receipt is no longer valid",
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: completeQueue,
+	}
 	visible := new(string)
 	if verb == "extend" {
 		visible = human.Duration.Flag(c.Flags(), "visible", "", "how much more time (default: the queue's)")
@@ -267,8 +277,12 @@ func queueSettleCmd(verb, short string) *cobra.Command {
 }
 
 func queuePeekCmd() *cobra.Command {
-	c := &cobra.Command{Use: "peek NAME", Short: "the messages that can be received next", Args: cobra.ExactArgs(1),
-		ValidArgsFunction: completeQueue}
+	c := &cobra.Command{
+		Use:               "peek NAME",
+		Short:             "the messages that can be received next",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeQueue,
+	}
 	limit := c.Flags().Uint64("limit", 10, "at most this many")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		doc, err := callPlane[control.QueueInfo](c, "queue/peek", control.QueueAsk{Name: args[0], Limit: *limit})
@@ -308,8 +322,12 @@ func queueListCmd() *cobra.Command {
 }
 
 func queueDeleteCmd() *cobra.Command {
-	c := &cobra.Command{Use: "remove NAME", Short: "remove a queue; exit code 7 while it has messages",
-		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQueue}
+	c := &cobra.Command{
+		Use:               "remove NAME",
+		Short:             "remove a queue; exit code 7 while it has messages",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeQueue,
+	}
 	force := c.Flags().Bool("force", false, "delete its messages too")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		doc, err := callPlane[control.Done](c, "queue/delete", control.QueueAsk{Name: args[0], Force: *force})

@@ -139,8 +139,11 @@ func parseAmounts(args []string) (map[string]int64, error) {
 }
 
 func planeCmd() *cobra.Command {
-	c := &cobra.Command{Use: "resume", Short: "let the control plane continue after a bug has stopped it",
-		Args: cobra.NoArgs}
+	c := &cobra.Command{
+		Use:   "resume",
+		Short: "let the control plane continue after a bug has stopped it",
+		Args:  cobra.NoArgs,
+	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return callAndPrint(c, "plane/resume", struct{}{}, func(w io.Writer, _ control.Done) {
 			fmt.Fprintln(w, "the control plane continues")

@@ -71,8 +71,14 @@ func sendInput(
 		return nil, err
 	}
 
-	forwarder := &taskStdinForwarder{client: client, in: c.InOrStdin(), termFD: termFD, signalCtx: signalCtx,
-		interrupt: interrupt, sendDone: make(chan struct{})}
+	forwarder := &taskStdinForwarder{
+		client:    client,
+		in:        c.InOrStdin(),
+		termFD:    termFD,
+		signalCtx: signalCtx,
+		interrupt: interrupt,
+		sendDone:  make(chan struct{}),
+	}
 	ctx, cancel := context.WithCancel(c.Context())
 	forwarder.cancel = cancel
 	go forwarder.read(ctx) // this goroutine may stay blocked in Read until dfsctl exits

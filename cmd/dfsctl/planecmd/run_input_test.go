@@ -16,8 +16,11 @@ func TestChunkSizeFollowsTheLink(t *testing.T) {
 	for _, link := range []struct {
 		roundTrip            time.Duration
 		bytesPerSecond, want int
-	}{{time.Millisecond, 100 << 20, feedChunkMax}, {time.Second, 10 << 20, feedChunkMax},
-		{50 * time.Millisecond, 200 << 10, feedChunkMin}} {
+	}{
+		{time.Millisecond, 100 << 20, feedChunkMax},
+		{time.Second, 10 << 20, feedChunkMax},
+		{50 * time.Millisecond, 200 << 10, feedChunkMin},
+	} {
 		sizer := newChunkSizer()
 		sizer.record(0, link.roundTrip)
 		for range 20 {

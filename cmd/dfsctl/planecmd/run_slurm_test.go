@@ -37,8 +37,12 @@ func TestSlurmScriptGetsTheVariablesOfItsFlags(t *testing.T) {
 		"./job", "bash job", "/bin/bash -o pipefail job", "python3 -u job", "timeout 1h ./job",
 		"env A=1 nice /bin/sh job",
 	} {
-		req := control.TaskAsk{Command: strings.Fields(line), CPUs: 2, Array: &control.Array{},
-			Env: []string{"SLURM_SUBMIT_DIR=."}}
+		req := control.TaskAsk{
+			Command: strings.Fields(line),
+			CPUs:    2,
+			Array:   &control.Array{},
+			Env:     []string{"SLURM_SUBMIT_DIR=."},
+		}
 
 		warning := adaptSlurmScript(&req)
 

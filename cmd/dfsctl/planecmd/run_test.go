@@ -30,7 +30,10 @@ func writeScript(t *testing.T, text string) string {
 func TestExitCodeIsShownOnlyIfProgramExited(t *testing.T) {
 	code := int64(0)
 	for cause, want := range map[string]string{
-		"exited": "exited, exit code 0", "lost": "lost", "cancelled": "cancelled", "": "cancelled",
+		"exited":    "exited, exit code 0",
+		"lost":      "lost",
+		"cancelled": "cancelled",
+		"":          "cancelled",
 	} {
 		if got := formatEnding(control.TaskInfo{State: "cancelled", Cause: cause, ExitCode: &code}); got != want {
 			t.Errorf("%q: %q, want %q", cause, got, want)

@@ -27,7 +27,8 @@ func schedCmd() *cobra.Command {
 	}
 
 	set := &cobra.Command{
-		Use: "set fcfs|sjf|priority|rr|mlfq", Short: "change the order in which tasks run, from now on",
+		Use:       "set fcfs|sjf|priority|rr|mlfq",
+		Short:     "change the order in which tasks run, from now on",
 		Args:      cobra.ExactArgs(1),
 		ValidArgs: []string{"fcfs", "sjf", "priority", "rr", "mlfq"},
 	}
@@ -83,8 +84,11 @@ func schedCacheCmd() *cobra.Command {
 		fmt.Fprintf(w, "hits\t%d\nmisses\t%d\n", d.Hits, d.Misses)
 	}
 
-	get := &cobra.Command{Use: "get", Short: "how many results are kept, and how often they were used again",
-		Args: cobra.NoArgs}
+	get := &cobra.Command{
+		Use:   "get",
+		Short: "how many results are kept, and how often they were used again",
+		Args:  cobra.NoArgs,
+	}
 	get.RunE = func(c *cobra.Command, _ []string) error { return callAndPrint(c, "cache/get", struct{}{}, show) }
 
 	set := &cobra.Command{Use: "set", Short: "change how many results are kept, and how long", Args: cobra.NoArgs}

@@ -123,8 +123,12 @@ func workloadOf(tasks []control.TaskInfo) (processes []cpu.Process) {
 	firstSubmit := tasks[0].Submitted
 	var idle, busyUntil int64
 	for _, t := range tasks {
-		p := cpu.Process{ID: t.ID, Arrival: t.Submitted.Sub(firstSubmit).Milliseconds() - idle,
-			Bursts: []int64{max(1, int64(t.Execution*1000))}, Priority: int(t.Priority)}
+		p := cpu.Process{
+			ID:       t.ID,
+			Arrival:  t.Submitted.Sub(firstSubmit).Milliseconds() - idle,
+			Bursts:   []int64{max(1, int64(t.Execution*1000))},
+			Priority: int(t.Priority),
+		}
 		if p.Arrival > busyUntil {
 			idle += p.Arrival - busyUntil
 			p.Arrival = busyUntil

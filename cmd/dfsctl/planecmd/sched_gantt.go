@@ -67,9 +67,13 @@ const (
 )
 
 func schedGanttCmd() *cobra.Command {
-	c := &cobra.Command{Use: "gantt", Short: "draw which tasks ran when on each peer", Args: cobra.NoArgs,
+	c := &cobra.Command{
+		Use:   "gantt",
+		Short: "draw which tasks ran when on each peer",
+		Args:  cobra.NoArgs,
 		Long: `gantt draws the newest tasks over time, a row for each task that a peer ran at the same time. Of many
-tasks it draws how many ran on each peer. The drawing is as wide as the terminal.`}
+tasks it draws how many ran on each peer. The drawing is as wide as the terminal.`,
+	}
 
 	filter := control.TaskFilter{}
 	svg := addHistoryFlags(c, &filter, 30)

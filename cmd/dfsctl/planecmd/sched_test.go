@@ -26,9 +26,12 @@ func TestWorkloadKeepsAllTasksAndDropsIdleTime(t *testing.T) {
 		{ID: "b", Submitted: at(1), Execution: 0.0001},
 		{ID: "last", Submitted: at(3600.5), Execution: 1},
 	})
-	want := []cpu.Process{{ID: "a", Bursts: []int64{2000}}, {ID: "b", Arrival: 1000, Bursts: []int64{1}},
+	want := []cpu.Process{
+		{ID: "a", Bursts: []int64{2000}},
+		{ID: "b", Arrival: 1000, Bursts: []int64{1}},
 		{ID: "late", Arrival: 2001, Bursts: []int64{1000}, Priority: 5},
-		{ID: "last", Arrival: 2501, Bursts: []int64{1000}}}
+		{ID: "last", Arrival: 2501, Bursts: []int64{1000}},
+	}
 	if !reflect.DeepEqual(ps, want) {
 		t.Errorf("%+v, want %+v", ps, want)
 	}
@@ -38,8 +41,10 @@ func TestWorkloadKeepsAllTasksAndDropsIdleTime(t *testing.T) {
 func TestComparisonAcceptsAnyTaskPriority(t *testing.T) {
 	for _, top := range []int{0, 1, 5, 19, 20, 10_000, plane.PriorityMax} {
 		for _, least := range []int{0, -1, -30, -plane.PriorityMax} {
-			ps := []cpu.Process{{ID: "a", Bursts: []int64{100}, Priority: least},
-				{ID: "b", Bursts: []int64{100}, Priority: top}}
+			ps := []cpu.Process{
+				{ID: "a", Bursts: []int64{100}, Priority: least},
+				{ID: "b", Bursts: []int64{100}, Priority: top},
+			}
 			if c := compareTasks(ps, cpu.Options{}); len(c.Skipped) > 0 {
 				t.Errorf("%d and %d: %v", least, top, c.Skipped)
 			}
@@ -56,9 +61,14 @@ func TestChartsOfManyTasksFitOnScreen(t *testing.T) {
 	begun := time.Unix(1e9, 0)
 	var many []control.TaskInfo
 	for i := range testenv.ByTier(300, 1000, 1000) {
-		many = append(many, control.TaskInfo{ID: fmt.Sprint(i), Peer: fmt.Sprintf("host-%d", i%3),
-			Name: "a rather long name of a program", Attempt: 1,
-			Submitted: begun.Add(time.Duration(i) * 100 * time.Millisecond), Execution: float64(1 + i%60)})
+		many = append(many, control.TaskInfo{
+			ID:        fmt.Sprint(i),
+			Peer:      fmt.Sprintf("host-%d", i%3),
+			Name:      "a rather long name of a program",
+			Attempt:   1,
+			Submitted: begun.Add(time.Duration(i) * 100 * time.Millisecond),
+			Execution: float64(1 + i%60),
+		})
 	}
 
 	for _, n := range []int{1, 30, 61, len(many)} {

@@ -124,7 +124,8 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 		Example: `  dfsctl sem wait printer -- lpr report.ps
   token=$(dfsctl sem wait printer --pid $$); lpr report.ps; dfsctl sem signal printer --token $token
   dfsctl sem wait items --consume`,
-		Args: argsThenCommand(1), ValidArgsFunction: completeSem,
+		Args:              argsThenCommand(1),
+		ValidArgsFunction: completeSem,
 	}
 
 	req := control.SemaphoreAsk{}
@@ -196,7 +197,8 @@ func semSignalCmd() *cobra.Command {
 		Long: `signal gives back the grant with --token, or else the newest grant of the process that called
 dfsctl; exit code 7 if that grant is over. --add adds a permit that nobody held, as a producer
 does.`,
-		Args: cobra.ExactArgs(1), ValidArgsFunction: completeSem,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeSem,
 	}
 
 	req := control.SemaphoreAsk{}
@@ -231,8 +233,12 @@ does.`,
 }
 
 func semInfoCmd() *cobra.Command {
-	c := &cobra.Command{Use: "info NAME", Short: "the holders of a semaphore, and who waits", Args: cobra.ExactArgs(1),
-		ValidArgsFunction: completeSem}
+	c := &cobra.Command{
+		Use:               "info NAME",
+		Short:             "the holders of a semaphore, and who waits",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeSem,
+	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return callAndPrint(c, "sem/info", control.SemaphoreAsk{Name: args[0]},
 			func(w io.Writer, s control.SemaphoreInfo) {
@@ -266,8 +272,12 @@ func semListCmd() *cobra.Command {
 }
 
 func semDeleteCmd() *cobra.Command {
-	c := &cobra.Command{Use: "remove NAME", Short: "remove a semaphore; exit code 7 while it is held or waited for",
-		Args: cobra.ExactArgs(1), ValidArgsFunction: completeSem}
+	c := &cobra.Command{
+		Use:               "remove NAME",
+		Short:             "remove a semaphore; exit code 7 while it is held or waited for",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeSem,
+	}
 	force := c.Flags().Bool("force", false, "delete it in any case: waiting processes get an error, and grants end")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		doc, err := callPlane[control.Done](c, "sem/delete", control.SemaphoreAsk{Name: args[0], Force: *force})

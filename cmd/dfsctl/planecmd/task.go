@@ -23,8 +23,7 @@ func (x *SubcommandFactory) taskCmd() *cobra.Command {
 10,000 tasks that have ended. Only the peer that ran a task keeps its output.`,
 	}, taskListCmd(), taskInfoCmd(), taskLogsCmd(), TaskWhyCmd(), withBatchFlag(taskCancelCmd(), x.cancelBatch),
 		withBatchFlag(taskRetryCmd(), retryBatch), taskMoveCmd(), withBatchFlag(taskWaitCmd(), x.waitBatch),
-		taskHistoryCmd(), taskStatsCmd(),
-		x.taskBatchCmd())
+		taskHistoryCmd(), taskStatsCmd(), x.taskBatchCmd())
 }
 
 var completeTask = newCompleter("task/list", func(d control.Tasks) (ids []string) {
@@ -127,7 +126,9 @@ func TaskWhyCmd() *cobra.Command {
 
 func taskCancelCmd() *cobra.Command {
 	c := &cobra.Command{
-		Use: "cancel ID", Short: "end a task; returns when nothing of it runs any more", Args: cobra.ExactArgs(1),
+		Use:   "cancel ID",
+		Short: "end a task; returns when nothing of it runs any more",
+		Args:  cobra.ExactArgs(1),
 		Long: `cancel sends SIGTERM to the program of a task, so that it can clean up. What has not ended after 10 s,
 or --grace, is killed.`,
 		ValidArgsFunction: completeTask,
@@ -153,8 +154,10 @@ or --grace, is killed.`,
 
 func taskMoveCmd() *cobra.Command {
 	c := &cobra.Command{
-		Use: "move ID PEER", Short: "continue a task on another peer, from its last checkpoint if it made any",
-		Args: cobra.ExactArgs(2), ValidArgsFunction: completeTask,
+		Use:               "move ID PEER",
+		Short:             "continue a task on another peer, from its last checkpoint if it made any",
+		Args:              cobra.ExactArgs(2),
+		ValidArgsFunction: completeTask,
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return callAndPrint(c, "task/move", control.TaskMove{ID: args[0], Peer: args[1]},
@@ -166,11 +169,15 @@ func taskMoveCmd() *cobra.Command {
 }
 
 func taskWaitCmd() *cobra.Command {
-	c := &cobra.Command{Use: "wait ID", Short: "wait until a task has ended; the exit code is the task's",
+	c := &cobra.Command{
+		Use:   "wait ID",
+		Short: "wait until a task has ended; the exit code is the task's",
 		Long: `wait returns when a task has ended, with the task's exit code. It prints the task's error, and
 the notes of dfs about it, for example that files were lost. With --batch, it names the inputs
 that have failed or have a note.`,
-		Args: cobra.ExactArgs(1), ValidArgsFunction: completeTask}
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeTask,
+	}
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		waitLimit, err := parseOptionalDuration(*timeout)
@@ -203,8 +210,12 @@ that have failed or have a note.`,
 }
 
 func taskLogsCmd() *cobra.Command {
-	c := &cobra.Command{Use: "logs ID", Short: "the output of a task", Args: cobra.ExactArgs(1),
-		ValidArgsFunction: completeTask}
+	c := &cobra.Command{
+		Use:               "logs ID",
+		Short:             "the output of a task",
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: completeTask,
+	}
 	follow := c.Flags().BoolP("follow", "f", false, "follow the output until the task has ended")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -238,8 +249,11 @@ func taskLogsCmd() *cobra.Command {
 }
 
 func taskHistoryCmd() *cobra.Command {
-	c := &cobra.Command{Use: "history", Short: "tasks that have ended, the newest last: owner, program and peer",
-		Args: cobra.NoArgs}
+	c := &cobra.Command{
+		Use:   "history",
+		Short: "tasks that have ended, the newest last: owner, program and peer",
+		Args:  cobra.NoArgs,
+	}
 	f := control.TaskFilter{}
 	c.Flags().Uint64Var(&f.Limit, "limit", 100, "how many of the newest tasks")
 	c.Flags().StringVar(&f.State, "state", "", "only tasks that are done, failed or cancelled")
@@ -253,8 +267,11 @@ func taskHistoryCmd() *cobra.Command {
 }
 
 func taskStatsCmd() *cobra.Command {
-	c := &cobra.Command{Use: "stats", Short: "waiting, execution and turnaround times, by peer and in total",
-		Args: cobra.NoArgs}
+	c := &cobra.Command{
+		Use:   "stats",
+		Short: "waiting, execution and turnaround times, by peer and in total",
+		Args:  cobra.NoArgs,
+	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return callAndPrint(c, "task/stats", struct{}{}, func(w io.Writer, d control.TaskStats) {
 			fmt.Fprintf(w, "%d wait, %d run, %d done, %d failed, %d cancelled\n", d.Pending, d.Running, d.Done,

@@ -15,10 +15,14 @@ import (
 const taskTableHeader = "ID\tSTATE\tNAME\tPEER\tATTEMPT\tWAITED\tRAN\tOWNER"
 
 func taskListCmd() *cobra.Command {
-	c := &cobra.Command{Use: "list", Short: "tasks that wait or run", Args: cobra.NoArgs,
+	c := &cobra.Command{
+		Use:   "list",
+		Short: "tasks that wait or run",
+		Args:  cobra.NoArgs,
 		Long: `list shows the tasks that wait or run. On a terminal, a batch has one line, with the id of its
 oldest task and the longest times. Members of a task group see only their own tasks, and on
-standard error how many each owner has.`}
+standard error how many each owner has.`,
+	}
 	var page control.TaskPage
 	c.Flags().Uint64Var(&page.Limit, "limit", 0, "at most this many, the oldest (default: all)")
 	expand := c.Flags().Bool("expand", false, "a line for each task of a batch, also on a terminal")

@@ -56,8 +56,14 @@ type bankerStep struct {
 }
 
 func newBankerStep(s banker.Step) bankerStep {
-	b := bankerStep{Op: s.Op.Verb, Process: s.Op.ID, Outcome: s.Outcome.String(), Sequence: nonNil(s.Safe),
-		Woken: s.Woken, safe: s.Safe != nil}
+	b := bankerStep{
+		Op:       s.Op.Verb,
+		Process:  s.Op.ID,
+		Outcome:  s.Outcome.String(),
+		Sequence: nonNil(s.Safe),
+		Woken:    s.Woken,
+		safe:     s.Safe != nil,
+	}
 	switch {
 	case s.Err != nil:
 		b.Outcome = "error"

@@ -122,16 +122,17 @@ func addSafetyScenes(anim *solutionAnimation, b *banker.Bank, text string, row i
 
 // bankScene draws the matrices, and who has the units of each type. sequence is nil outside of the safety algorithm.
 func bankScene(anim *solutionAnimation, b *banker.Bank, sequence []safeSequenceStep) animationScene {
-	s := animationScene{Grid: &sceneGrid{Heads: []string{"process", "allocation", "max", "need", "work after it"},
-		Rows: [][]sceneLabel{}}}
+	s := animationScene{Grid: &sceneGrid{
+		Heads: []string{"process", "allocation", "max", "need", "work after it"},
+		Rows:  [][]sceneLabel{},
+	}}
 	var ids []string
 	var held [][]int64
 	for _, p := range b.Processes() {
 		ids = append(ids, p.ID)
 		held = append(held, p.Allocated)
 		s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{anim.colouredLabel(p.ID), {Text: formatVector(p.Allocated)},
-			{Text: formatVector(p.Max)},
-			{Text: formatVector(p.Need())}, workAfterLabel(sequence, p.ID)})
+			{Text: formatVector(p.Max)}, {Text: formatVector(p.Need())}, workAfterLabel(sequence, p.ID)})
 	}
 
 	var types []string

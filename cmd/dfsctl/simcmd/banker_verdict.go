@@ -18,8 +18,11 @@ func invalidStateSolution(p banker.Problem, b *banker.Bank) *simulationOutput {
 		if s := b.Do(p.Ops[i]); s.Err != nil {
 			doc.Steps = append(doc.Steps, newBankerStep(s))
 			if errorScene.Row == 0 {
-				errorScene = animationScene{Row: i + 2, Tone: toneBad,
-					Text: fmt.Sprintf("no verdict: correct the row of %s: %s", s.Op.ID, doc.Steps[0].Reason)}
+				errorScene = animationScene{
+					Row:  i + 2,
+					Tone: toneBad,
+					Text: fmt.Sprintf("no verdict: correct the row of %s: %s", s.Op.ID, doc.Steps[0].Reason),
+				}
 			}
 		}
 	}

@@ -58,7 +58,8 @@ func classicCmd() *cobra.Command {
 		Long: `classic plays a classic problem of synchronization. Each actor has a script. One line of one
 script is carried out at a time: the actors take turns, or --seed decides the order. --wrong
 selects the scripts that can deadlock; they do so in some orders only.`,
-		Args: cobra.ExactArgs(1), ValidArgs: names,
+		Args:      cobra.ExactArgs(1),
+		ValidArgs: names,
 	}
 
 	f := c.Flags()
@@ -115,8 +116,13 @@ type syncProblemActorStep struct {
 func (p classicSyncProblem) play(faulty bool, random *rand.Rand) *simulationOutput {
 	stage := p.newStage(p.actorCount, faulty)
 	outcome := stage.Play(random, movesMax)
-	doc := syncProblemResult{Schema: 1, Name: p.name, Wrong: faulty, Moves: []syncProblemActorStep{},
-		Deadlocked: nonNil(outcome.Blocked)}
+	doc := syncProblemResult{
+		Schema:     1,
+		Name:       p.name,
+		Wrong:      faulty,
+		Moves:      []syncProblemActorStep{},
+		Deadlocked: nonNil(outcome.Blocked),
+	}
 	for _, m := range stage.Moves {
 		doc.Moves = append(doc.Moves, syncProblemActorStep(m))
 	}

@@ -24,9 +24,12 @@ func addClassicScenes(anim *solutionAnimation, problem string, d syncProblemResu
 	for i, m := range d.Moves {
 		lastMove[m.Who] = m.What
 		waiting := waitingActors(d.Moves[:i+1])
-		s := animationScene{Text: m.Who + " " + m.What + m.effect(), Tone: toneIf(m.Blocked, toneWarn),
+		s := animationScene{
+			Text:    m.Who + " " + m.What + m.effect(),
+			Tone:    toneIf(m.Blocked, toneWarn),
 			Figures: problem,
-			Grid:    &sceneGrid{Heads: []string{"actor", "last move"}}}
+			Grid:    &sceneGrid{Heads: []string{"actor", "last move"}},
+		}
 
 		for _, who := range actors {
 			move := sceneLabel{Text: lastMove[who], Tone: toneIf(who == m.Who, toneChanged)}

@@ -91,9 +91,14 @@ type waitEdge struct {
 
 func newDeadlockResult(g *waitfor.Graph) deadlockResult {
 	r := g.Analyse()
-	d := deadlockResult{Schema: 1, Deadlocked: nonNil(r.Deadlocked), BlockedBehind: nonNil(r.BlockedBehind),
-		Cycles: r.Cycles,
-		Waits:  []waitEdge{}, Victims: nonNil(g.Victims())}
+	d := deadlockResult{
+		Schema:        1,
+		Deadlocked:    nonNil(r.Deadlocked),
+		BlockedBehind: nonNil(r.BlockedBehind),
+		Cycles:        r.Cycles,
+		Waits:         []waitEdge{},
+		Victims:       nonNil(g.Victims()),
+	}
 	if d.Cycles == nil {
 		d.Cycles = [][]string{}
 	}
@@ -218,8 +223,10 @@ func runChase(g *waitfor.Graph, initiator string) (*edgeChasingResult, error) {
 }
 
 // preventionRules are the values of --prevent.
-var preventionRules = map[string]func(a, b waitfor.Stamp) waitfor.Verdict{"wait-die": waitfor.WaitDie,
-	"wound-wait": waitfor.WoundWait}
+var preventionRules = map[string]func(a, b waitfor.Stamp) waitfor.Verdict{
+	"wait-die":   waitfor.WaitDie,
+	"wound-wait": waitfor.WoundWait,
+}
 
 // runPrevention carries out the requests of g under a rule.
 func runPrevention(g *waitfor.Graph, rule string) (*deadlockPreventionResult, error) {
@@ -230,8 +237,11 @@ func runPrevention(g *waitfor.Graph, rule string) (*deadlockPreventionResult, er
 	p := g.Prevent(preventionRules[rule])
 	d := &deadlockPreventionResult{Rule: rule, Meetings: []waitDieWoundDecision{}, RolledBack: nonNil(p.RolledBack)}
 	for _, m := range p.Meetings {
-		decision := waitDieWoundDecision{Process: m.Process, Resource: m.Resource,
-			Outcome: cmp.Or(string(m.Verdict), "takes")}
+		decision := waitDieWoundDecision{
+			Process:  m.Process,
+			Resource: m.Resource,
+			Outcome:  cmp.Or(string(m.Verdict), "takes"),
+		}
 		if m.Holder != "" {
 			decision.Holder = &m.Holder
 		}

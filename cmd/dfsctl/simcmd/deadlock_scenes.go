@@ -13,8 +13,12 @@ import (
 
 func deadlockInputTable(lines []trace.Line) *problemInputTable {
 	facts := []string{"holds", "wants"}
-	s := &problemInputTable{Columns: []problemInputColumn{{Name: "process", For: facts},
-		{Name: "relation", Choices: []string{"holds", "wants", "has"}}, {Name: "resource"}, {Name: "instances"}}}
+	s := &problemInputTable{Columns: []problemInputColumn{
+		{Name: "process", For: facts},
+		{Name: "relation", Choices: []string{"holds", "wants", "has"}},
+		{Name: "resource"},
+		{Name: "instances"},
+	}}
 	for _, l := range lines {
 		row := []string{l.Word(0), l.Word(1), l.Word(2), l.Word(3)}
 		if l.Word(1) == "has" {
@@ -162,11 +166,14 @@ func graphScene(layout allocationGraphLayout, g *waitfor.Graph, process, resourc
 		}
 	}
 	isKnown := func(v allocationGraphVertex) bool { return known[v] }
-	s := animationScene{Tone: toneIf(len(d.Deadlocked) > 0, toneBad), Figures: asOneLine(func(w io.Writer) {
-		writeDeadlockResult(w, d)
-	}),
+	s := animationScene{
+		Tone: toneIf(len(d.Deadlocked) > 0, toneBad),
+		Figures: asOneLine(func(w io.Writer) {
+			writeDeadlockResult(w, d)
+		}),
 		Graphs: []sceneGraph{layout.graph("resource allocation graph", isKnown, d),
-			processLayout.graph("wait-for graph", isKnown, d)}}
+			processLayout.graph("wait-for graph", isKnown, d)},
+	}
 	s.Graphs[0].Edges = append(s.Graphs[0].Edges, allocationEdges...)
 	s.Graphs[1].Edges = append(s.Graphs[1].Edges, waitEdges...)
 	return s

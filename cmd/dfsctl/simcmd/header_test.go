@@ -193,8 +193,12 @@ func TestAnswersSayHowUnknownColumnsWereRead(t *testing.T) {
 
 func TestCellTakesUnitOfItsColumn(t *testing.T) {
 	for cell, want := range map[string]string{
-		"1,500": "is ambiguous: write 1500 or 1.5", "2,000": "is ambiguous: write 2000 or 2",
-		"1,5": "1.5GB", "1'500": "1500GB", "1,500,000": "1500000GB", "2TB": "2TB",
+		"1,500":     "is ambiguous: write 1500 or 1.5",
+		"2,000":     "is ambiguous: write 2000 or 2",
+		"1,5":       "1.5GB",
+		"1'500":     "1500GB",
+		"1,500,000": "1500000GB",
+		"2TB":       "2TB",
 	} {
 		for _, column := range []string{"Size (GB)", "Value (GB)"} {
 			lines, err := eventLines("Day,Event," + column + "\n1,join,\"" + cell + "\"")

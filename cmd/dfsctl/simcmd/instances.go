@@ -72,8 +72,14 @@ func snapshotAfter(lines []trace.Line, i int) (banker.Snapshot, error) {
 // newInstancesResult analyses s. It also returns the order in which processes can finish.
 func newInstancesResult(s banker.Snapshot) (deadlockResult, []string) {
 	deadlocked, behind, finishOrder := s.Analyse()
-	d := deadlockResult{Schema: 1, Deadlocked: nonNil(deadlocked), BlockedBehind: nonNil(behind), Cycles: [][]string{},
-		Waits: []waitEdge{}, Victims: nonNil(banker.Recover(s.Available, s.Holders))}
+	d := deadlockResult{
+		Schema:        1,
+		Deadlocked:    nonNil(deadlocked),
+		BlockedBehind: nonNil(behind),
+		Cycles:        [][]string{},
+		Waits:         []waitEdge{},
+		Victims:       nonNil(banker.Recover(s.Available, s.Holders)),
+	}
 	for _, h := range s.Holders {
 		for k, want := range h.Request {
 			if want <= s.Available[k] {
@@ -133,12 +139,10 @@ func instancesPicture(s banker.Snapshot, d deadlockResult, finishOrder []string)
 	}
 
 	p, y := tablePicture(fmt.Sprintf("%s: total %s, available %s", strings.Join(s.Resources, " "),
-		formatVector(s.Total),
-		formatVector(s.Available)),
+		formatVector(s.Total), formatVector(s.Available)),
 		[]string{"process", "allocated", "request"}, rows, fills)
 	caption := fmt.Sprintf("%d deadlocked (red), %d wait behind them (orange), %d can finish (green)",
-		len(d.Deadlocked),
-		len(d.BlockedBehind), len(finishOrder))
+		len(d.Deadlocked), len(d.BlockedBehind), len(finishOrder))
 	p.Text(40, y, "start", 12, draw.Ink, caption)
 	p.Width = max(p.Width, 520)
 	p.Height = y + 24

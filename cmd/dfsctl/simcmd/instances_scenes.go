@@ -99,6 +99,9 @@ func snapshotScene(
 			}
 		}
 	}
-	return animationScene{Graphs: []sceneGraph{g}, Grid: matrices,
-		Queues: workQueues(anim, snapshot.Available, sequence)}
+	return animationScene{
+		Graphs: []sceneGraph{g},
+		Grid:   matrices,
+		Queues: workQueues(anim, snapshot.Available, sequence),
+	}
 }

@@ -51,7 +51,9 @@ With --signal hoare the signalled process runs at once, and the signaller waits.
 
 // ipcFlagObjects are the objects for which a flag has a meaning.
 var ipcFlagObjects = map[string][]string{
-	"signal": {ipc.MonitorObject}, "messages": {ipc.POSIXObject}, "bytes": {ipc.POSIXObject, ipc.SystemVObject},
+	"signal":   {ipc.MonitorObject},
+	"messages": {ipc.POSIXObject},
+	"bytes":    {ipc.POSIXObject, ipc.SystemVObject},
 }
 
 // ipcResult is the result of sim ipc. A monitor and a queue have different parts of it.
@@ -121,8 +123,12 @@ func (m *ipcMessage) String() string {
 
 func newIPCStep(object string, s ipc.Step) ipcStep {
 	doc := ipcStep{
-		Who: s.Who, Op: s.Verb, Outcome: "done", Woken: []ipcWakeup{}, Notified: s.Notify,
-		call: formatCall(s.Call, object),
+		Who:      s.Who,
+		Op:       s.Verb,
+		Outcome:  "done",
+		Woken:    []ipcWakeup{},
+		Notified: s.Notify,
+		call:     formatCall(s.Call, object),
 	}
 
 	if s.Try {
@@ -169,15 +175,22 @@ func formatCall(c ipc.Call, object string) string {
 // setState puts the state of the object into the document.
 func (r *ipcResult) setState(s ipc.State, signal string) {
 	if r.Object == ipc.MonitorObject {
-		r.ipcMonitorState = &ipcMonitorState{Signal: signal, Entry: nonNil(s.Entry), Urgent: nonNil(s.Urgent),
-			Conditions: s.Conditions}
+		r.ipcMonitorState = &ipcMonitorState{
+			Signal:     signal,
+			Entry:      nonNil(s.Entry),
+			Urgent:     nonNil(s.Urgent),
+			Conditions: s.Conditions,
+		}
 		if s.Inside != "" {
 			r.Inside = &s.Inside
 		}
 		return
 	}
-	r.ipcQueueState = &ipcQueueState{Messages: []ipcMessage{}, Senders: nonNil(s.Senders),
-		Receivers: nonNil(s.Receivers)}
+	r.ipcQueueState = &ipcQueueState{
+		Messages:  []ipcMessage{},
+		Senders:   nonNil(s.Senders),
+		Receivers: nonNil(s.Receivers),
+	}
 	for _, m := range s.Messages {
 		r.Messages = append(r.Messages, *newIPCMessage(r.Object, m))
 	}
@@ -253,7 +266,9 @@ func solveIPC(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 	}
 
 	title := map[string]string{
-		ipc.MonitorObject: signal + " monitor", ipc.POSIXObject: "POSIX queue", ipc.SystemVObject: "System V queue",
+		ipc.MonitorObject: signal + " monitor",
+		ipc.POSIXObject:   "POSIX queue",
+		ipc.SystemVObject: "System V queue",
 	}[opts.Object]
 	var outcomes []string
 	for _, s := range doc.Steps {

@@ -19,8 +19,10 @@ func ipcInputTable(object string, calls []ipc.Call) *problemInputTable {
 			problemInputColumn{Name: "call", Choices: append([]string{"enter", "leave"}, conditions...)},
 			problemInputColumn{Name: "condition", For: conditions})
 	case ipc.POSIXObject:
-		s.Columns = append(s.Columns, problemInputColumn{Name: "call",
-			Choices: append(sendsAndReceives, "notify", "expire")},
+		s.Columns = append(s.Columns, problemInputColumn{
+			Name:    "call",
+			Choices: append(sendsAndReceives, "notify", "expire"),
+		},
 			problemInputColumn{Name: "text", For: sends}, problemInputColumn{Name: "priority", For: sends},
 			problemInputColumn{Name: "buffer", For: receives})
 	default:
@@ -106,8 +108,12 @@ func addIPCScenes(anim *solutionAnimation, opts ipc.Options, calls []ipc.Call, t
 		for _, w := range step.Woken {
 			receive(w.Who, w.Message)
 		}
-		if !anim.add(animationScene{Text: step.call + ": " + step.result(), Row: i + 1, Queues: queues(),
-			Tone: map[string]colourTone{"waits": toneWarn, "error": toneBad}[step.Outcome]}) {
+		if !anim.add(animationScene{
+			Text:   step.call + ": " + step.result(),
+			Row:    i + 1,
+			Queues: queues(),
+			Tone:   map[string]colourTone{"waits": toneWarn, "error": toneBad}[step.Outcome],
+		}) {
 			return
 		}
 	}

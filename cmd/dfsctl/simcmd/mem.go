@@ -86,8 +86,11 @@ type memFragmentation struct {
 
 // memFlagAllocators lists the allocators that have a flag. For others the flag is a usage error.
 var memFlagAllocators = map[string][]alloc.Name{
-	"holes": fitAllocators, "align": fitAllocators, "header": fitAllocators,
-	"object": {slabAllocator}, "per-slab": {slabAllocator},
+	"holes":    fitAllocators,
+	"align":    fitAllocators,
+	"header":   fitAllocators,
+	"object":   {slabAllocator},
+	"per-slab": {slabAllocator},
 }
 
 var fitAllocators = []alloc.Name{alloc.First, alloc.Best, alloc.Worst, alloc.Next}

@@ -8,9 +8,14 @@ import (
 )
 
 func memInputTable(ops []alloc.Op, unit alloc.Unit) *problemInputTable {
-	s := &problemInputTable{Columns: []problemInputColumn{{Name: "request",
-		Choices: []string{"allocate", "free", "compact"}},
-		{Name: "name", For: []string{"allocate", "free"}, Unique: true}, {Name: "size", For: []string{"allocate"}}}}
+	s := &problemInputTable{Columns: []problemInputColumn{
+		{
+			Name:    "request",
+			Choices: []string{"allocate", "free", "compact"},
+		},
+		{Name: "name", For: []string{"allocate", "free"}, Unique: true},
+		{Name: "size", For: []string{"allocate"}},
+	}}
 	for _, op := range ops {
 		size := ""
 		if op.Verb == "allocate" {

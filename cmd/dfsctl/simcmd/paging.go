@@ -121,8 +121,15 @@ func replacePages(flags *pflag.FlagSet, addresses []paging.Ref, labels paging.La
 		return nil, err
 	}
 
-	doc := pagingResult{Schema: 1, Policy: policy, Frames: frames, Faults: r.Faults, Hits: r.Hits,
-		WriteBacks: r.WriteBacks, Labels: labels}
+	doc := pagingResult{
+		Schema:     1,
+		Policy:     policy,
+		Frames:     frames,
+		Faults:     r.Faults,
+		Hits:       r.Hits,
+		WriteBacks: r.WriteBacks,
+		Labels:     labels,
+	}
 	r.Labels = labels
 	for _, s := range r.Steps {
 		p := pagingStep{Page: s.Page, Fault: s.Fault, Frame: &s.Frame, Write: s.Write, WriteBack: s.WriteBack}
@@ -262,8 +269,7 @@ func writeTranslations(out io.Writer, translations []paging.Translated) {
 			tlbResult = "hit"
 		}
 		fmt.Fprintf(w, "%d\t%d\t%s\t%d\t%s\t%d\t%d\t%d\n", t.Logical, t.Page, formatVector(t.Indices), t.Offset,
-			tlbResult,
-			t.Frame, t.Physical, t.Accesses)
+			tlbResult, t.Frame, t.Physical, t.Accesses)
 	}
 	fmt.Fprintln(w)
 	_ = w.Flush()

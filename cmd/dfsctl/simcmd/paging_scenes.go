@@ -139,9 +139,11 @@ func policyQueues(policy paging.Name, m paging.Memory, labels paging.Labels, i i
 func tlbQueue(entries []paging.Mapping, page int64) sceneQueue {
 	q := sceneQueue{"TLB", []sceneLabel{}}
 	for _, e := range entries {
-		q.Items = append(q.Items, sceneLabel{Text: fmt.Sprintf("page %d", e.Page),
+		q.Items = append(q.Items, sceneLabel{
+			Text: fmt.Sprintf("page %d", e.Page),
 			Note: fmt.Sprintf("frame %d", e.Frame),
-			Tone: toneIf(e.Page == page, toneChanged)})
+			Tone: toneIf(e.Page == page, toneChanged),
+		})
 	}
 	return q
 }

@@ -126,18 +126,26 @@ func simulateRedundancy(c *cobra.Command, flags *pflag.FlagSet) (doc dataLossSim
 		return doc, err
 	}
 
-	doc = dataLossSimResult{Schema: 1, Layout: config.Layout.String(), Years: config.Years, Seed: config.Seed,
+	doc = dataLossSimResult{
+		Schema: 1,
+		Layout: config.Layout.String(),
+		Years:  config.Years,
+		Seed:   config.Seed,
 		Peers:  result.Peers,
-		Deaths: result.Deaths, Lost: result.Lost,
+		Deaths: result.Deaths,
+		Lost:   result.Lost,
 		Fill:   minMeanMax{100 * result.Least, 100 * result.Mean, 100 * result.Most},
-		Events: []redundancyEvent{}}
+		Events: []redundancyEvent{},
+	}
 	doc.Traffic.Written = result.Traffic.Written
 	doc.Traffic.Converted = result.Traffic.Converted
 	doc.Traffic.Repaired = result.Traffic.Repaired
 	doc.Traffic.Rebalanced = result.Traffic.Balanced
 	if n := len(result.Repairs); n > 0 {
-		doc.Repair = &minMeanMax{Least: slices.Min(result.Repairs).Seconds(),
-			Most: slices.Max(result.Repairs).Seconds()}
+		doc.Repair = &minMeanMax{
+			Least: slices.Min(result.Repairs).Seconds(),
+			Most:  slices.Max(result.Repairs).Seconds(),
+		}
 		for _, d := range result.Repairs {
 			doc.Repair.Mean += d.Seconds() / float64(n)
 		}
@@ -193,9 +201,11 @@ func redundancyConfig(c *cobra.Command, flags *pflag.FlagSet) (config redundancy
 	}
 
 	config.Grace = absence.Default
-	for name, to := range map[string]*time.Duration{"replace-after": &config.Replace,
+	for name, to := range map[string]*time.Duration{
+		"replace-after":     &config.Replace,
 		"repair-after":      &config.Grace.Vanished,
-		"repair-after-stop": &config.Grace.Planned} {
+		"repair-after-stop": &config.Grace.Planned,
+	} {
 		*to, err = human.ParseDuration(text(name))
 		if err != nil {
 			return config, err
@@ -225,9 +235,12 @@ func readSteps(c *cobra.Command, flags *pflag.FlagSet) (steps []redundancy.Scena
 	}
 
 	for _, l := range lines {
-		s, err := redundancy.ScenarioEventParser{Duration: human.ParseDuration, Size: human.ParseSize,
-			Number: l.Number64,
-			Wrong:  l.Errorf}.Read(l.Words)
+		s, err := redundancy.ScenarioEventParser{
+			Duration: human.ParseDuration,
+			Size:     human.ParseSize,
+			Number:   l.Number64,
+			Wrong:    l.Errorf,
+		}.Read(l.Words)
 		if err != nil {
 			return nil, err
 		}
@@ -267,8 +280,7 @@ func writeRedundancyResult(w io.Writer, d dataLossSimResult) {
 			simulated = "none came close"
 		}
 		fmt.Fprintf(w, "any loss in %s\t%s in %d simulated runs, %.2g %% by the formula for rare failures\n",
-			formatYears(d.Years), simulated,
-			l.Runs, 100*l.Formula)
+			formatYears(d.Years), simulated, l.Runs, 100*l.Formula)
 	}
 
 	if len(d.Events) == 0 {

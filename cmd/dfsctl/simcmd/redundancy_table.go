@@ -16,11 +16,17 @@ var eventForm = trace.Form{
 	Columns: []trace.Column{
 		{Names: []string{"time", "at", "when"}, Also: []string{"after", "day", "days", "hour", "hours", "t"}},
 		{Names: []string{"event", "verb", "action"}, Also: []string{"op", "operation", "what", "command", "type"}},
-		{Names: []string{"peer", "node"}, Optional: true,
-			Also: []string{"machine", "server", "host", "peer id", "node id", "disk", "who", "id"}},
+		{
+			Names:    []string{"peer", "node"},
+			Optional: true,
+			Also:     []string{"machine", "server", "host", "peer id", "node id", "disk", "who", "id"},
+		},
 		{Names: []string{"size", "capacity"}, Optional: true, Also: []string{"bytes", "amount"}},
-		{Names: []string{"argument", "peer or size", "peer/size"}, Optional: true,
-			Also: []string{"arg", "value", "target"}},
+		{
+			Names:    []string{"argument", "peer or size", "peer/size"},
+			Optional: true,
+			Also:     []string{"arg", "value", "target"},
+		},
 	},
 	Data: func(words []string) bool {
 		return len(words) > 1 && plainNumber.MatchString(words[0][:min(1, len(words[0]))])

@@ -50,15 +50,22 @@ func TestSimRedundancyRunsTracesAndRejectsBadInput(t *testing.T) {
 		{"1d die 1 2", "die wants one peer"},
 	} {
 		if code, _, errs := runSim(t, c.trace+"\n", "redundancy", "--trace", "-"); code != cli.Usage ||
-			!strings.Contains(errs, c.want) ||
-			!strings.Contains(errs, "line 1") {
+			!strings.Contains(errs, c.want) || !strings.Contains(errs, "line 1") {
 			t.Errorf("%q: exit code %d, %s", c.trace, code, errs)
 		}
 	}
 
-	for _, args := range [][]string{{"--peers", "1001"}, {"--layout", "ec=1"}, {"--fill", "95"}, {"--runs", "-1"},
+	for _, args := range [][]string{
+		{"--peers", "1001"},
+		{"--layout", "ec=1"},
+		{"--fill", "95"},
+		{"--runs", "-1"},
 		{"--capacity", "x"},
-		{"--years", "101"}, {"--rate", "0"}, {"--failures", "-1"}, {"--replace-after", "x"}} {
+		{"--years", "101"},
+		{"--rate", "0"},
+		{"--failures", "-1"},
+		{"--replace-after", "x"},
+	} {
 		if code, _, errs := runSim(t, "", append([]string{"redundancy"}, args...)...); code != cli.Usage {
 			t.Errorf("%v: exit code %d, %s", args, code, errs)
 		}

@@ -23,10 +23,15 @@ import (
 var schedFlagDisciplines = map[string][]discipline.Name{
 	"quantum": {discipline.RR, discipline.Priority, discipline.MLFQ, discipline.Lottery, discipline.Stride,
 		discipline.CFS, discipline.EEVDF},
-	"lower-first": {discipline.Priority}, "preemptive": {discipline.Priority}, "aging": {discipline.Priority},
-	"levels": {discipline.MLFQ}, "allotment": {discipline.MLFQ}, "boost": {discipline.MLFQ},
-	"latency": {discipline.CFS}, "granularity": {discipline.CFS},
-	"predict": {discipline.SJF, discipline.SRTF},
+	"lower-first": {discipline.Priority},
+	"preemptive":  {discipline.Priority},
+	"aging":       {discipline.Priority},
+	"levels":      {discipline.MLFQ},
+	"allotment":   {discipline.MLFQ},
+	"boost":       {discipline.MLFQ},
+	"latency":     {discipline.CFS},
+	"granularity": {discipline.CFS},
+	"predict":     {discipline.SJF, discipline.SRTF},
 }
 
 func schedSimulator() simulator {
@@ -103,8 +108,16 @@ type ganttSlice struct {
 
 func newSchedResult(n discipline.Name, r cpu.Result) schedResult {
 	time := func(ticks int64) json.Number { return json.Number(r.Decimals.Text(ticks)) }
-	d := schedResult{Schema: 1, Discipline: string(n), Mean: schedMeanTimes(r.Mean), Makespan: time(r.Makespan),
-		Switches: r.Switches, Throughput: r.Throughput, Utilisation: r.Utilisation, Gantt: []ganttSlice{}}
+	d := schedResult{
+		Schema:      1,
+		Discipline:  string(n),
+		Mean:        schedMeanTimes(r.Mean),
+		Makespan:    time(r.Makespan),
+		Switches:    r.Switches,
+		Throughput:  r.Throughput,
+		Utilisation: r.Utilisation,
+		Gantt:       []ganttSlice{},
+	}
 	for _, p := range r.Processes {
 		d.Processes = append(d.Processes,
 			schedProcessTimes{p.ID, time(p.Waiting), time(p.Turnaround), time(p.Response), time(p.Completion)})

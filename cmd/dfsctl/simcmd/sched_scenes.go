@@ -12,9 +12,12 @@ import (
 )
 
 func schedInputTable(problem cpu.Problem) *problemInputTable {
-	s := &problemInputTable{Columns: []problemInputColumn{{Name: "process", Unique: true}, {Name: "arrival"},
+	s := &problemInputTable{Columns: []problemInputColumn{
+		{Name: "process", Unique: true},
+		{Name: "arrival"},
 		{Name: "burst"},
-		{Name: "priority"}}}
+		{Name: "priority"},
+	}}
 	cell := func(times ...int64) string {
 		var words []string
 		for _, t := range times {
@@ -46,8 +49,12 @@ func addSchedScenes(anim *solutionAnimation, processes []cpu.Process, opts cpu.O
 	var lastTime int64
 	_, _ = cpu.Watch(processes, opts, func(m cpu.Moment) bool { // it had no error for r
 		anim.Places[m.Time] = opts.Decimals.Text(m.Time)
-		s := animationScene{Text: fmt.Sprintf("t = %s: %s", anim.Places[m.Time], m.Event), Time: &m.Time,
-			Queues: schedQueues(anim, processes, index, opts, m), Grid: schedGrid(anim, r, m)}
+		s := animationScene{
+			Text:   fmt.Sprintf("t = %s: %s", anim.Places[m.Time], m.Event),
+			Time:   &m.Time,
+			Queues: schedQueues(anim, processes, index, opts, m),
+			Grid:   schedGrid(anim, r, m),
+		}
 		subject := strings.TrimPrefix(m.Event, "the slice of ")
 		for i, p := range processes { // the longest name wins: "A 2" before "A"
 			if strings.HasPrefix(subject, p.ID+" ") && (s.Row == 0 || len(p.ID) > len(processes[s.Row-1].ID)) {
@@ -132,9 +139,15 @@ func schedGrid(anim *solutionAnimation, r cpu.Result, m cpu.Moment) *sceneGrid {
 	g := &sceneGrid{Heads: []string{"process", "state", "left", "completion", "turnaround", "waiting", "response"}}
 	for i, p := range m.Processes {
 		t := r.Processes[i]
-		state := sceneLabel{Text: string(p.State),
-			Tone: map[cpu.State]colourTone{cpu.Coming: toneFaint, cpu.Running: toneChanged,
-				cpu.InIO: toneWarn, cpu.Done: toneGood}[p.State]}
+		state := sceneLabel{
+			Text: string(p.State),
+			Tone: map[cpu.State]colourTone{
+				cpu.Coming:  toneFaint,
+				cpu.Running: toneChanged,
+				cpu.InIO:    toneWarn,
+				cpu.Done:    toneGood,
+			}[p.State],
+		}
 		if p.Measure == "level" {
 			state.Note = "level " + formatStanding(p.Standing, r.Decimals)
 		}
@@ -150,8 +163,10 @@ func schedGrid(anim *solutionAnimation, r cpu.Result, m cpu.Moment) *sceneGrid {
 	return g
 }
 
-var pauseLabels = map[cpu.Kind]sceneLabel{cpu.Idle: {Text: "idle", Tone: toneFaint},
-	cpu.Switch: {Text: "switch", Tone: toneWarn}}
+var pauseLabels = map[cpu.Kind]sceneLabel{
+	cpu.Idle:   {Text: "idle", Tone: toneFaint},
+	cpu.Switch: {Text: "switch", Tone: toneWarn},
+}
 
 // schedChart returns the Gantt chart until the time end, and a lane for the I/O of each process that has any.
 func schedChart(anim *solutionAnimation, processes []cpu.Process, r cpu.Result, end int64) []sceneLane {

@@ -144,9 +144,16 @@ func TestSimMemJSONHasStepsAndFragmentation(t *testing.T) {
 	expectJSON(t, "buddy", doc["steps"].([]any)[0],
 		`{"op":"allocate","name":"C","size":21,"hole":256,"address":0,"error":null,"block":32}`)
 
-	for _, args := range [][]string{{"--fit", "buddy", "--holes", "1,2"}, {"--holes", "1,2", "--size", "3"},
-		{"--holes", "1,x"}, {"--holes", "0"},
-		{"--size", "0"}, {"--fit", "loose"}, {"--align", "3"}, {"--fit", "tlsf", "--header", "4"}} {
+	for _, args := range [][]string{
+		{"--fit", "buddy", "--holes", "1,2"},
+		{"--holes", "1,2", "--size", "3"},
+		{"--holes", "1,x"},
+		{"--holes", "0"},
+		{"--size", "0"},
+		{"--fit", "loose"},
+		{"--align", "3"},
+		{"--fit", "tlsf", "--header", "4"},
+	} {
 		if code, _, errs := runSim(t, trace, append([]string{"mem", "--trace", "-"}, args...)...); code != cli.Usage {
 			t.Errorf("%v: exit code %d, %s", args, code, errs)
 		}
@@ -174,8 +181,13 @@ func TestSimPagingJSONHasFaultsAndEvictions(t *testing.T) {
 	doc = runSimJSON(t, "1 2 1 3 1", "paging", "--policy", "working-set", "--window", "2")
 	expectJSON(t, "working set", doc["faults"], "3")
 
-	for _, args := range [][]string{{"--policy", "best"}, {"--frames", "0"}, {"--window", "3"},
-		{"--policy", "working-set", "--frames", "3"}, {"--fault-time", "NaN"}} {
+	for _, args := range [][]string{
+		{"--policy", "best"},
+		{"--frames", "0"},
+		{"--window", "3"},
+		{"--policy", "working-set", "--frames", "3"},
+		{"--fault-time", "NaN"},
+	} {
 		if code, _, errs := runSim(t, "1 2",
 			append([]string{"paging", "--trace", "-"}, args...)...); code != cli.Usage {
 			t.Errorf("%v: exit code %d, %s", args, code, errs)
@@ -401,8 +413,12 @@ func TestSimQuizHidesSolutionAndGradesAnswers(t *testing.T) {
 	}
 
 	// Any safe sequence is right, since they are not unique.
-	for answer, right := range map[string]string{"P1,P3,P4,P2,P0": "true", "P1,P3,P4,P0,P2": "true",
-		"P0,P1,P2,P3,P4": "false", "unsafe": "false"} {
+	for answer, right := range map[string]string{
+		"P1,P3,P4,P2,P0": "true",
+		"P1,P3,P4,P0,P2": "true",
+		"P0,P1,P2,P3,P4": "false",
+		"unsafe":         "false",
+	} {
 		if _, out, _ := runSim(t, textbookBankerTrace, "banker", "--trace", "-",
 			"--answer", answer, "--json"); !strings.Contains(out, `"correct":`+right) {
 			t.Errorf("%s: %s", answer, out)
@@ -442,8 +458,13 @@ func TestSimComparesDisciplines(t *testing.T) {
 		t.Error(code, out, errs)
 	}
 
-	for answer, right := range map[string]bool{"sjf": true, "SRTF, sjf": true, "fcfs": false, "sjf fcfs": false,
-		"": false} {
+	for answer, right := range map[string]bool{
+		"sjf":       true,
+		"SRTF, sjf": true,
+		"fcfs":      false,
+		"sjf fcfs":  false,
+		"":          false,
+	} {
 		_, out, _ := runSim(t, "", "sched", "--exercise", "sched-sjf", "--compare", "--answer", answer)
 		if strings.HasPrefix(out, "right") != right {
 			t.Errorf("%q: %s", answer, out)
@@ -487,8 +508,11 @@ func TestSimSlabAllocatorPlacesObjects(t *testing.T) {
 	expectJSON(t, "addresses", at, "[0,10,null,20]")
 	expectJSON(t, "slabs", doc["slabs"], `{"full":1,"partial":1,"empty":0}`)
 
-	for _, args := range [][]string{{"--fit", "slab", "--holes", "3"}, {"--fit", "first", "--object", "3"},
-		{"--fit", "slab", "--object", "0"}} {
+	for _, args := range [][]string{
+		{"--fit", "slab", "--holes", "3"},
+		{"--fit", "first", "--object", "3"},
+		{"--fit", "slab", "--object", "0"},
+	} {
 		if code, _, errs := runSim(t, "allocate A 1", append([]string{"mem", "--trace", "-"},
 			args...)...); code != cli.Usage {
 			t.Errorf("%v: %d %s", args, code, errs)
@@ -513,9 +537,15 @@ func TestSimPagingTranslatesAddressesThroughTLB(t *testing.T) {
 		t.Error(out)
 	}
 
-	for _, bad := range [][]string{{"--tlb", "2"}, {"--levels", "4"}, {"--page-bytes", "3"},
-		{"--page-bytes", "4", "--levels", "1"}, {"--page-bytes", "4", "--levels", "x"}, {"--page-bytes", "4", "--tlb",
-			"-1"}} {
+	for _, bad := range [][]string{
+		{"--tlb", "2"},
+		{"--levels", "4"},
+		{"--page-bytes", "3"},
+		{"--page-bytes", "4", "--levels", "1"},
+		{"--page-bytes", "4", "--levels", "x"},
+		{"--page-bytes", "4", "--tlb",
+			"-1"},
+	} {
 		if code, _, errs := runSim(t, "0 3 13",
 			append([]string{"paging", "--trace", "-"}, bad...)...); code != cli.Usage {
 			t.Errorf("%v: %d %s", bad, code, errs)
@@ -546,8 +576,13 @@ func TestSimDeadlockReportsVictimsProbesAndPrevention(t *testing.T) {
 		{"process":"B","resource":"R","holder":"A","outcome":"die"},
 		{"process":"A","resource":"S","holder":null,"outcome":"takes"}]}`)
 
-	for trace, args := range map[string][]string{"A wants R": {"--chase", "B"}, "A wants S": {"--prevent", "luck"},
-		"R has 2\nA wants R": {"--dot"}, "A holds R 2": nil, "R has 1": nil} {
+	for trace, args := range map[string][]string{
+		"A wants R":          {"--chase", "B"},
+		"A wants S":          {"--prevent", "luck"},
+		"R has 2\nA wants R": {"--dot"},
+		"A holds R 2":        nil,
+		"R has 1":            nil,
+	} {
 		if code, _, errs := runSim(t, trace,
 			append([]string{"deadlock", "--trace", "-"}, args...)...); code != cli.Usage {
 			t.Errorf("%s: %d %s", trace, code, errs)
@@ -600,8 +635,13 @@ func TestSimClassicProblemsDeadlockOnlyIfWrong(t *testing.T) {
 		}
 	}
 
-	for _, bad := range [][]string{{}, {"chess"}, {"barber", "--actors", "0"}, {"barber", "--step", "--quiz"},
-		{"barber", "x"}} {
+	for _, bad := range [][]string{
+		{},
+		{"chess"},
+		{"barber", "--actors", "0"},
+		{"barber", "--step", "--quiz"},
+		{"barber", "x"},
+	} {
 		if code, _, errs := runSim(t, "", append([]string{"classic"}, bad...)...); code != cli.Usage {
 			t.Errorf("%v: %d %s", bad, code, errs)
 		}

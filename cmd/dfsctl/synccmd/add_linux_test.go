@@ -38,8 +38,10 @@ func makeDirs(t *testing.T, mode fs.FileMode, dirs ...string) {
 func TestLocalFolderMustNotOverlapMountOrDataDir(t *testing.T) {
 	home, _ := newHome(t)
 	t.Chdir(home)
-	mounts := []mounttab.Mount{{Point: home + "/dfs", Data: home + "/var/peer"},
-		{Point: home + "/mnt/second", Data: home + "/to-local/peer"}}
+	mounts := []mounttab.Mount{
+		{Point: home + "/dfs", Data: home + "/var/peer"},
+		{Point: home + "/mnt/second", Data: home + "/to-local/peer"},
+	}
 
 	for _, c := range []struct {
 		local, drive string
@@ -66,10 +68,16 @@ func TestLocalFolderMustNotOverlapMountOrDataDir(t *testing.T) {
 
 func TestOverlappingSyncedFoldersAreRefused(t *testing.T) {
 	first := syncer.FolderConfig{Local: "/home/a", Drive: "/dfs/a"}
-	for path, want := range map[string]error{"/ab": nil, "": fault.Conflict, "/a": fault.Conflict,
-		"/a/b": fault.Conflict} {
-		for _, f := range []syncer.FolderConfig{{Local: "/home" + path, Drive: "/b"},
-			{Local: "/b", Drive: "/dfs" + path}} {
+	for path, want := range map[string]error{
+		"/ab":  nil,
+		"":     fault.Conflict,
+		"/a":   fault.Conflict,
+		"/a/b": fault.Conflict,
+	} {
+		for _, f := range []syncer.FolderConfig{
+			{Local: "/home" + path, Drive: "/b"},
+			{Local: "/b", Drive: "/dfs" + path},
+		} {
 			if err := checkOverlap(f, first); !errors.Is(err, want) {
 				t.Errorf("%s with %s: %v, want %v", f.Local, f.Drive, err, want)
 			}
@@ -112,8 +120,13 @@ func TestFoldersPrivateOnlyLocallyAreReported(t *testing.T) {
 func TestSharedFolderIsNeverMadePrivate(t *testing.T) {
 	_, f := newHome(t)
 	p := folderExposureCheck{f, filepath.Dir(f.Drive), []string{"a/family"}}
-	for dir, want := range map[string]bool{"a/own": true, ".": false, "a": false, "a/family": false,
-		"a/family/photos": false} {
+	for dir, want := range map[string]bool{
+		"a/own":           true,
+		".":               false,
+		"a":               false,
+		"a/family":        false,
+		"a/family/photos": false,
+	} {
 		makeDirs(t, 0o755, filepath.Join(f.Drive, dir))
 		if got := p.canMakePrivate(dir); got != want {
 			t.Errorf("%s may be closed: %v", dir, got)

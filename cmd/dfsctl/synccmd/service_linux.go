@@ -41,8 +41,12 @@ WantedBy=default.target
 `
 
 func syncService() systemd.Service {
-	return systemd.Service{Unit: "dfs-sync.service", User: os.Geteuid() != 0, Program: "dfsctl",
-		Foreground: "dfsctl sync run"}
+	return systemd.Service{
+		Unit:       "dfs-sync.service",
+		User:       os.Geteuid() != 0,
+		Program:    "dfsctl",
+		Foreground: "dfsctl sync run",
+	}
 }
 
 // storeLine is the line of the unit that leads to the store.

@@ -13,6 +13,8 @@ type ProgressLineFactory func(io.Writer) (show func(text string), remove func())
 
 // Command returns dfsctl sync.
 func Command(progress ProgressLineFactory) *cobra.Command {
-	return withSubcommands(&cobra.Command{Use: "sync",
-		Short: "keep a local folder equal to one on the drive, to work without a network"}, progress)
+	return withSubcommands(&cobra.Command{
+		Use:   "sync",
+		Short: "keep a local folder equal to one on the drive, to work without a network",
+	}, progress)
 }

@@ -95,8 +95,10 @@ func (h *ioTrafficHistory) add(now time.Time, c ioTrafficCounters, space admin.S
 		return
 	}
 
-	for length, ring := range map[time.Duration][]ioTrafficTimeBucket{hourStep: h.hourBuckets[:],
-		dayStep: h.dayBuckets[:]} {
+	for length, ring := range map[time.Duration][]ioTrafficTimeBucket{
+		hourStep: h.hourBuckets[:],
+		dayStep:  h.dayBuckets[:],
+	} {
 		start := began.Truncate(length)
 		bucket := bucketAt(ring, length, start)
 
@@ -120,8 +122,12 @@ func (h *ioTrafficHistory) report(now time.Time, day bool) admin.Activity {
 	}
 
 	to := now.Truncate(length).Add(length).UTC()
-	doc := admin.Activity{From: to.Add(-length * time.Duration(len(ring))), To: to,
-		StepSeconds: int(length / time.Second), Steps: []admin.ActivityStep{}}
+	doc := admin.Activity{
+		From:        to.Add(-length * time.Duration(len(ring))),
+		To:          to,
+		StepSeconds: int(length / time.Second),
+		Steps:       []admin.ActivityStep{},
+	}
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -131,9 +137,15 @@ func (h *ioTrafficHistory) report(now time.Time, day bool) admin.Activity {
 			continue
 		}
 		mean := func(sum uint64) float64 { return float64(sum) / bucket.sampledTime.Seconds() }
-		doc.Steps = append(doc.Steps, admin.ActivityStep{Start: start, Read: mean(bucket.sums.read),
-			Written: mean(bucket.sums.written), Sent: mean(bucket.sums.sent), Received: mean(bucket.sums.received),
-			Operations: mean(bucket.sums.operations), SpaceStatus: bucket.space})
+		doc.Steps = append(doc.Steps, admin.ActivityStep{
+			Start:       start,
+			Read:        mean(bucket.sums.read),
+			Written:     mean(bucket.sums.written),
+			Sent:        mean(bucket.sums.sent),
+			Received:    mean(bucket.sums.received),
+			Operations:  mean(bucket.sums.operations),
+			SpaceStatus: bucket.space,
+		})
 	}
 	return doc
 }

@@ -42,8 +42,13 @@ type AdminAuditLogger struct {
 func NewAdminAuditLogger(
 	store *drive.MetaStore, members *roster.Roster, users *people.Map, log *slog.Logger,
 ) *AdminAuditLogger {
-	return &AdminAuditLogger{log: log, store: store, roster: members, users: users,
-		queue: make(chan state.ClusterEventNotice, auditQueueMax)}
+	return &AdminAuditLogger{
+		log:    log,
+		store:  store,
+		roster: members,
+		users:  users,
+		queue:  make(chan state.ClusterEventNotice, auditQueueMax),
+	}
 }
 
 // Record implements admin.ManagedPeer.
@@ -52,8 +57,12 @@ func (a *AdminAuditLogger) Record(act admin.Act) {
 	object, result := redactAct(act)
 	a.log.Info("audit", "who", act.Who, "what", act.What, "on", object, "result", result)
 	select {
-	case a.queue <- state.ClusterEventNotice{Time: time.Now().UnixNano(), Peer: a.roster.Self, Kind: state.Audit,
-		Text: encodeAct(act)}:
+	case a.queue <- state.ClusterEventNotice{
+		Time: time.Now().UnixNano(),
+		Peer: a.roster.Self,
+		Kind: state.Audit,
+		Text: encodeAct(act),
+	}:
 	default:
 		a.log.Warn("too many administrative acts: the last one is in this log only")
 	}
@@ -116,8 +125,12 @@ func (a *AdminAuditLogger) Audit(context.Context) (doc admin.Audit, err error) {
 
 // RecordJoin records that a machine used a token, or was refused.
 func (a *AdminAuditLogger) RecordJoin(from string, req identity.JoinRequest, err error) {
-	a.Record(admin.Act{Who: admin.Printable(req.Name + " at " + from), What: "join", On: req.TokenID.String(),
-		Result: admin.ResultOf(err)})
+	a.Record(admin.Act{
+		Who:    admin.Printable(req.Name + " at " + from),
+		What:   "join",
+		On:     req.TokenID.String(),
+		Result: admin.ResultOf(err),
+	})
 }
 
 // RecordLayoutSet records that root or the daemon's user set the layout of a directory by its attribute, as dfsctl does
@@ -129,8 +142,12 @@ func (a *AdminAuditLogger) RecordLayoutSet(c vfs.Caller, ino meta.Ino, text stri
 	}
 	v := a.store.FullView(0)
 	defer v.Close()
-	a.Record(admin.Act{Who: admin.UserName(int(caller.UID)), What: admin.Printable("layout set " + text),
-		On: admin.Printable(dirPath(v, ino)), Result: admin.ResultOf(err)})
+	a.Record(admin.Act{
+		Who:    admin.UserName(int(caller.UID)),
+		What:   admin.Printable("layout set " + text),
+		On:     admin.Printable(dirPath(v, ino)),
+		Result: admin.ResultOf(err),
+	})
 }
 
 // dirPath returns the path of a directory, or its inode number if it cannot be found.

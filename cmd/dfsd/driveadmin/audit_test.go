@@ -20,8 +20,13 @@ func TestAuditRecordsAreTruncatedToFitNotices(t *testing.T) {
 			t.Errorf("%d bytes: %q", len(text), text)
 		}
 		got := decodeAct(text)
-		for _, f := range [][2]string{{got.Who, a.Who}, {got.What, a.What}, {got.On, a.On}, {got.Result, a.Result},
-			{got.Peer, a.Peer}} {
+		for _, f := range [][2]string{
+			{got.Who, a.Who},
+			{got.What, a.What},
+			{got.On, a.On},
+			{got.Result, a.Result},
+			{got.Peer, a.Peer},
+		} {
 			want := strings.ReplaceAll(f[1], "\t", " ")
 			begin, cut := strings.CutSuffix(f[0], "…")
 			if f[0] != want && (len(want) <= 44 || !cut || !strings.HasPrefix(want, begin)) {
@@ -37,8 +42,13 @@ func TestAuditRecordsAreTruncatedToFitNotices(t *testing.T) {
 
 // A refusal is whole where the other fields leave room, and otherwise ends with a whole word.
 func TestAuditedRefusalIsCutAtWordBoundary(t *testing.T) {
-	refused := admin.Act{Who: "ann (1000)", What: "peer role reader", On: "host-a", Peer: "host-a",
-		Result: "this peer has the role user, and only an admin may do that: permission denied"}
+	refused := admin.Act{
+		Who:    "ann (1000)",
+		What:   "peer role reader",
+		On:     "host-a",
+		Peer:   "host-a",
+		Result: "this peer has the role user, and only an admin may do that: permission denied",
+	}
 	if got := decodeAct(encodeAct(refused)); got.Result != refused.Result {
 		t.Errorf("%q", got.Result)
 	}

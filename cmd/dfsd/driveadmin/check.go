@@ -38,9 +38,14 @@ func (svc *FileAdminService) FsckParts(
 	}
 
 	return svc.checker().Fsck(ctx, path, top, quick, func(report check.FsckReport) error {
-		doc := admin.Fsck{Path: path, Files: report.Files, Extents: report.Extents, Bytes: report.Bytes,
+		doc := admin.Fsck{
+			Path:         path,
+			Files:        report.Files,
+			Extents:      report.Extents,
+			Bytes:        report.Bytes,
 			Bad:          report.Bad,
-			DamagedFiles: report.DamagedFiles}
+			DamagedFiles: report.DamagedFiles,
+		}
 		for _, f := range report.Damaged {
 			file := admin.DamagedFile{Path: f.Path, Ino: uint64(f.Ino), InTrash: f.InTrash}
 			for _, lost := range f.Ranges {
@@ -48,8 +53,12 @@ func (svc *FileAdminService) FsckParts(
 			}
 			doc.Damaged = append(doc.Damaged, file)
 		}
-		return send(admin.FsckPart{Fsck: doc, Continues: report.Continues, Checked: report.Checked,
-			Total: report.Total})
+		return send(admin.FsckPart{
+			Fsck:      doc,
+			Continues: report.Continues,
+			Checked:   report.Checked,
+			Total:     report.Total,
+		})
 	})
 }
 

@@ -44,10 +44,24 @@ func (r *ClusterStatusReporter) ServeDisks(
 
 // DescribeDisk returns a disk in the form of package admin.
 func DescribeDisk(info disks.DiskInfo) admin.Disk {
-	return admin.Disk{ID: info.ID, Path: info.Path, Data: info.First, State: string(info.State), Problem: info.Problem,
-		Shares: info.Shares, StoredBytes: info.Stored, CapacityBytes: info.Capacity, LimitBytes: info.Limit,
-		MovedBytes: info.Removed, Since: info.Since.UTC(), RepairAt: info.RepairAt.UTC(), Rebuilding: info.Rebuilds,
-		Copied: info.Copied, Kind: string(info.Kind), SSD: info.SSD}
+	return admin.Disk{
+		ID:            info.ID,
+		Path:          info.Path,
+		Data:          info.First,
+		State:         string(info.State),
+		Problem:       info.Problem,
+		Shares:        info.Shares,
+		StoredBytes:   info.Stored,
+		CapacityBytes: info.Capacity,
+		LimitBytes:    info.Limit,
+		MovedBytes:    info.Removed,
+		Since:         info.Since.UTC(),
+		RepairAt:      info.RepairAt.UTC(),
+		Rebuilding:    info.Rebuilds,
+		Copied:        info.Copied,
+		Kind:          string(info.Kind),
+		SSD:           info.SSD,
+	}
 }
 
 func (r *ClusterStatusReporter) localDisks() (list []admin.Disk) {
@@ -83,8 +97,11 @@ func (r *ClusterStatusReporter) Disks(ctx context.Context, localOnly bool) (admi
 	wg.Wait()
 
 	self, _ := r.Roster.Member(r.ID.ID())
-	perPeer = append(perPeer, admin.PeerDisks{Peer: r.ID.ID().String(), Name: cmp.Or(self.Name, r.Name),
-		Disks: r.localDisks()})
+	perPeer = append(perPeer, admin.PeerDisks{
+		Peer:  r.ID.ID().String(),
+		Name:  cmp.Or(self.Name, r.Name),
+		Disks: r.localDisks(),
+	})
 	slices.SortFunc(perPeer, func(a, b admin.PeerDisks) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Peer, b.Peer))
 	})
@@ -175,12 +192,24 @@ func (r *ClusterStatusReporter) diskMetrics() (metrics []admin.Metric) {
 			up = 0
 		}
 		metrics = append(metrics,
-			admin.Metric{Name: "dfs_disk_up", Help: "1 if this peer uses the disk, 0 if it is missing or has failed.",
-				Labels: label, Value: up},
-			admin.Metric{Name: "dfs_disk_stored_bytes", Help: "Bytes of live blocks on the disk.", Labels: label,
-				Value: float64(d.StoredBytes)},
-			admin.Metric{Name: "dfs_disk_capacity_bytes", Help: "Bytes that the disk offers.", Labels: label,
-				Value: float64(d.CapacityBytes)})
+			admin.Metric{
+				Name:   "dfs_disk_up",
+				Help:   "1 if this peer uses the disk, 0 if it is missing or has failed.",
+				Labels: label,
+				Value:  up,
+			},
+			admin.Metric{
+				Name:   "dfs_disk_stored_bytes",
+				Help:   "Bytes of live blocks on the disk.",
+				Labels: label,
+				Value:  float64(d.StoredBytes),
+			},
+			admin.Metric{
+				Name:   "dfs_disk_capacity_bytes",
+				Help:   "Bytes that the disk offers.",
+				Labels: label,
+				Value:  float64(d.CapacityBytes),
+			})
 	}
 	return metrics
 }

@@ -57,8 +57,12 @@ func describeFailedSaves(
 		})
 		if len(doc.Files) < admin.FailedSavesMax {
 			doc.Files = append(doc.Files,
-				admin.FailedSave{Path: admin.Path(path), ID: trash.ID(text.Key), TrashPath: admin.Path(trashPath),
-					HardLinked: s.File.Nlink > 1})
+				admin.FailedSave{
+					Path:       admin.Path(path),
+					ID:         trash.ID(text.Key),
+					TrashPath:  admin.Path(trashPath),
+					HardLinked: s.File.Nlink > 1,
+				})
 		}
 	}
 

@@ -18,8 +18,11 @@ func (r *ClusterStatusReporter) farStatus(p cluster.Peer) *admin.FarStatus {
 		return nil
 	}
 	safety := r.Store.Safety()
-	status := &admin.FarStatus{BytesPerSecond: p.CopyLater, BehindBytes: safety.Late[p.ID].Bytes(),
-		ExcludedBytes: safety.KeptNear.Bytes()}
+	status := &admin.FarStatus{
+		BytesPerSecond: p.CopyLater,
+		BehindBytes:    safety.Late[p.ID].Bytes(),
+		ExcludedBytes:  safety.KeptNear.Bytes(),
+	}
 	status.Full = status.BehindBytes > 0 && placement.LacksRoom(&p,
 		min(status.BehindBytes, blockstore.MaxBlocks*blockstore.Size))
 	if status.BehindBytes > 0 && p.BehindSince != 0 {

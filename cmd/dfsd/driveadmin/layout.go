@@ -63,8 +63,16 @@ func (svc *FileAdminService) Conversion(_ context.Context, path string) (admin.C
 }
 
 func conversionOf(r rewrite.ConvertStatus, err error) (admin.Conversion, error) {
-	return admin.Conversion{Path: r.Path, Running: r.Running, Files: r.Files, Bytes: r.Bytes, Stripes: r.Stripes,
-		Packed: r.Packed, Left: r.Left, Note: r.Note}, err
+	return admin.Conversion{
+		Path:    r.Path,
+		Running: r.Running,
+		Files:   r.Files,
+		Bytes:   r.Bytes,
+		Stripes: r.Stripes,
+		Packed:  r.Packed,
+		Left:    r.Left,
+		Note:    r.Note,
+	}, err
 }
 
 // PlanLayout implements admin.ManagedPeer.

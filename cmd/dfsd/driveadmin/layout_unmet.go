@@ -17,8 +17,10 @@ const unmetNamedMax = 5 // paths in a report
 
 // UnmetLayouts implements admin.ManagedPeer.
 func (svc *FileAdminService) UnmetLayouts(ctx context.Context, limit time.Duration) (admin.UnmetLayouts, error) {
-	doc := admin.UnmetLayouts{Bytes: svc.Store.Safety().Unmet.Bytes(),
-		CopiesMax: placement.RedundancyCheckerFor(svc.Roster.View()).CopiesMax()}
+	doc := admin.UnmetLayouts{
+		Bytes:     svc.Store.Safety().Unmet.Bytes(),
+		CopiesMax: placement.RedundancyCheckerFor(svc.Roster.View()).CopiesMax(),
+	}
 	if doc.Bytes == 0 {
 		return doc, nil
 	}

@@ -58,10 +58,19 @@ func relayMetrics(net *peer.Net, members *roster.Roster) (metrics []admin.Metric
 	for _, r := range net.Relays() {
 		pair := []admin.MetricLabel{{Name: "a", Value: members.NameOf(r.A)}, {Name: "b", Value: members.NameOf(r.B)}}
 		metrics = append(metrics,
-			admin.Metric{Name: "dfs_relayed_bytes_total", Help: "Bytes relayed between two peers.", Counter: true,
-				Labels: pair, Value: float64(r.Bytes)},
-			admin.Metric{Name: "dfs_relayed_connections", Help: "Connections between them that are relayed now.",
-				Labels: pair, Value: float64(r.Conns)})
+			admin.Metric{
+				Name:    "dfs_relayed_bytes_total",
+				Help:    "Bytes relayed between two peers.",
+				Counter: true,
+				Labels:  pair,
+				Value:   float64(r.Bytes),
+			},
+			admin.Metric{
+				Name:   "dfs_relayed_connections",
+				Help:   "Connections between them that are relayed now.",
+				Labels: pair,
+				Value:  float64(r.Conns),
+			})
 	}
 	return metrics
 }
@@ -71,8 +80,13 @@ func linkMetrics(net *peer.Net, members *roster.Roster) (metrics []admin.Metric)
 	for _, traffic := range net.TrafficStats() {
 		label := peerLabels(traffic.Peer, members.NameOf(traffic.Peer))
 		addCounter := func(name, help string, n uint64) {
-			metrics = append(metrics, admin.Metric{Name: name, Help: help, Counter: true, Labels: label,
-				Value: float64(n)})
+			metrics = append(metrics, admin.Metric{
+				Name:    name,
+				Help:    help,
+				Counter: true,
+				Labels:  label,
+				Value:   float64(n),
+			})
 		}
 		addCounter("dfs_link_sent_bytes_total", "Bytes sent to the peer.", traffic.Sent)
 		addCounter("dfs_link_received_bytes_total", "Bytes received from the peer.", traffic.Received)
@@ -80,9 +94,12 @@ func linkMetrics(net *peer.Net, members *roster.Roster) (metrics []admin.Metric)
 		addCounter("dfs_link_reconnects_total", "How often the link to the peer was opened again.", traffic.Reconnects)
 		addCounter("dfs_peer_request_errors_total", "Requests for blocks that the peer did not answer in time.",
 			traffic.Unanswered)
-		metrics = append(metrics, admin.Metric{Name: "dfs_peer_request_seconds",
-			Help: "Time until the peer answered a request for blocks.", Labels: label,
-			Times: histogram(traffic.Blocks)})
+		metrics = append(metrics, admin.Metric{
+			Name:   "dfs_peer_request_seconds",
+			Help:   "Time until the peer answered a request for blocks.",
+			Labels: label,
+			Times:  histogram(traffic.Blocks),
+		})
 	}
 	return metrics
 }

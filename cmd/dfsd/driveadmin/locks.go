@@ -134,8 +134,13 @@ func (svc *FileAdminService) resolveReservations(
 func SessionText(id uint64) string { return fmt.Sprintf("%x", id) }
 
 func describeLock(facts state.View, l lock.Lock) (admin.Lock, error) {
-	doc := admin.Lock{Kind: admin.LockRange, Mode: admin.LockShared, Offset: l.From, PID: l.PID,
-		Session: SessionText(l.Owner.Session)}
+	doc := admin.Lock{
+		Kind:    admin.LockRange,
+		Mode:    admin.LockShared,
+		Offset:  l.From,
+		PID:     l.PID,
+		Session: SessionText(l.Owner.Session),
+	}
 	if l.Whole {
 		doc.Kind = admin.LockWhole
 	}

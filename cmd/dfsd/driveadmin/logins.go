@@ -156,8 +156,10 @@ func (e *UserAccountExchange) exchange(ctx context.Context, toAll bool) {
 				return
 			}
 			if theirs, err := e.mergeReceived(p.ID, reply); err == nil {
-				e.sentAccounts.Store(p.ID, peerUserAccounts{Logins: own.Logins,
-					Register: own.Register.Merge(theirs.Register)})
+				e.sentAccounts.Store(p.ID, peerUserAccounts{
+					Logins:   own.Logins,
+					Register: own.Register.Merge(theirs.Register),
+				})
 			}
 		})
 	}

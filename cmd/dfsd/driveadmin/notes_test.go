@@ -11,8 +11,13 @@ import (
 
 func TestSimilarZoneNamesGetANote(t *testing.T) {
 	for zones, want := range map[string]int{
-		"Cellar,attic,cellar": 1, "cellar,cellar\r": 1, "living room,Living-Room": 1, "B\u00fcro,Bu\u0308ro": 1,
-		"a,A,b,B": 2, "cellar,cellar,,": 0, "room1,room2": 0,
+		"Cellar,attic,cellar":     1,
+		"cellar,cellar\r":         1,
+		"living room,Living-Room": 1,
+		"B\u00fcro,Bu\u0308ro":    1,
+		"a,A,b,B":                 2,
+		"cellar,cellar,,":         0,
+		"room1,room2":             0,
 	} {
 		var v cluster.View
 		for zone := range strings.SplitSeq(zones, ",") {

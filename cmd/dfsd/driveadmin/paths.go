@@ -202,12 +202,20 @@ func (svc *FileAdminService) Stat(ctx context.Context, path string) (stat admin.
 		}
 		stat = admin.FileStat{
 			Extents: extents,
-			Path:    path, Ino: uint64(inode.Ino), Type: typeText[inode.Type], Mode: fmt.Sprintf("%04o", inode.Mode),
-			UID: svc.IDs.Users.Here(inode.UID), GID: svc.IDs.Groups.Here(inode.GID), Nlink: inode.Nlink,
-			Size:   inode.Size,
-			Blocks: blocks,
-			Mtime:  time.Unix(0, int64(inode.Mtime)).UTC(), Ctime: time.Unix(0, int64(inode.Ctime)).UTC(),
-			Changed: inode.Changed, Written: inode.DataGen, Layout: svc.describeLayout(inode.Layout),
+			Path:    path,
+			Ino:     uint64(inode.Ino),
+			Type:    typeText[inode.Type],
+			Mode:    fmt.Sprintf("%04o", inode.Mode),
+			UID:     svc.IDs.Users.Here(inode.UID),
+			GID:     svc.IDs.Groups.Here(inode.GID),
+			Nlink:   inode.Nlink,
+			Size:    inode.Size,
+			Blocks:  blocks,
+			Mtime:   time.Unix(0, int64(inode.Mtime)).UTC(),
+			Ctime:   time.Unix(0, int64(inode.Ctime)).UTC(),
+			Changed: inode.Changed,
+			Written: inode.DataGen,
+			Layout:  svc.describeLayout(inode.Layout),
 		}
 		return nil
 	})
@@ -215,8 +223,13 @@ func (svc *FileAdminService) Stat(ctx context.Context, path string) (stat admin.
 }
 
 var typeText = map[meta.InodeType]string{
-	meta.File: "file", meta.Dir: "directory", meta.Symlink: "symlink", meta.Fifo: "fifo",
-	meta.Socket: "socket", meta.CharDev: "character device", meta.BlockDev: "block device",
+	meta.File:     "file",
+	meta.Dir:      "directory",
+	meta.Symlink:  "symlink",
+	meta.Fifo:     "fifo",
+	meta.Socket:   "socket",
+	meta.CharDev:  "character device",
+	meta.BlockDev: "block device",
 }
 
 // describeLayout describes a requested layout, and what it means with the present number of members that store.
@@ -379,9 +392,13 @@ func (svc *FileAdminService) WhereFrom(ctx context.Context, path string, from in
 		if inode.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it")
 		}
-		where = admin.Where{Path: path, Ino: uint64(inode.Ino), Size: inode.Size,
+		where = admin.Where{
+			Path:    path,
+			Ino:     uint64(inode.Ino),
+			Size:    inode.Size,
 			Layout:  svc.describeLayout(inode.Layout),
-			Extents: []admin.Extent{}}
+			Extents: []admin.Extent{},
+		}
 		extents, err := v.ExtentsFrom(inode.Ino, from, wherePage+1)
 		if err != nil {
 			return err
@@ -396,8 +413,12 @@ func (svc *FileAdminService) WhereFrom(ctx context.Context, path string, from in
 		for n, e := range extents {
 			e = filter.WithoutReplaced(e, inode.Layout)
 			extents[n] = e
-			described := admin.Extent{Offset: e.Off, Blocks: int(e.Span.Count), ID: e.Span.Extent.String(),
-				Replicas: make([]admin.Replica, len(e.Location.Peers))}
+			described := admin.Extent{
+				Offset:   e.Off,
+				Blocks:   int(e.Span.Count),
+				ID:       e.Span.Extent.String(),
+				Replicas: make([]admin.Replica, len(e.Location.Peers)),
+			}
 			if e.Inline != "" {
 				described.Replicas = svc.inlineReplicas()
 			}

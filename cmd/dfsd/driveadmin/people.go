@@ -69,9 +69,13 @@ func (e *UserAccountExchange) People(context.Context) (admin.People, error) {
 	doc := admin.People{People: []admin.Person{}}
 	for _, r := range own.Register {
 		if r.Name != "" {
-			doc.People = append(doc.People, admin.Person{Kind: r.Kind, Name: r.Name, Former: r.IsFormer(machines),
+			doc.People = append(doc.People, admin.Person{
+				Kind:    r.Kind,
+				Name:    r.Name,
+				Former:  r.IsFormer(machines),
 				Number:  e.IDs.Of(r.Kind).Here(r.Number),
-				Account: r.AccountOn(people.MachineLogins{Logins: own.Logins})})
+				Account: r.AccountOn(people.MachineLogins{Logins: own.Logins}),
+			})
 		}
 	}
 	return doc, nil

@@ -38,8 +38,11 @@ func TestUIDConflictRaisesOneAlarm(t *testing.T) {
 }
 
 func TestDamagedUIDRegisterIsMovedAside(t *testing.T) {
-	f := UIDRegisterFile{Dir: t.TempDir(), Cipher: crypt.NewLocalCipher(crypt.Key{}),
-		Log: slog.New(slog.DiscardHandler)}
+	f := UIDRegisterFile{
+		Dir:    t.TempDir(),
+		Cipher: crypt.NewLocalCipher(crypt.Key{}),
+		Log:    slog.New(slog.DiscardHandler),
+	}
 	path := filepath.Join(f.Dir, peopleFile)
 	if err := os.WriteFile(path, []byte("rotten"), 0o600); err != nil {
 		t.Fatal(err)

@@ -135,9 +135,17 @@ func (p *CachePinService) describe(ctx context.Context, match func(pin.Pin) bool
 	usage := p.Cache.Usage()
 	doc.Cache = admin.CacheUsage{SizeBytes: usage.Size, UsedBytes: usage.Used, PinnedBytes: usage.Held}
 	for _, s := range list {
-		described := admin.Pin{Path: admin.Path(s.Path), UID: s.UID, State: string(s.State), Files: s.Files,
-			FilesHere: s.FilesHere, Bytes: s.Bytes, BytesHere: s.BytesHere, Unreadable: s.Denied,
-			NoRoom: errors.Is(s.Problem, fault.NoSpace)}
+		described := admin.Pin{
+			Path:       admin.Path(s.Path),
+			UID:        s.UID,
+			State:      string(s.State),
+			Files:      s.Files,
+			FilesHere:  s.FilesHere,
+			Bytes:      s.Bytes,
+			BytesHere:  s.BytesHere,
+			Unreadable: s.Denied,
+			NoRoom:     errors.Is(s.Problem, fault.NoSpace),
+		}
 		described.Problem, described.Next = pinProblem(s, usage.Size)
 		doc.Pins = append(doc.Pins, described)
 	}

@@ -49,8 +49,15 @@ func describeQuotas(v *meta.MaintenanceQueryView, list []meta.Quota) (doc admin.
 	}
 	doc.Directories = make([]admin.DirQuota, len(list))
 	for i, q := range list {
-		doc.Directories[i] = admin.DirQuota{Path: admin.Path(paths[i]), Ino: uint64(q.Dir), Bytes: q.Bytes,
-			Files: q.Files, MaxBytes: quotaLimit(q.MaxBytes), MaxFiles: quotaLimit(q.MaxFiles), Full: isQuotaFull(q)}
+		doc.Directories[i] = admin.DirQuota{
+			Path:     admin.Path(paths[i]),
+			Ino:      uint64(q.Dir),
+			Bytes:    q.Bytes,
+			Files:    q.Files,
+			MaxBytes: quotaLimit(q.MaxBytes),
+			MaxFiles: quotaLimit(q.MaxFiles),
+			Full:     isQuotaFull(q),
+		}
 	}
 	uncounted, err := v.DirsAwaitingCount(0, 1)
 	doc.Counting = len(uncounted) > 0

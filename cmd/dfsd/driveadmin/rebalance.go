@@ -59,8 +59,13 @@ func (s *RebalanceAdminService) Rebalance(ctx context.Context, verb string) (doc
 		if p.NoStore {
 			continue
 		}
-		row := admin.RebalancePeer{Peer: p.ID.String(), Name: p.Name, CapacityBytes: p.Capacity,
-			StoredBytes: p.Stored, ThenBytes: plan.Stored(p.ID)}
+		row := admin.RebalancePeer{
+			Peer:          p.ID.String(),
+			Name:          p.Name,
+			CapacityBytes: p.Capacity,
+			StoredBytes:   p.Stored,
+			ThenBytes:     plan.Stored(p.ID),
+		}
 		row.FillPercent = percent(row.StoredBytes, p.Capacity)
 		row.ThenPercent = percent(row.ThenBytes, p.Capacity)
 		doc.Peers = append(doc.Peers, row)

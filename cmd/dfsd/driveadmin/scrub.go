@@ -112,11 +112,18 @@ func (s scrubService) scrubLocal(verb string) (admin.ScrubPeer, error) {
 
 	state := s.Scrubber.State()
 	doc := admin.ScrubPeer{
-		Peer: s.ID.ID().String(), State: "idle", Fast: state.Fast, Looked: state.Looked, Total: state.Total,
+		Peer:    s.ID.ID().String(),
+		State:   "idle",
+		Fast:    state.Fast,
+		Looked:  state.Looked,
+		Total:   state.Total,
 		Extents: state.Extents,
-		Found:   state.Found, Passes: state.Passes, Began: state.Began, Ended: state.Ended,
-		Health: s.healthOfReplicas(),
-		Hours:  s.Scrubber.Burst.Hours.String(),
+		Found:   state.Found,
+		Passes:  state.Passes,
+		Began:   state.Began,
+		Ended:   state.Ended,
+		Health:  s.healthOfReplicas(),
+		Hours:   s.Scrubber.Burst.Hours.String(),
 	}
 	if m, ok := s.Roster.Member(s.ID.ID()); ok {
 		doc.Name = m.Name
@@ -137,8 +144,15 @@ func (s scrubService) scrubLocal(verb string) (admin.ScrubPeer, error) {
 
 func (s scrubService) healthOfReplicas() admin.Health {
 	h := s.Healer.Stats()
-	return admin.Health{Rotten: h.Rotten, Missing: h.Missing, Healed: h.Healed, Retired: h.Retired,
-		Waiting: h.Waiting, Damaged: h.Damaged, Pending: s.Healer.Pending()}
+	return admin.Health{
+		Rotten:  h.Rotten,
+		Missing: h.Missing,
+		Healed:  h.Healed,
+		Retired: h.Retired,
+		Waiting: h.Waiting,
+		Damaged: h.Damaged,
+		Pending: s.Healer.Pending(),
+	}
 }
 
 // replicaMetrics returns the numbers of replicas as metrics.
@@ -148,25 +162,54 @@ func (s scrubService) replicaMetrics() []admin.Metric {
 	kind := func(k string) []admin.MetricLabel { return []admin.MetricLabel{{Name: "kind", Value: k}} }
 	const badReplicasHelp = "Replicas in this peer's store found bad."
 	return []admin.Metric{
-		{Name: "dfs_bad_replicas_total", Help: badReplicasHelp, Counter: true, Labels: kind("rotten"),
-			Value: float64(healStats.Rotten)},
-		{Name: "dfs_bad_replicas_total", Help: badReplicasHelp, Counter: true, Labels: kind("missing"),
-			Value: float64(healStats.Missing)},
-		{Name: "dfs_healed_replicas_total", Help: "Replicas in this peer's store made whole again.", Counter: true,
-			Value: float64(healStats.Healed)},
-		{Name: "dfs_retired_replicas_total", Help: "Bad replicas given up here and made elsewhere.", Counter: true,
-			Value: float64(healStats.Retired)},
-		{Name: "dfs_bad_replicas", Help: "Replicas in this peer's store that are bad now.",
-			Value: float64(healStats.Waiting)},
-		{Name: "dfs_damaged_replicas", Help: "Of those, without a good replica anywhere.",
-			Value: float64(healStats.Damaged)},
+		{
+			Name:    "dfs_bad_replicas_total",
+			Help:    badReplicasHelp,
+			Counter: true,
+			Labels:  kind("rotten"),
+			Value:   float64(healStats.Rotten),
+		},
+		{
+			Name:    "dfs_bad_replicas_total",
+			Help:    badReplicasHelp,
+			Counter: true,
+			Labels:  kind("missing"),
+			Value:   float64(healStats.Missing),
+		},
+		{
+			Name:    "dfs_healed_replicas_total",
+			Help:    "Replicas in this peer's store made whole again.",
+			Counter: true,
+			Value:   float64(healStats.Healed),
+		},
+		{
+			Name:    "dfs_retired_replicas_total",
+			Help:    "Bad replicas given up here and made elsewhere.",
+			Counter: true,
+			Value:   float64(healStats.Retired),
+		},
+		{
+			Name:  "dfs_bad_replicas",
+			Help:  "Replicas in this peer's store that are bad now.",
+			Value: float64(healStats.Waiting),
+		},
+		{
+			Name:  "dfs_damaged_replicas",
+			Help:  "Of those, without a good replica anywhere.",
+			Value: float64(healStats.Damaged),
+		},
 		{Name: "dfs_scrubbed_bytes", Help: "Bytes verified in this pass of the scrub.", Value: float64(scrub.Looked)},
 		{Name: "dfs_scrub_passes", Help: "Whole passes of the scrub, ever.", Value: float64(scrub.Passes)},
-		{Name: "dfs_scrub_last_end_timestamp_seconds",
+		{
+			Name:  "dfs_scrub_last_end_timestamp_seconds",
 			Help:  "When this peer had last read and verified all that it keeps.",
-			Value: float64(max(0, scrub.Ended.Unix()))},
-		{Name: "dfs_certificate_end_timestamp_seconds", Help: "Until when this peer's certificate is valid.",
-			Value: float64(s.ID.Certificate().Leaf.NotAfter.Unix())},
+			Value: float64(max(0, scrub.Ended.Unix())),
+		},
+		{
+			Name:  "dfs_certificate_end_timestamp_seconds",
+			Help:  "Until when this peer's certificate is valid.",
+			Value: float64(s.ID.Certificate().Leaf.NotAfter.Unix()),
+		},
 	}
 }
 

@@ -18,8 +18,10 @@ import (
 )
 
 var stageText = map[meta.FolderSharingProgress]string{
-	meta.NotShared: admin.FolderNone, meta.SharingBegins: admin.FolderAdding,
-	meta.FullyShared: admin.FolderShared, meta.SharingEnds: admin.FolderRemoving,
+	meta.NotShared:     admin.FolderNone,
+	meta.SharingBegins: admin.FolderAdding,
+	meta.FullyShared:   admin.FolderShared,
+	meta.SharingEnds:   admin.FolderRemoving,
 }
 
 // SharedFolders implements admin.ManagedPeer.
@@ -62,8 +64,13 @@ func (svc *FileAdminService) describeFolder(
 		return admin.SharedFolder{}, err
 	}
 	gid := svc.IDs.Groups.Here(f.GID)
-	d := admin.SharedFolder{Path: admin.Path(paths[0]), Ino: uint64(f.Dir), GID: gid, Group: fmt.Sprint(gid),
-		State: stageText[f.Stage]}
+	d := admin.SharedFolder{
+		Path:  admin.Path(paths[0]),
+		Ino:   uint64(f.Dir),
+		GID:   gid,
+		Group: fmt.Sprint(gid),
+		State: stageText[f.Stage],
+	}
 	if g, err := user.LookupGroupId(d.Group); err == nil {
 		d.Group = g.Name
 	}
@@ -85,9 +92,13 @@ func (svc *FileAdminService) Share(ctx context.Context, path string, req admin.S
 			"dfsctl status names them")
 	}
 
-	setup := sharedFolderSetupRun{service: svc,
-		FolderPermsConversion: sharing.FolderPermsConversion{Newest: svc.Store.NewestFullView,
-			Apply: svc.applyUndelegated}}
+	setup := sharedFolderSetupRun{
+		service: svc,
+		FolderPermsConversion: sharing.FolderPermsConversion{
+			Newest: svc.Store.NewestFullView,
+			Apply:  svc.applyUndelegated,
+		},
+	}
 	if _, err := svc.Flushes.FlushAll(ctx); err != nil {
 		return setup.doc, err
 	}

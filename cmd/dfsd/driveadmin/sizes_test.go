@@ -133,8 +133,12 @@ func TestSizesCountOnlyFilesVisibleToUser(t *testing.T) {
 		}
 	}
 
-	for path, want := range map[string]string{"/link": "/top/many", "/to file": "/top/many/3", "/": "/",
-		"/top/acl/again": "/top/acl/again"} {
+	for path, want := range map[string]string{
+		"/link":          "/top/many",
+		"/to file":       "/top/many/3",
+		"/":              "/",
+		"/top/acl/again": "/top/acl/again",
+	} {
 		if got, err := watchedPath(v, requestingUser{}, path); err != nil || got != want {
 			t.Errorf("%s is watched as %s (%v), want %s", path, got, err, want)
 		}

@@ -132,8 +132,11 @@ func (s *SnapshotAdminService) CreateSnapshot(ctx context.Context, dir, name str
 	case err != nil:
 		return doc, err
 	}
-	return admin.SnapshotTaken{Snapshot: describeSnapshot(taken.Snapshot, taken.Path, false, s.IDs.Users),
-		Missed: append([]string{}, taken.Missed...), Stable: taken.Stable}, nil
+	return admin.SnapshotTaken{
+		Snapshot: describeSnapshot(taken.Snapshot, taken.Path, false, s.IDs.Users),
+		Missed:   append([]string{}, taken.Missed...),
+		Stable:   taken.Stable,
+	}, nil
 }
 
 // liveDirectory returns the directory at a path outside of snapshots, and its path in the drive.
@@ -277,20 +280,31 @@ func (s *SnapshotAdminService) ScheduleSnapshots(
 // SnapshotStatus returns the part of the status that concerns snapshots. It is zero while the state cannot be read.
 func (s *SnapshotAdminService) SnapshotStatus() admin.SnapshotStatus {
 	t, _ := s.Counter.Totals(time.Now())
-	return admin.SnapshotStatus{Count: t.Count, HeldBytes: t.Held, Schedules: t.Schedules, Resting: t.Resting,
-		Overdue: t.Overdue}
+	return admin.SnapshotStatus{
+		Count:     t.Count,
+		HeldBytes: t.Held,
+		Schedules: t.Schedules,
+		Resting:   t.Resting,
+		Overdue:   t.Overdue,
+	}
 }
 
 func snapshotMetrics(s admin.SnapshotStatus) []admin.Metric {
 	out := []admin.Metric{
 		{Name: "dfs_snapshots", Help: "Snapshots of the drive.", Value: float64(s.Count)},
 		{Name: "dfs_snapshot_schedules", Help: "Schedules of snapshots.", Value: float64(s.Schedules)},
-		{Name: "dfs_snapshot_schedules_behind", Help: "Schedules that are overdue, or whose directory is gone.",
-			Value: float64(s.Overdue + s.Resting)},
+		{
+			Name:  "dfs_snapshot_schedules_behind",
+			Help:  "Schedules that are overdue, or whose directory is gone.",
+			Value: float64(s.Overdue + s.Resting),
+		},
 	}
 	if s.HeldBytes != nil {
-		out = append(out, admin.Metric{Name: "dfs_snapshot_held_bytes",
-			Help: "Bytes that only snapshots hold, copies not counted.", Value: float64(*s.HeldBytes)})
+		out = append(out, admin.Metric{
+			Name:  "dfs_snapshot_held_bytes",
+			Help:  "Bytes that only snapshots hold, copies not counted.",
+			Value: float64(*s.HeldBytes),
+		})
 	}
 	return out
 }

@@ -61,8 +61,10 @@ func newCatalog(
 		if !location.isVisible && s.Owner == user.UID {
 			location.path = s.Path
 		}
-		if entry := (snapshotCatalogEntry{Snapshot: s,
-			doc: describeSnapshot(s, location.path, location.isRemoved, users)}); location.isVisible {
+		if entry := (snapshotCatalogEntry{
+			Snapshot: s,
+			doc:      describeSnapshot(s, location.path, location.isRemoved, users),
+		}); location.isVisible {
 			entry.doc.Excluded, err = c.excludedPaths(s)
 			if err != nil {
 				return nil, err
@@ -80,10 +82,16 @@ func describeSnapshot(s meta.Snapshot, dir string, gone bool, users *people.Map)
 	if gone {
 		snapshotsDir = "/" + meta.RemovedSnapshotsName(s.Dir)
 	}
-	return admin.Snapshot{ID: snapshot.ID(s), Name: s.Name, Dir: admin.Path(dir), Gone: gone,
-		At: admin.Path(path.Join(snapshotsDir, s.Name)), Time: time.Unix(0, int64(s.Time)).UTC(),
+	return admin.Snapshot{
+		ID:        snapshot.ID(s),
+		Name:      s.Name,
+		Dir:       admin.Path(dir),
+		Gone:      gone,
+		At:        admin.Path(path.Join(snapshotsDir, s.Name)),
+		Time:      time.Unix(0, int64(s.Time)).UTC(),
 		Scheduled: s.Scheduled,
-		Owner:     users.Here(s.Owner)}
+		Owner:     users.Here(s.Owner),
+	}
 }
 
 // locationOf returns where a directory is that once had the recorded path.
@@ -241,7 +249,12 @@ func (c *snapshotCatalog) missingPathError(entry snapshotCatalogEntry, targetPat
 }
 
 func (f snapshotCatalogEntry) version() admin.Version {
-	return admin.Version{Snapshot: f.doc, At: admin.Path(path.Join(string(f.doc.At), f.relPath)),
-		Ino: f.inode.ShownIno(), Type: typeText[f.inode.Type], Size: f.inode.Size,
-		Mtime: time.Unix(0, int64(f.inode.Mtime)).UTC()}
+	return admin.Version{
+		Snapshot: f.doc,
+		At:       admin.Path(path.Join(string(f.doc.At), f.relPath)),
+		Ino:      f.inode.ShownIno(),
+		Type:     typeText[f.inode.Type],
+		Size:     f.inode.Size,
+		Mtime:    time.Unix(0, int64(f.inode.Mtime)).UTC(),
+	}
 }

@@ -166,8 +166,10 @@ func (c *snapshotCatalog) diff(
 	}
 
 	bytesLeft := diffPageBytes
-	comparison := snapshot.TreeComparison{View: c.view, Excluded: append(from.Excluded(), to.Excluded()...),
-		MayList: func(n meta.Inode) (bool, error) { return c.user.canAccess(c.view, n, mayList) },
+	comparison := snapshot.TreeComparison{
+		View:     c.view,
+		Excluded: append(from.Excluded(), to.Excluded()...),
+		MayList:  func(n meta.Inode) (bool, error) { return c.user.canAccess(c.view, n, mayList) },
 		Found: func(d snapshot.Difference) bool {
 			doc.More = bytesLeft <= 0
 			if !doc.More {
@@ -176,7 +178,8 @@ func (c *snapshotCatalog) diff(
 					admin.Difference{Change: d.Kind, Path: admin.Path(d.Path), Type: typeText[d.Type]})
 			}
 			return !doc.More
-		}}
+		},
+	}
 	err = comparison.Run(ctx, from.inode, to.inode, after)
 	return doc, err
 }

@@ -104,8 +104,7 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 			Full:         r.isFull(view),
 			ClockProblem: clockProblem,
 			Note: joinNotes(r.lowSpaceNote(view), r.Logins.statusNote(view), describeSharedMachines(view),
-				similarZonesNote(view),
-				r.desktopsNote(view)),
+				similarZonesNote(view), r.desktopsNote(view)),
 		},
 		Self: admin.SelfStatus{
 			ID:     r.ID.ID().String(),
@@ -143,8 +142,12 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 		status.PendingBytes = r.Mounted.FS.DirtyBytes()
 	}
 	if m := r.Mounted; m.Echoes() {
-		status.Self.Inotify = &admin.InotifyStatus{Mode: m.Config.Inotify, Changes: m.Echoed.Repeated.Load(),
-			Gaps: m.Echoed.Gaps.Load(), LastGap: m.Echoed.LastGap.Load()}
+		status.Self.Inotify = &admin.InotifyStatus{
+			Mode:    m.Config.Inotify,
+			Changes: m.Echoed.Repeated.Load(),
+			Gaps:    m.Echoed.Gaps.Load(),
+			LastGap: m.Echoed.LastGap.Load(),
+		}
 	}
 	if !logStatus.Leader.IsZero() {
 		status.Cluster.Leader = logStatus.Leader.String()

@@ -107,9 +107,18 @@ func (svc *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) 
 				return err
 			}
 
-			e := admin.TrashEntry{ID: trash.ID(item.Key), Path: item.Path, Type: typeText[item.Type], Size: inode.Size,
-				UID: svc.IDs.Users.Here(inode.UID), Removed: timeOf(item.Time), Expires: timeOf(item.Expires()),
-				Replaced: item.Replaced(), Older: item.Older, By: removers.describe(by)}
+			e := admin.TrashEntry{
+				ID:       trash.ID(item.Key),
+				Path:     item.Path,
+				Type:     typeText[item.Type],
+				Size:     inode.Size,
+				UID:      svc.IDs.Users.Here(inode.UID),
+				Removed:  timeOf(item.Time),
+				Expires:  timeOf(item.Expires()),
+				Replaced: item.Replaced(),
+				Older:    item.Older,
+				By:       removers.describe(by),
+			}
 			list.Entries = append(list.Entries, e)
 
 			// A file with several removed names takes its space only once.
@@ -165,8 +174,12 @@ func (svc *FileAdminService) RestoreTrash(ctx context.Context, req admin.TrashAs
 		return result, err
 	}
 
-	result = admin.Restored{Path: plan.Path, Earlier: plan.Earlier, Missing: plan.Missing,
-		Examples: []admin.SkippedName{}}
+	result = admin.Restored{
+		Path:     plan.Path,
+		Earlier:  plan.Earlier,
+		Missing:  plan.Missing,
+		Examples: []admin.SkippedName{},
+	}
 	for _, left := range plan.Left {
 		if left.Cause == fault.Exist {
 			result.Skip(left.Path, admin.SkippedExists)
@@ -371,8 +384,11 @@ func (r *ClusterStatusReporter) trashStatus(members cluster.View) (status admin.
 	if errors.Join(err, terr, rerr) != nil {
 		return status
 	}
-	status = admin.TrashStatus{Keep: trash.FormatRetention(retention), Entries: t.Entries,
-		Bytes: r.Store.TrashSize.Bytes(t)}
+	status = admin.TrashStatus{
+		Keep:    trash.FormatRetention(retention),
+		Entries: t.Entries,
+		Bytes:   r.Store.TrashSize.Bytes(t),
+	}
 	status.LimitBytes = r.Store.TrashSize.Limit(members, v, root.Layout)
 	if t.OverLimitAt != 0 {
 		status.OverLimit = new(timeOf(t.OverLimitAt))
@@ -386,8 +402,11 @@ func (r *ClusterStatusReporter) trashStatus(members cluster.View) (status admin.
 func (r *ClusterStatusReporter) trashMetrics() []admin.Metric {
 	t := r.Store.Trash()
 	return []admin.Metric{
-		{Name: "dfs_trash_bytes", Help: "Bytes of removed files in the trash, copies not counted.",
-			Value: float64(r.Store.TrashSize.Bytes(t))},
+		{
+			Name:  "dfs_trash_bytes",
+			Help:  "Bytes of removed files in the trash, copies not counted.",
+			Value: float64(r.Store.TrashSize.Bytes(t)),
+		},
 		{Name: "dfs_trash_entries", Help: "Removed names in the trash.", Value: float64(t.Entries)},
 	}
 }

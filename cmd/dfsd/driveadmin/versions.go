@@ -82,8 +82,11 @@ func describeVersion(v versions.Version) admin.FileVersion {
 
 // Versions implements admin.ManagedPeer.
 func (svc *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk) (admin.FileVersions, error) {
-	doc := admin.FileVersions{Path: admin.Path(cleanPath(req.Path)), Versions: []admin.FileVersion{},
-		OldPeer: svc.Machine.Level() < level.NoSurprises}
+	doc := admin.FileVersions{
+		Path:     admin.Path(cleanPath(req.Path)),
+		Versions: []admin.FileVersion{},
+		OldPeer:  svc.Machine.Level() < level.NoSurprises,
+	}
 	err := svc.withFlushedHistory(ctx, req, func(h *versions.FileHistory) error {
 		current, earlier, err := h.List(ctx, string(doc.Path))
 		if err != nil {
@@ -124,8 +127,12 @@ func (svc *FileAdminService) Sources(ctx context.Context, req admin.VersionAsk) 
 
 	removers := svc.newRemoverDescriber()
 	last := sources.Last()
-	doc = admin.Sources{Type: typeText[cmp.Or(sources.Present.Type, last.Type)], Missing: sources.Present.Ino == 0,
-		Move: describeMove(sources.Move), Journal: sources.Journal}
+	doc = admin.Sources{
+		Type:    typeText[cmp.Or(sources.Present.Type, last.Type)],
+		Missing: sources.Present.Ino == 0,
+		Move:    describeMove(sources.Move),
+		Journal: sources.Journal,
+	}
 	if last.Entry != nil {
 		doc.Trash = new(describeVersion(last))
 		doc.Trash.Replaced = timeOf(cmp.Or(sources.RemovalBegan, last.Replaced))
@@ -137,8 +144,14 @@ func (svc *FileAdminService) Sources(ctx context.Context, req admin.VersionAsk) 
 		doc.PathThen = admin.Path(sources.PathThen)
 	}
 	for _, c := range sources.Changes {
-		change := admin.FolderChange{Began: timeOf(c.Began), Removal: c.Removal, Count: c.Count,
-			Example: admin.Path(c.Example), Joined: c.Joined, ByMore: c.ByMore}
+		change := admin.FolderChange{
+			Began:   timeOf(c.Began),
+			Removal: c.Removal,
+			Count:   c.Count,
+			Example: admin.Path(c.Example),
+			Joined:  c.Joined,
+			ByMore:  c.ByMore,
+		}
 		for _, r := range c.By {
 			change.By = append(change.By, removers.describe(&r))
 		}
@@ -197,8 +210,12 @@ func (svc *FileAdminService) RestoreVersions(
 		return empty, err
 	}
 
-	doc := admin.VersionsRestored{Path: admin.Path(cleanPath(req.Path)), DryRun: req.DryRun, Plan: plan.Digest(),
-		Began: timeOf(metaNow())}
+	doc := admin.VersionsRestored{
+		Path:   admin.Path(cleanPath(req.Path)),
+		DryRun: req.DryRun,
+		Plan:   plan.Digest(),
+		Began:  timeOf(metaNow()),
+	}
 	if req.Plan != "" && req.Plan != doc.Plan {
 		return empty, fault.Advise(fault.New("restore", fault.Conflict,
 			"files have changed since the plan was shown, so nothing was restored"), "the same command again")
@@ -231,8 +248,12 @@ func (svc *FileAdminService) planRestore(
 		return nil, fault.New("restore", fault.Invalid, "missing files need a time, and get their old paths")
 	}
 
-	query := versions.RestoreRequest{Path: cleanPath(req.Path), ID: req.ID, Newest: req.Newest,
-		OnlyMissing: req.OnlyMissing}
+	query := versions.RestoreRequest{
+		Path:        cleanPath(req.Path),
+		ID:          req.ID,
+		Newest:      req.Newest,
+		OnlyMissing: req.OnlyMissing,
+	}
 	query.At = meta.TimeAt(req.At.Unix(), int64(req.At.Nanosecond()))
 	if req.To != "" {
 		query.To = cleanPath(req.To)
@@ -249,8 +270,12 @@ func (svc *FileAdminService) planRestore(
 
 func (svc *FileAdminService) newRestorer() *versions.Restorer {
 	return &versions.Restorer{
-		FS: svc.FS, View: svc.Store.NewestFullView, Apply: svc.Store.Apply, Now: metaNow, Undelegate: svc.undelegate,
-		Level: svc.Machine,
+		FS:         svc.FS,
+		View:       svc.Store.NewestFullView,
+		Apply:      svc.Store.Apply,
+		Now:        metaNow,
+		Undelegate: svc.undelegate,
+		Level:      svc.Machine,
 		Space: func(w placement.Layout) placement.DriveSpace {
 			return svc.Store.SpaceWithoutTrash(svc.Flushes.Mounted.Pool.View(), w)
 		},
@@ -338,8 +363,12 @@ func describePlan(doc *admin.VersionsRestored, plan *versions.RestorePlan, remov
 
 	for i, s := range skips {
 		if fits(i, s.Path) {
-			doc.Skips = append(doc.Skips, admin.SkippedFile{Path: admin.Path(s.Path), Cause: string(s.Cause),
-				Reason: s.Reason, Move: describeMove(s.Move)})
+			doc.Skips = append(doc.Skips, admin.SkippedFile{
+				Path:   admin.Path(s.Path),
+				Cause:  string(s.Cause),
+				Reason: s.Reason,
+				Move:   describeMove(s.Move),
+			})
 		}
 	}
 
@@ -348,8 +377,12 @@ func describePlan(doc *admin.VersionsRestored, plan *versions.RestorePlan, remov
 		if s.Over.Ino != 0 {
 			doc.Replaced++
 		}
-		file := admin.RestoredFile{Path: admin.Path(s.Path), Version: describeVersion(s.From), New: s.Over.Ino == 0,
-			Narrowed: s.Narrowed}
+		file := admin.RestoredFile{
+			Path:     admin.Path(s.Path),
+			Version:  describeVersion(s.From),
+			New:      s.Over.Ino == 0,
+			Narrowed: s.Narrowed,
+		}
 		if s.Aside != "" {
 			file.Aside = admin.Path(path.Join(path.Dir(s.Path), s.Aside))
 		}

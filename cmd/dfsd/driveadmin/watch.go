@@ -21,7 +21,10 @@ const (
 )
 
 var eventText = map[meta.FileChangeKind]string{
-	meta.EventCreate: "create", meta.EventChange: "change", meta.EventRemove: "remove", meta.EventRename: "rename",
+	meta.EventCreate:   "create",
+	meta.EventChange:   "change",
+	meta.EventRemove:   "remove",
+	meta.EventRename:   "rename",
 	meta.EventExchange: "exchange",
 }
 
@@ -170,8 +173,15 @@ func (svc *FileAdminService) nextEvents(ctx context.Context, f watch.Filter, doc
 		if err := svc.Store.Released(ctx, e.Index); err != nil {
 			return err
 		}
-		doc.Events = append(doc.Events, admin.FileEvent{Index: e.Index, Time: time.Unix(0, int64(e.Time)).UTC(),
-			Event: eventText[e.Kind], Path: e.Path, From: e.From, Type: typeText[e.Type], Ino: uint64(e.Ino)})
+		doc.Events = append(doc.Events, admin.FileEvent{
+			Index: e.Index,
+			Time:  time.Unix(0, int64(e.Time)).UTC(),
+			Event: eventText[e.Kind],
+			Path:  e.Path,
+			From:  e.From,
+			Type:  typeText[e.Type],
+			Ino:   uint64(e.Ino),
+		})
 	}
 	doc.Next = max(doc.Next, next)
 	return nil

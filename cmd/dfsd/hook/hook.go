@@ -73,10 +73,18 @@ type AlertNotifier struct {
 // New returns the hook of a peer. Without the setting on-event it does nothing.
 func New(cfg peerconf.Config, log *slog.Logger) *AlertNotifier {
 	client := admin.NewClient(cfg.Data)
-	return &AlertNotifier{target: cfg.OnEvent, configuredName: cfg.Name, dataDir: cfg.Data, log: log,
-		createdAt:   time.Now(),
-		fetchEvents: client.Events, fetchSentAlerts: client.SentAlerts, outageGrace: cfg.RepairAfter,
-		retryDelay: callRetryDelay, settleTime: settleTime}
+	return &AlertNotifier{
+		target:          cfg.OnEvent,
+		configuredName:  cfg.Name,
+		dataDir:         cfg.Data,
+		log:             log,
+		createdAt:       time.Now(),
+		fetchEvents:     client.Events,
+		fetchSentAlerts: client.SentAlerts,
+		outageGrace:     cfg.RepairAfter,
+		retryDelay:      callRetryDelay,
+		settleTime:      settleTime,
+	}
 }
 
 // majorityOutage is the newest loss of the majority that this peer has reported.

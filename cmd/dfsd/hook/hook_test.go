@@ -35,8 +35,11 @@ func TestHookGetsEachEventOnce(t *testing.T) {
 
 	var all []admin.Event
 	newHook := func() *AlertNotifier { // as after a restart
-		return &AlertNotifier{target: server.URL, log: slog.New(slog.DiscardHandler),
-			fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: all}, nil }}
+		return &AlertNotifier{
+			target:      server.URL,
+			log:         slog.New(slog.DiscardHandler),
+			fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: all}, nil },
+		}
 	}
 	data := t.TempDir()
 
@@ -75,9 +78,13 @@ func newRecordingHook(t *testing.T, events *[]admin.Event) (h *AlertNotifier, ki
 	}))
 	t.Cleanup(server.Close)
 
-	h = &AlertNotifier{target: server.URL, dataDir: t.TempDir(), log: slog.New(slog.DiscardHandler),
+	h = &AlertNotifier{
+		target:      server.URL,
+		dataDir:     t.TempDir(),
+		log:         slog.New(slog.DiscardHandler),
 		outageGrace: 10 * time.Minute,
-		fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: *events}, nil }}
+		fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: *events}, nil },
+	}
 	return h, func() []string {
 		mu.Lock()
 		defer mu.Unlock()
@@ -136,9 +143,14 @@ func TestLostMajorityCallsHookAfterGraceTime(t *testing.T) {
 		events []admin.Event
 		after  time.Duration
 		calls  int
-	}{{lost, 0, 0}, {lost, h.outageGrace - 1, 0}, {lost, h.outageGrace, 1}, {lost, 2 * h.outageGrace, 1},
+	}{
+		{lost, 0, 0},
+		{lost, h.outageGrace - 1, 0},
+		{lost, h.outageGrace, 1},
+		{lost, 2 * h.outageGrace, 1},
 		{over, time.Hour, 1},
-		{over, 2 * time.Hour, 1}} {
+		{over, 2 * time.Hour, 1},
+	} {
 		h.checkOutage(t.Context(), step.events, began.Add(step.after))
 		if len(kinds()) != step.calls {
 			t.Errorf("step %d: called for %q", i, kinds())

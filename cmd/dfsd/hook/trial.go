@@ -15,8 +15,13 @@ func (n *AlertNotifier) SendTest(ctx context.Context, severity string) (admin.Ev
 	if n.target == "" {
 		return admin.Event{}, fault.New("hook", fault.NotExist, "this peer has none")
 	}
-	e := admin.Event{Time: time.Now().UTC(), Kind: "test", Severity: severity, Peer: n.peerName(),
-		Text: "this is a test of the alert"}
+	e := admin.Event{
+		Time:     time.Now().UTC(),
+		Kind:     "test",
+		Severity: severity,
+		Peer:     n.peerName(),
+		Text:     "this is a test of the alert",
+	}
 	return e, n.callWithOutput(ctx, e)
 }
 

@@ -28,8 +28,12 @@ const (
 
 // notifyFailure tells the hook of a failure of this peer, and reports whether that has succeeded.
 func (n *AlertNotifier) notifyFailure(ctx context.Context, text string) bool {
-	return n.target != "" && n.notify(ctx, admin.Event{Time: time.Now().UTC(), Kind: peerFailed,
-		Severity: admin.SeverityError, Text: text + "; next: read its log, and run dfsd doctor --data " + n.dataDir})
+	return n.target != "" && n.notify(ctx, admin.Event{
+		Time:     time.Now().UTC(),
+		Kind:     peerFailed,
+		Severity: admin.SeverityError,
+		Text:     text + "; next: read its log, and run dfsd doctor --data " + n.dataDir,
+	})
 }
 
 func (n *AlertNotifier) peerName() string {

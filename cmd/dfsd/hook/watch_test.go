@@ -23,15 +23,18 @@ func TestHookReportsUnloggedEventsCrashesAndHangs(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		out := filepath.Join(t.TempDir(), "out")
 		var doc atomic.Pointer[admin.Events] // nil: the daemon hangs
-		h := &AlertNotifier{target: `echo "$DFS_EVENT_TEXT" >> ` + out, dataDir: t.TempDir(),
-			log: slog.New(slog.DiscardHandler),
+		h := &AlertNotifier{
+			target:  `echo "$DFS_EVENT_TEXT" >> ` + out,
+			dataDir: t.TempDir(),
+			log:     slog.New(slog.DiscardHandler),
 			fetchEvents: func(ctx context.Context, _ uint64) (admin.Events, error) {
 				if d := doc.Load(); d != nil {
 					return admin.Events{Events: slices.Clone(d.Events)}, nil
 				}
 				<-ctx.Done()
 				return admin.Events{}, ctx.Err()
-			}}
+			},
+		}
 
 		expect := func(calls int, text string) {
 			t.Helper()

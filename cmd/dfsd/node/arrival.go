@@ -39,10 +39,20 @@ type peerStartupAnnouncer struct {
 }
 
 func (n *Node) newAnnouncer() *peerStartupAnnouncer {
-	return &peerStartupAnnouncer{cfg: n.cfg, id: n.id, ca: n.ca, log: n.log, data: n.data, store: n.store,
-		roster: n.roster,
-		levels: n.levels, ownAddrs: n.ownAddrs, membership: n.Membership, blockStoreID: n.upkeep.Blocks.Identity(),
-		mounted: n.mounted}
+	return &peerStartupAnnouncer{
+		cfg:          n.cfg,
+		id:           n.id,
+		ca:           n.ca,
+		log:          n.log,
+		data:         n.data,
+		store:        n.store,
+		roster:       n.roster,
+		levels:       n.levels,
+		ownAddrs:     n.ownAddrs,
+		membership:   n.Membership,
+		blockStoreID: n.upkeep.Blocks.Identity(),
+		mounted:      n.mounted,
+	}
 }
 
 // announce announces this incarnation to the cluster, and creates the cluster first if this peer is to.
@@ -85,8 +95,17 @@ func (a *peerStartupAnnouncer) announce(ctx context.Context) error {
 	}
 
 	addrs := a.ownAddrs.Addrs()
-	set := state.SetMember{ID: self.ID, Addr: addrs[0], Capacity: a.cfg.Capacity, Zone: a.cfg.Zone,
-		Host: a.cfg.Machine.ID, Name: a.cfg.Name, NoStore: a.cfg.NoStore, CopyLater: a.cfg.CopyLater, Vote: a.cfg.Vote}
+	set := state.SetMember{
+		ID:        self.ID,
+		Addr:      addrs[0],
+		Capacity:  a.cfg.Capacity,
+		Zone:      a.cfg.Zone,
+		Host:      a.cfg.Machine.ID,
+		Name:      a.cfg.Name,
+		NoStore:   a.cfg.NoStore,
+		CopyLater: a.cfg.CopyLater,
+		Vote:      a.cfg.Vote,
+	}
 	if a.store.Machine.Level() >= level.Addresses {
 		set.Others = addrs[1:]
 	}
@@ -201,8 +220,12 @@ func (a *peerStartupAnnouncer) createCluster(ctx context.Context) error {
 		}
 	}
 
-	root := meta.FormatDrive{Mode: 0o755, UID: a.cfg.IDs.Users.Drive(uint32(max(os.Getuid(), 0))),
-		GID: a.cfg.IDs.Groups.Drive(uint32(max(os.Getgid(), 0))), Time: meta.Time(time.Now().UnixNano())}
+	root := meta.FormatDrive{
+		Mode: 0o755,
+		UID:  a.cfg.IDs.Users.Drive(uint32(max(os.Getuid(), 0))),
+		GID:  a.cfg.IDs.Groups.Drive(uint32(max(os.Getgid(), 0))),
+		Time: meta.Time(time.Now().UnixNano()),
+	}
 	if _, err := a.store.Apply(ctx, root); err != nil {
 		return err
 	}

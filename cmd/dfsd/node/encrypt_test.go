@@ -23,8 +23,10 @@ func (peer *testPeer) writePlain(name string, p []byte) {
 	must(peer.t, peer.upkeep.Blocks.Put(peer.t.Context(), b))
 	r, err := peer.store.Apply(peer.t.Context(), meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644})
 	must(peer.t, err)
-	e := extent.Extent{Span: blockstore.Span{Extent: b.ID, Count: n}, Location: placement.ExtentLocation{Data: 1,
-		Peers: []cluster.PeerID{peer.id.ID()}}}
+	e := extent.Extent{Span: blockstore.Span{Extent: b.ID, Count: n}, Location: placement.ExtentLocation{
+		Data:  1,
+		Peers: []cluster.PeerID{peer.id.ID()},
+	}}
 	op := meta.Commit{Ino: r.Inode.Ino, End: int64(len(p)), Extents: []extent.Extent{e}}
 	_, err = peer.store.Apply(peer.t.Context(), op)
 	must(peer.t, err)

@@ -72,10 +72,17 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 
 	var reply identity.JoinReply
 	n.id, reply, err = identity.Join(ctx, token, key, identity.JoinRequest{
-		Name: n.cfg.name(), Zone: n.cfg.Zone, Host: n.cfg.Machine.ID, Capacity: n.cfg.Capacity, NoStore: n.cfg.NoStore,
-		CopyLater: n.cfg.CopyLater, Vote: n.cfg.Vote,
-	}, identity.JoinOptions{Dial: n.cfg.Machine.Network.Dial,
-		Addr: roster.NewOwnAddresses(n.cfg.Advertise, n.cfg.Listen, n.log).Towards})
+		Name:      n.cfg.name(),
+		Zone:      n.cfg.Zone,
+		Host:      n.cfg.Machine.ID,
+		Capacity:  n.cfg.Capacity,
+		NoStore:   n.cfg.NoStore,
+		CopyLater: n.cfg.CopyLater,
+		Vote:      n.cfg.Vote,
+	}, identity.JoinOptions{
+		Dial: n.cfg.Machine.Network.Dial,
+		Addr: roster.NewOwnAddresses(n.cfg.Advertise, n.cfg.Listen, n.log).Towards,
+	})
 	if errors.Is(err, fault.Unreachable) && allOnLoopback(token.Addrs) {
 		return nil, loopbackTokenError(token.Addrs)
 	}

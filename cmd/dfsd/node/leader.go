@@ -38,11 +38,25 @@ func (n *Node) newLeaderDuties(repairer *repair.Repairer) *leaderDuties {
 		defer v.Close()
 		return v.Index()
 	}}
-	l.memberDuties = &member.LeaderDuties{ID: n.id, Log: n.log, State: n.store.Client, Roster: n.roster, Net: n.net,
-		Holdings: n.Membership.Holdings, Levels: n.levels, Verifier: n.upkeep, Absences: n.absences,
-		VoterGrace: cmp.Or(n.cfg.VoterGrace, voters.Grace)}
-	l.mountDuties = &drive.LeaderDuties{Log: n.log, Store: n.store, Roster: n.roster,
-		SessionExpiry: cmp.Or(n.cfg.SessionExpiry, drive.SessionExpiry), Stretch: n.net.ScaleTimeout}
+	l.memberDuties = &member.LeaderDuties{
+		ID:         n.id,
+		Log:        n.log,
+		State:      n.store.Client,
+		Roster:     n.roster,
+		Net:        n.net,
+		Holdings:   n.Membership.Holdings,
+		Levels:     n.levels,
+		Verifier:   n.upkeep,
+		Absences:   n.absences,
+		VoterGrace: cmp.Or(n.cfg.VoterGrace, voters.Grace),
+	}
+	l.mountDuties = &drive.LeaderDuties{
+		Log:           n.log,
+		Store:         n.store,
+		Roster:        n.roster,
+		SessionExpiry: cmp.Or(n.cfg.SessionExpiry, drive.SessionExpiry),
+		Stretch:       n.net.ScaleTimeout,
+	}
 	l.onLeaderChange(0, false)
 	return l
 }

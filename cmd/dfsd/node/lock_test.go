@@ -36,13 +36,22 @@ func TestFileLockExcludesOtherPeerUntilHolderStops(t *testing.T) {
 		}
 
 		lockOf := func(peer *testPeer) admin.Lock {
-			return admin.Lock{Kind: admin.LockRange, Mode: admin.LockExcl, Offset: 10, Length: 10,
+			return admin.Lock{
+				Kind:    admin.LockRange,
+				Mode:    admin.LockExcl,
+				Offset:  10,
+				Length:  10,
 				Peer:    peer.id.ID().String(),
 				PID:     7,
-				Session: driveadmin.SessionText(peer.session.ID.Load())}
+				Session: driveadmin.SessionText(peer.session.ID.Load()),
+			}
 		}
-		want := admin.LockedFile{Path: "/f", Ino: uint64(ino), Held: []admin.Lock{lockOf(b)},
-			Waiting: []admin.Lock{lockOf(a)}}
+		want := admin.LockedFile{
+			Path:    "/f",
+			Ino:     uint64(ino),
+			Held:    []admin.Lock{lockOf(b)},
+			Waiting: []admin.Lock{lockOf(a)},
+		}
 		a.requireLockListing("/f", want)
 		b.waitUntil("it has heard of the wait", func() bool {
 			doc, err := b.Locks(t.Context(), "")

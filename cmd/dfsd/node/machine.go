@@ -35,8 +35,15 @@ type HostEnvironment struct {
 
 // thisMachine returns the machine on which this process runs.
 func thisMachine() *HostEnvironment {
-	return &HostEnvironment{ID: hostID(), Network: peer.SystemNetwork{}, Now: time.Now, NoAES: !crypt.HasAES(),
-		FollowAddrs: addr.Follow, WatchSleep: suspend.Watch, ListenLocal: localrpc.Listen}
+	return &HostEnvironment{
+		ID:          hostID(),
+		Network:     peer.SystemNetwork{},
+		Now:         time.Now,
+		NoAES:       !crypt.HasAES(),
+		FollowAddrs: addr.Follow,
+		WatchSleep:  suspend.Watch,
+		ListenLocal: localrpc.Listen,
+	}
 }
 
 func hostID() string {

@@ -52,7 +52,9 @@ func newConfig(t testing.TB, data string, change ...func(*Config)) Config {
 		local := host.FreeAddr()
 		socketsByDataDir.Store(data, local)
 		cfg.Machine = &HostEnvironment{
-			ID: "test", Network: host, Now: time.Now,
+			ID:          "test",
+			Network:     host,
+			Now:         time.Now,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
 			WatchSleep:  func(context.Context, suspend.SleepWakeListener) error { return nil },
 			ListenLocal: func(_, _ string) (net.Listener, error) { return host.Listen(local) },

@@ -192,8 +192,13 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		cfg.Machine = thisMachine()
 	}
 
-	n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log),
-		events: events.NewRecentRing(), detachDisks: disk.Attach(cfg.Machine.Disks)}
+	n := &Node{
+		cfg:         cfg,
+		log:         cfg.Log,
+		data:        datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log),
+		events:      events.NewRecentRing(),
+		detachDisks: disk.Attach(cfg.Machine.Disks),
+	}
 	if err := n.open(ctx); err != nil {
 		defer n.detachDisks()
 		return nil, n.data.WrapDiskFailure(errors.Join(err, n.cleanUpFailedOpen()))
@@ -204,10 +209,25 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 
 // mountConfig returns the part of c that concerns the mount.
 func (c *Config) mountConfig() drive.Config {
-	return drive.Config{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, MountUser: c.MountUser,
-		WhenCutOff: c.WhenCutOff, CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel,
-		RestAfter: c.idleAfter(), Kernel: c.Machine.Kernel, IDs: c.IDs, Holder: c.Holder,
-		Echo: c.Echo, Inotify: c.Inotify, MountAs: c.MountAs, OldFiles: c.OldFiles}
+	return drive.Config{
+		Data:       c.Data,
+		Mount:      c.Mount,
+		AllowOther: c.AllowOther,
+		MountUser:  c.MountUser,
+		WhenCutOff: c.WhenCutOff,
+		CutOff:     c.CutOff,
+		KeepMount:  c.KeepMount,
+		Guard:      c.Guard,
+		OldKernel:  c.OldKernel,
+		RestAfter:  c.idleAfter(),
+		Kernel:     c.Machine.Kernel,
+		IDs:        c.IDs,
+		Holder:     c.Holder,
+		Echo:       c.Echo,
+		Inotify:    c.Inotify,
+		MountAs:    c.MountAs,
+		OldFiles:   c.OldFiles,
+	}
 }
 
 // idleAfter returns the time after which an unused mount becomes idle. Until then each change waits for the mount's

@@ -99,9 +99,14 @@ func (n *Node) prepareData() (err error) {
 
 // subscribe lets the parts follow the state. They hear of each entry in this order.
 func (n *Node) subscribe() {
-	n.subscriber = &drive.LogSubscriber{Log: n.log, Store: n.store, Members: n.Membership,
-		Keys:   n.keys,
-		Claims: n.upkeep.Claims, Mounted: n.mounted}
+	n.subscriber = &drive.LogSubscriber{
+		Log:     n.log,
+		Store:   n.store,
+		Members: n.Membership,
+		Keys:    n.keys,
+		Claims:  n.upkeep.Claims,
+		Mounted: n.mounted,
+	}
 	n.store.Recent.Reset(n.store.Machine.Applied())
 	for _, s := range []state.Subscriber{
 		&n.upkeep.Leftovers, n.subscriber, &n.store.Recent, &n.store.Touched, n.plane,

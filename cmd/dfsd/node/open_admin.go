@@ -15,57 +15,135 @@ import (
 func (n *Node) openAdmin() (err error) {
 	addresses := roster.AddressBook{Own: n.ownAddrs, Roster: n.roster, Net: n.net}
 	n.BeaconService = member.NewBeaconService(n.id, n.cfg.name(), addresses, n.cfg.Trackers, n.cfg.NoBeacon)
-	n.Admitter = &member.Admitter{ID: n.id, State: n.store.Client, Roster: n.roster, Members: n.Membership,
-		Levels: n.levels, Net: n.net, Addresses: addresses}
-	n.MaintenanceService = &member.MaintenanceService{Members: n.Membership, Absences: n.absences,
-		Holdings: n.Membership.Holdings, Levels: n.store.Machine,
-		Copying: func() *float64 { _, left := n.repairs.Progress.Estimate(); return left }}
-
-	n.RebalanceAdminService = &driveadmin.RebalanceAdminService{Store: n.store, Jobs: n.rewrites}
-	n.EncryptionAdminService = &driveadmin.EncryptionAdminService{ID: n.id, Store: n.store, Levels: n.levels,
-		Jobs: n.rewrites, Roster: n.roster,
-		Rate: n.cfg.RepairRate}
-	n.FileAdminService = &driveadmin.FileAdminService{
-		ID: n.id, Store: n.store, Machine: n.store.Machine, Roster: n.roster, Net: n.net, Upkeep: n.upkeep,
-		Session: &n.session, Flushes: n.SnapshotAdminService.Flushes, Logs: n.logWaiter, Rewrites: n.rewrites,
-		IDs: n.cfg.IDs, Register: &driveadmin.UIDRegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
-		FS: n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.mounted.Recalls.Recall,
+	n.Admitter = &member.Admitter{
+		ID:        n.id,
+		State:     n.store.Client,
+		Roster:    n.roster,
+		Members:   n.Membership,
+		Levels:    n.levels,
+		Net:       n.net,
+		Addresses: addresses,
+	}
+	n.MaintenanceService = &member.MaintenanceService{
+		Members:  n.Membership,
+		Absences: n.absences,
+		Holdings: n.Membership.Holdings,
+		Levels:   n.store.Machine,
+		Copying:  func() *float64 { _, left := n.repairs.Progress.Estimate(); return left },
 	}
 
-	pins := pin.Open(pin.Options{File: n.data.PartPath("pins"), Cipher: n.data.Cipher, Cache: n.cache,
-		Touched: &n.store.Touched, View: n.store.NewestFullView, RightsOf: n.FileAdminService.PinRights,
-		Fetch: n.mounted.Blocks.Fetch, SaveState: n.store.Group.SaveCommit, Log: n.log})
-	n.mounted.Blocks.Pins = pins
-	n.CachePinService = &driveadmin.CachePinService{Files: n.FileAdminService, Mounted: n.mounted, Cache: n.cache,
-		Pins: pins}
+	n.RebalanceAdminService = &driveadmin.RebalanceAdminService{Store: n.store, Jobs: n.rewrites}
+	n.EncryptionAdminService = &driveadmin.EncryptionAdminService{
+		ID:     n.id,
+		Store:  n.store,
+		Levels: n.levels,
+		Jobs:   n.rewrites,
+		Roster: n.roster,
+		Rate:   n.cfg.RepairRate,
+	}
+	n.FileAdminService = &driveadmin.FileAdminService{
+		ID:          n.id,
+		Store:       n.store,
+		Machine:     n.store.Machine,
+		Roster:      n.roster,
+		Net:         n.net,
+		Upkeep:      n.upkeep,
+		Session:     &n.session,
+		Flushes:     n.SnapshotAdminService.Flushes,
+		Logs:        n.logWaiter,
+		Rewrites:    n.rewrites,
+		IDs:         n.cfg.IDs,
+		Register:    &driveadmin.UIDRegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
+		FS:          n.mounted.FS,
+		Delegations: n.mounted.Delegations,
+		Recall:      n.mounted.Recalls.Recall,
+	}
 
-	n.plane, err = planehost.New(planehost.Deps{ID: n.id, Data: n.data, Log: n.log, State: n.store.Client,
-		Roster: n.roster, Net: n.net, Leading: &n.leading, At: n.FileAdminService.WithInode,
-		Mount: n.mounted, Mounts: n.cfg.Mount != "", NoSidecar: n.cfg.NoSidecar})
+	pins := pin.Open(pin.Options{
+		File:      n.data.PartPath("pins"),
+		Cipher:    n.data.Cipher,
+		Cache:     n.cache,
+		Touched:   &n.store.Touched,
+		View:      n.store.NewestFullView,
+		RightsOf:  n.FileAdminService.PinRights,
+		Fetch:     n.mounted.Blocks.Fetch,
+		SaveState: n.store.Group.SaveCommit,
+		Log:       n.log,
+	})
+	n.mounted.Blocks.Pins = pins
+	n.CachePinService = &driveadmin.CachePinService{
+		Files:   n.FileAdminService,
+		Mounted: n.mounted,
+		Cache:   n.cache,
+		Pins:    pins,
+	}
+
+	n.plane, err = planehost.New(planehost.Deps{
+		ID:        n.id,
+		Data:      n.data,
+		Log:       n.log,
+		State:     n.store.Client,
+		Roster:    n.roster,
+		Net:       n.net,
+		Leading:   &n.leading,
+		At:        n.FileAdminService.WithInode,
+		Mount:     n.mounted,
+		Mounts:    n.cfg.Mount != "",
+		NoSidecar: n.cfg.NoSidecar,
+	})
 	if err != nil {
 		return err
 	}
 
-	n.UserAccountExchange = &driveadmin.UserAccountExchange{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs,
+	n.UserAccountExchange = &driveadmin.UserAccountExchange{
+		Store:     n.store,
+		Roster:    n.roster,
+		Net:       n.net,
+		IDs:       n.cfg.IDs,
 		Events:    n.events,
 		Register:  n.FileAdminService.Register,
-		Everybody: n.cfg.AllowOther || os.Geteuid() == 0}
-	n.SentAlertExchange = &driveadmin.SentAlertExchange{Roster: n.roster, Net: n.net, Levels: n.store.Machine,
+		Everybody: n.cfg.AllowOther || os.Geteuid() == 0,
+	}
+	n.SentAlertExchange = &driveadmin.SentAlertExchange{
+		Roster:   n.roster,
+		Net:      n.net,
+		Levels:   n.store.Machine,
 		Data:     n.data.Path,
-		Receipts: n.cfg.Receipts}
+		Receipts: n.cfg.Receipts,
+	}
 	n.FileService = transfer.New(n.mounted)
 	n.mounted.FindPerson = n.findPerson
 
 	n.ClusterStatusReporter = &driveadmin.ClusterStatusReporter{
-		Name: n.cfg.name(), ID: n.id, Data: n.data, Store: n.store, OwnLog: n.logRepairer, Roster: n.roster,
-		Members: n.Membership, Net: n.net, Addresses: addresses, Levels: n.levels, Keys: n.keys, Pool: n.pool,
-		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.SnapshotAdminService,
-		Pinner:   n.CachePinService,
-		Rewrites: n.rewrites, Balancer: n.RebalanceAdminService, Holdings: n.Membership.Holdings, Absences: n.absences,
-		Repairs: n.repairs, Registry: n.PlanRegistry, Encrypter: n.EncryptionAdminService, Epochs: n.epochs,
-		Started: &n.started,
-		Clocks:  &driveadmin.ClockSkewMonitor{Net: n.net, Now: n.cfg.Machine.Now},
-		Logins:  n.UserAccountExchange, RefreshHints: cyclicDependencyProxy{n}.refreshPresence,
+		Name:         n.cfg.name(),
+		ID:           n.id,
+		Data:         n.data,
+		Store:        n.store,
+		OwnLog:       n.logRepairer,
+		Roster:       n.roster,
+		Members:      n.Membership,
+		Net:          n.net,
+		Addresses:    addresses,
+		Levels:       n.levels,
+		Keys:         n.keys,
+		Pool:         n.pool,
+		Upkeep:       n.upkeep,
+		Mounted:      n.mounted,
+		Plane:        n.plane,
+		Snapshotter:  n.SnapshotAdminService,
+		Pinner:       n.CachePinService,
+		Rewrites:     n.rewrites,
+		Balancer:     n.RebalanceAdminService,
+		Holdings:     n.Membership.Holdings,
+		Absences:     n.absences,
+		Repairs:      n.repairs,
+		Registry:     n.PlanRegistry,
+		Encrypter:    n.EncryptionAdminService,
+		Epochs:       n.epochs,
+		Started:      &n.started,
+		Clocks:       &driveadmin.ClockSkewMonitor{Net: n.net, Now: n.cfg.Machine.Now},
+		Logins:       n.UserAccountExchange,
+		RefreshHints: cyclicDependencyProxy{n}.refreshPresence,
 	}
 	return nil
 }

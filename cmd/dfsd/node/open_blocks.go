@@ -26,12 +26,28 @@ import (
 func (n *Node) openBlocks(ctx context.Context) (err error) {
 	n.pool = n.newPool()
 	n.upkeep, err = upkeep.Open(upkeep.Dependencies{
-		ID: n.id, Data: n.data, Log: n.log, Events: n.events, KV: n.state.Disk, Checkpoints: n.checkpoints,
-		Store: n.store, Roster: n.roster, Net: n.net, Pool: n.pool, Started: &n.started, Leading: n.leading.Load,
-		Confirmed: n.epochs.Histories.Confirmed, Checked: n.epochs.CountAgain, Quit: n.Quit,
-		Copying: cyclicDependencyProxy{n}.isRepairCopying, MoveShard: cyclicDependencyProxy{n}.moveShard,
-		Recall:    cyclicDependencyProxy{n}.recall,
-		TasksMark: link.EncryptedFile, SweepEvery: n.cfg.SweepEvery, Hours: n.cfg.UpkeepHours, Now: n.cfg.Machine.Now,
+		ID:          n.id,
+		Data:        n.data,
+		Log:         n.log,
+		Events:      n.events,
+		KV:          n.state.Disk,
+		Checkpoints: n.checkpoints,
+		Store:       n.store,
+		Roster:      n.roster,
+		Net:         n.net,
+		Pool:        n.pool,
+		Started:     &n.started,
+		Leading:     n.leading.Load,
+		Confirmed:   n.epochs.Histories.Confirmed,
+		Checked:     n.epochs.CountAgain,
+		Quit:        n.Quit,
+		Copying:     cyclicDependencyProxy{n}.isRepairCopying,
+		MoveShard:   cyclicDependencyProxy{n}.moveShard,
+		Recall:      cyclicDependencyProxy{n}.recall,
+		TasksMark:   link.EncryptedFile,
+		SweepEvery:  n.cfg.SweepEvery,
+		Hours:       n.cfg.UpkeepHours,
+		Now:         n.cfg.Machine.Now,
 	}, n.diskOptions(ctx))
 	if err != nil {
 		return err
@@ -80,8 +96,12 @@ func (n *Node) diskOptions(ctx context.Context) disks.Options {
 }
 
 func (n *Node) newPool() *pool.Pool {
-	resolver := &peerBlockStoreResolver{proxy: cyclicDependencyProxy{n}, net: n.net, roster: n.roster,
-		remoteStores: map[cluster.PeerID]blockstore.Store{}}
+	resolver := &peerBlockStoreResolver{
+		proxy:        cyclicDependencyProxy{n},
+		net:          n.net,
+		roster:       n.roster,
+		remoteStores: map[cluster.PeerID]blockstore.Store{},
+	}
 	return pool.New(pool.Options{
 		Self:    n.id.ID(),
 		Keys:    n.keys,

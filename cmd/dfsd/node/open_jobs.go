@@ -30,27 +30,48 @@ func (n *Node) openJobs() {
 	})
 
 	n.leader = n.newLeaderDuties(repairer)
-	hooks := repair.ClusterHooks{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
-		Cramped: n.store.Cramped.Load, Record: n.store.Propose, Hold: n.SnapshotAdminService.Flushes.Hold,
-		Logged:   n.logWaiter.Await,
-		Sessions: n.store.Sessions, Reports: n.leader.mountDuties.ReportsOnOpenFiles,
+	hooks := repair.ClusterHooks{
+		Roster:        n.roster.View,
+		Safety:        n.store.Safety,
+		Event:         n.events.Add,
+		Cramped:       n.store.Cramped.Load,
+		Record:        n.store.Propose,
+		Hold:          n.SnapshotAdminService.Flushes.Hold,
+		Logged:        n.logWaiter.Await,
+		Sessions:      n.store.Sessions,
+		Reports:       n.leader.mountDuties.ReportsOnOpenFiles,
 		Unseen:        n.leader.mountDuties.Unseen,
-		AskForReports: n.store.Group.RequestReports, TrashSize: &n.store.TrashSize, Gain: n.upkeep.FreeableSpaceOn}
+		AskForReports: n.store.Group.RequestReports,
+		TrashSize:     &n.store.TrashSize,
+		Gain:          n.upkeep.FreeableSpaceOn,
+	}
 	n.repairs = repair.NewJobs(repairer, hooks)
 
 	n.foregroundActivity = &drive.ForegroundActivityCounter{Mount: n.mounted}
 	n.rewrites = rewrite.NewJobs(rewrite.New(repairer), rewrite.Options{
-		ClusterHooks: hooks, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.ReadFacts,
+		ClusterHooks: hooks,
+		Repair:       n.repairs,
+		Levels:       n.store.Machine,
+		Facts:        n.store.ReadFacts,
 		Propose:      n.store.Propose,
-		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
-		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: n.foregroundActivity.Requests,
+		SurplusAfter: n.cfg.SurplusAfter,
+		BalanceAfter: n.cfg.BalanceAfter,
+		DefragAfter:  n.cfg.Calm,
+		ConvertAfter: n.cfg.StripeAfter,
+		Requests:     n.foregroundActivity.Requests,
 	})
 
-	n.PlanRegistry = &backups.PlanRegistry{Self: n.id.ID(), Levels: n.store.Machine,
-		Facts:   n.store.ReadFacts,
-		Propose: n.store.Propose,
-		Member:  n.roster.Member, Serving: n.started.Load, Event: n.events.Add, Expected: n.expectedPeers,
-		Secrets: backups.SecretStore{Data: n.data.Path, Cipher: n.data.Cipher}}
+	n.PlanRegistry = &backups.PlanRegistry{
+		Self:     n.id.ID(),
+		Levels:   n.store.Machine,
+		Facts:    n.store.ReadFacts,
+		Propose:  n.store.Propose,
+		Member:   n.roster.Member,
+		Serving:  n.started.Load,
+		Event:    n.events.Add,
+		Expected: n.expectedPeers,
+		Secrets:  backups.SecretStore{Data: n.data.Path, Cipher: n.data.Cipher},
+	}
 }
 
 func (n *Node) runJobs(ctx context.Context) error {

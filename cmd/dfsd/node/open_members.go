@@ -23,41 +23,69 @@ func (n *Node) openMembers(knownMembers []cluster.Member) (err error) {
 	n.keys = member.NewRing(n.id, stateClient)
 	n.keys.AvoidAES = n.roster.AnyLacksAES
 	n.newcomers = &member.NewcomerExchange{Self: self, Net: n.net, State: stateClient, Roster: n.roster}
-	n.eventBroadcaster = &events.ClusterBroadcaster{Self: self, Log: n.log, State: stateClient,
+	n.eventBroadcaster = &events.ClusterBroadcaster{
+		Self:   self,
+		Log:    n.log,
+		State:  stateClient,
 		Levels: stateClient.Machine,
 		Roster: n.roster,
-		Events: n.events, Paths: events.PrivateDetailStore{Dir: n.data.Path, Cipher: n.data.Cipher}}
+		Events: n.events,
+		Paths:  events.PrivateDetailStore{Dir: n.data.Path, Cipher: n.data.Cipher},
+	}
 
 	dataDeps := &drive.MemberDataDependencies{Store: n.store, Roster: n.roster}
 	n.absences = &member.AbsenceTracker{
-		Self: self, Log: n.log, State: stateClient, Roster: n.roster, Levels: stateClient.Machine,
-		Group: stateClient.Group,
+		Self:   self,
+		Log:    n.log,
+		State:  stateClient,
+		Roster: n.roster,
+		Levels: stateClient.Machine,
+		Group:  stateClient.Group,
 		Grace: absence.GraceTimes{
 			Vanished: cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished),
 			Planned:  cmp.Or(n.cfg.Grace.Planned, absence.Default.Planned),
 		},
-		Started: &n.started, Leading: &n.leading, Events: n.events, RepairProblem: dataDeps.RepairProblem,
-		Moving: make(chan struct{}, 1), Net: n.net,
+		Started:       &n.started,
+		Leading:       &n.leading,
+		Events:        n.events,
+		RepairProblem: dataDeps.RepairProblem,
+		Moving:        make(chan struct{}, 1),
+		Net:           n.net,
 	}
 
 	n.AdminAuditLogger = driveadmin.NewAdminAuditLogger(n.store, n.roster, n.cfg.IDs.Users, n.log)
 	n.Membership = member.NewMembership(member.Dependencies{
-		ID: n.id, Data: n.data, Log: n.log, State: stateClient, Roster: n.roster, Location: n.ownAddrs, Net: n.net,
-		Holdings: dataDeps, Removed: cyclicDependencyProxy{n}.removedErr,
-		WaitsFor: n.logRepairer.WaitsFor, Early: n.earlyMount.CheckWritable, Redone: n.earlyMount.Replayed,
-		Verifier: cyclicDependencyProxy{n}, HeldBack: cyclicDependencyProxy{n}.heldBackReason,
-		Flush:  cyclicDependencyProxy{n}.flushToLeave,
-		GiveUp: cyclicDependencyProxy{n}.giveUpPeers,
+		ID:       n.id,
+		Data:     n.data,
+		Log:      n.log,
+		State:    stateClient,
+		Roster:   n.roster,
+		Location: n.ownAddrs,
+		Net:      n.net,
+		Holdings: dataDeps,
+		Removed:  cyclicDependencyProxy{n}.removedErr,
+		WaitsFor: n.logRepairer.WaitsFor,
+		Early:    n.earlyMount.CheckWritable,
+		Redone:   n.earlyMount.Replayed,
+		Verifier: cyclicDependencyProxy{n},
+		HeldBack: cyclicDependencyProxy{n}.heldBackReason,
+		Flush:    cyclicDependencyProxy{n}.flushToLeave,
+		GiveUp:   cyclicDependencyProxy{n}.giveUpPeers,
 	})
 	if err := n.Membership.ReadMembers(); err != nil {
 		return err
 	}
 
 	n.epochs, err = recovery.OpenEpochs(
-		recovery.Dependencies{LocalPeer: n.logRepairer.LocalPeer, State: stateClient,
-			Members: n.Membership,
-			OwnLog:  n.logRepairer, Unsent: cyclicDependencyProxy{n}.describeUnsent, Name: n.cfg.name(),
-			VoterGrace: n.cfg.VoterGrace})
+		recovery.Dependencies{
+			LocalPeer:  n.logRepairer.LocalPeer,
+			State:      stateClient,
+			Members:    n.Membership,
+			OwnLog:     n.logRepairer,
+			Unsent:     cyclicDependencyProxy{n}.describeUnsent,
+			Name:       n.cfg.name(),
+			VoterGrace: n.cfg.VoterGrace,
+		})
 	if err != nil {
 		return err
 	}
@@ -71,9 +99,16 @@ func (n *Node) openMembers(knownMembers []cluster.Member) (err error) {
 
 // openIdentityUpdater brings this peer's identity up to date.
 func (n *Node) openIdentityUpdater() error {
-	n.identityUpdater = &member.IdentityUpdater{ID: n.id, Log: n.log, Data: n.data, Disk: n.state.Disk,
+	n.identityUpdater = &member.IdentityUpdater{
+		ID:     n.id,
+		Log:    n.log,
+		Data:   n.data,
+		Disk:   n.state.Disk,
 		State:  n.store.Client,
-		Roster: n.roster, Keys: n.keys, Events: n.events}
+		Roster: n.roster,
+		Keys:   n.keys,
+		Events: n.events,
+	}
 	if err := n.identityUpdater.EncryptLocalData(); err != nil {
 		return err
 	}
@@ -104,19 +139,34 @@ func (n *Node) openGossip() error {
 	}
 
 	n.statusGossiper = &member.StatusGossiper{
-		ID: n.id.ID(), Version: n.cfg.Version, Log: n.log, Events: n.events, Data: n.data, State: n.store.Client,
-		Roster: n.roster, Location: n.ownAddrs, Net: n.net, Gossip: g, Pool: n.pool, Started: &n.started,
-		Measure: n.measureStatus, Failed: n.upkeep.Blocks.Failed, Awaits: n.upkeep.Blocks.IsAwaitingDisk,
-		Round: n.runRound,
-		Trash: n.upkeep.RoomOfTrash,
+		ID:       n.id.ID(),
+		Version:  n.cfg.Version,
+		Log:      n.log,
+		Events:   n.events,
+		Data:     n.data,
+		State:    n.store.Client,
+		Roster:   n.roster,
+		Location: n.ownAddrs,
+		Net:      n.net,
+		Gossip:   g,
+		Pool:     n.pool,
+		Started:  &n.started,
+		Measure:  n.measureStatus,
+		Failed:   n.upkeep.Blocks.Failed,
+		Awaits:   n.upkeep.Blocks.IsAwaitingDisk,
+		Round:    n.runRound,
+		Trash:    n.upkeep.RoomOfTrash,
 	}
 
 	n.net.Serve(gossip.KindCheckIn, gossip.KindLoss, g.Serve)
 	n.net.OnGossip(g.Accept)
 	n.net.OnPacket(g.Receive)
 	n.net.OnJoin(identity.NewAdmissionServer(identity.AdmissionOptions{
-		Admitter: n.Admitter, Epoch: n.id.Epoch, Level: n.levels.Needed, Log: n.log,
-		Told: n.AdminAuditLogger.RecordJoin,
+		Admitter: n.Admitter,
+		Epoch:    n.id.Epoch,
+		Level:    n.levels.Needed,
+		Log:      n.log,
+		Told:     n.AdminAuditLogger.RecordJoin,
 	}).Serve)
 	return nil
 }

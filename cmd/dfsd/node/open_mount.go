@@ -12,15 +12,37 @@ import (
 
 // openMount opens the cache and the mount. With a size of 0 the cache only deletes the files that it had.
 func (n *Node) openMount() (err error) {
-	n.cache = cache.Open(cache.Options{Dir: n.data.PartPath("cache"), Size: n.cfg.Cache,
-		Key: crypt.CacheKey(n.id.LocalKey()), Spare: n.data.SpareForCache, Log: n.log})
-	n.logWaiter = &drive.LogReplicaWaiter{Log: n.store.Group, Members: n.roster.View, TailOf: n.epochs.TailOf,
-		Silent: n.net.IsSilent, Loaded: n.net.IsLoaded, CutOff: n.store.CutOff.Err, Stretch: n.net.ScaleTimeout}
+	n.cache = cache.Open(cache.Options{
+		Dir:   n.data.PartPath("cache"),
+		Size:  n.cfg.Cache,
+		Key:   crypt.CacheKey(n.id.LocalKey()),
+		Spare: n.data.SpareForCache,
+		Log:   n.log,
+	})
+	n.logWaiter = &drive.LogReplicaWaiter{
+		Log:     n.store.Group,
+		Members: n.roster.View,
+		TailOf:  n.epochs.TailOf,
+		Silent:  n.net.IsSilent,
+		Loaded:  n.net.IsLoaded,
+		CutOff:  n.store.CutOff.Err,
+		Stretch: n.net.ScaleTimeout,
+	}
 
 	deps := drive.MountDeps{
-		Config: n.cfg.mountConfig(), Early: n.earlyMount, ID: n.id, Data: n.data, Log: n.log, Events: n.events,
-		Net:    n.net,
-		Roster: n.roster, Members: n.Membership, Store: n.store, Logs: n.logWaiter, Pool: n.pool, Started: &n.started,
+		Config:  n.cfg.mountConfig(),
+		Early:   n.earlyMount,
+		ID:      n.id,
+		Data:    n.data,
+		Log:     n.log,
+		Events:  n.events,
+		Net:     n.net,
+		Roster:  n.roster,
+		Members: n.Membership,
+		Store:   n.store,
+		Logs:    n.logWaiter,
+		Pool:    n.pool,
+		Started: &n.started,
 		Recalls: &drive.Recaller{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster},
 	}
 	if n.cfg.Cache > 0 {

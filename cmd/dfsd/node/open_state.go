@@ -27,9 +27,15 @@ import (
 // openState opens the log and the state. It replaces either if it is provably damaged. Any other error ends the start.
 func (n *Node) openState() (err error) {
 	n.session.ID.Store(statelog.RandomSession())
-	n.logRepairer, err = recovery.OpenLogRepairer(recovery.LocalPeer{ID: n.id, Data: n.data, Log: n.log,
+	n.logRepairer, err = recovery.OpenLogRepairer(recovery.LocalPeer{
+		ID:     n.id,
+		Data:   n.data,
+		Log:    n.log,
 		Events: n.events,
-		Net:    n.net, Roster: n.roster, Exit: &n.DaemonShutdownTrigger})
+		Net:    n.net,
+		Roster: n.roster,
+		Exit:   &n.DaemonShutdownTrigger,
+	})
 	if err != nil {
 		return err
 	}
@@ -87,7 +93,10 @@ func (n *Node) tryOpenState(mayBeEmpty bool) error {
 
 	n.state.GateOnLog(group)
 	n.store = &drive.MetaStore{Log: n.log, Leaving: cyclicDependencyProxy{n}.leavingErr, Client: &statelog.Client{
-		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleaseTracker{},
+		Group:    group,
+		Machine:  m,
+		Session:  &n.session,
+		Releases: &statelog.ReleaseTracker{},
 		Applied: statelog.NewAppliedIndex(m.Applied(), group.ReadIndex, cyclicDependencyProxy{n}.recoveryAdvice,
 			n.net.ScaleTimeout),
 		CutOff: statelog.NewPartitionWriteGuard(cyclicDependencyProxy{n}.isCutOff),
@@ -117,8 +126,12 @@ func (n *Node) openMachine() (_ *state.Machine, err error) {
 
 // logOptions returns the options that describe the files of the log.
 func (n *Node) logOptions() raft.Options {
-	opts := raft.Options{Self: n.id.ID(), Cluster: n.id.Cluster.String(), Dir: n.data.PartPath("log"),
-		Cipher: n.data.Cipher}
+	opts := raft.Options{
+		Self:    n.id.ID(),
+		Cluster: n.id.Cluster.String(),
+		Dir:     n.data.PartPath("log"),
+		Cipher:  n.data.Cipher,
+	}
 	if n.cfg.LogKeep > 0 {
 		opts.SegmentBytes = smallSegmentBytes
 	}
@@ -129,8 +142,11 @@ func (n *Node) logOptions() raft.Options {
 func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	fileOpts := n.logOptions()
 	latencySource := raftLatencySource{n.net, m}
-	idlePolicy := drive.IdlePolicy{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.IdleAfter),
-		May: cyclicDependencyProxy{n}.mayStandBy}
+	idlePolicy := drive.IdlePolicy{
+		Levels: m,
+		After:  cmp.Or(n.cfg.RestAfter, coherence.IdleAfter),
+		May:    cyclicDependencyProxy{n}.mayStandBy,
+	}
 
 	group, err := raft.Open(cyclicDependencyProxy{n}.withLogCallbacks(raft.Options{
 		Self:      fileOpts.Self,

@@ -58,13 +58,18 @@ func findPersonAtMount(
 func TestFindPersonRefusesUnknownOrAmbiguousName(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
-		must(t, a.RememberPeople(t.Context(), []admin.Person{{Kind: people.User, Name: "former", Number: 41000},
-			{Kind: people.User, Name: "twice", Number: 41001}, {Kind: people.User, Name: "twice", Number: 41002}}))
+		must(t, a.RememberPeople(t.Context(), []admin.Person{
+			{Kind: people.User, Name: "former", Number: 41000},
+			{Kind: people.User, Name: "twice", Number: 41001},
+			{Kind: people.User, Name: "twice", Number: 41002},
+		}))
 
 		data := t.TempDir()
 		token := a.withNewToken()
 		for name, want := range map[string]fault.Kind{
-			"unknown": fault.NotExist, "former": fault.NotExist, "twice": fault.Conflict,
+			"unknown": fault.NotExist,
+			"former":  fault.NotExist,
+			"twice":   fault.Conflict,
 		} {
 			if p, err := findPersonAtMount(t, name, data, token); p != nil || !errors.Is(err, want) {
 				t.Errorf("%s: %v, %v", name, p, err)

@@ -32,10 +32,15 @@ func checkpointOwner(id *identity.Identity) string {
 // newSaver returns the saver of the machine's checkpoint.
 func (n *Node) newSaver(m *state.Machine) *checkpoint.Saver {
 	return checkpoint.NewSaver(m, checkpoint.Options{
-		Dir: n.data.PartPath(datadir.CheckpointDir), Owner: checkpointOwner(n.id), Cipher: n.data.Cipher, Log: n.log,
-		Free:  func() (int64, error) { return n.data.Free(datadir.CheckpointDir) },
-		Spare: datadir.GrowReserve, SpareLeast: datadir.StartReserve,
-		Serves: n.started.Load, Drain: n.state.Drain,
+		Dir:        n.data.PartPath(datadir.CheckpointDir),
+		Owner:      checkpointOwner(n.id),
+		Cipher:     n.data.Cipher,
+		Log:        n.log,
+		Free:       func() (int64, error) { return n.data.Free(datadir.CheckpointDir) },
+		Spare:      datadir.GrowReserve,
+		SpareLeast: datadir.StartReserve,
+		Serves:     n.started.Load,
+		Drain:      n.state.Drain,
 		Alone:      func() bool { return storesAlone(m, n.id.ID()) },
 		Parts:      []string{n.data.PartPath("state"), n.data.PartPath("log")},
 		OnProblem:  func(err error) { n.events.Add("no checkpoint", fault.Text(err)) },

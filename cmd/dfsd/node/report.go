@@ -30,11 +30,23 @@ func (n *Node) measureStatus() roster.GossipedPeerStatus {
 	surveying := n.upkeep.Claims.IsSurveying() // before the healer, which gets what the survey finds
 	unverified := n.upkeep.Unverified()        // after the survey, whose end may set it
 	health := n.upkeep.Healer.Stats()
-	return roster.GossipedPeerStatus{Stored: stored, Capacity: capacity, Reserve: reserve, Bad: uint64(health.Waiting),
-		Damaged: uint64(health.Damaged), Unreadable: health.UnreadableBytes, Surveying: surveying,
-		Work: n.plane.Worker.Work(), Secrecy: n.secrecy(), DiskTrouble: cmp.Or(n.upkeep.DiskTrouble(), diskTrouble),
-		Waits: n.spaceWaitFlags(), Unverified: unverified, ScrubLeft: n.upkeep.ScrubLeft(),
-		Allowance: n.upkeep.Blocks.Allowance(), Volumes: n.upkeep.Blocks.Volumes(n.cfg.Machine.ID)}
+	return roster.GossipedPeerStatus{
+		Stored:      stored,
+		Capacity:    capacity,
+		Reserve:     reserve,
+		Bad:         uint64(health.Waiting),
+		Damaged:     uint64(health.Damaged),
+		Unreadable:  health.UnreadableBytes,
+		Surveying:   surveying,
+		Work:        n.plane.Worker.Work(),
+		Secrecy:     n.secrecy(),
+		DiskTrouble: cmp.Or(n.upkeep.DiskTrouble(), diskTrouble),
+		Waits:       n.spaceWaitFlags(),
+		Unverified:  unverified,
+		ScrubLeft:   n.upkeep.ScrubLeft(),
+		Allowance:   n.upkeep.Blocks.Allowance(),
+		Volumes:     n.upkeep.Blocks.Volumes(n.cfg.Machine.ID),
+	}
 }
 
 // spaceWaitFlags returns the things that wait for room on this peer.

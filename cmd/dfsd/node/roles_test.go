@@ -66,8 +66,10 @@ func TestPeerRolesAreEnforcedChangedAndAudited(t *testing.T) {
 				err  error
 				want fault.Kind
 			}{
-				"a file of a user": {x.who.applyOp(mine), x.mine}, "a file of root": {x.who.applyOp(roots), x.roots},
-				"a token": {created, x.token}, "deleting blocks": {deletes(x.who), x.deleting},
+				"a file of a user": {x.who.applyOp(mine), x.mine},
+				"a file of root":   {x.who.applyOp(roots), x.roots},
+				"a token":          {created, x.token},
+				"deleting blocks":  {deletes(x.who), x.deleting},
 			} {
 				if (got.want == ok && got.err != nil) || (got.want != ok && !errors.Is(got.err, got.want)) {
 					t.Errorf("%s by %s: %v, want %v", what, x.who.cfg.Name, got.err, got.want)

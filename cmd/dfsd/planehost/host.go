@@ -106,9 +106,16 @@ var (
 // New reads the current alarms from the state. It must be called before any log entry is applied, so that no
 // change of an alarm is missed.
 func New(deps Deps) (*SidecarBackend, error) {
-	p := &SidecarBackend{Deps: deps, local: plane.NewLocal(), sidecar: control.NewClient(deps.Data.Path),
-		alarmAdded: make(chan struct{}, 1), abilitiesChanged: make(chan struct{}, 1), freshAt: clock.Boot(),
-		slowestDelay: deps.Net.SlowestDelay, startedAt: time.Now()}
+	p := &SidecarBackend{
+		Deps:             deps,
+		local:            plane.NewLocal(),
+		sidecar:          control.NewClient(deps.Data.Path),
+		alarmAdded:       make(chan struct{}, 1),
+		abilitiesChanged: make(chan struct{}, 1),
+		freshAt:          clock.Boot(),
+		slowestDelay:     deps.Net.SlowestDelay,
+		startedAt:        time.Now(),
+	}
 	return p, p.readAlarms()
 }
 

@@ -17,8 +17,12 @@ const (
 // describeInput describes a path, so that a task can run near its data. It reads metadata, and asks no store.
 func (p *SidecarBackend) describeInput(ctx context.Context, path string) (in plane.Input, err error) {
 	err = p.At(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
-		s := inputDataLocalityScan{view: v, blocksByPeer: map[cluster.PeerID]uint64{}, namesLeft: inputNamesMax,
-			extentsLeft: inputExtentsMax}
+		s := inputDataLocalityScan{
+			view:         v,
+			blocksByPeer: map[cluster.PeerID]uint64{},
+			namesLeft:    inputNamesMax,
+			extentsLeft:  inputExtentsMax,
+		}
 		err := s.scan(i)
 		in = plane.Input{Ino: uint64(i.Ino), Written: i.DataGen, Dir: i.Type == meta.Dir, Blocks: s.totalBlocks}
 		for id, blocks := range s.blocksByPeer {

@@ -26,8 +26,13 @@ func (p *SidecarBackend) Metrics() []admin.Metric {
 
 	var out []admin.Metric
 	addByState := func(name, help, state string, counter bool, n uint64) {
-		out = append(out, admin.Metric{Name: name, Help: help, Counter: counter,
-			Labels: []admin.MetricLabel{{Name: "state", Value: state}}, Value: float64(n)})
+		out = append(out, admin.Metric{
+			Name:    name,
+			Help:    help,
+			Counter: counter,
+			Labels:  []admin.MetricLabel{{Name: "state", Value: state}},
+			Value:   float64(n),
+		})
 	}
 	const activeHelp, endedHelp = "Tasks that wait or run now.", "Tasks that have ended."
 	addByState("dfs_tasks", activeHelp, "pending", false, schedule.Pending)
@@ -40,11 +45,18 @@ func (p *SidecarBackend) Metrics() []admin.Metric {
 	for _, q := range queues[:min(len(queues), queueSeriesMax)] {
 		name := []admin.MetricLabel{{Name: "queue", Value: strings.ToValidUTF8(q.Name, "\uFFFD")}}
 		out = append(out,
-			admin.Metric{Name: "dfs_queue_ready_messages", Help: "Messages that wait for a receiver.", Labels: name,
-				Value: float64(q.Ready)},
-			admin.Metric{Name: "dfs_queue_taken_messages", Help: "Messages received and not yet acknowledged.",
+			admin.Metric{
+				Name:   "dfs_queue_ready_messages",
+				Help:   "Messages that wait for a receiver.",
 				Labels: name,
-				Value:  float64(q.InFlight)})
+				Value:  float64(q.Ready),
+			},
+			admin.Metric{
+				Name:   "dfs_queue_taken_messages",
+				Help:   "Messages received and not yet acknowledged.",
+				Labels: name,
+				Value:  float64(q.InFlight),
+			})
 	}
 	return out
 }

@@ -26,9 +26,16 @@ type workerReport struct{ link.LastReport }
 // Work returns the part of the report that is gossiped.
 func (r *workerReport) Work() gossip.TaskCapacity {
 	w := r.Get().ForEarlierVersions()
-	return gossip.TaskCapacity{Slots: w.Slots, Room: w.Capacity, Busy: w.OtherLoad, Memory: w.Memory,
-		Runtimes: w.Runtimes, MemoryLimit: w.TaskMemory.Limit, UsedReserved: w.TaskMemory.UsedReserved,
-		UsedByOthers: w.TaskMemory.UsedByOthers}
+	return gossip.TaskCapacity{
+		Slots:        w.Slots,
+		Room:         w.Capacity,
+		Busy:         w.OtherLoad,
+		Memory:       w.Memory,
+		Runtimes:     w.Runtimes,
+		MemoryLimit:  w.TaskMemory.Limit,
+		UsedReserved: w.TaskMemory.UsedReserved,
+		UsedByOthers: w.TaskMemory.UsedByOthers,
+	}
 }
 
 // Address returns the address of the JSON protocol.
@@ -65,13 +72,23 @@ func (p *SidecarBackend) workerReports() (reports []plane.Report) {
 		}
 		var memory plane.TaskMemory
 		if p.State.Machine.Level() >= level.WayBack { // until then, the sidecar may be of an earlier version
-			memory = plane.TaskMemory{Limit: work.MemoryLimit, UsedReserved: work.UsedReserved,
-				UsedByOthers: work.UsedByOthers}
+			memory = plane.TaskMemory{
+				Limit:        work.MemoryLimit,
+				UsedReserved: work.UsedReserved,
+				UsedByOthers: work.UsedByOthers,
+			}
 		}
-		reports = append(reports, plane.Report{Peer: m.Name, Available: m.Available() && m.State == cluster.Alive &&
-			work.Slots > 0 && m.Role <= cluster.User,
-			Slots: work.Slots, Capacity: work.Room, OtherLoad: work.Busy, Memory: work.Memory, Runtimes: work.Runtimes,
-			TaskMemory: memory})
+		reports = append(reports, plane.Report{
+			Peer: m.Name,
+			Available: m.Available() && m.State == cluster.Alive &&
+				work.Slots > 0 && m.Role <= cluster.User,
+			Slots:      work.Slots,
+			Capacity:   work.Room,
+			OtherLoad:  work.Busy,
+			Memory:     work.Memory,
+			Runtimes:   work.Runtimes,
+			TaskMemory: memory,
+		})
 	}
 	slices.SortFunc(reports, func(a, b plane.Report) int { return cmp.Compare(a.Peer, b.Peer) })
 	return reports

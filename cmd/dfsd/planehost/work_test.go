@@ -26,8 +26,12 @@ func TestRemotePeersMayCallOnlyPeerVerbs(t *testing.T) {
 	go sidecar.Serve(l)
 
 	p := &SidecarBackend{sidecar: control.NewClient(data)}
-	for verb, want := range map[string]error{"near/close-batch": nil, "task/submit": fault.Refused,
-		"near/../task/submit": fault.Refused, "near/%2e%2e/task/submit": fault.Refused} {
+	for verb, want := range map[string]error{
+		"near/close-batch":        nil,
+		"task/submit":             fault.Refused,
+		"near/../task/submit":     fault.Refused,
+		"near/%2e%2e/task/submit": fault.Refused,
+	} {
 		if _, err := p.callSidecar(t.Context(), verb, []byte("{}")); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", verb, err, want)
 		}

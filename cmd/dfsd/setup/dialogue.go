@@ -34,8 +34,13 @@ var _ answerer = (*dialogue)(nil)
 
 // newDialogue parses all flags, so that a wrong one stops setup before its first change.
 func newDialogue(c *cobra.Command) (*dialogue, error) {
-	d := &dialogue{ctx: c.Context(), out: c.OutOrStdout(), errOut: c.ErrOrStderr(), flagAnswers: map[*question]string{},
-		usedFlags: map[*question]bool{}}
+	d := &dialogue{
+		ctx:         c.Context(),
+		out:         c.OutOrStdout(),
+		errOut:      c.ErrOrStderr(),
+		flagAnswers: map[*question]string{},
+		usedFlags:   map[*question]bool{},
+	}
 	d.dryRun, _ = c.Flags().GetBool("dry-run")
 	unattended, _ := c.Flags().GetBool("yes")
 	if in, ok := c.InOrStdin().(*os.File); ok && cli.IsTerminal(in) && !unattended {

@@ -18,8 +18,13 @@ func (s *machineState) findPerson(name string) (account localAccount, ok bool) {
 	if err != nil {
 		return account, false
 	}
-	account = localAccount{name: u.Username, folder: u.Username, uid: parseID(u.Uid), gid: parseID(u.Gid),
-		fromDirectoryService: true}
+	account = localAccount{
+		name:                 u.Username,
+		folder:               u.Username,
+		uid:                  parseID(u.Uid),
+		gid:                  parseID(u.Gid),
+		fromDirectoryService: true,
+	}
 	gids, _ := nss.GroupIDs(u) // at worst, setup adds the person to a group again
 	for _, gid := range gids {
 		account.groups = append(account.groups, parseID(gid))

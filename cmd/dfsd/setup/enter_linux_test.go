@@ -19,8 +19,13 @@ import (
 // planWithInput returns the screen and the first plan of a person who types some lines, and then only Enter.
 func planWithInput(t *testing.T, s machineState, flags map[*question]string, typed ...string) (*planner, string) {
 	var out strings.Builder
-	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, flagAnswers: flags, usedFlags: map[*question]bool{},
-		tty: newScriptedTerminal(t, typed)})
+	p := newPlanner(&dialogue{
+		ctx:         t.Context(),
+		out:         &out,
+		flagAnswers: flags,
+		usedFlags:   map[*question]bool{},
+		tty:         newScriptedTerminal(t, typed),
+	})
 	steps, err := p.plan(s)
 	return p, fmt.Sprint(&out, steps, err)
 }

@@ -154,8 +154,12 @@ func TestNtfyPriorityFollowsSeverity(t *testing.T) {
 func TestAlertPlanSaysLaptopDoesNotReportDeadServer(t *testing.T) {
 	for kind, want := range map[string]string{laptop: "does not report a dead server", sometimesOff: "each reports"} {
 		var out strings.Builder
-		p := newPlanner(&dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{},
-			tty: newScriptedTerminal(t, nil)})
+		p := newPlanner(&dialogue{
+			ctx:       t.Context(),
+			out:       &out,
+			usedFlags: map[*question]bool{},
+			tty:       newScriptedTerminal(t, nil),
+		})
 		p.joinsDrive = true
 		p.machineKind = kind
 		p.planAlert()

@@ -12,13 +12,23 @@ import (
 
 // configuredDesktop is the desktop of a family whose setup is complete, with other values than the usual ones.
 func configuredDesktop() machineState {
-	s := machineState{isRoot: true, mount: "/dfs", isMember: true, running: true, hasPassword: true,
+	s := machineState{
+		isRoot:            true,
+		mount:             "/dfs",
+		isMember:          true,
+		running:           true,
+		hasPassword:       true,
 		snapshotSchedule:  "weekly=9",
 		settings:          map[string]string{"vote": "spare", "on-event": "tell SECRET", "task-group": "3000"},
 		sharedFolderGroup: &sharedGroup{"home", 3000},
-		folders: map[string]folderAccess{"ann": {true, 1000, 1000, false}, sharedFolder: {true, 0, 3000, false},
-			trashFolder: {isDir: true}, ".Trash/1000": {uid: 1000}},
-		backups: []admin.Backup{{Here: true, Repository: "/usb"}}}
+		folders: map[string]folderAccess{
+			"ann":         {true, 1000, 1000, false},
+			sharedFolder:  {true, 0, 3000, false},
+			trashFolder:   {isDir: true},
+			".Trash/1000": {uid: 1000},
+		},
+		backups: []admin.Backup{{Here: true, Repository: "/usb"}},
+	}
 	s.checkMount = func(_, _ string) error { return nil }
 	s.checkBackup = func(backup.Repository, ...string) error { return nil }
 	s.backups[0].Keep = 90
@@ -33,8 +43,10 @@ func configuredDesktop() machineState {
 func TestPlanCommandsFollowStateAndFlags(t *testing.T) {
 	type flags = map[*question]string
 	swapped := func(s *machineState) {
-		s.logins.Fixes = []people.Fix{{Peer: "laptop", Setting: "map-group", Value: "x=7"},
-			{Peer: "desktop", Setting: "map-user", Value: "ann=20000", If: "ann is anna", Instead: "ann=anna:1000"}}
+		s.logins.Fixes = []people.Fix{
+			{Peer: "laptop", Setting: "map-group", Value: "x=7"},
+			{Peer: "desktop", Setting: "map-user", Value: "ann=20000", If: "ann is anna", Instead: "ann=anna:1000"},
+		}
 	}
 	noGroup := func(s *machineState) { s.groups = map[string]uint32{"other": 3000} }
 
@@ -44,8 +56,11 @@ func TestPlanCommandsFollowStateAndFlags(t *testing.T) {
 		want   string // the commands, or the error
 	}{
 		"defaults change nothing": {},
-		"nor do present values": {nil, flags{snapshotsQuestion: yes, backupKeepQuestion: "90",
-			alertQuestion: "tell SECRET"}, ""},
+		"nor do present values": {nil, flags{
+			snapshotsQuestion:  yes,
+			backupKeepQuestion: "90",
+			alertQuestion:      "tell SECRET",
+		}, ""},
 		"a new person": {nil, flags{peopleQuestion: "Bob,bob"},
 			"gpasswd -a bob home; install -d -m 700 -o bob -g 100 /dfs/bob; " +
 				"runuser -u bob -- mkdir -m 700 /dfs/.Trash/1001"},
@@ -108,8 +123,11 @@ func TestPlanCommandsFollowStateAndFlags(t *testing.T) {
 func TestPlanWarnsOfOpenFoldersAndDeletedBackups(t *testing.T) {
 	var out strings.Builder
 	s := configuredDesktop()
-	d := &dialogue{out: &out, flagAnswers: map[*question]string{backupKeepQuestion: "3"},
-		usedFlags: map[*question]bool{}}
+	d := &dialogue{
+		out:         &out,
+		flagAnswers: map[*question]string{backupKeepQuestion: "3"},
+		usedFlags:   map[*question]bool{},
+	}
 	s.folders["ann"] = folderAccess{true, 1000, 1000, true}
 
 	steps, err := newPlanner(d).plan(s)
@@ -122,8 +140,15 @@ func TestPlanWarnsOfOpenFoldersAndDeletedBackups(t *testing.T) {
 }
 
 func TestParseAlertRejectsUnusableTargets(t *testing.T) {
-	for text, works := range map[string]bool{"ann@example.org": false, "dfs-topic": false, "example.org/topic": false,
-		"ntfy.sh/topic": true, "cat": true, "~/alert": true, "mail ann@example.org": true} {
+	for text, works := range map[string]bool{
+		"ann@example.org":      false,
+		"dfs-topic":            false,
+		"example.org/topic":    false,
+		"ntfy.sh/topic":        true,
+		"cat":                  true,
+		"~/alert":              true,
+		"mail ann@example.org": true,
+	} {
 		if _, err := parseAlert(text); (err == nil) != works {
 			t.Errorf("%s: %v", text, err)
 		}

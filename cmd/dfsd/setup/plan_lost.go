@@ -234,8 +234,7 @@ func (p *planner) planRemoval() {
 		if !p.askYesNo(lostFilesQuestion, no,
 			"They can return only from the lost disks, or a backup.\nGive these files up?") {
 			p.printLine("%s stays a member. To give the files up later: dfsctl peer remove %s --force-lost",
-				removal.Name,
-				removal.Name)
+				removal.Name, removal.Name)
 			p.printLine("A new machine can join meanwhile.")
 			return
 		}

@@ -47,8 +47,12 @@ func TestRecoveryPlansGiveUpDataOnlyWithConsent(t *testing.T) {
 	removal := func(survivors ...string) func(*planner) {
 		return func(p *planner) {
 			p.lostPeers = []string{"server"}
-			p.absentPeers = []admin.Removal{{Name: "server", LostBytes: 1, Files: []string{"/photo"},
-				Survivors: survivors}}
+			p.absentPeers = []admin.Removal{{
+				Name:      "server",
+				LostBytes: 1,
+				Files:     []string{"/photo"},
+				Survivors: survivors,
+			}}
 			p.planRemoval()
 		}
 	}

@@ -15,8 +15,10 @@ import (
 // planUnfinishedJoin stops a service that still tries to join. Its success would outdate the next plan.
 func (p *planner) planUnfinishedJoin() {
 	if p.hasPendingToken && p.serviceEnabled && !p.isMember {
-		p.steps = append(p.steps, planStep{reason: "end the earlier attempt to join",
-			args: []string{"dfsd", "service", "remove"}}) // it takes no --data
+		p.steps = append(p.steps, planStep{
+			reason: "end the earlier attempt to join",
+			args:   []string{"dfsd", "service", "remove"},
+		}) // it takes no --data
 		p.joinsDrive = true
 		p.needsReread = true
 	}

@@ -148,8 +148,7 @@ func (p *planner) addBackup(repository string) {
 
 	timeOfDay, keepRuns := p.askBackupRules("03:00", defaultKeep)
 	args := []string{"dfsctl", "backup", "run", p.mount, "--to", repository, "--every", "24h", "--at", timeOfDay,
-		"--keep",
-		keepRuns}
+		"--keep", keepRuns}
 	args = append(args, p.restoreMissingFlag()...)
 	if file := p.flagAnswer(passwordQuestion); file != "" {
 		args = append(args, "--password-file", file)

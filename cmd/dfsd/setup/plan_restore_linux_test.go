@@ -34,9 +34,15 @@ func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 			return c.used, c.err
 		}}
 
-		steps, err := newPlanner(&dialogue{out: io.Discard, usedFlags: map[*question]bool{},
-			flagAnswers: map[*question]string{backupQuestion: "/old", restoreQuestion: c.answer,
-				peopleQuestion: "bob"}}).plan(s)
+		steps, err := newPlanner(&dialogue{
+			out:       io.Discard,
+			usedFlags: map[*question]bool{},
+			flagAnswers: map[*question]string{
+				backupQuestion:  "/old",
+				restoreQuestion: c.answer,
+				peopleQuestion:  "bob",
+			},
+		}).plan(s)
 		got := fmt.Sprint(steps)
 		if err != nil {
 			got = err.Error()
@@ -57,8 +63,11 @@ func TestScriptsRestoreMissingFilesUnlessTheyDecline(t *testing.T) {
 			return true, nil
 		}}
 
-		steps, err := newPlanner(&dialogue{out: io.Discard, usedFlags: map[*question]bool{},
-			flagAnswers: map[*question]string{backupQuestion: "/old", restoreQuestion: answer}}).plan(s)
+		steps, err := newPlanner(&dialogue{
+			out:         io.Discard,
+			usedFlags:   map[*question]bool{},
+			flagAnswers: map[*question]string{backupQuestion: "/old", restoreQuestion: answer},
+		}).plan(s)
 		if err != nil || !strings.HasSuffix(fmt.Sprint(steps), want) {
 			t.Errorf("--restore %q: %v, %v", answer, steps, err)
 		}

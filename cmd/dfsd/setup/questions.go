@@ -79,10 +79,9 @@ var (
 	inviteQuestion     = &question{"invite", parseSwitch, "yes or no: print a token for one more machine", false}
 
 	questions = []*question{joinQuestion, tokenQuestion, mountQuestion, kindQuestion, storeQuestion, spareQuestion,
-		peopleQuestion, groupQuestion, mapQuestion,
-		samePersonQuestion, ownersQuestion, shareQuestion, tasksQuestion, snapshotsQuestion, alertQuestion,
-		testAlertQuestion, backupQuestion, backupTimeQuestion, backupKeepQuestion, passwordQuestion,
-		inviteQuestion, restoreQuestion, fileManagersQuestion, readableQuestion}
+		peopleQuestion, groupQuestion, mapQuestion, samePersonQuestion, ownersQuestion, shareQuestion, tasksQuestion,
+		snapshotsQuestion, alertQuestion, testAlertQuestion, backupQuestion, backupTimeQuestion, backupKeepQuestion,
+		passwordQuestion, inviteQuestion, restoreQuestion, fileManagersQuestion, readableQuestion}
 )
 
 func invalidError(format string, args ...any) error {

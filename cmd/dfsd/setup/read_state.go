@@ -42,8 +42,12 @@ type machineStateReader struct {
 
 // readState reads the state. It fails if a part is unknown, because the planner would take that part for absent.
 func (r machineStateReader) readState(ctx context.Context) (s machineState, err error) {
-	s = machineState{isRoot: !r.service.User, dataDir: r.dataDir, isMember: peerdir.HasIdentity(r.dataDir),
-		ntfyAddress: "https://ntfy.sh/dfs-" + strings.ToLower(rand.Text())}
+	s = machineState{
+		isRoot:      !r.service.User,
+		dataDir:     r.dataDir,
+		isMember:    peerdir.HasIdentity(r.dataDir),
+		ntfyAddress: "https://ntfy.sh/dfs-" + strings.ToLower(rand.Text()),
+	}
 	s.running = s.isMember && peerdir.IsRunning(r.dataDir)
 	s.cluster, _, _ = peerdir.Identity(r.dataDir).Cluster() // an unknown one matches no token
 	s.readEnvironment()
@@ -297,9 +301,14 @@ func parseAccounts(logins []people.Login, users, groups string) (accounts []loca
 			continue
 		}
 		gid, _ := strconv.ParseUint(fields[3], 10, 32) // a private folder gives its group no rights
-		a := localAccount{name: fields[0], folder: fields[0], uid: logins[i].Here, gid: uint32(gid),
+		a := localAccount{
+			name:     fields[0],
+			folder:   fields[0],
+			uid:      logins[i].Here,
+			gid:      uint32(gid),
 			groups:   append(groupsOf[fields[0]], uint32(gid)),
-			canLogIn: !slices.Contains([]string{"nologin", "false"}, filepath.Base(fields[6]))}
+			canLogIn: !slices.Contains([]string{"nologin", "false"}, filepath.Base(fields[6])),
+		}
 		if alias := logins[i].Alias; strings.Trim(alias, ".") != "" {
 			a.folder = alias
 		}

@@ -30,8 +30,13 @@ func TestRepeatedSetupAppliesChangedAnswersOnce(t *testing.T) {
 		}}
 
 		var out strings.Builder
-		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}, flagAnswers: c.flags,
-			tty: newScriptedTerminal(t, nil)}
+		d := &dialogue{
+			ctx:         t.Context(),
+			out:         &out,
+			usedFlags:   map[*question]bool{},
+			flagAnswers: c.flags,
+			tty:         newScriptedTerminal(t, nil),
+		}
 		p := newPlanner(d)
 		if steps, err := p.plan(s); err != nil || fmt.Sprint(steps) != c.want {
 			t.Errorf("%v, %v; want %s", steps, err, c.want)
@@ -55,8 +60,12 @@ func TestAbsentPeerMayBeLostUnlessNonVoting(t *testing.T) {
 // The server's system was installed anew, and its data disk is whole.
 func TestDiskChoiceNotesExistingPeer(t *testing.T) {
 	var out strings.Builder
-	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{},
-		tty: newScriptedTerminal(t, nil)})
+	p := newPlanner(&dialogue{
+		ctx:       t.Context(),
+		out:       &out,
+		usedFlags: map[*question]bool{},
+		tty:       newScriptedTerminal(t, nil),
+	})
 	p.dataDir = "/var/lib/dfs"
 	p.dataDirChoices = []dataDirCandidate{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
 	p.checkData = func(data string, _ bool) error {

@@ -33,8 +33,12 @@ const (
 // BackupCommand makes one run of a schedule. It is a process of its own, because the supervisor must never wait for
 // the mount.
 func BackupCommand() *cobra.Command {
-	c := &cobra.Command{Use: backupCommandName + " DATA ID", Short: "one run of a scheduled backup; dfsd up starts it",
-		Hidden: true, Args: cobra.ExactArgs(2)}
+	c := &cobra.Command{
+		Use:    backupCommandName + " DATA ID",
+		Short:  "one run of a scheduled backup; dfsd up starts it",
+		Hidden: true,
+		Args:   cobra.ExactArgs(2),
+	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := context.WithCancel(c.Context())
 		defer stop()
@@ -46,11 +50,15 @@ func BackupCommand() *cobra.Command {
 		client := admin.NewClient(args[0])
 		all, err := client.Backups(ctx)
 		if b, known := backup.Find(all, args[1]); known {
-			_, err = backup.Run(ctx, backup.Job{Client: client, Dir: string(b.Path), IfDue: true,
+			_, err = backup.Run(ctx, backup.Job{
+				Client:     client,
+				Dir:        string(b.Path),
+				IfDue:      true,
 				Repository: backup.Repository(b.Repository),
 				Access: func(_ context.Context, stored *admin.BackupAccess, _ bool) (admin.BackupAccess, error) {
 					return *stored, nil
-				}})
+				},
+			})
 		}
 
 		if err == nil || errors.Is(err, fault.Canceled) || errors.Is(err, backup.ErrRunning) {
@@ -142,8 +150,12 @@ func (s *backupStarter) dueBackups(ctx context.Context) (due []admin.Backup) {
 }
 
 func (s *backupStarter) runBackup(ctx context.Context, id string) {
-	p := child.Process{Name: "backup", Path: s.executable, Args: []string{backupCommandName, s.client.Data(), id},
-		Out: os.Stderr}
+	p := child.Process{
+		Name: "backup",
+		Path: s.executable,
+		Args: []string{backupCommandName, s.client.Data(), id},
+		Out:  os.Stderr,
+	}
 	if code, err := p.RunOnce(ctx); ctx.Err() == nil && (code != 0 || err != nil) {
 		s.log.Warn("a scheduled backup has failed", "backup", id, "code", code, "err", err,
 			"next", "dfsctl backup list")

@@ -22,7 +22,9 @@ func TestIsJournal(t *testing.T) {
 	}
 
 	for journal, want := range map[string]bool{
-		fmt.Sprintf("%d:%d", st.Dev, st.Ino): true, fmt.Sprintf("%d:%d", st.Dev, st.Ino+1): false, "": false,
+		fmt.Sprintf("%d:%d", st.Dev, st.Ino):   true,
+		fmt.Sprintf("%d:%d", st.Dev, st.Ino+1): false,
+		"":                                     false,
 	} {
 		env := func(string) (string, bool) { return journal, journal != "" }
 		if isJournal(f, env) != want || isJournal(&strings.Builder{}, env) {

@@ -166,10 +166,17 @@ func (r *reloader) isPending() bool { return r.pendingReload.Load() != nil }
 // execute replaces this program. All other processes of the peer have ended. It returns only after an error.
 func (r *reloader) execute() error {
 	s := r.supervisor
-	handover := reloadHandover{Reload: *r.pendingReload.Load(), Program: r.program(), Config: s.daemonSettings(),
-		Key:  s.lockKey,
-		Lock: int(s.dataLock.File().Fd()), Pin: s.dataMountPin,
-		Mount: s.holder.Release(), Values: s.valuesInEffect(), Edits: r.edits}
+	handover := reloadHandover{
+		Reload:  *r.pendingReload.Load(),
+		Program: r.program(),
+		Config:  s.daemonSettings(),
+		Key:     s.lockKey,
+		Lock:    int(s.dataLock.File().Fd()),
+		Pin:     s.dataMountPin,
+		Mount:   s.holder.Release(),
+		Values:  s.valuesInEffect(),
+		Edits:   r.edits,
+	}
 	if s.reloaded && !s.ready.Load() && r.revertCause.Load() == nil { // no daemon has accepted these settings yet
 		handover.Config = r.inherited.Config
 		handover.Values = r.inherited.Values

@@ -79,9 +79,16 @@ type Supervisor struct {
 
 // New returns a supervisor for the command c. It fails if the sidecar is missing.
 func New(c *cobra.Command, cfg peerconf.Config, store SaveSettingsFunc, log *slog.Logger) (*Supervisor, error) {
-	s := &Supervisor{cfg: cfg, saveSettings: store, log: log, notifier: takeNotifySocket(),
-		readyCh:  make(chan struct{}),
-		settings: cfg, out: c.OutOrStdout(), holder: holder.New(cmp.Or(cfg.CutOffAfter, defaultStartTimeout), log)}
+	s := &Supervisor{
+		cfg:          cfg,
+		saveSettings: store,
+		log:          log,
+		notifier:     takeNotifySocket(),
+		readyCh:      make(chan struct{}),
+		settings:     cfg,
+		out:          c.OutOrStdout(),
+		holder:       holder.New(cmp.Or(cfg.CutOffAfter, defaultStartTimeout), log),
+	}
 	s.reloader = newReloader(s, c)
 	s.flags = c.Flags()
 	if sources, err := s.sources(); err == nil { // the caller has handled errors when it read cfg
@@ -210,11 +217,17 @@ func (s *Supervisor) run(parent context.Context) error {
 // daemonProcess describes the daemon's process. It is restarted whenever it ends, unless isFinalExit says otherwise.
 func (s *Supervisor) daemonProcess() child.Process {
 	return child.Process{
-		Name: "daemon", Path: s.executable, Args: []string{"serve", "--supervised", "--data", s.cfg.Data},
-		Out: os.Stderr,
+		Name: "daemon",
+		Path: s.executable,
+		Args: []string{"serve", "--supervised", "--data", s.cfg.Data},
+		Out:  os.Stderr,
 		Stdin: func() []byte {
-			cfg := DaemonConfig{Config: s.daemonSettings(), Lock: s.lockKey, Pin: s.dataMountPin,
-				Existing: s.ready.Load() || s.reloaded}
+			cfg := DaemonConfig{
+				Config:   s.daemonSettings(),
+				Lock:     s.lockKey,
+				Pin:      s.dataMountPin,
+				Existing: s.ready.Load() || s.reloaded,
+			}
 			if !peerdir.HasIdentity(s.cfg.Data) && !cfg.Existing {
 				cfg.Token = s.token
 			}
@@ -282,9 +295,14 @@ func (s *Supervisor) sidecarProcess(cfg peerconf.Config) child.Process {
 		stdin = func() []byte { return s.lockKey[:] }
 	}
 	return child.Process{
-		Name: "control plane", Path: SidecarBeside(s.executable), Args: args, MoreArgs: s.taskLimitArgs,
-		Stdin: stdin, Out: os.Stderr,
-		Final: func(int) bool { return false }, // a usage error has the same exit code as a panic, so no code is final
+		Name:     "control plane",
+		Path:     SidecarBeside(s.executable),
+		Args:     args,
+		MoreArgs: s.taskLimitArgs,
+		Stdin:    stdin,
+		Out:      os.Stderr,
+		// A usage error has the same exit code as a panic, so no code is final.
+		Final: func(int) bool { return false },
 	}
 }
 

@@ -15,9 +15,14 @@ import (
 // putFile stores a text as /f for a user, and returns the file.
 func putFile(t *testing.T, files *vfs.FS, uid uint32, mode fs.FileMode, text string) meta.Inode {
 	t.Helper()
-	u := upload{requestScopedVFS: requestScopedVFS{FS: files, fsCtx: t.Context()},
-		req:  admin.FileAsk{Mode: mode, Replace: true},
-		user: vfs.Caller{UID: uid, GID: uid}, dir: meta.Root, name: "f", draftName: "draft"}
+	u := upload{
+		requestScopedVFS: requestScopedVFS{FS: files, fsCtx: t.Context()},
+		req:              admin.FileAsk{Mode: mode, Replace: true},
+		user:             vfs.Caller{UID: uid, GID: uid},
+		dir:              meta.Root,
+		name:             "f",
+		draftName:        "draft",
+	}
 	if err := u.store(t.Context(), strings.NewReader(text)); err != nil {
 		t.Fatal(err)
 	}

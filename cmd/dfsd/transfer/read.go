@@ -127,11 +127,19 @@ func (v requestScopedVFS) listDir(ctx context.Context, dir meta.Ino) (entries []
 }
 
 var typeBits = map[meta.InodeType]fs.FileMode{
-	meta.Dir: fs.ModeDir, meta.Symlink: fs.ModeSymlink, meta.Fifo: fs.ModeNamedPipe, meta.Socket: fs.ModeSocket,
-	meta.CharDev: fs.ModeDevice | fs.ModeCharDevice, meta.BlockDev: fs.ModeDevice,
+	meta.Dir:      fs.ModeDir,
+	meta.Symlink:  fs.ModeSymlink,
+	meta.Fifo:     fs.ModeNamedPipe,
+	meta.Socket:   fs.ModeSocket,
+	meta.CharDev:  fs.ModeDevice | fs.ModeCharDevice,
+	meta.BlockDev: fs.ModeDevice,
 }
 
 func entryOf(name string, inode meta.Inode) admin.FileEntry {
-	return admin.FileEntry{Name: bytetext.Text(name), Mode: typeBits[inode.Type] | fs.FileMode(inode.Mode).Perm(),
-		Size: inode.Size, Mtime: time.Unix(0, int64(inode.Mtime)).UTC()}
+	return admin.FileEntry{
+		Name:  bytetext.Text(name),
+		Mode:  typeBits[inode.Type] | fs.FileMode(inode.Mode).Perm(),
+		Size:  inode.Size,
+		Mtime: time.Unix(0, int64(inode.Mtime)).UTC(),
+	}
 }

@@ -43,15 +43,23 @@ func newFileService(t *testing.T, role cluster.Role) *FileService {
 	started := new(atomic.Bool)
 	self.Role = role
 	started.Store(true)
-	return New(&drive.Mount{MountDeps: drive.MountDeps{Data: &datadir.Dir{Path: t.TempDir()}, Started: started,
-		Roster: roster.New(self.ID, []cluster.Member{self}), Log: slog.New(slog.DiscardHandler)}})
+	return New(&drive.Mount{MountDeps: drive.MountDeps{
+		Data:    &datadir.Dir{Path: t.TempDir()},
+		Started: started,
+		Roster:  roster.New(self.ID, []cluster.Member{self}),
+		Log:     slog.New(slog.DiscardHandler),
+	}})
 }
 
 // newUpload returns an upload of /f.
 func newUpload(files requestScopedVFS, replace bool) *upload {
-	return &upload{requestScopedVFS: files, req: admin.FileAsk{Mode: 0o644, Replace: replace}, dir: meta.Root,
-		name:      "f",
-		draftName: "upload"}
+	return &upload{
+		requestScopedVFS: files,
+		req:              admin.FileAsk{Mode: 0o644, Replace: replace},
+		dir:              meta.Root,
+		name:             "f",
+		draftName:        "upload",
+	}
 }
 
 func expectFileContent(t *testing.T, files requestScopedVFS, path, text string) {

@@ -64,9 +64,9 @@ var programCommands = map[string][]string{
 		"setup"},
 	"dfsctl": {"where", "stat", "layout", "lock", "lsof", "fsck", "du", "watch", "status", "wait", "events", "explain",
 		"peer", "disk", "token", "snapshot", "trash", "pin", "sync", "serve", "activity", "people", "file",
-		"versions", "restore",
-		"session", "repair", "rebalance", "scrub", "cluster", "dashboard", "top", "bundle", "run", "task", "sched",
-		"quota", "shared", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem", "sim", "lab", "backup"},
+		"versions", "restore", "session", "repair", "rebalance", "scrub", "cluster", "dashboard", "top", "bundle",
+		"run", "task", "sched", "quota", "shared", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem",
+		"sim", "lab", "backup"},
 }
 
 // programOf returns the program that has a command, or "".

@@ -94,8 +94,15 @@ func TestClosestCommandIsSuggested(t *testing.T) {
 		root.AddCommand(&cobra.Command{Use: name, Run: func(*cobra.Command, []string) {}})
 	}
 	for word, want := range map[string]string{
-		"stauts": "status", "statsu": "status", "STAUTS": "status", "sttus": "status", "stta": "stat", "sta": "stat",
-		"smi": "sim", "sme": "sem", "mme": "mem",
+		"stauts": "status",
+		"statsu": "status",
+		"STAUTS": "status",
+		"sttus":  "status",
+		"stta":   "stat",
+		"sta":    "stat",
+		"smi":    "sim",
+		"sme":    "sem",
+		"mme":    "mem",
 	} {
 		if got := fault.NextStep(unknownCommandError(root, word)); got != "dfsx "+want {
 			t.Errorf("%s: got %q, want %s", word, got, want)
@@ -149,14 +156,16 @@ func TestFailedCommandDoesNotSuggestItself(t *testing.T) {
 		{"dfsctl", "peer", "", "dfsctl status"},
 		{"dfsd", "doctor", "dfsd doctor", "see the log of dfsd up"},
 	} {
-		root := Group(&cobra.Command{Use: c.program}, &cobra.Command{Use: c.command,
+		root := Group(&cobra.Command{Use: c.program}, &cobra.Command{
+			Use: c.command,
 			RunE: func(*cobra.Command, []string) error {
 				err := error(fault.New("ask", fault.Unreachable, "nobody answers"))
 				if c.next != "" {
 					err = Hint(err, "%s", c.next)
 				}
 				return err
-			}})
+			},
+		})
 		root.SetArgs([]string{c.command})
 		var errs strings.Builder
 		Main(t.Context(), root, &errs)

@@ -58,8 +58,12 @@ type ManualFlag struct {
 var ExampleSettings = func() string { return "" }
 
 func manualCommand() *cobra.Command {
-	c := &cobra.Command{Use: ManualName, Short: "print all commands, flags and exit codes", Hidden: true,
-		Args: cobra.NoArgs}
+	c := &cobra.Command{
+		Use:    ManualName,
+		Short:  "print all commands, flags and exit codes",
+		Hidden: true,
+		Args:   cobra.NoArgs,
+	}
 	format := c.Flags().String("as", "json", "json, man1, man8, bash, zsh, fish, or toml")
 	c.RunE = func(c *cobra.Command, _ []string) error { return writeManual(c.OutOrStdout(), c.Root(), *format) }
 	return c
@@ -92,8 +96,15 @@ func writeManual(out io.Writer, root *cobra.Command, format string) (err error) 
 // manualEntry describes c and its subcommands. It omits hidden commands and flags, and those that cobra adds to every
 // program.
 func manualEntry(c *cobra.Command) ManualEntry {
-	e := ManualEntry{Path: c.CommandPath(), Usage: c.CommandPath(), Short: c.Short, Long: c.Long, Example: c.Example,
-		Flags: manualFlags(c.LocalNonPersistentFlags()), Global: manualFlags(c.PersistentFlags())}
+	e := ManualEntry{
+		Path:    c.CommandPath(),
+		Usage:   c.CommandPath(),
+		Short:   c.Short,
+		Long:    c.Long,
+		Example: c.Example,
+		Flags:   manualFlags(c.LocalNonPersistentFlags()),
+		Global:  manualFlags(c.PersistentFlags()),
+	}
 	if !c.HasAvailableSubCommands() || c.Use != c.Name() {
 		e.Usage = c.UseLine()
 	}

@@ -14,9 +14,12 @@ func TestManPageRendersWithoutWarnings(t *testing.T) {
 	if err != nil {
 		t.Skip("no groff")
 	}
-	verb := &cobra.Command{Use: "verb PATH", Short: "does it",
-		Long: "verb does it.\n\n  dfsx verb ~/a-b 'c'\n\n.dots stay.",
-		Run:  func(*cobra.Command, []string) {}}
+	verb := &cobra.Command{
+		Use:   "verb PATH",
+		Short: "does it",
+		Long:  "verb does it.\n\n  dfsx verb ~/a-b 'c'\n\n.dots stay.",
+		Run:   func(*cobra.Command, []string) {},
+	}
 	verb.Flags().StringP("long-flag", "l", "x", "what `WORD` means")
 	root := Group(&cobra.Command{Use: "dfsx", Short: "an example", Long: "dfsx is one."}, verb)
 

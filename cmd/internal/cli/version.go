@@ -58,8 +58,13 @@ func VersionCommand() *cobra.Command {
 	asJSON := c.Flags().Bool("json", false, "as JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *asJSON {
-			return json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "version": Version,
-				"go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH})
+			return json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{
+				"schema":  1,
+				"version": Version,
+				"go":      runtime.Version(),
+				"os":      runtime.GOOS,
+				"arch":    runtime.GOARCH,
+			})
 		}
 		_, err := fmt.Fprint(c.OutOrStdout(), versionLine(c.Root().Name()))
 		return err

@@ -13,7 +13,9 @@ func TestVersion(t *testing.T) {
 	unknown := func() (*debug.BuildInfo, bool) { return nil, false }
 	noted := func() (*debug.BuildInfo, bool) {
 		return &debug.BuildInfo{Settings: []debug.BuildSetting{
-			{Key: "vcs.revision", Value: "6372a63f00"}, {Key: "vcs.time", Value: "2026-12-24T03:03:44Z"}}}, true
+			{Key: "vcs.revision", Value: "6372a63f00"},
+			{Key: "vcs.time", Value: "2026-12-24T03:03:44Z"},
+		}}, true
 	}
 
 	for _, c := range []struct {

@@ -61,8 +61,10 @@ func (h *stateHistory) applyAppend(a *logEntry) {
 	h.order = append(h.order, c.records...)
 
 	last := h.writer[logIno]
-	a.effect.Data = append(a.effect.Data, meta.DataChange{Ino: logIno,
-		Merged: !h.keepOwnPages || (last != 0 && last != c.session)})
+	a.effect.Data = append(a.effect.Data, meta.DataChange{
+		Ino:    logIno,
+		Merged: !h.keepOwnPages || (last != 0 && last != c.session),
+	})
 	a.effect.Attrs = append(a.effect.Attrs, logIno)
 	h.writer[logIno] = c.session
 	h.addVersion(blockKey{logIno, 0}, objectVersion{index: index, text: now})
@@ -79,7 +81,13 @@ func (m *realMachine) appendOp(c *change, now meta.Time) meta.Op {
 	e := extent.Extent{Off: off, Span: blockstore.Span{Extent: id, Count: uint32(n)}}
 	e.Location = placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{m.peer}}
 	return meta.Commit{
-		Ino: c.ino, Extents: []extent.Extent{e}, Append: true, AppendAt: off, End: e.End(), Mtime: now, Time: now,
+		Ino:      c.ino,
+		Extents:  []extent.Extent{e},
+		Append:   true,
+		AppendAt: off,
+		End:      e.End(),
+		Mtime:    now,
+		Time:     now,
 	}
 }
 
@@ -107,7 +115,11 @@ func (p *peer) flushTail() (a *logEntry) {
 	for a == nil || a.failed {
 		end := len(p.s.world.at(logAttr, p.applied).text)
 		a = p.propose(&change{
-			kind: opAppend, ino: logIno, at: end, records: records, blind: p.s.opts.Break == BlindAppend,
+			kind:    opAppend,
+			ino:     logIno,
+			at:      end,
+			records: records,
+			blind:   p.s.opts.Break == BlindAppend,
 		})
 	}
 

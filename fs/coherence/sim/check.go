@@ -42,8 +42,11 @@ type localKey struct {
 }
 
 func newFloors() *freshnessChecker {
-	return &freshnessChecker{byView: map[mountView][]versionFloor{}, answered: map[uint64]bool{},
-		local: map[localKey]*blockWrite{}}
+	return &freshnessChecker{
+		byView:   map[mountView][]versionFloor{},
+		answered: map[uint64]bool{},
+		local:    map[localKey]*blockWrite{},
+	}
 }
 
 // begin returns the moment at which a call begins.

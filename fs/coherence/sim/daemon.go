@@ -386,8 +386,10 @@ func (p *peer) proposeAndReply(c *change) (r nameReply) {
 	defer p.mount.EndNameChange(c.entries()...)
 	if here := coherence.Entry(c.dir, c.name); c.kind == opRename && p.s.opts.Break == LookAhead {
 		if v := p.s.world.at(here, p.applied); v.ino == 0 {
-			return nameReply{failed: true,
-				did: &logEntry{change: c, failed: true, seen: []observation{{here, v.index, nil}}}}
+			return nameReply{
+				failed: true,
+				did:    &logEntry{change: c, failed: true, seen: []observation{{here, v.index, nil}}},
+			}
 		}
 	}
 

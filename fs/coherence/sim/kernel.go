@@ -65,8 +65,15 @@ func (n *inode) open() (release func()) {
 type page [blocks]objectVersion
 
 func newKernel(p *peer) *kernel {
-	k := &kernel{sim: p.s, p: p, version: 1, names: map[entryKey]*dentry{},
-		lookups: map[entryKey]*waitQueue{}, inodes: map[meta.Ino]*inode{}, dirs: map[meta.Ino]*rwSemaphore{}}
+	k := &kernel{
+		sim:     p.s,
+		p:       p,
+		version: 1,
+		names:   map[entryKey]*dentry{},
+		lookups: map[entryKey]*waitQueue{},
+		inodes:  map[meta.Ino]*inode{},
+		dirs:    map[meta.Ino]*rwSemaphore{},
+	}
 	for _, d := range directories {
 		k.dirs[d] = &rwSemaphore{}
 		k.inodes[d] = &inode{lookups: 1, invalid: true}

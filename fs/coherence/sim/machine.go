@@ -134,7 +134,10 @@ func (m *realMachine) applyAndCompare(a *logEntry) error {
 	}
 
 	res, err := m.applyProposal(raft.Proposal{
-		Session: c.session, Seq: c.seq + seqsUsed, Low: c.low + seqsUsed, Body: meta.Encode(m.toOp(c)),
+		Session: c.session,
+		Seq:     c.seq + seqsUsed,
+		Low:     c.low + seqsUsed,
+		Body:    meta.Encode(m.toOp(c)),
 	})
 	if a.repeat != nil {
 		if err == nil && a.repeat.failed && c.kind != opRename {

@@ -64,13 +64,20 @@ type peer struct {
 
 func newPeer(s *sim, n int, mounted bool) *peer {
 	p := &peer{
-		s: s, n: n, id: cluster.PeerID{byte(n + 1)}, session: uint64(n + 1), leader: -1,
-		rate:   1 + (s.rng.Float64()-0.5)*0.045,
-		offset: s.between(0, time.Hour),
-		holder: lease.NewHolder(mounted, uint64(n)*1000+1),
-		moved:  map[meta.Ino]time.Duration{}, lastFake: 1 << 32,
-		lookups: map[meta.Ino]int{}, files: map[meta.Ino]*unflushedFile{}, calls: map[uint64]*proposalOutcome{},
-		sent: map[uint64]coherence.Notify{},
+		s:        s,
+		n:        n,
+		id:       cluster.PeerID{byte(n + 1)},
+		session:  uint64(n + 1),
+		leader:   -1,
+		rate:     1 + (s.rng.Float64()-0.5)*0.045,
+		offset:   s.between(0, time.Hour),
+		holder:   lease.NewHolder(mounted, uint64(n)*1000+1),
+		moved:    map[meta.Ino]time.Duration{},
+		lastFake: 1 << 32,
+		lookups:  map[meta.Ino]int{},
+		files:    map[meta.Ino]*unflushedFile{},
+		calls:    map[uint64]*proposalOutcome{},
+		sent:     map[uint64]coherence.Notify{},
 	}
 	if mounted {
 		p.mount = coherence.NewCore(p.session, 0)

@@ -176,8 +176,11 @@ func Run(opts Options) Report {
 	s.world.sameMtime = opts.Break == TrustMtime
 	s.world.keepOwnPages = opts.Break == KeepOwn
 	s.checker.author = func(index uint64) int { return int(s.world.log[index-1].session) - 1 }
-	s.network = network{eventLoop: newQueue(opts.Seed), cut: map[directedLink]bool{},
-		last: map[directedLink]time.Duration{}}
+	s.network = network{
+		eventLoop: newQueue(opts.Seed),
+		cut:       map[directedLink]bool{},
+		last:      map[directedLink]time.Duration{},
+	}
 	s.trace = opts.Trace
 	s.inboxOf = func(to int) *inbox { return &s.peers[to].inbox }
 
@@ -246,8 +249,15 @@ func Run(opts Options) Report {
 	s.end()
 
 	r := Report{
-		Faults: s.checker.faults, Hash: s.hash, Calls: s.calls, Shown: s.checker.shown,
-		Commits: len(s.world.log), Terms: s.term, Longest: s.longest, Cached: s.fromCache, Long: s.longNames,
+		Faults:  s.checker.faults,
+		Hash:    s.hash,
+		Calls:   s.calls,
+		Shown:   s.checker.shown,
+		Commits: len(s.world.log),
+		Terms:   s.term,
+		Longest: s.longest,
+		Cached:  s.fromCache,
+		Long:    s.longNames,
 	}
 	for _, p := range s.peers {
 		r.Losses += p.losses

@@ -126,8 +126,13 @@ type stateHistory struct {
 }
 
 func newWorld() *stateHistory {
-	return &stateHistory{past: map[any][]objectVersion{}, nextIno: firstIno, writer: map[meta.Ino]uint64{},
-		links: map[meta.Ino]int{}, first: map[proposalID]*logEntry{}}
+	return &stateHistory{
+		past:    map[any][]objectVersion{},
+		nextIno: firstIno,
+		writer:  map[meta.Ino]uint64{},
+		links:   map[meta.Ino]int{},
+		first:   map[proposalID]*logEntry{},
+	}
 }
 
 // at returns the version of an object as of index.

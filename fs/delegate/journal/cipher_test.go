@@ -25,8 +25,10 @@ func TestJournalEncryptsRecordsOnceCipherIsEnabled(t *testing.T) {
 	if err != nil || !bytes.Contains(b, []byte("an old name")) || bytes.Contains(b, []byte("a new name")) {
 		t.Errorf("on disk: %q, %v", b, err)
 	}
-	for name, other := range map[string]*crypt.LocalCipher{"another key": crypt.NewLocalCipher(crypt.Key{2}),
-		"no key": nil} {
+	for name, other := range map[string]*crypt.LocalCipher{
+		"another key": crypt.NewLocalCipher(crypt.Key{2}),
+		"no key":      nil,
+	} {
 		if _, _, err := Open(dir, 8, Options{Boot: fixedBoot("this"), Cipher: other}); !errors.Is(err, fault.Refused) {
 			t.Errorf("%s: %v", name, err)
 		}

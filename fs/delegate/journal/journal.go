@@ -134,8 +134,14 @@ func Open(dir string, session uint64, opts Options) (*Journal, []Leftover, error
 		opts.Boot = disk.MountIDOf
 	}
 
-	j := &Journal{dir: dir, opts: opts, boot: opts.Boot(dir), session: session, unsealedByPath: map[string]uint64{},
-		sessionByPath: map[string]uint64{}}
+	j := &Journal{
+		dir:            dir,
+		opts:           opts,
+		boot:           opts.Boot(dir),
+		session:        session,
+		unsealedByPath: map[string]uint64{},
+		sessionByPath:  map[string]uint64{},
+	}
 	numbers, err := j.fileNumbers()
 	if err != nil {
 		return nil, nil, err

@@ -160,8 +160,12 @@ func (r *HelperRunner) launch(ctx context.Context) error {
 		return errors.Join(err, daemonEnd.Close())
 	}
 
-	p := &helperProcess{cmd: cmd, conn: daemonEnd, requests: gob.NewEncoder(daemonEnd),
-		answers: gob.NewDecoder(daemonEnd)}
+	p := &helperProcess{
+		cmd:      cmd,
+		conn:     daemonEnd,
+		requests: gob.NewEncoder(daemonEnd),
+		answers:  gob.NewDecoder(daemonEnd),
+	}
 	r.process = p
 	var threadID echoThreadID
 	p.thread, err = p.exchange(ctx, nil)

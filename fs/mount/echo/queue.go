@@ -69,9 +69,12 @@ type Queue struct {
 
 // NewQueue returns an empty Queue.
 func NewQueue() *Queue {
-	return &Queue{wake: make(chan struct{}, 1), byInode: map[meta.Ino]*queuedEvent{},
+	return &Queue{
+		wake:            make(chan struct{}, 1),
+		byInode:         map[meta.Ino]*queuedEvent{},
 		nameEventCounts: map[meta.Ino]int{},
-		names:           map[meta.NameInDir]pendingName{}}
+		names:           map[meta.NameInDir]pendingName{},
+	}
 }
 
 // Add queues the events of another mount's change. Call it before any request can see that change.
@@ -92,9 +95,17 @@ func (q *Queue) Add(c *meta.Change) {
 			q.inodeChangeLocked(e.Ino, e.Type, c.Index, now).changes++
 		case meta.EventReplace: // the rename that follows tells of it
 		default:
-			q.appendLocked(&queuedEvent{ino: e.Ino, typ: e.Type, from: e.From, to: e.To,
-				latest: latestInodeChange{index: c.Index, at: now,
-					writer: FileWriterSessions{Session: c.Session, Others: true}}})
+			q.appendLocked(&queuedEvent{
+				ino:  e.Ino,
+				typ:  e.Type,
+				from: e.From,
+				to:   e.To,
+				latest: latestInodeChange{
+					index:  c.Index,
+					at:     now,
+					writer: FileWriterSessions{Session: c.Session, Others: true},
+				},
+			})
 		}
 	}
 
@@ -106,8 +117,10 @@ func (q *Queue) Add(c *meta.Change) {
 }
 
 func (c *latestInodeChange) noteWrite(session uint64) {
-	c.writer = FileWriterSessions{Session: session,
-		Others: c.wroteBytes && c.writer != FileWriterSessions{Session: session}}
+	c.writer = FileWriterSessions{
+		Session: session,
+		Others:  c.wroteBytes && c.writer != FileWriterSessions{Session: session},
+	}
 	c.wroteBytes = true
 }
 

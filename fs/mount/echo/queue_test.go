@@ -7,8 +7,12 @@ import (
 )
 
 func newWriteChange(ino meta.Ino, index, session uint64) *meta.Change {
-	return &meta.Change{Index: index, Session: session, Data: []meta.DataChange{{Ino: ino}},
-		Events: []meta.FileChangeEvent{{Kind: meta.EventChange, Type: meta.File, Ino: ino}}}
+	return &meta.Change{
+		Index:   index,
+		Session: session,
+		Data:    []meta.DataChange{{Ino: ino}},
+		Events:  []meta.FileChangeEvent{{Kind: meta.EventChange, Type: meta.File, Ino: ino}},
+	}
 }
 
 func TestQueueCoalescesChangesOfOneInode(t *testing.T) {

@@ -224,9 +224,15 @@ var errForbidden = errors.New("the kernel refuses the call")
 func (r *Replayer) runStep(
 	ctx context.Context, call CallKind, e *queuedEvent, from, to meta.NameInDir, dataGen uint64,
 ) error {
-	s := Step{Call: call, Ino: e.ino, Dir: e.typ == meta.Dir, From: StepLocation{NameInDir: from},
+	s := Step{
+		Call:    call,
+		Ino:     e.ino,
+		Dir:     e.typ == meta.Dir,
+		From:    StepLocation{NameInDir: from},
 		To:      StepLocation{NameInDir: to},
-		DataGen: dataGen, Insist: e.failedTries == triesMax-1}
+		DataGen: dataGen,
+		Insist:  e.failedTries == triesMax-1,
+	}
 	err := r.resolvePaths(&s.From, &s.To)
 	if err == nil {
 		err = r.Mount.Repeat(ctx, s)

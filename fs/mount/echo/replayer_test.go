@@ -49,8 +49,14 @@ func runWithReplayer(t *testing.T, test func(*replayFixture)) {
 		}
 		r := &replayFixture{Tree: fstest.Paths(d.FS), t: t, drive: d, watched: map[meta.Ino]bool{meta.Root: true}}
 
-		r.replayer = Replayer{Queue: NewQueue(), Mount: r, State: r, Writers: r, Counts: &ReplayCounts{},
-			Log: slog.New(slog.DiscardHandler)}
+		r.replayer = Replayer{
+			Queue:   NewQueue(),
+			Mount:   r,
+			State:   r,
+			Writers: r,
+			Counts:  &ReplayCounts{},
+			Log:     slog.New(slog.DiscardHandler),
+		}
 
 		go r.replayer.Run(t.Context())
 		defer r.lock()()
@@ -264,8 +270,12 @@ func TestCloseIsNotReplayedForFilesDamagedByPowerCut(t *testing.T) {
 	})
 
 	for dataGen, want := range map[uint64]bool{5: false, 6: true} {
-		if CanReplayClose(&meta.Inode{Type: meta.File, Size: 1, DataGen: dataGen,
-			Loss: meta.FileStampAfterTailLoss{DataGen: 5}}) !=
+		if CanReplayClose(&meta.Inode{
+			Type:    meta.File,
+			Size:    1,
+			DataGen: dataGen,
+			Loss:    meta.FileStampAfterTailLoss{DataGen: 5},
+		}) !=
 			want {
 			t.Errorf("version %d is closable: %v", dataGen, !want)
 		}

@@ -13,8 +13,13 @@ import (
 
 // typeBits maps inode types to the type bits of st_mode.
 var typeBits = map[meta.InodeType]uint32{
-	meta.File: syscall.S_IFREG, meta.Dir: syscall.S_IFDIR, meta.Symlink: syscall.S_IFLNK, meta.Fifo: syscall.S_IFIFO,
-	meta.Socket: syscall.S_IFSOCK, meta.CharDev: syscall.S_IFCHR, meta.BlockDev: syscall.S_IFBLK,
+	meta.File:     syscall.S_IFREG,
+	meta.Dir:      syscall.S_IFDIR,
+	meta.Symlink:  syscall.S_IFLNK,
+	meta.Fifo:     syscall.S_IFIFO,
+	meta.Socket:   syscall.S_IFSOCK,
+	meta.CharDev:  syscall.S_IFCHR,
+	meta.BlockDev: syscall.S_IFBLK,
 }
 
 // typeOf is the inverse of typeBits. It returns 0 for unknown bits. A mode without type bits means a regular file, as

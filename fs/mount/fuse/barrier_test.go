@@ -60,8 +60,10 @@ func TestListingAcrossLeaseLossLeavesNoStaleNames(t *testing.T) {
 
 		rejoined := make(chan struct{}, 1)
 		driver := blockingLookupDriver{coherence.NewDriver(0, coherence.Options{
-			Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
-			Acked: func(lease.LogIndexSet) {}, Rejoin: func() { clock.Wake(rejoined) }, Now: clock.Boot,
+			Views:  func(uint64) (meta.View, error) { return d.Meta.At(0) },
+			Acked:  func(lease.LogIndexSet) {},
+			Rejoin: func() { clock.Wake(rejoined) },
+			Now:    clock.Boot,
 		}), make(chan struct{}, 1), make(chan struct{})}
 		proceed := sync.OnceFunc(func() { close(driver.proceed) })
 		defer proceed()
@@ -154,8 +156,10 @@ func checkRequestBehindLockedPage(t *testing.T, opts Options, ask func(dir int, 
 
 	rejoined := make(chan struct{}, 1)
 	driver := blockingReadDriver{coherence.NewDriver(0, coherence.Options{
-		Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
-		Acked: func(lease.LogIndexSet) {}, Rejoin: func() { clock.Wake(rejoined) }, Now: clock.Boot,
+		Views:  func(uint64) (meta.View, error) { return d.Meta.At(0) },
+		Acked:  func(lease.LogIndexSet) {},
+		Rejoin: func() { clock.Wake(rejoined) },
+		Now:    clock.Boot,
 	}), ino, make(chan struct{}, 1), make(chan struct{})}
 
 	s, err := Mount(ctx, t.TempDir(), d.BareOn(d.Meta, d.Blocks, driver, vfs.Options{}), opts)

@@ -59,8 +59,13 @@ type waitingRequests struct {
 // newRequestCtx returns the context of a new request. The caller must end it, and must not read h.NodeId before.
 func (r *rawFS) newRequestCtx(h *fuse.InHeader) *requestCtx {
 	unaliasRoot(h)
-	return &requestCtx{requestStamp: requestStamp{h.Pid, time.Now()}, raw: r, opcode: h.Opcode,
-		actor: meta.ActorOf(h.Uid), node: meta.Ino(h.NodeId)}
+	return &requestCtx{
+		requestStamp: requestStamp{h.Pid, time.Now()},
+		raw:          r,
+		opcode:       h.Opcode,
+		actor:        meta.ActorOf(h.Uid),
+		node:         meta.Ino(h.NodeId),
+	}
 }
 
 var _ vfs.ActorContext = (*requestCtx)(nil)

@@ -134,7 +134,10 @@ func (r *rawFS) fillListing(
 		for i := range entries {
 			l := &entries[i]
 			e := fuse.DirEntry{
-				Name: l.Name, Ino: l.Inode.ShownIno(), Mode: typeBits[l.Inode.Type], Off: uint64(l.Cursor),
+				Name: l.Name,
+				Ino:  l.Inode.ShownIno(),
+				Mode: typeBits[l.Inode.Type],
+				Off:  uint64(l.Cursor),
 			}
 			if !add(e, l) {
 				r.dropEntryRefs(entries[i:])

@@ -128,8 +128,14 @@ func TestEchoClosesExecutableFilesThatAreNoPrograms(t *testing.T) {
 	r.must(r.remote.Chmod("d/file", 0o755))
 
 	for head, want := range map[string]error{
-		"ID3\x04": nil, "%PDF-1.7": nil, "\x00\x00\x00\x20ftypM4A ": nil, zip + "mimetype": nil,
-		"\x7fELF": echo.InUse, "MZ": echo.InUse, "cat ftypes": echo.InUse, zip + "META-INF/": echo.InUse,
+		"ID3\x04":                  nil,
+		"%PDF-1.7":                 nil,
+		"\x00\x00\x00\x20ftypM4A ": nil,
+		zip + "mimetype":           nil,
+		"\x7fELF":                  echo.InUse,
+		"MZ":                       echo.InUse,
+		"cat ftypes":               echo.InUse,
+		zip + "META-INF/":          echo.InUse,
 	} {
 		writeFile(t, r.remoteFS, "d/file", head)
 		check := r.watchLogGrowth()

@@ -209,9 +209,15 @@ func (r *echoRig) watchLogGrowth() (check func()) {
 }
 
 var eventNames = map[uint32]string{
-	unix.IN_CREATE: "CREATE", unix.IN_DELETE: "DELETE", unix.IN_MOVED_FROM: "FROM", unix.IN_MOVED_TO: "TO",
-	unix.IN_ATTRIB: "ATTRIB", unix.IN_MODIFY: "MODIFY", unix.IN_CLOSE_WRITE: "CLOSE", unix.IN_DELETE_SELF: "GONE",
-	unix.IN_MOVE_SELF: "MOVED",
+	unix.IN_CREATE:      "CREATE",
+	unix.IN_DELETE:      "DELETE",
+	unix.IN_MOVED_FROM:  "FROM",
+	unix.IN_MOVED_TO:    "TO",
+	unix.IN_ATTRIB:      "ATTRIB",
+	unix.IN_MODIFY:      "MODIFY",
+	unix.IN_CLOSE_WRITE: "CLOSE",
+	unix.IN_DELETE_SELF: "GONE",
+	unix.IN_MOVE_SELF:   "MOVED",
 }
 
 // watchEvents returns a check of the events since the last check. A slash marks directories.

@@ -207,8 +207,12 @@ func (r *echoRig) expectNameKept(f *os.File) {
 
 // Rule 5.
 func TestEchoDropsNoNameInUse(t *testing.T) {
-	for kind, name := range map[string]string{"directory": "d/dir", "program": "d/file", "mount": "d/file",
-		"volume": "d/dir"} {
+	for kind, name := range map[string]string{
+		"directory": "d/dir",
+		"program":   "d/file",
+		"mount":     "d/file",
+		"volume":    "d/dir",
+	} {
 		t.Run(kind, func(t *testing.T) {
 			r := startEchoRig(t, Options{})
 			r.queueCreateEvent(name)

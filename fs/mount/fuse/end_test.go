@@ -64,7 +64,8 @@ func openMountRoot(t *testing.T, s *Server) (look func(name string) error) {
 func TestNamesExpireWhenTheConnectionEnds(t *testing.T) {
 	skipUnlessAbortable(t)
 	for name, end := range map[string]func(*Server) error{
-		"unmounted": (*Server).Unmount, "disconnected": (*Server).Disconnect,
+		"unmounted":    (*Server).Unmount,
+		"disconnected": (*Server).Disconnect,
 	} {
 		t.Run(name, func(t *testing.T) {
 			runOnBothKernels(t, func(t *testing.T, opts Options) {

@@ -21,8 +21,11 @@ import (
 func TestReadBeyondRemoteTruncationReturnsNoZeros(t *testing.T) {
 	for name, off := range map[string]int64{"bytes": 0, "attributes": -1} {
 		t.Run(name, func(t *testing.T) {
-			st := &stallingCoherence{obj: make(chan coherence.CachedObject, 1), read: make(chan struct{}),
-				pass: make(chan struct{})}
+			st := &stallingCoherence{
+				obj:  make(chan coherence.CachedObject, 1),
+				read: make(chan struct{}),
+				pass: make(chan struct{}),
+			}
 			s, d := mountDriveWith(t, Options{}, func(d *fstest.Drive) {
 				st.cachingCoherence = cachingCoherence{coherencetest.SingleMount{Store: d.Meta}}
 				d.FS = d.BareOn(d.Meta, d.Blocks, st, vfs.Options{})

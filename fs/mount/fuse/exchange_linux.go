@@ -139,8 +139,11 @@ func (r *requestBuffer) origin() requestOrigin {
 	}
 	// The kernel may send several large or direct transfers of one thread at once. All programs outside the daemon's
 	// process namespace have the number 0.
-	return requestOrigin{thread: h.Pid, lockedDir: lockedDir,
-		parallel: size > mediumBytes || flags&unix.O_DIRECT != 0 || h.Pid == 0}
+	return requestOrigin{
+		thread:    h.Pid,
+		lockedDir: lockedDir,
+		parallel:  size > mediumBytes || flags&unix.O_DIRECT != 0 || h.Pid == 0,
+	}
 }
 
 // replyBytes returns the most bytes that the reply can have.
@@ -176,8 +179,11 @@ func (r *requestBuffer) answer(device int, protocol *fuse.ProtocolServer) (err e
 	n, st := protocol.HandleRequest([][]byte{r.request}, [][]byte{out})
 	if !st.Ok() { // without a reply, the program would wait for ever
 		h := (*fuse.OutHeader)(unsafe.Pointer(&out[0]))
-		*h = fuse.OutHeader{Length: uint32(unsafe.Sizeof(*h)), Status: -int32(st),
-			Unique: requestAs[fuse.InHeader](r).Unique}
+		*h = fuse.OutHeader{
+			Length: uint32(unsafe.Sizeof(*h)),
+			Status: -int32(st),
+			Unique: requestAs[fuse.InHeader](r).Unique,
+		}
 		n = int(h.Length)
 	}
 

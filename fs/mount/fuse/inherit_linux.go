@@ -88,8 +88,11 @@ func findPreviousMount(point string, opts Options) (previous previousMount) {
 	}
 
 	defer unix.Close(held.Ledger)
-	previous = previousMount{device: held.Device, requestsWaited: waited,
-		coveredDir: mount.NewCoveredDir(held.Below, point)}
+	previous = previousMount{
+		device:         held.Device,
+		requestsWaited: waited,
+		coveredDir:     mount.NewCoveredDir(held.Below, point),
+	}
 	var err error
 	previous.memory, err = ledger.Map(held.Ledger)
 	if err != nil {
@@ -262,8 +265,12 @@ func (r *rawFS) inheritHandles() (open []meta.Ino) {
 	}
 	for record, e := range r.ledger.All(ledger.Listing) {
 		r.listingsByHandle.Store(e.ID,
-			&cachedListing{ListingHandle: r.listings.Inherit(meta.Ino(e.Ino)), guardSlot: r.kernelCachedDirs.Add(e.Ino),
-				cacheBytes: -1, record: record})
+			&cachedListing{
+				ListingHandle: r.listings.Inherit(meta.Ino(e.Ino)),
+				guardSlot:     r.kernelCachedDirs.Add(e.Ino),
+				cacheBytes:    -1,
+				record:        record,
+			})
 	}
 	return open
 }

@@ -30,9 +30,12 @@ import (
 // lockOf converts a request to the lock that it names.
 func lockOf(in *fuse.LkIn) (l lock.Lock, ok bool) {
 	l = lock.Lock{
-		Owner: lock.Owner{ID: in.Owner}, PID: in.Lk.Pid,
-		Whole: in.LkFlags&fuse.FUSE_LK_FLOCK != 0, Write: in.Lk.Typ == syscall.F_WRLCK,
-		From: in.Lk.Start, End: in.Lk.End + 1,
+		Owner: lock.Owner{ID: in.Owner},
+		PID:   in.Lk.Pid,
+		Whole: in.LkFlags&fuse.FUSE_LK_FLOCK != 0,
+		Write: in.Lk.Typ == syscall.F_WRLCK,
+		From:  in.Lk.Start,
+		End:   in.Lk.End + 1,
 	}
 	if l.Whole {
 		l.From = 0

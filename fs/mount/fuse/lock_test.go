@@ -128,7 +128,8 @@ func runLockCommand(fds map[string]int, w []string) string {
 		err = unix.Flock(fd, how)
 	default:
 		l := unix.Flock_t{
-			Type: map[string]int16{"r": unix.F_RDLCK, "w": unix.F_WRLCK, "u": unix.F_UNLCK}[w[2]], Whence: io.SeekStart,
+			Type:   map[string]int16{"r": unix.F_RDLCK, "w": unix.F_WRLCK, "u": unix.F_UNLCK}[w[2]],
+			Whence: io.SeekStart,
 		}
 		fmt.Sscan(w[3], &l.Start)
 		fmt.Sscan(w[4], &l.Len)

@@ -62,8 +62,12 @@ func newLongNameMount(t *testing.T, opts Options) *longNameMount {
 
 	var fs *vfs.FS
 	m.Driver = coherence.NewDriver(driverStartIndex, coherence.Options{
-		Session: 1, Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
-		Acked: func(lease.LogIndexSet) {}, Rejoin: func() {}, Now: clock.Boot, Open: func() []meta.Ino {
+		Session: 1,
+		Views:   func(uint64) (meta.View, error) { return d.Meta.At(0) },
+		Acked:   func(lease.LogIndexSet) {},
+		Rejoin:  func() {},
+		Now:     clock.Boot,
+		Open: func() []meta.Ino {
 			return fs.OpenInodes()
 		},
 	})

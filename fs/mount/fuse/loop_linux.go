@@ -36,9 +36,12 @@ type requestLoop struct {
 // newRequestLoop takes over the descriptor of a device.
 func newRequestLoop(device int, protocol *fuse.ProtocolServer, log *slog.Logger, ended func()) *requestLoop {
 	return &requestLoop{
-		device: device, protocol: protocol, workers: newWorkerScheduler(runtime.GOMAXPROCS(0)), log: log,
-		onEnded: ended,
-		done:    make(chan struct{}),
+		device:   device,
+		protocol: protocol,
+		workers:  newWorkerScheduler(runtime.GOMAXPROCS(0)),
+		log:      log,
+		onEnded:  ended,
+		done:     make(chan struct{}),
 	}
 }
 

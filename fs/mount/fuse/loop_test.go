@@ -49,10 +49,14 @@ func TestNameOfThePhantomFileIsOrdinary(t *testing.T) {
 func TestAbortDuringAReadEndsTheConnection(t *testing.T) {
 	for errno, want := range map[unix.Errno]bool{unix.ENODEV: true, unix.ECONNABORTED: true, unix.EINVAL: false} {
 		ended := false
-		l := &requestLoop{workers: newWorkerScheduler(1), log: slog.New(slog.DiscardHandler), onEnded: func() {
-			ended = true
-		},
-			done: make(chan struct{})}
+		l := &requestLoop{
+			workers: newWorkerScheduler(1),
+			log:     slog.New(slog.DiscardHandler),
+			onEnded: func() {
+				ended = true
+			},
+			done: make(chan struct{}),
+		}
 		l.failWorker(errno)
 		if ended != want {
 			t.Errorf("%v: ended is %v", errno, ended)

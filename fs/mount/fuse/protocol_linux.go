@@ -50,9 +50,16 @@ func withoutTuning(request, reply []byte) []byte {
 	copy(bytesOf(&out), reply[outHeaderBytes:])
 
 	fixed := fuse.InitOut{
-		Major: out.Major, Minor: out.Minor, Flags: out.Flags, Flags2: out.Flags2,
-		MaxWrite: out.MaxWrite, MaxPages: out.MaxPages,
-		MaxReadAhead: in.MaxReadAhead, MaxBackground: 64, CongestionThreshold: 48, MaxStackDepth: 1,
+		Major:               out.Major,
+		Minor:               out.Minor,
+		Flags:               out.Flags,
+		Flags2:              out.Flags2,
+		MaxWrite:            out.MaxWrite,
+		MaxPages:            out.MaxPages,
+		MaxReadAhead:        in.MaxReadAhead,
+		MaxBackground:       64,
+		CongestionThreshold: 48,
+		MaxStackDepth:       1,
 	}
 
 	reply = slices.Clone(reply)

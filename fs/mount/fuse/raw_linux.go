@@ -65,8 +65,11 @@ var _ fuse.RawFileSystem = (*rawFS)(nil)
 
 func newRawFS(fs *vfs.FS) *rawFS {
 	return &rawFS{
-		RawFileSystem: fuse.NewDefaultRawFileSystem(), fs: fs, meter: &mount.RequestMeter{Names: requestNames},
-		disconnected: make(chan struct{}), kernelCachedDirs: new(mount.KernelCachedDirSet),
+		RawFileSystem:    fuse.NewDefaultRawFileSystem(),
+		fs:               fs,
+		meter:            &mount.RequestMeter{Names: requestNames},
+		disconnected:     make(chan struct{}),
+		kernelCachedDirs: new(mount.KernelCachedDirSet),
 	}
 }
 

@@ -80,8 +80,12 @@ type fastReplyCounter struct{ thread, quickReplies uint32 }
 
 // newWorkerScheduler returns the state of a mount whose first worker is about to read.
 func newWorkerScheduler(processors int) *workerScheduler {
-	return &workerScheduler{readersMax: min(max(processors, 2), 16), mayPoll: processors > 1, workerCount: 1,
-		readerCount: 1}
+	return &workerScheduler{
+		readersMax:  min(max(processors, 2), 16),
+		mayPoll:     processors > 1,
+		workerCount: 1,
+		readerCount: 1,
+	}
 }
 
 func (w *workerScheduler) streakOf(thread uint32) *fastReplyCounter {

@@ -268,7 +268,9 @@ func runXattrStep(path, what string, arg func(int) string) string {
 }
 
 var aclTags = map[string][2]acl.Tag{
-	"u": {acl.UserObj, acl.User}, "g": {acl.GroupObj, acl.Group}, "m": {acl.Mask, acl.Mask},
+	"u": {acl.UserObj, acl.User},
+	"g": {acl.GroupObj, acl.Group},
+	"m": {acl.Mask, acl.Mask},
 	"o": {acl.Other, acl.Other},
 }
 

@@ -101,7 +101,10 @@ func mountAnew(point string, previous previousMount, fs *vfs.FS, opts Options) (
 
 	isRoot := os.Geteuid() == 0
 	fd, below, err := attach(point, dead, previous.coveredDir, mount.AttachOptions{
-		Source: opts.Source, Subtype: Subtype, AllowOther: opts.AllowOther || isRoot, MaxRead: requestBytesMax,
+		Source:     opts.Source,
+		Subtype:    Subtype,
+		AllowOther: opts.AllowOther || isRoot,
+		MaxRead:    requestBytesMax,
 	}, opts.Log)
 	if err != nil {
 		return nil, err
@@ -126,8 +129,13 @@ func mountAnew(point string, previous previousMount, fs *vfs.FS, opts Options) (
 
 // newServer takes over the descriptor of a device that is mounted at point.
 func newServer(point string, device int, fs *vfs.FS, opts Options) *Server {
-	s := &Server{point: point, opts: opts, raw: newRawFS(fs), deviceFD: device,
-		deviceFile: os.NewFile(uintptr(device), "/dev/fuse")}
+	s := &Server{
+		point:      point,
+		opts:       opts,
+		raw:        newRawFS(fs),
+		deviceFD:   device,
+		deviceFile: os.NewFile(uintptr(device), "/dev/fuse"),
+	}
 
 	s.notifier.device, _ = s.deviceFile.SyscallConn() // fails only for a nil file
 	s.raw.ids = opts.IDs
@@ -250,9 +258,13 @@ func (s *Server) startGuard(ctx context.Context) {
 		return
 	}
 
-	g, err := guard.New(guard.GuardedMount{Device: s.deviceFD, Point: s.point, Number: s.device,
-		Names: s.canExpireNames,
-		Held:  s.raw.ledger != nil}, s.opts.Log, s.opts.Guard...)
+	g, err := guard.New(guard.GuardedMount{
+		Device: s.deviceFD,
+		Point:  s.point,
+		Number: s.device,
+		Names:  s.canExpireNames,
+		Held:   s.raw.ledger != nil,
+	}, s.opts.Log, s.opts.Guard...)
 	if err != nil {
 		s.opts.Log.Warn("the mount has no guard", "mount", s.point, "err", err)
 		return

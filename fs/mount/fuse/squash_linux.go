@@ -54,8 +54,10 @@ func (s *rootSquashFS) newAccessChecker(h *fuse.InHeader) *accessChecker {
 		return nil
 	}
 
-	checker := &accessChecker{fs: s.fs,
-		ctx: &requestCtx{raw: s.rawFS, requestStamp: requestStamp{thread: h.Pid}}}
+	checker := &accessChecker{
+		fs:  s.fs,
+		ctx: &requestCtx{raw: s.rawFS, requestStamp: requestStamp{thread: h.Pid}},
+	}
 	if h.Uid == 0 {
 		// root could have chosen any group
 		h.Uid = nobody

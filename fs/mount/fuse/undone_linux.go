@@ -50,9 +50,12 @@ const (
 func recordUnfinished(l *ledger.Ledger, request []byte) {
 	switch native := binary.NativeEndian; {
 	case isClose(request):
-		l.Add(ledger.RecordContent{Kind: ledger.Closed, ID: native.Uint64(request[40:]),
+		l.Add(ledger.RecordContent{
+			Kind:  ledger.Closed,
+			ID:    native.Uint64(request[40:]),
 			Count: native.Uint64(request[56:]),
-			Flags: flushOnly.If(native.Uint32(request[4:]) == opFlush)})
+			Flags: flushOnly.If(native.Uint32(request[4:]) == opFlush),
+		})
 	case isMappedWrite(request):
 		vfs.NoteLoss(l, meta.Ino(native.Uint64(request[16:])))
 	case isUnlock(request):

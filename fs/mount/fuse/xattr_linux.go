@@ -82,7 +82,10 @@ func (r *rawFS) SetXAttr(_ <-chan struct{}, in *fuse.SetXAttrIn, name string, va
 	kill := r.setxattrExt && in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0
 	value = r.translateACL(name, value[:min(len(value), int(in.Size))], (*people.Map).Drive)
 	err := r.fs.Setxattr(ctx, r.callerOf(&in.InHeader), meta.Ino(in.NodeId), meta.SetXattr{
-		Name: name, Value: value, Flags: in.Flags, KillSetgid: kill,
+		Name:       name,
+		Value:      value,
+		Flags:      in.Flags,
+		KillSetgid: kill,
 	})
 	return ctx.countFailure(xattrStatus(err))
 }

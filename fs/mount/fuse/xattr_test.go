@@ -225,7 +225,8 @@ func (c *requestCounter) take() map[string]int {
 func TestAbsentXattrsCauseNoRepeatedRequests(t *testing.T) {
 	c := &requestCounter{n: map[string]int{}}
 	s, _ := mountCached(t, Options{
-		Debug: true, Log: slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Debug: true,
+		Log:   slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
 
 	path := filepath.Join(s.Point(), "f")

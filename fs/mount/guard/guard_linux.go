@@ -83,8 +83,13 @@ func New(m GuardedMount, log *slog.Logger, program ...string) (*Guard, error) {
 
 	copy(page[daemonOffset:cachedDirsOffset], description)
 	return &Guard{
-		mount: m, program: program, log: log, pageFile: shared,
-		leaseEnd: leaseEndInPage(page), cachedDirs: cachedDirsInPage(page), longNameFiles: longNameFilesInPage(page),
+		mount:         m,
+		program:       program,
+		log:           log,
+		pageFile:      shared,
+		leaseEnd:      leaseEndInPage(page),
+		cachedDirs:    cachedDirsInPage(page),
+		longNameFiles: longNameFilesInPage(page),
 	}, nil
 }
 

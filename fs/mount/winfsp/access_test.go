@@ -81,7 +81,9 @@ func TestOnlyAdminsHaveTheRightsOfRoot(t *testing.T) {
 
 	f.squash = func() bool { return true }
 	for path, m := range map[string]vfs.OpenMode{
-		"/secret": {Read: true}, "/root/f": {Read: true}, "/public": {Write: true},
+		"/secret": {Read: true},
+		"/root/f": {Read: true},
+		"/public": {Write: true},
 	} {
 		_, _, err := f.open(path, m)
 		f.requireKind("open "+path, err, fault.Permission)

@@ -13,9 +13,17 @@ import (
 // The metrics of both systems count the same faults of the drive under the same names.
 func TestFailuresOfTheDriveAreCounted(t *testing.T) {
 	for kind, want := range map[fault.Kind]syscall.Errno{
-		fault.Other: syscall.EIO, fault.Unreachable: syscall.EIO, fault.Timeout: syscall.EIO, fault.CutOff: syscall.EIO,
-		fault.Closed: syscall.EIO, fault.NoSpace: syscall.ENOSPC, fault.ReadOnly: syscall.EROFS,
-		fault.NotExist: 0, fault.Exist: 0, fault.Permission: 0, fault.Busy: 0,
+		fault.Other:       syscall.EIO,
+		fault.Unreachable: syscall.EIO,
+		fault.Timeout:     syscall.EIO,
+		fault.CutOff:      syscall.EIO,
+		fault.Closed:      syscall.EIO,
+		fault.NoSpace:     syscall.ENOSPC,
+		fault.ReadOnly:    syscall.EROFS,
+		fault.NotExist:    0,
+		fault.Exist:       0,
+		fault.Permission:  0,
+		fault.Busy:        0,
 	} {
 		for _, windows := range []bool{runtime.GOOS == "windows", true} {
 			got := countedErrno(-errnoOf(kind, windows), windows)

@@ -81,8 +81,15 @@ func (h *cgofuseHost) Statfs(_ string, out *fuse.Statfs_t) int {
 	free := uint64(max(0, s.Writable)) / blockBytes
 	files := s.FreeInodes
 	*out = fuse.Statfs_t{
-		Bsize: blockBytes, Frsize: blockBytes, Blocks: uint64(s.Total) / blockBytes, Bfree: free, Bavail: free,
-		Files: s.Inodes + files, Ffree: files, Favail: files, Namemax: meta.NameMax,
+		Bsize:   blockBytes,
+		Frsize:  blockBytes,
+		Blocks:  uint64(s.Total) / blockBytes,
+		Bfree:   free,
+		Bavail:  free,
+		Files:   s.Inodes + files,
+		Ffree:   files,
+		Favail:  files,
+		Namemax: meta.NameMax,
 	}
 	return 0
 }
@@ -317,8 +324,13 @@ func (h *cgofuseHost) Fsyncdir(_ string, _ bool, fh uint64) int {
 
 // typeBits maps inode types to the type bits of a mode.
 var typeBits = map[meta.InodeType]uint32{
-	meta.File: fuse.S_IFREG, meta.Dir: fuse.S_IFDIR, meta.Symlink: fuse.S_IFLNK, meta.Fifo: fuse.S_IFIFO,
-	meta.Socket: fuse.S_IFSOCK, meta.CharDev: fuse.S_IFCHR, meta.BlockDev: fuse.S_IFBLK,
+	meta.File:     fuse.S_IFREG,
+	meta.Dir:      fuse.S_IFDIR,
+	meta.Symlink:  fuse.S_IFLNK,
+	meta.Fifo:     fuse.S_IFIFO,
+	meta.Socket:   fuse.S_IFSOCK,
+	meta.CharDev:  fuse.S_IFCHR,
+	meta.BlockDev: fuse.S_IFBLK,
 }
 
 // dosFlags maps WinFsp's bits for file attributes to the flags that the drive stores.
@@ -334,10 +346,18 @@ const ioSize = 1 << 20 // the recommended size of reads and writes
 
 func (h *cgofuseHost) fillStat(out *fuse.Stat_t, st *meta.Inode) {
 	*out = fuse.Stat_t{
-		Ino: st.ShownIno(), Mode: typeBits[st.Type] | st.Mode&0o7777, Nlink: st.Nlink,
-		Uid: st.UID, Gid: st.GID, Rdev: uint64(st.Rdev),
-		Size: st.Size, Blocks: int64(st.Blocks), Blksize: ioSize,
-		Atim: toTimespec(st.Atime), Mtim: toTimespec(st.Mtime), Ctim: toTimespec(st.Ctime),
+		Ino:      st.ShownIno(),
+		Mode:     typeBits[st.Type] | st.Mode&0o7777,
+		Nlink:    st.Nlink,
+		Uid:      st.UID,
+		Gid:      st.GID,
+		Rdev:     uint64(st.Rdev),
+		Size:     st.Size,
+		Blocks:   int64(st.Blocks),
+		Blksize:  ioSize,
+		Atim:     toTimespec(st.Atime),
+		Mtim:     toTimespec(st.Mtime),
+		Ctim:     toTimespec(st.Ctime),
 		Birthtim: toTimespec(st.Btime),
 	}
 

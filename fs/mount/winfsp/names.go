@@ -90,7 +90,12 @@ func isPlainName(s string) bool {
 
 // deviceNames are names that Windows reserves in every directory.
 var deviceNames = map[string]bool{
-	"con": true, "prn": true, "aux": true, "nul": true, "conin$": true, "conout$": true,
+	"con":     true,
+	"prn":     true,
+	"aux":     true,
+	"nul":     true,
+	"conin$":  true,
+	"conout$": true,
 }
 
 // isDeviceName reports whether Windows takes name for a device. Only the part before the first dot or colon counts,

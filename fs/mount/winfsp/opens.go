@@ -32,8 +32,14 @@ type handleAccessDenials struct {
 
 // addOpenFile records the handle of the file at p, which was asked for as path.
 func (pf *pathFS) addOpenFile(h vfs.Handle, path string, p resolvedPath, denials handleAccessDenials) uint64 {
-	f := &openFile{ino: p.node.Ino, path: path, shownPath: p.shownPath, handleAccessDenials: denials, dir: p.dir.Ino,
-		name: p.name}
+	f := &openFile{
+		ino:                 p.node.Ino,
+		path:                path,
+		shownPath:           p.shownPath,
+		handleAccessDenials: denials,
+		dir:                 p.dir.Ino,
+		name:                p.name,
+	}
 	pf.paths.pin(f.ino, f.shownPath)
 	if p.node.Type == meta.File && !denials.readOnly {
 		pf.writtenFiles.put(f.ino, true)

@@ -75,8 +75,10 @@ func TestChangesOfKnownPathsAreQueued(t *testing.T) {
 	f.writeFile("/f", "")
 	ino := f.attrs("/f").Ino
 	n := newChangeNotifier(f.pathFS, nil)
-	n.enqueueChange(&meta.Change{Attrs: []meta.Ino{1 << 40, ino},
-		Names: []meta.NameChange{{Dir: 1 << 40}, {Dir: meta.Root, Name: "g"}}})
+	n.enqueueChange(&meta.Change{
+		Attrs: []meta.Ino{1 << 40, ino},
+		Names: []meta.NameChange{{Dir: 1 << 40}, {Dir: meta.Root, Name: "g"}},
+	})
 	if len(n.events) != 2 || <-n.events != (changeEvent{meta.Root, "g"}) || <-n.events != (changeEvent{ino: ino}) {
 		t.Error("other events were queued")
 	}
@@ -155,8 +157,11 @@ func TestDriverRequestYieldsItsPath(t *testing.T) {
 	sent.nameOffset = 4
 	sent.nameBytes = uint16(2 * len(name))
 
-	for kind, want := range map[uint32]string{cleanupRequest: "/Büro/a.txt", setInfoRequest: "/Büro/a.txt",
-		openRequest: ""} {
+	for kind, want := range map[uint32]string{
+		cleanupRequest: "/Büro/a.txt",
+		setInfoRequest: "/Büro/a.txt",
+		openRequest:    "",
+	} {
 		sent.kind = kind
 		if sent.path() != want {
 			t.Errorf("request of kind %d: %q, want %q", kind, sent.path(), want)

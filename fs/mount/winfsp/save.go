@@ -262,8 +262,13 @@ func (pf *pathFS) setRights(ino meta.Ino, present, wanted acl.FilePerms) error {
 		wanted = withoutRoot(present, wanted)
 	}
 
-	s := meta.SetAttr{Mask: meta.SetUID | meta.SetGID | meta.SetMode, UID: wanted.UID, GID: wanted.GID,
-		Mode: wanted.Mode, Time: now()}
+	s := meta.SetAttr{
+		Mask: meta.SetUID | meta.SetGID | meta.SetMode,
+		UID:  wanted.UID,
+		GID:  wanted.GID,
+		Mode: wanted.Mode,
+		Time: now(),
+	}
 	hasList := present.List != nil || wanted.List != nil
 	if hasList {
 		s.Mode &= 0o700 // with the wrong ACL, the other bits would let the wrong people in

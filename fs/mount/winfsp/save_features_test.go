@@ -91,8 +91,11 @@ func TestSaveRespectsSharedFolderAndSnapshot(t *testing.T) {
 	_, err := d.Meta.Apply(f.ctx, meta.Create{Dir: meta.Root, Name: "all", Type: meta.Dir, Mode: 0o700, UID: bob})
 	f.must("mkdir", err)
 	_, err = d.Meta.Apply(f.ctx,
-		meta.SetFolderSharingStage{Folder: meta.GroupSharedFolder{Dir: f.attrs("/all").Ino, GID: family,
-			Stage: meta.SharingBegins}})
+		meta.SetFolderSharingStage{Folder: meta.GroupSharedFolder{
+			Dir:   f.attrs("/all").Ino,
+			GID:   family,
+			Stage: meta.SharingBegins,
+		}})
 	f.must("share", err)
 
 	f.createRemotely("/all/doc", meta.File, ownedBy(bob, bob, 0o600))

@@ -63,8 +63,11 @@ func TestSaveKeepsRights(t *testing.T) {
 		"unwritable":  {person: annIdentity, before: ownedBy(bob, family, 0o750), after: ownedBy(ann, ann, 0o644)},
 
 		"no admin, own": {person: annIdentity, noAdmin: true, before: private, after: private},
-		"no admin": {noAdmin: true, before: ownedBy(ann, 0, 0o640),
-			after: withNamedACLEntry(ownedBy(nobody, nobody, 0o660), acl.User, ann, 6)},
+		"no admin": {
+			noAdmin: true,
+			before:  ownedBy(ann, 0, 0o640),
+			after:   withNamedACLEntry(ownedBy(nobody, nobody, 0o660), acl.User, ann, 6),
+		},
 	} {
 		for way, save := range saveStrategies {
 			t.Run(name+"/"+way, func(t *testing.T) {

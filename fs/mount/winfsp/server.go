@@ -62,8 +62,13 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, opts Options) (*Server
 // mountAs is one attempt of Mount. WinFsp gets the mount point in the given spelling.
 func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, opts Options) (*Server, error) {
 	requestsCtx, cancelRequests := context.WithCancel(context.Background())
-	s := &Server{point: point, opts: opts, fs: newPathFS(requestsCtx, fs, opts.Windows), cancelRequests: cancelRequests,
-		ended: make(chan struct{})}
+	s := &Server{
+		point:          point,
+		opts:           opts,
+		fs:             newPathFS(requestsCtx, fs, opts.Windows),
+		cancelRequests: cancelRequests,
+		ended:          make(chan struct{}),
+	}
 	s.fs.squash = opts.Squash
 	s.fs.person = opts.Person
 	s.fs.driverReads = func(typ meta.InodeType) bool { return currentRequest().readsContents(typ) }
@@ -233,8 +238,10 @@ func (s *Server) KnownInodes() []meta.Ino { return nil }
 // actions maps kinds of events to notifications.
 var actions = map[eventKind]uint32{
 	eventChanged:     fuse.NOTIFY_UTIME | fuse.NOTIFY_TRUNCATE | fuse.NOTIFY_CHFLAGS,
-	eventFileCreated: fuse.NOTIFY_CREATE, eventDirCreated: fuse.NOTIFY_MKDIR,
-	eventFileRemoved: fuse.NOTIFY_UNLINK, eventDirRemoved: fuse.NOTIFY_RMDIR,
+	eventFileCreated: fuse.NOTIFY_CREATE,
+	eventDirCreated:  fuse.NOTIFY_MKDIR,
+	eventFileRemoved: fuse.NOTIFY_UNLINK,
+	eventDirRemoved:  fuse.NOTIFY_RMDIR,
 }
 
 func (s *Server) sendNotification(path string, kind eventKind) {

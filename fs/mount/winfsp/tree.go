@@ -43,10 +43,17 @@ type pathFS struct {
 const noHandle = ^uint64(0)
 
 func newPathFS(ctx context.Context, fs *vfs.FS, windows bool) *pathFS {
-	return &pathFS{fs: fs, ctx: ctx, usesWindowsRules: windows, paths: newPathCache(),
-		openByHandle: map[uint64]*openFile{},
-		openByPath:   map[string][]*openFile{}, driverPath: func() string { return "" },
-		driverReads: func(meta.InodeType) bool { return true }, driverUser: func() meta.Actor { return 0 }}
+	return &pathFS{
+		fs:               fs,
+		ctx:              ctx,
+		usesWindowsRules: windows,
+		paths:            newPathCache(),
+		openByHandle:     map[uint64]*openFile{},
+		openByPath:       map[string][]*openFile{},
+		driverPath:       func() string { return "" },
+		driverReads:      func(meta.InodeType) bool { return true },
+		driverUser:       func() meta.Actor { return 0 },
+	}
 }
 
 // actorCtx returns the context for a call that may put a file into the trash. Without a person, Windows accounts have

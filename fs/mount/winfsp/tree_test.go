@@ -233,8 +233,11 @@ func TestUnlinkedOpenFileKeepsItsAttributes(t *testing.T) {
 	f := newPathFixture(t, true)
 	fh, _, err := f.create(vfs.Caller{}, "/f", 0, vfs.OpenMode{Write: true, Read: true})
 	f.must("create", err)
-	f.must("flags", f.setAttr("/F", noHandle, meta.SetAttr{Mask: meta.SetFlags | meta.SetBtime,
-		Flags: meta.Hidden, Btime: 5}))
+	f.must("flags", f.setAttr("/F", noHandle, meta.SetAttr{
+		Mask:  meta.SetFlags | meta.SetBtime,
+		Flags: meta.Hidden,
+		Btime: 5,
+	}))
 
 	f.must("unlink", f.unlink("/f"))
 	st, err := f.stat("/f", fh) // the file has no path any more

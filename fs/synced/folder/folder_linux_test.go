@@ -39,8 +39,12 @@ func newPairFixture(t *testing.T, programs ...string) *pairFixture {
 
 	r.sh("mkdir a b")
 	const tick = 20 * time.Millisecond // of the kernel's timestamps, at most
-	r.pair, err = synced.New(synced.Options{ID: synced.NewID(), Local: Local(r.dir + "/a"), Drive: Local(r.dir + "/b"),
-		Sleep: func(ctx context.Context, _ time.Duration) bool { return clock.Sleep(ctx, tick) }})
+	r.pair, err = synced.New(synced.Options{
+		ID:    synced.NewID(),
+		Local: Local(r.dir + "/a"),
+		Drive: Local(r.dir + "/b"),
+		Sleep: func(ctx context.Context, _ time.Duration) bool { return clock.Sleep(ctx, tick) },
+	})
 	r.must(err)
 	r.must(r.pair.Unite(t.Context()))
 	return r

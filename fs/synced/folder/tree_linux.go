@@ -70,8 +70,10 @@ func (t *syscallDirTree) open(name string, flags int) (fd int, err error) {
 		return -1, err
 	}
 
-	how := unix.OpenHow{Flags: uint64(flags | unix.O_CLOEXEC),
-		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_XDEV}
+	how := unix.OpenHow{
+		Flags:   uint64(flags | unix.O_CLOEXEC),
+		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_XDEV,
+	}
 	if flags&unix.O_PATH == 0 {
 		how.Flags |= unix.O_LARGEFILE
 	}
@@ -137,9 +139,15 @@ func (t *syscallDirTree) statAt(dir int, base string) (synced.FileInfo, error) {
 		return synced.FileInfo{Kind: synced.Unknown}, err
 	}
 
-	info := synced.FileInfo{Ino: st.Ino, Size: int64(st.Size), Perm: st.Mode & 0o777, Group: st.Gid,
+	info := synced.FileInfo{
+		Ino:     st.Ino,
+		Size:    int64(st.Size),
+		Perm:    st.Mode & 0o777,
+		Group:   st.Gid,
 		Foreign: t.uid != 0 && st.Uid != t.uid,
-		Mtime:   st.Mtime.Sec*1e9 + int64(st.Mtime.Nsec), Ctime: st.Ctime.Sec*1e9 + int64(st.Ctime.Nsec)}
+		Mtime:   st.Mtime.Sec*1e9 + int64(st.Mtime.Nsec),
+		Ctime:   st.Ctime.Sec*1e9 + int64(st.Ctime.Nsec),
+	}
 	switch format := st.Mode & unix.S_IFMT; {
 	case base != "." && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0,
 		format == unix.S_IFDIR && unix.Mkdev(st.Dev_major, st.Dev_minor) != t.dev:

@@ -65,9 +65,13 @@ type dirDeletionTally struct {
 
 // New returns a RemovalTracker. describe is Describe, except in tests.
 func New(now func() time.Time, describe func(thread uint32) Process) *RemovalTracker {
-	return &RemovalTracker{now: now, describe: describe, threads: map[uint32]cachedThread{},
+	return &RemovalTracker{
+		now:       now,
+		describe:  describe,
+		threads:   map[uint32]cachedThread{},
 		processes: map[uint32]*trackedProcess{},
-		handles:   map[uint64]openHandle{}}
+		handles:   map[uint64]openHandle{},
+	}
 }
 
 func (t *RemovalTracker) registerHandle(id uint64, h openHandle, now time.Time) {
@@ -231,8 +235,12 @@ func (t *RemovalTracker) NoteRemoval(thread uint32, n RemovedName) (o meta.Remov
 func (t *RemovalTracker) joinOrStartRemoval(
 	lineage []Process, ancestors []meta.Ino, rmdir bool, now time.Time,
 ) *bulkDeleteOperation {
-	r := &bulkDeleteOperation{id: max(rand.Uint32(), 1), startedAt: now, lastActiveAt: now,
-		dirs: map[meta.Ino]*dirDeletionTally{}}
+	r := &bulkDeleteOperation{
+		id:           max(rand.Uint32(), 1),
+		startedAt:    now,
+		lastActiveAt: now,
+		dirs:         map[meta.Ino]*dirDeletionTally{},
+	}
 	for i, other := range slices.Backward(t.recentRemovals) {
 		if t.continues(other, lineage, ancestors, rmdir, now) {
 			r = other

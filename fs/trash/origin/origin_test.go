@@ -39,8 +39,11 @@ func (r *trackerFixture) openForWrite(id uint32, ino meta.Ino) uint64 {
 }
 
 func (r *trackerFixture) remove(id uint32) meta.RemovalOrigin {
-	o, done := r.NoteRemoval(id, RemovedName{Dir: dir, Ino: func() meta.Ino { return file },
-		Way: func() []meta.Ino { return []meta.Ino{dir} }})
+	o, done := r.NoteRemoval(id, RemovedName{
+		Dir: dir,
+		Ino: func() meta.Ino { return file },
+		Way: func() []meta.Ino { return []meta.Ino{dir} },
+	})
 	done(nil)
 	return o
 }

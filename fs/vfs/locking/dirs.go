@@ -24,8 +24,11 @@ type lockedFileParents struct {
 }
 
 func newLockedFileParents() lockedFileParents {
-	return lockedFileParents{dirsByFile: map[meta.Ino][]meta.Ino{}, fileCountByDir: map[meta.Ino]int{},
-		staleFiles: map[meta.Ino]uint64{}}
+	return lockedFileParents{
+		dirsByFile:     map[meta.Ino][]meta.Ino{},
+		fileCountByDir: map[meta.Ino]int{},
+		staleFiles:     map[meta.Ino]uint64{},
+	}
 }
 
 // LockedIn reports whether a program of this mount holds an exclusive lock on a file of dir. It also returns true if it

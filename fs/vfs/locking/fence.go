@@ -136,8 +136,13 @@ func (set *fenceSet) addFences(ino meta.Ino, owner *ownerState, index uint64) (n
 			continue
 		}
 
-		fence := &lostLockFence{fenceCandidate: candidate, handle: id, ino: ino, lockerPID: owner.table.Held[i].PID,
-			lockHeldUntil: logPosition{max(index, set.lastConfirmed.index), set.lastConfirmed.time}}
+		fence := &lostLockFence{
+			fenceCandidate: candidate,
+			handle:         id,
+			ino:            ino,
+			lockerPID:      owner.table.Held[i].PID,
+			lockHeldUntil:  logPosition{max(index, set.lastConfirmed.index), set.lastConfirmed.time},
+		}
 		fence.writeToLedger(set.mount.Ledger)
 		set.activeFences = append(slices.Clone(set.activeFences), fence)
 		newFences = append(newFences, fence)

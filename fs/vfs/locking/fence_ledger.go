@@ -9,13 +9,25 @@ import (
 
 // writeToLedger writes a new fence into the ledger.
 func (x *lostLockFence) writeToLedger(l *ledger.Ledger) {
-	x.facts = map[fenceLedgerFactKey]fenceLedgerFact{{factCandidate,
-		uint64(x.lockedDir)}: {record: l.Add(ledger.RecordContent{Kind: ledger.FenceNote,
-		Flags: factCandidate, ID: uint64(x.handle), PID: x.openerPID, Ino: uint64(x.lockedDir),
-		Count: uint64(x.requestedAt)})}}
-	x.record = l.Add(ledger.RecordContent{Kind: ledger.Fence, ID: uint64(x.handle), PID: x.lockerPID,
+	note := l.Add(ledger.RecordContent{
+		Kind:  ledger.FenceNote,
+		Flags: factCandidate,
+		ID:    uint64(x.handle),
+		PID:   x.openerPID,
+		Ino:   uint64(x.lockedDir),
+		Count: uint64(x.requestedAt),
+	})
+	key := fenceLedgerFactKey{factCandidate, uint64(x.lockedDir)}
+	x.facts = map[fenceLedgerFactKey]fenceLedgerFact{key: {record: note}}
+
+	x.record = l.Add(ledger.RecordContent{
+		Kind:  ledger.Fence,
+		ID:    uint64(x.handle),
+		PID:   x.lockerPID,
 		Ino:   uint64(x.ino),
-		Count: x.lockHeldUntil.index, End: uint64(x.lockHeldUntil.time)})
+		Count: x.lockHeldUntil.index,
+		End:   uint64(x.lockHeldUntil.time),
+	})
 }
 
 func (set *fenceSet) setFact(f *lostLockFence, kind ledger.RecordFlags, id, value uint64) {
@@ -26,9 +38,12 @@ func (set *fenceSet) setFact(f *lostLockFence, kind ledger.RecordFlags, id, valu
 		if f.facts == nil || len(f.facts) >= factsMax {
 			return
 		}
-		fact.record = set.mount.Ledger.Add(ledger.RecordContent{Kind: ledger.FenceNote, Flags: kind,
-			ID:  uint64(f.handle),
-			Ino: id})
+		fact.record = set.mount.Ledger.Add(ledger.RecordContent{
+			Kind:  ledger.FenceNote,
+			Flags: kind,
+			ID:    uint64(f.handle),
+			Ino:   id,
+		})
 	}
 
 	fact.record.SetCount(value)
@@ -62,8 +77,14 @@ func (set *fenceSet) restoreFromLedger(l *ledger.Ledger) {
 			continue
 		}
 
-		byHandle[e.ID] = &lostLockFence{handle: Handle(e.ID), ino: meta.Ino(e.Ino), lockerPID: e.PID, record: r,
-			lockHeldUntil: logPosition{e.Count, meta.Time(e.End)}, facts: map[fenceLedgerFactKey]fenceLedgerFact{}}
+		byHandle[e.ID] = &lostLockFence{
+			handle:        Handle(e.ID),
+			ino:           meta.Ino(e.Ino),
+			lockerPID:     e.PID,
+			record:        r,
+			lockHeldUntil: logPosition{e.Count, meta.Time(e.End)},
+			facts:         map[fenceLedgerFactKey]fenceLedgerFact{},
+		}
 		set.activeFences = append(set.activeFences, byHandle[e.ID])
 		set.inUse.Store(true)
 	}
@@ -101,8 +122,13 @@ func adoptFences(oldLedger, newLedger *ledger.Ledger) {
 		e.ID = adopted.ID
 		newLedger.Add(e)
 		if e.Flags == factCandidate {
-			newLedger.Add(ledger.RecordContent{Kind: ledger.Orphan, ID: adopted.ID, Ino: adopted.Ino, PID: adopted.PID,
-				Count: uint64(e.PID)})
+			newLedger.Add(ledger.RecordContent{
+				Kind:  ledger.Orphan,
+				ID:    adopted.ID,
+				Ino:   adopted.Ino,
+				PID:   adopted.PID,
+				Count: uint64(e.PID),
+			})
 		}
 	}
 }

@@ -41,8 +41,10 @@ func editOf(op meta.Op) fenceCheckedChange {
 	case meta.Rmdir:
 		return fenceCheckedChange{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Rename:
-		return fenceCheckedChange{names: []meta.NameInDir{{Dir: op.OldDir, Name: op.OldName},
-			{Dir: op.NewDir, Name: op.NewName}}}
+		return fenceCheckedChange{names: []meta.NameInDir{
+			{Dir: op.OldDir, Name: op.OldName},
+			{Dir: op.NewDir, Name: op.NewName},
+		}}
 	case meta.SetAttr:
 		return fenceCheckedChange{ino: op.Ino}
 	case meta.SetXattr:

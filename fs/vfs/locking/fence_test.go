@@ -121,7 +121,8 @@ func (m *fenceFixture) reload() {
 	store := queueStore{m.MetaA, &m.queued}
 	m.A = fstest.NewFS(m.MetaA.Machine(), store, m.Blocks, coherencetest.SingleMount{Store: m.MetaA},
 		vfs.Options{Session: m.MetaA.Session(), Ledger: ledger.Open(m.memory), Proposer: m, Locks: locking.Options{
-			Processes: m, History: m,
+			Processes:    m,
+			History:      m,
 			FenceRefused: func(p origin.Process, _ meta.Ino) { m.reportedProcesses = append(m.reportedProcesses, p) },
 		}})
 	m.A.OpenPagesDropped()

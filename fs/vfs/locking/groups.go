@@ -78,13 +78,20 @@ func (m *Manager) listFileUses(attempt *reclaimAttempt) (uses []lockOrWriteUse) 
 		opener := h.Opener
 		writer := h.writerPID.Load()
 		exited := opener != 0 && processEnded(int(opener)) && (writer == 0 || processEnded(int(writer)))
-		uses = append(uses, lockOrWriteUse{ino: h.Ino, threads: []uint32{opener, writer},
-			usersGone: err != nil || exited})
+		uses = append(uses, lockOrWriteUse{
+			ino:       h.Ino,
+			threads:   []uint32{opener, writer},
+			usersGone: err != nil || exited,
+		})
 	}
 
 	for _, owner := range attempt.owners {
-		use := lockOrWriteUse{ino: owner.ino, threads: slices.Clone(owner.lockerPIDs), holdsLocks: true,
-			usersGone: true}
+		use := lockOrWriteUse{
+			ino:        owner.ino,
+			threads:    slices.Clone(owner.lockerPIDs),
+			holdsLocks: true,
+			usersGone:  true,
+		}
 		for _, id := range owner.handles {
 			if h, err := m.mount.OpenFile(id); err == nil {
 				candidate := m.fences.candidateOf(id)

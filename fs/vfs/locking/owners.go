@@ -142,8 +142,14 @@ func (lr *lockRegistry) beginRequest(
 	}
 
 	lr.lastRequestID++
-	req = &lockRequest{id: lr.lastRequestID, sessionNumber: lr.sessionCount, offline: offline, ino: ino, lock: l,
-		granted: make(chan uint64, 1)}
+	req = &lockRequest{
+		id:            lr.lastRequestID,
+		sessionNumber: lr.sessionCount,
+		offline:       offline,
+		ino:           ino,
+		lock:          l,
+		granted:       make(chan uint64, 1),
+	}
 	lr.requests[req.id] = req
 
 	if !l.Whole && !lr.allRangeLocked {
@@ -163,9 +169,13 @@ func (lr *lockRegistry) beginRequest(
 	owner.activeRequests++
 	owner.inLog = owner.inLog || !offline
 	if _, known := owner.handles[id]; !known {
-		owner.handles[id] = lr.ledger.Add(ledger.RecordContent{Kind: ledger.Locker, Flags: flagWholeFile.If(key.whole),
-			Ino: uint64(ino),
-			ID:  key.id, Count: uint64(id)})
+		owner.handles[id] = lr.ledger.Add(ledger.RecordContent{
+			Kind:  ledger.Locker,
+			Flags: flagWholeFile.If(key.whole),
+			Ino:   uint64(ino),
+			ID:    key.id,
+			Count: uint64(id),
+		})
 	}
 
 	owner.converting = l.Whole && !owner.table.Empty() && owner.table.Held[0].Write != l.Write

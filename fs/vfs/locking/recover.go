@@ -77,9 +77,15 @@ func (lr *lockRegistry) recordOwner(ino meta.Ino, owner *ownerState) {
 		r, found := old[l]
 		delete(old, l)
 		if !found {
-			r = lr.ledger.Add(ledger.RecordContent{Kind: ledger.Lock,
+			r = lr.ledger.Add(ledger.RecordContent{
+				Kind:  ledger.Lock,
 				Flags: flagWholeFile.If(l.Whole) | flagExclusive.If(l.Write),
-				PID:   l.PID, Ino: uint64(ino), ID: l.Owner.ID, Count: l.From, End: l.End})
+				PID:   l.PID,
+				Ino:   uint64(ino),
+				ID:    l.Owner.ID,
+				Count: l.From,
+				End:   l.End,
+			})
 		}
 		owner.records[l] = r
 	}
@@ -118,16 +124,25 @@ func (m *Manager) recordedOwners() map[holderKey]*ownerState {
 			continue
 		}
 		if owners[holderOf(e)] == nil {
-			owners[holderOf(e)] = &ownerState{inLog: true, lockedWhileWritable: e.Count < firstOrphanHandle,
-				handles: map[Handle]*ledger.Record{}, records: map[lock.Lock]*ledger.Record{}}
+			owners[holderOf(e)] = &ownerState{
+				inLog:               true,
+				lockedWhileWritable: e.Count < firstOrphanHandle,
+				handles:             map[Handle]*ledger.Record{},
+				records:             map[lock.Lock]*ledger.Record{},
+			}
 		}
 		owners[holderOf(e)].handles[Handle(e.Count)] = r
 	}
 
 	for r, e := range m.mount.Ledger.All(ledger.Lock) {
-		l := lock.Lock{Owner: lock.Owner{ID: e.ID}, PID: e.PID, Whole: e.Has(flagWholeFile),
+		l := lock.Lock{
+			Owner: lock.Owner{ID: e.ID},
+			PID:   e.PID,
+			Whole: e.Has(flagWholeFile),
 			Write: e.Has(flagExclusive),
-			From:  e.Count, End: e.End}
+			From:  e.Count,
+			End:   e.End,
+		}
 		if owner := owners[holderOf(e)]; owner != nil {
 			owner.recordGrant(l)
 			owner.records[l] = r

@@ -86,9 +86,14 @@ type localGrantTable struct {
 }
 
 func newLocalGrantTable(m *Manager) localGrantTable {
-	return localGrantTable{manager: m, mount: &m.mount, byKey: map[localGrantKey]*localGrantReservation{},
-		contendedAt: map[localGrantKey]time.Time{}, opsInFlight: map[localGrantKey]int{},
-		histories: map[localGrantKey]*lockHistory{}}
+	return localGrantTable{
+		manager:     m,
+		mount:       &m.mount,
+		byKey:       map[localGrantKey]*localGrantReservation{},
+		contendedAt: map[localGrantKey]time.Time{},
+		opsInFlight: map[localGrantKey]int{},
+		histories:   map[localGrantKey]*lockHistory{},
+	}
 }
 
 // markContended notes that k is not worth a reservation for a while.
@@ -415,8 +420,13 @@ func (grants *localGrantTable) reserveUnlocked(ctx context.Context, k localGrant
 }
 
 func reservationOf(k localGrantKey, pid uint32, write bool) lock.Lock {
-	return lock.Lock{Owner: lock.Owner{ID: lock.Reservation}, PID: pid, Whole: k.whole, Write: write,
-		End: lock.EndOfAll}
+	return lock.Lock{
+		Owner: lock.Owner{ID: lock.Reservation},
+		PID:   pid,
+		Whole: k.whole,
+		Write: write,
+		End:   lock.EndOfAll,
+	}
 }
 
 func unreserveOp(k localGrantKey) meta.Unlock {

@@ -176,8 +176,11 @@ func TestLockRecallsManySharedReservationsInTime(t *testing.T) {
 		}
 		always := func() bool { return true }
 		mount := func(store *metatest.Local) *vfs.FS {
-			opts := vfs.Options{Session: store.Session(), Recall: recall,
-				Locks: locking.Options{MayReserve: always, MayEarn: always}}
+			opts := vfs.Options{
+				Session: store.Session(),
+				Recall:  recall,
+				Locks:   locking.Options{MayReserve: always, MayEarn: always},
+			}
 			coherence := coherencetest.SingleMount{Store: store}
 			fs := fstest.NewFS(store.Machine(), store, fstest.NewBlocks(), coherence, opts)
 			mounts[store.Session()] = fs
@@ -324,8 +327,12 @@ func TestLocksUnderAnEarnedReservationOutliveTheirDaemon(t *testing.T) {
 			if d.Crash(t) {
 				t.Fatalf("%+v is lost", l)
 			}
-			requireKind(t, d.FS.Locks().Lock(bg, h, lock.Lock{Owner: lock.Owner{ID: 2}, Whole: l.Whole, Write: true,
-				End: lock.EndOfAll}, false, nil), fault.Locked)
+			requireKind(t, d.FS.Locks().Lock(bg, h, lock.Lock{
+				Owner: lock.Owner{ID: 2},
+				Whole: l.Whole,
+				Write: true,
+				End:   lock.EndOfAll,
+			}, false, nil), fault.Locked)
 			if held := d.LoggedLocks(t)[ino]; len(held) != 1 || held[0].Owner.ID != 1 || held[0].Write != l.Write {
 				t.Fatalf("the log has %+v instead of %+v", held, l)
 			}

@@ -145,8 +145,10 @@ func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
 		m := newFenceFixture(t, false)
 		var cutOff error
 		m.A = fstest.NewFS(m.MetaA.Machine(), m.MetaA, m.Blocks, coherencetest.SingleMount{Store: m.MetaA}, vfs.Options{
-			Session: m.MetaA.Session(), Proposer: m, CutOff: func() error { return cutOff },
-			Locks: locking.Options{History: m, MayReserve: func() bool { return true }},
+			Session:  m.MetaA.Session(),
+			Proposer: m,
+			CutOff:   func() error { return cutOff },
+			Locks:    locking.Options{History: m, MayReserve: func() bool { return true }},
 		})
 
 		_, h, _ := m.OpenOnBoth(t, "lock")

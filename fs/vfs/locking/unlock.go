@@ -144,8 +144,13 @@ func (m *Manager) withdrawRequest(req *lockRequest) {
 
 	giveUp := func(from, end uint64) {
 		if from < end {
-			m.queueUnlock(meta.Unlock{Ino: req.ino, Owner: req.lock.Owner.ID, Whole: req.lock.Whole, From: from,
-				End: end})
+			m.queueUnlock(meta.Unlock{
+				Ino:   req.ino,
+				Owner: req.lock.Owner.ID,
+				Whole: req.lock.Whole,
+				From:  from,
+				End:   end,
+			})
 		}
 	}
 	from := req.lock.From

@@ -78,9 +78,13 @@ type Opener struct {
 // New returns a Tracker with the losses in l, which may be nil. A ledger ends with its peer, so store must remember the
 // files whose next fsync fails. stored are those that it has from earlier.
 func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported bool)) *Tracker {
-	t := &Tracker{ledger: l, persist: store, openHandles: map[*HandleErrors]meta.Ino{},
+	t := &Tracker{
+		ledger:           l,
+		persist:          store,
+		openHandles:      map[*HandleErrors]meta.Ino{},
 		unreportedLosses: map[meta.Ino]*ledger.Record{},
-		dirErrors:        map[meta.Ino]error{}}
+		dirErrors:        map[meta.Ino]error{},
+	}
 
 	counts := map[uint64]uint64{} // 0.5.0 counts the errors of each file, and those that each handle has reported
 	for r, e := range l.All(ledger.File) {

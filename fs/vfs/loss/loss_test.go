@@ -33,7 +33,11 @@ func ledgerWith(entries ...ledger.RecordContent) []byte {
 func TestRecordedErrorsSurviveACrash(t *testing.T) {
 	calls := [...]ReportingCall{Close, Close, Sync, Sync}
 	for effect, want := range map[FailingCallMask][len(calls)]bool{
-		FailOnce: {true}, FailForGood: {true, true, true, true}, FailNextSync: {2: true}, FailDirSync: {}, Pages: {},
+		FailOnce:     {true},
+		FailForGood:  {true, true, true, true},
+		FailNextSync: {2: true},
+		FailDirSync:  {},
+		Pages:        {},
 	} {
 		for _, crashes := range []bool{false, true} {
 			memory := ledgerWith(ledger.RecordContent{Kind: ledger.Handle, Ino: ino})

@@ -60,8 +60,12 @@ func NewMountPairWith(t *testing.T, delegations func(*MountPair) vfs.Delegations
 	}
 	locks := locking.Options{MayReserve: m.MayReserve.Load, MayEarn: m.MayEarn.Load}
 	m.A = fstest.NewFS(am.Machine(), am, blocks, coherencetest.SingleMount{Store: am},
-		vfs.Options{Session: am.Session(), Recall: recall(&m.B), Locks: locks,
-			Now: func() time.Time { return time.Now().Add(time.Duration(m.ClockSkew.Load())) }})
+		vfs.Options{
+			Session: am.Session(),
+			Recall:  recall(&m.B),
+			Locks:   locks,
+			Now:     func() time.Time { return time.Now().Add(time.Duration(m.ClockSkew.Load())) },
+		})
 
 	opts := vfs.Options{Session: SessionOfB, Recall: recall(&m.A), Locks: locks}
 	if delegations != nil {

@@ -56,10 +56,15 @@ func (m *mount) blackout() {
 
 	m.disk.syncSome(m.r.Uint64() & m.r.Uint64())
 	m.disk.cutPower()
-	ends := repair.LostFileTailChecker{Self: onlyPeer[0], Store: m.disk, Whole: func() bool { return true },
-		Propose: m.log.Apply, View: func() (*meta.MaintenanceQueryView, error) {
+	ends := repair.LostFileTailChecker{
+		Self:    onlyPeer[0],
+		Store:   m.disk,
+		Whole:   func() bool { return true },
+		Propose: m.log.Apply,
+		View: func() (*meta.MaintenanceQueryView, error) {
 			return meta.NewView(m.log.Machine().At(0)), nil
-		}}
+		},
+	}
 	if err := ends.BeginChecks(bg); err != nil {
 		m.fail("begin the check: %v", err)
 	}

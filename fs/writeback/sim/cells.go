@@ -61,7 +61,8 @@ func (s *sim) setUpShared() {
 	for _, m := range s.mounts {
 		m.refreshView()
 		m.mountCoherence = &mountCoherence{
-			core: coherence.NewCore(m.session, at), begun: map[uint64]bool{},
+			core:     coherence.NewCore(m.session, at),
+			begun:    map[uint64]bool{},
 			released: lease.NewLogIndexSet(at, nil),
 		}
 		m.core.LeaseGranted()

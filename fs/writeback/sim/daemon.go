@@ -92,8 +92,10 @@ func (d *daemon) Crashed(power bool) {
 func (d *daemon) Started() {
 	m := d.m
 	m.file = &writeback.File{Ino: m.ino}
-	m.mountCoherence = &mountCoherence{core: coherence.NewCore(d.Session, d.machine.Applied()),
-		begun: map[uint64]bool{}}
+	m.mountCoherence = &mountCoherence{
+		core:  coherence.NewCore(d.Session, d.machine.Applied()),
+		begun: map[uint64]bool{},
+	}
 	d.entry = nil
 	d.ended = nil
 	d.reported = lease.LogIndexSet{}

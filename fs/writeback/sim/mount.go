@@ -439,8 +439,10 @@ func (m *mount) read() (c fileContent, ok bool) {
 	data := make([]byte, m.size())
 	list, _ := m.view.Extents(m.ino, m.region.Off, m.size())
 	for _, e := range list {
-		m.copyPiece(data, writeback.ExtentPiece{Range: writeback.Range{Off: e.Off, End: min(e.ValidEnd(), committed)},
-			Extent: e})
+		m.copyPiece(data, writeback.ExtentPiece{
+			Range:  writeback.Range{Off: e.Off, End: min(e.ValidEnd(), committed)},
+			Extent: e,
+		})
 	}
 	for _, p := range over.Committed {
 		m.copyPiece(data, p)

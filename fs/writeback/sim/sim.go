@@ -214,8 +214,14 @@ func (s *sim) begin() error {
 	}
 	s.mounts = []*mount{{sim: s, n: 0, log: l, session: 1}, {sim: s, n: 1, log: second, session: 2}}
 
-	res, err := l.Apply(bg, meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Mode: 0o644, Time: 1,
-		Delegate: !s.opts.Appends && !s.opts.Shared && !s.opts.Rivals})
+	res, err := l.Apply(bg, meta.Create{
+		Dir:      meta.Root,
+		Name:     "f",
+		Type:     meta.File,
+		Mode:     0o644,
+		Time:     1,
+		Delegate: !s.opts.Appends && !s.opts.Shared && !s.opts.Rivals,
+	})
 	if err != nil {
 		return err
 	}

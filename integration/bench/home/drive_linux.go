@@ -86,8 +86,12 @@ func (t *trial) start(machines ...*machine) mountedDrive {
 		return mountedDrive{t, machines, t.lackingChunks}
 	}
 
-	opts := harness.Options{Net: true, From: t.programs(), Delay: delays(machines),
-		DataOf: func(n int) string { return machines[n-1].dataDir(t) }}
+	opts := harness.Options{
+		Net:    true,
+		From:   t.programs(),
+		Delay:  delays(machines),
+		DataOf: func(n int) string { return machines[n-1].dataDir(t) },
+	}
 	if t.system == "dfs" {
 		opts.Args = strings.Fields(*flags)
 	}

@@ -68,8 +68,7 @@ func (t *trial) startSamba(m *machine, share string) sambaServer {
 
 func (ss sambaServer) client(commands string) *exec.Cmd {
 	return exec.Command(harness.NeedProgram(ss.t, "smbclient", "smbclient"), "//127.0.0.1/home", "--configfile",
-		ss.config,
-		"--user", "root%secret", "--command", commands)
+		ss.config, "--user", "root%secret", "--command", commands)
 }
 
 // upload copies files from source into the share. It returns the processor time of the whole server without the client,

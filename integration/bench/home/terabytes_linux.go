@@ -47,9 +47,14 @@ var sizedRows = []struct {
 }
 
 var steps = map[string]func(*archiveDrive){
-	"durable": (*archiveDrive).waitDurable, "index": (*archiveDrive).rottenIndex, "back": (*archiveDrive).diskReturns,
-	"alone": (*archiveDrive).diskReturnsAlone, "loss": (*archiveDrive).largeLoss, "fsck": (*archiveDrive).fullCheck,
-	"scrub": (*archiveDrive).readsInScrub, "replace": (*archiveDrive).replaceDisk,
+	"durable": (*archiveDrive).waitDurable,
+	"index":   (*archiveDrive).rottenIndex,
+	"back":    (*archiveDrive).diskReturns,
+	"alone":   (*archiveDrive).diskReturnsAlone,
+	"loss":    (*archiveDrive).largeLoss,
+	"fsck":    (*archiveDrive).fullCheck,
+	"scrub":   (*archiveDrive).readsInScrub,
+	"replace": (*archiveDrive).replaceDisk,
 }
 
 func isStepChosen(step string) bool {
@@ -236,8 +241,11 @@ func (a *archiveDrive) measure(what string, work func()) (c stepCost) {
 	var further float64
 	for i, g := range a.gauges {
 		l := g.sample()
-		all = resourceUsage{seconds: all.seconds + l.seconds, peak: max(all.peak, l.peak),
-			mapped: max(all.mapped, l.mapped)}
+		all = resourceUsage{
+			seconds: all.seconds + l.seconds,
+			peak:    max(all.peak, l.peak),
+			mapped:  max(all.mapped, l.mapped),
+		}
 		further = max(further, l.peak-before[i])
 		a.require(!g.exceeded(), "each peer stays below 1 GiB")
 	}

@@ -38,7 +38,9 @@ func spawnTrial(ctx context.Context, name string) (figures []measurement, err er
 	cmd.Env = append(os.Environ(), trialVariable+"="+name, "TMPDIR="+dir, "DFS_NO_BEACON=true")
 	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNET, Unshareflags: unix.CLONE_NEWNS, Setpgid: true,
+		Cloneflags:   unix.CLONE_NEWPID | unix.CLONE_NEWNET,
+		Unshareflags: unix.CLONE_NEWNS,
+		Setpgid:      true,
 	}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	out, err := cmd.Output()

@@ -44,9 +44,13 @@ func exitOnError(err error) {
 
 func squareTask(runtime string, x int) control.TaskAsk {
 	return control.TaskAsk{
-		Name: "square", Program: []byte("def main(x):\n    return x * x\n"), Function: "main",
-		Args:    json.RawMessage(fmt.Sprintf("[%d]", x)),
-		Runtime: runtime, Owner: "bench", Cached: new(bool), // no cached results
+		Name:     "square",
+		Program:  []byte("def main(x):\n    return x * x\n"),
+		Function: "main",
+		Args:     json.RawMessage(fmt.Sprintf("[%d]", x)),
+		Runtime:  runtime,
+		Owner:    "bench",
+		Cached:   new(bool), // no cached results
 	}
 }
 

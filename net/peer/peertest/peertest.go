@@ -75,8 +75,11 @@ type transportGroup struct {
 
 func startGroup(t *testing.T, factory TransportFactory, n int) *transportGroup {
 	g := &transportGroup{
-		T: t, members: factory(t, n),
-		blocked: make(chan struct{}, 1000), ended: make(chan error, 1000), release: make(chan struct{}),
+		T:       t,
+		members: factory(t, n),
+		blocked: make(chan struct{}, 1000),
+		ended:   make(chan error, 1000),
+		release: make(chan struct{}),
 		arrived: make(chan struct{}, 1),
 	}
 

@@ -118,8 +118,7 @@ func New(opts Options) (*Queue, error) {
 
 func newAlgorithm(opts *Options) (schedulingAlgorithm, error) {
 	if opts.Quantum < 0 || opts.Aging < 0 || opts.Levels < 0 || opts.Allotment < 0 || opts.Boost < 0 ||
-		opts.Latency < 0 ||
-		opts.Granularity < 0 {
+		opts.Latency < 0 || opts.Granularity < 0 {
 		return nil, fmt.Errorf("discipline: a number below 0 in %+v", *opts)
 	}
 	if opts.Levels > levelsMax {
@@ -135,8 +134,12 @@ func newAlgorithm(opts *Options) (schedulingAlgorithm, error) {
 	case SRTF:
 		return shortestJobRule{preemptive: true}, nil
 	case Priority:
-		return priorityRule{lowerFirst: opts.LowerFirst, preemptive: opts.Preemptive, aging: opts.Aging,
-			quantum: opts.Quantum}, nil
+		return priorityRule{
+			lowerFirst: opts.LowerFirst,
+			preemptive: opts.Preemptive,
+			aging:      opts.Aging,
+			quantum:    opts.Quantum,
+		}, nil
 	case RR:
 		return roundRobinRule{quantum: quantum}, nil
 	case MLFQ:

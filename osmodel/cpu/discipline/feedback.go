@@ -15,8 +15,13 @@ type mlfqRule struct {
 func newMLFQRule(quantum int64, levels int, allotment, boost int64) mlfqRule {
 	levels = cmp.Or(levels, 3)
 	allotment = cmp.Or(allotment, quantum)
-	return mlfqRule{quantum: quantum, allotment: allotment, boostInterval: boost, levels: levels,
-		boostCount: new(int64)}
+	return mlfqRule{
+		quantum:       quantum,
+		allotment:     allotment,
+		boostInterval: boost,
+		levels:        levels,
+		boostCount:    new(int64),
+	}
 }
 
 func (r mlfqRule) pick(_ int64, waiting []*queueEntry) int {

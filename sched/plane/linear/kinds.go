@@ -25,7 +25,9 @@ type keyAnswer struct {
 // Memory has registers with read, set, and compare and set. No value is written twice, so that old ones are
 // recognizable.
 var Memory = Workload{
-	Name: "memory", clientCount: 6, runOperation: (*historyRun).useMemory,
+	Name:         "memory",
+	clientCount:  6,
+	runOperation: (*historyRun).useMemory,
 	model: porcupine.Model{
 		Partition: func(history []porcupine.Operation) (partitions [][]porcupine.Operation) {
 			byKey := map[string][]porcupine.Operation{}
@@ -57,8 +59,12 @@ var Memory = Workload{
 }
 
 func (r *historyRun) useMemory(c *testClient) {
-	op := keyCall{action: []string{"get", "get", "set", "cas"}[c.rng.IntN(4)], key: fmt.Sprint(r.name, c.rng.IntN(3)),
-		oldValue: c.lastRead, newValue: r.uniqueText()}
+	op := keyCall{
+		action:   []string{"get", "get", "set", "cas"}[c.rng.IntN(4)],
+		key:      fmt.Sprint(r.name, c.rng.IntN(3)),
+		oldValue: c.lastRead,
+		newValue: r.uniqueText(),
+	}
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -95,8 +101,10 @@ const permits = 2
 // Semaphores is one semaphore. Its state is the number of free permits. An operation is true for a wait that does not
 // block, and false for a signal.
 var Semaphores = Workload{
-	Name: "semaphores", clientCount: 6, runOperation: (*historyRun).useSemaphore,
-	setup: func(name string) plane.Op { return &plane.CreateSemaphore{Name: name, Permits: permits} },
+	Name:         "semaphores",
+	clientCount:  6,
+	runOperation: (*historyRun).useSemaphore,
+	setup:        func(name string) plane.Op { return &plane.CreateSemaphore{Name: name, Permits: permits} },
 	model: porcupine.Model{
 		Init: func() any { return permits },
 		Step: func(state, in, out any) (bool, any) {
@@ -166,9 +174,11 @@ func (r *historyRun) checkToken(token, previousToken uint64) {
 
 // Queues is one queue. An operation sends a text, or receives one (""); the answer "-" means that there was none.
 var Queues = Workload{
-	Name: "queues", clientCount: 4, runOperation: (*historyRun).useQueue,
-	afterRun: (*historyRun).resolveUnknownReceives,
-	setup:    func(name string) plane.Op { return &plane.CreateQueue{Name: name, Visible: int64(time.Hour)} },
+	Name:         "queues",
+	clientCount:  4,
+	runOperation: (*historyRun).useQueue,
+	afterRun:     (*historyRun).resolveUnknownReceives,
+	setup:        func(name string) plane.Op { return &plane.CreateQueue{Name: name, Visible: int64(time.Hour)} },
 	model: porcupine.Model{
 		Init: func() any { return "" },
 		Step: func(state, in, out any) (bool, any) {

@@ -64,8 +64,12 @@ type testClient struct {
 // Run lets clients work until ctx ends, and returns the history. The caller must have repaired all faults by then, so
 // that unknown outcomes can be found out.
 func (w Workload) Run(ctx context.Context, t testing.TB, peers []PlanePeer, seed uint64) []porcupine.Operation {
-	r := &historyRun{t: t, name: fmt.Sprintf("%s-%x", w.Name, seed), peers: peers,
-		unknownReceives: map[uint64]indeterminateDequeue{}}
+	r := &historyRun{
+		t:               t,
+		name:            fmt.Sprintf("%s-%x", w.Name, seed),
+		peers:           peers,
+		unknownReceives: map[uint64]indeterminateDequeue{},
+	}
 	if w.setup != nil {
 		if _, err := r.proposeUntilKnown(w.setup(r.name)); err != nil {
 			t.Error(err)
@@ -143,9 +147,13 @@ func (r *historyRun) addUnknown(c *testClient, in any, callTime time.Time, out a
 func (r *historyRun) addOperation(client int, in any, callTime time.Time, out any, returnedAt int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ops = append(r.ops, porcupine.Operation{ClientId: client, Input: in, Call: int64(callTime.Sub(r.startTime)),
-		Output: out,
-		Return: returnedAt})
+	r.ops = append(r.ops, porcupine.Operation{
+		ClientId: client,
+		Input:    in,
+		Call:     int64(callTime.Sub(r.startTime)),
+		Output:   out,
+		Return:   returnedAt,
+	})
 }
 
 // proposeUntilKnown proposes on one peer after the other until the outcome is known.

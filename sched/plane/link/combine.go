@@ -20,9 +20,11 @@ const combinedBytesMax = 256 << 10
 // and are then proposed as one FinishAll. Submit ops without a Key are combined in the same way. An op that finds no
 // other op under way is proposed at once.
 func CombineOps(daemon Daemon) Daemon {
-	return &proposalBatchingClient{Daemon: daemon,
+	return &proposalBatchingClient{
+		Daemon:        daemon,
 		finishBatcher: proposalBatcher{daemon: daemon, combine: combineFinishes},
-		submitBatcher: proposalBatcher{daemon: daemon, combine: combineSubmits}}
+		submitBatcher: proposalBatcher{daemon: daemon, combine: combineSubmits},
+	}
 }
 
 type proposalBatchingClient struct {
@@ -72,8 +74,12 @@ func (b *proposalBatcher) propose(ctx context.Context, op plane.Op) (plane.Resul
 		return plane.Result{}, err
 	}
 
-	waiter := &queuedProposal{op: op, size: len(plane.Encode(op)), answer: make(chan opAnswer, 1),
-		abandoned: make(chan struct{})}
+	waiter := &queuedProposal{
+		op:        op,
+		size:      len(plane.Encode(op)),
+		answer:    make(chan opAnswer, 1),
+		abandoned: make(chan struct{}),
+	}
 	b.mu.Lock()
 	if time.Now().Before(b.uncombinedUntil) {
 		b.mu.Unlock()

@@ -98,8 +98,12 @@ func TestCombinedOpsKeepIndividualResults(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				taken, err := log.Propose(t.Context(), &plane.Take{Session: session.ID, Peer: "host-a", IDs: ids,
-					Why: make([]string, len(ids))})
+				taken, err := log.Propose(t.Context(), &plane.Take{
+					Session: session.ID,
+					Peer:    "host-a",
+					IDs:     ids,
+					Why:     make([]string, len(ids)),
+				})
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -39,8 +39,12 @@ func Dial(dataDir string) *Remote {
 // DialWith is like Dial, for a daemon that dial reaches.
 func DialWith(dial func(context.Context) (net.Conn, error)) *Remote {
 	return &Remote{rpc: localrpc.NewClient(localrpc.Options{
-		Host: "machine", Server: "daemon", Slow: "cluster", Conns: connsMax, AnswerMax: answerBytesMax,
-		Dial: dial,
+		Host:      "machine",
+		Server:    "daemon",
+		Slow:      "cluster",
+		Conns:     connsMax,
+		AnswerMax: answerBytesMax,
+		Dial:      dial,
 		Explain: func(op string, err error) error {
 			if errors.Is(err, fault.NotExist) {
 				return fault.New(op, fault.Unreachable, "the daemon does not run, or is just starting")

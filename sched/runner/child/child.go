@@ -62,9 +62,11 @@ func run(req *protocol.RunRequest, tree *files.BindTree, host hostCallForwarder)
 		return appendLog(req.Command[0], tree, &stdinReader{hostCallForwarder: host})
 	}
 	if req.Runtime == "wasm" {
-		return wasmRunner.Run(req, tree, wasm.Stdio{In: &stdinReader{hostCallForwarder: host},
+		return wasmRunner.Run(req, tree, wasm.Stdio{
+			In:  &stdinReader{hostCallForwarder: host},
 			Out: outputWriter{host, false},
-			Err: outputWriter{host, true}})
+			Err: outputWriter{host, true},
+		})
 	}
 	return script.Run(req, tree, host)
 }

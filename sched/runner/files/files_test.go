@@ -16,17 +16,27 @@ func TestPathsCannotEscapeBinds(t *testing.T) {
 	os.Symlink("../../../../../../etc/passwd", filepath.Join(outer, "rel"))
 	os.Symlink("a", filepath.Join(outer, "good"))
 
-	tree, err := Open("/drive/in", []Bind{{Host: outer, Inside: "/drive"},
-		{Host: inner, Inside: "/drive/in", Writable: true}})
+	tree, err := Open("/drive/in", []Bind{
+		{Host: outer, Inside: "/drive"},
+		{Host: inner, Inside: "/drive/in", Writable: true},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer tree.Close()
 
 	for name, want := range map[string]string{
-		"a": "inner", "/drive/a": "outer", "../a": "outer", "/drive/good": "outer", "/drive/in/../in/a": "inner",
-		"/drive/abs": "", "/drive/rel": "", "/etc/passwd": "", "../../etc/passwd": "", "/driver": "",
-		"/drive/a\x00": "",
+		"a":                 "inner",
+		"/drive/a":          "outer",
+		"../a":              "outer",
+		"/drive/good":       "outer",
+		"/drive/in/../in/a": "inner",
+		"/drive/abs":        "",
+		"/drive/rel":        "",
+		"/etc/passwd":       "",
+		"../../etc/passwd":  "",
+		"/driver":           "",
+		"/drive/a\x00":      "",
 	} {
 		p, err := tree.Find(name)
 		var got []byte

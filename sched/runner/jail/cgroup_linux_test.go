@@ -30,8 +30,11 @@ func makeCgroupTree(t *testing.T, groups map[string]string) string {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		for file, text := range map[string]string{"cgroup.procs": "", "cgroup.controllers": "cpu memory pids",
-			"cgroup.subtree_control": children} {
+		for file, text := range map[string]string{
+			"cgroup.procs":           "",
+			"cgroup.controllers":     "cpu memory pids",
+			"cgroup.subtree_control": children,
+		} {
 			if text == "busy" {
 				os.Mkdir(filepath.Join(dir, file), 0o755)
 			} else if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644); err != nil {
@@ -44,8 +47,12 @@ func makeCgroupTree(t *testing.T, groups map[string]string) string {
 
 func TestFindHierarchyPicksUsableParentCgroup(t *testing.T) {
 	const mount = "30 20 0:26 %s %s rw,relatime shared:4 - %s cgroup %s\n"
-	v2 := makeCgroupTree(t, map[string]string{"": "cpu memory pids", "user.slice": "memory pids",
-		"user.slice/a.scope": "busy", "user.slice/free": "cpu"})
+	v2 := makeCgroupTree(t, map[string]string{
+		"":                   "cpu memory pids",
+		"user.slice":         "memory pids",
+		"user.slice/a.scope": "busy",
+		"user.slice/free":    "cpu",
+	})
 	bare := makeCgroupTree(t, map[string]string{"": "busy"})
 	os.WriteFile(filepath.Join(bare, "cgroup.controllers"), []byte("hugetlb"), 0o644)
 	memory, pids := makeCgroupTree(t, map[string]string{"own": ""}), makeCgroupTree(t, map[string]string{"": ""})
@@ -125,11 +132,14 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 	}
 	defer null.Close()
 
-	b, err := Start("/proc/self/exe", Spec{Argv: []string{"sleep", "1000"},
-		ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20,
-		Scratch:   1 << 20,
-		Processes: 8,
-		Weaker:    true}, Pipes{Stdin: null, Stdout: null, Stderr: null})
+	b, err := Start("/proc/self/exe", Spec{
+		Argv:               []string{"sleep", "1000"},
+		ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/tmp"},
+		Memory:             64 << 20,
+		Scratch:            1 << 20,
+		Processes:          8,
+		Weaker:             true,
+	}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -187,10 +197,13 @@ func TestCgroupRemovedDuringStartIsRecreated(t *testing.T) {
 			}
 		}()
 
-		b, err := Start("/proc/self/exe", Spec{Argv: []string{"true"},
-			ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20,
-			Scratch:   1 << 20,
-			Processes: 8}, Pipes{Stdin: null, Stdout: null, Stderr: null})
+		b, err := Start("/proc/self/exe", Spec{
+			Argv:               []string{"true"},
+			ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/tmp"},
+			Memory:             64 << 20,
+			Scratch:            1 << 20,
+			Processes:          8,
+		}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 		close(started)
 		<-over
 		if err != nil {
@@ -272,10 +285,13 @@ func TestSandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 	defer func() { sandboxProcessMax = usual }()
 	for share, refused := range map[int]bool{8: true, 128: false} {
 		sandboxProcessMax = func() int { return share }
-		b, err := Start(self, Spec{Argv: []string{"sh", "-c", "for i in $(seq 64); do sleep 600 & done"},
-			ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 256 << 20,
-			Scratch:   1 << 20,
-			Processes: 4096},
+		b, err := Start(self, Spec{
+			Argv:               []string{"sh", "-c", "for i in $(seq 64); do sleep 600 & done"},
+			ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/"},
+			Memory:             256 << 20,
+			Scratch:            1 << 20,
+			Processes:          4096,
+		},
 			Pipes{Stdin: null, Stdout: null, Stderr: null})
 		if err != nil {
 			t.Fatal(err)

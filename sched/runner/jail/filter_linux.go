@@ -115,8 +115,11 @@ func assembleFilter(arch uint32, calls []syscallRule) ([]bpf.RawInstruction, err
 			for _, v := range c.socketTypes {
 				unixSocket = append(unixSocket, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: v, SkipTrue: 1}, onMatch)
 			}
-			check = append(check, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.AF_UNIX,
-				SkipTrue: uint8(len(unixSocket))})
+			check = append(check, bpf.JumpIf{
+				Cond:     bpf.JumpNotEqual,
+				Val:      unix.AF_UNIX,
+				SkipTrue: uint8(len(unixSocket)),
+			})
 			check = append(check, unixSocket...)
 		}
 

@@ -401,8 +401,7 @@ func supervise() bool {
 			continue
 		}
 		rawSyscall(unix.SYS_READ, uintptr(childPoll.Fd), uintptr(unsafe.Pointer(&pid1.signalInfo)),
-			unsafe.Sizeof(pid1.signalInfo),
-			0)
+			unsafe.Sizeof(pid1.signalInfo), 0)
 		for pid := reap(); pid > 0; pid = reap() {
 			if pid == *connector {
 				*connector = -1

@@ -35,9 +35,14 @@ func startShell(t *testing.T) *sandboxShell {
 	}
 
 	env := []string{"PATH=" + Path, "SHELL=/bin/sh", "HOME=/tmp"} // so that bash does not look up its user
-	b, err := Start("/proc/self/exe", Spec{Argv: []string{"bash", "--norc"},
+	b, err := Start("/proc/self/exe", Spec{
+		Argv:               []string{"bash", "--norc"},
 		ProgramEnvironment: ProgramEnvironment{Env: env, Dir: "/tmp"},
-		Memory:             64 << 20, Scratch: 1 << 20, Processes: 8, Weaker: true},
+		Memory:             64 << 20,
+		Scratch:            1 << 20,
+		Processes:          8,
+		Weaker:             true,
+	},
 		Pipes{Stdin: in, Stdout: out, Stderr: out})
 	in.Close()
 	out.Close()
@@ -125,10 +130,14 @@ func TestSandboxesSurviveEndOfSpawner(t *testing.T) {
 	spawner := spawnerOf("/proc/self/exe")
 	for _, end := range []func(){func() { spawner.cmd.Process.Kill() }, spawner.stop} {
 		end()
-		b, err := Start("/proc/self/exe", Spec{Argv: []string{"/bin/true"},
+		b, err := Start("/proc/self/exe", Spec{
+			Argv:               []string{"/bin/true"},
 			ProgramEnvironment: ProgramEnvironment{Dir: "/tmp"},
 			Memory:             64 << 20,
-			Scratch:            1 << 20, Processes: 8, Weaker: true}, Pipes{Stdin: null, Stdout: null, Stderr: null})
+			Scratch:            1 << 20,
+			Processes:          8,
+			Weaker:             true,
+		}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -51,9 +51,11 @@ var (
 
 // start starts cmd in the job. Its code runs only after it was added.
 func (j *jobObject) start(cmd *exec.Cmd) error {
-	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.CREATE_SUSPENDED | windows.CREATE_NEW_PROCESS_GROUP |
-		windows.BELOW_NORMAL_PRIORITY_CLASS,
-		HideWindow: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{
+		CreationFlags: windows.CREATE_SUSPENDED | windows.CREATE_NEW_PROCESS_GROUP |
+			windows.BELOW_NORMAL_PRIORITY_CLASS,
+		HideWindow: true,
+	}
 	if err := cmd.Start(); err != nil {
 		return err
 	}

@@ -16,8 +16,12 @@ type rulesetAttr struct{ files, _, scoped uint64 }
 // rulesetAttrFor returns all that a version of Landlock can restrict for a sandbox. The network namespace bounds the
 // network.
 func rulesetAttrFor(abi int) (r rulesetAttr) {
-	for minABI, rights := range []uint64{1: v1Rights, 2: unix.LANDLOCK_ACCESS_FS_REFER,
-		3: unix.LANDLOCK_ACCESS_FS_TRUNCATE, 5: unix.LANDLOCK_ACCESS_FS_IOCTL_DEV} {
+	for minABI, rights := range []uint64{
+		1: v1Rights,
+		2: unix.LANDLOCK_ACCESS_FS_REFER,
+		3: unix.LANDLOCK_ACCESS_FS_TRUNCATE,
+		5: unix.LANDLOCK_ACCESS_FS_IOCTL_DEV,
+	} {
 		if abi >= minABI {
 			r.files |= rights
 		}

@@ -56,11 +56,14 @@ func probeWeakSandbox(binary string) (failure string) {
 	}
 	defer null.Close()
 
-	spec := Spec{Argv: []string{"true"},
-		ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 64 << 20,
-		Scratch:   1 << 20,
-		Processes: 8,
-		Weaker:    true}
+	spec := Spec{
+		Argv:               []string{"true"},
+		ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/"},
+		Memory:             64 << 20,
+		Scratch:            1 << 20,
+		Processes:          8,
+		Weaker:             true,
+	}
 	defer spawnerOf(binary).stop() // no task may ever come
 	sandbox, err := Start(binary, spec, Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if err != nil {

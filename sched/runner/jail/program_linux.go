@@ -200,8 +200,12 @@ func (s *syscallScript) execute(argv, env []string) {
 // toExitInfo explains a report of process 1. stepErrors are those of its script.
 func (r *exitReport) toExitInfo(stepErrors []func(unix.Errno) error) ExitInfo {
 	if r.errno == 0 {
-		return ExitInfo{Code: int(r.code), HadScratch: true, ScratchFull: r.scratchFull,
-			GroupRemained: r.remaining == groupRemains}
+		return ExitInfo{
+			Code:          int(r.code),
+			HadScratch:    true,
+			ScratchFull:   r.scratchFull,
+			GroupRemained: r.remaining == groupRemains,
+		}
 	}
 	err := stepErrors[r.step](unix.Errno(r.errno))
 	if e := (*startError)(nil); errors.As(err, &e) {

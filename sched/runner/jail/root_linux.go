@@ -177,8 +177,14 @@ func (s *syscallScript) makeParents(relPath string) {
 
 func (s *syscallScript) populateDev() {
 	s.describe("mount terminals")
-	for _, link := range [][2]string{{"fd", "/proc/self/fd"}, {"stdin", "/proc/self/fd/0"},
-		{"stdout", "/proc/self/fd/1"}, {"stderr", "/proc/self/fd/2"}, {"ptmx", "pts/ptmx"}, {"shm", "/tmp"}} {
+	for _, link := range [][2]string{
+		{"fd", "/proc/self/fd"},
+		{"stdin", "/proc/self/fd/0"},
+		{"stdout", "/proc/self/fd/1"},
+		{"stderr", "/proc/self/fd/2"},
+		{"ptmx", "pts/ptmx"},
+		{"shm", "/tmp"},
+	} {
 		s.call(unix.SYS_SYMLINKAT, link[1], cwd, "dev/"+link[0])
 	}
 	s.call(unix.SYS_MKDIRAT, cwd, "dev/pts", 0o755)

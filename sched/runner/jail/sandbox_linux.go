@@ -163,9 +163,11 @@ func closeAll(fds []int) {
 
 // spawn gets process 1 from the spawner, in new namespaces and, if possible, already in its control groups.
 func (b *Sandbox) spawn(binary string, network bool) (hello spawnResultMessage, err error) {
-	req := spawnRequest{hasCgroup2: b.group.unifiedDir != "",
+	req := spawnRequest{
+		hasCgroup2: b.group.unifiedDir != "",
 		namespaces: unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID |
-			unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP}
+			unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP,
+	}
 	if !network {
 		req.namespaces |= unix.CLONE_NEWNET
 	}

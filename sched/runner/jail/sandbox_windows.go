@@ -14,8 +14,10 @@ import (
 	"dfs/sched/runner/prereq"
 )
 
-var noIsolation = prereq.MissingSandboxFeature{Problem: "Windows has no walls around a command's files and network",
-	Fix: "run it on a peer with Linux"}
+var noIsolation = prereq.MissingSandboxFeature{
+	Problem: "Windows has no walls around a command's files and network",
+	Fix:     "run it on a peer with Linux",
+}
 
 // SandboxMissing says which layers Windows lacks.
 func SandboxMissing(_ string, weaker bool) prereq.MissingSandboxFeature {

@@ -67,9 +67,11 @@ type syscallScript struct {
 
 func newScript() *syscallScript {
 	const stepsCap, dataCap = 600, 16 << 10 // enough for most
-	return &syscallScript{stepList: make([]syscallStep, 0, stepsCap),
+	return &syscallScript{
+		stepList:   make([]syscallStep, 0, stepsCap),
 		stepErrors: make([]func(unix.Errno) error, 0, stepsCap),
-		data:       make([]byte, 8, dataCap)} // no cell has the offset 0
+		data:       make([]byte, 8, dataCap),
+	} // no cell has the offset 0
 }
 
 // describe names the purpose of the steps that are added next, for their errors.

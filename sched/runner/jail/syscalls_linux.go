@@ -89,8 +89,11 @@ var threadsOnlyClone = syscallRule{nr: unix.SYS_CLONE, mask: namespaceFlags, val
 // itself, by which the runtime preempts its threads.
 var interpreterCalls = func() []syscallRule {
 	calls := allowAll(basicCalls, fileCalls, oldCalls)
-	return append(calls, threadsOnlyClone, syscallRule{nr: unix.SYS_TGKILL, mask: ^uint32(0),
-		values: []uint32{uint32(os.Getpid())}})
+	return append(calls, threadsOnlyClone, syscallRule{
+		nr:     unix.SYS_TGKILL,
+		mask:   ^uint32(0),
+		values: []uint32{uint32(os.Getpid())},
+	})
 }()
 
 // deviceFileTypes are the file types of devices.
@@ -99,8 +102,11 @@ var deviceFileTypes = []uint32{unix.S_IFBLK, unix.S_IFCHR}
 // sandboxCalls are for any program that computes.
 func sandboxCalls(network bool) []syscallRule {
 	calls := allowAll(basicCalls, fileCalls, oldCalls, processCalls, oldProcessCalls, socketCalls)
-	sockets := syscallRule{nr: unix.SYS_SOCKET, mask: ^uint32(0),
-		values: []uint32{unix.AF_INET, unix.AF_INET6, unix.AF_NETLINK}}
+	sockets := syscallRule{
+		nr:     unix.SYS_SOCKET,
+		mask:   ^uint32(0),
+		values: []uint32{unix.AF_INET, unix.AF_INET6, unix.AF_NETLINK},
+	}
 	if !network { // the network has only this sandbox; a datagram could be sent outside without a connect
 		sockets.socketTypes = []uint32{unix.SOCK_STREAM, unix.SOCK_SEQPACKET}
 	}
@@ -109,8 +115,13 @@ func sandboxCalls(network bool) []syscallRule {
 		syscallRule{nr: unix.SYS_SOCKETPAIR, mask: ^uint32(0), values: []uint32{unix.AF_UNIX}},
 		sockets, syscallRule{nr: unix.SYS_CONNECT, viaConnector: !network},
 		// These two would type keys into the terminal of the reader.
-		syscallRule{nr: unix.SYS_IOCTL, arg: 1, mask: ^uint32(0), values: []uint32{unix.TIOCSTI, unix.TIOCLINUX},
-			negated: true},
+		syscallRule{
+			nr:      unix.SYS_IOCTL,
+			arg:     1,
+			mask:    ^uint32(0),
+			values:  []uint32{unix.TIOCSTI, unix.TIOCLINUX},
+			negated: true,
+		},
 	)
 }
 

@@ -66,10 +66,13 @@ func TestTinyMemoryLimitFailsProgramButNotStart(t *testing.T) {
 	}
 	defer null.Close()
 
-	b, err := Start("/proc/self/exe", Spec{Argv: []string{"/bin/true"},
+	b, err := Start("/proc/self/exe", Spec{
+		Argv:               []string{"/bin/true"},
 		ProgramEnvironment: ProgramEnvironment{Dir: "/tmp"},
 		Memory:             512,
-		Scratch:            256, Processes: 8}, Pipes{Stdin: null, Stdout: null, Stderr: null})
+		Scratch:            256,
+		Processes:          8,
+	}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,8 +120,12 @@ func TestWaitWorksIfProcess1IsNotOurChild(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &Sandbox{pid1: noChild, socket: os.NewFile(uintptr(pair[0]), "sandbox"), group: &controlGroup{},
-		done: make(chan struct{})}
+	b := &Sandbox{
+		pid1:   noChild,
+		socket: os.NewFile(uintptr(pair[0]), "sandbox"),
+		group:  &controlGroup{},
+		done:   make(chan struct{}),
+	}
 	go b.wait(&Spec{}, nil)
 	select {
 	case <-b.done:

@@ -68,14 +68,18 @@ func TestFindSuggestsFixForEachSystem(t *testing.T) {
 		problem string
 		fix     string // "": nothing is missing
 	}{
-		{"Raspberry Pi OS", fakeMachine{files: pi("reboot=w cgroup_disable=memory root=/dev/mmcblk0p2"),
-			landlock: LandlockNone},
+		{"Raspberry Pi OS", fakeMachine{
+			files:    pi("reboot=w cgroup_disable=memory root=/dev/mmcblk0p2"),
+			landlock: LandlockNone,
+		},
 			"memory", "add cgroup_enable=memory at the end of the line in /boot/firmware/cmdline.txt, and reboot"},
 		{"Raspberry Pi OS whose kernel does not say so", fakeMachine{files: pi("root=/dev/mmcblk0p2")},
 			"memory", "add cgroup_enable=memory at the end of the line in /boot/firmware/cmdline.txt, and reboot"},
 		{"Raspberry Pi OS with memory groups",
-			fakeMachine{files: pi("cgroup_disable=memory cgroup_enable=memory", controllersPath, "cpu memory pids"),
-				landlock: LandlockNone},
+			fakeMachine{
+				files:    pi("cgroup_disable=memory cgroup_enable=memory", controllersPath, "cpu memory pids"),
+				landlock: LandlockNone,
+			},
 			"Landlock", "dfsd config set weaker-sandbox true does without it"},
 		{"Ubuntu 22.04",
 			fakeMachine{files: map[string]string{kernelReleasePath: "5.15.0-25-generic", osReleasePath: "ID=ubuntu"}},
@@ -84,12 +88,18 @@ func TestFindSuggestsFixForEachSystem(t *testing.T) {
 			"install dfs with its package or with sudo make install, and start the installed dfsd"},
 		{"Ubuntu 24.04 as root", fakeMachine{files: noble, root: true}, "", ""},
 		{"Ubuntu 24.04 with our profile", fakeMachine{files: profiled}, "", ""},
-		{"Debian 11", fakeMachine{files: map[string]string{kernelReleasePath: "5.10.0-28-amd64",
-			osReleasePath: "ID=debian\nVERSION_ID=\"11\""},
-			landlock: LandlockNone}, "needs Linux 5.13, and this is 5.10.0-28-amd64",
+		{"Debian 11", fakeMachine{
+			files: map[string]string{
+				kernelReleasePath: "5.10.0-28-amd64",
+				osReleasePath:     "ID=debian\nVERSION_ID=\"11\"",
+			},
+			landlock: LandlockNone,
+		}, "needs Linux 5.13, and this is 5.10.0-28-amd64",
 			"upgrade to Debian 12, which has Linux 6.1"},
-		{"Debian 10", fakeMachine{files: map[string]string{kernelReleasePath: "5.14.0",
-			"/proc/sys/kernel/unprivileged_userns_clone": "0\n"}},
+		{"Debian 10", fakeMachine{files: map[string]string{
+			kernelReleasePath: "5.14.0",
+			"/proc/sys/kernel/unprivileged_userns_clone": "0\n",
+		}},
 			"root only", "sudo sysctl -w kernel.unprivileged_userns_clone=1"},
 		{"no namespaces",
 			fakeMachine{files: map[string]string{"/proc/sys/user/max_user_namespaces": "0\n"}, root: true},

@@ -40,9 +40,13 @@ func TestStarlarkOnlyNamesMatchPython3(t *testing.T) {
 
 	names := starlark.Universe.Keys()
 	for owner, v := range map[string]starlark.Value{
-		"json": sharedGlobals["json"], "math": sharedGlobals["math"], "str": starlark.String(""),
+		"json":  sharedGlobals["json"],
+		"math":  sharedGlobals["math"],
+		"str":   starlark.String(""),
 		"bytes": starlark.Bytes(""),
-		"list":  new(starlark.List), "dict": new(starlark.Dict), "set": new(starlark.Set),
+		"list":  new(starlark.List),
+		"dict":  new(starlark.Dict),
+		"set":   new(starlark.Set),
 	} {
 		for _, member := range v.(starlark.HasAttrs).AttrNames() {
 			names = append(names, owner+"."+member)

@@ -62,11 +62,14 @@ var sharedGlobals = func() starlark.StringDict {
 			"crc32": newBuiltin("hashing.crc32", hashCRC32),
 		},
 		"files": {
-			"read": newBuiltin("files.read", filesRead), "write": newBuiltin("files.write", filesWrite),
+			"read":   newBuiltin("files.read", filesRead),
+			"write":  newBuiltin("files.write", filesWrite),
 			"append": newBuiltin("files.append", filesWrite),
-			"list":   newBuiltin("files.list", filesList), "exists": newBuiltin("files.exists", filesExists),
-			"size":  newBuiltin("files.size", filesSize),
-			"mkdir": newBuiltin("files.mkdir", filesMkdir), "remove": newBuiltin("files.remove", filesRemove),
+			"list":   newBuiltin("files.list", filesList),
+			"exists": newBuiltin("files.exists", filesExists),
+			"size":   newBuiltin("files.size", filesSize),
+			"mkdir":  newBuiltin("files.mkdir", filesMkdir),
+			"remove": newBuiltin("files.remove", filesRemove),
 			"rename": newBuiltin("files.rename", filesRename),
 		},
 	}

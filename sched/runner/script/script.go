@@ -42,8 +42,13 @@ type Host interface {
 	Print(text string)
 }
 
-var dialectOptions = &syntax.FileOptions{Set: true, While: true, TopLevelControl: true, GlobalReassign: true,
-	Recursion: true}
+var dialectOptions = &syntax.FileOptions{
+	Set:             true,
+	While:           true,
+	TopLevelControl: true,
+	GlobalReassign:  true,
+	Recursion:       true,
+}
 
 // tracebackMax is a number of bytes. Endless recursion has a long traceback, and its end tells most.
 const tracebackMax = 16 << 10
@@ -75,8 +80,11 @@ func Run(req *protocol.RunRequest, tree *files.BindTree, host Host) protocol.Don
 	var exitErr exitError
 	switch {
 	case err == nil:
-		return protocol.DoneReport{End: protocol.Exited, Result: result,
-			Same: !library.hadEffects && !library.readOutside && len(req.Restored) == 0}
+		return protocol.DoneReport{
+			End:    protocol.Exited,
+			Result: result,
+			Same:   !library.hadEffects && !library.readOutside && len(req.Restored) == 0,
+		}
 	case outOfSteps:
 		return protocol.DoneReport{End: protocol.Steps, ExitCode: 1, Err: errorText(err)}
 	case errors.As(err, &exitErr):

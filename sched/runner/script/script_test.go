@@ -64,9 +64,13 @@ func TestRunReportsResultErrorAndExitCode(t *testing.T) {
 		{"def main(): return files.read('../../etc/passwd')", "", "does not exist", protocol.Exited, 1, true},
 		{"def main(): files.remove('log')", "null", "", protocol.Exited, 0, false},
 	} {
-		j := &protocol.RunRequest{Code: protocol.Code{Name: "program", Program: []byte(c.program),
+		j := &protocol.RunRequest{Code: protocol.Code{
+			Name:     "program",
+			Program:  []byte(c.program),
 			Function: "main",
-			Args:     []byte("[]"), Restored: []byte(`{"n":1}`)}, Steps: 5_000_000}
+			Args:     []byte("[]"),
+			Restored: []byte(`{"n":1}`),
+		}, Steps: 5_000_000}
 		d := Run(j, tree, &echoHost{})
 		if d.End != c.end || string(d.Result) != c.result || !strings.Contains(d.Err, c.err) ||
 			(d.Err == "") != (c.err == "") || d.ExitCode != c.code || d.Pure != c.pure {
@@ -92,13 +96,23 @@ func TestOnlyResultsWithoutEffectsAreRepeatable(t *testing.T) {
 
 	for body, same := range map[string]bool{
 		"json.dumps([math.sqrt(2), hashing.sha256('a'), {'b': 4}])": true,
-		"time.time()": false, "time.sleep(0)": false, "print(1)": false, "files.exists('a')": false,
-		"files.list()": false, "files.write('a', 'b')": false,
-		"kv.get('a')": false, "checkpoint(1)": false, "spawn(None, 'main', [])": false, "exit(0)": false,
+		"time.time()":             false,
+		"time.sleep(0)":           false,
+		"print(1)":                false,
+		"files.exists('a')":       false,
+		"files.list()":            false,
+		"files.write('a', 'b')":   false,
+		"kv.get('a')":             false,
+		"checkpoint(1)":           false,
+		"spawn(None, 'main', [])": false,
+		"exit(0)":                 false,
 	} {
-		j := &protocol.RunRequest{Code: protocol.Code{Name: "program",
+		j := &protocol.RunRequest{Code: protocol.Code{
+			Name:     "program",
 			Program:  []byte("def main(): return " + body),
-			Function: "main", Args: []byte("[]")}}
+			Function: "main",
+			Args:     []byte("[]"),
+		}}
 		if d := Run(j, tree, &echoHost{}); d.Same != same || d.ExitCode != 0 {
 			t.Errorf("%s: %+v", body, d)
 		}

@@ -64,8 +64,11 @@ func (d *driveFS) OpenFile(name string, flag esys.Oflag, _ fs.FileMode) (esys.Fi
 	}
 
 	for wasiFlag, osFlag := range map[esys.Oflag]int{
-		esys.O_APPEND: os.O_APPEND, esys.O_CREAT: os.O_CREATE, esys.O_EXCL: os.O_EXCL, esys.O_TRUNC: os.O_TRUNC,
-		esys.O_SYNC: os.O_SYNC,
+		esys.O_APPEND: os.O_APPEND,
+		esys.O_CREAT:  os.O_CREATE,
+		esys.O_EXCL:   os.O_EXCL,
+		esys.O_TRUNC:  os.O_TRUNC,
+		esys.O_SYNC:   os.O_SYNC,
 	} {
 		if flag&wasiFlag != 0 {
 			mode |= osFlag

@@ -15,8 +15,10 @@ func TestDriveFSDoesFileOpsOnlyWithinBinds(t *testing.T) {
 	out, in := t.TempDir(), t.TempDir()
 	os.WriteFile(filepath.Join(in, "a"), []byte("data"), 0o644)
 	os.Symlink("/etc/passwd", filepath.Join(in, "leak"))
-	tree, err := files.Open("/drive/out", []files.Bind{{Host: in, Inside: "/drive"},
-		{Host: out, Inside: "/drive/out", Writable: true}})
+	tree, err := files.Open("/drive/out", []files.Bind{
+		{Host: in, Inside: "/drive"},
+		{Host: out, Inside: "/drive/out", Writable: true},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -30,8 +30,12 @@ type FlagValueSyntax struct {
 // The kinds of values.
 var (
 	Size = FlagValueSyntax{name: "size", valid: validatorOf(ParseSize), describe: SizeInWords}
-	Rate = FlagValueSyntax{name: "rate", valid: validatorOf(ParseRate), normalize: plainRate,
-		describe: rateInWords}
+	Rate = FlagValueSyntax{
+		name:      "rate",
+		valid:     validatorOf(ParseRate),
+		normalize: plainRate,
+		describe:  rateInWords,
+	}
 	Duration  = FlagValueSyntax{name: "duration", valid: validatorOf(ParseDuration), describe: clock.InWords}
 	Timeout   = Duration.OrNoLimit("0")
 	TimeOfDay = FlagValueSyntax{name: "time of day", valid: validatorOf(ParseTimeOfDay)}
@@ -41,8 +45,12 @@ var (
 	Retention = FlagValueSyntax{name: "retention", valid: Duration.valid, describe: Duration.describe}
 
 	Switch = FlagValueSyntax{name: "switch", normalize: plainSwitch}
-	Hours  = FlagValueSyntax{name: "hours", valid: validatorOf(clock.ParseHours), normalize: plainHours,
-		describe: hoursInWords}
+	Hours  = FlagValueSyntax{
+		name:      "hours",
+		valid:     validatorOf(clock.ParseHours),
+		normalize: plainHours,
+		describe:  hoursInWords,
+	}
 	TextOrOff = FlagValueSyntax{name: "text"}.OrOff("off")
 )
 

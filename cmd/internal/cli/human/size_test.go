@@ -46,8 +46,16 @@ func TestParseDuration(t *testing.T) {
 
 func TestFormatLimitKeepsTypedUnit(t *testing.T) {
 	for typed, want := range map[string]string{
-		"100G": "100 GiB", "100GB": "100 GB", "1.5T": "1.5 TiB", "1500G": "1500 GiB", "1000M": "1000 MiB",
-		"2.3G": "2.3 GiB", "4TB": "4 TB", "0": "0 B", "123,456,789": "123.5 MB", "12.25G": "12.25 GiB",
+		"100G":        "100 GiB",
+		"100GB":       "100 GB",
+		"1.5T":        "1.5 TiB",
+		"1500G":       "1500 GiB",
+		"1000M":       "1000 MiB",
+		"2.3G":        "2.3 GiB",
+		"4TB":         "4 TB",
+		"0":           "0 B",
+		"123,456,789": "123.5 MB",
+		"12.25G":      "12.25 GiB",
 	} {
 		if n, err := ParseSize(typed); err != nil || FormatLimit(n) != want {
 			t.Errorf("%s: %s, %v; want %s", typed, FormatLimit(n), err, want)

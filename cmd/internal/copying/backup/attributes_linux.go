@@ -24,8 +24,13 @@ func attributesOf(dir *os.File) (*dirAttributes, error) {
 		err = nil
 	}
 	err = errors.Join(err, unix.Stat(procPath, &st))
-	attrs := &dirAttributes{Mode: st.Mode & 0o7777, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(),
-		Xattrs: map[string][]byte{}}
+	attrs := &dirAttributes{
+		Mode:   st.Mode & 0o7777,
+		UID:    int(st.Uid),
+		GID:    int(st.Gid),
+		Mtime:  st.Mtim.Nano(),
+		Xattrs: map[string][]byte{},
+	}
 	for name := range strings.SplitSeq(string(buf[:max(n, 0)]), "\x00") {
 		if err == nil && (meta.IsACL(name) || strings.HasPrefix(name, "user.")) {
 			n, err = unix.Getxattr(procPath, name, buf)

@@ -163,8 +163,12 @@ func Run(ctx context.Context, job Job) (_ Result, err error) {
 		return r.result, err
 	}
 
-	r.result = Result{Schema: admin.Schema, ID: backups.ID(r.status.Self.ID, job.Dir, string(job.Repository)),
-		Path: admin.Path(job.Dir), Repository: admin.Path(job.Repository)}
+	r.result = Result{
+		Schema:     admin.Schema,
+		ID:         backups.ID(r.status.Self.ID, job.Dir, string(job.Repository)),
+		Path:       admin.Path(job.Dir),
+		Repository: admin.Path(job.Repository),
+	}
 	unlock, err := r.lock(ctx)
 	if err != nil {
 		return r.result, err
@@ -357,8 +361,12 @@ func (r *backupRun) backUp(ctx context.Context, repoUsedBefore bool) error {
 
 	settings.Snapshot = summary.Snapshot
 	settings.Empty = summary.empty
-	r.record = retentionRunRecord{Snapshot: summary.Snapshot, Files: summary.Files, Bytes: summary.Bytes,
-		Resumed: r.Resume}
+	r.record = retentionRunRecord{
+		Snapshot: summary.Snapshot,
+		Files:    summary.Files,
+		Bytes:    summary.Bytes,
+		Resumed:  r.Resume,
+	}
 	r.record.Settings, err = restic.saveSettings(ctx, settings, r.status.Cluster.Name, r.result.ID, began)
 	if err != nil {
 		return err
@@ -460,8 +468,13 @@ func causeOf(err error) string {
 
 // finish reports the end of a run, and returns its error.
 func (r *backupRun) finish(ctx context.Context, err error) error {
-	report := admin.BackupReport{ID: r.result.ID, Taken: r.result.Taken, Files: r.result.Files, Bytes: r.result.Bytes,
-		Missed: r.result.Missed}
+	report := admin.BackupReport{
+		ID:     r.result.ID,
+		Taken:  r.result.Taken,
+		Files:  r.result.Files,
+		Bytes:  r.result.Bytes,
+		Missed: r.result.Missed,
+	}
 	if err == nil || err == errRemoved || ctx.Err() != nil {
 		clearUnfinished(r.Client, r.result.ID)
 	}

@@ -42,8 +42,17 @@ func TestUnmountedDiskPath(t *testing.T) {
 		"UUID=4 /srv xfs\nUUID=5 /auto xfs"
 	mounts := []mountinfo.Mount{{Point: "/"}, {Point: "/srv"}, {Point: "/mnt/usb"}, {Point: "/auto", Type: "autofs"}}
 	for path, absent := range map[string]bool{
-		"/home/b": false, "/old/b": false, "/srv/b": false, "/mnt/usb": false, "/mnt/usb/b": false, "/mntx": false,
-		"/my disk": true, "/my disk/b": true, "/mnt/usb2/b": true, "/media/ann/usb/b": true, "/auto/b": true,
+		"/home/b":          false,
+		"/old/b":           false,
+		"/srv/b":           false,
+		"/mnt/usb":         false,
+		"/mnt/usb/b":       false,
+		"/mntx":            false,
+		"/my disk":         true,
+		"/my disk/b":       true,
+		"/mnt/usb2/b":      true,
+		"/media/ann/usb/b": true,
+		"/auto/b":          true,
 	} {
 		if got := unmountedDiskPath(path, fstab, mounts); (got != "") != absent {
 			t.Errorf("%s: %q", path, got)
@@ -103,8 +112,11 @@ var resticFailures = []struct {
 }
 
 func parseResticOutput(text string) *resticOutput {
-	out := &resticOutput{note: func(string) {}, progress: func(admin.BackupProgress) {},
-		redactor: newSecretRedactor([]string{"AWS_SECRET_ACCESS_KEY=hush-hush"})}
+	out := &resticOutput{
+		note:     func(string) {},
+		progress: func(admin.BackupProgress) {},
+		redactor: newSecretRedactor([]string{"AWS_SECRET_ACCESS_KEY=hush-hush"}),
+	}
 	for _, l := range []*lineWriter{{onLine: out.readMessage}, {onLine: out.readError}} {
 		for piece := range slices.Chunk([]byte(text), 7) {
 			l.Write(piece)

@@ -13,8 +13,12 @@ import (
 func TestRestoreRefusesAmbiguousSnapshot(t *testing.T) {
 	var all []resticSnapshot
 	add := func(id, path string, tags ...string) {
-		all = append(all, resticSnapshot{ID: id, Time: time.Unix(int64(len(all)), 0), Paths: []string{path},
-			Tags: tags})
+		all = append(all, resticSnapshot{
+			ID:    id,
+			Time:  time.Unix(int64(len(all)), 0),
+			Paths: []string{path},
+			Tags:  tags,
+		})
 	}
 
 	expect := func(id, want string) {
@@ -45,18 +49,23 @@ func TestRestoreOffersLastRunBeforeFileLoss(t *testing.T) {
 		runs := make([]resticSnapshot, 300)
 		measured := 0
 		for i := range runs {
-			runs[i] = resticSnapshot{ID: fmt.Sprintf("%04d", i), Time: time.Unix(int64(1000-i), 0),
-				Tags: []string{"dfs"}}
+			runs[i] = resticSnapshot{
+				ID:   fmt.Sprintf("%04d", i),
+				Time: time.Unix(int64(1000-i), 0),
+				Tags: []string{"dfs"},
+			}
 		}
 		want := runs[emptied].ID
 
 		screen := ""
 		answers := []string{"", "1", "none", want}
-		r := restoreRun{RestoreJob: RestoreJob{Note: func(text string) { screen += text },
+		r := restoreRun{RestoreJob: RestoreJob{
+			Note: func(text string) { screen += text },
 			Ask: func(context.Context, string) (text string, _ error) {
 				text, answers = answers[0], answers[1:]
 				return text, nil
-			}}}
+			},
+		}}
 
 		got, err := r.chooseRun(t.Context(), runs, func(s *resticSnapshot) {
 			measured++
@@ -83,8 +92,11 @@ func TestRunFromFutureIsFlagged(t *testing.T) {
 
 func TestSettingsPathsMustStayInsideBackup(t *testing.T) {
 	for path, ok := range map[admin.Path]bool{".": true, "a/..b": true, "..": false, "a/../..": false, "/a": false} {
-		s := backedUpDriveSettings{Schema: settingsSchema, Snapshot: "a",
-			Directories: []admin.DirSettings{{Path: path}}}
+		s := backedUpDriveSettings{
+			Schema:      settingsSchema,
+			Snapshot:    "a",
+			Directories: []admin.DirSettings{{Path: path}},
+		}
 		if err := s.check(); (err == nil) != ok {
 			t.Errorf("%q: %v", path, err)
 		}

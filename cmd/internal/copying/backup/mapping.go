@@ -46,8 +46,14 @@ type ownerMapping struct {
 
 // newOwnerMapping decides about the people of a backup, and about the other owners that it is known to have.
 func newOwnerMapping(saved namedOwners, owners []ownerID, local accountIndex, ownDrive bool) *ownerMapping {
-	m := &ownerMapping{backupOwners: saved, driveOwners: local.nameOwners(), localAccounts: local, isOwnDrive: ownDrive,
-		newNumbers: map[ownerID]uint32{}, assigned: map[ownerID]bool{}}
+	m := &ownerMapping{
+		backupOwners:  saved,
+		driveOwners:   local.nameOwners(),
+		localAccounts: local,
+		isOwnDrive:    ownDrive,
+		newNumbers:    map[ownerID]uint32{},
+		assigned:      map[ownerID]bool{},
+	}
 
 	for _, p := range saved {
 		owners = append(owners, p.ownerID)
@@ -84,9 +90,13 @@ func (m *ownerMapping) keepNumbers(owners []ownerID) {
 			if !m.isUndecided(o) || to.isFixed() || m.assigned[to] {
 				continue
 			}
-			row := MappedOwner{Kind: o.Kind, Name: strings.Join(m.backupOwners.names(o), ","), From: o.Number,
+			row := MappedOwner{
+				Kind:   o.Kind,
+				Name:   strings.Join(m.backupOwners.names(o), ","),
+				From:   o.Number,
 				To:     to.Number,
-				Reason: reasonByName}
+				Reason: reasonByName,
+			}
 			if row.Name == "" {
 				row.Reason = reasonNameless
 			}

@@ -81,7 +81,8 @@ func TestOwnerMappingTranslatesUIDsByName(t *testing.T) {
 
 func TestRunIsAttributedOnlyToItsDrive(t *testing.T) {
 	for at, dir := range map[string]string{
-		"/dfs/.snapshots/backup-0a": "/", "/mnt/d/a/.snapshots/backup-0a/b c": "/a/b c",
+		"/dfs/.snapshots/backup-0a":         "/",
+		"/mnt/d/a/.snapshots/backup-0a/b c": "/a/b c",
 	} {
 		s := resticSnapshot{Paths: []string{at}}
 		source := sourceOf("ours", dir)

@@ -53,8 +53,10 @@ func TestMissingFilesKeepTheirNamesAndRightsAcrossBatches(t *testing.T) {
 // A file with lost bytes still has the size and the times that the backup knows.
 func TestUnreadableFilesCountAsMissing(t *testing.T) {
 	t.Chdir(t.TempDir())
-	c := backupToDriveDiff{damage: unreadableDriveFiles{paths: map[string]bool{"/lost": true, "/linked": true},
-		inodes: map[uint64]bool{}}}
+	c := backupToDriveDiff{damage: unreadableDriveFiles{
+		paths:  map[string]bool{"/lost": true, "/linked": true},
+		inodes: map[uint64]bool{},
+	}}
 	err := errors.Join(os.WriteFile("sound", nil, 0o600), os.WriteFile("lost", nil, 0o600),
 		os.WriteFile("linked", nil, 0o600), os.Link("linked", "second"), c.enterFolder("/", "."))
 	if err != nil {

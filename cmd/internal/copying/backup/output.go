@@ -109,8 +109,13 @@ func (o *resticOutput) readMessage(line []byte) {
 	case msg.Type == "summary":
 		o.summary = msg.resticSummary
 	case msg.Type == "status" && o.progress != nil:
-		o.progress(admin.BackupProgress{FilesDone: msg.FilesDone, Files: max(msg.TotalFiles, msg.FilesDone),
-			BytesDone: msg.BytesDone, Bytes: max(msg.TotalBytes, msg.BytesDone), SecondsLeft: msg.SecondsLeft})
+		o.progress(admin.BackupProgress{
+			FilesDone:   msg.FilesDone,
+			Files:       max(msg.TotalFiles, msg.FilesDone),
+			BytesDone:   msg.BytesDone,
+			Bytes:       max(msg.TotalBytes, msg.BytesDone),
+			SecondsLeft: msg.SecondsLeft,
+		})
 	}
 }
 

@@ -86,8 +86,14 @@ func newRestic(
 	env := slices.Concat([]string{"RESTIC_CACHE_DIR=" + cache}, resticEnv(access.Env, os.Environ(), scheduled),
 		[]string{"RESTIC_REPOSITORY=" + repository.withLogin(access.Env), "RESTIC_PASSWORD=" + string(access.Password),
 			"RESTIC_PROGRESS_FPS=2"})
-	return &resticRunner{repository: repository, access: access, env: env, note: note, stallMax: stallMax,
-		fullRetryMax: fullRetryMax}, nil
+	return &resticRunner{
+		repository:   repository,
+		access:       access,
+		env:          env,
+		note:         note,
+		stallMax:     stallMax,
+		fullRetryMax: fullRetryMax,
+	}, nil
 }
 
 // open checks that the repository exists, and that the secrets are right. It does not wait for all retries, because
@@ -206,8 +212,12 @@ func (r *resticRunner) call(
 ) (*resticOutput, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	out := &resticOutput{progress: progress, note: r.note, redactor: newSecretRedactor(r.env),
-		fullWatchdog: diskFullWatchdog{timeout: r.fullRetryMax, kill: cancel}}
+	out := &resticOutput{
+		progress:     progress,
+		note:         r.note,
+		redactor:     newSecretRedactor(r.env),
+		fullWatchdog: diskFullWatchdog{timeout: r.fullRetryMax, kill: cancel},
+	}
 	stdout := &lineWriter{onLine: out.readMessage}
 	stderr := &lineWriter{onLine: out.readError}
 

@@ -86,8 +86,10 @@ func TestRESTServerGetsCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	access := admin.BackupAccess{Password: []byte("x"),
-		Env: []string{"RESTIC_CACERT=" + file, "RESTIC_REST_USERNAME=ann", "RESTIC_REST_PASSWORD=" + password}}
+	access := admin.BackupAccess{
+		Password: []byte("x"),
+		Env:      []string{"RESTIC_CACERT=" + file, "RESTIC_REST_USERNAME=ann", "RESTIC_REST_PASSWORD=" + password},
+	}
 	tool, err := newRestic(Repository("rest:"+server.URL), access, t.TempDir(), false, func(string) {})
 	if err != nil {
 		t.Skip("restic is missing: install restic")

@@ -116,9 +116,18 @@ func Restore(ctx context.Context, job RestoreJob) (doc RestoreResult, err error)
 		sum = &r.missingFiles.fileTotals
 	}
 
-	return RestoreResult{Schema: admin.Schema, Path: admin.Path(job.Dir), Snapshot: snapshot.ID, Taken: snapshot.Time,
-		Settings: append([]admin.DirSettings{}, r.Directories...), EverySeconds: r.EverySeconds,
-		Files: sum.Files, Bytes: sum.Bytes, Owners: cmp.Or(r.mapping, &ownerMapping{}).rows, Options: r.Options}, err
+	return RestoreResult{
+		Schema:       admin.Schema,
+		Path:         admin.Path(job.Dir),
+		Snapshot:     snapshot.ID,
+		Taken:        snapshot.Time,
+		Settings:     append([]admin.DirSettings{}, r.Directories...),
+		EverySeconds: r.EverySeconds,
+		Files:        sum.Files,
+		Bytes:        sum.Bytes,
+		Owners:       cmp.Or(r.mapping, &ownerMapping{}).rows,
+		Options:      r.Options,
+	}, err
 }
 
 // restore decides on the owners, and fills the directory.
@@ -255,8 +264,10 @@ func (r *restoreRun) fillTarget(ctx context.Context, restic *resticRunner, snaps
 		return err
 	}
 
-	restoreRecord := backups.UnfinishedRestore{Mark: admin.Path(filepath.ToSlash(markPath(r.Dir, snapshot.ID))),
-		Command: r.commandLine(snapshot)}
+	restoreRecord := backups.UnfinishedRestore{
+		Mark:    admin.Path(filepath.ToSlash(markPath(r.Dir, snapshot.ID))),
+		Command: r.commandLine(snapshot),
+	}
 	if err := restoreRecord.Save(r.Client.Data()); err != nil {
 		r.Note("dfsctl status will not show this restore: " + fault.Text(err))
 	}

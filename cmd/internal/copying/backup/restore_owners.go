@@ -19,8 +19,12 @@ import (
 func (r *restoreRun) confirmOwners(ctx context.Context, restic *resticRunner, snapshot resticSnapshot) error {
 	var topEntries []resticEntry
 	if r.Top != nil {
-		topEntries = append(topEntries, resticEntry{Type: "dir", UID: r.Top.UID, GID: r.Top.GID,
-			Mode: fs.FileMode(r.Top.Mode)})
+		topEntries = append(topEntries, resticEntry{
+			Type: "dir",
+			UID:  r.Top.UID,
+			GID:  r.Top.GID,
+			Mode: fs.FileMode(r.Top.Mode),
+		})
 	}
 	if !r.Empty || !r.sameRun {
 		add := func(e resticEntry) {

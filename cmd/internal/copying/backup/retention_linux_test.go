@@ -33,8 +33,10 @@ esac`
 	}
 
 	note := func(string) {}
-	r := &backupRun{Job: Job{Note: note},
-		restic: &resticRunner{access: admin.BackupAccess{Program: program}, note: note}}
+	r := &backupRun{
+		Job:    Job{Note: note},
+		restic: &resticRunner{access: admin.BackupAccess{Program: program}, note: note},
+	}
 	r.result.ID = "ab"
 	r.result.Keep = 1
 

@@ -34,8 +34,11 @@ func TestRetentionCountsOnlyRecordedAndPresentRuns(t *testing.T) {
 	add := func(id, backup string, tags ...string) {
 		all = append(all,
 			resticSnapshot{ID: id + "0", Paths: []string{"/.snapshots/backup-" + backup}, Tags: append(tags, "dfs")},
-			resticSnapshot{ID: "s" + id + "0", Paths: []string{"/" + settingsFile(backup)},
-				Tags: []string{settingsTag}})
+			resticSnapshot{
+				ID:    "s" + id + "0",
+				Paths: []string{"/" + settingsFile(backup)},
+				Tags:  []string{settingsTag},
+			})
 	}
 
 	for id := range strings.FieldsSeq("old manual twin twin2 kept new") {

@@ -66,8 +66,13 @@ func settingsFile(id string) string { return snapshotName(id) + ".json" }
 func (r *backupRun) readSettings(
 	ctx context.Context, snap sourceSnapshot, owners map[ownerID]bool,
 ) (settings backedUpDriveSettings, err error) {
-	settings = backedUpDriveSettings{Schema: settingsSchema, EverySeconds: r.result.EverySeconds, Source: r.source(),
-		Taken: snap.Time, Options: Options{r.result.At, r.result.Keep, r.result.Exclude}}
+	settings = backedUpDriveSettings{
+		Schema:       settingsSchema,
+		EverySeconds: r.result.EverySeconds,
+		Source:       r.source(),
+		Taken:        snap.Time,
+		Options:      Options{r.result.At, r.result.Keep, r.result.Exclude},
+	}
 	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
 	if errors.Is(err, fault.Unsupported) {
 		r.Note("this peer runs an older dfsd, so the backup lacks layouts, trash times, quotas and schedules")

@@ -70,8 +70,15 @@ func (r *backupRun) offerMissingFiles(ctx context.Context) error {
 		return nil
 	}
 
-	restore := newRestoreRun(RestoreJob{Client: r.Client, Dir: folder, MissingFrom: r.Dir,
-		Repository: r.Repository, Progress: r.Restoring, Note: r.Note, Ask: r.Ask}, r.status)
+	restore := newRestoreRun(RestoreJob{
+		Client:      r.Client,
+		Dir:         folder,
+		MissingFrom: r.Dir,
+		Repository:  r.Repository,
+		Progress:    r.Restoring,
+		Note:        r.Note,
+		Ask:         r.Ask,
+	}, r.status)
 	restore.backedUpDriveSettings, restore.sameRun, err = restic.settingsOf(ctx, snapshots, snapshot)
 	if err != nil {
 		return err

@@ -203,8 +203,7 @@ func (c *copier) isAnchored(a fileAttrs) bool {
 // isUntouched reports whether the restore has no further use for this directory.
 func (folder *inPlaceRestoreDir) isUntouched() bool {
 	return folder.stagingDir == nil && folder.asideDir == nil && folder.subdirs == nil && !folder.hasHardLink &&
-		folder.snapshotAttrs.equal(folder.liveAttrs) &&
-		slices.Equal(folder.layout, layoutOf(folder.self()))
+		folder.snapshotAttrs.equal(folder.liveAttrs) && slices.Equal(folder.layout, layoutOf(folder.self()))
 }
 
 // moveLiveEntriesAside moves the present entries of this directory and its subdirs away.

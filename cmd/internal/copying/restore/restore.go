@@ -78,9 +78,13 @@ type Result struct {
 // Run copies from to the path to. Both are absolute. The error is fs.ErrExist if the target is in the way.
 func Run(ctx context.Context, from, to string, opts Options) (Result, error) {
 	attempt := func(keepUnchanged bool) (*copier, error) {
-		c := &copier{Options: opts, ctx: ctx, restoredByInode: map[uint64]dirEntry{},
+		c := &copier{
+			Options:         opts,
+			ctx:             ctx,
+			restoredByInode: map[uint64]dirEntry{},
 			unchangedInodes: map[uint64]uint64{},
-			Result:          Result{Sparing: keepUnchanged, Unset: map[string]int{}}}
+			Result:          Result{Sparing: keepUnchanged, Unset: map[string]int{}},
+		}
 		return c, c.run(from, to)
 	}
 

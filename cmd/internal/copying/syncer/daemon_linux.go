@@ -40,8 +40,13 @@ var _ folder.DaemonClient = (*daemonClient)(nil)
 
 // Options returns the options for the folder's pair.
 func (f FolderConfig) Options() synced.Options {
-	return synced.Options{ID: f.ID, Ignore: f.Ignore, Local: folder.Local(f.Local),
-		Drive: folder.Drive(f.Drive, &daemonClient{driveDir: f.Drive}), Paths: []string{f.Local, f.Drive}}
+	return synced.Options{
+		ID:     f.ID,
+		Ignore: f.Ignore,
+		Local:  folder.Local(f.Local),
+		Drive:  folder.Drive(f.Drive, &daemonClient{driveDir: f.Drive}),
+		Paths:  []string{f.Local, f.Drive},
+	}
 }
 
 // CheckDaemon fails unless the peer serves, and can answer this user's questions for writers.

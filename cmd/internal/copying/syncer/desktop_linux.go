@@ -108,6 +108,5 @@ func sendNotification(ctx context.Context, bus, title, text string) error {
 	markup := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(text)
 	const replacesNone, neverExpires = uint32(0), int32(0)
 	return conn.Object(notificationsService, notificationsPath).CallWithContext(ctx, notificationsService+".Notify", 0,
-		"dfs",
-		replacesNone, "dialog-warning", title, markup, []string{}, map[string]dbus.Variant{}, neverExpires).Err
+		"dfs", replacesNone, "dialog-warning", title, markup, []string{}, map[string]dbus.Variant{}, neverExpires).Err
 }

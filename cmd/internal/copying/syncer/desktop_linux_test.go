@@ -34,10 +34,15 @@ func TestDesktopIsNotifiedOfPausesAndNewConflicts(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	k := &folderSyncer{store: FolderStore{t.TempDir()}, log: slog.New(slog.DiscardHandler),
-		notifySignal: make(chan struct{}, 1)}
-	r := FolderStatus{FolderConfig: FolderConfig{Local: "/docs"},
-		PairReport: synced.PairReport{Conflicts: []string{"old"}}}
+	k := &folderSyncer{
+		store:        FolderStore{t.TempDir()},
+		log:          slog.New(slog.DiscardHandler),
+		notifySignal: make(chan struct{}, 1),
+	}
+	r := FolderStatus{
+		FolderConfig: FolderConfig{Local: "/docs"},
+		PairReport:   synced.PairReport{Conflicts: []string{"old"}},
+	}
 	k.savedStatus.Store(new(r))
 	go k.notifyDesktop(t.Context(), bus, r)
 

@@ -47,8 +47,13 @@ type treeWatcher struct {
 
 // newTreeWatcher returns a watch that begins with checkRoot.
 func newTreeWatcher(root string, ignores func(string) bool, listener pathChangeListener) *treeWatcher {
-	w := &treeWatcher{root: root, isIgnored: ignores, listener: listener, dirByWatch: map[int]string{},
-		unwatchedDirs: map[string]bool{}}
+	w := &treeWatcher{
+		root:          root,
+		isIgnored:     ignores,
+		listener:      listener,
+		dirByWatch:    map[int]string{},
+		unwatchedDirs: map[string]bool{},
+	}
 	var err error
 	w.fd, err = unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err == nil {

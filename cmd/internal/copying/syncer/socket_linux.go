@@ -54,8 +54,12 @@ func (s *folderSyncer) serve(ctx context.Context, stop func()) error {
 func (s FolderStore) callSyncer(
 	ctx context.Context, f FolderConfig, verb string, d PausedSyncUserChoice,
 ) (r FolderStatus, err error) {
-	client := localrpc.NewClient(localrpc.Options{Host: "sync", Server: "sync service", AnswerMax: 64 << 20,
-		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, s.Dir(), f.ID+socketExt) }})
+	client := localrpc.NewClient(localrpc.Options{
+		Host:      "sync",
+		Server:    "sync service",
+		AnswerMax: 64 << 20,
+		Dial:      func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, s.Dir(), f.ID+socketExt) },
+	})
 	err = client.WithHeader("Connection", "close").PostJSON(ctx, verb, d, &r)
 	return r, err
 }

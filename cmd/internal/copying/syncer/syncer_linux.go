@@ -48,9 +48,14 @@ func (s FolderStore) syncFolder(ctx context.Context, id, bus string, log *slog.L
 		return err
 	}
 
-	syncer := &folderSyncer{FolderConfig: f, store: s, log: log.With("folder", f.Local),
+	syncer := &folderSyncer{
+		FolderConfig: f,
+		store:        s,
+		log:          log.With("folder", f.Local),
 		changeSignal: make(chan struct{}, 1),
-		pairLock:     make(chan struct{}, 1), notifySignal: make(chan struct{}, 1)}
+		pairLock:     make(chan struct{}, 1),
+		notifySignal: make(chan struct{}, 1),
+	}
 	syncer.pair, err = synced.New(f.Options())
 	if err != nil {
 		return err

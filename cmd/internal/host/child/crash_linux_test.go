@@ -27,8 +27,12 @@ func TestSIGBUSOnFullDiskIsExplained(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer out.Close()
-		p := Process{Path: os.Args[0], Args: []string{"-test.run=^" + t.Name() + "$"}, Out: out,
-			CheckRoom: func() error { return full }}
+		p := Process{
+			Path:      os.Args[0],
+			Args:      []string{"-test.run=^" + t.Name() + "$"},
+			Out:       out,
+			CheckRoom: func() error { return full },
+		}
 
 		code, err := p.RunOnce(t.Context())
 		b, _ := os.ReadFile(out.Name())

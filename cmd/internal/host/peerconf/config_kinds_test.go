@@ -55,8 +55,16 @@ func TestJoinUnitsJoinsOnlyNumberAndUnit(t *testing.T) {
 	human.Timeout.Flag(root.Flags(), "for", "", "")
 	root.Flags().String("name", "", "")
 	for line, joins := range map[string]int{
-		"--for 5 d": 1, "--for=5 min x": 1, "--for 5": 0, "--for": 0, "--for 0 d": 0, "--for 5m s": 0, "--for 5 h": 0,
-		"--name 5 d": 0, "-- x --for 5 d": 0, "for 5 d": 0,
+		"--for 5 d":      1,
+		"--for=5 min x":  1,
+		"--for 5":        0,
+		"--for":          0,
+		"--for 0 d":      0,
+		"--for 5m s":     0,
+		"--for 5 h":      0,
+		"--name 5 d":     0,
+		"-- x --for 5 d": 0,
+		"for 5 d":        0,
 	} {
 		args := strings.Fields(line)
 		if got := human.JoinUnits(root, args); len(got) != len(args)-joins || strings.Join(got, " ") != line {

@@ -155,8 +155,15 @@ func TestFlagsAreRememberedAndOverruled(t *testing.T) {
 func TestInotifySettingAcceptsSynonyms(t *testing.T) {
 	data := newDataDir(t)
 	for typed, want := range map[string]string{
-		`"Watched"`: "watched", `" ALL "`: "all", `"on"`: "watched", `"yes"`: "watched", "true": "watched",
-		`"Off"`: "off", `"no"`: "off", "false": "off", "0": "off",
+		`"Watched"`: "watched",
+		`" ALL "`:   "all",
+		`"on"`:      "watched",
+		`"yes"`:     "watched",
+		"true":      "watched",
+		`"Off"`:     "off",
+		`"no"`:      "off",
+		"false":     "off",
+		"0":         "off",
 	} {
 		writeFile(t, filepath.Join(data, "dfsd.toml"), "inotify = "+typed)
 		if c, _, err := Resolve(data, parseFlags(t), fakeEnv()); err != nil || c.Inotify != want {

@@ -65,17 +65,26 @@ func TestResolveMountPoint(t *testing.T) {
 	if err := os.MkdirAll(in("real/mnt"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for name, target := range map[string]string{"link": "real", "abs": in("link"), "real/to": "../link/mnt",
-		"loop": "loop", "dangling": "real/new"} {
+	for name, target := range map[string]string{
+		"link":     "real",
+		"abs":      in("link"),
+		"real/to":  "../link/mnt",
+		"loop":     "loop",
+		"dangling": "real/new",
+	} {
 		if err := os.Symlink(target, in(name)); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	for from, want := range map[string]string{
-		"real/mnt": "real/mnt", "link/mnt": "real/mnt", "abs/mnt": "real/mnt", "abs/new/er": "real/new/er",
-		"link/to":  "real/mnt",
-		"dangling": "real/new", "none/at/all": "none/at/all",
+		"real/mnt":    "real/mnt",
+		"link/mnt":    "real/mnt",
+		"abs/mnt":     "real/mnt",
+		"abs/new/er":  "real/new/er",
+		"link/to":     "real/mnt",
+		"dangling":    "real/new",
+		"none/at/all": "none/at/all",
 	} {
 		if got := ResolveMountPoint(in(from)); got != in(want) {
 			t.Errorf("%s: %s, want %s", from, got, in(want))
@@ -89,8 +98,12 @@ func TestResolveMountPoint(t *testing.T) {
 }
 
 func TestPrintable(t *testing.T) {
-	for name, want := range map[string]string{"a b é": "a b é", "a\nb": `"a\nb"`, "\xff": `"\xff"`,
-		"\x1b[31m": `"\x1b[31m"`} {
+	for name, want := range map[string]string{
+		"a b é":    "a b é",
+		"a\nb":     `"a\nb"`,
+		"\xff":     `"\xff"`,
+		"\x1b[31m": `"\x1b[31m"`,
+	} {
 		if got := cli.Printable(name); got != want {
 			t.Errorf("%q: %s, want %s", name, got, want)
 		}

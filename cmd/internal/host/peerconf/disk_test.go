@@ -13,8 +13,14 @@ import (
 
 func TestSplitDiskKeepsDriveLetters(t *testing.T) {
 	for text, want := range map[string][2]string{
-		`D:`: {`D:\`, ""}, `D:\`: {`D:\`, ""}, `D:\dfs`: {`D:\dfs`, ""}, `D:/dfs`: {`D:/dfs`, ""},
-		`D:\dfs:2T`: {`D:\dfs`, "2T"}, `D::2T`: {`D:\`, "2T"}, `D:2T`: {`D:\`, "2T"}, `d`: {`d`, ""},
+		`D:`:         {`D:\`, ""},
+		`D:\`:        {`D:\`, ""},
+		`D:\dfs`:     {`D:\dfs`, ""},
+		`D:/dfs`:     {`D:/dfs`, ""},
+		`D:\dfs:2T`:  {`D:\dfs`, "2T"},
+		`D::2T`:      {`D:\`, "2T"},
+		`D:2T`:       {`D:\`, "2T"},
+		`d`:          {`d`, ""},
 		`\\?\D:\dfs`: {`\\?\D:\dfs`, ""},
 	} {
 		if dir, size := splitDisk(text, true); [2]string{dir, size} != want {

@@ -15,7 +15,10 @@ import (
 
 // mapSetting returns --map-user or --map-group.
 func mapSetting(k people.Kind) settingDef {
-	return settingDef{name: k.Setting(), isList: true, syntax: human.TextOrOff,
+	return settingDef{
+		name:   k.Setting(),
+		isList: true,
+		syntax: human.TextOrOff,
 		usage: "HERE=DRIVE: give a " + string(k) + " of this machine another number on the drive, as in ann=1000; " +
 			"may be repeated",
 		set: func(c *Config, s string) error {
@@ -26,7 +29,8 @@ func mapSetting(k people.Kind) settingDef {
 					"--%s off", k.Setting())
 			}
 			return err
-		}}
+		},
+	}
 }
 
 // numberAsAlias matches a pair such as ann=1000:1002.

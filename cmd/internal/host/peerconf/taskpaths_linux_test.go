@@ -20,8 +20,13 @@ func TestTaskPathsMustNotExposeAnyPeerData(t *testing.T) {
 	}
 
 	for path, want := range map[string]bool{
-		"/home": false, "/home/ann/.local": false, "/home/ann/.local/share/dfs/x": false, "/big": false,
-		"/home/ann/.local/lib": true, "/app": true, "/big/conda": true,
+		"/home":                        false,
+		"/home/ann/.local":             false,
+		"/home/ann/.local/share/dfs/x": false,
+		"/big":                         false,
+		"/home/ann/.local/lib":         true,
+		"/app":                         true,
+		"/big/conda":                   true,
 	} {
 		c := Config{Data: dir + "/data", TaskPaths: dir + path}
 		if shown, err := c.AllowedTaskPaths(); (err == nil) != want || (len(shown) > 0) != want {

@@ -12,6 +12,10 @@ const UpSocket = "up.sock"
 
 // UpClient returns a client of the `dfsd up` that runs in data.
 func UpClient(data string) *localrpc.Client {
-	return localrpc.NewClient(localrpc.Options{Host: "dfsd", Server: "dfsd up", AnswerMax: 1 << 20,
-		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, data, UpSocket) }})
+	return localrpc.NewClient(localrpc.Options{
+		Host:      "dfsd",
+		Server:    "dfsd up",
+		AnswerMax: 1 << 20,
+		Dial:      func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, data, UpSocket) },
+	})
 }

@@ -29,8 +29,11 @@ func New(hosts []string, now, until time.Time) (tls.Certificate, error) {
 	}
 
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "dfs on " + hosts[0]}, NotBefore: now.Add(-time.Hour), NotAfter: until,
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		Subject:     pkix.Name{CommonName: "dfs on " + hosts[0]},
+		NotBefore:   now.Add(-time.Hour),
+		NotAfter:    until,
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	for _, host := range hosts {
 		if ip := net.ParseIP(host); ip != nil {
@@ -56,9 +59,14 @@ func signWithThrowawayCA(template *x509.Certificate, public *ecdsa.PublicKey) ([
 
 	id := rand.Text()[:8] // clients may still have an earlier authority
 	authority := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "dfs authority " + id}, SubjectKeyId: []byte(id),
-		NotBefore: template.NotBefore, NotAfter: template.NotAfter,
-		KeyUsage: x509.KeyUsageCertSign, BasicConstraintsValid: true, IsCA: true, MaxPathLenZero: true,
+		Subject:               pkix.Name{CommonName: "dfs authority " + id},
+		SubjectKeyId:          []byte(id),
+		NotBefore:             template.NotBefore,
+		NotAfter:              template.NotAfter,
+		KeyUsage:              x509.KeyUsageCertSign,
+		BasicConstraintsValid: true,
+		IsCA:                  true,
+		MaxPathLenZero:        true,
 	}
 
 	root, err := x509.CreateCertificate(rand.Reader, authority, authority, key.Public(), key)

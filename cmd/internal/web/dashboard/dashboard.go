@@ -77,8 +77,12 @@ const (
 
 // New makes a server.
 func New(opts Options) *Server {
-	s := &Server{opts: opts, logins: newLoginStore(), commandSlots: make(chan struct{}, commandsMax),
-		filePage: filepage.New()}
+	s := &Server{
+		opts:         opts,
+		logins:       newLoginStore(),
+		commandSlots: make(chan struct{}, commandsMax),
+		filePage:     filepage.New(),
+	}
 	s.feeds = newFeedCache(s)
 
 	mux := http.NewServeMux()
@@ -114,9 +118,13 @@ func New(opts Options) *Server {
 // Serve answers on l until ctx ends. Open streams end at once.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	srv := &http.Server{
-		Handler: s.handler, TLSConfig: s.opts.TLS, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		MaxHeaderBytes: 64 << 10, BaseContext: func(net.Listener) context.Context { return ctx },
-		ErrorLog: log.New(io.Discard, "", 0), // clients that go away
+		Handler:           s.handler,
+		TLSConfig:         s.opts.TLS,
+		ReadHeaderTimeout: 10 * time.Second,
+		IdleTimeout:       2 * time.Minute,
+		MaxHeaderBytes:    64 << 10,
+		BaseContext:       func(net.Listener) context.Context { return ctx },
+		ErrorLog:          log.New(io.Discard, "", 0), // clients that go away
 	}
 	stop := context.AfterFunc(ctx, func() { srv.Close() })
 	defer stop()

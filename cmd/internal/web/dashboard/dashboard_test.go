@@ -199,8 +199,11 @@ func TestLabOnlyServerOffersNoOtherRoutes(t *testing.T) {
 }
 
 func TestOtherMachinesNeedThePassword(t *testing.T) {
-	s := New(Options{Command: echoCommand, Mount: func() (string, error) { return t.TempDir(), nil },
-		Password: "secret"})
+	s := New(Options{
+		Command:  echoCommand,
+		Mount:    func() (string, error) { return t.TempDir(), nil },
+		Password: "secret",
+	})
 
 	ask := func(method, path, body, password string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(method, "http://192.0.2.1"+path, strings.NewReader(body))

@@ -50,9 +50,12 @@ func handleGetFile(w http.ResponseWriter, r *http.Request, files FileTransfer) e
 
 // handlePutFile stores a file, unless its name is taken.
 func (s *Server) handlePutFile(w http.ResponseWriter, r *http.Request, files FileTransfer) error {
-	req := admin.FileAsk{Path: admin.Path(path.Join("/", requestPath(r))), Mode: 0o666 &^ s.opts.Umask,
+	req := admin.FileAsk{
+		Path:  admin.Path(path.Join("/", requestPath(r))),
+		Mode:  0o666 &^ s.opts.Umask,
 		Umask: s.opts.Umask,
-		Size:  max(r.ContentLength, 0)}
+		Size:  max(r.ContentLength, 0),
+	}
 	if err := files.PutFile(r.Context(), req, r.Body); err != nil {
 		return err
 	}

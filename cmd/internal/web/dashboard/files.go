@@ -68,8 +68,13 @@ func (s *Server) handleBrowse(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer root.Close()
-	s.filePage.Serve(w, r, filepage.RequestAccessScope{Root: root, Prefix: "/", Title: "Drive", History: true,
-		Dashboard: true})
+	s.filePage.Serve(w, r, filepage.RequestAccessScope{
+		Root:      root,
+		Prefix:    "/",
+		Title:     "Drive",
+		History:   true,
+		Dashboard: true,
+	})
 }
 
 // handleUpload writes a file. Its name appears once all bytes are there. Without ?replace an existing file stays.

@@ -137,8 +137,10 @@ func (s *Server) handleLogin(w http.ResponseWriter, r *http.Request) {
 	if !admin.FromLoopback(r) {
 		wantPassword = s.opts.Password
 		if wantPassword == "" { // without a password there is no access from other machines
-			showLoginPage(w, http.StatusForbidden, loginPage{Title: "This page is for the machine itself",
-				Text: "Start dfsctl with --listen to open it from another machine."})
+			showLoginPage(w, http.StatusForbidden, loginPage{
+				Title: "This page is for the machine itself",
+				Text:  "Start dfsctl with --listen to open it from another machine.",
+			})
 			return
 		}
 		if r.Method == http.MethodGet {
@@ -156,15 +158,27 @@ func (s *Server) handleLogin(w http.ResponseWriter, r *http.Request) {
 
 	switch {
 	case !linkValid:
-		showLoginPage(w, http.StatusForbidden, loginPage{Title: "This link was used, or is too old",
-			Text: "For a new link, press Enter in the terminal that printed this one."})
+		showLoginPage(w, http.StatusForbidden, loginPage{
+			Title: "This link was used, or is too old",
+			Text:  "For a new link, press Enter in the terminal that printed this one.",
+		})
 	case secret == "":
-		showLoginPage(w, http.StatusForbidden, loginPage{Title: "Wrong password", Text: "dfsctl has printed it.",
-			Form: true})
+		showLoginPage(w, http.StatusForbidden, loginPage{
+			Title: "Wrong password",
+			Text:  "dfsctl has printed it.",
+			Form:  true,
+		})
 	default:
 		http.SetCookie(w,
-			&http.Cookie{Name: cookieName(r), Value: secret, Path: "/", HttpOnly: true, Secure: r.TLS != nil,
-				SameSite: http.SameSiteStrictMode, MaxAge: int((30 * 24 * time.Hour).Seconds())})
+			&http.Cookie{
+				Name:     cookieName(r),
+				Value:    secret,
+				Path:     "/",
+				HttpOnly: true,
+				Secure:   r.TLS != nil,
+				SameSite: http.SameSiteStrictMode,
+				MaxAge:   int((30 * 24 * time.Hour).Seconds()),
+			})
 		// A redirect would not work. It would belong to a navigation that another program began, so the browser would
 		// not send the SameSite=Strict cookie with it.
 		w.Header().Set("Refresh", "0; url=/")
@@ -182,8 +196,10 @@ func (s *Server) requireSession(next http.HandlerFunc) http.Handler {
 			r.URL.Path == "/door.css":
 			next(w, r)
 		default:
-			showLoginPage(w, http.StatusUnauthorized, loginPage{Title: "Not logged in",
-				Text: "Type dfsctl dashboard on this machine, and open the link that it prints."})
+			showLoginPage(w, http.StatusUnauthorized, loginPage{
+				Title: "Not logged in",
+				Text:  "Type dfsctl dashboard on this machine, and open the link that it prints.",
+			})
 		}
 	})
 }

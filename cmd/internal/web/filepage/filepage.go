@@ -44,8 +44,12 @@ type Handler struct {
 
 // New returns a handler.
 func New() *Handler {
-	return &Handler{sortLimit: sortedMax, searchLimit: searchNamesMax, thumbnails: thumbnail.NewGenerator(),
-		zipSlots: make(chan struct{}, zipsMax)}
+	return &Handler{
+		sortLimit:   sortedMax,
+		searchLimit: searchNamesMax,
+		thumbnails:  thumbnail.NewGenerator(),
+		zipSlots:    make(chan struct{}, zipsMax),
+	}
 }
 
 // pageRequest is one request within its scope.

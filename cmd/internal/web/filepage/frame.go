@@ -45,9 +45,18 @@ var pageTemplate = template.Must(template.New("").Parse(`<!doctype html>
 // screen does not read and send its directory twice.
 func (h *Handler) ServePage(w http.ResponseWriter, r *http.Request, s RequestAccessScope, dir string) (err error) {
 	title := cli.Printable(s.Title)
-	scopeInfo := map[string]any{"prefix": s.Prefix, "base": s.routeBase(), "title": title, "dir": escapePath(dir),
-		"writes": s.canList() && !s.ReadOnly, "history": s.canRestore(), "shares": s.canShare(),
-		"file": escapePath(s.File), "collects": s.UploadOnly, "room": s.Room}
+	scopeInfo := map[string]any{
+		"prefix":   s.Prefix,
+		"base":     s.routeBase(),
+		"title":    title,
+		"dir":      escapePath(dir),
+		"writes":   s.canList() && !s.ReadOnly,
+		"history":  s.canRestore(),
+		"shares":   s.canShare(),
+		"file":     escapePath(s.File),
+		"collects": s.UploadOnly,
+		"room":     s.Room,
+	}
 	if !s.Until.IsZero() {
 		scopeInfo["until"] = s.Until
 	}

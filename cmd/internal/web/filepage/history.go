@@ -125,10 +125,15 @@ func (pr *pageRequest) listTrash() error {
 	} else if err != nil {
 		return err
 	}
-	return pr.sendJSON(map[string]any{"keep": list.Keep, "keep_least": list.KeepLeast, "more": list.More,
+	return pr.sendJSON(map[string]any{
+		"keep":             list.Keep,
+		"keep_least":       list.KeepLeast,
+		"more":             list.More,
 		"total":            list.Total,
-		"hidden_temporary": list.Temporary, "hidden_versions": list.Older,
-		"entries": pr.foldTrashEntries(loc.path, list.Entries)})
+		"hidden_temporary": list.Temporary,
+		"hidden_versions":  list.Older,
+		"entries":          pr.foldTrashEntries(loc.path, list.Entries),
+	})
 }
 
 // foldTrashEntries folds entries into their removed directories. The newest entry is first, so a directory precedes its
@@ -147,8 +152,15 @@ func (pr *pageRequest) foldTrashEntries(dir string, entries []admin.TrashEntry) 
 
 		top := foldedByDir[path.Dir(name)]
 		if top == nil {
-			top = &trashEntry{ID: e.ID, Name: cli.Printable(name), Path: escapePath(path.Join(pr.name, name)),
-				Dir: e.Type == "directory", Removed: e.Removed, Expires: e.Expires, By: e.By}
+			top = &trashEntry{
+				ID:      e.ID,
+				Name:    cli.Printable(name),
+				Path:    escapePath(path.Join(pr.name, name)),
+				Dir:     e.Type == "directory",
+				Removed: e.Removed,
+				Expires: e.Expires,
+				By:      e.By,
+			}
 			if e.Replaced {
 				top.Versions = 1 + e.Older
 			}
@@ -281,9 +293,13 @@ func (pr *pageRequest) sendFromSnapshot() error {
 	}
 
 	dir := string(version.At)
-	snapshotReq := &pageRequest{Handler: pr.Handler, RequestAccessScope: RequestAccessScope{History: true}, w: pr.w,
-		r:    pr.r,
-		name: "."}
+	snapshotReq := &pageRequest{
+		Handler:            pr.Handler,
+		RequestAccessScope: RequestAccessScope{History: true},
+		w:                  pr.w,
+		r:                  pr.r,
+		name:               ".",
+	}
 	send := snapshotReq.list
 	if version.Type != "directory" {
 		snapshotReq.name = path.Base(dir)
@@ -319,11 +335,14 @@ func (pr *pageRequest) restoreVersion() error {
 	}
 	localPath := func(name string) string { return filepath.Join(loc.mountPoint+string(filepath.Separator), name) }
 	restored, err := restore.Run(pr.r.Context(), localPath(string(version.At)), localPath(loc.path),
-		restore.Options{InPlace: true,
-			Depth: strings.Count(string(version.At[len(version.Snapshot.At):]), "/"), Mount: loc.mountPoint,
+		restore.Options{
+			InPlace:  true,
+			Depth:    strings.Count(string(version.At[len(version.Snapshot.At):]), "/"),
+			Mount:    loc.mountPoint,
 			Ino:      version.Ino,
 			Anchored: version.Anchored,
-			Excluded: version.Excluded})
+			Excluded: version.Excluded,
+		})
 	if err != nil && restored.Aside == "" {
 		return err
 	}

@@ -85,9 +85,8 @@ func (p pageFixture) fetchListing(address string) (l dirListing, paths []string)
 
 func TestNamesSortNaturallyWithFoldersFirst(t *testing.T) {
 	want := []string{"a/", "Z/", "0", "00", "9", "10", "99999999999999999999", "100000000000000000000", "a",
-		"ä1", "Ä2", "A\u03083", "B", "b",
-		"IMG_02.jpg", "IMG_2.jpg", "img_3.jpg", "IMG_10.jpg", "IMG_10a.jpg", "Łódź", "Maße", "Mast", "v1.9", "v1.10",
-		"ёж", "иск", "йод", "\xfe", "\xff", "._a"}
+		"ä1", "Ä2", "A\u03083", "B", "b", "IMG_02.jpg", "IMG_2.jpg", "img_3.jpg", "IMG_10.jpg", "IMG_10a.jpg", "Łódź",
+		"Maße", "Mast", "v1.9", "v1.10", "ёж", "иск", "йод", "\xfe", "\xff", "._a"}
 	var last naturalNameSortKey
 	for _, text := range want {
 		name, dir := strings.CutSuffix(text, "/")

@@ -18,8 +18,14 @@ func newGuestFixture(t *testing.T) pageFixture {
 	p.scope = RequestAccessScope{Root: p.scope.Root, Prefix: "/.link/x/", Title: "top", ReadOnly: true}
 	p.createFiles("a", "dir/b", `dir/..\c`, "empty/", ".snapshots/old/secret", ".upload-"+strings.Repeat("A", 26),
 		"../secret")
-	for name, target := range map[string]string{"dir/to-a": "../a", "past": ".snapshots/old", "out": "..",
-		"dir/twice": "../past/secret", "absolute": p.drive + "/../secret", "loop": "loop"} {
+	for name, target := range map[string]string{
+		"dir/to-a":  "../a",
+		"past":      ".snapshots/old",
+		"out":       "..",
+		"dir/twice": "../past/secret",
+		"absolute":  p.drive + "/../secret",
+		"loop":      "loop",
+	} {
 		p.createSymlink(target, name)
 	}
 	if err := syscall.Mkfifo(p.drive+"/pipe", 0o600); err != nil {
@@ -76,8 +82,10 @@ func TestHiddenNamesCannotBeReached(t *testing.T) {
 
 	refused(".snapshots", ".snapshots/old/secret", "past", "past/secret", "dir/twice", "out", "out/secret", "absolute",
 		"loop", "a/below", "%00", ".upload-"+strings.Repeat("A", 26))
-	for address, want := range map[string]string{"/list/": "dir empty a",
-		"/search/": `dir empty a dir/..\c dir/b dir/to-a`} {
+	for address, want := range map[string]string{
+		"/list/":   "dir empty a",
+		"/search/": `dir empty a dir/..\c dir/b dir/to-a`,
+	} {
 		if l, got := p.fetchListing(address); strings.Join(got, " ") != want || l.Full != "" {
 			t.Errorf("%s: %q in %q", address, got, l.Full)
 		}
@@ -127,8 +135,15 @@ func TestZipHasSelectedFilesAndListsOmittedOnes(t *testing.T) {
 func TestOnlyHarmlessFilesOpenInPlace(t *testing.T) {
 	p := newGuestFixture(t)
 	const saved = "application/octet-stream"
-	for name, want := range map[string]string{"a.html": saved, "a.SVG": saved, "a.xhtml": saved, "a.pdf": saved,
-		"a.css": plainText, "a.JPG": "image/jpeg", "a.MOV": "video/quicktime"} {
+	for name, want := range map[string]string{
+		"a.html":  saved,
+		"a.SVG":   saved,
+		"a.xhtml": saved,
+		"a.pdf":   saved,
+		"a.css":   plainText,
+		"a.JPG":   "image/jpeg",
+		"a.MOV":   "video/quicktime",
+	} {
 		p.createFiles(name)
 		h := p.send("GET", "/file/"+name+"?show", nil).Header()
 		if h.Get("Content-Type") != want || !strings.HasPrefix(h.Get("Content-Security-Policy"), "sandbox;") {
@@ -147,8 +162,12 @@ func TestListAndSearchSortByNameTimeOrSize(t *testing.T) {
 	}
 
 	p.handler.sortLimit = 2 // so that the list has two pages, and is kept
-	for sort, want := range map[string]string{"name": "z a bbb cc", "newest": "z cc a bbb", "oldest": "z bbb a cc",
-		"largest": "z bbb cc a"} {
+	for sort, want := range map[string]string{
+		"name":    "z a bbb cc",
+		"newest":  "z cc a bbb",
+		"oldest":  "z bbb a cc",
+		"largest": "z bbb cc a",
+	} {
 		l, first := p.fetchListing("/list/?sort=" + sort)
 		_, rest := p.fetchListing("/list/?sort=" + sort + "&" + l.More)
 		_, found := p.fetchListing("/search/?sort=" + sort)

@@ -42,9 +42,12 @@ func (pr *pageRequest) search() error {
 	ctx, cancel := context.WithTimeout(pr.r.Context(), searchTimeout)
 	defer cancel()
 	return pr.sendListing(pr.name, func(_ *os.Root, l *dirListing) error {
-		search := nameSearch{RequestAccessScope: pr.RequestAccessScope, matches: newMatcher(pr.query("find")),
-			namesLeft: pr.searchLimit,
-			listing:   l}
+		search := nameSearch{
+			RequestAccessScope: pr.RequestAccessScope,
+			matches:            newMatcher(pr.query("find")),
+			namesLeft:          pr.searchLimit,
+			listing:            l,
+		}
 		err := search.walk(ctx, pr.name)
 		if o := sortOrder(pr.query("sort")); !o.isByName() {
 			slices.SortFunc(l.Entries, func(a, b dirEntry) int { return cmp.Compare(o.key(a), o.key(b)) })

@@ -62,10 +62,14 @@ func startSandbox(argv []string, input, output *os.File) (*jail.Sandbox, error) 
 		return nil, err
 	}
 	defer null.Close()
-	spec := jail.Spec{Argv: argv,
+	spec := jail.Spec{
+		Argv:               argv,
 		ProgramEnvironment: jail.ProgramEnvironment{Env: []string{"PATH=" + jail.Path}, Dir: "/"},
 		// Some codecs start threads for each processor.
-		Memory: sandboxMemory, Scratch: 1 << 20, Processes: 512}
+		Memory:    sandboxMemory,
+		Scratch:   1 << 20,
+		Processes: 512,
+	}
 	if os.Getuid() == 0 {
 		spec.As = &jail.Identity{UID: nobody, GID: nobody}
 	}

@@ -50,8 +50,11 @@ type Generator struct {
 
 // NewGenerator returns a Generator.
 func NewGenerator() *Generator {
-	return &Generator{decoderSlots: make(chan struct{}, decodersMax), tiles: newPictureCache(tileCacheBytes),
-		previews: newPictureCache(previewCacheBytes)}
+	return &Generator{
+		decoderSlots: make(chan struct{}, decodersMax),
+		tiles:        newPictureCache(tileCacheBytes),
+		previews:     newPictureCache(previewCacheBytes),
+	}
 }
 
 // Thumbnail returns the thumbnail of a file as JPEG. The file is open for reading, and info describes it.

@@ -136,7 +136,9 @@ const authorityFile = "authority.crt"
 // Config returns the settings of TLS. Each new connection gets the newest valid pair of files. So a renewal that has
 // written only one of them does no harm.
 func (r *TLSCertificateReloader) Config() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"},
+	return &tls.Config{
+		MinVersion: tls.VersionTLS12,
+		NextProtos: []string{"http/1.1"},
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			if r.loading.CompareAndSwap(false, true) {
 				defer r.loading.Store(false)
@@ -148,5 +150,6 @@ func (r *TLSCertificateReloader) Config() *tls.Config {
 				}
 			}
 			return r.current.Load(), nil
-		}}
+		},
+	}
 }

@@ -11,8 +11,8 @@ import (
 
 // inlineTypes lists the types that browsers may show, because they carry no scripts. All other files are downloads.
 var inlineTypes = []string{"image/png", "image/jpeg", "image/gif", "image/webp", "image/avif", "image/heic",
-	"video/mp4",
-	"video/webm", "video/quicktime", "audio/mpeg", "audio/mp4", "audio/ogg", "audio/wav", "audio/flac", "text/plain"}
+	"video/mp4", "video/webm", "video/quicktime", "audio/mpeg", "audio/mp4", "audio/ogg", "audio/wav", "audio/flac",
+	"text/plain"}
 
 func (q *request) get() error {
 	if err := q.checkReachable(q.name); err != nil {

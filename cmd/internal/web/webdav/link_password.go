@@ -122,8 +122,14 @@ func (q *request) servePasswordForm(status int, problem string) error {
 // setTicketCookie sets the cookie, and sends the browser back to the address that it wanted.
 func (q *request) setTicketCookie(ticket string) error {
 	encrypted := q.r.TLS != nil || strings.HasPrefix(q.r.Header.Get("Origin"), "https:") // up to a proxy
-	http.SetCookie(q.w, &http.Cookie{Name: ticketCookie, Value: ticket, Path: q.urlPrefix, Secure: encrypted,
-		HttpOnly: true, SameSite: http.SameSiteLaxMode})
+	http.SetCookie(q.w, &http.Cookie{
+		Name:     ticketCookie,
+		Value:    ticket,
+		Path:     q.urlPrefix,
+		Secure:   encrypted,
+		HttpOnly: true,
+		SameSite: http.SameSiteLaxMode,
+	})
 	q.w.Header().Set("Location", q.r.URL.RequestURI())
 	q.w.WriteHeader(http.StatusSeeOther)
 	return errAnswered

@@ -20,9 +20,13 @@ const (
 )
 
 func (f *fixture) addProtectedLink(kind access.GrantKind, name string) string {
-	_, secret, err := f.credentials().AddLink(access.Credential{Kind: kind, Path: admin.Path(f.path(name)),
+	_, secret, err := f.credentials().AddLink(access.Credential{
+		Kind:    kind,
+		Path:    admin.Path(f.path(name)),
 		Account: access.CurrentAccount(),
-		Until:   f.now.Add(time.Hour), Limit: 1 << 20}, access.Credential{}, linkPassword, f.now)
+		Until:   f.now.Add(time.Hour),
+		Limit:   1 << 20,
+	}, access.Credential{}, linkPassword, f.now)
 	f.must(err)
 	return access.LinkPath(secret)
 }
@@ -31,8 +35,11 @@ func TestLinkPasswordGuardsEveryRoute(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("party/a", "cake")
 	ticket := "Cookie: " + ticketCookie + "=" // later that of the previous link
-	for kind, name := range map[access.GrantKind]string{access.Folder: "party", access.File: "party/a",
-		access.Upload: "party"} {
+	for kind, name := range map[access.GrantKind]string{
+		access.Folder: "party",
+		access.File:   "party/a",
+		access.Upload: "party",
+	} {
 		if kind != access.Folder && !testenv.All() {
 			continue // passwords are slow
 		}

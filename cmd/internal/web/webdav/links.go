@@ -82,9 +82,11 @@ func (l userShareLinkStore) Add(
 			access.PasswordMax))
 	}
 
-	credential := access.Credential{Path: admin.Path(path.Join(q.opts.Path, q.servedPath(name))),
+	credential := access.Credential{
+		Path:    admin.Path(path.Join(q.opts.Path, q.servedPath(name))),
 		Account: q.credential.Account,
-		Until:   until.UTC()}
+		Until:   until.UTC(),
+	}
 	if q.isOwner() {
 		credential.Account = access.CurrentAccount()
 	}
@@ -122,8 +124,13 @@ func (l userShareLinkStore) List() (links []filepage.ShareLink, err error) {
 		credentials, err := t.Grants()
 		for _, r := range credentials.Where(l.owns) {
 			if name, ok := r.NameWithin(path.Join(l.q.opts.Path, l.q.rootDir)); ok && l.isUsable(r) {
-				links = append(links, filepage.ShareLink{ID: r.Name, Name: name, Until: r.Until,
-					Upload: r.Kind == access.Upload, Protected: r.IsProtected()})
+				links = append(links, filepage.ShareLink{
+					ID:        r.Name,
+					Name:      name,
+					Until:     r.Until,
+					Upload:    r.Kind == access.Upload,
+					Protected: r.IsProtected(),
+				})
 			}
 		}
 		return err

@@ -46,9 +46,14 @@ func (q *request) lock() error {
 	}
 
 	depth := q.depth()
-	l := davLock{token: newLockToken(), name: q.servedPath(q.name), holder: q.credential.Name,
+	l := davLock{
+		token:     newLockToken(),
+		name:      q.servedPath(q.name),
+		holder:    q.credential.Name,
 		recursive: depth == infinity,
-		ownerXML:  lockInfo.child("owner").content(), shared: lockInfo.child("lockscope").child("shared") != nil}
+		ownerXML:  lockInfo.child("owner").content(),
+		shared:    lockInfo.child("lockscope").child("shared") != nil,
+	}
 	switch {
 	case depth != "0" && depth != infinity:
 		return badRequest("a lock has the depth 0 or infinity")

@@ -34,17 +34,25 @@ func (f *fixture) credentials() *access.CredentialStore {
 
 // addLogin adds a login, and returns its header.
 func (f *fixture) addLogin(kind access.GrantKind, name, dir, account string) string {
-	password, err := f.credentials().AddLogin(access.Credential{Kind: kind, Name: name,
-		Path: admin.Path(f.path(dir)), Account: cmp.Or(account, access.CurrentAccount())})
+	password, err := f.credentials().AddLogin(access.Credential{
+		Kind:    kind,
+		Name:    name,
+		Path:    admin.Path(f.path(dir)),
+		Account: cmp.Or(account, access.CurrentAccount()),
+	})
 	f.must(err)
 	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(strings.ToUpper(name)+":"+password))
 }
 
 // addLink adds a link for an hour, and returns its path.
 func (f *fixture) addLink(kind access.GrantKind, name string, limit int64) string {
-	_, secret, err := f.credentials().AddLink(access.Credential{Kind: kind, Path: admin.Path(f.path(name)),
+	_, secret, err := f.credentials().AddLink(access.Credential{
+		Kind:    kind,
+		Path:    admin.Path(f.path(name)),
 		Account: access.CurrentAccount(),
-		Until:   f.now.Add(time.Hour), Limit: limit}, access.Credential{}, "", f.now)
+		Until:   f.now.Add(time.Hour),
+		Limit:   limit,
+	}, access.Credential{}, "", f.now)
 	f.must(err)
 	return access.LinkPath(secret)
 }
@@ -214,10 +222,16 @@ func TestConcurrentRequestsKeepTheirAccounts(t *testing.T) {
 
 func TestSweepRunsWithUploadersRights(t *testing.T) {
 	f := newMultiUserFixture(t)
-	q := &request{Server: f.Server,
-		authenticatedClient: authenticatedClient{credential: access.Credential{Kind: access.Writer,
-			Account: "1:1"},
-			rootDir: "."}}
+	q := &request{
+		Server: f.Server,
+		authenticatedClient: authenticatedClient{
+			credential: access.Credential{
+				Kind:    access.Writer,
+				Account: "1:1",
+			},
+			rootDir: ".",
+		},
+	}
 	staged, _, err := q.newStagedName("a")
 	f.must(err)
 	f.writeFile(staged+"/roots", "kept")

@@ -20,8 +20,7 @@ func (q *request) depth() string { return strings.ToLower(cmp.Or(q.r.Header.Get(
 
 // defaultProperties lists the computed properties that a client gets without naming them.
 var defaultProperties = []string{"resourcetype", "displayname", "getcontentlength", "getcontenttype", "getlastmodified",
-	"getetag",
-	"supportedlock", "lockdiscovery"}
+	"getetag", "supportedlock", "lockdiscovery"}
 
 const supportedLockXML = "<D:lockentry><D:lockscope><D:exclusive/></D:lockscope><D:locktype><D:write/></D:locktype>" +
 	"</D:lockentry><D:lockentry><D:lockscope><D:shared/></D:lockscope><D:locktype><D:write/></D:locktype></D:lockentry>"
@@ -33,8 +32,10 @@ type propfindQuery struct {
 }
 
 func parsePropfind(propfind *xmlElement) (propfindQuery, error) {
-	query := propfindQuery{allProps: propfind == nil || propfind.child("allprop") != nil,
-		namesOnly: propfind.child("propname") != nil}
+	query := propfindQuery{
+		allProps:  propfind == nil || propfind.child("allprop") != nil,
+		namesOnly: propfind.child("propname") != nil,
+	}
 	query.allProps = query.allProps || query.namesOnly
 	if !query.allProps && propfind.child("prop") == nil {
 		return query, badRequest("the propfind asks for nothing")
@@ -242,8 +243,16 @@ func (q *request) quotaProperty(e listEntry, wantUsed bool) (text string, ok boo
 }
 
 // commonTypes has the types that not every machine knows.
-var commonTypes = map[string]string{".txt": "text/plain", ".md": "text/plain", ".log": "text/plain",
-	".heic": "image/heic", ".mp4": "video/mp4", ".mov": "video/quicktime", ".mp3": "audio/mpeg", ".m4a": "audio/mp4"}
+var commonTypes = map[string]string{
+	".txt":  "text/plain",
+	".md":   "text/plain",
+	".log":  "text/plain",
+	".heic": "image/heic",
+	".mp4":  "video/mp4",
+	".mov":  "video/quicktime",
+	".mp3":  "audio/mpeg",
+	".m4a":  "audio/mp4",
+}
 
 // mediaTypeOf returns the media type for a name.
 func mediaTypeOf(name string) string {

@@ -51,8 +51,11 @@ func encodeProperties(props []storedProperty) []byte {
 }
 
 // timeProperties are the properties with which Explorer and other clients set the time of a file.
-var timeProperties = []xml.Name{{Space: "urn:schemas-microsoft-com:", Local: "Win32LastModifiedTime"},
-	{Space: davNamespace, Local: "getlastmodified"}, {Space: davNamespace, Local: "lastmodified"}}
+var timeProperties = []xml.Name{
+	{Space: "urn:schemas-microsoft-com:", Local: "Win32LastModifiedTime"},
+	{Space: davNamespace, Local: "getlastmodified"},
+	{Space: davNamespace, Local: "lastmodified"},
+}
 
 // parseTime accepts a date as in HTTP, or seconds since 1970.
 func parseTime(text string) (time.Time, bool) {

@@ -61,6 +61,14 @@ func redirectResponse(r *http.Request) *http.Response {
 	} else {
 		h.Set("Location", to.String())
 	}
-	return &http.Response{StatusCode: status, ProtoMajor: 1, ProtoMinor: 1, Request: r, Header: h, Close: true,
-		ContentLength: int64(len(text)), Body: io.NopCloser(strings.NewReader(text))}
+	return &http.Response{
+		StatusCode:    status,
+		ProtoMajor:    1,
+		ProtoMinor:    1,
+		Request:       r,
+		Header:        h,
+		Close:         true,
+		ContentLength: int64(len(text)),
+		Body:          io.NopCloser(strings.NewReader(text)),
+	}
 }

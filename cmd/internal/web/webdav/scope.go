@@ -7,9 +7,18 @@ import (
 
 // pageScope tells the page what the visitor may do.
 func (q *request) pageScope() filepage.RequestAccessScope {
-	s := filepage.RequestAccessScope{Root: q.root, Prefix: q.urlPrefix + "/", Title: q.title(), ReadOnly: !q.canWrite(),
-		History: q.canSeeHistory(), File: q.sharedFile, Shared: q.sharedInfo, Until: q.credential.Until,
-		Account: q.account, Guest: q.isGuest()}
+	s := filepage.RequestAccessScope{
+		Root:     q.root,
+		Prefix:   q.urlPrefix + "/",
+		Title:    q.title(),
+		ReadOnly: !q.canWrite(),
+		History:  q.canSeeHistory(),
+		File:     q.sharedFile,
+		Shared:   q.sharedInfo,
+		Until:    q.credential.Until,
+		Account:  q.account,
+		Guest:    q.isGuest(),
+	}
 	s.UploadOnly = q.credential.Kind == access.Upload
 	if s.UploadOnly {
 		s.Room = q.credential.Limit - q.uploadQuotas.usedBytes(q.credential).Load()

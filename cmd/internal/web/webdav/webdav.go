@@ -70,9 +70,12 @@ var _ http.Handler = (*Server)(nil)
 
 // New returns a server.
 func New(opts Options) *Server {
-	return &Server{opts: opts, auth: newAuthenticator(opts.Password),
+	return &Server{
+		opts:           opts,
+		auth:           newAuthenticator(opts.Password),
 		cleanupJournal: tempFileCleanupJournal{dir: opts.Pending},
-		pageHandler:    filepage.New()}
+		pageHandler:    filepage.New(),
+	}
 }
 
 // Serve answers on l until ctx ends.
@@ -133,14 +136,25 @@ type methodTable map[string]func(*request) error
 
 var (
 	writerMethods = methodTable{
-		"GET": (*request).get, "HEAD": (*request).get, "PROPFIND": (*request).propfind, "PUT": (*request).put,
-		"MKCOL": (*request).mkcol, "DELETE": (*request).delete, "COPY": (*request).copy, "MOVE": (*request).move,
-		"PROPPATCH": (*request).proppatch, "LOCK": (*request).lock, "UNLOCK": (*request).unlock,
+		"GET":       (*request).get,
+		"HEAD":      (*request).get,
+		"PROPFIND":  (*request).propfind,
+		"PUT":       (*request).put,
+		"MKCOL":     (*request).mkcol,
+		"DELETE":    (*request).delete,
+		"COPY":      (*request).copy,
+		"MOVE":      (*request).move,
+		"PROPPATCH": (*request).proppatch,
+		"LOCK":      (*request).lock,
+		"UNLOCK":    (*request).unlock,
 	}
 	readerMethods     = methodTable{"GET": (*request).get, "HEAD": (*request).get, "PROPFIND": (*request).propfind}
 	fileLinkMethods   = methodTable{"GET": (*request).getFileLink, "HEAD": (*request).getFileLink}
-	uploadLinkMethods = methodTable{"GET": (*request).getUploadLink, "HEAD": (*request).getUploadLink,
-		"PUT": (*request).putAtUploadLink}
+	uploadLinkMethods = methodTable{
+		"GET":  (*request).getUploadLink,
+		"HEAD": (*request).getUploadLink,
+		"PUT":  (*request).putAtUploadLink,
+	}
 )
 
 // permittedMethods returns the visitor's handlers besides OPTIONS, and the reason why there are no more.

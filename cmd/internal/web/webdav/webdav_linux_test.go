@@ -40,9 +40,14 @@ func newFixture(t *testing.T) *fixture {
 	f := &fixture{T: t, dir: filepath.Join(t.TempDir(), "served"), now: time.Unix(1e9, 0)}
 	f.must(os.Mkdir(f.dir, 0o755))
 	f.writeFile("../secret", "secret bytes")
-	f.Server = New(Options{Open: func() (*os.Root, error) { return os.OpenRoot(f.dir) }, Title: "served",
-		Password: password, Pending: t.TempDir(), Log: slog.New(slog.NewTextHandler(&f.log, nil)),
-		Now: func() time.Time { return f.now }})
+	f.Server = New(Options{
+		Open:     func() (*os.Root, error) { return os.OpenRoot(f.dir) },
+		Title:    "served",
+		Password: password,
+		Pending:  t.TempDir(),
+		Log:      slog.New(slog.NewTextHandler(&f.log, nil)),
+		Now:      func() time.Time { return f.now },
+	})
 	return f
 }
 
@@ -231,8 +236,15 @@ func TestSweepRemovesOnlyRecordedNames(t *testing.T) {
 func TestNoRequestEscapesServedDirectory(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("dir/a", "inner")
-	for name, target := range map[string]string{"up": "..", "out": "../secret", "absolute": f.path("../secret"),
-		"loop": "loop", "new": "../made", "good": "dir/a", "dir/back": "../../secret"} {
+	for name, target := range map[string]string{
+		"up":       "..",
+		"out":      "../secret",
+		"absolute": f.path("../secret"),
+		"loop":     "loop",
+		"new":      "../made",
+		"good":     "dir/a",
+		"dir/back": "../../secret",
+	} {
 		f.must(os.Symlink(target, f.path(name)))
 	}
 	f.must(unix.Mkfifo(f.path("pipe"), 0o644))
@@ -274,8 +286,17 @@ func TestCopyAndMoveDestroyNothingByMistake(t *testing.T) {
 	f.must(os.Symlink("a/b", f.path("link")))
 
 	for _, method := range []string{"COPY", "MOVE"} {
-		for _, pair := range [][2]string{{"/a/b", "/a"}, {"/link/c", "/a"}, {"/a", "/a/b"}, {"/a", "/link/d"},
-			{"/file", "/file"}, {"/link/c", "/a/b/c"}, {"/file", "/"}, {"/", "/all"}, {"/link", "/a"}} {
+		for _, pair := range [][2]string{
+			{"/a/b", "/a"},
+			{"/link/c", "/a"},
+			{"/a", "/a/b"},
+			{"/a", "/link/d"},
+			{"/file", "/file"},
+			{"/link/c", "/a/b/c"},
+			{"/file", "/"},
+			{"/", "/all"},
+			{"/link", "/a"},
+		} {
 			f.request(403, method+" "+pair[0], "", "Destination: "+pair[1])
 		}
 		f.request(404, method+" /none", "", "Destination: /file")
@@ -431,8 +452,11 @@ func TestReadOnlyOrMissingDriveRefusesRequests(t *testing.T) {
 
 func TestFailedResponseAbortsConnection(t *testing.T) {
 	f := newFixture(t)
-	q := &request{Server: f.Server, w: &deadlineWriter{ResponseWriter: httptest.NewRecorder()},
-		r: httptest.NewRequest("GET", "/", nil)}
+	q := &request{
+		Server: f.Server,
+		w:      &deadlineWriter{ResponseWriter: httptest.NewRecorder()},
+		r:      httptest.NewRequest("GET", "/", nil),
+	}
 	defer func() {
 		if v := recover(); v != http.ErrAbortHandler || !strings.Contains(f.log.String(), "input/output error") {
 			t.Errorf("%v, log: %s", v, &f.log)
