@@ -24,8 +24,9 @@ var aliases = []string{"dfs/cluster", "dfs/cluster/fault", "dfs/cluster/vault"}
 
 // forbiddenImports lists further imports that a part of the tree must not have.
 var forbiddenImports = map[string][]string{
-	"fs":    {"dfs/sched", "dfs/osmodel", "dfs/cluster/admin"},
-	"sched": {"dfs/fs"},
+	"fs":           {"dfs/sched", "dfs/osmodel", "dfs/cluster/admin"},
+	"sched":        {"dfs/fs"},
+	"cmd/internal": {"dfs/cmd/dfsd", "dfs/cmd/dfsctl", "dfs/cmd/dfsplane"},
 }
 
 // layerOf returns the place of a directory in layers, or -1.
