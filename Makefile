@@ -119,7 +119,8 @@ programs: ## databases, git and qemu through FAULTS=75 random faults, synced fol
 		-with '$(WITH)'
 
 test-guest: ## the package and the mount in an emulated Debian 12 (root); KERNEL=6.1 or 6.12, ONLY=regexp
-	DFS_GUEST=1 $(SELECTED) -count=1 -v -timeout 6h -run '/$(if $(KERNEL),^$(KERNEL)$$)/($(ONLY))' ./integration/guest
+	DFS_GUEST=1 $(SELECTED) -count=1 -v -timeout 6h -skip TestKernelTestsExist \
+		-run '/$(if $(KERNEL),^$(KERNEL)$$)/($(ONLY))' ./integration/guest
 
 test-wine: ## the Windows programs, and tests built for Windows, under Wine; ONLY=regexp
 	DFS_WINE=1 $(SELECTED) -count=1 -p 1 -v -timeout 3h $(if $(ONLY),-run '$(ONLY)') ./integration/wine/...

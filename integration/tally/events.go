@@ -154,6 +154,10 @@ func (c *collector) endPackage(k testKey, e testEvent, out string) {
 			delete(c.output, other)
 		}
 	}
+	if e.Action != "skip" && !strings.Contains(out, "testing: warning: no tests to run") {
+		c.t.testedPackages++
+	}
+
 	switch {
 	case e.Action != "fail":
 	case !c.broken[k]:

@@ -44,7 +44,7 @@ func testLibfuse(ctx context.Context, t *runTotals, opts options, r *resumeLog, 
 	}
 	opts.run = libfuseTests
 	t.progress.expect(1)
-	before, failed := t.count(), t.failed
+	before, failed := t.testedPackages, t.failed
 	runTests(ctx, t, opts, []string{"-tags", libfuseTag, windowsFront}, libfuseEnv...)
 	t.failEmptySelection(opts.run, before)
 	if t.failed == failed {

@@ -48,10 +48,10 @@ func (t *runTotals) failMissing(listed []testKey, ended map[testKey]bool) {
 	}
 }
 
-// failEmptySelection fails a pattern if the count of tests is still the one from before its run. go test accepts a
+// failEmptySelection fails a pattern unless testedPackages has grown since before its run. go test only warns of a
 // pattern that selects nothing.
 func (t *runTotals) failEmptySelection(pattern string, before int) {
-	if pattern != "" && t.count() == before {
+	if pattern != "" && t.testedPackages == before {
 		t.fail(pattern+": selects no test", "")
 	}
 }

@@ -25,6 +25,10 @@ func TestPatternThatSelectsNothingFails(t *testing.T) {
 	if out := m.runAndExpect("without a match", 0, 1); !strings.Contains(out, "TestRenamed: selects no test") {
 		t.Errorf("the output does not name the pattern:\n%s", out)
 	}
+
+	m.write("b/b_test.go", `package b; import "testing"; func TestB(t *testing.T) { t.Run("x", func(*testing.T) {}) }`)
+	m.options.run = "TestB$/renamed"
+	m.runAndExpect("without a match among the subtests", 1, 1)
 }
 
 var testDeclaration = regexp.MustCompile(`(?m)^func (Test\w*)\(`)

@@ -158,7 +158,7 @@ func runAll(ctx context.Context, t *runTotals, opts options) {
 		}
 	})
 
-	before := t.count()
+	before := t.testedPackages
 	ended := map[testKey]bool{}
 	t.ended = func(k testKey) {
 		ended[k] = true
@@ -229,6 +229,7 @@ type runTotals struct {
 	judged         func(testKey, bool) // is told of each package and top-level test whether all of it has passed
 	short          bool                // this is the short tier
 	passed, failed int
+	testedPackages int // those in which the pattern has selected a test
 	failures       []string
 	causes         []string // of the failures
 	skips          []skippedTest
@@ -249,9 +250,6 @@ func (t *runTotals) pass() {
 	t.passed++
 	t.progress.setCounts(t.passed+t.failed, t.failed)
 }
-
-// count returns the number of tests that have ended.
-func (t *runTotals) count() int { return t.passed + t.failed + len(t.skips) }
 
 // reportSlow prints a slow test that has passed.
 func (t *runTotals) reportSlow(name string, d time.Duration) {

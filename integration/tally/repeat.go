@@ -63,7 +63,9 @@ func repeatTests(ctx context.Context, t *runTotals, opts options) {
 	for range tests {
 		t.pass()
 	}
-	t.failEmptySelection(opts.run, 0)
+	if t.passed+t.failed == 0 {
+		t.fail("no selected test uses a fake clock", "")
+	}
 	if ctx.Err() != nil {
 		t.fail("interrupted", "")
 	}
