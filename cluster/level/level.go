@@ -90,7 +90,7 @@ const (
 	//   - Directories can have quotas: the ops SetQuota and CountQuotaTrees, and tree numbers in inodes.
 	//   - A commit can carry the bytes of a small extent, which the state keeps until the op ConfirmLoggedExtents of
 	//     its peers.
-	//   - A peer can have several disks, and tells others of them on request (inspect.KindDisks).
+	//   - A peer can have several disks, and tells others of them on request (driveadmin.KindDisks).
 	Safety uint32 = 18
 
 	// Homes adds rules that keep data safe on few machines, slow links and disks that come and go.
@@ -98,7 +98,7 @@ const (
 	//   - The op AddDamagedExtentReplica, and the messages upkeep.KindStanding and KindAdopt. A leaving member reports
 	//     a debt until the remaining copies of its data are verified.
 	//   - Further disks have checkpoints.
-	//   - Snapshots of ordinary users name their owner, and peers exchange their logins (inspect.KindLogins).
+	//   - Snapshots of ordinary users name their owner, and peers exchange their logins (driveadmin.KindLogins).
 	//   - Holders forward the bytes of puts (remote.ReplicationChain), and answer probes of their links.
 	//   - Members can get their copies later: CopyLater and BehindSince in members, SetMember and join requests.
 	//   - Members choose whether they vote: Vote in the same places.
@@ -127,7 +127,8 @@ const (
 	//   - Members say that they lack AES instructions: NoAES in members and in SetMember.
 	//   - Shared folders: meta.SetFolderSharingStage, ApplyFolderSharingToFiles and Inode.Shared.
 	//   - Tasks of the members of a task group (plane.MemberOwner), and the op CancelAll.
-	//   - Peers tell each other which files they write (inspect.KindWriters), or none (state.SetNoOpenWritersFlag).
+	//   - Peers tell each other which files they write (driveadmin.KindWriters), or none
+	//     (state.SetNoOpenWritersFlag).
 	//   - The trash keeps files that are written just before they would go: DropTrash.Seen.
 	Programs uint32 = 20
 
@@ -143,7 +144,7 @@ const (
 
 	// NoSurprises adds rules with which programs get the results that they would get on a single machine:
 	//   - A script gets its language when it is submitted. Tasks can have the runtime python3, and WhyStarlark.
-	//   - Admins tell each other which alerts they have sent: inspect.KindReceipts.
+	//   - Admins tell each other which alerts they have sent: driveadmin.KindReceipts.
 	//   - Members record which programs they can run: the op SetAbilities of the control plane.
 	//   - Queued changes of names and sizes say when the log must refuse them: meta.ConditionalOp.
 	//   - Scheduled snapshots can leave directories out, and record them: meta.ExcludeFromSnapshots.
@@ -181,7 +182,7 @@ const (
 	//   - The index of versions says how long their contents have lasted: meta.TrashVersion.Lasted.
 	//   - Stores predict the room of a deletion, and the leader denies hopeless writes: upkeep.KindGain,
 	//     meta.DenyTrashEviction.
-	//   - Peers tell each other their times: inspect.KindClock. Only the two peers need this level.
+	//   - Peers tell each other their times: driveadmin.KindClock. Only the two peers need this level.
 	//   - Tasks take several CPUs, and reserve memory: plane.Spec.CPUs, and the added fields of plane.Ready and
 	//     plane.Attempt.
 	//   - Tasks have logs, and wait for batches: plane.Spec.Log and AfterBatches. An ended task stays in the history

@@ -127,7 +127,7 @@ type Core struct {
 	idlePeers         leaselessPeerTable
 	pendingWrites     []*LogWrite       // handed out and not yet persisted, oldest first
 	hardState         wal.HardState     // the hard state in the newest write, or in the next one
-	hardUnsaved       bool              // hard has a commit index that is in no write yet
+	hardUnsaved       bool              // hardState has a commit index that is in no write yet
 	awaitingRelease   []appliedProposal // applied here, not known to be released
 	ticks             int
 	heartbeatTick     int // tick at which the leader's last heartbeat arrived

@@ -24,7 +24,7 @@ type AdvanceFarSiteSnapshot struct {
 	Peer   cluster.PeerID // for FarStored and FarArrived
 }
 
-// FarSnapshotStep is such a step.
+// FarSnapshotStep is a step in the life of a far state.
 type FarSnapshotStep uint8
 
 const (

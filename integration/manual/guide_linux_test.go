@@ -118,7 +118,7 @@ func TestGuideWorksAsPrinted(t *testing.T) {
 	desktop.run("test -d /var/lib/dfs/blocks; ! ls /etc/systemd/system/*.wants | grep dfs && ! mountpoint /dfs")
 }
 
-// checkDesktopTrash also checks the exceptions that the guide names. A refused file stays.
+// checkDesktopTrash also checks the exceptions that the guide links to. A refused file stays.
 func checkDesktopTrash(m machine) {
 	m.t.Helper()
 	m.run("cd /dfs/ann; sudo -u ann mkdir old; sudo -u ann gio trash diary old")

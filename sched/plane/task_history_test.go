@@ -130,8 +130,8 @@ func TestConfidentialTaskKeepsSecretsOutOfLog(t *testing.T) {
 	}
 }
 
-// Without an estimate, a task is expected to take as long as the most similar earlier ones: golden case G5 of the
-// textbook, after a first run of 10.
+// Without an estimate, a task is expected to take as long as the most similar earlier ones. The numbers are
+// the textbook's example of exponential averaging, after a first run of 10.
 func TestExpectedRunTimeFollowsSimilarTasks(t *testing.T) {
 	w := newFixture(t)
 	s := w.openSession("host-a")
