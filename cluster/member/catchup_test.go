@@ -6,7 +6,7 @@ import (
 	"dfs/cluster/raft"
 )
 
-func TestCatchUpText(t *testing.T) {
+func TestCatchUpTextShowsPercentDone(t *testing.T) {
 	for _, c := range []struct {
 		raft.CatchUpProgress
 		want string

@@ -63,7 +63,7 @@ func (c *crashedMount) appendToJournal(op meta.Op) {
 
 func (c *crashedMount) journalWrite(ino meta.Ino, off int64, text string) {
 	f := writeback.File{Ino: ino}
-	at := writeback.Moment{Now: c.now, Session: c.log.Session(), Record: 1}
+	at := writeback.EventContext{Now: c.now, Session: c.log.Session(), Record: 1}
 	f.Write(at, off, []byte(text))
 	f.DelayFlush(at)
 	for _, r := range f.TakeJournal() {

@@ -113,10 +113,10 @@ type journalRecordRef struct {
 
 // lockNode locks n for a change of n.file, and returns the time, session and record number that the methods of n.file
 // take as an argument. unlockNode must follow.
-func (f *FS) lockNode(n *node) writeback.Moment {
+func (f *FS) lockNode(n *node) writeback.EventContext {
 	applied := f.appliedIndex()
 	n.mu.Lock()
-	event := writeback.Moment{
+	event := writeback.EventContext{
 		Now:     f.opts.Now(),
 		Session: f.session.Load(),
 		Record:  f.lastRecordNumber.Add(1),

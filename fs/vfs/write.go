@@ -193,7 +193,7 @@ func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, 
 func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byte) error {
 	n := h.node
 	applied := f.opts.Applied()
-	return f.modifyFile(ctx, h, func(event writeback.Moment) (done bool) {
+	return f.modifyFile(ctx, h, func(event writeback.EventContext) (done bool) {
 		writtenOff := off
 		if off == AtEnd {
 			writtenOff = n.file.AppendOffset()
@@ -210,7 +210,7 @@ func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byt
 
 // modifyFile calls fn with the node of h locked. fn changes the file, or returns false if earlier changes must be
 // flushed first. In that case the file is flushed, and fn is called again.
-func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.Moment) bool) error {
+func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.EventContext) bool) error {
 	author := f.callerOf(ctx, h.mode.PID)
 	kind := f.authorKind(ctx, h, author)
 	for n := h.node; ; {

@@ -12,7 +12,7 @@ import (
 
 // propose returns the op that commits the stored extents. If one op cannot hold all new extents, or would replace too
 // many old ones, propose returns the first of several ops.
-func (f *File) propose(ev Moment, fl *Flush) FlushAction {
+func (f *File) propose(ev EventContext, fl *Flush) FlushAction {
 	try := &fl.attempt
 	if try.extentLimit == 0 {
 		try.extentLimit = extentsMax
@@ -52,7 +52,7 @@ func (f *File) propose(ev Moment, fl *Flush) FlushAction {
 // this is the flush's last op. The two differ if appended bytes need a new offset (fl.movedAppends), because these
 // bytes get an op of their own.
 func (f *File) buildCommit(
-	ev Moment, fl *Flush, chunks []commitChunk, allChunks, isLastOp bool,
+	ev EventContext, fl *Flush, chunks []commitChunk, allChunks, isLastOp bool,
 ) (op *meta.Commit, committedTo int64) {
 	try := &fl.attempt
 	ino := f.Ino
@@ -126,7 +126,7 @@ func (f *File) buildCommit(
 }
 
 // handleProposed handles the answer to the action ProposeCommit, and returns the next action.
-func (f *File) handleProposed(ev Moment, fl *Flush, answer ProposeResult) FlushAction {
+func (f *File) handleProposed(ev EventContext, fl *Flush, answer ProposeResult) FlushAction {
 	try := &fl.attempt
 	proposal := try.proposal
 	err := answer.Err

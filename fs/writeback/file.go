@@ -8,8 +8,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Moment holds what a File needs to know about the outside world when an event happens.
-type Moment struct {
+// EventContext holds what a File needs to know about the outside world when an event happens.
+type EventContext struct {
 	Now      time.Time
 	Session  uint64 // of this mount
 	Applied  uint64 // a log index from before the event
@@ -17,7 +17,7 @@ type Moment struct {
 	Numbered bool   // commits may name journal records (level.Homes)
 }
 
-func (p Moment) time() meta.Time { return meta.Time(p.Now.UnixNano()) }
+func (ev EventContext) time() meta.Time { return meta.Time(ev.Now.UnixNano()) }
 
 // File holds this mount's writes to one file, until they are committed and every view contains them. The zero value is
 // a file without writes; the caller must only set Ino.
@@ -174,7 +174,7 @@ func (f *File) uncommittedEnd() int64 {
 
 // Write copies p into the buffer at off. If the buffer has appended bytes that have no offset yet, p might overlap
 // them. Write then does nothing and returns false; the caller must flush the file and try again.
-func (f *File) Write(ev Moment, off int64, p []byte) bool {
+func (f *File) Write(ev EventContext, off int64, p []byte) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
@@ -189,7 +189,7 @@ func (f *File) Write(ev Moment, off int64, p []byte) bool {
 // commit. That requires that no flush is in progress, that the buffer has no other bytes and no new size, and that the
 // tail has room. If a requirement is not met, Append does nothing and returns false; the caller must flush the file and
 // try again.
-func (f *File) Append(ev Moment, p []byte) bool {
+func (f *File) Append(ev EventContext, p []byte) bool {
 	f.recordBaseState(ev)
 	c := &f.buffered
 	switch offset := f.AppendOffset(); {
@@ -208,7 +208,7 @@ func (f *File) Append(ev Moment, p []byte) bool {
 
 // Grow extends the file to at least the given size, and updates its times. If keepSize is true, it only updates the
 // times. If the buffer has appended bytes that have no offset yet, Grow does nothing and returns false.
-func (f *File) Grow(ev Moment, end int64, keepSize bool) bool {
+func (f *File) Grow(ev EventContext, end int64, keepSize bool) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
@@ -222,7 +222,7 @@ func (f *File) Grow(ev Moment, end int64, keepSize bool) bool {
 
 // SetAttrs stores attributes for the next commit. That is allowed only while the file is delegated. Otherwise SetAttrs
 // does nothing and returns false, and the caller must propose an op that sets the attributes.
-func (f *File) SetAttrs(ev Moment, attrs meta.SetAttr) bool {
+func (f *File) SetAttrs(ev EventContext, attrs meta.SetAttr) bool {
 	if !f.delegated || f.isEndingDelegation() {
 		return false
 	}
@@ -235,12 +235,12 @@ func (f *File) SetAttrs(ev Moment, attrs meta.SetAttr) bool {
 }
 
 // KillPriv makes the next commit remove the setuid and setgid bits.
-func (f *File) KillPriv(ev Moment) {
+func (f *File) KillPriv(ev EventContext) {
 	f.buffered.attrs = f.buffered.attrs.Merge(meta.SetAttr{Ino: f.Ino, Mask: meta.KillPriv, Time: ev.time()})
 }
 
 // touch updates the file's mtime after a write.
-func (f *File) touch(ev Moment) {
+func (f *File) touch(ev EventContext) {
 	// Each write advances the mtime, even if the clock has not moved.
 	f.buffered.mtime = max(ev.time(), f.buffered.mtime+1)
 	f.buffered.attrs.Mask &^= meta.SetMtime // this write is newer than an mtime that was set before
@@ -250,7 +250,7 @@ func (f *File) touch(ev Moment) {
 	f.noteChange(ev)
 }
 
-func (f *File) noteChange(ev Moment) {
+func (f *File) noteChange(ev EventContext) {
 	f.editCount++
 	f.lastChange = ev.Now
 	if f.firstChange.IsZero() {
@@ -286,7 +286,7 @@ func combineAttrs(a, b meta.SetAttr) meta.SetAttr {
 }
 
 // AttrsCommitted records that an op has set the attributes s, which an earlier call of File.Attrs returned.
-func (f *File) AttrsCommitted(ev Moment, s meta.SetAttr) {
+func (f *File) AttrsCommitted(ev EventContext, s meta.SetAttr) {
 	if f.Attrs() == s {
 		f.buffered.attrs = meta.SetAttr{}
 		f.buffered.attrsAtLastWrite = meta.SetAttr{}
@@ -347,7 +347,7 @@ func (f *File) CanEmptyUnflushed() (cutTail int, ok bool) {
 // Truncate tries to set the file's size in the buffer alone, without an op. That works if the file is delegated and the
 // new size cuts off no committed bytes. Otherwise Truncate returns false. The caller must then propose an op that sets
 // the size, and report the result by calling Truncated or TruncateFailed.
-func (f *File) Truncate(ev Moment, size int64) bool {
+func (f *File) Truncate(ev EventContext, size int64) bool {
 	// maxLogSize includes unanswered ops. If one of them may reach beyond the new size, only the log can cut the file.
 	f.resizing = !f.delegated || f.maxLogSize > size
 	if f.resizing {
@@ -371,7 +371,7 @@ func (f *File) MustLogEmptying() { f.maxLogSize = max(f.maxLogSize, 1) }
 // Truncated records that op has changed the file's size. cutTail is the number of appended bytes
 // without an offset that op has made obsolete, as TailCutBy returned it before op. Bytes that were appended during op
 // stay.
-func (f *File) Truncated(ev Moment, op meta.SetAttr, cutTail int) {
+func (f *File) Truncated(ev EventContext, op meta.SetAttr, cutTail int) {
 	size := op.Size
 	cutTail = min(cutTail, len(f.buffered.tail)) // the tail is dropped if the mount loses its locks meanwhile
 	f.buffered.tail = f.buffered.tail[cutTail:]

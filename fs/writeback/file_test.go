@@ -21,7 +21,7 @@ var storagePeer = cluster.PeerID{1}
 type fileFixture struct {
 	*testing.T
 	file          File
-	at            Moment
+	at            EventContext
 	committedSize int64                           // of the file in the log
 	rewriteResult func(ActionResult) ActionResult // changes an answer; nil: none
 	ops           []meta.Commit
@@ -29,13 +29,13 @@ type fileFixture struct {
 }
 
 func newFileFixture(t *testing.T) *fileFixture {
-	l := &fileFixture{T: t, at: Moment{Now: time.Unix(1, 0), Session: 1}}
+	l := &fileFixture{T: t, at: EventContext{Now: time.Unix(1, 0), Session: 1}}
 	l.file.Ino = 7
 	return l
 }
 
 // now returns the next moment.
-func (l *fileFixture) now() Moment {
+func (l *fileFixture) now() EventContext {
 	l.at.Now = l.at.Now.Add(time.Millisecond)
 	l.at.Record++
 	return l.at

@@ -40,7 +40,7 @@ func (f *File) storingFlushes() int {
 
 // awaitOrMergeNext returns the next action of the oldest flush, which is ready for its commit. It returns nil if the
 // flush must propose that commit now.
-func (f *File) awaitOrMergeNext(ev Moment, fl *Flush) FlushAction {
+func (f *File) awaitOrMergeNext(ev EventContext, fl *Flush) FlushAction {
 	if !fl.mayMergeWithNext || !fl.isJoinable() {
 		return nil
 	}

@@ -52,7 +52,7 @@ func (f *File) TakeJournal() []JournalRecord {
 
 // DelayFlush prepares a KindChanges record with all pending changes of a closed file, so that the flush can be delayed.
 // It returns false if the close must flush the file instead.
-func (f *File) DelayFlush(ev Moment) (ok bool) {
+func (f *File) DelayFlush(ev EventContext) (ok bool) {
 	if f.failures > 0 || len(f.flushes) > 0 {
 		return false
 	}
@@ -80,7 +80,7 @@ func (f *File) QueueDelayed() bool {
 func (f *File) DequeueDelayed() { f.flushDelayed = false }
 
 // prepareRecord prepares a journal record of all pending changes. It returns false if they do not fit into one record.
-func (f *File) prepareRecord(ev Moment) bool {
+func (f *File) prepareRecord(ev EventContext) bool {
 	if f.recordUpToDate && len(f.liveRecords) > 0 {
 		return true // the newest record already has all changes
 	}
@@ -116,7 +116,7 @@ func (f *File) Recordable() bool {
 
 // renewRecord replaces the file's journal record after some pending changes were committed or truncated. If the
 // remaining changes do not fit into a record, the old record stays, because it still has the state at the close.
-func (f *File) renewRecord(ev Moment) {
+func (f *File) renewRecord(ev EventContext) {
 	last := f.lastRecord()
 	if last == 0 {
 		return
@@ -251,13 +251,13 @@ func IsRecordCompleted(st meta.Inode, number uint64) bool {
 
 // Replay adds the changes of a record to the File, and reports whether it has prepared a new record for them. No flush
 // may be in progress, because its commit would revoke the new record.
-func (f *File) Replay(ev Moment, r JournaledWrites) bool {
+func (f *File) Replay(ev EventContext, r JournaledWrites) bool {
 	f.Adopt(ev, r)
 	return f.prepareRecord(ev)
 }
 
 // Adopt is Replay without a new record.
-func (f *File) Adopt(ev Moment, r JournaledWrites) {
+func (f *File) Adopt(ev EventContext, r JournaledWrites) {
 	rewritten := f.writtenSinceClose
 	f.touch(ev)
 	f.writtenSinceClose = rewritten // the record stands for a close

@@ -36,7 +36,7 @@ func TestJournalOfFirstReleaseIsReplayed(t *testing.T) {
 	}
 
 	f := File{Ino: r.Ino}
-	f.Replay(Moment{Now: time.Unix(2000, 0), Session: 2, Record: 1}, r)
+	f.Replay(EventContext{Now: time.Unix(2000, 0), Session: 2, Record: 1}, r)
 	var st meta.Inode
 	f.Stat(0, &st)
 	if r.Ino != 2 || r.Writer != 1 || st.Size != 5<<20 || st.Mode != 0o600 || st.Mtime != 1000_000_000_007 {
@@ -72,7 +72,7 @@ func TestJournalRecordEncodingIsUnchanged(t *testing.T) {
 	}
 	_, number, _ := ReadNumbers(old)
 	f := File{Ino: r.Ino}
-	if !f.Replay(Moment{Now: time.Unix(2000, 0), Session: r.Writer, Record: number}, r) {
+	if !f.Replay(EventContext{Now: time.Unix(2000, 0), Session: r.Writer, Record: number}, r) {
 		t.Fatal("no record")
 	}
 	if rs := f.TakeJournal(); len(rs) != 1 || !bytes.Equal(bytes.Join(rs[0].Parts, nil), old) {

@@ -63,7 +63,7 @@ func (f *File) uncommitted() iter.Seq2[*changeSet, bool] {
 }
 
 // recordBaseState is called before bytes or a size go into the buffer.
-func (f *File) recordBaseState(ev Moment) {
+func (f *File) recordBaseState(ev EventContext) {
 	if f.failures > 0 && f.Cost() == 0 && len(f.flushes) == 0 && !f.hasUnknownCommit() {
 		f.failures = 0 // the bytes that failed were truncated or dropped
 	}

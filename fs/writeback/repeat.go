@@ -58,7 +58,7 @@ func (f *File) ForEachWrite(write func(off int64, p []byte)) {
 
 // Repeat makes a late change from a write that ForEachWrite has listed. Its result is that of Write. othersWrote says
 // that another mount has written to unknown bytes of the file between that write and ev.Applied.
-func (f *File) Repeat(ev Moment, off int64, p []byte, othersWrote bool) (done bool) {
+func (f *File) Repeat(ev EventContext, off int64, p []byte, othersWrote bool) (done bool) {
 	switch {
 	case off == AtEnd:
 		done = f.Append(ev, p)

@@ -187,7 +187,7 @@ type StoredExtent struct {
 }
 
 // Step takes the answer to a flush's last action, or nil if the flush begins, and returns the next action.
-func (f *File) Step(ev Moment, fl *Flush, answer ActionResult) FlushAction {
+func (f *File) Step(ev EventContext, fl *Flush, answer ActionResult) FlushAction {
 	var err error
 	switch a := answer.(type) {
 	case nil:
@@ -223,7 +223,7 @@ func (f *File) Step(ev Moment, fl *Flush, answer ActionResult) FlushAction {
 // nextAction returns the next action of a flush. That is the first of these steps that is still to do: read the file's
 // state, read the old bytes of partly overwritten blocks, store the bytes at peers, sync them, wait until earlier
 // flushes are committed, and propose the Commit op. DESIGN.md has the details.
-func (f *File) nextAction(ev Moment, fl *Flush) FlushAction {
+func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 	try := &fl.attempt
 	previous := f.previousFlush(fl)
 
@@ -350,7 +350,7 @@ func (s ReadFileState) PartialBlocks(size int64) (blocks []int64) {
 // handleFileState handles the answer to the action ReadFileState, which is the file's current state. It gives appended
 // bytes their offset, and lists the old blocks that must be read. If an earlier try has stored bytes that do not fit
 // this state, it marks them to be stored again.
-func (fl *Flush) handleFileState(ev Moment, result FileStateResult) {
+func (fl *Flush) handleFileState(ev EventContext, result FileStateResult) {
 	try := &fl.attempt
 	size := result.Inode.Size
 	if fl.mustMoveAppends(size) {
@@ -457,7 +457,7 @@ func (fl *Flush) handleSynced(outcome SyncOutcome) error {
 
 // retryOrEnd handles an error of a flush. After fault.Conflict it starts another try, up to triesMax times. Any other
 // error ends the flush.
-func (f *File) retryOrEnd(ev Moment, fl *Flush, err error, gone bool) FlushAction {
+func (f *File) retryOrEnd(ev EventContext, fl *Flush, err error, gone bool) FlushAction {
 	if !errors.Is(err, fault.Conflict) || fl.attempt.retries >= triesMax {
 		return f.endFlush(fl, err, gone)
 	}

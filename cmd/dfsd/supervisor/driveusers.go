@@ -11,9 +11,9 @@ import (
 // sidecarStopTimeout is the time limit for the sidecar's end, before the daemon is told to end.
 const sidecarStopTimeout = 4500 * time.Millisecond
 
-// driveClients runs the processes of a supervisor that use the drive: the sidecar and backups. They end
+// driveUsers runs the processes of a supervisor that use the drive: the sidecar and backups. They end
 // before the daemon.
-type driveClients struct {
+type driveUsers struct {
 	supervisor *Supervisor
 
 	mu             sync.Mutex
@@ -23,7 +23,7 @@ type driveClients struct {
 }
 
 // start starts the processes, as soon as the earlier ones have ended.
-func (r *driveClients) start() {
+func (r *driveUsers) start() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stoppedForGood {
@@ -52,7 +52,7 @@ func (r *driveClients) start() {
 }
 
 // end tells the processes to end, for good or until the next start. The channel is closed when they have.
-func (r *driveClients) end(forGood bool) <-chan struct{} {
+func (r *driveUsers) end(forGood bool) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stoppedForGood = r.stoppedForGood || forGood

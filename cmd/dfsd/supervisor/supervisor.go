@@ -59,7 +59,7 @@ type Supervisor struct {
 	holder       *holder.Holder
 	reloader     *reloader
 	reloaded     bool // this program continues another one
-	driveUsers   *driveClients
+	driveUsers   *driveUsers
 	stop         func()     // ends run
 	reloadMu     sync.Mutex // held during a request for a reload or a change of settings
 
@@ -132,7 +132,7 @@ func (s *Supervisor) run(parent context.Context) error {
 	daemonCtx, stopDaemon := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopDaemon()
 
-	driveUsers := &driveClients{supervisor: s}
+	driveUsers := &driveUsers{supervisor: s}
 	s.driveUsers = driveUsers
 	s.stop = stop
 	driveUsers.start()

@@ -48,7 +48,7 @@ func (t *syscallDirTree) Create(name string, source synced.FileInfo, replaces st
 
 // createFile makes a regular file in dir, which is the parent of name.
 func (t *syscallDirTree) createFile(
-	dir int, name string, source synced.FileInfo, rights newFileAccess, replaces string,
+	dir int, name string, source synced.FileInfo, rights initialAccess, replaces string,
 	fill func(*os.File) error,
 ) error {
 	if replaces != "" {

@@ -8,8 +8,8 @@ import (
 	"dfs/fs/synced"
 )
 
-// newFileAccess has the mode and the group of a new file or directory.
-type newFileAccess struct {
+// initialAccess has the mode and the group of a new file or directory.
+type initialAccess struct {
 	perm          uint32 // with which it is created
 	group         int    // that it gets then, or -1
 	groupOnlyPerm uint32 // bits that it gets only with that group
@@ -17,13 +17,13 @@ type newFileAccess struct {
 
 // chooseRights decides on the mode and group of a new file in dir. If the source's group has more rights than
 // everybody, no other group may get these.
-func (t *syscallDirTree) chooseRights(dir int, source synced.FileInfo) (newFileAccess, error) {
+func (t *syscallDirTree) chooseRights(dir int, source synced.FileInfo) (initialAccess, error) {
 	var st unix.Statx_t
 	err := ignoringEINTR(func() error {
 		return unix.Statx(dir, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_GID|unix.STATX_MODE, &st)
 	})
 
-	rights := newFileAccess{perm: uint32(source.Perm | 0o400), group: -1}
+	rights := initialAccess{perm: uint32(source.Perm | 0o400), group: -1}
 	defaultGID := uint32(os.Getegid())
 	if st.Mode&unix.S_ISGID != 0 {
 		defaultGID = st.Gid
@@ -50,7 +50,7 @@ func (t *syscallDirTree) chooseRights(dir int, source synced.FileInfo) (newFileA
 }
 
 // applyGroup changes nothing unless this user is in the group.
-func (g newFileAccess) applyGroup(f *os.File) error {
+func (g initialAccess) applyGroup(f *os.File) error {
 	if g.group < 0 || f.Chown(-1, g.group) != nil || g.groupOnlyPerm == 0 {
 		return nil
 	}

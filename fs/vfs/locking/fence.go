@@ -26,7 +26,7 @@ type fenceSet struct {
 	mu            sync.Mutex // taken last; it also guards the maps of each fence
 	candidates    map[Handle]fenceCandidate
 	activeFences  []*lostLockFence // replaced for each change
-	lastConfirmed logPosition      // the log still had the locks then
+	lastConfirmed timedLogIndex    // the log still had the locks then
 }
 
 // fenceCandidate is kept for a handle from its first request for an exclusive lock. By the time that the lock is lost,
@@ -37,8 +37,8 @@ type fenceCandidate struct {
 	requestedAt time.Duration // the last request, on the clock MountDependencies.Boot
 }
 
-// logPosition is a log index, and a time of this machine.
-type logPosition struct {
+// timedLogIndex is a log index, and a time of this machine.
+type timedLogIndex struct {
 	index uint64
 	time  meta.Time
 }
@@ -47,8 +47,8 @@ type lostLockFence struct {
 	fenceCandidate
 	handle        Handle
 	ino           meta.Ino
-	lockerPID     uint32      // the process
-	lockHeldUntil logPosition // later changes may be those of the lock's next holder
+	lockerPID     uint32        // the process
+	lockHeldUntil timedLogIndex // later changes may be those of the lock's next holder
 
 	reportOnce     sync.Once   // the first refusal
 	reported       atomic.Bool // by ReportFenced
@@ -86,15 +86,15 @@ func (set *fenceSet) list() []*lostLockFence {
 	return set.activeFences
 }
 
-func (set *fenceSet) now() logPosition {
-	return logPosition{time: meta.Time(set.mount.Now().UnixNano()), index: set.mount.AppliedIndex()}
+func (set *fenceSet) now() timedLogIndex {
+	return timedLogIndex{time: meta.Time(set.mount.Now().UnixNano()), index: set.mount.AppliedIndex()}
 }
 
 // confirm records that the session of the locks has lasted beyond m.
-func (set *fenceSet) confirm(m logPosition) {
+func (set *fenceSet) confirm(m timedLogIndex) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	set.lastConfirmed = logPosition{max(set.lastConfirmed.index, m.index), max(set.lastConfirmed.time, m.time)}
+	set.lastConfirmed = timedLogIndex{max(set.lastConfirmed.index, m.index), max(set.lastConfirmed.time, m.time)}
 }
 
 // addCandidate is called before a handle gets an exclusive lock.
@@ -141,7 +141,7 @@ func (set *fenceSet) addFences(ino meta.Ino, owner *ownerState, index uint64) (n
 			handle:         id,
 			ino:            ino,
 			lockerPID:      owner.table.Held[i].PID,
-			lockHeldUntil:  logPosition{max(index, set.lastConfirmed.index), set.lastConfirmed.time},
+			lockHeldUntil:  timedLogIndex{max(index, set.lastConfirmed.index), set.lastConfirmed.time},
 		}
 		fence.writeToLedger(set.mount.Ledger)
 		set.activeFences = append(slices.Clone(set.activeFences), fence)

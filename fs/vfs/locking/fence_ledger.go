@@ -82,7 +82,7 @@ func (set *fenceSet) restoreFromLedger(l *ledger.Ledger) {
 			ino:           meta.Ino(e.Ino),
 			lockerPID:     e.PID,
 			record:        r,
-			lockHeldUntil: logPosition{e.Count, meta.Time(e.End)},
+			lockHeldUntil: timedLogIndex{e.Count, meta.Time(e.End)},
 			facts:         map[fenceLedgerFactKey]fenceLedgerFact{},
 		}
 		set.activeFences = append(set.activeFences, byHandle[e.ID])

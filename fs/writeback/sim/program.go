@@ -48,13 +48,13 @@ func (s *sim) nextCall(m *mount) pendingCall {
 
 	switch k := s.r.IntN(20); {
 	case k < 6:
-		return m.change(func(at writeback.Moment) bool { return m.file.Write(at, base+off, p) },
+		return m.change(func(at writeback.EventContext) bool { return m.file.Write(at, base+off, p) },
 			func(c fileContent) fileContent {
 				return c.write(off, p)
 			})
 	case k < 8 && s.model.newest().size+int64(len(p)) <= s.size() && s.model.newest().size > 0:
 		m.appendedInPlace = m.appendedInPlace || m.file.Delegated()
-		return m.change(func(at writeback.Moment) bool {
+		return m.change(func(at writeback.EventContext) bool {
 			return m.file.Append(at, p)
 		}, func(c fileContent) fileContent {
 			return c.write(c.size, p)
@@ -62,7 +62,7 @@ func (s *sim) nextCall(m *mount) pendingCall {
 	case k < 10:
 		return m.truncate(base+off, off)
 	case k == 10 && s.chance(2):
-		return m.change(func(at writeback.Moment) bool { return m.file.Grow(at, base+off, false) },
+		return m.change(func(at writeback.EventContext) bool { return m.file.Grow(at, base+off, false) },
 			func(c fileContent) fileContent {
 				c.size = max(c.size, off)
 				return c
@@ -140,7 +140,7 @@ func (m *mount) flushAll() *runningFlush {
 }
 
 // change carries out an event that may have to wait for a flush, and records it in the model.
-func (m *mount) change(event func(writeback.Moment) bool, fn func(fileContent) fileContent) pendingCall {
+func (m *mount) change(event func(writeback.EventContext) bool, fn func(fileContent) fileContent) pendingCall {
 	var first *runningFlush
 	fences := m.fences
 	return func() bool {

@@ -341,10 +341,10 @@ func (s *sim) settle() {
 
 func (s *sim) clock() time.Time { return time.Unix(1000, 0).Add(s.now) }
 
-func (s *sim) eventContext(m *mount) writeback.Moment {
+func (s *sim) eventContext(m *mount) writeback.EventContext {
 	s.record++
 	skew := time.Duration(m.n) * time.Duration(int(s.opts.Seed%3)-1) * 5 * time.Second
-	at := writeback.Moment{Now: s.clock().Add(skew), Session: m.session, Record: s.record, Numbered: true}
+	at := writeback.EventContext{Now: s.clock().Add(skew), Session: m.session, Record: s.record, Numbered: true}
 	at.Applied = m.heardTo
 	if !slices.Contains(m.sessions, m.session) {
 		m.sessions = append(m.sessions, m.session)

@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-func TestCheckFresh(t *testing.T) {
+func TestCheckFreshRefusesForeignFiles(t *testing.T) {
 	dir := t.TempDir()
 	if err := CheckFresh(filepath.Join(dir, "none"), ""); err != nil {
 		t.Errorf("none: %v", err)
