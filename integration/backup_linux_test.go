@@ -107,6 +107,7 @@ func restoreWithoutCluster(t *testing.T, c *harness.Cluster, env []string, repos
 	for _, p := range c.Peers() {
 		must(t, os.RemoveAll(p.Data))
 	}
+
 	to := t.TempDir()
 	if out, errs, code := runWithEnv(t, env, "restic", "-r", repository, "restore", "latest",
 		"--target", to); code != 0 {
@@ -226,6 +227,7 @@ func TestBackupReportsFailedIncompleteAndOverdueRuns(t *testing.T) {
 	hanging := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(hanging, "restic"), []byte("#!/bin/sh\n: >$0.began\nexec sleep 600\n"), 0o755))
 	backUp(t, env, dir, "--to", repository)
+
 	run := exec.CommandContext(t.Context(), harness.Program("dfsctl"), "backup", "run", dir, "--to", repository)
 	run.Env = []string{backupPassword, "HOME=" + t.TempDir(), "PATH=" + hanging + ":" + os.Getenv("PATH")}
 	must(t, run.Start())
@@ -233,6 +235,7 @@ func TestBackupReportsFailedIncompleteAndOverdueRuns(t *testing.T) {
 		_, err := os.Stat(filepath.Join(hanging, "restic.began"))
 		return err == nil
 	})
+
 	p.Kill()
 	must(t, run.Process.Kill())
 	_ = run.Wait()
@@ -266,6 +269,7 @@ func TestBackupReportsFailedIncompleteAndOverdueRuns(t *testing.T) {
 	if strings.Count(out, `"short_id"`) != 1 {
 		t.Errorf("incomplete snapshots: %s", out)
 	}
+
 	third.Restart()
 	c.WaitHealthy()
 	if doc := backUp(t, env, dir, "--to", repository, "--every", "2s"); doc.FilesRead != 1 {
@@ -278,6 +282,7 @@ func TestBackupReportsFailedIncompleteAndOverdueRuns(t *testing.T) {
 	if out, code := other.Ctl("backup", "list"); code != 6 {
 		t.Errorf("list: exit code %d\n%s", code, out)
 	}
+
 	p.Restart()
 	awaitNewBackup(t, other)
 }

@@ -23,13 +23,16 @@ func TestBackupOffersFilesThatRecoveredDriveLacks(t *testing.T) {
 	server, desktop, onServer, onDesktop := startServerAndDesktop(t)
 	onServer(`mkdir -m 750 ann; chown 1500:1600 ann; echo old | tee ann/same ann/letter ann/song; ln -s same ann/link
 		$ctl backup run . --to $repository; $ctl wait durable .`)
+
 	desktop.Terminate()
 	onServer(`cd ann; mkdir trip; echo photo >trip/1; chown 1500 trip/1; chmod 600 trip/1; echo newer >letter
 		time=$(stat -c %y song); echo tag >song; touch -d "$time" song; $ctl backup run .. --to $repository`)
+
 	server.Kill()
 	server.MarkRemoved()
 	desktop.Up()
 	recoverAlone(t, desktop)
+
 	onDesktop(`cp -a $repository $repository.2; $ctl backup run . --to $repository.2 2>$repository.log; test $(ls) = ann
 		$ctl $(sed -n 's/.*To get them: dfsctl//p' $repository.log); rm -r from-backup-*`, "Restored 3 files")
 	onDesktop(`echo | script -qec "$ctl backup run . --to $repository" /dev/null; echo kept $(cat ann/letter)
@@ -45,6 +48,7 @@ func TestBackupRestoresLostFilesButNotRemovedOnes(t *testing.T) {
 		$ctl backup run whole --to $repository; $ctl backup run single --to $repository
 		rm whole/removed; $ctl wait durable .`)
 	onDesktop(`test ! -e whole/removed`)
+
 	server.Kill()
 	server.MarkRemoved()
 	recoverAlone(t, desktop)
@@ -63,6 +67,7 @@ func TestBackupRestoresLostFilesOfSharedFolderOnce(t *testing.T) {
 		$ctl snapshot create . old; $ctl wait durable .`)
 	const backUp = `$ctl backup run family/films --to $repository --restore-missing; `
 	onDesktop(backUp)
+
 	server.Kill()
 	server.MarkRemoved()
 	recoverAlone(t, desktop)

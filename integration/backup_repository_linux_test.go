@@ -19,10 +19,12 @@ func leaveDeadLock(t *testing.T, repository string) {
 	_, err := cmd.StdinPipe()
 	must(t, err)
 	must(t, cmd.Start())
+
 	waitUntil(t, "restic has its lock", func() bool {
 		locks, _ := os.ReadDir(filepath.Join(repository, "locks"))
 		return len(locks) == 1 && !strings.Contains(locks[0].Name(), "tmp")
 	})
+
 	must(t, cmd.Process.Kill())
 	_ = cmd.Wait()
 }

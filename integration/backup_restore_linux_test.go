@@ -47,6 +47,7 @@ func TestBackupRestoresFilesAndSettingsIntoNewCluster(t *testing.T) {
 		$ctl quota set photos bytes=1M,files=100; $ctl snapshot schedule photos daily=7
 		$ctl shared add odd* --group $(id -g); $ctl snapshot exclude photos/plain
 		chmod 2750 .; setfacl -m u:$(id -u):rwx,d:o:- .`)
+
 	files := readTreeDetails(t, old.Mount, false)
 	settings := run(old.Mount, describe)
 	backUp(t, env, old.Mount, "--to", repository, "--every", "24h")
@@ -76,6 +77,7 @@ func TestBackupRestoresFilesAndSettingsIntoNewCluster(t *testing.T) {
 	if !strings.Contains(out, "restored "+p.Path("inside")) {
 		t.Errorf("it does not say where the files are:\n%s", out)
 	}
+
 	run(p.Mount, `mkdir -p small/part; $ctl quota set small bytes=100K
 		if $ctl backup restore small/part --from $repository; then exit 1; fi
 		grep zeros small/part/RESTORE-INCOMPLETE-*`)

@@ -75,6 +75,7 @@ func TestCommandsResolvePathsThroughBindMounts(t *testing.T) {
 	ctlOK(t, p, "layout", "set", bound, "trash=20d")
 	wantInOutput(true, "20d", "layout", "get", p.Path("e"))
 	wantInOutput(false, "20d", "layout", "get", p.Path("d"))
+
 	harness.Shell(t, other.Mount, "rm -r e; mkdir e")
 	if out, code := p.Ctl("trash", "empty", bound, "--yes"); code == 0 || !strings.Contains(out, "was removed") {
 		t.Errorf("after the removal of the bound directory: %d %s", code, out)
@@ -107,6 +108,7 @@ func TestBindMountsOutliveTheDaemon(t *testing.T) {
 	if out, code := p.Dfsd("stop"); code != 0 || p.WaitEnd() != 0 || len(harness.Mounts(p.Mount)) > 0 {
 		t.Errorf("stop: %d %s; mounted: %v", code, out, harness.Mounts(p.Mount))
 	}
+
 	mustBeDeadMounts(t, "after a stop", bound...)
 	p.Restart()
 	mustRead(t, p.Path("d", "last"), []byte("x"))
@@ -214,6 +216,7 @@ func TestNestedVolumeStaysMountedThroughOutages(t *testing.T) {
 	must(t, os.Mkdir(p.Path("new"), 0o755))
 	second := nestVolumes(t, p.Path("new", "app"))
 	expectSoon(t, "written", second)
+
 	p.FreezeDaemon()
 	expectSoon(t, "changed meanwhile", func() bool { return os.WriteFile(voter.Path("new", "f"), nil, 0o644) == nil })
 	p.Thaw()

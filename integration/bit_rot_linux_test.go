@@ -59,6 +59,7 @@ func findExtentRecord(t *testing.T, p *harness.Peer, extent string) (path string
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, s := range segmentPaths(t, p) {
 		b, err := os.ReadFile(s)
 		if err != nil {
@@ -335,10 +336,12 @@ func flipRandomBits(t *testing.T, rng *rand.Rand, path string, flips int) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	head, err := io.ReadAll(io.LimitReader(f, 1<<20))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	written := len(bytes.TrimRight(head, "\x00"))
 	for range flips {
 		if written > 0 {
@@ -420,6 +423,7 @@ func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 	}
 
 	mustReadOnAllPeers(t, c, want)
+
 	said := 0
 	for _, p := range c.Peers() {
 		said += strings.Count(readLog(t, p), "the log has rotted")

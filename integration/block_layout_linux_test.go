@@ -161,9 +161,11 @@ func TestSingleBlockExtentsAreSpreadOverPeers(t *testing.T) {
 	if _, err := f.WriteAt(patch, 5*512); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	copy(data[5*512:], patch)
 	mustRead(t, c.Peer(3).Path("lab", "file"), data)
 
@@ -201,6 +203,7 @@ func TestHolesTakeNoSpace(t *testing.T) {
 
 	const long = 1 << 40
 	before := p.Status()
+
 	f, err := os.Create(path)
 	if err != nil {
 		t.Fatal(err)
@@ -208,6 +211,7 @@ func TestHolesTakeNoSpace(t *testing.T) {
 	if err := f.Truncate(long); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, at := range []int64{0, long / 2, long - 1} {
 		if _, err := f.WriteAt([]byte{'x'}, at); err != nil {
 			t.Fatal(err)
@@ -345,6 +349,7 @@ func TestRandomlyWrittenFileIsDefragmented(t *testing.T) {
 	if harness.Soak() {
 		limit = 20 * time.Minute
 	}
+
 	n := countExtents(t, p, "/d/file")
 	most := n
 	tick := time.NewTicker(200 * time.Millisecond)

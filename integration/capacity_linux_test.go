@@ -64,6 +64,7 @@ func TestUnequalPeersStoreAllThatDfOffers(t *testing.T) {
 			t.Fatalf("file %d: %v", i, err)
 		}
 	}
+
 	if n := p.Status().Repair.ExtentsBelowTarget; n > 0 {
 		t.Errorf("%d extents have too few copies", n)
 	}
@@ -96,6 +97,7 @@ func TestUnequalPeersStoreAllThatDfOffers(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitUsage(8*mib, 9*mib)
+
 	if err := os.Remove(p.Path("new")); err != nil {
 		t.Fatal(err)
 	}

@@ -64,6 +64,7 @@ func checkConfidentialTasks(t *testing.T, c *harness.Cluster) {
 			}
 			return err
 		})
+
 		for _, id := range secret {
 			if out, _ := p.Ctl("task", "logs", id); strings.Contains(out, "known-to-one") {
 				t.Errorf("%s is told %q", p.Name(), out)
@@ -181,6 +182,7 @@ func startInProcessPeer(t *testing.T, cfg node.Config) *node.Node {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() { ended <- n.Run(ctx) }()

@@ -58,6 +58,7 @@ func TestConfigChangesRunningAndStoppedPeers(t *testing.T) {
 	if info, err := os.Stat(file); err != nil || info.Mode() != 0o600 {
 		t.Errorf("the file with the secret: %v, %v", info, err)
 	}
+
 	ctlOK(t, p, "events", "test")
 	py.Want(t, `os.write(f, b"b"); os.close(f); open("f").read()`, "ab")
 	py.Kill()

@@ -45,11 +45,13 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 
 	const sameZone = "needs a --zone that differs from that of peer-"
 	wantRefusedJoin(t, far, home, "", sameZone)
+
 	far.Terminate()
 	far.Up("--copy-later", "4M")
 	if far.WaitEnd() != 4 || far.CountInLog(sameZone) == 0 {
 		t.Error("a start in the zone of the near peer is not refused")
 	}
+
 	must(t, os.WriteFile(filepath.Join(far.Data, "dfsd.toml"), []byte("zone = 'away'\ncopy-later = '4M'\n"), 0o600))
 	far.Restart()
 	far.Terminate()
@@ -85,6 +87,7 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 		t.Fatalf("the far peer does not know of the removal: %v", err)
 	}
 	ctl(home, "peer-2 has the drive as it was", "status")
+
 	home.Kill()
 	home.MarkRemoved()
 
@@ -125,6 +128,7 @@ func TestCopyLaterWaitsForAllPeersToBeUpdated(t *testing.T) {
 		far.From = ""
 		const why = "--copy-later works only after all peers are updated"
 		far.Up("--zone", "away", "--copy-later", "1M")
+
 		if far.WaitEnd() != 4 || far.CountInLog(why) == 0 {
 			t.Error("a start beside an older peer is not refused")
 		}

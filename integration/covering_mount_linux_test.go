@@ -28,6 +28,7 @@ func TestStoppingSparesAMountOverTheDrive(t *testing.T) {
 	if got, err := os.ReadFile(p.Path("mine")); string(got) != "mine" {
 		t.Errorf("the other file system has %q, %v", got, err)
 	}
+
 	for range 2 {
 		if err := unix.Unmount(p.Mount, unix.MNT_DETACH); err != nil {
 			t.Error(err)

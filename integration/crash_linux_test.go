@@ -56,6 +56,7 @@ subprocess.run(["flock", "0"], stdin=mine, check=True)`)
 	for _, other := range []*harness.Python{py, rival} {
 		other.Want(t, `fcntl.flock(rw("mine"), fcntl.LOCK_EX|fcntl.LOCK_NB)`, "EAGAIN")
 	}
+
 	rival.Must(t, `fcntl.flock(rw("shared"), fcntl.LOCK_EX|fcntl.LOCK_NB)`)
 	script.Kill()
 	rival.Must(t, `fcntl.flock(rw("mine"), fcntl.LOCK_EX)`)
@@ -151,6 +152,7 @@ func TestPostgreSQLOutlivesACrash(t *testing.T) {
 
 		crash(t, p)
 		t.Log("checkpoint:", db.newCmd("psql", "-c", "checkpoint").Run())
+
 		in.Close()
 		db.kill()
 		_ = client.Wait()

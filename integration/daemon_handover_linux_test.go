@@ -152,6 +152,7 @@ for name in "mapped", "cached", "removed", "lock", "data": put(name, b"old")`)
 	restart = p.CrashWithoutRestart()
 	rival.Must(t, `fcntl.flock(rw("lock"), fcntl.LOCK_EX); put("data", b"new")`)
 	restart()
+
 	mustHaveEnded(t, py, `os.write(data, b"bad")`, `os.write(lock, b"bad")`, `reader.read()`)
 	awaitEventKind(t, p, "mount ended")
 	awaitEventKind(t, p, "locks lost")
@@ -211,6 +212,7 @@ func TestMountIsReplacedWhenHandoverFails(t *testing.T) {
 		p := harness.Start(t, 1, harness.Options{Args: longCutOffArgs}).Peer(1)
 		py := startPython(t, p.Mount)
 		py.Must(t, `f = rw("f")`)
+
 		restart := p.CrashWithoutRestart()
 		must(t, os.WriteFile(filepath.Join(p.Data, "journal", "journal.00000009"), seededBytes(1, 500), 0o600))
 		restart()
@@ -224,6 +226,7 @@ func TestMountIsReplacedWhenHandoverFails(t *testing.T) {
 		p := harness.Start(t, 1, harness.Options{From: programs, Args: []string{"--cut-off-after", "3s"}}).Peer(1)
 		py := startPython(t, p.Mount)
 		py.Must(t, `f = rw("f")`)
+
 		must(t, os.Remove(filepath.Join(programs, "dfsd")))
 		p.Crash()
 		mustHaveEnded(t, py, `os.write(f, b"x")`)

@@ -213,6 +213,7 @@ func (fx *damageFixture) checkFault(p *harness.Peer, rng *rand.Rand, kind fileKi
 		} else if !strings.Contains(newLog(), h.errno.Error()) || !advised {
 			t.Errorf("the refusal lacks the cause or a next step:\n%s", newLog())
 		}
+
 		t.Logf("killed %v, %d calls failed, served %v", killed, failing.Hits(), served)
 
 		p.Restart()

@@ -19,6 +19,7 @@ func TestLabEndpointReturnsPictureAndSteps(t *testing.T) {
 	out, err := lab.StdoutPipe()
 	must(t, err)
 	must(t, lab.Start())
+
 	t.Cleanup(func() { _ = lab.Wait() })
 	link, err := bufio.NewReader(out).ReadString('\n')
 	must(t, err)

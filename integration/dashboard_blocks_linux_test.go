@@ -151,9 +151,11 @@ func TestDashboardShowsSampleUntilFileIsChosen(t *testing.T) {
 			local, _ := p.makeLocalFile("mine", 1000)
 			p.ChooseFile("#pick-drop", local)
 			p.Wait("the dropped file", heading+" === 'The blocks of mine'")
+
 			if path := p.privateFile(); !strings.HasPrefix(path, "/drop-") {
 				t.Errorf("the upload went to %s", path)
 			}
+
 			p.Eval("window.before = true; location.reload()", nil)
 			p.Wait("that file after a reload", "!window.before && "+heading+" === 'The blocks of mine'")
 		})
@@ -203,6 +205,7 @@ func (p blocksPage) checkStoppedPeer() {
 	must(p.t, up.Start())
 	go up.Wait() // dfsd dev stops it
 	p.awaitStopCommands("peer-2,peer-3")
+
 	p.Eval("window.before = true; location.reload()", nil)
 	p.Wait("the same file after a reload", "!window.before && "+countCellsJS(".held")+" === 360")
 	for _, e := range p.Errors() {

@@ -73,6 +73,7 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	for _, e := range b.Errors() {
 		t.Error(e)
 	}
+
 	mark("notes")
 	rename("IMG_2.jpg")
 	b.Wait("a refused replacement", `window.asked?.includes('The trash keeps it for 7 days') &&
@@ -83,6 +84,7 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 			t.Error(e)
 		}
 	}
+
 	rename("a+b & c")
 	awaitListing("trip, a+b & c, IMG_2.jpg, IMG_10.jpg, way out")
 
@@ -107,6 +109,7 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	awaitListing("IMG_2.jpg")
 	search("")
 	awaitListing("trip, IMG_2.jpg, way out")
+
 	mark("trip")
 	click(".tools", "Delete")
 	awaitDialog("The trash does not keep all of this")

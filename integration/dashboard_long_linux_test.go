@@ -26,6 +26,7 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 		}
 		return all
 	}
+
 	name := func(kind string, i int) string { return fmt.Sprintf("%s-%d", kind, i) }
 	gone := time.Now().Add(-time.Minute)
 	activity := func(n int, step time.Duration) doc { // with one gap

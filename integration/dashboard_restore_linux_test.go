@@ -44,6 +44,7 @@ func checkPageRestore(t *testing.T, b *browser.Browser, p *harness.Peer) {
 			t.Fatalf("%v: %s", args, out)
 		}
 	}
+
 	write("the second", "past", "new")
 	must(t, os.Rename(p.Path("past", "new"), p.Path("past", "letter")))
 	must(t, os.RemoveAll(p.Path("past", odd)))
@@ -70,6 +71,7 @@ func checkPageRestore(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	b.Wait("an earlier version", row("#versions", "monday"))
 	saveScreenshots(b, "versions")
 	b.Eval("fetch(document.querySelector('#versions a').href).then(r => r.text()).then(t => window.old = t)", nil)
+
 	b.Wait("its download", "window.old === 'first'")
 	restore("#versions", "monday")
 	awaitCommand("dfsctl restore")

@@ -19,6 +19,7 @@ func TestStatusGivesBoundsWhileADiskIsAway(t *testing.T) {
 	disk := t.TempDir()
 	ctlOK(t, a, "disk", "add", disk+":64M")
 	ctlOK(t, b, "disk", "add", t.TempDir()+":64M")
+
 	for i := range 20 {
 		eventually(t, "a write", func() error {
 			return writeSynced(a.Path(fmt.Sprint(i)), seededBytes(uint64(i), 1<<20))

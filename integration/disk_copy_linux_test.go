@@ -37,6 +37,7 @@ func TestCopyOfADiskWaitsToBeAdded(t *testing.T) {
 	fx.ctl(0, "scrub", "pause")
 	fx.ctl(0, "disk", "add", fresh.Dir)
 	fx.verifyFiles(fx.nas.Mount)
+
 	if out := fx.ctl(5, "wait", "durable", fx.nas.Mount, "--timeout", "3s"); !strings.Contains(out, "paused") {
 		t.Error("wait durable does not name the pause")
 	}

@@ -47,6 +47,7 @@ func (c *smallDiskCluster) leaveFree(peer int, bytes int64) {
 		c.t.Fatal(err)
 	}
 	defer f.Close()
+
 	info, err := f.Stat()
 	if err != nil {
 		c.t.Fatal(err)

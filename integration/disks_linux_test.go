@@ -154,6 +154,7 @@ func TestFailedDiskRecopiesOnlyItsShare(t *testing.T) {
 	fx.nas.Kill()
 	fx.nas.Restart()
 	fx.awaitDiskState(fx.diskC, "")
+
 	fx.diskC.Unplug(t)
 	fx.WaitHealthy()
 	fx.awaitStored()
@@ -166,6 +167,7 @@ func TestFailedDiskRecopiesOnlyItsShare(t *testing.T) {
 func TestSinglePeerKeepsSyncedDataThroughDiskOutages(t *testing.T) {
 	fx := startMultiDiskCluster(t, 1)
 	fx.writeFiles(30)
+
 	fx.diskB.CutPower(t)
 	fx.diskC.CutPower(t)
 	fx.nas.Kill()
@@ -239,6 +241,7 @@ func TestSinglePeerKeepsSyncedDataThroughDiskOutages(t *testing.T) {
 
 	fx.ctl(0, "disk", "remove", fx.diskStatus(fx.diskC).ID[:7])
 	fx.diskC.Unplug(t)
+
 	fx.nas.Terminate()
 	saved := filepath.Join(t.TempDir(), "saved")
 	t.Log(harness.Shell(t, "/", `"$0" salvage "$1" --to "$2" || test $? = 6`,

@@ -12,6 +12,7 @@ func TestNamedDiskGetsTheSmallFiles(t *testing.T) {
 	if d := fx.diskStatus(fx.diskB); d.Kind != "virtual" || d.SSD {
 		t.Errorf("%+v", d)
 	}
+
 	fx.nas.Terminate()
 	fx.nas.Up("--capacity", "800M", "--ssd", fx.diskB.Dir)
 	fx.nas.WaitReady()

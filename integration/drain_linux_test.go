@@ -13,12 +13,14 @@ func TestDrainKeepsTheSecondCopy(t *testing.T) {
 	p, old := fx.Peer(1), fx.Peer(2)
 	fx.save(p.Path("film"), seededBytes(1, mib))
 	fx.ctl(1, 0, "", "wait", "durable", p.Mount)
+
 	fx.ctl(1, 4, "too few", "peer", "drain", old.Name(), "--wait")
 	fx.ctl(1, 0, "dfsctl peer undrain "+old.Name(), "peer", "drain", old.Name())
 	fx.ctl(1, 6, old.Name()+" is being drained", "status")
 	if out, _ := p.Dfsd("doctor"); !strings.Contains(out, "peer undrain") {
 		t.Error(out)
 	}
+
 	fx.save(p.Path("new"), seededBytes(2, mib))
 
 	fx.AddWithFlags()

@@ -43,6 +43,7 @@ func TestDuAndWatchSeeChangesOfAnotherPeer(t *testing.T) {
 	must(t, os.Mkdir(writer.Path("top"), 0o755))
 	p.CtlJSON(&root, "stat", p.Path("top"))
 	ctl := func() *exec.Cmd { return exec.Command(harness.Program("dfsctl"), "--data", p.Data) }
+
 	next := watchFrom(t, ctl(), p.Path("top"), root.Changed+1)
 
 	const odd = "a\nb\xff"

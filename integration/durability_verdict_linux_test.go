@@ -69,9 +69,11 @@ func TestWaitDurableAwaitsRepairOfLostSegments(t *testing.T) {
 	emptied, stopped, reader := c.Peer(2), c.Peer(1), c.Peer(3)
 	want := writeFiles(t, stopped, "d", 24, 200_000)
 	ctlOK(t, stopped, "wait", "durable", stopped.Path("d"))
+
 	mustStop(t, emptied)
 	removeSegments(t, emptied)
 	emptied.Restart()
+
 	ctlOK(t, emptied, "wait", "durable", emptied.Path("d"))
 	stopped.Kill()
 	mustReadUncached(t, reader, want, "after wait durable")

@@ -21,6 +21,7 @@ func TestWaitDurableRecallsDelegationsOfOlderWriter(t *testing.T) {
 	c.WaitHealthy()
 
 	must(t, os.Mkdir(writer.Path("new"), 0o755))
+
 	must(t, os.WriteFile(writer.Path("new/letter"), []byte("dear"), 0o644))
 	ctlOK(t, server, "wait", "durable", server.Mount)
 

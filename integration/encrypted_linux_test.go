@@ -52,6 +52,7 @@ func wantMarkersReadable(t *testing.T, p *harness.Peer) {
 		string(attribute[:n]) != "mark-in-attribute" {
 		t.Errorf("%s: the file has %.20q and %q, %v", p.Name(), b, attribute[:max(n, 0)], err)
 	}
+
 	for want, args := range map[string][]string{
 		"mark-in-value":   {"kv", "get", "mark-in-key"},
 		"mark-in-message": {"queue", "peek", "q"},
@@ -144,10 +145,12 @@ func raftLogContains(t *testing.T, p *harness.Peer, text string) (bool, error) {
 	t.Helper()
 	id, err := identity.Load(filepath.Join(p.Data, "identity"), nil)
 	must(t, err)
+
 	copied := t.TempDir()
 	if err := os.CopyFS(copied, os.DirFS(filepath.Join(p.Data, "log"))); err != nil {
 		return false, err // a segment was deleted meanwhile
 	}
+
 	log, err := raft.OpenSurvivor(copied, id.Cluster.String(), id.ID(), crypt.NewLocalCipher(id.LocalKey()))
 	if err != nil {
 		return false, err // the copy may be torn

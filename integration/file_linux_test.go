@@ -186,6 +186,7 @@ func checkPutSizes(ctl ctlClient, dir, _ string) {
 		ctl.wantFile(path, data, mode)
 		ctl.want(7, "--force", "file", "put", local, path)
 	}
+
 	ctl.want(0, "", "quota", "set", dir, "bytes=50M")
 	local, _ := ctl.makeLocalFile(20<<20, 0o644)
 	ctl.want(4, "quota", "file", "put", local, dir+"/too-much")
@@ -232,6 +233,7 @@ func checkPutKeepsRights(ctl ctlClient, dir, onMount string) {
 		must(ctl.t, os.WriteFile(local, data, 0))
 		ctl.want(0, "", "file", "put", "--force", local, dir+"/"+name)
 	})
+
 	harness.Shell(ctl.t, onMount, "mkdir closed && setfacl -d -m o::-,g::-,u:1234:r closed")
 	local, data := ctl.makeLocalFile(10, 0o664)
 	ctl.want(0, "", "file", "put", local, dir+"/closed/new")

@@ -132,6 +132,7 @@ func (f filePage) checkUploads() {
 	if got := f.awaitDownload("page.html"); string(got) != script {
 		f.t.Errorf("downloaded %q", got)
 	}
+
 	f.Wait("no way to open it", "!document.querySelector('.panel [target], main img')")
 	f.click(".names", "notes.txt")
 	f.Wait("Open", "(a => a && !Object.assign(a, { target: '' }).click())(document.querySelector('.panel [target]'))")
@@ -139,6 +140,7 @@ func (f filePage) checkUploads() {
 
 	f.login("")
 	f.Wait("no script of a user", "!localStorage.owned")
+
 	local := filepath.Join(f.t.TempDir(), "Trip")
 	large := seededBytes(1, 3<<20)
 	must(f.t, os.MkdirAll(local+"/day 1", 0o755))
@@ -250,6 +252,7 @@ func (f filePage) checkHistoryIsConfined() {
 	mustCtl(f.t, f.peer, "snapshot", "create", f.peer.Mount, "tuesday")
 	mustCtl(f.t, f.peer, "snapshot", "create", f.peer.Path("home2"), "theirs")
 	harness.Shell(f.t, f.peer.Mount, "rm home2/secret home/was; echo x > home/mine; rm home/mine")
+
 	var trash struct{ Entries []struct{ ID string } }
 	out, _ := f.peer.Ctl("trash", "list", f.peer.Path("home2"), "--json")
 	must(f.t, json.Unmarshal([]byte(out), &trash))
@@ -296,6 +299,7 @@ func makePhoto(t *testing.T, n int) string {
 		}
 		m.SetRGBA(x, y, c)
 	}
+
 	var b bytes.Buffer
 	must(t, jpeg.Encode(&b, m, nil))
 	exif := []byte{'M', 'M', 0, 42, 0, 0, 0, 8, 0, 1, 1, 0x12, 0, 3, 0, 0, 0, 1, 0, 6, 0, 0, 0, 0, 0, 0}
@@ -343,6 +347,7 @@ func (f filePage) checkPhotos() {
 	f.Wait("one more, upright",
 		`(i => i?.naturalHeight > i?.naturalWidth)(document.querySelector('.viewer [alt="IMG_10.jpg"]'))`)
 	saveScreenshots(f.Browser, "page-viewer")
+
 	f.Eval("history.back()", nil)
 	f.Wait("the grid", "!document.querySelector('.viewer')")
 	f.Wait("more of it", "scrollTo(0, 1e6), document.querySelectorAll('.tiles a').length >= 1000")

@@ -74,8 +74,10 @@ func TestPasswordLinkShowsHEICAndVideoPreviews(t *testing.T) {
 	f.click(".tiles", "IMG_1.HEIC")
 	f.Wait("a preview of the screen's size, after a gap in the network", width+" === 640")
 	f.Wait("the next one in advance", "performance.getEntries().some(e => e.name.includes('IMG_2.HEIC?size='))")
+
 	f.Zoom(2)
 	f.Wait("all pixels", width+" === 1600")
+
 	f.Eval(slowPreviewJS, nil)
 	f.Wait("a slow preview at the first attempt", "window.slowAttempts === 1")
 	for _, e := range f.Errors() {

@@ -85,10 +85,12 @@ func (f filePage) checkUploadsRetry(proxy *flakyProxy) {
 	proxy.cutAfter.Store(2)
 	proxy.lostAnswers.Store(10)
 	f.pickFiles("Array.from({ length: 60 }, (_, i) => [i, 'number ' + i])")
+
 	f.awaitNotice("Waiting for the connection")
 	saveScreenshots(f.Browser, "page-waiting")
 	proxy.down.Store(false)
 	f.awaitNotice("Uploaded 60 files.")
+
 	var names []string
 	for i := range 60 {
 		names = append(names, fmt.Sprint(i))
@@ -138,6 +140,7 @@ func (f filePage) checkKeepBoth(proxy *flakyProxy) {
 	f.login("Twins/")
 	f.pickFiles("[['image.jpg', 'a'], ['image.jpg', 'b'], ['image.jpg', 'c']]")
 	f.awaitNotice("Uploaded 3 files.")
+
 	proxy.lostAnswers.Store(2)
 	f.pickFiles("[['image.jpg', 'd'], ['Müller', 'new']]")
 	f.Wait("the question", "document.querySelector('dialog')?.innerText.includes('The trash keeps them')")
@@ -190,6 +193,7 @@ func (f filePage) checkTilesAndScrolling(proxy *flakyProxy) {
 	f.Wait("the top of another folder", showsTextJS("9 B")+" && "+showsTextJS("Many")+" && scrollY === 0")
 	f.Eval("history.back()", nil)
 	f.Wait("the old position", "document.querySelector('.tiles') && scrollY === 1500")
+
 	f.click(".tiles", "IMG_1.jpg")
 	f.click(".viewer", "close")
 	f.Wait("the photo that was viewed last", "scrollY < 300")

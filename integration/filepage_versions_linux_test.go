@@ -66,6 +66,7 @@ os.remove("lock")'`, harness.NeedProgram(t, "python3", "python3"))
 	if got := f.awaitDownload(name); !bytes.Equal(got, third) {
 		t.Errorf("the download has %d bytes: %.20q", len(got), got)
 	}
+
 	id := listVersions(t, f.peer, f.peer.Path("home", name), 4)[1].ID
 	route := ".dfs-page/save/" + url.PathEscape(name) + "?id=" + url.QueryEscape(id)
 	if got := f.server.wantStatus(206, "GET", route, nil, "Range: bytes=777-"); !bytes.Equal(got, third[777:]) {
@@ -89,6 +90,7 @@ os.remove("lock")'`, harness.NeedProgram(t, "python3", "python3"))
 	f.click("#versions", "Restore")
 	f.Wait("another newest version", "document.querySelector('#versions tbody tr').textContent.includes('MB')")
 	f.wantContent(name, "fifth")
+
 	for _, e := range f.Errors() {
 		if !strings.Contains(e, "status of 409") { // the file that was open
 			t.Error(e)

@@ -134,6 +134,7 @@ func newStalenessProbe(t *testing.T, frozen, writer *harness.Peer, promise time.
 	if err := os.Mkdir(writer.Path(probe.dir), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range probeFileCount {
 		probe.setExpected(probe.name(i), fileGone)
 		if i%4 != 3 {

@@ -131,6 +131,7 @@ func TestFailedSaveKeepsOldContents(t *testing.T) {
 	if out, code := d.p.Dfsd("reload"); code != 0 {
 		t.Fatalf("reload: %s", out)
 	}
+
 	d.wantSaveRefused("download", 8*mib) // the old book would make room for it
 	_, _ = writer.Run("import os; os.kill(os.getpid(), 9)")
 	d.wantSaveRefused("book", 40*mib)

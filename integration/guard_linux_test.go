@@ -21,6 +21,7 @@ func TestKilledGuardIsReplaced(t *testing.T) {
 	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
+
 	killed := time.Now()
 	for p.Guard() == 0 || p.Guard() == first || p.CountInLog("the mount has a guard again") == 0 {
 		if time.Since(killed) > 30*time.Second {

@@ -14,6 +14,7 @@ func TestStrayFilesAreHiddenOnlyAtTheUsualMountPoint(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	p.Terminate()
+
 	must(t, os.WriteFile(p.Path("stray"), []byte("local"), 0o644))
 	p.Restart()
 	waitUntil(t, "an event names the file", func() bool {

@@ -62,6 +62,7 @@ func usageOf(t *testing.T, pid int) (p processUsage) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for line := range strings.Lines(string(text)) {
 		f := strings.Fields(line)
 		if len(f) < 2 {
@@ -75,6 +76,7 @@ func usageOf(t *testing.T, pid int) (p processUsage) {
 			p.peak = kib << 10
 		}
 	}
+
 	fds, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 	if err != nil {
 		t.Fatal(err)
@@ -168,6 +170,7 @@ func TestPeerWithstandsHostileConnections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	frame := make([]byte, 32) // a request to join that announces the largest possible length
 	copy(frame, []byte{0xD5, 0xF5, 1, 1, 0, 0x10})
 	binary.BigEndian.PutUint32(frame[20:], 1<<32-1)
@@ -180,6 +183,7 @@ func TestPeerWithstandsHostileConnections(t *testing.T) {
 	for i := range noise {
 		noise[i] = byte(rng.Uint32())
 	}
+
 	hello := append([]byte{22, 3, 1, 0x3f, 0xff, 1, 0, 0x3f, 0xfb}, noise[:64]...) // the start of a TLS hello of 16 KiB
 	post := "POST /v1/status HTTP/1.1\r\nHost: control\r\nContent-Length: 100000000000\r\n\r\n{\"path\":\""
 	slow := map[string][]byte{

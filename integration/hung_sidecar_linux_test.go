@@ -69,6 +69,7 @@ func TestHungSidecarAndDrainRunNoTaskTwice(t *testing.T) {
 			t.Fatal(out)
 		}
 	}
+
 	peer("drain", spare) // so that both tasks run on one peer
 	once := submitTask(spare, "--at-most-once", "--", "sleep", "1"+seconds)
 	program, _ := programOf("1"+seconds, 0)

@@ -50,6 +50,7 @@ func changeWhileResting(t *testing.T, c *harness.Cluster, writer, reader *harnes
 		must(t, os.WriteFile(writer.Path(dir, "file"), []byte(strings.Repeat(text, 1000)), 0o644))
 		must(t, os.Chtimes(writer.Path(dir, "file"), then, then))
 	}
+
 	must(t, os.Mkdir(reader.Path(dir), 0o755)) // it is delegated to reader
 	must(t, os.WriteFile(reader.Path(dir, "gone"), nil, 0o644))
 	write("old")
@@ -83,6 +84,7 @@ func changeWhileResting(t *testing.T, c *harness.Cluster, writer, reader *harnes
 	if freeze {
 		reader.Thaw()
 	}
+
 	want := "file link new new new 700 found\n" + reader.Path(dir) + "\n"
 	if got, err := io.ReadAll(out); err != nil || string(got) != want {
 		t.Errorf("%s shows %q instead of %q: %v", reader.Name(), got, want, err)
@@ -144,6 +146,7 @@ func idleWithOpenFiles(t *testing.T, c *harness.Cluster, laptop *harness.Peer, s
 
 	overwrite("open", "old")
 	overwrite("mapped", "old...")
+
 	program := exec.Command(harness.NeedProgram(t, "python3", "python3"), "-uc", `import mmap, os, sys
 os.chdir(sys.argv[1])
 f, m = os.open("open", os.O_RDONLY), mmap.mmap(os.open("mapped", os.O_RDWR), 0)

@@ -107,6 +107,7 @@ func TestCloseWriteIsNotSentForFileCutByPowerLoss(t *testing.T) {
 	here := c.AddWithFlags("--no-store")
 	here.Kill()
 	here.From = ""
+
 	here.Restart()
 	imp := newImporter(t, here, there)
 
@@ -121,6 +122,7 @@ func TestCloseWriteIsNotSentForFileCutByPowerLoss(t *testing.T) {
 		awaitEvents(t, imp.watch, "CLOSE_WRITE f")
 		startPython(t, there.Mount).Must(t,
 			`f = rw("f", os.O_APPEND); os.write(f, os.urandom(9999)); os.close(os.dup(f))`)
+
 		before := size()
 		d.CutPower(t)
 		there.Kill()
@@ -175,6 +177,7 @@ func TestOlderDaemonNeverInheritsEchoedCalls(t *testing.T) {
 	downgradeWhileEchoing()
 	must(t, syscall.Kill(echoPID(t, p), syscall.SIGKILL))
 	imp.catchUp("CREATE")
+
 	wantReloadRefused(t, p, 4, "cannot take over")
 	installPrograms(t, newer, programs)
 	p.Reload()

@@ -118,6 +118,7 @@ func TestInotifyEventsAddUpToListing(t *testing.T) {
 			both.Go(func() { shuffleNames(t, p, own) })
 		}
 		both.Wait()
+
 		want := slices.Sorted(strings.FieldsSeq(harness.Shell(t, c.Peer(1).Mount, "ls")))
 		for i, listing := range listings {
 			waitUntil(t, fmt.Sprintf("the events of peer %d add up to %q", i+1, want), func() bool {

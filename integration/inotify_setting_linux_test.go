@@ -52,6 +52,7 @@ func TestInotifySettingTurnsEventsOnAndOff(t *testing.T) {
 	must(t, err)
 	defer other.Close()
 	awaitRest(t, c, here)
+
 	before := here.InotifyChanges()
 	link("other/unheard")
 	link("watched/resting")
@@ -72,6 +73,7 @@ func TestInotifyWorksWithoutRoot(t *testing.T) {
 	harness.NeedProgram(t, "inotifywait", "inotify-tools")
 	script, err := filepath.Abs("testdata/inotify-user.sh")
 	must(t, err)
+
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "unshare", "--mount", "--pid", "--mount-proc", "--kill-child", "bash", script)

@@ -83,11 +83,13 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 		p.Kill()
 		p.MarkRemoved()
 	}
+
 	recoverAlone(t, joined)
 	for _, p := range lost {
 		removeDeadPeer(t, joined, p.Name())
 	}
 	waitUntil(t, "the removals rotate the keys", func() bool { return joined.Status().Cluster.DataKey > before })
+
 	joined.Kill()
 	joined.Restart()
 	read(joined)

@@ -36,6 +36,7 @@ func TestLaptopsRejoinAfterNetworkIsRenumbered(t *testing.T) {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
 	ids := []string{running.Status().Self.ID, stopped.Status().Self.ID}
+
 	stopped.Terminate()
 	c.Renumber(1)
 

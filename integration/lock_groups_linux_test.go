@@ -41,9 +41,11 @@ child = subprocess.Popen("exec 3> child/log; echo; read x", shell=True, stdin=-1
 	neighbour.Must(t, `f = lock("child/lock")`)
 	script.Must(t, `f = os.open("script/lock", os.O_RDWR|os.O_CREAT)
 subprocess.check_call(["flock", str(f)], pass_fds=[f])`)
+
 	db := startSQLiteShell(t, laptop.Path("mail", "db"))
 	db.want(t, "pragma journal_mode=wal; create table t(n); insert into t values(1);", "wal")
 	meanwhile()
+
 	script.Must(t, `opener = threading.Thread(target=os.open, args=("script/log", os.O_WRONLY|os.O_CREAT))
 opener.start(); opener.join()`)
 	db.want(t, "begin; insert into t values(2);", "")

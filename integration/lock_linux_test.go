@@ -162,6 +162,7 @@ func logUncontended(t *testing.T, path string, set lockFunc) {
 		t.Fatal(err)
 	}
 	defer unix.Close(fd)
+
 	const times = 100
 	began := time.Now()
 	for range times {
@@ -179,6 +180,7 @@ func incrementCounter(path string, times int, set lockFunc) error {
 		return err
 	}
 	defer unix.Close(fd)
+
 	for range times {
 		if err := set(fd, unix.F_WRLCK); err != nil {
 			return fmt.Errorf("lock: %w", err)
@@ -188,6 +190,7 @@ func incrementCounter(path string, times int, set lockFunc) error {
 		if err != nil {
 			return err
 		}
+
 		k, err := strconv.Atoi(string(b[:n]))
 		if err != nil {
 			return err
@@ -427,6 +430,7 @@ func lockAndOpen(t *testing.T, holder, waiter *harness.Peer, name string) (held,
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := unix.FcntlFlock(uintptr(fd), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != unix.EAGAIN {
 		t.Fatalf("a lock that is held: %v", err)
 	}

@@ -22,6 +22,7 @@ func TestLockListHidesPathsFromUnauthorizedUsers(t *testing.T) {
 	bob := shellUser{t: t, programs: programs, peer: p, id: 3001}
 	harness.Shell(t, p.Mount, `chmod 755 ../../..; install -d -m 700 -o 3000 ann; install -d -m 700 -o 3001 bob
 		touch ann/pay ann/gone bob/plan bob/given; chown 3000 ann/* bob/given; chown 3001 bob/plan`)
+
 	for _, name := range []string{"ann/pay", "ann/gone", "bob/plan", "bob/given"} {
 		f, err := os.Open(holder.Path(name))
 		must(t, err)

@@ -159,6 +159,7 @@ echo a >>"$1/started"; echo b >>"$1/started"; while [ ! -e "$1/stop" ]; do sleep
 	if err := errors.Join(err, statErr); err != nil || strings.Count(printed.String(), "tasks: "+id+" (") != 1 {
 		t.Fatalf("%v; reload prints: %s", err, &printed)
 	}
+
 	awaitLines(t, p.Path("started"), 3)
 
 	stop := time.AfterFunc(3*time.Second, func() { os.WriteFile(p.Path("stop"), nil, 0o644) })

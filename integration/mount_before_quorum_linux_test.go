@@ -238,6 +238,7 @@ func TestCrashAndStopBeforeQuorumKeepMountPointClean(t *testing.T) {
 		go func() { ended <- os.WriteFile(p.Path(name), []byte("x"), 0o644) }()
 		return ended
 	}
+
 	// By then its supervisor knows the daemon.
 	expectSoon(t, "waiting for the voter", func() bool { return p.CountInLog("waiting for the cluster") > 0 })
 	first, before, waiting := p.Daemon(), mountDevice(t, p), write("before")

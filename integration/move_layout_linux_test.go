@@ -46,6 +46,7 @@ func TestMovedFilesGetTheirCopies(t *testing.T) {
 			t.Fatalf("%s: %+v", name, w)
 		}
 	}
+
 	// The new directories are delegated to the mount, so it carries out the first move alone.
 	for dir, layout := range map[string]string{"top/one": "copies=1", "top/three": "copies=3"} {
 		check(os.MkdirAll(p.Path(dir), 0o755))

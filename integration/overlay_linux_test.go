@@ -91,6 +91,7 @@ func TestOverlayfsWorksOnDrive(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Env: oldKernelEnv})
 	for name, rootless := range map[string]bool{"root": false, "rootless": true} {
 		useOverlay(t, c.Peer(1).Path(name), rootless, func() {})
+
 		for _, hidden := range []string{"moved", "removed"} {
 			var st syscall.Stat_t
 			err := syscall.Lstat(c.Peer(2).Path(name, "upper", hidden), &st)
@@ -99,6 +100,7 @@ func TestOverlayfsWorksOnDrive(t *testing.T) {
 			}
 		}
 	}
+
 	// The drive takes neither of the kernel's two levels of stacked file systems.
 	harness.Shell(t, t.TempDir(), `mkdir empty first second; unshare --mount sh -ec '
 		mount -t overlay overlay -o "lowerdir=$0:empty" first
@@ -117,6 +119,7 @@ func TestOverlayfsSurvivesConflictsAndLostLeases(t *testing.T) {
 		both.Go(func() { churnNames(t, c.Peer(1), c.Peer(2), "one", 20) })
 		both.Go(func() { churnNames(t, c.Peer(2), c.Peer(1), "two", 20) })
 		both.Wait()
+
 		c.Peer(1).FreezeDaemon()
 		if err := writeFile(c.Peer(2).Path("after the lease"), nil); err != nil {
 			t.Error(err)

@@ -75,6 +75,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 		if round%2 == 0 {              // the kill comes during a conversion; otherwise during the leader's walk
 			tree.mustCtl(writer, "layout", "convert", c.Peer(writer).Path("tree"))
 		}
+
 		if round%8 == harness.SizeByTier(2, 6) {
 			c.KillAll()
 			c.RestartAll()
@@ -101,6 +102,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 			flipBit(t, s, r.Int64N(info.Size()), uint(r.IntN(8)))
 		}
 	}
+
 	if h := sumScrubHealth(runScrub(t, c.Peer(2))); h.Healed == 0 || h.Waiting+h.Damaged != 0 {
 		t.Errorf("the scrub: %+v", h)
 	}

@@ -138,6 +138,7 @@ func TestPushedPagesHideNoChange(t *testing.T) {
 	m := &modelFile{t: t, random: testenv.Rand(t)}
 	m.must(os.WriteFile(c.Peer(1).Path("from"), bytes.Repeat([]byte("from"), modelFileMax/4), 0o644))
 	m.rewrite(c.Peer(1))
+
 	ways := map[string]func(*harness.Peer){
 		"write":             m.write,
 		"a map":             m.writeMapped,

@@ -192,6 +192,7 @@ func TestMinorityMountWaitsInterruptibly(t *testing.T) {
 	fx.Isolate(3)
 	_, patient := cp("a/patient")
 	killed, interrupted := cp("b/interrupted")
+
 	settle := time.After(5 * time.Second)
 	select {
 	case err := <-patient:

@@ -66,6 +66,7 @@ func TestPinnedFilesAreReadableOffline(t *testing.T) {
 	if code != 0 || !strings.Contains(out, "complete") || !strings.Contains(out, "set when-cut-off read") {
 		t.Fatalf("pin add: exit code %d, %s", code, out)
 	}
+
 	t.Run("a user", func(t *testing.T) { checkUserPins(t, laptop) })
 
 	for _, file := range cacheFiles(t, laptop) {
@@ -76,6 +77,7 @@ func TestPinnedFilesAreReadableOffline(t *testing.T) {
 	awaitPinned(t, laptop, 4)
 	must(t, os.Remove(slices.Max(cacheFiles(t, laptop)))) // the newest: a damaged one may be going
 	awaitPinned(t, laptop, 4)
+
 	seen, err := os.ReadFile(laptop.Path("seen"))
 	must(t, err)
 	if laptop.Metric("dfs_cache_read_errors_total") == 0 || laptop.Metric("dfs_cache_pinned_bytes") < 5<<20 {

@@ -56,14 +56,17 @@ func injectFaults(c *harness.Cluster, rng *rand.Rand) {
 	holdFault := func() { <-time.After(time.Duration(1000+rng.IntN(1000)) * time.Millisecond) }
 	randomPeer := func() int { return 1 + rng.IntN(3) }
 	holdFault()
+
 	p := c.Peer(randomPeer())
 	p.Freeze()
 	holdFault()
 	p.Thaw()
 	holdFault()
+
 	c.Isolate(randomPeer())
 	holdFault()
 	c.Heal()
+
 	p = c.Peer(randomPeer())
 	p.Kill()
 	holdFault()

@@ -151,6 +151,7 @@ func checkGoBuild(t *testing.T, mounts []string) {
 			"os.Stderr.WriteString(http.StatusText(200)[:0] + \"hello\") }\n"
 		env = append(env, "GOCACHE="+filepath.Join(mounts[1], "go-cache"), "GOTMPDIR="+mounts[1])
 	}
+
 	dir := func(mount int) string { return filepath.Join(mounts[mount], "hello") }
 	err := errors.Join(os.Mkdir(dir(0), 0o755),
 		os.WriteFile(filepath.Join(dir(0), "go.mod"), []byte("module hello\n"), 0o644),
@@ -190,6 +191,7 @@ func checkStressNG(t *testing.T, mounts []string) {
 	if harness.Soak() {
 		seconds = "60"
 	}
+
 	dir := filepath.Join(mounts[0], "stress")
 	if err := os.Mkdir(dir, 0o777); err != nil {
 		t.Fatal(err)

@@ -26,6 +26,7 @@ func startPrometheus(t *testing.T, peer, alerts string) (address string) {
 	if err != nil {
 		t.Skip("prometheus is missing: apt install prometheus")
 	}
+
 	dir := t.TempDir()
 	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [%q]\n"+
 		"scrape_configs: [{job_name: dfs, static_configs: [{targets: [%q]}]}]\n", alerts, peer)
@@ -56,6 +57,7 @@ func queryPrometheus(t *testing.T, address, expression string) (series int, prob
 		return 0, err.Error()
 	}
 	defer res.Body.Close()
+
 	var doc struct {
 		Error string
 		Data  struct{ Result []json.RawMessage }

@@ -73,6 +73,7 @@ func TestDirectoryQuotasHoldOnAllMounts(t *testing.T) {
 	if unit := uint64(df.Bsize); df.Blocks*unit != 4<<20 || df.Bavail*unit != 3<<20 || df.Files != 4 || df.Ffree != 1 {
 		t.Errorf("df: %+v", df)
 	}
+
 	wantError("moving a large file in", unix.EDQUOT, os.Rename(b.Path("big"), b.Path("photos/big")))
 	wantError("moving a directory in", unix.EXDEV, os.Rename(b.Path("outside"), b.Path("photos/in")))
 	wantError("link", unix.EXDEV, os.Link(b.Path("big"), b.Path("photos/big")))
@@ -125,6 +126,7 @@ func TestDirectoryQuotasHoldOnAllMounts(t *testing.T) {
 	if all < limit || all > limit+2*64<<20 {
 		t.Errorf("%d bytes were accepted under a limit of %d", all, limit)
 	}
+
 	for _, dir := range []string{"photos/0", "photos/1"} { // a look from the other side ends the delegations
 		for _, p := range c.Peers() {
 			list, err := os.ReadDir(p.Path(dir))

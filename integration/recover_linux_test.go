@@ -83,6 +83,7 @@ func startBackgroundWriter(t *testing.T, p *harness.Peer) *backgroundWriter {
 	w := &backgroundWriter{t: t, ended: make(chan struct{}), closed: map[string]uint64{}}
 	own := p.Name() + "-own"
 	must(t, os.Mkdir(p.Path(own), 0o755))
+
 	go func() {
 		defer close(w.ended)
 		for i := uint64(0); ; i++ {
@@ -130,6 +131,7 @@ func TestRecoveryIsRefusedWhenOnlyLearnerIsLost(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
 	left, lost := c.Peer(1), c.Peer(2)
 	lost.Kill()
+
 	var r admin.Recovery
 	if code := left.CtlJSON(&r, "cluster", "recover", "--yes"); code != 4 || r.Begun || r.Refused == "" {
 		t.Fatalf("%d %+v", code, r)
@@ -199,6 +201,7 @@ func recoverAlone(t *testing.T, p *harness.Peer) {
 	if r.Begun || r.Index == 0 || r.Epoch != "0" {
 		t.Fatalf("%+v", r)
 	}
+
 	began := time.Now()
 	out, code := p.Ctl("cluster", "recover", "--yes")
 	if code != 0 {
@@ -279,6 +282,7 @@ func TestRemovedServerIsAdvisedToSalvage(t *testing.T) {
 	if out, code := desktop.Ctl("peer", "remove", server.Name()); code != 0 {
 		t.Fatal(out)
 	}
+
 	server.Up()
 	defer server.MarkRemoved()
 	defer server.Terminate()

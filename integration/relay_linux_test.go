@@ -64,6 +64,7 @@ func (c *natCluster) awaitLinks() {
 			}
 			want[fmt.Sprintf("peer-%d", k+1)] = way
 		}
+
 		for end := time.Now().Add(20 * time.Second); ; sleep(50 * time.Millisecond) {
 			for _, q := range p.Status().Peers {
 				got[q.Name] = q.Link

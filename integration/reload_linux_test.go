@@ -154,11 +154,13 @@ func reloadWithOpenFiles(t *testing.T, p, other *harness.Peer, release *harness.
 	py.Must(t, `
 f, log = rw("f"), rw("log", os.O_APPEND)
 fcntl.flock(f, fcntl.LOCK_EX); os.write(f, b"...."); m = mmap.mmap(f, 4)`)
+
 	for i, programs := range []string{harness.Program(""), release.Programs(t), harness.Program("")} {
 		installPrograms(t, programs, p.From)
 		py.Must(t, fmt.Sprintf(`os.write(log, b"%d"); m[%[1]d] = ord("x"); m.flush()`, i))
 		p.Reload()
 	}
+
 	rival.Want(t, `fcntl.flock(rw("f"), fcntl.LOCK_SH|fcntl.LOCK_NB)`, "EAGAIN")
 	py.Must(t, `os.write(log, b"3"); os.fsync(log); os.fsync(f)`)
 	rival.Want(t, `open("f").read() + open("log").read()`, "xxx.0123")

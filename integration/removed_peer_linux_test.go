@@ -26,6 +26,7 @@ func TestRemovedServerPutsDriveAsideAndJoinsAgain(t *testing.T) {
 
 	harness.Shell(t, server.Mount, "seq 9999 >before; sync before")
 	leave(4, "next: omit --put-aside", "--put-aside", "--yes")
+
 	server.Kill()
 	recoverAlone(t, desktop)
 	removeDeadPeer(t, desktop, server.Name())
@@ -83,6 +84,7 @@ func TestOnlyAnAdminsRemovalStopsAServer(t *testing.T) {
 	if out, code := server.Ctl("peer", "role", other.Name(), "user"); code != 0 {
 		t.Fatal(out)
 	}
+
 	server.Freeze()
 	recoverAlone(t, other)
 	removeDeadPeer(t, other, server.Name())

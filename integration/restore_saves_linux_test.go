@@ -158,6 +158,7 @@ func (fx restoreFixture) checkOverwrites() {
 	if _, err := fx.Peer(1).Admin.ReadVersion(fx.t.Context(), confined); err == nil {
 		fx.t.Error("a version from outside of the folder was read")
 	}
+
 	fx.restore(0, "sub/g", "--at", second)
 	fx.restore(0, "secret", "--id", fx.versions("secret")[1].ID)
 	fx.wantOutput("cat sub/g secret; stat -c %a sub/g secret", "2 1 644 600")
@@ -281,6 +282,7 @@ func (fx restoreFixture) checkSkippedFiles() {
 		for f in log ` + files + `; do save $f 1; done`)
 	fx.runScript("for f in places " + files +
 		"; do save $f 2; done; ln linked ../link; echo 2 >> log; touch places-journal")
+
 	f, err := os.OpenFile(fx.Peer(2).Path(fx.dir, "open"), os.O_WRONLY, 0)
 	fx.must(err)
 	defer f.Close()
@@ -292,6 +294,7 @@ func (fx restoreFixture) checkSkippedFiles() {
 		"places": "database",
 		"log":    "no-version",
 	})
+
 	fx.ctl(1, 4, "--to", "restore", fx.path("places"), "--at", before)
 	fx.restore(0, "places", "--at", before, "--to", fx.path("old"))
 	fx.wantOutput("cat places "+files+"; head -c 6 old", "2 2 2 2 2 1 1 SQLite")
@@ -303,6 +306,7 @@ func (fx restoreFixture) checkPutAside() {
 	fx.ctl(1, 0, "", "trash", "keep", fx.path(""), "off")
 	fx.ctl(1, 0, "f.before-restore-2", "restore", fx.path("f"), "--at", first)
 	fx.wantOutput("cat f f.*", "1 mine 2")
+
 	fx.ctl(1, 0, "", "quota", "set", fx.path(""), "bytes=1M")
 	fx.wantSkipped(fx.restore(6, "large", "--at", first), map[string]string{"large": "room"})
 	fx.wantOutput("stat -c %s large; ls -A | wc -l", "600001 4")
@@ -382,6 +386,7 @@ func (fx restoreFixture) checkDatabaseJournal() {
 	fx.ctl(1, 4, "--to", "restore", fx.path("a.db"), "--at", then)
 	fx.wantSkipped(fx.restore(6, "a.db", "--at", then, "--to", fx.path("b.db")),
 		map[string]string{"a.db-wal": "no-version"})
+
 	fx.runScript("cat a.db-wal >> a.db; rm a.db-wal")
 	fx.ctl(1, 6, "c.db-wal", "restore", fx.path("a.db"), "--at", then, "--to", fx.path("c.db"))
 	fx.wantOutput("cat c.db c.db-wal", "pages first")

@@ -77,6 +77,7 @@ func (fx restoreFixture) checkPartialTrash() {
 	fx.ctl(1, 6, "the snapshot nightly may have the rest", "restore", fx.path("p"))
 	fx.ctl(1, 0, "from the snapshot nightly", "restore", fx.path("p/b"))
 	fx.wantOutput("cat p/*", "1 2")
+
 	fx.ctl(1, 3, "dfsctl backup", "restore", fx.path("p/c"))
 	fx.ctl(1, 2, "either", "restore", fx.path("p/c"), "--at", "")
 }
@@ -97,6 +98,7 @@ func (fx restoreFixture) checkUnitWithoutRoom() {
 	fx.ctl(1, 0, "", "quota", "set", fx.path(""), "bytes=1M")
 	fx.wantSkipped(fx.restore(6, "p", "--at", before), map[string]string{"pack": "room", ".git": "failed"})
 	fx.wantOutput("ls -A p", "f")
+
 	fx.ctl(1, 0, "", "quota", "set", fx.path(""), "bytes=10M")
 	fx.restore(0, "p", "--at", before)
 	fx.wantOutput("ls -A p/.git", "HEAD pack")
@@ -130,9 +132,11 @@ func (fx restoreFixture) checkPrompts() {
 	fx.runScript("mkdir d; echo 1 | tee f d/a d/b; save f 2; save f 3; sed -i s/1/2/ d/a; rm d/b")
 	fx.ctl(1, 2, "2 earlier versions", "restore", fx.path("f"), "--yes")
 	fx.ctl(1, 2, "1 replaced", "restore", fx.path("d"), "--yes")
+
 	fx.restoreAtTerminal("f", `\n`, 4)
 	fx.restoreAtTerminal("d", `2\nn\n`, 4)
 	fx.wantOutput("cat f d/*", "3 2")
+
 	fx.restoreAtTerminal("f", `y\n`, 0)
 	fx.restoreAtTerminal("d", `2\ny\n`, 0, "REPLACES", "Restore 2 files, replacing 1 present file?")
 	fx.wantOutput("cat f d/*", "2 1 1")
@@ -160,6 +164,7 @@ func (fx restoreFixture) checkDesktopTrash() {
 	fx.ctl(1, 6, there, "restore", file)
 	fx.ctl(1, 3, there, "versions", file)
 	fx.ctl(1, 3, there, "trash", "restore", file)
+
 	if os.Geteuid() == 0 {
 		fx.runScript("chown 77 ../" + bin)
 		fx.ctl(1, 3, "neither", "restore", file)

@@ -43,6 +43,7 @@ func checkRemoteTerminal(t *testing.T, c *harness.Cluster) {
 		}
 		return nil
 	})
+
 	eventually(t, "standard input goes to another peer", func() error {
 		cmd := exec.Command(harness.Program("dfsctl"), "--data", p.Data, "run", "-i", "--", "wc", "-c")
 		cmd.Stdin = strings.NewReader(strings.Repeat("x", 3_000_000))
@@ -69,6 +70,7 @@ func checkInputLocality(t *testing.T, c *harness.Cluster) {
 	if err := os.WriteFile(owner.Path("in", "file"), make([]byte, 5_000_000), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "its reader runs where it is", func() error {
 		if out, code := by.Ctl("run", "--input", by.Path("in", "file"), "--", "wc", "-c",
 			by.Path("in", "file")); code != 0 || !strings.HasPrefix(out, "5000000 ") {
@@ -91,6 +93,7 @@ func checkCachedResults(t *testing.T, c *harness.Cluster) {
 		if err := os.WriteFile(writer.Path("cached"), []byte(want), 0o644); err != nil {
 			t.Fatal(err)
 		}
+
 		var of [2]string
 		for i := range of {
 			if out, code := by.Ctl("run", "--cached", "--input", by.Path("cached"), "--", "cat", "cached"); code != 0 ||

@@ -146,6 +146,7 @@ func TestSalvageKeepsDivergedHistoriesApart(t *testing.T) {
 		st, err := voter.Admin.Status(t.Context())
 		return err == nil && strings.Contains(st.Self.Reason, "both are kept; run")
 	})
+
 	recoverAlone(t, voter)
 	waitUntil(t, "the second peer can rejoin", func() bool {
 		_, err := second.Admin.Rejoin(t.Context(), "", false)
@@ -175,6 +176,7 @@ func TestSalvageIntoADriveSyncs(t *testing.T) {
 	for i := range files {
 		must(t, os.WriteFile(old.Path(strconv.Itoa(i)), seededBytes(uint64(i), 5000), 0o644))
 	}
+
 	old.Terminate()
 	(&salvageFixture{T: t}).runSalvage(0, old.Data, "--to", fresh.Path("saved"))
 	mustRead(t, fresh.Path("saved", "0"), seededBytes(0, 5000))

@@ -101,6 +101,7 @@ func (fx *salvageFixture) wantSalvaged(code int, flags ...string) (to string, r 
 	to = filepath.Join(fx.TempDir(), "saved")
 	out, _ := fx.runSalvage(code, slices.Concat(fx.data, flags, []string{"--json", "--to", to})...)
 	must(fx.T, json.Unmarshal([]byte(out), &r))
+
 	got := readTreeDetails(fx.T, to, false)
 	for _, l := range r.Missing {
 		delete(got, l.Partial)
@@ -281,6 +282,7 @@ func TestSalvageRecoversTreeFromDamagedPeers(t *testing.T) {
 		if st.Blocks*512 > 4<<20 || len(r.Notes) > 0 {
 			fx.Errorf("the sparse file has %d blocks; notes: %q", st.Blocks, r.Notes)
 		}
+
 		fx.mount(parent, parent, "", unix.MS_BIND, "")
 		fx.mount("", parent, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, "")
 		fx.wantSalvaged(0)
@@ -332,6 +334,7 @@ func TestSalvageRecoversTreeFromDamagedPeers(t *testing.T) {
 			!slices.Equal(r.Missing[0].Ranges, []salvage.Range{{Offset: 8192, Length: 4096}}) {
 			fx.Fatalf("%+v", r)
 		}
+
 		rest := seededBytes(1, 200_000)
 		clear(rest[8192:][:4096])
 		mustRead(fx.T, filepath.Join(to, r.Missing[0].Partial), rest)
@@ -370,6 +373,7 @@ func TestSalvageRecoversTreeFromDamagedPeers(t *testing.T) {
 		fx.runSalvage(2, fx.data...)
 		fx.wantRefused(3, "no data directory", dir)
 		fx.wantRefused(3, "--only", "--only", "/absent")
+
 		fx.mount("tmpfs", dir, "tmpfs", 0, "size=1m")
 		_, errs := fx.runSalvage(1, append(fx.data, "--to", dir)...)
 		if left, _ := os.ReadDir(dir); len(left) > 0 || !strings.Contains(errs, "larger disk") {
@@ -509,10 +513,12 @@ func TestSalvageReadsDataOfEveryRelease(t *testing.T) {
 		fx := newSalvageFixture(t, c)
 		p.Terminate()
 		fx.wantSalvaged(0)
+
 		fx.runOnCopy("only the log", func(fx *salvageFixture) {
 			fx.remove(0, "state")
 			fx.wantSalvaged(0)
 		})
+
 		fx.runOnCopy("only a damaged state", func(fx *salvageFixture) {
 			fx.remove(0, "log")
 			table := fx.globFiles(0, "state/*/*.sst")[0]

@@ -22,6 +22,7 @@ func TestSambaIgnoresCase(t *testing.T) {
 	dir := t.TempDir()
 	p, other := c.Peer(1), c.Peer(2)
 	must(t, os.Chmod(filepath.Dir(dir), 0o755)) // also above the mounts
+
 	var share struct{ Config string }
 	p.CtlJSON(&share, "serve", "samba", p.Mount, "--print", "--user", "nobody", "--name", "all")
 	smb := startSamba(t, dir, share.Config)
@@ -35,6 +36,7 @@ func TestSambaIgnoresCase(t *testing.T) {
 		harness.Shell(t, on.Mount, `umask 0; mkdir -p "$0"; for n; do echo "<$n>" > "$0/$n"; done`,
 			append([]string{folder}, names...)...)
 	}
+
 	// expect runs commands that must print want, and no other error.
 	expect := func(t *testing.T, commands, want string) string {
 		t.Helper()
@@ -44,6 +46,7 @@ func TestSambaIgnoresCase(t *testing.T) {
 		}
 		return out
 	}
+
 	const absent = "NT_STATUS_OBJECT_NAME_NOT_FOUND"
 
 	t.Run("new names need no listing", func(t *testing.T) {

@@ -25,12 +25,14 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 	}
 	other := c.Peer(1)
 	daemon := p.Daemon()
+
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	must(os.MkdirAll(p.Path("home/work"), 0o755))
 	here, err := os.Open(p.Path("home")) // stands for a program's working directory
 	must(err)
@@ -50,6 +52,7 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 	must(draft.Sync())
 	_, err = draft.WriteString(" and what was not flushed")
 	must(err)
+
 	doomed, err := os.Create(p.Path("doomed"))
 	must(err)
 	defer doomed.Close()
@@ -79,6 +82,7 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 			}
 		})
 	}
+
 	sleep(300 * time.Millisecond)
 	p.Freeze()
 	sleep(4 * time.Second)
@@ -89,6 +93,7 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 		t.Errorf("the draft reads %q, %v while its writer sleeps", got, err)
 	}
 	sleep(time.Second) // time in which the others delete files that nobody has open
+
 	p.Thaw()
 	if got, err := os.ReadFile(p.Path("shared")); err != nil || string(got) != "newer" {
 		t.Errorf("after waking it reads %q, %v", got, err)
@@ -109,11 +114,13 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 		string(got) != "before and what was not flushed, and after" {
 		t.Errorf("the draft reads %q, %v", got, err)
 	}
+
 	if fd, err := syscall.Openat(int(here.Fd()), "work", syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0); err != nil {
 		t.Errorf("the working directory is lost: %v", err)
 	} else {
 		syscall.Close(fd)
 	}
+
 	n := 0
 	for k := range made {
 		for i := range made[k] {
@@ -126,6 +133,7 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 		}
 	}
 	t.Logf("%d files were written around the pause", n)
+
 	p.WaitReady()
 	c.WaitHealthy()
 	if p.Daemon() != daemon {

@@ -172,6 +172,7 @@ func checkTwoWriters(t *testing.T, c *harness.Cluster, long time.Duration) {
 	if err := os.WriteFile(c.Peer(1).Path("two"), was, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	rounds := 0
 	for end := time.Now().Add(long); time.Now().Before(end) && !t.Failed(); rounds++ {
 		is := seededBytes(uint64(rounds), 1<<20+13)
@@ -230,6 +231,7 @@ func writeSpans(random *testenv.SharedRand, path string, data []byte, spans []sp
 		return err
 	}
 	defer func() { f.Close() }()
+
 	random.Shuffle(len(spans), func(i, j int) { spans[i], spans[j] = spans[j], spans[i] })
 	for _, s := range spans {
 		if _, err := f.WriteAt(data[s.from:s.to], int64(s.from)); err != nil {

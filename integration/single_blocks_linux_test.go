@@ -60,6 +60,7 @@ func readDamagedSingleBlocks(t *testing.T, c *harness.Cluster) {
 	want := seededBytes(1, 600<<10+77)
 	must(t, writeSynced(writer.Path("blocks/rotten"), want))
 	must(t, writeSynced(writer.Path("blocks/sound"), want))
+
 	wantFile := func(p *harness.Peer, name string) {
 		t.Helper()
 		dropPages(t, p.Path(name))

@@ -19,6 +19,7 @@ func TestSnapshotsStayIntactOnFullDisks(t *testing.T) {
 	fx := clusterFixture{c.Cluster, t}
 	p := c.Peer(1)
 	photo := func(i int) string { return p.Path(fmt.Sprint("photos/", i)) }
+
 	leaveFree := func(bytes int64) { c.leaveFree(1, bytes); c.leaveFree(2, bytes) }
 	awaitSnapshot := func(dir string) string {
 		var list []os.DirEntry

@@ -102,6 +102,7 @@ func checkTreeRestore(t *testing.T, c *harness.Cluster) {
 	must(t, errors.Join(unix.Setxattr(p.Path("tree", "a"), "system.posix_acl_default", list, 0),
 		unix.Setxattr(p.Path("tree", "plain"), "system.posix_acl_access", list, 0),
 		unix.Setxattr(p.Path("tree", "program"), "user.colour", []byte("red"), 0)))
+
 	mustCtl(t, p, "layout", "set", p.Path("tree", "a", "b", "empty"), "copies=3")
 	want := detailedTree(t, p.Path("tree"))
 
@@ -124,11 +125,13 @@ func checkTreeRestore(t *testing.T, c *harness.Cluster) {
 	if l, err := p.Admin.Layout(t.Context(), "/tree/a/b/empty"); err != nil || l.Copies != 3 {
 		t.Errorf("the restored layout: %+v, %v", l, err)
 	}
+
 	for _, path := range []string{"/tree", "/tree/program"} {
 		if s, err := p.Admin.Stat(t.Context(), path); err != nil || strings.Contains(s.Layout.Text, "unit=64K") {
 			t.Errorf("%s has kept the later layout: %+v, %v", path, s.Layout, err)
 		}
 	}
+
 	extent := func(path string) string {
 		w, err := p.Admin.Where(t.Context(), path)
 		must(t, err)

@@ -60,6 +60,7 @@ func (u homeUser) startSync() (stop func(syscall.Signal)) {
 	cmd.Stderr = &log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: u.id, Gid: u.id, Groups: u.groups}}
 	must(u.t, cmd.Start())
+
 	var once sync.Once
 	stop = func(signal syscall.Signal) {
 		once.Do(func() {
@@ -101,6 +102,7 @@ func TestSyncKeepsFolderEqualFromAddToRemove(t *testing.T) {
 	ann.startSync()
 	ann.run("dfsctl sync run", 7, "keeps your folders already")
 	ann.run(add+"--ignore ''; ls $D/ann/docs", 0, "c.o")
+
 	ann.run("mv docs/sub docs/moved; echo three >docs/moved/a; rm docs/b", 0)
 	harness.Shell(t, server.Path("ann/docs"), `echo far >"$0"`, "caf\xe9")
 	ann.awaitSuccess("diff -r -x .dfs-sync -x '.dfs-sync-????????' docs $D/ann/docs")
@@ -242,6 +244,7 @@ func TestSyncSharesFolderBetweenTwoAccounts(t *testing.T) {
 		p.startSync()
 		p.run("dfsctl sync add family $D/family", 0, "is equal")
 	}
+
 	ann.run("umask 077; mkdir family/lists; echo milk >family/lists/shop", 0)
 	bob.awaitSuccess("grep milk family/lists/shop")
 	bob.run("echo eggs >>family/lists/shop", 0)
@@ -268,10 +271,12 @@ func TestSyncLetsTheLaptopRest(t *testing.T) {
 		people[name].run("mkdir docs; for i in $(seq 40); do seq 999 >docs/$i; done; "+
 			"dfsctl sync add --no-service docs $D/"+name, 0, "is equal")
 	}
+
 	waitUntil(t, "the laptop rests", func() bool {
 		info := leaderViewOf(t, c, laptop)
 		return info.Batched && !info.Lease
 	})
+
 	harness.Shell(t, c.Peer(1).Mount, "echo news | tee ann/letter owner/letter")
 	for _, p := range people {
 		waitUntil(t, "the letter arrives", func() bool {

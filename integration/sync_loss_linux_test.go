@@ -15,6 +15,7 @@ func TestSyncPausesAndReuploadsAfterDataLoss(t *testing.T) {
 		t.Helper()
 		harness.Shell(t, server.Mount, `ctl=$0 disk=$1; `+lines, harness.Program("dfsctl"), disk)
 	}
+
 	onServer(`$ctl disk add $disk:2G`)
 
 	ann.run("mkdir docs; for i in $(seq 12); do seq $i 99999 >docs/$i; done; cp -r docs good; "+

@@ -80,6 +80,7 @@ func TestWritersVersionChangesOnlyOnWrite(t *testing.T) {
 		must(t, err)
 		return answers[0].Written
 	}
+
 	for _, p := range []*harness.Peer{c.Peer(1), c.Peer(2)} {
 		var first uint64
 		harness.Shell(t, p.Mount, "echo 1 >f; sync f")

@@ -105,6 +105,7 @@ func TestForeignFileSystemsAreOnlyFurtherDisks(t *testing.T) {
 		if text := string(out); err == nil || !strings.Contains(text, lack) || !strings.Contains(text, "RUN=DIR") {
 			t.Fatalf("dev: %v: %s", err, out)
 		}
+
 		p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
 		ctlOK(t, p, "disk", "add", dir+"/disk")
 	}

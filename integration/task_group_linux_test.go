@@ -32,6 +32,7 @@ func TestMembersRunTasksAsThemselves(t *testing.T) {
 	outsider.groups = nil
 	elsewhere.peer = c.Peer(1)
 	root.id = 0
+
 	outsider.run("dfsctl run -- true", 125, "only members of 4000")
 	elsewhere.run("dfsctl run -- true", 125, "config set task-group")
 	root.run("cd ann; dfsctl run -- true", 126, "config set task-group")
@@ -199,6 +200,7 @@ func TestCancelStopsBatchBetweenSubmissions(t *testing.T) {
 	root := ann
 	root.id = 0
 	root.peer = c.Peer(1)
+
 	var batch sync.WaitGroup
 	batch.Go(func() { // the full pipe holds run up
 		ann.run(`cd ann; { dfsctl run --each -j 1 -- head -c {} /dev/zero ::: 2M 1 1 || echo code $? >&2; } |

@@ -58,6 +58,7 @@ func checkTaskResults(t *testing.T, c *harness.Cluster) {
 		filepath.Join(dir, "sq.py")); out != "25\n" || code != 0 {
 		t.Fatalf("%d %q", code, out)
 	}
+
 	for _, x := range []struct {
 		args []string
 		out  string

@@ -42,6 +42,7 @@ func TestTasksAvoidBusyPeers(t *testing.T) {
 			wrong++
 		}
 	}
+
 	if wrong > 0 {
 		t.Fatalf("tasks went to the busy peer, %d times", wrong)
 	}

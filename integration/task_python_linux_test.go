@@ -176,6 +176,7 @@ func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 	const asStarlark = "note: cafe.py runs as Starlark, not with python3: no peer that may run it has python3 and a " +
 		"sandbox (dfsd doctor says what is missing)\n5\n"
 	wantRun(t, server, asStarlark, file)
+
 	var failed control.TaskInfo
 	server.CtlJSON(&failed, "run", scriptFile(t, "fails.py", "exit(len('café'))"))
 

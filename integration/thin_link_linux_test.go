@@ -64,6 +64,7 @@ func TestLaptopWritesAndReadsOverThinLink(t *testing.T) {
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
 	c.WaitHealthy()
+
 	up, down := seededBytes(1, thinLinkFileSize()), seededBytes(2, thinLinkFileSize())
 	must(t, ddSynced(server.Path("down"), down))
 	laptop.LimitBandwidth(2)
@@ -139,6 +140,7 @@ func TestTaskInputAndOutputCrossThinLink(t *testing.T) {
 		t.Fatal(out)
 	}
 	c.Peer(2).LimitBandwidth(2)
+
 	in := seededBytes(1, 256<<10)
 
 	prints := func(args ...string) {
@@ -179,6 +181,7 @@ func TestBurstOfSmallLogEntriesCrossesThinLink(t *testing.T) {
 	laptop.LimitBandwidth(2)
 	must(t, os.Mkdir(server.Path("burst"), 0o755))
 	writeLongSymlinks(t, server.Path("burst", "first"), 64<<10)
+
 	laptop.FreezeDaemon() // without its lease, the server does not wait for it
 
 	for i := range 100 {

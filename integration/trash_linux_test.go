@@ -84,6 +84,7 @@ func (fx clusterFixture) checkTreeRestore() {
 	fx.must(err)
 	defer held.Close()
 	fx.must(os.RemoveAll(p.Path("tree")))
+
 	for _, m := range fx.Peers() { // the kernels now cache that it is absent
 		if _, err := os.Stat(m.Path("tree")); !errors.Is(err, os.ErrNotExist) {
 			fx.t.Fatal(err)

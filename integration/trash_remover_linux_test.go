@@ -179,11 +179,13 @@ func TestTrashRecordsNoRemoverBesideOlderPeers(t *testing.T) {
 		return r.Level == level.Everyday
 	})]
 	c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
+
 	update := func(p *harness.Peer) {
 		p.Terminate()
 		p.From = ""
 		p.Restart()
 	}
+
 	updated := c.Peer(1)
 	old := c.Peer(2)
 	update(updated)

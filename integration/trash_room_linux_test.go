@@ -111,6 +111,7 @@ func TestTrashGivesWayToADrain(t *testing.T) {
 	fx.fillTrash(p.Path("old"), 45)
 	fx.fillTrash(p.Path("new"), 5)
 	fx.save(p.Path("film"), seededBytes(1, 20*mib))
+
 	fx.Peer(2).Leave()
 	fx.ctl(1, 0, "5 files", "trash", "restore", p.Path("new"))
 	fx.wantContent(p.Path("film"), seededBytes(1, 20*mib))
@@ -125,6 +126,7 @@ func TestTrashSurvivesDiskFilledByOtherData(t *testing.T) {
 	fx.fillTrash(p.Path("a"), 60)
 	c.leaveFree(1, 150*mib)
 	waitUntil(t, "the disk is nearly full", func() bool { return p.CountInLog("nearly full") > 0 })
+
 	fx.restoreAfterDelay(p.Path("a"), 60)
 	fx.must(os.RemoveAll(p.Path("a")))
 	waitUntil(t, "the trash gives way to a new name", func() bool {
@@ -209,6 +211,7 @@ func TestStatusRestoresAFailedSaveWithHardLinks(t *testing.T) {
 		command, _, _ = strings.Cut(rest, "\n")
 		return found
 	})
+
 	root.run(command, 0, "")
 	fx.wantContent(p.Path("doc"), seededBytes(1, 100_000))
 	fx.wantContent(p.Path("link"), seededBytes(1, 100_000))

@@ -194,6 +194,7 @@ func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 	waitUntil(t, "the new format level begins", func() bool {
 		return second.Status().Cluster.FormatLevel == level.Newest
 	})
+
 	for _, args := range [][]string{{"set", second.Path(), "ec=2+1"}, {"convert", "--wait", second.Path()}} {
 		if out, code := second.Ctl(append([]string{"layout"}, args...)...); code != 0 {
 			t.Errorf("layout %v at the new level: exit code %d, %s", args, code, out)

@@ -99,6 +99,7 @@ func TestUserMappingAppliesToOwnersACLsAndTasks(t *testing.T) {
 			_, err := os.ReadFile(laptop.Path("ann", "diary"))
 			return (err == nil) == (role == "admin")
 		})
+
 		ann.run("cat ann/diary; stat -c '%u:%g %W' ann/diary", 0, "secret\n3001:3001")
 		bob.run("cat ann/diary", 1, "Permission denied")
 		bob.run("touch family/bobs", 1, "Permission denied")
@@ -107,10 +108,12 @@ func TestUserMappingAppliesToOwnersACLsAndTasks(t *testing.T) {
 			"3000:3000 3000:3000 3000:3000 3000:4000 " {
 			t.Errorf("owners on the desktop: %s", got)
 		}
+
 		ann.run("setfacl -m u:3000:x,d:u:3000:r,d:u:3001:w,d:g:4001:x ann; touch ann/new; getfacl -nE ann/new", 0,
 			"user:3000:r--\nuser:3001:-w-\ngroup::---\ngroup:4001:--x")
 		there.run("getfacl -nE ann/new", 0, "user:3000:-w-\nuser:3001:r--\ngroup::---\ngroup:4000:--x")
 		bob.run("cat ann/new", 0, "")
+
 		ann.run("setfacl -b ann; rm ann/new ann/diary; dfsctl trash list ann --json | tr -d ' '", 0, `"uid":3001`)
 		bob.run("dfsctl trash list . | grep -c diary", 1, "0")
 		ann.run("dfsctl trash restore ann/diary; dfsctl stat ann --json | tr -d ' '", 0, `"uid":3001`)
@@ -154,6 +157,7 @@ func TestUsersManageOnlyTheirOwnSnapshotsAndLayouts(t *testing.T) {
 	ann.run("dfsctl layout set lent/ann copies=1", 4, "")
 	ann.run("dfsctl snapshot list .; dfsctl snapshot remove lent/ann n31; dfsctl snapshot create ann more", 0, "n30")
 	ctlOK(t, p, "snapshot", "remove", p.Path("ann"), "mine")
+
 	waitUntil(t, "the audit has root's act", func() bool {
 		return strings.Contains(ctlOK(t, p, "events", "--audit"), "delete mine")
 	})

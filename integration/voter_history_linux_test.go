@@ -23,8 +23,10 @@ func backUpPeers(t *testing.T, c *harness.Cluster, peers ...*harness.Peer) (rest
 	for _, p := range peers {
 		harness.Shell(t, dir, fmt.Sprintf("cp -a %q %s", p.Data, p.Name()))
 	}
+
 	c.RestartAll()
 	c.WaitHealthy()
+
 	return func(stop func(*harness.Peer)) {
 		for _, p := range slices.Backward(c.Peers()) {
 			stop(p)

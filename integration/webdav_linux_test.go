@@ -80,11 +80,13 @@ func (s *davServer) send(method, name string, body io.Reader, headers ...string)
 	if err != nil {
 		return 0, nil, []byte(err.Error())
 	}
+
 	r.SetBasicAuth(s.user, s.password)
 	for _, h := range headers {
 		key, value, _ := strings.Cut(h, ": ")
 		r.Header.Set(key, value)
 	}
+
 	answer, err := s.client.Do(r)
 	if err != nil {
 		return 0, nil, []byte(err.Error())
@@ -117,6 +119,7 @@ func (s *davServer) startPartialUpload(name string) (finish func() int) {
 	}()
 	_, err := to.Write(seededBytes(9, 1<<20))
 	must(s.t, err)
+
 	waitUntil(s.t, "the server has written a part", func() bool {
 		open, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", s.cmd.Process.Pid))
 		for _, fd := range open {
@@ -177,6 +180,7 @@ func TestWebDAVKeepsOldFileWhenUploadIsInterrupted(t *testing.T) {
 	}
 	s.wantStatus(503, "PROPFIND", "", nil, "Depth: 1")
 	s.wantStatus(503, "MKCOL", "beneath", nil)
+
 	p.Restart()
 	wantIntact()
 	must(t, s.cmd.Process.Signal(syscall.SIGTERM))

@@ -206,6 +206,7 @@ func (fx davFixture) checkGuestsSeeNoSnapshots(t *testing.T) {
 			}
 		}
 	}
+
 	for _, s := range guests {
 		for _, line := range []string{"GET @zip/", "GET @zip/?only=past&only=old&only=.snapshots",
 			"GET @search/?find=eras"} {
