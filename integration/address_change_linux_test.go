@@ -31,34 +31,34 @@ func TestPeersReconnectAfterAllAddressesChange(t *testing.T) {
 	tracker := c.Peer(2).Move(1)
 	c.Peer(3).Move(2)
 
-	began := time.Now()
+	start := time.Now()
 	c.Peer(1).Up()
 	c.Peer(2).Up()
 	c.Peer(3).Up("--tracker", tracker)
 	c.WaitHealthy()
-	t.Logf("healthy again after %v", time.Since(began))
+	t.Logf("healthy again after %v", time.Since(start))
 	awaitPeerList(t, c.Peer(1), "peer-2 nearby", func(out string) bool {
 		return strings.Contains(out, "peer-2") && strings.Contains(out, tracker+":9001")
 	}, "--nearby")
 
-	began = time.Now()
-	now := c.Peer(2).Move(2) + ":9001"
-	awaitPeerList(t, c.Peer(1), "peer 2 at "+now, func(out string) bool {
-		return strings.Contains(out, now) && !strings.Contains(out, "away")
+	start = time.Now()
+	newAddress := c.Peer(2).Move(2) + ":9001"
+	awaitPeerList(t, c.Peer(1), "peer 2 at "+newAddress, func(out string) bool {
+		return strings.Contains(out, newAddress) && !strings.Contains(out, "away")
 	})
-	t.Logf("the others have the new address of a running peer after %v", time.Since(began))
+	t.Logf("the others have the new address of a running peer after %v", time.Since(start))
 }
 
 // awaitPeerList waits until ok accepts the output of `dfsctl peer list` on p.
-func awaitPeerList(t *testing.T, p *harness.Peer, what string, ok func(out string) bool, args ...string) {
+func awaitPeerList(t *testing.T, p *harness.Peer, what string, accept func(out string) bool, args ...string) {
 	t.Helper()
-	for limit := time.After(30 * time.Second); ; {
+	for timeout := time.After(30 * time.Second); ; {
 		out, _ := p.Ctl(append([]string{"peer", "list"}, args...)...)
-		if ok(out) {
+		if accept(out) {
 			return
 		}
 		select {
-		case <-limit:
+		case <-timeout:
 			t.Fatalf("no %s: %s", what, out)
 		case <-time.After(200 * time.Millisecond):
 		}

@@ -13,10 +13,10 @@ import (
 )
 
 // awaitAwayReason waits until a peer calls another one away, with a reason.
-func awaitAwayReason(t *testing.T, at *harness.Peer, name, reason string) {
+func awaitAwayReason(t *testing.T, observer *harness.Peer, name, reason string) {
 	t.Helper()
 	waitUntil(t, name+" is away for the reason "+reason, func() bool {
-		st, _ := at.Admin.Status(t.Context())
+		st, _ := observer.Admin.Status(t.Context())
 		for _, p := range st.Peers {
 			if p.Name == name && p.State == "dead" && p.AwayReason == reason {
 				return true
@@ -36,8 +36,8 @@ func TestStatusReportsFailedDataDisk(t *testing.T) {
 		DataOf: func(n int) string { return filepath.Join(dirs[n-1], "data") },
 	})
 	p, server := c.Peer(1), c.Peer(3)
-	desk := c.AddWithFlags("--no-store")
-	desk.Terminate()
+	desktop := c.AddWithFlags("--no-store")
+	desktop.Terminate()
 
 	disk.CutPower(t)
 	must(t, writeSynced(p.Path("file"), seededBytes(1, 100_000)))
@@ -54,8 +54,8 @@ func TestStatusReportsFailedDataDisk(t *testing.T) {
 		t.Errorf("the doctor ends with %d:\n%s", code, out)
 	}
 
-	desk.Restart() // it has missed the notice
-	awaitAwayReason(t, desk, "peer-3", admin.AwayDiskFailed)
+	desktop.Restart() // it has missed the notice
+	awaitAwayReason(t, desktop, "peer-3", admin.AwayDiskFailed)
 
 	disk.Replug(t)
 	server.Restart()
@@ -68,27 +68,27 @@ func TestStatusTellsWhyAPeerIsAway(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}})
 	server := c.Peer(1)
-	desk := c.AddWithFlags("--no-store")
-	mustCtl(t, server, "peer", "role", desk.Name(), "user")
+	desktop := c.AddWithFlags("--no-store")
+	mustCtl(t, server, "peer", "role", desktop.Name(), "user")
 
-	desk.Terminate()
+	desktop.Terminate()
 	awaitAwayReason(t, server, "peer-2", admin.AwayStopped)
 	if out, _ := server.Ctl("status"); !strings.Contains(out, "peer-2 is away because it was stopped") {
 		t.Errorf("the status says:\n%s", out)
 	}
 
-	desk.Restart()
-	desk.Kill()
+	desktop.Restart()
+	desktop.Kill()
 	awaitAwayReason(t, server, "peer-2", "")
 
-	desk.Restart()
+	desktop.Restart()
 	server.Terminate()
-	awaitAwayReason(t, desk, "peer-1", admin.AwayStopped)
+	awaitAwayReason(t, desktop, "peer-1", admin.AwayStopped)
 	server.Restart()
 	c.WaitHealthy()
 
 	must(t, os.Rename(filepath.Join(server.Data, "identity"), filepath.Join(server.Data, "moved")))
-	awaitAwayReason(t, desk, "peer-1", admin.AwayDataMissing) // nothing can be logged without the only voter
+	awaitAwayReason(t, desktop, "peer-1", admin.AwayDataMissing) // nothing can be logged without the only voter
 }
 
 // The test runs alone, like TestSuspendEndsWaitingCalls.
@@ -100,9 +100,9 @@ func TestStatusReportsSleepingPeer(t *testing.T) {
 	env[0] = "DBUS_SYSTEM_BUS_ADDRESS=" + logind.Address
 	laptop := c.AddWithFlags("--no-store")
 
-	delay := logind.NextLock()
+	delayLock := logind.NextLock()
 	logind.Announce(true)
-	if !delay.Released(time.Minute) {
+	if !delayLock.Released(time.Minute) {
 		t.Fatal("the laptop delays the suspension")
 	}
 	laptop.Freeze()

@@ -26,7 +26,7 @@ import (
 const backupPassword = "RESTIC_PASSWORD=correct horse 7"
 
 // runWithEnv runs a program with only PATH, a new HOME and env. It returns stdout, stderr and the exit code.
-func runWithEnv(t *testing.T, env []string, program string, args ...string) (out, errs string, code int) {
+func runWithEnv(t *testing.T, env []string, program string, args ...string) (stdout, errText string, code int) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir()}, env...)
@@ -47,30 +47,30 @@ type backupRun struct {
 	FilesRead int `json:"files_read"`
 }
 
-func backUp(t *testing.T, env []string, args ...string) (doc backupRun) {
+func backUp(t *testing.T, env []string, args ...string) (result backupRun) {
 	t.Helper()
 	args = append([]string{"backup", "run", "--json"}, args...)
-	out, errs, code := runWithEnv(t, env, harness.Program("dfsctl"), args...)
-	if err := json.Unmarshal([]byte(out), &doc); code != 0 || err != nil {
-		t.Fatalf("%q: exit code %d, %v\n%s%s", args, code, err, out, errs)
+	out, stderr, code := runWithEnv(t, env, harness.Program("dfsctl"), args...)
+	if err := json.Unmarshal([]byte(out), &result); code != 0 || err != nil {
+		t.Fatalf("%q: exit code %d, %v\n%s%s", args, code, err, out, stderr)
 	}
-	return doc
+	return result
 }
 
 func wantBackupFailure(t *testing.T, env []string, wantCode int, want string, args ...string) {
 	t.Helper()
-	_, errs, code := runWithEnv(t, env, harness.Program("dfsctl"), append([]string{"backup", "run"}, args...)...)
-	if code != wantCode || !strings.Contains(errs, want) {
-		t.Fatalf("backup run %q: exit code %d, want %d and %q\n%s", args, code, wantCode, want, errs)
+	_, stderr, code := runWithEnv(t, env, harness.Program("dfsctl"), append([]string{"backup", "run"}, args...)...)
+	if code != wantCode || !strings.Contains(stderr, want) {
+		t.Fatalf("backup run %q: exit code %d, want %d and %q\n%s", args, code, wantCode, want, stderr)
 	}
 }
 
 // awaitBackup waits until a peer's status has one backup, and fits accepts it.
-func awaitBackup(t *testing.T, p *harness.Peer, what string, fits func(admin.BackupStatus) bool) {
+func awaitBackup(t *testing.T, p *harness.Peer, what string, accept func(admin.BackupStatus) bool) {
 	t.Helper()
 	waitUntil(t, p.Name()+" shows that the backup "+what, func() bool {
-		all := p.Status().Backups
-		return len(all) == 1 && fits(all[0])
+		statuses := p.Status().Backups
+		return len(statuses) == 1 && accept(statuses[0])
 	})
 }
 
@@ -108,12 +108,12 @@ func restoreWithoutCluster(t *testing.T, c *harness.Cluster, env []string, repos
 		must(t, os.RemoveAll(p.Data))
 	}
 
-	to := t.TempDir()
-	if out, errs, code := runWithEnv(t, env, "restic", "-r", repository, "restore", "latest",
-		"--target", to); code != 0 {
-		t.Fatalf("restic restore: exit code %d\n%s%s", code, out, errs)
+	target := t.TempDir()
+	if out, stderr, code := runWithEnv(t, env, "restic", "-r", repository, "restore", "latest",
+		"--target", target); code != 0 {
+		t.Fatalf("restic restore: exit code %d\n%s%s", code, out, stderr)
 	}
-	return readTreeDetails(t, to, false)
+	return readTreeDetails(t, target, false)
 }
 
 // wantNoSecrets checks the logs of the peers, and the files in which they keep schedules.
@@ -122,19 +122,19 @@ func wantNoSecrets(t *testing.T, c *harness.Cluster, env ...string) {
 	for _, p := range c.Peers() {
 		files, err := filepath.Glob(filepath.Join(p.Data, "backups", "*.*"))
 		must(t, err)
-		answers, _ := p.Ctl("backup", "list", "--json")
+		backupList, _ := p.Ctl("backup", "list", "--json")
 		audit, _ := p.Ctl("events", "--audit")
-		all := answers + audit
+		allText := backupList + audit
 		for _, file := range append(files, p.Log) {
 			text, err := os.ReadFile(file)
 			if errors.Is(err, fs.ErrNotExist) && file != p.Log { // a running backup has renamed it
 				continue
 			}
 			must(t, err)
-			all += string(text)
+			allText += string(text)
 		}
-		for _, v := range env {
-			if name, secret, _ := strings.Cut(v, "="); strings.Contains(all, secret) {
+		for _, variable := range env {
+			if name, secret, _ := strings.Cut(variable, "="); strings.Contains(allText, secret) {
 				t.Errorf("%s reveals %s", p.Name(), name)
 			}
 		}
@@ -158,8 +158,8 @@ func TestBackupToDiskIsIncrementalAndRestorable(t *testing.T) {
 	wantBackupFailure(t, env, 7, "has other files", dir, "--to", disk)
 	wantBackupFailure(t, env, 2, "not a directory", filepath.Join(dir, "large"), "--to", repository)
 	wantBackupFailure(t, nil, 2, "needs a password", dir, "--to", repository)
-	if all := p.Status().Backups; len(all) != 0 {
-		t.Errorf("refused commands have left %+v", all)
+	if statuses := p.Status().Backups; len(statuses) != 0 {
+		t.Errorf("refused commands have left %+v", statuses)
 	}
 
 	first := backUp(t, env, dir+"/", "--to", repository, "--every", "24h")
@@ -186,10 +186,11 @@ func TestBackupToDiskIsIncrementalAndRestorable(t *testing.T) {
 	}
 
 	// The schedule has the password. Its own runs may begin at once, and read nothing either.
-	read := p.Status().Self.ReadBytes
+	readBefore := p.Status().Self.ReadBytes
 	second := backUp(t, nil, dir, "--to", repository, "--every", "1s")
-	if more := p.Status().Self.ReadBytes - read; second.Files != 3 || second.FilesRead != 0 || more != 0 || read == 0 {
-		t.Errorf("the second run: %+v; it read %d bytes, the first %d", second, more, read)
+	if readSince := p.Status().Self.ReadBytes - readBefore; second.Files != 3 || second.FilesRead != 0 ||
+		readSince != 0 || readBefore == 0 {
+		t.Errorf("the second run: %+v; it read %d bytes, the first %d", second, readSince, readBefore)
 	}
 
 	p.Terminate()
@@ -224,21 +225,23 @@ func TestBackupReportsFailedIncompleteAndOverdueRuns(t *testing.T) {
 	wantBackupFailure(t, []string{"RESTIC_PASSWORD=other"}, 4, "password does not open", dir, "--to", repository)
 
 	// A run dies with its peer.
-	hanging := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(hanging, "restic"), []byte("#!/bin/sh\n: >$0.began\nexec sleep 600\n"), 0o755))
+	hangingResticDir := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(hangingResticDir, "restic"),
+		[]byte("#!/bin/sh\n: >$0.began\nexec sleep 600\n"), 0o755))
 	backUp(t, env, dir, "--to", repository)
 
-	run := exec.CommandContext(t.Context(), harness.Program("dfsctl"), "backup", "run", dir, "--to", repository)
-	run.Env = []string{backupPassword, "HOME=" + t.TempDir(), "PATH=" + hanging + ":" + os.Getenv("PATH")}
-	must(t, run.Start())
+	backupCmd := exec.CommandContext(t.Context(), harness.Program("dfsctl"), "backup", "run", dir, "--to", repository)
+	backupCmd.Env = []string{backupPassword, "HOME=" + t.TempDir(),
+		"PATH=" + hangingResticDir + ":" + os.Getenv("PATH")}
+	must(t, backupCmd.Start())
 	waitUntil(t, "restic has begun", func() bool {
-		_, err := os.Stat(filepath.Join(hanging, "restic.began"))
+		_, err := os.Stat(filepath.Join(hangingResticDir, "restic.began"))
 		return err == nil
 	})
 
 	p.Kill()
-	must(t, run.Process.Kill())
-	_ = run.Wait()
+	must(t, backupCmd.Process.Kill())
+	_ = backupCmd.Wait()
 	p.Restart()
 	awaitBackup(t, other, "has died", func(b admin.BackupStatus) bool {
 		return b.State == admin.BackupFailed && strings.Contains(b.Cause, "with its peer")
@@ -246,20 +249,20 @@ func TestBackupReportsFailedIncompleteAndOverdueRuns(t *testing.T) {
 	c.WaitHealthy()
 
 	// A user's own directory of that name is not taken for the snapshot.
-	mine := p.Path("mine")
-	fake := backups.ID(p.Status().Self.ID, "/mine", repository)
-	writeBackupTree(t, filepath.Join(mine, ".snapshots", "backup-"+fake))
-	wantBackupFailure(t, env, 4, "hide its snapshots", mine, "--to", repository)
-	if out, code := p.Ctl("backup", "remove", fake); code != 0 {
+	userDir := p.Path("mine")
+	backupID := backups.ID(p.Status().Self.ID, "/mine", repository)
+	writeBackupTree(t, filepath.Join(userDir, ".snapshots", "backup-"+backupID))
+	wantBackupFailure(t, env, 4, "hide its snapshots", userDir, "--to", repository)
+	if out, code := p.Ctl("backup", "remove", backupID); code != 0 {
 		t.Fatal(out)
 	}
 
 	// The only copy of a file is on a peer that is off.
 	third := c.Peer(3)
-	lonely := filepath.Join("photos", "lonely")
-	must(t, os.Mkdir(third.Path(lonely), 0o755))
-	must(t, unix.Setxattr(third.Path(lonely), "user.dfs.layout", []byte("copies=1,policy=local-first"), 0))
-	must(t, os.WriteFile(third.Path(lonely, "file"), bytes.Repeat([]byte("x"), 1<<20), 0o644))
+	singleCopyDir := filepath.Join("photos", "lonely")
+	must(t, os.Mkdir(third.Path(singleCopyDir), 0o755))
+	must(t, unix.Setxattr(third.Path(singleCopyDir), "user.dfs.layout", []byte("copies=1,policy=local-first"), 0))
+	must(t, os.WriteFile(third.Path(singleCopyDir, "file"), bytes.Repeat([]byte("x"), 1<<20), 0o644))
 	third.Terminate()
 	wantBackupFailure(t, env, 1, "incomplete", dir, "--to", repository)
 	awaitBackup(t, other, "is incomplete", func(b admin.BackupStatus) bool {
@@ -272,8 +275,8 @@ func TestBackupReportsFailedIncompleteAndOverdueRuns(t *testing.T) {
 
 	third.Restart()
 	c.WaitHealthy()
-	if doc := backUp(t, env, dir, "--to", repository, "--every", "2s"); doc.FilesRead != 1 {
-		t.Errorf("the run after the incomplete one: %+v", doc)
+	if result := backUp(t, env, dir, "--to", repository, "--every", "2s"); result.FilesRead != 1 {
+		t.Errorf("the run after the incomplete one: %+v", result)
 	}
 
 	p.Kill()
@@ -345,14 +348,14 @@ func TestBackupToS3IsIncrementalAndRestorable(t *testing.T) {
 	env := append(keys, backupPassword)
 	writeBackupTree(t, p.Mount)
 
-	if doc := backUp(t, env, p.Mount, "--to", repository); !doc.Created || doc.FilesRead != 3 {
-		t.Errorf("the first run: %+v", doc)
+	if result := backUp(t, env, p.Mount, "--to", repository); !result.Created || result.FilesRead != 3 {
+		t.Errorf("the first run: %+v", result)
 	}
 	wantBackupFailure(t, append(slices.Clone(env), "AWS_SECRET_ACCESS_KEY=a-wrong-key"), 1, "signature",
 		p.Mount, "--to", repository, "--create")
 
-	if doc := backUp(t, env, p.Mount, "--to", repository, "--every", "3s"); doc.Created || doc.FilesRead != 0 {
-		t.Errorf("the second run: %+v", doc)
+	if result := backUp(t, env, p.Mount, "--to", repository, "--every", "3s"); result.Created || result.FilesRead != 0 {
+		t.Errorf("the second run: %+v", result)
 	}
 
 	must(t, os.WriteFile(p.Path("late"), []byte("after the schedule"), 0o644))

@@ -16,7 +16,7 @@ func TestRestoreTranslatesOwnersOnce(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
 	harness.NeedProgram(t, "setfacl", "acl")
 	harness.Parallel(t)
-	start := func(names ...string) *harness.Peer {
+	startPeerWithPeople := func(names ...string) *harness.Peer {
 		p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
 		for i, name := range names {
 			must(t, p.Admin.RememberPeople(t.Context(), []admin.Person{
@@ -28,26 +28,27 @@ func TestRestoreTranslatesOwnersOnce(t *testing.T) {
 	}
 
 	repository := t.TempDir() + "/backup"
-	run := func(p *harness.Peer, script string) string {
+	runScript := func(p *harness.Peer, script string) string {
 		t.Helper()
-		out, errs, code := runWithEnv(t, []string{backupPassword}, "sh", "-ec",
+		out, stderr, code := runWithEnv(t, []string{backupPassword}, "sh", "-ec",
 			`cd "$1"; ctl=$0 repository=$2; `+script, harness.Program("dfsctl"), p.Mount, repository)
 		if code != 0 {
-			t.Fatalf("%s: exit code %d\n%s%s", script, code, out, errs)
+			t.Fatalf("%s: exit code %d\n%s%s", script, code, out, stderr)
 		}
 		return out
 	}
-	const describe = `stat -c '%n %a %u %g %h %y' . d d/* s; getfacl -n . d d/file d/pipe d/empty
+	const describeScript = `stat -c '%n %a %u %g %h %y' . d d/* s; getfacl -n . d d/file d/pipe d/empty
 		$ctl shared list --json | grep -o '"gid":[0-9]*'`
 
-	old := start("first", "second", "gone")
-	p := start("second", "first", "third", "fourth")
-	before := run(old, `mkdir d s; echo text >d/file; ln d/file d/hard; ln -s file d/soft; mkfifo d/pipe; : >d/empty
+	oldPeer := startPeerWithPeople("first", "second", "gone")
+	p := startPeerWithPeople("second", "first", "third", "fourth")
+	before := runScript(oldPeer,
+		`mkdir d s; echo text >d/file; ln d/file d/hard; ln -s file d/soft; mkfifo d/pipe; : >d/empty
 		chown -hR 4001:5002 .; chown 4003:5009 d/empty; chmod 6750 d/file; $ctl shared add s --group 5001 >&2
 		setfacl -m u:4002:r,g:5001:r d/file; setfacl -m u:4004:r d/empty; setfacl -m u:4002:x,d:u:4001:rx . d
-		$ctl backup run . --to $repository >&2; `+describe)
+		$ctl backup run . --to $repository >&2; `+describeScript)
 
-	numbers := map[string]string{
+	newIDs := map[string]string{
 		"4001": "4002",
 		"4002": "4001",
 		"5001": "5002",
@@ -56,24 +57,24 @@ func TestRestoreTranslatesOwnersOnce(t *testing.T) {
 		"4004": "20010",
 	}
 	var pairs []string
-	for from, to := range numbers {
+	for from, to := range newIDs {
 		pairs = append(pairs, " "+from, " "+to, ":"+from, ":"+to)
 	}
 	want := strings.NewReplacer(pairs...).Replace(before)
-	const restore = `$ctl backup restore new --from $repository --json >result; cd new; ` + describe
-	if got := run(p, restore); got != want {
+	const restoreScript = `$ctl backup restore new --from $repository --json >result; cd new; ` + describeScript
+	if got := runScript(p, restoreScript); got != want {
 		t.Fatalf("got\n%s\nwant\n%s", got, want)
 	}
 
 	// This is the state after a kill just before the mark is removed.
-	run(p, `$ctl shared remove new/s; setfacl -bk new; chown 0 new; chmod 700 new
+	runScript(p, `$ctl shared remove new/s; setfacl -bk new; chown 0 new; chmod 700 new
 		touch -d '1 minute' new/RESTORE-INCOMPLETE-$(grep -oP '"restic_snapshot":"\K.{8}' result).txt`)
-	if got := run(p, restore); got != want {
+	if got := runScript(p, restoreScript); got != want {
 		t.Fatalf("resumed: got\n%s\nwant\n%s", got, want)
 	}
 
 	// Without names, the numbers stay.
-	out := run(p, `export RESTIC_REPOSITORY=$repository
+	out := runScript(p, `export RESTIC_REPOSITORY=$repository
 		restic forget $(restic snapshots --tag dfs-settings --json | grep -oP '"short_id":"\K\w+')
 		$ctl backup restore plain --from $repository 2>&1; test $(stat -c %u plain/d) = 4001`)
 	if !strings.Contains(out, "plain/d  no account yet (4001)") {
@@ -81,8 +82,8 @@ func TestRestoreTranslatesOwnersOnce(t *testing.T) {
 	}
 
 	// The names of another run may be wrong for these files.
-	run(old, `$ctl backup run . --to $repository`)
-	out = run(p, `$ctl backup restore near --from $repository \
+	runScript(oldPeer, `$ctl backup run . --to $repository`)
+	out = runScript(p, `$ctl backup restore near --from $repository \
 		--snapshot $(grep -oP '"restic_snapshot":"\K.{8}' result) 2>&1`)
 	if !strings.Contains(out, "near/d  no account yet (4002)") {
 		t.Errorf("with the names of another run, it does not show who gets the top folders:\n%s", out)

@@ -18,53 +18,54 @@ func TestBackupRestoresFilesAndSettingsIntoNewCluster(t *testing.T) {
 	options := harness.Options{Args: []string{"--plane", "off"}}
 	repository := filepath.Join(t.TempDir(), "backup")
 	env := []string{backupPassword, "TZ=America/Lima"}
-	run := func(dir, script string) string {
+	runScript := func(dir, script string) string {
 		t.Helper()
-		out, errs, code := runWithEnv(t, env, "sh", "-ec", `cd "$1"; ctl=$0 repository=$2; `+script,
+		out, stderr, code := runWithEnv(t, env, "sh", "-ec", `cd "$1"; ctl=$0 repository=$2; `+script,
 			harness.Program("dfsctl"), dir, repository)
 		if code != 0 {
-			t.Fatalf("%s: exit code %d\n%s%s", script, code, out, errs)
+			t.Fatalf("%s: exit code %d\n%s%s", script, code, out, stderr)
 		}
-		return out + errs
+		return out + stderr
 	}
 
-	spread := func(p *harness.Peer) { // as the leader does after some minutes
+	spreadSettings := func(p *harness.Peer) { // as the leader does after some minutes
 		_, err := p.Admin.TreeSettings(t.Context(), "/", true)
 		must(t, err)
 	}
-	const describe = `stat -c '%a %u %g %y' . photos photos/plain; getfacl -n . photos/large
+	const describeScript = `stat -c '%a %u %g %y' . photos photos/plain; getfacl -n . photos/large
 		for d in . photos photos/sub photos/plain photos/plain/file odd*; do $ctl layout get $d; done
 		$ctl shared list --json | sed 's/"ino":[0-9]*//'
 		while $ctl quota list --json | grep -q '"counting":true'; do sleep 0.1; done
 		$ctl quota list --json | sed 's/"ino":[0-9]*//'; $ctl snapshot schedule --json | grep -E 'dir|keep|plain'`
 
-	old := harness.Start(t, 1, options).Peer(1)
-	run(old.Mount, `mkdir photos; $ctl layout set photos copies=3,unit=64K,commit=close,trash=1y`)
-	writeBackupTree(t, old.Path("photos"))
-	spread(old)
-	run(old.Mount, `mkdir photos/plain $(printf 'odd\377'); $ctl layout set photos/plain copies=auto,commit=auto
+	oldPeer := harness.Start(t, 1, options).Peer(1)
+	runScript(oldPeer.Mount, `mkdir photos; $ctl layout set photos copies=3,unit=64K,commit=close,trash=1y`)
+	writeBackupTree(t, oldPeer.Path("photos"))
+	spreadSettings(oldPeer)
+	runScript(oldPeer.Mount,
+		`mkdir photos/plain $(printf 'odd\377'); $ctl layout set photos/plain copies=auto,commit=auto
 		echo text > photos/plain/file; $ctl trash keep odd* off; $ctl trash keep . 30d
 		$ctl quota set photos bytes=1M,files=100; $ctl snapshot schedule photos daily=7
 		$ctl shared add odd* --group $(id -g); $ctl snapshot exclude photos/plain
 		chmod 2750 .; setfacl -m u:$(id -u):rwx,d:o:- .`)
 
-	files := readTreeDetails(t, old.Mount, false)
-	settings := run(old.Mount, describe)
-	backUp(t, env, old.Mount, "--to", repository, "--every", "24h")
-	old.Terminate()
+	files := readTreeDetails(t, oldPeer.Mount, false)
+	settings := runScript(oldPeer.Mount, describeScript)
+	backUp(t, env, oldPeer.Mount, "--to", repository, "--every", "24h")
+	oldPeer.Terminate()
 
 	p := harness.Start(t, 1, options).Peer(1)
-	if out := run(p.Mount, `$ctl backup restore . --from $repository`); !strings.Contains(out, "--every 1d") {
+	if out := runScript(p.Mount, `$ctl backup restore . --from $repository`); !strings.Contains(out, "--every 1d") {
 		t.Errorf("no advice about the schedule:\n%s", out)
 	}
-	spread(p)
-	if got := run(p.Mount, describe); got != settings {
+	spreadSettings(p)
+	if got := runScript(p.Mount, describeScript); got != settings {
 		t.Errorf("the settings were\n%s\nand are\n%s", settings, got)
 	}
 	harness.WantSameTree(t, "the restored tree", readTreeDetails(t, p.Mount, false), files)
 
 	must(t, os.Truncate(p.Path("photos", "plain", "file"), 2))
-	out := run(p.Mount, `$ctl backup restore . --from $repository || echo code $? $(cat photos/plain/file)
+	out := runScript(p.Mount, `$ctl backup restore . --from $repository || echo code $? $(cat photos/plain/file)
 		mkdir again; $ctl trash keep again 2d; $ctl backup restore again --from $repository; $ctl trash keep again
 		restic -r $repository ls latest`)
 	for _, want := range []string{"code 7 te\n", "keeps its trash time 2d", "kept for 2 days", "\n/photos/large\n"} {
@@ -73,15 +74,15 @@ func TestBackupRestoresFilesAndSettingsIntoNewCluster(t *testing.T) {
 		}
 	}
 
-	out = run(p.Mount, `$ctl --data `+p.Data+` backup restore /inside --from $repository`)
+	out = runScript(p.Mount, `$ctl --data `+p.Data+` backup restore /inside --from $repository`)
 	if !strings.Contains(out, "restored "+p.Path("inside")) {
 		t.Errorf("it does not say where the files are:\n%s", out)
 	}
 
-	run(p.Mount, `mkdir -p small/part; $ctl quota set small bytes=100K
+	runScript(p.Mount, `mkdir -p small/part; $ctl quota set small bytes=100K
 		if $ctl backup restore small/part --from $repository; then exit 1; fi
 		grep zeros small/part/RESTORE-INCOMPLETE-*`)
-	run(p.Mount, `$ctl quota set small bytes=1G; cd small
+	runScript(p.Mount, `$ctl quota set small bytes=1G; cd small
 		echo mine >part/letter; $ctl backup restore part --from $repository 2>&1 | grep 'was changed'
 		mv part/letter .; $ctl backup restore part --from $repository`)
 	harness.WantSameTree(t, "the resumed restore", readTreeDetails(t, p.Path("small", "part"), false), files)
@@ -101,15 +102,15 @@ func TestApplyLayoutsConvertsOpenFiles(t *testing.T) {
 	n, err := f.Write(seededBytes(1, 1<<20))
 	fx.must(err)
 
-	c, err := p.Admin.ApplyLayouts(t.Context(), "/")
+	conversion, err := p.Admin.ApplyLayouts(t.Context(), "/")
 	fx.must(err)
 	waitUntil(t, "the conversion has ended", func() bool {
-		c, err = p.Admin.Conversion(t.Context(), "/")
-		return err == nil && !c.Running
+		conversion, err = p.Admin.Conversion(t.Context(), "/")
+		return err == nil && !conversion.Running
 	})
 
-	if c.Bytes < int64(n) {
-		t.Errorf("%d bytes were written, but: %+v", n, c)
+	if conversion.Bytes < int64(n) {
+		t.Errorf("%d bytes were written, but: %+v", n, conversion)
 	}
 }
 
@@ -119,45 +120,45 @@ func TestRestoreFitsNearlyFullDriveWithParity(t *testing.T) {
 	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 3, harness.Options{Args: []string{"--capacity", "120M"}}), t}
 	p := fx.Peer(1)
-	old := harness.Start(t, 1, harness.Options{}).Peer(1)
+	oldPeer := harness.Start(t, 1, harness.Options{}).Peer(1)
 	fx.WaitHealthy()
 	fx.ctl(1, 0, "", "layout", "set", p.Mount, "ec=2+1")
 
 	const files = 6
 	size := int(p.Status().Space.FreeBytes) / 100 * 112 / files
 	for i := range files {
-		fx.save(old.Path(fmt.Sprint(i)), seededBytes(uint64(i), size))
+		fx.save(oldPeer.Path(fmt.Sprint(i)), seededBytes(uint64(i), size))
 	}
-	harness.Shell(t, old.Mount, `mkdir keys; $0 layout set keys copies=3`, harness.Program("dfsctl"))
+	harness.Shell(t, oldPeer.Mount, `mkdir keys; $0 layout set keys copies=3`, harness.Program("dfsctl"))
 
 	repository := filepath.Join(t.TempDir(), "backup")
 	env := []string{backupPassword}
-	backUp(t, env, old.Mount, "--to", repository)
-	old.Terminate()
+	backUp(t, env, oldPeer.Mount, "--to", repository)
+	oldPeer.Terminate()
 
-	restore := func() *exec.Cmd {
+	newRestoreCmd := func() *exec.Cmd {
 		c := exec.CommandContext(t.Context(), harness.Program("dfsctl"), "backup", "restore", p.Mount, "--from",
 			repository)
 		c.Env = append(os.Environ(), env...)
 		return c
 	}
 
-	first := restore()
-	first.Stderr = t.Output()
-	fx.must(first.Start())
-	ended := make(chan error, 1)
-	go func() { ended <- first.Wait() }()
+	firstRestore := newRestoreCmd()
+	firstRestore.Stderr = t.Output()
+	fx.must(firstRestore.Start())
+	exited := make(chan error, 1)
+	go func() { exited <- firstRestore.Wait() }()
 	waitUntil(t, "a part is converted", func() bool {
-		if len(ended) > 0 {
-			t.Fatalf("the restore of %d bytes has ended before a conversion: %v", files*size, <-ended)
+		if len(exited) > 0 {
+			t.Fatalf("the restore of %d bytes has ended before a conversion: %v", files*size, <-exited)
 		}
 		c, _ := p.Admin.Conversion(t.Context(), "/")
 		return c.Stripes > 0
 	})
-	fx.must(first.Process.Kill())
-	<-ended
+	fx.must(firstRestore.Process.Kill())
+	<-exited
 
-	out, err := restore().CombinedOutput()
+	out, err := newRestoreCmd().CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {
 		t.Fatal(err)

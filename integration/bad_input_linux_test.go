@@ -23,12 +23,12 @@ import (
 // badInputCase is a command that must fail, with its exit code, a part of its message, and a part of the next step that
 // it names.
 type badInputCase struct {
-	name    string
-	setup   string   // a shell script that runs first, in a mount namespace of its own; "$1" is the case's directory
-	args    []string // the program and its arguments; DIR stands for that directory
-	code    int
-	message string
-	next    string
+	name     string
+	setup    string   // a shell script that runs first, in a mount namespace of its own; "$1" is the case's directory
+	args     []string // the program and its arguments; DIR stands for that directory
+	code     int
+	message  string
+	nextStep string
 }
 
 func (tc badInputCase) run(t *testing.T) {
@@ -50,8 +50,8 @@ func (tc badInputCase) run(t *testing.T) {
 	cmd.Env = append(os.Environ(), "HOME="+dir)
 	cmd.Cancel = func() error { return cmd.Process.Signal(unix.SIGTERM) }
 	out, err := cmd.CombinedOutput()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
+	var exitErr *exec.ExitError
+	if err != nil && !errors.As(err, &exitErr) {
 		t.Fatal(err)
 	}
 	if ctx.Err() != nil {
@@ -62,13 +62,14 @@ func (tc badInputCase) run(t *testing.T) {
 	if code := cmd.ProcessState.ExitCode(); code != tc.code {
 		t.Errorf("exit code %d, want %d", code, tc.code)
 	}
-	said, next, _ := strings.Cut(text, "\nnext: ")
-	if !strings.Contains(said, tc.message) || !strings.Contains(next, tc.next) || strings.Count(text, "\nnext: ") != 1 {
-		t.Errorf("want %q and, as the next step, %q", tc.message, tc.next)
+	message, nextStep, _ := strings.Cut(text, "\nnext: ")
+	if !strings.Contains(message, tc.message) || !strings.Contains(nextStep, tc.nextStep) ||
+		strings.Count(text, "\nnext: ") != 1 {
+		t.Errorf("want %q and, as the next step, %q", tc.message, tc.nextStep)
 	}
 
-	if left := harness.Mounts(dir); len(left) > 0 {
-		t.Errorf("mounts left: %v", left)
+	if leftoverMounts := harness.Mounts(dir); len(leftoverMounts) > 0 {
+		t.Errorf("mounts left: %v", leftoverMounts)
 	}
 	if t.Failed() {
 		t.Logf("it printed\n%s", text)
@@ -87,92 +88,92 @@ func dfsdJoinArgs(token string, more ...string) []string {
 	return append(args, token)
 }
 
-func createToken(t *testing.T, p *harness.Peer, ask admin.TokenAsk) (text, id string) {
+func createToken(t *testing.T, p *harness.Peer, request admin.TokenAsk) (text, id string) {
 	t.Helper()
-	tok, err := p.Admin.CreateToken(t.Context(), ask)
+	token, err := p.Admin.CreateToken(t.Context(), request)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return tok.Text, tok.ID
+	return token.Text, token.ID
 }
 
 // A user's mistake gets one line, the documented exit code and one next step. A join that fails for a local reason does
 // not use up its token.
 func TestBadInputGetsExitCodeAndNextStep(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
-	other := harness.Start(t, 1, harness.Options{})
+	otherCluster := harness.Start(t, 1, harness.Options{})
 	a, b := c.Peer(1), c.Peer(2)
 
-	good, _ := createToken(t, a, admin.TokenAsk{})
-	used, _ := createToken(t, a, admin.TokenAsk{Uses: 1})
-	c.AddWith(used)
-	expired, _ := createToken(t, a, admin.TokenAsk{TTL: time.Millisecond})
-	revoked, id := createToken(t, a, admin.TokenAsk{})
-	if err := a.Admin.RevokeToken(t.Context(), id); err != nil {
+	validToken, _ := createToken(t, a, admin.TokenAsk{})
+	usedToken, _ := createToken(t, a, admin.TokenAsk{Uses: 1})
+	c.AddWith(usedToken)
+	expiredToken, _ := createToken(t, a, admin.TokenAsk{TTL: time.Millisecond})
+	revokedToken, revokedID := createToken(t, a, admin.TokenAsk{})
+	if err := a.Admin.RevokeToken(t.Context(), revokedID); err != nil {
 		t.Fatal(err)
 	}
-	foreign, _ := createToken(t, other.Peer(1), admin.TokenAsk{})
-	parsed, err := identity.ParseToken(good)
+	foreignToken, _ := createToken(t, otherCluster.Peer(1), admin.TokenAsk{})
+	parsed, err := identity.ParseToken(validToken)
 	if err != nil {
 		t.Fatal(err)
 	}
 	parsed.Secret[5] ^= 1
-	forged := parsed.Text()
+	forgedToken := parsed.Text()
 	parsed.Secret[5] ^= 1
-	parsed.Addrs = []string{other.Peer(1).Status().Self.Listen}
-	reused := parsed.Text() // the address belongs to a peer of another cluster now
+	parsed.Addrs = []string{otherCluster.Peer(1).Status().Self.Listen}
+	reusedAddrToken := parsed.Text() // the address belongs to a peer of another cluster now
 	parsed.Addrs = []string{porttest.Reserve(t)}
-	unreachable := parsed.Text()
+	unreachableToken := parsed.Text()
 
-	busy := a.Status().Self.Listen
-	host, _, _ := net.SplitHostPort(busy)
-	otherPort := "--listen " + host + ":0"
-	packets, err := net.ListenPacket("udp", porttest.Reserve(t))
+	busyAddr := a.Status().Self.Listen
+	host, _, _ := net.SplitHostPort(busyAddr)
+	portAdvice := "--listen " + host + ":0"
+	udpListener, err := net.ListenPacket("udp", porttest.Reserve(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer packets.Close()
-	var dead net.Listener
-	if dead, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	defer udpListener.Close()
+	var tcpListener net.Listener
+	if tcpListener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		t.Fatal(err)
 	}
-	defer dead.Close()
+	defer tcpListener.Close()
 	pathFlags := func(p *harness.Peer) []string { return []string{"--data", p.Data, "--mount", p.Mount} }
-	layout := func(text string) []string { return []string{"dfsctl", "layout", "set", a.Mount, text} }
+	layoutSetArgs := func(text string) []string { return []string{"dfsctl", "layout", "set", a.Mount, text} }
 	if err := os.WriteFile(a.Path("file"), []byte("x"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 
 	const noFuse = "--no-mount"
-	for _, m := range []badInputCase{
+	for _, tc := range []badInputCase{
 		// Tokens. The test of the limit, five failed attempts a minute, comes last.
 		{"not a token", "", dfsdJoinArgs("amber"), 2, "a token begins with dfs1", "dfsctl token create"},
-		{"token cut off", "", dfsdJoinArgs(good[:len(good)-3]), 2, "cut off", "dfsctl token create"},
-		{"token with a wrong secret", "", dfsdJoinArgs(forged), 4, "secret", "dfsctl token create"},
-		{"token that was revoked", "", dfsdJoinArgs(revoked), 4, "does not know token", "dfsctl token create"},
-		{"token that has expired", "", dfsdJoinArgs(expired), 4, "expired at", "dfsctl token create"},
-		{"token that is used up", "", dfsdJoinArgs(used), 4, "is used up", "dfsctl token create"},
-		{"token of an unreachable cluster", "", dfsdJoinArgs(unreachable), 1,
+		{"token cut off", "", dfsdJoinArgs(validToken[:len(validToken)-3]), 2, "cut off", "dfsctl token create"},
+		{"token with a wrong secret", "", dfsdJoinArgs(forgedToken), 4, "secret", "dfsctl token create"},
+		{"token that was revoked", "", dfsdJoinArgs(revokedToken), 4, "does not know token", "dfsctl token create"},
+		{"token that has expired", "", dfsdJoinArgs(expiredToken), 4, "expired at", "dfsctl token create"},
+		{"token that is used up", "", dfsdJoinArgs(usedToken), 4, "is used up", "dfsctl token create"},
+		{"token of an unreachable cluster", "", dfsdJoinArgs(unreachableToken), 1,
 			"no member could be asked: " + parsed.Addrs[0] + "; a token for loopback", "dfsctl status"},
-		{"token of another cluster on a joined peer", "", dfsdJoinArgs(foreign, pathFlags(b)...), 7,
-			"and the token is of " + other.Peer(1).Status().Cluster.Name, "dfsd up --data " + b.Data},
-		{"token cut off on a joined peer", "", dfsdJoinArgs(good[:len(good)-3], pathFlags(b)...), 7,
+		{"token of another cluster on a joined peer", "", dfsdJoinArgs(foreignToken, pathFlags(b)...), 7,
+			"and the token is of " + otherCluster.Peer(1).Status().Cluster.Name, "dfsd up --data " + b.Data},
+		{"token cut off on a joined peer", "", dfsdJoinArgs(validToken[:len(validToken)-3], pathFlags(b)...), 7,
 			"belongs to a member of cluster " + a.Status().Cluster.Name, "dfsd up --data " + b.Data},
-		{"token with useless addresses on a joined peer", "", dfsdJoinArgs(unreachable, pathFlags(b)...), 1,
+		{"token with useless addresses on a joined peer", "", dfsdJoinArgs(unreachableToken, pathFlags(b)...), 1,
 			"no member was found at the token's addresses: " + parsed.Addrs[0], "check that this machine reaches"},
-		{"token with a reused address on a joined peer", "", dfsdJoinArgs(reused, pathFlags(b)...), 1,
+		{"token with a reused address on a joined peer", "", dfsdJoinArgs(reusedAddrToken, pathFlags(b)...), 1,
 			"it is no member that this peer knows", "check that this machine reaches"},
 		{"empty token", "", []string{"dfsd", "join", "", "--data", "DIR/data", "--no-mount"}, 2, "the token is empty",
 			"dfsctl token create"},
 
 		// Ports.
-		{"port in use", "", dfsdUpArgs("--listen", busy), 7, "another program listens", otherPort},
-		{"port in use, at a join", "", dfsdJoinArgs(good, "--listen", busy), 7, "another program listens",
-			otherPort},
-		{"port in use for packets alone", "", dfsdJoinArgs(good, "--listen", packets.LocalAddr().String()), 7,
-			"another program listens", otherPort},
-		{"port of the dashboard in use", "", dfsdUpArgs("--http", dead.Addr().String()), 7, "another program listens",
-			"--http 127.0.0.1:0"},
+		{"port in use", "", dfsdUpArgs("--listen", busyAddr), 7, "another program listens", portAdvice},
+		{"port in use, at a join", "", dfsdJoinArgs(validToken, "--listen", busyAddr), 7, "another program listens",
+			portAdvice},
+		{"port in use for packets alone", "", dfsdJoinArgs(validToken, "--listen", udpListener.LocalAddr().String()), 7,
+			"another program listens", portAdvice},
+		{"port of the dashboard in use", "", dfsdUpArgs("--http", tcpListener.Addr().String()), 7,
+			"another program listens", "--http 127.0.0.1:0"},
 		{"address of another machine", "", dfsdUpArgs("--listen", "192.0.2.1:7777"), 2, "no address of this machine",
 			"--listen :PORT"},
 		{"invalid address", "", dfsdUpArgs("--listen", "nonsense"), 2, "write HOST:PORT", "dfsd up --help"},
@@ -187,13 +188,14 @@ func TestBadInputGetsExitCodeAndNextStep(t *testing.T) {
 		{"mount point that is not empty", "mkdir $1/full; touch $1/full/file", dfsdUpArgs("--mount", "DIR/full"), 7,
 			"has files in it", "--mount"},
 		{"mount point that is not empty, at a join", "mkdir $1/full; touch $1/full/file",
-			dfsdJoinArgs(good, "--mount", "DIR/full"), 7, "has files in it", "--mount"},
+			dfsdJoinArgs(validToken, "--mount", "DIR/full"), 7, "has files in it", "--mount"},
 		{"mount point that is mounted", "mkdir $1/mnt; mount -t tmpfs none $1/mnt", dfsdUpArgs(), 7,
 			"is mounted already (tmpfs", "--mount"},
 		{"mount point of another peer", "", dfsdUpArgs("--mount", a.Mount), 7, "is the mount of the peer in " + a.Data,
 			"--mount"},
 		{"no /dev/fuse", "mount -t tmpfs none /dev", dfsdUpArgs(), 1, "there is no /dev/fuse", noFuse},
-		{"no /dev/fuse, at a join", "mount -t tmpfs none /dev", dfsdJoinArgs(good), 1, "there is no /dev/fuse", noFuse},
+		{"no /dev/fuse, at a join", "mount -t tmpfs none /dev", dfsdJoinArgs(validToken), 1,
+			"there is no /dev/fuse", noFuse},
 		{"a /dev/fuse that is something else", "mount --bind /dev/null /dev/fuse", dfsdUpArgs(), 1,
 			"is not the FUSE device", noFuse},
 
@@ -215,13 +217,15 @@ func TestBadInputGetsExitCodeAndNextStep(t *testing.T) {
 		{"copies", "", dfsdUpArgs("--copies", "17"), 2, "0 (auto) to 16", "dfsd up --help"},
 		{"name", "", dfsdUpArgs("--name", "a b"), 2, "without spaces", "dfsd up --help"},
 		{"invalid --when-cut-off", "", dfsdUpArgs("--when-cut-off", "cry"), 2, "wait, fail or read", "dfsd up --help"},
-		{"invalid layout", "", layout("nonsense"), 2, "known are copies=", "dfsctl layout set --help"},
-		{"layout with a repeated setting", "", layout("copies=1,copies=2"), 2, "each of them once",
+		{"invalid layout", "", layoutSetArgs("nonsense"), 2, "known are copies=", "dfsctl layout set --help"},
+		{"layout with a repeated setting", "", layoutSetArgs("copies=1,copies=2"), 2, "each of them once",
 			"dfsctl layout set --help"},
-		{"layout with too many copies", "", layout("copies=17"), 2, "auto or 1 to 16", "dfsctl layout set --help"},
-		{"layout with half a block", "", layout("unit=513"), 2, "multiple of 512", "dfsctl layout set --help"},
-		{"layout with too large a unit", "", layout("unit=8M"), 2, "512 to 4M", "dfsctl layout set --help"},
-		{"layout with an unknown policy", "", layout("policy=best"), 2, "least-stored", "dfsctl layout set --help"},
+		{"layout with too many copies", "", layoutSetArgs("copies=17"), 2, "auto or 1 to 16",
+			"dfsctl layout set --help"},
+		{"layout with half a block", "", layoutSetArgs("unit=513"), 2, "multiple of 512", "dfsctl layout set --help"},
+		{"layout with too large a unit", "", layoutSetArgs("unit=8M"), 2, "512 to 4M", "dfsctl layout set --help"},
+		{"layout with an unknown policy", "", layoutSetArgs("policy=best"), 2, "least-stored",
+			"dfsctl layout set --help"},
 		{"layout of a file", "", []string{"dfsctl", "layout", "set", a.Path("file"), "copies=1"}, 2,
 			"a layout is a directory's", "ls "},
 		{"layout of a missing path", "", []string{"dfsctl", "layout", "get", a.Path("none")}, 3, "does not exist",
@@ -245,7 +249,7 @@ func TestBadInputGetsExitCodeAndNextStep(t *testing.T) {
 		{"unknown command", "", []string{"dfsctl", "frobnicate"}, 2, "unknown command", "dfsctl --help"},
 		{"unknown flag", "", []string{"dfsctl", "status", "--frobnicate"}, 2, "unknown flag", "dfsctl status --help"},
 	} {
-		t.Run(m.name, m.run)
+		t.Run(tc.name, tc.run)
 	}
 	if n := len(a.Status().Peers); n != 3 {
 		t.Errorf("%d members, want 3: a failed join succeeded", n)
@@ -253,18 +257,22 @@ func TestBadInputGetsExitCodeAndNextStep(t *testing.T) {
 	// After too many wrong tokens an address must wait, and the error says so. Each of the two members counts by
 	// itself.
 	for range 10 {
-		exec.Command(harness.Program("dfsd"), "join", forged, "--data", t.TempDir(), "--no-mount", "--listen",
+		exec.Command(harness.Program("dfsd"), "join", forgedToken, "--data", t.TempDir(), "--no-mount", "--listen",
 			"127.0.0.1:0", "--http", "off", "--plane", "off").Run()
 	}
-	t.Run("too many wrong tokens",
-		badInputCase{args: dfsdJoinArgs(forged), code: 4, message: "too many failed attempts", next: "wait"}.run)
+	t.Run("too many wrong tokens", badInputCase{
+		args:     dfsdJoinArgs(forgedToken),
+		code:     4,
+		message:  "too many failed attempts",
+		nextStep: "wait",
+	}.run)
 }
 
 // `dfsd doctor` finds the problems that `dfsd up` would have, and changes nothing.
 func TestDoctorFindsBadInput(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{})
 	p := c.Peer(1)
-	for _, m := range []struct{ name, first, says, fix string }{
+	for _, tc := range []struct{ name, setup, message, fix string }{
 		{"a read-only disk", "mkdir $1/ro; mount -t tmpfs -o ro none $1/ro; ln -s ro $1/data", "takes no writes",
 			"--data"},
 		{"a file", "touch $1/data", "is not a directory", "--data"},
@@ -274,25 +282,25 @@ func TestDoctorFindsBadInput(t *testing.T) {
 		{"a port in use", "", "address already in use", "HOST:0"},
 		{"a drive", "ln -s " + p.Mount + " $1/data", "a drive cannot store itself", "--data"},
 	} {
-		t.Run(m.name, func(t *testing.T) {
+		t.Run(tc.name, func(t *testing.T) {
 			dir := t.TempDir()
 			port := "127.0.0.1:0"
-			if m.name == "a port in use" {
+			if tc.name == "a port in use" {
 				port = p.Status().Self.Listen
 			}
-			script := "set -e\n" + m.first + "\nexec \"$2\" doctor --data $1/data --mount $1/mnt --listen " + port +
+			script := "set -e\n" + tc.setup + "\nexec \"$2\" doctor --data $1/data --mount $1/mnt --listen " + port +
 				" --http off --plane off"
 			out, err := exec.Command("unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh", dir,
 				harness.Program("dfsd")).CombinedOutput()
-			var exit *exec.ExitError
-			if !errors.As(err, &exit) || exit.ExitCode() != 6 {
+			var exitErr *exec.ExitError
+			if !errors.As(err, &exitErr) || exitErr.ExitCode() != 6 {
 				t.Errorf("%v, want exit code 6", err)
 			}
-			_, rest, found := strings.Cut(string(out), m.says) // mounts of other peers may be reported too
+			_, rest, found := strings.Cut(string(out), tc.message) // mounts of other peers may be reported too
 			_, fix, _ := strings.Cut(rest, "fix:")
 			fix, _, _ = strings.Cut(fix, "\n")
-			if !found || !strings.Contains(fix, m.fix) {
-				t.Errorf("want %q and the fix %q in\n%s", m.says, m.fix, out)
+			if !found || !strings.Contains(fix, tc.fix) {
+				t.Errorf("want %q and the fix %q in\n%s", tc.message, tc.fix, out)
 			}
 		})
 	}
@@ -342,11 +350,11 @@ func TestMountPointIsCreated(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)
 	}
-	if left := harness.Mounts(dir); len(left) > 0 {
-		t.Errorf("still mounted: %v", left)
+	if leftoverMounts := harness.Mounts(dir); len(leftoverMounts) > 0 {
+		t.Errorf("still mounted: %v", leftoverMounts)
 	}
-	if list, err := os.ReadDir(mnt); err != nil || len(list) > 0 {
-		t.Errorf("%v, %v", list, err)
+	if entries, err := os.ReadDir(mnt); err != nil || len(entries) > 0 {
+		t.Errorf("%v, %v", entries, err)
 	}
 }
 
@@ -365,9 +373,10 @@ func TestMoreCopiesThanPeersIsAcceptedAsDegraded(t *testing.T) {
 		!strings.Contains(out, "note: 2 peers can hold 2 of 9 copies") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
-	var doc admin.Layout
-	if code := p.CtlJSON(&doc, "layout", "get", p.Path("dir")); code != 0 || doc.Copies != 9 || doc.Note == "" {
-		t.Errorf("exit code %d: %+v", code, doc)
+	var layout admin.Layout
+	if code := p.CtlJSON(&layout, "layout", "get", p.Path("dir")); code != 0 || layout.Copies != 9 ||
+		layout.Note == "" {
+		t.Errorf("exit code %d: %+v", code, layout)
 	}
 
 	data := seededBytes(9, 100_000)
@@ -412,9 +421,9 @@ func TestOddFileNamesWorkOnEveryMount(t *testing.T) {
 			t.Errorf("%q elsewhere: %q, %v", name, got, err)
 		}
 
-		list, err := os.ReadDir(q.Mount)
-		if err != nil || len(list) != 1 || list[0].Name() != name {
-			t.Errorf("%q is listed as %q, %v", name, list, err)
+		entries, err := os.ReadDir(q.Mount)
+		if err != nil || len(entries) != 1 || entries[0].Name() != name {
+			t.Errorf("%q is listed as %q, %v", name, entries, err)
 		}
 
 		var st admin.FileStat
@@ -442,7 +451,7 @@ func TestOddFileNamesWorkOnEveryMount(t *testing.T) {
 	if err := os.WriteFile(p.Path("file"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	for what, err := range map[string]error{
+	for call, err := range map[string]error{
 		"create":  os.WriteFile(tooLong, nil, 0o644),
 		"mkdir":   os.Mkdir(tooLong, 0o755),
 		"symlink": os.Symlink("x", tooLong),
@@ -454,7 +463,7 @@ func TestOddFileNamesWorkOnEveryMount(t *testing.T) {
 		"rmdir":   unix.Rmdir(tooLong),
 	} {
 		if !errors.Is(err, unix.ENAMETOOLONG) {
-			t.Errorf("%s of 256 bytes: %v, want ENAMETOOLONG", what, err)
+			t.Errorf("%s of 256 bytes: %v, want ENAMETOOLONG", call, err)
 		}
 	}
 

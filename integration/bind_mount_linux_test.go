@@ -19,19 +19,19 @@ import (
 // bindMount binds a directory at a new place, and returns that place.
 func bindMount(t *testing.T, dir string) string {
 	t.Helper()
-	needMounting(t)
-	at := t.TempDir()
-	must(t, unix.Mount(dir, at, "", unix.MS_BIND, ""))
-	t.Cleanup(func() { unix.Unmount(at, unix.MNT_DETACH) })
-	return at
+	needMounts(t)
+	target := t.TempDir()
+	must(t, unix.Mount(dir, target, "", unix.MS_BIND, ""))
+	t.Cleanup(func() { unix.Unmount(target, unix.MNT_DETACH) })
+	return target
 }
 
-func needMounting(t *testing.T) {
+func needMounts(t *testing.T) {
 	testenv.Need(t, testenv.Mounts)
 }
 
-// mustBeDeadMounts checks that there are mounts at dirs that refuse writes.
-func mustBeDeadMounts(t *testing.T, when string, dirs ...string) {
+// wantDeadMounts checks that there are mounts at dirs that refuse writes.
+func wantDeadMounts(t *testing.T, when string, dirs ...string) {
 	t.Helper()
 	for _, dir := range dirs {
 		err := writeSynced(filepath.Join(dir, "astray"), []byte("x"))
@@ -86,16 +86,16 @@ func TestBindMountsOutliveTheDaemon(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	harness.Shell(t, p.Mount, "mkdir d; echo x >gone; rm gone")
-	bound := []string{bindMount(t, p.Path("d")), bindMount(t, p.Mount)}
+	bindPoints := []string{bindMount(t, p.Path("d")), bindMount(t, p.Mount)}
 
 	p.Crash()
 	p.WaitReady()
-	must(t, writeSynced(bound[0]+"/first", []byte("x")))
-	mustRead(t, bound[1]+"/d/first", []byte("x"))
+	must(t, writeSynced(bindPoints[0]+"/first", []byte("x")))
+	mustRead(t, bindPoints[1]+"/d/first", []byte("x"))
 
 	p.Kill()
 	p.Restart()
-	mustBeDeadMounts(t, "after the death of dfsd up", bound...)
+	wantDeadMounts(t, "after the death of dfsd up", bindPoints...)
 	if out := ctlOK(t, p, "trash", "list"); !strings.Contains(out, p.Path("gone")) {
 		t.Errorf("a dead bind mount is taken for the drive:\n%s", out)
 	}
@@ -103,30 +103,30 @@ func TestBindMountsOutliveTheDaemon(t *testing.T) {
 		t.Errorf("the doctor finds no dead mount:\n%s", out) // it names the first one, which may be another test's
 	}
 
-	bound = append(bound, bindMount(t, p.Path("d")), bindMount(t, p.Mount))
-	must(t, os.WriteFile(bound[2]+"/last", []byte("x"), 0o644))
+	bindPoints = append(bindPoints, bindMount(t, p.Path("d")), bindMount(t, p.Mount))
+	must(t, os.WriteFile(bindPoints[2]+"/last", []byte("x"), 0o644))
 	if out, code := p.Dfsd("stop"); code != 0 || p.WaitEnd() != 0 || len(harness.Mounts(p.Mount)) > 0 {
 		t.Errorf("stop: %d %s; mounted: %v", code, out, harness.Mounts(p.Mount))
 	}
 
-	mustBeDeadMounts(t, "after a stop", bound...)
+	wantDeadMounts(t, "after a stop", bindPoints...)
 	p.Restart()
 	mustRead(t, p.Path("d", "last"), []byte("x"))
 
 	p.Kill()
 	p.Up("--no-mount")
 	p.WaitReady()
-	if left := harness.Mounts(p.Mount); len(left) > 0 {
-		t.Errorf("the former mount point is still mounted: %v", left)
+	if leftoverMounts := harness.Mounts(p.Mount); len(leftoverMounts) > 0 {
+		t.Errorf("the former mount point is still mounted: %v", leftoverMounts)
 	}
-	mustBeDeadMounts(t, "after a start without a mount", bound...)
+	wantDeadMounts(t, "after a start without a mount", bindPoints...)
 }
 
 func TestMountPointRefusesWritesAfterDiskFailure(t *testing.T) {
 	harness.Parallel(t)
 	disk := harness.NewLoopDisk(t, "ext4", 2<<30)
 	p := harness.Start(t, 1, harness.Options{Data: disk.Dir}).Peer(1)
-	hidden := listBeneathMount(t, p)
+	listHidden := listBeneathMount(t, p)
 	must(t, writeSynced(p.Path("kept"), []byte("x")))
 
 	disk.CutPower(t)
@@ -134,11 +134,11 @@ func TestMountPointRefusesWritesAfterDiskFailure(t *testing.T) {
 		_ = writeSynced(p.Path("late"), []byte("x"))
 		return !p.IsRunning()
 	})
-	mustBeDeadMounts(t, "after the death of the disk", p.Mount)
+	wantDeadMounts(t, "after the death of the disk", p.Mount)
 
 	p.Up() // as a service manager does
 	p.AwaitExit()
-	mustBeDeadMounts(t, "after a start that failed", p.Mount)
+	wantDeadMounts(t, "after a start that failed", p.Mount)
 
 	disk.Replug(t)
 	p.Restart()
@@ -149,7 +149,7 @@ func TestMountPointRefusesWritesAfterDiskFailure(t *testing.T) {
 		p.Dfsd("stop")
 		return len(harness.Mounts(p.Mount)) == 0
 	})
-	if names := hidden(); len(names) > 0 {
+	if names := listHidden(); len(names) > 0 {
 		t.Errorf("beneath the mount: %q", names)
 	}
 }
@@ -158,7 +158,7 @@ func TestMountPointRefusesWritesAfterDiskFailure(t *testing.T) {
 // inside it. The result writes a file in the inner volume, and reports whether that worked.
 func nestVolumes(t *testing.T, dir string) (write func() bool) {
 	t.Helper()
-	needMounting(t)
+	needMounts(t)
 	inner := t.TempDir()
 	// Copies of other tests' mounts would keep their disks busy.
 	cmd := exec.Command(harness.NeedProgram(t, "unshare", "util-linux"), "--mount", "sh", "-ec", `
@@ -169,22 +169,22 @@ func nestVolumes(t *testing.T, dir string) (write func() bool) {
 		while read name; do touch "$1/in/$name" && echo ok || echo failed; done`,
 		dir, t.TempDir(), inner, os.TempDir())
 
-	in, err := cmd.StdinPipe()
+	stdin, err := cmd.StdinPipe()
 	must(t, err)
-	out, err := cmd.StdoutPipe()
+	stdout, err := cmd.StdoutPipe()
 	must(t, err)
 	must(t, cmd.Start())
 	t.Cleanup(func() {
-		in.Close()
+		stdin.Close()
 		cmd.Wait()
 	})
 
-	answers := bufio.NewScanner(out)
+	answers := bufio.NewScanner(stdout)
 	n := 0
 	return func() bool {
 		t.Helper()
 		n++
-		fmt.Fprintln(in, n)
+		fmt.Fprintln(stdin, n)
 		if !answers.Scan() {
 			t.Fatal("the container has ended")
 		}
@@ -201,8 +201,8 @@ func TestNestedVolumeStaysMountedThroughOutages(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	voter, p := c.Peer(1), c.Peer(2)
 	must(t, os.WriteFile(p.Path("cached"), nil, 0o644))
-	write := nestVolumes(t, p.Path("app"))
-	expectSoon(t, "written", write)
+	writeFirst := nestVolumes(t, p.Path("app"))
+	expectSoon(t, "written", writeFirst)
 
 	voter.Terminate()
 	voter.Restart()
@@ -210,20 +210,20 @@ func TestNestedVolumeStaysMountedThroughOutages(t *testing.T) {
 	if _, err := os.Stat(p.Path("cached")); err == nil {
 		t.Error("a name from before the inner mount is stale")
 	}
-	expectSoon(t, "written after a restart of the other peer", write)
+	expectSoon(t, "written after a restart of the other peer", writeFirst)
 
 	// The directory of the second volume may reach the log only after its delegation has ended.
 	must(t, os.Mkdir(p.Path("new"), 0o755))
-	second := nestVolumes(t, p.Path("new", "app"))
-	expectSoon(t, "written", second)
+	writeSecond := nestVolumes(t, p.Path("new", "app"))
+	expectSoon(t, "written", writeSecond)
 
 	p.FreezeDaemon()
 	expectSoon(t, "changed meanwhile", func() bool { return os.WriteFile(voter.Path("new", "f"), nil, 0o644) == nil })
 	p.Thaw()
-	expectSoon(t, "written after a freeze", func() bool { return write() && second() })
+	expectSoon(t, "written after a freeze", func() bool { return writeFirst() && writeSecond() })
 
 	voter.Kill()
-	expectSoon(t, "cut off", func() bool { return !write() })
+	expectSoon(t, "cut off", func() bool { return !writeFirst() })
 	voter.Restart()
-	expectSoon(t, "written after being cut off", func() bool { return write() && second() })
+	expectSoon(t, "written after being cut off", func() bool { return writeFirst() && writeSecond() })
 }

@@ -20,7 +20,7 @@ import (
 	"dfs/net/testenv"
 )
 
-const healWithin = 60 * time.Second // generous: a few seconds are enough on a quiet machine
+const healTimeout = 60 * time.Second // generous: a few seconds are enough on a quiet machine
 
 // flipBit inverts one bit of a file that other processes may have open.
 func flipBit(t *testing.T, path string, off int64, bit uint) {
@@ -44,24 +44,24 @@ func flipBit(t *testing.T, path string, off int64, bit uint) {
 // segmentPaths returns the segment files of a peer.
 func segmentPaths(t *testing.T, p *harness.Peer) []string {
 	t.Helper()
-	list, err := filepath.Glob(filepath.Join(p.Data, "blocks", "*.seg"))
-	if err != nil || len(list) == 0 {
+	paths, err := filepath.Glob(filepath.Join(p.Data, "blocks", "*.seg"))
+	if err != nil || len(paths) == 0 {
 		t.Fatalf("no segments: %v", err)
 	}
-	return list
+	return paths
 }
 
 // findExtentRecord returns the segment in which a peer stores an extent, and the offsets of the extent's record and its
 // first block there. The header is described in blockstore/segment.
-func findExtentRecord(t *testing.T, p *harness.Peer, extent string) (path string, at, blocks int64) {
+func findExtentRecord(t *testing.T, p *harness.Peer, extent string) (path string, recordOffset, blocksOffset int64) {
 	t.Helper()
 	id, err := hex.DecodeString(extent)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for _, s := range segmentPaths(t, p) {
-		b, err := os.ReadFile(s)
+	for _, segment := range segmentPaths(t, p) {
+		b, err := os.ReadFile(segment)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -69,17 +69,17 @@ func findExtentRecord(t *testing.T, p *harness.Peer, extent string) (path string
 		if i < 0 || !bytes.HasPrefix(b[i:], []byte("dfs[")) {
 			continue
 		}
-		blocks := 128 + 4*int64(binary.LittleEndian.Uint32(b[i+100:]))
+		blocksOffset := 128 + 4*int64(binary.LittleEndian.Uint32(b[i+100:]))
 		if binary.LittleEndian.Uint32(b[i+108:]) == 0 { // not encrypted
-			blocks = (blocks + 63) &^ 63
+			blocksOffset = (blocksOffset + 63) &^ 63
 		}
-		return s, int64(i), int64(i) + blocks
+		return segment, int64(i), int64(i) + blocksOffset
 	}
 	return "", 0, 0
 }
 
 // writeFiles writes n synced files through p and returns their contents.
-func writeFiles(t *testing.T, p *harness.Peer, dir string, n, most int) map[string][]byte {
+func writeFiles(t *testing.T, p *harness.Peer, dir string, n, maxSize int) map[string][]byte {
 	t.Helper()
 	if err := os.MkdirAll(p.Path(dir), 0o755); err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func writeFiles(t *testing.T, p *harness.Peer, dir string, n, most int) map[stri
 	want := map[string][]byte{}
 	for i := range n {
 		name := filepath.Join(dir, fmt.Sprintf("f%03d", i))
-		want[name] = seededBytes(uint64(i+1), 300+(i*7919*13)%most)
+		want[name] = seededBytes(uint64(i+1), 300+(i*7919*13)%maxSize)
 		if err := writeSynced(p.Path(name), want[name]); err != nil {
 			t.Fatal(err)
 		}
@@ -120,7 +120,7 @@ func mustReadOnAllPeers(t *testing.T, c *harness.Cluster, want map[string][]byte
 // countReplicaStates counts the replicas of files by their state.
 func countReplicaStates(t *testing.T, p *harness.Peer, want map[string][]byte) map[string]int {
 	t.Helper()
-	n := map[string]int{}
+	counts := map[string]int{}
 	for name := range want {
 		w, err := p.Admin.Where(t.Context(), "/"+name)
 		if err != nil {
@@ -128,23 +128,23 @@ func countReplicaStates(t *testing.T, p *harness.Peer, want map[string][]byte) m
 		}
 		for _, e := range w.Extents {
 			for _, r := range e.Replicas {
-				n[r.State]++
+				counts[r.State]++
 			}
 		}
 	}
-	return n
+	return counts
 }
 
 // awaitHealed waits until every replica of the files is good.
 func awaitHealed(t *testing.T, p *harness.Peer, want map[string][]byte) {
 	t.Helper()
-	var n map[string]int
-	for end := time.Now().Add(healWithin); time.Now().Before(end); <-time.After(200 * time.Millisecond) {
-		if n = countReplicaStates(t, p, want); len(n) == 1 && n["ok"] > 0 {
+	var counts map[string]int
+	for deadline := time.Now().Add(healTimeout); time.Now().Before(deadline); <-time.After(200 * time.Millisecond) {
+		if counts = countReplicaStates(t, p, want); len(counts) == 1 && counts["ok"] > 0 {
 			return
 		}
 	}
-	t.Fatalf("not healed: %v", n)
+	t.Fatalf("not healed: %v", counts)
 }
 
 func readLog(t *testing.T, p *harness.Peer) string {
@@ -183,19 +183,19 @@ func TestFlippedBlocksAreRepaired(t *testing.T) {
 
 	flips := 0
 	for name := range want {
-		w, err := p.Admin.Where(t.Context(), "/"+name)
+		where, err := p.Admin.Where(t.Context(), "/"+name)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, q := range c.Peers() {
-			if path, at, blocks := findExtentRecord(t, q, w.Extents[0].ID); path != "" {
+			if path, recordOffset, blocksOffset := findExtentRecord(t, q, where.Extents[0].ID); path != "" {
 				switch flips % 3 {
 				case 0:
-					flipBit(t, path, blocks+150, 3)
+					flipBit(t, path, blocksOffset+150, 3)
 				case 1: // the checksums
-					flipBit(t, path, at+128+2, 1)
+					flipBit(t, path, recordOffset+128+2, 1)
 				default: // the header
-					flipBit(t, path, at+50, 1)
+					flipBit(t, path, recordOffset+50, 1)
 				}
 				flips++
 				break
@@ -211,38 +211,38 @@ func TestFlippedBlocksAreRepaired(t *testing.T) {
 	mustReadOnAllPeers(t, c, want)
 
 	found := 0
-	done := 0
+	healed := 0
 	for _, q := range c.Peers() {
 		log := readLog(t, q)
 		found += strings.Count(log, "replica: rotten")
-		done += strings.Count(log, "replica: healed")
+		healed += strings.Count(log, "replica: healed")
 	}
-	if found == 0 || found != done || found > flips {
-		t.Fatalf("%d flips, %d said to be found, %d healed", flips, found, done)
+	if found == 0 || found != healed || found > flips {
+		t.Fatalf("%d flips, %d said to be found, %d healed", flips, found, healed)
 	}
 }
 
 // runScrub verifies all data on every peer, and returns once the scrub and all possible repairs are done.
 func runScrub(t *testing.T, p *harness.Peer) admin.Scrub {
 	t.Helper()
-	var doc admin.Scrub
-	if code := p.CtlJSON(&doc, "scrub", "start", "--wait", "--timeout", "120s"); code != 0 {
-		t.Fatalf("scrub: exit code %d, %+v", code, doc)
+	var scrub admin.Scrub
+	if code := p.CtlJSON(&scrub, "scrub", "start", "--wait", "--timeout", "120s"); code != 0 {
+		t.Fatalf("scrub: exit code %d, %+v", code, scrub)
 	}
-	return doc
+	return scrub
 }
 
 // sumScrubHealth adds up what the peers of a scrub report.
-func sumScrubHealth(doc admin.Scrub) (h admin.Health) {
-	for _, p := range doc.Peers {
-		h.Rotten += p.Rotten
-		h.Missing += p.Missing
-		h.Healed += p.Healed
-		h.Retired += p.Retired
-		h.Waiting += p.Waiting
-		h.Damaged += p.Damaged
+func sumScrubHealth(scrub admin.Scrub) (health admin.Health) {
+	for _, p := range scrub.Peers {
+		health.Rotten += p.Rotten
+		health.Missing += p.Missing
+		health.Healed += p.Healed
+		health.Retired += p.Retired
+		health.Waiting += p.Waiting
+		health.Damaged += p.Damaged
 	}
-	return h
+	return health
 }
 
 // Hundreds of bits flip in one peer's segments while it runs. A scrub finds and repairs the damaged replicas, and the
@@ -260,71 +260,72 @@ func TestScrubRepairsFlippedBits(t *testing.T) {
 		flips = 5000
 	}
 	rng := testenv.PCG(t, 1, 2)
-	for _, s := range segmentPaths(t, p) {
-		info, err := os.Stat(s)
+	for _, segment := range segmentPaths(t, p) {
+		info, err := os.Stat(segment)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for range flips {
-			flipBit(t, s, rng.Int64N(info.Size()), uint(rng.IntN(8)))
+			flipBit(t, segment, rng.Int64N(info.Size()), uint(rng.IntN(8)))
 		}
 	}
 
-	bad := countReplicaStates(t, p, want)
-	if bad["rotten"] == 0 || len(bad) != 2 {
-		t.Fatalf("%d flips: %v", flips, bad)
+	statesBefore := countReplicaStates(t, p, want)
+	if statesBefore["rotten"] == 0 || len(statesBefore) != 2 {
+		t.Fatalf("%d flips: %v", flips, statesBefore)
 	}
 
-	h := sumScrubHealth(runScrub(t, p))
+	health := sumScrubHealth(runScrub(t, p))
 	if n := countReplicaStates(t, p, want); len(n) != 1 || n["ok"] == 0 {
 		t.Fatalf("after the scrub: %v", n)
 	}
-	if int(h.Rotten) < bad["rotten"] || h.Healed != h.Rotten || h.Missing+h.Retired != 0 || h.Waiting+h.Damaged != 0 {
-		t.Fatalf("%v before, then %+v", bad, h)
+	if int(health.Rotten) < statesBefore["rotten"] || health.Healed != health.Rotten ||
+		health.Missing+health.Retired != 0 || health.Waiting+health.Damaged != 0 {
+		t.Fatalf("%v before, then %+v", statesBefore, health)
 	}
-	if n := strings.Count(readLog(t, p), "replica: rotten"); n != int(h.Rotten) {
-		t.Errorf("%d lines in the log for %d replicas", n, h.Rotten)
+	if n := strings.Count(readLog(t, p), "replica: rotten"); n != int(health.Rotten) {
+		t.Errorf("%d lines in the log for %d replicas", n, health.Rotten)
 	}
 
-	var ev admin.Events
-	p.CtlJSON(&ev, "events")
+	var events admin.Events
+	p.CtlJSON(&events, "events")
 	found := 0
-	for _, e := range ev.Events {
+	for _, e := range events.Events {
 		if e.Kind == "replica rotten" {
 			found++
 		}
 	}
-	if found != int(h.Rotten) {
-		t.Errorf("%d events for %d replicas", found, h.Rotten)
+	if found != int(health.Rotten) {
+		t.Errorf("%d events for %d replicas", found, health.Rotten)
 	}
 
-	if st := p.Status(); st.Repair.Here.Healed != h.Healed || st.Repair.BadReplicas != 0 ||
+	if st := p.Status(); st.Repair.Here.Healed != health.Healed || st.Repair.BadReplicas != 0 ||
 		st.Cluster.Health != admin.Healthy {
 		t.Errorf("%+v, %s %s", st.Repair, st.Cluster.Health, st.Cluster.Reason)
 	}
 
 	mustReadOnAllPeers(t, c, want)
-	if again := sumScrubHealth(runScrub(t, p)); again.Rotten != h.Rotten {
-		t.Errorf("a second scrub found more: %+v", again)
+	if secondScrub := sumScrubHealth(runScrub(t, p)); secondScrub.Rotten != health.Rotten {
+		t.Errorf("a second scrub found more: %+v", secondScrub)
 	}
 }
 
 // findDataFiles returns the files in a folder of a peer's data directory whose names match.
-func findDataFiles(t *testing.T, p *harness.Peer, folder, pattern string) (list []string) {
+func findDataFiles(t *testing.T, p *harness.Peer, folder, pattern string) (paths []string) {
 	t.Helper()
 	err := filepath.WalkDir(filepath.Join(p.Data, folder), func(path string, d os.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
 		if ok, _ := filepath.Match(pattern, d.Name()); ok && d.Type().IsRegular() {
-			list = append(list, path)
+			paths = append(paths, path)
 		}
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return list
+	return paths
 }
 
 // flipRandomBits flips random bits in the used part of a file, at most its first mebibyte. Preallocated space, as in
@@ -395,20 +396,20 @@ func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 		{"the progress of the scrub", ".", "scrub.json", 3, false},
 	}
 
-	for i, x := range cases {
+	for i, tc := range cases {
 		p := c.Peer(i%3 + 1) // in turn, so that the leader is among them
-		if x.killed {
+		if tc.killed {
 			p.Kill()
 		} else {
 			p.Terminate()
 		}
 
-		rotten := findDataFiles(t, p, x.folder, x.pattern)
-		if len(rotten) == 0 {
-			t.Fatalf("%s: no files", x.name)
+		paths := findDataFiles(t, p, tc.folder, tc.pattern)
+		if len(paths) == 0 {
+			t.Fatalf("%s: no files", tc.name)
 		}
-		for _, path := range rotten {
-			flipRandomBits(t, rng, path, x.flips)
+		for _, path := range paths {
+			flipRandomBits(t, rng, path, tc.flips)
 		}
 
 		p.Up()
@@ -416,20 +417,20 @@ func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 		mustReadOnAllPeers(t, c, want)
 		runScrub(t, p)
 		if n := countReplicaStates(t, p, want); len(n) != 1 || n["ok"] == 0 {
-			t.Fatalf("%s: %v", x.name, n)
+			t.Fatalf("%s: %v", tc.name, n)
 		}
 		c.WaitHealthy()
-		t.Logf("%s of peer %d: fine at %s", x.name, i%3+1, time.Now().Format(time.TimeOnly))
+		t.Logf("%s of peer %d: fine at %s", tc.name, i%3+1, time.Now().Format(time.TimeOnly))
 	}
 
 	mustReadOnAllPeers(t, c, want)
 
-	said := 0
+	rotReports := 0
 	for _, p := range c.Peers() {
-		said += strings.Count(readLog(t, p), "the log has rotted")
+		rotReports += strings.Count(readLog(t, p), "the log has rotted")
 	}
-	if said != 2 {
-		t.Errorf("a rotten log was reported %d times", said)
+	if rotReports != 2 {
+		t.Errorf("a rotten log was reported %d times", rotReports)
 	}
 }
 
@@ -443,7 +444,7 @@ func TestRottenIndexIsRebuilt(t *testing.T) {
 	ctlOK(t, c.Peer(1), "wait", "durable", c.Peer(1).Path("d"))
 
 	rng := testenv.PCG(t, 5, 6)
-	for i, x := range []struct{ what, folder, pattern string }{
+	for i, tc := range []struct{ what, folder, pattern string }{
 		{"the replicated state", "state", "*.sst"}, {"the block index", "blocks/index", "*.sst"},
 		{"the log", "log", "*.log"},
 	} {
@@ -452,13 +453,13 @@ func TestRottenIndexIsRebuilt(t *testing.T) {
 		p.Restart()
 		c.WaitHealthy()
 
-		before := p.Daemon()
-		rotten := findDataFiles(t, p, x.folder, x.pattern)
-		if len(rotten) == 0 {
-			t.Fatalf("%s: no files", x.what)
+		oldPID := p.Daemon()
+		paths := findDataFiles(t, p, tc.folder, tc.pattern)
+		if len(paths) == 0 {
+			t.Fatalf("%s: no files", tc.what)
 		}
-		for _, path := range rotten {
-			if x.pattern == "*.sst" {
+		for _, path := range paths {
+			if tc.pattern == "*.sst" {
 				flipBitsBelowCache(t, rng, path, 20)
 			} else {
 				flipRandomBits(t, rng, path, 20)
@@ -466,17 +467,17 @@ func TestRottenIndexIsRebuilt(t *testing.T) {
 		}
 
 		p.Ctl("scrub", "start") // the daemon may end before it answers
-		eventually(t, "the daemon to start again because of "+x.what, func() error {
-			if now := p.Daemon(); now == before || now == 0 {
-				return fmt.Errorf("it is %d and was %d", now, before)
+		eventually(t, "the daemon to start again because of "+tc.what, func() error {
+			if pid := p.Daemon(); pid == oldPID || pid == 0 {
+				return fmt.Errorf("it is %d and was %d", pid, oldPID)
 			}
 			return nil
 		})
 
 		p.WaitReady()
-		if said := readLog(t, p); !strings.Contains(said, "the daemon restarts to rebuild it") ||
-			!strings.Contains(said, x.what) {
-			t.Errorf("nothing is said of %s:\n%s", x.what, said)
+		if log := readLog(t, p); !strings.Contains(log, "the daemon restarts to rebuild it") ||
+			!strings.Contains(log, tc.what) {
+			t.Errorf("nothing is said of %s:\n%s", tc.what, log)
 		}
 		mustReadOnAllPeers(t, c, want)
 		c.WaitHealthy()

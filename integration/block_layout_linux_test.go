@@ -103,29 +103,30 @@ func TestSingleBlockExtentsAreSpreadOverPeers(t *testing.T) {
 	p := c.Peer(1)
 	dir := makeSingleBlockDir(t, p)
 	data := seededBytes(512, scaledMiB(16, 256))
-	state := diskUsage(t, filepath.Join(p.Data, "state"))
-	blocks := diskUsage(t, filepath.Join(p.Data, "blocks"))
+	stateBefore := diskUsage(t, filepath.Join(p.Data, "state"))
+	blocksBefore := diskUsage(t, filepath.Join(p.Data, "blocks"))
 
-	began := time.Now()
+	start := time.Now()
 	writeInChunks(t, filepath.Join(dir, "file"), data, 512)
-	t.Logf("%d MiB written in %v", len(data)>>20, time.Since(began))
-	began = time.Now()
+	t.Logf("%d MiB written in %v", len(data)>>20, time.Since(start))
+	start = time.Now()
 	mustRead(t, c.Peer(2).Path("lab", "file"), data)
-	t.Logf("and read elsewhere in %v", time.Since(began))
+	t.Logf("and read elsewhere in %v", time.Since(start))
 
 	t.Logf("a block takes %d bytes of the state here, and of the store %d",
-		(diskUsage(t, filepath.Join(p.Data, "state"))-state)/int64(len(data)/512),
-		(diskUsage(t, filepath.Join(p.Data, "blocks"))-blocks)/int64(len(data)/512)*3/2)
+		(diskUsage(t, filepath.Join(p.Data, "state"))-stateBefore)/int64(len(data)/512),
+		(diskUsage(t, filepath.Join(p.Data, "blocks"))-blocksBefore)/int64(len(data)/512)*3/2)
 
 	c.WaitHealthy() // a peer that was too busy during the write gets its copies now
-	var doc admin.Where
-	if code := p.CtlJSON(&doc, "where", filepath.Join(dir, "file")); code != 0 || len(doc.Extents) != len(data)/512 {
-		t.Fatalf("exit code %d, %d extents of %d", code, len(doc.Extents), len(data)/512)
+	var where admin.Where
+	if code := p.CtlJSON(&where, "where", filepath.Join(dir, "file")); code != 0 ||
+		len(where.Extents) != len(data)/512 {
+		t.Fatalf("exit code %d, %d extents of %d", code, len(where.Extents), len(data)/512)
 	}
 
-	held := map[string]int{}
-	moved := 0
-	for i, e := range doc.Extents {
+	replicasByPeer := map[string]int{}
+	peerChanges := 0
+	for i, e := range where.Extents {
 		if e.Offset != int64(i)*512 || e.Blocks != 1 || len(e.Replicas) != 2 ||
 			e.Replicas[0].Peer == e.Replicas[1].Peer {
 			t.Fatalf("block %d: %+v", i, e)
@@ -134,22 +135,23 @@ func TestSingleBlockExtentsAreSpreadOverPeers(t *testing.T) {
 			if r.State != "ok" {
 				t.Fatalf("block %d: %+v", i, e)
 			}
-			held[r.Peer]++
+			replicasByPeer[r.Peer]++
 		}
-		if i > 0 && peersOf(e) != peersOf(doc.Extents[i-1]) {
-			moved++
+		if i > 0 && peersOf(e) != peersOf(where.Extents[i-1]) {
+			peerChanges++
 		}
 	}
 
 	// The policy chooses the peers with the least data, as reported a second ago. So each peer has about a third, and
 	// neighbouring blocks are on different pairs of peers, except while two peers have less than the third.
-	for peer, n := range held {
-		if third := 2 * len(doc.Extents) / 3; n < third*6/10 || n > third*14/10 {
-			t.Errorf("%s holds %d of %d replicas", peer, n, 2*len(doc.Extents))
+	for peer, n := range replicasByPeer {
+		if third := 2 * len(where.Extents) / 3; n < third*6/10 || n > third*14/10 {
+			t.Errorf("%s holds %d of %d replicas", peer, n, 2*len(where.Extents))
 		}
 	}
-	if len(held) != 3 || moved < len(doc.Extents)/5 {
-		t.Errorf("%d peers hold blocks; %d of %d lie elsewhere than the one before", len(held), moved, len(doc.Extents))
+	if len(replicasByPeer) != 3 || peerChanges < len(where.Extents)/5 {
+		t.Errorf("%d peers hold blocks; %d of %d lie elsewhere than the one before",
+			len(replicasByPeer), peerChanges, len(where.Extents))
 	}
 
 	// One block is replaced. Its neighbours stay where they are.
@@ -169,11 +171,11 @@ func TestSingleBlockExtentsAreSpreadOverPeers(t *testing.T) {
 	copy(data[5*512:], patch)
 	mustRead(t, c.Peer(3).Path("lab", "file"), data)
 
-	var now admin.Where
-	p.CtlJSON(&now, "where", filepath.Join(dir, "file"))
-	for i, e := range now.Extents {
-		if (e.ID != doc.Extents[i].ID) != (i == 5) {
-			t.Fatalf("block %d: %s was %s", i, e.ID, doc.Extents[i].ID)
+	var whereAfter admin.Where
+	p.CtlJSON(&whereAfter, "where", filepath.Join(dir, "file"))
+	for i, e := range whereAfter.Extents {
+		if (e.ID != where.Extents[i].ID) != (i == 5) {
+			t.Fatalf("block %d: %s was %s", i, e.ID, where.Extents[i].ID)
 		}
 	}
 
@@ -201,19 +203,19 @@ func TestHolesTakeNoSpace(t *testing.T) {
 	dir := makeSingleBlockDir(t, p)
 	path := filepath.Join(dir, "sparse")
 
-	const long = 1 << 40
+	const size = 1 << 40
 	before := p.Status()
 
 	f, err := os.Create(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := f.Truncate(long); err != nil {
+	if err := f.Truncate(size); err != nil {
 		t.Fatal(err)
 	}
 
-	for _, at := range []int64{0, long / 2, long - 1} {
-		if _, err := f.WriteAt([]byte{'x'}, at); err != nil {
+	for _, offset := range []int64{0, size / 2, size - 1} {
+		if _, err := f.WriteAt([]byte{'x'}, offset); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -222,52 +224,52 @@ func TestHolesTakeNoSpace(t *testing.T) {
 	}
 
 	var st unix.Stat_t
-	if err := unix.Stat(q.Path("lab", "sparse"), &st); err != nil || st.Size != long || st.Blocks != 3 {
+	if err := unix.Stat(q.Path("lab", "sparse"), &st); err != nil || st.Size != size || st.Blocks != 3 {
 		t.Fatalf("%d bytes in %d blocks, %v", st.Size, st.Blocks, err)
 	}
 
-	g, err := os.Open(q.Path("lab", "sparse"))
+	remoteFile, err := os.Open(q.Path("lab", "sparse"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer g.Close()
+	defer remoteFile.Close()
 	b := make([]byte, 64<<10)
-	for _, at := range []int64{0, 12345, long / 3, long/2 - 100, long - int64(len(b))} {
-		n, err := g.ReadAt(b, at)
+	for _, offset := range []int64{0, 12345, size / 3, size/2 - 100, size - int64(len(b))} {
+		n, err := remoteFile.ReadAt(b, offset)
 		want := make([]byte, len(b))
-		for _, x := range []int64{0, long / 2, long - 1} {
-			if at <= x && x < at+int64(len(b)) {
-				want[x-at] = 'x'
+		for _, byteOffset := range []int64{0, size / 2, size - 1} {
+			if offset <= byteOffset && byteOffset < offset+int64(len(b)) {
+				want[byteOffset-offset] = 'x'
 			}
 		}
 		if err != nil || !bytes.Equal(b[:n], want) {
-			t.Errorf("at %d: %d bytes, %v", at, n, err)
+			t.Errorf("at %d: %d bytes, %v", offset, n, err)
 		}
 	}
 
 	for _, whence := range []int{unix.SEEK_DATA, unix.SEEK_HOLE} {
-		if _, err := g.Seek(-1, whence); !errors.Is(err, unix.ENXIO) {
+		if _, err := remoteFile.Seek(-1, whence); !errors.Is(err, unix.ENXIO) {
 			t.Errorf("seek %d from before the beginning: %v", whence, err)
 		}
 	}
 
-	var data []int64
-	for at := int64(0); at < long; {
-		from, err := g.Seek(at, unix.SEEK_DATA)
+	var dataRanges []int64
+	for offset := int64(0); offset < size; {
+		from, err := remoteFile.Seek(offset, unix.SEEK_DATA)
 		if errors.Is(err, unix.ENXIO) {
 			break
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		to, err := g.Seek(from, unix.SEEK_HOLE)
+		to, err := remoteFile.Seek(from, unix.SEEK_HOLE)
 		if err != nil {
 			t.Fatal(err)
 		}
-		data = append(data, from, to)
-		at = to
+		dataRanges = append(dataRanges, from, to)
+		offset = to
 	}
-	if want := []int64{0, 512, long / 2, long/2 + 512, long - 512, long}; !slices.Equal(data, want) {
-		t.Errorf("data at %v, want %v", data, want)
+	if want := []int64{0, 512, size / 2, size/2 + 512, size - 512, size}; !slices.Equal(dataRanges, want) {
+		t.Errorf("data at %v, want %v", dataRanges, want)
 	}
 
 	if now := p.Status(); storedBytes(now)-storedBytes(before) > 64<<10 {
@@ -276,7 +278,7 @@ func TestHolesTakeNoSpace(t *testing.T) {
 
 	// Each of these changes needs one or two ops.
 	index := p.Status().Cluster.Index
-	if err := errors.Join(os.Truncate(path, long/2), os.Truncate(path, 0), os.Remove(path)); err != nil {
+	if err := errors.Join(os.Truncate(path, size/2), os.Truncate(path, 0), os.Remove(path)); err != nil {
 		t.Fatal(err)
 	}
 	if now := p.Status().Cluster.Index; now > index+100 {
@@ -311,8 +313,8 @@ func TestRandomlyWrittenFileIsDefragmented(t *testing.T) {
 	writeInChunks(t, p.Path("d/straight"), data, 1<<20)
 	writeInChunks(t, p.Path("d/file"), data, 1<<20)
 	// Extents; a file that was written at once has little more than half of that.
-	enough := 2 * ((len(data)-1)/(4<<20) + 1)
-	if n := countExtents(t, p, "/d/straight"); n > enough {
+	maxExtents := 2 * ((len(data)-1)/(4<<20) + 1)
+	if n := countExtents(t, p, "/d/straight"); n > maxExtents {
 		t.Errorf("written in one go it lies in %d pieces", n)
 	}
 
@@ -338,43 +340,43 @@ func TestRandomlyWrittenFileIsDefragmented(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	var was, is unix.Stat_t
-	if err := unix.Stat(p.Path("d/file"), &was); err != nil {
+	var statBefore, statAfter unix.Stat_t
+	if err := unix.Stat(p.Path("d/file"), &statBefore); err != nil {
 		t.Fatal(err)
 	}
 
-	began := time.Now()
-	disk := diskUsage(t, filepath.Join(p.Data, "state"))
+	start := time.Now()
+	stateBefore := diskUsage(t, filepath.Join(p.Data, "state"))
 	limit := 2 * time.Minute
 	if harness.Soak() {
 		limit = 20 * time.Minute
 	}
 
 	n := countExtents(t, p, "/d/file")
-	most := n
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for n > enough {
+	initialExtents := n
+	ticker := time.NewTicker(200 * time.Millisecond)
+	defer ticker.Stop()
+	for n > maxExtents {
 		select {
-		case <-tick.C:
+		case <-ticker.C:
 		case <-t.Context().Done():
 			t.Fatal("ended")
 		}
 		n = countExtents(t, p, "/d/file")
-		if time.Since(began) > limit {
-			t.Fatalf("after %v it lies in %d pieces of %d; %d were enough", limit, n, most, enough)
+		if time.Since(start) > limit {
+			t.Fatalf("after %v it lies in %d pieces of %d; %d were enough", limit, n, initialExtents, maxExtents)
 		}
 		mustReadSome(t, q.Path("d/file"), data, rng) // while the leader merges extents
 	}
 
-	t.Logf("%d pieces became %d within %v; the state took %d bytes and takes %d", most, n, time.Since(began), disk,
-		diskUsage(t, filepath.Join(p.Data, "state")))
+	t.Logf("%d pieces became %d within %v; the state took %d bytes and takes %d",
+		initialExtents, n, time.Since(start), stateBefore, diskUsage(t, filepath.Join(p.Data, "state")))
 	for _, peer := range c.Peers() {
 		mustRead(t, peer.Path("d/file"), data)
 	}
-	if err := unix.Stat(q.Path("d/file"), &is); err != nil || is.Mtim != was.Mtim || is.Ctim != was.Ctim ||
-		is.Blocks != was.Blocks {
-		t.Errorf("%+v became %+v, %v", was, is, err)
+	if err := unix.Stat(q.Path("d/file"), &statAfter); err != nil || statAfter.Mtim != statBefore.Mtim ||
+		statAfter.Ctim != statBefore.Ctim || statAfter.Blocks != statBefore.Blocks {
+		t.Errorf("%+v became %+v, %v", statBefore, statAfter, err)
 	}
 	if harness.Soak() {
 		checkReadSpeed(t, c, p, len(data))
@@ -384,13 +386,13 @@ func TestRandomlyWrittenFileIsDefragmented(t *testing.T) {
 
 // checkReadSpeed compares how long it takes to read the two files with cold caches. It takes the best of three runs
 // each, in turn.
-func checkReadSpeed(t *testing.T, c *harness.Cluster, p *harness.Peer, bytes int) {
+func checkReadSpeed(t *testing.T, c *harness.Cluster, p *harness.Peer, size int) {
 	t.Helper()
-	read := func(name string) time.Duration {
+	timeColdRead := func(name string) time.Duration {
 		dropPages(t, p.Path("d", name))
 		for _, q := range c.Peers() {
-			for _, s := range segmentPaths(t, q) {
-				dropPages(t, s)
+			for _, segment := range segmentPaths(t, q) {
+				dropPages(t, segment)
 			}
 		}
 		f, err := os.Open(p.Path("d/" + name))
@@ -398,20 +400,20 @@ func checkReadSpeed(t *testing.T, c *harness.Cluster, p *harness.Peer, bytes int
 			t.Fatal(err)
 		}
 		defer f.Close()
-		began := time.Now()
-		if n, err := io.Copy(io.Discard, struct{ io.Reader }{f}); err != nil || n != int64(bytes) {
+		start := time.Now()
+		if n, err := io.Copy(io.Discard, struct{ io.Reader }{f}); err != nil || n != int64(size) {
 			t.Fatalf("%s: %d bytes, %v", name, n, err)
 		}
-		return time.Since(began)
+		return time.Since(start)
 	}
 
-	var straight, file []time.Duration
+	var sequentialTimes, defragmentedTimes []time.Duration
 	for range 3 {
-		straight = append(straight, read("straight"))
-		file = append(file, read("file"))
+		sequentialTimes = append(sequentialTimes, timeColdRead("straight"))
+		defragmentedTimes = append(defragmentedTimes, timeColdRead("file"))
 	}
-	t.Logf("straight %v, defragmented %v", straight, file)
-	if best, got := slices.Min(straight), slices.Min(file); got > best*3/2 {
+	t.Logf("straight %v, defragmented %v", sequentialTimes, defragmentedTimes)
+	if best, got := slices.Min(sequentialTimes), slices.Min(defragmentedTimes); got > best*3/2 {
 		t.Errorf("reading takes %v, a file written in one go %v", got, best)
 	}
 }
@@ -436,9 +438,9 @@ func mustReadSome(t *testing.T, path string, data []byte, rng *rand.Rand) {
 	defer f.Close()
 	b := make([]byte, 50_000)
 	for range 5 {
-		at := rng.IntN(len(data) - len(b))
-		if _, err := f.ReadAt(b, int64(at)); err != nil || !bytes.Equal(b, data[at:at+len(b)]) {
-			t.Fatalf("%s differs at %d, %v", path, at, err)
+		offset := rng.IntN(len(data) - len(b))
+		if _, err := f.ReadAt(b, int64(offset)); err != nil || !bytes.Equal(b, data[offset:offset+len(b)]) {
+			t.Fatalf("%s differs at %d, %v", path, offset, err)
 		}
 	}
 }

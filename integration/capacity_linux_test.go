@@ -32,10 +32,10 @@ func TestUnequalPeersStoreAllThatDfOffers(t *testing.T) {
 	large.Up("--capacity", "300M")
 	c.WaitHealthy()
 
-	var promised int64
+	var offered int64
 	eventually(t, "the reports of all peers", func() error {
-		if _, promised = df(t, p.Mount); promised < 30*mib || promised > 40*mib {
-			return fmt.Errorf("df offers %d bytes", promised)
+		if _, offered = df(t, p.Mount); offered < 30*mib || offered > 40*mib {
+			return fmt.Errorf("df offers %d bytes", offered)
 		}
 		return nil
 	})
@@ -45,12 +45,12 @@ func TestUnequalPeersStoreAllThatDfOffers(t *testing.T) {
 	}
 	// Synced pieces have a long time limit. A put that is given up takes room on two peers for some seconds.
 	f, err := os.OpenFile(p.Path("d", "promised"), os.O_CREATE|os.O_WRONLY, 0o644)
-	for left := promised; left > 0 && err == nil; left -= 2 * mib {
-		_, err = f.Write(seededBytes(1, int(min(left, 2*mib))))
+	for remaining := offered; remaining > 0 && err == nil; remaining -= 2 * mib {
+		_, err = f.Write(seededBytes(1, int(min(remaining, 2*mib))))
 		err = errors.Join(err, f.Sync())
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
-		t.Fatalf("df has offered %d bytes: %v", promised, err)
+		t.Fatalf("df has offered %d bytes: %v", offered, err)
 	}
 
 	for i := 0; ; i++ {
@@ -69,14 +69,14 @@ func TestUnequalPeersStoreAllThatDfOffers(t *testing.T) {
 		t.Errorf("%d extents have too few copies", n)
 	}
 
-	awaitUsage := func(least, most int64) {
+	awaitUsage := func(minBytes, maxBytes int64) {
 		t.Helper()
 		eventually(t, "df", func() error {
-			if used, _ := df(t, p.Mount); used < least || used > most {
-				return fmt.Errorf("%d bytes are used, want %d to %d", used, least, most)
+			if used, _ := df(t, p.Mount); used < minBytes || used > maxBytes {
+				return fmt.Errorf("%d bytes are used, want %d to %d", used, minBytes, maxBytes)
 			}
 			for _, peer := range p.Status().Peers { // df shows a deletion before it is carried out
-				if peer.StoredBytes > most {
+				if peer.StoredBytes > maxBytes {
 					return fmt.Errorf("%s still stores %d bytes", peer.Name, peer.StoredBytes)
 				}
 			}
@@ -151,7 +151,7 @@ func TestDaemonRecoversFromSuddenlyFullDisk(t *testing.T) {
 		}
 	}
 
-	before := p.Daemon()
+	oldPID := p.Daemon()
 	if err := writeSynced(p.Path("last"), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestDaemonRecoversFromSuddenlyFullDisk(t *testing.T) {
 
 	eventually(t, "the end of the daemon", func() error {
 		os.Chmod(p.Path("f"), 0o600)
-		if p.Daemon() == before {
+		if p.Daemon() == oldPID {
 			return errors.New("it goes on")
 		}
 		return nil

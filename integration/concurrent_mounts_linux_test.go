@@ -13,15 +13,15 @@ import (
 
 // onBothPeers runs work for both peers of c at once.
 func onBothPeers(t *testing.T, c *harness.Cluster, work func(*harness.Peer) error) {
-	var both sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, p := range c.Peers() {
-		both.Go(func() {
+		wg.Go(func() {
 			if err := work(p); err != nil {
 				t.Error(err)
 			}
 		})
 	}
-	both.Wait()
+	wg.Wait()
 }
 
 // Both peers run "echo x > name" for the same new names.
@@ -60,19 +60,19 @@ for loop in walk, ask: threading.Thread(target=loop, daemon=True).start()`)
 	// A late or lost lease still breaks getcwd, and a busy machine has some. Only the daemon's log excuses a round.
 	const aftermath = 2 * time.Second // names are dropped once more, a second after a loss
 	var lapses int
-	var lapsed time.Time
-	readLog := func() {
+	var lastLapse time.Time
+	countLapses := func() {
 		p := c.Peer(1)
 		must(t, writeFile(p.Path("leased"), nil)) // a lapse is logged when it is over
 		if n := p.CountInLog("the lease was renewed late") + p.CountInLog("because its lease had ended"); n > lapses {
 			lapses = n
-			lapsed = time.Now()
+			lastLapse = time.Now()
 		}
 	}
 
-	readLog()
-	for clean, round := 0, 1; clean < 3; round++ {
-		began := time.Now()
+	countLapses()
+	for cleanRounds, round := 0, 1; cleanRounds < 3; round++ {
+		start := time.Now()
 		py.Must(t, "failed = 0")
 		onBothPeers(t, c, func(p *harness.Peer) (err error) {
 			for i := 0; i < 40 && err == nil; i++ {
@@ -82,17 +82,17 @@ for loop in walk, ask: threading.Thread(target=loop, daemon=True).start()`)
 			return err
 		})
 
-		failed := py.Must(t, "failed")
-		readLog()
+		failures := py.Must(t, "failed")
+		countLapses()
 		switch {
-		case failed == "0":
-			clean++
-		case began.Sub(lapsed) > aftermath:
-			t.Fatalf("getcwd failed %s times, although every lease came in time", failed)
+		case failures == "0":
+			cleanRounds++
+		case start.Sub(lastLapse) > aftermath:
+			t.Fatalf("getcwd failed %s times, although every lease came in time", failures)
 		case round >= 30:
 			t.Fatalf("%d leases were late or lost in %d rounds", lapses, round)
 		default:
-			t.Logf("getcwd failed %s times after a late or lost lease", failed)
+			t.Logf("getcwd failed %s times after a late or lost lease", failures)
 		}
 	}
 }

@@ -30,9 +30,9 @@ func runMarkedTasks(t *testing.T, ctl func(...string) (string, int), marker stri
 	}
 
 	for function, want := range map[string]string{"main": `"arg-` + marker + marker + `"`, "wrong": "arg-" + marker} {
-		ask := append([]string{"run", "--detach", "--runtime", "starlark", "--function", function, "--args",
+		runArgs := append([]string{"run", "--detach", "--runtime", "starlark", "--function", function, "--args",
 			`["arg-` + marker + `"]`}, args...)
-		id, code := ctl(append(ask, program)...)
+		id, code := ctl(append(runArgs, program)...)
 		id = strings.TrimSpace(id)
 		if code != 0 {
 			t.Fatal(id)
@@ -49,7 +49,7 @@ func runMarkedTasks(t *testing.T, ctl func(...string) (string, int), marker stri
 // Data of a confidential task is in no other peer's log or store. The same search finds the data of other tasks there.
 func checkConfidentialTasks(t *testing.T, c *harness.Cluster) {
 	runMarkedTasks(t, c.Peer(2).Ctl, "known-to-all")
-	secret := runMarkedTasks(t, c.Peer(2).Ctl, "known-to-one", "--confidential")
+	confidentialIDs := runMarkedTasks(t, c.Peer(2).Ctl, "known-to-one", "--confidential")
 	for _, p := range []*harness.Peer{c.Peer(1), c.Peer(3)} {
 		eventually(t, "the others have the log", func() error {
 			if found, err := raftLogContains(t, p, "known-to-all"); err != nil || !found {
@@ -65,7 +65,7 @@ func checkConfidentialTasks(t *testing.T, c *harness.Cluster) {
 			return err
 		})
 
-		for _, id := range secret {
+		for _, id := range confidentialIDs {
 			if out, _ := p.Ctl("task", "logs", id); strings.Contains(out, "known-to-one") {
 				t.Errorf("%s is told %q", p.Name(), out)
 			}
@@ -112,7 +112,7 @@ func (w *wireRecorder) contains(text string) bool {
 // tasks on the wire.
 func TestConfidentialDataIsNotSent(t *testing.T) {
 	harness.Parallel(t)
-	w := &wireRecorder{}
+	wire := &wireRecorder{}
 	token := ""
 	var ctls []func(...string) (string, int)
 	for i := range 3 {
@@ -123,13 +123,13 @@ func TestConfidentialDataIsNotSent(t *testing.T) {
 			Listen:   "127.0.0.1:0",
 			Capacity: 1 << 30,
 			Token:    token,
-			Record:   w,
+			Record:   wire,
 		})
-		made, err := n.CreateToken(t.Context(), admin.TokenAsk{})
+		newToken, err := n.CreateToken(t.Context(), admin.TokenAsk{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		token = made.Text
+		token = newToken.Text
 
 		sidecar := exec.Command(harness.Program("dfsplane"), "--data", data, "--listen", "off")
 		sidecar.Stderr = t.Output()
@@ -166,11 +166,11 @@ func TestConfidentialDataIsNotSent(t *testing.T) {
 	}
 
 	for _, kind := range []string{"out-", "kept-", "arg-", ""} {
-		if !w.contains(kind + "known-to-all") {
+		if !wire.contains(kind + "known-to-all") {
 			t.Errorf("%sknown-to-all was never sent: the search proves nothing", kind)
 		}
 	}
-	if w.contains("known-to-one") {
+	if wire.contains("known-to-one") {
 		t.Error("confidential data was sent")
 	}
 }
@@ -184,12 +184,12 @@ func startInProcessPeer(t *testing.T, cfg node.Config) *node.Node {
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error)
-	go func() { ended <- n.Run(ctx) }()
+	runResult := make(chan error)
+	go func() { runResult <- n.Run(ctx) }()
 
 	t.Cleanup(func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-runResult; err != nil {
 			t.Error(err)
 		}
 	})

@@ -24,7 +24,7 @@ func TestConfigChangesRunningAndStoppedPeers(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs, Env: []string{"DFS_REPAIR_RATE=7M"}})
 	p := c.Peer(2)
 	py := startPython(t, p.Mount)
-	daemon := p.Daemon()
+	daemonPID := p.Daemon()
 	py.Must(t, `f = rw("f"); os.write(f, b"a")`)
 
 	wantConfig(t, p, 0, "name peer-2 flag no-beacon")
@@ -44,7 +44,7 @@ func TestConfigChangesRunningAndStoppedPeers(t *testing.T) {
 	wantConfig(t, p, 0, "7 MiB (7,340,032 bytes) per second", "set", "repair-rate", "7M")
 	wantConfig(t, p, 0, "in effect already", "unset", "zone")
 
-	if p.Daemon() != daemon {
+	if p.Daemon() != daemonPID {
 		t.Fatal("the peer was reloaded")
 	}
 
@@ -92,18 +92,18 @@ func TestConfigChangesCachedOwnersAndACLs(t *testing.T) {
 	harness.NeedProgram(t, "setfacl", "acl")
 	programs := installForAllUsers(t)
 	p := harness.Start(t, 1, harness.Options{Args: longCutOffArgs}).Peer(1)
-	was := shellUser{t: t, programs: programs, peer: p, id: 3000}
-	is := shellUser{t: t, programs: programs, peer: p, id: 3001}
+	formerOwner := shellUser{t: t, programs: programs, peer: p, id: 3000}
+	mappedOwner := shellUser{t: t, programs: programs, peer: p, id: 3001}
 	harness.Shell(t, p.Mount, "umask 77; echo a >own; echo b >acl; chown 3000 own; setfacl -m u:3000:r acl")
 	py := startPython(t, p.Mount)
 	py.Must(t, `f, g = rw("own"), rw("acl")`)
 
-	was.run("cat own acl", 0, "a\nb")
+	formerOwner.run("cat own acl", 0, "a\nb")
 	wantConfig(t, p, 0, "reloaded", "set", "map-user", "3001=3000", "map-user", "daemon=5000")
 	wantConfig(t, p, 0, "1=5000", "map-user")
 	py.Want(t, `os.fstat(f).st_uid`, "3001")
-	was.run("cat own || cat acl", 1, "Permission denied")
-	is.run("cat own acl; getfacl -n acl", 0, "user:3001:r--")
+	formerOwner.run("cat own || cat acl", 1, "Permission denied")
+	mappedOwner.run("cat own acl; getfacl -n acl", 0, "user:3001:r--")
 }
 
 // Status gives this advice to a peer that is cut off.

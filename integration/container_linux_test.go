@@ -69,9 +69,9 @@ func TestContainerImageSharesDriveAcrossRestarts(t *testing.T) {
 		[]string{"--mount", "--net", "--pid", "--kill-child", "--mount-proc", "sh", script},
 		[]string{filepath.Dir(harness.Program("dfsd"))}, env,
 		[]string{harness.NeedProgram(t, "chroot", "coreutils"), "root"}, command, []string{"--mount", "/srv/drive"})...)
-	var errs strings.Builder
+	var stderr strings.Builder
 	cmd.Dir = dir
-	cmd.Stderr = &errs
+	cmd.Stderr = &stderr
 
 	out, err := cmd.Output()
 	const want = `at first: srv-rslave srv-rprivate drive-rslave drive-rprivate
@@ -83,6 +83,6 @@ after the container was killed: srv-rslave
 `
 	if err != nil || string(out) != want {
 		log, _ := os.ReadFile(filepath.Join(dir, "log"))
-		t.Fatalf("%v\n%s\nwant\n%s\n%s\n%s", err, out, want, &errs, log)
+		t.Fatalf("%v\n%s\nwant\n%s\n%s\n%s", err, out, want, &stderr, log)
 	}
 }

@@ -14,13 +14,13 @@ import (
 )
 
 // wantRefusedJoin lets a machine with the programs of "like" join through a peer, with --copy-later and a zone.
-func wantRefusedJoin(t *testing.T, like, by *harness.Peer, zone, why string) {
+func wantRefusedJoin(t *testing.T, programsOf, sponsor *harness.Peer, zone, wantMessage string) {
 	t.Helper()
-	members := len(by.Status().Peers)
-	out, code := like.Dfsd("join", by.Token(), "--data", t.TempDir(), "--copy-later", "1M", "--zone", zone,
+	members := len(sponsor.Status().Peers)
+	out, code := programsOf.Dfsd("join", sponsor.Token(), "--data", t.TempDir(), "--copy-later", "1M", "--zone", zone,
 		"--no-mount", "--listen", "127.0.0.1:0", "--http", "off", "--plane", "off")
-	if code != 4 || !strings.Contains(out, why) || len(by.Status().Peers) != members {
-		t.Errorf("a join by %s: exit code %d: %s", by.Name(), code, out)
+	if code != 4 || !strings.Contains(out, wantMessage) || len(sponsor.Status().Peers) != members {
+		t.Errorf("a join by %s: exit code %d: %s", sponsor.Name(), code, out)
 	}
 }
 
@@ -28,13 +28,13 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	home, far := c.Peer(1), c.Peer(2)
-	ctl := func(p *harness.Peer, want string, args ...string) {
+	wantCtlOutput := func(p *harness.Peer, want string, args ...string) {
 		t.Helper()
 		if out, _ := p.Ctl(args...); !strings.Contains(out, want) {
 			t.Fatalf("%v does not say %q:\n%s", args, want, out)
 		}
 	}
-	save := func(name string, data []byte) {
+	saveFile := func(name string, data []byte) {
 		f, err := os.Create(home.Path(name))
 		must(t, err)
 		defer f.Close()
@@ -43,12 +43,12 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 		must(t, f.Sync())
 	}
 
-	const sameZone = "needs a --zone that differs from that of peer-"
-	wantRefusedJoin(t, far, home, "", sameZone)
+	const sameZoneMessage = "needs a --zone that differs from that of peer-"
+	wantRefusedJoin(t, far, home, "", sameZoneMessage)
 
 	far.Terminate()
 	far.Up("--copy-later", "4M")
-	if far.WaitEnd() != 4 || far.CountInLog(sameZone) == 0 {
+	if far.WaitEnd() != 4 || far.CountInLog(sameZoneMessage) == 0 {
 		t.Error("a start in the zone of the near peer is not refused")
 	}
 
@@ -58,57 +58,58 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 
 	photo := make([]byte, 5<<20)
 	rand.Read(photo)
-	save("photo", photo)
+	saveFile("photo", photo)
 	must(t, os.Mkdir(home.Path("scratch"), 0o755))
-	ctl(home, "keeps the data from peers with --copy-later", "layout", "set", home.Path("scratch"), "copies=1")
-	save("scratch/file", photo[:1<<20])
-	ctl(home, "; peer-2 is 5.2 MB behind\n", "status")
-	ctl(home, "keep 1.0 MB from peer-2", "status")
-	ctl(home, `"behind_bytes":5242880`, "status", "--json")
+	wantCtlOutput(home, "keeps the data from peers with --copy-later", "layout", "set",
+		home.Path("scratch"), "copies=1")
+	saveFile("scratch/file", photo[:1<<20])
+	wantCtlOutput(home, "; peer-2 is 5.2 MB behind\n", "status")
+	wantCtlOutput(home, "keep 1.0 MB from peer-2", "status")
+	wantCtlOutput(home, `"behind_bytes":5242880`, "status", "--json")
 
 	far.Restart()
-	ctl(home, "", "wait", "durable", home.Path(), "--timeout", "3m")
-	ctl(home, "the same command with --yes\n", "peer", "drop-state", "peer-2")
-	ctl(home, "deleted the state of", "peer", "drop-state", "peer-2", "--yes")
-	save("note", []byte("tiny"))
-	save("scratch/too small to share blocks", photo[:100<<10])
+	wantCtlOutput(home, "", "wait", "durable", home.Path(), "--timeout", "3m")
+	wantCtlOutput(home, "the same command with --yes\n", "peer", "drop-state", "peer-2")
+	wantCtlOutput(home, "deleted the state of", "peer", "drop-state", "peer-2", "--yes")
+	saveFile("note", []byte("tiny"))
+	saveFile("scratch/too small to share blocks", photo[:100<<10])
 	if out, code := home.Ctl("wait", "durable", home.Path(), "--timeout", "3m"); code != 0 {
 		t.Fatal(out)
 	}
-	ctl(home, "peer-2 has the drive as it is now", "status")
+	wantCtlOutput(home, "peer-2 has the drive as it is now", "status")
 
 	far.Terminate()
 	must(t, os.WriteFile(filepath.Join(far.Data, "dfsd.toml"), []byte("zone = 'away'\ncopy-later = '64K'\n"), 0o600))
 	far.Restart() // the new photo needs more than a minute
-	save("photo", bytes.Repeat([]byte("new"), 2<<20))
+	saveFile("photo", bytes.Repeat([]byte("new"), 2<<20))
 	must(t, os.Remove(home.Path("note")))
-	ctl(home, "of it stay in the far copy", "trash", "empty", "--yes")
+	wantCtlOutput(home, "of it stay in the far copy", "trash", "empty", "--yes")
 	if _, err := os.Stat(far.Path("note")); !os.IsNotExist(err) {
 		t.Fatalf("the far peer does not know of the removal: %v", err)
 	}
-	ctl(home, "peer-2 has the drive as it was", "status")
+	wantCtlOutput(home, "peer-2 has the drive as it was", "status")
 
 	home.Kill()
 	home.MarkRemoved()
 
 	far.Terminate()
-	newest, earlier := t.TempDir(), t.TempDir()
-	out, _ := (&salvageFixture{T: t}).runSalvage(6, far.Data, "--to", newest)
-	state := regexp.MustCompile(`/\.snapshots/far-\S+`).FindString(out)
-	if _, err := os.Stat(filepath.Join(newest, "photo")); err == nil || state == "" {
+	newestDir, earlierDir := t.TempDir(), t.TempDir()
+	out, _ := (&salvageFixture{T: t}).runSalvage(6, far.Data, "--to", newestDir)
+	farState := regexp.MustCompile(`/\.snapshots/far-\S+`).FindString(out)
+	if _, err := os.Stat(filepath.Join(newestDir, "photo")); err == nil || farState == "" {
 		t.Fatalf("salvage mixes the states, or offers no earlier one:\n%s", out)
 	}
-	out, _ = (&salvageFixture{T: t}).runSalvage(6, far.Data, "--to", earlier, "--only", state)
-	if got, _ := os.ReadFile(filepath.Join(earlier, "photo")); !bytes.Equal(got, photo) ||
+	out, _ = (&salvageFixture{T: t}).runSalvage(6, far.Data, "--to", earlierDir, "--only", farState)
+	if got, _ := os.ReadFile(filepath.Join(earlierDir, "photo")); !bytes.Equal(got, photo) ||
 		!strings.Contains(out, "2 files are missing") { // those with copies=1
 		t.Fatalf("the earlier photo has %d bytes:\n%s", len(got), out)
 	}
 
 	far.Up()
 	recoverAlone(t, far)
-	restore := []string{"snapshot", "restore", far.Path(), filepath.Base(state)}
-	ctl(far, "--skip-damaged restores the others", restore...)
-	ctl(far, "cannot read them: 2", append(restore, "--skip-damaged")...)
+	restoreArgs := []string{"snapshot", "restore", far.Path(), filepath.Base(farState)}
+	wantCtlOutput(far, "--skip-damaged restores the others", restoreArgs...)
+	wantCtlOutput(far, "cannot read them: 2", append(restoreArgs, "--skip-damaged")...)
 	for name, want := range map[string][]byte{"photo": photo, "note": []byte("tiny")} {
 		if got, err := os.ReadFile(far.Path(name)); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%s has %d bytes: %v", name, len(got), err)
@@ -123,18 +124,18 @@ func TestCopyLaterWaitsForAllPeersToBeUpdated(t *testing.T) {
 			return
 		}
 		c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
-		old, far := c.Peer(1), c.Peer(2)
+		oldPeer, far := c.Peer(1), c.Peer(2)
 		far.Terminate()
 		far.From = ""
-		const why = "--copy-later works only after all peers are updated"
+		const message = "--copy-later works only after all peers are updated"
 		far.Up("--zone", "away", "--copy-later", "1M")
 
-		if far.WaitEnd() != 4 || far.CountInLog(why) == 0 {
+		if far.WaitEnd() != 4 || far.CountInLog(message) == 0 {
 			t.Error("a start beside an older peer is not refused")
 		}
 		far.Restart()
-		wantRefusedJoin(t, far, old, "away", why)
-		wantRefusedJoin(t, far, far, "away", why)
+		wantRefusedJoin(t, far, oldPeer, "away", message)
+		wantRefusedJoin(t, far, far, "away", message)
 	})
 }
 
@@ -154,7 +155,7 @@ func TestUpdatedFarPeerGetsExistingStripes(t *testing.T) {
 				t.Fatalf("%v: %s", args, out)
 			}
 		}
-		update := func(p *harness.Peer) {
+		updatePeer := func(p *harness.Peer) {
 			p.Terminate()
 			p.From = ""
 			p.Restart()
@@ -165,18 +166,18 @@ func TestUpdatedFarPeerGetsExistingStripes(t *testing.T) {
 		must(t, os.WriteFile(filepath.Join(far.Data, "dfsd.toml"), settings, 0o600))
 		far.Restart()
 		for i := range 3 {
-			update(c.Peer(i + 1))
+			updatePeer(c.Peer(i + 1))
 		}
 
-		durable := []string{"wait", "durable", home.Path(), "--timeout", "2m"}
+		waitDurableArgs := []string{"wait", "durable", home.Path(), "--timeout", "2m"}
 		ctl("layout", "set", home.Path(), "ec=2+1")
 		must(t, os.WriteFile(home.Path("photo"), bytes.Repeat([]byte("raw"), 1<<20), 0o644))
 		ctl("layout", "convert", "--wait", home.Path())
 		must(t, os.WriteFile(home.Path("letter"), bytes.Repeat([]byte("dear"), 1<<12), 0o644))
-		ctl(durable...) // a pass has copied the letter, and has left the stripe out
+		ctl(waitDurableArgs...) // a pass has copied the letter, and has left the stripe out
 
-		update(far)
+		updatePeer(far)
 		waitUntil(t, "the level rises", func() bool { return home.Status().Cluster.FormatLevel == level.Newest })
-		ctl(durable...)
+		ctl(waitDurableArgs...)
 	})
 }

@@ -19,14 +19,14 @@ func TestInterruptedAppendIsNotRepeated(t *testing.T) {
 os.write(idle, b"a"); os.write(log, b"b")`)
 
 	server.Freeze()
-	wrote := make(chan error, 1)
-	go func() { _, err := py.Run(`os.write(log, b"c")`); wrote <- err }()
+	writeResult := make(chan error, 1)
+	go func() { _, err := py.Run(`os.write(log, b"c")`); writeResult <- err }()
 	waitUntil(t, "the daemon has the bytes", func() bool { return p.Status().PendingBytes > 0 })
 	restart := p.CrashWithoutRestart()
 	server.Thaw()
 	restart()
 
-	if <-wrote == nil {
+	if <-writeResult == nil {
 		t.Fatal("the write has succeeded")
 	}
 	py.Want(t, `os.write(log, b"c")`, "EIO")

@@ -8,8 +8,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// mustHaveEnded checks that calls of a program fail because their mount has ended.
-func mustHaveEnded(t *testing.T, py *harness.Python, calls ...string) {
+// wantMountEnded checks that calls of a program fail because their mount has ended.
+func wantMountEnded(t *testing.T, py *harness.Python, calls ...string) {
 	t.Helper()
 	if _, err := py.Run(calls[0]); err == nil { // a call that waits for the end gets ECONNABORTED
 		t.Fatalf("%s has succeeded", calls[0])
@@ -38,28 +38,28 @@ func TestCrashThatLosesWriteEndsMount(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	p := c.Peer(1)
 
-	script, rival := startPython(t, p.Mount), startPython(t, c.Peer(2).Mount)
+	script, remotePy := startPython(t, p.Mount), startPython(t, c.Peer(2).Mount)
 	script.Must(t, `
 import subprocess
 mine, shared = rw("mine"), rw("shared"); fcntl.flock(shared, fcntl.LOCK_SH)
 subprocess.run(["flock", "0"], stdin=mine, check=True)`)
 
 	py := crashAndLoseWrite(t, p)
-	mustHaveEnded(t, py, `os.fsync(f)`, `os.pread(f, 9, 0)`, `rw("lost")`)
-	mustHaveEnded(t, script, `os.write(mine, b"x")`)
+	wantMountEnded(t, py, `os.fsync(f)`, `os.pread(f, 9, 0)`, `rw("lost")`)
+	wantMountEnded(t, script, `os.write(mine, b"x")`)
 	awaitEventKind(t, p, "mount ended")
 
 	p.Reload()
 	py = startPython(t, p.Mount)
 	py.Want(t, `os.fsync(rw("lost"))`, "EIO")
 	py.Must(t, `os.fsync(rw("lost")); os.fsync(rw("mine"))`)
-	for _, other := range []*harness.Python{py, rival} {
+	for _, other := range []*harness.Python{py, remotePy} {
 		other.Want(t, `fcntl.flock(rw("mine"), fcntl.LOCK_EX|fcntl.LOCK_NB)`, "EAGAIN")
 	}
 
-	rival.Must(t, `fcntl.flock(rw("shared"), fcntl.LOCK_EX|fcntl.LOCK_NB)`)
+	remotePy.Must(t, `fcntl.flock(rw("shared"), fcntl.LOCK_EX|fcntl.LOCK_NB)`)
 	script.Kill()
-	rival.Must(t, `fcntl.flock(rw("mine"), fcntl.LOCK_EX)`)
+	remotePy.Must(t, `fcntl.flock(rw("mine"), fcntl.LOCK_EX)`)
 }
 
 // Another machine takes a name that is only in the journal.
@@ -69,7 +69,7 @@ func TestCrashThatLosesNameEndsMount(t *testing.T) {
 	p := c.Peer(2)
 
 	round := 0
-	py, rival := startPython(t, p.Mount), startPython(t, c.Peer(1).Mount)
+	py, remotePy := startPython(t, p.Mount), startPython(t, c.Peer(1).Mount)
 	waitUntil(t, "the daemon dies before it has sent the name", func() bool {
 		round++
 		py.Must(t, fmt.Sprintf(`
@@ -77,21 +77,21 @@ import signal
 d = "%d/"; os.mkdir(d); f = rw(d + "f"); os.fsync(f)
 os.link(d + "f", d + "name"); os.kill(%d, signal.SIGSTOP)`, round, p.Daemon()))
 		restart := p.CrashWithoutRestart()
-		_, err := rival.Run(fmt.Sprintf(`os.mkdir("%d/name")`, round))
+		_, err := remotePy.Run(fmt.Sprintf(`os.mkdir("%d/name")`, round))
 		restart()
 		p.WaitReady()
 		return err == nil
 	})
 
-	mustHaveEnded(t, py, `os.fsync(f)`)
+	wantMountEnded(t, py, `os.fsync(f)`)
 }
 
 func TestSmallWritesOutliveACrash(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	other, p := c.Peer(1), c.Peer(2)
-	py, rival := startPython(t, p.Mount), startPython(t, other.Mount)
-	rival.Must(t, `
+	py, remotePy := startPython(t, p.Mount), startPython(t, other.Mount)
+	remotePy.Must(t, `
 def put(name, text, more=0): f = rw(name, more); os.write(f, text); os.close(f)
 put("old", b"...."); put("log", b"0")`)
 	py.Must(t, fmt.Sprintf(`
@@ -106,19 +106,19 @@ os.kill(%d, signal.SIGSTOP) # while only the journal has that file`, p.Daemon())
 	p.Crash()
 	py.Must(t, `for f in files: os.write(f, b"3"); os.fsync(f)`)
 
-	rival.Want(t, `" ".join(open(name).read() for name in ("old", "log", "new", "d/log"))`, "123. 0123 123 123")
+	remotePy.Want(t, `" ".join(open(name).read() for name in ("old", "log", "new", "d/log"))`, "123. 0123 123 123")
 
 	// Replayed writes never replace newer bytes.
 	waitUntil(t, "the daemon dies before its flush", func() bool {
 		py.Must(t, `os.pwrite(files[0], b"mine", 0)`)
 		restart := p.CrashWithoutRestart()
-		flushed := rival.Must(t, `before = open("old").read(); put("old", b"last"); before`) == "mine"
+		flushed := remotePy.Must(t, `before = open("old").read(); put("old", b"last"); before`) == "mine"
 		restart()
 		p.WaitReady()
 		_, err := py.Run(`os.fsync(files[0])`)
 		return !flushed || err != nil
 	})
-	mustHaveEnded(t, py, `os.fsync(files[0])`)
+	wantMountEnded(t, py, `os.fsync(files[0])`)
 	mustRead(t, p.Path("old"), []byte("last"))
 }
 
@@ -141,19 +141,19 @@ func TestPostgreSQLOutlivesACrash(t *testing.T) {
 		// The process of the COPY extends the table's file, and keeps it open.
 		db.query(fmt.Sprintf("create table t%d(n int, pad char(300) default '')", i))
 		client := db.newCmd("psql", "-v", "ON_ERROR_STOP=1")
-		in, err := client.StdinPipe()
+		stdin, err := client.StdinPipe()
 		must(t, err)
-		out, err := client.StdoutPipe()
+		stdout, err := client.StdoutPipe()
 		must(t, err)
 		must(t, client.Start())
-		fmt.Fprintf(in, "copy t%d(n) from stdin;\n%s\\.\n", i, strings.Repeat("1\n", 9000))
-		_, err = fmt.Fscanf(out, "COPY 9000\n")
+		fmt.Fprintf(stdin, "copy t%d(n) from stdin;\n%s\\.\n", i, strings.Repeat("1\n", 9000))
+		_, err = fmt.Fscanf(stdout, "COPY 9000\n")
 		must(t, err)
 
 		crash(t, p)
 		t.Log("checkpoint:", db.newCmd("psql", "-c", "checkpoint").Run())
 
-		in.Close()
+		stdin.Close()
 		db.kill()
 		_ = client.Wait()
 

@@ -74,10 +74,10 @@ for f in a, log, gone, nameless: os.write(f, digit); os.fsync(f)`)
 		py.Want(t, `len(os.listdir(listing))`, "13")
 
 		// The leader deletes other files without a name, but not the open ones.
-		const inodes = `s = os.statvfs("."); s.f_files - s.f_ffree`
-		before := py.Must(t, inodes)
+		const countInodes = `s = os.statvfs("."); s.f_files - s.f_ffree`
+		before := py.Must(t, countInodes)
 		must(t, os.Remove(other.Path("work", "new", "closed")))
-		waitUntil(t, "a removed file is deleted", func() bool { return py.Must(t, inodes) != before })
+		waitUntil(t, "a removed file is deleted", func() bool { return py.Must(t, countInodes) != before })
 		py.Want(t, `
 for f in gone, nameless: os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED)
 os.pread(gone, 9, 4999) + os.pread(nameless, 9, 4999)`, "012012")
@@ -88,7 +88,7 @@ func TestLocksOutliveTheirDaemon(t *testing.T) {
 	forCrashAndReload(t, func(t *testing.T, restart func(*harness.Peer)) {
 		c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 		p, other := c.Peer(1), c.Peer(2)
-		py, rival := startPython(t, p.Mount), startPython(t, other.Mount)
+		py, remotePy := startPython(t, p.Mount), startPython(t, other.Mount)
 		py.Must(t, `
 os.mkdir("new") # there the mount grants the locks itself
 whole, ranges, here = rw("whole"), rw("ranges"), rw("new/here")
@@ -100,18 +100,18 @@ fcntl.lockf(ranges, fcntl.LOCK_EX, 10); fcntl.lockf(ranges, fcntl.LOCK_SH, 10, 2
 		restart(p)
 		py.Must(t, `os.write(here, b"x"); os.fsync(here)`)
 
-		for try, want := range map[string]string{
+		for lockCall, want := range map[string]string{
 			`fcntl.flock(rw("whole"), fcntl.LOCK_SH|fcntl.LOCK_NB)`:          "EAGAIN",
 			`fcntl.flock(rw("new/here"), fcntl.LOCK_SH|fcntl.LOCK_NB)`:       "EAGAIN",
 			`fcntl.lockf(rw("ranges"), fcntl.LOCK_SH|fcntl.LOCK_NB, 1, 9)`:   "EAGAIN",
 			`fcntl.lockf(rw("ranges"), fcntl.LOCK_EX|fcntl.LOCK_NB, 1, 20)`:  "EAGAIN",
 			`fcntl.lockf(rw("ranges"), fcntl.LOCK_SH|fcntl.LOCK_NB, 20, 10)`: "None",
 		} {
-			rival.Want(t, try, want)
+			remotePy.Want(t, lockCall, want)
 		}
 
 		py.Must(t, `fcntl.flock(whole, fcntl.LOCK_UN); os.close(here); os.close(ranges)`)
-		rival.Must(t, `
+		remotePy.Must(t, `
 for name in "whole", "new/here": fcntl.flock(rw(name), fcntl.LOCK_EX)
 fcntl.lockf(rw("ranges"), fcntl.LOCK_EX)`)
 	})
@@ -135,14 +135,14 @@ func TestInheritedMountNoticesChangesAndLostLocks(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	other, p := c.Peer(1), c.Peer(2)
-	py, rival := startPython(t, p.Mount), startPython(t, other.Mount)
-	rival.Must(t, `
+	py, remotePy := startPython(t, p.Mount), startPython(t, other.Mount)
+	remotePy.Must(t, `
 def put(name, text): f = rw(name); os.write(f, text); os.utime(f, (1, 1)); os.close(f)
 for name in "mapped", "cached", "removed", "lock", "data": put(name, b"old")`)
 	py.Want(t, `m = mmap.mmap(rw("mapped"), 3); os.stat("removed"); m[:] + open("cached", "rb").read()`, "oldold")
 
 	restart := p.CrashWithoutRestart()
-	rival.Must(t, `put("mapped", b"new"); put("cached", b"new"); os.unlink("removed")`)
+	remotePy.Must(t, `put("mapped", b"new"); put("cached", b"new"); os.unlink("removed")`)
 	restart()
 
 	py.Want(t, `os.stat("removed")`, "ENOENT")
@@ -150,10 +150,10 @@ for name in "mapped", "cached", "removed", "lock", "data": put(name, b"old")`)
 	py.Want(t, `m[:] + open("cached", "rb").read()`, "newnew")
 
 	restart = p.CrashWithoutRestart()
-	rival.Must(t, `fcntl.flock(rw("lock"), fcntl.LOCK_EX); put("data", b"new")`)
+	remotePy.Must(t, `fcntl.flock(rw("lock"), fcntl.LOCK_EX); put("data", b"new")`)
 	restart()
 
-	mustHaveEnded(t, py, `os.write(data, b"bad")`, `os.write(lock, b"bad")`, `reader.read()`)
+	wantMountEnded(t, py, `os.write(data, b"bad")`, `os.write(lock, b"bad")`, `reader.read()`)
 	awaitEventKind(t, p, "mount ended")
 	awaitEventKind(t, p, "locks lost")
 	mustRead(t, p.Path("data"), []byte("new"))
@@ -216,7 +216,7 @@ func TestMountIsReplacedWhenHandoverFails(t *testing.T) {
 		restart := p.CrashWithoutRestart()
 		must(t, os.WriteFile(filepath.Join(p.Data, "journal", "journal.00000009"), seededBytes(1, 500), 0o600))
 		restart()
-		mustHaveEnded(t, py, `os.write(f, b"x")`)
+		wantMountEnded(t, py, `os.write(f, b"x")`)
 		p.WaitReady()
 		mustRead(t, p.Path("f"), nil)
 	})
@@ -229,7 +229,7 @@ func TestMountIsReplacedWhenHandoverFails(t *testing.T) {
 
 		must(t, os.Remove(filepath.Join(programs, "dfsd")))
 		p.Crash()
-		mustHaveEnded(t, py, `os.write(f, b"x")`)
+		wantMountEnded(t, py, `os.write(f, b"x")`)
 		installPrograms(t, harness.Program(""), programs)
 		p.WaitReady()
 		mustRead(t, p.Path("f"), nil)

@@ -19,27 +19,27 @@ import (
 
 // fileKind is a kind of file in a data directory.
 type fileKind struct {
-	pattern string
-	killed  bool // only a kill leaves it
-	stopped bool // only a stop is sure to leave it
-	unique  bool // nothing on the peer can replace it, so the peer may refuse to start until it is put back
+	pattern       string
+	needsKill     bool // only a kill leaves it
+	needsStop     bool // only a stop is sure to leave it
+	irreplaceable bool // nothing on the peer can replace it, so the peer may refuse to start until it is put back
 }
 
 var fileKinds = []fileKind{
 	{pattern: "state/[0-9]*/*.sst"}, {pattern: "state/[0-9]*/MANIFEST"}, {pattern: "state/[0-9]*/KEYREGISTRY"},
 	{pattern: "state/[0-9]*/DISCARD"}, {pattern: "state/[0-9]*/*.vlog"}, {pattern: "state/KEY"},
-	{pattern: "state/[0-9]*/*.mem", killed: true}, {pattern: "state/BOOT", killed: true},
+	{pattern: "state/[0-9]*/*.mem", needsKill: true}, {pattern: "state/BOOT", needsKill: true},
 	{pattern: "checkpoint/state*"}, {pattern: "log/*.log"}, {pattern: "log/id"}, {pattern: "log/id.copy"},
-	{pattern: "blocks/index/[0-9]*/*.sst", stopped: true}, {pattern: "blocks/index/[0-9]*/MANIFEST"},
-	{pattern: "blocks/index/[0-9]*/KEYREGISTRY"}, {pattern: "blocks/index/[0-9]*/*.mem", killed: true},
+	{pattern: "blocks/index/[0-9]*/*.sst", needsStop: true}, {pattern: "blocks/index/[0-9]*/MANIFEST"},
+	{pattern: "blocks/index/[0-9]*/KEYREGISTRY"}, {pattern: "blocks/index/[0-9]*/*.mem", needsKill: true},
 	{pattern: "blocks/ID"}, {pattern: "blocks/ID.copy"}, {pattern: segmentFiles},
-	{pattern: "journal/journal.*", killed: true},
+	{pattern: "journal/journal.*", needsKill: true},
 	{pattern: "parts.json"}, {pattern: "members.json"}, {pattern: "scrub.json"},
-	{pattern: "flags.json", unique: true}, {pattern: "plane.token", unique: true},
+	{pattern: "flags.json", irreplaceable: true}, {pattern: "plane.token", irreplaceable: true},
 	// http.key is left out. Only a peer that listens beyond loopback has it, and reads it like plane.token.
-	{pattern: "identity/key.pem", unique: true}, {pattern: "identity/cert.pem", unique: true},
-	{pattern: "identity/authority.pem", unique: true}, {pattern: "identity/secret", unique: true},
-	{pattern: "identity/cluster.json", unique: true},
+	{pattern: "identity/key.pem", irreplaceable: true}, {pattern: "identity/cert.pem", irreplaceable: true},
+	{pattern: "identity/authority.pem", irreplaceable: true}, {pattern: "identity/secret", irreplaceable: true},
+	{pattern: "identity/cluster.json", irreplaceable: true},
 }
 
 const segmentFiles = "blocks/*.seg"
@@ -55,8 +55,8 @@ var fileFaults = []fileFault{
 	{name: "bit", damage: func(f *os.File, at int64) error {
 		b := make([]byte, 1)
 		_, err := f.ReadAt(b, at)
-		_, werr := f.WriteAt([]byte{b[0] ^ 1<<(at%8)}, at)
-		return errors.Join(err, werr)
+		_, writeErr := f.WriteAt([]byte{b[0] ^ 1<<(at%8)}, at)
+		return errors.Join(err, writeErr)
 	}},
 	{name: "sector", damage: func(f *os.File, at int64) error {
 		info, err := f.Stat()
@@ -90,8 +90,8 @@ func newDamageFixture(t *testing.T, peers int, from string) *damageFixture {
 	return &damageFixture{Cluster: c, t: t, want: want}
 }
 
-// cutLogs makes the logs lose their beginning.
-func (fx *damageFixture) cutLogs() {
+// truncateLogs makes the logs lose their beginning.
+func (fx *damageFixture) truncateLogs() {
 	t := fx.t
 	c := fx.Cluster
 	for i := range 240 { // the first segment is full before a flush and a checkpoint are due
@@ -145,7 +145,7 @@ func (fx *damageFixture) verifyFiles(p *harness.Peer, mayLose bool) {
 }
 
 // damageFile harms one file that matches, within the given share of its used bytes. The result puts the file back.
-func (fx *damageFixture) damageFile(p *harness.Peer, rng *rand.Rand, pattern string, h fileFault, share float64) (
+func (fx *damageFixture) damageFile(p *harness.Peer, rng *rand.Rand, pattern string, fault fileFault, share float64) (
 	path string, undo func(),
 ) {
 	fx.t.Helper()
@@ -155,15 +155,15 @@ func (fx *damageFixture) damageFile(p *harness.Peer, rng *rand.Rand, pattern str
 	}
 
 	path = paths[rng.IntN(len(paths))]
-	whole, err := os.ReadFile(path)
+	original, err := os.ReadFile(path)
 	fx.must(err)
-	if len(whole) > 0 {
+	if len(original) > 0 {
 		f, err := os.OpenFile(path, os.O_RDWR, 0)
 		fx.must(err)
-		used := len(bytes.TrimRight(whole, "\x00"))
-		fx.must(errors.Join(h.damage(f, int64(rng.Float64()*share*float64(used))), f.Close()))
+		used := len(bytes.TrimRight(original, "\x00"))
+		fx.must(errors.Join(fault.damage(f, int64(rng.Float64()*share*float64(used))), f.Close()))
 	}
-	return path, func() { fx.must(os.WriteFile(path, whole, 0o600)) }
+	return path, func() { fx.must(os.WriteFile(path, original, 0o600)) }
 }
 
 // awaitReadyOrExit waits until a peer that was started serves, or has ended.
@@ -179,14 +179,14 @@ func (fx *damageFixture) awaitReadyOrExit(p *harness.Peer) (ready bool) {
 
 // checkFault stops a peer, harms a kind of its files, and starts it. The drive must work, or the peer must refuse with
 // the cause and be whole after the remedy.
-func (fx *damageFixture) checkFault(p *harness.Peer, rng *rand.Rand, kind fileKind, h fileFault) {
+func (fx *damageFixture) checkFault(p *harness.Peer, rng *rand.Rand, kind fileKind, fault fileFault) {
 	t := fx.t
-	alone := len(fx.Peers()) == 1
+	singlePeer := len(fx.Peers()) == 1
 	fx.writeNewFiles(p)
 
 	// After a kill, the end of a single peer's log is the only copy of the last second.
-	onlyCopy := alone && kind.pattern == "log/*.log" && h.damage != nil
-	killed := kind.killed || (rng.IntN(3) == 0 && !kind.stopped && (!onlyCopy || h.name == "bit"))
+	onlyCopy := singlePeer && kind.pattern == "log/*.log" && fault.damage != nil
+	killed := kind.needsKill || (rng.IntN(3) == 0 && !kind.needsStop && (!onlyCopy || fault.name == "bit"))
 	share := 1.0
 	if killed {
 		p.Kill()
@@ -197,30 +197,30 @@ func (fx *damageFixture) checkFault(p *harness.Peer, rng *rand.Rand, kind fileKi
 		p.Terminate()
 	}
 
-	before := len(readLog(t, p))
-	newLog := func() string { return readLog(t, p)[before:] }
-	if h.damage == nil {
-		failing := p.UpFailing(h.errno, rng.IntN(2), func(path string) bool {
+	logOffset := len(readLog(t, p))
+	newLog := func() string { return readLog(t, p)[logOffset:] }
+	if fault.damage == nil {
+		injector := p.UpFailing(fault.errno, rng.IntN(2), func(path string) bool {
 			ok, _ := filepath.Match(filepath.Join(p.Data, kind.pattern), path)
 			return ok
 		})
 
 		served := fx.awaitReadyOrExit(p)
 		// If badger cannot open DISCARD, it prints the cause and ends the process itself.
-		advised := strings.Contains(newLog(), "next: ") || strings.HasSuffix(kind.pattern, "DISCARD")
+		hasNextStep := strings.Contains(newLog(), "next: ") || strings.HasSuffix(kind.pattern, "DISCARD")
 		if served {
 			p.Terminate()
-		} else if !strings.Contains(newLog(), h.errno.Error()) || !advised {
+		} else if !strings.Contains(newLog(), fault.errno.Error()) || !hasNextStep {
 			t.Errorf("the refusal lacks the cause or a next step:\n%s", newLog())
 		}
 
-		t.Logf("killed %v, %d calls failed, served %v", killed, failing.Hits(), served)
+		t.Logf("killed %v, %d calls failed, served %v", killed, injector.Hits(), served)
 
 		p.Restart()
 		damaged := strings.Contains(newLog(), "put aside") || strings.Contains(newLog(), "has rotted")
 		// A write that fails in badger's background work can really damage the state.
 		if damaged && !strings.Contains(newLog(), "a compaction could not write a table") &&
-			!strings.Contains(newLog(), "MANIFEST: "+h.errno.Error()+": {") &&
+			!strings.Contains(newLog(), "MANIFEST: "+fault.errno.Error()+": {") &&
 			!strings.Contains(newLog(), "error flushing memtable") {
 			t.Errorf("an error was taken for damage:\n%s", newLog())
 		}
@@ -228,13 +228,13 @@ func (fx *damageFixture) checkFault(p *harness.Peer, rng *rand.Rand, kind fileKi
 		return
 	}
 
-	path, undo := fx.damageFile(p, rng, kind.pattern, h, share)
+	path, undo := fx.damageFile(p, rng, kind.pattern, fault, share)
 	p.Up()
 	served := fx.awaitReadyOrExit(p)
 	t.Logf("killed %v, %s, served %v", killed, path, served)
 	if !served {
 		part, _, _ := strings.Cut(kind.pattern, "/")
-		if (!kind.unique && !(onlyCopy && killed)) || !strings.Contains(newLog(), part) ||
+		if (!kind.irreplaceable && !(onlyCopy && killed)) || !strings.Contains(newLog(), part) ||
 			!strings.Contains(newLog(), "next: ") {
 			t.Errorf("a needless refusal, or one without the cause and a next step:\n%s", newLog())
 		}
@@ -242,8 +242,8 @@ func (fx *damageFixture) checkFault(p *harness.Peer, rng *rand.Rand, kind fileKi
 		p.Restart()
 	}
 
-	fx.verifyFiles(p, alone && kind.pattern == segmentFiles)
-	if served && kind.unique {
+	fx.verifyFiles(p, singlePeer && kind.pattern == segmentFiles)
+	if served && kind.irreplaceable {
 		p.Terminate()
 		undo()
 		p.Restart()
@@ -251,8 +251,8 @@ func (fx *damageFixture) checkFault(p *harness.Peer, rng *rand.Rand, kind fileKi
 
 	runScrub(t, p) // replaces what is still damaged
 	for _, part := range []string{"state", "log", "blocks/index"} {
-		if left, _ := filepath.Glob(filepath.Join(p.Data, part, "damaged-*")); len(left) > 0 {
-			t.Errorf("%v are still there after their replacement", left)
+		if leftovers, _ := filepath.Glob(filepath.Join(p.Data, part, "damaged-*")); len(leftovers) > 0 {
+			t.Errorf("%v are still there after their replacement", leftovers)
 		}
 	}
 }
@@ -262,21 +262,21 @@ func (fx *damageFixture) checkFault(p *harness.Peer, rng *rand.Rand, kind fileKi
 func TestPeerRecoversFromFaultsInAnyDataFile(t *testing.T) {
 	harness.Parallel(t)
 	for _, size := range []struct{ peers, sample int }{{1, 6}, {3, 2}} {
-		run := func(name string, cases []int) {
+		runCases := func(name string, cases []int) {
 			t.Run(fmt.Sprint(size.peers, "/", name), func(t *testing.T) {
 				harness.Parallel(t)
 				fx := newDamageFixture(t, size.peers, "")
-				fx.cutLogs()
+				fx.truncateLogs()
 				p := fx.Peer(1)
 				p.Terminate() // a stop writes tables
 				p.Restart()
 				runScrub(t, p)
 				for _, i := range cases {
 					kind := fileKinds[i/len(fileFaults)]
-					h := fileFaults[i%len(fileFaults)]
-					if !excludedCases[kind.pattern+" "+h.name] {
-						t.Logf("%s of %s", h.name, kind.pattern)
-						fx.checkFault(p, testenv.PCG(t, uint64(size.peers), uint64(i)), kind, h)
+					fault := fileFaults[i%len(fileFaults)]
+					if !excludedCases[kind.pattern+" "+fault.name] {
+						t.Logf("%s of %s", fault.name, kind.pattern)
+						fx.checkFault(p, testenv.PCG(t, uint64(size.peers), uint64(i)), kind, fault)
 					}
 				}
 				fx.WaitHealthy()
@@ -284,12 +284,12 @@ func TestPeerRecoversFromFaultsInAnyDataFile(t *testing.T) {
 		}
 		cases := rand.New(rand.NewPCG(uint64(size.peers), 1)).Perm(len(fileKinds) * len(fileFaults))
 		if !harness.Soak() {
-			run("sample", cases[:size.sample])
+			runCases("sample", cases[:size.sample])
 			continue
 		}
-		for ofKind := range slices.Chunk(slices.Sorted(slices.Values(cases)), len(fileFaults)) {
-			pattern := fileKinds[ofKind[0]/len(fileFaults)].pattern
-			run(strings.NewReplacer("[0-9]*/", "", "/", "-", "*", "").Replace(pattern), ofKind)
+		for casesOfKind := range slices.Chunk(slices.Sorted(slices.Values(cases)), len(fileFaults)) {
+			pattern := fileKinds[casesOfKind[0]/len(fileFaults)].pattern
+			runCases(strings.NewReplacer("[0-9]*/", "", "/", "-", "*", "").Replace(pattern), casesOfKind)
 		}
 	}
 }
@@ -305,18 +305,18 @@ func checkAllStatesRebuild(t *testing.T, r *harness.Release) {
 	harness.Parallel(t)
 	fx := newDamageFixture(t, 3, r.Programs(t))
 	if r != harness.Releases[0] { // the first release cuts its log only after many more entries
-		fx.cutLogs()
+		fx.truncateLogs()
 	}
 
-	restart := func(meanwhile func(*harness.Peer)) {
+	restartAll := func(whileStopped func(*harness.Peer)) {
 		for _, p := range fx.Peers() {
 			p.Terminate()
-			meanwhile(p)
+			whileStopped(p)
 		}
 		fx.RestartAll()
 	}
 
-	restart(func(p *harness.Peer) { p.From = "" })
+	restartAll(func(p *harness.Peer) { p.From = "" })
 	for _, p := range fx.Peers() {
 		waitUntil(t, "a checkpoint", func() bool {
 			_, err := os.Stat(filepath.Join(p.Data, "checkpoint", "state"))
@@ -326,7 +326,7 @@ func checkAllStatesRebuild(t *testing.T, r *harness.Release) {
 	}
 
 	rng := testenv.PCG(t, 7, 8)
-	restart(func(p *harness.Peer) {
+	restartAll(func(p *harness.Peer) {
 		for range 5 { // a compressed block with one other bit may expand to the same bytes
 			fx.damageFile(p, rng, fileKinds[0].pattern, fileFaults[0], 1)
 		}

@@ -25,15 +25,15 @@ func TestLabEndpointReturnsPictureAndSteps(t *testing.T) {
 	must(t, err)
 
 	for _, kind := range []string{"sched", "mem", "paging", "banker", "deadlock", "ipc"} {
-		answer, err := http.Post(strings.TrimRight(link, "/\n")+"/lab", "application/json",
+		response, err := http.Post(strings.TrimRight(link, "/\n")+"/lab", "application/json",
 			strings.NewReader(fmt.Sprintf(`{"kind": %q, "seed": 3}`, kind)))
 		must(t, err)
-		defer answer.Body.Close()
+		defer response.Body.Close()
 		var doc struct {
 			Err, Picture string
 			Result       map[string]any
 		}
-		must(t, json.NewDecoder(answer.Body).Decode(&doc))
+		must(t, json.NewDecoder(response.Body).Decode(&doc))
 		if !strings.Contains(doc.Picture, "<svg") || doc.Result["step_texts"] == nil || doc.Result["lab"] == nil {
 			t.Errorf("%s: %+v", kind, doc)
 		}

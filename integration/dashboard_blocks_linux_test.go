@@ -25,27 +25,27 @@ type blocksPage struct {
 	peer *admin.Client
 }
 
-func openDevPage(t *testing.T, b *browser.Browser, mounts bool, flags ...string) blocksPage {
+func openDevPage(t *testing.T, b *browser.Browser, withMount bool, flags ...string) blocksPage {
 	dir := filepath.Join(t.TempDir(), "my run")
-	dev := exec.Command(harness.Program("dfsd"), "dev", "--dir", dir, fmt.Sprint("--no-mount=", !mounts))
+	dev := exec.Command(harness.Program("dfsd"), "dev", "--dir", dir, fmt.Sprint("--no-mount=", !withMount))
 	dev.Args = append(dev.Args, flags...)
 	out := &outputWatcher{found: make(chan struct{}), want: "Ctrl-C"}
 	dev.Stdout, dev.Stderr = out, out
 	must(t, dev.Start())
 
-	ended := make(chan struct{})
+	exited := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(exited)
 		dev.Wait()
 	}()
 	t.Cleanup(func() {
 		dev.Process.Signal(syscall.SIGINT)
-		<-ended
+		<-exited
 	})
 
 	select {
 	case <-out.found:
-	case <-ended:
+	case <-exited:
 		t.Fatal(out.String())
 	}
 
@@ -76,8 +76,8 @@ func (p blocksPage) awaitStopCommands(peers string) {
 		"[...document.querySelectorAll('.holder:has(.stop)')].map(e => e.dataset.key).join() === %q", peers))
 }
 
-// shownCommand returns a command that the page shows.
-func (p blocksPage) shownCommand(selector string) *exec.Cmd {
+// displayedCommand returns a command that the page shows.
+func (p blocksPage) displayedCommand(selector string) *exec.Cmd {
 	line := ""
 	text := fmt.Sprintf("document.querySelector(%q)?.textContent", selector+" code")
 	p.Wait(selector, "window.line = "+text)
@@ -116,19 +116,19 @@ func (p blocksPage) makeLocalFile(name string, size int) (string, []byte) {
 
 func TestDashboardShowsBlocksOfDroppedFile(t *testing.T) {
 	harness.Parallel(t)
-	for name, mounts := range map[string]bool{"mounted": true, "bare": false} {
+	for name, withMount := range map[string]bool{"mounted": true, "bare": false} {
 		t.Run(name, func(t *testing.T) {
-			if mounts {
+			if withMount {
 				harness.NeedFUSE(t)
 			}
-			p := openDevPage(t, browser.Open(t), mounts)
+			p := openDevPage(t, browser.Open(t), withMount)
 			saveScreenshots(p.Browser, "blocks-none")
 			if _, err := p.peer.Stat(t.Context(), "/blocks"); !errors.Is(err, fault.NotExist) {
 				t.Errorf("a plain dev has made the sample's folder: %v", err)
 			}
 			p.checkSmallUnitLimit()
 			p.checkStoppedPeer()
-			if !mounts {
+			if !withMount {
 				p.checkFilesWithoutMount()
 			}
 		})
@@ -137,53 +137,54 @@ func TestDashboardShowsBlocksOfDroppedFile(t *testing.T) {
 
 func TestDashboardShowsSampleUntilFileIsChosen(t *testing.T) {
 	harness.Parallel(t)
-	for name, mounts := range map[string]bool{"mounted": true, "bare": false} {
+	for name, withMount := range map[string]bool{"mounted": true, "bare": false} {
 		t.Run(name, func(t *testing.T) {
-			if mounts {
+			if withMount {
 				harness.NeedFUSE(t)
 			}
-			p := openDevPage(t, browser.Open(t), mounts, "--sample")
-			const heading = "document.querySelector('#blocks h2')?.textContent"
-			p.Wait("the sample", heading+" === 'The blocks of sample.txt'")
+			p := openDevPage(t, browser.Open(t), withMount, "--sample")
+			const headingJS = "document.querySelector('#blocks h2')?.textContent"
+			p.Wait("the sample", headingJS+" === 'The blocks of sample.txt'")
 			p.Wait("two copies of its blocks", countCellsJS("#blocks .holder .held")+" === 24")
 			saveScreenshots(p.Browser, "blocks-sample")
 
-			local, _ := p.makeLocalFile("mine", 1000)
-			p.ChooseFile("#pick-drop", local)
-			p.Wait("the dropped file", heading+" === 'The blocks of mine'")
+			localPath, _ := p.makeLocalFile("mine", 1000)
+			p.ChooseFile("#pick-drop", localPath)
+			p.Wait("the dropped file", headingJS+" === 'The blocks of mine'")
 
 			if path := p.privateFile(); !strings.HasPrefix(path, "/drop-") {
 				t.Errorf("the upload went to %s", path)
 			}
 
 			p.Eval("window.before = true; location.reload()", nil)
-			p.Wait("that file after a reload", "!window.before && "+heading+" === 'The blocks of mine'")
+			p.Wait("that file after a reload", "!window.before && "+headingJS+" === 'The blocks of mine'")
 		})
 	}
 }
 
 func (p blocksPage) checkSmallUnitLimit() {
-	local, _ := p.makeLocalFile("large", 4096*512+1)
+	localPath, _ := p.makeLocalFile("large", 4096*512+1)
 	p.selectOption("unit", "512")
-	p.ChooseFile("#pick-drop", local)
+	p.ChooseFile("#pick-drop", localPath)
 	p.Wait("the next unit", showsTextJS("in 513 pieces")+` && !document.querySelector('option[value="512"]')`)
 	saveScreenshots(p.Browser, "blocks-many")
 }
 
 func (p blocksPage) checkStoppedPeer() {
-	local, data := p.makeLocalFile("50% & more?#.bin", 120*512)
+	localPath, data := p.makeLocalFile("50% & more?#.bin", 120*512)
 	p.selectOption("copies", "1")
-	p.Drop(".zone", local)
+	p.Drop(".zone", localPath)
 	p.Wait("one copy", showsTextJS("50% & more?#.bin")+" && "+countCellsJS(".held")+" === 15")
 	p.Wait("no stop of the only holder", "!document.querySelector('.holder:has(.held):has(.stop)')")
-	first := p.privateFile()
+	firstPath := p.privateFile()
 
 	p.selectOption("copies", "2")
 	p.selectOption("unit", "512")
 	p.selectOption("policy", "local-first")
 	pressButton(p.Browser, "Store it again")
 	p.Wait("two copies", countCellsJS(".held")+" === 240 && "+countCellsJS("[data-key=peer-1] .held")+" === 120")
-	if st, err := p.peer.Stat(p.t.Context(), first); err != nil || st.Extents != 15 || p.privateFile() == first {
+	if st, err := p.peer.Stat(p.t.Context(), firstPath); err != nil || st.Extents != 15 ||
+		p.privateFile() == firstPath {
 		p.t.Errorf("the second drop has replaced the first: %+v (%v)", st, err)
 	}
 	p.awaitStopCommands("peer-2,peer-3")
@@ -193,17 +194,17 @@ func (p blocksPage) checkStoppedPeer() {
 	p.Wait("three copies", countCellsJS(".held")+" === 360")
 	saveScreenshots(p.Browser, "blocks")
 
-	if out, err := p.shownCommand("[data-key=peer-3] .stop").CombinedOutput(); err != nil {
+	if out, err := p.displayedCommand("[data-key=peer-3] .stop").CombinedOutput(); err != nil {
 		p.t.Fatalf("%v: %s", err, out)
 	}
 	p.Wait("amber", countCellsJS("[data-key=peer-3] .amber")+" === 120 && "+showsTextJS("still whole without peer-3."))
 	p.awaitStopCommands("")
 	p.wantDownload(data)
 
-	up := p.shownCommand("[data-key=peer-3] .start")
+	startCmd := p.displayedCommand("[data-key=peer-3] .start")
 	saveScreenshots(p.Browser, "blocks-amber")
-	must(p.t, up.Start())
-	go up.Wait() // dfsd dev stops it
+	must(p.t, startCmd.Start())
+	go startCmd.Wait() // dfsd dev stops it
 	p.awaitStopCommands("peer-2,peer-3")
 
 	p.Eval("window.before = true; location.reload()", nil)
@@ -220,12 +221,12 @@ func (p blocksPage) checkFilesWithoutMount() {
 	p.Eval("document.querySelector('td a').click()", nil)
 	p.Wait("an empty folder", showsTextJS("Nothing is here yet"))
 
-	local, data := p.makeLocalFile(hostileMarkup, 3000)
-	p.ChooseFile("#pick", local)
+	localPath, data := p.makeLocalFile(hostileMarkup, 3000)
+	p.ChooseFile("#pick", localPath)
 	p.Wait("the upload", showsTextJS(hostileMarkup))
 
-	other, _ := p.makeLocalFile(hostileMarkup, 10)
-	p.Drop("main .card", other)
+	sameNamePath, _ := p.makeLocalFile(hostileMarkup, 10)
+	p.Drop("main .card", sameNamePath)
 	p.Wait("a refusal", "document.getElementById('console').textContent.includes('the name is taken')")
 	p.wantDownload(data)
 	saveScreenshots(p.Browser, "files-unmounted")

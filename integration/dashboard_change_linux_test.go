@@ -43,7 +43,7 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 			"[...document.querySelectorAll('%s button')].find(x => x.textContent === %q && !x.disabled)", within, label)
 		b.Wait(label+" in "+within, "(x => x && !x.click())("+button+")")
 	}
-	mark := func(name string) {
+	selectFile := func(name string) {
 		b.Eval(fmt.Sprintf(`document.querySelector('[aria-label="choose %s"]').click()`, name), nil)
 		b.AwaitFrame()
 	}
@@ -74,7 +74,7 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 		t.Error(e)
 	}
 
-	mark("notes")
+	selectFile("notes")
 	rename("IMG_2.jpg")
 	b.Wait("a refused replacement", `window.asked?.includes('The trash keeps it for 7 days') &&
 		document.querySelector('#console .bad')`)
@@ -88,8 +88,8 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	rename("a+b & c")
 	awaitListing("trip, a+b & c, IMG_2.jpg, IMG_10.jpg, way out")
 
-	mark("a+b & c")
-	mark("IMG_10.jpg")
+	selectFile("a+b & c")
+	selectFile("IMG_10.jpg")
 	click(".tools", "Move")
 	click("dialog", "trip")
 	awaitDialog("build")
@@ -101,7 +101,7 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	search("*.JPG")
 	awaitListing("IMG_2.jpg, IMG_10.jpg, in trip")
 	saveScreenshots(b, "search")
-	mark("IMG_10.jpg")
+	selectFile("IMG_10.jpg")
 	click(".tools", "Delete")
 	awaitDialog("The trash keeps it for 7 days")
 	saveScreenshots(b, "delete")
@@ -110,7 +110,7 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	search("")
 	awaitListing("trip, IMG_2.jpg, way out")
 
-	mark("trip")
+	selectFile("trip")
 	click(".tools", "Delete")
 	awaitDialog("The trash does not keep all of this")
 	saveScreenshots(b, "delete-for-good")

@@ -21,11 +21,11 @@ func TestDashboardShowsFailedBackupsToOrdinaryUser(t *testing.T) {
 
 	program := filepath.Join(filepath.Dir(p.Mount), "dfsctl") // the user cannot reach the harness's
 	harness.Shell(t, p.Mount, `cp "$0" "$1"; chmod 755 ../../..`, harness.Program("dfsctl"), program)
-	c := exec.Command(program, "dashboard", "--data", p.Data, "--listen", "127.0.0.1:0")
-	c.Dir = "/"
-	c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
-	c.Env = []string{"HOME=/nonexistent"}
-	b.Navigate(startPage(t, c)())
+	cmd := exec.Command(program, "dashboard", "--data", p.Data, "--listen", "127.0.0.1:0")
+	cmd.Dir = "/"
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+	cmd.Env = []string{"HOME=/nonexistent"}
+	b.Navigate(startPage(t, cmd)())
 
 	for _, text := range []string{"may see its tasks", "sudo dfsctl token create", "snapshot schedule", "backup run"} {
 		b.Wait(text, showsTextJS(text))

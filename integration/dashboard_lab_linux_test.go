@@ -25,21 +25,21 @@ func slideToStep(b *browser.Browser, step int) {
 }
 
 // openProblem shows a problem of the lab, and waits for its first step.
-func openProblem(b *browser.Browser, at string) {
+func openProblem(b *browser.Browser, problem string) {
 	b.Eval(fmt.Sprintf(`new Promise(done => {
 		addEventListener('hashchange', () => done(), { once: true })
 		location.hash = %q
-	})`, "#/lab/"+at), nil)
+	})`, "#/lab/"+problem), nil)
 	b.AwaitFrame()
-	b.Wait(at, showsTextJS("step 1 of"))
+	b.Wait(problem, showsTextJS("step 1 of"))
 }
 
 // checkLabDrawsSteps checks that the picture of each simulator follows the slider.
 func checkLabDrawsSteps(t *testing.T, b *browser.Browser) {
 	for _, c := range []struct {
-		at, selector string
-		step         int
-		first, then  string
+		problem, selector    string
+		step                 int
+		wantFirst, wantLater string
 	}{
 		{"sched?exercise=sched-rr", ".tick", 7, "0", "0|4|7"},
 		{"mem?exercise=mem-compaction", ".queues .chip", 7, "100at 0", "20at 0|20at 50"},
@@ -49,16 +49,16 @@ func checkLabDrawsSteps(t *testing.T, b *browser.Browser) {
 		{"ipc?exercise=ipc-signal", ".queues dd", 5, "–|–|–", "rival|producer|consumer"},
 		{"classic?exercise=philosophers&-wrong=true&-actors=2", ".queues dd", 4, "–|–", "P2|P1"},
 	} {
-		openProblem(b, c.at)
-		var first, then string
-		b.Eval(labTextsJS(c.selector), &first)
+		openProblem(b, c.problem)
+		var firstTexts, laterTexts string
+		b.Eval(labTextsJS(c.selector), &firstTexts)
 		slideToStep(b, c.step)
-		b.Eval(labTextsJS(c.selector), &then)
-		if first != c.first || then != c.then {
-			t.Errorf("%s: %q and then %q, want %q and %q", c.at, first, then, c.first, c.then)
+		b.Eval(labTextsJS(c.selector), &laterTexts)
+		if firstTexts != c.wantFirst || laterTexts != c.wantLater {
+			t.Errorf("%s: %q and then %q, want %q and %q", c.problem, firstTexts, laterTexts, c.wantFirst, c.wantLater)
 		}
 		if os.Getenv("DFS_PICTURES") != "" {
-			name, _, _ := strings.Cut(c.at, "?")
+			name, _, _ := strings.Cut(c.problem, "?")
 			saveScreenshots(b, "lab-step-"+name)
 		}
 	}
@@ -66,34 +66,34 @@ func checkLabDrawsSteps(t *testing.T, b *browser.Browser) {
 
 // checkLabTableEditing changes an exercise. Its settings and the step stay, and so does a table with a mistake.
 func checkLabTableEditing(b *browser.Browser) {
-	enter := func(cell, value string) {
+	enterCell := func(cell, value string) {
 		b.Eval(fmt.Sprintf(`{
 			const cell = document.querySelector('[aria-label=%q]')
 			cell.value = %q
 			cell.dispatchEvent(new Event('change', { bubbles: true }))
 		}`, cell, value), nil)
 	}
-	chart := func(want string) { b.Wait("the chart "+want, fmt.Sprintf("%s === %q", labTextsJS(".tick"), want)) }
+	awaitChart := func(want string) { b.Wait("the chart "+want, fmt.Sprintf("%s === %q", labTextsJS(".tick"), want)) }
 	openProblem(b, "sched?exercise=sched-rr")
 	slideToStep(b, 11)
-	enter("burst, row 1", "6")
-	chart("0|4|7|10|12")
-	enter("burst, row 2", "many")
+	enterCell("burst, row 1", "6")
+	awaitChart("0|4|7|10|12")
+	enterCell("burst, row 2", "many")
 	b.Wait("the mistake",
 		showsTextJS(`row 2: BURST "many" is not a whole number`)+` && document.querySelector('tr.wrong')`)
-	enter("burst, row 2", "1")
-	chart("0|4|5|8|10")
+	enterCell("burst, row 2", "1")
+	awaitChart("0|4|5|8|10")
 	b.Eval(`document.querySelector('[aria-label="add a row after row 3"]').click()`, nil)
-	chart("0|4|5|8|11|13")
+	awaitChart("0|4|5|8|11|13")
 	b.Eval(`document.querySelector('[aria-label="delete row 1"]').click()`, nil)
-	chart("0|1|4|7")
-	enter("burst, row 1", "1.5")
-	chart("0|1.5|4.5|7.5")
+	awaitChart("0|1|4|7")
+	enterCell("burst, row 1", "1.5")
+	awaitChart("0|1.5|4.5|7.5")
 
 	openProblem(b, "mem?exercise=mem-holes&-holes=300K,500K")
 	slideToStep(b, 2)
-	enter("size, row 1", "212K")
-	chart("0|212K|300K|800K")
+	enterCell("size, row 1", "212K")
+	awaitChart("0|212K|300K|800K")
 
 	openProblem(b, "banker?exercise=banker-classic")
 	b.Eval(`{

@@ -17,39 +17,39 @@ import (
 )
 
 // openPage starts a command of dfsctl that serves a page, and returns a function that asks it for a link.
-func openPage(t *testing.T, args ...string) (link func() string) {
+func openPage(t *testing.T, args ...string) (nextLink func() string) {
 	t.Helper()
 	return startPage(t, exec.Command(harness.Program("dfsctl"), append(args, "--listen", "127.0.0.1:0")...))
 }
 
 // startPage is openPage for a prepared command.
-func startPage(t *testing.T, c *exec.Cmd) (link func() string) {
+func startPage(t *testing.T, cmd *exec.Cmd) (link func() string) {
 	t.Helper()
-	keys, err := c.StdinPipe()
+	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := c.StdoutPipe()
+	stdout, err := cmd.StdoutPipe()
 	if err == nil {
-		c.Stderr = os.Stderr
-		err = c.Start()
+		cmd.Stderr = os.Stderr
+		err = cmd.Start()
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	t.Cleanup(func() {
-		_ = c.Process.Signal(syscall.SIGTERM)
-		if err := c.Wait(); err != nil {
-			t.Errorf("dfsctl %s: %v", c.Args[1], err)
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		if err := cmd.Wait(); err != nil {
+			t.Errorf("dfsctl %s: %v", cmd.Args[1], err)
 		}
 	})
 
-	links := bufio.NewReader(out)
+	links := bufio.NewReader(stdout)
 	return func() string {
 		link, err := links.ReadString('\n')
 		if err == nil {
-			_, err = keys.Write([]byte("\n")) // for the next call
+			_, err = stdin.Write([]byte("\n")) // for the next call
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -78,13 +78,13 @@ func saveScreenshots(b *browser.Browser, names ...string) {
 		return
 	}
 	for _, name := range names {
-		for _, look := range []struct {
+		for _, variant := range []struct {
 			name  string
 			width int
 			dark  bool
 		}{{"light", 1280, false}, {"dark", 1280, true}, {"phone", 390, false}, {"phone-dark", 390, true}} {
-			b.SetViewport(look.width, 900, look.dark)
-			b.Screenshot(filepath.Join(dir, name+"-"+look.name+".png"))
+			b.SetViewport(variant.width, 900, variant.dark)
+			b.Screenshot(filepath.Join(dir, name+"-"+variant.name+".png"))
 		}
 	}
 	b.SetViewport(1280, 900, false)
@@ -103,14 +103,14 @@ func TestDashboardViewsWorkInBrowser(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	many := 1000
+	fileCount := 1000
 	if harness.Soak() {
-		many = 1_000_000
+		fileCount = 1_000_000
 	}
 	if err := os.Mkdir(p.Path("many"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for i := range many {
+	for i := range fileCount {
 		f, err := os.Create(p.Path("many", fmt.Sprintf("%07d", i)))
 		if err != nil {
 			t.Fatal(err)
@@ -125,8 +125,8 @@ func TestDashboardViewsWorkInBrowser(t *testing.T) {
 	}
 
 	b.SetViewport(1280, 900, false)
-	link := openPage(t, "dashboard", "--data", p.Data)
-	b.Navigate(link())
+	nextLink := openPage(t, "dashboard", "--data", p.Data)
+	b.Navigate(nextLink())
 	b.Wait("health", showsTextJS("is healthy")+" && document.querySelectorAll('main .dot.alive').length === 3")
 	b.Wait("the copies", showsTextJS("each block of a file is on at least 2 of them"))
 	saveScreenshots(b, "home")
@@ -136,7 +136,7 @@ func TestDashboardViewsWorkInBrowser(t *testing.T) {
 		window.before = true
 		const form = Object.assign(document.createElement('form'), { method: 'post', action: %q })
 		document.body.appendChild(form).submit()
-	}`, link()), nil)
+	}`, nextLink()), nil)
 	b.Wait("a login by a form", "!window.before && "+showsTextJS("is healthy"))
 
 	b.Eval("location.hash = '#/files/'", nil)
@@ -148,14 +148,14 @@ func TestDashboardViewsWorkInBrowser(t *testing.T) {
 		pick.files = files.files
 		pick.dispatchEvent(new Event('change', { bubbles: true }))
 	}`, nil)
-	uploaded := "[...document.querySelectorAll('main a')].find(a => a.textContent === 'up & down.txt')"
-	b.Wait("upload", uploaded)
+	uploadLinkJS := "[...document.querySelectorAll('main a')].find(a => a.textContent === 'up & down.txt')"
+	b.Wait("upload", uploadLinkJS)
 	if got, err := os.ReadFile(c.Peer(2).Path("up & down.txt")); err != nil || string(got) != "from the page" {
 		t.Errorf("uploaded: %q %v", got, err)
 	}
 	b.Wait("its command", `document.getElementById('console').textContent.includes("cp -- 'up & down.txt' /")`)
 
-	b.Eval(uploaded+".click()", nil)
+	b.Eval(uploadLinkJS+".click()", nil)
 	b.Wait("who holds it", "document.querySelectorAll('.lanes rect').length >= 2")
 	saveScreenshots(b, "file")
 
@@ -196,11 +196,11 @@ func TestDashboardViewsWorkInBrowser(t *testing.T) {
 	}`, nil)
 	b.Wait("the output of a pipe", `/^A\|B$/m.test(document.getElementById('output')?.textContent)`)
 
-	labelled := submitTask(p, "--name", "<i>nightly</i>", "--grace", "0", "--", "sh", "-c", leaveProcessScript)
+	labelledID := submitTask(p, "--name", "<i>nightly</i>", "--grace", "0", "--", "sh", "-c", leaveProcessScript)
 	b.Wait("a label in the list, as text", showsTextJS("<i>nightly</i>"))
-	b.Eval("location.hash = '#/jobs/"+labelled+"'", nil)
+	b.Eval("location.hash = '#/jobs/"+labelledID+"'", nil)
 	b.Wait("the label and the note of a task",
-		showsTextJS(labelled+": <i>nightly</i>")+" && "+showsTextJS("Note: "+leftProcessNote))
+		showsTextJS(labelledID+": <i>nightly</i>")+" && "+showsTextJS("Note: "+leftProcessNote))
 	b.Eval("location.hash = '#/jobs'", nil)
 
 	checkPageRunningTask(t, b, p)
@@ -218,8 +218,8 @@ func TestDashboardViewsWorkInBrowser(t *testing.T) {
 	saveScreenshots(b, "machines")
 
 	b.Eval("location.hash = '#/files/'", nil)
-	b.Wait("the uploaded file", uploaded)
-	b.Eval(uploaded+".click()", nil)
+	b.Wait("the uploaded file", uploadLinkJS)
+	b.Eval(uploadLinkJS+".click()", nil)
 	b.Wait("its holders", "document.querySelector('.lanes rect')")
 
 	b.Eval("location.hash = '#/'", nil)
@@ -247,9 +247,9 @@ func TestDashboardViewsWorkInBrowser(t *testing.T) {
 		"document.getElementById('protection').textContent.match(/Not known/g)?.length === 2")
 	saveScreenshots(b, "alone")
 
-	owned := false
-	b.Eval("document.title === 'owned' || document.querySelector('main img, main b b') !== null", &owned)
-	if owned {
+	injected := false
+	b.Eval("document.title === 'owned' || document.querySelector('main img, main b b') !== null", &injected)
+	if injected {
 		t.Error("text of a user became part of the page")
 	}
 	for _, e := range b.Errors() {
@@ -267,7 +267,7 @@ func TestLabSolvesAndEditsProblemsInBrowser(t *testing.T) {
 	b.Wait("a solved example", "document.querySelectorAll('.lab .piece').length > 2")
 	saveScreenshots(b, "lab")
 
-	for _, c := range []struct{ at, want string }{
+	for _, tc := range []struct{ problem, want string }{
 		{"sched?exercise=sched-rr", "mean waiting 5.67"},
 		{"sched?exercise=sched-sjf&compare=1", "srtf"},
 		{"mem?exercise=mem-holes&-fit=best", "0 requests failed"},
@@ -278,9 +278,9 @@ func TestLabSolvesAndEditsProblemsInBrowser(t *testing.T) {
 		{"sched?trace=name;arrival;burst%0D%0AA;0;3%0D%0AB;1;2%0D%0A", "mean waiting 1.00"},
 		{"paging?seed=7&quiz=1", "How many page faults"},
 	} {
-		b.Navigate(link + "#/lab/" + c.at)
-		b.Wait(c.at, showsTextJS(c.want))
-		name, _, _ := strings.Cut(c.at, "?")
+		b.Navigate(link + "#/lab/" + tc.problem)
+		b.Wait(tc.problem, showsTextJS(tc.want))
+		name, _, _ := strings.Cut(tc.problem, "?")
 		saveScreenshots(b, "lab-"+name)
 	}
 
@@ -387,35 +387,35 @@ func checkRedrawKeepsTyping(t *testing.T, b *browser.Browser) {
 func TestLabServesAsBackgroundJob(t *testing.T) {
 	harness.Parallel(t)
 	const job = `script -qec "sh -c 'set -m; \$LAB lab --listen 127.0.0.1:0 & read line; kill \$!'" /dev/null`
-	c := exec.Command("sh", "-c", job)
-	c.Env = append(os.Environ(), "LAB="+harness.Program("dfsctl"))
-	keys, err := c.StdinPipe()
+	cmd := exec.Command("sh", "-c", job)
+	cmd.Env = append(os.Environ(), "LAB="+harness.Program("dfsctl"))
+	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := c.StdoutPipe()
+	stdout, err := cmd.StdoutPipe()
 	if err == nil {
-		err = c.Start()
+		err = cmd.Start()
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	link, err := bufio.NewReader(out).ReadString('\n')
+	link, err := bufio.NewReader(stdout).ReadString('\n')
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	client := http.Client{Timeout: time.Minute} // a stopped process still accepts connections
-	answer, err := client.Get(strings.TrimSpace(link))
+	response, err := client.Get(strings.TrimSpace(link))
 	if err != nil {
 		t.Error(err)
 	} else {
-		answer.Body.Close()
+		response.Body.Close()
 	}
 
-	if _, err := keys.Write([]byte("\n")); err != nil {
+	if _, err := stdin.Write([]byte("\n")); err != nil {
 		t.Error(err)
 	}
-	_ = c.Wait() // the exit code is that of kill
+	_ = cmd.Wait() // the exit code is that of kill
 }

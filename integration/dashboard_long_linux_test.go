@@ -20,18 +20,18 @@ import (
 // Streams counts the pages that listen.
 func largeClusterHandler(streams *atomic.Int64) http.Handler {
 	type doc = map[string]any
-	list := func(n int, one func(i int) doc) (all []doc) {
+	makeList := func(n int, makeItem func(i int) doc) (items []doc) {
 		for i := range n {
-			all = append(all, one(i))
+			items = append(items, makeItem(i))
 		}
-		return all
+		return items
 	}
 
-	name := func(kind string, i int) string { return fmt.Sprintf("%s-%d", kind, i) }
-	gone := time.Now().Add(-time.Minute)
-	activity := func(n int, step time.Duration) doc { // with one gap
-		from := gone.Truncate(step).Add(-time.Duration(n) * step)
-		steps := list(n, func(i int) doc {
+	makeName := func(kind string, i int) string { return fmt.Sprintf("%s-%d", kind, i) }
+	minuteAgo := time.Now().Add(-time.Minute)
+	makeActivity := func(n int, step time.Duration) doc { // with one gap
+		from := minuteAgo.Truncate(step).Add(-time.Duration(n) * step)
+		steps := makeList(n, func(i int) doc {
 			return doc{
 				"start":                     from.Add(time.Duration(i) * step),
 				"read_bytes_per_second":     i * i % 37 * 1e5,
@@ -45,7 +45,7 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 		})
 		return doc{
 			"from":         from,
-			"to":           gone.Truncate(step),
+			"to":           minuteAgo.Truncate(step),
 			"step_seconds": step.Seconds(),
 			"steps":        slices.Delete(steps, n/3, n/2),
 		}
@@ -55,10 +55,10 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 		"status": {
 			"cluster": doc{"name": "amber-otter", "health": "degraded", "reason": "peer-7 is away", "copies": 2},
 			"self":    doc{"name": "peer-0", "ready": true, "mount": "/mnt", "read_bytes": 1, "written_bytes": 1},
-			"peers": list(100, func(i int) doc {
+			"peers": makeList(100, func(i int) doc {
 				p := doc{
-					"id":             name("id", i),
-					"name":           name("peer", i),
+					"id":             makeName("id", i),
+					"name":           makeName("peer", i),
 					"state":          "alive",
 					"stored_bytes":   5e9 * i,
 					"capacity_bytes": 1e12,
@@ -67,21 +67,21 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 					"version":        "0.10.0",
 				}
 				if i == 8 {
-					p["state"], p["away_since"], p["repair_at"], p["repair_done"] = "dead", gone, gone, true
+					p["state"], p["away_since"], p["repair_at"], p["repair_done"] = "dead", minuteAgo, minuteAgo, true
 					p["version"] = "0.9.1"
 				}
 				if i == 7 {
-					p["state"], p["away_since"], p["repair_at"] = "dead", gone, gone.Add(10*time.Minute)
+					p["state"], p["away_since"], p["repair_at"] = "dead", minuteAgo, minuteAgo.Add(10*time.Minute)
 				}
 				return p
 			}),
 			"space":  doc{"used_bytes": 12e12, "free_bytes": 37e12},
 			"repair": doc{"extents_below_target": 0},
 		},
-		"hour":  activity(120, 30*time.Second),
-		"day":   activity(288, 5*time.Minute),
+		"hour":  makeActivity(120, 30*time.Second),
+		"day":   makeActivity(288, 5*time.Minute),
 		"queue": {"discipline": "fcfs", "running": 4, "pending": 20_000},
-		"tasks": {"more": true, "tasks": list(1000, func(i int) doc {
+		"tasks": {"more": true, "tasks": makeList(1000, func(i int) doc {
 			state := "pending"
 			if i >= 996 {
 				state = "running"
@@ -94,7 +94,7 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 				"owner":   "ann",
 			}
 		})},
-		"history": {"tasks": list(200, func(i int) doc {
+		"history": {"tasks": makeList(200, func(i int) doc {
 			return doc{
 				"id":    fmt.Sprint(90_000 + i),
 				"name":  "convert",
@@ -103,22 +103,24 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 				"owner": "ann",
 			}
 		})},
-		"gantt": {"lanes": list(100, func(i int) doc {
-			return doc{"peer": name("peer", i), "tasks": list(2, func(k int) doc {
+		"gantt": {"lanes": makeList(100, func(i int) doc {
+			return doc{"peer": makeName("peer", i), "tasks": makeList(2, func(k int) doc {
 				return doc{"id": fmt.Sprint(2*i + k), "name": "convert", "start": 1000 * k, "end": 1000*k + 900}
 			})}
 		})},
-		"keys": {"more": true, "entries": list(200, func(i int) doc { return doc{"key": name("key", i), "value": i} })},
-		"queues": {"queues": list(1000, func(i int) doc {
-			return doc{"name": name("queue", i), "ready": 1, "max": 10, "in_flight": 0}
+		"keys": {"more": true, "entries": makeList(200, func(i int) doc {
+			return doc{"key": makeName("key", i), "value": i}
 		})},
-		"sems": {"semaphores": list(1000, func(i int) doc {
-			waiters := list(1000, func(i int) doc { return doc{"process": name("p", i)} })
-			return doc{"name": name("sem", i), "value": 0, "permits": 1, "holders": []doc{}, "waiters": waiters}
+		"queues": {"queues": makeList(1000, func(i int) doc {
+			return doc{"name": makeName("queue", i), "ready": 1, "max": 10, "in_flight": 0}
+		})},
+		"sems": {"semaphores": makeList(1000, func(i int) doc {
+			waiters := makeList(1000, func(i int) doc { return doc{"process": makeName("p", i)} })
+			return doc{"name": makeName("sem", i), "value": 0, "permits": 1, "holders": []doc{}, "waiters": waiters}
 		})},
 		"bank": {"resources": []doc{}, "processes": []doc{}},
-		"graph": {"edges": list(5000, func(i int) doc {
-			return doc{"from": name("p", i), "to": name("p", i+1), "over": "r"}
+		"graph": {"edges": makeList(5000, func(i int) doc {
+			return doc{"from": makeName("p", i), "to": makeName("p", i+1), "over": "r"}
 		})},
 		"deadlock":  {"deadlocked": []string{}, "victims": []string{}},
 		"directory": {},
@@ -126,8 +128,8 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 
 	mux := http.NewServeMux()
 	mux.Handle("/", http.FileServer(http.Dir("../cmd/internal/web/dashboard/page")))
-	shared, _ := os.ReadDir("../cmd/internal/web/filepage/page")
-	for _, file := range shared {
+	sharedFiles, _ := os.ReadDir("../cmd/internal/web/filepage/page")
+	for _, file := range sharedFiles {
 		mux.Handle("/"+file.Name(), http.FileServer(http.Dir("../cmd/internal/web/filepage/page")))
 	}
 	mux.HandleFunc("/about", func(w http.ResponseWriter, _ *http.Request) {
@@ -136,11 +138,11 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 
 	mux.HandleFunc("/live", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
-		for _, name := range r.URL.Query()["doc"] {
-			name, _, _ = strings.Cut(name, ":")
-			text, _ := json.Marshal(docs[name])
+		for _, makeName := range r.URL.Query()["doc"] {
+			makeName, _, _ = strings.Cut(makeName, ":")
+			text, _ := json.Marshal(docs[makeName])
 			answer, _ := json.Marshal(doc{"code": 0, "out": string(text), "err": ""})
-			fmt.Fprintf(w, "event: %s\ndata: %s\n\n", name, answer)
+			fmt.Fprintf(w, "event: %s\ndata: %s\n\n", makeName, answer)
 		}
 		w.(http.Flusher).Flush()
 		streams.Add(1)
@@ -156,8 +158,14 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 			"full":  "/mnt",
 			"total": 1_000_000,
 			"more":  "after=f",
-			"entries": list(500, func(i int) doc {
-				return doc{"name": name("f", i), "path": name("f", i), "kind": "file", "size": i, "time": gone}
+			"entries": makeList(500, func(i int) doc {
+				return doc{
+					"name": makeName("f", i),
+					"path": makeName("f", i),
+					"kind": "file",
+					"size": i,
+					"time": minuteAgo,
+				}
 			}),
 		})
 	})
@@ -171,17 +179,17 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 func TestDashboardStaysSmallOnLargeCluster(t *testing.T) {
 	b := browser.Open(t)
 	var streams atomic.Int64
-	served := httptest.NewServer(largeClusterHandler(&streams))
+	server := httptest.NewServer(largeClusterHandler(&streams))
 	defer func() {
 		b.Navigate("about:blank") // the page would connect again
-		served.CloseClientConnections()
-		served.Close()
+		server.CloseClientConnections()
+		server.Close()
 	}()
 	b.SetViewport(1280, 900, false)
 
-	for _, c := range []struct {
-		view, says string
-		most       int // elements in the page
+	for _, tc := range []struct {
+		view, wantText string
+		maxElements    int // elements in the page
 	}{
 		{"", "peer-99", 1500},
 		{"files/", "500 of 1,000,000", 5500},
@@ -189,13 +197,13 @@ func TestDashboardStaysSmallOnLargeCluster(t *testing.T) {
 		{"shared", "980 more", 3000},
 		{"machines", "peer-99", 1500},
 	} {
-		b.Navigate(served.URL + "/#/" + c.view)
-		b.Wait(c.view, fmt.Sprintf("document.querySelector('main')?.innerText.includes(%q)", c.says))
-		saveScreenshots(b, "large-"+strings.Trim(c.view, "/"))
+		b.Navigate(server.URL + "/#/" + tc.view)
+		b.Wait(tc.view, fmt.Sprintf("document.querySelector('main')?.innerText.includes(%q)", tc.wantText))
+		saveScreenshots(b, "large-"+strings.Trim(tc.view, "/"))
 		elements := 0
 		b.Eval("document.querySelectorAll('*').length", &elements)
-		if elements > c.most {
-			t.Errorf("%q has %d elements, more than %d", c.view, elements, c.most)
+		if elements > tc.maxElements {
+			t.Errorf("%q has %d elements, more than %d", tc.view, elements, tc.maxElements)
 		}
 	}
 
@@ -224,9 +232,9 @@ func TestDashboardStaysSmallOnLargeCluster(t *testing.T) {
 	for _, hidden := range []bool{true, false} {
 		b.Eval(fmt.Sprintf(`Object.defineProperty(document, 'hidden', { value: %v, configurable: true })
 			document.dispatchEvent(new Event('visibilitychange'))`, hidden), nil)
-		end := time.Now().Add(time.Minute)
+		deadline := time.Now().Add(time.Minute)
 		for ; (streams.Load() == 0) != hidden; time.Sleep(10 * time.Millisecond) {
-			if time.Now().After(end) {
+			if time.Now().After(deadline) {
 				t.Fatalf("hidden: %v, and %d streams", hidden, streams.Load())
 			}
 		}

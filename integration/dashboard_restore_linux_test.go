@@ -13,30 +13,30 @@ import (
 // checkPageRestore checks the sizes of folders, and restores from the trash and from a snapshot.
 func checkPageRestore(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	t.Helper()
-	const odd = "f\xff %41#" + hostileMarkup // a folder
-	write := func(text string, path ...string) { must(t, os.WriteFile(p.Path(path...), []byte(text), 0o644)) }
+	const oddFolder = "f\xff %41#" + hostileMarkup // a folder
+	writeFile := func(text string, path ...string) { must(t, os.WriteFile(p.Path(path...), []byte(text), 0o644)) }
 	wantContent := func(want string, path ...string) {
 		t.Helper()
 		if got, err := os.ReadFile(p.Path(path...)); err != nil || string(got) != want {
 			t.Errorf("%q has %q (%v), want %q", path, got, err, want)
 		}
 	}
-	row := func(within, text string) string {
+	rowJS := func(within, text string) string {
 		return fmt.Sprintf("[...document.querySelectorAll('%s tr')].find(r => r.textContent.includes(%q))",
 			within, text)
 	}
-	restore := func(within, text string) {
-		b.Wait(text+" in "+within, row(within, text))
-		b.Eval(row(within, text)+".querySelector('button').click()", nil)
+	clickRestore := func(within, text string) {
+		b.Wait(text+" in "+within, rowJS(within, text))
+		b.Eval(rowJS(within, text)+".querySelector('button').click()", nil)
 	}
 	awaitCommand := func(command string) {
 		b.Wait(command, fmt.Sprintf(`document.querySelector('#console .good') &&
 			document.querySelector('#console code').textContent.includes(%q)`, command))
 	}
 
-	must(t, os.MkdirAll(p.Path("past", odd, "sub"), 0o755))
-	write(strings.Repeat("x", 123), "past", odd, "sub", "inner")
-	write("first", "past", "letter")
+	must(t, os.MkdirAll(p.Path("past", oddFolder, "sub"), 0o755))
+	writeFile(strings.Repeat("x", 123), "past", oddFolder, "sub", "inner")
+	writeFile("first", "past", "letter")
 	for _, args := range [][]string{
 		{"layout", "set", p.Path("past"), "trash=7d"}, {"snapshot", "create", p.Path("past"), "monday"},
 	} {
@@ -45,35 +45,35 @@ func checkPageRestore(t *testing.T, b *browser.Browser, p *harness.Peer) {
 		}
 	}
 
-	write("the second", "past", "new")
+	writeFile("the second", "past", "new")
 	must(t, os.Rename(p.Path("past", "new"), p.Path("past", "letter")))
-	must(t, os.RemoveAll(p.Path("past", odd)))
+	must(t, os.RemoveAll(p.Path("past", oddFolder)))
 
 	b.Eval("window.confirm = () => true; location.hash = '#/files/past?earlier'", nil)
 	b.Wait("one row for each removal", "document.querySelectorAll('#trash tbody tr').length === 2")
 	saveScreenshots(b, "trash")
-	restore("#trash", "%41#<img src=x")
+	clickRestore("#trash", "%41#<img src=x")
 	awaitCommand("trash restore")
-	wantContent(strings.Repeat("x", 123), "past", odd, "sub", "inner")
-	b.Wait("the size of a folder", row("[data-key=list]", "123 B"))
-	restore("#trash", "letter")
+	wantContent(strings.Repeat("x", 123), "past", oddFolder, "sub", "inner")
+	b.Wait("the size of a folder", rowJS("[data-key=list]", "123 B"))
+	clickRestore("#trash", "letter")
 	awaitCommand("letter.restored-")
 	wantContent("the second", "past", "letter")
 
 	harness.Shell(t, p.Path("past"), "mkdir torn; touch torn/kept torn/lost torn/old; rm torn/old; rm -r torn")
 	mustCtl(t, p, "trash", "empty", p.Path("past", "torn", "lost"), "--yes")
-	restore("#trash", "torn")
+	clickRestore("#trash", "torn")
 	b.Wait("the counts", `document.querySelector('#console .bad') &&
 		/trash: 1 name.*dropped 1 name/s.test(document.querySelector('#console pre').textContent)`)
 	wantContent("", "past", "torn", "kept")
 
 	b.Eval("location.hash = '#/files/past/letter?file'", nil)
-	b.Wait("an earlier version", row("#versions", "monday"))
+	b.Wait("an earlier version", rowJS("#versions", "monday"))
 	saveScreenshots(b, "versions")
 	b.Eval("fetch(document.querySelector('#versions a').href).then(r => r.text()).then(t => window.old = t)", nil)
 
 	b.Wait("its download", "window.old === 'first'")
-	restore("#versions", "monday")
+	clickRestore("#versions", "monday")
 	awaitCommand("dfsctl restore")
 	wantContent("first", "past", "letter")
 	b.Wait("the replaced version", newestVersionIsJS("the second"))

@@ -15,16 +15,16 @@ import (
 // treeMutator changes a directory of the drive step by step, and a local directory in the same way. The local one says
 // how the drive's must look.
 type treeMutator struct {
-	r            *rand.Rand
+	rng          *rand.Rand
 	drive, local string
 	names        []string // relative paths of files
 	dirs         []string
 	stepCount    int
-	newest       string // the name that the last step creates, if any
+	newestName   string // the name that the last step creates, if any
 }
 
 func newTreeMutator(t *testing.T, seed uint64, drive string) *treeMutator {
-	m := &treeMutator{r: rand.New(rand.NewPCG(seed, 33)), drive: drive, local: t.TempDir(), dirs: []string{"."}}
+	m := &treeMutator{rng: rand.New(rand.NewPCG(seed, 33)), drive: drive, local: t.TempDir(), dirs: []string{"."}}
 	if err := os.Mkdir(drive, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -39,30 +39,30 @@ func newTreeMutator(t *testing.T, seed uint64, drive string) *treeMutator {
 // nextStep returns the next change. It can be applied to any directory.
 func (m *treeMutator) nextStep() func(dir string) error {
 	m.stepCount++
-	fresh := filepath.Join(m.dirs[m.r.IntN(len(m.dirs))], fmt.Sprintf("n%d", m.stepCount))
-	data := make([]byte, m.r.IntN(20_000))
+	newName := filepath.Join(m.dirs[m.rng.IntN(len(m.dirs))], fmt.Sprintf("n%d", m.stepCount))
+	data := make([]byte, m.rng.IntN(20_000))
 	for i := range data {
-		data[i] = byte(m.r.Uint32())
+		data[i] = byte(m.rng.Uint32())
 	}
-	m.newest = fresh
+	m.newestName = newName
 
-	kind := m.r.IntN(11)
+	kind := m.rng.IntN(11)
 	if len(m.names) == 0 {
 		kind = 0
 	}
-	at := m.r.IntN(max(len(m.names), 1))
+	index := m.rng.IntN(max(len(m.names), 1))
 	name := ""
 	if len(m.names) > 0 {
-		name = m.names[at]
+		name = m.names[index]
 	}
 
 	switch kind {
 	default:
-		m.names = append(m.names, fresh)
-		return func(dir string) error { return os.WriteFile(filepath.Join(dir, fresh), data, 0o644) }
+		m.names = append(m.names, newName)
+		return func(dir string) error { return os.WriteFile(filepath.Join(dir, newName), data, 0o644) }
 	case 4:
-		m.dirs = append(m.dirs, fresh)
-		return func(dir string) error { return os.Mkdir(filepath.Join(dir, fresh), 0o755) }
+		m.dirs = append(m.dirs, newName)
+		return func(dir string) error { return os.Mkdir(filepath.Join(dir, newName), 0o755) }
 	case 5:
 		return func(dir string) error {
 			f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY|os.O_APPEND, 0)
@@ -73,31 +73,31 @@ func (m *treeMutator) nextStep() func(dir string) error {
 			return errors.Join(err, f.Close())
 		}
 	case 6:
-		m.names[at] = fresh
-		return func(dir string) error { return os.Rename(filepath.Join(dir, name), filepath.Join(dir, fresh)) }
+		m.names[index] = newName
+		return func(dir string) error { return os.Rename(filepath.Join(dir, name), filepath.Join(dir, newName)) }
 	case 7:
-		m.names = append(m.names[:at:at], m.names[at+1:]...)
+		m.names = append(m.names[:index:index], m.names[index+1:]...)
 		return func(dir string) error { return os.Remove(filepath.Join(dir, name)) }
 	case 8:
-		m.names = append(m.names, fresh)
-		return func(dir string) error { return os.Link(filepath.Join(dir, name), filepath.Join(dir, fresh)) }
+		m.names = append(m.names, newName)
+		return func(dir string) error { return os.Link(filepath.Join(dir, name), filepath.Join(dir, newName)) }
 	case 9:
-		size := int64(m.r.IntN(30_000))
+		size := int64(m.rng.IntN(30_000))
 		return func(dir string) error { return os.Truncate(filepath.Join(dir, name), size) }
 	case 10:
-		mode := os.FileMode(0o600 + m.r.IntN(0o200))
+		mode := os.FileMode(0o600 + m.rng.IntN(0o200))
 		return func(dir string) error { return os.Chmod(filepath.Join(dir, name), mode) }
 	}
 }
 
 // applySteps makes up to n steps in both directories. If the drive fails, the test fails, unless broken is set: then
 // it returns the failed step, which the local directory does not contain.
-func (m *treeMutator) applySteps(t *testing.T, n int, broken bool) (undecided func(string) error) {
+func (m *treeMutator) applySteps(t *testing.T, n int, mayFail bool) (failedStep func(string) error) {
 	t.Helper()
 	for range n {
 		step := m.nextStep()
 		if err := step(m.drive); err != nil {
-			if !broken {
+			if !mayFail {
 				t.Fatalf("step %d: %v", m.stepCount, err)
 			}
 			return step
@@ -120,15 +120,15 @@ func TestDelegatedChangesAreSeenByOtherMounts(t *testing.T) {
 	}
 	for round := range rounds {
 		name := fmt.Sprintf("d%d", round)
-		m := newTreeMutator(t, uint64(round), c.Peer(1+round%3).Path(name))
+		mutator := newTreeMutator(t, uint64(round), c.Peer(1+round%3).Path(name))
 		// The first leg looks into a directory that its creator owns, the next into one whose delegation was requested.
 		for leg := range 3 {
-			m.applySteps(t, 1+m.r.IntN(60), false)
-			looks := c.Peer(1 + (round+1+leg)%3).Path(name)
-			harness.WantSameTree(t, fmt.Sprintf("round %d, leg %d", round, leg), harness.ReadTree(t, looks),
-				harness.ReadTree(t, m.local))
+			mutator.applySteps(t, 1+mutator.rng.IntN(60), false)
+			observedDir := c.Peer(1 + (round+1+leg)%3).Path(name)
+			harness.WantSameTree(t, fmt.Sprintf("round %d, leg %d", round, leg), harness.ReadTree(t, observedDir),
+				harness.ReadTree(t, mutator.local))
 			if leg == 1 {
-				m.drive = looks // the next steps are made on the other mount
+				mutator.drive = observedDir // the next steps are made on the other mount
 			}
 		}
 	}
@@ -145,31 +145,33 @@ func TestDelegatedChangesSurviveAKill(t *testing.T) {
 	p := c.Peer(2)
 	for round := range rounds {
 		name := fmt.Sprintf("d%d", round)
-		m := newTreeMutator(t, uint64(1000+round), p.Path(name))
-		m.applySteps(t, m.r.IntN(200), false)
+		mutator := newTreeMutator(t, uint64(1000+round), p.Path(name))
+		mutator.applySteps(t, mutator.rng.IntN(200), false)
 
-		dying := make(chan struct{})
+		killed := make(chan struct{})
 		go func() {
-			defer close(dying)
+			defer close(killed)
 			p.Kill()
 		}()
-		undecided := m.applySteps(t, 1_000_000, true)
-		<-dying
+		failedStep := mutator.applySteps(t, 1_000_000, true)
+		<-killed
 		p.Restart()
 
 		got := harness.ReadTree(t, p.Path(name))
 		// The last step may have taken effect, although its call failed.
-		if fmt.Sprint(got) != fmt.Sprint(harness.ReadTree(t, m.local)) {
-			if strings.Contains(got[m.newest], " 0 bytes ") { // only its first half: the file was created
-				undecided = func(dir string) error { return os.WriteFile(filepath.Join(dir, m.newest), nil, 0o644) }
+		if fmt.Sprint(got) != fmt.Sprint(harness.ReadTree(t, mutator.local)) {
+			if strings.Contains(got[mutator.newestName], " 0 bytes ") { // only its first half: the file was created
+				failedStep = func(dir string) error {
+					return os.WriteFile(filepath.Join(dir, mutator.newestName), nil, 0o644)
+				}
 			}
-			if err := undecided(m.local); err != nil {
+			if err := failedStep(mutator.local); err != nil {
 				t.Fatal(err)
 			}
 		}
 
-		harness.WantSameTree(t, fmt.Sprintf("round %d, after %d steps", round, m.stepCount), got,
-			harness.ReadTree(t, m.local))
+		harness.WantSameTree(t, fmt.Sprintf("round %d, after %d steps", round, mutator.stepCount), got,
+			harness.ReadTree(t, mutator.local))
 		harness.WantSameTree(t, fmt.Sprintf("round %d, another mount", round),
 			harness.ReadTree(t, c.Peer(1).Path(name)), got)
 	}

@@ -14,10 +14,10 @@ import (
 )
 
 // repeatInBackground calls step in the background until it fails, or until end is called.
-func repeatInBackground(t *testing.T, step func() error) (end func()) {
+func repeatInBackground(t *testing.T, step func() error) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
-	var work sync.WaitGroup
-	work.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		for ctx.Err() == nil {
 			if err := step(); err != nil {
 				t.Error(err)
@@ -28,7 +28,7 @@ func repeatInBackground(t *testing.T, step func() error) (end func()) {
 	})
 	return func() {
 		cancel()
-		work.Wait()
+		wg.Wait()
 	}
 }
 
@@ -37,12 +37,12 @@ func repeatInBackground(t *testing.T, step func() error) (end func()) {
 func TestSyncedFileStaysWholeDuringItsRecall(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
-	var lanes sync.WaitGroup
-	defer lanes.Wait()
-	for lane := range 4 {
-		lanes.Go(func() {
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	for worker := range 4 {
+		workers.Go(func() {
 			for round := 0; round < harness.SizeByTier(8, 200) && !t.Failed(); round++ {
-				syncAndReadTogether(t, c.Peers(), fmt.Sprint(lane, "-", round))
+				syncAndReadTogether(t, c.Peers(), fmt.Sprint(worker, "-", round))
 			}
 		})
 	}
@@ -55,7 +55,7 @@ func syncAndReadTogether(t *testing.T, peers []*harness.Peer, dir string) {
 		return
 	}
 	want := seededBytes(1, 300)
-	read := func(path string) {
+	checkContent := func(path string) {
 		for range 5 {
 			if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
 				t.Errorf("%s has %d of %d bytes: %v", path, len(got), len(want), err)
@@ -64,10 +64,10 @@ func syncAndReadTogether(t *testing.T, peers []*harness.Peer, dir string) {
 		}
 	}
 
-	var work sync.WaitGroup
+	var wg sync.WaitGroup
 	for k, p := range peers {
 		defer repeatInBackground(t, func() error { _, err := os.ReadDir(p.Path(dir)); return err })()
-		work.Go(func() {
+		wg.Go(func() {
 			for i := range 4 {
 				name := fmt.Sprint(k, "-", i)
 				f, err := os.Create(p.Path(dir, name))
@@ -80,10 +80,10 @@ func syncAndReadTogether(t *testing.T, peers []*harness.Peer, dir string) {
 					return
 				}
 				for _, q := range peers {
-					work.Go(func() { read(q.Path(dir, name)) })
+					wg.Go(func() { checkContent(q.Path(dir, name)) })
 				}
 			}
 		})
 	}
-	work.Wait()
+	wg.Wait()
 }

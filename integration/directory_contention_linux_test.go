@@ -15,7 +15,7 @@ import (
 
 // churnNames creates, renames and removes a file in the root of the writer's mount, again and again, and returns how
 // long each change took. Each change must show at once on the watcher's mount, which has looked at the old state.
-func churnNames(t *testing.T, writer, watcher *harness.Peer, prefix string, rounds int) (took []time.Duration) {
+func churnNames(t *testing.T, writer, watcher *harness.Peer, prefix string, rounds int) (durations []time.Duration) {
 	first, second := prefix+"-first", prefix+"-second"
 	steps := []struct {
 		change func() error
@@ -28,22 +28,22 @@ func churnNames(t *testing.T, writer, watcher *harness.Peer, prefix string, roun
 
 	for round := range rounds {
 		for i, step := range steps {
-			began := time.Now()
+			start := time.Now()
 			if err := step.change(); err != nil {
 				t.Errorf("round %d, step %d: %v", round, i, err)
-				return took
+				return durations
 			}
-			took = append(took, time.Since(began))
+			durations = append(durations, time.Since(start))
 			for _, name := range []string{first, second} {
 				_, err := os.Lstat(watcher.Path(name))
 				if (name == step.exists && err != nil) || (name != step.exists && !errors.Is(err, fs.ErrNotExist)) {
 					t.Errorf("round %d, step %d: the other mount shows the old state of %s: %v", round, i, name, err)
-					return took
+					return durations
 				}
 			}
 		}
 	}
-	return took
+	return durations
 }
 
 // Two mounts change one directory at the same time, and each sees the other's changes at once. The test reports how
@@ -57,24 +57,24 @@ func TestTwoMountsSeeConcurrentDirectoryChanges(t *testing.T) {
 			rounds = 300
 		}
 
-		var took [2][]time.Duration
-		var both sync.WaitGroup
-		for i := range took {
-			both.Go(func() { took[i] = churnNames(t, c.Peer(1+i), c.Peer(2-i), fmt.Sprint(i), rounds) })
+		var durations [2][]time.Duration
+		var wg sync.WaitGroup
+		for i := range durations {
+			wg.Go(func() { durations[i] = churnNames(t, c.Peer(1+i), c.Peer(2-i), fmt.Sprint(i), rounds) })
 		}
-		both.Wait()
+		wg.Wait()
 		if t.Failed() {
 			return
 		}
 
-		report := func(what string, ds []time.Duration) {
-			slices.Sort(ds)
-			if len(ds) > 0 {
-				n := len(ds)
-				t.Logf("%s: median %v, 99 %% within %v, longest %v", what, ds[n/2], ds[n*99/100], ds[n-1])
+		logLatencies := func(label string, sorted []time.Duration) {
+			slices.Sort(sorted)
+			if len(sorted) > 0 {
+				n := len(sorted)
+				t.Logf("%s: median %v, 99 %% within %v, longest %v", label, sorted[n/2], sorted[n*99/100], sorted[n-1])
 			}
 		}
-		report("two mounts", slices.Concat(took[:]...))
-		report("one mount", churnNames(t, c.Peer(2), c.Peer(1), "alone", rounds))
+		logLatencies("two mounts", slices.Concat(durations[:]...))
+		logLatencies("one mount", churnNames(t, c.Peer(2), c.Peer(1), "alone", rounds))
 	})
 }

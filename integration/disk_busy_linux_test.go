@@ -15,37 +15,38 @@ import (
 // When the same device stops, that is reported.
 func TestBusyDiskIsNoFault(t *testing.T) {
 	harness.Parallel(t)
-	card := harness.NewSlowDisk(t, 4<<30)
-	dirs := []string{t.TempDir(), card.Dir}
+	slowDisk := harness.NewSlowDisk(t, 4<<30)
+	dirs := []string{t.TempDir(), slowDisk.Dir}
 	c := harness.Start(t, 2, harness.Options{
 		Args:   []string{"--cut-off-after", "5s"},
 		DataOf: func(n int) string { return filepath.Join(dirs[n-1], "data") },
 	})
 
-	defer card.Rate.Store(0)
-	card.Rate.Store(8 << 20)
-	other := make(chan error, 1)
+	defer slowDisk.Rate.Store(0)
+	slowDisk.Rate.Store(8 << 20)
+	ddResult := make(chan error, 1)
 	go func() {
-		other <- exec.Command("dd", "if=/dev/zero", "of="+card.Dir+"/other", "bs=1M", "count=112", "conv=fsync").Run()
+		ddResult <- exec.Command("dd", "if=/dev/zero", "of="+slowDisk.Dir+"/other", "bs=1M", "count=112",
+			"conv=fsync").Run()
 	}()
-	done := make(chan error, 2)
+	writerResults := make(chan error, 2)
 	for _, p := range c.Peers() {
 		go func() {
 			var err error
-			for n := 0; err == nil && len(other) == 0; n++ {
+			for n := 0; err == nil && len(ddResult) == 0; n++ {
 				err = ddSynced(p.Path(fmt.Sprint(p.Name(), "-", n)), seededBytes(uint64(n), 600<<10))
 			}
-			done <- err
+			writerResults <- err
 		}()
 	}
 
-	must(t, <-done)
-	must(t, <-done)
-	must(t, <-other)
-	mustNotLog(t, c, "disk does not answer", "put failed", "cut off from")
+	must(t, <-writerResults)
+	must(t, <-writerResults)
+	must(t, <-ddResult)
+	wantNotLogged(t, c, "disk does not answer", "put failed", "cut off from")
 	harness.CheckCopies(t, c.Peer(1), ".", 2)
 
-	card.Rate.Store(-1)
+	slowDisk.Rate.Store(-1)
 	must(t, ddSynced(c.Peer(1).Path("beside a hung disk"), seededBytes(1, 64<<10)))
 	waitUntil(t, "the disk is reported", func() bool {
 		return strings.Contains(c.Peer(1).Status().Cluster.Reason, "disk does not answer")
@@ -55,13 +56,13 @@ func TestBusyDiskIsNoFault(t *testing.T) {
 // A further disk hangs. Long before it is given up, fsync succeeds with all copies, and status names the disk.
 func TestHungFurtherDiskIsAvoidedAndReported(t *testing.T) {
 	harness.Parallel(t)
-	further := harness.NewLoopDisk(t, "ext4", 8<<30)
+	extraDisk := harness.NewLoopDisk(t, "ext4", 8<<30)
 	c := harness.Start(t, 1, harness.Options{})
-	nas := c.AddWithFlags("--capacity", "200M", "--disk", further.Dir)
+	nas := c.AddWithFlags("--capacity", "200M", "--disk", extraDisk.Dir)
 	waitUntil(t, "the disk is in use", func() bool { return len(nas.Status().Self.Disks) == 2 })
 	c.WaitHealthy()
 
-	thaw := further.Freeze(t)
+	thaw := extraDisk.Freeze(t)
 	for n := range 6 {
 		must(t, ddSynced(c.Peer(2-n%2).Path(fmt.Sprint(n)), seededBytes(uint64(n), 1<<20)))
 	}

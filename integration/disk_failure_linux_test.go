@@ -19,10 +19,10 @@ import (
 func TestFailedDisksAreReportedAndFailNoCalls(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
-	blocks := harness.NewLoopDisk(t, "ext4", 1<<30)
-	log := harness.NewLoopDisk(t, "ext4", 1<<30)
+	blocksDisk := harness.NewLoopDisk(t, "ext4", 1<<30)
+	logDisk := harness.NewLoopDisk(t, "ext4", 1<<30)
 	c := harness.Start(t, 3, harness.Options{})
-	for p, d := range map[int]*harness.LoopDisk{2: blocks, 3: log} {
+	for p, d := range map[int]*harness.LoopDisk{2: blocksDisk, 3: logDisk} {
 		c.Peer(p).Terminate()
 		d.ReplaceDir(t, filepath.Join(c.Peer(p).Data, map[int]string{2: "blocks", 3: "log"}[p]))
 		c.Peer(p).Restart()
@@ -31,7 +31,7 @@ func TestFailedDisksAreReportedAndFailNoCalls(t *testing.T) {
 
 	written := map[string][]byte{}
 	n := 0
-	write := func(peer int, what string) {
+	writeBatch := func(peer int, phase string) {
 		t.Helper()
 		for range 20 {
 			n++
@@ -42,21 +42,21 @@ func TestFailedDisksAreReportedAndFailNoCalls(t *testing.T) {
 				err = writeSynced(c.Peer(peer).Path(name), data)
 			}
 			if err != nil {
-				t.Fatalf("%s, mount %d, file %d: %v", what, peer, n, err)
+				t.Fatalf("%s, mount %d, file %d: %v", phase, peer, n, err)
 			}
 			written[name] = data
 		}
 	}
 
 	for p := 1; p <= 3; p++ {
-		write(p, "before")
+		writeBatch(p, "before")
 	}
 
-	daemon := c.Peer(2).Daemon()
-	cut := time.Now()
-	blocks.CutPower(t)
+	daemonPID := c.Peer(2).Daemon()
+	powerCutTime := time.Now()
+	blocksDisk.CutPower(t)
 	for p := 1; p <= 3; p++ {
-		write(p, "with the blocks of peer 2 gone")
+		writeBatch(p, "with the blocks of peer 2 gone")
 	}
 
 	eventually(t, "everybody to know of peer 2", func() error {
@@ -70,10 +70,10 @@ func TestFailedDisksAreReportedAndFailNoCalls(t *testing.T) {
 	})
 
 	eventually(t, "what peer 2 has lost to be made elsewhere", func() error {
-		var doc admin.Scrub
-		c.Peer(2).CtlJSON(&doc, "scrub", "status")
-		for _, p := range doc.Peers {
-			if p.Name == "peer-2" && (p.State != "idle" || p.Ended.Before(cut)) {
+		var scrub admin.Scrub
+		c.Peer(2).CtlJSON(&scrub, "scrub", "status")
+		for _, p := range scrub.Peers {
+			if p.Name == "peer-2" && (p.State != "idle" || p.Ended.Before(powerCutTime)) {
 				return fmt.Errorf("its scrub: %+v", p)
 			}
 		}
@@ -84,29 +84,29 @@ func TestFailedDisksAreReportedAndFailNoCalls(t *testing.T) {
 		}
 		return nil
 	})
-	if now := c.Peer(2).Daemon(); now != daemon {
-		t.Errorf("daemon 2 was %d and is %d", daemon, now)
+	if pid := c.Peer(2).Daemon(); pid != daemonPID {
+		t.Errorf("daemon 2 was %d and is %d", daemonPID, pid)
 	}
 
-	check := func(peers ...int) {
+	verifyFiles := func(peers ...int) {
 		t.Helper()
-		bad := 0
+		mismatches := 0
 		for name, data := range written {
 			for _, p := range peers {
 				if got, err := os.ReadFile(c.Peer(p).Path(name)); err != nil || !bytes.Equal(got, data) {
-					bad++
-					if bad < 5 {
+					mismatches++
+					if mismatches < 5 {
 						t.Errorf("%s in mount %d: %d of %d bytes, %v", name, p, len(got), len(data), err)
 					}
 				}
 			}
 		}
 	}
-	check(1, 2, 3)
+	verifyFiles(1, 2, 3)
 
-	log.CutPower(t)
+	logDisk.CutPower(t)
 	for p := 1; p <= 2; p++ {
-		write(p, "with the log of peer 3 gone")
+		writeBatch(p, "with the log of peer 3 gone")
 	}
 
 	if code, _ := c.Peer(3).AwaitExit(); code != 4 {
@@ -117,5 +117,5 @@ func TestFailedDisksAreReportedAndFailNoCalls(t *testing.T) {
 		strings.Count(string(text), "restarting it") > 1 {
 		t.Errorf("peer 3 says (%v):\n%s", err, text)
 	}
-	check(1, 2)
+	verifyFiles(1, 2)
 }

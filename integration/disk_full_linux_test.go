@@ -72,12 +72,12 @@ func (c *smallDiskCluster) daemonPIDs() (pids []int) {
 }
 
 // eventually waits until try returns nil, for a generous time.
-func eventually(t *testing.T, what string, try func() error) {
+func eventually(t *testing.T, what string, check func() error) {
 	t.Helper()
 	err := errors.New("not tried")
-	for end := time.Now().Add(90 * time.Second); err != nil; {
-		if err = try(); err != nil {
-			if time.Now().After(end) {
+	for deadline := time.Now().Add(90 * time.Second); err != nil; {
+		if err = check(); err != nil {
+			if time.Now().After(deadline) {
 				t.Fatalf("%s: %v", what, err)
 			}
 			<-time.After(100 * time.Millisecond)
@@ -103,7 +103,7 @@ func TestFullDriveReturnsENOSPCAndRecovers(t *testing.T) {
 	for i := range c.disks {
 		c.leaveFree(i+1, 256*mib+54*mib+32*mib+40*mib) // for the log, for compaction, for saves, for data
 	}
-	before := c.daemonPIDs()
+	pidsBefore := c.daemonPIDs()
 
 	written := map[string][]byte{}
 	var err error
@@ -125,7 +125,7 @@ func TestFullDriveReturnsENOSPCAndRecovers(t *testing.T) {
 		t.Fatalf("it was full after %d files", len(written))
 	}
 
-	check := func(peer int) {
+	verifyFiles := func(peer int) {
 		t.Helper()
 		for name, data := range written {
 			if got, err := os.ReadFile(c.Peer(peer).Path(name)); err != nil || !bytes.Equal(got, data) {
@@ -147,7 +147,7 @@ func TestFullDriveReturnsENOSPCAndRecovers(t *testing.T) {
 	if len(written) > 25 {
 		t.Fatalf("%d files of 4 MiB fit into three times 40 MiB", len(written))
 	}
-	check(2)
+	verifyFiles(2)
 
 	for i := range 30 {
 		name := fmt.Sprint("more-", i)
@@ -195,11 +195,11 @@ func TestFullDriveReturnsENOSPCAndRecovers(t *testing.T) {
 		c.leaveFree(i+1, 600*mib)
 	}
 	eventually(t, "new names to be taken", func() error { return writeFile(c.Peer(3).Path("small"), nil) })
-	check(3)
+	verifyFiles(3)
 
 	for i, pid := range c.daemonPIDs() {
-		if pid != before[i] {
-			t.Errorf("daemon %d was %d and is %d", i+1, before[i], pid)
+		if pid != pidsBefore[i] {
+			t.Errorf("daemon %d was %d and is %d", i+1, pidsBefore[i], pid)
 		}
 	}
 }
@@ -217,8 +217,8 @@ func TestLeaderStopsOnFullDiskAndReturns(t *testing.T) {
 	others = append(others[:victim-1:victim-1], others[victim:]...)
 
 	c.leaveFree(victim, 20*mib)
-	stopped := c.Peer(victim).Daemon()
-	for i := 0; c.Peer(victim).Daemon() == stopped; i++ {
+	oldPID := c.Peer(victim).Daemon()
+	for i := 0; c.Peer(victim).Daemon() == oldPID; i++ {
 		if err := writeFile(c.Peer(others[i%2]).Path(fmt.Sprint("g-", i)), seededBytes(uint64(i), 1000)); err != nil {
 			t.Fatalf("while the disk of peer %d is full: %v", victim, err)
 		}
@@ -227,8 +227,8 @@ func TestLeaderStopsOnFullDiskAndReturns(t *testing.T) {
 		}
 	}
 
-	for _, o := range others {
-		if err := writeFile(c.Peer(o).Path(fmt.Sprint("h-", o)), seededBytes(uint64(o), 300_000)); err != nil {
+	for _, n := range others {
+		if err := writeFile(c.Peer(n).Path(fmt.Sprint("h-", n)), seededBytes(uint64(n), 300_000)); err != nil {
 			t.Fatalf("with peer %d stopped: %v", victim, err)
 		}
 	}
@@ -239,9 +239,10 @@ func TestLeaderStopsOnFullDiskAndReturns(t *testing.T) {
 
 	c.leaveFree(victim, 600*mib)
 	c.WaitHealthy()
-	for _, o := range others {
-		want := seededBytes(uint64(o), 300_000)
-		if got, err := os.ReadFile(c.Peer(victim).Path(fmt.Sprint("h-", o))); err != nil || !bytes.Equal(got, want) {
+	for _, n := range others {
+		want := seededBytes(uint64(n), 300_000)
+		if got, err := os.ReadFile(c.Peer(victim).Path(fmt.Sprint("h-", n))); err != nil ||
+			!bytes.Equal(got, want) {
 			t.Errorf("back again: %d bytes, %v", len(got), err)
 		}
 	}

@@ -34,49 +34,50 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 		}
 		stalled := c.Peers()[i]
 		healthy := slices.Delete(slices.Clone(c.Peers()), i, i+1)
-		id := stalled.Status().Self.ID
+		stalledID := stalled.Status().Self.ID
 
 		load := newWorkload(t)
-		load.tag = role
-		load.pace = 30 * time.Millisecond
+		load.prefix = role
+		load.interval = 30 * time.Millisecond
 		for range 8 { // some of these files have a replica on the sick peer
-			if err := load.copyIn(&latencyRecorder{worst: map[string]time.Duration{}}, healthy[0]); err != nil {
+			if err := load.writeNewFile(&latencyRecorder{worst: map[string]time.Duration{}}, healthy[0]); err != nil {
 				t.Fatal(err)
 			}
 		}
-		end := load.start(healthy...)
-		t.Cleanup(func() { end() })
+		stopLoad := load.start(healthy...)
+		t.Cleanup(func() { stopLoad() })
 
 		thaw := disks[i].Freeze(t)
-		began := time.Now()
+		start := time.Now()
 		for _, p := range append(healthy, stalled) {
 			expectSoon(t, p.Name()+" reports the disk", func() bool {
-				s := p.Status().Cluster
-				return s.Health != admin.Healthy && strings.Contains(s.Reason, "disk does not answer") &&
-					s.Leader != "" && s.Leader != id
+				stats := p.Status().Cluster
+				return stats.Health != admin.Healthy && strings.Contains(stats.Reason, "disk does not answer") &&
+					stats.Leader != "" && stats.Leader != stalledID
 			})
 		}
-		reportedAfter := time.Since(began)
+		reportedAfter := time.Since(start)
 
-		during := &latencyRecorder{worst: map[string]time.Duration{}}
+		probeLatencies := &latencyRecorder{worst: map[string]time.Duration{}}
 		for n := range 8 {
-			f, err := os.OpenFile(healthy[n%2].Path(load.name(n)), os.O_RDWR, 0)
+			f, err := os.OpenFile(healthy[n%2].Path(load.fileName(n)), os.O_RDWR, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := during.measure("fsync", f.Sync); err != nil {
+			if err := probeLatencies.measure("fsync", f.Sync); err != nil {
 				t.Error(err)
 			}
 			f.Close()
-			if err := load.copyIn(during, healthy[n%2]); err != nil {
+			if err := load.writeNewFile(probeLatencies, healthy[n%2]); err != nil {
 				t.Error(err)
 			}
 		}
 
-		all := end()
-		t.Logf("%s: all peers told of it after %v; %v; afterwards %v", role, reportedAfter, all, during)
-		for _, s := range []*latencyRecorder{all, during} {
-			for kind, took := range s.worst {
+		loadLatencies := stopLoad()
+		t.Logf("%s: all peers told of it after %v; %v; afterwards %v",
+			role, reportedAfter, loadLatencies, probeLatencies)
+		for _, stats := range []*latencyRecorder{loadLatencies, probeLatencies} {
+			for kind, took := range stats.worst {
 				if took > withMargin(diskStallLimit) {
 					t.Errorf("%s: %s took %v", role, kind, took)
 				}
@@ -86,11 +87,11 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 		thaw()
 		c.WaitHealthy()
 		for _, n := range load.files {
-			if err := load.verifyFile(during, stalled, n); err != nil {
+			if err := load.verifyFile(probeLatencies, stalled, n); err != nil {
 				t.Error(err)
 			}
 		}
-		if err := load.copyIn(during, stalled); err != nil {
+		if err := load.writeNewFile(probeLatencies, stalled); err != nil {
 			t.Error(err)
 		}
 	}
@@ -98,23 +99,23 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 
 // All peers share a disk, which stalls. Programs wait, and nothing else happens.
 func TestSharedDiskStallsWithoutHarm(t *testing.T) {
-	d := harness.NewLoopDisk(t, "ext4", 8<<30)
+	sharedDisk := harness.NewLoopDisk(t, "ext4", 8<<30)
 	c := harness.Start(t, 3, harness.Options{
-		DataOf: func(n int) string { return filepath.Join(d.Dir, strconv.Itoa(n)) },
+		DataOf: func(n int) string { return filepath.Join(sharedDisk.Dir, strconv.Itoa(n)) },
 	})
 	term := c.Peer(1).Status().Cluster.Term
 	load := newWorkload(t)
-	load.pace = 30 * time.Millisecond
-	end := load.start(c.Peers()...)
+	load.interval = 30 * time.Millisecond
+	stopLoad := load.start(c.Peers()...)
 
-	thaw := d.Freeze(t)
+	thaw := sharedDisk.Freeze(t)
 	<-time.After(diskStallLimit + time.Second/2) // the length of the fault
 	thaw()
-	t.Log(end())
+	t.Log(stopLoad())
 
 	c.WaitHealthy()
-	if now := c.Peer(1).Status().Cluster.Term; now != term {
-		t.Errorf("term %d became term %d", term, now)
+	if newTerm := c.Peer(1).Status().Cluster.Term; newTerm != term {
+		t.Errorf("term %d became term %d", term, newTerm)
 	}
 	for _, p := range c.Peers() {
 		if p.CountInLog("disk does not answer") > 0 {

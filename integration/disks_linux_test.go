@@ -73,9 +73,9 @@ func (fx *multiDiskCluster) verifyFiles(dir string) {
 
 // diskStatus returns a disk of the first peer, or zero.
 func (fx *multiDiskCluster) diskStatus(d *harness.LoopDisk) admin.Disk {
-	for _, one := range fx.nas.Status().Self.Disks {
-		if one.Path == d.Dir {
-			return one
+	for _, status := range fx.nas.Status().Self.Disks {
+		if status.Path == d.Dir {
+			return status
 		}
 	}
 	return admin.Disk{}
@@ -84,8 +84,8 @@ func (fx *multiDiskCluster) diskStatus(d *harness.LoopDisk) admin.Disk {
 func (fx *multiDiskCluster) awaitDiskState(d *harness.LoopDisk, state string) {
 	fx.t.Helper()
 	eventually(fx.t, "the disk to be "+state, func() error {
-		if now := fx.diskStatus(d); now.State != state {
-			return fmt.Errorf("%+v", now)
+		if status := fx.diskStatus(d); status.State != state {
+			return fmt.Errorf("%+v", status)
 		}
 		return nil
 	})
@@ -115,16 +115,16 @@ func TestFailedDiskRecopiesOnlyItsShare(t *testing.T) {
 	fx.ctl(0, "disk", "list")
 
 	share := fx.diskStatus(fx.diskB).StoredBytes
-	daemon := fx.nas.Daemon()
-	sent := `dfs_link_sent_bytes_total`
-	before := metricSum(t, fx.Peer(2), sent)
+	daemonPID := fx.nas.Daemon()
+	sentMetric := `dfs_link_sent_bytes_total`
+	sentBefore := metricSum(t, fx.Peer(2), sentMetric)
 	fx.diskB.CutPower(t)
 	fx.awaitDiskState(fx.diskB, admin.DiskFailed)
 	fx.awaitStored()
 
-	copied := int64(metricSum(t, fx.Peer(2), sent) - before)
+	copied := int64(metricSum(t, fx.Peer(2), sentMetric) - sentBefore)
 	t.Logf("the disk had %d of %d MiB; %.1f MiB were sent", share>>20, len(fx.files), float64(copied)/(1<<20))
-	if share == 0 || copied > share+share/10 || fx.nas.Daemon() != daemon {
+	if share == 0 || copied > share+share/10 || fx.nas.Daemon() != daemonPID {
 		t.Errorf("too much was copied, or the daemon has ended")
 	}
 
@@ -141,8 +141,8 @@ func TestFailedDiskRecopiesOnlyItsShare(t *testing.T) {
 	if out := fx.ctl(0, "events"); !strings.Contains(out, fx.diskB.Dir+" has failed") {
 		t.Error("there is no event")
 	}
-	if up := metricSum(t, fx.nas, "dfs_disk_up"); up != 2 {
-		t.Errorf("%v disks are up", up)
+	if disksUp := metricSum(t, fx.nas, "dfs_disk_up"); disksUp != 2 {
+		t.Errorf("%v disks are up", disksUp)
 	}
 
 	fx.diskB.Replug(t)
@@ -186,8 +186,8 @@ func TestSinglePeerKeepsSyncedDataThroughDiskOutages(t *testing.T) {
 	fx.ctl(4, "disk", "remove", fx.diskB.Dir)
 	fx.ctl(7, "disk", "add", fx.diskB.Dir)
 	fx.writeFiles(5)
-	if left, _ := os.ReadDir(fx.diskB.Dir); len(left) > 0 {
-		t.Errorf("the empty mount point has got %v", left)
+	if entries, _ := os.ReadDir(fx.diskB.Dir); len(entries) > 0 {
+		t.Errorf("the empty mount point has got %v", entries)
 	}
 
 	fx.diskB.Plug(t)
@@ -195,35 +195,35 @@ func TestSinglePeerKeepsSyncedDataThroughDiskOutages(t *testing.T) {
 	fx.verifyFiles(fx.nas.Mount)
 
 	// An fsync must not succeed for bytes that a disk has lost.
-	var open []*os.File
+	var openFiles []*os.File
 	var closers []func() error
 	for i := range 12 {
 		f, err := os.Create(fx.nas.Path(fmt.Sprint("unsynced", i)))
 		must(t, err)
 		defer f.Close()
-		open = append(open, f)
+		openFiles = append(openFiles, f)
 		closers = append(closers, f.Close)
 	}
 
 	const window = 4 << 20 // is flushed as soon as it is full
 	before := fx.diskStatus(fx.diskC).StoredBytes
-	for i, f := range open {
+	for i, f := range openFiles {
 		_, err := f.Write(seededBytes(uint64(i), window))
 		must(t, err)
 		if fx.diskStatus(fx.diskC).StoredBytes > before {
-			open = open[:i+1]
+			openFiles = openFiles[:i+1]
 			break
 		}
 	}
 
 	fx.diskC.CutPower(t)
 	var synced []int
-	for i, f := range open {
+	for i, f := range openFiles {
 		if f.Sync() == nil {
 			synced = append(synced, i)
 		}
 	}
-	t.Logf("%d of %d files were synced", len(synced), len(open))
+	t.Logf("%d of %d files were synced", len(synced), len(openFiles))
 	for _, closeFile := range closers {
 		closeFile() // the daemon is killed later
 	}
@@ -243,10 +243,10 @@ func TestSinglePeerKeepsSyncedDataThroughDiskOutages(t *testing.T) {
 	fx.diskC.Unplug(t)
 
 	fx.nas.Terminate()
-	saved := filepath.Join(t.TempDir(), "saved")
+	salvageDir := filepath.Join(t.TempDir(), "saved")
 	t.Log(harness.Shell(t, "/", `"$0" salvage "$1" --to "$2" || test $? = 6`,
-		harness.Program("dfsd"), fx.nas.Data, saved))
-	fx.verifyFiles(saved)
+		harness.Program("dfsd"), fx.nas.Data, salvageDir))
+	fx.verifyFiles(salvageDir)
 }
 
 // metricSum adds up all series of a metric.
@@ -259,9 +259,9 @@ func metricSum(t *testing.T, p *harness.Peer, name string) (sum float64) {
 	must(t, err)
 	for line := range strings.Lines(string(text)) {
 		if strings.HasPrefix(line, name+"{") {
-			var one float64
-			fmt.Sscan(line[strings.LastIndexByte(line, ' '):], &one)
-			sum += one
+			var value float64
+			fmt.Sscan(line[strings.LastIndexByte(line, ' '):], &value)
+			sum += value
 		}
 	}
 	return sum

@@ -14,7 +14,7 @@ import (
 	"dfs/integration/harness"
 )
 
-func mustHaveFiles(t *testing.T, dir string, want map[string][]byte) {
+func wantFilesInDir(t *testing.T, dir string, want map[string][]byte) {
 	t.Helper()
 	for name, data := range want {
 		if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || !bytes.Equal(got, data) {
@@ -35,17 +35,17 @@ func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
 	ctlOK(t, leaver, "wait", "durable", leaver.Mount)
 
 	for name, peers := range map[string][]*harness.Peer{"/saved": {keeper}, "/lost": {keeper, leaver}} {
-		w, err := leaver.Admin.Where(t.Context(), name)
+		where, err := leaver.Admin.Where(t.Context(), name)
 		must(t, err)
 		for _, p := range peers {
-			path, _, blocks := findExtentRecord(t, p, w.Extents[0].ID)
-			flipBit(t, path, blocks+1000, 0)
+			path, _, blocksOffset := findExtentRecord(t, p, where.Extents[0].ID)
+			flipBit(t, path, blocksOffset+1000, 0)
 		}
 	}
 
 	out, code := leaver.Dfsd("leave")
 	leaver.MarkRemoved()
-	mustHaveFiles(t, keeper.Mount, map[string][]byte{"saved": data})
+	wantFilesInDir(t, keeper.Mount, map[string][]byte{"saved": data})
 	if code != 0 || !strings.Contains(out, "verifying the remaining") || !strings.Contains(out, "bad in all their") {
 		t.Errorf("leave (%d):\n%s", code, out)
 	}
@@ -64,12 +64,12 @@ func TestLeaveKeepsReadablePartsOfDamagedStripe(t *testing.T) {
 	ctlOK(t, p, "layout", "convert", "--wait", p.Path("tree"))
 	ctlOK(t, p, "snapshot", "create", p.Mount, "before")
 
-	w, err := p.Admin.Where(t.Context(), "/tree/lost")
+	where, err := p.Admin.Where(t.Context(), "/tree/lost")
 	must(t, err)
-	for _, e := range w.Extents {
+	for _, e := range where.Extents {
 		for i := 1; i <= 3; i++ {
-			if path, _, blocks := findExtentRecord(t, c.Peer(i), e.ID); path != "" {
-				flipBit(t, path, blocks+100_000, 0)
+			if path, _, blocksOffset := findExtentRecord(t, c.Peer(i), e.ID); path != "" {
+				flipBit(t, path, blocksOffset+100_000, 0)
 			}
 		}
 	}
@@ -88,17 +88,17 @@ func TestLeaveKeepsReadablePartsOfDamagedStripe(t *testing.T) {
 		f, err := os.Open(path)
 		must(t, err)
 		defer f.Close()
-		lost := 0
+		failedReads := 0
 		b := make([]byte, 64<<10)
 		for off := 0; off < len(data); off += len(b) {
 			if _, err := f.ReadAt(b, int64(off)); errors.Is(err, syscall.EIO) {
-				lost++
+				failedReads++
 			} else if err != nil || !bytes.HasPrefix(data[off:], b) {
 				t.Fatalf("%s has other bytes at %d: %v", path, off, err)
 			}
 		}
-		if lost != 2 {
-			t.Errorf("%s: %d reads fail, want 2", path, lost)
+		if failedReads != 2 {
+			t.Errorf("%s: %d reads fail, want 2", path, failedReads)
 		}
 	}
 
@@ -140,9 +140,9 @@ func TestReturnedDiskRestoresCopiesOnNearlyFullDrive(t *testing.T) {
 	}
 	c.WaitHealthy()
 
-	awaitBelowTarget := func(what string, ok func(bytes int64) bool) {
+	awaitBelowTarget := func(what string, accept func(bytes int64) bool) {
 		eventually(t, what, func() error {
-			if st := p.Status(); !ok(st.Repair.BytesBelowTarget) {
+			if st := p.Status(); !accept(st.Repair.BytesBelowTarget) {
 				return fmt.Errorf("%+v, %+v", st.Repair, st.Self.Disks)
 			}
 			return nil
@@ -166,8 +166,8 @@ func TestReturnedDiskRestoresCopiesOnNearlyFullDrive(t *testing.T) {
 	c.Peer(2).Terminate()
 	p.Terminate() // empties the kernel's cache
 	p.Restart()
-	mustHaveFiles(t, p.Mount, edited)
-	mustHaveFiles(t, p.Path(".snapshots", "before"), removed)
+	wantFilesInDir(t, p.Mount, edited)
+	wantFilesInDir(t, p.Path(".snapshots", "before"), removed)
 }
 
 func TestFullDriveConvertsToStripes(t *testing.T) {
@@ -179,7 +179,7 @@ func TestFullDriveConvertsToStripes(t *testing.T) {
 	p := c.Peer(1)
 	must(t, os.Mkdir(p.Path("tree"), 0o755))
 
-	tree := modelTree{t: t, c: c, want: map[string][]byte{}}
+	tree := modelTree{t: t, cluster: c, want: map[string][]byte{}}
 	for {
 		name := fmt.Sprint("f", len(tree.want))
 		data := seededBytes(uint64(len(tree.want)), 1<<20)
@@ -195,8 +195,8 @@ func TestFullDriveConvertsToStripes(t *testing.T) {
 	ctlOK(t, p, "layout", "set", p.Path("tree"), "ec=2+1")
 	ctlOK(t, p, "layout", "convert", "--wait", p.Path("tree"))
 
-	if in, all := tree.countStriped(1); in != all {
-		t.Errorf("%d of %d extents are in stripes", in, all)
+	if striped, total := tree.countStriped(1); striped != total {
+		t.Errorf("%d of %d extents are in stripes", striped, total)
 	}
 	tree.verifyOn(2)
 	eventually(t, "a write", func() error { return writeSynced(p.Path("new"), seededBytes(99, 8<<20)) })
@@ -205,12 +205,12 @@ func TestFullDriveConvertsToStripes(t *testing.T) {
 // A peer is restored from a backup that has files which were deleted since. Their writer still runs.
 func TestRestoredPeerDeletesFreedBlocks(t *testing.T) {
 	harness.Parallel(t)
-	t.Run("snapshot", func(t *testing.T) { restoreWithFreedBlocks(t, false) })
-	t.Run("log", func(t *testing.T) { restoreWithFreedBlocks(t, true) })
+	t.Run("snapshot", func(t *testing.T) { checkRestoreWithFreedBlocks(t, false) })
+	t.Run("log", func(t *testing.T) { checkRestoreWithFreedBlocks(t, true) })
 }
 
 // A new leader does not know that the peer was set back, and sends it the log.
-func restoreWithFreedBlocks(t *testing.T, newLeader bool) {
+func checkRestoreWithFreedBlocks(t *testing.T, newLeader bool) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 3, Args: []string{"--plane", "off"}})
 	writer, p := c.Peer(2), c.Peer(3)

@@ -15,7 +15,7 @@ import (
 )
 
 // watchFrom runs dfsctl watch with --json from an index on, and returns a function that reads its next event.
-func watchFrom(t *testing.T, ctl *exec.Cmd, path string, from uint64) (next func() admin.FileEvent) {
+func watchFrom(t *testing.T, ctl *exec.Cmd, path string, from uint64) (nextEvent func() admin.FileEvent) {
 	t.Helper()
 	ctl.Args = append(ctl.Args, "watch", path, "--json", "--timeout", "2m", "--from", fmt.Sprint(from))
 	out, err := ctl.StdoutPipe()
@@ -42,14 +42,14 @@ func TestDuAndWatchSeeChangesOfAnotherPeer(t *testing.T) {
 	var root admin.FileStat
 	must(t, os.Mkdir(writer.Path("top"), 0o755))
 	p.CtlJSON(&root, "stat", p.Path("top"))
-	ctl := func() *exec.Cmd { return exec.Command(harness.Program("dfsctl"), "--data", p.Data) }
+	newCtlCmd := func() *exec.Cmd { return exec.Command(harness.Program("dfsctl"), "--data", p.Data) }
 
-	next := watchFrom(t, ctl(), p.Path("top"), root.Changed+1)
+	nextEvent := watchFrom(t, newCtlCmd(), p.Path("top"), root.Changed+1)
 
-	const odd = "a\nb\xff"
+	const oddName = "a\nb\xff"
 	must(t, os.Mkdir(writer.Path("top", "new"), 0o755))
-	must(t, os.WriteFile(writer.Path("top", "new", odd), seededBytes(1, 5000), 0o644))
-	must(t, os.Link(writer.Path("top", "new", odd), writer.Path("top", "new", "link")))
+	must(t, os.WriteFile(writer.Path("top", "new", oddName), seededBytes(1, 5000), 0o644))
+	must(t, os.Link(writer.Path("top", "new", oddName), writer.Path("top", "new", "link")))
 
 	var sizes admin.Sizes
 	if code := p.CtlJSON(&sizes, "du", p.Path("top")); code != 0 || sizes.Bytes != 5000 || sizes.Files != 1 ||
@@ -58,27 +58,27 @@ func TestDuAndWatchSeeChangesOfAnotherPeer(t *testing.T) {
 	}
 
 	must(t, os.Rename(writer.Path("top", "new"), writer.Path("top", "old")))
-	must(t, os.Remove(writer.Path("top", "old", odd)))
+	must(t, os.Remove(writer.Path("top", "old", oddName)))
 	must(t, os.Remove(writer.Path("top", "old", "link")))
 	must(t, os.Remove(writer.Path("top", "old")))
 
-	want := []string{"create /top/new", "create /top/new/" + odd, "create /top/new/link", "rename /top/old /top/new",
-		"remove /top/old/" + odd, "remove /top/old/link", "remove /top/old"}
+	want := []string{"create /top/new", "create /top/new/" + oddName, "create /top/new/link",
+		"rename /top/old /top/new", "remove /top/old/" + oddName, "remove /top/old/link", "remove /top/old"}
 	var got []string
-	changed := false
+	sawChange := false
 	for len(got) < len(want) {
-		e := next()
+		e := nextEvent()
 		if e.Name != nil {
 			e.Path = string(e.Name)
 		}
 		if e.Event == "change" {
-			changed = changed || e.Path == "/top/new/"+odd
+			sawChange = sawChange || e.Path == "/top/new/"+oddName
 			continue
 		}
 		got = append(got, strings.TrimSpace(e.Event+" "+e.Path+" "+e.From))
 	}
-	if !slices.Equal(got, want) || !changed {
-		t.Errorf("%q, want %q; the write was seen: %v", got, want, changed)
+	if !slices.Equal(got, want) || !sawChange {
+		t.Errorf("%q, want %q; the write was seen: %v", got, want, sawChange)
 	}
 
 	out, code := p.Ctl("watch", p.Path("top", "new"), "--from", fmt.Sprint(root.Changed+1), "--count", "2")

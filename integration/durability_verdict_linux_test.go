@@ -98,15 +98,15 @@ func TestRecoveryAfterRotKeepsTheNewestFiles(t *testing.T) {
 	for _, p := range c.Peers() {
 		p.Up()
 	}
-	var r admin.Recovery
+	var recovery admin.Recovery
 	waitUntil(t, "the stale peer names a better one", func() bool {
-		r, _ = stale.Admin.Recover(t.Context(), false)
-		return len(r.Survivors) == 2 && r.Refused != ""
+		recovery, _ = stale.Admin.Recover(t.Context(), false)
+		return len(recovery.Survivors) == 2 && recovery.Refused != ""
 	})
 
-	best := c.Peer(int(r.Next[len(r.Next)-1] - '0'))
-	if !strings.Contains(r.Refused, "has newer changes") {
-		t.Fatalf("%+v", r)
+	best := c.Peer(int(recovery.Next[len(recovery.Next)-1] - '0'))
+	if !strings.Contains(recovery.Refused, "has newer changes") {
+		t.Fatalf("%+v", recovery)
 	}
 
 	ctlOK(t, best, "cluster", "recover", "--yes")
@@ -150,8 +150,8 @@ func TestCopiesReachEveryZone(t *testing.T) {
 	}
 
 	mustStop(t, garage)
-	both, later := writeFiles(t, p, "both", 10, 100_000), writeFiles(t, p, "later", 4, 100_000)
-	if s := p.Status(); s.Repair.ExtentsBelowTarget != uint64(len(both)) || s.Repair.CrowdedBytes == 0 {
+	twoZoneFiles, convertedFiles := writeFiles(t, p, "both", 10, 100_000), writeFiles(t, p, "later", 4, 100_000)
+	if s := p.Status(); s.Repair.ExtentsBelowTarget != uint64(len(twoZoneFiles)) || s.Repair.CrowdedBytes == 0 {
 		t.Errorf("while the garage is off: %+v", s.Repair)
 	}
 	if out := ctlOK(t, p, "where", p.Path("both/f001")); !strings.Contains(out, "too few machines or zones") {
@@ -166,12 +166,12 @@ func TestCopiesReachEveryZone(t *testing.T) {
 
 	ctlOK(t, p, "layout", "set", p.Path("later"), "zones=2")
 	ctlOK(t, p, "layout", "convert", "--wait", p.Path("later"))
-	id := garage.Status().Self.ID
-	for _, want := range []map[string][]byte{both, later} {
+	garageID := garage.Status().Self.ID
+	for _, want := range []map[string][]byte{twoZoneFiles, convertedFiles} {
 		for name := range want {
-			w, err := p.Admin.Where(t.Context(), "/"+name)
-			if err != nil || w.Unsafe != "" || !strings.Contains(fmt.Sprint(w.Extents), id+" ok") {
-				t.Errorf("%s has no copy in the garage: %+v, %v", name, w, err)
+			where, err := p.Admin.Where(t.Context(), "/"+name)
+			if err != nil || where.Unsafe != "" || !strings.Contains(fmt.Sprint(where.Extents), garageID+" ok") {
+				t.Errorf("%s has no copy in the garage: %+v, %v", name, where, err)
 			}
 		}
 	}
@@ -187,18 +187,18 @@ func TestStatusBeginsWithUnreadableData(t *testing.T) {
 	must(t, writeSynced(holder.Path("single/film"), seededBytes(1, 2_000_000)))
 	must(t, writeSynced(holder.Path("letter"), seededBytes(2, 50_000)))
 
-	checkStatus := func(when string, fsck ...string) {
+	checkStatus := func(when string, fsckArgs ...string) {
 		t.Helper()
 		waitUntil(t, when+": status counts the data", func() bool { return p.Status().Repair.UnreadableBytes > 0 })
 		out, code := p.Ctl("status")
-		line := fmt.Sprintf("2.0 MB cannot be read now (dfsctl %s lists the files)\n", strings.Join(fsck, " "))
+		line := fmt.Sprintf("2.0 MB cannot be read now (dfsctl %s lists the files)\n", strings.Join(fsckArgs, " "))
 		if code != 6 || !strings.HasPrefix(out, line) || strings.Contains(out, "all data can be read") {
 			t.Errorf("%s: exit code %d:\n%s", when, code, out)
 		}
-		var doc admin.Fsck
-		p.CtlJSON(&doc, fsck...)
-		if len(doc.Damaged) != 1 || doc.Damaged[0].Path != "/single/film" {
-			t.Errorf("%s: %+v", when, doc)
+		var report admin.Fsck
+		p.CtlJSON(&report, fsckArgs...)
+		if len(report.Damaged) != 1 || report.Damaged[0].Path != "/single/film" {
+			t.Errorf("%s: %+v", when, report)
 		}
 	}
 

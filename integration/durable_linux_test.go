@@ -17,20 +17,20 @@ func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{
 		Args: []string{"--plane", "off", "--repair-after", "1s", "--repair-after-stop", "1s"}})
-	p, off := c.Peer(1), c.Peer(2)
+	p, absent := c.Peer(1), c.Peer(2)
 	must(t, os.Mkdir(p.Path("single"), 0o755))
 	ctlOK(t, p, "layout", "set", p.Path("single"), "copies=1")
 	must(t, writeSynced(p.Path("old"), seededBytes(1, 100_000)))
 	ctlOK(t, p, "wait", "durable", p.Mount)
 
-	mustStop(t, off)
+	mustStop(t, absent)
 	must(t, errors.Join(os.Rename(p.Path("old"), p.Path("renamed")), os.Mkdir(p.Path("dir"), 0o755)))
 	for name, size := range map[string]int{"empty": 0, "tiny": 20, "large": 100_000} {
 		must(t, writeSynced(p.Path(name), seededBytes(2, size)))
 		must(t, writeSynced(p.Path("single", name), seededBytes(2, size)))
 	}
 
-	check := func(when string) {
+	checkDurability := func(when string) {
 		ctlOK(t, p, "wait", "durable", p.Path("single"))
 		for _, name := range []string{"empty", "tiny", "large", "renamed", "dir"} {
 			if ok, err := p.Admin.Durable(t.Context(), "/"+name); ok || err != nil {
@@ -44,20 +44,20 @@ func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 		}
 	}
 
-	check("at once")
+	checkDurability("at once")
 	waitUntil(t, "the grace time is over", func() bool { return p.CountInLog("has been away for long") > 0 })
-	check("after the grace time")
+	checkDurability("after the grace time")
 
-	off.Restart()
+	absent.Restart()
 	ctlOK(t, p, "wait", "durable", p.Mount, "--timeout", "3m")
 }
 
 // The second server rests, and its log is slow. The voter is destroyed as soon as a call has promised safety.
 func TestSyncedNamesSurviveLossOfOnlyVoter(t *testing.T) {
 	harness.Parallel(t)
-	tiny := seededBytes(1, 20)
-	syncFile := func(t *testing.T, p *harness.Peer) { must(t, writeSynced(p.Path("new"), tiny)) }
-	for name, promise := range map[string]func(*testing.T, *harness.Peer){
+	content := seededBytes(1, 20)
+	syncFile := func(t *testing.T, p *harness.Peer) { must(t, writeSynced(p.Path("new"), content)) }
+	for name, makeDurable := range map[string]func(*testing.T, *harness.Peer){
 		"fsync":             syncFile,
 		"fsync on a laptop": syncFile,
 		"fsync of a directory": func(t *testing.T, p *harness.Peer) {
@@ -80,7 +80,7 @@ func TestSyncedNamesSurviveLossOfOnlyVoter(t *testing.T) {
 			if strings.HasSuffix(name, "laptop") {
 				writer = c.AddWithFlags("--no-store")
 			}
-			must(t, writeSynced(writer.Path("old"), tiny))
+			must(t, writeSynced(writer.Path("old"), content))
 
 			mustStop(t, second)
 			var slow atomic.Bool
@@ -93,12 +93,12 @@ func TestSyncedNamesSurviveLossOfOnlyVoter(t *testing.T) {
 			awaitRest(t, c, second)
 
 			slow.Store(true)
-			promise(t, writer)
+			makeDurable(t, writer)
 			c.KillAll()
 
 			second.Up()
 			recoverAlone(t, second)
-			mustReadUncached(t, second, map[string][]byte{"new": tiny}, "after the recovery")
+			mustReadUncached(t, second, map[string][]byte{"new": content}, "after the recovery")
 		})
 	}
 }

@@ -45,12 +45,12 @@ func storeMarkers(t *testing.T, p *harness.Peer) {
 // wantMarkersReadable reports marks that are not in the drive or the control plane.
 func wantMarkersReadable(t *testing.T, p *harness.Peer) {
 	t.Helper()
-	b, err := os.ReadFile(p.Path("mark-in-name"))
+	content, err := os.ReadFile(p.Path("mark-in-name"))
 	attribute := make([]byte, 100)
-	n, xerr := unix.Getxattr(p.Path("mark-in-name"), "user.mark-in-attribute", attribute)
-	if err := errors.Join(err, xerr); err != nil || !bytes.HasPrefix(b, []byte("mark-in-body")) ||
+	n, xattrErr := unix.Getxattr(p.Path("mark-in-name"), "user.mark-in-attribute", attribute)
+	if err := errors.Join(err, xattrErr); err != nil || !bytes.HasPrefix(content, []byte("mark-in-body")) ||
 		string(attribute[:n]) != "mark-in-attribute" {
-		t.Errorf("%s: the file has %.20q and %q, %v", p.Name(), b, attribute[:max(n, 0)], err)
+		t.Errorf("%s: the file has %.20q and %q, %v", p.Name(), content, attribute[:max(n, 0)], err)
 	}
 
 	for want, args := range map[string][]string{
@@ -74,14 +74,14 @@ func wantMarkersEncrypted(t *testing.T, p *harness.Peer, when string) {
 		if err != nil || !d.Type().IsRegular() {
 			return err
 		}
-		b, err := os.ReadFile(path)
+		content, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 		files++
-		for _, m := range secretMarkers {
-			if at := bytes.Index(b, []byte(m)); at >= 0 {
-				t.Errorf("%s, %s: %s shows %q at %d", p.Name(), when, path, m, at)
+		for _, marker := range secretMarkers {
+			if offset := bytes.Index(content, []byte(marker)); offset >= 0 {
+				t.Errorf("%s, %s: %s shows %q at %d", p.Name(), when, path, marker, offset)
 			}
 		}
 		return err
@@ -96,7 +96,7 @@ func wantMarkersEncrypted(t *testing.T, p *harness.Peer, when string) {
 func TestOlderClusterIsEncrypted(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{From: harness.Releases[0].Programs(t)})
-	first, late := c.Peer(1), c.Peer(3)
+	first, absent := c.Peer(1), c.Peer(3)
 	storeMarkers(t, first)
 
 	for _, p := range c.Peers() {
@@ -108,13 +108,13 @@ func TestOlderClusterIsEncrypted(t *testing.T) {
 		return first.Status().Cluster.FormatLevel == level.Newest
 	})
 
-	late.Kill()
+	absent.Kill()
 	waitUntil(t, "the encryption begins", func() bool {
 		_, err := first.Admin.Encrypt(t.Context(), false)
 		return err == nil
 	})
 
-	for _, p := range otherPeers(c, late) {
+	for _, p := range otherPeers(c, absent) {
 		p.Kill()
 	}
 	first.Up()
@@ -122,15 +122,16 @@ func TestOlderClusterIsEncrypted(t *testing.T) {
 
 	waitUntil(t, "only the absent peer is left", func() bool {
 		st, err := first.Admin.Status(t.Context())
-		e := st.Encryption
-		want := []string{late.Name()}
-		return err == nil && !e.Running && slices.Equal(e.Remains, want) && slices.Equal(e.Away, want)
+		encryption := st.Encryption
+		want := []string{absent.Name()}
+		return err == nil && !encryption.Running && slices.Equal(encryption.Remains, want) &&
+			slices.Equal(encryption.Away, want)
 	})
-	for _, p := range otherPeers(c, late) {
+	for _, p := range otherPeers(c, absent) {
 		wantMarkersEncrypted(t, p, "finished")
 	}
 
-	late.Restart()
+	absent.Restart()
 	if out, code := first.Ctl("cluster", "encrypt", "--wait", "--timeout", "2m"); code != 0 {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
@@ -146,12 +147,12 @@ func raftLogContains(t *testing.T, p *harness.Peer, text string) (bool, error) {
 	id, err := identity.Load(filepath.Join(p.Data, "identity"), nil)
 	must(t, err)
 
-	copied := t.TempDir()
-	if err := os.CopyFS(copied, os.DirFS(filepath.Join(p.Data, "log"))); err != nil {
+	logCopy := t.TempDir()
+	if err := os.CopyFS(logCopy, os.DirFS(filepath.Join(p.Data, "log"))); err != nil {
 		return false, err // a segment was deleted meanwhile
 	}
 
-	log, err := raft.OpenSurvivor(copied, id.Cluster.String(), id.ID(), crypt.NewLocalCipher(id.LocalKey()))
+	log, err := raft.OpenSurvivor(logCopy, id.Cluster.String(), id.ID(), crypt.NewLocalCipher(id.LocalKey()))
 	if err != nil {
 		return false, err // the copy may be torn
 	}

@@ -25,11 +25,11 @@ const (
 	followerStallLimit = time.Second
 )
 
-func withMargin(promise time.Duration) time.Duration {
+func withMargin(limit time.Duration) time.Duration {
 	if harness.Soak() {
-		return promise * 5 / 4
+		return limit * 5 / 4
 	}
-	return 2 * promise
+	return 2 * limit
 }
 
 // latencyRecorder records the longest time of each kind of operation.
@@ -41,9 +41,9 @@ type latencyRecorder struct {
 
 // measure runs an operation and records its time.
 func (rec *latencyRecorder) measure(kind string, op func() error) error {
-	began := time.Now()
+	start := time.Now()
 	err := op()
-	took := time.Since(began)
+	took := time.Since(start)
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	rec.ops++
@@ -68,14 +68,14 @@ func (rec *latencyRecorder) String() string {
 // workload runs programs in several mounts. They copy files in, read them and rename directories, and check each
 // other's changes.
 type workload struct {
-	t      *testing.T
-	random *testenv.SharedRand
-	pace   time.Duration // time between steps, at least 10 ms
-	tag    string        // prefix of its file names
+	t        *testing.T
+	random   *testenv.SharedRand
+	interval time.Duration // time between steps, at least 10 ms
+	prefix   string        // prefix of its file names
 
-	mu    sync.Mutex
-	files map[string]int // the closed files, with the seed of each, which also gives its size
-	next  int
+	mu         sync.Mutex
+	files      map[string]int // the closed files, with the seed of each, which also gives its size
+	nextNumber int
 	// olderWriter has the writer of each file, if that runs a release. Up to 0.5.0, a mount can show its own new file
 	// as empty while another mount recalls it. So the writer reads such a file only after its update.
 	olderWriter map[int]*harness.Peer
@@ -85,7 +85,7 @@ func newWorkload(t *testing.T) *workload {
 	return &workload{t: t, random: testenv.Rand(t), files: map[string]int{}, olderWriter: map[int]*harness.Peer{}}
 }
 
-func (w *workload) name(n int) string { return fmt.Sprintf("%sfile-%d", w.tag, n) }
+func (w *workload) fileName(n int) string { return fmt.Sprintf("%sfile-%d", w.prefix, n) }
 
 // workloadFileSize returns the size of file n: mostly small, some of several flush windows. All are stored on peers,
 // and none in its inode.
@@ -100,22 +100,23 @@ func workloadFileSize(n int) int {
 }
 
 // start starts programs in the mounts of peers. The result ends them and returns how long their operations took.
-func (w *workload) start(peers ...*harness.Peer) (end func() *latencyRecorder) {
+func (w *workload) start(peers ...*harness.Peer) (stop func() *latencyRecorder) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	rec := &latencyRecorder{worst: map[string]time.Duration{}}
-	var work sync.WaitGroup
+	var wg sync.WaitGroup
 
-	run := func(step func(i int) error) {
-		work.Go(func() {
-			pace := time.NewTicker(max(w.pace, 10*time.Millisecond)) // the test measures waiting times, not throughput
-			defer pace.Stop()
+	repeatStep := func(step func(i int) error) {
+		wg.Go(func() {
+			// The test measures waiting times, not throughput.
+			ticker := time.NewTicker(max(w.interval, 10*time.Millisecond))
+			defer ticker.Stop()
 			for i := 0; ctx.Err() == nil; i++ {
 				if err := step(i); err != nil {
 					w.t.Error(err)
 					return
 				}
 				select {
-				case <-pace.C:
+				case <-ticker.C:
 				case <-ctx.Done():
 				}
 			}
@@ -124,25 +125,27 @@ func (w *workload) start(peers ...*harness.Peer) (end func() *latencyRecorder) {
 
 	for k, p := range peers {
 		other := peers[(k+1)%len(peers)]
-		run(func(int) error { return w.copyIn(rec, p) })
-		run(func(i int) error { return w.readOne(rec, p, i) })
-		run(func(i int) error { return renameAndCheck(rec, p, other, fmt.Sprintf("%sdir-%d-%d", w.tag, k, i%5)) })
+		repeatStep(func(int) error { return w.writeNewFile(rec, p) })
+		repeatStep(func(i int) error { return w.readRandomFile(rec, p, i) })
+		repeatStep(func(i int) error {
+			return renameAndCheck(rec, p, other, fmt.Sprintf("%sdir-%d-%d", w.prefix, k, i%5))
+		})
 	}
 
 	return func() *latencyRecorder {
 		cancel()
-		work.Wait()
+		wg.Wait()
 		return rec
 	}
 }
 
-func (w *workload) copyIn(rec *latencyRecorder, p *harness.Peer) error {
+func (w *workload) writeNewFile(rec *latencyRecorder, p *harness.Peer) error {
 	w.mu.Lock()
-	n := w.next
-	w.next++
+	n := w.nextNumber
+	w.nextNumber++
 	w.mu.Unlock()
 
-	name := w.name(n)
+	name := w.fileName(n)
 	data := seededBytes(uint64(n), workloadFileSize(n))
 	var f *os.File
 	err := rec.measure("create", func() (err error) {
@@ -180,17 +183,17 @@ func (w *workload) copyIn(rec *latencyRecorder, p *harness.Peer) error {
 	return nil
 }
 
-// readOne reads a random closed file. Every second time it is one of the latest.
-func (w *workload) readOne(rec *latencyRecorder, p *harness.Peer, i int) error {
+// readRandomFile reads a random closed file. Every second time it is one of the latest.
+func (w *workload) readRandomFile(rec *latencyRecorder, p *harness.Peer, i int) error {
 	w.mu.Lock()
 	n := -1
 	if len(w.files) > 0 {
-		back := w.random.IntN(w.next)
+		age := w.random.IntN(w.nextNumber)
 		if i%2 == 0 {
-			back = w.random.IntN(min(w.next, 8))
+			age = w.random.IntN(min(w.nextNumber, 8))
 		}
-		n = w.next - 1 - back
-		if _, closed := w.files[w.name(n)]; !closed || (w.olderWriter[n] == p && p.From != "") {
+		n = w.nextNumber - 1 - age
+		if _, closed := w.files[w.fileName(n)]; !closed || (w.olderWriter[n] == p && p.From != "") {
 			n = -1
 		}
 	}
@@ -202,7 +205,7 @@ func (w *workload) readOne(rec *latencyRecorder, p *harness.Peer, i int) error {
 }
 
 func (w *workload) verifyFile(rec *latencyRecorder, p *harness.Peer, n int) error {
-	path := p.Path(w.name(n))
+	path := p.Path(w.fileName(n))
 	var f *os.File
 	if err := rec.measure("open", func() (err error) { f, err = os.Open(path); return err }); err != nil {
 		return err
@@ -211,20 +214,20 @@ func (w *workload) verifyFile(rec *latencyRecorder, p *harness.Peer, n int) erro
 
 	want := seededBytes(uint64(n), workloadFileSize(n))
 	got := make([]byte, len(want)+1)
-	have := 0
-	for have < len(want) {
-		var k int
+	total := 0
+	for total < len(want) {
+		var count int
 		err := rec.measure("read", func() (err error) {
-			k, err = f.Read(got[have:min(len(got), have+256<<10)])
+			count, err = f.Read(got[total:min(len(got), total+256<<10)])
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("%s at %d of %d: %w", path, have, len(want), err)
+			return fmt.Errorf("%s at %d of %d: %w", path, total, len(want), err)
 		}
-		have += k
+		total += count
 	}
 
-	if !bytes.Equal(got[:have], want) {
+	if !bytes.Equal(got[:total], want) {
 		return fmt.Errorf("%s differs", path)
 	}
 	return nil
@@ -232,12 +235,12 @@ func (w *workload) verifyFile(rec *latencyRecorder, p *harness.Peer, n int) erro
 
 // renameAndCheck creates, renames and removes a directory on one mount, and checks each step on another.
 func renameAndCheck(rec *latencyRecorder, p, other *harness.Peer, name string) error {
-	to := name + "-moved"
-	look := func(name string, there bool) error {
+	newName := name + "-moved"
+	checkExists := func(name string, wantExists bool) error {
 		return rec.measure("stat", func() error {
-			if _, err := os.Lstat(other.Path(name)); there != (err == nil) ||
-				(!there && !errors.Is(err, fs.ErrNotExist)) {
-				return fmt.Errorf("%s: there %v, but stat says %v", other.Path(name), there, err)
+			if _, err := os.Lstat(other.Path(name)); wantExists != (err == nil) ||
+				(!wantExists && !errors.Is(err, fs.ErrNotExist)) {
+				return fmt.Errorf("%s: there %v, but stat says %v", other.Path(name), wantExists, err)
 			}
 			return nil
 		})
@@ -245,14 +248,14 @@ func renameAndCheck(rec *latencyRecorder, p, other *harness.Peer, name string) e
 
 	for _, step := range []func() error{
 		func() error { return rec.measure("mkdir", func() error { return os.Mkdir(p.Path(name), 0o755) }) },
-		func() error { return look(name, true) },
+		func() error { return checkExists(name, true) },
 		func() error {
-			return rec.measure("rename", func() error { return os.Rename(p.Path(name), p.Path(to)) })
+			return rec.measure("rename", func() error { return os.Rename(p.Path(name), p.Path(newName)) })
 		},
-		func() error { return look(name, false) },
-		func() error { return look(to, true) },
-		func() error { return rec.measure("remove", func() error { return os.Remove(p.Path(to)) }) },
-		func() error { return look(to, false) },
+		func() error { return checkExists(name, false) },
+		func() error { return checkExists(newName, true) },
+		func() error { return rec.measure("remove", func() error { return os.Remove(p.Path(newName)) }) },
+		func() error { return checkExists(newName, false) },
 		func() error { return listRoot(rec, p) },
 	} {
 		if err := step(); err != nil {
@@ -283,8 +286,8 @@ func listRoot(rec *latencyRecorder, p *harness.Peer) error {
 // verifyOnPeers checks every closed file on the mounts of all peers, on all at the same time.
 func (w *workload) verifyOnPeers(peers []*harness.Peer) {
 	w.t.Helper()
-	var work sync.WaitGroup
-	defer work.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	want := harness.TreeDigest{}
 	for name := range w.files {
 		want[name] = ""
@@ -296,12 +299,12 @@ func (w *workload) verifyOnPeers(peers []*harness.Peer) {
 		}
 		got := harness.TreeDigest{}
 		for _, e := range entries {
-			if strings.HasPrefix(e.Name(), w.tag) {
+			if strings.HasPrefix(e.Name(), w.prefix) {
 				got[e.Name()] = ""
 			}
 		}
 		harness.WantSameTree(w.t, p.Mount, got, want)
-		work.Go(func() {
+		wg.Go(func() {
 			rec := &latencyRecorder{worst: map[string]time.Duration{}}
 			for _, n := range w.files {
 				if err := w.verifyFile(rec, p, n); err != nil {
@@ -326,40 +329,42 @@ func sleep(d time.Duration) { <-time.After(d) }
 func TestStallsAreShortWhenAPeerFails(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{})
 	load := newWorkload(t)
-	phase := func(what string, victim *harness.Peer, promise time.Duration, fail, revive func(*harness.Peer)) {
+	runPhase := func(phaseName string, victim *harness.Peer, stallLimit time.Duration,
+		failPeer, revivePeer func(*harness.Peer),
+	) {
 		t.Helper()
-		away := 5 * time.Second // longer than leases and elections
-		if harness.Soak() && what == leaderFrozen {
-			away = time.Minute
+		outage := 5 * time.Second // longer than leases and elections
+		if harness.Soak() && phaseName == leaderFrozen {
+			outage = time.Minute
 		}
 
-		rest := otherPeers(c, victim)
+		others := otherPeers(c, victim)
 		var probe *stalenessProbe
-		if !strings.HasSuffix(what, "killed") { // the mount of a killed peer only returns errors
-			probe = newStalenessProbe(t, victim, rest[0], promise)
+		if !strings.HasSuffix(phaseName, "killed") { // the mount of a killed peer only returns errors
+			probe = newStalenessProbe(t, victim, others[0], stallLimit)
 		}
 
-		end := load.start(rest...)
+		stopLoad := load.start(others...)
 		sleep(time.Second)
 		if probe != nil {
 			probe.cacheAndWatch()
 		}
 
-		fail(victim)
+		failPeer(victim)
 		if probe != nil {
 			probe.changeFiles()
 		}
-		sleep(away)
+		sleep(outage)
 
-		s := end()
-		t.Logf("%s: %v", what, s)
-		for kind, d := range s.worst {
-			if d > withMargin(promise) {
-				t.Errorf("%s: one %s took %v", what, kind, d)
+		latencies := stopLoad()
+		t.Logf("%s: %v", phaseName, latencies)
+		for kind, d := range latencies.worst {
+			if d > withMargin(stallLimit) {
+				t.Errorf("%s: one %s took %v", phaseName, kind, d)
 			}
 		}
 
-		revive(victim)
+		revivePeer(victim)
 		if probe != nil {
 			probe.verifyAndStop()
 		}
@@ -371,17 +376,17 @@ func TestStallsAreShortWhenAPeerFails(t *testing.T) {
 		}
 	}
 
-	leader := func() *harness.Peer { return c.Leader(t, c.Peer(1)) }
-	phase(leaderKilled, leader(), leaderStallLimit, (*harness.Peer).Kill, (*harness.Peer).Restart)
-	phase(leaderFrozen, leader(), leaderStallLimit, (*harness.Peer).Freeze, (*harness.Peer).Thaw)
-	phase("another was frozen", otherPeers(c, leader())[0], followerStallLimit,
+	currentLeader := func() *harness.Peer { return c.Leader(t, c.Peer(1)) }
+	runPhase(leaderKilled, currentLeader(), leaderStallLimit, (*harness.Peer).Kill, (*harness.Peer).Restart)
+	runPhase(leaderFrozen, currentLeader(), leaderStallLimit, (*harness.Peer).Freeze, (*harness.Peer).Thaw)
+	runPhase("another was frozen", otherPeers(c, currentLeader())[0], followerStallLimit,
 		(*harness.Peer).Freeze, (*harness.Peer).Thaw)
 	if harness.Soak() {
-		phase("only the leader's daemon was frozen", leader(), leaderStallLimit, (*harness.Peer).FreezeDaemon,
+		runPhase("only the leader's daemon was frozen", currentLeader(), leaderStallLimit, (*harness.Peer).FreezeDaemon,
 			(*harness.Peer).Thaw)
-		phase("only another's daemon was frozen", otherPeers(c, leader())[1], followerStallLimit,
+		runPhase("only another's daemon was frozen", otherPeers(c, currentLeader())[1], followerStallLimit,
 			(*harness.Peer).FreezeDaemon, (*harness.Peer).Thaw)
-		phase("another was killed", otherPeers(c, leader())[0], followerStallLimit,
+		runPhase("another was killed", otherPeers(c, currentLeader())[0], followerStallLimit,
 			(*harness.Peer).Kill, (*harness.Peer).Restart)
 	}
 }

@@ -35,31 +35,31 @@ count = lambda: len(list(db.iterator(verify_checksums=True)))`, dir))
 
 func TestLostLockCannotCorruptLevelDB(t *testing.T) {
 	server, laptop := startServerAndLaptop(t)
-	sleeper, rival := startLevelDB(t, laptop.Path("db")), startLevelDB(t, server.Path("db"))
-	sleeper.Must(t, `db = connect(); fill(b"a", 5)`)
+	formerHolder, newHolder := startLevelDB(t, laptop.Path("db")), startLevelDB(t, server.Path("db"))
+	formerHolder.Must(t, `db = connect(); fill(b"a", 5)`)
 
 	laptop.Freeze()
-	rival.Must(t, `f = open(path + "/LOCK", "r+"); fcntl.lockf(f, fcntl.LOCK_EX); f.close()
+	newHolder.Must(t, `f = open(path + "/LOCK", "r+"); fcntl.lockf(f, fcntl.LOCK_EX); f.close()
 db = connect(); fill(b"b", 20); db.close()`)
 	laptop.Thaw()
 
 	for range 20 {
-		if _, err := sleeper.Run(`fill(b"c", 1)`); err == nil {
+		if _, err := formerHolder.Run(`fill(b"c", 1)`); err == nil {
 			t.Fatal("a put without the lock has succeeded")
 		}
 	}
 
 	awaitEventKind(t, laptop, "locks lost")
-	process := "(process " + sleeper.Must(t, "os.getpid()") + ")"
-	if out, _ := laptop.Ctl("events"); !strings.Contains(out, process) {
-		t.Errorf("no event names %s:\n%s", process, out)
+	processLabel := "(process " + formerHolder.Must(t, "os.getpid()") + ")"
+	if out, _ := laptop.Ctl("events"); !strings.Contains(out, processLabel) {
+		t.Errorf("no event names %s:\n%s", processLabel, out)
 	}
 
 	laptop.Reload()
-	sleeper.Want(t, `os.unlink(path + "/CURRENT")`, "EIO")
-	sleeper.Want(t, `db.compact_range(); db.close(); db = connect(); count()`, "25")
-	sleeper.Must(t, `fill(b"d", 1); db.close()`)
-	rival.Want(t, `db = connect(); count()`, "26")
+	formerHolder.Want(t, `os.unlink(path + "/CURRENT")`, "EIO")
+	formerHolder.Want(t, `db.compact_range(); db.close(); db = connect(); count()`, "25")
+	formerHolder.Must(t, `fill(b"d", 1); db.close()`)
+	newHolder.Want(t, `db = connect(); count()`, "26")
 }
 
 // The link goes while a call waits for the queued commit of a record. The lock's next holder does not see that record,
@@ -70,7 +70,7 @@ func TestPendingCallFailsAfterLosingItsLock(t *testing.T) {
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
 
-	cases := []struct{ dir, locked, call, rival string }{
+	cases := []struct{ dir, locked, call, rivalScript string }{
 		{"closed", "lock", "close", "cp log ../seen"},        // first, because an fsync bypasses an empty queue
 		{"old", "lock", "fsync", "cp log ../seen && rm log"}, // as LevelDB does
 		{"old-closed", "lock", "close", "cp log ../seen"},
@@ -81,42 +81,42 @@ func TestPendingCallFailsAfterLosingItsLock(t *testing.T) {
 
 	harness.Shell(t, server.Mount, "mkdir old old-closed")
 	jobs := map[string]*harness.Python{}
-	for _, x := range cases {
-		jobs[x.dir] = startLockingJob(t, laptop.Mount)
-		jobs[x.dir].Must(t, "from concurrent.futures import ThreadPoolExecutor")
+	for _, tc := range cases {
+		jobs[tc.dir] = startLockingJob(t, laptop.Mount)
+		jobs[tc.dir].Must(t, "from concurrent.futures import ThreadPoolExecutor")
 	}
 
-	for _, x := range cases {
-		jobs[x.dir].Must(t, fmt.Sprintf(`os.makedirs(%[1]q, exist_ok=True); os.chdir(%[1]q); lock(%[2]q)
+	for _, tc := range cases {
+		jobs[tc.dir].Must(t, fmt.Sprintf(`os.makedirs(%[1]q, exist_ok=True); os.chdir(%[1]q); lock(%[2]q)
 for i in range(40): open(str(i), "w").close() # an old directory becomes delegated
-f = os.open("log", os.O_RDWR|os.O_CREAT); put(f)`, x.dir, x.locked))
+f = os.open("log", os.O_RDWR|os.O_CREAT); put(f)`, tc.dir, tc.locked))
 	}
 	for _, job := range jobs {
 		job.Must(t, `os.pwrite(f, b"record", 4)`)
 	}
 
 	c.Cut(1, 2)
-	for _, x := range cases {
-		jobs[x.dir].Must(t, fmt.Sprintf("call = ThreadPoolExecutor().submit(os.%s, f)", x.call))
+	for _, tc := range cases {
+		jobs[tc.dir].Must(t, fmt.Sprintf("call = ThreadPoolExecutor().submit(os.%s, f)", tc.call))
 	}
 
-	wants := map[string]string{}
-	for _, x := range cases {
-		if x.rival == "" {
-			wants[x.dir] = "0"
+	wantErrnos := map[string]string{}
+	for _, tc := range cases {
+		if tc.rivalScript == "" {
+			wantErrnos[tc.dir] = "0"
 			continue
 		}
-		harness.Shell(t, server.Path(x.dir), `flock "$0" sh -c "$1"`, x.locked, x.rival)
+		harness.Shell(t, server.Path(tc.dir), `flock "$0" sh -c "$1"`, tc.locked, tc.rivalScript)
 		seen, err := os.ReadFile(server.Path("seen"))
 		must(t, err)
 		if string(seen) != "minerecord" { // on a slow machine, a background flush can come before the cut
-			wants[x.dir] = "5" // EIO
+			wantErrnos[tc.dir] = "5" // EIO
 		}
 	}
 
 	c.Heal()
-	t.Logf("%d of %d cases are judged", len(wants), len(cases))
-	for dir, want := range wants {
+	t.Logf("%d of %d cases are judged", len(wantErrnos), len(cases))
+	for dir, want := range wantErrnos {
 		if got := jobs[dir].Must(t, `getattr(call.exception(), "errno", 0)`); got != want {
 			t.Errorf("%s: the call ends with errno %s, want %s", dir, got, want)
 		}
@@ -133,7 +133,7 @@ func lockThroughSamba(t *testing.T, p *harness.Peer, name string) (finish func(c
 	client := serveSamba(t, dir, "server min protocol = NT1\nclient min protocol = NT1\n"+share)("all", "-m", "NT1")
 
 	cmd := exec.CommandContext(t.Context(), "stdbuf", append([]string{"-oL"}, client.Args...)...)
-	in, err := cmd.StdinPipe()
+	stdin, err := cmd.StdinPipe()
 	must(t, err)
 	pipe, err := cmd.StdoutPipe()
 	must(t, err)
@@ -142,10 +142,10 @@ func lockThroughSamba(t *testing.T, p *harness.Peer, name string) (finish func(c
 	must(t, cmd.Start())
 
 	out := bufio.NewReader(pipe)
-	ask := func(command, before string) string {
-		for fmt.Fprintln(in, command); ; {
+	sendCommand := func(command, marker string) string {
+		for fmt.Fprintln(stdin, command); ; {
 			line, err := out.ReadString('\n')
-			if _, answer, found := strings.Cut(line, before); found {
+			if _, answer, found := strings.Cut(line, marker); found {
 				return strings.TrimSpace(answer)
 			} else if err != nil || strings.Contains(line, "NT_STATUS") {
 				t.Fatalf("%s: %s, %v", command, line, err)
@@ -153,16 +153,16 @@ func lockThroughSamba(t *testing.T, p *harness.Peer, name string) (finish func(c
 		}
 	}
 
-	ask("posix", "capabilities")
-	fmt.Fprintln(in, "lock", ask("open "+name, "fnum"), "w 0 1")
+	sendCommand("posix", "capabilities")
+	fmt.Fprintln(stdin, "lock", sendCommand("open "+name, "fnum"), "w 0 1")
 	waitUntil(t, "smbd has the lock", func() bool {
-		doc, err := p.Admin.Locks(t.Context(), "/"+name)
-		return err == nil && len(doc.Files) == 1
+		locks, err := p.Admin.Locks(t.Context(), "/"+name)
+		return err == nil && len(locks.Files) == 1
 	})
 
 	return func(commands string) string {
-		fmt.Fprintln(in, commands)
-		in.Close()
+		fmt.Fprintln(stdin, commands)
+		stdin.Close()
 		text, _ := io.ReadAll(out)
 		cmd.Wait()
 		return string(text)
@@ -176,7 +176,7 @@ func TestProgramsStayUsableWithALostLock(t *testing.T) {
 	harness.Shell(t, server.Mount, `umask 0; chmod 777 .; mkdir sub
 for f in doc sheet job sub/smb sub/dav sub/theirs; do printf old > $f; done`)
 
-	smb := lockThroughSamba(t, laptop, "sheet")
+	finishSamba := lockThroughSamba(t, laptop, "sheet")
 	dav := startWebDAV(t, laptop.Mount, t.TempDir())
 	editor, script := startPython(t, laptop.Mount), startPython(t, laptop.Mount)
 	editor.Must(t, `import tempfile; doc = rw("doc"); fcntl.lockf(doc, fcntl.LOCK_EX)
@@ -197,7 +197,7 @@ for name in "doc", "sub/theirs": f = rw(name); os.write(f, b"new"); os.close(f)`
 	script.Want(t, `run("echo bad > doc", job), run("echo bad > doc")`, "(False, False)")
 	script.Want(t, `run("flock job sh -c 'printf free > child'")`, "True")
 
-	out := smb("put note doc\nput note sub/theirs\nput note fresh\nput note sub/smb\nmkdir sub/new\nls")
+	out := finishSamba("put note doc\nput note sub/theirs\nput note fresh\nput note sub/smb\nmkdir sub/new\nls")
 	if strings.Count(out, "NT_STATUS") != 2 {
 		t.Errorf("two commands must fail:\n%s", out)
 	}

@@ -31,7 +31,7 @@ type filePage struct {
 	downloads string
 }
 
-func (f filePage) write(name, text string) {
+func (f filePage) writeFile(name, text string) {
 	must(f.t, os.MkdirAll(filepath.Dir(f.peer.Path("home", name)), 0o755))
 	must(f.t, os.WriteFile(f.peer.Path("home", name), []byte(text), 0o644))
 }
@@ -123,9 +123,9 @@ func TestFilePageUploadsChangesAndSharesFiles(t *testing.T) {
 }
 
 func (f filePage) checkUploads() {
-	const script, odd = `<script>localStorage.owned = 1</script>`, "50% #1+ü?.txt"
-	f.write(hostileMarkup+"/page.html", script)
-	f.write(hostileMarkup+"/notes.txt", script)
+	const script, oddName = `<script>localStorage.owned = 1</script>`, "50% #1+ü?.txt"
+	f.writeFile(hostileMarkup+"/page.html", script)
+	f.writeFile(hostileMarkup+"/notes.txt", script)
 	f.login(url.PathEscape(hostileMarkup) + "/")
 	f.click(".names", "page.html")
 	f.click(".panel", "Download")
@@ -141,59 +141,59 @@ func (f filePage) checkUploads() {
 	f.login("")
 	f.Wait("no script of a user", "!localStorage.owned")
 
-	local := filepath.Join(f.t.TempDir(), "Trip")
+	localDir := filepath.Join(f.t.TempDir(), "Trip")
 	large := seededBytes(1, 3<<20)
-	must(f.t, os.MkdirAll(local+"/day 1", 0o755))
-	must(f.t, os.WriteFile(local+"/day 1/large", large, 0o644))
-	must(f.t, os.WriteFile(local+"/"+odd, []byte("first"), 0o644))
+	must(f.t, os.MkdirAll(localDir+"/day 1", 0o755))
+	must(f.t, os.WriteFile(localDir+"/day 1/large", large, 0o644))
+	must(f.t, os.WriteFile(localDir+"/"+oddName, []byte("first"), 0o644))
 
 	f.LimitUploads(20_000)
-	f.ChooseFile("#pick-folder", local)
+	f.ChooseFile("#pick-folder", localDir)
 	f.Wait("progress", "(p => p?.value > 1000 && p.value < p.max)(document.querySelector('progress'))")
 	saveScreenshots(f.Browser, "page-upload")
 	f.LimitUploads(-1)
 	f.awaitNotice("Uploaded 2 files.")
 	f.wantContent("Trip/day 1/large", string(large))
 
-	must(f.t, os.WriteFile(local+"/"+odd, []byte("second"), 0o644))
-	f.Drop("[data-key=list]", local)
+	must(f.t, os.WriteFile(localDir+"/"+oddName, []byte("second"), 0o644))
+	f.Drop("[data-key=list]", localDir)
 	f.click("dialog", "Skip")
 	f.awaitNotice("Left out: 2 files")
-	f.wantContent("Trip/"+odd, "first")
+	f.wantContent("Trip/"+oddName, "first")
 
 	f.click(".names", "Trip")
-	f.awaitListing("day 1", odd)
-	f.ChooseFile("#pick", local+"/"+odd)
+	f.awaitListing("day 1", oddName)
+	f.ChooseFile("#pick", localDir+"/"+oddName)
 	f.click("dialog", "Replace")
 	f.awaitNotice("Uploaded 1 file.")
-	f.wantContent("Trip/"+odd, "second")
+	f.wantContent("Trip/"+oddName, "second")
 
 	f.LimitUploads(20_000)
-	f.ChooseFile("#pick", local+"/day 1/large")
+	f.ChooseFile("#pick", localDir+"/day 1/large")
 	f.click("#notices", "Stop")
 	f.awaitNotice("Uploaded 0 of 1 file.")
 	f.LimitUploads(-1)
 
 	f.click(".seek", "Download all")
 	archive := f.awaitDownload("Trip.zip")
-	z, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
+	zipReader, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
 	must(f.t, err)
-	if got, err := fs.ReadFile(z, "Trip/day 1/large"); !bytes.Equal(got, large) || len(z.File) != 3 {
-		f.t.Errorf("the archive has %d names, and a file of %d bytes: %v", len(z.File), len(got), err)
+	if got, err := fs.ReadFile(zipReader, "Trip/day 1/large"); !bytes.Equal(got, large) || len(zipReader.File) != 3 {
+		f.t.Errorf("the archive has %d names, and a file of %d bytes: %v", len(zipReader.File), len(got), err)
 	}
 }
 
 func (f filePage) checkChanges() {
-	const two, ten = "Scan 2.pdf", "Scan 10.pdf"
-	f.write("Papers/"+two, "two")
-	f.write("Papers/"+ten, "number ten")
-	f.write("Papers/Taxes/2025.txt", "paid")
+	const scan2, scan10 = "Scan 2.pdf", "Scan 10.pdf"
+	f.writeFile("Papers/"+scan2, "two")
+	f.writeFile("Papers/"+scan10, "number ten")
+	f.writeFile("Papers/Taxes/2025.txt", "paid")
 	mustCtl(f.t, f.peer, "snapshot", "create", f.peer.Mount, "monday") // above the served directory
 	// The dots must not lead out of the page's routes.
 	f.login("Trip#/files/../%2e%2e/Papers/")
-	f.awaitListing("Taxes", two, ten)
+	f.awaitListing("Taxes", scan2, scan10)
 	f.fill(".tools select", "largest")
-	f.awaitListing("Taxes", ten, two)
+	f.awaitListing("Taxes", scan10, scan2)
 	f.fill(".find", "2025")
 	f.awaitListing("2025.txt")
 	f.fill(".find", "")
@@ -202,24 +202,24 @@ func (f filePage) checkChanges() {
 	f.click(".seek", "New folder")
 	f.fill("dialog input", "Letters")
 	f.click("dialog", "Create")
-	f.awaitListing("Letters", "Taxes", ten, two)
+	f.awaitListing("Letters", "Taxes", scan10, scan2)
 
-	f.click(".names", "choose "+two)
+	f.click(".names", "choose "+scan2)
 	saveScreenshots(f.Browser, "page-list")
-	for _, c := range [][2]string{{"Taxes", "neither replaced nor merged"}, {ten, "Renamed"}} {
+	for _, rename := range [][2]string{{"Taxes", "neither replaced nor merged"}, {scan10, "Renamed"}} {
 		f.click(".tools", "Rename")
-		f.fill("dialog input", c[0])
+		f.fill("dialog input", rename[0])
 		f.click("dialog", "Rename")
-		f.awaitNotice(c[1])
+		f.awaitNotice(rename[1])
 		f.Eval("document.querySelector('#notices button')?.click()", nil)
 	}
-	f.awaitListing("Letters", "Taxes", ten)
-	f.wantContent("Papers/"+ten, "two")
+	f.awaitListing("Letters", "Taxes", scan10)
+	f.wantContent("Papers/"+scan10, "two")
 
 	f.click(".names", "choose Taxes")
 	f.click(".tools", "Delete")
 	f.click("dialog", "Delete")
-	f.awaitListing("Letters", ten)
+	f.awaitListing("Letters", scan10)
 
 	f.click(".seek", "Trash and snapshots")
 	f.click("#trash", "Restore Taxes")
@@ -228,19 +228,19 @@ func (f filePage) checkChanges() {
 	saveScreenshots(f.Browser, "page-trash")
 
 	f.click("#snapshots", "Look inside monday")
-	f.click("dialog", two)
-	if got := f.awaitDownload(two); string(got) != "two" {
+	f.click("dialog", scan2)
+	if got := f.awaitDownload(scan2); string(got) != "two" {
 		f.t.Errorf("the snapshot has %q", got)
 	}
 	saveScreenshots(f.Browser, "page-snapshot")
-	f.click("dialog", "Restore "+two)
-	f.awaitNotice("Restored " + two)
-	f.wantContent("Papers/"+two, "two")
+	f.click("dialog", "Restore "+scan2)
+	f.awaitNotice("Restored " + scan2)
+	f.wantContent("Papers/"+scan2, "two")
 
-	f.click(".names", ten)
+	f.click(".names", scan10)
 	f.click("#versions", "Restore the version in monday")
-	f.awaitNotice("Restored " + ten)
-	f.wantContent("Papers/"+ten, "number ten")
+	f.awaitNotice("Restored " + scan10)
+	f.wantContent("Papers/"+scan10, "number ten")
 	f.Wait("the replaced version", newestVersionIsJS("two"))
 	saveScreenshots(f.Browser, "page-file")
 }
@@ -258,29 +258,30 @@ func (f filePage) checkHistoryIsConfined() {
 	must(f.t, json.Unmarshal([]byte(out), &trash))
 	query := "?snapshot=tuesday&id=" + url.QueryEscape(trash.Entries[0].ID)
 
-	refused := func(method, route string) {
+	wantRefused := func(method, route string) {
 		if code, _, text := f.server.send(method, ".dfs-page/"+route, nil); code < 400 {
 			f.t.Errorf("%s %s: %d %s", method, route, code, text)
 		}
 	}
 	for _, name := range []string{"out/secret", "was/secret", "..%2fhome2/secret", "secret"} {
-		refused("GET", "earlier/"+name+query)
-		refused("POST", "earlier/"+name+query)
-		refused("POST", "trash/"+name+query)
-		refused("GET", "save/"+name+query)
-		refused("POST", "save/"+name+query)
+		wantRefused("GET", "earlier/"+name+query)
+		wantRefused("POST", "earlier/"+name+query)
+		wantRefused("POST", "trash/"+name+query)
+		wantRefused("GET", "save/"+name+query)
+		wantRefused("POST", "save/"+name+query)
 	}
 	for _, route := range []string{"earlier/was" + query, "earlier/?snapshot=theirs", "trash/out", "versions/out"} {
-		refused("GET", route)
+		wantRefused("GET", route)
 	}
 	for _, route := range []string{"earlier/" + query, "trash/", "trash/Papers" + query, "trash/mine?as=../mine"} {
-		refused("POST", route)
+		wantRefused("POST", route)
 	}
 
-	seen := string(f.server.wantStatus(200, "GET", ".dfs-page/trash/", nil)) +
+	listings := string(f.server.wantStatus(200, "GET", ".dfs-page/trash/", nil)) +
 		string(f.server.wantStatus(200, "GET", ".dfs-page/versions/", nil))
-	if strings.Contains(seen, "secret") || strings.Contains(seen, "theirs") || !strings.Contains(seen, "mine") {
-		f.t.Error(seen)
+	if strings.Contains(listings, "secret") || strings.Contains(listings, "theirs") ||
+		!strings.Contains(listings, "mine") {
+		f.t.Error(listings)
 	}
 	f.server.wantStatus(405, "POST", "run", []byte(`{"args":["status"]}`))
 	f.server.wantStatus(404, "GET", "live?doc=status", nil)
@@ -289,7 +290,7 @@ func (f filePage) checkHistoryIsConfined() {
 
 // makePhoto returns a grainy landscape with a light sky. It lies on its side, as from a phone that is held upright.
 func makePhoto(t *testing.T, n int) string {
-	m := image.NewRGBA(image.Rect(0, 0, 1200, 900))
+	img := image.NewRGBA(image.Rect(0, 0, 1200, 900))
 	grain := seededBytes(2, 300*225)
 	for i := range 1200 * 900 {
 		x, y := i%1200, i/1200
@@ -297,11 +298,11 @@ func makePhoto(t *testing.T, n int) string {
 		if g := grain[y/4*300+x/4] / 2; float64(x) > 450+90*math.Sin(float64(y)/150+float64(n)) {
 			c = color.RGBA{uint8(n*18) + g, 60 + g, g / 2, 255}
 		}
-		m.SetRGBA(x, y, c)
+		img.SetRGBA(x, y, c)
 	}
 
 	var b bytes.Buffer
-	must(t, jpeg.Encode(&b, m, nil))
+	must(t, jpeg.Encode(&b, img, nil))
 	exif := []byte{'M', 'M', 0, 42, 0, 0, 0, 8, 0, 1, 1, 0x12, 0, 3, 0, 0, 0, 1, 0, 6, 0, 0, 0, 0, 0, 0}
 	return string(slices.Concat([]byte("\xff\xd8\xff\xe1\x00\x22Exif\x00\x00"), exif, b.Bytes()[2:]))
 }
@@ -311,12 +312,12 @@ const photosLoadedJS = `(all => all.length > 0 && all.every(i => i.complete && i
 		.filter(i => i.src || i.getBoundingClientRect().top < innerHeight + 100))`
 
 func (f filePage) checkPhotos() {
-	name := func(i int) string { return fmt.Sprintf("Photos/IMG_%d.jpg", i) }
+	photoName := func(i int) string { return fmt.Sprintf("Photos/IMG_%d.jpg", i) }
 	for i := range 5000 {
 		if i < 7 {
-			f.write(name(i), makePhoto(f.t, i))
+			f.writeFile(photoName(i), makePhoto(f.t, i))
 		} else {
-			must(f.t, os.Link(f.peer.Path("home", name(i%7)), f.peer.Path("home", name(i))))
+			must(f.t, os.Link(f.peer.Path("home", photoName(i%7)), f.peer.Path("home", photoName(i))))
 		}
 	}
 
@@ -324,19 +325,20 @@ func (f filePage) checkPhotos() {
 		f.SetViewport(screen[0], screen[1], false)
 		f.login("Photos/")
 		f.Wait("the first screen", photosLoadedJS)
-		sent := 0
-		f.Eval("performance.getEntries().reduce((n, e) => n + (e.transferSize ?? 0), 0)", &sent)
-		f.t.Logf("the first screen of %v: %d bytes", screen, sent)
-		if sent < 200_000 || sent >= 1_000_000 {
+		transferred := 0
+		f.Eval("performance.getEntries().reduce((n, e) => n + (e.transferSize ?? 0), 0)", &transferred)
+		f.t.Logf("the first screen of %v: %d bytes", screen, transferred)
+		if transferred < 200_000 || transferred >= 1_000_000 {
 			f.t.Error("that is too much, or has no thumbnails")
 		}
 	}
 
-	_, h, small := f.server.send("GET", ".dfs-page/thumb/"+name(0), nil)
-	m, err := jpeg.Decode(bytes.NewReader(small))
+	_, header, thumbnail := f.server.send("GET", ".dfs-page/thumb/"+photoName(0), nil)
+	img, err := jpeg.Decode(bytes.NewReader(thumbnail))
 	must(f.t, err)
-	if _, _, blue, _ := m.At(m.Bounds().Dx()-1, 0).RGBA(); blue < 0xc000 || h.Get("Cache-Control") != "no-store" {
-		f.t.Errorf("the sky is not at the top, or a browser may keep the thumbnail: %x, %v", blue, h)
+	if _, _, blue, _ := img.At(img.Bounds().Dx()-1, 0).RGBA(); blue < 0xc000 ||
+		header.Get("Cache-Control") != "no-store" {
+		f.t.Errorf("the sky is not at the top, or a browser may keep the thumbnail: %x, %v", blue, header)
 	}
 	saveScreenshots(f.Browser, "page-photos")
 
@@ -361,18 +363,18 @@ func (f filePage) checkPhotos() {
 		camera.onstop = () => done(new Blob(parts).arrayBuffer(), clearInterval(timer))
 		camera.start(50)
 	}).then(b => btoa(String.fromCharCode(...new Uint8Array(b))))`, &film)
-	f.write("Party/film.webm", string(film))
+	f.writeFile("Party/film.webm", string(film))
 	f.login("Party/")
 	f.click(".tiles", "film.webm")
 	f.Wait("the video", "(v => v?.videoWidth === 300 && v.currentTime > 0)(document.querySelector('.viewer video'))")
 }
 
 func (f filePage) checkLinks() {
-	cake := makePhoto(f.t, 3)
-	f.write("Party/cake.jpg", cake)
-	f.write("Party/guests.txt", "all")
+	cakePhoto := makePhoto(f.t, 3)
+	f.writeFile("Party/cake.jpg", cakePhoto)
+	f.writeFile("Party/guests.txt", "all")
 
-	share := func(within string, upload bool) (link string) {
+	createLink := func(within string, upload bool) (link string) {
 		f.click(within, "Share")
 		if upload {
 			f.Eval("document.querySelectorAll('dialog [type=radio]')[1].click()", nil)
@@ -389,24 +391,24 @@ func (f filePage) checkLinks() {
 	}
 
 	f.login("Party/")
-	folder, box := share(".seek", false), share(".seek", true)
+	folderLink, uploadLink := createLink(".seek", false), createLink(".seek", true)
 	f.click(".tiles", "choose cake.jpg")
-	file := share(".tools", false)
+	fileLink := createLink(".tools", false)
 
-	f.visit(folder)
+	f.visit(folderLink)
 	f.awaitListing("guests.txt", "cake.jpg", "film.webm")
 	f.Wait("no more than reading", photosLoadedJS+" && !/Upload|Share|Trash/.test(document.body.textContent)")
 	saveScreenshots(f.Browser, "page-link-folder")
 
-	f.visit(file)
+	f.visit(fileLink)
 	f.Wait("the photo", "document.querySelector('main img')?.naturalWidth && "+showsTextJS("This link works until"))
 	saveScreenshots(f.Browser, "page-link-file")
 	f.click("main", "Download")
-	if string(f.awaitDownload("cake.jpg")) != cake {
+	if string(f.awaitDownload("cake.jpg")) != cakePhoto {
 		f.t.Error("the download differs")
 	}
 
-	f.visit(box)
+	f.visit(uploadLink)
 	local := filepath.Join(f.t.TempDir(), "guests.txt")
 	must(f.t, os.WriteFile(local, []byte("me too"), 0o644))
 	f.ChooseFile("#pick", local)
@@ -420,5 +422,5 @@ func (f filePage) checkLinks() {
 	f.click(".tools", "Share")
 	f.click("dialog", "Remove")
 	f.Wait("no link", "!document.querySelector('dialog table')")
-	f.server.wantStatus(404, "GET", strings.TrimPrefix(file, f.server.url), nil)
+	f.server.wantStatus(404, "GET", strings.TrimPrefix(fileLink, f.server.url), nil)
 }

@@ -66,17 +66,17 @@ func TestPasswordLinkShowsHEICAndVideoPreviews(t *testing.T) {
 	f.Wait("three tiles", "[...document.querySelectorAll('.tiles img')].filter(i => i.naturalWidth).length === 3")
 	saveScreenshots(f.Browser, "page-link-media")
 
-	const width = "document.querySelector('.viewer img')?.naturalWidth"
+	const widthJS = "document.querySelector('.viewer img')?.naturalWidth"
 	f.Eval(`const real = fetch
 		let gaps = 2
 		window.fetch = (url, how) => /size=/.test(url) && gaps-- > 0 ? Promise.reject(new TypeError()) : real(url, how)
 		void Object.defineProperty(screen, 'width', { value: 390 })`, nil)
 	f.click(".tiles", "IMG_1.HEIC")
-	f.Wait("a preview of the screen's size, after a gap in the network", width+" === 640")
+	f.Wait("a preview of the screen's size, after a gap in the network", widthJS+" === 640")
 	f.Wait("the next one in advance", "performance.getEntries().some(e => e.name.includes('IMG_2.HEIC?size='))")
 
 	f.Zoom(2)
-	f.Wait("all pixels", width+" === 1600")
+	f.Wait("all pixels", widthJS+" === 1600")
 
 	f.Eval(slowPreviewJS, nil)
 	f.Wait("a slow preview at the first attempt", "window.slowAttempts === 1")

@@ -18,18 +18,18 @@ import (
 
 // flakyProxy lies between the browser and the server, and breaks connections.
 type flakyProxy struct {
-	server      http.Handler
-	down        atomic.Bool
-	noThumbs    atomic.Bool
-	broken      atomic.Int64 // counts the requests that these two have ended
-	cutAfter    atomic.Int64 // the next upload breaks after so many bytes, and the signal stays down
-	lostAnswers atomic.Int64 // so many uploads still lose their answers
-	resumedAt   atomic.Value // the offset of the last upload
+	server          http.Handler
+	down            atomic.Bool
+	noThumbs        atomic.Bool
+	abortedRequests atomic.Int64 // counts the requests that these two have ended
+	cutAfter        atomic.Int64 // the next upload breaks after so many bytes, and the signal stays down
+	lostAnswers     atomic.Int64 // so many uploads still lose their answers
+	resumedAt       atomic.Value // the offset of the last upload
 }
 
 func (p *flakyProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if p.down.Load() || (p.noThumbs.Load() && strings.Contains(r.URL.Path, "/thumb/")) {
-		p.broken.Add(1)
+		p.abortedRequests.Add(1)
 		panic(http.ErrAbortHandler)
 	}
 	if r.Method == http.MethodPatch && r.ContentLength > 0 {
@@ -54,15 +54,15 @@ func TestFilePageToleratesUnreliableNetwork(t *testing.T) {
 	proxy := httputil.NewSingleHostReverseProxy(server)
 	proxy.Transport = f.server.client.Transport
 	proxy.ErrorLog = log.New(io.Discard, "", 0)
-	signal := &flakyProxy{server: proxy}
-	front := httptest.NewServer(signal)
+	flaky := &flakyProxy{server: proxy}
+	front := httptest.NewServer(flaky)
 	t.Cleanup(front.Close)
 	f.server.url = front.URL + "/"
 
-	f.checkUploadsRetry(signal)
-	f.checkLargeUploadsResume(signal)
-	f.checkKeepBoth(signal)
-	f.checkTilesAndScrolling(signal)
+	f.checkUploadsRetry(flaky)
+	f.checkLargeUploadsResume(flaky)
+	f.checkKeepBoth(flaky)
+	f.checkTilesAndScrolling(flaky)
 
 	for _, e := range f.Errors() {
 		if !strings.Contains(e, `"source":"network"`) {
@@ -101,14 +101,14 @@ func (f filePage) checkUploadsRetry(proxy *flakyProxy) {
 
 func (f filePage) checkLargeUploadsResume(proxy *flakyProxy) {
 	for _, name := range []string{"same page", "next page", "changed"} {
-		local := filepath.Join(f.t.TempDir(), name)
+		localPath := filepath.Join(f.t.TempDir(), name)
 		film := seededBytes(1, 16<<20)
-		must(f.t, os.WriteFile(local, film, 0o644))
+		must(f.t, os.WriteFile(localPath, film, 0o644))
 		f.login("")
 		f.Eval("addEventListener('beforeunload', e => e.stopImmediatePropagation())", nil)
 
 		proxy.cutAfter.Store(15 << 20) // more than sockets hold, so the server has stored some
-		f.ChooseFile("#pick", local)
+		f.ChooseFile("#pick", localPath)
 		f.awaitNotice("Waiting for the connection")
 		if _, err := os.Stat(f.peer.Path("home", name)); err == nil {
 			f.t.Errorf("%s: a part has the name", name)
@@ -116,27 +116,27 @@ func (f filePage) checkLargeUploadsResume(proxy *flakyProxy) {
 
 		if name == "changed" {
 			film[0]++
-			must(f.t, os.WriteFile(local, film, 0o644))
+			must(f.t, os.WriteFile(localPath, film, 0o644))
 		}
 		if name != "same page" {
 			f.Navigate("about:blank")
 			f.Wait("the end of the page", "!document.querySelector('h1')")
 			proxy.down.Store(false)
 			f.login("")
-			f.ChooseFile("#pick", local)
+			f.ChooseFile("#pick", localPath)
 		}
 
 		proxy.down.Store(false)
 		f.awaitNotice("Uploaded 1 file.")
 		f.wantContent(name, string(film))
-		if at := proxy.resumedAt.Load(); (at == "0") != (name == "changed") {
-			f.t.Errorf("%s: the upload went on at byte %s", name, at)
+		if offset := proxy.resumedAt.Load(); (offset == "0") != (name == "changed") {
+			f.t.Errorf("%s: the upload went on at byte %s", name, offset)
 		}
 	}
 }
 
 func (f filePage) checkKeepBoth(proxy *flakyProxy) {
-	f.write("Twins/Mu\u0308ller", "old")
+	f.writeFile("Twins/Mu\u0308ller", "old")
 	f.login("Twins/")
 	f.pickFiles("[['image.jpg', 'a'], ['image.jpg', 'b'], ['image.jpg', 'c']]")
 	f.awaitNotice("Uploaded 3 files.")
@@ -161,33 +161,33 @@ func (f filePage) checkKeepBoth(proxy *flakyProxy) {
 }
 
 func (f filePage) checkTilesAndScrolling(proxy *flakyProxy) {
-	f.write("Camera/IMG_0.jpg", makePhoto(f.t, 0))
-	f.write("photo", makePhoto(f.t, 1))
+	f.writeFile("Camera/IMG_0.jpg", makePhoto(f.t, 0))
+	f.writeFile("photo", makePhoto(f.t, 1))
 	for i := 1; i < 60; i++ {
 		for _, name := range []string{"Camera/IMG_%d.jpg", "Camera/._IMG_%d.jpg", "Camera/IMG_%d.CR2"} {
 			must(f.t, os.Link(f.peer.Path("home", "photo"), f.peer.Path("home", fmt.Sprintf(name, i))))
 		}
 	}
 
-	proxy.broken.Store(0)
+	proxy.abortedRequests.Store(0)
 	proxy.noThumbs.Store(true)
 	f.login("Camera/")
-	waitUntil(f.t, "failed tiles", func() bool { return proxy.broken.Load() >= 12 })
+	waitUntil(f.t, "failed tiles", func() bool { return proxy.abortedRequests.Load() >= 12 })
 	proxy.noThumbs.Store(false)
 	f.Wait("the tiles", photosLoadedJS)
 	f.Wait("a photo first", "document.querySelector('.name a, .tiles a').title === 'IMG_0.jpg'")
 	saveScreenshots(f.Browser, "page-raw")
 	f.SetViewport(390, 800, false)
 
-	const firstTile = `(img => { const canvas = document.createElement('canvas')
+	const firstTileJS = `(img => { const canvas = document.createElement('canvas')
 		return img.naturalWidth && (canvas.getContext('2d').drawImage(img, 0, 0), canvas.toDataURL())
 	})(document.querySelector('.tiles img'))`
-	f.Eval("window.before = "+firstTile, nil)
+	f.Eval("window.before = "+firstTileJS, nil)
 	local := filepath.Join(f.t.TempDir(), "IMG_0.jpg")
 	must(f.t, os.WriteFile(local, []byte(makePhoto(f.t, 5)), 0o644))
 	f.ChooseFile("#pick", local)
 	f.click("dialog", "Replace")
-	f.Wait("the new tile", "![0, window.before].includes("+firstTile+")")
+	f.Wait("the new tile", "![0, window.before].includes("+firstTileJS+")")
 
 	f.Eval("scrollTo(0, 1500); location.hash = '#/files/Many'", nil)
 	f.Wait("the top of another folder", showsTextJS("9 B")+" && "+showsTextJS("Many")+" && scrollY === 0")

@@ -35,12 +35,12 @@ func (f filePage) awaitVersions(name string, want int) (rows []string) {
 func TestFilePageDownloadsAndRestoresVersions(t *testing.T) {
 	f := openFilePage(t)
 	const name = "50% #1 für Bob.txt"
-	third := seededBytes(3, admin.VersionPartMax+1000)
-	f.write(name, "first")
+	thirdVersion := seededBytes(3, admin.VersionPartMax+1000)
+	f.writeFile(name, "first")
 	mustCtl(t, f.peer, "snapshot", "create", f.peer.Mount, "monday")
 	harness.Shell(t, f.peer.Path("home"), `echo ', second' >>"$0"`, name) // only the snapshot has the first
-	for _, text := range []string{string(third), "fourth", "fifth"} {
-		f.write(name, text)
+	for _, text := range []string{string(thirdVersion), "fourth", "fifth"} {
+		f.writeFile(name, text)
 	}
 	harness.Shell(t, f.peer.Path("home"), `"$0" -c 'import os; os.fsync(os.open("lock", os.O_CREAT | os.O_WRONLY))
 os.remove("lock")'`, harness.NeedProgram(t, "python3", "python3"))
@@ -63,13 +63,13 @@ os.remove("lock")'`, harness.NeedProgram(t, "python3", "python3"))
 		.every(x => x.getBoundingClientRect().right <= innerWidth)`)
 	saveScreenshots(f.Browser, "page-versions")
 	f.click(rows[1], "Download")
-	if got := f.awaitDownload(name); !bytes.Equal(got, third) {
+	if got := f.awaitDownload(name); !bytes.Equal(got, thirdVersion) {
 		t.Errorf("the download has %d bytes: %.20q", len(got), got)
 	}
 
 	id := listVersions(t, f.peer, f.peer.Path("home", name), 4)[1].ID
 	route := ".dfs-page/save/" + url.PathEscape(name) + "?id=" + url.QueryEscape(id)
-	if got := f.server.wantStatus(206, "GET", route, nil, "Range: bytes=777-"); !bytes.Equal(got, third[777:]) {
+	if got := f.server.wantStatus(206, "GET", route, nil, "Range: bytes=777-"); !bytes.Equal(got, thirdVersion[777:]) {
 		t.Errorf("a resumed download has %d bytes: %.20q", len(got), got)
 	}
 
@@ -77,15 +77,15 @@ os.remove("lock")'`, harness.NeedProgram(t, "python3", "python3"))
 	must(t, err)
 	defer writer.Close()
 	f.click(rows[1], "Restore")
-	beside := strings.Replace(name, ".txt", ".restored-"+id+".txt", 1)
-	f.awaitNotice("Restored " + beside)
-	f.wantContent(beside, string(third))
+	restoredName := strings.Replace(name, ".txt", ".restored-"+id+".txt", 1)
+	f.awaitNotice("Restored " + restoredName)
+	f.wantContent(restoredName, string(thirdVersion))
 	f.wantContent(name, "fifth")
 	must(t, writer.Close())
 
 	f.click(rows[1], "Restore")
 	f.awaitNotice("Restored " + name)
-	f.wantContent(name, string(third))
+	f.wantContent(name, string(thirdVersion))
 	f.Wait("the replaced version", newestVersionIsJS("fifth"))
 	f.click("#versions", "Restore")
 	f.Wait("another newest version", "document.querySelector('#versions tbody tr').textContent.includes('MB')")

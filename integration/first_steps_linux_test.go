@@ -23,8 +23,8 @@ func runUntil(t *testing.T, cmd *exec.Cmd, want string) (stop func() string) {
 		t.Fatal(err)
 	}
 
-	running, ended := context.WithCancelCause(context.Background())
-	go func() { ended(cmd.Wait()) }()
+	running, markEnded := context.WithCancelCause(context.Background())
+	go func() { markEnded(cmd.Wait()) }()
 	stop = func() string {
 		cmd.Process.Signal(syscall.SIGINT)
 		<-running.Done()
@@ -60,8 +60,8 @@ func TestInstallInHomeSparesDataDirectory(t *testing.T) {
 			make -o build "$2" 'PREFIX=~/.local' BIN="$1" HELPERS="$0"`
 	harness.Shell(t, "..", "umask 077; "+makeInHome, home, programs, "install", os.Getenv("HOME"))
 
-	if closed := harness.Shell(t, home, "find .local/bin .local/lib .local/share ! -perm -o+r"); closed != "" {
-		t.Errorf("other users cannot read %s", closed)
+	if unreadable := harness.Shell(t, home, "find .local/bin .local/lib .local/share ! -perm -o+r"); unreadable != "" {
+		t.Errorf("other users cannot read %s", unreadable)
 	}
 	if got := harness.Shell(t, home, "find . -name dfs.py -o -path '*/share/dfs'"); got != "./.local/lib/dfs/dfs.py\n" {
 		t.Errorf("the installer made %q", got)
@@ -71,18 +71,18 @@ func TestInstallInHomeSparesDataDirectory(t *testing.T) {
 
 	runFirstUp(t, filepath.Join(home, ".local/bin/dfsd"), home)
 	harness.Shell(t, "..", makeInHome, home, programs, "uninstall", os.Getenv("HOME"))
-	const rest = "test -d .local/share/dfs/identity && find .local ! -type d ! -path '*/share/dfs/*'"
-	if left := harness.Shell(t, home, rest); left != "" {
-		t.Errorf("make uninstall leaves %s", left)
+	const listLeftovers = "test -d .local/share/dfs/identity && find .local ! -type d ! -path '*/share/dfs/*'"
+	if leftovers := harness.Shell(t, home, listLeftovers); leftovers != "" {
+		t.Errorf("make uninstall leaves %s", leftovers)
 	}
 }
 
 // The log and the first lines share a terminal. The command to join has a line of its own, with empty lines around it.
 func TestJoinCommandStandsOut(t *testing.T) {
 	harness.Parallel(t)
-	block := regexp.MustCompile(`\n\ncreated cluster .*\nstatus page .*\njoin from another machine .*:\n\n` +
+	pattern := regexp.MustCompile(`\n\ncreated cluster .*\nstatus page .*\njoin from another machine .*:\n\n` +
 		`    dfsd join dfs1\w+ --mount ~/dfs\n\n`)
-	if out := runFirstUp(t, harness.Program("dfsd"), t.TempDir()); !block.MatchString(out) {
+	if out := runFirstUp(t, harness.Program("dfsd"), t.TempDir()); !pattern.MatchString(out) {
 		t.Errorf("it printed\n%s", out)
 	}
 }
@@ -95,38 +95,40 @@ func TestDevSaysThatCommandsDoNotRun(t *testing.T) {
 	home := t.TempDir()
 	harness.Shell(t, home, `cp "$0"/dfs* . && chown -R 65534 . && chmod 755 ..`, harness.Program(""))
 
-	typed := func(line string) *exec.Cmd {
+	userCommand := func(line string) *exec.Cmd {
 		cmd := exec.Command("setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups",
 			"sh", "-c", "exec "+line)
 		cmd.Dir = home
 		cmd.Env = []string{"HOME=" + home, "PATH=" + home + ":/usr/bin:/bin", "DFS_NO_BEACON=true"}
 		return cmd
 	}
-	const run = "dfsctl run --data run/1/data -- echo hello"
-	start := func(line string) (stop func() string) {
-		stop = runUntil(t, typed(line), "Ctrl-C stops")
-		eventually(t, "the control plane", func() error { return typed("dfsctl kv set a b --data run/1/data").Run() })
+	const runLine = "dfsctl run --data run/1/data -- echo hello"
+	startDev := func(line string) (stop func() string) {
+		stop = runUntil(t, userCommand(line), "Ctrl-C stops")
+		eventually(t, "the control plane", func() error {
+			return userCommand("dfsctl kv set a b --data run/1/data").Run()
+		})
 		return stop
 	}
 
-	stop := start("dfsd dev --peers 1 --dir run --no-mount")
-	refused := typed(run)
-	if out, _ := refused.CombinedOutput(); refused.ProcessState.ExitCode() != 126 ||
+	stop := startDev("dfsd dev --peers 1 --dir run --no-mount")
+	refusedCmd := userCommand(runLine)
+	if out, _ := refusedCmd.CombinedOutput(); refusedCmd.ProcessState.ExitCode() != 126 ||
 		!strings.Contains(string(out), "set weaker-sandbox true") {
-		t.Errorf("without the flag: %v: %s", refused.ProcessState, out)
+		t.Errorf("without the flag: %v: %s", refusedCmd.ProcessState, out)
 	}
 
-	said := stop()
-	advice := regexp.MustCompile(`dfsd dev .*--weaker-sandbox`).FindString(said)
-	if advice == "" || !strings.Contains(said, "ends with 126") {
-		t.Fatalf("it printed\n%s", said)
+	output := stop()
+	advice := regexp.MustCompile(`dfsd dev .*--weaker-sandbox`).FindString(output)
+	if advice == "" || !strings.Contains(output, "ends with 126") {
+		t.Fatalf("it printed\n%s", output)
 	}
 
-	stop = start(advice)
-	if out, err := typed(run).Output(); err != nil || string(out) != "hello\n" {
+	stop = startDev(advice)
+	if out, err := userCommand(runLine).Output(); err != nil || string(out) != "hello\n" {
 		t.Errorf("with the flag: %q, %v", out, err)
 	}
-	if said := stop(); strings.Contains(said, "ends with 126") {
-		t.Errorf("with the flag it printed\n%s", said)
+	if output := stop(); strings.Contains(output, "ends with 126") {
+		t.Errorf("with the flag it printed\n%s", output)
 	}
 }

@@ -47,92 +47,92 @@ func TestChangesAreVisibleOnOtherMountsAfterClose(t *testing.T) {
 			rounds = 120
 		}
 
-		stale := 0
-		complain := func(round int, format string, args ...any) {
-			stale++
-			if stale <= 10 {
+		staleAnswers := 0
+		reportStale := func(round int, format string, args ...any) {
+			staleAnswers++
+			if staleAnswers <= 10 {
 				t.Errorf("round %d: %s", round, fmt.Sprintf(format, args...))
 			}
 		}
 
 		names := []string{}
 		for i := range rounds {
-			w, r := c.Peer(i%3+1), c.Peer((i+1+i/3%2)%3+1)
+			writer, reader := c.Peer(i%3+1), c.Peer((i+1+i/3%2)%3+1)
 			name := fmt.Sprintf("f%d", i%40)
 			want := seededBytes(uint64(i), 1+i*37%9000)
-			if err := os.WriteFile(w.Path(name), want, 0o644); err != nil {
+			if err := os.WriteFile(writer.Path(name), want, 0o644); err != nil {
 				t.Fatalf("round %d: %v", i, err)
 			}
 			if !slices.Contains(names, name) {
 				names = append(names, name)
 			}
 
-			if info, err := os.Stat(r.Path(name)); err != nil || info.Size() != int64(len(want)) {
-				complain(i, "stat: %v, want %d bytes, %v", info, len(want), err)
+			if info, err := os.Stat(reader.Path(name)); err != nil || info.Size() != int64(len(want)) {
+				reportStale(i, "stat: %v, want %d bytes, %v", info, len(want), err)
 			}
-			if got, err := os.ReadFile(r.Path(name)); err != nil || !bytes.Equal(got, want) {
-				complain(i, "read %d bytes that differ from the %d written, %v", len(got), len(want), err)
+			if got, err := os.ReadFile(reader.Path(name)); err != nil || !bytes.Equal(got, want) {
+				reportStale(i, "read %d bytes that differ from the %d written, %v", len(got), len(want), err)
 			}
 
 			switch i % 10 {
 			case 4: // removed for all mounts
-				if err := os.Remove(w.Path(name)); err != nil {
+				if err := os.Remove(writer.Path(name)); err != nil {
 					t.Fatal(err)
 				}
 				names = slices.DeleteFunc(names, func(n string) bool { return n == name })
-				if _, err := os.Stat(r.Path(name)); !errors.Is(err, fs.ErrNotExist) {
-					complain(i, "stat after remove: %v", err)
+				if _, err := os.Stat(reader.Path(name)); !errors.Is(err, fs.ErrNotExist) {
+					reportStale(i, "stat after remove: %v", err)
 				}
 			case 5: // a hole in pages that the other kernel has cached
-				hole := int64(len(want) / 2)
-				punchHole(t, w.Path(name), hole)
-				clear(want[:hole])
-				if got, err := os.ReadFile(r.Path(name)); err != nil || !bytes.Equal(got, want) {
-					complain(i, "after a hole of %d bytes: %d bytes, or others, %v", hole, len(got), err)
+				holeSize := int64(len(want) / 2)
+				punchHole(t, writer.Path(name), holeSize)
+				clear(want[:holeSize])
+				if got, err := os.ReadFile(reader.Path(name)); err != nil || !bytes.Equal(got, want) {
+					reportStale(i, "after a hole of %d bytes: %d bytes, or others, %v", holeSize, len(got), err)
 				}
 			case 6: // replaced by blocks of another file
 				if i%50 != 6 {
 					break
 				}
-				if err := os.WriteFile(w.Path("large"), seededBytes(uint64(i), 2<<20), 0o644); err != nil {
+				if err := os.WriteFile(writer.Path("large"), seededBytes(uint64(i), 2<<20), 0o644); err != nil {
 					t.Fatal(err)
 				}
-				if err := copyOver(w.Path("large"), w.Path(name)); err != nil {
+				if err := copyOver(writer.Path("large"), writer.Path(name)); err != nil {
 					t.Fatal(err)
 				}
-				if got, err := os.ReadFile(r.Path(name)); err != nil ||
+				if got, err := os.ReadFile(reader.Path(name)); err != nil ||
 					!bytes.Equal(got, seededBytes(uint64(i), 2<<20)) {
-					complain(i, "after a copy: %d bytes, or others, %v", len(got), err)
+					reportStale(i, "after a copy: %d bytes, or others, %v", len(got), err)
 				}
-				if err := os.Remove(r.Path("large")); err != nil {
+				if err := os.Remove(reader.Path("large")); err != nil {
 					t.Fatal(err)
 				}
 			case 7: // visible under its new name at once
-				to := name + "x"
-				if err := os.Rename(w.Path(name), w.Path(to)); err != nil {
+				newName := name + "x"
+				if err := os.Rename(writer.Path(name), writer.Path(newName)); err != nil {
 					t.Fatal(err)
 				}
-				_, errOld := os.Stat(r.Path(name))
-				info, errNew := os.Stat(r.Path(to))
-				if !errors.Is(errOld, fs.ErrNotExist) || errNew != nil || info.Size() != int64(len(want)) {
-					complain(i, "after rename: old %v, new %v", errOld, errNew)
+				_, oldErr := os.Stat(reader.Path(name))
+				info, newErr := os.Stat(reader.Path(newName))
+				if !errors.Is(oldErr, fs.ErrNotExist) || newErr != nil || info.Size() != int64(len(want)) {
+					reportStale(i, "after rename: old %v, new %v", oldErr, newErr)
 				}
-				if err := os.Rename(r.Path(to), r.Path(name)); err != nil {
+				if err := os.Rename(reader.Path(newName), reader.Path(name)); err != nil {
 					t.Fatal(err)
 				}
 			case 0, 1, 2, 3, 8, 9: // every other kind of change
-				k := changeKinds[(i/10*7+i%10)%len(changeKinds)]
-				before := describeFile(t, r.Path(name))
-				if err := k.change(w.Path(name), i); err != nil {
-					t.Fatalf("round %d: %s: %v", i, k.name, err)
+				kind := changeKinds[(i/10*7+i%10)%len(changeKinds)]
+				before := describeFile(t, reader.Path(name))
+				if err := kind.change(writer.Path(name), i); err != nil {
+					t.Fatalf("round %d: %s: %v", i, kind.name, err)
 				}
-				if got, want := describeFile(t, r.Path(name)), describeFile(t, w.Path(name)); got != want ||
+				if got, want := describeFile(t, reader.Path(name)), describeFile(t, writer.Path(name)); got != want ||
 					got == before {
-					complain(i, "after %s:\n%s\nwant\n%s\nbefore\n%s", k.name, got, want, before)
+					reportStale(i, "after %s:\n%s\nwant\n%s\nbefore\n%s", kind.name, got, want, before)
 				}
 			}
 
-			entries, err := os.ReadDir(r.Path())
+			entries, err := os.ReadDir(reader.Path())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -142,12 +142,12 @@ func TestChangesAreVisibleOnOtherMountsAfterClose(t *testing.T) {
 			}
 			slices.Sort(names)
 			if !slices.Equal(listed, names) {
-				complain(i, "listed %v, want %v", listed, names)
+				reportStale(i, "listed %v, want %v", listed, names)
 			}
 		}
 
-		if stale > 0 {
-			t.Errorf("%d stale answers in %d rounds", stale, rounds)
+		if staleAnswers > 0 {
+			t.Errorf("%d stale answers in %d rounds", staleAnswers, rounds)
 		}
 	})
 }
@@ -213,14 +213,14 @@ func describeFile(t *testing.T, path string) string {
 	if err = errors.Join(err, unix.Lstat(path, &st)); err != nil {
 		t.Fatalf("%s: %v", path, err)
 	}
-	said := fmt.Sprintf("inode %d, %o, %d links, of %d:%d, %d bytes, modified %v, changed %v, sum %x",
+	description := fmt.Sprintf("inode %d, %o, %d links, of %d:%d, %d bytes, modified %v, changed %v, sum %x",
 		st.Ino, st.Mode, st.Nlink, st.Uid, st.Gid, st.Size, st.Mtim, st.Ctim, sha256.Sum256(data))
 	for _, name := range []string{"user.round", "system.posix_acl_access"} {
 		value := make([]byte, 256)
 		n, err := unix.Getxattr(path, name, value)
-		said += fmt.Sprintf(", %s %x %v", name, value[:max(n, 0)], err)
+		description += fmt.Sprintf(", %s %x %v", name, value[:max(n, 0)], err)
 	}
-	return said
+	return description
 }
 
 // punchHole makes a hole of n bytes at the start of a file.
@@ -270,12 +270,12 @@ const conflictStallLimit = followerStallLimit + time.Second
 
 func checkContention(t *testing.T, opts harness.Options) {
 	c := startPartlyWatched(t, opts)
-	length := 4 * time.Second
+	duration := 4 * time.Second
 	if harness.Soak() {
-		length = 100 * time.Second
+		duration = 100 * time.Second
 	}
 
-	ctx, cancel := context.WithTimeout(t.Context(), length)
+	ctx, cancel := context.WithTimeout(t.Context(), duration)
 	defer cancel()
 	if err := os.Mkdir(c.Peer(1).Path("busy"), 0o755); err != nil {
 		t.Fatal(err)
@@ -284,30 +284,31 @@ func checkContention(t *testing.T, opts harness.Options) {
 	rec := &latencyRecorder{worst: map[string]time.Duration{}}
 	var holders atomic.Int32
 	var steps [2]int
-	var work sync.WaitGroup
+	var wg sync.WaitGroup
 	for k := range steps {
-		own, other := c.Peer(k+1).Path("busy"), c.Peer(2-k).Path("busy")
-		work.Go(func() { // own names, checked through the other mount
+		ownDir, otherDir := c.Peer(k+1).Path("busy"), c.Peer(2-k).Path("busy")
+		wg.Go(func() { // own names, checked through the other mount
 			for i := 0; ctx.Err() == nil; i++ {
-				if err := createRenameRemove(rec, own, other, fmt.Sprintf("%d-%d", k, i%8), &steps[k]); err != nil {
+				if err := createRenameRemove(rec, ownDir, otherDir,
+					fmt.Sprintf("%d-%d", k, i%8), &steps[k]); err != nil {
 					t.Error(err)
 					return
 				}
 			}
 		})
-		work.Go(func() { // one name for which both mounts compete
+		wg.Go(func() { // one name for which both mounts compete
 			for ctx.Err() == nil {
-				if err := createExclusively(rec, filepath.Join(own, "lock"), &holders); err != nil {
+				if err := createExclusively(rec, filepath.Join(ownDir, "lock"), &holders); err != nil {
 					t.Error(err)
 					return
 				}
 			}
 		})
 	}
-	work.Wait()
+	wg.Wait()
 
-	t.Logf("%v steps in %v; %v", steps, length, rec)
-	if few, many := min(steps[0], steps[1]), max(steps[0], steps[1]); few == 0 || many > 10*few {
+	t.Logf("%v steps in %v; %v", steps, duration, rec)
+	if fewest, most := min(steps[0], steps[1]), max(steps[0], steps[1]); fewest == 0 || most > 10*fewest {
 		t.Errorf("the mounts made %v steps: that is no fair progress", steps)
 	}
 	for kind, d := range rec.worst {
@@ -316,38 +317,38 @@ func checkContention(t *testing.T, opts harness.Options) {
 		}
 	}
 
-	if left, err := os.ReadDir(c.Peer(3).Path("busy")); err != nil || (len(left) > 0 && !t.Failed()) {
-		t.Errorf("left over: %v, %v", left, err)
+	if leftovers, err := os.ReadDir(c.Peer(3).Path("busy")); err != nil || (len(leftovers) > 0 && !t.Failed()) {
+		t.Errorf("left over: %v, %v", leftovers, err)
 	}
 }
 
 // createRenameRemove creates, renames and removes a file on one mount. After each step it checks on the other mount
 // which of the two names exists. It increments steps.
-func createRenameRemove(rec *latencyRecorder, own, other, name string, steps *int) error {
-	path, to := filepath.Join(own, name), filepath.Join(own, name+"-moved")
-	look := func(path string, there bool) error {
+func createRenameRemove(rec *latencyRecorder, ownDir, otherDir, name string, steps *int) error {
+	path, newPath := filepath.Join(ownDir, name), filepath.Join(ownDir, name+"-moved")
+	checkExists := func(path string, wantExists bool) error {
 		return rec.measure("look", func() error {
-			got, err := os.ReadFile(filepath.Join(other, filepath.Base(path)))
-			if (there && string(got) != name) || (!there && !errors.Is(err, fs.ErrNotExist)) {
-				return fmt.Errorf("%s is there: %v; the other mount reads %q, %v", path, there, got, err)
+			got, err := os.ReadFile(filepath.Join(otherDir, filepath.Base(path)))
+			if (wantExists && string(got) != name) || (!wantExists && !errors.Is(err, fs.ErrNotExist)) {
+				return fmt.Errorf("%s is there: %v; the other mount reads %q, %v", path, wantExists, got, err)
 			}
 			return nil
 		})
 	}
 
 	for _, step := range []struct {
-		kind         string
-		change       func() error
-		atPath, atTo bool
+		kind                 string
+		change               func() error
+		oldExists, newExists bool
 	}{
 		{"create", func() error { return os.WriteFile(path, []byte(name), 0o644) }, true, false},
-		{"rename", func() error { return os.Rename(path, to) }, false, true},
-		{"remove", func() error { return os.Remove(to) }, false, false},
+		{"rename", func() error { return os.Rename(path, newPath) }, false, true},
+		{"remove", func() error { return os.Remove(newPath) }, false, false},
 	} {
 		if err := rec.measure(step.kind, step.change); err != nil {
 			return err
 		}
-		if err := errors.Join(look(path, step.atPath), look(to, step.atTo)); err != nil {
+		if err := errors.Join(checkExists(path, step.oldExists), checkExists(newPath, step.newExists)); err != nil {
 			return err
 		}
 		*steps++
@@ -384,20 +385,20 @@ func TestFilesOfBoundarySizesReadBackOnOtherMount(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{})
 	for i, n := range []int{0, 1, 511, 512, 513, 4095, 4096, 4097, 4<<20 - 1, 4 << 20, 4<<20 + 1} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			w, r := c.Peer(i%3+1), c.Peer((i+1)%3+1)
+			writer, reader := c.Peer(i%3+1), c.Peer((i+1)%3+1)
 			name := fmt.Sprintf("size-%d", n)
 			want := seededBytes(uint64(n), n)
-			if err := os.WriteFile(w.Path(name), want, 0o644); err != nil {
+			if err := os.WriteFile(writer.Path(name), want, 0o644); err != nil {
 				t.Fatal(err)
 			}
-			for _, p := range []*harness.Peer{w, r} {
+			for _, p := range []*harness.Peer{writer, reader} {
 				if got, err := os.ReadFile(p.Path(name)); err != nil || !bytes.Equal(got, want) {
 					t.Fatalf("read %d bytes that differ, %v", len(got), err)
 				}
 			}
 
 			// The other mount overwrites the head of the file. The rest stays.
-			f, err := os.OpenFile(r.Path(name), os.O_WRONLY, 0)
+			f, err := os.OpenFile(reader.Path(name), os.O_WRONLY, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -409,7 +410,7 @@ func TestFilesOfBoundarySizesReadBackOnOtherMount(t *testing.T) {
 				t.Fatal(err)
 			}
 			want = append(head, want[min(len(head), len(want)):]...)
-			if got, err := os.ReadFile(w.Path(name)); err != nil || !bytes.Equal(got, want) {
+			if got, err := os.ReadFile(writer.Path(name)); err != nil || !bytes.Equal(got, want) {
 				t.Fatalf("after an overwrite of the head: %d bytes that differ from %d, %v", len(got), len(want), err)
 			}
 		})

@@ -44,11 +44,11 @@ const openFileStaleLimit = 10 * time.Second
 // programs that use paths do at once.
 func TestFrozenMountExpiresOpenFiles(t *testing.T) {
 	harness.Parallel(t)
-	t.Run("young files", func(t *testing.T) { freezeWithOpenFiles(t, harness.Options{}) })
-	t.Run("old files", func(t *testing.T) { freezeWithOpenFiles(t, harness.Options{Env: oldFilesEnv}) })
+	t.Run("young files", func(t *testing.T) { checkFreezeWithOpenFiles(t, harness.Options{}) })
+	t.Run("old files", func(t *testing.T) { checkFreezeWithOpenFiles(t, harness.Options{Env: oldFilesEnv}) })
 }
 
-func freezeWithOpenFiles(t *testing.T, opts harness.Options) {
+func checkFreezeWithOpenFiles(t *testing.T, opts harness.Options) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, opts)
 	frozen, writer := c.Peer(1), c.Peer(2)
@@ -58,7 +58,7 @@ func freezeWithOpenFiles(t *testing.T, opts harness.Options) {
 	}
 
 	names := []string{"file", "dir"}
-	var open []*os.File
+	var openFiles []*os.File
 	for _, name := range names {
 		f, err := os.Open(frozen.Path(name))
 		if err != nil {
@@ -68,7 +68,7 @@ func freezeWithOpenFiles(t *testing.T, opts harness.Options) {
 		if _, err := f.Stat(); err != nil {
 			t.Fatal(err)
 		}
-		open = append(open, f)
+		openFiles = append(openFiles, f)
 	}
 
 	frozen.FreezeDaemon()
@@ -78,9 +78,9 @@ func freezeWithOpenFiles(t *testing.T, opts harness.Options) {
 	}
 	sleep(openFileStaleLimit)
 
-	var looks sync.WaitGroup
-	for i, f := range open {
-		looks.Go(func() {
+	var stats sync.WaitGroup
+	for i, f := range openFiles {
+		stats.Go(func() {
 			got, err := f.Stat()
 			if err != nil {
 				t.Error(err)
@@ -96,20 +96,20 @@ func freezeWithOpenFiles(t *testing.T, opts harness.Options) {
 
 	sleep(time.Second) // the calls wait meanwhile
 	frozen.Thaw()
-	looks.Wait()
+	stats.Wait()
 }
 
 // stalenessProbe is a set of files that the kernel of a peer has cached before the peer is frozen, with their true
 // state.
 type stalenessProbe struct {
-	t          *testing.T
-	frozen     *harness.Peer
-	writer     *harness.Peer
-	stallLimit time.Duration // how long a call on another mount may wait for the frozen peer
-	dir        string
-	stop       chan struct{}
-	lookers    sync.WaitGroup
-	held       *os.File // a new file in the frozen mount, which still has its delegation
+	t             *testing.T
+	frozen        *harness.Peer
+	writer        *harness.Peer
+	stallLimit    time.Duration // how long a call on another mount may wait for the frozen peer
+	dir           string
+	stop          chan struct{}
+	statLoops     sync.WaitGroup
+	delegatedFile *os.File // a new file in the frozen mount, which still has its delegation
 
 	mu       sync.Mutex
 	expected map[string]string // the last acknowledged state of each file: its content, or gone
@@ -120,13 +120,13 @@ const (
 	fileGone       = "gone"
 )
 
-func newStalenessProbe(t *testing.T, frozen, writer *harness.Peer, promise time.Duration) *stalenessProbe {
+func newStalenessProbe(t *testing.T, frozen, writer *harness.Peer, stallLimit time.Duration) *stalenessProbe {
 	t.Helper()
 	probe := &stalenessProbe{
 		t:          t,
 		frozen:     frozen,
 		writer:     writer,
-		stallLimit: promise,
+		stallLimit: stallLimit,
 		stop:       make(chan struct{}),
 		expected:   map[string]string{},
 	}
@@ -179,27 +179,27 @@ func (probe *stalenessProbe) cacheAndWatch() {
 	}
 
 	var err error
-	probe.held, err = os.Create(probe.frozen.Path(probe.dir, "held"))
+	probe.delegatedFile, err = os.Create(probe.frozen.Path(probe.dir, "held"))
 	if err != nil {
 		probe.t.Fatal(err)
 	}
-	if _, err := probe.held.WriteString("held"); err != nil {
+	if _, err := probe.delegatedFile.WriteString("held"); err != nil {
 		probe.t.Fatal(err)
 	}
 
 	for i := range probeFileCount {
-		probe.lookers.Go(func() { probe.statRepeatedly(probe.name(i)) })
+		probe.statLoops.Go(func() { probe.statRepeatedly(probe.name(i)) })
 	}
 }
 
 func (probe *stalenessProbe) statRepeatedly(name string) {
-	pace := time.NewTicker(20 * time.Millisecond)
-	defer pace.Stop()
+	ticker := time.NewTicker(20 * time.Millisecond)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-probe.stop:
 			return
-		case <-pace.C:
+		case <-ticker.C:
 		}
 
 		before := probe.getExpected(name)
@@ -220,9 +220,9 @@ func (probe *stalenessProbe) statRepeatedly(name string) {
 
 // changeFiles first looks at a file that is delegated to the frozen mount, and then changes all other files.
 func (probe *stalenessProbe) changeFiles() {
-	began := time.Now()
+	start := time.Now()
 	_, err := os.Stat(probe.writer.Path(probe.dir, "held"))
-	if took := time.Since(began); err != nil || took > withMargin(probe.stallLimit) {
+	if took := time.Since(start); err != nil || took > withMargin(probe.stallLimit) {
 		probe.t.Errorf("a stat of what the frozen mount had to itself took %v: %v", took, err)
 	} else {
 		probe.t.Logf("a stat of what the frozen mount had to itself took %v", took.Round(time.Millisecond))
@@ -261,7 +261,7 @@ func (probe *stalenessProbe) verifyAndStop() {
 		}
 	}
 
-	if err := probe.held.Close(); err != nil {
+	if err := probe.delegatedFile.Close(); err != nil {
 		probe.t.Error(err)
 	}
 	if got, err := os.ReadFile(probe.writer.Path(probe.dir, "held")); err != nil || string(got) != "held" {
@@ -273,7 +273,7 @@ func (probe *stalenessProbe) verifyAndStop() {
 	}
 
 	close(probe.stop)
-	probe.lookers.Wait()
+	probe.statLoops.Wait()
 	if err := os.RemoveAll(probe.frozen.Path(probe.dir)); err != nil {
 		probe.t.Error(err)
 	}

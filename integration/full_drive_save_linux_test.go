@@ -18,10 +18,10 @@ import (
 // smallDrive has two peers with the defaults, whose disks have room for some 100 MiB of files.
 type smallDrive struct {
 	clusterFixture
-	p, q  *harness.Peer
-	local string
-	texts map[string][]byte // of the last complete saves
-	saves uint64
+	p, q      *harness.Peer
+	localDir  string
+	contents  map[string][]byte // of the last complete saves
+	saveCount uint64
 }
 
 func startSmallDrive(t *testing.T) *smallDrive {
@@ -31,8 +31,8 @@ func startSmallDrive(t *testing.T) *smallDrive {
 		clusterFixture: clusterFixture{c.Cluster, t},
 		p:              c.Peer(1),
 		q:              c.Peer(2),
-		local:          t.TempDir(),
-		texts:          map[string][]byte{},
+		localDir:       t.TempDir(),
+		contents:       map[string][]byte{},
 	}
 	c.leaveFree(1, 450*mib)
 	c.leaveFree(2, 450*mib)
@@ -57,15 +57,15 @@ with open(sys.argv[2], "w", encoding="latin1") as f: f.write(open(sys.argv[1], "
 
 // trySave saves a new text of the given size.
 func (d *smallDrive) trySave(script, name string, size int) error {
-	d.saves++
-	text := seededBytes(d.saves, size)
-	draft := filepath.Join(d.local, "draft")
-	d.must(os.WriteFile(draft, text, 0o600))
+	d.saveCount++
+	content := seededBytes(d.saveCount, size)
+	draft := filepath.Join(d.localDir, "draft")
+	d.must(os.WriteFile(draft, content, 0o600))
 	out, err := exec.Command("env", "LC_ALL=C", "bash", "-ec", script, draft, d.p.Path(name)).CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("save %d, of %s: %w: %s", d.saves, name, err, out)
+		return fmt.Errorf("save %d, of %s: %w: %s", d.saveCount, name, err, out)
 	}
-	d.texts[name] = text
+	d.contents[name] = content
 	return nil
 }
 
@@ -79,13 +79,13 @@ func (d *smallDrive) wantSaveRefused(name string, size int) {
 // wantRestorable restores the oldest version of a file on the other machine. It must be the last complete save.
 func (d *smallDrive) wantRestorable(name string) {
 	d.t.Helper()
-	var l admin.FileVersions
-	d.q.CtlJSON(&l, "versions", d.q.Path(name))
-	if len(l.Versions) == 0 {
+	var versions admin.FileVersions
+	d.q.CtlJSON(&versions, "versions", d.q.Path(name))
+	if len(versions.Versions) == 0 {
 		d.t.Fatalf("%s has no version", name)
 	}
-	d.ctl(2, 0, "", "restore", d.q.Path(name), "--id", l.Versions[len(l.Versions)-1].ID)
-	d.wantContent(d.p.Path(name), d.texts[name])
+	d.ctl(2, 0, "", "restore", d.q.Path(name), "--id", versions.Versions[len(versions.Versions)-1].ID)
+	d.wantContent(d.p.Path(name), d.contents[name])
 }
 
 func TestSavesSucceedOnFullDrive(t *testing.T) {
@@ -93,7 +93,7 @@ func TestSavesSucceedOnFullDrive(t *testing.T) {
 	d := startSmallDrive(t)
 	d.must(os.Mkdir(d.p.Path("new"), 0o755))
 
-	each := func(script string) {
+	saveAllSizes := func(script string) {
 		for _, size := range []int{2000, 300_000, 16 * mib} {
 			for _, dir := range []string{"", "new/"} {
 				d.must(d.trySave(script, fmt.Sprint(dir, size), size))
@@ -101,17 +101,17 @@ func TestSavesSucceedOnFullDrive(t *testing.T) {
 		}
 	}
 
-	each(saveByCp)
+	saveAllSizes(saveByCp)
 	fillDrive(t, d.p)
 
 	for _, script := range []string{saveByCp, saveByShell, saveByPython} {
-		each(script)
+		saveAllSizes(script)
 	}
 	for range 150 { // more than the allowance
 		d.must(d.trySave(saveByShell, "new/300000", 300_000))
 	}
 
-	for name, text := range d.texts {
+	for name, text := range d.contents {
 		d.wantContent(d.q.Path(name), text)
 	}
 	d.must(os.Truncate(d.p.Path(fmt.Sprint(16*mib)), 0), d.trySave(saveByCp, "after emptying", 8*mib))
@@ -167,14 +167,14 @@ func (d *smallDrive) statusCommand(part string) string {
 }
 
 func TestFallbacksSurviveRepeatedSavesOnFullDrive(t *testing.T) {
-	const texts = 22 // more than the status lists
+	const textCount = 22 // more than the status lists
 	harness.NeedProgram(t, "python3", "python3")
 	d := startSmallDrive(t)
 	root := shellUser{t: t, programs: installForAllUsers(t), peer: d.p}
-	name := func(i int) string { return fmt.Sprintf("texts/%02d", i) }
+	textName := func(i int) string { return fmt.Sprintf("texts/%02d", i) }
 	d.must(os.Mkdir(d.p.Path("texts"), 0o755))
-	for i := range texts {
-		d.must(d.trySave(saveByCp, name(i), 200_000))
+	for i := range textCount {
+		d.must(d.trySave(saveByCp, textName(i), 200_000))
 	}
 	d.save(d.p.Path("headers.py"), []byte(addHeadersScript))
 	fillDrive(t, d.p)
@@ -187,19 +187,19 @@ func TestFallbacksSurviveRepeatedSavesOnFullDrive(t *testing.T) {
 		root.run("python3 headers.py 20", 0, "")
 		d.wantSaveRefused("download", 8*mib)
 	}
-	d.wantContent(d.q.Path(name(0)), []byte(strings.Repeat("#", 4*20)))
-	if held := d.p.Status().FailedSaves.Count; held != texts {
-		t.Fatalf("%d of %d texts are held", held, texts)
+	d.wantContent(d.q.Path(textName(0)), []byte(strings.Repeat("#", 4*20)))
+	if held := d.p.Status().FailedSaves.Count; held != textCount {
+		t.Fatalf("%d of %d texts are held", held, textCount)
 	}
 
-	root.run(strings.Replace(d.statusCommand("dfsctl trash empty FILE"), "FILE", name(0), 1), 0, "deleted")
-	if held := d.p.Status().FailedSaves.Count; held != texts-1 {
-		t.Fatalf("after the end of one hold, %d of %d texts are held", held, texts)
+	root.run(strings.Replace(d.statusCommand("dfsctl trash empty FILE"), "FILE", textName(0), 1), 0, "deleted")
+	if held := d.p.Status().FailedSaves.Count; held != textCount-1 {
+		t.Fatalf("after the end of one hold, %d of %d texts are held", held, textCount)
 	}
 
-	root.run(d.statusCommand(" --at ")+" --yes", 6, name(0)) // that file has no version any more
-	for i := 1; i < texts; i++ {
-		d.wantContent(d.q.Path(name(i)), d.texts[name(i)])
+	root.run(d.statusCommand(" --at ")+" --yes", 6, textName(0)) // that file has no version any more
+	for i := 1; i < textCount; i++ {
+		d.wantContent(d.q.Path(textName(i)), d.contents[textName(i)])
 	}
 	if saves := d.p.Status().FailedSaves; saves.Count > 0 {
 		t.Errorf("after the restore, the status has %+v", saves)
@@ -216,28 +216,28 @@ func TestFallbackSurvivesRenameSavesAndRestores(t *testing.T) {
 
 	var versions admin.FileVersions
 	d.p.CtlJSON(&versions, "versions", d.p.Path("t1"))
-	for _, replace := range []string{
+	for _, replaceScript := range []string{
 		"dfsctl restore t1 --id " + versions.Versions[0].ID,
 		"sed -i '1i hdr' t1",
 		"sed -i.bak '1i hdr' t1 && sed -i.bak '1i hdr' t1 && rm t1.bak",
 	} {
-		root.run(replace, 0, "")
+		root.run(replaceScript, 0, "")
 
 		if saves := d.p.Status().FailedSaves; saves.Count != 1 || saves.Files[0].Path != "/t1" {
-			t.Fatalf("after %s, the status has %+v", replace, saves)
+			t.Fatalf("after %s, the status has %+v", replaceScript, saves)
 		}
 	}
 
 	root.run("dd if=/dev/urandom of=filler bs=64k", 1, "No space left on device")
 
-	stranger := root
-	stranger.id = 41001
-	stranger.run("dfsctl trash empty t1 --yes", 0, "only root and the owner")
+	otherUser := root
+	otherUser.id = 41001
+	otherUser.run("dfsctl trash empty t1 --yes", 0, "only root and the owner")
 
 	out, _ := d.p.Ctl("versions", d.p.Path("t1"))
 	_, hint, _ := strings.Cut(out, "to get one back: ")
 	root.run(strings.TrimSpace(hint), 0, "")
-	d.wantContent(d.q.Path("t1"), d.texts["t1"])
+	d.wantContent(d.q.Path("t1"), d.contents["t1"])
 	if saves := d.p.Status().FailedSaves; saves.Count > 0 {
 		t.Errorf("after the restore, the status has %+v", saves)
 	}

@@ -31,21 +31,21 @@ func writeMapped(t *testing.T, path string, data []byte) error {
 // A snapshot holds the drive full. Shells ignore the result of close, so their writes must fail.
 func TestFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	harness.Parallel(t)
-	alerts := filepath.Join(t.TempDir(), "alerts")
+	alertsFile := filepath.Join(t.TempDir(), "alerts")
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M",
-		"--on-event", `echo "$DFS_EVENT_SEVERITY: $DFS_EVENT_TEXT" >> ` + alerts}}), t}
+		"--on-event", `echo "$DFS_EVENT_SEVERITY: $DFS_EVENT_TEXT" >> ` + alertsFile}}), t}
 	p, q := fx.Peer(1), fx.Peer(2)
 
-	sh := func(script string) error {
+	runScript := func(script string) error {
 		out, err := exec.Command("env", "LC_ALL=C", "bash", "-c", `cd "$0" && `+script, p.Mount).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("%s: %w: %s", script, err, out)
 		}
 		return nil
 	}
-	refused := func(script string) {
+	wantRefused := func(script string) {
 		t.Helper()
-		if err := sh(script); err == nil || !strings.Contains(err.Error(), "No space left on device") {
+		if err := runScript(script); err == nil || !strings.Contains(err.Error(), "No space left on device") {
 			t.Fatalf("%s on a full drive: %v", script, err)
 		}
 	}
@@ -55,15 +55,15 @@ func TestFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	fillDrive(t, p)
 	fx.ctl(1, 0, "", "snapshot", "create", p.Mount, "films")
 
-	refused("echo x >> notes")
-	refused("cat < notes | cat > copy")
-	refused("rm film1M && echo x >> notes") // the trash seems to have room now
-	fx.must(sh("echo tiny > tiny"))
+	wantRefused("echo x >> notes")
+	wantRefused("cat < notes | cat > copy")
+	wantRefused("rm film1M && echo x >> notes") // the trash seems to have room now
+	fx.must(runScript("echo tiny > tiny"))
 	fx.wantContent(p.Path("notes"), notes)
 
-	writeStuckFile := func(on *harness.Peer, name string) {
+	writeStuckFile := func(peer *harness.Peer, name string) {
 		t.Helper()
-		if err := writeMapped(t, on.Path(name), pages); err != unix.ENOSPC {
+		if err := writeMapped(t, peer.Path(name), pages); err != unix.ENOSPC {
 			t.Fatalf("msync of %s: %v", name, err)
 		}
 	}
@@ -86,12 +86,14 @@ func TestFullDriveLosesNoAcceptedBytes(t *testing.T) {
 		t.Fatalf("a reload: exit code %d: %s", code, out)
 	}
 
-	status := func(on *harness.Peer, part string) bool { return strings.Contains(on.Status().Cluster.Reason, part) }
-	waitUntil(t, "the other peer knows", func() bool { return status(q, p.Name()+" has writes") })
+	statusSays := func(peer *harness.Peer, part string) bool {
+		return strings.Contains(peer.Status().Cluster.Reason, part)
+	}
+	waitUntil(t, "the other peer knows", func() bool { return statusSays(q, p.Name()+" has writes") })
 	fx.ctl(2, 5, p.Name()+" has writes", "wait", "durable", "--timeout", "2s", q.Path("kept"))
 	fx.ctl(2, 0, "", "snapshot", "create", q.Mount, "meanwhile")
 	_, err := os.Stat(q.Path("kept"))
-	fx.must(err, sh("rm removed && : > emptied"))
+	fx.must(err, runScript("rm removed && : > emptied"))
 	waitUntil(t, "one file is left", func() bool { return slices.Equal(p.Status().StuckFiles, []admin.Path{"/kept"}) })
 
 	writeStuckFile(q, "stopped")
@@ -101,7 +103,7 @@ func TestFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	q.Restart()
 
 	waitUntil(t, "an alert names the file", func() bool {
-		text, _ := os.ReadFile(alerts)
+		text, _ := os.ReadFile(alertsFile)
 		return strings.Contains(string(text), `"/stopped"`)
 	})
 	fx.ctl(2, 0, "file=/stopped", "events")
@@ -109,15 +111,15 @@ func TestFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	q.Terminate()
 	q.Restart()
 	waitUntil(t, "the event names the file after another start", func() bool {
-		doc, _ := admin.NewClient(q.Data).Events(t.Context(), 0)
-		return slices.ContainsFunc(doc.Events, func(e admin.Event) bool { return e.With["file"] == "/stopped" })
+		events, _ := admin.NewClient(q.Data).Events(t.Context(), 0)
+		return slices.ContainsFunc(events.Events, func(e admin.Event) bool { return e.With["file"] == "/stopped" })
 	})
 
-	fx.must(sh("rm film*"))
+	fx.must(runScript("rm film*"))
 	for _, name := range []string{"films", "meanwhile"} {
 		fx.ctl(1, 0, "", "snapshot", "remove", p.Mount, name)
 	}
-	eventually(t, "the trash gives way", func() error { return sh("echo x >> notes") })
+	eventually(t, "the trash gives way", func() error { return runScript("echo x >> notes") })
 	fx.ctl(1, 0, "", "wait", "durable", p.Mount)
 	fx.wantContent(q.Path("kept"), pages)
 	fx.wantContent(q.Path("notes"), append(notes, "x\n"...))
@@ -144,8 +146,8 @@ func TestRaisingTheCapacityStoresStuckBytes(t *testing.T) {
 	fillDrive(t, p)
 	pages := seededBytes(1, mib)
 
-	for name, on := range map[string]*harness.Peer{"p": p, "q": q, "both": p} {
-		if err := writeMapped(t, on.Path(name), pages); err != unix.ENOSPC {
+	for name, peer := range map[string]*harness.Peer{"p": p, "q": q, "both": p} {
+		if err := writeMapped(t, peer.Path(name), pages); err != unix.ENOSPC {
 			t.Fatalf("msync of %s: %v", name, err)
 		}
 	}

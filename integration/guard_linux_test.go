@@ -13,23 +13,23 @@ import (
 func TestKilledGuardIsReplaced(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(2)
-	first := p.Guard()
-	if first == 0 {
+	firstGuard := p.Guard()
+	if firstGuard == 0 {
 		t.Fatal("the mount has no guard")
 	}
 
-	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
+	if err := syscall.Kill(firstGuard, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 
-	killed := time.Now()
-	for p.Guard() == 0 || p.Guard() == first || p.CountInLog("the mount has a guard again") == 0 {
-		if time.Since(killed) > 30*time.Second {
+	killTime := time.Now()
+	for p.Guard() == 0 || p.Guard() == firstGuard || p.CountInLog("the mount has a guard again") == 0 {
+		if time.Since(killTime) > 30*time.Second {
 			t.Fatal("no other guard was started")
 		}
 		sleep(5 * time.Millisecond)
 	}
-	t.Logf("another guard was at work after %v", time.Since(killed).Round(time.Millisecond))
+	t.Logf("another guard was at work after %v", time.Since(killTime).Round(time.Millisecond))
 
 	probe := newStalenessProbe(t, p, c.Peer(1), leaderStallLimit)
 	probe.cacheAndWatch()

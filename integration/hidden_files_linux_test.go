@@ -36,13 +36,13 @@ func TestStrayFilesAreHiddenOnlyAtTheUsualMountPoint(t *testing.T) {
 	p.Terminate()
 
 	// A changed setting looks like the usual one.
-	letters := t.TempDir()
-	harness.Shell(t, p.Data, `touch "$1/letter"; sed -i "s|$0|$1|" flags.json`, p.Mount, letters)
+	otherDir := t.TempDir()
+	harness.Shell(t, p.Data, `touch "$1/letter"; sed -i "s|$0|$1|" flags.json`, p.Mount, otherDir)
 	if out, code := p.Dfsd("up"); code != 7 || !strings.Contains(out, `"letter"`) {
 		t.Errorf("at a new mount point: %d %s", code, out)
 	}
 
-	harness.Shell(t, p.Data, `sed -i "s|$1|$0|" flags.json`, p.Mount, letters)
+	harness.Shell(t, p.Data, `sed -i "s|$1|$0|" flags.json`, p.Mount, otherDir)
 
 	harness.Shell(t, filepath.Dir(p.Mount), `mv "$0" saved && grep local saved/stray`, p.Mount)
 	p.Restart()

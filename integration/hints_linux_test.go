@@ -19,7 +19,7 @@ func TestFirstHintsWorkAsPrinted(t *testing.T) {
 			ctlClient{peer, t}.dialPlane()
 			dir := t.TempDir()
 
-			shell := func(line string) (string, error) {
+			runShell := func(line string) (string, error) {
 				cmd := exec.CommandContext(t.Context(), "sh", "-c", line)
 				cmd.Dir = dir
 				cmd.Env = []string{"HOME=" + dir, "DFS_DATA=" + peer.Data,
@@ -33,7 +33,7 @@ func TestFirstHintsWorkAsPrinted(t *testing.T) {
 			}
 			harness.Shell(t, dir, "echo hello >source")
 
-			for _, step := range []struct{ typed, then, want string }{
+			for _, step := range []struct{ args, followUp, want string }{
 				{"put source '" + file + "'", "true", "stored /my note"},
 				{"ls", "true", "my note"},
 				{"cat '" + file + "'", "true", "hello\n"},
@@ -42,16 +42,16 @@ func TestFirstHintsWorkAsPrinted(t *testing.T) {
 				{"sim banker", "true", "safe"},
 				{"run 'echo $((6 * 7)) apples'", "true", "42 apples\n"},
 			} {
-				refusal, err := shell("dfsctl " + step.typed)
+				refusal, err := runShell("dfsctl " + step.args)
 				_, hint, _ := strings.Cut(strings.TrimSpace(refusal), "\nnext: ")
 				if err == nil || !strings.HasPrefix(hint, "dfsctl ") || strings.Contains(refusal, "dfsctl: dfsctl") {
-					t.Fatalf("dfsctl %s: %v: %s", step.typed, err, refusal)
+					t.Fatalf("dfsctl %s: %v: %s", step.args, err, refusal)
 				}
 
-				out, err := shell(hint + " && " + step.then)
+				out, err := runShell(hint + " && " + step.followUp)
 
 				if err != nil || !strings.Contains(out, step.want) {
-					t.Errorf("dfsctl %s advises %s: %v: %s", step.typed, hint, err, out)
+					t.Errorf("dfsctl %s advises %s: %v: %s", step.args, hint, err, out)
 				}
 			}
 		})

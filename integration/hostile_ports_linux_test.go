@@ -32,20 +32,20 @@ type endpoint struct {
 // peerEndpoints returns all ways to open a stream to a peer.
 func peerEndpoints(p *harness.Peer) []endpoint {
 	self := p.Status().Self
-	tcp := func(addr string) func() (net.Conn, error) {
+	dialTCP := func(addr string) func() (net.Conn, error) {
 		return func() (net.Conn, error) { return net.DialTimeout("tcp", addr, 5*time.Second) }
 	}
-	unix := func(name string) func() (net.Conn, error) {
+	dialSocket := func(name string) func() (net.Conn, error) {
 		return func() (net.Conn, error) { return localrpc.Dial(context.Background(), p.Data, name) }
 	}
 	return []endpoint{
-		{"transport", tcp(self.Listen)}, {"dashboard", tcp(self.HTTP)},
-		{"control socket", unix(admin.SocketName)}, {"sidecar's socket", unix("plane.sock")},
+		{"transport", dialTCP(self.Listen)}, {"dashboard", dialTCP(self.HTTP)},
+		{"control socket", dialSocket(admin.SocketName)}, {"sidecar's socket", dialSocket("plane.sock")},
 	}
 }
 
-// mustClose fails the test unless the other side closes c within limit. It ignores what the other side sends.
-func mustClose(t *testing.T, what string, c net.Conn, limit time.Duration) {
+// wantClosed fails the test unless the other side closes c within limit. It ignores what the other side sends.
+func wantClosed(t *testing.T, what string, c net.Conn, limit time.Duration) {
 	began := time.Now()
 	c.SetReadDeadline(began.Add(limit))
 	if _, err := io.Copy(io.Discard, c); err != nil && os.IsTimeout(err) {
@@ -56,7 +56,7 @@ func mustClose(t *testing.T, what string, c net.Conn, limit time.Duration) {
 // processUsage is the memory and the number of descriptors of one process.
 type processUsage struct{ rss, peak, fds int64 }
 
-func usageOf(t *testing.T, pid int) (p processUsage) {
+func usageOf(t *testing.T, pid int) (usage processUsage) {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -64,16 +64,16 @@ func usageOf(t *testing.T, pid int) (p processUsage) {
 	}
 
 	for line := range strings.Lines(string(text)) {
-		f := strings.Fields(line)
-		if len(f) < 2 {
+		fields := strings.Fields(line)
+		if len(fields) < 2 {
 			continue
 		}
-		kib, _ := strconv.ParseInt(f[1], 10, 64)
-		switch f[0] {
+		kib, _ := strconv.ParseInt(fields[1], 10, 64)
+		switch fields[0] {
 		case "VmRSS:":
-			p.rss = kib << 10
+			usage.rss = kib << 10
 		case "VmHWM:":
-			p.peak = kib << 10
+			usage.peak = kib << 10
 		}
 	}
 
@@ -81,8 +81,8 @@ func usageOf(t *testing.T, pid int) (p processUsage) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.fds = int64(len(fds))
-	return p
+	usage.fds = int64(len(fds))
+	return usage
 }
 
 // driveUser writes files on one mount and reads them on another until stop is closed. It records the slowest operation.
@@ -94,7 +94,7 @@ type driveUser struct {
 	err   error
 }
 
-func startDriveUser(a, b *harness.Peer) *driveUser {
+func startDriveUser(writer, reader *harness.Peer) *driveUser {
 	u := &driveUser{stop: make(chan struct{}), ended: make(chan struct{})}
 	go func() {
 		defer close(u.ended)
@@ -107,23 +107,23 @@ func startDriveUser(a, b *harness.Peer) *driveUser {
 
 			name := fmt.Sprintf("used-%d", u.files%50)
 			data := seededBytes(uint64(u.files), 1+u.files*997%100_000)
-			began := time.Now()
-			u.err = os.WriteFile(a.Path(name), data, 0o644)
+			start := time.Now()
+			u.err = os.WriteFile(writer.Path(name), data, 0o644)
 			if u.err != nil {
 				return
 			}
-			got, err := os.ReadFile(b.Path(name))
+			got, err := os.ReadFile(reader.Path(name))
 			u.err = err
 			if err == nil && !bytes.Equal(got, data) {
 				u.err = fmt.Errorf("%s: %d of %d bytes", name, len(got), len(data))
 			}
-			u.worst = max(u.worst, time.Since(began))
+			u.worst = max(u.worst, time.Since(start))
 		}
 	}()
 	return u
 }
 
-func (u *driveUser) end(t *testing.T) {
+func (u *driveUser) stopAndCheck(t *testing.T) {
 	t.Helper()
 	close(u.stop)
 	<-u.ended
@@ -156,16 +156,16 @@ func trickleBytes(c net.Conn, first []byte) {
 func TestPeerWithstandsHostileConnections(t *testing.T) {
 	harness.Parallel(t)
 	const (
-		bound  = 20 * time.Second // 5 s for a handshake or a request, some margin, and twice that on a busy machine
-		growth = 96 << 20
+		closeLimit = 20 * time.Second // 5 s for a handshake or a request, some margin, and twice that on a busy machine
+		maxGrowth  = 96 << 20
 	)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(1)
-	all := peerEndpoints(p)
-	u := startDriveUser(p, c.Peer(2))
+	endpoints := peerEndpoints(p)
+	user := startDriveUser(p, c.Peer(2))
 	before := usageOf(t, p.Daemon())
 
-	join, err := tls.Dial("tcp", p.Status().Self.Listen,
+	joinConn, err := tls.Dial("tcp", p.Status().Self.Listen,
 		&tls.Config{InsecureSkipVerify: true, NextProtos: []string{"dfs-join/1"}})
 	if err != nil {
 		t.Fatal(err)
@@ -174,9 +174,9 @@ func TestPeerWithstandsHostileConnections(t *testing.T) {
 	frame := make([]byte, 32) // a request to join that announces the largest possible length
 	copy(frame, []byte{0xD5, 0xF5, 1, 1, 0, 0x10})
 	binary.BigEndian.PutUint32(frame[20:], 1<<32-1)
-	join.Write(frame)
-	mustClose(t, "a huge frame in a join", join, bound)
-	join.Close()
+	joinConn.Write(frame)
+	wantClosed(t, "a huge frame in a join", joinConn, closeLimit)
+	joinConn.Close()
 
 	noise := make([]byte, 1<<20)
 	rng := testenv.PCG(t, 3, 3)
@@ -186,7 +186,7 @@ func TestPeerWithstandsHostileConnections(t *testing.T) {
 
 	hello := append([]byte{22, 3, 1, 0x3f, 0xff, 1, 0, 0x3f, 0xfb}, noise[:64]...) // the start of a TLS hello of 16 KiB
 	post := "POST /v1/status HTTP/1.1\r\nHost: control\r\nContent-Length: 100000000000\r\n\r\n{\"path\":\""
-	slow := map[string][]byte{
+	partialMessages := map[string][]byte{
 		"nothing":                nil,
 		"half a hello":           hello,
 		"half a record":          {22, 3, 1, 0xff, 0xff},
@@ -197,36 +197,36 @@ func TestPeerWithstandsHostileConnections(t *testing.T) {
 			"chunked\r\n\r\nffffffffff\r\n{"),
 	}
 
-	var strangers sync.WaitGroup
-	for _, d := range all {
-		for name, first := range slow {
-			strangers.Go(func() {
-				conn, err := d.dial()
+	var clients sync.WaitGroup
+	for _, target := range endpoints {
+		for name, prefix := range partialMessages {
+			clients.Go(func() {
+				conn, err := target.dial()
 				if err != nil {
-					t.Errorf("%s: %v", d.name, err)
+					t.Errorf("%s: %v", target.name, err)
 					return
 				}
 				defer conn.Close()
-				strangers.Go(func() { trickleBytes(conn, first) })
-				mustClose(t, d.name+": "+name, conn, bound)
+				clients.Go(func() { trickleBytes(conn, prefix) })
+				wantClosed(t, target.name+": "+name, conn, closeLimit)
 			})
 		}
 		for range 20 {
-			strangers.Go(func() {
-				conn, err := d.dial()
+			clients.Go(func() {
+				conn, err := target.dial()
 				if err != nil {
-					t.Errorf("%s: %v", d.name, err)
+					t.Errorf("%s: %v", target.name, err)
 					return
 				}
 				defer conn.Close()
-				conn.SetWriteDeadline(time.Now().Add(bound))
+				conn.SetWriteDeadline(time.Now().Add(closeLimit))
 				conn.Write(noise)
-				mustClose(t, d.name+": noise", conn, bound)
+				wantClosed(t, target.name+": noise", conn, closeLimit)
 			})
 		}
 	}
 
-	strangers.Go(func() { // packets
+	clients.Go(func() { // packets
 		conn, err := net.Dial("udp", p.Status().Self.Listen)
 		if err != nil {
 			t.Error(err)
@@ -241,7 +241,7 @@ func TestPeerWithstandsHostileConnections(t *testing.T) {
 			conn.Write(noise[i : i+n])
 		}
 	})
-	strangers.Wait()
+	clients.Wait()
 
 	// Idle connections fill each port. Legitimate callers still get through.
 	const idlePerEndpoint = 1500
@@ -251,11 +251,11 @@ func TestPeerWithstandsHostileConnections(t *testing.T) {
 			conn.Close()
 		}
 	}()
-	for _, d := range all {
+	for _, target := range endpoints {
 		for range idlePerEndpoint {
-			conn, err := d.dial()
+			conn, err := target.dial()
 			if err != nil {
-				t.Fatalf("%s: %v after %d", d.name, err, len(idle))
+				t.Fatalf("%s: %v after %d", target.name, err, len(idle))
 			}
 			idle = append(idle, conn)
 		}
@@ -277,7 +277,7 @@ func TestPeerWithstandsHostileConnections(t *testing.T) {
 		t.Errorf("%d descriptors, %d before", during.fds, before.fds)
 	}
 	for i, conn := range idle {
-		mustClose(t, fmt.Sprintf("idle connection %d", i), conn, 3*bound)
+		wantClosed(t, fmt.Sprintf("idle connection %d", i), conn, 3*closeLimit)
 		if t.Failed() {
 			break
 		}
@@ -285,14 +285,14 @@ func TestPeerWithstandsHostileConnections(t *testing.T) {
 
 	after := usageOf(t, p.Daemon())
 	t.Logf("before %+v, among strangers %+v, after %+v", before, during, after)
-	if after.rss > before.rss+growth || after.peak > before.peak+growth {
+	if after.rss > before.rss+maxGrowth || after.peak > before.peak+maxGrowth {
 		t.Errorf("memory grew from %d to %d MiB, at the most %d", before.rss>>20, after.rss>>20, after.peak>>20)
 	}
 	if after.fds > before.fds+64 {
 		t.Errorf("%d descriptors, %d before", after.fds, before.fds)
 	}
 
-	u.end(t)
+	user.stopAndCheck(t)
 	c.WaitHealthy()
 	info, err := os.Stat(filepath.Clean(p.Log))
 	if err != nil || info.Size() > 256<<10 {

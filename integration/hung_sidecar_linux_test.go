@@ -23,16 +23,16 @@ func TestHungSidecarAndDrainRunNoTaskTwice(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
 
 	// programOf waits for the only process that sleeps for so many seconds, apart from an earlier one.
-	programOf := func(seconds string, earlier int) (pid int, all []int) {
+	awaitProgram := func(seconds string, earlierPID int) (pid int, pids []int) {
 		t.Helper()
 		eventually(t, "the program runs", func() error {
-			all = nil
+			pids = nil
 			files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
 			for _, f := range files {
 				if text, _ := os.ReadFile(f); string(text) == "sleep\x00"+seconds+"\x00" {
 					n, _ := strconv.Atoi(strings.Split(f, "/")[2])
-					all = append(all, n)
-					if n != earlier {
+					pids = append(pids, n)
+					if n != earlierPID {
 						pid = n
 					}
 				}
@@ -42,44 +42,44 @@ func TestHungSidecarAndDrainRunNoTaskTwice(t *testing.T) {
 			}
 			return nil
 		})
-		return pid, all
+		return pid, pids
 	}
 
 	seconds := "600." + strconv.Itoa(os.Getpid())
 	id := submitTask(c.Peer(1), "--", "sleep", seconds)
 	n := awaitRunning(t, c.Peer(1), id)
 	hung, other := c.Peer(n), c.Peer(3-n)
-	first, _ := programOf(seconds, 0)
+	firstPID, _ := awaitProgram(seconds, 0)
 
 	sidecar := hung.Sidecar()
 	if err := syscall.Kill(sidecar, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	second, all := programOf(seconds, first)
-	if len(all) != 1 {
+	secondPID, pids := awaitProgram(seconds, firstPID)
+	if len(pids) != 1 {
 		syscall.Kill(sidecar, syscall.SIGCONT)
-		t.Fatalf("the task runs twice: processes %v", all)
+		t.Fatalf("the task runs twice: processes %v", pids)
 	}
 
 	n = awaitRunning(t, other, id)
 	drained, spare := c.Peer(n), c.Peer(3-n)
-	peer := func(verb string, p *harness.Peer) {
+	runPeerCommand := func(verb string, p *harness.Peer) {
 		t.Helper()
 		if out, code := other.Ctl("peer", verb, p.Name()); code != 0 {
 			t.Fatal(out)
 		}
 	}
 
-	peer("drain", spare) // so that both tasks run on one peer
-	once := submitTask(spare, "--at-most-once", "--", "sleep", "1"+seconds)
-	program, _ := programOf("1"+seconds, 0)
-	peer("undrain", spare)
-	peer("drain", drained)
-	programOf(seconds, second) // the other task has moved
+	runPeerCommand("drain", spare) // so that both tasks run on one peer
+	atMostOnceID := submitTask(spare, "--at-most-once", "--", "sleep", "1"+seconds)
+	atMostOncePID, _ := awaitProgram("1"+seconds, 0)
+	runPeerCommand("undrain", spare)
+	runPeerCommand("drain", drained)
+	awaitProgram(seconds, secondPID) // the other task has moved
 
 	var info taskInfo
-	other.CtlJSON(&info, "task", "info", once)
-	if info.State != "running" || syscall.Kill(program, 0) != nil {
+	other.CtlJSON(&info, "task", "info", atMostOnceID)
+	if info.State != "running" || syscall.Kill(atMostOncePID, 0) != nil {
 		t.Errorf("after the drain: %+v", info)
 	}
 }

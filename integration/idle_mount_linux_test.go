@@ -42,51 +42,52 @@ func awaitRest(t *testing.T, c *harness.Cluster, p *harness.Peer) {
 	waitUntil(t, p.Name()+" rests", func() bool { return p.Status().Self.Resting && !leaderViewOf(t, c, p).Lease })
 }
 
-// changeWhileResting lets the kernel of reader cache all that it can, and changes that while reader rests.
-func changeWhileResting(t *testing.T, c *harness.Cluster, writer, reader *harness.Peer, freeze bool) {
+// checkChangesWhileResting lets the kernel of reader cache all that it can, and changes that while reader rests.
+func checkChangesWhileResting(t *testing.T, c *harness.Cluster, writer, reader *harness.Peer, freeze bool) {
 	dir := "for-" + reader.Name()
-	then := time.Unix(1e9, 0)
-	write := func(text string) { // size and time stay the same, so only a drop of the pages shows the change
+	fixedTime := time.Unix(1e9, 0)
+	writeContent := func(text string) { // size and time stay the same, so only a drop of the pages shows the change
 		must(t, os.WriteFile(writer.Path(dir, "file"), []byte(strings.Repeat(text, 1000)), 0o644))
-		must(t, os.Chtimes(writer.Path(dir, "file"), then, then))
+		must(t, os.Chtimes(writer.Path(dir, "file"), fixedTime, fixedTime))
 	}
 
 	must(t, os.Mkdir(reader.Path(dir), 0o755)) // it is delegated to reader
 	must(t, os.WriteFile(reader.Path(dir, "gone"), nil, 0o644))
-	write("old")
+	writeContent("old")
 	must(t, os.Symlink("file", writer.Path(dir, "link")))
 
-	const look = `echo $(ls) $(head -c 3 file) $(readlink link) $(stat -c %a .) $(test -e new && echo found)`
-	shell := exec.Command("sh", "-c", "cd "+reader.Path(dir)+"; "+look+"; read go; "+look+"; /bin/pwd")
-	in, err := shell.StdinPipe()
+	const describeScript = `echo $(ls) $(head -c 3 file) $(readlink link) $(stat -c %a .) $(test -e new && echo found)`
+	shell := exec.Command("sh", "-c",
+		"cd "+reader.Path(dir)+"; "+describeScript+"; read go; "+describeScript+"; /bin/pwd")
+	stdin, err := shell.StdinPipe()
 	must(t, err)
-	out, err := shell.StdoutPipe()
+	stdout, err := shell.StdoutPipe()
 	must(t, err)
 	must(t, shell.Start())
-	defer func() { _, _ = in.Close(), shell.Wait() }()
+	defer func() { _, _ = stdin.Close(), shell.Wait() }()
 
-	const before = "file gone link old file 755\n"
-	first := make([]byte, len(before))
-	if _, err := io.ReadFull(out, first); err != nil || string(first) != before {
-		t.Fatalf("%q, %v", first, err)
+	const wantBefore = "file gone link old file 755\n"
+	gotBefore := make([]byte, len(wantBefore))
+	if _, err := io.ReadFull(stdout, gotBefore); err != nil || string(gotBefore) != wantBefore {
+		t.Fatalf("%q, %v", gotBefore, err)
 	}
 
 	awaitRest(t, c, reader)
 	if freeze {
 		reader.Freeze()
 	}
-	write("new")
+	writeContent("new")
 	must(t, os.Rename(writer.Path(dir, "gone"), writer.Path(dir, "new")))
 	must(t, os.Remove(writer.Path(dir, "link")))
 	must(t, os.Symlink("new", writer.Path(dir, "link")))
 	must(t, os.Chmod(writer.Path(dir), 0o700))
-	must(t, in.Close())
+	must(t, stdin.Close())
 	if freeze {
 		reader.Thaw()
 	}
 
 	want := "file link new new new 700 found\n" + reader.Path(dir) + "\n"
-	if got, err := io.ReadAll(out); err != nil || string(got) != want {
+	if got, err := io.ReadAll(stdout); err != nil || string(got) != want {
 		t.Errorf("%s shows %q instead of %q: %v", reader.Name(), got, want, err)
 	}
 }
@@ -98,7 +99,7 @@ func TestRestingMountsShowNothingStale(t *testing.T) {
 		for _, freeze := range []bool{true, false}[:harness.SizeByTier(1, 2)] {
 			c := startResting(t, 4, opts)
 			for i, reader := range c.Peers() {
-				changeWhileResting(t, c, c.Peers()[(i+1)%4], reader, freeze)
+				checkChangesWhileResting(t, c, c.Peers()[(i+1)%4], reader, freeze)
 			}
 		}
 	})
@@ -112,14 +113,14 @@ func TestMountRestsUnderOlderLeader(t *testing.T) {
 		p.Terminate()
 		p.From = ""
 		p.Restart()
-		changeWhileResting(t, c, c.Peer(1), p, false)
+		checkChangesWhileResting(t, c, c.Peer(1), p, false)
 	})
 }
 
 func TestLaptopOnStandbySeesChangesAndTakesTasks(t *testing.T) {
 	harness.Parallel(t)
 	c := startResting(t, 2, harness.Options{})
-	idleWithOpenFiles(t, c, c.AddWithFlags("--no-store"), true)
+	checkIdleWithOpenFiles(t, c, c.AddWithFlags("--no-store"), true)
 }
 
 func TestLaptopRestsBesideServersWithoutStandby(t *testing.T) {
@@ -130,12 +131,12 @@ func TestLaptopRestsBesideServersWithoutStandby(t *testing.T) {
 	laptop.Terminate()
 	laptop.From = ""
 	laptop.Restart()
-	idleWithOpenFiles(t, c, laptop, false)
+	checkIdleWithOpenFiles(t, c, laptop, false)
 }
 
-// idleWithOpenFiles lets a laptop rest with an open file and a mapped one. Both must show what others write meanwhile,
-// the stores into the map must arrive, and tasks must reach the laptop.
-func idleWithOpenFiles(t *testing.T, c *harness.Cluster, laptop *harness.Peer, standby bool) {
+// checkIdleWithOpenFiles lets a laptop rest with an open file and a mapped one. Both must show what others write
+// meanwhile, the stores into the map must arrive, and tasks must reach the laptop.
+func checkIdleWithOpenFiles(t *testing.T, c *harness.Cluster, laptop *harness.Peer, standby bool) {
 	server := c.Peer(1)
 	overwrite := func(name, text string) {
 		f, err := os.OpenFile(server.Path(name), os.O_WRONLY|os.O_CREATE, 0o644)
@@ -152,19 +153,19 @@ os.chdir(sys.argv[1])
 f, m = os.open("open", os.O_RDONLY), mmap.mmap(os.open("mapped", os.O_RDWR), 0)
 m[3:] = b"own"
 while input() == "": print((m[:] + os.pread(f, 3, 0)).decode(), end="")`, laptop.Mount)
-	in, err := program.StdinPipe()
+	stdin, err := program.StdinPipe()
 	must(t, err)
-	out, err := program.StdoutPipe()
+	stdout, err := program.StdoutPipe()
 	must(t, err)
 	must(t, program.Start())
-	defer func() { _, _ = in.Close(), program.Wait() }()
+	defer func() { _, _ = stdin.Close(), program.Wait() }()
 
 	wantOutput := func(want string) {
 		t.Helper()
 		got := make([]byte, len(want))
-		_, err := io.WriteString(in, "\n")
+		_, err := io.WriteString(stdin, "\n")
 		must(t, err)
-		if _, err := io.ReadFull(out, got); err != nil || string(got) != want {
+		if _, err := io.ReadFull(stdout, got); err != nil || string(got) != want {
 			t.Fatalf("%q instead of %q: %v", got, want, err)
 		}
 	}
@@ -179,8 +180,8 @@ while input() == "": print((m[:] + os.pread(f, 3, 0)).decode(), end="")`, laptop
 	overwrite("open", "new")
 	overwrite("mapped", "new")
 	waitUntil(t, "it takes a task", func() bool { // at the latest when the servers are full
-		if out, code := server.Ctl("run", "--detach", "--", "sleep", "600"); code != 0 {
-			t.Fatal(out)
+		if stdout, code := server.Ctl("run", "--detach", "--", "sleep", "600"); code != 0 {
+			t.Fatal(stdout)
 		}
 		tasks, _ := server.Ctl("task", "list")
 		return strings.Contains(tasks, laptop.Name())

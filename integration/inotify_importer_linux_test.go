@@ -17,11 +17,11 @@ type importer struct {
 	t               *testing.T
 	watcher, writer *harness.Peer
 	watch           *harness.TreeWatch
-	marks           int
+	markerCount     int
 }
 
-func newImporter(t *testing.T, here, there *harness.Peer) *importer {
-	return &importer{t: t, watcher: here, writer: there, watch: harness.WatchTree(t, here.Mount)}
+func newImporter(t *testing.T, watcher, writer *harness.Peer) *importer {
+	return &importer{t: t, watcher: watcher, writer: writer, watch: harness.WatchTree(t, watcher.Mount)}
 }
 
 // startWriter starts a program that has written "half" to the file f. Its function add commits further bytes.
@@ -36,8 +36,8 @@ func (imp *importer) startWriter(name string) *harness.Python {
 // catchUp returns the events up to a new file's event of this kind.
 func (imp *importer) catchUp(kind string) []string {
 	imp.t.Helper()
-	imp.marks++
-	name := fmt.Sprint("mark", imp.marks)
+	imp.markerCount++
+	name := fmt.Sprint("mark", imp.markerCount)
 	eventually(imp.t, "a file is written", func() error { return writeFile(imp.writer.Path(name), []byte("x")) })
 	return awaitEvents(imp.t, imp.watch, kind+" "+name)
 }
@@ -68,25 +68,25 @@ func (imp *importer) finishAndImport(py *harness.Python, name string) {
 func TestCloseWriteIsNotSentForUnfinishedFile(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, withInotify(harness.Options{Net: true, Args: longCutOffArgs}))
-	here := c.Peer(1)
-	there := c.AddWithFlags("--no-store")
-	imp := newImporter(t, here, there)
+	watcher := c.Peer(1)
+	writer := c.AddWithFlags("--no-store")
+	imp := newImporter(t, watcher, writer)
 	imp.finishAndImport(imp.startWriter("slow"), "slow")
 
 	rewriter := imp.startWriter("slow")
 	c.Cut(1, 2)
-	waitUntil(t, "the writer is cut off", func() bool { return !there.Status().Self.Ready })
+	waitUntil(t, "the writer is cut off", func() bool { return !writer.Status().Self.Ready })
 	c.Heal()
 	imp.wantNoCloseWrite("slow")
-	there.Crash()
+	writer.Crash()
 	imp.wantNoCloseWrite("slow")
 	imp.finishAndImport(rewriter, "slow")
 
-	y := imp.startWriter("killed")
+	killedWriter := imp.startWriter("killed")
 	// The journal gets a file in a new directory, and the next daemon commits it.
-	y.Must(t, `os.mkdir("new"); f = rw("new/journaled"); os.fchmod(f, 0o644); add(b"half")`)
-	there.Kill()
-	there.Restart()
+	killedWriter.Must(t, `os.mkdir("new"); f = rw("new/journaled"); os.fchmod(f, 0o644); add(b"half")`)
+	writer.Kill()
+	writer.Restart()
 	imp.wantNoCloseWrite("killed", "new/journaled")
 }
 
@@ -94,42 +94,42 @@ func TestCloseWriteIsNotSentForUnfinishedFile(t *testing.T) {
 func TestCloseWriteIsNotSentForFileCutByPowerLoss(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
-	d := harness.NewLoopDisk(t, "ext4", 4<<30)
-	data := []string{filepath.Join(d.Dir, "data"), filepath.Join(t.TempDir(), "data")}
+	loopDisk := harness.NewLoopDisk(t, "ext4", 4<<30)
+	dataDirs := []string{filepath.Join(loopDisk.Dir, "data"), filepath.Join(t.TempDir(), "data")}
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })
 	c := harness.Start(t, 1, withInotify(harness.Options{
 		Args:   longCutOffArgs,
 		From:   harness.Releases[i].Programs(t),
-		DataOf: func(n int) string { return data[n-1] },
+		DataOf: func(n int) string { return dataDirs[n-1] },
 	}))
 
-	there := c.Peer(1)
-	here := c.AddWithFlags("--no-store")
-	here.Kill()
-	here.From = ""
+	writer := c.Peer(1)
+	watcher := c.AddWithFlags("--no-store")
+	watcher.Kill()
+	watcher.From = ""
 
-	here.Restart()
-	imp := newImporter(t, here, there)
+	watcher.Restart()
+	imp := newImporter(t, watcher, writer)
 
-	size := func() int64 {
+	fileSize := func() int64 {
 		st, err := os.Stat(imp.watcher.Path("f"))
 		must(t, err)
 		return st.Size()
 	}
 
 	for range 5 { // by chance the peer may have synced just before a cut
-		must(t, writeSynced(there.Path("f"), seededBytes(1, 64<<10)))
+		must(t, writeSynced(writer.Path("f"), seededBytes(1, 64<<10)))
 		awaitEvents(t, imp.watch, "CLOSE_WRITE f")
-		startPython(t, there.Mount).Must(t,
+		startPython(t, writer.Mount).Must(t,
 			`f = rw("f", os.O_APPEND); os.write(f, os.urandom(9999)); os.close(os.dup(f))`)
 
-		before := size()
-		d.CutPower(t)
-		there.Kill()
-		d.Replug(t)
-		there.Restart()
+		before := fileSize()
+		loopDisk.CutPower(t)
+		writer.Kill()
+		loopDisk.Replug(t)
+		writer.Restart()
 		imp.wantNoCloseWrite("f")
-		if size() < before {
+		if fileSize() < before {
 			return
 		}
 	}
@@ -164,13 +164,13 @@ func TestOlderDaemonNeverInheritsEchoedCalls(t *testing.T) {
 	py := startPython(t, p.Mount)
 	py.Must(t, `f = rw("f")`)
 
-	set := func(text string) { must(t, os.WriteFile(filepath.Join(p.Data, "dfsd.toml"), []byte(text), 0o600)) }
+	writeConfig := func(text string) { must(t, os.WriteFile(filepath.Join(p.Data, "dfsd.toml"), []byte(text), 0o600)) }
 	downgradeWhileEchoing := func() {
 		installPrograms(t, newer, programs)
-		set(`inotify = "watched"`)
+		writeConfig(`inotify = "watched"`)
 		p.Reload()
 		imp.catchUp("CREATE") // this level has no CLOSE_WRITE
-		set("")               // or 0.4.0 would refuse the setting
+		writeConfig("")       // or 0.4.0 would refuse the setting
 		installPrograms(t, older, programs)
 	}
 
@@ -186,13 +186,13 @@ func TestOlderDaemonNeverInheritsEchoedCalls(t *testing.T) {
 	py.Must(t, `os.write(f, b"x"); os.fsync(f)`)
 
 	downgradeWhileEchoing()
-	orphan := echoPID(t, p)
+	orphanPID := echoPID(t, p)
 	p.Crash()
 	p.WaitReady()
 	py.Want(t, `os.write(f, b"y")`, "ENOTCONN")
 	mustRead(t, p.Path("f"), []byte("x"))
 	waitUntil(t, "dfs-echo has ended with its daemon", func() bool {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", orphan))
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", orphanPID))
 		return err != nil || strings.Contains(string(stat), ") Z ")
 	})
 }

@@ -65,18 +65,18 @@ func awaitEvents(t *testing.T, w *harness.TreeWatch, want ...string) (got []stri
 func TestInotifyReportsEveryKindOfRemoteChange(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, withInotify(harness.Options{}))
-	there, here := c.Peer(1), c.Peer(2)
-	w := harness.WatchTree(t, here.Mount)
-	harness.Shell(t, there.Mount, "mkdir busy; cp /bin/pwd busy")
+	writer, watcher := c.Peer(1), c.Peer(2)
+	watch := harness.WatchTree(t, watcher.Mount)
+	harness.Shell(t, writer.Mount, "mkdir busy; cp /bin/pwd busy")
 
-	var complaints bytes.Buffer
+	var stderr bytes.Buffer
 	loop := exec.CommandContext(t.Context(), "sh", "-ec",
 		`until [ -e done ]; do [ "$(./pwd -P)" = "$0" ]; [ "$(readlink /proc/$$/cwd)" = "$0" ]; done`,
-		here.Path("busy"))
-	loop.Dir = here.Path("busy")
-	loop.Stderr = &complaints
+		watcher.Path("busy"))
+	loop.Dir = watcher.Path("busy")
+	loop.Stderr = &stderr
 	must(t, loop.Start())
-	inside := harness.WatchTree(t, here.Path("busy"))
+	innerWatch := harness.WatchTree(t, watcher.Path("busy"))
 
 	for _, step := range [][]string{
 		{"echo a >file", "CREATE file", "MODIFY file", "CLOSE_WRITE file"},
@@ -90,17 +90,17 @@ func TestInotifyReportsEveryKindOfRemoteChange(t *testing.T) {
 		{"rm soft folder/new", "DELETE soft", "DELETE folder/new"},
 		{"rmdir folder", "DELETE folder"},
 	} {
-		harness.Shell(t, there.Mount, "touch busy busy/pwd; "+step[0])
-		awaitEvents(t, w, step[1:]...)
+		harness.Shell(t, writer.Mount, "touch busy busy/pwd; "+step[0])
+		awaitEvents(t, watch, step[1:]...)
 	}
 
-	awaitEvents(t, inside, "ATTRIB pwd")
-	must(t, os.WriteFile(there.Path("busy", "done"), nil, 0o644))
+	awaitEvents(t, innerWatch, "ATTRIB pwd")
+	must(t, os.WriteFile(writer.Path("busy", "done"), nil, 0o644))
 	if err := loop.Wait(); err != nil {
-		t.Errorf("the shell: %v: %s", err, &complaints)
+		t.Errorf("the shell: %v: %s", err, &stderr)
 	}
-	mustRead(t, here.Path("hard"), []byte("a\nb\n"))
-	harness.WantSameTree(t, "the watched mount", harness.ReadTree(t, here.Mount), harness.ReadTree(t, there.Mount))
+	mustRead(t, watcher.Path("hard"), []byte("a\nb\n"))
+	harness.WantSameTree(t, "the watched mount", harness.ReadTree(t, watcher.Mount), harness.ReadTree(t, writer.Mount))
 }
 
 // Both peers create, rename and remove the same few names. On each, a listing that is kept from events ends right.
@@ -112,12 +112,12 @@ func TestInotifyEventsAddUpToListing(t *testing.T) {
 	listings := []map[string]bool{{}, {}}
 
 	for range harness.SizeByTier(5, 100) {
-		var both sync.WaitGroup
+		var wg sync.WaitGroup
 		for _, p := range c.Peers() {
-			own := rand.New(rand.NewPCG(random.Uint64(), 0))
-			both.Go(func() { shuffleNames(t, p, own) })
+			rng := rand.New(rand.NewPCG(random.Uint64(), 0))
+			wg.Go(func() { shuffleNames(t, p, rng) })
 		}
-		both.Wait()
+		wg.Wait()
 
 		want := slices.Sorted(strings.FieldsSeq(harness.Shell(t, c.Peer(1).Mount, "ls")))
 		for i, listing := range listings {
@@ -137,11 +137,11 @@ func TestInotifyEventsAddUpToListing(t *testing.T) {
 }
 
 func shuffleNames(t *testing.T, p *harness.Peer, random *rand.Rand) {
-	name := func() string { return p.Path(fmt.Sprint(random.IntN(16))) }
+	randomPath := func() string { return p.Path(fmt.Sprint(random.IntN(16))) }
 	changes := []func() error{
-		func() error { return os.WriteFile(name(), []byte("text"), 0o644) },
-		func() error { return os.Rename(name(), name()) },
-		func() error { return os.Remove(name()) },
+		func() error { return os.WriteFile(randomPath(), []byte("text"), 0o644) },
+		func() error { return os.Rename(randomPath(), randomPath()) },
+		func() error { return os.Remove(randomPath()) },
 	}
 	for range 40 {
 		if err := changes[random.IntN(len(changes))](); err != nil && !os.IsNotExist(err) {

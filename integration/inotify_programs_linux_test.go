@@ -21,17 +21,17 @@ type watcherPrograms struct {
 	home, folder string
 }
 
-// shell returns a command that runs in the home, with the folder as $0.
-func (w watcherPrograms) shell(lines string) *exec.Cmd {
-	cmd := exec.Command("sh", "-ec", lines, w.folder)
+// shellCommand returns a command that runs in the home, with the folder as $0.
+func (w watcherPrograms) shellCommand(script string) *exec.Cmd {
+	cmd := exec.Command("sh", "-ec", script, w.folder)
 	cmd.Dir, cmd.Env = w.home, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + w.home, "DISPLAY=:99",
 		"DBUS_SESSION_BUS_ADDRESS=disabled:", "TMPDIR=" + w.home}
 	return cmd
 }
 
 // start runs lines until the test ends. Their output goes to the file NAME.out.
-func (w watcherPrograms) start(name, lines string) {
-	cmd := w.shell("exec >>" + name + ".out 2>&1; " + lines)
+func (w watcherPrograms) start(name, script string) {
+	cmd := w.shellCommand("exec >>" + name + ".out 2>&1; " + script)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	must(w.t, w.host.Do(cmd.Start))
 	w.t.Cleanup(func() {
@@ -44,7 +44,7 @@ func (w watcherPrograms) start(name, lines string) {
 }
 
 // awaitOutput repeats lines until their output matches. Paths in the output become relative to the folder.
-func (w watcherPrograms) awaitOutput(lines, pattern string) {
+func (w watcherPrograms) awaitOutput(script, pattern string) {
 	w.t.Helper()
 	var out []byte
 	defer func() {
@@ -52,9 +52,9 @@ func (w watcherPrograms) awaitOutput(lines, pattern string) {
 			w.t.Logf("it printed %q", out)
 		}
 	}()
-	waitUntil(w.t, fmt.Sprintf("%s prints %q", lines, pattern), func() bool {
+	waitUntil(w.t, fmt.Sprintf("%s prints %q", script, pattern), func() bool {
 		err := w.host.Do(func() (err error) {
-			out, err = w.shell(lines).CombinedOutput()
+			out, err = w.shellCommand(script).CombinedOutput()
 			return err
 		})
 		return err == nil && regexp.MustCompile(pattern).MatchString(strings.ReplaceAll(string(out), w.folder+"/", ""))
@@ -108,12 +108,12 @@ func startWatcherPrograms(t *testing.T, p *harness.Peer) watcherPrograms {
 // awaitState waits until pcmanfm and MiniDLNA show what is in a folder.
 func (w watcherPrograms) awaitState(folder string) {
 	w.t.Helper()
-	exactly := func(lines string) string {
-		words := slices.Sorted(strings.FieldsSeq(harness.Shell(w.t, folder, lines)))
+	exactPattern := func(script string) string {
+		words := slices.Sorted(strings.FieldsSeq(harness.Shell(w.t, folder, script)))
 		return "^" + regexp.QuoteMeta(strings.Join(words, " ")) + "\n$"
 	}
-	w.awaitOutput(windowNamesCmd, exactly("ls"))
-	w.awaitOutput(dlnaSongsCmd, exactly(`find * -name '*.mp3' -printf '%p|%s\n'`))
+	w.awaitOutput(windowNamesCmd, exactPattern("ls"))
+	w.awaitOutput(dlnaSongsCmd, exactPattern(`find * -name '*.mp3' -printf '%p|%s\n'`))
 }
 
 func TestWatchingProgramsSeeRemoteChanges(t *testing.T) {
@@ -137,13 +137,13 @@ func TestWatchingProgramsSeeRemoteChanges(t *testing.T) {
 	}
 
 	c := harness.Start(t, 2, withInotify(harness.Options{}))
-	local := t.TempDir()
-	there := c.Peer(1)
+	sourceDir := t.TempDir()
+	writer := c.Peer(1)
 	watchers := startWatcherPrograms(t, c.Peer(2))
-	harness.Shell(t, local, `ffmpeg -v error -f lavfi -i sine=d=1 -f mp3 song; touch -d yesterday song
+	harness.Shell(t, sourceDir, `ffmpeg -v error -f lavfi -i sine=d=1 -f mp3 song; touch -d yesterday song
 		mkdir -p album/cd; cp song album/1.mp3; cp song album/cd/2.mp3`)
 
-	for _, step := range []struct{ lines, inotifywait, gio, smbclient string }{
+	for _, step := range []struct{ script, inotifywait, gio, smbclient string }{
 		{`cp "$0/song" a.mp3`, "CLOSE_WRITE,CLOSE a.mp3", "a.mp3: created", "0001 a.mp3"},
 		{`rsync -a "$0/song" b.mp3`, "MOVED_TO b.mp3", " b.mp3", "000[15] b.mp3"},
 		{`cat "$0/song" >>b.mp3`, "MODIFY b.mp3", "b.mp3: changed", "0003 b.mp3"},
@@ -157,11 +157,11 @@ func TestWatchingProgramsSeeRemoteChanges(t *testing.T) {
 		{"rm -r synced", "DELETE,ISDIR synced", "synced: deleted", "0002 synced"},
 	} {
 		harness.Shell(t, watchers.home, "truncate -s 0 inotifywait.out gio.out smbclient.out")
-		harness.Shell(t, there.Mount, step.lines, local, harness.Program("dfsctl"))
+		harness.Shell(t, writer.Mount, step.script, sourceDir, harness.Program("dfsctl"))
 		watchers.awaitOutput("cat inotifywait.out", step.inotifywait)
 		watchers.awaitOutput("cat gio.out", step.gio)
 		watchers.awaitOutput("cat smbclient.out", step.smbclient)
-		watchers.awaitState(there.Mount)
+		watchers.awaitState(writer.Mount)
 	}
 }
 
@@ -173,17 +173,17 @@ func TestMediaServerSeesChangesDespiteListings(t *testing.T) {
 		harness.NeedProgram(t, program, pkg)
 	}
 	c := harness.Start(t, 2, withInotify(harness.Options{}))
-	there, here := c.Peer(1), c.Peer(2)
-	watchers := watcherPrograms{t, harness.Hosts(t, 1, nil)[0], t.TempDir(), here.Mount}
+	writer, watcher := c.Peer(1), c.Peer(2)
+	watchers := watcherPrograms{t, harness.Hosts(t, 1, nil)[0], t.TempDir(), watcher.Mount}
 	harness.Shell(t, watchers.home,
 		"mkdir album; ffmpeg -v error -f lavfi -i sine=d=1 album/song.mp3; chmod 755 album/*")
 	watchers.startMiniDLNA()
 	watchers.start("ls", `while :; do ls -l "$0" >/dev/null || :; done`)
 
 	for _, step := range []string{`cp -a "$0/album" new$i`, "mv new$i old$i", `cp -a "$0/album/song.mp3" old$i/2.mp3`} {
-		harness.Shell(t, there.Mount, "for i in $(seq 0 9); do "+step+"; done", watchers.home)
-		songs := harness.Shell(t, there.Mount, `find * -name '*.mp3' -printf '%p|%s\n' | sort | xargs`)
+		harness.Shell(t, writer.Mount, "for i in $(seq 0 9); do "+step+"; done", watchers.home)
+		songs := harness.Shell(t, writer.Mount, `find * -name '*.mp3' -printf '%p|%s\n' | sort | xargs`)
 		watchers.awaitOutput(dlnaSongsCmd, "^"+regexp.QuoteMeta(strings.TrimSpace(songs))+"\n$")
 	}
-	t.Logf("%+v", here.Status().Self.Inotify)
+	t.Logf("%+v", watcher.Status().Self.Inotify)
 }

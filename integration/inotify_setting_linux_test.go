@@ -18,51 +18,53 @@ func TestInotifySettingTurnsEventsOnAndOff(t *testing.T) {
 	harness.Parallel(t)
 	pgrep := harness.NeedProgram(t, "pgrep", "procps")
 	c := startResting(t, 2, harness.Options{})
-	there, here := c.Peer(1), c.Peer(2)
-	harness.Shell(t, here.Mount, "mkdir watched other")
-	w := harness.WatchTree(t, here.Path("watched"))
+	writer, watcher := c.Peer(1), c.Peer(2)
+	harness.Shell(t, watcher.Mount, "mkdir watched other")
+	watch := harness.WatchTree(t, watcher.Path("watched"))
 
-	link := func(name string) { must(t, os.Symlink("nowhere", there.Path(name))) } // causes exactly one event
-	hasProcess := func() bool { return exec.Command(pgrep, "-P", fmt.Sprint(here.Daemon()), "dfs-echo").Run() == nil }
-	set := func(value string) {
-		if out, code := here.Dfsd("config", "set", "inotify", value); code != 0 {
+	createLink := func(name string) { must(t, os.Symlink("nowhere", writer.Path(name))) } // causes exactly one event
+	hasProcess := func() bool {
+		return exec.Command(pgrep, "-P", fmt.Sprint(watcher.Daemon()), "dfs-echo").Run() == nil
+	}
+	setInotify := func(value string) {
+		if out, code := watcher.Dfsd("config", "set", "inotify", value); code != 0 {
 			t.Fatal(out)
 		}
 	}
 
 	checkOff := func(name string) {
-		w.Take()
-		link(name)
-		_, err := os.Lstat(here.Path(name))
+		watch.Take()
+		createLink(name)
+		_, err := os.Lstat(watcher.Path(name))
 		must(t, err)
-		awaitRest(t, c, here) // takes far longer than an event
-		if events, st := w.Take(), here.Status().Self.Inotify; len(events) > 0 || st != nil || hasProcess() {
+		awaitRest(t, c, watcher) // takes far longer than an event
+		if events, st := watch.Take(), watcher.Status().Self.Inotify; len(events) > 0 || st != nil || hasProcess() {
 			t.Fatalf("while off: events %q, status %+v, a process: %v", events, st, hasProcess())
 		}
 	}
 	checkOff("watched/default")
 
-	set("watched")
-	awaitEvents(t, w, "ATTRIB .")
-	if out, _ := here.Ctl("status"); !strings.Contains(out, "may have missed changes") || !hasProcess() {
+	setInotify("watched")
+	awaitEvents(t, watch, "ATTRIB .")
+	if out, _ := watcher.Ctl("status"); !strings.Contains(out, "may have missed changes") || !hasProcess() {
 		t.Errorf("after a reload: a process: %v\n%s", hasProcess(), out)
 	}
 
-	other, err := os.Open(here.Path("other")) // keeps it in the kernel
+	otherDir, err := os.Open(watcher.Path("other")) // keeps it in the kernel
 	must(t, err)
-	defer other.Close()
-	awaitRest(t, c, here)
+	defer otherDir.Close()
+	awaitRest(t, c, watcher)
 
-	before := here.InotifyChanges()
-	link("other/unheard")
-	link("watched/resting")
-	awaitEvents(t, w, "CREATE resting")
-	awaitRest(t, c, here)
-	if n := here.InotifyChanges() - before; n != 1 {
+	before := watcher.InotifyChanges()
+	createLink("other/unheard")
+	createLink("watched/resting")
+	awaitEvents(t, watch, "CREATE resting")
+	awaitRest(t, c, watcher)
+	if n := watcher.InotifyChanges() - before; n != 1 {
 		t.Errorf("%d changes were repeated, but one was watched", n)
 	}
 
-	set("off")
+	setInotify("off")
 	checkOff("watched/again")
 }
 

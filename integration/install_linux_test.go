@@ -16,11 +16,11 @@ import (
 func checkOutSource(t *testing.T, commit string, archive bool) string {
 	t.Helper()
 	src := t.TempDir()
-	get := `git clone -q "$(git rev-parse --show-toplevel)" "$0" && git -C "$0" checkout -q --detach "$1"`
+	script := `git clone -q "$(git rev-parse --show-toplevel)" "$0" && git -C "$0" checkout -q --detach "$1"`
 	if archive {
-		get = `cd "$(git rev-parse --show-toplevel)" && git archive "$1" | tar -x -C "$0"`
+		script = `cd "$(git rev-parse --show-toplevel)" && git archive "$1" | tar -x -C "$0"`
 	}
-	harness.Shell(t, ".", get, src, commit)
+	harness.Shell(t, ".", script, src, commit)
 	return src
 }
 
@@ -29,29 +29,30 @@ func checkOutSource(t *testing.T, commit string, archive bool) string {
 func TestBuildsAreIdentical(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "make", "make")
-	const sums = `find . -type f -exec sha256sum {} + | sort -k 2; find . -type l -printf '%p %l\n' | sort`
+	const checksumScript = `find . -type f -exec sha256sum {} + | sort -k 2; find . -type l -printf '%p %l\n' | sort`
 	commit := strings.TrimSpace(harness.Shell(t, ".", "git rev-parse HEAD"))
 
-	var made []string
+	var checksums []string
 	for _, archive := range []bool{false, true} {
 		src := checkOutSource(t, commit, archive)
-		to := t.TempDir()
-		harness.Shell(t, src, `make install PREFIX=/usr/local DESTDIR="$0"`, to)
-		made = append(made, harness.Shell(t, to, sums))
-		if v := harness.Shell(t, to, "usr/local/bin/dfsctl --version"); !strings.Contains(v, "."+commit[:7]+" ") {
-			t.Errorf("the version of %s is %s", commit, v)
+		destDir := t.TempDir()
+		harness.Shell(t, src, `make install PREFIX=/usr/local DESTDIR="$0"`, destDir)
+		checksums = append(checksums, harness.Shell(t, destDir, checksumScript))
+		if out := harness.Shell(t, destDir, "usr/local/bin/dfsctl --version"); !strings.Contains(out,
+			"."+commit[:7]+" ") {
+			t.Errorf("the version of %s is %s", commit, out)
 		}
-		harness.Shell(t, src, `make uninstall PREFIX=/usr/local DESTDIR="$0"`, to)
-		if left := harness.Shell(t, to, "find . ! -type d"); left != "" {
-			t.Errorf("make uninstall leaves %s", left)
+		harness.Shell(t, src, `make uninstall PREFIX=/usr/local DESTDIR="$0"`, destDir)
+		if leftovers := harness.Shell(t, destDir, "find . ! -type d"); leftovers != "" {
+			t.Errorf("make uninstall leaves %s", leftovers)
 		}
 	}
 
-	if made[0] != made[1] {
-		t.Errorf("a clone makes\n%s\nan archive makes\n%s", made[0], made[1])
+	if checksums[0] != checksums[1] {
+		t.Errorf("a clone makes\n%s\nan archive makes\n%s", checksums[0], checksums[1])
 	}
-	if !strings.Contains(made[0], "man8/dfsd.8\n") {
-		t.Errorf("no manual in %s", made[0])
+	if !strings.Contains(checksums[0], "man8/dfsd.8\n") {
+		t.Errorf("no manual in %s", checksums[0])
 	}
 }
 
@@ -59,12 +60,12 @@ func TestBuildsAreIdentical(t *testing.T) {
 func TestInstallNeedsGoOnlyIfProgramsAreOutdated(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "make", "make")
-	src, to := checkOutSource(t, "HEAD", true), t.TempDir()
+	src, destDir := checkOutSource(t, "HEAD", true), t.TempDir()
 	const withoutGo = `make install GO=/absent/go DESTDIR="$0"`
 
-	harness.Shell(t, src, "make build && cp -a bin built && "+withoutGo, to)
+	harness.Shell(t, src, "make build && cp -a bin built && "+withoutGo, destDir)
 
-	harness.Shell(t, to, "grep -q go-fuse usr/local/share/doc/dfs/third-party-notices")
+	harness.Shell(t, destDir, "grep -q go-fuse usr/local/share/doc/dfs/third-party-notices")
 	for _, change := range []string{
 		"rm -r bin",
 		"rm bin/dfsplane",
@@ -77,7 +78,7 @@ func TestInstallNeedsGoOnlyIfProgramsAreOutdated(t *testing.T) {
 		harness.Shell(t, src, `rm -rf bin && cp -a built bin && find . -exec touch -h -d 2002-01-01 {} + &&
 			make -n install >plan && ! grep /dfsplane plan`)
 
-		out := harness.Shell(t, src, change+"; "+withoutGo+" 2>&1 || echo failed", to)
+		out := harness.Shell(t, src, change+"; "+withoutGo+" 2>&1 || echo failed", destDir)
 
 		if !strings.Contains(out, "/absent/go build") || !strings.HasSuffix(out, "failed\n") {
 			t.Errorf("after %s, make install does not build:\n%s", change, out)
@@ -94,49 +95,51 @@ func TestInstallAndUpgradeWorkOnCleanMachine(t *testing.T) {
 	harness.NeedFUSE(t)
 	root := harness.DebianRoot(t, "fuse3", "mount", "systemd", "dbus")
 
-	work := t.TempDir()
-	made, dist := filepath.Join(work, "made"), filepath.Join(work, "dist")
-	harness.Shell(t, work, `git clone -q "$0" clone && make -C clone install PREFIX=/usr DESTDIR="$1"`,
-		strings.TrimSpace(harness.Shell(t, ".", "git rev-parse --show-toplevel")), made)
+	workDir := t.TempDir()
+	installDir, distDir := filepath.Join(workDir, "made"), filepath.Join(workDir, "dist")
+	harness.Shell(t, workDir, `git clone -q "$0" clone && make -C clone install PREFIX=/usr DESTDIR="$1"`,
+		strings.TrimSpace(harness.Shell(t, ".", "git rev-parse --show-toplevel")), installDir)
 	scripts, err := filepath.Abs("testdata")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	inRoot := func(t *testing.T, script string, given ...string) {
+	runInRoot := func(t *testing.T, script string, extraArgs ...string) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		args := []string{"--mount", "--pid", "--net", "--fork", "--kill-child", "--mount-proc", "sh",
-			filepath.Join(scripts, "root.sh"), root, filepath.Join(scripts, script), scripts, made}
-		cmd := exec.CommandContext(ctx, "unshare", append(args, given...)...)
+			filepath.Join(scripts, "root.sh"), root, filepath.Join(scripts, script), scripts, installDir}
+		cmd := exec.CommandContext(ctx, "unshare", append(args, extraArgs...)...)
 		cmd.WaitDelay = time.Second
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%v\n%s", err, out)
 		}
 	}
-	restarts := func(t *testing.T, archive string, orders ...string) {
+	checkRestarts := func(t *testing.T, archive string, orders ...string) {
 		harness.NeedNet(t)
 		harness.Shell(t, scripts, `timeout 30m unshare --mount --pid --net --kill-child --mount-proc \
 			bash "$PWD/three-machines.sh" "$0" "$@"`, append([]string{root, t.TempDir(), archive}, orders...)...)
 	}
-	t.Run("copied", func(t *testing.T) { inRoot(t, "copied.sh") })
+	t.Run("copied", func(t *testing.T) { runInRoot(t, "copied.sh") })
 	if !harness.Soak() { // making the packages takes minutes, so the short form copies the files
-		last := harness.Releases[len(harness.Releases)-1]
-		t.Run("upgrade", func(t *testing.T) { inRoot(t, "upgrade.sh", last.Programs(t)) })
+		lastRelease := harness.Releases[len(harness.Releases)-1]
+		t.Run("upgrade", func(t *testing.T) { runInRoot(t, "upgrade.sh", lastRelease.Programs(t)) })
 		t.Run("restarts", func(t *testing.T) {
-			harness.Shell(t, made, `tar -cf "$0/made.tar" usr`, work)
-			restarts(t, work+"/made.tar", "c b a")
+			harness.Shell(t, installDir, `tar -cf "$0/made.tar" usr`, workDir)
+			checkRestarts(t, workDir+"/made.tar", "c b a")
 		})
 		return
 	}
 
-	harness.Shell(t, work, `make -C clone package ARCHES="$(go env GOARCH)" && mv clone/dist "$0" &&
-		cp "$0"/*.deb dfs.deb`, dist)
-	t.Run("package", func(t *testing.T) { inRoot(t, "package.sh", dist) })
+	harness.Shell(t, workDir, `make -C clone package ARCHES="$(go env GOARCH)" && mv clone/dist "$0" &&
+		cp "$0"/*.deb dfs.deb`, distDir)
+	t.Run("package", func(t *testing.T) { runInRoot(t, "package.sh", distDir) })
 	t.Run("upgrade", func(t *testing.T) {
-		harness.EachRelease(t, func(t *testing.T, r *harness.Release) { inRoot(t, "upgrade.sh", dist, r.Programs(t)) })
+		harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
+			runInRoot(t, "upgrade.sh", distDir, r.Programs(t))
+		})
 	})
 	t.Run("restarts", func(t *testing.T) {
-		restarts(t, work+"/dfs.deb", "a b c", "a c b", "b a c", "b c a", "c a b", "c b a")
+		checkRestarts(t, workDir+"/dfs.deb", "a b c", "a c b", "b a c", "b c a", "c a b", "c b a")
 	})
 }

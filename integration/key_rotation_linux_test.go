@@ -16,13 +16,13 @@ import (
 func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 4, Args: []string{"--cut-off-after", "5s"}})
-	first, away := c.Peer(1), c.Peer(3)
+	first, absent := c.Peer(1), c.Peer(3)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var rotating sync.WaitGroup
-	stop := func() { cancel(); rotating.Wait() }
-	defer stop()
-	for _, p := range otherPeers(c, away) {
+	stopRotating := func() { cancel(); rotating.Wait() }
+	defer stopRotating()
+	for _, p := range otherPeers(c, absent) {
 		rotating.Go(func() {
 			for ctx.Err() == nil {
 				p.Ctl("cluster", "encrypt", "--rotate") // fails while p is dead
@@ -30,55 +30,55 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 		})
 	}
 
-	files := uint64(0)
-	write := func() {
-		from := first.Status().Cluster.DataKey
-		waitUntil(t, "the keys are rotated", func() bool { return first.Status().Cluster.DataKey > from })
-		f, err := os.Create(first.Path(fmt.Sprint(files)))
+	fileCount := uint64(0)
+	writeAfterRotation := func() {
+		oldKey := first.Status().Cluster.DataKey
+		waitUntil(t, "the keys are rotated", func() bool { return first.Status().Cluster.DataKey > oldKey })
+		f, err := os.Create(first.Path(fmt.Sprint(fileCount)))
 		must(t, err)
-		_, err = f.Write(seededBytes(files, 20_000))
+		_, err = f.Write(seededBytes(fileCount, 20_000))
 		must(t, err)
 		must(t, f.Sync())
 		must(t, f.Close())
-		files++
+		fileCount++
 	}
 
-	read := func(p *harness.Peer) {
+	verifyFiles := func(p *harness.Peer) {
 		t.Helper()
-		for i := range files {
+		for i := range fileCount {
 			if got, err := os.ReadFile(p.Path(fmt.Sprint(i))); err != nil || !bytes.Equal(got, seededBytes(i, 20_000)) {
 				t.Fatalf("file %d on %s: %d bytes, %v", i, p.Name(), len(got), err)
 			}
 		}
 	}
 
-	write()
-	away.Kill()
+	writeAfterRotation()
+	absent.Kill()
 	for i := range harness.SizeByTier(2, 4) {
-		write()
+		writeAfterRotation()
 		p := c.Peer(1 + i%2)
 		p.Kill()
 		p.Restart()
 	}
-	away.Restart()
-	read(away)
+	absent.Restart()
+	verifyFiles(absent)
 
 	joined := c.Add()
-	write()
-	read(joined)
+	writeAfterRotation()
+	verifyFiles(joined)
 
 	c.KillAll()
 	c.RestartAll()
-	write()
-	stop()
+	writeAfterRotation()
+	stopRotating()
 	c.WaitHealthy()
 	for _, p := range otherPeers(c, joined) {
-		read(p)
+		verifyFiles(p)
 	}
 
-	before := first.Status().Cluster.DataKey
+	keyBefore := first.Status().Cluster.DataKey
 	lost := otherPeers(c, joined)
-	waitUntil(t, "the survivor has all keys", func() bool { return joined.Status().Cluster.DataKey >= before })
+	waitUntil(t, "the survivor has all keys", func() bool { return joined.Status().Cluster.DataKey >= keyBefore })
 	for _, p := range lost {
 		p.Kill()
 		p.MarkRemoved()
@@ -88,10 +88,10 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 	for _, p := range lost {
 		removeDeadPeer(t, joined, p.Name())
 	}
-	waitUntil(t, "the removals rotate the keys", func() bool { return joined.Status().Cluster.DataKey > before })
+	waitUntil(t, "the removals rotate the keys", func() bool { return joined.Status().Cluster.DataKey > keyBefore })
 
 	joined.Kill()
 	joined.Restart()
-	read(joined)
+	verifyFiles(joined)
 	t.Logf("%d data keys", joined.Status().Cluster.DataKey)
 }

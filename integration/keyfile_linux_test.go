@@ -16,29 +16,30 @@ import (
 func TestKeyFileOnDriveIsRefused(t *testing.T) {
 	harness.Parallel(t)
 	dir := t.TempDir()
-	at := func(name string) string { return filepath.Join(dir, name) }
-	check := func(err error) {
+	localPath := func(name string) string { return filepath.Join(dir, name) }
+	mustSucceed := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	check(os.WriteFile(at("key"), []byte("words"), 0o600))
-	c := harness.Start(t, 2, harness.Options{Args: []string{"--unlock-file", at("key")}})
+	mustSucceed(os.WriteFile(localPath("key"), []byte("words"), 0o600))
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--unlock-file", localPath("key")}})
 	p := c.Peer(1)
 
-	check(os.Mkdir(p.Path("d"), 0o700))
-	check(os.WriteFile(p.Path("d", "key"), []byte("other words"), 0o600))
-	check(os.Symlink(p.Path("d", "key"), at("link")))
-	check(os.Symlink(p.Path("d"), at("dirlink")))
-	check(os.Symlink(at("key"), p.Path("out")))
-	paths := []string{p.Path("d", "key"), c.Peer(2).Path("d", "key"), at("link"), at("dirlink/key"), p.Path("out")}
+	mustSucceed(os.Mkdir(p.Path("d"), 0o700))
+	mustSucceed(os.WriteFile(p.Path("d", "key"), []byte("other words"), 0o600))
+	mustSucceed(os.Symlink(p.Path("d", "key"), localPath("link")))
+	mustSucceed(os.Symlink(p.Path("d"), localPath("dirlink")))
+	mustSucceed(os.Symlink(localPath("key"), p.Path("out")))
+	paths := []string{p.Path("d", "key"), c.Peer(2).Path("d", "key"), localPath("link"),
+		localPath("dirlink/key"), p.Path("out")}
 	if os.Geteuid() == 0 {
-		check(os.Mkdir(at("bound"), 0o700))
-		check(unix.Mount(p.Path("d"), at("bound"), "", unix.MS_BIND, ""))
-		t.Cleanup(func() { unix.Unmount(at("bound"), unix.MNT_DETACH) })
-		paths = append(paths, at("bound/key"))
+		mustSucceed(os.Mkdir(localPath("bound"), 0o700))
+		mustSucceed(unix.Mount(p.Path("d"), localPath("bound"), "", unix.MS_BIND, ""))
+		t.Cleanup(func() { unix.Unmount(localPath("bound"), unix.MNT_DETACH) })
+		paths = append(paths, localPath("bound/key"))
 	}
 
 	const refusal = "is on the drive"
@@ -49,9 +50,9 @@ func TestKeyFileOnDriveIsRefused(t *testing.T) {
 	}
 
 	// A new peer: below its own mount point, or on the drive that it joins.
-	for key, args := range map[string][]string{at("mnt/key"): {"up"}, p.Path("d", "key"): {"join", p.Token()}} {
+	for key, args := range map[string][]string{localPath("mnt/key"): {"up"}, p.Path("d", "key"): {"join", p.Token()}} {
 		cmd := exec.CommandContext(t.Context(), harness.Program("dfsd"), append(args, "--data", t.TempDir(),
-			"--mount", at("mnt"), "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--plane", "off")...)
+			"--mount", localPath("mnt"), "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--plane", "off")...)
 		cmd.Env = append(os.Environ(), "DFS_UNLOCK_FILE="+key)
 		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), refusal) {
 			t.Errorf("%s with %s: %v: %s", args[0], key, err, out)
@@ -59,9 +60,9 @@ func TestKeyFileOnDriveIsRefused(t *testing.T) {
 	}
 
 	// A locked peer whose key file was moved there starts as long as it can, with a warning.
-	check(os.Rename(at("key"), at("old")))
-	check(os.WriteFile(p.Path("moved"), []byte("words"), 0o600))
-	check(os.Symlink(p.Path("moved"), at("key")))
+	mustSucceed(os.Rename(localPath("key"), localPath("old")))
+	mustSucceed(os.WriteFile(p.Path("moved"), []byte("words"), 0o600))
+	mustSucceed(os.Symlink(p.Path("moved"), localPath("key")))
 	c.Peer(2).Terminate()
 	c.Peer(2).Restart()
 	c.Peer(2).WaitReady()

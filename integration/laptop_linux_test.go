@@ -46,8 +46,8 @@ func TestLaptopsRejoinAfterNetworkIsRenumbered(t *testing.T) {
 	}
 
 	waitUntil(t, "the server misses both", func() bool {
-		there := func(p admin.PeerStatus) bool { return !p.NoStore || p.State == "alive" }
-		return len(slices.DeleteFunc(server.Status().Peers, there)) == 2
+		isPresent := func(p admin.PeerStatus) bool { return !p.NoStore || p.State == "alive" }
+		return len(slices.DeleteFunc(server.Status().Peers, isPresent)) == 2
 	})
 	must(t, os.WriteFile(server.Path("alone"), seededBytes(2, 100_000), 0o644))
 	if out, code := server.Ctl("status"); code != 0 || strings.Count(out, " no-store ") != 2 {
@@ -80,35 +80,35 @@ func TestNoStoreWaitsForAllPeersToBeUpdated(t *testing.T) {
 		c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
 		server, laptop := c.Peer(1), c.Peer(2)
 
-		update := func(p *harness.Peer, flags ...string) {
+		updatePeer := func(p *harness.Peer, flags ...string) {
 			p.Terminate()
 			p.From = ""
 			p.Up(flags...)
 		}
 
-		const text = "--no-store works only after all peers are updated"
-		joinIsRefused := func(by *harness.Peer) {
+		const message = "--no-store works only after all peers are updated"
+		wantJoinRefused := func(sponsor *harness.Peer) {
 			t.Helper()
-			out, code := laptop.Dfsd("join", by.Token(), "--data", t.TempDir(), "--no-store", "--no-mount", "--listen",
-				"127.0.0.1:0", "--http", "off", "--plane", "off")
-			if code != 4 || !strings.Contains(out, text) || len(by.Status().Peers) != 2 {
-				t.Errorf("a join by %s: exit code %d: %s", by.Name(), code, out)
+			out, code := laptop.Dfsd("join", sponsor.Token(), "--data", t.TempDir(),
+				"--no-store", "--no-mount", "--listen", "127.0.0.1:0", "--http", "off", "--plane", "off")
+			if code != 4 || !strings.Contains(out, message) || len(sponsor.Status().Peers) != 2 {
+				t.Errorf("a join by %s: exit code %d: %s", sponsor.Name(), code, out)
 			}
 		}
 
-		update(laptop, "--no-store")
+		updatePeer(laptop, "--no-store")
 		if r.Level >= level.Safety { // this release has the flag
 			laptop.WaitReady()
 			return
 		}
-		if code := laptop.WaitEnd(); code != 4 || laptop.CountInLog(text+": peer-1 runs an older dfs") == 0 {
+		if code := laptop.WaitEnd(); code != 4 || laptop.CountInLog(message+": peer-1 runs an older dfs") == 0 {
 			t.Errorf("a start beside an older peer: exit code %d", code)
 		}
 		laptop.Restart() // the refused flag is not remembered
-		joinIsRefused(server)
-		joinIsRefused(laptop)
+		wantJoinRefused(server)
+		wantJoinRefused(laptop)
 
-		update(server, "--no-store") // the last one to be updated may switch at once
+		updatePeer(server, "--no-store") // the last one to be updated may switch at once
 		server.WaitReady()
 		c.WaitHealthy()
 		if st := server.Status().Cluster; st.FormatLevel != level.Newest || st.Copies != 1 {

@@ -89,13 +89,13 @@ func TestStatusNamesCommandThatFitsUnmetLayouts(t *testing.T) {
 	ann.run("head -c 5000 ann/secret >ann/more/secret; sync ann/more/secret", 0, "")
 	root.run(`dfsctl snapshot create ann two; dfsctl snapshot create one other
 		rm ann/more/secret; rmdir ann/more; dfsctl snapshot create . after`, 0, "")
-	const past = "ann/.snapshots/two/more/secret"
+	const snapshotPath = "ann/.snapshots/two/more/secret"
 	waitUntil(t, "only a snapshot has the file", func() bool {
-		doc, err := p.Admin.UnmetLayouts(t.Context(), 0)
-		return err == nil && len(doc.Files) == 1 && doc.Files[0].Path == "/"+past
+		unmet, err := p.Admin.UnmetLayouts(t.Context(), 0)
+		return err == nil && len(unmet.Files) == 1 && unmet.Files[0].Path == "/"+snapshotPath
 	})
-	checkAndFit(past)
-	ann.run("cmp -n 5000 ann/secret "+past, 0, "")
+	checkAndFit(snapshotPath)
+	ann.run("cmp -n 5000 ann/secret "+snapshotPath, 0, "")
 }
 
 // A server stores nothing for a while, and its replacement has a token.

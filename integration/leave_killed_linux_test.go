@@ -12,17 +12,17 @@ import (
 
 func TestLeaveIsRepeatedAfterAKill(t *testing.T) {
 	harness.Parallel(t)
-	t.Run("removed after its restart", func(t *testing.T) { leaveAfterKill(t, 1, false) })
-	t.Run("removed while it is down", func(t *testing.T) { leaveAfterKill(t, 2, true) })
+	t.Run("removed after its restart", func(t *testing.T) { checkLeaveAfterKill(t, 1, false) })
+	t.Run("removed while it is down", func(t *testing.T) { checkLeaveAfterKill(t, 2, true) })
 }
 
-func leaveAfterKill(t *testing.T, n int, removed bool) {
+func checkLeaveAfterKill(t *testing.T, leaverNumber int, removed bool) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
-	keeper, leaver := c.Peer(3-n), c.Peer(n)
+	keeper, leaver := c.Peer(3-leaverNumber), c.Peer(leaverNumber)
 
-	first := make(chan error, 1)
-	go func() { first <- leaver.Admin.Leave(t.Context()) }()
+	firstLeave := make(chan error, 1)
+	go func() { firstLeave <- leaver.Admin.Leave(t.Context()) }()
 	eventually(t, "the request", func() error {
 		_, err := os.Stat(filepath.Join(leaver.Data, "leaving"))
 		return err
@@ -31,7 +31,7 @@ func leaveAfterKill(t *testing.T, n int, removed bool) {
 
 	leaver.Kill()
 	leaver.MarkRemoved()
-	<-first
+	<-firstLeave
 	waitUntil(t, "the removal", func() bool { return !removed || len(keeper.Status().Peers) == 1 })
 
 	leaver.Up()
@@ -51,7 +51,7 @@ func leaveAfterKill(t *testing.T, n int, removed bool) {
 		return nil
 	})
 	leaver.WaitEnd()
-	if left := harness.Mounts(leaver.Mount); len(left) > 0 {
-		t.Errorf("still mounted: %v", left)
+	if leftoverMounts := harness.Mounts(leaver.Mount); len(leftoverMounts) > 0 {
+		t.Errorf("still mounted: %v", leftoverMounts)
 	}
 }

@@ -22,17 +22,17 @@ import (
 func TestMountsAreLinearizable(t *testing.T) {
 	harness.Parallel(t)
 	seed := testenv.Seed(t)
-	r := rand.New(rand.NewPCG(seed, 0))
+	rng := rand.New(rand.NewPCG(seed, 0))
 	var env []string
 	if harness.Soak() { // sessions expire too
 		env = []string{"DFS_SESSION_EXPIRY=3s"}
 	}
 	c := harness.Start(t, 3, harness.Options{Net: true, Env: env})
-	for end := time.Now().Add(soakTime); ; {
+	for deadline := time.Now().Add(soakTime); ; {
 		for mounts := 2; mounts <= 3; mounts++ {
-			checkOneHistory(t, c, r, mounts)
+			checkOneHistory(t, c, rng, mounts)
 		}
-		if t.Failed() || !harness.Soak() || time.Now().After(end) {
+		if t.Failed() || !harness.Soak() || time.Now().After(deadline) {
 			return
 		}
 	}
@@ -45,7 +45,7 @@ const soakTime = 5 * time.Minute
 const clientsMax = 10
 
 // checkOneHistory runs programs on some of the three mounts, and lets any of the three peers fail.
-func checkOneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
+func checkOneHistory(t *testing.T, c *harness.Cluster, rng *rand.Rand, mounts int) {
 	dir, err := os.MkdirTemp(c.Peer(1).Mount, "shared")
 	if err == nil {
 		err = linear.Prepare(dir)
@@ -56,72 +56,72 @@ func checkOneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int)
 
 	rel := dir[len(c.Peer(1).Mount):]
 	programs := map[int]*linear.Program{} // by peer, from 0
-	for _, i := range r.Perm(3)[:mounts] {
-		programs[i], err = linear.Start(c.Peer(i+1).Path(rel), clientsMax/mounts, r.Uint64())
+	for _, i := range rng.Perm(3)[:mounts] {
+		programs[i], err = linear.Start(c.Peer(i+1).Path(rel), clientsMax/mounts, rng.Uint64())
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	t.Logf("programs on %d mounts", mounts)
 
-	must := func(err error) {
+	reportError := func(err error) {
 		if err != nil {
 			t.Error(err)
 		}
 	}
 
-	for _, harm := range r.Perm(3) {
+	for _, faultKind := range rng.Perm(3) {
 		sleep(time.Second)
-		victim := r.IntN(3)
+		victim := rng.IntN(3)
 		p := c.Peer(victim + 1)
-		away := time.Duration(500+r.IntN(1500)) * time.Millisecond
-		switch harm {
+		outage := time.Duration(500+rng.IntN(1500)) * time.Millisecond
+		switch faultKind {
 		case 0:
-			t.Logf("peer %d is killed for %v", victim+1, away)
+			t.Logf("peer %d is killed for %v", victim+1, outage)
 			p.Kill()
-			sleep(away)
+			sleep(outage)
 			p.Restart()
 		case 1:
-			away *= 2 // in the long form, sometimes long enough to lose its session and locks
-			t.Logf("peer %d is frozen for %v", victim+1, away)
+			outage *= 2 // in the long form, sometimes long enough to lose its session and locks
+			t.Logf("peer %d is frozen for %v", victim+1, outage)
 			program := programs[victim]
 			if program != nil {
-				must(program.Freeze())
+				reportError(program.Freeze())
 			}
 			p.Freeze()
-			sleep(away)
+			sleep(outage)
 			p.Thaw()
 			if program != nil {
-				must(program.Thaw())
+				reportError(program.Thaw())
 			}
 		case 2:
-			t.Logf("peer %d is cut off for %v", victim+1, away)
+			t.Logf("peer %d is cut off for %v", victim+1, outage)
 			c.Isolate(victim + 1)
-			sleep(away)
+			sleep(outage)
 			c.Heal()
 		}
 	}
 
 	sleep(time.Second)
 	var histories [][]linear.Op
-	known := 0
+	completedOps := 0
 	for _, p := range programs {
 		ops, err := p.End(time.Minute)
-		must(err)
+		reportError(err)
 		histories = append(histories, ops)
 		for _, o := range ops {
 			if o.Return != 0 {
-				known++
+				completedOps++
 			}
 		}
 	}
 
-	t.Logf("%d operations", known)
-	if known < 100 {
+	t.Logf("%d operations", completedOps)
+	if completedOps < 100 {
 		t.Error("too few to say anything")
 	}
-	must(linear.Check(time.Minute, histories...))
-	must(os.RemoveAll(dir))
+	reportError(linear.Check(time.Minute, histories...))
+	reportError(os.RemoveAll(dir))
 }
 
 // Two mounts create the same name, and the loser must see it. Its lock makes it propose the creation within a session.
@@ -129,41 +129,41 @@ func checkOneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int)
 func TestRefusedCreateSeesTheName(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
-	must := func(err error) {
+	reportError := func(err error) {
 		if err != nil {
 			t.Error(err)
 		}
 	}
 
-	var others sync.WaitGroup
-	defer others.Wait()
+	var chmodLoops sync.WaitGroup
+	defer chmodLoops.Wait()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	for i := range 4 {
 		name := fmt.Sprint("lock", i)
-		must(os.WriteFile(c.Peer(2-i%2).Path(name), nil, 0o644))
+		reportError(os.WriteFile(c.Peer(2-i%2).Path(name), nil, 0o644))
 		f, err := os.OpenFile(c.Peer(1+i%2).Path(name), os.O_RDWR, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		must(unix.Flock(int(f.Fd()), unix.LOCK_EX))
-		others.Go(func() {
+		reportError(unix.Flock(int(f.Fd()), unix.LOCK_EX))
+		chmodLoops.Go(func() {
 			defer f.Close()
 			for ctx.Err() == nil {
-				must(f.Chmod(0o644))
+				reportError(f.Chmod(0o644))
 			}
 		})
 	}
 
 	for round := range harness.SizeByTier(40, 400) {
 		dir := fmt.Sprint(round)
-		must(os.Mkdir(c.Peer(1).Path(dir), 0o755))
+		reportError(os.Mkdir(c.Peer(1).Path(dir), 0o755))
 		_, err := os.ReadDir(c.Peer(2).Path(dir)) // ends the delegation
-		must(err)
+		reportError(err)
 
-		var both sync.WaitGroup
+		var creators sync.WaitGroup
 		for i := range 2 {
-			both.Go(func() {
+			creators.Go(func() {
 				path := c.Peer(1 + i).Path(dir + "/f")
 				fd, err := unix.Open(path, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_CLOEXEC, 0o644)
 				switch err {
@@ -172,9 +172,9 @@ func TestRefusedCreateSeesTheName(t *testing.T) {
 				case unix.EEXIST:
 					_, err = os.Lstat(path)
 				}
-				must(err)
+				reportError(err)
 			})
 		}
-		both.Wait()
+		creators.Wait()
 	}
 }

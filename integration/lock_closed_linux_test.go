@@ -13,23 +13,23 @@ import (
 // A lock of an open file is free as soon as its last close has returned, and not before. HDF5 counts on that.
 func TestLocksEndWithTheLastClose(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
-	ofd := func(fd int) error {
+	lockOFD := func(fd int) error {
 		return unix.FcntlFlock(uintptr(fd), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK})
 	}
-	for name, try := range map[string]func(fd int) error{
+	for name, tryLock := range map[string]func(fd int) error{
 		"flock": func(fd int) error { return unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) },
-		"ofd":   ofd,
+		"ofd":   lockOFD,
 		"tested": func(fd int) error {
-			l := unix.Flock_t{Type: unix.F_WRLCK}
-			must(t, unix.FcntlFlock(uintptr(fd), unix.F_OFD_GETLK, &l))
-			if l.Type != unix.F_UNLCK {
+			lock := unix.Flock_t{Type: unix.F_WRLCK}
+			must(t, unix.FcntlFlock(uintptr(fd), unix.F_OFD_GETLK, &lock))
+			if lock.Type != unix.F_UNLCK {
 				return unix.EAGAIN
 			}
-			return ofd(fd)
+			return lockOFD(fd)
 		},
 	} {
 		must(t, os.WriteFile(c.Peer(1).Path(name), nil, 0o644))
-		open := func(peer int) int {
+		openOn := func(peer int) int {
 			fd, err := unix.Open(c.Peer(peer).Path(name), unix.O_RDWR|unix.O_CLOEXEC, 0)
 			must(t, err)
 			return fd
@@ -38,28 +38,28 @@ func TestLocksEndWithTheLastClose(t *testing.T) {
 		func() {
 			syscall.ForkLock.RLock() // a child would share the descriptors
 			defer syscall.ForkLock.RUnlock()
-			holder := open(1)
+			holder := openOn(1)
 			defer func() { unix.Close(holder) }()
-			must(t, try(holder))
+			must(t, tryLock(holder))
 
 			const rounds = 40
 			var refused [2]int
 			for i := range 2 * rounds {
-				next := open(1 + (i+1)/2%2)
-				last, err := unix.Dup(holder)
+				next := openOn(1 + (i+1)/2%2)
+				lastCopy, err := unix.Dup(holder)
 				must(t, err)
 				must(t, unix.Close(holder))
-				if i < 4 && try(next) != unix.EAGAIN {
+				if i < 4 && tryLock(next) != unix.EAGAIN {
 					t.Errorf("%s: the lock has ended before the last close", name)
 				}
 
-				must(t, unix.Close(last))
+				must(t, unix.Close(lastCopy))
 				holder = next
-				if err = try(next); err != nil {
+				if err = tryLock(next); err != nil {
 					refused[i%2]++
 				}
 				for err == unix.EAGAIN {
-					err = try(next)
+					err = tryLock(next)
 				}
 				must(t, err)
 			}

@@ -32,7 +32,7 @@ func takeLockDuringSleep(t *testing.T, server, laptop *harness.Peer) {
 }
 
 // checkLossOfOneLockGroup starts programs on the laptop, calls meanwhile, and then takes the lock of one of them.
-func checkLossOfOneLockGroup(t *testing.T, server, laptop *harness.Peer, meanwhile func()) {
+func checkLossOfOneLockGroup(t *testing.T, server, laptop *harness.Peer, whileLocked func()) {
 	harness.Shell(t, server.Mount, `mkdir job child mail script`)
 	job, neighbour, script := startLockingJob(t, laptop.Mount), startLockingJob(t, laptop.Mount),
 		startLockingJob(t, laptop.Mount)
@@ -43,15 +43,15 @@ child = subprocess.Popen("exec 3> child/log; echo; read x", shell=True, stdin=-1
 subprocess.check_call(["flock", str(f)], pass_fds=[f])`)
 
 	db := startSQLiteShell(t, laptop.Path("mail", "db"))
-	db.want(t, "pragma journal_mode=wal; create table t(n); insert into t values(1);", "wal")
-	meanwhile()
+	db.wantOutput(t, "pragma journal_mode=wal; create table t(n); insert into t values(1);", "wal")
+	whileLocked()
 
 	script.Must(t, `opener = threading.Thread(target=os.open, args=("script/log", os.O_WRONLY|os.O_CREAT))
 opener.start(); opener.join()`)
-	db.want(t, "begin; insert into t values(2);", "")
+	db.wantOutput(t, "begin; insert into t values(2);", "")
 
 	takeLockDuringSleep(t, server, laptop)
-	db.want(t, "commit; select sum(n) from t; pragma integrity_check;", "3 ok")
+	db.wantOutput(t, "commit; select sum(n) from t; pragma integrity_check;", "3 ok")
 	script.Want(t, `put(f); run("echo good > script/out")`, "True")
 	job.Want(t, `run("echo bad > job/out")`, "False")
 	job.Want(t, `put(f)`, "EIO")

@@ -28,9 +28,9 @@ func TestLocksHoldAcrossMounts(t *testing.T) {
 		mounts = append(mounts, p.Mount)
 	}
 	t.Run("tested", func(t *testing.T) { checkGetLock(t, c.Peers()) })
-	t.Run("counter under fcntl", func(t *testing.T) { countUnderLocks(t, mounts, "fcntl", setLock) })
-	t.Run("counter under flock", func(t *testing.T) { countUnderLocks(t, mounts, "flock", setFlock) })
-	t.Run("size", func(t *testing.T) { growUnderLocks(t, mounts) })
+	t.Run("counter under fcntl", func(t *testing.T) { checkCounterUnderLocks(t, mounts, "fcntl", setLock) })
+	t.Run("counter under flock", func(t *testing.T) { checkCounterUnderLocks(t, mounts, "flock", setFlock) })
+	t.Run("size", func(t *testing.T) { checkGrowthUnderLocks(t, mounts) })
 	t.Run("deadlock", func(t *testing.T) { checkDeadlockDetection(t, mounts[0], mounts[1]) })
 	t.Run("sqlite", func(t *testing.T) { checkSharedDatabase(t, mounts) })
 	t.Run("listed", func(t *testing.T) { checkDelegatedLockIsListed(t, c.Peer(1), c.Peer(2)) })
@@ -50,9 +50,9 @@ func checkGetLock(t *testing.T, peers []*harness.Peer) {
 	}
 
 	wantLockType := func(i int, want int16) {
-		l := unix.Flock_t{Type: unix.F_WRLCK}
-		if err := unix.FcntlFlock(uintptr(fds[i%len(fds)]), unix.F_GETLK, &l); err != nil || l.Type != want {
-			t.Fatalf("F_GETLK finds type %d (%v), want %d", l.Type, err, want)
+		lock := unix.Flock_t{Type: unix.F_WRLCK}
+		if err := unix.FcntlFlock(uintptr(fds[i%len(fds)]), unix.F_GETLK, &lock); err != nil || lock.Type != want {
+			t.Fatalf("F_GETLK finds type %d (%v), want %d", lock.Type, err, want)
 		}
 	}
 
@@ -73,9 +73,9 @@ func checkGetLock(t *testing.T, peers []*harness.Peer) {
 	}
 }
 
-// countUnderLocks runs a program on each mount that increments a shared number under a lock. It checks that no
+// checkCounterUnderLocks runs a program on each mount that increments a shared number under a lock. It checks that no
 // increment is lost.
-func countUnderLocks(t *testing.T, mounts []string, name string, set lockFunc) {
+func checkCounterUnderLocks(t *testing.T, mounts []string, name string, set lockFunc) {
 	rounds := 40
 	if harness.Soak() {
 		rounds = 2000
@@ -84,29 +84,29 @@ func countUnderLocks(t *testing.T, mounts []string, name string, set lockFunc) {
 		t.Fatal(err)
 	}
 
-	began := time.Now()
-	var work sync.WaitGroup
-	for _, m := range mounts {
-		work.Go(func() {
-			if err := incrementCounter(m+"/"+name, rounds, set); err != nil {
-				t.Errorf("%s: %v", m, err)
+	start := time.Now()
+	var wg sync.WaitGroup
+	for _, mount := range mounts {
+		wg.Go(func() {
+			if err := incrementCounter(mount+"/"+name, rounds, set); err != nil {
+				t.Errorf("%s: %v", mount, err)
 			}
 		})
 	}
-	work.Wait()
+	wg.Wait()
 
-	t.Logf("%d additions in %v", rounds*len(mounts), time.Since(began))
+	t.Logf("%d additions in %v", rounds*len(mounts), time.Since(start))
 	logUncontended(t, mounts[1]+"/"+name, set)
-	for _, m := range mounts {
-		if b, err := os.ReadFile(m + "/" + name); err != nil || string(b) != strconv.Itoa(rounds*len(mounts)) {
-			t.Errorf("%s: %q, %v, want %d", m, b, err, rounds*len(mounts))
+	for _, mount := range mounts {
+		if b, err := os.ReadFile(mount + "/" + name); err != nil || string(b) != strconv.Itoa(rounds*len(mounts)) {
+			t.Errorf("%s: %q, %v, want %d", mount, b, err, rounds*len(mounts))
 		}
 	}
 }
 
-// growUnderLocks has two mounts read a file to its end and add a byte, under a lock. A third one changes the file's
-// mode all the time, so that the kernels ignore many replies with its size.
-func growUnderLocks(t *testing.T, mounts []string) {
+// checkGrowthUnderLocks has two mounts read a file to its end and add a byte, under a lock. A third one changes the
+// file's mode all the time, so that the kernels ignore many replies with its size.
+func checkGrowthUnderLocks(t *testing.T, mounts []string) {
 	const rounds = 60
 	if err := os.WriteFile(mounts[0]+"/grows", nil, 0o644); err != nil {
 		t.Fatal(err)
@@ -136,18 +136,18 @@ func growUnderLocks(t *testing.T, mounts []string) {
 		return nil
 	}
 
-	ended := make(chan error, 2)
-	for _, m := range mounts[:2] {
-		go func() { ended <- grow(m + "/grows") }()
+	results := make(chan error, 2)
+	for _, mount := range mounts[:2] {
+		go func() { results <- grow(mount + "/grows") }()
 	}
-	for k := 0; len(ended) < 2; k++ {
+	for k := 0; len(results) < 2; k++ {
 		if err := os.Chmod(mounts[2]+"/grows", 0o640|os.FileMode(k%2*4)); err != nil {
 			t.Error(err)
 			break
 		}
 	}
 
-	if err := errors.Join(<-ended, <-ended); err != nil {
+	if err := errors.Join(<-results, <-results); err != nil {
 		t.Fatal(err)
 	}
 	if b, err := os.ReadFile(mounts[2] + "/grows"); err != nil || len(b) != 2*rounds {
@@ -164,13 +164,13 @@ func logUncontended(t *testing.T, path string, set lockFunc) {
 	defer unix.Close(fd)
 
 	const times = 100
-	began := time.Now()
+	start := time.Now()
 	for range times {
 		if err := errors.Join(set(fd, unix.F_WRLCK), set(fd, unix.F_UNLCK)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	t.Logf("a lock and its unlock take %v", time.Since(began)/times)
+	t.Logf("a lock and its unlock take %v", time.Since(start)/times)
 }
 
 // incrementCounter increments the number in a file several times. It locks the file each time and never closes it.
@@ -191,11 +191,11 @@ func incrementCounter(path string, times int, set lockFunc) error {
 			return err
 		}
 
-		k, err := strconv.Atoi(string(b[:n]))
+		counter, err := strconv.Atoi(string(b[:n]))
 		if err != nil {
 			return err
 		}
-		if _, err := unix.Pwrite(fd, strconv.AppendInt(nil, int64(k)+1, 10), 0); err != nil {
+		if _, err := unix.Pwrite(fd, strconv.AppendInt(nil, int64(counter)+1, 10), 0); err != nil {
 			return err
 		}
 		if err := set(fd, unix.F_UNLCK); err != nil {
@@ -237,19 +237,19 @@ func checkDeadlockDetection(t *testing.T, mounts ...string) {
 	var locked sync.WaitGroup
 	locked.Add(len(mounts))
 	outcomes := make(chan error, len(mounts))
-	for i, m := range mounts {
+	for i, mount := range mounts {
 		go func() {
-			own, err := os.OpenFile(m+files[i], os.O_RDWR, 0)
+			ownFile, err := os.OpenFile(mount+files[i], os.O_RDWR, 0)
 			if err == nil {
-				defer own.Close()
-				err = setLock(int(own.Fd()), unix.F_WRLCK)
+				defer ownFile.Close()
+				err = setLock(int(ownFile.Fd()), unix.F_WRLCK)
 			}
-			others, oerr := os.OpenFile(m+files[1-i], os.O_RDWR, 0)
+			otherFile, openErr := os.OpenFile(mount+files[1-i], os.O_RDWR, 0)
 			locked.Done()
-			if err = errors.Join(err, oerr); err == nil {
-				defer others.Close()
+			if err = errors.Join(err, openErr); err == nil {
+				defer otherFile.Close()
 				locked.Wait()
-				err = setLock(int(others.Fd()), unix.F_WRLCK)
+				err = setLock(int(otherFile.Fd()), unix.F_WRLCK)
 			}
 			outcomes <- err
 		}()
@@ -276,7 +276,7 @@ func checkSharedDatabase(t *testing.T, mounts []string) {
 		rows = 1000
 	}
 
-	ask := func(mount, text string) string {
+	runSQL := func(mount, text string) string {
 		cmd := exec.Command(sqlite, "-bail", mount+"/shared.db")
 		cmd.Stdin = strings.NewReader(".timeout 60000\n" + text)
 		out, err := cmd.CombinedOutput()
@@ -286,24 +286,24 @@ func checkSharedDatabase(t *testing.T, mounts []string) {
 		return string(out)
 	}
 
-	ask(mounts[0], "create table t(who integer, n integer, unique(who, n));")
-	var work sync.WaitGroup
+	runSQL(mounts[0], "create table t(who integer, n integer, unique(who, n));")
+	var wg sync.WaitGroup
 	for i, m := range mounts {
-		work.Go(func() {
+		wg.Go(func() {
 			var text strings.Builder
 			for n := range rows {
 				fmt.Fprintf(&text, "insert into t values(%d, %d);\n", i, n)
 			}
-			if out := ask(m, text.String()); out != "" {
+			if out := runSQL(m, text.String()); out != "" {
 				t.Errorf("sqlite3 on %s: %s", m, out)
 			}
 		})
 	}
-	work.Wait()
+	wg.Wait()
 
 	for _, m := range mounts {
 		want := fmt.Sprintf("ok\n%d\n", rows*len(mounts))
-		if got := ask(m, "pragma integrity_check; select count(*) from t;"); got != want {
+		if got := runSQL(m, "pragma integrity_check; select count(*) from t;"); got != want {
 			t.Errorf("%s: %q, want %q", m, got, want)
 		}
 	}
@@ -331,23 +331,24 @@ func checkDelegatedLockIsListed(t *testing.T, holder, other *harness.Peer) {
 
 	for _, p := range []*harness.Peer{holder, other} {
 		for _, path := range []string{"/own/file", ""} { // the other machine may not know of the file before it looks
-			doc, err := p.Admin.Locks(t.Context(), path)
-			if err != nil || len(doc.Files) != 1 || len(doc.Files[0].Held) != 1 || len(doc.Files[0].Waiting) != 0 {
-				t.Fatalf("%s lists %+v, %v", p.Name(), doc, err)
+			locks, err := p.Admin.Locks(t.Context(), path)
+			if err != nil || len(locks.Files) != 1 || len(locks.Files[0].Held) != 1 ||
+				len(locks.Files[0].Waiting) != 0 {
+				t.Fatalf("%s lists %+v, %v", p.Name(), locks, err)
 			}
-			if l := doc.Files[0].Held[0]; l.Mode != admin.LockShared || l.Offset != 5 || l.Length != 10 ||
-				l.PID != uint32(os.Getpid()) {
-				t.Errorf("%s lists %+v", p.Name(), l)
+			if lock := locks.Files[0].Held[0]; lock.Mode != admin.LockShared || lock.Offset != 5 || lock.Length != 10 ||
+				lock.PID != uint32(os.Getpid()) {
+				t.Errorf("%s lists %+v", p.Name(), lock)
 			}
 		}
 	}
 
-	there, err := unix.Open(other.Path("own", "file"), unix.O_RDWR|unix.O_CLOEXEC, 0)
+	otherFD, err := unix.Open(other.Path("own", "file"), unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer unix.Close(there)
-	if err := unix.FcntlFlock(uintptr(there), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != unix.EAGAIN {
+	defer unix.Close(otherFD)
+	if err := unix.FcntlFlock(uintptr(otherFD), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != unix.EAGAIN {
 		t.Errorf("a lock that another machine holds: %v", err)
 	}
 }
@@ -357,24 +358,24 @@ func checkKilledHolder(t *testing.T, holder, waiter *harness.Peer) {
 	if err := os.WriteFile(waiter.Path("precious"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	held, fd := lockAndOpen(t, holder, waiter, "precious")
-	defer unix.Close(held)
-	defer unix.Close(fd)
+	holderFD, waiterFD := lockAndOpen(t, holder, waiter, "precious")
+	defer unix.Close(holderFD)
+	defer unix.Close(waiterFD)
 
-	doc, err := waiter.Admin.Users(t.Context(), "/precious")
-	if err != nil || len(doc.Open) != 2 || len(doc.Silent) > 0 || doc.Open[0].PID != uint32(os.Getpid()) ||
-		doc.Open[1].PID != uint32(os.Getpid()) || doc.Open[0].Peer == doc.Open[1].Peer {
-		t.Errorf("it is open here, on two mounts, and lsof says %+v, %v", doc, err)
+	users, err := waiter.Admin.Users(t.Context(), "/precious")
+	if err != nil || len(users.Open) != 2 || len(users.Silent) > 0 || users.Open[0].PID != uint32(os.Getpid()) ||
+		users.Open[1].PID != uint32(os.Getpid()) || users.Open[0].Peer == users.Open[1].Peer {
+		t.Errorf("it is open here, on two mounts, and lsof says %+v, %v", users, err)
 	}
 
-	got := requestLock(t, waiter, "/precious", fd)
-	began := time.Now()
+	lockResult := requestLock(t, waiter, "/precious", waiterFD)
+	start := time.Now()
 	holder.Kill()
 	holder.Up()
-	if err := <-got; err != nil {
+	if err := <-lockResult; err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("the lock of a killed daemon was free after %v", time.Since(began))
+	t.Logf("the lock of a killed daemon was free after %v", time.Since(start))
 	holder.WaitReady()
 }
 
@@ -385,29 +386,29 @@ func checkFrozenHolder(t *testing.T, holder, waiter *harness.Peer) {
 	if err := os.WriteFile(waiter.Path("cold"), []byte("old"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	held, fd := lockAndOpen(t, holder, waiter, "cold")
-	defer unix.Close(held)
-	got := requestLock(t, waiter, "/cold", fd)
+	holderFD, waiterFD := lockAndOpen(t, holder, waiter, "cold")
+	defer unix.Close(holderFD)
+	lockResult := requestLock(t, waiter, "/cold", waiterFD)
 
 	holder.Freeze()
-	began := time.Now()
-	err := <-got
-	took := time.Since(began)
+	start := time.Now()
+	err := <-lockResult
+	took := time.Since(start)
 	t.Logf("the lock of a frozen peer was free after %v", took)
 	if err != nil || took > 25*time.Second {
 		t.Errorf("the lock of a frozen peer was free after %v: %v", took, err)
 	}
 
-	if _, err := unix.Pwrite(fd, []byte("new"), 0); err != nil {
+	if _, err := unix.Pwrite(waiterFD, []byte("new"), 0); err != nil {
 		t.Error(err)
 	}
-	if err := unix.Close(fd); err != nil {
+	if err := unix.Close(waiterFD); err != nil {
 		t.Error(err)
 	}
 
 	holder.Thaw()
 	holder.WaitReady()
-	if _, err := unix.Pwrite(held, []byte("late"), 0); err == nil && unix.Fsync(held) == nil {
+	if _, err := unix.Pwrite(holderFD, []byte("late"), 0); err == nil && unix.Fsync(holderFD) == nil {
 		t.Error("written under a lock that is somebody else's by now")
 	}
 	for _, p := range []*harness.Peer{holder, waiter} {
@@ -418,42 +419,43 @@ func checkFrozenHolder(t *testing.T, holder, waiter *harness.Peer) {
 }
 
 // lockAndOpen locks a file on one mount and opens it on another. It checks that the other mount cannot lock the file.
-func lockAndOpen(t *testing.T, holder, waiter *harness.Peer, name string) (held, fd int) {
+func lockAndOpen(t *testing.T, holder, waiter *harness.Peer, name string) (holderFD, waiterFD int) {
 	t.Helper()
-	held, err := unix.Open(holder.Path(name), unix.O_RDWR|unix.O_CLOEXEC, 0)
+	holderFD, err := unix.Open(holder.Path(name), unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err == nil {
-		err = setLock(held, unix.F_WRLCK)
+		err = setLock(holderFD, unix.F_WRLCK)
 	}
 	if err == nil {
-		fd, err = unix.Open(waiter.Path(name), unix.O_RDWR|unix.O_CLOEXEC, 0)
+		waiterFD, err = unix.Open(waiter.Path(name), unix.O_RDWR|unix.O_CLOEXEC, 0)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	if err := unix.FcntlFlock(uintptr(fd), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != unix.EAGAIN {
+	if err := unix.FcntlFlock(uintptr(waiterFD), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != unix.EAGAIN {
 		t.Fatalf("a lock that is held: %v", err)
 	}
-	return held, fd
+	return holderFD, waiterFD
 }
 
 // requestLock requests a lock that another mount has. It returns once the cluster knows of the request.
 func requestLock(t *testing.T, p *harness.Peer, path string, fd int) <-chan error {
 	t.Helper()
-	got := make(chan error, 1)
-	go func() { got <- setLock(fd, unix.F_WRLCK) }()
+	result := make(chan error, 1)
+	go func() { result <- setLock(fd, unix.F_WRLCK) }()
 	for countWaiters(t, p, path) != 1 {
 		sleep(10 * time.Millisecond)
 	}
-	return got
+	return result
 }
 
 // countWaiters returns how many programs wait for a lock on a file, as dfsctl lists them.
 func countWaiters(t *testing.T, p *harness.Peer, path string) int {
 	t.Helper()
-	doc, err := p.Admin.Locks(context.Background(), path)
-	if err != nil || len(doc.Files) != 1 || len(doc.Files[0].Held) != 1 || doc.Files[0].Held[0].Mode != admin.LockExcl {
-		t.Fatalf("%+v, %v", doc, err)
+	locks, err := p.Admin.Locks(context.Background(), path)
+	if err != nil || len(locks.Files) != 1 || len(locks.Files[0].Held) != 1 ||
+		locks.Files[0].Held[0].Mode != admin.LockExcl {
+		t.Fatalf("%+v, %v", locks, err)
 	}
-	return len(doc.Files[0].Waiting)
+	return len(locks.Files[0].Waiting)
 }

@@ -16,8 +16,8 @@ func TestLockListHidesPathsFromUnauthorizedUsers(t *testing.T) {
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 2, harness.Options{})
 	holder, p := c.Peer(1), c.Peer(2)
-	desk := c.Add()
-	mustCtl(t, p, "peer", "role", desk.Name(), "user")
+	desktop := c.Add()
+	mustCtl(t, p, "peer", "role", desktop.Name(), "user")
 	ann := shellUser{t: t, programs: programs, peer: p, id: 3000}
 	bob := shellUser{t: t, programs: programs, peer: p, id: 3001}
 	harness.Shell(t, p.Mount, `chmod 755 ../../..; install -d -m 700 -o 3000 ann; install -d -m 700 -o 3001 bob
@@ -31,14 +31,14 @@ func TestLockListHidesPathsFromUnauthorizedUsers(t *testing.T) {
 	}
 	must(t, os.Remove(p.Path("ann/gone")))
 
-	all, _ := p.Ctl("lock", "list")
+	rootList, _ := p.Ctl("lock", "list")
 	for _, want := range []string{"4 locks held", "/ann/pay", "/bob/plan", "/bob/given", "inode "} {
-		if !strings.Contains(all, want) {
-			t.Errorf("root does not get %q:\n%s", want, all)
+		if !strings.Contains(rootList, want) {
+			t.Errorf("root does not get %q:\n%s", want, rootList)
 		}
 	}
 
-	if out, _ := desk.Ctl("lock", "list"); !strings.Contains(out, "4 locks held") || strings.Contains(out, "/") {
+	if out, _ := desktop.Ctl("lock", "list"); !strings.Contains(out, "4 locks held") || strings.Contains(out, "/") {
 		t.Errorf("root is nobody on this machine, and gets:\n%s", out)
 	}
 

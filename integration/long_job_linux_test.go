@@ -68,7 +68,8 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 	})
 	client, host := c.Peer(1), c.Peer(3)
 	file := client.Path("lines")
-	id := submitTask(client, "--peer", host.Name(), "--input", client.Path(), "--", "sh", "-c", countingJob, "sh", file)
+	jobID := submitTask(client, "--peer", host.Name(), "--input", client.Path(), "--", "sh", "-c",
+		countingJob, "sh", file)
 
 	// wantAttempts lets the job write for more than two seconds, in which a renewal extends all attempts.
 	wantAttempts := func(want int) {
@@ -76,7 +77,7 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 		written := awaitLines(t, file, 0)
 		lines := awaitLines(t, file, len(written)+50)
 		var info taskInfo
-		client.CtlJSON(&info, "task", "info", id)
+		client.CtlJSON(&info, "task", "info", jobID)
 		if got := countAttempts(t, lines); got != want || info.State != "running" {
 			t.Fatalf("the job has had %d attempts, want %d: %+v", got, want, info)
 		}
@@ -92,8 +93,8 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 	if err := os.WriteFile(script, []byte(holdingJob), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	holder := submitTask(client, "--peer", host.Name(), script)
-	awaitRunning(t, client, holder)
+	holderID := submitTask(client, "--peer", host.Name(), script)
+	awaitRunning(t, client, holderID)
 	wantAttempts(1)
 
 	c.Isolate(3)
@@ -107,16 +108,16 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 	})
 	wantAttempts(1)
 
-	awaitRunning(t, client, holder)
+	awaitRunning(t, client, holderID)
 	var info taskInfo
-	client.CtlJSON(&info, "task", "info", holder)
+	client.CtlJSON(&info, "task", "info", holderID)
 	if info.Attempt != 2 {
 		t.Errorf("the holder: %+v", info)
 	}
-	client.Ctl("task", "cancel", holder)
+	client.Ctl("task", "cancel", holderID)
 
-	once := submitTask(client, "--at-most-once", "--peer", host.Name(), "--", "sleep", "600")
-	awaitRunning(t, client, once)
+	atMostOnceID := submitTask(client, "--at-most-once", "--peer", host.Name(), "--", "sleep", "600")
+	awaitRunning(t, client, atMostOnceID)
 	wantAttempts(1)
 
 	c.Isolate(3)
@@ -129,8 +130,8 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 	c.Heal()
 
 	wantAttempts(2)
-	awaitRunning(t, client, once)
-	if out, _ := client.Ctl("task", "logs", once); !strings.Contains(out, "was cut off") {
+	awaitRunning(t, client, atMostOnceID)
+	if out, _ := client.Ctl("task", "logs", atMostOnceID); !strings.Contains(out, "was cut off") {
 		t.Errorf("the task that cannot start again has the output %q", out)
 	}
 }
@@ -162,8 +163,8 @@ echo a >>"$1/started"; echo b >>"$1/started"; while [ ! -e "$1/stop" ]; do sleep
 
 	awaitLines(t, p.Path("started"), 3)
 
-	stop := time.AfterFunc(3*time.Second, func() { os.WriteFile(p.Path("stop"), nil, 0o644) })
-	defer stop.Stop()
+	stopTimer := time.AfterFunc(3*time.Second, func() { os.WriteFile(p.Path("stop"), nil, 0o644) })
+	defer stopTimer.Stop()
 	out, code := p.Dfsd("config", "set", "--wait", "repair-rate", "50M")
 	var info taskInfo
 	p.CtlJSON(&info, "task", "info", id)

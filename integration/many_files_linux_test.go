@@ -30,8 +30,8 @@ func TestManyFilesSurviveJoinsKillsAndPeerLoss(t *testing.T) {
 	}
 
 	dirs := files / perDir
-	name := func(i int) string { return fmt.Sprintf("d%d/d%d/file-%d", i/perDir%writers, i/perDir, i) }
-	data := func(i int) []byte {
+	fileName := func(i int) string { return fmt.Sprintf("d%d/d%d/file-%d", i/perDir%writers, i/perDir, i) }
+	fileContent := func(i int) []byte {
 		if i%100 == 0 {
 			return seededBytes(uint64(i), 1000) // too large for the metadata
 		}
@@ -39,16 +39,16 @@ func TestManyFilesSurviveJoinsKillsAndPeerLoss(t *testing.T) {
 	}
 
 	c := harness.Start(t, 1, harness.Options{})
-	step := func(what string, do func()) {
-		began := time.Now()
-		do()
+	timeStep := func(label string, run func()) {
+		start := time.Now()
+		run()
 		if t.Failed() {
 			t.FailNow()
 		}
-		t.Logf("%s: %v", what, time.Since(began).Round(time.Second))
+		t.Logf("%s: %v", label, time.Since(start).Round(time.Second))
 	}
 
-	check := func(p *harness.Peer) {
+	verifyFiles := func(p *harness.Peer) {
 		var got admin.Sizes
 		if code := p.CtlJSON(&got, "du", p.Path()); code != 0 || got.Files != int64(dirs*perDir) {
 			t.Fatalf("du ends with %d and counts %d files, want %d", code, got.Files, dirs*perDir)
@@ -56,21 +56,21 @@ func TestManyFilesSurviveJoinsKillsAndPeerLoss(t *testing.T) {
 		rng := rand.New(rand.NewPCG(1, 2))
 		for range harness.SizeByTier(1000, 20_000) {
 			i := rng.IntN(dirs * perDir)
-			if got, err := os.ReadFile(p.Path(name(i))); err != nil || !bytes.Equal(got, data(i)) {
-				t.Fatalf("%s has other bytes (%v)", name(i), err)
+			if got, err := os.ReadFile(p.Path(fileName(i))); err != nil || !bytes.Equal(got, fileContent(i)) {
+				t.Fatalf("%s has other bytes (%v)", fileName(i), err)
 			}
 		}
 	}
 
-	step("create", func() {
+	timeStep("create", func() {
 		var wg sync.WaitGroup
 		for w := range writers {
 			wg.Go(func() {
 				var err error
 				for d := w; d < dirs && err == nil; d += writers {
-					err = os.MkdirAll(filepath.Dir(c.Peer(1).Path(name(d*perDir))), 0o755)
+					err = os.MkdirAll(filepath.Dir(c.Peer(1).Path(fileName(d*perDir))), 0o755)
 					for i := d * perDir; i < (d+1)*perDir && err == nil; i++ {
-						err = os.WriteFile(c.Peer(1).Path(name(i)), data(i), 0o644)
+						err = os.WriteFile(c.Peer(1).Path(fileName(i)), fileContent(i), 0o644)
 					}
 				}
 				if err != nil {
@@ -80,8 +80,8 @@ func TestManyFilesSurviveJoinsKillsAndPeerLoss(t *testing.T) {
 		}
 		wg.Wait()
 	})
-	step("two peers join", func() { c.Add(); c.Add(); c.WaitHealthy() })
-	step("check on a new peer", func() { check(c.Peer(3)) })
-	step("restart after kill -9", func() { c.KillAll(); c.RestartAll(); c.WaitHealthy() })
-	step("check without the first peer", func() { c.Peer(1).Kill(); check(c.Peer(2)) })
+	timeStep("two peers join", func() { c.Add(); c.Add(); c.WaitHealthy() })
+	timeStep("check on a new peer", func() { verifyFiles(c.Peer(3)) })
+	timeStep("restart after kill -9", func() { c.KillAll(); c.RestartAll(); c.WaitHealthy() })
+	timeStep("check without the first peer", func() { c.Peer(1).Kill(); verifyFiles(c.Peer(2)) })
 }

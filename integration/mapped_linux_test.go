@@ -46,14 +46,15 @@ func TestMappedDatabaseOpensOnOneMachineAtATime(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
 	for _, db := range mappedDatabases {
 		t.Run(db.name, func(t *testing.T) {
-			here, there := c.Peer(1).Path(db.name), c.Peer(2).Path(db.name)
-			must(t, os.Mkdir(here, 0o755)) // so the first locks are granted under a reservation
-			a, neighbour := startSystemPython(t, here, db.program), startSystemPython(t, here, db.program)
-			a.Must(t, "db = connect(); add(1)")
+			localDir, remoteDir := c.Peer(1).Path(db.name), c.Peer(2).Path(db.name)
+			must(t, os.Mkdir(localDir, 0o755)) // so the first locks are granted under a reservation
+			first, neighbour := startSystemPython(t, localDir, db.program), startSystemPython(t, localDir, db.program)
+			first.Must(t, "db = connect(); add(1)")
 
-			b := startSystemPython(t, there, db.program)
-			if _, err := b.Run("db = connect(); add(2)"); err == nil || !strings.Contains(err.Error(), db.refusal) {
-				t.Fatalf("the second machine got %v; the first one has %s", err, a.Must(t, "add(3); rows()"))
+			second := startSystemPython(t, remoteDir, db.program)
+			if _, err := second.Run("db = connect(); add(2)"); err == nil ||
+				!strings.Contains(err.Error(), db.refusal) {
+				t.Fatalf("the second machine got %v; the first one has %s", err, first.Must(t, "add(3); rows()"))
 			}
 			if out, _ := c.Peer(2).Ctl("events"); strings.Count(out, "/"+db.name+"/") != 1 ||
 				!strings.Contains(out, "is open on "+c.Peer(1).Name()) {
@@ -61,13 +62,13 @@ func TestMappedDatabaseOpensOnOneMachineAtATime(t *testing.T) {
 			}
 
 			neighbour.Must(t, "db = connect(); add(3); db.close()")
-			harness.Shell(t, there, `cp -r . "$PWD.copy"`)
-			startSystemPython(t, there+".copy", db.program).Want(t, "db = connect(); rows()", "[1, 3]")
+			harness.Shell(t, remoteDir, `cp -r . "$PWD.copy"`)
+			startSystemPython(t, remoteDir+".copy", db.program).Want(t, "db = connect(); rows()", "[1, 3]")
 
-			a.Must(t, "add(4); db.close()")
-			b.Must(t, "db = connect(); add(5)")
-			b.Kill()
-			a.Want(t, "db = connect(); add(6); rows()", "[1, 3, 4, 5, 6]")
+			first.Must(t, "add(4); db.close()")
+			second.Must(t, "db = connect(); add(5)")
+			second.Kill()
+			first.Want(t, "db = connect(); add(6); rows()", "[1, 3, 4, 5, 6]")
 		})
 	}
 }
@@ -79,39 +80,39 @@ func TestMappedDatabaseRefusesWritesOfFormerHolder(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
-	var old, next []*harness.Python
+	var formerHolders, newHolders []*harness.Python
 	for _, db := range mappedDatabases {
 		must(t, os.Mkdir(laptop.Path(db.name), 0o755))
-		old = append(old, startSystemPython(t, laptop.Path(db.name),
+		formerHolders = append(formerHolders, startSystemPython(t, laptop.Path(db.name),
 			fmt.Sprintf("%s\ndb = connect(); add(1); data = os.open(%q, os.O_RDWR)", db.program, db.data)))
 	}
 
 	// A waiting request ends the session sooner.
 	const lock = `f = open("../bell", "w"); fcntl.flock(f, fcntl.LOCK_EX)`
-	old[0].Must(t, lock)
+	formerHolders[0].Must(t, lock)
 	// This program opens as LMDB does, and the session ends between its two requests.
-	torn := startSystemPython(t, server.Path("lmdb"), `f = open("lock.mdb", "r+")`)
-	torn.Want(t, "fcntl.lockf(f, fcntl.LOCK_EX | fcntl.LOCK_NB, 1)", "EAGAIN")
+	halfOpened := startSystemPython(t, server.Path("lmdb"), `f = open("lock.mdb", "r+")`)
+	halfOpened.Want(t, "fcntl.lockf(f, fcntl.LOCK_EX | fcntl.LOCK_NB, 1)", "EAGAIN")
 
 	laptop.Freeze()
 	startSystemPython(t, server.Path("sqlite"), lock)
-	torn.Want(t, "fcntl.lockf(f, fcntl.LOCK_SH, 1)", "EAGAIN")
+	halfOpened.Want(t, "fcntl.lockf(f, fcntl.LOCK_SH, 1)", "EAGAIN")
 	for i, db := range mappedDatabases {
-		next = append(next, startSystemPython(t, server.Path(db.name), db.program))
-		next[i].Want(t, "db = connect(); rows()", "[1]")
+		newHolders = append(newHolders, startSystemPython(t, server.Path(db.name), db.program))
+		newHolders[i].Want(t, "db = connect(); rows()", "[1]")
 	}
 
 	laptop.Thaw()
 	waitUntil(t, "the laptop knows of its loss", func() bool { return laptop.CountInLog("lost their file locks") > 0 })
 	for i, db := range mappedDatabases {
-		next[i].Must(t, "add(2)")
+		newHolders[i].Must(t, "add(2)")
 		for _, write := range []string{"os.pwrite(data, bytes(9999), 0); os.fsync(data)", "add(3)"} {
-			if _, err := old[i].Run(write); err == nil {
+			if _, err := formerHolders[i].Run(write); err == nil {
 				t.Errorf("%s: the sleeper could run %s", db.name, write)
 			}
 		}
-		old[i].Kill()
-		next[i].Must(t, "add(4); db.close()")
+		formerHolders[i].Kill()
+		newHolders[i].Must(t, "add(4); db.close()")
 		startSystemPython(t, laptop.Path(db.name), db.program).Want(t, "db = connect(); rows()", "[1, 2, 4]")
 	}
 }
@@ -122,8 +123,8 @@ func TestMappedDatabaseKeepsCommitsBesideFailedDescriptor(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	voter, p := c.Peer(1), c.Peer(2)
-	start := func() *harness.Python { return startSystemPython(t, p.Mount, mappedDatabases[0].program) }
-	writer, idle, failed, newcomer := start(), start(), start(), start()
+	startProgram := func() *harness.Python { return startSystemPython(t, p.Mount, mappedDatabases[0].program) }
+	writer, idle, failed, newcomer := startProgram(), startProgram(), startProgram(), startProgram()
 	writer.Must(t, "db = connect(); add(1)")
 	idle.Must(t, "db = connect(); rows()")
 	failed.Must(t, `
@@ -146,21 +147,21 @@ u = threading.Thread(target=fcntl.lockf, args=(f, fcntl.LOCK_UN, 1, 999)); u.sta
 
 	writer.Must(t, "add(2)")
 	confirmed := "1, 2"
-	try := func(py *harness.Python, before string, row int) {
-		if _, err := py.Run(fmt.Sprintf("%sadd(%d)", before, row)); err == nil {
+	tryAdd := func(py *harness.Python, prelude string, row int) {
+		if _, err := py.Run(fmt.Sprintf("%sadd(%d)", prelude, row)); err == nil {
 			confirmed += fmt.Sprint(", ", row)
 		}
 	}
 
 	p.Crash() // the next daemon makes the kernel write and drop its pages
 	p.WaitReady()
-	try(newcomer, "db = connect(); ", 3)
-	try(writer, "", 4)
+	tryAdd(newcomer, "db = connect(); ", 3)
+	tryAdd(writer, "", 4)
 
 	for _, py := range []*harness.Python{writer, idle, failed, newcomer} {
 		py.Kill()
 	}
-	start().Want(t, "db = connect(); sorted({"+confirmed+"} - set(rows()))", "[]")
+	startProgram().Want(t, "db = connect(); sorted({"+confirmed+"} - set(rows()))", "[]")
 }
 
 // TDB holds no lock by which the drive could recognize it. These are the uses that the manual allows.
@@ -176,8 +177,8 @@ unmapped = connect("unmapped.tdb", tdb.NOMMAP)`
 		startSystemPython(t, c.Peer(2).Mount, program),
 	}
 	for n := 1; n <= 4; n++ {
-		y := users[n%2]
-		y.Want(t, fmt.Sprintf(`add(unmapped, %d)`, n), fmt.Sprint(n))
-		y.Want(t, fmt.Sprintf(`db = connect("turns.tdb"); n = add(db, %d); db.close(); n`, n), fmt.Sprint(n))
+		py := users[n%2]
+		py.Want(t, fmt.Sprintf(`add(unmapped, %d)`, n), fmt.Sprint(n))
+		py.Want(t, fmt.Sprintf(`db = connect("turns.tdb"); n = add(db, %d); db.close(); n`, n), fmt.Sprint(n))
 	}
 }

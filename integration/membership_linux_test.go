@@ -27,8 +27,8 @@ func TestMembershipChangesUnderLoadLoseNoFile(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	load := newWorkload(t)
-	load.pace = 30 * time.Millisecond // all data must be copied several times
-	end := load.start(c.Peer(1))
+	load.interval = 30 * time.Millisecond // all data must be copied several times
+	stopLoad := load.start(c.Peer(1))
 
 	wantVoters := func(members int) {
 		t.Helper()
@@ -44,15 +44,15 @@ func TestMembershipChangesUnderLoadLoseNoFile(t *testing.T) {
 		c.Add()
 		wantVoters(n)
 	}
-	t.Log(end())
+	t.Log(stopLoad())
 
-	last, dead := c.Peer(2), c.Peer(3)
-	end = load.start(last)
+	survivor, dead := c.Peer(2), c.Peer(3)
+	stopLoad = load.start(survivor)
 	c.Peer(1).Leave()
 	wantVoters(4)
 
 	dead.Kill()
-	removeDeadPeer(t, last, "peer-3")
+	removeDeadPeer(t, survivor, "peer-3")
 	dead.MarkRemoved()
 	wantVoters(3)
 
@@ -61,8 +61,8 @@ func TestMembershipChangesUnderLoadLoseNoFile(t *testing.T) {
 	c.Peer(4).Leave()
 	wantVoters(1)
 
-	t.Log(end())
-	load.verifyOnPeers([]*harness.Peer{last})
+	t.Log(stopLoad())
+	load.verifyOnPeers([]*harness.Peer{survivor})
 	for _, p := range c.Peers() { // no map placed a replica on a peer that did not have it
 		if n := p.CountInLog("replica: missing"); n > 0 {
 			t.Errorf("%s lacked %d replicas that the maps placed on it", p.Name(), n)
@@ -82,17 +82,17 @@ func TestMembershipChangesUnderLoadLoseNoFile(t *testing.T) {
 // removeDeadPeer waits until p sees the member as dead, and removes it.
 func removeDeadPeer(t *testing.T, p *harness.Peer, name string) {
 	t.Helper()
-	waitUntil(t, name+" is seen as dead", func() bool { return stateOf(p, name) == "dead" })
+	waitUntil(t, name+" is seen as dead", func() bool { return memberState(p, name) == "dead" })
 	if out, code := p.Ctl("peer", "remove", name); code != 0 {
 		t.Fatalf("remove %s: %d %s", name, code, out)
 	}
-	if s := stateOf(p, name); s != "" {
+	if s := memberState(p, name); s != "" {
 		t.Fatalf("%s was removed and is %s", name, s)
 	}
 }
 
-// stateOf returns the state of a member as p sees it, or "" if there is no such member.
-func stateOf(p *harness.Peer, name string) string {
+// memberState returns the state of a member as p sees it, or "" if there is no such member.
+func memberState(p *harness.Peer, name string) string {
 	for _, m := range p.Status().Peers {
 		if m.Name == name {
 			return m.State
@@ -102,15 +102,15 @@ func stateOf(p *harness.Peer, name string) string {
 }
 
 // waitUntil waits until ok returns true, and fails the test after a generous time.
-func waitUntil(t *testing.T, what string, ok func() bool) {
+func waitUntil(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	late := time.After(90 * time.Second)
-	for !ok() {
+	timeout := time.After(90 * time.Second)
+	for !condition() {
 		select {
 		case <-tick.C:
-		case <-late:
+		case <-timeout:
 			t.Fatalf("waited in vain until %s", what)
 		}
 	}
@@ -125,7 +125,7 @@ func TestPeerRefusesRemovedOrSwappedDataDirectory(t *testing.T) {
 	first := c.Peer(1)
 	want := map[string][]byte{}
 
-	write := func(p *harness.Peer, name string, seed uint64) {
+	writeSeeded := func(p *harness.Peer, name string, seed uint64) {
 		t.Helper()
 		want[name] = seededBytes(seed, 200_000)
 		if err := os.WriteFile(p.Path(name), want[name], 0o644); err != nil {
@@ -133,7 +133,7 @@ func TestPeerRefusesRemovedOrSwappedDataDirectory(t *testing.T) {
 		}
 	}
 
-	check := func(peers ...*harness.Peer) {
+	verifyFiles := func(peers ...*harness.Peer) {
 		t.Helper()
 		for _, p := range peers {
 			for name, data := range want {
@@ -145,7 +145,7 @@ func TestPeerRefusesRemovedOrSwappedDataDirectory(t *testing.T) {
 	}
 
 	for i := range 20 {
-		write(c.Peer(i%3+1), fmt.Sprintf("f%d", i), uint64(i))
+		writeSeeded(c.Peer(i%3+1), fmt.Sprintf("f%d", i), uint64(i))
 	}
 
 	// Deleted while the peer runs: the process ends by itself and is not restarted.
@@ -160,9 +160,9 @@ func TestPeerRefusesRemovedOrSwappedDataDirectory(t *testing.T) {
 		t.Error("it does not say why")
 	}
 
-	mustBeDeadMounts(t, "without the data directory", victim.Mount)
-	write(first, "meanwhile", 100)
-	check(first, c.Peer(2))
+	wantDeadMounts(t, "without the data directory", victim.Mount)
+	writeSeeded(first, "meanwhile", 100)
+	verifyFiles(first, c.Peer(2))
 
 	os.RemoveAll(victim.Data) // the lock files
 	if out, code := victim.Dfsd("up"); code != 2 || !strings.Contains(out, "next:") {
@@ -173,39 +173,39 @@ func TestPeerRefusesRemovedOrSwappedDataDirectory(t *testing.T) {
 	victim.Join(first.Token())
 	removeDeadPeer(t, first, "peer-3")
 	c.WaitHealthy()
-	check(c.Peers()...)
+	verifyFiles(c.Peers()...)
 	harness.CheckCopies(t, first, ".", 2)
 
 	// A part is deleted while the peer is stopped: the peer refuses to start with the rest.
 	victim = c.Peer(2)
 	victim.Terminate()
 	for _, part := range []string{"log", "blocks", "identity"} {
-		aside := victim.Data + "." + part
+		asidePath := victim.Data + "." + part
 		rename := func(from, to string) {
 			t.Helper()
 			if err := os.Rename(from, to); err != nil {
 				t.Fatal(err)
 			}
 		}
-		rename(filepath.Join(victim.Data, part), aside)
+		rename(filepath.Join(victim.Data, part), asidePath)
 		out, code := victim.Dfsd("up")
 		if code != 7 || !strings.Contains(out, "missing") || !strings.Contains(out, "next:") {
 			t.Errorf("without its %s: %d %s", part, code, out)
 		}
 		os.RemoveAll(filepath.Join(victim.Data, part))
-		rename(aside, filepath.Join(victim.Data, part))
+		rename(asidePath, filepath.Join(victim.Data, part))
 	}
 	victim.Restart()
 	c.WaitHealthy()
 
 	// Two peers' parts are exchanged.
-	two, three := c.Peer(2), c.Peer(3)
-	two.Terminate()
-	three.Terminate()
+	second, third := c.Peer(2), c.Peer(3)
+	second.Terminate()
+	third.Terminate()
 
-	swap := func(part string) {
+	swapPart := func(part string) {
 		t.Helper()
-		a, b := filepath.Join(two.Data, part), filepath.Join(three.Data, part)
+		a, b := filepath.Join(second.Data, part), filepath.Join(third.Data, part)
 		for _, step := range [][2]string{{a, a + ".x"}, {b, a}, {a + ".x", b}} {
 			if err := os.Rename(step[0], step[1]); err != nil {
 				t.Fatal(err)
@@ -214,31 +214,31 @@ func TestPeerRefusesRemovedOrSwappedDataDirectory(t *testing.T) {
 	}
 
 	ids := map[*harness.Peer]string{}
-	for _, p := range []*harness.Peer{two, three} {
-		for _, m := range first.Status().Peers {
-			if m.Name == fmt.Sprintf("peer-%s", filepath.Base(p.Data)) ||
-				strings.HasPrefix(m.Name, fmt.Sprintf("peer-%s-", filepath.Base(p.Data))) {
-				ids[p] = m.ID[:7]
+	for _, p := range []*harness.Peer{second, third} {
+		for _, member := range first.Status().Peers {
+			if member.Name == fmt.Sprintf("peer-%s", filepath.Base(p.Data)) ||
+				strings.HasPrefix(member.Name, fmt.Sprintf("peer-%s-", filepath.Base(p.Data))) {
+				ids[p] = member.ID[:7]
 			}
 		}
 	}
 
 	for _, part := range []string{"log", "blocks", "identity"} {
-		swap(part)
-		for _, p := range []*harness.Peer{two, three} {
+		swapPart(part)
+		for _, p := range []*harness.Peer{second, third} {
 			out, code := p.Dfsd("up")
-			if code != 7 || !strings.Contains(out, ids[two]) || !strings.Contains(out, ids[three]) ||
+			if code != 7 || !strings.Contains(out, ids[second]) || !strings.Contains(out, ids[third]) ||
 				!strings.Contains(out, "next:") {
 				t.Errorf("on the %s of another: %d %s", part, code, out)
 			}
 		}
-		swap(part)
+		swapPart(part)
 	}
 
-	two.Restart()
-	three.Restart()
+	second.Restart()
+	third.Restart()
 	c.WaitHealthy()
-	check(c.Peers()...)
+	verifyFiles(c.Peers()...)
 	harness.CheckCopies(t, first, ".", 2)
 }
 
@@ -248,75 +248,75 @@ func TestPeerRefusesRemovedOrSwappedDataDirectory(t *testing.T) {
 func TestAbsentPeerCatchesUpByRaftSnapshot(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{NoTrash: true, Env: []string{"DFS_LOG_KEEP=50"}})
-	first := c.Leader(t, c.Peer(1))
-	away := (*harness.Peer)(nil)
+	leader := c.Leader(t, c.Peer(1))
+	absent := (*harness.Peer)(nil)
 	for _, p := range c.Peers() {
-		if p != first {
-			away = p
+		if p != leader {
+			absent = p
 		}
 	}
 
 	round := 0
-	began := time.Now()
-	path := func(p *harness.Peer, kind string) string { return p.Path(fmt.Sprintf("%s-%d", kind, round)) }
+	start := time.Now()
+	filePath := func(p *harness.Peer, kind string) string { return p.Path(fmt.Sprintf("%s-%d", kind, round)) }
 	kinds := []string{"stays", "changes", "goes", "moves", "shrinks", "appears"}
-	now, then := seededBytes(1, 300_000), seededBytes(2, 300_001)
+	oldContent, newContent := seededBytes(1, 300_000), seededBytes(2, 300_001)
 
 	writeAndCache := func() {
 		t.Helper()
 		round++
 		for _, kind := range kinds[:5] {
-			must(t, os.WriteFile(path(away, kind), now, 0o644))
+			must(t, os.WriteFile(filePath(absent, kind), oldContent, 0o644))
 		}
 		for _, kind := range kinds[:5] { // now its kernel caches them
-			if got, err := os.ReadFile(path(away, kind)); err != nil || !bytes.Equal(got, now) {
+			if got, err := os.ReadFile(filePath(absent, kind)); err != nil || !bytes.Equal(got, oldContent) {
 				t.Fatalf("%s: %d bytes, %v", kind, len(got), err)
 			}
 		}
-		os.Stat(path(away, "appears"))
-		os.ReadDir(away.Path())
+		os.Stat(filePath(absent, "appears"))
+		os.ReadDir(absent.Path())
 	}
 
-	rest := otherPeers(c, away)
+	others := otherPeers(c, absent)
 	// awaitUnlinked waits until nothing is sent to the peer. The kernel of a frozen one would keep entries for later.
 	awaitUnlinked := func() {
 		t.Helper()
-		linked := func(q admin.PeerStatus) bool { return q.Name == away.Name() && q.Link != "" }
-		for _, p := range rest {
-			waitUntil(t, "the link has ended", func() bool { return !slices.ContainsFunc(p.Status().Peers, linked) })
+		isLinked := func(q admin.PeerStatus) bool { return q.Name == absent.Name() && q.Link != "" }
+		for _, p := range others {
+			waitUntil(t, "the link has ended", func() bool { return !slices.ContainsFunc(p.Status().Peers, isLinked) })
 		}
 	}
 
 	// truncateLogs writes until no log has the entries that the peer needs. Either other peer may lead on its return.
-	var names atomic.Int64
+	var nameCount atomic.Int64
 	truncateLogs := func() {
 		t.Helper()
-		needed := 1 + max(rest[0].Metric("dfs_raft_commit_index"), rest[1].Metric("dfs_raft_commit_index"))
-		var full atomic.Bool
-		var work sync.WaitGroup
-		defer work.Wait()
-		defer full.Store(true)
+		neededIndex := 1 + max(others[0].Metric("dfs_raft_commit_index"), others[1].Metric("dfs_raft_commit_index"))
+		var done atomic.Bool
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer done.Store(true)
 
 		for k := range 8 { // one directory for each
-			work.Go(func() {
-				dir := filepath.Join(path(first, "many"), fmt.Sprint(k))
+			wg.Go(func() {
+				dir := filepath.Join(filePath(leader, "many"), fmt.Sprint(k))
 				err := os.MkdirAll(dir, 0o755)
-				for n := 0; err == nil && !full.Load(); n++ {
-					err = os.Symlink(strings.Repeat("x", 4000), filepath.Join(dir, fmt.Sprint(names.Add(1))))
+				for n := 0; err == nil && !done.Load(); n++ {
+					err = os.Symlink(strings.Repeat("x", 4000), filepath.Join(dir, fmt.Sprint(nameCount.Add(1))))
 					if n > 5000 {
 						err = errors.New("the log is never cut")
 					}
 				}
 				if err != nil {
 					t.Error(err)
-					full.Store(true)
+					done.Store(true)
 				}
 			})
 		}
 
 		waitUntil(t, "the logs are cut", func() bool {
-			return full.Load() ||
-				min(rest[0].Metric("dfs_raft_first_index"), rest[1].Metric("dfs_raft_first_index")) > needed
+			return done.Load() ||
+				min(others[0].Metric("dfs_raft_first_index"), others[1].Metric("dfs_raft_first_index")) > neededIndex
 		})
 	}
 
@@ -324,19 +324,19 @@ func TestAbsentPeerCatchesUpByRaftSnapshot(t *testing.T) {
 	changeAndTruncateLogs := func() {
 		t.Helper()
 		for range 20 { // some of them for the peer, which the others do not miss yet
-			f, err := os.OpenFile(path(first, "synced"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+			f, err := os.OpenFile(filePath(leader, "synced"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 			must(t, err)
-			_, err = f.Write(now[:4096])
+			_, err = f.Write(oldContent[:4096])
 			must(t, errors.Join(err, f.Sync(), f.Close()))
 		}
 
 		awaitUnlinked()
-		must(t, os.WriteFile(path(first, "changes"), then, 0o644))
-		must(t, os.Remove(path(first, "goes")))
-		must(t, os.Rename(path(first, "moves"), path(first, "moved")))
-		must(t, os.Truncate(path(first, "shrinks"), 100))
-		must(t, os.WriteFile(path(first, "appears"), then, 0o644))
-		must(t, os.Mkdir(path(first, "many"), 0o755))
+		must(t, os.WriteFile(filePath(leader, "changes"), newContent, 0o644))
+		must(t, os.Remove(filePath(leader, "goes")))
+		must(t, os.Rename(filePath(leader, "moves"), filePath(leader, "moved")))
+		must(t, os.Truncate(filePath(leader, "shrinks"), 100))
+		must(t, os.WriteFile(filePath(leader, "appears"), newContent, 0o644))
+		must(t, os.Mkdir(filePath(leader, "many"), 0o755))
 		truncateLogs()
 	}
 
@@ -344,50 +344,50 @@ func TestAbsentPeerCatchesUpByRaftSnapshot(t *testing.T) {
 		t.Helper()
 		for _, kind := range []string{"stays", "changes", "moved", "shrinks", "appears"} {
 			want := map[string][]byte{
-				"stays":   now,
-				"changes": then,
-				"moved":   now,
-				"shrinks": now[:100],
-				"appears": then,
+				"stays":   oldContent,
+				"changes": newContent,
+				"moved":   oldContent,
+				"shrinks": oldContent[:100],
+				"appears": newContent,
 			}[kind]
-			got, err := os.ReadFile(path(away, kind))
+			got, err := os.ReadFile(filePath(absent, kind))
 			if err != nil || !bytes.Equal(got, want) {
 				t.Errorf("round %d, %s: %d bytes, %v", round, kind, len(got), err)
 			}
 		}
 		for _, kind := range []string{"goes", "moves"} {
-			if _, err := os.Lstat(path(away, kind)); !errors.Is(err, fs.ErrNotExist) {
+			if _, err := os.Lstat(filePath(absent, kind)); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("round %d, %s: %v", round, kind, err)
 			}
 		}
 
 		for k := range 8 {
-			here, err := os.ReadDir(filepath.Join(path(first, "many"), fmt.Sprint(k)))
+			wantEntries, err := os.ReadDir(filepath.Join(filePath(leader, "many"), fmt.Sprint(k)))
 			must(t, err)
-			if there, err := os.ReadDir(filepath.Join(path(away, "many"), fmt.Sprint(k))); err != nil ||
-				len(there) != len(here) {
-				t.Errorf("round %d: %d names, want %d, %v", round, len(there), len(here), err)
+			if gotEntries, err := os.ReadDir(filepath.Join(filePath(absent, "many"), fmt.Sprint(k))); err != nil ||
+				len(gotEntries) != len(wantEntries) {
+				t.Errorf("round %d: %d names, want %d, %v", round, len(gotEntries), len(wantEntries), err)
 			}
 		}
 
 		waitUntil(t, "every replica of what was synced is there", func() bool {
-			w, err := first.Admin.Where(t.Context(), fmt.Sprintf("/synced-%d", round))
+			w, err := leader.Admin.Where(t.Context(), fmt.Sprintf("/synced-%d", round))
 			return err == nil && len(w.Extents) > 0 && !slices.ContainsFunc(w.Extents, func(e admin.Extent) bool {
 				return len(e.Replicas) < 2 || slices.ContainsFunc(e.Replicas,
 					func(r admin.Replica) bool { return r.State != "ok" })
 			})
 		})
-		t.Logf("round %d took until %v", round, time.Since(began).Round(time.Millisecond))
+		t.Logf("round %d took until %v", round, time.Since(start).Round(time.Millisecond))
 	}
 
-	const begins = "snapshot begins"
+	const snapshotLogLine = "snapshot begins"
 
 	writeAndCache()
-	away.Kill()
+	absent.Kill()
 	changeAndTruncateLogs()
-	seen := away.CountInLog(begins)
-	away.Restart()
-	if away.CountInLog(begins) == seen {
+	countBefore := absent.CountInLog(snapshotLogLine)
+	absent.Restart()
+	if absent.CountInLog(snapshotLogLine) == countBefore {
 		t.Error("it caught up, but not by snapshot")
 	}
 	verifyChanges()
@@ -395,76 +395,78 @@ func TestAbsentPeerCatchesUpByRaftSnapshot(t *testing.T) {
 
 	// The peer is killed several times during the snapshot.
 	writeAndCache()
-	away.Kill()
+	absent.Kill()
 	changeAndTruncateLogs()
 
-	interrupt := func() (begun bool) {
+	interruptSnapshot := func() (begun bool) {
 		t.Helper()
-		seen := away.CountInLog(begins)
-		away.Up()
-		defer away.Kill()
+		countBefore := absent.CountInLog(snapshotLogLine)
+		absent.Up()
+		defer absent.Kill()
 		waitUntil(t, "the snapshot begins, or the peer serves", func() bool {
-			st, err := away.Admin.Status(t.Context())
-			begun = away.CountInLog(begins) > seen
+			st, err := absent.Admin.Status(t.Context())
+			begun = absent.CountInLog(snapshotLogLine) > countBefore
 			return begun || (err == nil && st.Self.Ready)
 		})
 		return begun
 	}
 
 	for i := range 3 {
-		if interrupt() {
+		if interruptSnapshot() {
 			continue
 		}
 		truncateLogs() // the last snapshot was complete before its kill
-		if i == 0 || !interrupt() {
+		if i == 0 || !interruptSnapshot() {
 			t.Fatal("it caught up, but not by snapshot")
 		}
 	}
-	away.Restart()
+	absent.Restart()
 	verifyChanges()
 	c.WaitHealthy()
 
 	// The peer is frozen. It keeps its process, its kernel's cache and the files that its programs have open: one that
 	// others delete meanwhile, and one that is being written.
 	writeAndCache()
-	orphan, err := os.Open(path(away, "goes"))
+	orphan, err := os.Open(filePath(absent, "goes"))
 	must(t, err)
 	defer orphan.Close()
-	draft, err := os.Create(path(away, "draft"))
+	draft, err := os.Create(filePath(absent, "draft"))
 	must(t, err)
 	defer draft.Close()
-	_, err = draft.Write(now)
+	_, err = draft.Write(oldContent)
 	must(t, err)
 
-	away.Freeze()
+	absent.Freeze()
 	changeAndTruncateLogs()
-	seen = away.CountInLog(begins)
-	away.Thaw()
+	countBefore = absent.CountInLog(snapshotLogLine)
+	absent.Thaw()
 	verifyChanges()
 
-	if got, err := io.ReadAll(orphan); err != nil || !bytes.Equal(got, now) {
+	if got, err := io.ReadAll(orphan); err != nil || !bytes.Equal(got, oldContent) {
 		t.Errorf("a file that was open when others deleted it: %d bytes, %v", len(got), err)
 	}
-	_, err = draft.Write(then)
+	_, err = draft.Write(newContent)
 	must(t, errors.Join(err, draft.Close()))
-	if got, err := os.ReadFile(path(first, "draft")); err != nil ||
-		!bytes.Equal(got, append(bytes.Clone(now), then...)) {
+	if got, err := os.ReadFile(filePath(leader, "draft")); err != nil ||
+		!bytes.Equal(got, append(bytes.Clone(oldContent), newContent...)) {
 		t.Errorf("a file that was being written: %d bytes, %v", len(got), err)
 	}
 
 	must(t, orphan.Close())
-	waitUntil(t, "it has caught up by snapshot", func() bool { return away.CountInLog(begins) > seen })
+	waitUntil(t, "it has caught up by snapshot", func() bool {
+		return absent.CountInLog(snapshotLogLine) > countBefore
+	})
 	c.WaitHealthy()
 
 	// The peer's store has freed everything that was deleted meanwhile: it contains exactly what the maps name.
 	waitUntil(t, "its store holds nothing else", func() bool {
 		var i admin.PeerInfo
-		if code := first.CtlJSON(&i, "peer", "info", away.Name()); code != 0 {
+		if code := leader.CtlJSON(&i, "peer", "info", absent.Name()); code != 0 {
 			t.Fatalf("exit code %d", code)
 		}
 		return i.StoredBytes == i.HeldBytes
 	})
-	if away.CountInLog("panic") > 0 {
+	if absent.CountInLog("panic") > 0 {
 		t.Error("a panic")
 	}
 }
@@ -474,8 +476,8 @@ func TestAbsentPeerCatchesUpByRaftSnapshot(t *testing.T) {
 func TestReturningPeerFindsUnknownLeader(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
-	first, away := c.Peer(1), c.Peer(2)
-	away.Terminate()
+	first, absent := c.Peer(1), c.Peer(2)
+	absent.Terminate()
 	c.Add()
 	newest := c.Add()
 	waitUntil(t, "the newcomers vote", func() bool { return newest.Status().Cluster.Voters == 3 })
@@ -488,8 +490,8 @@ func TestReturningPeerFindsUnknownLeader(t *testing.T) {
 
 	want := seededBytes(1, 200_000)
 	must(t, os.WriteFile(newest.Path("meanwhile"), want, 0o644))
-	away.Restart()
-	if got, err := os.ReadFile(away.Path("meanwhile")); err != nil || !bytes.Equal(got, want) {
+	absent.Restart()
+	if got, err := os.ReadFile(absent.Path("meanwhile")); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
 	c.WaitHealthy()

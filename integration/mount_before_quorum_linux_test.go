@@ -23,15 +23,15 @@ import (
 // listBeneathMount returns a function that lists the directory below a peer's mount.
 func listBeneathMount(t *testing.T, p *harness.Peer) func() []string {
 	t.Helper()
-	view := t.TempDir()
+	bindPoint := t.TempDir()
 	// A bind mount omits the mounts inside it.
-	if err := unix.Mount(filepath.Dir(p.Mount), view, "", unix.MS_BIND, ""); err != nil {
+	if err := unix.Mount(filepath.Dir(p.Mount), bindPoint, "", unix.MS_BIND, ""); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { unix.Unmount(view, unix.MNT_DETACH) })
+	t.Cleanup(func() { unix.Unmount(bindPoint, unix.MNT_DETACH) })
 	return func() (names []string) {
 		t.Helper()
-		entries, err := os.ReadDir(filepath.Join(view, filepath.Base(p.Mount)))
+		entries, err := os.ReadDir(filepath.Join(bindPoint, filepath.Base(p.Mount)))
 		if err != nil {
 			t.Error(err)
 		}
@@ -51,11 +51,11 @@ func awaitMounted(t *testing.T, p *harness.Peer) {
 // mountDevice returns the device number of a peer's mount without asking its daemon.
 func mountDevice(t *testing.T, p *harness.Peer) string {
 	t.Helper()
-	at, err := mount.TopMountAt(p.Mount)
-	if err != nil || at == nil {
+	top, err := mount.TopMountAt(p.Mount)
+	if err != nil || top == nil {
 		t.Fatalf("no mount at %s: %v", p.Mount, err)
 	}
-	return at.Device
+	return top.Device
 }
 
 // returnsWithin runs fn, which uses a mount, and reports whether it returned in time.
@@ -81,71 +81,71 @@ func TestMountBeforeQuorumFollowsWhenCutOff(t *testing.T) {
 	p := c.Peer(3)
 	others := []*harness.Peer{c.Peer(1), c.Peer(2)}
 
-	old := seededBytes(1, 100_000)
+	content := seededBytes(1, 100_000)
 	if out, code := p.Ctl("layout", "set", p.Mount, "copies=3"); code != 0 {
 		t.Fatal(out)
 	}
-	if err := os.WriteFile(p.Path("old"), old, 0o644); err != nil {
+	if err := os.WriteFile(p.Path("old"), content, 0o644); err != nil {
 		t.Fatal(err)
 	}
 
-	hidden := listBeneathMount(t, p)
-	stop := func() {
+	listHidden := listBeneathMount(t, p)
+	stopAll := func() {
 		t.Helper()
 		for _, q := range c.Peers() {
 			if code, _ := q.Terminate(); code != 0 {
 				t.Errorf("exit code %d", code)
 			}
 		}
-		if left := harness.Mounts(p.Mount); len(left) > 0 {
-			t.Errorf("still mounted: %v", left)
+		if leftoverMounts := harness.Mounts(p.Mount); len(leftoverMounts) > 0 {
+			t.Errorf("still mounted: %v", leftoverMounts)
 		}
 	}
 
 	for _, mode := range []string{"fail", "wait", "read"} {
-		stop()
+		stopAll()
 		p.Up("--when-cut-off", mode)
 		awaitMounted(t, p)
 		if st := p.Status(); st.Self.Ready || !strings.HasPrefix(st.Self.Reason, "starting") {
 			t.Errorf("%s: ready %v, %q", mode, st.Self.Ready, st.Self.Reason)
 		}
 
-		var waiting chan error
+		var pendingWrite chan error
 		switch mode {
 		case "fail":
 			checkFailMode(t, p)
 		case "wait":
-			waiting = checkWaitMode(t, p)
+			pendingWrite = checkWaitMode(t, p)
 		case "read":
-			checkReadMode(t, p, old)
+			checkReadMode(t, p, content)
 		}
-		if names := hidden(); len(names) > 0 {
+		if names := listHidden(); len(names) > 0 {
 			t.Errorf("%s: beneath the mount there is %q", mode, names)
 		}
 
-		before := mountDevice(t, p)
+		deviceBefore := mountDevice(t, p)
 		for _, q := range others {
 			q.Up()
 		}
 		p.WaitReady()
-		if waiting != nil {
-			if err := <-waiting; err != nil {
+		if pendingWrite != nil {
+			if err := <-pendingWrite; err != nil {
 				t.Errorf("what waited: %v", err)
 			}
 		}
 
 		name := "new-" + mode
-		if err := os.WriteFile(p.Path(name), old, 0o644); err != nil {
+		if err := os.WriteFile(p.Path(name), content, 0o644); err != nil {
 			t.Errorf("%s: the same mount, served: %v", mode, err)
 		}
 		for _, q := range others {
 			q.WaitReady()
-			if got, err := os.ReadFile(q.Path(name)); err != nil || !bytes.Equal(got, old) {
+			if got, err := os.ReadFile(q.Path(name)); err != nil || !bytes.Equal(got, content) {
 				t.Errorf("%s: another mount reads %d bytes, %v", mode, len(got), err)
 			}
 		}
-		if now := mountDevice(t, p); now != before {
-			t.Errorf("%s: mounted anew: %s was %s", mode, now, before)
+		if device := mountDevice(t, p); device != deviceBefore {
+			t.Errorf("%s: mounted anew: %s was %s", mode, device, deviceBefore)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func TestMountBeforeQuorumFollowsWhenCutOff(t *testing.T) {
 // checkFailMode checks `fail`: the first operation waits, and all later ones fail at once.
 func checkFailMode(t *testing.T, p *harness.Peer) {
 	t.Helper()
-	began := time.Now()
+	start := time.Now()
 	if err := os.WriteFile(p.Path("lost"), []byte("x"), 0o644); !errors.Is(err, syscall.EIO) {
 		t.Errorf("a write: %v", err)
 	}
@@ -163,7 +163,7 @@ func checkFailMode(t *testing.T, p *harness.Peer) {
 			break
 		}
 	}
-	if took := time.Since(began); took > 10*time.Second {
+	if took := time.Since(start); took > 10*time.Second {
 		t.Errorf("a thousand looks took %v", took)
 	}
 }
@@ -171,39 +171,39 @@ func checkFailMode(t *testing.T, p *harness.Peer) {
 // checkWaitMode checks `wait`. It returns the outcome of a write that continues to wait.
 func checkWaitMode(t *testing.T, p *harness.Peer) chan error {
 	t.Helper()
-	patient := make(chan error, 1)
-	go func() { patient <- os.WriteFile(p.Path("patient"), []byte("x"), 0o644) }()
+	pendingWrite := make(chan error, 1)
+	go func() { pendingWrite <- os.WriteFile(p.Path("patient"), []byte("x"), 0o644) }()
 
 	ls := exec.Command("ls", p.Mount)
 	if err := ls.Start(); err != nil {
 		t.Fatal(err)
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- ls.Wait() }()
+	lsResult := make(chan error, 1)
+	go func() { lsResult <- ls.Wait() }()
 	select {
-	case err := <-patient:
+	case err := <-pendingWrite:
 		t.Errorf("a write did not wait: %v", err)
-	case err := <-ended:
+	case err := <-lsResult:
 		t.Errorf("a listing did not wait: %v", err)
 	case <-time.After(4 * time.Second): // twice --cut-off-after
 	}
 
 	ls.Process.Signal(syscall.SIGINT)
 	select {
-	case <-ended:
+	case <-lsResult:
 	case <-time.After(5 * time.Second):
 		t.Error("a listing that waits takes no notice of Ctrl-C")
 	}
-	return patient
+	return pendingWrite
 }
 
 // checkReadMode checks `read`: the mount shows the last known state and refuses changes.
-func checkReadMode(t *testing.T, p *harness.Peer, old []byte) {
+func checkReadMode(t *testing.T, p *harness.Peer, want []byte) {
 	t.Helper()
-	if got, err := os.ReadFile(p.Path("old")); err != nil || !bytes.Equal(got, old) {
+	if got, err := os.ReadFile(p.Path("old")); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("it reads %d bytes, %v", len(got), err)
 	}
-	for what, err := range map[string]error{
+	for call, err := range map[string]error{
 		"create": os.WriteFile(p.Path("lost"), []byte("x"), 0o644),
 		"write":  os.WriteFile(p.Path("old"), []byte("x"), 0o644),
 		"mkdir":  os.Mkdir(p.Path("dir"), 0o755),
@@ -212,7 +212,7 @@ func checkReadMode(t *testing.T, p *harness.Peer, old []byte) {
 		"chmod":  os.Chmod(p.Path("old"), 0o600),
 	} {
 		if !errors.Is(err, syscall.EROFS) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", call, err)
 		}
 	}
 	expectSoon(t, "marked as read-only", func() bool {
@@ -232,37 +232,37 @@ func TestCrashAndStopBeforeQuorumKeepMountPointClean(t *testing.T) {
 
 	p.Up()
 	awaitMounted(t, p)
-	hidden := listBeneathMount(t, p)
-	write := func(name string) chan error {
-		ended := make(chan error, 1)
-		go func() { ended <- os.WriteFile(p.Path(name), []byte("x"), 0o644) }()
-		return ended
+	listHidden := listBeneathMount(t, p)
+	startWrite := func(name string) chan error {
+		result := make(chan error, 1)
+		go func() { result <- os.WriteFile(p.Path(name), []byte("x"), 0o644) }()
+		return result
 	}
 
 	// By then its supervisor knows the daemon.
 	expectSoon(t, "waiting for the voter", func() bool { return p.CountInLog("waiting for the cluster") > 0 })
-	first, before, waiting := p.Daemon(), mountDevice(t, p), write("before")
+	firstPID, deviceBefore, earlyWrite := p.Daemon(), mountDevice(t, p), startWrite("before")
 	p.Crash()
 	expectSoon(t, "taken over", func() bool { return p.CountInLog("took over the mount") > 0 })
-	if now := mountDevice(t, p); now != before {
-		t.Errorf("the mount is %s, and was %s", now, before)
+	if current := mountDevice(t, p); current != deviceBefore {
+		t.Errorf("the mount is %s, and was %s", current, deviceBefore)
 	}
-	if now := p.Daemon(); now == first || now == 0 {
-		t.Errorf("the daemon is %d, and was %d", now, first)
+	if current := p.Daemon(); current == firstPID || current == 0 {
+		t.Errorf("the daemon is %d, and was %d", current, firstPID)
 	}
 
-	later := write("after")
+	lateWrite := startWrite("after")
 	if code, took := p.Terminate(); code != 0 || took > 10*time.Second {
 		t.Errorf("exit code %d after %v", code, took)
 	}
-	if <-waiting == nil || <-later == nil {
+	if <-earlyWrite == nil || <-lateWrite == nil {
 		t.Error("a write into the mount of a peer that waited succeeded")
 	}
 
-	if left := harness.Mounts(p.Mount); len(left) > 0 {
-		t.Errorf("still mounted: %v", left)
+	if leftoverMounts := harness.Mounts(p.Mount); len(leftoverMounts) > 0 {
+		t.Errorf("still mounted: %v", leftoverMounts)
 	}
-	if names := hidden(); len(names) > 0 {
+	if names := listHidden(); len(names) > 0 {
 		t.Errorf("beneath the mount there was %q", names)
 	}
 	c.RestartAll()
@@ -286,7 +286,7 @@ func TestNewPeerMountsBeforeReachingOthers(t *testing.T) {
 	first.FreezeDaemon()
 	defer first.Thaw()
 	awaitMounted(t, p)
-	hidden := listBeneathMount(t, p)
+	listHidden := listBeneathMount(t, p)
 	if err := os.WriteFile(p.Path("lost"), []byte("x"), 0o644); !errors.Is(err, syscall.EIO) &&
 		!errors.Is(err, syscall.EROFS) {
 		t.Errorf("a write: %v", err)
@@ -300,7 +300,7 @@ func TestNewPeerMountsBeforeReachingOthers(t *testing.T) {
 	if got, err := os.ReadFile(p.Path("f")); err != nil || string(got) != "x" {
 		t.Errorf("%q, %v", got, err)
 	}
-	if names := hidden(); len(names) > 0 {
+	if names := listHidden(); len(names) > 0 {
 		t.Errorf("beneath the mount there is %q", names)
 	}
 }
@@ -311,7 +311,7 @@ func TestCrashedDaemonKeepsItsMount(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})
 	p := c.Peer(1)
-	hidden := listBeneathMount(t, p)
+	listHidden := listBeneathMount(t, p)
 
 	stop := make(chan struct{})
 	var writers sync.WaitGroup
@@ -328,16 +328,17 @@ func TestCrashedDaemonKeepsItsMount(t *testing.T) {
 		})
 	}
 
-	parts := filepath.Join(p.Data, "parts.json")
-	crash := func(daemon int) error { return syscall.Kill(daemon, syscall.SIGKILL) }
-	fail := func(int) error { return os.Rename(parts, parts+".away") } // the daemon notices that its data is incomplete
-	for _, end := range []func(int) error{crash, fail, crash, crash} {
+	partsFile := filepath.Join(p.Data, "parts.json")
+	killDaemon := func(daemon int) error { return syscall.Kill(daemon, syscall.SIGKILL) }
+	// The daemon notices that its data is incomplete.
+	failDaemon := func(int) error { return os.Rename(partsFile, partsFile+".away") }
+	for _, endDaemon := range []func(int) error{killDaemon, failDaemon, killDaemon, killDaemon} {
 		daemon := p.Daemon()
-		if err := end(daemon); err != nil {
+		if err := endDaemon(daemon); err != nil {
 			t.Fatal(err)
 		}
-		expectSoon(t, "started again", func() bool { now := p.Daemon(); return now != 0 && now != daemon })
-		os.Rename(parts+".away", parts)
+		expectSoon(t, "started again", func() bool { pid := p.Daemon(); return pid != 0 && pid != daemon })
+		os.Rename(partsFile+".away", partsFile)
 		p.WaitReady()
 		if n := len(harness.Mounts(p.Mount)); n != 1 {
 			t.Errorf("%d mounts lie on each other", n)
@@ -348,7 +349,7 @@ func TestCrashedDaemonKeepsItsMount(t *testing.T) {
 	if !returnsWithin(20*time.Second, writers.Wait) {
 		t.Error("the writers hang")
 	}
-	if names := hidden(); len(names) > 0 {
+	if names := listHidden(); len(names) > 0 {
 		t.Errorf("beneath the mount there is %q", names)
 	}
 }

@@ -77,8 +77,8 @@ func (f cachedFolder) listing(p *harness.Peer) string {
 	return fmt.Sprint(entries)
 }
 
-// change removes, renames or replaces a file.
-func (f cachedFolder) change(i int) {
+// changeFile removes, renames or replaces a file.
+func (f cachedFolder) changeFile(i int) {
 	path := f.path(f.writer, i)
 	switch i % 3 {
 	case 0:
@@ -92,25 +92,25 @@ func (f cachedFolder) change(i int) {
 
 func (f cachedFolder) changeAll() {
 	for i := range cachedFiles {
-		f.change(i)
+		f.changeFile(i)
 	}
 }
 
-// check compares what both mounts show of a file.
-func (f cachedFolder) check(i int) {
-	look := func(p *harness.Peer) string {
+// verifyFile compares what both mounts show of a file.
+func (f cachedFolder) verifyFile(i int) {
+	describe := func(p *harness.Peer) string {
 		var st unix.Stat_t
 		err := unix.Stat(f.path(p, i), &st)
 		return fmt.Sprintf("inode %d with %d bytes (%v)", st.Ino, st.Size, err)
 	}
-	if got, want := look(f.reader), look(f.writer); got != want {
+	if got, want := describe(f.reader), describe(f.writer); got != want {
 		f.t.Errorf("file %d is %s instead of %s", i, got, want)
 	}
 }
 
-func (f cachedFolder) checkAll() {
+func (f cachedFolder) verifyAll() {
 	for i := range cachedFiles {
-		f.check(cachedFiles - 1 - i) // the newest change first
+		f.verifyFile(cachedFiles - 1 - i) // the newest change first
 	}
 	if got, want := f.listing(f.reader), f.listing(f.writer); got != want {
 		f.t.Errorf("the listing is %s instead of %s", got, want)
@@ -120,8 +120,8 @@ func (f cachedFolder) checkAll() {
 // keepBusy lets the reader change the folder, and so lock it, until stop is called.
 func (f cachedFolder) keepBusy() (stop func()) {
 	var stopped atomic.Bool
-	var busy sync.WaitGroup
-	busy.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		for path := f.reader.Path(f.dir, "busy"); !stopped.Load(); {
 			if err := errors.Join(os.Symlink("x", path), os.Remove(path)); err != nil {
 				f.t.Error(err)
@@ -131,20 +131,20 @@ func (f cachedFolder) keepBusy() (stop func()) {
 	})
 	return func() {
 		stopped.Store(true)
-		busy.Wait()
+		wg.Wait()
 	}
 }
 
 func (f cachedFolder) changeWithConflict() {
 	for i := 0; i < cachedFiles; i += 10 {
-		open, err := os.Open(f.path(f.reader, cachedFiles-1-i))
+		file, err := os.Open(f.path(f.reader, cachedFiles-1-i))
 		must(f.t, err)
-		defer open.Close()
+		defer file.Close()
 	}
 	defer f.keepBusy()()
 	for i := range cachedFiles {
-		f.change(i)
-		f.check(i)
+		f.changeFile(i)
+		f.verifyFile(i)
 	}
 }
 
@@ -171,22 +171,22 @@ func (f cachedFolder) changeWhileKilled() { f.betweenDaemons(f.changeAll) }
 
 // killWithInnerMount mounts a file system inside the drive between two daemons, so the second may not expire the names.
 func (f cachedFolder) killWithInnerMount() {
-	needMounting(f.t)
-	point := f.reader.Path("inner")
-	must(f.t, os.Mkdir(point, 0o755))
-	fd, err := unix.Open(point, unix.O_PATH|unix.O_CLOEXEC, 0)
+	needMounts(f.t)
+	mountPoint := f.reader.Path("inner")
+	must(f.t, os.Mkdir(mountPoint, 0o755))
+	fd, err := unix.Open(mountPoint, unix.O_PATH|unix.O_CLOEXEC, 0)
 	must(f.t, err)
 	defer unix.Close(fd)
-	defer unix.Unmount(point, unix.MNT_DETACH)
+	defer unix.Unmount(mountPoint, unix.MNT_DETACH)
 
 	f.betweenDaemons(func() {
 		must(f.t, unix.Mount("tmpfs", fmt.Sprint("/proc/self/fd/", fd), "tmpfs", 0, ""))
 		f.changeAll()
 	})
 
-	f.checkAll()
+	f.verifyAll()
 	var inner unix.Statfs_t
-	if err := unix.Statfs(point, &inner); err != nil || inner.Type != unix.TMPFS_MAGIC {
+	if err := unix.Statfs(mountPoint, &inner); err != nil || inner.Type != unix.TMPFS_MAGIC {
 		f.t.Errorf("the inner mount is gone: %v", err)
 	}
 }
@@ -213,7 +213,7 @@ func (f cachedFolder) changeAfterReload() {
 // changeUnderDelegation lets the writer acquire the folder with its files before it changes them.
 func (f cachedFolder) changeUnderDelegation() {
 	path := f.writer.Path(f.dir, "busy")
-	for end := time.Now().Add(time.Second); time.Now().Before(end); sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Second); time.Now().Before(deadline); sleep(10 * time.Millisecond) {
 		must(f.t, errors.Join(os.Symlink("x", path), os.Remove(path)))
 	}
 	f.changeAll()
@@ -221,14 +221,14 @@ func (f cachedFolder) changeUnderDelegation() {
 
 // changeByRestore lets the reader's own daemon replace the files, which its kernel does not see.
 func (f cachedFolder) changeByRestore() {
-	then := time.Now()
+	restoreTime := time.Now()
 	for i := range cachedFiles {
 		path := f.path(f.writer, i)
 		must(f.t, errors.Join(writeFile(path+".new", []byte("newer")), os.Rename(path+".new", path)))
 	}
 	f.awaitLongNames()
 	defer f.keepBusy()()
-	mustCtl(f.t, f.reader, "restore", f.reader.Path(f.dir), "--at", then.Format(time.RFC3339Nano), "--yes")
+	mustCtl(f.t, f.reader, "restore", f.reader.Path(f.dir), "--at", restoreTime.Format(time.RFC3339Nano), "--yes")
 	mustRead(f.t, f.path(f.reader, 0), []byte("old"))
 }
 
@@ -256,7 +256,7 @@ func TestLongNamesStayFresh(t *testing.T) {
 			f := newCachedFolder(t, c.Peer(2), c.Peer(1), event.name)
 			f.awaitLongNames()
 			event.run(f)
-			f.checkAll()
+			f.verifyAll()
 			f.reader.WaitReady()
 		})
 	}
@@ -270,7 +270,7 @@ func TestLongNamesEndBeforeARest(t *testing.T) {
 	f.awaitLongNames()
 	awaitRest(t, c, f.reader)
 	f.changeAll()
-	f.checkAll()
+	f.verifyAll()
 }
 
 // The attributes of a file last as long as its long name.

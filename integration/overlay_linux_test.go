@@ -43,7 +43,7 @@ const overlayListing = "changed:changed changed:more dir/arrived:moved dir/inner
 
 // useOverlay runs overlayScript in dir, in a mount namespace that the daemons do not see. It calls meanwhile while the
 // overlay is mounted.
-func useOverlay(t *testing.T, dir string, rootless bool, meanwhile func()) {
+func useOverlay(t *testing.T, dir string, rootless bool, whileMounted func()) {
 	t.Helper()
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
@@ -54,30 +54,30 @@ func useOverlay(t *testing.T, dir string, rootless bool, meanwhile func()) {
 	}
 
 	cmd := exec.CommandContext(t.Context(), "unshare", args...)
-	var complaints strings.Builder
-	cmd.Stderr = &complaints
-	in, _ := cmd.StdinPipe()
-	out, _ := cmd.StdoutPipe()
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	stdin, _ := cmd.StdinPipe()
+	stdout, _ := cmd.StdoutPipe()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 
-	lines := bufio.NewReader(out)
+	lines := bufio.NewReader(stdout)
 	first, err := lines.ReadString('\n')
 	if err == nil {
-		meanwhile()
+		whileMounted()
 	}
-	io.WriteString(in, "\n")
+	io.WriteString(stdin, "\n")
 	rest, _ := io.ReadAll(lines)
 	if err := cmd.Wait(); err != nil || first+string(rest) != strings.Repeat(overlayListing, 3) {
-		t.Fatalf("%v: %s\nthe overlay shows:\n%s%s", err, &complaints, first, rest)
+		t.Fatalf("%v: %s\nthe overlay shows:\n%s%s", err, &stderr, first, rest)
 	}
 }
 
 func needOverlay(t *testing.T) {
 	testenv.Need(t, testenv.Mounts, testenv.UserNamespaces)
-	const try = `mount -t tmpfs tmpfs "$0"; cd "$0"; mkdir a b c; mount -t overlay overlay -o lowerdir=a:b c`
-	err := exec.Command("unshare", "--map-root-user", "--mount", "sh", "-ec", try, t.TempDir()).Run()
+	const probeScript = `mount -t tmpfs tmpfs "$0"; cd "$0"; mkdir a b c; mount -t overlay overlay -o lowerdir=a:b c`
+	err := exec.Command("unshare", "--map-root-user", "--mount", "sh", "-ec", probeScript, t.TempDir()).Run()
 	if err != nil {
 		t.Skip("needs the overlay file system in user namespaces")
 	}
@@ -115,10 +115,10 @@ func TestOverlayfsSurvivesConflictsAndLostLeases(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{})
 	useOverlay(t, c.Peer(1).Path("overlay"), true, func() {
 		sleep(coherence.GuardedValidity + 5*time.Second)
-		var both sync.WaitGroup
-		both.Go(func() { churnNames(t, c.Peer(1), c.Peer(2), "one", 20) })
-		both.Go(func() { churnNames(t, c.Peer(2), c.Peer(1), "two", 20) })
-		both.Wait()
+		var wg sync.WaitGroup
+		wg.Go(func() { churnNames(t, c.Peer(1), c.Peer(2), "one", 20) })
+		wg.Go(func() { churnNames(t, c.Peer(2), c.Peer(1), "two", 20) })
+		wg.Wait()
 
 		c.Peer(1).FreezeDaemon()
 		if err := writeFile(c.Peer(2).Path("after the lease"), nil); err != nil {

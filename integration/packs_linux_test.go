@@ -19,7 +19,7 @@ func (tree *modelTree) countExtents(peer int) int {
 	tree.t.Helper()
 	ids := map[string]bool{}
 	for name := range tree.want {
-		w, err := tree.c.Peer(peer).Admin.Where(tree.t.Context(), "/tree/"+name)
+		w, err := tree.cluster.Peer(peer).Admin.Where(tree.t.Context(), "/tree/"+name)
 		must(tree.t, err)
 		for _, e := range w.Extents {
 			ids[e.ID] = true
@@ -29,28 +29,28 @@ func (tree *modelTree) countExtents(peer int) int {
 }
 
 // changeRandomFile creates, overwrites, truncates, copies or removes a small file.
-func (tree *modelTree) changeRandomFile(peer int, r *rand.Rand) {
+func (tree *modelTree) changeRandomFile(peer int, rng *rand.Rand) {
 	tree.t.Helper()
-	name := fmt.Sprint("f", r.IntN(400))
-	path := tree.c.Peer(peer).Path("tree", name)
+	name := fmt.Sprint("f", rng.IntN(400))
+	path := tree.cluster.Peer(peer).Path("tree", name)
 	old := tree.want[name]
-	switch how := r.IntN(6); {
-	case len(old) == 0 || how == 0:
-		tree.writeFile(peer, name, seededBytes(r.Uint64(), 300+r.IntN(3800)))
-	case how == 1:
-		at := r.IntN(len(old))
-		b := seededBytes(r.Uint64(), 1+r.IntN(600))
+	switch kind := rng.IntN(6); {
+	case len(old) == 0 || kind == 0:
+		tree.writeFile(peer, name, seededBytes(rng.Uint64(), 300+rng.IntN(3800)))
+	case kind == 1:
+		offset := rng.IntN(len(old))
+		patch := seededBytes(rng.Uint64(), 1+rng.IntN(600))
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		must(tree.t, err)
-		_, err = f.WriteAt(b, int64(at))
+		_, err = f.WriteAt(patch, int64(offset))
 		must(tree.t, err)
 		must(tree.t, f.Close())
-		tree.want[name] = slices.Concat(old[:at], b, old[min(len(old), at+len(b)):])
-	case how == 2:
-		size := r.IntN(4096)
+		tree.want[name] = slices.Concat(old[:offset], patch, old[min(len(old), offset+len(patch)):])
+	case kind == 2:
+		size := rng.IntN(4096)
 		must(tree.t, os.Truncate(path, int64(size)))
 		tree.want[name] = slices.Concat(old, make([]byte, size))[:size]
-	case how == 3:
+	case kind == 3:
 		tree.copyFile(path, name)
 	default:
 		must(tree.t, os.Remove(path))
@@ -63,13 +63,13 @@ func (tree *modelTree) changeRandomFile(peer int, r *rand.Rand) {
 func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=1s"}})
-	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
-	r := testenv.PCG(t, 1, 2)
+	tree := &modelTree{t: t, cluster: c, want: map[string][]byte{}}
+	rng := testenv.PCG(t, 1, 2)
 
 	for round := range harness.SizeByTier(4, 16) {
 		writer := 1 + round%4
 		for range 150 {
-			tree.changeRandomFile(writer, r)
+			tree.changeRandomFile(writer, rng)
 		}
 		tree.verifyOn(1 + (round+1)%4) // that ends the delegations, so nothing is left in a journal
 		if round%2 == 0 {              // the kill comes during a conversion; otherwise during the leader's walk
@@ -80,7 +80,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 			c.KillAll()
 			c.RestartAll()
 		} else {
-			victim := c.Peer(1 + r.IntN(4))
+			victim := c.Peer(1 + rng.IntN(4))
 			if round%4 == 0 {
 				victim = c.Peer(writer)
 			}
@@ -90,27 +90,27 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 	}
 
 	c.WaitHealthy()
-	few := func() bool { return tree.countExtents(1) < len(tree.want)/2 }
-	waitUntil(t, "the leader has packed most files", few)
+	isPacked := func() bool { return tree.countExtents(1) < len(tree.want)/2 }
+	waitUntil(t, "the leader has packed most files", isPacked)
 	t.Logf("%d files have %d extents", len(tree.want), tree.countExtents(1))
 	tree.verifyOn(1, 2, 3, 4)
 
-	for _, s := range segmentPaths(t, c.Peer(2)) {
-		info, err := os.Stat(s)
+	for _, segment := range segmentPaths(t, c.Peer(2)) {
+		info, err := os.Stat(segment)
 		must(t, err)
 		for range 300 {
-			flipBit(t, s, r.Int64N(info.Size()), uint(r.IntN(8)))
+			flipBit(t, segment, rng.Int64N(info.Size()), uint(rng.IntN(8)))
 		}
 	}
 
-	if h := sumScrubHealth(runScrub(t, c.Peer(2))); h.Healed == 0 || h.Waiting+h.Damaged != 0 {
-		t.Errorf("the scrub: %+v", h)
+	if health := sumScrubHealth(runScrub(t, c.Peer(2))); health.Healed == 0 || health.Waiting+health.Damaged != 0 {
+		t.Errorf("the scrub: %+v", health)
 	}
 	harness.CheckCopies(t, c.Peer(1), "tree", 2)
 
 	c.Peer(4).Leave()
 	c.WaitHealthy()
-	waitUntil(t, "the files are packed again", few)
+	waitUntil(t, "the files are packed again", isPacked)
 
 	lost := c.Peer(3)
 	lost.Kill()
@@ -132,7 +132,7 @@ func TestPackedSmallFilesStayWithinSpaceLimit(t *testing.T) {
 	harness.Parallel(t)
 	const files = 10_000
 	// The limits allow for the tenth of dead bytes that a store at rest may keep.
-	for size, most := range map[int]int64{300: 1200, 1024: 2350, 4096: 9250} {
+	for size, maxBytes := range map[int]int64{300: 1200, 1024: 2350, 4096: 9250} {
 		if size != 300 && !harness.Soak() {
 			continue
 		}
@@ -148,22 +148,23 @@ func TestPackedSmallFilesStayWithinSpaceLimit(t *testing.T) {
 
 			bytesPerFile := func() (bytes int64) {
 				for _, p := range c.Peers() {
-					for _, s := range segmentPaths(t, p) {
-						bytes += allocatedBytes(t, s)
+					for _, segment := range segmentPaths(t, p) {
+						bytes += allocatedBytes(t, segment)
 					}
 				}
 				return bytes / files
 			}
 
 			before := bytesPerFile()
-			var doc admin.Conversion
-			if code := c.Peer(1).CtlJSON(&doc, "layout", "convert", "--wait", dir); code != 0 || doc.Packed < files-3 {
-				t.Fatalf("exit code %d: %+v", code, doc)
+			var conversion admin.Conversion
+			if code := c.Peer(1).CtlJSON(&conversion, "layout", "convert", "--wait", dir); code != 0 ||
+				conversion.Packed < files-3 {
+				t.Fatalf("exit code %d: %+v", code, conversion)
 			}
 
 			// A store looks for dead bytes once it has been at rest for a minute or two.
-			for end := time.Now().Add(5 * time.Minute); bytesPerFile() > most; <-time.After(time.Second) {
-				if time.Now().After(end) {
+			for deadline := time.Now().Add(5 * time.Minute); bytesPerFile() > maxBytes; <-time.After(time.Second) {
+				if time.Now().After(deadline) {
 					t.Fatalf("a file takes %d bytes, and took %d before", bytesPerFile(), before)
 				}
 			}

@@ -25,31 +25,31 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 	harness.Parallel(t)
 	random := testenv.Rand(t)
 	const (
-		page  = 4096
-		pages = 1024
+		pageSize  = 4096
+		pageCount = 1024
 	)
-	long := 4 * time.Second
+	duration := 4 * time.Second
 	if harness.Soak() {
-		long = time.Minute
+		duration = time.Minute
 	}
 
 	forEachKernel(t, func(t *testing.T, opts harness.Options) {
 		c := startPartlyWatched(t, opts)
 		name := "pages"
-		if err := os.WriteFile(c.Peer(1).Path(name), make([]byte, pages*page), 0o644); err != nil {
+		if err := os.WriteFile(c.Peer(1).Path(name), make([]byte, pageCount*pageSize), 0o644); err != nil {
 			t.Fatal(err)
 		}
 
-		var committed [pages]atomic.Uint64
+		var committed [pageCount]atomic.Uint64
 		var reads, writes atomic.Int64
-		end := time.Now().Add(long)
-		var work sync.WaitGroup
+		deadline := time.Now().Add(duration)
+		var wg sync.WaitGroup
 
-		writer := func() {
+		writePages := func() {
 			var f *os.File
 			defer func() { f.Close() }()
-			buf := make([]byte, page)
-			for n := uint64(0); time.Now().Before(end) && !t.Failed(); n++ {
+			buf := make([]byte, pageSize)
+			for n := uint64(0); time.Now().Before(deadline) && !t.Failed(); n++ {
 				if n%10 == 0 { // nothing is pushed to a mount that has the file open for writing
 					f.Close()
 					var err error
@@ -59,11 +59,11 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 					}
 				}
 
-				at := random.IntN(pages)
-				for i := 0; i < page; i += 8 {
+				index := random.IntN(pageCount)
+				for i := 0; i < pageSize; i += 8 {
 					binary.NativeEndian.PutUint64(buf[i:], n)
 				}
-				_, err := f.WriteAt(buf, int64(at)*page)
+				_, err := f.WriteAt(buf, int64(index)*pageSize)
 				if err == nil {
 					err = f.Sync()
 				}
@@ -71,12 +71,12 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 					t.Error(err)
 					return
 				}
-				committed[at].Store(n)
+				committed[index].Store(n)
 				writes.Add(1)
 			}
 		}
 
-		reader := func(p *harness.Peer, anew bool) {
+		readPages := func(p *harness.Peer, reopen bool) {
 			f, err := os.Open(p.Path(name))
 			if err != nil {
 				t.Error(err)
@@ -84,14 +84,14 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 			}
 			defer func() { f.Close() }()
 
-			buf := make([]byte, page)
-			for i := 0; time.Now().Before(end) && !t.Failed(); i++ {
+			buf := make([]byte, pageSize)
+			for i := 0; time.Now().Before(deadline) && !t.Failed(); i++ {
 				if i%500 == 499 { // drop the cache, so that reads reach the daemon again
 					if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
 						t.Error(err)
 						return
 					}
-					if anew {
+					if reopen {
 						f.Close()
 						if f, err = os.Open(p.Path(name)); err != nil {
 							t.Error(err)
@@ -100,27 +100,27 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 					}
 				}
 
-				at := random.IntN(pages)
-				least := committed[at].Load()
-				if _, err := f.ReadAt(buf, int64(at)*page); err != nil {
+				index := random.IntN(pageCount)
+				minVersion := committed[index].Load()
+				if _, err := f.ReadAt(buf, int64(index)*pageSize); err != nil {
 					t.Error(err)
 					return
 				}
 				// Compare both ends: a read may see a write on the same mount half done.
-				oldest := min(binary.NativeEndian.Uint64(buf), binary.NativeEndian.Uint64(buf[page-8:]))
-				if oldest < least {
-					t.Errorf("page %d shows %d, and %d was committed before the read", at, oldest, least)
+				oldest := min(binary.NativeEndian.Uint64(buf), binary.NativeEndian.Uint64(buf[pageSize-8:]))
+				if oldest < minVersion {
+					t.Errorf("page %d shows %d, and %d was committed before the read", index, oldest, minVersion)
 					return
 				}
 				reads.Add(1)
 			}
 		}
 
-		work.Go(writer)
-		work.Go(func() { reader(c.Peer(2), false) })
-		work.Go(func() { reader(c.Peer(2), true) })
-		work.Go(func() { reader(c.Peer(3), true) }) // this mount sometimes has the file closed
-		work.Wait()
+		wg.Go(writePages)
+		wg.Go(func() { readPages(c.Peer(2), false) })
+		wg.Go(func() { readPages(c.Peer(2), true) })
+		wg.Go(func() { readPages(c.Peer(3), true) }) // this mount sometimes has the file closed
+		wg.Wait()
 		t.Logf("%d reads beside %d writes", reads.Load(), writes.Load())
 	})
 }
@@ -129,36 +129,36 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 // another mount.
 func TestPushedPagesHideNoChange(t *testing.T) {
 	harness.Parallel(t)
-	long := 4 * time.Second
+	duration := 4 * time.Second
 	if harness.Soak() {
-		long = time.Minute
+		duration = time.Minute
 	}
 
 	c := harness.Start(t, 2, harness.Options{})
-	m := &modelFile{t: t, random: testenv.Rand(t)}
-	m.must(os.WriteFile(c.Peer(1).Path("from"), bytes.Repeat([]byte("from"), modelFileMax/4), 0o644))
-	m.rewrite(c.Peer(1))
+	model := &modelFile{t: t, random: testenv.Rand(t)}
+	model.must(os.WriteFile(c.Peer(1).Path("from"), bytes.Repeat([]byte("from"), modelFileMax/4), 0o644))
+	model.rewrite(c.Peer(1))
 
-	ways := map[string]func(*harness.Peer){
-		"write":             m.write,
-		"a map":             m.writeMapped,
-		"truncate":          m.truncate,
-		"an open that cuts": m.rewrite,
-		"a copy":            m.copyRange,
-		"a hole":            m.punchHole,
-		"rename":            m.replace,
+	changes := map[string]func(*harness.Peer){
+		"write":             model.write,
+		"a map":             model.writeMapped,
+		"truncate":          model.truncate,
+		"an open that cuts": model.rewrite,
+		"a copy":            model.copyRange,
+		"a hole":            model.punchHole,
+		"rename":            model.replace,
 	}
-	names := slices.Sorted(maps.Keys(ways))
+	names := slices.Sorted(maps.Keys(changes))
 	rounds := 0
 
-	for end := time.Now().Add(long); time.Now().Before(end); rounds++ {
-		one, other := c.Peer(1+rounds%2), c.Peer(2-rounds%2)
-		m.readScattered(one)
-		m.readScattered(other)
-		way := names[m.random.IntN(len(names))]
-		ways[way](one)
-		m.verify(one, way+" here")
-		m.verify(other, way+" on another mount")
+	for deadline := time.Now().Add(duration); time.Now().Before(deadline); rounds++ {
+		writer, other := c.Peer(1+rounds%2), c.Peer(2-rounds%2)
+		model.readScattered(writer)
+		model.readScattered(other)
+		changeName := names[model.random.IntN(len(names))]
+		changes[changeName](writer)
+		model.verify(writer, changeName+" here")
+		model.verify(other, changeName+" on another mount")
 	}
 	t.Logf("%d changes", rounds)
 }
@@ -211,11 +211,11 @@ func (m *modelFile) verify(p *harness.Peer, after string) {
 	got, err := os.ReadFile(p.Path("f"))
 	m.must(err)
 	if !bytes.Equal(got, m.want) {
-		at := 0
-		for at < min(len(got), len(m.want)) && got[at] == m.want[at] {
-			at++
+		offset := 0
+		for offset < min(len(got), len(m.want)) && got[offset] == m.want[offset] {
+			offset++
 		}
-		m.t.Fatalf("after %s %d bytes of %d are read, others from %d on", after, len(got), len(m.want), at)
+		m.t.Fatalf("after %s %d bytes of %d are read, others from %d on", after, len(got), len(m.want), offset)
 	}
 }
 
@@ -227,11 +227,11 @@ func (m *modelFile) resize(n int) {
 // changeRange changes a random range of the expected content, and returns its bytes and offset.
 func (m *modelFile) changeRange() (p []byte, off int64) {
 	m.resize(max(len(m.want), 1<<16))
-	at := m.random.IntN(len(m.want) - 1<<14)
+	offset := m.random.IntN(len(m.want) - 1<<14)
 	for i := range 1 << 14 {
-		m.want[at+i] = byte(m.random.Uint32())
+		m.want[offset+i] = byte(m.random.Uint32())
 	}
-	return m.want[at : at+1<<14], int64(at)
+	return m.want[offset : offset+1<<14], int64(offset)
 }
 
 func (m *modelFile) write(p *harness.Peer) {
@@ -270,21 +270,21 @@ func (m *modelFile) copyRange(p *harness.Peer) {
 	m.must(err)
 	defer src.Close()
 	m.withFile(p, os.O_WRONLY, func(f *os.File) {
-		at := m.random.IntN(modelFileMax/2/4096) * 4096
-		var from, to int64 = 0, int64(at)
+		offset := m.random.IntN(modelFileMax/2/4096) * 4096
+		var from, to int64 = 0, int64(offset)
 		n, err := unix.CopyFileRange(int(src.Fd()), &from, int(f.Fd()), &to, modelFileMax/2, 0)
 		m.must(err)
-		m.resize(max(len(m.want), at+n))
-		copy(m.want[at:], bytes.Repeat([]byte("from"), n/4))
+		m.resize(max(len(m.want), offset+n))
+		copy(m.want[offset:], bytes.Repeat([]byte("from"), n/4))
 	})
 }
 
 func (m *modelFile) punchHole(p *harness.Peer) {
 	m.withFile(p, os.O_WRONLY, func(f *os.File) {
-		at := m.random.IntN(modelFileMax / 2)
-		m.must(unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(at),
+		offset := m.random.IntN(modelFileMax / 2)
+		m.must(unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(offset),
 			modelFileMax/4))
-		clear(m.want[min(at, len(m.want)):min(at+modelFileMax/4, len(m.want))])
+		clear(m.want[min(offset, len(m.want)):min(offset+modelFileMax/4, len(m.want))])
 	})
 }
 

@@ -34,21 +34,21 @@ const relayStallLimit = 3 * time.Second
 
 // partialCuts returns the partial partitions: in both directions and in one, with the leader in each role.
 func (fx *partitionCluster) partialCuts() []partialCut {
-	both := func(c *partitionCluster, a, b int) { c.Cut(a, b) }
-	there := func(c *partitionCluster, a, b int) { c.CutOneWay(a, b) }
-	back := func(c *partitionCluster, a, b int) { c.CutOneWay(b, a) }
-	all := []partialCut{
-		{name: "two followers", drop: both},
-		{name: "the leader and a follower", drop: both, cutsLeader: true},
-		{name: "from the leader to a follower", drop: there, cutsLeader: true},
-		{name: "from a follower to the leader", drop: back, cutsLeader: true},
+	cutBothWays := func(c *partitionCluster, a, b int) { c.Cut(a, b) }
+	cutForward := func(c *partitionCluster, a, b int) { c.CutOneWay(a, b) }
+	cutBackward := func(c *partitionCluster, a, b int) { c.CutOneWay(b, a) }
+	cuts := []partialCut{
+		{name: "two followers", drop: cutBothWays},
+		{name: "the leader and a follower", drop: cutBothWays, cutsLeader: true},
+		{name: "from the leader to a follower", drop: cutForward, cutsLeader: true},
+		{name: "from a follower to the leader", drop: cutBackward, cutsLeader: true},
 	}
 	if harness.Soak() {
-		all = append(all, partialCut{name: "from a follower to another", drop: there},
-			partialCut{name: "back from a follower to another", drop: back})
-		all = append(all, all...)
+		cuts = append(cuts, partialCut{name: "from a follower to another", drop: cutForward},
+			partialCut{name: "back from a follower to another", drop: cutBackward})
+		cuts = append(cuts, cuts...)
 	}
-	return all
+	return cuts
 }
 
 // Two of three peers cannot hear each other, or one cannot hear the other. Both hear the third. Programs on all three
@@ -57,82 +57,82 @@ func (fx *partitionCluster) partialCuts() []partialCut {
 func TestMountsKeepWorkingInPartialPartitions(t *testing.T) {
 	fx := startPartitionCluster(t, 3)
 	fx.makeSingleCopyDir()
-	for n, c := range fx.partialCuts() {
-		lead := fx.leader()
-		rest := fx.others(lead)
-		c.a = rest[0]
-		c.b = rest[1]
-		c.bridge = lead
-		promise := followerStallLimit
-		if c.cutsLeader {
-			c.a = lead
-			c.b = rest[0]
-			c.bridge = rest[1]
-			promise = leaderStallLimit
+	for n, cut := range fx.partialCuts() {
+		leader := fx.leader()
+		others := fx.otherNumbers(leader)
+		cut.a = others[0]
+		cut.b = others[1]
+		cut.bridge = leader
+		stallLimit := followerStallLimit
+		if cut.cutsLeader {
+			cut.a = leader
+			cut.b = others[0]
+			cut.bridge = others[1]
+			stallLimit = leaderStallLimit
 		}
-		t.Logf("%s: peers %d and %d; %d hears both", c.name, c.a, c.b, c.bridge)
+		t.Logf("%s: peers %d and %d; %d hears both", cut.name, cut.a, cut.b, cut.bridge)
 
-		began := time.Now()
+		start := time.Now()
 		load := newWorkload(t)
-		load.tag = fmt.Sprintf("%d-", n)
-		load.pace = 50 * time.Millisecond
-		end := load.start(fx.Peers()...)
+		load.prefix = fmt.Sprintf("%d-", n)
+		load.interval = 50 * time.Millisecond
+		stopLoad := load.start(fx.Peers()...)
 		sleep(500 * time.Millisecond)
 
-		c.relayed = fx.anyRelayed()
-		c.drop(fx, c.a, c.b)
-		fx.checkReadsAcrossCut(c)
-		fx.checkRelayedRead(c)
+		cut.relayed = fx.anyRelayed()
+		cut.drop(fx, cut.a, cut.b)
+		fx.checkReadsAcrossCut(cut)
+		fx.checkRelayedRead(cut)
 		sleep(2 * time.Second)
 
-		worst := end()
-		if who := fx.leader(); who != c.bridge {
-			t.Errorf("%s: peer %d leads", c.name, who)
+		latencies := stopLoad()
+		if newLeader := fx.leader(); newLeader != cut.bridge {
+			t.Errorf("%s: peer %d leads", cut.name, newLeader)
 		}
-		t.Logf("%s: %v", c.name, worst)
-		for kind, d := range worst.worst {
-			if d > withMargin(promise) {
-				t.Errorf("%s: some %s took %v, promised within %v", c.name, kind, d, promise)
+		t.Logf("%s: %v", cut.name, latencies)
+		for kind, d := range latencies.worst {
+			if d > withMargin(stallLimit) {
+				t.Errorf("%s: some %s took %v, promised within %v", cut.name, kind, d, stallLimit)
 			}
 		}
 
 		for i, p := range fx.Peers() {
 			st := p.Status()
 			if !st.Self.Ready {
-				t.Errorf("%s: mount %d does not serve: %s", c.name, i+1, st.Self.Reason)
+				t.Errorf("%s: mount %d does not serve: %s", cut.name, i+1, st.Self.Reason)
 			}
 			for _, q := range st.Peers {
 				if q.State == cluster.Dead.String() || q.State == cluster.Lost.String() {
-					t.Errorf("%s: peer %d takes %s for %s", c.name, i+1, q.Name, q.State)
+					t.Errorf("%s: peer %d takes %s for %s", cut.name, i+1, q.Name, q.State)
 				}
 			}
 		}
 
-		cutFor := time.Since(began)
+		cutFor := time.Since(start)
 		fx.Heal()
 		fx.WaitHealthy()
 		load.verifyOnPeers(fx.Peers())
 
-		looked := 0
+		checked := 0
 		for name := range load.files {
 			fx.wantCopies(name, 2)
-			if looked == 50 {
+			if checked == 50 {
 				break
 			}
-			looked++
+			checked++
 		}
 
 		for name := range load.files {
-			if err := os.Remove(fx.Peer(c.b).Path(name)); err != nil {
-				t.Errorf("%s: %v", c.name, err)
+			if err := os.Remove(fx.Peer(cut.b).Path(name)); err != nil {
+				t.Errorf("%s: %v", cut.name, err)
 			}
 		}
 		fx.healAndVerify()
-		t.Logf("cut for %v, all in %v", cutFor, time.Since(began))
+		t.Logf("cut for %v, all in %v", cutFor, time.Since(start))
 	}
 
-	rest := fx.others(fx.leader())
-	fx.checkUnreachableRead(rest[0], rest[1])
+	others := fx.otherNumbers(fx.leader())
+	fx.checkUnreachableRead(others[0], others[1])
 }
 
 func (fx *partitionCluster) anyRelayed() bool {
@@ -148,38 +148,38 @@ func (fx *partitionCluster) anyRelayed() bool {
 
 // checkReadsAcrossCut checks that data from one side of the cut can be read on the other, and that the third peer has
 // the second copy. If the cut also hits a relayed link to the third peer, the copy may go to either peer.
-func (fx *partitionCluster) checkReadsAcrossCut(c partialCut) {
+func (fx *partitionCluster) checkReadsAcrossCut(cut partialCut) {
 	fx.t.Helper()
-	for k, from := range []int{c.a, c.b} {
-		to := []int{c.b, c.a}[k]
+	for k, from := range []int{cut.a, cut.b} {
+		to := []int{cut.b, cut.a}[k]
 		name := fmt.Sprintf("across-%d-%d", len(fx.files), from)
 		data := seededBytes(uint64(len(fx.files)), 300_000)
 		f, err := os.Create(fx.Peer(from).Path(name))
 		if err != nil {
-			fx.t.Errorf("%s: %v", c.name, err)
+			fx.t.Errorf("%s: %v", cut.name, err)
 			continue
 		}
 		_, err = f.Write(data)
 		if err == nil {
 			err = f.Sync()
 		}
-		if cerr := f.Close(); err == nil {
-			err = cerr
+		if closeErr := f.Close(); err == nil {
+			err = closeErr
 		}
 		if err != nil {
-			fx.t.Errorf("%s: write on mount %d: %v", c.name, from, err)
+			fx.t.Errorf("%s: write on mount %d: %v", cut.name, from, err)
 			continue
 		}
 
 		fx.files[name] = data
 		if got, err := os.ReadFile(fx.Peer(to).Path(name)); err != nil || !bytes.Equal(got, data) {
-			fx.t.Errorf("%s: mount %d reads %d of %d bytes that were written on mount %d, %v", c.name, to, len(got),
+			fx.t.Errorf("%s: mount %d reads %d of %d bytes that were written on mount %d, %v", cut.name, to, len(got),
 				len(data), from, err)
 		}
 
-		for _, who := range fx.replicaHolders(name, c.bridge) {
-			if (!c.relayed && slices.Contains(who, fx.peerID(to))) || len(who) != 2 {
-				fx.t.Errorf("%s: written on mount %d, its copies are with %v", c.name, from, who)
+		for _, holders := range fx.replicaHolders(name, cut.bridge) {
+			if (!cut.relayed && slices.Contains(holders, fx.peerID(to))) || len(holders) != 2 {
+				fx.t.Errorf("%s: written on mount %d, its copies are with %v", cut.name, from, holders)
 			}
 		}
 	}
@@ -198,27 +198,27 @@ func (fx *partitionCluster) makeSingleCopyDir() {
 
 // checkRelayedRead reads a file whose only copy is on the other side of the cut. The third peer can read it at once,
 // and relays it to the other one as soon as that has found its link dead.
-func (fx *partitionCluster) checkRelayedRead(c partialCut) {
+func (fx *partitionCluster) checkRelayedRead(cut partialCut) {
 	fx.t.Helper()
-	name, data := fx.writeSingleCopy(c.a)
-	began := time.Now()
+	name, data := fx.writeSingleCopy(cut.a)
+	start := time.Now()
 	for {
-		got, err := os.ReadFile(fx.Peer(c.b).Path(name))
-		took := time.Since(began)
+		got, err := os.ReadFile(fx.Peer(cut.b).Path(name))
+		took := time.Since(start)
 		if err == nil && bytes.Equal(got, data) {
-			fx.t.Logf("%s: peer %d reads by way of peer %d after %v", c.name, c.b, c.bridge, took)
+			fx.t.Logf("%s: peer %d reads by way of peer %d after %v", cut.name, cut.b, cut.bridge, took)
 			break
 		}
 		if !errors.Is(err, syscall.EIO) || took > withMargin(relayStallLimit) {
 			fx.t.Errorf("%s: mount %d reads %d bytes whose only copy is with peer %d: %v after %v",
-				c.name, c.b, len(got), c.a, err, took)
+				cut.name, cut.b, len(got), cut.a, err, took)
 			break
 		}
 		sleep(50 * time.Millisecond)
 	}
 
-	if got, err := os.ReadFile(fx.Peer(c.bridge).Path(name)); err != nil || !bytes.Equal(got, data) {
-		fx.t.Errorf("%s: mount %d reads %d of %d bytes of %s, %v", c.name, c.bridge, len(got), len(data), name, err)
+	if got, err := os.ReadFile(fx.Peer(cut.bridge).Path(name)); err != nil || !bytes.Equal(got, data) {
+		fx.t.Errorf("%s: mount %d reads %d of %d bytes of %s, %v", cut.name, cut.bridge, len(got), len(data), name, err)
 	}
 }
 
@@ -227,7 +227,7 @@ func (fx *partitionCluster) writeSingleCopy(i int) (name string, data []byte) {
 	fx.t.Helper()
 	name = fmt.Sprintf("alone/%d-%d", i, len(fx.files))
 	data = seededBytes(uint64(len(fx.files)), 20_000)
-	if _, err := fx.write(i, name, data); err != nil {
+	if _, err := fx.writeFile(i, name, data); err != nil {
 		fx.t.Errorf("write on mount %d: %v", i, err)
 	}
 	return name, data
@@ -235,25 +235,25 @@ func (fx *partitionCluster) writeSingleCopy(i int) (name string, data []byte) {
 
 // checkUnreachableRead reads a file whose only copy is with a peer that nobody reaches. The read fails soon, and the
 // log names the peer that it needed.
-func (fx *partitionCluster) checkUnreachableRead(i, reader int) {
+func (fx *partitionCluster) checkUnreachableRead(holder, reader int) {
 	fx.t.Helper()
-	name, _ := fx.writeSingleCopy(i)
+	name, _ := fx.writeSingleCopy(holder)
 	if _, err := os.Stat(fx.Peer(reader).Path(name)); err != nil {
 		fx.t.Error(err)
 	}
 
-	fx.Isolate(i)
-	began := time.Now()
+	fx.Isolate(holder)
+	start := time.Now()
 	got, err := os.ReadFile(fx.Peer(reader).Path(name))
-	if took := time.Since(began); !errors.Is(err, syscall.EIO) || took > withMargin(unreachableStallLimit) {
+	if took := time.Since(start); !errors.Is(err, syscall.EIO) || took > withMargin(unreachableStallLimit) {
 		fx.t.Errorf("mount %d reads %d bytes whose only copy is with peer %d: %v after %v", reader,
-			len(got), i, err, took)
+			len(got), holder, err, took)
 	}
 
 	log, err := os.ReadFile(fx.Peer(reader).Log)
 	if err != nil || !strings.Contains(string(log), "msg=\"read failed\"") ||
-		!strings.Contains(string(log), "pool get from "+fx.peerID(i)[:7]) {
-		fx.t.Errorf("the log of peer %d does not say that a read needs peer %d (%v)", reader, i, err)
+		!strings.Contains(string(log), "pool get from "+fx.peerID(holder)[:7]) {
+		fx.t.Errorf("the log of peer %d does not say that a read needs peer %d (%v)", reader, holder, err)
 	}
 	fx.Heal()
 }
@@ -261,30 +261,30 @@ func (fx *partitionCluster) checkUnreachableRead(i, reader int) {
 func (fx *partitionCluster) peerID(i int) string { return fx.Peer(i).Status().Self.ID }
 
 // replicaHolders returns the peers that have each extent of a file, as peer i reports them.
-func (fx *partitionCluster) replicaHolders(name string, i int) (all [][]string) {
+func (fx *partitionCluster) replicaHolders(name string, i int) (holdersByExtent [][]string) {
 	fx.t.Helper()
 	w, err := fx.Peer(i).Admin.Where(fx.t.Context(), "/"+name)
 	if err != nil {
 		fx.t.Errorf("where %s: %v", name, err)
 	}
-	for _, x := range w.Extents {
-		var who []string
-		for _, r := range x.Replicas {
+	for _, extent := range w.Extents {
+		var holders []string
+		for _, r := range extent.Replicas {
 			if r.State == "ok" {
-				who = append(who, r.Peer)
+				holders = append(holders, r.Peer)
 			}
 		}
-		all = append(all, who)
+		holdersByExtent = append(holdersByExtent, holders)
 	}
-	return all
+	return holdersByExtent
 }
 
 // wantCopies checks the number of good copies of each extent of a file.
 func (fx *partitionCluster) wantCopies(name string, n int) {
 	fx.t.Helper()
-	for _, who := range fx.replicaHolders(name, 1) {
-		if len(who) != n {
-			fx.t.Errorf("%s has copies with %v", name, who)
+	for _, holders := range fx.replicaHolders(name, 1) {
+		if len(holders) != n {
+			fx.t.Errorf("%s has copies with %v", name, holders)
 		}
 	}
 }

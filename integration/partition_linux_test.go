@@ -33,8 +33,8 @@ func startPartitionCluster(t *testing.T, n int, args ...string) *partitionCluste
 // leader returns the number of the leader.
 func (fx *partitionCluster) leader() int {
 	fx.t.Helper()
-	end := time.Now().Add(20 * time.Second)
-	for time.Now().Before(end) {
+	deadline := time.Now().Add(20 * time.Second)
+	for time.Now().Before(deadline) {
 		for i, p := range fx.Peers() {
 			if st := p.Status(); st.Cluster.Leader == st.Self.ID {
 				return i + 1
@@ -45,26 +45,26 @@ func (fx *partitionCluster) leader() int {
 	return 0
 }
 
-// others returns the numbers of all peers except i.
-func (fx *partitionCluster) others(i int) (out []int) {
+// otherNumbers returns the numbers of all peers except i.
+func (fx *partitionCluster) otherNumbers(i int) (numbers []int) {
 	for k := range fx.Peers() {
 		if k+1 != i {
-			out = append(out, k+1)
+			numbers = append(numbers, k+1)
 		}
 	}
-	return out
+	return numbers
 }
 
-// write writes a file through peer i and records it if the write succeeded.
-func (fx *partitionCluster) write(i int, name string, data []byte) (took time.Duration, err error) {
-	began := time.Now()
+// writeFile writes a file through peer i and records it if the write succeeded.
+func (fx *partitionCluster) writeFile(i int, name string, data []byte) (took time.Duration, err error) {
+	start := time.Now()
 	err = os.WriteFile(fx.Peer(i).Path(name), data, 0o644)
 	if err == nil {
 		fx.files[name] = data
 	} else {
 		delete(fx.files, name) // the file may exist or not
 	}
-	return time.Since(began), err
+	return time.Since(start), err
 }
 
 // mustWrite writes a file, which must succeed within a promised time. It allows twice that time, because the machine
@@ -72,7 +72,7 @@ func (fx *partitionCluster) write(i int, name string, data []byte) (took time.Du
 func (fx *partitionCluster) mustWrite(i int, name string, within time.Duration) {
 	fx.t.Helper()
 	data := seededBytes(uint64(len(fx.files)+i), 10_000+len(fx.files)*77)
-	if took, err := fx.write(i, name, data); err != nil || took > 2*within {
+	if took, err := fx.writeFile(i, name, data); err != nil || took > 2*within {
 		fx.t.Errorf("write on mount %d: %v after %v, promised within %v", i, err, took, within)
 	}
 }
@@ -104,10 +104,10 @@ func (fx *partitionCluster) healAndVerify() {
 // if only one direction is cut.
 func TestMinorityMountFailsCallsAfterCutOff(t *testing.T) {
 	harness.Parallel(t)
-	const after = 3 * time.Second
-	fx := startPartitionCluster(t, 3, "--cut-off-after", after.String())
-	follower := func() int { return fx.others(fx.leader())[0] }
-	oneWay := func(from, to []int) {
+	const cutOffAfter = 3 * time.Second
+	fx := startPartitionCluster(t, 3, "--cut-off-after", cutOffAfter.String())
+	pickFollower := func() int { return fx.otherNumbers(fx.leader())[0] }
+	cutOneWay := func(from, to []int) {
 		for _, a := range from {
 			for _, b := range to {
 				fx.CutOneWay(a, b)
@@ -115,48 +115,50 @@ func TestMinorityMountFailsCallsAfterCutOff(t *testing.T) {
 		}
 	}
 
-	for n, c := range []struct {
-		name string
-		who  func() int
-		cut  func(i int)
+	for n, tc := range []struct {
+		name     string
+		pickPeer func() int
+		cut      func(victim int)
 	}{
-		{"a follower", follower, func(i int) { fx.Isolate(i) }},
-		{"the leader", fx.leader, func(i int) { fx.Isolate(i) }},
-		{"the leader is not heard", fx.leader, func(i int) { oneWay([]int{i}, fx.others(i)) }},
-		{"the leader hears nobody", fx.leader, func(i int) { oneWay(fx.others(i), []int{i}) }},
-		{"a follower is not heard", follower, func(i int) { oneWay([]int{i}, fx.others(i)) }},
-		{"a follower hears nobody", follower, func(i int) { oneWay(fx.others(i), []int{i}) }},
+		{"a follower", pickFollower, func(victim int) { fx.Isolate(victim) }},
+		{"the leader", fx.leader, func(victim int) { fx.Isolate(victim) }},
+		{"the leader is not heard", fx.leader, func(victim int) { cutOneWay([]int{victim}, fx.otherNumbers(victim)) }},
+		{"the leader hears nobody", fx.leader, func(victim int) { cutOneWay(fx.otherNumbers(victim), []int{victim}) }},
+		{"a follower is not heard", pickFollower,
+			func(victim int) { cutOneWay([]int{victim}, fx.otherNumbers(victim)) }},
+		{"a follower hears nobody", pickFollower,
+			func(victim int) { cutOneWay(fx.otherNumbers(victim), []int{victim}) }},
 	} {
 		if n >= 4 && !harness.Soak() {
 			break
 		}
 
-		i := c.who()
-		t.Logf("%s: peer %d", c.name, i)
-		fx.mustWrite(i, fmt.Sprintf("before-%d", n), 5*time.Second)
-		c.cut(i)
+		victim := tc.pickPeer()
+		t.Logf("%s: peer %d", tc.name, victim)
+		fx.mustWrite(victim, fmt.Sprintf("before-%d", n), 5*time.Second)
+		tc.cut(victim)
 
-		failed := make(chan struct{})
+		checked := make(chan struct{})
 		go func() {
-			defer close(failed)
-			began := time.Now()
-			err := os.WriteFile(fx.Peer(i).Path(fmt.Sprintf("alone-%d", n)), []byte("x"), 0o644)
-			if took := time.Since(began); !errors.Is(err, syscall.EIO) || took < after/2 ||
-				took > 2*(after+3*time.Second) {
-				t.Errorf("%s: a write of the minority says %v after %v", c.name, err, took)
+			defer close(checked)
+			start := time.Now()
+			err := os.WriteFile(fx.Peer(victim).Path(fmt.Sprintf("alone-%d", n)), []byte("x"), 0o644)
+			if took := time.Since(start); !errors.Is(err, syscall.EIO) || took < cutOffAfter/2 ||
+				took > 2*(cutOffAfter+3*time.Second) {
+				t.Errorf("%s: a write of the minority says %v after %v", tc.name, err, took)
 			}
-			if _, err := os.ReadFile(fx.Peer(i).Path(fmt.Sprintf("before-%d", n))); !errors.Is(err, syscall.EIO) {
-				t.Errorf("%s: a read of the minority says %v", c.name, err)
+			if _, err := os.ReadFile(fx.Peer(victim).Path(fmt.Sprintf("before-%d", n))); !errors.Is(err, syscall.EIO) {
+				t.Errorf("%s: a read of the minority says %v", tc.name, err)
 			}
 		}()
 
-		for _, k := range fx.others(i) {
+		for _, k := range fx.otherNumbers(victim) {
 			fx.mustWrite(k, fmt.Sprintf("meanwhile-%d-%d", n, k), 5*time.Second)
 		}
-		<-failed
-		if st := fx.Peer(i).Status(); st.Cluster.Health != admin.Unavailable ||
+		<-checked
+		if st := fx.Peer(victim).Status(); st.Cluster.Health != admin.Unavailable ||
 			!strings.Contains(st.Self.Reason, "2 of the 3 voters are needed; operations fail") {
-			t.Errorf("%s: status %q, %q", c.name, st.Cluster.Health, st.Self.Reason)
+			t.Errorf("%s: status %q, %q", tc.name, st.Cluster.Health, st.Self.Reason)
 		}
 		fx.healAndVerify()
 	}
@@ -179,37 +181,37 @@ func TestMinorityMountWaitsInterruptibly(t *testing.T) {
 		}
 	}
 
-	cp := func(name string) (*exec.Cmd, chan error) {
+	startCopy := func(name string) (*exec.Cmd, chan error) {
 		cmd := exec.Command("cp", src, fx.Peer(3).Path(name))
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		ended := make(chan error, 1)
-		go func() { ended <- cmd.Wait() }()
-		return cmd, ended
+		result := make(chan error, 1)
+		go func() { result <- cmd.Wait() }()
+		return cmd, result
 	}
 
 	fx.Isolate(3)
-	_, patient := cp("a/patient")
-	killed, interrupted := cp("b/interrupted")
+	_, waitingResult := startCopy("a/patient")
+	interruptedCmd, interruptedResult := startCopy("b/interrupted")
 
-	settle := time.After(5 * time.Second)
+	timeout := time.After(5 * time.Second)
 	select {
-	case err := <-patient:
+	case err := <-waitingResult:
 		t.Fatalf("a copy did not wait: %v", err)
-	case err := <-interrupted:
+	case err := <-interruptedResult:
 		t.Fatalf("a copy did not wait: %v", err)
-	case <-settle:
+	case <-timeout:
 	}
 	if st := fx.Peer(3).Status(); !strings.HasSuffix(st.Self.Reason, "operations wait") {
 		t.Errorf("status says %q", st.Self.Reason)
 	}
 
-	killed.Process.Signal(syscall.SIGINT)
+	interruptedCmd.Process.Signal(syscall.SIGINT)
 	select {
-	case <-interrupted:
-		if st := killed.ProcessState.Sys().(syscall.WaitStatus); !st.Signaled() {
-			t.Errorf("the interrupted copy: %v", killed.ProcessState)
+	case <-interruptedResult:
+		if st := interruptedCmd.ProcessState.Sys().(syscall.WaitStatus); !st.Signaled() {
+			t.Errorf("the interrupted copy: %v", interruptedCmd.ProcessState)
 		}
 	case <-time.After(5 * time.Second):
 		t.Error("a copy that waits takes no notice of Ctrl-C")
@@ -217,7 +219,7 @@ func TestMinorityMountWaitsInterruptibly(t *testing.T) {
 
 	fx.mustWrite(1, "meanwhile", 5*time.Second)
 	fx.Heal()
-	if err := <-patient; err != nil {
+	if err := <-waitingResult; err != nil {
 		t.Errorf("the patient copy: %v", err)
 	}
 	fx.files["a/patient"] = data
@@ -229,75 +231,75 @@ func TestMinorityMountWaitsInterruptibly(t *testing.T) {
 func TestMinorityMountServesLastStateReadOnly(t *testing.T) {
 	harness.Parallel(t)
 	fx := startPartitionCluster(t, 3, "--when-cut-off", "read")
-	alone := fx.Peer(3)
+	isolated := fx.Peer(3)
 
 	if err := os.Mkdir(fx.Peer(1).Path("dir"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	old, new := seededBytes(1, 300_000), seededBytes(2, 200_000)
+	oldContent, newContent := seededBytes(1, 300_000), seededBytes(2, 200_000)
 	// The writer's peer has one replica.
 	if out, code := fx.Peer(1).Ctl("layout", "set", fx.Peer(1).Path("dir"), "policy=local-first"); code != 0 {
 		t.Fatal(out)
 	}
-	if _, err := fx.write(3, "dir/f", old); err != nil {
+	if _, err := fx.writeFile(3, "dir/f", oldContent); err != nil {
 		t.Fatal(err)
 	}
 	fx.mustWrite(3, "dir/gone", 5*time.Second)
 
 	// Only this peer is impatient, and only from here on. The others would become read-only during an election.
-	alone.Terminate()
-	alone.Up("--cut-off-after", "1s")
-	alone.WaitReady()
+	isolated.Terminate()
+	isolated.Up("--cut-off-after", "1s")
+	isolated.WaitReady()
 
-	writer, err := os.OpenFile(alone.Path("dir/f"), os.O_WRONLY, 0)
+	writer, err := os.OpenFile(isolated.Path("dir/f"), os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	reader, err := os.Open(alone.Path("dir/f"))
+	reader, err := os.Open(isolated.Path("dir/f"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer reader.Close()
 
 	fx.Isolate(3)
-	readOnly := func() bool {
+	isReadOnly := func() bool {
 		var st unix.Statfs_t
-		if err := unix.Statfs(alone.Mount, &st); err != nil {
+		if err := unix.Statfs(isolated.Mount, &st); err != nil {
 			t.Fatal(err)
 		}
 		return st.Flags&unix.ST_RDONLY != 0
 	}
 
-	refused := func(what string, err error) {
+	wantReadOnlyErr := func(call string, err error) {
 		t.Helper()
 		if !errors.Is(err, syscall.EROFS) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", call, err)
 		}
 	}
 
 	// The first create still has the lease, and waits for the log. The second waits for the lease, and goes on at the
 	// very moment at which the peer counts as cut off.
-	began := time.Now()
-	first := make(chan error)
-	go func() { first <- os.WriteFile(alone.Path("dir/new"), old, 0o644) }()
-	expectSoon(t, "without a lease", func() bool { return !alone.Status().Self.Ready })
-	refused("create without a lease", os.WriteFile(alone.Path("new"), old, 0o644))
-	refused("create", <-first)
-	if took := time.Since(began); took > 8*time.Second {
+	start := time.Now()
+	firstCreate := make(chan error)
+	go func() { firstCreate <- os.WriteFile(isolated.Path("dir/new"), oldContent, 0o644) }()
+	expectSoon(t, "without a lease", func() bool { return !isolated.Status().Self.Ready })
+	wantReadOnlyErr("create without a lease", os.WriteFile(isolated.Path("new"), oldContent, 0o644))
+	wantReadOnlyErr("create", <-firstCreate)
+	if took := time.Since(start); took > 8*time.Second {
 		t.Errorf("create was refused after %v", took)
 	}
 
 	_, err = writer.Write([]byte("x"))
-	refused("write to an open file", err)
+	wantReadOnlyErr("write to an open file", err)
 	writer.Close() // the kernel marks the mount read-only only when no file is open for writing
-	refused("remove", os.Remove(alone.Path("dir/gone")))
-	refused("chmod", os.Chmod(alone.Path("dir/f"), 0o600))
-	refused("rename", os.Rename(alone.Path("dir/f"), alone.Path("dir/g")))
-	expectSoon(t, "marked as read-only", readOnly)
-	refused("mkdir", os.Mkdir(alone.Path("dir/d"), 0o755))
+	wantReadOnlyErr("remove", os.Remove(isolated.Path("dir/gone")))
+	wantReadOnlyErr("chmod", os.Chmod(isolated.Path("dir/f"), 0o600))
+	wantReadOnlyErr("rename", os.Rename(isolated.Path("dir/f"), isolated.Path("dir/g")))
+	expectSoon(t, "marked as read-only", isReadOnly)
+	wantReadOnlyErr("mkdir", os.Mkdir(isolated.Path("dir/d"), 0o755))
 
 	// The others continue. The peer that is cut off sees none of their changes.
-	if _, err := fx.write(1, "dir/f", new); err != nil {
+	if _, err := fx.writeFile(1, "dir/f", newContent); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Remove(fx.Peer(2).Path("dir/gone")); err != nil {
@@ -306,15 +308,15 @@ func TestMinorityMountServesLastStateReadOnly(t *testing.T) {
 	delete(fx.files, "dir/gone")
 
 	for range 2 {
-		if got, err := os.ReadFile(alone.Path("dir/f")); err != nil || !bytes.Equal(got, old) {
+		if got, err := os.ReadFile(isolated.Path("dir/f")); err != nil || !bytes.Equal(got, oldContent) {
 			t.Errorf("cut off, it reads %d bytes, %v", len(got), err)
 		}
-		if list, err := os.ReadDir(alone.Path("dir")); err != nil || len(list) != 2 {
-			t.Errorf("cut off, it lists %v, %v", list, err)
+		if entries, err := os.ReadDir(isolated.Path("dir")); err != nil || len(entries) != 2 {
+			t.Errorf("cut off, it lists %v, %v", entries, err)
 		}
 	}
 
-	st := alone.Status()
+	st := isolated.Status()
 	if st.Cluster.Health != admin.Unavailable || st.Self.Ready || !st.Self.ReadsLastState ||
 		!strings.Contains(st.Self.Reason, "the drive is read-only and shows what this peer last knew") {
 		t.Errorf("status %q, ready %v, %q", st.Cluster.Health, st.Self.Ready, st.Self.Reason)
@@ -322,33 +324,33 @@ func TestMinorityMountServesLastStateReadOnly(t *testing.T) {
 
 	// Connected again, the peer shows nothing old.
 	fx.Heal()
-	alone.WaitReady()
-	if got, err := os.ReadFile(alone.Path("dir/f")); err != nil || !bytes.Equal(got, new) {
+	isolated.WaitReady()
+	if got, err := os.ReadFile(isolated.Path("dir/f")); err != nil || !bytes.Equal(got, newContent) {
 		t.Errorf("back again, it reads %d bytes, %v", len(got), err)
 	}
-	again := make([]byte, len(old))
-	if n, _ := reader.ReadAt(again, 0); !bytes.Equal(again[:n], new) {
+	buf := make([]byte, len(oldContent))
+	if n, _ := reader.ReadAt(buf, 0); !bytes.Equal(buf[:n], newContent) {
 		t.Errorf("back again, what was open reads %d bytes that are old", n)
 	}
-	if list, err := os.ReadDir(alone.Path("dir")); err != nil || len(list) != 1 {
-		t.Errorf("back again, it lists %v, %v", list, err)
+	if entries, err := os.ReadDir(isolated.Path("dir")); err != nil || len(entries) != 1 {
+		t.Errorf("back again, it lists %v, %v", entries, err)
 	}
-	if readOnly() {
+	if isReadOnly() {
 		t.Error("back again, it is marked as read-only still")
 	}
 	fx.healAndVerify()
 }
 
 // expectSoon waits until is returns true, and otherwise reports an error.
-func expectSoon(t *testing.T, what string, is func() bool) {
+func expectSoon(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	end := time.After(20 * time.Second)
-	for !is() {
+	timeout := time.After(20 * time.Second)
+	for !condition() {
 		select {
 		case <-tick.C:
-		case <-end:
+		case <-timeout:
 			t.Errorf("never %s", what)
 			return
 		}
@@ -365,27 +367,27 @@ func TestVoterOfTwoPeersContinuesAlone(t *testing.T) {
 	if st := fx.Peer(1).Status(); st.Cluster.Health != admin.Degraded || !st.Self.Ready {
 		t.Errorf("the voter alone: %q (%s)", st.Cluster.Health, st.Cluster.Reason)
 	}
-	if _, err := fx.write(2, "cut", []byte("x")); !errors.Is(err, syscall.EIO) {
+	if _, err := fx.writeFile(2, "cut", []byte("x")); !errors.Is(err, syscall.EIO) {
 		t.Errorf("the learner alone: %v", err)
 	}
 	fx.healAndVerify()
 
 	fx.Peer(1).Kill()
-	if _, err := fx.write(2, "orphaned", []byte("x")); !errors.Is(err, syscall.EIO) {
+	if _, err := fx.writeFile(2, "orphaned", []byte("x")); !errors.Is(err, syscall.EIO) {
 		t.Errorf("the learner without the voter: %v", err)
 	}
 
-	const words = "peer-1 has the only vote and does not answer: until it is back this peer can change nothing; " +
+	const reason = "peer-1 has the only vote and does not answer: until it is back this peer can change nothing; " +
 		"a third peer would remove this limit; operations fail"
 	out, code := fx.Peer(2).Ctl("status")
-	if code != 6 || !strings.Contains(out, " is unavailable: "+words+"\n") ||
+	if code != 6 || !strings.Contains(out, " is unavailable: "+reason+"\n") ||
 		!strings.Contains(out, "set when-cut-off read") {
 		t.Errorf("status says with exit code %d:\n%s", code, out)
 	}
 
-	doctor, _ := exec.Command(harness.Program("dfsd"), "doctor", "--data", fx.Peer(2).Data).CombinedOutput()
-	if !strings.Contains(string(doctor), words) {
-		t.Errorf("doctor says\n%s", doctor)
+	doctorOutput, _ := exec.Command(harness.Program("dfsd"), "doctor", "--data", fx.Peer(2).Data).CombinedOutput()
+	if !strings.Contains(string(doctorOutput), reason) {
+		t.Errorf("doctor says\n%s", doctorOutput)
 	}
 	waitUntil(t, "the log says why", func() bool {
 		return fx.Peer(2).CountInLog("peer-1 has the only vote and does not answer") > 0

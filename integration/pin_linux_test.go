@@ -19,10 +19,10 @@ import (
 // awaitPinned returns when the only pin of p is complete, and has so many files.
 func awaitPinned(t *testing.T, p *harness.Peer, files int64) {
 	t.Helper()
-	var doc admin.Pins
-	code := p.CtlJSON(&doc, "pin", "list", "--wait", "--timeout", "2m")
-	if code != 0 || len(doc.Pins) != 1 || doc.Pins[0].State != admin.PinComplete || doc.Pins[0].FilesHere != files {
-		t.Fatalf("exit code %d, %+v, want %d files", code, doc, files)
+	var pins admin.Pins
+	code := p.CtlJSON(&pins, "pin", "list", "--wait", "--timeout", "2m")
+	if code != 0 || len(pins.Pins) != 1 || pins.Pins[0].State != admin.PinComplete || pins.Pins[0].FilesHere != files {
+		t.Fatalf("exit code %d, %+v, want %d files", code, pins, files)
 	}
 }
 
@@ -78,7 +78,7 @@ func TestPinnedFilesAreReadableOffline(t *testing.T) {
 	must(t, os.Remove(slices.Max(cacheFiles(t, laptop)))) // the newest: a damaged one may be going
 	awaitPinned(t, laptop, 4)
 
-	seen, err := os.ReadFile(laptop.Path("seen"))
+	seenContent, err := os.ReadFile(laptop.Path("seen"))
 	must(t, err)
 	if laptop.Metric("dfs_cache_read_errors_total") == 0 || laptop.Metric("dfs_cache_pinned_bytes") < 5<<20 {
 		t.Error("the metrics lack the damage or the pin")
@@ -98,7 +98,7 @@ func TestPinnedFilesAreReadableOffline(t *testing.T) {
 		return err == nil
 	})
 	harness.WantSameTree(t, "without the server", harness.ReadTree(t, laptop.Path("top")), want)
-	if got, err := os.ReadFile(laptop.Path("seen")); err != nil || !bytes.Equal(got, seen) {
+	if got, err := os.ReadFile(laptop.Path("seen")); err != nil || !bytes.Equal(got, seenContent) {
 		t.Errorf("a file that was read before: %d bytes, %v", len(got), err)
 	}
 	if _, err := os.ReadFile(laptop.Path("unseen")); !errors.Is(err, syscall.EIO) {
@@ -119,7 +119,7 @@ func checkUserPins(t *testing.T, p *harness.Peer) {
 	harness.Shell(t, p.Mount, `cp "$0" "$1"; chmod 755 ../../..; mkdir -p home/closed; echo 1 > home/f
 		echo 2 > home/secret; chmod 700 home/closed home/secret`, harness.Program("dfsctl"), program)
 
-	for _, try := range []struct {
+	for _, tc := range []struct {
 		args string
 		code int
 		want string
@@ -131,13 +131,13 @@ func checkUserPins(t *testing.T, p *harness.Peer) {
 		{"add home", 0, "partial"},
 		{"remove home", 0, "not pinned"},
 	} {
-		cmd := exec.Command(program, append([]string{"pin"}, strings.Fields(try.args)...)...)
+		cmd := exec.Command(program, append([]string{"pin"}, strings.Fields(tc.args)...)...)
 		cmd.Dir = p.Mount
 		cmd.Env = []string{"HOME=/nonexistent"}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 		out, _ := cmd.CombinedOutput()
-		if cmd.ProcessState.ExitCode() != try.code || !bytes.Contains(out, []byte(try.want)) {
-			t.Errorf("a user's pin %s: exit code %d, %s", try.args, cmd.ProcessState.ExitCode(), out)
+		if cmd.ProcessState.ExitCode() != tc.code || !bytes.Contains(out, []byte(tc.want)) {
+			t.Errorf("a user's pin %s: exit code %d, %s", tc.args, cmd.ProcessState.ExitCode(), out)
 		}
 	}
 }
@@ -160,7 +160,7 @@ func TestJustSavedPinnedFilesAreReadableOffline(t *testing.T) {
 	}
 
 	want := map[string][]byte{}
-	save := func(name string, size, flags int) {
+	saveFile := func(name string, size, flags int) {
 		want[name] = seededBytes(uint64(size), size)
 		f, err := os.OpenFile(laptop.Path(name), os.O_WRONLY|os.O_CREATE|flags, 0o644)
 		must(t, err)
@@ -168,19 +168,19 @@ func TestJustSavedPinnedFilesAreReadableOffline(t *testing.T) {
 		must(t, errors.Join(err, f.Close()))
 	}
 
-	save("top/old", 5<<20+7, os.O_TRUNC)
-	save("keys/new", 70_000, 0)
+	saveFile("top/old", 5<<20+7, os.O_TRUNC)
+	saveFile("keys/new", 70_000, 0)
 	must(t, os.WriteFile(laptop.Path("other", "bulk"), seededBytes(1, 17<<20), 0o644))
 	must(t, os.Mkdir(laptop.Path("top", "new"), 0o755))
-	save("top/new/a", 3000, 0)
-	save("top/new/b", 4000, 0)
-	save("top/synced", 5000, os.O_SYNC)
+	saveFile("top/new/a", 3000, 0)
+	saveFile("top/new/b", 4000, 0)
+	saveFile("top/synced", 5000, os.O_SYNC)
 
 	must(t, os.Rename(laptop.Path("keys", "new"), laptop.Path("keys", "file")))
 	want["keys/file"] = want["keys/new"]
 	delete(want, "keys/new")
 	must(t, os.Mkdir(laptop.Path("top", "new", "last"), 0o755))
-	save("top/new/last/c", 6000, 0) // its close does not wait for the server
+	saveFile("top/new/last/c", 6000, 0) // its close does not wait for the server
 
 	server.Kill()
 	waitUntil(t, "the laptop is cut off", func() bool { return laptop.CountInLog("cut off from the cluster") > 0 })

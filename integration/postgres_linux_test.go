@@ -102,14 +102,14 @@ func (db *postgresServer) log() string {
 
 // start starts a server and waits until it answers. The server first replays its log, which takes a minute on a busy
 // machine.
-func (db *postgresServer) start(data string) {
+func (db *postgresServer) start(dataDir string) {
 	db.t.Helper()
 	log, err := os.OpenFile(filepath.Join(db.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		db.t.Fatal(err)
 	}
 
-	db.server = db.newCmd("postgres", "-D", data, "-k", db.dir, "-c", "cluster_name="+db.name(),
+	db.server = db.newCmd("postgres", "-D", dataDir, "-k", db.dir, "-c", "cluster_name="+db.name(),
 		"-c", "listen_addresses=", "-c", "shared_buffers=16MB", "-c", "max_connections=10")
 	// Not a file, so exec makes a pipe, and Wait waits for all processes that have it.
 	db.server.Stderr = struct{ io.Writer }{log}
@@ -148,14 +148,14 @@ func (db *postgresServer) startClients(round int) (acknowledged func() (rows int
 	}
 
 	var output bytes.Buffer
-	one, many := db.newCmd("psql"), db.newCmd("pgbench", "-n", "-c", "4", "-T", "600")
-	one.Stdin = strings.NewReader(script.String())
-	one.Stdout = &output
-	if err := errors.Join(one.Start(), many.Start()); err != nil {
+	inserter, pgbench := db.newCmd("psql"), db.newCmd("pgbench", "-n", "-c", "4", "-T", "600")
+	inserter.Stdin = strings.NewReader(script.String())
+	inserter.Stdout = &output
+	if err := errors.Join(inserter.Start(), pgbench.Start()); err != nil {
 		db.t.Fatal(err)
 	}
 	return func() int {
-		_, _ = one.Wait(), many.Wait()
+		_, _ = inserter.Wait(), pgbench.Wait()
 		return strings.Count(output.String(), "INSERT 0 1\n")
 	}
 }

@@ -18,8 +18,8 @@ import (
 func TestFsyncSurvivesAPowerCut(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
-	d := harness.NewLoopDisk(t, "ext4", 4<<30)
-	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
+	loopDisk := harness.NewLoopDisk(t, "ext4", 4<<30)
+	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(loopDisk.Dir, "peers")})
 	cuts := 2
 	if harness.Soak() {
 		cuts = 50
@@ -40,9 +40,9 @@ func TestFsyncSurvivesAPowerCut(t *testing.T) {
 			want[name] = data
 		}
 
-		d.CutPower(t)
+		loopDisk.CutPower(t)
 		c.KillAll()
-		d.Replug(t)
+		loopDisk.Replug(t)
 		c.RestartAll()
 
 		lost := 0
@@ -63,8 +63,8 @@ func TestFsyncSurvivesAPowerCut(t *testing.T) {
 // All peers lose power just after some files were closed. Each is whole as soon as the peers serve.
 func TestClosedFilesSurviveAPowerCut(t *testing.T) {
 	harness.Parallel(t)
-	c, d := startPeersOnOneDisk(t, "")
-	if closeAndCut(t, c, d, 0) {
+	c, loopDisk := startPeersOnOneDisk(t, "")
+	if closeAndCut(t, c, loopDisk, 0) {
 		t.Error("a file is shorter")
 	}
 }
@@ -73,9 +73,9 @@ func TestClosedFilesSurviveAPowerCut(t *testing.T) {
 func TestPowerCutShortensOlderReleaseFilesWithEvent(t *testing.T) {
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Programs })
 	harness.Parallel(t)
-	for try := range 10 { // by chance the peers may have synced just before a cut
-		c, d := startPeersOnOneDisk(t, harness.Releases[i].Programs(t))
-		if !closeAndCut(t, c, d, try) {
+	for attempt := range 10 { // by chance the peers may have synced just before a cut
+		c, loopDisk := startPeersOnOneDisk(t, harness.Releases[i].Programs(t))
+		if !closeAndCut(t, c, loopDisk, attempt) {
 			c.KillAll()
 			continue
 		}
@@ -83,8 +83,8 @@ func TestPowerCutShortensOlderReleaseFilesWithEvent(t *testing.T) {
 		for i, p := range c.Peers() {
 			p.CtlJSON(&events[i], "events")
 		}
-		if all := slices.Concat(events[:]...); !bytes.Contains(all, []byte("files shortened")) {
-			t.Errorf("no event tells of the loss: %s", all)
+		if allEvents := slices.Concat(events[:]...); !bytes.Contains(allEvents, []byte("files shortened")) {
+			t.Errorf("no event tells of the loss: %s", allEvents)
 		}
 		return
 	}
@@ -93,12 +93,12 @@ func TestPowerCutShortensOlderReleaseFilesWithEvent(t *testing.T) {
 
 func startPeersOnOneDisk(t *testing.T, programs string) (*harness.Cluster, *harness.LoopDisk) {
 	harness.NeedFUSE(t)
-	d := harness.NewLoopDisk(t, "ext4", 4<<30)
-	return harness.Start(t, 2, harness.Options{Data: filepath.Join(d.Dir, "peers"), From: programs}), d
+	loopDisk := harness.NewLoopDisk(t, "ext4", 4<<30)
+	return harness.Start(t, 2, harness.Options{Data: filepath.Join(loopDisk.Dir, "peers"), From: programs}), loopDisk
 }
 
 // closeAndCut closes files, cuts the power, and starts this version. It reports whether a file is shorter then.
-func closeAndCut(t *testing.T, c *harness.Cluster, d *harness.LoopDisk, cut int) (shortened bool) {
+func closeAndCut(t *testing.T, c *harness.Cluster, loopDisk *harness.LoopDisk, cut int) (shortened bool) {
 	image := seededBytes(uint64(cut), 1<<20)
 	if err := writeSynced(c.Peer(1).Path("image"), image); err != nil {
 		t.Fatal(err)
@@ -119,9 +119,9 @@ func closeAndCut(t *testing.T, c *harness.Cluster, d *harness.LoopDisk, cut int)
 		t.Fatal(err)
 	}
 
-	d.CutPower(t)
+	loopDisk.CutPower(t)
 	c.KillAll()
-	d.Replug(t)
+	loopDisk.Replug(t)
 	for _, p := range c.Peers() {
 		p.From = ""
 	}

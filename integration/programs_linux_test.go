@@ -66,24 +66,24 @@ func checkGit(t *testing.T, mounts []string) {
 		return runProgram(t, dir, program, append([]string{"-c", "user.name=a", "-c", "user.email=a@example.org", "-c",
 			"gc.auto=0"}, args...)...)
 	}
-	repo := func(mount int) string { return filepath.Join(mounts[mount], "repo") }
-	clone := func(mount int) string { return filepath.Join(mounts[mount], "clone") }
+	repoOn := func(mount int) string { return filepath.Join(mounts[mount], "repo") }
+	cloneOn := func(mount int) string { return filepath.Join(mounts[mount], "clone") }
 
-	copySources(t, repo(0))
-	git(repo(0), "init", "-q")
-	git(repo(0), "add", "-A")
-	git(repo(0), "commit", "-qm", "first")
-	if out := git(repo(1), "status", "--porcelain"); out != "" {
+	copySources(t, repoOn(0))
+	git(repoOn(0), "init", "-q")
+	git(repoOn(0), "add", "-A")
+	git(repoOn(0), "commit", "-qm", "first")
+	if out := git(repoOn(1), "status", "--porcelain"); out != "" {
 		t.Errorf("another mount's work tree is not what was committed: %.300s", out)
 	}
 
-	git(repo(1), "mv", "src", "moved")
-	git(repo(1), "commit", "-qm", "second")
+	git(repoOn(1), "mv", "src", "moved")
+	git(repoOn(1), "commit", "-qm", "second")
 	git(mounts[2], "clone", "-q", "repo", "clone")
-	git(clone(0), "checkout", "-q", "HEAD~1")
-	git(repo(0), "gc", "-q", "--prune=now")
+	git(cloneOn(0), "checkout", "-q", "HEAD~1")
+	git(repoOn(0), "gc", "-q", "--prune=now")
 
-	for _, dir := range []string{repo(2), clone(1)} {
+	for _, dir := range []string{repoOn(2), cloneOn(1)} {
 		git(dir, "fsck", "--full", "--strict")
 		if n := strings.Count(git(dir, "log", "--all", "--format=%s"), "\n"); n != 2 {
 			t.Errorf("%s has %d commits instead of 2", dir, n)
@@ -95,48 +95,48 @@ func checkGit(t *testing.T, mounts []string) {
 // It compares each copy with the original: names, bytes, holes, links, modes, owners, times, attributes and ACLs.
 func checkRsyncAndTar(t *testing.T, mounts []string) {
 	rsync, tar := harness.NeedProgram(t, "rsync", "rsync"), harness.NeedProgram(t, "tar", "tar")
-	from := filepath.Join(t.TempDir(), "from")
-	copySources(t, from)
-	if err := addSpecialFiles(from); err != nil {
+	source := filepath.Join(t.TempDir(), "from")
+	copySources(t, source)
+	if err := addSpecialFiles(source); err != nil {
 		t.Fatal(err)
 	}
 
-	same := func(dir string) {
+	wantSameTree := func(dir string) {
 		t.Helper()
-		if diff := runProgram(t, from, rsync, "-aHAX", "--checksum", "--delete", "--dry-run", "--itemize-changes",
-			from+"/", dir); diff != "" {
+		if diff := runProgram(t, source, rsync, "-aHAX", "--checksum", "--delete", "--dry-run", "--itemize-changes",
+			source+"/", dir); diff != "" {
 			t.Errorf("%s differs: %.500s", dir, diff)
 		}
 	}
 
-	runProgram(t, from, rsync, "-aHAXS", from+"/", filepath.Join(mounts[0], "copy"))
-	same(filepath.Join(mounts[1], "copy"))
+	runProgram(t, source, rsync, "-aHAXS", source+"/", filepath.Join(mounts[0], "copy"))
+	wantSameTree(filepath.Join(mounts[1], "copy"))
 
 	runProgram(t, filepath.Join(mounts[1], "copy"), tar, "--xattrs", "--acls", "--sparse", "-cf", "../copy.tar", ".")
 	if err := os.Mkdir(filepath.Join(mounts[2], "unpacked"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	runProgram(t, filepath.Join(mounts[2], "unpacked"), tar, "--xattrs", "--acls", "-xpf", "../copy.tar")
-	same(filepath.Join(mounts[0], "unpacked"))
+	wantSameTree(filepath.Join(mounts[0], "unpacked"))
 }
 
 // addSpecialFiles adds files that source trees lack: one for each property that copies often lose.
 func addSpecialFiles(dir string) error {
-	at := func(name string) string { return filepath.Join(dir, name) }
+	path := func(name string) string { return filepath.Join(dir, name) }
 	err := errors.Join(
-		os.WriteFile(at("a"), seededBytes(1, 10_000), 0o640),
-		os.Link(at("a"), at("another name of a")),
-		unix.Setxattr(at("a"), "user.colour", []byte("blue"), 0),
-		unix.Setxattr(at("a"), "system.posix_acl_access", aclFor(4), 0),
-		os.Chtimes(at("a"), time.Unix(1, 0), time.Unix(1_000_000_000, 123_456_789)),
-		os.Symlink("nowhere", at("dangling")),
-		unix.Mkfifo(at("fifo"), 0o600),
-		os.WriteFile(at("holes"), []byte("x"), 0o600),
-		os.Truncate(at("holes"), 8<<20),
+		os.WriteFile(path("a"), seededBytes(1, 10_000), 0o640),
+		os.Link(path("a"), path("another name of a")),
+		unix.Setxattr(path("a"), "user.colour", []byte("blue"), 0),
+		unix.Setxattr(path("a"), "system.posix_acl_access", aclFor(4), 0),
+		os.Chtimes(path("a"), time.Unix(1, 0), time.Unix(1_000_000_000, 123_456_789)),
+		os.Symlink("nowhere", path("dangling")),
+		unix.Mkfifo(path("fifo"), 0o600),
+		os.WriteFile(path("holes"), []byte("x"), 0o600),
+		os.Truncate(path("holes"), 8<<20),
 	)
 	if os.Geteuid() == 0 {
-		err = errors.Join(err, os.Lchown(at("dangling"), aclOnlyUser, aclOnlyUser),
-			os.Chown(at("holes"), aclOnlyUser, 0))
+		err = errors.Join(err, os.Lchown(path("dangling"), aclOnlyUser, aclOnlyUser),
+			os.Chown(path("holes"), aclOnlyUser, 0))
 	}
 	return err
 }
@@ -144,24 +144,25 @@ func addSpecialFiles(dir string) error {
 // checkGoBuild writes a program on one mount, builds it on another and runs it on a third. Long runs also keep the
 // compiler's cache on the drive.
 func checkGoBuild(t *testing.T, mounts []string) {
-	text := "package main\n\nfunc main() { print(\"hello\") }\n"
+	source := "package main\n\nfunc main() { print(\"hello\") }\n"
 	env := []string{"GOFLAGS=", "GOWORK=off"}
 	if harness.Soak() {
-		text = "package main\n\nimport (\n\t\"net/http\"\n\t\"os\"\n)\n\nfunc main() { " +
+		source = "package main\n\nimport (\n\t\"net/http\"\n\t\"os\"\n)\n\nfunc main() { " +
 			"os.Stderr.WriteString(http.StatusText(200)[:0] + \"hello\") }\n"
 		env = append(env, "GOCACHE="+filepath.Join(mounts[1], "go-cache"), "GOTMPDIR="+mounts[1])
 	}
 
-	dir := func(mount int) string { return filepath.Join(mounts[mount], "hello") }
-	err := errors.Join(os.Mkdir(dir(0), 0o755),
-		os.WriteFile(filepath.Join(dir(0), "go.mod"), []byte("module hello\n"), 0o644),
-		os.WriteFile(filepath.Join(dir(0), "main.go"), []byte(text), 0o644))
+	dirOn := func(mount int) string { return filepath.Join(mounts[mount], "hello") }
+	err := errors.Join(os.Mkdir(dirOn(0), 0o755),
+		os.WriteFile(filepath.Join(dirOn(0), "go.mod"), []byte("module hello\n"), 0o644),
+		os.WriteFile(filepath.Join(dirOn(0), "main.go"), []byte(source), 0o644))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	runProgram(t, dir(1), "env", append(env, "go", "build", "-o", "hello", ".")...)
-	if out, err := exec.Command(filepath.Join(dir(2), "hello")).CombinedOutput(); err != nil || string(out) != "hello" {
+	runProgram(t, dirOn(1), "env", append(env, "go", "build", "-o", "hello", ".")...)
+	if out, err := exec.Command(filepath.Join(dirOn(2), "hello")).CombinedOutput(); err != nil ||
+		string(out) != "hello" {
 		t.Errorf("the program prints %q, %v", out, err)
 	}
 }
@@ -173,11 +174,11 @@ func checkFio(t *testing.T, mounts []string) {
 	if harness.Soak() {
 		size = "256m"
 	}
-	for i, how := range [][]string{
+	for i, engineArgs := range [][]string{
 		{"--name=written", "--ioengine=psync", "--bsrange=512-64k", "--bs_unaligned=1"},
 		{"--name=mapped", "--ioengine=mmap", "--bs=4k", "--end_fsync=1"},
 	} {
-		job := append(how, "--rw=randwrite", "--size="+size, "--verify=crc32c", "--verify_fatal=1",
+		job := append(engineArgs, "--rw=randwrite", "--size="+size, "--verify=crc32c", "--verify_fatal=1",
 			"--verify_state_save=0")
 		runProgram(t, mounts[i], fio, job...)
 		runProgram(t, mounts[i+1], fio, append(job, "--verify_only")...)
@@ -198,7 +199,7 @@ func checkStressNG(t *testing.T, mounts []string) {
 	}
 	runProgram(t, dir, program, "--class", "filesystem", "--all", "1", "--exclude", "bind-mount,binderfs,io,procfs",
 		"--verify", "--timeout", seconds, "--temp-path", dir)
-	if left, err := os.ReadDir(filepath.Join(mounts[1], "stress")); err != nil || len(left) > 0 {
-		t.Errorf("left over: %v, %v", left, err)
+	if leftovers, err := os.ReadDir(filepath.Join(mounts[1], "stress")); err != nil || len(leftovers) > 0 {
+		t.Errorf("left over: %v, %v", leftovers, err)
 	}
 }

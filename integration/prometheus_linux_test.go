@@ -20,7 +20,7 @@ import (
 )
 
 // startPrometheus starts a real one that reads the metrics of a peer each second, and the alerts that packages bring.
-func startPrometheus(t *testing.T, peer, alerts string) (address string) {
+func startPrometheus(t *testing.T, peerAddr, alerts string) (address string) {
 	t.Helper()
 	program, err := exec.LookPath("prometheus")
 	if err != nil {
@@ -29,22 +29,22 @@ func startPrometheus(t *testing.T, peer, alerts string) (address string) {
 
 	dir := t.TempDir()
 	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [%q]\n"+
-		"scrape_configs: [{job_name: dfs, static_configs: [{targets: [%q]}]}]\n", alerts, peer)
+		"scrape_configs: [{job_name: dfs, static_configs: [{targets: [%q]}]}]\n", alerts, peerAddr)
 	if err := os.WriteFile(filepath.Join(dir, "p.yaml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
 
 	address = porttest.Reserve(t)
-	c := exec.Command(program, "--config.file="+filepath.Join(dir, "p.yaml"),
+	cmd := exec.Command(program, "--config.file="+filepath.Join(dir, "p.yaml"),
 		"--storage.tsdb.path="+filepath.Join(dir, "data"),
 		"--web.listen-address="+address, "--log.level=warn")
-	c.Stderr = os.Stderr
-	if err := c.Start(); err != nil {
+	cmd.Stderr = os.Stderr
+	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = c.Process.Signal(syscall.SIGTERM)
-		_ = c.Wait() // its exit code says nothing of dfs
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		_ = cmd.Wait() // its exit code says nothing of dfs
 	})
 	return address
 }
@@ -52,17 +52,17 @@ func startPrometheus(t *testing.T, peer, alerts string) (address string) {
 // queryPrometheus asks Prometheus and returns how many series the answer has.
 func queryPrometheus(t *testing.T, address, expression string) (series int, problem string) {
 	t.Helper()
-	res, err := http.Get("http://" + address + "/api/v1/query?query=" + url.QueryEscape(expression))
+	resp, err := http.Get("http://" + address + "/api/v1/query?query=" + url.QueryEscape(expression))
 	if err != nil {
 		return 0, err.Error()
 	}
-	defer res.Body.Close()
+	defer resp.Body.Close()
 
 	var doc struct {
 		Error string
 		Data  struct{ Result []json.RawMessage }
 	}
-	if err := json.NewDecoder(res.Body).Decode(&doc); err != nil {
+	if err := json.NewDecoder(resp.Body).Decode(&doc); err != nil {
 		return 0, err.Error()
 	}
 	return len(doc.Data.Result), doc.Error
@@ -86,23 +86,23 @@ func TestPackagedAlertsAndBoardUseExistingMetrics(t *testing.T) {
 		t.Fatal(out)
 	}
 
-	peer := p.Status().Self.HTTP
-	at := startPrometheus(t, peer, alerts)
-	for end := time.Now().Add(90 * time.Second); ; time.Sleep(200 * time.Millisecond) {
-		if n, _ := queryPrometheus(t, at, "dfs_ready == 1"); n == 1 {
+	peerAddr := p.Status().Self.HTTP
+	promAddr := startPrometheus(t, peerAddr, alerts)
+	for deadline := time.Now().Add(90 * time.Second); ; time.Sleep(200 * time.Millisecond) {
+		if n, _ := queryPrometheus(t, promAddr, "dfs_ready == 1"); n == 1 {
 			break
 		}
-		if time.Now().After(end) {
+		if time.Now().After(deadline) {
 			t.Fatal("prometheus has read nothing")
 		}
 	}
 
-	res, err := http.Get("http://" + peer + "/metrics")
+	resp, err := http.Get("http://" + peerAddr + "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer res.Body.Close()
-	served, err := io.ReadAll(res.Body)
+	defer resp.Body.Close()
+	metrics, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,29 +137,29 @@ func TestPackagedAlertsAndBoardUseExistingMetrics(t *testing.T) {
 	if len(expressions) < 15 {
 		t.Fatalf("only %d expressions", len(expressions))
 	}
-	for _, e := range expressions {
-		if _, problem := queryPrometheus(t, at, e); problem != "" {
-			t.Errorf("%s: %s", e, problem)
+	for _, expr := range expressions {
+		if _, problem := queryPrometheus(t, promAddr, expr); problem != "" {
+			t.Errorf("%s: %s", expr, problem)
 		}
-		for _, name := range metricName.FindAllString(e, -1) {
-			if !strings.Contains(string(served), "\n"+name) {
-				t.Errorf("%s: the peer has no %s", e, name)
+		for _, name := range metricName.FindAllString(expr, -1) {
+			if !strings.Contains(string(metrics), "\n"+name) {
+				t.Errorf("%s: the peer has no %s", expr, name)
 			}
 		}
 	}
 
-	for line := range strings.Lines(string(served)) {
+	for line := range strings.Lines(string(metrics)) {
 		if strings.Contains(line, `peer="`) && !strings.Contains(line, `peer_id="`) {
 			t.Errorf("this series cannot be joined: %s", line)
 		}
 	}
 	for _, label := range []string{"peer_id", "peer_name"} {
-		if n, problem := queryPrometheus(t, at, "dfs_peer_rtt_seconds * on ("+label+") dfs_peer_alive"); n != 2 {
+		if n, problem := queryPrometheus(t, promAddr, "dfs_peer_rtt_seconds * on ("+label+") dfs_peer_alive"); n != 2 {
 			t.Errorf("%d peers join by %s %s", n, label, problem)
 		}
 	}
 
-	if n, problem := queryPrometheus(t, at, "ALERTS"); n != 0 || problem != "" {
+	if n, problem := queryPrometheus(t, promAddr, "ALERTS"); n != 0 || problem != "" {
 		t.Errorf("%d alerts on a healthy cluster %s", n, problem)
 	}
 }
@@ -181,7 +181,7 @@ func TestPrometheusAlertsFireOnlyOnTheirFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	trouble := map[string]struct{ every, late, series string }{ // all is well for an hour, or a thousand
+	faults := map[string]struct{ interval, firingTime, series string }{ // all is well for an hour, or a thousand
 		"DfsDaemonIsDown": {"1m", "120m", `up{instance="a"}: 1x60 0x600
 up{instance="no dfs"}: 0x660
 dfs_ready{instance="a"}: 1x60`},
@@ -200,8 +200,8 @@ dfs_peer_capacity_bytes{instance="a",name="b"}: 100x660`},
 
 	const firing = `count by (alertname) (ALERTS{alertstate="firing"})`
 	files := map[string]*strings.Builder{"1m": {}, "1h": {}} // by the time between two samples
-	for every, file := range files {
-		fmt.Fprintf(file, "rule_files: [%q]\nevaluation_interval: %s\ntests:\n", alerts, every)
+	for interval, file := range files {
+		fmt.Fprintf(file, "rule_files: [%q]\nevaluation_interval: %s\ntests:\n", alerts, interval)
 	}
 
 	for line := range strings.Lines(string(text)) {
@@ -209,28 +209,28 @@ dfs_peer_capacity_bytes{instance="a",name="b"}: 100x660`},
 		if !ok {
 			continue
 		}
-		is, known := trouble[name]
+		fault, known := faults[name]
 		if !known {
 			t.Errorf("nobody has seen %s fire", name)
 			continue
 		}
 
-		file := files[is.every]
-		fmt.Fprintf(file, "  - interval: %s\n    input_series:\n", is.every)
-		for one := range strings.Lines(is.series) {
-			name, values, _ := strings.Cut(strings.TrimSpace(one), ": ")
+		file := files[fault.interval]
+		fmt.Fprintf(file, "  - interval: %s\n    input_series:\n", fault.interval)
+		for seriesLine := range strings.Lines(fault.series) {
+			name, values, _ := strings.Cut(strings.TrimSpace(seriesLine), ": ")
 			fmt.Fprintf(file, "      - {series: '%s', values: '%s'}\n", name, values)
 		}
-		early := map[string]string{"1m": "55m", "1h": "1000h"}[is.every]
+		quietTime := map[string]string{"1m": "55m", "1h": "1000h"}[fault.interval]
 		fmt.Fprintf(file, `    promql_expr_test:
       - {expr: '%s', eval_time: %s, exp_samples: []}
       - {expr: '%s', eval_time: %s, exp_samples: [{labels: '{alertname="%s"}', value: 1}]}
-`, firing, early, firing, is.late, name)
+`, firing, quietTime, firing, fault.firingTime, name)
 	}
 
 	args := []string{"test", "rules"}
-	for every, text := range files {
-		file := filepath.Join(t.TempDir(), every+".yaml")
+	for interval, text := range files {
+		file := filepath.Join(t.TempDir(), interval+".yaml")
 		if err := os.WriteFile(file, []byte(text.String()), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -15,12 +15,12 @@ import (
 	"dfs/net/testenv"
 )
 
-func (fx clusterFixture) quotaHistory(peer int) (doc admin.QuotaHistory) {
+func (fx clusterFixture) quotaHistory(peer int) (history admin.QuotaHistory) {
 	fx.t.Helper()
-	if code := fx.Peer(peer).CtlJSON(&doc, "quota", "list", "--history"); code != 0 {
+	if code := fx.Peer(peer).CtlJSON(&history, "quota", "list", "--history"); code != 0 {
 		fx.t.Fatalf("exit code %d", code)
 	}
-	return doc
+	return history
 }
 
 // Carl stays within his quota, and fills the drive by rewriting a file between snapshots.
@@ -62,11 +62,11 @@ func TestQuotaHistoryAttributesSnapshotSpace(t *testing.T) {
 		return strings.Contains(out, "dfsctl quota list --history")
 	})
 
-	doc := fx.quotaHistory(2)
-	ann, carl := doc.Directories[0], doc.Directories[1]
-	if *ann.HistoryBytes != 0 || ann.Bytes != 8*mib || carl.Bytes > 12*mib || doc.History.OutsideBytes != 4*mib ||
-		*carl.HistoryBytes < int64(len(snapshots)-2)*12*mib || doc.History.Bytes != *carl.HistoryBytes+4*mib {
-		t.Fatalf("%d snapshots: %+v, Ann %d, Carl %d", len(snapshots), doc, *ann.HistoryBytes, *carl.HistoryBytes)
+	history := fx.quotaHistory(2)
+	ann, carl := history.Directories[0], history.Directories[1]
+	if *ann.HistoryBytes != 0 || ann.Bytes != 8*mib || carl.Bytes > 12*mib || history.History.OutsideBytes != 4*mib ||
+		*carl.HistoryBytes < int64(len(snapshots)-2)*12*mib || history.History.Bytes != *carl.HistoryBytes+4*mib {
+		t.Fatalf("%d snapshots: %+v, Ann %d, Carl %d", len(snapshots), history, *ann.HistoryBytes, *carl.HistoryBytes)
 	}
 	out, _ := p.Ctl("quota", "list", "--history")
 	t.Log("\n" + out)
@@ -75,16 +75,16 @@ func TestQuotaHistoryAttributesSnapshotSpace(t *testing.T) {
 	}
 
 	// Each peer has one copy of everything.
-	stored := func() int64 {
+	storedBytes := func() int64 {
 		status := p.Status()
 		i := slices.IndexFunc(status.Peers, func(s admin.PeerStatus) bool { return s.Name == p.Name() })
 		return status.Peers[i].StoredBytes
 	}
 
-	storesOnly := func(what string, want int64) int64 {
+	awaitStored := func(what string, want int64) int64 {
 		var got int64
 		eventually(t, what, func() error {
-			if got = stored(); got < want || got > want+want/16 { // checksums take room, too
+			if got = storedBytes(); got < want || got > want+want/16 { // checksums take room, too
 				return fmt.Errorf("%d bytes are stored, want about %d", got, want)
 			}
 			return nil
@@ -92,14 +92,14 @@ func TestQuotaHistoryAttributesSnapshotSpace(t *testing.T) {
 		return got
 	}
 
-	before := storesOnly("files and history are all", ann.Bytes+carl.Bytes+doc.History.Bytes)
+	before := awaitStored("files and history are all", ann.Bytes+carl.Bytes+history.History.Bytes)
 	fx.ctl(1, 0, "", append([]string{"snapshot", "remove", p.Mount}, snapshots...)...)
 	fx.ctl(1, 0, "", "trash", "empty", p.Path("carl", "file"), "--yes") // the old contents of a failed save need that
 	fx.ctl(1, 0, "", "trash", "empty", p.Mount, "--yes")
-	after := storesOnly("the room of the history is back", ann.Bytes+carl.Bytes)
-	t.Logf("%d bytes were history, and %d came back", doc.History.Bytes, before-after)
-	if left := fx.quotaHistory(1).History.Bytes; left != 0 {
-		t.Errorf("%d bytes of history are left", left)
+	after := awaitStored("the room of the history is back", ann.Bytes+carl.Bytes)
+	t.Logf("%d bytes were history, and %d came back", history.History.Bytes, before-after)
+	if remaining := fx.quotaHistory(1).History.Bytes; remaining != 0 {
+		t.Errorf("%d bytes of history are left", remaining)
 	}
 }
 
@@ -112,7 +112,7 @@ func TestQuotaHistoryListsDesktopTrash(t *testing.T) {
 	p := fx.Peer(1)
 	fx.must(os.Chmod(filepath.Dir(t.TempDir()), 0o755), os.Chmod(p.Mount, 0o777))
 
-	trash := func(name string, uid, mibs int) {
+	fillTrash := func(name string, uid, mibs int) {
 		fx.must(os.Mkdir(p.Path(name), 0o700), os.Chown(p.Path(name), uid, uid))
 		fx.ctl(1, 0, "", "quota", "set", p.Path(name), "bytes=3M")
 		harness.Shell(t, p.Path(name), `exec setpriv --reuid $0 --regid $0 --clear-groups env -i HOME=/ sh -ec '
@@ -120,18 +120,18 @@ func TestQuotaHistoryListsDesktopTrash(t *testing.T) {
 			fmt.Sprint(uid), fmt.Sprint(mibs/2))
 	}
 
-	trash("ann", 70001, 2)
+	fillTrash("ann", 70001, 2)
 	harness.Shell(t, p.Mount, "mkdir -m 1777 .Trash; ln -s ann .Trash-5; mkdir .Trash/6 .Trash-x; seq 9 >.Trash-x/f")
-	trash("carl", 70002, 6)
+	fillTrash("carl", 70002, 6)
 
-	doc := fx.quotaHistory(2)
+	history := fx.quotaHistory(2)
 	var got []string
-	for _, d := range doc.History.DesktopTrash {
+	for _, d := range history.History.DesktopTrash {
 		got = append(got, fmt.Sprint(d.Path, " ", d.UID, " ", d.Bytes/mib))
 	}
 	if want := []string{"/.Trash/70002 70002 6", "/.Trash-70001 70001 2"}; !slices.Equal(got, want) ||
-		doc.Directories[1].Bytes != 0 || doc.History.Bytes >= mib {
-		t.Fatalf("%q, want %q: %+v", got, want, doc)
+		history.Directories[1].Bytes != 0 || history.History.Bytes >= mib {
+		t.Fatalf("%q, want %q: %+v", got, want, history)
 	}
 	fx.ctl(1, 0, "/.Trash/70002", "quota", "list", "--history")
 	if out, _ := p.Ctl("--json", "quota", "list"); strings.Contains(out, "history") {

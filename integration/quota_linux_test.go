@@ -39,7 +39,7 @@ func writeUntilRefused(dir string, mibs int) (accepted int64, err error) {
 func TestDirectoryQuotasHoldOnAllMounts(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
-	a, b := c.Peer(1), c.Peer(2)
+	first, second := c.Peer(1), c.Peer(2)
 
 	wantError := func(what string, want, err error) {
 		t.Helper()
@@ -47,47 +47,48 @@ func TestDirectoryQuotasHoldOnAllMounts(t *testing.T) {
 			t.Fatalf("%s: %v, want %v", what, err, want)
 		}
 	}
-	quota := func(args ...string) admin.DirQuota {
+	runQuota := func(args ...string) admin.DirQuota {
 		t.Helper()
-		var d admin.DirQuotas
-		if code := a.CtlJSON(&d, append([]string{"quota"}, args...)...); code != 0 || len(d.Directories) != 1 {
-			t.Fatalf("quota %v: %+v, exit code %d", args, d, code)
+		var quotas admin.DirQuotas
+		if code := first.CtlJSON(&quotas, append([]string{"quota"}, args...)...); code != 0 ||
+			len(quotas.Directories) != 1 {
+			t.Fatalf("quota %v: %+v, exit code %d", args, quotas, code)
 		}
-		return d.Directories[0]
+		return quotas.Directories[0]
 	}
 
-	must(t, errors.Join(os.MkdirAll(a.Path("photos/old/deep"), 0o755), os.Mkdir(a.Path("outside"), 0o755),
-		os.WriteFile(a.Path("photos/old/deep/f"), make([]byte, 1<<20), 0o644),
-		os.WriteFile(a.Path("big"), make([]byte, 4<<20), 0o644)))
-	_, err := os.Stat(b.Path("photos/old/deep/f")) // it makes the first mount commit the file
+	must(t, errors.Join(os.MkdirAll(first.Path("photos/old/deep"), 0o755), os.Mkdir(first.Path("outside"), 0o755),
+		os.WriteFile(first.Path("photos/old/deep/f"), make([]byte, 1<<20), 0o644),
+		os.WriteFile(first.Path("big"), make([]byte, 4<<20), 0o644)))
+	_, err := os.Stat(second.Path("photos/old/deep/f")) // it makes the first mount commit the file
 	must(t, err)
-	if q := quota("set", a.Path("photos")+"/", "bytes=4 MiB, files=4"); q.Path != "/photos" || q.Bytes != 1<<20 ||
-		q.Files != 3 {
+	if q := runQuota("set", first.Path("photos")+"/", "bytes=4 MiB, files=4"); q.Path != "/photos" ||
+		q.Bytes != 1<<20 || q.Files != 3 {
 		t.Fatalf("%+v", q)
 	}
 
 	var df unix.Statfs_t
-	must(t, os.Chmod(a.Path("big"), 0o600)) // a mount that shows this has also applied the count before it
-	_, err = os.Stat(b.Path("big"))
-	must(t, errors.Join(err, unix.Statfs(b.Path("photos/old"), &df)))
+	must(t, os.Chmod(first.Path("big"), 0o600)) // a mount that shows this has also applied the count before it
+	_, err = os.Stat(second.Path("big"))
+	must(t, errors.Join(err, unix.Statfs(second.Path("photos/old"), &df)))
 	if unit := uint64(df.Bsize); df.Blocks*unit != 4<<20 || df.Bavail*unit != 3<<20 || df.Files != 4 || df.Ffree != 1 {
 		t.Errorf("df: %+v", df)
 	}
 
-	wantError("moving a large file in", unix.EDQUOT, os.Rename(b.Path("big"), b.Path("photos/big")))
-	wantError("moving a directory in", unix.EXDEV, os.Rename(b.Path("outside"), b.Path("photos/in")))
-	wantError("link", unix.EXDEV, os.Link(b.Path("big"), b.Path("photos/big")))
+	wantError("moving a large file in", unix.EDQUOT, os.Rename(second.Path("big"), second.Path("photos/big")))
+	wantError("moving a directory in", unix.EXDEV, os.Rename(second.Path("outside"), second.Path("photos/in")))
+	wantError("link", unix.EXDEV, os.Link(second.Path("big"), second.Path("photos/big")))
 
-	f, err := os.Create(b.Path("photos/new"))
+	f, err := os.Create(second.Path("photos/new"))
 	must(t, err)
 	defer f.Close()
-	big, err := os.Open(b.Path("big"))
+	big, err := os.Open(second.Path("big"))
 	must(t, err)
 	defer big.Close()
 
-	wantError("create", unix.EDQUOT, os.WriteFile(b.Path("photos/more"), nil, 0o644))
-	wantError("mkdir", unix.EDQUOT, os.Mkdir(b.Path("photos/more"), 0o755))
-	wantError("symlink", unix.EDQUOT, os.Symlink("new", b.Path("photos/more")))
+	wantError("create", unix.EDQUOT, os.WriteFile(second.Path("photos/more"), nil, 0o644))
+	wantError("mkdir", unix.EDQUOT, os.Mkdir(second.Path("photos/more"), 0o755))
+	wantError("symlink", unix.EDQUOT, os.Symlink("new", second.Path("photos/more")))
 	wantError("fallocate", unix.EDQUOT, unix.Fallocate(int(f.Fd()), 0, 0, 4<<20))
 	_, err = unix.CopyFileRange(int(big.Fd()), nil, int(f.Fd()), nil, 4<<20, 0)
 	wantError("copy_file_range", unix.EDQUOT, err)
@@ -95,10 +96,10 @@ func TestDirectoryQuotasHoldOnAllMounts(t *testing.T) {
 	wantError("write", unix.EDQUOT, err)
 	must(t, f.Close())
 
-	if out, _ := b.Ctl("status"); !strings.Contains(out, "the quota of 1 directory is full") {
+	if out, _ := second.Ctl("status"); !strings.Contains(out, "the quota of 1 directory is full") {
 		t.Errorf("status: %s", out)
 	}
-	if out, code := b.Ctl("quota", "list"); code != 0 || !strings.Contains(out, "4 of 4 (full)") {
+	if out, code := second.Ctl("quota", "list"); code != 0 || !strings.Contains(out, "4 of 4 (full)") {
 		t.Errorf("quota list: %s", out)
 	}
 
@@ -106,8 +107,8 @@ func TestDirectoryQuotasHoldOnAllMounts(t *testing.T) {
 	if harness.Soak() {
 		limit = 512 << 20
 	}
-	must(t, errors.Join(os.Remove(b.Path("photos/new")), os.RemoveAll(b.Path("photos/old"))))
-	quota("set", a.Path("photos"), fmt.Sprintf("files=none,bytes=%d", limit))
+	must(t, errors.Join(os.Remove(second.Path("photos/new")), os.RemoveAll(second.Path("photos/old"))))
+	runQuota("set", first.Path("photos"), fmt.Sprintf("files=none,bytes=%d", limit))
 
 	var writers sync.WaitGroup
 	var accepted [2]int64
@@ -121,32 +122,32 @@ func TestDirectoryQuotasHoldOnAllMounts(t *testing.T) {
 		p.Ctl("quota", "list") // it waits until the log has the mount's changes
 	}
 
-	all := accepted[0] + accepted[1]
-	t.Logf("%d MiB were accepted under a limit of %d", all>>20, limit>>20)
-	if all < limit || all > limit+2*64<<20 {
-		t.Errorf("%d bytes were accepted under a limit of %d", all, limit)
+	total := accepted[0] + accepted[1]
+	t.Logf("%d MiB were accepted under a limit of %d", total>>20, limit>>20)
+	if total < limit || total > limit+2*64<<20 {
+		t.Errorf("%d bytes were accepted under a limit of %d", total, limit)
 	}
 
 	for _, dir := range []string{"photos/0", "photos/1"} { // a look from the other side ends the delegations
 		for _, p := range c.Peers() {
-			list, err := os.ReadDir(p.Path(dir))
+			entries, err := os.ReadDir(p.Path(dir))
 			must(t, err)
-			for _, e := range list {
+			for _, e := range entries {
 				_, err := e.Info()
 				must(t, err)
 			}
 		}
 	}
-	if q := quota("list"); q.Bytes != all {
-		t.Errorf("%+v, and %d bytes were written", q, all)
+	if q := runQuota("list"); q.Bytes != total {
+		t.Errorf("%+v, and %d bytes were written", q, total)
 	}
 
-	if out, code := a.Ctl("quota", "remove", a.Path("photos")); code != 0 {
+	if out, code := first.Ctl("quota", "remove", first.Path("photos")); code != 0 {
 		t.Fatal(out)
 	}
-	must(t, os.Rename(b.Path("big"), b.Path("photos/big")))
-	must(t, os.Rename(b.Path("outside"), b.Path("photos/in")))
-	if out, code := a.Ctl("quota", "remove", a.Path("photos")); code != 3 {
+	must(t, os.Rename(second.Path("big"), second.Path("photos/big")))
+	must(t, os.Rename(second.Path("outside"), second.Path("photos/in")))
+	if out, code := first.Ctl("quota", "remove", first.Path("photos")); code != 3 {
 		t.Errorf("a second removal has the exit code %d: %s", code, out)
 	}
 }

@@ -21,7 +21,7 @@ func TestFilesWithoutANameCountForTheirQuota(t *testing.T) {
 	dir, name := p.Path("q"), p.Path("q", "f")
 	fx.must(os.Mkdir(dir, 0o755))
 	fx.ctl(2, 0, "", "quota", "set", dir, "bytes=10M")
-	open := func(path string, flag int) *os.File {
+	openFile := func(path string, flag int) *os.File {
 		f, err := os.OpenFile(path, os.O_WRONLY|flag, 0o600)
 		fx.must(err)
 		t.Cleanup(func() { f.Close() })
@@ -43,7 +43,7 @@ func TestFilesWithoutANameCountForTheirQuota(t *testing.T) {
 		})
 	}
 
-	first, second := open(dir, unix.O_TMPFILE), open(dir, unix.O_TMPFILE)
+	first, second := openFile(dir, unix.O_TMPFILE), openFile(dir, unix.O_TMPFILE)
 	wantAccepted(first, 6, 6)
 	wantAccepted(second, 30, 4)
 	awaitUsage(10)
@@ -51,34 +51,34 @@ func TestFilesWithoutANameCountForTheirQuota(t *testing.T) {
 		unix.AT_SYMLINK_FOLLOW), first.Close())
 	awaitUsage(6)
 
-	removed := open(name, os.O_APPEND)
+	removed := openFile(name, os.O_APPEND)
 	wantAccepted(removed, 1, 1) // these bytes are flushed after the removal
 	fx.must(os.Remove(name))
 	wantAccepted(removed, 30, 10)
 	fx.must(removed.Close())
 	awaitUsage(0) // although it is in the trash
 
-	s := startWebDAV(t, dir, t.TempDir())
-	upload := func(body io.Reader, most uint64) {
+	server := startWebDAV(t, dir, t.TempDir())
+	wantUploadRefused := func(body io.Reader, maxWritten uint64) {
 		t.Helper()
 		before := p.Status().Self.WrittenBytes
-		status, _, _ := s.send("PUT", "large", body) // the connection may end before the answer is read
-		if wrote := p.Status().Self.WrittenBytes - before; (status != 507 && status != 0) || wrote > most {
-			t.Errorf("status %d after %d bytes", status, wrote)
+		status, _, _ := server.send("PUT", "large", body) // the connection may end before the answer is read
+		if written := p.Status().Self.WrittenBytes - before; (status != 507 && status != 0) || written > maxWritten {
+			t.Errorf("status %d after %d bytes", status, written)
 		}
 	}
 
-	upload(bytes.NewReader(make([]byte, 40*mib)), 0)
-	upload(io.MultiReader(bytes.NewReader(make([]byte, 40*mib))), 10*mib) // of unknown length
+	wantUploadRefused(bytes.NewReader(make([]byte, 40*mib)), 0)
+	wantUploadRefused(io.MultiReader(bytes.NewReader(make([]byte, 40*mib))), 10*mib) // of unknown length
 	waitUntil(t, "the kernel has released the refused upload", func() bool {
 		used, _ := df(t, dir)
 		return used == 0
 	})
-	s.wantStatus(201, "PUT", "fits", seededBytes(1, 8*mib))
-	s.wantStatus(204, "DELETE", "fits", nil)
-	s.kill()
+	server.wantStatus(201, "PUT", "fits", seededBytes(1, 8*mib))
+	server.wantStatus(204, "DELETE", "fits", nil)
+	server.kill()
 
-	removed = open(name, os.O_CREATE)
+	removed = openFile(name, os.O_CREATE)
 	fx.must(os.Remove(name))
 	wantAccepted(removed, 5, 5)
 	awaitUsage(5)

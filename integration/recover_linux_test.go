@@ -20,41 +20,41 @@ import (
 func TestRecoveryWithoutOnlyVoterKeepsClosedFiles(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
-	lost, left := c.Peer(1), c.Peer(2)
-	w := startBackgroundWriter(t, left)
+	lost, survivor := c.Peer(1), c.Peer(2)
+	writer := startBackgroundWriter(t, survivor)
 
 	lost.Kill()
 	lost.MarkRemoved()
-	w.awaitFailure()
-	left.Kill() // the next start finds the peer waiting for the lost one
-	left.Up()
+	writer.awaitFailure()
+	survivor.Kill() // the next start finds the peer waiting for the lost one
+	survivor.Up()
 
-	stopWrites := writeIgnoringErrors(left)
-	recoverAlone(t, left)
+	stopWrites := writeIgnoringErrors(survivor)
+	recoverAlone(t, survivor)
 	stopWrites()
-	w.verifyFiles(left)
+	writer.verifyFiles(survivor)
 
-	must(t, os.WriteFile(left.Path("after"), []byte("written after the recovery"), 0o644))
-	removeDeadPeer(t, left, lost.Name())
+	must(t, os.WriteFile(survivor.Path("after"), []byte("written after the recovery"), 0o644))
+	removeDeadPeer(t, survivor, lost.Name())
 	c.WaitHealthy()
 
-	left.Kill()
-	left.Restart()
-	w.verifyFiles(left)
-	left.Terminate()
-	if beneath, err := os.ReadDir(left.Mount); err != nil || len(beneath) > 0 {
-		t.Errorf("programs wrote %d files into the directory beneath the mount, %v", len(beneath), err)
+	survivor.Kill()
+	survivor.Restart()
+	writer.verifyFiles(survivor)
+	survivor.Terminate()
+	if hiddenEntries, err := os.ReadDir(survivor.Mount); err != nil || len(hiddenEntries) > 0 {
+		t.Errorf("programs wrote %d files into the directory beneath the mount, %v", len(hiddenEntries), err)
 	}
 }
 
 // writeIgnoringErrors tries to write files into p's mount until end is called, and ignores all errors.
-func writeIgnoringErrors(p *harness.Peer) (end func()) {
-	over, ended := make(chan struct{}), make(chan struct{})
+func writeIgnoringErrors(p *harness.Peer) (stop func()) {
+	stopping, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(stopped)
 		for i := 0; ; i++ {
 			select {
-			case <-over:
+			case <-stopping:
 				return
 			default:
 				_ = os.WriteFile(p.Path(fmt.Sprintf("spilt-%d", i%100)), []byte("spilt"), 0o644)
@@ -62,8 +62,8 @@ func writeIgnoringErrors(p *harness.Peer) (end func()) {
 		}
 	}()
 	return func() {
-		close(over)
-		<-ended
+		close(stopping)
+		<-stopped
 	}
 }
 
@@ -81,15 +81,15 @@ type backgroundWriter struct {
 func startBackgroundWriter(t *testing.T, p *harness.Peer) *backgroundWriter {
 	t.Helper()
 	w := &backgroundWriter{t: t, ended: make(chan struct{}), closed: map[string]uint64{}}
-	own := p.Name() + "-own"
-	must(t, os.Mkdir(p.Path(own), 0o755))
+	ownDir := p.Name() + "-own"
+	must(t, os.Mkdir(p.Path(ownDir), 0o755))
 
 	go func() {
 		defer close(w.ended)
 		for i := uint64(0); ; i++ {
 			name := fmt.Sprintf("%s-%d", p.Name(), i)
 			if i%2 == 0 {
-				name = filepath.Join(own, name)
+				name = filepath.Join(ownDir, name)
 			}
 			if os.WriteFile(p.Path(name), seededBytes(i, workloadFileSize(int(i))), 0o644) != nil {
 				return
@@ -129,42 +129,43 @@ func (w *backgroundWriter) verifyFiles(p *harness.Peer) {
 func TestRecoveryIsRefusedWhenOnlyLearnerIsLost(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
-	left, lost := c.Peer(1), c.Peer(2)
+	survivor, lost := c.Peer(1), c.Peer(2)
 	lost.Kill()
 
-	var r admin.Recovery
-	if code := left.CtlJSON(&r, "cluster", "recover", "--yes"); code != 4 || r.Begun || r.Refused == "" {
-		t.Fatalf("%d %+v", code, r)
+	var recovery admin.Recovery
+	if code := survivor.CtlJSON(&recovery, "cluster", "recover", "--yes"); code != 4 || recovery.Begun ||
+		recovery.Refused == "" {
+		t.Fatalf("%d %+v", code, recovery)
 	}
-	out, code := left.Ctl("cluster", "recover", "--yes")
+	out, code := survivor.Ctl("cluster", "recover", "--yes")
 	if code != 4 || !strings.Contains(out, "nothing is to be recovered") || !strings.Contains(out,
 		"dfsctl peer remove peer-2") {
 		t.Errorf("%d %s", code, out)
 	}
-	must(t, os.WriteFile(left.Path("a"), []byte("a"), 0o644))
+	must(t, os.WriteFile(survivor.Path("a"), []byte("a"), 0o644))
 }
 
 // A recovery is interrupted by kills at many moments. One of the next starts completes it, and only once.
 func TestInterruptedRecoveryCompletesOnce(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
-	lost, left := c.Peer(1), c.Peer(2)
-	w := startBackgroundWriter(t, left)
+	lost, survivor := c.Peer(1), c.Peer(2)
+	writer := startBackgroundWriter(t, survivor)
 	lost.Kill()
 	lost.MarkRemoved()
-	w.awaitFailure()
+	writer.awaitFailure()
 
-	asked := make(chan struct{})
+	requested := make(chan struct{})
 	go func() {
-		defer close(asked)
+		defer close(requested)
 		for code := 4; code == 4; { // refused while this peer still trusts its last leader
-			_, code = left.Ctl("cluster", "recover", "--yes", "--timeout", "1s")
+			_, code = survivor.Ctl("cluster", "recover", "--yes", "--timeout", "1s")
 		}
 	}()
-	requestFile := filepath.Join(left.Data, "recover.json")
+	requestFile := filepath.Join(survivor.Data, "recover.json")
 	waitUntil(t, "the daemon has noted the wish", func() bool { _, err := os.Stat(requestFile); return err == nil })
-	left.Kill()
-	<-asked
+	survivor.Kill()
+	<-requested
 
 	rng := testenv.PCG(t, 1, 1)
 	kills := 0
@@ -172,43 +173,43 @@ func TestInterruptedRecoveryCompletesOnce(t *testing.T) {
 		if _, err := os.Stat(requestFile); err != nil {
 			break
 		}
-		left.Up()
+		survivor.Up()
 		const step = 20 * time.Millisecond
 		steps := kills + kills*kills*kills/400 // on a busy machine, equal steps outlast the minute of the request
-		after := time.NewTimer(time.Duration(steps)*step + time.Duration(rng.Int64N(int64(step))))
-		<-after.C
-		left.Kill()
+		timer := time.NewTimer(time.Duration(steps)*step + time.Duration(rng.Int64N(int64(step))))
+		<-timer.C
+		survivor.Kill()
 	}
 
-	left.Restart()
-	st := left.Status()
+	survivor.Restart()
+	st := survivor.Status()
 	t.Logf("%d kills, then epoch %s", kills, st.Cluster.Epoch)
 	if !strings.HasPrefix(st.Cluster.Epoch, "1-") || kills < 3 {
 		t.Errorf("epoch %s after %d kills", st.Cluster.Epoch, kills)
 	}
-	w.verifyFiles(left)
+	writer.verifyFiles(survivor)
 }
 
 // recoverAlone does what an administrator does on the surviving machine: inspect, then recover.
 func recoverAlone(t *testing.T, p *harness.Peer) {
 	t.Helper()
-	var r admin.Recovery
+	var recovery admin.Recovery
 	waitUntil(t, "recovery is not refused any more", func() bool {
 		var err error
-		r, err = p.Admin.Recover(t.Context(), false)
-		return err == nil && r.Refused == ""
+		recovery, err = p.Admin.Recover(t.Context(), false)
+		return err == nil && recovery.Refused == ""
 	})
-	if r.Begun || r.Index == 0 || r.Epoch != "0" {
-		t.Fatalf("%+v", r)
+	if recovery.Begun || recovery.Index == 0 || recovery.Epoch != "0" {
+		t.Fatalf("%+v", recovery)
 	}
 
-	began := time.Now()
+	start := time.Now()
 	out, code := p.Ctl("cluster", "recover", "--yes")
 	if code != 0 {
 		t.Fatalf("recover: %d %s", code, out)
 	}
-	t.Logf("after %v: %s", time.Since(began).Round(time.Millisecond), out)
-	if st := p.Status(); !st.Self.Ready || st.Cluster.Index <= r.Index+1<<32 || st.Cluster.Epoch == "0" {
+	t.Logf("after %v: %s", time.Since(start).Round(time.Millisecond), out)
+	if st := p.Status(); !st.Self.Ready || st.Cluster.Index <= recovery.Index+1<<32 || st.Cluster.Epoch == "0" {
 		t.Fatalf("%+v", st)
 	}
 }
@@ -222,26 +223,26 @@ func TestLostPeersRejoinRecoveredClusterOnRequest(t *testing.T) {
 		Args:   []string{"--cut-off-after", "2s"},
 		Env:    []string{"DFS_VOTER_GRACE=5s"},
 	})
-	left := c.Peer(1)
+	survivor := c.Peer(1)
 	lost := []*harness.Peer{c.Peer(2), c.Peer(3)}
 
-	var all []*backgroundWriter
+	var writers []*backgroundWriter
 	for _, p := range c.Peers() {
-		all = append(all, startBackgroundWriter(t, p))
+		writers = append(writers, startBackgroundWriter(t, p))
 	}
 
 	for _, p := range lost {
 		p.Kill()
 	}
-	for _, w := range all {
+	for _, w := range writers {
 		w.awaitFailure()
 	}
 
 	waitUntil(t, "status names the way back", func() bool {
-		return left.Status().Self.Next == "dfsctl cluster recover"
+		return survivor.Status().Self.Next == "dfsctl cluster recover"
 	})
-	recoverAlone(t, left)
-	all[0].verifyFiles(left)
+	recoverAlone(t, survivor)
+	writers[0].verifyFiles(survivor)
 
 	for _, p := range lost {
 		p.Up()
@@ -253,9 +254,10 @@ func TestLostPeersRejoinRecoveredClusterOnRequest(t *testing.T) {
 			return p.CountInLog("does not serve: the cluster was recovered without this peer") > 0
 		})
 
-		var r admin.Rejoin
-		if code := p.CtlJSON(&r, "cluster", "rejoin"); code != 0 || r.Begun || r.To != left.Status().Cluster.Epoch {
-			t.Fatalf("%d %+v", code, r)
+		var rejoin admin.Rejoin
+		if code := p.CtlJSON(&rejoin, "cluster", "rejoin"); code != 0 || rejoin.Begun ||
+			rejoin.To != survivor.Status().Cluster.Epoch {
+			t.Fatalf("%d %+v", code, rejoin)
 		}
 		out, code := p.Ctl("cluster", "rejoin", "--yes")
 		if code != 0 {
@@ -266,9 +268,9 @@ func TestLostPeersRejoinRecoveredClusterOnRequest(t *testing.T) {
 
 	c.WaitHealthy()
 	for _, p := range c.Peers() {
-		all[0].verifyFiles(p)
+		writers[0].verifyFiles(p)
 	}
-	if st := left.Status(); st.Cluster.Voters != 3 {
+	if st := survivor.Status(); st.Cluster.Voters != 3 {
 		t.Errorf("%d vote", st.Cluster.Voters)
 	}
 }
@@ -318,9 +320,10 @@ func TestMistakenRecoveryIsReportedAndUndone(t *testing.T) {
 		return strings.Contains(other.Status().Cluster.Reason, "dfsctl cluster rejoin")
 	})
 
-	var r admin.Rejoin
-	if code := other.CtlJSON(&r, "cluster", "rejoin", "--yes"); code != 0 || r.To != "0" || r.Entries == 0 {
-		t.Fatalf("%d %+v", code, r)
+	var rejoin admin.Rejoin
+	if code := other.CtlJSON(&rejoin, "cluster", "rejoin", "--yes"); code != 0 || rejoin.To != "0" ||
+		rejoin.Entries == 0 {
+		t.Fatalf("%d %+v", code, rejoin)
 	}
 
 	c.WaitHealthy()
@@ -330,7 +333,7 @@ func TestMistakenRecoveryIsReportedAndUndone(t *testing.T) {
 			t.Errorf("%s shows %v, %v", p.Name(), names, err)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(r.Aside, "log")); err != nil {
+	if _, err := os.Stat(filepath.Join(rejoin.Aside, "log")); err != nil {
 		t.Error(err)
 	}
 }

@@ -17,9 +17,9 @@ import (
 // natCluster is a cluster in which only some machines can be dialled.
 type natCluster struct {
 	*harness.Cluster
-	t       *testing.T
-	behind  map[int]harness.DialBarrier
-	written int
+	t         *testing.T
+	behind    map[int]harness.DialBarrier
+	fileCount int
 }
 
 func startNATCluster(t *testing.T, n int, behind map[int]harness.DialBarrier) *natCluster {
@@ -30,11 +30,11 @@ func startNATCluster(t *testing.T, n int, behind map[int]harness.DialBarrier) *n
 // checkAllMounts writes a file on each mount and reads it on all. So every peer gets blocks from each other one.
 func (c *natCluster) checkAllMounts() {
 	c.t.Helper()
-	began := time.Now()
+	start := time.Now()
 	for i, p := range c.Peers() {
-		c.written++
-		name := fmt.Sprintf("file-%d", c.written)
-		data := seededBytes(uint64(c.written), 300_000)
+		c.fileCount++
+		name := fmt.Sprintf("file-%d", c.fileCount)
+		data := seededBytes(uint64(c.fileCount), 300_000)
 		if err := os.WriteFile(p.Path(name), data, 0o644); err != nil {
 			c.t.Fatalf("write on mount %d: %v", i+1, err)
 		}
@@ -44,7 +44,7 @@ func (c *natCluster) checkAllMounts() {
 			}
 		}
 	}
-	c.t.Logf("%d files written and read everywhere in %v", len(c.Peers()), time.Since(began))
+	c.t.Logf("%d files written and read everywhere in %v", len(c.Peers()), time.Since(start))
 }
 
 // awaitLinks waits until every peer reaches all others in the best way there is.
@@ -53,26 +53,26 @@ func (c *natCluster) awaitLinks() {
 	for i, p := range c.Peers() {
 		want, got := map[string]string{}, map[string]string{}
 		for k := range c.Peers() {
-			way := "direct"
+			linkKind := "direct"
 			switch {
 			case k == i:
-				way = ""
+				linkKind = ""
 			case c.behind[k+1] != 0 && c.behind[i+1] != 0:
-				way = "relayed"
+				linkKind = "relayed"
 			case c.behind[k+1] != 0:
-				way = "inbound"
+				linkKind = "inbound"
 			}
-			want[fmt.Sprintf("peer-%d", k+1)] = way
+			want[fmt.Sprintf("peer-%d", k+1)] = linkKind
 		}
 
-		for end := time.Now().Add(20 * time.Second); ; sleep(50 * time.Millisecond) {
+		for deadline := time.Now().Add(20 * time.Second); ; sleep(50 * time.Millisecond) {
 			for _, q := range p.Status().Peers {
 				got[q.Name] = q.Link
 			}
 			if maps.Equal(got, want) {
 				break
 			}
-			if time.Now().After(end) {
+			if time.Now().After(deadline) {
 				c.t.Errorf("peer %d has the links %v, want %v", i+1, got, want)
 				break
 			}
@@ -96,9 +96,9 @@ func TestPeersBehindNATAndFirewallAreFullMembers(t *testing.T) {
 	}
 
 	for i, p := range c.Peers() {
-		if cost := p.Status().Cluster.NextFailure; !strings.Contains(cost, "the others") ||
-			!strings.Contains(cost, "peer-1") {
-			t.Errorf("peer %d does not warn that all depend on peer 1: %s", i+1, cost)
+		if warning := p.Status().Cluster.NextFailure; !strings.Contains(warning, "the others") ||
+			!strings.Contains(warning, "peer-1") {
+			t.Errorf("peer %d does not warn that all depend on peer 1: %s", i+1, warning)
 		}
 	}
 
@@ -143,7 +143,7 @@ func TestRelaysAreReplaced(t *testing.T) {
 		}
 
 		c.Peer(relay).Kill()
-		began := time.Now()
+		start := time.Now()
 		for {
 			q := c.Peer(3).Status().Peers
 			if slices.ContainsFunc(q, func(s admin.PeerStatus) bool {
@@ -151,13 +151,13 @@ func TestRelaysAreReplaced(t *testing.T) {
 			}) {
 				break
 			}
-			if time.Since(began) > withMargin(relayStallLimit) {
-				t.Fatalf("no other relay after %v: %+v", time.Since(began), q)
+			if time.Since(start) > withMargin(relayStallLimit) {
+				t.Fatalf("no other relay after %v: %+v", time.Since(start), q)
 			}
 			sleep(20 * time.Millisecond)
 		}
 
-		t.Logf("another relay after %v", time.Since(began))
+		t.Logf("another relay after %v", time.Since(start))
 		c.Peer(relay).Restart()
 		c.WaitHealthy()
 		c.checkAllMounts()

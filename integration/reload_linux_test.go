@@ -38,25 +38,25 @@ func TestReloadAppliesNewProgramsAndSettings(t *testing.T) {
 	programs := installInTempDir(t, harness.Program(""))
 	p := harness.Start(t, 1, harness.Options{From: programs, Args: longCutOffArgs}).Peer(1)
 	py := startPython(t, p.Mount)
-	daemon := p.Daemon()
-	sidecar := 0
-	waitUntil(t, "the sidecar runs", func() bool { sidecar = p.Sidecar(); return sidecar != 0 })
-	set := func(text string) { must(t, os.WriteFile(filepath.Join(p.Data, "dfsd.toml"), []byte(text), 0o600)) }
+	daemonPID := p.Daemon()
+	sidecarPID := 0
+	waitUntil(t, "the sidecar runs", func() bool { sidecarPID = p.Sidecar(); return sidecarPID != 0 })
+	writeConfig := func(text string) { must(t, os.WriteFile(filepath.Join(p.Data, "dfsd.toml"), []byte(text), 0o600)) }
 
 	py.Must(t, `f = rw("f"); os.write(f, b"a")`)
-	set(`cache = "much"`)
+	writeConfig(`cache = "much"`)
 	wantReloadRefused(t, p, 2, "much")
-	set(`no-mount = true`)
+	writeConfig(`no-mount = true`)
 	wantReloadRefused(t, p, 4, "need a new mount")
-	set("")
+	writeConfig("")
 	must(t, os.Remove(filepath.Join(programs, "dfsplane")))
 	wantReloadRefused(t, p, 2, "no control plane")
-	if p.Daemon() != daemon || p.Sidecar() != sidecar {
+	if p.Daemon() != daemonPID || p.Sidecar() != sidecarPID {
 		t.Fatal("a refused reload has ended a process")
 	}
 
 	installPrograms(t, harness.Program(""), programs)
-	set(`zone = "attic"`)
+	writeConfig(`zone = "attic"`)
 	py.Must(t, `os.write(f, b"b")`)
 	p.Reload()
 	for _, pid := range harness.Processes(p.Data) {
@@ -65,7 +65,7 @@ func TestReloadAppliesNewProgramsAndSettings(t *testing.T) {
 		}
 	}
 
-	set("zone = \"cellar\"\ncopy-later = \"1M\"") // only the daemon knows that there is no near peer
+	writeConfig("zone = \"cellar\"\ncopy-later = \"1M\"") // only the daemon knows that there is no near peer
 	wantReloadRefused(t, p, 2, "needs another peer")
 	if zone := p.Status().Peers[0].Zone; zone != "attic" {
 		t.Errorf("the zone is %q", zone)
@@ -96,7 +96,7 @@ func TestWaitsForLocksOutlastAReload(t *testing.T) {
 	py := startPython(t, p.Mount)
 	py.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
 
-	wait := func(p *harness.Peer) <-chan string {
+	startWaiter := func(p *harness.Peer) <-chan string {
 		waiter := startPython(t, p.Mount)
 		got := make(chan string, 1)
 		go func() {
@@ -105,22 +105,22 @@ func TestWaitsForLocksOutlastAReload(t *testing.T) {
 		return got
 	}
 
-	here, there := wait(p), wait(other)
+	localResult, remoteResult := startWaiter(p), startWaiter(other)
 	waitUntil(t, "both wait", func() bool {
-		doc, err := p.Admin.Locks(t.Context(), "/f")
-		return err == nil && len(doc.Files) == 1 && len(doc.Files[0].Waiting) == 2
+		locks, err := p.Admin.Locks(t.Context(), "/f")
+		return err == nil && len(locks.Files) == 1 && len(locks.Files[0].Waiting) == 2
 	})
 
 	p.Reload()
 	py.Must(t, `os.write(f, b"done"); os.close(f)`)
 	want := "done <nil>\n"
-	if got := <-there; got != want {
+	if got := <-remoteResult; got != want {
 		t.Errorf("the other machine: %q", got)
 	}
 	if !kernelAtLeast(t, 6, 9) { // it cannot resend requests
 		want = " ECONNABORTED\n"
 	}
-	if got := <-here; got != want {
+	if got := <-localResult; got != want {
 		t.Errorf("this machine: %q", got)
 	}
 }
@@ -134,23 +134,23 @@ func TestReloadIsRefusedWithBytesThatCannotBeStored(t *testing.T) {
 	py.Must(t, `f = rw("f"); os.write(f, b"a"); os.fsync(f)`)
 
 	server.Freeze()
-	wrote := make(chan error, 1)
-	go func() { _, err := py.Run(`os.write(f, b"b")`); wrote <- err }()
+	writeResult := make(chan error, 1)
+	go func() { _, err := py.Run(`os.write(f, b"b")`); writeResult <- err }()
 	waitUntil(t, "the peer has lost its lease", func() bool { return !p.Status().Self.Ready })
-	daemon := p.Daemon()
-	if out, code := p.Dfsd("reload"); code == 0 || !strings.Contains(out, "runs on") || p.Daemon() != daemon {
+	daemonPID := p.Daemon()
+	if out, code := p.Dfsd("reload"); code == 0 || !strings.Contains(out, "runs on") || p.Daemon() != daemonPID {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
 
 	server.Thaw()
-	must(t, <-wrote)
+	must(t, <-writeResult)
 	py.Must(t, `os.close(f)`)
 	mustRead(t, server.Path("f"), []byte("ab"))
 }
 
-// reloadWithOpenFiles updates the peer p of a release, goes back, and updates it again.
-func reloadWithOpenFiles(t *testing.T, p, other *harness.Peer, release *harness.Release) {
-	py, rival := startPython(t, p.Mount), startPython(t, other.Mount)
+// checkReloadWithOpenFiles updates the peer p of a release, goes back, and updates it again.
+func checkReloadWithOpenFiles(t *testing.T, p, other *harness.Peer, release *harness.Release) {
+	py, remotePy := startPython(t, p.Mount), startPython(t, other.Mount)
 	py.Must(t, `
 f, log = rw("f"), rw("log", os.O_APPEND)
 fcntl.flock(f, fcntl.LOCK_EX); os.write(f, b"...."); m = mmap.mmap(f, 4)`)
@@ -161,9 +161,9 @@ fcntl.flock(f, fcntl.LOCK_EX); os.write(f, b"...."); m = mmap.mmap(f, 4)`)
 		p.Reload()
 	}
 
-	rival.Want(t, `fcntl.flock(rw("f"), fcntl.LOCK_SH|fcntl.LOCK_NB)`, "EAGAIN")
+	remotePy.Want(t, `fcntl.flock(rw("f"), fcntl.LOCK_SH|fcntl.LOCK_NB)`, "EAGAIN")
 	py.Must(t, `os.write(log, b"3"); os.fsync(log); os.fsync(f)`)
-	rival.Want(t, `open("f").read() + open("log").read()`, "xxx.0123")
+	remotePy.Want(t, `open("f").read() + open("log").read()`, "xxx.0123")
 }
 
 func TestReloadReportsEndedMount(t *testing.T) {
@@ -188,7 +188,7 @@ func TestReloadAcrossReleasesKeepsMountOrIsRefused(t *testing.T) {
 		p.Up(longCutOffArgs...)
 		p.WaitReady()
 		if release.Level >= level.Homes {
-			reloadWithOpenFiles(t, p, c.Peer(1), release)
+			checkReloadWithOpenFiles(t, p, c.Peer(1), release)
 			return
 		}
 
@@ -249,7 +249,7 @@ func TestStopUnmountsBeforeAReloadedProgramHandlesSignals(t *testing.T) {
 		until [ -e dfsd.started ]; do kill -0 $! || exit; sleep 0.05; done
 		./dfsd stop --data "$1" && ! wait $!`, slowStart, p.Data)
 	p.WaitEnd()
-	if left := harness.Mounts(p.Mount); len(left) > 0 {
-		t.Errorf("still mounted: %v", left)
+	if leftoverMounts := harness.Mounts(p.Mount); len(leftoverMounts) > 0 {
+		t.Errorf("still mounted: %v", leftoverMounts)
 	}
 }

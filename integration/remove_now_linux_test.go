@@ -42,27 +42,27 @@ func removeNow(t *testing.T, server, stolen *harness.Peer, isFrozen bool) (outpu
 	return output
 }
 
-func shareFileWith(t *testing.T, server, desk *harness.Peer) {
+func shareFileWith(t *testing.T, server, desktop *harness.Peer) {
 	t.Helper()
 	must(t, os.Chmod(server.Mount, 0o777))
 	must(t, os.WriteFile(server.Path("shared"), []byte("for all"), 0o644))
-	_, err := os.ReadFile(desk.Path("shared"))
+	_, err := os.ReadFile(desktop.Path("shared"))
 	must(t, err)
 }
 
 // holdUnsentBytes fills the drive, and leaves desk with accepted bytes that find no room.
-func holdUnsentBytes(t *testing.T, server, desk *harness.Peer) {
+func holdUnsentBytes(t *testing.T, server, desktop *harness.Peer) {
 	t.Helper()
 	fillDrive(t, server)
-	if err := writeMapped(t, desk.Path("unsent"), seededBytes(1, mib)); !errors.Is(err, syscall.ENOSPC) {
+	if err := writeMapped(t, desktop.Path("unsent"), seededBytes(1, mib)); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("msync on a full drive: %v", err)
 	}
 }
 
 // Three servers and two desks. Firewalls can keep desk 5 from the servers, and then desk 4 relays it.
 func TestRemoveNowShutsOutAWorkstation(t *testing.T) {
-	for _, how := range []string{"connected", "relayed", "relayed and frozen"} {
-		t.Run(how, func(t *testing.T) {
+	for _, scenario := range []string{"connected", "relayed", "relayed and frozen"} {
+		t.Run(scenario, func(t *testing.T) {
 			c := harness.Start(t, 3, harness.Options{
 				Net:     true,
 				NoTrash: true,
@@ -73,7 +73,7 @@ func TestRemoveNowShutsOutAWorkstation(t *testing.T) {
 			stolen := c.AddWithFlags("--no-store")
 			ctlOK(t, server, "peer", "role", stolen.Name(), "user")
 
-			if strings.Contains(how, "relayed") {
+			if strings.Contains(scenario, "relayed") {
 				for i := 1; i <= 3; i++ {
 					c.Cut(i, 5)
 				}
@@ -87,7 +87,7 @@ func TestRemoveNowShutsOutAWorkstation(t *testing.T) {
 			eventually(t, "the desk answers", func() error { _, err := os.ReadDir(stolen.Mount); return err })
 			shareFileWith(t, server, stolen)
 
-			isFrozen := strings.Contains(how, "frozen")
+			isFrozen := strings.Contains(scenario, "frozen")
 			if isFrozen {
 				stolen.Freeze()
 			} else {
@@ -111,20 +111,20 @@ func TestRemoveNowShutsOutAWorkstation(t *testing.T) {
 }
 
 func TestRemoveNowShutsOutAVoter(t *testing.T) {
-	for _, who := range []string{"leader", "frozen leader", "frozen follower"} {
-		t.Run(who, func(t *testing.T) {
+	for _, victimRole := range []string{"leader", "frozen leader", "frozen follower"} {
+		t.Run(victimRole, func(t *testing.T) {
 			c := harness.Start(t, 3, harness.Options{Args: shortCutOffArgs})
 			c.WaitHealthy()
 			leader := slices.Index(c.Peers(), c.Leader(t, c.Peer(1)))
 			stolen := c.Peers()[leader]
 			server := c.Peers()[(leader+1)%3]
-			if strings.Contains(who, "follower") {
+			if strings.Contains(victimRole, "follower") {
 				stolen = c.Peers()[(leader+2)%3]
 			}
 			shareFileWith(t, server, stolen)
 			harness.Shell(t, stolen.Mount, "seq 300000 >numbers; sync numbers")
 
-			isFrozen := strings.Contains(who, "frozen")
+			isFrozen := strings.Contains(victimRole, "frozen")
 			if isFrozen {
 				stolen.Freeze()
 			}

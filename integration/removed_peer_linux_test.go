@@ -16,7 +16,7 @@ func TestRemovedServerPutsDriveAsideAndJoinsAgain(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
 	server, desktop := c.Peer(1), c.Peer(2)
 
-	leave := func(code int, text string, flags ...string) {
+	wantLeave := func(code int, text string, flags ...string) {
 		t.Helper()
 		out, got := server.Dfsd("leave", flags...)
 		if got != code || !strings.Contains(out, text) || strings.Contains(out, "/before") {
@@ -25,7 +25,7 @@ func TestRemovedServerPutsDriveAsideAndJoinsAgain(t *testing.T) {
 	}
 
 	harness.Shell(t, server.Mount, "seq 9999 >before; sync before")
-	leave(4, "next: omit --put-aside", "--put-aside", "--yes")
+	wantLeave(4, "next: omit --put-aside", "--put-aside", "--yes")
 
 	server.Kill()
 	recoverAlone(t, desktop)
@@ -51,17 +51,17 @@ func TestRemovedServerPutsDriveAsideAndJoinsAgain(t *testing.T) {
 		}
 	}
 
-	leave(4, "--put-aside")
-	leave(4, `"/apart"`, "--put-aside")
+	wantLeave(4, "--put-aside")
+	wantLeave(4, `"/apart"`, "--put-aside")
 	harness.Shell(t, server.Mount, "cmp before apart")
-	leave(0, `"/apart"`, "--put-aside", "--yes")
+	wantLeave(0, `"/apart"`, "--put-aside", "--yes")
 	server.WaitEnd()
-	leave(3, "has no drive", "--put-aside", "--yes")
+	wantLeave(3, "has no drive", "--put-aside", "--yes")
 
 	server.Join(desktop.Token())
 	harness.Shell(t, t.TempDir(), `"$0" salvage "$1"/old-drives/* --to saved && cmp saved/apart "$2"`,
 		harness.Program("dfsd"), server.Data, server.Path("before"))
-	leave(0, "--put-aside") // and not rm -r, which would take the old drive along
+	wantLeave(0, "--put-aside") // and not rm -r, which would take the old drive along
 	server.MarkRemoved()
 	server.WaitEnd()
 
@@ -73,7 +73,7 @@ func TestRemovedServerPutsDriveAsideAndJoinsAgain(t *testing.T) {
 		"$0" lock --unlock-file key --data "$1" 2>warning
 		test ! -s warning
 		"$0" salvage "$1"/old-drives/* --to saved`, harness.Program("dfsd"), server.Data)
-	leave(0, "until you run dfsd lock", "--put-aside", "--yes")
+	wantLeave(0, "until you run dfsd lock", "--put-aside", "--yes")
 }
 
 // The server knows the other peer as a user, whose own drive says that the server is no member.

@@ -74,9 +74,9 @@ func TestDataSurvivesKillOfAllPeersEncrypted(t *testing.T) {
 	for _, p := range c.Peers() {
 		wantMarkersEncrypted(t, p, "killed")
 	}
-	for _, m := range secretMarkers[2:7] { // otherwise the search would prove nothing
-		if found, err := raftLogContains(t, c.Peer(1), m); !found {
-			t.Errorf("%s is not in the log, %v", m, err)
+	for _, marker := range secretMarkers[2:7] { // otherwise the search would prove nothing
+		if found, err := raftLogContains(t, c.Peer(1), marker); !found {
+			t.Errorf("%s is not in the log, %v", marker, err)
 		}
 	}
 

@@ -49,29 +49,29 @@ def step(word, n):
 
 // steadyProgram is a program that works all the time. After an error it is started again.
 type steadyProgram struct {
-	peer        *harness.Peer
-	file, steps string
+	peer             *harness.Peer
+	file, stepScript string
 
-	mayFail   atomic.Bool  // its daemon was killed, and it has not worked since
-	done      atomic.Int64 // steps
-	confirmed []string
-	errors    map[string]int
+	mayFail        atomic.Bool  // its daemon was killed, and it has not worked since
+	completedSteps atomic.Int64 // steps
+	confirmed      []string
+	errors         map[string]int
 }
 
 func (p *steadyProgram) run(ctx context.Context, t *testing.T) {
 	p.errors = map[string]int{}
 	for n := 0; ctx.Err() == nil; {
 		var wrapper []string
-		if p.steps == containerSteps {
+		if p.stepScript == containerSteps {
 			wrapper = []string{"unshare", "--mount"}
 		}
 		py := harness.NewPython(t, wrapper...)
-		_, err := py.Run(fmt.Sprintf("os.chdir(%q); file = %q%s", p.peer.Mount, p.file, p.steps))
+		_, err := py.Run(fmt.Sprintf("os.chdir(%q); file = %q%s", p.peer.Mount, p.file, p.stepScript))
 		for ; err == nil && clock.Sleep(ctx, 30*time.Millisecond); n++ {
 			word := fmt.Sprint(p.peer.Name(), ":", n)
 			if _, err = py.Run(fmt.Sprintf("step(%q, %d)", word, n)); err == nil {
 				p.confirmed = append(p.confirmed, word)
-				p.done.Add(1)
+				p.completedSteps.Add(1)
 			}
 		}
 		if err != nil {
@@ -88,7 +88,7 @@ func (p *steadyProgram) run(ctx context.Context, t *testing.T) {
 func (p *steadyProgram) verifyConfirmed(t *testing.T, reader *harness.Python) {
 	reader.Must(t, fmt.Sprintf("file = %q", p.file))
 	query := `open(file).read().replace("\0", " ").strip()`
-	switch p.steps {
+	switch p.stepScript {
 	case databaseSteps:
 		reader.Want(t, `db = sqlite3.connect(file); db.execute("pragma integrity_check").fetchone()[0]`, "ok")
 		query = `" ".join(row[0] for row in db.execute("select * from t"))`
@@ -119,33 +119,37 @@ func TestKillsAndReloadsLoseNoConfirmedWrite(t *testing.T) {
 	}
 
 	c := harness.Start(t, 3, harness.Options{Args: longCutOffArgs})
-	one, two := c.Peer(1), c.Peer(2)
-	startPython(t, one.Mount).Must(t, `
+	first, second := c.Peer(1), c.Peer(2)
+	startPython(t, first.Mount).Must(t, `
 for name, mode in ("shared.db", "delete"), ("wal1.db", "wal"), ("wal2.db", "wal"):
     db = sqlite3.connect(name); db.executescript("pragma journal_mode=%s; create table t(word)" % mode); db.close()
 for name in "log", "mapped": os.close(rw(name))
 os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 
 	programs := []*steadyProgram{
-		{peer: one, file: "shared.db", steps: databaseSteps}, {peer: two, file: "shared.db", steps: databaseSteps},
-		{peer: one, file: "wal1.db", steps: databaseSteps}, {peer: two, file: "wal2.db", steps: databaseSteps},
-		{peer: one, file: "log", steps: appendSteps}, {peer: two, file: "log", steps: appendSteps},
-		{peer: one, file: "mapped", steps: mapSteps}, {peer: two, file: "volume", steps: containerSteps},
+		{peer: first, file: "shared.db", stepScript: databaseSteps},
+		{peer: second, file: "shared.db", stepScript: databaseSteps},
+		{peer: first, file: "wal1.db", stepScript: databaseSteps},
+		{peer: second, file: "wal2.db", stepScript: databaseSteps},
+		{peer: first, file: "log", stepScript: appendSteps}, {peer: second, file: "log", stepScript: appendSteps},
+		{peer: first, file: "mapped", stepScript: mapSteps}, {peer: second, file: "volume", stepScript: containerSteps},
 	}
 
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
-	for _, s := range programs {
-		running.Go(func() { s.run(ctx, t) })
+	for _, program := range programs {
+		running.Go(func() { program.run(ctx, t) })
 	}
 
 	awaitProgress := func() {
-		for _, s := range programs {
-			from := s.done.Load()
-			waitUntil(t, s.file+" works on "+s.peer.Name(), func() bool { return s.done.Load() >= from+2 })
-			s.mayFail.Store(false)
+		for _, program := range programs {
+			stepsBefore := program.completedSteps.Load()
+			waitUntil(t, program.file+" works on "+program.peer.Name(), func() bool {
+				return program.completedSteps.Load() >= stepsBefore+2
+			})
+			program.mayFail.Store(false)
 		}
 	}
 	awaitProgress()
@@ -161,8 +165,8 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 		}
 
 		if kill {
-			for _, s := range programs {
-				s.mayFail.Store(s.peer == p)
+			for _, program := range programs {
+				program.mayFail.Store(program.peer == p)
 			}
 			kills++
 			p.Crash()
@@ -177,8 +181,8 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 	running.Wait()
 	reader := startPython(t, c.Peer(3).Mount)
 	replaced := 0
-	for _, s := range programs {
-		s.verifyConfirmed(t, reader)
+	for _, program := range programs {
+		program.verifyConfirmed(t, reader)
 	}
 
 	for _, p := range c.Peers() {

@@ -24,41 +24,41 @@ func TestReadOnlyUsersCannotRestoreRemovedContents(t *testing.T) {
 	teacher.run(`umask 002; mkdir -p teacher/exam/key; cd teacher/exam; echo questions >sheet
 		echo ANSWERS | tee removed overwritten replaced key/f; sync * key/f`, 0, "")
 	takeSnapshot(t, p, "", "nightly")
-	then := " --at " + time.Now().Format(time.RFC3339Nano)
+	atFlag := " --at " + time.Now().Format(time.RFC3339Nano)
 	teacher.run(`cd teacher/exam; rm -r removed key; echo blank >overwritten; sed -i s/ANSWERS/blank/ replaced
 		cd ../..; mv teacher/exam class`, 0, "")
 
 	fx := davFixture{peer: p, state: t.TempDir()}
 	fx.davServer = startWebDAV(t, p.Mount, fx.state)
-	teachers := fx.runServe(t, "user add teacher class --account 3000:3000")
-	pupils := fx.runServe(t, "user add pupil class --account 3002:3002")
-	guests := []*davServer{fx.runServe(t, "user add guest class --account 3000:3000 --read-only"),
+	teacherLogin := fx.runServe(t, "user add teacher class --account 3000:3000")
+	pupilLogin := fx.runServe(t, "user add pupil class --account 3002:3002")
+	guestLogins := []*davServer{fx.runServe(t, "user add guest class --account 3000:3000 --read-only"),
 		fx.runServe(t, "link add class")}
 	for _, name := range []string{"exam/removed", "exam/overwritten", "exam/replaced", "exam/key/f"} {
 		file := "class/" + name
 		id := listVersions(t, p, p.Path(file), 1)[0].ID
 		pupil.run("dfsctl versions "+file, 0, "no earlier versions")
-		pupil.run("dfsctl restore --to pupil "+file+then, 4, "ask its owner")
+		pupil.run("dfsctl restore --to pupil "+file+atFlag, 4, "ask its owner")
 		pupil.run("dfsctl restore --to pupil "+file+" --id "+id, 4, "ask its owner")
 		pupil.run("! dfsctl restore --to pupil "+file, 0, "next: ")
 		pupil.run("dfsctl trash restore --to pupil "+file, 4, "ask its owner")
 
 		version := name + "?id=" + url.QueryEscape(id)
-		fx.request(pupils, 200, "GET @saves/"+name, `"id"`)
-		for _, s := range append(guests, pupils) {
-			fx.request(s, 403, "GET @save/"+version, "ANSWERS")
-			fx.request(s, 403, "POST @trash/"+version)
+		fx.request(pupilLogin, 200, "GET @saves/"+name, `"id"`)
+		for _, login := range append(guestLogins, pupilLogin) {
+			fx.request(login, 403, "GET @save/"+version, "ANSWERS")
+			fx.request(login, 403, "POST @trash/"+version)
 		}
-		if got := fx.request(teachers, 200, "GET @save/"+version); got != "ANSWERS\n" {
+		if got := fx.request(teacherLogin, 200, "GET @save/"+version); got != "ANSWERS\n" {
 			t.Errorf("the teacher's download of %s has %q", name, got)
 		}
 	}
 
-	restore := "dfsctl restore class/exam --yes" + then + " --to "
-	pupil.run(restore+"pupil/mine", 6, "permission denied")
+	restoreCommand := "dfsctl restore class/exam --yes" + atFlag + " --to "
+	pupil.run(restoreCommand+"pupil/mine", 6, "permission denied")
 	pupil.run("cat pupil/mine/sheet; grep -r ANSWERS pupil class", 1, "questions")
-	colleague.run(restore+"colleague/mine; test $(grep -r ANSWERS colleague | wc -l) = 4", 0, "")
-	teacher.run(restore+"teacher/mine; test $(grep -r ANSWERS teacher | wc -l) = 4", 0, "")
+	colleague.run(restoreCommand+"colleague/mine; test $(grep -r ANSWERS colleague | wc -l) = 4", 0, "")
+	teacher.run(restoreCommand+"teacher/mine; test $(grep -r ANSWERS teacher | wc -l) = 4", 0, "")
 }
 
 // An ACL shuts Bob out of one directory of a shared folder.
@@ -74,18 +74,18 @@ func TestRestoreDoesNotBypassDirectoryACL(t *testing.T) {
 	mustCtl(t, p, "shared", "add", p.Path("all"), "--group", "3000")
 	ann.run(`mkdir all/hr ann/hr; setfacl -m u:3001:- all/hr ann/hr; echo SECRET | tee all/hr/pay ann/hr/pay
 		sync all/hr/pay ann/hr/pay`, 0, "")
-	then := " --at " + time.Now().Format(time.RFC3339Nano)
+	atFlag := " --at " + time.Now().Format(time.RFC3339Nano)
 
-	ann.run("dfsctl restore all/hr/pay --to all/copy"+then, 6, "more people could read it")
-	ann.run("rm -r all/hr ann/hr; mkdir all/hr ann/hr; dfsctl restore all/hr/pay"+then, 6, "in a private folder")
+	ann.run("dfsctl restore all/hr/pay --to all/copy"+atFlag, 6, "more people could read it")
+	ann.run("rm -r all/hr ann/hr; mkdir all/hr ann/hr; dfsctl restore all/hr/pay"+atFlag, 6, "in a private folder")
 	ann.run("dfsctl trash restore all/hr/pay --to all/hr/pay", 4, "more people could read")
 
 	fx := davFixture{peer: p, state: t.TempDir()}
 	fx.davServer = startWebDAV(t, p.Mount, fx.state)
 	for dir, status := range map[string]int{"all": 403, "ann": 200} {
-		page := fx.runServe(t, "user add "+dir+" "+dir+" --account 3000:3000")
+		login := fx.runServe(t, "user add "+dir+" "+dir+" --account 3000:3000")
 		id := listVersions(t, p, p.Path(dir, "hr/pay"), 1)[0].ID
-		fx.request(page, status, "POST @trash/hr/pay?as=old&id="+url.QueryEscape(id))
+		fx.request(login, status, "POST @trash/hr/pay?as=old&id="+url.QueryEscape(id))
 	}
 	ann.run("cat ann/hr/old", 0, "SECRET")
 	bob.run("! grep -rs SECRET all ann", 0, "")
@@ -109,13 +109,13 @@ func TestRestoreToOtherPathAddsNoReaders(t *testing.T) {
 	ann.run("rm -r all/plain all/hr/f ann/home/* ann/tree", 0, "")
 
 	for _, command := range []string{"snapshot restore %s s --to %s.1", "trash restore %s --to %s.2"} {
-		restore := func(from, to string) string { return "dfsctl " + fmt.Sprintf(command, from, to) }
-		ann.run(restore("all/hr/f", "all/f"), 4, "in a private folder")
-		ann.run(restore("ann/tree", "all/tree"), 4, "more people could read")
-		ann.run(restore("all/hr/f", "ann/home/pay"), 0, "")
-		ann.run(restore("ann/home/f", "ann/f"), 0, "is closed to those")
-		ann.run(restore("ann/home/d", "ann/d"), 0, "is closed to those")
-		ann.run(restore("all/plain", "all/plain"), 0, "")
+		restoreCommand := func(from, to string) string { return "dfsctl " + fmt.Sprintf(command, from, to) }
+		ann.run(restoreCommand("all/hr/f", "all/f"), 4, "in a private folder")
+		ann.run(restoreCommand("ann/tree", "all/tree"), 4, "more people could read")
+		ann.run(restoreCommand("all/hr/f", "ann/home/pay"), 0, "")
+		ann.run(restoreCommand("ann/home/f", "ann/f"), 0, "is closed to those")
+		ann.run(restoreCommand("ann/home/d", "ann/d"), 0, "is closed to those")
+		ann.run(restoreCommand("all/plain", "all/plain"), 0, "")
 	}
 	ann.run("dfsctl snapshot restore ann/home/e s --to ann/empty", 0, "is closed to those")
 	ann.run("echo $(stat -c %a ann/f.? ann/d.? ann/empty all/plain.?)", 0, "600 600 700 700 700 664 664")

@@ -44,18 +44,19 @@ func (fx restoreFixture) wantOutput(script, want string) {
 	}
 }
 
-func (fx restoreFixture) versions(name string) []admin.FileVersion {
-	var doc admin.FileVersions
-	fx.Peer(1).CtlJSON(&doc, "versions", fx.path(name))
-	return doc.Versions
+func (fx restoreFixture) listVersions(name string) []admin.FileVersion {
+	var result admin.FileVersions
+	fx.Peer(1).CtlJSON(&result, "versions", fx.path(name))
+	return result.Versions
 }
 
-func (fx restoreFixture) restore(code int, name string, args ...string) (doc admin.VersionsRestored) {
+func (fx restoreFixture) restore(code int, name string, args ...string) (result admin.VersionsRestored) {
 	fx.t.Helper()
-	if got := fx.Peer(1).CtlJSON(&doc, append([]string{"restore", fx.path(name), "--yes"}, args...)...); got != code {
-		fx.t.Fatalf("exit code %d, want %d: %+v", got, code, doc)
+	if got := fx.Peer(1).CtlJSON(&result,
+		append([]string{"restore", fx.path(name), "--yes"}, args...)...); got != code {
+		fx.t.Fatalf("exit code %d, want %d: %+v", got, code, result)
 	}
-	return doc
+	return result
 }
 
 func TestRestoreUndoesSaves(t *testing.T) {
@@ -82,7 +83,7 @@ func TestRestoreUndoesSavesOfOlderPeer(t *testing.T) {
 }
 
 func runRestoreCases(t *testing.T, c *harness.Cluster) {
-	for _, part := range []struct {
+	for _, tc := range []struct {
 		name string
 		run  func(restoreFixture)
 	}{
@@ -103,43 +104,44 @@ func runRestoreCases(t *testing.T, c *harness.Cluster) {
 		{"shared", restoreFixture.checkSharedFolder},
 		{"silent", restoreFixture.checkSilentPeer},
 	} {
-		t.Run(part.name, func(t *testing.T) {
-			must(t, os.Mkdir(c.Peer(2).Path(part.name), 0o755))
-			part.run(restoreFixture{clusterFixture{c, t}, part.name})
+		t.Run(tc.name, func(t *testing.T) {
+			must(t, os.Mkdir(c.Peer(2).Path(tc.name), 0o755))
+			tc.run(restoreFixture{clusterFixture{c, t}, tc.name})
 		})
 	}
 }
 
 func (fx restoreFixture) checkSingleFile() {
-	unborn := fx.runScript("true")
-	third := fx.runScript("save f 1; save f 2; save f 3; touch -d 2099-01-01 f")
+	beforeCreation := fx.runScript("true")
+	afterThirdSave := fx.runScript("save f 1; save f 2; save f 3; touch -d 2099-01-01 f")
 	takeSnapshot(fx.t, fx.Peer(1), fx.dir, "s")
 	fx.runScript("save f 4; touch -d 2001-01-01 f; save f 5; save other 1")
-	list := fx.versions("f")
-	if len(list) != 4 || list[1].Snapshot != "s" || !list[2].Saved.Before(list[2].Replaced) {
-		fx.t.Fatalf("%+v", list)
+	versions := fx.listVersions("f")
+	if len(versions) != 4 || versions[1].Snapshot != "s" || !versions[2].Saved.Before(versions[2].Replaced) {
+		fx.t.Fatalf("%+v", versions)
 	}
 
 	fx.must(syscall.Setxattr(fx.path("f"), "user.tag", []byte("red"), 0))
-	fx.ctl(1, 0, "would restore", "restore", fx.path("f"), "--at", third, "--dry-run")
+	fx.ctl(1, 0, "would restore", "restore", fx.path("f"), "--at", afterThirdSave, "--dry-run")
 	fx.wantOutput("cat f", "5")
 
-	done := fx.restore(0, "f", "--at", third)
+	result := fx.restore(0, "f", "--at", afterThirdSave)
 	fx.wantOutput("cat f; ls -A", "3 f other")
 	_, err := syscall.Getxattr(fx.path("f"), "user.tag", nil)
 	fx.must(err)
-	if after := fx.versions("f"); len(after) != 4 || after[0].Expires.Sub(after[0].Replaced) != 7*24*time.Hour {
-		fx.t.Errorf("%+v", after)
+	if versionsAfter := fx.listVersions("f"); len(versionsAfter) != 4 ||
+		versionsAfter[0].Expires.Sub(versionsAfter[0].Replaced) != 7*24*time.Hour {
+		fx.t.Errorf("%+v", versionsAfter)
 	}
 
-	fx.ctl(1, 0, "nothing to restore", "restore", fx.path("f"), "--at", third)
-	fx.ctl(1, 0, "to undo", "restore", fx.path("f"), "--at", done.Began.Format(time.RFC3339Nano))
-	fx.restore(0, "f", "--id", list[3].ID, "--to", fx.path("first"))
+	fx.ctl(1, 0, "nothing to restore", "restore", fx.path("f"), "--at", afterThirdSave)
+	fx.ctl(1, 0, "to undo", "restore", fx.path("f"), "--at", result.Began.Format(time.RFC3339Nano))
+	fx.restore(0, "f", "--id", versions[3].ID, "--to", fx.path("first"))
 	fx.wantOutput("cat f first", "5 1")
 
-	fx.ctl(1, 7, "new path", "restore", fx.path("f"), "--id", list[3].ID, "--to", fx.path("other"))
-	fx.ctl(1, 3, "no version", "restore", fx.path("other"), "--id", list[3].ID)
-	fx.ctl(1, 3, "nothing is known", "restore", fx.path("f"), "--at", unborn)
+	fx.ctl(1, 7, "new path", "restore", fx.path("f"), "--id", versions[3].ID, "--to", fx.path("other"))
+	fx.ctl(1, 3, "no version", "restore", fx.path("other"), "--id", versions[3].ID)
+	fx.ctl(1, 3, "nothing is known", "restore", fx.path("f"), "--at", beforeCreation)
 	fx.ctl(1, 3, "may have been moved", "restore", "--at", "2", "days", "ago", fx.path("f"))
 	fx.ctl(1, 2, "is no time", "restore", fx.path("f"), "--at", "soon")
 	fx.ctl(1, 2, "either", "restore", fx.path("f"))
@@ -148,29 +150,30 @@ func (fx restoreFixture) checkSingleFile() {
 }
 
 func (fx restoreFixture) checkOverwrites() {
-	second := fx.runScript("mkdir sub; echo 3 > old; touch -d 2001-01-01 old; echo 1 > f; echo 2 > f; echo 1 > secret")
+	afterSecondSave := fx.runScript(
+		"mkdir sub; echo 3 > old; touch -d 2001-01-01 old; echo 1 > f; echo 2 > f; echo 1 > secret")
 	fx.runScript("cp -p old f; echo 4 > f; mv f sub/g; echo 2 > secret; chmod 600 secret; rm secret")
-	list := fx.versions("sub/g")
-	if len(list) != 3 {
-		fx.t.Fatalf("%+v", list)
+	versions := fx.listVersions("sub/g")
+	if len(versions) != 3 {
+		fx.t.Fatalf("%+v", versions)
 	}
-	confined := admin.VersionAsk{Path: "/new/sub/g", Within: "/new/sub", ID: list[0].ID}
-	if _, err := fx.Peer(1).Admin.ReadVersion(fx.t.Context(), confined); err == nil {
+	confinedRequest := admin.VersionAsk{Path: "/new/sub/g", Within: "/new/sub", ID: versions[0].ID}
+	if _, err := fx.Peer(1).Admin.ReadVersion(fx.t.Context(), confinedRequest); err == nil {
 		fx.t.Error("a version from outside of the folder was read")
 	}
 
-	fx.restore(0, "sub/g", "--at", second)
-	fx.restore(0, "secret", "--id", fx.versions("secret")[1].ID)
+	fx.restore(0, "sub/g", "--at", afterSecondSave)
+	fx.restore(0, "secret", "--id", fx.listVersions("secret")[1].ID)
 	fx.wantOutput("cat sub/g secret; stat -c %a sub/g secret", "2 1 644 600")
 
-	began := time.Now()
+	start := time.Now()
 	// These saves share one log entry.
 	fx.runScript("mkdir fast; for i in 1 2 3 4; do echo $i > fast/f; touch -d 2001-01-01 fast/f; done")
-	list = fx.versions("fast/f")
-	if len(list) != 3 || list[0].Saved.Before(began) {
-		fx.t.Fatalf("%+v", list)
+	versions = fx.listVersions("fast/f")
+	if len(versions) != 3 || versions[0].Saved.Before(start) {
+		fx.t.Fatalf("%+v", versions)
 	}
-	fx.restore(0, "fast/f", "--id", list[0].ID)
+	fx.restore(0, "fast/f", "--id", versions[0].ID)
 	fx.wantOutput("cat fast/f", "3")
 }
 
@@ -187,11 +190,11 @@ func (fx restoreFixture) checkExcludedDir() {
 
 // An editor removes its backup at once, or only in the next save.
 func (fx restoreFixture) checkEditorBackups() {
-	const edit = `edit() { mv a a~; echo $1 > a; rm a~; rm -f b~; mv b b~; echo $1 > b; }; `
-	second := fx.runScript(edit + "echo 1 > a; echo 1 > b; edit 2")
-	fx.runScript(edit + "edit 3; edit 4")
-	fx.restore(0, "a", "--at", second)
-	fx.restore(0, "b", "--at", second)
+	const editFunc = `edit() { mv a a~; echo $1 > a; rm a~; rm -f b~; mv b b~; echo $1 > b; }; `
+	afterSecondSave := fx.runScript(editFunc + "echo 1 > a; echo 1 > b; edit 2")
+	fx.runScript(editFunc + "edit 3; edit 4")
+	fx.restore(0, "a", "--at", afterSecondSave)
+	fx.restore(0, "b", "--at", afterSecondSave)
 	fx.wantOutput("cat a b", "2 2")
 
 	fx.runScript("echo secret > c; mv c c~; rm c~; echo clean > c")
@@ -208,47 +211,48 @@ func (fx restoreFixture) checkFolder() {
 	fx.wantOutput("cat sub/* | grep -c new", "200")
 
 	fx.restore(0, "", "--at", before, "--to", fx.path("../copy"))
-	done := fx.restore(0, "", "--at", before)
-	if done.Restored != 201 || done.Replaced != 200 || done.Unchanged != 1 || done.Newer != 1 {
-		fx.t.Errorf("%+v", done)
+	result := fx.restore(0, "", "--at", before)
+	if result.Restored != 201 || result.Replaced != 200 || result.Unchanged != 1 || result.Newer != 1 {
+		fx.t.Errorf("%+v", result)
 	}
 	fx.wantOutput("diff -r -x later . ../copy; cat sub/* | grep -c old; cat sub/7 later gone/deep/f", "200 old 7 2 old")
 	fx.wantOutput("stat -c %a gone gone/deep/f", "750 644")
 
-	undo := admin.VersionAsk{Path: done.Path, At: done.Began, Plan: done.Plan}
-	if _, err := fx.Peer(1).Admin.RestoreVersions(fx.t.Context(), undo); err == nil {
+	undoRequest := admin.VersionAsk{Path: result.Path, At: result.Began, Plan: result.Plan}
+	if _, err := fx.Peer(1).Admin.RestoreVersions(fx.t.Context(), undoRequest); err == nil {
 		fx.t.Error("a plan that nobody has seen was carried out")
 	}
-	fx.restore(0, "", "--at", done.Began.Format(time.RFC3339Nano))
+	fx.restore(0, "", "--at", result.Began.Format(time.RFC3339Nano))
 	fx.wantOutput("cat sub/* | grep -c new", "200")
 }
 
 func (fx restoreFixture) checkSharedBlocks() {
 	data := seededBytes(1, 5*mib+77)
 	p := fx.Peer(1)
-	inDrive := "/" + fx.dir + "/f"
+	drivePath := "/" + fx.dir + "/f"
 	fx.save(fx.path("f"), data)
-	was, err := p.Admin.Where(fx.t.Context(), inDrive)
+	whereBefore, err := p.Admin.Where(fx.t.Context(), drivePath)
 	fx.must(err)
 
 	fx.runScript("save f small; mkdir single")
-	id := fx.versions("f")[0].ID
-	r, _, err := admin.OpenVersion(fx.t.Context(), p.Admin, admin.VersionAsk{Path: admin.Path(inDrive), ID: id})
+	id := fx.listVersions("f")[0].ID
+	r, _, err := admin.OpenVersion(fx.t.Context(), p.Admin, admin.VersionAsk{Path: admin.Path(drivePath), ID: id})
 	fx.must(err)
 	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, data) {
 		fx.t.Errorf("read %d bytes: %v", len(got), err)
 	}
 
 	fx.restore(0, "f", "--id", id)
-	if now, err := p.Admin.Where(fx.t.Context(), inDrive); err != nil || now.Extents[0].ID != was.Extents[0].ID {
-		fx.t.Errorf("it is no clone: %+v, %v", now, err)
+	if whereAfter, err := p.Admin.Where(fx.t.Context(), drivePath); err != nil ||
+		whereAfter.Extents[0].ID != whereBefore.Extents[0].ID {
+		fx.t.Errorf("it is no clone: %+v, %v", whereAfter, err)
 	}
 	fx.ctl(1, 0, "already", "restore", fx.path("f"), "--id", id)
 
 	fx.ctl(1, 0, "", "layout", "set", fx.path("single"), "copies=1")
 	fx.restore(0, "f", "--id", id, "--to", fx.path("single"))
 	fx.ctl(1, 0, "", "trash", "empty", fx.path(""), "--yes")
-	fx.wantContent(fx.Peer(2).Path(inDrive), data)
+	fx.wantContent(fx.Peer(2).Path(drivePath), data)
 	fx.wantContent(fx.path("single/f"), data)
 	fx.ctl(1, 0, "", "fsck")
 }
@@ -256,22 +260,22 @@ func (fx restoreFixture) checkSharedBlocks() {
 func (fx restoreFixture) checkSnapshots() {
 	fx.runScript("mkdir d; for f in log late mode d/f moved; do echo 1 > $f; done")
 	takeSnapshot(fx.t, fx.Peer(1), fx.dir, "early")
-	then := fx.runScript("echo 2 >> late; echo 2 >> mode; mv moved elsewhere; mv d e")
+	restoreTime := fx.runScript("echo 2 >> late; echo 2 >> mode; mv moved elsewhere; mv d e")
 	fx.runScript("echo 3 >> log; touch -d 2001-01-01 log; chmod 600 mode")
 	takeSnapshot(fx.t, fx.Peer(1), fx.dir, "late")
 	fx.runScript("echo 4 >> late")
-	fx.wantSkipped(fx.restore(6, "", "--at", then), map[string]string{"mode": "other-time", "log": "other-time"})
+	fx.wantSkipped(fx.restore(6, "", "--at", restoreTime), map[string]string{"mode": "other-time", "log": "other-time"})
 	fx.wantOutput("cat log late mode; ls", "1 1 2 1 2 e elsewhere late log mode")
 }
 
-func (fx restoreFixture) wantSkipped(doc admin.VersionsRestored, want map[string]string) {
+func (fx restoreFixture) wantSkipped(result admin.VersionsRestored, want map[string]string) {
 	fx.t.Helper()
 	got := map[string]string{}
-	for _, s := range doc.Skips {
-		got[filepath.Base(string(s.Path))] = s.Cause
+	for _, skip := range result.Skips {
+		got[filepath.Base(string(skip.Path))] = skip.Cause
 	}
 	if !maps.Equal(got, want) {
-		fx.t.Errorf("skipped %v, want %v", doc.Skips, want)
+		fx.t.Errorf("skipped %v, want %v", result.Skips, want)
 	}
 }
 
@@ -301,24 +305,24 @@ func (fx restoreFixture) checkSkippedFiles() {
 }
 
 func (fx restoreFixture) checkPutAside() {
-	first := fx.runScript("save f 1; echo mine > f.before-restore; head -c 600000 /dev/urandom > large")
+	afterFirstSave := fx.runScript("save f 1; echo mine > f.before-restore; head -c 600000 /dev/urandom > large")
 	fx.runScript("save f 2; head -c 600001 /dev/urandom > new; mv new large")
 	fx.ctl(1, 0, "", "trash", "keep", fx.path(""), "off")
-	fx.ctl(1, 0, "f.before-restore-2", "restore", fx.path("f"), "--at", first)
+	fx.ctl(1, 0, "f.before-restore-2", "restore", fx.path("f"), "--at", afterFirstSave)
 	fx.wantOutput("cat f f.*", "1 mine 2")
 
 	fx.ctl(1, 0, "", "quota", "set", fx.path(""), "bytes=1M")
-	fx.wantSkipped(fx.restore(6, "large", "--at", first), map[string]string{"large": "room"})
+	fx.wantSkipped(fx.restore(6, "large", "--at", afterFirstSave), map[string]string{"large": "room"})
 	fx.wantOutput("stat -c %s large; ls -A | wc -l", "600001 4")
 }
 
 func (fx restoreFixture) checkNewerFiles() {
 	fx.runScript("echo old > f; echo old > saved")
 	takeSnapshot(fx.t, fx.Peer(1), fx.dir, "s")
-	gone := fx.runScript("rm f")
+	afterRemoval := fx.runScript("rm f")
 	fx.runScript("echo new > f; save saved new")
 	fx.ctl(2, 0, "deleted 2 entries", "trash", "empty", fx.Peer(2).Path(fx.dir), "--yes")
-	fx.wantSkipped(fx.restore(6, "", "--at", gone), map[string]string{"f": "no-version", "saved": "other-time"})
+	fx.wantSkipped(fx.restore(6, "", "--at", afterRemoval), map[string]string{"f": "no-version", "saved": "other-time"})
 	fx.wantOutput("cat f saved", "new old")
 }
 
@@ -331,9 +335,9 @@ func (fx restoreFixture) checkMovedOver() {
 
 func (fx restoreFixture) checkSwappedNames() {
 	fx.runScript("mkdir site site.new res; echo old | tee site/index f res/f; echo new | tee site.new/index f.new")
-	unknown := fx.runScript("true")
+	beforeSnapshot := fx.runScript("true")
 	fx.runScript("mv res res.old; mkdir res; echo new > res/f")
-	fx.ctl(1, 3, "may have been moved", "restore", fx.path("res/f"), "--at", unknown)
+	fx.ctl(1, 3, "may have been moved", "restore", fx.path("res/f"), "--at", beforeSnapshot)
 
 	takeSnapshot(fx.t, fx.Peer(1), fx.dir, "s")
 	before := fx.runScript("true")
@@ -349,13 +353,13 @@ func (fx restoreFixture) checkSwappedNames() {
 }
 
 func (fx restoreFixture) checkAttributes() {
-	then := fx.runScript("mkdir d; for f in mode link xattr same; do echo $f > d/$f; done")
+	restoreTime := fx.runScript("mkdir d; for f in mode link xattr same; do echo $f > d/$f; done")
 	fx.runScript("chmod 600 d/mode; ln d/link link")
 	fx.must(syscall.Setxattr(fx.path("d/xattr"), "user.tag", []byte("red"), 0))
 
-	changed := map[string]string{"mode": "other-time", "link": "other-time", "xattr": "other-time"}
-	fx.wantSkipped(fx.restore(6, "d", "--at", then, "--to", fx.path("copy")), changed)
-	fx.wantSkipped(fx.restore(6, "d", "--at", then), changed)
+	wantSkips := map[string]string{"mode": "other-time", "link": "other-time", "xattr": "other-time"}
+	fx.wantSkipped(fx.restore(6, "d", "--at", restoreTime, "--to", fx.path("copy")), wantSkips)
+	fx.wantSkipped(fx.restore(6, "d", "--at", restoreTime), wantSkips)
 	fx.wantOutput("diff -r d copy; stat -c %a copy/mode; stat -c %h d/link", "600 2")
 }
 
@@ -381,14 +385,14 @@ func (fx restoreFixture) checkFullQuota() {
 func (fx restoreFixture) checkDatabaseJournal() {
 	fx.runScript("echo pages > a.db; echo first > a.db-wal")
 	takeSnapshot(fx.t, fx.Peer(1), fx.dir, "s")
-	then := fx.runScript("true")
+	restoreTime := fx.runScript("true")
 	fx.runScript("echo second >> a.db-wal")
-	fx.ctl(1, 4, "--to", "restore", fx.path("a.db"), "--at", then)
-	fx.wantSkipped(fx.restore(6, "a.db", "--at", then, "--to", fx.path("b.db")),
+	fx.ctl(1, 4, "--to", "restore", fx.path("a.db"), "--at", restoreTime)
+	fx.wantSkipped(fx.restore(6, "a.db", "--at", restoreTime, "--to", fx.path("b.db")),
 		map[string]string{"a.db-wal": "no-version"})
 
 	fx.runScript("cat a.db-wal >> a.db; rm a.db-wal")
-	fx.ctl(1, 6, "c.db-wal", "restore", fx.path("a.db"), "--at", then, "--to", fx.path("c.db"))
+	fx.ctl(1, 6, "c.db-wal", "restore", fx.path("a.db"), "--at", restoreTime, "--to", fx.path("c.db"))
 	fx.wantOutput("cat c.db c.db-wal", "pages first")
 }
 
@@ -403,7 +407,7 @@ func (fx restoreFixture) checkRights() {
 	fx.runScript(
 		"sed -i s/1/2/ mine roots common opened closed shut/f; chmod 644 opened; chmod 600 closed; chmod 640 mine")
 
-	for _, try := range []struct {
+	for _, tc := range []struct {
 		args string
 		code int
 		want string
@@ -412,19 +416,19 @@ func (fx restoreFixture) checkRights() {
 		{"versions opened", 0, "no earlier"},
 		{"versions closed", 0, "no earlier"},
 		{"versions shut/f", 4, ""},
-		{"restore closed --to x --id " + fx.versions("closed")[0].ID, 4, ""},
+		{"restore closed --to x --id " + fx.listVersions("closed")[0].ID, 4, ""},
 		{"restore opened --to x --at " + before, 4, ""},
 		{"restore mine --to ../file/x --at " + before, 4, ""},
 		{"restore roots --to copy --at " + before, 0, ""},
 		{"restore . --yes --at " + before, 6, "roots: its owner would change"},
 	} {
-		cmd := exec.Command(program, strings.Fields(try.args)...)
+		cmd := exec.Command(program, strings.Fields(tc.args)...)
 		cmd.Dir = fx.path("")
 		cmd.Env = []string{"HOME=/nonexistent"}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 		out, _ := cmd.CombinedOutput()
-		if code := cmd.ProcessState.ExitCode(); code != try.code || !strings.Contains(string(out), try.want) {
-			fx.t.Errorf("%s: exit code %d:\n%s", try.args, code, out)
+		if code := cmd.ProcessState.ExitCode(); code != tc.code || !strings.Contains(string(out), tc.want) {
+			fx.t.Errorf("%s: exit code %d:\n%s", tc.args, code, out)
 		}
 	}
 
@@ -450,7 +454,7 @@ func (fx restoreFixture) checkSharedFolder() {
 
 func (fx restoreFixture) checkSilentPeer() {
 	fx.runScript("save f 1; save locked 1")
-	first := time.Now()
+	afterFirstSave := time.Now()
 	fx.runScript("save f 2; save locked 2")
 	fx.wantOutput("cat f locked", "2 2")
 	locked, err := os.OpenFile(fx.Peer(2).Path(fx.dir, "locked"), os.O_WRONLY, 0)
@@ -459,9 +463,10 @@ func (fx restoreFixture) checkSilentPeer() {
 	fx.must(syscall.Flock(int(locked.Fd()), syscall.LOCK_EX))
 
 	fx.Peer(2).Freeze()
-	doc, err := fx.Peer(1).Admin.RestoreVersions(fx.t.Context(), admin.VersionAsk{Path: admin.Path(fx.dir), At: first})
+	result, err := fx.Peer(1).Admin.RestoreVersions(fx.t.Context(),
+		admin.VersionAsk{Path: admin.Path(fx.dir), At: afterFirstSave})
 	fx.Peer(2).Thaw()
 	fx.must(err)
-	fx.wantSkipped(doc, map[string]string{"locked": "maybe-open"})
+	fx.wantSkipped(result, map[string]string{"locked": "maybe-open"})
 	fx.wantOutput("cat f locked", "1 2")
 }

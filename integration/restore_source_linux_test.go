@@ -15,7 +15,7 @@ func TestRestoreChoosesAmongTrashVersionsAndSnapshots(t *testing.T) {
 	harness.NeedProgram(t, "sqlite3", "sqlite3")
 	harness.NeedProgram(t, "script", "bsdutils")
 	c := harness.Start(t, 2, harness.Options{})
-	for _, part := range []struct {
+	for _, tc := range []struct {
 		name string
 		run  func(restoreFixture)
 	}{
@@ -29,23 +29,23 @@ func TestRestoreChoosesAmongTrashVersionsAndSnapshots(t *testing.T) {
 		{"database", restoreFixture.checkNamedDatabase},
 		{"removal", restoreFixture.checkChosenRemoval},
 	} {
-		t.Run(part.name, func(t *testing.T) {
-			must(t, os.Mkdir(c.Peer(2).Path(part.name), 0o755))
-			part.run(restoreFixture{clusterFixture{c, t}, part.name})
+		t.Run(tc.name, func(t *testing.T) {
+			must(t, os.Mkdir(c.Peer(2).Path(tc.name), 0o755))
+			tc.run(restoreFixture{clusterFixture{c, t}, tc.name})
 		})
 	}
 }
 
 func (fx restoreFixture) checkRemovedProject() {
-	const list = `find p -printf '%p %y %m %n %l\n' -type f -exec cksum {} \; | sort`
+	const listScript = `find p -printf '%p %y %m %n %l\n' -type f -exec cksum {} \; | sort`
 	before := fx.runScript(`mkdir -p p/empty; cd p; echo 1 > f; ln f hard; ln -s f soft
 		sqlite3 notes '.dbconfig no_ckpt_on_close on' 'pragma journal_mode=wal; create table t as select 42'
 		test -s notes-wal; git init -q --template=; git add f; git -c user.name=a -c user.email=a@b commit -qm first
-		cd ..; ` + list + " > list")
-	wantRestored := func(says string, args ...string) {
+		cd ..; ` + listScript + " > list")
+	wantRestored := func(wantText string, args ...string) {
 		fx.t.Helper()
-		fx.ctl(1, 0, says, append([]string{"restore", fx.path("p")}, args...)...)
-		fx.wantOutput(list+" | diff list - || true", "")
+		fx.ctl(1, 0, wantText, append([]string{"restore", fx.path("p")}, args...)...)
+		fx.wantOutput(listScript+" | diff list - || true", "")
 	}
 
 	fx.runScript("rm -rf p")
@@ -140,7 +140,7 @@ func (fx restoreFixture) checkPrompts() {
 	fx.restoreAtTerminal("f", `y\n`, 0)
 	fx.restoreAtTerminal("d", `2\ny\n`, 0, "REPLACES", "Restore 2 files, replacing 1 present file?")
 	fx.wantOutput("cat f d/*", "2 1 1")
-	fx.restoreAtTerminal("f", fx.versions("f")[1].ID+`\n`, 0)
+	fx.restoreAtTerminal("f", fx.listVersions("f")[1].ID+`\n`, 0)
 	fx.wantOutput("cat f", "1")
 }
 
@@ -155,21 +155,21 @@ func (fx restoreFixture) checkRenamedFolder() {
 }
 
 func (fx restoreFixture) checkDesktopTrash() {
-	bin := fmt.Sprint(".Trash-", os.Getuid())
-	fx.runScript(`mkdir 'my letters'; echo 1 > 'my letters/f'; cd ..; mkdir -m 700 ` + bin + `; cd ` + bin + `
+	trashDir := fmt.Sprint(".Trash-", os.Getuid())
+	fx.runScript(`mkdir 'my letters'; echo 1 > 'my letters/f'; cd ..; mkdir -m 700 ` + trashDir + `; cd ` + trashDir + `
 		mkdir files info expunged; mv '../desktop/my letters' files/x
 		printf '[Trash Info]\nPath=desktop/my%%20letters\n' > info/x.trashinfo`)
 	file := fx.path("my letters/f")
-	there := "desktop's trash, as " + fx.Peer(1).Path(bin, "files/x/f")
-	fx.ctl(1, 6, there, "restore", file)
-	fx.ctl(1, 3, there, "versions", file)
-	fx.ctl(1, 3, there, "trash", "restore", file)
+	hint := "desktop's trash, as " + fx.Peer(1).Path(trashDir, "files/x/f")
+	fx.ctl(1, 6, hint, "restore", file)
+	fx.ctl(1, 3, hint, "versions", file)
+	fx.ctl(1, 3, hint, "trash", "restore", file)
 
 	if os.Geteuid() == 0 {
-		fx.runScript("chown 77 ../" + bin)
+		fx.runScript("chown 77 ../" + trashDir)
 		fx.ctl(1, 3, "neither", "restore", file)
 	}
-	fx.runScript("cd ../" + bin + "; mv files/x expunged/378; rm -r expunged/* info/*")
-	fx.ctl(1, 3, "dfsctl trash list "+fx.Peer(1).Path(bin), "restore", file)
+	fx.runScript("cd ../" + trashDir + "; mv files/x expunged/378; rm -r expunged/* info/*")
+	fx.ctl(1, 3, "dfsctl trash list "+fx.Peer(1).Path(trashDir), "restore", file)
 	fx.wantOutput("ls", "")
 }

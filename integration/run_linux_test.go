@@ -60,7 +60,7 @@ func checkRemoteTerminal(t *testing.T, c *harness.Cluster) {
 
 // Tasks that read a file run on the only peer that has it.
 func checkInputLocality(t *testing.T, c *harness.Cluster) {
-	owner, by := c.Peer(2), c.Peer(1)
+	owner, submitter := c.Peer(2), c.Peer(1)
 	if err := os.Mkdir(owner.Path("in"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -72,14 +72,14 @@ func checkInputLocality(t *testing.T, c *harness.Cluster) {
 	}
 
 	eventually(t, "its reader runs where it is", func() error {
-		if out, code := by.Ctl("run", "--input", by.Path("in", "file"), "--", "wc", "-c",
-			by.Path("in", "file")); code != 0 || !strings.HasPrefix(out, "5000000 ") {
+		if out, code := submitter.Ctl("run", "--input", submitter.Path("in", "file"), "--", "wc", "-c",
+			submitter.Path("in", "file")); code != 0 || !strings.HasPrefix(out, "5000000 ") {
 			t.Fatalf("%d %s", code, out)
 		}
-		x := lastEndedTask(by)
-		why, _ := by.Ctl("task", "why", x.ID)
-		if x.Peer != owner.Name() || !strings.Contains(why, "it has 100% of the input") {
-			return errors.New(why)
+		task := lastEndedTask(submitter)
+		explanation, _ := submitter.Ctl("task", "why", task.ID)
+		if task.Peer != owner.Name() || !strings.Contains(explanation, "it has 100% of the input") {
+			return errors.New(explanation)
 		}
 		return nil
 	})
@@ -88,26 +88,27 @@ func checkInputLocality(t *testing.T, c *harness.Cluster) {
 // A cached result is used until its input file changes, whichever mount writes the file.
 func checkCachedResults(t *testing.T, c *harness.Cluster) {
 	for round := range 10 {
-		by, writer := c.Peer(round%3+1), c.Peer((round+1)%3+1)
+		submitter, writer := c.Peer(round%3+1), c.Peer((round+1)%3+1)
 		want := fmt.Sprint("round ", round, "\n")
 		if err := os.WriteFile(writer.Path("cached"), []byte(want), 0o644); err != nil {
 			t.Fatal(err)
 		}
 
-		var of [2]string
-		for i := range of {
-			if out, code := by.Ctl("run", "--cached", "--input", by.Path("cached"), "--", "cat", "cached"); code != 0 ||
+		var resultOf [2]string
+		for i := range resultOf {
+			if out, code := submitter.Ctl("run", "--cached", "--input", submitter.Path("cached"),
+				"--", "cat", "cached"); code != 0 ||
 				!strings.HasPrefix(out, want) || strings.Contains(out, "only the --input files") != (i == 1) {
 				t.Fatalf("round %d: %d %q", round, code, out)
 			}
-			var x struct {
+			var info struct {
 				Of string `json:"result_of"`
 			}
-			by.CtlJSON(&x, "task", "info", lastEndedTask(by).ID)
-			of[i] = x.Of
+			submitter.CtlJSON(&info, "task", "info", lastEndedTask(submitter).ID)
+			resultOf[i] = info.Of
 		}
-		if of[0] != "" || of[1] == "" {
-			t.Errorf("round %d: results of %q", round, of)
+		if resultOf[0] != "" || resultOf[1] == "" {
+			t.Errorf("round %d: results of %q", round, resultOf)
 		}
 	}
 }

@@ -28,22 +28,22 @@ import (
 // salvageFixture is the data directories of a stopped cluster, and the tree that its drive had.
 type salvageFixture struct {
 	*testing.T
-	data  []string
-	want  harness.TreeDigest
-	stdin string
+	dataDirs []string
+	want     harness.TreeDigest
+	stdin    string
 }
 
 func newSalvageFixture(t *testing.T, c *harness.Cluster) *salvageFixture {
 	fx := &salvageFixture{T: t, want: readTreeDetails(t, c.Peer(1).Mount, false)}
 	for _, p := range c.Peers() {
-		fx.data = append(fx.data, p.Data)
+		fx.dataDirs = append(fx.dataDirs, p.Data)
 	}
 	return fx
 }
 
 // readTreeDetails is harness.ReadTree with owners, mtimes, link counts and extended attributes, and with exact also
 // ctimes. It leaves out the top directory.
-func readTreeDetails(t *testing.T, dir string, exact bool) harness.TreeDigest {
+func readTreeDetails(t *testing.T, dir string, withCtime bool) harness.TreeDigest {
 	t.Helper()
 	tree := harness.ReadTree(t, dir)
 	delete(tree, ".")
@@ -59,7 +59,7 @@ func readTreeDetails(t *testing.T, dir string, exact bool) harness.TreeDigest {
 		if n, err := unix.Lgetxattr(path, "user.colour", buf); err == nil {
 			tree[name] += " colour " + string(buf[:n])
 		}
-		if exact {
+		if withCtime {
 			tree[name] += fmt.Sprint(" ctime ", st.Ctim)
 		}
 	}
@@ -69,15 +69,16 @@ func readTreeDetails(t *testing.T, dir string, exact bool) harness.TreeDigest {
 // runOnCopy runs fn with a copy of the directories.
 func (fx *salvageFixture) runOnCopy(name string, fn func(fx *salvageFixture)) {
 	fx.Run(name, func(t *testing.T) {
-		c := &salvageFixture{T: t, want: maps.Clone(fx.want)}
+		clone := &salvageFixture{T: t, want: maps.Clone(fx.want)}
 		dir := t.TempDir()
-		for i, from := range fx.data {
-			c.data = append(c.data, filepath.Join(dir, fmt.Sprint(i+1)))
-			if out, err := exec.Command("cp", "-a", "--sparse=always", from, c.data[i]).CombinedOutput(); err != nil {
+		for i, source := range fx.dataDirs {
+			clone.dataDirs = append(clone.dataDirs, filepath.Join(dir, fmt.Sprint(i+1)))
+			if out, err := exec.Command("cp", "-a", "--sparse=always", source,
+				clone.dataDirs[i]).CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
 		}
-		fn(c)
+		fn(clone)
 	})
 }
 
@@ -85,80 +86,80 @@ func (fx *salvageFixture) runOnCopy(name string, fn func(fx *salvageFixture)) {
 func (fx *salvageFixture) runSalvage(code int, args ...string) (stdout, stderr string) {
 	fx.Helper()
 	cmd := exec.Command(harness.Program("dfsd"), append([]string{"salvage"}, args...)...)
-	var out, errs bytes.Buffer
+	var out, errOut bytes.Buffer
 	cmd.Stdin = strings.NewReader(fx.stdin)
 	cmd.Stdout = &out
-	cmd.Stderr = &errs
+	cmd.Stderr = &errOut
 	if err := cmd.Run(); cmd.ProcessState.ExitCode() != code {
-		fx.Fatalf("%v, want exit code %d:\n%s%s", err, code, &out, &errs)
+		fx.Fatalf("%v, want exit code %d:\n%s%s", err, code, &out, &errOut)
 	}
-	return out.String(), errs.String()
+	return out.String(), errOut.String()
 }
 
 // wantSalvaged expects the tree in w.want, with the files that the report names as partial beside it.
-func (fx *salvageFixture) wantSalvaged(code int, flags ...string) (to string, r salvage.Report) {
+func (fx *salvageFixture) wantSalvaged(code int, flags ...string) (target string, report salvage.Report) {
 	fx.Helper()
-	to = filepath.Join(fx.TempDir(), "saved")
-	out, _ := fx.runSalvage(code, slices.Concat(fx.data, flags, []string{"--json", "--to", to})...)
-	must(fx.T, json.Unmarshal([]byte(out), &r))
+	target = filepath.Join(fx.TempDir(), "saved")
+	out, _ := fx.runSalvage(code, slices.Concat(fx.dataDirs, flags, []string{"--json", "--to", target})...)
+	must(fx.T, json.Unmarshal([]byte(out), &report))
 
-	got := readTreeDetails(fx.T, to, false)
-	for _, l := range r.Missing {
-		delete(got, l.Partial)
+	got := readTreeDetails(fx.T, target, false)
+	for _, missing := range report.Missing {
+		delete(got, missing.Partial)
 	}
 	if code != 0 {
-		delete(got, filepath.Base(r.List))
+		delete(got, filepath.Base(report.List))
 	}
 	harness.WantSameTree(fx.T, "the salvaged tree", got, fx.want)
 	if fx.Failed() {
 		fx.Log(out)
 	}
-	return to, r
+	return target, report
 }
 
 // wantRefused expects an error, and that the target was not made.
 func (fx *salvageFixture) wantRefused(code int, text string, flags ...string) {
 	fx.Helper()
-	to := filepath.Join(fx.TempDir(), "saved")
-	_, errs := fx.runSalvage(code, slices.Concat(fx.data, flags, []string{"--to", to})...)
-	if _, err := os.Stat(to); err == nil || !strings.Contains(errs, text) {
-		fx.Errorf("want %q and no target (%v): %s", text, err, errs)
+	target := filepath.Join(fx.TempDir(), "saved")
+	_, stderr := fx.runSalvage(code, slices.Concat(fx.dataDirs, flags, []string{"--to", target})...)
+	if _, err := os.Stat(target); err == nil || !strings.Contains(stderr, text) {
+		fx.Errorf("want %q and no target (%v): %s", text, err, stderr)
 	}
 }
 
 // globFiles returns the files of a peer that match a pattern. There must be some.
 func (fx *salvageFixture) globFiles(peer int, pattern string) []string {
 	fx.Helper()
-	found, _ := filepath.Glob(filepath.Join(fx.data[peer], pattern))
+	found, _ := filepath.Glob(filepath.Join(fx.dataDirs[peer], pattern))
 	if len(found) == 0 {
-		fx.Fatalf("%s has no %s", fx.data[peer], pattern)
+		fx.Fatalf("%s has no %s", fx.dataDirs[peer], pattern)
 	}
 	return found
 }
 
-func (fx *salvageFixture) remove(peer int, names ...string) {
+func (fx *salvageFixture) removeParts(peer int, names ...string) {
 	for _, name := range names {
-		must(fx.T, os.RemoveAll(filepath.Join(fx.data[peer], name)))
+		must(fx.T, os.RemoveAll(filepath.Join(fx.dataDirs[peer], name)))
 	}
 }
 
-func (fx *salvageFixture) flipBit(path string, at int) {
+func (fx *salvageFixture) flipBit(path string, offset int) {
 	fx.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	must(fx.T, err)
 	defer f.Close()
 	b := []byte{0}
-	_, err = f.ReadAt(b, int64(at))
+	_, err = f.ReadAt(b, int64(offset))
 	must(fx.T, err)
-	_, err = f.WriteAt([]byte{b[0] ^ 4}, int64(at))
+	_, err = f.WriteAt([]byte{b[0] ^ 4}, int64(offset))
 	must(fx.T, err)
 }
 
 // forEachReplica calls fn with the place of the first block of each replica of an extent, and returns their number.
-func (fx *salvageFixture) forEachReplica(extent string, fn func(n int, path string, at int)) (n int) {
+func (fx *salvageFixture) forEachReplica(extent string, fn func(n int, path string, offset int)) (n int) {
 	id, err := hex.DecodeString(extent)
 	must(fx.T, err)
-	for peer := range fx.data {
+	for peer := range fx.dataDirs {
 		for _, path := range fx.globFiles(peer, "blocks/*.seg") {
 			b, err := os.ReadFile(path)
 			must(fx.T, err)
@@ -175,10 +176,10 @@ func (fx *salvageFixture) forEachReplica(extent string, fn func(n int, path stri
 func (fx *salvageFixture) logEntryOffsets(path string) (offsets []int) {
 	b, err := os.ReadFile(path)
 	must(fx.T, err)
-	length := func(at int) int { return int(binary.LittleEndian.Uint32(b[at:])) }
-	for at := 0; length(at) != 0; at += (24 + length(at) + 7) &^ 7 {
-		if kind := b[at+16]; kind == 2 || kind == 5 {
-			offsets = append(offsets, at)
+	lengthAt := func(offset int) int { return int(binary.LittleEndian.Uint32(b[offset:])) }
+	for offset := 0; lengthAt(offset) != 0; offset += (24 + lengthAt(offset) + 7) &^ 7 {
+		if kind := b[offset+16]; kind == 2 || kind == 5 {
+			offsets = append(offsets, offset)
 		}
 	}
 	return offsets
@@ -196,20 +197,20 @@ func (fx *salvageFixture) mount(source, target, kind string, flags uintptr, opti
 
 // writeEveryFileKind fills a drive. It uses nothing that the first release lacks.
 func writeEveryFileKind(t *testing.T, p *harness.Peer) {
-	write := func(name string, b []byte) { must(t, os.WriteFile(p.Path(name), b, 0o644)) }
+	writeContent := func(name string, b []byte) { must(t, os.WriteFile(p.Path(name), b, 0o644)) }
 	must(t, os.MkdirAll(p.Path("a", "b", "empty"), 0o755))
-	write("plain", seededBytes(1, 200_000))
-	write("plain.partial", []byte("a name that salvage must not take"))
-	write("tiny", []byte("in the inode"))
-	write("nothing", nil)
+	writeContent("plain", seededBytes(1, 200_000))
+	writeContent("plain.partial", []byte("a name that salvage must not take"))
+	writeContent("tiny", []byte("in the inode"))
+	writeContent("nothing", nil)
 
 	for i, name := range []string{"line\nbreak", "\xff\xfe", "-dash", `back\slash`, strings.Repeat("n", 255), "A"} {
-		write(name, seededBytes(uint64(i), 700))
+		writeContent(name, seededBytes(uint64(i), 700))
 	}
 	for i := range 300 { // more names than are read at once
 		must(t, os.Symlink("/nowhere", p.Path("a", fmt.Sprint("link-", i))))
 	}
-	write("a/b/cut", seededBytes(2, 9000))
+	writeContent("a/b/cut", seededBytes(2, 9000))
 	must(t, os.Truncate(p.Path("a/b/cut"), 1000))
 	must(t, os.Truncate(p.Path("a/b/cut"), 5000))
 
@@ -265,7 +266,7 @@ func TestSalvageRecoversTreeFromDamagedPeers(t *testing.T) {
 		}
 		return where.Extents[0].ID
 	}
-	plain, shard := extentOf("/plain", 2), extentOf("/coded/11", 3)
+	plainExtent, shardExtent := extentOf("/plain", 2), extentOf("/coded/11", 3)
 
 	harness.ReadTree(t, c.Peer(2).Mount) // ends the delegations
 	fx := newSalvageFixture(t, c)
@@ -273,14 +274,14 @@ func TestSalvageRecoversTreeFromDamagedPeers(t *testing.T) {
 	c.KillAll()
 
 	fx.runOnCopy("nothing is written", func(fx *salvageFixture) {
-		parent := filepath.Dir(fx.data[0])
+		parent := filepath.Dir(fx.dataDirs[0])
 		before := readTreeDetails(fx.T, parent, true)
-		to, r := fx.wantSalvaged(0)
+		target, report := fx.wantSalvaged(0)
 		harness.WantSameTree(fx.T, "the data directories", readTreeDetails(fx.T, parent, true), before)
 		var st syscall.Stat_t
-		must(fx.T, syscall.Stat(filepath.Join(to, "sparse"), &st))
-		if st.Blocks*512 > 4<<20 || len(r.Notes) > 0 {
-			fx.Errorf("the sparse file has %d blocks; notes: %q", st.Blocks, r.Notes)
+		must(fx.T, syscall.Stat(filepath.Join(target, "sparse"), &st))
+		if st.Blocks*512 > 4<<20 || len(report.Notes) > 0 {
+			fx.Errorf("the sparse file has %d blocks; notes: %q", st.Blocks, report.Notes)
 		}
 
 		fx.mount(parent, parent, "", unix.MS_BIND, "")
@@ -289,56 +290,63 @@ func TestSalvageRecoversTreeFromDamagedPeers(t *testing.T) {
 	})
 
 	fx.runOnCopy("one peer is lost, and of another only segments are left", func(fx *salvageFixture) {
-		fx.data = fx.data[1:]
-		fx.remove(0, "identity", "log", "state", "checkpoint", "journal", "blocks/index", "blocks/ID", "blocks/ID.copy")
-		fx.remove(1, "identity/cert.pem", "identity/secret", "identity/cluster.json")
+		fx.dataDirs = fx.dataDirs[1:]
+		fx.removeParts(0, "identity", "log", "state", "checkpoint", "journal", "blocks/index", "blocks/ID",
+			"blocks/ID.copy")
+		fx.removeParts(1, "identity/cert.pem", "identity/secret", "identity/cluster.json")
 		must(fx.T, os.Chmod(fx.globFiles(1, "identity/key.pem")[0], 0o644))
 		fx.wantSalvaged(0)
 	})
 
 	fx.runOnCopy("no state, and each log has another hole", func(fx *salvageFixture) {
-		for peer := range fx.data {
-			fx.remove(peer, "state", "checkpoint")
+		for peer := range fx.dataDirs {
+			fx.removeParts(peer, "state", "checkpoint")
 		}
-		for peer := range fx.data {
+		for peer := range fx.dataDirs {
 			path := fx.globFiles(peer, "log/*.log")[0]
-			at := fx.logEntryOffsets(path)
-			fx.flipBit(path, at[len(at)*(peer+3)/6]+30)
+			offset := fx.logEntryOffsets(path)
+			fx.flipBit(path, offset[len(offset)*(peer+3)/6]+30)
 		}
 		fx.wantSalvaged(0)
 
-		fx.data = fx.data[:1] // its files are from before the hole
-		to := filepath.Join(fx.TempDir(), "saved")
-		if out, _ := fx.runSalvage(6, fx.data[0], "--to", to); !strings.Contains(out, "later changes are missing") {
+		fx.dataDirs = fx.dataDirs[:1] // its files are from before the hole
+		target := filepath.Join(fx.TempDir(), "saved")
+		if out, _ := fx.runSalvage(6, fx.dataDirs[0], "--to", target); !strings.Contains(out,
+			"later changes are missing") {
 			fx.Error(out)
 		}
 	})
 
 	fx.runOnCopy("bad blocks", func(fx *salvageFixture) {
 		// The two blocks are in one encrypted run.
-		if n := fx.forEachReplica(plain, func(n int, path string, at int) { fx.flipBit(path, at+600+512*n) }); n != 2 {
+		if n := fx.forEachReplica(plainExtent, func(n int, path string, offset int) {
+			fx.flipBit(path, offset+600+512*n)
+		}); n != 2 {
 			fx.Fatal(n, "replicas")
 		}
 		for i := range 3 {
-			id := shard[:len(shard)-2] + fmt.Sprintf("%02x", i)
-			if n := fx.forEachReplica(id, func(_ int, path string, at int) { fx.flipBit(path, at+5000*i) }); n != 1 {
+			id := shardExtent[:len(shardExtent)-2] + fmt.Sprintf("%02x", i)
+			if n := fx.forEachReplica(id, func(_ int, path string, offset int) {
+				fx.flipBit(path, offset+5000*i)
+			}); n != 1 {
 				fx.Fatal(n, "shards")
 			}
 		}
 		fx.wantSalvaged(0)
 
-		fx.forEachReplica(plain, func(_ int, path string, at int) { fx.flipBit(path, at+9000) })
+		fx.forEachReplica(plainExtent, func(_ int, path string, offset int) { fx.flipBit(path, offset+9000) })
 		delete(fx.want, "plain")
-		to, r := fx.wantSalvaged(6)
-		if len(r.Missing) != 1 || r.Missing[0].Path != "/plain" ||
-			!slices.Equal(r.Missing[0].Ranges, []salvage.Range{{Offset: 8192, Length: 4096}}) {
-			fx.Fatalf("%+v", r)
+		target, report := fx.wantSalvaged(6)
+		if len(report.Missing) != 1 || report.Missing[0].Path != "/plain" ||
+			!slices.Equal(report.Missing[0].Ranges, []salvage.Range{{Offset: 8192, Length: 4096}}) {
+			fx.Fatalf("%+v", report)
 		}
 
-		rest := seededBytes(1, 200_000)
-		clear(rest[8192:][:4096])
-		mustRead(fx.T, filepath.Join(to, r.Missing[0].Partial), rest)
-		if list, err := os.ReadFile(r.List); err != nil || !bytes.Contains(list, []byte("4096 bytes at offset 8192")) {
+		wantPartial := seededBytes(1, 200_000)
+		clear(wantPartial[8192:][:4096])
+		mustRead(fx.T, filepath.Join(target, report.Missing[0].Partial), wantPartial)
+		if list, err := os.ReadFile(report.List); err != nil ||
+			!bytes.Contains(list, []byte("4096 bytes at offset 8192")) {
 			fx.Errorf("%s, %v", list, err)
 		}
 	})
@@ -346,13 +354,13 @@ func TestSalvageRecoversTreeFromDamagedPeers(t *testing.T) {
 	fx.runOnCopy("locked", func(fx *salvageFixture) {
 		key := filepath.Join(fx.TempDir(), "key")
 		must(fx.T, os.WriteFile(key, []byte("open sesame\n"), 0o600))
-		if out, err := exec.Command(harness.Program("dfsd"), "lock", "--data", fx.data[0], "--unlock-file",
+		if out, err := exec.Command(harness.Program("dfsd"), "lock", "--data", fx.dataDirs[0], "--unlock-file",
 			key).CombinedOutput(); err != nil {
 			fx.Fatalf("%v: %s", err, out)
 		}
 		must(fx.T, os.Rename(key, key+".moved"))
-		fx.remove(1, "identity")
-		fx.remove(2, "identity")
+		fx.removeParts(1, "identity")
+		fx.removeParts(2, "identity")
 
 		fx.wantRefused(4, "--unlock")
 		fx.stdin = "open barley\n"
@@ -360,24 +368,24 @@ func TestSalvageRecoversTreeFromDamagedPeers(t *testing.T) {
 		fx.stdin = "open sesame\n"
 		fx.wantSalvaged(0, "--unlock")
 		fx.wantSalvaged(0, "--unlock-file", key+".moved")
-		fx.remove(0, "identity")
+		fx.removeParts(0, "identity")
 		fx.wantRefused(1, "no usable metadata")
 	})
 
 	t.Run("bad targets", func(t *testing.T) {
-		fx := &salvageFixture{T: t, data: fx.data}
+		fx := &salvageFixture{T: t, dataDirs: fx.dataDirs}
 		dir := t.TempDir()
-		must(t, os.Symlink(filepath.Join(fx.data[1], "blocks"), filepath.Join(dir, "link")))
-		fx.runSalvage(2, append(fx.data, "--to", filepath.Join(dir, "link", "new", "saved"))...)
-		fx.runSalvage(7, append(fx.data, "--to", dir)...)
-		fx.runSalvage(2, fx.data...)
+		must(t, os.Symlink(filepath.Join(fx.dataDirs[1], "blocks"), filepath.Join(dir, "link")))
+		fx.runSalvage(2, append(fx.dataDirs, "--to", filepath.Join(dir, "link", "new", "saved"))...)
+		fx.runSalvage(7, append(fx.dataDirs, "--to", dir)...)
+		fx.runSalvage(2, fx.dataDirs...)
 		fx.wantRefused(3, "no data directory", dir)
 		fx.wantRefused(3, "--only", "--only", "/absent")
 
 		fx.mount("tmpfs", dir, "tmpfs", 0, "size=1m")
-		_, errs := fx.runSalvage(1, append(fx.data, "--to", dir)...)
-		if left, _ := os.ReadDir(dir); len(left) > 0 || !strings.Contains(errs, "larger disk") {
-			t.Errorf("%v are left: %s", left, errs)
+		_, stderr := fx.runSalvage(1, append(fx.dataDirs, "--to", dir)...)
+		if leftovers, _ := os.ReadDir(dir); len(leftovers) > 0 || !strings.Contains(stderr, "larger disk") {
+			t.Errorf("%v are left: %s", leftovers, stderr)
 		}
 	})
 }
@@ -395,11 +403,11 @@ func TestSalvageRecoversJournaledFiles(t *testing.T) {
 	}
 
 	p.Kill()
-	(&salvageFixture{T: t, data: []string{p.Data}}).runOnCopy("a copy", func(fx *salvageFixture) {
-		to := filepath.Join(fx.TempDir(), "saved")
-		fx.runSalvage(0, fx.data[0], "--only", "/new", "--to", to)
+	(&salvageFixture{T: t, dataDirs: []string{p.Data}}).runOnCopy("a copy", func(fx *salvageFixture) {
+		target := filepath.Join(fx.TempDir(), "saved")
+		fx.runSalvage(0, fx.dataDirs[0], "--only", "/new", "--to", target)
 		for i := range files {
-			mustRead(fx.T, filepath.Join(to, fmt.Sprint(i)), seededBytes(uint64(i), 10+i*50))
+			mustRead(fx.T, filepath.Join(target, fmt.Sprint(i)), seededBytes(uint64(i), 10+i*50))
 		}
 	})
 }
@@ -419,10 +427,10 @@ func TestSalvageFallsBackToCheckpoint(t *testing.T) {
 	}
 
 	p.Terminate()
-	saved := checkpoint.Path(filepath.Join(p.Data, "checkpoint"))
-	must(t, os.RemoveAll(saved))
+	checkpointFile := checkpoint.Path(filepath.Join(p.Data, "checkpoint"))
+	must(t, os.RemoveAll(checkpointFile))
 	p.Restart()
-	waitUntil(t, "there is a new checkpoint", func() bool { _, err := os.Stat(saved); return err == nil })
+	waitUntil(t, "there is a new checkpoint", func() bool { _, err := os.Stat(checkpointFile); return err == nil })
 
 	f, err := os.OpenFile(p.Path("grows"), os.O_WRONLY|os.O_APPEND, 0)
 	must(t, err)
@@ -433,37 +441,37 @@ func TestSalvageFallsBackToCheckpoint(t *testing.T) {
 	p.Terminate()
 
 	fx.runOnCopy("a state that was put aside", func(fx *salvageFixture) {
-		_, err := badger.PutAside(filepath.Join(fx.data[0], "state"))
+		_, err := badger.PutAside(filepath.Join(fx.dataDirs[0], "state"))
 		must(fx.T, err)
-		fx.remove(0, "log", "checkpoint")
+		fx.removeParts(0, "log", "checkpoint")
 		fx.wantSalvaged(6) // nothing tells whether the peer has run since
 	})
 
 	t.Run("the target fills up", func(t *testing.T) {
-		fx, want := &salvageFixture{T: t, data: fx.data}, fx.want
+		fx, want := &salvageFixture{T: t, dataDirs: fx.dataDirs}, fx.want
 		dir := t.TempDir()
 		fx.mount("tmpfs", dir, "tmpfs", 0, "size=24m")
-		_, errs := fx.runSalvage(1, fx.data[0], "--to", dir)
-		left := harness.ReadTree(t, dir)
-		if left["dfs-salvage.unfinished"] == "" || !strings.Contains(errs, "only some of the files") {
-			t.Errorf("%v: %s", left, errs)
+		_, stderr := fx.runSalvage(1, fx.dataDirs[0], "--to", dir)
+		written := harness.ReadTree(t, dir)
+		if written["dfs-salvage.unfinished"] == "" || !strings.Contains(stderr, "only some of the files") {
+			t.Errorf("%v: %s", written, stderr)
 		}
-		for name, got := range left {
+		for name, got := range written {
 			if got[0] != 'd' && !strings.HasPrefix(want[name], got) {
 				t.Errorf("%s is %s", name, got)
 			}
 		}
 	})
 
-	fx.remove(0, "state")
+	fx.removeParts(0, "state")
 	log := fx.globFiles(0, "log/*.log")[0]
 	fx.flipBit(log, fx.logEntryOffsets(log)[1]+30)
 	fx.wantSalvaged(0)
 
-	fx.remove(0, "log")
+	fx.removeParts(0, "log")
 	delete(fx.want, "grows")
-	if _, r := fx.wantSalvaged(6); len(r.Missing) != 1 || r.Missing[0].Partial != "grows.partial" {
-		t.Errorf("%+v", r)
+	if _, report := fx.wantSalvaged(6); len(report.Missing) != 1 || report.Missing[0].Partial != "grows.partial" {
+		t.Errorf("%+v", report)
 	}
 }
 
@@ -471,32 +479,33 @@ func TestSalvageFallsBackToCheckpoint(t *testing.T) {
 func TestSalvagePrefersNewestEpoch(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "1s"}})
-	old, left := c.Peer(1), c.Peer(2)
-	must(t, os.WriteFile(old.Path("both"), seededBytes(1, 5000), 0o644))
-	mustCtl(t, old, "wait", "durable", old.Mount)
+	oldVoter, survivor := c.Peer(1), c.Peer(2)
+	must(t, os.WriteFile(oldVoter.Path("both"), seededBytes(1, 5000), 0o644))
+	mustCtl(t, oldVoter, "wait", "durable", oldVoter.Mount)
 
-	left.Terminate()
-	must(t, os.WriteFile(old.Path("old"), seededBytes(2, 5000), 0o644))
+	survivor.Terminate()
+	must(t, os.WriteFile(oldVoter.Path("old"), seededBytes(2, 5000), 0o644))
 	fx := newSalvageFixture(t, c)
-	before := fx.want
-	old.Terminate()
-	old.MarkRemoved()
+	oldEpochTree := fx.want
+	oldVoter.Terminate()
+	oldVoter.MarkRemoved()
 
-	left.Up()
-	recoverAlone(t, left)
-	must(t, os.WriteFile(left.Path("new"), seededBytes(3, 5000), 0o644))
-	fx.want = readTreeDetails(t, left.Mount, false)
-	left.Terminate()
+	survivor.Up()
+	recoverAlone(t, survivor)
+	must(t, os.WriteFile(survivor.Path("new"), seededBytes(3, 5000), 0o644))
+	fx.want = readTreeDetails(t, survivor.Mount, false)
+	survivor.Terminate()
 
-	if _, r := fx.wantSalvaged(0); !strings.Contains(strings.Join(r.Notes, " "), "--metadata-from "+old.Data) {
-		t.Errorf("%+v", r)
+	if _, report := fx.wantSalvaged(0); !strings.Contains(strings.Join(report.Notes, " "),
+		"--metadata-from "+oldVoter.Data) {
+		t.Errorf("%+v", report)
 	}
 	fx.runOnCopy("only a state that was closed", func(fx *salvageFixture) {
-		fx.remove(1, "log", "checkpoint")
+		fx.removeParts(1, "log", "checkpoint")
 		fx.wantSalvaged(0)
 	})
-	fx.want = before
-	fx.wantSalvaged(0, "--metadata-from", old.Data)
+	fx.want = oldEpochTree
+	fx.wantSalvaged(0, "--metadata-from", oldVoter.Data)
 
 	other := harness.Start(t, 1, harness.Options{}).Peer(1)
 	other.Terminate()
@@ -515,14 +524,14 @@ func TestSalvageReadsDataOfEveryRelease(t *testing.T) {
 		fx.wantSalvaged(0)
 
 		fx.runOnCopy("only the log", func(fx *salvageFixture) {
-			fx.remove(0, "state")
+			fx.removeParts(0, "state")
 			fx.wantSalvaged(0)
 		})
 
 		fx.runOnCopy("only a damaged state", func(fx *salvageFixture) {
-			fx.remove(0, "log")
+			fx.removeParts(0, "log")
 			table := fx.globFiles(0, "state/*/*.sst")[0]
-			sound, err := os.ReadFile(table)
+			original, err := os.ReadFile(table)
 			must(fx.T, err)
 			fx.flipBit(table, 100) // a later block may hold a logged extent, and be too large to be corrected
 			fx.wantSalvaged(0)
@@ -531,16 +540,16 @@ func TestSalvageReadsDataOfEveryRelease(t *testing.T) {
 			const places = 5
 			copied := 0
 			for i := 1; i < places; i++ {
-				b := slices.Clone(sound)
+				b := slices.Clone(original)
 				clear(b[len(b)*i/places:][:512])
 				must(fx.T, os.WriteFile(table, b, 0o600))
-				to := filepath.Join(fx.TempDir(), "saved")
-				out, _ := fx.runSalvage(6, fx.data[0], "--to", to)
-				for name, got := range readTreeDetails(fx.T, to, false) {
-					want, named := fx.want[name]
+				target := filepath.Join(fx.TempDir(), "saved")
+				out, _ := fx.runSalvage(6, fx.dataDirs[0], "--to", target)
+				for name, got := range readTreeDetails(fx.T, target, false) {
+					want, known := fx.want[name]
 					if got == want {
 						copied++
-					} else if named && got[0] != 'd' && got[:strings.LastIndex(got, " links")] !=
+					} else if known && got[0] != 'd' && got[:strings.LastIndex(got, " links")] !=
 						want[:strings.LastIndex(want, " links")] {
 						fx.Errorf("%s is %s, not %s:\n%s", name, got, want, out)
 					}

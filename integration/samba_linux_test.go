@@ -18,12 +18,12 @@ import (
 // isolatedSmbd returns a script that runs smbd without the mounts of other tests. The module glusterfs_fuse calls stat
 // on every mount, so it would wait for their frozen mounts, and wake their resting ones.
 func isolatedSmbd(t *testing.T) string {
-	const lines = `#!/usr/bin/env -S unshare --mount sh
+	const template = `#!/usr/bin/env -S unshare --mount sh
 		findmnt -rno TARGET | grep '^%[1]s/' | grep -v '^%[1]s/%[2]s' | xargs -r umount --lazy --no-canonicalize
 		exec '%[3]s' "$@"`
 	smbd, script := harness.NeedProgram(t, "smbd", "samba samba-vfs-modules"), filepath.Join(t.TempDir(), "smbd")
 	test, _, _ := strings.Cut(t.Name(), "/")
-	text := fmt.Sprintf(lines, filepath.Clean(os.TempDir()), test, smbd)
+	text := fmt.Sprintf(template, filepath.Clean(os.TempDir()), test, smbd)
 	harness.Shell(t, "", `printf '%s\n' "$1" > "$0"; chmod +x "$0"`, script, text) // os.WriteFile would risk ETXTBSY
 	return script
 }
@@ -44,14 +44,14 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 	smbd := isolatedSmbd(t)
 	smbclient := harness.NeedProgram(t, "smbclient", "smbclient")
 	config := harness.ConfigureSamba(t, dir, "nobody", "change notify = no\n"+shares)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 
-	var all sync.WaitGroup
-	all.Go(func() {
-		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			socket, err := c.(*net.TCPConn).File()
-			c.Close()
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			socket, err := conn.(*net.TCPConn).File()
+			conn.Close()
 			if err != nil {
 				t.Error(err)
 				continue
@@ -66,7 +66,7 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 				t.Error(err)
 				continue
 			}
-			all.Go(func() {
+			wg.Go(func() {
 				<-t.Context().Done()
 				syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // also its helpers
 				cmd.Wait()
@@ -75,8 +75,8 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 	})
 
 	t.Cleanup(func() {
-		l.Close()
-		all.Wait()
+		listener.Close()
+		wg.Wait()
 		if log, _ := os.ReadFile(filepath.Join(dir, "log")); t.Failed() {
 			t.Logf("smbd: %s", log)
 		}
@@ -84,7 +84,7 @@ func serveSamba(t *testing.T, dir, shares string) (client func(share string, arg
 
 	return func(share string, args ...string) *exec.Cmd {
 		cmd := exec.Command(smbclient, "//127.0.0.1/"+share, "--configfile", config, "--user", "nobody%secret",
-			"--port", fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
+			"--port", fmt.Sprint(listener.Addr().(*net.TCPAddr).Port))
 		cmd.Dir = dir
 		cmd.Args = append(cmd.Args, args...)
 		return cmd
@@ -98,7 +98,7 @@ func TestSambaServesFilesAndSnapshots(t *testing.T) {
 	dir := t.TempDir()
 	p, other := c.Peer(1), c.Peer(2)
 	must(t, os.Chmod(filepath.Dir(dir), 0o755)) // also above the mounts
-	const odd = `Ann's $(x) "photos" #1; a=b [é]`
+	const oddName = `Ann's $(x) "photos" #1; a=b [é]`
 
 	ctl := func(args ...string) string {
 		t.Helper()
@@ -109,16 +109,16 @@ func TestSambaServesFilesAndSnapshots(t *testing.T) {
 		return out
 	}
 
-	must(t, os.Mkdir(p.Path(odd), 0o755))
-	must(t, os.Chown(p.Path(odd), 65534, 65534))
-	must(t, os.Symlink(filepath.Join(dir, "smb.conf"), p.Path(odd, "out")))
+	must(t, os.Mkdir(p.Path(oddName), 0o755))
+	must(t, os.Chown(p.Path(oddName), 65534, 65534))
+	must(t, os.Symlink(filepath.Join(dir, "smb.conf"), p.Path(oddName, "out")))
 	shareConfig := func(dir string, flags ...string) string {
 		return ctl(append([]string{"serve", "samba", dir, "--print"}, flags...)...)
 	}
-	smb := startSamba(t, dir, shareConfig(p.Path(odd), "--user", "nobody", "--name", "photos")+
-		shareConfig(p.Path(odd), "--user", "nobody", "--name", "mapped", "--map-names")+
+	smb := startSamba(t, dir, shareConfig(p.Path(oddName), "--user", "nobody", "--name", "photos")+
+		shareConfig(p.Path(oddName), "--user", "nobody", "--name", "mapped", "--map-names")+
 		shareConfig(p.Mount, "--user", "nobody", "--name", "all", "--read-only")+
-		shareConfig(p.Path(odd), "--user", "root", "--name", "closed"))
+		shareConfig(p.Path(oddName), "--user", "root", "--name", "closed"))
 
 	mustSucceed := func(share, commands string) string {
 		t.Helper()
@@ -141,20 +141,20 @@ func TestSambaServesFilesAndSnapshots(t *testing.T) {
 		}
 	}
 
-	first := string(seededBytes(1, 3<<20))
-	must(t, os.WriteFile(filepath.Join(dir, "first"), []byte(first), 0o644))
+	firstContent := string(seededBytes(1, 3<<20))
+	must(t, os.WriteFile(filepath.Join(dir, "first"), []byte(firstContent), 0o644))
 	must(t, os.WriteFile(filepath.Join(dir, "note"), []byte("a stream"), 0o644))
 	mustSucceed("photos", `mkdir sub; put first new; put note new:note; rename new sub\letter; put note gone`)
-	wantFile(other.Path(odd, "sub", "letter"), first)
+	wantFile(other.Path(oddName, "sub", "letter"), firstContent)
 	mustSucceed("photos", `get sub\letter:note stream`)
 	wantFile(filepath.Join(dir, "stream"), "a stream")
 
-	if info, err := os.Stat(p.Path(odd, "gone")); err != nil || info.Mode() != 0o644 {
+	if info, err := os.Stat(p.Path(oddName, "gone")); err != nil || info.Mode() != 0o644 {
 		t.Errorf("a new file: %v, %v", info, err)
 	}
 	mustSucceed("photos", `mkdir mac; put note mac\._x; del mac\*; rmdir mac`)
 	mustSucceed("mapped", "put note 10\uf02215") // as a Mac sends a colon
-	wantFile(other.Path(odd, "10:15"), "a stream")
+	wantFile(other.Path(oddName, "10:15"), "a stream")
 	mustSucceed("mapped", "put note a\uf022b; get A\uf022B -")
 	if out := mustSucceed("mapped", "ls"); !strings.Contains(out, "10\uf02215") {
 		t.Errorf("a name with a colon:\n%s", out)
@@ -175,20 +175,21 @@ func TestSambaServesFilesAndSnapshots(t *testing.T) {
 
 	ctl("snapshot", "create", p.Mount) // counts until a nearer directory has snapshots
 	harness.NeedProgram(t, "restic", "restic")
-	backUp(t, []string{backupPassword}, p.Path(odd), "--to", t.TempDir()) // its snapshot stays as during the run
+	backUp(t, []string{backupPassword}, p.Path(oddName), "--to", t.TempDir()) // its snapshot stays as during the run
 	mustSucceed("photos", "get "+previousVersions(1)[0]+`\sub\letter above`)
-	wantFile(filepath.Join(dir, "above"), first)
+	wantFile(filepath.Join(dir, "above"), firstContent)
 
-	ctl("snapshot", "create", p.Path(odd))
-	must(t, os.WriteFile(other.Path(odd, "sub", "letter"), []byte("second"), 0o644))
+	ctl("snapshot", "create", p.Path(oddName))
+	must(t, os.WriteFile(other.Path(oddName, "sub", "letter"), []byte("second"), 0o644))
 	mustSucceed("photos", "del gone")
-	ctl("snapshot", "create", p.Path(odd), "2001-02-03T04-05-06Z") // a default name could be that of the same second
-	ctl("snapshot", "create", p.Path(odd), "named")
-	must(t, os.WriteFile(other.Path(odd, "sub", "letter"), []byte("third"), 0o644))
+	// A default name could be that of the same second.
+	ctl("snapshot", "create", p.Path(oddName), "2001-02-03T04-05-06Z")
+	ctl("snapshot", "create", p.Path(oddName), "named")
+	must(t, os.WriteFile(other.Path(oddName, "sub", "letter"), []byte("third"), 0o644))
 	versions := previousVersions(2)
 	mustSucceed("photos", fmt.Sprintf(`get %s\sub\letter 1; get %s\sub\letter 2; get sub\letter 3; get %[1]s\gone 4`,
 		versions[0], versions[1]))
-	for i, want := range []string{first, "second", "third", "a stream"} {
+	for i, want := range []string{firstContent, "second", "third", "a stream"} {
 		wantFile(filepath.Join(dir, fmt.Sprint(i+1)), want)
 	}
 
@@ -199,7 +200,7 @@ func TestSambaServesFilesAndSnapshots(t *testing.T) {
 	mustSucceed("all", "ls")
 
 	mustSucceed("photos", "mkdir limited")
-	if out := ctl("quota", "set", p.Path(odd, "limited"), "bytes=1G"); !strings.Contains(out, "by copying it") {
+	if out := ctl("quota", "set", p.Path(oddName, "limited"), "bytes=1G"); !strings.Contains(out, "by copying it") {
 		t.Errorf("quota set does not say how to move folders: %s", out)
 	}
 	wantFailure("photos", `rename sub limited\sub`, "NOT_SAME_DEVICE")

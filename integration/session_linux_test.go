@@ -24,7 +24,7 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 		p = c.Peer(3)
 	}
 	other := c.Peer(1)
-	daemon := p.Daemon()
+	daemonPID := p.Daemon()
 
 	must := func(err error) {
 		t.Helper()
@@ -34,10 +34,10 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 	}
 
 	must(os.MkdirAll(p.Path("home/work"), 0o755))
-	here, err := os.Open(p.Path("home")) // stands for a program's working directory
+	workDir, err := os.Open(p.Path("home")) // stands for a program's working directory
 	must(err)
-	defer here.Close()
-	mode := func(peer *harness.Peer, name string, want os.FileMode) {
+	defer workDir.Close()
+	wantMode := func(peer *harness.Peer, name string, want os.FileMode) {
 		t.Helper()
 		if info, err := os.Stat(peer.Path(name)); err != nil || info.Mode().Perm() != want {
 			t.Errorf("%s: %v, %v instead of %v", peer.Path(name), info, err, want)
@@ -53,20 +53,20 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 	_, err = draft.WriteString(" and what was not flushed")
 	must(err)
 
-	doomed, err := os.Create(p.Path("doomed"))
+	removedFile, err := os.Create(p.Path("doomed"))
 	must(err)
-	defer doomed.Close()
-	_, err = doomed.WriteString("doomed")
+	defer removedFile.Close()
+	_, err = removedFile.WriteString("doomed")
 	must(err)
-	must(doomed.Sync())
+	must(removedFile.Sync())
 	must(os.WriteFile(p.Path("shared"), []byte("old"), 0o644))
 
 	// Programs work in the peer's mount when it falls silent and when it wakes.
-	var work sync.WaitGroup
+	var wg sync.WaitGroup
 	stop := make(chan struct{})
-	made := make([]int, 4)
-	for k := range made {
-		work.Go(func() {
+	filesWritten := make([]int, 4)
+	for k := range filesWritten {
+		wg.Go(func() {
 			for i := 0; ; i++ {
 				select {
 				case <-stop:
@@ -78,7 +78,7 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 					t.Errorf("a program in the mount that slept: %v", err)
 					return
 				}
-				made[k] = i + 1
+				filesWritten[k] = i + 1
 			}
 		})
 	}
@@ -103,10 +103,10 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 	}
 	sleep(time.Second)
 	close(stop)
-	work.Wait()
+	wg.Wait()
 
 	must(draft.Chmod(0o640)) // the delegation has ended, so others see this at once
-	mode(other, "draft", 0o640)
+	wantMode(other, "draft", 0o640)
 	_, err = draft.WriteString(", and after")
 	must(err)
 	must(draft.Close())
@@ -115,16 +115,16 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 		t.Errorf("the draft reads %q, %v", got, err)
 	}
 
-	if fd, err := syscall.Openat(int(here.Fd()), "work", syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0); err != nil {
+	if fd, err := syscall.Openat(int(workDir.Fd()), "work", syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0); err != nil {
 		t.Errorf("the working directory is lost: %v", err)
 	} else {
 		syscall.Close(fd)
 	}
 
-	n := 0
-	for k := range made {
-		for i := range made[k] {
-			n++
+	total := 0
+	for k := range filesWritten {
+		for i := range filesWritten[k] {
+			total++
 			name := fmt.Sprintf("%d-%d", k, i)
 			if got, err := os.ReadFile(other.Path("home", "work", name)); err != nil ||
 				!bytes.Equal(got, seededBytes(uint64(i), 1+i*911%40_000)) {
@@ -132,11 +132,11 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d files were written around the pause", n)
+	t.Logf("%d files were written around the pause", total)
 
 	p.WaitReady()
 	c.WaitHealthy()
-	if p.Daemon() != daemon {
+	if p.Daemon() != daemonPID {
 		t.Error("the daemon was started anew")
 	}
 	if log, err := os.ReadFile(p.Log); err != nil || !bytes.Contains(log, []byte("a new one begins")) {

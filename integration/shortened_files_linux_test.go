@@ -16,10 +16,12 @@ import (
 func TestStatusNamesShortenedFiles(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
-	old := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Programs })
-	d := harness.NewLoopDisk(t, "ext4", 4<<30)
+	releaseIndex := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
+		return r.Level == level.Programs
+	})
+	loopDisk := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 2,
-		harness.Options{Data: filepath.Join(d.Dir, "peers"), From: harness.Releases[old].Programs(t)})
+		harness.Options{Data: filepath.Join(loopDisk.Dir, "peers"), From: harness.Releases[releaseIndex].Programs(t)})
 	fx := clusterFixture{c, t}
 	p := c.Peer(1)
 
@@ -28,27 +30,27 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 		if cut == 10 {
 			t.Fatalf("the power cuts have taken only %q", lost)
 		}
-		name := func(k int) string { return fmt.Sprint("f-", cut, "-", k) }
+		fileName := func(k int) string { return fmt.Sprint("f-", cut, "-", k) }
 		for k := range 8 {
-			fx.must(writeFile(p.Path(name(k)), seededBytes(1, 64<<10)))
+			fx.must(writeFile(p.Path(fileName(k)), seededBytes(1, 64<<10)))
 		}
 
-		d.CutPower(t)
+		loopDisk.CutPower(t)
 		c.KillAll()
-		d.Replug(t)
+		loopDisk.Replug(t)
 		c.RestartAll()
 		c.WaitHealthy()
 
 		for k := range 8 {
-			got, err := os.ReadFile(p.Path(name(k)))
+			got, err := os.ReadFile(p.Path(fileName(k)))
 			fx.must(err)
 			if len(got) == 0 {
-				lost = append(lost, name(k))
+				lost = append(lost, fileName(k))
 			}
 		}
 	}
 
-	update := func(p *harness.Peer) {
+	updatePeer := func(p *harness.Peer) {
 		p.Terminate()
 		p.From = harness.Program("")
 		p.Restart()
@@ -58,15 +60,15 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 		t.Helper()
 		waitUntil(t, fmt.Sprintf("%s names %q", p.Name(), want), func() bool {
 			return slices.EqualFunc(p.Status().Shortened.Files, want,
-				func(got admin.Path, name string) bool { return string(got) == "/"+name })
+				func(got admin.Path, fileName string) bool { return string(got) == "/"+fileName })
 		})
 	}
 
-	update(p)
+	updatePeer(p)
 	awaitShortened(p, lost)
 	fx.ctl(1, 0, "  "+p.Path(lost[0])+"\n", "status")
 
-	update(c.Peer(2))
+	updatePeer(c.Peer(2))
 	waitUntil(t, "the level rises", func() bool { return p.Status().Cluster.FormatLevel >= level.OnlyCopy })
 	fx.must(writeFile(p.Path(lost[0]), seededBytes(1, 64<<10)), os.Remove(p.Path(lost[1])))
 	fx.ctl(1, 0, "accepted 1 shortened file\n", "repair", "accept", p.Path(lost[2]))

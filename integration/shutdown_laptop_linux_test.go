@@ -26,14 +26,14 @@ func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
 	c.WaitHealthy()
 	laptop.Host().LimitBandwidth(10)
 
-	for _, cut := range []bool{false, true} {
+	for _, isolated := range []bool{false, true} {
 		files := testenv.ByTier(10, 10, 200)
-		dir := fmt.Sprint("cut ", cut)
+		dir := fmt.Sprint("cut ", isolated)
 		must(t, os.Mkdir(laptop.Path(dir), 0o755))
 		for i := range files {
 			must(t, os.WriteFile(laptop.Path(dir, fmt.Sprint(i)), seededBytes(uint64(i), 200_000), 0o644))
 		}
-		if cut {
+		if isolated {
 			c.Isolate(2)
 		}
 

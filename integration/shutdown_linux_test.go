@@ -25,40 +25,40 @@ func TestSIGTERMDuringWritesKeepsClosedFiles(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
 	busy, other := c.Peer(1), c.Peer(2)
-	drive := deviceOf(t, busy.Mount)
+	driveDevice := deviceOf(t, busy.Mount)
 
 	var mu sync.Mutex
-	closed := map[string][]byte{}
-	enough := make(chan struct{})
+	closedFiles := map[string][]byte{}
+	enoughWritten := make(chan struct{})
 	var writer sync.WaitGroup
 	writer.Go(func() {
 		for i := 0; ; i++ {
 			name := fmt.Sprintf("f%d", i)
 			data := seededBytes(uint64(i), 1+i*997%50_000)
-			if err := writeOnDevice(drive, busy.Path(name), data); err != nil {
+			if err := writeOnDevice(driveDevice, busy.Path(name), data); err != nil {
 				return // unmounted
 			}
 			mu.Lock()
-			closed[name] = data
+			closedFiles[name] = data
 			mu.Unlock()
 			if i == 50 {
-				close(enough)
+				close(enoughWritten)
 			}
 		}
 	})
 
-	<-enough
+	<-enoughWritten
 	code, took := busy.Terminate()
 	writer.Wait()
 	if code != 0 || took > 10*time.Second {
 		t.Errorf("exit code %d after %v", code, took)
 	}
-	if left := harness.Mounts(busy.Mount); len(left) > 0 {
-		t.Errorf("still mounted: %v", left)
+	if leftoverMounts := harness.Mounts(busy.Mount); len(leftoverMounts) > 0 {
+		t.Errorf("still mounted: %v", leftoverMounts)
 	}
 
 	lost := 0
-	for name, want := range closed {
+	for name, want := range closedFiles {
 		if got, err := os.ReadFile(other.Path(name)); err != nil || !bytes.Equal(got, want) {
 			lost++
 			if lost <= 5 {
@@ -67,7 +67,7 @@ func TestSIGTERMDuringWritesKeepsClosedFiles(t *testing.T) {
 		}
 	}
 	if lost > 0 {
-		t.Errorf("%d of %d files lost", lost, len(closed))
+		t.Errorf("%d of %d files lost", lost, len(closedFiles))
 	}
 
 	// The mount point is an ordinary directory again. The writer may have created one file in it.
@@ -113,8 +113,8 @@ func TestSIGTERMEndsPeerWithoutQuorum(t *testing.T) {
 	if code, took := c.Peer(1).Terminate(); code != 0 || took > 10*time.Second {
 		t.Errorf("exit code %d after %v", code, took)
 	}
-	if left := harness.Mounts(c.Peer(1).Mount); len(left) > 0 {
-		t.Errorf("still mounted: %v", left)
+	if leftoverMounts := harness.Mounts(c.Peer(1).Mount); len(leftoverMounts) > 0 {
+		t.Errorf("still mounted: %v", leftoverMounts)
 	}
 	c.RestartAll()
 }
@@ -132,24 +132,24 @@ func TestStaleMountIsCleared(t *testing.T) {
 	}
 
 	p.Kill()
-	if left := harness.Mounts(p.Mount); len(left) != 1 {
-		t.Fatalf("a killed daemon leaves %v", left)
+	if mounts := harness.Mounts(p.Mount); len(mounts) != 1 {
+		t.Fatalf("a killed daemon leaves %v", mounts)
 	}
 
-	for killed := time.Now(); ; {
-		asked := time.Since(killed) // before the call, so that a delay of this process cannot make an answer late
+	for killTime := time.Now(); ; {
+		elapsed := time.Since(killTime) // before the call, so that a delay of this process cannot make an answer late
 		_, err := os.Stat(p.Path("kept"))
 		if errors.Is(err, syscall.ENOTCONN) {
 			break
 		}
-		if asked > 2*time.Second { // a lease and a margin; a kernel caches names for ten seconds
-			t.Fatalf("%v after its daemon was killed the mount still says: %v", asked, err)
+		if elapsed > 2*time.Second { // a lease and a margin; a kernel caches names for ten seconds
+			t.Fatalf("%v after its daemon was killed the mount still says: %v", elapsed, err)
 		}
 	}
 
 	p.Restart()
-	if left := harness.Mounts(p.Mount); len(left) != 1 {
-		t.Errorf("mounted %v", left)
+	if mounts := harness.Mounts(p.Mount); len(mounts) != 1 {
+		t.Errorf("mounted %v", mounts)
 	}
 	if got, err := os.ReadFile(p.Path("kept")); err != nil || string(got) != "x" {
 		t.Errorf("%q, %v", got, err)
@@ -165,13 +165,13 @@ func TestCrashedDaemonComesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	first := p.Daemon()
-	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
+	firstPID := p.Daemon()
+	if err := syscall.Kill(firstPID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for p.Daemon() == first || p.Daemon() == 0 {
+	for p.Daemon() == firstPID || p.Daemon() == 0 {
 		select {
 		case <-tick.C:
 		case <-t.Context().Done():
@@ -200,36 +200,36 @@ func TestUnkillableDaemonIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	first := p.Daemon()
-	var work sync.WaitGroup
-	defer work.Wait()
-	for try := 0; !isInvalidating(first); try++ {
+	firstPID := p.Daemon()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for attempt := 0; !isInvalidating(firstPID); attempt++ {
 		frozen.FreezeDaemon() // delays the release of changes
 		for i := range 2 {
 			// Fails if this call is what blocks the kernel.
-			work.Go(func() { _ = os.Mkdir(p.Path("d", fmt.Sprint("here", try, i)), 0o755) })
-			work.Go(func() { _ = os.Mkdir(other.Path("d", fmt.Sprint("there", try, i)), 0o755) })
+			wg.Go(func() { _ = os.Mkdir(p.Path("d", fmt.Sprint("here", attempt, i)), 0o755) })
+			wg.Go(func() { _ = os.Mkdir(other.Path("d", fmt.Sprint("there", attempt, i)), 0o755) })
 		}
 
-		for end := time.Now().Add(time.Second); time.Now().Before(end) && !isInvalidating(first); {
+		for deadline := time.Now().Add(time.Second); time.Now().Before(deadline) && !isInvalidating(firstPID); {
 			time.Sleep(time.Millisecond)
 		}
-		if !isInvalidating(first) {
+		if !isInvalidating(firstPID) {
 			frozen.Thaw()
-			work.Wait()
+			wg.Wait()
 		}
-		if try == 20 {
+		if attempt == 20 {
 			t.Fatal("the kernel never waits")
 		}
 	}
 
-	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
+	if err := syscall.Kill(firstPID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	frozen.Thaw()
-	for end := time.Now().Add(20 * time.Second); p.Daemon() == first ||
+	for deadline := time.Now().Add(20 * time.Second); p.Daemon() == firstPID ||
 		p.Daemon() == 0; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
+		if time.Now().After(deadline) {
 			unix.Unmount(p.Path(), unix.MNT_FORCE) // otherwise the test itself would never end
 			t.Fatal("no other daemon")
 		}
@@ -266,8 +266,8 @@ func TestInterruptedDevLeavesNoProcessOrMount(t *testing.T) {
 	if err := dev.Start(); err != nil {
 		t.Fatal(err)
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- dev.Wait() }()
+	exited := make(chan error, 1)
+	go func() { exited <- dev.Wait() }()
 
 	t.Cleanup(func() {
 		dev.Process.Kill()
@@ -284,17 +284,17 @@ func TestInterruptedDevLeavesNoProcessOrMount(t *testing.T) {
 
 	select {
 	case <-out.found:
-	case err := <-ended:
+	case err := <-exited:
 		t.Fatalf("it ended: %v\n%s", err, out.String())
 	}
 
-	mnt := func(i int, elem ...string) string {
+	mountPath := func(i int, elem ...string) string {
 		return filepath.Join(append([]string{dir, fmt.Sprint(i), "mnt"}, elem...)...)
 	}
-	if err := os.WriteFile(mnt(1, "a"), []byte("x"), 0o644); err != nil {
+	if err := os.WriteFile(mountPath(1, "a"), []byte("x"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := os.ReadFile(mnt(3, "a")); err != nil || string(got) != "x" {
+	if got, err := os.ReadFile(mountPath(3, "a")); err != nil || string(got) != "x" {
 		t.Fatalf("%q, %v", got, err)
 	}
 
@@ -303,19 +303,19 @@ func TestInterruptedDevLeavesNoProcessOrMount(t *testing.T) {
 	for _, pid := range harness.Processes(data) {
 		syscall.Kill(pid, syscall.SIGKILL)
 	}
-	if err := os.WriteFile(mnt(3, "b"), []byte("y"), 0o644); err != nil {
+	if err := os.WriteFile(mountPath(3, "b"), []byte("y"), 0o644); err != nil {
 		t.Errorf("with a peer away: %v", err)
 	}
 
 	dev.Process.Signal(syscall.SIGINT)
-	if err := <-ended; err != nil {
+	if err := <-exited; err != nil {
 		t.Errorf("dev: %v", err)
 	}
-	if left := harness.Processes(dir); len(left) > 0 {
-		t.Errorf("processes left: %v", left)
+	if leftovers := harness.Processes(dir); len(leftovers) > 0 {
+		t.Errorf("processes left: %v", leftovers)
 	}
-	if left := harness.Mounts(dir); len(left) > 0 {
-		t.Errorf("mounts left: %v", left)
+	if leftovers := harness.Mounts(dir); len(leftovers) > 0 {
+		t.Errorf("mounts left: %v", leftovers)
 	}
 }
 

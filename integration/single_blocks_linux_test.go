@@ -12,7 +12,7 @@ import (
 
 func TestSingleBlocksAreReadDespiteRotAndLoss(t *testing.T) {
 	harness.Parallel(t)
-	readDamagedSingleBlocks(t, harness.Start(t, 3, harness.Options{}))
+	checkDamagedSingleBlocks(t, harness.Start(t, 3, harness.Options{}))
 }
 
 // The older peers do not know the request for many extents.
@@ -27,7 +27,7 @@ func TestSingleBlocksAreReadBesideOlderPeers(t *testing.T) {
 	newer.Restart()
 	c.WaitHealthy()
 
-	readDamagedSingleBlocks(t, c)
+	checkDamagedSingleBlocks(t, c)
 }
 
 func TestSingleBlocksAreCached(t *testing.T) {
@@ -51,9 +51,9 @@ func TestSingleBlocksAreCached(t *testing.T) {
 	}
 }
 
-// readDamagedSingleBlocks spoils some replicas of a file's blocks on each peer, and reads the file everywhere. Then it
+// checkDamagedSingleBlocks spoils some replicas of a file's blocks on each peer, and reads the file everywhere. Then it
 // reads another file after the loss of a peer.
-func readDamagedSingleBlocks(t *testing.T, c *harness.Cluster) {
+func checkDamagedSingleBlocks(t *testing.T, c *harness.Cluster) {
 	writer := c.Peer(2)
 	must(t, os.Mkdir(writer.Path("blocks"), 0o755))
 	mustCtl(t, writer, "layout", "set", writer.Path("blocks"), "unit=512")

@@ -18,33 +18,34 @@ import (
 // one moment to the next.
 func TestSlowMachinesAndLinksCauseNoErrors(t *testing.T) {
 	harness.Parallel(t)
-	const pauses = "a twentieth of each second"
-	each := func(slow func(*harness.Peer) func()) func(*harness.Cluster) {
+	const stutterCase = "a twentieth of each second"
+	onEachPeer := func(slowDown func(*harness.Peer) func()) func(*harness.Cluster) {
 		return func(c *harness.Cluster) {
 			for _, p := range c.Peers() {
-				slow(p)
+				slowDown(p)
 			}
 		}
 	}
 
-	for _, test := range []struct {
-		name string
-		opts harness.Options
-		slow func(*harness.Cluster)
+	for _, tc := range []struct {
+		name     string
+		opts     harness.Options
+		slowDown func(*harness.Cluster)
 	}{
-		{"a twentieth of a core", harness.Options{}, each(func(p *harness.Peer) func() { return p.Throttle(20) })},
-		{pauses, harness.Options{Env: oldKernelEnv},
-			each(func(p *harness.Peer) func() { return p.Stutter(20, time.Second) })},
+		{"a twentieth of a core", harness.Options{},
+			onEachPeer(func(p *harness.Peer) func() { return p.Throttle(20) })},
+		{stutterCase, harness.Options{Env: oldKernelEnv},
+			onEachPeer(func(p *harness.Peer) func() { return p.Stutter(20, time.Second) })},
 		{"far and lossy", harness.Options{Net: true, Far: true},
 			func(c *harness.Cluster) { c.SetDelayAndLoss(300*time.Millisecond, 0.02) }},
 		{"a round trip of 1.8 s", harness.Options{Net: true, Far: true},
 			func(c *harness.Cluster) { c.SetDelayAndLoss(900*time.Millisecond, 0) }},
 	} {
-		t.Run(test.name, func(t *testing.T) {
+		t.Run(tc.name, func(t *testing.T) {
 			harness.Parallel(t)
 			tree := makeMixedTree(t)
-			test.opts.Copies = 2 // so some reads need another peer
-			c := harness.Start(t, 3, test.opts)
+			tc.opts.Copies = 2 // so some reads need another peer
+			c := harness.Start(t, 3, tc.opts)
 			writer := otherPeers(c, c.Leader(t, c.Peer(1)))[0]
 
 			// The task outlasts several renewals of its session, and must not be started again.
@@ -55,12 +56,12 @@ func TestSlowMachinesAndLinksCauseNoErrors(t *testing.T) {
 			}
 
 			defer logFaultCounts(t, c)
-			var early sync.WaitGroup
-			defer early.Wait()
-			if test.name == pauses { // the sessions of these two tasks begin before any delay is measured
+			var earlyTasks sync.WaitGroup
+			defer earlyTasks.Wait()
+			if tc.name == stutterCase { // the sessions of these two tasks begin before any delay is measured
 				id := submitTask(writer, "--at-most-once", "--", "sleep", "15")
 				awaitRunning(t, writer, id)
-				early.Go(func() {
+				earlyTasks.Go(func() {
 					runOnce()
 					if out, code := writer.Ctl("task", "wait", id); code != 0 {
 						t.Errorf("the running task ended with %d: %s", code, out)
@@ -68,15 +69,15 @@ func TestSlowMachinesAndLinksCauseNoErrors(t *testing.T) {
 				})
 			}
 
-			test.slow(c)
-			began := time.Now()
+			tc.slowDown(c)
+			start := time.Now()
 			if out, err := exec.Command("cp", "-r", tree, writer.Path("tree")).CombinedOutput(); err != nil {
 				t.Fatalf("cp: %v\n%s", err, out)
 			}
 			if out, err := exec.Command("sync", writer.Path("tree", "large")).CombinedOutput(); err != nil {
 				t.Fatalf("sync: %v\n%s", err, out)
 			}
-			t.Logf("copied after %v", time.Since(began).Round(time.Second))
+			t.Logf("copied after %v", time.Since(start).Round(time.Second))
 
 			for _, p := range otherPeers(c, writer) {
 				harness.WantSameTree(t, p.Mount, harness.ReadTree(t, p.Path("tree")), harness.ReadTree(t, tree))
@@ -84,7 +85,7 @@ func TestSlowMachinesAndLinksCauseNoErrors(t *testing.T) {
 					os.Remove(p.Path("note"))); err != nil {
 					t.Error(err)
 				}
-				t.Logf("read and changed on another mount after %v", time.Since(began).Round(time.Second))
+				t.Logf("read and changed on another mount after %v", time.Since(start).Round(time.Second))
 			}
 			runOnce()
 		})

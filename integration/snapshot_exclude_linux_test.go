@@ -25,22 +25,22 @@ func checkExcludedDirectories(t *testing.T, c *harness.Cluster) {
 	p, q := c.Peer(1), c.Peer(2)
 	house, camera := q.Path("house"), q.Path("house", "yard", "camera")
 	must(t, os.MkdirAll(camera+"/day", 0o755))
-	shell := func(script, want string) {
+	wantOutput := func(script, want string) {
 		t.Helper()
 		if got := strings.Join(strings.Fields(harness.Shell(t, p.Path("house"), script)), " "); got != want {
 			t.Fatalf("%s gives %q, want %q", script, got, want)
 		}
 	}
 
-	shell("mkdir docs; echo old | tee docs/f yard/plan > yard/camera/clip; ln yard/camera/clip best", "")
+	wantOutput("mkdir docs; echo old | tee docs/f yard/plan > yard/camera/clip; ln yard/camera/clip best", "")
 	wantSnapshotCmd(t, q, 0, camera+" is left out", "exclude", camera+"/")
 	wantSnapshotCmd(t, q, 0, "still left out, because it lies in "+camera, "include", camera+"/day")
 	wantSnapshotCmd(t, q, 2, "schedule DIR off", "exclude", q.Mount)
 
 	name := awaitScheduledSnapshot(t, q, "house")
 	takeSnapshot(t, q, "house", "whole")
-	shell("echo new | tee docs/f yard/plan > yard/camera/clip", "")
-	shell("cd .snapshots/"+name+"; ls yard; cat best ../whole/yard/camera/clip", "plan old old")
+	wantOutput("echo new | tee docs/f yard/plan > yard/camera/clip", "")
+	wantOutput("cd .snapshots/"+name+"; ls yard; cat best ../whole/yard/camera/clip", "plan old old")
 
 	if out, _ := q.Ctl("status"); !strings.Contains(out, "leave out "+camera) {
 		t.Errorf("the status:\n%s", out)
@@ -58,18 +58,18 @@ func checkExcludedDirectories(t *testing.T, c *harness.Cluster) {
 	// Restores follow the record of the snapshot, not the present setting.
 	wantSnapshotCmd(t, q, 0, "is included in the next", "include", camera)
 	wantSnapshotCmd(t, q, 0, camera+" stays as it is", "restore", house, name)
-	shell("cat docs/f yard/plan yard/camera/clip", "old old new")
+	wantOutput("cat docs/f yard/plan yard/camera/clip", "old old new")
 
-	shell("mkdir shed; mv yard/camera shed/moved; mkdir yard/camera; echo other > yard/camera/clip", "")
+	wantOutput("mkdir shed; mv yard/camera shed/moved; mkdir yard/camera; echo other > yard/camera/clip", "")
 	wantSnapshotCmd(t, q, 0, house+"/shed stays as it is", "restore", house, name)
-	shell("cat shed/moved/clip yard/camera/clip", "new other")
+	wantOutput("cat shed/moved/clip yard/camera/clip", "new other")
 
-	shell("rm -r docs; mv shed/moved docs", "")
+	wantOutput("rm -r docs; mv shed/moved docs", "")
 	for _, path := range []string{house, house + "/docs", house + "/docs/f"} {
 		wantSnapshotCmd(t, q, 7, "nothing has changed", "restore", path, name)
 	}
 	wantSnapshotCmd(t, q, 0, "restored", "restore", house+"/docs", name, "--to", house+"/copy")
-	shell("ls -A; cat docs/clip copy/f", "best copy docs shed yard new old")
+	wantOutput("ls -A; cat docs/clip copy/f", "best copy docs shed yard new old")
 	ctlOK(t, q, "snapshot", "schedule", house, "off")
 }
 

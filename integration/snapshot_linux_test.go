@@ -36,12 +36,12 @@ func TestSnapshotsKeepConsistentStates(t *testing.T) {
 	t.Run("faults and space", func(t *testing.T) { checkSnapshotSurvivesFaults(t, c) })
 }
 
-func takeSnapshot(t *testing.T, p *harness.Peer, dir string, args ...string) (s admin.SnapshotTaken) {
+func takeSnapshot(t *testing.T, p *harness.Peer, dir string, args ...string) (snapshot admin.SnapshotTaken) {
 	t.Helper()
-	if code := p.CtlJSON(&s, append([]string{"snapshot", "create", p.Path(dir)}, args...)...); code != 0 {
+	if code := p.CtlJSON(&snapshot, append([]string{"snapshot", "create", p.Path(dir)}, args...)...); code != 0 {
 		t.Fatalf("snapshot create %s %q: exit code %d", dir, args, code)
 	}
-	return s
+	return snapshot
 }
 
 // wantSnapshotCmd runs a command of dfsctl snapshot, and checks its exit code and a part of its output.
@@ -56,7 +56,7 @@ func wantSnapshotCmd(t *testing.T, p *harness.Peer, code int, text string, args 
 // those that were closed before it, and no file without all earlier ones.
 func checkSnapshotOfAllMounts(t *testing.T, c *harness.Cluster) {
 	must(t, os.Mkdir(c.Peer(1).Path("ring"), 0o755))
-	name := func(n int) string { return filepath.Join(fmt.Sprint(n%3), fmt.Sprint(n)) }
+	fileName := func(n int) string { return filepath.Join(fmt.Sprint(n%3), fmt.Sprint(n)) }
 	for i, p := range c.Peers() {
 		must(t, os.Mkdir(p.Path("ring", fmt.Sprint(i)), 0o755))
 	}
@@ -65,15 +65,15 @@ func checkSnapshotOfAllMounts(t *testing.T, c *harness.Cluster) {
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	defer stop()
-	var closed atomic.Int64
+	var closedFiles atomic.Int64
 	writer.Go(func() {
 		for n := 0; ctx.Err() == nil; n++ {
-			if err := os.WriteFile(c.Peer(n%3+1).Path("ring", name(n)),
+			if err := os.WriteFile(c.Peer(n%3+1).Path("ring", fileName(n)),
 				seededBytes(uint64(n), 600), 0o644); err != nil {
 				t.Error(err)
 				return
 			}
-			closed.Add(1)
+			closedFiles.Add(1)
 		}
 	})
 
@@ -81,38 +81,39 @@ func checkSnapshotOfAllMounts(t *testing.T, c *harness.Cluster) {
 	if harness.Soak() {
 		rounds = 30
 	}
-	before := map[string]int{}
+	closedBefore := map[string]int{}
 	for round := range rounds {
-		had := closed.Load()
-		waitUntil(t, "more files are written", func() bool { return closed.Load() > had+10 || t.Failed() })
-		had = closed.Load()
-		began := time.Now()
-		s, err := c.Peer(round%3+1).Admin.CreateSnapshot(ctx, "/ring", fmt.Sprint(round), false)
+		closedCount := closedFiles.Load()
+		waitUntil(t, "more files are written", func() bool { return closedFiles.Load() > closedCount+10 || t.Failed() })
+		closedCount = closedFiles.Load()
+		start := time.Now()
+		snapshot, err := c.Peer(round%3+1).Admin.CreateSnapshot(ctx, "/ring", fmt.Sprint(round), false)
 		must(t, err)
-		t.Logf("a snapshot took %v; it missed %q", time.Since(began), s.Missed)
-		if len(s.Missed) == 0 { // otherwise it promises nothing
-			before[string(s.At)] = int(had)
+		t.Logf("a snapshot took %v; it missed %q", time.Since(start), snapshot.Missed)
+		if len(snapshot.Missed) == 0 { // otherwise it promises nothing
+			closedBefore[string(snapshot.At)] = int(closedCount)
 		}
 	}
 
 	stop()
 	writer.Wait()
-	if len(before) == 0 {
+	if len(closedBefore) == 0 {
 		t.Fatal("no snapshot has reached all mounts")
 	}
 
-	for at, had := range before {
-		files, err := filepath.Glob(c.Peer(2).Path(at, "*", "*"))
-		if err != nil || len(files) < had {
-			t.Errorf("%s has %d files, and %d were closed before it (%v)", at, len(files), had, err)
+	for snapshotDir, closedCount := range closedBefore {
+		files, err := filepath.Glob(c.Peer(2).Path(snapshotDir, "*", "*"))
+		if err != nil || len(files) < closedCount {
+			t.Errorf("%s has %d files, and %d were closed before it (%v)", snapshotDir, len(files), closedCount, err)
 		}
 		for n := range files {
-			info, err := os.Stat(c.Peer(2).Path(at, name(n)))
-			if err != nil || (info.Size() != 600 && (n < len(files)-1 || n < had)) { // the last one may have been open
-				t.Fatalf("%s has %d files, but not the whole file %d: %v", at, len(files), n, err)
+			info, err := os.Stat(c.Peer(2).Path(snapshotDir, fileName(n)))
+			// The last one may have been open.
+			if err != nil || (info.Size() != 600 && (n < len(files)-1 || n < closedCount)) {
+				t.Fatalf("%s has %d files, but not the whole file %d: %v", snapshotDir, len(files), n, err)
 			}
 		}
-		mustRead(t, c.Peer(3).Path(at, name(had-1)), seededBytes(uint64(had-1), 600))
+		mustRead(t, c.Peer(3).Path(snapshotDir, fileName(closedCount-1)), seededBytes(uint64(closedCount-1), 600))
 	}
 }
 
@@ -121,18 +122,25 @@ func checkSnapshotIsReadOnly(t *testing.T, c *harness.Cluster) {
 	must(t, os.MkdirAll(p.Path("fixed", "dir"), 0o755))
 	must(t, os.WriteFile(p.Path("fixed", "f"), seededBytes(1, 5000), 0o644))
 	first := takeSnapshot(t, q, "fixed", "s")
-	in := func(name string) string { return p.Path(string(first.At), name) }
+	inSnapshot := func(name string) string { return p.Path(string(first.At), name) }
 
-	for what, err := range map[string]error{
-		"write": os.WriteFile(in("f"), nil, 0o644), "create": os.WriteFile(in("new"), nil, 0o644),
-		"remove": unix.Unlink(in("f")), "rmdir": unix.Rmdir(in("dir")), "mkdir": os.Mkdir(in("new"), 0o755),
-		"chmod": os.Chmod(in("f"), 0o600), "truncate": os.Truncate(in("f"), 1),
-		"xattr": unix.Setxattr(in("f"), "user.a", nil, 0), "rename": os.Rename(in("f"), in("g")),
-		"move out": os.Rename(in("f"), p.Path("fixed", "g")), "link out": os.Link(in("f"), p.Path("fixed", "g")),
-		"move in": os.Rename(p.Path("fixed", "f"), in("g")), "remove it": unix.Rmdir(in("")),
+	for call, err := range map[string]error{
+		"write":     os.WriteFile(inSnapshot("f"), nil, 0o644),
+		"create":    os.WriteFile(inSnapshot("new"), nil, 0o644),
+		"remove":    unix.Unlink(inSnapshot("f")),
+		"rmdir":     unix.Rmdir(inSnapshot("dir")),
+		"mkdir":     os.Mkdir(inSnapshot("new"), 0o755),
+		"chmod":     os.Chmod(inSnapshot("f"), 0o600),
+		"truncate":  os.Truncate(inSnapshot("f"), 1),
+		"xattr":     unix.Setxattr(inSnapshot("f"), "user.a", nil, 0),
+		"rename":    os.Rename(inSnapshot("f"), inSnapshot("g")),
+		"move out":  os.Rename(inSnapshot("f"), p.Path("fixed", "g")),
+		"link out":  os.Link(inSnapshot("f"), p.Path("fixed", "g")),
+		"move in":   os.Rename(p.Path("fixed", "f"), inSnapshot("g")),
+		"remove it": unix.Rmdir(inSnapshot("")),
 	} {
 		if !errors.Is(err, unix.EROFS) && !errors.Is(err, unix.EXDEV) {
-			t.Errorf("%s in a snapshot: %v", what, err)
+			t.Errorf("%s in a snapshot: %v", call, err)
 		}
 	}
 
@@ -140,15 +148,15 @@ func checkSnapshotIsReadOnly(t *testing.T, c *harness.Cluster) {
 		t.Errorf("ls:\n%s", out)
 	}
 	wantSnapshotCmd(t, p, 7, "--replace", "create", p.Path("fixed"), "s")
-	wantSnapshotCmd(t, p, 2, "lies in a snapshot", "create", in("dir"))
+	wantSnapshotCmd(t, p, 2, "lies in a snapshot", "create", inSnapshot("dir"))
 	wantSnapshotCmd(t, p, 2, "a snapshot is a directory's", "create", p.Path("fixed", "f"))
 	wantSnapshotCmd(t, p, 2, "cannot be printed", "create", p.Path("fixed"), "a\nb")
 	wantSnapshotCmd(t, p, 3, "no snapshot", "delete", p.Path("fixed"), "s", "other")
-	mustRead(t, in("f"), seededBytes(1, 5000))
+	mustRead(t, inSnapshot("f"), seededBytes(1, 5000))
 
 	must(t, os.WriteFile(p.Path("fixed", "f"), seededBytes(2, 6000), 0o644))
 	takeSnapshot(t, q, "fixed", "s", "--replace")
-	mustRead(t, in("f"), seededBytes(2, 6000))
+	mustRead(t, inSnapshot("f"), seededBytes(2, 6000))
 
 	wantSnapshotCmd(t, p, 0, "has the schedule hourly=2,daily=7",
 		"schedule", p.Path("fixed")+"/", "Daily=7,", "hourly=2")
@@ -175,52 +183,52 @@ func checkSnapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 		dir := "sqlite-" + mode
 		must(t, os.Mkdir(p.Path(dir), 0o755))
 		cmd := exec.Command(sqlite, "-bail", p.Path(dir, "db"))
-		in, err := cmd.StdinPipe()
+		stdin, err := cmd.StdinPipe()
 		must(t, err)
-		out, err := cmd.StdoutPipe()
+		stdout, err := cmd.StdoutPipe()
 		must(t, errors.Join(err, cmd.Start()))
 
 		var commits atomic.Int64
-		var work sync.WaitGroup
-		work.Go(func() {
-			fmt.Fprintf(in, `pragma journal_mode=%s; pragma wal_autocheckpoint=20; create table total(n);
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			fmt.Fprintf(stdin, `pragma journal_mode=%s; pragma wal_autocheckpoint=20; create table total(n);
 				insert into total values(0); create table rows(b); create index by_b on rows(b);`+"\n", mode)
 			for err := error(nil); err == nil; {
-				_, err = fmt.Fprintln(in,
+				_, err = fmt.Fprintln(stdin,
 					"begin; insert into rows values(randomblob(3000));",
 					"update total set n = n + 1; commit; select 'told';")
 			}
 		})
-		work.Go(func() {
-			for lines := bufio.NewScanner(out); lines.Scan(); {
+		wg.Go(func() {
+			for lines := bufio.NewScanner(stdout); lines.Scan(); {
 				if lines.Text() == "told" {
 					commits.Add(1)
 				}
 			}
 		})
 
-		end := sync.OnceFunc(func() {
+		stopSQLite := sync.OnceFunc(func() {
 			_ = cmd.Process.Kill()
-			work.Wait()
+			wg.Wait()
 			_ = cmd.Wait()
 		})
-		defer end()
+		defer stopSQLite()
 
-		var before []int64
+		var commitsBefore []int64
 		for round := range rounds {
-			had := commits.Load()
-			waitUntil(t, "SQLite commits", func() bool { return commits.Load() > had+5 })
-			before = append(before, commits.Load())
+			commitCount := commits.Load()
+			waitUntil(t, "SQLite commits", func() bool { return commits.Load() > commitCount+5 })
+			commitsBefore = append(commitsBefore, commits.Load())
 			takeSnapshot(t, q, dir, fmt.Sprint(round))
 		}
-		end()
+		stopSQLite()
 
-		for round, had := range before {
-			to := q.Path(fmt.Sprint(dir, "-", round))
-			mustCtl(t, q, "snapshot", "restore", q.Path(dir), fmt.Sprint(round), "--to", to)
-			check := fmt.Sprintf(`pragma integrity_check;
-				select n = (select count(*) from rows), n >= %d from total`, had)
-			if got := runProgram(t, to, sqlite, "db", check); got != "ok\n1|1\n" {
+		for round, commitCount := range commitsBefore {
+			target := q.Path(fmt.Sprint(dir, "-", round))
+			mustCtl(t, q, "snapshot", "restore", q.Path(dir), fmt.Sprint(round), "--to", target)
+			checkSQL := fmt.Sprintf(`pragma integrity_check;
+				select n = (select count(*) from rows), n >= %d from total`, commitCount)
+			if got := runProgram(t, target, sqlite, "db", checkSQL); got != "ok\n1|1\n" {
 				t.Errorf("journal_mode=%s, snapshot %d: %q", mode, round, got)
 			}
 		}
@@ -237,21 +245,21 @@ func checkSnapshotOfPostgres(t *testing.T, c *harness.Cluster) {
 	db.query("create table told(round int, n int)")
 
 	awaitClients := db.startClients(0)
-	var before []int
+	var rowsBefore []int
 	for round, rows := 0, 0; round < harness.SizeByTier(1, 3); round++ {
-		had := rows
+		previousRows := rows
 		waitUntil(t, "PostgreSQL commits", func() bool {
 			_, err := fmt.Sscan(db.query("select count(*) from told"), &rows)
-			return err == nil && rows > had+50
+			return err == nil && rows > previousRows+50
 		})
-		before = append(before, rows)
+		rowsBefore = append(rowsBefore, rows)
 		takeSnapshot(t, c.Peer(2), "db", fmt.Sprint(round))
 		db.query("checkpoint")
 	}
 
 	db.kill()
 	awaitClients()
-	for round, rows := range before {
+	for round, rows := range rowsBefore {
 		p := c.Peer(round + 1)
 		mustCtl(t, p, "snapshot", "restore", p.Path("db"), fmt.Sprint(round))
 		db.start(p.Path("db"))
@@ -270,7 +278,7 @@ func checkSnapshotSurvivesFaults(t *testing.T, c *harness.Cluster) {
 
 	must(t, os.Mkdir(p.Path("held"), 0o755))
 	must(t, os.WriteFile(p.Path("held", "f"), seededBytes(1, size), 0o644))
-	s := takeSnapshot(t, p, "held", "s")
+	snapshot := takeSnapshot(t, p, "held", "s")
 	must(t, os.WriteFile(p.Path("held", "f"), []byte("new"), 0o644))
 	if harness.Soak() {
 		c.KillAll()
@@ -278,9 +286,9 @@ func checkSnapshotSurvivesFaults(t *testing.T, c *harness.Cluster) {
 	}
 
 	q.Kill()
-	mustRead(t, p.Path(string(s.At), "f"), seededBytes(1, size))
-	if without := takeSnapshot(t, p, "held", "without"); !slices.Contains(without.Missed, q.Name()) {
-		t.Errorf("%+v does not say that %s is missing", without, q.Name())
+	mustRead(t, p.Path(string(snapshot.At), "f"), seededBytes(1, size))
+	if partial := takeSnapshot(t, p, "held", "without"); !slices.Contains(partial.Missed, q.Name()) {
+		t.Errorf("%+v does not say that %s is missing", partial, q.Name())
 	}
 
 	wantSnapshotCmd(t, p, 0, "would free 6.3 MB", "delete", p.Path("held"), "s", "--dry-run")
@@ -293,9 +301,9 @@ func checkSnapshotSurvivesFaults(t *testing.T, c *harness.Cluster) {
 		t.Errorf("the metric counts %v snapshots", n)
 	}
 
-	stored := func() (bytes float64) {
-		for _, x := range otherPeers(c, q) {
-			bytes += x.Metric("dfs_store_live_bytes")
+	storedBytes := func() (bytes float64) {
+		for _, peer := range otherPeers(c, q) {
+			bytes += peer.Metric("dfs_store_live_bytes")
 		}
 		return bytes
 	}
@@ -303,12 +311,13 @@ func checkSnapshotSurvivesFaults(t *testing.T, c *harness.Cluster) {
 		t.Fatal(out)
 	}
 
-	before := stored()
-	wantSnapshotCmd(t, p, 0, "deleted 2 snapshots", "delete", p.Path("held"), p.Path(string(s.At))+"/", "without")
+	before := storedBytes()
+	wantSnapshotCmd(t, p, 0, "deleted 2 snapshots", "delete", p.Path("held"),
+		p.Path(string(snapshot.At))+"/", "without")
 	if _, err := os.Stat(p.Path("held", ".snapshots")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("after the last snapshot: %v", err)
 	}
-	waitUntil(t, "the other peers free their copies", func() bool { return stored() <= before-size*3/4 })
+	waitUntil(t, "the other peers free their copies", func() bool { return storedBytes() <= before-size*3/4 })
 }
 
 // wantSnapshotsRefused checks a peer of a cluster that has members of a release without snapshots.

@@ -97,10 +97,10 @@ func checkTreeRestore(t *testing.T, c *harness.Cluster) {
 		printf middle | dd of=sparse bs=1M seek=2 2>/dev/null; truncate -s 5M sparse
 		[ $(id -u) != 0 ] || chown -h 12:34 program a/link a/b
 		chmod 4750 program; chmod 1770 a/b; chmod 555 shut; touch -h -d 2001-02-03 a/link a/b plain .`)
-	list := acl.ACL{{Tag: acl.UserObj, Perm: 7}, {Tag: acl.User, Perm: 5, ID: 7}, {Tag: acl.GroupObj, Perm: 5},
+	encodedACL := acl.ACL{{Tag: acl.UserObj, Perm: 7}, {Tag: acl.User, Perm: 5, ID: 7}, {Tag: acl.GroupObj, Perm: 5},
 		{Tag: acl.Mask, Perm: 5}, {Tag: acl.Other}}.Append(nil)
-	must(t, errors.Join(unix.Setxattr(p.Path("tree", "a"), "system.posix_acl_default", list, 0),
-		unix.Setxattr(p.Path("tree", "plain"), "system.posix_acl_access", list, 0),
+	must(t, errors.Join(unix.Setxattr(p.Path("tree", "a"), "system.posix_acl_default", encodedACL, 0),
+		unix.Setxattr(p.Path("tree", "plain"), "system.posix_acl_access", encodedACL, 0),
 		unix.Setxattr(p.Path("tree", "program"), "user.colour", []byte("red"), 0)))
 
 	mustCtl(t, p, "layout", "set", p.Path("tree", "a", "b", "empty"), "copies=3")
@@ -110,18 +110,19 @@ func checkTreeRestore(t *testing.T, c *harness.Cluster) {
 
 	mustCtl(t, p, "layout", "set", p.Path("tree"), "unit=64K")
 	harness.Shell(t, p.Path("tree"), "rm -r a plain; echo changed > second; echo new > new; chmod 755 .")
-	must(t, unix.Setxattr(p.Path("tree"), "system.posix_acl_default", list, 0))
+	must(t, unix.Setxattr(p.Path("tree"), "system.posix_acl_default", encodedACL, 0))
 
-	present := detailedTree(t, p.Path("tree"))
+	treeBeforeRestore := detailedTree(t, p.Path("tree"))
 	mustCtl(t, p, "quota", "set", p.Path("tree", "shut"), "files=9")
 	wantSnapshotCmd(t, q, 3, "mkdir", "restore", q.Path("tree", "plain"), "s", "--to", q.Path("missing")+"/")
-	aside := q.Path("tree.before-restore")
-	wantSnapshotCmd(t, q, 0, "is now "+aside+"\n", "restore", q.Path("tree"), "s")
+	asidePath := q.Path("tree.before-restore")
+	wantSnapshotCmd(t, q, 0, "is now "+asidePath+"\n", "restore", q.Path("tree"), "s")
 	if l, err := p.Admin.Quotas(t.Context(), "/tree/shut"); err != nil || len(l.Directories) != 1 {
 		t.Errorf("the quota of an inner directory: %+v, %v", l, err)
 	}
 	harness.WantSameTree(t, "the restored tree", detailedTree(t, p.Path("tree")), want)
-	harness.WantSameTree(t, "the tree that was present", detailedTree(t, p.Path("tree.before-restore")), present)
+	harness.WantSameTree(t, "the tree that was present", detailedTree(t, p.Path("tree.before-restore")),
+		treeBeforeRestore)
 	if l, err := p.Admin.Layout(t.Context(), "/tree/a/b/empty"); err != nil || l.Copies != 3 {
 		t.Errorf("the restored layout: %+v, %v", l, err)
 	}
@@ -132,12 +133,12 @@ func checkTreeRestore(t *testing.T, c *harness.Cluster) {
 		}
 	}
 
-	extent := func(path string) string {
+	firstExtentID := func(path string) string {
 		w, err := p.Admin.Where(t.Context(), path)
 		must(t, err)
 		return w.Extents[0].ID
 	}
-	if extent("/tree/plain") != extent("/tree/.snapshots/s/plain") {
+	if firstExtentID("/tree/plain") != firstExtentID("/tree/.snapshots/s/plain") {
 		t.Error("the restored file does not share its blocks with the snapshot")
 	}
 
@@ -145,19 +146,20 @@ func checkTreeRestore(t *testing.T, c *harness.Cluster) {
 	harness.Shell(t, p.Mount, "chmod 755 tree/shut; rm -r tree")
 	wantSnapshotCmd(t, q, 0, "tree (removed)", "list", q.Path("tree"))
 
-	outside := filepath.Join(t.TempDir(), "copy")
-	wantSnapshotCmd(t, q, 0, "restored", "restore", q.Path("tree", "plain"), "s", "--to", outside)
-	mustRead(t, outside, seededBytes(1, 1_500_000))
+	outsidePath := filepath.Join(t.TempDir(), "copy")
+	wantSnapshotCmd(t, q, 0, "restored", "restore", q.Path("tree", "plain"), "s", "--to", outsidePath)
+	mustRead(t, outsidePath, seededBytes(1, 1_500_000))
 	wantSnapshotCmd(t, q, 0, "restored", "restore", q.Path("tree"), "s")
 	harness.WantSameTree(t, "the tree that was removed", detailedTree(t, p.Path("tree")), want)
 
-	again := takeSnapshot(t, p, "tree", "s")
-	wantSnapshotCmd(t, q, 0, "latest means the snapshot s ("+again.ID+")", "diff", q.Path("tree"), "latest")
-	wantSnapshotCmd(t, q, 0, "("+again.ID+")", "restore", q.Path("tree", "plain"), "2999-01-01", "--to", outside+"2")
+	secondSnapshot := takeSnapshot(t, p, "tree", "s")
+	wantSnapshotCmd(t, q, 0, "latest means the snapshot s ("+secondSnapshot.ID+")", "diff", q.Path("tree"), "latest")
+	wantSnapshotCmd(t, q, 0, "("+secondSnapshot.ID+")", "restore", q.Path("tree", "plain"), "2999-01-01",
+		"--to", outsidePath+"2")
 	wantSnapshotCmd(t, q, 3, "no snapshot", "diff", q.Path("tree"), "latest", "2001-01-01")
 	wantSnapshotCmd(t, q, 3, "no snapshot", "remove", q.Path("tree"), "latest")
-	wantSnapshotCmd(t, q, 7, again.ID, "delete", q.Path("tree"), "s")
-	wantSnapshotCmd(t, q, 0, "deleted 1 snapshot", "delete", q.Path("tree"), again.ID)
+	wantSnapshotCmd(t, q, 7, secondSnapshot.ID, "delete", q.Path("tree"), "s")
+	wantSnapshotCmd(t, q, 0, "deleted 1 snapshot", "delete", q.Path("tree"), secondSnapshot.ID)
 	wantSnapshotCmd(t, q, 0, "deleted 1 snapshot", "delete", q.Path("tree"), "s")
 	wantSnapshotCmd(t, q, 0, "has no snapshots", "list", q.Path("tree"))
 }
@@ -176,10 +178,10 @@ func checkSnapshotsOfOtherUser(t *testing.T, c *harness.Cluster) {
 	takeSnapshot(t, p, "closed/open", "secret")
 	takeSnapshot(t, p, "gone", "secret")
 	harness.Shell(t, p.Mount, "echo 2 > home/mine/f; rm -r home/theirs/hidden gone; chmod 755 home/theirs")
-	stray, err := p.Admin.FindInSnapshot(t.Context(), "/gone/f", "secret")
+	removedFile, err := p.Admin.FindInSnapshot(t.Context(), "/gone/f", "secret")
 	must(t, err)
 
-	as := func(name string, args ...string) (string, int) {
+	runAsNobody := func(name string, args ...string) (string, int) {
 		cmd := exec.Command(name, args...)
 		cmd.Dir = p.Mount
 		cmd.Env = []string{"HOME=/nonexistent"}
@@ -187,11 +189,11 @@ func checkSnapshotsOfOtherUser(t *testing.T, c *harness.Cluster) {
 		out, _ := cmd.CombinedOutput()
 		return string(out), cmd.ProcessState.ExitCode()
 	}
-	if out, _ := as("cat", p.Path(string(stray.At))); !strings.Contains(out, "Permission denied") {
+	if out, _ := runAsNobody("cat", p.Path(string(removedFile.At))); !strings.Contains(out, "Permission denied") {
 		t.Errorf("the user reads the snapshot of a removed directory: %s", out)
 	}
 
-	for _, try := range []struct {
+	for _, tc := range []struct {
 		args string
 		code int
 		want string
@@ -208,10 +210,10 @@ func checkSnapshotsOfOtherUser(t *testing.T, c *harness.Cluster) {
 		{"restore home/mine/roots s --to home/mine/x", 4, "permission denied"},
 		{"restore home/mine s", 4, "cannot read them: 1"},
 	} {
-		out, code := as(program, append([]string{"snapshot"}, strings.Fields(try.args)...)...)
-		leaks := func(name string) bool { return strings.Contains(out, name) && !strings.Contains(try.args, name) }
-		if code != try.code || !strings.Contains(out, try.want) || leaks("secret") || leaks("hidden") {
-			t.Errorf("snapshot %s: exit code %d:\n%s", try.args, code, out)
+		out, code := runAsNobody(program, append([]string{"snapshot"}, strings.Fields(tc.args)...)...)
+		leaksName := func(name string) bool { return strings.Contains(out, name) && !strings.Contains(tc.args, name) }
+		if code != tc.code || !strings.Contains(out, tc.want) || leaksName("secret") || leaksName("hidden") {
+			t.Errorf("snapshot %s: exit code %d:\n%s", tc.args, code, out)
 		}
 	}
 

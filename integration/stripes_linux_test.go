@@ -20,16 +20,16 @@ import (
 
 // modelTree is a tree on a drive with erasure coding, and a plain copy of its contents.
 type modelTree struct {
-	t    *testing.T
-	c    *harness.Cluster
-	want map[string][]byte
+	t       *testing.T
+	cluster *harness.Cluster
+	want    map[string][]byte
 }
 
 // writeFile writes a file through a mount and records its content.
 func (tree *modelTree) writeFile(peer int, name string, b []byte) {
 	tree.t.Helper()
 	tree.want[name] = b
-	path := tree.c.Peer(peer).Path("tree", name)
+	path := tree.cluster.Peer(peer).Path("tree", name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		tree.t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func (tree *modelTree) verifyOn(peers ...int) {
 	tree.t.Helper()
 	for _, n := range peers {
 		for name, want := range tree.want {
-			got, err := os.ReadFile(tree.c.Peer(n).Path("tree", name))
+			got, err := os.ReadFile(tree.cluster.Peer(n).Path("tree", name))
 			if err != nil || !bytes.Equal(got, want) {
 				tree.t.Fatalf("mount %d: %s has %d bytes, want %d: %v", n, name, len(got), len(want), err)
 			}
@@ -72,42 +72,44 @@ func (tree *modelTree) verifyOn(peers ...int) {
 
 // countStriped returns how many extents of the files are in stripes, and how many there are in total. It leaves out the
 // tiny files that every peer has with the metadata.
-func (tree *modelTree) countStriped(peer int) (in, all int) {
+func (tree *modelTree) countStriped(peer int) (striped, total int) {
 	tree.t.Helper()
-	members := len(tree.c.Peer(peer).Status().Peers)
+	members := len(tree.cluster.Peer(peer).Status().Peers)
 	for name := range tree.want {
-		var doc admin.Where
-		if code := tree.c.Peer(peer).CtlJSON(&doc, "where", tree.c.Peer(peer).Path("tree", name)); code != 0 {
+		var where admin.Where
+		if code := tree.cluster.Peer(peer).CtlJSON(&where, "where",
+			tree.cluster.Peer(peer).Path("tree", name)); code != 0 {
 			tree.t.Fatalf("where %s: exit code %d", name, code)
 		}
-		for _, e := range doc.Extents {
-			if doc.Size <= extent.InlineMax && len(e.Replicas) == members {
+		for _, e := range where.Extents {
+			if where.Size <= extent.InlineMax && len(e.Replicas) == members {
 				continue
 			}
-			all++
+			total++
 			if len(e.Replicas) == 3 {
-				in++
+				striped++
 			}
 		}
 	}
-	return in, all
+	return striped, total
 }
 
 // storageRatio returns how many bytes the peers store for each byte of the files.
 func (tree *modelTree) storageRatio() float64 {
 	tree.t.Helper()
-	var doc admin.LayoutPlan
-	if code := tree.c.Peer(1).CtlJSON(&doc, "layout", "plan", tree.c.Peer(1).Path("tree"), "copies=2"); code != 0 {
+	var plan admin.LayoutPlan
+	if code := tree.cluster.Peer(1).CtlJSON(&plan, "layout", "plan",
+		tree.cluster.Peer(1).Path("tree"), "copies=2"); code != 0 {
 		tree.t.Fatalf("layout plan: exit code %d", code)
 	}
-	return float64(doc.Now) / float64(doc.Bytes)
+	return float64(plan.Now) / float64(plan.Bytes)
 }
 
 // freeBytes returns how many bytes of a directory are free once its data is converted, and how many df offers now.
 func (tree *modelTree) freeBytes(dir string) (converted, now uint64) {
 	tree.t.Helper()
 	var st unix.Statfs_t
-	if err := unix.Statfs(tree.c.Peer(1).Path(dir), &st); err != nil {
+	if err := unix.Statfs(tree.cluster.Peer(1).Path(dir), &st); err != nil {
 		tree.t.Fatal(err)
 	}
 	return st.Bfree * uint64(st.Bsize), st.Bavail * uint64(st.Bsize)
@@ -115,7 +117,7 @@ func (tree *modelTree) freeBytes(dir string) (converted, now uint64) {
 
 func (tree *modelTree) mustCtl(peer int, args ...string) string {
 	tree.t.Helper()
-	out, code := tree.c.Peer(peer).Ctl(args...)
+	out, code := tree.cluster.Peer(peer).Ctl(args...)
 	if code != 0 {
 		tree.t.Fatalf("dfsctl %v: exit code %d: %s", args, code, out)
 	}
@@ -128,7 +130,7 @@ func (tree *modelTree) mustCtl(peer int, args ...string) string {
 func TestErasureCodedTreeSurvivesChangesAndPeerLoss(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=2s"}})
-	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
+	tree := &modelTree{t: t, cluster: c, want: map[string][]byte{}}
 	if err := os.Mkdir(c.Peer(1).Path("tree"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -141,35 +143,37 @@ func TestErasureCodedTreeSurvivesChangesAndPeerLoss(t *testing.T) {
 	tree.writeFile(2, "large", seededBytes(99, 9<<20+77))
 	t.Log(tree.mustCtl(1, "layout", "plan", c.Peer(1).Path("tree"), "ec=2+1"))
 
-	began := time.Now()
-	t.Log(tree.mustCtl(3, "layout", "convert", "--wait", c.Peer(3).Path("tree")), time.Since(began))
-	if in, all := tree.countStriped(2); in < all {
-		t.Fatalf("%d of %d extents lie in stripes", in, all)
+	start := time.Now()
+	t.Log(tree.mustCtl(3, "layout", "convert", "--wait", c.Peer(3).Path("tree")), time.Since(start))
+	if striped, total := tree.countStriped(2); striped < total {
+		t.Fatalf("%d of %d extents lie in stripes", striped, total)
 	}
 	tree.verifyOn(1, 2, 3, 4)
 
-	plain, _ := tree.freeBytes(".")
-	if coded, now := tree.freeBytes("tree"); coded < plain*5/4 || coded > plain*3/2 || now > plain*9/8 {
-		t.Errorf("df shows %d free bytes in stripes of 2+1, offers %d, and shows %d in two copies", coded, now, plain)
+	freeAsCopies, _ := tree.freeBytes(".")
+	if freeAsStripes, offered := tree.freeBytes("tree"); freeAsStripes < freeAsCopies*5/4 ||
+		freeAsStripes > freeAsCopies*3/2 || offered > freeAsCopies*9/8 {
+		t.Errorf("df shows %d free bytes in stripes of 2+1, offers %d, and shows %d in two copies",
+			freeAsStripes, offered, freeAsCopies)
 	}
 
 	// Back to copies and to stripes again.
 	tree.mustCtl(1, "layout", "set", c.Peer(1).Path("tree"), "copies=2")
 	t.Log(tree.mustCtl(1, "layout", "convert", "--wait", c.Peer(1).Path("tree")))
-	if r := tree.storageRatio(); r < 1.99 || r > 2.01 {
-		t.Fatalf("%.2f bytes are stored for each byte in two copies", r)
+	if ratio := tree.storageRatio(); ratio < 1.99 || ratio > 2.01 {
+		t.Fatalf("%.2f bytes are stored for each byte in two copies", ratio)
 	}
 	tree.verifyOn(1, 2)
 	tree.mustCtl(1, "layout", "set", c.Peer(1).Path("tree"), "ec=2+1")
 	tree.mustCtl(1, "layout", "convert", "--wait", c.Peer(1).Path("tree"))
-	if r := tree.storageRatio(); r > 1.51 {
-		t.Fatalf("%.2f bytes are stored for each byte in stripes again", r)
+	if ratio := tree.storageRatio(); ratio > 1.51 {
+		t.Fatalf("%.2f bytes are stored for each byte in stripes again", ratio)
 	}
 
 	c.Peer(4).Kill()
-	began = time.Now()
+	start = time.Now()
 	tree.verifyOn(1, 2, 3)
-	t.Logf("read %d files on three mounts without a peer in %v", len(tree.want), time.Since(began))
+	t.Logf("read %d files on three mounts without a peer in %v", len(tree.want), time.Since(start))
 
 	t.Log(tree.mustCtl(1, "peer", "remove", "peer-4", "--yes"))
 	c.Peer(4).MarkRemoved()
@@ -205,8 +209,8 @@ func TestErasureCodedTreeSurvivesChangesAndPeerLoss(t *testing.T) {
 	// Two peers cannot hold three shards. So the files are converted back to replicas before the third peer leaves.
 	tree.mustCtl(1, "peer", "remove", "peer-3", "--yes")
 	c.Peer(3).MarkRemoved()
-	if in, all := tree.countStriped(1); in > 0 {
-		t.Errorf("%d of %d extents lie in stripes of three on two peers", in, all)
+	if striped, total := tree.countStriped(1); striped > 0 {
+		t.Errorf("%d of %d extents lie in stripes of three on two peers", striped, total)
 	}
 	tree.verifyOn(1, 2)
 	tree.mustCtl(1, "fsck", c.Peer(1).Path("tree"))
@@ -218,37 +222,37 @@ func TestErasureCodedTreeSurvivesChangesAndPeerLoss(t *testing.T) {
 func TestConversionToStripesSurvivesPeerKills(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=1s"}})
-	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
+	tree := &modelTree{t: t, cluster: c, want: map[string][]byte{}}
 	if err := os.Mkdir(c.Peer(1).Path("tree"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	tree.mustCtl(1, "layout", "set", c.Peer(1).Path("tree"), "ec=2+1")
 
-	long := 20 * time.Second
+	duration := 20 * time.Second
 	if harness.Soak() {
-		long = 5 * time.Minute
+		duration = 5 * time.Minute
 	}
-	r := testenv.PCG(t, 1, 2)
+	rng := testenv.PCG(t, 1, 2)
 	kills := 0
 
-	for end, n := time.Now().Add(long), 0; time.Now().Before(end); n++ {
-		victim := 2 + r.IntN(3)
+	for deadline, n := time.Now().Add(duration), 0; time.Now().Before(deadline); n++ {
+		victim := 2 + rng.IntN(3)
 		c.Peer(victim).Kill()
 		kills++
 		for i := range 40 {
-			size := 1 + r.IntN(200_000)
+			size := 1 + rng.IntN(200_000)
 			if i == 0 {
 				size = 5 << 20
 			}
-			tree.writeFile(1, fmt.Sprint("f", r.IntN(200)), seededBytes(uint64(n*100+i), size))
+			tree.writeFile(1, fmt.Sprint("f", rng.IntN(200)), seededBytes(uint64(n*100+i), size))
 		}
 		c.Peer(victim).Restart()
 	}
 
 	c.WaitHealthy()
-	in, all := tree.countStriped(1)
-	t.Logf("%d kills; %d of %d extents lie in stripes", kills, in, all)
-	if in == 0 {
+	striped, total := tree.countStriped(1)
+	t.Logf("%d kills; %d of %d extents lie in stripes", kills, striped, total)
+	if striped == 0 {
 		t.Error("nothing was converted meanwhile")
 	}
 	tree.verifyOn(1, 2, 3, 4)
@@ -266,7 +270,7 @@ func TestConversionToStripesSurvivesPeerKills(t *testing.T) {
 func TestFourPlusTwoStripesSurviveTwoDeadPeers(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 6, harness.Options{})
-	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
+	tree := &modelTree{t: t, cluster: c, want: map[string][]byte{}}
 	if err := os.Mkdir(c.Peer(1).Path("tree"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -278,15 +282,15 @@ func TestFourPlusTwoStripesSurviveTwoDeadPeers(t *testing.T) {
 	tree.writeFile(1, "large", seededBytes(4711, 48<<20+5))
 	t.Log(tree.mustCtl(1, "layout", "convert", "--wait", c.Peer(1).Path("tree")))
 
-	logical := 0
+	logicalBytes := 0
 	for _, b := range tree.want {
-		logical += len(b)
+		logicalBytes += len(b)
 	}
 	var plan admin.LayoutPlan
 	if code := c.Peer(1).CtlJSON(&plan, "layout", "plan", c.Peer(1).Path("tree"), "ec=4+2"); code != 0 {
 		t.Fatalf("layout plan: exit code %d", code)
 	}
-	ratio := float64(plan.Now) / float64(logical)
+	ratio := float64(plan.Now) / float64(logicalBytes)
 	t.Logf("%d files: %.3f bytes are stored for each byte", len(tree.want), ratio)
 	if ratio > 1.6 {
 		t.Errorf("%.2f bytes are stored for each byte", ratio)
@@ -295,9 +299,9 @@ func TestFourPlusTwoStripesSurviveTwoDeadPeers(t *testing.T) {
 	for _, dead := range [][2]int{{5, 6}, {3, 2}} {
 		c.Peer(dead[0]).Kill()
 		c.Peer(dead[1]).Kill()
-		began := time.Now()
+		start := time.Now()
 		tree.verifyOn(1, 4)
-		t.Logf("read on two mounts without peers %v in %v", dead, time.Since(began))
+		t.Logf("read on two mounts without peers %v in %v", dead, time.Since(start))
 		c.Peer(dead[0]).Restart()
 		c.Peer(dead[1]).Restart()
 	}

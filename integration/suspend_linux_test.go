@@ -30,28 +30,28 @@ func checkSuspend(t *testing.T, policy string) {
 	env[0] = "DBUS_SYSTEM_BUS_ADDRESS=" + logind.Address
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store", "--when-cut-off", policy, "--cut-off-after", "10m")
-	delay := logind.NextLock()
+	delayLock := logind.NextLock()
 
 	suspend := func(round int) {
 		logind.Announce(true)
 		waitUntil(t, "the laptop prepares", func() bool { return laptop.CountInLog("about to be suspended") == round })
-		if !delay.Released(time.Minute) {
+		if !delayLock.Released(time.Minute) {
 			t.Fatal("the laptop delays the suspension")
 		}
 	}
 	wake := func() {
 		logind.Announce(false)
-		delay = logind.NextLock()
+		delayLock = logind.NextLock()
 	}
 
-	open := func(p *harness.Peer, name string) *os.File {
+	openFile := func(p *harness.Peer, name string) *os.File {
 		f, err := os.OpenFile(p.Path(name), os.O_RDWR|os.O_CREATE, 0o644)
 		must(t, err)
 		t.Cleanup(func() { f.Close() })
 		return f
 	}
 
-	startCall := func(call func() error) (expect func(error)) {
+	startCall := func(call func() error) (wantResult func(error)) {
 		done := make(chan error, 1)
 		go func() { done <- call() }()
 		return func(want error) {
@@ -63,51 +63,51 @@ func checkSuspend(t *testing.T, policy string) {
 		}
 	}
 
-	text := func() string {
+	readText := func() string {
 		got, err := os.ReadFile(server.Path("text"))
 		must(t, err)
 		return string(got)
 	}
 
 	must(t, os.WriteFile(server.Path("text"), nil, 0o644))
-	file := open(laptop, "text")
-	holder := int(open(server, "lock").Fd())
-	waiter := int(open(laptop, "lock").Fd())
+	file := openFile(laptop, "text")
+	holder := int(openFile(server, "lock").Fd())
+	waiter := int(openFile(laptop, "lock").Fd())
 	must(t, unix.Flock(holder, unix.LOCK_EX))
 	_, err := file.WriteString("one")
 	must(t, err)
 
 	suspend(1)
-	if text() != "one" && laptop.CountInLog("some changes stay on this machine") == 0 {
+	if readText() != "one" && laptop.CountInLog("some changes stay on this machine") == 0 {
 		t.Error("the open file was not flushed")
 	}
 	wake()
 
-	lock := func() error { return unix.Flock(waiter, unix.LOCK_EX) }
-	locked := startCall(lock)
+	takeLock := func() error { return unix.Flock(waiter, unix.LOCK_EX) }
+	wantLockResult := startCall(takeLock)
 	must(t, file.Sync())
 	_, err = file.WriteString(" two")
 	must(t, err)
 
 	server.Freeze()
 	defer server.Thaw()
-	synced := startCall(file.Sync)
+	wantSyncResult := startCall(file.Sync)
 	suspend(2)
 	if policy != "wait" {
-		locked(unix.ENOLCK)
-		synced(unix.EIO)
-		startCall(lock)(unix.ENOLCK) // a call between the announcement and the freeze
+		wantLockResult(unix.ENOLCK)
+		wantSyncResult(unix.EIO)
+		startCall(takeLock)(unix.ENOLCK) // a call between the announcement and the freeze
 	}
 
 	wake()
 	if policy != "wait" {
-		locked, synced = startCall(lock), startCall(file.Sync)
+		wantLockResult, wantSyncResult = startCall(takeLock), startCall(file.Sync)
 	}
 	server.Thaw()
-	synced(nil)
+	wantSyncResult(nil)
 	must(t, unix.Flock(holder, unix.LOCK_UN))
-	locked(nil)
-	if got := text(); got != "one two" {
+	wantLockResult(nil)
+	if got := readText(); got != "one two" {
 		t.Errorf("the server has %q", got)
 	}
 }

@@ -25,18 +25,21 @@ type homeUser struct {
 const sharedGroup = 4000 // their group
 
 // newHomeUser also creates the private folder $D/name.
-func newHomeUser(t *testing.T, programs string, at *harness.Peer, name string, id uint32) homeUser {
-	p := homeUser{shellUser{t: t, programs: programs, peer: at, id: id, groups: []uint32{sharedGroup}}, t.TempDir()}
-	harness.Shell(t, at.Mount, fmt.Sprintf(`install -d -m 700 -o %d -g %[1]d %s "$0"`, id, name), p.home)
-	return p
+func newHomeUser(t *testing.T, programs string, peer *harness.Peer, name string, id uint32) homeUser {
+	user := homeUser{
+		shellUser{t: t, programs: programs, peer: peer, id: id, groups: []uint32{sharedGroup}},
+		t.TempDir(),
+	}
+	harness.Shell(t, peer.Mount, fmt.Sprintf(`install -d -m 700 -o %d -g %[1]d %s "$0"`, id, name), user.home)
+	return user
 }
 
-func (u homeUser) run(lines string, code int, want ...string) {
+func (u homeUser) run(script string, code int, want ...string) {
 	u.t.Helper()
-	out := u.shellUser.run("export D=$PWD HOME='"+u.home+"'; umask 022; cd; "+lines, code, "")
+	out := u.shellUser.run("export D=$PWD HOME='"+u.home+"'; umask 022; cd; "+script, code, "")
 	for _, text := range want {
 		if !strings.Contains(out, text) {
-			u.t.Errorf("%s: want %q:\n%s", lines, text, out)
+			u.t.Errorf("%s: want %q:\n%s", script, text, out)
 		}
 	}
 	if u.t.Failed() {
@@ -85,23 +88,23 @@ func startAnnsLaptop(t *testing.T) (server *harness.Peer, ann homeUser) {
 
 func TestSyncKeepsFolderEqualFromAddToRemove(t *testing.T) {
 	server, ann := startAnnsLaptop(t)
-	const add = "dfsctl sync add docs $D/ann/docs "
+	const addCommand = "dfsctl sync add docs $D/ann/docs "
 	ann.run("mkdir -p docs/sub; echo one >docs/sub/a; echo two >docs/b; touch docs/c.o", 0)
 	ann.run("dfsctl sync add $D/ann docs", 2, "the local folder comes first")
 	ann.run("dfsctl sync add ~ $D/ann", 4, "which dfs itself uses")
 	ann.run("dfsctl sync add docs $D/anne/docs", 3, "there is no folder")
 	ann.run("dfsctl sync add docs/b $D/ann", 2, "not a directory")
-	ann.run(add+"--ignore '['", 2, "cannot ignore")
+	ann.run(addCommand+"--ignore '['", 2, "cannot ignore")
 
-	ann.run(add+"--dry-run --json; test ! -e $D/ann/docs; test ! -e docs/.dfs-sync", 0,
+	ann.run(addCommand+"--dry-run --json; test ! -e $D/ann/docs; test ! -e docs/.dfs-sync", 0,
 		`"upload":{"files":3,"bytes":8}`)
-	ann.run(add+"--ignore '*.o'", 0, "2 files, 8 B", "is equal: 2 files", "No service runs")
+	ann.run(addCommand+"--ignore '*.o'", 0, "2 files, 8 B", "is equal: 2 files", "No service runs")
 	ann.run("dfsctl sync add docs/sub $D/ann/other", 7, "overlaps")
 	ann.run("dfsctl sync list --wait", 6, "is stopped")
 
 	ann.startSync()
 	ann.run("dfsctl sync run", 7, "keeps your folders already")
-	ann.run(add+"--ignore ''; ls $D/ann/docs", 0, "c.o")
+	ann.run(addCommand+"--ignore ''; ls $D/ann/docs", 0, "c.o")
 
 	ann.run("mv docs/sub docs/moved; echo three >docs/moved/a; rm docs/b", 0)
 	harness.Shell(t, server.Path("ann/docs"), `echo far >"$0"`, "caf\xe9")
@@ -140,50 +143,50 @@ func TestSyncPausesBeforeMassRemovals(t *testing.T) {
 
 func TestSyncResumesWithoutSettingFilesBack(t *testing.T) {
 	_, ann := startAnnsLaptop(t)
-	const resume = "; dfsctl sync resume docs --keep; cd $D/ann/docs; grep . *"
+	const resumeAndShow = "; dfsctl sync resume docs --keep; cd $D/ann/docs; grep . *"
 	ann.run(`mkdir docs; echo old | tee docs/f docs/g; dfsctl sync add docs $D/ann/docs
 		cp -a docs local; echo new | tee docs/f docs/g; dfsctl sync run --once`, 0)
-	ann.run("mv docs away; cp -r local docs"+resume, 0, "f:new", "f.conflict-1:old")
+	ann.run("mv docs away; cp -r local docs"+resumeAndShow, 0, "f:new", "f.conflict-1:old")
 
 	ann.run(`rm docs/*conflict*; dfsctl sync run --once; cp -a $D/ann/docs drive
 		echo newer | tee docs/f docs/g; touch -d yesterday docs/f; touch -d tomorrow docs/g; dfsctl sync run --once`, 0)
-	ann.run("rm -r $D/ann/docs; cp -a drive $D/ann/docs; echo since >$D/ann/docs/g"+resume, 0,
+	ann.run("rm -r $D/ann/docs; cp -a drive $D/ann/docs; echo since >$D/ann/docs/g"+resumeAndShow, 0,
 		"f:newer", "f.conflict-1:new\n", "g:since", "g.conflict-1:newer")
 }
 
 func TestSyncAsksBeforeSyncingFormerlyIgnoredFiles(t *testing.T) {
 	_, ann := startAnnsLaptop(t)
-	const add = "dfsctl sync add docs $D/ann "
-	answers := func(word string) string {
+	const addCommand = "dfsctl sync add docs $D/ann "
+	addAnswering := func(word string) string {
 		return "echo " + word + " | " + harness.NeedProgram(t, "script", "bsdutils") +
-			" -qec '" + add + "--ignore x' /dev/null"
+			" -qec '" + addCommand + "--ignore x' /dev/null"
 	}
-	ann.run("mkdir docs; echo 1 | tee docs/film docs/private; "+add+"--ignore=~/docs/private", 0,
+	ann.run("mkdir docs; echo 1 | tee docs/film docs/private; "+addCommand+"--ignore=~/docs/private", 0,
 		"/docs/private matches 1 file", "equal: 1 file")
-	ann.run(add+"--ignore ~/docs/private --ignore film; rm docs/film", 0, "film matches 1 file")
-	ann.run(add+"--ignore x --dry-run --json", 0, `"unignored":["film","private"]`)
-	ann.run(answers("n"), 4, "begins to travel: private", "[y/N]", "nothing was changed")
+	ann.run(addCommand+"--ignore ~/docs/private --ignore film; rm docs/film", 0, "film matches 1 file")
+	ann.run(addCommand+"--ignore x --dry-run --json", 0, `"unignored":["film","private"]`)
+	ann.run(addAnswering("n"), 4, "begins to travel: private", "[y/N]", "nothing was changed")
 	ann.run("dfsctl sync run --once; test ! -e $D/ann/private", 0)
-	ann.run(answers("y")+"; cat docs/film $D/ann/private", 0, "equal: 2 files")
+	ann.run(addAnswering("y")+"; cat docs/film $D/ann/private", 0, "equal: 2 files")
 }
 
 func TestSyncWaitsForAnOpenDatabase(t *testing.T) {
 	server, ann := startAnnsLaptop(t)
-	sql := func(file, statement string) string {
+	sqlCommand := func(file, statement string) string {
 		return fmt.Sprintf(`python3 -c 'import sqlite3, sys; db = sqlite3.connect(sys.argv[1], isolation_level=None)
 print(db.execute(sys.argv[2]).fetchall()); db.close()' %s '%s'; `, file, statement)
 	}
 	program := harness.NewPython(t)
 
-	ann.run(sql("$D/ann/a.db", "create table t(n)")+"dfsctl sync add docs $D/ann", 0)
+	ann.run(sqlCommand("$D/ann/a.db", "create table t(n)")+"dfsctl sync add docs $D/ann", 0)
 	program.Must(t, fmt.Sprintf("import sqlite3; db = sqlite3.connect(%q, isolation_level=None)",
 		server.Path("ann/a.db")))
-	ann.run(sql("docs/a.db", "insert into t values(1)")+"dfsctl sync run --once", 6, "unsent: a.db", "close it")
+	ann.run(sqlCommand("docs/a.db", "insert into t values(1)")+"dfsctl sync run --once", 6, "unsent: a.db", "close it")
 	program.Must(t, `db.execute("insert into t values(2)"); db.close()`)
 
 	ann.awaitSuccess("dfsctl sync run --once")
 	for _, dir := range []string{"docs", "$D/ann"} {
-		ann.run(sql(dir+"/a.db", "select n from t")+sql(dir+"/a.conflict-1.db", "select n from t"), 0,
+		ann.run(sqlCommand(dir+"/a.db", "select n from t")+sqlCommand(dir+"/a.conflict-1.db", "select n from t"), 0,
 			"[(2,)]\n[(1,)]")
 	}
 }
@@ -193,16 +196,16 @@ func TestSyncKeepsTheWritesOfAPeerThatWasAway(t *testing.T) {
 	programs := installForAllUsers(t)
 	c := harness.Start(t, 1, harness.Options{Env: []string{"DFS_SESSION_EXPIRY=3s"}})
 	ann := newHomeUser(t, programs, c.Peer(1), "ann", 3000)
-	sleeper := c.AddWithFlags("--no-store")
+	laptop := c.AddWithFlags("--no-store")
 	ann.run("mkdir -p docs/sub; echo old | tee docs/a.txt docs/b docs/sub/c; dfsctl sync add docs $D/ann", 0)
 
 	program := harness.NewPython(t)
-	program.Must(t, fmt.Sprintf("files = [open(%q + n, 'a') for n in ('/a.txt', '/b', '/sub/c')]", sleeper.Path("ann")))
-	sleeper.Freeze()
+	program.Must(t, fmt.Sprintf("files = [open(%q + n, 'a') for n in ('/a.txt', '/b', '/sub/c')]", laptop.Path("ann")))
+	laptop.Freeze()
 	ann.run("echo new >docs/a.txt; rm -r docs/b docs/sub", 0)
 	ann.awaitSuccess("dfsctl sync run --once")
-	sleeper.Thaw()
-	sleeper.WaitReady()
+	laptop.Thaw()
+	laptop.WaitReady()
 
 	program.Must(t, "[(f.write('late'), f.close()) for f in files]")
 	ann.awaitSuccess("dfsctl sync run --once; cat docs/a.conflict-1.txt docs/b.conflict-1 $D/lost+found-3000/c")
@@ -240,9 +243,9 @@ func TestSyncSharesFolderBetweenTwoAccounts(t *testing.T) {
 			admin.PublicSocket(server.Data)+" http://control/v1/writers", 0,
 		`[{"state":"none"},{"state":"denied"},{"state":"denied"}]`)
 
-	for _, p := range []homeUser{ann, bob} {
-		p.startSync()
-		p.run("dfsctl sync add family $D/family", 0, "is equal")
+	for _, user := range []homeUser{ann, bob} {
+		user.startSync()
+		user.run("dfsctl sync add family $D/family", 0, "is equal")
 	}
 
 	ann.run("umask 077; mkdir family/lists; echo milk >family/lists/shop", 0)
@@ -263,12 +266,12 @@ func TestSyncLetsTheLaptopRest(t *testing.T) {
 	c := startResting(t, 2, harness.Options{})
 	laptop := c.AddWithFlags("--no-store")
 	harness.Shell(t, c.Peer(1).Mount, "mkdir ann owner")
-	people := map[string]homeUser{}
+	users := map[string]homeUser{}
 	for name, id := range map[string]uint32{"ann": 3000, "owner": 0} {
-		people[name] = newHomeUser(t, programs, laptop, name, id)
-		people[name].startSync()
+		users[name] = newHomeUser(t, programs, laptop, name, id)
+		users[name].startSync()
 		// So many new files make the laptop take the directory's delegation, which it must give up to rest.
-		people[name].run("mkdir docs; for i in $(seq 40); do seq 999 >docs/$i; done; "+
+		users[name].run("mkdir docs; for i in $(seq 40); do seq 999 >docs/$i; done; "+
 			"dfsctl sync add --no-service docs $D/"+name, 0, "is equal")
 	}
 
@@ -278,9 +281,9 @@ func TestSyncLetsTheLaptopRest(t *testing.T) {
 	})
 
 	harness.Shell(t, c.Peer(1).Mount, "echo news | tee ann/letter owner/letter")
-	for _, p := range people {
+	for _, user := range users {
 		waitUntil(t, "the letter arrives", func() bool {
-			_, err := os.Stat(p.home + "/docs/letter")
+			_, err := os.Stat(user.home + "/docs/letter")
 			return err == nil
 		})
 	}
@@ -304,14 +307,14 @@ func TestWritersReportsFilesOpenOnOlderPeer(t *testing.T) {
 	checkWriters(t, c.Peer(1), c.Peer(2))
 }
 
-func checkWriters(t *testing.T, here, there *harness.Peer) {
-	long := "/" + strings.Repeat("<", 250) // so many of them need several questions
-	paths := append(slices.Repeat([]string{long}, 100), "/read", "/written", "/mapped", "/own", "/missing")
+func checkWriters(t *testing.T, local, remote *harness.Peer) {
+	longPath := "/" + strings.Repeat("<", 250) // so many of them need several questions
+	paths := append(slices.Repeat([]string{longPath}, 100), "/read", "/written", "/mapped", "/own", "/missing")
 
 	awaitStates := func(want ...string) {
 		t.Helper()
 		eventually(t, "the writers", func() error {
-			answers, err := here.Admin.Writers(t.Context(), paths)
+			answers, err := local.Admin.Writers(t.Context(), paths)
 			if err == nil && !slices.EqualFunc(answers[100:], want,
 				func(w admin.Writing, state string) bool { return w.State == state }) {
 				err = fmt.Errorf("%v instead of %v", answers[100:], want)
@@ -320,18 +323,18 @@ func checkWriters(t *testing.T, here, there *harness.Peer) {
 		})
 	}
 
-	harness.Shell(t, here.Mount, `echo text | tee read written mapped own ".$0"`, long)
-	near, far := harness.NewPython(t), harness.NewPython(t)
-	near.Must(t, fmt.Sprintf("f = open(%q, 'a')", here.Path("own")))
-	far.Must(t, fmt.Sprintf("import mmap, os; os.chdir(%q); r, w = open('read'), open('written', 'a'); "+
-		"f = open('mapped', 'r+'); m = mmap.mmap(f.fileno(), 0); f.close()", there.Mount))
+	harness.Shell(t, local.Mount, `echo text | tee read written mapped own ".$0"`, longPath)
+	localPy, remotePy := harness.NewPython(t), harness.NewPython(t)
+	localPy.Must(t, fmt.Sprintf("f = open(%q, 'a')", local.Path("own")))
+	remotePy.Must(t, fmt.Sprintf("import mmap, os; os.chdir(%q); r, w = open('read'), open('written', 'a'); "+
+		"f = open('mapped', 'r+'); m = mmap.mmap(f.fileno(), 0); f.close()", remote.Mount))
 
 	awaitStates("none", "open", "open", "open", "absent")
-	there.Freeze()
+	remote.Freeze()
 	awaitStates("unknown", "unknown", "unknown", "open", "absent")
-	there.Thaw()
-	far.Kill()
+	remote.Thaw()
+	remotePy.Kill()
 	awaitStates("none", "none", "none", "open", "absent")
-	there.Terminate()
+	remote.Terminate()
 	awaitStates("none", "none", "none", "open", "absent")
 }

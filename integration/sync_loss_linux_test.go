@@ -11,9 +11,9 @@ const dataLossMessage = "has given up lost data"
 func TestSyncPausesAndReuploadsAfterDataLoss(t *testing.T) {
 	server, ann := startAnnsLaptop(t)
 	disk := t.TempDir()
-	onServer := func(lines string) {
+	onServer := func(script string) {
 		t.Helper()
-		harness.Shell(t, server.Mount, `ctl=$0 disk=$1; `+lines, harness.Program("dfsctl"), disk)
+		harness.Shell(t, server.Mount, `ctl=$0 disk=$1; `+script, harness.Program("dfsctl"), disk)
 	}
 
 	onServer(`$ctl disk add $disk:2G`)

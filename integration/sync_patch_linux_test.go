@@ -21,13 +21,13 @@ func TestSyncUploadsOnlyChangedParts(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{Net: true})
 	server := c.Peer(1)
 	ann := newHomeUser(t, programs, c.AddWithFlags("--no-store"), "ann", 3000)
-	wantTraffic := func(lines string, least, most int64) {
+	wantTraffic := func(script string, minBytes, maxBytes int64) {
 		t.Helper()
 		sent, received := ann.peer.Host().Traffic()
-		ann.run(lines+"dfsctl sync run --once", 0, "equal: 1 file")
+		ann.run(script+"dfsctl sync run --once", 0, "equal: 1 file")
 		sentNow, receivedNow := ann.peer.Host().Traffic()
-		if n := sentNow - sent + receivedNow - received; n < least || n > most {
-			t.Errorf("%s: %d bytes of traffic, want %d to %d", lines, n, least, most)
+		if n := sentNow - sent + receivedNow - received; n < minBytes || n > maxBytes {
+			t.Errorf("%s: %d bytes of traffic, want %d to %d", script, n, minBytes, maxBytes)
 		}
 		harness.Shell(t, server.Path("ann"), `cmp big "$0"/docs/big`, ann.home)
 	}

@@ -24,13 +24,13 @@ func TestSyncKeepsPrivateFoldersPrivate(t *testing.T) {
 	ann.run("dfsctl sync add ours $D/family/ours --private", 4, "not yours alone")
 	ann.run("dfsctl sync add ours $D/family/ours", 0, "the members of the group 4000")
 
-	const add, calm = "dfsctl sync add had $D/open/had ", "; ! dfsctl sync list | grep warning"
-	ann.run(add+"--yes", 0, "all users can enter")
+	const addCommand, wantNoWarning = "dfsctl sync add had $D/open/had ", "; ! dfsctl sync list | grep warning"
+	ann.run(addCommand+"--yes", 0, "all users can enter")
 	ann.run("dfsctl sync list", 0, "warning: only you can enter", "--private closes it")
-	ann.run(add+"--private=false"+calm, 0)
-	ann.run(add+"--private --dry-run", 0, "close to others")
+	ann.run(addCommand+"--private=false"+wantNoWarning, 0)
+	ann.run(addCommand+"--private --dry-run", 0, "close to others")
 	bob.run("cat $D/open/had/f $D/family/ours/f", 0)
-	ann.run(add+"--private"+calm, 0)
+	ann.run(addCommand+"--private"+wantNoWarning, 0)
 	bob.run("cat $D/open/had/f", 1, "Permission denied")
 }
 
@@ -38,10 +38,11 @@ func TestSyncKeepsModesAndOwnersInGroupFolder(t *testing.T) {
 	server, ann, bob := startTwoHomeUsers(t)
 	harness.Shell(t, server.Mount, fmt.Sprint("install -d -m 2775 club -g ", sharedGroup))
 	bob.run("umask 002; echo 1 >$D/club/bobs", 0)
-	const modes = "; cd $D/club; stat -c '%n %a %u:%g' *"
-	ann.run("mkdir club; echo 2 | tee club/diary club/news; chmod 640 club/diary; dfsctl sync add club $D/club"+modes,
+	const showModes = "; cd $D/club; stat -c '%n %a %u:%g' *"
+	ann.run(
+		"mkdir club; echo 2 | tee club/diary club/news; chmod 640 club/diary; dfsctl sync add club $D/club"+showModes,
 		0, "diary 640 3000:3000", "news 644 3000:4000")
-	ann.run("chmod -R go= club; echo 3 >$D/club/news; dfsctl sync run --once; grep 3 club/news"+modes,
+	ann.run("chmod -R go= club; echo 3 >$D/club/news; dfsctl sync run --once; grep 3 club/news"+showModes,
 		0, "bobs 664 3001:4000", "diary 600", "news 600")
 }
 
@@ -49,32 +50,32 @@ func TestSyncWarnsOfPrivateFilesThatOthersCanRead(t *testing.T) {
 	server, ann, bob := startTwoHomeUsers(t)
 	harness.Shell(t, server.Mount, fmt.Sprint("install -d -m 2775 club -g ", sharedGroup))
 	bob.run("umask 007; echo name >$D/club/form", 0)
-	const calm = "; ! dfsctl sync list | grep warning"
-	ann.run("mkdir own; echo 1 | tee own/f $D/ann/f; chmod 600 own/f; dfsctl sync add own $D/ann"+calm, 0)
+	const wantNoWarning = "; ! dfsctl sync list | grep warning"
+	ann.run("mkdir own; echo 1 | tee own/f $D/ann/f; chmod 600 own/f; dfsctl sync add own $D/ann"+wantNoWarning, 0)
 	ann.run(`mkdir club; f=$(printf 'caf\351'); echo 1 | tee club/$f $D/club/$f; chmod 600 club/$f
 		dfsctl sync add club $D/club --private=false`, 0, "all users can read")
 	const warning = "only you can read ~/club/form, but the members of the group 4000 can read"
 	ann.run("chmod 600 club/form; dfsctl sync run --once", 0, warning, "another user owns it")
 	ann.run("echo Ann >club/form; dfsctl sync run --once >/dev/null; dfsctl sync list", 0, warning, "chmod go=")
-	ann.run("chmod go= $D/club/*"+calm, 0)
+	ann.run("chmod go= $D/club/*"+wantNoWarning, 0)
 	bob.run("cat $D/club/form", 1, "Permission denied")
 }
 
 func TestSyncMakesAFileWritableAgain(t *testing.T) {
 	_, ann, _ := startTwoHomeUsers(t)
-	const modes = "dfsctl sync run --once && stat -c %a $D/ann/here docs/there | xargs | grep "
+	const syncAndGrepModes = "dfsctl sync run --once && stat -c %a $D/ann/here docs/there | xargs | grep "
 	ann.run("mkdir docs; touch docs/here docs/there; dfsctl sync add docs $D/ann", 0)
 	ann.run("chmod a-w docs/here $D/ann/there", 0)
-	ann.awaitSuccess(modes + "'444 444'")
+	ann.awaitSuccess(syncAndGrepModes + "'444 444'")
 	ann.run("chmod a+w docs/here $D/ann/there", 0)
-	ann.awaitSuccess(modes + "'644 644'")
+	ann.awaitSuccess(syncAndGrepModes + "'644 644'")
 }
 
 func TestWritersVersionChangesOnlyOnWrite(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 
-	after := func(p *harness.Peer, script string) uint64 {
+	versionAfter := func(p *harness.Peer, script string) uint64 {
 		harness.Shell(t, p.Mount, script)
 		answers, err := c.Peer(1).Admin.Writers(t.Context(), []string{"/f"})
 		must(t, err)
@@ -84,11 +85,11 @@ func TestWritersVersionChangesOnlyOnWrite(t *testing.T) {
 	for _, p := range []*harness.Peer{c.Peer(1), c.Peer(2)} {
 		var first uint64
 		harness.Shell(t, p.Mount, "echo 1 >f; sync f")
-		waitUntil(t, "it has a version", func() bool { first = after(p, ":"); return first != 0 })
-		if now := after(p, "mv f g; touch -c g; chmod 600 g; mv g f"); now != first {
-			t.Errorf("version %d became %d without a write", first, now)
+		waitUntil(t, "it has a version", func() bool { first = versionAfter(p, ":"); return first != 0 })
+		if version := versionAfter(p, "mv f g; touch -c g; chmod 600 g; mv g f"); version != first {
+			t.Errorf("version %d became %d without a write", first, version)
 		}
-		if after(p, "echo 2 1<>f") == first {
+		if versionAfter(p, "echo 2 1<>f") == first {
 			t.Error("a write kept the version")
 		}
 	}

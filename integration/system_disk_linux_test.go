@@ -21,13 +21,13 @@ func TestFurtherDiskIsSalvageableWithoutSystemDisk(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--capacity", "1M"}})
 	p := c.Peer(1)
-	further := t.TempDir()
-	folder := filepath.Join(further, disks.Folder)
-	ctlOK(t, p, "disk", "add", further+":256M")
+	furtherDisk := t.TempDir()
+	folder := filepath.Join(furtherDisk, disks.Folder)
+	ctlOK(t, p, "disk", "add", furtherDisk+":256M")
 	waitUntil(t, "the disk has a checkpoint", func() bool { _, err := os.Stat(folder + "/state"); return err == nil })
 
 	mustStop(t, p)
-	older := copyToTempDir(t, p.Data)
+	oldData := copyToTempDir(t, p.Data)
 	p.Restart()
 
 	for i := range uint64(20) { // none fits into the data directory
@@ -38,30 +38,30 @@ func TestFurtherDiskIsSalvageableWithoutSystemDisk(t *testing.T) {
 	fx := newSalvageFixture(t, c)
 	mustStop(t, p)
 	must(t, os.RemoveAll(p.Data))
-	fx.data = []string{further, filepath.Join(older, "identity")}
+	fx.dataDirs = []string{furtherDisk, filepath.Join(oldData, "identity")}
 	fx.wantSalvaged(6) // it cannot know that nothing came later
 
-	must(t, os.Rename(older, p.Data))
-	kept := filepath.Join(folder, "kept-1")
+	must(t, os.Rename(oldData, p.Data))
+	keptDir := filepath.Join(folder, "kept-1")
 	for range 2 {
 		p.Restart()
 		waitUntil(t, "the status names the way back", func() bool {
 			st, _ := p.Admin.Status(t.Context())
 			return st.Cluster.Health == admin.Degraded &&
-				strings.Contains(st.Cluster.Reason, "dfsd salvage "+p.Data+" --metadata-from "+kept)
+				strings.Contains(st.Cluster.Reason, "dfsd salvage "+p.Data+" --metadata-from "+keptDir)
 		})
 		waitUntil(t, "there is an alarm", func() bool {
-			doc, _ := p.Admin.Events(t.Context(), 0)
-			return slices.ContainsFunc(doc.Events, func(e admin.Event) bool {
+			events, _ := p.Admin.Events(t.Context(), 0)
+			return slices.ContainsFunc(events.Events, func(e admin.Event) bool {
 				return e.Kind == "rolled back" && e.Severity == admin.SeverityError
 			})
 		})
 		mustStop(t, p)
 	}
 
-	fx.data = []string{p.Data}
-	fx.wantSalvaged(6, "--metadata-from", kept)
-	must(t, os.RemoveAll(kept))
+	fx.dataDirs = []string{p.Data}
+	fx.wantSalvaged(6, "--metadata-from", keptDir)
+	must(t, os.RemoveAll(keptDir))
 	p.Restart()
 	c.WaitHealthy()
 }
@@ -84,25 +84,27 @@ func TestForeignFileSystemsAreOnlyFurtherDisks(t *testing.T) {
 	harness.NeedProgram(t, "mkfs.exfat", "exfatprogs")
 	harness.NeedProgram(t, "mount.exfat-fuse", "exfat-fuse")
 	harness.NeedProgram(t, "mkntfs", "ntfs-3g")
-	for lack, mount := range map[string]string{
+	for missingFeature, mountScript := range map[string]string{
 		"sockets": "mkfs.exfat image && mount -t exfat-fuse -o loop image disk",
 		"keys":    "mkntfs -FQ image && mount -t ntfs-3g -o loop image disk",
 	} {
 		dir := t.TempDir()
-		harness.Shell(t, dir, "mkdir disk && truncate -s 300M image && "+mount)
+		harness.Shell(t, dir, "mkdir disk && truncate -s 300M image && "+mountScript)
 		t.Cleanup(func() { harness.Shell(t, dir, "umount -l disk") })
 
 		for _, verb := range []string{"doctor", "up"} {
 			out, err := exec.Command(harness.Program("dfsd"), verb, "--data", dir+"/disk/data", "--no-mount",
 				"--plane", "off", "--http", "off", "--no-beacon", "--listen", "127.0.0.1:0").CombinedOutput()
-			if text := string(out); err == nil || !strings.Contains(text, lack) || !strings.Contains(text, "disk add") {
+			if text := string(out); err == nil || !strings.Contains(text, missingFeature) ||
+				!strings.Contains(text, "disk add") {
 				t.Fatalf("%s: %v: %s", verb, err, out)
 			}
 		}
 
 		dev := exec.Command(harness.Program("dfsd"), "dev", "--dir", dir+"/disk/run", "--trust-own-tasks")
 		out, err := dev.CombinedOutput()
-		if text := string(out); err == nil || !strings.Contains(text, lack) || !strings.Contains(text, "RUN=DIR") {
+		if text := string(out); err == nil || !strings.Contains(text, missingFeature) ||
+			!strings.Contains(text, "RUN=DIR") {
 			t.Fatalf("dev: %v: %s", err, out)
 		}
 

@@ -28,13 +28,13 @@ func startTaskGroup(t *testing.T) (c *harness.Cluster, ann, bob shellUser) {
 
 func TestMembersRunTasksAsThemselves(t *testing.T) {
 	c, ann, bob := startTaskGroup(t)
-	outsider, elsewhere, root := ann, ann, ann
+	outsider, annElsewhere, root := ann, ann, ann
 	outsider.groups = nil
-	elsewhere.peer = c.Peer(1)
+	annElsewhere.peer = c.Peer(1)
 	root.id = 0
 
 	outsider.run("dfsctl run -- true", 125, "only members of 4000")
-	elsewhere.run("dfsctl run -- true", 125, "config set task-group")
+	annElsewhere.run("dfsctl run -- true", 125, "config set task-group")
 	root.run("cd ann; dfsctl run -- true", 126, "config set task-group")
 
 	ann.run(`cd ann; umask 077; dfsctl run --array 1-8 --env DFS_TASK_AS=0:0 -- sh -c 'touch f$DFS_INDEX ../family/f'
@@ -54,10 +54,10 @@ func TestMembersRunTasksAsThemselves(t *testing.T) {
 	// Keys and cached results belong to one person.
 	for _, flag := range []string{"--key k", "--cached"} {
 		line := "dfsctl run " + flag + " -- cat /proc/sys/kernel/random/uuid 2>/dev/null"
-		roots := root.run(line, 0, "-")
-		anns := ann.run(line, 0, "-")
-		ann.run(line, 0, anns)
-		if anns == roots || anns == bob.run(line, 0, "-") {
+		rootResult := root.run(line, 0, "-")
+		annResult := ann.run(line, 0, "-")
+		ann.run(line, 0, annResult)
+		if annResult == rootResult || annResult == bob.run(line, 0, "-") {
 			t.Errorf("%s shares a result", flag)
 		}
 	}
@@ -102,12 +102,12 @@ func TestRunPrintsNotesOnlyForLikelyMistakes(t *testing.T) {
 	ann.run("cd ann; { dfsctl run -- true; cat; } < f", 0, "kept")
 	ann.run("echo kept | { dfsctl run -- true 2>&1 | grep -c 'run -i'; cat; }", 0, "1\nkept")
 
-	outside := "export DFS_DATA=" + ann.peer.Data + "; cd /etc; "
-	ann.run(outside+`dfsctl run -- tar czf out.tgz "$0/ann"`, 0, "start it from a directory of the drive")
-	ann.run(outside+"dfsctl run --json -- touch f", 0, `"error":""`)
+	leaveDrive := "export DFS_DATA=" + ann.peer.Data + "; cd /etc; "
+	ann.run(leaveDrive+`dfsctl run -- tar czf out.tgz "$0/ann"`, 0, "start it from a directory of the drive")
+	ann.run(leaveDrive+"dfsctl run --json -- touch f", 0, `"error":""`)
 	ann.run("A=1; dfsctl run --env A -- true", 0, "export the variable")
 	ann.run("dfsctl run -- cat {} ::: a", 1, "run --each")
-	ann.run(outside+"dfsctl run -- cat passwd", 1, "cannot see passwd")
+	ann.run(leaveDrive+"dfsctl run -- cat passwd", 1, "cannot see passwd")
 
 	ann.run("VIRTUAL_ENV=/home/ann/v dfsctl run -- python3 -V", 0, "cannot see the venv")
 	ann.run("VIRTUAL_ENV=$0/ann/v dfsctl run -- env python3 -c 'import absent'", 1, "--env PATH")
@@ -115,15 +115,15 @@ func TestRunPrintsNotesOnlyForLikelyMistakes(t *testing.T) {
 	ann.run("cd ann; dfsctl run x.py --input f", 0, "dfsctl run x.py -- --input")
 	ann.run("cd ann; dfsctl run --cached -- cat f", 1, "only with --input")
 
-	if blame := ann.run(`cd ann; dfsctl run --input x.py --memory 1G x.py -- --input f
+	if failureOut := ann.run(`cd ann; dfsctl run --input x.py --memory 1G x.py -- --input f
 		dfsctl run -- cat absent /opt/absent || :
-		`+outside+"dfsctl run -- sh -c 'echo $0; false' passwd", 1, "passwd"); strings.Contains(blame, "note") {
-		t.Error(blame)
+		`+leaveDrive+"dfsctl run -- sh -c 'echo $0; false' passwd", 1, "passwd"); strings.Contains(failureOut, "note") {
+		t.Error(failureOut)
 	}
-	quiet := ann.run(`A='x y' VIRTUAL_ENV=/v dfsctl run -i --env A -- printenv A < ann/f; dfsctl run -- touch /tmp/f
-		`+outside+"dfsctl run -- sh -c 'touch f; rm f'", 0, "x y\n")
-	if strings.Contains(quiet, "note") {
-		t.Error(quiet)
+	quietOut := ann.run(`A='x y' VIRTUAL_ENV=/v dfsctl run -i --env A -- printenv A < ann/f; dfsctl run -- touch /tmp/f
+		`+leaveDrive+"dfsctl run -- sh -c 'touch f; rm f'", 0, "x y\n")
+	if strings.Contains(quietOut, "note") {
+		t.Error(quietOut)
 	}
 }
 
@@ -162,8 +162,8 @@ func TestRunEachStartsOneTaskPerInput(t *testing.T) {
 	out := ann.run(`cd ann; rm a*.out two*.out; find -name '*.in' -print0 |
 		TMPDIR=$PWD dfsctl run --each -j 2 -- cmp {} {.}.out`, 2, "failed: ./a b.in")
 	_, out, _ = strings.Cut(out, "3 of 5 done, 2 failed\n")
-	_, repeat, _ := strings.Cut(out, "to repeat only the rest: ")
-	ann.run(`cd ann; for f in ./*.in; do cp "$f" "${f%in}out"; done; `+repeat, 0, "2 of 2 done")
+	_, repeatCommand, _ := strings.Cut(out, "to repeat only the rest: ")
+	ann.run(`cd ann; for f in ./*.in; do cp "$f" "${f%in}out"; done; `+repeatCommand, 0, "2 of 2 done")
 	ann.run("cd ann; seq 450 | dfsctl run --each -- echo | sort -u | wc -l", 0, "450 of 450 done\n450\n")
 
 	id := strings.Fields(ann.run("cd ann; dfsctl run --detach --each -- mkdir ::: d e/f 2>/dev/null", 0, "\n"))[0]

@@ -51,12 +51,12 @@ echo "code $?"; cat checkpoint$1`}},
 	}
 
 	sites := map[string]func(*testing.T) projectSite{"sandbox": startSandboxSite, "bare": startBareSite}
-	for name, start := range sites {
+	for name, startSite := range sites {
 		t.Run(name, func(t *testing.T) {
-			tasks := start(t)
-			tasks.run = cancelAsTask
+			tasks := startSite(t)
+			tasks.runFunc = cancelAsTask
 			for _, p := range projects {
-				want := p.runAt(t, projectSite{parent: t.TempDir(), run: cancelInShell})
+				want := p.runAt(t, projectSite{parent: t.TempDir(), runFunc: cancelInShell})
 				if got := p.runAt(t, tasks); got != want {
 					t.Errorf("%s, as tasks:\n%s\nin a shell:\n%s", p.name, got, want)
 				}
@@ -72,18 +72,18 @@ func TestTaskKeepsOrNamesFilesInItsHome(t *testing.T) {
 		t.Fatal(err)
 	}
 	const (
-		save = ` -- sh -c 'mkdir ~/results && echo saved >~/results/table' 2>&1`
-		lost = "note: files in the task's private home are lost (~/results/table); to keep them, "
+		saveArgs = ` -- sh -c 'mkdir ~/results && echo saved >~/results/table' 2>&1`
+		lostNote = "note: files in the task's private home are lost (~/results/table); to keep them, "
 	)
 
-	for _, c := range []struct{ lines, want string }{
-		{`run` + save, lost + "write them to the drive\n"},
-		{`HOME=$PWD/home; run` + save, lost + "pass your home with --env HOME\n"},
-		{`HOME=$PWD/home; run --env HOME` + save + `; cat ~/results/table`, "saved\n"},
+	for _, tc := range []struct{ script, want string }{
+		{`run` + saveArgs, lostNote + "write them to the drive\n"},
+		{`HOME=$PWD/home; run` + saveArgs, lostNote + "pass your home with --env HOME\n"},
+		{`HOME=$PWD/home; run --env HOME` + saveArgs + `; cat ~/results/table`, "saved\n"},
 	} {
-		got := site.output(t, `cd "$1"; `+site.run+"\n"+c.lines, harness.Program("dfsctl"), site.parent)
-		if harness.WithoutWaits(got) != c.want {
-			t.Errorf("%s\nprinted %q, want %q", c.lines, got, c.want)
+		got := site.output(t, `cd "$1"; `+site.runFunc+"\n"+tc.script, harness.Program("dfsctl"), site.parent)
+		if harness.WithoutWaits(got) != tc.want {
+			t.Errorf("%s\nprinted %q, want %q", tc.script, got, tc.want)
 		}
 	}
 }

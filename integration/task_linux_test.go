@@ -36,7 +36,7 @@ func writeTestScripts(t *testing.T) string {
 func TestTasksRunAndReportResultsOnThreePeers(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		name string
 		test func(*testing.T, *harness.Cluster)
 	}{
@@ -45,7 +45,7 @@ func TestTasksRunAndReportResultsOnThreePeers(t *testing.T) {
 		{"a batch", checkLargeBatch}, {"fair shares", checkFairShares},
 		{"confidential data stays", checkConfidentialTasks}, {"protocol", checkJSONProtocol},
 	} {
-		if !t.Run(x.name, func(t *testing.T) { x.test(t, c) }) {
+		if !t.Run(tc.name, func(t *testing.T) { tc.test(t, c) }) {
 			return
 		}
 	}
@@ -59,7 +59,7 @@ func checkTaskResults(t *testing.T, c *harness.Cluster) {
 		t.Fatalf("%d %q", code, out)
 	}
 
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		args []string
 		out  string
 		code int
@@ -69,9 +69,9 @@ func checkTaskResults(t *testing.T, c *harness.Cluster) {
 		{[]string{"--function", "main", filepath.Join(dir, "fail.py")}, "no luck", 1},
 		{[]string{filepath.Join(dir, "none.py")}, "does not exist", 125},
 	} {
-		if out, code := c.Peer(2).Ctl(append([]string{"run"}, x.args...)...); !strings.Contains(out, x.out) ||
-			code != x.code {
-			t.Errorf("run %q: %d %q, want %d %q", x.args, code, out, x.code, x.out)
+		if out, code := c.Peer(2).Ctl(append([]string{"run"}, tc.args...)...); !strings.Contains(out, tc.out) ||
+			code != tc.code {
+			t.Errorf("run %q: %d %q, want %d %q", tc.args, code, out, tc.code, tc.out)
 		}
 	}
 }
@@ -139,9 +139,9 @@ func checkTaskOutputs(t *testing.T, c *harness.Cluster) {
 		rounds = 1_000
 	}
 	for i := range rounds {
-		by := c.Peer(i%3 + 1)
+		submitter := c.Peer(i%3 + 1)
 		name := fmt.Sprint("out-", i)
-		if out, code := by.Ctl("run", "--out", by.Path(name), "--", "sh", "-c",
+		if out, code := submitter.Ctl("run", "--out", submitter.Path(name), "--", "sh", "-c",
 			"echo whole > $DFS_OUT/file"); code != 0 {
 			t.Fatalf("%d %s", code, out)
 		}
@@ -169,17 +169,17 @@ func checkTaskCancel(t *testing.T, c *harness.Cluster) {
 		rounds = 1_000
 	}
 	for i := range rounds {
-		mark := fmt.Sprint(31_000_000 + i)
-		by := c.Peer(i%3 + 1)
-		id := submitTask(by, "--timeout", "1h", "--", "sh", "-c", "sleep "+mark+" & sleep "+mark)
+		marker := fmt.Sprint(31_000_000 + i)
+		submitter := c.Peer(i%3 + 1)
+		id := submitTask(submitter, "--timeout", "1h", "--", "sh", "-c", "sleep "+marker+" & sleep "+marker)
 		if i%2 == 0 {
-			awaitRunning(t, by, id)
+			awaitRunning(t, submitter, id)
 		}
-		if out, code := by.Ctl("task", "cancel", id); code != 0 {
+		if out, code := submitter.Ctl("task", "cancel", id); code != 0 {
 			t.Fatalf("%d %s", code, out)
 		}
-		if left := harness.Processes(mark); len(left) > 0 {
-			t.Fatalf("round %d: %v still run", i, left)
+		if leftovers := harness.Processes(marker); len(leftovers) > 0 {
+			t.Fatalf("round %d: %v still run", i, leftovers)
 		}
 	}
 }
@@ -203,14 +203,14 @@ func checkLargeBatch(t *testing.T, c *harness.Cluster) {
 		t.Fatalf("%d, %d ids: %.200s", code, len(ids), out)
 	}
 
-	results, ran := map[string]any{}, map[string]int{}
+	results, tasksByPeer := map[string]any{}, map[string]int{}
 	var ended []taskInfo
 	for want := 100; want <= tasks; want += 100 { // a slow machine needs longer, but it makes progress
 		eventually(t, "more tasks have ended", func() error {
 			var list struct{ Tasks []taskInfo }
 			c.Peer(3).CtlJSON(&list, "task", "history", "--limit", fmt.Sprint(tasks), "--name", "sq.py")
 			// Until the last task has ended, the list holds earlier runs of the program.
-			ended = slices.DeleteFunc(list.Tasks, func(x taskInfo) bool { return !slices.Contains(ids, x.ID) })
+			ended = slices.DeleteFunc(list.Tasks, func(task taskInfo) bool { return !slices.Contains(ids, task.ID) })
 			if len(ended) < want {
 				return fmt.Errorf("%d of %d", len(ended), want)
 			}
@@ -218,11 +218,11 @@ func checkLargeBatch(t *testing.T, c *harness.Cluster) {
 		})
 	}
 
-	for _, x := range ended {
-		results[x.ID] = x.Result
-		ran[x.Peer]++
-		if x.State != "done" || x.Attempt != 1 {
-			t.Errorf("%+v", x)
+	for _, task := range ended {
+		results[task.ID] = task.Result
+		tasksByPeer[task.Peer]++
+		if task.State != "done" || task.Attempt != 1 {
+			t.Errorf("%+v", task)
 		}
 	}
 	for i, id := range ids {
@@ -231,9 +231,9 @@ func checkLargeBatch(t *testing.T, c *harness.Cluster) {
 		}
 	}
 
-	t.Log("tasks by peer: ", ran)
-	if len(ran) != len(c.Peers()) {
-		t.Errorf("only %v took part", ran)
+	t.Log("tasks by peer: ", tasksByPeer)
+	if len(tasksByPeer) != len(c.Peers()) {
+		t.Errorf("only %v took part", tasksByPeer)
 	}
 }
 
@@ -263,35 +263,35 @@ func checkFairShares(t *testing.T, c *harness.Cluster) {
 		t.Fatal(err)
 	}
 
-	starts := 4 * time.Second
-	lasts := 4 * time.Second
-	uneven := 1.5
+	startDelay := 4 * time.Second
+	duration := 4 * time.Second
+	maxRatio := 1.5
 	if harness.Soak() { // other clusters use the machine too
-		starts = 15 * time.Second
-		lasts = 30 * time.Second
-		uneven = 1.3
+		startDelay = 15 * time.Second
+		duration = 30 * time.Second
+		maxRatio = 1.3
 	}
 
 	eventually(t, "tasks that begin in time share the CPUs evenly", func() error {
-		begins := time.Now().Add(starts)
-		args := fmt.Sprintf("[%d, %d]", begins.Unix(), begins.Add(lasts).Unix())
+		start := time.Now().Add(startDelay)
+		args := fmt.Sprintf("[%d, %d]", start.Unix(), start.Add(duration).Unix())
 		var ids []string
 		for range 3 * len(harness.CPUs(t)) {
 			ids = append(ids, submitTask(p, "--confidential", "--runtime", "native", "--function", "main",
 				"--args", args, program))
 		}
 
-		least := math.Inf(1)
-		most := 0.0
+		minCPU := math.Inf(1)
+		maxCPU := 0.0
 		for _, id := range ids {
 			var info taskInfo
 			p.CtlJSON(&info, "task", "wait", id)
 			used, _ := info.Result.(float64)
-			least, most = min(least, used), max(most, used)
+			minCPU, maxCPU = min(minCPU, used), max(maxCPU, used)
 		}
-		t.Logf("%d tasks had from %.2f to %.2f s of CPU time: 1 to %.2f", len(ids), least, most, most/least)
-		if least == 0 || most/least > uneven {
-			return fmt.Errorf("1 to %.2f", most/least)
+		t.Logf("%d tasks had from %.2f to %.2f s of CPU time: 1 to %.2f", len(ids), minCPU, maxCPU, maxCPU/minCPU)
+		if minCPU == 0 || maxCPU/minCPU > maxRatio {
+			return fmt.Errorf("1 to %.2f", maxCPU/minCPU)
 		}
 		return nil
 	})

@@ -14,20 +14,20 @@ import (
 func TestAfterBatchTaskSeesCompleteLogs(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--weaker-sandbox"}})
 	tasks := taskClient{t, c.Peer(1)}
-	const step = `while [ ! -e "$2" ]; do sleep 0.1; done; echo "$1"; echo error >&2; echo end`
+	const stepScript = `while [ ! -e "$2" ]; do sleep 0.1; done; echo "$1"; echo error >&2; echo end`
 	firstID := regexp.MustCompile(`(?m)^\d+$`).FindString
-	first := firstID(tasks.mustCtl("run", "--each", "--detach", "--output", "4",
+	batchID := firstID(tasks.mustCtl("run", "--each", "--detach", "--output", "4",
 		"--log", tasks.peer.Path("logs", "{#}-{}"),
-		"--", "sh", "-c", step, "sh", "{}", tasks.peer.Path("go"), ":::", "a", "b", "c"))
+		"--", "sh", "-c", stepScript, "sh", "{}", tasks.peer.Path("go"), ":::", "a", "b", "c"))
 
-	merge := firstID(tasks.mustCtl("run", "--detach", "--after-batch", first, "--log", tasks.peer.Path("merged"), "--",
-		"sh", "-c", `cat "$1"/*`, "sh", tasks.peer.Path("logs")))
-	tasks.awaitState(merge, "pending", "waits for 3 of its tasks")
+	mergeID := firstID(tasks.mustCtl("run", "--detach", "--after-batch", batchID,
+		"--log", tasks.peer.Path("merged"), "--", "sh", "-c", `cat "$1"/*`, "sh", tasks.peer.Path("logs")))
+	tasks.awaitState(mergeID, "pending", "waits for 3 of its tasks")
 	if err := os.WriteFile(tasks.peer.Path("go"), nil, 0o666); err != nil {
 		t.Fatal(err)
 	}
 
-	tasks.awaitState(merge, "done", "")
+	tasks.awaitState(mergeID, "done", "")
 	got, err := os.ReadFile(c.Peer(2).Path("merged"))
 	if want := "a\nerror\nend\nb\nerror\nend\nc\nerror\nend\n"; string(got) != want {
 		t.Errorf("%q, %v; want %q", got, err, want)
@@ -36,11 +36,11 @@ func TestAfterBatchTaskSeesCompleteLogs(t *testing.T) {
 
 func TestRunValidatesDependencyListsAndLogPaths(t *testing.T) {
 	tasks := taskClient{t, harness.Start(t, 1, harness.Options{Args: []string{"--weaker-sandbox"}}).Peer(1)}
-	done := strings.Fields(tasks.mustCtl("run", "--detach", "--", "true"))[0]
-	tasks.awaitState(done, "done", "")
-	running := tasks.submitSleep()
+	doneID := strings.Fields(tasks.mustCtl("run", "--detach", "--", "true"))[0]
+	tasks.awaitState(doneID, "done", "")
+	runningID := tasks.submitSleep()
 	for _, flag := range []string{"--after", "--after-batch"} {
-		tasks.awaitState(tasks.submitSleep(flag, done+"\n"+running), "pending", "task "+running)
+		tasks.awaitState(tasks.submitSleep(flag, doneID+"\n"+runningID), "pending", "task "+runningID)
 	}
 
 	photo := tasks.peer.Path("photo.jpg")

@@ -47,16 +47,16 @@ func TestLogsOutliveACutLink(t *testing.T) {
 	client, host := c.Peer(1), c.Peer(3)
 	const lines = 400
 
-	start := func(name string, peer *harness.Peer, log string) string {
+	startJob := func(name string, peer *harness.Peer, log string) string {
 		id := submitTask(client, "--peer", peer.Name(), "--log", client.Path(log), "--",
 			"sh", "-c", numberingJob, "sh", name, fmt.Sprint(lines))
 		awaitRunning(t, client, id)
 		return id
 	}
 
-	ids := []string{start("alone", host, "new/own.log"), start("cut", host, "shared.log")}
+	ids := []string{startJob("alone", host, "new/own.log"), startJob("cut", host, "shared.log")}
 	awaitLines(t, client.Path("shared.log"), 50) // by now a renewal has extended the attempts
-	ids = append(ids, start("other", client, "shared.log"))
+	ids = append(ids, startJob("other", client, "shared.log"))
 
 	c.Isolate(3)
 	time.Sleep(30 * time.Second) // the outage

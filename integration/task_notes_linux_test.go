@@ -19,22 +19,24 @@ const leftProcessNote = "the program left processes behind"
 
 func TestTaskNotesAndLabelsAreReported(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--weaker-sandbox"}})
-	home := taskClient{t, c.Peer(1)}
+	submitter := taskClient{t, c.Peer(1)}
 	other := taskClient{t, c.Peer(2)}
-	detach := func(args ...string) string {
-		return regexp.MustCompile(`(?m)^\d+$`).FindString(home.mustCtl(append([]string{"run", "--detach"}, args...)...))
+	submitDetached := func(args ...string) string {
+		return regexp.MustCompile(`(?m)^\d+$`).FindString(
+			submitter.mustCtl(append([]string{"run", "--detach"}, args...)...))
 	}
 
 	t.Run("a note reaches the log, wait and info", func(t *testing.T) {
-		id := detach("--grace", "0", "--log", home.peer.Path("log"), "--", "sh", "-c", leaveProcessScript, "sh", "one")
+		id := submitDetached("--grace", "0", "--log", submitter.peer.Path("log"), "--", "sh", "-c",
+			leaveProcessScript, "sh", "one")
 
-		waited := other.mustCtl("task", "wait", id)
+		waitOutput := other.mustCtl("task", "wait", id)
 		log, _ := os.ReadFile(other.peer.Path("log"))
 		info := other.mustCtl("task", "info", id)
 
-		if !strings.Contains(waited, "note: "+leftProcessNote) ||
+		if !strings.Contains(waitOutput, "note: "+leftProcessNote) ||
 			!strings.Contains(string(log), "one\nnote: "+leftProcessNote) {
-			t.Errorf("wait prints %q, and the log has %q", waited, log)
+			t.Errorf("wait prints %q, and the log has %q", waitOutput, log)
 		}
 		if !regexp.MustCompile(`(?m)^note +` + leftProcessNote).MatchString(info) {
 			t.Error(info)
@@ -42,8 +44,8 @@ func TestTaskNotesAndLabelsAreReported(t *testing.T) {
 	})
 
 	t.Run("the summary of a batch names the inputs with a note", func(t *testing.T) {
-		id := detach("--each", "--name", "sweep {}", "--grace", "0", "--", "sh", "-c", leaveProcessScript, "sh", "{}",
-			":::", "a", "clean", "b")
+		id := submitDetached("--each", "--name", "sweep {}", "--grace", "0", "--", "sh", "-c",
+			leaveProcessScript, "sh", "{}", ":::", "a", "clean", "b")
 
 		summary := other.mustCtl("task", "wait", "--batch", id)
 		history := other.mustCtl("task", "history", "--name", "sweep {}")
@@ -54,7 +56,8 @@ func TestTaskNotesAndLabelsAreReported(t *testing.T) {
 	})
 
 	t.Run("an attached array names the tasks with a note", func(t *testing.T) {
-		out := home.mustCtl("run", "--array", "1-2", "--grace", "0", "--", "sh", "-c", leaveProcessScript, "sh", "one")
+		out := submitter.mustCtl("run", "--array", "1-2", "--grace", "0", "--", "sh", "-c",
+			leaveProcessScript, "sh", "one")
 
 		if !regexp.MustCompile(`note: task \d+, task \d+: ` + leftProcessNote).MatchString(out) {
 			t.Error(out)
@@ -62,25 +65,26 @@ func TestTaskNotesAndLabelsAreReported(t *testing.T) {
 	})
 
 	t.Run("those of a confidential task stay on its peer", func(t *testing.T) {
-		id := detach("--confidential", "--name", "payroll", "--grace", "0", "--",
+		id := submitDetached("--confidential", "--name", "payroll", "--grace", "0", "--",
 			"sh", "-c", leaveProcessScript, "sh", "one")
 
-		for s, knows := range map[taskClient]bool{home: true, other: false} {
-			said := s.mustCtl("task", "wait", id) + s.mustCtl("task", "info", "--json", id) +
-				s.mustCtl("task", "history")
-			if strings.Contains(said, leftProcessNote) != knows || strings.Contains(said, "payroll") != knows {
-				t.Errorf("%s says: %s", s.peer.Name(), said)
+		for client, wantKnown := range map[taskClient]bool{submitter: true, other: false} {
+			output := client.mustCtl("task", "wait", id) + client.mustCtl("task", "info", "--json", id) +
+				client.mustCtl("task", "history")
+			if strings.Contains(output, leftProcessNote) != wantKnown ||
+				strings.Contains(output, "payroll") != wantKnown {
+				t.Errorf("%s says: %s", client.peer.Name(), output)
 			}
 		}
 	})
 
 	t.Run("a label changes neither the runtime nor the cached result", func(t *testing.T) {
-		script := home.peer.Path("length.py")
+		script := submitter.peer.Path("length.py")
 		must(t, os.WriteFile(script, []byte("def main(): return len('café')\n"), 0o644))
 
 		var first, second control.TaskInfo
-		home.peer.CtlJSON(&first, "run", "--cached", "--name", "x.star", "--function", "main", script)
-		home.peer.CtlJSON(&second, "run", "--cached", "--name", "<b>y</b>.sh", "--function", "main", script)
+		submitter.peer.CtlJSON(&first, "run", "--cached", "--name", "x.star", "--function", "main", script)
+		submitter.peer.CtlJSON(&second, "run", "--cached", "--name", "<b>y</b>.sh", "--function", "main", script)
 
 		if first.Name != "length.py" || first.Label != "x.star" || string(first.Result) != "4" {
 			t.Errorf("%+v", first)
@@ -88,14 +92,15 @@ func TestTaskNotesAndLabelsAreReported(t *testing.T) {
 		if second.Label != "<b>y</b>.sh" || second.Of != first.ID {
 			t.Errorf("%+v", second)
 		}
-		if info := home.mustCtl("task", "info", first.ID); first.Memory > 0 && !strings.Contains(info, " of memory") {
+		if info := submitter.mustCtl("task", "info", first.ID); first.Memory > 0 &&
+			!strings.Contains(info, " of memory") {
 			t.Error(info)
 		}
 	})
 
 	t.Run("a label is one short line", func(t *testing.T) {
 		for _, label := range []string{"two\nlines", "\x1b[2J", strings.Repeat("x", 129)} {
-			out, code := home.peer.Ctl("run", "--confidential", "--name", label, "--", "true")
+			out, code := submitter.peer.Ctl("run", "--confidential", "--name", label, "--", "true")
 			if code != 125 || !strings.Contains(out, "label") {
 				t.Errorf("%q: exit code %d: %s", label, code, out)
 			}

@@ -32,7 +32,7 @@ func awaitFailingMount(t *testing.T, p *harness.Peer) {
 func holdOpen(t *testing.T, file string) {
 	t.Helper()
 	cmd := exec.Command("sh", "-c", `exec <"$0"; echo; exec sleep 600`, file)
-	opened, err := cmd.StdoutPipe()
+	stdout, err := cmd.StdoutPipe()
 	must(t, err)
 	must(t, cmd.Start())
 	t.Cleanup(func() {
@@ -40,7 +40,7 @@ func holdOpen(t *testing.T, file string) {
 		cmd.Wait()
 	})
 
-	_, err = opened.Read(make([]byte, 1))
+	_, err = stdout.Read(make([]byte, 1))
 	must(t, err)
 }
 
@@ -111,15 +111,15 @@ func TestCopiesOfALostAttemptGoToLostFound(t *testing.T) {
 	first := c.Peer(1)
 	must(t, os.Mkdir(first.Path("results"), 0o755))
 	id := submitTask(first, "--input", first.Path(), "--", "sh", "-c", writingJob, "sh", first.Path("results"))
-	lost := awaitRunning(t, first, id)
-	host, client := c.Peer(lost), c.Peer(lost%3+1)
+	lostPeer := awaitRunning(t, first, id)
+	host, client := c.Peer(lostPeer), c.Peer(lostPeer%3+1)
 	awaitLines(t, client.Path("results", "b.csv"), 1)
 
 	letter, err := os.Create(host.Path("letter"))
 	must(t, err)
 	defer letter.Close()
 
-	c.Isolate(lost)
+	c.Isolate(lostPeer)
 	_, err = letter.WriteString("late")
 	must(t, err)
 

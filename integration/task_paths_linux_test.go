@@ -22,8 +22,8 @@ func TestTaskPathsExposeOnlySafePathsReadOnly(t *testing.T) {
 
 	harness.Shell(t, dir, `mkdir -p v1 closed/in big/disk; echo shown | tee v1/f rc other closed/in/f big/f
 chmod -R a+rwX .; chmod 700 closed; ln -s v1 conda; ln -s `+p.Data+" data")
-	run := "D=" + dir + "; dfsctl run --confidential -- " // on this peer
-	ann.run(run+"cat $D/conda/f", 1, "config set task-paths")
+	runPrefix := "D=" + dir + "; dfsctl run --confidential -- " // on this peer
+	ann.run(runPrefix+"cat $D/conda/f", 1, "config set task-paths")
 	root.run("dfsctl run --network -- python3 -c 'import socket; socket.socket(socket.AF_UNIX)'", 1,
 		"a unix socket because of --network")
 
@@ -40,22 +40,22 @@ chmod -R a+rwX .; chmod 700 closed; ln -s v1 conda; ln -s `+p.Data+" data")
 		t.Fatal(code, out)
 	}
 	waitUntil(t, "the control plane is back", func() bool {
-		return strings.Contains(ann.run(run+"cat $D/rc || true", 0, ""), "shown\n")
+		return strings.Contains(ann.run(runPrefix+"cat $D/rc || true", 0, ""), "shown\n")
 	})
 
-	ann.run(run+"cat $D/conda/f $D/v1/f $D/big/f", 0, "shown\nshown\nshown\n")
-	ann.run(run+"touch $D/conda/new", 1, "Read-only")
-	ann.run(run+"cat $D/other", 1, "No such file")
-	ann.run(run+"cat $D/closed/in/f", 1, "No such file")
-	root.run(run+"cat $D/conda/f", 1, "No such file")
+	ann.run(runPrefix+"cat $D/conda/f $D/v1/f $D/big/f", 0, "shown\nshown\nshown\n")
+	ann.run(runPrefix+"touch $D/conda/new", 1, "Read-only")
+	ann.run(runPrefix+"cat $D/other", 1, "No such file")
+	ann.run(runPrefix+"cat $D/closed/in/f", 1, "No such file")
+	root.run(runPrefix+"cat $D/conda/f", 1, "No such file")
 
 	// Paths that come to overlap dfs's data are left out, and the peer still starts.
 	if out, code := p.Ctl("disk", "add", dir+"/big/disk:100M"); code != 0 {
 		t.Fatal(out)
 	}
 	harness.Shell(t, dir, "ln -sfn /etc conda")
-	ann.run(run+"cat $D/big/f", 1, "No such file")
-	ann.run(run+"cat $D/conda/passwd", 1, "No such file")
-	ann.run(run+"cat $D/rc", 0, "shown")
+	ann.run(runPrefix+"cat $D/big/f", 1, "No such file")
+	ann.run(runPrefix+"cat $D/conda/passwd", 1, "No such file")
+	ann.run(runPrefix+"cat $D/rc", 0, "shown")
 	p.Reload()
 }

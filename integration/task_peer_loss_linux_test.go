@@ -20,20 +20,20 @@ func TestTasksOutliveTheirPeers(t *testing.T) {
 		rounds = 10
 	}
 
-	leader := func() *harness.Peer { return c.Leader(t, c.Peer(1)) }
-	follower := func() *harness.Peer { return c.Peers()[(peerIndex(leader())+1)%3] }
+	pickLeader := func() *harness.Peer { return c.Leader(t, c.Peer(1)) }
+	pickFollower := func() *harness.Peer { return c.Peers()[(peerIndex(pickLeader())+1)%3] }
 	for round := range rounds {
-		for _, x := range []struct {
-			who    string
-			victim func() *harness.Peer
-			kill   func(*harness.Peer)
+		for _, tc := range []struct {
+			name       string
+			pickVictim func() *harness.Peer
+			kill       func(*harness.Peer)
 		}{
-			{"a sidecar", follower, func(p *harness.Peer) { syscall.Kill(p.Sidecar(), syscall.SIGKILL) }},
-			{"a peer", follower, (*harness.Peer).Kill},
-			{"the leader", leader, (*harness.Peer).Kill},
+			{"a sidecar", pickFollower, func(p *harness.Peer) { syscall.Kill(p.Sidecar(), syscall.SIGKILL) }},
+			{"a peer", pickFollower, (*harness.Peer).Kill},
+			{"the leader", pickLeader, (*harness.Peer).Kill},
 		} {
-			dir := fmt.Sprint(x.who, " ", round)
-			checkTasksSurviveKill(t, c, dir, x.victim(), x.kill)
+			dir := fmt.Sprint(tc.name, " ", round)
+			checkTasksSurviveKill(t, c, dir, tc.pickVictim(), tc.kill)
 			if t.Failed() {
 				return
 			}
@@ -52,38 +52,38 @@ func checkTasksSurviveKill(t *testing.T, c *harness.Cluster, dir string, victim 
 	t.Helper()
 	const tasks = 6
 	survivor := c.Peers()[(peerIndex(victim)+1)%3]
-	gate := survivor.Path(dir + " may end") // no task ends before its peer has died
+	gateFile := survivor.Path(dir + " may end") // no task ends before its peer has died
 	var ids []string
 	for i := range tasks {
 		ids = append(ids, submitTask(survivor, "--out", survivor.Path(dir, fmt.Sprint(i)), "--", "sh", "-c",
-			`until [ -e "$0" ]; do sleep 0.2; done; echo whole > $DFS_OUT/file`, gate))
+			`until [ -e "$0" ]; do sleep 0.2; done; echo whole > $DFS_OUT/file`, gateFile))
 	}
 
-	ran := map[string]string{}
+	peerByTask := map[string]string{}
 	eventually(t, "the victim runs one", func() error {
-		ran = map[string]string{}
-		there := 0
+		peerByTask = map[string]string{}
+		onVictim := 0
 		for _, id := range ids {
 			var info taskInfo
 			survivor.CtlJSON(&info, "task", "info", id)
 			if info.State == "running" {
-				ran[id] = info.Peer
+				peerByTask[id] = info.Peer
 			}
-			if ran[id] == victim.Name() {
-				there++
+			if peerByTask[id] == victim.Name() {
+				onVictim++
 			}
 		}
-		if there == 0 {
-			return fmt.Errorf("%v", ran)
+		if onVictim == 0 {
+			return fmt.Errorf("%v", peerByTask)
 		}
 		return nil
 	})
 
 	kill(victim)
-	died := time.Now()
-	must(t, os.WriteFile(gate, nil, 0o644))
+	killTime := time.Now()
+	must(t, os.WriteFile(gateFile, nil, 0o644))
 	for _, id := range ids {
-		if ran[id] == victim.Name() {
+		if peerByTask[id] == victim.Name() {
 			eventually(t, "its task begins again", func() error {
 				var info taskInfo
 				survivor.CtlJSON(&info, "task", "info", id)
@@ -95,17 +95,17 @@ func checkTasksSurviveKill(t *testing.T, c *harness.Cluster, dir string, victim 
 			break
 		}
 	}
-	t.Logf("%s: what it ran began again after %v", dir, time.Since(died).Round(100*time.Millisecond))
+	t.Logf("%s: what it ran began again after %v", dir, time.Since(killTime).Round(100*time.Millisecond))
 
 	for _, id := range ids {
 		var info taskInfo
 		survivor.CtlJSON(&info, "task", "wait", id, "--timeout", "60s")
 		if info.State != "done" ||
-			(ran[id] == victim.Name() && info.Attempt < 2) {
-			t.Errorf("%s: %+v, which ran on %q", dir, info, ran[id])
+			(peerByTask[id] == victim.Name() && info.Attempt < 2) {
+			t.Errorf("%s: %+v, which ran on %q", dir, info, peerByTask[id])
 		}
-		if info.Attempt > 1 && ran[id] != victim.Name() {
-			t.Logf("%s: task %s of %s began again, too", dir, id, ran[id])
+		if info.Attempt > 1 && peerByTask[id] != victim.Name() {
+			t.Logf("%s: task %s of %s began again, too", dir, id, peerByTask[id])
 		}
 	}
 

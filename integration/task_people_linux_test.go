@@ -44,7 +44,7 @@ func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
 
 	id := submitTask(server, "--peer", strings.ToUpper(name), "--", "sh", "-c", "echo began; sleep 3600")
 	attempt := uint64(0)
-	runsAgain := func() {
+	awaitNextAttempt := func() {
 		t.Helper()
 		info := awaitAttempt(t, server, id, attempt+1)
 		attempt = info.Attempt
@@ -53,35 +53,35 @@ func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
 		}
 	}
 
-	for runsAgain(); attempt < plane.LostMax; runsAgain() {
+	for awaitNextAttempt(); attempt < plane.LostMax; awaitNextAttempt() {
 		laptop.Kill()
 		laptop.Restart()
 	}
 	laptop.Reload()
-	runsAgain()
+	awaitNextAttempt()
 
-	waits := func() bool {
+	isWaiting := func() bool {
 		out, _ := server.Ctl("task", "why", id)
 		return strings.Contains(out, name+": it does not answer")
 	}
 	laptop.Terminate()
-	waitUntil(t, "the task waits for the stopped laptop", waits)
+	waitUntil(t, "the task waits for the stopped laptop", isWaiting)
 	env[0] = "DBUS_SYSTEM_BUS_ADDRESS=" + logind.Address
 	laptop.Restart()
-	runsAgain()
+	awaitNextAttempt()
 
-	delay := logind.NextLock()
+	delayLock := logind.NextLock()
 	logind.Announce(true)
-	if !delay.Released(time.Minute) {
+	if !delayLock.Released(time.Minute) {
 		t.Fatal("the laptop delays the suspension")
 	}
 
 	laptop.Freeze()
 	defer laptop.Thaw()
-	waitUntil(t, "the task waits for the sleeping laptop", waits)
+	waitUntil(t, "the task waits for the sleeping laptop", isWaiting)
 	laptop.Thaw()
 	logind.Announce(false)
-	runsAgain()
+	awaitNextAttempt()
 }
 
 func TestRootsTasksWriteBesideAWorkstation(t *testing.T) {

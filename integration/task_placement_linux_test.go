@@ -22,41 +22,41 @@ func TestTasksAvoidBusyPeers(t *testing.T) {
 	harness.HogCPU(t, cpus[0])
 
 	program := filepath.Join(writeTestScripts(t), "sq.py")
-	wrong := 0
+	misplacedRounds := 0
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); <-time.After(500 * time.Millisecond) {
-		if !firstIsBusier(c) {
+		if !isFirstPeerBusier(c) {
 			continue
 		}
-		ran := map[string]int{}
+		tasksByPeer := map[string]int{}
 		for range 12 {
 			var info taskInfo
 			c.Peer(1).CtlJSON(&info, "task", "wait",
 				submitTask(c.Peer(1), "--cached=false", "--function", "main", "--args", "[5]", program))
-			ran[info.Peer]++
+			tasksByPeer[info.Peer]++
 		}
-		t.Log("tasks by peer: ", ran)
-		if ran["peer-1"] == 0 && len(ran) == 2 {
+		t.Log("tasks by peer: ", tasksByPeer)
+		if tasksByPeer["peer-1"] == 0 && len(tasksByPeer) == 2 {
 			return
 		}
-		if firstIsBusier(c) {
-			wrong++
+		if isFirstPeerBusier(c) {
+			misplacedRounds++
 		}
 	}
 
-	if wrong > 0 {
-		t.Fatalf("tasks went to the busy peer, %d times", wrong)
+	if misplacedRounds > 0 {
+		t.Fatalf("tasks went to the busy peer, %d times", misplacedRounds)
 	}
 	t.Skip("something else keeps all CPUs of this machine busy")
 }
 
-// firstIsBusier reports whether the other peers know that peer 1 is busier than they are.
-func firstIsBusier(c *harness.Cluster) bool {
-	var q struct {
+// isFirstPeerBusier reports whether the other peers know that peer 1 is busier than they are.
+func isFirstPeerBusier(c *harness.Cluster) bool {
+	var queue struct {
 		Peers []struct {
 			Busy float64 `json:"busy_cpus"`
 		}
 	}
-	c.Peer(2).CtlJSON(&q, "sched", "queue")
-	first := q.Peers[0].Busy // more than one CPU was measured before the peer was confined
-	return first <= 1 && first >= max(q.Peers[1].Busy, q.Peers[2].Busy)+0.2
+	c.Peer(2).CtlJSON(&queue, "sched", "queue")
+	first := queue.Peers[0].Busy // more than one CPU was measured before the peer was confined
+	return first <= 1 && first >= max(queue.Peers[1].Busy, queue.Peers[2].Busy)+0.2
 }

@@ -62,12 +62,12 @@ func TestRunAcceptsScriptsOfOtherBatchSystems(t *testing.T) {
 
 func TestBatchSummaryNamesRestartedInputs(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
-	const once = ` -- sh -c 'test -e $0$DFS_INDEX || ! touch $0$DFS_INDEX' `
-	ann.run("cd ann; touch old; dfsctl run --retries 1 --each"+once+"::: old new", 0, "started again: new;")
-	ann.run("cd ann; dfsctl run --retries 1 --each --json"+once+"::: other", 0, `"restarted":true`)
-	ann.run("cd ann; dfsctl run --retries 1 --array 1-2"+once+"part", 0, "started again: task ")
-	ann.run("cd ann; dfsctl task wait $(dfsctl run --retries 1 --detach"+once+"alone)", 0, "started again: task ")
-	if out := ann.run("cd ann; dfsctl run --each"+once+"::: old", 0, "1 of 1"); strings.Contains(out, "again") {
+	const failsOnce = ` -- sh -c 'test -e $0$DFS_INDEX || ! touch $0$DFS_INDEX' `
+	ann.run("cd ann; touch old; dfsctl run --retries 1 --each"+failsOnce+"::: old new", 0, "started again: new;")
+	ann.run("cd ann; dfsctl run --retries 1 --each --json"+failsOnce+"::: other", 0, `"restarted":true`)
+	ann.run("cd ann; dfsctl run --retries 1 --array 1-2"+failsOnce+"part", 0, "started again: task ")
+	ann.run("cd ann; dfsctl task wait $(dfsctl run --retries 1 --detach"+failsOnce+"alone)", 0, "started again: task ")
+	if out := ann.run("cd ann; dfsctl run --each"+failsOnce+"::: old", 0, "1 of 1"); strings.Contains(out, "again") {
 		t.Errorf("a first attempt is named: %s", out)
 	}
 }

@@ -52,22 +52,22 @@ func readProjects(t *testing.T, file string, atLeast int) (projects []project) {
 
 // projectSite is a place where projects run.
 type projectSite struct {
-	parent string   // of their directories
-	run    string   // runInShell or runAsTask
-	enter  []string // precedes each command, if parent is in other namespaces
+	parent    string   // of their directories
+	runFunc   string   // runInShell or runAsTask
+	enterArgs []string // precedes each command, if parent is in other namespaces
 }
 
-func (s projectSite) shell(t *testing.T, lines string, args ...string) *exec.Cmd {
-	words := slices.Concat(s.enter, []string{"sh", "-c", lines}, args)
-	cmd := exec.Command(words[0], words[1:]...)
+func (s projectSite) shellCommand(t *testing.T, script string, args ...string) *exec.Cmd {
+	argv := slices.Concat(s.enterArgs, []string{"sh", "-c", script}, args)
+	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env = []string{"PATH=/usr/bin:/bin", "LANG=C.UTF-8", "HOME=" + t.TempDir()}
 	return cmd
 }
 
-func (s projectSite) output(t *testing.T, lines string, args ...string) string {
-	out, err := s.shell(t, lines, args...).CombinedOutput()
+func (s projectSite) output(t *testing.T, script string, args ...string) string {
+	out, err := s.shellCommand(t, script, args...).CombinedOutput()
 	if err != nil {
-		t.Fatalf("%s: %v: %s", lines, err, out)
+		t.Fatalf("%s: %v: %s", script, err, out)
 	}
 	return string(out)
 }
@@ -83,11 +83,11 @@ func (p project) runAt(t *testing.T, site projectSite) string {
 		site.output(t, `mkdir -p "${0%/*}" && printf '%s\n' "$1" >"$0" && chmod +x "$0"`, dir+"/"+name, text)
 	}
 
-	var all strings.Builder
+	var report strings.Builder
 	for _, numbers := range [][]string{{"0"}, {"1", "2", "3", "4"}} {
 		var started []*exec.Cmd
 		for _, n := range numbers {
-			cmd := site.shell(t, `cd "$1"; `+site.run+"\n"+p.command, harness.Program("dfsctl"), dir)
+			cmd := site.shellCommand(t, `cd "$1"; `+site.runFunc+"\n"+p.command, harness.Program("dfsctl"), dir)
 			cmd.Env = append(cmd.Env, "N="+n)
 			cmd.Stdout = new(bytes.Buffer)
 			cmd.Stderr = new(bytes.Buffer)
@@ -100,20 +100,20 @@ func (p project) runAt(t *testing.T, site projectSite) string {
 			if err := cmd.Wait(); (err != nil) != strings.HasSuffix(p.name, "fails") {
 				t.Errorf("in %s: %v: %s%s", dir, err, cmd.Stdout, cmd.Stderr)
 			}
-			fmt.Fprintf(&all, "%v\n%serrors:\n%s", cmd.ProcessState, cmd.Stdout, cmd.Stderr)
+			fmt.Fprintf(&report, "%v\n%serrors:\n%s", cmd.ProcessState, cmd.Stdout, cmd.Stderr)
 		}
 	}
 
-	all.WriteString(site.output(t, `cd "$0" && find . \( -name __pycache__ -o -name scratch \) -prune -o \
+	report.WriteString(site.output(t, `cd "$0" && find . \( -name __pycache__ -o -name scratch \) -prune -o \
 		-type f -printf '%m %p\n' -exec cksum {} + | sort`, dir))
-	text := sandboxNote.ReplaceAllString(harness.WithoutWaits(all.String()), "")
+	text := sandboxNote.ReplaceAllString(harness.WithoutWaits(report.String()), "")
 	return strings.ReplaceAll(text, dir, "PROJECT")
 }
 
 func compareWithShell(t *testing.T, projects []project, tasks projectSite) {
 	for _, p := range projects {
 		t.Run(p.name, func(t *testing.T) {
-			want := p.runAt(t, projectSite{parent: t.TempDir(), run: runInShell})
+			want := p.runAt(t, projectSite{parent: t.TempDir(), runFunc: runInShell})
 			if got := p.runAt(t, tasks); got != want {
 				t.Errorf("as tasks:\n%s\nin a shell:\n%s", got, want)
 			}
@@ -122,7 +122,7 @@ func compareWithShell(t *testing.T, projects []project, tasks projectSite) {
 }
 
 func startSandboxSite(t *testing.T) projectSite {
-	return projectSite{parent: harness.Start(t, 2, harness.Options{}).Peer(1).Mount, run: runAsTask}
+	return projectSite{parent: harness.Start(t, 2, harness.Options{}).Peer(1).Mount, runFunc: runAsTask}
 }
 
 // startBareSite starts the peers of `make run` as on a machine that allows no user namespaces.
@@ -145,19 +145,24 @@ func startBareSite(t *testing.T) projectSite {
 	}
 
 	namespaces := fmt.Sprintf("/proc/%d/ns/", dev.Process.Pid)
-	site := projectSite{parent: dir + "/run/1/mnt", run: runAsTask, enter: []string{"nsenter", "--preserve-credentials",
-		"--user=" + namespaces + "user", "--mount=" + namespaces + "mnt", "--pid=" + namespaces + "pid_for_children"}}
+	site := projectSite{
+		parent:  dir + "/run/1/mnt",
+		runFunc: runAsTask,
+		enterArgs: []string{"nsenter", "--preserve-credentials",
+			"--user=" + namespaces + "user", "--mount=" + namespaces + "mnt",
+			"--pid=" + namespaces + "pid_for_children"},
+	}
 	t.Cleanup(func() {
-		if site.shell(t, `kill "$(cat "$0")"`, dir+"/run/dev.lock").Run() != nil {
+		if site.shellCommand(t, `kill "$(cat "$0")"`, dir+"/run/dev.lock").Run() != nil {
 			dev.Process.Kill()
 		}
 		dev.Wait()
 	})
 
 	eventually(t, "the peers start without a sandbox", func() error {
-		said, _ := os.ReadFile(log)
-		if !bytes.Contains(said, []byte("Ctrl-C")) || !bytes.Contains(said, []byte("little or no sandbox")) {
-			return fmt.Errorf("dfsd dev said: %s", said)
+		output, _ := os.ReadFile(log)
+		if !bytes.Contains(output, []byte("Ctrl-C")) || !bytes.Contains(output, []byte("little or no sandbox")) {
+			return fmt.Errorf("dfsd dev said: %s", output)
 		}
 		return nil
 	})

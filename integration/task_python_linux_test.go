@@ -19,8 +19,8 @@ import (
 // cafeScript prints 4 with python3, and 5 as Starlark.
 const cafeScript = "print(len('café'))\n"
 
-// scriptFile writes a program outside of the drive, and returns its path.
-func scriptFile(t *testing.T, name, text string) string {
+// writeScript writes a program outside of the drive, and returns its path.
+func writeScript(t *testing.T, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
@@ -50,24 +50,24 @@ func runForEffects(t *testing.T, dir string, command ...string) programEffects {
 		t.Fatal(err)
 	}
 
-	var out, errs bytes.Buffer
+	var stdout, stderr bytes.Buffer
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Dir = dir
 	cmd.Env = []string{"LANG=C.UTF-8", "HOME=" + t.TempDir()}
 	cmd.Stdin = strings.NewReader("Ann\n3\n4\n")
-	cmd.Stdout = &out
-	cmd.Stderr = &errs
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	if err := cmd.Run(); cmd.ProcessState == nil {
 		t.Fatal(err)
 	}
 
-	e := programEffects{output: out.String(), code: cmd.ProcessState.ExitCode()}
-	e.files = harness.Shell(t, dir, "{ grep -r '' || :; } | sort -s -t: -k1,1")
-	for line := range strings.Lines(harness.WithoutWaits(errs.String())) {
+	effects := programEffects{output: stdout.String(), code: cmd.ProcessState.ExitCode()}
+	effects.files = harness.Shell(t, dir, "{ grep -r '' || :; } | sort -s -t: -k1,1")
+	for line := range strings.Lines(harness.WithoutWaits(stderr.String())) {
 		// Before Python 3.12, the module traceback makes no suggestions.
-		e.lastError, _, _ = strings.Cut(strings.TrimSpace(line), ". Did you mean")
+		effects.lastError, _, _ = strings.Cut(strings.TrimSpace(line), ". Did you mean")
 	}
-	return e
+	return effects
 }
 
 func TestPythonTasksAgreeWithPython3(t *testing.T) {
@@ -85,7 +85,7 @@ func TestPythonTasksAgreeWithPython3(t *testing.T) {
 	p := harness.Start(t, 2, harness.Options{}).Peer(1)
 	for _, program := range programs {
 		name, source, _ := strings.Cut(program, "\n")
-		file := scriptFile(t, "program.py", source+"\n")
+		file := writeScript(t, "program.py", source+"\n")
 		want := runForEffects(t, filepath.Join(t.TempDir(), name), python, file)
 		got := runForEffects(t, p.Path(name), harness.Program("dfsctl"), "run", "--data", p.Data, "-i", file)
 		if got != want {
@@ -100,7 +100,7 @@ func TestPythonTaskEndsBesideAWaitingDaemonThread(t *testing.T) {
 	if out, code := p.Ctl("queue", "create", "q"); code != 0 {
 		t.Fatal(out)
 	}
-	wantRun(t, p, "end\n", "--timeout", "1m", scriptFile(t, "waits.py", `import threading
+	wantRun(t, p, "end\n", "--timeout", "1m", writeScript(t, "waits.py", `import threading
 waiter = threading.Thread(target=lambda: queue.receive("q", 600), daemon=True)
 waiter.start()
 waiter.join(1)
@@ -112,21 +112,21 @@ print("end")
 func TestEverySubmissionChoosesSameScriptLanguage(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane-open"}}).Peer(1)
-	plain := scriptFile(t, "plain.py", cafeScript)
-	own := scriptFile(t, "own.py", "json.encode(1)\n"+cafeScript)
-	const why = "it uses json.encode, which Python lacks"
-	const note = "note: own.py runs as Starlark, not with python3: " + why + "\n"
+	pythonFile := writeScript(t, "plain.py", cafeScript)
+	starlarkFile := writeScript(t, "own.py", "json.encode(1)\n"+cafeScript)
+	const reason = "it uses json.encode, which Python lacks"
+	const note = "note: own.py runs as Starlark, not with python3: " + reason + "\n"
 
-	wantRun(t, p, "4\n", plain)
-	wantRun(t, p, "4\n", "--confidential", plain)
-	wantRun(t, p, "4\n4\n", "--array", "1-2", plain)
-	wantRun(t, p, "5\n", "--runtime", "starlark", plain)
-	wantRun(t, p, "5\n", scriptFile(t, "plain.star", cafeScript))
-	wantRun(t, p, note+"5\n5\n", "--array", "1-2", own)
+	wantRun(t, p, "4\n", pythonFile)
+	wantRun(t, p, "4\n", "--confidential", pythonFile)
+	wantRun(t, p, "4\n4\n", "--array", "1-2", pythonFile)
+	wantRun(t, p, "5\n", "--runtime", "starlark", pythonFile)
+	wantRun(t, p, "5\n", writeScript(t, "plain.star", cafeScript))
+	wantRun(t, p, note+"5\n5\n", "--array", "1-2", starlarkFile)
 
-	batch := scriptFile(t, "batch", fmt.Sprintf(`{"file": %q} {"file": %q} {"file": %[1]q}`, own, plain))
+	batch := writeScript(t, "batch", fmt.Sprintf(`{"file": %q} {"file": %q} {"file": %[1]q}`, starlarkFile, pythonFile))
 	for _, args := range [][]string{
-		{"task", "batch", batch}, {"run", "--each", own, ":::", "a", "b"}, {"run", "--detach", own},
+		{"task", "batch", batch}, {"run", "--each", starlarkFile, ":::", "a", "b"}, {"run", "--detach", starlarkFile},
 	} {
 		if out, _ := p.Ctl(args...); !strings.HasPrefix(out, note) || strings.Count(out, "Starlark") != 1 {
 			t.Errorf("%q: %s", args, out)
@@ -134,24 +134,24 @@ func TestEverySubmissionChoosesSameScriptLanguage(t *testing.T) {
 	}
 
 	var info control.TaskInfo
-	p.CtlJSON(&info, "run", "--confidential", own)
-	if out, _ := p.Ctl("task", "info", info.ID); !strings.Contains(out, "starlark: "+why) {
+	p.CtlJSON(&info, "run", "--confidential", starlarkFile)
+	if out, _ := p.Ctl("task", "info", info.ID); !strings.Contains(out, "starlark: "+reason) {
 		t.Errorf("the record is\n%s", out)
 	}
 
 	waitUntil(t, "the JSON protocol listens", func() bool { return p.Status().Self.Plane != "" })
-	gate, err := client.Dial(t.Context(), p.Status().Self.Plane, "")
+	plane, err := client.Dial(t.Context(), p.Status().Self.Plane, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer gate.Close()
+	defer plane.Close()
 	for want, task := range map[string]client.Task{
-		"4\n":       {Program: cafeScript},
-		"5\n":       {Program: cafeScript, Runtime: "starlark"},
-		"5\n" + why: {Program: "json.encode(1)\n" + cafeScript},
+		"4\n":          {Program: cafeScript},
+		"5\n":          {Program: cafeScript, Runtime: "starlark"},
+		"5\n" + reason: {Program: "json.encode(1)\n" + cafeScript},
 	} {
-		if r, err := gate.Run(t.Context(), task); err != nil || r.Output+r.WhyStarlark != want {
-			t.Errorf("CPU_TASK %+v: %+v %v", task, r, err)
+		if result, err := plane.Run(t.Context(), task); err != nil || result.Output+result.WhyStarlark != want {
+			t.Errorf("CPU_TASK %+v: %+v %v", task, result, err)
 		}
 	}
 }
@@ -159,10 +159,10 @@ func TestEverySubmissionChoosesSameScriptLanguage(t *testing.T) {
 // programsWithoutPython returns a directory with the programs of dfs, whose sidecar finds no python3.
 func programsWithoutPython(t *testing.T) string {
 	testenv.Need(t, testenv.Mounts)
-	const hide = `for f in /usr/bin/python3 /usr/local/bin/python3; do [ ! -e $f ] || mount --bind /dev/null $f; done`
+	const script = `for f in /usr/bin/python3 /usr/local/bin/python3; do [ ! -e $f ] || mount --bind /dev/null $f; done`
 	wrapper := fmt.Sprintf("#!/bin/sh\nexec unshare -m --propagation slave sh -c '%s; exec \"$0\" \"$@\"' %q \"$@\"\n",
-		hide, harness.Program("dfsplane"))
-	dir := filepath.Dir(scriptFile(t, "dfsplane", wrapper))
+		script, harness.Program("dfsplane"))
+	dir := filepath.Dir(writeScript(t, "dfsplane", wrapper))
 	harness.Shell(t, dir, `chmod +x dfsplane && cp "$0"/dfsd "$0"/dfsctl .`, harness.Program(""))
 	return dir
 }
@@ -172,13 +172,13 @@ func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{From: programsWithoutPython(t)})
 	server := c.Peer(1)
-	file := scriptFile(t, "cafe.py", cafeScript)
+	file := writeScript(t, "cafe.py", cafeScript)
 	const asStarlark = "note: cafe.py runs as Starlark, not with python3: no peer that may run it has python3 and a " +
 		"sandbox (dfsd doctor says what is missing)\n5\n"
 	wantRun(t, server, asStarlark, file)
 
 	var failed control.TaskInfo
-	server.CtlJSON(&failed, "run", scriptFile(t, "fails.py", "exit(len('café'))"))
+	server.CtlJSON(&failed, "run", writeScript(t, "fails.py", "exit(len('café'))"))
 
 	laptop := c.AddFrom(server.Token(), "")
 	laptop.WaitReady()
@@ -211,23 +211,23 @@ func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 func TestScriptsKeepOldLanguageUntilAllPeersUpdate(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{From: harness.Releases[5].Programs(t)})
-	old := c.Peer(1)
-	updated := c.AddFrom(old.Token(), "")
+	oldPeer := c.Peer(1)
+	updated := c.AddFrom(oldPeer.Token(), "")
 	c.WaitHealthy()
-	file := scriptFile(t, "cafe.py", cafeScript)
-	letters := scriptFile(t, "letters.py", "print([c for c in 'ab'])")
+	file := writeScript(t, "cafe.py", cafeScript)
+	letters := writeScript(t, "letters.py", "print([c for c in 'ab'])")
 
 	for _, p := range c.Peers() {
-		for _, here := range []string{"--confidential=false", "--confidential"} {
-			wantRun(t, p, "5\n", here, file)
-			wantRun(t, p, "['a', 'b']\n", here, letters)
+		for _, placementFlag := range []string{"--confidential=false", "--confidential"} {
+			wantRun(t, p, "5\n", placementFlag, file)
+			wantRun(t, p, "['a', 'b']\n", placementFlag, letters)
 		}
 	}
 
 	wantRun(t, updated, "4\n", "--runtime", "python3", file)
-	old.Terminate()
-	old.From = ""
-	old.Restart()
+	oldPeer.Terminate()
+	oldPeer.From = ""
+	oldPeer.Restart()
 	for _, p := range c.Peers() {
 		waitUntil(t, "the new level begins", func() bool { return p.Status().Cluster.FormatLevel >= level.NoSurprises })
 		wantRun(t, p, "4\n", file)

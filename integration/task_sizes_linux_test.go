@@ -58,10 +58,10 @@ func TestTasksWaitForRequestedCPUsAndMemory(t *testing.T) {
 
 	first := tasks.submitSleep("--memory", "200M")
 	tasks.awaitState(first, "running", "")
-	hopeless := tasks.submitSleep("--cpus", "3")
+	oversized := tasks.submitSleep("--cpus", "3")
 	second := tasks.submitSleep("--memory", "200M", "--confidential")
 	small := tasks.submitSleep()
-	tasks.awaitState(hopeless, "pending", "fits no peer")
+	tasks.awaitState(oversized, "pending", "fits no peer")
 	tasks.awaitState(second, "pending", "keeps room for it")
 	tasks.awaitState(small, "pending", "behind the large task "+second)
 

@@ -26,7 +26,7 @@ func TestSlurmArraysRunAsInAShell(t *testing.T) {
 
 	for _, p := range readProjects(t, "slurm.txt", 3) {
 		t.Run(p.name, func(t *testing.T) {
-			want := p.runAt(t, projectSite{parent: t.TempDir(), run: runAsSlurm})
+			want := p.runAt(t, projectSite{parent: t.TempDir(), runFunc: runAsSlurm})
 			if got := slurmWarning.ReplaceAllString(p.runAt(t, tasks), ""); got != want {
 				t.Errorf("as tasks:\n%s\nin a shell:\n%s", got, want)
 			}

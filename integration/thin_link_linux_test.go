@@ -18,8 +18,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// mustNotLog fails if a peer has logged one of the texts.
-func mustNotLog(t *testing.T, c *harness.Cluster, texts ...string) {
+// wantNotLogged fails if a peer has logged one of the texts.
+func wantNotLogged(t *testing.T, c *harness.Cluster, texts ...string) {
 	t.Helper()
 	for _, p := range c.Peers() {
 		for _, text := range texts {
@@ -50,7 +50,7 @@ func ddSynced(path string, data []byte) error {
 	return nil
 }
 
-func mustHaveBytes(t *testing.T, path string, want []byte) {
+func wantBytes(t *testing.T, path string, want []byte) {
 	t.Helper()
 	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("%s: %d of %d bytes, %v", path, len(got), len(want), err)
@@ -65,23 +65,23 @@ func TestLaptopWritesAndReadsOverThinLink(t *testing.T) {
 	laptop := c.AddWithFlags("--no-store")
 	c.WaitHealthy()
 
-	up, down := seededBytes(1, thinLinkFileSize()), seededBytes(2, thinLinkFileSize())
-	must(t, ddSynced(server.Path("down"), down))
+	upload, download := seededBytes(1, thinLinkFileSize()), seededBytes(2, thinLinkFileSize())
+	must(t, ddSynced(server.Path("down"), download))
 	laptop.LimitBandwidth(2)
 
-	written := make(chan error, 1)
-	go func() { written <- ddSynced(laptop.Path("up"), up) }()
+	writeResult := make(chan error, 1)
+	go func() { writeResult <- ddSynced(laptop.Path("up"), upload) }()
 	waitUntil(t, "the file is in the laptop's buffer", func() bool {
 		info, err := os.Stat(laptop.Path("up"))
-		return len(written) > 0 || (err == nil && info.Size() >= int64(len(up)/2))
+		return len(writeResult) > 0 || (err == nil && info.Size() >= int64(len(upload)/2))
 	})
 	_, err := os.Stat(server.Path("up"))
-	must(t, errors.Join(err, <-written))
+	must(t, errors.Join(err, <-writeResult))
 
 	harness.CheckCopies(t, server, "up", 2)
-	mustHaveBytes(t, server.Path("up"), up)
-	mustHaveBytes(t, laptop.Path("down"), down)
-	mustNotLog(t, c, "put failed", "flush failed")
+	wantBytes(t, server.Path("up"), upload)
+	wantBytes(t, laptop.Path("down"), download)
+	wantNotLogged(t, c, "put failed", "flush failed")
 }
 
 // One of two storing peers is on 2 Mbit/s. Its fsync makes both copies, and it hands over its only copies to leave.
@@ -100,8 +100,8 @@ func TestStoringPeerSyncsAndLeavesOverThinLink(t *testing.T) {
 	}
 	must(t, ddSynced(thin.Path("own", "file"), data))
 	thin.Leave()
-	mustHaveBytes(t, server.Path("own", "file"), data)
-	mustNotLog(t, c, "put failed", "flush failed")
+	wantBytes(t, server.Path("own", "file"), data)
+	wantNotLogged(t, c, "put failed", "flush failed")
 }
 
 // One of three peers is on 2 Mbit/s. Writes do without it, unless they need three copies: then even through a relay.
@@ -141,25 +141,25 @@ func TestTaskInputAndOutputCrossThinLink(t *testing.T) {
 	}
 	c.Peer(2).LimitBandwidth(2)
 
-	in := seededBytes(1, 256<<10)
+	input := seededBytes(1, 256<<10)
 
-	prints := func(args ...string) {
+	wantEcho := func(args ...string) {
 		cmd := exec.Command(harness.Program("dfsctl"), append([]string{"--data", c.Peer(2).Data}, args...)...)
 		var stderr bytes.Buffer
-		cmd.Stdin = bytes.NewReader(in)
+		cmd.Stdin = bytes.NewReader(input)
 		cmd.Stderr = &stderr
-		if out, err := cmd.Output(); err != nil || !bytes.Equal(out, in) {
+		if out, err := cmd.Output(); err != nil || !bytes.Equal(out, input) {
 			t.Errorf("%v: %d bytes, %v: %s", args, len(out), err, &stderr)
 		}
 	}
 
-	prints("run", "-i", "--", "cat")
+	wantEcho("run", "-i", "--", "cat")
 	id := lastEndedTask(c.Peer(1)).ID
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for range 9 {
-		all.Go(func() { prints("task", "logs", "--follow", id) })
+		wg.Go(func() { wantEcho("task", "logs", "--follow", id) })
 	}
-	all.Wait()
+	wg.Wait()
 }
 
 // writeLongSymlinks makes a directory with so many bytes of metadata.
@@ -221,13 +221,13 @@ func TestRaftSnapshotCrossesThinLinkOnce(t *testing.T) {
 	server, thin := c.Peer(1), c.Peer(2)
 
 	thin.Terminate()
-	needed := 1 + server.Metric("dfs_raft_commit_index")
+	neededIndex := 1 + server.Metric("dfs_raft_commit_index")
 	writeLongSymlinks(t, server.Path("missed"), 1200<<10)
 	waitUntil(t, "the log is cut", func() bool {
 		for n := range uint64(20) {
 			must(t, syscall.Setxattr(server.Mount, "user.filler", seededBytes(n, 2000), 0))
 		}
-		return server.Metric("dfs_raft_first_index") > needed
+		return server.Metric("dfs_raft_first_index") > neededIndex
 	})
 
 	thin.LimitBandwidth(1)
@@ -269,25 +269,25 @@ func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
 
 			dirs := realTreeDirs(t)
 			for i, dir := range dirs {
-				began := time.Now()
+				start := time.Now()
 				harness.Shell(t, "/", `cp -a "$0/." "$1"`, dir, laptop.Path(fmt.Sprint(i)))
-				t.Logf("%s took %v", dir, time.Since(began))
+				t.Logf("%s took %v", dir, time.Since(start))
 			}
 			if out, code := laptop.Ctl("wait", "durable", laptop.Mount, "--timeout", "5m"); code != 0 {
 				t.Fatal(out)
 			}
-			mustNotLog(t, c, "the peer did not answer in time")
+			wantNotLogged(t, c, "the peer did not answer in time")
 
-			lost, left := c.Peer(1), c.Peer(2)
+			lost, survivor := c.Peer(1), c.Peer(2)
 			if (c.Leader(t, laptop) == lost) != (role == "voter") {
-				lost, left = left, lost
+				lost, survivor = survivor, lost
 			}
 			lost.Kill()
 			lost.MarkRemoved()
 			must(t, os.RemoveAll(lost.Data))
 
 			if role == "voter" {
-				recoverAlone(t, left)
+				recoverAlone(t, survivor)
 				eventually(t, "the laptop rejoins", func() error {
 					if out, code := laptop.Ctl("cluster", "rejoin", "--yes"); code != 0 {
 						return fmt.Errorf("exit code %d: %s", code, out)
@@ -296,11 +296,11 @@ func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
 				})
 			}
 
-			removeDeadPeer(t, left, lost.Name())
+			removeDeadPeer(t, survivor, lost.Name())
 			c.WaitHealthy()
 			for i, dir := range dirs {
 				want := harness.ReadTree(t, dir+"/")
-				for _, p := range []*harness.Peer{left, laptop} {
+				for _, p := range []*harness.Peer{survivor, laptop} {
 					harness.WantSameTree(t, dir+" on "+p.Name(), harness.ReadTree(t, p.Path(fmt.Sprint(i))), want)
 				}
 			}

@@ -21,17 +21,17 @@ import (
 func TestTinyFilesStayWithinSpaceLimit(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
-	made := 0
+	fileCount := 0
 
 	// measure creates n files. It returns the bytes of some directories when all daemons have ended, which writes the
 	// tables of the state.
 	measure := func(n int) map[string]int64 {
-		dir := fmt.Sprint(made)
+		dir := fmt.Sprint(fileCount)
 		must(t, os.Mkdir(c.Peer(1).Path(dir), 0o755))
 		for range n {
-			made++
-			path := c.Peer(1).Path(dir, fmt.Sprintf("file-%d", made))
-			must(t, os.WriteFile(path, seededBytes(uint64(made), 100), 0o644))
+			fileCount++
+			path := c.Peer(1).Path(dir, fmt.Sprintf("file-%d", fileCount))
+			must(t, os.WriteFile(path, seededBytes(uint64(fileCount), 100), 0o644))
 		}
 
 		sizes := map[string]int64{}
@@ -62,34 +62,34 @@ func compactedStateSize(t *testing.T, p *harness.Peer) int64 {
 	id, err := identity.Load(filepath.Join(p.Data, "identity"), time.Now)
 	must(t, err)
 	opts := badger.Options{Key: new([32]byte(crypt.DatabaseKey(id.LocalKey()))), Encrypt: id.Encrypts.Load}
-	from, err := badger.Open(filepath.Join(p.Data, "state"), opts)
+	source, err := badger.Open(filepath.Join(p.Data, "state"), opts)
 	must(t, err)
-	defer from.Close()
+	defer source.Close()
 
 	dir := t.TempDir()
-	to, err := badger.Open(dir, opts)
+	compacted, err := badger.Open(dir, opts)
 	must(t, err)
 
-	r := from.At(from.Newest())
-	defer r.Close()
-	tx := to.Begin(1)
+	reader := source.At(source.Newest())
+	defer reader.Close()
+	tx := compacted.Begin(1)
 	keys := 0
 	commit := func() {
 		must(t, tx.Commit())
 		tx.Close()
 	}
 
-	must(t, r.Scan(nil, nil, func(key, value []byte) bool {
+	must(t, reader.Scan(nil, nil, func(key, value []byte) bool {
 		must(t, tx.Set(bytes.Clone(key), bytes.Clone(value)))
 		keys++
 		if keys%1000 == 0 {
 			commit()
-			tx = to.Begin(to.Newest() + 1)
+			tx = compacted.Begin(compacted.Newest() + 1)
 		}
 		return true
 	}))
 	commit()
-	must(t, to.Close())
+	must(t, compacted.Close())
 	return allocatedBytes(t, dir)
 }
 

@@ -55,10 +55,10 @@ func (fx clusterFixture) wantContent(path string, want []byte) {
 	}
 }
 
-func (fx clusterFixture) listTrash(path string) (l admin.TrashList) {
+func (fx clusterFixture) listTrash(path string) (list admin.TrashList) {
 	fx.t.Helper()
-	fx.Peer(1).CtlJSON(&l, "trash", "list", path)
-	return l
+	fx.Peer(1).CtlJSON(&list, "trash", "list", path)
+	return list
 }
 
 func TestTrashRestoresRemovedAndReplacedFiles(t *testing.T) {
@@ -80,19 +80,19 @@ func (fx clusterFixture) checkTreeRestore() {
 		unix.Setxattr(p.Path("tree", "sub"), "user.a", []byte("b"), 0), os.Chmod(p.Path("tree", "large"), 0o640))
 	want := harness.ReadTree(fx.t, p.Path("tree"))
 
-	held, err := os.Open(p.Path("tree", "sub")) // as by a shell that is in it
+	openDir, err := os.Open(p.Path("tree", "sub")) // as by a shell that is in it
 	fx.must(err)
-	defer held.Close()
+	defer openDir.Close()
 	fx.must(os.RemoveAll(p.Path("tree")))
 
-	for _, m := range fx.Peers() { // the kernels now cache that it is absent
-		if _, err := os.Stat(m.Path("tree")); !errors.Is(err, os.ErrNotExist) {
+	for _, peer := range fx.Peers() { // the kernels now cache that it is absent
+		if _, err := os.Stat(peer.Path("tree")); !errors.Is(err, os.ErrNotExist) {
 			fx.t.Fatal(err)
 		}
 	}
 
-	if l := fx.listTrash(q.Path("tree")); len(l.Entries) != 7 || l.Entries[0].Path != "/tree" {
-		fx.t.Fatalf("%+v", l)
+	if list := fx.listTrash(q.Path("tree")); len(list.Entries) != 7 || list.Entries[0].Path != "/tree" {
+		fx.t.Fatalf("%+v", list)
 	}
 	if s := q.Status().Trash; s.Keep != "7d" || s.Entries != 7 || s.Bytes < mib {
 		fx.t.Errorf("%+v", s)
@@ -101,9 +101,9 @@ func (fx clusterFixture) checkTreeRestore() {
 	fx.ctl(1, 0, "2 files", "fsck")
 	fx.ctl(1, 0, "", "wait", "durable", p.Mount, "--timeout", "2m")
 	fx.ctl(1, 0, "4 files and 3 directories", "trash", "restore", p.Path("tree")+"/")
-	for _, m := range fx.Peers() {
-		if got := harness.ReadTree(fx.t, m.Path("tree")); !maps.Equal(got, want) {
-			fx.t.Errorf("%s has %v, want %v", m.Name(), got, want)
+	for _, peer := range fx.Peers() {
+		if got := harness.ReadTree(fx.t, peer.Path("tree")); !maps.Equal(got, want) {
+			fx.t.Errorf("%s has %v, want %v", peer.Name(), got, want)
 		}
 	}
 	if n, err := unix.Getxattr(q.Path("tree", "sub"), "user.a", nil); n != 1 {
@@ -142,8 +142,8 @@ func (fx clusterFixture) checkTrashRules() {
 	fx.must(unix.Setxattr(p.Path("tree", "sub"), "user.dfs.layout", []byte("trash=30d"), 0))
 	fx.ctl(2, 0, "trash=30d", "layout", "get", fx.Peer(2).Path("tree", "sub", "empty"))
 	fx.must(os.Remove(p.Path("tree", "sub", "s")))
-	if l := fx.listTrash(p.Path("tree")); len(l.Entries) != 1 || l.Entries[0].Path != "/tree/sub/s" {
-		fx.t.Fatalf("%+v", l)
+	if list := fx.listTrash(p.Path("tree")); len(list.Entries) != 1 || list.Entries[0].Path != "/tree/sub/s" {
+		fx.t.Fatalf("%+v", list)
 	}
 
 	fx.ctl(1, 4, "--yes", "trash", "empty")
@@ -153,15 +153,15 @@ func (fx clusterFixture) checkTrashRules() {
 
 func (fx clusterFixture) checkSalvageOfTrash() {
 	p := fx.Peer(1)
-	to := fx.t.TempDir()
+	target := fx.t.TempDir()
 	fx.must(os.RemoveAll(p.Path("docs")))
 	fx.listTrash(p.Mount)
 	fx.ctl(1, 0, "", "wait", "durable", p.Mount, "--timeout", "2m")
 	fx.KillAll()
 
-	salvage := exec.Command(harness.Program("dfsd"), "salvage", p.Data, fx.Peer(2).Data, "--trash", "--to", to)
+	salvage := exec.Command(harness.Program("dfsd"), "salvage", p.Data, fx.Peer(2).Data, "--trash", "--to", target)
 	out, _ := salvage.CombinedOutput() // it may doubt whether the log is complete
-	found, _ := filepath.Glob(filepath.Join(to, "dfs-salvage.trash", "docs", "letter@*"))
+	found, _ := filepath.Glob(filepath.Join(target, "dfs-salvage.trash", "docs", "letter@*"))
 	if len(found) != 1 {
 		fx.t.Fatalf("%q after:\n%s", found, out)
 	}
@@ -173,7 +173,7 @@ func TestTrashGivesWayToWrites(t *testing.T) {
 	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "300M"}}), t}
 	p := fx.Peer(1)
-	_, empty := df(t, p.Mount)
+	_, emptyAvailable := df(t, p.Mount)
 
 	for i := range 5 {
 		fx.save(p.Path(fmt.Sprint(i)), seededBytes(uint64(i), 4*mib))
@@ -183,8 +183,8 @@ func TestTrashGivesWayToWrites(t *testing.T) {
 	var offered int64
 	eventually(t, "the trash to count as free", func() error {
 		used, available := df(t, p.Mount)
-		if offered = available; used > mib || offered < empty-mib || p.Status().Trash.Bytes != 20*mib {
-			return fmt.Errorf("%d bytes are used, and %d of %d are available", used, available, empty)
+		if offered = available; used > mib || offered < emptyAvailable-mib || p.Status().Trash.Bytes != 20*mib {
+			return fmt.Errorf("%d bytes are used, and %d of %d are available", used, available, emptyAvailable)
 		}
 		return nil
 	})
@@ -219,11 +219,12 @@ func TestTrashRestoresThousandsOfFiles(t *testing.T) {
 	fx.ctl(1, 0, "", "wait", "durable", p.Mount, "--timeout", "10m")
 
 	for _, peer := range []int{1, 2} {
-		began := time.Now()
+		start := time.Now()
 		fx.must(os.RemoveAll(p.Path("tree")))
-		removed := time.Now()
+		removedAt := time.Now()
 		fx.ctl(peer, 0, fmt.Sprint(dirs*files, " files"), "trash", "restore", fx.Peer(peer).Path("tree"))
 		t.Logf("%.0f files a second are removed, and %.0f restored by peer %d",
-			float64(dirs*files)/removed.Sub(began).Seconds(), float64(dirs*files)/time.Since(removed).Seconds(), peer)
+			float64(dirs*files)/removedAt.Sub(start).Seconds(),
+			float64(dirs*files)/time.Since(removedAt).Seconds(), peer)
 	}
 }

@@ -20,10 +20,10 @@ import (
 
 // wantRemovers checks the entries at a path, the newest first. Each is a number of the drive and a peer, as in
 // "3000@peer-1".
-func wantRemovers(t *testing.T, at *harness.Peer, path string, want ...string) {
+func wantRemovers(t *testing.T, peer *harness.Peer, path string, want ...string) {
 	t.Helper()
 	var list admin.TrashList
-	at.CtlJSON(&list, "trash", "list", at.Path(path))
+	peer.CtlJSON(&list, "trash", "list", peer.Path(path))
 	var got []string
 	for _, e := range list.Entries {
 		if e.By != nil && e.By.DriveUID != nil {
@@ -33,15 +33,15 @@ func wantRemovers(t *testing.T, at *harness.Peer, path string, want ...string) {
 		}
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("%s shows %q for %s, want %q", at.Name(), got, path, want)
+		t.Errorf("%s shows %q for %s, want %q", peer.Name(), got, path, want)
 	}
 }
 
 // wantMatch checks that the output of some lines matches a pattern.
-func (u shellUser) wantMatch(lines, pattern string) {
+func (u shellUser) wantMatch(script, pattern string) {
 	u.t.Helper()
-	if out := u.run(lines, 0, ""); !regexp.MustCompile(pattern).MatchString(out) {
-		u.t.Errorf("user %d: %s: want %q:\n%s", u.id, lines, pattern, out)
+	if out := u.run(script, 0, ""); !regexp.MustCompile(pattern).MatchString(out) {
+		u.t.Errorf("user %d: %s: want %q:\n%s", u.id, script, pattern, out)
 	}
 }
 
@@ -145,13 +145,13 @@ func TestTrashRecordsRemovingUserAndPeer(t *testing.T) {
 	wantRemovers(t, laptop, "carl/docs/a", "3004@peer-1")
 	wantRemovers(t, laptop, "carl/docs/b", "3004@peer-1")
 
-	bare := ctlClient{c.AddWithFlags("--no-mount"), t}
-	local := filepath.Join(state, "put")
-	must(t, os.WriteFile(local, []byte("new"), 0o644))
-	bare.want(0, "", "file", "put", "--force", local, "/team/put")
-	bare.want(0, "", "file", "remove", "/team/put")
+	unmounted := ctlClient{c.AddWithFlags("--no-mount"), t}
+	localPath := filepath.Join(state, "put")
+	must(t, os.WriteFile(localPath, []byte("new"), 0o644))
+	unmounted.wantOutput(0, "", "file", "put", "--force", localPath, "/team/put")
+	unmounted.wantOutput(0, "", "file", "remove", "/team/put")
 	wantRemovers(t, server, "team/put", "0@peer-3", "0@peer-3")
-	must(t, bare.dialPlane().PutFile(t.Context(), "/open/port", []byte("newer")))
+	must(t, unmounted.dialPlane().PutFile(t.Context(), "/open/port", []byte("newer")))
 	wantRemovers(t, server, "open/port", "unknown user on peer-3", byGuest)
 
 	// A squashed root
@@ -180,26 +180,28 @@ func TestTrashRecordsNoRemoverBesideOlderPeers(t *testing.T) {
 	})]
 	c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
 
-	update := func(p *harness.Peer) {
+	updatePeer := func(p *harness.Peer) {
 		p.Terminate()
 		p.From = ""
 		p.Restart()
 	}
 
 	updated := c.Peer(1)
-	old := c.Peer(2)
-	update(updated)
+	oldPeer := c.Peer(2)
+	updatePeer(updated)
 
 	harness.Shell(t, updated.Mount, "mkdir d; cd d; for f in a b c x; do echo 1 >$f; done; sync *; rm a; >b; mv x c")
 	wantRemovers(t, updated, "d", "not recorded", "not recorded", "not recorded")
-	wantRemovers(t, old, "d", "-", "-", "-")
-	if out, code := old.Ctl("trash", "list", "--by", "root"); code == 0 || !strings.Contains(out, "--by") {
+	wantRemovers(t, oldPeer, "d", "-", "-", "-")
+	if out, code := oldPeer.Ctl("trash", "list", "--by", "root"); code == 0 || !strings.Contains(out, "--by") {
 		t.Errorf("an old daemon answers --by with exit code %d: %s", code, out)
 	}
 
-	update(old)
-	waitUntil(t, "the new format level begins", func() bool { return old.Status().Cluster.FormatLevel == level.Newest })
-	must(t, os.Remove(old.Path("d", "c")))
+	updatePeer(oldPeer)
+	waitUntil(t, "the new format level begins", func() bool {
+		return oldPeer.Status().Cluster.FormatLevel == level.Newest
+	})
+	must(t, os.Remove(oldPeer.Path("d", "c")))
 	for _, p := range c.Peers() {
 		wantRemovers(t, p, "d", "0@peer-2", "not recorded", "not recorded", "not recorded")
 	}

@@ -32,8 +32,8 @@ repo() { git -C d init -q --template=; git -C d add .; git -C d commit -qm 1; gi
 undone() { was=$(state); eval "$1"; says 0 "$2" trash restore d; is "$(state)" "$was"; }
 `
 
-// runRestores runs scripts, each in a new directory. They come after their names.
-func runRestores(t *testing.T, p *harness.Peer, scripts ...string) {
+// runRestoreScripts runs scripts, each in a new directory. They come after their names.
+func runRestoreScripts(t *testing.T, p *harness.Peer, scripts ...string) {
 	for i := 0; i < len(scripts); i += 2 {
 		t.Run(scripts[i], func(t *testing.T) {
 			must(t, os.Mkdir(p.Path(scripts[i]), 0o755))
@@ -49,7 +49,7 @@ func TestTrashRestoresAStateThatExisted(t *testing.T) {
 	}
 
 	c := harness.Start(t, 2, harness.Options{})
-	runRestores(t, c.Peer(2),
+	runRestoreScripts(t, c.Peer(2),
 		"journal", `mkdir d; rows delete; rm -r d; says 0 '' trash restore d; is "$(ls d) $(count)" 'db 2'`,
 		"wal", `mkdir d; rows wal; rm -r d; says 0 '' trash restore d; is "$(ls d) $(count)" 'db 2'`,
 		"open wal", `mkdir d; rows wal; sqlite3 d/db 'insert into t values(3)' '.system rm -r d; kill -9 $PPID' || :
@@ -108,11 +108,11 @@ func (fx clusterFixture) restoreServedTree(dir string) {
 
 func checkRestoreAfterWebDAV(fx clusterFixture) {
 	fx.must(os.MkdirAll(fx.Peer(1).Path("dav", "d", "s"), 0o755))
-	s := startWebDAV(fx.t, fx.Peer(1).Path("dav"), fx.t.TempDir())
+	server := startWebDAV(fx.t, fx.Peer(1).Path("dav"), fx.t.TempDir())
 
 	send := func(method, names string, body []byte) {
 		for name := range strings.FieldsSeq(names) {
-			if status, _, text := s.send(method, name, bytes.NewReader(body)); status/100 != 2 {
+			if status, _, text := server.send(method, name, bytes.NewReader(body)); status/100 != 2 {
 				fx.t.Fatalf("%s %s: %d %s", method, name, status, text)
 			}
 		}
@@ -147,35 +147,36 @@ func checkRestoreAfterSamba(fx clusterFixture) {
 
 func TestSnapshotRestoreKeepsSettingsAndFitsQuotas(t *testing.T) {
 	harness.Parallel(t)
-	const tight = `fill; for i in 1 2 3 4 5 6; do head -c 1M /dev/urandom > d/s/t/$i; done; ln d/s/t/1 d/s/z
+	const tightPrelude = `fill; for i in 1 2 3 4 5 6; do head -c 1M /dev/urandom > d/s/t/$i; done; ln d/s/t/1 d/s/z
 		limit() { says 0 '' quota set $1 $2; says 0 '' snapshot create d s; was=$(state); }; `
-	const killed = `mkdir d; put() { for i in 1 2 3 4; do head -c 1M /dev/urandom > d/$i; done; }
+	const killedPrelude = `mkdir d; put() { for i in 1 2 3 4; do head -c 1M /dev/urandom > d/$i; done; }
 		put; was=$(state); says 0 '' snapshot create d s; cp -r d stage; put; now=$(cat d/? | cksum)
 		mkdir d/before-restore-ktef; mv d/1 d/before-*; mv stage d/.dfs-restore-ABCDEFGH; `
-	runRestores(t, harness.Start(t, 1, harness.Options{}).Peer(1),
+	runRestoreScripts(t, harness.Start(t, 1, harness.Options{}).Peer(1),
 		"settings", `fill; mkdir -p d/v d/s/t/deep; echo 1 > d/s/t/deep/f; says 0 '' quota set d/s/t bytes=10M
 			says 0 '' snapshot schedule d/u daily=3; says 0 '' layout set d/v trash=30d
 			says 0 '' snapshot create d s; was=$(state); echo 2 | tee d/a d/s/t/deep/f d/u/new; rm d/s/c; now=$(state)
 			says 0 '' snapshot restore d s; is "$(state)" "$was"; is "$(state d.before-restore)" "$now"
 			says 0 d/s/t quota get d/s/t --json; says 0 daily=3 snapshot list d/u; says 0 trash=30d layout get d/v`,
-		"unchanged files stay", tight+`limit ./d bytes=10M; rm d/s/z d/b; echo new > d/u/new
+		"unchanged files stay", tightPrelude+`limit ./d bytes=10M; rm d/s/z d/b; echo new > d/u/new
 			touch -r d/s/c time; printf X | dd of=d/s/c conv=notrunc; touch -r time d/s/c
 			says 0 'stayed in place' snapshot restore d s; test d/s/z -ef d/s/t/1
 			is "$(cd d/before-*; find . -type f | sort | xargs head -qc 1)" Xn; rm -r d/before-*; is "$(state)" "$was"`,
-		"inner quota", tight+`limit d/s bytes=10M; echo 2 > d/s/t/2; says 0 '' snapshot restore d s
+		"inner quota", tightPrelude+`limit d/s bytes=10M; echo 2 > d/s/t/2; says 0 '' snapshot restore d s
 			is "$(state)" "$was"; is $(cat d.before-restore/s/t/2) 2; says 0 d/s quota get d/s --json`,
-		"links stay in their quota", tight+`limit d/s bytes=20M; echo 2 > d/s/z
+		"links stay in their quota", tightPrelude+`limit d/s bytes=20M; echo 2 > d/s/z
 			says 0 'could not leave' snapshot restore d s; is $(cat d/s/before-*/t/1) 2`,
-		"limit on files", tight+`limit ./d files=20; echo 2 > d/a; says 0 '' snapshot restore d s
+		"limit on files", tightPrelude+`limit ./d files=20; echo 2 > d/a; says 0 '' snapshot restore d s
 			rm -r d/before-*; is "$(state)" "$was"`,
-		"after a kill", killed+`says 0 '' quota set ./d bytes=10M; says 4 d/before-restore-ktef snapshot restore d s
+		"after a kill",
+		killedPrelude+`says 0 '' quota set ./d bytes=10M; says 4 d/before-restore-ktef snapshot restore d s
 			eval "rm -rf ${out##*rm -rf}"; says 0 '' snapshot restore d s
 			is "$(cat d/before-*/before-*/1 d/before-*/? | cksum)" "$now"; rm -r d/before-*; is "$(state)" "$was"`,
-		"after a kill with room", killed+`says 0 d/.dfs-restore-ABCDEFGH snapshot restore d s
+		"after a kill with room", killedPrelude+`says 0 d/.dfs-restore-ABCDEFGH snapshot restore d s
 			is "$(cat d/before-*/1 d.before-restore/? | cksum)" "$now"`,
-		"leftover further down", killed+`mkdir d/z; mv d/.dfs-* d/z; says 0 '' quota set ./d bytes=10M
+		"leftover further down", killedPrelude+`mkdir d/z; mv d/.dfs-* d/z; says 0 '' quota set ./d bytes=10M
 			says 4 d/z/.dfs-restore-ABCDEFGH snapshot restore d s`,
-		"no room", tight+`limit ./d bytes=10M; for f in d/a d/s/t/?; do echo more >> $f; done
+		"no room", tightPrelude+`limit ./d bytes=10M; for f in d/a d/s/t/?; do echo more >> $f; done
 			now=$(state; stat -c %y d d/s/t); says 4 --to snapshot restore d s; is "$(state; stat -c %y d d/s/t)" "$now"
 			says 0 '' snapshot restore d s --to e; is "$(state e)" "$was"`,
 	)

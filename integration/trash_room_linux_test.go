@@ -148,24 +148,24 @@ func TestTrashKeepsEntriesWhenBtrfsFreesNoSpace(t *testing.T) {
 	}
 
 	files := 0
-	write := func() error {
+	writeNext := func() error {
 		files++
 		fx.must(exec.Command("sync", "-f", disk.Dir).Run()) // or btrfs lets the store overdraw by a varying amount
 		return writeSynced(p.Path(fmt.Sprint("new", files)), part)
 	}
 	for p.Status().Trash.GaveWay == nil {
-		fx.must(write())
+		fx.must(writeNext())
 	}
 
 	before := p.Status().Trash.Entries
 	fx.must(exec.Command("btrfs", "subvolume", "snapshot", "-r", disk.Dir, filepath.Join(disk.Dir, "before")).Run())
-	err := write()
+	err := writeNext()
 	for err == nil {
-		err = write()
+		err = writeNext()
 	}
 
-	if left := p.Status().Trash.Entries; !errors.Is(err, unix.ENOSPC) || before < 7 || left < 3 {
-		t.Fatalf("%d of %d entries are left: %v", left, before, err)
+	if remaining := p.Status().Trash.Entries; !errors.Is(err, unix.ENOSPC) || before < 7 || remaining < 3 {
+		t.Fatalf("%d of %d entries are left: %v", remaining, before, err)
 	}
 	waitUntil(t, "an event names the cause", func() bool {
 		out, _ := p.Ctl("events")

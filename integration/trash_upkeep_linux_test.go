@@ -19,16 +19,16 @@ func TestMaintenanceCoversTrashAndSnapshotFiles(t *testing.T) {
 	fx := clusterFixture{harness.Start(t, 3, harness.Options{Copies: 2}), t}
 	p := fx.Peer(1)
 	dirs := []string{"trash", "snapshot"}
-	bytesOf := func(dir, i int) []byte { return seededBytes(uint64(dir*files+i), size) }
+	contentOf := func(dir, i int) []byte { return seededBytes(uint64(dir*files+i), size) }
 	var extents [files][]string
 
 	for k, dir := range dirs {
 		fx.must(os.Mkdir(p.Path(dir), 0o755))
 		for i := range files {
-			fx.save(p.Path(dir, fmt.Sprint(i)), bytesOf(k, i))
-			w, err := p.Admin.Where(t.Context(), fmt.Sprint("/", dir, "/", i))
+			fx.save(p.Path(dir, fmt.Sprint(i)), contentOf(k, i))
+			where, err := p.Admin.Where(t.Context(), fmt.Sprint("/", dir, "/", i))
 			fx.must(err)
-			extents[i] = append(extents[i], w.Extents[0].ID)
+			extents[i] = append(extents[i], where.Extents[0].ID)
 		}
 	}
 
@@ -41,46 +41,46 @@ func TestMaintenanceCoversTrashAndSnapshotFiles(t *testing.T) {
 	})
 
 	// rot damages so many replicas of file i in both directories.
-	rot := func(i, replicas int) {
+	damageReplicas := func(i, replicas int) {
 		for _, id := range extents[i] {
-			left := replicas
+			remaining := replicas
 			for _, q := range fx.Peers() {
-				if path, _, blocks := findExtentRecord(t, q, id); path != "" && left > 0 {
-					flipBit(t, path, blocks+150, 3)
-					left--
+				if path, _, blocksOffset := findExtentRecord(t, q, id); path != "" && remaining > 0 {
+					flipBit(t, path, blocksOffset+150, 3)
+					remaining--
 				}
 			}
 		}
 	}
 
-	fsck := func(p *harness.Peer) (doc admin.Fsck) {
-		p.CtlJSON(&doc, "fsck")
-		if doc.Files != 2*files {
-			t.Fatalf("%+v", doc)
+	runFsck := func(p *harness.Peer) (report admin.Fsck) {
+		p.CtlJSON(&report, "fsck")
+		if report.Files != 2*files {
+			t.Fatalf("%+v", report)
 		}
-		return doc
+		return report
 	}
 
-	rot(0, 1)
-	if h := sumScrubHealth(runScrub(t, p)); h.Healed != 2 || fsck(p).Bad != 0 {
-		t.Fatalf("after the scrub: %+v, %+v", h, fsck(p))
+	damageReplicas(0, 1)
+	if health := sumScrubHealth(runScrub(t, p)); health.Healed != 2 || runFsck(p).Bad != 0 {
+		t.Fatalf("after the scrub: %+v, %+v", health, runFsck(p))
 	}
 
-	rot(1, 1)
-	if doc := fsck(p); doc.Bad != 2 || len(doc.Damaged) != 0 {
-		t.Fatalf("%+v", doc)
+	damageReplicas(1, 1)
+	if report := runFsck(p); report.Bad != 2 || len(report.Damaged) != 0 {
+		t.Fatalf("%+v", report)
 	}
-	waitUntil(t, "the replicas that fsck has found are healed", func() bool { return fsck(p).Bad == 0 })
+	waitUntil(t, "the replicas that fsck has found are healed", func() bool { return runFsck(p).Bad == 0 })
 
 	fx.ctl(1, 0, "", "peer", "drain", fx.Peer(3).Name(), "--wait")
 	fx.Peer(3).Kill()
-	if doc := fsck(p); doc.Bad != 0 || len(doc.Damaged) != 0 {
-		t.Fatalf("after the drain: %+v", doc)
+	if report := runFsck(p); report.Bad != 0 || len(report.Damaged) != 0 {
+		t.Fatalf("after the drain: %+v", report)
 	}
 
-	rot(2, 2)
+	damageReplicas(2, 2)
 	var lost []string
-	for _, f := range fsck(p).Damaged {
+	for _, f := range runFsck(p).Damaged {
 		lost = append(lost, fmt.Sprint(f.Path, " ", f.InTrash))
 	}
 	if !slices.Equal(lost, []string{"/snapshot/.snapshots/s/2 false", "/trash/2 true"}) {
@@ -89,19 +89,19 @@ func TestMaintenanceCoversTrashAndSnapshotFiles(t *testing.T) {
 
 	// After the drain, one peer has everything.
 	fx.KillAll()
-	for k, x := range []struct{ flag, pattern string }{
+	for k, tc := range []struct{ flag, pattern string }{
 		{"--trash", "dfs-salvage.trash/trash/%d@*"}, {"--only=/snapshot/.snapshots/s", "%d"},
 	} {
-		to := t.TempDir()
-		out, _ := exec.Command(harness.Program("dfsd"), "salvage", p.Data, x.flag, "--to", to).CombinedOutput()
+		target := t.TempDir()
+		out, _ := exec.Command(harness.Program("dfsd"), "salvage", p.Data, tc.flag, "--to", target).CombinedOutput()
 		for i := range files {
-			found, _ := filepath.Glob(filepath.Join(to, fmt.Sprintf(x.pattern, i)))
+			found, _ := filepath.Glob(filepath.Join(target, fmt.Sprintf(tc.pattern, i)))
 			if i == 2 {
 				continue
 			} else if len(found) != 1 {
 				t.Fatalf("%q for file %d after:\n%s", found, i, out)
 			}
-			fx.wantContent(found[0], bytesOf(k, i))
+			fx.wantContent(found[0], contentOf(k, i))
 		}
 	}
 }

@@ -23,28 +23,28 @@ func TestRollingUpgradeFailsNoCallOrTask(t *testing.T) {
 	harness.EachRelease(t, checkRollingUpgrade)
 }
 
-func checkRollingUpgrade(t *testing.T, r *harness.Release) {
+func checkRollingUpgrade(t *testing.T, release *harness.Release) {
 	harness.Parallel(t)
-	c := harness.Start(t, 3, harness.Options{From: r.Programs(t)})
+	c := harness.Start(t, 3, harness.Options{From: release.Programs(t)})
 	load := newWorkload(t)
 	// Snapshots and quotas came in the same release as the trash.
-	hasTrash := r.Level >= level.Safety
+	hasTrash := release.Level >= level.Safety
 	wantKeep := "off"
 	if hasTrash {
 		wantKeep = "7d"
 	}
 
-	underLoad := func(what string, during func(), peers ...*harness.Peer) {
+	runUnderLoad := func(label string, action func(), peers ...*harness.Peer) {
 		t.Helper()
-		end := load.start(peers...)
-		endTasks := startTaskLoad(t, peers)
-		during()
+		stopLoad := load.start(peers...)
+		stopTasks := startTaskLoad(t, peers)
+		action()
 		sleep(time.Second)
-		t.Logf("%s: %v; %d tasks", what, end(), endTasks())
+		t.Logf("%s: %v; %d tasks", label, stopLoad(), stopTasks())
 	}
 
 	for i, p := range c.Peers() {
-		underLoad(p.Name()+" is updated", func() {
+		runUnderLoad(p.Name()+" is updated", func() {
 			if code, took := p.Terminate(); code != 0 {
 				t.Errorf("%s ended with exit code %d after %v", p.Name(), code, took)
 			}
@@ -55,7 +55,7 @@ func checkRollingUpgrade(t *testing.T, r *harness.Release) {
 			return
 		}
 
-		underLoad("all work", func() {}, c.Peers()...)
+		runUnderLoad("all work", func() {}, c.Peers()...)
 		if i == 2 {
 			break
 		}
@@ -64,7 +64,7 @@ func checkRollingUpgrade(t *testing.T, r *harness.Release) {
 			waitUntil(t, q.Name()+" says who holds the format level back", func() bool {
 				return strings.Contains(q.Status().Cluster.FormatReason, "peer-3 runs an older dfs")
 			})
-			if n := q.Status().Cluster.FormatLevel; n != r.Level {
+			if n := q.Status().Cluster.FormatLevel; n != release.Level {
 				t.Errorf("%s: format level %d", q.Name(), n)
 			}
 
@@ -88,8 +88,8 @@ func checkRollingUpgrade(t *testing.T, r *harness.Release) {
 		waitUntil(t, "the new format level begins", func() bool {
 			return p.Status().Cluster.FormatLevel == level.Newest
 		})
-		if why := p.Status().Cluster.FormatReason; why != "" {
-			t.Errorf("%s is held back by %s", p.Name(), why)
+		if reason := p.Status().Cluster.FormatReason; reason != "" {
+			t.Errorf("%s is held back by %s", p.Name(), reason)
 		}
 		if keep := p.Status().Trash.Keep; keep != wantKeep {
 			t.Errorf("the update has set the trash to %s", keep)
@@ -97,19 +97,19 @@ func checkRollingUpgrade(t *testing.T, r *harness.Release) {
 	}
 
 	c.WaitHealthy()
-	underLoad("at the new level", func() { takeSnapshot(t, c.Peer(1), "") }, c.Peers()...)
+	runUnderLoad("at the new level", func() { takeSnapshot(t, c.Peer(1), "") }, c.Peers()...)
 	load.verifyOnPeers(c.Peers())
 }
 
 // startTaskLoad submits one task after the other through each peer. The result ends that and returns the number of
 // tasks.
-func startTaskLoad(t *testing.T, peers []*harness.Peer) (end func() int) {
+func startTaskLoad(t *testing.T, peers []*harness.Peer) (stop func() int) {
 	ctx, cancel := context.WithCancel(t.Context())
-	var work sync.WaitGroup
-	done := make([]int, len(peers))
+	var wg sync.WaitGroup
+	taskCounts := make([]int, len(peers))
 	for i, p := range peers {
-		work.Go(func() {
-			for ; ctx.Err() == nil; done[i]++ {
+		wg.Go(func() {
+			for ; ctx.Err() == nil; taskCounts[i]++ {
 				out, code := p.Ctl("run", "--cached=false", "--", "sh", "-c", "echo $((6 * 7))")
 				if out != "42\n" || code != 0 {
 					t.Errorf("a task that %s submitted: %d %q", p.Name(), code, out)
@@ -120,8 +120,8 @@ func startTaskLoad(t *testing.T, peers []*harness.Peer) (end func() int) {
 	}
 	return func() (sum int) {
 		cancel()
-		work.Wait()
-		for _, n := range done {
+		wg.Wait()
+		for _, n := range taskCounts {
 			sum += n
 		}
 		return sum
@@ -132,18 +132,18 @@ func startTaskLoad(t *testing.T, peers []*harness.Peer) (end func() int) {
 // all members are updated, an old version is refused, for a new machine and for an earlier member.
 func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 	harness.Parallel(t)
-	old := harness.Releases[0].Programs(t)
-	c := harness.Start(t, 1, harness.Options{From: old})
-	join := func(by *harness.Peer, from string) *harness.Peer {
+	oldPrograms := harness.Releases[0].Programs(t)
+	c := harness.Start(t, 1, harness.Options{From: oldPrograms})
+	join := func(sponsor *harness.Peer, programs string) *harness.Peer {
 		t.Helper()
-		p := c.AddFrom(by.Token(), from)
+		p := c.AddFrom(sponsor.Token(), programs)
 		c.WaitHealthy()
 		return p
 	}
 
 	first := c.Peer(1)
 	second := join(first, "")
-	third := join(second, old)
+	third := join(second, oldPrograms)
 
 	for i, p := range c.Peers() {
 		name := fmt.Sprint("by-", i+1)
@@ -156,7 +156,7 @@ func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 		}
 	}
 
-	tiny := func(text string, replicas int) {
+	checkTinyFile := func(text string, replicas int) {
 		t.Helper()
 		must(t, os.WriteFile(second.Path("tiny"), []byte(text), 0o644))
 		for _, q := range c.Peers() {
@@ -164,15 +164,16 @@ func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 				t.Errorf("a tiny file on %s: %q, %v", q.Name(), got, err)
 			}
 		}
-		w, err := second.Admin.Where(t.Context(), "/tiny")
-		if err != nil || len(w.Extents) != 1 || w.Extents[0].Blocks != 1 || len(w.Extents[0].Replicas) != replicas {
-			t.Errorf("a tiny file is at %+v, %v; want %d replicas", w.Extents, err, replicas)
+		where, err := second.Admin.Where(t.Context(), "/tiny")
+		if err != nil || len(where.Extents) != 1 || where.Extents[0].Blocks != 1 ||
+			len(where.Extents[0].Replicas) != replicas {
+			t.Errorf("a tiny file is at %+v, %v; want %d replicas", where.Extents, err, replicas)
 		}
 	}
 
-	tiny("on two peers", 2)
-	const both = "peer-1 runs an older dfs, peer-3 runs an older dfs"
-	waitUntil(t, "status names both", func() bool { return second.Status().Cluster.FormatReason == both })
+	checkTinyFile("on two peers", 2)
+	const wantReason = "peer-1 runs an older dfs, peer-3 runs an older dfs"
+	waitUntil(t, "status names both", func() bool { return second.Status().Cluster.FormatReason == wantReason })
 	if n := second.Status().Cluster.FormatLevel; n != level.First {
 		t.Errorf("format level %d", n)
 	}
@@ -201,7 +202,7 @@ func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 		}
 	}
 
-	tiny("in its inode, which every peer has", 3)
+	checkTinyFile("in its inode, which every peer has", 3)
 	for i := range 3 {
 		name := fmt.Sprint("by-", i+1)
 		if got, err := os.ReadFile(third.Path(name)); err != nil ||
@@ -210,9 +211,9 @@ func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 		}
 	}
 
-	late := exec.Command(filepath.Join(old, "dfsd"), "join", second.Token(), "--data", t.TempDir(), "--no-mount",
-		"--listen", "127.0.0.1:0", "--http", "off", "--plane", "off")
-	out, err := late.CombinedOutput()
+	oldJoin := exec.Command(filepath.Join(oldPrograms, "dfsd"), "join", second.Token(),
+		"--data", t.TempDir(), "--no-mount", "--listen", "127.0.0.1:0", "--http", "off", "--plane", "off")
+	out, err := oldJoin.CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "older than the cluster's: update it there") {
 		t.Errorf("a machine of the first release joins at the new level: %v %s", err, out)
 	}
@@ -221,7 +222,7 @@ func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 	}
 
 	third.Terminate()
-	third.From = old
+	third.From = oldPrograms
 	if out, code := third.Dfsd("up"); code == 0 || !strings.Contains(out, "written by a newer version") {
 		t.Errorf("a member that is set back to the first release: exit code %d, %s", code, out)
 	}
@@ -230,17 +231,17 @@ func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 	c.WaitHealthy()
 
 	// The first release cannot decrypt what a peer of a new cluster stores. It refuses that, and deletes nothing.
-	alone := harness.Start(t, 1, harness.Options{}).Peer(1)
-	must(t, os.WriteFile(alone.Path("f"), seededBytes(1, 100_000), 0o644))
+	singlePeer := harness.Start(t, 1, harness.Options{}).Peer(1)
+	must(t, os.WriteFile(singlePeer.Path("f"), seededBytes(1, 100_000), 0o644))
 
-	alone.Terminate()
-	alone.From = old
-	if out, code := alone.Dfsd("up"); code == 0 || !strings.Contains(out, "written by a newer version") {
+	singlePeer.Terminate()
+	singlePeer.From = oldPrograms
+	if out, code := singlePeer.Dfsd("up"); code == 0 || !strings.Contains(out, "written by a newer version") {
 		t.Errorf("the first release on an encrypted directory: exit code %d, %s", code, out)
 	}
-	alone.From = ""
-	alone.Restart()
-	if got, err := os.ReadFile(alone.Path("f")); err != nil || string(got) != string(seededBytes(1, 100_000)) {
+	singlePeer.From = ""
+	singlePeer.Restart()
+	if got, err := os.ReadFile(singlePeer.Path("f")); err != nil || string(got) != string(seededBytes(1, 100_000)) {
 		t.Errorf("after the first release was refused: %d bytes, %v", len(got), err)
 	}
 }

@@ -40,9 +40,9 @@ type shellUser struct {
 }
 
 // run runs shell lines, and checks their exit code and that their output contains want.
-func (u shellUser) run(lines string, code int, want string) string {
+func (u shellUser) run(script string, code int, want string) string {
 	u.t.Helper()
-	cmd := exec.Command("sh", "-ec", `cd "$0"; `+lines, u.peer.Mount)
+	cmd := exec.Command("sh", "-ec", `cd "$0"; `+script, u.peer.Mount)
 	cmd.Dir = "/"
 	cmd.Env = []string{"HOME=/nonexistent", "PATH=" + u.programs + ":/usr/bin:/bin"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{
@@ -51,7 +51,7 @@ func (u shellUser) run(lines string, code int, want string) string {
 	}
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), want) {
-		u.t.Errorf("user %d on %s: %s: %v, want exit code %d and %q:\n%s", u.id, u.peer.Name(), lines, err, code, want,
+		u.t.Errorf("user %d on %s: %s: %v, want exit code %d and %q:\n%s", u.id, u.peer.Name(), script, err, code, want,
 			out)
 	}
 	return string(out)
@@ -65,21 +65,21 @@ func TestUserMappingAppliesToOwnersACLsAndTasks(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{})
 	desktop, laptop := c.Peer(1), c.AddWithFlags("--cache", "100M", "--map-user", "3001=3000",
 		"--map-group", "3001=3000", "--map-group", "4001=4000")
-	there := shellUser{t: t, programs: programs, peer: desktop, id: 3000}
+	annOnDesktop := shellUser{t: t, programs: programs, peer: desktop, id: 3000}
 	ann := shellUser{t: t, programs: programs, peer: laptop, id: 3001, groups: []uint32{4001}}
 	bob := shellUser{t: t, programs: programs, peer: laptop, id: 3000, groups: []uint32{4000}}
 	harness.Shell(t, desktop.Mount, "install -d -m 700 -o 3000 -g 3000 ann; install -d -m 770 -g 4000 family")
-	there.run("echo secret > ann/diary", 0, "")
+	annOnDesktop.run("echo secret > ann/diary", 0, "")
 
 	ann.run("dfsctl snapshot create ann s --json | tr -d ' '", 0, `"owner":3001`)
 	bob.run("dfsctl snapshot create ann", 4, "not yours")
 	bob.run("dfsctl snapshot list ann/diary", 3, "")
-	there.run("dfsctl snapshot remove ann s", 0, "deleted")
+	annOnDesktop.run("dfsctl snapshot remove ann s", 0, "deleted")
 	harness.Shell(t, laptop.Mount, "touch given; chown 3001:4001 given")
-	there.run("stat -c %u:%g given", 0, "3000:4000")
+	annOnDesktop.run("stat -c %u:%g given", 0, "3000:4000")
 
-	for _, from := range [][2]shellUser{{there, ann}, {ann, there}} {
-		submitter, other := from[0], from[1]
+	for _, pair := range [][2]shellUser{{annOnDesktop, ann}, {ann, annOnDesktop}} {
+		submitter, other := pair[0], pair[1]
 		submitter.caps = []uintptr{unix.CAP_DAC_OVERRIDE} // it reaches the sidecar like a user who runs the peer
 		eventually(t, "the control plane", func() error {
 			return exec.Command(harness.Program("dfsctl"), "kv", "set", "a", "b", "--data", submitter.peer.Data).Run()
@@ -111,7 +111,7 @@ func TestUserMappingAppliesToOwnersACLsAndTasks(t *testing.T) {
 
 		ann.run("setfacl -m u:3000:x,d:u:3000:r,d:u:3001:w,d:g:4001:x ann; touch ann/new; getfacl -nE ann/new", 0,
 			"user:3000:r--\nuser:3001:-w-\ngroup::---\ngroup:4001:--x")
-		there.run("getfacl -nE ann/new", 0, "user:3000:-w-\nuser:3001:r--\ngroup::---\ngroup:4000:--x")
+		annOnDesktop.run("getfacl -nE ann/new", 0, "user:3000:-w-\nuser:3001:r--\ngroup::---\ngroup:4000:--x")
 		bob.run("cat ann/new", 0, "")
 
 		ann.run("setfacl -b ann; rm ann/new ann/diary; dfsctl trash list ann --json | tr -d ' '", 0, `"uid":3001`)
@@ -137,16 +137,16 @@ func TestUsersManageOnlyTheirOwnSnapshotsAndLayouts(t *testing.T) {
 	ann.run("echo one > ann/f; dfsctl snapshot create ann mine", 0, "32 snapshots; a nearly full drive deletes them")
 	ann.run("echo two > ann/f; dfsctl snapshot restore ann mine >/dev/null; cat ann/f", 0, "one")
 	ann.run("dfsctl layout plan ann copies=3; dfsctl layout set ann unit=1M,trash=3d", 0, "")
-	for _, refused := range []string{"snapshot create .", "snapshot create bob", "snapshot create ann roots --replace",
+	for _, command := range []string{"snapshot create .", "snapshot create bob", "snapshot create ann roots --replace",
 		"snapshot remove ann mine roots", "snapshot schedule ann off", "snapshot create ann backup-1",
 		"snapshot create ann 2099-01-01T00-00-00Z", "layout set . copies=1", "layout set bob trash=off",
 		"snapshot exclude ann", "snapshot include ann"} {
-		ann.run("dfsctl "+refused, 4, "next: ")
+		ann.run("dfsctl "+command, 4, "next: ")
 	}
 	bob.run("dfsctl snapshot remove ann mine", 4, "not yours")
 	ann.run("ls -d ann/.snapshots/mine ann/.snapshots/roots; dfsctl snapshot schedule ann", 0, "monthly=2")
-	if l, err := p.Admin.Layout(t.Context(), "/ann"); err != nil || !strings.Contains(l.Text, "unit=1M") {
-		t.Errorf("the layout: %+v, %v", l, err)
+	if layout, err := p.Admin.Layout(t.Context(), "/ann"); err != nil || !strings.Contains(layout.Text, "unit=1M") {
+		t.Errorf("the layout: %+v, %v", layout, err)
 	}
 
 	ann.run("for i in $(seq 31); do dfsctl snapshot create lent/ann n$i; done", 0, "")
@@ -180,13 +180,13 @@ func TestUsersLearnNothingOfClosedDirectories(t *testing.T) {
 	shellUser{t: t, programs: programs, peer: p}.run("dfsctl layout plan ann copies=1", 0, "files     2, ")
 	ann.run("dfsctl snapshot create ann s; ! dfsctl layout set ann/.snapshots/s copies=1", 0, "outside of .snapshots")
 
-	stat := func(path string) string { // dfsctl would clean the path
+	statCommand := func(path string) string { // dfsctl would clean the path
 		return fmt.Sprintf(`curl -s --unix-socket %s -d '{"path":%q}' http://localhost/v1/stat`,
 			admin.PublicSocket(p.Data), path)
 	}
-	ann.run(stat("/ann/../ann"), 0, `"uid"`)
-	ann.run(stat("/ann/bobs/gifts/../.."), 0, "your own files")
-	ann.run(stat("/ann/bobs/absent/../.."), 0, "your own files")
+	ann.run(statCommand("/ann/../ann"), 0, `"uid"`)
+	ann.run(statCommand("/ann/bobs/gifts/../.."), 0, "your own files")
+	ann.run(statCommand("/ann/bobs/absent/../.."), 0, "your own files")
 }
 
 // Two machines have different accounts. The flags that join prints give each person the right files.
@@ -195,12 +195,12 @@ func TestJoinSuggestsMappingForDifferentAccounts(t *testing.T) {
 	harness.NeedProgram(t, "fusermount3", "fuse3")
 	script, err := filepath.Abs("testdata/two-people.sh")
 	must(t, err)
-	for _, home := range []string{"root", "user", "renamed"} {
-		t.Run(home, func(t *testing.T) {
+	for _, variant := range []string{"root", "user", "renamed"} {
+		t.Run(variant, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 			defer cancel()
 			cmd := exec.CommandContext(ctx, "unshare", "--mount", "--pid", "--mount-proc", "--kill-child",
-				"bash", script, home)
+				"bash", script, variant)
 			cmd.Dir = installForAllUsers(t)
 			out, err := cmd.CombinedOutput()
 			t.Logf("%s", out)

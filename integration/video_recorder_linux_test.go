@@ -19,36 +19,36 @@ type camera struct {
 	oldest, next int
 }
 
-func (c *camera) clip(n int) string { return filepath.Join(c.dir, fmt.Sprint(n)) }
+func (c *camera) clipPath(n int) string { return filepath.Join(c.dir, fmt.Sprint(n)) }
 
 func (c *camera) availableBytes() int64 {
 	_, available := df(c.t, c.dir)
 	return available
 }
 
-func (c *camera) record() {
+func (c *camera) recordClip() {
 	c.t.Helper()
-	c.must(os.WriteFile(c.clip(c.next), seededBytes(uint64(c.next), clipBytes), 0o644))
+	c.must(os.WriteFile(c.clipPath(c.next), seededBytes(uint64(c.next), clipBytes), 0o644))
 	c.next++
 }
 
 // recycle deletes until df shows room for three clips, and records them. On ext4, each deletion adds a clip's size.
 func (c *camera) recycle(pause time.Duration) {
 	c.t.Helper()
-	shown := []int64{c.availableBytes()}
-	onExt4 := max(0, 3-int(shown[0]/clipBytes))
-	for shown[len(shown)-1] < 3*clipBytes {
-		if len(shown) > onExt4+1 {
-			c.t.Fatalf("ext4 would need %d deletions, but df has shown %d", onExt4, shown)
+	readings := []int64{c.availableBytes()}
+	deletionsOnExt4 := max(0, 3-int(readings[0]/clipBytes))
+	for readings[len(readings)-1] < 3*clipBytes {
+		if len(readings) > deletionsOnExt4+1 {
+			c.t.Fatalf("ext4 would need %d deletions, but df has shown %d", deletionsOnExt4, readings)
 		}
-		c.must(os.Remove(c.clip(c.oldest)))
+		c.must(os.Remove(c.clipPath(c.oldest)))
 		c.oldest++
 		<-time.After(pause)
-		shown = append(shown, c.availableBytes())
+		readings = append(readings, c.availableBytes())
 	}
-	c.t.Logf("df has shown %d", shown)
+	c.t.Logf("df has shown %d", readings)
 	for range 3 {
-		c.record()
+		c.recordClip()
 	}
 }
 
@@ -63,7 +63,7 @@ func TestRecorderDeletesOnlyWhatItNeeds(t *testing.T) {
 				fx.must(os.Mkdir(c.dir, 0o755), os.Mkdir(p.Path("photos"), 0o755))
 				fx.ctl(i+1, 0, "", "trash", "keep", c.dir, keep)
 				for c.availableBytes() >= 2*clipBytes {
-					c.record()
+					c.recordClip()
 				}
 
 				fitted := c.next
@@ -79,7 +79,7 @@ func TestRecorderDeletesOnlyWhatItNeeds(t *testing.T) {
 
 				c.dir = fx.Peer(2 - i).Path("camera")
 				for n := c.oldest; n < c.next; n++ {
-					fx.wantContent(c.clip(n), seededBytes(uint64(n), clipBytes))
+					fx.wantContent(c.clipPath(n), seededBytes(uint64(n), clipBytes))
 				}
 			})
 		}

@@ -41,18 +41,18 @@ func terminatePeer(p *harness.Peer) { p.Terminate() }
 
 // fileSeries is a number of files whose names and contents follow from a word.
 type fileSeries struct {
-	word  string
-	files int
+	prefix string
+	count  int
 }
 
 func (s fileSeries) file(i int) (name string, data []byte) {
-	name = fmt.Sprint(s.word, i)
+	name = fmt.Sprint(s.prefix, i)
 	return name, bytes.Repeat([]byte(name), 10_000)
 }
 
 func (s fileSeries) write(t *testing.T, p *harness.Peer) {
 	t.Helper()
-	for i := range s.files {
+	for i := range s.count {
 		name, data := s.file(i)
 		must(t, os.WriteFile(p.Path(name), data, 0o644))
 	}
@@ -61,10 +61,10 @@ func (s fileSeries) write(t *testing.T, p *harness.Peer) {
 // wantOnlyIn checks that dir has these files and no others.
 func (s fileSeries) wantOnlyIn(t *testing.T, dir string) {
 	t.Helper()
-	if all, err := os.ReadDir(dir); err != nil || len(all) != s.files {
-		t.Fatalf("%s has %v, %v; want %v", dir, all, err, s)
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) != s.count {
+		t.Fatalf("%s has %v, %v; want %v", dir, entries, err, s)
 	}
-	for i := range s.files {
+	for i := range s.count {
 		name, want := s.file(i)
 		if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("%s in %s: %d bytes, %v", name, dir, len(got), err)
@@ -99,7 +99,7 @@ func previewAndConfirm(t *testing.T, p *harness.Peer, verb string) {
 // stop and keep their files. A person can then choose either side.
 func TestDivergedHistoriesStopUntilSideIsChosen(t *testing.T) {
 	harness.Parallel(t)
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		name   string
 		sides  [2]fileSeries // of the voter and of the other
 		stop   func(*harness.Peer)
@@ -108,16 +108,16 @@ func TestDivergedHistoriesStopUntilSideIsChosen(t *testing.T) {
 		{"the voter has more entries", [2]fileSeries{{"photo", 30}, {"tax", 10}}, (*harness.Peer).Kill, 1},
 		{"the voter has fewer entries", [2]fileSeries{{"photo", 3}, {"tax", 30}}, terminatePeer, 0},
 	} {
-		t.Run(x.name, func(t *testing.T) {
+		t.Run(tc.name, func(t *testing.T) {
 			harness.Parallel(t)
 			c := harness.Start(t, 2, harness.Options{})
 			voter, other := c.Peer(1), c.Peer(2)
 
 			restore := backUpPeers(t, c, voter)
-			x.sides[1].write(t, other)
-			restore(x.stop)
+			tc.sides[1].write(t, other)
+			restore(tc.stop)
 			voter.Restart()
-			x.sides[0].write(t, voter)
+			tc.sides[0].write(t, voter)
 
 			other.Up()
 			for _, p := range c.Peers() {
@@ -136,9 +136,9 @@ func TestDivergedHistoriesStopUntilSideIsChosen(t *testing.T) {
 
 			for i, p := range c.Peers() {
 				p.Terminate()
-				saved := t.TempDir()
-				harness.Shell(t, saved, fmt.Sprintf("%q salvage %q --to .", harness.Program("dfsd"), p.Data))
-				x.sides[i].wantOnlyIn(t, saved)
+				salvageDir := t.TempDir()
+				harness.Shell(t, salvageDir, fmt.Sprintf("%q salvage %q --to .", harness.Program("dfsd"), p.Data))
+				tc.sides[i].wantOnlyIn(t, salvageDir)
 			}
 
 			for _, p := range c.Peers() { // the voter remembers the difference while the other is off
@@ -146,11 +146,11 @@ func TestDivergedHistoriesStopUntilSideIsChosen(t *testing.T) {
 				awaitDivergence(t, p, "recover")
 			}
 
-			previewAndConfirm(t, c.Peers()[x.chosen], "recover")
-			previewAndConfirm(t, c.Peers()[1-x.chosen], "rejoin")
+			previewAndConfirm(t, c.Peers()[tc.chosen], "recover")
+			previewAndConfirm(t, c.Peers()[1-tc.chosen], "rejoin")
 			c.WaitHealthy()
 			for _, p := range c.Peers() {
-				x.sides[x.chosen].wantOnlyIn(t, p.Mount)
+				tc.sides[tc.chosen].wantOnlyIn(t, p.Mount)
 			}
 		})
 	}
@@ -163,10 +163,10 @@ func TestDriveResumesWhenVoterRestoreIsUndone(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
 	voter := c.Peer(1)
 	other := c.Peer(2)
-	tax := fileSeries{"tax", 10}
+	taxFiles := fileSeries{"tax", 10}
 
 	restore := backUpPeers(t, c, voter)
-	tax.write(t, other)
+	taxFiles.write(t, other)
 	restore(func(p *harness.Peer) {
 		if p == voter {
 			p.Terminate()
@@ -183,7 +183,7 @@ func TestDriveResumesWhenVoterRestoreIsUndone(t *testing.T) {
 	voter.Restart()
 	other.WaitReady()
 	c.WaitHealthy()
-	tax.wantOnlyIn(t, other.Mount)
+	taxFiles.wantOnlyIn(t, other.Mount)
 }
 
 // A minority of three voters, or a peer that is no admin, stops only itself. It rejoins without a recovery.
@@ -210,7 +210,7 @@ func TestDivergedMinorityStopsOnlyItself(t *testing.T) {
 			}
 
 			first.WaitReady()
-			daemon := first.Daemon()
+			daemonPID := first.Daemon()
 			last.Up()
 			awaitDivergence(t, last, "rejoin")
 
@@ -227,7 +227,7 @@ func TestDivergedMinorityStopsOnlyItself(t *testing.T) {
 			previewAndConfirm(t, last, "rejoin")
 			c.WaitHealthy()
 			photos.wantOnlyIn(t, last.Mount)
-			if first.Daemon() != daemon {
+			if first.Daemon() != daemonPID {
 				t.Error("the majority has restarted")
 			}
 		})
@@ -239,10 +239,10 @@ func TestRestoredFollowerCatchesUp(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 	follower := c.Peer(2)
-	tax := fileSeries{"tax", 10}
+	taxFiles := fileSeries{"tax", 10}
 
 	restore := backUpPeers(t, c, follower)
-	tax.write(t, follower)
+	taxFiles.write(t, follower)
 	restore(func(p *harness.Peer) {
 		if p == follower {
 			p.Terminate()
@@ -251,5 +251,5 @@ func TestRestoredFollowerCatchesUp(t *testing.T) {
 
 	follower.Restart()
 	c.WaitHealthy()
-	tax.wantOnlyIn(t, follower.Mount)
+	taxFiles.wantOnlyIn(t, follower.Mount)
 }

@@ -16,30 +16,30 @@ import (
 
 // writeAround writes files on p before, during and after each of the steps. No call may fail. It returns a check that
 // a peer has all these files.
-func writeAround(t *testing.T, p *harness.Peer, prefix string, steps ...func()) (check func(*harness.Peer)) {
+func writeAround(t *testing.T, p *harness.Peer, prefix string, steps ...func()) (verifyOn func(*harness.Peer)) {
 	t.Helper()
-	wrote := make(chan struct{})
+	progress := make(chan struct{})
 	stop := make(chan struct{})
 	count := 0
-	var failure error
+	var writeErr error
 	go func() {
-		defer close(wrote)
+		defer close(progress)
 		for ; ; count++ {
 			var f *os.File
-			if f, failure = os.Create(p.Path(fmt.Sprint(prefix, count))); failure != nil {
+			if f, writeErr = os.Create(p.Path(fmt.Sprint(prefix, count))); writeErr != nil {
 				return
 			}
-			if _, failure = f.Write(seededBytes(uint64(count), 100+count%3*20_000)); failure == nil && count%2 == 0 {
-				failure = f.Sync()
+			if _, writeErr = f.Write(seededBytes(uint64(count), 100+count%3*20_000)); writeErr == nil && count%2 == 0 {
+				writeErr = f.Sync()
 			}
-			if failure = errors.Join(failure, f.Close()); failure != nil {
+			if writeErr = errors.Join(writeErr, f.Close()); writeErr != nil {
 				return
 			}
 
 			select {
 			case <-stop:
 				return
-			case wrote <- struct{}{}:
+			case progress <- struct{}{}:
 			case <-time.After(20 * time.Millisecond):
 			}
 		}
@@ -47,27 +47,27 @@ func writeAround(t *testing.T, p *harness.Peer, prefix string, steps ...func()) 
 
 	defer func() {
 		for close(stop); ; {
-			if _, open := <-wrote; !open {
+			if _, open := <-progress; !open {
 				break
 			}
 		}
-		must(t, failure)
+		must(t, writeErr)
 	}()
 
-	<-wrote
+	<-progress
 	for _, step := range steps {
 		step()
 		for range 5 {
-			<-wrote
+			<-progress
 		}
 	}
 
-	return func(on *harness.Peer) {
+	return func(peer *harness.Peer) {
 		t.Helper()
 		for i := range count + 1 {
-			got, err := os.ReadFile(on.Path(fmt.Sprint(prefix, i)))
+			got, err := os.ReadFile(peer.Path(fmt.Sprint(prefix, i)))
 			if err != nil || !bytes.Equal(got, seededBytes(uint64(i), 100+i%3*20_000)) {
-				t.Fatalf("%s%d on %s: %d bytes, %v", prefix, i, on.Name(), len(got), err)
+				t.Fatalf("%s%d on %s: %d bytes, %v", prefix, i, peer.Name(), len(got), err)
 			}
 		}
 	}
@@ -83,37 +83,37 @@ func wantInStatus(t *testing.T, p *harness.Peer, text string) {
 func TestSpareVoteLetsTwoPeersStopInTurn(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
-	off, on := c.Peer(1), c.Peer(2)
+	stopping, running := c.Peer(1), c.Peer(2)
 	const advice = "run on peer-2: dfsd config set vote spare"
-	wantInStatus(t, off, advice)
-	waitUntil(t, "join gives the advice", func() bool { return on.CountInLog(advice) > 0 })
+	wantInStatus(t, stopping, advice)
+	waitUntil(t, "join gives the advice", func() bool { return running.CountInLog(advice) > 0 })
 
-	if out, _ := off.Dfsd("stop"); !strings.Contains(out, "the drive stops on the other machines") {
+	if out, _ := stopping.Dfsd("stop"); !strings.Contains(out, "the drive stops on the other machines") {
 		t.Errorf("stop says %q", out)
 	}
-	off.AwaitExit()
-	off.Restart()
+	stopping.AwaitExit()
+	stopping.Restart()
 
-	wantConfig(t, on, 0, "reloaded", "set", "vote", "spare")
+	wantConfig(t, running, 0, "reloaded", "set", "vote", "spare")
 	c.WaitHealthy()
 
-	earlier := func(*harness.Peer) {}
+	verifyEarlier := func(*harness.Peer) {}
 	for turn := range testenv.ByTier(2, 3, 20) {
-		earlier = writeAround(t, on, fmt.Sprint(turn, "-"), func() {
-			if out, code := off.Dfsd("stop"); code != 0 || strings.Contains(out, "the drive stops") {
+		verifyEarlier = writeAround(t, running, fmt.Sprint(turn, "-"), func() {
+			if out, code := stopping.Dfsd("stop"); code != 0 || strings.Contains(out, "the drive stops") {
 				t.Fatalf("stop ends with %d: %s", code, out)
 			}
-			off.AwaitExit()
-			earlier(on)
-		}, off.Restart, c.WaitHealthy)
+			stopping.AwaitExit()
+			verifyEarlier(running)
+		}, stopping.Restart, c.WaitHealthy)
 		c.WaitHealthy()
-		off, on = on, off
+		stopping, running = running, stopping
 	}
-	earlier(on)
+	verifyEarlier(running)
 
-	off.Terminate()
+	stopping.Terminate()
 	waitUntil(t, "the last peer says that it must come on first", func() bool {
-		return strings.Contains(on.Status().Self.IfStopped, "must come on first")
+		return strings.Contains(running.Status().Self.IfStopped, "must come on first")
 	})
 }
 
@@ -124,14 +124,14 @@ func TestTwoServersAndWitnessSurviveAnyKill(t *testing.T) {
 	c.WaitHealthy()
 	wantInStatus(t, witness, "if one peer fails, the drive goes on")
 
-	earlier := func(*harness.Peer) {}
+	verifyEarlier := func(*harness.Peer) {}
 	for turn := range testenv.ByTier(3, 3, 12) {
-		victim, user := c.Peer(turn%3+1), c.Peer((turn+1+turn/3%2)%3+1)
-		earlier = writeAround(t, user, fmt.Sprint(turn, "-"), victim.Kill, func() { earlier(user) })
+		victim, writer := c.Peer(turn%3+1), c.Peer((turn+1+turn/3%2)%3+1)
+		verifyEarlier = writeAround(t, writer, fmt.Sprint(turn, "-"), victim.Kill, func() { verifyEarlier(writer) })
 		victim.Restart()
 		c.WaitHealthy()
 	}
-	earlier(witness)
+	verifyEarlier(witness)
 }
 
 func TestVoteWaitsForAllPeersToBeUpdated(t *testing.T) {
@@ -144,10 +144,10 @@ func TestVoteWaitsForAllPeersToBeUpdated(t *testing.T) {
 		updated := c.Peer(2)
 		updated.Terminate()
 		updated.From = ""
-		const why = "--vote works only after all peers are updated"
+		const message = "--vote works only after all peers are updated"
 
 		updated.Up("--vote", "spare")
-		if updated.WaitEnd() != 4 || updated.CountInLog(why) == 0 {
+		if updated.WaitEnd() != 4 || updated.CountInLog(message) == 0 {
 			t.Error("a start beside an older peer is not refused")
 		}
 
@@ -156,11 +156,11 @@ func TestVoteWaitsForAllPeersToBeUpdated(t *testing.T) {
 			t.Errorf("advice that cannot be followed: %s", advice)
 		}
 
-		for _, by := range c.Peers() {
-			out, code := updated.Dfsd("join", by.Token(), "--data", t.TempDir(), "--vote", "no", "--no-mount",
+		for _, sponsor := range c.Peers() {
+			out, code := updated.Dfsd("join", sponsor.Token(), "--data", t.TempDir(), "--vote", "no", "--no-mount",
 				"--listen", "127.0.0.1:0", "--http", "off", "--plane", "off")
-			if code != 4 || !strings.Contains(out, why) {
-				t.Errorf("a join by %s: exit code %d: %s", by.Name(), code, out)
+			if code != 4 || !strings.Contains(out, message) {
+				t.Errorf("a join by %s: exit code %d: %s", sponsor.Name(), code, out)
 			}
 		}
 	})

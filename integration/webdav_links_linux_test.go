@@ -12,11 +12,11 @@ import (
 
 func (fx davFixture) checkLinksEndWithTargets(t *testing.T) {
 	const asNobody = `setpriv --reuid 65534 sh -ec `
-	share := func(dir string) (file, folder *davServer) {
+	createLinks := func(dir string) (file, folder *davServer) {
 		harness.Shell(t, fx.peer.Mount, `mkdir -pm 777 $0/d; echo old >$0/d/f`, dir)
 		return fx.runServe(t, "link add "+dir+"/d/f"), fx.runServe(t, "link add "+dir+"/d")
 	}
-	for i, c := range []struct {
+	for i, tc := range []struct {
 		script       string
 		file, folder int
 	}{
@@ -29,13 +29,13 @@ func (fx davFixture) checkLinksEndWithTargets(t *testing.T) {
 		{`mv d e; mkdir d; echo new >d/f`, 410, 410},
 	} {
 		dir := fmt.Sprint("shared", i)
-		file, folder := share(dir)
-		harness.Shell(t, fx.peer.Path(dir), c.script, harness.Program("dfsctl"))
-		fx.request(file, c.file, "GET f", "old\n")
-		fx.request(folder, c.folder, "GET f", "old\n")
+		file, folder := createLinks(dir)
+		harness.Shell(t, fx.peer.Path(dir), tc.script, harness.Program("dfsctl"))
+		fx.request(file, tc.file, "GET f", "old\n")
+		fx.request(folder, tc.folder, "GET f", "old\n")
 	}
 
-	file, folder := share("before-update")
+	file, folder := createLinks("before-update")
 	harness.Shell(t, fx.state, `sed -i '/"object"/d' access.json`)
 	waitUntil(t, "older links are bound", func() bool {
 		text, _ := os.ReadFile(filepath.Join(fx.state, "access.json"))

@@ -44,27 +44,27 @@ func startWebDAV(t *testing.T, dir, state string, flags ...string) *davServer {
 		}
 	})
 
-	var doc struct {
+	var info struct {
 		URLs        []string
 		Password    string `json:"password_file"`
 		Certificate string `json:"certificate_file"`
 		SHA256      string
 	}
-	must(t, json.NewDecoder(out).Decode(&doc))
-	password, err := os.ReadFile(doc.Password)
+	must(t, json.NewDecoder(out).Decode(&info))
+	password, err := os.ReadFile(info.Password)
 	must(t, err)
 
 	trusted := x509.NewCertPool()
-	if doc.Certificate != "" {
-		text, err := os.ReadFile(doc.Certificate)
+	if info.Certificate != "" {
+		text, err := os.ReadFile(info.Certificate)
 		must(t, err)
 		trusted.AppendCertsFromPEM(text)
 	}
 
-	s.url = doc.URLs[0]
+	s.url = info.URLs[0]
 	s.password = strings.TrimSpace(string(password))
-	s.certificate = doc.Certificate
-	s.fingerprint = doc.SHA256
+	s.certificate = info.Certificate
+	s.fingerprint = info.SHA256
 	s.client = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted}}}
 	return s
 }
@@ -76,27 +76,27 @@ func (s *davServer) kill() {
 
 // send returns the answer to a request. Without an answer, the status is 0.
 func (s *davServer) send(method, name string, body io.Reader, headers ...string) (int, http.Header, []byte) {
-	r, err := http.NewRequest(method, s.url+name, body)
+	req, err := http.NewRequest(method, s.url+name, body)
 	if err != nil {
 		return 0, nil, []byte(err.Error())
 	}
 
-	r.SetBasicAuth(s.user, s.password)
+	req.SetBasicAuth(s.user, s.password)
 	for _, h := range headers {
 		key, value, _ := strings.Cut(h, ": ")
-		r.Header.Set(key, value)
+		req.Header.Set(key, value)
 	}
 
-	answer, err := s.client.Do(r)
+	resp, err := s.client.Do(req)
 	if err != nil {
 		return 0, nil, []byte(err.Error())
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return 0, nil, []byte(err.Error())
 	}
-	return answer.StatusCode, answer.Header, text
+	return resp.StatusCode, resp.Header, text
 }
 
 func (s *davServer) wantStatus(want int, method, name string, body []byte, headers ...string) []byte {
@@ -111,18 +111,18 @@ func (s *davServer) wantStatus(want int, method, name string, body []byte, heade
 // startPartialUpload returns when the server has written bytes of an upload. finish sends the rest, and returns the
 // status.
 func (s *davServer) startPartialUpload(name string) (finish func() int) {
-	from, to := io.Pipe()
+	bodyReader, bodyWriter := io.Pipe()
 	status := make(chan int, 1)
 	go func() {
-		code, _, _ := s.send("PUT", name, from)
+		code, _, _ := s.send("PUT", name, bodyReader)
 		status <- code
 	}()
-	_, err := to.Write(seededBytes(9, 1<<20))
+	_, err := bodyWriter.Write(seededBytes(9, 1<<20))
 	must(s.t, err)
 
 	waitUntil(s.t, "the server has written a part", func() bool {
-		open, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", s.cmd.Process.Pid))
-		for _, fd := range open {
+		fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", s.cmd.Process.Pid))
+		for _, fd := range fds {
 			if info, err := os.Stat(fd); err == nil && info.Size() > 0 && info.Sys().(*syscall.Stat_t).Nlink == 0 {
 				return true
 			}
@@ -130,7 +130,7 @@ func (s *davServer) startPartialUpload(name string) (finish func() int) {
 		return false
 	})
 	return func() int {
-		to.Close()
+		bodyWriter.Close()
 		return <-status
 	}
 }
@@ -140,34 +140,35 @@ func TestWebDAVKeepsOldFileWhenUploadIsInterrupted(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	state := t.TempDir()
-	s := startWebDAV(t, p.Mount, state)
-	old := seededBytes(1, 700_000)
+	server := startWebDAV(t, p.Mount, state)
+	oldContent := seededBytes(1, 700_000)
 
 	wantIntact := func() {
 		t.Helper()
 		names, err := os.ReadDir(p.Mount)
-		if got := s.wantStatus(200, "GET", "a", nil); !bytes.Equal(got, old) || len(names) != 1 {
+		if got := server.wantStatus(200, "GET", "a", nil); !bytes.Equal(got, oldContent) || len(names) != 1 {
 			t.Fatalf("the file has %d bytes; the directory has %v, %v", len(got), names, err)
 		}
 	}
 
-	s.wantStatus(201, "PUT", "a", []byte("first"))
-	s.wantStatus(204, "PUT", "a", old)
+	server.wantStatus(201, "PUT", "a", []byte("first"))
+	server.wantStatus(204, "PUT", "a", oldContent)
 	if out, _ := p.Ctl("trash", "list", p.Mount); !strings.Contains(out, p.Path("a")+"\n") {
 		t.Errorf("the replaced file is not in the trash: %s", out)
 	}
-	checkRefusedMoveKeepsTarget(t, s, p)
+	checkRefusedMoveKeepsTarget(t, server, p)
 
-	finish := s.startPartialUpload("a")
-	first := s
-	s.kill()
+	finish := server.startPartialUpload("a")
+	first := server
+	server.kill()
 	finish()
-	if s = startWebDAV(t, p.Mount, state); s.password != first.password || s.fingerprint != first.fingerprint {
+	if server = startWebDAV(t, p.Mount, state); server.password != first.password ||
+		server.fingerprint != first.fingerprint {
 		t.Error("the password or the certificate has changed")
 	}
 	wantIntact()
 
-	finish = s.startPartialUpload("a")
+	finish = server.startPartialUpload("a")
 	p.Kill()
 	if status := finish(); status/100 == 2 {
 		t.Errorf("an upload without a daemon: %d", status)
@@ -178,13 +179,13 @@ func TestWebDAVKeepsOldFileWhenUploadIsInterrupted(t *testing.T) {
 	if code, _ := p.Terminate(); code != 0 {
 		t.Errorf("the peer ends with %d", code)
 	}
-	s.wantStatus(503, "PROPFIND", "", nil, "Depth: 1")
-	s.wantStatus(503, "MKCOL", "beneath", nil)
+	server.wantStatus(503, "PROPFIND", "", nil, "Depth: 1")
+	server.wantStatus(503, "MKCOL", "beneath", nil)
 
 	p.Restart()
 	wantIntact()
-	must(t, s.cmd.Process.Signal(syscall.SIGTERM))
-	must(t, s.cmd.Wait())
+	must(t, server.cmd.Process.Signal(syscall.SIGTERM))
+	must(t, server.cmd.Wait())
 }
 
 func checkRefusedMoveKeepsTarget(t *testing.T, s *davServer, p *harness.Peer) {
@@ -205,34 +206,35 @@ func checkRefusedMoveKeepsTarget(t *testing.T, s *davServer, p *harness.Peer) {
 func TestWebDAVAnswersAreDurable(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
-	d := harness.NewLoopDisk(t, "ext4", 4<<30)
-	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
-	s := startWebDAV(t, c.Peer(2).Mount, t.TempDir())
+	loopDisk := harness.NewLoopDisk(t, "ext4", 4<<30)
+	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(loopDisk.Dir, "peers")})
+	server := startWebDAV(t, c.Peer(2).Mount, t.TempDir())
 
-	for cut, last := range []string{"new", "replaced", "copied", "moved"} {
-		dir := last + "/"
+	for cut, lastOp := range []string{"new", "replaced", "copied", "moved"} {
+		dir := lastOp + "/"
 		data := seededBytes(uint64(cut), 300_000)
-		s.wantStatus(201, "MKCOL", dir, nil) // a new directory is delegated, so its changes do not wait by themselves
-		s.wantStatus(201, "PUT", dir+"old", data)
-		switch last {
+		// A new directory is delegated, so its changes do not wait by themselves.
+		server.wantStatus(201, "MKCOL", dir, nil)
+		server.wantStatus(201, "PUT", dir+"old", data)
+		switch lastOp {
 		case "new":
-			s.wantStatus(201, "PUT", dir+"a", data)
+			server.wantStatus(201, "PUT", dir+"a", data)
 		case "replaced":
-			s.wantStatus(201, "PUT", dir+"a", []byte("earlier"))
-			s.wantStatus(204, "PUT", dir+"a", data)
+			server.wantStatus(201, "PUT", dir+"a", []byte("earlier"))
+			server.wantStatus(204, "PUT", dir+"a", data)
 		case "copied":
-			s.wantStatus(201, "COPY", dir, nil, "Destination: /tree")
-			s.wantStatus(201, "COPY", "tree/old", nil, "Destination: /"+dir+"a")
+			server.wantStatus(201, "COPY", dir, nil, "Destination: /tree")
+			server.wantStatus(201, "COPY", "tree/old", nil, "Destination: /"+dir+"a")
 		case "moved":
-			s.wantStatus(201, "MOVE", dir+"old", nil, "Destination: /"+dir+"a")
+			server.wantStatus(201, "MOVE", dir+"old", nil, "Destination: /"+dir+"a")
 		}
 
-		d.CutPower(t)
+		loopDisk.CutPower(t)
 		c.KillAll()
-		d.Replug(t)
+		loopDisk.Replug(t)
 		c.RestartAll()
-		if got := s.wantStatus(200, "GET", dir+"a", nil); !bytes.Equal(got, data) {
-			t.Errorf("the %s file has %d of %d bytes", last, len(got), len(data))
+		if got := server.wantStatus(200, "GET", dir+"a", nil); !bytes.Equal(got, data) {
+			t.Errorf("the %s file has %d of %d bytes", lastOp, len(got), len(data))
 		}
 	}
 }
@@ -265,8 +267,8 @@ func TestWebDAVServesLitmusRcloneAndConditionalPuts(t *testing.T) {
 		tag := "*"
 		s.wantStatus(201, "PUT", "a", nil)
 		for range 2 { // the tag in the answer to an upload is good for the next one
-			status, h, _ := s.send("PUT", "a", strings.NewReader("one"), "If-Match: "+tag, "X-OC-Mtime: 5")
-			tag = h.Get("ETag")
+			status, header, _ := s.send("PUT", "a", strings.NewReader("one"), "If-Match: "+tag, "X-OC-Mtime: 5")
+			tag = header.Get("ETag")
 			if status != 204 {
 				t.Fatalf("status %d", status)
 			}
@@ -299,24 +301,24 @@ func TestWebDAVServesLitmusRcloneAndConditionalPuts(t *testing.T) {
 		}
 
 		for round := range 8 {
-			_, h, _ := servers[0].send("HEAD", "a", nil)
-			var all sync.WaitGroup
-			won := make(chan string, 4)
-			for i := range cap(won) {
-				all.Go(func() {
+			_, header, _ := servers[0].send("HEAD", "a", nil)
+			var wg sync.WaitGroup
+			winners := make(chan string, 4)
+			for i := range cap(winners) {
+				wg.Go(func() {
 					text := fmt.Sprint(round, i)
-					switch status, _, why := servers[i%2].send("PUT", "a", strings.NewReader(text),
-						"If-Match: "+h.Get("ETag")); status {
+					switch status, _, body := servers[i%2].send("PUT", "a", strings.NewReader(text),
+						"If-Match: "+header.Get("ETag")); status {
 					case 204:
-						won <- text
+						winners <- text
 					case 412, 423:
 					default:
-						t.Errorf("%d %s", status, why)
+						t.Errorf("%d %s", status, body)
 					}
 				})
 			}
-			all.Wait()
-			if len(won) != 1 || string(servers[1].wantStatus(200, "GET", "a", nil)) != <-won {
+			wg.Wait()
+			if len(winners) != 1 || string(servers[1].wantStatus(200, "GET", "a", nil)) != <-winners {
 				t.Fatalf("round %d has no single winner", round)
 			}
 		}

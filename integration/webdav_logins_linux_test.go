@@ -28,11 +28,11 @@ type davFixture struct {
 // runServe runs `dfsctl serve` with SUDO_USER=nobody, and returns a client for the login or link that it has made.
 func (fx davFixture) runServe(t *testing.T, line string) *davServer {
 	t.Helper()
-	c := exec.Command(harness.Program("dfsctl"),
+	cmd := exec.Command(harness.Program("dfsctl"),
 		append(strings.Fields("serve "+line), "--json", "--state", fx.state)...)
-	c.Dir = fx.peer.Mount
-	c.Env = append(os.Environ(), "SUDO_USER=nobody")
-	out, err := c.CombinedOutput()
+	cmd.Dir = fx.peer.Mount
+	cmd.Env = append(os.Environ(), "SUDO_USER=nobody")
+	out, err := cmd.CombinedOutput()
 	var doc struct {
 		URLs     [1]string
 		Password string
@@ -60,12 +60,12 @@ func TestWebDAVLoginsAndLinksEnforceTheirRights(t *testing.T) {
 	must(t, png.Encode(&photo, image.NewGray(image.Rect(0, 0, 8, 8))))
 	must(t, os.WriteFile(p.Path("ann/photo.png"), photo.Bytes(), 0))
 	takeSnapshot(t, p, "ann", "s")
-	v, err := p.Admin.FindInSnapshot(t.Context(), "/ann/f", "s")
+	version, err := p.Admin.FindInSnapshot(t.Context(), "/ann/f", "s")
 	must(t, err)
 	must(t, os.Remove(p.Path("ann/dir/erased")))
 
 	fx.davServer = startWebDAV(t, p.Mount, fx.state)
-	fx.snapshot = v.Snapshot.ID
+	fx.snapshot = version.Snapshot.ID
 
 	t.Run("guests see no snapshots", fx.checkGuestsSeeNoSnapshots)
 	t.Run("rights of the account", fx.checkAccountRights)
@@ -159,29 +159,32 @@ const davAnswers = `
 	404 403 403 403 403  DELETE @links/?id=none`
 
 func (fx davFixture) checkAccessMatrix(t *testing.T) {
-	var rows []*davServer
+	var clients []*davServer
 	for _, line := range []string{"user add writer ann --account nobody",
 		"user add reader ann --account nobody --read-only", "link add ann", "link add ann/f", "link add ann --upload"} {
-		rows = append(rows, fx.runServe(t, line))
+		clients = append(clients, fx.runServe(t, line))
 	}
 
 	former := fx.runServe(t, "user add former ann --account nobody")
 	revoked := fx.runServe(t, "link add ann --upload")
-	ended := fx.runServe(t, "link add ann --for 1s")
+	expired := fx.runServe(t, "link add ann --for 1s")
 	fx.request(former, 200, "GET .")
 	fx.request(revoked, 200, "GET .")
 	fx.runServe(t, "user remove former")
 	fx.runServe(t, "link remove "+revoked.url)
-	waitUntil(t, "the link has ended", func() bool { status, _, _ := ended.send("GET", "", nil); return status == 410 })
+	waitUntil(t, "the link has ended", func() bool {
+		status, _, _ := expired.send("GET", "", nil)
+		return status == 410
+	})
 
 	for line := range strings.Lines(strings.TrimSpace(davAnswers)) {
 		statuses, request, _ := strings.Cut(strings.TrimSpace(line), "  ")
 		fx.request(former, 401, request)
 		fx.request(revoked, 404, request)
-		fx.request(ended, 410, request)
+		fx.request(expired, 410, request)
 		for i, status := range strings.Fields(statuses) {
 			want, _ := strconv.Atoi(status)
-			fx.request(rows[i], want, request, "BOBS", "ROOTS")
+			fx.request(clients[i], want, request, "BOBS", "ROOTS")
 		}
 	}
 
@@ -200,9 +203,9 @@ func (fx davFixture) checkGuestsSeeNoSnapshots(t *testing.T) {
 		".//.snapshots/./s/dir/erased", "past/s/dir/erased", "old", "dir/up/erased", ".snapshots", "past/", "dir/up"} {
 		fx.request(&owner, 200, "GET ann/"+name)
 		for _, s := range guests {
-			for _, way := range []string{"GET ", "HEAD ", "PROPFIND ", "GET @entry/", "GET @file/", "GET @thumb/",
+			for _, prefix := range []string{"GET ", "HEAD ", "PROPFIND ", "GET @entry/", "GET @file/", "GET @thumb/",
 				"GET @list/", "GET @search/", "GET @zip/"} {
-				fx.request(s, 404, way+name)
+				fx.request(s, 404, prefix+name)
 			}
 		}
 	}
@@ -221,24 +224,24 @@ func (fx davFixture) checkGuestsSeeNoSnapshots(t *testing.T) {
 	harness.Shell(t, fx.peer.Mount, "mkdir gone; echo DELETED >gone/f")
 	takeSnapshot(t, fx.peer, "gone", "s")
 	must(t, os.RemoveAll(fx.peer.Path("gone")))
-	v, err := fx.peer.Admin.FindInSnapshot(t.Context(), "/gone/f", "s")
+	version, err := fx.peer.Admin.FindInSnapshot(t.Context(), "/gone/f", "s")
 	must(t, err)
 	top := fx.runServe(t, "link add . --account root")
-	for _, way := range []string{"GET .", "GET @file", "GET @entry"} {
-		fx.request(&owner, 200, way+string(v.At))
-		fx.request(top, 404, way+string(v.At))
+	for _, prefix := range []string{"GET .", "GET @file", "GET @entry"} {
+		fx.request(&owner, 200, prefix+string(version.At))
+		fx.request(top, 404, prefix+string(version.At))
 	}
-	fx.request(top, 404, "PROPFIND ."+string(v.At))
+	fx.request(top, 404, "PROPFIND ."+string(version.At))
 }
 
 // moveToTrash removes a file, and returns its id in the trash.
 func (fx davFixture) moveToTrash(t *testing.T, dir, base string) (id string) {
 	must(t, os.Remove(fx.peer.Path(dir, base)))
 	waitUntil(t, "the file is in the trash", func() bool {
-		l, err := fx.peer.Admin.ListTrash(t.Context(), admin.TrashAsk{Path: admin.Path("/" + dir)})
+		list, err := fx.peer.Admin.ListTrash(t.Context(), admin.TrashAsk{Path: admin.Path("/" + dir)})
 		must(t, err)
-		if len(l.Entries) > 0 {
-			id = l.Entries[0].ID
+		if len(list.Entries) > 0 {
+			id = list.Entries[0].ID
 		}
 		return id != ""
 	})
@@ -257,11 +260,11 @@ func (fx davFixture) checkAccountRights(t *testing.T) {
 	}
 
 	fx.moveToTrash(t, "ann/shut", "unseen")
-	restore := "POST @trash/roots/g?id=" + fx.moveToTrash(t, "ann/roots", "g")
+	restoreRequest := "POST @trash/roots/g?id=" + fx.moveToTrash(t, "ann/roots", "g")
 	for _, line := range []string{"PUT roots/new", "PUT private.png", "MKCOL roots/new", "DELETE roots/f",
 		"MOVE roots/f mine", "COPY private.png mine", "COPY f roots/new", "PROPPATCH roots/f", "LOCK roots/f",
 		"LOCK roots", "GET .snapshots/s/private.png", "GET @earlier/private.png?S", "POST @earlier/roots/g?S",
-		"POST @links/private.png?U", "POST @links/roots?U&upload", restore} {
+		"POST @links/private.png?U", "POST @links/roots?U&upload", restoreRequest} {
 		fx.request(ann, 403, line)
 	}
 
@@ -269,7 +272,7 @@ func (fx davFixture) checkAccountRights(t *testing.T) {
 	if text := fx.request(root, 200, "GET @trash/"); !strings.Contains(text, "unseen") {
 		t.Errorf("root's trash: %s", text)
 	}
-	fx.request(root, 200, restore)
+	fx.request(root, 200, restoreRequest)
 
 	// The account owns this file, but it was outside of the login's directory.
 	harness.Shell(t, fx.peer.Mount, "cp -p bob/f bob/g")
@@ -281,56 +284,56 @@ func (fx davFixture) checkVersionRights(t *testing.T) {
 		chown 65534:65534 ann/doc bob/doc; chmod 600 ann/opened
 		for f in ann/doc ann/closed ann/opened bob/doc; do echo now >$f; done
 		chmod 600 ann/closed; chmod 644 ann/opened`)
-	id := func(name string) string {
+	versionQuery := func(name string) string {
 		return "?id=" + url.QueryEscape(listVersions(t, fx.peer, fx.peer.Path(name), 1)[0].ID)
 	}
 
-	doc := "@save/doc" + id("ann/doc")
+	docRoute := "@save/doc" + versionQuery("ann/doc")
 	for _, line := range []string{"user add looker ann --account root --read-only", "link add ann", "link add ann/doc",
 		"link add ann --upload"} {
 		guest := fx.runServe(t, line)
-		for _, request := range []string{"GET @saves/doc", "GET " + doc, "POST " + doc} {
+		for _, request := range []string{"GET @saves/doc", "GET " + docRoute, "POST " + docRoute} {
 			fx.request(guest, 403, request, "EARLIER")
 		}
 	}
 
 	ann := fx.runServe(t, "user add saver ann --account nobody")
 	for _, method := range []string{"GET", "POST"} {
-		fx.request(ann, 403, method+" @save/closed"+id("ann/closed")+"&as=mine", "EARLIER")
-		fx.request(ann, 403, method+" @save/opened"+id("ann/opened")+"&as=mine", "EARLIER")
-		fx.request(ann, 403, method+" @save/out/doc"+id("bob/doc"), "EARLIER")
-		fx.request(ann, 404, method+" @save/doc"+id("bob/doc"), "EARLIER")
+		fx.request(ann, 403, method+" @save/closed"+versionQuery("ann/closed")+"&as=mine", "EARLIER")
+		fx.request(ann, 403, method+" @save/opened"+versionQuery("ann/opened")+"&as=mine", "EARLIER")
+		fx.request(ann, 403, method+" @save/out/doc"+versionQuery("bob/doc"), "EARLIER")
+		fx.request(ann, 404, method+" @save/doc"+versionQuery("bob/doc"), "EARLIER")
 		fx.request(ann, 400, method+" @save/doc?id=nonsense")
 		fx.request(ann, 400, method+" @save/doc")
 		fx.request(ann, 400, method+" @save/?id="+fx.snapshot)
 	}
 
-	fx.request(ann, 400, "POST "+doc+"&as=../bob/mine")
-	fx.request(ann, 409, "POST "+doc+"&as=out")
-	if text := fx.request(ann, 200, "GET "+doc); text != "EARLIER\n" {
+	fx.request(ann, 400, "POST "+docRoute+"&as=../bob/mine")
+	fx.request(ann, 409, "POST "+docRoute+"&as=out")
+	if text := fx.request(ann, 200, "GET "+docRoute); text != "EARLIER\n" {
 		t.Errorf("the version has %q", text)
 	}
-	fx.request(ann, 200, "POST "+doc)
+	fx.request(ann, 200, "POST "+docRoute)
 	harness.Shell(t, fx.peer.Path("ann"), `grep EARLIER doc; test $(stat -c %u doc) = 65534; test ! -e mine`)
 
 	// Versions follow a move within the login's directory, but not one into it.
 	harness.Shell(t, fx.peer.Mount, "mv ann/doc ann/dir/doc; mv bob/doc ann/gift")
-	fx.request(ann, 200, "GET @save/dir/doc"+id("ann/dir/doc"))
-	fx.request(ann, 404, "GET @save/gift"+id("ann/gift"))
+	fx.request(ann, 200, "GET @save/dir/doc"+versionQuery("ann/dir/doc"))
+	fx.request(ann, 404, "GET @save/gift"+versionQuery("ann/gift"))
 	fx.request(ann, 200, "GET @saves/gift", `"id"`)
 }
 
 func (fx davFixture) checkShareButton(t *testing.T) {
 	maker := fx.runServe(t, "user add maker ann --account nobody")
 	other := fx.runServe(t, "user add other ann --account nobody")
-	share := func(what string) (*davServer, string) {
+	createLink := func(target string) (*davServer, string) {
 		var link struct{ ID, URL string }
-		must(t, json.Unmarshal([]byte(fx.request(maker, 200, "POST @links/"+what)), &link))
+		must(t, json.Unmarshal([]byte(fx.request(maker, 200, "POST @links/"+target)), &link))
 		return &davServer{t: t, client: fx.client, url: fx.url + link.URL[1:]}, link.ID
 	}
 
-	folder, id := share("?U")
-	inbox, _ := share("dir?U&upload")
+	folder, id := createLink("?U")
+	inbox, _ := createLink("dir?U&upload")
 	fx.request(folder, 200, "GET f")
 	fx.request(folder, 403, "GET private.png")
 	fx.request(inbox, 201, "PUT sent")

@@ -18,7 +18,7 @@ import (
 const aclOnlyUser = 54321
 
 // aclUserMayRead reports whether aclOnlyUser may open a file in a peer's mount. All users may search its directory.
-func aclUserMayRead(t *testing.T, p *harness.Peer, name string) (may bool) {
+func aclUserMayRead(t *testing.T, p *harness.Peer, name string) (allowed bool) {
 	t.Helper()
 	root, err := unix.Open(p.Path(), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -33,12 +33,12 @@ func aclUserMayRead(t *testing.T, p *harness.Peer, name string) (may bool) {
 		unix.Setfsgid(aclOnlyUser)
 		unix.Setfsuid(aclOnlyUser)
 		fd, err := unix.Openat(root, name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
-		if may = err == nil; may {
+		if allowed = err == nil; allowed {
 			unix.Close(fd)
 		}
 	}()
 	<-done
-	return may
+	return allowed
 }
 
 // aclFor returns an ACL that gives the owner all permissions, and aclOnlyUser perm.
@@ -52,7 +52,7 @@ func aclFor(perm uint16) []byte {
 func TestXattrsAndACLsAreFresh(t *testing.T) {
 	harness.Parallel(t)
 	testenv.Need(t, testenv.OtherUsers)
-	const access = "system.posix_acl_access"
+	const aclAttr = "system.posix_acl_access"
 	c := startPartlyWatched(t, harness.Options{})
 	rounds := 90
 	if harness.Soak() {
@@ -66,7 +66,7 @@ func TestXattrsAndACLsAreFresh(t *testing.T) {
 	}
 
 	buf := make([]byte, 1<<16)
-	get := func(p *harness.Peer, name, attr string) string {
+	getAttr := func(p *harness.Peer, name, attr string) string {
 		n, err := unix.Getxattr(p.Path(name), attr, buf)
 		if err != nil {
 			return err.Error()
@@ -75,47 +75,47 @@ func TestXattrsAndACLsAreFresh(t *testing.T) {
 	}
 
 	for i := range rounds {
-		w, r := c.Peer(i%3+1), c.Peer((i+1+i/3%2)%3+1)
+		writer, reader := c.Peer(i%3+1), c.Peer((i+1+i/3%2)%3+1)
 		name := "shared"
 		if i%2 == 0 {
-			name = filepath.Join(w.Name(), fmt.Sprint(i)) // in a directory that is delegated to this mount
+			name = filepath.Join(writer.Name(), fmt.Sprint(i)) // in a directory that is delegated to this mount
 		}
-		if err := os.WriteFile(w.Path(name), []byte("x"), 0o600); err != nil {
+		if err := os.WriteFile(writer.Path(name), []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 
 		value := fmt.Sprint("round ", i)
-		if err := unix.Setxattr(w.Path(name), "user.round", []byte(value), 0); err != nil {
+		if err := unix.Setxattr(writer.Path(name), "user.round", []byte(value), 0); err != nil {
 			t.Fatal(err)
 		}
-		if got := get(r, name, "user.round"); got != value {
-			t.Errorf("round %d: the attribute is %q on %s", i, got, r.Name())
+		if got := getAttr(reader, name, "user.round"); got != value {
+			t.Errorf("round %d: the attribute is %q on %s", i, got, reader.Name())
 		}
 
 		for _, perm := range []uint16{4, 0, 6} { // only the ACL changes, not the mode
-			if err := unix.Setxattr(w.Path(name), access, aclFor(perm), 0); err != nil {
+			if err := unix.Setxattr(writer.Path(name), aclAttr, aclFor(perm), 0); err != nil {
 				t.Fatal(err)
 			}
-			if may := aclUserMayRead(t, r, name); may != (perm&4 != 0) {
-				t.Errorf("round %d: the ACL gives %o, and %s lets read: %v", i, perm, r.Name(), may)
+			if allowed := aclUserMayRead(t, reader, name); allowed != (perm&4 != 0) {
+				t.Errorf("round %d: the ACL gives %o, and %s lets read: %v", i, perm, reader.Name(), allowed)
 			}
-			if got := get(r, name, access); got != string(aclFor(perm)) {
-				t.Errorf("round %d: %s has the ACL %x", i, r.Name(), got)
+			if got := getAttr(reader, name, aclAttr); got != string(aclFor(perm)) {
+				t.Errorf("round %d: %s has the ACL %x", i, reader.Name(), got)
 			}
 		}
 
-		if err := unix.Removexattr(r.Path(name), "user.round"); err != nil {
+		if err := unix.Removexattr(reader.Path(name), "user.round"); err != nil {
 			t.Fatal(err)
 		}
-		if got := get(w, name, "user.round"); got != unix.ENODATA.Error() {
-			t.Errorf("round %d: removed on %s, and %q on %s", i, r.Name(), got, w.Name())
+		if got := getAttr(writer, name, "user.round"); got != unix.ENODATA.Error() {
+			t.Errorf("round %d: removed on %s, and %q on %s", i, reader.Name(), got, writer.Name())
 		}
 
-		if err := unix.Removexattr(r.Path(name), access); err != nil {
+		if err := unix.Removexattr(reader.Path(name), aclAttr); err != nil {
 			t.Fatal(err)
 		}
-		if aclUserMayRead(t, w, name) {
-			t.Errorf("round %d: without an ACL %s lets read", i, w.Name())
+		if aclUserMayRead(t, writer, name) {
+			t.Errorf("round %d: without an ACL %s lets read", i, writer.Name())
 		}
 	}
 }
