@@ -49,7 +49,7 @@ func TestPeersReconnectAfterAllAddressesChange(t *testing.T) {
 	t.Logf("the others have the new address of a running peer after %v", time.Since(start))
 }
 
-// awaitPeerList waits until ok accepts the output of `dfsctl peer list` on p.
+// awaitPeerList waits until accept returns true for the output of `dfsctl peer list` on p.
 func awaitPeerList(t *testing.T, p *harness.Peer, what string, accept func(out string) bool, args ...string) {
 	t.Helper()
 	for timeout := time.After(30 * time.Second); ; {

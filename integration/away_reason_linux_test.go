@@ -12,7 +12,7 @@ import (
 	"dfs/integration/harness"
 )
 
-// awaitAwayReason waits until a peer calls another one away, with a reason.
+// awaitAwayReason waits until observer reports the named peer as away for the given reason.
 func awaitAwayReason(t *testing.T, observer *harness.Peer, name, reason string) {
 	t.Helper()
 	waitUntil(t, name+" is away for the reason "+reason, func() bool {

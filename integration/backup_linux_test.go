@@ -65,7 +65,7 @@ func wantBackupFailure(t *testing.T, env []string, wantCode int, want string, ar
 	}
 }
 
-// awaitBackup waits until a peer's status has one backup, and fits accepts it.
+// awaitBackup waits until a peer's status has one backup, and accept returns true for it.
 func awaitBackup(t *testing.T, p *harness.Peer, what string, accept func(admin.BackupStatus) bool) {
 	t.Helper()
 	waitUntil(t, p.Name()+" shows that the backup "+what, func() bool {

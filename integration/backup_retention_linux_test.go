@@ -20,7 +20,7 @@ func TestRetentionRemovesOnlyOldScheduledRuns(t *testing.T) {
 	repository := filepath.Join(t.TempDir(), "backup")
 	env := []string{backupPassword}
 	writeBackupTree(t, dir)
-	// run returns the snapshots afterwards, the oldest first. Each run has two.
+	// backUpAndList returns the snapshots afterwards, the oldest first. Each run has two.
 	backUpAndList := func(flags ...string) (snapshots []struct{ ID string }) {
 		t.Helper()
 		backUp(t, env, append([]string{dir, "--to", repository}, flags...)...)

@@ -312,7 +312,7 @@ func TestRandomlyWrittenFileIsDefragmented(t *testing.T) {
 	data := seededBytes(4, scaledMiB(24, 1024))
 	writeInChunks(t, p.Path("d/straight"), data, 1<<20)
 	writeInChunks(t, p.Path("d/file"), data, 1<<20)
-	// Extents; a file that was written at once has little more than half of that.
+	// A file that was written at once has little more than half as many extents.
 	maxExtents := 2 * ((len(data)-1)/(4<<20) + 1)
 	if n := countExtents(t, p, "/d/straight"); n > maxExtents {
 		t.Errorf("written in one go it lies in %d pieces", n)

@@ -43,7 +43,7 @@ func TestUnequalPeersStoreAllThatDfOffers(t *testing.T) {
 	if err := os.Mkdir(p.Path("d"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	// Synced pieces have a long time limit. A put that is given up takes room on two peers for some seconds.
+	// Synced writes have a long time limit. An abandoned put takes room on two peers for some seconds.
 	f, err := os.OpenFile(p.Path("d", "promised"), os.O_CREATE|os.O_WRONLY, 0o644)
 	for remaining := offered; remaining > 0 && err == nil; remaining -= 2 * mib {
 		_, err = f.Write(seededBytes(1, int(min(remaining, 2*mib))))

@@ -143,7 +143,7 @@ func TestConfidentialDataIsNotSent(t *testing.T) {
 
 		ctls = append(ctls, func(args ...string) (string, int) {
 			cmd := exec.Command(harness.Program("dfsctl"), append(args, "--data", data)...)
-			out, _ := cmd.CombinedOutput() // the exit code tells
+			out, _ := cmd.CombinedOutput() // the exit code reports failures
 			return string(out), cmd.ProcessState.ExitCode()
 		})
 	}

@@ -15,7 +15,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// buildImage makes in root what the Containerfile makes, and returns the image's environment and command.
+// buildImage imitates the Containerfile's build in root, and returns the image's environment and command.
 func buildImage(t *testing.T, root string) (env, command []string) {
 	t.Helper()
 	text, err := os.ReadFile("../.package/Containerfile")

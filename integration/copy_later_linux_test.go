@@ -13,7 +13,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// wantRefusedJoin lets a machine with the programs of "like" join through a peer, with --copy-later and a zone.
+// wantRefusedJoin checks that a join through sponsor with --copy-later and a zone is refused. The joining machine runs
+// the programs of programsOf.
 func wantRefusedJoin(t *testing.T, programsOf, sponsor *harness.Peer, zone, wantMessage string) {
 	t.Helper()
 	members := len(sponsor.Status().Peers)

@@ -159,7 +159,8 @@ for name in "mapped", "cached", "removed", "lock", "data": put(name, b"old")`)
 	mustRead(t, p.Path("data"), []byte("new"))
 }
 
-// Programs wait for the cluster no longer than the limit, and go on when it is back. A close in between counts.
+// Programs wait for the cluster no longer than the limit, and continue when it is back. A close in between still
+// releases locks.
 func TestInheritedMountFailsCallsUntilClusterReturns(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{})

@@ -90,7 +90,7 @@ func newDamageFixture(t *testing.T, peers int, from string) *damageFixture {
 	return &damageFixture{Cluster: c, t: t, want: want}
 }
 
-// truncateLogs makes the logs lose their beginning.
+// truncateLogs writes entries until every peer has deleted the first segment of its log.
 func (fx *damageFixture) truncateLogs() {
 	t := fx.t
 	c := fx.Cluster
@@ -144,7 +144,7 @@ func (fx *damageFixture) verifyFiles(p *harness.Peer, mayLose bool) {
 	}
 }
 
-// damageFile harms one file that matches, within the given share of its used bytes. The result puts the file back.
+// damageFile damages one file that matches, within the given share of its used bytes. undo restores the file.
 func (fx *damageFixture) damageFile(p *harness.Peer, rng *rand.Rand, pattern string, fault fileFault, share float64) (
 	path string, undo func(),
 ) {
@@ -177,8 +177,8 @@ func (fx *damageFixture) awaitReadyOrExit(p *harness.Peer) (ready bool) {
 	return ready
 }
 
-// checkFault stops a peer, harms a kind of its files, and starts it. The drive must work, or the peer must refuse with
-// the cause and be whole after the remedy.
+// checkFault stops a peer, damages one kind of its files, and starts it. The drive must work, or the peer must refuse
+// with the cause and work again after the remedy.
 func (fx *damageFixture) checkFault(p *harness.Peer, rng *rand.Rand, kind fileKind, fault fileFault) {
 	t := fx.t
 	singlePeer := len(fx.Peers()) == 1
@@ -249,7 +249,7 @@ func (fx *damageFixture) checkFault(p *harness.Peer, rng *rand.Rand, kind fileKi
 		p.Restart()
 	}
 
-	runScrub(t, p) // replaces what is still damaged
+	runScrub(t, p) // replaces the replicas that are still damaged
 	for _, part := range []string{"state", "log", "blocks/index"} {
 		if leftovers, _ := filepath.Glob(filepath.Join(p.Data, part, "damaged-*")); len(leftovers) > 0 {
 			t.Errorf("%v are still there after their replacement", leftovers)

@@ -134,7 +134,7 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	}
 }
 
-// checkPageRunningTask looks at a task that has printed much and still runs.
+// checkPageRunningTask checks the page of a running task with long output, and cancels the task.
 func checkPageRunningTask(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	t.Helper()
 	out, code := p.Ctl("run", "--detach", "--", "sh", "-c", "seq 500; exec sleep 600")

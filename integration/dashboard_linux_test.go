@@ -383,7 +383,7 @@ func checkRedrawKeepsTyping(t *testing.T, b *browser.Browser) {
 	}
 }
 
-// Somebody leaves the page open in a tab and uses the terminal for something else.
+// A user leaves the page open in a tab and uses the terminal for something else.
 func TestLabServesAsBackgroundJob(t *testing.T) {
 	harness.Parallel(t)
 	const job = `script -qec "sh -c 'set -m; \$LAB lab --listen 127.0.0.1:0 & read line; kill \$!'" /dev/null`

@@ -17,7 +17,7 @@ import (
 
 // largeClusterHandler answers the page as "dfsctl dashboard" does on a cluster with a hundred peers, a thousand tasks,
 // a hundred thousand keys and a million files in a directory.
-// Streams counts the pages that listen.
+// streams counts the pages that listen.
 func largeClusterHandler(streams *atomic.Int64) http.Handler {
 	type doc = map[string]any
 	makeList := func(n int, makeItem func(i int) doc) (items []doc) {

@@ -12,8 +12,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// treeMutator changes a directory of the drive step by step, and a local directory in the same way. The local one says
-// how the drive's must look.
+// treeMutator changes a directory of the drive step by step, and a local directory in the same way. The local one is
+// the model for the drive's.
 type treeMutator struct {
 	rng          *rand.Rand
 	drive, local string
@@ -90,7 +90,7 @@ func (m *treeMutator) nextStep() func(dir string) error {
 	}
 }
 
-// applySteps makes up to n steps in both directories. If the drive fails, the test fails, unless broken is set: then
+// applySteps makes up to n steps in both directories. If the drive fails, the test fails, unless mayFail is set: then
 // it returns the failed step, which the local directory does not contain.
 func (m *treeMutator) applySteps(t *testing.T, n int, mayFail bool) (failedStep func(string) error) {
 	t.Helper()

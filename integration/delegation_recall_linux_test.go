@@ -13,7 +13,7 @@ import (
 	"dfs/integration/harness"
 )
 
-// repeatInBackground calls step in the background until it fails, or until end is called.
+// repeatInBackground calls step in the background until it fails, or until stop is called.
 func repeatInBackground(t *testing.T, step func() error) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup

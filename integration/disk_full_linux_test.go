@@ -71,7 +71,7 @@ func (c *smallDiskCluster) daemonPIDs() (pids []int) {
 	return pids
 }
 
-// eventually waits until try returns nil, for a generous time.
+// eventually waits until check returns nil, for a generous time.
 func eventually(t *testing.T, what string, check func() error) {
 	t.Helper()
 	err := errors.New("not tried")

@@ -39,7 +39,7 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 		load := newWorkload(t)
 		load.prefix = role
 		load.interval = 30 * time.Millisecond
-		for range 8 { // some of these files have a replica on the sick peer
+		for range 8 { // some of these files have a replica on the stalled peer
 			if err := load.writeNewFile(&latencyRecorder{worst: map[string]time.Duration{}}, healthy[0]); err != nil {
 				t.Fatal(err)
 			}

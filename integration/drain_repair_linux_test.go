@@ -107,7 +107,7 @@ func TestLeaveKeepsReadablePartsOfDamagedStripe(t *testing.T) {
 	}
 }
 
-// Repair writes edited files and those of snapshots anew, and so needs the room of their old copies.
+// Repair rewrites edited files and those of snapshots, and so needs the room of their old copies.
 func TestReturnedDiskRestoresCopiesOnNearlyFullDrive(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{
@@ -209,7 +209,8 @@ func TestRestoredPeerDeletesFreedBlocks(t *testing.T) {
 	t.Run("log", func(t *testing.T) { checkRestoreWithFreedBlocks(t, true) })
 }
 
-// A new leader does not know that the peer was set back, and sends it the log.
+// checkRestoreWithFreedBlocks restores a peer from a copy of its data directory. A new leader does not know that the
+// peer was set back, and sends it the log.
 func checkRestoreWithFreedBlocks(t *testing.T, newLeader bool) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 3, Args: []string{"--plane", "off"}})

@@ -23,7 +23,7 @@ import (
 var secretMarkers = []string{"mark-in-name", "mark-in-body", "mark-in-attribute", "mark-in-key", "mark-in-value",
 	"mark-in-message", "mark-in-argument", "mark-in-output", "mark-in-secret"}
 
-// storeMarkers stores every mark on a peer.
+// storeMarkers stores every marker on a peer.
 func storeMarkers(t *testing.T, p *harness.Peer) {
 	t.Helper()
 	path := p.Path("mark-in-name")
@@ -42,7 +42,7 @@ func storeMarkers(t *testing.T, p *harness.Peer) {
 	}
 }
 
-// wantMarkersReadable reports marks that are not in the drive or the control plane.
+// wantMarkersReadable reports markers that are not in the drive or the control plane.
 func wantMarkersReadable(t *testing.T, p *harness.Peer) {
 	t.Helper()
 	content, err := os.ReadFile(p.Path("mark-in-name"))
@@ -63,7 +63,7 @@ func wantMarkersReadable(t *testing.T, p *harness.Peer) {
 	}
 }
 
-// wantMarkersEncrypted reports files that show a mark. Only identity/ may do that, and it has no users' data.
+// wantMarkersEncrypted reports files that show a marker. Only identity/ may do that, and it has no users' data.
 func wantMarkersEncrypted(t *testing.T, p *harness.Peer, when string) {
 	t.Helper()
 	files := 0
@@ -92,7 +92,7 @@ func wantMarkersEncrypted(t *testing.T, p *harness.Peer, when string) {
 }
 
 // A cluster of the first release is encrypted, although all peers are killed meanwhile and one stays away. When the
-// command says that it is done, no disk shows a mark.
+// command says that it is done, no disk shows a marker.
 func TestOlderClusterIsEncrypted(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{From: harness.Releases[0].Programs(t)})

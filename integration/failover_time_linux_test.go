@@ -99,7 +99,7 @@ func workloadFileSize(n int) int {
 	return 300 + n*7919%60_000
 }
 
-// start starts programs in the mounts of peers. The result ends them and returns how long their operations took.
+// start starts programs in the mounts of peers. stop ends them and returns how long their operations took.
 func (w *workload) start(peers ...*harness.Peer) (stop func() *latencyRecorder) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	rec := &latencyRecorder{worst: map[string]time.Duration{}}

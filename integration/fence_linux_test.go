@@ -62,7 +62,7 @@ db = connect(); fill(b"b", 20); db.close()`)
 	newHolder.Want(t, `db = connect(); count()`, "26")
 }
 
-// The link goes while a call waits for the queued commit of a record. The lock's next holder does not see that record,
+// The link fails while a call waits for the queued commit of a record. The lock's next holder does not see that record,
 // so the call must not confirm it when the link is back.
 func TestPendingCallFailsAfterLosingItsLock(t *testing.T) {
 	harness.Parallel(t)

@@ -70,7 +70,7 @@ func (f filePage) awaitNotice(text string) {
 	f.Wait(text, fmt.Sprintf("window.told?.includes(%q) && !(window.told = '')", text))
 }
 
-// visit opens a page. It records the notices, because these go by themselves.
+// visit opens a page. It records the notices, because they disappear after a while.
 func (f filePage) visit(address string) {
 	f.Eval("window.left = true", nil)
 	f.Navigate(address)
@@ -245,7 +245,7 @@ func (f filePage) checkChanges() {
 	saveScreenshots(f.Browser, "page-file")
 }
 
-// checkHistoryIsConfined asks for the past of a directory beside the served one.
+// checkHistoryIsConfined asks for the trash and the snapshots of a directory beside the served one.
 func (f filePage) checkHistoryIsConfined() {
 	harness.Shell(f.t, f.peer.Mount,
 		"mkdir home2; echo x > home2/secret; ln -s ../home2 home/out; ln -s ../home2 home/was")

@@ -28,7 +28,7 @@ func writeMapped(t *testing.T, path string, data []byte) error {
 	return unix.Msync(pages, unix.MS_SYNC)
 }
 
-// A snapshot holds the drive full. Shells ignore the result of close, so their writes must fail.
+// A snapshot keeps the drive full. Shells ignore the result of close, so their writes must fail.
 func TestFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	harness.Parallel(t)
 	alertsFile := filepath.Join(t.TempDir(), "alerts")

@@ -272,7 +272,7 @@ func TestPeerWithstandsHostileConnections(t *testing.T) {
 		resp.Body.Close()
 	}
 
-	c.Add() // a machine joins through the peer under siege
+	c.Add() // a machine joins through the overloaded peer
 	if during.fds > before.fds+1000 {
 		t.Errorf("%d descriptors, %d before", during.fds, before.fds)
 	}

@@ -22,7 +22,7 @@ func TestHungSidecarAndDrainRunNoTaskTwice(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
 
-	// programOf waits for the only process that sleeps for so many seconds, apart from an earlier one.
+	// awaitProgram waits for the only process that sleeps for so many seconds, apart from an earlier one.
 	awaitProgram := func(seconds string, earlierPID int) (pid int, pids []int) {
 		t.Helper()
 		eventually(t, "the program runs", func() error {

@@ -42,7 +42,7 @@ func awaitRest(t *testing.T, c *harness.Cluster, p *harness.Peer) {
 	waitUntil(t, p.Name()+" rests", func() bool { return p.Status().Self.Resting && !leaderViewOf(t, c, p).Lease })
 }
 
-// checkChangesWhileResting lets the kernel of reader cache all that it can, and changes that while reader rests.
+// checkChangesWhileResting lets the kernel of reader cache a directory, and changes it while reader rests.
 func checkChangesWhileResting(t *testing.T, c *harness.Cluster, writer, reader *harness.Peer, freeze bool) {
 	dir := "for-" + reader.Name()
 	fixedTime := time.Unix(1e9, 0)

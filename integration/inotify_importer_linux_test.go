@@ -64,7 +64,7 @@ func (imp *importer) finishAndImport(py *harness.Python, name string) {
 	mustRead(imp.t, imp.watcher.Path(name), []byte("half and half"))
 }
 
-// Rule 6 of fs/mount/echo.
+// The test checks rule 6 of fs/mount/echo.
 func TestCloseWriteIsNotSentForUnfinishedFile(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, withInotify(harness.Options{Net: true, Args: longCutOffArgs}))
@@ -151,7 +151,7 @@ func echoPID(t *testing.T, p *harness.Peer) (pid int) {
 	return 0
 }
 
-// Rule 1 of fs/mount/echo: 0.4.0 would take repeated calls for real.
+// The test checks rule 1 of fs/mount/echo: 0.4.0 would treat echoed calls as real ones.
 func TestOlderDaemonNeverInheritsEchoedCalls(t *testing.T) {
 	harness.Parallel(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.4.0" })

@@ -29,7 +29,7 @@ func (w watcherPrograms) shellCommand(script string) *exec.Cmd {
 	return cmd
 }
 
-// start runs lines until the test ends. Their output goes to the file NAME.out.
+// start runs a script until the test ends. Its output goes to the file NAME.out.
 func (w watcherPrograms) start(name, script string) {
 	cmd := w.shellCommand("exec >>" + name + ".out 2>&1; " + script)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -43,7 +43,7 @@ func (w watcherPrograms) start(name, script string) {
 	})
 }
 
-// awaitOutput repeats lines until their output matches. Paths in the output become relative to the folder.
+// awaitOutput repeats a script until its output matches. Paths in the output become relative to the folder.
 func (w watcherPrograms) awaitOutput(script, pattern string) {
 	w.t.Helper()
 	var out []byte
@@ -61,7 +61,7 @@ func (w watcherPrograms) awaitOutput(script, pattern string) {
 	})
 }
 
-// These print the names in pcmanfm's window, and the songs that MiniDLNA offers.
+// These commands print the names in pcmanfm's window, and the songs that MiniDLNA offers.
 const (
 	windowNamesCmd = `xdotool mousemove 500 400 click 1 key ctrl+a ctrl+c
 		xclip -o -selection clipboard -target text/uri-list | tr -d '\r\0' | sed 's,.*/,,' | sort | xargs`
@@ -105,7 +105,7 @@ func startWatcherPrograms(t *testing.T, p *harness.Peer) watcherPrograms {
 	return watchers
 }
 
-// awaitState waits until pcmanfm and MiniDLNA show what is in a folder.
+// awaitState waits until pcmanfm and MiniDLNA show the contents of a folder.
 func (w watcherPrograms) awaitState(folder string) {
 	w.t.Helper()
 	exactPattern := func(script string) string {

@@ -22,7 +22,8 @@ func TestCachedListingsAreFresh(t *testing.T) {
 	}
 	removeLink := func(peer *harness.Peer, name string) error { return os.Remove(peer.Path("d", name)) }
 
-	// step makes a change while the watcher has cached the listing. Each link must point to its name and the suffix.
+	// checkChange makes a change while the watcher has cached the listing. Each link must point to its name and the
+	// suffix.
 	checkChange := func(watcher *harness.Peer, change func(), suffix string, want ...string) {
 		t.Helper()
 		listNames := func(f *os.File) []string {

@@ -10,7 +10,7 @@ import (
 	"dfs/integration/harness"
 )
 
-// A lock of an open file is free as soon as its last close has returned, and not before. HDF5 counts on that.
+// A lock of an open file is free as soon as its last close has returned, and not before. HDF5 relies on that.
 func TestLocksEndWithTheLastClose(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
 	lockOFD := func(fd int) error {

@@ -31,7 +31,7 @@ func takeLockDuringSleep(t *testing.T, server, laptop *harness.Peer) {
 	awaitEventKind(t, laptop, "locks lost")
 }
 
-// checkLossOfOneLockGroup starts programs on the laptop, calls meanwhile, and then takes the lock of one of them.
+// checkLossOfOneLockGroup starts programs on the laptop, calls whileLocked, and then takes the lock of one of them.
 func checkLossOfOneLockGroup(t *testing.T, server, laptop *harness.Peer, whileLocked func()) {
 	harness.Shell(t, server.Mount, `mkdir job child mail script`)
 	job, neighbour, script := startLockingJob(t, laptop.Mount), startLockingJob(t, laptop.Mount),

@@ -15,7 +15,7 @@ import (
 	"dfs/integration/harness"
 )
 
-// One machine creates five million files. Then two more join, all are killed, and the first one goes for good. Every
+// One machine creates five million files. Then two more join, all are killed, and the first one stays away. Every
 // file is still counted, and a sample of them is read. DFS_FILES sets another number.
 func TestManyFilesSurviveJoinsKillsAndPeerLoss(t *testing.T) {
 	if !harness.Soak() { // long runs report their times

@@ -101,7 +101,7 @@ func memberState(p *harness.Peer, name string) string {
 	return ""
 }
 
-// waitUntil waits until ok returns true, and fails the test after a generous time.
+// waitUntil waits until condition returns true, and fails the test after a generous time.
 func waitUntil(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)

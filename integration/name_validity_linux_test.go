@@ -15,10 +15,10 @@ import (
 	"dfs/integration/harness"
 )
 
-// oldFilesEnv lets every file get a long name, however young it is.
+// oldFilesEnv gives the name of every file the long validity, however young the file is.
 var oldFilesEnv = []string{"DFS_FORCE_OLD_FILES=1"}
 
-// shortNameValidity is the time after which the kernel looks up a short name again.
+// shortNameValidity is the time after which the kernel looks up a name with the short validity again.
 const shortNameValidity = coherence.NameValidity + coherence.DeliverySlack
 
 func needLongNames(t *testing.T) {
@@ -65,7 +65,7 @@ func (f cachedFolder) countRequests(pause time.Duration) int {
 	return int(f.reader.Metric(metric) - before)
 }
 
-// awaitLongNames returns when the reader has long names of the files, and their listing.
+// awaitLongNames returns when the reader has cached the files' names with the long validity, and their listing.
 func (f cachedFolder) awaitLongNames() {
 	waitUntil(f.t, "the names are long", func() bool { return f.countRequests(shortNameValidity) < cachedFiles/4 })
 	f.listing(f.reader)

@@ -41,8 +41,8 @@ umount merged
 
 const overlayListing = "changed:changed changed:more dir/arrived:moved dir/inner:dir/inner emptied/new:new kept:kept\n"
 
-// useOverlay runs overlayScript in dir, in a mount namespace that the daemons do not see. It calls meanwhile while the
-// overlay is mounted.
+// useOverlay runs overlayScript in dir, in a mount namespace that the daemons do not see. It calls whileMounted while
+// the overlay is mounted.
 func useOverlay(t *testing.T, dir string, rootless bool, whileMounted func()) {
 	t.Helper()
 	if err := os.Mkdir(dir, 0o755); err != nil {

@@ -233,7 +233,7 @@ func (fx *partitionCluster) writeSingleCopy(i int) (name string, data []byte) {
 	return name, data
 }
 
-// checkUnreachableRead reads a file whose only copy is with a peer that nobody reaches. The read fails soon, and the
+// checkUnreachableRead reads a file whose only copy is with an isolated peer. The read fails soon, and the
 // log names the peer that it needed.
 func (fx *partitionCluster) checkUnreachableRead(holder, reader int) {
 	fx.t.Helper()

@@ -246,7 +246,7 @@ func TestMinorityMountServesLastStateReadOnly(t *testing.T) {
 	}
 	fx.mustWrite(3, "dir/gone", 5*time.Second)
 
-	// Only this peer is impatient, and only from here on. The others would become read-only during an election.
+	// Only this peer gets a short limit, and only from here on. The others would become read-only during an election.
 	isolated.Terminate()
 	isolated.Up("--cut-off-after", "1s")
 	isolated.WaitReady()
@@ -341,7 +341,7 @@ func TestMinorityMountServesLastStateReadOnly(t *testing.T) {
 	fx.healAndVerify()
 }
 
-// expectSoon waits until is returns true, and otherwise reports an error.
+// expectSoon waits until condition returns true, and otherwise reports an error.
 func expectSoon(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)

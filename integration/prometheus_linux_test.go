@@ -19,7 +19,7 @@ import (
 	"dfs/net/porttest"
 )
 
-// startPrometheus starts a real one that reads the metrics of a peer each second, and the alerts that packages bring.
+// startPrometheus starts a Prometheus that scrapes a peer each second, and evaluates the packaged alerts.
 func startPrometheus(t *testing.T, peerAddr, alerts string) (address string) {
 	t.Helper()
 	program, err := exec.LookPath("prometheus")
@@ -70,7 +70,7 @@ func queryPrometheus(t *testing.T, address, expression string) (series int, prob
 
 var metricName = regexp.MustCompile(`\bdfs_[a-z_]+`)
 
-// Each alert and each panel of the board that packages bring asks for metrics that a peer has.
+// Each packaged alert and each panel of the packaged board queries only metrics that a peer has.
 func TestPackagedAlertsAndBoardUseExistingMetrics(t *testing.T) {
 	harness.NeedFUSE(t)
 	harness.Parallel(t)
@@ -164,7 +164,7 @@ func TestPackagedAlertsAndBoardUseExistingMetrics(t *testing.T) {
 	}
 }
 
-// Each alert fires for the trouble that it is about, and not before.
+// Each alert fires for its fault, and not before.
 func TestPrometheusAlertsFireOnlyOnTheirFaults(t *testing.T) {
 	harness.Parallel(t)
 	program, err := exec.LookPath("promtool")

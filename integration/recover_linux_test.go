@@ -47,7 +47,7 @@ func TestRecoveryWithoutOnlyVoterKeepsClosedFiles(t *testing.T) {
 	}
 }
 
-// writeIgnoringErrors tries to write files into p's mount until end is called, and ignores all errors.
+// writeIgnoringErrors tries to write files into p's mount until stop is called, and ignores all errors.
 func writeIgnoringErrors(p *harness.Peer) (stop func()) {
 	stopping, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -125,7 +125,7 @@ func (w *backgroundWriter) verifyFiles(p *harness.Peer) {
 	}
 }
 
-// The machine without the vote is lost. There is nothing to recover: the command refuses, and names what helps.
+// The machine without the vote is lost. There is nothing to recover: the command refuses, and names the remedy.
 func TestRecoveryIsRefusedWhenOnlyLearnerIsLost(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})

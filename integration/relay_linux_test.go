@@ -47,7 +47,7 @@ func (c *natCluster) checkAllMounts() {
 	c.t.Logf("%d files written and read everywhere in %v", len(c.Peers()), time.Since(start))
 }
 
-// awaitLinks waits until every peer reaches all others in the best way there is.
+// awaitLinks waits until every peer reaches all others over the best possible kind of link.
 func (c *natCluster) awaitLinks() {
 	c.t.Helper()
 	for i, p := range c.Peers() {

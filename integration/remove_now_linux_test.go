@@ -16,8 +16,8 @@ import (
 // shortCutOffArgs makes the calls of a peer that is shut out fail instead of waiting.
 var shortCutOffArgs = []string{"--plane", "off", "--cut-off-after", "3s"}
 
-// removeNow removes a peer that has seen the file "shared", and checks that it is out. A frozen peer is thawed after
-// that. It has missed its removal, and so goes on with the connections that it had.
+// removeNow removes a peer that has seen the file "shared", and checks that it has no access. A frozen peer is thawed
+// after that. It has missed its removal, and so continues with the connections that it had.
 func removeNow(t *testing.T, server, stolen *harness.Peer, isFrozen bool) (output string) {
 	t.Helper()
 	output = ctlOK(t, server, "peer", "remove", stolen.Name(), "--now")
@@ -50,7 +50,7 @@ func shareFileWith(t *testing.T, server, desktop *harness.Peer) {
 	must(t, err)
 }
 
-// holdUnsentBytes fills the drive, and leaves desk with accepted bytes that find no room.
+// holdUnsentBytes fills the drive, and leaves desktop with accepted bytes that find no room.
 func holdUnsentBytes(t *testing.T, server, desktop *harness.Peer) {
 	t.Helper()
 	fillDrive(t, server)
@@ -59,7 +59,8 @@ func holdUnsentBytes(t *testing.T, server, desktop *harness.Peer) {
 	}
 }
 
-// Three servers and two desks. Firewalls can keep desk 5 from the servers, and then desk 4 relays it.
+// The cluster has three servers and two desktops. Firewalls can keep peer 5 from the servers, and then peer 4 relays
+// it.
 func TestRemoveNowShutsOutAWorkstation(t *testing.T) {
 	for _, scenario := range []string{"connected", "relayed", "relayed and frozen"} {
 		t.Run(scenario, func(t *testing.T) {

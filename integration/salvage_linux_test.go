@@ -25,7 +25,7 @@ import (
 	"dfs/integration/harness"
 )
 
-// salvageFixture is the data directories of a stopped cluster, and the tree that its drive had.
+// salvageFixture has the data directories of a stopped cluster, and the tree that its drive had.
 type salvageFixture struct {
 	*testing.T
 	dataDirs []string
@@ -41,7 +41,7 @@ func newSalvageFixture(t *testing.T, c *harness.Cluster) *salvageFixture {
 	return fx
 }
 
-// readTreeDetails is harness.ReadTree with owners, mtimes, link counts and extended attributes, and with exact also
+// readTreeDetails is harness.ReadTree with owners, mtimes, link counts and extended attributes, and optionally
 // ctimes. It leaves out the top directory.
 func readTreeDetails(t *testing.T, dir string, withCtime bool) harness.TreeDigest {
 	t.Helper()
@@ -96,7 +96,7 @@ func (fx *salvageFixture) runSalvage(code int, args ...string) (stdout, stderr s
 	return out.String(), errOut.String()
 }
 
-// wantSalvaged expects the tree in w.want, with the files that the report names as partial beside it.
+// wantSalvaged expects the tree in fx.want, with the files that the report names as partial beside it.
 func (fx *salvageFixture) wantSalvaged(code int, flags ...string) (target string, report salvage.Report) {
 	fx.Helper()
 	target = filepath.Join(fx.TempDir(), "saved")

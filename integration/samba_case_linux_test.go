@@ -31,13 +31,13 @@ func TestSambaIgnoresCase(t *testing.T) {
 	}
 	must(t, os.WriteFile(filepath.Join(dir, "photo"), []byte("uploaded"), 0o644))
 
-	// create makes files that contain their own names in angle brackets.
+	// createFiles makes files that contain their own names in angle brackets.
 	createFiles := func(peer *harness.Peer, folder string, names ...string) {
 		harness.Shell(t, peer.Mount, `umask 0; mkdir -p "$0"; for n; do echo "<$n>" > "$0/$n"; done`,
 			append([]string{folder}, names...)...)
 	}
 
-	// expect runs commands that must print want, and no other error.
+	// wantOutput runs commands that must print want, and no other error.
 	wantOutput := func(t *testing.T, commands, want string) string {
 		t.Helper()
 		out, _ := smb("all", commands)

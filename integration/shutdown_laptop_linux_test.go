@@ -12,7 +12,7 @@ import (
 )
 
 // A laptop on a slow link writes a folder, stops, and gets its disk back as after a boot. The second time its network
-// goes first, and the third time a program still has unflushed bytes.
+// fails first, and the third time a program still has unflushed bytes.
 func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
 	harness.Parallel(t)
 	disk := harness.NewLoopDisk(t, "ext4", 2<<30)

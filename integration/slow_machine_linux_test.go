@@ -107,7 +107,7 @@ func makeMixedTree(t *testing.T) string {
 	return tree
 }
 
-// logFaultCounts tells how often the peers have lost links, leases and leaders.
+// logFaultCounts logs how often the peers have lost links, leases and leaders.
 func logFaultCounts(t *testing.T, c *harness.Cluster) {
 	var logs []byte
 	for _, p := range c.Peers() {

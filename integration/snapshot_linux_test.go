@@ -21,7 +21,7 @@ import (
 	"dfs/integration/harness"
 )
 
-// Snapshots, as people use them on a cluster of three peers.
+// The subtests use snapshots as people do, on a cluster of three peers.
 func TestSnapshotsKeepConsistentStates(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})

@@ -23,7 +23,7 @@ type faultFixture struct {
 	dirCount int
 }
 
-// Each of peerFaults strikes one peer, and leaves it running. In this order, they destroy no last copy.
+// Each of peerFaults damages one peer, and leaves it running. In this order, they destroy no last copy.
 var peerFaults = []struct {
 	name   string
 	inject func(fx *faultFixture, victim, other *harness.Peer)

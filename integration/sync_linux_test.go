@@ -22,7 +22,7 @@ type homeUser struct {
 	home string
 }
 
-const sharedGroup = 4000 // their group
+const sharedGroup = 4000 // the group of all homeUsers
 
 // newHomeUser also creates the private folder $D/name.
 func newHomeUser(t *testing.T, programs string, peer *harness.Peer, name string, id uint32) homeUser {
@@ -308,7 +308,7 @@ func TestWritersReportsFilesOpenOnOlderPeer(t *testing.T) {
 }
 
 func checkWriters(t *testing.T, local, remote *harness.Peer) {
-	longPath := "/" + strings.Repeat("<", 250) // so many of them need several questions
+	longPath := "/" + strings.Repeat("<", 250) // so many of them need several requests
 	paths := append(slices.Repeat([]string{longPath}, 100), "/read", "/written", "/mapped", "/own", "/missing")
 
 	awaitStates := func(want ...string) {

@@ -202,7 +202,7 @@ func TestCancelStopsBatchBetweenSubmissions(t *testing.T) {
 	root.peer = c.Peer(1)
 
 	var batch sync.WaitGroup
-	batch.Go(func() { // the full pipe holds run up
+	batch.Go(func() { // the full pipe blocks dfsctl run
 		ann.run(`cd ann; { dfsctl run --each -j 1 -- head -c {} /dev/zero ::: 2M 1 1 || echo code $? >&2; } |
 			{ head -c 1 > began; until test -e go; do sleep 0.1; done; cat >/dev/null; }`, 0, "::: 1 1\ncode 130")
 	})

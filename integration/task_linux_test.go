@@ -32,7 +32,7 @@ func writeTestScripts(t *testing.T) string {
 	return dir
 }
 
-// Tasks on three peers without failures.
+// The subtests run tasks on three peers without failures.
 func TestTasksRunAndReportResultsOnThreePeers(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
@@ -51,7 +51,7 @@ func TestTasksRunAndReportResultsOnThreePeers(t *testing.T) {
 	}
 }
 
-// Results and exit codes of scripts and commands. The peer with the least work runs them.
+// checkTaskResults checks the results and exit codes of scripts and commands. The peer with the least work runs them.
 func checkTaskResults(t *testing.T, c *harness.Cluster) {
 	dir := writeTestScripts(t)
 	if out, code := c.Peer(1).Ctl("run", "--function", "main", "--args", "[5]",

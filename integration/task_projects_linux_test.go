@@ -23,7 +23,7 @@ type project struct {
 	files         []string // each begins with a line that has its name
 }
 
-// The two meanings of a project's "run".
+// These constants are the two definitions of the shell function "run" that projects call.
 const (
 	runInShell = `run() {
 	while case $1 in --env) export "$2"; shift ;; --network | -i) ;; *) false ;; esac; do shift; done
@@ -189,7 +189,7 @@ func TestBatchScriptsRunAsInAShell(t *testing.T) {
 	t.Run("bare", func(t *testing.T) { compareWithShell(t, scripts, startBareSite(t)) })
 }
 
-// Each way to submit a script tells it where it lies. Equal scripts in two folders share no cached result.
+// Every way to submit a script tells it its own directory. Equal scripts in two folders share no cached result.
 func TestScriptsImportFromTheirOwnDirectory(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 	ann.run(`cd ann; mkdir a b; touch in; for d in a b; do

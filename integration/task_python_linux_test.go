@@ -167,7 +167,7 @@ func programsWithoutPython(t *testing.T) string {
 	return dir
 }
 
-// Starlark stands in only while no member has python3. A member that is away still counts.
+// Starlark replaces Python only while no member has python3. A member that is away still counts.
 func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{From: programsWithoutPython(t)})

@@ -168,7 +168,7 @@ func (fx clusterFixture) checkSalvageOfTrash() {
 	fx.wantContent(found[0], seededBytes(2, 5000))
 }
 
-// All that df offers can be written, although a part of it is in the trash.
+// All the space that df offers can be written, although a part of it is in the trash.
 func TestTrashGivesWayToWrites(t *testing.T) {
 	harness.Parallel(t)
 	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "300M"}}), t}

@@ -37,7 +37,7 @@ func wantRemovers(t *testing.T, peer *harness.Peer, path string, want ...string)
 	}
 }
 
-// wantMatch checks that the output of some lines matches a pattern.
+// wantMatch checks that the output of a script matches a pattern.
 func (u shellUser) wantMatch(script, pattern string) {
 	u.t.Helper()
 	if out := u.run(script, 0, ""); !regexp.MustCompile(pattern).MatchString(out) {
@@ -59,7 +59,7 @@ func TestTrashRecordsRemovingUserAndPeer(t *testing.T) {
 	harness.Shell(t, server.Mount, `install -d -m 2775 -g 4000 team; cd team; umask 002; mkdir dir
 		for f in removed emptied cut renamed moved root task squashed put posed; do echo old >$f; done; sync *`)
 
-	// Each way into the trash
+	// Every way into the trash records the remover.
 	ann.run("cd team; rm removed; rmdir dir; echo new >emptied; truncate -s 0 cut; echo new >x; mv x renamed", 0, "")
 	for _, name := range []string{"removed", "dir", "emptied", "cut", "renamed"} {
 		wantRemovers(t, server, "team/"+name, byAnn)
@@ -80,7 +80,7 @@ func TestTrashRecordsRemovingUserAndPeer(t *testing.T) {
 	bob.wantMatch("dfsctl versions team/moved", `3000 on peer-2 +until`)
 	bob.wantMatch("dfsctl trash list team --by 3002", `3002 on peer-1 +\S+/moved1\n`)
 
-	// The lists, with the numbers of each machine
+	// The lists show the user numbers of each machine.
 	ann.wantMatch("dfsctl trash list team --by 3001", `3001 on peer-2 +\S+/removed\n`)
 	bob.wantMatch("dfsctl trash list team --by root", `^1 entry.*\n.*\n.* root on peer-1 +\S+/root\n`)
 	bob.wantMatch("dfsctl trash list team/new --by 3002", "^no entry from")
@@ -95,7 +95,7 @@ func TestTrashRecordsRemovingUserAndPeer(t *testing.T) {
 	reader.wantMatch("dfsctl trash list team --by 3000", "^no entry from.*\nhidden: ")
 	reader.run("{ dfsctl trash list team --json; dfsctl restore team; } 2>&1 | grep -c peer-2", 1, "0")
 
-	// Programs that act for a user
+	// Programs that act for a user record that user.
 	bob.run("dfsctl restore team/emptied --id $(dfsctl versions team/emptied | awk '/--id/ {print $NF}')", 0, "")
 	wantRemovers(t, laptop, "team/emptied", byBob, byAnn)
 
@@ -154,7 +154,7 @@ func TestTrashRecordsRemovingUserAndPeer(t *testing.T) {
 	must(t, unmounted.dialPlane().PutFile(t.Context(), "/open/port", []byte("newer")))
 	wantRemovers(t, server, "open/port", "unknown user on peer-3", byGuest)
 
-	// A squashed root
+	// A squashed root is recorded as nobody.
 	harness.Shell(t, server.Mount, "chmod o+w team; install -m 600 /dev/null closed")
 	ctlOK(t, server, "peer", "role", laptop.Name(), "user")
 	waitUntil(t, "the role applies", func() bool {

@@ -32,7 +32,7 @@ repo() { git -C d init -q --template=; git -C d add .; git -C d commit -qm 1; gi
 undone() { was=$(state); eval "$1"; says 0 "$2" trash restore d; is "$(state)" "$was"; }
 `
 
-// runRestoreScripts runs scripts, each in a new directory. They come after their names.
+// runRestoreScripts runs scripts, each in a new directory. The arguments alternate between a name and its script.
 func runRestoreScripts(t *testing.T, p *harness.Peer, scripts ...string) {
 	for i := 0; i < len(scripts); i += 2 {
 		t.Run(scripts[i], func(t *testing.T) {

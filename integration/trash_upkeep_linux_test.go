@@ -40,7 +40,7 @@ func TestMaintenanceCoversTrashAndSnapshotFiles(t *testing.T) {
 		return held != nil && *held >= files*size
 	})
 
-	// rot damages so many replicas of file i in both directories.
+	// damageReplicas damages so many replicas of file i in both directories.
 	damageReplicas := func(i, replicas int) {
 		for _, id := range extents[i] {
 			remaining := replicas

@@ -39,7 +39,7 @@ type shellUser struct {
 	caps     []uintptr
 }
 
-// run runs shell lines, and checks their exit code and that their output contains want.
+// run runs a shell script, and checks its exit code and that its output contains want.
 func (u shellUser) run(script string, code int, want string) string {
 	u.t.Helper()
 	cmd := exec.Command("sh", "-ec", `cd "$0"; `+script, u.peer.Mount)

@@ -39,7 +39,7 @@ func backUpPeers(t *testing.T, c *harness.Cluster, peers ...*harness.Peer) (rest
 
 func terminatePeer(p *harness.Peer) { p.Terminate() }
 
-// fileSeries is a number of files whose names and contents follow from a word.
+// fileSeries is a number of files whose names and contents follow from a prefix.
 type fileSeries struct {
 	prefix string
 	count  int

@@ -22,7 +22,7 @@ type davFixture struct {
 	*davServer
 	peer     *harness.Peer
 	state    string
-	snapshot string // the id of ann's
+	snapshot string // the id of the snapshot of the folder ann
 }
 
 // runServe runs `dfsctl serve` with SUDO_USER=nobody, and returns a client for the login or link that it has made.
