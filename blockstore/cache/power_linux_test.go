@@ -15,8 +15,10 @@ func TestSyncedPiecesSurvivePowerCut(t *testing.T) {
 	r.addSpans(span(1, 0, 3))
 	must(t, r.ensureCached(s))
 	must(t, r.Sync(t.Context()))
+
 	m.CutPower(func() {})
 	r.restart(threePages)
+
 	if !r.readHits(s) {
 		t.Error("the blocks are lost")
 	}

@@ -117,8 +117,10 @@ func TestChaChaIsChosenWithoutAESHardware(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the test knows only the flags of amd64")
 	}
+
 	before := cpu.X86
 	defer func() { cpu.X86 = before }()
+
 	cpu.X86.HasPCLMULQDQ = true
 	for aes, want := range map[bool]KeyNumber{true: 10, false: 11} {
 		cpu.X86.HasAES = aes

@@ -18,6 +18,7 @@ func TestLocalCipherRoundTripsAndRefusesForgeries(t *testing.T) {
 	if off := l.Enabled() || (*LocalCipher)(nil).Enabled(); off {
 		t.Error("records are encrypted before Begin")
 	}
+
 	l.Enable()
 	if !l.Enabled() {
 		t.Error("records are not encrypted after Begin")
@@ -94,6 +95,7 @@ func TestNoncesDifferAfterARestore(t *testing.T) {
 		restored.Elem().Set(reflect.ValueOf(running).Elem())
 		for began := time.Now().UnixNano(); time.Now().UnixNano() == began; { // a restore outlasts a tick of the clock
 		}
+
 		nonces[string(restored.Interface().(*LocalCipher).Seal(nil, []byte("a name"), nil)[:24])] = true
 	}
 	if len(nonces) != 2 {

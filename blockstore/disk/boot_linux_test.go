@@ -18,6 +18,7 @@ func TestMountIDIsUnknownWithoutUniqueKernelID(t *testing.T) {
 		})
 	}
 	const basic = unix.STATX_BASIC_STATS
+
 	for name, b := range map[string]MountID{
 		"Linux 5.8 to 6.7": idFromStatx(basic|unix.STATX_MNT_ID, 31, nil),
 		"before Linux 5.8": idFromStatx(basic, 0, nil),
@@ -45,6 +46,7 @@ func TestPinnedMountIDChangesOnlyOnRemount(t *testing.T) {
 		testenv.Lacks(t, testenv.Mounts, err)
 	}
 	defer unix.Unmount(dir, unix.MNT_DETACH)
+
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -51,6 +51,7 @@ func TestMountIDIsKnownWithTrustedPin(t *testing.T) {
 	if pin == (MountPin{}) {
 		t.Skip("Linux before 5.8 does not tell the id of a mount")
 	}
+
 	defer trustedPin.Store(trustedPin.Load())
 	TrustPin(pin)
 	if was := MountIDOf(dir); !MountIDOf(dir).SameAs(was) {

@@ -16,6 +16,7 @@ func TestSyncOfRemovedFileFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	if err := errors.Join(f.WriteAll(0, []byte("x")), f.Sync(), d.Remove("a")); err != nil {
 		t.Fatal(err)
 	}

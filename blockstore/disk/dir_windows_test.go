@@ -54,6 +54,7 @@ func TestBusyFileIsRetriedUntilClosed(t *testing.T) {
 func TestSharedFileCanBeRemoved(t *testing.T) {
 	f := createTempFile(t)
 	f.Close()
+
 	shared, err := OpenShared(f.Name())
 	if err != nil {
 		t.Fatal(err)
@@ -80,6 +81,7 @@ func TestReadDoesNotWaitForAWrite(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const far = 1 << 20
 	if err := f.WriteAll(far, []byte("bytes")); err != nil {
 		t.Fatal(err)

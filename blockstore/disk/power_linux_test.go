@@ -58,6 +58,7 @@ func TestPowerCutLeavesTheOldFileOrTheNewOne(t *testing.T) {
 func TestNoRenameFollowsAFailedSync(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
 	must(t, disk.Replace(m.Root(), "f", []byte("old")))
+
 	m.Before(func(c disk.Syscall) error {
 		if c.Op == disk.OpSync {
 			return syscall.EIO

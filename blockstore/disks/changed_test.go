@@ -106,6 +106,7 @@ func TestScrubIsRequestedOnlyIfDiskMayHaveChanged(t *testing.T) {
 		if !r.AllDisksInUse() || r.MayHaveChanged() != c.changed {
 			t.Fatalf("%s: changed is %v: %+v", c.name, r.MayHaveChanged(), r.Disks())
 		}
+
 		must(t, r.OrderScrub(func() error { return nil }))
 		if r.MayHaveChanged() {
 			t.Fatalf("%s: a second scrub is wanted", c.name)

@@ -65,8 +65,10 @@ func TestCancelDropsAllMissedDeletesIfFileIsDamaged(t *testing.T) {
 	r := newFixture(t)
 	onB, dir := r.deleteAllWithoutDiskB()
 	r.reopen()
+
 	rotMissedDelete(t, dir, len(onB)/2)
 	must(t, r.CancelDeletes(t.Context(), onB[0].id))
+
 	r.reopen()
 	r.runMoves(t.Context())
 	r.requireMissing(len(r.extents) - len(onB))

@@ -29,6 +29,7 @@ func TestDiskRemovalSurvivesPowerCut(t *testing.T) {
 	r, cut := newPowerCutFixture(t)
 	must(t, r.Remove(r.diskInfo(r.diskB).ID, false))
 	r.runMoves(t.Context())
+
 	cut()
 	if left, _ := os.ReadDir(r.diskB); len(left) > 0 || len(r.Disks()) != 2 {
 		t.Errorf("the disk has %v: %+v", left, r.Disks())
@@ -42,6 +43,7 @@ func TestRescuedExtentsSurvivePowerCut(t *testing.T) {
 	for _, b := range r.extents {
 		must(t, r.Rescue(t.Context(), b.ID))
 	}
+
 	cut()
 	r.unmount(r.diskB)
 	r.pollAllDisks()
@@ -99,6 +101,7 @@ func TestLegacyCanceledDeleteSurvivesPowerCut(t *testing.T) {
 	must(t, r.memberAt(r.diskB).missedDeletes.withFile(disk.File.Sync))
 	must(t, os.WriteFile(filepath.Join(dir, legacyCanceledFile), appendSpan(nil, blockstore.Span{Extent: onB[0].id}),
 		0o600))
+
 	r.reopen()
 	cut()
 	r.runMoves(t.Context())
@@ -111,6 +114,7 @@ func TestCancelAmongDamagedDeletesSurvivesPowerCut(t *testing.T) {
 	onB, dir := r.deleteAllWithoutDiskB()
 	r.reopen()
 	rotMissedDelete(t, dir, len(onB)/2)
+
 	must(t, r.CancelDeletes(t.Context(), onB[0].id))
 	cut()
 	r.runMoves(t.Context())

@@ -56,6 +56,7 @@ func TestRebuildDoesNotDelayTheRepairOfAnotherDisk(t *testing.T) {
 	r.unmount(r.diskB)
 	r.unmount(r.diskC)
 	r.pollAllDisks()
+
 	r.clockOffset.Add(int64(r.options.Grace))
 	r.onReplay(r.memberAt(r.diskB), segment.ReplayProgress{})
 	if r.IsAwaitingDisk() {

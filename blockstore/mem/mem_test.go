@@ -24,6 +24,7 @@ func TestPutFailsAtCapacityUntilDelete(t *testing.T) {
 	if err := s.Put(ctx, b); fault.KindOf(err) != fault.NoSpace {
 		t.Fatalf("%v, want no space", err)
 	}
+
 	if err := s.Delete(ctx, blockstore.Span{Extent: a.ID, Count: 1}); err != nil {
 		t.Fatal(err)
 	}
@@ -65,6 +66,7 @@ func TestGetFindsRot(t *testing.T) {
 	if err := s.Put(ctx, a); err != nil {
 		t.Fatal(err)
 	}
+
 	s.Rot(a.ID, 2)
 	p := make([]byte, 2*blockstore.Size)
 	if err := s.Get(ctx, blockstore.Span{Extent: a.ID, First: 2, Count: 2}, p); fault.KindOf(err) != fault.Corrupt {

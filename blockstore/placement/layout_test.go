@@ -43,6 +43,7 @@ func TestParseLayoutRefusesInvalidText(t *testing.T) {
 			t.Errorf("%q: %+v, %v", text, got, err)
 		}
 	}
+
 	_, err := ParseLayout("color=red")
 	for _, key := range []string{"copies", "policy", "unit", "zones", "ec"} {
 		if !strings.Contains(err.Error(), key+"=") {

@@ -51,6 +51,7 @@ func newBatchFixture(t *testing.T, generations uint32, holders ...int) *batchFix
 	for i := range r.stores {
 		r.stores[i].Store = mem.New()
 	}
+
 	pieces, err := r.Write(t.Context(), r.data, blockstore.ExtentOwner{}, placement.Layout{Copies: 3, UnitBlocks: 1})
 	if err != nil {
 		t.Fatal(err)

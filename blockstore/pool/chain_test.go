@@ -50,6 +50,7 @@ func newChainFixture(n int) *chainFixture {
 func (m *chainFixture) startPeer(i int) {
 	direct := func(cluster.PeerID) bool { return !m.relayed }
 	h := remote.WithChains(remote.Handler(m.stores[i]), peerEndpoint{m, i}, direct)
+
 	life, stop := context.WithCancel(context.Background())
 	m.handlers[i].Store(peer.Handler(
 		func(
@@ -60,6 +61,7 @@ func (m *chainFixture) startPeer(i int) {
 			defer context.AfterFunc(life, cancel)()
 			return h(ctx, from, kind, body)
 		}))
+
 	if stop, m.stop[i] = m.stop[i], stop; stop != nil {
 		stop()
 	}
@@ -83,6 +85,7 @@ func (m *chainFixture) writeOneMiB(t *testing.T, copies uint8) (holders []int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, id := range x[0].Location.Peers {
 		got := make([]byte, len(data))
 		err := m.storeOf(id).Get(t.Context(), x[0].Span, got)
@@ -195,6 +198,7 @@ func TestRestartAfterForwardedPutIsNoticed(t *testing.T) {
 		m := newChainFixture(3)
 		before := m.RestartMark()
 		m.writeOneMiB(t, 2)
+
 		m.startPeer(2)
 		err := m.Sync(t.Context(), m.ids[1:])
 		if err != nil || m.RestartedSince(m.ids[1], before) || !m.RestartedSince(m.ids[2], before) {
@@ -210,6 +214,7 @@ func TestRepeatedlyLateRouteBacksOff(t *testing.T) {
 		for range 2 * consecutiveLateMax {
 			m.writeOneMiB(t, 2)
 		}
+
 		time.Sleep(routeBackoffMax)
 		m.writeOneMiB(t, 2)
 		if n := m.sent[1].Load() >> 20; n != consecutiveLateMax+1 {
@@ -235,6 +240,7 @@ func TestSlowLinkIsUsedWhenNeeded(t *testing.T) {
 			m.setRouteHook(0, 1, delayWithProgress(3*time.Second))
 			m.writeOneMiB(t, 2)
 			synctest.Wait()
+
 			c.change(m)
 			if got := m.writeOneMiB(t, 2); len(got) != 2 || slices.Contains(got, 1) != c.used {
 				t.Errorf("%s: replicas on %v", name, got)

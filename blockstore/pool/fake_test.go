@@ -44,6 +44,7 @@ func (s *fakeStore) Put(ctx context.Context, b ...blockstore.Extent) error {
 	if err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range b {

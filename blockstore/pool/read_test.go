@@ -26,6 +26,7 @@ func putExtentOn(t *testing.T, r *poolFixture, on ...int) (WrittenExtent, []byte
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	x := WrittenExtent{Span: blockstore.Span{Extent: id, Count: 8}, Location: placement.ExtentLocation{Data: 1}}
 	for _, i := range on {
 		if err := r.stores[i].Put(t.Context(),
@@ -61,6 +62,7 @@ func TestReadFailsOverAndReportsBadReplicas(t *testing.T) {
 		if !bytes.Equal(r.readAll(t, []WrittenExtent{x}), data) {
 			t.Error("other bytes")
 		}
+
 		want := 0
 		if kind == fault.Corrupt || kind == fault.NotExist {
 			want = 2
@@ -92,10 +94,12 @@ func TestFailedReadDistinguishesDamagedFromUnreachable(t *testing.T) {
 	if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096)); !errors.Is(err, fault.Damaged) {
 		t.Error("no replica:", err)
 	}
+
 	x, _ = putExtentOn(t, r, 0)
 	if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 512)); !errors.Is(err, fault.Invalid) {
 		t.Error("short buffer:", err)
 	}
+
 	x.Location.Peers[0][0] = 99
 	if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096)); !errors.Is(err, fault.Unreachable) {
 		t.Error("unknown peer:", err)

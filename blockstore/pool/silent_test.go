@@ -70,6 +70,7 @@ func TestSilentPeerOnLoadedLinkDoesNotDegradeWrite(t *testing.T) {
 			r.peers[peers-1].Stored = 1 << 29
 			r.stores[1].setHook(delayOp("put", 3*time.Second))
 			time.AfterFunc(time.Millisecond, func() { r.silent.Store(true) })
+
 			start := time.Now()
 			x, err := r.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{},
 				placement.Layout{Copies: 2, Policy: placement.LeastStored})
@@ -98,6 +99,7 @@ func TestSyncDoesNotWaitForSilentPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newFixture(2, 1)
 		hangThenSilence(r, "sync", 300*time.Millisecond)
+
 		start := time.Now()
 		failed, err := r.SyncLocations(t.Context(), []placement.ExtentLocation{{Data: 1, Peers: r.ids}})
 		if err != nil || !slices.Equal(failed, []cluster.PeerID{r.ids[1]}) ||
@@ -150,6 +152,7 @@ func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
 		r.trackerLocked(r.ids[2]).bypassedAt = r.opts.Now()
 		r.stores[1].setHook(delayOp("put", 3*time.Second))
 		time.AfterFunc(time.Millisecond, func() { r.silent.Store(true) })
+
 		x, err := r.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 		if err != nil || !slices.Contains(x[0].Location.Peers, r.ids[2]) {
 			t.Errorf("%+v, %v", x, err)

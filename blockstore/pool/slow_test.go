@@ -52,6 +52,7 @@ func TestWriteWaitsForSlowPeers(t *testing.T) {
 				return delayOp(op, 40*time.Second)(ctx, op)
 			})
 		}
+
 		pieces, err := r.Write(t.Context(), randomBlocks(2048, 1), blockstore.ExtentOwner{},
 			placement.Layout{Copies: 3})
 		if err != nil || pieces[0].Degraded {

@@ -176,6 +176,7 @@ func TestCopyRebuildsShard(t *testing.T) {
 		lost := r.storeOf(s.Peers[i])
 		want := bytes.Clone(lost.extents[s.span(i).Extent])
 		lost.setHook(failOp("get", fault.Unreachable))
+
 		if err := r.Copy(t.Context(), s.span(i), blockstore.ExtentOwner{}, l, to); err != nil {
 			t.Fatal(err)
 		}

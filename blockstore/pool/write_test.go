@@ -32,6 +32,7 @@ func TestWriteCutsExtentsAtUnit(t *testing.T) {
 		if !bytes.Equal(r.readAll(t, pieces), data) {
 			t.Fatalf("%+v: other bytes", c)
 		}
+
 		for _, x := range pieces {
 			if x.Degraded || len(x.Location.Peers) != 2 || x.Location.Data != 1 {
 				t.Fatalf("%+v: %+v", c, x)
@@ -41,6 +42,7 @@ func TestWriteCutsExtentsAtUnit(t *testing.T) {
 				t.Fatalf("note %+v of the piece at %d", n, x.Off)
 			}
 		}
+
 		for i, s := range r.stores {
 			if n := s.callCount("put"); n > 1 {
 				t.Errorf("%+v: %d requests to peer %d, want one at most", c, n, i)
@@ -193,6 +195,7 @@ func TestWriteRetriesFailedPeer(t *testing.T) {
 		failed = true
 		return fault.New("put", fault.Unreachable, "once")
 	})
+
 	if x, err := r.Write(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{}); err != nil ||
 		len(x[0].Location.Peers) != 1 {
 		t.Error(x, err)
@@ -284,6 +287,7 @@ func TestDeleteLaterRetriesUntilExtentIsGone(t *testing.T) {
 		if r.stores[0].extentCount() != 0 || r.pendingDeleteCount() != 0 {
 			t.Error("still there after retries")
 		}
+
 		cancel()
 		run.Wait()
 	})
@@ -296,6 +300,7 @@ func TestCallerDeadlineDoesNotCountAsPeerError(t *testing.T) {
 		r.stores[1].setHook(hangOp("put"))
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
+
 		_, err := r.Write(ctx, randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
 		if !errors.Is(err, fault.Timeout) {
 			t.Error(err)

@@ -43,10 +43,12 @@ func FuzzBatch(f *testing.F) {
 	if err := store.Put(f.Context(), extents...); err != nil {
 		f.Fatal(err)
 	}
+
 	fixed := &getBatchRequest{}
 	for _, extent := range append(extents, storetest.Extent(3, 1)) {
 		fixed.add(storetest.WholeSpan(extent))
 	}
+
 	reply, err := serveBatch(f.Context(), store, fixed)
 	if err != nil {
 		f.Fatal(err)

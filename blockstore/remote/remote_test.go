@@ -35,6 +35,7 @@ func (l *loopbackCaller) Call(ctx context.Context, to cluster.PeerID, req, reply
 	if err != nil {
 		return fault.New("remote", fault.KindOf(err), "%v", err)
 	}
+
 	if body, err = encodeForWire(m); err != nil {
 		return err
 	}

@@ -420,9 +420,11 @@ func TestSingleBlocksAreNotCompactedInAFullStore(t *testing.T) {
 		Reserve:      1,
 		Free:         func() (int64, error) { return free, nil },
 	})
+
 	for i := range uint64(600) {
 		must(t, s.Put(ctx, storetest.Extent(i+1, 1)))
 	}
+
 	free = 32 << 10
 	if did, err := s.Compact(ctx); did || err != nil {
 		t.Errorf("compacted %v, %v: %+v", did, err, s.Usage())

@@ -58,11 +58,13 @@ func (m *crashModel) recordPut(b blockstore.Extent, done bool) {
 			m.allowed[b.ID][i].absent = true
 		}
 	}
+
 	for _, live := range m.live[b.ID] {
 		if live {
 			return // known already: no change
 		}
 	}
+
 	for i := range b.Sums {
 		m.allowed[b.ID][i].present = true
 		m.live[b.ID][i] = done
@@ -103,6 +105,7 @@ func readBlock(s *Store, b blockstore.Extent, i int) (right bool, err error) {
 		}
 		x = x.Runs(uint32(len(b.Sums)))
 	}
+
 	p := make([]byte, blockstore.BytesOf(x.Count, sealed))
 	err = s.Get(ctx, x, p)
 	return bytes.Equal(blockstore.BlockOf(p, i-int(x.First), sealed), blockstore.BlockOf(b.Data, i, sealed)), err
@@ -416,6 +419,7 @@ func runHistoryWithFault(
 			t.Fatalf("%s: second open: %v", what, err)
 		}
 	}
+
 	model := newCrashModel()
 	for n := range 90 {
 		err := model.randomStep(rng, s, n)
@@ -431,8 +435,10 @@ func runHistoryWithFault(
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
+
 	endFaults()
 	model.checkWithoutCrash(t, s, what)
+
 	for n, end := range []func(){d.killProcess, d.cutPower} { // everything found after a restart must be durable
 		end()
 		again, err := Open("", Options{Disk: d, KV: index, SegmentBytes: 24 << 10})

@@ -41,6 +41,7 @@ func TestRestoredSegmentFilesBringBackExtents(t *testing.T) {
 				all = append(all, storetest.Extent(uint64(len(all)+1), 50))
 				must(t, s.Put(ctx, all[len(all)-1]))
 			}
+
 			for range 12 {
 				put()
 			}
@@ -60,6 +61,7 @@ func TestRestoredSegmentFilesBringBackExtents(t *testing.T) {
 			if c.noIndex {
 				must(t, os.RemoveAll(filepath.Join(dir, "index")))
 			}
+
 			must(t, openStore(t, dir, opts).Close())
 			s = openStore(t, dir, opts)
 			put()
@@ -69,6 +71,7 @@ func TestRestoredSegmentFilesBringBackExtents(t *testing.T) {
 				must(t, os.WriteFile(file, b, 0o600))
 			}
 			s = openStore(t, dir, opts)
+
 			for more := true; more; {
 				var err error
 				more, err = s.Compact(ctx)

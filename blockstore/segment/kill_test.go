@@ -18,6 +18,7 @@ func TestKillLosesNoUnsyncedChange(t *testing.T) {
 	for range 200 {
 		m.Step(t, rng, s, 20)
 	}
+
 	must(t, os.CopyFS(left, os.DirFS(dir)))
 	found := openStore(t, left, opts)
 	m.Check(t, found)

@@ -100,6 +100,7 @@ func TestBulkPutsKeepTheQueueShortAndTheDiskBusy(t *testing.T) {
 		clocktest.Run(t, func(t *testing.T) {
 			d := &writebackDisk{rate: rate}
 			s := openOnWritebackDisk(t, d, Options{})
+
 			measurePutRate(t, s)
 			d.longestQueue = 0
 			if got := measurePutRate(t, s); got < 0.9*float64(rate) || d.longestQueue > 3*sliceTime || d.seeks > 0 {
@@ -170,6 +171,7 @@ func TestFullSegmentIsDurableBeforeNextBegins(t *testing.T) {
 		s := openOnWritebackDisk(t, d, Options{SegmentBytes: 1 << 20})
 		first := storetest.Extent(1, 2048)
 		must(t, s.Put(ctx, first))
+
 		d.dirErr = syscall.EIO
 		if s.Put(ctx, storetest.Extent(2, 2048)) == nil {
 			t.Fatal("the next segment has begun")

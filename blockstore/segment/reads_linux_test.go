@@ -25,6 +25,7 @@ func TestExamineReadsEachByteOnce(t *testing.T) {
 		must(t, unix.Getrusage(unix.RUSAGE_THREAD, &u))
 		return int64(u.Inblock) * 512
 	}
+
 	for _, blocks := range []int{400, 6000} {
 		s := openStore(t, t.TempDir(), Options{})
 		var ids []blockstore.ID
@@ -59,6 +60,7 @@ func TestOpenAfterPowerCutOfIdleStoreReadsLittle(t *testing.T) {
 		running, stop := context.WithCancel(ctx)
 		var run sync.WaitGroup
 		run.Go(func() { s.Run(running) })
+
 		for n := range uint64(extents) {
 			must(t, s.Put(ctx, storetest.Extent(n+1, 16)))
 		}

@@ -204,6 +204,7 @@ func TestIndexRebuildSurvivesRepeatedPowerCuts(t *testing.T) {
 				must(t, s.Close())
 			}
 			model.recordSync()
+
 			requireIndexLikeFullScan(t, d, openStore(t, "", rebuildOptions(d)))
 			s := rebuildWithCuts(t, rng, d)
 			model.checkAfterCrash(t, s, "rebuilt")
@@ -247,6 +248,7 @@ func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
 		d := newFaultyDisk(1)
 		index := &flushTrackingIndex{allVersionsIndex: allVersionsIndex{mem.New()}}
 		fillSegments(t, withoutLists(d), 1, 10*extentsPerSegment+1)
+
 		var last ReplayProgress
 		opts := Options{
 			Disk:     withReadDelay(d, time.Second),

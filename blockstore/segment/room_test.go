@@ -79,10 +79,12 @@ func TestTombstonesDoNotEndTheLastSegment(t *testing.T) {
 	for s.Put(ctx, storetest.Extent(n, 1)) == nil {
 		n++
 	}
+
 	must(t, s.endActive())
 	for i := uint64(0); i < n; i += 50 {
 		must(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, 1).ID, Count: 1}))
 	}
+
 	if did, err := s.Compact(ctx); did || err != nil {
 		t.Errorf("compacted: %v, %v", did, err)
 	}
@@ -122,12 +124,14 @@ func TestPredictGainMatchesRoomAfterDeletes(t *testing.T) {
 		s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
 		for n := uint64(0); s.Put(ctx, storetest.Extent(n, blocks)) == nil; n++ {
 		}
+
 		var spans []blockstore.Span
 		for i := range c.count {
 			id := storetest.Extent(i*c.step, blocks).ID
 			spans = append(spans, blockstore.Span{Extent: id, Count: 3},
 				blockstore.Span{Extent: id, First: 3, Count: 5})
 		}
+
 		before, err := s.Room()
 		must(t, err)
 		gain, useful, err := s.PredictGain(ctx, spans)

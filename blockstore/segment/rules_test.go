@@ -129,6 +129,7 @@ func TestSyncCoversPreviousSegment(t *testing.T) {
 	must(t, s.Put(ctx, first))
 	must(t, s.Put(ctx, second))
 	must(t, s.Sync(ctx))
+
 	m.Cut(rand.New(rand.NewPCG(1, 1)))
 	s = openStore(t, "", opts)
 	must(t, getExtent(s, first))

@@ -270,6 +270,7 @@ func TestPutsLeaveTheReserve(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	first, second := storetest.Extent(1, 8), storetest.Extent(2, 8)
 	if err := s.Put(t.Context(), first); err != nil {
 		t.Fatal(err)

@@ -142,11 +142,13 @@ func testAllSizesRoundTrip(t *testing.T, s blockstore.Store) {
 func testEverySpanIsReadable(t *testing.T, s blockstore.Store) {
 	b := Extent(1, 40)
 	must(t, s.Put(ctx, b))
+
 	for first := range 40 {
 		for count := 1; first+count <= 40; count += 3 {
 			requireBlocks(t, s, b, first, count)
 		}
 	}
+
 	requireMissing(t, s, b, 0, 41)
 	requireMissing(t, s, b, 40, 1)
 	requireMissing(t, s, b, 39, 2)
@@ -196,6 +198,7 @@ func testPutIsIdempotent(t *testing.T, s blockstore.Store) {
 	longer := Extent(1, 21)
 	longer.ID = b.ID
 	requireKind(t, s.Put(ctx, longer), fault.Exist)
+
 	must(t, s.Sync(ctx))
 	requireKind(t, s.Put(ctx, other), fault.Exist)
 	must(t, s.Put(ctx, b))
@@ -274,6 +277,7 @@ func testDeletedExtentCanBePutAgain(t *testing.T, s blockstore.Store) {
 	must(t, s.Delete(ctx, span(b, 4, 2)))
 	requireMissing(t, s, b, 0, 1)
 	requireMissing(t, s, b, 5, 1)
+
 	must(t, s.Put(ctx, b)) // deleted, so it can be stored again
 	requireBlocks(t, s, b, 0, 6)
 }
@@ -493,6 +497,7 @@ func testOwnerOutlastsPartialDelete(t *testing.T, s blockstore.Store) {
 	if err != nil || note != b.Note || blocks != 6 {
 		t.Fatalf("%+v of %d blocks, %v", note, blocks, err)
 	}
+
 	must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 0, Count: 6}))
 	if _, _, err := n.OwnerOf(ctx, b.ID); fault.KindOf(err) != fault.NotExist {
 		t.Fatalf("deleted: %v", err)
@@ -508,6 +513,7 @@ func testPutSyncedActsLikePut(t *testing.T, s blockstore.Store) {
 	if !bytes.Equal(p, b.Data) {
 		t.Error("other bytes")
 	}
+
 	bad := Extent(3, 2)
 	bad.Sums = bad.Sums[:1]
 	if err := blockstore.PutSynced(ctx, s, bad); err == nil {

@@ -42,11 +42,13 @@ func (all fakePeerGroup) runCtl(t *testing.T, args ...string) (code int, output 
 	for _, p := range all {
 		mounts = append(mounts, mounttab.Mount{Point: p.mnt, Data: p.data})
 	}
+
 	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
 	var both bytes.Buffer
 	c.SetOut(&both)
 	c.SetErr(&both)
 	c.SetArgs(args)
+
 	code = cli.Main(t.Context(), c, &both)
 	return code, both.String()
 }

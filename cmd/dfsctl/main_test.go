@@ -355,6 +355,7 @@ func TestOutputWordsZeroAndOneCorrectly(t *testing.T) {
 	if out.String() != "no events yet\n" {
 		t.Errorf("%q", &out)
 	}
+
 	out.Reset()
 	printLayoutPlan(&out, admin.LayoutPlan{Files: 1, Bytes: 1, Then: 1, Now: 2, Failures: 1, Repair: 1})
 	for _, want := range []string{"\t1, 1 byte\n", "\t1 byte instead of 2", "\t1 peer may fail\n",

@@ -350,6 +350,7 @@ func TestOneSignalLetsOneConsumerPass(t *testing.T) {
 		!strings.Contains(out, "items --consume") {
 		t.Errorf("a semaphore at 0 does not name its commands: %s", out)
 	}
+
 	script := filepath.Join(t.TempDir(), "consumer.star")
 	if err := os.WriteFile(script, []byte(`sem.wait("items", consume=True)`), 0o600); err != nil {
 		t.Fatal(err)

@@ -219,6 +219,7 @@ func TestKVWatchPrintsLaterChanges(t *testing.T) {
 		_, out, errs := s.runCtl("kv", "watch", "w", "--count", "2", "--timeout", "20s", "--from", "1")
 		got <- out + errs
 	}()
+
 	s.expectOutput(0, "", "kv", "set", "other", "x")
 	s.expectOutput(0, "", "kv", "set", "w1", "short-lived", "--ttl", "1s")
 	if out := <-got; out != "2 set w1 short-lived\n3 delete w1\n" {

@@ -19,6 +19,7 @@ func (s sidecarFixture) bashCommand(script string) *exec.Cmd {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	c := exec.Command("bash", "-c", `dfsctl() { "$0" "$@"; }; `+script, self)
 	c.Env = append(os.Environ(), asDfsctlEnv+"=1", "DFS_DATA="+s.data)
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

@@ -16,6 +16,7 @@ func TestSessionListPrintsTableAndJSON(t *testing.T) {
 	if code != 0 || out != want {
 		t.Errorf("%d\n%s\n%s", code, out, errs)
 	}
+
 	if code, out, _ = p.runCtl(t, "session", "list", "--json", "--data", p.data); code != 0 ||
 		!strings.HasPrefix(out, `{"schema":1,"sessions":[{"id":"1"`) {
 		t.Errorf("%d %s", code, out)

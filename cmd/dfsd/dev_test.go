@@ -104,6 +104,7 @@ func TestDevReportsWhyAPeerDoesNotStart(t *testing.T) {
 	if err := os.Remove(filepath.Join(programs, "dfsplane")); err != nil {
 		t.Fatal(err)
 	}
+
 	r := startDfsd(t, programs, "", "dev", "--dir", dir, "--no-mount")
 	if code := r.waitForExit(t); code != cli.Failed || !strings.Contains(r.stderr.String(), "no control plane") {
 		t.Errorf("exit code %d: %s", code, &r.stderr)
@@ -115,6 +116,7 @@ func TestDevNamesTheRemedyForAnUnusableDirectory(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	r := startDfsd(t, installPrograms(t), "", "dev", "--dir", filepath.Join(file, "run"))
 	if code := r.waitForExit(t); code == 0 || !strings.Contains(r.stderr.String(), "make run RUN=DIR") {
 		t.Errorf("exit code %d: %s", code, &r.stderr)

@@ -26,6 +26,7 @@ func TestOnlyDeadMountCountsAsLeftBehind(t *testing.T) {
 	if isLeftBehind(m) {
 		t.Error("a mount counts as left behind while its daemon lives")
 	}
+
 	unix.Close(fd)
 	if !isLeftBehind(m) {
 		t.Error("the mount of a dead daemon does not count as left behind")

@@ -215,6 +215,7 @@ func startDfsd(t *testing.T, dir, stdin string, args ...string) *dfsdProcess {
 	if err := r.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	go func() { r.ended <- r.cmd.Wait() }()
 	t.Cleanup(func() {
 		r.cmd.Process.Kill()

@@ -163,6 +163,7 @@ func TestStartCompletesWithoutMajority(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	waitForMessages := listenAsManager(t)
+
 	r := startDfsd(t, dir, "", peerArgs("join", data, "waits", "--cut-off-after", "10ms")...)
 	waitForMessages("READY=1", "STATUS=not serving: ")
 	r.cmd.Process.Signal(syscall.SIGTERM)
@@ -202,6 +203,7 @@ func TestDeadMountIsNotServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { mount.Detach(point, true) })
+
 	syscall.Close(fd)
 	if listed, served := mountPointOf(data), liveMountPoint(data); listed != point || served != "" {
 		t.Errorf("the dead mount at %s is listed at %q, and served at %q", point, listed, served)

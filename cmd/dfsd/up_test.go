@@ -232,6 +232,7 @@ func TestDaemonKilledWhileWaitingIsRestarted(t *testing.T) {
 		_, err := os.Stat(filepath.Join(data, askedTwiceFile))
 		return err == nil
 	})
+
 	killProcess(t, pidlock.Holder(filepath.Join(data, peerdir.ServeLock)))
 	eventually(t, "another daemon that serves", func() bool { return strings.HasPrefix(r.stdout(), "joined ") })
 	r.cmd.Process.Signal(syscall.SIGTERM)
@@ -245,6 +246,7 @@ func TestKilledSupervisorLeavesNoProcess(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	r := startDfsd(t, dir, "", peerArgs("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
+
 	daemon := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
 	r.cmd.Process.Kill()
 	r.waitForExit(t)

@@ -62,6 +62,7 @@ func TestPythonClientFindsOnlyARunningPeer(t *testing.T) {
 	if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the address is left: %v", err)
 	}
+
 	if err := os.WriteFile(file, address, 0o600); err != nil {
 		t.Fatal(err)
 	}

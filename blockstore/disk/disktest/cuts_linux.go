@@ -57,12 +57,14 @@ func (m Machine) CutEverywhere(change func(), check func(left string, done bool)
 			check(m.FilesAfterCut(SurvivalOdds{float64(i) / 10, chance}), done)
 		}
 	}
+
 	remove := m.Before(func(c disk.Syscall) error {
 		if c.Op == disk.OpSync || c.Op == disk.OpSyncDir {
 			cut(false)
 		}
 		return nil
 	})
+
 	change()
 	remove()
 	cut(true)

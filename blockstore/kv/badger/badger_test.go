@@ -269,6 +269,7 @@ func TestOpenReportsDamageAndPutAsideKeepsFiles(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	tables, _ := filepath.Glob(filepath.Join(dir, "*", "*.sst"))
 	if len(tables) == 0 {
 		t.Fatal("no tables")
@@ -350,6 +351,7 @@ func checkVerifyFindsRot(t *testing.T, opts Options) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	was, err := os.ReadFile(tables[0])
 	if err != nil {
 		t.Fatal(err)

@@ -70,11 +70,13 @@ func TestFailedTableWriteMakesStoreReadOnly(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	left := mustCopy(t, dir) // badger's goroutines of the first store still run in dir
 	stale, _ := filepath.Glob(filepath.Join(left, "*", "*.sst"))
 	for _, d := range stale {
 		os.Remove(d)
 	}
+
 	again := openStore(t, left, opts)
 	if n := again.Newest(); n != last && n != last+1 { // the commit that failed may have been stored
 		t.Errorf("newest %d, committed %d", n, last)

@@ -69,11 +69,13 @@ func TestFlushOfSmallChangeWritesSmallTable(t *testing.T) {
 func TestFlushFailsAfterCancelOrClose(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
 	commitVersion(t, s, 1)
+
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := s.Flush(over); err == nil {
 		t.Error("a flush whose context has ended succeeds")
 	}
+
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}

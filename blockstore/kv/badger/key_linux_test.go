@@ -25,9 +25,11 @@ func TestEncryptedCopyIsNotUsedAfterAFailedSync(t *testing.T) {
 		}
 		return nil
 	})
+
 	if s, err := Open(m.Root(), encryptedOptions); err == nil {
 		s.Close()
 	}
+
 	if all, _ := filepath.Glob(m.Root() + "/0*"); len(all) != 1 || filepath.Base(all[0]) != "000001" {
 		t.Errorf("the generations are %v", all)
 	}

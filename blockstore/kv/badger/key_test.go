@@ -43,6 +43,7 @@ func TestPlainStoreIsEncryptedOnOpen(t *testing.T) {
 	for ; last < 300; last++ {
 		commitVersion(t, s, last+1)
 	}
+
 	x := s.Begin(last + 1)
 	x.Set([]byte("a secret key"), []byte("a secret value"))
 	x.Delete([]byte("applied"))

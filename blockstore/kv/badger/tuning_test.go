@@ -15,6 +15,7 @@ func TestCacheAdviceIsNotLoggedAsWarning(t *testing.T) {
 	if out.Len() > 0 {
 		t.Errorf("logged: %s", &out)
 	}
+
 	l.Warningf("Found %d bad blocks", 2)
 	if !bytes.Contains(out.Bytes(), []byte("level=WARN")) {
 		t.Errorf("logged: %s", &out)

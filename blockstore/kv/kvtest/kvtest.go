@@ -126,14 +126,17 @@ func testNewStoreIsEmpty(t *testing.T, s kv.Store) {
 
 func testTxnSeesOwnWrites(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 1, "a", "1", "b", "1")
+
 	x := s.Begin(2)
 	defer x.Close()
 	must(t, x.Set([]byte("c"), []byte("2")))
 	must(t, x.Set([]byte("a"), []byte("2")))
 	must(t, x.Delete([]byte("b")))
 	must(t, x.Delete([]byte("never")))
+
 	requireContents(t, x, "a=2 c=2")
 	requireContentsAt(t, s, 2, "a=1 b=1")
+
 	must(t, x.Set([]byte("b"), []byte("3")))
 	requireContents(t, x, "a=2 b=3 c=2")
 	must(t, x.Commit())

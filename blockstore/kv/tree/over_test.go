@@ -72,6 +72,7 @@ func TestScanOverStopsAtError(t *testing.T) {
 	broken := errors.New("broken")
 	below := treeScanner{Tree{}.Set([]byte("b"), []byte("1")), broken}
 	over := Tree{}.Set([]byte("a"), []byte("2")).Set([]byte("c"), []byte("3"))
+
 	var got []string
 	err := over.ScanOver(below, nil, nil, func(k, _ []byte) bool {
 		got = append(got, string(k))

@@ -99,6 +99,7 @@ func TestOrderedInsertStaysShallow(t *testing.T) {
 	for i := range 1 << 14 {
 		tr = tr.Set(fmt.Appendf(nil, "%08d", i), nil)
 	}
+
 	var depth func(n *node) int
 	depth = func(n *node) int {
 		if n == nil {
@@ -106,6 +107,7 @@ func TestOrderedInsertStaysShallow(t *testing.T) {
 		}
 		return 1 + max(depth(n.left), depth(n.right))
 	}
+
 	if d := depth(tr.root); d > 70 {
 		t.Fatalf("depth %d for %d keys", d, tr.Len())
 	}

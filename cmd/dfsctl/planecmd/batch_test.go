@@ -139,6 +139,7 @@ func TestTasksHaveNoTimeLimitByDefault(t *testing.T) {
 		if err := cmd.ParseFlags(c.args); err != nil {
 			t.Fatal(err)
 		}
+
 		ask, err := f.buildRequest(x, cmd, []string{"true"}, true)
 		if err != nil || ask.Timeout != c.want || ask.CPU != control.Unlimited {
 			t.Errorf("%v: %v, %v of CPU time, %v", c.args, ask.Timeout, ask.CPU, err)

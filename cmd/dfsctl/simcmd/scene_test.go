@@ -110,6 +110,7 @@ func TestProblemSheetRoundTrips(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, e := range all {
 		want := runLab(t, "", e.Kind, "--exercise", e.Name)
 		var head []string

@@ -290,6 +290,7 @@ func TestSimChecksProblemSourceAndFlagCombinations(t *testing.T) {
 	if err := os.WriteFile(file, []byte("P1 0 1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct {
 		args []string
 		want int

@@ -52,6 +52,7 @@ func TestAuditedRefusalIsCutAtWordBoundary(t *testing.T) {
 	if got := decodeAct(encodeAct(refused)); got.Result != refused.Result {
 		t.Errorf("%q", got.Result)
 	}
+
 	refused.Result = strings.Repeat("word ", 60)
 	if got := decodeAct(encodeAct(refused)); !strings.HasSuffix(got.Result, " word…") {
 		t.Errorf("%q", got.Result)

@@ -73,6 +73,7 @@ func TestClockSkewOfOldPeerIsInferredFromStamps(t *testing.T) {
 		apply(time.Minute, -2*time.Hour)
 		apply(time.Minute, -2*time.Hour)
 		expect("two saves", slow)
+
 		ownOffset = -2 * time.Hour
 		expect("this peer's clock is set to the same time", "")
 		ownOffset = 0

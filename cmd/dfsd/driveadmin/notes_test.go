@@ -34,6 +34,7 @@ func TestStatusNamesOldMetadataSetAside(t *testing.T) {
 	if note := oldMetadataNote(data); note != "" {
 		t.Error(note)
 	}
+
 	aside := filepath.Join(data, "aside")
 	if err := os.MkdirAll(filepath.Join(aside, "epoch-0"), 0o700); err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ func TestUsersSeeOnlyTheirShortenedFiles(t *testing.T) {
 		{Ino: d.createFile(meta.Root, "other", 1)},
 		{Ino: d.createFile(d.createDir(meta.Root, "shut", 0o700, 0), "own", 1), UID: 1000},
 	}
+
 	v := meta.NewView(d.Machine().At(0))
 	defer v.Close()
 	for uid, want := range map[uint32]string{0: "[/own /other /shut/own]", 1000: "[/own]", 1001: "[]"} {

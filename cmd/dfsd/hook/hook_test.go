@@ -165,6 +165,7 @@ func TestHookCommandGetsEventInEnvAndStdin(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
 	h := &AlertNotifier{target: `printf "%s: %s " "$DFS_EVENT_PEER" "$DFS_EVENT_KIND" > ` + out + `; cat >> ` + out}
 	e := admin.Event{Kind: "disk", Peer: "host-a", Text: "$(full)"}
+
 	text, err := json.Marshal(e)
 	if err == nil {
 		err = h.callHook(t.Context(), e, nil)

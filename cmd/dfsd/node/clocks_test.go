@@ -21,6 +21,7 @@ func TestStatusNamesAWrongClock(t *testing.T) {
 		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
 		c := startPeer(t, filepath.Join(dir, "c"), a.withNewToken(), skewed)
 		a.waitUntil("all is well", a.isHealthy)
+
 		expect := func(peer *testPeer, want string) admin.Status {
 			t.Helper()
 			time.Sleep(5 * time.Second)

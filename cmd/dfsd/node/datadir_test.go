@@ -24,6 +24,7 @@ func TestDataDirWithMissingOrForeignPartIsRefused(t *testing.T) {
 		stranger := startPeer(t, filepath.Join(dir, "stranger"))
 		b.stop()
 		stranger.stop()
+
 		ida := a.id.ID().Short()
 		idb := b.id.ID().Short()
 		ids := stranger.id.ID().Short()

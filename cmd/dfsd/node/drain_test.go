@@ -24,6 +24,7 @@ func TestDrainMovesAllExtentsOffPeer(t *testing.T) {
 		if err != nil || d.State != "draining" || d.HeldExtents == 0 {
 			t.Fatalf("%+v, %v", d, err)
 		}
+
 		b.waitUntil("c is empty", func() bool {
 			d, err := b.DrainPeer(t.Context(), admin.Drain{Peer: "c", Look: true})
 			return err == nil && d.HeldExtents == 0

@@ -21,8 +21,10 @@ func (peer *testPeer) writePlain(name string, p []byte) {
 	n := uint32(len(p) / blockstore.Size)
 	b := blockstore.Extent{ID: blockstore.ID{byte(len(name)), 1}, Data: p, Sums: blockstore.SumsOf(p, n, false)}
 	must(peer.t, peer.upkeep.Blocks.Put(peer.t.Context(), b))
+
 	r, err := peer.store.Apply(peer.t.Context(), meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644})
 	must(peer.t, err)
+
 	e := extent.Extent{Span: blockstore.Span{Extent: b.ID, Count: n}, Location: placement.ExtentLocation{
 		Data:  1,
 		Peers: []cluster.PeerID{peer.id.ID()},

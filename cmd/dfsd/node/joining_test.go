@@ -31,6 +31,7 @@ func TestJoinSkipsLongLogHistory(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		past := a.store.Group.Status()
 		if past.First != 1 {
 			t.Fatalf("the log begins at %d: a snapshot would be needed anyway", past.First)

@@ -53,6 +53,7 @@ func TestFileLockExcludesOtherPeerUntilHolderStops(t *testing.T) {
 			Waiting: []admin.Lock{lockOf(a)},
 		}
 		a.requireLockListing("/f", want)
+
 		b.waitUntil("it has heard of the wait", func() bool {
 			doc, err := b.Locks(t.Context(), "")
 			return err == nil && len(doc.Files) == 1 && len(doc.Files[0].Waiting) == 1

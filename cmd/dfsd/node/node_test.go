@@ -147,12 +147,14 @@ func (peer *testPeer) readLocalExtent(e extent.Extent, b []byte) error {
 	if !e.Location.IsSealed() {
 		return peer.upkeep.Blocks.Get(peer.t.Context(), e.Span, b)
 	}
+
 	whole := e.Location.StoredSpan(e.Span)
 	number := crypt.KeyNumber(e.Location.Key)
 	sealed := make([]byte, blockstore.SealedBytes(whole.Count))
 	if err := peer.upkeep.Blocks.Get(peer.t.Context(), whole, sealed); err != nil {
 		return err
 	}
+
 	key, err := peer.keys.Key(number)
 	must(peer.t, err)
 	x, err := key.ExtentCipher(number, e.Span.Extent)
@@ -230,6 +232,7 @@ func TestFirstWriteKeepsANewDriveHealthy(t *testing.T) {
 			s, _ := a.Status(t.Context())
 			return s.Cluster.Health == admin.Healthy
 		})
+
 		a.writeFile("f", testBlocks(4))
 
 		s, err := a.Status(t.Context())

@@ -99,6 +99,7 @@ func TestDeadMemberRemovalRestoresCopiesAndRotatesKey(t *testing.T) {
 // not wait forever.
 func (peer *testPeer) expectRefusedOnReturn() {
 	peer.t.Helper()
+
 	n, err := Open(peer.t.Context(), newConfig(peer.t, peer.dataDir, peer.withSamePort))
 	must(peer.t, err)
 	ctx, cancel := context.WithTimeout(peer.t.Context(), time.Minute)

@@ -33,6 +33,7 @@ func TestOlderDaemonExitsWhenCloneOpensSession(t *testing.T) {
 		_, err := a.store.Group.RenewSession(t.Context(), statelog.RandomSession(),
 			state.Encode(state.OpenSession{Peer: a.id.ID(), Incarnation: later}))
 		must(t, err)
+
 		err = a.waitForExit()
 		if !errors.Is(err, fault.Refused) || !strings.Contains(fault.NextStep(err), "dfsd join TOKEN") {
 			t.Errorf("%v; next: %s", err, fault.NextStep(err))

@@ -16,6 +16,7 @@ func TestIsJournal(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	var st syscall.Stat_t
 	if err := syscall.Fstat(int(f.Fd()), &st); err != nil {
 		t.Fatal(err)

@@ -65,10 +65,12 @@ func newUpload(files requestScopedVFS, replace bool) *upload {
 func expectFileContent(t *testing.T, files requestScopedVFS, path, text string) {
 	t.Helper()
 	file, err := files.resolvePath(t.Context(), path, nil)
+
 	must(t, err)
 	open, err := files.Open(t.Context(), file.Ino, vfs.OpenMode{Read: true})
 	must(t, err)
 	defer files.Release(open.Handle)
+
 	got := make([]byte, file.Size)
 	if err := files.readPiece(t.Context(), file.Ino, open.Handle, 0, got); err != nil || string(got) != text {
 		t.Errorf("%s has %q, want %q: %v", path, got, text, err)
@@ -141,6 +143,7 @@ func TestUploadIsPrivateUntilDurable(t *testing.T) {
 			t.Errorf("during the upload the directory has %v: %v", list, err)
 		}
 	}))))
+
 	d.Blocks.CutPower()
 	expectFileContent(t, requestScopedVFS{FS: d.Bare(vfs.Options{})}, "/f", "text")
 }
@@ -196,6 +199,7 @@ func TestLinksAreFollowedOnlyWithinTheDrive(t *testing.T) {
 	putFile(t, files.FS, 0, 0o644, "text")
 	p := fstest.Paths(files.FS)
 	must(t, p.Mkdir("d"), p.Symlink("../f", "d/inside"))
+
 	expectFileContent(t, files, "/d/inside", "text")
 	for name, target := range map[string]string{"absolute": "/f", "above": "../f", "circle": "circle"} {
 		must(t, p.Symlink(target, name))

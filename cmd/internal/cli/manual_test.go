@@ -14,6 +14,7 @@ func TestManPageRendersWithoutWarnings(t *testing.T) {
 	if err != nil {
 		t.Skip("no groff")
 	}
+
 	verb := &cobra.Command{
 		Use:   "verb PATH",
 		Short: "does it",

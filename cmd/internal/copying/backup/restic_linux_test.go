@@ -41,6 +41,7 @@ while :; do echo '{"message_type":"status","bytes_done":1,"seconds_remaining":'$
 	if err := os.WriteFile(program, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	tool := &resticRunner{access: admin.BackupAccess{Program: program}, stallMax: 300 * time.Millisecond}
 	if _, err := tool.backUp(t.Context(), nil, "host", func(admin.BackupProgress) {}); causeOf(err) != causeStalled {
 		t.Error(err)

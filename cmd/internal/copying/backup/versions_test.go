@@ -34,6 +34,7 @@ func TestOnlyNewSnapshotsEndStandby(t *testing.T) {
 	if err = errors.Join(err, os.Mkdir(stateDirOf(c), 0o700), os.WriteFile(lock, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan error)
 	go func() { ended <- server.Run(t.Context(), peer) }()
 	t.Cleanup(func() { <-ended })

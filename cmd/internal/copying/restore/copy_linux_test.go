@@ -137,6 +137,7 @@ func TestRecreatedParentGetsItsOldMode(t *testing.T) {
 	from, to, opts := createTwoVersions(t)
 	must(t, os.Chmod(from+"/sub", 0o710), os.RemoveAll(to+"/sub"))
 	opts.Depth = 1
+
 	_, err := Run(t.Context(), from+"/sub/g", to+"/sub/g", opts)
 	must(t, err)
 	expectTree(t, to+"/sub", describeTree(t, from+"/sub"))

@@ -77,6 +77,7 @@ func TestSettingSourcesApplyInOrderOfPrecedence(t *testing.T) {
 	if err := RememberFlags(data, map[string]string{"zone": "memory", "copies": "1"}); err != nil {
 		t.Fatal(err)
 	}
+
 	zone := func(args []string, vars ...string) string {
 		t.Helper()
 		c, _, err := Resolve(data, parseFlags(t, args...), fakeEnv(vars...))

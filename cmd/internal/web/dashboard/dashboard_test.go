@@ -375,6 +375,7 @@ func TestFeedTopicsTakeDirectoryOrKeyPrefix(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(p.drive, "a b"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	dir, _ := parseTopic("directory:a%20b")
 	before, _ := p.server.feeds.get(t.Context(), dir)
 	if err := os.Chtimes(filepath.Join(p.drive, "a b"), time.Unix(1, 0), time.Unix(1, 0)); err != nil {

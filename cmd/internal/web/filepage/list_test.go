@@ -170,6 +170,7 @@ func TestOnlyLinksToFilesOfTheDriveCanBeDownloaded(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the links of this test are those of Unix")
 	}
+
 	p := newPageFixture(t)
 	p.createFiles("file", "dir/")
 	for target, want := range map[string]bool{"file": true, "dir": false, "none": false, p.drive + "/file": false} {
@@ -230,6 +231,7 @@ func TestHugeDirectoryIsListedCompletely(t *testing.T) {
 	testenv.NeedAll(t, "makes many files")
 	p := newPageFixture(t)
 	n := testenv.ByTier(20_000, 20_000, 1_000_000)
+
 	if err := os.WriteFile(filepath.Join(p.drive, "0"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

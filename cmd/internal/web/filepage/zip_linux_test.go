@@ -55,6 +55,7 @@ func TestZipWithHugeFileCanBeStreamed(t *testing.T) {
 		t.Skip("needs bsdtar")
 	}
 	const size = math.MaxUint32 - 1000 // only the headers of its blocks take it over the limit
+
 	p := newPageFixture(t)
 	p.createFiles("a", "huge", "z")
 

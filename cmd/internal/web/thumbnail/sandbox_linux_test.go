@@ -102,6 +102,7 @@ func TestExternalDecodersPreserveColours(t *testing.T) {
 			-color_trc arib-std-b67 -color_primaries bt2020 -colorspace bt2020nc hlg.mov
 		ffmpeg -f lavfi -i "color=s=1280x64,format=gray,geq='255*mod(X,2)'" -frames:v 1 -pix_fmt rgb24 stripes.png
 		heif-enc -q 90 -o stripes.heic stripes.png`)
+
 	for name, want := range map[string][3]int{"hlg.mov": {208, 32, 32}, "stripes.heic": {128, 128, 128}} {
 		small, err := thumbnailOfFile(t, NewGenerator(), name, Preview(1))
 		must(t, err)

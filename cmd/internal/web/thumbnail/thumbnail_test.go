@@ -37,6 +37,7 @@ func quadrantPhotos(t testing.TB, orientation byte) [][]byte {
 	}
 	var j, p bytes.Buffer
 	must(t, errors.Join(jpeg.Encode(&j, m, nil), png.Encode(&p, m)))
+
 	big := []byte{'M', 'M', 0, 42, 0, 0, 0, 8, 0, 1, 1, 0x12, 0, 3, 0, 0, 0, 1, 0, orientation, 0, 0}
 	little := []byte{'I', 'I', 42, 0, 8, 0, 0, 0, 1, 0, 0x12, 1, 3, 0, 1, 0, 0, 0, orientation, 0, 0, 0}
 	return [][]byte{

@@ -96,6 +96,7 @@ func (f *fixture) requestWithBody(want int, line string, body io.Reader, headers
 		name, value, _ := strings.Cut(h, ": ")
 		r.Header.Set(name, value)
 	}
+
 	f.ServeHTTP(w, r)
 	if w.Code != want {
 		f.Errorf("%s %q: %d %s, want %d", line, headers, w.Code, w.Body, want)
@@ -457,11 +458,13 @@ func TestFailedResponseAbortsConnection(t *testing.T) {
 		w:      &deadlineWriter{ResponseWriter: httptest.NewRecorder()},
 		r:      httptest.NewRequest("GET", "/", nil),
 	}
+
 	defer func() {
 		if v := recover(); v != http.ErrAbortHandler || !strings.Contains(f.log.String(), "input/output error") {
 			t.Errorf("%v, log: %s", v, &f.log)
 		}
 	}()
+
 	_, err := q.w.ReadFrom(io.MultiReader(strings.NewReader("part"), iotest.ErrReader(syscall.EIO)))
 	q.fail(err)
 }
