@@ -10,13 +10,13 @@ import (
 
 const limit = 64
 
-func bitMask(s Set) (m uint64) {
+func bitMask(s Set) (mask uint64) {
 	for _, r := range s {
 		for b := r.First; b < r.End; b++ {
-			m |= 1 << b
+			mask |= 1 << b
 		}
 	}
-	return m
+	return mask
 }
 
 func randomSet(rng *rand.Rand) Set {
@@ -42,7 +42,7 @@ func TestSetOperationsMatchBitMask(t *testing.T) {
 	rng := testenv.PCG(t, 3, 4)
 	for range 20000 {
 		a, b := randomSet(rng), randomSet(rng)
-		for _, c := range []struct {
+		for _, tc := range []struct {
 			got  Set
 			want uint64
 		}{
@@ -50,22 +50,22 @@ func TestSetOperationsMatchBitMask(t *testing.T) {
 			{a.Minus(b), bitMask(a) &^ bitMask(b)},
 			{a.Intersect(b), bitMask(a) & bitMask(b)},
 		} {
-			requireWellFormed(t, c.got)
-			if bitMask(c.got) != c.want {
-				t.Fatalf("%v, %v: %v", a, b, c.got)
+			requireWellFormed(t, tc.got)
+			if bitMask(tc.got) != tc.want {
+				t.Fatalf("%v, %v: %v", a, b, tc.got)
 			}
 		}
 
 		unit := 1 + rng.Uint32N(9)
-		whole := uint64(0)
+		roundedMask := uint64(0)
 		for b := range uint32(limit) {
 			if bitMask(a)&(1<<b) != 0 {
 				from := b - b%unit
-				whole |= bitMask(Set{{from, min(from+unit, limit)}})
+				roundedMask |= bitMask(Set{{from, min(from+unit, limit)}})
 			}
 		}
 		requireWellFormed(t, a.RoundOut(unit, limit))
-		if bitMask(a.RoundOut(unit, limit)) != whole {
+		if bitMask(a.RoundOut(unit, limit)) != roundedMask {
 			t.Fatalf("%v in units of %d: %v", a, unit, a.RoundOut(unit, limit))
 		}
 
@@ -79,10 +79,10 @@ func TestSetOperationsMatchBitMask(t *testing.T) {
 			t.Fatalf("%v: rank of %d is %d, want %d", a, first, a.Rank(first), want)
 		}
 
-		rd := wire.NewReader(a.Append(nil))
-		back, err := Read(rd, limit)
-		if err != nil || rd.Done() != nil || bitMask(back) != bitMask(a) {
-			t.Fatalf("%v decodes as %v, %v", a, back, err)
+		reader := wire.NewReader(a.Append(nil))
+		decoded, err := Read(reader, limit)
+		if err != nil || reader.Done() != nil || bitMask(decoded) != bitMask(a) {
+			t.Fatalf("%v decodes as %v, %v", a, decoded, err)
 		}
 	}
 }

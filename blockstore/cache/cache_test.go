@@ -35,60 +35,60 @@ func peerBytes(s blockstore.Span) []byte {
 
 type cacheFixture struct {
 	*Cache
-	t       *testing.T
-	fetched atomic.Int64 // blocks
+	t             *testing.T
+	fetchedBlocks atomic.Int64 // blocks
 }
 
 func newFixture(t *testing.T, size int64) *cacheFixture {
-	r := &cacheFixture{
+	f := &cacheFixture{
 		t:     t,
 		Cache: Open(Options{Dir: filepath.Join(t.TempDir(), "cache"), Size: size, Key: crypt.Key{1}}),
 	}
-	r.BeginEvicting()
-	return r
+	f.BeginEvicting()
+	return f
 }
 
-func (r *cacheFixture) restart(size int64) {
-	opts := r.opts
+func (f *cacheFixture) restart(size int64) {
+	opts := f.opts
 	opts.Size = size
-	r.Cache = Open(opts)
+	f.Cache = Open(opts)
 }
 
-func (r *cacheFixture) addSpans(spans ...blockstore.Span) {
+func (f *cacheFixture) addSpans(spans ...blockstore.Span) {
 	for _, s := range spans {
-		r.Add(s, peerBytes(s))
+		f.Add(s, peerBytes(s))
 	}
 }
 
-// readHits reads s, and checks the bytes of a hit.
-func (r *cacheFixture) readHits(s blockstore.Span) bool {
-	r.t.Helper()
+// readIsHit reads s, and checks the bytes of a hit.
+func (f *cacheFixture) readIsHit(s blockstore.Span) bool {
+	f.t.Helper()
 	got := make([]byte, s.Bytes())
-	hit := r.Read(s, got)
+	hit := f.Read(s, got)
 	if hit && !bytes.Equal(got, peerBytes(s)) {
-		r.t.Errorf("wrong bytes for %v", s)
+		f.t.Errorf("wrong bytes for %v", s)
 	}
 	return hit
 }
 
-func (r *cacheFixture) ensureCached(s blockstore.Span) error {
-	return r.Ensure(r.t.Context(), s, func(_ context.Context, s blockstore.Span, dst []byte) error {
-		r.fetched.Add(int64(s.Count))
+func (f *cacheFixture) ensureCached(s blockstore.Span) error {
+	return f.Ensure(f.t.Context(), s, func(_ context.Context, s blockstore.Span, dst []byte) error {
+		f.fetchedBlocks.Add(int64(s.Count))
 		copy(dst, peerBytes(s))
 		return nil
 	})
 }
 
-func (r *cacheFixture) isVerified(s blockstore.Span) bool {
-	_, sound := r.Has(s)
-	return sound == s.Count
+func (f *cacheFixture) isVerified(s blockstore.Span) bool {
+	_, verified := f.Has(s)
+	return verified == s.Count
 }
 
-func (r *cacheFixture) filesOnDisk() (paths []string, size int64) {
-	paths, _ = filepath.Glob(filepath.Join(r.opts.Dir, "*"))
+func (f *cacheFixture) filesOnDisk() (paths []string, size int64) {
+	paths, _ = filepath.Glob(filepath.Join(f.opts.Dir, "*"))
 	for _, path := range paths {
 		info, err := os.Stat(path)
-		must(r.t, err)
+		must(f.t, err)
 		size += (info.Size() + pageBytes - 1) / pageBytes * pageBytes
 	}
 	return paths, size
@@ -104,19 +104,20 @@ func must(t *testing.T, err error) {
 const threePages = 3 * pageBytes // room for three pieces of up to seven blocks
 
 func TestPiecesAreJoinedEncryptedAndSurviveRestart(t *testing.T) {
-	r := newFixture(t, 8<<20)
-	r.addSpans(span(1, 3, 10), span(1, 20, 1))
-	if r.readHits(span(1, 3, 18)) || r.readHits(span(1, 2, 2)) || r.readHits(span(2, 3, 1)) {
+	f := newFixture(t, 8<<20)
+	f.addSpans(span(1, 3, 10), span(1, 20, 1))
+	if f.readIsHit(span(1, 3, 18)) || f.readIsHit(span(1, 2, 2)) || f.readIsHit(span(2, 3, 1)) {
 		t.Error("a hit for blocks that were never added")
 	}
 
-	r.addSpans(span(1, 0, blockstore.MaxBlocks))
-	r.restart(8 << 20)
-	if !r.readHits(span(1, 0, blockstore.MaxBlocks)) || !r.readHits(span(1, 11, 11)) || !r.readHits(span(1, 8191, 1)) {
+	f.addSpans(span(1, 0, blockstore.MaxBlocks))
+	f.restart(8 << 20)
+	if !f.readIsHit(span(1, 0, blockstore.MaxBlocks)) || !f.readIsHit(span(1, 11, 11)) ||
+		!f.readIsHit(span(1, 8191, 1)) {
 		t.Error("a miss after the restart")
 	}
 
-	paths, _ := r.filesOnDisk()
+	paths, _ := f.filesOnDisk()
 	for _, path := range paths {
 		p, _ := parseName(filepath.Base(path))
 		if file, _ := os.ReadFile(path); bytes.Contains(file, peerBytes(p.span)[:16]) {
@@ -124,67 +125,67 @@ func TestPiecesAreJoinedEncryptedAndSurviveRestart(t *testing.T) {
 		}
 	}
 
-	r.opts.Key = crypt.Key{2}
-	r.restart(8 << 20)
-	if r.readHits(span(1, 3, 1)) {
+	f.opts.Key = crypt.Key{2}
+	f.restart(8 << 20)
+	if f.readIsHit(span(1, 3, 1)) {
 		t.Error("another key reads the cache")
 	}
 }
 
 func TestLeastRecentlyReadExtentIsEvictedUnlessHeld(t *testing.T) {
-	r := newFixture(t, threePages)
+	f := newFixture(t, threePages)
 	a, b, c, d, e := span(1, 0, 7), span(2, 0, 7), span(3, 0, 7), span(4, 0, 7), span(5, 0, 7)
-	r.Hold(a.Extent)
-	r.addSpans(a, b, c)
-	r.readHits(b)
-	r.addSpans(d)
-	if r.readHits(c) || !r.readHits(a) || !r.readHits(b) || !r.readHits(d) {
+	f.Hold(a.Extent)
+	f.addSpans(a, b, c)
+	f.readIsHit(b)
+	f.addSpans(d)
+	if f.readIsHit(c) || !f.readIsHit(a) || !f.readIsHit(b) || !f.readIsHit(d) {
 		t.Error("the wrong extent was evicted")
 	}
 
-	r.restart(threePages)
-	r.addSpans(e)
-	if r.readHits(e) {
+	f.restart(threePages)
+	f.addSpans(e)
+	if f.readIsHit(e) {
 		t.Error("an extent was evicted before the holds were known")
 	}
 
 	for _, s := range []blockstore.Span{a, b, d, e} {
-		r.Hold(s.Extent)
+		f.Hold(s.Extent)
 	}
-	r.BeginEvicting()
-	if err := r.ensureCached(e); err != ErrFull || r.fetched.Load() != 0 {
-		t.Errorf("a full cache: %v, and %d blocks were fetched", err, r.fetched.Load())
+	f.BeginEvicting()
+	if err := f.ensureCached(e); err != ErrFull || f.fetchedBlocks.Load() != 0 {
+		t.Errorf("a full cache: %v, and %d blocks were fetched", err, f.fetchedBlocks.Load())
 	}
 
-	r.Release(b.Extent)
-	must(t, r.ensureCached(e))
+	f.Release(b.Extent)
+	must(t, f.ensureCached(e))
 
-	r.restart(pageBytes)
-	r.Hold(a.Extent)
-	r.Hold(d.Extent)
-	r.BeginEvicting()
-	if _, size := r.filesOnDisk(); size != pageBytes || r.readHits(e) {
-		t.Errorf("a smaller cache keeps %d bytes; the extent without a hold: %v", size, r.readHits(e))
+	f.restart(pageBytes)
+	f.Hold(a.Extent)
+	f.Hold(d.Extent)
+	f.BeginEvicting()
+	if _, size := f.filesOnDisk(); size != pageBytes || f.readIsHit(e) {
+		t.Errorf("a smaller cache keeps %d bytes; the extent without a hold: %v", size, f.readIsHit(e))
 	}
 }
 
 func TestCacheShrinksOnFullDisk(t *testing.T) {
-	r := newFixture(t, 1<<20)
-	disk := int64(threePages)
-	r.opts.Spare = func() int64 { _, size := r.filesOnDisk(); return disk - size }
-	held, more := span(1, 0, 7), span(9, 0, 7)
-	r.Hold(held.Extent)
+	f := newFixture(t, 1<<20)
+	diskSize := int64(threePages)
+	f.opts.Spare = func() int64 { _, size := f.filesOnDisk(); return diskSize - size }
+	held, extra := span(1, 0, 7), span(9, 0, 7)
+	f.Hold(held.Extent)
 
-	r.addSpans(held, span(2, 0, 7), span(3, 0, 7), span(4, 0, 7))
-	if _, size := r.filesOnDisk(); size != threePages || !r.readHits(span(4, 0, 7)) {
+	f.addSpans(held, span(2, 0, 7), span(3, 0, 7), span(4, 0, 7))
+	if _, size := f.filesOnDisk(); size != threePages || !f.readIsHit(span(4, 0, 7)) {
 		t.Errorf("%d bytes on a disk with room for %d", size, threePages)
 	}
 
-	disk = 0
-	r.trim()
-	r.Hold(more.Extent)
-	if paths, _ := r.filesOnDisk(); len(paths) != 1 || !r.readHits(held) || r.ensureCached(more) != ErrDiskFull {
-		t.Errorf("a full disk: %d files, %v", len(paths), r.ensureCached(more))
+	diskSize = 0
+	f.trim()
+	f.Hold(extra.Extent)
+	if paths, _ := f.filesOnDisk(); len(paths) != 1 || !f.readIsHit(held) || f.ensureCached(extra) != ErrDiskFull {
+		t.Errorf("a full disk: %d files, %v", len(paths), f.ensureCached(extra))
 	}
 }
 
@@ -202,130 +203,131 @@ func TestDamagedPieceMissesAndIsFetchedAgain(t *testing.T) {
 			return errors.Join(err, os.WriteFile(path, b, 0o600))
 		},
 	} {
-		for _, finder := range []string{"read", "restart", "look", "doubt"} {
-			r := newFixture(t, 1<<20)
-			r.Hold(s.Extent)
-			must(t, r.ensureCached(s))
-			r.addSpans(other)
+		for _, detectedBy := range []string{"read", "restart", "look", "doubt"} {
+			f := newFixture(t, 1<<20)
+			f.Hold(s.Extent)
+			must(t, f.ensureCached(s))
+			f.addSpans(other)
 
-			paths, _ := r.filesOnDisk()
+			paths, _ := f.filesOnDisk()
 			must(t, damage(paths[0], paths[1]))
 			_ = os.Chtimes(paths[0], time.Time{}, time.Unix(5, 0)) // the clock of files may be coarse
 
-			switch finder {
+			switch detectedBy {
 			case "read":
-				if r.readHits(s) {
+				if f.readIsHit(s) {
 					t.Errorf("%s: a hit", name)
 				}
 			case "restart":
-				r.restart(1 << 20)
-				r.Hold(s.Extent)
+				f.restart(1 << 20)
+				f.Hold(s.Extent)
 			case "look":
-				must(t, r.ReverifyChanged(t.Context()))
+				must(t, f.ReverifyChanged(t.Context()))
 			case "doubt":
-				r.ReverifyAll()
+				f.ReverifyAll()
 			}
-			if r.isVerified(s) || (finder != "restart" && !clock.IsClosed(r.Unverified())) {
-				t.Errorf("%s, %s: it counts as sound, or nobody was told", name, finder)
+			if f.isVerified(s) || (detectedBy != "restart" && !clock.IsClosed(f.Unverified())) {
+				t.Errorf("%s, %s: it counts as sound, or nobody was told", name, detectedBy)
 			}
 
-			must(t, r.ensureCached(s))
-			if !r.isVerified(s) || !r.readHits(s) || r.fetched.Load() != 40 {
-				t.Errorf("%s, %s: not mended; %d blocks were fetched", name, finder, r.fetched.Load())
+			must(t, f.ensureCached(s))
+			if !f.isVerified(s) || !f.readIsHit(s) || f.fetchedBlocks.Load() != 40 {
+				t.Errorf("%s, %s: not mended; %d blocks were fetched", name, detectedBy, f.fetchedBlocks.Load())
 			}
 		}
 	}
 }
 
 func TestEnsureFetchesOnlyMissingBlocks(t *testing.T) {
-	r := newFixture(t, 1<<20)
+	f := newFixture(t, 1<<20)
 	s := span(1, 0, 30)
-	r.addSpans(span(1, 5, 10))
+	f.addSpans(span(1, 5, 10))
 
-	must(t, r.ensureCached(s))
-	if r.fetched.Load() != 0 {
+	must(t, f.ensureCached(s))
+	if f.fetchedBlocks.Load() != 0 {
 		t.Error("an extent without a hold was fetched")
 	}
 
-	r.Hold(s.Extent)
-	err := r.Ensure(t.Context(), s, func(context.Context, blockstore.Span, []byte) error { return fault.Unreachable })
-	if present, _ := r.Has(s); err != fault.Unreachable || present != 10 {
+	f.Hold(s.Extent)
+	err := f.Ensure(t.Context(), s, func(context.Context, blockstore.Span, []byte) error { return fault.Unreachable })
+	if present, _ := f.Has(s); err != fault.Unreachable || present != 10 {
 		t.Errorf("a failed fetch: %v, %d blocks", err, present)
 	}
 
-	must(t, r.ensureCached(s))
-	r.ReverifyAll()
-	must(t, r.ensureCached(s))
-	if r.fetched.Load() != 20 || !r.isVerified(s) {
-		t.Errorf("%d blocks were fetched", r.fetched.Load())
+	must(t, f.ensureCached(s))
+	f.ReverifyAll()
+	must(t, f.ensureCached(s))
+	if f.fetchedBlocks.Load() != 20 || !f.isVerified(s) {
+		t.Errorf("%d blocks were fetched", f.fetchedBlocks.Load())
 	}
 }
 
 func TestSmallReadsOfOnePieceStartReadAhead(t *testing.T) {
-	r := newFixture(t, 1<<20)
-	r.addSpans(span(1, 0, 1024), span(2, 0, 8))
+	f := newFixture(t, 1<<20)
+	f.addSpans(span(1, 0, 1024), span(2, 0, 8))
 	for i := range uint32(hotReads + hotRepeatReads) {
-		if !r.readHits(span(1, i, 1)) || !r.readHits(span(2, 0, 1)) ||
-			len(r.readAheadQueue) != int(i+1+hotRepeatReads-hotReads)/hotRepeatReads {
-			t.Fatalf("%d pieces are queued after read %d", len(r.readAheadQueue), i)
+		if !f.readIsHit(span(1, i, 1)) || !f.readIsHit(span(2, 0, 1)) ||
+			len(f.readAheadQueue) != int(i+1+hotRepeatReads-hotReads)/hotRepeatReads {
+			t.Fatalf("%d pieces are queued after read %d", len(f.readAheadQueue), i)
 		}
 	}
 }
 
 func TestUnwritableCacheOnlyMisses(t *testing.T) {
-	r := newFixture(t, 1<<20)
-	must(t, os.WriteFile(r.opts.Dir, nil, 0o600))
-	r.restart(1 << 20)
+	f := newFixture(t, 1<<20)
+	must(t, os.WriteFile(f.opts.Dir, nil, 0o600))
+	f.restart(1 << 20)
 	s := span(1, 0, 8)
-	r.addSpans(s)
-	r.Hold(s.Extent)
-	if r.readHits(s) || r.ensureCached(s) == nil || r.Usage().Used != 0 || r.Usage().Failed != 2 {
-		t.Errorf("%+v", r.Usage())
+	f.addSpans(s)
+	f.Hold(s.Extent)
+	if f.readIsHit(s) || f.ensureCached(s) == nil || f.Usage().Used != 0 || f.Usage().Failed != 2 {
+		t.Errorf("%+v", f.Usage())
 	}
 }
 
 func TestConcurrentUseKeepsBytesAndBounds(t *testing.T) {
 	const size = 40 * pageBytes
-	r := newFixture(t, size)
+	f := newFixture(t, size)
 	seed := testenv.Seed(t)
 
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for n := range uint64(4) {
-		all.Go(func() {
+		wg.Go(func() {
 			rnd := rand.New(rand.NewPCG(seed, n))
 			for range 300 {
 				s := span(byte(rnd.IntN(12)), rnd.Uint32N(40), 1+rnd.Uint32N(24))
 				if rnd.IntN(30) == 0 {
-					r.Hold(s.Extent)
-					if err := r.ensureCached(s); err != ErrFull && (err != nil || !r.readHits(s)) {
+					f.Hold(s.Extent)
+					if err := f.ensureCached(s); err != ErrFull && (err != nil || !f.readIsHit(s)) {
 						t.Errorf("a kept span is missing: %v", err)
 					}
-					r.Release(s.Extent)
-				} else if !r.readHits(s) {
-					r.addSpans(s)
+					f.Release(s.Extent)
+				} else if !f.readIsHit(s) {
+					f.addSpans(s)
 				}
 			}
 		})
 	}
 
-	all.Wait()
-	u := r.Usage()
-	if _, onDisk := r.filesOnDisk(); onDisk != u.Used || u.Used > size || u.Held != 0 || u.Damaged != 0 || u.Hit == 0 {
-		t.Errorf("%d bytes on the disk, %+v", onDisk, u)
+	wg.Wait()
+	usage := f.Usage()
+	if _, onDisk := f.filesOnDisk(); onDisk != usage.Used || usage.Used > size || usage.Held != 0 ||
+		usage.Damaged != 0 || usage.Hit == 0 {
+		t.Errorf("%d bytes on the disk, %+v", onDisk, usage)
 	}
 }
 
 func TestParseNameAcceptsOnlyCanonicalNames(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
-	good := (&cachedSpan{serial: 7, span: span(1, 8000, 192), cipher: newPieceCipher}).name()
+	validName := (&cachedSpan{serial: 7, span: span(1, 8000, 192), cipher: newPieceCipher}).name()
 	for range 20000 {
-		b := []byte(good + "0")[:len(good)-1+rnd.IntN(3)]
+		b := []byte(validName + "0")[:len(validName)-1+rnd.IntN(3)]
 		for range rnd.IntN(4) {
 			b[rnd.IntN(len(b))] = "0123456789abcdefF."[rnd.IntN(18)]
 		}
 		p, ok := parseName(string(b))
 		if (ok && (p.name() != string(b) || p.span.Count == 0 || spanEnd(p.span) > blockstore.MaxBlocks)) ||
-			(!ok && string(b) == good) {
+			(!ok && string(b) == validName) {
 			t.Fatalf("%s: %+v, %v", b, p, ok)
 		}
 	}

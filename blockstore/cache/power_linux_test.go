@@ -8,18 +8,18 @@ import (
 )
 
 func TestSyncedPiecesSurvivePowerCut(t *testing.T) {
-	r := newFixture(t, threePages)
+	f := newFixture(t, threePages)
 	s := span(1, 0, 7)
-	m := disktest.Attach(t, filepath.Dir(r.opts.Dir))
-	r.Hold(s.Extent)
-	r.addSpans(span(1, 0, 3))
-	must(t, r.ensureCached(s))
-	must(t, r.Sync(t.Context()))
+	machine := disktest.Attach(t, filepath.Dir(f.opts.Dir))
+	f.Hold(s.Extent)
+	f.addSpans(span(1, 0, 3))
+	must(t, f.ensureCached(s))
+	must(t, f.Sync(t.Context()))
 
-	m.CutPower(func() {})
-	r.restart(threePages)
+	machine.CutPower(func() {})
+	f.restart(threePages)
 
-	if !r.readHits(s) {
+	if !f.readIsHit(s) {
 		t.Error("the blocks are lost")
 	}
 }

@@ -28,11 +28,11 @@ func randomPlaintext(blocks int) []byte {
 
 func newTestCipher(t testing.TB, k Key, n KeyNumber, id blockstore.ID) *ExtentCipher {
 	t.Helper()
-	x, err := k.ExtentCipher(n, id)
+	extentCipher, err := k.ExtentCipher(n, id)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return x
+	return extentCipher
 }
 
 // Every span of an extent can be decrypted from the runs around it, with both ciphers.
@@ -73,20 +73,20 @@ func TestForgeriesAreRefused(t *testing.T) {
 	half := len(sealed) / 2
 	s := blockstore.Span{Extent: id, Count: 16}
 
-	changed := bytes.Clone(sealed)
-	changed[half+5000-len(sealed)/2] ^= 1
+	tampered := bytes.Clone(sealed)
+	tampered[half+5000-len(sealed)/2] ^= 1
 
-	for name, c := range map[string]struct {
-		x    *ExtentCipher
-		data []byte
+	for name, tc := range map[string]struct {
+		cipher *ExtentCipher
+		data   []byte
 	}{
-		"changed":        {newTestCipher(t, k, 2, id), changed},
+		"changed":        {newTestCipher(t, k, 2, id), tampered},
 		"swapped":        {newTestCipher(t, k, 2, id), append(bytes.Clone(sealed[half:]), sealed[:half]...)},
 		"another extent": {newTestCipher(t, k, 2, blockstore.ID{2}), sealed},
 		"another cipher": {newTestCipher(t, k, 3, id), sealed},
 		"another key":    {newTestCipher(t, NewKey(), 2, id), sealed},
 	} {
-		if err := c.x.Open(make([]byte, s.Bytes()), s, c.data); fault.KindOf(err) != fault.Corrupt {
+		if err := tc.cipher.Open(make([]byte, s.Bytes()), s, tc.data); fault.KindOf(err) != fault.Corrupt {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -134,50 +134,51 @@ func TestChaChaIsChosenWithoutAESHardware(t *testing.T) {
 func TestKeyRingUsesNewestKeyAndReportsLoadErrors(t *testing.T) {
 	var mu sync.Mutex
 	keys := map[uint32]Key{}
-	fail := error(nil)
-	r := NewKeyRing(func() (map[uint32]Key, error) {
+	loadErr := error(nil)
+	ring := NewKeyRing(func() (map[uint32]Key, error) {
 		mu.Lock()
 		defer mu.Unlock()
-		out := map[uint32]Key{}
-		for g, k := range keys {
-			out[g] = k
+		loaded := map[uint32]Key{}
+		for generation, k := range keys {
+			loaded[generation] = k
 		}
-		return out, fail
+		return loaded, loadErr
 	})
 
-	if n, _, err := r.Current(); n != 0 || err != nil {
+	if n, _, err := ring.Current(); n != 0 || err != nil {
 		t.Fatalf("a cluster without keys: %d, %v", n, err)
 	}
 
-	add := func(g uint32) {
+	addKey := func(generation uint32) {
 		mu.Lock()
-		keys[g] = Key{byte(g)}
+		keys[generation] = Key{byte(generation)}
 		mu.Unlock()
-		r.Invalidate()
+		ring.Invalidate()
 	}
-	for g := uint32(1); g < 4; g++ {
-		add(g)
-		var all sync.WaitGroup
+	for generation := uint32(1); generation < 4; generation++ {
+		addKey(generation)
+		var wg sync.WaitGroup
 		for range 4 {
-			all.Go(func() {
-				if n, k, err := r.Current(); n.Generation() != g || k != (Key{byte(g)}) || err != nil {
-					t.Errorf("generation %d: number %d, %v", g, n, err)
+			wg.Go(func() {
+				if n, k, err := ring.Current(); n.Generation() != generation || k != (Key{byte(generation)}) ||
+					err != nil {
+					t.Errorf("generation %d: number %d, %v", generation, n, err)
 				}
 			})
 		}
-		all.Wait()
+		wg.Wait()
 	}
 
-	if k, err := r.Key(2); err != nil || k != (Key{1}) {
+	if k, err := ring.Key(2); err != nil || k != (Key{1}) {
 		t.Errorf("the first key: %v", err)
 	}
-	if _, err := r.Key(2 * 9); fault.KindOf(err) != fault.Refused {
+	if _, err := ring.Key(2 * 9); fault.KindOf(err) != fault.Refused {
 		t.Errorf("an unknown key: %v", err)
 	}
 
-	fail = errors.New("on purpose")
-	r.Invalidate()
-	if _, _, err := r.Current(); !errors.Is(err, fail) {
+	loadErr = errors.New("on purpose")
+	ring.Invalidate()
+	if _, _, err := ring.Current(); !errors.Is(err, loadErr) {
 		t.Errorf("keys that cannot be read: %v", err)
 	}
 

@@ -14,44 +14,45 @@ import (
 )
 
 func TestLocalCipherRoundTripsAndRefusesForgeries(t *testing.T) {
-	l, again := NewLocalCipher(Key{1}), NewLocalCipher(Key{1})
-	if off := l.Enabled() || (*LocalCipher)(nil).Enabled(); off {
+	local, restarted := NewLocalCipher(Key{1}), NewLocalCipher(Key{1})
+	if enabled := local.Enabled() || (*LocalCipher)(nil).Enabled(); enabled {
 		t.Error("records are encrypted before Begin")
 	}
 
-	l.Enable()
-	if !l.Enabled() {
+	local.Enable()
+	if !local.Enabled() {
 		t.Error("records are not encrypted after Begin")
 	}
 
 	plain, place := []byte("a name"), []byte("entry 7")
-	one := l.Seal([]byte("head"), plain, place)
-	if !bytes.HasPrefix(one, []byte("head")) || len(one) != 4+len(plain)+LocalOverhead || bytes.Contains(one, plain) {
-		t.Fatalf("sealed: %q", one)
+	sealed := local.Seal([]byte("head"), plain, place)
+	if !bytes.HasPrefix(sealed, []byte("head")) || len(sealed) != 4+len(plain)+LocalOverhead ||
+		bytes.Contains(sealed, plain) {
+		t.Fatalf("sealed: %q", sealed)
 	}
-	one = one[4:]
-	if two := l.Seal(nil, plain, place); bytes.Equal(one[:24], two[:24]) {
+	sealed = sealed[4:]
+	if second := local.Seal(nil, plain, place); bytes.Equal(sealed[:24], second[:24]) {
 		t.Error("a nonce was used twice")
 	}
 
-	if got, err := again.Open([]byte("x"), one, place); err != nil || string(got) != "xa name" {
+	if got, err := restarted.Open([]byte("x"), sealed, place); err != nil || string(got) != "xa name" {
 		t.Errorf("after a restart: %q, %v", got, err)
 	}
 
-	changed := bytes.Clone(one)
-	changed[30] ^= 1
-	for name, c := range map[string]struct {
-		l             *LocalCipher
+	tampered := bytes.Clone(sealed)
+	tampered[30] ^= 1
+	for name, tc := range map[string]struct {
+		cipher        *LocalCipher
 		sealed, place []byte
 		want          error
 	}{
-		"changed":      {l, changed, place, fault.Corrupt},
-		"moved":        {l, one, []byte("entry 8"), fault.Corrupt},
-		"short":        {l, one[:20], place, fault.Corrupt},
-		"another peer": {NewLocalCipher(Key{2}), one, place, fault.Corrupt},
-		"no key":       {nil, one, place, fault.Refused},
+		"changed":      {local, tampered, place, fault.Corrupt},
+		"moved":        {local, sealed, []byte("entry 8"), fault.Corrupt},
+		"short":        {local, sealed[:20], place, fault.Corrupt},
+		"another peer": {NewLocalCipher(Key{2}), sealed, place, fault.Corrupt},
+		"no key":       {nil, sealed, place, fault.Refused},
 	} {
-		if _, err := c.l.Open(nil, c.sealed, c.place); !errors.Is(err, c.want) {
+		if _, err := tc.cipher.Open(nil, tc.sealed, tc.place); !errors.Is(err, tc.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -93,7 +94,7 @@ func TestNoncesDifferAfterARestore(t *testing.T) {
 		cryptotest.SetGlobalRandom(t, 1)
 		restored := reflect.New(reflect.TypeFor[LocalCipher]())
 		restored.Elem().Set(reflect.ValueOf(running).Elem())
-		for began := time.Now().UnixNano(); time.Now().UnixNano() == began; { // a restore outlasts a tick of the clock
+		for start := time.Now().UnixNano(); time.Now().UnixNano() == start; { // a restore outlasts a tick of the clock
 		}
 
 		nonces[string(restored.Interface().(*LocalCipher).Seal(nil, []byte("a name"), nil)[:24])] = true

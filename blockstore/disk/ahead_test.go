@@ -15,25 +15,25 @@ func TestPreallocWriterGrowsFileRarelyAndTrims(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		var a PreallocWriter
+		var writer PreallocWriter
 		var want []byte
-		grown := 0
-		before := int64(0)
+		growths := 0
+		lastSize := int64(0)
 		for i := range 70 {
-			rec := bytes.Repeat([]byte{byte(i + 1)}, 4000)
-			if err := a.WriteAll(f, limit, int64(len(want)), rec[:1000], rec[1000:]); err != nil {
+			record := bytes.Repeat([]byte{byte(i + 1)}, 4000)
+			if err := writer.WriteAll(f, limit, int64(len(want)), record[:1000], record[1000:]); err != nil {
 				t.Fatal(err)
 			}
-			want = append(want, rec...)
+			want = append(want, record...)
 
 			size, err := f.Size()
 			if err != nil {
 				t.Fatal(err)
 			}
-			if size != before {
-				grown++
+			if size != lastSize {
+				growths++
 			}
-			before = size
+			lastSize = size
 			if size > limit || size < int64(len(want)) {
 				t.Fatalf("%d bytes after %d of at most %d", size, len(want), limit)
 			}
@@ -46,11 +46,11 @@ func TestPreallocWriterGrowsFileRarelyAndTrims(t *testing.T) {
 				t.Fatalf("after record %d the file is not the records and zeros", i)
 			}
 		}
-		if grown != 2 {
-			t.Errorf("the file grew %d times", grown)
+		if growths != 2 {
+			t.Errorf("the file grew %d times", growths)
 		}
 
-		if err := a.Trim(f, int64(len(want))); err != nil {
+		if err := writer.Trim(f, int64(len(want))); err != nil {
 			t.Fatal(err)
 		}
 		if size, _ := f.Size(); size != int64(len(want)) {

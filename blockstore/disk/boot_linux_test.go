@@ -19,22 +19,22 @@ func TestMountIDIsUnknownWithoutUniqueKernelID(t *testing.T) {
 	}
 	const basic = unix.STATX_BASIC_STATS
 
-	for name, b := range map[string]MountID{
+	for name, id := range map[string]MountID{
 		"Linux 5.8 to 6.7": idFromStatx(basic|unix.STATX_MNT_ID, 31, nil),
 		"before Linux 5.8": idFromStatx(basic, 0, nil),
 		"no answer":        idFromStatx(0, 0, unix.EIO),
 	} {
-		if b != UnknownMount || b.SameAs(b) {
-			t.Errorf("%s: %q", name, b)
+		if id != UnknownMount || id.SameAs(id) {
+			t.Errorf("%s: %q", name, id)
 		}
 	}
 
-	one := idFromStatx(basic|unix.STATX_MNT_ID_UNIQUE, 31, nil)
-	if one == UnknownMount || !one.SameAs(one) {
-		t.Errorf("a unique id gives %q", one)
+	unique := idFromStatx(basic|unix.STATX_MNT_ID_UNIQUE, 31, nil)
+	if unique == UnknownMount || !unique.SameAs(unique) {
+		t.Errorf("a unique id gives %q", unique)
 	}
-	if other := idFromStatx(basic|unix.STATX_MNT_ID_UNIQUE, 32, nil); other.SameAs(one) {
-		t.Errorf("two mounts are both %q", one)
+	if other := idFromStatx(basic|unix.STATX_MNT_ID_UNIQUE, 32, nil); other.SameAs(unique) {
+		t.Errorf("two mounts are both %q", unique)
 	}
 }
 
@@ -69,20 +69,20 @@ func TestPinnedMountIDChangesOnlyOnRemount(t *testing.T) {
 	if !idWithPin(pin).SameAs(first) {
 		t.Errorf("the pinned mount has not lasted: %q", first)
 	}
-	if b := idWithPin(MountPin{Mount: pin.Mount}); b != UnknownMount {
-		t.Errorf("an id without a token gives %q", b)
+	if id := idWithPin(MountPin{Mount: pin.Mount}); id != UnknownMount {
+		t.Errorf("an id without a token gives %q", id)
 	}
 
 	replug()
-	if b := idWithPin(pin); b != UnknownMount {
-		t.Errorf("a new mount under the old pin is %q", b)
+	if id := idWithPin(pin); id != UnknownMount {
+		t.Errorf("a new mount under the old pin is %q", id)
 	}
 
 	release()
 	replug() // the kernel may use the first id again
 	pin, release = PinMount(dir)
 	defer release()
-	if b := idWithPin(pin); b == UnknownMount || b.SameAs(first) {
-		t.Errorf("the first mount was %q, and a new one with a new pin is %q", first, b)
+	if id := idWithPin(pin); id == UnknownMount || id.SameAs(first) {
+		t.Errorf("the first mount was %q, and a new one with a new pin is %q", first, id)
 	}
 }

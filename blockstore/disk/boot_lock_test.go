@@ -10,9 +10,9 @@ import (
 func TestMountIDIsStableWhileLockIsHeld(t *testing.T) {
 	dir := t.TempDir()
 	pin, release := pinByLock(dir)
-	was := mountIDByLock(dir, &pin)
-	if !mountIDByLock(dir, &pin).SameAs(was) {
-		t.Fatalf("the boot %q has not lasted", was)
+	firstID := mountIDByLock(dir, &pin)
+	if !mountIDByLock(dir, &pin).SameAs(firstID) {
+		t.Fatalf("the boot %q has not lasted", firstID)
 	}
 	if mountIDByLock(dir, nil) != UnknownMount {
 		t.Error("a boot is known without a pin")
@@ -21,24 +21,24 @@ func TestMountIDIsStableWhileLockIsHeld(t *testing.T) {
 		t.Error("a boot is known outside the pin's file system")
 	}
 
-	files := t.TempDir() // the files as a disk has them that comes back
+	copyDir := t.TempDir() // the files as a disk has them that comes back
 	for name, text := range map[string]string{"LOCK": "", pinToken: pin.Token} {
-		if err := os.WriteFile(filepath.Join(files, name), []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(copyDir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got := mountIDByLock(dir, &MountPin{Dir: files, Token: pin.Token}); got != UnknownMount {
+	if got := mountIDByLock(dir, &MountPin{Dir: copyDir, Token: pin.Token}); got != UnknownMount {
 		t.Errorf("boot %q without the lock", got)
 	}
 
 	release()
-	if left, _ := os.ReadDir(dir); len(left) > 0 {
-		t.Errorf("%v is left", left)
+	if leftovers, _ := os.ReadDir(dir); len(leftovers) > 0 {
+		t.Errorf("%v is left", leftovers)
 	}
 
-	next, release := pinByLock(dir)
+	nextPin, release := pinByLock(dir)
 	defer release()
-	if mountIDByLock(dir, &pin).SameAs(was) || mountIDByLock(dir, &next).SameAs(was) {
+	if mountIDByLock(dir, &pin).SameAs(firstID) || mountIDByLock(dir, &nextPin).SameAs(firstID) {
 		t.Error("the boot has lasted under another holder of the lock")
 	}
 }
@@ -54,7 +54,7 @@ func TestMountIDIsKnownWithTrustedPin(t *testing.T) {
 
 	defer trustedPin.Store(trustedPin.Load())
 	TrustPin(pin)
-	if was := MountIDOf(dir); !MountIDOf(dir).SameAs(was) {
-		t.Errorf("the boot %q has not lasted", was)
+	if id := MountIDOf(dir); !MountIDOf(dir).SameAs(id) {
+		t.Errorf("the boot %q has not lasted", id)
 	}
 }

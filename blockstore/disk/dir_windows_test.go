@@ -82,8 +82,8 @@ func TestReadDoesNotWaitForAWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	const far = 1 << 20
-	if err := f.WriteAll(far, []byte("bytes")); err != nil {
+	const offset = 1 << 20
+	if err := f.WriteAll(offset, []byte("bytes")); err != nil {
 		t.Fatal(err)
 	}
 
@@ -94,7 +94,7 @@ func TestReadDoesNotWaitForAWrite(t *testing.T) {
 
 	b := make([]byte, 8)
 	err = raw.Write(func(uintptr) bool {
-		if n, err := f.ReadAt(b, far+1); string(b[:n]) != "ytes" || err != io.EOF {
+		if n, err := f.ReadAt(b, offset+1); string(b[:n]) != "ytes" || err != io.EOF {
 			t.Errorf("read %q, %v", b[:n], err)
 		}
 		return true

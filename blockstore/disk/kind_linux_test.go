@@ -96,9 +96,9 @@ func TestDiskKindIsDetectedFromSysfs(t *testing.T) {
 
 	s.addDrive(s.addPCIDevice("0000:00:1d.0/0000:05:00.0", "0x144d", "0x144d")+"/nvme/nvme0",
 		"nvme0n1", "0", "transport=pcie", samsung)
-	local := s.addPCIDevice("0000:00:1c.0/0000:06:00.0", "0x144d", "0x144d") + "/nvme/nvme1"
-	s.write(local, "transport=pcie", samsung)
-	s.addDrive("virtual/nvme-subsystem/nvme-subsys1", "nvme1n1", "0", samsung, "nvme1=->"+local)
+	localNVMe := s.addPCIDevice("0000:00:1c.0/0000:06:00.0", "0x144d", "0x144d") + "/nvme/nvme1"
+	s.write(localNVMe, "transport=pcie", samsung)
+	s.addDrive("virtual/nvme-subsystem/nvme-subsys1", "nvme1n1", "0", samsung, "nvme1=->"+localNVMe)
 	s.write("virtual/nvme-fabrics/ctl/nvme2", "transport=tcp", samsung)
 	s.addDrive("virtual/nvme-subsystem/nvme-subsys2", "nvme2n1", "0", samsung, "nvme2=->virtual/nvme-fabrics/ctl/nvme2")
 	s.addDrive(s.addPCIDevice("0000:00:03.0/0000:07:00.0", "0x10df", "0x10df")+"/nvme/nvme3",
@@ -117,7 +117,7 @@ func TestDiskKindIsDetectedFromSysfs(t *testing.T) {
 	s.addVirtualDevice("dm-2", "sdgp1")
 	s.write("../fs/btrfs/1a2b/devices", "sde=->"+s.devices["sde"], "sdb=->"+s.devices["sdb"])
 
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		device, what string
 		want         Kind
 	}{
@@ -149,8 +149,8 @@ func TestDiskKindIsDetectedFromSysfs(t *testing.T) {
 		{"md1", "a mirror of an SSD and a hard disk", KindMixed},
 		{"dm-2", "dm-crypt on USB", KindUSB},
 	} {
-		if got := kindAt(root, filepath.Join(root, "sys/devices", s.devices[c.device])); got != c.want {
-			t.Errorf("%s: %s, want %s", c.what, got, c.want)
+		if got := kindAt(root, filepath.Join(root, "sys/devices", s.devices[tc.device])); got != tc.want {
+			t.Errorf("%s: %s, want %s", tc.what, got, tc.want)
 		}
 	}
 	if got := kindAt(root, filepath.Join(root, "sys/devices/unplugged")); got != KindUnknown {

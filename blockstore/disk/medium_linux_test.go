@@ -36,7 +36,7 @@ func TestSerialNumbersAreReadFromSysfs(t *testing.T) {
 	} {
 		path := filepath.Join(root, name)
 		err := os.MkdirAll(filepath.Dir(path), 0o700)
-		if target, is := strings.CutPrefix(text, "-> "); is {
+		if target, isLink := strings.CutPrefix(text, "-> "); isLink {
 			err = errors.Join(err, os.Symlink(filepath.Join(root, target), path))
 		} else {
 			err = errors.Join(err, os.WriteFile(path, []byte(text), 0o600))
@@ -62,10 +62,10 @@ func TestSerialNumbersAreReadFromSysfs(t *testing.T) {
 
 func TestMediumIDCountsNewDevicesAcrossRestarts(t *testing.T) {
 	var known MediumID
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		name    string
 		devices []SerialNumbers
-		fresh   int
+		wantNew int
 	}{
 		{"the first look", []SerialNumbers{{USB: "box"}}, 0},
 		{"udev sees into the enclosure", []SerialNumbers{{ATA: "a", USB: "box"}}, 0},
@@ -77,10 +77,10 @@ func TestMediumIDCountsNewDevicesAcrossRestarts(t *testing.T) {
 		{"and back", []SerialNumbers{{Unit: "c"}, {Unit: "b"}}, 0},
 		{"a stick", []SerialNumbers{{USB: "stick"}}, 1},
 	} {
-		now := MediumID{Devices: c.devices}
-		if got := now.CountNewDevices(known); got != c.fresh {
-			t.Errorf("%s: %d new devices", c.name, got)
+		current := MediumID{Devices: tc.devices}
+		if got := current.CountNewDevices(known); got != tc.wantNew {
+			t.Errorf("%s: %d new devices", tc.name, got)
 		}
-		known = now.MergedWith(known)
+		known = current.MergedWith(known)
 	}
 }

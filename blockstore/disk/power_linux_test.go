@@ -27,11 +27,11 @@ func contentOrNone(path string) string {
 }
 
 func TestPowerCutLeavesTheOldFileOrTheNewOne(t *testing.T) {
-	m := disktest.Attach(t, t.TempDir())
-	dir := filepath.Join(m.Root(), "a", "b")
+	machine := disktest.Attach(t, t.TempDir())
+	dir := filepath.Join(machine.Root(), "a", "b")
 	requireAtomic := func(file, before, after string, change func() error) {
-		m.CutEverywhere(func() { must(t, change()) }, func(left string, done bool) {
-			if got := contentOrNone(filepath.Join(left, "a", "b", file)); got != after && (done || got != before) {
+		machine.CutEverywhere(func() { must(t, change()) }, func(crashDir string, done bool) {
+			if got := contentOrNone(filepath.Join(crashDir, "a", "b", file)); got != after && (done || got != before) {
 				t.Fatalf("%s is %q on its way from %q to %q; done: %v", file, got, before, after, done)
 			}
 		})
@@ -56,19 +56,19 @@ func TestPowerCutLeavesTheOldFileOrTheNewOne(t *testing.T) {
 }
 
 func TestNoRenameFollowsAFailedSync(t *testing.T) {
-	m := disktest.Attach(t, t.TempDir())
-	must(t, disk.Replace(m.Root(), "f", []byte("old")))
+	machine := disktest.Attach(t, t.TempDir())
+	must(t, disk.Replace(machine.Root(), "f", []byte("old")))
 
-	m.Before(func(c disk.Syscall) error {
+	machine.Before(func(c disk.Syscall) error {
 		if c.Op == disk.OpSync {
 			return syscall.EIO
 		}
 		return nil
 	})
 
-	err := disk.Replace(m.Root(), "f", []byte("new"))
-	names, _ := disk.Dir(m.Root()).Names()
-	if got := contentOrNone(m.Root() + "/f"); !errors.Is(err, syscall.EIO) || got != "old" || len(names) != 1 {
+	err := disk.Replace(machine.Root(), "f", []byte("new"))
+	names, _ := disk.Dir(machine.Root()).Names()
+	if got := contentOrNone(machine.Root() + "/f"); !errors.Is(err, syscall.EIO) || got != "old" || len(names) != 1 {
 		t.Errorf("%v; the file is %q among %v", err, got, names)
 	}
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // setMedium puts one disk of the fixture on a medium. The others have no serial.
-func (r *disksFixture) setMedium(path, serial, fileSystem string) {
-	r.options.Medium = func(dir string) disk.MediumID {
+func (fx *disksFixture) setMedium(path, serial, fileSystem string) {
+	fx.options.Medium = func(dir string) disk.MediumID {
 		switch {
 		case filepath.Dir(dir) != path:
 			return disk.MediumID{}
@@ -22,123 +22,123 @@ func (r *disksFixture) setMedium(path, serial, fileSystem string) {
 		}
 		return disk.MediumID{Devices: []disk.SerialNumbers{{Unit: serial}}, FileSystem: fileSystem}
 	}
-	r.Store.opts.Medium = r.options.Medium
+	fx.Store.opts.Medium = fx.options.Medium
 }
 
 // restartWithSerials starts the store with a disk on each of some devices in turn.
-func (r *disksFixture) restartWithSerials(path string, serials ...string) {
+func (fx *disksFixture) restartWithSerials(path string, serials ...string) {
 	for _, serial := range serials {
-		r.setMedium(path, serial, "")
-		r.reopen()
+		fx.setMedium(path, serial, "")
+		fx.reopen()
 	}
 }
 
-func (r *disksFixture) whileDiskBIsAway(fn func()) {
-	away := r.unmount(r.diskB)
-	r.pollAllDisks()
+func (fx *disksFixture) whileDiskBIsAway(fn func()) {
+	unmountedDir := fx.unmount(fx.diskB)
+	fx.pollAllDisks()
 	fn()
-	r.moveStoreFolder(away, r.diskB)
+	fx.moveStoreFolder(unmountedDir, fx.diskB)
 }
 
-func (r *disksFixture) whileClosed(fn func() error) {
-	must(r.t, errors.Join(r.Close(), fn()))
-	r.Store = nil
-	r.reopen()
+func (fx *disksFixture) whileClosed(fn func() error) {
+	must(fx.t, errors.Join(fx.Close(), fn()))
+	fx.Store = nil
+	fx.reopen()
 }
 
-func (r *disksFixture) addDiskB() {
-	_, err := r.Add(DiskSpec{r.diskB, diskLimit})
-	must(r.t, err)
+func (fx *disksFixture) addDiskB() {
+	_, err := fx.Add(DiskSpec{fx.diskB, diskLimit})
+	must(fx.t, err)
 }
 
 func TestScrubIsRequestedOnlyIfDiskMayHaveChanged(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
-	r.putExtents()
-	stateDirB, firstStateDir := r.stateDir(r.memberAt(r.diskB).id), r.stateDir(r.first.id)
-	fail := func() { r.loseDisk(r.openDiskOf(r.memberAt(r.diskB)), Failed, "a test") }
+	fx := newFixture(t)
+	fx.putExtents()
+	stateDirB, firstStateDir := fx.stateDir(fx.memberAt(fx.diskB).id), fx.stateDir(fx.first.id)
+	failDiskB := func() { fx.loseDisk(fx.openDiskOf(fx.memberAt(fx.diskB)), Failed, "a test") }
 
-	for _, c := range []struct {
-		name    string
-		changed bool
-		act     func()
+	for _, tc := range []struct {
+		name      string
+		wantScrub bool
+		act       func()
 	}{
-		{"a restart", false, r.reopen},
-		{"a new size", false, r.addDiskB},
-		{"a short absence", false, func() { r.whileDiskBIsAway(func() {}) }},
-		{"a late mount", false, func() { r.whileDiskBIsAway(r.reopen) }},
-		{"a long absence", true, func() { r.whileDiskBIsAway(func() { r.clockOffset.Add(int64(time.Hour)) }) }},
+		{"a restart", false, fx.reopen},
+		{"a new size", false, fx.addDiskB},
+		{"a short absence", false, func() { fx.whileDiskBIsAway(func() {}) }},
+		{"a late mount", false, func() { fx.whileDiskBIsAway(fx.reopen) }},
+		{"a long absence", true, func() { fx.whileDiskBIsAway(func() { fx.clockOffset.Add(int64(time.Hour)) }) }},
 		{"a failure", true, func() {
-			fail()
-			r.whileDiskBIsAway(func() {})
+			failDiskB()
+			fx.whileDiskBIsAway(func() {})
 		}},
 		{"a failure just before a stop", true, func() {
-			fail()
-			r.reopen()
+			failDiskB()
+			fx.reopen()
 		}},
 		{"added again", true, func() {
-			r.whileDiskBIsAway(func() {})
-			r.addDiskB()
+			fx.whileDiskBIsAway(func() {})
+			fx.addDiskB()
 		}},
 		{"removed and added", true, func() {
-			r.whileDiskBIsAway(func() { must(t, r.Remove(r.diskInfo(r.diskB).ID, true)) })
-			r.addDiskB()
+			fx.whileDiskBIsAway(func() { must(t, fx.Remove(fx.diskInfo(fx.diskB).ID, true)) })
+			fx.addDiskB()
 		}},
 		{"another stamp", true, func() {
-			r.whileClosed(func() error { return os.Remove(filepath.Join(stateDirB, stampFile)) })
+			fx.whileClosed(func() error { return os.Remove(filepath.Join(stateDirB, stampFile)) })
 		}},
 		{"a short segment", true, func() {
-			files, _ := filepath.Glob(filepath.Join(r.diskB, Folder, "*.seg"))
-			r.whileClosed(func() error { return os.Truncate(files[0], 50_000) })
+			files, _ := filepath.Glob(filepath.Join(fx.diskB, Folder, "*.seg"))
+			fx.whileClosed(func() error { return os.Truncate(files[0], 50_000) })
 		}},
 		{"an update", false, func() {
 			must(t, os.RemoveAll(filepath.Join(stateDirB, mediumFile)))
 			must(t, os.RemoveAll(firstStateDir))
-			r.restartWithSerials(r.diskB, "A")
+			fx.restartWithSerials(fx.diskB, "A")
 		}},
-		{"a hidden serial", false, func() { r.restartWithSerials(r.diskB, "", "A", "") }},
-		{"another serial", true, func() { r.restartWithSerials(r.diskB, "B") }},
-		{"a cloned data directory", true, func() { r.restartWithSerials(r.options.Data, "C", "D") }},
-		{"a restart after all that", false, r.reopen},
+		{"a hidden serial", false, func() { fx.restartWithSerials(fx.diskB, "", "A", "") }},
+		{"another serial", true, func() { fx.restartWithSerials(fx.diskB, "B") }},
+		{"a cloned data directory", true, func() { fx.restartWithSerials(fx.options.Data, "C", "D") }},
+		{"a restart after all that", false, fx.reopen},
 	} {
-		c.act()
-		r.pollAllDisks()
-		if !r.AllDisksInUse() || r.MayHaveChanged() != c.changed {
-			t.Fatalf("%s: changed is %v: %+v", c.name, r.MayHaveChanged(), r.Disks())
+		tc.act()
+		fx.pollAllDisks()
+		if !fx.AllDisksInUse() || fx.MayHaveChanged() != tc.wantScrub {
+			t.Fatalf("%s: changed is %v: %+v", tc.name, fx.MayHaveChanged(), fx.Disks())
 		}
 
-		must(t, r.OrderScrub(func() error { return nil }))
-		if r.MayHaveChanged() {
-			t.Fatalf("%s: a second scrub is wanted", c.name)
+		must(t, fx.OrderScrub(func() error { return nil }))
+		if fx.MayHaveChanged() {
+			t.Fatalf("%s: a second scrub is wanted", tc.name)
 		}
 	}
 }
 
 func TestEmptyDiskNeedsNoScrub(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
-	r.restartWithSerials(r.diskB, "A", "B")
-	if r.MayHaveChanged() {
+	fx := newFixture(t)
+	fx.restartWithSerials(fx.diskB, "A", "B")
+	if fx.MayHaveChanged() {
 		t.Error("a scrub is wanted")
 	}
 }
 
 func TestCopiedDiskStaysMissingUntilAdded(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
-	r.putExtents()
-	r.setMedium(r.diskB, "", "old")
-	r.reopen()
+	fx := newFixture(t)
+	fx.putExtents()
+	fx.setMedium(fx.diskB, "", "old")
+	fx.reopen()
 
-	for name, meanwhile := range map[string]func(){"while it runs": func() {}, "after a start": r.reopen} {
-		r.whileDiskBIsAway(meanwhile)
-		r.setMedium(r.diskB, "", name)
-		r.pollAllDisks()
-		if i := r.diskInfo(r.diskB); i.State != Missing ||
-			!strings.Contains(i.ProblemText(r.diskB), "dfsctl disk add") {
-			t.Fatalf("%s: %+v", name, i)
+	for name, meanwhile := range map[string]func(){"while it runs": func() {}, "after a start": fx.reopen} {
+		fx.whileDiskBIsAway(meanwhile)
+		fx.setMedium(fx.diskB, "", name)
+		fx.pollAllDisks()
+		if info := fx.diskInfo(fx.diskB); info.State != Missing ||
+			!strings.Contains(info.ProblemText(fx.diskB), "dfsctl disk add") {
+			t.Fatalf("%s: %+v", name, info)
 		}
-		r.addDiskB()
-		r.requireMissing(0)
+		fx.addDiskB()
+		fx.requireMissing(0)
 	}
 }

@@ -42,110 +42,114 @@ func must(t *testing.T, err error) {
 }
 
 func newFixture(t *testing.T) *disksFixture {
-	r := &disksFixture{t: t, diskB: t.TempDir(), diskC: t.TempDir()}
-	r.options = Options{
+	fx := &disksFixture{t: t, diskB: t.TempDir(), diskC: t.TempDir()}
+	fx.options = Options{
 		Data:     t.TempDir(),
 		Grace:    time.Hour,
-		Outdated: r.approveMissedDeletes,
-		First:    segment.Options{Owner: "me", Capacity: diskLimit, OnBad: func(blockstore.ID) { r.badReports.Add(1) }},
-		Free:     func(string) (int64, error) { return 1 << 40, nil },
-		Now:      func() time.Time { return time.Now().Add(time.Duration(r.clockOffset.Load())) },
+		Outdated: fx.approveMissedDeletes,
+		First: segment.Options{
+			Owner:    "me",
+			Capacity: diskLimit,
+			OnBad:    func(blockstore.ID) { fx.badReports.Add(1) },
+		},
+		Free: func(string) (int64, error) { return 1 << 40, nil },
+		Now:  func() time.Time { return time.Now().Add(time.Duration(fx.clockOffset.Load())) },
 	}
-	r.reopen()
-	t.Cleanup(func() { must(t, r.Close()) })
-	must(t, r.Apply([]DiskSpec{{r.diskB, diskLimit}, {r.diskC, diskLimit}}))
-	return r
+	fx.reopen()
+	t.Cleanup(func() { must(t, fx.Close()) })
+	must(t, fx.Apply([]DiskSpec{{fx.diskB, diskLimit}, {fx.diskC, diskLimit}}))
+	return fx
 }
 
-func (r *disksFixture) approveMissedDeletes(
+func (fx *disksFixture) approveMissedDeletes(
 	_ context.Context, all []blockstore.Span, drop func([]blockstore.Span) error,
 ) (bool, error) {
-	if r.stateIsStale.Load() {
+	if fx.stateIsStale.Load() {
 		return false, nil
 	}
 	return true, drop(all)
 }
 
-func (r *disksFixture) reopen() {
-	r.t.Helper()
-	if r.Store != nil {
-		must(r.t, r.Close())
+func (fx *disksFixture) reopen() {
+	fx.t.Helper()
+	if fx.Store != nil {
+		must(fx.t, fx.Close())
 	}
 	var err error
-	r.Store, err = Open(r.options)
-	must(r.t, err)
+	fx.Store, err = Open(fx.options)
+	must(fx.t, err)
 }
 
 // putExtents puts 60 more extents, plain and sealed, and syncs them.
-func (r *disksFixture) putExtents() {
-	r.t.Helper()
+func (fx *disksFixture) putExtents() {
+	fx.t.Helper()
 	for range 60 {
-		n := uint64(len(r.extents) + 1)
-		b := storetest.Extent(n, 20)
+		n := uint64(len(fx.extents) + 1)
+		extent := storetest.Extent(n, 20)
 		if n%2 == 0 {
-			b = storetest.Sealed(n, 20)
+			extent = storetest.Sealed(n, 20)
 		}
-		must(r.t, r.Put(r.t.Context(), b))
-		r.extents = append(r.extents, b)
+		must(fx.t, fx.Put(fx.t.Context(), extent))
+		fx.extents = append(fx.extents, extent)
 	}
-	must(r.t, r.Sync(r.t.Context()))
+	must(fx.t, fx.Sync(fx.t.Context()))
 }
 
-func wholeSpan(b blockstore.Extent) blockstore.Span {
-	return blockstore.Span{Extent: b.ID, Count: uint32(len(b.Sums))}
+func wholeSpan(extent blockstore.Extent) blockstore.Span {
+	return blockstore.Span{Extent: extent.ID, Count: uint32(len(extent.Sums))}
 }
 
 // missingExtents returns the extents that cannot be read.
-func (r *disksFixture) missingExtents() (list []blockstore.Extent) {
-	r.t.Helper()
-	for _, b := range r.extents {
-		p := make([]byte, len(b.Data))
-		switch err := r.Get(r.t.Context(), wholeSpan(b), p); {
+func (fx *disksFixture) missingExtents() (missing []blockstore.Extent) {
+	fx.t.Helper()
+	for _, extent := range fx.extents {
+		buf := make([]byte, len(extent.Data))
+		switch err := fx.Get(fx.t.Context(), wholeSpan(extent), buf); {
 		case errors.Is(err, fault.NotExist):
-			list = append(list, b)
-		case err != nil || !bytes.Equal(p, b.Data):
-			r.t.Errorf("extent %v has other bytes: %v", b.ID, err)
+			missing = append(missing, extent)
+		case err != nil || !bytes.Equal(buf, extent.Data):
+			fx.t.Errorf("extent %v has other bytes: %v", extent.ID, err)
 		}
 	}
-	return list
+	return missing
 }
 
-func (r *disksFixture) requireMissing(n int) {
-	r.t.Helper()
-	if got := len(r.missingExtents()); got != n {
-		r.t.Fatalf("%d extents are missing, want %d: %+v", got, n, r.Disks())
+func (fx *disksFixture) requireMissing(n int) {
+	fx.t.Helper()
+	if got := len(fx.missingExtents()); got != n {
+		fx.t.Fatalf("%d extents are missing, want %d: %+v", got, n, fx.Disks())
 	}
 }
 
-func (r *disksFixture) diskInfo(path string) DiskInfo {
-	r.t.Helper()
-	i, err := r.Find(path)
-	must(r.t, err)
-	return i
+func (fx *disksFixture) diskInfo(path string) DiskInfo {
+	fx.t.Helper()
+	info, err := fx.Find(path)
+	must(fx.t, err)
+	return info
 }
 
 // extentsOn returns the number of whole extents on a disk.
-func (r *disksFixture) extentsOn(path string) int {
-	return int(r.diskInfo(path).Stored / (20 * blockstore.Size))
+func (fx *disksFixture) extentsOn(path string) int {
+	return int(fx.diskInfo(path).Stored / (20 * blockstore.Size))
 }
 
-func (r *disksFixture) pollAllDisks() {
+func (fx *disksFixture) pollAllDisks() {
 	for range 2 {
-		for _, m := range r.Store.allMembers() {
-			r.pollDisk(m)
+		for _, m := range fx.Store.allMembers() {
+			fx.pollDisk(m)
 		}
 	}
 }
 
 // unmount leaves an empty directory at path. It returns where the store is now.
-func (r *disksFixture) unmount(path string) string {
-	away := r.t.TempDir()
-	r.moveStoreFolder(path, away)
-	return away
+func (fx *disksFixture) unmount(path string) string {
+	unmountedDir := fx.t.TempDir()
+	fx.moveStoreFolder(path, unmountedDir)
+	return unmountedDir
 }
 
-func (r *disksFixture) moveStoreFolder(from, to string) {
-	must(r.t, os.Rename(filepath.Join(from, Folder), filepath.Join(to, Folder)))
+func (fx *disksFixture) moveStoreFolder(from, to string) {
+	must(fx.t, os.Rename(filepath.Join(from, Folder), filepath.Join(to, Folder)))
 }
 
 func TestStoreMeetsContract(t *testing.T) {
@@ -165,168 +169,168 @@ func TestStoreMeetsContract(t *testing.T) {
 
 func TestMissingDiskLosesOnlyItsOwnExtents(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
-	r.putExtents()
-	share := r.extentsOn(r.diskB)
-	if share < 10 || share > 30 {
-		t.Fatalf("%d of 60 extents are on one of three equal disks", share)
+	fx := newFixture(t)
+	fx.putExtents()
+	extentsOnB := fx.extentsOn(fx.diskB)
+	if extentsOnB < 10 || extentsOnB > 30 {
+		t.Fatalf("%d of 60 extents are on one of three equal disks", extentsOnB)
 	}
 
-	_, before, _ := r.Measure()
-	away := r.unmount(r.diskB)
-	r.pollAllDisks()
-	r.requireMissing(share)
-	if _, now, _ := r.Measure(); now != before-diskLimit || r.Losses() != 1 || r.diskInfo(r.diskB).State != Missing ||
-		!r.IsAwaitingDisk() {
-		t.Errorf("capacity %d of %d, %d losses, %+v", now, before, r.Losses(), r.diskInfo(r.diskB))
+	_, capacityBefore, _ := fx.Measure()
+	unmountedDir := fx.unmount(fx.diskB)
+	fx.pollAllDisks()
+	fx.requireMissing(extentsOnB)
+	if _, capacity, _ := fx.Measure(); capacity != capacityBefore-diskLimit || fx.Losses() != 1 ||
+		fx.diskInfo(fx.diskB).State != Missing || !fx.IsAwaitingDisk() {
+		t.Errorf("capacity %d of %d, %d losses, %+v", capacity, capacityBefore, fx.Losses(), fx.diskInfo(fx.diskB))
 	}
 
-	r.putExtents()
-	r.reopen()
-	r.putExtents()
-	if _, err := r.Add(DiskSpec{r.diskB, diskLimit}); !errors.Is(err, fault.Conflict) {
+	fx.putExtents()
+	fx.reopen()
+	fx.putExtents()
+	if _, err := fx.Add(DiskSpec{fx.diskB, diskLimit}); !errors.Is(err, fault.Conflict) {
 		t.Errorf("adding the empty mount point: %v", err)
 	}
-	if left, _ := os.ReadDir(r.diskB); len(left) > 0 {
-		t.Errorf("the empty mount point has got %v", left)
+	if remaining, _ := os.ReadDir(fx.diskB); len(remaining) > 0 {
+		t.Errorf("the empty mount point has got %v", remaining)
 	}
 
-	r.clockOffset.Store(int64(time.Hour))
-	if r.IsAwaitingDisk() {
+	fx.clockOffset.Store(int64(time.Hour))
+	if fx.IsAwaitingDisk() {
 		t.Error("the disk is awaited after its grace time")
 	}
-	if left, err := r.Purge(t.Context()); err != nil || left == 0 {
+	if remaining, err := fx.Purge(t.Context()); err != nil || remaining == 0 {
 		t.Errorf("nothing is left to purge while a disk is away: %v", err)
 	}
 
-	r.moveStoreFolder(away, r.diskB)
-	r.pollAllDisks()
-	r.requireMissing(0)
+	fx.moveStoreFolder(unmountedDir, fx.diskB)
+	fx.pollAllDisks()
+	fx.requireMissing(0)
 }
 
 func TestReturnedDiskAppliesMissedDeletes(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
+	fx := newFixture(t)
 	ctx := t.Context()
-	r.putExtents()
-	away := r.unmount(r.diskB)
-	r.pollAllDisks()
+	fx.putExtents()
+	unmountedDir := fx.unmount(fx.diskB)
+	fx.pollAllDisks()
 
-	gone := r.missingExtents()
-	freed, again, elsewhere, twice := gone[0], gone[1], gone[2], gone[3]
-	must(t, r.Delete(ctx, wholeSpan(freed), wholeSpan(again), wholeSpan(elsewhere)))
-	must(t, r.Put(ctx, elsewhere, twice))
+	missing := fx.missingExtents()
+	deleted, putAgain, putElsewhere, duplicated := missing[0], missing[1], missing[2], missing[3]
+	must(t, fx.Delete(ctx, wholeSpan(deleted), wholeSpan(putAgain), wholeSpan(putElsewhere)))
+	must(t, fx.Put(ctx, putElsewhere, duplicated))
 
-	r.stateIsStale.Store(true)
-	r.moveStoreFolder(away, r.diskB)
-	r.pollAllDisks()
-	r.runMoves(ctx)
-	r.requireMissing(0) // it may be the last copy
+	fx.stateIsStale.Store(true)
+	fx.moveStoreFolder(unmountedDir, fx.diskB)
+	fx.pollAllDisks()
+	fx.runMoves(ctx)
+	fx.requireMissing(0) // it may be the last copy
 
-	must(t, r.Put(ctx, again))
-	if r.extentsOn(r.diskB) != len(gone)-2 { // another disk has two of them
-		t.Fatalf("the disk has %d of its %d extents", r.extentsOn(r.diskB), len(gone))
+	must(t, fx.Put(ctx, putAgain))
+	if fx.extentsOn(fx.diskB) != len(missing)-2 { // another disk has two of them
+		t.Fatalf("the disk has %d of its %d extents", fx.extentsOn(fx.diskB), len(missing))
 	}
 
-	r.reopen()
-	r.stateIsStale.Store(false)
-	if !r.runMoves(ctx) {
+	fx.reopen()
+	fx.stateIsStale.Store(false)
+	if !fx.runMoves(ctx) {
 		t.Error("work is left")
 	}
-	if left := r.missingExtents(); len(left) != 1 || left[0].ID != freed.ID {
-		t.Errorf("%d extents are missing, want the freed one", len(left))
+	if stillMissing := fx.missingExtents(); len(stillMissing) != 1 || stillMissing[0].ID != deleted.ID {
+		t.Errorf("%d extents are missing, want the freed one", len(stillMissing))
 	}
-	if live := r.Usage().Live; live != 59*20*blockstore.Size {
+	if live := fx.Usage().Live; live != 59*20*blockstore.Size {
 		t.Errorf("%d bytes are stored: some extent is there twice", live)
 	}
 }
 
 func TestSwappedClonedAndForeignDisksAreRecognized(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
-	other := t.TempDir()
-	r.putExtents()
+	fx := newFixture(t)
+	foreignDir := t.TempDir()
+	fx.putExtents()
 
-	b := r.diskInfo(r.diskB)
-	away := r.unmount(r.diskB)
-	r.moveStoreFolder(r.diskC, r.diskB)
-	r.moveStoreFolder(away, r.diskC)
-	r.pollAllDisks()
-	r.requireMissing(0)
-	if now := r.diskInfo(b.ID); now.Path != r.diskC {
-		t.Fatalf("after the swap: %+v", now)
+	extent := fx.diskInfo(fx.diskB)
+	unmountedDir := fx.unmount(fx.diskB)
+	fx.moveStoreFolder(fx.diskC, fx.diskB)
+	fx.moveStoreFolder(unmountedDir, fx.diskC)
+	fx.pollAllDisks()
+	fx.requireMissing(0)
+	if swapped := fx.diskInfo(extent.ID); swapped.Path != fx.diskC {
+		t.Fatalf("after the swap: %+v", swapped)
 	}
 
 	clone := t.TempDir()
-	must(t, os.CopyFS(clone, os.DirFS(r.diskB)))
-	if _, err := r.Add(DiskSpec{clone, diskLimit}); !errors.Is(err, fault.Conflict) {
+	must(t, os.CopyFS(clone, os.DirFS(fx.diskB)))
+	if _, err := fx.Add(DiskSpec{clone, diskLimit}); !errors.Is(err, fault.Conflict) {
 		t.Errorf("adding a clone: %v", err)
 	}
 
 	// The clone and the original each get extents that the other lacks. The original's stream is the longer one.
-	before := r.extentsOn(r.diskB)
-	r.putExtents()
-	r.putExtents()
-	onlyOriginal := r.extentsOn(r.diskB) - before
-	original := r.unmount(r.diskB)
-	r.moveStoreFolder(clone, r.diskB)
-	r.pollAllDisks()
-	r.requireMissing(onlyOriginal)
+	countBefore := fx.extentsOn(fx.diskB)
+	fx.putExtents()
+	fx.putExtents()
+	onlyOriginal := fx.extentsOn(fx.diskB) - countBefore
+	original := fx.unmount(fx.diskB)
+	fx.moveStoreFolder(clone, fx.diskB)
+	fx.pollAllDisks()
+	fx.requireMissing(onlyOriginal)
 
-	r.putExtents()
-	onlyClone := r.extentsOn(r.diskB) - before
-	r.unmount(r.diskB)
-	r.moveStoreFolder(original, r.diskB)
-	r.pollAllDisks()
-	r.requireMissing(onlyClone)
+	fx.putExtents()
+	onlyClone := fx.extentsOn(fx.diskB) - countBefore
+	fx.unmount(fx.diskB)
+	fx.moveStoreFolder(original, fx.diskB)
+	fx.pollAllDisks()
+	fx.requireMissing(onlyClone)
 
-	foreign, err := segment.Open(filepath.Join(other, Folder), segment.Options{Owner: "you"})
+	foreign, err := segment.Open(filepath.Join(foreignDir, Folder), segment.Options{Owner: "you"})
 	must(t, err)
 	must(t, foreign.Close())
-	if _, err := r.Add(DiskSpec{other, diskLimit}); !errors.Is(err, fault.Conflict) {
+	if _, err := fx.Add(DiskSpec{foreignDir, diskLimit}); !errors.Is(err, fault.Conflict) {
 		t.Errorf("adding another peer's disk: %v", err)
 	}
 
-	r.unmount(r.diskB)
-	r.moveStoreFolder(other, r.diskB)
-	r.pollAllDisks()
-	if i := r.diskInfo(r.diskB); i.State != Missing || !strings.Contains(i.Problem, "another peer") {
-		t.Errorf("%+v", i)
+	fx.unmount(fx.diskB)
+	fx.moveStoreFolder(foreignDir, fx.diskB)
+	fx.pollAllDisks()
+	if info := fx.diskInfo(fx.diskB); info.State != Missing || !strings.Contains(info.Problem, "another peer") {
+		t.Errorf("%+v", info)
 	}
 }
 
 func TestAddRefusesUnsuitableDirectories(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
-	file := filepath.Join(r.diskB, "file")
+	fx := newFixture(t)
+	file := filepath.Join(fx.diskB, "file")
 	must(t, os.WriteFile(file, nil, 0o600))
 
-	for at, want := range map[DiskSpec]fault.Kind{
-		{t.TempDir(), 0}:                         fault.Refused, // the same file system
-		{t.TempDir(), 1 << 50}:                   fault.Refused,
-		{filepath.Join(r.diskB, "x"), diskLimit}: fault.NotExist,
-		{file, diskLimit}:                        fault.Invalid,
-		{"relative", diskLimit}:                  fault.Invalid,
-		{r.diskB + "\x1b[2J", diskLimit}:         fault.Invalid,
+	for spec, want := range map[DiskSpec]fault.Kind{
+		{t.TempDir(), 0}:                          fault.Refused, // the same file system
+		{t.TempDir(), 1 << 50}:                    fault.Refused,
+		{filepath.Join(fx.diskB, "x"), diskLimit}: fault.NotExist,
+		{file, diskLimit}:                         fault.Invalid,
+		{"relative", diskLimit}:                   fault.Invalid,
+		{fx.diskB + "\x1b[2J", diskLimit}:         fault.Invalid,
 	} {
-		_, err := r.Add(at)
-		if checked := Check(r.options, []DiskSpec{at}); !errors.Is(err, want) || !errors.Is(checked, want) {
-			t.Errorf("%+v: %v and %v, want %v", at, err, checked, want)
+		_, err := fx.Add(spec)
+		if checkErr := Check(fx.options, []DiskSpec{spec}); !errors.Is(err, want) || !errors.Is(checkErr, want) {
+			t.Errorf("%+v: %v and %v, want %v", spec, err, checkErr, want)
 		}
 	}
 
-	if err := r.Remove(r.Disks()[0].ID, true); !errors.Is(err, fault.Refused) {
+	if err := fx.Remove(fx.Disks()[0].ID, true); !errors.Is(err, fault.Refused) {
 		t.Errorf("removing the data directory: %v", err)
 	}
 }
 
 func TestDisksOnOneFileSystemShareItsSpace(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
-	r.options.Free = func(string) (int64, error) { return diskLimit, nil }
-	r.options.First.Free = func() (int64, error) { return diskLimit, nil }
-	r.reopen()
-	if _, capacity, reserve := r.Measure(); capacity-reserve > diskLimit || capacity-reserve < diskLimit/2 {
+	fx := newFixture(t)
+	fx.options.Free = func(string) (int64, error) { return diskLimit, nil }
+	fx.options.First.Free = func() (int64, error) { return diskLimit, nil }
+	fx.reopen()
+	if _, capacity, reserve := fx.Measure(); capacity-reserve > diskLimit || capacity-reserve < diskLimit/2 {
 		t.Errorf("capacity %d, reserve %d, and %d are free", capacity, reserve, diskLimit)
 	}
 }
@@ -334,165 +338,166 @@ func TestDisksOnOneFileSystemShareItsSpace(t *testing.T) {
 // A failed disk returns its synced extents. A writer must notice that the others are gone.
 func TestFailedDiskStillServesSyncedExtents(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
+	fx := newFixture(t)
 	ctx := t.Context()
-	r.putExtents()
-	synced := r.extentsOn(r.diskB)
-	for n := uint64(100); r.extentsOn(r.diskB) == synced; n++ {
-		r.extents = append(r.extents, storetest.Extent(n, 20))
-		must(t, r.Put(ctx, r.extents[len(r.extents)-1]))
+	fx.putExtents()
+	synced := fx.extentsOn(fx.diskB)
+	for n := uint64(100); fx.extentsOn(fx.diskB) == synced; n++ {
+		fx.extents = append(fx.extents, storetest.Extent(n, 20))
+		must(t, fx.Put(ctx, fx.extents[len(fx.extents)-1]))
 	}
 
-	r.loseDisk(r.openDiskOf(r.memberAt(r.diskB)), Failed, syscall.EIO.Error())
-	must(t, r.Sync(ctx))
-	r.pollAllDisks()
-	r.requireMissing(1)
-	if r.Losses() != 1 || r.IsAwaitingDisk() || r.Failed() != nil ||
-		r.Usage().Live > int64(len(r.extents)-synced)*20*blockstore.Size {
-		t.Errorf("%d losses, %v: %+v", r.Losses(), r.Failed(), r.Disks())
+	fx.loseDisk(fx.openDiskOf(fx.memberAt(fx.diskB)), Failed, syscall.EIO.Error())
+	must(t, fx.Sync(ctx))
+	fx.pollAllDisks()
+	fx.requireMissing(1)
+	if fx.Losses() != 1 || fx.IsAwaitingDisk() || fx.Failed() != nil ||
+		fx.Usage().Live > int64(len(fx.extents)-synced)*20*blockstore.Size {
+		t.Errorf("%d losses, %v: %+v", fx.Losses(), fx.Failed(), fx.Disks())
 	}
 
-	for _, b := range r.extents {
-		must(t, r.Rescue(ctx, b.ID))
+	for _, extent := range fx.extents {
+		must(t, fx.Rescue(ctx, extent.ID))
 	}
 
-	must(t, r.Remove(r.diskInfo(r.diskB).ID, false))
-	r.requireMissing(1)
-	if used, err := segment.HasSegments(filepath.Join(r.diskB, Folder)); err != nil || !used {
+	must(t, fx.Remove(fx.diskInfo(fx.diskB).ID, false))
+	fx.requireMissing(1)
+	if hasSegments, err := segment.HasSegments(filepath.Join(fx.diskB, Folder)); err != nil || !hasSegments {
 		t.Errorf("the files of a disk that was given up are gone: %v", err)
 	}
 
-	_, err := r.Add(DiskSpec{r.diskB, diskLimit})
+	_, err := fx.Add(DiskSpec{fx.diskB, diskLimit})
 	must(t, err)
-	r.requireMissing(0)
+	fx.requireMissing(0)
 }
 
 func TestHungDiskIsMarkedMissing(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
-	d := r.openDiskOf(r.memberAt(r.diskB))
+	fx := newFixture(t)
+	d := fx.openDiskOf(fx.memberAt(fx.diskB))
 	release := make(chan struct{})
 	defer close(release)
-	wait := r.startUnlessLost(t.Context(), d, func() error { <-release; return nil })
+	wait := fx.startUnlessLost(t.Context(), d, func() error { <-release; return nil })
 	d.checkSeq.Add(1)
 
 	var hangs map[*diskWithOpenStore]hangState
 	for range loseAfterChecks + 1 {
-		if !r.AllDisksInUse() {
+		if !fx.AllDisksInUse() {
 			t.Fatal("it was lost too early")
 		}
-		hangs = r.loseHungDisks(hangs)
+		hangs = fx.loseHungDisks(hangs)
 	}
 
-	if i := r.diskInfo(r.diskB); i.State != Missing || r.diskInfo(r.diskC).State != OK {
-		t.Fatalf("%+v", r.Disks())
+	if info := fx.diskInfo(fx.diskB); info.State != Missing || fx.diskInfo(fx.diskC).State != OK {
+		t.Fatalf("%+v", fx.Disks())
 	}
 	must(t, wait())
 }
 
 func TestDiskRemovalMovesExtentsAcrossRestart(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
+	fx := newFixture(t)
 	ctx := t.Context()
-	r.putExtents()
+	fx.putExtents()
 
-	var partly []blockstore.Span
+	var partialSpans []blockstore.Span
 	for n := range uint64(12) {
-		b := storetest.Sealed(1000+n, 20)
-		must(t, r.Put(ctx, b))
-		partly = append(partly, blockstore.Span{Extent: b.ID, First: 3, Count: 14})
+		extent := storetest.Sealed(1000+n, 20)
+		must(t, fx.Put(ctx, extent))
+		partialSpans = append(partialSpans, blockstore.Span{Extent: extent.ID, First: 3, Count: 14})
 	}
-	must(t, r.Delete(ctx, partly...))
-	live := r.Usage().Live
+	must(t, fx.Delete(ctx, partialSpans...))
+	liveBytes := fx.Usage().Live
 
-	must(t, r.Remove(r.diskInfo(r.diskB).ID, false))
-	d := r.openDiskOf(r.memberAt(r.diskB))
+	must(t, fx.Remove(fx.diskInfo(fx.diskB).ID, false))
+	d := fx.openDiskOf(fx.memberAt(fx.diskB))
 	list, err := listPage(ctx, d.Store, blockstore.ID{})
 	must(t, err)
-	_, err = r.copyExtent(ctx, d, list[0].id, false) // the process ends before the old copy is deleted
+	_, err = fx.copyExtent(ctx, d, list[0].id, false) // the process ends before the old copy is deleted
 	must(t, err)
 
-	r.reopen()
-	if !r.runMoves(ctx) || r.Usage().Live != live {
-		t.Fatalf("%d of %d bytes: %+v", r.Usage().Live, live, r.Disks())
+	fx.reopen()
+	if !fx.runMoves(ctx) || fx.Usage().Live != liveBytes {
+		t.Fatalf("%d of %d bytes: %+v", fx.Usage().Live, liveBytes, fx.Disks())
 	}
 
-	r.reopen()
-	must(t, r.Apply([]DiskSpec{{r.diskB, diskLimit}, {r.diskC, diskLimit}}))
-	r.requireMissing(0)
-	if left, _ := os.ReadDir(r.diskB); len(left) > 0 || len(r.Disks()) != 2 {
-		t.Errorf("%v is left: %+v", left, r.Disks())
+	fx.reopen()
+	must(t, fx.Apply([]DiskSpec{{fx.diskB, diskLimit}, {fx.diskC, diskLimit}}))
+	fx.requireMissing(0)
+	if leftovers, _ := os.ReadDir(fx.diskB); len(leftovers) > 0 || len(fx.Disks()) != 2 {
+		t.Errorf("%v is left: %+v", leftovers, fx.Disks())
 	}
-	if note, blocks, err := r.OwnerOf(ctx, list[0].id); err != nil || blocks != 20 || note.Session != 3 {
+	if note, blocks, err := fx.OwnerOf(ctx, list[0].id); err != nil || blocks != 20 || note.Session != 3 {
 		t.Errorf("the note of a moved extent: %+v, %d blocks, %v", note, blocks, err)
 	}
 
-	r.options.First.Capacity = r.diskInfo(r.options.Data).Stored + 1<<17
-	r.reopen()
-	if err := r.Remove(r.diskInfo(r.diskC).ID, false); !errors.Is(err, fault.NoSpace) ||
-		r.diskInfo(r.diskC).State != OK {
+	fx.options.First.Capacity = fx.diskInfo(fx.options.Data).Stored + 1<<17
+	fx.reopen()
+	if err := fx.Remove(fx.diskInfo(fx.diskC).ID, false); !errors.Is(err, fault.NoSpace) ||
+		fx.diskInfo(fx.diskC).State != OK {
 		t.Errorf("without room: %v", err)
 	}
 }
 
 func TestRemovalWaitsForRottenExtent(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
+	fx := newFixture(t)
 	ctx := t.Context()
-	r.putExtents()
-	files, _ := filepath.Glob(filepath.Join(r.diskB, Folder, "*.seg"))
-	f, err := os.OpenFile(files[0], os.O_WRONLY, 0)
+	fx.putExtents()
+	files, _ := filepath.Glob(filepath.Join(fx.diskB, Folder, "*.seg"))
+	file, err := os.OpenFile(files[0], os.O_WRONLY, 0)
 	must(t, err)
-	_, err = f.WriteAt([]byte("rot"), 2000)
-	must(t, errors.Join(err, f.Close()))
+	_, err = file.WriteAt([]byte("rot"), 2000)
+	must(t, errors.Join(err, file.Close()))
 
-	id := r.diskInfo(r.diskB).ID
-	must(t, r.Remove(id, false))
-	if r.runMoves(ctx) || r.extentsOn(r.diskB) != 1 || r.badReports.Load() == 0 || r.diskInfo(r.diskB).Problem == "" {
-		t.Fatalf("%+v", r.Disks())
+	id := fx.diskInfo(fx.diskB).ID
+	must(t, fx.Remove(id, false))
+	if fx.runMoves(ctx) || fx.extentsOn(fx.diskB) != 1 || fx.badReports.Load() == 0 ||
+		fx.diskInfo(fx.diskB).Problem == "" {
+		t.Fatalf("%+v", fx.Disks())
 	}
 
-	must(t, r.Remove(id, true))
-	if !r.runMoves(ctx) || r.Usage().Live < (60*20-blockstore.RunBlocks)*blockstore.Size {
-		t.Errorf("%+v", r.Disks())
+	must(t, fx.Remove(id, true))
+	if !fx.runMoves(ctx) || fx.Usage().Live < (60*20-blockstore.RunBlocks)*blockstore.Size {
+		t.Errorf("%+v", fx.Disks())
 	}
 }
 
 // While data moves, no read misses an extent, and no delete is undone.
 func TestRemovalHidesNoExtentAndUndoesNoDelete(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
-	r.putExtents()
+	fx := newFixture(t)
+	fx.putExtents()
 
 	var toDelete []blockstore.Span
 	for n := range uint64(200) {
-		b := storetest.Extent(1000+n, 4)
-		must(t, r.Put(t.Context(), b))
-		toDelete = append(toDelete, wholeSpan(b))
+		extent := storetest.Extent(1000+n, 4)
+		must(t, fx.Put(t.Context(), extent))
+		toDelete = append(toDelete, wholeSpan(extent))
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var running, deleting sync.WaitGroup
-	running.Go(func() { _ = r.Run(ctx) })
+	running.Go(func() { _ = fx.Run(ctx) })
 	defer running.Wait()
 	defer cancel()
 
-	must(t, r.Remove(r.diskInfo(r.diskB).ID, false))
-	must(t, r.Remove(r.diskInfo(r.diskC).ID, false))
+	must(t, fx.Remove(fx.diskInfo(fx.diskB).ID, false))
+	must(t, fx.Remove(fx.diskInfo(fx.diskC).ID, false))
 	deleting.Go(func() {
 		for _, s := range toDelete {
-			if err := r.Delete(ctx, s); err != nil {
+			if err := fx.Delete(ctx, s); err != nil {
 				t.Error(err)
 			}
 		}
 	})
 
-	for len(r.Disks()) > 1 {
-		r.requireMissing(0)
+	for len(fx.Disks()) > 1 {
+		fx.requireMissing(0)
 		time.Sleep(time.Millisecond) // leaves the processor to the mover
 	}
 	deleting.Wait()
-	if live := r.Usage().Live; live != 60*20*blockstore.Size {
+	if live := fx.Usage().Live; live != 60*20*blockstore.Size {
 		t.Errorf("%d bytes are stored", live)
 	}
 }

@@ -13,131 +13,131 @@ import (
 )
 
 // newPowerCutFixture returns a fixture with extents, and a function that cuts its power and starts it again.
-func newPowerCutFixture(t *testing.T) (r *disksFixture, cut func()) {
+func newPowerCutFixture(t *testing.T) (fx *disksFixture, cutPower func()) {
 	t.Parallel()
 	m := disktest.Attach(t, filepath.Dir(t.TempDir()))
-	r = newFixture(t)
-	r.putExtents()
-	return r, func() {
-		m.CutPower(func() { must(t, r.Close()) })
-		r.Store = nil
-		r.reopen()
+	fx = newFixture(t)
+	fx.putExtents()
+	return fx, func() {
+		m.CutPower(func() { must(t, fx.Close()) })
+		fx.Store = nil
+		fx.reopen()
 	}
 }
 
 func TestDiskRemovalSurvivesPowerCut(t *testing.T) {
-	r, cut := newPowerCutFixture(t)
-	must(t, r.Remove(r.diskInfo(r.diskB).ID, false))
-	r.runMoves(t.Context())
+	fx, cutPower := newPowerCutFixture(t)
+	must(t, fx.Remove(fx.diskInfo(fx.diskB).ID, false))
+	fx.runMoves(t.Context())
 
-	cut()
-	if left, _ := os.ReadDir(r.diskB); len(left) > 0 || len(r.Disks()) != 2 {
-		t.Errorf("the disk has %v: %+v", left, r.Disks())
+	cutPower()
+	if leftovers, _ := os.ReadDir(fx.diskB); len(leftovers) > 0 || len(fx.Disks()) != 2 {
+		t.Errorf("the disk has %v: %+v", leftovers, fx.Disks())
 	}
-	r.requireMissing(0)
+	fx.requireMissing(0)
 }
 
 func TestRescuedExtentsSurvivePowerCut(t *testing.T) {
-	r, cut := newPowerCutFixture(t)
-	r.loseDisk(r.openDiskOf(r.memberAt(r.diskB)), Failed, "a test")
-	for _, b := range r.extents {
-		must(t, r.Rescue(t.Context(), b.ID))
+	fx, cutPower := newPowerCutFixture(t)
+	fx.loseDisk(fx.openDiskOf(fx.memberAt(fx.diskB)), Failed, "a test")
+	for _, extent := range fx.extents {
+		must(t, fx.Rescue(t.Context(), extent.ID))
 	}
 
-	cut()
-	r.unmount(r.diskB)
-	r.pollAllDisks()
-	r.requireMissing(0)
+	cutPower()
+	fx.unmount(fx.diskB)
+	fx.pollAllDisks()
+	fx.requireMissing(0)
 }
 
 func TestEachKindOfSyncSurvivesPowerCut(t *testing.T) {
-	r, cut := newPowerCutFixture(t)
+	fx, cutPower := newPowerCutFixture(t)
 	cancelDeletes := func(s *Store, ctx context.Context) error {
-		return s.CancelDeletes(ctx, r.extents[len(r.extents)-1].ID)
+		return s.CancelDeletes(ctx, fx.extents[len(fx.extents)-1].ID)
 	}
 	for i, sync := range []func(*Store, context.Context) error{(*Store).SyncDeferred, cancelDeletes} {
-		r.extents = append(r.extents, storetest.Extent(uint64(100+i), 20))
-		must(t, r.Put(t.Context(), r.extents[len(r.extents)-1]))
-		must(t, sync(r.Store, t.Context()))
-		cut()
-		r.requireMissing(0)
+		fx.extents = append(fx.extents, storetest.Extent(uint64(100+i), 20))
+		must(t, fx.Put(t.Context(), fx.extents[len(fx.extents)-1]))
+		must(t, sync(fx.Store, t.Context()))
+		cutPower()
+		fx.requireMissing(0)
 	}
 }
 
 // With another stamp, the disk would pass for a clone, and all of it would be read for a new index.
 func TestIndexIsNotRebuiltAfterPowerCut(t *testing.T) {
-	r, cut := newPowerCutFixture(t)
-	r.reopen()
-	witness := filepath.Join(r.stateDir(r.memberAt(r.diskB).id), "index", "witness")
-	must(t, os.WriteFile(witness, nil, 0o600))
-	cut()
-	must(t, os.Remove(witness))
+	fx, cutPower := newPowerCutFixture(t)
+	fx.reopen()
+	markerFile := filepath.Join(fx.stateDir(fx.memberAt(fx.diskB).id), "index", "witness")
+	must(t, os.WriteFile(markerFile, nil, 0o600))
+	cutPower()
+	must(t, os.Remove(markerFile))
 }
 
 func TestMissedDeletesSurvivePowerCut(t *testing.T) {
-	r, cut := newPowerCutFixture(t)
+	fx, cutPower := newPowerCutFixture(t)
 	ctx := t.Context()
-	d := r.openDiskOf(r.memberAt(r.diskB))
+	d := fx.openDiskOf(fx.memberAt(fx.diskB))
 	list, err := listPage(ctx, d.Store, blockstore.ID{})
 	must(t, err)
 
-	r.loseDisk(d, Failed, "a test")
-	for _, b := range r.extents {
-		must(t, r.Delete(ctx, wholeSpan(b)))
+	fx.loseDisk(d, Failed, "a test")
+	for _, extent := range fx.extents {
+		must(t, fx.Delete(ctx, wholeSpan(extent)))
 	}
 
-	r.reopen()
-	must(t, r.CancelDeletes(ctx, list[0].id))
-	cut()
-	r.runMoves(ctx)
-	cut()
-	r.requireMissing(len(r.extents) - 1)
+	fx.reopen()
+	must(t, fx.CancelDeletes(ctx, list[0].id))
+	cutPower()
+	fx.runMoves(ctx)
+	cutPower()
+	fx.requireMissing(len(fx.extents) - 1)
 }
 
 // A start removes the legacyCanceledFile of an old version. The deletes that this file has canceled must not come back.
 func TestLegacyCanceledDeleteSurvivesPowerCut(t *testing.T) {
-	r, cut := newPowerCutFixture(t)
-	onB, dir := r.deleteAllWithoutDiskB()
-	must(t, r.memberAt(r.diskB).missedDeletes.withFile(disk.File.Sync))
+	fx, cutPower := newPowerCutFixture(t)
+	onB, dir := fx.deleteAllWithoutDiskB()
+	must(t, fx.memberAt(fx.diskB).missedDeletes.withFile(disk.File.Sync))
 	must(t, os.WriteFile(filepath.Join(dir, legacyCanceledFile), appendSpan(nil, blockstore.Span{Extent: onB[0].id}),
 		0o600))
 
-	r.reopen()
-	cut()
-	r.runMoves(t.Context())
-	r.requireMissing(len(r.extents) - 1)
+	fx.reopen()
+	cutPower()
+	fx.runMoves(t.Context())
+	fx.requireMissing(len(fx.extents) - 1)
 }
 
 // CancelDeletes cancels all missed deletes if their file is damaged.
 func TestCancelAmongDamagedDeletesSurvivesPowerCut(t *testing.T) {
-	r, cut := newPowerCutFixture(t)
-	onB, dir := r.deleteAllWithoutDiskB()
-	r.reopen()
-	rotMissedDelete(t, dir, len(onB)/2)
+	fx, cutPower := newPowerCutFixture(t)
+	onB, dir := fx.deleteAllWithoutDiskB()
+	fx.reopen()
+	corruptMissedDelete(t, dir, len(onB)/2)
 
-	must(t, r.CancelDeletes(t.Context(), onB[0].id))
-	cut()
-	r.runMoves(t.Context())
-	r.requireMissing(len(r.extents) - len(onB))
+	must(t, fx.CancelDeletes(t.Context(), onB[0].id))
+	cutPower()
+	fx.runMoves(t.Context())
+	fx.requireMissing(len(fx.extents) - len(onB))
 }
 
 func TestScrubRequestForNewMediumSurvivesPowerCut(t *testing.T) {
-	r, cut := newPowerCutFixture(t)
-	cut()
-	if r.MayHaveChanged() {
+	fx, cutPower := newPowerCutFixture(t)
+	cutPower()
+	if fx.MayHaveChanged() {
 		t.Fatal("a power cut alone asks for a scrub")
 	}
 
-	r.restartWithSerials(r.diskB, "A", "B")
-	err := r.OrderScrub(func() error { return os.ErrPermission })
-	cut()
-	if err == nil || !r.MayHaveChanged() {
+	fx.restartWithSerials(fx.diskB, "A", "B")
+	err := fx.OrderScrub(func() error { return os.ErrPermission })
+	cutPower()
+	if err == nil || !fx.MayHaveChanged() {
 		t.Fatalf("the scrub is forgotten: %v", err)
 	}
 
-	must(t, r.OrderScrub(func() error { return nil }))
-	cut()
-	if r.MayHaveChanged() {
+	must(t, fx.OrderScrub(func() error { return nil }))
+	cutPower()
+	if fx.MayHaveChanged() {
 		t.Error("the scrub begins again")
 	}
 }

@@ -12,54 +12,54 @@ import (
 
 func TestDiskIsAwaitedWhileItsIndexIsRebuilt(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
-	r.options.First.SegmentBytes = 1 << 16
-	r.reopen()
-	r.putExtents()
+	fx := newFixture(t)
+	fx.options.First.SegmentBytes = 1 << 16
+	fx.reopen()
+	fx.putExtents()
 
-	away := r.unmount(r.diskB)
-	r.pollAllDisks()
-	must(t, os.RemoveAll(filepath.Join(r.stateDir(r.memberAt(r.diskB).id), "index")))
-	r.clockOffset.Add(int64(r.options.Grace))
-	r.moveStoreFolder(away, r.diskB)
+	unmountedDir := fx.unmount(fx.diskB)
+	fx.pollAllDisks()
+	must(t, os.RemoveAll(filepath.Join(fx.stateDir(fx.memberAt(fx.diskB).id), "index")))
+	fx.clockOffset.Add(int64(fx.options.Grace))
+	fx.moveStoreFolder(unmountedDir, fx.diskB)
 
 	reports := 0
-	r.opened.Store(false) // so that the test hears of the progress
-	r.Store.opts.First.OnReplay = func(segment.ReplayProgress) bool {
-		if i := r.diskInfo(r.diskB); !r.IsAwaitingDisk() || r.AllDisksInUse() ||
-			!strings.Contains(i.ProblemText(r.diskB), "being rebuilt") {
-			t.Errorf("during the rebuild: awaited %t, %+v", r.IsAwaitingDisk(), i)
+	fx.opened.Store(false) // so that the test hears of the progress
+	fx.Store.opts.First.OnReplay = func(segment.ReplayProgress) bool {
+		if info := fx.diskInfo(fx.diskB); !fx.IsAwaitingDisk() || fx.AllDisksInUse() ||
+			!strings.Contains(info.ProblemText(fx.diskB), "being rebuilt") {
+			t.Errorf("during the rebuild: awaited %t, %+v", fx.IsAwaitingDisk(), info)
 		}
-		r.clockOffset.Add(int64(r.options.Grace + time.Second))
-		if r.IsAwaitingDisk() || r.diskInfo(r.diskB).Rebuilds {
+		fx.clockOffset.Add(int64(fx.options.Grace + time.Second))
+		if fx.IsAwaitingDisk() || fx.diskInfo(fx.diskB).Rebuilds {
 			t.Error("a rebuild that stands still is awaited beyond the grace time")
 		}
 		reports++
 		return reports > 1
 	}
 
-	r.pollDisk(r.memberAt(r.diskB))
-	if r.diskInfo(r.diskB).State != Missing {
-		t.Errorf("after a stopped rebuild: %+v", r.diskInfo(r.diskB))
+	fx.pollDisk(fx.memberAt(fx.diskB))
+	if fx.diskInfo(fx.diskB).State != Missing {
+		t.Errorf("after a stopped rebuild: %+v", fx.diskInfo(fx.diskB))
 	}
 
-	r.pollAllDisks()
-	r.requireMissing(0)
-	if reports < 2 || !r.AllDisksInUse() {
-		t.Errorf("%d reports, %+v", reports, r.Disks())
+	fx.pollAllDisks()
+	fx.requireMissing(0)
+	if reports < 2 || !fx.AllDisksInUse() {
+		t.Errorf("%d reports, %+v", reports, fx.Disks())
 	}
 }
 
 func TestRebuildDoesNotDelayTheRepairOfAnotherDisk(t *testing.T) {
 	t.Parallel()
-	r := newFixture(t)
-	r.unmount(r.diskB)
-	r.unmount(r.diskC)
-	r.pollAllDisks()
+	fx := newFixture(t)
+	fx.unmount(fx.diskB)
+	fx.unmount(fx.diskC)
+	fx.pollAllDisks()
 
-	r.clockOffset.Add(int64(r.options.Grace))
-	r.onReplay(r.memberAt(r.diskB), segment.ReplayProgress{})
-	if r.IsAwaitingDisk() {
+	fx.clockOffset.Add(int64(fx.options.Grace))
+	fx.onReplay(fx.memberAt(fx.diskB), segment.ReplayProgress{})
+	if fx.IsAwaitingDisk() {
 		t.Error("a missing disk is awaited beyond its grace time")
 	}
 }

@@ -20,38 +20,38 @@ type ssdFixture struct {
 }
 
 func newSSDFixture(t *testing.T, kind disk.Kind, setting func(b string) SSDSetting) *ssdFixture {
-	r := &ssdFixture{disksFixture: newFixture(t)}
-	must(t, r.Apply([]DiskSpec{{r.diskB, 16 << 20}, {r.diskC, diskLimit}}))
-	r.options.Kind = func(dir string) disk.Kind {
-		if filepath.Dir(dir) == r.diskB {
+	fx := &ssdFixture{disksFixture: newFixture(t)}
+	must(t, fx.Apply([]DiskSpec{{fx.diskB, 16 << 20}, {fx.diskC, diskLimit}}))
+	fx.options.Kind = func(dir string) disk.Kind {
+		if filepath.Dir(dir) == fx.diskB {
 			return kind
 		}
 		return disk.KindHardDisk
 	}
 	if setting != nil {
-		r.options.SSD = setting(r.diskB)
+		fx.options.SSD = setting(fx.diskB)
 	}
-	r.reopen()
-	return r
+	fx.reopen()
+	return fx
 }
 
 // putBatch stores one batch with extents of so many blocks, and returns how many of them b has got.
-func (r *ssdFixture) putBatch(blocks ...int) (onB int) {
-	r.t.Helper()
+func (fx *ssdFixture) putBatch(blocks ...int) (onB int) {
+	fx.t.Helper()
 	var batch []blockstore.Extent
 	for _, n := range blocks {
-		r.lastID++
-		batch = append(batch, storetest.Extent(r.lastID, n))
+		fx.lastID++
+		batch = append(batch, storetest.Extent(fx.lastID, n))
 	}
-	must(r.t, r.PutSynced(r.t.Context(), batch...))
-	r.extents = append(r.extents, batch...)
+	must(fx.t, fx.PutSynced(fx.t.Context(), batch...))
+	fx.extents = append(fx.extents, batch...)
 
 	for _, extent := range batch {
-		holders, err := r.disksHolding(r.t.Context(), extent.ID)
+		holders, err := fx.disksHolding(fx.t.Context(), extent.ID)
 		if err != nil || len(holders) != 1 {
-			r.t.Fatalf("%d disks have an extent: %v", len(holders), err)
+			fx.t.Fatalf("%d disks have an extent: %v", len(holders), err)
 		}
-		if holders[0].Path == r.diskB {
+		if holders[0].Path == fx.diskB {
 			onB++
 		}
 	}
@@ -59,54 +59,54 @@ func (r *ssdFixture) putBatch(blocks ...int) (onB int) {
 }
 
 // checkExtentsOnB puts ten batches, and checks how many extents of each b gets. One batch may go there by room.
-func (r *ssdFixture) checkExtentsOnB(what string, each int, blocks ...int) {
-	r.t.Helper()
+func (fx *ssdFixture) checkExtentsOnB(what string, wantPerBatch int, blocks ...int) {
+	fx.t.Helper()
 	onB := 0
 	for range 10 {
-		onB += r.putBatch(blocks...)
+		onB += fx.putBatch(blocks...)
 	}
-	if onB < 10*each || onB > 10*each+len(blocks)-each {
-		r.t.Errorf("%s: the disk has got %d extents, want %d", what, onB, 10*each)
+	if onB < 10*wantPerBatch || onB > 10*wantPerBatch+len(blocks)-wantPerBatch {
+		fx.t.Errorf("%s: the disk has got %d extents, want %d", what, onB, 10*wantPerBatch)
 	}
 }
 
 func TestSmallExtentsPreferAnSSD(t *testing.T) {
-	r := newSSDFixture(t, disk.KindNVMe, nil)
-	r.checkExtentsOnB("the largest small extent", 1, smallBlocks)
-	r.checkExtentsOnB("one block more", 0, smallBlocks+1)
-	r.checkExtentsOnB("a batch that begins with a large extent", 2, smallBlocks+1, 1, 8)
+	fx := newSSDFixture(t, disk.KindNVMe, nil)
+	fx.checkExtentsOnB("the largest small extent", 1, smallBlocks)
+	fx.checkExtentsOnB("one block more", 0, smallBlocks+1)
+	fx.checkExtentsOnB("a batch that begins with a large extent", 2, smallBlocks+1, 1, 8)
 
-	ssd := r.openDiskOf(r.memberAt(r.diskB))
+	ssd := fx.openDiskOf(fx.memberAt(fx.diskB))
 	ssd.stalledChecks.Store(avoidAfterChecks)
-	r.checkExtentsOnB("while it does not answer", 0, 1)
+	fx.checkExtentsOnB("while it does not answer", 0, 1)
 	ssd.stalledChecks.Store(0)
 
 	repaired := storetest.Extent(1000, 8)
-	before := r.diskInfo(r.diskB).Stored
-	must(t, r.Mend(t.Context(), blockstore.RepairPatch{
+	before := fx.diskInfo(fx.diskB).Stored
+	must(t, fx.Mend(t.Context(), blockstore.RepairPatch{
 		ID:     repaired.ID,
 		Blocks: 8,
 		Set:    blockset.Set{{End: 8}},
 		Data:   repaired.Data,
 		Sums:   repaired.Sums,
 	}))
-	if r.diskInfo(r.diskB).Stored == before {
+	if fx.diskInfo(fx.diskB).Stored == before {
 		t.Error("a repaired extent went to a hard disk")
 	}
 
-	for r.diskInfo(r.diskB).Stored < 8<<20 {
-		if r.putBatch(smallBlocks) != 1 {
-			t.Fatalf("it is not preferred with %d bytes", r.diskInfo(r.diskB).Stored)
+	for fx.diskInfo(fx.diskB).Stored < 8<<20 {
+		if fx.putBatch(smallBlocks) != 1 {
+			t.Fatalf("it is not preferred with %d bytes", fx.diskInfo(fx.diskB).Stored)
 		}
 	}
-	r.checkExtentsOnB("once it is half full", 0, 1)
-	r.requireMissing(0)
+	fx.checkExtentsOnB("once it is half full", 0, 1)
+	fx.requireMissing(0)
 }
 
 func TestLostSSDIsNotPreferred(t *testing.T) {
-	r := newSSDFixture(t, disk.KindSATASSD, nil)
-	r.loseDisk(r.openDiskOf(r.memberAt(r.diskB)), Failed, "a test")
-	r.checkExtentsOnB("a failed disk", 0, 1)
+	fx := newSSDFixture(t, disk.KindSATASSD, nil)
+	fx.loseDisk(fx.openDiskOf(fx.memberAt(fx.diskB)), Failed, "a test")
+	fx.checkExtentsOnB("a failed disk", 0, 1)
 }
 
 func TestOtherDiskKindsCountAsSSDOnlyBySetting(t *testing.T) {
@@ -116,9 +116,9 @@ func TestOtherDiskKindsCountAsSSDOnlyBySetting(t *testing.T) {
 	newSSDFixture(t, disk.KindNVMe, func(string) SSDSetting { return SSDSetting{Off: true} }).
 		checkExtentsOnB("off", 0, 1)
 
-	r := newSSDFixture(t, disk.KindUSB, func(b string) SSDSetting { return SSDSetting{Dirs: []string{b}} })
-	r.checkExtentsOnB("named", 1, 1)
-	if b, c := r.diskInfo(r.diskB), r.diskInfo(r.diskC); b.Kind != disk.KindUSB || !b.SSD ||
+	fx := newSSDFixture(t, disk.KindUSB, func(b string) SSDSetting { return SSDSetting{Dirs: []string{b}} })
+	fx.checkExtentsOnB("named", 1, 1)
+	if b, c := fx.diskInfo(fx.diskB), fx.diskInfo(fx.diskC); b.Kind != disk.KindUSB || !b.SSD ||
 		c.Kind != disk.KindHardDisk || c.SSD {
 		t.Errorf("%+v, %+v", b, c)
 	}

@@ -15,52 +15,52 @@ import (
 // randomStripe returns random data shards and their parity.
 func randomStripe(t testing.TB, data, parity, size int) (*Code, [][]byte) {
 	t.Helper()
-	c, err := CodeFor(data, parity)
+	code, err := CodeFor(data, parity)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := rand.New(rand.NewPCG(1, uint64(size)))
+	rng := rand.New(rand.NewPCG(1, uint64(size)))
 	shards := make([][]byte, data+parity)
 	for i := range shards {
 		shards[i] = make([]byte, size)
 		for k := 0; i < data && k < size; k++ {
-			shards[i][k] = byte(r.Uint32())
+			shards[i][k] = byte(rng.Uint32())
 		}
 	}
-	if err := c.Encode(shards); err != nil {
+	if err := code.Encode(shards); err != nil {
 		t.Fatal(err)
 	}
-	return c, shards
+	return code, shards
 }
 
 // As long as no more shards are lost than there is parity, each one is rebuilt; a byte range of the others gives that
 // range.
 func TestRebuildWorksFromAnySufficientShards(t *testing.T) {
-	for _, s := range []shardCounts{{2, 1}, {3, 2}, {4, 2}, {8, 3}} {
-		c, shards := randomStripe(t, s.data, s.parity, 3*512)
+	for _, counts := range []shardCounts{{2, 1}, {3, 2}, {4, 2}, {8, 3}} {
+		code, shards := randomStripe(t, counts.data, counts.parity, 3*512)
 
-		for lost := range 1 << len(shards) {
-			left := make([][]byte, len(shards))
-			n := 0
+		for lostMask := range 1 << len(shards) {
+			surviving := make([][]byte, len(shards))
+			survivors := 0
 			for i := range shards {
-				if lost&(1<<i) == 0 {
-					left[i] = shards[i][512:1024]
-					n++
+				if lostMask&(1<<i) == 0 {
+					surviving[i] = shards[i][512:1024]
+					survivors++
 				}
 			}
 			for i := range shards {
-				if lost&(1<<i) == 0 {
+				if lostMask&(1<<i) == 0 {
 					continue
 				}
-				got, err := c.Rebuild(left, i)
-				if n < s.data {
+				got, err := code.Rebuild(surviving, i)
+				if survivors < counts.data {
 					if !errors.Is(err, fault.Invalid) {
-						t.Fatalf("%v: shard %d from %d others: %v", s, i, n, err)
+						t.Fatalf("%v: shard %d from %d others: %v", counts, i, survivors, err)
 					}
 				} else if err != nil || !bytes.Equal(got, shards[i][512:1024]) {
-					t.Fatalf("%v: shard %d without %b: %v", s, i, lost, err)
+					t.Fatalf("%v: shard %d without %b: %v", counts, i, lostMask, err)
 				}
-				if left[i] != nil {
+				if surviving[i] != nil {
 					t.Fatal("the caller's shards were changed")
 				}
 			}
@@ -94,15 +94,15 @@ func TestInvalidShardCountsAreRefused(t *testing.T) {
 // BenchmarkErasure also reports the rate of the bare library: the two must be close.
 func BenchmarkErasure(b *testing.B) {
 	const size = 1 << 20
-	for _, s := range []shardCounts{{2, 1}, {4, 2}, {8, 3}} {
-		c, shards := randomStripe(b, s.data, s.parity, size)
-		plain, err := reedsolomon.New(s.data, s.parity)
+	for _, counts := range []shardCounts{{2, 1}, {4, 2}, {8, 3}} {
+		code, shards := randomStripe(b, counts.data, counts.parity, size)
+		library, err := reedsolomon.New(counts.data, counts.parity)
 		if err != nil {
 			b.Fatal(err)
 		}
 		run := func(name string, fn func() error) {
-			b.Run(fmt.Sprintf("%s/%d+%d", name, s.data, s.parity), func(b *testing.B) {
-				b.SetBytes(int64(s.data) * size)
+			b.Run(fmt.Sprintf("%s/%d+%d", name, counts.data, counts.parity), func(b *testing.B) {
+				b.SetBytes(int64(counts.data) * size)
 				for b.Loop() {
 					if err := fn(); err != nil {
 						b.Fatal(err)
@@ -110,13 +110,13 @@ func BenchmarkErasure(b *testing.B) {
 				}
 			})
 		}
-		run("encode", func() error { return c.Encode(shards) })
-		run("encode-library", func() error { return plain.Encode(shards) })
-		left := append([][]byte{nil}, shards[1:]...)
-		run("rebuild", func() error { _, err := c.Rebuild(left, 0); return err })
+		run("encode", func() error { return code.Encode(shards) })
+		run("encode-library", func() error { return library.Encode(shards) })
+		surviving := append([][]byte{nil}, shards[1:]...)
+		run("rebuild", func() error { _, err := code.Rebuild(surviving, 0); return err })
 		run("rebuild-library", func() error {
-			left[0] = nil
-			return plain.ReconstructData(left)
+			surviving[0] = nil
+			return library.ReconstructData(surviving)
 		})
 	}
 }

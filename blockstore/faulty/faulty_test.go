@@ -21,28 +21,28 @@ func TestRulesFailCorruptDropAndDelayCalls(t *testing.T) {
 	ctx := context.Background()
 	inner := mem.New()
 	s := faulty.New(inner)
-	b := storetest.Extent(1, 3)
-	span := blockstore.Span{Extent: b.ID, Count: 3}
-	p := make([]byte, len(b.Data))
-	broken := errors.New("broken")
+	extent := storetest.Extent(1, 3)
+	span := blockstore.Span{Extent: extent.ID, Count: 3}
+	buf := make([]byte, len(extent.Data))
+	injectedErr := errors.New("broken")
 
-	s.Set(faulty.Rule{Method: faulty.Put, From: 2, Count: 1, Err: broken})
-	for i, want := range []error{nil, broken, nil} {
-		if err := s.Put(ctx, b); !errors.Is(err, want) {
+	s.Set(faulty.Rule{Method: faulty.Put, From: 2, Count: 1, Err: injectedErr})
+	for i, want := range []error{nil, injectedErr, nil} {
+		if err := s.Put(ctx, extent); !errors.Is(err, want) {
 			t.Errorf("put %d: %v, want %v", i+1, err, want)
 		}
 	}
 
 	s.Set(faulty.Rule{Method: faulty.Get, Flip: 2})
-	if err := s.Get(ctx, span, p); err != nil || fault.KindOf(blockstore.Verify(p, b.Sums)) != fault.Corrupt {
-		t.Errorf("flip: %v, %v", err, blockstore.Verify(p, b.Sums))
+	if err := s.Get(ctx, span, buf); err != nil || fault.KindOf(blockstore.Verify(buf, extent.Sums)) != fault.Corrupt {
+		t.Errorf("flip: %v, %v", err, blockstore.Verify(buf, extent.Sums))
 	}
 
 	s.Set(faulty.Rule{Method: faulty.Delete, Drop: true})
 	if err := s.Delete(ctx, span); err != nil {
 		t.Error(err)
 	}
-	if err := s.Get(ctx, span, p); err != nil || !bytes.Equal(p, b.Data) {
+	if err := s.Get(ctx, span, buf); err != nil || !bytes.Equal(buf, extent.Data) {
 		t.Errorf("after a dropped delete: %v", err)
 	}
 
@@ -50,7 +50,7 @@ func TestRulesFailCorruptDropAndDelayCalls(t *testing.T) {
 	if err := s.Delete(ctx, span); fault.KindOf(err) != fault.Timeout {
 		t.Errorf("lost answer: %v", err)
 	}
-	if err := s.Get(ctx, span, p); fault.KindOf(err) != fault.NotExist {
+	if err := s.Get(ctx, span, buf); fault.KindOf(err) != fault.NotExist {
 		t.Errorf("after a delete whose answer was lost: %v", err)
 	}
 
@@ -64,9 +64,9 @@ func TestRulesFailCorruptDropAndDelayCalls(t *testing.T) {
 	}
 
 	s.Set(faulty.Rule{Method: faulty.Sync, Delay: make(chan struct{})})
-	ended, cancel := context.WithCancel(ctx)
+	canceledCtx, cancel := context.WithCancel(ctx)
 	cancel()
-	if err := s.Sync(ended); fault.KindOf(err) != fault.Timeout {
+	if err := s.Sync(canceledCtx); fault.KindOf(err) != fault.Timeout {
 		t.Errorf("delayed for ever: %v", err)
 	}
 	if n := s.Calls(faulty.Sync); n != 1 {

@@ -68,11 +68,11 @@ func TestGetFindsRot(t *testing.T) {
 	}
 
 	s.Rot(a.ID, 2)
-	p := make([]byte, 2*blockstore.Size)
-	if err := s.Get(ctx, blockstore.Span{Extent: a.ID, First: 2, Count: 2}, p); fault.KindOf(err) != fault.Corrupt {
+	buf := make([]byte, 2*blockstore.Size)
+	if err := s.Get(ctx, blockstore.Span{Extent: a.ID, First: 2, Count: 2}, buf); fault.KindOf(err) != fault.Corrupt {
 		t.Fatalf("%v, want corrupt", err)
 	}
-	if err := s.Get(ctx, blockstore.Span{Extent: a.ID, First: 0, Count: 2}, p); err != nil {
+	if err := s.Get(ctx, blockstore.Span{Extent: a.ID, First: 0, Count: 2}, buf); err != nil {
 		t.Fatal(err)
 	}
 }

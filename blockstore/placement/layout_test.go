@@ -53,30 +53,31 @@ func TestParseLayoutRefusesInvalidText(t *testing.T) {
 }
 
 func TestLayoutWithKeepsOtherSettings(t *testing.T) {
-	w, err := Layout{Copies: 3, Policy: LeastStored, UnitBlocks: 128, Zones: 2}.With("copies=2")
-	if want := (Layout{Copies: 2, Policy: LeastStored, UnitBlocks: 128, Zones: 2}); err != nil || w != want {
-		t.Errorf("%+v, %v", w, err)
+	layout, err := Layout{Copies: 3, Policy: LeastStored, UnitBlocks: 128, Zones: 2}.With("copies=2")
+	if want := (Layout{Copies: 2, Policy: LeastStored, UnitBlocks: 128, Zones: 2}); err != nil || layout != want {
+		t.Errorf("%+v, %v", layout, err)
 	}
-	w, err = w.With("ec=4+2")
-	if want := (Layout{Data: 4, Parity: 2, Policy: LeastStored, UnitBlocks: 128, Zones: 2}); err != nil || w != want {
-		t.Errorf("%+v, %v", w, err)
+	layout, err = layout.With("ec=4+2")
+	if want := (Layout{Data: 4, Parity: 2, Policy: LeastStored, UnitBlocks: 128, Zones: 2}); err != nil ||
+		layout != want {
+		t.Errorf("%+v, %v", layout, err)
 	}
-	w, err = w.With("copies=auto,zones=0")
-	if want := (Layout{Policy: LeastStored, UnitBlocks: 128}); err != nil || w != want {
-		t.Errorf("%+v, %v", w, err)
+	layout, err = layout.With("copies=auto,zones=0")
+	if want := (Layout{Policy: LeastStored, UnitBlocks: 128}); err != nil || layout != want {
+		t.Errorf("%+v, %v", layout, err)
 	}
 }
 
 func TestLayoutRoundTrip(t *testing.T) {
-	for _, w := range []Layout{
+	for _, layout := range []Layout{
 		{}, {Copies: 3}, {Policy: LowestLatency, UnitBlocks: 3}, {UnitBlocks: 2048, Zones: 4},
 		{Data: 4, Parity: 2, Policy: LeastStored},
 	} {
-		if got, err := ParseLayout(w.String()); err != nil || got != w {
-			t.Errorf("%q: %+v, %v", w, got, err)
+		if got, err := ParseLayout(layout.String()); err != nil || got != layout {
+			t.Errorf("%q: %+v, %v", layout, got, err)
 		}
-		if got, err := decodeLayout(w.Append(nil)); err != nil || got != w {
-			t.Errorf("%q: %+v, %v", w, got, err)
+		if got, err := decodeLayout(layout.Append(nil)); err != nil || got != layout {
+			t.Errorf("%q: %+v, %v", layout, got, err)
 		}
 	}
 	if got, err := decodeLayout(Layout{Policy: Balanced, UnitBlocks: 8192}.Append(nil)); err != nil ||
@@ -110,14 +111,14 @@ func FuzzLayout(f *testing.F) {
 	f.Add("copies=3,policy=least-stored,unit=64K,zones=2")
 	f.Add(string(Layout{Data: 4, Parity: 2}.Append(nil)))
 	f.Fuzz(func(t *testing.T, s string) {
-		if w, err := ParseLayout(s); err == nil {
-			if again, err := ParseLayout(w.String()); err != nil || again != w {
-				t.Errorf("%q reads back as %+v, %v", w, again, err)
+		if layout, err := ParseLayout(s); err == nil {
+			if decoded, err := ParseLayout(layout.String()); err != nil || decoded != layout {
+				t.Errorf("%q reads back as %+v, %v", layout, decoded, err)
 			}
 		}
-		if w, err := decodeLayout([]byte(s)); err == nil {
-			if again, err := decodeLayout(w.Append(nil)); err != nil || again != w {
-				t.Errorf("%+v reads back as %+v, %v", w, again, err)
+		if layout, err := decodeLayout([]byte(s)); err == nil {
+			if decoded, err := decodeLayout(layout.Append(nil)); err != nil || decoded != layout {
+				t.Errorf("%+v reads back as %+v, %v", layout, decoded, err)
 			}
 		}
 	})
@@ -126,25 +127,29 @@ func FuzzLayout(f *testing.F) {
 // The fast check of a stored layout agrees with the one by text.
 func TestIsValidAgreesWithCheckText(t *testing.T) {
 	rng := testenv.PCG(t, 5, 6)
-	small := func(n int) uint8 { return uint8(max(0, rng.IntN(n+4)-2)) }
+	randomCount := func(n int) uint8 { return uint8(max(0, rng.IntN(n+4)-2)) }
 	names := append([]PolicyName{"", "", "best"}, PolicyNames...)
-	sound := 0
+	validCount := 0
 	for range 20000 {
-		w := Layout{Copies: small(MaxCopies), Zones: small(MaxZones), Policy: names[rng.IntN(len(names))]}
-		if rng.IntN(2) == 0 {
-			w.Copies = 0
-			w.Data, w.Parity = small(MaxData), small(MaxParity)
+		layout := Layout{
+			Copies: randomCount(MaxCopies),
+			Zones:  randomCount(MaxZones),
+			Policy: names[rng.IntN(len(names))],
 		}
 		if rng.IntN(2) == 0 {
-			w.UnitBlocks = uint32(rng.IntN(blockstore.MaxBlocks + 3))
+			layout.Copies = 0
+			layout.Data, layout.Parity = randomCount(MaxData), randomCount(MaxParity)
 		}
-		if got, want := w.isValid(), w.checkText() == nil; got != want {
-			t.Fatalf("%+v: sound %v, by text %v", w, got, want)
+		if rng.IntN(2) == 0 {
+			layout.UnitBlocks = uint32(rng.IntN(blockstore.MaxBlocks + 3))
+		}
+		if got, want := layout.isValid(), layout.checkText() == nil; got != want {
+			t.Fatalf("%+v: sound %v, by text %v", layout, got, want)
 		} else if got {
-			sound++
+			validCount++
 		}
 	}
-	if sound == 0 {
+	if validCount == 0 {
 		t.Error("nothing was sound")
 	}
 }
@@ -152,12 +157,12 @@ func TestIsValidAgreesWithCheckText(t *testing.T) {
 // decodeLayout decodes b, which must contain nothing else.
 func decodeLayout(b []byte) (Layout, error) {
 	r := wire.NewReader(b)
-	w, err := ReadLayout(r)
+	layout, err := ReadLayout(r)
 	if err == nil {
 		err = r.Done()
 	}
 	if err != nil {
 		return Layout{}, err
 	}
-	return w, nil
+	return layout, nil
 }

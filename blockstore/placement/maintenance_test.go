@@ -9,7 +9,7 @@ import (
 
 // Peer 1 is the writer, the emptiest and the fastest, and in maintenance.
 func TestPeerInMaintenanceIsPickedOnlyForSafety(t *testing.T) {
-	peers := func(zone string) cluster.View {
+	viewWithZone := func(zone string) cluster.View {
 		v := viewOf(healthyPeer(1), healthyPeer(2), healthyPeer(3))
 		v.Peers[0].InMaintenance = true
 		v.Peers[0].Zone = zone
@@ -20,21 +20,21 @@ func TestPeerInMaintenanceIsPickedOnlyForSafety(t *testing.T) {
 
 	for _, c := range []struct {
 		name   string
-		v      cluster.View
+		view   cluster.View
 		copies int
-		gets   bool
+		picked bool
 	}{
-		{"the others are enough", peers(""), 2, false},
-		{"one copy", peers("garage"), 1, false},
-		{"a copy would be missing", peers(""), 3, true},
-		{"it is the only other zone", peers("garage"), 2, true},
-		{"the data can wait", ExcludeMaintenance(peers("garage")), 3, false},
+		{"the others are enough", viewWithZone(""), 2, false},
+		{"one copy", viewWithZone("garage"), 1, false},
+		{"a copy would be missing", viewWithZone(""), 3, true},
+		{"it is the only other zone", viewWithZone("garage"), 2, true},
+		{"the data can wait", ExcludeMaintenance(viewWithZone("garage")), 3, false},
 	} {
 		for _, name := range []PolicyName{Balanced, LeastStored, LowestLatency, LocalFirst} {
-			got, why, err := PolicyFor(name, seededRand(1)).Pick(c.v, c.copies, 8, nil)
-			if err != nil || slices.Contains(got, peerID(1)) != c.gets ||
-				(why[0].Filter == FilterMaintenance) == c.gets {
-				t.Errorf("%s, %s: %v, %+v, %v", c.name, name, got, why[0], err)
+			got, reasons, err := PolicyFor(name, seededRand(1)).Pick(c.view, c.copies, 8, nil)
+			if err != nil || slices.Contains(got, peerID(1)) != c.picked ||
+				(reasons[0].Filter == FilterMaintenance) == c.picked {
+				t.Errorf("%s, %s: %v, %+v, %v", c.name, name, got, reasons[0], err)
 			}
 		}
 	}

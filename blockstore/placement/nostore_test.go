@@ -16,18 +16,18 @@ func TestNoStoreMemberAffectsNoSpaceOrVerdict(t *testing.T) {
 		laptop.State = state
 		laptop.Seen = state
 		for _, storing := range [][]cluster.Peer{{server}, {server, second}} {
-			without, with := cluster.View{Peers: storing}, cluster.View{Peers: append(storing, laptop)}
+			viewWithout, viewWith := cluster.View{Peers: storing}, cluster.View{Peers: append(storing, laptop)}
 			var holders []cluster.PeerID
 			for _, p := range storing {
 				holders = append(holders, p.ID)
 			}
-			for _, w := range []Layout{{}, {Copies: 2}, {Copies: 2, Zones: 2}, {Data: 2, Parity: 1}} {
-				if got, want := SpaceOf(with, w), SpaceOf(without, w); got != want {
-					t.Errorf("%v, %v: the space is %+v, not %+v", state, w, got, want)
+			for _, layout := range []Layout{{}, {Copies: 2}, {Copies: 2, Zones: 2}, {Data: 2, Parity: 1}} {
+				if got, want := SpaceOf(viewWith, layout), SpaceOf(viewWithout, layout); got != want {
+					t.Errorf("%v, %v: the space is %+v, not %+v", state, layout, got, want)
 				}
-				got := RedundancyCheckerFor(with).Verdict(w.Goal(), append(holders, laptop.ID))
-				if want := RedundancyCheckerFor(without).Verdict(w.Goal(), holders); got != want {
-					t.Errorf("%v, %v: the verdict is %+v, not %+v", state, w, got, want)
+				got := RedundancyCheckerFor(viewWith).Verdict(layout.Goal(), append(holders, laptop.ID))
+				if want := RedundancyCheckerFor(viewWithout).Verdict(layout.Goal(), holders); got != want {
+					t.Errorf("%v, %v: the verdict is %+v, not %+v", state, layout, got, want)
 				}
 			}
 		}

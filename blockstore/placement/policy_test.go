@@ -60,18 +60,19 @@ func TestPickReportsWhyPeerIsFiltered(t *testing.T) {
 	} {
 		p := healthyPeer(1)
 		c.change(&p)
-		got, why, err := PolicyFor(Balanced, seededRand(1)).Pick(viewOf(p), 1, 8, nil)
-		if why[0].Filter != c.want {
-			t.Errorf("filter %q, want %q", why[0].Filter, c.want)
+		got, reasons, err := PolicyFor(Balanced, seededRand(1)).Pick(viewOf(p), 1, 8, nil)
+		if reasons[0].Filter != c.want {
+			t.Errorf("filter %q, want %q", reasons[0].Filter, c.want)
 		}
 		if (c.want == "") != (len(got) == 1) || (c.want != "") != errors.Is(err, fault.NoSpace) {
 			t.Errorf("%q: picked %v, error %v", c.want, got, err)
 		}
 	}
 
-	_, why, err := PolicyFor(Balanced, seededRand(1)).Pick(viewOf(healthyPeer(1)), 1, 8, []cluster.PeerID{peerID(1)})
-	if why[0].Filter != FilterAvoid || !errors.Is(err, fault.NoSpace) {
-		t.Error(why, err)
+	_, reasons, err := PolicyFor(Balanced, seededRand(1)).Pick(viewOf(healthyPeer(1)), 1, 8,
+		[]cluster.PeerID{peerID(1)})
+	if reasons[0].Filter != FilterAvoid || !errors.Is(err, fault.NoSpace) {
+		t.Error(reasons, err)
 	}
 }
 
@@ -134,7 +135,7 @@ func TestPickSpreadsOverRequestedZones(t *testing.T) {
 		peers = append(peers, p)
 	}
 
-	zones := func(picked []cluster.PeerID) int {
+	countZones := func(picked []cluster.PeerID) int {
 		seen := map[string]bool{}
 		for _, id := range picked {
 			v := viewOf(peers...)
@@ -147,7 +148,7 @@ func TestPickSpreadsOverRequestedZones(t *testing.T) {
 		for seed := range uint64(20) {
 			opts := Options{Name: LeastStored, Goal: RedundancyGoal{Zones: uint8(c.zones)}}
 			got := mustPick(t, New(opts, seededRand(seed)), viewOf(peers...), c.n)
-			if n := zones(got); n < c.want {
+			if n := countZones(got); n < c.want {
 				t.Fatalf("zones=%d: %d distinct, want %d", c.zones, n, c.want)
 			}
 		}
@@ -201,36 +202,37 @@ func TestPickAvoidsHostsOfExistingCopies(t *testing.T) {
 // than n, and returns as many as there are. The same seed gives the same choice, and the explanation agrees with it.
 func TestPickKeepsInvariantsInRandomViews(t *testing.T) {
 	for seed := range testenv.Seeds(t, 500) {
-		r := seededRand(seed)
+		rng := seededRand(seed)
 		var peers []cluster.Peer
-		for i := range 1 + r.IntN(8) {
+		for i := range 1 + rng.IntN(8) {
 			p := healthyPeer(i + 1)
-			p.Host, p.Zone = fmt.Sprint(r.IntN(4)), fmt.Sprint(r.IntN(3))
-			p.State, p.Seen = cluster.State(r.IntN(4)), []cluster.State{
+			p.Host, p.Zone = fmt.Sprint(rng.IntN(4)), fmt.Sprint(rng.IntN(3))
+			p.State, p.Seen = cluster.State(rng.IntN(4)), []cluster.State{
 				cluster.Alive, cluster.Alive, cluster.Suspect, cluster.Dead,
-			}[r.IntN(4)]
-			p.Stored = r.Int64N(110 * gib)
-			p.Errors = r.Float64() * 0.7
-			p.Latency = time.Duration(r.Int64N(int64(time.Second)))
+			}[rng.IntN(4)]
+			p.Stored = rng.Int64N(110 * gib)
+			p.Errors = rng.Float64() * 0.7
+			p.Latency = time.Duration(rng.Int64N(int64(time.Second)))
 			peers = append(peers, p)
 		}
 
-		v := viewOf(peers...)
-		n := 1 + r.IntN(4)
-		avoid := []cluster.PeerID{peerID(r.IntN(9))}
-		opts := Options{Name: PolicyNames[r.IntN(len(PolicyNames))], Goal: RedundancyGoal{Zones: uint8(r.IntN(4))}}
-		got, why, err := New(opts, seededRand(seed)).Pick(v, n, 8, avoid)
-		again, _, _ := New(opts, seededRand(seed)).Pick(v, n, 8, avoid)
-		if !slices.Equal(got, again) {
-			t.Fatalf("seed %d: %v then %v", seed, got, again)
+		view := viewOf(peers...)
+		n := 1 + rng.IntN(4)
+		avoid := []cluster.PeerID{peerID(rng.IntN(9))}
+		opts := Options{Name: PolicyNames[rng.IntN(len(PolicyNames))], Goal: RedundancyGoal{Zones: uint8(rng.IntN(4))}}
+		got, reasons, err := New(opts, seededRand(seed)).Pick(view, n, 8, avoid)
+		repeated, _, _ := New(opts, seededRand(seed)).Pick(view, n, 8, avoid)
+		if !slices.Equal(got, repeated) {
+			t.Fatalf("seed %d: %v then %v", seed, got, repeated)
 		}
 
 		eligible := 0
-		for i, w := range why {
-			if w.Peer != v.Peers[i].ID || w.Chosen != slices.Contains(got, w.Peer) || (w.Chosen && w.Filter != "") {
-				t.Fatalf("seed %d: %+v against %v", seed, w, got)
+		for i, reason := range reasons {
+			if reason.Peer != view.Peers[i].ID || reason.Chosen != slices.Contains(got, reason.Peer) ||
+				(reason.Chosen && reason.Filter != "") {
+				t.Fatalf("seed %d: %+v against %v", seed, reason, got)
 			}
-			if w.Filter == "" {
+			if reason.Filter == "" {
 				eligible++
 			}
 		}
@@ -334,16 +336,16 @@ func TestBalancedKeepsLocalCopyUntilPeerIsFuller(t *testing.T) {
 	balanced := PolicyFor(Balanced, seededRand(5))
 	for _, c := range []struct {
 		stored, inFlight int64
-		all              bool
+		allLocal         bool
 	}{{0, 0, true}, {0, 1 << 20, true}, {9 * gib, 0, true}, {11 * gib, 0, false}} {
-		if n := countLocalCopies(balanced, c.stored, c.inFlight); (n == 100) != c.all {
+		if n := countLocalCopies(balanced, c.stored, c.inFlight); (n == 100) != c.allLocal {
 			t.Errorf("with %d bytes more here and %d in flight, %d of 100 extents have a copy here",
 				c.stored, c.inFlight, n)
 		}
 	}
 
-	later := New(Options{Name: Balanced, Have: []cluster.PeerID{peerID(9)}}, seededRand(5))
-	if n := countLocalCopies(later, gib, 0); n == 100 {
+	repairPolicy := New(Options{Name: Balanced, Have: []cluster.PeerID{peerID(9)}}, seededRand(5))
+	if n := countLocalCopies(repairPolicy, gib, 0); n == 100 {
 		t.Error("every copy made by repair is here")
 	}
 }

@@ -16,14 +16,14 @@ func TestDriveSpaceFollowsCopiesAndPeerStates(t *testing.T) {
 		}
 		return p
 	}
-	away := func(p *cluster.Peer) { p.Seen = cluster.Dead }
-	draining := func(p *cluster.Peer) { p.State = cluster.Draining }
-	lost := func(p *cluster.Peer) {
+	markAway := func(p *cluster.Peer) { p.Seen = cluster.Dead }
+	markDraining := func(p *cluster.Peer) { p.State = cluster.Draining }
+	markLost := func(p *cluster.Peer) {
 		p.State = cluster.Lost
 		p.Seen = cluster.Dead
 	}
-	failed := func(p *cluster.Peer) { p.Trouble = "its block store has stopped" }
-	writing := func(p *cluster.Peer) {
+	markFailed := func(p *cluster.Peer) { p.Trouble = "its block store has stopped" }
+	markWriting := func(p *cluster.Peer) {
 		p.InFlight = 5
 		p.Reserve = 10
 	}
@@ -37,17 +37,21 @@ func TestDriveSpaceFollowsCopiesAndPeerStates(t *testing.T) {
 		{"one peer", []cluster.Peer{peer(100, 30)}, 1, 100, 70},
 		{"more copies than peers", []cluster.Peer{peer(100, 30)}, 3, 100, 70},
 		{"bytes that are stored twice count once", []cluster.Peer{peer(100, 30), peer(100, 30)}, 2, 100, 70},
-		{"what is on its way, and the reserve", []cluster.Peer{peer(100, 30, writing)}, 1, 85, 55},
+		{"what is on its way, and the reserve", []cluster.Peer{peer(100, 30, markWriting)}, 1, 85, 55},
 		{"two copies are on two peers", []cluster.Peer{peer(1000, 0), peer(10, 0)}, 2, 10, 10},
 		{"of three, the large one can have one of each", []cluster.Peer{peer(1000, 0), peer(10, 0), peer(20, 0)}, 2, 30,
 			30},
-		{"one that is away takes nothing", []cluster.Peer{peer(100, 0), peer(100, 0), peer(100, 0, away)}, 2, 100, 100},
-		{"the only other one is away: writes go on", []cluster.Peer{peer(100, 20), peer(100, 20, away)}, 2, 100, 80},
+		{"one that is away takes nothing",
+			[]cluster.Peer{peer(100, 0), peer(100, 0), peer(100, 0, markAway)}, 2, 100, 100},
+		{"the only other one is away: writes go on",
+			[]cluster.Peer{peer(100, 20), peer(100, 20, markAway)}, 2, 100, 80},
 		{"the only other one is full", []cluster.Peer{peer(100, 20), peer(20, 20)}, 2, 20, 0},
-		{"the disk of the only other one has failed", []cluster.Peer{peer(100, 20), peer(20, 20, failed)}, 2, 100, 80},
-		{"one is full and one is away", []cluster.Peer{peer(100, 20), peer(20, 20), peer(100, 0, away)}, 2, 100, 80},
-		{"one that leaves", []cluster.Peer{peer(100, 0), peer(100, 0), peer(100, 0, draining)}, 2, 100, 100},
-		{"one that is lost", []cluster.Peer{peer(100, 40), peer(100, 40), peer(100, 40, lost)}, 2, 100, 60},
+		{"the disk of the only other one has failed",
+			[]cluster.Peer{peer(100, 20), peer(20, 20, markFailed)}, 2, 100, 80},
+		{"one is full and one is away",
+			[]cluster.Peer{peer(100, 20), peer(20, 20), peer(100, 0, markAway)}, 2, 100, 80},
+		{"one that leaves", []cluster.Peer{peer(100, 0), peer(100, 0), peer(100, 0, markDraining)}, 2, 100, 100},
+		{"one that is lost", []cluster.Peer{peer(100, 40), peer(100, 40), peer(100, 40, markLost)}, 2, 100, 60},
 		{"all are full", []cluster.Peer{peer(100, 100), peer(100, 120)}, 2, 110, 0},
 	} {
 		s := spaceOf(cluster.View{Peers: c.peers}, Layout{Copies: c.copies}, 0)
@@ -60,7 +64,7 @@ func TestDriveSpaceFollowsCopiesAndPeerStates(t *testing.T) {
 // With parity, df counts stripes as long as the peers have room for them, and replicas otherwise. It offers only
 // the room for replicas, because all data begins so.
 func TestDriveSpaceCountsStripesWhileTheyFit(t *testing.T) {
-	peers := func(rooms ...int64) (list []cluster.Peer) {
+	peersWithRoom := func(rooms ...int64) (list []cluster.Peer) {
 		for _, room := range rooms {
 			list = append(list, cluster.Peer{Member: cluster.Member{Capacity: 30 + room}, Stored: 30})
 		}
@@ -72,11 +76,12 @@ func TestDriveSpaceCountsStripesWhileTheyFit(t *testing.T) {
 		peers       []cluster.Peer
 		total, free int64
 	}{
-		{"six equal peers", peers(90, 90, 90, 90, 90, 90), 120 + 360, 360},
-		{"two small ones get a shard of each stripe", peers(60, 60, 90, 90, 90, 90), 120 + 240, 240},
-		{"a seventh takes the shards that others have no room for", peers(30, 30, 90, 90, 90, 90, 90), 140 + 240, 240},
-		{"two are nearly full: more fits as replicas", peers(10, 10, 90, 90, 90, 90), 60 + 126, 126},
-		{"one is full: three replicas", peers(0, 90, 90, 90, 90, 90), 60 + 150, 150},
+		{"six equal peers", peersWithRoom(90, 90, 90, 90, 90, 90), 120 + 360, 360},
+		{"two small ones get a shard of each stripe", peersWithRoom(60, 60, 90, 90, 90, 90), 120 + 240, 240},
+		{"a seventh takes the shards that others have no room for",
+			peersWithRoom(30, 30, 90, 90, 90, 90, 90), 140 + 240, 240},
+		{"two are nearly full: more fits as replicas", peersWithRoom(10, 10, 90, 90, 90, 90), 60 + 126, 126},
+		{"one is full: three replicas", peersWithRoom(0, 90, 90, 90, 90, 90), 60 + 150, 150},
 	} {
 		v := cluster.View{Peers: c.peers}
 		s := spaceOf(v, Layout{Data: 4, Parity: 2}, 0)
@@ -89,23 +94,23 @@ func TestDriveSpaceCountsStripesWhileTheyFit(t *testing.T) {
 
 // The reference implementation places items one by one in the largest rooms.
 func TestBytesThatFitMatchesGreedyPlacement(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
-		rooms := make([]int64, 1+r.IntN(5))
+		rooms := make([]int64, 1+rng.IntN(5))
 		for i := range rooms {
-			rooms[i] = r.Int64N(20)
+			rooms[i] = rng.Int64N(20)
 		}
 
-		copies := 1 + r.IntN(len(rooms))
-		left := slices.Clone(rooms)
+		copies := 1 + rng.IntN(len(rooms))
+		remaining := slices.Clone(rooms)
 		want := int64(0)
 		for {
-			slices.SortFunc(left, func(a, b int64) int { return int(b - a) })
-			if left[copies-1] == 0 {
+			slices.SortFunc(remaining, func(a, b int64) int { return int(b - a) })
+			if remaining[copies-1] == 0 {
 				break
 			}
 			for i := range copies {
-				left[i]--
+				remaining[i]--
 			}
 			want++
 		}

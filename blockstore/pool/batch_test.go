@@ -43,50 +43,50 @@ type batchFixture struct {
 }
 
 func newBatchFixture(t *testing.T, generations uint32, holders ...int) *batchFixture {
-	r := &batchFixture{data: randomBlocks(100, 1)}
-	r.poolFixture = newFixture(3, 1, func(opts *Options) {
-		opts.Store = func(id cluster.PeerID) blockstore.Store { return &r.stores[slices.Index(r.ids, id)] }
+	fx := &batchFixture{data: randomBlocks(100, 1)}
+	fx.poolFixture = newFixture(3, 1, func(opts *Options) {
+		opts.Store = func(id cluster.PeerID) blockstore.Store { return &fx.stores[slices.Index(fx.ids, id)] }
 		opts.Keys = newKeyRing(generations)
 	})
-	for i := range r.stores {
-		r.stores[i].Store = mem.New()
+	for i := range fx.stores {
+		fx.stores[i].Store = mem.New()
 	}
 
-	pieces, err := r.Write(t.Context(), r.data, blockstore.ExtentOwner{}, placement.Layout{Copies: 3, UnitBlocks: 1})
+	pieces, err := fx.Write(t.Context(), fx.data, blockstore.ExtentOwner{}, placement.Layout{Copies: 3, UnitBlocks: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	r.got = make([]byte, len(r.data))
+	fx.got = make([]byte, len(fx.data))
 	for _, piece := range pieces {
 		piece.Location.Peers = nil
 		for _, i := range holders {
-			piece.Location.Peers = append(piece.Location.Peers, r.ids[i])
+			piece.Location.Peers = append(piece.Location.Peers, fx.ids[i])
 		}
-		r.reads = append(r.reads, SpanRead{piece.Span, piece.Location, r.got[piece.Off:][:blockstore.Size]})
+		fx.reads = append(fx.reads, SpanRead{piece.Span, piece.Location, fx.got[piece.Off:][:blockstore.Size]})
 	}
-	return r
+	return fx
 }
 
-func (r *batchFixture) extentID(block int) blockstore.ID { return r.reads[block].Span.Extent }
+func (fx *batchFixture) extentID(block int) blockstore.ID { return fx.reads[block].Span.Extent }
 
 // checkReadBatch reads the batch, and checks that it fills all blocks but the given ones.
-func (r *batchFixture) checkReadBatch(t *testing.T, unfilled ...int) {
+func (fx *batchFixture) checkReadBatch(t *testing.T, unfilled ...int) {
 	t.Helper()
-	for i, filled := range r.ReadBatch(t.Context(), r.reads) {
+	for i, filled := range fx.ReadBatch(t.Context(), fx.reads) {
 		if filled == slices.Contains(unfilled, i) {
 			t.Errorf("block %d is filled: %t", i, filled)
 		}
-		if filled && !bytes.Equal(r.reads[i].Dst, r.data[i*blockstore.Size:][:blockstore.Size]) {
+		if filled && !bytes.Equal(fx.reads[i].Dst, fx.data[i*blockstore.Size:][:blockstore.Size]) {
 			t.Errorf("block %d has other bytes", i)
 		}
 	}
 }
 
-func (r *batchFixture) checkBatchCounts(t *testing.T, want ...int32) {
+func (fx *batchFixture) checkBatchCounts(t *testing.T, want ...int32) {
 	t.Helper()
-	for i := range r.stores {
-		if got := r.stores[i].batches.Load(); got != want[i] {
+	for i := range fx.stores {
+		if got := fx.stores[i].batches.Load(); got != want[i] {
 			t.Errorf("peer %d got %d requests, want %d", i, got, want[i])
 		}
 	}
@@ -95,22 +95,22 @@ func (r *batchFixture) checkBatchCounts(t *testing.T, want ...int32) {
 func TestBatchReadsBadAndMissingBlocksFromOtherHolders(t *testing.T) {
 	for generations := range uint32(2) {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newBatchFixture(t, generations, 1, 0, 2)
-			r.checkReadBatch(t)
-			r.checkBatchCounts(t, 1, 0, 0)
+			fx := newBatchFixture(t, generations, 1, 0, 2)
+			fx.checkReadBatch(t)
+			fx.checkBatchCounts(t, 1, 0, 0)
 
-			r.stores[0].Rot(r.extentID(3), 0)
-			r.stores[0].Lose(r.extentID(4))
-			r.stores[1].Rot(r.extentID(4), 0)
-			for i := range r.stores {
-				r.stores[i].Lose(r.extentID(5))
+			fx.stores[0].Rot(fx.extentID(3), 0)
+			fx.stores[0].Lose(fx.extentID(4))
+			fx.stores[1].Rot(fx.extentID(4), 0)
+			for i := range fx.stores {
+				fx.stores[i].Lose(fx.extentID(5))
 			}
-			clear(r.got)
-			r.checkReadBatch(t, 5)
+			clear(fx.got)
+			fx.checkReadBatch(t, 5)
 
-			r.checkBatchCounts(t, 2, 1, 1)
+			fx.checkBatchCounts(t, 2, 1, 1)
 			want := fmt.Sprintf("[0 %[1]v 0 %[2]v 0 %[2]v 1 %[1]v 1 %[2]v 2 %[2]v]", fault.Corrupt, fault.NotExist)
-			if got := fmt.Sprint(r.badReports); got != want {
+			if got := fmt.Sprint(fx.badReports); got != want {
 				t.Errorf("reported %s, want %s", got, want)
 			}
 		})
@@ -118,20 +118,20 @@ func TestBatchReadsBadAndMissingBlocksFromOtherHolders(t *testing.T) {
 }
 
 func TestBatchRejectsReplicaWithForgedSums(t *testing.T) {
-	r := newBatchFixture(t, 1, 0, 1)
+	fx := newBatchFixture(t, 1, 0, 1)
 	forged := make([]byte, blockstore.SealedBytes(1))
-	r.stores[0].Lose(r.extentID(3))
-	err := r.stores[0].Put(t.Context(), blockstore.Extent{
-		ID:   r.extentID(3),
+	fx.stores[0].Lose(fx.extentID(3))
+	err := fx.stores[0].Put(t.Context(), blockstore.Extent{
+		ID:   fx.extentID(3),
 		Data: forged,
 		Sums: blockstore.SumsOf(forged, 1, true),
-		Key:  r.reads[3].Location.Key,
+		Key:  fx.reads[3].Location.Key,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	r.checkReadBatch(t)
+	fx.checkReadBatch(t)
 }
 
 func TestBatchTakesTheFirstOfTwoAnswers(t *testing.T) {
@@ -141,27 +141,27 @@ func TestBatchTakesTheFirstOfTwoAnswers(t *testing.T) {
 		{2 * hedgeDelayMin, hedgeDelayMin, 2 * hedgeDelayMin},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newBatchFixture(t, 1, 1, 2)
-			r.stores[1].delay = c.first
-			r.stores[2].delay = c.second
-			began := time.Now()
+			fx := newBatchFixture(t, 1, 1, 2)
+			fx.stores[1].delay = c.first
+			fx.stores[2].delay = c.second
+			start := time.Now()
 
-			r.checkReadBatch(t)
+			fx.checkReadBatch(t)
 
-			if took := time.Since(began); took != c.want {
+			if took := time.Since(start); took != c.want {
 				t.Errorf("%+v: the read took %v", c, took)
 			}
-			r.checkBatchCounts(t, 0, 1, 1)
+			fx.checkBatchCounts(t, 0, 1, 1)
 		})
 	}
 }
 
 func TestBatchSkipsSilentPeer(t *testing.T) {
-	r := newBatchFixture(t, 1, 1, 2)
-	r.reads[9].Location.Peers = r.ids[1:2]
-	r.silent.Store(true)
+	fx := newBatchFixture(t, 1, 1, 2)
+	fx.reads[9].Location.Peers = fx.ids[1:2]
+	fx.silent.Store(true)
 
-	r.checkReadBatch(t, 9)
+	fx.checkReadBatch(t, 9)
 
-	r.checkBatchCounts(t, 0, 0, 1)
+	fx.checkBatchCounts(t, 0, 0, 1)
 }

@@ -11,20 +11,20 @@ import (
 func BenchmarkWrite4MiB(b *testing.B) {
 	for name, unit := range map[string]uint32{"unit=4M": 0, "unit=512": 1} {
 		b.Run(name, func(b *testing.B) {
-			r := newFixture(5, 1)
+			fx := newFixture(5, 1)
 			data := randomBlocks(8192, 1)
 			b.SetBytes(int64(len(data)))
 			b.ReportAllocs()
 			for b.Loop() {
-				pieces, err := r.Write(b.Context(), data, blockstore.ExtentOwner{}, placement.Layout{UnitBlocks: unit})
+				pieces, err := fx.Write(b.Context(), data, blockstore.ExtentOwner{}, placement.Layout{UnitBlocks: unit})
 				if err != nil {
 					b.Fatal(err)
 				}
 				b.StopTimer()
-				for _, x := range pieces {
-					for _, peer := range x.Location.Peers {
-						delete(r.storeOf(peer).extents, x.Span.Extent)
-						delete(r.storeOf(peer).notes, x.Span.Extent)
+				for _, piece := range pieces {
+					for _, peer := range piece.Location.Peers {
+						delete(fx.storeOf(peer).extents, piece.Span.Extent)
+						delete(fx.storeOf(peer).notes, piece.Span.Extent)
 					}
 				}
 				b.StartTimer()

@@ -30,69 +30,69 @@ type chainFixture struct {
 }
 
 func newChainFixture(n int) *chainFixture {
-	m := &chainFixture{}
-	m.poolFixture = newFixture(n, 1, func(opts *Options) {
-		opts.Linked = func(cluster.PeerID) bool { return !m.oldVersions }
+	fx := &chainFixture{}
+	fx.poolFixture = newFixture(n, 1, func(opts *Options) {
+		opts.Linked = func(cluster.PeerID) bool { return !fx.oldVersions }
 		opts.Store = func(id cluster.PeerID) blockstore.Store {
-			return remote.New(peerEndpoint{m, 0}, id, remote.Options{OnStart: func(start uint64) {
-				m.RecordStart(id, start)
+			return remote.New(peerEndpoint{fx, 0}, id, remote.Options{OnStart: func(start uint64) {
+				fx.RecordStart(id, start)
 			}})
 		}
 	})
-	m.peers[0].NoStore = true
+	fx.peers[0].NoStore = true
 	for i := range n {
-		m.startPeer(i)
+		fx.startPeer(i)
 	}
-	return m
+	return fx
 }
 
 // startPeer starts or restarts a peer. A restart ends the requests in progress.
-func (m *chainFixture) startPeer(i int) {
-	direct := func(cluster.PeerID) bool { return !m.relayed }
-	h := remote.WithChains(remote.Handler(m.stores[i]), peerEndpoint{m, i}, direct)
+func (fx *chainFixture) startPeer(i int) {
+	isDirect := func(cluster.PeerID) bool { return !fx.relayed }
+	handler := remote.WithChains(remote.Handler(fx.stores[i]), peerEndpoint{fx, i}, isDirect)
 
-	life, stop := context.WithCancel(context.Background())
-	m.handlers[i].Store(peer.Handler(
+	peerCtx, stop := context.WithCancel(context.Background())
+	fx.handlers[i].Store(peer.Handler(
 		func(
 			ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
 		) (wire.Message, error) {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
-			defer context.AfterFunc(life, cancel)()
-			return h(ctx, from, kind, body)
+			defer context.AfterFunc(peerCtx, cancel)()
+			return handler(ctx, from, kind, body)
 		}))
 
-	if stop, m.stop[i] = m.stop[i], stop; stop != nil {
+	if stop, fx.stop[i] = fx.stop[i], stop; stop != nil {
 		stop()
 	}
 }
 
 // setRouteHook runs f before each request from one peer to another.
-func (m *chainFixture) setRouteHook(from, to int, f func(context.Context, string) error) {
-	m.beforeCall = func(ctx context.Context, a, b int, _ wire.UndecodedMessage) error {
-		if a == from && b == to {
-			return f(ctx, "call")
+func (fx *chainFixture) setRouteHook(from, to int, hook func(context.Context, string) error) {
+	fx.beforeCall = func(ctx context.Context, caller, callee int, _ wire.UndecodedMessage) error {
+		if caller == from && callee == to {
+			return hook(ctx, "call")
 		}
 		return nil
 	}
 }
 
 // writeOneMiB writes 1 MiB, and returns the peers that are listed for it.
-func (m *chainFixture) writeOneMiB(t *testing.T, copies uint8) (holders []int) {
+func (fx *chainFixture) writeOneMiB(t *testing.T, copies uint8) (holders []int) {
 	t.Helper()
 	data := randomBlocks(2048, 1)
-	x, err := m.WriteSynced(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: copies})
+	pieces, err := fx.WriteSynced(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: copies})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for _, id := range x[0].Location.Peers {
+	for _, id := range pieces[0].Location.Peers {
 		got := make([]byte, len(data))
-		err := m.storeOf(id).Get(t.Context(), x[0].Span, got)
-		if err != nil || !bytes.Equal(got, data) || m.storeOf(id).callCount("sync") == 0 {
+		err := fx.storeOf(id).Get(t.Context(), pieces[0].Span, got)
+		if err != nil || !bytes.Equal(got, data) || fx.storeOf(id).callCount("sync") == 0 {
 			t.Errorf("%v is listed without a synced replica: %v", id, err)
 		}
-		holders = append(holders, slices.Index(m.ids, id))
+		holders = append(holders, slices.Index(fx.ids, id))
 	}
 	slices.Sort(holders)
 	return holders
@@ -126,55 +126,55 @@ func (e peerEndpoint) Call(ctx context.Context, id cluster.PeerID, req, reply wi
 }
 
 func TestChainedWriteFallsBackToDirectPuts(t *testing.T) {
-	broken := failOp("call", fault.Unreachable)
-	all := []int{1, 2, 3}
+	failCall := failOp("call", fault.Unreachable)
+	allHolders := []int{1, 2, 3}
 	for name, c := range map[string]struct {
 		change  func(*chainFixture)
 		holders []int
 		sent    int64 // MiB, by the writer
 	}{
-		"all is well":   {func(*chainFixture) {}, all, 1},
-		"old versions":  {func(m *chainFixture) { m.oldVersions = true }, all, 3},
-		"only relays":   {func(m *chainFixture) { m.relayed = true }, all, 3},
-		"no route":      {func(m *chainFixture) { m.setRouteHook(2, 3, broken) }, all, 2},
-		"a route hangs": {func(m *chainFixture) { m.setRouteHook(1, 2, hangOp("call")) }, all, 3},
+		"all is well":   {func(*chainFixture) {}, allHolders, 1},
+		"old versions":  {func(fx *chainFixture) { fx.oldVersions = true }, allHolders, 3},
+		"only relays":   {func(fx *chainFixture) { fx.relayed = true }, allHolders, 3},
+		"no route":      {func(fx *chainFixture) { fx.setRouteHook(2, 3, failCall) }, allHolders, 2},
+		"a route hangs": {func(fx *chainFixture) { fx.setRouteHook(1, 2, hangOp("call")) }, allHolders, 3},
 		"a slow route": {
-			func(m *chainFixture) { m.setRouteHook(2, 3, delayWithProgress(time.Second)) }, all, 2,
+			func(fx *chainFixture) { fx.setRouteHook(2, 3, delayWithProgress(time.Second)) }, allHolders, 2,
 		},
-		"the first is dead":    {func(m *chainFixture) { m.setRouteHook(0, 1, broken) }, all[1:], 2},
-		"the first hangs":      {func(m *chainFixture) { m.setRouteHook(0, 1, hangOp("call")) }, all[1:], 2},
-		"the first disk hangs": {func(m *chainFixture) { m.stores[1].setHook(hangOp("put")) }, all[1:], 1},
+		"the first is dead":    {func(fx *chainFixture) { fx.setRouteHook(0, 1, failCall) }, allHolders[1:], 2},
+		"the first hangs":      {func(fx *chainFixture) { fx.setRouteHook(0, 1, hangOp("call")) }, allHolders[1:], 2},
+		"the first disk hangs": {func(fx *chainFixture) { fx.stores[1].setHook(hangOp("put")) }, allHolders[1:], 1},
 		"the last sync fails": {
-			func(m *chainFixture) { m.stores[3].setHook(failOp("sync", fault.ReadOnly)) }, all[:2], 2,
+			func(fx *chainFixture) { fx.stores[3].setHook(failOp("sync", fault.ReadOnly)) }, allHolders[:2], 2,
 		},
-		"one user": {func(m *chainFixture) { m.peers[1].Role = cluster.User }, all, 1},
-		"two users": {func(m *chainFixture) {
-			m.peers[1].Role, m.peers[2].Role = cluster.User, cluster.User
-		}, all, 2},
+		"one user": {func(fx *chainFixture) { fx.peers[1].Role = cluster.User }, allHolders, 1},
+		"two users": {func(fx *chainFixture) {
+			fx.peers[1].Role, fx.peers[2].Role = cluster.User, cluster.User
+		}, allHolders, 2},
 		"a holder restarts": {
-			func(m *chainFixture) { time.AfterFunc(25*time.Millisecond, func() { m.startPeer(2) }) }, all, 3,
+			func(fx *chainFixture) { time.AfterFunc(25*time.Millisecond, func() { fx.startPeer(2) }) }, allHolders, 3,
 		},
-		"a note is spoilt": {func(m *chainFixture) {
-			m.beforeCall = func(_ context.Context, from, _ int, body wire.UndecodedMessage) error {
+		"a note is spoilt": {func(fx *chainFixture) {
+			fx.beforeCall = func(_ context.Context, from, _ int, body wire.UndecodedMessage) error {
 				if from == 2 && len(body.Payload) < 16<<10 {
 					body.Payload[17] ^= 1
 				}
 				return nil
 			}
-		}, all, 2},
+		}, allHolders, 2},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			m := newChainFixture(4)
-			c.change(m)
-			if got := m.writeOneMiB(t, 3); !slices.Equal(got, c.holders) || m.sent[0].Load()>>20 != c.sent {
-				t.Errorf("%s: replicas on %v, and %d bytes sent", name, got, m.sent[0].Load())
+			fx := newChainFixture(4)
+			c.change(fx)
+			if got := fx.writeOneMiB(t, 3); !slices.Equal(got, c.holders) || fx.sent[0].Load()>>20 != c.sent {
+				t.Errorf("%s: replicas on %v, and %d bytes sent", name, got, fx.sent[0].Load())
 			}
 
 			for _, i := range c.holders {
-				if m.Stats(m.ids[i]).Errors > 0 {
+				if fx.Stats(fx.ids[i]).Errors > 0 {
 					t.Errorf("%s: peer %d is blamed", name, i)
 				}
-				if m.peers[i].Role != cluster.Admin && m.sent[i].Load() > 0 {
+				if fx.peers[i].Role != cluster.Admin && fx.sent[i].Load() > 0 {
 					t.Errorf("%s: a restricted peer has forwarded", name)
 				}
 			}
@@ -184,24 +184,24 @@ func TestChainedWriteFallsBackToDirectPuts(t *testing.T) {
 
 func TestFullHolderStillForwards(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := newChainFixture(4)
-		m.peers[3].Stored = 1 << 29
-		m.stores[1].setHook(failOp("put", fault.NoSpace))
-		if got := m.writeOneMiB(t, 2); !slices.Equal(got, []int{2, 3}) || m.sent[1].Load()>>20 != 1 {
-			t.Errorf("replicas on %v, and %d bytes forwarded", got, m.sent[1].Load())
+		fx := newChainFixture(4)
+		fx.peers[3].Stored = 1 << 29
+		fx.stores[1].setHook(failOp("put", fault.NoSpace))
+		if got := fx.writeOneMiB(t, 2); !slices.Equal(got, []int{2, 3}) || fx.sent[1].Load()>>20 != 1 {
+			t.Errorf("replicas on %v, and %d bytes forwarded", got, fx.sent[1].Load())
 		}
 	})
 }
 
 func TestRestartAfterForwardedPutIsNoticed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := newChainFixture(3)
-		before := m.RestartMark()
-		m.writeOneMiB(t, 2)
+		fx := newChainFixture(3)
+		mark := fx.RestartMark()
+		fx.writeOneMiB(t, 2)
 
-		m.startPeer(2)
-		err := m.Sync(t.Context(), m.ids[1:])
-		if err != nil || m.RestartedSince(m.ids[1], before) || !m.RestartedSince(m.ids[2], before) {
+		fx.startPeer(2)
+		err := fx.Sync(t.Context(), fx.ids[1:])
+		if err != nil || fx.RestartedSince(fx.ids[1], mark) || !fx.RestartedSince(fx.ids[2], mark) {
 			t.Error("the writer does not know which store has restarted:", err)
 		}
 	})
@@ -209,15 +209,15 @@ func TestRestartAfterForwardedPutIsNoticed(t *testing.T) {
 
 func TestRepeatedlyLateRouteBacksOff(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := newChainFixture(3)
-		m.setRouteHook(1, 2, delayOp("call", 50*time.Millisecond))
+		fx := newChainFixture(3)
+		fx.setRouteHook(1, 2, delayOp("call", 50*time.Millisecond))
 		for range 2 * consecutiveLateMax {
-			m.writeOneMiB(t, 2)
+			fx.writeOneMiB(t, 2)
 		}
 
 		time.Sleep(routeBackoffMax)
-		m.writeOneMiB(t, 2)
-		if n := m.sent[1].Load() >> 20; n != consecutiveLateMax+1 {
+		fx.writeOneMiB(t, 2)
+		if n := fx.sent[1].Load() >> 20; n != consecutiveLateMax+1 {
 			t.Errorf("%d puts were forwarded", n)
 		}
 	})
@@ -229,20 +229,20 @@ func TestSlowLinkIsUsedWhenNeeded(t *testing.T) {
 		used   bool
 	}{
 		"no need":          {func(*chainFixture) {}, false},
-		"another zone":     {func(m *chainFixture) { m.peers[1].Zone = "shed" }, true},
-		"another machine":  {func(m *chainFixture) { m.peers[2].Host = m.peers[3].Host }, true},
-		"most of the room": {func(m *chainFixture) { m.peers[1].Capacity *= 2 }, true},
-		"fast again":       {func(m *chainFixture) { m.beforeCall = nil; time.Sleep(2 * probeTTL) }, true},
+		"another zone":     {func(fx *chainFixture) { fx.peers[1].Zone = "shed" }, true},
+		"another machine":  {func(fx *chainFixture) { fx.peers[2].Host = fx.peers[3].Host }, true},
+		"most of the room": {func(fx *chainFixture) { fx.peers[1].Capacity *= 2 }, true},
+		"fast again":       {func(fx *chainFixture) { fx.beforeCall = nil; time.Sleep(2 * probeTTL) }, true},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			m := newChainFixture(4)
-			m.peers[2].Stored, m.peers[3].Stored = 400<<20, 400<<20
-			m.setRouteHook(0, 1, delayWithProgress(3*time.Second))
-			m.writeOneMiB(t, 2)
+			fx := newChainFixture(4)
+			fx.peers[2].Stored, fx.peers[3].Stored = 400<<20, 400<<20
+			fx.setRouteHook(0, 1, delayWithProgress(3*time.Second))
+			fx.writeOneMiB(t, 2)
 			synctest.Wait()
 
-			c.change(m)
-			if got := m.writeOneMiB(t, 2); len(got) != 2 || slices.Contains(got, 1) != c.used {
+			c.change(fx)
+			if got := fx.writeOneMiB(t, 2); len(got) != 2 || slices.Contains(got, 1) != c.used {
 				t.Errorf("%s: replicas on %v", name, got)
 			}
 		})

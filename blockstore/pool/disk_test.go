@@ -24,16 +24,16 @@ func TestWritesSurviveDiskFaultsOnOneOfThreePeers(t *testing.T) {
 	first := int64(0)
 	stride := testenv.ByTier[int64](4, 1, 1)
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
-		for _, forGood := range []bool{false, true} {
+		for _, permanent := range []bool{false, true} {
 			calls := runWithDiskFault(t, 1<<30, errno, false) // without any fault
 			if calls < 40 {
 				t.Errorf("only %d calls", calls)
 			}
 			first = (first + 1) % stride
 			for n := first; n < calls; n += stride {
-				runWithDiskFault(t, n+1, errno, forGood)
+				runWithDiskFault(t, n+1, errno, permanent)
 				if t.Failed() {
-					t.Fatalf("%v at call %d, for good: %v", errno, n+1, forGood)
+					t.Fatalf("%v at call %d, for good: %v", errno, n+1, permanent)
 				}
 			}
 		}
@@ -41,26 +41,26 @@ func TestWritesSurviveDiskFaultsOnOneOfThreePeers(t *testing.T) {
 }
 
 // runWithDiskFault fails disk call number failAt and returns how many calls were made.
-func runWithDiskFault(t *testing.T, failAt int64, errno error, forGood bool) int64 {
+func runWithDiskFault(t *testing.T, failAt int64, errno error, permanent bool) int64 {
 	t.Helper()
 	var calls atomic.Int64
 	var armed atomic.Bool
 	memory := disktest.NewMemory()
-	bad := disktest.Faulty(memory, func(disktest.Op, string) error {
+	faultyDisk := disktest.Faulty(memory, func(disktest.Op, string) error {
 		if !armed.Load() {
 			return nil
 		}
-		if n := calls.Add(1); n == failAt || (forGood && n > failAt) {
+		if n := calls.Add(1); n == failAt || (permanent && n > failAt) {
 			return errno
 		}
 		return nil
 	})
 
 	stores := map[cluster.PeerID]blockstore.Store{}
-	r := newFixture(3, 1, func(opts *Options) {
+	fx := newFixture(3, 1, func(opts *Options) {
 		opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
 	})
-	open := func(d disk.Disk, index *mem.Store) *segment.Store {
+	openStore := func(d disk.Disk, index *mem.Store) *segment.Store {
 		s, err := segment.Open("", segment.Options{Disk: d, KV: index, SegmentBytes: 32 << 10})
 		if err != nil {
 			t.Fatal(err)
@@ -69,43 +69,43 @@ func runWithDiskFault(t *testing.T, failAt int64, errno error, forGood bool) int
 	}
 
 	index := mem.New()
-	stores[r.ids[0]] = open(bad, index)
-	stores[r.ids[1]] = open(disktest.NewMemory(), mem.New())
-	stores[r.ids[2]] = open(disktest.NewMemory(), mem.New())
+	stores[fx.ids[0]] = openStore(faultyDisk, index)
+	stores[fx.ids[1]] = openStore(disktest.NewMemory(), mem.New())
+	stores[fx.ids[2]] = openStore(disktest.NewMemory(), mem.New())
 	armed.Store(true)
 
-	type written struct {
+	type writtenData struct {
 		data   []byte
 		pieces []WrittenExtent
 	}
-	var all []written
+	var writes []writtenData
 	for i := range 25 {
 		data := randomBlocks(1+i%20, uint64(i))
-		pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
+		pieces, err := fx.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 3})
 		if err != nil {
 			t.Errorf("write %d: %v", i, err)
 			return 0
 		}
 
-		var layouts []placement.ExtentLocation
+		var locations []placement.ExtentLocation
 		for _, p := range pieces {
-			layouts = append(layouts, p.Location)
+			locations = append(locations, p.Location)
 		}
-		if _, err := r.SyncLocations(t.Context(), layouts); err != nil {
+		if _, err := fx.SyncLocations(t.Context(), locations); err != nil {
 			t.Errorf("sync %d: %v", i, err)
 			return 0
 		}
-		all = append(all, written{data, pieces})
+		writes = append(writes, writtenData{data, pieces})
 	}
 
-	made := calls.Load()
+	callsMade := calls.Load()
 	armed.Store(false)
 	memory.Cut(nil)
-	stores[r.ids[0]] = open(bad, index)
-	for i, w := range all {
-		if got := r.readAll(t, w.pieces); !bytes.Equal(got, w.data) {
+	stores[fx.ids[0]] = openStore(faultyDisk, index)
+	for i, w := range writes {
+		if got := fx.readAll(t, w.pieces); !bytes.Equal(got, w.data) {
 			t.Errorf("write %d has other bytes", i)
 		}
 	}
-	return made
+	return callsMade
 }

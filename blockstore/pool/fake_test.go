@@ -22,7 +22,7 @@ type fakeStore struct {
 	mu      sync.Mutex
 	extents map[blockstore.ID][]byte
 	notes   map[blockstore.ID]blockstore.ExtentOwner
-	before  func(ctx context.Context, op string) error // called without mu; nil: none
+	hook    func(ctx context.Context, op string) error // called without mu; nil: none
 	calls   map[string]int
 }
 
@@ -31,7 +31,7 @@ var _ blockstore.Store = (*fakeStore)(nil)
 func (s *fakeStore) recordCall(ctx context.Context, op string) error {
 	s.mu.Lock()
 	s.calls[op]++
-	before := s.before
+	before := s.hook
 	s.mu.Unlock()
 	if before == nil {
 		return nil
@@ -39,7 +39,7 @@ func (s *fakeStore) recordCall(ctx context.Context, op string) error {
 	return before(ctx, op)
 }
 
-func (s *fakeStore) Put(ctx context.Context, b ...blockstore.Extent) error {
+func (s *fakeStore) Put(ctx context.Context, extents ...blockstore.Extent) error {
 	err := s.recordCall(ctx, "put")
 	if err != nil {
 		return err
@@ -47,15 +47,15 @@ func (s *fakeStore) Put(ctx context.Context, b ...blockstore.Extent) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, x := range b {
-		if err := blockstore.Verify(x.Data, x.Sums); err != nil {
+	for _, extent := range extents {
+		if err := blockstore.Verify(extent.Data, extent.Sums); err != nil {
 			return err
 		}
-		if old, ok := s.extents[x.ID]; ok && !bytes.Equal(old, x.Data) {
-			return fault.New("put", fault.Exist, "%s", x.ID)
+		if old, ok := s.extents[extent.ID]; ok && !bytes.Equal(old, extent.Data) {
+			return fault.New("put", fault.Exist, "%s", extent.ID)
 		}
-		s.extents[x.ID] = bytes.Clone(x.Data)
-		s.notes[x.ID] = x.Note
+		s.extents[extent.ID] = bytes.Clone(extent.Data)
+		s.notes[extent.ID] = extent.Note
 	}
 	return nil
 }
@@ -103,13 +103,13 @@ func (s *fakeStore) extentCount() int {
 func (s *fakeStore) setHook(before func(context.Context, string) error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.before = before
+	s.hook = before
 }
 
 // failOp makes every call of op fail with kind.
 func failOp(op string, kind fault.Kind) func(context.Context, string) error {
-	return func(_ context.Context, o string) error {
-		if o == op {
+	return func(_ context.Context, calledOp string) error {
+		if calledOp == op {
 			return fault.New(op, kind, "on purpose")
 		}
 		return nil
@@ -118,8 +118,8 @@ func failOp(op string, kind fault.Kind) func(context.Context, string) error {
 
 // hangOp makes every call of op wait for the end of its context.
 func hangOp(op string) func(context.Context, string) error {
-	return func(ctx context.Context, o string) error {
-		if o == op {
+	return func(ctx context.Context, calledOp string) error {
+		if calledOp == op {
 			<-ctx.Done()
 			return fault.WrapKind(op, fault.Timeout, ctx.Err())
 		}
@@ -129,8 +129,8 @@ func hangOp(op string) func(context.Context, string) error {
 
 // delayOp makes every call of op last d.
 func delayOp(op string, d time.Duration) func(context.Context, string) error {
-	return func(ctx context.Context, o string) error {
-		if o != op {
+	return func(ctx context.Context, calledOp string) error {
+		if calledOp != op {
 			return nil
 		}
 		select {
@@ -171,48 +171,51 @@ func (s *seededReader) Read(p []byte) (int, error) {
 }
 
 func newFixture(n int, seed uint64, change ...func(*Options)) *poolFixture {
-	r := &poolFixture{}
+	fx := &poolFixture{}
 	for i := range n {
 		id := cluster.PeerID{byte(i + 1)}
-		r.ids = append(r.ids, id)
-		r.stores = append(r.stores, &fakeStore{
+		fx.ids = append(fx.ids, id)
+		fx.stores = append(fx.stores, &fakeStore{
 			extents: map[blockstore.ID][]byte{},
 			notes:   map[blockstore.ID]blockstore.ExtentOwner{},
 			calls:   map[string]int{},
 		})
-		r.peers = append(r.peers, cluster.Peer{Member: cluster.Member{ID: id, Host: fmt.Sprint(i), Capacity: 1 << 30}})
+		fx.peers = append(fx.peers,
+			cluster.Peer{Member: cluster.Member{ID: id, Host: fmt.Sprint(i), Capacity: 1 << 30}})
 	}
 
 	opts := Options{
-		Self: r.ids[0],
+		Self: fx.ids[0],
 		View: func() cluster.View {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			return cluster.NewView(r.ids[0], 1, slices.Clone(r.peers))
+			fx.mu.Lock()
+			defer fx.mu.Unlock()
+			return cluster.NewView(fx.ids[0], 1, slices.Clone(fx.peers))
 		},
 		Store: func(id cluster.PeerID) blockstore.Store {
-			if i := slices.Index(r.ids, id); i >= 0 {
-				return r.stores[i]
+			if i := slices.Index(fx.ids, id); i >= 0 {
+				return fx.stores[i]
 			}
 			return nil
 		},
 		OnBad: func(peer cluster.PeerID, s blockstore.Span, kind fault.Kind) {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.badReports = append(r.badReports, fmt.Sprint(slices.Index(r.ids, peer), " ", kind))
+			fx.mu.Lock()
+			defer fx.mu.Unlock()
+			fx.badReports = append(fx.badReports, fmt.Sprint(slices.Index(fx.ids, peer), " ", kind))
 		},
-		Silent: func(id cluster.PeerID) bool { return r.silent.Load() && id == r.ids[1] },
+		Silent: func(id cluster.PeerID) bool { return fx.silent.Load() && id == fx.ids[1] },
 		Random: &seededReader{r: rand.New(rand.NewPCG(seed, 2))},
 	}
 
 	for _, f := range change {
 		f(&opts)
 	}
-	r.Pool = New(opts)
-	return r
+	fx.Pool = New(opts)
+	return fx
 }
 
-func (r *poolFixture) storeOf(id cluster.PeerID) *fakeStore { return r.stores[slices.Index(r.ids, id)] }
+func (fx *poolFixture) storeOf(id cluster.PeerID) *fakeStore {
+	return fx.stores[slices.Index(fx.ids, id)]
+}
 
 func randomBlocks(n int, seed uint64) []byte {
 	b := make([]byte, n*blockstore.Size)
@@ -221,18 +224,18 @@ func randomBlocks(n int, seed uint64) []byte {
 }
 
 // readAll reads all pieces and returns their concatenation.
-func (r *poolFixture) readAll(t *testing.T, pieces []WrittenExtent) []byte {
+func (fx *poolFixture) readAll(t *testing.T, pieces []WrittenExtent) []byte {
 	t.Helper()
 	var all []byte
-	for _, x := range pieces {
-		if x.Off != int64(len(all)) {
-			t.Fatalf("piece at %d, want %d", x.Off, len(all))
+	for _, piece := range pieces {
+		if piece.Off != int64(len(all)) {
+			t.Fatalf("piece at %d, want %d", piece.Off, len(all))
 		}
-		p := make([]byte, x.Span.Bytes())
-		if err := r.Read(t.Context(), x.Span, x.Location, p); err != nil {
+		buf := make([]byte, piece.Span.Bytes())
+		if err := fx.Read(t.Context(), piece.Span, piece.Location, buf); err != nil {
 			t.Fatal(err)
 		}
-		all = append(all, p...)
+		all = append(all, buf...)
 	}
 	return all
 }

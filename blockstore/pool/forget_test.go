@@ -17,14 +17,14 @@ import (
 // An orphaned extent is deleted within two minutes, with one lookup in the maps for all. One that a map names stays.
 func TestOrphanedExtentsAreDeleted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var kept blockstore.ID
-		asked := 0
-		r := newFixture(1, 1, func(opts *Options) {
-			opts.Named = func(_ context.Context, strays []OrphanReplica) ([]bool, error) {
-				asked++
-				named := make([]bool, len(strays))
-				for i, x := range strays {
-					named[i] = x.Span.Extent == kept
+		var keptID blockstore.ID
+		lookups := 0
+		fx := newFixture(1, 1, func(opts *Options) {
+			opts.Named = func(_ context.Context, orphans []OrphanReplica) ([]bool, error) {
+				lookups++
+				named := make([]bool, len(orphans))
+				for i, orphan := range orphans {
+					named[i] = orphan.Span.Extent == keptID
 				}
 				return named, nil
 			}
@@ -32,20 +32,20 @@ func TestOrphanedExtentsAreDeleted(t *testing.T) {
 
 		note := blockstore.ExtentOwner{Ino: 7}
 		for i := range uint64(3) {
-			x, err := r.Write(t.Context(), randomBlocks(8, i), note, placement.Layout{Copies: 1})
+			pieces, err := fx.Write(t.Context(), randomBlocks(8, i), note, placement.Layout{Copies: 1})
 			if err != nil {
 				t.Fatal(err)
 			}
-			kept = x[0].Span.Extent
-			r.Discard(x[0].Span, note, x[0].Location.Peers)
+			keptID = pieces[0].Span.Extent
+			fx.Discard(pieces[0].Span, note, pieces[0].Location.Peers)
 			time.Sleep(time.Second)
 		}
 
 		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 		defer cancel()
-		r.Run(ctx)
-		if r.stores[0].extentCount() != 1 || r.stores[0].extents[kept] == nil || asked != 1 {
-			t.Errorf("%d left, asked %d times", r.stores[0].extentCount(), asked)
+		fx.Run(ctx)
+		if fx.stores[0].extentCount() != 1 || fx.stores[0].extents[keptID] == nil || lookups != 1 {
+			t.Errorf("%d left, asked %d times", fx.stores[0].extentCount(), lookups)
 		}
 	})
 }
@@ -56,69 +56,69 @@ func TestOrphanThatBecameReplicaIsKept(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var mu sync.Mutex
 		named := true
-		asked := 0
-		fail := error(nil)
-		r := newFixture(2, 1, func(opts *Options) {
+		lookups := 0
+		lookupErr := error(nil)
+		fx := newFixture(2, 1, func(opts *Options) {
 			opts.Tries = 1
-			opts.Named = func(_ context.Context, strays []OrphanReplica) ([]bool, error) {
+			opts.Named = func(_ context.Context, orphans []OrphanReplica) ([]bool, error) {
 				mu.Lock()
 				defer mu.Unlock()
-				asked++
-				if len(strays) != 1 || strays[0].Note.Ino != 7 {
-					t.Errorf("asked about %+v", strays)
+				lookups++
+				if len(orphans) != 1 || orphans[0].Note.Ino != 7 {
+					t.Errorf("asked about %+v", orphans)
 				}
-				return slices.Repeat([]bool{named}, len(strays)), fail
+				return slices.Repeat([]bool{named}, len(orphans)), lookupErr
 			}
 		})
 
 		down := true
-		r.stores[1].setHook(func(_ context.Context, op string) error {
+		fx.stores[1].setHook(func(_ context.Context, op string) error {
 			if down {
 				return fault.New(op, fault.Unreachable, "for a moment")
 			}
 			return nil
 		})
 		ctx, cancel := context.WithCancel(t.Context())
-		var run sync.WaitGroup
-		run.Go(func() { r.Run(ctx) })
+		var running sync.WaitGroup
+		running.Go(func() { fx.Run(ctx) })
 
 		note := blockstore.ExtentOwner{Ino: 7}
-		x, err := r.Write(ctx, randomBlocks(8, 1), note, placement.Layout{Copies: 2})
-		if err != nil || !x[0].Degraded || !slices.Equal(x[0].Location.Peers, r.ids[:1]) {
-			t.Fatal(x, err)
+		pieces, err := fx.Write(ctx, randomBlocks(8, 1), note, placement.Layout{Copies: 2})
+		if err != nil || !pieces[0].Degraded || !slices.Equal(pieces[0].Location.Peers, fx.ids[:1]) {
+			t.Fatal(pieces, err)
 		}
 
 		down = false
-		if err := r.Copy(ctx, x[0].Span, note, x[0].Location, r.ids[1]); err != nil {
+		if err := fx.Copy(ctx, pieces[0].Span, note, pieces[0].Location, fx.ids[1]); err != nil {
 			t.Fatal(err)
 		}
 
 		time.Sleep(20 * time.Minute)
 		mu.Lock()
-		if r.stores[1].extentCount() != 1 {
+		if fx.stores[1].extentCount() != 1 {
 			t.Fatal("repair's replica was deleted")
 		}
-		if asked < 3 || asked > 10 {
-			t.Errorf("asked %d times", asked)
+		if lookups < 3 || lookups > 10 {
+			t.Errorf("asked %d times", lookups)
 		}
 
 		named = false
-		fail = errors.New("lookup failed")
+		lookupErr = errors.New("lookup failed")
 		mu.Unlock()
 		time.Sleep(time.Minute)
-		if r.stores[1].extentCount() != 1 {
+		if fx.stores[1].extentCount() != 1 {
 			t.Error("deleted although the lookup failed")
 		}
 
 		mu.Lock()
-		fail = nil
+		lookupErr = nil
 		mu.Unlock()
 		time.Sleep(time.Hour)
-		if r.stores[1].extentCount() != 0 || r.pendingDeleteCount() != 0 {
+		if fx.stores[1].extentCount() != 0 || fx.pendingDeleteCount() != 0 {
 			t.Error("an extent that no map names is still there")
 		}
 
 		cancel()
-		run.Wait()
+		running.Wait()
 	})
 }

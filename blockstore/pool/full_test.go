@@ -19,7 +19,7 @@ import (
 func TestStrictWriteFailsIfFullPeersPreventCopies(t *testing.T) {
 	for _, c := range []struct {
 		peers  string
-		w      placement.Layout
+		layout placement.Layout
 		copies int // 0: the drive is full
 	}{
 		{"rrf", placement.Layout{}, 2},
@@ -41,9 +41,9 @@ func TestStrictWriteFailsIfFullPeersPreventCopies(t *testing.T) {
 		{"rrA", placement.Layout{Zones: 2}, 2},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newFixture(len(c.peers), 1)
+			fx := newFixture(len(c.peers), 1)
 			for i, letter := range c.peers {
-				p := &r.peers[i]
+				p := &fx.peers[i]
 				if letter < 'a' {
 					p.Zone = "second"
 					letter = letter - 'A' + 'a'
@@ -52,21 +52,21 @@ func TestStrictWriteFailsIfFullPeersPreventCopies(t *testing.T) {
 				case 'f':
 					p.Stored = p.Capacity
 				case 'x':
-					r.stores[i].setHook(failOp("put", fault.NoSpace))
+					fx.stores[i].setHook(failOp("put", fault.NoSpace))
 				case 'a':
 					p.Seen = cluster.Dead
 				case 's':
-					r.stores[i].setHook(hangOp("put"))
+					fx.stores[i].setHook(hangOp("put"))
 				case 'd':
 					p.Stored = p.Capacity
 					p.Trouble = "its block store has stopped"
 				}
 			}
 
-			x, err := r.WriteStrict(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, c.w)
+			pieces, err := fx.WriteStrict(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, c.layout)
 			if (c.copies == 0 && !errors.Is(err, fault.NoSpace)) ||
-				(c.copies > 0 && (err != nil || len(x[0].Location.Peers) != c.copies)) {
-				t.Errorf("%s with %v: %v, %v; want %d copies", c.peers, c.w, x, err, c.copies)
+				(c.copies > 0 && (err != nil || len(pieces[0].Location.Peers) != c.copies)) {
+				t.Errorf("%s with %v: %v, %v; want %d copies", c.peers, c.layout, pieces, err, c.copies)
 			}
 		})
 	}
@@ -74,31 +74,31 @@ func TestStrictWriteFailsIfFullPeersPreventCopies(t *testing.T) {
 
 // Bytes that a report already contains still count as in flight for a moment. That does not make the drive full.
 func TestDoubleCountedBytesDoNotRefuseWrite(t *testing.T) {
-	r := newFixture(2, 1)
-	r.peers[1].Capacity = 20 * blockstore.Size
+	fx := newFixture(2, 1)
+	fx.peers[1].Capacity = 20 * blockstore.Size
 	for range 2 {
-		x, err := r.WriteStrict(t.Context(), randomBlocks(10, 1), blockstore.ExtentOwner{}, placement.Layout{})
-		if err != nil || x[0].Degraded {
-			t.Fatal(x, err)
+		pieces, err := fx.WriteStrict(t.Context(), randomBlocks(10, 1), blockstore.ExtentOwner{}, placement.Layout{})
+		if err != nil || pieces[0].Degraded {
+			t.Fatal(pieces, err)
 		}
-		r.peers[1].Stored += 10 * blockstore.Size
+		fx.peers[1].Stored += 10 * blockstore.Size
 	}
 }
 
 func TestStrictWriteWaitsForCompaction(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newFixture(2, 1)
-		compacted := time.Now().Add(3 * time.Second)
-		r.stores[1].setHook(func(context.Context, string) error {
-			if time.Now().Before(compacted) {
+		fx := newFixture(2, 1)
+		compactedAt := time.Now().Add(3 * time.Second)
+		fx.stores[1].setHook(func(context.Context, string) error {
+			if time.Now().Before(compactedAt) {
 				return fault.NoSpace
 			}
 			return nil
 		})
 
-		x, err := r.WriteStrict(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
-		if err != nil || x[0].Degraded || r.stores[0].callCount("put") != 1 || r.pendingDeleteCount() != 0 {
-			t.Error(x, err, r.stores[0].callCount("put"), r.pendingDeleteCount())
+		pieces, err := fx.WriteStrict(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
+		if err != nil || pieces[0].Degraded || fx.stores[0].callCount("put") != 1 || fx.pendingDeleteCount() != 0 {
+			t.Error(pieces, err, fx.stores[0].callCount("put"), fx.pendingDeleteCount())
 		}
 	})
 }
@@ -106,24 +106,24 @@ func TestStrictWriteWaitsForCompaction(t *testing.T) {
 // Until its first report, a peer seems to have only the capacity of its data directory. The report may arrive between
 // any two looks at the peers.
 func TestWriteAwaitsTheFirstReportOfASmallPeer(t *testing.T) {
-	for before := range int32(12) {
+	for unreportedViews := range int32(12) {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newFixture(2, 1)
-			var looks atomic.Int32
-			reported := r.opts.View
-			r.opts.View = func() cluster.View {
-				v := reported()
-				if looks.Add(1) <= before {
-					p := v.Find(r.ids[1])
+			fx := newFixture(2, 1)
+			var viewCalls atomic.Int32
+			realView := fx.opts.View
+			fx.opts.View = func() cluster.View {
+				v := realView()
+				if viewCalls.Add(1) <= unreportedViews {
+					p := v.Find(fx.ids[1])
 					p.Capacity = 100
 					p.Surveying = true
 				}
 				return v
 			}
 
-			x, err := r.WriteStrict(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
-			if err != nil || len(x[0].Location.Peers) != 2 {
-				t.Errorf("with a report after %d looks: %v, %v", before, x, err)
+			pieces, err := fx.WriteStrict(t.Context(), randomBlocks(1, 1), blockstore.ExtentOwner{}, placement.Layout{})
+			if err != nil || len(pieces[0].Location.Peers) != 2 {
+				t.Errorf("with a report after %d looks: %v, %v", unreportedViews, pieces, err)
 			}
 		})
 	}

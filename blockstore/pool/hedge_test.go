@@ -21,25 +21,25 @@ func TestReadIsNotHedgedOnSaturatedLink(t *testing.T) {
 		"only this get is stuck": {100, 100, 2},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			began := time.Now()
-			r := newFixture(3, 1, func(opts *Options) {
+			start := time.Now()
+			fx := newFixture(3, 1, func(opts *Options) {
 				opts.Fetched = func(cluster.PeerID) (own, all uint64) {
-					micros := float64(time.Since(began).Microseconds())
+					micros := float64(time.Since(start).Microseconds())
 					return uint64(c.own * micros), uint64(c.all * micros)
 				}
 			})
-			r.downloadRate.add(100e6, time.Second, began)
+			fx.downloadRate.add(100e6, time.Second, start)
 
-			x, err := r.WriteTo(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{}, r.ids[1:])
+			piece, err := fx.WriteTo(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{}, fx.ids[1:])
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, s := range r.stores {
+			for _, s := range fx.stores {
 				s.setHook(delayOp("get", 900*time.Millisecond))
 			}
 
-			r.readAll(t, []WrittenExtent{x})
-			if n := r.stores[1].callCount("get") + r.stores[2].callCount("get"); n != c.gets {
+			fx.readAll(t, []WrittenExtent{piece})
+			if n := fx.stores[1].callCount("get") + fx.stores[2].callCount("get"); n != c.gets {
 				t.Errorf("%s: %d gets", name, n)
 			}
 		})

@@ -31,64 +31,67 @@ func newKeyRing(generations uint32) KeySource {
 func TestEncryptionHidesDataAndRejectsForgedReplica(t *testing.T) {
 	stores := map[cluster.PeerID]*mem.Store{}
 	keys := map[uint32]crypt.Key{1: {1}}
-	both := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
-	r := newFixture(2, 1, func(opts *Options) {
+	ring := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
+	fx := newFixture(2, 1, func(opts *Options) {
 		opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
-		opts.Keys = both
+		opts.Keys = ring
 	})
-	for _, id := range r.ids {
+	for _, id := range fx.ids {
 		stores[id] = mem.New()
 	}
 
 	marker := bytes.Repeat([]byte("a marker"), 1000)
 	data := append(marker, randomBlocks(3, 1)...)[:len(marker)/512*512]
-	pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
+	pieces, err := fx.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	keys[2] = crypt.Key{2}
-	both.Invalidate()
-	if more, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2}); err != nil ||
-		more[0].Location.Key/2 != 2 || !bytes.Equal(r.readAll(t, more), data) {
-		t.Fatalf("with the next key: %+v, %v", more, err)
+	ring.Invalidate()
+	if newerPieces, err := fx.Write(t.Context(), data, blockstore.ExtentOwner{},
+		placement.Layout{Copies: 2}); err != nil ||
+		newerPieces[0].Location.Key/2 != 2 || !bytes.Equal(fx.readAll(t, newerPieces), data) {
+		t.Fatalf("with the next key: %+v, %v", newerPieces, err)
 	}
 
-	x := pieces[0]
-	stored := make([]byte, blockstore.SealedBytes(x.Span.Count))
-	for _, id := range x.Location.Peers {
-		if err := stores[id].Get(t.Context(), x.Span, stored); err != nil || bytes.Contains(stored, []byte("marker")) {
+	piece := pieces[0]
+	stored := make([]byte, blockstore.SealedBytes(piece.Span.Count))
+	for _, id := range piece.Location.Peers {
+		if err := stores[id].Get(t.Context(), piece.Span, stored); err != nil ||
+			bytes.Contains(stored, []byte("marker")) {
 			t.Fatalf("a store has the marker, or: %v", err)
 		}
 	}
 
 	stored[700] ^= 1
-	first := x.Location.Peers[0]
-	if err := stores[first].Delete(t.Context(), x.Span); err != nil {
+	forgedPeer := piece.Location.Peers[0]
+	if err := stores[forgedPeer].Delete(t.Context(), piece.Span); err != nil {
 		t.Fatal(err)
 	}
 	forged := blockstore.Extent{
-		ID:   x.Span.Extent,
+		ID:   piece.Span.Extent,
 		Data: stored,
-		Sums: blockstore.SumsOf(stored, x.Span.Count, true),
-		Key:  x.Location.Key,
+		Sums: blockstore.SumsOf(stored, piece.Span.Count, true),
+		Key:  piece.Location.Key,
 	}
-	if err := stores[first].Put(t.Context(), forged); err != nil {
+	if err := stores[forgedPeer].Put(t.Context(), forged); err != nil {
 		t.Fatal(err)
 	}
 
-	if !bytes.Equal(r.readAll(t, pieces), data) {
+	if !bytes.Equal(fx.readAll(t, pieces), data) {
 		t.Fatal("a forged replica was believed")
 	}
-	if err := r.Read(t.Context(), x.Span, x.Location.OnPeer(first), make([]byte, len(data))); fault.KindOf(err) !=
-		fault.Damaged {
+	if err := fx.Read(t.Context(), piece.Span, piece.Location.OnPeer(forgedPeer),
+		make([]byte, len(data))); fault.KindOf(err) != fault.Damaged {
 		t.Fatalf("only the forged replica is left: %v", err)
 	}
 
 	delete(keys, 1)
-	lost := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
-	r.opts.Keys = lost
-	if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, len(data))); fault.KindOf(err) != fault.Refused {
+	ringWithoutKey := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil })
+	fx.opts.Keys = ringWithoutKey
+	if err := fx.Read(t.Context(), piece.Span, piece.Location,
+		make([]byte, len(data))); fault.KindOf(err) != fault.Refused {
 		t.Fatalf("the key is lost: %v", err)
 	}
 }
@@ -114,57 +117,57 @@ func TestReadAndCopySurviveLostReplica(t *testing.T) {
 	for seed := range testenv.Seeds(t, 20) {
 		rng := rand.New(rand.NewPCG(seed, 4))
 		stores := map[cluster.PeerID]*mem.Store{}
-		r := newFixture(4, seed, func(opts *Options) {
+		fx := newFixture(4, seed, func(opts *Options) {
 			opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
 			opts.Keys = newKeyRing(uint32(seed % 3))
 		})
-		for _, id := range r.ids {
+		for _, id := range fx.ids {
 			stores[id] = mem.New()
 		}
 
 		data := randomBlocks(1+rng.IntN(40), seed)
-		pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{},
+		pieces, err := fx.Write(t.Context(), data, blockstore.ExtentOwner{},
 			placement.Layout{Copies: 2, UnitBlocks: uint32(1 + rng.IntN(16))})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := r.Sync(t.Context(), r.ids); err != nil {
+		if err := fx.Sync(t.Context(), fx.ids); err != nil {
 			t.Fatal(err)
 		}
 
-		for _, x := range pieces {
-			lost, kept := x.Location.Peers[seed%2], x.Location.Peers[1-seed%2]
-			if err := r.Delete(t.Context(), lost, x.Span); err != nil {
+		for _, piece := range pieces {
+			lostPeer, keptPeer := piece.Location.Peers[seed%2], piece.Location.Peers[1-seed%2]
+			if err := fx.Delete(t.Context(), lostPeer, piece.Span); err != nil {
 				t.Fatal(err)
 			}
 
-			part := x.Span
-			part.First = rng.Uint32N(x.Span.Count)
-			part.Count = 1 + rng.Uint32N(x.Span.Count-part.First)
-			p := make([]byte, part.Bytes())
-			off := x.Off + int64(part.First)*blockstore.Size
-			if err := r.Read(t.Context(), part, x.Location, p); err != nil ||
-				!bytes.Equal(p, data[off:off+part.Bytes()]) {
+			part := piece.Span
+			part.First = rng.Uint32N(piece.Span.Count)
+			part.Count = 1 + rng.Uint32N(piece.Span.Count-part.First)
+			buf := make([]byte, part.Bytes())
+			off := piece.Off + int64(part.First)*blockstore.Size
+			if err := fx.Read(t.Context(), part, piece.Location, buf); err != nil ||
+				!bytes.Equal(buf, data[off:off+part.Bytes()]) {
 				t.Fatalf("seed %d: one replica lost: %v", seed, err)
 			}
 
-			if err := r.Copy(t.Context(), x.Span, blockstore.ExtentOwner{}, x.Location, lost); err != nil {
+			if err := fx.Copy(t.Context(), piece.Span, blockstore.ExtentOwner{}, piece.Location, lostPeer); err != nil {
 				t.Fatalf("seed %d: copy: %v", seed, err)
 			}
-			if err := r.Delete(t.Context(), kept, x.Span); err != nil {
+			if err := fx.Delete(t.Context(), keptPeer, piece.Span); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if !bytes.Equal(r.readAll(t, pieces), data) {
+		if !bytes.Equal(fx.readAll(t, pieces), data) {
 			t.Fatalf("seed %d: other bytes after the repair", seed)
 		}
 
-		x := pieces[0]
-		for _, id := range x.Location.Peers {
-			r.Delete(t.Context(), id, x.Span)
+		piece := pieces[0]
+		for _, id := range piece.Location.Peers {
+			fx.Delete(t.Context(), id, piece.Span)
 		}
-		if err := r.Read(t.Context(), x.Span, x.Location,
-			make([]byte, x.Span.Bytes())); fault.KindOf(err) != fault.Damaged {
+		if err := fx.Read(t.Context(), piece.Span, piece.Location,
+			make([]byte, piece.Span.Bytes())); fault.KindOf(err) != fault.Damaged {
 			t.Fatalf("seed %d: no replica left: %v", seed, err)
 		}
 	}
@@ -177,32 +180,32 @@ func TestReadCombinesGoodBlocksOfRottenReplicas(t *testing.T) {
 	t.Run("encrypted", func(t *testing.T) { checkReadOfRottenReplicas(t, 1) })
 }
 
-func checkReadOfRottenReplicas(t *testing.T, keys uint32) {
+func checkReadOfRottenReplicas(t *testing.T, generations uint32) {
 	stores := map[cluster.PeerID]*mem.Store{}
-	r := newFixture(2, 1, func(opts *Options) {
+	fx := newFixture(2, 1, func(opts *Options) {
 		opts.Store = func(id cluster.PeerID) blockstore.Store { return stores[id] }
-		opts.Keys = newKeyRing(keys)
+		opts.Keys = newKeyRing(generations)
 	})
-	for _, id := range r.ids {
+	for _, id := range fx.ids {
 		stores[id] = mem.New()
 	}
 
 	data := randomBlocks(100, 7)
-	pieces, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2, UnitBlocks: 128})
+	pieces, err := fx.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{Copies: 2, UnitBlocks: 128})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	x := pieces[0]
+	piece := pieces[0]
 	for _, b := range []uint32{0, 1, 50, 99} {
-		stores[x.Location.Peers[b%2]].Rot(x.Span.Extent, b)
+		stores[piece.Location.Peers[b%2]].Rot(piece.Span.Extent, b)
 	}
-	if !bytes.Equal(r.readAll(t, pieces), data) {
+	if !bytes.Equal(fx.readAll(t, pieces), data) {
 		t.Fatal("other bytes")
 	}
 
-	stores[x.Location.Peers[0]].Rot(x.Span.Extent, 99)
-	err = r.Read(t.Context(), x.Span, x.Location, make([]byte, x.Span.Bytes()))
+	stores[piece.Location.Peers[0]].Rot(piece.Span.Extent, 99)
+	err = fx.Read(t.Context(), piece.Span, piece.Location, make([]byte, piece.Span.Bytes()))
 	if fault.KindOf(err) != fault.Damaged {
 		t.Fatal("a block that rotted everywhere:", err)
 	}

@@ -29,24 +29,25 @@ func delayWithProgress(d time.Duration) func(context.Context, string) error {
 // The writer's own link is thin, so all peers are slow. No request is given up or repeated.
 func TestRequestsWithProgressHaveNoTimeLimit(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newFixture(4, 1, func(opts *Options) { opts.Answers = func(cluster.PeerID) bool { return true } })
-		r.peers[0].NoStore = true
-		for _, s := range r.stores[1:] {
+		fx := newFixture(4, 1, func(opts *Options) { opts.Answers = func(cluster.PeerID) bool { return true } })
+		fx.peers[0].NoStore = true
+		for _, s := range fx.stores[1:] {
 			s.setHook(delayWithProgress(10 * time.Minute))
 		}
 
 		for i := range uint64(3) {
-			x, err := r.Write(t.Context(), randomBlocks(64, i), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
-			if err != nil || x[0].Degraded {
-				t.Fatal(x, err)
+			pieces, err := fx.Write(t.Context(), randomBlocks(64, i), blockstore.ExtentOwner{},
+				placement.Layout{Copies: 2})
+			if err != nil || pieces[0].Degraded {
+				t.Fatal(pieces, err)
 			}
-			if err := r.Sync(t.Context(), x[0].Location.Peers); err != nil {
+			if err := fx.Sync(t.Context(), pieces[0].Location.Peers); err != nil {
 				t.Error(err)
 			}
-			r.readAll(t, x)
+			fx.readAll(t, pieces)
 		}
 
-		if n := r.stores[1].callCount("put") + r.stores[2].callCount("put") + r.stores[3].callCount("put"); n != 6 {
+		if n := fx.stores[1].callCount("put") + fx.stores[2].callCount("put") + fx.stores[3].callCount("put"); n != 6 {
 			t.Errorf("%d puts for 6 replicas", n)
 		}
 	})
@@ -58,25 +59,26 @@ func TestMuchSlowerPeerIsBypassed(t *testing.T) {
 		bypassed bool
 	}{
 		"a spare":                  {func(*poolFixture) {}, true},
-		"the spare fails":          {func(r *poolFixture) { r.stores[3].setHook(failOp("put", fault.Other)) }, false},
-		"the spare shares a host":  {func(r *poolFixture) { r.peers[3].Host = r.peers[2].Host }, false},
-		"the spare stores nothing": {func(r *poolFixture) { r.peers[3].NoStore = true }, false},
+		"the spare fails":          {func(fx *poolFixture) { fx.stores[3].setHook(failOp("put", fault.Other)) }, false},
+		"the spare shares a host":  {func(fx *poolFixture) { fx.peers[3].Host = fx.peers[2].Host }, false},
+		"the spare stores nothing": {func(fx *poolFixture) { fx.peers[3].NoStore = true }, false},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newFixture(4, 1)
-			r.peers[0].NoStore = true
-			r.peers[3].Stored = 1 << 29
-			r.stores[1].setHook(delayWithProgress(time.Minute))
-			c.change(r)
+			fx := newFixture(4, 1)
+			fx.peers[0].NoStore = true
+			fx.peers[3].Stored = 1 << 29
+			fx.stores[1].setHook(delayWithProgress(time.Minute))
+			c.change(fx)
 
 			for i := range uint64(2) {
-				x, err := r.Write(t.Context(), randomBlocks(64, i), blockstore.ExtentOwner{},
+				pieces, err := fx.Write(t.Context(), randomBlocks(64, i), blockstore.ExtentOwner{},
 					placement.Layout{Copies: 2, Policy: placement.LeastStored})
-				if err != nil || x[0].Degraded || slices.Contains(x[0].Location.Peers, r.ids[1]) == c.bypassed {
-					t.Errorf("%s: %+v, %v", name, x, err)
+				if err != nil || pieces[0].Degraded ||
+					slices.Contains(pieces[0].Location.Peers, fx.ids[1]) == c.bypassed {
+					t.Errorf("%s: %+v, %v", name, pieces, err)
 				}
 			}
-			if n := r.stores[1].callCount("put"); c.bypassed && n != 1 {
+			if n := fx.stores[1].callCount("put"); c.bypassed && n != 1 {
 				t.Errorf("%s: the slow peer got %d puts", name, n)
 			}
 		})
@@ -87,20 +89,20 @@ func TestMuchSlowerPeerIsBypassed(t *testing.T) {
 // they end.
 func TestPutsOverSlowLinkFailOnlyWithoutProgress(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newFixture(3, 1)
-		r.stores[0].setHook(failOp("put", fault.NoSpace))
-		const each = 40 * time.Second // 4 MiB at 100 KiB/s
-		for _, s := range r.stores[1:] {
-			line := make(chan struct{}, 1)
+		fx := newFixture(3, 1)
+		fx.stores[0].setHook(failOp("put", fault.NoSpace))
+		const putDuration = 40 * time.Second // 4 MiB at 100 KiB/s
+		for _, s := range fx.stores[1:] {
+			linkSlot := make(chan struct{}, 1)
 			s.setHook(func(ctx context.Context, _ string) error {
 				defer progress.Follow(ctx, steadyProgress)()
 				select {
-				case line <- struct{}{}:
-					defer func() { <-line }()
+				case linkSlot <- struct{}{}:
+					defer func() { <-linkSlot }()
 				case <-ctx.Done():
 					return ctx.Err()
 				}
-				return delayOp("put", each)(ctx, "put")
+				return delayOp("put", putDuration)(ctx, "put")
 			})
 		}
 
@@ -108,33 +110,35 @@ func TestPutsOverSlowLinkFailOnlyWithoutProgress(t *testing.T) {
 		for i := range 8 {
 			wg.Go(func() {
 				data := randomBlocks(blockstore.MaxBlocks, uint64(i))
-				if _, err := r.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
+				if _, err := fx.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{}); err != nil {
 					t.Errorf("write %d: %v", i, err)
 				}
 			})
 		}
 		wg.Wait()
 
-		for _, s := range r.stores[1:] {
+		for _, s := range fx.stores[1:] {
 			s.setHook(hangOp("put"))
 		}
-		began := time.Now()
-		_, err := r.Write(t.Context(), randomBlocks(blockstore.MaxBlocks, 9), blockstore.ExtentOwner{},
+		start := time.Now()
+		_, err := fx.Write(t.Context(), randomBlocks(blockstore.MaxBlocks, 9), blockstore.ExtentOwner{},
 			placement.Layout{})
-		if took := time.Since(began); fault.KindOf(err) != fault.Unreachable || took > 3*lastResortTimeout {
+		if took := time.Since(start); fault.KindOf(err) != fault.Unreachable || took > 3*lastResortTimeout {
 			t.Errorf("%v after %v", err, took)
 		}
 	})
 }
 
 func TestBypassedRelayIsPreferredToRelayedPeer(t *testing.T) {
-	var r *poolFixture
-	r = newFixture(3, 1, func(opts *Options) { opts.Relayed = func(id cluster.PeerID) bool { return id == r.ids[2] } })
-	r.peers[1].Stored = 1 << 29
-	r.trackerLocked(r.ids[1]).bypassedAt = r.opts.Now()
-	x, err := r.Write(t.Context(), randomBlocks(64, 1), blockstore.ExtentOwner{},
+	var fx *poolFixture
+	fx = newFixture(3, 1, func(opts *Options) {
+		opts.Relayed = func(id cluster.PeerID) bool { return id == fx.ids[2] }
+	})
+	fx.peers[1].Stored = 1 << 29
+	fx.trackerLocked(fx.ids[1]).bypassedAt = fx.opts.Now()
+	pieces, err := fx.Write(t.Context(), randomBlocks(64, 1), blockstore.ExtentOwner{},
 		placement.Layout{Copies: 2, Policy: placement.LeastStored})
-	if err != nil || !slices.Contains(x[0].Location.Peers, r.ids[1]) {
-		t.Errorf("%+v, %v", x, err)
+	if err != nil || !slices.Contains(pieces[0].Location.Peers, fx.ids[1]) {
+		t.Errorf("%+v, %v", pieces, err)
 	}
 }

@@ -19,35 +19,35 @@ import (
 )
 
 // putExtentOn puts one extent of 8 blocks on the given stores and returns it with a layout that lists them.
-func putExtentOn(t *testing.T, r *poolFixture, on ...int) (WrittenExtent, []byte) {
+func putExtentOn(t *testing.T, fx *poolFixture, holders ...int) (WrittenExtent, []byte) {
 	t.Helper()
 	data := randomBlocks(8, 1)
-	id, err := r.newID()
+	id, err := fx.newID()
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	x := WrittenExtent{Span: blockstore.Span{Extent: id, Count: 8}, Location: placement.ExtentLocation{Data: 1}}
-	for _, i := range on {
-		if err := r.stores[i].Put(t.Context(),
+	piece := WrittenExtent{Span: blockstore.Span{Extent: id, Count: 8}, Location: placement.ExtentLocation{Data: 1}}
+	for _, i := range holders {
+		if err := fx.stores[i].Put(t.Context(),
 			blockstore.Extent{ID: id, Data: data, Sums: blockstore.Sums(data)}); err != nil {
 			t.Fatal(err)
 		}
-		x.Location.Peers = append(x.Location.Peers, r.ids[i])
+		piece.Location.Peers = append(piece.Location.Peers, fx.ids[i])
 	}
-	return x, data
+	return piece, data
 }
 
 func TestReadPrefersTheLocalReplica(t *testing.T) {
-	r := newFixture(3, 1)
-	x, data := putExtentOn(t, r, 2, 0, 1)
-	if !bytes.Equal(r.readAll(t, []WrittenExtent{x}), data) || r.stores[0].callCount("get") != 1 ||
-		r.stores[1].callCount("get")+r.stores[2].callCount("get") != 0 {
+	fx := newFixture(3, 1)
+	piece, data := putExtentOn(t, fx, 2, 0, 1)
+	if !bytes.Equal(fx.readAll(t, []WrittenExtent{piece}), data) || fx.stores[0].callCount("get") != 1 ||
+		fx.stores[1].callCount("get")+fx.stores[2].callCount("get") != 0 {
 		t.Error("not read here")
 	}
 
 	part := make([]byte, 2*blockstore.Size)
-	if err := r.Read(t.Context(), blockstore.Span{Extent: x.Span.Extent, First: 3, Count: 2}, x.Location,
+	if err := fx.Read(t.Context(), blockstore.Span{Extent: piece.Span.Extent, First: 3, Count: 2}, piece.Location,
 		part); err != nil || !bytes.Equal(part, data[3*512:5*512]) {
 		t.Error("part of an extent:", err)
 	}
@@ -55,11 +55,11 @@ func TestReadPrefersTheLocalReplica(t *testing.T) {
 
 func TestReadFailsOverAndReportsBadReplicas(t *testing.T) {
 	for _, kind := range []fault.Kind{fault.Unreachable, fault.Corrupt, fault.NotExist, fault.Timeout} {
-		r := newFixture(3, 1)
-		x, data := putExtentOn(t, r, 0, 1, 2)
-		r.stores[0].setHook(failOp("get", kind))
-		r.stores[1].setHook(failOp("get", kind))
-		if !bytes.Equal(r.readAll(t, []WrittenExtent{x}), data) {
+		fx := newFixture(3, 1)
+		piece, data := putExtentOn(t, fx, 0, 1, 2)
+		fx.stores[0].setHook(failOp("get", kind))
+		fx.stores[1].setHook(failOp("get", kind))
+		if !bytes.Equal(fx.readAll(t, []WrittenExtent{piece}), data) {
 			t.Error("other bytes")
 		}
 
@@ -67,8 +67,8 @@ func TestReadFailsOverAndReportsBadReplicas(t *testing.T) {
 		if kind == fault.Corrupt || kind == fault.NotExist {
 			want = 2
 		}
-		if len(r.badReports) != want || (want > 0 && r.badReports[0] != fmt.Sprint("0 ", kind)) {
-			t.Errorf("%v: reported %v", kind, r.badReports)
+		if len(fx.badReports) != want || (want > 0 && fx.badReports[0] != fmt.Sprint("0 ", kind)) {
+			t.Errorf("%v: reported %v", kind, fx.badReports)
 		}
 	}
 }
@@ -80,28 +80,28 @@ func TestFailedReadDistinguishesDamagedFromUnreachable(t *testing.T) {
 		{fault.Timeout, fault.Timeout, fault.Unreachable},
 		{fault.Other, fault.NotExist, fault.Unreachable},
 	} {
-		r := newFixture(3, 1)
-		x, _ := putExtentOn(t, r, 1, 2)
-		r.stores[1].setHook(failOp("get", c.a))
-		r.stores[2].setHook(failOp("get", c.b))
-		if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096)); fault.KindOf(err) != c.want {
+		fx := newFixture(3, 1)
+		piece, _ := putExtentOn(t, fx, 1, 2)
+		fx.stores[1].setHook(failOp("get", c.a))
+		fx.stores[2].setHook(failOp("get", c.b))
+		if err := fx.Read(t.Context(), piece.Span, piece.Location, make([]byte, 4096)); fault.KindOf(err) != c.want {
 			t.Errorf("%v and %v: %v, want %v", c.a, c.b, err, c.want)
 		}
 	}
 
-	r := newFixture(1, 1)
-	x, _ := putExtentOn(t, r)
-	if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096)); !errors.Is(err, fault.Damaged) {
+	fx := newFixture(1, 1)
+	piece, _ := putExtentOn(t, fx)
+	if err := fx.Read(t.Context(), piece.Span, piece.Location, make([]byte, 4096)); !errors.Is(err, fault.Damaged) {
 		t.Error("no replica:", err)
 	}
 
-	x, _ = putExtentOn(t, r, 0)
-	if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 512)); !errors.Is(err, fault.Invalid) {
+	piece, _ = putExtentOn(t, fx, 0)
+	if err := fx.Read(t.Context(), piece.Span, piece.Location, make([]byte, 512)); !errors.Is(err, fault.Invalid) {
 		t.Error("short buffer:", err)
 	}
 
-	x.Location.Peers[0][0] = 99
-	if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096)); !errors.Is(err, fault.Unreachable) {
+	piece.Location.Peers[0][0] = 99
+	if err := fx.Read(t.Context(), piece.Span, piece.Location, make([]byte, 4096)); !errors.Is(err, fault.Unreachable) {
 		t.Error("unknown peer:", err)
 	}
 }
@@ -110,12 +110,12 @@ func TestFailedReadDistinguishesDamagedFromUnreachable(t *testing.T) {
 // and is asked last from then on.
 func TestHungReplicaIsHedgedAndThenAskedLast(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newFixture(3, 1)
-		x, data := putExtentOn(t, r, 1, 2)
-		r.stores[1].setHook(hangOp("get"))
+		fx := newFixture(3, 1)
+		piece, data := putExtentOn(t, fx, 1, 2)
+		fx.stores[1].setHook(hangOp("get"))
 
 		start := time.Now()
-		if !bytes.Equal(r.readAll(t, []WrittenExtent{x}), data) {
+		if !bytes.Equal(fx.readAll(t, []WrittenExtent{piece}), data) {
 			t.Error("other bytes")
 		}
 		if d := time.Since(start); d != hedgeDelayMin {
@@ -123,8 +123,8 @@ func TestHungReplicaIsHedgedAndThenAskedLast(t *testing.T) {
 		}
 
 		start = time.Now()
-		r.readAll(t, []WrittenExtent{x})
-		if time.Since(start) != 0 || r.stores[1].callCount("get") != 1 {
+		fx.readAll(t, []WrittenExtent{piece})
+		if time.Since(start) != 0 || fx.stores[1].callCount("get") != 1 {
 			t.Errorf("the slow one was asked first again")
 		}
 	})
@@ -134,101 +134,101 @@ func TestHungReplicaIsHedgedAndThenAskedLast(t *testing.T) {
 // the first is used.
 func TestUsuallySlowReplicaIsNotHedged(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newFixture(3, 1)
-		x, data := putExtentOn(t, r, 1, 2)
-		r.stores[1].setHook(delayOp("get", 40*time.Millisecond))
-		r.stores[2].setHook(delayOp("get", 40*time.Millisecond))
-		r.readAll(t, []WrittenExtent{x})
-		r.readAll(t, []WrittenExtent{x})
+		fx := newFixture(3, 1)
+		piece, data := putExtentOn(t, fx, 1, 2)
+		fx.stores[1].setHook(delayOp("get", 40*time.Millisecond))
+		fx.stores[2].setHook(delayOp("get", 40*time.Millisecond))
+		fx.readAll(t, []WrittenExtent{piece})
+		fx.readAll(t, []WrittenExtent{piece})
 
-		for _, s := range r.stores[1:] {
+		for _, s := range fx.stores[1:] {
 			s.setHook(delayOp("get", 100*time.Millisecond))
 		}
 
 		start := time.Now()
-		if !bytes.Equal(r.readAll(t, []WrittenExtent{x}), data) {
+		if !bytes.Equal(fx.readAll(t, []WrittenExtent{piece}), data) {
 			t.Error("other bytes")
 		}
 		if d := time.Since(start); d != 100*time.Millisecond ||
-			r.stores[1].callCount("get")+r.stores[2].callCount("get") != 3 {
-			t.Errorf("took %v with %d gets", d, r.stores[1].callCount("get")+r.stores[2].callCount("get"))
+			fx.stores[1].callCount("get")+fx.stores[2].callCount("get") != 3 {
+			t.Errorf("took %v with %d gets", d, fx.stores[1].callCount("get")+fx.stores[2].callCount("get"))
 		}
 	})
 }
 
 func TestReadFailsInTimeIfAllReplicasHang(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newFixture(3, 1)
-		x, _ := putExtentOn(t, r, 1, 2)
-		r.stores[1].setHook(hangOp("get"))
-		r.stores[2].setHook(hangOp("get"))
+		fx := newFixture(3, 1)
+		piece, _ := putExtentOn(t, fx, 1, 2)
+		fx.stores[1].setHook(hangOp("get"))
+		fx.stores[2].setHook(hangOp("get"))
 
 		start := time.Now()
-		err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096))
+		err := fx.Read(t.Context(), piece.Span, piece.Location, make([]byte, 4096))
 		if d := time.Since(start); !errors.Is(err, fault.Unreachable) || d > 1100*time.Millisecond {
 			t.Error(d, err)
 		}
 
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
-		if err := r.Read(ctx, x.Span, x.Location, make([]byte, 4096)); !errors.Is(err, fault.Timeout) {
+		if err := fx.Read(ctx, piece.Span, piece.Location, make([]byte, 4096)); !errors.Is(err, fault.Timeout) {
 			t.Error("the caller's deadline:", err)
 		}
 	})
 }
 
 func TestCopyIsIdempotentAndRefusesDamagedSource(t *testing.T) {
-	r := newFixture(3, 1)
-	x, data := putExtentOn(t, r, 1)
+	fx := newFixture(3, 1)
+	piece, data := putExtentOn(t, fx, 1)
 	note := blockstore.ExtentOwner{Ino: 3}
-	if err := r.Copy(t.Context(), x.Span, note, x.Location, r.ids[2]); err != nil {
+	if err := fx.Copy(t.Context(), piece.Span, note, piece.Location, fx.ids[2]); err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(r.stores[2].extents[x.Span.Extent], data) || r.stores[2].notes[x.Span.Extent] != note {
+	if !bytes.Equal(fx.stores[2].extents[piece.Span.Extent], data) || fx.stores[2].notes[piece.Span.Extent] != note {
 		t.Error("not the same extent")
 	}
 
-	if err := r.Copy(t.Context(), x.Span, note, x.Location, r.ids[2]); err != nil {
+	if err := fx.Copy(t.Context(), piece.Span, note, piece.Location, fx.ids[2]); err != nil {
 		t.Error("a second time:", err)
 	}
 
-	r.stores[1].setHook(failOp("get", fault.Corrupt))
-	if err := r.Copy(t.Context(), x.Span, note, x.Location, r.ids[0]); !errors.Is(err, fault.Damaged) ||
-		r.stores[0].extentCount() != 0 {
+	fx.stores[1].setHook(failOp("get", fault.Corrupt))
+	if err := fx.Copy(t.Context(), piece.Span, note, piece.Location, fx.ids[0]); !errors.Is(err, fault.Damaged) ||
+		fx.stores[0].extentCount() != 0 {
 		t.Error(err)
 	}
 
-	if err := r.Delete(t.Context(), r.ids[2], x.Span); err != nil || r.stores[2].extentCount() != 0 {
+	if err := fx.Delete(t.Context(), fx.ids[2], piece.Span); err != nil || fx.stores[2].extentCount() != 0 {
 		t.Error(err)
 	}
 }
 
 // The receiver reads a large copy by itself and syncs it. If it cannot, the bytes pass through the caller.
 func TestLargeCopyIsPulledByReceiver(t *testing.T) {
-	for _, answer := range []error{nil, fault.Unsupported, fault.Unreachable, fault.NoSpace} {
-		r := newFixture(3, 1)
+	for _, askErr := range []error{nil, fault.Unsupported, fault.Unreachable, fault.NoSpace} {
+		fx := newFixture(3, 1)
 		data := randomBlocks(pullBytesMin/blockstore.Size, 1)
-		s := blockstore.Span{Extent: blockstore.ID{1}, Count: pullBytesMin / blockstore.Size}
-		r.stores[1].extents[s.Extent] = data
-		opts := r.opts
-		opts.Self = r.ids[2]
+		span := blockstore.Span{Extent: blockstore.ID{1}, Count: pullBytesMin / blockstore.Size}
+		fx.stores[1].extents[span.Extent] = data
+		opts := fx.opts
+		opts.Self = fx.ids[2]
 		receiver := New(opts)
-		r.opts.Ask = func(ctx context.Context, _ cluster.PeerID, o CopyRequest) error {
-			if answer != nil {
-				return answer
+		fx.opts.Ask = func(ctx context.Context, _ cluster.PeerID, request CopyRequest) error {
+			if askErr != nil {
+				return askErr
 			}
-			return receiver.Pull(ctx, o)
+			return receiver.Pull(ctx, request)
 		}
 
-		err := r.Copy(t.Context(), s, blockstore.ExtentOwner{}, placement.ExtentLocation{Data: 1, Peers: r.ids[1:2]},
-			r.ids[2])
-		readHere := r.Stats(r.ids[1]).Get > 0
-		copied := bytes.Equal(r.stores[2].extents[s.Extent], data)
-		switch answer {
+		err := fx.Copy(t.Context(), span, blockstore.ExtentOwner{},
+			placement.ExtentLocation{Data: 1, Peers: fx.ids[1:2]}, fx.ids[2])
+		readHere := fx.Stats(fx.ids[1]).Get > 0
+		copied := bytes.Equal(fx.stores[2].extents[span.Extent], data)
+		switch askErr {
 		case nil:
-			if err != nil || readHere || !copied || r.stores[2].callCount("sync") == 0 ||
-				r.Stats(r.ids[2]).InFlight != pullBytesMin {
-				t.Errorf("%v; read by the caller: %v; copied: %v; %+v", err, readHere, copied, r.Stats(r.ids[2]))
+			if err != nil || readHere || !copied || fx.stores[2].callCount("sync") == 0 ||
+				fx.Stats(fx.ids[2]).InFlight != pullBytesMin {
+				t.Errorf("%v; read by the caller: %v; copied: %v; %+v", err, readHere, copied, fx.Stats(fx.ids[2]))
 			}
 		case fault.NoSpace:
 			if !errors.Is(err, fault.NoSpace) || readHere {
@@ -236,7 +236,7 @@ func TestLargeCopyIsPulledByReceiver(t *testing.T) {
 			}
 		default:
 			if err != nil || !copied {
-				t.Errorf("after %v: %v; copied: %v", answer, err, copied)
+				t.Errorf("after %v: %v; copied: %v", askErr, err, copied)
 			}
 		}
 	}
@@ -246,12 +246,12 @@ func TestLargeCopyIsPulledByReceiver(t *testing.T) {
 // call never serves it.
 func TestConcurrentSyncsShareOneRequest(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newFixture(2, 1)
+		fx := newFixture(2, 1)
 		var mu sync.Mutex
-		var began []time.Time
-		r.stores[1].setHook(func(context.Context, string) error {
+		var syncStarts []time.Time
+		fx.stores[1].setHook(func(context.Context, string) error {
 			mu.Lock()
-			began = append(began, time.Now())
+			syncStarts = append(syncStarts, time.Now())
 			mu.Unlock()
 			time.Sleep(100 * time.Millisecond)
 			return nil
@@ -261,14 +261,14 @@ func TestConcurrentSyncsShareOneRequest(t *testing.T) {
 		for i := range 20 {
 			wg.Go(func() {
 				time.Sleep(time.Duration(i) * 4 * time.Millisecond)
-				called := time.Now()
-				if err := r.Sync(t.Context(), r.ids); err != nil {
+				calledAt := time.Now()
+				if err := fx.Sync(t.Context(), fx.ids); err != nil {
 					t.Error(err)
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				served := slices.ContainsFunc(began, func(b time.Time) bool {
-					return !b.Before(called) && !b.Add(100*time.Millisecond).After(time.Now())
+				served := slices.ContainsFunc(syncStarts, func(b time.Time) bool {
+					return !b.Before(calledAt) && !b.Add(100*time.Millisecond).After(time.Now())
 				})
 				if !served {
 					t.Error("returned before a sync that began after the call ended")
@@ -277,62 +277,62 @@ func TestConcurrentSyncsShareOneRequest(t *testing.T) {
 		}
 
 		wg.Wait()
-		if len(began) != 2 {
-			t.Errorf("%d syncs for 20 callers, want 2", len(began))
+		if len(syncStarts) != 2 {
+			t.Errorf("%d syncs for 20 callers, want 2", len(syncStarts))
 		}
 	})
 }
 
 func TestSyncSurvivesCanceledCaller(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newFixture(1, 1)
-		r.stores[0].setHook(delayOp("sync", 100*time.Millisecond))
+		fx := newFixture(1, 1)
+		fx.stores[0].setHook(delayOp("sync", 100*time.Millisecond))
 		var wg sync.WaitGroup
-		wg.Go(func() { r.Sync(t.Context(), r.ids) })
+		wg.Go(func() { fx.Sync(t.Context(), fx.ids) })
 		synctest.Wait()
 
-		short, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		shortCtx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
-		if err := r.Sync(short, r.ids); !errors.Is(err, fault.Timeout) {
+		if err := fx.Sync(shortCtx, fx.ids); !errors.Is(err, fault.Timeout) {
 			t.Error(err)
 		}
-		if err := r.Sync(t.Context(), r.ids); err != nil {
+		if err := fx.Sync(t.Context(), fx.ids); err != nil {
 			t.Error(err)
 		}
 
 		wg.Wait()
-		if err := r.Sync(t.Context(), r.ids); err != nil || r.stores[0].callCount("sync") != 3 {
-			t.Error(err, r.stores[0].callCount("sync"))
+		if err := fx.Sync(t.Context(), fx.ids); err != nil || fx.stores[0].callCount("sync") != 3 {
+			t.Error(err, fx.stores[0].callCount("sync"))
 		}
 	})
 }
 
 func TestSyncReportsFailedPeers(t *testing.T) {
-	r := newFixture(3, 1)
-	r.stores[2].setHook(failOp("sync", fault.ReadOnly))
-	if err := r.Sync(t.Context(), r.ids); !errors.Is(err, fault.ReadOnly) {
+	fx := newFixture(3, 1)
+	fx.stores[2].setHook(failOp("sync", fault.ReadOnly))
+	if err := fx.Sync(t.Context(), fx.ids); !errors.Is(err, fault.ReadOnly) {
 		t.Error(err)
 	}
-	errs := r.SyncEach(t.Context(), r.ids)
+	errs := fx.SyncEach(t.Context(), fx.ids)
 	if errs[0] != nil || errs[1] != nil || !errors.Is(errs[2], fault.ReadOnly) {
 		t.Error(errs)
 	}
 }
 
 func TestSyncLocationsNeedsOneReplicaOfEach(t *testing.T) {
-	r := newFixture(3, 1)
-	locationOn := func(peers ...int) (l placement.ExtentLocation) {
+	fx := newFixture(3, 1)
+	locationOn := func(peers ...int) (location placement.ExtentLocation) {
 		for _, i := range peers {
-			l.Peers = append(l.Peers, r.ids[i])
+			location.Peers = append(location.Peers, fx.ids[i])
 		}
-		return l
+		return location
 	}
 
-	r.stores[2].setHook(failOp("sync", fault.Unreachable))
+	fx.stores[2].setHook(failOp("sync", fault.Unreachable))
 	for _, c := range []struct {
-		layouts []placement.ExtentLocation
-		failed  int
-		ok      bool
+		locations []placement.ExtentLocation
+		failed    int
+		ok        bool
 	}{
 		{nil, 0, true},
 		{[]placement.ExtentLocation{locationOn(0, 1)}, 0, true},
@@ -340,18 +340,18 @@ func TestSyncLocationsNeedsOneReplicaOfEach(t *testing.T) {
 		{[]placement.ExtentLocation{locationOn(0, 1), locationOn(2)}, 1, false},
 		{[]placement.ExtentLocation{locationOn()}, 0, false},
 	} {
-		failed, err := r.SyncLocations(t.Context(), c.layouts)
+		failed, err := fx.SyncLocations(t.Context(), c.locations)
 		if len(failed) != c.failed || (err == nil) != c.ok || (c.failed > 0 && err != nil &&
 			!errors.Is(err, fault.Unreachable)) {
-			t.Errorf("%v: failed %v, error %v", c.layouts, failed, err)
+			t.Errorf("%v: failed %v, error %v", c.locations, failed, err)
 		}
 	}
-	if r.stores[0].callCount("sync") != 3 {
+	if fx.stores[0].callCount("sync") != 3 {
 		t.Error("a peer asked more than once a call")
 	}
 
-	r.stores[2].setHook(failOp("sync", fault.ReadOnly)) // as after a failure of its disk
-	if _, err := r.SyncLocations(t.Context(),
+	fx.stores[2].setHook(failOp("sync", fault.ReadOnly)) // as after a failure of its disk
+	if _, err := fx.SyncLocations(t.Context(),
 		[]placement.ExtentLocation{locationOn(2)}); fault.KindOf(err) != fault.Unreachable {
 		t.Errorf("a stopped store: %v, and the drive is not read-only", err)
 	}

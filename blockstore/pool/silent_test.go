@@ -13,11 +13,11 @@ import (
 )
 
 // hangThenSilence makes calls of op at peer 1 hang, and makes the peer silent after some time.
-func hangThenSilence(r *poolFixture, op string, after time.Duration) {
-	r.stores[1].setHook(hangOp(op))
+func hangThenSilence(fx *poolFixture, op string, after time.Duration) {
+	fx.stores[1].setHook(hangOp(op))
 	go func() {
 		time.Sleep(after)
-		r.silent.Store(true)
+		fx.silent.Store(true)
 	}()
 }
 
@@ -31,21 +31,21 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 		{2, 2, []int{0}, true},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newFixture(c.peers, 1)
+			fx := newFixture(c.peers, 1)
 			for i := 2; i < c.peers; i++ {
-				r.peers[i].Stored = 1 << 29 // makes peer 1 the better choice
+				fx.peers[i].Stored = 1 << 29 // makes peer 1 the better choice
 			}
-			hangThenSilence(r, "put", 300*time.Millisecond)
+			hangThenSilence(fx, "put", 300*time.Millisecond)
 
 			start := time.Now()
-			x, err := r.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{},
+			pieces, err := fx.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{},
 				placement.Layout{Copies: uint8(c.copies), Policy: placement.LeastStored})
-			if err != nil || x[0].Degraded != c.degraded || len(x[0].Location.Peers) != len(c.want) {
-				t.Fatal(x, err)
+			if err != nil || pieces[0].Degraded != c.degraded || len(pieces[0].Location.Peers) != len(c.want) {
+				t.Fatal(pieces, err)
 			}
 			for _, i := range c.want {
-				if !slices.Contains(x[0].Location.Peers, r.ids[i]) {
-					t.Errorf("%v lacks peer %d", x[0].Location, i)
+				if !slices.Contains(pieces[0].Location.Peers, fx.ids[i]) {
+					t.Errorf("%v lacks peer %d", pieces[0].Location, i)
 				}
 			}
 			if d := time.Since(start); d > 300*time.Millisecond+2*silentPollInterval {
@@ -54,7 +54,7 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 
 			// The next write does not even try peer 1.
 			start = time.Now()
-			if _, err := r.Write(t.Context(), randomBlocks(8, 2), blockstore.ExtentOwner{},
+			if _, err := fx.Write(t.Context(), randomBlocks(8, 2), blockstore.ExtentOwner{},
 				placement.Layout{Copies: uint8(c.copies)}); err != nil || time.Since(start) > 0 {
 				t.Error(err, time.Since(start))
 			}
@@ -66,16 +66,16 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 func TestSilentPeerOnLoadedLinkDoesNotDegradeWrite(t *testing.T) {
 	for peers, want := range map[int]time.Duration{2: 3 * time.Second, 3: silentFirstCheck} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newFixture(peers, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
-			r.peers[peers-1].Stored = 1 << 29
-			r.stores[1].setHook(delayOp("put", 3*time.Second))
-			time.AfterFunc(time.Millisecond, func() { r.silent.Store(true) })
+			fx := newFixture(peers, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
+			fx.peers[peers-1].Stored = 1 << 29
+			fx.stores[1].setHook(delayOp("put", 3*time.Second))
+			time.AfterFunc(time.Millisecond, func() { fx.silent.Store(true) })
 
 			start := time.Now()
-			x, err := r.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{},
+			pieces, err := fx.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{},
 				placement.Layout{Copies: 2, Policy: placement.LeastStored})
-			if err != nil || x[0].Degraded || time.Since(start) != want {
-				t.Errorf("%d peers: %+v, %v after %v", peers, x, err, time.Since(start))
+			if err != nil || pieces[0].Degraded || time.Since(start) != want {
+				t.Errorf("%d peers: %+v, %v after %v", peers, pieces, err, time.Since(start))
 			}
 		})
 	}
@@ -84,29 +84,29 @@ func TestSilentPeerOnLoadedLinkDoesNotDegradeWrite(t *testing.T) {
 // A write waits even for a silent peer if no other can take the bytes, because the peer may answer again.
 func TestWriteWaitsForLastPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newFixture(2, 1)
-		r.stores[0].setHook(failOp("put", fault.NoSpace))
-		r.stores[1].setHook(delayOp("put", 700*time.Millisecond))
-		r.silent.Store(true)
-		x, err := r.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 1})
-		if err != nil || len(x[0].Location.Peers) != 1 {
-			t.Fatal(x, err)
+		fx := newFixture(2, 1)
+		fx.stores[0].setHook(failOp("put", fault.NoSpace))
+		fx.stores[1].setHook(delayOp("put", 700*time.Millisecond))
+		fx.silent.Store(true)
+		pieces, err := fx.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 1})
+		if err != nil || len(pieces[0].Location.Peers) != 1 {
+			t.Fatal(pieces, err)
 		}
 	})
 }
 
 func TestSyncDoesNotWaitForSilentPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newFixture(2, 1)
-		hangThenSilence(r, "sync", 300*time.Millisecond)
+		fx := newFixture(2, 1)
+		hangThenSilence(fx, "sync", 300*time.Millisecond)
 
 		start := time.Now()
-		failed, err := r.SyncLocations(t.Context(), []placement.ExtentLocation{{Data: 1, Peers: r.ids}})
-		if err != nil || !slices.Equal(failed, []cluster.PeerID{r.ids[1]}) ||
+		failed, err := fx.SyncLocations(t.Context(), []placement.ExtentLocation{{Data: 1, Peers: fx.ids}})
+		if err != nil || !slices.Equal(failed, []cluster.PeerID{fx.ids[1]}) ||
 			time.Since(start) > 300*time.Millisecond+2*silentPollInterval {
 			t.Fatal(failed, err, time.Since(start))
 		}
-		if err := r.Sync(t.Context(), r.ids[1:]); fault.KindOf(err) != fault.Timeout {
+		if err := fx.Sync(t.Context(), fx.ids[1:]); fault.KindOf(err) != fault.Timeout {
 			t.Fatal(err)
 		}
 	})
@@ -116,31 +116,32 @@ func TestSyncDoesNotWaitForSilentPeer(t *testing.T) {
 // outdated.
 func TestAnsweringPeerGetsCopyThoughMarkedDead(t *testing.T) {
 	for _, answers := range []bool{false, true} {
-		r := newFixture(2, 1, func(opts *Options) { opts.Answers = func(cluster.PeerID) bool { return answers } })
-		r.peers[1].Seen = cluster.Dead
-		x, err := r.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
-		if err != nil || x[0].Degraded == answers || slices.Contains(x[0].Location.Peers, r.ids[1]) != answers {
-			t.Errorf("answers %v: %+v, %v", answers, x, err)
+		fx := newFixture(2, 1, func(opts *Options) { opts.Answers = func(cluster.PeerID) bool { return answers } })
+		fx.peers[1].Seen = cluster.Dead
+		pieces, err := fx.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
+		if err != nil || pieces[0].Degraded == answers ||
+			slices.Contains(pieces[0].Location.Peers, fx.ids[1]) != answers {
+			t.Errorf("answers %v: %+v, %v", answers, pieces, err)
 		}
 	}
 }
 
 func TestRelayedPeersAreAskedLast(t *testing.T) {
-	r := newFixture(3, 1, func(opts *Options) {
+	fx := newFixture(3, 1, func(opts *Options) {
 		opts.Relayed = func(id cluster.PeerID) bool { return id == cluster.PeerID{2} }
 	})
-	if got := r.sortForRead([]cluster.PeerID{r.ids[1], r.ids[2]}); got[0] != r.ids[2] {
+	if got := fx.sortForRead([]cluster.PeerID{fx.ids[1], fx.ids[2]}); got[0] != fx.ids[2] {
 		t.Error(got)
 	}
-	if v := r.View(); !v.Find(r.ids[1]).Relayed || v.Find(r.ids[2]).Relayed {
+	if v := fx.View(); !v.Find(fx.ids[1]).Relayed || v.Find(fx.ids[2]).Relayed {
 		t.Error(v)
 	}
 }
 
 func TestSilentPeersAreAskedLast(t *testing.T) {
-	r := newFixture(3, 1)
-	r.silent.Store(true)
-	if got := r.sortForRead([]cluster.PeerID{r.ids[1], r.ids[2]}); got[0] != r.ids[2] {
+	fx := newFixture(3, 1)
+	fx.silent.Store(true)
+	if got := fx.sortForRead([]cluster.PeerID{fx.ids[1], fx.ids[2]}); got[0] != fx.ids[2] {
 		t.Error(got)
 	}
 }
@@ -148,28 +149,28 @@ func TestSilentPeersAreAskedLast(t *testing.T) {
 // The spare peer was bypassed as slow a moment ago, and is still used.
 func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newFixture(3, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
-		r.trackerLocked(r.ids[2]).bypassedAt = r.opts.Now()
-		r.stores[1].setHook(delayOp("put", 3*time.Second))
-		time.AfterFunc(time.Millisecond, func() { r.silent.Store(true) })
+		fx := newFixture(3, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
+		fx.trackerLocked(fx.ids[2]).bypassedAt = fx.opts.Now()
+		fx.stores[1].setHook(delayOp("put", 3*time.Second))
+		time.AfterFunc(time.Millisecond, func() { fx.silent.Store(true) })
 
-		x, err := r.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
-		if err != nil || !slices.Contains(x[0].Location.Peers, r.ids[2]) {
-			t.Errorf("%+v, %v", x, err)
+		pieces, err := fx.Write(t.Context(), randomBlocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
+		if err != nil || !slices.Contains(pieces[0].Location.Peers, fx.ids[2]) {
+			t.Errorf("%+v, %v", pieces, err)
 		}
 	})
 }
 
 func TestSyncResponsivePeersWaitsOnlyForLastHolder(t *testing.T) {
-	for first, missed := range []int{1, 0} {
+	for firstHolder, wantFailed := range []int{1, 0} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newFixture(2, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
-			r.stores[1].setHook(delayOp("sync", 3*time.Second))
-			r.silent.Store(true)
-			failed, err := r.SyncResponsivePeers(t.Context(),
-				[]placement.ExtentLocation{{Data: 1, Peers: r.ids[first:]}})
-			if err != nil || len(failed) != missed {
-				t.Errorf("holders from %d on: %v have failed, %v", first, failed, err)
+			fx := newFixture(2, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
+			fx.stores[1].setHook(delayOp("sync", 3*time.Second))
+			fx.silent.Store(true)
+			failed, err := fx.SyncResponsivePeers(t.Context(),
+				[]placement.ExtentLocation{{Data: 1, Peers: fx.ids[firstHolder:]}})
+			if err != nil || len(failed) != wantFailed {
+				t.Errorf("holders from %d on: %v have failed, %v", firstHolder, failed, err)
 			}
 			time.Sleep(3 * time.Second) // the sync ends
 		})

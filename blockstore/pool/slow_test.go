@@ -21,18 +21,18 @@ func TestReadWaitsForASlowPeer(t *testing.T) {
 		"slow":    func(opts *Options) { opts.Delay = func(cluster.PeerID) time.Duration { return 2 * latency.Usual } },
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newFixture(3, 1)
-			change(&r.opts)
-			x, _ := putExtentOn(t, r, 1)
-			r.stores[1].setHook(delayOp("get", time.Minute))
-			if err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096)); err != nil {
+			fx := newFixture(3, 1)
+			change(&fx.opts)
+			piece, _ := putExtentOn(t, fx, 1)
+			fx.stores[1].setHook(delayOp("get", time.Minute))
+			if err := fx.Read(t.Context(), piece.Span, piece.Location, make([]byte, 4096)); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 
-			r.stores[1].setHook(hangOp("get"))
-			began := time.Now()
-			err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096))
-			if took := time.Since(began); !errors.Is(err, fault.Unreachable) || took > 5*time.Minute {
+			fx.stores[1].setHook(hangOp("get"))
+			start := time.Now()
+			err := fx.Read(t.Context(), piece.Span, piece.Location, make([]byte, 4096))
+			if took := time.Since(start); !errors.Is(err, fault.Unreachable) || took > 5*time.Minute {
 				t.Errorf("%s: %v after %v", name, err, took)
 			}
 		})
@@ -42,9 +42,9 @@ func TestReadWaitsForASlowPeer(t *testing.T) {
 // Slow peers get all their replicas, and sync them.
 func TestWriteWaitsForSlowPeers(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newFixture(3, 1)
-		r.opts.Delay = func(cluster.PeerID) time.Duration { return time.Second }
-		for _, s := range r.stores[1:] {
+		fx := newFixture(3, 1)
+		fx.opts.Delay = func(cluster.PeerID) time.Duration { return time.Second }
+		for _, s := range fx.stores[1:] {
 			s.setHook(func(ctx context.Context, op string) error {
 				if _, ok := ctx.Deadline(); !ok {
 					t.Errorf("a %s without a deadline gets the short one of the transport", op)
@@ -53,12 +53,12 @@ func TestWriteWaitsForSlowPeers(t *testing.T) {
 			})
 		}
 
-		pieces, err := r.Write(t.Context(), randomBlocks(2048, 1), blockstore.ExtentOwner{},
+		pieces, err := fx.Write(t.Context(), randomBlocks(2048, 1), blockstore.ExtentOwner{},
 			placement.Layout{Copies: 3})
 		if err != nil || pieces[0].Degraded {
 			t.Fatalf("%+v, %v", pieces, err)
 		}
-		if err := errors.Join(r.SyncEach(t.Context(), r.ids)...); err != nil {
+		if err := errors.Join(fx.SyncEach(t.Context(), fx.ids)...); err != nil {
 			t.Error(err)
 		}
 	})
@@ -68,18 +68,18 @@ func TestWriteWaitsForSlowPeers(t *testing.T) {
 // at first, it must ask the next replica as soon as there is room.
 func TestHedgeStartsOnceMemoryIsAvailable(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newFixture(3, 1)
-		r.opts.Answers = func(cluster.PeerID) bool { return true }
-		x, _ := putExtentOn(t, r, 1, 2)
-		r.stores[1].setHook(hangOp("get"))
-		if !r.memoryBudget.TryAcquire(r.opts.Bytes) {
+		fx := newFixture(3, 1)
+		fx.opts.Answers = func(cluster.PeerID) bool { return true }
+		piece, _ := putExtentOn(t, fx, 1, 2)
+		fx.stores[1].setHook(hangOp("get"))
+		if !fx.memoryBudget.TryAcquire(fx.opts.Bytes) {
 			t.Fatal("the pool is not idle")
 		}
-		time.AfterFunc(time.Second/2, func() { r.memoryBudget.Release(r.opts.Bytes) })
+		time.AfterFunc(time.Second/2, func() { fx.memoryBudget.Release(fx.opts.Bytes) })
 
-		began := time.Now()
-		err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096))
-		if took := time.Since(began); err != nil || took < time.Second/2 || took > time.Second {
+		start := time.Now()
+		err := fx.Read(t.Context(), piece.Span, piece.Location, make([]byte, 4096))
+		if took := time.Since(start); err != nil || took < time.Second/2 || took > time.Second {
 			t.Errorf("%v after %v", err, took)
 		}
 	})

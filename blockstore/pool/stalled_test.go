@@ -14,22 +14,22 @@ import (
 func TestSyncWaitsForStalledDiskOnlyWithoutOtherCopy(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const stall = 3 * time.Second
-		r := newFixture(2, 1)
-		r.stores[1].setHook(delayOp("sync", stall))
-		r.peers[1].Stalled = true
-		r.silent.Store(true)
-		both := placement.ExtentLocation{Data: 1, Peers: r.ids}
-		alone := placement.ExtentLocation{Data: 1, Peers: r.ids[1:]}
+		fx := newFixture(2, 1)
+		fx.stores[1].setHook(delayOp("sync", stall))
+		fx.peers[1].Stalled = true
+		fx.silent.Store(true)
+		onBothPeers := placement.ExtentLocation{Data: 1, Peers: fx.ids}
+		onStalledPeer := placement.ExtentLocation{Data: 1, Peers: fx.ids[1:]}
 
-		began := time.Now()
-		failed, err := r.SyncLocations(t.Context(), []placement.ExtentLocation{both})
-		if err != nil || !slices.Equal(failed, []cluster.PeerID{r.ids[1]}) || time.Since(began) > 0 {
-			t.Errorf("two replicas: %v, %v after %v", failed, err, time.Since(began))
+		start := time.Now()
+		failed, err := fx.SyncLocations(t.Context(), []placement.ExtentLocation{onBothPeers})
+		if err != nil || !slices.Equal(failed, []cluster.PeerID{fx.ids[1]}) || time.Since(start) > 0 {
+			t.Errorf("two replicas: %v, %v after %v", failed, err, time.Since(start))
 		}
 
-		failed, err = r.SyncLocations(t.Context(), []placement.ExtentLocation{both, alone})
-		if err != nil || len(failed) > 0 || time.Since(began) != stall {
-			t.Errorf("one replica: %v, %v after %v", failed, err, time.Since(began))
+		failed, err = fx.SyncLocations(t.Context(), []placement.ExtentLocation{onBothPeers, onStalledPeer})
+		if err != nil || len(failed) > 0 || time.Since(start) != stall {
+			t.Errorf("one replica: %v, %v after %v", failed, err, time.Since(start))
 		}
 	})
 }

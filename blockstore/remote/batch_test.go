@@ -44,25 +44,25 @@ func FuzzBatch(f *testing.F) {
 		f.Fatal(err)
 	}
 
-	fixed := &getBatchRequest{}
+	fixedRequest := &getBatchRequest{}
 	for _, extent := range append(extents, storetest.Extent(3, 1)) {
-		fixed.add(storetest.WholeSpan(extent))
+		fixedRequest.add(storetest.WholeSpan(extent))
 	}
 
-	reply, err := serveBatch(f.Context(), store, fixed)
+	reply, err := serveBatch(f.Context(), store, fixedRequest)
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(fixed.Append(nil), uint16(0))
-	f.Add(reply.Append(nil), uint16(fixed.bytes))
+	f.Add(fixedRequest.Append(nil), uint16(0))
+	f.Add(reply.Append(nil), uint16(fixedRequest.bytes))
 
 	f.Fuzz(func(t *testing.T, fields []byte, payloadBytes uint16) {
 		body := wire.UndecodedMessage{Fields: fields, Payload: bytes.Repeat([]byte{1}, int(payloadBytes))}
 
-		var req, again getBatchRequest
+		var req, decoded getBatchRequest
 		if body.DecodeInto(&req) == nil {
-			if err := again.Decode(req.Append(nil)); err != nil || !slices.Equal(req.spans, again.spans) {
-				t.Fatalf("%v decodes as %v, %v", req.spans, again.spans, err)
+			if err := decoded.Decode(req.Append(nil)); err != nil || !slices.Equal(req.spans, decoded.spans) {
+				t.Fatalf("%v decodes as %v, %v", req.spans, decoded.spans, err)
 			}
 			link := &loopbackCaller{handler: Handler(store)}
 			if err := link.Call(t.Context(), cluster.PeerID{}, &req, &batchReply{request: &req}); err != nil {
@@ -70,12 +70,12 @@ func FuzzBatch(f *testing.F) {
 			}
 		}
 
-		liar := callerFunc(func(_ context.Context, _, reply wire.Message) error { return body.DecodeInto(reply) })
+		fakeServer := callerFunc(func(_ context.Context, _, reply wire.Message) error { return body.DecodeInto(reply) })
 		check := func(i int, data []byte, sums []blockstore.Sum, _ error) {
-			if span := fixed.spans[i]; len(data) != span.StoredBytes() || len(sums) != int(span.Count) {
+			if span := fixedRequest.spans[i]; len(data) != span.StoredBytes() || len(sums) != int(span.Count) {
 				t.Fatalf("%d bytes and %d sums for %v", len(data), len(sums), span)
 			}
 		}
-		_ = New(liar, cluster.PeerID{}, Options{}).LendBatch(t.Context(), fixed.spans, check)
+		_ = New(fakeServer, cluster.PeerID{}, Options{}).LendBatch(t.Context(), fixedRequest.spans, check)
 	})
 }

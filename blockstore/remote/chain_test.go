@@ -56,19 +56,19 @@ func TestInvalidOrForbiddenChainRequestsAreRefused(t *testing.T) {
 	call := func(m wireMessage) error {
 		return concurrentCaller{h}.Call(context.Background(), cluster.PeerID{2}, m, &emptyReply{})
 	}
-	small := chainedPutHeader{payloadBytes: 1}
-	one := [][]byte{{0}}
+	oneByteHeader := chainedPutHeader{payloadBytes: 1}
+	oneByte := [][]byte{{0}}
 
-	if err := call(&uploadPartRequest{small, 0, one}); err != nil {
+	if err := call(&uploadPartRequest{oneByteHeader, 0, oneByte}); err != nil {
 		t.Fatal(err)
 	}
 	for name, m := range map[string]wireMessage{
-		"a part twice":            &uploadPartRequest{small, 0, one},
+		"a part twice":            &uploadPartRequest{oneByteHeader, 0, oneByte},
 		"a part after the end":    &uploadPartRequest{chainedPutHeader{payloadBytes: partBytes}, 1, nil},
-		"a short part":            &uploadPartRequest{chainedPutHeader{payloadBytes: 2}, 0, one},
+		"a short part":            &uploadPartRequest{chainedPutHeader{payloadBytes: 2}, 0, oneByte},
 		"an empty transfer":       &completeUploadRequest{},
 		"a huge transfer":         &completeUploadRequest{chainedPutHeader: chainedPutHeader{payloadBytes: 1 << 31}},
-		"a holder after the last": &relayRequest{chainedPutHeader: small},
+		"a holder after the last": &relayRequest{chainedPutHeader: oneByteHeader},
 	} {
 		if err := call(m); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%s: %v", name, err)

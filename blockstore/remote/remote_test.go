@@ -25,13 +25,13 @@ type loopbackCaller struct {
 	corruptReply func(payload []byte) // changes the payload of an answer in transit
 }
 
-func (l *loopbackCaller) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
-	l.calls++
+func (link *loopbackCaller) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
+	link.calls++
 	body, err := encodeForWire(req)
 	if err != nil {
 		return err
 	}
-	m, err := l.handler(ctx, cluster.PeerID{1}, req.Kind(), body)
+	m, err := link.handler(ctx, cluster.PeerID{1}, req.Kind(), body)
 	if err != nil {
 		return fault.New("remote", fault.KindOf(err), "%v", err)
 	}
@@ -39,8 +39,8 @@ func (l *loopbackCaller) Call(ctx context.Context, to cluster.PeerID, req, reply
 	if body, err = encodeForWire(m); err != nil {
 		return err
 	}
-	if l.corruptReply != nil {
-		l.corruptReply(body.Payload)
+	if link.corruptReply != nil {
+		link.corruptReply(body.Payload)
 	}
 	if m.Kind() != reply.Kind() {
 		return fault.New("call", fault.Invalid, "kind %v", m.Kind())
@@ -91,24 +91,24 @@ func TestStoreWithoutOptionalInterfacesMeetsContract(t *testing.T) {
 
 // Small extents share requests: one request holds 8,192 extents of one block.
 func TestSmallExtentsShareRequests(t *testing.T) {
-	l := &loopbackCaller{handler: Handler(mem.New())}
-	s := New(l, cluster.PeerID{2}, Options{})
+	link := &loopbackCaller{handler: Handler(mem.New())}
+	s := New(link, cluster.PeerID{2}, Options{})
 	data := make([]byte, blockstore.Size)
 	sums := blockstore.Sums(data)
 	var extents []blockstore.Extent
 	var spans []blockstore.Span
 	for i := range blockstore.MaxBlocks + 1 {
-		b := blockstore.Extent{ID: blockstore.ID{byte(i >> 8), byte(i), 1}, Data: data, Sums: sums}
-		b.Note = blockstore.ExtentOwner{Ino: 1 << 63, Off: 1 << 50, Session: 1 << 63, Time: 1 << 62}
-		extents = append(extents, b)
-		spans = append(spans, blockstore.Span{Extent: b.ID, Count: 1})
+		extent := blockstore.Extent{ID: blockstore.ID{byte(i >> 8), byte(i), 1}, Data: data, Sums: sums}
+		extent.Note = blockstore.ExtentOwner{Ino: 1 << 63, Off: 1 << 50, Session: 1 << 63, Time: 1 << 62}
+		extents = append(extents, extent)
+		spans = append(spans, blockstore.Span{Extent: extent.ID, Count: 1})
 	}
 
-	if err := s.Put(context.Background(), extents[:blockstore.MaxBlocks]...); err != nil || l.calls != 1 {
-		t.Fatalf("%d requests, %v", l.calls, err)
+	if err := s.Put(context.Background(), extents[:blockstore.MaxBlocks]...); err != nil || link.calls != 1 {
+		t.Fatalf("%d requests, %v", link.calls, err)
 	}
-	if err := s.Put(context.Background(), extents...); err != nil || l.calls != 3 {
-		t.Fatalf("%d requests, %v", l.calls, err)
+	if err := s.Put(context.Background(), extents...); err != nil || link.calls != 3 {
+		t.Fatalf("%d requests, %v", link.calls, err)
 	}
 
 	n := 0
@@ -135,9 +135,9 @@ func TestRequestsKeepCallerDeadline(t *testing.T) {
 		return concurrentCaller{handle}.Call(ctx, cluster.PeerID{2}, req, reply)
 	}), cluster.PeerID{2}, Options{})
 
-	b := storetest.Extent(1, 1)
-	for _, err := range []error{s.Put(ctx, b), s.PutSynced(ctx, b), s.Sync(ctx),
-		s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 1}, make([]byte, blockstore.Size))} {
+	extent := storetest.Extent(1, 1)
+	for _, err := range []error{s.Put(ctx, extent), s.PutSynced(ctx, extent), s.Sync(ctx),
+		s.Get(ctx, blockstore.Span{Extent: extent.ID, Count: 1}, make([]byte, blockstore.Size))} {
 		if err != nil {
 			t.Error(err)
 		}
@@ -148,22 +148,22 @@ func TestRequestsKeepCallerDeadline(t *testing.T) {
 func TestGetDetectsDiskAndNetworkCorruption(t *testing.T) {
 	ctx := context.Background()
 	store := mem.New()
-	l := &loopbackCaller{handler: Handler(store)}
-	s := New(l, cluster.PeerID{2}, Options{})
-	b := storetest.Extent(1, 8)
-	if err := s.Put(ctx, b); err != nil {
+	link := &loopbackCaller{handler: Handler(store)}
+	s := New(link, cluster.PeerID{2}, Options{})
+	extent := storetest.Extent(1, 8)
+	if err := s.Put(ctx, extent); err != nil {
 		t.Fatal(err)
 	}
 
 	p := make([]byte, 4*blockstore.Size)
-	span := blockstore.Span{Extent: b.ID, First: 2, Count: 4}
-	l.corruptReply = func(payload []byte) { payload[700] ^= 1 }
+	span := blockstore.Span{Extent: extent.ID, First: 2, Count: 4}
+	link.corruptReply = func(payload []byte) { payload[700] ^= 1 }
 	if err := s.Get(ctx, span, p); fault.KindOf(err) != fault.Corrupt {
 		t.Errorf("spoilt by the network: %v", err)
 	}
 
-	l.corruptReply = nil
-	store.Rot(b.ID, 3)
+	link.corruptReply = nil
+	store.Rot(extent.ID, 3)
 	if err := s.Get(ctx, span, p); fault.KindOf(err) != fault.Corrupt {
 		t.Errorf("rotten on the remote disk: %v", err)
 	}
@@ -171,11 +171,11 @@ func TestGetDetectsDiskAndNetworkCorruption(t *testing.T) {
 
 func TestRemoteErrorsKeepTheirKind(t *testing.T) {
 	ctx := context.Background()
-	b := storetest.Extent(1, 1)
+	extent := storetest.Extent(1, 1)
 	for _, k := range []fault.Kind{fault.NoSpace, fault.ReadOnly, fault.Exist} {
 		store := faulty.New(mem.New(), faulty.Rule{Method: faulty.Put, Err: k})
 		s := New(concurrentCaller{Handler(store)}, cluster.PeerID{2}, Options{})
-		if err := s.Put(ctx, b); fault.KindOf(err) != k {
+		if err := s.Put(ctx, extent); fault.KindOf(err) != k {
 			t.Errorf("%v arrives as %v", k, err)
 		}
 	}
@@ -184,10 +184,10 @@ func TestRemoteErrorsKeepTheirKind(t *testing.T) {
 // A peer confirms a sync only if its store has done so.
 func TestSyncsReachTheStore(t *testing.T) {
 	ctx := t.Context()
-	b := storetest.Extent(1, 1)
+	extent := storetest.Extent(1, 1)
 	for name, sync := range map[string]func(blockstore.Store) error{
 		"Sync":      func(s blockstore.Store) error { return s.Sync(ctx) },
-		"PutSynced": func(s blockstore.Store) error { return blockstore.PutSynced(ctx, s, b) },
+		"PutSynced": func(s blockstore.Store) error { return blockstore.PutSynced(ctx, s, extent) },
 	} {
 		store := faulty.New(mem.New(), faulty.Rule{Method: faulty.Sync, From: 2, Err: fault.NoSpace})
 		s := New(concurrentCaller{Handler(store)}, cluster.PeerID{2}, Options{})
@@ -224,14 +224,14 @@ func TestReplyOfWrongLengthIsRefused(t *testing.T) {
 // FuzzHandler sends random requests. The handler must answer or refuse each, and a decoded message must encode to the
 // same bytes.
 func FuzzHandler(f *testing.F) {
-	b := storetest.Extent(1, 3)
+	extent := storetest.Extent(1, 3)
 	for _, m := range []wire.Message{
-		&putRequest{extents: []blockstore.Extent{b, storetest.Extent(2, 1)}},
-		&putRequest{extents: []blockstore.Extent{b, storetest.Sealed(2, 9)}},
-		&getRequest{span: blockstore.Span{Extent: b.ID, First: 1, Count: 2}},
-		&getRequest{span: blockstore.Span{Extent: b.ID, Count: 3}, sealed: true},
-		&deleteRequest{[]blockstore.Span{{Extent: b.ID, Count: 9}}}, &syncRequest{}, &listRequest{limit: 5},
-		&listReply{[]listedExtent{{b.ID, 3}}}, &blocksReply{sums: b.Sums, data: b.Data},
+		&putRequest{extents: []blockstore.Extent{extent, storetest.Extent(2, 1)}},
+		&putRequest{extents: []blockstore.Extent{extent, storetest.Sealed(2, 9)}},
+		&getRequest{span: blockstore.Span{Extent: extent.ID, First: 1, Count: 2}},
+		&getRequest{span: blockstore.Span{Extent: extent.ID, Count: 3}, sealed: true},
+		&deleteRequest{[]blockstore.Span{{Extent: extent.ID, Count: 9}}}, &syncRequest{}, &listRequest{limit: 5},
+		&listReply{[]listedExtent{{extent.ID, 3}}}, &blocksReply{sums: extent.Sums, data: extent.Data},
 	} {
 		body, err := encodeForWire(m)
 		if err != nil {
@@ -248,7 +248,7 @@ func FuzzHandler(f *testing.F) {
 		}
 
 		store := mem.New()
-		if err := store.Put(context.Background(), b); err != nil {
+		if err := store.Put(context.Background(), extent); err != nil {
 			t.Fatal(err)
 		}
 		body := wire.UndecodedMessage{Fields: fields, Payload: payload}
@@ -260,21 +260,21 @@ func FuzzHandler(f *testing.F) {
 			if m.Kind() != k || body.DecodeInto(m) != nil {
 				continue
 			}
-			again, err := encodeForWire(m)
+			encoded, err := encodeForWire(m)
 			if err != nil {
 				continue
 			}
 
-			other := reflect.New(reflect.TypeOf(m).Elem()).Interface().(wire.Message)
-			switch x := other.(type) {
+			decoded := reflect.New(reflect.TypeOf(m).Elem()).Interface().(wire.Message)
+			switch x := decoded.(type) {
 			case *blocksReply:
 				x.limit = 100
-				m.(*blocksReply).body = again // the raw bytes may differ, because a number has several encodings
+				m.(*blocksReply).body = encoded // the raw bytes may differ, because a number has several encodings
 			case *putRequest:
 				x.withSync = m.(*putRequest).withSync
 			}
-			if err := again.DecodeInto(other); err != nil || !reflect.DeepEqual(m, other) {
-				t.Fatalf("%#v decodes as %#v, %v", m, other, err)
+			if err := encoded.DecodeInto(decoded); err != nil || !reflect.DeepEqual(m, decoded) {
+				t.Fatalf("%#v decodes as %#v, %v", m, decoded, err)
 			}
 		}
 	})

@@ -38,10 +38,10 @@ func TestBatchAgreesWithGetsAfterRotAndDeletes(t *testing.T) {
 		s = openStore(t, dir, opts)
 		must(t, s.Put(ctx, extents[1400:1450]...))
 		for _, i := range rng.Perm(1450)[:40] {
-			e, err := s.lookup(extents[i].ID)
+			entry, err := s.lookup(extents[i].ID)
 			must(t, err)
 			if i%2 == 0 {
-				flipRandomBit(t, rng, d, e)
+				flipRandomBit(t, rng, d, entry)
 			} else {
 				must(t, s.Delete(ctx, wholeSpan(extents[i])))
 			}

@@ -10,23 +10,23 @@ import (
 
 func benchPut(b *testing.B, blocks int) {
 	s := openStore(b, b.TempDir(), Options{})
-	x := storetest.Extent(1, blocks)
-	b.SetBytes(int64(len(x.Data)))
+	extent := storetest.Extent(1, blocks)
+	b.SetBytes(int64(len(extent.Data)))
 	b.ReportAllocs()
 	n := uint64(0)
 	for b.Loop() {
 		n++
-		binary.BigEndian.PutUint64(x.ID[:], n)
-		if err := s.Put(ctx, x); err != nil {
+		binary.BigEndian.PutUint64(extent.ID[:], n)
+		if err := s.Put(ctx, extent); err != nil {
 			b.Fatal(err)
 		}
 		if n%4096 == 0 || (blocks > 1000 && n%64 == 0) { // keep the disk small
 			if err := s.Delete(ctx, listAllSpans(s)...); err != nil {
 				b.Fatal(err)
 			}
-			for did := true; did; {
+			for compacted := true; compacted; {
 				var err error
-				if did, err = s.Compact(ctx); err != nil {
+				if compacted, err = s.Compact(ctx); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -47,26 +47,26 @@ func BenchmarkPut4KiB(b *testing.B) { benchPut(b, 8) }
 
 func benchGet(b *testing.B, extents, blocks int) {
 	s := openStore(b, b.TempDir(), Options{})
-	var all []blockstore.Extent
+	var stored []blockstore.Extent
 	for i := range extents {
-		x := storetest.Extent(uint64(i+1), blocks)
-		if err := s.Put(ctx, x); err != nil {
+		extent := storetest.Extent(uint64(i+1), blocks)
+		if err := s.Put(ctx, extent); err != nil {
 			b.Fatal(err)
 		}
-		all = append(all, x)
+		stored = append(stored, extent)
 	}
 	if err := s.Sync(ctx); err != nil {
 		b.Fatal(err)
 	}
 
-	p := make([]byte, 4096)
+	buf := make([]byte, 4096)
 	b.SetBytes(4096)
 	b.ReportAllocs()
 	n := 0
 	for b.Loop() {
 		n++
-		span := blockstore.Span{Extent: all[n*7%extents].ID, First: uint32(n*8) % uint32(blocks), Count: 8}
-		if err := s.Get(ctx, span, p); err != nil {
+		span := blockstore.Span{Extent: stored[n*7%extents].ID, First: uint32(n*8) % uint32(blocks), Count: 8}
+		if err := s.Get(ctx, span, buf); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -36,52 +36,53 @@ func TestCompactionUnderLoadHidesNoLiveExtent(t *testing.T) {
 				return
 			default:
 			}
-			did, err := s.Compact(ctx)
+			compacted, err := s.Compact(ctx)
 			if err != nil {
 				t.Error(err)
 				return
 			}
-			if did {
+			if compacted {
 				compactions++
 			}
 		}
 	})
 
-	var work sync.WaitGroup
+	var workers sync.WaitGroup
 	seed := testenv.Seed(t)
-	for w := range 3 {
-		work.Go(func() {
-			rng := rand.New(rand.NewPCG(seed, uint64(w)))
-			mine := map[blockstore.ID]blockstore.Extent{}
-			p := make([]byte, blockstore.SealedBytes(20))
+	for worker := range 3 {
+		workers.Go(func() {
+			rng := rand.New(rand.NewPCG(seed, uint64(worker)))
+			liveExtents := map[blockstore.ID]blockstore.Extent{}
+			buf := make([]byte, blockstore.SealedBytes(20))
 			for i := range 400 {
-				b := storetest.RandomExtent(rng, uint64(w)<<40|uint64(i)<<20|rng.Uint64N(1<<20), 1+rng.IntN(20))
-				if err := s.Put(ctx, b); err != nil {
+				extent := storetest.RandomExtent(rng, uint64(worker)<<40|uint64(i)<<20|rng.Uint64N(1<<20),
+					1+rng.IntN(20))
+				if err := s.Put(ctx, extent); err != nil {
 					t.Error(err)
 					return
 				}
-				mine[b.ID] = b
+				liveExtents[extent.ID] = extent
 
-				for id, old := range mine {
+				for id, old := range liveExtents {
 					if err := s.Get(ctx, blockstore.Span{Extent: id, Count: uint32(len(old.Sums))},
-						p[:len(old.Data)]); err != nil ||
-						!bytes.Equal(p[:len(old.Data)], old.Data) {
+						buf[:len(old.Data)]); err != nil ||
+						!bytes.Equal(buf[:len(old.Data)], old.Data) {
 						t.Errorf("%v: %v", id, err)
 						return
 					}
-					if len(mine) > 12 {
+					if len(liveExtents) > 12 {
 						if err := s.Delete(ctx, blockstore.Span{Extent: id, Count: blockstore.MaxBlocks}); err != nil {
 							t.Error(err)
 							return
 						}
-						delete(mine, id)
+						delete(liveExtents, id)
 					}
 				}
 			}
 		})
 	}
 
-	work.Wait()
+	workers.Wait()
 	close(stop)
 	wg.Wait()
 	if compactions < 5 {
@@ -95,42 +96,42 @@ func TestCompactionFreesSpace(t *testing.T) {
 	s := openStore(t, dir, Options{SegmentBytes: 1 << 20})
 	var kept []blockstore.Extent
 	for i := range uint64(100) {
-		b := storetest.Extent(i+1, 200)
-		must(t, s.Put(ctx, b))
+		extent := storetest.Extent(i+1, 200)
+		must(t, s.Put(ctx, extent))
 		if i%10 == 0 {
-			kept = append(kept, b)
+			kept = append(kept, extent)
 			continue
 		}
-		must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 200}))
+		must(t, s.Delete(ctx, blockstore.Span{Extent: extent.ID, Count: 200}))
 	}
 
-	half := kept[0]
-	must(t, s.Delete(ctx, blockstore.Span{Extent: half.ID, First: 50, Count: 100}))
+	halfDeleted := kept[0]
+	must(t, s.Delete(ctx, blockstore.Span{Extent: halfDeleted.ID, First: 50, Count: 100}))
 	for {
-		did, err := s.Compact(ctx)
+		compacted, err := s.Compact(ctx)
 		must(t, err)
-		if !did {
+		if !compacted {
 			break
 		}
 	}
 
-	u := s.Usage()
-	var files int64
+	usage := s.Usage()
+	var fileBytes int64
 	names, _ := filepath.Glob(filepath.Join(dir, "*"+segmentSuffix))
-	for _, n := range names {
-		i, err := os.Stat(n)
+	for _, name := range names {
+		i, err := os.Stat(name)
 		must(t, err)
-		files += i.Size()
+		fileBytes += i.Size()
 	}
-	if u.Disk != files || u.Disk > 4*u.Live {
-		t.Fatalf("usage %+v, files %d", u, files)
+	if usage.Disk != fileBytes || usage.Disk > 4*usage.Live {
+		t.Fatalf("usage %+v, files %d", usage, fileBytes)
 	}
 
-	for _, b := range kept[1:] {
-		must(t, s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 200}, make([]byte, len(b.Data))))
+	for _, extent := range kept[1:] {
+		must(t, s.Get(ctx, blockstore.Span{Extent: extent.ID, Count: 200}, make([]byte, len(extent.Data))))
 	}
-	must(t, s.Get(ctx, blockstore.Span{Extent: half.ID, First: 150, Count: 50}, make([]byte, 50*512)))
-	err := s.Get(ctx, blockstore.Span{Extent: half.ID, First: 149, Count: 1}, make([]byte, 512))
+	must(t, s.Get(ctx, blockstore.Span{Extent: halfDeleted.ID, First: 150, Count: 50}, make([]byte, 50*512)))
+	err := s.Get(ctx, blockstore.Span{Extent: halfDeleted.ID, First: 149, Count: 1}, make([]byte, 512))
 	if fault.KindOf(err) != fault.NotExist {
 		t.Fatalf("a dead block: %v", err)
 	}
@@ -146,27 +147,27 @@ func TestRottenBlockStaysDetectableAfterCompaction(t *testing.T) {
 		SegmentBytes: 8 << 10,
 		OnBad:        func(id blockstore.ID) { reported = append(reported, id) },
 	})
-	b := storetest.Extent(1, 8)
+	extent := storetest.Extent(1, 8)
 	filler := storetest.Extent(2, 20)
-	must(t, s.Put(ctx, b, filler))
+	must(t, s.Put(ctx, extent, filler))
 	h := recordHeader{heldBlocks: 8}
 	d.Flip(segmentName(1), h.dataOffset()+3*512, 0)
 	must(t, s.Put(ctx, storetest.Extent(3, 1))) // goes to the next segment
 	must(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
 
-	if did, err := s.Compact(ctx); !did || err != nil {
-		t.Fatal(did, err)
+	if compacted, err := s.Compact(ctx); !compacted || err != nil {
+		t.Fatal(compacted, err)
 	}
 	if fileExists(t, d, segmentName(1)) {
 		t.Fatal("the segment is still there")
 	}
-	if !slices.Equal(reported, []blockstore.ID{b.ID}) {
+	if !slices.Equal(reported, []blockstore.ID{extent.ID}) {
 		t.Errorf("reported %v", reported)
 	}
 
 	for i := range uint32(8) {
-		err := s.Get(ctx, blockstore.Span{Extent: b.ID, First: i, Count: 1}, make([]byte, 512))
-		if rotten := fault.KindOf(err) == fault.Corrupt; rotten != (i == 3) || (!rotten && err != nil) {
+		err := s.Get(ctx, blockstore.Span{Extent: extent.ID, First: i, Count: 1}, make([]byte, 512))
+		if corrupt := fault.KindOf(err) == fault.Corrupt; corrupt != (i == 3) || (!corrupt && err != nil) {
 			t.Errorf("block %d: %v", i, err)
 		}
 	}
@@ -175,12 +176,12 @@ func TestRottenBlockStaysDetectableAfterCompaction(t *testing.T) {
 // misreadingDisk is a disk whose page cache has a wrong byte at one place until it is dropped.
 type misreadingDisk struct {
 	disk.Disk
-	at int64 // 0: none
+	badOffset int64 // 0: none
 }
 
 type misreadingFile struct {
 	disk.File
-	d *misreadingDisk
+	owner *misreadingDisk
 }
 
 func (d *misreadingDisk) Open(name string, create bool) (disk.File, error) {
@@ -190,7 +191,7 @@ func (d *misreadingDisk) Open(name string, create bool) (disk.File, error) {
 
 func (f misreadingFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := f.File.ReadAt(p, off)
-	if at := f.d.at; at > 0 && off <= at && at < off+int64(n) {
+	if at := f.owner.badOffset; at > 0 && off <= at && at < off+int64(n) {
 		p[at-off] ^= 1
 	}
 	return n, err
@@ -199,28 +200,33 @@ func (f misreadingFile) ReadAt(p []byte, off int64) (int, error) {
 func (misreadingFile) ReadAhead(_, _ int64)      {}
 func (misreadingFile) StartWriteback(_, _ int64) {}
 func (f misreadingFile) DropPages(off, n int64) {
-	if off <= f.d.at && f.d.at < off+n {
-		f.d.at = 0
+	if off <= f.owner.badOffset && f.owner.badOffset < off+n {
+		f.owner.badOffset = 0
 	}
 }
 
 // A single misread does not become rot when the record is moved.
 func TestCompactionRetriesMisread(t *testing.T) {
 	d := &misreadingDisk{Disk: disktest.NewMemory()}
-	bad := 0
-	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10, OnBad: func(blockstore.ID) { bad++ }})
-	b, filler := storetest.Extent(1, 8), storetest.Extent(2, 20)
-	must(t, s.Put(ctx, b, filler))
+	badReports := 0
+	s := openStore(t, "", Options{
+		Disk:         d,
+		KV:           mem.New(),
+		SegmentBytes: 8 << 10,
+		OnBad:        func(blockstore.ID) { badReports++ },
+	})
+	extent, filler := storetest.Extent(1, 8), storetest.Extent(2, 20)
+	must(t, s.Put(ctx, extent, filler))
 	must(t, s.Put(ctx, storetest.Extent(3, 1))) // goes to the next segment
 	must(t, s.Delete(ctx, wholeSpan(filler)))
 	h := recordHeader{heldBlocks: 8}
-	d.at = h.dataOffset() + 3*blockstore.Size
+	d.badOffset = h.dataOffset() + 3*blockstore.Size
 
-	if did, err := s.Compact(ctx); !did || err != nil || fileExists(t, d, segmentName(1)) {
-		t.Fatal(did, err)
+	if compacted, err := s.Compact(ctx); !compacted || err != nil || fileExists(t, d, segmentName(1)) {
+		t.Fatal(compacted, err)
 	}
-	if err := getExtent(s, b); err != nil || bad > 0 {
-		t.Errorf("%v, %d bad", err, bad)
+	if err := getExtent(s, extent); err != nil || badReports > 0 {
+		t.Errorf("%v, %d bad", err, badReports)
 	}
 }
 
@@ -228,8 +234,8 @@ func TestCompactionRetriesMisread(t *testing.T) {
 func TestCompactionLeavesUnreadableSegment(t *testing.T) {
 	d := disktest.NewMemory()
 	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10})
-	b, filler := storetest.Extent(1, 4), storetest.Extent(2, 20)
-	must(t, s.Put(ctx, b, filler))
+	extent, filler := storetest.Extent(1, 4), storetest.Extent(2, 20)
+	must(t, s.Put(ctx, extent, filler))
 	d.Flip(segmentName(1), 80, 0) // the header of b
 	must(t, s.Put(ctx, storetest.Extent(3, 1)))
 	must(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
@@ -237,8 +243,8 @@ func TestCompactionLeavesUnreadableSegment(t *testing.T) {
 	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt {
 		t.Fatalf("%v, want corrupt", err)
 	}
-	if did, err := s.Compact(ctx); did || err != nil {
-		t.Fatalf("again: %v, %v", did, err)
+	if compacted, err := s.Compact(ctx); compacted || err != nil {
+		t.Fatalf("again: %v, %v", compacted, err)
 	}
 	if !fileExists(t, d, segmentName(1)) {
 		t.Fatal("the segment is gone")
@@ -262,12 +268,12 @@ func (d *badPageDisk) Open(name string, create bool) (disk.File, error) {
 
 type badPageFile struct {
 	disk.File
-	d *badPageDisk
+	owner *badPageDisk
 }
 
 func (f *badPageFile) ReadAt(p []byte, off int64) (int, error) {
-	if off < f.d.to && off+int64(len(p)) > f.d.from {
-		return int(max(0, f.d.from-off)), syscall.EIO
+	if off < f.owner.to && off+int64(len(p)) > f.owner.from {
+		return int(max(0, f.owner.from-off)), syscall.EIO
 	}
 	return f.File.ReadAt(p, off)
 }
@@ -284,45 +290,45 @@ func TestCompactionSkipsUnreadablePage(t *testing.T) {
 		OnBad:        func(id blockstore.ID) { reported = append(reported, id) },
 	})
 
-	var files []blockstore.Extent
+	var extents []blockstore.Extent
 	for i := range uint64(60) { // two segments and a part of a third
-		b := storetest.Extent(i+1, 10)
-		must(t, s.Put(ctx, b))
-		files = append(files, b)
+		extent := storetest.Extent(i+1, 10)
+		must(t, s.Put(ctx, extent))
+		extents = append(extents, extent)
 	}
 
 	const kept = 3 // extents before, on and after the page
-	for i, b := range files[:50] {
+	for i, extent := range extents[:50] {
 		if i >= kept && (i < 30 || i >= 36) { // makes the first segment the emptiest
-			must(t, s.Delete(ctx, wholeSpan(b)))
+			must(t, s.Delete(ctx, wholeSpan(extent)))
 		}
 	}
 
-	e, err := s.lookup(files[1].ID)
+	entry, err := s.lookup(extents[1].ID)
 	must(t, err)
-	d.from = e.offset &^ (pageSize - 1)
+	d.from = entry.offset &^ (pageSize - 1)
 	d.to = d.from + pageSize
-	if e.offset+headerSize > d.to || e.segment != 1 {
-		t.Fatalf("the header at %d lies elsewhere", e.offset)
+	if entry.offset+headerSize > d.to || entry.segment != 1 {
+		t.Fatalf("the header at %d lies elsewhere", entry.offset)
 	}
 
-	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt || !slices.Contains(reported, files[1].ID) {
+	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt || !slices.Contains(reported, extents[1].ID) {
 		t.Fatalf("%v, told %v", err, reported)
 	}
 
-	if did, err := s.Compact(ctx); !did || err != nil || fileExists(t, d, segmentName(2)) {
-		t.Fatalf("the next segment: %v, %v", did, err)
+	if compacted, err := s.Compact(ctx); !compacted || err != nil || fileExists(t, d, segmentName(2)) {
+		t.Fatalf("the next segment: %v, %v", compacted, err)
 	}
-	must(t, s.Get(ctx, wholeSpan(files[2]), make([]byte, len(files[2].Data))))
-	if e, err := s.lookup(files[2].ID); err != nil || e.segment == 1 {
-		t.Errorf("what lies behind the page was not moved: %+v, %v", e, err)
+	must(t, s.Get(ctx, wholeSpan(extents[2]), make([]byte, len(extents[2].Data))))
+	if entry, err := s.lookup(extents[2].ID); err != nil || entry.segment == 1 {
+		t.Errorf("what lies behind the page was not moved: %+v, %v", entry, err)
 	}
 
-	for _, b := range files[:kept] {
-		must(t, s.Delete(ctx, wholeSpan(b)))
+	for _, extent := range extents[:kept] {
+		must(t, s.Delete(ctx, wholeSpan(extent)))
 	}
-	if did, err := s.Compact(ctx); !did || err != nil || fileExists(t, d, segmentName(1)) {
-		t.Errorf("nothing in it is alive: %v, %v", did, err)
+	if compacted, err := s.Compact(ctx); !compacted || err != nil || fileExists(t, d, segmentName(1)) {
+		t.Errorf("nothing in it is alive: %v, %v", compacted, err)
 	}
 }
 
@@ -331,17 +337,17 @@ func TestUnreadableSegmentIsTriedOnce(t *testing.T) {
 	d := &badPageDisk{Disk: disktest.NewMemory(), name: segmentName(1)}
 	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 4 << 20})
 	for i := range uint64(3) {
-		b := storetest.Extent(i+1, 2500)
-		must(t, s.Put(ctx, b))
-		must(t, s.Delete(ctx, wholeSpan(b)))
+		extent := storetest.Extent(i+1, 2500)
+		must(t, s.Put(ctx, extent))
+		must(t, s.Delete(ctx, wholeSpan(extent)))
 	}
 
 	d.to = 4 << 20
 	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt {
 		t.Fatal(err)
 	}
-	if did, err := s.Compact(ctx); did || err != nil || !fileExists(t, d, segmentName(1)) {
-		t.Fatalf("again: %v, %v", did, err)
+	if compacted, err := s.Compact(ctx); compacted || err != nil || !fileExists(t, d, segmentName(1)) {
+		t.Fatalf("again: %v, %v", compacted, err)
 	}
 }
 
@@ -355,15 +361,15 @@ func TestRunSyncsAndCompactsOnTicks(t *testing.T) {
 		After:        func(time.Duration) <-chan time.Time { return tick },
 	})
 	for i := range uint64(20) {
-		b := storetest.Extent(i+1, 8)
-		must(t, s.Put(ctx, b))
-		must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 8}))
+		extent := storetest.Extent(i+1, 8)
+		must(t, s.Put(ctx, extent))
+		must(t, s.Delete(ctx, blockstore.Span{Extent: extent.ID, Count: 8}))
 	}
 
 	before := s.Usage().Disk
-	run, cancel := context.WithCancel(ctx)
+	runCtx, cancel := context.WithCancel(ctx)
 	done := make(chan error)
-	go func() { done <- s.Run(run) }()
+	go func() { done <- s.Run(runCtx) }()
 	for s.SyncedThrough() < s.Mark() || s.Usage().Disk >= before {
 		tick <- time.Time{}
 	}
@@ -375,15 +381,15 @@ func TestRunSyncsAndCompactsOnTicks(t *testing.T) {
 func TestIdleStoreIsCompactedFurtherThanBusyOne(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), SegmentBytes: 1 << 20})
-		run, cancel := context.WithCancel(ctx)
+		runCtx, cancel := context.WithCancel(ctx)
 		done := make(chan error)
-		go func() { done <- s.Run(run) }()
+		go func() { done <- s.Run(runCtx) }()
 
 		for i := range uint64(100) {
-			b := storetest.Extent(i+1, 64)
-			must(t, s.Put(ctx, b))
+			extent := storetest.Extent(i+1, 64)
+			must(t, s.Put(ctx, extent))
 			if i%4 == 0 {
-				must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 64}))
+				must(t, s.Delete(ctx, blockstore.Span{Extent: extent.ID, Count: 64}))
 			}
 			time.Sleep(compactCheckInterval / 2)
 		}
@@ -426,26 +432,26 @@ func TestSingleBlocksAreNotCompactedInAFullStore(t *testing.T) {
 	}
 
 	free = 32 << 10
-	if did, err := s.Compact(ctx); did || err != nil {
-		t.Errorf("compacted %v, %v: %+v", did, err, s.Usage())
+	if compacted, err := s.Compact(ctx); compacted || err != nil {
+		t.Errorf("compacted %v, %v: %+v", compacted, err, s.Usage())
 	}
 }
 
 // Concurrent syncs share disk syncs.
 func TestConcurrentSyncsShareDiskSyncs(t *testing.T) {
 	entered, release := make(chan struct{}, 100), make(chan struct{})
-	var on atomic.Bool
-	gate := disktest.Faulty(disktest.NewMemory(), func(op disktest.Op, _ string) error {
-		if op == disktest.Sync && on.Load() {
+	var blockSyncs atomic.Bool
+	gatedDisk := disktest.Faulty(disktest.NewMemory(), func(op disktest.Op, _ string) error {
+		if op == disktest.Sync && blockSyncs.Load() {
 			entered <- struct{}{}
 			<-release
 		}
 		return nil
 	})
 
-	s := openStore(t, "", Options{Disk: gate, KV: mem.New()})
+	s := openStore(t, "", Options{Disk: gatedDisk, KV: mem.New()})
 	must(t, s.Put(ctx, storetest.Extent(1, 1)))
-	on.Store(true)
+	blockSyncs.Store(true)
 	var wg sync.WaitGroup
 	wg.Go(func() { must(t, s.Sync(ctx)) })
 	<-entered // the first sync is in progress

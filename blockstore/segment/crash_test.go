@@ -48,26 +48,26 @@ func newCrashModel() *crashModel {
 
 // Call recordPut and recordDelete with done false before the call of the store, because a call that fails may have
 // taken effect.
-func (m *crashModel) recordPut(b blockstore.Extent, done bool) {
-	if m.extents[b.ID].Data == nil {
-		m.extents[b.ID] = b
-		m.ids = append(m.ids, b.ID)
-		m.live[b.ID] = make([]bool, len(b.Sums))
-		m.allowed[b.ID] = make([]allowedStates, len(b.Sums))
-		for i := range b.Sums {
-			m.allowed[b.ID][i].absent = true
+func (m *crashModel) recordPut(extent blockstore.Extent, done bool) {
+	if m.extents[extent.ID].Data == nil {
+		m.extents[extent.ID] = extent
+		m.ids = append(m.ids, extent.ID)
+		m.live[extent.ID] = make([]bool, len(extent.Sums))
+		m.allowed[extent.ID] = make([]allowedStates, len(extent.Sums))
+		for i := range extent.Sums {
+			m.allowed[extent.ID][i].absent = true
 		}
 	}
 
-	for _, live := range m.live[b.ID] {
+	for _, live := range m.live[extent.ID] {
 		if live {
 			return // known already: no change
 		}
 	}
 
-	for i := range b.Sums {
-		m.allowed[b.ID][i].present = true
-		m.live[b.ID][i] = done
+	for i := range extent.Sums {
+		m.allowed[extent.ID][i].present = true
+		m.live[extent.ID][i] = done
 	}
 }
 
@@ -92,23 +92,24 @@ func (m *crashModel) recordSync() {
 }
 
 // readBlock reads block i of b and compares it. In a sealed extent it reads the run around it, if the block is alive.
-func readBlock(s *Store, b blockstore.Extent, i int) (right bool, err error) {
-	x := blockstore.Span{Extent: b.ID, First: uint32(i), Count: 1}
-	sealed := b.Key != 0
+func readBlock(s *Store, extent blockstore.Extent, i int) (matches bool, err error) {
+	span := blockstore.Span{Extent: extent.ID, First: uint32(i), Count: 1}
+	sealed := extent.Key != 0
 	if sealed {
-		live, err := s.Live(ctx, b.ID)
-		if err == nil && !live.Overlaps(blockset.Run{First: x.First, End: x.First + 1}) {
-			err = fault.New("live", fault.NotExist, "%v", x)
+		live, err := s.Live(ctx, extent.ID)
+		if err == nil && !live.Overlaps(blockset.Run{First: span.First, End: span.First + 1}) {
+			err = fault.New("live", fault.NotExist, "%v", span)
 		}
 		if err != nil {
 			return false, err
 		}
-		x = x.Runs(uint32(len(b.Sums)))
+		span = span.Runs(uint32(len(extent.Sums)))
 	}
 
-	p := make([]byte, blockstore.BytesOf(x.Count, sealed))
-	err = s.Get(ctx, x, p)
-	return bytes.Equal(blockstore.BlockOf(p, i-int(x.First), sealed), blockstore.BlockOf(b.Data, i, sealed)), err
+	buf := make([]byte, blockstore.BytesOf(span.Count, sealed))
+	err = s.Get(ctx, span, buf)
+	return bytes.Equal(blockstore.BlockOf(buf, i-int(span.First), sealed),
+		blockstore.BlockOf(extent.Data, i, sealed)), err
 }
 
 // checkAfterCrash reads every block from a store that was opened after a crash. It fails for states that are not
@@ -116,17 +117,17 @@ func readBlock(s *Store, b blockstore.Extent, i int) (right bool, err error) {
 func (m *crashModel) checkAfterCrash(t *testing.T, s *Store, what string) {
 	t.Helper()
 	for _, id := range m.ids {
-		b := m.extents[id]
-		for i, may := range m.allowed[id] {
-			right, err := readBlock(s, b, i)
+		extent := m.extents[id]
+		for i, allowed := range m.allowed[id] {
+			matches, err := readBlock(s, extent, i)
 			switch {
-			case err == nil && !right:
+			case err == nil && !matches:
 				t.Fatalf("%s: block %d of %v has other bytes", what, i, id)
-			case err == nil && !may.present:
+			case err == nil && !allowed.present:
 				t.Fatalf("%s: deleted block %d of %v is back", what, i, id)
 			case err != nil && fault.KindOf(err) != fault.NotExist:
 				t.Fatalf("%s: block %d of %v: %v", what, i, id, err)
-			case err != nil && !may.absent:
+			case err != nil && !allowed.absent:
 				t.Fatalf("%s: block %d of %v is lost: %v", what, i, id, err)
 			}
 			m.live[id][i] = err == nil
@@ -138,18 +139,18 @@ func (m *crashModel) checkAfterCrash(t *testing.T, s *Store, what string) {
 // randomStep makes one random call and returns the store's error.
 func (m *crashModel) randomStep(rng *rand.Rand, s *Store, n int) error {
 	randomExtent := func() blockstore.Extent { return m.extents[m.ids[rng.IntN(len(m.ids))]] }
-	switch d := rng.IntN(20); {
-	case d < 9 || len(m.ids) == 0:
-		var all []blockstore.Extent
+	switch roll := rng.IntN(20); {
+	case roll < 9 || len(m.ids) == 0:
+		var batch []blockstore.Extent
 		for range 1 + rng.IntN(3) {
-			all = append(all, storetest.RandomExtent(rng, uint64(n)<<32+rng.Uint64N(1<<30), 1+rng.IntN(12)))
+			batch = append(batch, storetest.RandomExtent(rng, uint64(n)<<32+rng.Uint64N(1<<30), 1+rng.IntN(12)))
 		}
 		if len(m.ids) > 0 && rng.IntN(3) == 0 {
-			all = append(all, randomExtent())
+			batch = append(batch, randomExtent())
 		}
 
-		for _, b := range all {
-			m.recordPut(b, false)
+		for _, extent := range batch {
+			m.recordPut(extent, false)
 		}
 		put := s.Put
 		withSync := rng.IntN(3) == 0
@@ -157,42 +158,42 @@ func (m *crashModel) randomStep(rng *rand.Rand, s *Store, n int) error {
 			put = s.PutSynced
 		}
 
-		err := put(ctx, all...)
+		err := put(ctx, batch...)
 		if err == nil {
-			for _, b := range all {
-				m.recordPut(b, true)
+			for _, extent := range batch {
+				m.recordPut(extent, true)
 			}
 			if withSync {
 				m.recordSync()
 			}
 		}
 		return err
-	case d < 16:
+	case roll < 16:
 		var spans []blockstore.Span
 		for range 1 + rng.IntN(4) {
-			b := randomExtent()
+			extent := randomExtent()
 			first := 0
 			if rng.IntN(2) == 0 {
-				first = rng.IntN(len(b.Sums))
+				first = rng.IntN(len(extent.Sums))
 			}
 			spans = append(spans, blockstore.Span{
-				Extent: b.ID,
+				Extent: extent.ID,
 				First:  uint32(first),
-				Count:  uint32(1 + rng.IntN(len(b.Sums))),
+				Count:  uint32(1 + rng.IntN(len(extent.Sums))),
 			})
 		}
 
-		for _, x := range spans {
-			m.recordDelete(x, false)
+		for _, span := range spans {
+			m.recordDelete(span, false)
 		}
 		err := s.Delete(ctx, spans...)
 		if err == nil {
-			for _, x := range spans {
-				m.recordDelete(x, true)
+			for _, span := range spans {
+				m.recordDelete(span, true)
 			}
 		}
 		return err
-	case d < 18:
+	case roll < 18:
 		sync := s.Sync
 		if rng.IntN(2) == 0 {
 			sync = s.checkpoint
@@ -274,18 +275,18 @@ func TestPowerCutKeepsSyncedPutsAndDeletes(t *testing.T) {
 // readable again and the index has gone back.
 func TestPowerCutWithUnreadablePageGivesNoWrongBytes(t *testing.T) {
 	rng := storetest.Rand(t)
-	unread := 0
+	roundsWithUnreadPage := 0
 	for round := range *historyRounds * 3 {
 		d := newFaultyDisk(rng.Uint64())
 		index := mem.New()
 		model := newCrashModel()
-		page := &badPageDisk{Disk: d}
+		badPage := &badPageDisk{Disk: d}
 		if round%3 > 0 { // with lists, an opening seldom reads the page
-			page.Disk = withoutLists(d)
+			badPage.Disk = withoutLists(d)
 		}
 
 		options := func() Options {
-			return Options{Disk: page, KV: allVersionsIndex{index}, SegmentBytes: 24 << 10}
+			return Options{Disk: badPage, KV: allVersionsIndex{index}, SegmentBytes: 24 << 10}
 		}
 		s, err := Open("", options())
 		must(t, err)
@@ -301,62 +302,62 @@ func TestPowerCutWithUnreadablePageGivesNoWrongBytes(t *testing.T) {
 		cutPower()
 		names, err := d.Names()
 		must(t, err)
-		page.name = names[rng.IntN(len(names))]
-		if _, is := parseSegmentName(page.name); !is {
-			page.name = ""
+		badPage.name = names[rng.IntN(len(names))]
+		if _, ok := parseSegmentName(badPage.name); !ok {
+			badPage.name = ""
 		}
-		page.from = rng.Int64N(8) * 4096
-		page.to = page.from + 4096
+		badPage.from = rng.Int64N(8) * 4096
+		badPage.to = badPage.from + 4096
 		if s, err = Open("", options()); err != nil {
 			t.Fatalf("round %d: open: %v", round, err)
 		}
 
-		right := func(b blockstore.Extent) bool {
+		isReadable := func(extent blockstore.Extent) bool {
 			found := true
-			for i := range b.Sums {
-				right, err := readBlock(s, b, i)
-				if err == nil && !right {
-					t.Fatalf("round %d: block %d of %v has other bytes", round, i, b.ID)
+			for i := range extent.Sums {
+				matches, err := readBlock(s, extent, i)
+				if err == nil && !matches {
+					t.Fatalf("round %d: block %d of %v has other bytes", round, i, extent.ID)
 				}
 				found = found && err == nil
 			}
 			return found
 		}
-		for _, b := range model.extents {
-			right(b)
+		for _, extent := range model.extents {
+			isReadable(extent)
 		}
 
-		var later []blockstore.Extent
+		var laterExtents []blockstore.Extent
 		for i := range 10 {
-			b := storetest.RandomExtent(rng, 1<<60+uint64(i), 1+rng.IntN(12))
-			must(t, s.Put(ctx, b))
-			later = append(later, b)
+			extent := storetest.RandomExtent(rng, 1<<60+uint64(i), 1+rng.IntN(12))
+			must(t, s.Put(ctx, extent))
+			laterExtents = append(laterExtents, extent)
 		}
 		must(t, s.Sync(ctx))
 		if s.UnreadPages() > 0 {
-			unread++
+			roundsWithUnreadPage++
 		}
 
 		cutPower()
 		if s.UnreadPages() == 0 || rng.IntN(2) == 0 { // otherwise the page is still unreadable
-			page.name = ""
+			badPage.name = ""
 		}
 		if s, err = Open("", options()); err != nil {
 			t.Fatalf("round %d: open again: %v", round, err)
 		}
 
-		for _, b := range model.extents {
-			right(b)
+		for _, extent := range model.extents {
+			isReadable(extent)
 		}
-		for _, b := range later {
-			if !right(b) {
-				t.Fatalf("round %d: %v is lost", round, b.ID)
+		for _, extent := range laterExtents {
+			if !isReadable(extent) {
+				t.Fatalf("round %d: %v is lost", round, extent.ID)
 			}
 		}
 	}
 
-	if unread < *historyRounds/4 {
-		t.Errorf("a page was not read in %d of %d rounds only", unread, *historyRounds*3)
+	if roundsWithUnreadPage < *historyRounds/4 {
+		t.Errorf("a page was not read in %d of %d rounds only", roundsWithUnreadPage, *historyRounds*3)
 	}
 }
 
@@ -382,11 +383,11 @@ func TestIndexFaultLosesNoConfirmedChange(t *testing.T) {
 	for _, err := range []error{syscall.EIO, fault.WrapKind("kv commit", fault.NoSpace, syscall.ENOSPC)} {
 		for failAt := 1; ; failAt += testenv.ByTier(3, 1, 1) {
 			index := mem.New()
-			full := errors.Is(err, fault.NoSpace)
+			diskFull := errors.Is(err, fault.NoSpace)
 			calls := 0
 			recovered := false
-			faulty := kvtest.Faulty(allVersionsIndex{index}, func(c kvtest.Call) error {
-				if recovered || (full && c != kvtest.Commit) { // only commits need room
+			faultyIndex := kvtest.Faulty(allVersionsIndex{index}, func(c kvtest.Call) error {
+				if recovered || (diskFull && c != kvtest.Commit) { // only commits need room
 					return nil
 				}
 				calls++
@@ -396,7 +397,9 @@ func TestIndexFaultLosesNoConfirmedChange(t *testing.T) {
 				return nil
 			})
 			what := fmt.Sprintf("%v at call %d of the index", err, failAt)
-			runHistoryWithFault(t, what, newFaultyDisk(uint64(failAt)), index, faulty, err, func() { recovered = true })
+			runHistoryWithFault(t, what, newFaultyDisk(uint64(failAt)), index, faultyIndex, err, func() {
+				recovered = true
+			})
 			if calls < failAt {
 				if calls < 3 {
 					t.Errorf("%v: only %d calls of the index", err, calls)
@@ -409,13 +412,14 @@ func TestIndexFaultLosesNoConfirmedChange(t *testing.T) {
 
 // runHistoryWithFault runs a history on a store of which one call fails with fail. endFaults ends the faults.
 func runHistoryWithFault(
-	t *testing.T, what string, d *faultyDisk, index *mem.Store, faulty kv.Store, fail error, endFaults func(),
+	t *testing.T, what string, d *faultyDisk, index *mem.Store, faultyIndex kv.Store, injectedErr error,
+	endFaults func(),
 ) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(11, 12))
-	s, err := Open("", Options{Disk: d, KV: faulty, SegmentBytes: 24 << 10})
+	s, err := Open("", Options{Disk: d, KV: faultyIndex, SegmentBytes: 24 << 10})
 	if err != nil {
-		if s, err = Open("", Options{Disk: d, KV: faulty, SegmentBytes: 24 << 10}); err != nil {
+		if s, err = Open("", Options{Disk: d, KV: faultyIndex, SegmentBytes: 24 << 10}); err != nil {
 			t.Fatalf("%s: second open: %v", what, err)
 		}
 	}
@@ -426,12 +430,12 @@ func runHistoryWithFault(
 		if err == nil {
 			continue
 		}
-		switch k := fault.KindOf(err); {
-		case k == fault.ReadOnly:
+		switch kind := fault.KindOf(err); {
+		case kind == fault.ReadOnly:
 			if err := s.Put(ctx, storetest.Extent(9, 1)); !errors.Is(err, fault.ReadOnly) {
 				t.Fatalf("%s: after a failed sync a put: %v", what, err)
 			}
-		case errors.Is(fail, syscall.ENOSPC) && k != fault.NoSpace && k != fault.Corrupt:
+		case errors.Is(injectedErr, syscall.ENOSPC) && kind != fault.NoSpace && kind != fault.Corrupt:
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
@@ -439,13 +443,13 @@ func runHistoryWithFault(
 	endFaults()
 	model.checkWithoutCrash(t, s, what)
 
-	for n, end := range []func(){d.killProcess, d.cutPower} { // everything found after a restart must be durable
-		end()
-		again, err := Open("", Options{Disk: d, KV: index, SegmentBytes: 24 << 10})
+	for n, crash := range []func(){d.killProcess, d.cutPower} { // everything found after a restart must be durable
+		crash()
+		reopened, err := Open("", Options{Disk: d, KV: index, SegmentBytes: 24 << 10})
 		if err != nil {
 			t.Fatalf("%s: reopen: %v", what, err)
 		}
-		model.checkAfterCrash(t, again, fmt.Sprintf("%s, opened again %d", what, n+1))
+		model.checkAfterCrash(t, reopened, fmt.Sprintf("%s, opened again %d", what, n+1))
 	}
 }
 
@@ -454,11 +458,11 @@ func (m *crashModel) checkWithoutCrash(t *testing.T, s *Store, what string) {
 	t.Helper()
 	for _, id := range m.ids {
 		for i, live := range m.live[id] {
-			right, err := readBlock(s, m.extents[id], i)
+			matches, err := readBlock(s, m.extents[id], i)
 			if live && err != nil && !m.allowed[id][i].absent {
 				t.Fatalf("%s: block %d of %v: %v", what, i, id, err)
 			}
-			if err == nil && (!right || !m.allowed[id][i].present) {
+			if err == nil && (!matches || !m.allowed[id][i].present) {
 				t.Fatalf("%s: block %d of %v should not be there", what, i, id)
 			}
 		}

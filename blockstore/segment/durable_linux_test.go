@@ -10,23 +10,23 @@ import (
 )
 
 func TestOpenAndCompactionSurvivePowerCut(t *testing.T) {
-	m := disktest.Attach(t, t.TempDir())
-	s := openStore(t, m.Root(), Options{KV: mem.New()})
-	m.MustBeDurable()
+	machine := disktest.Attach(t, t.TempDir())
+	s := openStore(t, machine.Root(), Options{KV: mem.New()})
+	machine.MustBeDurable()
 	old := storetest.Extent(1, 100)
 	must(t, s.Put(ctx, old))
 	must(t, s.Close())
 
-	m.Unsync()
-	s = openStore(t, m.Root(), Options{KV: mem.New(), SegmentBytes: 64 << 10})
-	m.MustBeDurable()
+	machine.Unsync()
+	s = openStore(t, machine.Root(), Options{KV: mem.New(), SegmentBytes: 64 << 10})
+	machine.MustBeDurable()
 	for i := range uint64(2) {
 		must(t, s.Put(ctx, storetest.Extent(2+i, 40)))
 	}
 
 	must(t, s.Delete(ctx, blockstore.Span{Extent: old.ID, Count: 100}))
-	if did, err := s.Compact(ctx); !did || err != nil {
+	if compacted, err := s.Compact(ctx); !compacted || err != nil {
 		t.Fatalf("no compaction: %v", err)
 	}
-	m.MustBeDurable()
+	machine.MustBeDurable()
 }

@@ -28,12 +28,12 @@ func optionsWithFreeSpace(free *int64) Options {
 // the space that deletes free. Changes synced meanwhile survive the process.
 func TestFullDiskRefusesPutsButAllowsDeletes(t *testing.T) {
 	free := int64(1 << 30)
-	dir, left := t.TempDir(), t.TempDir()
+	dir, killedDir := t.TempDir(), t.TempDir()
 	s := openStore(t, dir, optionsWithFreeSpace(&free))
-	var all []blockstore.Extent
+	var extents []blockstore.Extent
 	for i := range uint64(20) {
-		all = append(all, storetest.Extent(i+1, 500))
-		must(t, s.Put(ctx, all[i]))
+		extents = append(extents, storetest.Extent(i+1, 500))
+		must(t, s.Put(ctx, extents[i]))
 	}
 
 	free = 1 << 19
@@ -45,34 +45,35 @@ func TestFullDiskRefusesPutsButAllowsDeletes(t *testing.T) {
 		t.Fatalf("synced through %d of %d, %v", s.SyncedThrough(), s.Mark(), s.Failed())
 	}
 
-	for _, b := range all[:15] {
-		must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 500}))
+	for _, extent := range extents[:15] {
+		must(t, s.Delete(ctx, blockstore.Span{Extent: extent.ID, Count: 500}))
 	}
 	must(t, s.checkpoint(ctx))
-	must(t, os.CopyFS(left, os.DirFS(dir)))
+	must(t, os.CopyFS(killedDir, os.DirFS(dir)))
 
 	before := s.Usage().Disk
 	for {
-		did, err := s.Compact(ctx) // compacts only segments without live blocks, because there is no room to copy any
+		// compacts only segments without live blocks, because there is no room to copy any
+		compacted, err := s.Compact(ctx)
 		must(t, err)
-		if !did {
+		if !compacted {
 			break
 		}
 	}
 	if s.Usage().Disk >= before {
 		t.Error("no space came back")
 	}
-	for _, b := range all[15:] {
-		must(t, getExtent(s, b))
+	for _, extent := range extents[15:] {
+		must(t, getExtent(s, extent))
 	}
 
 	free = 1 << 30
 	must(t, s.Put(ctx, storetest.Extent(99, 1)))
 	must(t, s.Sync(ctx))
 
-	found := openStore(t, left, Options{SegmentBytes: 1 << 20})
-	for i, b := range all {
-		if err := getExtent(found, b); (err == nil) != (i >= 15) {
+	reopened := openStore(t, killedDir, Options{SegmentBytes: 1 << 20})
+	for i, extent := range extents {
+		if err := getExtent(reopened, extent); (err == nil) != (i >= 15) {
 			t.Errorf("after the process ended, extent %d: %v", i, err)
 		}
 	}
@@ -98,25 +99,25 @@ func TestDeletesMakeRoomOnFullDisk(t *testing.T) {
 		}
 	}
 
-	run, cancel := context.WithCancel(ctx)
+	runCtx, cancel := context.WithCancel(ctx)
 	done := make(chan error)
-	go func() { done <- s.Run(run) }()
+	go func() { done <- s.Run(runCtx) }()
 	for i := uint64(0); i < n; i += 4 {
 		must(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, 500).ID, Count: 500}))
 	}
 
-	again := uint64(0)
-	for i := 0; again < n/5 && i < 5000; i++ {
-		if s.Put(ctx, storetest.Extent(n+again, 500)) == nil {
-			again++
+	putAfterDeletes := uint64(0)
+	for i := 0; putAfterDeletes < n/5 && i < 5000; i++ {
+		if s.Put(ctx, storetest.Extent(n+putAfterDeletes, 500)) == nil {
+			putAfterDeletes++
 		}
 		tick <- time.Time{}
 	}
 
 	cancel()
 	must(t, <-done)
-	if again < n/5 {
-		t.Errorf("%d extents fitted, a quarter of them was deleted, and then there was room for %d", n, again)
+	if putAfterDeletes < n/5 {
+		t.Errorf("%d extents fitted, a quarter of them was deleted, and then there was room for %d", n, putAfterDeletes)
 	}
 }
 
@@ -130,20 +131,20 @@ func TestStalledCompactionDoesNotKeepDeadSegments(t *testing.T) {
 	opts.Disk = d
 	opts.KV = mem.New()
 	s := openStore(t, "", opts)
-	moved, left, filler, more := storetest.Extent(1, 400), storetest.Extent(2, 400), storetest.Extent(3, 1400),
+	moved, unmoved, filler, extra := storetest.Extent(1, 400), storetest.Extent(2, 400), storetest.Extent(3, 1400),
 		storetest.Extent(4, 1000)
 
-	remove := func(b blockstore.Extent) { must(t, s.Delete(ctx, wholeSpan(b))) }
-	must(t, s.Put(ctx, moved, left, filler))
-	must(t, s.Put(ctx, more)) // goes to the next segment
-	remove(filler)
+	deleteExtent := func(extent blockstore.Extent) { must(t, s.Delete(ctx, wholeSpan(extent))) }
+	must(t, s.Put(ctx, moved, unmoved, filler))
+	must(t, s.Put(ctx, extra)) // goes to the next segment
+	deleteExtent(filler)
 	if _, err := s.compact(ctx, func(context.Context, int64) error { return context.Canceled }); !errors.Is(err,
 		context.Canceled) {
 		t.Fatal(err)
 	}
 
-	remove(moved)
-	remove(more)
+	deleteExtent(moved)
+	deleteExtent(extra)
 	free = 1<<20 + 100<<10
 	for range 3 {
 		_, err := s.Compact(ctx)
@@ -160,25 +161,25 @@ func TestStalledCompactionDoesNotKeepDeadSegments(t *testing.T) {
 	if err := getExtent(s, moved); fault.KindOf(err) != fault.NotExist {
 		t.Errorf("what was deleted: %v", err)
 	}
-	must(t, getExtent(s, left))
+	must(t, getExtent(s, unmoved))
 }
 
 // A segment is compacted only once there is room for a copy of its live blocks.
 func TestCompactionNeedsRoom(t *testing.T) {
 	free := int64(1 << 30)
 	s := openStore(t, t.TempDir(), optionsWithFreeSpace(&free))
-	b, filler := storetest.Extent(1, 800), storetest.Extent(2, 1400)
-	must(t, s.Put(ctx, b, filler))
+	extent, filler := storetest.Extent(1, 800), storetest.Extent(2, 1400)
+	must(t, s.Put(ctx, extent, filler))
 	must(t, s.Put(ctx, storetest.Extent(3, 1)))
 	must(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 1400}))
 
 	free = 1<<20 + 300<<10
-	if did, err := s.Compact(ctx); did || err != nil {
-		t.Fatal(did, err)
+	if compacted, err := s.Compact(ctx); compacted || err != nil {
+		t.Fatal(compacted, err)
 	}
 	free = 1<<20 + 500<<10
-	if did, err := s.Compact(ctx); !did || err != nil {
-		t.Fatal(did, err)
+	if compacted, err := s.Compact(ctx); !compacted || err != nil {
+		t.Fatal(compacted, err)
 	}
-	must(t, getExtent(s, b))
+	must(t, getExtent(s, extent))
 }

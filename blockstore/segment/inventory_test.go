@@ -35,15 +35,15 @@ func TestRestoredSegmentFilesBringBackExtents(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			opts := Options{SegmentBytes: 1 << 16}
-			var all []blockstore.Extent
+			var extents []blockstore.Extent
 			s := openStore(t, dir, opts)
-			put := func() {
-				all = append(all, storetest.Extent(uint64(len(all)+1), 50))
-				must(t, s.Put(ctx, all[len(all)-1]))
+			putNext := func() {
+				extents = append(extents, storetest.Extent(uint64(len(extents)+1), 50))
+				must(t, s.Put(ctx, extents[len(extents)-1]))
 			}
 
 			for range 12 {
-				put()
+				putNext()
 			}
 			if s.active.number != 4 {
 				t.Fatalf("the last segment is %d", s.active.number)
@@ -64,7 +64,7 @@ func TestRestoredSegmentFilesBringBackExtents(t *testing.T) {
 
 			must(t, openStore(t, dir, opts).Close())
 			s = openStore(t, dir, opts)
-			put()
+			putNext()
 			must(t, s.Close())
 
 			for file, b := range saved {
@@ -77,10 +77,10 @@ func TestRestoredSegmentFilesBringBackExtents(t *testing.T) {
 				more, err = s.Compact(ctx)
 				must(t, err)
 			}
-			for i, x := range all {
-				got := make([]byte, len(x.Data))
-				if err := s.Get(ctx, blockstore.Span{Extent: x.ID, Count: 50}, got); err != nil ||
-					!bytes.Equal(got, x.Data) {
+			for i, extent := range extents {
+				got := make([]byte, len(extent.Data))
+				if err := s.Get(ctx, blockstore.Span{Extent: extent.ID, Count: 50}, got); err != nil ||
+					!bytes.Equal(got, extent.Data) {
 					t.Errorf("extent %d is lost: %v", i+1, err)
 				}
 			}
@@ -96,9 +96,9 @@ func TestRemovedSegmentFileFailsStore(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
 		s := openStore(t, "", Options{Disk: disk.Dir(dir), KV: mem.New(), SegmentBytes: 1 << 16})
-		run, cancel := context.WithCancel(ctx)
+		runCtx, cancel := context.WithCancel(ctx)
 		done := make(chan error)
-		go func() { done <- s.Run(run) }()
+		go func() { done <- s.Run(runCtx) }()
 		defer func() { cancel(); <-done }()
 
 		for i := range uint64(9) {
@@ -117,7 +117,7 @@ func TestRemovedSegmentFileFailsStore(t *testing.T) {
 		if err := s.Failed(); err == nil || !strings.Contains(err.Error(), segmentName(2)) {
 			t.Errorf("the store reports %v", err)
 		}
-		x := storetest.Extent(4, 50)
-		must(t, s.Get(ctx, blockstore.Span{Extent: x.ID, Count: 50}, x.Data))
+		extent := storetest.Extent(4, 50)
+		must(t, s.Get(ctx, blockstore.Span{Extent: extent.ID, Count: 50}, extent.Data))
 	})
 }

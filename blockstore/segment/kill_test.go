@@ -11,23 +11,23 @@ import (
 // an open store, which is what a killed process leaves.
 func TestKillLosesNoUnsyncedChange(t *testing.T) {
 	rng := storetest.Rand(t)
-	dir, left := t.TempDir(), t.TempDir()
+	dir, killedDir := t.TempDir(), t.TempDir()
 	opts := Options{SegmentBytes: 1 << 17}
 	s := openStore(t, dir, opts)
-	m := storetest.NewModel()
+	model := storetest.NewModel()
 	for range 200 {
-		m.Step(t, rng, s, 20)
+		model.Step(t, rng, s, 20)
 	}
 
-	must(t, os.CopyFS(left, os.DirFS(dir)))
-	found := openStore(t, left, opts)
-	m.Check(t, found)
-	if found.Usage().Live != s.Usage().Live {
-		t.Fatalf("usage %+v, was %+v", found.Usage(), s.Usage())
+	must(t, os.CopyFS(killedDir, os.DirFS(dir)))
+	reopened := openStore(t, killedDir, opts)
+	model.Check(t, reopened)
+	if reopened.Usage().Live != s.Usage().Live {
+		t.Fatalf("usage %+v, was %+v", reopened.Usage(), s.Usage())
 	}
 
 	for range 50 {
-		m.Step(t, rng, found, 20)
+		model.Step(t, rng, reopened, 20)
 	}
-	m.Check(t, found)
+	model.Check(t, reopened)
 }

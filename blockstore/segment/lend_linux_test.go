@@ -23,10 +23,10 @@ func TestLendGivesSameBytesWithAndWithoutPageCache(t *testing.T) {
 	defer s.Close()
 
 	const blocks = 3003
-	b := blockstore.Extent{ID: blockstore.ID{1}, Data: make([]byte, blockstore.SealedBytes(blocks)), Key: 2}
-	rand.NewChaCha8([32]byte{}).Read(b.Data)
-	b.Sums = blockstore.SumsOf(b.Data, blocks, true)
-	if err := blockstore.PutSynced(t.Context(), s, b); err != nil {
+	extent := blockstore.Extent{ID: blockstore.ID{1}, Data: make([]byte, blockstore.SealedBytes(blocks)), Key: 2}
+	rand.NewChaCha8([32]byte{}).Read(extent.Data)
+	extent.Sums = blockstore.SumsOf(extent.Data, blocks, true)
+	if err := blockstore.PutSynced(t.Context(), s, extent); err != nil {
 		t.Fatal(err)
 	}
 
@@ -45,11 +45,11 @@ func TestLendGivesSameBytesWithAndWithoutPageCache(t *testing.T) {
 	}
 
 	lend := func(first, count uint32) error {
-		p := make([]byte, blockstore.SealedBytes(count))
-		span := blockstore.Span{Extent: b.ID, First: first, Count: count}
-		return s.Lend(t.Context(), span, p, func(data []byte, sums []blockstore.Sum) error {
+		buf := make([]byte, blockstore.SealedBytes(count))
+		span := blockstore.Span{Extent: extent.ID, First: first, Count: count}
+		return s.Lend(t.Context(), span, buf, func(data []byte, sums []blockstore.Sum) error {
 			err := blockstore.Verify(data, sums)
-			if err == nil && !bytes.Equal(data, b.Data[blockstore.SealedBytes(first):][:len(p)]) {
+			if err == nil && !bytes.Equal(data, extent.Data[blockstore.SealedBytes(first):][:len(buf)]) {
 				t.Errorf("%v has other bytes", span)
 			}
 			return err
@@ -57,10 +57,10 @@ func TestLendGivesSameBytesWithAndWithoutPageCache(t *testing.T) {
 	}
 
 	for _, prepare := range []func(){func() {}, dropPageCache} {
-		for _, x := range [][2]uint32{{0, blocks}, {8, 512}, {1000, blocks - 1000}, {3000, 3}} {
+		for _, blockRange := range [][2]uint32{{0, blocks}, {8, 512}, {1000, blocks - 1000}, {3000, 3}} {
 			prepare()
-			if err := lend(x[0], x[1]); err != nil {
-				t.Errorf("blocks %v: %v", x, err)
+			if err := lend(blockRange[0], blockRange[1]); err != nil {
+				t.Errorf("blocks %v: %v", blockRange, err)
 			}
 		}
 	}

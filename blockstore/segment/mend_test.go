@@ -16,18 +16,24 @@ import (
 )
 
 // patchOf returns a patch with the blocks of b in set.
-func patchOf(b blockstore.Extent, set blockset.Set) blockstore.RepairPatch {
-	p := blockstore.RepairPatch{ID: b.ID, Blocks: uint32(len(b.Sums)), Set: set, Note: b.Note, Key: b.Key}
-	for _, r := range set {
-		p.Data = append(p.Data, bytesOf(b, r)...)
-		p.Sums = append(p.Sums, b.Sums[r.First:r.End]...)
+func patchOf(extent blockstore.Extent, set blockset.Set) blockstore.RepairPatch {
+	patch := blockstore.RepairPatch{
+		ID:     extent.ID,
+		Blocks: uint32(len(extent.Sums)),
+		Set:    set,
+		Note:   extent.Note,
+		Key:    extent.Key,
 	}
-	return p
+	for _, r := range set {
+		patch.Data = append(patch.Data, bytesOf(extent, r)...)
+		patch.Sums = append(patch.Sums, extent.Sums[r.First:r.End]...)
+	}
+	return patch
 }
 
 // bytesOf returns the bytes of some blocks of b: whole runs if it is sealed.
-func bytesOf(b blockstore.Extent, r blockset.Run) []byte {
-	return b.Data[blockstore.BytesOf(r.First, b.Key != 0):blockstore.BytesOf(r.End, b.Key != 0)]
+func bytesOf(extent blockstore.Extent, r blockset.Run) []byte {
+	return extent.Data[blockstore.BytesOf(r.First, extent.Key != 0):blockstore.BytesOf(r.End, extent.Key != 0)]
 }
 
 // Examine detects every flipped bit of a live record, in its header, runs, sums or blocks, and returns exactly the
@@ -43,10 +49,10 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 	extents := map[blockstore.ID]blockstore.Extent{}
 	var ids []blockstore.ID
 	for i := range 40 {
-		b := storetest.RandomExtent(rng, uint64(i+1), 1+rng.IntN(64))
-		must(t, s.Put(ctx, b))
-		extents[b.ID] = b
-		ids = append(ids, b.ID)
+		extent := storetest.RandomExtent(rng, uint64(i+1), 1+rng.IntN(64))
+		must(t, s.Put(ctx, extent))
+		extents[extent.ID] = extent
+		ids = append(ids, extent.ID)
 	}
 
 	dead := map[blockstore.ID]blockset.Set{}
@@ -60,30 +66,30 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 
 	for n := range flips {
 		id := ids[rng.IntN(len(ids))]
-		b := extents[id]
-		e, err := s.lookup(id)
+		extent := extents[id]
+		entry, err := s.lookup(id)
 		must(t, err)
-		wantBad := flipRandomBit(t, rng, d, e)
+		wantBad := flipRandomBit(t, rng, d, entry)
 
-		c, err := s.Examine(ctx, id)
+		result, err := s.Examine(ctx, id)
 		must(t, err)
-		live := blockset.Of(0, uint32(len(b.Sums))).Minus(dead[id])
-		if !slices.Equal(c.Live, live) || !slices.Equal(c.Bad, wantBad) {
-			t.Fatalf("flip %d of %v: live %v, bad %v; want %v, %v", n, id, c.Live, c.Bad, live, wantBad)
+		live := blockset.Of(0, uint32(len(extent.Sums))).Minus(dead[id])
+		if !slices.Equal(result.Live, live) || !slices.Equal(result.Bad, wantBad) {
+			t.Fatalf("flip %d of %v: live %v, bad %v; want %v, %v", n, id, result.Live, result.Bad, live, wantBad)
 		}
 
-		must(t, s.Mend(ctx, patchOf(b, c.Bad)))
+		must(t, s.Mend(ctx, patchOf(extent, result.Bad)))
 		requireIntact := func(what string) {
 			t.Helper()
-			if c, err := s.Examine(ctx, id); err != nil || len(c.Bad) > 0 || !slices.Equal(c.Live, live) ||
-				!c.Noted || c.Note != b.Note {
-				t.Fatalf("flip %d, %s: %+v, %v", n, what, c, err)
+			if result, err := s.Examine(ctx, id); err != nil || len(result.Bad) > 0 ||
+				!slices.Equal(result.Live, live) || !result.Noted || result.Note != extent.Note {
+				t.Fatalf("flip %d, %s: %+v, %v", n, what, result, err)
 			}
-			for _, r := range storedBlocks(live, uint32(len(b.Sums)), b.Key != 0) {
-				want := bytesOf(b, r)
-				p := make([]byte, len(want))
+			for _, r := range storedBlocks(live, uint32(len(extent.Sums)), extent.Key != 0) {
+				want := bytesOf(extent, r)
+				buf := make([]byte, len(want))
 				if err := s.Get(ctx, blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First},
-					p); err != nil || !bytes.Equal(p, want) {
+					buf); err != nil || !bytes.Equal(buf, want) {
 					t.Fatalf("flip %d, %s: %v", n, what, err)
 				}
 			}
@@ -99,26 +105,26 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 			requireIntact("after a restart")
 		}
 
-		for did := true; did && n%40 == 0; { // compaction frees space and loses no blocks
-			did, err = s.Compact(ctx)
+		for compacted := true; compacted && n%40 == 0; { // compaction frees space and loses no blocks
+			compacted, err = s.Compact(ctx)
 			must(t, err)
 		}
 	}
 
 	for _, id := range ids {
-		if c, err := s.Examine(ctx, id); err != nil || len(c.Bad) > 0 || len(c.Live) == 0 {
-			t.Fatalf("%v in the end: %+v, %v", id, c, err)
+		if result, err := s.Examine(ctx, id); err != nil || len(result.Bad) > 0 || len(result.Live) == 0 {
+			t.Fatalf("%v in the end: %+v, %v", id, result, err)
 		}
 	}
 }
 
 // flipRandomBit inverts one bit in the live part of e's record and returns the blocks that it damages.
-func flipRandomBit(t *testing.T, rng *rand.Rand, d *disktest.Memory, e *indexEntry) (bad blockset.Set) {
+func flipRandomBit(t *testing.T, rng *rand.Rand, d *disktest.Memory, entry *indexEntry) (bad blockset.Set) {
 	t.Helper()
-	h := e.header()
-	live := e.liveBlocks()
-	at := rng.Int64N(headerSize + int64(h.metaLen()))
-	bad = storedBlocks(live, e.blocks, e.sealed)
+	header := entry.header()
+	live := entry.liveBlocks()
+	offset := rng.Int64N(headerSize + int64(header.metaLen()))
+	bad = storedBlocks(live, entry.blocks, entry.sealed)
 	if rng.IntN(3) > 0 {
 		i := rng.Uint32N(live.Len())
 		for _, r := range live {
@@ -126,13 +132,14 @@ func flipRandomBit(t *testing.T, rng *rand.Rand, d *disktest.Memory, e *indexEnt
 				i -= n
 				continue
 			}
-			bad = storedBlocks(blockset.Of(r.First+i, 1), e.blocks, e.sealed)
-			rank := e.heldBlocks().Rank(r.First + i)
-			at = h.dataOffset() + h.lenOf(rank-rank%8) + int64(rank%8)*blockstore.Size + rng.Int64N(blockstore.Size)
+			bad = storedBlocks(blockset.Of(r.First+i, 1), entry.blocks, entry.sealed)
+			rank := entry.heldBlocks().Rank(r.First + i)
+			offset = header.dataOffset() + header.lenOf(rank-rank%8) + int64(rank%8)*blockstore.Size +
+				rng.Int64N(blockstore.Size)
 			break
 		}
 	}
-	d.Flip(segmentName(e.segment), e.offset+at, uint(rng.IntN(8)))
+	d.Flip(segmentName(entry.segment), entry.offset+offset, uint(rng.IntN(8)))
 	return bad
 }
 
@@ -155,20 +162,20 @@ func TestMisdirectedBlocksAreDetected(t *testing.T) {
 
 	h := recordHeader{heldBlocks: 4}
 	misdirect(h.size()+h.dataOffset(), h.dataOffset(), 512) // writes a's first block over b's
-	c, err := s.Examine(ctx, b.ID)
+	result, err := s.Examine(ctx, b.ID)
 	must(t, err)
-	if !slices.Equal(c.Bad, blockset.Of(0, 1)) {
-		t.Fatalf("a misdirected block: %+v", c)
+	if !slices.Equal(result.Bad, blockset.Of(0, 1)) {
+		t.Fatalf("a misdirected block: %+v", result)
 	}
 
 	misdirect(h.size(), 0, h.size()) // writes a's whole record over b's
-	c, err = s.Examine(ctx, b.ID)
+	result, err = s.Examine(ctx, b.ID)
 	must(t, err)
-	if !slices.Equal(c.Bad, blockset.Of(0, 4)) || c.Noted {
-		t.Fatalf("a misdirected record: %+v", c)
+	if !slices.Equal(result.Bad, blockset.Of(0, 4)) || result.Noted {
+		t.Fatalf("a misdirected record: %+v", result)
 	}
 
-	must(t, s.Mend(ctx, patchOf(b, c.Bad)))
+	must(t, s.Mend(ctx, patchOf(b, result.Bad)))
 	if err := s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 4}, make([]byte, 4*512)); err != nil {
 		t.Fatal(err)
 	}
@@ -178,50 +185,50 @@ func TestMisdirectedBlocksAreDetected(t *testing.T) {
 func TestExamineBypassesPageCache(t *testing.T) {
 	d := &misreadingDisk{Disk: disktest.NewMemory()}
 	s := openStore(t, "", Options{Disk: d, KV: mem.New()})
-	b := storetest.Extent(1, 4)
-	must(t, s.Put(ctx, b))
+	extent := storetest.Extent(1, 4)
+	must(t, s.Put(ctx, extent))
 	must(t, s.nextSegment())
 	for _, at := range []int64{1, headerSize + 1, 4 * blockstore.Size} { // in the header, the sums and the blocks
-		d.at = at
-		if c, err := s.Examine(ctx, b.ID); err != nil || len(c.Bad) > 0 {
-			t.Errorf("%d: %+v, %v", at, c, err)
+		d.badOffset = at
+		if result, err := s.Examine(ctx, extent.ID); err != nil || len(result.Bad) > 0 {
+			t.Errorf("%d: %+v, %v", at, result, err)
 		}
 	}
 }
 
 // Examine does not drop unsynced bytes from the page cache, because they exist nowhere else.
 func TestExamineKeepsUnsyncedPages(t *testing.T) {
-	var given int64
-	s := openStore(t, "", Options{Disk: readAheadDisk{disktest.NewMemory(), &given}, KV: mem.New()})
-	b := storetest.Extent(1, 4)
-	must(t, s.Put(ctx, b))
-	if c, err := s.Examine(ctx, b.ID); err != nil || len(c.Bad) > 0 || given != 0 {
-		t.Errorf("%+v, %v, %d bytes given up", c, err, -given)
+	var cachedBytes int64
+	s := openStore(t, "", Options{Disk: readAheadDisk{disktest.NewMemory(), &cachedBytes}, KV: mem.New()})
+	extent := storetest.Extent(1, 4)
+	must(t, s.Put(ctx, extent))
+	if result, err := s.Examine(ctx, extent.ID); err != nil || len(result.Bad) > 0 || cachedBytes != 0 {
+		t.Errorf("%+v, %v, %d bytes given up", result, err, -cachedBytes)
 	}
 }
 
 // Mend restores the patch's blocks of a lost extent, but not deleted ones.
 func TestMendRestoresLostButNotDeletedBlocks(t *testing.T) {
 	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New()})
-	b := storetest.Extent(1, 8)
-	must(t, s.Mend(ctx, patchOf(b, blockset.Of(2, 4))))
-	c, err := s.Examine(ctx, b.ID)
+	extent := storetest.Extent(1, 8)
+	must(t, s.Mend(ctx, patchOf(extent, blockset.Of(2, 4))))
+	result, err := s.Examine(ctx, extent.ID)
 	must(t, err)
-	if !slices.Equal(c.Live, blockset.Of(2, 4)) || c.Blocks != 8 || c.Note != b.Note {
-		t.Fatalf("%+v", c)
+	if !slices.Equal(result.Live, blockset.Of(2, 4)) || result.Blocks != 8 || result.Note != extent.Note {
+		t.Fatalf("%+v", result)
 	}
 
-	must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 3, Count: 1}))
-	must(t, s.Mend(ctx, patchOf(b, blockset.Of(0, 8))))
-	c, err = s.Examine(ctx, b.ID)
+	must(t, s.Delete(ctx, blockstore.Span{Extent: extent.ID, First: 3, Count: 1}))
+	must(t, s.Mend(ctx, patchOf(extent, blockset.Of(0, 8))))
+	result, err = s.Examine(ctx, extent.ID)
 	must(t, err)
-	if !slices.Equal(c.Live, blockset.Of(0, 8).Minus(blockset.Of(3, 1))) {
-		t.Fatalf("%+v", c)
+	if !slices.Equal(result.Live, blockset.Of(0, 8).Minus(blockset.Of(3, 1))) {
+		t.Fatalf("%+v", result)
 	}
 
-	bad := patchOf(b, blockset.Of(0, 1))
-	bad.Data[0] ^= 1
-	if err := s.Mend(ctx, bad); fault.KindOf(err) != fault.Corrupt {
+	corruptPatch := patchOf(extent, blockset.Of(0, 1))
+	corruptPatch.Data[0] ^= 1
+	if err := s.Mend(ctx, corruptPatch); fault.KindOf(err) != fault.Corrupt {
 		t.Fatalf("a patch that is rotten itself: %v", err)
 	}
 }
@@ -237,21 +244,22 @@ func TestMendFreesStuckSegment(t *testing.T) {
 		SegmentBytes: 8 << 10,
 		OnBad:        func(id blockstore.ID) { reported = append(reported, id) },
 	})
-	b, filler := storetest.Extent(1, 4), storetest.Extent(2, 20)
-	must(t, s.Put(ctx, b, filler))
+	extent, filler := storetest.Extent(1, 4), storetest.Extent(2, 20)
+	must(t, s.Put(ctx, extent, filler))
 	d.Flip(segmentName(1), 80, 0) // the header of b
 	must(t, s.Put(ctx, storetest.Extent(3, 1)))
 	must(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
 
-	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt || !slices.Equal(reported, []blockstore.ID{b.ID}) {
+	if _, err := s.Compact(ctx); fault.KindOf(err) != fault.Corrupt ||
+		!slices.Equal(reported, []blockstore.ID{extent.ID}) {
 		t.Fatalf("%v, told %v", err, reported)
 	}
 
-	must(t, s.Mend(ctx, patchOf(b, blockset.Of(0, 4))))
-	if did, err := s.Compact(ctx); !did || err != nil || fileExists(t, d, segmentName(1)) {
-		t.Fatal(did, err)
+	must(t, s.Mend(ctx, patchOf(extent, blockset.Of(0, 4))))
+	if compacted, err := s.Compact(ctx); !compacted || err != nil || fileExists(t, d, segmentName(1)) {
+		t.Fatal(compacted, err)
 	}
-	if err := s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 4}, make([]byte, 4*512)); err != nil {
+	if err := s.Get(ctx, blockstore.Span{Extent: extent.ID, Count: 4}, make([]byte, 4*512)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -23,11 +23,11 @@ type writebackDisk struct {
 	disk.Disk
 	rate            time.Duration // bytes a second
 	contentionDelay time.Duration // each range first waits so long for other programs
-	err             error         // of AwaitWriteback
+	writebackErr    error         // of AwaitWriteback
 	dirErr          error         // of a sync of the directory
 
 	busyUntil    time.Time
-	done         map[int64]time.Time // by offset
+	doneAt       map[int64]time.Time // by offset
 	longestQueue time.Duration       // of the queue
 	head         int64
 	seeks        int
@@ -36,12 +36,12 @@ type writebackDisk struct {
 
 type writebackFile struct {
 	disk.File
-	d *writebackDisk
+	owner *writebackDisk
 }
 
 func openOnWritebackDisk(t *testing.T, d *writebackDisk, opts Options) *Store {
 	d.Disk = disktest.NewMemory()
-	d.done = map[int64]time.Time{}
+	d.doneAt = map[int64]time.Time{}
 	opts.Disk = d
 	opts.KV = mem.New()
 	return openStore(t, "", opts)
@@ -58,41 +58,41 @@ func (writebackFile) ReadAhead(_, _ int64) {}
 func (writebackFile) DropPages(_, _ int64) {}
 
 func (f writebackFile) StartWriteback(off, n int64) {
-	d := f.d
+	d := f.owner
 	wait := max(time.Until(d.busyUntil), d.contentionDelay) + time.Duration(n)*time.Second/d.rate
 	d.busyUntil = time.Now().Add(wait)
 	d.longestQueue = max(d.longestQueue, wait)
 	if off != d.head {
 		d.seeks++
 	}
-	d.done[off] = d.busyUntil
+	d.doneAt[off] = d.busyUntil
 	d.head = off + n
 }
 
 func (f writebackFile) AwaitWriteback(off, _ int64) error {
-	<-time.After(time.Until(f.d.done[off]))
-	return f.d.err
+	<-time.After(time.Until(f.owner.doneAt[off]))
+	return f.owner.writebackErr
 }
 
 func (f writebackFile) Sync() error {
-	f.d.syncCount.Add(1)
+	f.owner.syncCount.Add(1)
 	<-time.After(30 * time.Millisecond)
 	return f.File.Sync()
 }
 
 // measurePutRate puts and verifies four extents of 4 MiB, and returns the bytes a second.
 func measurePutRate(t *testing.T, s *Store) float64 {
-	began := time.Now()
+	start := time.Now()
 	for range 4 {
-		b := storetest.Extent(s.Mark()+1, blockstore.MaxBlocks)
-		must(t, s.Put(ctx, b))
-		got := make([]byte, len(b.Data))
-		must(t, s.Get(ctx, blockstore.Span{Extent: b.ID, Count: blockstore.MaxBlocks}, got))
-		if !bytes.Equal(got, b.Data) {
+		extent := storetest.Extent(s.Mark()+1, blockstore.MaxBlocks)
+		must(t, s.Put(ctx, extent))
+		got := make([]byte, len(extent.Data))
+		must(t, s.Get(ctx, blockstore.Span{Extent: extent.ID, Count: blockstore.MaxBlocks}, got))
+		if !bytes.Equal(got, extent.Data) {
 			t.Fatal("the extent has other bytes")
 		}
 	}
-	return 16 << 20 / time.Since(began).Seconds()
+	return 16 << 20 / time.Since(start).Seconds()
 }
 
 func TestBulkPutsKeepTheQueueShortAndTheDiskBusy(t *testing.T) {
@@ -122,28 +122,28 @@ func TestWritebackSlicesGrowOnContendedDisk(t *testing.T) {
 
 func TestWritebackErrorMakesStoreReadOnly(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		s := openOnWritebackDisk(t, &writebackDisk{rate: 150e6, err: syscall.EIO}, Options{})
-		put := s.Put(ctx, storetest.Extent(1, blockstore.MaxBlocks))
-		if synced := s.Sync(ctx); fault.KindOf(put) != fault.ReadOnly || fault.KindOf(synced) != fault.ReadOnly {
-			t.Errorf("put: %v, sync: %v", put, synced)
+		s := openOnWritebackDisk(t, &writebackDisk{rate: 150e6, writebackErr: syscall.EIO}, Options{})
+		putErr := s.Put(ctx, storetest.Extent(1, blockstore.MaxBlocks))
+		if syncErr := s.Sync(ctx); fault.KindOf(putErr) != fault.ReadOnly || fault.KindOf(syncErr) != fault.ReadOnly {
+			t.Errorf("put: %v, sync: %v", putErr, syncErr)
 		}
 	})
 }
 
 // Background work adds no syncs to a stream, and still every record is synced after about a second.
 func TestBackgroundWorkAddsNoSyncsToPutStream(t *testing.T) {
-	for segment, most := range map[int64]int32{2 << 20: 7, 64 << 20: 6} {
+	for segment, maxSyncs := range map[int64]int32{2 << 20: 7, 64 << 20: 6} {
 		clocktest.Run(t, func(t *testing.T) {
 			d := &writebackDisk{rate: 150e6}
 			s := openOnWritebackDisk(t, d, Options{SegmentBytes: segment})
 			d.syncCount.Store(0)
-			running, stop := context.WithCancel(ctx)
+			runCtx, stop := context.WithCancel(ctx)
 			defer func() { stop(); <-time.After(time.Second) }()
-			go s.Run(running)
+			go s.Run(runCtx)
 			go func() {
-				for running.Err() == nil {
+				for runCtx.Err() == nil {
 					mark := s.Mark()
-					if s.SyncDeferred(running) == nil && s.SyncedThrough() < mark {
+					if s.SyncDeferred(runCtx) == nil && s.SyncedThrough() < mark {
 						t.Error("SyncPatiently returned before the sync")
 					}
 					<-time.After(250 * time.Millisecond)
@@ -152,13 +152,13 @@ func TestBackgroundWorkAddsNoSyncsToPutStream(t *testing.T) {
 
 			for n := range uint64(50) {
 				must(t, s.Put(ctx, storetest.Extent(n+1, 512)))
-				if behind := s.Mark() - s.SyncedThrough(); behind > 11 {
-					t.Errorf("%d records are unsynced", behind)
+				if unsynced := s.Mark() - s.SyncedThrough(); unsynced > 11 {
+					t.Errorf("%d records are unsynced", unsynced)
 				}
 				<-time.After(100 * time.Millisecond)
 			}
-			if n := d.syncCount.Load(); n > most {
-				t.Errorf("%d syncs with segments of %d bytes, want %d", n, segment, most)
+			if n := d.syncCount.Load(); n > maxSyncs {
+				t.Errorf("%d syncs with segments of %d bytes, want %d", n, segment, maxSyncs)
 			}
 		})
 	}

@@ -17,29 +17,29 @@ func TestPurgeErasesDeletedPlaintextFromDisk(t *testing.T) {
 	s := openStore(t, dir, Options{SegmentBytes: 64 << 10})
 	var plain, sealed []blockstore.Extent
 	for i := range uint64(40) {
-		b := storetest.Sealed(1000+i, 16)
+		extent := storetest.Sealed(1000+i, 16)
 		if i%10 == 3 {
-			b = storetest.Extent(i, 8)
-			plain = append(plain, b)
+			extent = storetest.Extent(i, 8)
+			plain = append(plain, extent)
 		} else {
-			sealed = append(sealed, b)
+			sealed = append(sealed, extent)
 		}
-		if err := s.Put(ctx, b); err != nil {
+		if err := s.Put(ctx, extent); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	compact := func() {
+	compactAll := func() {
 		t.Helper()
-		for did := true; did; {
+		for compacted := true; compacted; {
 			var err error
-			if did, err = s.Compact(ctx); err != nil {
+			if compacted, err = s.Compact(ctx); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 
-	onDisk := func(b blockstore.Extent) (found bool) {
+	isOnDisk := func(extent blockstore.Extent) (found bool) {
 		t.Helper()
 		files, err := filepath.Glob(filepath.Join(dir, "*"))
 		if err != nil {
@@ -47,45 +47,46 @@ func TestPurgeErasesDeletedPlaintextFromDisk(t *testing.T) {
 		}
 		for _, f := range files {
 			text, err := os.ReadFile(f)
-			found = found || (err == nil && bytes.Contains(text, b.Data[:blockstore.Size]))
+			found = found || (err == nil && bytes.Contains(text, extent.Data[:blockstore.Size]))
 		}
 		return found
 	}
 
-	if left, err := s.Purge(ctx); left == 0 || err != nil {
-		t.Fatalf("%d segments have plain extents, %v", left, err)
+	if remaining, err := s.Purge(ctx); remaining == 0 || err != nil {
+		t.Fatalf("%d segments have plain extents, %v", remaining, err)
 	}
 
-	for _, b := range plain {
-		if err := s.Delete(ctx, blockstore.Span{Extent: b.ID, Count: 8}); err != nil {
+	for _, extent := range plain {
+		if err := s.Delete(ctx, blockstore.Span{Extent: extent.ID, Count: 8}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	compact()
-	if !onDisk(plain[0]) {
+	compactAll()
+	if !isOnDisk(plain[0]) {
 		t.Fatal("compaction alone has removed it: this test shows nothing")
 	}
 
 	for round := 0; ; round++ {
-		left, err := s.Purge(ctx)
+		remaining, err := s.Purge(ctx)
 		if err != nil || round > 5 {
-			t.Fatalf("round %d: %d segments are left, %v", round, left, err)
+			t.Fatalf("round %d: %d segments are left, %v", round, remaining, err)
 		}
-		if left == 0 {
+		if remaining == 0 {
 			break
 		}
-		compact()
+		compactAll()
 	}
 
-	for _, b := range plain {
-		if onDisk(b) {
-			t.Errorf("%v is still on the disk", b.ID)
+	for _, extent := range plain {
+		if isOnDisk(extent) {
+			t.Errorf("%v is still on the disk", extent.ID)
 		}
 	}
-	for _, b := range sealed {
-		p := make([]byte, len(b.Data))
-		if err := s.Get(ctx, blockstore.Span{Extent: b.ID, Count: 16}, p); err != nil || !bytes.Equal(p, b.Data) {
-			t.Errorf("%v: %v", b.ID, err)
+	for _, extent := range sealed {
+		buf := make([]byte, len(extent.Data))
+		if err := s.Get(ctx, blockstore.Span{Extent: extent.ID, Count: 16}, buf); err != nil ||
+			!bytes.Equal(buf, extent.Data) {
+			t.Errorf("%v: %v", extent.ID, err)
 		}
 	}
 }

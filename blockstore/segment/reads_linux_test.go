@@ -20,7 +20,7 @@ import (
 func TestExamineReadsEachByteOnce(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	fromDisk := func() int64 {
+	bytesReadFromDisk := func() int64 {
 		var u unix.Rusage
 		must(t, unix.Getrusage(unix.RUSAGE_THREAD, &u))
 		return int64(u.Inblock) * 512
@@ -30,19 +30,19 @@ func TestExamineReadsEachByteOnce(t *testing.T) {
 		s := openStore(t, t.TempDir(), Options{})
 		var ids []blockstore.ID
 		for n := range 48000 / blocks {
-			b := storetest.Sealed(uint64(n+1), blocks)
-			must(t, s.Put(ctx, b))
-			ids = append(ids, b.ID)
+			extent := storetest.Sealed(uint64(n+1), blocks)
+			must(t, s.Put(ctx, extent))
+			ids = append(ids, extent.ID)
 		}
 		must(t, s.endActive())
 
-		before := fromDisk()
+		before := bytesReadFromDisk()
 		for _, id := range ids {
-			if c, err := s.Examine(ctx, id); err != nil || len(c.Bad) > 0 {
-				t.Fatal(c, err)
+			if result, err := s.Examine(ctx, id); err != nil || len(result.Bad) > 0 {
+				t.Fatal(result, err)
 			}
 		}
-		share := float64(fromDisk()-before) / float64(s.Usage().Live)
+		share := float64(bytesReadFromDisk()-before) / float64(s.Usage().Live)
 		t.Logf("extents of %d blocks: %.3f bytes for each byte", blocks, share)
 		if share > 1.05 {
 			t.Fail()
@@ -57,9 +57,9 @@ func TestOpenAfterPowerCutOfIdleStoreReadsLittle(t *testing.T) {
 		afterCut := t.TempDir()
 		memDisk := disktest.NewMemory()
 		s := openStore(t, dir, Options{Disk: memDisk})
-		running, stop := context.WithCancel(ctx)
-		var run sync.WaitGroup
-		run.Go(func() { s.Run(running) })
+		runCtx, stop := context.WithCancel(ctx)
+		var wg sync.WaitGroup
+		wg.Go(func() { s.Run(runCtx) })
 
 		for n := range uint64(extents) {
 			must(t, s.Put(ctx, storetest.Extent(n+1, 16)))
@@ -67,19 +67,19 @@ func TestOpenAfterPowerCutOfIdleStoreReadsLittle(t *testing.T) {
 
 		time.Sleep(3 * persistCheckInterval)
 		stop()
-		run.Wait()
+		wg.Wait()
 		must(t, os.CopyFS(afterCut, os.DirFS(dir)))
 		must(t, os.WriteFile(filepath.Join(afterCut, "index", "BOOT"), []byte("an earlier boot"), 0o600))
 		must(t, s.Close())
 
 		reads := 0
-		again := openStore(t, afterCut, Options{Disk: disktest.Faulty(memDisk, func(op disktest.Op, _ string) error {
+		reopened := openStore(t, afterCut, Options{Disk: disktest.Faulty(memDisk, func(op disktest.Op, _ string) error {
 			if op == disktest.Read {
 				reads++
 			}
 			return nil
 		})})
-		if live := again.Usage().Live; reads > extents/50 || live != extents*16*blockstore.Size {
+		if live := reopened.Usage().Live; reads > extents/50 || live != extents*16*blockstore.Size {
 			t.Errorf("%d reads, %d bytes", reads, live)
 		}
 	})

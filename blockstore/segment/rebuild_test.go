@@ -35,13 +35,13 @@ func fillSegments(t testing.TB, d disk.Disk, first, n int) {
 
 // readIndexAndClose returns the index of a store, and closes it.
 func readIndexAndClose(t *testing.T, s *Store) map[blockstore.ID]string {
-	all := map[blockstore.ID]string{}
+	entries := map[blockstore.ID]string{}
 	must(t, s.forEachEntry(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
-		all[id] = string(e.appendTo(nil))
+		entries[id] = string(e.appendTo(nil))
 		return true
 	}))
 	must(t, s.Close())
-	return all
+	return entries
 }
 
 // withoutLists is d for a version that knows no lists.
@@ -103,8 +103,8 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 
 		fillSegments(t, d, 1, 50) // the second segment spans a restart
 		s := openStore(t, "", rebuildOptions(d))
-		running, stop := context.WithCancel(ctx)
-		go s.Run(running)
+		runCtx, stop := context.WithCancel(ctx)
+		go s.Run(runCtx)
 		for i := range uint64(100) {
 			must(t, s.Put(ctx, storetest.Sealed(100+i, 16)))
 		}
@@ -116,44 +116,48 @@ func TestRebuildAndSalvageReadEachSegmentOnce(t *testing.T) {
 
 		want := readIndexAndClose(t, s)
 		reads := map[string]int{}
-		counted := withReadHook(d, func(name string) { reads[name]++ })
-		checkReadOnce := func(who string) {
+		countingDisk := withReadHook(d, func(name string) { reads[name]++ })
+		checkReadOnce := func(reader string) {
 			for name, n := range reads {
 				if n > 1 {
-					t.Errorf("%s reads %s %d times", who, name, n)
+					t.Errorf("%s reads %s %d times", reader, name, n)
 				}
 			}
 			clear(reads)
 		}
 
-		if !maps.Equal(readIndexAndClose(t, openStore(t, "", rebuildOptions(counted))), want) {
+		if !maps.Equal(readIndexAndClose(t, openStore(t, "", rebuildOptions(countingDisk))), want) {
 			t.Error("the rebuilt index differs")
 		}
 		checkReadOnce("the rebuild")
 
-		r := NewSalvageStore(mem.New())
+		salvage := NewSalvageStore(mem.New())
 		found := 0
-		r.OnExtent = func(blockstore.ID, blockstore.ExtentOwner) { found++ }
-		must(t, r.Add(ctx, counted, func(_ string, err error) { must(t, err) }))
+		salvage.OnExtent = func(blockstore.ID, blockstore.ExtentOwner) { found++ }
+		must(t, salvage.Add(ctx, countingDisk, func(_ string, err error) { must(t, err) }))
 		checkReadOnce("salvage")
 		if found != len(want) {
 			t.Errorf("salvage finds %d of %d extents", found, len(want))
 		}
-		b := storetest.Extent(7, 16)
-		must(t, r.Get(ctx, wholeSpan(b), b.Data))
+		extent := storetest.Extent(7, 16)
+		must(t, salvage.Get(ctx, wholeSpan(extent), extent.Data))
 	})
 }
 
 func TestDamagedOrStaleRecordListIsIgnored(t *testing.T) {
-	list := listName(2)
-	seg := segmentName(2)
-	for name, spoil := range map[string]func(*testing.T, *disktest.Memory){
-		"rotten":      func(_ *testing.T, d *disktest.Memory) { d.Flip(list, 20, 1) },
-		"empty":       func(t *testing.T, d *disktest.Memory) { setContent(t, d, list, nil) },
-		"misplaced":   func(t *testing.T, d *disktest.Memory) { setContent(t, d, list, contentOf(t, d, listName(1))) },
-		"cut segment": func(t *testing.T, d *disktest.Memory) { setContent(t, d, seg, contentOf(t, d, seg)[:99999]) },
+	listFile := listName(2)
+	segmentFile := segmentName(2)
+	for name, damage := range map[string]func(*testing.T, *disktest.Memory){
+		"rotten": func(_ *testing.T, d *disktest.Memory) { d.Flip(listFile, 20, 1) },
+		"empty":  func(t *testing.T, d *disktest.Memory) { setContent(t, d, listFile, nil) },
+		"misplaced": func(t *testing.T, d *disktest.Memory) {
+			setContent(t, d, listFile, contentOf(t, d, listName(1)))
+		},
+		"cut segment": func(t *testing.T, d *disktest.Memory) {
+			setContent(t, d, segmentFile, contentOf(t, d, segmentFile)[:99999])
+		},
 		"other segment of that name": func(t *testing.T, d *disktest.Memory) {
-			must(t, errors.Join(d.Remove(seg), d.Remove(segmentName(3))))
+			must(t, errors.Join(d.Remove(segmentFile), d.Remove(segmentName(3))))
 			fillSegments(t, withoutLists(d), 1000, 40)
 		},
 		"continued segment": func(t *testing.T, d *disktest.Memory) {
@@ -161,14 +165,14 @@ func TestDamagedOrStaleRecordListIsIgnored(t *testing.T) {
 			s := openStore(t, "", Options{Disk: withoutLists(d), KV: mem.New()})
 			must(t, errors.Join(s.Delete(ctx, wholeSpan(storetest.Extent(1, 16))), s.endActive(), s.Close()))
 		},
-		"no segment": func(t *testing.T, d *disktest.Memory) { must(t, d.Remove(seg)) },
+		"no segment": func(t *testing.T, d *disktest.Memory) { must(t, d.Remove(segmentFile)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := disktest.NewMemory()
 			fillSegments(t, d, 1, 2*extentsPerSegment+5)
-			spoil(t, d)
+			damage(t, d)
 			requireIndexLikeFullScan(t, d, openStore(t, "", rebuildOptions(d)))
-			if fileExists(t, d, list) != fileExists(t, d, seg) {
+			if fileExists(t, d, listFile) != fileExists(t, d, segmentFile) {
 				t.Error("only one of list and segment exists")
 			}
 		})
@@ -179,9 +183,9 @@ func TestDamagedOrStaleRecordListIsIgnored(t *testing.T) {
 func TestListedExtentWithUnreadableHeaderStaysKnown(t *testing.T) {
 	d := &badPageDisk{Disk: disktest.NewMemory(), name: segmentName(1), to: pageSize}
 	fillSegments(t, d, 1, extentsPerSegment+1)
-	c, err := openStore(t, "", rebuildOptions(d)).Examine(ctx, storetest.Extent(1, 16).ID)
-	if err != nil || c.Bad.Len() != 16 {
-		t.Errorf("%+v, %v", c, err)
+	result, err := openStore(t, "", rebuildOptions(d)).Examine(ctx, storetest.Extent(1, 16).ID)
+	if err != nil || result.Bad.Len() != 16 {
+		t.Errorf("%+v, %v", result, err)
 	}
 }
 
@@ -215,8 +219,8 @@ func TestIndexRebuildSurvivesRepeatedPowerCuts(t *testing.T) {
 
 func rebuildWithCuts(t *testing.T, rng *rand.Rand, d *faultyDisk) *Store {
 	index := mem.New()
-	for try := 1; ; try++ {
-		d.powerOffAt = d.calls + 1 + rng.IntN(40*try)
+	for attempt := 1; ; attempt++ {
+		d.powerOffAt = d.calls + 1 + rng.IntN(40*attempt)
 		s, err := Open("", Options{
 			Disk:     withReadDelay(d, saveInterval/4),
 			KV:       allVersionsIndex{index},
@@ -261,7 +265,7 @@ func TestRebuildReportsAndResumesAfterPowerCut(t *testing.T) {
 
 		d.cutPower()
 		opts.KV, opts.Disk = index.CloneAt(index.version), withReadHook(d, func(name string) {
-			if n, is := parseSegmentName(name); is && n <= 5 {
+			if n, ok := parseSegmentName(name); ok && n <= 5 {
 				t.Fatalf("%s is read again", name)
 			}
 		})
@@ -291,10 +295,10 @@ func TestResumedRebuildTracksMissingAndUnreadSegments(t *testing.T) {
 			return opts
 		}
 
-		away := contentOf(t, d, segmentName(2))
+		removedContent := contentOf(t, d, segmentName(2))
 		must(t, d.Remove(segmentName(2)))
 		opts := stopHalfway(rebuildOptions(d))
-		setContent(t, d, segmentName(2), away)
+		setContent(t, d, segmentName(2), removedContent)
 		requireIndexLikeFullScan(t, d, openStore(t, "", opts))
 
 		must(t, d.Remove(segmentName(8)))

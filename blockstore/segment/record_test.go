@@ -14,45 +14,45 @@ import (
 var storeID = [16]byte{7, 7, 7}
 
 func TestRecordHeaderRoundTripsAndDetectsBitFlips(t *testing.T) {
-	b := storetest.Extent(3, 40)
+	extent := storetest.Extent(3, 40)
 	h := recordHeader{
 		kind:          kindMove,
 		segment:       9,
 		offset:        4096,
 		seq:           77,
 		cluster:       [16]byte{1},
-		extent:        b.ID,
-		owner:         b.Note,
+		extent:        extent.ID,
+		owner:         extent.Note,
 		blocks:        60,
 		sourceSegment: 8,
 	}
 	set := blockset.Set{{First: 0, End: 30}, {First: 50, End: 60}}
-	enc := h.encode(storeID, set, b.Sums)
-	if int64(len(enc)) != h.dataOffset() || h.size() != h.dataOffset()+40*512 || h.dataOffset()%alignment != 0 {
-		t.Fatalf("%d bytes encoded, data at %d, size %d", len(enc), h.dataOffset(), h.size())
+	encoded := h.encode(storeID, set, extent.Sums)
+	if int64(len(encoded)) != h.dataOffset() || h.size() != h.dataOffset()+40*512 || h.dataOffset()%alignment != 0 {
+		t.Fatalf("%d bytes encoded, data at %d, size %d", len(encoded), h.dataOffset(), h.size())
 	}
 
-	got, err := decodeHeader(storeID, enc)
+	got, err := decodeHeader(storeID, encoded)
 	if err != nil || got != h {
 		t.Fatalf("%+v, %v; want %+v", got, err, h)
 	}
-	gotSet, sums, err := got.decodeMeta(enc[headerSize : headerSize+got.metaLen()])
-	if err != nil || !slices.Equal(gotSet, set) || !slices.Equal(sums, b.Sums) {
+	gotSet, sums, err := got.decodeMeta(encoded[headerSize : headerSize+got.metaLen()])
+	if err != nil || !slices.Equal(gotSet, set) || !slices.Equal(sums, extent.Sums) {
 		t.Fatalf("%v, %v", gotSet, err)
 	}
 
-	for i := range enc[:headerSize+h.metaLen()] { // every flipped bit is detected
-		flipped := bytes.Clone(enc)
+	for i := range encoded[:headerSize+h.metaLen()] { // every flipped bit is detected
+		flipped := bytes.Clone(encoded)
 		flipped[i] ^= 0x20
-		x, err := decodeHeader(storeID, flipped)
+		decoded, err := decodeHeader(storeID, flipped)
 		if err == nil {
-			_, _, err = x.decodeMeta(flipped[headerSize : headerSize+x.metaLen()])
+			_, _, err = decoded.decodeMeta(flipped[headerSize : headerSize+decoded.metaLen()])
 		}
 		if fault.KindOf(err) != fault.Corrupt {
 			t.Fatalf("byte %d flipped: %v", i, err)
 		}
 	}
-	if _, err := decodeHeader([16]byte{8}, enc); fault.KindOf(err) != fault.Corrupt {
+	if _, err := decodeHeader([16]byte{8}, encoded); fault.KindOf(err) != fault.Corrupt {
 		t.Fatalf("a record of another store: %v", err)
 	}
 }
@@ -72,9 +72,9 @@ func FuzzSegmentHeader(f *testing.F) {
 		f.Add(c.h.encode(storeID, c.set, c.sums), true)
 	}
 
-	f.Fuzz(func(t *testing.T, b []byte, seal bool) {
+	f.Fuzz(func(t *testing.T, b []byte, fixSums bool) {
 		b = bytes.Clone(b)
-		if seal && len(b) >= headerSize { // lets the fuzzer pass the sums
+		if fixSums && len(b) >= headerSize { // lets the fuzzer pass the sums
 			if n := uint64(len(b)); n > headerSize {
 				h, err := decodeUncheckedHeader(b)
 				if err == nil && headerSize+h.metaLen() <= len(b) {
@@ -104,10 +104,10 @@ func FuzzSegmentHeader(f *testing.F) {
 			t.Fatalf("%d sums of %d blocks, %v of %d", len(sums), h.heldBlocks, set, h.blocks)
 		}
 
-		again := h.encode(storeID, set, sums)
-		back, err := decodeHeader(storeID, again)
-		if err != nil || back != h {
-			t.Fatalf("%+v becomes %+v, %v", h, back, err)
+		encoded := h.encode(storeID, set, sums)
+		decoded, err := decodeHeader(storeID, encoded)
+		if err != nil || decoded != h {
+			t.Fatalf("%+v becomes %+v, %v", h, decoded, err)
 		}
 	})
 }
@@ -128,9 +128,9 @@ func FuzzEntry(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if again, err := decodeEntry(e.appendTo(nil)); err != nil || again.segment != e.segment ||
-			again.offset != e.offset {
-			t.Fatalf("%+v becomes %+v, %v", e, again, err)
+		if decoded, err := decodeEntry(e.appendTo(nil)); err != nil || decoded.segment != e.segment ||
+			decoded.offset != e.offset {
+			t.Fatalf("%+v becomes %+v, %v", e, decoded, err)
 		}
 	})
 }

@@ -12,49 +12,49 @@ import (
 
 // The store takes as much as Room has promised: when it is empty, after deletes, and with a larger capacity.
 func TestPromisedRoomCanBeFilled(t *testing.T) {
-	const blocks, bytes = 100, 100 * blockstore.Size
+	const blocks, extentBytes = 100, 100 * blockstore.Size
 	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
 	var n uint64
-	fill := func(when string, least int64) {
+	fillRoom := func(when string, minRoom int64) {
 		t.Helper()
 		room, err := s.Room()
 		must(t, err)
-		if room < least {
+		if room < minRoom {
 			t.Fatalf("%s: there is room for %d bytes", when, room)
 		}
-		for room >= bytes {
+		for room >= extentBytes {
 			err := s.Put(ctx, storetest.Extent(n, blocks))
 			if fault.KindOf(err) == fault.NoSpace {
-				if did, _ := s.Compact(ctx); did {
+				if compacted, _ := s.Compact(ctx); compacted {
 					continue
 				}
 			}
 			if err != nil {
 				t.Fatalf("%s: %d promised bytes do not fit: %v", when, room, err)
 			}
-			room -= bytes
+			room -= extentBytes
 			n++
 		}
 	}
 
-	fill("empty", 3<<20)
+	fillRoom("empty", 3<<20)
 	for i := uint64(0); i < n; i += 3 {
 		must(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, blocks).ID, Count: blocks}))
 	}
-	fill("after deletes", 1<<20)
+	fillRoom("after deletes", 1<<20)
 	s.SetCapacity(8 << 20)
-	fill("with a larger capacity", 3<<20)
+	fillRoom("with a larger capacity", 3<<20)
 }
 
 // A full store never fills its last segment, so the room of deletes there must not wait for that.
 func TestDeletesInTheLastSegmentGiveRoom(t *testing.T) {
-	const blocks, bytes = 20, 20 * blockstore.Size
+	const blocks, extentBytes = 20, 20 * blockstore.Size
 	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
 	var n uint64
 	for s.Put(ctx, storetest.Extent(n, blocks)) == nil {
 		n++
 	}
-	deleted := s.active.size / bytes / 3
+	deleted := s.active.size / extentBytes / 3
 	if deleted < 2 {
 		t.Fatalf("the last segment has only %d bytes", s.active.size)
 	}
@@ -66,8 +66,8 @@ func TestDeletesInTheLastSegmentGiveRoom(t *testing.T) {
 	must(t, err)
 	room, err := s.Room()
 	must(t, err)
-	if room < (deleted-1)*bytes {
-		t.Errorf("deleting %d bytes has left room for %d", deleted*bytes, room)
+	if room < (deleted-1)*extentBytes {
+		t.Errorf("deleting %d bytes has left room for %d", deleted*extentBytes, room)
 	}
 	must(t, s.Put(ctx, storetest.Extent(n, blocks)))
 }
@@ -85,8 +85,8 @@ func TestTombstonesDoNotEndTheLastSegment(t *testing.T) {
 		must(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, 1).ID, Count: 1}))
 	}
 
-	if did, err := s.Compact(ctx); did || err != nil {
-		t.Errorf("compacted: %v, %v", did, err)
+	if compacted, err := s.Compact(ctx); compacted || err != nil {
+		t.Errorf("compacted: %v, %v", compacted, err)
 	}
 }
 
@@ -94,22 +94,22 @@ func TestSavesUseAllowanceButNotCompactionReserve(t *testing.T) {
 	const blocks, capacity = 20, 4 << 20
 	s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: capacity, Lends: true})
 	var n uint64
-	fill := func(flag, leaves int64) {
+	fillStore := func(flag, wantFree int64) {
 		t.Helper()
 		for ; ; n++ {
-			x := storetest.Extent(n, blocks)
-			x.Note.Off = flag
-			if s.Put(ctx, x) != nil {
+			extent := storetest.Extent(n, blocks)
+			extent.Note.Off = flag
+			if s.Put(ctx, extent) != nil {
 				break
 			}
 		}
-		if free := capacity - s.Usage().Disk; free < leaves || free > leaves+2*blocks*blockstore.Size {
-			t.Errorf("puts with the flag %d leave %d bytes, want %d", flag, free, leaves)
+		if free := capacity - s.Usage().Disk; free < wantFree || free > wantFree+2*blocks*blockstore.Size {
+			t.Errorf("puts with the flag %d leave %d bytes, want %d", flag, free, wantFree)
 		}
 	}
 
-	fill(0, 3*capacity/16)
-	fill(blockstore.FlagUseAllowance, 2*capacity/16)
+	fillStore(0, 3*capacity/16)
+	fillStore(blockstore.FlagUseAllowance, 2*capacity/16)
 	if note, _, err := s.OwnerOf(ctx, storetest.Extent(n-1, blocks).ID); err != nil || note.Off != 0 {
 		t.Errorf("the stored note is %+v (%v)", note, err)
 	}
@@ -119,7 +119,7 @@ func TestPredictGainMatchesRoomAfterDeletes(t *testing.T) {
 	const blocks = 8
 	for name, c := range map[string]struct {
 		step, count uint64
-		gains       bool
+		wantGain    bool
 	}{"scattered": {40, 10, false}, "together": {1, 10, true}, "dense": {3, 100, true}} {
 		s := openStore(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
 		for n := uint64(0); s.Put(ctx, storetest.Extent(n, blocks)) == nil; n++ {
@@ -142,7 +142,7 @@ func TestPredictGainMatchesRoomAfterDeletes(t *testing.T) {
 		must(t, err)
 		tombstones := int64(len(spans)) * 128
 		diff := gain - (after - before)
-		if (gain > 0) != c.gains || useful[0] != c.gains || max(diff, -diff) > tombstones {
+		if (gain > 0) != c.wantGain || useful[0] != c.wantGain || max(diff, -diff) > tombstones {
 			t.Errorf("%s: the prediction was %d, and the room has gone from %d to %d", name, gain, before, after)
 		}
 	}

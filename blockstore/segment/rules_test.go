@@ -18,21 +18,21 @@ import (
 
 // Each test here covers one rule of recovery that random histories break too rarely.
 
-func wholeSpan(b blockstore.Extent) blockstore.Span {
-	return blockstore.Span{Extent: b.ID, Count: uint32(len(b.Sums))}
+func wholeSpan(extent blockstore.Extent) blockstore.Span {
+	return blockstore.Span{Extent: extent.ID, Count: uint32(len(extent.Sums))}
 }
 
-func getExtent(s *Store, b blockstore.Extent) error {
-	return s.Get(ctx, wholeSpan(b), make([]byte, len(b.Data)))
+func getExtent(s *Store, extent blockstore.Extent) error {
+	return s.Get(ctx, wholeSpan(extent), make([]byte, len(extent.Data)))
 }
 
 // A failed delete has no effect, even if all its tombstones were written and a later, shorter write leaves some of
 // them behind the end of the stream. Replay ignores them, because their sequence numbers go back.
 func TestRestOfFailedWriteIsIgnored(t *testing.T) {
-	m := disktest.NewMemory()
-	fail := false
-	d := disktest.Faulty(m, func(op disktest.Op, _ string) error {
-		if fail && op == disktest.Write {
+	memDisk := disktest.NewMemory()
+	failWrites := false
+	d := disktest.Faulty(memDisk, func(op disktest.Op, _ string) error {
+		if failWrites && op == disktest.Write {
 			return syscall.ENOSPC
 		}
 		return nil
@@ -49,17 +49,17 @@ func TestRestOfFailedWriteIsIgnored(t *testing.T) {
 			spans = append(spans, wholeSpan(kept))
 		}
 
-		fail = true
+		failWrites = true
 		if err := s.Delete(ctx, spans...); fault.KindOf(err) != fault.NoSpace {
 			t.Fatal(err)
 		}
 
-		fail = false
+		failWrites = false
 		must(t, s.Put(ctx, storetest.Extent(random.Uint64(), 1))) // overwrites some of the first tombstones
 		must(t, s.Sync(ctx))
 		must(t, getExtent(s, kept))
 
-		m.Cut(nil)
+		memDisk.Cut(nil)
 		s = openStore(t, "", Options{Disk: d, KV: index})
 		if err := getExtent(s, kept); err != nil {
 			t.Fatalf("an extent whose delete had failed, after a restart: %v", err)
@@ -73,24 +73,25 @@ func TestRestOfFailedWriteIsIgnored(t *testing.T) {
 func TestInterruptedCompactionIsFinishedFirst(t *testing.T) {
 	for name, restart := range map[string]bool{"running": false, "after a restart": true} {
 		t.Run(name, func(t *testing.T) {
-			m := disktest.NewMemory()
+			memDisk := disktest.NewMemory()
 			index := mem.New()
-			opts := Options{Disk: m, KV: index, SegmentBytes: 16 << 10}
+			opts := Options{Disk: memDisk, KV: index, SegmentBytes: 16 << 10}
 			s := openStore(t, "", opts)
 
 			// The victim has few live blocks.
-			moved, stays, filler := storetest.Extent(1, 3), storetest.Extent(2, 10), storetest.Extent(3, 20)
-			must(t, s.Put(ctx, moved, stays, filler))
+			moved, unmoved, filler := storetest.Extent(1, 3), storetest.Extent(2, 10), storetest.Extent(3, 20)
+			must(t, s.Put(ctx, moved, unmoved, filler))
 			must(t, s.nextSegment())
 			must(t, s.Delete(ctx, wholeSpan(filler)))
 
-			stop := errors.New("stop")
-			if _, err := s.compact(ctx, func(context.Context, int64) error { return stop }); !errors.Is(err, stop) {
+			stopErr := errors.New("stop")
+			if _, err := s.compact(ctx,
+				func(context.Context, int64) error { return stopErr }); !errors.Is(err, stopErr) {
 				t.Fatal(err)
 			}
 			if restart {
 				must(t, s.Sync(ctx))
-				m.Cut(nil)
+				memDisk.Cut(nil)
 				index = index.CloneAt(0) // the index is lost; the stream contains the interruption
 				opts.KV = index
 				s = openStore(t, "", opts)
@@ -102,35 +103,35 @@ func TestInterruptedCompactionIsFinishedFirst(t *testing.T) {
 				must(t, s.nextSegment())
 			}
 			for range 2 {
-				if did, err := s.Compact(ctx); !did || err != nil {
-					t.Fatal(did, err)
+				if compacted, err := s.Compact(ctx); !compacted || err != nil {
+					t.Fatal(compacted, err)
 				}
 			}
 
 			must(t, s.Sync(ctx))
-			m.Cut(nil)
+			memDisk.Cut(nil)
 			opts.KV = mem.New()
 			s = openStore(t, "", opts)
 			if err := getExtent(s, moved); fault.KindOf(err) != fault.NotExist {
 				t.Fatalf("a deleted extent is back: %v", err)
 			}
-			must(t, getExtent(s, stays))
+			must(t, getExtent(s, unmoved))
 		})
 	}
 }
 
 // A segment is synced before the next one starts, so a sync of the last one covers all.
 func TestSyncCoversPreviousSegment(t *testing.T) {
-	m := disktest.NewMemory()
+	memDisk := disktest.NewMemory()
 	index := mem.New()
-	opts := Options{Disk: m, KV: index, SegmentBytes: 8 << 10}
+	opts := Options{Disk: memDisk, KV: index, SegmentBytes: 8 << 10}
 	s := openStore(t, "", opts)
 	first, second := storetest.Extent(1, 30), storetest.Extent(2, 1)
 	must(t, s.Put(ctx, first))
 	must(t, s.Put(ctx, second))
 	must(t, s.Sync(ctx))
 
-	m.Cut(rand.New(rand.NewPCG(1, 1)))
+	memDisk.Cut(rand.New(rand.NewPCG(1, 1)))
 	s = openStore(t, "", opts)
 	must(t, getExtent(s, first))
 	must(t, getExtent(s, second))
@@ -140,10 +141,10 @@ func TestSyncCoversPreviousSegment(t *testing.T) {
 // confirms a sync of that segment.
 func TestNameOfNewSegmentIsSynced(t *testing.T) {
 	for seed := range testenv.Seeds(t, 10) {
-		m := disktest.NewMemory()
+		memDisk := disktest.NewMemory()
 		index := mem.New()
 		armed := false
-		d := disktest.Faulty(m, func(op disktest.Op, _ string) error {
+		d := disktest.Faulty(memDisk, func(op disktest.Op, _ string) error {
 			if op == disktest.SyncDir && armed {
 				return syscall.EIO
 			}
@@ -153,20 +154,20 @@ func TestNameOfNewSegmentIsSynced(t *testing.T) {
 		opts := Options{Disk: d, KV: index, SegmentBytes: 8 << 10}
 		s := openStore(t, "", opts)
 		armed = true
-		b := storetest.Extent(1, 1)
-		if err := s.Put(ctx, b); fault.KindOf(err) != fault.ReadOnly {
+		extent := storetest.Extent(1, 1)
+		if err := s.Put(ctx, extent); fault.KindOf(err) != fault.ReadOnly {
 			t.Fatal(err)
 		}
 
 		armed = false
-		m.Cut(nil)
+		memDisk.Cut(nil)
 		s = openStore(t, "", opts)
-		must(t, s.Put(ctx, b))
+		must(t, s.Put(ctx, extent))
 		must(t, s.Sync(ctx))
 
-		m.Cut(rand.New(rand.NewPCG(seed, 1)))
+		memDisk.Cut(rand.New(rand.NewPCG(seed, 1)))
 		s = openStore(t, "", opts)
-		must(t, getExtent(s, b))
+		must(t, getExtent(s, extent))
 	}
 }
 
@@ -174,104 +175,105 @@ func TestNameOfNewSegmentIsSynced(t *testing.T) {
 // there when the page is readable again and the index was lost.
 func TestOpeningSkipsUnreadablePage(t *testing.T) {
 	for segment := uint64(1); segment <= 2; segment++ {
-		for at := int64(0); at < 48<<10; at += pageSize {
-			m := disktest.NewMemory()
-			d := &badPageDisk{Disk: withoutLists(m)}
+		for offset := int64(0); offset < 48<<10; offset += pageSize {
+			memDisk := disktest.NewMemory()
+			d := &badPageDisk{Disk: withoutLists(memDisk)}
 			opts := Options{Disk: d, KV: mem.New(), SegmentBytes: 40 << 10}
 			s := openStore(t, "", opts)
-			places := map[blockstore.ID]*indexEntry{}
+			entries := map[blockstore.ID]*indexEntry{}
 			var kept []blockstore.Extent
 			for i := range 20 {
-				b, gone := storetest.Extent(uint64(i+1), 1+i%12), storetest.Extent(uint64(i+100), 1)
-				must(t, s.Put(ctx, b, gone))
-				must(t, s.Delete(ctx, wholeSpan(gone)))
-				kept = append(kept, b)
+				extent, deleted := storetest.Extent(uint64(i+1), 1+i%12), storetest.Extent(uint64(i+100), 1)
+				must(t, s.Put(ctx, extent, deleted))
+				must(t, s.Delete(ctx, wholeSpan(deleted)))
+				kept = append(kept, extent)
 				var err error
-				places[b.ID], err = s.lookup(b.ID)
+				entries[extent.ID], err = s.lookup(extent.ID)
 				must(t, err)
 			}
 			if s.active.number != 2 {
 				t.Fatalf("%d segments", s.active.number)
 			}
 			must(t, s.Sync(ctx))
-			m.Cut(nil)
+			memDisk.Cut(nil)
 
 			d.name = segmentName(segment)
-			d.from = at
-			d.to = at + pageSize
+			d.from = offset
+			d.to = offset + pageSize
 			var reported []blockstore.ID
 			opts.KV = mem.New()
 			opts.OnBad = func(id blockstore.ID) { reported = append(reported, id) }
 			s = openStore(t, "", opts)
-			ended, cancel := context.WithCancel(ctx)
+			canceledCtx, cancel := context.WithCancel(ctx)
 			cancel()
-			must(t, s.Run(ended))
+			must(t, s.Run(canceledCtx))
 
-			for _, b := range kept {
-				e := places[b.ID]
-				h := e.header()
-				unread := func(from, to int64) bool { return e.segment == segment && from < d.to && to > d.from }
-				if unread(e.offset, e.offset+h.dataOffset()) {
+			for _, extent := range kept {
+				entry := entries[extent.ID]
+				header := entry.header()
+				onBadPage := func(from, to int64) bool { return entry.segment == segment && from < d.to && to > d.from }
+				if onBadPage(entry.offset, entry.offset+header.dataOffset()) {
 					if s.UnreadPages() == 0 {
-						t.Errorf("page %d of segment %d: nothing is said", at/pageSize, segment)
+						t.Errorf("page %d of segment %d: nothing is said", offset/pageSize, segment)
 					}
 					continue
 				}
-				bad := false
-				for i := range uint32(len(b.Sums)) {
-					from := e.offset + h.dataOffset() + int64(i)*blockstore.Size
-					lost := unread(from, from+blockstore.Size)
-					bad = bad || lost
-					err := s.Get(ctx, blockstore.Span{Extent: b.ID, First: i, Count: 1}, make([]byte, blockstore.Size))
+				anyLost := false
+				for i := range uint32(len(extent.Sums)) {
+					from := entry.offset + header.dataOffset() + int64(i)*blockstore.Size
+					lost := onBadPage(from, from+blockstore.Size)
+					anyLost = anyLost || lost
+					err := s.Get(ctx, blockstore.Span{Extent: extent.ID, First: i, Count: 1},
+						make([]byte, blockstore.Size))
 					if (err != nil) != lost {
-						t.Errorf("page %d of segment %d: block %d of %+v: %v", at/pageSize, segment, i, e, err)
+						t.Errorf("page %d of segment %d: block %d of %+v: %v", offset/pageSize, segment, i, entry, err)
 					}
 				}
-				if live, err := s.Live(ctx, b.ID); err != nil || live.Len() != uint32(len(b.Sums)) {
-					t.Errorf("page %d of segment %d: %v of %+v, %v", at/pageSize, segment, live, e, err)
+				if live, err := s.Live(ctx, extent.ID); err != nil || live.Len() != uint32(len(extent.Sums)) {
+					t.Errorf("page %d of segment %d: %v of %+v, %v", offset/pageSize, segment, live, entry, err)
 				}
-				if segment == 2 && bad != slices.Contains(reported, b.ID) {
-					t.Errorf("page %d: told of %v: %v", at/pageSize, b.ID, !bad)
+				if segment == 2 && anyLost != slices.Contains(reported, extent.ID) {
+					t.Errorf("page %d: told of %v: %v", offset/pageSize, extent.ID, !anyLost)
 				}
 			}
 
-			later := storetest.Extent(1000, 3)
-			must(t, s.Put(ctx, later))
+			laterExtent := storetest.Extent(1000, 3)
+			must(t, s.Put(ctx, laterExtent))
 			must(t, s.Sync(ctx))
-			m.Cut(nil)
+			memDisk.Cut(nil)
 
 			d.name = ""
 			opts.KV = mem.New()
 			s = openStore(t, "", opts)
-			for _, b := range append(kept, later) {
-				if err := getExtent(s, b); err != nil {
-					t.Errorf("page %d of segment %d, readable again: %v", at/pageSize, segment, err)
+			for _, extent := range append(kept, laterExtent) {
+				if err := getExtent(s, extent); err != nil {
+					t.Errorf("page %d of segment %d, readable again: %v", offset/pageSize, segment, err)
 				}
 			}
-			if n := s.Usage().Live / blockstore.Size; n != countBlocks(append(kept, later)) {
-				t.Errorf("page %d of segment %d, readable again: %d blocks", at/pageSize, segment, n)
+			if n := s.Usage().Live / blockstore.Size; n != countBlocks(append(kept, laterExtent)) {
+				t.Errorf("page %d of segment %d, readable again: %d blocks", offset/pageSize, segment, n)
 			}
 		}
 	}
 }
 
 func countBlocks(list []blockstore.Extent) (n int64) {
-	for _, b := range list {
-		n += int64(len(b.Sums))
+	for _, extent := range list {
+		n += int64(len(extent.Sums))
 	}
 	return n
 }
 
 // A store does not open on a disk that is unreadable as a whole, because it would lack its extents.
 func TestOpeningNeedsReadableDisk(t *testing.T) {
-	m := disktest.NewMemory()
-	d := &badPageDisk{Disk: m}
+	memDisk := disktest.NewMemory()
+	d := &badPageDisk{Disk: memDisk}
 	opts := Options{Disk: d, KV: mem.New()}
 	s := openStore(t, "", opts)
-	b := storetest.Extent(1, 4096)
-	must(t, s.Put(ctx, b))
+	extent := storetest.Extent(1, 4096)
+	must(t, s.Put(ctx, extent))
 	must(t, s.Sync(ctx))
-	m.Cut(nil)
+	memDisk.Cut(nil)
 
 	d.name = segmentName(1)
 	d.to = 4 << 20
@@ -280,15 +282,15 @@ func TestOpeningNeedsReadableDisk(t *testing.T) {
 	}
 
 	d.name = ""
-	must(t, getExtent(openStore(t, "", opts), b))
+	must(t, getExtent(openStore(t, "", opts), extent))
 }
 
 // DurableBlocks returns only blocks that are on disk, also after a failed sync.
 func TestDurableBlocksReturnsOnlySyncedBlocks(t *testing.T) {
-	m := disktest.NewMemory()
-	bad := false
-	d := disktest.Faulty(m, func(op disktest.Op, _ string) error {
-		if bad && op == disktest.Sync {
+	memDisk := disktest.NewMemory()
+	failSyncs := false
+	d := disktest.Faulty(memDisk, func(op disktest.Op, _ string) error {
+		if failSyncs && op == disktest.Sync {
 			return syscall.EIO
 		}
 		return nil
@@ -296,43 +298,43 @@ func TestDurableBlocksReturnsOnlySyncedBlocks(t *testing.T) {
 
 	opts := Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10}
 	s := openStore(t, "", opts)
-	safe := func(b blockstore.Extent) bool {
-		live, err := s.DurableBlocks(ctx, b.ID)
+	isDurable := func(extent blockstore.Extent) bool {
+		live, err := s.DurableBlocks(ctx, extent.ID)
 		must(t, err)
-		return live.Len() == uint32(len(b.Sums))
+		return live.Len() == uint32(len(extent.Sums))
 	}
 
-	rolled, synced, later := storetest.Extent(1, 20), storetest.Extent(2, 2), storetest.Extent(3, 2)
-	must(t, s.Put(ctx, rolled))
-	if safe(rolled) {
+	inFullSegment, synced, unsynced := storetest.Extent(1, 20), storetest.Extent(2, 2), storetest.Extent(3, 2)
+	must(t, s.Put(ctx, inFullSegment))
+	if isDurable(inFullSegment) {
 		t.Error("nothing was synced")
 	}
 
 	must(t, s.Put(ctx, synced)) // goes to the next segment
-	if !safe(rolled) || safe(synced) {
+	if !isDurable(inFullSegment) || isDurable(synced) {
 		t.Error("a full segment was synced, and the next was not")
 	}
 
 	must(t, s.Sync(ctx))
-	must(t, s.Put(ctx, later))
-	check := func(when string) {
+	must(t, s.Put(ctx, unsynced))
+	checkDurability := func(when string) {
 		t.Helper()
-		if !safe(rolled) || !safe(synced) || safe(later) {
-			t.Errorf("%s: %v, %v, %v", when, safe(rolled), safe(synced), safe(later))
+		if !isDurable(inFullSegment) || !isDurable(synced) || isDurable(unsynced) {
+			t.Errorf("%s: %v, %v, %v", when, isDurable(inFullSegment), isDurable(synced), isDurable(unsynced))
 		}
 	}
-	check("before a sync")
+	checkDurability("before a sync")
 
-	bad = true
+	failSyncs = true
 	if err := s.Sync(ctx); !errors.Is(err, fault.ReadOnly) {
 		t.Fatal(err)
 	}
-	check("after it failed")
+	checkDurability("after it failed")
 
-	bad = false
-	m.Cut(nil)
+	failSyncs = false
+	memDisk.Cut(nil)
 	s = openStore(t, "", opts)
-	if !safe(rolled) || !safe(synced) {
+	if !isDurable(inFullSegment) || !isDurable(synced) {
 		t.Error("what was found at a start is on disk")
 	}
 }
@@ -340,68 +342,68 @@ func TestDurableBlocksReturnsOnlySyncedBlocks(t *testing.T) {
 // An extent was deleted, put again and deleted again while its first record is still on disk. The first tombstone is
 // kept as long as that record, but must not delete the second record.
 func TestTombstoneAffectsOnlyEarlierRecords(t *testing.T) {
-	m := disktest.NewMemory()
-	opts := Options{Disk: m, KV: mem.New(), SegmentBytes: 64 << 10}
+	memDisk := disktest.NewMemory()
+	opts := Options{Disk: memDisk, KV: mem.New(), SegmentBytes: 64 << 10}
 	s := openStore(t, "", opts)
-	b, stays := storetest.Extent(1, 3), storetest.Extent(2, 40)
-	filler := func(n uint64) {
+	extent, kept := storetest.Extent(1, 3), storetest.Extent(2, 40)
+	compactFiller := func(n uint64) {
 		t.Helper()
-		x := storetest.Extent(n, 40)
-		must(t, s.Put(ctx, x))
+		filler := storetest.Extent(n, 40)
+		must(t, s.Put(ctx, filler))
 		must(t, s.nextSegment())
-		must(t, s.Delete(ctx, wholeSpan(x)))
-		if did, err := s.Compact(ctx); !did || err != nil || !fileExists(t, m, segmentName(1)) {
-			t.Fatal(did, err)
+		must(t, s.Delete(ctx, wholeSpan(filler)))
+		if compacted, err := s.Compact(ctx); !compacted || err != nil || !fileExists(t, memDisk, segmentName(1)) {
+			t.Fatal(compacted, err)
 		}
 	}
-	withoutIndex := func() {
+	reopenWithoutIndex := func() {
 		t.Helper()
 		must(t, s.Sync(ctx))
-		m.Cut(nil)
+		memDisk.Cut(nil)
 		opts.KV = mem.New()
 		s = openStore(t, "", opts)
 	}
 
-	must(t, s.Put(ctx, b, stays))
+	must(t, s.Put(ctx, extent, kept))
 	must(t, s.nextSegment())
-	must(t, s.Delete(ctx, wholeSpan(b)))
-	must(t, s.Put(ctx, b))
-	filler(3)
-	withoutIndex()
-	must(t, getExtent(s, b))
+	must(t, s.Delete(ctx, wholeSpan(extent)))
+	must(t, s.Put(ctx, extent))
+	compactFiller(3)
+	reopenWithoutIndex()
+	must(t, getExtent(s, extent))
 
-	must(t, s.Delete(ctx, wholeSpan(b)))
-	filler(4)
-	withoutIndex()
-	if err := getExtent(s, b); fault.KindOf(err) != fault.NotExist {
+	must(t, s.Delete(ctx, wholeSpan(extent)))
+	compactFiller(4)
+	reopenWithoutIndex()
+	if err := getExtent(s, extent); fault.KindOf(err) != fault.NotExist {
 		t.Errorf("a deleted extent is back: %v", err)
 	}
-	must(t, getExtent(s, stays))
+	must(t, getExtent(s, kept))
 }
 
 // A read error at one opening may pass. The records that it hid are back at a later opening with the same index.
 func TestRecordsComeBackWhenAReadErrorPasses(t *testing.T) {
-	m := disktest.NewMemory()
-	d := &badPageDisk{Disk: m}
+	memDisk := disktest.NewMemory()
+	d := &badPageDisk{Disk: memDisk}
 	opts := Options{Disk: d, KV: mem.New()}
 	s := openStore(t, "", opts)
-	b := storetest.Extent(1, 6)
-	must(t, s.Put(ctx, b))
+	extent := storetest.Extent(1, 6)
+	must(t, s.Put(ctx, extent))
 	must(t, s.Sync(ctx))
 
 	opts.KV = mem.New()
 	d.name = segmentName(1)
 	d.to = pageSize
 	for round := range 2 {
-		m.Cut(nil)
-		if s = openStore(t, "", opts); getExtent(s, b) == nil || (s.UnreadPages() > 0) != (round == 0) {
-			t.Fatalf("opening %d: %d unread pages, %v", round, s.UnreadPages(), getExtent(s, b))
+		memDisk.Cut(nil)
+		if s = openStore(t, "", opts); getExtent(s, extent) == nil || (s.UnreadPages() > 0) != (round == 0) {
+			t.Fatalf("opening %d: %d unread pages, %v", round, s.UnreadPages(), getExtent(s, extent))
 		}
 		_, err := s.Compact(ctx)
 		must(t, err)
 	}
 
-	m.Cut(nil)
+	memDisk.Cut(nil)
 	d.name = ""
-	must(t, getExtent(openStore(t, "", opts), b))
+	must(t, getExtent(openStore(t, "", opts), extent))
 }

@@ -80,28 +80,28 @@ func TestOpenChecksAndRepairsStoreIdentity(t *testing.T) {
 		t.Errorf("empty directory: %v, want conflict", err)
 	}
 
-	again := openStore(t, dir, Options{Store: id.Store, Cluster: id.Cluster})
-	if again.Identity() != id {
-		t.Errorf("identity %v, was %v", again.Identity(), id)
+	reopened := openStore(t, dir, Options{Store: id.Store, Cluster: id.Cluster})
+	if reopened.Identity() != id {
+		t.Errorf("identity %v, was %v", reopened.Identity(), id)
 	}
-	must(t, again.Close())
+	must(t, reopened.Close())
 
 	must(t, os.Remove(filepath.Join(dir, idName)))
-	mended := openStore(t, dir, Options{Store: id.Store}) // reads the copy of the identity
-	must(t, mended.Close())
+	repaired := openStore(t, dir, Options{Store: id.Store}) // reads the copy of the identity
+	must(t, repaired.Close())
 
 	for _, name := range idNames {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		must(t, err)
 		for at := range text { // whichever bit flips, the other file is intact
-			bad := bytes.Clone(text)
-			bad[at] ^= 1 << (at % 8)
-			must(t, os.WriteFile(filepath.Join(dir, name), bad, 0o600))
-			one, err := loadOrCreateIdentity(disk.Dir(dir), Options{}.withDefaults())
-			if err != nil || one != id {
-				t.Fatalf("%s, byte %d: %v, %v", name, at, one, err)
+			damaged := bytes.Clone(text)
+			damaged[at] ^= 1 << (at % 8)
+			must(t, os.WriteFile(filepath.Join(dir, name), damaged, 0o600))
+			loaded, err := loadOrCreateIdentity(disk.Dir(dir), Options{}.withDefaults())
+			if err != nil || loaded != id {
+				t.Fatalf("%s, byte %d: %v, %v", name, at, loaded, err)
 			}
-			if again, _ := os.ReadFile(filepath.Join(dir, name)); !bytes.Equal(again, text) {
+			if content, _ := os.ReadFile(filepath.Join(dir, name)); !bytes.Equal(content, text) {
 				t.Fatalf("%s was not mended", name)
 			}
 		}
@@ -124,10 +124,10 @@ func TestReopenKeepsExtentsEvenWithoutIndex(t *testing.T) {
 	dir := t.TempDir()
 	opts := Options{SegmentBytes: 1 << 17}
 	s := openStore(t, dir, opts)
-	m := storetest.NewModel()
+	model := storetest.NewModel()
 	for i := range 12 {
 		for range 40 {
-			m.Step(t, rng, s, 20)
+			model.Step(t, rng, s, 20)
 		}
 		if i%2 == 0 {
 			if _, err := s.Compact(ctx); err != nil {
@@ -135,26 +135,26 @@ func TestReopenKeepsExtentsEvenWithoutIndex(t *testing.T) {
 			}
 		}
 
-		live := s.Usage()
+		usageBefore := s.Usage()
 		must(t, s.Close())
 		if i%3 == 2 {
 			must(t, os.RemoveAll(filepath.Join(dir, "index")))
 		}
 		s = openStore(t, dir, opts)
-		if u := s.Usage(); u != live {
-			t.Fatalf("usage %+v after reopening, was %+v", u, live)
+		if usage := s.Usage(); usage != usageBefore {
+			t.Fatalf("usage %+v after reopening, was %+v", usage, usageBefore)
 		}
 	}
-	m.Check(t, s)
+	model.Check(t, s)
 }
 
 func TestClosedStoreRefusesPut(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
-	b := storetest.Extent(1, 1)
-	must(t, s.Put(ctx, b))
+	extent := storetest.Extent(1, 1)
+	must(t, s.Put(ctx, extent))
 	must(t, s.Close())
 	must(t, s.Close())
-	if err := s.Put(ctx, b); fault.KindOf(err) != fault.Closed {
+	if err := s.Put(ctx, extent); fault.KindOf(err) != fault.Closed {
 		t.Errorf("put: %v", err)
 	}
 }
@@ -169,7 +169,7 @@ func TestGetReportsRotInBlocksHeaderAndSums(t *testing.T) {
 	defer f.Close()
 
 	h := recordHeader{heldBlocks: 4}
-	at := h.size()
+	largeOffset := h.size()
 	for _, c := range []struct {
 		name  string
 		off   int64
@@ -180,9 +180,10 @@ func TestGetReportsRotInBlocksHeaderAndSums(t *testing.T) {
 			blockstore.Span{Extent: small.ID, First: 3, Count: 1}},
 		{"its header", 70, blockstore.Span{Extent: small.ID, First: 3, Count: 1},
 			blockstore.Span{Extent: large.ID, First: 0, Count: 1000}},
-		{"a block of a large record", at + 8192 + 9*512, blockstore.Span{Extent: large.ID, First: 0, Count: 20},
+		{"a block of a large record", largeOffset + 8192 + 9*512,
+			blockstore.Span{Extent: large.ID, First: 0, Count: 20},
 			blockstore.Span{Extent: large.ID, First: 500, Count: 2}},
-		{"its sums", at + 200, blockstore.Span{Extent: large.ID, First: 500, Count: 2}, blockstore.Span{}},
+		{"its sums", largeOffset + 200, blockstore.Span{Extent: large.ID, First: 500, Count: 2}, blockstore.Span{}},
 	} {
 		var b [1]byte
 		if _, err := f.ReadAt(b[:], c.off); err != nil {
@@ -220,27 +221,27 @@ func TestSyncedThroughReachesMarkAfterSync(t *testing.T) {
 
 func TestPutFailsAtCapacityUntilCompaction(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{Capacity: 4 << 20})
-	var all []blockstore.Span
+	var spans []blockstore.Span
 	var err error
 	for i := uint64(1); err == nil && i < 1000; i++ {
-		b := storetest.Extent(i, 64)
-		if err = s.Put(ctx, b); err == nil {
-			all = append(all, blockstore.Span{Extent: b.ID, Count: 64})
+		extent := storetest.Extent(i, 64)
+		if err = s.Put(ctx, extent); err == nil {
+			spans = append(spans, blockstore.Span{Extent: extent.ID, Count: 64})
 		}
 	}
-	if fault.KindOf(err) != fault.NoSpace || len(all) < 80 {
-		t.Fatalf("after %d extents of 32 KiB in 4 MiB: %v", len(all), err)
+	if fault.KindOf(err) != fault.NoSpace || len(spans) < 80 {
+		t.Fatalf("after %d extents of 32 KiB in 4 MiB: %v", len(spans), err)
 	}
 
 	var freed []blockstore.Span
-	for i, span := range all {
+	for i, span := range spans {
 		if i%5 != 0 {
 			freed = append(freed, span)
 		}
 	}
 	must(t, s.Delete(ctx, freed...))
-	for did := true; did; {
-		did, err = s.Compact(ctx)
+	for compacted := true; compacted; {
+		compacted, err = s.Compact(ctx)
 		must(t, err)
 	}
 
@@ -251,7 +252,7 @@ func TestPutFailsAtCapacityUntilCompaction(t *testing.T) {
 	for i := range uint64(30) {
 		must(t, s.Put(ctx, storetest.Extent(5000+i, 64)))
 	}
-	for i, span := range all {
+	for i, span := range spans {
 		if i%5 == 0 {
 			must(t, s.Get(ctx, span, make([]byte, span.Bytes())))
 		}

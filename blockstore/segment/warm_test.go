@@ -12,27 +12,27 @@ import (
 // readAheadDisk counts the bytes that it is asked to read ahead.
 type readAheadDisk struct {
 	disk.Disk
-	warmed *int64
+	cachedBytes *int64
 }
 
 type readAheadFile struct {
 	disk.File
-	warmed *int64
+	cachedBytes *int64
 }
 
 func (d readAheadDisk) Open(name string, create bool) (disk.File, error) {
 	f, err := d.Disk.Open(name, create)
-	return readAheadFile{f, d.warmed}, err
+	return readAheadFile{f, d.cachedBytes}, err
 }
 
-func (f readAheadFile) ReadAhead(_, n int64)      { *f.warmed += n }
+func (f readAheadFile) ReadAhead(_, n int64)      { *f.cachedBytes += n }
 func (f readAheadFile) StartWriteback(_, _ int64) {}
-func (f readAheadFile) DropPages(_, n int64)      { *f.warmed -= n }
+func (f readAheadFile) DropPages(_, n int64)      { *f.cachedBytes -= n }
 
 // Records written in bulk leave the page cache once enough others have been written after them. No other record does.
 func TestBulkWritesLeavePageCache(t *testing.T) {
-	var kept int64
-	s, err := Open("", Options{Disk: readAheadDisk{newFaultyDisk(1), &kept}, KV: mem.New()})
+	var cachedBytes int64
+	s, err := Open("", Options{Disk: readAheadDisk{newFaultyDisk(1), &cachedBytes}, KV: mem.New()})
 	must(t, err)
 	big := storetest.Extent(1, 8192)
 	for i := range 3 * writeBehindBytes / len(big.Data) {
@@ -40,20 +40,20 @@ func TestBulkWritesLeavePageCache(t *testing.T) {
 		small := storetest.Extent(uint64(100+i), 8)
 		must(t, s.Put(ctx, big, small))
 	}
-	if forgot := -kept; forgot < 2*writeBehindBytes || forgot > 2*writeBehindBytes+8<<20 {
-		t.Errorf("%d MiB were given up of %d", forgot>>20, 3*writeBehindBytes>>20)
+	if dropped := -cachedBytes; dropped < 2*writeBehindBytes || dropped > 2*writeBehindBytes+8<<20 {
+		t.Errorf("%d MiB were given up of %d", dropped>>20, 3*writeBehindBytes>>20)
 	}
 }
 
 // An extent with many small reads is read ahead as a whole, and once more after many further reads. An extent with
 // large reads is not, and neither are many extents with a few reads each.
 func TestOnlyManySmallReadsStartReadAhead(t *testing.T) {
-	var warmed int64
-	s, err := Open("", Options{Disk: readAheadDisk{newFaultyDisk(1), &warmed}, KV: mem.New()})
+	var cachedBytes int64
+	s, err := Open("", Options{Disk: readAheadDisk{newFaultyDisk(1), &cachedBytes}, KV: mem.New()})
 	must(t, err)
-	read := func(b blockstore.Extent, first, blocks int) {
+	read := func(extent blockstore.Extent, first, blocks int) {
 		t.Helper()
-		span := blockstore.Span{Extent: b.ID, First: uint32(first), Count: uint32(blocks)}
+		span := blockstore.Span{Extent: extent.ID, First: uint32(first), Count: uint32(blocks)}
 		must(t, s.Get(ctx, span, make([]byte, span.Bytes())))
 		for len(s.readAheadQueue) > 0 {
 			s.readAhead(<-s.readAheadQueue)
@@ -68,31 +68,32 @@ func TestOnlyManySmallReadsStartReadAhead(t *testing.T) {
 	for range 10 * hotReads {
 		read(small, 0, 8)
 	}
-	if warmed != 0 {
-		t.Errorf("%d bytes for large reads, and for a small extent", warmed)
+	if cachedBytes != 0 {
+		t.Errorf("%d bytes for large reads, and for a small extent", cachedBytes)
 	}
 
 	for i := range 3 * hotReads {
 		read(large, i*8, 8)
 	}
-	if warmed != int64(len(large.Data)) {
-		t.Errorf("%d bytes, want the extent's %d once", warmed, len(large.Data))
+	if cachedBytes != int64(len(large.Data)) {
+		t.Errorf("%d bytes, want the extent's %d once", cachedBytes, len(large.Data))
 	}
 
 	for i := range hotRepeatReads {
 		read(large, i*8, 8)
 	}
-	if warmed != 2*int64(len(large.Data)) {
-		t.Errorf("%d bytes, want the extent's %d once more, as it may have been forgotten", warmed, len(large.Data))
+	if cachedBytes != 2*int64(len(large.Data)) {
+		t.Errorf("%d bytes, want the extent's %d once more, as it may have been forgotten", cachedBytes,
+			len(large.Data))
 	}
 
-	h := newHotExtentDetector()
+	detector := newHotExtentDetector()
 	for i := range 10 * hotReads * (countedExtentsMax + 1) {
-		if n := i % (countedExtentsMax + 1); h.countRead(blockstore.ID{byte(n >> 8), byte(n)}) {
+		if n := i % (countedExtentsMax + 1); detector.countRead(blockstore.ID{byte(n >> 8), byte(n)}) {
 			t.Fatal("scattered reads made an extent hot")
 		}
 	}
-	if h.order.Len() != countedExtentsMax || len(h.byID) != countedExtentsMax {
-		t.Errorf("%d extents are counted", h.order.Len())
+	if detector.order.Len() != countedExtentsMax || len(detector.byID) != countedExtentsMax {
+		t.Errorf("%d extents are counted", detector.order.Len())
 	}
 }

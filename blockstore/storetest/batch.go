@@ -39,8 +39,8 @@ func WantBatchLikeGet(t *testing.T, s blockstore.Store, spans []blockstore.Store
 }
 
 // WholeSpan returns all blocks of b.
-func WholeSpan(b blockstore.Extent) blockstore.StoredSpan {
-	return blockstore.StoredSpan{Span: span(b, 0, len(b.Sums)), Sealed: b.Key != 0}
+func WholeSpan(extent blockstore.Extent) blockstore.StoredSpan {
+	return blockstore.StoredSpan{Span: span(extent, 0, len(extent.Sums)), Sealed: extent.Key != 0}
 }
 
 func testBatchMatchesGets(t *testing.T, s blockstore.Store) {

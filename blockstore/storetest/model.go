@@ -29,13 +29,13 @@ func NewModel() *Model {
 }
 
 // Put adds an extent. It ignores an extent that already exists.
-func (m *Model) Put(b blockstore.Extent) {
-	if _, known := m.Extents[b.ID]; !known {
-		m.ids = append(m.ids, b.ID)
+func (m *Model) Put(extent blockstore.Extent) {
+	if _, known := m.Extents[extent.ID]; !known {
+		m.ids = append(m.ids, extent.ID)
 	}
-	if m.Live[b.ID] == nil {
-		m.Extents[b.ID] = b
-		m.Live[b.ID] = allTrue(len(b.Sums))
+	if m.Live[extent.ID] == nil {
+		m.Extents[extent.ID] = extent
+		m.Live[extent.ID] = allTrue(len(extent.Sums))
 	}
 }
 
@@ -65,23 +65,23 @@ func (m *Model) Delete(s blockstore.Span) {
 // Check reads every block of every extent that the model ever had, and compares the result with the model.
 func (m *Model) Check(t testing.TB, s blockstore.Store) {
 	t.Helper()
-	p := make([]byte, blockstore.Size)
-	for id, b := range m.Extents {
+	buf := make([]byte, blockstore.Size)
+	for id, extent := range m.Extents {
 		live := m.Live[id]
-		if b.Key != 0 {
-			checkRuns(t, s, b, func(run int) bool {
+		if extent.Key != 0 {
+			checkRuns(t, s, extent, func(run int) bool {
 				from := min(run*blockstore.RunBlocks, len(live))
 				return slices.Contains(live[from:min(from+blockstore.RunBlocks, len(live))], true)
 			})
 			continue
 		}
 
-		for i := range b.Sums {
-			err := s.Get(ctx, span(b, i, 1), p)
+		for i := range extent.Sums {
+			err := s.Get(ctx, span(extent, i, 1), buf)
 			switch exists := i < len(live) && live[i]; {
 			case exists && err != nil:
 				t.Fatalf("block %d of %v: %v", i, id, err)
-			case exists && !bytes.Equal(p, b.Data[i*blockstore.Size:(i+1)*blockstore.Size]):
+			case exists && !bytes.Equal(buf, extent.Data[i*blockstore.Size:(i+1)*blockstore.Size]):
 				t.Fatalf("block %d of %v has other bytes", i, id)
 			case !exists && fault.KindOf(err) != fault.NotExist:
 				t.Fatalf("block %d of %v: %v, want not exist", i, id, err)
@@ -94,43 +94,43 @@ func (m *Model) Check(t testing.TB, s blockstore.Store) {
 // a sync.
 func (m *Model) Step(t testing.TB, rng *rand.Rand, s blockstore.Store, maxBlocks int) {
 	t.Helper()
-	pick := func() (blockstore.Extent, bool) {
+	pickKnownExtent := func() (blockstore.Extent, bool) {
 		if len(m.ids) == 0 {
 			return blockstore.Extent{}, false
 		}
 		return m.Extents[m.ids[rng.IntN(len(m.ids))]], true
 	}
 
-	switch d := rng.IntN(10); {
-	case d < 5:
-		var all []blockstore.Extent
+	switch roll := rng.IntN(10); {
+	case roll < 5:
+		var batch []blockstore.Extent
 		for range 1 + rng.IntN(4) {
-			all = append(all, RandomExtent(rng, rng.Uint64(), 1+rng.IntN(maxBlocks)))
+			batch = append(batch, RandomExtent(rng, rng.Uint64(), 1+rng.IntN(maxBlocks)))
 		}
-		if b, some := pick(); some && rng.IntN(4) == 0 {
-			all = append(all, b)
+		if extent, ok := pickKnownExtent(); ok && rng.IntN(4) == 0 {
+			batch = append(batch, extent)
 		}
 
-		if err := s.Put(ctx, all...); err != nil {
+		if err := s.Put(ctx, batch...); err != nil {
 			t.Fatal(err)
 		}
-		for _, b := range all {
-			m.Put(b)
+		for _, extent := range batch {
+			m.Put(extent)
 		}
-	case d < 9:
+	case roll < 9:
 		var spans []blockstore.Span
 		for range 1 + rng.IntN(4) {
-			if b, some := pick(); some {
-				first := rng.IntN(len(b.Sums))
-				spans = append(spans, span(b, first, 1+rng.IntN(len(b.Sums))))
+			if extent, ok := pickKnownExtent(); ok {
+				first := rng.IntN(len(extent.Sums))
+				spans = append(spans, span(extent, first, 1+rng.IntN(len(extent.Sums))))
 			}
 		}
 
 		if err := s.Delete(ctx, spans...); err != nil {
 			t.Fatal(err)
 		}
-		for _, x := range spans {
-			m.Delete(x)
+		for _, deleted := range spans {
+			m.Delete(deleted)
 		}
 	default:
 		if err := s.Sync(ctx); err != nil {

@@ -25,14 +25,14 @@ func readArchive(t *testing.T, name string) map[string]string {
 	}
 	defer f.Close()
 
-	packed, err := gzip.NewReader(f)
+	unzipped, err := gzip.NewReader(f)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	found := map[string]string{}
-	for archive := tar.NewReader(packed); ; {
-		h, err := archive.Next()
+	files := map[string]string{}
+	for archive := tar.NewReader(unzipped); ; {
+		header, err := archive.Next()
 		if err == io.EOF {
 			break
 		} else if err != nil {
@@ -42,28 +42,28 @@ func readArchive(t *testing.T, name string) map[string]string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		found[h.Name] = string(text)
+		files[header.Name] = string(text)
 	}
-	return found
+	return files
 }
 
 // A support archive has the status and the events. It never replaces a file.
 func TestBundleHasStatusAndEventsAndNeverOverwrites(t *testing.T) {
 	p := startFakePeer(t)
 	name := filepath.Join(t.TempDir(), "help.tar.gz")
-	if code, out, errs := p.runCtl(t, "bundle", name, "--data", p.data); code != 0 || out != name+"\n" {
-		t.Fatalf("%d %q %q", code, out, errs)
+	if code, out, stderr := p.runCtl(t, "bundle", name, "--data", p.data); code != 0 || out != name+"\n" {
+		t.Fatalf("%d %q %q", code, out, stderr)
 	}
 
-	found := readArchive(t, name)
+	files := readArchive(t, name)
 	for name, want := range map[string]string{
 		"dfs/status.json":    "amber-otter",
 		"dfs/events.json":    `"schema":1`,
 		"dfs/goroutines.txt": "goroutine profile",
 		"dfs/version.txt":    "dfsctl",
 	} {
-		if !strings.Contains(found[name], want) {
-			t.Errorf("%s lacks %s: %.300s", name, want, found[name])
+		if !strings.Contains(files[name], want) {
+			t.Errorf("%s lacks %s: %.300s", name, want, files[name])
 		}
 	}
 
@@ -77,16 +77,17 @@ func TestBundleWorksWithoutDaemon(t *testing.T) {
 	p := startFakePeer(t)
 	data := t.TempDir()
 	name := filepath.Join(t.TempDir(), "help.tar.gz")
-	if code, _, errs := p.runCtl(t, "bundle", name, "--data", data); code == 0 || !strings.Contains(errs, "dfsd join") {
-		t.Errorf("a directory without a peer: %d %q", code, errs)
+	if code, _, stderr := p.runCtl(t, "bundle", name, "--data", data); code == 0 ||
+		!strings.Contains(stderr, "dfsd join") {
+		t.Errorf("a directory without a peer: %d %q", code, stderr)
 	}
 
 	if err := os.Mkdir(filepath.Join(data, "identity"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errs := p.runCtl(t, "bundle", name, "--data", data); code != 0 ||
-		!strings.Contains(errs, "not answer") {
-		t.Fatalf("%d %q", code, errs)
+	if code, _, stderr := p.runCtl(t, "bundle", name, "--data", data); code != 0 ||
+		!strings.Contains(stderr, "not answer") {
+		t.Fatalf("%d %q", code, stderr)
 	}
 	if found := readArchive(t, name); found["dfs/status.txt"] == "" || found["dfs/version.txt"] == "" {
 		t.Errorf("%q", found)
@@ -102,10 +103,10 @@ func TestBundleMetricsOmitQueueNames(t *testing.T) {
 
 func TestTopPrintsStatusAsTextAndJSON(t *testing.T) {
 	p := startFakePeer(t)
-	code, out, errs := p.runCtl(t, "top", "--data", p.data)
+	code, out, stderr := p.runCtl(t, "top", "--data", p.data)
 	if code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\ntasks: unknown (") ||
 		!strings.Contains(out, "host-a") {
-		t.Errorf("%d %q %q", code, out, errs)
+		t.Errorf("%d %q %q", code, out, stderr)
 	}
 
 	code, out, _ = p.runCtl(t, "top", "--data", p.data, "--json")
@@ -133,7 +134,7 @@ func TestBundleNamesNoFiles(t *testing.T) {
 		},
 	}
 
-	for kept, doc := range map[string]any{
+	for want, doc := range map[string]any{
 		"waiting": synccmd.SyncedFoldersStatus{Folders: []syncer.FolderStatus{folder}, Problem: "/diary"},
 		`"count":7`: admin.Status{
 			StuckFiles:  paths,
@@ -150,7 +151,7 @@ func TestBundleNamesNoFiles(t *testing.T) {
 		"c0ffee":    admin.Events{Events: []admin.Event{{}, {With: details}}},
 	} {
 		got := string(withoutPaths(appendError(json.Marshal(doc))))
-		if strings.Contains(got, "diary") || !strings.Contains(got, kept) {
+		if strings.Contains(got, "diary") || !strings.Contains(got, want) {
 			t.Error(got)
 		}
 	}

@@ -16,11 +16,12 @@ func TestRunPassesNonUTF8BytesToProgram(t *testing.T) {
 	}
 	python := writeScript(t, "import os, sys\nos.write(1, os.fsencode(sys.argv[1]))\n")
 
-	for _, more := range [][]string{nil, {"--confidential"}} {
+	for _, extraFlags := range [][]string{nil, {"--confidential"}} {
 		s.expectOutput(0, " e9 ff 0a\n",
-			append(append([]string{"run", "--env", "A=\xff\n"}, more...), program, "\xe9")...)
-		s.expectOutput(0, "\xe9", append(append([]string{"run", "--runtime", "native"}, more...), python, "\xe9")...)
-		s.expectOutput(0, " e9 ff\n", append(append([]string{"run"}, more...), "--", "sh",
+			append(append([]string{"run", "--env", "A=\xff\n"}, extraFlags...), program, "\xe9")...)
+		s.expectOutput(0, "\xe9",
+			append(append([]string{"run", "--runtime", "native"}, extraFlags...), python, "\xe9")...)
+		s.expectOutput(0, " e9 ff\n", append(append([]string{"run"}, extraFlags...), "--", "sh",
 			"-c", "printf %s \"$0\" | od -An -tx1", "\xe9\xff")...)
 	}
 	s.expectOutput(0, "\xe9", "run", "--", "printf", "\xe9")

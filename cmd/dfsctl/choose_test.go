@@ -20,7 +20,7 @@ import (
 type fakePeerGroup []fakePeer
 
 // startFakePeers starts a peer for each of clusters. Equal letters are one cluster.
-func startFakePeers(t *testing.T, clusters string) (all fakePeerGroup) {
+func startFakePeers(t *testing.T, clusters string) (group fakePeerGroup) {
 	t.Helper()
 	for i, letter := range []byte(clusters) {
 		p := startFakePeer(t)
@@ -31,65 +31,65 @@ func startFakePeers(t *testing.T, clusters string) (all fakePeerGroup) {
 			os.WriteFile(filepath.Join(dir, "cluster.json"), []byte(member), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		all = append(all, p)
+		group = append(group, p)
 	}
-	return all
+	return group
 }
 
-func (all fakePeerGroup) runCtl(t *testing.T, args ...string) (code int, output string) {
+func (group fakePeerGroup) runCtl(t *testing.T, args ...string) (code int, output string) {
 	t.Helper()
 	var mounts []mounttab.Mount
-	for _, p := range all {
+	for _, p := range group {
 		mounts = append(mounts, mounttab.Mount{Point: p.mnt, Data: p.data})
 	}
 
-	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
-	var both bytes.Buffer
-	c.SetOut(&both)
-	c.SetErr(&both)
-	c.SetArgs(args)
+	cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
+	var combined bytes.Buffer
+	cmd.SetOut(&combined)
+	cmd.SetErr(&combined)
+	cmd.SetArgs(args)
 
-	code = cli.Main(t.Context(), c, &both)
-	return code, both.String()
+	code = cli.Main(t.Context(), cmd, &combined)
+	return code, combined.String()
 }
 
-func (all fakePeerGroup) expectOutput(t *testing.T, text string, args ...string) {
+func (group fakePeerGroup) expectOutput(t *testing.T, text string, args ...string) {
 	t.Helper()
-	if _, out := all.runCtl(t, args...); !strings.Contains(out, text) {
+	if _, out := group.runCtl(t, args...); !strings.Contains(out, text) {
 		t.Errorf("%q: want %q: %s", args, text, out)
 	}
 }
 
 func TestClusterCommandsPickOneOfSeveralLocalPeers(t *testing.T) {
-	all := startFakePeers(t, "aaa")
-	all.expectOutput(t, "via-0 is healthy", "status")
-	all.expectOutput(t, "healthy\n", "wait", "healthy")
-	all[0].fake.Change(func(s *admin.Status) { s.Self.Ready = false })
-	all.expectOutput(t, "via-1 is healthy", "status")
-	all[1].fake.Change(func(s *admin.Status) { s.Peers = []admin.PeerStatus{{ID: s.Self.ID, Role: "reader"}} })
-	all.expectOutput(t, "via-2 is healthy", "status")
-	all.expectOutput(t, "via-0 is healthy", "status", "--data", all[0].data)
+	group := startFakePeers(t, "aaa")
+	group.expectOutput(t, "via-0 is healthy", "status")
+	group.expectOutput(t, "healthy\n", "wait", "healthy")
+	group[0].fake.Change(func(s *admin.Status) { s.Self.Ready = false })
+	group.expectOutput(t, "via-1 is healthy", "status")
+	group[1].fake.Change(func(s *admin.Status) { s.Peers = []admin.PeerStatus{{ID: s.Self.ID, Role: "reader"}} })
+	group.expectOutput(t, "via-2 is healthy", "status")
+	group.expectOutput(t, "via-0 is healthy", "status", "--data", group[0].data)
 
 	// These commands are about the peer that is asked.
 	for _, args := range []string{"wait ready", "bundle", "cluster recover", "run --confidential -- true"} {
-		all.expectOutput(t, "several peers run here", strings.Fields(args)...)
+		group.expectOutput(t, "several peers run here", strings.Fields(args)...)
 	}
-	all.expectOutput(t, "next: dfsctl run --data "+all[0].data+" --confidential -- echo 'a b', or",
+	group.expectOutput(t, "next: dfsctl run --data "+group[0].data+" --confidential -- echo 'a b', or",
 		"run", "--confidential", "--", "echo", "a b")
 }
 
 // The fake peers have no control plane, so the error tells which one was asked.
 func TestPathOfATaskChoosesThePeer(t *testing.T) {
-	all := startFakePeers(t, "ab")
-	inside, outside := filepath.Join(all[1].mnt, "x.py"), filepath.Join(t.TempDir(), "x.py")
+	group := startFakePeers(t, "ab")
+	inside, outside := filepath.Join(group[1].mnt, "x.py"), filepath.Join(t.TempDir(), "x.py")
 	for _, file := range []string{inside, outside} {
 		if err := os.WriteFile(file, []byte(`{"program": "print(1)"}`), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	all.expectOutput(t, "several peers run here", "status")
-	all.expectOutput(t, "several peers run here", "run", outside)
+	group.expectOutput(t, "several peers run here", "status")
+	group.expectOutput(t, "several peers run here", "run", outside)
 	for _, args := range [][]string{
 		{"run", inside},
 		{"run", "--", inside},
@@ -97,12 +97,12 @@ func TestPathOfATaskChoosesThePeer(t *testing.T) {
 		{"run", "--out", inside, outside},
 		{"task", "batch", inside},
 	} {
-		all.expectOutput(t, "no control plane runs on "+all[1].data, args...)
+		group.expectOutput(t, "no control plane runs on "+group[1].data, args...)
 	}
 
-	all.expectOutput(t, "no control plane runs on "+all[0].data, "run", "--data", all[0].data, inside)
-	t.Chdir(all[0].mnt)
-	all.expectOutput(t, "no control plane runs on "+all[0].data, "run", inside)
+	group.expectOutput(t, "no control plane runs on "+group[0].data, "run", "--data", group[0].data, inside)
+	t.Chdir(group[0].mnt)
+	group.expectOutput(t, "no control plane runs on "+group[0].data, "run", inside)
 }
 
 // A link from outside stands for its target only where a shell would enter it, or if that is the whole drive.
@@ -122,9 +122,9 @@ func TestMountOfResolvesSymlinksIntoDrive(t *testing.T) {
 		home + "/part/": "/a",
 		home + "/part":  "",
 	} {
-		_, below, ok := mountOf([]mounttab.Mount{{Point: point}}, path)
-		if ok != (want != "") || (ok && below != want) {
-			t.Errorf("%s is %q, %v; want %q", path, below, ok, want)
+		_, drivePath, ok := mountOf([]mounttab.Mount{{Point: point}}, path)
+		if ok != (want != "") || (ok && drivePath != want) {
+			t.Errorf("%s is %q, %v; want %q", path, drivePath, ok, want)
 		}
 	}
 }
@@ -138,7 +138,7 @@ func TestClusterCommandsExist(t *testing.T) {
 }
 
 func TestMistypedCommandsGetSuggestions(t *testing.T) {
-	all := fakePeerGroup{startFakePeer(t)}
+	group := fakePeerGroup{startFakePeer(t)}
 	for args, next := range map[string]string{
 		"df":      "dfsctl status for the space",
 		"logs":    "dfsctl events;",
@@ -177,11 +177,11 @@ func TestMistypedCommandsGetSuggestions(t *testing.T) {
 		"list": "dfsctl --help\n", "dd": "dfsctl --help\n", "pop": "dfsctl --help\n",
 		"lesson": "dfsctl --help\n", "rink": "dfsctl --help\n", "tag": "dfsctl --help\n",
 	} {
-		all.expectOutput(t, "\nnext: "+next, strings.Fields(args)...)
+		group.expectOutput(t, "\nnext: "+next, strings.Fields(args)...)
 	}
 
-	if code, out := all.runCtl(t, "version"); code != 0 || !strings.HasPrefix(out, "dfsctl "+cli.Version+" ") {
+	if code, out := group.runCtl(t, "version"); code != 0 || !strings.HasPrefix(out, "dfsctl "+cli.Version+" ") {
 		t.Errorf("version: %d %s", code, out)
 	}
-	all.expectOutput(t, `"version":"`, "--json", "version")
+	group.expectOutput(t, `"version":"`, "--json", "version")
 }

@@ -13,8 +13,8 @@ import (
 // peerWithoutHistory is a peer on which no restore finds anything.
 type peerWithoutHistory struct{ *admintest.Fake }
 
-func (peerWithoutHistory) RestoreVersions(_ context.Context, ask admin.VersionAsk) (admin.VersionsRestored, error) {
-	return admin.VersionsRestored{Path: ask.Path, Directory: true, DryRun: ask.DryRun, Unchanged: 1}, nil
+func (peerWithoutHistory) RestoreVersions(_ context.Context, req admin.VersionAsk) (admin.VersionsRestored, error) {
+	return admin.VersionsRestored{Path: req.Path, Directory: true, DryRun: req.DryRun, Unchanged: 1}, nil
 }
 
 func (peerWithoutHistory) Sources(context.Context, admin.VersionAsk) (admin.Sources, error) {
@@ -30,20 +30,20 @@ func TestStatusAndRestoreNameAWrongClock(t *testing.T) {
 		{"restore", filepath.Join(p.mnt, "removed")},
 	} {
 		p.fake.Change(func(s *admin.Status) { s.Cluster.ClockProblem = "" })
-		usualCode, out, errs := p.runCtl(t, args...)
-		if strings.Contains(out+errs, "changes get the time") {
-			t.Errorf("%q, with equal clocks: %s%s", args, out, errs)
+		usualCode, out, stderr := p.runCtl(t, args...)
+		if strings.Contains(out+stderr, "changes get the time") {
+			t.Errorf("%q, with equal clocks: %s%s", args, out, stderr)
 		}
 
 		const problem = "the clock of desk is 2h0m0s behind that of server"
 		p.fake.Change(func(s *admin.Status) { s.Cluster.ClockProblem = problem })
-		code, out, errs := p.runCtl(t, args...)
-		shown := errs
+		code, out, stderr := p.runCtl(t, args...)
+		noteStream := stderr
 		if args[0] == "status" {
-			shown = out
+			noteStream = out
 		}
-		if code != usualCode || !strings.Contains(shown, "note: "+problem) {
-			t.Errorf("%q: exit code %d, usually %d: %s%s", args, code, usualCode, out, errs)
+		if code != usualCode || !strings.Contains(noteStream, "note: "+problem) {
+			t.Errorf("%q: exit code %d, usually %d: %s%s", args, code, usualCode, out, stderr)
 		}
 	}
 }

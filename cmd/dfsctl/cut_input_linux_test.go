@@ -20,29 +20,29 @@ func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 // runCtlWithStreams runs dfsctl with in as its standard input.
 func (s sidecarFixture) runCtlWithStreams(
-	ctx context.Context, in io.Reader, shown io.Writer, args ...string,
+	ctx context.Context, in io.Reader, output io.Writer, args ...string,
 ) (code int) {
-	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
-	c.SetIn(in)
-	c.SetOut(shown)
-	c.SetErr(shown)
-	c.SetArgs(append([]string{"--data", s.data}, args...))
-	return cli.Main(ctx, c, shown)
+	cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
+	cmd.SetIn(in)
+	cmd.SetOut(output)
+	cmd.SetErr(output)
+	cmd.SetArgs(append([]string{"--data", s.data}, args...))
+	return cli.Main(ctx, cmd, output)
 }
 
 func TestStdinReadErrorIsNotEndOfInput(t *testing.T) {
 	s := newSidecar(t)
 	s.skipWithoutSandbox()
-	for _, test := range []struct {
+	for _, tc := range []struct {
 		err  error
 		code int
 		text string
 	}{{syscall.EIO, runFailed, "cannot read all of standard input"}, {syscall.EBADF, 0, "complete"}} {
-		var shown outputBuffer
-		in := io.MultiReader(strings.NewReader("half"), iotest.ErrReader(test.err))
-		code := s.runCtlWithStreams(t.Context(), in, &shown, "run", "-i", "--", "sh", "-c", "cat && echo complete")
-		if code != test.code || !shown.containsFunc(test.text)() || shown.containsFunc("complete")() != (code == 0) {
-			t.Errorf("%v: exit code %d: %s", test.err, code, &shown.text)
+		var output outputBuffer
+		in := io.MultiReader(strings.NewReader("half"), iotest.ErrReader(tc.err))
+		code := s.runCtlWithStreams(t.Context(), in, &output, "run", "-i", "--", "sh", "-c", "cat && echo complete")
+		if code != tc.code || !output.containsFunc(tc.text)() || output.containsFunc("complete")() != (code == 0) {
+			t.Errorf("%v: exit code %d: %s", tc.err, code, &output.text)
 		}
 	}
 }
@@ -57,16 +57,16 @@ func TestCtrlCIsNotTheEndOfInput(t *testing.T) {
 		return 0, io.EOF
 	})
 
-	var shown outputBuffer
-	ended := make(chan int)
+	var output outputBuffer
+	exitCode := make(chan int)
 	go func() {
-		ended <- s.runCtlWithStreams(ctx, in, &shown, "run", "-i", "--grace", "1s", "--", "sh", "-c",
+		exitCode <- s.runCtlWithStreams(ctx, in, &output, "run", "-i", "--grace", "1s", "--", "sh", "-c",
 			"trap '' TERM; echo begun; cat; echo complete")
 	}()
-	waitUntil(t, shown.containsFunc("begun"))
+	waitUntil(t, output.containsFunc("begun"))
 	interrupt()
-	if code := <-ended; code != exitInterrupted || shown.containsFunc("complete")() {
-		t.Errorf("exit code %d: %s", code, &shown.text)
+	if code := <-exitCode; code != exitInterrupted || output.containsFunc("complete")() {
+		t.Errorf("exit code %d: %s", code, &output.text)
 	}
 }
 
@@ -80,10 +80,10 @@ func TestCtrlCEndsTheWaitForInput(t *testing.T) {
 			return 0, io.EOF
 		})
 
-		var shown outputBuffer
-		code := s.runCtlWithStreams(ctx, silentTerminal, &shown, strings.Fields(command)...)
-		if code == 0 || !shown.containsFunc("interrupted")() {
-			t.Errorf("%s: exit code %d: %s", command, code, &shown.text)
+		var output outputBuffer
+		code := s.runCtlWithStreams(ctx, silentTerminal, &output, strings.Fields(command)...)
+		if code == 0 || !output.containsFunc("interrupted")() {
+			t.Errorf("%s: exit code %d: %s", command, code, &output.text)
 		}
 	}
 }
@@ -97,18 +97,18 @@ func TestCtrlCEndsTheWaitForANamedPipe(t *testing.T) {
 		}
 
 		ctx, interrupt := context.WithCancel(t.Context())
-		var shown outputBuffer
-		ended := make(chan int)
-		go func() { ended <- s.runCtlWithStreams(ctx, nil, &shown, append(strings.Fields(command), pipe)...) }()
+		var output outputBuffer
+		exitCode := make(chan int)
+		go func() { exitCode <- s.runCtlWithStreams(ctx, nil, &output, append(strings.Fields(command), pipe)...) }()
 		silentWriter, err := os.OpenFile(pipe, os.O_WRONLY, 0) // returns once dfsctl has opened the pipe
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		interrupt()
-		waitUntil(t, shown.containsFunc("interrupted"))
-		if code := <-ended; code == 0 {
-			t.Errorf("%s: exit code 0: %s", command, &shown.text)
+		waitUntil(t, output.containsFunc("interrupted"))
+		if code := <-exitCode; code == 0 {
+			t.Errorf("%s: exit code 0: %s", command, &output.text)
 		}
 		silentWriter.Close()
 	}
@@ -124,12 +124,12 @@ func (w interruptingWriter) Write(p []byte) (int, error) {
 
 func TestInterruptDuringSubmitLeavesNoTask(t *testing.T) {
 	s := newSidecar(t)
-	forever := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
+	endlessScript := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
 
 	// The note about the variable comes between reading the program and submitting it.
 	ctx, interrupt := context.WithCancel(t.Context())
 	code := s.runCtlWithStreams(ctx, nil, interruptingWriter{interrupt},
-		"run", "--env", "UNSET", "--function", "main", forever)
+		"run", "--env", "UNSET", "--function", "main", endlessScript)
 	if code != runCancelled {
 		t.Error(code)
 	}

@@ -20,30 +20,30 @@ type damagedPeer struct {
 }
 
 func (peer damagedPeer) FsckParts(_ context.Context, _ string, _ bool, send func(admin.FsckPart) error) error {
-	var p admin.FsckPart
+	var part admin.FsckPart
 	for range 12 {
 		for range 1000 {
-			p.DamagedFiles++
-			p.Damaged = append(p.Damaged, admin.DamagedFile{Path: "/\xff", Ranges: make([]admin.DamagedRange, 1)})
+			part.DamagedFiles++
+			part.Damaged = append(part.Damaged, admin.DamagedFile{Path: "/\xff", Ranges: make([]admin.DamagedRange, 1)})
 		}
-		if err := send(p); err != nil {
+		if err := send(part); err != nil {
 			return err
 		}
-		p.Continues = true
-		p.Damaged = p.Damaged[:1]
+		part.Continues = true
+		part.Damaged = part.Damaged[:1]
 	}
 	return peer.finalErr
 }
 
 func TestFsckCountsAndListsAllFiles(t *testing.T) {
 	p := startCustomFakePeer(t, func(f *admintest.Fake) admin.ManagedPeer { return damagedPeer{Fake: f} })
-	code, out, errs := p.runCtl(t, "fsck", p.mnt)
-	first, _, _ := strings.Cut(strings.ReplaceAll(out, ",", ""), "\n")
-	if code != cli.Degraded || !strings.Contains(first, "12000 files cannot") || !strings.Contains(errs, "--all") {
-		t.Errorf("%d %q %q", code, first, errs)
+	code, out, stderr := p.runCtl(t, "fsck", p.mnt)
+	headline, _, _ := strings.Cut(strings.ReplaceAll(out, ",", ""), "\n")
+	if code != cli.Degraded || !strings.Contains(headline, "12000 files cannot") || !strings.Contains(stderr, "--all") {
+		t.Errorf("%d %q %q", code, headline, stderr)
 	}
-	if !strings.Contains(errs, "stays degraded as long as the trash or snapshots hold them") {
-		t.Errorf("no advice: %q", errs)
+	if !strings.Contains(stderr, "stays degraded as long as the trash or snapshots hold them") {
+		t.Errorf("no advice: %q", stderr)
 	}
 
 	for flag, listed := range map[string]int{"--quick": 10_000, "--all": 12_000} {
@@ -63,8 +63,8 @@ func TestAbortedFsckPrintsNoResult(t *testing.T) {
 	p := startCustomFakePeer(t, func(f *admintest.Fake) admin.ManagedPeer {
 		return damagedPeer{f, fault.New("map", fault.Corrupt, "rotten")}
 	})
-	if code, out, errs := p.runCtl(t, "fsck", p.mnt); code == 0 || out != "" || !strings.Contains(errs, "rotten") {
-		t.Errorf("%d %.80q %q", code, out, errs)
+	if code, out, stderr := p.runCtl(t, "fsck", p.mnt); code == 0 || out != "" || !strings.Contains(stderr, "rotten") {
+		t.Errorf("%d %.80q %q", code, out, stderr)
 	}
 }
 

@@ -13,9 +13,9 @@ import (
 func TestScrubCommandsReportPeerState(t *testing.T) {
 	p := startFakePeer(t)
 	for verb, want := range map[string]string{"start": "running", "status": "idle", "pause": "paused"} {
-		code, out, errs := p.runCtl(t, "scrub", verb, "--data", p.data)
+		code, out, stderr := p.runCtl(t, "scrub", verb, "--data", p.data)
 		if code != 0 || p.fake.Scrubbed() != verb || !strings.Contains(out, want) || !strings.Contains(out, "host-a") {
-			t.Errorf("%s: %d %q %q", verb, code, out, errs)
+			t.Errorf("%s: %d %q %q", verb, code, out, stderr)
 		}
 
 		code, out, _ = p.runCtl(t, "scrub", verb, "--data", p.data, "--json")
@@ -29,9 +29,9 @@ func TestScrubCommandsReportPeerState(t *testing.T) {
 
 func TestRepairStatusCountsBadReplicas(t *testing.T) {
 	p := startFakePeer(t)
-	code, out, errs := p.runCtl(t, "repair", "status", "--data", p.data)
-	if code != 0 || !strings.HasPrefix(out, "nothing to repair\n") || errs != "" {
-		t.Errorf("%d %q %q", code, out, errs)
+	code, out, stderr := p.runCtl(t, "repair", "status", "--data", p.data)
+	if code != 0 || !strings.HasPrefix(out, "nothing to repair\n") || stderr != "" {
+		t.Errorf("%d %q %q", code, out, stderr)
 	}
 
 	p.fake.Change(func(s *admin.Status) {
@@ -57,8 +57,8 @@ func TestRepairStatusCountsBadReplicas(t *testing.T) {
 
 func TestFsckListsDamagedFiles(t *testing.T) {
 	p := startFakePeer(t)
-	if code, out, errs := p.runCtl(t, "fsck", p.mnt); code != 0 || !strings.Contains(out, "all can be read") {
-		t.Errorf("%d %q %q", code, out, errs)
+	if code, out, stderr := p.runCtl(t, "fsck", p.mnt); code != 0 || !strings.Contains(out, "all can be read") {
+		t.Errorf("%d %q %q", code, out, stderr)
 	}
 
 	p.fake.SetDamaged(admin.DamagedFile{
@@ -81,9 +81,9 @@ func TestFsckListsDamagedFiles(t *testing.T) {
 
 func TestEventsCommandListsEvents(t *testing.T) {
 	p := startFakePeer(t)
-	if code, out, errs := p.runCtl(t, "events", "--data", p.data); code != 0 ||
+	if code, out, stderr := p.runCtl(t, "events", "--data", p.data); code != 0 ||
 		!strings.Contains(out, "replica rotten") {
-		t.Errorf("%d %q %q", code, out, errs)
+		t.Errorf("%d %q %q", code, out, stderr)
 	}
 }
 

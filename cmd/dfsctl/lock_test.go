@@ -24,9 +24,9 @@ inode 2  waiting  range  shared     all    host-a  43
 /a.txt  waiting  range  shared     all    host-a  43
 `},
 	} {
-		code, out, errs := p.runCtl(t, append([]string{"lock", "list", "--data", p.data}, c.args...)...)
+		code, out, stderr := p.runCtl(t, append([]string{"lock", "list", "--data", p.data}, c.args...)...)
 		if code != 0 || out != c.want {
-			t.Errorf("%v: %d\n%s\n%s", c.args, code, out, errs)
+			t.Errorf("%v: %d\n%s\n%s", c.args, code, out, stderr)
 		}
 	}
 

@@ -27,23 +27,23 @@ func startFakePeer(t *testing.T) fakePeer {
 }
 
 // startCustomFakePeer is serve for a peer that adds methods to the fake.
-func startCustomFakePeer(t *testing.T, peer func(*admintest.Fake) admin.ManagedPeer) fakePeer {
+func startCustomFakePeer(t *testing.T, wrapPeer func(*admintest.Fake) admin.ManagedPeer) fakePeer {
 	t.Helper()
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("DFS_DATA", "")
 	p := fakePeer{data: t.TempDir(), mnt: t.TempDir()}
 	p.fake = admintest.New(p.data, p.mnt)
-	s, err := admin.NewServer(admin.Options{Data: p.data})
+	server, err := admin.NewServer(admin.Options{Data: p.data})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx, peer(p.fake)) }()
+	runErr := make(chan error, 1)
+	go func() { runErr <- server.Run(ctx, wrapPeer(p.fake)) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-runErr; err != nil {
 			t.Error(err)
 		}
 	})
@@ -52,28 +52,28 @@ func startCustomFakePeer(t *testing.T, peer func(*admintest.Fake) admin.ManagedP
 
 func (p fakePeer) runCtl(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) {
+	cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) {
 		return []mounttab.Mount{{Point: p.mnt, Data: p.data}},
 			nil
 	}})
-	var out, errs bytes.Buffer
-	c.SetOut(&out)
-	c.SetErr(&errs)
-	c.SetArgs(args)
-	code = cli.Main(t.Context(), c, &errs)
-	return code, out.String(), errs.String()
+	var outBuf, errBuf bytes.Buffer
+	cmd.SetOut(&outBuf)
+	cmd.SetErr(&errBuf)
+	cmd.SetArgs(args)
+	code = cli.Main(t.Context(), cmd, &errBuf)
+	return code, outBuf.String(), errBuf.String()
 }
 
 func TestStatusReportsHealthFormatKeysAndSpace(t *testing.T) {
 	p := startFakePeer(t)
-	code, out, errs := p.runCtl(t, "status", "--data", p.data)
-	if code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\n") || errs != "" {
-		t.Errorf("%d %q %q", code, out, errs)
+	code, out, stderr := p.runCtl(t, "status", "--data", p.data)
+	if code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\n") || stderr != "" {
+		t.Errorf("%d %q %q", code, out, stderr)
 	}
 
 	code, out, _ = p.runCtl(t, "status", "--data", p.data, "--json")
-	var st admin.Status
-	if err := json.Unmarshal([]byte(out), &st); err != nil || code != 0 || st.Schema != 1 {
+	var status admin.Status
+	if err := json.Unmarshal([]byte(out), &status); err != nil || code != 0 || status.Schema != 1 {
 		t.Errorf("%d %v %s", code, err, out)
 	}
 
@@ -81,10 +81,10 @@ func TestStatusReportsHealthFormatKeysAndSpace(t *testing.T) {
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = "host-b is away"
 	})
-	code, out, errs = p.runCtl(t, "status", "--data", p.data, "--json")
-	if err := json.Unmarshal([]byte(out), &st); err != nil || code != cli.Degraded || st.Cluster.Reason == "" ||
-		errs != "" {
-		t.Errorf("degraded: %d %v %s %s", code, err, out, errs)
+	code, out, stderr = p.runCtl(t, "status", "--data", p.data, "--json")
+	if err := json.Unmarshal([]byte(out), &status); err != nil || code != cli.Degraded || status.Cluster.Reason == "" ||
+		stderr != "" {
+		t.Errorf("degraded: %d %v %s %s", code, err, out, stderr)
 	}
 
 	p.fake.Change(func(s *admin.Status) {
@@ -93,9 +93,9 @@ func TestStatusReportsHealthFormatKeysAndSpace(t *testing.T) {
 		s.Cluster.FormatLevel = 1
 		s.Cluster.FormatReason = "host-b runs an older dfs"
 	})
-	if code, out, errs = p.runCtl(t, "status", "--data", p.data); code != 0 ||
+	if code, out, stderr = p.runCtl(t, "status", "--data", p.data); code != 0 ||
 		!strings.Contains(out, "\nformat level 1: host-b runs an older dfs\n") {
-		t.Errorf("held back: %d %q %q", code, out, errs)
+		t.Errorf("held back: %d %q %q", code, out, stderr)
 	}
 
 	p.fake.Change(func(s *admin.Status) {
@@ -126,17 +126,17 @@ func TestPathSelectsTheCluster(t *testing.T) {
 		t.Skip("no symlinks here: ", err)
 	}
 	for _, path := range []string{p.mnt + "/a.txt", link + "/a.txt", filepath.Join(p.mnt, "x", "..", "a.txt")} {
-		code, out, errs := p.runCtl(t, "where", path, "--json")
-		var w admin.Where
-		if err := json.Unmarshal([]byte(out), &w); err != nil || code != 0 || w.Path != "/a.txt" ||
-			len(w.Extents) != 1 {
-			t.Errorf("%s: %d %v %s %s", path, code, err, out, errs)
+		code, out, stderr := p.runCtl(t, "where", path, "--json")
+		var where admin.Where
+		if err := json.Unmarshal([]byte(out), &where); err != nil || code != 0 || where.Path != "/a.txt" ||
+			len(where.Extents) != 1 {
+			t.Errorf("%s: %d %v %s %s", path, code, err, out, stderr)
 		}
 	}
 
-	if code, _, errs := p.runCtl(t, "where", p.mnt+"/none"); code != cli.NotFound ||
-		!strings.Contains(errs, "/none: does not exist\n") {
-		t.Errorf("missing file: %d %s", code, errs)
+	if code, _, stderr := p.runCtl(t, "where", p.mnt+"/none"); code != cli.NotFound ||
+		!strings.Contains(stderr, "/none: does not exist\n") {
+		t.Errorf("missing file: %d %s", code, stderr)
 	}
 	if code, out, _ := p.runCtl(t, "stat", "/a.txt", "--data", p.data); code != 0 ||
 		!strings.HasPrefix(out, "/a.txt: file, 5 bytes") {
@@ -157,9 +157,9 @@ func TestLayoutCommandsSetGetAndRejectBadInput(t *testing.T) {
 		!strings.Contains(out, `"schema":1`) {
 		t.Errorf("%d %s", code, out)
 	}
-	if code, _, errs := p.runCtl(t, "layout", "set", p.mnt, "wrong"); code != cli.Usage ||
-		!strings.Contains(errs, "next: ") {
-		t.Errorf("%d %s", code, errs)
+	if code, _, stderr := p.runCtl(t, "layout", "set", p.mnt, "wrong"); code != cli.Usage ||
+		!strings.Contains(stderr, "next: ") {
+		t.Errorf("%d %s", code, stderr)
 	}
 }
 
@@ -178,9 +178,9 @@ func TestTokenCommandsCreateListAndRevoke(t *testing.T) {
 	if code, _, _ := p.runCtl(t, "token", "revoke", "t1", "--data", p.data); code != 0 {
 		t.Error(code)
 	}
-	if code, _, errs := p.runCtl(t, "token", "revoke", "t1", "--data", p.data); code != cli.NotFound ||
-		!strings.Contains(errs, "next: dfsctl token list") {
-		t.Errorf("%d %s", code, errs)
+	if code, _, stderr := p.runCtl(t, "token", "revoke", "t1", "--data", p.data); code != cli.NotFound ||
+		!strings.Contains(stderr, "next: dfsctl token list") {
+		t.Errorf("%d %s", code, stderr)
 	}
 
 	for _, args := range [][]string{{"--ttl", "0s"}, {"--ttl", "x"}, {"--uses", "-1"}, {"--uses", "x"}} {
@@ -199,9 +199,9 @@ func TestWaitSucceedsTimesOutOrRejectsArguments(t *testing.T) {
 	if code, _, _ := p.runCtl(t, "wait", "durable", p.mnt+"/a.txt", "--timeout", "10ms"); code != cli.TimedOut {
 		t.Error(code)
 	}
-	if code, _, errs := p.runCtl(t, "wait", "ready", "--data", t.TempDir(), "--timeout", "1s"); code != cli.TimedOut ||
-		!strings.Contains(errs, "no daemon") {
-		t.Errorf("%d %s", code, errs)
+	if code, _, stderr := p.runCtl(t, "wait", "ready", "--data", t.TempDir(),
+		"--timeout", "1s"); code != cli.TimedOut || !strings.Contains(stderr, "no daemon") {
+		t.Errorf("%d %s", code, stderr)
 	}
 
 	for _, args := range [][]string{{"rich"}, {"durable"}, {"ready", "x"}, {}} {
@@ -222,54 +222,54 @@ func TestPeerListShowsRoleAndSize(t *testing.T) {
 func TestStatusWithoutDaemonSaysHowToStartOne(t *testing.T) {
 	p := startFakePeer(t)
 	empty := t.TempDir()
-	code, _, errs := p.runCtl(t, "status", "--data", empty)
-	if code != cli.NotFound || !strings.HasSuffix(errs, "next: to join a cluster: dfsd join TOKEN --data "+empty+
+	code, _, stderr := p.runCtl(t, "status", "--data", empty)
+	if code != cli.NotFound || !strings.HasSuffix(stderr, "next: to join a cluster: dfsd join TOKEN --data "+empty+
 		" --mount ~/dfs; to create one: dfsd up --data "+empty+" --mount ~/dfs\n") {
-		t.Errorf("no peer: %d %s", code, errs)
+		t.Errorf("no peer: %d %s", code, stderr)
 	}
 
 	home, err := peerconf.DataDir()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, errs = p.runCtl(t, "status", "--data", home); !strings.HasSuffix(errs,
+	if _, _, stderr = p.runCtl(t, "status", "--data", home); !strings.HasSuffix(stderr,
 		"next: to join a cluster: dfsd join TOKEN --mount ~/dfs; to create one: dfsd up --mount ~/dfs\n") {
-		t.Errorf("no peer in the default directory: %s", errs)
+		t.Errorf("no peer in the default directory: %s", stderr)
 	}
 
 	if err := peerconf.RememberFlags(empty, nil); err != nil {
 		t.Fatal(err)
 	}
-	code, _, errs = p.runCtl(t, "status", "--data", empty)
-	if code != cli.NotFound || !strings.HasSuffix(errs, "next: dfsd up --data "+empty+"\n") {
-		t.Errorf("a stopped peer: %d %s", code, errs)
+	code, _, stderr = p.runCtl(t, "status", "--data", empty)
+	if code != cli.NotFound || !strings.HasSuffix(stderr, "next: dfsd up --data "+empty+"\n") {
+		t.Errorf("a stopped peer: %d %s", code, stderr)
 	}
 }
 
 // Without --data, and without a peer in the default directory, dfsctl asks the peer that has a mount here.
 func TestSingleMountSelectsTheCluster(t *testing.T) {
 	p := startFakePeer(t)
-	if code, out, errs := p.runCtl(t, "status"); code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\n") {
-		t.Errorf("one mount: %d %s %s", code, out, errs)
+	if code, out, stderr := p.runCtl(t, "status"); code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\n") {
+		t.Errorf("one mount: %d %s %s", code, out, stderr)
 	}
 
 	mounts := []mounttab.Mount{{Point: "/other", Data: t.TempDir()}, {Point: p.mnt, Data: p.data}}
-	status := func() (code int, out string) {
-		var both bytes.Buffer
-		c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
-		c.SetOut(&both)
-		c.SetArgs([]string{"status"})
-		code = cli.Main(t.Context(), c, &both)
-		return code, both.String()
+	runStatus := func() (code int, out string) {
+		var combined bytes.Buffer
+		cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
+		cmd.SetOut(&combined)
+		cmd.SetArgs([]string{"status"})
+		code = cli.Main(t.Context(), cmd, &combined)
+		return code, combined.String()
 	}
 
-	if code, out := status(); code != cli.Usage || !strings.Contains(out, "/other, "+p.mnt) ||
+	if code, out := runStatus(); code != cli.Usage || !strings.Contains(out, "/other, "+p.mnt) ||
 		!strings.Contains(out, "next: dfsctl status --data "+mounts[0].Data) {
 		t.Errorf("two mounts: %d %s", code, out)
 	}
 
 	t.Chdir(p.mnt)
-	if code, out := status(); code != 0 {
+	if code, out := runStatus(); code != 0 {
 		t.Errorf("from within one: %d %s", code, out)
 	}
 
@@ -278,7 +278,7 @@ func TestSingleMountSelectsTheCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(t.TempDir())
-	if code, out := status(); code != cli.NotFound || !strings.Contains(out, home) || !strings.Contains(out, p.mnt) {
+	if code, out := runStatus(); code != cli.NotFound || !strings.Contains(out, home) || !strings.Contains(out, p.mnt) {
 		t.Errorf("the user's peer does not run: %d %s", code, out)
 	}
 }
@@ -286,10 +286,10 @@ func TestSingleMountSelectsTheCluster(t *testing.T) {
 func TestDefaultPeerIsPickedOnlyIfUnambiguous(t *testing.T) {
 	mounts := []mounttab.Mount{{Point: "/m/1", Data: "/d/1"}, {Point: "/m/2", Data: "/d/2"}}
 	for _, c := range []struct {
-		what    string
-		s       defaultPeerCandidates
-		want    string
-		problem string
+		what       string
+		candidates defaultPeerCandidates
+		want       string
+		problem    string
 	}{
 		{"nobody runs", defaultPeerCandidates{defaultDataDir: "/h"}, "/h", ""},
 		{"nobody runs, the user has a peer", defaultPeerCandidates{defaultDataDir: "/h", defaultHasPeer: true}, "/h",
@@ -320,7 +320,7 @@ func TestDefaultPeerIsPickedOnlyIfUnambiguous(t *testing.T) {
 			runningDataDirs: []string{"/d/1", "/d/2", "/h"},
 		}, "/d/2", ""},
 	} {
-		data, err := c.s.pick()
+		data, err := c.candidates.pick()
 		if data != c.want || (err == nil) != (c.problem == "") || (err != nil &&
 			!strings.Contains(err.Error(), c.problem)) {
 			t.Errorf("%s: %q, %v", c.what, data, err)
@@ -331,7 +331,7 @@ func TestDefaultPeerIsPickedOnlyIfUnambiguous(t *testing.T) {
 // Users mix up the two programs, and the two forms of run.
 func TestAdviceNamesTheRightCommand(t *testing.T) {
 	p := startFakePeer(t)
-	for args, next := range map[string]string{
+	for args, wantNext := range map[string]string{
 		"up":                    "dfsd up",
 		"join":                  "dfsd join",
 		"doctor":                "dfsd doctor",
@@ -340,8 +340,8 @@ func TestAdviceNamesTheRightCommand(t *testing.T) {
 		"evnts":                 "dfsctl events",
 		"run no-such-file-here": "dfsctl run -- no-such-file-here",
 	} {
-		if _, _, errs := p.runCtl(t, strings.Fields(args)...); !strings.HasSuffix(errs, "\nnext: "+next+"\n") {
-			t.Errorf("%s: %s", args, errs)
+		if _, _, stderr := p.runCtl(t, strings.Fields(args)...); !strings.HasSuffix(stderr, "\nnext: "+wantNext+"\n") {
+			t.Errorf("%s: %s", args, stderr)
 		}
 	}
 	if missing := cli.UnlistedCommands(newRootCmd(&app{})); len(missing) > 0 {
@@ -370,9 +370,9 @@ func TestOutputWordsZeroAndOneCorrectly(t *testing.T) {
 func TestUnknownCommandsAreUsageErrors(t *testing.T) {
 	p := startFakePeer(t)
 	for _, args := range [][]string{{"snapshot", "create"}, {"peer", "label", "x"}, {"nonsense"}, {}, {"token"}} {
-		code, _, errs := p.runCtl(t, args...)
-		if code != cli.Usage || !strings.Contains(errs, "next: ") {
-			t.Errorf("%v: %d %s", args, code, errs)
+		code, _, stderr := p.runCtl(t, args...)
+		if code != cli.Usage || !strings.Contains(stderr, "next: ") {
+			t.Errorf("%v: %d %s", args, code, stderr)
 		}
 	}
 }

@@ -28,25 +28,25 @@ func TestPeerRemoveNeedsConfirmationForLivePeer(t *testing.T) {
 		{[]string{"host-b"}, 0, "removed host-b\n3.1 MB that it held have other replicas"},
 		{[]string{"host-b"}, 3, ""},
 	} {
-		code, out, errs := p.runCtl(t, append(append([]string{"peer", "remove"}, c.args...), "--data", p.data)...)
-		if code != c.code || !strings.HasPrefix(out, c.out) || (errs == "") != (code == 0) {
-			t.Errorf("%v: %d %q %q", c.args, code, out, errs)
+		code, out, stderr := p.runCtl(t, append(append([]string{"peer", "remove"}, c.args...), "--data", p.data)...)
+		if code != c.code || !strings.HasPrefix(out, c.out) || (stderr == "") != (code == 0) {
+			t.Errorf("%v: %d %q %q", c.args, code, out, stderr)
 		}
 	}
 }
 
 func TestPeerInfoFindsPeerByNameOrIDPrefix(t *testing.T) {
 	p := startFakePeer(t)
-	code, out, errs := p.runCtl(t, "peer", "info", "host-a", "--data", p.data)
+	code, out, stderr := p.runCtl(t, "peer", "info", "host-a", "--data", p.data)
 	if code != 0 || !strings.HasPrefix(out, "host-a is alive, voter\n") || !strings.Contains(out, "3 extents") {
-		t.Errorf("%d %q %q", code, out, errs)
+		t.Errorf("%d %q %q", code, out, stderr)
 	}
 
 	code, out, _ = p.runCtl(t, "peer", "info", "aaa", "--json", "--data", p.data)
-	var i admin.PeerInfo
-	if err := json.Unmarshal([]byte(out), &i); code != 0 || err != nil || i.Schema != 1 || i.Name != "host-a" ||
-		i.HeldExtents != 3 {
-		t.Errorf("%d %q: %+v, %v", code, out, i, err)
+	var info admin.PeerInfo
+	if err := json.Unmarshal([]byte(out), &info); code != 0 || err != nil || info.Schema != 1 ||
+		info.Name != "host-a" || info.HeldExtents != 3 {
+		t.Errorf("%d %q: %+v, %v", code, out, info, err)
 	}
 
 	if code, _, _ = p.runCtl(t, "peer", "info", "host-x", "--data", p.data); code != 3 {

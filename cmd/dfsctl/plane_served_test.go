@@ -62,8 +62,8 @@ func TestKilledCommandReturnsItsPermitAndMessage(t *testing.T) {
 	s.expectOutput(0, "", "queue", "send", "q", "m")
 
 	for _, verb := range [][]string{{"sem", "wait", "s"}, {"queue", "receive", "q"}} {
-		if code, _, errs := s.runCtl(append(verb, "--", "sh", "-c", "kill -TERM $$")...); code != 128+15 {
-			t.Errorf("%s: exit code %d: %s", verb, code, errs)
+		if code, _, stderr := s.runCtl(append(verb, "--", "sh", "-c", "kill -TERM $$")...); code != 128+15 {
+			t.Errorf("%s: exit code %d: %s", verb, code, stderr)
 		}
 	}
 
@@ -84,17 +84,17 @@ func TestDeadlockBetweenNestedCommandsIsDetected(t *testing.T) {
 	}
 
 	for _, names := range [][2]string{{"a", "b"}, {"b", "a"}} {
-		inner := fmt.Sprintf(`: >%s; until [ -e %s ]; do sleep 0.05; done; "$DFSCTL" sem wait %s`, names[0],
+		innerScript := fmt.Sprintf(`: >%s; until [ -e %s ]; do sleep 0.05; done; "$DFSCTL" sem wait %s`, names[0],
 			names[1], names[1])
-		c := exec.Command(self, "sem", "wait", names[0], "--", "sh", "-c", inner)
-		c.Dir = dir
-		c.Env = append(os.Environ(), asDfsctlEnv+"=1", "DFSCTL="+self, "DFS_DATA="+s.data)
-		if err := c.Start(); err != nil {
+		cmd := exec.Command(self, "sem", "wait", names[0], "--", "sh", "-c", innerScript)
+		cmd.Dir = dir
+		cmd.Env = append(os.Environ(), asDfsctlEnv+"=1", "DFSCTL="+self, "DFS_DATA="+s.data)
+		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() {
-			c.Process.Signal(os.Interrupt)
-			c.Wait()
+			cmd.Process.Signal(os.Interrupt)
+			cmd.Wait()
 		})
 	}
 
@@ -113,10 +113,10 @@ func TestSemaphoreDeadlockIsRefusedOrReported(t *testing.T) {
 
 	s.expectOutput(0, "", "sem", "wait", "A", "--as", "P1")
 	s.expectOutput(0, "", "sem", "wait", "B", "--as", "P2")
-	waited := make(chan int)
+	exitCodes := make(chan int)
 	go func() {
 		code, _, _ := s.runCtl("sem", "wait", "B", "--as", "P1", "--timeout", "30s")
-		waited <- code
+		exitCodes <- code
 	}()
 	waitUntil(t, func() bool { _, out, _ := s.runCtl("deadlock", "graph"); return strings.HasPrefix(out, "1 wait\n") })
 
@@ -126,7 +126,7 @@ func TestSemaphoreDeadlockIsRefusedOrReported(t *testing.T) {
 
 	go func() {
 		code, _, _ := s.runCtl("sem", "wait", "A", "--as", "P2", "--timeout", "30s")
-		waited <- code
+		exitCodes <- code
 	}()
 	waitUntil(t, func() bool { _, out, _ := s.runCtl("deadlock", "graph"); return strings.HasPrefix(out, "2 wait\n") })
 	code, out, _ := s.runCtl("deadlock", "check")
@@ -139,11 +139,11 @@ func TestSemaphoreDeadlockIsRefusedOrReported(t *testing.T) {
 	}
 
 	s.expectOutput(0, "", "sem", "signal", "B", "--as", "P2")
-	if code := <-waited; code != 0 { // P1 holds both permits
+	if code := <-exitCodes; code != 0 { // P1 holds both permits
 		t.Error(code)
 	}
 	s.expectOutput(0, "", "sem", "signal", "A", "--as", "P1")
-	if code := <-waited; code != 0 {
+	if code := <-exitCodes; code != 0 {
 		t.Error(code)
 	}
 }
@@ -155,10 +155,10 @@ func TestDeadlockDetectionIncludesMessageWaits(t *testing.T) {
 	s.expectOutput(0, "", "queue", "create", "answers")
 	s.expectOutput(0, "", "sem", "wait", "A", "--as", "P1")
 
-	waited := make(chan int)
+	exitCodes := make(chan int)
 	go func() {
 		code, _, _ := s.runCtl("queue", "receive", "answers", "--ack", "--as", "P1", "--from", "P2", "--timeout", "30s")
-		waited <- code
+		exitCodes <- code
 	}()
 	waitUntil(t, func() bool { _, out, _ := s.runCtl("deadlock", "graph"); return strings.HasPrefix(out, "1 wait\n") })
 	s.expectOutput(0, "nobody is deadlocked\n", "deadlock", "check")
@@ -168,7 +168,7 @@ func TestDeadlockDetectionIncludesMessageWaits(t *testing.T) {
 	s.expectOutput(cli.TimedOut, "", "sem", "wait", "A", "--as", "P2", "--timeout", "100ms")
 
 	s.expectOutput(0, "", "queue", "send", "answers", "yes")
-	if code := <-waited; code != 0 {
+	if code := <-exitCodes; code != 0 {
 		t.Error(code)
 	}
 
@@ -186,12 +186,12 @@ func TestQueueCommandsDeliverRetryAndBroadcast(t *testing.T) {
 	s.expectOutput(0, "sent as message ", "queue", "send", "q", "one", "--key", "k1")
 	s.expectOutput(0, "was sent before, as message ", "queue", "send", "q", "one", "--key", "k1")
 	s.expectOutput(0, "q has 1 messages ready, 0 in flight\n", "queue", "peek", "q")
-	var m control.Message
-	if err := json.Unmarshal([]byte(s.expectOutput(0, "", "queue", "receive", "q", "--json")), &m); err != nil ||
-		m.Value != "one" || m.Receipt == 0 || m.Tries != 1 {
-		t.Fatalf("%v %+v", err, m)
+	var message control.Message
+	if err := json.Unmarshal([]byte(s.expectOutput(0, "", "queue", "receive", "q", "--json")), &message); err != nil ||
+		message.Value != "one" || message.Receipt == 0 || message.Tries != 1 {
+		t.Fatalf("%v %+v", err, message)
 	}
-	receipt := func() string { b, _ := json.Marshal(m.Receipt); return string(b) }
+	receipt := func() string { b, _ := json.Marshal(message.Receipt); return string(b) }
 	s.expectOutput(0, "extended\n", "queue", "extend", "q", receipt())
 	s.expectOutput(0, "given back\n", "queue", "back", "q", receipt())
 	s.expectOutput(cli.Conflict, "", "queue", "ack", "q", receipt())
@@ -209,14 +209,14 @@ func TestQueueCommandsDeliverRetryAndBroadcast(t *testing.T) {
 		s.expectOutput(0, text+"\n", "queue", "receive", "q", "--ack")
 	}
 
-	got := make(chan string)
+	outputs := make(chan string)
 	go func() {
-		_, out, errs := s.runCtl("queue", "receive", "q", "--timeout", "20s", "--ack")
-		got <- out + errs
+		_, out, stderr := s.runCtl("queue", "receive", "q", "--timeout", "20s", "--ack")
+		outputs <- out + stderr
 	}()
 	go func() {
-		_, out, errs := s.runCtl("queue", "receive", "q", "--subscribe", "--count", "2", "--timeout", "20s")
-		got <- out + errs
+		_, out, stderr := s.runCtl("queue", "receive", "q", "--subscribe", "--count", "2", "--timeout", "20s")
+		outputs <- out + stderr
 	}()
 	waitUntil(t, func() bool {
 		_, out, _ := s.runCtl("queue", "list", "--json")
@@ -225,21 +225,21 @@ func TestQueueCommandsDeliverRetryAndBroadcast(t *testing.T) {
 
 	s.expectOutput(0, "sent 1 copies\n", "queue", "broadcast", "q", "all")
 	s.expectOutput(0, "sent 1 copies\n", "queue", "broadcast", "q", "again")
-	if out := <-got; out != "all\nagain\n" {
+	if out := <-outputs; out != "all\nagain\n" {
 		t.Errorf("%q", out)
 	}
 
 	s.expectOutput(0, "", "queue", "send", "q", "late")
-	if out := <-got; out != "late\n" {
+	if out := <-outputs; out != "late\n" {
 		t.Errorf("%q", out)
 	}
 
 	// A message that is not acknowledged in time goes to another receiver.
 	s.expectOutput(0, "", "queue", "send", "q", "slow")
-	began := time.Now()
+	start := time.Now()
 	s.expectOutput(0, "slow\n", "queue", "receive", "q", "--visible", "1s")
 	s.expectOutput(0, "slow\n", "queue", "receive", "q", "--timeout", "20s")
-	if took := time.Since(began); took < time.Second {
+	if took := time.Since(start); took < time.Second {
 		t.Errorf("the message came back after %v", took)
 	}
 
@@ -250,11 +250,11 @@ func TestQueueCommandsDeliverRetryAndBroadcast(t *testing.T) {
 
 func TestQuotaCommandsLimitKeysAndTasks(t *testing.T) {
 	s := newSidecar(t)
-	me, err := user.Current()
+	currentUser, err := user.Current()
 	if err != nil {
 		t.Fatal(err)
 	}
-	account := "user:" + me.Username
+	account := "user:" + currentUser.Username
 
 	s.expectOutput(0, "ACCOUNT", "quota", "set", account, "keys=1,bytes=1K,tasks=1/1h")
 	s.expectOutput(0, "", "kv", "set", "a", "1")
@@ -268,10 +268,10 @@ func TestQuotaCommandsLimitKeysAndTasks(t *testing.T) {
 		program)
 
 	s.expectOutput(0, "ACCOUNT", "quota", "set", "user:*", "tasks=none")
-	var q control.Quota
-	if err := json.Unmarshal([]byte(s.expectOutput(0, "", "quota", "get", account, "--json")), &q); err != nil ||
-		q.Tasks != 1 || q.Keys != 1 || q.Bytes != 2 || q.Limits["bytes"].Most != 1024 {
-		t.Errorf("%v %+v", err, q)
+	var quota control.Quota
+	if err := json.Unmarshal([]byte(s.expectOutput(0, "", "quota", "get", account, "--json")), &quota); err != nil ||
+		quota.Tasks != 1 || quota.Keys != 1 || quota.Bytes != 2 || quota.Limits["bytes"].Most != 1024 {
+		t.Errorf("%v %+v", err, quota)
 	}
 	if out := s.expectOutput(0, "ACCOUNT", "quota", "list"); !strings.Contains(out, "1 of 1 within 1 hour  1 of 1") ||
 		!strings.Contains(out, "peer:host-a") {
@@ -302,14 +302,14 @@ func TestBankCommandsGrantOnlySafeRequests(t *testing.T) {
 	s.expectOutput(cli.Refused, "", "bank", "request", "P1", "cpu=2") // beyond its claim
 	s.expectOutput(cli.TimedOut, "", "bank", "request", "P2", "cpu=2", "--timeout", "100ms")
 
-	got := make(chan int)
+	exitCode := make(chan int)
 	go func() {
 		code, _, _ := s.runCtl("bank", "request", "P2", "cpu=2", "--timeout", "20s")
-		got <- code
+		exitCode <- code
 	}()
 	waitUntil(t, func() bool { _, out, _ := s.runCtl("bank", "state"); return strings.Contains(out, "1 wait") })
 	s.expectOutput(0, "released; granted to P2 what was waited for\n", "bank", "release", "P1", "cpu=2")
-	if code := <-got; code != 0 {
+	if code := <-exitCode; code != 0 {
 		t.Error(code)
 	}
 

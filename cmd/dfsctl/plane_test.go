@@ -49,7 +49,7 @@ func newSlowSidecar(t *testing.T, verb string) sidecarFixture {
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("DFS_DATA", "")
 	s := sidecarFixture{t, t.TempDir()}
-	n, err := node.Open(t.Context(), node.Config{
+	peer, err := node.Open(t.Context(), node.Config{
 		Data:     s.data,
 		Listen:   "127.0.0.1:0",
 		Capacity: 1 << 30,
@@ -59,7 +59,7 @@ func newSlowSidecar(t *testing.T, verb string) sidecarFixture {
 		t.Fatal(err)
 	}
 
-	l, err := localrpc.Listen(s.data, control.SocketName)
+	listener, err := localrpc.Listen(s.data, control.SocketName)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func newSlowSidecar(t *testing.T, verb string) sidecarFixture {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if err := n.Run(ctx); err != nil {
+		if err := peer.Run(ctx); err != nil {
 			t.Error(err)
 		}
 	})
@@ -100,7 +100,7 @@ func newSlowSidecar(t *testing.T, verb string) sidecarFixture {
 			}
 		})
 	}
-	wg.Go(func() { srv.Serve(l) })
+	wg.Go(func() { srv.Serve(listener) })
 	t.Cleanup(func() {
 		srv.Close()
 		cancel()
@@ -123,8 +123,8 @@ func (s sidecarFixture) waitUntilServing() {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			_, _, errs := s.runCtl("kv", "list")
-			s.t.Fatal("the peer does not serve: ", errs)
+			_, _, stderr := s.runCtl("kv", "list")
+			s.t.Fatal("the peer does not serve: ", stderr)
 		}
 	}
 }
@@ -136,29 +136,29 @@ func (s sidecarFixture) runCtl(args ...string) (code int, stdout, stderr string)
 func (s sidecarFixture) runCtlWithInput(
 	ctx context.Context, stdin string, args ...string,
 ) (code int, stdout, stderr string) {
-	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
-	var out, errs bytes.Buffer
-	c.SetOut(&out)
-	c.SetErr(&errs)
-	c.SetIn(strings.NewReader(stdin))
-	c.SetArgs(append([]string{"--data", s.data}, args...))
-	code = cli.Main(ctx, c, &errs)
-	return code, out.String(), errs.String()
+	cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
+	var outBuf, errBuf bytes.Buffer
+	cmd.SetOut(&outBuf)
+	cmd.SetErr(&errBuf)
+	cmd.SetIn(strings.NewReader(stdin))
+	cmd.SetArgs(append([]string{"--data", s.data}, args...))
+	code = cli.Main(ctx, cmd, &errBuf)
+	return code, outBuf.String(), errBuf.String()
 }
 
 // expectOutput runs a command and compares its exit code and the beginning of its output, or of its errors if it fails.
 func (s sidecarFixture) expectOutput(code int, prefix string, args ...string) string {
 	s.t.Helper()
-	got, out, errs := s.runCtl(args...)
+	got, out, stderr := s.runCtl(args...)
 	output := out
 	if code != 0 {
-		output = errs
-		if code != cli.Usage && !strings.Contains(errs, "\nnext: ") {
-			s.t.Errorf("%q says no next step: %s", args, errs)
+		output = stderr
+		if code != cli.Usage && !strings.Contains(stderr, "\nnext: ") {
+			s.t.Errorf("%q says no next step: %s", args, stderr)
 		}
 	}
 	if got != code || !strings.HasPrefix(output, prefix) {
-		s.t.Errorf("%q: exit code %d, want %d: %q, want %q (%s)", args, got, code, output, prefix, errs)
+		s.t.Errorf("%q: exit code %d, want %d: %q, want %q (%s)", args, got, code, output, prefix, stderr)
 	}
 	return out
 }
@@ -179,9 +179,10 @@ func TestKVCommandsReadWriteAndTransact(t *testing.T) {
 	s.expectOutput(0, "the conditions hold; revision 5\n", "kv", "txn", "--if", "a=3", "--if", "b@version=1", "--if",
 		"c@absent", "--then", "set c=a=b", "--then", "delete b", "--then", "get a")
 	s.expectOutput(0, "a=b\n", "kv", "get", "c")
-	refused := s.expectOutput(cli.Conflict, "", "kv", "txn", "--if", "c@absent", "--then", "get a", "--else", "get c")
-	if refused != "the conditions do not hold; revision 5\nc  a=b\n" {
-		t.Errorf("a refused transaction prints %q", refused)
+	refusedOutput := s.expectOutput(cli.Conflict, "", "kv", "txn", "--if", "c@absent",
+		"--then", "get a", "--else", "get c")
+	if refusedOutput != "the conditions do not hold; revision 5\nc  a=b\n" {
+		t.Errorf("a refused transaction prints %q", refusedOutput)
 	}
 
 	s.expectOutput(cli.Usage, "", "kv", "txn", "--if", "nonsense", "--then", "get a")
@@ -197,15 +198,15 @@ func TestKVCommandsReadWriteAndTransact(t *testing.T) {
 		t.Errorf("%v %s", err, out)
 	}
 
-	if code, out, errs := s.runCtl("kv", "get", "a", "--stale"); code != 0 || out != "3\n" ||
-		!strings.HasPrefix(errs, "as of ") {
-		t.Errorf("%d %q %q", code, out, errs)
+	if code, out, stderr := s.runCtl("kv", "get", "a", "--stale"); code != 0 || out != "3\n" ||
+		!strings.HasPrefix(stderr, "as of ") {
+		t.Errorf("%d %q %q", code, out, stderr)
 	}
 	s.expectOutput(0, "1 set a 1\n2 set a 2\n3 set a 3\n", "kv", "watch", "a", "--from", "1", "--count", "3")
 	s.expectOutput(cli.TimedOut, "", "kv", "watch", "--timeout", "50ms")
 
-	if code, _, errs := s.runCtlWithInput(t.Context(), "a\x00\xffb", "kv", "set", "bytes", "-"); code != 0 {
-		t.Error(errs)
+	if code, _, stderr := s.runCtlWithInput(t.Context(), "a\x00\xffb", "kv", "set", "bytes", "-"); code != 0 {
+		t.Error(stderr)
 	}
 	if _, out, _ := s.runCtl("kv", "get", "bytes"); out != "a\x00\xffb\n" {
 		t.Errorf("%q", out)
@@ -214,15 +215,15 @@ func TestKVCommandsReadWriteAndTransact(t *testing.T) {
 
 func TestKVWatchPrintsLaterChanges(t *testing.T) {
 	s := newSidecar(t)
-	got := make(chan string)
+	output := make(chan string)
 	go func() {
-		_, out, errs := s.runCtl("kv", "watch", "w", "--count", "2", "--timeout", "20s", "--from", "1")
-		got <- out + errs
+		_, out, stderr := s.runCtl("kv", "watch", "w", "--count", "2", "--timeout", "20s", "--from", "1")
+		output <- out + stderr
 	}()
 
 	s.expectOutput(0, "", "kv", "set", "other", "x")
 	s.expectOutput(0, "", "kv", "set", "w1", "short-lived", "--ttl", "1s")
-	if out := <-got; out != "2 set w1 short-lived\n3 delete w1\n" {
+	if out := <-output; out != "2 set w1 short-lived\n3 delete w1\n" {
 		t.Errorf("%q", out)
 	}
 }
@@ -246,12 +247,12 @@ func TestKVFailsWithoutControlPlane(t *testing.T) {
 }
 
 // waitUntil waits until ok returns true.
-func waitUntil(t *testing.T, ok func() bool) {
+func waitUntil(t *testing.T, condition func() bool) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	deadline := time.After(30 * time.Second)
-	for !ok() {
+	for !condition() {
 		select {
 		case <-tick.C:
 		case <-deadline:

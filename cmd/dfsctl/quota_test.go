@@ -20,9 +20,9 @@ func TestParseDirLimits(t *testing.T) {
 		"": "", "100G": "", "bytes=": "", "bytes=-1": "", "files=50,00": "", "files=50.000": "", "files=1.5": "",
 		"tasks=1/1h": "", "bytes=1,500G": "", "files=1,files=2": "", "files=9999999999999m": "", "bytes=9999P": "",
 	} {
-		l, err := parseDirLimits(text)
-		if (want == "" && !errors.Is(err, fault.Invalid)) || (want != "" && (err != nil || l.String() != want)) {
-			t.Errorf("%q: %v (%v), want %q", text, l, err, want)
+		limits, err := parseDirLimits(text)
+		if (want == "" && !errors.Is(err, fault.Invalid)) || (want != "" && (err != nil || limits.String() != want)) {
+			t.Errorf("%q: %v (%v), want %q", text, limits, err, want)
 		}
 	}
 }

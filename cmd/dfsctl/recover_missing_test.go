@@ -10,13 +10,14 @@ import (
 
 func TestRecoveryPreviewSaysSinceWhenChangesAreMissing(t *testing.T) {
 	written := time.Now().Add(-73 * time.Hour)
-	for since, at := range map[string]*time.Time{
+	for since, writtenAt := range map[string]*time.Time{
 		written.Format(time.DateTime) + " (3 days ago)": &written,
 		"entry 7, whose time is unknown,":               nil,
 	} {
-		var b strings.Builder
-		printRecovery(&b, admin.Recovery{Peer: "host-b", Index: 7, Written: at, Unreachable: []string{"host-a"}})
-		out := b.String()
+		var text strings.Builder
+		printRecovery(&text,
+			admin.Recovery{Peer: "host-b", Index: 7, Written: writtenAt, Unreachable: []string{"host-a"}})
+		out := text.String()
 		if !strings.Contains(out, "since "+since+" are missing") || strings.Contains(out, "all data") {
 			t.Errorf("since %s:\n%s", since, out)
 		}

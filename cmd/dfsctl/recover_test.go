@@ -11,43 +11,43 @@ import (
 
 func TestClusterRecover(t *testing.T) {
 	p := startFakePeer(t)
-	code, out, errs := p.runCtl(t, "cluster", "recover", "--yes", "--data", p.data)
-	if code != 4 || !strings.Contains(errs, "the cluster has a leader\nnext: dfsctl status\n") ||
+	code, out, stderr := p.runCtl(t, "cluster", "recover", "--yes", "--data", p.data)
+	if code != 4 || !strings.Contains(stderr, "the cluster has a leader\nnext: dfsctl status\n") ||
 		strings.Contains(out, "--yes") {
-		t.Errorf("%d %q %q", code, out, errs)
+		t.Errorf("%d %q %q", code, out, stderr)
 	}
 
 	p.fake.Change(func(s *admin.Status) { s.Cluster.Leader = "" })
-	code, out, errs = p.runCtl(t, "cluster", "recover", "--data", p.data)
+	code, out, stderr = p.runCtl(t, "cluster", "recover", "--data", p.data)
 	if code != 0 || !strings.HasPrefix(out, "host-a knows the drive up to entry 7\n") ||
 		!strings.Contains(out, "not reached from here: host-b\n") ||
 		!strings.Contains(out, "if the others still run, there will be two drives") ||
 		!strings.HasSuffix(out, "dfsctl cluster recover --yes\n") {
-		t.Errorf("%d %q %q", code, out, errs)
+		t.Errorf("%d %q %q", code, out, stderr)
 	}
 
-	code, out, errs = p.runCtl(t, "cluster", "recover", "--yes", "--json", "--data", p.data)
-	var r admin.Recovery
-	if err := json.Unmarshal([]byte(out), &r); code != 0 || err != nil || r.Schema != 1 || !r.Begun ||
-		r.Epoch != "1-abcdefgh" {
-		t.Errorf("%d %q %q: %+v, %v", code, out, errs, r, err)
+	code, out, stderr = p.runCtl(t, "cluster", "recover", "--yes", "--json", "--data", p.data)
+	var recovery admin.Recovery
+	if err := json.Unmarshal([]byte(out), &recovery); code != 0 || err != nil || recovery.Schema != 1 ||
+		!recovery.Begun || recovery.Epoch != "1-abcdefgh" {
+		t.Errorf("%d %q %q: %+v, %v", code, out, stderr, recovery, err)
 	}
 
-	if code, _, errs = p.runCtl(t, "cluster", "rejoin", "--yes", "--data", p.data); code != 4 ||
-		!strings.Contains(errs, "next: ") {
-		t.Errorf("%d %q", code, errs)
+	if code, _, stderr = p.runCtl(t, "cluster", "rejoin", "--yes", "--data", p.data); code != 4 ||
+		!strings.Contains(stderr, "next: ") {
+		t.Errorf("%d %q", code, stderr)
 	}
 }
 
 // A machine with unsent changes is never told that it has nothing of its own.
 func TestRejoinListsUnsharedChanges(t *testing.T) {
-	const nothing = "this peer has no change that the other drive lacks"
+	const noChangesText = "this peer has no change that the other drive lacks"
 	for _, c := range []struct {
-		r    admin.Rejoin
-		want string
-		none bool
+		rejoin        admin.Rejoin
+		want          string
+		wantNoChanges bool
 	}{
-		{admin.Rejoin{}, nothing, true},
+		{admin.Rejoin{}, noChangesText, true},
 		{admin.Rejoin{UnsentChanges: 3, UnsentFiles: 2},
 			"3 changes and 2 files closed here were never sent; they are put aside, in aside/.../journal\n", false},
 		{admin.Rejoin{UnsentUnknown: true}, "the journal may have more that was never sent", false},
@@ -63,9 +63,9 @@ func TestRejoinListsUnsharedChanges(t *testing.T) {
 			false},
 	} {
 		var b bytes.Buffer
-		printRejoin(&b, c.r)
-		if !strings.Contains(b.String(), c.want) || strings.Contains(b.String(), nothing) != c.none {
-			t.Errorf("%+v: %s", c.r, &b)
+		printRejoin(&b, c.rejoin)
+		if !strings.Contains(b.String(), c.want) || strings.Contains(b.String(), noChangesText) != c.wantNoChanges {
+			t.Errorf("%+v: %s", c.rejoin, &b)
 		}
 	}
 }

@@ -22,16 +22,16 @@ func TestGroupsAgreeWithXargs(t *testing.T) {
 		if err != nil {
 			t.Skip("needs xargs: ", err)
 		}
-		_, got, errs := s.runCtlWithInput(t.Context(), list, append(dryRunArgs, "-n", n, "--", "show", "x")...)
+		_, got, stderr := s.runCtlWithInput(t.Context(), list, append(dryRunArgs, "-n", n, "--", "show", "x")...)
 		if got != string(want) {
-			t.Errorf("-n %s: %s%swant\n%s", n, got, errs, want)
+			t.Errorf("-n %s: %s%swant\n%s", n, got, stderr, want)
 		}
 	}
 
 	for _, bad := range []string{"-n 0 -- echo", "-n 2 -- echo {}", "-n 2 -- echo {#}", "-n 2 --out {.} -- echo"} {
-		code, _, errs := s.runCtlWithInput(t.Context(), list, append(dryRunArgs, strings.Fields(bad)...)...)
-		if code != runFailed || !strings.Contains(errs, "-n ") {
-			t.Errorf("%s: exit code %d, %s", bad, code, errs)
+		code, _, stderr := s.runCtlWithInput(t.Context(), list, append(dryRunArgs, strings.Fields(bad)...)...)
+		if code != runFailed || !strings.Contains(stderr, "-n ") {
+			t.Errorf("%s: exit code %d, %s", bad, code, stderr)
 		}
 	}
 }
@@ -56,12 +56,12 @@ func TestGroupsShrinkToFit(t *testing.T) {
 func TestFailedGroupIsRepeatedWhole(t *testing.T) {
 	s := newSidecar(t)
 	program := writeScript(t, "fail('no')")
-	_, out, errs := s.runCtl("run", "--each", "--json", "--runtime", "starlark", "-n", "2", program,
+	_, out, stderr := s.runCtl("run", "--each", "--json", "--runtime", "starlark", "-n", "2", program,
 		":::", "a", "b", "c")
 	for _, want := range []string{"failed: a and 1 more (", "failed: c (", "--max-args 2", "::: a b c\n",
 		`"inputs":["a","b"]`} {
-		if !strings.Contains(out+errs, want) {
-			t.Errorf("%q is missing in %s%s", want, out, errs)
+		if !strings.Contains(out+stderr, want) {
+			t.Errorf("%q is missing in %s%s", want, out, stderr)
 		}
 	}
 }
@@ -76,11 +76,11 @@ func TestListFoldsABatchOnATerminal(t *testing.T) {
 
 	for flag, want := range map[string]int{"--expand=false": 1, "--expand": 30} {
 		keyboard, terminal := openTerminal(t, 80, 24)
-		c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
-		c.SetOut(terminal)
-		c.SetArgs([]string{"--data", s.data, "task", "list", flag})
+		cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
+		cmd.SetOut(terminal)
+		cmd.SetArgs([]string{"--data", s.data, "task", "list", flag})
 		go func() {
-			cli.Main(t.Context(), c, terminal)
+			cli.Main(t.Context(), cmd, terminal)
 			terminal.Close()
 		}()
 

@@ -20,17 +20,19 @@ func TestDryRunAgreesWithGNUParallel(t *testing.T) {
 	}
 	s := newSidecar(t)
 
-	output := func(program string, args ...string) string {
-		c := exec.Command(program, args...)
-		c.Dir = t.TempDir()
-		c.Env = []string{"HOME=" + c.Dir, "PATH=" + os.Getenv("PATH")}
-		out, err := c.Output()
+	outputOf := func(program string, args ...string) string {
+		cmd := exec.Command(program, args...)
+		cmd.Dir = t.TempDir()
+		cmd.Env = []string{"HOME=" + cmd.Dir, "PATH=" + os.Getenv("PATH")}
+		out, err := cmd.Output()
 		if err != nil {
-			t.Fatal(c, err)
+			t.Fatal(cmd, err)
 		}
 		return string(out)
 	}
-	words := func(lines string) string { return output("bash", "-c", `show() { printf '<%s>' "$@"; echo; };`+lines) }
+	splitWords := func(lines string) string {
+		return outputOf("bash", "-c", `show() { printf '<%s>' "$@"; echo; };`+lines)
+	}
 
 	inputs := []string{":::", "a.jpg", "a.jpg", "d/e f.tar.gz", "/top", "d.e/plain", "../up.", "it's $x *.ü",
 		"{#}{}.x", "two\nlines.txt", "./a.b", "photos/album/", "a/", "a.b//c//", "/", "/top/", "a/../b"}
@@ -39,10 +41,10 @@ func TestDryRunAgreesWithGNUParallel(t *testing.T) {
 		"show {1.}.o {1/} {1//} {1/.} {-1.} {-1/.}",
 	} {
 		args := append(strings.Fields(command), inputs...)
-		want := words(output("parallel", append([]string{"--dry-run", "--keep-order", "--null"}, args...)...))
-		code, out, errs := s.runCtl(slices.Concat(dryRunArgs, []string{"--"}, args)...)
-		if got := words(out); code != 0 || errs != "" || got != want {
-			t.Errorf("%s: exit code %d, %s\n%swant\n%s", command, code, errs, got, want)
+		want := splitWords(outputOf("parallel", append([]string{"--dry-run", "--keep-order", "--null"}, args...)...))
+		code, out, stderr := s.runCtl(slices.Concat(dryRunArgs, []string{"--"}, args)...)
+		if got := splitWords(out); code != 0 || stderr != "" || got != want {
+			t.Errorf("%s: exit code %d, %s\n%swant\n%s", command, code, stderr, got, want)
 		}
 	}
 }
@@ -55,9 +57,9 @@ func TestEachKeepsUnsupportedPlaceholdersAsText(t *testing.T) {
 			"{= s/a{1,2}/b/ =}", "{=", "{%.jpeg}.jpg", "{#IMG_}", "{/a/b}"},
 	} {
 		for _, form := range forms {
-			_, out, errs := s.runCtl(append(dryRunArgs, "--", "echo", form, form, ":::", "a")...)
-			if out != "echo '"+form+"' '"+form+"' a\n" || strings.Count(errs, "warning:") != warnings {
-				t.Errorf("%s: %s%s", form, out, errs)
+			_, out, stderr := s.runCtl(append(dryRunArgs, "--", "echo", form, form, ":::", "a")...)
+			if out != "echo '"+form+"' '"+form+"' a\n" || strings.Count(stderr, "warning:") != warnings {
+				t.Errorf("%s: %s%s", form, out, stderr)
 			}
 		}
 	}
@@ -66,14 +68,15 @@ func TestEachKeepsUnsupportedPlaceholdersAsText(t *testing.T) {
 func TestDryRunUsesGivenNumbersAndSubmitsNothing(t *testing.T) {
 	s := newSidecar(t)
 	program := writeScript(t, "print(1)")
-	rest := []string{program, "--", "{#}", ":::", "a", "b", "c"}
-	_, out, errs := s.runCtl(slices.Concat(dryRunArgs, []string{"--json", "--detach", "--numbers", "0,7-8"}, rest)...)
+	trailingArgs := []string{program, "--", "{#}", ":::", "a", "b", "c"}
+	_, out, stderr := s.runCtl(slices.Concat(dryRunArgs, []string{"--json", "--detach", "--numbers", "0,7-8"},
+		trailingArgs)...)
 	if !strings.Contains(out, `{"input":"c","number":8,"command":["`+program+`","8"]}`) {
-		t.Error(out, errs)
+		t.Error(out, stderr)
 	}
 
 	for _, bad := range []string{"1-2", "1-4", "1,2,2", "3-1", "-1-1", "1-", "x", "0-9223372036854775807", "@none"} {
-		s.expectExitCode(runFailed, slices.Concat(dryRunArgs, []string{"--numbers=" + bad}, rest)...)
+		s.expectExitCode(runFailed, slices.Concat(dryRunArgs, []string{"--numbers=" + bad}, trailingArgs)...)
 	}
 	s.expectExitCode(runFailed, "run", "--dry-run", program)
 

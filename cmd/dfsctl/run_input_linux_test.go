@@ -20,12 +20,12 @@ import (
 // skipWithoutSandbox skips the test where this machine has no sandbox for commands.
 func (s sidecarFixture) skipWithoutSandbox() {
 	s.t.Helper()
-	switch code, _, errs := s.runCtl("run", "--", "true"); code {
+	switch code, _, stderr := s.runCtl("run", "--", "true"); code {
 	case 0:
 	case 126: // refused: the machine lacks something
-		testenv.Lacks(s.t, testenv.Sandbox, errs)
+		testenv.Lacks(s.t, testenv.Sandbox, stderr)
 	default:
-		s.t.Fatalf("true ends with %d: %s", code, errs)
+		s.t.Fatalf("true ends with %d: %s", code, stderr)
 	}
 }
 
@@ -33,10 +33,11 @@ func (s sidecarFixture) skipWithoutSandbox() {
 func TestRunForwardsStandardInput(t *testing.T) {
 	s := newSidecar(t)
 	s.skipWithoutSandbox()
-	long := strings.Repeat("0123456789abcdef", 100_000)
-	if code, out, errs := s.runCtlWithInput(t.Context(), long,
-		"run", "-i", "--", "sh", "-c", "wc -c; exit 3"); code != 3 || strings.TrimSpace(out) != fmt.Sprint(len(long)) {
-		t.Errorf("%d %q %s", code, out, errs)
+	longInput := strings.Repeat("0123456789abcdef", 100_000)
+	if code, out, stderr := s.runCtlWithInput(t.Context(), longInput,
+		"run", "-i", "--", "sh", "-c", "wc -c; exit 3"); code != 3 ||
+		strings.TrimSpace(out) != fmt.Sprint(len(longInput)) {
+		t.Errorf("%d %q %s", code, out, stderr)
 	}
 
 	if code, out, _ := s.runCtlWithInput(t.Context(), "secret",
@@ -55,17 +56,17 @@ type outputBuffer struct {
 	text bytes.Buffer
 }
 
-func (s *outputBuffer) Write(b []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.text.Write(b)
+func (b *outputBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
 }
 
-func (s *outputBuffer) containsFunc(text string) func() bool {
+func (b *outputBuffer) containsFunc(text string) func() bool {
 	return func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return strings.Contains(s.text.String(), text)
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		return strings.Contains(b.text.String(), text)
 	}
 }
 
@@ -106,31 +107,31 @@ func TestRunAtTerminalForwardsKeysAndSize(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	var shown outputBuffer
-	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
-	c.SetIn(terminal)
-	c.SetOut(&shown)
-	c.SetErr(&shown)
-	c.SetArgs([]string{"--data", s.data, "run", "-it", "--", "sh", "-c",
+	var output outputBuffer
+	cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
+	cmd.SetIn(terminal)
+	cmd.SetOut(&output)
+	cmd.SetErr(&output)
+	cmd.SetArgs([]string{"--data", s.data, "run", "-it", "--", "sh", "-c",
 		`trap 'echo heard' INT; stty size; while :; do read line || continue; echo "got $line"
 			[ "$line" = size ] && stty size; [ "$line" = end ] && exit 7; done`})
-	ended := make(chan int)
-	go func() { ended <- cli.Main(t.Context(), c, io.Discard) }()
+	exitCode := make(chan int)
+	go func() { exitCode <- cli.Main(t.Context(), cmd, io.Discard) }()
 
-	waitUntil(t, shown.containsFunc("33 91"))
+	waitUntil(t, output.containsFunc("33 91"))
 	io.WriteString(keyboard, "hello\r")
-	waitUntil(t, shown.containsFunc("got hello"))
+	waitUntil(t, output.containsFunc("got hello"))
 
 	if err := unix.IoctlSetWinsize(int(keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Col: 50, Row: 20}); err != nil {
 		t.Fatal(err)
 	}
 	io.WriteString(keyboard, "size\r") // the new size goes with the next key
-	waitUntil(t, shown.containsFunc("20 50"))
+	waitUntil(t, output.containsFunc("20 50"))
 
 	io.WriteString(keyboard, "\x03")
-	waitUntil(t, shown.containsFunc("heard"))
+	waitUntil(t, output.containsFunc("heard"))
 	io.WriteString(keyboard, "end\r")
-	if code := <-ended; code != 7 {
+	if code := <-exitCode; code != 7 {
 		t.Errorf("exit code %d", code)
 	}
 

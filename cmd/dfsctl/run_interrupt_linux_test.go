@@ -25,17 +25,17 @@ func (s sidecarFixture) startCtlProcess(args ...string) *ctlProcess {
 		s.t.Fatal(err)
 	}
 
-	a := &ctlProcess{Cmd: exec.Command(self, append([]string{"--data", s.data}, args...)...)}
-	a.Env = append(os.Environ(), asDfsctlEnv+"=1")
-	a.Stderr = &a.stderr
-	a.stdout, err = a.StdoutPipe()
+	proc := &ctlProcess{Cmd: exec.Command(self, append([]string{"--data", s.data}, args...)...)}
+	proc.Env = append(os.Environ(), asDfsctlEnv+"=1")
+	proc.Stderr = &proc.stderr
+	proc.stdout, err = proc.StdoutPipe()
 	if err == nil {
-		err = a.Start()
+		err = proc.Start()
 	}
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return a
+	return proc
 }
 
 // A task does not outlive the dfsctl that shows its output, however that ends. If it waits, dfsctl says why, once.
@@ -47,43 +47,43 @@ def main():
         if i % 100000 == 0:
             print(i)
 `)
-	const needsMore = "MiB of memory for tasks, and the task needs 104857600\n"
+	const needsMemoryNote = "MiB of memory for tasks, and the task needs 104857600\n"
 
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		name string
 		code int
 		end  func(*ctlProcess)
 		args []string
 	}{
-		{"the reader of its output has gone", runCancelled, func(a *ctlProcess) { a.stdout.Close() }, nil},
-		{"it was killed", -1, func(a *ctlProcess) { a.Process.Kill() }, nil},
-		{"its terminal was closed", runCancelled, func(a *ctlProcess) { a.Process.Signal(syscall.SIGHUP) }, nil},
+		{"the reader of its output has gone", runCancelled, func(proc *ctlProcess) { proc.stdout.Close() }, nil},
+		{"it was killed", -1, func(proc *ctlProcess) { proc.Process.Kill() }, nil},
+		{"its terminal was closed", runCancelled, func(proc *ctlProcess) { proc.Process.Signal(syscall.SIGHUP) }, nil},
 		// timeout(1) sends SIGTERM to the process and to its group
-		{"SIGTERM came twice while the task waited", runCancelled, func(a *ctlProcess) {
-			a.Process.Signal(syscall.SIGTERM)
-			a.Process.Signal(syscall.SIGTERM)
+		{"SIGTERM came twice while the task waited", runCancelled, func(proc *ctlProcess) {
+			proc.Process.Signal(syscall.SIGTERM)
+			proc.Process.Signal(syscall.SIGTERM)
 		}, []string{"--memory", "100T"}},
 	} {
-		began := time.Now()
-		a := s.startCtlProcess(append(append([]string{"run", "--function", "main"}, x.args...), printingScript)...)
-		if x.args == nil {
-			a.stdout.Read(make([]byte, 1))
+		start := time.Now()
+		proc := s.startCtlProcess(append(append([]string{"run", "--function", "main"}, tc.args...), printingScript)...)
+		if tc.args == nil {
+			proc.stdout.Read(make([]byte, 1))
 		} else {
-			waitUntil(t, a.stderr.containsFunc(needsMore))
+			waitUntil(t, proc.stderr.containsFunc(needsMemoryNote))
 		}
 
-		x.end(a)
-		io.Copy(io.Discard, a.stdout) // an error: it is closed
-		a.Wait()
+		tc.end(proc)
+		io.Copy(io.Discard, proc.stdout) // an error: it is closed
+		proc.Wait()
 
-		stderr := noPythonNote.ReplaceAllString(a.stderr.text.String(), "")
+		stderr := noPythonNote.ReplaceAllString(proc.stderr.text.String(), "")
 		wantLines := 3 // that it waits, that it fits no peer, and what the peer has
-		if x.args == nil {
-			stderr = withoutMachineNotes(stderr, began)
+		if tc.args == nil {
+			stderr = withoutMachineNotes(stderr, start)
 			wantLines = 0
 		}
-		if code := a.ProcessState.ExitCode(); code != x.code || strings.Count(stderr, "\n") != wantLines {
-			t.Errorf("%s: exit code %d: %s", x.name, code, stderr)
+		if code := proc.ProcessState.ExitCode(); code != tc.code || strings.Count(stderr, "\n") != wantLines {
+			t.Errorf("%s: exit code %d: %s", tc.name, code, stderr)
 		}
 		waitUntil(t, func() bool { _, out, _ := s.runCtl("task", "list"); return strings.HasPrefix(out, "0 tasks ") })
 	}
@@ -99,13 +99,13 @@ func TestTaskEndsWithItsTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	c := exec.Command(self, "--data", s.data, "run", "-it", "--", "sh", "-c", "trap '' HUP; echo begun; sleep 1000")
-	c.Env = append(os.Environ(), asDfsctlEnv+"=1")
-	c.Stdin = terminal
-	c.Stdout = terminal
-	c.Stderr = terminal
-	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	if err := c.Start(); err != nil {
+	cmd := exec.Command(self, "--data", s.data, "run", "-it", "--", "sh", "-c", "trap '' HUP; echo begun; sleep 1000")
+	cmd.Env = append(os.Environ(), asDfsctlEnv+"=1")
+	cmd.Stdin = terminal
+	cmd.Stdout = terminal
+	cmd.Stderr = terminal
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	terminal.Close()
@@ -116,6 +116,6 @@ func TestTaskEndsWithItsTerminal(t *testing.T) {
 	}
 
 	keyboard.Close()
-	c.Wait()
+	cmd.Wait()
 	waitUntil(t, func() bool { _, out, _ := s.runCtl("task", "list"); return strings.HasPrefix(out, "0 tasks ") })
 }

@@ -24,10 +24,10 @@ func TestServePrintsOnlyAddressesInCertificate(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		listen, own string
-		days        int
-		given       bool
-		want, warns string
+		listen, ownAddrs string
+		days             int
+		userCert         bool
+		want, warning    string
 	}{
 		{":1", "192.0.2.1 2001:db8::1", 775, false, "192.0.2.1:1 LOCAL:1", ""},
 		{":1", "192.0.2.1", 777, false, "192.0.2.1:1 LOCAL:1", "will be replaced on"},
@@ -36,14 +36,14 @@ func TestServePrintsOnlyAddressesInCertificate(t *testing.T) {
 		{":1", "192.0.2.2", 777, true, "nas.example:1 LOCAL:1", ""},
 		{"127.0.0.1:1", "", 0, true, "127.0.0.1:1", "one of its names"},
 	} {
-		var own []netip.Addr
-		for text := range strings.FieldsSeq(c.own) {
-			own = append(own, netip.MustParseAddr(text))
+		var ownAddrs []netip.Addr
+		for text := range strings.FieldsSeq(c.ownAddrs) {
+			ownAddrs = append(ownAddrs, netip.MustParseAddr(text))
 		}
-		n := savedWebDAVSettings{Listen: c.listen, Certificate: admin.Path(file), OwnCertificate: !c.given}
-		got, warnings := n.checkCertificate(own, time.Now().AddDate(0, 0, c.days))
+		settings := savedWebDAVSettings{Listen: c.listen, Certificate: admin.Path(file), OwnCertificate: !c.userCert}
+		got, warnings := settings.checkCertificate(ownAddrs, time.Now().AddDate(0, 0, c.days))
 		if strings.Join(got, " ") != strings.ReplaceAll(c.want, "LOCAL", mdnsName()) ||
-			(warnings == nil) != (c.warns == "") || !strings.Contains(strings.Join(warnings, " "), c.warns) {
+			(warnings == nil) != (c.warning == "") || !strings.Contains(strings.Join(warnings, " "), c.warning) {
 			t.Errorf("%+v: %q, %q", c, got, warnings)
 		}
 	}

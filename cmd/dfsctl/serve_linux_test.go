@@ -12,13 +12,13 @@ import (
 )
 
 // expectOutput runs a command, and checks its exit code and a part of its output.
-func (p fakePeer) expectOutput(t *testing.T, code int, says string, args ...string) string {
+func (p fakePeer) expectOutput(t *testing.T, code int, want string, args ...string) string {
 	t.Helper()
-	got, out, errs := p.runCtl(t, args...)
-	if got != code || !strings.Contains(out+errs, says) {
-		t.Errorf("%q: exit code %d, want %d and %q:\n%s%s", args, got, code, says, out, errs)
+	got, out, stderr := p.runCtl(t, args...)
+	if got != code || !strings.Contains(out+stderr, want) {
+		t.Errorf("%q: exit code %d, want %d and %q:\n%s%s", args, got, code, want, out, stderr)
 	}
-	return out + errs
+	return out + stderr
 }
 
 func requireNoErrors(t *testing.T, errs ...error) {
@@ -53,38 +53,41 @@ func TestServeRefusesBadInput(t *testing.T) {
 	p := startFakePeer(t)
 	home := t.TempDir()
 	t.Setenv("XDG_CONFIG_HOME", home)
-	in := func(name string) string { return filepath.Join(p.mnt, name) }
-	short := filepath.Join(home, "short")
-	requireNoErrors(t, os.Mkdir(in("dir"), 0o755), os.Symlink("dir", in("link")), os.WriteFile(in("file"), nil, 0o644),
-		os.WriteFile(short, []byte("abc\n"), 0o600), os.Symlink(in("dir"), filepath.Join(home, "into")))
+	inMount := func(name string) string { return filepath.Join(p.mnt, name) }
+	shortPasswordFile := filepath.Join(home, "short")
+	requireNoErrors(t, os.Mkdir(inMount("dir"), 0o755), os.Symlink("dir", inMount("link")),
+		os.WriteFile(inMount("file"), nil, 0o644), os.WriteFile(shortPasswordFile, []byte("abc\n"), 0o600),
+		os.Symlink(inMount("dir"), filepath.Join(home, "into")))
 
-	dav := func(code int, says string, args ...string) string {
+	serveWebDAV := func(code int, want string, args ...string) string {
 		t.Helper()
-		return p.expectOutput(t, code, says, append([]string{"serve", "webdav", "--listen", "127.0.0.1:0"}, args...)...)
+		return p.expectOutput(t, code, want, append([]string{"serve", "webdav", "--listen", "127.0.0.1:0"}, args...)...)
 	}
 
-	dav(cli.NotFound, "lies in no drive", home)
-	dav(cli.NotFound, "does not exist", in("none"))
-	dav(cli.Usage, "not a directory", in("file"))
-	dav(cli.Usage, "leads to: "+in("dir"), in("link"))
-	dav(cli.Usage, "--listen is missing", p.mnt, "--listen", "")
-	dav(cli.Usage, "over the network", p.mnt, "--no-tls", "--listen", "0")
-	dav(cli.Usage, "8 to 1024", p.mnt, "--password-file", short)
-	dav(cli.Usage, "check the files of --cert", p.mnt, "--cert", short)
-	dav(cli.Refused, "lies in the drive", p.mnt, "--state", filepath.Join(home, "into", "state"))
-	if out := dav(cli.Usage, "password file", p.mnt, "--password-file", "hunter22"); strings.Contains(out, "hunter22") {
+	serveWebDAV(cli.NotFound, "lies in no drive", home)
+	serveWebDAV(cli.NotFound, "does not exist", inMount("none"))
+	serveWebDAV(cli.Usage, "not a directory", inMount("file"))
+	serveWebDAV(cli.Usage, "leads to: "+inMount("dir"), inMount("link"))
+	serveWebDAV(cli.Usage, "--listen is missing", p.mnt, "--listen", "")
+	serveWebDAV(cli.Usage, "over the network", p.mnt, "--no-tls", "--listen", "0")
+	serveWebDAV(cli.Usage, "8 to 1024", p.mnt, "--password-file", shortPasswordFile)
+	serveWebDAV(cli.Usage, "check the files of --cert", p.mnt, "--cert", shortPasswordFile)
+	serveWebDAV(cli.Refused, "lies in the drive", p.mnt, "--state", filepath.Join(home, "into", "state"))
+	if out := serveWebDAV(cli.Usage, "password file", p.mnt,
+		"--password-file", "hunter22"); strings.Contains(out, "hunter22") {
 		t.Error(out)
 	}
-	p.expectOutput(t, cli.OK, "path = "+in("dir")+"\n", "serve", "samba", filepath.Join(home, "into")+"/", "--print")
+	p.expectOutput(t, cli.OK, "path = "+inMount("dir")+"\n",
+		"serve", "samba", filepath.Join(home, "into")+"/", "--print")
 }
 
 func TestSambaShareRefusesConfigInjection(t *testing.T) {
-	good := sambaShare{name: "a b", path: "/dfs/a", users: []string{"ann", "@staff"}}
+	validShare := sambaShare{name: "a b", path: "/dfs/a", users: []string{"ann", "@staff"}}
 	for _, text := range []string{"a\n[b]", "a\rb", "%U", `a\`, "a  b", "a ", "\x1b[0m", "\xff", "a\u0085"} {
 		for _, s := range []sambaShare{
-			{name: text, path: good.path},
-			{name: good.name, path: "/dfs/" + text},
-			{name: good.name, path: good.path, users: []string{text}},
+			{name: text, path: validShare.path},
+			{name: validShare.name, path: "/dfs/" + text},
+			{name: validShare.name, path: validShare.path, users: []string{text}},
 		} {
 			if printed, err := s.render(); err == nil {
 				t.Errorf("%+v: %s", s, printed)
@@ -93,17 +96,17 @@ func TestSambaShareRefusesConfigInjection(t *testing.T) {
 	}
 
 	for _, name := range []string{"Glo bal", "homes", "a]b", ""} {
-		if _, err := (sambaShare{name: name, path: good.path}).render(); err == nil {
+		if _, err := (sambaShare{name: name, path: validShare.path}).render(); err == nil {
 			t.Errorf("a share is called %q", name)
 		}
 	}
 
-	good.path = `/a'; echo $(echo b) "c`
-	good.isMountPoint = true
-	text, err := good.render()
+	validShare.path = `/a'; echo $(echo b) "c`
+	validShare.isMountPoint = true
+	text, err := validShare.render()
 	_, rest, _ := strings.Cut(text, "preexec = mountpoint -q ")
 	word, _, _ := strings.Cut(rest, "\n")
-	if out, _ := exec.Command("sh", "-c", "printf %s "+word).Output(); string(out) != good.path || err != nil {
+	if out, _ := exec.Command("sh", "-c", "printf %s "+word).Output(); string(out) != validShare.path || err != nil {
 		t.Errorf("the shell reads %q, %v", out, err)
 	}
 }
@@ -125,9 +128,9 @@ func TestWebDAVServiceInstallsRollsBackAndUninstalls(t *testing.T) {
 	p := startFakePeer(t)
 	tools := t.TempDir()
 	units := filepath.Join(tools, "systemd", "user")
-	machine := systemd.MachineUnits
+	realMachineUnits := systemd.MachineUnits
 	systemd.MachineUnits = units
-	t.Cleanup(func() { systemd.MachineUnits = machine })
+	t.Cleanup(func() { systemd.MachineUnits = realMachineUnits })
 	t.Setenv("XDG_CONFIG_HOME", tools)
 	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
 
@@ -136,9 +139,9 @@ func TestWebDAVServiceInstallsRollsBackAndUninstalls(t *testing.T) {
 		case "$*" in *restart*) ! grep -q 127.0.0.1:1 "$XDG_CONFIG_HOME"/systemd/user/*;; esac`), 0o755),
 		os.WriteFile(filepath.Join(tools, "journalctl"), []byte("#!/bin/sh\necho 'dfsctl: in use\nnext: x'"), 0o755))
 
-	run := func(code int, says string, flags ...string) (unit, out string) {
+	serveWebDAV := func(code int, want string, flags ...string) (unit, out string) {
 		t.Helper()
-		out = p.expectOutput(t, code, says, append([]string{"serve", "webdav", dir}, flags...)...)
+		out = p.expectOutput(t, code, want, append([]string{"serve", "webdav", dir}, flags...)...)
 		files, _ := filepath.Glob(filepath.Join(units, "*"))
 		for _, file := range files {
 			text, _ := os.ReadFile(file)
@@ -147,13 +150,13 @@ func TestWebDAVServiceInstallsRollsBackAndUninstalls(t *testing.T) {
 		return unit, out
 	}
 
-	run(cli.NotFound, "has none", "--uninstall")
-	run(cli.Usage, "fixed port", "--install", "--listen", "127.0.0.1:0")
-	if unit, _ := run(cli.Failed, "in use", "--install", "--listen", "127.0.0.1:1"); unit != "" {
+	serveWebDAV(cli.NotFound, "has none", "--uninstall")
+	serveWebDAV(cli.Usage, "fixed port", "--install", "--listen", "127.0.0.1:0")
+	if unit, _ := serveWebDAV(cli.Failed, "in use", "--install", "--listen", "127.0.0.1:1"); unit != "" {
 		t.Errorf("a failed service stays: %s", unit)
 	}
 
-	unit, out := run(cli.OK, "https://127.0.0.1:7422/", "--install", "--listen", "127.0.0.1", "--read-only")
+	unit, out := serveWebDAV(cli.OK, "https://127.0.0.1:7422/", "--install", "--listen", "127.0.0.1", "--read-only")
 	files, _ := filepath.Glob(filepath.Join(tools, "dfs", "webdav", "*", "password"))
 	if len(files) != 1 {
 		t.Fatal(files)
@@ -164,12 +167,12 @@ func TestWebDAVServiceInstallsRollsBackAndUninstalls(t *testing.T) {
 		t.Errorf("%v\n%s%s", err, unit, out)
 	}
 
-	if after, _ := run(cli.Failed, "in use", "--install", "--listen", "127.0.0.1:1"); after != unit {
+	if after, _ := serveWebDAV(cli.Failed, "in use", "--install", "--listen", "127.0.0.1:1"); after != unit {
 		t.Errorf("the earlier service is not back: %s", after)
 	}
 
 	requireNoErrors(t, os.Remove(dir))
-	if unit, _ := run(cli.OK, "no longer served", "--uninstall"); unit != "" {
+	if unit, _ := serveWebDAV(cli.OK, "no longer served", "--uninstall"); unit != "" {
 		t.Errorf("the service stays: %s", unit)
 	}
 }

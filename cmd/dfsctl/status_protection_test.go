@@ -9,7 +9,7 @@ import (
 
 func TestStatusNamesMissingProtection(t *testing.T) {
 	p := startFakePeer(t)
-	expect := func(missing bool) {
+	checkAdvice := func(missing bool) {
 		t.Helper()
 		code, out, _ := p.runCtl(t, "status", "--data", p.data)
 		for text, want := range map[string]bool{
@@ -25,14 +25,14 @@ func TestStatusNamesMissingProtection(t *testing.T) {
 	}
 
 	p.fake.Change(func(s *admin.Status) { s.Cluster.Copies = 1 })
-	expect(true)
+	checkAdvice(true)
 
 	p.fake.Change(func(s *admin.Status) {
 		s.Cluster.Copies = 2
 		s.Snapshots.Schedules = 1
 		s.Backups = []admin.BackupStatus{{Peer: "nas", State: admin.BackupFailed, Failures: 2}}
 	})
-	expect(false)
+	checkAdvice(false)
 }
 
 func TestSuggestedCommandsCanBePasted(t *testing.T) {

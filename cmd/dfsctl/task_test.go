@@ -22,12 +22,12 @@ const runFailed, runCancelled = 125, 130
 
 // withoutMachineNotes removes the notes of `dfsctl run` that depend on the machine: that it cannot run python3, and
 // that the task starts late, unless the run was quick.
-func withoutMachineNotes(errs string, began time.Time) string {
-	errs = noPythonNote.ReplaceAllString(errs, "")
-	if time.Since(began) < 1500*time.Millisecond {
-		return errs
+func withoutMachineNotes(stderr string, start time.Time) string {
+	stderr = noPythonNote.ReplaceAllString(stderr, "")
+	if time.Since(start) < 1500*time.Millisecond {
+		return stderr
 	}
-	return regexp.MustCompile(`^dfsctl: task \d+ waits:\n(  .*\n)*`).ReplaceAllString(errs, "")
+	return regexp.MustCompile(`^dfsctl: task \d+ waits:\n(  .*\n)*`).ReplaceAllString(stderr, "")
 }
 
 // noPythonNote matches the note that `dfsctl run` prints for scripts where the tests' user cannot have a sandbox.
@@ -46,51 +46,51 @@ func writeScript(t *testing.T, text string) string {
 // expectExitCode runs a command that ends with the exit code of a task.
 func (s sidecarFixture) expectExitCode(code int, args ...string) {
 	s.t.Helper()
-	if got, out, errs := s.runCtl(args...); got != code {
-		s.t.Errorf("%q: exit code %d, want %d: %s%s", args, got, code, out, errs)
+	if got, out, stderr := s.runCtl(args...); got != code {
+		s.t.Errorf("%q: exit code %d, want %d: %s%s", args, got, code, out, stderr)
 	}
 }
 
 func TestRunExecutesScriptsAndRejectsBadFlags(t *testing.T) {
 	s := newSidecar(t)
-	square := writeScript(t, "def main(x):\n    print('squares')\n    return x * x\n")
-	s.expectOutput(0, "squares\n25\n", "run", "--function", "main", "--args", "[5]", square)
-	s.expectOutput(0, "squares\n36\n", "run", "--function", "main", "--args", "[6]", "--confidential", square)
-	s.expectExitCode(1, "run", "--function", "main", "--args", "[]", square) // an argument is missing
-	s.expectOutput(runFailed, "", "run", "--args", "5", square)
+	squareScript := writeScript(t, "def main(x):\n    print('squares')\n    return x * x\n")
+	s.expectOutput(0, "squares\n25\n", "run", "--function", "main", "--args", "[5]", squareScript)
+	s.expectOutput(0, "squares\n36\n", "run", "--function", "main", "--args", "[6]", "--confidential", squareScript)
+	s.expectExitCode(1, "run", "--function", "main", "--args", "[]", squareScript) // an argument is missing
+	s.expectOutput(runFailed, "", "run", "--args", "5", squareScript)
 	s.expectOutput(runFailed, "", "run", "nowhere.py")
-	s.expectOutput(runFailed, "", "run", "--memory", "much", square)
-	s.expectOutput(runFailed, "", "run", "--claim", "gpu=1", square)
-	s.expectOutput(runFailed, "dfsctl: run: input nowhere: does not exist\n", "run", "--input", "nowhere", square)
-	s.expectOutput(runFailed, "", "run", "--input", square, square) // no drive is mounted
+	s.expectOutput(runFailed, "", "run", "--memory", "much", squareScript)
+	s.expectOutput(runFailed, "", "run", "--claim", "gpu=1", squareScript)
+	s.expectOutput(runFailed, "dfsctl: run: input nowhere: does not exist\n", "run", "--input", "nowhere", squareScript)
+	s.expectOutput(runFailed, "", "run", "--input", squareScript, squareScript) // no drive is mounted
 	s.expectOutput(cli.Usage, "", "run")
 
-	nothing := writeScript(t, "x = 1\n")
-	s.expectOutput(0, "", "run", "--array", "1-3%2", nothing)
-	s.expectOutput(runFailed, "", "run", "--array", "3-1", nothing)
+	emptyScript := writeScript(t, "x = 1\n")
+	s.expectOutput(0, "", "run", "--array", "1-3%2", emptyScript)
+	s.expectOutput(runFailed, "", "run", "--array", "3-1", emptyScript)
 
-	first := s.expectOutput(0, "", "run", "--detach", "--key", "k", nothing)
-	if again := s.expectOutput(0, "", "run", "--detach", "--key", "k", nothing); again != first {
-		t.Errorf("%q, then %q", first, again)
+	first := s.expectOutput(0, "", "run", "--detach", "--key", "k", emptyScript)
+	if second := s.expectOutput(0, "", "run", "--detach", "--key", "k", emptyScript); second != first {
+		t.Errorf("%q, then %q", first, second)
 	}
 }
 
 func TestRunExplainsArguments(t *testing.T) {
 	s := newSidecar(t)
 	program := writeScript(t, "def main(x=1):\n    return x\n")
-	long := `["` + strings.Repeat("x", 20_000) + `"]`
+	longArgs := `["` + strings.Repeat("x", 20_000) + `"]`
 	for want, args := range map[string][]string{
 		"warning: --args is ignored without --function": {"--args", "[5]", program},
 		"warning: --function is ignored":                {"--function", "main", writeScript(t, "#!/bin/sh\n")},
-		"have 20004 bytes, and may have at most 16384":  {"--function", "main", "--args", long, program},
+		"have 20004 bytes, and may have at most 16384":  {"--function", "main", "--args", longArgs, program},
 	} {
-		if _, _, errs := s.runCtl(append([]string{"run"}, args...)...); !strings.Contains(errs, want) {
-			t.Errorf("want %q in: %s", want, errs)
+		if _, _, stderr := s.runCtl(append([]string{"run"}, args...)...); !strings.Contains(stderr, want) {
+			t.Errorf("want %q in: %s", want, stderr)
 		}
 	}
-	if _, _, errs := s.runCtl("run", "--function", "main",
-		"--args", "[5]", program); strings.Contains(errs, "warning") {
-		t.Error(errs)
+	if _, _, stderr := s.runCtl("run", "--function", "main",
+		"--args", "[5]", program); strings.Contains(stderr, "warning") {
+		t.Error(stderr)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestRunExplainsArguments(t *testing.T) {
 func TestRunWithJSONPrintsOneDocument(t *testing.T) {
 	s := newSidecar(t)
 	program := writeScript(t, "def main(x):\n    print('{')\n    return 10 // x\n")
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		code int
 		want string
 		args []string
@@ -106,26 +106,28 @@ func TestRunWithJSONPrintsOneDocument(t *testing.T) {
 		{0, `done 0 5`, []string{"--function", "main", "--args", "[2]", program}},
 		{1, `failed 1 null`, []string{"--function", "main", "--args", "[0]", program}},
 	} {
-		began := time.Now()
-		code, out, errs := s.runCtl(append([]string{"run", "--json"}, x.args...)...)
-		errs = withoutMachineNotes(errs, began)
-		var d control.TaskInfo
-		if err := json.Unmarshal([]byte(out), &d); err != nil || d.Schema != 1 || d.ExitCode == nil || code != x.code {
-			t.Fatalf("%q: %d %v: %s", x.args, code, err, out)
+		start := time.Now()
+		code, out, stderr := s.runCtl(append([]string{"run", "--json"}, tc.args...)...)
+		stderr = withoutMachineNotes(stderr, start)
+		var info control.TaskInfo
+		if err := json.Unmarshal([]byte(out), &info); err != nil || info.Schema != 1 || info.ExitCode == nil ||
+			code != tc.code {
+			t.Fatalf("%q: %d %v: %s", tc.args, code, err, out)
 		}
-		result := string(d.Result)
+		result := string(info.Result)
 		if result == "" {
 			result = "null"
 		}
-		if got := fmt.Sprint(d.State, " ", *d.ExitCode, " ", result); got != x.want || !strings.HasPrefix(errs, "{\n") {
-			t.Errorf("%q: %s, want %s: %s", x.args, got, x.want, errs)
+		if got := fmt.Sprint(info.State, " ", *info.ExitCode, " ", result); got != tc.want ||
+			!strings.HasPrefix(stderr, "{\n") {
+			t.Errorf("%q: %s, want %s: %s", tc.args, got, tc.want, stderr)
 		}
 	}
 
 	code, out, _ := s.runCtl("run", "--json", "--array", "1-3", writeScript(t, "print('{')\n"))
-	var all control.Tasks
-	if err := json.Unmarshal([]byte(out), &all); err != nil || code != 0 || all.Schema != 1 || len(all.Tasks) != 3 ||
-		all.Tasks[2].State != "done" {
+	var tasks control.Tasks
+	if err := json.Unmarshal([]byte(out), &tasks); err != nil || code != 0 || tasks.Schema != 1 ||
+		len(tasks.Tasks) != 3 || tasks.Tasks[2].State != "done" {
 		t.Errorf("%d %v: %s", code, err, out)
 	}
 }
@@ -147,16 +149,17 @@ def looks(x):
     return time.time() * 0 + x
 `)
 
-	hits := func() uint64 {
+	cacheHits := func() uint64 {
 		t.Helper()
-		var d control.Results
-		if err := json.Unmarshal([]byte(s.expectOutput(0, "", "sched", "cache", "get", "--json")), &d); err != nil {
+		var results control.Results
+		if err := json.Unmarshal([]byte(s.expectOutput(0, "", "sched", "cache", "get", "--json")),
+			&results); err != nil {
 			t.Fatal(err)
 		}
-		return d.Hits
+		return results.Hits
 	}
 
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		function string
 		flags    []string
 		hits     uint64
@@ -166,13 +169,13 @@ def looks(x):
 		{"prints", nil, 0, "squares\n9\n"}, {"prints", []string{"--cached"}, 2, "squares\n9\n"},
 		{"looks", nil, 0, "3"}, {"looks", []string{"--cached"}, 2, "3"},
 	} {
-		before := hits()
+		before := cacheHits()
 		for range 3 {
-			s.expectOutput(0, x.out,
-				append(append([]string{"run", "--args", "[3]", "--function", x.function}, x.flags...), program)...)
+			s.expectOutput(0, tc.out,
+				append(append([]string{"run", "--args", "[3]", "--function", tc.function}, tc.flags...), program)...)
 		}
-		if n := hits() - before; n != x.hits {
-			t.Errorf("%s %v: %d results were used again, want %d", x.function, x.flags, n, x.hits)
+		if n := cacheHits() - before; n != tc.hits {
+			t.Errorf("%s %v: %d results were used again, want %d", tc.function, tc.flags, n, tc.hits)
 		}
 	}
 
@@ -181,9 +184,9 @@ def looks(x):
 	s.expectOutput(runFailed, "", "run", "--cached", "--array", "1-3", program)
 
 	s.expectOutput(0, "every task runs\n", "sched", "cache", "set", "--entries", "0")
-	before := hits()
+	before := cacheHits()
 	s.expectOutput(0, "9\n", "run", "--function", "alone", "--args", "[3]", program)
-	if hits() != before {
+	if cacheHits() != before {
 		t.Error("it did not run")
 	}
 }
@@ -193,8 +196,8 @@ func TestTaskAndSchedCommandsFollowTaskLifecycle(t *testing.T) {
 	s.expectOutput(cli.NotFound, "", "task", "info", "77777")
 	s.expectOutput(cli.Usage, "", "task", "info", "x")
 
-	forever := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
-	id := strings.TrimSpace(s.expectOutput(0, "", "run", "--detach", "--function", "main", forever))
+	endlessScript := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
+	id := strings.TrimSpace(s.expectOutput(0, "", "run", "--detach", "--function", "main", endlessScript))
 	var info control.TaskInfo
 	waitUntil(t, func() bool {
 		_, out, _ := s.runCtl("task", "info", id, "--json")
@@ -212,12 +215,12 @@ func TestTaskAndSchedCommandsFollowTaskLifecycle(t *testing.T) {
 	s.expectOutput(cli.TimedOut, "", "task", "wait", id, "--timeout", "10ms")
 	s.expectOutput(0, "0 wait, 1 run; priority\n", "sched", "queue")
 
-	waits := strings.TrimSpace(s.expectOutput(0, "", "run", "--detach", "--after", id, forever))
-	s.expectOutput(0, waits+" is pending\nit follows task "+id+", which is running\n", "task", "why", waits)
+	dependentID := strings.TrimSpace(s.expectOutput(0, "", "run", "--detach", "--after", id, endlessScript))
+	s.expectOutput(0, dependentID+" is pending\nit follows task "+id+", which is running\n", "task", "why", dependentID)
 	s.expectOutput(0, id+" is cancelled\n", "task", "cancel", id)
 	waitUntil(t, func() bool {
-		_, out, _ := s.runCtl("task", "info", waits)
-		return strings.HasPrefix(out, waits+" is cancelled")
+		_, out, _ := s.runCtl("task", "info", dependentID)
+		return strings.HasPrefix(out, dependentID+" is cancelled")
 	})
 
 	s.expectOutput(cli.Conflict, "", "task", "cancel", id)
@@ -259,11 +262,11 @@ func TestTaskAndSchedCommandsFollowTaskLifecycle(t *testing.T) {
 	s.expectOutput(cli.Usage, "", "sched", "discipline", "set", "fair")
 	s.expectOutput(0, "least mean waiting: ", "sched", "compare")
 
-	var compared simcmd.SchedulerComparison
-	_, out, errs := s.runCtl("sched", "compare", "--json", "--cpus", "3")
-	if err := json.Unmarshal([]byte(out), &compared); err != nil || compared.CPUs != 3 ||
-		len(compared.Disciplines[0].Processes) < 20 {
-		t.Errorf("%v: %s%s", err, out, errs)
+	var comparison simcmd.SchedulerComparison
+	_, out, stderr := s.runCtl("sched", "compare", "--json", "--cpus", "3")
+	if err := json.Unmarshal([]byte(out), &comparison); err != nil || comparison.CPUs != 3 ||
+		len(comparison.Disciplines[0].Processes) < 20 {
+		t.Errorf("%v: %s%s", err, out, stderr)
 	}
 	s.expectOutput(cli.Usage, "", "sched", "compare", "--cpus", "0")
 	s.expectOutput(0, "", "sched", "gantt", "--svg", filepath.Join(t.TempDir(), "gantt.svg"))
@@ -288,17 +291,17 @@ func TestProcCommandsCreateSignalAndWait(t *testing.T) {
 // Ctrl-C cancels the task.
 func TestInterruptCancelsRunningTask(t *testing.T) {
 	s := newSidecar(t)
-	forever := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
+	endlessScript := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
 	ctx, interrupt := context.WithCancel(t.Context())
 	go func() {
 		waitUntil(t, func() bool { _, out, _ := s.runCtl("task", "list"); return strings.Contains(out, " running ") })
 		interrupt()
 	}()
 
-	var d control.TaskInfo
-	code, out, errs := s.runCtlWithInput(ctx, "", "run", "--json", "--function", "main", forever)
-	if err := json.Unmarshal([]byte(out), &d); code != runCancelled || err != nil || d.State != "cancelled" {
-		t.Errorf("%d %v %s%s", code, err, out, errs)
+	var info control.TaskInfo
+	code, out, stderr := s.runCtlWithInput(ctx, "", "run", "--json", "--function", "main", endlessScript)
+	if err := json.Unmarshal([]byte(out), &info); code != runCancelled || err != nil || info.State != "cancelled" {
+		t.Errorf("%d %v %s%s", code, err, out, stderr)
 	}
 	s.expectOutput(0, "0 tasks wait or run\n", "task", "list")
 }
@@ -308,9 +311,9 @@ func TestInterruptBeforeSubmitLeavesNoTask(t *testing.T) {
 	s := newSidecar(t)
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
-	forever := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
-	if code, _, errs := s.runCtlWithInput(ctx, "", "run", "--function", "main", forever); code != runCancelled {
-		t.Errorf("%d %s", code, errs)
+	endlessScript := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
+	if code, _, stderr := s.runCtlWithInput(ctx, "", "run", "--function", "main", endlessScript); code != runCancelled {
+		t.Errorf("%d %s", code, stderr)
 	}
 	s.expectOutput(0, "0 tasks wait or run\n", "task", "list")
 }

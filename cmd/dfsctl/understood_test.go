@@ -18,7 +18,7 @@ func TestDeleteIsAliasOfRemove(t *testing.T) {
 	nouns := 0
 	for _, noun := range newRootCmd(&app{}).Commands() {
 		remove, _, _ := noun.Find([]string{"remove"})
-		if other, _, _ := noun.Find([]string{"delete"}); other != remove {
+		if alias, _, _ := noun.Find([]string{"delete"}); alias != remove {
 			t.Errorf("%s takes only one of the words", noun.Name())
 		} else if remove.Name() == "remove" {
 			nouns++
@@ -31,16 +31,16 @@ func TestDeleteIsAliasOfRemove(t *testing.T) {
 
 func TestLsIsAliasOfList(t *testing.T) {
 	lists := 0
-	for todo := newRootCmd(&app{}).Commands(); len(todo) > 0; todo = todo[1:] {
-		c := todo[0]
-		todo = append(todo, c.Commands()...)
-		if c.Name() != "list" {
+	for queue := newRootCmd(&app{}).Commands(); len(queue) > 0; queue = queue[1:] {
+		cmd := queue[0]
+		queue = append(queue, cmd.Commands()...)
+		if cmd.Name() != "list" {
 			continue
 		}
 
 		lists++
-		if found, _, _ := c.Parent().Find([]string{"ls"}); found != c {
-			t.Errorf("%s does not take ls", c.Parent().CommandPath())
+		if found, _, _ := cmd.Parent().Find([]string{"ls"}); found != cmd {
+			t.Errorf("%s does not take ls", cmd.Parent().CommandPath())
 		}
 	}
 	if lists < 20 {
@@ -63,17 +63,17 @@ func TestNoArgumentsShowTenCommands(t *testing.T) {
 }
 
 func TestRunAdvisesAShellOnlyForALineWithoutInputs(t *testing.T) {
-	all := fakePeerGroup{startFakePeer(t)}
+	group := fakePeerGroup{startFakePeer(t)}
 
-	all.expectOutput(t, "next: dfsctl run -- sh -c 'ls /tmp | wc -l'\n", "run", "ls /tmp | wc", "--", "-l")
-	all.expectOutput(t, "next: give the command without quotes", "run", "--each", "gzip {}", ":::", "a;b")
+	group.expectOutput(t, "next: dfsctl run -- sh -c 'ls /tmp | wc -l'\n", "run", "ls /tmp | wc", "--", "-l")
+	group.expectOutput(t, "next: give the command without quotes", "run", "--each", "gzip {}", ":::", "a;b")
 }
 
 func TestVotesAndRolesHaveTheirOwnColumns(t *testing.T) {
-	st := admin.Status{Peers: []admin.PeerStatus{{ID: "a", Voter: true}, {ID: "b", Role: "reader", State: "dead"}}}
-	st.Cluster.Leader = "a"
+	status := admin.Status{Peers: []admin.PeerStatus{{ID: "a", Voter: true}, {ID: "b", Role: "reader", State: "dead"}}}
+	status.Cluster.Leader = "a"
 	var out strings.Builder
-	printPeers(&out, st)
+	printPeers(&out, status)
 	want := regexp.MustCompile("\tVOTE\tROLE\t.*\n.*\tleader\tadmin\t.*\n.*\taway\tnon-voter\treader\t")
 	if !want.MatchString(out.String()) {
 		t.Error(&out)
@@ -117,21 +117,21 @@ func TestTrashKeepParsesAndEchoesRetention(t *testing.T) {
 
 	p := startFakePeer(t)
 	for _, args := range [][]string{{"30d"}, {p.mnt, ""}, {p.mnt, "none"}, {p.mnt, "no"}, {p.mnt, "1d,copies=1"}} {
-		code, _, errs := p.runCtl(t, append([]string{"trash", "keep"}, args...)...)
-		if code != cli.Usage || !strings.HasPrefix(errs, "dfsctl: trash") {
-			t.Errorf("%q: %d %s", args, code, errs)
+		code, _, stderr := p.runCtl(t, append([]string{"trash", "keep"}, args...)...)
+		if code != cli.Usage || !strings.HasPrefix(stderr, "dfsctl: trash") {
+			t.Errorf("%q: %d %s", args, code, stderr)
 		}
 	}
 }
 
 func TestSnapshotIsChosenByTimeOrName(t *testing.T) {
 	zone := time.FixedZone("", -8*3600)
-	at := func(day, hour int) time.Time { return time.Date(2026, 12, day, hour, 0, 0, 0, zone) }
+	timeAt := func(day, hour int) time.Time { return time.Date(2026, 12, day, hour, 0, 0, 0, zone) }
 	listed := admin.Snapshots{Path: "/a", Snapshots: []admin.Snapshot{
-		{ID: "@1", Dir: "/a", Time: at(20, 9).UTC(), Name: "2026-12-31"},
-		{ID: "@2", Dir: "/", Time: at(28, 23).UTC()},
-		{ID: "@3", Dir: "/a", Time: at(29, 0).UTC()},
-		{ID: "@4", Dir: "/a/part", Time: at(29, 1).UTC(), Name: "latest"},
+		{ID: "@1", Dir: "/a", Time: timeAt(20, 9).UTC(), Name: "2026-12-31"},
+		{ID: "@2", Dir: "/", Time: timeAt(28, 23).UTC()},
+		{ID: "@3", Dir: "/a", Time: timeAt(29, 0).UTC()},
+		{ID: "@4", Dir: "/a/part", Time: timeAt(29, 1).UTC(), Name: "latest"},
 	}}
 	all := append([]admin.Snapshot{{Dir: "/", Name: "2026-12-30"}, {Dir: "/ab", Name: "today"}}, listed.Snapshots...)
 
@@ -141,13 +141,13 @@ func TestSnapshotIsChosenByTimeOrName(t *testing.T) {
 
 		"2026-12-31": "2026-12-31", "2026-12-30": "2026-12-30", "2026-02-30": "2026-02-30", "monday": "monday",
 	} {
-		s := snapshotChoice{argument: typed}
+		choice := snapshotChoice{argument: typed}
 		err := error(nil)
-		if end, ok := parseEndTime(typed, at(29, 20)); ok {
-			s.matchedByTime, err = newestBefore(end, typed, listed, all)
+		if end, ok := parseEndTime(typed, timeAt(29, 20)); ok {
+			choice.matchedByTime, err = newestBefore(end, typed, listed, all)
 		}
-		if errors.Is(err, fault.NotExist) != (want == "") || (err == nil && s.name() != want) {
-			t.Errorf("%s: %s, %v; want %s", typed, s.name(), err, want)
+		if errors.Is(err, fault.NotExist) != (want == "") || (err == nil && choice.name() != want) {
+			t.Errorf("%s: %s, %v; want %s", typed, choice.name(), err, want)
 		}
 	}
 }
@@ -169,9 +169,9 @@ func TestNamesAreNeverPrintedRaw(t *testing.T) {
 		{"status"}, {"where", "/" + name}, {"stat", "/" + name}, {"peer", "info", name}, {"token", "revoke", name},
 		{"mem", "remove", name}, {"sim", "mem", "--exercise", "\x1b[2J"}, {"status", "--\x1b[2J"},
 	} {
-		_, out, errs := p.runCtl(t, append(args, "--data", p.data)...)
-		out += errs
-		if strings.Contains(out, "\x1b") || strings.Contains(errs, "\nb") || !strings.Contains(out, `\x1b`) {
+		_, out, stderr := p.runCtl(t, append(args, "--data", p.data)...)
+		out += stderr
+		if strings.Contains(out, "\x1b") || strings.Contains(stderr, "\nb") || !strings.Contains(out, `\x1b`) {
 			t.Errorf("%q: %q", args, out)
 		}
 	}
@@ -179,9 +179,9 @@ func TestNamesAreNeverPrintedRaw(t *testing.T) {
 
 func TestCountFlagAcceptsThousandsSeparator(t *testing.T) {
 	p := startFakePeer(t)
-	_, out, errs := p.runCtl(t, "token", "create", "--uses", "1,000", "--json", "--data", p.data)
+	_, out, stderr := p.runCtl(t, "token", "create", "--uses", "1,000", "--json", "--data", p.data)
 	if !strings.Contains(out, ":1000") {
-		t.Error(out, errs)
+		t.Error(out, stderr)
 	}
 }
 

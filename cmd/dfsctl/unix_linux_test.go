@@ -20,10 +20,10 @@ func (s sidecarFixture) bashCommand(script string) *exec.Cmd {
 		s.t.Fatal(err)
 	}
 
-	c := exec.Command("bash", "-c", `dfsctl() { "$0" "$@"; }; `+script, self)
-	c.Env = append(os.Environ(), asDfsctlEnv+"=1", "DFS_DATA="+s.data)
-	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	return c
+	cmd := exec.Command("bash", "-c", `dfsctl() { "$0" "$@"; }; `+script, self)
+	cmd.Env = append(os.Environ(), asDfsctlEnv+"=1", "DFS_DATA="+s.data)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	return cmd
 }
 
 func TestCtrlCStopsAScript(t *testing.T) {
@@ -38,10 +38,10 @@ func TestCtrlCStopsAScript(t *testing.T) {
 		"dfsctl sem wait s -- sh -c 'echo begun; exec sleep 1000'":    "",
 		"dfsctl kv watch --from 1":                                    "next line after 0\n",
 	} {
-		c := s.bashCommand(command + `; echo "next line after $?"`)
-		pipe, err := c.StdoutPipe()
+		cmd := s.bashCommand(command + `; echo "next line after $?"`)
+		pipe, err := cmd.StdoutPipe()
 		if err == nil {
-			err = c.Start()
+			err = cmd.Start()
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -49,9 +49,9 @@ func TestCtrlCStopsAScript(t *testing.T) {
 
 		out := bufio.NewReader(pipe)
 		out.ReadString('\n')
-		syscall.Kill(-c.Process.Pid, syscall.SIGINT)
+		syscall.Kill(-cmd.Process.Pid, syscall.SIGINT)
 		rest, _ := io.ReadAll(out)
-		c.Wait()
+		cmd.Wait()
 		if !strings.HasSuffix(string(rest), wantRest) || (wantRest == "" && len(rest) > 0) {
 			t.Errorf("%s: after Ctrl-C came %q, want %q", command, rest, wantRest)
 		}
@@ -74,18 +74,18 @@ func TestMergedStdoutAndStderrKeepLineOrder(t *testing.T) {
 	s.skipWithoutSandbox()
 	const job = ` -- sh -c 'for i in $(seq 200); do echo out $i; echo err $i >&2; done'`
 	const batch = `echo '{"command": ["sh", "-c", "for i in $(seq 200); do echo out $i; echo err $i >&2; done"]}'`
-	var both, outOnly string
+	var interleaved, outOnly string
 	for i := 1; i <= 200; i++ {
-		both += fmt.Sprintf("out %d\nerr %[1]d\n", i)
+		interleaved += fmt.Sprintf("out %d\nerr %[1]d\n", i)
 		outOnly += fmt.Sprintf("out %d\n", i)
 	}
 
 	const lastTask = `dfsctl task logs -f $(grep -Eom1 '"id": ?"[0-9]+"|^[0-9]+$' <<<"$said" | tr -dc 0-9)`
 	for script, want := range map[string]string{
-		"dfsctl run" + job + " 2>&1 | grep -E '^(out|err) '":              both,
-		"dfsctl run --each" + job + " ::: a 2>&1 | grep -E '^(out|err) '": both,
+		"dfsctl run" + job + " 2>&1 | grep -E '^(out|err) '":              interleaved,
+		"dfsctl run --each" + job + " ::: a 2>&1 | grep -E '^(out|err) '": interleaved,
 		"dfsctl run" + job: outOnly,
-		batch + " | dfsctl task batch --wait - 2>&1 | grep -E '^(out|err) '": both,
+		batch + " | dfsctl task batch --wait - 2>&1 | grep -E '^(out|err) '": interleaved,
 		"said=$(dfsctl run --detach" + job + " 2>&1); " + lastTask:           outOnly,
 		"said=$(dfsctl run --json" + job + " 2>&1); " + lastTask:             outOnly,
 	} {

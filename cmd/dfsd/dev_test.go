@@ -41,12 +41,12 @@ func TestDevStartsStopsAndRestartsCluster(t *testing.T) {
 	programs := installPrograms(t)
 	dir := filepath.Join(t.TempDir(), "run")
 	devArgs := []string{"dev", "--peers", "3", "--dir", dir, "--no-mount"}
-	data := func(i int) string { return filepath.Join(dir, itoa(i), "data") }
-	holder := func(i int, lock string) int { return pidlock.Holder(filepath.Join(data(i), lock)) }
+	dataDir := func(i int) string { return filepath.Join(dir, itoa(i), "data") }
+	lockHolder := func(i int, lock string) int { return pidlock.Holder(filepath.Join(dataDir(i), lock)) }
 
-	r := startDfsd(t, programs, "", devArgs...)
-	eventually(t, "the last line", func() bool { return strings.Contains(r.stdout(), "Ctrl-C") })
-	if out := r.stdout(); !strings.HasPrefix(out, "cluster amber-otter: ") ||
+	dev := startDfsd(t, programs, "", devArgs...)
+	eventually(t, "the last line", func() bool { return strings.Contains(dev.stdout(), "Ctrl-C") })
+	if out := dev.stdout(); !strings.HasPrefix(out, "cluster amber-otter: ") ||
 		strings.Count(out, "status page http://127.0.0.1:") != 3 {
 		t.Errorf("it printed %q", out)
 	}
@@ -57,20 +57,20 @@ func TestDevStartsStopsAndRestartsCluster(t *testing.T) {
 	}
 
 	// A killed peer stays away until it is started again. It is stopped together with the others.
-	killProcess(t, holder(2, peerconf.UpLock))
-	eventually(t, "the word on peer 2", func() bool { return strings.Contains(r.stdout(), "peer 2 has ended") })
-	eventually(t, "the end of its daemon", func() bool { return holder(2, peerdir.ServeLock) == 0 })
-	restarted := startDfsd(t, programs, "", "up", "--data", data(2))
+	killProcess(t, lockHolder(2, peerconf.UpLock))
+	eventually(t, "the word on peer 2", func() bool { return strings.Contains(dev.stdout(), "peer 2 has ended") })
+	eventually(t, "the end of its daemon", func() bool { return lockHolder(2, peerdir.ServeLock) == 0 })
+	restarted := startDfsd(t, programs, "", "up", "--data", dataDir(2))
 	eventually(t, "its second start", func() bool { return strings.HasPrefix(restarted.stdout(), "started peer-2") })
 
 	var pids []int
 	for i := 1; i <= 3; i++ {
-		pids = append(pids, holder(i, peerconf.UpLock), holder(i, peerdir.ServeLock))
+		pids = append(pids, lockHolder(i, peerconf.UpLock), lockHolder(i, peerdir.ServeLock))
 	}
 
-	r.cmd.Process.Signal(syscall.SIGINT)
-	if code := r.waitForExit(t); code != 0 {
-		t.Errorf("exit code %d: %s", code, &r.stderr)
+	dev.cmd.Process.Signal(syscall.SIGINT)
+	if code := dev.waitForExit(t); code != 0 {
+		t.Errorf("exit code %d: %s", code, &dev.stderr)
 	}
 	if code := restarted.waitForExit(t); code != 0 {
 		t.Errorf("the peer that was started apart: exit code %d", code)
@@ -82,19 +82,19 @@ func TestDevStartsStopsAndRestartsCluster(t *testing.T) {
 	}
 
 	// The others start without a locked peer.
-	if l := startDfsd(t, programs, "words\n", "lock", "--data", data(1)); l.waitForExit(t) != 0 {
-		t.Fatal(&l.stderr)
+	if lock := startDfsd(t, programs, "words\n", "lock", "--data", dataDir(1)); lock.waitForExit(t) != 0 {
+		t.Fatal(&lock.stderr)
 	}
-	r = startDfsd(t, programs, "", devArgs...)
-	eventually(t, "the same cluster again", func() bool { return strings.Contains(r.stdout(), "Ctrl-C") })
-	if out := r.stdout(); !strings.Contains(out, "peer 1 is locked") || strings.Count(out, "status page http") != 2 ||
-		holder(1, peerconf.UpLock) != 0 || holder(3, peerconf.UpLock) == 0 {
+	dev = startDfsd(t, programs, "", devArgs...)
+	eventually(t, "the same cluster again", func() bool { return strings.Contains(dev.stdout(), "Ctrl-C") })
+	if out := dev.stdout(); !strings.Contains(out, "peer 1 is locked") || strings.Count(out, "status page http") != 2 ||
+		lockHolder(1, peerconf.UpLock) != 0 || lockHolder(3, peerconf.UpLock) == 0 {
 		t.Errorf("with a locked peer it printed %q", out)
 	}
 
-	r.cmd.Process.Signal(syscall.SIGTERM)
-	if code := r.waitForExit(t); code != 0 {
-		t.Errorf("exit code %d: %s", code, &r.stderr)
+	dev.cmd.Process.Signal(syscall.SIGTERM)
+	if code := dev.waitForExit(t); code != 0 {
+		t.Errorf("exit code %d: %s", code, &dev.stderr)
 	}
 }
 
@@ -105,9 +105,9 @@ func TestDevReportsWhyAPeerDoesNotStart(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r := startDfsd(t, programs, "", "dev", "--dir", dir, "--no-mount")
-	if code := r.waitForExit(t); code != cli.Failed || !strings.Contains(r.stderr.String(), "no control plane") {
-		t.Errorf("exit code %d: %s", code, &r.stderr)
+	dev := startDfsd(t, programs, "", "dev", "--dir", dir, "--no-mount")
+	if code := dev.waitForExit(t); code != cli.Failed || !strings.Contains(dev.stderr.String(), "no control plane") {
+		t.Errorf("exit code %d: %s", code, &dev.stderr)
 	}
 }
 
@@ -117,9 +117,9 @@ func TestDevNamesTheRemedyForAnUnusableDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r := startDfsd(t, installPrograms(t), "", "dev", "--dir", filepath.Join(file, "run"))
-	if code := r.waitForExit(t); code == 0 || !strings.Contains(r.stderr.String(), "make run RUN=DIR") {
-		t.Errorf("exit code %d: %s", code, &r.stderr)
+	dev := startDfsd(t, installPrograms(t), "", "dev", "--dir", filepath.Join(file, "run"))
+	if code := dev.waitForExit(t); code == 0 || !strings.Contains(dev.stderr.String(), "make run RUN=DIR") {
+		t.Errorf("exit code %d: %s", code, &dev.stderr)
 	}
 }
 
@@ -133,9 +133,9 @@ func TestDevAbandonsHungStep(t *testing.T) {
 		t.Errorf("after the limit: %v", err)
 	}
 
-	interrupted, interrupt := context.WithCancel(t.Context())
+	interruptedCtx, interrupt := context.WithCancel(t.Context())
 	interrupt()
-	if err := runStep(interrupted, "a step", time.Hour, hang); !errors.Is(err, fault.Canceled) {
+	if err := runStep(interruptedCtx, "a step", time.Hour, hang); !errors.Is(err, fault.Canceled) {
 		t.Errorf("after Ctrl-C: %v", err)
 	}
 }
@@ -143,16 +143,16 @@ func TestDevAbandonsHungStep(t *testing.T) {
 func TestLeaveStopsPeerAndSaysHowToRejoin(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := startDfsd(t, dir, "", peerArgs("up", data)...)
-	eventually(t, "the first line", func() bool { return r.stdout() != "" })
+	up := startDfsd(t, dir, "", peerArgs("up", data)...)
+	eventually(t, "the first line", func() bool { return up.stdout() != "" })
 
-	l := startDfsd(t, dir, "", "leave", "--data", data)
-	again := "rm -r " + data + ", then dfsd join TOKEN --data " + data + "\n"
-	if code := l.waitForExit(t); code != 0 || !strings.Contains(l.stdout(), "has left amber-otter") ||
-		!strings.HasSuffix(l.stdout(), again) {
-		t.Errorf("exit code %d: %s %s", code, l.stdout(), &l.stderr)
+	leave := startDfsd(t, dir, "", "leave", "--data", data)
+	rejoinHint := "rm -r " + data + ", then dfsd join TOKEN --data " + data + "\n"
+	if code := leave.waitForExit(t); code != 0 || !strings.Contains(leave.stdout(), "has left amber-otter") ||
+		!strings.HasSuffix(leave.stdout(), rejoinHint) {
+		t.Errorf("exit code %d: %s %s", code, leave.stdout(), &leave.stderr)
 	}
-	if code := r.waitForExit(t); code != 0 {
+	if code := up.waitForExit(t); code != 0 {
 		t.Errorf("exit code of up %d", code)
 	}
 
@@ -160,27 +160,27 @@ func TestLeaveStopsPeerAndSaysHowToRejoin(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(data, "left"), []byte("amber-otter\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	j := startDfsd(t, dir, "", peerArgs("join", data, "dfs1good")...)
-	if code := j.waitForExit(t); code != cli.Conflict ||
-		!strings.Contains(j.stderr.String(), "has left cluster amber-otter") ||
-		!strings.HasSuffix(j.stderr.String(), "next: "+again) {
-		t.Errorf("join: exit code %d: %s", code, &j.stderr)
+	join := startDfsd(t, dir, "", peerArgs("join", data, "dfs1good")...)
+	if code := join.waitForExit(t); code != cli.Conflict ||
+		!strings.Contains(join.stderr.String(), "has left cluster amber-otter") ||
+		!strings.HasSuffix(join.stderr.String(), "next: "+rejoinHint) {
+		t.Errorf("join: exit code %d: %s", code, &join.stderr)
 	}
 }
 
 // The machine through which others reach each other leaves only with --yes.
 func TestLeaveIsRefusedForSoleRelay(t *testing.T) {
 	data := t.TempDir()
-	f := admintest.New(data, "")
+	fake := admintest.New(data, "")
 	server, err := admin.NewServer(admin.Options{Data: data, HTTP: "off", Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- server.Run(ctx, f) }()
-	defer func() { cancel(); <-ended }()
+	runErr := make(chan error, 1)
+	go func() { runErr <- server.Run(ctx, fake) }()
+	defer func() { cancel(); <-runErr }()
 	client := admin.NewClient(data)
 
 	for _, c := range []struct {
@@ -190,7 +190,7 @@ func TestLeaveIsRefusedForSoleRelay(t *testing.T) {
 		{nil, false}, {[]string{"direct", "direct"}, false}, {[]string{"direct", "inbound"}, false},
 		{[]string{"inbound", "inbound"}, true}, {[]string{"inbound", "direct", "inbound"}, true},
 	} {
-		f.Change(func(s *admin.Status) {
+		fake.Change(func(s *admin.Status) {
 			s.Peers = s.Peers[:1]
 			for i, link := range c.links {
 				id := strings.Repeat(itoa(i+1), 32)
@@ -203,59 +203,59 @@ func TestLeaveIsRefusedForSoleRelay(t *testing.T) {
 			}
 		})
 
-		st, err := client.Status(t.Context())
+		status, err := client.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := checkCanLeave(t.Context(), client, st); errors.Is(err, fault.Refused) != c.refused {
+		if err := checkCanLeave(t.Context(), client, status); errors.Is(err, fault.Refused) != c.refused {
 			t.Errorf("%v: %v", c.links, err)
 		}
 	}
 
 	leave := rootCommand()
 	leave.SetArgs([]string{"leave", "--data", data})
-	var errs strings.Builder
-	if code := cli.Main(t.Context(), leave, &errs); code != cli.Refused || f.Left() ||
-		!strings.Contains(errs.String(), "host-1, host-3 reach each other through this machine") {
-		t.Errorf("exit code %d, left: %v: %s", code, f.Left(), &errs)
+	var stderr strings.Builder
+	if code := cli.Main(t.Context(), leave, &stderr); code != cli.Refused || fake.Left() ||
+		!strings.Contains(stderr.String(), "host-1, host-3 reach each other through this machine") {
+		t.Errorf("exit code %d, left: %v: %s", code, fake.Left(), &stderr)
 	}
 }
 
 func TestDoctorReportsProblemsWithFixes(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := startDfsd(t, dir, "", peerArgs("doctor", data)...)
-	if code := r.waitForExit(t); code != 0 || !strings.HasPrefix(r.stdout(), "no problem found\n") {
-		t.Errorf("exit code %d: %s", code, r.stdout())
+	doctor := startDfsd(t, dir, "", peerArgs("doctor", data)...)
+	if code := doctor.waitForExit(t); code != 0 || !strings.HasPrefix(doctor.stdout(), "no problem found\n") {
+		t.Errorf("exit code %d: %s", code, doctor.stdout())
 	}
 
 	up := startDfsd(t, dir, "", peerArgs("up", data)...)
 	eventually(t, "the first line", func() bool { return up.stdout() != "" })
-	if r := startDfsd(t, dir, "", peerArgs("doctor", data, "--json")...); r.waitForExit(t) != 0 ||
-		!strings.Contains(r.stdout(), `"problems":0`) {
-		t.Errorf("with a peer: %s", r.stdout())
+	if doctor := startDfsd(t, dir, "", peerArgs("doctor", data, "--json")...); doctor.waitForExit(t) != 0 ||
+		!strings.Contains(doctor.stdout(), `"problems":0`) {
+		t.Errorf("with a peer: %s", doctor.stdout())
 	}
 
-	st, err := admin.NewClient(data).Status(context.Background())
+	status, err := admin.NewClient(data).Status(context.Background())
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := t.TempDir()
-	if err := os.Chmod(other, 0o755); err != nil {
+	otherData := t.TempDir()
+	if err := os.Chmod(otherData, 0o755); err != nil {
 		t.Fatal(err)
 	}
 
-	r = startDfsd(t, dir, "", peerArgs("doctor", other, "--http", st.Self.HTTP)...)
-	if code := r.waitForExit(t); code != cli.Degraded || !strings.HasPrefix(r.stdout(), "2 problems\n") ||
-		strings.Count(r.stdout(), "fix: ") != 2 {
-		t.Errorf("exit code %d: %s", code, r.stdout())
+	doctor = startDfsd(t, dir, "", peerArgs("doctor", otherData, "--http", status.Self.HTTP)...)
+	if code := doctor.waitForExit(t); code != cli.Degraded || !strings.HasPrefix(doctor.stdout(), "2 problems\n") ||
+		strings.Count(doctor.stdout(), "fix: ") != 2 {
+		t.Errorf("exit code %d: %s", code, doctor.stdout())
 	}
 }
 
 func TestVersionPrintsJSON(t *testing.T) {
-	r := startDfsd(t, installPrograms(t), "", "version", "--json")
-	if code := r.waitForExit(t); code != 0 || !strings.Contains(r.stdout(), `"os":"`) {
-		t.Errorf("exit code %d: %s", code, r.stdout())
+	proc := startDfsd(t, installPrograms(t), "", "version", "--json")
+	if code := proc.waitForExit(t); code != 0 || !strings.Contains(proc.stdout(), `"os":"`) {
+		t.Errorf("exit code %d: %s", code, proc.stdout())
 	}
 }
 
@@ -268,22 +268,22 @@ func TestDevPrintsCommandsThatWork(t *testing.T) {
 		}
 	}
 
-	d := devCluster{executable: filepath.Join(dir, "dfsd"), displayDir: "my run"}
+	dev := devCluster{executable: filepath.Join(dir, "dfsd"), displayDir: "my run"}
 	t.Setenv("PATH", "/nowhere")
-	if got := d.commandName("dfsctl"); got != filepath.Join(dir, "dfsctl") {
+	if got := dev.commandName("dfsctl"); got != filepath.Join(dir, "dfsctl") {
 		t.Errorf("elsewhere: %s", got)
 	}
 
 	t.Chdir(filepath.Dir(dir))
-	if got := d.commandName("dfsctl"); got != "./"+filepath.Base(dir)+"/dfsctl" {
+	if got := dev.commandName("dfsctl"); got != "./"+filepath.Base(dir)+"/dfsctl" {
 		t.Errorf("below the current directory: %s", got)
 	}
 
 	t.Setenv("PATH", dir)
-	if got := d.commandName("dfsctl"); got != "dfsctl" {
+	if got := dev.commandName("dfsctl"); got != "dfsctl" {
 		t.Errorf("where the shell finds it: %s", got)
 	}
-	if got := d.displayDataDir(1); got != "'my run/1/data'" {
+	if got := dev.displayDataDir(1); got != "'my run/1/data'" {
 		t.Errorf("a directory with a space: %s", got)
 	}
 }

@@ -51,19 +51,19 @@ func TestMissingKernelFeatures(t *testing.T) {
 }
 
 func TestRequiredFileLimitGrowsWithCapacity(t *testing.T) {
-	data, further := t.TempDir(), t.TempDir()
-	for _, x := range []struct {
-		cfg         peerconf.Config
-		few, enough uint64
+	data, extraDisk := t.TempDir(), t.TempDir()
+	for _, tc := range []struct {
+		cfg            peerconf.Config
+		tooFew, enough uint64
 	}{
 		{peerconf.Config{Capacity: 10e12, NoStore: true}, 1000, 1024},
 		{peerconf.Config{Capacity: 500e9}, 1024, 4096},
 		{peerconf.Config{Capacity: 10e12}, 9300, 11000},
-		{peerconf.Config{Capacity: 10e12, Disks: further + ":8000000000000"}, 17000, 18000},
+		{peerconf.Config{Capacity: 10e12, Disks: extraDisk + ":8000000000000"}, 17000, 18000},
 	} {
-		x.cfg.Data = data
-		if evaluateFileLimit(x.cfg, x.few).OK || !evaluateFileLimit(x.cfg, x.enough).OK {
-			t.Errorf("%+v; want between %d and %d", evaluateFileLimit(x.cfg, x.few), x.few, x.enough)
+		tc.cfg.Data = data
+		if evaluateFileLimit(tc.cfg, tc.tooFew).OK || !evaluateFileLimit(tc.cfg, tc.enough).OK {
+			t.Errorf("%+v; want between %d and %d", evaluateFileLimit(tc.cfg, tc.tooFew), tc.tooFew, tc.enough)
 		}
 	}
 }

@@ -16,7 +16,7 @@ func TestDoctorFindsAShareWithoutItsModule(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)
 
-	write := func(name, text string) {
+	writeFile := func(name, text string) {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
@@ -26,21 +26,21 @@ func TestDoctorFindsAShareWithoutItsModule(t *testing.T) {
 		}
 	}
 
-	expect := func(ok bool, text string) {
+	expectFinding := func(ok bool, text string) {
 		t.Helper()
-		found := checkSamba()
-		if len(found) != 1 || found[0].OK != ok || !strings.Contains(found[0].Note+found[0].Fix, text) {
-			t.Errorf("%+v, want %v and %q", found, ok, text)
+		results := checkSamba()
+		if len(results) != 1 || results[0].OK != ok || !strings.Contains(results[0].Note+results[0].Fix, text) {
+			t.Errorf("%+v, want %v and %q", results, ok, text)
 		}
 	}
 
-	write("smbd", "#!/bin/sh\necho '   MODULESDIR: "+dir+"'")
-	write("testparm", "#!/bin/sh\nexec "+testparm+` "$@" `+dir+"/smb.conf")
-	write("smb.conf", "[dfs]\npath = /\n; vfs objects = glusterfs_fuse")
-	expect(true, "samba-vfs-modules-extra")
+	writeFile("smbd", "#!/bin/sh\necho '   MODULESDIR: "+dir+"'")
+	writeFile("testparm", "#!/bin/sh\nexec "+testparm+` "$@" `+dir+"/smb.conf")
+	writeFile("smb.conf", "[dfs]\npath = /\n; vfs objects = glusterfs_fuse")
+	expectFinding(true, "samba-vfs-modules-extra")
 
-	write("smb.conf", "[dfs]\npath = /\nVFS Object=fruit glusterfs_fuse")
-	expect(false, "samba-vfs-modules-extra")
-	write("vfs/glusterfs_fuse.so", "")
-	expect(true, "is installed")
+	writeFile("smb.conf", "[dfs]\npath = /\nVFS Object=fruit glusterfs_fuse")
+	expectFinding(false, "samba-vfs-modules-extra")
+	writeFile("vfs/glusterfs_fuse.so", "")
+	expectFinding(true, "is installed")
 }

@@ -18,9 +18,9 @@ func TestDoctorNamesPathsThatTimeshiftRollsBack(t *testing.T) {
 		{Point: "/srv/dfs", Root: "/@dfs", Type: "btrfs"},
 	}
 	service := peerconf.Config{Data: "/var/lib/dfs", Mount: "/dfs"}
-	own := peerconf.Config{Data: "/home/ann/.local/share/dfs", Mount: "/home/ann/dfs"}
+	userPeer := peerconf.Config{Data: "/home/ann/.local/share/dfs", Mount: "/home/ann/dfs"}
 
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		settings string
 		cfg      peerconf.Config
 		want     string
@@ -28,17 +28,17 @@ func TestDoctorNamesPathsThatTimeshiftRollsBack(t *testing.T) {
 		{`"btrfs_mode": "false", "exclude": ["/var/lib/df"]`, service, "/var/lib/dfs and /dfs"},
 		{`"exclude": ["/var/lib/dfs/***"]`, service, "/dfs"},
 		{`"exclude": ["/var/lib/dfs/***", "/dfs/"]`, service, ""},
-		{``, own, ""},
-		{`"exclude": ["+ /home/ann/.**"]`, own, own.Data},
+		{``, userPeer, ""},
+		{`"exclude": ["+ /home/ann/.**"]`, userPeer, userPeer.Data},
 		{`"btrfs_mode": "true", "exclude": ["/var/lib/dfs/***"]`, service, service.Data},
 		{`"btrfs_mode": "true"`, peerconf.Config{Data: "/srv/dfs"}, ""},
-		{`"btrfs_mode": "true"`, own, ""},
-		{`"btrfs_mode": "true", "include_btrfs_home_for_backup": "true"`, own, own.Data},
+		{`"btrfs_mode": "true"`, userPeer, ""},
+		{`"btrfs_mode": "true", "include_btrfs_home_for_backup": "true"`, userPeer, userPeer.Data},
 	} {
-		root := fstest.MapFS{"etc/timeshift/timeshift.json": {Data: []byte("{" + x.settings + "}")}}
-		found := checkTimeshift(root, mounts, x.cfg)
-		if _, got, _ := strings.Cut(found[0].Problem, "roll back "); got != x.want {
-			t.Errorf("%s: %+v, want %q", x.settings, found, x.want)
+		root := fstest.MapFS{"etc/timeshift/timeshift.json": {Data: []byte("{" + tc.settings + "}")}}
+		results := checkTimeshift(root, mounts, tc.cfg)
+		if _, got, _ := strings.Cut(results[0].Problem, "roll back "); got != tc.want {
+			t.Errorf("%s: %+v, want %q", tc.settings, results, tc.want)
 		}
 	}
 }
@@ -46,9 +46,9 @@ func TestDoctorNamesPathsThatTimeshiftRollsBack(t *testing.T) {
 func TestSpareNeedsTheScriptForNetworkManager(t *testing.T) {
 	root := fstest.MapFS{"run/NetworkManager": {}}
 	spare := peerconf.Config{Vote: cluster.VoteSpare}
-	without := checkNetworkManager(root, spare)[0]
+	withoutScript := checkNetworkManager(root, spare)[0]
 	root["usr/lib/"+suspend.NetworkScriptPath] = &fstest.MapFile{}
-	if with := checkNetworkManager(root, spare)[0]; without.OK || !with.OK {
-		t.Errorf("%+v, and with the script %+v", without, with)
+	if withScript := checkNetworkManager(root, spare)[0]; withoutScript.OK || !withScript.OK {
+		t.Errorf("%+v, and with the script %+v", withoutScript, withScript)
 	}
 }

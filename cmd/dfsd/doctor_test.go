@@ -19,19 +19,19 @@ func TestDoctorNamesAWrongClock(t *testing.T) {
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- server.Run(ctx, peer) }()
+	runErr := make(chan error, 1)
+	go func() { runErr <- server.Run(ctx, peer) }()
 	defer func() {
 		cancel()
-		<-ended
+		<-runErr
 	}()
 
 	for _, problem := range []string{"", "the clock of desk is 2h0m0s behind that of server"} {
 		peer.Change(func(s *admin.Status) { s.Cluster.ClockProblem = problem })
-		found := examineRunningPeer(t.Context(), data)
-		i := slices.IndexFunc(found, func(f doctorCheckResult) bool { return f.Name == "time" })
-		if i < 0 || found[i].OK != (problem == "") || found[i].Problem != problem {
-			t.Errorf("%q: %+v", problem, found)
+		results := examineRunningPeer(t.Context(), data)
+		i := slices.IndexFunc(results, func(f doctorCheckResult) bool { return f.Name == "time" })
+		if i < 0 || results[i].OK != (problem == "") || results[i].Problem != problem {
+			t.Errorf("%q: %+v", problem, results)
 		}
 	}
 }

@@ -45,30 +45,30 @@ func openTerminal(t *testing.T) (master, slave *os.File) {
 func TestClosingTerminalStopsPeer(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	person, program := openTerminal(t)
+	master, slave := openTerminal(t)
 
 	up := exec.Command(filepath.Join(dir, "dfsd"), peerArgs("up", data)...)
-	up.Stdin = program
-	up.Stdout = program
-	up.Stderr = program
+	up.Stdin = slave
+	up.Stdout = slave
+	up.Stderr = slave
 	up.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := up.Start(); err != nil {
 		t.Fatal(err)
 	}
 	defer up.Process.Kill()
-	program.Close()
+	slave.Close()
 
-	shown := ""
-	line := make([]byte, 4096)
-	for !strings.Contains(shown, "join from another machine") {
-		n, err := person.Read(line)
+	output := ""
+	buf := make([]byte, 4096)
+	for !strings.Contains(output, "join from another machine") {
+		n, err := master.Read(buf)
 		if err != nil {
-			t.Fatalf("%v after %q", err, shown)
+			t.Fatalf("%v after %q", err, output)
 		}
-		shown += string(line[:n])
+		output += string(buf[:n])
 	}
 
-	person.Close() // the kernel sends SIGHUP to the terminal's session
+	master.Close() // the kernel sends SIGHUP to the terminal's session
 	if err := up.Wait(); err != nil {
 		t.Errorf("dfsd up: %v", err)
 	}
@@ -153,35 +153,35 @@ type terminalSession struct {
 	t        *testing.T
 	cmd      *exec.Cmd
 	keyboard *os.File
-	shown    string
+	output   string
 }
 
 func startOnTerminal(t *testing.T, dir string, args ...string) *terminalSession {
 	t.Helper()
-	person, program := openTerminal(t)
+	master, slave := openTerminal(t)
 
-	c := &terminalSession{t: t, cmd: exec.Command(filepath.Join(dir, "dfsd"), args...), keyboard: person}
-	c.cmd.Stdin = program
-	c.cmd.Stdout = program
-	c.cmd.Stderr = program
-	c.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	if err := c.cmd.Start(); err != nil {
+	session := &terminalSession{t: t, cmd: exec.Command(filepath.Join(dir, "dfsd"), args...), keyboard: master}
+	session.cmd.Stdin = slave
+	session.cmd.Stdout = slave
+	session.cmd.Stderr = slave
+	session.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	if err := session.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { c.cmd.Process.Kill() })
-	program.Close()
-	return c
+	t.Cleanup(func() { session.cmd.Process.Kill() })
+	slave.Close()
+	return session
 }
 
 // readUntil reads until the terminal shows a text.
-func (c *terminalSession) readUntil(text string) {
-	c.t.Helper()
-	for line := make([]byte, 4096); !strings.Contains(c.shown, text); {
-		n, err := c.keyboard.Read(line)
+func (s *terminalSession) readUntil(text string) {
+	s.t.Helper()
+	for buf := make([]byte, 4096); !strings.Contains(s.output, text); {
+		n, err := s.keyboard.Read(buf)
 		if err != nil {
-			c.t.Fatalf("%v after %q, want %q", err, c.shown, text)
+			s.t.Fatalf("%v after %q, want %q", err, s.output, text)
 		}
-		c.shown += string(line[:n])
+		s.output += string(buf[:n])
 	}
 }
 
@@ -195,8 +195,8 @@ func TestPassphraseIsNotEchoed(t *testing.T) {
 	up.readUntil("once more: ")
 	fmt.Fprintln(up.keyboard, "cow")
 	up.readUntil("differ")
-	if strings.Contains(up.shown, "horse") || strings.Contains(up.shown, "cow") {
-		t.Errorf("the terminal shows %q", up.shown)
+	if strings.Contains(up.output, "horse") || strings.Contains(up.output, "cow") {
+		t.Errorf("the terminal shows %q", up.output)
 	}
 	if err := up.cmd.Wait(); err == nil {
 		t.Error("two different passphrases were accepted")
@@ -212,23 +212,23 @@ func TestPassphraseIsNotEchoed(t *testing.T) {
 	lock.readUntil("present passphrase: ")
 	fmt.Fprintln(lock.keyboard, "first")
 
-	asked := make(chan struct{})
+	prompted := make(chan struct{})
 	go func() {
-		defer close(asked)
+		defer close(prompted)
 		lock.readUntil("new passphrase: ")
 	}()
 	typing := time.NewTicker(time.Millisecond)
 	defer typing.Stop()
 	for done := false; !done; {
 		select {
-		case <-asked:
+		case <-prompted:
 			done = true
 		case <-typing.C:
 			fmt.Fprint(lock.keyboard, "Z")
 		}
 	}
 
-	if strings.Contains(lock.shown, "Z") {
-		t.Errorf("the terminal shows %q", lock.shown)
+	if strings.Contains(lock.output, "Z") {
+		t.Errorf("the terminal shows %q", lock.output)
 	}
 }

@@ -21,27 +21,27 @@ import (
 func TestLockSetsChangesAndRemovesPassphrase(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	key := filepath.Join(t.TempDir(), "key")
+	keyFile := filepath.Join(t.TempDir(), "key")
 
-	run := func(stdin string, want int, say string, args ...string) {
+	expectRun := func(stdin string, want int, wantText string, args ...string) {
 		t.Helper()
-		r := startDfsd(t, dir, stdin, args...)
-		code := r.waitForExit(t)
-		said := r.stdout() + r.stderr.String()
-		if code != want || !strings.Contains(said, say) || (want != 0 && !strings.Contains(said, "next: ")) {
-			t.Errorf("dfsd %s: exit code %d, want %d and %q: %s", strings.Join(args, " "), code, want, say, said)
+		proc := startDfsd(t, dir, stdin, args...)
+		code := proc.waitForExit(t)
+		output := proc.stdout() + proc.stderr.String()
+		if code != want || !strings.Contains(output, wantText) || (want != 0 && !strings.Contains(output, "next: ")) {
+			t.Errorf("dfsd %s: exit code %d, want %d and %q: %s", strings.Join(args, " "), code, want, wantText, output)
 		}
 	}
 
-	busy := cli.Conflict // exit code of a removal while the peer runs
+	removeExitCode := cli.Conflict // exit code of a removal while the peer runs
 	startAndStop := func(stdin string, args ...string) {
 		t.Helper()
-		r := startDfsd(t, dir, stdin, args...)
-		eventually(t, "it serves", func() bool { return strings.Contains(r.stdout(), "status page") })
-		run(stdin+"words\n", busy, "", "lock", "--data", data, "--remove")
-		r.cmd.Process.Signal(syscall.SIGTERM)
-		if code := r.waitForExit(t); code != 0 {
-			t.Errorf("exit code %d: %s", code, &r.stderr)
+		proc := startDfsd(t, dir, stdin, args...)
+		eventually(t, "it serves", func() bool { return strings.Contains(proc.stdout(), "status page") })
+		expectRun(stdin+"words\n", removeExitCode, "", "lock", "--data", data, "--remove")
+		proc.cmd.Process.Signal(syscall.SIGTERM)
+		if code := proc.waitForExit(t); code != 0 {
+			t.Errorf("exit code %d: %s", code, &proc.stderr)
 		}
 	}
 
@@ -57,74 +57,75 @@ func TestLockSetsChangesAndRemovesPassphrase(t *testing.T) {
 
 	writeKeyFile := func(text string) {
 		t.Helper()
-		if err := os.WriteFile(key, []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(keyFile, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	up := []string{"up", "--data", data}
-	unlock := append(up, "--unlock")
+	upArgs := []string{"up", "--data", data}
+	unlockArgs := append(upArgs, "--unlock")
 
-	run("", cli.NotFound, "no peer is in", "lock", "--data", data)
-	run("", cli.Usage, "no passphrase", append(peerArgs("up", data), "--unlock")...)
+	expectRun("", cli.NotFound, "no peer is in", "lock", "--data", data)
+	expectRun("", cli.Usage, "no passphrase", append(peerArgs("up", data), "--unlock")...)
 	startAndStop("first\n", append(peerArgs("up", data), "--unlock")...) // a new peer
 	expectLocked(true)
-	run("first\n", cli.Refused, "no passphrase was given", up...)
-	run("", cli.Usage, "no passphrase was given", unlock...)
-	run("wrong\n", cli.Refused, "this passphrase does not open", unlock...)
-	run("wrong\nsecond\n", cli.Refused, "this passphrase does not open", "lock", "--data", data)
-	run("second\n", cli.Usage, "the present passphrase is missing", "lock", "--data", data)
-	run("first\nsecond\nthird\n", cli.Usage, "more than", "lock", "--data", data)
-	run("first\nsecond\n", cli.OK, "--unlock", "lock", "--data", data)
-	run("first\n", cli.Refused, "this passphrase does not open", unlock...)
+	expectRun("first\n", cli.Refused, "no passphrase was given", upArgs...)
+	expectRun("", cli.Usage, "no passphrase was given", unlockArgs...)
+	expectRun("wrong\n", cli.Refused, "this passphrase does not open", unlockArgs...)
+	expectRun("wrong\nsecond\n", cli.Refused, "this passphrase does not open", "lock", "--data", data)
+	expectRun("second\n", cli.Usage, "the present passphrase is missing", "lock", "--data", data)
+	expectRun("first\nsecond\nthird\n", cli.Usage, "more than", "lock", "--data", data)
+	expectRun("first\nsecond\n", cli.OK, "--unlock", "lock", "--data", data)
+	expectRun("first\n", cli.Refused, "this passphrase does not open", unlockArgs...)
 
 	writeKeyFile("words\r\n")
-	run("second\n", cli.OK, "is locked", "lock", "--data", data, "--unlock-file", key)
+	expectRun("second\n", cli.OK, "is locked", "lock", "--data", data, "--unlock-file", keyFile)
 	writeKeyFile("words")
-	run("wrong\nthird\n", cli.Refused, "this passphrase does not open", "lock", "--data", data)
-	run("second\nthird\n", cli.OK, "passphrase changed", "lock", "--data", data) // although the key file opens it, too
-	run("second\n", cli.Refused, "this passphrase does not open", unlock...)
-	run("second\n", cli.OK, "passphrase changed", "lock", "--data", data)
-	startAndStop("", up...)
-	startAndStop("second\n", unlock...)
+	expectRun("wrong\nthird\n", cli.Refused, "this passphrase does not open", "lock", "--data", data)
+	// although the key file opens it, too
+	expectRun("second\nthird\n", cli.OK, "passphrase changed", "lock", "--data", data)
+	expectRun("second\n", cli.Refused, "this passphrase does not open", unlockArgs...)
+	expectRun("second\n", cli.OK, "passphrase changed", "lock", "--data", data)
+	startAndStop("", upArgs...)
+	startAndStop("second\n", unlockArgs...)
 
 	writeKeyFile("")
-	run("", cli.Usage, "or type the passphrase: dfsd up", up...)
+	expectRun("", cli.Usage, "or type the passphrase: dfsd up", upArgs...)
 	writeKeyFile("other")
-	run("", cli.Refused, "the key file "+key+" does not open", up...)
-	if err := os.Remove(key); err != nil {
+	expectRun("", cli.Refused, "the key file "+keyFile+" does not open", upArgs...)
+	if err := os.Remove(keyFile); err != nil {
 		t.Fatal(err)
 	}
-	run("", cli.NotFound, "no such file", up...)
+	expectRun("", cli.NotFound, "no such file", upArgs...)
 	expectLocked(true)
 
-	run("second\n", cli.OK, "not locked any more", "lock", "--data", data, "--remove")
+	expectRun("second\n", cli.OK, "not locked any more", "lock", "--data", data, "--remove")
 	expectLocked(false)
-	busy = cli.Usage // there is none
-	startAndStop("", up...)
-	run("second\n", cli.Usage, "is not locked", unlock...)
-	run("", cli.Usage, "will not start by itself", "lock", "--data", data) // before it has read a passphrase
+	removeExitCode = cli.Usage // there is none
+	startAndStop("", upArgs...)
+	expectRun("second\n", cli.Usage, "is not locked", unlockArgs...)
+	expectRun("", cli.Usage, "will not start by itself", "lock", "--data", data) // before it has read a passphrase
 
 	writeKeyFile("words")
-	run("", cli.OK, "is locked", "lock", "--data", data, "--unlock-file", key)
+	expectRun("", cli.OK, "is locked", "lock", "--data", data, "--unlock-file", keyFile)
 	expectLocked(true)
-	busy = cli.Conflict
-	startAndStop("", up...)
+	removeExitCode = cli.Conflict
+	startAndStop("", upArgs...)
 
 	// A credential of systemd replaces the key file.
 	credentials := t.TempDir()
-	if err := os.Rename(key, filepath.Join(credentials, credentialName)); err != nil {
+	if err := os.Rename(keyFile, filepath.Join(credentials, credentialName)); err != nil {
 		t.Fatal(err)
 	}
-	run("", cli.NotFound, "no such file", up...)
+	expectRun("", cli.NotFound, "no such file", upArgs...)
 	t.Setenv("CREDENTIALS_DIRECTORY", credentials)
-	startAndStop("", up...)
+	startAndStop("", upArgs...)
 
-	if err := os.Rename(filepath.Join(data, "identity", "lock.json"), key+".json"); err != nil {
+	if err := os.Rename(filepath.Join(data, "identity", "lock.json"), keyFile+".json"); err != nil {
 		t.Fatal(err)
 	}
-	run("", cli.NotFound, "put lock.json back", up...)
-	run("new\n", cli.NotFound, "put lock.json back", "lock", "--data", data)
+	expectRun("", cli.NotFound, "put lock.json back", upArgs...)
+	expectRun("new\n", cli.NotFound, "put lock.json back", "lock", "--data", data)
 }
 
 // A peer whose private key and secret are away is not taken for a new one: lock.json must still open them.
@@ -144,8 +145,8 @@ func TestKeyLockSurvivesMissingSecretFiles(t *testing.T) {
 	if _, err := unlockIdentity(&cobra.Command{}, cfg, false, true); err != nil {
 		t.Fatal(err)
 	}
-	if now, err := openIdentity(peerdir.Identity(data), unlockSecret{text: []byte("words")}); err != nil ||
-		now != key || key.IsZero() {
+	if openedKey, err := openIdentity(peerdir.Identity(data), unlockSecret{text: []byte("words")}); err != nil ||
+		openedKey != key || key.IsZero() {
 		t.Errorf("the lock holds another key: %v", err)
 	}
 }

@@ -111,8 +111,8 @@ func newFakeDaemon(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.L
 		}
 	}
 
-	f := admintest.New(cfg.Data, cfg.Mount)
-	f.Change(func(s *admin.Status) {
+	fake := admintest.New(cfg.Data, cfg.Mount)
+	fake.Change(func(s *admin.Status) {
 		s.Self.Name = cfg.Name
 		if strings.HasSuffix(cfg.Listen, ":0") {
 			s.Self.Listen = "127.0.0.1:43210"
@@ -129,9 +129,9 @@ func newFakeDaemon(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.L
 	})
 
 	if cfg.Token == "waits" {
-		return &waitingDaemon{fakeDaemon: fakeDaemon{f}, markerPath: filepath.Join(cfg.Data, askedTwiceFile)}, nil
+		return &waitingDaemon{fakeDaemon: fakeDaemon{fake}, markerPath: filepath.Join(cfg.Data, askedTwiceFile)}, nil
 	}
-	return fakeDaemon{f}, nil
+	return fakeDaemon{fake}, nil
 }
 
 // waitingDaemon waits for the other peers all the time. It creates a file when it is asked for its status for the
@@ -190,62 +190,62 @@ type dfsdProcess struct {
 	mu     sync.Mutex
 	out    bytes.Buffer // standard output
 	stderr bytes.Buffer
-	ended  chan error
+	exited chan error
 }
 
 // Write takes standard output.
-func (r *dfsdProcess) Write(p []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.out.Write(p)
+func (proc *dfsdProcess) Write(b []byte) (int, error) {
+	proc.mu.Lock()
+	defer proc.mu.Unlock()
+	return proc.out.Write(b)
 }
 
-func (r *dfsdProcess) stdout() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.out.String()
+func (proc *dfsdProcess) stdout() string {
+	proc.mu.Lock()
+	defer proc.mu.Unlock()
+	return proc.out.String()
 }
 
 func startDfsd(t *testing.T, dir, stdin string, args ...string) *dfsdProcess {
 	t.Helper()
-	r := &dfsdProcess{cmd: exec.Command(filepath.Join(dir, "dfsd"), args...), ended: make(chan error, 1)}
-	r.cmd.Stdin = strings.NewReader(stdin)
-	r.cmd.Stdout = r
-	r.cmd.Stderr = &r.stderr
-	if err := r.cmd.Start(); err != nil {
+	proc := &dfsdProcess{cmd: exec.Command(filepath.Join(dir, "dfsd"), args...), exited: make(chan error, 1)}
+	proc.cmd.Stdin = strings.NewReader(stdin)
+	proc.cmd.Stdout = proc
+	proc.cmd.Stderr = &proc.stderr
+	if err := proc.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 
-	go func() { r.ended <- r.cmd.Wait() }()
+	go func() { proc.exited <- proc.cmd.Wait() }()
 	t.Cleanup(func() {
-		r.cmd.Process.Kill()
+		proc.cmd.Process.Kill()
 		if t.Failed() {
-			t.Logf("dfsd %v printed:\n%s", args, r.stdout())
+			t.Logf("dfsd %v printed:\n%s", args, proc.stdout())
 		}
 	})
-	return r
+	return proc
 }
 
 // waitForExit waits until the process has ended and returns its exit code.
-func (r *dfsdProcess) waitForExit(t *testing.T) int {
+func (proc *dfsdProcess) waitForExit(t *testing.T) int {
 	t.Helper()
 	select {
-	case <-r.ended:
-		return r.cmd.ProcessState.ExitCode()
+	case <-proc.exited:
+		return proc.cmd.ProcessState.ExitCode()
 	case <-time.After(30 * time.Second):
-		t.Fatalf("it does not end; it printed %s", r.stdout())
+		t.Fatalf("it does not end; it printed %s", proc.stdout())
 		return -1
 	}
 }
 
 // eventually polls until ok; the test's deadline bounds it.
-func eventually(t *testing.T, what string, ok func() bool) {
+func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for !ok() {
+	for !condition() {
 		select {
 		case <-ctx.Done():
 			t.Fatalf("never: %s", what)

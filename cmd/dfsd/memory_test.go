@@ -20,9 +20,9 @@ func TestHeapGrowthIsLimitedUnlessGOGCIsSet(t *testing.T) {
 		t.Errorf("%d although GOGC is set", got)
 	}
 
-	over, cancel := context.WithCancel(t.Context())
+	canceledCtx, cancel := context.WithCancel(t.Context())
 	cancel() // no collection changes the first values
-	limitHeap(over, func(string) (string, bool) { return "", false })
+	limitHeap(canceledCtx, func(string) (string, bool) { return "", false })
 	if got := debug.SetGCPercent(100); got != heapGrowth {
 		t.Errorf("%d, not %d", got, heapGrowth)
 	}
@@ -41,9 +41,9 @@ func TestMemoryLimitFollowsLiveHeap(t *testing.T) {
 		{1024, 800, 1560, 50},
 		{4096, 1, 5144, 25},
 	} {
-		h := heapStats{c.live << 20, c.scanned << 20}
-		if h.memoryLimit() != c.limit<<20 || h.gcPercent() != c.growth {
-			t.Errorf("%+v: a limit of %d MiB, a growth of %d", c, h.memoryLimit()>>20, h.gcPercent())
+		stats := heapStats{c.live << 20, c.scanned << 20}
+		if stats.memoryLimit() != c.limit<<20 || stats.gcPercent() != c.growth {
+			t.Errorf("%+v: a limit of %d MiB, a growth of %d", c, stats.memoryLimit()>>20, stats.gcPercent())
 		}
 	}
 }
@@ -61,17 +61,17 @@ func TestMemoryLimitIsUpdatedAfterEachGC(t *testing.T) {
 	limitHeap(ctx, func(string) (string, bool) { return "", false })
 	const size = 256 << 20
 
-	await := func(above bool) {
+	waitForLimit := func(above bool) {
 		t.Helper()
-		for end := time.Now().Add(time.Minute); debug.SetMemoryLimit(-1) > size != above; runtime.GC() {
-			if time.Now().After(end) {
+		for deadline := time.Now().Add(time.Minute); debug.SetMemoryLimit(-1) > size != above; runtime.GC() {
+			if time.Now().After(deadline) {
 				t.Fatalf("the limit stays at %d MiB", debug.SetMemoryLimit(-1)>>20)
 			}
 		}
 	}
 
 	buffer := make([]byte, size)
-	await(true)
+	waitForLimit(true)
 	runtime.KeepAlive(buffer)
-	await(false)
+	waitForLimit(false)
 }

@@ -17,21 +17,21 @@ func TestJoinListsClustersNearby(t *testing.T) {
 		b := discover.Beacon{Cluster: [16]byte{c}, Peer: cluster.PeerID{p}, Name: name, PeerName: peer}
 		return discover.NearbyPeer{Beacon: b, At: []string{"192.168.1.5:9001"}}
 	}
-	original := nearbyPeers
-	defer func() { nearbyPeers = original }()
+	realNearbyPeers := nearbyPeers
+	defer func() { nearbyPeers = realNearbyPeers }()
 	nearbyPeers = func(context.Context) []discover.NearbyPeer {
 		return []discover.NearbyPeer{nearbyPeer(1, 1, "amber-otter", "host-a"),
 			nearbyPeer(1, 2, "amber-otter", "host-b"), nearbyPeer(2, 3, "\x1b[2Jevil", "x\ny")}
 	}
 
 	c := rootCommand()
-	var errs bytes.Buffer
-	c.SetErr(&errs)
+	var stderr bytes.Buffer
+	c.SetErr(&stderr)
 	c.SetIn(strings.NewReader(""))
 	c.SetArgs([]string{"join", "--data", t.TempDir()})
 
-	code := cli.Main(t.Context(), c, &errs)
-	out := errs.String()
+	code := cli.Main(t.Context(), c, &stderr)
+	out := stderr.String()
 	if code != cli.Usage ||
 		!strings.Contains(out, "\n  amber-otter: host-a (192.168.1.5:9001), host-b (192.168.1.5:9001)\n") ||
 		strings.Contains(out, "\x1b") || !strings.Contains(out, "TOKEN is missing") ||

@@ -67,51 +67,52 @@ func TestServiceInstallsRollsBackAndRemoves(t *testing.T) {
 	}
 	t.Setenv(unitsDirEnv, units)
 
-	run := func(code int, says string, args ...string) {
+	runService := func(code int, want string, args ...string) {
 		t.Helper()
-		r := startDfsd(t, dir, "", append([]string{"service"}, args...)...)
-		if got := r.waitForExit(t); got != code || !strings.Contains(r.stdout()+r.stderr.String(), says) {
-			t.Errorf("service %v: exit code %d: %s %s", args, got, r.stdout(), &r.stderr)
+		proc := startDfsd(t, dir, "", append([]string{"service"}, args...)...)
+		if got := proc.waitForExit(t); got != code || !strings.Contains(proc.stdout()+proc.stderr.String(), want) {
+			t.Errorf("service %v: exit code %d: %s %s", args, got, proc.stdout(), &proc.stderr)
 		}
 	}
 
 	flags := peerArgs("install", data)
-	run(cli.NotFound, "not installed", "status")
-	run(cli.NotFound, "not installed", "remove")
-	run(cli.Usage, "no mount point", "install", "--data", data)
-	run(cli.Failed, "no such token", append(flags, "wrong")...)
-	run(cli.NotFound, "not installed", "status")
+	runService(cli.NotFound, "not installed", "status")
+	runService(cli.NotFound, "not installed", "remove")
+	runService(cli.Usage, "no mount point", "install", "--data", data)
+	runService(cli.Failed, "no such token", append(flags, "wrong")...)
+	runService(cli.NotFound, "not installed", "status")
 
-	run(cli.OK, "runs as a service of cluster amber-otter", append(flags, "dfs1good")...)
+	runService(cli.OK, "runs as a service of cluster amber-otter", append(flags, "dfs1good")...)
 	t.Cleanup(func() { stopPeer(data) })
-	if left, err := peerconf.PendingToken(data); left != "" || err != nil {
-		t.Errorf("the token stays: %q, %v", left, err)
+	if leftover, err := peerconf.PendingToken(data); leftover != "" || err != nil {
+		t.Errorf("the token stays: %q, %v", leftover, err)
 	}
-	run(cli.OK, "active; starts with the machine", "status")
-	run(cli.OK, `"starts_at_boot":true`, "status", "--json")
+	runService(cli.OK, "active; starts with the machine", "status")
+	runService(cli.OK, `"starts_at_boot":true`, "status", "--json")
 
 	// Flags that cannot work are forgotten, and the peer goes on with those of before.
 	file := filepath.Join(tools, "systemctl")
-	run(cli.Failed, "is not a directory", "install", "--data", data, "--no-mount=false", "--mount", file)
-	run(cli.OK, "active; starts with the machine", "status")
-	if kept, err := peerconf.RememberedFlags(data); err != nil || kept["mount"] == file {
-		t.Errorf("remembered: %v, %v", kept, err)
+	runService(cli.Failed, "is not a directory", "install", "--data", data, "--no-mount=false", "--mount", file)
+	runService(cli.OK, "active; starts with the machine", "status")
+	if remembered, err := peerconf.RememberedFlags(data); err != nil || remembered["mount"] == file {
+		t.Errorf("remembered: %v, %v", remembered, err)
 	}
 
-	run(cli.Conflict, "belongs to a member", append(flags, "dfs1other")...)
-	run(cli.OK, "membership stay", "remove")
-	if left, _ := os.ReadDir(units); len(left) > 0 || peerdir.IsRunning(data) {
-		t.Errorf("left behind: %v, a process: %v", left, peerdir.IsRunning(data))
+	runService(cli.Conflict, "belongs to a member", append(flags, "dfs1other")...)
+	runService(cli.OK, "membership stay", "remove")
+	if leftover, _ := os.ReadDir(units); len(leftover) > 0 || peerdir.IsRunning(data) {
+		t.Errorf("left behind: %v, a process: %v", leftover, peerdir.IsRunning(data))
 	}
 
-	other := startDfsd(t, dir, "", "up", "--data", data)
-	eventually(t, "it serves", func() bool { return strings.Contains(other.stdout(), "started") })
-	run(cli.Conflict, "dfsd stop --data "+data, flags...)
-	if r := startDfsd(t, dir, "", "stop", "--data", data); r.waitForExit(t) != 0 || other.waitForExit(t) != 0 {
-		t.Errorf("dfsd stop: %s %s", r.stdout(), &r.stderr)
+	manualPeer := startDfsd(t, dir, "", "up", "--data", data)
+	eventually(t, "it serves", func() bool { return strings.Contains(manualPeer.stdout(), "started") })
+	runService(cli.Conflict, "dfsd stop --data "+data, flags...)
+	if proc := startDfsd(t, dir, "", "stop", "--data", data); proc.waitForExit(t) != 0 ||
+		manualPeer.waitForExit(t) != 0 {
+		t.Errorf("dfsd stop: %s %s", proc.stdout(), &proc.stderr)
 	}
-	if r := startDfsd(t, dir, "", "stop", "--data", data); r.waitForExit(t) != cli.NotFound {
-		t.Errorf("dfsd stop of no peer: %s %s", r.stdout(), &r.stderr)
+	if proc := startDfsd(t, dir, "", "stop", "--data", data); proc.waitForExit(t) != cli.NotFound {
+		t.Errorf("dfsd stop of no peer: %s %s", proc.stdout(), &proc.stderr)
 	}
 }
 
@@ -119,18 +120,18 @@ func TestServiceInstallsRollsBackAndRemoves(t *testing.T) {
 // messages until it has heard each of the wanted ones.
 func listenAsManager(t *testing.T) (waitForMessages func(want ...string)) {
 	path := filepath.Join(t.TempDir(), "notify")
-	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
+	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { l.Close() })
+	t.Cleanup(func() { conn.Close() })
 	t.Setenv("NOTIFY_SOCKET", path)
 
 	return func(want ...string) {
 		t.Helper()
-		l.SetReadDeadline(time.Now().Add(time.Minute))
+		conn.SetReadDeadline(time.Now().Add(time.Minute))
 		for message := make([]byte, 4096); len(want) > 0; {
-			n, err := l.Read(message)
+			n, err := conn.Read(message)
 			if err != nil {
 				t.Fatalf("not heard: %q: %v", want, err)
 			}
@@ -145,15 +146,15 @@ func TestServiceManagerIsNotifiedOfReadyAndStopping(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	waitForMessages := listenAsManager(t)
 
-	r := startDfsd(t, dir, "", peerArgs("up", data, "--cut-off-after", "1h")...)
+	up := startDfsd(t, dir, "", peerArgs("up", data, "--cut-off-after", "1h")...)
 	waitForMessages("READY=1", "STATUS=serving")
 	if st, err := admin.NewClient(data).Status(t.Context()); err != nil || !st.Self.Ready {
 		t.Errorf("ready for the manager, but %+v, %v", st.Self, err)
 	}
 
-	r.cmd.Process.Signal(syscall.SIGTERM)
+	up.cmd.Process.Signal(syscall.SIGTERM)
 	waitForMessages("STOPPING=1")
-	if code := r.waitForExit(t); code != 0 {
+	if code := up.waitForExit(t); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 }
@@ -164,10 +165,10 @@ func TestStartCompletesWithoutMajority(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	waitForMessages := listenAsManager(t)
 
-	r := startDfsd(t, dir, "", peerArgs("join", data, "waits", "--cut-off-after", "10ms")...)
+	up := startDfsd(t, dir, "", peerArgs("join", data, "waits", "--cut-off-after", "10ms")...)
 	waitForMessages("READY=1", "STATUS=not serving: ")
-	r.cmd.Process.Signal(syscall.SIGTERM)
-	r.waitForExit(t)
+	up.cmd.Process.Signal(syscall.SIGTERM)
+	up.waitForExit(t)
 }
 
 func TestUnitFilesQuotePathsAndFitTheirScope(t *testing.T) {
@@ -227,24 +228,24 @@ func TestMountHelperTranslatesOrRejectsOptions(t *testing.T) {
 	}
 
 	for value, valid := range map[string]bool{"wait": true, "maybe": false} {
-		c := mountHelperCommand()
-		c.SilenceErrors = true
-		c.SilenceUsage = true
-		c.SetArgs([]string{"-f", "-o", "when-cut-off=" + value, t.TempDir(), t.TempDir()})
-		if err := c.Execute(); (err == nil) != valid {
+		cmd := mountHelperCommand()
+		cmd.SilenceErrors = true
+		cmd.SilenceUsage = true
+		cmd.SetArgs([]string{"-f", "-o", "when-cut-off=" + value, t.TempDir(), t.TempDir()})
+		if err := cmd.Execute(); (err == nil) != valid {
 			t.Errorf("when-cut-off=%s: %v", value, err)
 		}
 	}
 }
 
 func TestIsDataDirArg(t *testing.T) {
-	near := t.TempDir()
+	tempDir := t.TempDir()
 	for word, want := range map[string]bool{
-		"dfs":         false,
-		"none":        false,
-		"/dfs":        false,
-		near + "/dfs": false,
-		"/data/peer":  true,
+		"dfs":            false,
+		"none":           false,
+		"/dfs":           false,
+		tempDir + "/dfs": false,
+		"/data/peer":     true,
 	} {
 		if got := isDataDirArg(word, "/dfs"); got != want {
 			t.Errorf("%s names a data directory: %v", word, got)

@@ -15,7 +15,7 @@ func TestServiceStopsAfterLoginsAndServers(t *testing.T) {
 	}
 	dir := t.TempDir()
 
-	verify := func(order string) string {
+	verifyOrder := func(order string) string {
 		const service = "[Service]\nExecStart=/bin/true\n"
 		for name, text := range map[string]string{
 			unitName:       unitFiles("/bin/true", "/var/lib/dfs", false)[unitName],
@@ -31,23 +31,27 @@ func TestServiceStopsAfterLoginsAndServers(t *testing.T) {
 		return string(out)
 	}
 
-	if out := verify(""); strings.Contains(out, unitName) {
+	if out := verifyOrder(""); strings.Contains(out, unitName) {
 		t.Fatal(out)
 	}
-	for _, user := range []string{"systemd-user-sessions.service", "remote-fs.target", "smbd.service"} {
-		if out := verify("Before=dfsd.service\nAfter=" + user); !strings.Contains(out, "ordering cycle") {
-			t.Errorf("%s may outlast the drive: %s", user, out)
+	for _, dependentUnit := range []string{"systemd-user-sessions.service", "remote-fs.target", "smbd.service"} {
+		if out := verifyOrder("Before=dfsd.service\nAfter=" + dependentUnit); !strings.Contains(out, "ordering cycle") {
+			t.Errorf("%s may outlast the drive: %s", dependentUnit, out)
 		}
 	}
 }
 
 func TestStopWaitsOnlyForProgramsThatAreEnding(t *testing.T) {
 	const (
-		own      = "31 dfsd.service     stop  running\n35 dbus.service     stop  waiting\n"
-		shutdown = "22 shutdown.target  start waiting\n"
-		editor   = "30 app-editor.scope stop  running\n"
+		ownJobs     = "31 dfsd.service     stop  running\n35 dbus.service     stop  waiting\n"
+		shutdownJob = "22 shutdown.target  start waiting\n"
+		editorJob   = "30 app-editor.scope stop  running\n"
 	)
-	for jobs, want := range map[string]bool{own + shutdown + editor: true, own + shutdown: false, own + editor: false} {
+	for jobs, want := range map[string]bool{
+		ownJobs + shutdownJob + editorJob: true,
+		ownJobs + shutdownJob:             false,
+		ownJobs + editorJob:               false,
+	} {
 		if othersAreEnding(jobs) != want {
 			t.Errorf("want %v for\n%s", want, jobs)
 		}

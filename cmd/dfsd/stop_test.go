@@ -13,12 +13,12 @@ import (
 )
 
 func TestMistypedDataDirGetsHintToFindPeers(t *testing.T) {
-	for _, c := range []*cobra.Command{stopCommand(), reloadCommand(), leaveCommand()} {
-		c.SetArgs([]string{"--data", filepath.Join(t.TempDir(), "typo")})
-		c.SetOut(io.Discard)
-		c.SetErr(io.Discard)
-		if err := c.ExecuteContext(t.Context()); fault.NextStep(err) != findPeersHint {
-			t.Errorf("%s: %v; next: %s", c.Name(), err, fault.NextStep(err))
+	for _, cmd := range []*cobra.Command{stopCommand(), reloadCommand(), leaveCommand()} {
+		cmd.SetArgs([]string{"--data", filepath.Join(t.TempDir(), "typo")})
+		cmd.SetOut(io.Discard)
+		cmd.SetErr(io.Discard)
+		if err := cmd.ExecuteContext(t.Context()); fault.NextStep(err) != findPeersHint {
+			t.Errorf("%s: %v; next: %s", cmd.Name(), err, fault.NextStep(err))
 		}
 	}
 }
@@ -30,9 +30,9 @@ func TestStopReportsUnsentChanges(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		report         peerdir.UnsentAtShutdownReport
-		says           string
-		fails, refuses bool
+		report                  peerdir.UnsentAtShutdownReport
+		wantText                string
+		stopFails, leaveRefuses bool
 	}{
 		{peerdir.UnsentAtShutdownReport{Sealed: true, Bytes: 123, Changes: 2}, "123 B", false, true},
 		{peerdir.UnsentAtShutdownReport{Bytes: 123, Changes: 2}, "", true, true},
@@ -45,9 +45,10 @@ func TestStopReportsUnsentChanges(t *testing.T) {
 		}
 		var out strings.Builder
 		err := printStopOutcome(&out, data)
-		refusal := refuseUnsent(data)
-		if (err != nil) != c.fails || (refusal != nil) != c.refuses || !strings.Contains(out.String(), c.says) {
-			t.Errorf("%+v: stop says %q and %v; leave says %v", c.report, &out, err, refusal)
+		leaveErr := refuseUnsent(data)
+		if (err != nil) != c.stopFails || (leaveErr != nil) != c.leaveRefuses ||
+			!strings.Contains(out.String(), c.wantText) {
+			t.Errorf("%+v: stop says %q and %v; leave says %v", c.report, &out, err, leaveErr)
 		}
 	}
 }

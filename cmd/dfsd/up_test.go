@@ -17,17 +17,17 @@ import (
 )
 
 // peerArgs returns flags for a peer that needs no privileges and no fixed port.
-func peerArgs(verb, data string, more ...string) []string {
+func peerArgs(verb, data string, extra ...string) []string {
 	return append([]string{verb, "--data", data, "--no-mount", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0",
-		"--plane", "127.0.0.1:0"}, more...)
+		"--plane", "127.0.0.1:0"}, extra...)
 }
 
 func TestUpCreatesClusterAndRestartsOnSamePort(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := startDfsd(t, dir, "", peerArgs("up", data, "--name", "host-a")...)
-	eventually(t, "the join line", func() bool { return strings.Contains(r.stdout(), "--mount ~/dfs\n\n") })
-	lines := strings.Split(r.stdout(), "\n")
+	proc := startDfsd(t, dir, "", peerArgs("up", data, "--name", "host-a")...)
+	eventually(t, "the join line", func() bool { return strings.Contains(proc.stdout(), "--mount ~/dfs\n\n") })
+	lines := strings.Split(proc.stdout(), "\n")
 	if lines[0] != "created cluster amber-otter (1 peer, copies 1 until a second peer joins)" ||
 		!strings.HasPrefix(lines[1], "status page http://127.0.0.1:") ||
 		strings.Join(lines[2:], "\n") != "join from another machine (valid 24 h; new one: dfsctl token create):\n\n"+
@@ -35,30 +35,30 @@ func TestUpCreatesClusterAndRestartsOnSamePort(t *testing.T) {
 		t.Errorf("it printed %q", lines)
 	}
 
-	daemon := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
-	cmdline, err := os.ReadFile(filepath.Join("/proc", itoa(daemon), "cmdline"))
+	daemonPID := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
+	cmdline, err := os.ReadFile(filepath.Join("/proc", itoa(daemonPID), "cmdline"))
 	if err == nil && !strings.Contains(string(cmdline), data) {
 		t.Errorf("the daemon's command line %q does not name its data", cmdline)
 	}
 
-	r.cmd.Process.Signal(syscall.SIGTERM)
-	if code := r.waitForExit(t); code != 0 {
+	proc.cmd.Process.Signal(syscall.SIGTERM)
+	if code := proc.waitForExit(t); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 	if pid := pidlock.Holder(filepath.Join(data, peerdir.ServeLock)); pid != 0 {
 		t.Errorf("the daemon %d still runs", pid)
 	}
 
-	r = startDfsd(t, dir, "", "up", "--data", data)
+	proc = startDfsd(t, dir, "", "up", "--data", data)
 	eventually(t, "the second start",
-		func() bool { return strings.Contains(r.stdout(), "started host-a of cluster amber-otter") })
-	st, err := admin.NewClient(data).Status(t.Context())
-	if err != nil || st.Self.Listen != "127.0.0.1:43210" {
-		t.Errorf("the port is not kept: %+v, %v", st.Self, err)
+		func() bool { return strings.Contains(proc.stdout(), "started host-a of cluster amber-otter") })
+	status, err := admin.NewClient(data).Status(t.Context())
+	if err != nil || status.Self.Listen != "127.0.0.1:43210" {
+		t.Errorf("the port is not kept: %+v, %v", status.Self, err)
 	}
 
-	r.cmd.Process.Signal(syscall.SIGINT)
-	if code := r.waitForExit(t); code != 0 {
+	proc.cmd.Process.Signal(syscall.SIGINT)
+	if code := proc.waitForExit(t); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 }
@@ -74,18 +74,18 @@ func TestFlagsOfAFailedStartAreForgotten(t *testing.T) {
 
 	startAndStop := func(args ...string) {
 		t.Helper()
-		r := startDfsd(t, dir, "", args...)
-		eventually(t, "it serves", func() bool { return strings.Contains(r.stdout(), "status page") })
-		r.cmd.Process.Signal(syscall.SIGTERM)
-		if code := r.waitForExit(t); code != 0 {
+		proc := startDfsd(t, dir, "", args...)
+		eventually(t, "it serves", func() bool { return strings.Contains(proc.stdout(), "status page") })
+		proc.cmd.Process.Signal(syscall.SIGTERM)
+		if code := proc.waitForExit(t); code != 0 {
 			t.Errorf("exit code %d", code)
 		}
 	}
 
 	startAndStop(peerArgs("up", data)...)
-	if r := startDfsd(t, dir, "", "up", "--data", data, "--mount", file); r.waitForExit(t) != cli.Usage ||
-		!strings.Contains(r.stderr.String(), "is not a directory") {
-		t.Errorf("a file as mount point: %s", &r.stderr)
+	if proc := startDfsd(t, dir, "", "up", "--data", data, "--mount", file); proc.waitForExit(t) != cli.Usage ||
+		!strings.Contains(proc.stderr.String(), "is not a directory") {
+		t.Errorf("a file as mount point: %s", &proc.stderr)
 	}
 	startAndStop("up", "--data", data)
 }
@@ -93,8 +93,8 @@ func TestFlagsOfAFailedStartAreForgotten(t *testing.T) {
 // After umount by hand, a second start and doctor say how to mount the drive again.
 func TestUpAndDoctorAdviseRestartAfterUnmount(t *testing.T) {
 	data := t.TempDir()
-	f := admintest.New(data, "/dfs")
-	f.Change(func(s *admin.Status) {
+	fake := admintest.New(data, "/dfs")
+	fake.Change(func(s *admin.Status) {
 		s.Self.Ready = false
 		s.Self.Unmounted = true
 	})
@@ -105,9 +105,9 @@ func TestUpAndDoctorAdviseRestartAfterUnmount(t *testing.T) {
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- server.Run(ctx, f) }()
-	defer func() { cancel(); <-ended }()
+	runErr := make(chan error, 1)
+	go func() { runErr <- server.Run(ctx, fake) }()
+	defer func() { cancel(); <-runErr }()
 
 	want := "dfsd stop --data " + data + ", then dfsd up --data " + data
 	if got := alreadyRunningHint(t.Context(), data); got != want {
@@ -117,7 +117,7 @@ func TestUpAndDoctorAdviseRestartAfterUnmount(t *testing.T) {
 		t.Errorf("doctor: %+v", got)
 	}
 
-	f.Change(func(s *admin.Status) {
+	fake.Change(func(s *admin.Status) {
 		s.Self.Ready = true
 		s.Self.Unmounted = false
 	})
@@ -129,8 +129,8 @@ func TestUpAndDoctorAdviseRestartAfterUnmount(t *testing.T) {
 func TestDataDirRefusesSecondUpOrJoin(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := startDfsd(t, dir, "", peerArgs("up", data)...)
-	eventually(t, "the first line", func() bool { return r.stdout() != "" })
+	proc := startDfsd(t, dir, "", peerArgs("up", data)...)
+	eventually(t, "the first line", func() bool { return proc.stdout() != "" })
 
 	second := startDfsd(t, dir, "", "up", "--data", data)
 	if code := second.waitForExit(t); code != cli.Conflict ||
@@ -144,14 +144,14 @@ func TestDataDirRefusesSecondUpOrJoin(t *testing.T) {
 		t.Errorf("join of a member: exit code %d: %s", code, &joining.stderr)
 	}
 
-	for members, drop := range map[string]bool{`{}`: true, `{}, {}`: false} {
+	for members, advisesRemoval := range map[string]bool{`{}`: true, `{}, {}`: false} {
 		list := []byte(`{"schema": 1, "members": [` + members + `]}`)
 		if err := os.WriteFile(filepath.Join(data, "members.json"), list, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		joining := startDfsd(t, dir, "", peerArgs("join", data, "dfs1token")...)
 		joining.waitForExit(t)
-		if got := strings.Contains(joining.stderr.String(), "rm -r "+data); got != drop {
+		if got := strings.Contains(joining.stderr.String(), "rm -r "+data); got != advisesRemoval {
 			t.Errorf("with the members %s: %s", members, &joining.stderr)
 		}
 	}
@@ -160,43 +160,43 @@ func TestDataDirRefusesSecondUpOrJoin(t *testing.T) {
 func TestJoinAcceptsOnlyValidTokenFromStdin(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := startDfsd(t, dir, "wrong\n", peerArgs("join", data, "-")...)
-	if code := r.waitForExit(t); code != cli.Refused || !strings.Contains(r.stderr.String(), "no such token") {
-		t.Errorf("wrong token: exit code %d: %s", code, &r.stderr)
+	proc := startDfsd(t, dir, "wrong\n", peerArgs("join", data, "-")...)
+	if code := proc.waitForExit(t); code != cli.Refused || !strings.Contains(proc.stderr.String(), "no such token") {
+		t.Errorf("wrong token: exit code %d: %s", code, &proc.stderr)
 	}
 
-	r = startDfsd(t, dir, "dfs1good\n", peerArgs("join", data, "-", "--name", "host-b")...)
-	eventually(t, "the last note", func() bool { return strings.Contains(r.stdout(), "note: two peers") })
-	if out := r.stdout(); !strings.HasPrefix(out, "joined amber-otter as host-b\n") ||
+	proc = startDfsd(t, dir, "dfs1good\n", peerArgs("join", data, "-", "--name", "host-b")...)
+	eventually(t, "the last note", func() bool { return strings.Contains(proc.stdout(), "note: two peers") })
+	if out := proc.stdout(); !strings.HasPrefix(out, "joined amber-otter as host-b\n") ||
 		!strings.Contains(out, "note: two peers have one voter (host-a). A third storing peer removes this limit.\n") {
 		t.Errorf("it printed %q", out)
 	}
 
-	if r := startDfsd(t, dir, "\n", peerArgs("join", t.TempDir(), "-")...); r.waitForExit(t) != cli.Usage {
-		t.Errorf("empty token: %s", &r.stderr)
+	if proc := startDfsd(t, dir, "\n", peerArgs("join", t.TempDir(), "-")...); proc.waitForExit(t) != cli.Usage {
+		t.Errorf("empty token: %s", &proc.stderr)
 	}
 }
 
 func TestCrashedDaemonIsStartedAgain(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := startDfsd(t, dir, "", peerArgs("up", data)...)
-	eventually(t, "the first line", func() bool { return r.stdout() != "" })
+	proc := startDfsd(t, dir, "", peerArgs("up", data)...)
+	eventually(t, "the first line", func() bool { return proc.stdout() != "" })
 
-	first := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
-	killProcess(t, first)
+	firstPID := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
+	killProcess(t, firstPID)
 	client := admin.NewClient(data)
 	eventually(t, "another daemon", func() bool {
 		pid := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
-		st, err := client.Status(t.Context())
-		return pid != 0 && pid != first && err == nil && st.Self.Ready
+		status, err := client.Status(t.Context())
+		return pid != 0 && pid != firstPID && err == nil && status.Self.Ready
 	})
 
 	// A peer that was asked to stop is not restarted.
 	if err := client.Stop(context.Background()); err != nil {
 		t.Error(err)
 	}
-	if code := r.waitForExit(t); code != 0 {
+	if code := proc.waitForExit(t); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 }
@@ -205,109 +205,110 @@ func TestCrashedSidecarIsStartedAgain(t *testing.T) {
 	dir := installPrograms(t)
 	crashes := t.TempDir()
 	t.Setenv(planeCrashEnv, crashes)
-	r := startDfsd(t, dir, "", peerArgs("up", filepath.Join(t.TempDir(), "data"))...)
+	proc := startDfsd(t, dir, "", peerArgs("up", filepath.Join(t.TempDir(), "data"))...)
 	eventually(t, "another sidecar", func() bool {
 		_, err := os.Stat(filepath.Join(crashes, "second"))
 		return err == nil
 	})
-	r.cmd.Process.Signal(os.Interrupt) // or the sidecar makes its socket while the directory is being removed
-	r.waitForExit(t)
+	proc.cmd.Process.Signal(os.Interrupt) // or the sidecar makes its socket while the directory is being removed
+	proc.waitForExit(t)
 }
 
 // A killed daemon has printed no reason, so its supervisor does.
 func TestDaemonKilledAtStartIsReported(t *testing.T) {
-	r := startDfsd(t, installPrograms(t), "", peerArgs("join", filepath.Join(t.TempDir(), "data"), "killed")...)
-	if code := r.waitForExit(t); code != cli.Failed ||
-		!strings.Contains(r.stderr.String(), "killed before it served") ||
-		!strings.Contains(r.stderr.String(), "next: ") {
-		t.Errorf("exit code %d: %s", code, &r.stderr)
+	proc := startDfsd(t, installPrograms(t), "", peerArgs("join", filepath.Join(t.TempDir(), "data"), "killed")...)
+	if code := proc.waitForExit(t); code != cli.Failed ||
+		!strings.Contains(proc.stderr.String(), "killed before it served") ||
+		!strings.Contains(proc.stderr.String(), "next: ") {
+		t.Errorf("exit code %d: %s", code, &proc.stderr)
 	}
 }
 
 // A daemon that is killed while it waits for the others is restarted, although it has never served.
 func TestDaemonKilledWhileWaitingIsRestarted(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
-	r := startDfsd(t, installPrograms(t), "", peerArgs("join", data, "waits")...)
+	proc := startDfsd(t, installPrograms(t), "", peerArgs("join", data, "waits")...)
 	eventually(t, "its supervisor has heard of it", func() bool {
 		_, err := os.Stat(filepath.Join(data, askedTwiceFile))
 		return err == nil
 	})
 
 	killProcess(t, pidlock.Holder(filepath.Join(data, peerdir.ServeLock)))
-	eventually(t, "another daemon that serves", func() bool { return strings.HasPrefix(r.stdout(), "joined ") })
-	r.cmd.Process.Signal(syscall.SIGTERM)
-	if code := r.waitForExit(t); code != 0 {
-		t.Errorf("exit code %d: %s", code, &r.stderr)
+	eventually(t, "another daemon that serves", func() bool { return strings.HasPrefix(proc.stdout(), "joined ") })
+	proc.cmd.Process.Signal(syscall.SIGTERM)
+	if code := proc.waitForExit(t); code != 0 {
+		t.Errorf("exit code %d: %s", code, &proc.stderr)
 	}
 }
 
 func TestKilledSupervisorLeavesNoProcess(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := startDfsd(t, dir, "", peerArgs("up", data)...)
-	eventually(t, "the first line", func() bool { return r.stdout() != "" })
+	proc := startDfsd(t, dir, "", peerArgs("up", data)...)
+	eventually(t, "the first line", func() bool { return proc.stdout() != "" })
 
-	daemon := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
-	r.cmd.Process.Kill()
-	r.waitForExit(t)
-	eventually(t, "the daemon's end", func() bool { return !isProcessAlive(daemon) })
+	daemonPID := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
+	proc.cmd.Process.Kill()
+	proc.waitForExit(t)
+	eventually(t, "the daemon's end", func() bool { return !isProcessAlive(daemonPID) })
 
 	// It starts again at once, whatever was left.
-	r = startDfsd(t, dir, "", "up", "--data", data)
-	eventually(t, "another start", func() bool { return strings.HasPrefix(r.stdout(), "started ") })
+	proc = startDfsd(t, dir, "", "up", "--data", data)
+	eventually(t, "another start", func() bool { return strings.HasPrefix(proc.stdout(), "started ") })
 }
 
 func TestStartupErrorsNameTheNextStep(t *testing.T) {
 	dir := installPrograms(t)
 	t.Setenv("HOME", t.TempDir()) // so that ~/dfs is free
-	if r := startDfsd(t, dir, "", "up", "--data", t.TempDir()); r.waitForExit(t) != cli.Usage ||
-		!strings.Contains(r.stderr.String(), "next: dfsd up --mount ~/dfs, or --no-mount") {
-		t.Errorf("no mount: %s", &r.stderr)
+	if proc := startDfsd(t, dir, "", "up", "--data", t.TempDir()); proc.waitForExit(t) != cli.Usage ||
+		!strings.Contains(proc.stderr.String(), "next: dfsd up --mount ~/dfs, or --no-mount") {
+		t.Errorf("no mount: %s", &proc.stderr)
 	}
-	if r := startDfsd(t, dir, "", "join", "dfs1good", "--data", t.TempDir()); r.waitForExit(t) != cli.Usage ||
-		!strings.Contains(r.stderr.String(), "next: dfsd join TOKEN --mount ~/dfs, or --no-mount") {
-		t.Errorf("join without a mount: %s", &r.stderr)
+	if proc := startDfsd(t, dir, "", "join", "dfs1good", "--data", t.TempDir()); proc.waitForExit(t) != cli.Usage ||
+		!strings.Contains(proc.stderr.String(), "next: dfsd join TOKEN --mount ~/dfs, or --no-mount") {
+		t.Errorf("join without a mount: %s", &proc.stderr)
 	}
-	if r := startDfsd(t, dir, "", "up", "dfs1good"); r.waitForExit(t) != cli.Usage ||
-		!strings.Contains(r.stderr.String(), "next: dfsd join TOKEN --mount ~/dfs\n") {
-		t.Errorf("up with a token: %s", &r.stderr)
+	if proc := startDfsd(t, dir, "", "up", "dfs1good"); proc.waitForExit(t) != cli.Usage ||
+		!strings.Contains(proc.stderr.String(), "next: dfsd join TOKEN --mount ~/dfs\n") {
+		t.Errorf("up with a token: %s", &proc.stderr)
 	}
 
-	if r := startDfsd(t, dir, "", "status"); r.waitForExit(t) != cli.Usage ||
-		!strings.Contains(r.stderr.String(), "next: dfsctl status\n") {
-		t.Errorf("a command of dfsctl: %s", &r.stderr)
+	if proc := startDfsd(t, dir, "", "status"); proc.waitForExit(t) != cli.Usage ||
+		!strings.Contains(proc.stderr.String(), "next: dfsctl status\n") {
+		t.Errorf("a command of dfsctl: %s", &proc.stderr)
 	}
 	if missing := cli.UnlistedCommands(rootCommand()); len(missing) > 0 {
 		t.Errorf("dfsctl does not know that dfsd has %v", missing)
 	}
 
-	if r := startDfsd(t, dir, "", "up", "--nonsense"); r.waitForExit(t) != cli.Usage {
-		t.Errorf("unknown flag: %s", &r.stderr)
+	if proc := startDfsd(t, dir, "", "up", "--nonsense"); proc.waitForExit(t) != cli.Usage {
+		t.Errorf("unknown flag: %s", &proc.stderr)
 	}
-	if r := startDfsd(t, dir, "", "service", "repair"); r.waitForExit(t) != cli.Usage {
-		t.Errorf("unknown command: %s", &r.stderr)
+	if proc := startDfsd(t, dir, "", "service", "repair"); proc.waitForExit(t) != cli.Usage {
+		t.Errorf("unknown command: %s", &proc.stderr)
 	}
 
 	if err := os.Remove(filepath.Join(dir, "dfsplane")); err != nil {
 		t.Fatal(err)
 	}
 	data := t.TempDir()
-	if r := startDfsd(t, dir, "", peerArgs("up", data)...); r.waitForExit(t) != cli.NotFound ||
-		!strings.Contains(r.stderr.String(), "--plane off") {
-		t.Errorf("no sidecar: %s", &r.stderr)
+	if proc := startDfsd(t, dir, "", peerArgs("up", data)...); proc.waitForExit(t) != cli.NotFound ||
+		!strings.Contains(proc.stderr.String(), "--plane off") {
+		t.Errorf("no sidecar: %s", &proc.stderr)
 	}
 
-	r := startDfsd(t, dir, "", peerArgs("up", data, "--plane", "off")...)
-	eventually(t, "a start without the sidecar", func() bool { return r.stdout() != "" })
+	proc := startDfsd(t, dir, "", peerArgs("up", data, "--plane", "off")...)
+	eventually(t, "a start without the sidecar", func() bool { return proc.stdout() != "" })
 
 	// The status page's port is taken.
-	st, err := admin.NewClient(data).Status(t.Context())
+	status, err := admin.NewClient(data).Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	taken := startDfsd(t, dir, "", "up", "--data", t.TempDir(), "--no-mount", "--plane", "off", "--http", st.Self.HTTP)
-	if code := taken.waitForExit(t); code != cli.Conflict ||
-		!strings.Contains(taken.stderr.String(), "--http 127.0.0.1:0") {
-		t.Errorf("port taken: %d %s", code, &taken.stderr)
+	portTaken := startDfsd(t, dir, "", "up", "--data", t.TempDir(), "--no-mount", "--plane", "off",
+		"--http", status.Self.HTTP)
+	if code := portTaken.waitForExit(t); code != cli.Conflict ||
+		!strings.Contains(portTaken.stderr.String(), "--http 127.0.0.1:0") {
+		t.Errorf("port taken: %d %s", code, &portTaken.stderr)
 	}
 }

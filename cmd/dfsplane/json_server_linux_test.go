@@ -18,10 +18,10 @@ func runPythonClient(t *testing.T, data, plane, line string) string {
 	if err != nil {
 		t.Skip("no python3")
 	}
-	c := exec.Command(python, "-c", "import dfs\ntry: "+line+"\nexcept (OSError, dfs.Error) as error: print(error)")
-	c.Env = append(os.Environ(), "PYTHONPATH=../../sched/client", "PYTHONDONTWRITEBYTECODE=1", "DFS_DATA="+data,
+	cmd := exec.Command(python, "-c", "import dfs\ntry: "+line+"\nexcept (OSError, dfs.Error) as error: print(error)")
+	cmd.Env = append(os.Environ(), "PYTHONPATH=../../sched/client", "PYTHONDONTWRITEBYTECODE=1", "DFS_DATA="+data,
 		"DFS_PLANE="+plane)
-	out, err := c.CombinedOutput()
+	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v", out, err)
 	}
@@ -30,44 +30,44 @@ func runPythonClient(t *testing.T, data, plane, line string) string {
 
 func TestPythonClientFindsOnlyARunningPeer(t *testing.T) {
 	data := t.TempDir()
-	file := filepath.Join(data, addressName)
+	addressFile := filepath.Join(data, addressName)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, sidecarSettings{dataDir: data, listenAddr: "127.0.0.1:0"}) }()
+	runErr := make(chan error, 1)
+	go func() { runErr <- run(ctx, sidecarSettings{dataDir: data, listenAddr: "127.0.0.1:0"}) }()
 
-	address, err := os.ReadFile(file)
+	address, err := os.ReadFile(addressFile)
 	for err != nil {
 		select {
-		case err := <-ended:
+		case err := <-runErr:
 			t.Fatal(err)
 		case <-time.After(10 * time.Millisecond):
 		}
-		address, err = os.ReadFile(file)
+		address, err = os.ReadFile(addressFile)
 	}
 
 	// Only a client with the token learns the types.
 	if got := runPythonClient(t, data, "", `dfs.Client().ask("NOTHING")`); !strings.Contains(got, "PUT_FILE") {
 		t.Errorf("a running peer: %s", got)
 	}
-	const find = "print(dfs.find_address())"
-	if got := runPythonClient(t, data, "127.0.0.1:1", find); got != "127.0.0.1:1\n" {
+	const findAddress = "print(dfs.find_address())"
+	if got := runPythonClient(t, data, "127.0.0.1:1", findAddress); got != "127.0.0.1:1\n" {
 		t.Errorf("with DFS_PLANE: %s", got)
 	}
 
 	stop()
-	if err := <-ended; err != nil {
+	if err := <-runErr; err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(addressFile); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the address is left: %v", err)
 	}
 
-	if err := os.WriteFile(file, address, 0o600); err != nil {
+	if err := os.WriteFile(addressFile, address, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for peer, dir := range map[string]string{"killed": data, "missing": t.TempDir()} {
-		if got := runPythonClient(t, dir, "", find); !strings.Contains(got, "no running peer") {
+		if got := runPythonClient(t, dir, "", findAddress); !strings.Contains(got, "no running peer") {
 			t.Errorf("a %s peer: %s", peer, got)
 		}
 	}

@@ -24,8 +24,8 @@ func TestMain(m *testing.M) {
 func TestSidecarServesHealthAndOwnsItsSocket(t *testing.T) {
 	data := t.TempDir()
 	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, sidecarSettings{dataDir: data, listenAddr: "off"}) }()
+	runErr := make(chan error, 1)
+	go func() { runErr <- run(ctx, sidecarSettings{dataDir: data, listenAddr: "off"}) }()
 
 	client := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _,
 		_ string) (net.Conn, error) {
@@ -48,14 +48,14 @@ func TestSidecarServesHealthAndOwnsItsSocket(t *testing.T) {
 		t.Errorf("%s %s", resp.Status, text)
 	}
 
-	canceled, cancel := context.WithCancel(t.Context())
+	canceledCtx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := run(canceled, sidecarSettings{dataDir: data, listenAddr: "off"}); !errors.Is(err, fault.Busy) {
+	if err := run(canceledCtx, sidecarSettings{dataDir: data, listenAddr: "off"}); !errors.Is(err, fault.Busy) {
 		t.Errorf("a second one: %v", err)
 	}
 
 	stop()
-	if err := <-ended; err != nil {
+	if err := <-runErr; err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Stat(filepath.Join(data, socketName)); !errors.Is(err, os.ErrNotExist) {

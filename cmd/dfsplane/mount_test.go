@@ -11,9 +11,9 @@ import (
 
 func TestMountFinderFollowsDaemonStatus(t *testing.T) {
 	var self admin.SelfStatus
-	var failure error
-	status := func(context.Context) (admin.Status, error) { return admin.Status{Self: self}, failure }
-	mount := daemonMountFinder(status)
+	var statusErr error
+	status := func(context.Context) (admin.Status, error) { return admin.Status{Self: self}, statusErr }
+	findMount := daemonMountFinder(status)
 	root := "X:" + string(filepath.Separator)
 
 	for i, c := range []struct {
@@ -27,9 +27,9 @@ func TestMountFinderFollowsDaemonStatus(t *testing.T) {
 		{admin.SelfStatus{Mount: "X:"}, nil, root}, // without a lease the drive is still there
 	} {
 		self = c.self
-		failure = c.err
-		if mount() != c.want {
-			t.Errorf("step %d: the drive is at %q, want %q", i, mount(), c.want)
+		statusErr = c.err
+		if findMount() != c.want {
+			t.Errorf("step %d: the drive is at %q, want %q", i, findMount(), c.want)
 		}
 	}
 

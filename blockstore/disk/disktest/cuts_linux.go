@@ -40,34 +40,34 @@ func (m Machine) FilesAfterCut(odds SurvivalOdds) string {
 
 // CutPower lets stop close all files, and then puts back those that were durable before.
 func (m Machine) CutPower(stop func()) {
-	left := m.FilesAfterCut(SurvivalOdds{})
+	crashDir := m.FilesAfterCut(SurvivalOdds{})
 	stop()
 	m.Settle()
 	m.Reboot()
-	if err := NewDriver(left).Copy(m.root, SurvivalOdds{}); err != nil {
+	if err := NewDriver(crashDir).Copy(m.root, SurvivalOdds{}); err != nil {
 		m.t.Fatal(err)
 	}
 }
 
 // CutEverywhere calls check with several outcomes of a power cut before each sync of change, and after it is done.
-func (m Machine) CutEverywhere(change func(), check func(left string, done bool)) {
-	chance := testenv.PCG(m.t, 1, 1)
-	cut := func(done bool) {
+func (m Machine) CutEverywhere(change func(), check func(crashDir string, done bool)) {
+	rng := testenv.PCG(m.t, 1, 1)
+	checkCuts := func(done bool) {
 		for i := range 11 {
-			check(m.FilesAfterCut(SurvivalOdds{float64(i) / 10, chance}), done)
+			check(m.FilesAfterCut(SurvivalOdds{float64(i) / 10, rng}), done)
 		}
 	}
 
-	remove := m.Before(func(c disk.Syscall) error {
+	removeHook := m.Before(func(c disk.Syscall) error {
 		if c.Op == disk.OpSync || c.Op == disk.OpSyncDir {
-			cut(false)
+			checkCuts(false)
 		}
 		return nil
 	})
 
 	change()
-	remove()
-	cut(true)
+	removeHook()
+	checkCuts(true)
 }
 
 // MustBeDurable fails the test if a power cut could undo any change.

@@ -34,11 +34,11 @@ func readContent(t *testing.T, f disk.File) []byte {
 
 // Every Disk passes the same checks.
 func TestDisksMeetContract(t *testing.T) {
-	never := func(Op, string) error { return nil }
+	noFault := func(Op, string) error { return nil }
 	for name, d := range map[string]disk.Disk{
 		"directory": disk.Dir(t.TempDir()),
 		"memory":    NewMemory(),
-		"no faults": Faulty(NewMemory(), never),
+		"no faults": Faulty(NewMemory(), noFault),
 	} {
 		t.Run(name, func(t *testing.T) {
 			lock, err := d.Lock()
@@ -72,12 +72,12 @@ func TestDisksMeetContract(t *testing.T) {
 			}
 
 			must(t, f.Close())
-			again, err := d.Open("f", true)
+			reopened, err := d.Open("f", true)
 			must(t, err)
-			if got := readContent(t, again); !bytes.Equal(got, want) {
+			if got := readContent(t, reopened); !bytes.Equal(got, want) {
 				t.Errorf("opened again: %d bytes", len(got))
 			}
-			must(t, again.Close())
+			must(t, reopened.Close())
 
 			must(t, d.Sync())
 			names, err := d.Names()
@@ -140,16 +140,16 @@ func TestCutKeepsSyncedBytesAndMixesOthers(t *testing.T) {
 
 // A killed process loses no bytes and makes none durable.
 func TestKillKeepsBytesButDoesNotSyncThem(t *testing.T) {
-	m := NewMemory()
-	f, err := m.Open("f", true)
+	memory := NewMemory()
+	f, err := memory.Open("f", true)
 	must(t, err)
 	must(t, f.WriteAll(0, make([]byte, Sector)))
 	must(t, f.Sync())
-	must(t, m.Sync())
+	must(t, memory.Sync())
 	must(t, f.WriteAll(0, bytes.Repeat([]byte{7}, Sector)))
 
-	m.Cut(nil)
-	f, err = m.Open("f", false)
+	memory.Cut(nil)
+	f, err = memory.Open("f", false)
 	must(t, err)
 	if readContent(t, f)[0] != 7 {
 		t.Fatal("a killed process lost its bytes")
@@ -157,9 +157,12 @@ func TestKillKeepsBytesButDoesNotSyncThem(t *testing.T) {
 
 	lost := false
 	for seed := range uint64(20) {
-		c := &Memory{visible: map[string]*inode{"f": m.visible["f"]}, synced: map[string]*inode{"f": m.visible["f"]}}
-		c.Cut(rand.New(rand.NewPCG(seed, 1)))
-		g, err := c.Open("f", false)
+		clone := &Memory{
+			visible: map[string]*inode{"f": memory.visible["f"]},
+			synced:  map[string]*inode{"f": memory.visible["f"]},
+		}
+		clone.Cut(rand.New(rand.NewPCG(seed, 1)))
+		g, err := clone.Open("f", false)
 		must(t, err)
 		lost = lost || readContent(t, g)[0] == 0
 	}
@@ -172,9 +175,9 @@ func TestKillKeepsBytesButDoesNotSyncThem(t *testing.T) {
 // lost. Refresh reveals that at once.
 func TestFailedSyncLosesBytesThatStayReadable(t *testing.T) {
 	m := NewMemory()
-	bad := false
+	failSyncs := false
 	d := Faulty(m, func(op Op, _ string) error {
-		if op == Sync && bad {
+		if op == Sync && failSyncs {
 			return syscall.EIO
 		}
 		return nil
@@ -187,12 +190,12 @@ func TestFailedSyncLosesBytesThatStayReadable(t *testing.T) {
 	must(t, d.Sync())
 	must(t, f.WriteAll(0, []byte("written")))
 
-	bad = true
+	failSyncs = true
 	if err := f.Sync(); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
 
-	bad = false
+	failSyncs = false
 	must(t, f.Sync())
 	if got := readContent(t, f); string(got[:7]) != "written" {
 		t.Errorf("it reads %q", got[:7])

@@ -125,9 +125,9 @@ func (f *dirtyFile) undo(in *os.File, odds SurvivalOdds) error {
 		}
 	}
 
-	sized := odds.prefix(len(f.writes)) // the number of changes that have reached the inode
-	if sized < len(f.writes) {
-		size = f.writes[sized].size
+	appliedCount := odds.prefix(len(f.writes)) // the number of changes that have reached the inode
+	if appliedCount < len(f.writes) {
+		size = f.writes[appliedCount].size
 	}
 
 	for at, old := range f.lost {
@@ -135,7 +135,7 @@ func (f *dirtyFile) undo(in *os.File, odds SurvivalOdds) error {
 	}
 	for i, w := range slices.Backward(f.writes) {
 		for at, old := range w.sectors() {
-			if (w.shrinks && i >= sized) || (!w.shrinks && !odds.survives()) {
+			if (w.shrinks && i >= appliedCount) || (!w.shrinks && !odds.survives()) {
 				restore(at, old)
 			}
 		}

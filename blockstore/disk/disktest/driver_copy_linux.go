@@ -38,10 +38,10 @@ func (o SurvivalOdds) prefix(n int) int {
 func (d *Driver) Copy(to string, odds SurvivalOdds) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	c := crashCopier{files: d.files, odds: odds, undone: map[entryKey]*os.File{}}
+	c := crashCopier{files: d.files, odds: odds, undoneEntries: map[entryKey]*os.File{}}
 	_, lost := d.splitNames(func(nameChange) bool { return odds.survives() })
 	for _, e := range slices.Concat(lost...) {
-		c.undone[e.entryKey] = e.old
+		c.undoneEntries[e.entryKey] = e.old
 	}
 
 	for { // badger does not wait for mu, and may add or remove a table meanwhile
@@ -64,9 +64,9 @@ func sizesBelow(dir string) map[string]int64 {
 }
 
 type crashCopier struct {
-	files  map[inodeID]*dirtyFile
-	odds   SurvivalOdds
-	undone map[entryKey]*os.File
+	files         map[inodeID]*dirtyFile
+	odds          SurvivalOdds
+	undoneEntries map[entryKey]*os.File
 }
 
 func (c crashCopier) copy(from, to string) error {
@@ -108,7 +108,7 @@ func (c crashCopier) copyDir(dir *os.File, to string) error {
 	for _, name := range names {
 		sources[name] = filepath.Join(pathOf(dir), name)
 	}
-	for at, old := range c.undone {
+	for at, old := range c.undoneEntries {
 		if at.dir == id && old == nil {
 			delete(sources, at.name)
 		} else if at.dir == id {

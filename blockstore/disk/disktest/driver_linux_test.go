@@ -71,10 +71,10 @@ func TestDriverProducesEveryOutcomeOfACut(t *testing.T) {
 		},
 	} {
 		m := Attach(t, t.TempDir())
-		left := t.TempDir()
+		crashDir := t.TempDir()
 		err := os.WriteFile(m.root+"/f", sectorsOf("ab"), 0o600)
-		f, err2 := disk.Dir(m.root).Open("f", false)
-		if err = errors.Join(err, err2); err != nil {
+		f, openErr := disk.Dir(m.root).Open("f", false)
+		if err = errors.Join(err, openErr); err != nil {
 			t.Fatal(err)
 		}
 
@@ -82,8 +82,8 @@ func TestDriverProducesEveryOutcomeOfACut(t *testing.T) {
 		seen := map[string]bool{}
 		odds := SurvivalOdds{0.5, testenv.PCG(t, 1, 1)}
 		for range 150 {
-			err = errors.Join(err, m.Copy(left, odds))
-			seen[describeFiles(left)] = true
+			err = errors.Join(err, m.Copy(crashDir, odds))
+			seen[describeFiles(crashDir)] = true
 		}
 		if got := fmt.Sprint(slices.Sorted(maps.Keys(seen))); got != want || errors.Join(err, f.Close()) != nil {
 			t.Errorf("power cuts leave %s, want %s: %v", got, want, err)

@@ -61,15 +61,15 @@ func (d *Driver) syncNames(dir string) {
 // splitNames returns the changes that reach the disk, and the rest, the newest first. A chosen change takes the earlier
 // changes of its names with it.
 func (d *Driver) splitNames(chosen func(nameChange) bool) (durable, rest []nameChange) {
-	fixed := map[entryKey]bool{}
+	durableNames := map[entryKey]bool{}
 	for _, c := range slices.Backward(d.names) {
-		if !chosen(c) && !slices.ContainsFunc(c, func(e changedEntry) bool { return fixed[e.entryKey] }) {
+		if !chosen(c) && !slices.ContainsFunc(c, func(e changedEntry) bool { return durableNames[e.entryKey] }) {
 			rest = append(rest, c)
 			continue
 		}
 		durable = append(durable, c)
 		for _, e := range c {
-			fixed[e.entryKey] = true
+			durableNames[e.entryKey] = true
 		}
 	}
 	return durable, rest

@@ -44,9 +44,9 @@ func Faulty(d disk.Disk, fail func(op Op, name string) error) disk.Disk {
 }
 
 type faultyDisk struct {
-	inner disk.Disk
-	fail  func(Op, string) error
-	turns atomic.Int64
+	inner        disk.Disk
+	fail         func(Op, string) error
+	failedWrites atomic.Int64
 }
 
 func (d *faultyDisk) Lock() (io.Closer, error) {
@@ -122,13 +122,13 @@ func (f *faultyFile) WriteAll(off int64, parts ...[]byte) error {
 	for _, p := range parts {
 		size += len(p)
 	}
-	left := size * int(f.owner.turns.Add(1)%4) / 3
+	remaining := size * int(f.owner.failedWrites.Add(1)%4) / 3
 	for _, p := range parts {
-		n := min(left, len(p))
+		n := min(remaining, len(p))
 		if n == 0 || f.file.WriteAll(off, p[:n]) != nil {
 			break
 		}
-		left -= n
+		remaining -= n
 		off += int64(n)
 	}
 	return err

@@ -18,8 +18,8 @@ import (
 )
 
 // fixedMountID makes a store treat its directory as one that lies on mount b.
-func fixedMountID(b disk.MountID) func(string) disk.MountID {
-	return func(string) disk.MountID { return b }
+func fixedMountID(id disk.MountID) func(string) disk.MountID {
+	return func(string) disk.MountID { return id }
 }
 
 func openStore(t *testing.T, dir string, opts Options) *Store {
@@ -78,18 +78,18 @@ func TestSecondOpenIsBusy(t *testing.T) {
 
 func TestOversizedCommitFailsAndChangesNothing(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{MemtableBytes: 1 << 20})
-	x := s.Begin(1)
+	txn := s.Begin(1)
 	for i := range 10 {
-		if err := x.Set(fmt.Append(nil, i), make([]byte, kv.MaxValue)); err != nil {
+		if err := txn.Set(fmt.Append(nil, i), make([]byte, kv.MaxValue)); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	if err := x.Commit(); fault.KindOf(err) != fault.TooBig {
+	if err := txn.Commit(); fault.KindOf(err) != fault.TooBig {
 		t.Fatalf("%v, want too big", err)
 	}
 
-	x.Close()
+	txn.Close()
 	commitVersion(t, s, 1) // the failed commit has left the store usable and changed nothing
 	if v, found := getAt(t, s, 1, "0"); found {
 		t.Fatalf("left behind: %d bytes", len(v))
@@ -99,18 +99,18 @@ func TestOversizedCommitFailsAndChangesNothing(t *testing.T) {
 // commitVersion writes "applied" with the version, and 20 larger keys that later versions overwrite.
 func commitVersion(t *testing.T, s *Store, version uint64) {
 	t.Helper()
-	x := s.Begin(version)
-	defer x.Close()
+	txn := s.Begin(version)
+	defer txn.Close()
 	value := fmt.Appendf(make([]byte, 400), "%d", version)
 	for i := range 20 {
-		if err := x.Set(fmt.Appendf(nil, "%d/%d", i, version%50), value); err != nil {
+		if err := txn.Set(fmt.Appendf(nil, "%d/%d", i, version%50), value); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := x.Set([]byte("applied"), fmt.Append(nil, version)); err != nil {
+	if err := txn.Set([]byte("applied"), fmt.Append(nil, version)); err != nil {
 		t.Fatal(err)
 	}
-	if err := x.Commit(); err != nil {
+	if err := txn.Commit(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -131,7 +131,7 @@ func copyDir(t *testing.T, from string) (string, bool) {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "copy")
 
-	var manifests, others []string
+	var manifestPaths, otherPaths []string
 	err := filepath.WalkDir(from, func(path string, d os.DirEntry, err error) error {
 		switch {
 		case err != nil || d.Name() == "LOCK":
@@ -139,14 +139,14 @@ func copyDir(t *testing.T, from string) (string, bool) {
 			rel, _ := filepath.Rel(from, path)
 			return os.MkdirAll(filepath.Join(to, rel), 0o700)
 		case d.Name() == "MANIFEST":
-			manifests = append(manifests, path)
+			manifestPaths = append(manifestPaths, path)
 		default:
-			others = append(others, path)
+			otherPaths = append(otherPaths, path)
 		}
 		return err
 	})
 	// the manifest first: the tables it names then exist, or copying fails
-	for _, path := range append(manifests, others...) {
+	for _, path := range append(manifestPaths, otherPaths...) {
 		rel, _ := filepath.Rel(from, path)
 		b, readErr := readShared(path)
 		if err == nil && readErr == nil {
@@ -185,8 +185,8 @@ func readShared(path string) ([]byte, error) {
 
 func mustCopy(t *testing.T, from string) string {
 	t.Helper()
-	to, whole := copyDir(t, from)
-	if !whole {
+	to, complete := copyDir(t, from)
+	if !complete {
 		t.Fatal("files vanished")
 	}
 	return to
@@ -198,8 +198,8 @@ func copyAsKilled(t *testing.T, s *Store) string {
 	t.Helper()
 	for range 1000 {
 		before := fmt.Sprint(s.generation.db.Tables())
-		to, whole := copyDir(t, s.dir)
-		if whole && fmt.Sprint(s.generation.db.Tables()) == before {
+		to, complete := copyDir(t, s.dir)
+		if complete && fmt.Sprint(s.generation.db.Tables()) == before {
 			return to
 		}
 	}
@@ -209,26 +209,26 @@ func copyAsKilled(t *testing.T, s *Store) string {
 
 // A killed process loses no commit. A crash of the machine leaves one whole version, at or above Durable.
 func TestKillKeepsAllCommitsAndCrashKeepsDurableOnes(t *testing.T) {
-	left, last, durable := commitAndKill(t, "one")
-	same := openStore(t, mustCopy(t, left), Options{MemtableBytes: 2 << 20, Boot: fixedMountID("one")})
-	if n := same.Newest(); n != last {
+	killedDir, last, durable := commitAndKill(t, "one")
+	afterKill := openStore(t, mustCopy(t, killedDir), Options{MemtableBytes: 2 << 20, Boot: fixedMountID("one")})
+	if n := afterKill.Newest(); n != last {
 		t.Errorf("after a kill: newest %d, want %d", n, last)
 	}
-	if v, _ := getAt(t, same, last, "applied"); v != fmt.Sprint(last) {
+	if v, _ := getAt(t, afterKill, last, "applied"); v != fmt.Sprint(last) {
 		t.Errorf("after a kill: applied %s, want %d", v, last)
 	}
-	checkCrashRecovery(t, left, "two", last, durable)
+	checkCrashRecovery(t, killedDir, "two", last, durable)
 }
 
 // Without an id of the mount every unclean stop counts as a crash.
 func TestUncleanStopOnUnknownMountCountsAsCrash(t *testing.T) {
-	left, last, durable := commitAndKill(t, disk.UnknownMount)
-	checkCrashRecovery(t, left, disk.UnknownMount, last, durable)
+	killedDir, last, durable := commitAndKill(t, disk.UnknownMount)
+	checkCrashRecovery(t, killedDir, disk.UnknownMount, last, durable)
 }
 
 // commitAndKill returns the files that a killed process left on a boot, its last committed version and its last durable
 // one.
-func commitAndKill(t *testing.T, boot disk.MountID) (left string, last, durable uint64) {
+func commitAndKill(t *testing.T, boot disk.MountID) (killedDir string, last, durable uint64) {
 	t.Helper()
 	s := openStore(t, t.TempDir(), Options{MemtableBytes: 2 << 20, Boot: fixedMountID(boot)})
 	for last < 200 || s.Durable() == 0 {
@@ -243,20 +243,20 @@ func commitAndKill(t *testing.T, boot disk.MountID) (left string, last, durable 
 }
 
 // checkCrashRecovery opens the files left on boot and checks that the store recovers as after a power cut.
-func checkCrashRecovery(t *testing.T, left string, boot disk.MountID, last, durable uint64) {
+func checkCrashRecovery(t *testing.T, killedDir string, boot disk.MountID, last, durable uint64) {
 	t.Helper()
-	cut := openStore(t, mustCopy(t, left), Options{MemtableBytes: 2 << 20, Boot: fixedMountID(boot)})
-	n := cut.Newest()
-	if n < durable || n >= last {
-		t.Errorf("after a power cut: newest %d, durable was %d of %d", n, durable, last)
+	recovered := openStore(t, mustCopy(t, killedDir), Options{MemtableBytes: 2 << 20, Boot: fixedMountID(boot)})
+	newest := recovered.Newest()
+	if newest < durable || newest >= last {
+		t.Errorf("after a power cut: newest %d, durable was %d of %d", newest, durable, last)
 	}
-	if cut.Durable() != n {
-		t.Errorf("after a power cut: durable %d, newest %d", cut.Durable(), n)
+	if recovered.Durable() != newest {
+		t.Errorf("after a power cut: durable %d, newest %d", recovered.Durable(), newest)
 	}
-	if v, _ := getAt(t, cut, n, "applied"); v != fmt.Sprint(n) {
-		t.Errorf("after a power cut: applied %s at %d", v, n)
+	if v, _ := getAt(t, recovered, newest, "applied"); v != fmt.Sprint(newest) {
+		t.Errorf("after a power cut: applied %s at %d", v, newest)
 	}
-	commitVersion(t, cut, n+1)
+	commitVersion(t, recovered, newest+1)
 }
 
 // Opening finds damage to any file. A discarded store starts empty.
@@ -275,8 +275,8 @@ func TestOpenReportsDamageAndPutAsideKeepsFiles(t *testing.T) {
 		t.Fatal("no tables")
 	}
 
-	for _, where := range []string{"first block", "index", "missing", "manifest"} {
-		t.Run(where, func(t *testing.T) {
+	for _, damage := range []string{"first block", "index", "missing", "manifest"} {
+		t.Run(damage, func(t *testing.T) {
 			dir := mustCopy(t, dir)
 			tables, _ := filepath.Glob(filepath.Join(dir, "*", "*.sst"))
 			b, err := os.ReadFile(tables[0])
@@ -284,7 +284,7 @@ func TestOpenReportsDamageAndPutAsideKeepsFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			switch where {
+			switch damage {
 			case "first block":
 				b[100] ^= 1
 				err = os.WriteFile(tables[0], b, 0o600)
@@ -306,9 +306,9 @@ func TestOpenReportsDamageAndPutAsideKeepsFiles(t *testing.T) {
 			}
 
 			before := imageOf(t, dir)
-			aside, err := PutAside(dir)
-			if err != nil || !maps.EqualFunc(imageOf(t, aside), before, bytes.Equal) {
-				t.Fatalf("the files in %q differ: %v", aside, err)
+			asideDir, err := PutAside(dir)
+			if err != nil || !maps.EqualFunc(imageOf(t, asideDir), before, bytes.Equal) {
+				t.Fatalf("the files in %q differ: %v", asideDir, err)
 			}
 			if n := openStore(t, dir, Options{}).Newest(); n != 0 {
 				t.Fatalf("newest %d in the new store", n)
@@ -328,11 +328,11 @@ func checkVerifyFindsRot(t *testing.T, opts Options) {
 	s := openStore(t, dir, opts)
 	random := testenv.Rand(t)
 	for v := range uint64(100) { // random bytes: in others, damage to a compressed block may change nothing
-		x := s.Begin(v + 1)
+		txn := s.Begin(v + 1)
 		value := make([]byte, 1000)
 		random.Read(value)
-		x.Set(fmt.Append(nil, v), value)
-		if err := x.Commit(); err != nil {
+		txn.Set(fmt.Append(nil, v), value)
+		if err := txn.Commit(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -352,31 +352,31 @@ func checkVerifyFindsRot(t *testing.T, opts Options) {
 	}
 	defer f.Close()
 
-	was, err := os.ReadFile(tables[0])
+	original, err := os.ReadFile(tables[0])
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for off := 0; off < len(was); off += 1 + min(len(was)/200, max(0, len(was)-off-100)) {
-		if _, err := f.WriteAt([]byte{^was[off]}, int64(off)); err != nil {
+	for off := 0; off < len(original); off += 1 + min(len(original)/200, max(0, len(original)-off-100)) {
+		if _, err := f.WriteAt([]byte{^original[off]}, int64(off)); err != nil {
 			t.Fatal(err)
 		}
 		if err := s.Verify(); fault.KindOf(err) != fault.Corrupt {
-			t.Errorf("byte %d of %d: %v, want corrupt", off, len(was), err)
+			t.Errorf("byte %d of %d: %v, want corrupt", off, len(original), err)
 		}
-		if _, err := f.WriteAt(was[off:off+1], int64(off)); err != nil {
+		if _, err := f.WriteAt(original[off:off+1], int64(off)); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	// This destroys the offsets in the table's index, which badger has mapped into memory.
-	if _, err := f.WriteAt(bytes.Repeat([]byte{0x7f}, len(was)), 0); err != nil {
+	if _, err := f.WriteAt(bytes.Repeat([]byte{0x7f}, len(original)), 0); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Verify(); fault.KindOf(err) != fault.Corrupt {
 		t.Errorf("overwritten table: %v, want corrupt", err)
 	}
-	if _, err := f.WriteAt(was, 0); err != nil {
+	if _, err := f.WriteAt(original, 0); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -421,12 +421,12 @@ func TestCompactionFreesVersionsBelowFloor(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	var bytes int64
+	var tableBytes int64
 	for _, table := range s.generation.db.Tables() {
-		bytes += int64(table.OnDiskSize)
+		tableBytes += int64(table.OnDiskSize)
 	}
-	if written := int64(1500 * 20 * 400); bytes > written/2 {
-		t.Fatalf("%d of %d bytes are still there", bytes, written)
+	if written := int64(1500 * 20 * 400); tableBytes > written/2 {
+		t.Fatalf("%d of %d bytes are still there", tableBytes, written)
 	}
 	if v, _ := getAt(t, s, 1500, "applied"); v != "1500" {
 		t.Fatalf("applied %s", v)

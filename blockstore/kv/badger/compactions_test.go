@@ -28,21 +28,21 @@ func TestTableLostInCompactionMakesStoreCorrupt(t *testing.T) {
 		}
 
 		for v := uint64(1); v <= 2; v++ {
-			x := s.Begin(v)
-			err := errors.Join(x.Set(fmt.Append(nil, v), nil), x.Commit(), s.Flush(t.Context()))
+			txn := s.Begin(v)
+			err := errors.Join(txn.Set(fmt.Append(nil, v), nil), txn.Commit(), s.Flush(t.Context()))
 			// Before Flush has looked.
-			if early := blocked && v == 2 && errors.Is(err, errTableLost); err != nil && !early {
+			if lostEarly := blocked && v == 2 && errors.Is(err, errTableLost); err != nil && !lostEarly {
 				t.Fatal(err)
 			}
 		}
 
 		tick := time.NewTicker(10 * time.Millisecond)
-		late := time.After(time.Minute)
+		timeout := time.After(time.Minute)
 		defer tick.Stop()
 		for slices.ContainsFunc(s.generation.db.Tables(), func(t bdg.TableInfo) bool { return t.ID == 1 }) {
 			select {
 			case <-tick.C:
-			case <-late:
+			case <-timeout:
 				t.Fatal("no compaction")
 			}
 		}
@@ -76,11 +76,11 @@ func TestNormalCompactionsAreNotReportedAsLoss(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{MemtableBytes: 1 << 20})
 	rng := rand.New(rand.NewPCG(1, 2))
 	for v := uint64(1); v <= 400; v++ {
-		x := s.Begin(v)
+		txn := s.Begin(v)
 		for range 20 {
-			x.Set(fmt.Append(nil, rng.IntN(6000)), make([]byte, 4000))
+			txn.Set(fmt.Append(nil, rng.IntN(6000)), make([]byte, 4000))
 		}
-		err := x.Commit()
+		err := txn.Commit()
 		s.SetFloor(v)
 		if err == nil && v%50 == 0 {
 			err = s.Verify()

@@ -76,8 +76,8 @@ func killedImage(t *testing.T, opts Options) storeImage {
 	for part := range uint64(3) {
 		s := openStore(t, dir, opts)
 		for v := part*imageVersions/3 + 1; v <= (part+1)*imageVersions/3; v++ {
-			x := s.Begin(v)
-			if err := errors.Join(x.Set(fmt.Append(nil, v), []byte(valueOf(v))), x.Commit()); err != nil {
+			txn := s.Begin(v)
+			if err := errors.Join(txn.Set(fmt.Append(nil, v), []byte(valueOf(v))), txn.Commit()); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -85,8 +85,8 @@ func killedImage(t *testing.T, opts Options) storeImage {
 			files = imageOf(t, dir)
 		}
 		if part > 0 {
-			now := imageOfSuffix(t, dir, ".mem") // a compaction may be removing the two tables of the last part
-			logs[fmt.Sprintf("000001/%05d.mem", part)] = now[now.namesWithSuffix(".mem")[0]]
+			memtables := imageOfSuffix(t, dir, ".mem") // a compaction may be removing the two tables of the last part
+			logs[fmt.Sprintf("000001/%05d.mem", part)] = memtables[memtables.namesWithSuffix(".mem")[0]]
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
@@ -145,11 +145,11 @@ type damagedCopy struct {
 
 // damagedCopies returns copies of b with three kinds of damage at an offset.
 func damagedCopies(rng *rand.Rand, b []byte, at int) []damagedCopy {
-	bit, ones, zeros := bytes.Clone(b), bytes.Clone(b), bytes.Clone(b)
-	bit[at] ^= 1 << rng.IntN(8)
-	copy(ones[at:], "\xff\xff\xff\xff\x07") // a huge length, as a varint or not
-	clear(zeros[at:min(at+12, len(b))])
-	return []damagedCopy{{"a flipped bit", bit}, {"a huge number", ones}, {"zeros", zeros}}
+	withBitFlip, withHugeNumber, withZeros := bytes.Clone(b), bytes.Clone(b), bytes.Clone(b)
+	withBitFlip[at] ^= 1 << rng.IntN(8)
+	copy(withHugeNumber[at:], "\xff\xff\xff\xff\x07") // a huge length, as a varint or not
+	clear(withZeros[at:min(at+12, len(b))])
+	return []damagedCopy{{"a flipped bit", withBitFlip}, {"a huge number", withHugeNumber}, {"zeros", withZeros}}
 }
 
 // No damage to any file ends the process or takes much memory. The store is reported as corrupt, or it has all keys
@@ -168,29 +168,29 @@ func TestDamagedFileGivesCorruptErrorOrWholeVersion(t *testing.T) {
 		}
 
 		for _, name := range files.namesWithSuffix("") {
-			whole := files[name]
-			try := func(what string, content []byte) {
+			original := files[name]
+			checkDamage := func(what string, content []byte) {
 				before := allocatedBytes()
 				_, err := openAndCheckImage(t, dir, files.withFile(name, content), opts)
 				// A damaged log costs only the versions from the damage on.
 				if isLog := strings.HasSuffix(name, ".mem"); err != nil && (isLog || !errors.Is(err, fault.Corrupt)) {
-					t.Errorf("%s of %d bytes, %s: %v", name, len(whole), what, err)
+					t.Errorf("%s of %d bytes, %s: %v", name, len(original), what, err)
 				}
 				if n := allocatedBytes() - before; n > 512<<20 {
-					t.Errorf("%s of %d bytes, %s: %d MiB allocated", name, len(whole), what, n>>20)
+					t.Errorf("%s of %d bytes, %s: %d MiB allocated", name, len(original), what, n>>20)
 				}
 			}
 
 			if !strings.HasSuffix(name, ".mem") {
-				try("missing", nil)
-				try("empty", []byte{})
+				checkDamage("missing", nil)
+				checkDamage("empty", []byte{})
 			}
-			for at := range whole {
-				for _, d := range damagedCopies(rng, whole, at) {
+			for at := range original {
+				for _, d := range damagedCopies(rng, original, at) {
 					what := d.what
 					content := d.content
-					if testenv.Soak() || rng.IntN(len(whole)) < testenv.ByTier(1, 2, 2) {
-						try(fmt.Sprint(what, " at ", at), content)
+					if testenv.Soak() || rng.IntN(len(original)) < testenv.ByTier(1, 2, 2) {
+						checkDamage(fmt.Sprint(what, " at ", at), content)
 					}
 				}
 			}
@@ -204,12 +204,12 @@ func TestVerifyClosedFindsDamageInEveryByte(t *testing.T) {
 		files := killedImage(t, opts)
 		dir := t.TempDir()
 		rng := testenv.PCG(t, 3, 4)
-		tuning := tunedOptions(dir, opts.MemtableBytes, nil)
+		badgerOpts := tunedOptions(dir, opts.MemtableBytes, nil)
 		if opts.Key != nil {
-			tuning = withKey(tuning, *opts.Key)
+			badgerOpts = withKey(badgerOpts, *opts.Key)
 		}
 
-		write := func(name string, b []byte) {
+		writeFile := func(name string, b []byte) {
 			f, err := os.OpenFile(filepath.Join(dir, filepath.Base(name)), os.O_WRONLY|os.O_CREATE, 0o600)
 			if err == nil {
 				_, err = f.Write(b)
@@ -219,22 +219,23 @@ func TestVerifyClosedFindsDamageInEveryByte(t *testing.T) {
 			}
 		}
 		for name, b := range files {
-			write(name, b)
+			writeFile(name, b)
 		}
 
 		for _, name := range slices.Concat(files.namesWithSuffix(".sst"), files.namesWithSuffix("MANIFEST"),
 			files.namesWithSuffix("KEYREGISTRY")) {
-			whole := files[name]
+			original := files[name]
 			first := 0
 			if opts.Key == nil && strings.HasSuffix(name, "KEYREGISTRY") {
 				first = registryNonce // a plain registry does not use its nonce
 			}
-			for at := first; at < len(whole); at++ {
-				for _, d := range damagedCopies(rng, whole, at) {
+			for at := first; at < len(original); at++ {
+				for _, d := range damagedCopies(rng, original, at) {
 					what := d.what
 					content := d.content
-					write(name, content)
-					if c, err := verifyClosed(tuning); err != nil || c.manifestTorn || bytes.Equal(content, whole) {
+					writeFile(name, content)
+					if c, err := verifyClosed(badgerOpts); err != nil || c.manifestTorn ||
+						bytes.Equal(content, original) {
 						continue
 					}
 
@@ -245,7 +246,7 @@ func TestVerifyClosedFindsDamageInEveryByte(t *testing.T) {
 					}
 				}
 			}
-			write(name, whole)
+			writeFile(name, original)
 		}
 	})
 }
@@ -281,9 +282,9 @@ func TestNumberedDirectoryDoesNotReplaceStore(t *testing.T) {
 	for name, opens := range map[string]bool{"2": true, "20261226": false, "261226": false} {
 		dir := t.TempDir()
 		s := openStore(t, dir, Options{})
-		x := s.Begin(1)
-		stray := filepath.Join(dir, name)
-		err := errors.Join(x.Set([]byte("k"), []byte("v")), x.Commit(), s.Close(), os.Mkdir(stray, 0o700))
+		txn := s.Begin(1)
+		numberedDir := filepath.Join(dir, name)
+		err := errors.Join(txn.Set([]byte("k"), []byte("v")), txn.Commit(), s.Close(), os.Mkdir(numberedDir, 0o700))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -292,7 +293,7 @@ func TestNumberedDirectoryDoesNotReplaceStore(t *testing.T) {
 			if _, err := Open(dir, Options{}); err == nil || errors.Is(err, fault.Corrupt) {
 				t.Fatalf("beside %s: %v", name, err)
 			}
-			if err := os.Remove(stray); err != nil {
+			if err := os.Remove(numberedDir); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -17,14 +17,14 @@ func TestCommitFailsWithoutSpareSpace(t *testing.T) {
 	commitVersion(t, s, 1)
 
 	free = 8<<20 - 1
-	x := s.Begin(2)
-	if err := x.Set([]byte("k"), []byte("v")); err != nil {
+	txn := s.Begin(2)
+	if err := txn.Set([]byte("k"), []byte("v")); err != nil {
 		t.Fatal(err)
 	}
-	if err := x.Commit(); fault.KindOf(err) != fault.NoSpace {
+	if err := txn.Commit(); fault.KindOf(err) != fault.NoSpace {
 		t.Fatal(err)
 	}
-	x.Close()
+	txn.Close()
 	if s.Newest() != 1 {
 		t.Fatalf("newest %d", s.Newest())
 	}
@@ -51,16 +51,16 @@ func TestFailedTableWriteMakesStoreReadOnly(t *testing.T) {
 	}
 
 	var last uint64
-	for end := time.Now().Add(30 * time.Second); err == nil; last++ {
-		if time.Now().After(end) {
+	for deadline := time.Now().Add(30 * time.Second); err == nil; last++ {
+		if time.Now().After(deadline) {
 			t.Fatal("commits still succeed although no table can be written")
 		}
-		x := s.Begin(last + 1)
-		if err := x.Set([]byte("k"), make([]byte, 60<<10)); err != nil {
+		txn := s.Begin(last + 1)
+		if err := txn.Set([]byte("k"), make([]byte, 60<<10)); err != nil {
 			t.Fatal(err)
 		}
-		err = x.Commit()
-		x.Close()
+		err = txn.Commit()
+		txn.Close()
 	}
 	last--
 	if fault.KindOf(err) != fault.ReadOnly {
@@ -71,14 +71,14 @@ func TestFailedTableWriteMakesStoreReadOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	left := mustCopy(t, dir) // badger's goroutines of the first store still run in dir
-	stale, _ := filepath.Glob(filepath.Join(left, "*", "*.sst"))
-	for _, d := range stale {
+	copiedDir := mustCopy(t, dir) // badger's goroutines of the first store still run in dir
+	blockedNames, _ := filepath.Glob(filepath.Join(copiedDir, "*", "*.sst"))
+	for _, d := range blockedNames {
 		os.Remove(d)
 	}
 
-	again := openStore(t, left, opts)
-	if n := again.Newest(); n != last && n != last+1 { // the commit that failed may have been stored
+	reopened := openStore(t, copiedDir, opts)
+	if n := reopened.Newest(); n != last && n != last+1 { // the commit that failed may have been stored
 		t.Errorf("newest %d, committed %d", n, last)
 	}
 }
@@ -97,17 +97,17 @@ func TestFailedMemtableCreationFailsCallsWithoutCrash(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	flush := s.Flush(t.Context())
-	x := s.Begin(2)
-	_, _, get := x.Get([]byte("k"))
-	scan := x.Scan(nil, nil, func(_, _ []byte) bool { return true })
-	for call, err := range map[string]error{"flush": flush, "get": get, "scan": scan, "commit": x.Commit()} {
+	flushErr := s.Flush(t.Context())
+	txn := s.Begin(2)
+	_, _, getErr := txn.Get([]byte("k"))
+	scanErr := txn.Scan(nil, nil, func(_, _ []byte) bool { return true })
+	for call, err := range map[string]error{"flush": flushErr, "get": getErr, "scan": scanErr, "commit": txn.Commit()} {
 		if fault.KindOf(err) != fault.ReadOnly {
 			t.Errorf("%s: %v, want read-only", call, err)
 		}
 	}
 
-	x.Close()
+	txn.Close()
 	s.generation.idlePauser.pauseIfIdle()
 	s.generation.idlePauser.pauseIfIdle()
 	if err := s.Close(); err != nil {

@@ -38,13 +38,13 @@ func TestFlushMakesVersionsDurable(t *testing.T) {
 		t.Errorf("only %d versions are durable", d)
 	}
 
-	cut := openStore(t, copyAsKilled(t, s), Options{Boot: fixedMountID("two")})
-	n := cut.Newest()
-	if n < 10 {
-		t.Fatalf("a power cut after the flush leaves version %d", n)
+	recovered := openStore(t, copyAsKilled(t, s), Options{Boot: fixedMountID("two")})
+	newest := recovered.Newest()
+	if newest < 10 {
+		t.Fatalf("a power cut after the flush leaves version %d", newest)
 	}
-	if v, _ := getAt(t, cut, n, "applied"); v != fmt.Sprint(n) {
-		t.Errorf("version %d reads as version %s", n, v)
+	if v, _ := getAt(t, recovered, newest, "applied"); v != fmt.Sprint(newest) {
+		t.Errorf("version %d reads as version %s", newest, v)
 	}
 }
 
@@ -70,9 +70,9 @@ func TestFlushFailsAfterCancelOrClose(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
 	commitVersion(t, s, 1)
 
-	over, cancel := context.WithCancel(t.Context())
+	canceledCtx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := s.Flush(over); err == nil {
+	if err := s.Flush(canceledCtx); err == nil {
 		t.Error("a flush whose context has ended succeeds")
 	}
 
@@ -93,8 +93,9 @@ func BenchmarkFlush(b *testing.B) {
 	v := uint64(0)
 	for b.Loop() {
 		v++
-		x := s.Begin(v)
-		if err := errors.Join(x.Set([]byte("key"), fmt.Append(nil, v)), x.Commit(), s.Flush(b.Context())); err != nil {
+		txn := s.Begin(v)
+		if err := errors.Join(txn.Set([]byte("key"), fmt.Append(nil, v)), txn.Commit(),
+			s.Flush(b.Context())); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -103,27 +104,27 @@ func BenchmarkFlush(b *testing.B) {
 // Verify does not report a table as rotten while badger writes it.
 func TestVerifyReportsNoRotWhileTablesAreWritten(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
-	over := make(chan error, 1)
+	writerDone := make(chan error, 1)
 	go func() {
 		for v := uint64(1); v <= testenv.ByTier[uint64](6, 25, 25); v++ {
-			x := s.Begin(v)
+			txn := s.Begin(v)
 			for k := range 500 {
-				if err := x.Set(fmt.Append(nil, k), make([]byte, 4000)); err != nil {
-					over <- err
+				if err := txn.Set(fmt.Append(nil, k), make([]byte, 4000)); err != nil {
+					writerDone <- err
 					return
 				}
 			}
-			if err := errors.Join(x.Commit(), s.Flush(context.Background())); err != nil {
-				over <- err
+			if err := errors.Join(txn.Commit(), s.Flush(context.Background())); err != nil {
+				writerDone <- err
 				return
 			}
 		}
-		over <- nil
+		writerDone <- nil
 	}()
 
 	for {
 		select {
-		case err := <-over:
+		case err := <-writerDone:
 			if err != nil {
 				t.Error(err)
 			}
@@ -132,7 +133,7 @@ func TestVerifyReportsNoRotWhileTablesAreWritten(t *testing.T) {
 		}
 		if err := s.Verify(); err != nil {
 			t.Error(err)
-			<-over
+			<-writerDone
 			return
 		}
 	}
@@ -144,11 +145,11 @@ func TestLargeValuesAreFlushedEarly(t *testing.T) {
 	const versions = (memtablePayloadMax + 2*payloadCheckBytes) / valueBytes
 	s := openStore(t, t.TempDir(), Options{})
 	first, err := s.generation.activeMemtable()
-	value := func(v uint64) string { return fmt.Sprintf("%0*d", valueBytes, v) }
+	valueOf := func(v uint64) string { return fmt.Sprintf("%0*d", valueBytes, v) }
 
 	for v := uint64(1); v <= versions && err == nil; v++ {
 		txn := s.Begin(v)
-		err = errors.Join(txn.Set(fmt.Append(nil, v), []byte(value(v))), txn.Commit())
+		err = errors.Join(txn.Set(fmt.Append(nil, v), []byte(valueOf(v))), txn.Commit())
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -158,7 +159,7 @@ func TestLargeValuesAreFlushedEarly(t *testing.T) {
 		t.Errorf("the memtable is still %s: %v", last, err)
 	}
 	for v := uint64(1); v <= versions; v++ {
-		if got, _ := getAt(t, s, versions, fmt.Sprint(v)); got != value(v) {
+		if got, _ := getAt(t, s, versions, fmt.Sprint(v)); got != valueOf(v) {
 			t.Fatalf("key %d has another value", v)
 		}
 	}

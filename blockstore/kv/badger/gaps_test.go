@@ -13,21 +13,21 @@ import (
 )
 
 // commitChanges commits a version that sets some keys and deletes others.
-func commitChanges(t testing.TB, s kv.Store, version uint64, set, gone string) {
+func commitChanges(t testing.TB, s kv.Store, version uint64, set, deleted string) {
 	t.Helper()
-	x := s.Begin(version)
-	defer x.Close()
-	for _, k := range strings.Fields(gone) {
-		if err := x.Delete([]byte(k)); err != nil {
+	txn := s.Begin(version)
+	defer txn.Close()
+	for _, k := range strings.Fields(deleted) {
+		if err := txn.Delete([]byte(k)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, k := range strings.Fields(set) {
-		if err := x.Set([]byte(k), []byte("x")); err != nil {
+		if err := txn.Set([]byte(k), []byte("x")); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := x.Commit(); err != nil {
+	if err := txn.Commit(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -54,18 +54,18 @@ func firstKeyAt(t testing.TB, s kv.Store, version uint64, prefix string) string 
 // formatDeadRanges returns the remembered gaps as "from-to". A '+' stands for the zero byte that makes the next key
 // after one.
 func formatDeadRanges(s *Store) string {
-	var all []string
-	for _, x := range s.generation.deadRanges.ranges {
-		all = append(all, strings.ReplaceAll(fmt.Sprintf("%s-%s", x.from, x.to), "\x00", "+"))
+	var ranges []string
+	for _, deadRange := range s.generation.deadRanges.ranges {
+		ranges = append(ranges, strings.ReplaceAll(fmt.Sprintf("%s-%s", deadRange.from, deadRange.to), "\x00", "+"))
 	}
-	return strings.Join(all, " ")
+	return strings.Join(ranges, " ")
 }
 
 // A second search for the first live key skips the dead ones before it, and still finds every key that was set since.
 func TestDeadRangesAreRecordedAndHideNoNewKey(t *testing.T) {
 	dir := t.TempDir()
 	s := openReopenable(t, dir, 1)
-	expect := func(at uint64, want, gaps string) {
+	requireFirstKey := func(at uint64, want, gaps string) {
 		t.Helper()
 		for range 2 { // the first search finds the gap, the second uses it
 			if k := firstKeyAt(t, s, at, "q"); k != want {
@@ -78,34 +78,34 @@ func TestDeadRangesAreRecordedAndHideNoNewKey(t *testing.T) {
 	}
 
 	commitChanges(t, s, 1, "q1 q2 q3 q5 r1", "")
-	expect(1, "q1", "")
+	requireFirstKey(1, "q1", "")
 	commitChanges(t, s, 2, "", "q1 q2 q3")
-	expect(1, "q1", "") // a reader of an older version learns nothing about a newer one
-	expect(2, "q5", "q-q5")
-	expect(1, "q1", "q-q5")
+	requireFirstKey(1, "q1", "") // a reader of an older version learns nothing about a newer one
+	requireFirstKey(2, "q5", "q-q5")
+	requireFirstKey(1, "q1", "q-q5")
 
 	commitChanges(t, s, 3, "q2", "")
-	expect(3, "q2", "q-q2")
-	expect(2, "q5", "q-q2")
+	requireFirstKey(3, "q2", "q-q2")
+	requireFirstKey(2, "q5", "q-q2")
 	commitChanges(t, s, 4, "", "q2 q5")
-	expect(4, "", "q-r")
+	requireFirstKey(4, "", "q-r")
 
-	x := s.Begin(5)
-	if err := x.Set([]byte("q4"), nil); err != nil {
+	txn := s.Begin(5)
+	if err := txn.Set([]byte("q4"), nil); err != nil {
 		t.Fatal(err)
 	}
-	if k := firstKey(t, x, "q", ""); k != "q4" {
+	if k := firstKey(t, txn, "q", ""); k != "q4" {
 		t.Errorf("a transaction finds %q of its own", k)
 	}
-	x.Close() // no commit: the gap stays
-	expect(4, "", "q-r")
+	txn.Close() // no commit: the gap stays
+	requireFirstKey(4, "", "q-r")
 	commitChanges(t, s, 5, "q7 a1", "")
-	expect(5, "q7", "q-q7")
+	requireFirstKey(5, "q7", "q-q7")
 
 	// A reopened store knows no gaps, and a reader of an older version must not teach it a wrong one.
 	s = s.Reopen(t).(reopenableStore)
-	expect(4, "", "")
-	expect(5, "q7", "q-q7")
+	requireFirstKey(4, "", "")
+	requireFirstKey(5, "q7", "q-q7")
 }
 
 // Dead entries between live keys become gaps too, wherever scans begin. The map of a file that was written in many
@@ -151,12 +151,12 @@ func TestOldReaderRecordsNoDeadRange(t *testing.T) {
 
 // The number of remembered gaps is limited.
 func TestDeadRangeCountIsBounded(t *testing.T) {
-	g := newDeadRangeSet(0)
+	set := newDeadRangeSet(0)
 	for i := range 2 * gapsMax {
-		g.record(fmt.Appendf(nil, "q%d", i), fmt.Appendf(nil, "q%d+", i), 0)
+		set.record(fmt.Appendf(nil, "q%d", i), fmt.Appendf(nil, "q%d+", i), 0)
 	}
-	if len(g.ranges) != gapsMax {
-		t.Errorf("%d are known", len(g.ranges))
+	if len(set.ranges) != gapsMax {
+		t.Errorf("%d are known", len(set.ranges))
 	}
 }
 
@@ -180,8 +180,8 @@ func TestScanWithDeadRangesMatchesMemoryStore(t *testing.T) {
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	s := openReopenable(t, t.TempDir(), 1+rng.IntN(3))
-	m := mem.New()
-	keys := func(n int) string {
+	model := mem.New()
+	randomKeys := func(n int) string {
 		var b strings.Builder
 		for range n {
 			fmt.Fprintf(&b, "%c%c%c ", 'a'+rng.IntN(2), 'a'+rng.IntN(4), 'a'+rng.IntN(4))
@@ -190,22 +190,22 @@ func TestScanWithDeadRangesMatchesMemoryStore(t *testing.T) {
 	}
 
 	for version := uint64(1); version <= testenv.ByTier[uint64](400, 1500, 1500); version++ {
-		set, gone := keys(rng.IntN(3)), keys(rng.IntN(8))
-		commitChanges(t, s, version, set, gone)
-		commitChanges(t, m, version, set, gone)
+		set, deleted := randomKeys(rng.IntN(3)), randomKeys(rng.IntN(8))
+		commitChanges(t, s, version, set, deleted)
+		commitChanges(t, model, version, set, deleted)
 		if rng.IntN(testenv.ByTier(60, 200, 200)) == 0 {
 			s = s.Reopen(t).(reopenableStore)
 		}
 		for range 8 {
 			at := version - uint64(rng.IntN(int(min(version, 4))))
-			prefix := keys(1)[:rng.IntN(3)]
+			prefix := randomKeys(1)[:rng.IntN(3)]
 			from := prefix
 			if rng.IntN(3) == 0 {
-				from = keys(1)[:1+rng.IntN(3)]
+				from = randomKeys(1)[:1+rng.IntN(3)]
 			}
 			n := 1 + rng.IntN(6)
 			if got, want := scanKeys(t, s, at, prefix, from, n),
-				scanKeys(t, m, at, prefix, from, n); !slices.Equal(got, want) {
+				scanKeys(t, model, at, prefix, from, n); !slices.Equal(got, want) {
 				t.Fatalf("version %d, read after %d: %q from %q has %q, want %q", at, version, prefix, from, got, want)
 			}
 		}

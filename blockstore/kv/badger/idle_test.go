@@ -17,10 +17,10 @@ func countCompactors() int {
 	return bytes.Count(stacks.Bytes(), []byte("(*levelsController).startCompact in goroutine"))
 }
 
-func waitUntil(t *testing.T, what string, met func() bool) {
+func waitUntil(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); !met(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
+	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(deadline) {
 			t.Fatalf("waited in vain until %s", what)
 		}
 	}
@@ -29,12 +29,12 @@ func waitUntil(t *testing.T, what string, met func() bool) {
 // waitForIdlePause returns once the store has paused its compactors. It runs the idle checks early.
 func waitForIdlePause(t *testing.T, s *Store) {
 	t.Helper()
-	r := &s.generation.idlePauser
+	pauser := &s.generation.idlePauser
 	waitUntil(t, "the store rests", func() bool {
-		r.pauseIfIdle()
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		return r.pauseWriter != nil
+		pauser.pauseIfIdle()
+		pauser.mu.Lock()
+		defer pauser.mu.Unlock()
+		return pauser.pauseWriter != nil
 	})
 }
 
@@ -86,11 +86,11 @@ func TestIdlePauseAfterOpenRewritesNoTable(t *testing.T) {
 		t.Errorf("%d tables at level 0 instead of the one that Close wrote", n)
 	}
 
-	left := copyAsKilled(t, s)
+	killedDir := copyAsKilled(t, s)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for _, dir := range []string{left, dir} {
+	for _, dir := range []string{killedDir, dir} {
 		s := openStore(t, dir, opts)
 		if got, _ := getAt(t, s, 1, "applied"); got != "1" || s.Newest() != 1 {
 			t.Errorf("version %d, which reads as %q", s.Newest(), got)

@@ -30,8 +30,9 @@ func TestEncryptedCopyIsNotUsedAfterAFailedSync(t *testing.T) {
 		s.Close()
 	}
 
-	if all, _ := filepath.Glob(m.Root() + "/0*"); len(all) != 1 || filepath.Base(all[0]) != "000001" {
-		t.Errorf("the generations are %v", all)
+	if generations, _ := filepath.Glob(m.Root() + "/0*"); len(generations) != 1 ||
+		filepath.Base(generations[0]) != "000001" {
+		t.Errorf("the generations are %v", generations)
 	}
 }
 

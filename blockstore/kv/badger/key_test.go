@@ -44,15 +44,15 @@ func TestPlainStoreIsEncryptedOnOpen(t *testing.T) {
 		commitVersion(t, s, last+1)
 	}
 
-	x := s.Begin(last + 1)
-	x.Set([]byte("a secret key"), []byte("a secret value"))
-	x.Delete([]byte("applied"))
-	if err := x.Commit(); err != nil {
+	txn := s.Begin(last + 1)
+	txn.Set([]byte("a secret key"), []byte("a secret value"))
+	txn.Delete([]byte("applied"))
+	if err := txn.Commit(); err != nil {
 		t.Fatal(err)
 	}
 	last++
 
-	content := func(s *Store) (all string) {
+	readContent := func(s *Store) (all string) {
 		r := s.At(last)
 		defer r.Close()
 		if err := r.Scan(nil, nil, func(k, v []byte) bool {
@@ -64,17 +64,17 @@ func TestPlainStoreIsEncryptedOnOpen(t *testing.T) {
 		return all
 	}
 
-	want := content(s)
+	want := readContent(s)
 	s.Close()
 	if !filesContain(t, dir, "a secret key") || !filesContain(t, dir, "a secret value") {
 		t.Fatal("the plain store does not show its keys: this test proves nothing")
 	}
 
-	full := encryptedOptions
-	full.Spare = 1 << 20
-	full.Free = func() (int64, error) { return 1 << 20, nil }
-	s = openStore(t, dir, full)
-	if got := content(s); got != want || !filesContain(t, dir, "a secret key") {
+	fullDiskOpts := encryptedOptions
+	fullDiskOpts.Spare = 1 << 20
+	fullDiskOpts.Free = func() (int64, error) { return 1 << 20, nil }
+	s = openStore(t, dir, fullDiskOpts)
+	if got := readContent(s); got != want || !filesContain(t, dir, "a secret key") {
 		t.Error("without room for a copy, the store did not stay as it was")
 	}
 	s.Close()
@@ -84,7 +84,7 @@ func TestPlainStoreIsEncryptedOnOpen(t *testing.T) {
 	}
 	for range 2 {
 		s = openStore(t, dir, encryptedOptions)
-		if got := content(s); got != want || s.Newest() != last || s.Durable() != last {
+		if got := readContent(s); got != want || s.Newest() != last || s.Durable() != last {
 			t.Errorf("newest %d, durable %d, want %d; the contents are the same: %v", s.Newest(), s.Durable(), last,
 				got == want)
 		}
@@ -101,45 +101,45 @@ func TestPlainStoreIsEncryptedOnOpen(t *testing.T) {
 func TestEncryptedStoreRefusesWrongOrDamagedKey(t *testing.T) {
 	dir := t.TempDir()
 	opts := encryptedOptions
-	on := false
-	opts.Encrypt = func() bool { return on }
+	encrypt := false
+	opts.Encrypt = func() bool { return encrypt }
 	s := openStore(t, dir, opts)
-	write := func(version uint64) {
+	commitSecret := func(version uint64) {
 		t.Helper()
-		x := s.Begin(version)
-		x.Set([]byte("a secret key"), []byte("a secret value"))
-		if x.Commit() != nil {
+		txn := s.Begin(version)
+		txn.Set([]byte("a secret key"), []byte("a secret value"))
+		if txn.Commit() != nil {
 			t.Fatal("no commit")
 		}
 	}
 
-	write(1)
+	commitSecret(1)
 	if !filesContain(t, dir, "a secret") {
 		t.Error("encrypted too early")
 	}
 
-	on = true
+	encrypt = true
 	if err := s.Wipe(); err != nil {
 		t.Fatal(err)
 	}
-	write(1)
+	commitSecret(1)
 	if filesContain(t, dir, "a secret") {
 		t.Error("a new database is plain")
 	}
-	left := copyAsKilled(t, s)
+	killedDir := copyAsKilled(t, s)
 	s.Close()
 
-	again := openStore(t, mustCopy(t, left), encryptedOptions)
-	if v, _ := getAt(t, again, 1, "a secret key"); v != "a secret value" {
+	reopened := openStore(t, mustCopy(t, killedDir), encryptedOptions)
+	if v, _ := getAt(t, reopened, 1, "a secret key"); v != "a secret value" {
 		t.Errorf("after a kill: %q", v)
 	}
-	other := Options{Key: &[32]byte{2}}
-	if _, err := Open(mustCopy(t, left), other); fault.KindOf(err) != fault.Refused {
+	wrongKeyOpts := Options{Key: &[32]byte{2}}
+	if _, err := Open(mustCopy(t, killedDir), wrongKeyOpts); fault.KindOf(err) != fault.Refused {
 		t.Errorf("with another key: %v", err)
 	}
 
 	for _, name := range []string{"000002/KEYREGISTRY", "KEY"} { // one is damaged, then both
-		path := filepath.Join(left, filepath.FromSlash(name))
+		path := filepath.Join(killedDir, filepath.FromSlash(name))
 		b, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -148,7 +148,7 @@ func TestEncryptedStoreRefusesWrongOrDamagedKey(t *testing.T) {
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Open(mustCopy(t, left), encryptedOptions); fault.KindOf(err) != fault.Corrupt {
+		if _, err := Open(mustCopy(t, killedDir), encryptedOptions); fault.KindOf(err) != fault.Corrupt {
 			t.Errorf("with a damaged %s: %v", name, err)
 		}
 	}
@@ -158,49 +158,49 @@ func TestEncryptedStoreRefusesWrongOrDamagedKey(t *testing.T) {
 // from the floor on can still be read.
 func TestEncryptInUseKeepsReadersAndVersions(t *testing.T) {
 	dir := t.TempDir()
-	on := false
+	encrypt := false
 	opts := encryptedOptions
-	opts.Encrypt = func() bool { return on }
+	opts.Encrypt = func() bool { return encrypt }
 	s := openStore(t, dir, opts)
 
-	set := func(version uint64, key, value string) {
+	commitKey := func(version uint64, key, value string) {
 		t.Helper()
-		x := s.Begin(version)
+		txn := s.Begin(version)
 		if value == "" {
-			x.Delete([]byte(key))
+			txn.Delete([]byte(key))
 		} else {
-			x.Set([]byte(key), []byte(value))
+			txn.Set([]byte(key), []byte(value))
 		}
-		if err := x.Commit(); err != nil {
+		if err := txn.Commit(); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	set(1, "old", "first")
-	set(2, "old", "second")
-	set(3, "gone", "secret")
-	set(4, "gone", "")
-	set(5, "new", "secret")
-	set(6, "old", "")
-	early := s.At(1)
+	commitKey(1, "old", "first")
+	commitKey(2, "old", "second")
+	commitKey(3, "gone", "secret")
+	commitKey(4, "gone", "")
+	commitKey(5, "new", "secret")
+	commitKey(6, "old", "")
+	earlyReader := s.At(1)
 	s.SetFloor(3)
 	if err := s.Encrypt(); err != nil || !filesContain(t, dir, "secret") {
 		t.Fatalf("encrypted although that is not wanted: %v", err)
 	}
 
-	on = true
-	x := s.Begin(7)
-	x.Set([]byte("late"), []byte("third"))
+	encrypt = true
+	txn := s.Begin(7)
+	txn.Set([]byte("late"), []byte("third"))
 	if err := s.Encrypt(); err != nil {
 		t.Fatal(err)
 	}
-	if err := x.Commit(); err != nil {
+	if err := txn.Commit(); err != nil {
 		t.Fatalf("a transaction from before: %v", err)
 	}
-	if v, ok, err := early.Get([]byte("old")); string(v) != "first" || !ok || err != nil {
+	if v, ok, err := earlyReader.Get([]byte("old")); string(v) != "first" || !ok || err != nil {
 		t.Errorf("a reader from before: %q, %v, %v", v, ok, err)
 	}
-	early.Close()
+	earlyReader.Close()
 
 	for range 2 {
 		for version, want := range map[uint64]string{
@@ -241,11 +241,11 @@ func TestOpenFindsRotInEncryptedTable(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	x := s.Begin(1)
+	txn := s.Begin(1)
 	for i := range 2000 {
-		x.Set(fmt.Appendf(nil, "key %d", i), bytes.Repeat(fmt.Append(nil, i), 50))
+		txn.Set(fmt.Appendf(nil, "key %d", i), bytes.Repeat(fmt.Append(nil, i), 50))
 	}
-	if err := errors.Join(x.Commit(), s.Close()); err != nil {
+	if err := errors.Join(txn.Commit(), s.Close()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -253,19 +253,19 @@ func TestOpenFindsRotInEncryptedTable(t *testing.T) {
 	if err != nil || len(tables) == 0 {
 		t.Fatal("no tables", err)
 	}
-	whole, err := os.ReadFile(tables[0])
+	original, err := os.ReadFile(tables[0])
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for at := 0; at < len(whole); at += len(whole)/25 + 1 {
-		rotten := bytes.Clone(whole)
-		rotten[at] ^= 0x55
-		if err := os.WriteFile(tables[0], rotten, 0o600); err != nil {
+	for offset := 0; offset < len(original); offset += len(original)/25 + 1 {
+		damaged := bytes.Clone(original)
+		damaged[offset] ^= 0x55
+		if err := os.WriteFile(tables[0], damaged, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if s, err := Open(dir, opts); !errors.Is(err, fault.Corrupt) {
-			t.Errorf("rot at %d of %d: %v", at, len(whole), err)
+			t.Errorf("rot at %d of %d: %v", offset, len(original), err)
 			if err == nil {
 				s.Close()
 			}

@@ -17,28 +17,28 @@ func BenchmarkRewrite(b *testing.B) {
 	}
 	defer s.Close()
 	random := rand.New(rand.NewPCG(1, 2))
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	heapSample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	var peak uint64
-	write := func(key func(int) int) {
+	writeRecords := func(key func(int) int) {
 		for at := 0; at < records; at += batch {
-			x := s.Begin(s.Newest() + 1)
+			txn := s.Begin(s.Newest() + 1)
 			for i := at; i < at+batch; i++ {
 				value := binary.BigEndian.AppendUint64(make([]byte, 120), random.Uint64())
-				if err := x.Set(binary.BigEndian.AppendUint64(nil, uint64(key(i))), value); err != nil {
+				if err := txn.Set(binary.BigEndian.AppendUint64(nil, uint64(key(i))), value); err != nil {
 					b.Fatal(err)
 				}
 			}
-			if err := x.Commit(); err != nil {
+			if err := txn.Commit(); err != nil {
 				b.Fatal(err)
 			}
 			s.SetFloor(s.Newest())
-			metrics.Read(live)
-			peak = max(peak, live[0].Value.Uint64())
+			metrics.Read(heapSample)
+			peak = max(peak, heapSample[0].Value.Uint64())
 		}
 	}
-	write(func(i int) int { return i })
+	writeRecords(func(i int) int { return i })
 	for b.Loop() {
-		write(func(int) int { return random.IntN(records) })
+		writeRecords(func(int) int { return random.IntN(records) })
 	}
 	b.ReportMetric(float64(peak>>20), "MiB")
 }

@@ -14,7 +14,7 @@ import (
 // After Patch, every key outside the gaps has its value. One flipped bit leaves no gap.
 func TestPatchKeepsAllKeysOutsideLostRanges(t *testing.T) {
 	const keys = 5000
-	key, name := [32]byte{1}, func(i int) []byte { return fmt.Appendf(nil, "key %05d", i) }
+	key, nameOf := [32]byte{1}, func(i int) []byte { return fmt.Appendf(nil, "key %05d", i) }
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -24,27 +24,27 @@ func TestPatchKeepsAllKeysOutsideLostRanges(t *testing.T) {
 
 	for _, encrypted := range []bool{false, true} {
 		opts := Options{Key: &key, Encrypt: func() bool { return encrypted }}
-		from := t.TempDir()
-		s, err := Open(from, opts)
+		sourceDir := t.TempDir()
+		s, err := Open(sourceDir, opts)
 		must(err)
-		x := s.Begin(1)
+		txn := s.Begin(1)
 		for i := range keys {
-			must(x.Set(name(i), name(i*i)))
+			must(txn.Set(nameOf(i), nameOf(i*i)))
 		}
-		must(x.Commit())
-		x.Close()
+		must(txn.Commit())
+		txn.Close()
 		must(s.Close())
 
-		for _, sector := range []bool{false, true} {
+		for _, wipeSector := range []bool{false, true} {
 			dir := t.TempDir()
-			_, err := Copy(from, dir)
+			_, err := Copy(sourceDir, dir)
 			must(err)
 
 			tables, _ := filepath.Glob(filepath.Join(dir, "*", "*.sst"))
 			b, err := os.ReadFile(tables[0])
 			must(err)
 			b[len(b)/3] ^= 8
-			if sector {
+			if wipeSector {
 				clear(b[len(b)/3:][:4096])
 			}
 			must(os.WriteFile(tables[0], b, 0o600))
@@ -60,16 +60,16 @@ func TestPatchKeepsAllKeysOutsideLostRanges(t *testing.T) {
 			r := s.At(1)
 			lost := 0
 			for i := range keys {
-				v, _, err := r.Get(name(i))
+				v, _, err := r.Get(nameOf(i))
 				must(err)
-				if slices.ContainsFunc(gaps, func(g LostKeyRange) bool { return g.Overlaps(name(i), name(i)) }) {
+				if slices.ContainsFunc(gaps, func(g LostKeyRange) bool { return g.Overlaps(nameOf(i), nameOf(i)) }) {
 					lost++
-				} else if string(v) != string(name(i*i)) {
+				} else if string(v) != string(nameOf(i*i)) {
 					t.Fatalf("key %d has %q", i, v)
 				}
 			}
-			if (lost > 0) != sector || lost > keys/5 {
-				t.Errorf("encrypted %t, sector %t: %d keys are in gaps", encrypted, sector, lost)
+			if (lost > 0) != wipeSector || lost > keys/5 {
+				t.Errorf("encrypted %t, sector %t: %d keys are in gaps", encrypted, wipeSector, lost)
 			}
 			r.Close()
 			must(s.Close())

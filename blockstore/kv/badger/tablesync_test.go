@@ -16,17 +16,17 @@ import (
 
 // interceptTableSyncs makes the store sync tables as on Windows, and calls before ahead of each sync.
 func interceptTableSyncs(t *testing.T, before func(name string) error) {
-	manifest := syncManifest
-	real := syncTable
-	t.Cleanup(func() { syncManifest, syncTable = manifest, real })
+	realSyncManifest := syncManifest
+	realSyncTable := syncTable
+	t.Cleanup(func() { syncManifest, syncTable = realSyncManifest, realSyncTable })
 	if runtime.GOOS != "windows" {
 		syncManifest = syncTablesFirst
 	}
 	syncTable = func(name string) error {
-		if err := before(name); err != nil || real == nil {
+		if err := before(name); err != nil || realSyncTable == nil {
 			return err
 		}
-		return real(name)
+		return realSyncTable(name)
 	}
 }
 
@@ -55,8 +55,8 @@ func TestTablesAreSyncedBeforeManifest(t *testing.T) {
 	opts := Options{MemtableBytes: 1 << 20}
 	s := openStore(t, dir, opts)
 	for v := uint64(1); v <= 2; v++ {
-		x := s.Begin(v)
-		err := errors.Join(x.Set(fmt.Append(nil, v), nil), x.Commit(), s.Flush(t.Context()))
+		txn := s.Begin(v)
+		err := errors.Join(txn.Set(fmt.Append(nil, v), nil), txn.Commit(), s.Flush(t.Context()))
 		mu.Lock()
 		ok := slices.Contains(synced, v)
 		mu.Unlock()

@@ -28,8 +28,8 @@ func Faulty(s kv.Store, fail func(Call) error) kv.Store { return &faultyStore{St
 
 type faultyStore struct {
 	kv.Store
-	fail  func(Call) error
-	turns atomic.Int64
+	fail          func(Call) error
+	failedCommits atomic.Int64
 }
 
 func (s *faultyStore) At(version uint64) kv.Reader { return faultyReader{s.Store.At(version), s} }
@@ -48,18 +48,18 @@ func (s *faultyStore) Wipe() error {
 
 type faultyReader struct {
 	kv.Reader
-	s *faultyStore
+	store *faultyStore
 }
 
 func (r faultyReader) Get(key []byte) ([]byte, bool, error) {
-	if err := r.s.fail(Get); err != nil {
+	if err := r.store.fail(Get); err != nil {
 		return nil, false, err
 	}
 	return r.Reader.Get(key)
 }
 
 func (r faultyReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
-	if err := r.s.fail(Scan); err != nil {
+	if err := r.store.fail(Scan); err != nil {
 		return err
 	}
 	return r.Reader.Scan(prefix, from, fn)
@@ -67,30 +67,30 @@ func (r faultyReader) Scan(prefix, from []byte, fn func(key, value []byte) bool)
 
 type faultyTxn struct {
 	faultyReader
-	t kv.Txn
+	txn kv.Txn
 }
 
 func (t *faultyTxn) Set(key, value []byte) error {
-	if err := t.s.fail(Set); err != nil {
+	if err := t.store.fail(Set); err != nil {
 		return err
 	}
-	return t.t.Set(key, value)
+	return t.txn.Set(key, value)
 }
 
 func (t *faultyTxn) Delete(key []byte) error {
-	if err := t.s.fail(Delete); err != nil {
+	if err := t.store.fail(Delete); err != nil {
 		return err
 	}
-	return t.t.Delete(key)
+	return t.txn.Delete(key)
 }
 
 func (t *faultyTxn) Commit() error {
-	err := t.s.fail(Commit)
+	err := t.store.fail(Commit)
 	if err == nil {
-		return t.t.Commit()
+		return t.txn.Commit()
 	}
-	if !errors.Is(err, fault.NoSpace) && t.s.turns.Add(1)%2 == 0 {
-		return errors.Join(err, t.t.Commit())
+	if !errors.Is(err, fault.NoSpace) && t.store.failedCommits.Add(1)%2 == 0 {
+		return errors.Join(err, t.txn.Commit())
 	}
 	return err
 }

@@ -43,7 +43,7 @@ func Run(t *testing.T, open func(t *testing.T) kv.Store) {
 		t.Run(c.name, func(t *testing.T) { c.test(t, open(t)) })
 	}
 
-	if s, can := open(t).(Reopener); can {
+	if s, ok := open(t).(Reopener); ok {
 		t.Run("reopen", func(t *testing.T) { testReopenKeepsVersions(t, s) })
 	}
 }
@@ -58,16 +58,16 @@ func must(t *testing.T, err error) {
 // commitPairs commits version with the pairs given; an empty value deletes.
 func commitPairs(t *testing.T, s kv.Store, version uint64, pairs ...string) {
 	t.Helper()
-	x := s.Begin(version)
-	defer x.Close()
+	txn := s.Begin(version)
+	defer txn.Close()
 	for i := 0; i < len(pairs); i += 2 {
 		if pairs[i+1] == "" {
-			must(t, x.Delete([]byte(pairs[i])))
+			must(t, txn.Delete([]byte(pairs[i])))
 		} else {
-			must(t, x.Set([]byte(pairs[i]), []byte(pairs[i+1])))
+			must(t, txn.Set([]byte(pairs[i]), []byte(pairs[i+1])))
 		}
 	}
-	must(t, x.Commit())
+	must(t, txn.Commit())
 }
 
 // scanAsText returns the result of a scan as "k=v k=v", and checks that Get agrees.
@@ -76,11 +76,11 @@ func scanAsText(t *testing.T, r kv.Reader, prefix, from string) string {
 	var out string
 	type pair struct{ k, v string }
 	var pairs []pair
-	var f []byte
+	var fromKey []byte
 	if from != "" {
-		f = []byte(from)
+		fromKey = []byte(from)
 	}
-	must(t, r.Scan([]byte(prefix), f, func(k, v []byte) bool {
+	must(t, r.Scan([]byte(prefix), fromKey, func(k, v []byte) bool {
 		pairs = append(pairs, pair{string(k), string(v)})
 		return true
 	}))
@@ -97,18 +97,18 @@ func scanAsText(t *testing.T, r kv.Reader, prefix, from string) string {
 	return out
 }
 
-func requireContents(t *testing.T, r kv.Reader, what string) {
+func requireContents(t *testing.T, r kv.Reader, want string) {
 	t.Helper()
-	if got := scanAsText(t, r, "", ""); got != what {
-		t.Fatalf("found %q, want %q", got, what)
+	if got := scanAsText(t, r, "", ""); got != want {
+		t.Fatalf("found %q, want %q", got, want)
 	}
 }
 
-func requireContentsAt(t *testing.T, s kv.Store, version uint64, what string) {
+func requireContentsAt(t *testing.T, s kv.Store, version uint64, want string) {
 	t.Helper()
 	r := s.At(version)
 	defer r.Close()
-	requireContents(t, r, what)
+	requireContents(t, r, want)
 }
 
 func testNewStoreIsEmpty(t *testing.T, s kv.Store) {
@@ -127,19 +127,19 @@ func testNewStoreIsEmpty(t *testing.T, s kv.Store) {
 func testTxnSeesOwnWrites(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 1, "a", "1", "b", "1")
 
-	x := s.Begin(2)
-	defer x.Close()
-	must(t, x.Set([]byte("c"), []byte("2")))
-	must(t, x.Set([]byte("a"), []byte("2")))
-	must(t, x.Delete([]byte("b")))
-	must(t, x.Delete([]byte("never")))
+	txn := s.Begin(2)
+	defer txn.Close()
+	must(t, txn.Set([]byte("c"), []byte("2")))
+	must(t, txn.Set([]byte("a"), []byte("2")))
+	must(t, txn.Delete([]byte("b")))
+	must(t, txn.Delete([]byte("never")))
 
-	requireContents(t, x, "a=2 c=2")
+	requireContents(t, txn, "a=2 c=2")
 	requireContentsAt(t, s, 2, "a=1 b=1")
 
-	must(t, x.Set([]byte("b"), []byte("3")))
-	requireContents(t, x, "a=2 b=3 c=2")
-	must(t, x.Commit())
+	must(t, txn.Set([]byte("b"), []byte("3")))
+	requireContents(t, txn, "a=2 b=3 c=2")
+	must(t, txn.Commit())
 	requireContentsAt(t, s, 2, "a=2 b=3 c=2")
 }
 
@@ -150,9 +150,9 @@ func testReaderSeesItsVersion(t *testing.T, s kv.Store) {
 
 	for _, c := range []struct {
 		version uint64
-		what    string
+		want    string
 	}{{0, ""}, {2, ""}, {3, "a=3"}, {4, "a=3"}, {5, "a=5 b=5"}, {8, "a=5 b=5"}, {9, "b=5"}, {1 << 40, "b=5"}} {
-		requireContentsAt(t, s, c.version, c.what)
+		requireContentsAt(t, s, c.version, c.want)
 	}
 	if n := s.Newest(); n != 9 {
 		t.Fatalf("Newest %d, want 9", n)
@@ -188,7 +188,7 @@ func testScanFollowsPrefixAndStart(t *testing.T, s kv.Store) {
 		"8")
 	r := s.At(1)
 	defer r.Close()
-	for _, c := range []struct{ prefix, from, what string }{
+	for _, c := range []struct{ prefix, from, want string }{
 		{"", "", "a=1 b=2 ba=3 bb=4 bb\x00=5 c=6 \xff=7 \xff\xff=8"},
 		{"b", "", "b=2 ba=3 bb=4 bb\x00=5"},
 		{"b", "bb", "bb=4 bb\x00=5"},
@@ -198,8 +198,8 @@ func testScanFollowsPrefixAndStart(t *testing.T, s kv.Store) {
 		{"\xff", "", "\xff=7 \xff\xff=8"},
 		{"x", "", ""},
 	} {
-		if got := scanAsText(t, r, c.prefix, c.from); got != c.what {
-			t.Errorf("Scan(%q, %q) = %q, want %q", c.prefix, c.from, got, c.what)
+		if got := scanAsText(t, r, c.prefix, c.from); got != c.want {
+			t.Errorf("Scan(%q, %q) = %q, want %q", c.prefix, c.from, got, c.want)
 		}
 	}
 
@@ -221,53 +221,53 @@ func testScanFollowsPrefixAndStart(t *testing.T, s kv.Store) {
 
 func testScanMergesPendingWrites(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 1, "b", "1", "d", "1", "f", "1")
-	x := s.Begin(2)
-	defer x.Close()
+	txn := s.Begin(2)
+	defer txn.Close()
 
 	for _, k := range []string{"a", "c", "d", "g"} {
-		must(t, x.Set([]byte(k), []byte("2")))
+		must(t, txn.Set([]byte(k), []byte("2")))
 	}
-	must(t, x.Delete([]byte("b")))
-	must(t, x.Delete([]byte("e")))
-	must(t, x.Set([]byte("e"), []byte("3"))) // set again after its delete
-	must(t, x.Set([]byte("h"), []byte("3")))
-	must(t, x.Delete([]byte("h")))
+	must(t, txn.Delete([]byte("b")))
+	must(t, txn.Delete([]byte("e")))
+	must(t, txn.Set([]byte("e"), []byte("3"))) // set again after its delete
+	must(t, txn.Set([]byte("h"), []byte("3")))
+	must(t, txn.Delete([]byte("h")))
 
-	requireContents(t, x, "a=2 c=2 d=2 e=3 f=1 g=2")
-	if got := scanAsText(t, x, "", "d"); got != "d=2 e=3 f=1 g=2" {
+	requireContents(t, txn, "a=2 c=2 d=2 e=3 f=1 g=2")
+	if got := scanAsText(t, txn, "", "d"); got != "d=2 e=3 f=1 g=2" {
 		t.Fatalf("from d: %q", got)
 	}
-	must(t, x.Commit())
+	must(t, txn.Commit())
 	requireContentsAt(t, s, 2, "a=2 c=2 d=2 e=3 f=1 g=2")
 }
 
 func testAbandonedTxnChangesNothing(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 1, "a", "1")
-	x := s.Begin(2)
-	must(t, x.Set([]byte("a"), []byte("2")))
-	x.Close()
+	txn := s.Begin(2)
+	must(t, txn.Set([]byte("a"), []byte("2")))
+	txn.Close()
 	requireContentsAt(t, s, 2, "a=1")
 	commitPairs(t, s, 2, "b", "2")
 	requireContentsAt(t, s, 2, "a=1 b=2")
 }
 
 func testSizeLimitsAreEnforced(t *testing.T, s kv.Store) {
-	x := s.Begin(1)
-	defer x.Close()
+	txn := s.Begin(1)
+	defer txn.Close()
 	key, value := make([]byte, kv.MaxKey), make([]byte, kv.MaxValue)
-	must(t, x.Set(key, value))
-	must(t, x.Set([]byte{1}, nil))
+	must(t, txn.Set(key, value))
+	must(t, txn.Set([]byte{1}, nil))
 
 	for _, c := range []struct {
 		key, value int
 		kind       fault.Kind
 	}{{0, 1, fault.Invalid}, {kv.MaxKey + 1, 1, fault.Invalid}, {1, kv.MaxValue + 1, fault.TooBig}} {
-		if err := x.Set(make([]byte, c.key), make([]byte, c.value)); fault.KindOf(err) != c.kind {
+		if err := txn.Set(make([]byte, c.key), make([]byte, c.value)); fault.KindOf(err) != c.kind {
 			t.Errorf("key %d, value %d: %v, want %v", c.key, c.value, err, c.kind)
 		}
 	}
 
-	must(t, x.Commit())
+	must(t, txn.Commit())
 	r := s.At(1)
 	defer r.Close()
 	if v, found, err := r.Get(key); err != nil || !found || len(v) != kv.MaxValue {
@@ -281,12 +281,12 @@ func testSizeLimitsAreEnforced(t *testing.T, s kv.Store) {
 func testCommitRefusesOldVersion(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 5, "a", "5")
 	for _, v := range []uint64{0, 4, 5} {
-		x := s.Begin(v)
-		must(t, x.Set([]byte("a"), []byte("again")))
-		if err := x.Commit(); fault.KindOf(err) != fault.Invalid {
+		txn := s.Begin(v)
+		must(t, txn.Set([]byte("a"), []byte("again")))
+		if err := txn.Commit(); fault.KindOf(err) != fault.Invalid {
 			t.Errorf("commit of %d after 5: %v, want invalid", v, err)
 		}
-		x.Close()
+		txn.Close()
 	}
 	requireContentsAt(t, s, 9, "a=5")
 }
@@ -298,20 +298,20 @@ func testEmptyCommitAdvancesVersion(t *testing.T, s kv.Store) {
 		t.Fatalf("Newest %d, want 7", n)
 	}
 	requireContentsAt(t, s, 7, "a=1")
-	if re, can := s.(Reopener); can {
-		if n := re.Reopen(t).Newest(); n != 7 {
+	if reopener, ok := s.(Reopener); ok {
+		if n := reopener.Reopen(t).Newest(); n != 7 {
 			t.Fatalf("Newest %d after reopening, want 7", n)
 		}
 	}
 }
 
 func testSlicesAreCopied(t *testing.T, s kv.Store) {
-	x := s.Begin(1)
+	txn := s.Begin(1)
 	k, v := []byte("a"), []byte("1")
-	must(t, x.Set(k, v))
+	must(t, txn.Set(k, v))
 	k[0], v[0] = 'x', 'x'
-	must(t, x.Commit())
-	x.Close()
+	must(t, txn.Commit())
+	txn.Close()
 
 	r := s.At(1)
 	got, _, err := r.Get([]byte("a"))
@@ -353,12 +353,12 @@ func testReadersAreIsolatedFromWriter(t *testing.T, s kv.Store) {
 	}
 
 	for v := uint64(1); v <= versions; v++ {
-		x := s.Begin(v)
+		txn := s.Begin(v)
 		for k := range keys {
-			must(t, x.Set(fmt.Appendf(nil, "%02d", k), fmt.Append(nil, v)))
+			must(t, txn.Set(fmt.Appendf(nil, "%02d", k), fmt.Append(nil, v)))
 		}
-		must(t, x.Commit())
-		x.Close()
+		must(t, txn.Commit())
+		txn.Close()
 	}
 
 	close(stop)
@@ -368,12 +368,12 @@ func testReadersAreIsolatedFromWriter(t *testing.T, s kv.Store) {
 // A log entry becomes one transaction, which may change 8,000 keys and 2 MiB.
 func testLargeTxnCommits(t *testing.T, s kv.Store) {
 	const n, size = 8000, 200
-	x := s.Begin(1)
+	txn := s.Begin(1)
 	for i := range n {
-		must(t, x.Set(fmt.Appendf(nil, "key %09d of a length that is usual", i), make([]byte, size)))
+		must(t, txn.Set(fmt.Appendf(nil, "key %09d of a length that is usual", i), make([]byte, size)))
 	}
-	must(t, x.Commit())
-	x.Close()
+	must(t, txn.Commit())
+	txn.Close()
 
 	r := s.At(1)
 	defer r.Close()
@@ -397,19 +397,19 @@ func testWipeEmptiesStore(t *testing.T, s kv.Store) {
 	commitPairs(t, s, 80, "c", "4")
 	requireContentsAt(t, s, 60, "c=3")
 
-	if re, can := s.(Reopener); can {
-		s = re.Reopen(t)
+	if reopener, ok := s.(Reopener); ok {
+		s = reopener.Reopen(t)
 		requireContentsAt(t, s, 80, "c=4")
 		requireContentsAt(t, s, 60, "c=3")
 	}
 }
 
 func testReopenKeepsVersions(t *testing.T, s kv.Store) {
-	re := s.(Reopener)
+	reopener := s.(Reopener)
 	commitPairs(t, s, 3, "a", "3")
 	commitPairs(t, s, 8, "a", "8", "b", "8")
 
-	s = re.Reopen(t)
+	s = reopener.Reopen(t)
 	if n := s.Newest(); n != 8 {
 		t.Fatalf("Newest %d, want 8", n)
 	}

@@ -39,8 +39,8 @@ func formatScan(pairs map[string]string, prefix, from string) string {
 // the model.
 func testRandomHistoryMatchesModel(t *testing.T, s kv.Store) {
 	rng := rand.New(rand.NewPCG(testenv.Seed(t), 0))
-	m := &referenceStore{versions: []map[string]string{{}}}
-	key := func() string {
+	model := &referenceStore{versions: []map[string]string{{}}}
+	randomKey := func() string {
 		return strings.Repeat(string(rune('a'+rng.IntN(3))), 1+rng.IntN(3)) + fmt.Sprint(rng.IntN(20))
 	}
 
@@ -49,7 +49,7 @@ func testRandomHistoryMatchesModel(t *testing.T, s kv.Store) {
 		version uint64
 		r       kv.Reader
 	}
-	var open []heldReader
+	var heldReaders []heldReader
 
 	checkReader := func(r kv.Reader, contents map[string]string, what string) {
 		t.Helper()
@@ -57,11 +57,11 @@ func testRandomHistoryMatchesModel(t *testing.T, s kv.Store) {
 		from := ""
 		switch rng.IntN(4) {
 		case 0:
-			prefix = key()[:1]
+			prefix = randomKey()[:1]
 		case 1:
-			from = key()
+			from = randomKey()
 		case 2:
-			prefix = key()[:2]
+			prefix = randomKey()[:2]
 			from = prefix + "1"
 		}
 
@@ -69,7 +69,7 @@ func testRandomHistoryMatchesModel(t *testing.T, s kv.Store) {
 			t.Fatalf("%s, scan(%q, %q):\n got %s\nwant %s", what, prefix, from, got, want)
 		}
 
-		k := key()
+		k := randomKey()
 		v, found, err := r.Get([]byte(k))
 		must(t, err)
 		if want, has := contents[k]; has != found || string(v) != want {
@@ -78,60 +78,61 @@ func testRandomHistoryMatchesModel(t *testing.T, s kv.Store) {
 	}
 
 	for step := range testenv.ByTier(250, 600, 600) {
-		newest := uint64(len(m.versions) - 1)
-		switch d := rng.IntN(20); {
-		case d < 10: // a transaction
+		newest := uint64(len(model.versions) - 1)
+		switch roll := rng.IntN(20); {
+		case roll < 10: // a transaction
 			version := newest + 1 + rng.Uint64N(3)
-			next := maps.Clone(m.at(newest))
-			x := s.Begin(version)
+			next := maps.Clone(model.at(newest))
+			txn := s.Begin(version)
 			for range rng.IntN(8) {
-				k, v := key(), fmt.Sprint(step, "-", rng.IntN(100))
+				k, v := randomKey(), fmt.Sprint(step, "-", rng.IntN(100))
 				if rng.IntN(3) == 0 {
-					must(t, x.Delete([]byte(k)))
+					must(t, txn.Delete([]byte(k)))
 					delete(next, k)
 				} else {
-					must(t, x.Set([]byte(k), []byte(v)))
+					must(t, txn.Set([]byte(k), []byte(v)))
 					next[k] = v
 				}
 				if rng.IntN(4) == 0 {
-					checkReader(x, next, fmt.Sprintf("step %d, inside transaction %d", step, version))
+					checkReader(txn, next, fmt.Sprintf("step %d, inside transaction %d", step, version))
 				}
 			}
 
 			if rng.IntN(5) > 0 {
-				must(t, x.Commit())
-				for uint64(len(m.versions)) < version {
-					m.versions = append(m.versions, nil)
+				must(t, txn.Commit())
+				for uint64(len(model.versions)) < version {
+					model.versions = append(model.versions, nil)
 				}
-				m.versions = append(m.versions, next)
+				model.versions = append(model.versions, next)
 			}
-			x.Close()
-		case d < 15: // a read at a kept version
+			txn.Close()
+		case roll < 15: // a read at a kept version
 			version := floor + rng.Uint64N(newest-floor+2)
 			r := s.At(version)
-			checkReader(r, m.at(version), fmt.Sprintf("step %d, at %d of %d", step, version, newest))
-			if rng.IntN(3) == 0 && len(open) < 10 {
-				open = append(open, heldReader{min(version, newest), r})
+			checkReader(r, model.at(version), fmt.Sprintf("step %d, at %d of %d", step, version, newest))
+			if rng.IntN(3) == 0 && len(heldReaders) < 10 {
+				heldReaders = append(heldReaders, heldReader{min(version, newest), r})
 			} else {
 				r.Close()
 			}
-		case d < 17: // a reader held since earlier
-			if len(open) > 0 {
-				i := rng.IntN(len(open))
-				checkReader(open[i].r, m.at(open[i].version), fmt.Sprintf("step %d, held at %d", step, open[i].version))
-				open[i].r.Close()
-				open = slices.Delete(open, i, i+1)
+		case roll < 17: // a reader held since earlier
+			if len(heldReaders) > 0 {
+				i := rng.IntN(len(heldReaders))
+				checkReader(heldReaders[i].r, model.at(heldReaders[i].version),
+					fmt.Sprintf("step %d, held at %d", step, heldReaders[i].version))
+				heldReaders[i].r.Close()
+				heldReaders = slices.Delete(heldReaders, i, i+1)
 			}
-		case d < 19:
+		case roll < 19:
 			floor += rng.Uint64N(newest - floor + 1)
 			s.SetFloor(floor)
 		default:
-			if re, can := s.(Reopener); can && rng.IntN(4) == 0 {
-				for _, h := range open {
-					h.r.Close()
+			if reopener, ok := s.(Reopener); ok && rng.IntN(4) == 0 {
+				for _, held := range heldReaders {
+					held.r.Close()
 				}
-				open = nil
-				s = re.Reopen(t)
+				heldReaders = nil
+				s = reopener.Reopen(t)
 				if n := s.Newest(); n != newest {
 					t.Fatalf("step %d: Newest %d after reopening, want %d", step, n, newest)
 				}
@@ -139,7 +140,7 @@ func testRandomHistoryMatchesModel(t *testing.T, s kv.Store) {
 		}
 	}
 
-	for _, h := range open {
-		h.r.Close()
+	for _, held := range heldReaders {
+		held.r.Close()
 	}
 }

@@ -23,14 +23,14 @@ func TestCloneIsIndependentOfOriginal(t *testing.T) {
 	}
 
 	crashed := s.CloneAt(s.Durable())
-	whole := s.Clone()
+	fullClone := s.Clone()
 	commitKey(t, s, 3, "c")
 
 	for _, c := range []struct {
 		s      *mem.Store
 		newest uint64
 		keys   string
-	}{{crashed, 1, "a"}, {whole, 2, "ab"}, {s, 3, "abc"}} {
+	}{{crashed, 1, "a"}, {fullClone, 2, "ab"}, {s, 3, "abc"}} {
 		var keys string
 		r := c.s.At(99)
 		if err := r.Scan(nil, nil, func(k, v []byte) bool { keys += string(k); return true }); err != nil {
@@ -46,12 +46,12 @@ func TestCloneIsIndependentOfOriginal(t *testing.T) {
 
 func commitKey(t *testing.T, s *mem.Store, version uint64, key string) {
 	t.Helper()
-	x := s.Begin(version)
-	defer x.Close()
-	if err := x.Set([]byte(key), nil); err != nil {
+	txn := s.Begin(version)
+	defer txn.Close()
+	if err := txn.Set([]byte(key), nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := x.Commit(); err != nil {
+	if err := txn.Commit(); err != nil {
 		t.Fatal(err)
 	}
 }

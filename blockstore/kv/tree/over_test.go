@@ -26,31 +26,33 @@ func (s treeScanner) Scan(prefix, from []byte, fn func(key, value []byte) bool) 
 // ScanOver returns the same pairs as a scan of one tree that holds both.
 func TestScanOverMatchesScanOfMergedTree(t *testing.T) {
 	rng := testenv.PCG(t, 3, 4)
-	key := func() []byte { return fmt.Append(nil, rng.IntN(150)) }
+	randomKey := func() []byte { return fmt.Append(nil, rng.IntN(150)) }
 	for round := range 2000 {
-		var below, over, both Tree
+		var below, over, merged Tree
 		for range rng.IntN(30) {
-			k := key()
-			below, both = below.Set(k, []byte("below")), both.Set(k, []byte("below"))
+			k := randomKey()
+			below, merged = below.Set(k, []byte("below")), merged.Set(k, []byte("below"))
 		}
 		for range rng.IntN(30) {
-			if k := key(); rng.IntN(3) == 0 {
+			if k := randomKey(); rng.IntN(3) == 0 {
 				over = over.Set(k, nil)
-				both = both.Delete(k)
+				merged = merged.Delete(k)
 			} else {
 				v := []byte("over")[:rng.IntN(5)] // an empty value is no delete
 				over = over.Set(k, v)
-				both = both.Set(k, v)
+				merged = merged.Set(k, v)
 			}
 		}
 
-		prefix := key()[:rng.IntN(2)]
-		from := key()
-		most := 1 + rng.IntN(40)
-		list := func(scan func(prefix, from []byte, fn func(key, value []byte) bool) error) (got []string) {
+		prefix := randomKey()[:rng.IntN(2)]
+		from := randomKey()
+		limit := 1 + rng.IntN(40)
+		collectPairs := func(
+			scan func(prefix, from []byte, fn func(key, value []byte) bool) error,
+		) (got []string) {
 			err := scan(prefix, from, func(k, v []byte) bool {
 				got = append(got, fmt.Sprintf("%s=%s", k, v))
-				return len(got) < most
+				return len(got) < limit
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -58,19 +60,19 @@ func TestScanOverMatchesScanOfMergedTree(t *testing.T) {
 			return got
 		}
 
-		got := list(func(prefix, from []byte, fn func(key, value []byte) bool) error {
+		got := collectPairs(func(prefix, from []byte, fn func(key, value []byte) bool) error {
 			return over.ScanOver(treeScanner{Tree: below}, prefix, from, fn)
 		})
-		if want := list(treeScanner{Tree: both}.Scan); !slices.Equal(got, want) {
-			t.Fatalf("round %d, prefix %q from %q, at most %d: %v, want %v", round, prefix, from, most, got, want)
+		if want := collectPairs(treeScanner{Tree: merged}.Scan); !slices.Equal(got, want) {
+			t.Fatalf("round %d, prefix %q from %q, at most %d: %v, want %v", round, prefix, from, limit, got, want)
 		}
 	}
 }
 
 // After an error ScanOver passes on no more pairs, because it does not know the next key below.
 func TestScanOverStopsAtError(t *testing.T) {
-	broken := errors.New("broken")
-	below := treeScanner{Tree{}.Set([]byte("b"), []byte("1")), broken}
+	scanErr := errors.New("broken")
+	below := treeScanner{Tree{}.Set([]byte("b"), []byte("1")), scanErr}
 	over := Tree{}.Set([]byte("a"), []byte("2")).Set([]byte("c"), []byte("3"))
 
 	var got []string
@@ -78,7 +80,7 @@ func TestScanOverStopsAtError(t *testing.T) {
 		got = append(got, string(k))
 		return true
 	})
-	if !errors.Is(err, broken) || !slices.Equal(got, []string{"a", "b"}) {
+	if !errors.Is(err, scanErr) || !slices.Equal(got, []string{"a", "b"}) {
 		t.Errorf("%v, %v", got, err)
 	}
 }

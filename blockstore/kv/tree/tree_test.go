@@ -24,11 +24,11 @@ func TestTreeMatchesMapAndKeepsOldVersions(t *testing.T) {
 	rng := testenv.PCG(t, 1, 2)
 	var tr Tree
 	model := map[string]string{}
-	type old struct {
+	type snapshot struct {
 		tree Tree
 		want []string
 	}
-	var olds []old
+	var snapshots []snapshot
 
 	for i := range 5000 {
 		k := fmt.Sprint(rng.IntN(300))
@@ -41,7 +41,7 @@ func TestTreeMatchesMapAndKeepsOldVersions(t *testing.T) {
 			model[k] = v
 		}
 		if i%50 == 0 {
-			olds = append(olds, old{tr, pairsFrom(tr, "")})
+			snapshots = append(snapshots, snapshot{tr, pairsFrom(tr, "")})
 		}
 
 		if v, ok := tr.Get([]byte(k)); ok != (model[k] != "") || string(v) != model[k] {
@@ -70,7 +70,7 @@ func TestTreeMatchesMapAndKeepsOldVersions(t *testing.T) {
 		t.Fatalf("cursor: %v, want %v", walked, want)
 	}
 
-	for i, o := range olds {
+	for i, o := range snapshots {
 		if !slices.Equal(pairsFrom(o.tree, ""), o.want) {
 			t.Fatalf("version %d has changed", i)
 		}
@@ -117,37 +117,37 @@ func TestOrderedInsertStaysShallow(t *testing.T) {
 func TestEditorMatchesSingleSetsAndKeepsOldTrees(t *testing.T) {
 	rng := testenv.PCG(t, 3, 4)
 	var plain Tree
-	var e Editor
-	type old struct {
+	var editor Editor
+	type snapshot struct {
 		tree Tree
 		want []string
 	}
-	var olds []old
+	var snapshots []snapshot
 
 	for i := range 5000 {
 		k, v := fmt.Appendf(nil, "%d", rng.IntN(300)), fmt.Appendf(nil, "%d", i)
 		plain = plain.Set(k, v)
-		e.Set(k, v)
-		if got, ok := e.Get(k); !ok || string(got) != string(v) {
+		editor.Set(k, v)
+		if got, ok := editor.Get(k); !ok || string(got) != string(v) {
 			t.Fatalf("step %d: Get(%s) = %q, %v", i, k, got, ok)
 		}
 		switch rng.IntN(60) {
 		case 0:
-			olds = append(olds, old{e.Tree(), pairsFrom(plain, "")})
+			snapshots = append(snapshots, snapshot{editor.Tree(), pairsFrom(plain, "")})
 		case 1: // another Editor changes the same tree
-			other := e.Tree().Edit()
+			other := editor.Tree().Edit()
 			other.Set(k, []byte("other"))
 			other.Set([]byte("more"), nil)
 			other.Delete(k)
 		case 2, 3, 4, 5, 6, 7, 8, 9:
 			k := fmt.Appendf(nil, "%d", rng.IntN(300))
 			plain = plain.Delete(k)
-			e.Delete(k)
+			editor.Delete(k)
 		}
 	}
 
-	olds = append(olds, old{e.Tree(), pairsFrom(plain, "")})
-	for i, o := range olds {
+	snapshots = append(snapshots, snapshot{editor.Tree(), pairsFrom(plain, "")})
+	for i, o := range snapshots {
 		if !slices.Equal(pairsFrom(o.tree, ""), o.want) || o.tree.Len() != len(o.want) {
 			t.Fatalf("version %d has changed", i)
 		}
@@ -161,15 +161,15 @@ func BenchmarkEdit(b *testing.B) {
 		keys[i] = fmt.Appendf(nil, "%d", i*7919%1000)
 	}
 	for name, set := range map[string]func(Tree, [][]byte) Tree{
-		"one by one": func(t Tree, own [][]byte) Tree {
-			for _, k := range own {
+		"one by one": func(t Tree, batch [][]byte) Tree {
+			for _, k := range batch {
 				t = t.Set(k, k)
 			}
 			return t
 		},
-		"edit": func(t Tree, own [][]byte) Tree {
+		"edit": func(t Tree, batch [][]byte) Tree {
 			e := t.Edit()
-			for _, k := range own {
+			for _, k := range batch {
 				e.Set(k, k)
 			}
 			return e.Tree()

@@ -17,12 +17,12 @@ func TestCachedValuesBelongToTheirVersion(t *testing.T) {
 
 	for version, value := range values {
 		if version > 0 {
-			x := s.Begin(uint64(version))
-			err := x.Set([]byte("k"), []byte(value))
+			txn := s.Begin(uint64(version))
+			err := txn.Set([]byte("k"), []byte(value))
 			if value == "none" {
-				err = x.Delete([]byte("k"))
+				err = txn.Delete([]byte("k"))
 			}
-			if err != nil || x.Commit() != nil {
+			if err != nil || txn.Commit() != nil {
 				t.Fatal("cannot commit", version)
 			}
 		}
@@ -50,12 +50,12 @@ func TestCachedValuesBelongToTheirVersion(t *testing.T) {
 }
 
 func TestCacheIsBounded(t *testing.T) {
-	r := newReadCache(1)
+	cache := newReadCache(1)
 	for i := range 5 * cacheKeys {
-		r.add(fmt.Append(nil, i), 1, nil, false)
+		cache.add(fmt.Append(nil, i), 1, nil, false)
 	}
-	r.add([]byte("large"), 1, make([]byte, cachePairBytes), true)
-	if _, known := r.get([]byte("large"), 1); known || len(r.current)+len(r.previous) != 2*cacheKeys {
-		t.Errorf("%d and %d keys; the large one: %v", len(r.current), len(r.previous), known)
+	cache.add([]byte("large"), 1, make([]byte, cachePairBytes), true)
+	if _, known := cache.get([]byte("large"), 1); known || len(cache.current)+len(cache.previous) != 2*cacheKeys {
+		t.Errorf("%d and %d keys; the large one: %v", len(cache.current), len(cache.previous), known)
 	}
 }

@@ -18,28 +18,28 @@ func (l *manualSyncLog) SyncUpTo(index uint64) error {
 }
 
 func TestBaseStoreNeverGetsAheadOfSyncedLog(t *testing.T) {
-	below := mem.New()
+	base := mem.New()
 	log := &manualSyncLog{synced: 2}
-	s := New(below, Options{FlushVersions: 2, MaxVersions: 10, LargeBytes: 500})
+	s := New(base, Options{FlushVersions: 2, MaxVersions: 10, LargeBytes: 500})
 	s.GateOnLog(log)
 
 	commit := func(times, bytes int) (err error) {
 		for range times {
 			s.SetFloor(s.Newest())
-			x := s.Begin(s.Newest() + 1)
-			err = cmp.Or(err, x.Set([]byte("key"), make([]byte, bytes)), x.Commit())
-			x.Close()
+			txn := s.Begin(s.Newest() + 1)
+			err = cmp.Or(err, txn.Set([]byte("key"), make([]byte, bytes)), txn.Commit())
+			txn.Close()
 		}
 		return err
 	}
-	check := func(what string, err error, want uint64) {
-		if err != nil || below.Newest() != want || log.synced != want {
-			t.Fatalf("%s: %d is below and %d is synced, want %d: %v", what, below.Newest(), log.synced, want, err)
+	requireBaseVersion := func(what string, err error, want uint64) {
+		if err != nil || base.Newest() != want || log.synced != want {
+			t.Fatalf("%s: %d is below and %d is synced, want %d: %v", what, base.Newest(), log.synced, want, err)
 		}
 	}
 
-	check("small transactions", commit(11, 1), 2)
-	check("a full buffer", commit(1, 1), 7)
-	check("a large transaction", commit(1, 1000), 13)
-	check("a drain", cmp.Or(commit(1, 1), s.Drain()), 14)
+	requireBaseVersion("small transactions", commit(11, 1), 2)
+	requireBaseVersion("a full buffer", commit(1, 1), 7)
+	requireBaseVersion("a large transaction", commit(1, 1000), 13)
+	requireBaseVersion("a drain", cmp.Or(commit(1, 1), s.Drain()), 14)
 }

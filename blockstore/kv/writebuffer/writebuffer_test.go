@@ -29,11 +29,11 @@ func (r reopenableStore) Reopen(t *testing.T) kv.Store {
 
 func openStore(t *testing.T, dir string, opts Options) reopenableStore {
 	t.Helper()
-	below, err := badger.Open(dir, badger.Options{})
+	base, err := badger.Open(dir, badger.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := New(below, opts)
+	s := New(base, opts)
 	t.Cleanup(func() { s.Close() })
 	return reopenableStore{s, dir, opts}
 }
@@ -72,8 +72,8 @@ func readContents(t *testing.T, r kv.Reader) map[string]string {
 func TestCrashLeavesOneWholeVersion(t *testing.T) {
 	for seed := range testenv.Seeds(t, 30) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		below := mem.New()
-		s := New(below, Options{
+		base := mem.New()
+		s := New(base, Options{
 			FlushVersions: 1 + rng.IntN(9),
 			FlushBytes:    1 + rng.IntN(2000),
 			MaxVersions:   10 + rng.IntN(20),
@@ -82,7 +82,7 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 		})
 
 		states := contentsByVersion{0: {}}
-		now := map[string]string{}
+		current := map[string]string{}
 		type heldReader struct {
 			r       kv.Reader
 			version uint64
@@ -91,40 +91,40 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 		floor := uint64(0)
 
 		for v := uint64(1); v < 200; v++ {
-			x := s.Begin(v)
+			txn := s.Begin(v)
 			next := map[string]string{}
-			for k, val := range now {
+			for k, val := range current {
 				next[k] = val
 			}
 
 			for range rng.IntN(6) {
 				key := fmt.Sprint(rng.IntN(12))
 				if rng.IntN(3) == 0 {
-					x.Delete([]byte(key))
+					txn.Delete([]byte(key))
 					delete(next, key)
 					continue
 				}
 				value := fmt.Sprint(v, string(make([]byte, rng.IntN(150))))
-				x.Set([]byte(key), []byte(value))
+				txn.Set([]byte(key), []byte(value))
 				next[key] = value
 			}
-			if got := readContents(t, x); fmt.Sprint(got) != fmt.Sprint(next) {
+			if got := readContents(t, txn); fmt.Sprint(got) != fmt.Sprint(next) {
 				t.Fatalf("seed %d: the transaction of %d reads %q, want %q", seed, v, got, next)
 			}
 
 			if rng.IntN(8) == 0 {
-				x.Close()
-				states[v] = now
+				txn.Close()
+				states[v] = current
 				continue // an entry that changed nothing
 			}
-			if err := x.Commit(); err != nil {
+			if err := txn.Commit(); err != nil {
 				t.Fatal(err)
 			}
-			now = next
-			states[v] = now
+			current = next
+			states[v] = current
 
-			at := below.Newest()
-			r := below.At(at)
+			at := base.Newest()
+			r := base.At(at)
 			if got := readContents(t, r); fmt.Sprint(got) != fmt.Sprint(states[at]) {
 				t.Fatalf("seed %d: a crash at %d leaves %q as %d, want %q", seed, v, got, at, states[at])
 			}
@@ -140,12 +140,12 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 			}
 
 			if len(readers) > 3 || rng.IntN(9) == 0 {
-				for _, l := range readers {
-					if got := readContents(t, l.r); fmt.Sprint(got) != fmt.Sprint(states[l.version]) {
+				for _, held := range readers {
+					if got := readContents(t, held.r); fmt.Sprint(got) != fmt.Sprint(states[held.version]) {
 						t.Fatalf("seed %d: version %d reads %q at %d, want %q",
-							seed, l.version, got, v, states[l.version])
+							seed, held.version, got, v, states[held.version])
 					}
-					l.r.Close()
+					held.r.Close()
 				}
 				readers = nil
 			}
@@ -157,10 +157,10 @@ func TestCrashLeavesOneWholeVersion(t *testing.T) {
 func TestTransactionsBelowFloorAreMerged(t *testing.T) {
 	s := New(mem.New(), Options{})
 	for v := uint64(1); v <= 1000; v++ {
-		x := s.Begin(v)
-		x.Set([]byte("applied"), fmt.Append(nil, v))
-		x.Set(fmt.Append(nil, "name ", v), make([]byte, 50))
-		if err := x.Commit(); err != nil {
+		txn := s.Begin(v)
+		txn.Set([]byte("applied"), fmt.Append(nil, v))
+		txn.Set(fmt.Append(nil, "name ", v), make([]byte, 50))
+		if err := txn.Commit(); err != nil {
 			t.Fatal(err)
 		}
 		if v%100 == 0 {
@@ -180,8 +180,8 @@ func TestTransactionsBelowFloorAreMerged(t *testing.T) {
 func TestFlushDuringCommitsMakesEarlierOnesDurable(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
 	commit := func(v uint64) {
-		x := s.Begin(v)
-		if err := errors.Join(x.Set([]byte("applied"), fmt.Append(nil, v)), x.Commit()); err != nil {
+		txn := s.Begin(v)
+		if err := errors.Join(txn.Set([]byte("applied"), fmt.Append(nil, v)), txn.Commit()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -192,7 +192,7 @@ func TestFlushDuringCommitsMakesEarlierOnesDurable(t *testing.T) {
 			v++
 			commit(v)
 		}
-		before := v
+		flushedVersion := v
 		flushed := make(chan error, 1)
 		go func() { flushed <- s.Flush(t.Context()) }()
 		for done := false; !done; {
@@ -207,8 +207,8 @@ func TestFlushDuringCommitsMakesEarlierOnesDurable(t *testing.T) {
 			default:
 			}
 		}
-		if d := s.Durable(); d < before || d > v {
-			t.Errorf("%d of %d versions are durable, at least %d were flushed", d, v, before)
+		if d := s.Durable(); d < flushedVersion || d > v {
+			t.Errorf("%d of %d versions are durable, at least %d were flushed", d, v, flushedVersion)
 		}
 	}
 
@@ -222,33 +222,33 @@ func TestFlushDuringCommitsMakesEarlierOnesDurable(t *testing.T) {
 // BenchmarkCommit runs with a floor that moves, and with one that stands still, as during the replay of a log.
 func BenchmarkCommit(b *testing.B) {
 	for _, c := range []struct {
-		name            string
-		gathered, still bool
+		name                 string
+		buffered, fixedFloor bool
 	}{{"below", false, false}, {"gathered", true, false}, {"replay", true, true}} {
 		b.Run(c.name, func(b *testing.B) {
-			below, err := badger.Open(b.TempDir(), badger.Options{})
+			base, err := badger.Open(b.TempDir(), badger.Options{})
 			if err != nil {
 				b.Fatal(err)
 			}
-			var s kv.Store = below
-			if c.gathered {
-				s = New(below, Options{})
+			var s kv.Store = base
+			if c.buffered {
+				s = New(base, Options{})
 			}
 			defer s.Close()
 			b.ReportAllocs()
 			v := uint64(0)
 			for b.Loop() {
 				v++
-				x := s.Begin(v)
+				txn := s.Begin(v)
 				for k := range 6 {
-					x.Set(fmt.Append(nil, "same ", k), make([]byte, 60))
+					txn.Set(fmt.Append(nil, "same ", k), make([]byte, 60))
 				}
-				x.Set(fmt.Append(nil, "new ", v), make([]byte, 60))
-				x.Set(fmt.Append(nil, "newer ", v), make([]byte, 60))
-				if err := x.Commit(); err != nil {
+				txn.Set(fmt.Append(nil, "new ", v), make([]byte, 60))
+				txn.Set(fmt.Append(nil, "newer ", v), make([]byte, 60))
+				if err := txn.Commit(); err != nil {
 					b.Fatal(err)
 				}
-				if v%250 == 0 && !c.still {
+				if v%250 == 0 && !c.fixedFloor {
 					s.SetFloor(v)
 				}
 			}
@@ -264,8 +264,8 @@ func TestDrainDuringTransactionsLosesNoKey(t *testing.T) {
 	value := make([]byte, 32<<10)
 	for v := uint64(1); v <= versions; v++ {
 		s.SetFloor(v - 1)
-		x := s.Begin(v)
-		if err := errors.Join(x.Set(fmt.Append(nil, v), value), s.Drain(), x.Commit()); err != nil {
+		txn := s.Begin(v)
+		if err := errors.Join(txn.Set(fmt.Append(nil, v), value), s.Drain(), txn.Commit()); err != nil {
 			t.Fatalf("version %d: %v", v, err)
 		}
 	}

@@ -34,8 +34,8 @@ func FuzzList(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, list string) {
 		inputs := parseList(list)
-		if again := parseList(formatList(inputs)); !slices.Equal(again, inputs) {
-			t.Errorf("%q, then %q", inputs, again)
+		if reparsed := parseList(formatList(inputs)); !slices.Equal(reparsed, inputs) {
+			t.Errorf("%q, then %q", inputs, reparsed)
 		}
 	})
 }

@@ -20,19 +20,20 @@ func TestFractionsAreRefusedWithTheirName(t *testing.T) {
 }
 
 func TestNumbersAcceptThousandsSeparators(t *testing.T) {
-	l, err := parseLimits("tasks=1,000/1 month, Keys=50,000")
-	if err != nil || l["tasks"].Most != 1000 || l["tasks"].Within.Hours() != 720 || l["keys"].Most != 50000 {
-		t.Error(l, err)
+	limits, err := parseLimits("tasks=1,000/1 month, Keys=50,000")
+	if err != nil || limits["tasks"].Most != 1000 || limits["tasks"].Within.Hours() != 720 ||
+		limits["keys"].Most != 50000 {
+		t.Error(limits, err)
 	}
-	if m, err := parseClaims("seats=2,000,3d=1"); err != nil || m["seats"] != 2000 || m["3d"] != 1 {
-		t.Error(m, err)
+	if claims, err := parseClaims("seats=2,000,3d=1"); err != nil || claims["seats"] != 2000 || claims["3d"] != 1 {
+		t.Error(claims, err)
 	}
 	for _, list := range []string{"1-5,100", "1,100-2000"} {
-		if a, err := parseArray(list); err == nil {
-			t.Errorf("the list %s is read as %+v", list, a)
+		if array, err := parseArray(list); err == nil {
+			t.Errorf("the list %s is read as %+v", list, array)
 		}
 	}
-	if a, err := parseArray("1-10,000%4"); err != nil || a.Last != 10000 {
-		t.Error(a, err)
+	if array, err := parseArray("1-10,000%4"); err != nil || array.Last != 10000 {
+		t.Error(array, err)
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // newLinkedDrive makes HOME/mnt with the file a/f, and the link HOME/drive to it.
-func newLinkedDrive(t *testing.T) (x *SubcommandFactory, home string) {
+func newLinkedDrive(t *testing.T) (factory *SubcommandFactory, home string) {
 	home, err := filepath.EvalSymlinks(t.TempDir())
 	if err = errors.Join(err, os.MkdirAll(home+"/mnt/a", 0o755), os.WriteFile(home+"/mnt/a/f", nil, 0o644),
 		os.Symlink("mnt", home+"/drive")); err != nil {
@@ -28,81 +28,83 @@ func newLinkedDrive(t *testing.T) (x *SubcommandFactory, home string) {
 }
 
 func TestTaskPathsResolveSymlinkToDrive(t *testing.T) {
-	x, home := newLinkedDrive(t)
+	factory, home := newLinkedDrive(t)
 	t.Chdir(home + "/drive/a")
-	c := &cobra.Command{}
-	c.SetContext(t.Context())
+	cmd := &cobra.Command{}
+	cmd.SetContext(t.Context())
 
 	var req control.TaskAsk
-	err := (&taskFlags{inputs: []string{"f"}, outDir: home + "/drive/new/out"}).setPaths(x, c, &req)
+	err := (&taskFlags{inputs: []string{"f"}, outDir: home + "/drive/new/out"}).setPaths(factory, cmd, &req)
 	if err != nil || req.Mount != home+"/mnt" || req.Dir != "/a" || req.Inputs[0] != "/a/f" || req.Out != "/new/out" {
 		t.Errorf("%v: %+v", err, req)
 	}
 }
 
 func TestHomeOnDriveYieldsEnvFlagHint(t *testing.T) {
-	x, top := newLinkedDrive(t)
+	factory, top := newLinkedDrive(t)
 	for home, want := range map[string]string{
 		top:              "",
 		top + "/mnt/a/":  "--env HOME",
 		top + "/drive/a": "--env HOME=" + top + "/mnt/a",
 	} {
 		t.Setenv("HOME", home)
-		if options, _ := plane.SplitOptions(x.homeEnv()); options.HomeFlag != want {
+		if options, _ := plane.SplitOptions(factory.homeEnv()); options.HomeFlag != want {
 			t.Errorf("%s: %q, want %q", home, options.HomeFlag, want)
 		}
 	}
 }
 
 func TestPathFromOutsideMountGetsNote(t *testing.T) {
-	x, home := newLinkedDrive(t)
+	factory, home := newLinkedDrive(t)
 	t.Chdir(home)
 	for name, hasNote := range map[string]bool{"mnt/a/f": true, home + "/drive/a/f": true, home + "/mnt/a/f": false} {
 		message := "wc: " + name + ": No such file or directory"
 		asArgument := &control.TaskAsk{Command: []string{"wc", name}}
-		for _, note := range []string{x.unreachableArgumentNote(asArgument.Command),
-			x.hiddenFileNote(&control.TaskAsk{}, "p", message)} {
+		for _, note := range []string{factory.unreachableArgumentNote(asArgument.Command),
+			factory.hiddenFileNote(&control.TaskAsk{}, "p", message)} {
 			if strings.HasSuffix(note, "write "+home+"/mnt/a/f") != hasNote {
 				t.Errorf("%s: %q", name, note)
 			}
 		}
-		if note := x.hiddenFileNote(asArgument, "p", message); note != "" {
+		if note := factory.hiddenFileNote(asArgument, "p", message); note != "" {
 			t.Errorf("%s has a second note: %s", name, note)
 		}
 	}
 
-	x.Mounts = func() ([]mounttab.Mount, error) { return nil, nil }
-	if note := x.hiddenFileNote(&control.TaskAsk{}, "p", "wc: mnt/a/f: not found"); !strings.Contains(note, "run -i") {
+	factory.Mounts = func() ([]mounttab.Mount, error) { return nil, nil }
+	if note := factory.hiddenFileNote(&control.TaskAsk{}, "p",
+		"wc: mnt/a/f: not found"); !strings.Contains(note, "run -i") {
 		t.Errorf("without a mount: %q", note)
 	}
 }
 
 func TestDotDotAfterSymlinkUsesTargetsParent(t *testing.T) {
-	x, home := newLinkedDrive(t)
+	factory, home := newLinkedDrive(t)
 	if err := errors.Join(os.Mkdir(home+"/mnt/a/b", 0o755), os.Symlink("a/b", home+"/mnt/link")); err != nil {
 		t.Fatal(err)
 	}
 	t.Chdir(home + "/drive")
-	c := &cobra.Command{}
-	c.SetContext(t.Context())
+	cmd := &cobra.Command{}
+	cmd.SetContext(t.Context())
 
 	for _, name := range []string{"link/../out", home + "/drive/link/../out"} {
-		if path, err := x.pathOnDrive(c, &control.TaskAsk{}, name); err != nil || path != "/a/out" {
+		if path, err := factory.pathOnDrive(cmd, &control.TaskAsk{}, name); err != nil || path != "/a/out" {
 			t.Errorf("%s: %s, %v", name, path, err)
 		}
 	}
 }
 
 func TestUnreachablePathInsideArgumentGetsNote(t *testing.T) {
-	x, home := newLinkedDrive(t)
+	factory, home := newLinkedDrive(t)
 	t.Chdir(home + "/drive")
 	for _, word := range []string{"rm -rf HOME/drive/a; ls", "--to=HOME/drive/a", `echo >"HOME/drive/a"`} {
-		note := x.unreachableArgumentNote([]string{strings.Replace(word, "HOME", home, 1)})
+		note := factory.unreachableArgumentNote([]string{strings.Replace(word, "HOME", home, 1)})
 		if !strings.HasSuffix(note, "write "+home+"/mnt/a") {
 			t.Errorf("%s: %q", word, note)
 		}
 	}
-	if note := x.unreachableArgumentNote([]string{"sh", "-c", "cat " + home + "/mnt/a/f >/dev/null"}); note != "" {
+	if note := factory.unreachableArgumentNote(
+		[]string{"sh", "-c", "cat " + home + "/mnt/a/f >/dev/null"}); note != "" {
 		t.Error(note)
 	}
 }

@@ -44,7 +44,7 @@ func TestExitCodeIsShownOnlyIfProgramExited(t *testing.T) {
 // A confidential task comes with a note about its parts on the drive, which other peers can read.
 func TestConfidentialTaskWithDriveFilesGetsNote(t *testing.T) {
 	drive := t.TempDir()
-	x := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) {
+	factory := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) {
 		return []mounttab.Mount{{Point: drive, Data: "data"}},
 			nil
 	}}
@@ -60,7 +60,7 @@ func TestConfidentialTaskWithDriveFilesGetsNote(t *testing.T) {
 		{"", control.TaskAsk{Confidential: true, Dir: "/d", Out: "/out", Inputs: []string{"/in"}},
 			"its inputs, the directory it works in, its output directory"},
 	} {
-		if got := x.confidentialNote(c.program, &c.ask); !strings.HasSuffix(got, c.want) ||
+		if got := factory.confidentialNote(c.program, &c.ask); !strings.HasSuffix(got, c.want) ||
 			(got == "") != (c.want == "") {
 			t.Errorf("%s %+v: %q, want %q", c.program, c.ask, got, c.want)
 		}
@@ -72,44 +72,45 @@ func TestBatchSetsWorkDirAndSendsProgramOnce(t *testing.T) {
 	t.Setenv("DFS_DATA", "")
 	drive, data := t.TempDir(), t.TempDir()
 	t.Chdir(drive)
-	x := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) {
+	factory := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) {
 		return []mounttab.Mount{{Point: drive, Data: data}},
 			nil
 	}}
-	c := &cobra.Command{}
-	c.SetContext(t.Context())
-	c.Flags().String("data", "", "")
+	cmd := &cobra.Command{}
+	cmd.SetContext(t.Context())
+	cmd.Flags().String("data", "", "")
 
-	b, err := x.readBatch(c, []byte(`{"command": ["true"]}`+"\n"+`{"command": ["true"], "cached": true}`))
-	if err != nil || len(b.Tasks) != 2 || b.Tasks[0].Dir != "/" || b.Tasks[1].Dir != "" {
-		t.Errorf("%+v, %v", b, err)
+	batch, err := factory.readBatch(cmd, []byte(`{"command": ["true"]}`+"\n"+`{"command": ["true"], "cached": true}`))
+	if err != nil || len(batch.Tasks) != 2 || batch.Tasks[0].Dir != "/" || batch.Tasks[1].Dir != "" {
+		t.Errorf("%+v, %v", batch, err)
 	}
 
-	other := t.TempDir() // another peer of this machine gets the task
-	c.Flags().Set("data", other)
+	otherData := t.TempDir() // another peer of this machine gets the task
+	cmd.Flags().Set("data", otherData)
 	driveCluster := identity.NewClusterID()
 	for _, cluster := range []identity.ClusterID{identity.NewClusterID(), driveCluster} {
-		for dir, id := range map[string]identity.ClusterID{data: driveCluster, other: cluster} {
+		for dir, id := range map[string]identity.ClusterID{data: driveCluster, otherData: cluster} {
 			os.Mkdir(filepath.Join(dir, "identity"), 0o700)
 			text, _ := json.Marshal(map[string]any{"schema": 1, "id": id, "name": "x"})
 			if err := os.WriteFile(filepath.Join(dir, "identity", "cluster.json"), text, 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
-		b, err := x.readBatch(c, []byte(`{"command": ["true"]}`))
-		if err != nil || (b.Tasks[0].Dir == "/") != (cluster == driveCluster) {
-			t.Errorf("the same cluster %v: %+v, %v", cluster == driveCluster, b, err)
+		batch, err := factory.readBatch(cmd, []byte(`{"command": ["true"]}`))
+		if err != nil || (batch.Tasks[0].Dir == "/") != (cluster == driveCluster) {
+			t.Errorf("the same cluster %v: %+v, %v", cluster == driveCluster, batch, err)
 		}
 	}
 
 	program := writeScript(t, "x = 1\n")
 	line := fmt.Sprintf("{%q: %q}\n", "file", program)
-	b, err = x.readBatch(c, []byte(line+line))
-	if err != nil || len(b.Tasks) != 2 || b.Tasks[1].Program != nil || string(b.Programs[program]) != "x = 1\n" {
-		t.Errorf("a program is not sent once: %+v, %v", b, err)
+	batch, err = factory.readBatch(cmd, []byte(line+line))
+	if err != nil || len(batch.Tasks) != 2 || batch.Tasks[1].Program != nil ||
+		string(batch.Programs[program]) != "x = 1\n" {
+		t.Errorf("a program is not sent once: %+v, %v", batch, err)
 	}
 
-	if _, err = x.readBatch(c,
+	if _, err = factory.readBatch(cmd,
 		[]byte(`{"command": ["true"], "patience": "5s"}`)); cli.ExitCode(err) != cli.Usage {
 		t.Errorf("a field that nobody knows: %v", err)
 	}

@@ -86,9 +86,9 @@ var textbookProblems = []struct {
 func TestProblemsInTextbookNotationAreSolved(t *testing.T) {
 	for _, c := range textbookProblems {
 		for _, text := range c.traces {
-			code, out, errs := runSim(t, text, append(strings.Fields(c.args), "--trace", "-")...)
+			code, out, stderr := runSim(t, text, append(strings.Fields(c.args), "--trace", "-")...)
 			if code != 0 || !strings.Contains(out, c.want) {
-				t.Errorf("%s, %q: %s%.600s\nwant %s", c.args, text, errs, out, c.want)
+				t.Errorf("%s, %q: %s%.600s\nwant %s", c.args, text, stderr, out, c.want)
 			}
 		}
 	}
@@ -117,9 +117,9 @@ func TestAmbiguousProblemsAreRefused(t *testing.T) {
 		{"deadlock", detectionTable + "P4 0 0 1 0 0 0", "line 8: process P4 is there already"},
 		{"deadlock", detectionTable + "P5 0 0 1", "line 8"},
 	} {
-		code, out, errs := runSim(t, c.text, c.kind, "--trace", "-")
-		if code != cli.Usage || !strings.Contains(errs, c.want) {
-			t.Errorf("%s, %q: %s%s\nwant %s", c.kind, c.text, errs, out, c.want)
+		code, out, stderr := runSim(t, c.text, c.kind, "--trace", "-")
+		if code != cli.Usage || !strings.Contains(stderr, c.want) {
+			t.Errorf("%s, %q: %s%s\nwant %s", c.kind, c.text, stderr, out, c.want)
 		}
 	}
 }
@@ -133,13 +133,13 @@ func FuzzProblems(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, kind := range []string{"sched", "mem", "paging", "banker", "deadlock"} {
-			code, out, errs := runSim(t, text[:min(len(text), 400)], kind,
+			code, out, stderr := runSim(t, text[:min(len(text), 400)], kind,
 				"--trace", "-", "--json", "--scenes", "--step")
 			if code == cli.Usage {
 				continue
 			}
 			if code != 0 || !json.Valid([]byte(out)) {
-				t.Fatalf("%s: exit code %d: %s%s", kind, code, errs, out)
+				t.Fatalf("%s: exit code %d: %s%s", kind, code, stderr, out)
 			}
 			if strings.Contains(out, `"steps":[{"op":"process"`) && !strings.Contains(out, `"safe":null`) {
 				t.Fatalf("a verdict without a row: %s", out)

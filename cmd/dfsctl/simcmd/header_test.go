@@ -131,9 +131,9 @@ func TestMissingColumnsAreRefusedByName(t *testing.T) {
 		{"redundancy", "event,peer\ndie,3", "the column time is missing"},
 		{"redundancy", "time,event\n1d,die", "the column peer is missing"},
 	} {
-		code, _, errs := runSim(t, c.table, append(strings.Fields(c.args), "--trace", "-")...)
-		if code != cli.Usage || !strings.Contains(errs, c.want) {
-			t.Errorf("%s, %q: exit code %d, %s; want %s", c.args, c.table, code, errs, c.want)
+		code, _, stderr := runSim(t, c.table, append(strings.Fields(c.args), "--trace", "-")...)
+		if code != cli.Usage || !strings.Contains(stderr, c.want) {
+			t.Errorf("%s, %q: exit code %d, %s; want %s", c.args, c.table, code, stderr, c.want)
 		}
 	}
 }
@@ -141,16 +141,16 @@ func TestMissingColumnsAreRefusedByName(t *testing.T) {
 // Release 0.2.0 took the second column for the arrival, whatever its name.
 func TestUnknownSecondColumnIsReadAsArrival(t *testing.T) {
 	_, want, _ := runSim(t, "P1 2 10\nP2 0 1", "sched", "--trace", "-")
-	_, got, errs := runSim(t, "Process,Tiba,Burst\nP1,2,10\nP2,0,1", "sched", "--trace", "-")
-	if got != want || !strings.Contains(errs, `note: line 1: column "Tiba" is read as arrival`) {
-		t.Errorf("%s%s\nwant %s", errs, got, want)
+	_, got, stderr := runSim(t, "Process,Tiba,Burst\nP1,2,10\nP2,0,1", "sched", "--trace", "-")
+	if got != want || !strings.Contains(stderr, `note: line 1: column "Tiba" is read as arrival`) {
+		t.Errorf("%s%s\nwant %s", stderr, got, want)
 	}
 }
 
 // Release 0.2.0 read these rightly.
 func TestColumnsWithoutAKnownHeaderCountByPlace(t *testing.T) {
 	const plain = "P1 2 10\nP2 0 1"
-	for table, same := range map[string]string{
+	for table, equivalent := range map[string]string{
 		"Process burst times\nP1 2 10\nP2 0 1":  plain,
 		"Job priority\nP1 2 10\nP2 0 1":         plain,
 		"PID;Saapuminen;Kesto\nP1;2;10\nP2;0;1": plain,
@@ -158,10 +158,10 @@ func TestColumnsWithoutAKnownHeaderCountByPlace(t *testing.T) {
 		"PID AT BT\nP1 2 10 0\nP2 0 1 0":        plain,
 		"P1;1 000;1 200\nP2;0;1":                "P1 1000 1200\nP2 0 1",
 	} {
-		_, want, _ := runSim(t, same, "sched", "--json", "--trace", "-")
-		code, got, errs := runSim(t, table, "sched", "--json", "--trace", "-")
-		if code != 0 || got != want || !strings.Contains(errs, "the columns are read as id, arrival, burst") {
-			t.Errorf("%q: exit code %d, %s%s\nwant %s", table, code, errs, got, want)
+		_, want, _ := runSim(t, equivalent, "sched", "--json", "--trace", "-")
+		code, got, stderr := runSim(t, table, "sched", "--json", "--trace", "-")
+		if code != 0 || got != want || !strings.Contains(stderr, "the columns are read as id, arrival, burst") {
+			t.Errorf("%q: exit code %d, %s%s\nwant %s", table, code, stderr, got, want)
 		}
 	}
 }
@@ -184,9 +184,9 @@ func TestAnswersSayHowUnknownColumnsWereRead(t *testing.T) {
 		{"paging", "Homework\n7,0,1,2", ""},
 		{"paging", "7 0 1\n2 0 3", ""},
 	} {
-		code, _, errs := runSim(t, c.table, append(strings.Fields(c.args), "--trace", "-")...)
-		if code != 0 || !strings.Contains(errs, c.want) || (c.want == "" && errs != "") {
-			t.Errorf("%s, %q: exit code %d, %q; want %q", c.args, c.table, code, errs, c.want)
+		code, _, stderr := runSim(t, c.table, append(strings.Fields(c.args), "--trace", "-")...)
+		if code != 0 || !strings.Contains(stderr, c.want) || (c.want == "" && stderr != "") {
+			t.Errorf("%s, %q: exit code %d, %q; want %q", c.args, c.table, code, stderr, c.want)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 // ipcResults returns the result of each call, which is a received text, an errno or error, "waits" or "done", and the
 // processes that it woke.
 func ipcResults(doc map[string]any) string {
-	var all []string
+	var results []string
 	for _, s := range doc["steps"].([]any) {
 		step := s.(map[string]any)
 		result := step["outcome"].(string)
@@ -27,18 +27,18 @@ func ipcResults(doc map[string]any) string {
 				result += ":" + m["text"].(string)
 			}
 		}
-		all = append(all, result)
+		results = append(results, result)
 	}
-	return strings.Join(all, " ")
+	return strings.Join(results, " ")
 }
 
 func loadIPCExercise(t *testing.T, name string) (trace string, args []string) {
 	t.Helper()
-	e, err := exercises.Find(name)
-	if err != nil || e == nil {
+	exercise, err := exercises.Find(name)
+	if err != nil || exercise == nil {
 		t.Fatal(name, err)
 	}
-	return e.Trace, append([]string{"ipc"}, e.Flags...)
+	return exercise.Trace, append([]string{"ipc"}, exercise.Flags...)
 }
 
 // The golden cases of queues: the highest priority first, in order within one; types selected as msgrcv(2) says.
@@ -110,8 +110,8 @@ func TestSimIPCRejectsInvalidCallsAndFlags(t *testing.T) {
 		"B enter":     {"--object", "door"},
 		"":            {},
 	} {
-		if code, _, errs := runSim(t, text, append([]string{"ipc", "--trace", "-"}, args...)...); code != cli.Usage {
-			t.Errorf("%q %v: %d %s", text, args, code, errs)
+		if code, _, stderr := runSim(t, text, append([]string{"ipc", "--trace", "-"}, args...)...); code != cli.Usage {
+			t.Errorf("%q %v: %d %s", text, args, code, stderr)
 		}
 	}
 }

@@ -20,9 +20,9 @@ func TestLookalikeNamesGetANote(t *testing.T) {
 		{"ipc", "Editor enter\nEDITOR leave", note},
 		{"ipc", "A enter\nA wait Editor\nB enter\nB signal EDITOR", note},
 	} {
-		code, _, errs := runSim(t, c.trace, c.kind, "--trace", "-")
-		if code != 0 || !strings.Contains(errs, c.want) || (c.want == "" && errs != "") {
-			t.Errorf("%s %q: %d %s", c.kind, c.trace, code, errs)
+		code, _, stderr := runSim(t, c.trace, c.kind, "--trace", "-")
+		if code != 0 || !strings.Contains(stderr, c.want) || (c.want == "" && stderr != "") {
+			t.Errorf("%s %q: %d %s", c.kind, c.trace, code, stderr)
 		}
 	}
 }
@@ -46,14 +46,14 @@ func TestSpreadsheetCellsAreReadLikePlainText(t *testing.T) {
 		{"redundancy", "day,event,peer\n@,die,3", "1.0E+01", "10"},
 	} {
 		_, want, _ := runSim(t, strings.ReplaceAll(c.form, "@", c.plain), c.kind, "--trace", "-")
-		code, got, errs := runSim(t, strings.ReplaceAll(c.form, "@", c.saved), c.kind, "--trace", "-")
+		code, got, stderr := runSim(t, strings.ReplaceAll(c.form, "@", c.saved), c.kind, "--trace", "-")
 		if code != 0 || got != want {
-			t.Errorf("%s %q: %s%s\nwant %s", c.kind, c.form, errs, got, want)
+			t.Errorf("%s %q: %s%s\nwant %s", c.kind, c.form, stderr, got, want)
 		}
 	}
 
-	_, _, errs := runSim(t, "id,burst,note\nA,3,"+cell+"\nB,x,", "sched", "--trace", "-")
-	if !strings.Contains(errs, "line 5:") {
-		t.Errorf("the number of a later line: %s", errs)
+	_, _, stderr := runSim(t, "id,burst,note\nA,3,"+cell+"\nB,x,", "sched", "--trace", "-")
+	if !strings.Contains(stderr, "line 5:") {
+		t.Errorf("the number of a later line: %s", stderr)
 	}
 }

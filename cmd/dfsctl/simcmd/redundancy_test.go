@@ -11,23 +11,24 @@ import (
 func TestSimRedundancyRunsTracesAndRejectsBadInput(t *testing.T) {
 	simulate := func(trace string, args ...string) (doc dataLossSimResult) {
 		t.Helper()
-		code, out, errs := runSim(t, trace, append([]string{"redundancy", "--json"}, args...)...)
+		code, out, stderr := runSim(t, trace, append([]string{"redundancy", "--json"}, args...)...)
 		if err := json.Unmarshal([]byte(out), &doc); code != 0 || err != nil {
-			t.Fatalf("%v: exit code %d, %v: %s", args, code, err, errs)
+			t.Fatalf("%v: exit code %d, %v: %s", args, code, err, stderr)
 		}
 		return doc
 	}
 
-	year := simulate("", "--peers", "20", "--failures", "50", "--runs", "100", "--layout", "copies=3")
-	if year.Schema != 1 || year.Deaths == 0 || year.Repair == nil || year.Loss == nil || year.Loss.Simulated <= 0 ||
-		year.Traffic.Repaired == 0 || year.Traffic.Rebalanced == 0 || len(year.Events) == 0 {
-		t.Errorf("%+v", year)
+	randomYear := simulate("", "--peers", "20", "--failures", "50", "--runs", "100", "--layout", "copies=3")
+	if randomYear.Schema != 1 || randomYear.Deaths == 0 || randomYear.Repair == nil || randomYear.Loss == nil ||
+		randomYear.Loss.Simulated <= 0 || randomYear.Traffic.Repaired == 0 || randomYear.Traffic.Rebalanced == 0 ||
+		len(randomYear.Events) == 0 {
+		t.Errorf("%+v", randomYear)
 	}
 
-	shrink := simulate("# shrink\n30d Join 4T\n1d drain p5\n", "--peers", "5", "--trace", "-", "--fill", "30")
-	if shrink.Peers != 6 || shrink.Deaths != 0 || shrink.Loss != nil || shrink.Fill.Least != 0 ||
-		shrink.Events[0].Seconds != 86400 {
-		t.Errorf("%+v", shrink)
+	tracedRun := simulate("# shrink\n30d Join 4T\n1d drain p5\n", "--peers", "5", "--trace", "-", "--fill", "30")
+	if tracedRun.Peers != 6 || tracedRun.Deaths != 0 || tracedRun.Loss != nil || tracedRun.Fill.Least != 0 ||
+		tracedRun.Events[0].Seconds != 86400 {
+		t.Errorf("%+v", tracedRun)
 	}
 
 	_, out, _ := runSim(t, "1h die 1\n2h die 2\n", "redundancy", "--peers", "3", "--trace", "-")
@@ -35,9 +36,9 @@ func TestSimRedundancyRunsTracesAndRejectsBadInput(t *testing.T) {
 		t.Errorf("%s", out)
 	}
 
-	code, _, errs := runSim(t, "# nothing\n", "redundancy", "--trace", "-")
-	if code != 0 || !strings.Contains(errs, "has no events") {
-		t.Errorf("an empty trace: exit code %d, %q", code, errs)
+	code, _, stderr := runSim(t, "# nothing\n", "redundancy", "--trace", "-")
+	if code != 0 || !strings.Contains(stderr, "has no events") {
+		t.Errorf("an empty trace: exit code %d, %q", code, stderr)
 	}
 
 	for _, c := range []struct{ trace, want string }{
@@ -49,9 +50,9 @@ func TestSimRedundancyRunsTracesAndRejectsBadInput(t *testing.T) {
 		{"1d write much", "want a size"},
 		{"1d die 1 2", "die wants one peer"},
 	} {
-		if code, _, errs := runSim(t, c.trace+"\n", "redundancy", "--trace", "-"); code != cli.Usage ||
-			!strings.Contains(errs, c.want) || !strings.Contains(errs, "line 1") {
-			t.Errorf("%q: exit code %d, %s", c.trace, code, errs)
+		if code, _, stderr := runSim(t, c.trace+"\n", "redundancy", "--trace", "-"); code != cli.Usage ||
+			!strings.Contains(stderr, c.want) || !strings.Contains(stderr, "line 1") {
+			t.Errorf("%q: exit code %d, %s", c.trace, code, stderr)
 		}
 	}
 
@@ -66,8 +67,8 @@ func TestSimRedundancyRunsTracesAndRejectsBadInput(t *testing.T) {
 		{"--failures", "-1"},
 		{"--replace-after", "x"},
 	} {
-		if code, _, errs := runSim(t, "", append([]string{"redundancy"}, args...)...); code != cli.Usage {
-			t.Errorf("%v: exit code %d, %s", args, code, errs)
+		if code, _, stderr := runSim(t, "", append([]string{"redundancy"}, args...)...); code != cli.Usage {
+			t.Errorf("%v: exit code %d, %s", args, code, stderr)
 		}
 	}
 }

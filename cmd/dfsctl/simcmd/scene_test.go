@@ -22,18 +22,18 @@ type labDoc struct {
 
 func runLab(t *testing.T, input string, args ...string) labDoc {
 	t.Helper()
-	code, out, errs := runSim(t, input, append(args, "--json", "--scenes")...)
+	code, out, stderr := runSim(t, input, append(args, "--json", "--scenes")...)
 	var doc struct{ Lab labDoc }
-	if err := json.Unmarshal([]byte(out), &doc); code != 0 || err != nil || errs != "" {
-		t.Fatalf("%v: exit code %d, %v, %s", args, code, err, errs)
+	if err := json.Unmarshal([]byte(out), &doc); code != 0 || err != nil || stderr != "" {
+		t.Fatalf("%v: exit code %d, %v, %s", args, code, err, stderr)
 	}
 	return doc.Lab
 }
 
-func formatLabels(marks []sceneLabel) string {
+func formatLabels(labels []sceneLabel) string {
 	var words []string
-	for _, m := range marks {
-		words = append(words, strings.TrimSuffix(m.Text+"/"+m.Note, "/"))
+	for _, label := range labels {
+		words = append(words, strings.TrimSuffix(label.Text+"/"+label.Note, "/"))
 	}
 	return strings.Join(words, " ")
 }
@@ -106,27 +106,27 @@ func TestScenesMatchTextbookStates(t *testing.T) {
 
 // A problem's table, written with its header, is the same problem. So an edit changes only the edited cell.
 func TestProblemSheetRoundTrips(t *testing.T) {
-	all, err := exercises.All()
+	allExercises, err := exercises.All()
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for _, e := range all {
-		want := runLab(t, "", e.Kind, "--exercise", e.Name)
-		var head []string
+	for _, exercise := range allExercises {
+		want := runLab(t, "", exercise.Kind, "--exercise", exercise.Name)
+		var header []string
 		for _, c := range want.Sheet.Columns {
-			head = append(head, c.Name)
+			header = append(header, c.Name)
 		}
-		text := strings.Join(head, ";")
+		text := strings.Join(header, ";")
 		for _, row := range want.Sheet.Rows {
 			text += "\n" + strings.Join(row, ";")
 		}
 
-		got := runLab(t, text, append([]string{e.Kind, "--trace", "-"}, e.Flags...)...)
+		got := runLab(t, text, append([]string{exercise.Kind, "--trace", "-"}, exercise.Flags...)...)
 		got.Settings = nil
 		want.Settings = nil
 		if len(want.Scenes) < 2 || want.Cut != "" || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %+v\nwant %+v", e.Name, got, want)
+			t.Errorf("%s: %+v\nwant %+v", exercise.Name, got, want)
 		}
 	}
 }
@@ -138,13 +138,13 @@ func TestQuizHasNoScenes(t *testing.T) {
 }
 
 func TestScenesOfLargeProblemsAreBounded(t *testing.T) {
-	var many strings.Builder
+	var manyProcesses strings.Builder
 	for i := range 2 * drawnItemsMax {
-		fmt.Fprintf(&many, "P%d 0 1\n", i)
+		fmt.Fprintf(&manyProcesses, "P%d 0 1\n", i)
 	}
 	for args, problem := range map[string]string{
 		"sched --discipline rr": "A 0 5000\nB 0 5000",
-		"sched":                 many.String(),
+		"sched":                 manyProcesses.String(),
 		"paging":                strings.Repeat("1 2 3 4 ", scenesMax),
 	} {
 		doc := runLab(t, problem, append(strings.Fields(args), "--trace", "-")...)

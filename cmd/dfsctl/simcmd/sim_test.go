@@ -21,23 +21,23 @@ import (
 // runSim runs dfsctl sim without any daemon, with input as standard input.
 func runSim(t *testing.T, input string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	c := cli.Group(&cobra.Command{Use: "dfsctl"}, Command())
-	c.PersistentFlags().Bool("json", false, "")
-	var out, errs bytes.Buffer
-	c.SetIn(strings.NewReader(input))
-	c.SetOut(&out)
-	c.SetErr(&errs)
-	c.SetArgs(append([]string{"sim"}, args...))
-	code = cli.Main(t.Context(), c, &errs)
-	return code, out.String(), errs.String()
+	cmd := cli.Group(&cobra.Command{Use: "dfsctl"}, Command())
+	cmd.PersistentFlags().Bool("json", false, "")
+	var outBuf, errBuf bytes.Buffer
+	cmd.SetIn(strings.NewReader(input))
+	cmd.SetOut(&outBuf)
+	cmd.SetErr(&errBuf)
+	cmd.SetArgs(append([]string{"sim"}, args...))
+	code = cli.Main(t.Context(), cmd, &errBuf)
+	return code, outBuf.String(), errBuf.String()
 }
 
 // runSimJSON runs a simulator on a trace and returns its document.
 func runSimJSON(t *testing.T, input string, args ...string) map[string]any {
 	t.Helper()
-	code, out, errs := runSim(t, input, append(args, "--trace", "-", "--json")...)
-	if code != 0 || errs != "" {
-		t.Fatalf("%v: %d %s", args, code, errs)
+	code, out, stderr := runSim(t, input, append(args, "--trace", "-", "--json")...)
+	if code != 0 || stderr != "" {
+		t.Fatalf("%v: %d %s", args, code, stderr)
 	}
 	var doc map[string]any
 	if err := json.Unmarshal([]byte(out), &doc); err != nil {
@@ -49,13 +49,13 @@ func runSimJSON(t *testing.T, input string, args ...string) map[string]any {
 // expectJSON compares a part of a document with JSON written by hand.
 func expectJSON(t *testing.T, what string, got any, want string) {
 	t.Helper()
-	var w any
-	if err := json.Unmarshal([]byte(want), &w); err != nil {
+	var wantValue any
+	if err := json.Unmarshal([]byte(want), &wantValue); err != nil {
 		t.Fatal(err)
 	}
-	if !reflect.DeepEqual(got, w) {
-		b, _ := json.Marshal(got)
-		t.Errorf("%s: %s\nwant %s", what, b, want)
+	if !reflect.DeepEqual(got, wantValue) {
+		encoded, _ := json.Marshal(got)
+		t.Errorf("%s: %s\nwant %s", what, encoded, want)
 	}
 }
 
@@ -96,19 +96,20 @@ func TestSimSchedFlagsMustFitDiscipline(t *testing.T) {
 		{"--discipline", "fcfs", "--seed", "3"},
 		{"extra"},
 	} {
-		if code, _, errs := runSim(t, trace,
+		if code, _, stderr := runSim(t, trace,
 			append([]string{"sched", "--trace", "-"}, args...)...); code != cli.Usage ||
-			!strings.Contains(errs, "next: ") {
-			t.Errorf("%v: exit code %d, %s", args, code, errs)
+			!strings.Contains(stderr, "next: ") {
+			t.Errorf("%v: exit code %d, %s", args, code, stderr)
 		}
 	}
 
-	if code, _, errs := runSim(t, trace, "sched", "--discipline", "mlfq", "--levels", "2", "--allotment", "4",
+	if code, _, stderr := runSim(t, trace, "sched", "--discipline", "mlfq", "--levels", "2", "--allotment", "4",
 		"--boost", "20", "--switch-cost", "0", "--trace", "-"); code != 0 {
-		t.Error(code, errs)
+		t.Error(code, stderr)
 	}
-	if code, _, errs := runSim(t, trace, "sched", "--discipline", "lottery", "--seed", "3", "--trace", "-"); code != 0 {
-		t.Error(code, errs)
+	if code, _, stderr := runSim(t, trace, "sched", "--discipline", "lottery", "--seed", "3",
+		"--trace", "-"); code != 0 {
+		t.Error(code, stderr)
 	}
 }
 
@@ -135,9 +136,9 @@ func TestSimMemJSONHasStepsAndFragmentation(t *testing.T) {
 		`{"op":"free","name":"X","size":null,"hole":null,"address":null,"error":"nothing was allocated under this name",
 		"block":null}`)
 
-	fr := doc["fragmentation"].(map[string]any)
-	if fr["free"] != 1171. || fr["holes"] != 6. || fr["largest_hole"] != 300. {
-		t.Error(fr)
+	fragmentation := doc["fragmentation"].(map[string]any)
+	if fragmentation["free"] != 1171. || fragmentation["holes"] != 6. || fragmentation["largest_hole"] != 300. {
+		t.Error(fragmentation)
 	}
 
 	doc = runSimJSON(t, "allocate C 21", "mem", "--fit", "buddy", "--size", "256")
@@ -154,8 +155,8 @@ func TestSimMemJSONHasStepsAndFragmentation(t *testing.T) {
 		{"--align", "3"},
 		{"--fit", "tlsf", "--header", "4"},
 	} {
-		if code, _, errs := runSim(t, trace, append([]string{"mem", "--trace", "-"}, args...)...); code != cli.Usage {
-			t.Errorf("%v: exit code %d, %s", args, code, errs)
+		if code, _, stderr := runSim(t, trace, append([]string{"mem", "--trace", "-"}, args...)...); code != cli.Usage {
+			t.Errorf("%v: exit code %d, %s", args, code, stderr)
 		}
 	}
 }
@@ -165,17 +166,18 @@ func TestSimPagingJSONHasFaultsAndEvictions(t *testing.T) {
 	expectJSON(t, "faults", doc["faults"], "6")
 	expectJSON(t, "hits", doc["hits"], "2")
 
-	var gone []any
+	var evicted []any
 	for _, s := range doc["steps"].([]any) {
-		gone = append(gone, s.(map[string]any)["evicted"])
+		evicted = append(evicted, s.(map[string]any)["evicted"])
 	}
-	expectJSON(t, "evicted", gone, "[null,null,null,7,null,1,null,2]")
+	expectJSON(t, "evicted", evicted, "[null,null,null,7,null,1,null,2]")
 
 	for _, policy := range []string{"fifo", "clock", "opt", "lfu", "second-chance"} {
 		runSimJSON(t, "1 2 3 1 2 4", "paging", "--policy", policy, "--frames", "2", "--curve", "4")
 	}
-	if code, _, errs := runSim(t, "", "paging", "--exercise", "paging-classic", "--policy", "working-set"); code != 0 {
-		t.Error(code, errs)
+	if code, _, stderr := runSim(t, "", "paging", "--exercise", "paging-classic",
+		"--policy", "working-set"); code != 0 {
+		t.Error(code, stderr)
 	}
 
 	doc = runSimJSON(t, "1 2 1 3 1", "paging", "--policy", "working-set", "--window", "2")
@@ -188,9 +190,9 @@ func TestSimPagingJSONHasFaultsAndEvictions(t *testing.T) {
 		{"--policy", "working-set", "--frames", "3"},
 		{"--fault-time", "NaN"},
 	} {
-		if code, _, errs := runSim(t, "1 2",
+		if code, _, stderr := runSim(t, "1 2",
 			append([]string{"paging", "--trace", "-"}, args...)...); code != cli.Usage {
-			t.Errorf("%v: exit code %d, %s", args, code, errs)
+			t.Errorf("%v: exit code %d, %s", args, code, stderr)
 		}
 	}
 }
@@ -229,18 +231,18 @@ func TestSimBankerJSONHasOutcomesAndSafeSequence(t *testing.T) {
 }
 
 func TestSimDeadlockJSONListsBlockedProcesses(t *testing.T) {
-	e, err := exercises.Find("deadlock-seven")
+	exercise, err := exercises.Find("deadlock-seven")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	doc := runSimJSON(t, e.Trace, "deadlock")
+	doc := runSimJSON(t, exercise.Trace, "deadlock")
 	expectJSON(t, "deadlocked", doc["deadlocked"], `["D","E","G"]`)
 	expectJSON(t, "behind", doc["blocked_behind"], `["B"]`)
 
 	doc = runSimJSON(t, "A wants R", "deadlock")
 	expectJSON(t, "none", []any{doc["deadlocked"], doc["blocked_behind"]}, "[[],[]]")
-	if code, out, _ := runSim(t, e.Trace, "deadlock", "--trace", "-", "--dot"); code != 0 ||
+	if code, out, _ := runSim(t, exercise.Trace, "deadlock", "--trace", "-", "--dot"); code != 0 ||
 		!strings.HasPrefix(out, "digraph deadlock {") {
 		t.Error(out)
 	}
@@ -273,9 +275,9 @@ func TestSimReadsSavedProblems(t *testing.T) {
 		"ID,ARRIVAL,BURST\nP1,0,1.000\n": `line 2: BURST "1.000" can be read in two ways`,
 		"P1,0,24\nP2,,3\n":               "line 2: ARRIVAL is missing",
 	} {
-		if code, _, errs := runSim(t, text, "sched", "--trace", "-"); code != cli.Usage ||
-			!strings.Contains(errs, want) {
-			t.Errorf("%q: %d %s", text, code, errs)
+		if code, _, stderr := runSim(t, text, "sched", "--trace", "-"); code != cli.Usage ||
+			!strings.Contains(stderr, want) {
+			t.Errorf("%q: %d %s", text, code, stderr)
 		}
 	}
 
@@ -313,46 +315,46 @@ func TestSimChecksProblemSourceAndFlagCombinations(t *testing.T) {
 		{[]string{}, cli.Usage},
 		{[]string{"nothing"}, cli.Usage},
 	} {
-		if code, _, errs := runSim(t, "", c.args...); code != c.want {
-			t.Errorf("%v: exit code %d, want %d: %s", c.args, code, c.want, errs)
+		if code, _, stderr := runSim(t, "", c.args...); code != c.want {
+			t.Errorf("%v: exit code %d, want %d: %s", c.args, code, c.want, stderr)
 		}
 	}
 }
 
 // Every exercise, and one generated problem of each kind, can be shown in every form.
 func TestSimShowsEveryExerciseInEveryForm(t *testing.T) {
-	all, err := exercises.All()
+	allExercises, err := exercises.All()
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	problems := [][]string{}
-	for _, e := range all {
-		problems = append(problems, []string{e.Kind, "--exercise", e.Name})
+	for _, exercise := range allExercises {
+		problems = append(problems, []string{exercise.Kind, "--exercise", exercise.Name})
 	}
 	for _, kind := range []string{"sched", "mem", "paging", "banker", "deadlock", "ipc"} {
 		problems = append(problems, []string{kind, "--seed", "7"})
 	}
 
 	svg := filepath.Join(t.TempDir(), "picture.svg")
-	for _, p := range problems {
+	for _, problem := range problems {
 		for _, form := range [][]string{{}, {"--gantt"}, {"--json"}, {"--svg", svg}, {"--quiz"}, {"--step"}} {
-			args := append(append([]string{}, p...), form...)
-			code, out, errs := runSim(t, strings.Repeat("\n", 5)+"b\n1\nq\n", args...)
-			if code != 0 || out == "" || errs != "" {
-				t.Errorf("%v: %d %q %q", args, code, out, errs)
+			args := append(append([]string{}, problem...), form...)
+			code, out, stderr := runSim(t, strings.Repeat("\n", 5)+"b\n1\nq\n", args...)
+			if code != 0 || out == "" || stderr != "" {
+				t.Errorf("%v: %d %q %q", args, code, out, stderr)
 			}
 		}
 
 		file, err := os.Open(svg)
 		if err != nil {
-			t.Fatal(p, err)
+			t.Fatal(problem, err)
 		}
-		for d := xml.NewDecoder(file); ; {
-			if _, err := d.Token(); errors.Is(err, io.EOF) {
+		for decoder := xml.NewDecoder(file); ; {
+			if _, err := decoder.Token(); errors.Is(err, io.EOF) {
 				break
 			} else if err != nil {
-				t.Fatal(p, err)
+				t.Fatal(problem, err)
 			}
 		}
 		_ = file.Close()
@@ -363,22 +365,22 @@ func TestSimShowsEveryExerciseInEveryForm(t *testing.T) {
 // A generated problem has the same solution when it is read from a trace.
 func TestSimGeneratedProblemsRoundTrip(t *testing.T) {
 	for _, kind := range []string{"sched", "mem", "paging", "banker", "deadlock", "ipc"} {
-		_, out, errs := runSim(t, "", kind, "--seed", "11", "--json")
+		_, out, stderr := runSim(t, "", kind, "--seed", "11", "--json")
 		var doc map[string]any
 		if err := json.Unmarshal([]byte(out), &doc); err != nil {
-			t.Fatal(kind, err, errs)
+			t.Fatal(kind, err, stderr)
 		}
 		problem, _ := doc["problem"].(string)
 		delete(doc, "problem")
-		if again := runSimJSON(t, problem, kind); !reflect.DeepEqual(again, doc) {
-			t.Errorf("%s: %v\n%v", kind, again, doc)
+		if fromTrace := runSimJSON(t, problem, kind); !reflect.DeepEqual(fromTrace, doc) {
+			t.Errorf("%s: %v\n%v", kind, fromTrace, doc)
 		}
 	}
 }
 
 func TestSimQuizHidesSolutionAndGradesAnswers(t *testing.T) {
-	rr := []string{"sched", "--exercise", "sched-rr"}
-	_, out, _ := runSim(t, "", append(rr, "--quiz")...)
+	roundRobin := []string{"sched", "--exercise", "sched-rr"}
+	_, out, _ := runSim(t, "", append(roundRobin, "--quiz")...)
 	if !strings.Contains(out, "P1 0 24") || !strings.Contains(out, "--answer") || strings.Contains(out, "6,4,7") {
 		t.Error(out)
 	}
@@ -387,12 +389,12 @@ func TestSimQuizHidesSolutionAndGradesAnswers(t *testing.T) {
 		args  []string
 		right bool
 	}{
-		{append(rr, "--answer", "6,4,7"), true},
-		{append(rr, "--answer", "6 4 7"), true},
-		{append(rr, "--answer", "5.67"), true},
-		{append(rr, "--answer", "6,4,8"), false},
-		{append(rr, "--answer", "5.7"), false},
-		{append(rr, "--answer", ""), false},
+		{append(roundRobin, "--answer", "6,4,7"), true},
+		{append(roundRobin, "--answer", "6 4 7"), true},
+		{append(roundRobin, "--answer", "5.67"), true},
+		{append(roundRobin, "--answer", "6,4,8"), false},
+		{append(roundRobin, "--answer", "5.7"), false},
+		{append(roundRobin, "--answer", ""), false},
 		{[]string{"mem", "--exercise", "mem-holes", "--answer", "101,1104,313,-"}, true},
 		{[]string{"mem", "--exercise", "mem-holes", "--answer", "101,1104,313,0"}, false},
 		{[]string{"paging", "--exercise", "paging-classic", "--answer", "15"}, true},
@@ -402,9 +404,9 @@ func TestSimQuizHidesSolutionAndGradesAnswers(t *testing.T) {
 		{[]string{"deadlock", "--exercise", "deadlock-seven", "--answer", "G,E,D,B"}, false},
 		{[]string{"deadlock", "--exercise", "deadlock-seven", "--answer", "none"}, false},
 	} {
-		code, out, errs := runSim(t, "", c.args...)
+		code, out, stderr := runSim(t, "", c.args...)
 		if code != 0 || strings.HasPrefix(out, "right") != c.right || strings.HasPrefix(out, "wrong") == c.right {
-			t.Errorf("%v: %d %s %s", c.args, code, out, errs)
+			t.Errorf("%v: %d %s %s", c.args, code, out, stderr)
 		}
 
 		_, out, _ = runSim(t, "", append(append([]string{}, c.args...), "--json")...)
@@ -433,7 +435,7 @@ func TestSimStepsForwardAndBack(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	code, out, errs := runSim(t, "\nb\nb\n3\n\n9\nq\n", "mem", "--trace", file, "--size", "64", "--step")
+	code, out, stderr := runSim(t, "\nb\nb\n3\n\n9\nq\n", "mem", "--trace", file, "--size", "64", "--step")
 	var seen []string
 	for line := range strings.Lines(out) {
 		if i := strings.Index(line, "--- step "); i >= 0 {
@@ -441,8 +443,8 @@ func TestSimStepsForwardAndBack(t *testing.T) {
 		}
 	}
 
-	if code != 0 || strings.Join(seen, "") != "1213" || errs != "" {
-		t.Errorf("%d: steps %v %s\n%s", code, seen, errs, out)
+	if code != 0 || strings.Join(seen, "") != "1213" || stderr != "" {
+		t.Errorf("%d: steps %v %s\n%s", code, seen, stderr, out)
 	}
 	for _, want := range []string{"this is the first step", "this is the last step", "there are steps 1 to 3",
 		"free A"} {
@@ -453,10 +455,10 @@ func TestSimStepsForwardAndBack(t *testing.T) {
 }
 
 func TestSimComparesDisciplines(t *testing.T) {
-	code, out, errs := runSim(t, "", "sched", "--exercise", "sched-sjf", "--compare")
+	code, out, stderr := runSim(t, "", "sched", "--exercise", "sched-sjf", "--compare")
 	if code != 0 || !strings.HasPrefix(out, "least mean waiting: 7, by sjf, srtf\n") ||
 		!strings.Contains(out, "THROUGHPUT") || !strings.Contains(out, "eevdf") {
-		t.Error(code, out, errs)
+		t.Error(code, out, stderr)
 	}
 
 	for answer, right := range map[string]bool{
@@ -472,8 +474,8 @@ func TestSimComparesDisciplines(t *testing.T) {
 		}
 	}
 
-	if code, _, errs := runSim(t, "", "sched", "--exercise", "sched-sjf", "--compare", "--step"); code != cli.Usage {
-		t.Error(code, errs)
+	if code, _, stderr := runSim(t, "", "sched", "--exercise", "sched-sjf", "--compare", "--step"); code != cli.Usage {
+		t.Error(code, stderr)
 	}
 }
 
@@ -490,10 +492,10 @@ func TestSimQuizNamesAllSettings(t *testing.T) {
 		"--discipline cfs":           "cfs, latency 48, granularity 6.",
 		"--discipline sjf --predict": "sjf, bursts predicted.",
 	} {
-		_, out, errs := runSim(t, "P1 0 3\n", append([]string{"sched", "--trace", "-", "--quiz"},
+		_, out, stderr := runSim(t, "P1 0 3\n", append([]string{"sched", "--trace", "-", "--quiz"},
 			strings.Fields(args)...)...)
 		if !strings.Contains(out, "Discipline "+want) {
-			t.Errorf("%s: %s%s", args, out, errs)
+			t.Errorf("%s: %s%s", args, out, stderr)
 		}
 	}
 }
@@ -502,11 +504,11 @@ func TestSimSlabAllocatorPlacesObjects(t *testing.T) {
 	doc := runSimJSON(t, "allocate A 7\nallocate B 10\nallocate C 11\nallocate D 1\n",
 		"mem", "--fit", "slab", "--object", "10", "--per-slab", "2", "--size", "45")
 
-	var at []any
+	var addresses []any
 	for _, s := range doc["steps"].([]any) {
-		at = append(at, s.(map[string]any)["address"])
+		addresses = append(addresses, s.(map[string]any)["address"])
 	}
-	expectJSON(t, "addresses", at, "[0,10,null,20]")
+	expectJSON(t, "addresses", addresses, "[0,10,null,20]")
 	expectJSON(t, "slabs", doc["slabs"], `{"full":1,"partial":1,"empty":0}`)
 
 	for _, args := range [][]string{
@@ -514,9 +516,9 @@ func TestSimSlabAllocatorPlacesObjects(t *testing.T) {
 		{"--fit", "first", "--object", "3"},
 		{"--fit", "slab", "--object", "0"},
 	} {
-		if code, _, errs := runSim(t, "allocate A 1", append([]string{"mem", "--trace", "-"},
+		if code, _, stderr := runSim(t, "allocate A 1", append([]string{"mem", "--trace", "-"},
 			args...)...); code != cli.Usage {
-			t.Errorf("%v: %d %s", args, code, errs)
+			t.Errorf("%v: %d %s", args, code, stderr)
 		}
 	}
 }
@@ -525,11 +527,11 @@ func TestSimPagingTranslatesAddressesThroughTLB(t *testing.T) {
 	args := []string{"paging", "--policy", "lru", "--frames", "2", "--page-bytes", "4", "--tlb", "1"}
 	doc := runSimJSON(t, "0 3w 4 13 1", args...)
 
-	var at []any
+	var addresses []any
 	for _, s := range doc["steps"].([]any) {
-		at = append(at, s.(map[string]any)["physical"])
+		addresses = append(addresses, s.(map[string]any)["physical"])
 	}
-	expectJSON(t, "physical", at, "[0,3,4,1,5]")
+	expectJSON(t, "physical", addresses, "[0,3,4,1,5]")
 	expectJSON(t, "the rest", []any{doc["faults"], doc["tlb_hits"], doc["write_backs"], doc["page_tables"]},
 		"[4,1,1,1]")
 
@@ -547,20 +549,20 @@ func TestSimPagingTranslatesAddressesThroughTLB(t *testing.T) {
 		{"--page-bytes", "4", "--tlb",
 			"-1"},
 	} {
-		if code, _, errs := runSim(t, "0 3 13",
+		if code, _, stderr := runSim(t, "0 3 13",
 			append([]string{"paging", "--trace", "-"}, bad...)...); code != cli.Usage {
-			t.Errorf("%v: %d %s", bad, code, errs)
+			t.Errorf("%v: %d %s", bad, code, stderr)
 		}
 	}
 }
 
 func TestSimDeadlockReportsVictimsProbesAndPrevention(t *testing.T) {
-	e, err := exercises.Find("deadlock-matrix")
+	exercise, err := exercises.Find("deadlock-matrix")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	doc := runSimJSON(t, e.Trace, "deadlock")
+	doc := runSimJSON(t, exercise.Trace, "deadlock")
 	expectJSON(t, "G22", []any{doc["deadlocked"], doc["blocked_behind"], doc["victims"]},
 		`[["P1","P2","P3","P4"],[],["P4"]]`)
 
@@ -584,9 +586,9 @@ func TestSimDeadlockReportsVictimsProbesAndPrevention(t *testing.T) {
 		"A holds R 2":        nil,
 		"R has 1":            nil,
 	} {
-		if code, _, errs := runSim(t, trace,
+		if code, _, stderr := runSim(t, trace,
 			append([]string{"deadlock", "--trace", "-"}, args...)...); code != cli.Usage {
-			t.Errorf("%s: %d %s", trace, code, errs)
+			t.Errorf("%s: %d %s", trace, code, stderr)
 		}
 	}
 
@@ -604,18 +606,18 @@ func TestSimBankerWithoutProcessesIsSafe(t *testing.T) {
 }
 
 func TestSimClassicProblemsDeadlockOnlyIfWrong(t *testing.T) {
-	for _, p := range classicProblems {
+	for _, problem := range classicProblems {
 		for _, args := range [][]string{{}, {"--seed", "3"}, {"--json"}, {"--step"}, {"--quiz"}} {
-			code, out, errs := runSim(t, "\n\nb\n", append([]string{"classic", p.name}, args...)...)
-			if code != 0 || out == "" || errs != "" {
-				t.Errorf("%s %v: %d %s%s", p.name, args, code, out, errs)
+			code, out, stderr := runSim(t, "\n\nb\n", append([]string{"classic", problem.name}, args...)...)
+			if code != 0 || out == "" || stderr != "" {
+				t.Errorf("%s %v: %d %s%s", problem.name, args, code, out, stderr)
 			}
 		}
 
-		_, right, _ := runSim(t, "", "classic", p.name)
-		_, wrong, _ := runSim(t, "", "classic", p.name, "--wrong")
-		if !strings.HasPrefix(right, "all are done") || !strings.HasPrefix(wrong, "deadlock: ") {
-			t.Errorf("%s\n%s\n%s", p.name, right, wrong)
+		_, correctOut, _ := runSim(t, "", "classic", problem.name)
+		_, wrongOut, _ := runSim(t, "", "classic", problem.name, "--wrong")
+		if !strings.HasPrefix(correctOut, "all are done") || !strings.HasPrefix(wrongOut, "deadlock: ") {
+			t.Errorf("%s\n%s\n%s", problem.name, correctOut, wrongOut)
 		}
 	}
 
@@ -629,9 +631,9 @@ func TestSimClassicProblemsDeadlockOnlyIfWrong(t *testing.T) {
 		{"who":"P2","what":"takes fork 2","blocked":false},
 		{"who":"P1","what":"wants fork 2","blocked":true},{"who":"P2","what":"wants fork 1","blocked":true}]`)
 
-	for answer, right := range map[string]bool{"P2,P1": true, "P1": false, "done": false} {
+	for answer, correct := range map[string]bool{"P2,P1": true, "P1": false, "done": false} {
 		_, out, _ := runSim(t, "", "classic", "philosophers", "--actors", "2", "--wrong", "--answer", answer)
-		if strings.HasPrefix(out, "right") != right {
+		if strings.HasPrefix(out, "right") != correct {
 			t.Errorf("%s: %s", answer, out)
 		}
 	}
@@ -643,28 +645,28 @@ func TestSimClassicProblemsDeadlockOnlyIfWrong(t *testing.T) {
 		{"barber", "--step", "--quiz"},
 		{"barber", "x"},
 	} {
-		if code, _, errs := runSim(t, "", append([]string{"classic"}, bad...)...); code != cli.Usage {
-			t.Errorf("%v: %d %s", bad, code, errs)
+		if code, _, stderr := runSim(t, "", append([]string{"classic"}, bad...)...); code != cli.Usage {
+			t.Errorf("%v: %d %s", bad, code, stderr)
 		}
 	}
 }
 
 // A page or a script gets a text for each step, and the picture without a file.
 func TestSimWritesStepTextsAndSVGToStdout(t *testing.T) {
-	code, out, errs := runSim(t, "A 0 2\nB 0 1\n", "sched", "--trace", "-", "--step", "--json")
+	code, out, stderr := runSim(t, "A 0 2\nB 0 1\n", "sched", "--trace", "-", "--step", "--json")
 	var doc struct {
 		Processes []struct{ ID string }
 		Texts     []string `json:"step_texts"`
 	}
 	if err := json.Unmarshal([]byte(out), &doc); err != nil || code != 0 {
-		t.Fatal(code, err, out, errs)
+		t.Fatal(code, err, out, stderr)
 	}
 	if len(doc.Processes) != 2 || len(doc.Texts) < 3 || !strings.HasPrefix(doc.Texts[0], "t = 0: A arrives\n") {
 		t.Errorf("%+v", doc)
 	}
 
-	if code, out, errs := runSim(t, "1 2 3", "paging", "--trace", "-", "--svg", "-"); code != 0 ||
+	if code, out, stderr := runSim(t, "1 2 3", "paging", "--trace", "-", "--svg", "-"); code != 0 ||
 		!strings.HasPrefix(out, "<svg ") || !strings.HasSuffix(out, "</svg>\n") {
-		t.Errorf("%d %.100s %s", code, out, errs)
+		t.Errorf("%d %.100s %s", code, out, stderr)
 	}
 }

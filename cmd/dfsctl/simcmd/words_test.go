@@ -17,10 +17,10 @@ func TestSimFlagsAcceptCommonSynonyms(t *testing.T) {
 		"classic dining-philosophers":                        "classic philosophers",
 		"redundancy --runs 0 --layout Replicas=3":            "redundancy --runs 0 --layout copies=3",
 	} {
-		code, got, errs := runSim(t, "", strings.Fields(typed)...)
+		code, got, stderr := runSim(t, "", strings.Fields(typed)...)
 		_, want, _ := runSim(t, "", strings.Fields(plain)...)
 		if code != 0 || got != want {
-			t.Errorf("%s: exit code %d: %s%s\nwant\n%s", typed, code, errs, got, want)
+			t.Errorf("%s: exit code %d: %s%s\nwant\n%s", typed, code, stderr, got, want)
 		}
 	}
 }
@@ -31,13 +31,13 @@ func TestSimMemAcceptsSizesWithUnits(t *testing.T) {
 		"allocate A 212K", "allocate A 212kb\r\n", "allocate A 212 KiB", "allocate,A,212 KB",
 		"Process;Size\nA;212K", "Process,Size\nA,212 KB", "Process Size\nA 212 K", "Size Name\n212K A",
 	} {
-		_, got, errs := runSim(t, trace, "mem", "--trace", "-", "--holes", "100K, 0.5 MB", "--json")
-		if got != want || errs != "" {
-			t.Errorf("%q: %s%s\nwant\n%s", trace, errs, got, want)
+		_, got, stderr := runSim(t, trace, "mem", "--trace", "-", "--holes", "100K, 0.5 MB", "--json")
+		if got != want || stderr != "" {
+			t.Errorf("%q: %s%s\nwant\n%s", trace, stderr, got, want)
 		}
 	}
 
-	for _, c := range []struct{ size, holes, says string }{
+	for _, c := range []struct{ size, holes, want string }{
 		{"212K", "100,500", "in both or in neither"},
 		{"212", "100K,500K", "in both or in neither"},
 		{"0.1K", "500", "not a whole number"},
@@ -45,9 +45,9 @@ func TestSimMemAcceptsSizesWithUnits(t *testing.T) {
 		{"212X", "500", "not a whole number"},
 		{"9T", "500", "above"},
 	} {
-		_, _, errs := runSim(t, "allocate A "+c.size, "mem", "--trace", "-", "--holes", c.holes)
-		if !strings.Contains(errs, c.says) {
-			t.Errorf("%s in %s: %q", c.size, c.holes, errs)
+		_, _, stderr := runSim(t, "allocate A "+c.size, "mem", "--trace", "-", "--holes", c.holes)
+		if !strings.Contains(stderr, c.want) {
+			t.Errorf("%s in %s: %q", c.size, c.holes, stderr)
 		}
 	}
 }

@@ -14,15 +14,16 @@ import (
 )
 
 // newHome returns a private home, with the open directories docs and dfs/docs, and a link to each.
-func newHome(t *testing.T) (home string, f syncer.FolderConfig) {
+func newHome(t *testing.T) (home string, folder syncer.FolderConfig) {
 	home = resolveSymlinks(t.TempDir())
-	f = syncer.FolderConfig{Local: home + "/docs", Drive: home + "/dfs/docs"}
+	folder = syncer.FolderConfig{Local: home + "/docs", Drive: home + "/dfs/docs"}
 	makeDirs(t, 0o700, home)
-	makeDirs(t, 0o755, f.Local, home+"/dfs", f.Drive)
-	if err := errors.Join(os.Symlink(f.Local, home+"/to-local"), os.Symlink(f.Drive, home+"/to-drive")); err != nil {
+	makeDirs(t, 0o755, folder.Local, home+"/dfs", folder.Drive)
+	if err := errors.Join(os.Symlink(folder.Local, home+"/to-local"),
+		os.Symlink(folder.Drive, home+"/to-drive")); err != nil {
 		t.Fatal(err)
 	}
-	return home, f
+	return home, folder
 }
 
 func makeDirs(t *testing.T, mode fs.FileMode, dirs ...string) {
@@ -74,26 +75,26 @@ func TestOverlappingSyncedFoldersAreRefused(t *testing.T) {
 		"/a":   fault.Conflict,
 		"/a/b": fault.Conflict,
 	} {
-		for _, f := range []syncer.FolderConfig{
+		for _, folder := range []syncer.FolderConfig{
 			{Local: "/home" + path, Drive: "/b"},
 			{Local: "/b", Drive: "/dfs" + path},
 		} {
-			if err := checkOverlap(f, first); !errors.Is(err, want) {
-				t.Errorf("%s with %s: %v, want %v", f.Local, f.Drive, err, want)
+			if err := checkOverlap(folder, first); !errors.Is(err, want) {
+				t.Errorf("%s with %s: %v, want %v", folder.Local, folder.Drive, err, want)
 			}
 		}
 	}
 }
 
 func TestIgnoredPathResolvesTildeAndSymlinks(t *testing.T) {
-	home, f := newHome(t)
+	home, folder := newHome(t)
 	t.Setenv("HOME", home)
 	for given, want := range map[string]string{
-		"~/docs/secret":           f.Local + "/secret",
-		home + "/to-local/secret": f.Local + "/secret",
-		"~/to-drive/secret/":      f.Drive + "/secret",
+		"~/docs/secret":           folder.Local + "/secret",
+		home + "/to-local/secret": folder.Local + "/secret",
+		"~/to-drive/secret/":      folder.Drive + "/secret",
 	} {
-		if got := patternsFor(f, []string{given}); !slices.Contains(got, want) {
+		if got := patternsFor(folder, []string{given}); !slices.Contains(got, want) {
 			t.Errorf("%s is stored as %q, without %s", given, got, want)
 		}
 	}
@@ -101,14 +102,14 @@ func TestIgnoredPathResolvesTildeAndSymlinks(t *testing.T) {
 
 // The private home guards only the local side, because other machines mount the drive elsewhere.
 func TestFoldersPrivateOnlyLocallyAreReported(t *testing.T) {
-	_, f := newHome(t)
-	makeDirs(t, 0o755, f.Drive+"/open", f.Drive+"/family")
-	makeDirs(t, 0o700, f.Drive+"/closed")
+	_, folder := newHome(t)
+	makeDirs(t, 0o755, folder.Drive+"/open", folder.Drive+"/family")
+	makeDirs(t, 0o700, folder.Drive+"/closed")
 	for open, want := range map[bool][]string{false: {".", "open"}, true: {"open"}} {
-		f.Open = open
-		p := folderExposureCheck{f, filepath.Dir(f.Drive), []string{"family"}}
+		folder.Open = open
+		check := folderExposureCheck{folder, filepath.Dir(folder.Drive), []string{"family"}}
 		var got []string
-		for _, e := range p.exposedDirs([]string{"open", "family", "closed", "unsent"}) {
+		for _, e := range check.exposedDirs([]string{"open", "family", "closed", "unsent"}) {
 			got = append(got, e.Path)
 		}
 		if !slices.Equal(got, want) {
@@ -118,8 +119,8 @@ func TestFoldersPrivateOnlyLocallyAreReported(t *testing.T) {
 }
 
 func TestSharedFolderIsNeverMadePrivate(t *testing.T) {
-	_, f := newHome(t)
-	p := folderExposureCheck{f, filepath.Dir(f.Drive), []string{"a/family"}}
+	_, folder := newHome(t)
+	check := folderExposureCheck{folder, filepath.Dir(folder.Drive), []string{"a/family"}}
 	for dir, want := range map[string]bool{
 		"a/own":           true,
 		".":               false,
@@ -127,8 +128,8 @@ func TestSharedFolderIsNeverMadePrivate(t *testing.T) {
 		"a/family":        false,
 		"a/family/photos": false,
 	} {
-		makeDirs(t, 0o755, filepath.Join(f.Drive, dir))
-		if got := p.canMakePrivate(dir); got != want {
+		makeDirs(t, 0o755, filepath.Join(folder.Drive, dir))
+		if got := check.canMakePrivate(dir); got != want {
 			t.Errorf("%s may be closed: %v", dir, got)
 		}
 	}

@@ -9,28 +9,28 @@ import (
 
 func TestAuditRecordsAreTruncatedToFitNotices(t *testing.T) {
 	long := strings.Repeat("ä", 200)
-	for _, a := range []admin.Act{
+	for _, act := range []admin.Act{
 		{Who: "alice (1000)", What: "peer remove", On: "host-b", Result: admin.Done, Peer: "host-a"},
 		{Who: "root (0)", What: "rebalance stop", Result: "refused"},
 		{Who: "a\tb", What: "x", On: "y", Result: "z"},
 		{Who: long, What: long, On: long, Result: long},
 	} {
-		text := encodeAct(a)
+		text := encodeAct(act)
 		if len(text) > 256 || strings.Count(text, "\t") != 4 {
 			t.Errorf("%d bytes: %q", len(text), text)
 		}
 		got := decodeAct(text)
-		for _, f := range [][2]string{
-			{got.Who, a.Who},
-			{got.What, a.What},
-			{got.On, a.On},
-			{got.Result, a.Result},
-			{got.Peer, a.Peer},
+		for _, field := range [][2]string{
+			{got.Who, act.Who},
+			{got.What, act.What},
+			{got.On, act.On},
+			{got.Result, act.Result},
+			{got.Peer, act.Peer},
 		} {
-			want := strings.ReplaceAll(f[1], "\t", " ")
-			begin, cut := strings.CutSuffix(f[0], "…")
-			if f[0] != want && (len(want) <= 44 || !cut || !strings.HasPrefix(want, begin)) {
-				t.Errorf("%q became %q", want, f[0])
+			want := strings.ReplaceAll(field[1], "\t", " ")
+			prefix, wasCut := strings.CutSuffix(field[0], "…")
+			if field[0] != want && (len(want) <= 44 || !wasCut || !strings.HasPrefix(want, prefix)) {
+				t.Errorf("%q became %q", want, field[0])
 			}
 		}
 	}
@@ -61,13 +61,14 @@ func TestAuditedRefusalIsCutAtWordBoundary(t *testing.T) {
 
 // The daemon's log names no files.
 func TestAuditLogRedactsPaths(t *testing.T) {
-	for _, c := range []struct{ on, result, logged, why string }{
+	for _, c := range []struct{ on, result, wantOn, wantResult string }{
 		{"/secret", admin.Done, "a path", admin.Done},
 		{"/secret", "\"/secret\": not found", "a path", "refused"},
 		{"host-b", "it is the last admin", "host-b", "it is the last admin"},
 	} {
-		if on, why := redactAct(admin.Act{On: c.on, Result: c.result}); on != c.logged || why != c.why {
-			t.Errorf("%+v: the log has %q and %q", c, on, why)
+		if gotOn, gotResult := redactAct(admin.Act{On: c.on, Result: c.result}); gotOn != c.wantOn ||
+			gotResult != c.wantResult {
+			t.Errorf("%+v: the log has %q and %q", c, gotOn, gotResult)
 		}
 	}
 }

@@ -11,12 +11,12 @@ import (
 
 // viewOfClocks returns the view of a, the first of some peers that are too old to be asked for their times.
 func viewOfClocks(peers int) cluster.View {
-	v := cluster.View{Self: cluster.PeerID{1}}
+	view := cluster.View{Self: cluster.PeerID{1}}
 	for i := range peers {
 		member := cluster.Member{ID: cluster.PeerID{byte(1 + i)}, Name: string(rune('a' + i))}
-		v.Peers = append(v.Peers, cluster.Peer{Member: member})
+		view.Peers = append(view.Peers, cluster.Peer{Member: member})
 	}
-	return v
+	return view
 }
 
 func TestDescribeClocks(t *testing.T) {
@@ -33,12 +33,12 @@ func TestDescribeClocks(t *testing.T) {
 		{[]time.Duration{h, -h, h, h, h}, "the clock of b is 1h0m0s ahead of that of a; " +
 			"the clock of c is 1h0m0s behind that of a; the clock of d is 1h0m0s ahead of that of a; and 2 more"},
 	} {
-		v := viewOfClocks(len(tc.offsets) + 1)
+		view := viewOfClocks(len(tc.offsets) + 1)
 		offsets := map[cluster.PeerID]time.Duration{}
 		for i, offset := range tc.offsets {
-			offsets[v.Peers[i+1].ID] = offset
+			offsets[view.Peers[i+1].ID] = offset
 		}
-		if got := describeClocks(v, offsets); got != tc.want {
+		if got := describeClocks(view, offsets); got != tc.want {
 			t.Errorf("%v: %q", tc.offsets, got)
 		}
 	}
@@ -46,45 +46,45 @@ func TestDescribeClocks(t *testing.T) {
 
 func TestClockSkewOfOldPeerIsInferredFromStamps(t *testing.T) {
 	clocktest.RunFor(t, 2*readingLifetime, func(t *testing.T) {
-		const slow = "the clock of b is 2h0m0s behind that of a"
-		v := viewOfClocks(2)
+		const skewText = "the clock of b is 2h0m0s behind that of a"
+		view := viewOfClocks(2)
 		var ownOffset time.Duration
 		clocks := &ClockSkewMonitor{Now: func() time.Time { return time.Now().Add(ownOffset) }}
-		apply := func(pause, offset time.Duration) {
+		applyStampAfter := func(pause, offset time.Duration) {
 			time.Sleep(pause)
-			stamp := state.ProposerAndTime{Peer: v.Peers[1].ID, Time: time.Now().Add(offset).UnixNano()}
+			stamp := state.ProposerAndTime{Peer: view.Peers[1].ID, Time: time.Now().Add(offset).UnixNano()}
 			clocks.Applied(state.AppliedEntry{Stamp: stamp})
 		}
-		expect := func(when, want string) {
+		expectSkew := func(when, want string) {
 			t.Helper()
-			if got := clocks.describeSkew(t.Context(), v); got != want {
+			if got := clocks.describeSkew(t.Context(), view); got != want {
 				t.Errorf("%s: %q", when, got)
 			}
 		}
 
-		apply(0, -time.Hour)
-		apply(time.Second, -time.Hour)
-		expect("proposals have waited for the end of an outage", "")
+		applyStampAfter(0, -time.Hour)
+		applyStampAfter(time.Second, -time.Hour)
+		expectSkew("proposals have waited for the end of an outage", "")
 		for age := 50 * time.Minute; age > 10*time.Minute; age -= 10 * time.Second {
-			apply(time.Second, -age)
+			applyStampAfter(time.Second, -age)
 		}
-		expect("this peer catches up", "")
+		expectSkew("this peer catches up", "")
 
-		apply(time.Minute, -2*time.Hour)
-		apply(time.Minute, -2*time.Hour)
-		expect("two saves", slow)
+		applyStampAfter(time.Minute, -2*time.Hour)
+		applyStampAfter(time.Minute, -2*time.Hour)
+		expectSkew("two saves", skewText)
 
 		ownOffset = -2 * time.Hour
-		expect("this peer's clock is set to the same time", "")
+		expectSkew("this peer's clock is set to the same time", "")
 		ownOffset = 0
 		time.Sleep(time.Hour)
-		expect("an hour later", slow)
+		expectSkew("an hour later", skewText)
 		time.Sleep(readingLifetime)
-		expect("a day later", "")
+		expectSkew("a day later", "")
 
-		apply(0, -2*time.Hour)
-		expect("another save", slow)
-		apply(time.Second, 0)
-		expect("its clock is set", "")
+		applyStampAfter(0, -2*time.Hour)
+		expectSkew("another save", skewText)
+		applyStampAfter(time.Second, 0)
+		expectSkew("its clock is set", "")
 	})
 }

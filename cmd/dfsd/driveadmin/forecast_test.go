@@ -11,8 +11,8 @@ func TestDescribeNextFailure(t *testing.T) {
 	peer := func(name string, seen cluster.State, voter bool) cluster.Peer {
 		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name}, Seen: seen, Voter: voter}
 	}
-	const here, away = cluster.Alive, cluster.Dead
-	stalled := peer("c", here, true)
+	const alive, away = cluster.Alive, cluster.Dead
+	stalled := peer("c", alive, true)
 	stalled.Stalled = true
 	gigabyte := meta.DataAmount{Extents: 500, Blocks: 2_000_000}
 
@@ -23,29 +23,29 @@ func TestDescribeNextFailure(t *testing.T) {
 		want  string
 	}{
 		{"all is copied and enough vote",
-			[]cluster.Peer{peer("a", here, true), peer("b", here, false), peer("c", away, false)}, nil,
+			[]cluster.Peer{peer("a", alive, true), peer("b", alive, false), peer("c", away, false)}, nil,
 			"if a fails too, the drive stops until it is back"},
-		{"nothing", []cluster.Peer{peer("a", here, true), peer("b", here, true), peer("c", here, true),
+		{"nothing", []cluster.Peer{peer("a", alive, true), peer("b", alive, true), peer("c", alive, true),
 			peer("d", away, false)}, nil,
 			"if one more peer fails, the drive goes on and all data can be read"},
-		{"data", []cluster.Peer{peer("a", here, true), peer("b", here, true), peer("c", here, true),
+		{"data", []cluster.Peer{peer("a", alive, true), peer("b", alive, true), peer("c", alive, true),
 			peer("d", away, false)},
 			map[cluster.PeerID]meta.DataAmount{{'b'}: gigabyte, {'c'}: {Extents: 1, Blocks: 1}},
 			"if b fails too, 1.0 GB cannot be read until a peer that has it is back"},
-		{"both", []cluster.Peer{peer("a", here, true), peer("b", here, true), peer("c", away, true)},
+		{"both", []cluster.Peer{peer("a", alive, true), peer("b", alive, true), peer("c", away, true)},
 			map[cluster.PeerID]meta.DataAmount{{'b'}: gigabyte},
 			"if b fails too, the drive stops until most voters are back, and 1.0 GB has no other copy that is there"},
-		{"one has the vote, and the other the data", []cluster.Peer{peer("a", here, true), peer("b", here, false)},
+		{"one has the vote, and the other the data", []cluster.Peer{peer("a", alive, true), peer("b", alive, false)},
 			map[cluster.PeerID]meta.DataAmount{{'b'}: gigabyte},
 			"if a fails, the drive stops until it is back; 1.0 GB depends on b alone"},
-		{"a voter's disk stalls", []cluster.Peer{peer("a", here, true), peer("b", here, true), stalled}, nil,
+		{"a voter's disk stalls", []cluster.Peer{peer("a", alive, true), peer("b", alive, true), stalled}, nil,
 			"if a fails, the drive stops until most voters are back"},
-		{"nobody else", []cluster.Peer{peer("a", here, true)}, nil, "if a fails, the drive stops until it is back"},
-		{"all are there", []cluster.Peer{peer("a", here, true), peer("b", here, true), peer("c", here, true)}, nil,
+		{"nobody else", []cluster.Peer{peer("a", alive, true)}, nil, "if a fails, the drive stops until it is back"},
+		{"all are there", []cluster.Peer{peer("a", alive, true), peer("b", alive, true), peer("c", alive, true)}, nil,
 			"if one peer fails, the drive goes on and all data can be read"},
 	} {
-		e := dataLossRiskSummary{soleCopies: c.sole}
-		if got := e.describeNextFailure(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
+		risk := dataLossRiskSummary{soleCopies: c.sole}
+		if got := risk.describeNextFailure(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
 			t.Errorf("%s: %q", c.name, got)
 		}
 	}

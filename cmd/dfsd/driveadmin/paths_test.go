@@ -12,35 +12,36 @@ import (
 )
 
 func TestResolvePath(t *testing.T) {
-	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	create := func(dir meta.Ino, name string, typ meta.InodeType, target string) meta.Ino {
 		t.Helper()
-		r, err := l.Apply(t.Context(), meta.Create{Dir: dir, Name: name, Type: typ, Mode: 0o755, Target: target})
+		result, err := local.Apply(t.Context(),
+			meta.Create{Dir: dir, Name: name, Type: typ, Mode: 0o755, Target: target})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return r.Inode.Ino
+		return result.Inode.Ino
 	}
 
-	a := create(meta.Root, "a", meta.Dir, "")
-	b := create(a, "b", meta.Dir, "")
-	f := create(b, "f", meta.File, "")
-	up := create(b, "up", meta.Symlink, "../../a")
+	dirA := create(meta.Root, "a", meta.Dir, "")
+	dirB := create(dirA, "b", meta.Dir, "")
+	file := create(dirB, "f", meta.File, "")
+	upLink := create(dirB, "up", meta.Symlink, "../../a")
 	create(meta.Root, "down", meta.Symlink, "a/./b")
 	create(meta.Root, "out", meta.Symlink, "/etc")
 	create(meta.Root, "above", meta.Symlink, "../../a")
 	create(meta.Root, "ping", meta.Symlink, "pong/x")
 	create(meta.Root, "pong", meta.Symlink, "ping/x")
 
-	v, err := l.At(0)
+	view, err := local.At(0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer v.Close()
+	defer view.Close()
 
 	for _, c := range []struct {
 		path string
@@ -50,25 +51,25 @@ func TestResolvePath(t *testing.T) {
 		{path: "", want: meta.Root},
 		{path: "/", want: meta.Root},
 		{path: ".", want: meta.Root},
-		{path: "/a/b/f", want: f},
-		{path: "a//b/./f", want: f},
-		{path: "../../a", want: a},
-		{path: "a/b/..", want: a},
+		{path: "/a/b/f", want: file},
+		{path: "a//b/./f", want: file},
+		{path: "../../a", want: dirA},
+		{path: "a/b/..", want: dirA},
 		{path: "a/b/../../..", want: meta.Root},
-		{path: "a/b/up", want: up}, // a symbolic link in the last element is not followed
-		{path: "a/b/up/", want: a},
-		{path: "a/b/up/b/f", want: f},
-		{path: "down/f", want: f},
-		{path: "down/..", want: a}, // outside of the link's target
-		{path: "above/b", want: b},
-		{path: "down/up/b/up/b/f", want: f},
+		{path: "a/b/up", want: upLink}, // a symbolic link in the last element is not followed
+		{path: "a/b/up/", want: dirA},
+		{path: "a/b/up/b/f", want: file},
+		{path: "down/f", want: file},
+		{path: "down/..", want: dirA}, // outside of the link's target
+		{path: "above/b", want: dirB},
+		{path: "down/up/b/up/b/f", want: file},
 		{path: "a/x", kind: fault.NotExist},
 		{path: "a/b/f/x", kind: fault.NotDir},
 		{path: "a/" + strings.Repeat("x", 300), kind: fault.NameTooLong},
 		{path: "out/passwd", kind: fault.Loop},
 		{path: "ping/x", kind: fault.Loop},
 	} {
-		got, err := resolvePath(v, c.path, func(meta.Inode) bool { return true })
+		got, err := resolvePath(view, c.path, func(meta.Inode) bool { return true })
 		switch {
 		case c.kind != 0 && !errors.Is(err, c.kind):
 			t.Errorf("%q: %v, want %v", c.path, err, c.kind)

@@ -38,97 +38,97 @@ func newTreeBuilder(t testing.TB, s kv.Store) treeBuilder {
 	return treeBuilder{l, t}
 }
 
-func (d treeBuilder) mustApply(op meta.Op) meta.Ino {
-	d.t.Helper()
-	r, err := d.Apply(d.t.Context(), op)
+func (tree treeBuilder) mustApply(op meta.Op) meta.Ino {
+	tree.t.Helper()
+	r, err := tree.Apply(tree.t.Context(), op)
 	if err != nil {
-		d.t.Fatal(err)
+		tree.t.Fatal(err)
 	}
 	return r.Inode.Ino
 }
 
-func (d treeBuilder) createDir(in meta.Ino, name string, mode, gid uint32) meta.Ino {
-	return d.mustApply(meta.Create{Dir: in, Name: name, Type: meta.Dir, Mode: mode, GID: gid})
+func (tree treeBuilder) createDir(parent meta.Ino, name string, mode, gid uint32) meta.Ino {
+	return tree.mustApply(meta.Create{Dir: parent, Name: name, Type: meta.Dir, Mode: mode, GID: gid})
 }
 
 // createFile creates a file with one block.
-func (d treeBuilder) createFile(in meta.Ino, name string, size int64) meta.Ino {
-	ino := d.mustApply(meta.Create{Dir: in, Name: name, Type: meta.File})
-	d.mustApply(meta.Commit{Ino: ino, Extents: []extent.Extent{extent.NewInline(1, "x")}, End: 1})
-	return d.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size})
+func (tree treeBuilder) createFile(parent meta.Ino, name string, size int64) meta.Ino {
+	ino := tree.mustApply(meta.Create{Dir: parent, Name: name, Type: meta.File})
+	tree.mustApply(meta.Commit{Ino: ino, Extents: []extent.Extent{extent.NewInline(1, "x")}, End: 1})
+	return tree.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size})
 }
 
 func TestSizesCountOnlyFilesVisibleToUser(t *testing.T) {
-	d := newTreeBuilder(t, mem.New())
-	top := d.createDir(meta.Root, "top", 0o755, 0)
-	many := d.createDir(top, "many", 0o755, 0)
-	group := d.createDir(top, "group", 0o750, 50)
-	listed := d.createDir(top, "acl", 0o700, 0)
-	blind := d.createDir(many, "blind", 0o711, 0)
+	tree := newTreeBuilder(t, mem.New())
+	top := tree.createDir(meta.Root, "top", 0o755, 0)
+	manyDir := tree.createDir(top, "many", 0o755, 0)
+	groupDir := tree.createDir(top, "group", 0o750, 50)
+	aclDir := tree.createDir(top, "acl", 0o700, 0)
+	unlistableDir := tree.createDir(manyDir, "blind", 0o711, 0)
 	for i := range 40 { // the numbers of their inodes alternate
-		d.createFile(many, fmt.Sprint(i), 10)
-		d.createFile(blind, fmt.Sprint(i), 1)
+		tree.createFile(manyDir, fmt.Sprint(i), 10)
+		tree.createFile(unlistableDir, fmt.Sprint(i), 1)
 	}
 
-	d.createFile(d.createDir(group, "open", 0o755, 0), "f", 7)
-	d.mustApply(meta.Link{Ino: d.createFile(listed, "f", 100), Dir: listed, Name: "again"})
-	d.mustApply(meta.SetXattr{Ino: listed, Name: meta.AccessACL, Value: acl.ACL{{Tag: acl.UserObj, Perm: 7},
+	tree.createFile(tree.createDir(groupDir, "open", 0o755, 0), "f", 7)
+	tree.mustApply(meta.Link{Ino: tree.createFile(aclDir, "f", 100), Dir: aclDir, Name: "again"})
+	tree.mustApply(meta.SetXattr{Ino: aclDir, Name: meta.AccessACL, Value: acl.ACL{{Tag: acl.UserObj, Perm: 7},
 		{Tag: acl.User, Perm: 5, ID: 1001}, {Tag: acl.GroupObj}, {Tag: acl.Mask, Perm: 5},
 		{Tag: acl.Other}}.Append(nil)})
-	d.mustApply(meta.Create{Dir: meta.Root, Name: "link", Type: meta.Symlink, Target: "top/many"})
-	d.mustApply(meta.Create{Dir: meta.Root, Name: "to file", Type: meta.Symlink, Target: "link/3"})
+	tree.mustApply(meta.Create{Dir: meta.Root, Name: "link", Type: meta.Symlink, Target: "top/many"})
+	tree.mustApply(meta.Create{Dir: meta.Root, Name: "to file", Type: meta.Symlink, Target: "link/3"})
 
-	holes := d.createDir(meta.Root, "holes", 0o755, 0)
+	holesDir := tree.createDir(meta.Root, "holes", 0o755, 0)
 	for i := range 130 {
-		d.createFile(holes, fmt.Sprint(i), meta.SizeMax)
+		tree.createFile(holesDir, fmt.Sprint(i), meta.SizeMax)
 	}
 
-	d.mustApply(meta.TakeSnapshot{Dir: top, Name: "s", Path: "/top"})
-	v := meta.NewView(d.Machine().At(0))
-	defer v.Close()
-	if got, err := sizesOf(t.Context(), v, requestingUser{}, "/top/.snapshots", 1); err != nil || got.Bytes != 547 {
+	tree.mustApply(meta.TakeSnapshot{Dir: top, Name: "s", Path: "/top"})
+	view := meta.NewView(tree.Machine().At(0))
+	defer view.Close()
+	if got, err := sizesOf(t.Context(), view, requestingUser{}, "/top/.snapshots", 1); err != nil || got.Bytes != 547 {
 		t.Errorf("the snapshots: %+v, %v", got, err)
 	}
-	if _, err := watchedPath(v, requestingUser{}, "/top/.snapshots"); !errors.Is(err, fault.Invalid) {
+	if _, err := watchedPath(view, requestingUser{}, "/top/.snapshots"); !errors.Is(err, fault.Invalid) {
 		t.Errorf("watch of the snapshots: %v", err)
 	}
 
 	ann := newRequestingUser(admin.CallerCredentials{UID: 1000, Groups: []uint32{1000, 50}}, cluster.Admin)
 	bob := newRequestingUser(admin.CallerCredentials{UID: 1001}, cluster.Admin)
 	squashed := newRequestingUser(admin.CallerCredentials{Groups: []uint32{0, 50}}, cluster.User)
-	size := func(bytes, files, dirs, unlisted int64) admin.Size {
+	sizeOf := func(bytes, files, dirs, unlisted int64) admin.Size {
 		return admin.Size{Bytes: bytes, Used: 512 * files, Files: files, Directories: dirs, Unlisted: unlisted}
 	}
 
 	for i, c := range []struct {
-		who   requestingUser
-		path  string
-		want  admin.Size
-		first []string
-		kind  fault.Kind
+		user      requestingUser
+		path      string
+		want      admin.Size
+		wantFirst []string
+		kind      fault.Kind
 	}{
-		{path: "/top", want: size(547, 82, 6, 0), first: []string{"/top/many", "/top/acl"}},
-		{who: ann, path: "/top", want: size(407, 41, 6, 2), first: []string{"/top/many", "/top/group"}},
-		{who: bob, path: "/top", want: size(500, 41, 5, 2), first: []string{"/top/many", "/top/acl"}},
-		{who: squashed, path: "/top", want: size(400, 40, 5, 3), first: []string{"/top/many", "/top/acl"}},
-		{path: "/link", want: size(440, 80, 2, 0), first: []string{"/link/blind", "/link/0"}},
-		{path: "/holes", want: size(math.MaxInt64, 130, 1, 0), first: []string{"/holes/0", "/holes/1"}},
-		{who: bob, path: "/top/many/blind/3", want: size(1, 1, 0, 0)},
-		{who: bob, path: "/top/many/blind", kind: fault.Permission},
-		{who: bob, path: "/top/group/open", kind: fault.Permission},
-		{who: bob, path: "/top/group/absent", kind: fault.Permission},
+		{path: "/top", want: sizeOf(547, 82, 6, 0), wantFirst: []string{"/top/many", "/top/acl"}},
+		{user: ann, path: "/top", want: sizeOf(407, 41, 6, 2), wantFirst: []string{"/top/many", "/top/group"}},
+		{user: bob, path: "/top", want: sizeOf(500, 41, 5, 2), wantFirst: []string{"/top/many", "/top/acl"}},
+		{user: squashed, path: "/top", want: sizeOf(400, 40, 5, 3), wantFirst: []string{"/top/many", "/top/acl"}},
+		{path: "/link", want: sizeOf(440, 80, 2, 0), wantFirst: []string{"/link/blind", "/link/0"}},
+		{path: "/holes", want: sizeOf(math.MaxInt64, 130, 1, 0), wantFirst: []string{"/holes/0", "/holes/1"}},
+		{user: bob, path: "/top/many/blind/3", want: sizeOf(1, 1, 0, 0)},
+		{user: bob, path: "/top/many/blind", kind: fault.Permission},
+		{user: bob, path: "/top/group/open", kind: fault.Permission},
+		{user: bob, path: "/top/group/absent", kind: fault.Permission},
 		{path: "/top/absent", kind: fault.NotExist},
 	} {
-		got, err := sizesOf(t.Context(), v, c.who, c.path, 2)
-		var first []string
+		got, err := sizesOf(t.Context(), view, c.user, c.path, 2)
+		var firstPaths []string
 		for _, e := range got.Entries {
-			first = append(first, e.Path)
+			firstPaths = append(firstPaths, e.Path)
 		}
 		if (c.kind != 0 && !errors.Is(err, c.kind)) ||
-			(c.kind == 0 && (err != nil || got.Size != c.want || !slices.Equal(first, c.first))) {
-			t.Errorf("case %d: %+v (%v), want %+v %v (%v)", i, got, err, c.want, c.first, c.kind)
+			(c.kind == 0 && (err != nil || got.Size != c.want || !slices.Equal(firstPaths, c.wantFirst))) {
+			t.Errorf("case %d: %+v (%v), want %+v %v (%v)", i, got, err, c.want, c.wantFirst, c.kind)
 		}
-		if _, err := watchedPath(v, c.who, c.path); fault.KindOf(err) != c.kind && (err != nil || c.kind != 0) {
+		if _, err := watchedPath(view, c.user, c.path); fault.KindOf(err) != c.kind && (err != nil || c.kind != 0) {
 			t.Errorf("case %d: watch: %v, want %v", i, err, c.kind)
 		}
 	}
@@ -139,7 +139,7 @@ func TestSizesCountOnlyFilesVisibleToUser(t *testing.T) {
 		"/":              "/",
 		"/top/acl/again": "/top/acl/again",
 	} {
-		if got, err := watchedPath(v, requestingUser{}, path); err != nil || got != want {
+		if got, err := watchedPath(view, requestingUser{}, path); err != nil || got != want {
 			t.Errorf("%s is watched as %s (%v), want %s", path, got, err, want)
 		}
 	}
@@ -153,31 +153,31 @@ func BenchmarkSizes(b *testing.B) {
 	}
 	defer s.Close()
 
-	d := newTreeBuilder(b, s)
+	tree := newTreeBuilder(b, s)
 	const files = 1_000_000
-	next := d.mustApply(meta.ReserveInos{Count: meta.ReserveMax})
-	for made := 0; made < files; {
-		top := d.createDir(meta.Root, fmt.Sprint(made), 0o755, 0)
-		batch := meta.Batch{For: d.Session()}
+	nextIno := tree.mustApply(meta.ReserveInos{Count: meta.ReserveMax})
+	for created := 0; created < files; {
+		top := tree.createDir(meta.Root, fmt.Sprint(created), 0o755, 0)
+		batch := meta.Batch{For: tree.Session()}
 		for range 10 {
-			dir := next
+			dir := nextIno
 			batch.Ops = append(batch.Ops, meta.Create{Dir: top, Name: fmt.Sprint(dir), Type: meta.Dir, Ino: dir})
-			for next++; next <= dir+50; next++ {
-				data := extent.NewInline(1, fmt.Sprintf("%100d", next))
+			for nextIno++; nextIno <= dir+50; nextIno++ {
+				data := extent.NewInline(1, fmt.Sprintf("%100d", nextIno))
 				batch.Ops = append(batch.Ops,
-					meta.Create{Dir: dir, Name: fmt.Sprint("file-", next), Type: meta.File, Ino: next},
-					meta.Commit{Ino: next, Extents: []extent.Extent{data}, End: 100})
-				made++
+					meta.Create{Dir: dir, Name: fmt.Sprint("file-", nextIno), Type: meta.File, Ino: nextIno},
+					meta.Commit{Ino: nextIno, Extents: []extent.Extent{data}, End: 100})
+				created++
 			}
 		}
-		if failed, err := d.ApplyBatch(batch); err != nil || len(failed) > 0 {
+		if failed, err := tree.ApplyBatch(batch); err != nil || len(failed) > 0 {
 			b.Fatal(failed, err)
 		}
 		s.SetFloor(s.Newest())
 	}
 
 	for b.Loop() {
-		v := meta.NewView(d.Machine().At(0))
+		v := meta.NewView(tree.Machine().At(0))
 		got, err := sizesOf(b.Context(), v, requestingUser{}, "/", 10)
 		v.Close()
 		if err != nil || got.Files != files {

@@ -19,11 +19,11 @@ import (
 
 func TestHookGetsEachEventOnce(t *testing.T) {
 	var got []string
-	refuse := 1 // the first call
+	refusalsLeft := 1 // the first call
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var e admin.Event
-		refuse--
-		if refuse >= 0 {
+		refusalsLeft--
+		if refusalsLeft >= 0 {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		} else if err := json.NewDecoder(r.Body).Decode(&e); err != nil || r.Method != http.MethodPost {
 			t.Errorf("%s, %v", r.Method, err)
@@ -33,38 +33,40 @@ func TestHookGetsEachEventOnce(t *testing.T) {
 	}))
 	defer server.Close()
 
-	var all []admin.Event
+	var events []admin.Event
 	newHook := func() *AlertNotifier { // as after a restart
 		return &AlertNotifier{
-			target:      server.URL,
-			log:         slog.New(slog.DiscardHandler),
-			fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: all}, nil },
+			target: server.URL,
+			log:    slog.New(slog.DiscardHandler),
+			fetchEvents: func(context.Context, uint64) (admin.Events, error) {
+				return admin.Events{Events: events}, nil
+			},
 		}
 	}
 	data := t.TempDir()
 
 	expectDelivered := func(want ...string) {
 		t.Helper()
-		x := newHook()
-		x.dataDir = data
-		if err := x.deliverNewEvents(t.Context()); err != nil || !slices.Equal(got, want) {
+		hook := newHook()
+		hook.dataDir = data
+		if err := hook.deliverNewEvents(t.Context()); err != nil || !slices.Equal(got, want) {
 			t.Errorf("told of %v, want %v, %v", got, want, err)
 		}
 	}
 
-	all = []admin.Event{{Number: 4, Text: "old"}}
+	events = []admin.Event{{Number: 4, Text: "old"}}
 	expectDelivered()
-	all = append(all, admin.Event{Number: 5, Text: "five"}, admin.Event{Text: "not known to all"},
+	events = append(events, admin.Event{Number: 5, Text: "five"}, admin.Event{Text: "not known to all"},
 		admin.Event{Number: 6, Text: "six"})
 	expectDelivered("five", "six")
 	expectDelivered("five", "six")
 
-	all = append(all, admin.Event{Number: 8, Text: "own"}, admin.Event{Number: 7, Text: "another peer's"})
+	events = append(events, admin.Event{Number: 8, Text: "own"}, admin.Event{Number: 7, Text: "another peer's"})
 	expectDelivered("five", "six", "another peer's", "own")
 }
 
 // newRecordingHook returns a hook that notes the kinds of its events.
-func newRecordingHook(t *testing.T, events *[]admin.Event) (h *AlertNotifier, kinds func() []string) {
+func newRecordingHook(t *testing.T, events *[]admin.Event) (hook *AlertNotifier, kinds func() []string) {
 	var mu sync.Mutex
 	var got []string
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -78,14 +80,14 @@ func newRecordingHook(t *testing.T, events *[]admin.Event) (h *AlertNotifier, ki
 	}))
 	t.Cleanup(server.Close)
 
-	h = &AlertNotifier{
+	hook = &AlertNotifier{
 		target:      server.URL,
 		dataDir:     t.TempDir(),
 		log:         slog.New(slog.DiscardHandler),
 		outageGrace: 10 * time.Minute,
 		fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: *events}, nil },
 	}
-	return h, func() []string {
+	return hook, func() []string {
 		mu.Lock()
 		defer mu.Unlock()
 		return slices.Clone(got)
@@ -93,25 +95,25 @@ func newRecordingHook(t *testing.T, events *[]admin.Event) (h *AlertNotifier, ki
 }
 
 func TestNewHookSkipsOldEventsThatArriveLate(t *testing.T) {
-	var all []admin.Event
-	h, kinds := newRecordingHook(t, &all)
-	h.createdAt = time.Now()
-	h.settleTime = time.Hour
+	var events []admin.Event
+	hook, kinds := newRecordingHook(t, &events)
+	hook.createdAt = time.Now()
+	hook.settleTime = time.Hour
 
-	deliver := func(more ...admin.Event) {
-		all = append(all, more...)
-		if err := h.deliverNewEvents(t.Context()); err != nil {
+	deliver := func(newEvents ...admin.Event) {
+		events = append(events, newEvents...)
+		if err := hook.deliverNewEvents(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	yesterday := h.createdAt.AddDate(0, 0, -1)
+	yesterday := hook.createdAt.AddDate(0, 0, -1)
 	deliver()
-	h.state.Store(nil) // as after a restart
+	hook.state.Store(nil) // as after a restart
 	deliver(admin.Event{Number: 1, Kind: "old", Time: yesterday})
 	deliver(admin.Event{Number: 2, Kind: "old", Time: yesterday},
-		admin.Event{Number: 3, Kind: "start", Time: h.createdAt})
-	h.settleTime = 0
+		admin.Event{Number: 3, Kind: "start", Time: hook.createdAt})
+	hook.settleTime = 0
 	deliver(admin.Event{Number: 4, Kind: "slow clock", Time: yesterday})
 
 	if want := []string{"start", "slow clock"}; !slices.Equal(kinds(), want) {
@@ -120,12 +122,12 @@ func TestNewHookSkipsOldEventsThatArriveLate(t *testing.T) {
 }
 
 func TestBriefAbsenceDoesNotCallHook(t *testing.T) {
-	var all []admin.Event
-	h, kinds := newRecordingHook(t, &all)
+	var events []admin.Event
+	hook, kinds := newRecordingHook(t, &events)
 	for i, kind := range []string{"before the hook was set", "peer stopped", "peer silent", "peer back", "cut off",
 		"majority away", "connected", "peer silent", "peer away", "repair done", "peer returned"} {
-		all = append(all, admin.Event{Number: uint64(i + 1), Kind: kind})
-		if err := h.deliverNewEvents(t.Context()); err != nil {
+		events = append(events, admin.Event{Number: uint64(i + 1), Kind: kind})
+		if err := hook.deliverNewEvents(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -135,23 +137,23 @@ func TestBriefAbsenceDoesNotCallHook(t *testing.T) {
 }
 
 func TestLostMajorityCallsHookAfterGraceTime(t *testing.T) {
-	began := time.Unix(100, 0)
-	lost := []admin.Event{{Number: 1, Kind: "disk"}, {Kind: majorityAway, Time: began}, {Kind: "cut off"}}
-	over := []admin.Event{{Number: 2, Kind: majorityAway, Time: began.Add(time.Hour)}}
-	h, kinds := newRecordingHook(t, nil)
+	start := time.Unix(100, 0)
+	duringOutage := []admin.Event{{Number: 1, Kind: "disk"}, {Kind: majorityAway, Time: start}, {Kind: "cut off"}}
+	afterOutage := []admin.Event{{Number: 2, Kind: majorityAway, Time: start.Add(time.Hour)}}
+	hook, kinds := newRecordingHook(t, nil)
 	for i, step := range []struct {
 		events []admin.Event
 		after  time.Duration
 		calls  int
 	}{
-		{lost, 0, 0},
-		{lost, h.outageGrace - 1, 0},
-		{lost, h.outageGrace, 1},
-		{lost, 2 * h.outageGrace, 1},
-		{over, time.Hour, 1},
-		{over, 2 * time.Hour, 1},
+		{duringOutage, 0, 0},
+		{duringOutage, hook.outageGrace - 1, 0},
+		{duringOutage, hook.outageGrace, 1},
+		{duringOutage, 2 * hook.outageGrace, 1},
+		{afterOutage, time.Hour, 1},
+		{afterOutage, 2 * time.Hour, 1},
 	} {
-		h.checkOutage(t.Context(), step.events, began.Add(step.after))
+		hook.checkOutage(t.Context(), step.events, start.Add(step.after))
 		if len(kinds()) != step.calls {
 			t.Errorf("step %d: called for %q", i, kinds())
 		}
@@ -162,16 +164,18 @@ func TestHookCommandGetsEventInEnvAndStdin(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the command is one of a Unix shell")
 	}
-	out := filepath.Join(t.TempDir(), "out")
-	h := &AlertNotifier{target: `printf "%s: %s " "$DFS_EVENT_PEER" "$DFS_EVENT_KIND" > ` + out + `; cat >> ` + out}
-	e := admin.Event{Kind: "disk", Peer: "host-a", Text: "$(full)"}
-
-	text, err := json.Marshal(e)
-	if err == nil {
-		err = h.callHook(t.Context(), e, nil)
+	outFile := filepath.Join(t.TempDir(), "out")
+	hook := &AlertNotifier{
+		target: `printf "%s: %s " "$DFS_EVENT_PEER" "$DFS_EVENT_KIND" > ` + outFile + `; cat >> ` + outFile,
 	}
-	got, rerr := os.ReadFile(out)
-	if err != nil || rerr != nil || string(got) != "host-a: disk "+string(text) {
-		t.Errorf("%q, %v, %v", got, err, rerr)
+	event := admin.Event{Kind: "disk", Peer: "host-a", Text: "$(full)"}
+
+	text, err := json.Marshal(event)
+	if err == nil {
+		err = hook.callHook(t.Context(), event, nil)
+	}
+	got, readErr := os.ReadFile(outFile)
+	if err != nil || readErr != nil || string(got) != "host-a: disk "+string(text) {
+		t.Errorf("%q, %v, %v", got, err, readErr)
 	}
 }

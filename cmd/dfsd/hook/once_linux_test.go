@@ -50,31 +50,31 @@ func TestSharedAddressGetsEachEventOnce(t *testing.T) {
 // deliverEventToHooks shows an event to the hooks of several peers at the same moment. The first one soon goes off.
 func deliverEventToHooks(t *testing.T, targets []string) {
 	var hooks []*AlertNotifier
-	began := time.Now()
+	start := time.Now()
 
 	for ahead, target := range targets {
-		h := New(peerconf.Config{Data: t.TempDir(), OnEvent: target}, slog.New(slog.DiscardHandler))
-		h.retryDelay = 0
-		h.state.Store(&deliveryState{})
-		h.fetchEvents = func(context.Context, uint64) (admin.Events, error) {
+		hook := New(peerconf.Config{Data: t.TempDir(), OnEvent: target}, slog.New(slog.DiscardHandler))
+		hook.retryDelay = 0
+		hook.state.Store(&deliveryState{})
+		hook.fetchEvents = func(context.Context, uint64) (admin.Events, error) {
 			return admin.Events{Events: []admin.Event{{Number: 1, Kind: "peer away"}}}, nil
 		}
-		h.fetchSentAlerts = func(context.Context) (admin.SentAlerts, error) {
+		hook.fetchSentAlerts = func(context.Context) (admin.SentAlerts, error) {
 			sent := admin.SentAlerts{Ahead: ahead}
 			for i, other := range hooks {
-				if i > 0 || time.Since(began) < delayPerPeerAhead/2 {
+				if i > 0 || time.Since(start) < delayPerPeerAhead/2 {
 					sent.Receipts = append(sent.Receipts, Receipts(other.dataDir)...)
 				}
 			}
 			return sent, nil
 		}
-		hooks = append(hooks, h)
+		hooks = append(hooks, hook)
 	}
 
 	var deliveries sync.WaitGroup
-	for _, h := range hooks {
+	for _, hook := range hooks {
 		deliveries.Go(func() {
-			if err := h.deliverNewEvents(t.Context()); err != nil {
+			if err := hook.deliverNewEvents(t.Context()); err != nil {
 				t.Error(err)
 			}
 		})

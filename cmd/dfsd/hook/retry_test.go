@@ -23,22 +23,22 @@ func TestFailedAlertsAreRetriedForADay(t *testing.T) {
 	}
 	clocktest.RunFor(t, 2*clock.Day, func(t *testing.T) {
 		data := t.TempDir()
-		out := filepath.Join(data, "out")
+		outFile := filepath.Join(data, "out")
 		var events []admin.Event
 		runFor := func(d time.Duration, command string) string {
-			h := New(peerconf.Config{Data: data, OnEvent: command}, slog.New(slog.DiscardHandler))
-			h.fetchEvents = func(context.Context, uint64) (admin.Events, error) {
+			hook := New(peerconf.Config{Data: data, OnEvent: command}, slog.New(slog.DiscardHandler))
+			hook.fetchEvents = func(context.Context, uint64) (admin.Events, error) {
 				return admin.Events{Events: slices.Clone(events)}, nil
 			}
 			ctx, stop := context.WithTimeout(t.Context(), d)
 			defer stop()
-			h.Run(ctx)
-			got, _ := os.ReadFile(out)
+			hook.Run(ctx)
+			got, _ := os.ReadFile(outFile)
 			return string(got)
 		}
 
-		online := "echo $DFS_EVENT_SEVERITY >> " + out
-		runFor(time.Minute, online)
+		workingCommand := "echo $DFS_EVENT_SEVERITY >> " + outFile
+		runFor(time.Minute, workingCommand)
 		for i, severity := range []string{admin.SeverityError, admin.SeverityInfo, admin.SeverityWarning} {
 			events = append(events, admin.Event{Number: uint64(i + 1), Time: time.Now(), Severity: severity})
 		}
@@ -46,14 +46,14 @@ func TestFailedAlertsAreRetriedForADay(t *testing.T) {
 		runFor(time.Second, "exit 1") // it is stopped between two calls
 		runFor(5*time.Minute, "exit 1")
 		for range 2 {
-			if got := runFor(time.Minute, online); got != "error\nwarning\n" {
+			if got := runFor(time.Minute, workingCommand); got != "error\nwarning\n" {
 				t.Fatalf("the hook got %q", got)
 			}
 		}
 
 		events = []admin.Event{{Number: 4, Severity: admin.SeverityError}}
-		got := runFor(26*time.Hour, "echo refused >> "+out+"; exit 1")
-		if calls := strings.Count(got, "refused"); calls != 35 || runFor(time.Minute, online) != got {
+		got := runFor(26*time.Hour, "echo refused >> "+outFile+"; exit 1")
+		if calls := strings.Count(got, "refused"); calls != 35 || runFor(time.Minute, workingCommand) != got {
 			t.Errorf("%d calls in a day, or more afterwards", calls)
 		}
 	})

@@ -21,14 +21,14 @@ func TestHookReportsUnloggedEventsCrashesAndHangs(t *testing.T) {
 		t.Skip("the command is one of a Unix shell")
 	}
 	clocktest.Run(t, func(t *testing.T) {
-		out := filepath.Join(t.TempDir(), "out")
-		var doc atomic.Pointer[admin.Events] // nil: the daemon hangs
-		h := &AlertNotifier{
-			target:  `echo "$DFS_EVENT_TEXT" >> ` + out,
+		outFile := filepath.Join(t.TempDir(), "out")
+		var events atomic.Pointer[admin.Events] // nil: the daemon hangs
+		hook := &AlertNotifier{
+			target:  `echo "$DFS_EVENT_TEXT" >> ` + outFile,
 			dataDir: t.TempDir(),
 			log:     slog.New(slog.DiscardHandler),
 			fetchEvents: func(ctx context.Context, _ uint64) (admin.Events, error) {
-				if d := doc.Load(); d != nil {
+				if d := events.Load(); d != nil {
 					return admin.Events{Events: slices.Clone(d.Events)}, nil
 				}
 				<-ctx.Done()
@@ -36,46 +36,46 @@ func TestHookReportsUnloggedEventsCrashesAndHangs(t *testing.T) {
 			},
 		}
 
-		expect := func(calls int, text string) {
+		expectCalls := func(calls int, text string) {
 			t.Helper()
 			time.Sleep(3 * silentAfter)
-			got, _ := os.ReadFile(out)
+			got, _ := os.ReadFile(outFile)
 			if strings.Count(string(got), "\n") != calls || !strings.Contains(string(got), text) {
 				t.Fatalf("want %d calls and %q, got:\n%s", calls, text, got)
 			}
 		}
 
-		e := admin.Event{Kind: "disk", Text: "it hangs", Time: time.Now()}
-		doc.Store(&admin.Events{Events: []admin.Event{e}})
-		go h.Run(t.Context())
-		expect(1, e.Text)
+		event := admin.Event{Kind: "disk", Text: "it hangs", Time: time.Now()}
+		events.Store(&admin.Events{Events: []admin.Event{event}})
+		go hook.Run(t.Context())
+		expectCalls(1, event.Text)
 
-		e.Number = 1
-		doc.Store(&admin.Events{Events: []admin.Event{e}})
-		h.RecordCrash()
-		expect(1, e.Text)
+		event.Number = 1
+		events.Store(&admin.Events{Events: []admin.Event{event}})
+		hook.RecordCrash()
+		expectCalls(1, event.Text)
 
 		for range 2 {
-			h.RecordCrash()
-			h.RecordCrash()
-			expect(2, "has crashed")
+			hook.RecordCrash()
+			hook.RecordCrash()
+			expectCalls(2, "has crashed")
 		}
 
-		doc.Store(nil)
-		expect(3, "has not answered")
+		events.Store(nil)
+		expectCalls(3, "has not answered")
 	})
 }
 
 func TestHookDeliversDespiteUnwritableStateFile(t *testing.T) {
-	var all []admin.Event
-	h, kinds := newRecordingHook(t, &all)
-	if err := os.Mkdir(filepath.Join(h.dataDir, hookFile), 0o700); err != nil {
+	var events []admin.Event
+	hook, kinds := newRecordingHook(t, &events)
+	if err := os.Mkdir(filepath.Join(hook.dataDir, hookFile), 0o700); err != nil {
 		t.Fatal(err)
 	}
 
 	for i, kind := range []string{"old", "a", "b"} {
-		all = append(all, admin.Event{Number: uint64(i + 1), Kind: kind})
-		if h.deliverNewEvents(t.Context()) == nil {
+		events = append(events, admin.Event{Number: uint64(i + 1), Kind: kind})
+		if hook.deliverNewEvents(t.Context()) == nil {
 			t.Error("the file was written")
 		}
 	}
@@ -86,28 +86,28 @@ func TestHookDeliversDespiteUnwritableStateFile(t *testing.T) {
 
 func TestFailedStartsAreReportedOnceAnHour(t *testing.T) {
 	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
-	h, kinds := newRecordingHook(t, nil)
+	hook, kinds := newRecordingHook(t, nil)
 
-	expect := func(trouble string, served bool, calls int) {
+	expectCalls := func(trouble string, served bool, calls int) {
 		t.Helper()
-		h.notifyEnd(t.Context(), trouble, "it has ended", served)
+		hook.notifyEnd(t.Context(), trouble, "it has ended", served)
 		if len(kinds()) != calls {
 			t.Errorf("%d calls, want %d", len(kinds()), calls)
 		}
 	}
 
-	working := h.target
-	h.target = "exit 1"
-	expect("", false, 0)
-	h.target = working
-	expect("", false, 1)
-	expect("", false, 1)
-	expect(diskDead, false, 2)
-	expect(diskDead, false, 2)
-	expect("", true, 3)
+	workingTarget := hook.target
+	hook.target = "exit 1"
+	expectCalls("", false, 0)
+	hook.target = workingTarget
+	expectCalls("", false, 1)
+	expectCalls("", false, 1)
+	expectCalls(diskDead, false, 2)
+	expectCalls(diskDead, false, 2)
+	expectCalls("", true, 3)
 
-	if err := os.Chtimes(h.endMarkerPath(""), time.Time{}, time.Now().Add(-2*crashResetAfter)); err != nil {
+	if err := os.Chtimes(hook.endMarkerPath(""), time.Time{}, time.Now().Add(-2*crashResetAfter)); err != nil {
 		t.Fatal(err)
 	}
-	expect("", false, 4)
+	expectCalls("", false, 4)
 }

@@ -23,9 +23,9 @@ func withShortGrace(c *Config) {
 func (peer *testPeer) underReplicatedBytes() int64 { return peer.store.UnderReplicatedBytes() }
 
 // stateOf returns a member's state in the log, as this peer knows it.
-func (peer *testPeer) stateOf(p *testPeer) cluster.State {
-	m, _ := peer.roster.Member(p.id.ID())
-	return m.State
+func (peer *testPeer) stateOf(other *testPeer) cluster.State {
+	member, _ := peer.roster.Member(other.id.ID())
+	return member.State
 }
 
 func TestCopiesOfAbsentPeerAreRestoredElsewhere(t *testing.T) {
@@ -46,9 +46,9 @@ func TestCopiesOfAbsentPeerAreRestoredElsewhere(t *testing.T) {
 			t.Errorf("%d vote", a.voterCount())
 		}
 
-		for _, x := range []*testPeer{a, b} {
+		for _, peer := range []*testPeer{a, b} {
 			for _, name := range names {
-				x.waitUntil("it has "+name, func() bool { return x.storesFile("/"+name, testBlocks(7)) })
+				peer.waitUntil("it has "+name, func() bool { return peer.storesFile("/"+name, testBlocks(7)) })
 			}
 		}
 
@@ -61,20 +61,20 @@ func TestCopiesOfAbsentPeerAreRestoredElsewhere(t *testing.T) {
 		a.waitUntil("it counts again", func() bool { return a.stateOf(c) == cluster.Alive && a.isHealthy() })
 
 		a.waitUntil("surplus copies are gone", func() bool {
-			held := 0
-			for _, x := range []*testPeer{a, b, c} {
+			copies := 0
+			for _, peer := range []*testPeer{a, b, c} {
 				for _, name := range names {
-					if x.storesFile("/"+name, testBlocks(7)) {
-						held++
+					if peer.storesFile("/"+name, testBlocks(7)) {
+						copies++
 					}
 				}
 			}
-			return held == 2*len(names)
+			return copies == 2*len(names)
 		})
 
-		s, err := a.Status(t.Context())
+		status, err := a.Status(t.Context())
 		must(t, err)
-		for _, p := range s.Peers {
+		for _, p := range status.Peers {
 			if p.AwaySince != nil {
 				t.Errorf("%s is away since %v", p.Name, p.AwaySince)
 			}
@@ -94,25 +94,25 @@ func TestMaintenancePostponesRepair(t *testing.T) {
 			t.Errorf("nobody: %v", err)
 		}
 
-		m, err := a.MaintainPeer(t.Context(), admin.Maintenance{Peer: "b", For: time.Hour})
-		if err != nil || m.Until == nil {
-			t.Fatalf("%+v, %v", m, err)
+		result, err := a.MaintainPeer(t.Context(), admin.Maintenance{Peer: "b", For: time.Hour})
+		if err != nil || result.Until == nil {
+			t.Fatalf("%+v, %v", result, err)
 		}
 
 		b.stop()
-		due := func() *time.Time {
-			s, err := a.Status(t.Context())
+		repairTime := func() *time.Time {
+			status, err := a.Status(t.Context())
 			must(t, err)
-			for _, p := range s.Peers {
+			for _, p := range status.Peers {
 				if p.Name == "b" && p.AwaySince != nil {
 					return p.RepairAt
 				}
 			}
 			return nil
 		}
-		a.waitUntil("it is known to be away", func() bool { return due() != nil })
-		if left := time.Until(*due()); left < 50*time.Minute {
-			t.Errorf("it is repaired around in %v", left)
+		a.waitUntil("it is known to be away", func() bool { return repairTime() != nil })
+		if remaining := time.Until(*repairTime()); remaining < 50*time.Minute {
+			t.Errorf("it is repaired around in %v", remaining)
 		}
 
 		if _, err := a.MaintainPeer(t.Context(), admin.Maintenance{Peer: "b"}); err != nil {
@@ -120,9 +120,9 @@ func TestMaintenancePostponesRepair(t *testing.T) {
 		}
 		a.waitUntil("it is declared dead", func() bool { return a.stateOf(b) == cluster.Dead })
 
-		m, err = a.MaintainPeer(t.Context(), admin.Maintenance{Peer: "b", For: time.Hour})
-		if err != nil || !m.Late || due().After(time.Now()) {
-			t.Errorf("announced after the grace time: %+v, %v; repaired at %v", m, err, due())
+		result, err = a.MaintainPeer(t.Context(), admin.Maintenance{Peer: "b", For: time.Hour})
+		if err != nil || !result.Late || repairTime().After(time.Now()) {
+			t.Errorf("announced after the grace time: %+v, %v; repaired at %v", result, err, repairTime())
 		}
 	})
 }
@@ -133,22 +133,22 @@ func TestSuspendIsRecordedAsPlannedAbsence(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
 		a.waitUntil("it is there", a.isHealthy)
 
-		planned := func() bool {
-			known, err := a.absences.Recorded()
+		isPlanned := func() bool {
+			recorded, err := a.absences.Recorded()
 			must(t, err)
-			return known[a.id.ID()].Planned
+			return recorded[a.id.ID()].Planned
 		}
 
 		a.absences.Sleep(t.Context())
-		if !planned() {
+		if !isPlanned() {
 			t.Fatal("nothing is known of the suspension")
 		}
 		clock.Sleep(t.Context(), 3*stage.CheckInterval) // it would have been taken back by now
-		if !planned() {
+		if !isPlanned() {
 			t.Fatal("the peer reports itself back before it has slept")
 		}
 
 		a.absences.Wake()
-		a.waitUntil("it is back", func() bool { return !planned() })
+		a.waitUntil("it is back", func() bool { return !isPlanned() })
 	})
 }

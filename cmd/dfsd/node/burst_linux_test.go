@@ -24,7 +24,7 @@ import (
 // watchDisk returns a function that names a use of a further disk since its last call, or returns "". The page cache
 // answers for the stamp and the listing, but a new access time would be written.
 func watchDisk(t *testing.T, dir string) func() string {
-	watch := func(mask uint32, names string) func() string {
+	watchFor := func(mask uint32, names string) func() string {
 		fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
 		must(t, err)
 		t.Cleanup(func() { unix.Close(fd) })
@@ -43,8 +43,8 @@ func watchDisk(t *testing.T, dir string) func() string {
 		must(t, os.Chtimes(path, old, time.Time{}))
 	}
 
-	read := watch(unix.IN_ACCESS, `\w+\.seg|state|ID`)
-	written := watch(unix.IN_MODIFY|unix.IN_CREATE|unix.IN_DELETE, `[\w.]{2,}`)
+	readAccess := watchFor(unix.IN_ACCESS, `\w+\.seg|state|ID`)
+	writeAccess := watchFor(unix.IN_MODIFY|unix.IN_CREATE|unix.IN_DELETE, `[\w.]{2,}`)
 
 	return func() string {
 		for _, path := range cached {
@@ -54,7 +54,7 @@ func watchDisk(t *testing.T, dir string) func() string {
 				t.Fatalf("%s has a new access time", path)
 			}
 		}
-		return read() + written()
+		return readAccess() + writeAccess()
 	}
 }
 
@@ -64,27 +64,27 @@ func TestIdleDiskIsAccessedOnlyInDailyBurst(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runOnFakeClockFor(t, 20*clock.Day, func(t *testing.T) {
 		hour := testenv.ByTier(time.Minute, time.Minute, time.Hour)
-		awake := testenv.ByTier(9, 9, 24)
+		hoursToWatch := testenv.ByTier(9, 9, 24)
 		dir := t.TempDir()
-		disk := t.TempDir()
+		diskDir := t.TempDir()
 		hours := upkeep.DefaultHours
 		hours.Length /= time.Hour / hour
-		_, first := hours.Around(time.Now())
-		time.Sleep(time.Until(first))
+		_, firstBurst := hours.Around(time.Now())
+		time.Sleep(time.Until(firstBurst))
 
 		var skipped atomic.Int64
 		now := func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
-		server := func(c *Config) {
+		asServer := func(c *Config) {
 			c.Capacity = 1
-			c.Disks = []disks.DiskSpec{{Path: disk, Limit: 1 << 30}}
+			c.Disks = []disks.DiskSpec{{Path: diskDir, Limit: 1 << 30}}
 			c.Machine.Now = now
 			c.UpkeepHours = hours
 			c.SweepEvery = hour
 		}
 
-		a := startPeer(t, filepath.Join(dir, "server"), server)
-		noStore := func(c *Config) { c.NoStore = true }
-		laptop := startPeer(t, filepath.Join(dir, "laptop"), a.withNewToken(), noStore)
+		a := startPeer(t, filepath.Join(dir, "server"), asServer)
+		withoutStore := func(c *Config) { c.NoStore = true }
+		laptop := startPeer(t, filepath.Join(dir, "laptop"), a.withNewToken(), withoutStore)
 		laptop.waitUntil("it knows of the disk", func() bool {
 			_, _, err := laptop.pool.Plan(placement.Layout{}, 64)
 			return err == nil
@@ -96,25 +96,25 @@ func TestIdleDiskIsAccessedOnlyInDailyBurst(t *testing.T) {
 		orphans, _ := laptop.placeFile("never committed", placement.Layout{})
 		laptop.stop()
 
-		used := watchDisk(t, filepath.Join(disk, disks.Folder))
+		diskAccess := watchDisk(t, filepath.Join(diskDir, disks.Folder))
 		for day := range 2 {
-			began := first.Add(time.Duration(day) * clock.Day)
-			skipped.Add(int64(max(0, began.Sub(now()))))
-			time.Sleep(began.Add(4 * hour).Sub(now()))
-			if used() == "" && day > 0 {
+			dayStart := firstBurst.Add(time.Duration(day) * clock.Day)
+			skipped.Add(int64(max(0, dayStart.Sub(now()))))
+			time.Sleep(dayStart.Add(4 * hour).Sub(now()))
+			if diskAccess() == "" && day > 0 {
 				t.Errorf("day %d has no burst", day)
 			}
-			for h := 4; h < awake; h++ {
+			for h := 4; h < hoursToWatch; h++ {
 				if h%4 == 0 {
-					startPeer(t, laptop.dataDir, noStore, laptop.withSamePort).stop()
+					startPeer(t, laptop.dataDir, withoutStore, laptop.withSamePort).stop()
 				}
-				time.Sleep(began.Add(time.Duration(h+1)*hour - time.Second).Sub(now()))
-				if name := used(); name != "" {
+				time.Sleep(dayStart.Add(time.Duration(h+1)*hour - time.Second).Sub(now()))
+				if name := diskAccess(); name != "" {
 					t.Fatalf("%s was used on day %d, at %v", name, day, now())
 				}
 			}
-			if s, err := a.Status(t.Context()); err != nil || s.Cluster.Health != admin.Healthy {
-				t.Errorf("%+v, %v", s.Cluster, err)
+			if status, err := a.Status(t.Context()); err != nil || status.Cluster.Health != admin.Healthy {
+				t.Errorf("%+v, %v", status.Cluster, err)
 			}
 		}
 
@@ -124,11 +124,11 @@ func TestIdleDiskIsAccessedOnlyInDailyBurst(t *testing.T) {
 
 		a.stop()
 		time.Sleep(14*clock.Day + 8*time.Hour)
-		a = startPeer(t, a.dataDir, server)
+		a = startPeer(t, a.dataDir, asServer)
 		a.waitUntil("it makes up for the scrub", func() bool { return a.upkeep.Scrubber.State().Extents == 20 })
 		time.Sleep(4 * hour)
 		a.stop()
-		if startPeer(t, a.dataDir, server).upkeep.Burst.IsOpen() {
+		if startPeer(t, a.dataDir, asServer).upkeep.Burst.IsOpen() {
 			t.Error("a restart repeats the burst")
 		}
 	})
@@ -139,13 +139,13 @@ func TestSlowDiskSpinUpIsNotAFault(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		further := disktest.NewDriver(t.TempDir())
-		t.Cleanup(further.Settle)
-		var waking atomic.Int64
+		extraDisk := disktest.NewDriver(t.TempDir())
+		t.Cleanup(extraDisk.Settle)
+		var spinUpDelay atomic.Int64
 
-		further.Before(func(c disk.Syscall) error {
+		extraDisk.Before(func(c disk.Syscall) error {
 			if c.Op == disk.OpSync {
-				time.Sleep(time.Duration(waking.Swap(0)))
+				time.Sleep(time.Duration(spinUpDelay.Swap(0)))
 			}
 			return nil
 		})
@@ -153,33 +153,33 @@ func TestSlowDiskSpinUpIsNotAFault(t *testing.T) {
 		a := startPeer(t, filepath.Join(dir, "a"))
 		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken(), func(c *Config) {
 			c.Capacity = 1
-			c.Disks = []disks.DiskSpec{{Path: further.Root(), Limit: 16 << 20}}
+			c.Disks = []disks.DiskSpec{{Path: extraDisk.Root(), Limit: 16 << 20}}
 			c.SSD.Off = true // the data directory may be on one
-			c.Machine.Disks = further
+			c.Machine.Disks = extraDisk
 		})
 
 		a.writeFile("early", testBlocks(4))
 		time.Sleep(150 * time.Second)
-		waking.Store(int64(13 * time.Second))
+		spinUpDelay.Store(int64(13 * time.Second))
 		pieces, commit := a.placeFile("late", placement.Layout{})
-		synced := make(chan error, 1)
-		go func() { synced <- a.pool.Sync(t.Context(), pieces[0].Location.Peers) }()
+		syncErr := make(chan error, 1)
+		go func() { syncErr <- a.pool.Sync(t.Context(), pieces[0].Location.Peers) }()
 
 		for range 30 {
 			time.Sleep(time.Second / 2)
-			if s, err := b.Status(t.Context()); err != nil || s.Cluster.Health != admin.Healthy {
-				t.Errorf("%+v, %v", s.Cluster, err)
+			if status, err := b.Status(t.Context()); err != nil || status.Cluster.Health != admin.Healthy {
+				t.Errorf("%+v, %v", status.Cluster, err)
 			}
 		}
 
-		must(t, <-synced)
+		must(t, <-syncErr)
 		commit()
-		if pieces[0].Degraded || waking.Load() != 0 {
+		if pieces[0].Degraded || spinUpDelay.Load() != 0 {
 			t.Errorf("the disk has no copy: %+v", pieces)
 		}
 
 		time.Sleep(150 * time.Second)
-		waking.Store(int64(50 * time.Second))
+		spinUpDelay.Store(int64(50 * time.Second))
 		a.writeFile("last", testBlocks(4))
 		b.waitUntil("a longer wait is reported", b.upkeep.Blocks.AnyDiskHangs)
 	})

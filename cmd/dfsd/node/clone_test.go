@@ -28,9 +28,9 @@ func TestClonedDataDirIsRefusedWhileOriginalRuns(t *testing.T) {
 		b = startPeer(t, b.dataDir, b.withSamePort)
 
 		cfg := newConfig(t, clone)
-		n, err := Open(t.Context(), cfg)
+		node, err := Open(t.Context(), cfg)
 		if err == nil {
-			n.cleanUpFailedOpen()
+			node.cleanUpFailedOpen()
 			t.Fatal("the clone starts")
 		}
 
@@ -41,8 +41,8 @@ func TestClonedDataDirIsRefusedWhileOriginalRuns(t *testing.T) {
 		b.writeFile("f", testBlocks(3))
 
 		b.stop()
-		n, err = Open(t.Context(), cfg)
+		node, err = Open(t.Context(), cfg)
 		must(t, err)
-		n.cleanUpFailedOpen()
+		node.cleanUpFailedOpen()
 	})
 }

@@ -25,85 +25,85 @@ func TestDataDirWithMissingOrForeignPartIsRefused(t *testing.T) {
 		b.stop()
 		stranger.stop()
 
-		ida := a.id.ID().Short()
-		idb := b.id.ID().Short()
-		ids := stranger.id.ID().Short()
+		idA := a.id.ID().Short()
+		idB := b.id.ID().Short()
+		idStranger := stranger.id.ID().Short()
 		a.stop()
 
-		away := filepath.Join(dir, "away")
-		remove := func(part string) func() func() {
+		asideDir := filepath.Join(dir, "away")
+		removePart := func(part string) func() func() {
 			return func() func() {
-				must(t, os.Rename(filepath.Join(b.dataDir, part), away))
+				must(t, os.Rename(filepath.Join(b.dataDir, part), asideDir))
 				return func() {
 					os.RemoveAll(filepath.Join(b.dataDir, part))
-					must(t, os.Rename(away, filepath.Join(b.dataDir, part)))
+					must(t, os.Rename(asideDir, filepath.Join(b.dataDir, part)))
 				}
 			}
 		}
-		swap := func(part string, with *testPeer) func() func() {
+		swapPart := func(part string, other *testPeer) func() func() {
 			return func() func() {
-				back := remove(part)()
-				must(t, os.Rename(filepath.Join(with.dataDir, part), filepath.Join(b.dataDir, part)))
+				restore := removePart(part)()
+				must(t, os.Rename(filepath.Join(other.dataDir, part), filepath.Join(b.dataDir, part)))
 				return func() {
-					must(t, os.Rename(filepath.Join(b.dataDir, part), filepath.Join(with.dataDir, part)))
-					back()
+					must(t, os.Rename(filepath.Join(b.dataDir, part), filepath.Join(other.dataDir, part)))
+					restore()
 				}
 			}
 		}
 
 		for _, c := range []struct {
-			what  string
-			spoil func() (mend func())
-			words []string
+			what   string
+			damage func() (repair func())
+			words  []string
 		}{
-			{"the log is gone", remove("log"), []string{idb, "log"}},
-			{"the blocks are gone", remove("blocks"), []string{idb, "blocks"}},
-			{"the identity is gone", remove("identity"), []string{idb, "identity"}},
-			{"the private key is gone", remove(filepath.Join("identity", "key.pem")),
-				[]string{idb, "key.pem is missing"}},
-			{"the log of another peer", swap("log", a), []string{ida, idb}},
-			{"the blocks of another peer", swap("blocks", a), []string{ida, idb}},
-			{"the identity of another peer", swap("identity", a), []string{ida, idb}},
-			{"the log of another cluster", swap("log", stranger), []string{ids, idb}},
-			{"the blocks of another cluster", swap("blocks", stranger), []string{"cluster", b.id.Cluster.String()}},
-			{"the state of another peer", swap("state", a), []string{"state", idb}},
-			{"the state of another cluster", swap("state", stranger), []string{"state", b.id.Cluster.String()}},
+			{"the log is gone", removePart("log"), []string{idB, "log"}},
+			{"the blocks are gone", removePart("blocks"), []string{idB, "blocks"}},
+			{"the identity is gone", removePart("identity"), []string{idB, "identity"}},
+			{"the private key is gone", removePart(filepath.Join("identity", "key.pem")),
+				[]string{idB, "key.pem is missing"}},
+			{"the log of another peer", swapPart("log", a), []string{idA, idB}},
+			{"the blocks of another peer", swapPart("blocks", a), []string{idA, idB}},
+			{"the identity of another peer", swapPart("identity", a), []string{idA, idB}},
+			{"the log of another cluster", swapPart("log", stranger), []string{idStranger, idB}},
+			{"the blocks of another cluster", swapPart("blocks", stranger), []string{"cluster", b.id.Cluster.String()}},
+			{"the state of another peer", swapPart("state", a), []string{"state", idB}},
+			{"the state of another cluster", swapPart("state", stranger), []string{"state", b.id.Cluster.String()}},
 			{"log and blocks of another peer", func() func() {
-				log := swap("log", a)()
-				must(t, os.Rename(away, away+".log"))
-				blocks := swap("blocks", a)()
+				restoreLog := swapPart("log", a)()
+				must(t, os.Rename(asideDir, asideDir+".log"))
+				restoreBlocks := swapPart("blocks", a)()
 				return func() {
-					blocks()
-					must(t, os.Rename(away+".log", away))
-					log()
+					restoreBlocks()
+					must(t, os.Rename(asideDir+".log", asideDir))
+					restoreLog()
 				}
-			}, []string{ida, idb}},
+			}, []string{idA, idB}},
 		} {
-			mend := c.spoil()
-			n, err := Open(t.Context(), newConfig(t, b.dataDir))
+			repair := c.damage()
+			node, err := Open(t.Context(), newConfig(t, b.dataDir))
 			if err == nil {
-				n.cleanUpFailedOpen()
+				node.cleanUpFailedOpen()
 				t.Fatalf("%s: it starts", c.what)
 			}
 
 			if !errors.Is(err, fault.Conflict) {
 				t.Errorf("%s: %v", c.what, err)
 			}
-			for _, w := range c.words {
-				if !strings.Contains(err.Error(), w) {
-					t.Errorf("%s: %q does not name %q", c.what, err, w)
+			for _, word := range c.words {
+				if !strings.Contains(err.Error(), word) {
+					t.Errorf("%s: %q does not name %q", c.what, err, word)
 				}
 			}
 			if fault.NextStep(err) == "" {
 				t.Errorf("%s: no next step after %q", c.what, err)
 			}
-			mend()
+			repair()
 		}
 
 		// Each peer restarts at the address that the other knows.
-		at := func(peer *testPeer) func(*Config) { return peer.withSamePort }
-		a = startPeer(t, a.dataDir, at(a))
-		b = startPeer(t, b.dataDir, at(b))
+		samePortAs := func(peer *testPeer) func(*Config) { return peer.withSamePort }
+		a = startPeer(t, a.dataDir, samePortAs(a))
+		b = startPeer(t, b.dataDir, samePortAs(b))
 		if !b.storesFile("/f", testBlocks(3)) || !a.storesFile("/f", testBlocks(3)) {
 			t.Error("something was changed by a start that was refused")
 		}
@@ -120,9 +120,9 @@ func must(t testing.TB, err error) {
 // A peer that has lived in a directory does not start from scratch when the directory is empty.
 func TestExistingPeerRefusesEmptyDataDir(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
-		n, err := Open(t.Context(), newConfig(t, t.TempDir(), func(c *Config) { c.Existing = true }))
+		node, err := Open(t.Context(), newConfig(t, t.TempDir(), func(c *Config) { c.Existing = true }))
 		if err == nil {
-			n.cleanUpFailedOpen()
+			node.cleanUpFailedOpen()
 			t.Fatal("a new cluster")
 		}
 		if !errors.Is(err, fault.Conflict) {
@@ -135,11 +135,11 @@ func TestExistingPeerRefusesEmptyDataDir(t *testing.T) {
 func TestInterruptedClusterCreationCanBeRetried(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		cfg := newConfig(t, t.TempDir())
-		n, err := Open(t.Context(), cfg)
+		node, err := Open(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := n.cleanUpFailedOpen(); err != nil { // before it ran
+		if err := node.cleanUpFailedOpen(); err != nil { // before it ran
 			t.Fatal(err)
 		}
 		startPeer(t, cfg.Data).writeFile("f", testBlocks(1))
@@ -153,10 +153,10 @@ func TestInterruptedJoinCompletesOnRestart(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
 		cfg := newConfig(t, t.TempDir(), func(c *Config) { c.Log = a.log })
 		a.withNewToken()(&cfg)
-		n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log)}
-		_, err := n.identify(t.Context())
+		node := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log)}
+		_, err := node.identify(t.Context())
 		must(t, err)
-		must(t, n.port.Close())
+		must(t, node.port.Close())
 		startPeer(t, cfg.Data)
 	})
 }

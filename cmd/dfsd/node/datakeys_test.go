@@ -34,10 +34,13 @@ func TestRetiredWrappingKeysOpenNoDataKey(t *testing.T) {
 		a.writeFile("f", testBlocks(7))
 
 		retired := []identity.ClusterSecret{a.id.Secret}
-		check := func(x *testPeer, want uint32) {
+		checkKeys := func(peer *testPeer, want uint32) {
 			t.Helper()
-			x.waitUntil("it has the next keys", func() bool { g, _, _ := x.currentKeys(); return g == want })
-			_, key, stored := x.currentKeys()
+			peer.waitUntil("it has the next keys", func() bool {
+				generation, _, _ := peer.currentKeys()
+				return generation == want
+			})
+			_, key, stored := peer.currentKeys()
 			for _, k := range stored {
 				for i, old := range retired {
 					if _, err := identity.UnwrapDataKey(old, a.id.Cluster, k.Generation, k.Wrapped); err == nil {
@@ -49,26 +52,29 @@ func TestRetiredWrappingKeysOpenNoDataKey(t *testing.T) {
 			if len(stored) != int(want) {
 				t.Errorf("%d data keys, want %d", len(stored), want)
 			}
-			x.waitUntil("it reads the old file", func() bool { return x.storesFile("/f", testBlocks(7)) })
+			peer.waitUntil("it reads the old file", func() bool { return peer.storesFile("/f", testBlocks(7)) })
 		}
-		check(b, 1)
+		checkKeys(b, 1)
 
 		b.stop()
 		_, err := a.Encrypt(t.Context(), true)
 		must(t, err)
 		b = startPeer(t, b.dataDir)
-		check(b, 2)
+		checkKeys(b, 2)
 
 		b.stop()
 		a.waitUntil("b is removed", func() bool {
-			r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "b", Yes: true})
-			return err == nil && r.Removed
+			removal, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "b", Yes: true})
+			return err == nil && removal.Removed
 		})
-		a.waitUntil("it has replaced the keys", func() bool { g, _, _ := a.currentKeys(); return g == 3 })
+		a.waitUntil("it has replaced the keys", func() bool {
+			generation, _, _ := a.currentKeys()
+			return generation == 3
+		})
 		if a.store.ReadFacts(func(v state.View) error { _, err := keyring.DataKeys(b.id, v); return err }) == nil {
 			t.Error("the removed peer's identity opens the data keys")
 		}
 
-		check(startPeer(t, filepath.Join(dir, "c"), a.withNewToken()), 3)
+		checkKeys(startPeer(t, filepath.Join(dir, "c"), a.withNewToken()), 3)
 	})
 }

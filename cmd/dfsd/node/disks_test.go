@@ -21,18 +21,18 @@ func TestMissingDiskIsReportedAndRepaired(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		disk := t.TempDir()
+		diskDir := t.TempDir()
 		ctx := t.Context()
 		withDisk := func(c *Config) {
-			c.Disks = []disks.DiskSpec{{Path: disk, Limit: 1 << 29}}
+			c.Disks = []disks.DiskSpec{{Path: diskDir, Limit: 1 << 29}}
 			c.Grace.Vanished = time.Hour
 			c.Capacity = 1 << 28
 		}
 		a := startPeer(t, filepath.Join(dir, "a"), withDisk)
 
 		var names []string
-		used := func() bool { own, _ := a.upkeep.Blocks.Find(disk); return own.Stored > 0 }
-		for !used() || len(names) < 4 {
+		isDiskUsed := func() bool { info, _ := a.upkeep.Blocks.Find(diskDir); return info.Stored > 0 }
+		for !isDiskUsed() || len(names) < 4 {
 			names = append(names, fmt.Sprint("f", len(names)))
 			a.writeFile(names[len(names)-1], testBlocks(2))
 		}
@@ -45,46 +45,49 @@ func TestMissingDiskIsReportedAndRepaired(t *testing.T) {
 			}
 			return true
 		}
-		status := func(peer *testPeer) admin.Status {
+		statusOf := func(peer *testPeer) admin.Status {
 			s, err := peer.Status(ctx)
 			must(t, err)
 			return s
 		}
 
 		a.waitUntil("all is on disk", a.isDurable)
-		store, away := filepath.Join(disk, disks.Folder), filepath.Join(dir, "away")
-		must(t, os.Rename(store, away))
-		a.waitUntil("it misses the only copies", func() bool { return status(a).Repair.UnreadableBytes > 0 })
-		if _, err := a.RemoveDisk(ctx, admin.DiskAsk{Path: disk}); !errors.Is(err, fault.Refused) {
+		storeDir, unmountedDir := filepath.Join(diskDir, disks.Folder), filepath.Join(dir, "away")
+		must(t, os.Rename(storeDir, unmountedDir))
+		a.waitUntil("it misses the only copies", func() bool { return statusOf(a).Repair.UnreadableBytes > 0 })
+		if _, err := a.RemoveDisk(ctx, admin.DiskAsk{Path: diskDir}); !errors.Is(err, fault.Refused) {
 			t.Fatalf("giving up the only copies: %v", err)
 		}
 
-		must(t, os.Rename(away, store))
-		a.waitUntil("it has them again", func() bool { return holdsAll() && status(a).Cluster.Health == admin.Healthy })
+		must(t, os.Rename(unmountedDir, storeDir))
+		a.waitUntil("it has them again", func() bool {
+			return holdsAll() && statusOf(a).Cluster.Health == admin.Healthy
+		})
 
 		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
 		b.waitUntil("it has second copies", func() bool {
-			return status(b).Cluster.Health == admin.Healthy && b.isDurable()
+			return statusOf(b).Cluster.Health == admin.Healthy && b.isDurable()
 		})
 
-		must(t, os.Rename(store, away))
+		must(t, os.Rename(storeDir, unmountedDir))
 		b.waitUntil("it knows of the disk", func() bool {
-			return strings.Contains(status(b).Cluster.Reason, "a: disk ") && !a.upkeep.Claims.IsWalking()
+			return strings.Contains(statusOf(b).Cluster.Reason, "a: disk ") && !a.upkeep.Claims.IsWalking()
 		})
 		if a.isDurable() && !holdsAll() { // the scrub may have found and healed them
 			t.Error("files with a copy on the missing disk count as durable")
 		}
 
-		all, err := b.Disks(ctx, false)
+		listing, err := b.Disks(ctx, false)
 		must(t, err)
-		if own := all.Peers[0].Disks; len(own) != 2 || own[1].State != admin.DiskMissing || own[1].RepairAt.IsZero() {
-			t.Errorf("%+v", all)
+		if info := listing.Peers[0].Disks; len(info) != 2 || info[1].State != admin.DiskMissing ||
+			info[1].RepairAt.IsZero() {
+			t.Errorf("%+v", listing)
 		}
 
-		_, err = a.RemoveDisk(ctx, admin.DiskAsk{Path: disk})
+		_, err = a.RemoveDisk(ctx, admin.DiskAsk{Path: diskDir})
 		must(t, err)
 		a.waitUntil("it has all copies again",
-			func() bool { return holdsAll() && status(b).Cluster.Health == admin.Healthy })
+			func() bool { return holdsAll() && statusOf(b).Cluster.Health == admin.Healthy })
 	})
 }
 
@@ -92,38 +95,38 @@ func TestMissingDiskIsReportedAndRepaired(t *testing.T) {
 func TestLateMountedDiskRaisesNoAlarm(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
-		dir, disk := t.TempDir(), t.TempDir()
+		dir, diskDir := t.TempDir(), t.TempDir()
 		withDisk := func(c *Config) {
-			c.Disks = []disks.DiskSpec{{Path: disk, Limit: 1 << 29}}
+			c.Disks = []disks.DiskSpec{{Path: diskDir, Limit: 1 << 29}}
 			c.Capacity = 1 << 10
 		}
 		a := startPeer(t, filepath.Join(dir, "a"), withDisk)
 		a.writeFile("f", testBlocks(20))
 		a.waitUntil("all is on disk", a.isDurable)
 
-		store, away := filepath.Join(disk, disks.Folder), filepath.Join(dir, "away")
+		storeDir, unmountedDir := filepath.Join(diskDir, disks.Folder), filepath.Join(dir, "away")
 		startWithoutDisk := func() {
 			a.stop()
-			must(t, os.Rename(store, away))
+			must(t, os.Rename(storeDir, unmountedDir))
 			a = startPeer(t, a.dataDir, withDisk)
 			a.waitUntil("the status tells at once", func() bool {
-				s, _ := a.Status(t.Context())
-				return s.Repair.UnreadableBytes > 0
+				status, _ := a.Status(t.Context())
+				return status.Repair.UnreadableBytes > 0
 			})
 		}
 
-		alarms := func() (all string) {
+		alarms := func() (text string) {
 			for _, e := range a.events.Since(0).Events {
 				if e.Severity != admin.SeverityInfo {
-					all += e.Kind + ": " + e.Text + "\n"
+					text += e.Kind + ": " + e.Text + "\n"
 				}
 			}
-			return all
+			return text
 		}
 
 		startWithoutDisk()
 		time.Sleep(time.Minute)
-		must(t, os.Rename(away, store))
+		must(t, os.Rename(unmountedDir, storeDir))
 		time.Sleep(time.Minute)
 		if alarms() != "" {
 			t.Fatal(alarms())
@@ -131,7 +134,7 @@ func TestLateMountedDiskRaisesNoAlarm(t *testing.T) {
 
 		startWithoutDisk()
 		a.waitUntil("it reports the disk and its data", func() bool {
-			return strings.Contains(alarms(), disk+" is missing") && strings.Contains(alarms(), "replica damaged")
+			return strings.Contains(alarms(), diskDir+" is missing") && strings.Contains(alarms(), "replica damaged")
 		})
 	})
 }

@@ -46,34 +46,35 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 		pieces, err := a.pool.Write(t.Context(), testBlocks(1), note, placement.Layout{})
 		must(t, err)
 		op := meta.Commit{Ino: ino, End: 5 * blockstore.Size}
-		for _, x := range pieces {
-			op.Extents = append(op.Extents, extent.Extent{Off: note.Off + x.Off, Span: x.Span, Location: x.Location})
+		for _, piece := range pieces {
+			op.Extents = append(op.Extents,
+				extent.Extent{Off: note.Off + piece.Off, Span: piece.Span, Location: piece.Location})
 		}
 		_, err = a.store.Apply(t.Context(), op)
 		must(t, err)
 		a.waitUntil("it says that some is only here", a.upkeep.OnlyHere.Load)
 
-		holders := func() (peers [][]cluster.PeerID) { // of each extent
-			must(t, a.WithInode(context.Background(), "/f", func(v *meta.MaintenanceQueryView, i meta.Inode) error {
-				m, err := v.Extents(ino, 0, i.Size)
-				for _, e := range m {
+		listHolders := func() (peers [][]cluster.PeerID) { // of each extent
+			must(t, a.WithInode(context.Background(), "/f", func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
+				extents, err := v.Extents(ino, 0, inode.Size)
+				for _, e := range extents {
 					peers = append(peers, e.Location.Peers)
 				}
 				return err
 			}))
 			return peers
 		}
-		if p := holders(); len(p) != 2 || len(p[0]) != 2 || len(p[1]) != 1 {
-			t.Fatalf("with the other away it lies on %v", p)
+		if holders := listHolders(); len(holders) != 2 || len(holders[0]) != 2 || len(holders[1]) != 1 {
+			t.Fatalf("with the other away it lies on %v", holders)
 		}
 
 		b = startPeer(t, b.dataDir)
 		a.waitUntil("it leaves to the other what it had not synced", func() bool {
-			p := holders()
-			return len(p[1]) == 1 && p[1][0] == b.id.ID()
+			holders := listHolders()
+			return len(holders[1]) == 1 && holders[1][0] == b.id.ID()
 		})
-		if p := holders(); len(p[0]) != 2 {
-			t.Errorf("what was on disk lies on %v", p[0])
+		if holders := listHolders(); len(holders[0]) != 2 {
+			t.Errorf("what was on disk lies on %v", holders[0])
 		}
 		b.waitUntil("the other has all", func() bool { return b.storesFile("/f", testBlocks(5)) })
 

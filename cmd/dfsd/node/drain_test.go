@@ -20,20 +20,20 @@ func TestDrainMovesAllExtentsOffPeer(t *testing.T) {
 			c.writeFile(name, testBlocks(7))
 		}
 
-		d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c"})
-		if err != nil || d.State != "draining" || d.HeldExtents == 0 {
-			t.Fatalf("%+v, %v", d, err)
+		drain, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c"})
+		if err != nil || drain.State != "draining" || drain.HeldExtents == 0 {
+			t.Fatalf("%+v, %v", drain, err)
 		}
 
 		b.waitUntil("c is empty", func() bool {
-			d, err := b.DrainPeer(t.Context(), admin.Drain{Peer: "c", Look: true})
-			return err == nil && d.HeldExtents == 0
+			drain, err := b.DrainPeer(t.Context(), admin.Drain{Peer: "c", Look: true})
+			return err == nil && drain.HeldExtents == 0
 		})
 
 		for _, name := range names {
 			c.waitUntil("its disk has nothing of "+name, func() bool { return !c.storesFile("/"+name, testBlocks(7)) })
-			for _, x := range []*testPeer{a, b} {
-				x.waitUntil("it has "+name, func() bool { return x.storesFile("/"+name, testBlocks(7)) })
+			for _, peer := range []*testPeer{a, b} {
+				peer.waitUntil("it has "+name, func() bool { return peer.storesFile("/"+name, testBlocks(7)) })
 			}
 		}
 
@@ -43,8 +43,9 @@ func TestDrainMovesAllExtentsOffPeer(t *testing.T) {
 			t.Error("a peer that is drained gets new data")
 		}
 
-		if d, err = a.DrainPeer(t.Context(), admin.Drain{Peer: "c", Undo: true}); err != nil || d.State != "alive" {
-			t.Errorf("%+v, %v", d, err)
+		if drain, err = a.DrainPeer(t.Context(), admin.Drain{Peer: "c", Undo: true}); err != nil ||
+			drain.State != "alive" {
+			t.Errorf("%+v, %v", drain, err)
 		}
 		if _, err = a.DrainPeer(t.Context(), admin.Drain{Peer: "nobody"}); !errors.Is(err, fault.NotExist) {
 			t.Errorf("nobody: %v", err)
@@ -99,11 +100,11 @@ func TestLeaveCompletesWhileAnotherPeerIsDead(t *testing.T) {
 
 		b.stop()
 		a.waitUntil("it is seen as dead", a.seesInState(b, cluster.Dead))
-		began := time.Now()
+		start := time.Now()
 		if err := c.Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(began); took > 25*time.Second {
+		if took := time.Since(start); took > 25*time.Second {
 			t.Errorf("it took %v", took)
 		}
 
@@ -123,13 +124,13 @@ func TestNoReplicaIsMissingAfterLeave(t *testing.T) {
 		must(t, c.Leave(t.Context()))
 		a.waitUntil("c is gone", func() bool { return len(a.roster.View().Peers) == 2 })
 
-		w, err := a.Where(t.Context(), "/f")
+		where, err := a.Where(t.Context(), "/f")
 		must(t, err)
-		if len(w.Extents[0].Replicas) != 2 {
-			t.Errorf("where lists %+v", w.Extents[0].Replicas)
+		if len(where.Extents[0].Replicas) != 2 {
+			t.Errorf("where lists %+v", where.Extents[0].Replicas)
 		}
-		if f, err := a.Fsck(t.Context(), "/", false); err != nil || f.Bad > 0 {
-			t.Errorf("fsck finds %+v, %v", f, err)
+		if fsck, err := a.Fsck(t.Context(), "/", false); err != nil || fsck.Bad > 0 {
+			t.Errorf("fsck finds %+v, %v", fsck, err)
 		}
 	})
 }

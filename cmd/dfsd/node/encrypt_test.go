@@ -16,20 +16,25 @@ import (
 )
 
 // writePlain makes a file that is not encrypted, as clusters without a data key have them.
-func (peer *testPeer) writePlain(name string, p []byte) {
+func (peer *testPeer) writePlain(name string, data []byte) {
 	peer.t.Helper()
-	n := uint32(len(p) / blockstore.Size)
-	b := blockstore.Extent{ID: blockstore.ID{byte(len(name)), 1}, Data: p, Sums: blockstore.SumsOf(p, n, false)}
-	must(peer.t, peer.upkeep.Blocks.Put(peer.t.Context(), b))
+	n := uint32(len(data) / blockstore.Size)
+	stored := blockstore.Extent{
+		ID:   blockstore.ID{byte(len(name)), 1},
+		Data: data,
+		Sums: blockstore.SumsOf(data, n, false),
+	}
+	must(peer.t, peer.upkeep.Blocks.Put(peer.t.Context(), stored))
 
-	r, err := peer.store.Apply(peer.t.Context(), meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644})
+	created, err := peer.store.Apply(peer.t.Context(),
+		meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644})
 	must(peer.t, err)
 
-	e := extent.Extent{Span: blockstore.Span{Extent: b.ID, Count: n}, Location: placement.ExtentLocation{
+	fileExtent := extent.Extent{Span: blockstore.Span{Extent: stored.ID, Count: n}, Location: placement.ExtentLocation{
 		Data:  1,
 		Peers: []cluster.PeerID{peer.id.ID()},
 	}}
-	op := meta.Commit{Ino: r.Inode.Ino, End: int64(len(p)), Extents: []extent.Extent{e}}
+	op := meta.Commit{Ino: created.Inode.Ino, End: int64(len(data)), Extents: []extent.Extent{fileExtent}}
 	_, err = peer.store.Apply(peer.t.Context(), op)
 	must(peer.t, err)
 }
@@ -45,7 +50,7 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 		a.writeFile("new", testBlocks(300)) // most of the segment stays alive
 		a.waitUntil("it is on disk", a.isDurable)
 
-		onDisk := func() (found bool) {
+		isPlainOnDisk := func() (found bool) {
 			files, err := filepath.Glob(filepath.Join(data, "blocks", "*"))
 			must(t, err)
 			for _, f := range files {
@@ -54,23 +59,23 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 			}
 			return found
 		}
-		if !onDisk() {
+		if !isPlainOnDisk() {
 			t.Fatal("the old file is not plain: this test shows nothing")
 		}
 
-		e, err := a.Encrypt(t.Context(), false)
-		if err != nil || !e.Running || e.DataKey != 1 {
-			t.Fatalf("%+v, %v", e, err)
+		encryption, err := a.Encrypt(t.Context(), false)
+		if err != nil || !encryption.Running || encryption.DataKey != 1 {
+			t.Fatalf("%+v, %v", encryption, err)
 		}
 
 		a.stop()
 		a = startPeer(t, data)
 		a.waitUntil("the run has ended", func() bool { return !a.EncryptionAdminService.Progress().Running })
-		if s := a.EncryptionAdminService.Progress(); s.DoneBytes != int64(len(secret)) || s.LeftBytes != 0 ||
-			s.Ended == nil {
-			t.Errorf("%+v", s)
+		if progress := a.EncryptionAdminService.Progress(); progress.DoneBytes != int64(len(secret)) ||
+			progress.LeftBytes != 0 || progress.Ended == nil {
+			t.Errorf("%+v", progress)
 		}
-		a.waitUntil("its plain bytes are gone", func() bool { return !onDisk() })
+		a.waitUntil("its plain bytes are gone", func() bool { return !isPlainOnDisk() })
 		a.waitUntil("the peer knows that", func() bool {
 			_, err := os.Stat(filepath.Join(data, upkeep.PurgedFile))
 			return err == nil && !a.secrecy().Has(cluster.PlainLeft)
@@ -79,14 +84,14 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 			t.Error("the files have other bytes")
 		}
 
-		if e, err = a.Encrypt(t.Context(), true); err != nil || e.Running || e.DataKey != 2 {
-			t.Errorf("another key: %+v, %v", e, err)
+		if encryption, err = a.Encrypt(t.Context(), true); err != nil || encryption.Running || encryption.DataKey != 2 {
+			t.Errorf("another key: %+v, %v", encryption, err)
 		}
 
-		began := time.Now()
+		start := time.Now()
 		a.rewrites.ReportPlainData(t.Context())
-		if e := a.EncryptionAdminService.Progress(); e.Began.Before(began.Add(-time.Second)) {
-			t.Errorf("later plain data begins no run: %+v", e)
+		if encryption := a.EncryptionAdminService.Progress(); encryption.Began.Before(start.Add(-time.Second)) {
+			t.Errorf("later plain data begins no run: %+v", encryption)
 		}
 	})
 }

@@ -33,27 +33,29 @@ func TestEventsReachAllPeersAndSurviveRestarts(t *testing.T) {
 		}
 
 		b.events.Add("disk", "its disk is nearly full")
-		for _, x := range []*testPeer{a, b, c} {
-			x.waitUntil("it is told of b's disk", func() bool { return x.countEvents("disk", "nearly full") == 1 })
+		for _, peer := range []*testPeer{a, b, c} {
+			peer.waitUntil("it is told of b's disk", func() bool {
+				return peer.countEvents("disk", "nearly full") == 1
+			})
 		}
 
 		a.waitUntil("all is well", a.isHealthy)
 		// On a busy machine c may have been silent for a second.
-		earlier := a.countEvents("peer away", "c has been away")
+		earlierCount := a.countEvents("peer away", "c has been away")
 		c.stop()
-		for _, x := range []*testPeer{a, b} {
-			x.waitUntil("it is told of c", func() bool {
-				return x.countEvents("peer away", "c has been away") == earlier+1
+		for _, peer := range []*testPeer{a, b} {
+			peer.waitUntil("it is told of c", func() bool {
+				return peer.countEvents("peer away", "c has been away") == earlierCount+1
 			})
-			x.waitUntil("it is told of the end of the repair",
-				func() bool { return x.countEvents("repair done", "copies again") > 0 })
+			peer.waitUntil("it is told of the end of the repair",
+				func() bool { return peer.countEvents("repair done", "copies again") > 0 })
 		}
 
 		b.stop()
 		b = startPeer(t, b.dataDir, withShortGrace)
 		b.waitUntil("it still knows", func() bool {
 			return b.countEvents("disk", "nearly full") == 1 &&
-				b.countEvents("peer away", "c has been away") == earlier+1
+				b.countEvents("peer away", "c has been away") == earlierCount+1
 		})
 	})
 }

@@ -24,23 +24,23 @@ func TestReplicaOnDeadPeerIsReportedUnreachable(t *testing.T) {
 			return err == nil && a.isDurable() && a.isHealthy()
 		})
 
-		if s, err := a.Status(t.Context()); err != nil || s.Cluster.NextFailure == "" ||
-			strings.Contains(s.Cluster.NextFailure, " too") {
-			t.Errorf("before any failure: %q, %v", s.Cluster.NextFailure, err)
+		if status, err := a.Status(t.Context()); err != nil || status.Cluster.NextFailure == "" ||
+			strings.Contains(status.Cluster.NextFailure, " too") {
+			t.Errorf("before any failure: %q, %v", status.Cluster.NextFailure, err)
 		}
 
 		c.stop()
 		a.waitUntil("it is seen as dead", a.seesInState(c, cluster.Dead))
 		states := map[string]int{}
 		for _, name := range []string{"/f", "/g", "/h", "/i"} {
-			w, err := a.Where(t.Context(), name)
+			where, err := a.Where(t.Context(), name)
 			must(t, err)
-			for _, e := range w.Extents {
-				for _, r := range e.Replicas {
-					if (r.State == "unreachable") != (r.Peer == c.id.ID().String()) {
-						t.Errorf("%s: a replica on %.7s is %s", name, r.Peer, r.State)
+			for _, e := range where.Extents {
+				for _, replica := range e.Replicas {
+					if (replica.State == "unreachable") != (replica.Peer == c.id.ID().String()) {
+						t.Errorf("%s: a replica on %.7s is %s", name, replica.Peer, replica.State)
 					}
-					states[r.State]++
+					states[replica.State]++
 				}
 			}
 		}
@@ -49,20 +49,20 @@ func TestReplicaOnDeadPeerIsReportedUnreachable(t *testing.T) {
 		}
 
 		for name, readable := range map[string]bool{"/f": true, "/alone": false} {
-			w, err := a.Where(t.Context(), name)
+			where, err := a.Where(t.Context(), name)
 			must(t, err)
 			if durable, err := a.Durable(t.Context(), name); err != nil || durable != readable ||
-				(w.Unsafe == "") != readable {
-				t.Errorf("%s: durable is %v, and where says %q: %v", name, durable, w.Unsafe, err)
+				(where.Unsafe == "") != readable {
+				t.Errorf("%s: durable is %v, and where says %q: %v", name, durable, where.Unsafe, err)
 			}
 		}
 
-		for _, x := range []*testPeer{a, b} {
-			s, err := x.Status(t.Context())
-			if err != nil || s.Cluster.Health != admin.Degraded ||
-				!strings.Contains(s.Cluster.NextFailure, "the drive stops") ||
-				!strings.Contains(s.Cluster.NextFailure, "no other copy that is there") {
-				t.Errorf("%s: %q, %v", s.Cluster.Health, s.Cluster.NextFailure, err)
+		for _, peer := range []*testPeer{a, b} {
+			status, err := peer.Status(t.Context())
+			if err != nil || status.Cluster.Health != admin.Degraded ||
+				!strings.Contains(status.Cluster.NextFailure, "the drive stops") ||
+				!strings.Contains(status.Cluster.NextFailure, "no other copy that is there") {
+				t.Errorf("%s: %q, %v", status.Cluster.Health, status.Cluster.NextFailure, err)
 			}
 		}
 	})
@@ -79,14 +79,14 @@ func TestDurableCoversBytesThatOnlySnapshotsHold(t *testing.T) {
 		must(t, err)
 		a.waitUntil("all is on disk", a.isDurable)
 
-		must(t, a.WithInode(t.Context(), "/alone", func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
-			_, err := a.store.Apply(t.Context(), meta.SetAttr{Ino: i.Ino, Mask: meta.SetSize})
+		must(t, a.WithInode(t.Context(), "/alone", func(_ *meta.MaintenanceQueryView, inode meta.Inode) error {
+			_, err := a.store.Apply(t.Context(), meta.SetAttr{Ino: inode.Ino, Mask: meta.SetSize})
 			return err
 		}))
 		a.waitUntil("only the snapshot has the bytes", func() bool {
-			v := a.store.FullView(0)
-			defer v.Close()
-			shadows, _ := v.AllShadows(0, 1)
+			view := a.store.FullView(0)
+			defer view.Close()
+			shadows, _ := view.AllShadows(0, 1)
 			return len(shadows) > 0 && a.isDurable()
 		})
 

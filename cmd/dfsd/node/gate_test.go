@@ -32,12 +32,12 @@ const blocksPerFile = 512 // of each file
 // handoverFixture is two peers with a further disk each, and with copies of the same files. The leaver, whose peer name
 // is "goer", is to give up its copies.
 type handoverFixture struct {
-	t              *testing.T
-	keeper, leaver *testPeer
-	files          []meta.Ino
-	keeperSilent   atomic.Bool
-	unanswered     atomic.Int64
-	endFault       func() // ends a fault that no peer can heal; nil if there is none
+	t               *testing.T
+	keeper, leaver  *testPeer
+	files           []meta.Ino
+	keeperSilent    atomic.Bool
+	unansweredCalls atomic.Int64
+	endFault        func() // ends a fault that no peer can heal; nil if there is none
 }
 
 func newHandoverFixture(t *testing.T) *handoverFixture {
@@ -50,22 +50,22 @@ func newHandoverFixture(t *testing.T) *handoverFixture {
 		f.files = append(f.files, f.keeper.writeFile(fmt.Sprint("f", i), testBlocks(blocksPerFile)))
 	}
 
-	for _, l := range []*testPeer{f.keeper, f.leaver} {
-		l.waitUntil("all is on disk", l.isDurable)
-		l.waitUntil("no scrub will find a fault", func() bool { return l.upkeep.Scrubber.State().Passes > 0 })
+	for _, peer := range []*testPeer{f.keeper, f.leaver} {
+		peer.waitUntil("all is on disk", peer.isDurable)
+		peer.waitUntil("no scrub will find a fault", func() bool { return peer.upkeep.Scrubber.State().Passes > 0 })
 	}
 	return f
 }
 
-func (f *handoverFixture) startPeerWithDisk(name string, size int64, more ...func(*Config)) *testPeer {
-	l := startPeer(f.t, filepath.Join(f.t.TempDir(), name), append(more, func(c *Config) {
+func (f *handoverFixture) startPeerWithDisk(name string, size int64, options ...func(*Config)) *testPeer {
+	peer := startPeer(f.t, filepath.Join(f.t.TempDir(), name), append(options, func(c *Config) {
 		c.Capacity = max(size/8, 12<<20)
 		c.Disks = []disks.DiskSpec{{Path: f.t.TempDir(), Limit: size}}
 		c.Trash = trash.DefaultRetention
 		c.SurplusAfter = time.Second
 	})...)
-	l.upkeep.Gate.Holders = silentKeeperStores{l.upkeep, f}
-	return l
+	peer.upkeep.Gate.Holders = silentKeeperStores{peer.upkeep, f}
+	return peer
 }
 
 // silentKeeperStores lets the keeper seem well while it does not answer for its copies.
@@ -74,33 +74,33 @@ type silentKeeperStores struct {
 	fixture *handoverFixture
 }
 
-func (m silentKeeperStores) IntactBlocks(
+func (s silentKeeperStores) IntactBlocks(
 	ctx context.Context, peer cluster.PeerID, id blockstore.ID,
 ) (blockset.Set, error) {
-	if m.fixture.keeperSilent.Load() && peer == m.fixture.keeper.id.ID() {
-		m.fixture.unanswered.Add(1)
+	if s.fixture.keeperSilent.Load() && peer == s.fixture.keeper.id.ID() {
+		s.fixture.unansweredCalls.Add(1)
 		return nil, fault.New("examine", fault.Unreachable, "no answer")
 	}
-	return m.PeerStores.IntactBlocks(ctx, peer, id)
+	return s.PeerStores.IntactBlocks(ctx, peer, id)
 }
 
-func (m silentKeeperStores) IntactBlocksOfMany(
+func (s silentKeeperStores) IntactBlocksOfMany(
 	ctx context.Context, peer cluster.PeerID, ids []blockstore.ID,
 ) (map[blockstore.ID]blockset.Set, error) {
-	if m.fixture.keeperSilent.Load() && peer == m.fixture.keeper.id.ID() {
-		m.fixture.unanswered.Add(1)
+	if s.fixture.keeperSilent.Load() && peer == s.fixture.keeper.id.ID() {
+		s.fixture.unansweredCalls.Add(1)
 		return nil, fault.New("examine", fault.Unreachable, "no answer")
 	}
-	return m.PeerStores.IntactBlocksOfMany(ctx, peer, ids)
+	return s.PeerStores.IntactBlocksOfMany(ctx, peer, ids)
 }
 
 func (f *handoverFixture) extents() (all []extent.Extent) {
-	v := f.keeper.store.FullView(0)
-	defer v.Close()
+	view := f.keeper.store.FullView(0)
+	defer view.Close()
 	for _, ino := range f.files {
-		m, err := v.Extents(ino, 0, meta.SizeMax)
+		fileExtents, err := view.Extents(ino, 0, meta.SizeMax)
 		must(f.t, err)
-		all = append(all, m...)
+		all = append(all, fileExtents...)
 	}
 	return all
 }
@@ -114,19 +114,19 @@ func (f *handoverFixture) givenUpExtents() []extent.Extent {
 
 // corruptFiles flips a bit in the same block of each file on a peer's disks.
 func (f *handoverFixture) corruptFiles(peer *testPeer) {
-	first, _ := filepath.Glob(filepath.Join(peer.dataDir, "blocks", "*.seg"))
-	further, _ := filepath.Glob(filepath.Join(peer.cfg.Disks[0].Path, disks.Folder, "*.seg"))
+	dataDirSegments, _ := filepath.Glob(filepath.Join(peer.dataDir, "blocks", "*.seg"))
+	extraDiskSegments, _ := filepath.Glob(filepath.Join(peer.cfg.Disks[0].Path, disks.Folder, "*.seg"))
 	flipped := 0
 
-	for _, path := range append(first, further...) {
-		b, err := os.ReadFile(path)
+	for _, path := range append(dataDirSegments, extraDiskSegments...) {
+		content, err := os.ReadFile(path)
 		must(f.t, err)
 		file, err := os.OpenFile(path, os.O_WRONLY, 0)
 		must(f.t, err)
 		for _, e := range f.extents() {
-			if at := bytes.Index(b, e.Span.Extent[:]); at >= 0 {
-				at += blocksPerFile * blockstore.Size / 2
-				_, err := file.WriteAt([]byte{b[at] ^ 1}, int64(at))
+			if offset := bytes.Index(content, e.Span.Extent[:]); offset >= 0 {
+				offset += blocksPerFile * blockstore.Size / 2
+				_, err := file.WriteAt([]byte{content[offset] ^ 1}, int64(offset))
 				must(f.t, err)
 				flipped++
 			}
@@ -141,11 +141,11 @@ func (f *handoverFixture) corruptFiles(peer *testPeer) {
 
 // unplugDisk takes a peer's further disk away.
 func (peer *testPeer) unplugDisk() (plug func()) {
-	store := filepath.Join(peer.cfg.Disks[0].Path, disks.Folder)
-	must(peer.t, os.Rename(store, store+".away"))
+	storeDir := filepath.Join(peer.cfg.Disks[0].Path, disks.Folder)
+	must(peer.t, os.Rename(storeDir, storeDir+".away"))
 	peer.waitUntil("it misses the disk", func() bool { return !peer.upkeep.Blocks.AllDisksInUse() })
 	return func() {
-		must(peer.t, os.Rename(store+".away", store))
+		must(peer.t, os.Rename(storeDir+".away", storeDir))
 		peer.waitUntil("it has the disk", peer.upkeep.Blocks.AllDisksInUse)
 	}
 }
@@ -153,8 +153,8 @@ func (peer *testPeer) unplugDisk() (plug func()) {
 // requireGoodBlocks fails the test unless a peer has so many good blocks of each extent.
 func (f *handoverFixture) requireGoodBlocks(peer *testPeer, extents []extent.Extent, blocks uint32) {
 	for _, e := range extents {
-		c, err := peer.upkeep.Blocks.Examine(f.t.Context(), e.Span.Extent)
-		if good := c.Live.Minus(c.Bad).Len(); err != nil || good < blocks {
+		result, err := peer.upkeep.Blocks.Examine(f.t.Context(), e.Span.Extent)
+		if good := result.Live.Minus(result.Bad).Len(); err != nil || good < blocks {
 			f.t.Fatalf("%s has %d good blocks of %v, want %d: %v", peer.cfg.Name, good, e.Span.Extent, blocks, err)
 		}
 	}
@@ -163,7 +163,7 @@ func (f *handoverFixture) requireGoodBlocks(peer *testPeer, extents []extent.Ext
 // waitForHandover waits until the leaver has given up so many copies, and checks those of the keeper.
 func (f *handoverFixture) waitForHandover(copies int, blocks uint32) {
 	if f.keeperSilent.Load() {
-		f.keeper.waitUntil("it is asked in vain", func() bool { return f.unanswered.Load() > 0 })
+		f.keeper.waitUntil("it is asked in vain", func() bool { return f.unansweredCalls.Load() > 0 })
 		f.requireGoodBlocks(f.keeper, f.givenUpExtents(), blocks)
 		f.endFault()
 	}
@@ -181,17 +181,17 @@ func (f *handoverFixture) endMembership(blocks uint32, command func() error) {
 		f.keeper.waitUntil("all is well", func() bool { return f.keeper.isHealthy() && f.leaver.isHealthy() })
 	}
 
-	ended := make(chan error, 1)
-	go func() { ended <- command() }()
+	commandErr := make(chan error, 1)
+	go func() { commandErr <- command() }()
 	if f.keeperSilent.Load() {
 		f.keeper.waitUntil("the progress names it", func() bool {
-			d, _ := f.keeper.DrainPeer(f.t.Context(), admin.Drain{Peer: "goer", Look: true})
-			return d.Verification != nil && strings.Contains(d.Verification.Text(), "of 4.2 MB; keeper cannot")
+			drain, _ := f.keeper.DrainPeer(f.t.Context(), admin.Drain{Peer: "goer", Look: true})
+			return drain.Verification != nil && strings.Contains(drain.Verification.Text(), "of 4.2 MB; keeper cannot")
 		})
 	}
 
 	f.waitForHandover(len(f.files), blocks)
-	must(f.t, <-ended)
+	must(f.t, <-commandErr)
 }
 
 func (f *handoverFixture) setCopies(n uint8) {
@@ -234,7 +234,7 @@ var waysToGiveUpCopies = map[string]func(f *handoverFixture, blocks uint32){
 		f.startPeerWithDisk("new", 512<<20, f.keeper.withNewToken())
 		f.keeper.waitUntil("the gate is asked", func() bool {
 			_ = f.keeper.rewrites.StartBalancing(f.t.Context()) // a run ends if nothing can move
-			return f.unanswered.Load() > 0 || len(f.givenUpExtents()) > 0
+			return f.unansweredCalls.Load() > 0 || len(f.givenUpExtents()) > 0
 		})
 		if f.keeperSilent.Load() {
 			f.requireGoodBlocks(f.keeper, f.givenUpExtents(), blocks)
@@ -359,7 +359,7 @@ func TestDeadPeerRemovalAwaitsSurveyWithoutVerifying(t *testing.T) {
 		if _, err := f.keeper.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "goer"}); !errors.Is(err, fault.Refused) {
 			t.Errorf("the survey will find that it has the last copies: %v", err)
 		}
-		if f.unanswered.Load() > 0 {
+		if f.unansweredCalls.Load() > 0 {
 			t.Error("copies were verified")
 		}
 	})

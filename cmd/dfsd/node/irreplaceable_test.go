@@ -41,8 +41,8 @@ func TestStatusAndEventsPromiseOnlyPossibleRepairs(t *testing.T) {
 				a.waitUntil("the grace time is over", func() bool {
 					return a.countEvents("peer away", "b has been away") > 0
 				})
-				possible := c.problem == ""
-				if promised := a.countEvents("peer away", "made elsewhere") > 0; promised != possible ||
+				repairPossible := c.problem == ""
+				if promised := a.countEvents("peer away", "made elsewhere") > 0; promised != repairPossible ||
 					a.countEvents("peer away", c.problem) == 0 {
 					t.Errorf("events: %+v", a.events.Since(0))
 				}
@@ -50,7 +50,7 @@ func TestStatusAndEventsPromiseOnlyPossibleRepairs(t *testing.T) {
 				a.waitUntil("repair can do no more", func() bool { return a.underReplicatedBytes() == 0 })
 				peers := a.mustStatus().Peers
 				p := peers[slices.IndexFunc(peers, func(p admin.PeerStatus) bool { return p.Name == "b" })]
-				if p.RepairDone != possible || !strings.Contains(p.RepairProblem, c.problem) {
+				if p.RepairDone != repairPossible || !strings.Contains(p.RepairProblem, c.problem) {
 					t.Errorf("status: %+v", p)
 				}
 			})

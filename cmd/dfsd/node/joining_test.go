@@ -32,16 +32,16 @@ func TestJoinSkipsLongLogHistory(t *testing.T) {
 			}
 		}
 
-		past := a.store.Group.Status()
-		if past.First != 1 {
-			t.Fatalf("the log begins at %d: a snapshot would be needed anyway", past.First)
+		history := a.store.Group.Status()
+		if history.First != 1 {
+			t.Fatalf("the log begins at %d: a snapshot would be needed anyway", history.First)
 		}
 
 		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
 		b.waitUntil("the file has a copy here", func() bool { return b.storesFile("/stays", testBlocks(2)) })
-		if s := b.store.Group.Status(); s.First <= past.Last || s.Last-past.Last > 500 {
-			t.Errorf("the newcomer's log has the entries %d to %d, and the drive's past ends at %d", s.First, s.Last,
-				past.Last)
+		if status := b.store.Group.Status(); status.First <= history.Last || status.Last-history.Last > 500 {
+			t.Errorf("the newcomer's log has the entries %d to %d, and the drive's past ends at %d", status.First,
+				status.Last, history.Last)
 		}
 	})
 }
@@ -50,19 +50,19 @@ func TestJoinSkipsLongLogHistory(t *testing.T) {
 // not report members or tokens as missing.
 func TestPeerWithoutStateReportsNameButNoMissingMembers(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
-		n, err := Open(t.Context(), newConfig(t, t.TempDir(), func(c *Config) { c.Name = "early" }))
+		node, err := Open(t.Context(), newConfig(t, t.TempDir(), func(c *Config) { c.Name = "early" }))
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer n.cleanUpFailedOpen()
+		defer node.cleanUpFailedOpen()
 
-		if s, err := n.Status(t.Context()); err != nil || s.Self.Name != "early" || s.Self.Ready {
+		if s, err := node.Status(t.Context()); err != nil || s.Self.Name != "early" || s.Self.Ready {
 			t.Errorf("%+v, %v", s.Self, err)
 		}
-		if _, _, err := n.LookupMember(n.id.ID()); !errors.Is(err, fault.Busy) {
+		if _, _, err := node.LookupMember(node.id.ID()); !errors.Is(err, fault.Busy) {
 			t.Errorf("a member: %v", err)
 		}
-		if _, _, _, err := n.TokenKey(identity.TokenID{1}); !errors.Is(err, fault.CutOff) ||
+		if _, _, _, err := node.TokenKey(identity.TokenID{1}); !errors.Is(err, fault.CutOff) ||
 			errors.Is(err, fault.NotExist) {
 			t.Errorf("a token: %v", err)
 		}
@@ -78,10 +78,10 @@ func TestStopWhileWaitingForQuorumIsNoError(t *testing.T) {
 		b.stop()
 		a.stop()
 
-		n, err := Open(t.Context(), newConfig(t, b.dataDir))
+		node, err := Open(t.Context(), newConfig(t, b.dataDir))
 		must(t, err)
 		ctx, stop := context.WithCancel(t.Context())
 		stop()
-		must(t, n.Run(ctx))
+		must(t, node.Run(ctx))
 	})
 }

@@ -21,8 +21,8 @@ func TestFileLockExcludesOtherPeerUntilHolderStops(t *testing.T) {
 		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
 		ino := a.writeFile("f", make([]byte, 512))
 		requestLock := func(peer *testPeer, id uint64, wait bool) (meta.Result, error) {
-			x := lock.Lock{Owner: lock.Owner{ID: 1}, PID: 7, Write: true, From: 10, End: 20}
-			return peer.store.ApplyUnreleased(t.Context(), meta.Lock{Ino: ino, Lock: x, Wait: wait, ID: id})
+			fileLock := lock.Lock{Owner: lock.Owner{ID: 1}, PID: 7, Write: true, From: 10, End: 20}
+			return peer.store.ApplyUnreleased(t.Context(), meta.Lock{Ino: ino, Lock: fileLock, Wait: wait, ID: id})
 		}
 
 		if _, err := requestLock(b, 1, false); err != nil {
@@ -31,8 +31,8 @@ func TestFileLockExcludesOtherPeerUntilHolderStops(t *testing.T) {
 		if _, err := requestLock(a, 1, false); !errors.Is(err, fault.Locked) {
 			t.Fatal(err)
 		}
-		if r, err := requestLock(a, 2, true); err != nil || !r.More {
-			t.Fatal(r, err)
+		if result, err := requestLock(a, 2, true); err != nil || !result.More {
+			t.Fatal(result, err)
 		}
 
 		lockOf := func(peer *testPeer) admin.Lock {

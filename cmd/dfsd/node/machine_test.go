@@ -45,19 +45,19 @@ func newConfig(t testing.TB, data string, change ...func(*Config)) Config {
 		cfg.LogKeep = 100_000 // the log then has small files, which take less time to create and to verify
 	}
 
-	if found, fake := hostsByTest.Load(t); fake {
-		host := found.(*memnet.Host)
+	if value, onFakeClock := hostsByTest.Load(t); onFakeClock {
+		host := value.(*memnet.Host)
 		cfg.Listen = host.FreeAddr()
 		cfg.NoBeacon = true
-		local := host.FreeAddr()
-		socketsByDataDir.Store(data, local)
+		socketAddr := host.FreeAddr()
+		socketsByDataDir.Store(data, socketAddr)
 		cfg.Machine = &HostEnvironment{
 			ID:          "test",
 			Network:     host,
 			Now:         time.Now,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
 			WatchSleep:  func(context.Context, suspend.SleepWakeListener) error { return nil },
-			ListenLocal: func(_, _ string) (net.Listener, error) { return host.Listen(local) },
+			ListenLocal: func(_, _ string) (net.Listener, error) { return host.Listen(socketAddr) },
 		}
 	} else {
 		cfg.Listen = porttest.Reserve(t)
@@ -74,12 +74,12 @@ func (peer *testPeer) withSamePort(c *Config) { c.Listen = peer.cfg.Listen }
 
 // dialPlane returns a link to the peer, as its sidecar has.
 func (peer *testPeer) dialPlane() *link.Remote {
-	at, fake := socketsByDataDir.Load(peer.dataDir)
-	if !fake {
+	addr, onFakeClock := socketsByDataDir.Load(peer.dataDir)
+	if !onFakeClock {
 		return link.Dial(peer.dataDir)
 	}
 	synctest.Wait() // until the peer listens
 	return link.DialWith(func(ctx context.Context) (net.Conn, error) {
-		return peer.cfg.Machine.Network.Dial(ctx, at.(string))
+		return peer.cfg.Machine.Network.Dial(ctx, addr.(string))
 	})
 }

@@ -22,12 +22,12 @@ func TestPeerInMaintenanceGetsNoNewExtents(t *testing.T) {
 		c := startPeer(t, filepath.Join(dir, "c"), a.withNewToken())
 		a.waitUntil("all are there", a.isHealthy)
 		c.waitUntil("all are there", c.isHealthy)
-		maintain := func(last time.Duration) {
-			_, err := c.MaintainPeer(t.Context(), admin.Maintenance{Peer: "c", For: last})
+		setMaintenance := func(duration time.Duration) {
+			_, err := c.MaintainPeer(t.Context(), admin.Maintenance{Peer: "c", For: duration})
 			must(t, err)
 		}
 
-		maintain(time.Hour)
+		setMaintenance(time.Hour)
 		for i := range 10 { // the writer would otherwise keep a copy of each
 			c.writeFile(fmt.Sprint("during", i), testBlocks(8))
 		}
@@ -42,7 +42,7 @@ func TestPeerInMaintenanceGetsNoNewExtents(t *testing.T) {
 			t.Errorf("a stripe that needs it does not wait: %v", err)
 		}
 
-		maintain(0)
+		setMaintenance(0)
 		if picked, _, err := c.pool.Plan(placement.Layout{Policy: placement.LocalFirst}, 8); err != nil ||
 			!slices.Contains(picked, c.id.ID()) {
 			t.Errorf("after the maintenance: %v, %v", picked, err)

@@ -17,7 +17,7 @@ import (
 func TestPeerReturnsUnderUnknownLeader(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
-		away, a, b := startClusterWithNewcomers(t)
+		absent, a, b := startClusterWithNewcomers(t)
 		a.waitUntil("a newcomer leads", func() bool {
 			if a.store.Group.Status().Leading {
 				a.store.Group.Transfer(t.Context(), b.id.ID()) // an error shows as a missing leader
@@ -26,8 +26,8 @@ func TestPeerReturnsUnderUnknownLeader(t *testing.T) {
 			return !lead.IsZero() && lead != a.id.ID()
 		})
 
-		away = startPeer(t, away.dataDir)
-		away.waitUntil("it knows everybody", func() bool { return len(away.roster.IDs()) == 4 })
+		absent = startPeer(t, absent.dataDir)
+		absent.waitUntil("it knows everybody", func() bool { return len(absent.roster.IDs()) == 4 })
 	})
 }
 
@@ -35,15 +35,15 @@ func TestPeerReturnsUnderUnknownLeader(t *testing.T) {
 func TestPeerReturnsUsingCopiedPeersFile(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
-		away, a, b := startClusterWithNewcomers(t)
+		absent, a, b := startClusterWithNewcomers(t)
 
 		a.stop()
 		text, err := os.ReadFile(b.Node.data.PartPath(datadir.PeersFile))
 		must(t, err)
-		must(t, os.WriteFile(away.Node.data.PartPath(datadir.PeersFile), text, 0o600))
+		must(t, os.WriteFile(absent.Node.data.PartPath(datadir.PeersFile), text, 0o600))
 
-		away = startPeer(t, away.dataDir)
-		away.waitUntil("it knows everybody", func() bool { return len(away.roster.IDs()) == 4 })
+		absent = startPeer(t, absent.dataDir)
+		absent.waitUntil("it knows everybody", func() bool { return len(absent.roster.IDs()) == 4 })
 	})
 }
 
@@ -55,9 +55,9 @@ func TestEveryMemberKnowsANewToken(t *testing.T) {
 		follower := startPeer(t, filepath.Join(dir, "follower"), leader.withNewToken())
 
 		for range 30 {
-			made, err := leader.CreateToken(t.Context(), admin.TokenAsk{Uses: 1})
+			created, err := leader.CreateToken(t.Context(), admin.TokenAsk{Uses: 1})
 			must(t, err)
-			token, err := identity.ParseToken(made.Text)
+			token, err := identity.ParseToken(created.Text)
 			must(t, err)
 			_, _, _, err = follower.Admitter.TokenKey(token.ID)
 			must(t, err)
@@ -71,13 +71,13 @@ func TestEveryMemberKnowsANewToken(t *testing.T) {
 
 // startClusterWithNewcomers returns a stopped peer, the only peer that it knows, and one of two peers that have joined
 // since. All except the first vote.
-func startClusterWithNewcomers(t *testing.T) (away, known, newcomer *testPeer) {
+func startClusterWithNewcomers(t *testing.T) (absent, known, newcomer *testPeer) {
 	dir := t.TempDir()
 	known = startPeer(t, filepath.Join(dir, "known"))
-	away = startPeer(t, filepath.Join(dir, "away"), known.withNewToken())
-	away.stop()
+	absent = startPeer(t, filepath.Join(dir, "away"), known.withNewToken())
+	absent.stop()
 	newcomer = startPeer(t, filepath.Join(dir, "newcomer"), known.withNewToken())
 	startPeer(t, filepath.Join(dir, "another"), known.withNewToken())
 	known.waitUntil("the newcomers vote", func() bool { return known.voterCount() == 3 })
-	return away, known, newcomer
+	return absent, known, newcomer
 }

@@ -34,16 +34,16 @@ func startPeer(t testing.TB, data string, change ...func(*Config)) *testPeer {
 	t.Helper()
 	cfg := newConfig(t, data, change...)
 	cfg.Name = cmp.Or(cfg.Name, filepath.Base(data))
-	n, err := Open(t.Context(), cfg)
+	node, err := Open(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- n.Run(ctx) }()
+	runErr := make(chan error, 1)
+	go func() { runErr <- node.Run(ctx) }()
 
-	peer := &testPeer{Node: n, t: t, dataDir: data}
+	peer := &testPeer{Node: node, t: t, dataDir: data}
 	stopped := false
 	peer.stop = func() {
 		if stopped {
@@ -51,7 +51,7 @@ func startPeer(t testing.TB, data string, change ...func(*Config)) *testPeer {
 		}
 		stopped = true
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-runErr; err != nil {
 			t.Errorf("%s: %v", cfg.Name, err)
 		}
 	}
@@ -59,32 +59,32 @@ func startPeer(t testing.TB, data string, change ...func(*Config)) *testPeer {
 	peer.waitForExit = func() error {
 		stopped = true
 		select {
-		case err := <-ended:
+		case err := <-runErr:
 			return err
 		case <-time.After(30 * time.Second):
 			cancel()
 			t.Error("it does not end")
-			return <-ended
+			return <-runErr
 		}
 	}
 
 	t.Cleanup(peer.stop)
-	peer.waitUntil("it serves", func() bool { ok, _ := n.Ready(); return ok })
+	peer.waitUntil("it serves", func() bool { ok, _ := node.Ready(); return ok })
 	return peer
 }
 
 // waitUntil waits for an expected condition.
-func (peer *testPeer) waitUntil(what string, ok func() bool) {
+func (peer *testPeer) waitUntil(what string, condition func() bool) {
 	peer.t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	deadline := time.After(2 * time.Minute) // a job may rest for a minute
-	for !ok() {
+	for !condition() {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			s, _ := peer.Status(peer.t.Context())
-			peer.t.Fatalf("%s: waited in vain until %s: %+v", peer.cfg.Name, what, s)
+			status, _ := peer.Status(peer.t.Context())
+			peer.t.Fatalf("%s: waited in vain until %s: %+v", peer.cfg.Name, what, status)
 		}
 	}
 }
@@ -92,32 +92,32 @@ func (peer *testPeer) waitUntil(what string, ok func() bool) {
 // withNewToken returns an option with which one more peer joins.
 func (peer *testPeer) withNewToken() func(*Config) {
 	peer.t.Helper()
-	tok, err := peer.CreateToken(peer.t.Context(), admin.TokenAsk{Uses: 1})
+	token, err := peer.CreateToken(peer.t.Context(), admin.TokenAsk{Uses: 1})
 	if err != nil {
 		peer.t.Fatal(err)
 	}
-	return func(c *Config) { c.Token = tok.Text }
+	return func(c *Config) { c.Token = token.Text }
 }
 
 // writeFile makes a file of the root, as a mount would.
-func (peer *testPeer) writeFile(name string, p []byte) meta.Ino {
+func (peer *testPeer) writeFile(name string, data []byte) meta.Ino {
 	peer.t.Helper()
 	ctx := peer.t.Context()
-	r, err := peer.store.Apply(ctx, meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644})
+	created, err := peer.store.Apply(ctx, meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644})
 	if err != nil {
 		peer.t.Fatal(err)
 	}
-	ino := r.Inode.Ino
+	ino := created.Inode.Ino
 
-	pieces, err := peer.pool.Write(ctx, p, blockstore.ExtentOwner{Ino: uint64(ino), Session: peer.session.ID.Load()},
+	pieces, err := peer.pool.Write(ctx, data, blockstore.ExtentOwner{Ino: uint64(ino), Session: peer.session.ID.Load()},
 		placement.Layout{})
 	if err != nil {
 		peer.t.Fatal(err)
 	}
 
-	op := meta.Commit{Ino: ino, End: int64(len(p))}
-	for _, x := range pieces {
-		op.Extents = append(op.Extents, extent.Extent{Off: x.Off, Span: x.Span, Location: x.Location})
+	op := meta.Commit{Ino: ino, End: int64(len(data))}
+	for _, piece := range pieces {
+		op.Extents = append(op.Extents, extent.Extent{Off: piece.Off, Span: piece.Span, Location: piece.Location})
 	}
 	if _, err := peer.store.Apply(ctx, op); err != nil {
 		peer.t.Fatal(err)
@@ -128,14 +128,14 @@ func (peer *testPeer) writeFile(name string, p []byte) meta.Ino {
 // storesFile reports whether this peer's own store has the whole file.
 func (peer *testPeer) storesFile(path string, want []byte) bool {
 	var got []byte
-	err := peer.WithInode(context.Background(), path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
-		m, err := v.Extents(i.Ino, 0, i.Size)
-		for _, e := range m {
-			b := make([]byte, e.Span.Bytes())
+	err := peer.WithInode(context.Background(), path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
+		extents, err := v.Extents(inode.Ino, 0, inode.Size)
+		for _, e := range extents {
+			buf := make([]byte, e.Span.Bytes())
 			if err == nil {
-				err = peer.readLocalExtent(e, b)
+				err = peer.readLocalExtent(e, buf)
 			}
-			got = append(got, b...)
+			got = append(got, buf...)
 		}
 		return err
 	})
@@ -143,23 +143,23 @@ func (peer *testPeer) storesFile(path string, want []byte) bool {
 }
 
 // readLocalExtent reads an extent from this peer's own store.
-func (peer *testPeer) readLocalExtent(e extent.Extent, b []byte) error {
+func (peer *testPeer) readLocalExtent(e extent.Extent, buf []byte) error {
 	if !e.Location.IsSealed() {
-		return peer.upkeep.Blocks.Get(peer.t.Context(), e.Span, b)
+		return peer.upkeep.Blocks.Get(peer.t.Context(), e.Span, buf)
 	}
 
-	whole := e.Location.StoredSpan(e.Span)
+	storedSpan := e.Location.StoredSpan(e.Span)
 	number := crypt.KeyNumber(e.Location.Key)
-	sealed := make([]byte, blockstore.SealedBytes(whole.Count))
-	if err := peer.upkeep.Blocks.Get(peer.t.Context(), whole, sealed); err != nil {
+	sealed := make([]byte, blockstore.SealedBytes(storedSpan.Count))
+	if err := peer.upkeep.Blocks.Get(peer.t.Context(), storedSpan, sealed); err != nil {
 		return err
 	}
 
 	key, err := peer.keys.Key(number)
 	must(peer.t, err)
-	x, err := key.ExtentCipher(number, e.Span.Extent)
+	cipher, err := key.ExtentCipher(number, e.Span.Extent)
 	must(peer.t, err)
-	return x.Open(b, e.Span, sealed)
+	return cipher.Open(buf, e.Span, sealed)
 }
 
 func (peer *testPeer) isDurable() bool {
@@ -175,18 +175,19 @@ func TestOnePeerStartsServesStopsAndStartsAgain(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		data := filepath.Join(t.TempDir(), "a")
 		a := startPeer(t, data)
-		s, err := a.Status(t.Context())
-		if err != nil || s.Cluster.Health != admin.Healthy || s.Cluster.Voters != 1 || len(s.Peers) != 1 ||
-			s.Self.Name != "a" || !s.Self.Ready {
-			t.Fatalf("%+v, %v", s, err)
+		status, err := a.Status(t.Context())
+		if err != nil || status.Cluster.Health != admin.Healthy || status.Cluster.Voters != 1 ||
+			len(status.Peers) != 1 || status.Self.Name != "a" || !status.Self.Ready {
+			t.Fatalf("%+v, %v", status, err)
 		}
 
-		tok, err := a.CreateToken(t.Context(), admin.TokenAsk{})
-		if err != nil || tok.Text == "" || tok.Uses != 0 {
-			t.Fatalf("%+v, %v", tok, err)
+		token, err := a.CreateToken(t.Context(), admin.TokenAsk{})
+		if err != nil || token.Text == "" || token.Uses != 0 {
+			t.Fatalf("%+v, %v", token, err)
 		}
-		if all, err := a.Tokens(t.Context()); err != nil || len(all) != 1 || all[0].Text != "" || all[0].ID != tok.ID {
-			t.Fatalf("%+v, %v", all, err)
+		if tokens, err := a.Tokens(t.Context()); err != nil || len(tokens) != 1 || tokens[0].Text != "" ||
+			tokens[0].ID != token.ID {
+			t.Fatalf("%+v, %v", tokens, err)
 		}
 
 		for _, id := range []string{"", "nothing like it"} {
@@ -194,7 +195,7 @@ func TestOnePeerStartsServesStopsAndStartsAgain(t *testing.T) {
 				t.Errorf("revoked %q", id)
 			}
 		}
-		if err := a.RevokeToken(t.Context(), tok.ID[:6]); err != nil {
+		if err := a.RevokeToken(t.Context(), token.ID[:6]); err != nil {
 			t.Error(err)
 		}
 
@@ -206,17 +207,17 @@ func TestOnePeerStartsServesStopsAndStartsAgain(t *testing.T) {
 		a.waitUntil("it is on disk", a.isDurable)
 		a.stop()
 
-		again := startPeer(t, data)
-		if again.id.ID() != a.id.ID() || !again.storesFile("/f", testBlocks(5)) {
+		restarted := startPeer(t, data)
+		if restarted.id.ID() != a.id.ID() || !restarted.storesFile("/f", testBlocks(5)) {
 			t.Fatal("another peer, or without its file")
 		}
-		again.stop()
+		restarted.stop()
 
 		// A peer without its state rebuilds it from the log.
 		if err := os.RemoveAll(filepath.Join(data, "state")); err != nil {
 			t.Fatal(err)
 		}
-		if again = startPeer(t, data); !again.storesFile("/f", testBlocks(5)) {
+		if restarted = startPeer(t, data); !restarted.storesFile("/f", testBlocks(5)) {
 			t.Fatal("the state was not rebuilt")
 		}
 	})
@@ -229,15 +230,15 @@ func TestFirstWriteKeepsANewDriveHealthy(t *testing.T) {
 		a := startPeer(t, filepath.Join(dir, "a"))
 		startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
 		a.waitUntil("all is well", func() bool {
-			s, _ := a.Status(t.Context())
-			return s.Cluster.Health == admin.Healthy
+			status, _ := a.Status(t.Context())
+			return status.Cluster.Health == admin.Healthy
 		})
 
 		a.writeFile("f", testBlocks(4))
 
-		s, err := a.Status(t.Context())
-		if err != nil || s.Cluster.Health != admin.Healthy {
-			t.Errorf("%s: %s, %v", s.Cluster.Health, s.Cluster.Reason, err)
+		status, err := a.Status(t.Context())
+		if err != nil || status.Cluster.Health != admin.Healthy {
+			t.Errorf("%s: %s, %v", status.Cluster.Health, status.Cluster.Reason, err)
 		}
 	})
 }
@@ -248,27 +249,27 @@ func TestTwoPeersReplicateAndRecoverOverRealSockets(t *testing.T) {
 	dir := t.TempDir()
 	a := startPeer(t, filepath.Join(dir, "a"))
 	a.writeFile("early", testBlocks(9))
-	tok, err := a.CreateToken(t.Context(), admin.TokenAsk{})
+	token, err := a.CreateToken(t.Context(), admin.TokenAsk{})
 	must(t, err)
-	b := startPeer(t, filepath.Join(dir, "b"), func(c *Config) { c.Token = tok.Text })
+	b := startPeer(t, filepath.Join(dir, "b"), func(c *Config) { c.Token = token.Text })
 
 	if b.id.Cluster != a.id.Cluster {
 		t.Fatal("another cluster")
 	}
-	if all, err := a.Tokens(t.Context()); err != nil || len(all) != 1 || all[0].Uses != 0 {
-		t.Errorf("a token for any number of machines, used once: %+v, %v", all, err)
+	if tokens, err := a.Tokens(t.Context()); err != nil || len(tokens) != 1 || tokens[0].Uses != 0 {
+		t.Errorf("a token for any number of machines, used once: %+v, %v", tokens, err)
 	}
 
 	b.waitUntil("what was written before has a copy here", func() bool { return b.storesFile("/early", testBlocks(9)) })
 	b.writeFile("late", testBlocks(3))
-	for _, x := range []*testPeer{a, b} {
-		x.waitUntil("all is on disk everywhere", x.isDurable)
-		x.waitUntil("it has all", func() bool {
-			return x.storesFile("/early", testBlocks(9)) && x.storesFile("/late", testBlocks(3))
+	for _, peer := range []*testPeer{a, b} {
+		peer.waitUntil("all is on disk everywhere", peer.isDurable)
+		peer.waitUntil("it has all", func() bool {
+			return peer.storesFile("/early", testBlocks(9)) && peer.storesFile("/late", testBlocks(3))
 		})
-		x.waitUntil("all is well", func() bool {
-			s, _ := x.Status(t.Context())
-			return s.Cluster.Health == admin.Healthy
+		peer.waitUntil("all is well", func() bool {
+			status, _ := peer.Status(t.Context())
+			return status.Cluster.Health == admin.Healthy
 		})
 	}
 
@@ -290,8 +291,8 @@ func TestTwoPeersReplicateAndRecoverOverRealSockets(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if n, err := Open(t.Context(), newConfig(t, b.dataDir)); err == nil {
-		t.Error(n.cleanUpFailedOpen())
+	if node, err := Open(t.Context(), newConfig(t, b.dataDir)); err == nil {
+		t.Error(node.cleanUpFailedOpen())
 		t.Fatal("opened on the blocks of another cluster")
 	} else if !strings.Contains(err.Error(), "cluster") {
 		t.Errorf("unclear: %v", err)
@@ -319,7 +320,11 @@ func TestFirstPeerHandsOverDataAndVoteOnLeave(t *testing.T) {
 		a.writeFile("f", testBlocks(4))
 		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
 		a.waitUntil("the other is seen",
-			func() bool { p := a.roster.View(); q := p.Find(b.id.ID()); return q != nil && q.Available() })
+			func() bool {
+				view := a.roster.View()
+				other := view.Find(b.id.ID())
+				return other != nil && other.Available()
+			})
 
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
@@ -328,8 +333,8 @@ func TestFirstPeerHandsOverDataAndVoteOnLeave(t *testing.T) {
 		}
 
 		b.waitUntil("it goes on alone", func() bool {
-			s, err := b.Status(t.Context())
-			return err == nil && len(s.Peers) == 1 && s.Cluster.Health == admin.Healthy
+			status, err := b.Status(t.Context())
+			return err == nil && len(status.Peers) == 1 && status.Cluster.Health == admin.Healthy
 		})
 		b.writeFile("g", testBlocks(1))
 		if !b.storesFile("/f", testBlocks(4)) || b.voterCount() != 1 {

@@ -26,8 +26,8 @@ func (peer *testPeer) mustStatus() admin.Status {
 }
 
 func (peer *testPeer) isSoleVoter() bool {
-	st := peer.store.Group.Status()
-	return st.Leading && !st.Joint && slices.Equal(st.Voters, []cluster.PeerID{peer.id.ID()})
+	status := peer.store.Group.Status()
+	return status.Leading && !status.Joint && slices.Equal(status.Voters, []cluster.PeerID{peer.id.ID()})
 }
 
 // The first peer has the only copy and the only vote when it is told to store nothing.
@@ -39,8 +39,9 @@ func TestNoStorePeerGivesUpCopiesAndVote(t *testing.T) {
 		laptop.stop()
 
 		laptop = startPeer(t, laptop.dataDir, withShortGrace, withNoStore)
-		if s := laptop.mustStatus().Cluster; s.Health != admin.Degraded || !strings.Contains(s.Reason, "--no-store") {
-			t.Errorf("without a peer that stores: %+v", s)
+		if status := laptop.mustStatus().Cluster; status.Health != admin.Degraded ||
+			!strings.Contains(status.Reason, "--no-store") {
+			t.Errorf("without a peer that stores: %+v", status)
 		}
 		if _, err := laptop.pool.Write(t.Context(), testBlocks(7), blockstore.ExtentOwner{},
 			placement.Layout{}); !errors.Is(err,
@@ -68,13 +69,13 @@ func TestNoStorePeerGivesUpCopiesAndVote(t *testing.T) {
 		laptop.stop()
 		server.waitUntil("it is declared dead", func() bool { return server.stateOf(laptop) == cluster.Dead })
 		server.writeFile("alone", testBlocks(7))
-		if s := server.mustStatus().Cluster; s.Health != admin.Healthy || s.Copies != 1 || s.VotersTarget != 1 ||
-			strings.Contains(s.NextFailure, " too") {
-			t.Errorf("while it is away: %+v", s)
+		if status := server.mustStatus().Cluster; status.Health != admin.Healthy || status.Copies != 1 ||
+			status.VotersTarget != 1 || strings.Contains(status.NextFailure, " too") {
+			t.Errorf("while it is away: %+v", status)
 		}
 
-		if l, err := server.Layout(t.Context(), "/"); err != nil || l.Copies != 1 {
-			t.Errorf("the layout counts it: %+v, %v", l, err)
+		if layout, err := server.Layout(t.Context(), "/"); err != nil || layout.Copies != 1 {
+			t.Errorf("the layout counts it: %+v, %v", layout, err)
 		}
 		if scrub, err := server.Scrub(t.Context(), admin.ScrubStatus); err != nil || len(scrub.Peers) != 1 {
 			t.Errorf("a scrub waits for it: %+v, %v", scrub, err)

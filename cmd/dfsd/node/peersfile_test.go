@@ -24,11 +24,11 @@ func TestPeersFileAddressOverridesLoggedAddress(t *testing.T) {
 		moved := startPeer(t, a.dataDir) // neither peer knows the other's present address
 		text, err := os.ReadFile(b.Node.data.PartPath(datadir.PeersFile))
 		must(t, err)
-		now := bytes.ReplaceAll(text, []byte(a.net.Addr()), []byte(moved.net.Addr()))
-		if bytes.Equal(now, text) {
+		updated := bytes.ReplaceAll(text, []byte(a.net.Addr()), []byte(moved.net.Addr()))
+		if bytes.Equal(updated, text) {
 			t.Fatalf("%s is not in the peers file: %s", a.net.Addr(), text)
 		}
-		must(t, os.WriteFile(b.Node.data.PartPath(datadir.PeersFile), now, 0o600))
+		must(t, os.WriteFile(b.Node.data.PartPath(datadir.PeersFile), updated, 0o600))
 
 		startPeer(t, b.dataDir)
 	})

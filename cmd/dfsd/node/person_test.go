@@ -36,23 +36,23 @@ func (*fakeMount) Guard() coherence.LeaseExpiryWatchdog  { return nil }
 // findPersonAtMount runs a peer until it mounts, and looks for a person at that moment.
 func findPersonAtMount(
 	t *testing.T, name, data string, change ...func(*Config),
-) (p *mount.WindowsUserIdentity, err error) {
+) (person *mount.WindowsUserIdentity, err error) {
 	cfg := newConfig(t, data, change...)
-	m := &fakeMount{}
+	fake := &fakeMount{}
 	cfg.Mount = t.TempDir()
-	cfg.Machine.Kernel = m
-	n, err := Open(t.Context(), cfg)
+	cfg.Machine.Kernel = fake
+	node, err := Open(t.Context(), cfg)
 	must(t, err)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	m.onMount = func() {
-		p, err = n.mounted.FindPerson(ctx, name)
+	fake.onMount = func() {
+		person, err = node.mounted.FindPerson(ctx, name)
 		cancel()
 	}
 
-	must(t, n.Run(ctx))
-	return p, err
+	must(t, node.Run(ctx))
+	return person, err
 }
 
 func TestFindPersonRefusesUnknownOrAmbiguousName(t *testing.T) {
@@ -71,8 +71,8 @@ func TestFindPersonRefusesUnknownOrAmbiguousName(t *testing.T) {
 			"former":  fault.NotExist,
 			"twice":   fault.Conflict,
 		} {
-			if p, err := findPersonAtMount(t, name, data, token); p != nil || !errors.Is(err, want) {
-				t.Errorf("%s: %v, %v", name, p, err)
+			if person, err := findPersonAtMount(t, name, data, token); person != nil || !errors.Is(err, want) {
+				t.Errorf("%s: %v, %v", name, person, err)
 			}
 		}
 	})
@@ -100,8 +100,9 @@ func TestPersonIsFoundAndRemembered(t *testing.T) {
 		}
 
 		a.stop()
-		if again, err := findPersonAtMount(t, account.Username, data); fmt.Sprint(again) != fmt.Sprint(first) {
-			t.Errorf("without the admin: %v, %v", again, err)
+		if remembered, err := findPersonAtMount(t, account.Username,
+			data); fmt.Sprint(remembered) != fmt.Sprint(first) {
+			t.Errorf("without the admin: %v, %v", remembered, err)
 		}
 	})
 }
@@ -123,8 +124,8 @@ func TestPersonHasGroupsThatOnlyGetentKnows(t *testing.T) {
 		}
 		self, err := os.Executable()
 		must(t, err)
-		again := exec.Command("unshare", "-m", "sh", "-ec", extraGroupScript, "sh", self, "-test.run="+t.Name())
-		if out, err := again.CombinedOutput(); err != nil {
+		cmd := exec.Command("unshare", "-m", "sh", "-ec", extraGroupScript, "sh", self, "-test.run="+t.Name())
+		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 		return
@@ -132,9 +133,9 @@ func TestPersonHasGroupsThatOnlyGetentKnows(t *testing.T) {
 
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
-		p, err := findPersonAtMount(t, "dora", t.TempDir(), a.withNewToken())
-		if err != nil || !slices.Contains(p.Groups, 70002) {
-			t.Errorf("%v, %v", p, err)
+		person, err := findPersonAtMount(t, "dora", t.TempDir(), a.withNewToken())
+		if err != nil || !slices.Contains(person.Groups, 70002) {
+			t.Errorf("%v, %v", person, err)
 		}
 	})
 }

@@ -18,12 +18,12 @@ import (
 // connectPlane returns the sidecar's connection to the peer, once it works.
 func (peer *testPeer) connectPlane() *link.Remote {
 	peer.t.Helper()
-	c := peer.dialPlane()
+	conn := peer.dialPlane()
 	peer.waitUntil("its plane answers", func() bool {
-		_, _, err := c.Ask(peer.t.Context(), plane.Ask{What: plane.AskEntry, Name: "is it there"}, false)
+		_, _, err := conn.Ask(peer.t.Context(), plane.Ask{What: plane.AskEntry, Name: "is it there"}, false)
 		return !errors.Is(err, fault.Unreachable)
 	})
-	return c
+	return conn
 }
 
 // proposePlaneOp proposes an op as the sidecar does.
@@ -51,17 +51,17 @@ func TestControlPlaneStateIsSharedBetweenPeers(t *testing.T) {
 		ctx := t.Context()
 
 		for i := range 20 {
-			from := a
-			at := toB
+			writer := a
+			reader := toB
 			if i%2 == 1 {
-				from = b
-				at = toA
+				writer = b
+				reader = toA
 			}
 			want := string(rune('a' + i))
-			from.proposePlaneOp(setKeyOp("k", want))
-			if r, _, err := at.Ask(ctx, plane.Ask{What: plane.AskEntry, Name: "k"}, true); err != nil ||
-				string(r.Entries[0].Value) != want {
-				t.Fatalf("%+v %v", r, err)
+			writer.proposePlaneOp(setKeyOp("k", want))
+			if reply, _, err := reader.Ask(ctx, plane.Ask{What: plane.AskEntry, Name: "k"}, true); err != nil ||
+				string(reply.Entries[0].Value) != want {
+				t.Fatalf("%+v %v", reply, err)
 			}
 		}
 
@@ -73,8 +73,8 @@ func TestControlPlaneStateIsSharedBetweenPeers(t *testing.T) {
 		if _, err := toA.ProposeAt(ctx, "b", setKeyOp("own", "b's")); err != nil {
 			t.Fatal(err)
 		}
-		if r, err := toB.AskAt(ctx, "", plane.Ask{What: plane.AskEntry, Name: "own"}); err != nil ||
-			string(r.Entries[0].Value) != "b's" {
+		if reply, err := toB.AskAt(ctx, "", plane.Ask{What: plane.AskEntry, Name: "own"}); err != nil ||
+			string(reply.Entries[0].Value) != "b's" {
 			t.Fatal(err)
 		}
 		if _, err := toA.AskAt(ctx, "", plane.Ask{What: plane.AskEntry, Name: "own"}); !errors.Is(err, fault.NotExist) {
@@ -86,26 +86,26 @@ func TestControlPlaneStateIsSharedBetweenPeers(t *testing.T) {
 		}
 
 		// A session that is not renewed ends, and its followers learn of that.
-		s := b.proposePlaneOp(&plane.Open{TTL: int64(time.Second)})
-		b.proposePlaneOp(&plane.Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "bound", Lease: s.ID}}}})
-		heard := make(chan struct{}, 100)
+		session := b.proposePlaneOp(&plane.Open{TTL: int64(time.Second)})
+		b.proposePlaneOp(&plane.Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "bound", Lease: session.ID}}}})
+		changes := make(chan struct{}, 100)
 		go toB.Follow(ctx, func([]string) {
 			select {
-			case heard <- struct{}{}:
+			case changes <- struct{}{}:
 			default:
 			}
 		})
-		<-heard
+		<-changes
 
-		late := time.After(30 * time.Second)
+		timeout := time.After(30 * time.Second)
 		for {
 			_, _, err := toB.Ask(ctx, plane.Ask{What: plane.AskEntry, Name: "bound"}, true)
 			if errors.Is(err, fault.NotExist) {
 				break
 			}
 			select {
-			case <-heard:
-			case <-late:
+			case <-changes:
+			case <-timeout:
 				t.Fatal("the session does not end")
 			}
 		}
@@ -113,8 +113,8 @@ func TestControlPlaneStateIsSharedBetweenPeers(t *testing.T) {
 		// A restart loses only a peer's own memory.
 		b.stop()
 		b = startPeer(t, b.dataDir)
-		if r, _, err := b.connectPlane().Ask(ctx, plane.Ask{What: plane.AskEntry, Name: "k"}, true); err != nil ||
-			string(r.Entries[0].Value) != "t" {
+		if reply, _, err := b.connectPlane().Ask(ctx, plane.Ask{What: plane.AskEntry, Name: "k"}, true); err != nil ||
+			string(reply.Entries[0].Value) != "t" {
 			t.Fatal(err)
 		}
 	})
@@ -130,18 +130,18 @@ func TestInputHintNamesPeersWithTheData(t *testing.T) {
 		b.writeSingleCopy("two")
 		a.writeSingleCopy("three")
 
-		near := func(path string) []plane.PeerBlocks {
-			r, _, err := a.connectPlane().Ask(t.Context(), plane.Ask{What: plane.AskInput, Name: path}, true)
+		peersNear := func(path string) []plane.PeerBlocks {
+			reply, _, err := a.connectPlane().Ask(t.Context(), plane.Ask{What: plane.AskInput, Name: path}, true)
 			if err != nil {
 				t.Fatal(err)
 			}
-			return r.Input.Near
+			return reply.Input.Near
 		}
 
-		if got := near("/one"); len(got) != 1 || got[0] != (plane.PeerBlocks{Peer: "b", Blocks: 4}) {
+		if got := peersNear("/one"); len(got) != 1 || got[0] != (plane.PeerBlocks{Peer: "b", Blocks: 4}) {
 			t.Errorf("%+v", got)
 		}
-		if got := near("/"); len(got) != 2 || got[0] != (plane.PeerBlocks{Peer: "b", Blocks: 8}) ||
+		if got := peersNear("/"); len(got) != 2 || got[0] != (plane.PeerBlocks{Peer: "b", Blocks: 8}) ||
 			got[1] != (plane.PeerBlocks{Peer: "a", Blocks: 4}) {
 			t.Errorf("%+v", got)
 		}
@@ -161,38 +161,38 @@ func TestDeadlockDetectionIncludesFileLocks(t *testing.T) {
 
 		takeLock := func(pid uint32, wait bool) {
 			t.Helper()
-			l := lock.Lock{Owner: lock.Owner{ID: uint64(pid)}, PID: pid, Write: true, End: 10}
-			if r, err := a.store.Apply(t.Context(),
-				meta.Lock{Ino: ino, Lock: l, Wait: wait, ID: uint64(pid)}); err != nil || r.More != wait {
-				t.Fatal(r.More, err)
+			fileLock := lock.Lock{Owner: lock.Owner{ID: uint64(pid)}, PID: pid, Write: true, End: 10}
+			if reply, err := a.store.Apply(t.Context(),
+				meta.Lock{Ino: ino, Lock: fileLock, Wait: wait, ID: uint64(pid)}); err != nil || reply.More != wait {
+				t.Fatal(reply.More, err)
 			}
 		}
 
 		a.proposePlaneOp(&plane.CreateSemaphore{Name: "s", Permits: 1})
-		one := a.proposePlaneOp(&plane.Open{TTL: int64(time.Hour), Owner: "a/100"})
-		two := a.proposePlaneOp(&plane.Open{TTL: int64(time.Hour), Owner: "a/200"})
+		firstSession := a.proposePlaneOp(&plane.Open{TTL: int64(time.Hour), Owner: "a/100"})
+		secondSession := a.proposePlaneOp(&plane.Open{TTL: int64(time.Hour), Owner: "a/200"})
 
-		check := func() plane.Deadlock {
+		checkDeadlock := func() plane.Deadlock {
 			t.Helper()
-			r, _, err := a.connectPlane().Ask(t.Context(), plane.Ask{What: plane.AskGraph}, true)
+			reply, _, err := a.connectPlane().Ask(t.Context(), plane.Ask{What: plane.AskGraph}, true)
 			if err != nil {
 				t.Fatal(err)
 			}
-			return r.Graph().Check()
+			return reply.Graph().Check()
 		}
 
 		takeLock(100, false)
-		a.proposePlaneOp(&plane.Wait{Name: "s", Session: two.ID, Ask: 1, Permits: 1})
+		a.proposePlaneOp(&plane.Wait{Name: "s", Session: secondSession.ID, Ask: 1, Permits: 1})
 		takeLock(200, true)
-		if d := check(); len(d.Deadlocked) != 0 {
-			t.Fatalf("%+v", d)
+		if result := checkDeadlock(); len(result.Deadlocked) != 0 {
+			t.Fatalf("%+v", result)
 		}
 
-		a.proposePlaneOp(&plane.Wait{Name: "s", Session: one.ID, Ask: 1, Permits: 1})
-		d := check()
-		slices.Sort(d.Deadlocked)
-		if !slices.Equal(d.Deadlocked, []string{"a/100", "a/200"}) || len(d.Victims) != 1 {
-			t.Fatalf("%+v", d)
+		a.proposePlaneOp(&plane.Wait{Name: "s", Session: firstSession.ID, Ask: 1, Permits: 1})
+		result := checkDeadlock()
+		slices.Sort(result.Deadlocked)
+		if !slices.Equal(result.Deadlocked, []string{"a/100", "a/200"}) || len(result.Victims) != 1 {
+			t.Fatalf("%+v", result)
 		}
 	})
 }

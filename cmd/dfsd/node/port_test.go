@@ -24,7 +24,7 @@ func TestListenPortIsHeldDuringJoin(t *testing.T) {
 	defer relay.Close()
 	token.Addrs = []string{relay.Addr().String()}
 
-	free := make(chan string, 2)
+	freeProtocols := make(chan string, 2)
 	go func() {
 		in, err := relay.Accept()
 		if err != nil {
@@ -33,11 +33,11 @@ func TestListenPortIsHeldDuringJoin(t *testing.T) {
 		defer in.Close()
 		if l, err := net.Listen("tcp", cfg.Listen); err == nil {
 			l.Close()
-			free <- "TCP"
+			freeProtocols <- "TCP"
 		}
 		if l, err := net.ListenPacket("udp", cfg.Listen); err == nil {
 			l.Close()
-			free <- "UDP"
+			freeProtocols <- "UDP"
 		}
 		if out, err := net.Dial("tcp", a.net.Addr()); err == nil {
 			defer out.Close()
@@ -47,7 +47,7 @@ func TestListenPortIsHeldDuringJoin(t *testing.T) {
 	}()
 
 	startPeer(t, filepath.Join(t.TempDir(), "b"), func(c *Config) { c.Listen, c.Token = cfg.Listen, token.Text() })
-	for len(free) > 0 {
-		t.Errorf("another program could take the port for %s", <-free)
+	for len(freeProtocols) > 0 {
+		t.Errorf("another program could take the port for %s", <-freeProtocols)
 	}
 }

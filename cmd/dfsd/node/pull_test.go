@@ -15,12 +15,12 @@ func TestPeerPullsExtentOnRequest(t *testing.T) {
 		note := blockstore.ExtentOwner{Ino: 7, Off: 512, Session: a.session.ID.Load(), Time: 9}
 		pieces, err := b.pool.Write(t.Context(), data, note, placement.Layout{Copies: 1, Policy: placement.LocalFirst})
 		must(t, err)
-		x := pieces[0]
+		piece := pieces[0]
 
 		must(t, a.upkeep.AskToPull(t.Context(), c.id.ID(),
-			pool.CopyRequest{Span: x.Span, Note: note, From: x.Location}))
-		must(t, a.pool.Verify(t.Context(), x.Span, x.Location, c.id.ID()))
-		if got, _, err := c.upkeep.Blocks.OwnerOf(t.Context(), x.Span.Extent); err != nil || got != note {
+			pool.CopyRequest{Span: piece.Span, Note: note, From: piece.Location}))
+		must(t, a.pool.Verify(t.Context(), piece.Span, piece.Location, c.id.ID()))
+		if got, _, err := c.upkeep.Blocks.OwnerOf(t.Context(), piece.Span.Extent); err != nil || got != note {
 			t.Errorf("its note is %+v, %v", got, err)
 		}
 	})

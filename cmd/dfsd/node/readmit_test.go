@@ -38,11 +38,11 @@ func TestPeerRestoredFromBackupIsReadmitted(t *testing.T) {
 			must(t, os.Rename(filepath.Join(backup, part), filepath.Join(c.dataDir, part)))
 		}
 
-		n, err := Open(t.Context(), newConfig(t, c.dataDir, c.withSamePort))
+		node, err := Open(t.Context(), newConfig(t, c.dataDir, c.withSamePort))
 		must(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := n.Run(ctx); !errors.Is(err, recovery.ErrRestart) {
+		if err := node.Run(ctx); !errors.Is(err, recovery.ErrRestart) {
 			t.Fatalf("it ended with %v", err)
 		}
 

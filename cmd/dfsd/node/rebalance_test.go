@@ -31,22 +31,23 @@ func TestRebalanceFillsNewPeerUnlessStopped(t *testing.T) {
 			a.writeFile(names[i], testBlocks(256))
 		}
 
-		if r, err := b.Rebalance(t.Context(), admin.RebalanceStop); err != nil || r.State != admin.BalancingStopped {
-			t.Fatalf("%+v, %v", r, err)
+		if report, err := b.Rebalance(t.Context(), admin.RebalanceStop); err != nil ||
+			report.State != admin.BalancingStopped {
+			t.Fatalf("%+v, %v", report, err)
 		}
 
 		c := startPeer(t, filepath.Join(dir, "c"), a.withNewToken(), withSmallStore)
 		a.waitUntil("all is well", a.isHealthy)
 		var plan admin.Rebalance
 		c.waitUntil("it is to get data", func() bool {
-			r, err := c.Rebalance(t.Context(), admin.RebalancePlan)
+			report, err := c.Rebalance(t.Context(), admin.RebalancePlan)
 			must(t, err)
-			plan = r
+			plan = report
 			stored := int64(0)
-			for _, p := range r.Peers {
+			for _, p := range report.Peers {
 				stored += p.StoredBytes
 			}
-			return len(r.Peers) == 3 && stored == 2*40*128<<10
+			return len(report.Peers) == 3 && stored == 2*40*128<<10
 		})
 
 		for _, p := range plan.Peers {
@@ -58,29 +59,29 @@ func TestRebalanceFillsNewPeerUnlessStopped(t *testing.T) {
 			t.Errorf("%+v", plan)
 		}
 
-		r, err := c.Rebalance(t.Context(), admin.RebalanceStart)
-		if err != nil || r.State != admin.BalancingRuns {
-			t.Fatalf("%+v, %v", r, err)
+		report, err := c.Rebalance(t.Context(), admin.RebalanceStart)
+		if err != nil || report.State != admin.BalancingRuns {
+			t.Fatalf("%+v, %v", report, err)
 		}
 		b.waitUntil("it has ended", func() bool {
-			s, err := b.Status(t.Context())
+			status, err := b.Status(t.Context())
 			must(t, err)
-			return s.Rebalance.Ended != nil && s.Rebalance.State == admin.BalancingIdle
+			return status.Rebalance.Ended != nil && status.Rebalance.State == admin.BalancingIdle
 		})
 
 		b.waitUntil("the copies that were moved are freed", func() bool {
-			r, err = b.Rebalance(t.Context(), admin.RebalanceStatus)
-			return err == nil && r.ApartPercent <= 4
+			report, err = b.Rebalance(t.Context(), admin.RebalanceStatus)
+			return err == nil && report.ApartPercent <= 4
 		})
-		if r.MovedBytes < 3<<20 {
-			t.Errorf("%+v", r)
+		if report.MovedBytes < 3<<20 {
+			t.Errorf("%+v", report)
 		}
 
 		for _, name := range names {
 			b.waitUntil(name+" has two copies", func() bool { // the last ones that were moved may not be freed yet
 				copies := 0
-				for _, x := range []*testPeer{a, b, c} {
-					if x.storesFile("/"+name, testBlocks(256)) {
+				for _, peer := range []*testPeer{a, b, c} {
+					if peer.storesFile("/"+name, testBlocks(256)) {
 						copies++
 					}
 				}
@@ -97,8 +98,8 @@ func TestRebalanceFillsNewPeerUnlessStopped(t *testing.T) {
 
 		d := startPeer(t, filepath.Join(dir, "d"), a.withNewToken(), withSmallStore)
 		d.waitUntil("it is not empty, and nobody has started anything", func() bool {
-			r, err := d.Rebalance(t.Context(), admin.RebalanceStatus)
-			return err == nil && r.Ended != nil && r.ApartPercent < 4
+			report, err := d.Rebalance(t.Context(), admin.RebalanceStatus)
+			return err == nil && report.Ended != nil && report.ApartPercent < 4
 		})
 	})
 }

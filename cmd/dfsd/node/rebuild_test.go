@@ -33,8 +33,8 @@ func (peer *testPeer) fillLogUntilCompacted() {
 		}
 	}
 	peer.waitUntil("the log is cut", func() bool { return peer.store.Group.Status().First > 1 })
-	if first, at := peer.store.Group.Status().First, peer.upkeep.Checkpoints.Index(); first > at+1 {
-		peer.t.Fatalf("the log begins at %d, and the checkpoint is of %d", first, at)
+	if first, index := peer.store.Group.Status().First, peer.upkeep.Checkpoints.Index(); first > index+1 {
+		peer.t.Fatalf("the log begins at %d, and the checkpoint is of %d", first, index)
 	}
 }
 
@@ -50,21 +50,21 @@ func flipBit(t *testing.T, data, pattern string) {
 	if len(paths) == 0 {
 		t.Fatalf("no file %s", pattern)
 	}
-	b, err := os.ReadFile(paths[0])
+	content, err := os.ReadFile(paths[0])
 	must(t, err)
 
-	at := 100
+	offset := 100
 	if pattern == stateTablesGlob { // damage to a compressed run of zeros may leave it the same, so take the index
-		at = len(b) - 40
+		offset = len(content) - 40
 	}
-	b[at] ^= 1
-	must(t, os.WriteFile(paths[0], b, 0o600))
+	content[offset] ^= 1
+	must(t, os.WriteFile(paths[0], content, 0o600))
 }
 
 // metadataFiles returns the contents of the files that hold metadata.
 func metadataFiles(t *testing.T, data string) map[string]string {
 	t.Helper()
-	all := map[string]string{}
+	contents := map[string]string{}
 	for _, pattern := range []string{"state/*/*.sst", "state/*/MANIFEST", "log/*.log", "checkpoint/*"} {
 		paths, _ := fs.Glob(os.DirFS(data), pattern)
 		for _, path := range paths {
@@ -73,10 +73,10 @@ func metadataFiles(t *testing.T, data string) map[string]string {
 			if strings.HasSuffix(path, ".log") { // closing a log appends a record
 				b = b[:1000]
 			}
-			all[path] = string(b)
+			contents[path] = string(b)
 		}
 	}
-	return all
+	return contents
 }
 
 const stateTablesGlob = "state/0*/*.sst"
@@ -140,15 +140,16 @@ func TestSinglePeerSurvivesDamageToOneMetadataCopy(t *testing.T) {
 func TestLogEntriesAfterDamagedEntryAreApplied(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		data := t.TempDir()
-		old := filepath.Join(t.TempDir(), "state")
+		oldState := filepath.Join(t.TempDir(), "state")
 		startPeer(t, data).stop()
-		must(t, os.CopyFS(old, os.DirFS(filepath.Join(data, "state"))))
+		must(t, os.CopyFS(oldState, os.DirFS(filepath.Join(data, "state"))))
 
 		a := startPeer(t, data)
 		a.writeFile("f", testBlocks(1))
 		a.stop()
 
-		must(t, errors.Join(os.RemoveAll(filepath.Join(data, "state")), os.Rename(old, filepath.Join(data, "state"))))
+		must(t, errors.Join(os.RemoveAll(filepath.Join(data, "state")),
+			os.Rename(oldState, filepath.Join(data, "state"))))
 		flipBit(t, data, "log/*.log")
 		if !startPeer(t, data).storesFile("/f", testBlocks(1)) {
 			t.Fatal("the file is lost")
@@ -171,23 +172,23 @@ func TestPeerWithDamagedStateWaitsForReplacement(t *testing.T) {
 		flipBit(t, b.dataDir, stateTablesGlob)
 		flipBit(t, b.dataDir, "checkpoint/state")
 
-		n, err := Open(t.Context(), newConfig(t, b.dataDir))
+		node, err := Open(t.Context(), newConfig(t, b.dataDir))
 		must(t, err)
 		ctx, cancel := context.WithCancel(context.Background())
-		ended := make(chan error, 1)
-		go func() { ended <- n.Run(ctx) }()
+		runErr := make(chan error, 1)
+		go func() { runErr <- node.Run(ctx) }()
 		defer func() {
 			cancel()
-			must(t, <-ended)
+			must(t, <-runErr)
 		}()
 
-		state := filepath.Join(b.dataDir, "state")
-		if _, why := n.Ready(); !strings.Contains(why, "dfsd salvage") || !disk.HasDamaged(state) {
-			t.Fatalf("it says %q, and has put %v aside", why, disk.QuarantineDirs(state))
+		stateDir := filepath.Join(b.dataDir, "state")
+		if _, reason := node.Ready(); !strings.Contains(reason, "dfsd salvage") || !disk.HasDamaged(stateDir) {
+			t.Fatalf("it says %q, and has put %v aside", reason, disk.QuarantineDirs(stateDir))
 		}
 
 		startPeer(t, a.dataDir, a.withSamePort)
-		b = &testPeer{Node: n, t: t}
-		b.waitUntil("the state is replaced", func() bool { return b.pathExists("/f") && !disk.HasDamaged(state) })
+		b = &testPeer{Node: node, t: t}
+		b.waitUntil("the state is replaced", func() bool { return b.pathExists("/f") && !disk.HasDamaged(stateDir) })
 	})
 }

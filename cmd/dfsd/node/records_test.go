@@ -34,16 +34,16 @@ func TestCertificatesAreRenewed(t *testing.T) {
 }
 
 // expiredCertificate returns a copy of p's certificate that has just expired.
-func (peer *testPeer) expiredCertificate(p *testPeer) (leaf []byte) {
+func (peer *testPeer) expiredCertificate(owner *testPeer) (leaf []byte) {
 	peer.t.Helper()
 	must(peer.t, peer.store.ReadFacts(func(v state.View) error {
 		ca, err := member.Authority(peer.id, v)
 		if err != nil {
 			return err
 		}
-		c := *p.id.Certificate().Leaf
-		c.NotBefore, c.NotAfter = ca.Cert.NotBefore, ca.Cert.NotBefore
-		leaf, err = x509.CreateCertificate(rand.Reader, &c, ca.Cert, p.id.PublicKey(), ca.Key())
+		cert := *owner.id.Certificate().Leaf
+		cert.NotBefore, cert.NotAfter = ca.Cert.NotBefore, ca.Cert.NotBefore
+		leaf, err = x509.CreateCertificate(rand.Reader, &cert, ca.Cert, owner.id.PublicKey(), ca.Key())
 		return err
 	}))
 	return leaf

@@ -17,21 +17,21 @@ import (
 )
 
 // loggedState returns the state that the log records for a member.
-func (peer *testPeer) loggedState(p *testPeer) cluster.State {
+func (peer *testPeer) loggedState(target *testPeer) cluster.State {
 	peer.t.Helper()
 	must(peer.t, peer.store.Applied.CatchUp(peer.t.Context()))
-	m, ok := peer.roster.Member(p.id.ID())
+	member, ok := peer.roster.Member(target.id.ID())
 	if !ok {
-		peer.t.Fatalf("%s is no member", p.cfg.Name)
+		peer.t.Fatalf("%s is no member", target.cfg.Name)
 	}
-	return m.State
+	return member.State
 }
 
 // requireRemoveNowRefused checks that --now is refused with these words, and that the member keeps its state.
-func (peer *testPeer) requireRemoveNowRefused(p *testPeer, words ...string) {
+func (peer *testPeer) requireRemoveNowRefused(target *testPeer, words ...string) {
 	peer.t.Helper()
-	before := peer.loggedState(p)
-	_, err := peer.RemovePeer(peer.t.Context(), admin.RemoveAsk{Peer: p.cfg.Name, Now: true})
+	before := peer.loggedState(target)
+	_, err := peer.RemovePeer(peer.t.Context(), admin.RemoveAsk{Peer: target.cfg.Name, Now: true})
 	if !errors.Is(err, fault.Refused) {
 		peer.t.Fatalf("got %v, want a refusal", err)
 	}
@@ -40,26 +40,27 @@ func (peer *testPeer) requireRemoveNowRefused(p *testPeer, words ...string) {
 			peer.t.Errorf("%q lacks %q", text, word)
 		}
 	}
-	if after := peer.loggedState(p); after != before {
+	if after := peer.loggedState(target); after != before {
 		peer.t.Errorf("the refusal has changed the state from %v to %v", before, after)
 	}
 }
 
 // mustRemoveNow removes a member with --now, and checks that it is excluded as soon as the call returns.
-func (peer *testPeer) mustRemoveNow(p *testPeer, forceLost bool) admin.Removal {
+func (peer *testPeer) mustRemoveNow(target *testPeer, forceLost bool) admin.Removal {
 	peer.t.Helper()
-	r, err := peer.RemovePeer(peer.t.Context(), admin.RemoveAsk{Peer: p.cfg.Name, Now: true, ForceLost: forceLost})
-	if err != nil || !r.Removed {
-		peer.t.Fatalf("%+v, %v", r, err)
+	removal, err := peer.RemovePeer(peer.t.Context(),
+		admin.RemoveAsk{Peer: target.cfg.Name, Now: true, ForceLost: forceLost})
+	if err != nil || !removal.Removed {
+		peer.t.Fatalf("%+v, %v", removal, err)
 	}
-	if peer.roster.IsMember(p.id.ID()) {
+	if peer.roster.IsMember(target.id.ID()) {
 		peer.t.Error("its connections are still accepted")
 	}
 	if s, err := peer.Status(peer.t.Context()); err != nil || s.Cluster.DataKey != 2 {
 		peer.t.Errorf("new data gets key %d, %v", s.Cluster.DataKey, err)
 	}
-	_ = p.waitForExit() // it has learned of its removal
-	return r
+	_ = target.waitForExit() // it has learned of its removal
+	return removal
 }
 
 func TestRemoveNowKeepsLastCopies(t *testing.T) {
@@ -68,17 +69,17 @@ func TestRemoveNowKeepsLastCopies(t *testing.T) {
 		c.writeFile("safe", testBlocks(5))
 		c.writeSingleCopy("precious")
 
-		r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", Now: true, DryRun: true})
-		if err != nil || r.Removed || !slices.Equal(r.Files, []string{"/precious"}) {
-			t.Fatalf("%+v, %v", r, err)
+		removal, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", Now: true, DryRun: true})
+		if err != nil || removal.Removed || !slices.Equal(removal.Files, []string{"/precious"}) {
+			t.Fatalf("%+v, %v", removal, err)
 		}
 		a.requireRemoveNowRefused(c, "/precious", "c --yes", "c --now --force-lost")
 		if a.voterCount() != 3 {
 			t.Error("the refusal has moved a vote")
 		}
 
-		if r = a.mustRemoveNow(c, true); !slices.Equal(r.Files, []string{"/precious"}) {
-			t.Errorf("lost files: %q", r.Files)
+		if removal = a.mustRemoveNow(c, true); !slices.Equal(removal.Files, []string{"/precious"}) {
+			t.Errorf("lost files: %q", removal.Files)
 		}
 		if _, err := Open(t.Context(),
 			newConfig(t, c.dataDir)); !strings.Contains(fault.NextStep(err), "dfsd salvage") {
@@ -119,8 +120,8 @@ func TestRemoveNowMovesTheOnlyVote(t *testing.T) {
 		a.writeFile("old", testBlocks(5))
 		b.withNewToken()
 
-		if r := b.mustRemoveNow(a, false); len(r.Tokens) != 1 {
-			t.Errorf("valid tokens: %+v", r.Tokens)
+		if removal := b.mustRemoveNow(a, false); len(removal.Tokens) != 1 {
+			t.Errorf("valid tokens: %+v", removal.Tokens)
 		}
 		b.writeFile("new", testBlocks(5))
 		b.waitUntil("it has the old file", func() bool { return b.storesFile("/old", testBlocks(5)) })

@@ -37,16 +37,16 @@ func (peer *testPeer) isHealthy() bool {
 	return err == nil && s.Cluster.Health == admin.Healthy
 }
 
-func (peer *testPeer) seesInState(p *testPeer, s cluster.State) func() bool {
+func (peer *testPeer) seesInState(other *testPeer, want cluster.State) func() bool {
 	return func() bool {
-		v := peer.roster.View()
-		m := v.Find(p.id.ID())
-		return m != nil && m.Seen == s
+		view := peer.roster.View()
+		member := view.Find(other.id.ID())
+		return member != nil && member.Seen == want
 	}
 }
 
-func (peer *testPeer) lacksMember(p *testPeer) func() bool {
-	return func() bool { _, ok := peer.roster.Member(p.id.ID()); return !ok }
+func (peer *testPeer) lacksMember(other *testPeer) func() bool {
+	return func() bool { _, ok := peer.roster.Member(other.id.ID()); return !ok }
 }
 
 func TestDeadMemberRemovalRestoresCopiesAndRotatesKey(t *testing.T) {
@@ -58,19 +58,23 @@ func TestDeadMemberRemovalRestoresCopiesAndRotatesKey(t *testing.T) {
 
 		c.stop()
 		b.waitUntil("it is seen as dead", b.seesInState(c, cluster.Dead))
-		r, err := b.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", DryRun: true})
-		if err != nil || r.Removed || r.State != "dead" || r.HeldExtents == 0 || r.LostExtents != 0 {
-			t.Fatalf("%+v, %v", r, err)
+		removal, err := b.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", DryRun: true})
+		if err != nil || removal.Removed || removal.State != "dead" || removal.HeldExtents == 0 ||
+			removal.LostExtents != 0 {
+			t.Fatalf("%+v, %v", removal, err)
 		}
 
-		if r, err = b.RemovePeer(t.Context(), admin.RemoveAsk{Peer: c.id.ID().String()[:9]}); err != nil || !r.Removed {
-			t.Fatalf("%+v, %v", r, err)
+		if removal, err = b.RemovePeer(t.Context(), admin.RemoveAsk{Peer: c.id.ID().String()[:9]}); err != nil ||
+			!removal.Removed {
+			t.Fatalf("%+v, %v", removal, err)
 		}
 
-		for _, x := range []*testPeer{a, b} {
-			x.waitUntil("the others are one cluster again", func() bool { return x.isHealthy() && x.voterCount() == 1 })
+		for _, peer := range []*testPeer{a, b} {
+			peer.waitUntil("the others are one cluster again", func() bool {
+				return peer.isHealthy() && peer.voterCount() == 1
+			})
 			for _, name := range []string{"/f", "/g", "/h", "/i"} {
-				x.waitUntil("it has "+name, func() bool { return x.storesFile(name, testBlocks(7)) })
+				peer.waitUntil("it has "+name, func() bool { return peer.storesFile(name, testBlocks(7)) })
 			}
 		}
 
@@ -78,16 +82,18 @@ func TestDeadMemberRemovalRestoresCopiesAndRotatesKey(t *testing.T) {
 			t.Errorf("removed twice: %v", err)
 		}
 
-		for i, x := range []*testPeer{a, b} {
-			x.waitUntil("new files have a key that the removed peer does not know", func() bool {
-				s, err := x.Status(t.Context())
-				return err == nil && s.Cluster.DataKey == 2
+		for i, peer := range []*testPeer{a, b} {
+			peer.waitUntil("new files have a key that the removed peer does not know", func() bool {
+				status, err := peer.Status(t.Context())
+				return err == nil && status.Cluster.DataKey == 2
 			})
 			name := fmt.Sprint("later", i)
-			x.writeFile(name, testBlocks(7))
-			for _, y := range []*testPeer{a, b} {
-				y.waitUntil("both have it",
-					func() bool { return y.storesFile("/"+name, testBlocks(7)) && y.storesFile("/f", testBlocks(7)) })
+			peer.writeFile(name, testBlocks(7))
+			for _, holder := range []*testPeer{a, b} {
+				holder.waitUntil("both have it",
+					func() bool {
+						return holder.storesFile("/"+name, testBlocks(7)) && holder.storesFile("/f", testBlocks(7))
+					})
 			}
 		}
 
@@ -99,12 +105,11 @@ func TestDeadMemberRemovalRestoresCopiesAndRotatesKey(t *testing.T) {
 // not wait forever.
 func (peer *testPeer) expectRefusedOnReturn() {
 	peer.t.Helper()
-
-	n, err := Open(peer.t.Context(), newConfig(peer.t, peer.dataDir, peer.withSamePort))
+	node, err := Open(peer.t.Context(), newConfig(peer.t, peer.dataDir, peer.withSamePort))
 	must(peer.t, err)
 	ctx, cancel := context.WithTimeout(peer.t.Context(), time.Minute)
 	defer cancel()
-	if err := n.Run(ctx); !errors.Is(err, fault.Refused) || fault.NextStep(err) == "" {
+	if err := node.Run(ctx); !errors.Is(err, fault.Refused) || fault.NextStep(err) == "" {
 		peer.t.Errorf("the removed peer ended with %v, next %q", err, fault.NextStep(err))
 	}
 }
@@ -118,8 +123,8 @@ func TestRemovedLearnerIsRefusedOnReturn(t *testing.T) {
 
 		b.stop()
 		a.waitUntil("it is seen as dead", a.seesInState(b, cluster.Dead))
-		if r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "b"}); err != nil || !r.Removed {
-			t.Fatalf("%+v, %v", r, err)
+		if removal, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "b"}); err != nil || !removal.Removed {
+			t.Fatalf("%+v, %v", removal, err)
 		}
 		b.expectRefusedOnReturn()
 	})
@@ -139,24 +144,25 @@ func (peer *testPeer) placeSingleCopy(name string) (commit func()) {
 }
 
 // placeFile stores a file's bytes on the peers that w asks for. commit logs them.
-func (peer *testPeer) placeFile(name string, w placement.Layout) (pieces []pool.WrittenExtent, commit func()) {
+func (peer *testPeer) placeFile(name string, layout placement.Layout) (pieces []pool.WrittenExtent, commit func()) {
 	peer.t.Helper()
-	r, err := peer.store.Apply(peer.t.Context(), meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644})
+	created, err := peer.store.Apply(peer.t.Context(),
+		meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644})
 	must(peer.t, err)
-	ino := r.Inode.Ino
+	ino := created.Inode.Ino
 	must(peer.t, func() error {
 		_, err := peer.store.Apply(peer.t.Context(),
-			meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: w.Copies}})
+			meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: layout.Copies}})
 		return err
 	}())
 
 	note := blockstore.ExtentOwner{Ino: uint64(ino), Session: peer.session.ID.Load()}
-	pieces, err = peer.pool.Write(peer.t.Context(), testBlocks(4), note, w)
+	pieces, err = peer.pool.Write(peer.t.Context(), testBlocks(4), note, layout)
 	must(peer.t, err)
 
 	op := meta.Commit{Ino: ino, End: int64(len(testBlocks(4)))}
-	for _, x := range pieces {
-		op.Extents = append(op.Extents, extent.Extent{Off: x.Off, Span: x.Span, Location: x.Location})
+	for _, piece := range pieces {
+		op.Extents = append(op.Extents, extent.Extent{Off: piece.Off, Span: piece.Span, Location: piece.Location})
 	}
 
 	return pieces, func() {
@@ -172,8 +178,8 @@ func TestRemovalNeedsConsentToDataLoss(t *testing.T) {
 		c.writeFile("safe", testBlocks(5))
 		c.writeSingleCopy("precious")
 		a.waitUntil("it is known what only that one holds", func() bool {
-			i, err := a.PeerInfo(t.Context(), "c")
-			return err == nil && i.Name == "c" && i.OnlyExtents > 0 && i.HeldExtents >= i.OnlyExtents
+			info, err := a.PeerInfo(t.Context(), "c")
+			return err == nil && info.Name == "c" && info.OnlyExtents > 0 && info.HeldExtents >= info.OnlyExtents
 		})
 
 		c.stop()
@@ -185,12 +191,13 @@ func TestRemovalNeedsConsentToDataLoss(t *testing.T) {
 			t.Fatalf("%v, next %q", err, fault.NextStep(err))
 		}
 
-		r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", ForceLost: true})
-		if err != nil || !r.Removed || r.LostExtents == 0 || len(r.Files) != 1 || r.Files[0] != "/precious" {
-			t.Fatalf("%+v, %v", r, err)
+		removal, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", ForceLost: true})
+		if err != nil || !removal.Removed || removal.LostExtents == 0 || len(removal.Files) != 1 ||
+			removal.Files[0] != "/precious" {
+			t.Fatalf("%+v, %v", removal, err)
 		}
-		for _, x := range []*testPeer{a, b} {
-			x.waitUntil("the rest is whole", func() bool { return x.storesFile("/safe", testBlocks(5)) })
+		for _, peer := range []*testPeer{a, b} {
+			peer.waitUntil("the rest is whole", func() bool { return peer.storesFile("/safe", testBlocks(5)) })
 		}
 
 		// Lost data is reported until the file is deleted.
@@ -208,12 +215,12 @@ func TestLiveMemberRemovalNeedsConfirmation(t *testing.T) {
 		a, b, c := startThreePeers(t)
 		c.writeSingleCopy("only")
 
-		for _, x := range []*testPeer{a, b, c} { // the leader sees it too
-			who := c
-			if x == c {
-				who = b
+		for _, asker := range []*testPeer{a, b, c} { // the leader sees it too
+			target := c
+			if asker == c {
+				target = b
 			}
-			_, err := x.RemovePeer(t.Context(), admin.RemoveAsk{Peer: who.cfg.Name})
+			_, err := asker.RemovePeer(t.Context(), admin.RemoveAsk{Peer: target.cfg.Name})
 			if !errors.Is(err, fault.Refused) ||
 				!strings.Contains(fault.NextStep(err), "--yes") {
 				t.Fatalf("%v, next %q", err, fault.NextStep(err))
@@ -226,8 +233,8 @@ func TestLiveMemberRemovalNeedsConfirmation(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
-		if r, err := a.RemovePeer(ctx, admin.RemoveAsk{Peer: "c", Yes: true}); err != nil || !r.Removed {
-			t.Fatalf("%+v, %v", r, err)
+		if removal, err := a.RemovePeer(ctx, admin.RemoveAsk{Peer: "c", Yes: true}); err != nil || !removal.Removed {
+			t.Fatalf("%+v, %v", removal, err)
 		}
 
 		if err := c.waitForExit(); !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "removed") {
@@ -252,9 +259,11 @@ func TestLeaderCompletesInterruptedLeave(t *testing.T) {
 
 		must(t, c.ProposeState(t.Context(), c.id.ID(), cluster.Lost))
 		c.stop()
-		for _, x := range []*testPeer{a, b} {
-			x.waitUntil("it is gone", x.lacksMember(c))
-			x.waitUntil("all is well", func() bool { return x.isHealthy() && x.storesFile("/f", testBlocks(5)) })
+		for _, peer := range []*testPeer{a, b} {
+			peer.waitUntil("it is gone", peer.lacksMember(c))
+			peer.waitUntil("all is well", func() bool {
+				return peer.isHealthy() && peer.storesFile("/f", testBlocks(5))
+			})
 		}
 	})
 }
@@ -299,9 +308,9 @@ func TestLeaveWaitsForPendingWrites(t *testing.T) {
 func TestMemberThatNeverStartedCanBeRemoved(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
-		tok, err := a.CreateToken(t.Context(), admin.TokenAsk{})
+		created, err := a.CreateToken(t.Context(), admin.TokenAsk{})
 		must(t, err)
-		token, err := identity.ParseToken(tok.Text)
+		token, err := identity.ParseToken(created.Text)
 		must(t, err)
 		key, err := identity.Key(filepath.Join(t.TempDir(), "ghost"))
 		must(t, err)
@@ -312,11 +321,11 @@ func TestMemberThatNeverStartedCanBeRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.waitUntil("it is missed",
-			func() bool { s, _ := a.Status(t.Context()); return s.Cluster.Reason == "ghost is away" })
+			func() bool { status, _ := a.Status(t.Context()); return status.Cluster.Reason == "ghost is away" })
 
-		r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "ghost"})
-		if err != nil || !r.Removed || r.HeldExtents != 0 {
-			t.Fatalf("%+v, %v", r, err)
+		removal, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "ghost"})
+		if err != nil || !removal.Removed || removal.HeldExtents != 0 {
+			t.Fatalf("%+v, %v", removal, err)
 		}
 		a.waitUntil("nobody misses it", a.isHealthy)
 	})
@@ -346,21 +355,21 @@ func TestAbsentVoterIsReplacedByLearner(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		withShortVoterGrace := func(c *Config) { c.VoterGrace = time.Second }
-		all := []*testPeer{startPeer(t, filepath.Join(dir, "a"), withShortVoterGrace)}
+		peers := []*testPeer{startPeer(t, filepath.Join(dir, "a"), withShortVoterGrace)}
 		for _, name := range []string{"b", "c", "d"} {
-			all = append(all, startPeer(t, filepath.Join(dir, name), withShortVoterGrace, all[0].withNewToken()))
+			peers = append(peers, startPeer(t, filepath.Join(dir, name), withShortVoterGrace, peers[0].withNewToken()))
 		}
-		a, c, d := all[0], all[2], all[3]
+		a, c, d := peers[0], peers[2], peers[3]
 		a.waitUntil("three of four vote", func() bool { return a.isHealthy() && a.voterCount() == 3 })
 
 		c.stop()
-		votes := func(p *testPeer) bool { v := a.roster.View(); m := v.Find(p.id.ID()); return m != nil && m.Voter }
+		isVoter := func(p *testPeer) bool { v := a.roster.View(); m := v.Find(p.id.ID()); return m != nil && m.Voter }
 		a.waitUntil("the fourth votes in its place", func() bool {
-			return votes(d) && !votes(c) && a.voterCount() == 3
+			return isVoter(d) && !isVoter(c) && a.voterCount() == 3
 		})
 
 		c = startPeer(t, c.dataDir, withShortVoterGrace, c.withSamePort)
-		a.waitUntil("it learns when it comes back", func() bool { return a.isHealthy() && !votes(c) && votes(d) })
+		a.waitUntil("it learns when it comes back", func() bool { return a.isHealthy() && !isVoter(c) && isVoter(d) })
 	})
 }
 

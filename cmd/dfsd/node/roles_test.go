@@ -20,9 +20,9 @@ import (
 // withRoleToken returns an option with which one more peer joins in a role.
 func (peer *testPeer) withRoleToken(role string) func(*Config) {
 	peer.t.Helper()
-	tok, err := peer.CreateToken(peer.t.Context(), admin.TokenAsk{Uses: 1, Role: role})
+	token, err := peer.CreateToken(peer.t.Context(), admin.TokenAsk{Uses: 1, Role: role})
 	must(peer.t, err)
-	return func(c *Config) { c.Token = tok.Text }
+	return func(c *Config) { c.Token = token.Text }
 }
 
 // The log and the other peers decide, not the daemon that asks. So here nothing asks the daemon first.
@@ -38,11 +38,11 @@ func TestPeerRolesAreEnforcedChangedAndAudited(t *testing.T) {
 			t.Errorf("%d voters, and one admin", a.voterCount())
 		}
 
-		mine := meta.Create{Dir: meta.Root, Type: meta.File, Mode: 0o644, UID: 7, GID: 7}
-		roots := meta.Create{Dir: meta.Root, Name: "root's", Type: meta.File}
-		token := state.CreateJoinToken{}
+		userFile := meta.Create{Dir: meta.Root, Type: meta.File, Mode: 0o644, UID: 7, GID: 7}
+		rootFile := meta.Create{Dir: meta.Root, Name: "root's", Type: meta.File}
+		createToken := state.CreateJoinToken{}
 
-		deletes := func(peer *testPeer) error {
+		deleteBlocks := func(peer *testPeer) error {
 			if peer == a {
 				return nil // a peer does not call itself
 			}
@@ -50,29 +50,29 @@ func TestPeerRolesAreEnforcedChangedAndAudited(t *testing.T) {
 			return store.Delete(t.Context(), blockstore.Span{Extent: blockstore.ID{1}, Count: 1})
 		}
 
-		const ok = fault.Kind(0)
-		for _, x := range []struct {
-			who                          *testPeer
-			mine, roots, token, deleting fault.Kind
+		const allowed = fault.Kind(0)
+		for _, tc := range []struct {
+			peer                                *testPeer
+			userFile, rootFile, token, deletion fault.Kind
 		}{
-			{a, ok, ok, ok, ok},
-			{b, ok, fault.Permission, fault.Permission, fault.Permission},
+			{a, allowed, allowed, allowed, allowed},
+			{b, allowed, fault.Permission, fault.Permission, fault.Permission},
 			{c, fault.ReadOnly, fault.ReadOnly, fault.Permission, fault.Permission},
 		} {
-			mine.Name = x.who.cfg.Name
-			roots.Name = "root's" + x.who.cfg.Name
-			_, created := x.who.store.Propose(t.Context(), token)
+			userFile.Name = tc.peer.cfg.Name
+			rootFile.Name = "root's" + tc.peer.cfg.Name
+			_, tokenErr := tc.peer.store.Propose(t.Context(), createToken)
 			for what, got := range map[string]struct {
 				err  error
 				want fault.Kind
 			}{
-				"a file of a user": {x.who.applyOp(mine), x.mine},
-				"a file of root":   {x.who.applyOp(roots), x.roots},
-				"a token":          {created, x.token},
-				"deleting blocks":  {deletes(x.who), x.deleting},
+				"a file of a user": {tc.peer.applyOp(userFile), tc.userFile},
+				"a file of root":   {tc.peer.applyOp(rootFile), tc.rootFile},
+				"a token":          {tokenErr, tc.token},
+				"deleting blocks":  {deleteBlocks(tc.peer), tc.deletion},
 			} {
-				if (got.want == ok && got.err != nil) || (got.want != ok && !errors.Is(got.err, got.want)) {
-					t.Errorf("%s by %s: %v, want %v", what, x.who.cfg.Name, got.err, got.want)
+				if (got.want == allowed && got.err != nil) || (got.want != allowed && !errors.Is(got.err, got.want)) {
+					t.Errorf("%s by %s: %v, want %v", what, tc.peer.cfg.Name, got.err, got.want)
 				}
 			}
 		}
@@ -99,11 +99,11 @@ func TestPeerRolesAreEnforcedChangedAndAudited(t *testing.T) {
 			return s.Leading && slices.Equal(s.Voters, []cluster.PeerID{b.id.ID()})
 		})
 
-		roots.Name = "later"
-		if err := a.applyOp(roots); !errors.Is(err, fault.Permission) {
+		rootFile.Name = "later"
+		if err := a.applyOp(rootFile); !errors.Is(err, fault.Permission) {
 			t.Errorf("root of the former admin made a file: %v", err)
 		}
-		must(t, b.applyOp(roots))
+		must(t, b.applyOp(rootFile))
 
 		if _, err := b.SetRole(t.Context(), admin.PeerRole{Peer: "b", Role: "reader"}); !errors.Is(err, fault.Refused) {
 			t.Errorf("the last admin became a reader: %v", err)
@@ -120,27 +120,28 @@ func TestPeerRolesAreEnforcedChangedAndAudited(t *testing.T) {
 		}
 
 		b.Record(admin.Act{Who: "alice (7)", What: "peer role user", On: "a", Result: admin.Done})
-		at := meta.Inode{Ino: meta.Root}
+		parent := meta.Inode{Ino: meta.Root}
 		for _, dir := range []string{"d", "e"} {
-			made, err := b.store.Apply(t.Context(), meta.Create{Dir: at.Ino, Name: dir, Type: meta.Dir, Mode: 0o755})
+			result, err := b.store.Apply(t.Context(),
+				meta.Create{Dir: parent.Ino, Name: dir, Type: meta.Dir, Mode: 0o755})
 			must(t, err)
-			at = made.Inode
+			parent = result.Inode
 		}
-		b.RecordLayoutSet(vfs.Caller{}, at.Ino, "copies=1", nil)
-		b.RecordLayoutSet(vfs.Caller{UID: 4242}, at.Ino, "copies=2", nil) // is not recorded
+		b.RecordLayoutSet(vfs.Caller{}, parent.Ino, "copies=1", nil)
+		b.RecordLayoutSet(vfs.Caller{UID: 4242}, parent.Ino, "copies=2", nil) // is not recorded
 
 		c.waitUntil("it shows who did what", func() bool {
 			doc, err := c.Audit(t.Context())
-			has := func(who, what, on string) bool {
+			hasAct := func(who, what, on string) bool {
 				return slices.ContainsFunc(doc.Acts, func(a admin.Act) bool {
 					return strings.HasPrefix(a.Who, who) && a.What == what && a.On == on && a.Peer == "b"
 				})
 			}
-			if has("4242", "layout set copies=2", "/d/e") {
+			if hasAct("4242", "layout set copies=2", "/d/e") {
 				t.Error("any user can fill the audit")
 			}
-			return err == nil && has("alice (7)", "peer role user", "a") &&
-				has("root (0)", "layout set copies=1", "/d/e")
+			return err == nil && hasAct("alice (7)", "peer role user", "a") &&
+				hasAct("root (0)", "layout set copies=1", "/d/e")
 		})
 	})
 }

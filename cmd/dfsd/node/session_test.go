@@ -16,9 +16,9 @@ func TestPeerStartsAfterClockWentBack(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, t.TempDir())
 		a.started.Store(false) // from now on its chores do not touch sessions
-		ahead := uint64(time.Now().Add(time.Hour).UnixNano())
+		incarnation := uint64(time.Now().Add(time.Hour).UnixNano())
 		_, err := a.store.Group.RenewSession(t.Context(), statelog.RandomSession(),
-			state.Encode(state.OpenSession{Peer: a.id.ID(), Incarnation: ahead}))
+			state.Encode(state.OpenSession{Peer: a.id.ID(), Incarnation: incarnation}))
 		must(t, err)
 		a.stop() // it ends the session that it knows, not the newer one
 		startPeer(t, a.dataDir).writeFile("f", testBlocks(1))
@@ -29,9 +29,9 @@ func TestPeerStartsAfterClockWentBack(t *testing.T) {
 func TestOlderDaemonExitsWhenCloneOpensSession(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, t.TempDir())
-		later := uint64(time.Now().Add(time.Hour).UnixNano())
+		incarnation := uint64(time.Now().Add(time.Hour).UnixNano())
 		_, err := a.store.Group.RenewSession(t.Context(), statelog.RandomSession(),
-			state.Encode(state.OpenSession{Peer: a.id.ID(), Incarnation: later}))
+			state.Encode(state.OpenSession{Peer: a.id.ID(), Incarnation: incarnation}))
 		must(t, err)
 
 		err = a.waitForExit()

@@ -52,8 +52,8 @@ func TestOnlyFullPeerSweepsOutsideUpkeepHours(t *testing.T) {
 				must(t, err)
 
 				time.Sleep(time.Minute)
-				if used := a.upkeep.Blocks.Usage(); (used.Disk < 1<<20) != (name == "full") {
-					t.Errorf("%+v", used)
+				if usage := a.upkeep.Blocks.Usage(); (usage.Disk < 1<<20) != (name == "full") {
+					t.Errorf("%+v", usage)
 				}
 			})
 		})

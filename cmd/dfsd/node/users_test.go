@@ -34,8 +34,8 @@ func TestOpenFilesAndSessionsAreListedAndEvicted(t *testing.T) {
 			}
 		}
 
-		old := driveadmin.SessionText(b.session.ID.Load())
-		if _, err := a.EvictSession(t.Context(), old, false); !errors.Is(err, fault.Refused) {
+		oldSession := driveadmin.SessionText(b.session.ID.Load())
+		if _, err := a.EvictSession(t.Context(), oldSession, false); !errors.Is(err, fault.Refused) {
 			t.Errorf("the session of a peer that is alive: %v", err)
 		}
 		for id, want := range map[string]fault.Kind{"": fault.NotExist, "x": fault.NotExist} {
@@ -44,14 +44,14 @@ func TestOpenFilesAndSessionsAreListedAndEvicted(t *testing.T) {
 			}
 		}
 
-		if s, err := a.EvictSession(t.Context(), old[:len(old)-1], true); err != nil || s.ID != old ||
-			s.Peer != b.id.ID().String() {
+		if s, err := a.EvictSession(t.Context(), oldSession[:len(oldSession)-1], true); err != nil ||
+			s.ID != oldSession || s.Peer != b.id.ID().String() {
 			t.Errorf("%+v, %v", s, err)
 		}
 		b.waitUntil("it has begun another session", func() bool {
 			doc, err := a.Sessions(t.Context())
 			return err == nil && len(doc.Sessions) == 2 &&
-				!slices.ContainsFunc(doc.Sessions, func(s admin.Session) bool { return s.ID == old })
+				!slices.ContainsFunc(doc.Sessions, func(s admin.Session) bool { return s.ID == oldSession })
 		})
 		b.writeFile("g", make([]byte, 512))
 

@@ -19,29 +19,29 @@ const doublingDelay = 4 * latency.Usual // the delay that doubles the times of s
 // newBackendWithSession returns a SidecarBackend whose only session was last renewed at time 0.
 func newBackendWithSession(
 	t *testing.T, format uint32, delay time.Duration, home string,
-) (p *SidecarBackend, session uint64) {
-	l, err := statetest.New(mem.New(), map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}, 1, 1, time.Now)
+) (backend *SidecarBackend, session uint64) {
+	local, err := statetest.New(mem.New(), map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}, 1, 1, time.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	open := &plane.Open{TTL: int64(shortestTTL), Owner: "owner", Home: home}
 	for _, body := range [][]byte{state.Encode(state.RaiseFormatLevel{Level: format}), plane.Encode(open)} {
-		if _, err := l.Propose(body); err != nil {
+		if _, err := local.Propose(body); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	p = &SidecarBackend{Deps: Deps{State: &statelog.Client{Machine: l.Machine()}}}
-	p.slowestDelay = func() time.Duration { return delay }
-	if err := p.readAlarms(); err != nil || len(p.alarms) != 1 {
-		t.Fatalf("%d alarms (%v)", len(p.alarms), err)
+	backend = &SidecarBackend{Deps: Deps{State: &statelog.Client{Machine: local.Machine()}}}
+	backend.slowestDelay = func() time.Duration { return delay }
+	if err := backend.readAlarms(); err != nil || len(backend.alarms) != 1 {
+		t.Fatalf("%d alarms (%v)", len(backend.alarms), err)
 	}
-	for id, a := range p.alarms {
+	for id, alarm := range backend.alarms {
 		session = id
-		p.alarms[id] = controlPlaneTimeout{Alarm: a.Alarm}
+		backend.alarms[id] = controlPlaneTimeout{Alarm: alarm.Alarm}
 	}
-	return p, session
+	return backend, session
 }
 
 func TestSessionTTLGrowsOnlyOnSlowMachines(t *testing.T) {
@@ -56,12 +56,12 @@ func TestSessionTTLGrowsOnlyOnSlowMachines(t *testing.T) {
 		{level.Homes, latency.Usual, "a", false},
 		{level.Homes, doublingDelay, "", false},
 	} {
-		p, id := newBackendWithSession(t, c.format, c.delay, c.home)
+		backend, id := newBackendWithSession(t, c.format, c.delay, c.home)
 		var want plane.Op = &plane.Renew{Sessions: []uint64{id}}
 		if c.grows {
 			want = &plane.Prolong{Session: id, TTL: int64(2 * shortestTTL)}
 		}
-		if got := p.adaptToDelay(&plane.Renew{Sessions: []uint64{id}}); !reflect.DeepEqual(got, want) {
+		if got := backend.adaptToDelay(&plane.Renew{Sessions: []uint64{id}}); !reflect.DeepEqual(got, want) {
 			t.Errorf("%+v: %#v", c, got)
 		}
 	}
@@ -69,9 +69,9 @@ func TestSessionTTLGrowsOnlyOnSlowMachines(t *testing.T) {
 
 func TestLeaderDelaysExpiryOfMachineSessions(t *testing.T) {
 	for _, c := range []struct {
-		home            string
-		delay, now, led time.Duration
-		rings           int
+		home               string
+		delay, now, ledFor time.Duration
+		wantExpired        int
 	}{
 		{"a", 0, shortestTTL, renewalGrace, 1},
 		{"a", 0, time.Hour, renewalGrace - 1, 0},
@@ -79,8 +79,8 @@ func TestLeaderDelaysExpiryOfMachineSessions(t *testing.T) {
 		{"a", doublingDelay, 2 * shortestTTL, time.Hour, 1},
 		{"", doublingDelay, shortestTTL, 0, 1},
 	} {
-		p, _ := newBackendWithSession(t, level.Homes, c.delay, c.home)
-		if got := p.expiredAlarms(c.now, c.led); len(got) != c.rings {
+		backend, _ := newBackendWithSession(t, level.Homes, c.delay, c.home)
+		if got := backend.expiredAlarms(c.now, c.ledFor); len(got) != c.wantExpired {
 			t.Errorf("%+v: %d alarms ring", c, len(got))
 		}
 	}

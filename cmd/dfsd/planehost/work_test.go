@@ -12,7 +12,7 @@ import (
 
 func TestRemotePeersMayCallOnlyPeerVerbs(t *testing.T) {
 	data := t.TempDir()
-	l, err := localrpc.Listen(data, control.SocketName)
+	listener, err := localrpc.Listen(data, control.SocketName)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,16 +23,16 @@ func TestRemotePeersMayCallOnlyPeerVerbs(t *testing.T) {
 	}
 	sidecar := &http.Server{Handler: mux}
 	defer sidecar.Close()
-	go sidecar.Serve(l)
+	go sidecar.Serve(listener)
 
-	p := &SidecarBackend{sidecar: control.NewClient(data)}
+	backend := &SidecarBackend{sidecar: control.NewClient(data)}
 	for verb, want := range map[string]error{
 		"near/close-batch":        nil,
 		"task/submit":             fault.Refused,
 		"near/../task/submit":     fault.Refused,
 		"near/%2e%2e/task/submit": fault.Refused,
 	} {
-		if _, err := p.callSidecar(t.Context(), verb, []byte("{}")); !errors.Is(err, want) {
+		if _, err := backend.callSidecar(t.Context(), verb, []byte("{}")); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", verb, err, want)
 		}
 	}

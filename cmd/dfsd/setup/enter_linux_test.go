@@ -34,41 +34,42 @@ func planWithInput(t *testing.T, s machineState, flags map[*question]string, typ
 func expectDefaultsHarmless(t *testing.T, name string, s machineState) {
 	t.Helper()
 	p, screen := planWithInput(t, s, nil)
-	for _, harm := range []string{" remove", " recover", " leave", " unset", " off", "no-store", "--keep", "chown"} {
-		if strings.Contains(fmt.Sprint(p.steps), harm) {
-			t.Errorf("%s: Enter leads to %q:\n%s", name, harm, screen)
+	for _, harmful := range []string{" remove", " recover", " leave", " unset", " off", "no-store", "--keep", "chown"} {
+		if strings.Contains(fmt.Sprint(p.steps), harmful) {
+			t.Errorf("%s: Enter leads to %q:\n%s", name, harmful, screen)
 		}
 	}
 }
 
 func TestEnterContinuesAStoppedBackup(t *testing.T) {
-	left := func(s *machineState) { s.backups[0].Peer = "1a2b3c" }
-	away := func(vote, backup string) func(*machineState) {
+	ownerLeft := func(s *machineState) { s.backups[0].Peer = "1a2b3c" }
+	ownerAway := func(vote, backup string) func(*machineState) {
 		return func(s *machineState) {
-			x := &s.status.Peers[0]
-			x.Role = "admin"
-			x.Vote = vote
-			x.State = cluster.Dead.String()
+			peer := &s.status.Peers[0]
+			peer.Role = "admin"
+			peer.Vote = vote
+			peer.State = cluster.Dead.String()
 			s.backups[0].State = backup
 		}
 	}
 
 	noRuns := func(string) (bool, error) { return false, nil }
-	const run = "dfsctl backup run /dfs --to /usb --every 24h --at 03:00 --keep 30"
+	const runCommand = "dfsctl backup run /dfs --to /usb --every 24h --at 03:00 --keep 30"
 	for name, c := range map[string]struct {
 		change func(*machineState)
 		want   string
 	}{
-		"its machine runs":   {func(*machineState) {}, ""},
-		"it has left":        {left, run + " dfsctl backup remove 7"},
-		"it may be lost":     {away(yes, admin.BackupGood), run},
-		"a desktop is off":   {away(no, admin.BackupGood), ""},
-		"for too long":       {away(no, admin.BackupOverdue), run},
-		"it was reinstalled": {func(s *machineState) { away(no, admin.BackupGood)(s); s.host = "server.home" }, run},
-		"the disk is empty":  {func(s *machineState) { left(s); s.repositoryInUse = noRuns }, ""},
-		"on a laptop":        {func(s *machineState) { left(s); s.settings["no-store"] = yes }, ""},
+		"its machine runs": {func(*machineState) {}, ""},
+		"it has left":      {ownerLeft, runCommand + " dfsctl backup remove 7"},
+		"it may be lost":   {ownerAway(yes, admin.BackupGood), runCommand},
+		"a desktop is off": {ownerAway(no, admin.BackupGood), ""},
+		"for too long":     {ownerAway(no, admin.BackupOverdue), runCommand},
+		"it was reinstalled": {func(s *machineState) { ownerAway(no, admin.BackupGood)(s); s.host = "server.home" },
+			runCommand},
+		"the disk is empty": {func(s *machineState) { ownerLeft(s); s.repositoryInUse = noRuns }, ""},
+		"on a laptop":       {func(s *machineState) { ownerLeft(s); s.settings["no-store"] = yes }, ""},
 	} {
-		for _, joins := range []string{"", yes} {
+		for _, joinAnswer := range []string{"", yes} {
 			s := configuredDesktop()
 			s.backups = []admin.Backup{{BackupStatus: admin.BackupStatus{ID: "7", Peer: "server"}, Repository: "/usb"}}
 			s.backupRestorePreconditions = backupRestorePreconditions{backup.SomeFiles, func(string) (bool, error) {
@@ -76,16 +77,16 @@ func TestEnterContinuesAStoppedBackup(t *testing.T) {
 			}}
 			c.change(&s)
 
-			p, screen := planWithInput(t, s, map[*question]string{joinQuestion: joins, backupKeepQuestion: "30"})
+			p, screen := planWithInput(t, s, map[*question]string{joinQuestion: joinAnswer, backupKeepQuestion: "30"})
 			if p.err != nil || fmt.Sprint(p.steps) != "["+c.want+"]" {
-				t.Errorf("%s, --join %q: want %q in\n%s", name, joins, c.want, screen)
+				t.Errorf("%s, --join %q: want %q in\n%s", name, joinAnswer, c.want, screen)
 			}
 		}
 	}
 }
 
 func TestEnterAdoptsOnlyUnambiguousOldDataDir(t *testing.T) {
-	for _, c := range []struct{ kept, typed, want string }{
+	for _, c := range []struct{ oldDirs, typed, want string }{
 		{"/srv/a", "", "/srv/a"},
 		{"/srv/a", "none", "new"},
 		{"/srv/a /srv/b", "", "nothing"},
@@ -96,7 +97,7 @@ func TestEnterAdoptsOnlyUnambiguousOldDataDir(t *testing.T) {
 		s.isMember = false
 		s.running = false
 		s.dataDir = "nothing"
-		s.oldDataDirs = strings.Fields(c.kept)
+		s.oldDataDirs = strings.Fields(c.oldDirs)
 
 		p, screen := planWithInput(t, s, nil, strings.Fields(c.typed)...)
 		got := p.dataDir
@@ -112,9 +113,13 @@ func TestEnterAdoptsOnlyUnambiguousOldDataDir(t *testing.T) {
 func TestFindOldDataDirs(t *testing.T) {
 	disk := t.TempDir()
 	for name, mode := range map[string]os.FileMode{"peer": 0o700, "open": 0o777, "nfs": 0o700} {
-		keys := filepath.Join(disk, name, "identity")
-		for _, err := range []error{os.MkdirAll(keys, 0o700), os.WriteFile(keys+"/cluster.json", nil, 0o600),
-			os.Chmod(filepath.Dir(keys), mode), os.Symlink(name, disk+"/link-"+name)} {
+		identityDir := filepath.Join(disk, name, "identity")
+		for _, err := range []error{
+			os.MkdirAll(identityDir, 0o700),
+			os.WriteFile(identityDir+"/cluster.json", nil, 0o600),
+			os.Chmod(filepath.Dir(identityDir), mode),
+			os.Symlink(name, disk+"/link-"+name),
+		} {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -122,8 +127,8 @@ func TestFindOldDataDirs(t *testing.T) {
 	}
 
 	mounts := []mountinfo.Mount{{Point: disk, Type: "ext4"}, {Point: disk + "/nfs", Type: "nfs"}}
-	for _, further := range [][]string{nil, {disk}} {
-		if got := findOldDataDirs(mounts, further...); !slices.Equal(got, []string{disk + "/peer"}) {
+	for _, extraDisks := range [][]string{nil, {disk}} {
+		if got := findOldDataDirs(mounts, extraDisks...); !slices.Equal(got, []string{disk + "/peer"}) {
 			t.Error(got)
 		}
 	}
@@ -131,9 +136,9 @@ func TestFindOldDataDirs(t *testing.T) {
 
 func TestEnterDoesNotAdoptUntrustedDataDir(t *testing.T) {
 	for _, c := range []struct {
-		options string
-		parent  os.FileMode
-		planted bool
+		options   string
+		parent    os.FileMode
+		untrusted bool
 	}{
 		{"rw", 0o755, false},
 		{"rw,nosuid,nodev", 0o755, true},
@@ -144,7 +149,7 @@ func TestEnterDoesNotAdoptUntrustedDataDir(t *testing.T) {
 		if err := errors.Join(os.Mkdir(data, 0o700), os.Chmod(disk, c.parent)); err != nil {
 			t.Fatal(err)
 		}
-		if got := isUntrustedDir([]mountinfo.Mount{{Point: "/", Options: c.options}}, data); got != c.planted {
+		if got := isUntrustedDir([]mountinfo.Mount{{Point: "/", Options: c.options}}, data); got != c.untrusted {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
@@ -165,14 +170,15 @@ func TestEnterDoesNotAdoptUntrustedDataDir(t *testing.T) {
 
 func TestDataDirBelowAnotherUsersFolderIsUntrusted(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	for _, theirs := range []string{"ann", "ann/old"} {
+	for _, foreignDir := range []string{"ann", "ann/old"} {
 		disk := t.TempDir()
 		data := filepath.Join(disk, "ann/old/peer")
-		if err := errors.Join(os.MkdirAll(data, 0o700), os.Chown(filepath.Join(disk, theirs), 1000, 1000)); err != nil {
+		if err := errors.Join(os.MkdirAll(data, 0o700),
+			os.Chown(filepath.Join(disk, foreignDir), 1000, 1000)); err != nil {
 			t.Fatal(err)
 		}
 		if !isUntrustedDir([]mountinfo.Mount{{Point: "/", Options: "rw"}}, data) {
-			t.Errorf("the data is trusted, although another user owns %s", theirs)
+			t.Errorf("the data is trusted, although another user owns %s", foreignDir)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func newScriptedTerminal(t *testing.T, lines []string) *os.File {
 }
 
 func TestPlanFollowsMachineKindAndPeerLoss(t *testing.T) {
-	fresh := func(s *machineState) {
+	newMachine := func(s *machineState) {
 		s.isMember = false
 		s.running = false
 		s.lingerEnabled = true
@@ -41,19 +41,19 @@ func TestPlanFollowsMachineKindAndPeerLoss(t *testing.T) {
 		s.checkData = func(string, bool) error { return nil }
 	}
 
-	stopped := func(s *machineState) {
+	driveStopped := func(s *machineState) {
 		s.recovery = &admin.Recovery{Unreachable: []string{"server"}, LostBytes: 512, Files: []string{"/new"}}
 	}
-	away := func(s *machineState) { s.absentPeers = []admin.Removal{{Name: "server"}} }
+	serverAway := func(s *machineState) { s.absentPeers = []admin.Removal{{Name: "server"}} }
 	const install, set, script = "dfsd service install - --mount /dfs", "dfsd config set ", "--yes"
 	for name, c := range map[string]struct {
-		change             func(*machineState)
-		typed, want, shown string
+		change                  func(*machineState)
+		typed, want, wantOutput string
 	}{
-		"a script keeps vote and disk": {fresh, script, install, ""},
-		"Enter takes no vote":          {fresh, "", install + " --vote no", "/srv/disk/dfs-data (40"},
-		"a new laptop":                 {fresh, "laptop", install + " --vote no --no-store", ""},
-		"a data disk": {fresh, "always on,2,/srv/disk",
+		"a script keeps vote and disk": {newMachine, script, install, ""},
+		"Enter takes no vote":          {newMachine, "", install + " --vote no", "/srv/disk/dfs-data (40"},
+		"a new laptop":                 {newMachine, "laptop", install + " --vote no --no-store", ""},
+		"a data disk": {newMachine, "always on,2,/srv/disk",
 			install + " --vote yes --zone desktop --data /srv/disk/dfs-data", "write a whole path"},
 		"Enter changes no member": {nil, "", "", ""},
 		"beside a server":         {nil, "sometimes off", set + "vote no", ""},
@@ -67,14 +67,15 @@ func TestPlanFollowsMachineKindAndPeerLoss(t *testing.T) {
 		"Enter keeps all events": {func(s *machineState) { s.settings["inotify"] = "all" }, "desktop", set + "vote no",
 			"follow the other machines? [yes]"},
 
-		"a script recovers nothing": {stopped, script, "error", "First try to start server"},
-		"nor does Enter":            {stopped, "", "error", "/new"},
-		"nor yes":                   {stopped, "yes,desktop", "error", ""},
-		"nor a machine without copies": {func(s *machineState) { stopped(s); s.status.Peers[1].NoStore = true },
+		"a script recovers nothing": {driveStopped, script, "error", "First try to start server"},
+		"nor does Enter":            {driveStopped, "", "error", "/new"},
+		"nor yes":                   {driveStopped, "yes,desktop", "error", ""},
+		"nor a machine without copies": {func(s *machineState) { driveStopped(s); s.status.Peers[1].NoStore = true },
 			"server", "error", ""},
-		"the name recovers":    {stopped, "server", "dfsctl cluster recover --yes", ""},
-		"Enter removes nobody": {away, "", "", "server is away"},
-		"the removal is last":  {away, "server", "dfsctl token create --uses 1; dfsctl peer remove server", "phone"},
+		"the name recovers":    {driveStopped, "server", "dfsctl cluster recover --yes", ""},
+		"Enter removes nobody": {serverAway, "", "", "server is away"},
+		"the removal is last": {serverAway, "server",
+			"dfsctl token create --uses 1; dfsctl peer remove server", "phone"},
 	} {
 		s := configuredDesktop()
 		s.host = "desktop"
@@ -105,8 +106,8 @@ func TestPlanFollowsMachineKindAndPeerLoss(t *testing.T) {
 			got = append(got, "error")
 		}
 
-		if strings.Join(got, "; ") != c.want || !strings.Contains(out.String(), c.shown) {
-			t.Errorf("%s: %q, %v; want %q and %q in\n%s", name, got, err, c.want, c.shown, &out)
+		if strings.Join(got, "; ") != c.want || !strings.Contains(out.String(), c.wantOutput) {
+			t.Errorf("%s: %q, %v; want %q and %q in\n%s", name, got, err, c.want, c.wantOutput, &out)
 		}
 	}
 }
@@ -129,9 +130,9 @@ func TestNtfyPriorityFollowsSeverity(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("needs curl")
 	}
-	got := make(chan string, 1)
+	priorities := make(chan string, 1)
 	ntfy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		got <- r.Header.Get("Priority")
+		priorities <- r.Header.Get("Priority")
 		if r.URL.Path == "/moved" {
 			http.Redirect(w, r, "/login", http.StatusFound)
 		}
@@ -145,7 +146,7 @@ func TestNtfyPriorityFollowsSeverity(t *testing.T) {
 		cmd := exec.Command("sh", "-c", hook.PostCommand(ntfy.URL+c.path))
 		cmd.Env = append(os.Environ(), "no_proxy=*", "DFS_EVENT_KIND="+c.kind, "DFS_EVENT_SEVERITY="+c.severity)
 		out, err := cmd.CombinedOutput()
-		if (err != nil) != (c.path == "/moved") || len(got) == 0 || <-got != c.want {
+		if (err != nil) != (c.path == "/moved") || len(priorities) == 0 || <-priorities != c.want {
 			t.Fatalf("%+v: %v %s", c, err, out)
 		}
 	}

@@ -10,18 +10,18 @@ import (
 
 func TestPuttingDriveAsideNeedsTypedConfirmation(t *testing.T) {
 	token := identity.Token{Cluster: identity.ClusterID{7}, Addrs: []string{"127.0.0.1:9001"}}.Text()
-	stopped := func(s *machineState) { s.recovery = &admin.Recovery{Unreachable: []string{"server"}} }
+	driveStopped := func(s *machineState) { s.recovery = &admin.Recovery{Unreachable: []string{"server"}} }
 	for name, c := range map[string]struct {
 		change func(*machineState)
 		flags  map[*question]string
 	}{
 		"removed":        {func(s *machineState) { s.removed = true }, nil},
-		"without copies": {func(s *machineState) { stopped(s); s.status.Peers[1].NoStore = true }, nil},
-		"--join yes":     {stopped, map[*question]string{joinQuestion: yes}},
-		"another token":  {stopped, map[*question]string{tokenQuestion: token}},
+		"without copies": {func(s *machineState) { driveStopped(s); s.status.Peers[1].NoStore = true }, nil},
+		"--join yes":     {driveStopped, map[*question]string{joinQuestion: yes}},
+		"another token":  {driveStopped, map[*question]string{tokenQuestion: token}},
 		"not running":    {func(s *machineState) { s.running = false }, map[*question]string{tokenQuestion: token}},
 	} {
-		for typed, moves := range map[string]bool{"--yes": false, "": false, "yes": false, "Aside," + token: true} {
+		for typed, wantAside := range map[string]bool{"--yes": false, "": false, "yes": false, "Aside," + token: true} {
 			s := configuredDesktop()
 			s.unsentFiles = &admin.UnsentFiles{Paths: []string{"/ann/letter"}, Files: 1}
 			c.change(&s)
@@ -34,7 +34,7 @@ func TestPuttingDriveAsideNeedsTypedConfirmation(t *testing.T) {
 
 			steps, err := newPlanner(d).plan(s)
 			planned := len(steps) == 1 && steps[0].String() == "dfsd leave --put-aside --yes"
-			if planned != moves || (err == nil) != moves || !strings.Contains(out.String(), "/ann/letter") {
+			if planned != wantAside || (err == nil) != wantAside || !strings.Contains(out.String(), "/ann/letter") {
 				t.Errorf("%s, %.5q: %v, %v\n%s", name, typed, steps, err, &out)
 			}
 		}

@@ -42,13 +42,13 @@ func configuredDesktop() machineState {
 
 func TestPlanCommandsFollowStateAndFlags(t *testing.T) {
 	type flags = map[*question]string
-	swapped := func(s *machineState) {
+	swappedIDs := func(s *machineState) {
 		s.logins.Fixes = []people.Fix{
 			{Peer: "laptop", Setting: "map-group", Value: "x=7"},
 			{Peer: "desktop", Setting: "map-user", Value: "ann=20000", If: "ann is anna", Instead: "ann=anna:1000"},
 		}
 	}
-	noGroup := func(s *machineState) { s.groups = map[string]uint32{"other": 3000} }
+	withoutGroup := func(s *machineState) { s.groups = map[string]uint32{"other": 3000} }
 
 	for name, c := range map[string]struct {
 		change func(*machineState)
@@ -71,12 +71,13 @@ func TestPlanCommandsFollowStateAndFlags(t *testing.T) {
 		"a former member stays out": {func(s *machineState) { s.accounts[0].groups = nil }, nil, ""},
 		"a link is no folder": {func(s *machineState) { s.folders["ann"] = folderAccess{} },
 			flags{peopleQuestion: "ann", ownersQuestion: yes}, ""},
-		"no folders with wrong numbers": {swapped, flags{peopleQuestion: "bob"}, ""},
-		"a map":                         {swapped, flags{mapQuestion: yes}, "dfsd config set map-user ann=20000"},
-		"an alias": {swapped, flags{mapQuestion: yes, samePersonQuestion: yes},
+		"no folders with wrong numbers": {swappedIDs, flags{peopleQuestion: "bob"}, ""},
+		"a map":                         {swappedIDs, flags{mapQuestion: yes}, "dfsd config set map-user ann=20000"},
+		"an alias": {swappedIDs, flags{mapQuestion: yes, samePersonQuestion: yes},
 			"dfsd config set map-user ann=anna:1000"},
-		"joining needs an answer": {swapped, flags{joinQuestion: yes}, "error: --map-accounts is needed"},
-		"a taken number":          {noGroup, flags{joinQuestion: yes}, "groupadd -g 3001 home; gpasswd -a ann home"},
+		"joining needs an answer": {swappedIDs, flags{joinQuestion: yes}, "error: --map-accounts is needed"},
+		"a taken number": {withoutGroup, flags{joinQuestion: yes},
+			"groupadd -g 3001 home; gpasswd -a ann home"},
 		"another peer's group gives no rights here": {func(s *machineState) { s.sharedFolderGroup.name = "sudo" },
 			flags{joinQuestion: yes}, ""},
 		"another time keeps the retention": {nil, flags{backupTimeQuestion: "04:00"},
@@ -163,9 +164,9 @@ func FuzzAnswers(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, q := range []*question{joinQuestion, peopleQuestion, groupQuestion, snapshotsQuestion, alertQuestion,
 			backupTimeQuestion, backupKeepQuestion} {
-			if once, err := q.parse(text); err == nil {
-				if twice, err := q.parse(once); err != nil || twice != once {
-					t.Errorf("--%s %q is %q, and then %q, %v", q.flag, text, once, twice, err)
+			if parsed, err := q.parse(text); err == nil {
+				if reparsed, err := q.parse(parsed); err != nil || reparsed != parsed {
+					t.Errorf("--%s %q is %q, and then %q, %v", q.flag, text, parsed, reparsed, err)
 				}
 			}
 		}

@@ -31,7 +31,7 @@ func (u *scriptedUser) answer(p questionWithDefault) (string, bool, error) {
 }
 
 func TestRecoveryPlansGiveUpDataOnlyWithConsent(t *testing.T) {
-	behind := func(role string) func(*planner) {
+	behindPeer := func(role string) func(*planner) {
 		return func(p *planner) {
 			p.status.Peers = append(p.status.Peers, admin.PeerStatus{ID: "3", Name: "laptop", Role: role})
 			p.recovery = &admin.Recovery{Unreachable: []string{"server"}, Newest: "laptop"}
@@ -44,7 +44,7 @@ func TestRecoveryPlansGiveUpDataOnlyWithConsent(t *testing.T) {
 			p.planRecovery()
 		}
 	}
-	removal := func(survivors ...string) func(*planner) {
+	planRemoval := func(survivors ...string) func(*planner) {
 		return func(p *planner) {
 			p.lostPeers = []string{"server"}
 			p.absentPeers = []admin.Removal{{
@@ -58,11 +58,11 @@ func TestRecoveryPlansGiveUpDataOnlyWithConsent(t *testing.T) {
 	}
 
 	for name, c := range map[string]struct {
-		topic              func(*planner)
-		typed, want, never string
+		plan                  func(*planner)
+		typed, want, unwanted string
 	}{
-		"another is newer":   {behind("admin"), "server", "run dfsd setup on laptop", "$"},
-		"and no admin":       {behind("user"), "server", "run dfsctl cluster recover on laptop", "$"},
+		"another is newer":   {behindPeer("admin"), "server", "run dfsd setup on laptop", "$"},
+		"and no admin":       {behindPeer("user"), "server", "run dfsctl cluster recover on laptop", "$"},
 		"a harmless rejoin":  {rejoin(admin.Rejoin{}), "", "$ dfsctl cluster rejoin --yes", "salvage"},
 		"a doubtful drive":   {rejoin(admin.Rejoin{Doubt: "it was undone"}), "", "it was undone", "$"},
 		"which is chosen":    {rejoin(admin.Rejoin{Doubt: "it was undone"}), yes, "$ dfsctl cluster rejoin", "salvage"},
@@ -70,22 +70,22 @@ func TestRecoveryPlansGiveUpDataOnlyWithConsent(t *testing.T) {
 		"unsent files":       {rejoin(admin.Rejoin{UnsentFiles: 1}), "", "dfsd salvage", "$"},
 		"an open file":       {rejoin(admin.Rejoin{UnsentUnknown: true, Open: []string{"/log"}}), "", `"/log"`, "$"},
 		"which are given up": {rejoin(admin.Rejoin{UnsentFiles: 1}), yes, "$ dfsctl cluster rejoin", "cluster recover"},
-		"a survivor is off":  {removal("nas"), "", "Start nas", "peer remove"},
-		"one of two is lost": {removal("nas", "pi"), "nas", "Start pi", "peer remove"},
-		"Enter keeps files":  {removal("nas"), "nas", "/photo", "$"},
-		"files are given up": {removal(), yes, "$ dfsctl peer remove server --force-lost", "Start"},
+		"a survivor is off":  {planRemoval("nas"), "", "Start nas", "peer remove"},
+		"one of two is lost": {planRemoval("nas", "pi"), "nas", "Start pi", "peer remove"},
+		"Enter keeps files":  {planRemoval("nas"), "nas", "/photo", "$"},
+		"files are given up": {planRemoval(), yes, "$ dfsctl peer remove server --force-lost", "Start"},
 	} {
-		person := &scriptedUser{answers: strings.Fields(c.typed)}
-		p := newPlanner(person)
+		user := &scriptedUser{answers: strings.Fields(c.typed)}
+		p := newPlanner(user)
 		p.machineState = configuredDesktop()
-		c.topic(p)
+		c.plan(p)
 		for _, s := range p.steps {
-			person.printLine("$ %s", s)
+			user.printLine("$ %s", s)
 		}
 
-		got := person.screen.String() + fault.NextStep(p.err)
-		if !strings.Contains(got, c.want) || strings.Contains(got, c.never) {
-			t.Errorf("%s: want %q without %q in:\n%s", name, c.want, c.never, got)
+		got := user.screen.String() + fault.NextStep(p.err)
+		if !strings.Contains(got, c.want) || strings.Contains(got, c.unwanted) {
+			t.Errorf("%s: want %q without %q in:\n%s", name, c.want, c.unwanted, got)
 		}
 	}
 }

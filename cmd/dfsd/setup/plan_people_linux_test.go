@@ -16,16 +16,16 @@ func TestLaterAccountGetsGroupAndUIDInteractively(t *testing.T) {
 			s.logins.Fixes = []people.Fix{{Peer: "desktop", Setting: "map-user", Value: "bob=1005"}}
 		}
 	}
-	const script, admitted = "--yes", "gpasswd -a bob home runuser -u bob -- mkdir -m 700 /dfs/.Trash/1001]"
+	const script, admitCommands = "--yes", "gpasswd -a bob home runuser -u bob -- mkdir -m 700 /dfs/.Trash/1001]"
 	for name, c := range map[string]struct {
-		change             func(*machineState)
-		typed, want, shown string
+		change                  func(*machineState)
+		typed, want, wantOutput string
 	}{
-		"Enter lets him in":     {nil, "", "[" + admitted, "bob cannot use /dfs/shared"},
+		"Enter lets him in":     {nil, "", "[" + admitCommands, "bob cannot use /dfs/shared"},
 		"no keeps him out":      {nil, ",,,no", "[]", "Add bob to the group home?"},
 		"a script only says it": {nil, script, "[]", "dfsd setup --people bob"},
 		"the group is missing too": {func(s *machineState) { delete(s.groups, "home") }, ",,,no",
-			"[groupadd -g 3000 home " + admitted, ""},
+			"[groupadd -g 3000 home " + admitCommands, ""},
 		"Enter gives him his number":  {renumbered(false), "", "[dfsd config set map-user bob=1005]", ""},
 		"a script keeps the numbers":  {renumbered(false), script, "[]", "until the numbers agree"},
 		"he has another one's number": {renumbered(true), ",,no", "[]", "needs an answer"},
@@ -44,8 +44,8 @@ func TestLaterAccountGetsGroupAndUIDInteractively(t *testing.T) {
 		}
 
 		steps, err := newPlanner(d).plan(s)
-		if err != nil || fmt.Sprint(steps) != c.want || !strings.Contains(out.String(), c.shown) {
-			t.Errorf("%s: %v, %v; want %s and %q in\n%s", name, steps, err, c.want, c.shown, &out)
+		if err != nil || fmt.Sprint(steps) != c.want || !strings.Contains(out.String(), c.wantOutput) {
+			t.Errorf("%s: %v, %v; want %s and %q in\n%s", name, steps, err, c.want, c.wantOutput, &out)
 		}
 	}
 }

@@ -10,20 +10,20 @@ import (
 )
 
 func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
-	const backsUp = "dfsctl backup run"
+	const backupCommand = "dfsctl backup run"
 	for _, c := range []struct {
 		content      backup.RestoreTargetState
-		used         bool
+		repoInUse    bool
 		err          error
 		answer, want string
 	}{
-		{backup.NoFiles, false, nil, "", backsUp},
+		{backup.NoFiles, false, nil, "", backupCommand},
 		{backup.NoFiles, false, nil, yes, "no backup to restore"},
 		{backup.NoFiles, false, io.EOF, "", "--restore is needed"},
 		{backup.NoFiles, true, nil, "", "--restore is needed"},
-		{backup.NoFiles, true, nil, no, backsUp},
+		{backup.NoFiles, true, nil, no, backupCommand},
 		{backup.NoFiles, true, nil, yes, "a person must confirm"},
-		{backup.SomeFiles, true, nil, "", backsUp},
+		{backup.SomeFiles, true, nil, "", backupCommand},
 		{backup.SomeFiles, true, nil, yes, "the drive has files"},
 		{backup.Unfinished, true, nil, "", "a person must confirm"},
 		{backup.Unfinished, true, nil, no, "[]"},
@@ -31,7 +31,7 @@ func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 		s := configuredDesktop()
 		s.backups = nil
 		s.backupRestorePreconditions = backupRestorePreconditions{c.content, func(string) (bool, error) {
-			return c.used, c.err
+			return c.repoInUse, c.err
 		}}
 
 		steps, err := newPlanner(&dialogue{

@@ -12,13 +12,13 @@ import (
 
 func TestRepeatedSetupAppliesChangedAnswersOnce(t *testing.T) {
 	type flags = map[*question]string
-	const restores = "[dfsctl backup restore /dfs --from /usb --confirm --replace-empty]"
+	const restorePlan = "[dfsctl backup restore /dfs --from /usb --confirm --replace-empty]"
 	for _, c := range []struct {
 		flags flags
 		want  string
 	}{
 		{nil, "[]"},
-		{flags{restoreQuestion: yes}, restores}, // it was declined at first
+		{flags{restoreQuestion: yes}, restorePlan}, // it was declined at first
 		{flags{spareQuestion: no}, "[dfsd config set vote auto]"},
 		{flags{spareQuestion: no, kindQuestion: sometimesOff}, "[dfsd config set vote no]"},
 		{flags{spareQuestion: no, kindQuestion: laptop}, "[dfsd config set vote no]"},

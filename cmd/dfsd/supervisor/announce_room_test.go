@@ -8,11 +8,11 @@ import (
 
 // The first peer's last report may be older than its newest files.
 func TestRoomForCopiesToleratesStaleReport(t *testing.T) {
-	var st admin.Status
-	st.Self.ID = "new"
-	st.Cluster.Copies = 2
-	st.Repair.BytesBelowTarget = 55
-	need, room := roomForCopies(st, []admin.PeerStatus{
+	var status admin.Status
+	status.Self.ID = "new"
+	status.Cluster.Copies = 2
+	status.Repair.BytesBelowTarget = 55
+	need, room := roomForCopies(status, []admin.PeerStatus{
 		{ID: "first", CapacityBytes: 1000, StoredBytes: 15}, {ID: "new", CapacityBytes: 20},
 	})
 	if need != 55 || room != 19 {

@@ -17,15 +17,15 @@ func TestIsJournal(t *testing.T) {
 	}
 	defer f.Close()
 
-	var st syscall.Stat_t
-	if err := syscall.Fstat(int(f.Fd()), &st); err != nil {
+	var status syscall.Stat_t
+	if err := syscall.Fstat(int(f.Fd()), &status); err != nil {
 		t.Fatal(err)
 	}
 
 	for journal, want := range map[string]bool{
-		fmt.Sprintf("%d:%d", st.Dev, st.Ino):   true,
-		fmt.Sprintf("%d:%d", st.Dev, st.Ino+1): false,
-		"":                                     false,
+		fmt.Sprintf("%d:%d", status.Dev, status.Ino):   true,
+		fmt.Sprintf("%d:%d", status.Dev, status.Ino+1): false,
+		"": false,
 	} {
 		env := func(string) (string, bool) { return journal, journal != "" }
 		if isJournal(f, env) != want || isJournal(&strings.Builder{}, env) {

@@ -31,34 +31,34 @@ func must(t *testing.T, errs ...error) {
 // newSupervisor returns a supervisor with stored settings, which has started no process.
 func newSupervisor(t *testing.T) *Supervisor {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	c := &cobra.Command{}
+	cmd := &cobra.Command{}
 	data := t.TempDir()
-	peerconf.AddFlags(c.Flags())
+	peerconf.AddFlags(cmd.Flags())
 	must(t, peerconf.RememberFlags(data, map[string]string{"mount": t.TempDir(), "plane": "off", "capacity": "10G"}))
-	cfg, _, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
+	cfg, _, err := peerconf.Resolve(data, cmd.Flags(), os.LookupEnv)
 	must(t, err)
 
 	store :=
 		func(
-			in *peerconf.SettingSources, ch peerconf.SettingsChange,
+			sources *peerconf.SettingSources, change peerconf.SettingsChange,
 		) (upsocket.SettingsChangeOutcome, peerconf.FileEdits, error) {
-			edits, err := in.Apply(ch)
+			edits, err := sources.Apply(change)
 			must(t, err, edits.Write())
-			var done upsocket.SettingsChangeOutcome
-			done.Values = in.Values()
-			return done, edits, nil
+			var outcome upsocket.SettingsChangeOutcome
+			outcome.Values = sources.Values()
+			return outcome, edits, nil
 		}
 
-	s, err := New(c, cfg, store, slog.New(slog.DiscardHandler))
+	s, err := New(cmd, cfg, store, slog.New(slog.DiscardHandler))
 	must(t, err)
 	return s
 }
 
 // After this check the old daemon ends, so a later refusal would cost programs their open files.
 func TestReloadCheckRefusesIncompatibleChanges(t *testing.T) {
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	busyPort, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
-	defer taken.Close()
+	defer busyPort.Close()
 	s := newSupervisor(t)
 	protocol := drive.Protocol()
 
@@ -73,25 +73,25 @@ func TestReloadCheckRefusesIncompatibleChanges(t *testing.T) {
 		{"--capacity=20G", ledger.Format, "unknown", true, true},
 		{"--mount=" + t.TempDir(), ledger.Format, protocol, true, true},
 		{fmt.Sprint("--allow-other=", !s.cfg.AllowOther), ledger.Format, protocol, true, true},
-		{"--listen=" + taken.Addr().String(), ledger.Format, protocol, true, false},
+		{"--listen=" + busyPort.Addr().String(), ledger.Format, protocol, true, false},
 	} {
-		question, err := json.Marshal(reloadCompatibilityQuery{s.cfg, c.ledger, c.protocol})
+		query, err := json.Marshal(reloadCompatibilityQuery{s.cfg, c.ledger, c.protocol})
 		check := ReloadCheckCommands()[0]
 		answer := new(bytes.Buffer)
 		check.SetArgs([]string{c.flag})
-		check.SetIn(bytes.NewReader(question))
+		check.SetIn(bytes.NewReader(query))
 		check.SetOut(answer)
-		var v reloadVerdict
-		must(t, err, check.Execute(), json.NewDecoder(answer).Decode(&v))
+		var verdict reloadVerdict
+		must(t, err, check.Execute(), json.NewDecoder(answer).Decode(&verdict))
 
-		if (v.Refusal != "") != c.refused || v.Restart != c.restart {
-			t.Errorf("%+v: the verdict is %+v", c, v)
+		if (verdict.Refusal != "") != c.refused || verdict.Restart != c.restart {
+			t.Errorf("%+v: the verdict is %+v", c, verdict)
 		}
 	}
 }
 
 func TestRefusedSettingIsKeptOnlyIfRestartAppliesIt(t *testing.T) {
-	for program, stays := range map[string]bool{
+	for program, wantKept := range map[string]bool{
 		`echo '{"Refusal": "no", "Restart": true}'`: true,
 		fmt.Sprint("exit ", cli.Usage):              true, // a version without reloads
 		`echo '{"Refusal": "no"}'`:                  false,
@@ -104,12 +104,13 @@ func TestRefusedSettingIsKeptOnlyIfRestartAppliesIt(t *testing.T) {
 		must(t, err, os.WriteFile(s.reloader.invokedPath, []byte("#!/bin/sh\n"+program), 0o700))
 
 		change := peerconf.SettingsChange{Set: map[string]string{"zone": "attic"}}
-		done, refusal := s.changeSettings(t.Context(), upsocket.SettingsChangeRequest{Change: change})
+		outcome, refusalErr := s.changeSettings(t.Context(), upsocket.SettingsChangeRequest{Change: change})
 		after, err := peerconf.RememberedFlags(s.cfg.Data)
 		must(t, err)
 
-		if maps.Equal(before, after) == stays || (refusal == nil) != stays || (done.Restart != "") != stays {
-			t.Errorf("%s: the settings are %v, the restart is for %q: %v", program, after, done.Restart, refusal)
+		if maps.Equal(before, after) == wantKept || (refusalErr == nil) != wantKept ||
+			(outcome.Restart != "") != wantKept {
+			t.Errorf("%s: the settings are %v, the restart is for %q: %v", program, after, outcome.Restart, refusalErr)
 		}
 		if s.reloader.isPending() {
 			t.Errorf("%s: the peer reloads", program)

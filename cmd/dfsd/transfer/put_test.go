@@ -15,7 +15,7 @@ import (
 // putFile stores a text as /f for a user, and returns the file.
 func putFile(t *testing.T, files *vfs.FS, uid uint32, mode fs.FileMode, text string) meta.Inode {
 	t.Helper()
-	u := upload{
+	up := upload{
 		requestScopedVFS: requestScopedVFS{FS: files, fsCtx: t.Context()},
 		req:              admin.FileAsk{Mode: mode, Replace: true},
 		user:             vfs.Caller{UID: uid, GID: uid},
@@ -23,10 +23,10 @@ func putFile(t *testing.T, files *vfs.FS, uid uint32, mode fs.FileMode, text str
 		name:             "f",
 		draftName:        "draft",
 	}
-	if err := u.store(t.Context(), strings.NewReader(text)); err != nil {
+	if err := up.store(t.Context(), strings.NewReader(text)); err != nil {
 		t.Fatal(err)
 	}
-	file, err := u.resolvePath(t.Context(), "/f", nil)
+	file, err := up.resolvePath(t.Context(), "/f", nil)
 	if err != nil || file.Size != int64(len(text)) {
 		t.Fatalf("%q is stored with %d bytes: %v", text, file.Size, err)
 	}

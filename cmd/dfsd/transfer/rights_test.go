@@ -43,7 +43,7 @@ func tryOpenToRead(files requestScopedVFS, path string) error {
 }
 
 func TestCheckedRequestsHaveTheRightsOfAMount(t *testing.T) {
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		dirMode, fileMode      uint32
 		read, replace, makeDir bool
 	}{
@@ -53,21 +53,21 @@ func TestCheckedRequestsHaveTheRightsOfAMount(t *testing.T) {
 		{0o1777, 0o644, true, false, true},
 		{0o777, 0o644, true, true, true},
 	} {
-		files, _ := newDriveSeenByBob(t, x.dirMode, x.fileMode)
+		files, _ := newDriveSeenByBob(t, tc.dirMode, tc.fileMode)
 		check := func(what string, allowed bool, err error) {
 			if (allowed && err != nil) || (!allowed && !errors.Is(err, fault.Permission)) {
-				t.Errorf("%s with the modes %o and %o: %v", what, x.dirMode, x.fileMode, err)
+				t.Errorf("%s with the modes %o and %o: %v", what, tc.dirMode, tc.fileMode, err)
 			}
 		}
-		u := newUpload(files, true)
-		u.user = vfs.Caller{UID: bob, GID: bob}
+		up := newUpload(files, true)
+		up.user = vfs.Caller{UID: bob, GID: bob}
 
-		check("read", x.read, tryOpenToRead(files, "/f"))
-		_, err := files.resolvePath(t.Context(), "/new", &u.user)
-		check("mkdir", x.makeDir, err)
-		check("replace", x.replace, u.store(t.Context(), strings.NewReader("new")))
+		check("read", tc.read, tryOpenToRead(files, "/f"))
+		_, err := files.resolvePath(t.Context(), "/new", &up.user)
+		check("mkdir", tc.makeDir, err)
+		check("replace", tc.replace, up.store(t.Context(), strings.NewReader("new")))
 
-		if !x.replace {
+		if !tc.replace {
 			files.rightsSubject = nil
 			expectFileContent(t, files, "/f", "old")
 		} else if file, err := files.resolvePath(t.Context(), "/f", nil); err != nil || file.UID != bob ||

@@ -33,8 +33,8 @@ func must(t *testing.T, errs ...error) {
 
 // newRequestVFS returns the file system of a request, on an empty drive.
 func newRequestVFS(t *testing.T) (requestScopedVFS, *fstest.Drive) {
-	d := fstest.NewDrive(t, vfs.Options{})
-	return requestScopedVFS{FS: d.Bare(vfs.Options{}), fsCtx: t.Context()}, d
+	testDrive := fstest.NewDrive(t, vfs.Options{})
+	return requestScopedVFS{FS: testDrive.Bare(vfs.Options{}), fsCtx: t.Context()}, testDrive
 }
 
 // newFileService returns the FileService of a serving peer. It has no cluster to visit.
@@ -65,7 +65,6 @@ func newUpload(files requestScopedVFS, replace bool) *upload {
 func expectFileContent(t *testing.T, files requestScopedVFS, path, text string) {
 	t.Helper()
 	file, err := files.resolvePath(t.Context(), path, nil)
-
 	must(t, err)
 	open, err := files.Open(t.Context(), file.Ino, vfs.OpenMode{Read: true})
 	must(t, err)
@@ -89,17 +88,21 @@ func TestFileRequestsNeedOwnerOfAdminPeer(t *testing.T) {
 	must(t,
 		newFileService(t, cluster.Admin).checkRequestAllowed(admin.WithCaller(t.Context(),
 			admin.CallerCredentials{UID: fstest.CurrentUser.UID})))
-	refused := map[cluster.Role]uint32{cluster.Admin: fstest.CurrentUser.UID + 1, cluster.User: 0, cluster.Reader: 0}
-	for role, uid := range refused {
-		k := newFileService(t, role)
+	refusedUsers := map[cluster.Role]uint32{
+		cluster.Admin:  fstest.CurrentUser.UID + 1,
+		cluster.User:   0,
+		cluster.Reader: 0,
+	}
+	for role, uid := range refusedUsers {
+		service := newFileService(t, role)
 		ctx := admin.WithCaller(t.Context(), admin.CallerCredentials{UID: uid})
-		_, listed := k.ListFiles(ctx, "/")
+		_, listErr := service.ListFiles(ctx, "/")
 		for verb, err := range map[string]error{
-			"list":   listed,
-			"get":    k.GetFile(ctx, admin.FileAsk{Path: "/f"}, nil, nil),
-			"put":    k.PutFile(ctx, admin.FileAsk{Path: "/f"}, nil),
-			"remove": k.RemoveFile(ctx, "/f"),
-			"mkdir":  k.MakePrivateDir(ctx, "/d"),
+			"list":   listErr,
+			"get":    service.GetFile(ctx, admin.FileAsk{Path: "/f"}, nil, nil),
+			"put":    service.PutFile(ctx, admin.FileAsk{Path: "/f"}, nil),
+			"remove": service.RemoveFile(ctx, "/f"),
+			"mkdir":  service.MakePrivateDir(ctx, "/d"),
 		} {
 			if !errors.Is(err, fault.Permission) {
 				t.Errorf("%s by user %d on a peer with the role %s: %v", verb, uid, role, err)
@@ -111,22 +114,22 @@ func TestFileRequestsNeedOwnerOfAdminPeer(t *testing.T) {
 func TestFailedUploadKeepsOldFile(t *testing.T) {
 	for _, cause := range []string{"broken source", "full drive", "client gone"} {
 		t.Run(cause, func(t *testing.T) {
-			files, d := newRequestVFS(t)
+			files, testDrive := newRequestVFS(t)
 			putFile(t, files.FS, 0, 0o644, "old")
 
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			var from io.Reader = strings.NewReader("new")
+			var source io.Reader = strings.NewReader("new")
 			switch cause {
 			case "broken source":
-				from = io.MultiReader(from, iotest.ErrReader(io.ErrUnexpectedEOF))
+				source = io.MultiReader(source, iotest.ErrReader(io.ErrUnexpectedEOF))
 			case "full drive":
-				d.Blocks.OnWrite = func([]byte) error { return fault.New("write", fault.NoSpace, "") }
+				testDrive.Blocks.OnWrite = func([]byte) error { return fault.New("write", fault.NoSpace, "") }
 			case "client gone":
-				from = io.MultiReader(from, callbackReader(cancel))
+				source = io.MultiReader(source, callbackReader(cancel))
 			}
 
-			if newUpload(files, true).store(ctx, from) == nil {
+			if newUpload(files, true).store(ctx, source) == nil {
 				t.Error("the upload has succeeded")
 			}
 			expectFileContent(t, files, "/f", "old")
@@ -135,17 +138,17 @@ func TestFailedUploadKeepsOldFile(t *testing.T) {
 }
 
 func TestUploadIsPrivateUntilDurable(t *testing.T) {
-	files, d := newRequestVFS(t)
-	u := newUpload(files, false)
-	must(t, u.store(t.Context(), io.MultiReader(strings.NewReader("text"), callbackReader(func() {
+	files, testDrive := newRequestVFS(t)
+	up := newUpload(files, false)
+	must(t, up.store(t.Context(), io.MultiReader(strings.NewReader("text"), callbackReader(func() {
 		list, err := files.listDir(t.Context(), meta.Root)
-		if err != nil || len(list) != 1 || string(list[0].Name) != u.draftName || list[0].Mode != 0o600 {
+		if err != nil || len(list) != 1 || string(list[0].Name) != up.draftName || list[0].Mode != 0o600 {
 			t.Errorf("during the upload the directory has %v: %v", list, err)
 		}
 	}))))
 
-	d.Blocks.CutPower()
-	expectFileContent(t, requestScopedVFS{FS: d.Bare(vfs.Options{})}, "/f", "text")
+	testDrive.Blocks.CutPower()
+	expectFileContent(t, requestScopedVFS{FS: testDrive.Bare(vfs.Options{})}, "/f", "text")
 }
 
 func TestFileCreatedDuringUploadIsNotReplaced(t *testing.T) {
@@ -179,8 +182,8 @@ func TestReplacedFileKeepsItsACLAndInheritsNone(t *testing.T) {
 
 func TestDownloadFailsIfFileIsRemovedOrTruncated(t *testing.T) {
 	for name, change := range map[string]func(fstest.Tree) error{
-		"removed":   func(p fstest.Tree) error { return p.Remove("f") },
-		"shortened": func(p fstest.Tree) error { return p.Truncate("f", 2) },
+		"removed":   func(tree fstest.Tree) error { return tree.Remove("f") },
+		"shortened": func(tree fstest.Tree) error { return tree.Truncate("f", 2) },
 	} {
 		files, _ := newRequestVFS(t)
 		file := putFile(t, files.FS, 0, 0o644, "text")
@@ -197,12 +200,12 @@ func TestDownloadFailsIfFileIsRemovedOrTruncated(t *testing.T) {
 func TestLinksAreFollowedOnlyWithinTheDrive(t *testing.T) {
 	files, _ := newRequestVFS(t)
 	putFile(t, files.FS, 0, 0o644, "text")
-	p := fstest.Paths(files.FS)
-	must(t, p.Mkdir("d"), p.Symlink("../f", "d/inside"))
+	tree := fstest.Paths(files.FS)
+	must(t, tree.Mkdir("d"), tree.Symlink("../f", "d/inside"))
 
 	expectFileContent(t, files, "/d/inside", "text")
 	for name, target := range map[string]string{"absolute": "/f", "above": "../f", "circle": "circle"} {
-		must(t, p.Symlink(target, name))
+		must(t, tree.Symlink(target, name))
 		if file, err := files.resolvePath(t.Context(), name, nil); err == nil {
 			t.Errorf("a link to %s leads to inode %d", target, file.Ino)
 		}
@@ -211,28 +214,28 @@ func TestLinksAreFollowedOnlyWithinTheDrive(t *testing.T) {
 
 func TestSweepRemovesOnlyOwnAbandonedDrafts(t *testing.T) {
 	files, _ := newRequestVFS(t)
-	p := fstest.Paths(files.FS)
-	draft := func(k *FileService) string {
-		name, err := k.newDraft(meta.Root)
+	tree := fstest.Paths(files.FS)
+	createDraft := func(service *FileService) string {
+		name, err := service.newDraft(meta.Root)
 		putFile(t, files.FS, 0, 0o600, "text")
-		must(t, err, p.Rename("f", name))
+		must(t, err, tree.Rename("f", name))
 		return name
 	}
 
 	crashed := newFileService(t, cluster.Admin)
-	abandoned := draft(crashed)
-	must(t, p.Rename(draft(crashed), "published"), p.Link(draft(crashed), "linked"))
-	k := New(crashed.drive)
-	running, foreign := draft(k), draft(newFileService(t, cluster.Admin))
+	abandoned := createDraft(crashed)
+	must(t, tree.Rename(createDraft(crashed), "published"), tree.Link(createDraft(crashed), "linked"))
+	service := New(crashed.drive)
+	running, foreign := createDraft(service), createDraft(newFileService(t, cluster.Admin))
 
-	k.sweepDrafts(t.Context(), files.FS)
+	service.sweepDrafts(t.Context(), files.FS)
 	for _, name := range []string{"published", "linked", running, foreign} {
 		expectFileContent(t, files, name, "text")
 	}
 	if _, err := files.resolvePath(t.Context(), abandoned, nil); !errors.Is(err, fault.NotExist) {
 		t.Errorf("the abandoned draft: %v", err)
 	}
-	if got := k.recordedDrafts(); !slices.Equal(got, []string{running}) {
+	if got := service.recordedDrafts(); !slices.Equal(got, []string{running}) {
 		t.Errorf("the records are %q, want only %s", got, running)
 	}
 }

@@ -49,21 +49,21 @@ func TestErrorsEndWithOneNextStep(t *testing.T) {
 		{SilentExitCode(Degraded), ""},
 		{nil, ""},
 	} {
-		var b bytes.Buffer
-		PrintError(&b, "p", c.err)
-		if b.String() != c.want {
-			t.Errorf("%v printed %q, want %q", c.err, b.String(), c.want)
+		var out bytes.Buffer
+		PrintError(&out, "p", c.err)
+		if out.String() != c.want {
+			t.Errorf("%v printed %q, want %q", c.err, out.String(), c.want)
 		}
 	}
 }
 
 func TestBadArgumentsExitWithUsageCode(t *testing.T) {
-	root := func() *cobra.Command {
-		r := &cobra.Command{Use: "prog"}
-		Group(r, &cobra.Command{Use: "one ARG", Args: cobra.ExactArgs(1), RunE: func(*cobra.Command, []string) error {
+	newRoot := func() *cobra.Command {
+		cmd := &cobra.Command{Use: "prog"}
+		Group(cmd, &cobra.Command{Use: "one ARG", Args: cobra.ExactArgs(1), RunE: func(*cobra.Command, []string) error {
 			return errors.New("inside")
 		}})
-		return r
+		return cmd
 	}
 
 	for _, c := range []struct {
@@ -78,11 +78,11 @@ func TestBadArgumentsExitWithUsageCode(t *testing.T) {
 		{[]string{"one", "a"}, Failed},
 		{[]string{"--help"}, OK},
 	} {
-		r := root()
-		r.SetArgs(c.args)
-		r.SetOut(new(bytes.Buffer))
+		cmd := newRoot()
+		cmd.SetArgs(c.args)
+		cmd.SetOut(new(bytes.Buffer))
 		var stderr bytes.Buffer
-		if code := Main(t.Context(), r, &stderr); code != c.code {
+		if code := Main(t.Context(), cmd, &stderr); code != c.code {
 			t.Errorf("%q: exit code %d, want %d; %s", c.args, code, c.code, &stderr)
 		}
 	}
@@ -111,21 +111,21 @@ func TestClosestCommandIsSuggested(t *testing.T) {
 }
 
 func TestUsageErrorNamesTheArgument(t *testing.T) {
-	run := func(args ...string) string {
-		do := func(*cobra.Command, []string) error { return nil }
+	stderrOf := func(args ...string) string {
+		noop := func(*cobra.Command, []string) error { return nil }
 		root := &cobra.Command{Use: "dfsx"}
 		Group(root, Group(&cobra.Command{Use: "layout"},
-			&cobra.Command{Use: "set PATH LAYOUT", Args: cobra.ExactArgs(2), RunE: do},
-			&cobra.Command{Use: "list [PATH]", Args: cobra.MaximumNArgs(1), RunE: do},
-			&cobra.Command{Use: "send NAME=N...", Args: cobra.MinimumNArgs(1), RunE: do},
-			&cobra.Command{Use: "show", Args: cobra.NoArgs, RunE: do},
-			&cobra.Command{Use: "pick A | B", Args: cobra.ExactArgs(1), RunE: do}))
+			&cobra.Command{Use: "set PATH LAYOUT", Args: cobra.ExactArgs(2), RunE: noop},
+			&cobra.Command{Use: "list [PATH]", Args: cobra.MaximumNArgs(1), RunE: noop},
+			&cobra.Command{Use: "send NAME=N...", Args: cobra.MinimumNArgs(1), RunE: noop},
+			&cobra.Command{Use: "show", Args: cobra.NoArgs, RunE: noop},
+			&cobra.Command{Use: "pick A | B", Args: cobra.ExactArgs(1), RunE: noop}))
 		root.SetArgs(args)
-		var errs strings.Builder
-		if code := Main(t.Context(), root, &errs); code != Usage {
+		var stderr strings.Builder
+		if code := Main(t.Context(), root, &stderr); code != Usage {
 			t.Errorf("%q: exit code %d", args, code)
 		}
-		return errs.String()
+		return stderr.String()
 	}
 
 	for _, c := range []struct{ args, problem, next string }{
@@ -140,7 +140,7 @@ func TestUsageErrorNamesTheArgument(t *testing.T) {
 		{"layuot", `unknown command "layuot"`, "dfsx layout"},
 		{"other", `unknown command "other"`, "dfsx --help"},
 	} {
-		got := run(strings.Fields(c.args)...)
+		got := stderrOf(strings.Fields(c.args)...)
 		if !strings.Contains(got, c.problem) || !strings.HasSuffix(got, "next: "+c.next+"\n") {
 			t.Errorf("%s: %s", c.args, got)
 		}
@@ -167,10 +167,10 @@ func TestFailedCommandDoesNotSuggestItself(t *testing.T) {
 			},
 		})
 		root.SetArgs([]string{c.command})
-		var errs strings.Builder
-		Main(t.Context(), root, &errs)
-		if !strings.HasSuffix(errs.String(), "\nnext: "+c.want+"\n") {
-			t.Errorf("%s %s: %s", c.program, c.command, errs.String())
+		var stderr strings.Builder
+		Main(t.Context(), root, &stderr)
+		if !strings.HasSuffix(stderr.String(), "\nnext: "+c.want+"\n") {
+			t.Errorf("%s %s: %s", c.program, c.command, stderr.String())
 		}
 	}
 }

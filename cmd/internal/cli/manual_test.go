@@ -10,7 +10,7 @@ import (
 )
 
 func TestManPageRendersWithoutWarnings(t *testing.T) {
-	man, err := exec.LookPath("groff")
+	groff, err := exec.LookPath("groff")
 	if err != nil {
 		t.Skip("no groff")
 	}
@@ -29,9 +29,9 @@ func TestManPageRendersWithoutWarnings(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	show := exec.Command(man, "-man", "-Tascii", "-ww", "-P-cbou")
-	show.Stdin = &page
-	out, err := show.CombinedOutput()
+	render := exec.Command(groff, "-man", "-Tascii", "-ww", "-P-cbou")
+	render.Stdin = &page
+	out, err := render.CombinedOutput()
 	if err != nil || strings.Contains(string(out), "warning") {
 		t.Fatalf("groff: %v\n%s", err, out)
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 func TestVersion(t *testing.T) {
-	unknown := func() (*debug.BuildInfo, bool) { return nil, false }
-	noted := func() (*debug.BuildInfo, bool) {
+	noBuildInfo := func() (*debug.BuildInfo, bool) { return nil, false }
+	withVCSInfo := func() (*debug.BuildInfo, bool) {
 		return &debug.BuildInfo{Settings: []debug.BuildSetting{
 			{Key: "vcs.revision", Value: "6372a63f00"},
 			{Key: "vcs.time", Value: "2026-12-24T03:03:44Z"},
@@ -23,15 +23,16 @@ func TestVersion(t *testing.T) {
 		build  func() (*debug.BuildInfo, bool)
 		want   string
 	}{
-		{"6372a63f00 1798081424 ", unknown, "0.10.0-dev+20261224030344.6372a63"},
-		{"6372a63f00 1798081424 v0.4.0", unknown, "0.4.0"},
-		{"6372a63f00 1798081424 v0.3.0-rc1", unknown, "0.3.0-rc1"},
-		{"6372a63f00 1798081424 v0.4.0-14-g6372a63", unknown, "0.10.0-dev+20261224030344.6372a63"},
-		{"6372a63f00 1798081424 %(describe:match=v[0-9]*)", unknown, "0.10.0-dev+20261224030344.6372a63"}, // an old git
-		{"$Format:%H %ct$", unknown, "0.10.0-dev"},
+		{"6372a63f00 1798081424 ", noBuildInfo, "0.10.0-dev+20261224030344.6372a63"},
+		{"6372a63f00 1798081424 v0.4.0", noBuildInfo, "0.4.0"},
+		{"6372a63f00 1798081424 v0.3.0-rc1", noBuildInfo, "0.3.0-rc1"},
+		{"6372a63f00 1798081424 v0.4.0-14-g6372a63", noBuildInfo, "0.10.0-dev+20261224030344.6372a63"},
+		// an old git
+		{"6372a63f00 1798081424 %(describe:match=v[0-9]*)", noBuildInfo, "0.10.0-dev+20261224030344.6372a63"},
+		{"$Format:%H %ct$", noBuildInfo, "0.10.0-dev"},
 		// Neither git nor an archive from git.
-		{"", noted, "0.10.0-dev+20261224030344.6372a63"},
-		{"", unknown, "0.10.0-dev"},
+		{"", withVCSInfo, "0.10.0-dev+20261224030344.6372a63"},
+		{"", noBuildInfo, "0.10.0-dev"},
 	} {
 		if got := version(c.commit, c.build); got != c.want {
 			t.Errorf("version of %q: %s, not %s", c.commit, got, c.want)

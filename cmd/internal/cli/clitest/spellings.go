@@ -97,30 +97,30 @@ func Flags(t *testing.T, root *cobra.Command) {
 	root.SetOut(io.Discard)
 	root.SetArgs([]string{"--version"})
 	cli.Main(t.Context(), root, io.Discard) // it completes the commands
-	for todo := []*cobra.Command{root}; len(todo) > 0; todo = append(todo[1:], todo[0].Commands()...) {
-		if c := todo[0]; c.IsAvailableCommand() && !strings.Contains(c.CommandPath(), "completion") {
-			c.LocalFlags().VisitAll(func(f *pflag.Flag) { checkFlag(t, c, f) })
+	for queue := []*cobra.Command{root}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
+		if cmd := queue[0]; cmd.IsAvailableCommand() && !strings.Contains(cmd.CommandPath(), "completion") {
+			cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { checkFlag(t, cmd, f) })
 		}
 	}
 }
 
-func checkFlag(t *testing.T, c *cobra.Command, f *pflag.Flag) {
+func checkFlag(t *testing.T, cmd *cobra.Command, f *pflag.Flag) {
 	kind, _, _ := strings.Cut(human.SyntaxOf(f).String(), " or ")
 	switch typ := f.Value.Type(); {
 	case f.Name == "help", f.Name == "version", typ == "strings": // cobra's own, and settings that add up
 		return
 	case kind == "" && (typ == "bool" || typ == "duration"),
 		kind == "" && typ == "string" && unitPattern.MatchString(f.DefValue+" "+f.Usage):
-		t.Errorf("%s --%s has no kind: define it with human.FlagValueSyntax.Flag", c.CommandPath(), f.Name)
+		t.Errorf("%s --%s has no kind: define it with human.FlagValueSyntax.Flag", cmd.CommandPath(), f.Name)
 	}
 
-	path := strings.Fields(c.CommandPath())[1:]
-	checkSpellings(t, c.CommandPath(), f, func(text string) (any, error) {
+	path := strings.Fields(cmd.CommandPath())[1:]
+	checkSpellings(t, cmd.CommandPath(), f, func(text string) (any, error) {
 		args := []string{"--" + f.Name + "=" + text}
 		if words := strings.Fields(text); len(words) == 2 {
 			args = append([]string{"--" + f.Name}, words...)
 		}
-		err := c.ParseFlags(human.JoinUnits(c.Root(), slices.Concat(path, args))[len(path):])
+		err := cmd.ParseFlags(human.JoinUnits(cmd.Root(), slices.Concat(path, args))[len(path):])
 		if plain := f.Value.String(); err == nil && parsers[kind] != nil && plain != "" && plain != "off" {
 			return parsers[kind](plain)
 		}
@@ -133,16 +133,16 @@ func Settings(t *testing.T) {
 	for _, name := range []string{"HOME", "XDG_CONFIG_HOME", "APPDATA"} {
 		t.Setenv(name, t.TempDir())
 	}
-	for where, give := range settingSources {
+	for where, apply := range settingSources {
 		newPeerSettings("").flags.VisitAll(func(f *pflag.Flag) {
 			data := t.TempDir()
 			checkSpellings(t, where, f, func(text string) (any, error) {
 				p := newPeerSettings(data)
-				if err := give(p, f.Name, text); err != nil {
+				if err := apply(p, f.Name, text); err != nil {
 					return nil, err
 				}
-				c, _, err := peerconf.Resolve(data, p.flags, p.lookupEnv)
-				return c, err
+				cfg, _, err := peerconf.Resolve(data, p.flags, p.lookupEnv)
+				return cfg, err
 			})
 		})
 	}

@@ -117,39 +117,39 @@ func parseResticOutput(text string) *resticOutput {
 		progress: func(admin.BackupProgress) {},
 		redactor: newSecretRedactor([]string{"AWS_SECRET_ACCESS_KEY=hush-hush"}),
 	}
-	for _, l := range []*lineWriter{{onLine: out.readMessage}, {onLine: out.readError}} {
+	for _, writer := range []*lineWriter{{onLine: out.readMessage}, {onLine: out.readError}} {
 		for piece := range slices.Chunk([]byte(text), 7) {
-			l.Write(piece)
+			writer.Write(piece)
 		}
-		l.flush()
+		writer.flush()
 	}
 	return out
 }
 
 func TestResticFailuresAreClassifiedByCause(t *testing.T) {
-	for _, x := range resticFailures {
-		out := parseResticOutput(x.stderr)
-		err := (&resticRunner{repository: "s3:h/b"}).explainExit(x.code, out.stderrTail(), out)
-		if causeOf(err) != x.cause || !strings.Contains(err.Error(), x.shows) {
-			t.Errorf("%q: %s: %v", x.stderr, causeOf(err), err)
+	for _, tc := range resticFailures {
+		out := parseResticOutput(tc.stderr)
+		err := (&resticRunner{repository: "s3:h/b"}).explainExit(tc.code, out.stderrTail(), out)
+		if causeOf(err) != tc.cause || !strings.Contains(err.Error(), tc.shows) {
+			t.Errorf("%q: %s: %v", tc.stderr, causeOf(err), err)
 		}
 	}
 }
 
 func FuzzText(f *testing.F) {
-	for _, x := range resticFailures {
-		f.Add(x.stderr)
+	for _, tc := range resticFailures {
+		f.Add(tc.stderr)
 	}
 	f.Add("s3:https://h/b")
 	f.Fuzz(func(t *testing.T, text string) {
 		out := parseResticOutput(text)
-		if shown := out.stderrTail() + out.unreadableText(); shown != admin.Printable(shown) {
-			t.Errorf("%q is shown", shown)
+		if message := out.stderrTail() + out.unreadableText(); message != admin.Printable(message) {
+			t.Errorf("%q is shown", message)
 		}
 		unmountedDiskPath("/a", text, []mountinfo.Mount{{Point: "/"}})
-		if r, err := ParseRepository("--to", text); err == nil {
-			if again, err := ParseRepository("--to", string(r)); again != r {
-				t.Errorf("%q became %q, %v", r, again, err)
+		if repo, err := ParseRepository("--to", text); err == nil {
+			if reparsed, err := ParseRepository("--to", string(repo)); reparsed != repo {
+				t.Errorf("%q became %q, %v", repo, reparsed, err)
 			}
 		}
 	})

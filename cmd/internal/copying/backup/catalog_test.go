@@ -11,43 +11,43 @@ import (
 )
 
 func TestRestoreRefusesAmbiguousSnapshot(t *testing.T) {
-	var all []resticSnapshot
-	add := func(id, path string, tags ...string) {
-		all = append(all, resticSnapshot{
+	var snapshots []resticSnapshot
+	addSnapshot := func(id, path string, tags ...string) {
+		snapshots = append(snapshots, resticSnapshot{
 			ID:    id,
-			Time:  time.Unix(int64(len(all)), 0),
+			Time:  time.Unix(int64(len(snapshots)), 0),
 			Paths: []string{path},
 			Tags:  tags,
 		})
 	}
 
-	expect := func(id, want string) {
+	expectChosen := func(id, want string) {
 		t.Helper()
-		r := restoreRun{RestoreJob: RestoreJob{Snapshot: id, Note: func(string) {}}}
-		if got, err := r.chooseRun(t.Context(), all, func(*resticSnapshot) {}); got.ID != want ||
+		run := restoreRun{RestoreJob: RestoreJob{Snapshot: id, Note: func(string) {}}}
+		if got, err := run.chooseRun(t.Context(), snapshots, func(*resticSnapshot) {}); got.ID != want ||
 			(err == nil) != (want != "") {
 			t.Errorf("%q: got %q, %v; want %q", id, got.ID, err, want)
 		}
 	}
 
-	expect("", "")
-	add("a1", "/dfs/photos/.snapshots/backup-11", "dfs")
-	add("a2", "/dfs/.snapshots/backup-11/photos", "dfs")
-	add("b", "/dfs/.snapshots/backup-11/photos", "dfs", incompleteTag)
-	add("c", "/backup-11.json", settingsTag)
-	add("d", "/home")
+	expectChosen("", "")
+	addSnapshot("a1", "/dfs/photos/.snapshots/backup-11", "dfs")
+	addSnapshot("a2", "/dfs/.snapshots/backup-11/photos", "dfs")
+	addSnapshot("b", "/dfs/.snapshots/backup-11/photos", "dfs", incompleteTag)
+	addSnapshot("c", "/backup-11.json", settingsTag)
+	addSnapshot("d", "/home")
 	for id, want := range map[string]string{"": "a2", "a": "", "b": "b", "c": ""} {
-		expect(id, want)
+		expectChosen(id, want)
 	}
 
-	add("e", "/dfs/.snapshots/backup-22", "dfs")
-	expect("", "")
+	addSnapshot("e", "/dfs/.snapshots/backup-22", "dfs")
+	expectChosen("", "")
 }
 
 func TestRestoreOffersLastRunBeforeFileLoss(t *testing.T) {
 	for _, emptied := range []int{0, 1, 3, 9, 77, 299} {
 		runs := make([]resticSnapshot, 300)
-		measured := 0
+		measurements := 0
 		for i := range runs {
 			runs[i] = resticSnapshot{
 				ID:   fmt.Sprintf("%04d", i),
@@ -59,7 +59,7 @@ func TestRestoreOffersLastRunBeforeFileLoss(t *testing.T) {
 
 		screen := ""
 		answers := []string{"", "1", "none", want}
-		r := restoreRun{RestoreJob: RestoreJob{
+		run := restoreRun{RestoreJob: RestoreJob{
 			Note: func(text string) { screen += text },
 			Ask: func(context.Context, string) (text string, _ error) {
 				text, answers = answers[0], answers[1:]
@@ -67,15 +67,15 @@ func TestRestoreOffersLastRunBeforeFileLoss(t *testing.T) {
 			},
 		}}
 
-		got, err := r.chooseRun(t.Context(), runs, func(s *resticSnapshot) {
-			measured++
+		got, err := run.chooseRun(t.Context(), runs, func(s *resticSnapshot) {
+			measurements++
 			s.Size = (&fileTotals{Files: 20})
 			if s.ID < want {
 				s.Size.Files = 10
 			}
 		})
-		if err != nil || got.ID != want || strings.Contains(screen, want+" (") != (emptied > 0) || measured > 25 {
-			t.Errorf("%d emptied runs: got %q, %v after %d counts and %s", emptied, got.ID, err, measured, screen)
+		if err != nil || got.ID != want || strings.Contains(screen, want+" (") != (emptied > 0) || measurements > 25 {
+			t.Errorf("%d emptied runs: got %q, %v after %d counts and %s", emptied, got.ID, err, measurements, screen)
 		}
 	}
 }
@@ -83,9 +83,9 @@ func TestRestoreOffersLastRunBeforeFileLoss(t *testing.T) {
 func TestRunFromFutureIsFlagged(t *testing.T) {
 	now := time.Now()
 	for ahead, want := range map[time.Duration]bool{time.Minute: false, time.Hour: true} {
-		_, doubt := compareRuns([]resticSnapshot{{Time: now.Add(ahead)}, {Time: now}}, now, func(*resticSnapshot) {})
-		if (doubt != "") != want {
-			t.Errorf("%v ahead: %q", ahead, doubt)
+		_, warning := compareRuns([]resticSnapshot{{Time: now.Add(ahead)}, {Time: now}}, now, func(*resticSnapshot) {})
+		if (warning != "") != want {
+			t.Errorf("%v ahead: %q", ahead, warning)
 		}
 	}
 }
@@ -109,8 +109,8 @@ func TestInterleavedBackupsOfOneDriveAreFlagged(t *testing.T) {
 		for id := range strings.FieldsSeq(ids) {
 			runs = append(runs, resticSnapshot{Paths: []string{"/dfs/.snapshots/backup-" + id}, source: "drive"})
 		}
-		if _, doubt := compareRuns(runs, time.Now(), func(*resticSnapshot) {}); (doubt != "") != want {
-			t.Errorf("%s: %q", ids, doubt)
+		if _, warning := compareRuns(runs, time.Now(), func(*resticSnapshot) {}); (warning != "") != want {
+			t.Errorf("%s: %q", ids, warning)
 		}
 	}
 }

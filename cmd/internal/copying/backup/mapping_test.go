@@ -11,26 +11,26 @@ import (
 )
 
 // parseUsers reads a list such as "ann=1000 bob=1001".
-func parseUsers(text string) (all namedOwners) {
+func parseUsers(text string) (owners namedOwners) {
 	for pair := range strings.FieldsSeq(text) {
 		name, number, _ := strings.Cut(pair, "=")
 		n, _ := strconv.Atoi(number)
-		all = append(all, namedOwner{userOf(n), name})
+		owners = append(owners, namedOwner{userOf(n), name})
 	}
-	return all
+	return owners
 }
 
 func newFakeAccountIndex(drive, accounts namedOwners) accountIndex {
-	c := accountIndex{
+	index := accountIndex{
 		nameOf:   func(o ownerID) string { return append(accounts.names(o), "")[0] },
 		numberOf: func(k people.Kind, name string) uint32 { return append(accounts.numbers(k, name), 0)[0] },
 	}
 	for _, p := range drive {
 		name, account, _ := strings.Cut(p.Name, "/")
-		c.drivePeople = append(c.drivePeople,
+		index.drivePeople = append(index.drivePeople,
 			admin.Person{Kind: p.Kind, Name: name, Account: account, Number: p.Number})
 	}
-	return c
+	return index
 }
 
 func TestOwnerMappingTranslatesUIDsByName(t *testing.T) {
@@ -66,12 +66,12 @@ func TestOwnerMappingTranslatesUIDsByName(t *testing.T) {
 			owners = append(owners, userOf(from))
 		}
 
-		m := newOwnerMapping(parseUsers(c.saved), append([]ownerID{}, owners...),
+		mapping := newOwnerMapping(parseUsers(c.saved), append([]ownerID{}, owners...),
 			newFakeAccountIndex(parseUsers(c.drive), parseUsers(c.accounts)),
 			strings.HasPrefix(c.name, "own drive"))
 		var got []string
 		for _, o := range owners {
-			got = append(got, fmt.Sprint(o.Number, "=", m.translate(o)))
+			got = append(got, fmt.Sprint(o.Number, "=", mapping.translate(o)))
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
@@ -80,21 +80,23 @@ func TestOwnerMappingTranslatesUIDsByName(t *testing.T) {
 }
 
 func TestRunIsAttributedOnlyToItsDrive(t *testing.T) {
-	for at, dir := range map[string]string{
+	for path, dir := range map[string]string{
 		"/dfs/.snapshots/backup-0a":         "/",
 		"/mnt/d/a/.snapshots/backup-0a/b c": "/a/b c",
 	} {
-		s := resticSnapshot{Paths: []string{at}}
+		snapshot := resticSnapshot{Paths: []string{path}}
 		source := sourceOf("ours", dir)
-		if !s.isOfDrive("ours", source) || s.isOfDrive("theirs", source) || s.isOfDrive("ours", "") {
-			t.Error(at)
+		if !snapshot.isOfDrive("ours", source) || snapshot.isOfDrive("theirs", source) ||
+			snapshot.isOfDrive("ours", "") {
+			t.Error(path)
 		}
 	}
 }
 
 func TestBackupNamesBothUsersOfANumber(t *testing.T) {
-	c := newFakeAccountIndex(parseUsers("carl=1002 ann/anna=1000"), parseUsers("dave=1002 anna=1000 ldap=70000 www=33"))
-	got, want := c.nameOwners(userOf(70000), userOf(33)), parseUsers("ldap=70000 carl=1002 dave=1002 ann=1000")
+	index := newFakeAccountIndex(parseUsers("carl=1002 ann/anna=1000"),
+		parseUsers("dave=1002 anna=1000 ldap=70000 www=33"))
+	got, want := index.nameOwners(userOf(70000), userOf(33)), parseUsers("ldap=70000 carl=1002 dave=1002 ann=1000")
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
@@ -108,9 +110,9 @@ func TestUnusedNumbersHaveOneNameInBothKinds(t *testing.T) {
 		"20010 20010 20020": {{groupOf(20000), "club"}},
 		"20010 20010 20000": {{groupOf(20000), "parents"}, {groupOf(20010), "dora"}},
 	} {
-		m := newOwnerMapping(saved, nil, newFakeAccountIndex(drive, nil), false)
-		if got := fmt.Sprint(m.translate(userOf(1002)), m.translate(groupOf(1003)),
-			m.translate(groupOf(1002))); got != want {
+		mapping := newOwnerMapping(saved, nil, newFakeAccountIndex(drive, nil), false)
+		if got := fmt.Sprint(mapping.translate(userOf(1002)), mapping.translate(groupOf(1003)),
+			mapping.translate(groupOf(1002))); got != want {
 			t.Errorf("Dora, her group and the parents get %s, want %s", got, want)
 		}
 	}

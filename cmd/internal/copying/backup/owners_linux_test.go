@@ -30,8 +30,8 @@ func TestHardLinkIsTranslatedOnce(t *testing.T) {
 		t.Skip("needs root or ACLs")
 	}
 
-	r := restoreRun{mapping: &ownerMapping{newNumbers: map[ownerID]uint32{userOf(ann): bob, userOf(bob): ann}}}
-	if err := r.translateBelow(t.Context(), dir, map[uint64]bool{}); err != nil {
+	run := restoreRun{mapping: &ownerMapping{newNumbers: map[ownerID]uint32{userOf(ann): bob, userOf(bob): ann}}}
+	if err := run.translateBelow(t.Context(), dir, map[uint64]bool{}); err != nil {
 		t.Fatal(err)
 	}
 

@@ -17,19 +17,21 @@ import (
 )
 
 func TestScheduledBackupGetsOnlyStoredEnv(t *testing.T) {
-	shell := []string{"PATH=/opt", "https_proxy=p", "NO_PROXY=", "SSH_AUTH_SOCK=/s", "TMPDIR=" + t.TempDir() + "/gone"}
-	stored := StorageEnv([]string{"NO_PROXY=old"}, shell)
-	daemon := []string{"PATH=/bin", "HTTP_PROXY=q"}
+	shellEnv := []string{
+		"PATH=/opt", "https_proxy=p", "NO_PROXY=", "SSH_AUTH_SOCK=/s", "TMPDIR=" + t.TempDir() + "/gone",
+	}
+	stored := StorageEnv([]string{"NO_PROXY=old"}, shellEnv)
+	daemonEnv := []string{"PATH=/bin", "HTTP_PROXY=q"}
 
-	for _, own := range [][]string{shell, daemon} {
-		if got := resticEnv(stored, own, true); !slices.Equal(got, []string{"PATH=/opt", "https_proxy=p"}) {
-			t.Errorf("with %q: %q", own, got)
+	for _, processEnv := range [][]string{shellEnv, daemonEnv} {
+		if got := resticEnv(stored, processEnv, true); !slices.Equal(got, []string{"PATH=/opt", "https_proxy=p"}) {
+			t.Errorf("with %q: %q", processEnv, got)
 		}
 	}
-	if got := resticEnv(stored, shell, false); envValue(got, "SSH_AUTH_SOCK") == "" {
+	if got := resticEnv(stored, shellEnv, false); envValue(got, "SSH_AUTH_SOCK") == "" {
 		t.Errorf("a single run: %q", got)
 	}
-	if got := resticEnv(nil, daemon, true); !slices.Equal(got, daemon) {
+	if got := resticEnv(nil, daemonEnv, true); !slices.Equal(got, daemonEnv) {
 		t.Errorf("a schedule of 0.3.0: %q", got)
 	}
 }
@@ -42,8 +44,8 @@ while :; do echo '{"message_type":"status","bytes_done":1,"seconds_remaining":'$
 		t.Fatal(err)
 	}
 
-	tool := &resticRunner{access: admin.BackupAccess{Program: program}, stallMax: 300 * time.Millisecond}
-	if _, err := tool.backUp(t.Context(), nil, "host", func(admin.BackupProgress) {}); causeOf(err) != causeStalled {
+	restic := &resticRunner{access: admin.BackupAccess{Program: program}, stallMax: 300 * time.Millisecond}
+	if _, err := restic.backUp(t.Context(), nil, "host", func(admin.BackupProgress) {}); causeOf(err) != causeStalled {
 		t.Error(err)
 	}
 }
@@ -54,18 +56,18 @@ func TestRunEndsWhenSFTPRefusesWrites(t *testing.T) {
 	bin := t.TempDir()
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 	access := admin.BackupAccess{Password: []byte("x")}
-	tool, err := newRestic(Repository("sftp:localhost:"+t.TempDir()), access, t.TempDir(), false, func(string) {})
-	if _, absent := os.Stat(server); err != nil || absent != nil {
+	restic, err := newRestic(Repository("sftp:localhost:"+t.TempDir()), access, t.TempDir(), false, func(string) {})
+	if _, statErr := os.Stat(server); err != nil || statErr != nil {
 		t.Skip("restic or sftp-server is missing: install restic and openssh-sftp-server")
 	}
 
 	const script = "#!/bin/sh\ntrap '' XFSZ; ulimit -f 16; exec " + server
-	if err := errors.Join(os.WriteFile(bin+"/ssh", []byte(script), 0o755), tool.create(t.Context())); err != nil {
+	if err := errors.Join(os.WriteFile(bin+"/ssh", []byte(script), 0o755), restic.create(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 
-	tool.fullRetryMax = time.Millisecond
-	out, err := tool.call(t.Context(), nil, nil, "backup", "--json", server)
+	restic.fullRetryMax = time.Millisecond
+	out, err := restic.call(t.Context(), nil, nil, "backup", "--json", server)
 	if causeOf(err) != causeFull || !strings.Contains(err.Error(), out.fullWatchdog.diskFullMessage) {
 		t.Error(err)
 	}
@@ -73,10 +75,10 @@ func TestRunEndsWhenSFTPRefusesWrites(t *testing.T) {
 
 func TestRESTServerGetsCredentials(t *testing.T) {
 	const password = "hush/@ hush"
-	var admitted atomic.Bool
+	var authenticated atomic.Bool
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		user, given, _ := r.BasicAuth()
-		admitted.Store(user == "ann" && given == password)
+		user, givenPassword, _ := r.BasicAuth()
+		authenticated.Store(user == "ann" && givenPassword == password)
 		http.NotFound(w, r)
 	}))
 	defer server.Close()
@@ -91,15 +93,15 @@ func TestRESTServerGetsCredentials(t *testing.T) {
 		Password: []byte("x"),
 		Env:      []string{"RESTIC_CACERT=" + file, "RESTIC_REST_USERNAME=ann", "RESTIC_REST_PASSWORD=" + password},
 	}
-	tool, err := newRestic(Repository("rest:"+server.URL), access, t.TempDir(), false, func(string) {})
+	restic, err := newRestic(Repository("rest:"+server.URL), access, t.TempDir(), false, func(string) {})
 	if err != nil {
 		t.Skip("restic is missing: install restic")
 	}
 
-	if err := tool.open(t.Context()); causeOf(err) != causeMissing || !admitted.Load() {
-		t.Errorf("admitted: %v; %v", admitted.Load(), err)
+	if err := restic.open(t.Context()); causeOf(err) != causeMissing || !authenticated.Load() {
+		t.Errorf("admitted: %v; %v", authenticated.Load(), err)
 	}
-	if shown := newSecretRedactor(tool.env).Replace(strings.Join(tool.env, " ")); strings.Contains(shown, "hush") {
+	if env := newSecretRedactor(restic.env).Replace(strings.Join(restic.env, " ")); strings.Contains(env, "hush") {
 		t.Error("a message could show the password")
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 // A move keeps the times of the files inside a folder. A resumed restore would overwrite them, and remove their links.
 func TestRestoreDoesNotResumeOverMovedFolder(t *testing.T) {
-	const interrupted = `mkdir -m 700 top top/restored mine; echo >top/restored/file; ln -s target mine/link
+	const setupScript = `mkdir -m 700 top top/restored mine; echo >top/restored/file; ln -s target mine/link
 		echo >mine/other; echo >$0; until [ clock -nt $0 ]; do touch clock; done; `
 	for script, resumes := range map[string]bool{
 		"mv top/restored .":              true,
@@ -22,7 +22,7 @@ func TestRestoreDoesNotResumeOverMovedFolder(t *testing.T) {
 	} {
 		t.Chdir(t.TempDir())
 		mark := markPath("top", "0123abcd")
-		if out, err := exec.Command("bash", "-ec", interrupted+script, mark).CombinedOutput(); err != nil {
+		if out, err := exec.Command("bash", "-ec", setupScript+script, mark).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", script, err, out)
 		}
 		if err := checkPartialRestore(mark, "top",

@@ -12,7 +12,7 @@ import (
 )
 
 func TestOnlyEmptyFoldersAreReplaced(t *testing.T) {
-	for name, add := range map[string]func(path, outside string) error{
+	for name, create := range map[string]func(path, outside string) error{
 		"folder": func(path, _ string) error { return os.Mkdir(path, 0o700) },
 		"file":   func(path, _ string) error { return os.WriteFile(path, nil, 0o600) },
 		"link":   func(path, outside string) error { return os.Symlink(filepath.Dir(outside), path) },
@@ -21,30 +21,31 @@ func TestOnlyEmptyFoldersAreReplaced(t *testing.T) {
 		outside := filepath.Join(t.TempDir(), "empty")
 		path := filepath.Join(top, "ann", name)
 		dir, err := os.Open(top)
-		err = errors.Join(err, os.Mkdir(outside, 0o700), os.Mkdir(filepath.Dir(path), 0o700), add(path, outside))
+		err = errors.Join(err, os.Mkdir(outside, 0o700), os.Mkdir(filepath.Dir(path), 0o700), create(path, outside))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer dir.Close()
 
-		content := TargetStateOf(top)
+		state := TargetStateOf(top)
 		err = removeEmptyFolders(dir, emptyDepth)
-		_, gone := os.Lstat(path)
-		_, followed := os.Stat(outside)
-		goes := name == "folder"
-		if (content == NoFiles) != goes || (err == nil) != goes || (gone != nil) != goes || followed != nil {
-			t.Errorf("%s: %v, %v, %v, %v", name, content, err, gone, followed)
+		_, lstatErr := os.Lstat(path)
+		_, outsideErr := os.Stat(outside)
+		wantRemoved := name == "folder"
+		if (state == NoFiles) != wantRemoved || (err == nil) != wantRemoved || (lstatErr != nil) != wantRemoved ||
+			outsideErr != nil {
+			t.Errorf("%s: %v, %v, %v, %v", name, state, err, lstatErr, outsideErr)
 		}
 	}
 }
 
 func TestRemoteRepositoryIsDetectedWithoutPassword(t *testing.T) {
 	dir := t.TempDir()
-	tool, err := newRestic(Repository(dir+"/old"), admin.BackupAccess{Password: []byte("a")}, t.TempDir(), false, nil)
+	restic, err := newRestic(Repository(dir+"/old"), admin.BackupAccess{Password: []byte("a")}, t.TempDir(), false, nil)
 	if err != nil {
 		t.Skip("restic is missing: install restic")
 	}
-	if err := tool.create(t.Context()); err != nil {
+	if err := restic.create(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -58,8 +59,8 @@ func TestRemoteRepositoryIsDetectedWithoutPassword(t *testing.T) {
 	defer server.Close()
 
 	for name, want := range map[string]bool{"/old": true, "/new": false} {
-		if used, err := Repository("rest:" + server.URL + name).InUse(t.Context()); used != want || err != nil {
-			t.Errorf("%s: %v, %v", name, used, err)
+		if inUse, err := Repository("rest:" + server.URL + name).InUse(t.Context()); inUse != want || err != nil {
+			t.Errorf("%s: %v, %v", name, inUse, err)
 		}
 	}
 }

@@ -11,10 +11,11 @@ import (
 )
 
 func TestRetentionForgetsNothingAfterAFailedCheck(t *testing.T) {
-	var all []resticSnapshot
+	var snapshots []resticSnapshot
 	var runs []retentionRunRecord
 	for _, id := range []string{"old", "new"} {
-		all = append(all, resticSnapshot{ID: id, Paths: []string{"/.snapshots/backup-ab"}, Tags: []string{"dfs"}},
+		snapshots = append(snapshots,
+			resticSnapshot{ID: id, Paths: []string{"/.snapshots/backup-ab"}, Tags: []string{"dfs"}},
 			resticSnapshot{ID: "s" + id, Paths: []string{"/" + settingsFile("ab")}, Tags: []string{settingsTag}})
 		runs = append(runs, retentionRunRecord{Snapshot: id, Settings: "s" + id})
 	}
@@ -26,24 +27,24 @@ case "$*" in
 *) echo "$*" >>"$0.calls"; exit 1 ;;
 esac`
 	program := filepath.Join(t.TempDir(), "restic")
-	list, err := json.Marshal(all)
+	list, err := json.Marshal(snapshots)
 	err = errors.Join(err, os.WriteFile(program, []byte(script), 0o755), os.WriteFile(program+".json", list, 0o644))
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	note := func(string) {}
-	r := &backupRun{
+	run := &backupRun{
 		Job:    Job{Note: note},
 		restic: &resticRunner{access: admin.BackupAccess{Program: program}, note: note},
 	}
-	r.result.ID = "ab"
-	r.result.Keep = 1
+	run.result.ID = "ab"
+	run.result.Keep = 1
 
-	if err := r.removeOldRuns(t.Context(), runs); causeOf(err) != causeCheck {
+	if err := run.removeOldRuns(t.Context(), runs); causeOf(err) != causeCheck {
 		t.Errorf("the error is %v", err)
 	}
-	if err := r.pruneLeftovers(t.Context()); causeOf(err) != causeCheck {
+	if err := run.pruneLeftovers(t.Context()); causeOf(err) != causeCheck {
 		t.Errorf("after a full disk, the error is %v", err)
 	}
 	if calls, err := os.ReadFile(program + ".calls"); err == nil {

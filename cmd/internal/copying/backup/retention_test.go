@@ -7,7 +7,7 @@ import (
 )
 
 func TestHalvedSourceIsFlaggedUntilAccepted(t *testing.T) {
-	for name, x := range map[string]struct {
+	for name, tc := range map[string]struct {
 		sizes []int64 // negative: accepted
 		want  bool
 	}{
@@ -19,20 +19,20 @@ func TestHalvedSourceIsFlaggedUntilAccepted(t *testing.T) {
 		"once more":     {[]int64{100, -10, 5}, true},
 	} {
 		var byFiles, byBytes []retentionRunRecord
-		for _, n := range x.sizes {
+		for _, n := range tc.sizes {
 			byFiles = append(byFiles, retentionRunRecord{Files: max(n, -n), Bytes: 7, Resumed: n < 0})
 			byBytes = append(byBytes, retentionRunRecord{Files: 7, Bytes: max(n, -n), Resumed: n < 0})
 		}
-		if hasHalved(byFiles) != x.want || hasHalved(byBytes) != x.want {
-			t.Errorf("%s: want %v", name, x.want)
+		if hasHalved(byFiles) != tc.want || hasHalved(byBytes) != tc.want {
+			t.Errorf("%s: want %v", name, tc.want)
 		}
 	}
 }
 
 func TestRetentionCountsOnlyRecordedAndPresentRuns(t *testing.T) {
-	var all []resticSnapshot
-	add := func(id, backup string, tags ...string) {
-		all = append(all,
+	var snapshots []resticSnapshot
+	addRun := func(id, backup string, tags ...string) {
+		snapshots = append(snapshots,
 			resticSnapshot{ID: id + "0", Paths: []string{"/.snapshots/backup-" + backup}, Tags: append(tags, "dfs")},
 			resticSnapshot{
 				ID:    "s" + id + "0",
@@ -42,18 +42,18 @@ func TestRetentionCountsOnlyRecordedAndPresentRuns(t *testing.T) {
 	}
 
 	for id := range strings.FieldsSeq("old manual twin twin2 kept new") {
-		add(id, "ab")
+		addRun(id, "ab")
 	}
-	add("foreign", "cd")
-	add("tagged", "ab", "wedding")
+	addRun("foreign", "cd")
+	addRun("tagged", "ab", "wedding")
 
 	var runs []retentionRunRecord
 	for id := range strings.FieldsSeq("foreign tagged twin old kept elsewhere new") {
 		runs = append(runs, retentionRunRecord{Snapshot: id, Settings: "s" + id})
 	}
 
-	old, ids := surplusRuns(runs, all, "ab", 2)
-	if !slices.Equal(ids, []string{"old0", "sold0"}) || len(withoutRuns(runs, old)) != len(runs)-1 {
+	surplus, ids := surplusRuns(runs, snapshots, "ab", 2)
+	if !slices.Equal(ids, []string{"old0", "sold0"}) || len(withoutRuns(runs, surplus)) != len(runs)-1 {
 		t.Errorf("it would remove %q", ids)
 	}
 }

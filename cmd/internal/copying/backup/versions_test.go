@@ -27,22 +27,22 @@ func (s *standbyPeer) Attend(context.Context) (end func()) {
 
 func TestOnlyNewSnapshotsEndStandby(t *testing.T) {
 	data := t.TempDir()
-	c := admin.NewClient(data)
+	client := admin.NewClient(data)
 	peer := &standbyPeer{ManagedPeer: admintest.New(data, "/mnt/dfs")}
 	server, err := admin.NewServer(admin.Options{Data: data})
-	lock := filepath.Join(stateDirOf(c), "0123456789abcdef"+lockSuffix)
-	if err = errors.Join(err, os.Mkdir(stateDirOf(c), 0o700), os.WriteFile(lock, nil, 0o600)); err != nil {
+	lock := filepath.Join(stateDirOf(client), "0123456789abcdef"+lockSuffix)
+	if err = errors.Join(err, os.Mkdir(stateDirOf(client), 0o700), os.WriteFile(lock, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 
-	ended := make(chan error)
-	go func() { ended <- server.Run(t.Context(), peer) }()
-	t.Cleanup(func() { <-ended })
+	runErr := make(chan error)
+	go func() { runErr <- server.Run(t.Context(), peer) }()
+	t.Cleanup(func() { <-runErr })
 
-	if done := UnhideVersions(t.Context(), c, 3); done != 3 || peer.wakeUps.Load() > 0 {
-		t.Errorf("without a new snapshot: result %d, woken %d times", done, peer.wakeUps.Load())
+	if result := UnhideVersions(t.Context(), client, 3); result != 3 || peer.wakeUps.Load() > 0 {
+		t.Errorf("without a new snapshot: result %d, woken %d times", result, peer.wakeUps.Load())
 	}
-	UnhideVersions(t.Context(), c, 2)
+	UnhideVersions(t.Context(), client, 2)
 	if peer.wakeUps.Load() == 0 {
 		t.Error("a new snapshot is ignored")
 	}

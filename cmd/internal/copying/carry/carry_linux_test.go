@@ -14,24 +14,24 @@ func TestMoveRemovesOnlyUnchangedSources(t *testing.T) {
 	}
 	defer root.Close()
 
-	shell := func(lines string) {
+	runShell := func(lines string) {
 		t.Helper()
 		if out, err := exec.Command("sh", "-exc", `cd "$0"; `+lines, root.Name()).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
 
-	shell("mkdir -p a/d; echo 1 >a/d/same; echo 1 >a/edited; ln -s d a/link; chmod 440 a/d/same; touch -d @5 a/d/*")
+	runShell("mkdir -p a/d; echo 1 >a/d/same; echo 1 >a/edited; ln -s d a/link; chmod 440 a/d/same; touch -d @5 a/d/*")
 	if err := Move(t.Context(), root, "a", "refused", func() error { return os.ErrExist }); err != os.ErrExist {
 		t.Fatal(err)
 	}
 
 	err = Move(t.Context(), root, "a", "staged", func() error {
-		shell("mv staged b; echo 2 >>a/edited; touch a/new")
+		runShell("mv staged b; echo 2 >>a/edited; touch a/new")
 		return nil
 	})
-	if _, is := errors.AsType[MoveRefusedError](err); !is {
+	if _, ok := errors.AsType[MoveRefusedError](err); !ok {
 		t.Fatal(err)
 	}
-	shell(`test "$(echo a/*)" = "a/edited a/new"; test -L b/link; test $(stat -c %a:%Y:%s b/d/same) = 440:5:2`)
+	runShell(`test "$(echo a/*)" = "a/edited a/new"; test -L b/link; test $(stat -c %a:%Y:%s b/d/same) = 440:5:2`)
 }

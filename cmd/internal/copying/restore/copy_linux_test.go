@@ -60,7 +60,7 @@ func TestInPlaceRestorePreservesBothVersions(t *testing.T) {
 		os.Symlink("sub", from+"/link"), syscall.Mkfifo(from+"/pipe", 0o600), os.Truncate(from+"/sub/g", 1<<20),
 		os.Chtimes(from+"/sub", time.Time{}, time.Unix(1e9, 0)))
 	_ = os.Chown(from+"/f", 7, 8) // only root can
-	then, now := describeTree(t, from), describeTree(t, to)
+	oldTree, currentTree := describeTree(t, from), describeTree(t, to)
 
 	opts.Progress = func(Result) {
 		stages, _ := filepath.Glob(to + "/" + stagePrefix + "*")
@@ -69,11 +69,11 @@ func TestInPlaceRestorePreservesBothVersions(t *testing.T) {
 		}
 	}
 
-	r, err := Run(t.Context(), from, to, opts)
+	result, err := Run(t.Context(), from, to, opts)
 	must(t, err)
 
-	expectTree(t, to, then)
-	expectTree(t, r.Aside, now)
+	expectTree(t, to, oldTree)
+	expectTree(t, result.Aside, currentTree)
 }
 
 func TestRepeatedRestoresOverwriteNothing(t *testing.T) {
@@ -82,10 +82,10 @@ func TestRepeatedRestoresOverwriteNothing(t *testing.T) {
 		asides := map[string]string{}
 		for _, text := range []string{"first", "second"} {
 			writeFile(t, to+name, text)
-			r, err := Run(t.Context(), from+"/f", to+name, opts)
+			result, err := Run(t.Context(), from+"/f", to+name, opts)
 			must(t, err)
 			expectFileContent(t, to+name, "then")
-			asides[text] = r.Aside
+			asides[text] = result.Aside
 		}
 		for text, path := range asides {
 			expectFileContent(t, path, text)
@@ -94,15 +94,15 @@ func TestRepeatedRestoresOverwriteNothing(t *testing.T) {
 }
 
 func TestFailedRestoreChangesNothing(t *testing.T) {
-	interrupted, interrupt := context.WithCancel(t.Context())
+	interruptedCtx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	for _, c := range []struct {
-		ctx   context.Context
-		below string
-		opts  Options
-		want  error
+		ctx     context.Context
+		subpath string
+		opts    Options
+		want    error
 	}{
-		{interrupted, "", Options{InPlace: true, Progress: func(Result) { interrupt() }}, context.Canceled},
+		{interruptedCtx, "", Options{InPlace: true, Progress: func(Result) { interrupt() }}, context.Canceled},
 		{t.Context(), "", Options{}, fs.ErrExist},
 		{t.Context(), "/f", Options{}, fs.ErrExist},
 		{t.Context(), "", Options{InPlace: true, Ino: ^uint64(0)}, ErrHidden},
@@ -112,7 +112,7 @@ func TestFailedRestoreChangesNothing(t *testing.T) {
 		from, to, opts := createTwoVersions(t)
 		c.opts.Mount = opts.Mount
 		before := describeTree(t, opts.Mount)
-		if _, err := Run(c.ctx, from+c.below, to+c.below, c.opts); !errors.Is(err, c.want) {
+		if _, err := Run(c.ctx, from+c.subpath, to+c.subpath, c.opts); !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v, want %v", c.opts, err, c.want)
 		}
 		expectTree(t, opts.Mount, before)
@@ -124,13 +124,13 @@ func TestExcludedDirectoriesStayInPlace(t *testing.T) {
 	writeFile(t, to+"/sub/cache/f", "now")
 	opts.Excluded = []admin.Path{"new", "sub/cache"}
 
-	r, err := Run(t.Context(), from, to, opts)
+	result, err := Run(t.Context(), from, to, opts)
 	must(t, err)
 
 	expectFileContent(t, to+"/new/h", "now")
 	expectFileContent(t, to+"/sub/cache/f", "now")
 	expectFileContent(t, to+"/sub/g", "then")
-	expectFileContent(t, r.Aside+"/sub/g", "now")
+	expectFileContent(t, result.Aside+"/sub/g", "now")
 }
 
 func TestRecreatedParentGetsItsOldMode(t *testing.T) {
@@ -145,8 +145,8 @@ func TestRecreatedParentGetsItsOldMode(t *testing.T) {
 
 func TestLowSpaceRestoreSkipsOnlyIdenticalFiles(t *testing.T) {
 	from, to, opts := createTwoVersions(t)
-	for name, now := range map[string]string{"/equal": "then", "/edited": "them", "/opened": "then"} {
-		for path, text := range map[string]string{from + name: "then", to + name: now} {
+	for name, currentText := range map[string]string{"/equal": "then", "/edited": "them", "/opened": "then"} {
+		for path, text := range map[string]string{from + name: "then", to + name: currentText} {
 			writeFile(t, path, text)
 			must(t, os.Chmod(path, 0o600), os.Chtimes(path, time.Time{}, time.Unix(1e9, 0)))
 		}

@@ -37,8 +37,8 @@ func TestLinksAboveTheTargetAreNotFollowed(t *testing.T) {
 	for _, inPlace := range []bool{true, false} {
 		for _, to := range []string{"/link/f", "/link/missing/f"} {
 			_, err := Run(t.Context(), from, mount+to, Options{InPlace: inPlace, Mount: mount})
-			if made, _ := os.ReadDir(outside); !errors.Is(err, syscall.ENOTDIR) || len(made) > 0 {
-				t.Fatalf("to %s: %v, and outside the drive %v", to, err, made)
+			if created, _ := os.ReadDir(outside); !errors.Is(err, syscall.ENOTDIR) || len(created) > 0 {
+				t.Fatalf("to %s: %v, and outside the drive %v", to, err, created)
 			}
 		}
 	}
@@ -54,17 +54,17 @@ func TestLinksAboveTheTargetAreNotFollowed(t *testing.T) {
 
 func TestFileCreatedDuringRestoreIsMovedAside(t *testing.T) {
 	top := t.TempDir()
-	d, err := openPath(top)
+	dir, err := openPath(top)
 	must(t, err)
-	defer d.Close()
+	defer dir.Close()
 
 	c := &copier{}
-	must(t, c.withStagingDir(d, func() error {
+	must(t, c.withStagingDir(dir, func() error {
 		for _, name := range []string{"/a", "/b", "/c"} {
 			writeFile(t, c.stagingDir.path+name, "then")
 		}
 		writeFile(t, top+"/b", "meanwhile")
-		return c.moveStagedEntriesIn(&inPlaceRestoreDir{openDir: d, stagingDir: c.stagingDir})
+		return c.moveStagedEntriesIn(&inPlaceRestoreDir{openDir: dir, stagingDir: c.stagingDir})
 	}))
 
 	for _, name := range []string{"/a", "/b", "/c"} {
@@ -86,11 +86,11 @@ func TestLateErrorNamesSetAsideVersion(t *testing.T) {
 		must(t, err, os.Rename(stages[0], mount+"/d/renamed"))
 	}
 
-	r, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount, Progress: loseStage})
-	if err == nil || r.Aside == "" || !strings.Contains(err.Error(), r.Aside) {
-		t.Fatalf("aside %q: %v", r.Aside, err)
+	result, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount, Progress: loseStage})
+	if err == nil || result.Aside == "" || !strings.Contains(err.Error(), result.Aside) {
+		t.Fatalf("aside %q: %v", result.Aside, err)
 	}
-	expectFileContent(t, r.Aside+"/f", "now")
+	expectFileContent(t, result.Aside+"/f", "now")
 	expectFileContent(t, mount+"/d/f", "then")
 }
 
@@ -99,15 +99,15 @@ func TestStagingDirOfRunningRestoreIsKept(t *testing.T) {
 	writeFile(t, from+"/f", "then")
 	writeFile(t, mount+"/d/f", "now")
 
-	second := func(Result) {
-		r, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount})
-		if err != nil || len(r.Left.Stages) != 1 {
-			t.Fatalf("leftovers %q: %v", r.Left, err)
+	runSecondRestore := func(Result) {
+		result, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount})
+		if err != nil || len(result.Left.Stages) != 1 {
+			t.Fatalf("leftovers %q: %v", result.Left, err)
 		}
-		expectFileContent(t, r.Left.Stages[0]+"/f", "then")
+		expectFileContent(t, result.Left.Stages[0]+"/f", "then")
 	}
 
-	_, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount, Progress: second})
+	_, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount, Progress: runSecondRestore})
 	must(t, err)
 	expectFileContent(t, mount+"/d/f", "then")
 	expectFileContent(t, mount+"/d"+asideSuffix+"/f", "now")

@@ -34,39 +34,39 @@ func TestDesktopIsNotifiedOfPausesAndNewConflicts(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	k := &folderSyncer{
+	syncer := &folderSyncer{
 		store:        FolderStore{t.TempDir()},
 		log:          slog.New(slog.DiscardHandler),
 		notifySignal: make(chan struct{}, 1),
 	}
-	r := FolderStatus{
+	status := FolderStatus{
 		FolderConfig: FolderConfig{Local: "/docs"},
 		PairReport:   synced.PairReport{Conflicts: []string{"old"}},
 	}
-	k.savedStatus.Store(new(r))
-	go k.notifyDesktop(t.Context(), bus, r)
+	syncer.savedStatus.Store(new(status))
+	go syncer.notifyDesktop(t.Context(), bus, status)
 
 	expectNotification := func(want string) {
 		t.Helper()
-		k.saveReport(r)
+		syncer.saveReport(status)
 		if got := <-notifications; !strings.HasPrefix(got, want) {
 			t.Fatalf("%q instead of %q", got, want)
 		}
 	}
 
-	r.State = synced.Paused
-	r.Cause = synced.TooManyRemovals
-	r.Reason = "30 files"
+	status.State = synced.Paused
+	status.Cause = synced.TooManyRemovals
+	status.Reason = "30 files"
 	expectNotification("/docs is paused: 30 files")
 
-	r.Reason = "31 files"
-	r.Conflicts = []string{"old", "<b>"}
+	status.Reason = "31 files"
+	status.Conflicts = []string{"old", "<b>"}
 	expectNotification("/docs has 1 new conflict: Compare &lt;b&gt;")
 
 	// All users can reach and read /etc/passwd.
-	r.Drive = "/etc"
-	r.PrivateFiles = []string{"missing", "passwd"}
+	status.Drive = "/etc"
+	status.PrivateFiles = []string{"missing", "passwd"}
 	expectNotification("Others can read 1 private file of /docs: On the drive, all users can read passwd.")
-	r.Conflicts = []string{"another"}
+	status.Conflicts = []string{"another"}
 	expectNotification("/docs has 1 new conflict")
 }

@@ -52,7 +52,7 @@ func (f *watcherFixture) runAndAwaitPaths(lines string, paths ...string) {
 		f.t.Fatalf("%v: %s", err, out)
 	}
 	for len(paths) > 0 {
-		if _, is := f.reported.Load(paths[0]); is {
+		if _, ok := f.reported.Load(paths[0]); ok {
 			paths = paths[1:]
 			continue
 		}

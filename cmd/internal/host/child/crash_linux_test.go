@@ -21,7 +21,7 @@ func TestSIGBUSOnFullDiskIsExplained(t *testing.T) {
 	}
 
 	t.Setenv("DFS_TEST_SIGBUS", filepath.Join(t.TempDir(), "mapped"))
-	for _, full := range []error{nil, fault.New("disk", fault.NoSpace, "make room")} {
+	for _, diskErr := range []error{nil, fault.New("disk", fault.NoSpace, "make room")} {
 		out, err := os.Create(filepath.Join(t.TempDir(), "log"))
 		if err != nil {
 			t.Fatal(err)
@@ -31,15 +31,16 @@ func TestSIGBUSOnFullDiskIsExplained(t *testing.T) {
 			Path:      os.Args[0],
 			Args:      []string{"-test.run=^" + t.Name() + "$"},
 			Out:       out,
-			CheckRoom: func() error { return full },
+			CheckRoom: func() error { return diskErr },
 		}
 
 		code, err := p.RunOnce(t.Context())
-		b, _ := os.ReadFile(out.Name())
-		text := string(b)
+		content, _ := os.ReadFile(out.Name())
+		text := string(content)
 		if err != nil || code == 0 || !strings.Contains(text, "a line of the log") ||
-			strings.Contains(text, "SIGBUS") != (full == nil) || strings.Contains(text, "make room") != (full != nil) {
-			t.Errorf("the disk says %v: exit code %d, %v:\n%s", full, code, err, text)
+			strings.Contains(text, "SIGBUS") != (diskErr == nil) ||
+			strings.Contains(text, "make room") != (diskErr != nil) {
+			t.Errorf("the disk says %v: exit code %d, %v:\n%s", diskErr, code, err, text)
 		}
 	}
 }

@@ -13,10 +13,10 @@ garbage
 `
 
 func TestMountTableMapsPathsToDrives(t *testing.T) {
-	ms := ParseMounts([]byte(sampleMountinfo))
-	if len(ms) != 3 || ms[0].Point != "/home/a/my drive" || ms[0].Data != "/home/a/.local/share/dfs" ||
-		ms[1].Data != `/run/2/data\x` {
-		t.Fatalf("%+v", ms)
+	mounts := ParseMounts([]byte(sampleMountinfo))
+	if len(mounts) != 3 || mounts[0].Point != "/home/a/my drive" || mounts[0].Data != "/home/a/.local/share/dfs" ||
+		mounts[1].Data != `/run/2/data\x` {
+		t.Fatalf("%+v", mounts)
 	}
 
 	for _, c := range []struct{ path, data, inside string }{
@@ -27,7 +27,7 @@ func TestMountTableMapsPathsToDrives(t *testing.T) {
 		{"/mntx", "", ""},
 		{"/other/z", "", ""},
 	} {
-		m, inside, ok := Containing(ms, c.path)
+		m, inside, ok := Containing(mounts, c.path)
 		if ok != (c.data != "") || m.Data != c.data || inside != c.inside {
 			t.Errorf("%s: %+v, %q, %v", c.path, m, inside, ok)
 		}

@@ -39,7 +39,7 @@ func TestInvalidTOMLLineGetsCorrectionHint(t *testing.T) {
 }
 
 func TestSuspiciousSettingsGetWarnings(t *testing.T) {
-	for c, want := range map[Config]string{
+	for cfg, want := range map[Config]string{
 		{RepairRate: 50}:              "50 bytes per second",
 		{TaskGroup: "famly"}:          "no group famly",
 		{Trash: 360}:                  "6 minutes",
@@ -51,8 +51,8 @@ func TestSuspiciousSettingsGetWarnings(t *testing.T) {
 		{OnEvent: "https://example.test/dfs"}:     "",
 		{OnEvent: "./alert.sh"}:                   "",
 	} {
-		if got := strings.Join(c.Warnings(true), "\n"); !strings.Contains(got, want) || (want == "" && got != "") {
-			t.Errorf("%q: %q, want %q", c.OnEvent, got, want)
+		if got := strings.Join(cfg.Warnings(true), "\n"); !strings.Contains(got, want) || (want == "" && got != "") {
+			t.Errorf("%q: %q, want %q", cfg.OnEvent, got, want)
 		}
 	}
 }

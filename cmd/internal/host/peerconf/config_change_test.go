@@ -7,14 +7,14 @@ import (
 )
 
 func TestReplaceStatementKeepsComments(t *testing.T) {
-	for _, c := range []struct{ text, with, want string }{
+	for _, c := range []struct{ text, replacement, want string }{
 		{"# disk = 1", "disk = 2", "# disk = 1\ndisk = 2\n"},
 		{"# a\r\n'disk' = \"#\" # b # c\r\nzone = 1", "disk = 2", "# a\r\ndisk = 2 # b # c\r\nzone = 1"},
 		{"zone = '''\ndisk = 1\n'''\ndisk = 1\n", "", "zone = '''\ndisk = 1\n'''\n"},
 		{"disk = [\n 'a#', # a\n 'b',\n] # b\nzone = 1\n", "", "# a\n# b\nzone = 1\n"},
 		{"\ufeffdisk = 1\n", "disk = 2", "disk = 2\n"},
 	} {
-		if got := replaceStatement(c.text, "disk", c.with); got != c.want {
+		if got := replaceStatement(c.text, "disk", c.replacement); got != c.want {
 			t.Errorf("%q became %q, want %q", c.text, got, c.want)
 		}
 	}

@@ -18,12 +18,12 @@ func TestExampleFileEqualsDefaults(t *testing.T) {
 	text = strings.Replace(text, `capacity = ""`, `capacity = "1G"`, 1)
 
 	data := t.TempDir()
-	f := pflag.NewFlagSet("up", pflag.ContinueOnError)
+	flags := pflag.NewFlagSet("up", pflag.ContinueOnError)
 	t.Setenv("HOME", t.TempDir())
-	AddFlags(f)
-	none := func(string) (string, bool) { return "", false }
+	AddFlags(flags)
+	noEnv := func(string) (string, bool) { return "", false }
 
-	want, _, err := Resolve(data, f, none)
+	want, _, err := Resolve(data, flags, noEnv)
 	if err == nil {
 		err = os.WriteFile(filepath.Join(data, "dfsd.toml"), []byte(text), 0o600)
 	}
@@ -31,7 +31,7 @@ func TestExampleFileEqualsDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	got, _, err := Resolve(data, f, none)
+	got, _, err := Resolve(data, flags, noEnv)
 	want.Name = "host"
 	want.Capacity = got.Capacity
 	want.AllowOther = false

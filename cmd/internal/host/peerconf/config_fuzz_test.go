@@ -14,8 +14,8 @@ func FuzzSize(f *testing.F) {
 			t.Errorf("%q is %d", s, n)
 		}
 		if lines, err := resolveDisks(s, "/"); err == nil {
-			if again, err := resolveDisks(lines, "/"); err != nil || again != lines {
-				t.Errorf("the disks %q are remembered as %q, and read as %q: %v", s, lines, again, err)
+			if reparsed, err := resolveDisks(lines, "/"); err != nil || reparsed != lines {
+				t.Errorf("the disks %q are remembered as %q, and read as %q: %v", s, lines, reparsed, err)
 			}
 		}
 		if d, err := human.ParseDuration(s); err == nil && d < 0 {

@@ -25,13 +25,13 @@ func TestSettingsAreNormalizedAndEchoedInWords(t *testing.T) {
 		{"vote true", "yes", "yes"}, {"vote off", "no", "no"}, {"no-store on", "true", "true"},
 		{"cache none", "off", "off"}, {"zone None", "None", "None"}, {"on-event false", "false", "false"},
 	} {
-		ch, err := ParseChange(strings.Fields(c.typed))
+		change, err := ParseChange(strings.Fields(c.typed))
 		if err != nil {
 			t.Fatalf("%s: %v", c.typed, err)
 		}
-		name := ch.Names()[0]
-		if answer := SettingInWords(name, ch.Set[name]); ch.Set[name] != c.stored || answer != c.answer {
-			t.Errorf("%s is stored as %q, and the answer is %q", c.typed, ch.Set[name], answer)
+		name := change.Names()[0]
+		if answer := SettingInWords(name, change.Set[name]); change.Set[name] != c.stored || answer != c.answer {
+			t.Errorf("%s is stored as %q, and the answer is %q", c.typed, change.Set[name], answer)
 		}
 	}
 }
@@ -39,11 +39,11 @@ func TestSettingsAreNormalizedAndEchoedInWords(t *testing.T) {
 func TestOnlyOffDisablesAlerts(t *testing.T) {
 	data := newDataDir(t)
 	for typed, want := range map[string]string{"off": "", "Off": "", "false": "false", "none": "none"} {
-		f := parseFlags(t, "--on-event", typed)
-		c, _, err := Resolve(data, f, fakeEnv())
-		if err != nil || c.OnEvent != want || HookSettings(data, true, f, fakeEnv()).OnEvent != want ||
-			(c.Warnings(false) == nil) != (want == "") {
-			t.Errorf("%s: %q, %q, %v", typed, c.OnEvent, c.Warnings(false), err)
+		flags := parseFlags(t, "--on-event", typed)
+		cfg, _, err := Resolve(data, flags, fakeEnv())
+		if err != nil || cfg.OnEvent != want || HookSettings(data, true, flags, fakeEnv()).OnEvent != want ||
+			(cfg.Warnings(false) == nil) != (want == "") {
+			t.Errorf("%s: %q, %q, %v", typed, cfg.OnEvent, cfg.Warnings(false), err)
 		}
 	}
 }
@@ -77,11 +77,11 @@ func TestUIDColonGIDMappingIsRefusedOrWarnedOf(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("accounts have no numbers there")
 	}
-	const both = "looks like user 1000 with group 1002, but means "
+	const explanation = "looks like user 1000 with group 1002, but means "
 	data := newDataDir(t)
 	for _, name := range []string{"map-user", "map-group"} {
 		_, err := ParseChange([]string{name, "7=8", name, "1001=1000:1002"})
-		if cli.ExitCode(err) != cli.Usage || !strings.Contains(fault.Text(err), both) {
+		if cli.ExitCode(err) != cli.Usage || !strings.Contains(fault.Text(err), explanation) {
 			t.Errorf("config set %s: %v", name, err)
 		}
 		if _, err := ParseChange([]string{name, "1001=ann2:1002"}); err != nil {
@@ -89,10 +89,10 @@ func TestUIDColonGIDMappingIsRefusedOrWarnedOf(t *testing.T) {
 		}
 
 		writeFile(t, filepath.Join(data, "dfsd.toml"), name+` = "1001=1000:1002"`)
-		c, _, err := Resolve(data, parseFlags(t), fakeEnv())
-		if err != nil || c.MapUser+c.MapGroup != "1001=1000:1002" ||
-			!strings.Contains(strings.Join(c.Warnings(false), ""), both) {
-			t.Errorf("a stored %s: %v, %q", name, err, c.Warnings(false))
+		cfg, _, err := Resolve(data, parseFlags(t), fakeEnv())
+		if err != nil || cfg.MapUser+cfg.MapGroup != "1001=1000:1002" ||
+			!strings.Contains(strings.Join(cfg.Warnings(false), ""), explanation) {
+			t.Errorf("a stored %s: %v, %q", name, err, cfg.Warnings(false))
 		}
 	}
 }

@@ -15,8 +15,8 @@ func TestTOMLArrayEqualsCommaSeparatedList(t *testing.T) {
 	data := newDataDir(t)
 	resolve := func(format string, args ...any) (Config, error) {
 		writeFile(t, filepath.Join(data, "dfsd.toml"), fmt.Sprintf(format, args...))
-		c, _, err := Resolve(data, parseFlags(t), fakeEnv())
-		return c, err
+		cfg, _, err := Resolve(data, parseFlags(t), fakeEnv())
+		return cfg, err
 	}
 	lists := map[string][2]string{"ssd": {"~/a", "~/b"}, "task-paths": {"~/a", "~/b"}, "tracker": {"a", "b:1"}}
 	if runtime.GOOS != "windows" {

@@ -29,12 +29,12 @@ func newDataDir(t *testing.T) string {
 
 func parseFlags(t *testing.T, args ...string) *pflag.FlagSet {
 	t.Helper()
-	f := pflag.NewFlagSet("up", pflag.ContinueOnError)
-	AddFlags(f)
-	if err := f.Parse(args); err != nil {
+	flags := pflag.NewFlagSet("up", pflag.ContinueOnError)
+	AddFlags(flags)
+	if err := flags.Parse(args); err != nil {
 		t.Fatal(err)
 	}
-	return f
+	return flags
 }
 
 func fakeEnv(pairs ...string) EnvLookup {
@@ -60,15 +60,15 @@ func writeFile(t *testing.T, path, text string) {
 
 func TestUnsetSettingsGetDefaults(t *testing.T) {
 	data := newDataDir(t)
-	c, keep, err := Resolve(data, parseFlags(t, "--mount", "/m"), fakeEnv())
+	cfg, toRemember, err := Resolve(data, parseFlags(t, "--mount", "/m"), fakeEnv())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.Data != data || c.Mount != "/m" || c.Listen != ":9001" || c.HTTP != "127.0.0.1:7420" ||
-		c.Plane != "127.0.0.1:9000" ||
-		c.WhenCutOff != "fail" || c.CutOffAfter != 15*time.Second || c.Copies != 0 || c.Name == "" ||
-		c.AllowOther != (os.Geteuid() == 0) || len(keep) != 1 {
-		t.Errorf("%+v, keep %v", c, keep)
+	if cfg.Data != data || cfg.Mount != "/m" || cfg.Listen != ":9001" || cfg.HTTP != "127.0.0.1:7420" ||
+		cfg.Plane != "127.0.0.1:9000" ||
+		cfg.WhenCutOff != "fail" || cfg.CutOffAfter != 15*time.Second || cfg.Copies != 0 || cfg.Name == "" ||
+		cfg.AllowOther != (os.Geteuid() == 0) || len(toRemember) != 1 {
+		t.Errorf("%+v, keep %v", cfg, toRemember)
 	}
 }
 
@@ -78,49 +78,50 @@ func TestSettingSourcesApplyInOrderOfPrecedence(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	zone := func(args []string, vars ...string) string {
+	resolveZone := func(args []string, vars ...string) string {
 		t.Helper()
-		c, _, err := Resolve(data, parseFlags(t, args...), fakeEnv(vars...))
+		cfg, _, err := Resolve(data, parseFlags(t, args...), fakeEnv(vars...))
 		if err != nil {
 			t.Fatal(err)
 		}
-		return c.Zone
+		return cfg.Zone
 	}
 
-	if z := zone(nil); z != "memory" {
-		t.Errorf("remembered: %q", z)
+	if zone := resolveZone(nil); zone != "memory" {
+		t.Errorf("remembered: %q", zone)
 	}
 
-	user, err := ConfigDir()
+	userDir, err := ConfigDir()
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, filepath.Join(user, "dfsd.toml"), `zone = "user"`)
-	if z := zone(nil); z != "user" {
-		t.Errorf("user's file: %q", z)
+	writeFile(t, filepath.Join(userDir, "dfsd.toml"), `zone = "user"`)
+	if zone := resolveZone(nil); zone != "user" {
+		t.Errorf("user's file: %q", zone)
 	}
 
 	writeFile(t, filepath.Join(data, "dfsd.toml"), "zone = \"file\"\ncopies = 3\nno-mount = true\n")
-	if z := zone(nil); z != "file" {
-		t.Errorf("file: %q", z)
+	if zone := resolveZone(nil); zone != "file" {
+		t.Errorf("file: %q", zone)
 	}
 
-	if z := zone(nil, "DFS_ZONE", "variable"); z != "variable" {
-		t.Errorf("variable: %q", z)
+	if zone := resolveZone(nil, "DFS_ZONE", "variable"); zone != "variable" {
+		t.Errorf("variable: %q", zone)
 	}
-	if z := zone([]string{"--zone", "flag"}, "DFS_ZONE", "variable"); z != "flag" {
-		t.Errorf("flag: %q", z)
+	if zone := resolveZone([]string{"--zone", "flag"}, "DFS_ZONE", "variable"); zone != "flag" {
+		t.Errorf("flag: %q", zone)
 	}
 
-	c, _, err := Resolve(data, parseFlags(t), fakeEnv("DFS_WHEN_CUT_OFF", "wait"))
-	if err != nil || c.Copies != 3 || !c.NoMount || c.WhenCutOff != "wait" {
-		t.Errorf("%+v, %v", c, err)
+	cfg, _, err := Resolve(data, parseFlags(t), fakeEnv("DFS_WHEN_CUT_OFF", "wait"))
+	if err != nil || cfg.Copies != 3 || !cfg.NoMount || cfg.WhenCutOff != "wait" {
+		t.Errorf("%+v, %v", cfg, err)
 	}
 }
 
 func TestFlagsAreRememberedAndOverruled(t *testing.T) {
 	data := newDataDir(t)
-	_, keep, err := Resolve(data, parseFlags(t, "--mount", "/m", "--listen", "127.0.0.1:0"), fakeEnv("DFS_ZONE", "z"))
+	_, toRemember, err := Resolve(data, parseFlags(t, "--mount", "/m", "--listen", "127.0.0.1:0"),
+		fakeEnv("DFS_ZONE", "z"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,28 +129,28 @@ func TestFlagsAreRememberedAndOverruled(t *testing.T) {
 		t.Error("known before anything was remembered")
 	}
 
-	if err := RememberFlags(data, keep); err != nil {
+	if err := RememberFlags(data, toRemember); err != nil {
 		t.Fatal(err)
 	}
-	c, _, err := Resolve(data, parseFlags(t), fakeEnv())
-	if err != nil || c.Mount != "/m" || c.Listen != "127.0.0.1:0" || c.Zone != "z" || !IsKnownPeer(data) {
-		t.Errorf("%+v, %v", c, err)
+	cfg, _, err := Resolve(data, parseFlags(t), fakeEnv())
+	if err != nil || cfg.Mount != "/m" || cfg.Listen != "127.0.0.1:0" || cfg.Zone != "z" || !IsKnownPeer(data) {
+		t.Errorf("%+v, %v", cfg, err)
 	}
 
-	_, keep, err = Resolve(data, parseFlags(t, "--no-mount"), fakeEnv())
+	_, toRemember, err = Resolve(data, parseFlags(t, "--no-mount"), fakeEnv())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := RememberFlags(data, keep); err != nil {
+	if err := RememberFlags(data, toRemember); err != nil {
 		t.Fatal(err)
 	}
-	if c, _, err := Resolve(data, parseFlags(t), fakeEnv()); err != nil || c.Mount != "" || !c.NoMount {
-		t.Errorf("after --no-mount: %+v, %v", c, err)
+	if cfg, _, err := Resolve(data, parseFlags(t), fakeEnv()); err != nil || cfg.Mount != "" || !cfg.NoMount {
+		t.Errorf("after --no-mount: %+v, %v", cfg, err)
 	}
 
-	if c, _, err := Resolve(data, parseFlags(t, "--mount", "/n"), fakeEnv()); err != nil ||
-		c.Mount != "/n" || c.NoMount {
-		t.Errorf("after --mount: %+v, %v", c, err)
+	if cfg, _, err := Resolve(data, parseFlags(t, "--mount", "/n"), fakeEnv()); err != nil ||
+		cfg.Mount != "/n" || cfg.NoMount {
+		t.Errorf("after --mount: %+v, %v", cfg, err)
 	}
 }
 
@@ -167,8 +168,8 @@ func TestInotifySettingAcceptsSynonyms(t *testing.T) {
 		"0":         "off",
 	} {
 		writeFile(t, filepath.Join(data, "dfsd.toml"), "inotify = "+typed)
-		if c, _, err := Resolve(data, parseFlags(t), fakeEnv()); err != nil || c.Inotify != want {
-			t.Errorf("%s is %q, want %s: %v", typed, c.Inotify, want, err)
+		if cfg, _, err := Resolve(data, parseFlags(t), fakeEnv()); err != nil || cfg.Inotify != want {
+			t.Errorf("%s is %q, want %s: %v", typed, cfg.Inotify, want, err)
 		}
 	}
 }
@@ -220,12 +221,12 @@ func TestDataDirComesFromFlagEnvOrDefault(t *testing.T) {
 func TestLeadingTildeExpandsInEverySource(t *testing.T) {
 	data := newDataDir(t)
 	home := filepath.Dir(data)
-	user, err := ConfigDir()
+	userDir, err := ConfigDir()
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	mount := func(args []string, vars ...string) string {
+	resolveMount := func(args []string, vars ...string) string {
 		t.Helper()
 		c, _, err := Resolve(data, parseFlags(t, args...), fakeEnv(vars...))
 		if err != nil {
@@ -234,26 +235,26 @@ func TestLeadingTildeExpandsInEverySource(t *testing.T) {
 		return c.Mount
 	}
 
-	dfs := ResolveMountPoint(filepath.Join(home, "dfs"))
-	if got := mount([]string{"--mount=~/dfs"}); got != dfs {
+	want := ResolveMountPoint(filepath.Join(home, "dfs"))
+	if got := resolveMount([]string{"--mount=~/dfs"}); got != want {
 		t.Errorf("flag: %s", got)
 	}
-	if got := mount(nil, "DFS_MOUNT", "~/dfs"); got != dfs {
+	if got := resolveMount(nil, "DFS_MOUNT", "~/dfs"); got != want {
 		t.Errorf("variable: %s", got)
 	}
-	if got := mount([]string{"--mount=~"}); got != ResolveMountPoint(home) {
+	if got := resolveMount([]string{"--mount=~"}); got != ResolveMountPoint(home) {
 		t.Errorf("~ alone: %s", got)
 	}
-	if got := mount([]string{"--mount=/a/~/b~"}); got != "/a/~/b~" {
+	if got := resolveMount([]string{"--mount=/a/~/b~"}); got != "/a/~/b~" {
 		t.Errorf("~ as a name: %s", got)
 	}
 
 	writeFile(t, filepath.Join(data, "dfsd.toml"), `mount = "~/dfs"`)
-	if got := mount(nil); got != dfs {
+	if got := resolveMount(nil); got != want {
 		t.Errorf("file: %s", got)
 	}
 
-	writeFile(t, filepath.Join(user, "dfsd.toml"), `data = "~/peer"`)
+	writeFile(t, filepath.Join(userDir, "dfsd.toml"), `data = "~/peer"`)
 	for _, c := range []struct {
 		args []string
 		env  EnvLookup
@@ -263,9 +264,9 @@ func TestLeadingTildeExpandsInEverySource(t *testing.T) {
 		}
 	}
 
-	f := pflag.NewFlagSet("", pflag.ContinueOnError)
-	dir := PathFlag(f, "dir", "run", "")
-	if err := f.Parse([]string{"--dir=~/peer"}); err != nil || *dir != data {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	dir := PathFlag(flags, "dir", "run", "")
+	if err := flags.Parse([]string{"--dir=~/peer"}); err != nil || *dir != data {
 		t.Errorf("any flag for a path: %s, %v", *dir, err)
 	}
 }
@@ -273,32 +274,32 @@ func TestLeadingTildeExpandsInEverySource(t *testing.T) {
 // To join again after dfsd leave, people remove the data directory, and with it the link to the settings in /etc.
 func TestMachineSettingsApplyAfterDataDirIsRemoved(t *testing.T) {
 	newDataDir(t)
-	olddata := machineData
-	oldfile := machineFile
-	t.Cleanup(func() { machineData, machineFile = olddata, oldfile })
+	realData := machineData
+	realFile := machineFile
+	t.Cleanup(func() { machineData, machineFile = realData, realFile })
 	machineData = t.TempDir()
 	machineFile = filepath.Join(t.TempDir(), "dfsd.toml")
 	writeFile(t, machineFile, `name = "of-etc"`)
 
-	if c, _, err := Resolve(machineData, parseFlags(t), fakeEnv()); err != nil || c.Name != "of-etc" {
-		t.Errorf("without the link: %q, %v", c.Name, err)
+	if cfg, _, err := Resolve(machineData, parseFlags(t), fakeEnv()); err != nil || cfg.Name != "of-etc" {
+		t.Errorf("without the link: %q, %v", cfg.Name, err)
 	}
-	if c, _, err := Resolve(t.TempDir(), parseFlags(t), fakeEnv()); err != nil || c.Name == "of-etc" {
-		t.Errorf("another peer: %q, %v", c.Name, err)
+	if cfg, _, err := Resolve(t.TempDir(), parseFlags(t), fakeEnv()); err != nil || cfg.Name == "of-etc" {
+		t.Errorf("another peer: %q, %v", cfg.Name, err)
 	}
 
 	writeFile(t, filepath.Join(machineData, "dfsd.toml"), `name = "of-data"`)
-	if c, _, err := Resolve(machineData, parseFlags(t), fakeEnv()); err != nil || c.Name != "of-data" {
-		t.Errorf("with a file of its own: %q, %v", c.Name, err)
+	if cfg, _, err := Resolve(machineData, parseFlags(t), fakeEnv()); err != nil || cfg.Name != "of-data" {
+		t.Errorf("with a file of its own: %q, %v", cfg.Name, err)
 	}
 }
 
 // A capacity below 1 MiB is refused, unless the peer has run with it before.
 func TestTinyCapacityIsRefusedUnlessAlreadyInUse(t *testing.T) {
 	data := newDataDir(t)
-	check := func(what string, refused bool, e EnvLookup, args ...string) {
+	check := func(what string, refused bool, env EnvLookup, args ...string) {
 		t.Helper()
-		if _, _, err := Resolve(data, parseFlags(t, args...), e); errors.Is(err, fault.Invalid) != refused {
+		if _, _, err := Resolve(data, parseFlags(t, args...), env); errors.Is(err, fault.Invalid) != refused {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -332,9 +333,9 @@ func TestInvalidValueErrorNamesItsSource(t *testing.T) {
 }
 
 func TestReplicasIsAliasOfCopies(t *testing.T) {
-	f := pflag.NewFlagSet("up", pflag.ContinueOnError)
-	AddFlags(f)
-	if err := f.Parse([]string{"--replicas", "3"}); err != nil || f.Lookup("copies").Value.String() != "3" {
+	flags := pflag.NewFlagSet("up", pflag.ContinueOnError)
+	AddFlags(flags)
+	if err := flags.Parse([]string{"--replicas", "3"}); err != nil || flags.Lookup("copies").Value.String() != "3" {
 		t.Errorf("--replicas: %v", err)
 	}
 	if got, err := parseTOML("dfsd.toml", []byte("replicas = 3")); err != nil || got["copies"] != "3" {

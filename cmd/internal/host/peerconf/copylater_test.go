@@ -4,7 +4,7 @@ import "testing"
 
 func TestCopyLaterIsRememberedUntilTurnedOff(t *testing.T) {
 	data := newDataDir(t)
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		args []string
 		env  EnvLookup
 		want int64 // -1: refused
@@ -20,14 +20,14 @@ func TestCopyLaterIsRememberedUntilTurnedOff(t *testing.T) {
 		{[]string{"--copy-later", "0"}, fakeEnv(), 0},
 		{nil, fakeEnv(), 0},
 	} {
-		c, keep, err := Resolve(data, parseFlags(t, x.args...), x.env)
+		cfg, toRemember, err := Resolve(data, parseFlags(t, tc.args...), tc.env)
 		if err != nil {
-			c.CopyLater = -1
-		} else if err := RememberFlags(data, keep); err != nil {
+			cfg.CopyLater = -1
+		} else if err := RememberFlags(data, toRemember); err != nil {
 			t.Fatal(err)
 		}
-		if c.CopyLater != x.want {
-			t.Errorf("%v: %d, %v", x.args, c.CopyLater, err)
+		if cfg.CopyLater != tc.want {
+			t.Errorf("%v: %d, %v", tc.args, cfg.CopyLater, err)
 		}
 	}
 }

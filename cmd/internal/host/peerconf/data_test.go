@@ -61,18 +61,18 @@ func TestResolveMountPoint(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	in := func(s string) string { return filepath.Join(dir, s) }
-	if err := os.MkdirAll(in("real/mnt"), 0o700); err != nil {
+	inDir := func(s string) string { return filepath.Join(dir, s) }
+	if err := os.MkdirAll(inDir("real/mnt"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	for name, target := range map[string]string{
 		"link":     "real",
-		"abs":      in("link"),
+		"abs":      inDir("link"),
 		"real/to":  "../link/mnt",
 		"loop":     "loop",
 		"dangling": "real/new",
 	} {
-		if err := os.Symlink(target, in(name)); err != nil {
+		if err := os.Symlink(target, inDir(name)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -86,15 +86,15 @@ func TestResolveMountPoint(t *testing.T) {
 		"dangling":    "real/new",
 		"none/at/all": "none/at/all",
 	} {
-		if got := ResolveMountPoint(in(from)); got != in(want) {
-			t.Errorf("%s: %s, want %s", from, got, in(want))
+		if got := ResolveMountPoint(inDir(from)); got != inDir(want) {
+			t.Errorf("%s: %s, want %s", from, got, inDir(want))
 		}
 	}
 
 	if got := ResolveMountPoint("/"); got != "/" {
 		t.Errorf("/: %s", got)
 	}
-	ResolveMountPoint(in("loop")) // ends
+	ResolveMountPoint(inDir("loop")) // ends
 }
 
 func TestPrintable(t *testing.T) {

@@ -33,32 +33,34 @@ func TestDiskSettingIsResolvedFromEverySource(t *testing.T) {
 	data := newDataDir(t)
 	home := filepath.Dir(data)
 	t.Chdir(home)
-	b, c := filepath.Join(home, "b,1"), filepath.Join(home, "c")
+	diskB, diskC := filepath.Join(home, "b,1"), filepath.Join(home, "c")
 
-	check := func(e EnvLookup, args []string, want ...admin.DiskAsk) map[string]string {
+	check := func(env EnvLookup, args []string, want ...admin.DiskAsk) map[string]string {
 		t.Helper()
-		cfg, keep, err := Resolve(data, parseFlags(t, args...), e)
+		cfg, toRemember, err := Resolve(data, parseFlags(t, args...), env)
 		if err != nil || !slices.Equal(cfg.DiskList(), want) {
 			t.Fatalf("%v: %+v, %v", args, cfg.DiskList(), err)
 		}
-		return keep
+		return toRemember
 	}
 
-	both := []admin.DiskAsk{{Path: b}, {Path: c, Bytes: 100 << 30}}
+	bothDisks := []admin.DiskAsk{{Path: diskB}, {Path: diskC, Bytes: 100 << 30}}
 	check(fakeEnv(), nil)
-	check(fakeEnv("DFS_DISK", "~/c:1G, "+home), nil, admin.DiskAsk{Path: c, Bytes: 1 << 30}, admin.DiskAsk{Path: home})
-	keep := check(fakeEnv("DFS_DISK", home), []string{"--disk", "b,1/", "--disk=~/c:100 GiB", "--disk", b}, both...)
+	check(fakeEnv("DFS_DISK", "~/c:1G, "+home), nil, admin.DiskAsk{Path: diskC, Bytes: 1 << 30},
+		admin.DiskAsk{Path: home})
+	toRemember := check(fakeEnv("DFS_DISK", home), []string{"--disk", "b,1/", "--disk=~/c:100 GiB", "--disk", diskB},
+		bothDisks...)
 
-	if err := RememberFlags(data, keep); err != nil {
+	if err := RememberFlags(data, toRemember); err != nil {
 		t.Fatal(err)
 	}
 	t.Chdir(os.TempDir())
-	check(fakeEnv(), nil, both...)
+	check(fakeEnv(), nil, bothDisks...)
 
 	writeFile(t, filepath.Join(data, "dfsd.toml"), `disk = ["~/c:100G", "../b,1"]`)
-	check(fakeEnv(), nil, both[1], both[0])
+	check(fakeEnv(), nil, bothDisks[1], bothDisks[0])
 	writeFile(t, filepath.Join(data, "dfsd.toml"), `disk = "~/c:100G"`)
-	check(fakeEnv(), nil, both[1])
+	check(fakeEnv(), nil, bothDisks[1])
 
 	for _, args := range [][]string{{"c:2"}, {"c:2X"}, {":2T"}, {"c\nd"}, {"c\x1b"}, {"c:1G", "--disk", "c:2G"}} {
 		_, _, err := Resolve(data, parseFlags(t, append([]string{"--disk"}, args...)...), fakeEnv())

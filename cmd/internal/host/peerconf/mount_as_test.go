@@ -7,24 +7,24 @@ import (
 )
 
 func TestMountAsIsValidatedAndDescribed(t *testing.T) {
-	c := Config{MountAs: "1000:100"}
-	if got := c.RightsOnWindows(); !strings.Contains(got, "rights of 1000:100") {
+	cfg := Config{MountAs: "1000:100"}
+	if got := cfg.RightsOnWindows(); !strings.Contains(got, "rights of 1000:100") {
 		t.Errorf("with a person: %q", got)
 	}
-	if err := setMountAs(&c, "off"); err != nil || !strings.Contains(c.RightsOnWindows(), "everybody's files") {
-		t.Errorf("off: %q, %v", c.RightsOnWindows(), err)
+	if err := setMountAs(&cfg, "off"); err != nil || !strings.Contains(cfg.RightsOnWindows(), "everybody's files") {
+		t.Errorf("off: %q, %v", cfg.RightsOnWindows(), err)
 	}
 
 	for text, valid := range map[string]bool{"ann": true, "7:100": true, "1000": false, "root": false, "a:b": false} {
-		err := setMountAs(&c, text)
+		err := setMountAs(&cfg, text)
 		if valid != (err == nil || (runtime.GOOS != "windows" && strings.Contains(err.Error(), "only for Windows"))) ||
 			(err == nil && runtime.GOOS != "windows") {
 			t.Errorf("%s on %s: %v", text, runtime.GOOS, err)
 		}
 	}
 
-	c.NoMount = true
-	if c.RightsOnWindows() != "" {
-		t.Errorf("without a mount: %q", c.RightsOnWindows())
+	cfg.NoMount = true
+	if cfg.RightsOnWindows() != "" {
+		t.Errorf("without a mount: %q", cfg.RightsOnWindows())
 	}
 }

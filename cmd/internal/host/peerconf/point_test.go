@@ -24,9 +24,9 @@ func TestCheckMount(t *testing.T) {
 	writeFile(t, filepath.Join(home, "dfs", "written while it was not mounted"), "")
 
 	for _, c := range []struct {
-		point  string
-		member bool // the last mount was ~/dfs
-		says   string
+		point   string
+		member  bool // the last mount was ~/dfs
+		wantErr string
 	}{
 		{"/", false, "root of the file system"},
 		{"/", true, "root of the file system"},
@@ -46,7 +46,7 @@ func TestCheckMount(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := CheckMount(data, c.point, c.member)
-		if (err == nil) != (c.says == "") || (err != nil && (!strings.Contains(err.Error(), c.says) ||
+		if (err == nil) != (c.wantErr == "") || (err != nil && (!strings.Contains(err.Error(), c.wantErr) ||
 			fault.NextStep(err) != "choose another --mount, such as ~/drive" || cli.ExitCode(err) != cli.Conflict)) {
 			t.Errorf("%s, member %v: %v, next: %s", c.point, c.member, err, fault.NextStep(err))
 		}

@@ -15,14 +15,14 @@ func TestStartCommandUsesEnabledService(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_CONFIG_HOME", "")
-	defer func(was string) { enabledUnit = was }(enabledUnit)
+	defer func(old string) { enabledUnit = old }(enabledUnit)
 	enabledUnit = filepath.Join(home, "system.service")
 
-	own := filepath.Join(home, ".config/systemd/user/default.target.wants/dfsd.service")
-	if err := os.MkdirAll(filepath.Dir(own), 0o700); err != nil {
+	userUnit := filepath.Join(home, ".config/systemd/user/default.target.wants/dfsd.service")
+	if err := os.MkdirAll(filepath.Dir(userUnit), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for unit, data := range map[string]string{enabledUnit: home + "/100%%", own: "%h/own"} {
+	for unit, data := range map[string]string{enabledUnit: home + "/100%%", userUnit: "%h/own"} {
 		if err := os.WriteFile(unit, []byte("[Unit]\nRequiresMountsFor="+data+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -39,7 +39,7 @@ func TestStartCommandUsesEnabledService(t *testing.T) {
 	}
 
 	t.Setenv("XDG_DATA_HOME", home)
-	defer func(was string) { machineData = was }(machineData)
+	defer func(old string) { machineData = old }(machineData)
 	machineData = filepath.Join(home, "none")
 	got, err := ExistingData(new(pflag.FlagSet), func(string) (string, bool) { return "", false })
 	if got != home+"/own" {
@@ -69,19 +69,19 @@ func TestExistingDataFallsBackToMachineService(t *testing.T) {
 		}
 	}
 
-	own := filepath.Join(home, "dfs")
-	check("no service", "", own)
+	userData := filepath.Join(home, "dfs")
+	check("no service", "", userData)
 	if err := os.WriteFile(enabledUnit, []byte("RequiresMountsFor=/srv/dfs\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	check("a service", "", "/srv/dfs")
-	check("a named directory", own, own)
+	check("a named directory", userData, userData)
 
-	writeFile(t, filepath.Join(own, "identity", "key.pem"), "")
-	writeFile(t, filepath.Join(own, UpLock), "1\n")
+	writeFile(t, filepath.Join(userData, "identity", "key.pem"), "")
+	writeFile(t, filepath.Join(userData, UpLock), "1\n")
 	check("after a failed join", "", "/srv/dfs")
-	writeFile(t, filepath.Join(own, "identity", "cluster.json"), "")
-	check("an own peer", "", own)
+	writeFile(t, filepath.Join(userData, "identity", "cluster.json"), "")
+	check("an own peer", "", userData)
 }
 
 func TestServiceUnitLocatesMovedDataDir(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 func TestSSDSettingIsParsedOrRefused(t *testing.T) {
 	data := newDataDir(t)
-	further := filepath.Join(filepath.Dir(data), "b")
+	extraDisk := filepath.Join(filepath.Dir(data), "b")
 	for _, c := range []struct {
 		args     []string
 		want     disks.SSDSetting
@@ -21,8 +21,8 @@ func TestSSDSettingIsParsedOrRefused(t *testing.T) {
 		{nil, disks.SSDSetting{}, 0},
 		{[]string{"--ssd", "auto"}, disks.SSDSetting{}, 0},
 		{[]string{"--ssd", "Off"}, disks.SSDSetting{Off: true}, 0},
-		{[]string{"--ssd", "~/b/, " + data, "--disk", further}, disks.SSDSetting{Dirs: []string{further, data}}, 0},
-		{[]string{"--ssd", further, "--ssd", data}, disks.SSDSetting{Dirs: []string{further, data}}, 1},
+		{[]string{"--ssd", "~/b/, " + data, "--disk", extraDisk}, disks.SSDSetting{Dirs: []string{extraDisk, data}}, 0},
+		{[]string{"--ssd", extraDisk, "--ssd", data}, disks.SSDSetting{Dirs: []string{extraDisk, data}}, 1},
 	} {
 		cfg, _, err := Resolve(data, parseFlags(t, c.args...), fakeEnv())
 		if err != nil || !reflect.DeepEqual(cfg.SSDSetting(), c.want) || len(cfg.Warnings(false)) != c.warnings {

@@ -28,9 +28,9 @@ func TestTaskPathsMustNotExposeAnyPeerData(t *testing.T) {
 		"/app":                         true,
 		"/big/conda":                   true,
 	} {
-		c := Config{Data: dir + "/data", TaskPaths: dir + path}
-		if shown, err := c.AllowedTaskPaths(); (err == nil) != want || (len(shown) > 0) != want {
-			t.Errorf("%s: %v, %v", path, shown, err)
+		cfg := Config{Data: dir + "/data", TaskPaths: dir + path}
+		if allowed, err := cfg.AllowedTaskPaths(); (err == nil) != want || (len(allowed) > 0) != want {
+			t.Errorf("%s: %v, %v", path, allowed, err)
 		}
 	}
 }

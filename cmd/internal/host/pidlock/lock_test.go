@@ -16,7 +16,7 @@ func TestLockHasOneHolder(t *testing.T) {
 		t.Errorf("no file, but holder %d", pid)
 	}
 
-	l, err := Take(path)
+	lock, err := Take(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,13 +33,13 @@ func TestLockHasOneHolder(t *testing.T) {
 		t.Errorf("waiting second: %v", err)
 	}
 
-	l.Release()
+	lock.Release()
 	if pid := Holder(path); pid != 0 {
 		t.Errorf("released, but holder %d", pid)
 	}
-	l, err = TakeWithin(t.Context(), path)
+	lock, err = TakeWithin(t.Context(), path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.Release()
+	lock.Release()
 }

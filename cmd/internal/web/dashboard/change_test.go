@@ -34,12 +34,12 @@ func (p pageFixture) createSymlink(target, name string) {
 // listPaths returns the paths in a list.
 func (p pageFixture) listPaths(address string) (paths []string) {
 	p.Helper()
-	var l struct{ Entries []struct{ Path string } }
+	var listing struct{ Entries []struct{ Path string } }
 	code, text := p.request(http.MethodGet, address, "")
-	if err := json.Unmarshal([]byte(text), &l); err != nil {
+	if err := json.Unmarshal([]byte(text), &listing); err != nil {
 		p.Fatalf("%s: %d %s", address, code, text)
 	}
-	for _, e := range l.Entries {
+	for _, e := range listing.Entries {
 		name, _ := url.PathUnescape(e.Path)
 		paths = append(paths, name)
 	}
@@ -88,8 +88,8 @@ func TestMoveAndDeleteCheckTargetsAndStayInDrive(t *testing.T) {
 		}
 	}
 
-	if left := p.listPaths("/search/"); !slices.Equal(left, []string{"empty", "empty/c+"}) {
-		t.Errorf("left: %q", left)
+	if remaining := p.listPaths("/search/"); !slices.Equal(remaining, []string{"empty", "empty/c+"}) {
+		t.Errorf("left: %q", remaining)
 	}
 	if _, text := p.request(http.MethodGet, "/file/empty/c+", ""); text != "a" {
 		t.Errorf("the moved file has %q", text)

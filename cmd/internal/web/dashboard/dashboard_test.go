@@ -26,10 +26,10 @@ import (
 )
 
 // echoCommand prints its arguments and its input as JSON.
-func echoCommand(_ context.Context, args []string, in io.Reader, out, errs io.Writer) int {
+func echoCommand(_ context.Context, args []string, in io.Reader, out, stderr io.Writer) int {
 	text, _ := io.ReadAll(in)
 	if args[0] == "fails" {
-		fmt.Fprintln(errs, "dfsctl: no\nnext: dfsctl status")
+		fmt.Fprintln(stderr, "dfsctl: no\nnext: dfsctl status")
 		return 3
 	}
 	_ = json.NewEncoder(out).Encode(map[string]any{"args": args, "in": string(text)})
@@ -55,9 +55,9 @@ func startDashboard(t *testing.T, opts Options) pageFixture {
 	}
 
 	p.server = New(opts)
-	served := httptest.NewServer(p.server.handler)
-	t.Cleanup(served.Close)
-	p.url = served.URL
+	httpServer := httptest.NewServer(p.server.handler)
+	t.Cleanup(httpServer.Close)
+	p.url = httpServer.URL
 
 	jar, _ := cookiejar.New(nil)
 	p.client = &http.Client{Jar: jar}
@@ -67,17 +67,17 @@ func startDashboard(t *testing.T, opts Options) pageFixture {
 	return p
 }
 
-func (p pageFixture) request(method, path, body string, head ...string) (int, string) {
+func (p pageFixture) request(method, path, body string, headers ...string) (int, string) {
 	p.Helper()
 	r, err := http.NewRequest(method, p.url+path, strings.NewReader(body))
 	if err != nil {
 		p.Fatal(err)
 	}
 
-	for i := 0; i < len(head); i += 2 {
-		r.Header.Set(head[i], head[i+1])
-		if head[i] == "Host" {
-			r.Host = head[i+1]
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+		if headers[i] == "Host" {
+			r.Host = headers[i+1]
 		}
 	}
 
@@ -121,17 +121,17 @@ func TestAccessNeedsSessionFromOneTimeLink(t *testing.T) {
 func TestCrossOriginRequestsAreRefused(t *testing.T) {
 	p := startDashboard(t, Options{})
 	for _, c := range []struct {
-		method string
-		head   []string
-		want   int
+		method  string
+		headers []string
+		want    int
 	}{
 		{http.MethodPost, nil, http.StatusOK},
 		{http.MethodPost, []string{"Origin", "http://example.com"}, http.StatusForbidden},
 		{http.MethodPost, []string{"Sec-Fetch-Site", "cross-site"}, http.StatusForbidden},
 		{http.MethodPost, []string{"Host", "example.com"}, http.StatusMisdirectedRequest},
 	} {
-		if code, text := p.request(c.method, "/run", `{"args":["status"]}`, c.head...); code != c.want {
-			t.Errorf("%v: %d %s, want %d", c.head, code, text, c.want)
+		if code, text := p.request(c.method, "/run", `{"args":["status"]}`, c.headers...); code != c.want {
+			t.Errorf("%v: %d %s, want %d", c.headers, code, text, c.want)
 		}
 	}
 }
@@ -165,18 +165,18 @@ func TestRunRouteExecutesOnlyAllowedCommands(t *testing.T) {
 		t.Errorf("a command that fails: %s", text)
 	}
 
-	for _, wrong := range []string{``, `{}`, `{"args":["dashboard"]}`, `{"args":["lab"]}`, `{"what":1}`} {
-		if code, _ := p.request(http.MethodPost, "/run", wrong); code != http.StatusBadRequest {
-			t.Errorf("%s: %d", wrong, code)
+	for _, badBody := range []string{``, `{}`, `{"args":["dashboard"]}`, `{"args":["lab"]}`, `{"what":1}`} {
+		if code, _ := p.request(http.MethodPost, "/run", badBody); code != http.StatusBadRequest {
+			t.Errorf("%s: %d", badBody, code)
 		}
 	}
 }
 
 func TestLabOnlyServerOffersNoOtherRoutes(t *testing.T) {
 	s := New(Options{Command: echoCommand})
-	served := httptest.NewServer(s.handler)
-	defer served.Close()
-	p := pageFixture{T: t, server: s, url: served.URL, client: &http.Client{}}
+	httpServer := httptest.NewServer(s.handler)
+	defer httpServer.Close()
+	p := pageFixture{T: t, server: s, url: httpServer.URL, client: &http.Client{}}
 
 	if code, text := p.request(http.MethodPost, "/lab",
 		`{"kind":"sched","trace":"A 0 3","flags":{"discipline":"rr"}}`); code != 200 ||
@@ -205,7 +205,7 @@ func TestOtherMachinesNeedThePassword(t *testing.T) {
 		Password: "secret",
 	})
 
-	ask := func(method, path, body, password string) *httptest.ResponseRecorder {
+	send := func(method, path, body, password string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(method, "http://192.0.2.1"+path, strings.NewReader(body))
 		r.RemoteAddr = "192.0.2.7:4000"
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
@@ -215,57 +215,57 @@ func TestOtherMachinesNeedThePassword(t *testing.T) {
 	}
 
 	link := s.NewLoginLink()
-	if w := ask(http.MethodGet, link, "", ""); w.Code != 200 || len(w.Result().Cookies()) != 0 {
+	if w := send(http.MethodGet, link, "", ""); w.Code != 200 || len(w.Result().Cookies()) != 0 {
 		t.Errorf("the link alone: %d %v", w.Code, w.Result().Cookies())
 	}
-	if w := ask(http.MethodPost, link, "password=wrong", ""); w.Code != http.StatusForbidden ||
+	if w := send(http.MethodPost, link, "password=wrong", ""); w.Code != http.StatusForbidden ||
 		len(w.Result().Cookies()) != 0 {
 		t.Errorf("a wrong password: %d", w.Code)
 	}
-	if w := ask(http.MethodPost, link, "password=secret", ""); w.Code != 200 || len(w.Result().Cookies()) != 1 {
+	if w := send(http.MethodPost, link, "password=secret", ""); w.Code != 200 || len(w.Result().Cookies()) != 1 {
 		t.Errorf("the password: %d", w.Code)
 	}
 
 	link = s.NewLoginLink()
 	for range wrongPasswordsMax {
-		ask(http.MethodPost, link, "password=wrong", "")
+		send(http.MethodPost, link, "password=wrong", "")
 	}
-	if w := ask(http.MethodPost, link, "password=secret", ""); w.Code != http.StatusForbidden {
+	if w := send(http.MethodPost, link, "password=secret", ""); w.Code != http.StatusForbidden {
 		t.Errorf("after %d wrong passwords the link still works: %d", wrongPasswordsMax, w.Code)
 	}
 }
 
 func TestFileRoutesUploadReplaceAndDownload(t *testing.T) {
 	p := startDashboard(t, Options{})
-	odd := "<b>ü &?#%.html"
-	at := "/file/" + url.PathEscape(odd)
-	if code, text := p.request(http.MethodPut, at, "hello"); code != http.StatusCreated {
+	oddName := "<b>ü &?#%.html"
+	route := "/file/" + url.PathEscape(oddName)
+	if code, text := p.request(http.MethodPut, route, "hello"); code != http.StatusCreated {
 		t.Fatalf("upload: %d %s", code, text)
 	}
-	if got, err := os.ReadFile(filepath.Join(p.drive, odd)); err != nil || string(got) != "hello" {
+	if got, err := os.ReadFile(filepath.Join(p.drive, oddName)); err != nil || string(got) != "hello" {
 		t.Errorf("%q %v", got, err)
 	}
 
-	if code, _ := p.request(http.MethodPut, at, "other"); code != http.StatusConflict {
+	if code, _ := p.request(http.MethodPut, route, "other"); code != http.StatusConflict {
 		t.Errorf("an upload over a file: %d", code)
 	}
-	if code, _ := p.request(http.MethodPut, at+"?replace", "other"); code != http.StatusCreated {
+	if code, _ := p.request(http.MethodPut, route+"?replace", "other"); code != http.StatusCreated {
 		t.Errorf("a replacement: %d", code)
 	}
 
-	if code, text := p.request(http.MethodGet, at, "", "Range", "bytes=1-2"); code != http.StatusPartialContent ||
+	if code, text := p.request(http.MethodGet, route, "", "Range", "bytes=1-2"); code != http.StatusPartialContent ||
 		text != "th" {
 		t.Errorf("a part: %d %q", code, text)
 	}
 
-	res, err := p.client.Get(p.url + at + "?show")
+	res, err := p.client.Get(p.url + route + "?show")
 	if err != nil {
 		t.Fatal(err)
 	}
 	res.Body.Close()
-	if kind := res.Header.Get("Content-Type"); kind != "text/plain; charset=utf-8" ||
+	if contentType := res.Header.Get("Content-Type"); contentType != "text/plain; charset=utf-8" ||
 		!strings.HasPrefix(res.Header.Get("Content-Security-Policy"), "sandbox;") {
-		t.Errorf("a page of a user is shown as %s, %v", kind, res.Header)
+		t.Errorf("a page of a user is shown as %s, %v", contentType, res.Header)
 	}
 
 	if names, err := os.ReadDir(p.drive); err != nil || len(names) != 1 {
@@ -284,15 +284,17 @@ func TestFileRoutesUploadReplaceAndDownload(t *testing.T) {
 
 func TestFileRoutesCannotEscapeTheDrive(t *testing.T) {
 	p := startDashboard(t, Options{})
-	out := t.TempDir()
-	if err := os.WriteFile(filepath.Join(out, "secret"), []byte("x"), 0o600); err != nil {
+	outside := t.TempDir()
+	if err := os.WriteFile(filepath.Join(outside, "secret"), []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Symlink(out, filepath.Join(p.drive, "way")); err != nil {
+	if err := os.Symlink(outside, filepath.Join(p.drive, "way")); err != nil {
 		t.Skip("no symlinks here: ", err)
 	}
 
-	for _, path := range []string{"/file/way/secret", "/list/way", "/file/..%2f" + filepath.Base(out) + "%2fsecret"} {
+	for _, path := range []string{
+		"/file/way/secret", "/list/way", "/file/..%2f" + filepath.Base(outside) + "%2fsecret",
+	} {
 		if code, text := p.request(http.MethodGet, path, ""); code < 400 {
 			t.Errorf("%s: %d %s", path, code, text)
 		}
@@ -304,9 +306,9 @@ func TestFileRoutesCannotEscapeTheDrive(t *testing.T) {
 
 // Names of files may be no text at all, and JSON carries only text.
 func TestCommandGetsDecodedPathInsideDrive(t *testing.T) {
-	var asked []string
+	var gotArgs []string
 	p := startDashboard(t, Options{Command: func(_ context.Context, args []string, _ io.Reader, _, _ io.Writer) int {
-		asked = args
+		gotArgs = args
 		return 0
 	}})
 	for link, want := range map[string]string{
@@ -315,8 +317,8 @@ func TestCommandGetsDecodedPathInsideDrive(t *testing.T) {
 		"":                                      "",
 	} {
 		code, text := p.request(http.MethodPost, "/run", `{"args":["where","{}","--json"],"file":"`+link+`"}`)
-		if code != http.StatusOK || !slices.Equal(asked, []string{"where", filepath.Join(p.drive, want), "--json"}) {
-			t.Errorf("%s: %d %s, asked %q", link, code, text, asked)
+		if code != http.StatusOK || !slices.Equal(gotArgs, []string{"where", filepath.Join(p.drive, want), "--json"}) {
+			t.Errorf("%s: %d %s, asked %q", link, code, text, gotArgs)
 		}
 	}
 }
@@ -334,9 +336,9 @@ func TestFilesFromSpreadsheetsBecomeText(t *testing.T) {
 }
 
 func TestDocumentsAreSentWhenTheyChange(t *testing.T) {
-	var asked atomic.Int64
+	var calls atomic.Int64
 	p := startDashboard(t, Options{Command: func(_ context.Context, _ []string, _ io.Reader, out, _ io.Writer) int {
-		fmt.Fprintf(out, `{"n":%d}`, asked.Add(1)/3) // the same twice, then another
+		fmt.Fprintf(out, `{"n":%d}`, calls.Add(1)/3) // the same twice, then another
 		return 0
 	}})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -395,11 +397,11 @@ func TestFeedTopicsTakeDirectoryOrKeyPrefix(t *testing.T) {
 // The page shows no old document for long: not while the daemon hangs, and not after it has answered slowly once.
 func TestSlowDaemonLeavesNoStaleDocument(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var takes time.Duration
+		var delay time.Duration
 		var health string
 		s := New(Options{Command: func(ctx context.Context, _ []string, _ io.Reader, out, _ io.Writer) int {
 			select {
-			case <-time.After(takes):
+			case <-time.After(delay):
 				fmt.Fprint(out, health)
 				return 0
 			case <-ctx.Done():
@@ -407,13 +409,13 @@ func TestSlowDaemonLeavesNoStaleDocument(t *testing.T) {
 			}
 		}})
 
-		closed, cancel := context.WithCancel(t.Context())
+		canceledCtx, cancel := context.WithCancel(t.Context())
 		cancel()
-		takes = time.Second
-		s.feeds.get(closed, feedTopic{name: "status"}) // the next page does not get the error of this one
+		delay = time.Second
+		s.feeds.get(canceledCtx, feedTopic{name: "status"}) // the next page does not get the error of this one
 
 		for _, c := range []struct {
-			takes  time.Duration
+			delay  time.Duration
 			health string
 			want   commandResult
 		}{
@@ -422,7 +424,7 @@ func TestSlowDaemonLeavesNoStaleDocument(t *testing.T) {
 			{8 * time.Second, "unavailable", commandResult{Out: "unavailable"}},
 			{0, "degraded", commandResult{Out: "degraded"}},
 		} {
-			takes = c.takes
+			delay = c.delay
 			health = c.health
 			if got, _ := s.feeds.get(t.Context(), feedTopic{name: "status"}); got != c.want {
 				t.Errorf("%v, want %v", got, c.want)
@@ -433,13 +435,15 @@ func TestSlowDaemonLeavesNoStaleDocument(t *testing.T) {
 }
 
 func TestTaskOutputIsStreamedAsValidUTF8(t *testing.T) {
-	p := startDashboard(t, Options{Command: func(_ context.Context, _ []string, _ io.Reader, out, errs io.Writer) int {
-		for _, b := range []byte("ü😀\xff.") { // pieces may end within a character
-			_, _ = out.Write([]byte{b})
-		}
-		fmt.Fprint(errs, "warning\xc3")
-		return 0
-	}})
+	p := startDashboard(t, Options{
+		Command: func(_ context.Context, _ []string, _ io.Reader, out, stderr io.Writer) int {
+			for _, b := range []byte("ü😀\xff.") { // pieces may end within a character
+				_, _ = out.Write([]byte{b})
+			}
+			fmt.Fprint(stderr, "warning\xc3")
+			return 0
+		},
+	})
 
 	_, text := p.request(http.MethodGet, "/follow?what=logs&of=1", "")
 	got := ""
@@ -461,36 +465,36 @@ func TestTaskOutputIsStreamedAsValidUTF8(t *testing.T) {
 func TestUploadKeepsModeOfReplacedFile(t *testing.T) {
 	p := startDashboard(t, Options{})
 	name := strings.Repeat("長", 85) // 255 bytes, the longest name
-	full := filepath.Join(p.drive, name)
-	if err := os.WriteFile(full, nil, 0o700); err != nil {
+	path := filepath.Join(p.drive, name)
+	if err := os.WriteFile(path, nil, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	before, _ := os.Stat(full)
+	before, _ := os.Stat(path)
 
-	at := "/file/" + url.PathEscape(name)
-	if code, text := p.request(http.MethodPut, at+"?replace", "new"); code != http.StatusCreated {
+	route := "/file/" + url.PathEscape(name)
+	if code, text := p.request(http.MethodPut, route+"?replace", "new"); code != http.StatusCreated {
 		t.Fatalf("%d %s", code, text)
 	}
-	if after, err := os.Stat(full); err != nil || after.Mode() != before.Mode() || after.Size() != 3 {
+	if after, err := os.Stat(path); err != nil || after.Mode() != before.Mode() || after.Size() != 3 {
 		t.Errorf("%v %v", after, err)
 	}
 }
 
 func TestInterruptedUploadLeavesNoFile(t *testing.T) {
 	p := startDashboard(t, Options{})
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	ctx, interrupt := context.WithCancel(t.Context())
-	ended := make(chan error)
-	go func() { ended <- p.server.Serve(ctx, l) }()
-	p.url = "http://" + l.Addr().String()
+	serveErr := make(chan error)
+	go func() { serveErr <- p.server.Serve(ctx, listener) }()
+	p.url = "http://" + listener.Addr().String()
 	p.request(http.MethodGet, p.server.NewLoginLink(), "")
 
-	body, more := io.Pipe()
-	defer more.Close()
+	body, bodyWriter := io.Pipe()
+	defer bodyWriter.Close()
 	r, err := http.NewRequest(http.MethodPut, p.url+"/file/large", body)
 	if err != nil {
 		t.Fatal(err)
@@ -502,13 +506,13 @@ func TestInterruptedUploadLeavesNoFile(t *testing.T) {
 	}()
 
 	for names := []os.DirEntry(nil); len(names) == 0; names, _ = os.ReadDir(p.drive) {
-		if _, err := more.Write(make([]byte, 4096)); err != nil {
+		if _, err := bodyWriter.Write(make([]byte, 4096)); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	interrupt()
-	if err := <-ended; err != nil {
+	if err := <-serveErr; err != nil {
 		t.Error(err)
 	}
 	if names, err := os.ReadDir(p.drive); err != nil || len(names) > 0 {

@@ -36,9 +36,9 @@ func newPageFixture(t *testing.T) pageFixture {
 	return pageFixture{t, New(), RequestAccessScope{Root: root, Prefix: "/", History: true, Dashboard: true}, drive}
 }
 
-func (p pageFixture) send(method, address string, head http.Header) *httptest.ResponseRecorder {
+func (p pageFixture) send(method, address string, header http.Header) *httptest.ResponseRecorder {
 	w, r := httptest.NewRecorder(), httptest.NewRequest(method, p.scope.routeBase()+address[1:], nil)
-	r.Header = head
+	r.Header = header
 	p.handler.Serve(w, r, p.scope)
 	return w
 }
@@ -70,17 +70,17 @@ func (p pageFixture) createSymlink(target, name string) {
 }
 
 // fetchListing returns a list, and the paths in it.
-func (p pageFixture) fetchListing(address string) (l dirListing, paths []string) {
+func (p pageFixture) fetchListing(address string) (listing dirListing, paths []string) {
 	p.Helper()
 	code, text := p.request(http.MethodGet, address)
-	if err := json.Unmarshal([]byte(text), &l); err != nil {
+	if err := json.Unmarshal([]byte(text), &listing); err != nil {
 		p.Fatalf("%s: %d %s", address, code, text)
 	}
-	for _, e := range l.Entries {
+	for _, e := range listing.Entries {
 		name, _ := url.PathUnescape(e.Path)
 		paths = append(paths, name)
 	}
-	return l, paths
+	return listing, paths
 }
 
 func TestNamesSortNaturallyWithFoldersFirst(t *testing.T) {
@@ -90,11 +90,11 @@ func TestNamesSortNaturallyWithFoldersFirst(t *testing.T) {
 	var last naturalNameSortKey
 	for _, text := range want {
 		name, dir := strings.CutSuffix(text, "/")
-		r := nameKey(name, dir)
-		if r <= last || r.name() != name {
-			t.Errorf("%q does not follow %q", r.name(), last.name())
+		key := nameKey(name, dir)
+		if key <= last || key.name() != name {
+			t.Errorf("%q does not follow %q", key.name(), last.name())
 		}
-		last = r
+		last = key
 	}
 }
 
@@ -109,14 +109,14 @@ func TestLargeDirectoryIsSortedAcrossPages(t *testing.T) {
 	p.createFiles(want[1:]...)
 
 	var got []string
-	for more := ""; ; {
-		l, paths := p.fetchListing("/list/?" + more)
+	for nextPage := ""; ; {
+		listing, paths := p.fetchListing("/list/?" + nextPage)
 		got = append(got, paths...)
-		more = l.More
-		if l.Total != len(want) {
-			t.Errorf("%d names in all", l.Total)
+		nextPage = listing.More
+		if listing.Total != len(want) {
+			t.Errorf("%d names in all", listing.Total)
 		}
-		if more == "" {
+		if nextPage == "" {
 			break
 		}
 	}
@@ -147,22 +147,22 @@ func TestSearchMatchesWordsAndGlobsWithinLimits(t *testing.T) {
 		"/?find=%5Bold":     {"b/deep/tax [old].PDF"},
 		"/?find=not-a-name": nil,
 	} {
-		if l, got := p.fetchListing("/search" + query); !slices.Equal(got, want) || l.Stopped {
-			t.Errorf("%s: %q, stopped: %v", query, got, l.Stopped)
+		if listing, got := p.fetchListing("/search" + query); !slices.Equal(got, want) || listing.Stopped {
+			t.Errorf("%s: %q, stopped: %v", query, got, listing.Stopped)
 		}
 	}
 
 	p.handler.searchLimit = 3
-	if l, got := p.fetchListing("/search/?find=tax"); len(got) != 1 || !l.Stopped {
-		t.Errorf("with a limit: %q, stopped: %v", got, l.Stopped)
+	if listing, got := p.fetchListing("/search/?find=tax"); len(got) != 1 || !listing.Stopped {
+		t.Errorf("with a limit: %q, stopped: %v", got, listing.Stopped)
 	}
 
 	p.handler.searchLimit = searchNamesMax
 	for i := range pageSize + 1 {
 		p.createFiles(fmt.Sprint("many/n", i))
 	}
-	if l, got := p.fetchListing("/search/many?find=n"); len(got) != pageSize || !l.Stopped {
-		t.Errorf("%d of too many names, stopped: %v", len(got), l.Stopped)
+	if listing, got := p.fetchListing("/search/many?find=n"); len(got) != pageSize || !listing.Stopped {
+		t.Errorf("%d of too many names, stopped: %v", len(got), listing.Stopped)
 	}
 }
 
@@ -176,9 +176,9 @@ func TestOnlyLinksToFilesOfTheDriveCanBeDownloaded(t *testing.T) {
 	for target, want := range map[string]bool{"file": true, "dir": false, "none": false, p.drive + "/file": false} {
 		name := "to" + strings.ReplaceAll(target, "/", "-")
 		p.createSymlink(target, name)
-		l, _ := p.fetchListing("/entry/" + name)
+		listing, _ := p.fetchListing("/entry/" + name)
 		code, _ := p.request(http.MethodGet, "/file/"+name)
-		if e := l.Entries[0]; e.File != want || e.Target != target || (code == http.StatusOK) != want {
+		if e := listing.Entries[0]; e.File != want || e.Target != target || (code == http.StatusOK) != want {
 			t.Errorf("%s: %+v, and the download ends with %d", target, e, code)
 		}
 	}
@@ -193,23 +193,23 @@ func TestPaginationListsEveryNameOnce(t *testing.T) {
 		}
 	}
 
-	ask := func(query string) (l dirListing) {
+	fetchPage := func(query string) (listing dirListing) {
 		_, text := p.request(http.MethodGet, "/list/?"+query)
-		if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Entries) > pageSize {
-			t.Fatalf("%s: %d entries, %v", query, len(l.Entries), err)
+		if err := json.Unmarshal([]byte(text), &listing); err != nil || len(listing.Entries) > pageSize {
+			t.Fatalf("%s: %d entries, %v", query, len(listing.Entries), err)
 		}
-		return l
+		return listing
 	}
 
-	for _, most := range []int{sortedMax, pageSize} { // the second is too small for the whole directory
-		p.handler.sortLimit = most
+	for _, sortLimit := range []int{sortedMax, pageSize} { // the second is too small for the whole directory
+		p.handler.sortLimit = sortLimit
 		var names []string
-		for more := ""; ; {
-			l := ask(more)
-			for _, e := range l.Entries {
+		for nextPage := ""; ; {
+			listing := fetchPage(nextPage)
+			for _, e := range listing.Entries {
 				names = append(names, e.Name)
 			}
-			if more = l.More; more == "" {
+			if nextPage = listing.More; nextPage == "" {
 				break
 			}
 		}
@@ -221,7 +221,7 @@ func TestPaginationListsEveryNameOnce(t *testing.T) {
 		if len(names) != n || len(slices.Compact(names)) != n {
 			t.Errorf("%d names of %d", len(names), n)
 		}
-		if found := ask("find=F000"); len(found.Entries) != 10 || found.More != "" {
+		if found := fetchPage("find=F000"); len(found.Entries) != 10 || found.More != "" {
 			t.Errorf("found %d names, more %q", len(found.Entries), found.More)
 		}
 	}
@@ -250,20 +250,20 @@ func TestHugeDirectoryIsListedCompletely(t *testing.T) {
 	}
 
 	seen := make(map[string]bool, n)
-	began := time.Now()
-	for more := ""; ; {
-		var l dirListing
-		_, text := p.request(http.MethodGet, "/list/?"+more)
-		if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Entries) > pageSize {
-			t.Fatalf("%s: %d entries, %v", more, len(l.Entries), err)
+	start := time.Now()
+	for nextPage := ""; ; {
+		var listing dirListing
+		_, text := p.request(http.MethodGet, "/list/?"+nextPage)
+		if err := json.Unmarshal([]byte(text), &listing); err != nil || len(listing.Entries) > pageSize {
+			t.Fatalf("%s: %d entries, %v", nextPage, len(listing.Entries), err)
 		}
-		if more == "" {
-			t.Logf("the first page after %v", time.Since(began))
+		if nextPage == "" {
+			t.Logf("the first page after %v", time.Since(start))
 		}
-		for _, e := range l.Entries {
+		for _, e := range listing.Entries {
 			seen[e.Name] = true
 		}
-		if more = l.More; more == "" {
+		if nextPage = listing.More; nextPage == "" {
 			break
 		}
 	}
@@ -271,5 +271,5 @@ func TestHugeDirectoryIsListedCompletely(t *testing.T) {
 	if len(seen) != n {
 		t.Errorf("%d names of %d", len(seen), n)
 	}
-	t.Logf("all after %v", time.Since(began))
+	t.Logf("all after %v", time.Since(start))
 }

@@ -36,20 +36,20 @@ func newGuestFixture(t *testing.T) pageFixture {
 
 func TestEveryRouteKeepsItsScope(t *testing.T) {
 	p := newGuestFixture(t)
-	for allowed, s := range map[string]RequestAccessScope{
+	for allowed, scope := range map[string]RequestAccessScope{
 		"":                                 {UploadOnly: true, History: true},
 		"entry file thumb":                 {File: "a", History: true},
 		"entry file thumb list search zip": {},
 		"zip search list thumb file entry": {ReadOnly: true, History: true},
 	} {
-		s.Root = p.scope.Root
-		s.Prefix = "/"
-		p.scope = s
+		scope.Root = p.scope.Root
+		scope.Prefix = "/"
+		p.scope = scope
 		for route := range routes {
-			method, first, _ := strings.Cut(route, " ")
-			code, text := p.request(method, "/"+first+"/a")
-			if (code != http.StatusForbidden) != (method == "GET" && strings.Contains(allowed, first)) {
-				t.Errorf("%+v: %s: %d %s", s, route, code, text)
+			method, routeName, _ := strings.Cut(route, " ")
+			code, text := p.request(method, "/"+routeName+"/a")
+			if (code != http.StatusForbidden) != (method == "GET" && strings.Contains(allowed, routeName)) {
+				t.Errorf("%+v: %s: %d %s", scope, route, code, text)
 			}
 		}
 
@@ -69,7 +69,7 @@ func TestEveryRouteKeepsItsScope(t *testing.T) {
 
 func TestHiddenNamesCannotBeReached(t *testing.T) {
 	p := newGuestFixture(t)
-	refused := func(names ...string) {
+	expectRefused := func(names ...string) {
 		for _, name := range names {
 			for _, route := range []string{"/list/", "/entry/", "/search/", "/file/", "/thumb/", "/zip/"} {
 				if code, text := p.request("GET", route+name); code != http.StatusNotFound &&
@@ -80,14 +80,14 @@ func TestHiddenNamesCannotBeReached(t *testing.T) {
 		}
 	}
 
-	refused(".snapshots", ".snapshots/old/secret", "past", "past/secret", "dir/twice", "out", "out/secret", "absolute",
-		"loop", "a/below", "%00", ".upload-"+strings.Repeat("A", 26))
+	expectRefused(".snapshots", ".snapshots/old/secret", "past", "past/secret", "dir/twice", "out", "out/secret",
+		"absolute", "loop", "a/below", "%00", ".upload-"+strings.Repeat("A", 26))
 	for address, want := range map[string]string{
 		"/list/":   "dir empty a",
 		"/search/": `dir empty a dir/..\c dir/b dir/to-a`,
 	} {
-		if l, got := p.fetchListing(address); strings.Join(got, " ") != want || l.Full != "" {
-			t.Errorf("%s: %q in %q", address, got, l.Full)
+		if listing, got := p.fetchListing(address); strings.Join(got, " ") != want || listing.Full != "" {
+			t.Errorf("%s: %q in %q", address, got, listing.Full)
 		}
 	}
 
@@ -97,7 +97,7 @@ func TestHiddenNamesCannotBeReached(t *testing.T) {
 
 	p.createSymlink("a", "shared")
 	p.scope.File = "shared"
-	refused("", "a", "dir/b", "shared")
+	expectRefused("", "a", "dir/b", "shared")
 }
 
 func TestZipHasSelectedFilesAndListsOmittedOnes(t *testing.T) {
@@ -111,13 +111,13 @@ func TestZipHasSelectedFilesAndListsOmittedOnes(t *testing.T) {
 		"/zip/?only=pipe": omittedListName + "=top/pipe: a symbolic link or a special file\r\n",
 	} {
 		_, text := p.request("GET", address)
-		z, err := zip.NewReader(strings.NewReader(text), int64(len(text)))
+		archive, err := zip.NewReader(strings.NewReader(text), int64(len(text)))
 		if err != nil {
 			t.Fatal(address, err)
 		}
 
 		var got []string
-		for _, f := range z.File {
+		for _, f := range archive.File {
 			r, _ := f.Open()
 			content, err := io.ReadAll(r)
 			got = append(got, f.Name+"="+string(content))
@@ -134,20 +134,20 @@ func TestZipHasSelectedFilesAndListsOmittedOnes(t *testing.T) {
 
 func TestOnlyHarmlessFilesOpenInPlace(t *testing.T) {
 	p := newGuestFixture(t)
-	const saved = "application/octet-stream"
+	const downloadType = "application/octet-stream"
 	for name, want := range map[string]string{
-		"a.html":  saved,
-		"a.SVG":   saved,
-		"a.xhtml": saved,
-		"a.pdf":   saved,
+		"a.html":  downloadType,
+		"a.SVG":   downloadType,
+		"a.xhtml": downloadType,
+		"a.pdf":   downloadType,
 		"a.css":   plainText,
 		"a.JPG":   "image/jpeg",
 		"a.MOV":   "video/quicktime",
 	} {
 		p.createFiles(name)
-		h := p.send("GET", "/file/"+name+"?show", nil).Header()
-		if h.Get("Content-Type") != want || !strings.HasPrefix(h.Get("Content-Security-Policy"), "sandbox;") {
-			t.Errorf("%s: %v", name, h)
+		header := p.send("GET", "/file/"+name+"?show", nil).Header()
+		if header.Get("Content-Type") != want || !strings.HasPrefix(header.Get("Content-Security-Policy"), "sandbox;") {
+			t.Errorf("%s: %v", name, header)
 		}
 	}
 }
@@ -168,10 +168,10 @@ func TestListAndSearchSortByNameTimeOrSize(t *testing.T) {
 		"oldest":  "z bbb a cc",
 		"largest": "z bbb cc a",
 	} {
-		l, first := p.fetchListing("/list/?sort=" + sort)
-		_, rest := p.fetchListing("/list/?sort=" + sort + "&" + l.More)
+		listing, firstPage := p.fetchListing("/list/?sort=" + sort)
+		_, secondPage := p.fetchListing("/list/?sort=" + sort + "&" + listing.More)
 		_, found := p.fetchListing("/search/?sort=" + sort)
-		if got := append(first, rest...); strings.Join(got, " ") != want || !slices.Equal(found, got) {
+		if got := append(firstPage, secondPage...); strings.Join(got, " ") != want || !slices.Equal(found, got) {
 			t.Errorf("%s: %q, and a search has %q", sort, got, found)
 		}
 	}

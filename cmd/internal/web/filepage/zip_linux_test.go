@@ -71,7 +71,7 @@ func TestZipWithHugeFileCanBeStreamed(t *testing.T) {
 	if err := cmp.Or(pipe.Close(), bsdtar.Wait()); err != nil || !strings.Contains(stderr.String(), "files/z") {
 		t.Errorf("bsdtar: %v: %s", err, &stderr)
 	}
-	if z, err := zip.NewReader(w, w.size); err != nil || z.File[1].UncompressedSize64 != size {
+	if archive, err := zip.NewReader(w, w.size); err != nil || archive.File[1].UncompressedSize64 != size {
 		t.Errorf("the directory at the end is wrong: %v", err)
 	}
 }

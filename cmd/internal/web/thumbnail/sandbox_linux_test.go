@@ -53,19 +53,19 @@ func TestPhonePhotosAndVideosGetThumbnails(t *testing.T) {
 		head -c 300 hevc.mov >cut.mov
 		printf 'ffconcat version 1.0\nfile hevc.mov\n' >playlist.mp4`)
 
-	m := NewGenerator()
+	generator := NewGenerator()
 	for _, name := range []string{"a.heic", "a.avif", "a.webm", "fragments.mp4", "large.mov", "turned.mov"} {
 		t.Run(name, func(t *testing.T) {
 			want := "abcd"
-			whole := image.Pt(256, 128)
+			fullSize := image.Pt(256, 128)
 			if name == "turned.mov" {
 				want = "bdac"
-				whole = image.Pt(128, 256)
+				fullSize = image.Pt(128, 256)
 			}
-			for size, pixels := range map[Size]image.Point{Tile: {tileSide, tileSide}, Preview(1): whole} {
-				small, err := thumbnailOfFile(t, m, name, size)
+			for size, pixels := range map[Size]image.Point{Tile: {tileSide, tileSide}, Preview(1): fullSize} {
+				thumbnail, err := thumbnailOfFile(t, generator, name, size)
 				must(t, err)
-				expectPicture(t, small, want, pixels)
+				expectPicture(t, thumbnail, want, pixels)
 			}
 		})
 	}
@@ -74,7 +74,7 @@ func TestPhonePhotosAndVideosGetThumbnails(t *testing.T) {
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(&logged)
 	for _, name := range []string{"cut.heic", "cut.mov", "playlist.mp4"} {
-		if _, err := thumbnailOfFile(t, m, name, Tile); !errors.Is(err, ErrNone) {
+		if _, err := thumbnailOfFile(t, generator, name, Tile); !errors.Is(err, ErrNone) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -82,13 +82,13 @@ func TestPhonePhotosAndVideosGetThumbnails(t *testing.T) {
 		t.Errorf("the log needs one hint for the unreadable photo: %q", &logged)
 	}
 
-	m = NewGenerator()
+	generator = NewGenerator()
 	for _, c := range []struct {
 		ago  time.Duration
 		want error
 	}{{0, ErrNone}, {retryAfter, nil}} {
-		m.startFailures.Store("heif-thumbnailer", time.Now().Add(-c.ago))
-		if _, err := thumbnailOfFile(t, m, "a.heic", Tile); err != c.want {
+		generator.startFailures.Store("heif-thumbnailer", time.Now().Add(-c.ago))
+		if _, err := thumbnailOfFile(t, generator, "a.heic", Tile); err != c.want {
 			t.Errorf("%v after the decoder was missing: %v", c.ago, err)
 		}
 	}
@@ -104,9 +104,9 @@ func TestExternalDecodersPreserveColours(t *testing.T) {
 		heif-enc -q 90 -o stripes.heic stripes.png`)
 
 	for name, want := range map[string][3]int{"hlg.mov": {208, 32, 32}, "stripes.heic": {128, 128, 128}} {
-		small, err := thumbnailOfFile(t, NewGenerator(), name, Preview(1))
+		thumbnail, err := thumbnailOfFile(t, NewGenerator(), name, Preview(1))
 		must(t, err)
-		picture, err := jpeg.Decode(bytes.NewReader(small))
+		picture, err := jpeg.Decode(bytes.NewReader(thumbnail))
 		must(t, err)
 		r, g, b, _ := picture.At(20, 20).RGBA()
 		for i, got := range []int{int(r >> 8), int(g >> 8), int(b >> 8)} {
@@ -140,9 +140,9 @@ func TestExternalDecoderSeesOnlyItsInput(t *testing.T) {
 		t.Errorf("a missing program: %v", err)
 	}
 
-	gone, cancel := context.WithCancel(t.Context())
+	canceledCtx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := run(gone, "sleep", "infinity"); !errors.Is(err, context.Canceled) {
+	if _, err := run(canceledCtx, "sleep", "infinity"); !errors.Is(err, context.Canceled) {
 		t.Errorf("the end of the context must not count as damage: %v", err)
 	}
 }

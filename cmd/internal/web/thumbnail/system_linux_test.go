@@ -11,23 +11,23 @@ import (
 )
 
 func TestDecoderRunsUnprivileged(t *testing.T) {
-	c, err := decoderCommand(t.Context(), decodeOptions{})
+	cmd, err := decoderCommand(t.Context(), decodeOptions{})
 	must(t, err)
-	in, err := c.StdinPipe()
+	stdin, err := cmd.StdinPipe()
 	must(t, err)
-	must(t, c.Start())
+	must(t, cmd.Start())
 
 	// This is more than a pipe holds, so the decoder has begun to read.
-	_, err = in.Write(append(quadrantPhotos(t, 1)[0], make([]byte, 2<<20)...))
+	_, err = stdin.Write(append(quadrantPhotos(t, 1)[0], make([]byte, 2<<20)...))
 	must(t, err)
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", cmd.Process.Pid))
 	must(t, err)
 	if regexp.MustCompile(`(?m)^Uid:.*\b0\b|^CapPrm:\s0*[1-9a-f]`).Match(status) {
 		t.Errorf("%s", status)
 	}
 
-	in.Close()
-	must(t, c.Wait())
+	stdin.Close()
+	must(t, cmd.Wait())
 }
 
 // Both pictures need more memory than a decoder gets. The larger one is refused before it asks for any.
@@ -37,10 +37,10 @@ func TestDecoderEnforcesPixelAndMemoryLimits(t *testing.T) {
 		photo := slices.Concat([]byte("\x89PNG\r\n\x1a\n"),
 			encodePNGChunk("IHDR", slices.Concat(size, size, []byte{16, 6, 0, 0, 0})),
 			encodePNGChunk("IDAT", []byte{0x78, 0x9c}))
-		c, err := decoderCommand(t.Context(), decodeOptions{})
+		cmd, err := decoderCommand(t.Context(), decodeOptions{})
 		must(t, err)
-		c.Stdin = bytes.NewReader(append(photo, make([]byte, 60<<20)...)) // its collector then needs no new memory
-		if out, err := c.Output(); len(out) > 0 || c.ProcessState.ExitCode() != want {
+		cmd.Stdin = bytes.NewReader(append(photo, make([]byte, 60<<20)...)) // its collector then needs no new memory
+		if out, err := cmd.Output(); len(out) > 0 || cmd.ProcessState.ExitCode() != want {
 			t.Errorf("%d pixels wide: %d bytes, %v", n, len(out), err)
 		}
 	}

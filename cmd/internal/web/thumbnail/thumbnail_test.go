@@ -31,69 +31,74 @@ func encodePNGChunk(kind string, data []byte) []byte {
 
 // quadrantPhotos returns a JPEG and a PNG whose stored quadrants a, b, c and d get lighter in the order of reading.
 func quadrantPhotos(t testing.TB, orientation byte) [][]byte {
-	m := image.NewGray(image.Rect(0, 0, 64, 32))
-	for i := range m.Pix {
-		m.Pix[i] = byte(32 + i%64/32*64 + i/64/16*128)
+	picture := image.NewGray(image.Rect(0, 0, 64, 32))
+	for i := range picture.Pix {
+		picture.Pix[i] = byte(32 + i%64/32*64 + i/64/16*128)
 	}
-	var j, p bytes.Buffer
-	must(t, errors.Join(jpeg.Encode(&j, m, nil), png.Encode(&p, m)))
+	var jpegFile, pngFile bytes.Buffer
+	must(t, errors.Join(jpeg.Encode(&jpegFile, picture, nil), png.Encode(&pngFile, picture)))
 
-	big := []byte{'M', 'M', 0, 42, 0, 0, 0, 8, 0, 1, 1, 0x12, 0, 3, 0, 0, 0, 1, 0, orientation, 0, 0}
-	little := []byte{'I', 'I', 42, 0, 8, 0, 0, 0, 1, 0, 0x12, 1, 3, 0, 1, 0, 0, 0, orientation, 0, 0, 0}
+	bigEndianExif := []byte{'M', 'M', 0, 42, 0, 0, 0, 8, 0, 1, 1, 0x12, 0, 3, 0, 0, 0, 1, 0, orientation, 0, 0}
+	littleEndianExif := []byte{'I', 'I', 42, 0, 8, 0, 0, 0, 1, 0, 0x12, 1, 3, 0, 1, 0, 0, 0, orientation, 0, 0, 0}
 	return [][]byte{
-		slices.Concat([]byte("\xff\xd8\xff\xfe\x00\x03x\xff\xe1\x00\x1e"), exifMark, big, j.Bytes()[2:]),
-		slices.Concat(p.Bytes()[:33], encodePNGChunk("eXIf", little), p.Bytes()[33:]),
+		slices.Concat([]byte("\xff\xd8\xff\xfe\x00\x03x\xff\xe1\x00\x1e"), exifMark, bigEndianExif,
+			jpegFile.Bytes()[2:]),
+		slices.Concat(pngFile.Bytes()[:33], encodePNGChunk("eXIf", littleEndianExif), pngFile.Bytes()[33:]),
 	}
 }
 
-func quadrantOrder(t *testing.T, small []byte) (names string) {
+func quadrantOrder(t *testing.T, thumbnail []byte) (names string) {
 	t.Helper()
-	m, err := jpeg.Decode(bytes.NewReader(small))
+	picture, err := jpeg.Decode(bytes.NewReader(thumbnail))
 	must(t, err)
 	for i := range 4 {
-		light, _, _, _ := m.At(m.Bounds().Dx()*(1+i%2*2)/4, m.Bounds().Dy()*(1+i/2*2)/4).RGBA()
-		names += string(rune('a' + light>>14))
+		brightness, _, _, _ := picture.At(picture.Bounds().Dx()*(1+i%2*2)/4, picture.Bounds().Dy()*(1+i/2*2)/4).RGBA()
+		names += string(rune('a' + brightness>>14))
 	}
 	return names
 }
 
-func expectPicture(t *testing.T, small []byte, want string, size image.Point) {
+func expectPicture(t *testing.T, thumbnail []byte, want string, size image.Point) {
 	t.Helper()
-	c, err := jpeg.DecodeConfig(bytes.NewReader(small))
+	config, err := jpeg.DecodeConfig(bytes.NewReader(thumbnail))
 	must(t, err)
-	if quadrantOrder(t, small) != want || image.Pt(c.Width, c.Height) != size {
-		t.Errorf("%s in %dx%d, want %s in %v", quadrantOrder(t, small), c.Width, c.Height, want, size)
+	if quadrantOrder(t, thumbnail) != want || image.Pt(config.Width, config.Height) != size {
+		t.Errorf("%s in %dx%d, want %s in %v", quadrantOrder(t, thumbnail), config.Width, config.Height, want, size)
 	}
 }
 
-func tileOfBytes(t *testing.T, m *Generator, name string, photo []byte) ([]byte, error) {
+func tileOfBytes(t *testing.T, generator *Generator, name string, photo []byte) ([]byte, error) {
 	must(t, os.WriteFile(name, photo, 0o600))
-	return thumbnailOfFile(t, m, name, Tile)
+	return thumbnailOfFile(t, generator, name, Tile)
 }
 
-func thumbnailOfFile(t *testing.T, m *Generator, name string, size Size) ([]byte, error) {
+func thumbnailOfFile(t *testing.T, generator *Generator, name string, size Size) ([]byte, error) {
 	f, err := os.Open(name)
 	must(t, err)
 	defer f.Close()
 	info, err := f.Stat()
 	must(t, err)
-	return m.Thumbnail(t.Context(), f, info, size)
+	return generator.Thumbnail(t.Context(), f, info, size)
 }
 
 func TestThumbnailsAreUprightAndFollowTheirFile(t *testing.T) {
-	m := NewGenerator()
+	generator := NewGenerator()
 	name := filepath.Join(t.TempDir(), "photo")
-	for turn, want := range []string{"abcd", "abcd", "badc", "dcba", "cdab", "acbd", "cadb", "dbca", "bdac", "abcd"} {
-		for _, photo := range quadrantPhotos(t, byte(turn)) {
-			small, err := tileOfBytes(t, m, name, append(photo, make([]byte, turn)...)) // whatever the clock's tick
+	for orientation, want := range []string{
+		"abcd", "abcd", "badc", "dcba", "cdab", "acbd", "cadb", "dbca", "bdac", "abcd",
+	} {
+		for _, photo := range quadrantPhotos(t, byte(orientation)) {
+			// whatever the clock's tick
+			thumbnail, err := tileOfBytes(t, generator, name, append(photo, make([]byte, orientation)...))
 			must(t, err)
-			if quadrantOrder(t, small) != want {
-				t.Errorf("%.4q with orientation %d shows %s, want %s", photo, turn, quadrantOrder(t, small), want)
+			if quadrantOrder(t, thumbnail) != want {
+				t.Errorf("%.4q with orientation %d shows %s, want %s",
+					photo, orientation, quadrantOrder(t, thumbnail), want)
 			}
 
-			preview, err := thumbnailOfFile(t, m, name, 16)
+			preview, err := thumbnailOfFile(t, generator, name, 16)
 			size := image.Pt(16, 8)
-			if 5 <= turn && turn <= 8 {
+			if 5 <= orientation && orientation <= 8 {
 				size = image.Pt(8, 16)
 			}
 			must(t, err)
@@ -104,9 +109,10 @@ func TestThumbnailsAreUprightAndFollowTheirFile(t *testing.T) {
 
 func TestDamagedFilesHaveNoThumbnail(t *testing.T) {
 	photo := quadrantPhotos(t, 1)[1]
-	for _, bad := range [][]byte{nil, []byte("<svg/>"), photo[:len(photo)-30], make([]byte, 1<<20)} {
-		if _, err := tileOfBytes(t, NewGenerator(), filepath.Join(t.TempDir(), "a"), bad); !errors.Is(err, ErrNone) {
-			t.Errorf("%.10q: %v", bad, err)
+	for _, damaged := range [][]byte{nil, []byte("<svg/>"), photo[:len(photo)-30], make([]byte, 1<<20)} {
+		if _, err := tileOfBytes(t, NewGenerator(), filepath.Join(t.TempDir(), "a"),
+			damaged); !errors.Is(err, ErrNone) {
+			t.Errorf("%.10q: %v", damaged, err)
 		}
 	}
 
@@ -117,12 +123,12 @@ func TestDamagedFilesHaveNoThumbnail(t *testing.T) {
 }
 
 func TestCacheEvictsOldestThumbnails(t *testing.T) {
-	m := newPictureCache(3000)
+	cache := newPictureCache(3000)
 	for _, key := range []string{"a", "b", "b", "c"} {
-		m.add(key, make([]byte, 1000))
+		cache.add(key, make([]byte, 1000))
 	}
-	if !slices.Equal(m.order, []string{"b", "c"}) || len(m.pictures) != 2 {
-		t.Errorf("kept %q", m.order)
+	if !slices.Equal(cache.order, []string{"b", "c"}) || len(cache.pictures) != 2 {
+		t.Errorf("kept %q", cache.order)
 	}
 }
 

@@ -53,45 +53,45 @@ func TestRepeatedStalePasswordsCauseNoLockout(t *testing.T) {
 }
 
 func TestGuessLimitHoldsAcrossManyAddresses(t *testing.T) {
-	g := newAuthenticator(password)
+	auth := newAuthenticator(password)
 	now := time.Unix(1e9, 0)
 	phone := clientAddress("192.0.2.1:1")
-	g.check(phone, password, false, now)
+	auth.check(phone, password, false, now)
 
-	count := func(format string) (tried int) {
+	countAttempts := func(format string) (attempts int) {
 		for i := range 2 * trackedClientsMax {
-			if _, fresh, _ := g.check(clientAddress(fmt.Sprintf(format, i)), fmt.Sprint(i), false, now); fresh {
-				tried++
+			if _, fresh, _ := auth.check(clientAddress(fmt.Sprintf(format, i)), fmt.Sprint(i), false, now); fresh {
+				attempts++
 			}
 		}
-		return tried
+		return attempts
 	}
 
-	one, many := count("[2001:db8::%x]:1"), count("[2001:db8:1:%x::1]:1")
-	if ok, _, _ := g.check(phone, password, false, now); !ok || one != perAddressLimit.burst ||
-		one+many != unknownClientsLimit.burst {
-		t.Errorf("one network tried %d, and many %d; the known phone gets in: %v", one, many, ok)
+	fromOneNetwork, fromManyNetworks := countAttempts("[2001:db8::%x]:1"), countAttempts("[2001:db8:1:%x::1]:1")
+	if ok, _, _ := auth.check(phone, password, false, now); !ok || fromOneNetwork != perAddressLimit.burst ||
+		fromOneNetwork+fromManyNetworks != unknownClientsLimit.burst {
+		t.Errorf("one network tried %d, and many %d; the known phone gets in: %v", fromOneNetwork, fromManyNetworks, ok)
 	}
 }
 
 func TestCertificatesPersistRenewAndReload(t *testing.T) {
 	f := newFixture(t)
-	load := func(c *TLSCertificateReloader) *TLSCertificateReloader {
-		c.Now = f.opts.Now
-		c.Log = f.opts.Log
-		_, err := c.Load()
+	load := func(reloader *TLSCertificateReloader) *TLSCertificateReloader {
+		reloader.Now = f.opts.Now
+		reloader.Log = f.opts.Log
+		_, err := reloader.Load()
 		f.must(err)
-		return c
+		return reloader
 	}
-	own := func(dir string) *TLSCertificateReloader {
+	loadOwn := func(dir string) *TLSCertificateReloader {
 		file := filepath.Join(dir, "private.pem")
 		return load(&TLSCertificateReloader{File: file, KeyFile: file, Hosts: func() []string {
 			return []string{"nas"}
 		}})
 	}
 
-	shown := func(c *TLSCertificateReloader) string {
-		pair, err := c.Config().GetCertificate(&tls.ClientHelloInfo{})
+	fingerprint := func(reloader *TLSCertificateReloader) string {
+		pair, err := reloader.Config().GetCertificate(&tls.ClientHelloInfo{})
 		f.must(err)
 		return certificate.Fingerprint(pair)
 	}
@@ -101,42 +101,42 @@ func TestCertificatesPersistRenewAndReload(t *testing.T) {
 		f.writeFile(to, string(text))
 	}
 
-	c := own(f.dir)
-	first := shown(c)
+	reloader := loadOwn(f.dir)
+	first := fingerprint(reloader)
 	install(PublicFile, "given.crt")
 	install("private.pem", "given.key")
-	given := load(&TLSCertificateReloader{File: f.path("given.crt"), KeyFile: f.path("given.key")})
+	userReloader := load(&TLSCertificateReloader{File: f.path("given.crt"), KeyFile: f.path("given.key")})
 
 	f.now = f.now.Add(ownCertLifetime - renewBefore)
-	if shown(own(f.dir)) != first {
+	if fingerprint(loadOwn(f.dir)) != first {
 		t.Error("a restart has changed the certificate")
 	}
 
 	f.now = f.now.Add(time.Second)
-	second := shown(c)
-	if second == first || shown(own(f.dir)) != second {
+	second := fingerprint(reloader)
+	if second == first || fingerprint(loadOwn(f.dir)) != second {
 		t.Error("the certificate was not renewed once")
 	}
 
 	install(PublicFile, "given.crt")
-	shown(given) // the failure is logged once
-	if shown(given) != first || strings.Count(f.log.String(), "stays in use") != 1 {
+	fingerprint(userReloader) // the failure is logged once
+	if fingerprint(userReloader) != first || strings.Count(f.log.String(), "stays in use") != 1 {
 		t.Errorf("half a renewal: %s", &f.log)
 	}
 
 	install("private.pem", "given.key")
-	if shown(given) != second {
+	if fingerprint(userReloader) != second {
 		t.Error("the given certificate was not read again")
 	}
 }
 
 func TestPasswordMatchesEitherUnicodeForm(t *testing.T) {
 	const composed, decomposed = "caf\u00e9 noir", "cafe\u0301 noir"
-	for _, set := range []string{composed, decomposed} {
-		for given, want := range map[string]bool{composed: true, decomposed: true, "cafe noir": false} {
-			if ok, _, _ := newAuthenticator(set).check(clientAddress("127.0.0.1:1"), given, false,
+	for _, stored := range []string{composed, decomposed} {
+		for typed, want := range map[string]bool{composed: true, decomposed: true, "cafe noir": false} {
+			if ok, _, _ := newAuthenticator(stored).check(clientAddress("127.0.0.1:1"), typed, false,
 				time.Now()); ok != want {
-				t.Errorf("%+q for %+q: %v", given, set, ok)
+				t.Errorf("%+q for %+q: %v", typed, stored, ok)
 			}
 		}
 	}

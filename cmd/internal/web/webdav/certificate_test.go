@@ -11,10 +11,10 @@ import (
 func TestOwnCertificateIsSignedBySeparateCA(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "private.pem")
-	c := &TLSCertificateReloader{File: file, KeyFile: file, Now: time.Now, Hosts: func() []string {
+	reloader := &TLSCertificateReloader{File: file, KeyFile: file, Now: time.Now, Hosts: func() []string {
 		return []string{"nas"}
 	}}
-	if _, err := c.Load(); err != nil {
+	if _, err := reloader.Load(); err != nil {
 		t.Fatal(err)
 	}
 
@@ -24,7 +24,7 @@ func TestOwnCertificateIsSignedBySeparateCA(t *testing.T) {
 		t.Fatalf("no authority: %v", err)
 	}
 
-	leaf := c.current.Load().Leaf
+	leaf := reloader.current.Load().Leaf
 	chains, err := leaf.Verify(x509.VerifyOptions{DNSName: "nas", Roots: roots})
 	if err != nil || len(chains[0]) != 2 || leaf.IsCA || leaf.CheckSignature(leaf.SignatureAlgorithm,
 		leaf.RawTBSCertificate, leaf.Signature) == nil {

@@ -56,13 +56,13 @@ func TestPropfindAcceptsUTF16(t *testing.T) {
 func TestETagChangesDespiteEqualSizeAndMtime(t *testing.T) {
 	f := newFixture(t)
 	tag := f.request(201, "PUT /a", "one", "X-OC-Mtime: 5").Header().Get("ETag")
-	current := func() inodeCtimeCacheKey {
+	currentVersion := func() inodeCtimeCacheKey {
 		info, err := os.Stat(f.path("a"))
 		f.must(err)
 		return versionOf(info)
 	}
 
-	for before := current(); current() == before; { // the clock of a local file system is coarse
+	for before := currentVersion(); currentVersion() == before; { // the clock of a local file system is coarse
 		f.writeFile("a", "two")
 		f.must(os.Chtimes(f.path("a"), time.Time{}, time.Unix(5, 0)))
 	}
@@ -87,43 +87,43 @@ func (l pipeListener) Accept() (net.Conn, error) {
 func TestTLSPortRedirectsHTTPAndAwaitsSlowClient(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		f := newFixture(t)
-		l := make(pipeListener)
+		listener := make(pipeListener)
 		file := filepath.Join(t.TempDir(), "private.pem")
-		own := &TLSCertificateReloader{File: file, KeyFile: file, Now: time.Now, Hosts: func() []string {
+		reloader := &TLSCertificateReloader{File: file, KeyFile: file, Now: time.Now, Hosts: func() []string {
 			return []string{"nas"}
 		}}
-		_, err := own.Load()
+		_, err := reloader.Load()
 		f.must(err)
-		f.opts.TLS = own.Config()
+		f.opts.TLS = reloader.Config()
 
 		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error)
-		go func() { ended <- f.Serve(ctx, l) }()
-		defer func() { cancel(); <-ended }()
+		serveErr := make(chan error)
+		go func() { serveErr <- f.Serve(ctx, listener) }()
+		defer func() { cancel(); <-serveErr }()
 
 		dial := func() net.Conn {
 			client, server := net.Pipe()
-			l <- server
+			listener <- server
 			return client
 		}
-		ask := func(c net.Conn, header string, status int, location string) {
+		expectResponse := func(conn net.Conn, header string, status int, location string) {
 			t.Helper()
-			defer c.Close()
-			_, err := io.WriteString(c, "PROPFIND /a%20b?c HTTP/1.1\r\nHost: nas:7422\r\n"+header+"\r\n")
+			defer conn.Close()
+			_, err := io.WriteString(conn, "PROPFIND /a%20b?c HTTP/1.1\r\nHost: nas:7422\r\n"+header+"\r\n")
 			f.must(err)
-			got, err := http.ReadResponse(bufio.NewReader(c), nil)
+			got, err := http.ReadResponse(bufio.NewReader(conn), nil)
 			f.must(err)
 			if got.StatusCode != status || got.Header.Get("Location") != location {
 				t.Errorf("%s %v, want %d %s", got.Status, got.Header, status, location)
 			}
 		}
 
-		ask(dial(), "", 307, "https://nas:7422/a%20b?c")
-		ask(dial(), "Authorization: Basic YTpi\r\n", 400, "")
+		expectResponse(dial(), "", 307, "https://nas:7422/a%20b?c")
+		expectResponse(dial(), "Authorization: Basic YTpi\r\n", 400, "")
 
-		secure := tls.Client(dial(), &tls.Config{InsecureSkipVerify: true})
-		f.must(secure.Handshake())
+		tlsConn := tls.Client(dial(), &tls.Config{InsecureSkipVerify: true})
+		f.must(tlsConn.Handshake())
 		time.Sleep(time.Minute) // the user compares the fingerprint
-		ask(secure, "", 401, "")
+		expectResponse(tlsConn, "", 401, "")
 	})
 }

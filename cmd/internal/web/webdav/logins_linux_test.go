@@ -65,18 +65,18 @@ func TestLocksApplyAcrossLogins(t *testing.T) {
 	bob := f.addLogin(access.Writer, "bob", "home", "")
 
 	token := f.request(200, "LOCK /a", writeLock, ann).Header().Get("Lock-Token")
-	with := "If: (" + token + ")"
+	ifHeader := "If: (" + token + ")"
 	f.request(423, "PUT /home/ann/a", "x")
 	f.request(423, "LOCK /ann/a", writeLock, bob)
 	f.request(423, "DELETE /ann", "", bob)
 	f.request(423, "MOVE /a", "", bob, "Destination: /ann/a")
-	f.request(412, "PUT /ann/a", "x", bob, with)
+	f.request(412, "PUT /ann/a", "x", bob, ifHeader)
 	f.request(409, "UNLOCK /ann/a", "", bob, "Lock-Token: "+token)
 	f.request(204, "PUT /a", "x", bob)
 
 	f.expectBody(f.request(207, "PROPFIND /ann/a", "", bob), "<D:lockroot><D:href>/ann/a<", "!opaquelocktoken")
 	f.expectBody(f.request(207, "PROPFIND "+f.addLink(access.Folder, "home", 0)+"ann/a", ""), "!a person")
-	f.request(204, "DELETE /a", "", ann, with)
+	f.request(204, "DELETE /a", "", ann, ifHeader)
 	f.request(201, "PUT /ann/a", "x", bob)
 
 	f.request(200, "LOCK /", writeLock, bob)
@@ -199,21 +199,21 @@ func TestConcurrentRequestsKeepTheirAccounts(t *testing.T) {
 		f.must(cmp.Or(os.Chown(f.path(name), id, id), os.Chmod(f.path(name), 0o660)))
 	}
 
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i := range 9 {
-		all.Go(func() {
+		wg.Go(func() {
 			for j := range 90 {
-				who := (i + j/3) % 3
+				uid := (i + j/3) % 3
 				file := j % 3
 				want := 403
-				if who == 0 || who == file {
+				if uid == 0 || uid == file {
 					want = 200
 				}
-				f.request(want, fmt.Sprint("GET /", file), "", logins[who])
+				f.request(want, fmt.Sprint("GET /", file), "", logins[uid])
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 
 	f.request(200, "GET /2", "", f.addLogin(access.Reader, "member", ".", "3:3,2"))
 	f.must(os.Chmod(f.path(".."), 0o700))
@@ -222,7 +222,7 @@ func TestConcurrentRequestsKeepTheirAccounts(t *testing.T) {
 
 func TestSweepRunsWithUploadersRights(t *testing.T) {
 	f := newMultiUserFixture(t)
-	q := &request{
+	req := &request{
 		Server: f.Server,
 		authenticatedClient: authenticatedClient{
 			credential: access.Credential{
@@ -232,7 +232,7 @@ func TestSweepRunsWithUploadersRights(t *testing.T) {
 			rootDir: ".",
 		},
 	}
-	staged, _, err := q.newStagedName("a")
+	staged, _, err := req.newStagedName("a")
 	f.must(err)
 	f.writeFile(staged+"/roots", "kept")
 

@@ -113,7 +113,7 @@ func (f *fixture) request(want int, line, body string, headers ...string) *httpt
 func (f *fixture) expectBody(w *httptest.ResponseRecorder, texts ...string) {
 	f.Helper()
 	for _, text := range texts {
-		if part, not := strings.CutPrefix(text, "!"); strings.Contains(w.Body.String(), part) == not {
+		if part, negated := strings.CutPrefix(text, "!"); strings.Contains(w.Body.String(), part) == negated {
 			f.Errorf("want %q in %s", text, w.Body)
 		}
 	}
@@ -125,8 +125,11 @@ func (f *fixture) expectBody(w *httptest.ResponseRecorder, texts ...string) {
 }
 
 // bodyThenCall returns a body that calls act after its text, before it ends.
-func bodyThenCall(text string, act func()) io.Reader {
-	return io.MultiReader(strings.NewReader(text), readerFunc(func([]byte) (int, error) { act(); return 0, io.EOF }))
+func bodyThenCall(text string, callback func()) io.Reader {
+	return io.MultiReader(strings.NewReader(text), readerFunc(func([]byte) (int, error) {
+		callback()
+		return 0, io.EOF
+	}))
 }
 
 type readerFunc func([]byte) (int, error)
@@ -137,9 +140,9 @@ func TestUnfinishedUploadKeepsOldFile(t *testing.T) {
 	f := newFixture(t)
 	f.request(201, "PUT /a", "old")
 
-	long := strings.Repeat("x", 2*chunkSize+1)
+	longText := strings.Repeat("x", 2*chunkSize+1)
 	f.requestWithBody(400, "PUT /a",
-		io.MultiReader(bodyThenCall(long, func() { f.expectFile("a", "old"); f.expectTree("a") }),
+		io.MultiReader(bodyThenCall(longText, func() { f.expectFile("a", "old"); f.expectTree("a") }),
 			iotest.ErrReader(io.ErrUnexpectedEOF)))
 	f.requestWithBody(400, "PUT /b", iotest.ErrReader(io.ErrUnexpectedEOF))
 
@@ -151,38 +154,38 @@ func TestUnfinishedUploadKeepsOldFile(t *testing.T) {
 	f.request(405, "PUT /", "x")
 
 	f.expectFile("a", "old")
-	f.request(204, "PUT /a", long)
-	f.expectFile("a", long)
+	f.request(204, "PUT /a", longText)
+	f.expectFile("a", longText)
 	f.expectTree("a")
 }
 
 func TestPreconditionsAreRecheckedAtEndOfUpload(t *testing.T) {
 	f := newFixture(t)
-	first := f.request(201, "PUT /a", "one", "If-None-Match: *", "X-OC-Mtime: 5").Header().Get("ETag")
+	firstETag := f.request(201, "PUT /a", "one", "If-None-Match: *", "X-OC-Mtime: 5").Header().Get("ETag")
 
 	f.request(412, "PUT /a", "two", "If-None-Match: *")
 	f.request(412, "PUT /b", "two", "If-Match: *")
-	f.request(412, "PUT /a", "two", "If-Match: W/"+first)
+	f.request(412, "PUT /a", "two", "If-Match: W/"+firstETag)
 	f.request(412, "PUT /a", "two", "If-Unmodified-Since: Thu, 01 Jan 1970 00:00:04 GMT")
-	f.request(304, "GET /a", "", "If-None-Match: "+first)
+	f.request(304, "GET /a", "", "If-None-Match: "+firstETag)
 
 	f.requestWithBody(412, "PUT /a",
-		bodyThenCall("six", func() { f.request(204, "PUT /a", "two", "If-Match: "+first, "X-OC-Mtime: 5") }),
-		"If-Match: "+first)
+		bodyThenCall("six", func() { f.request(204, "PUT /a", "two", "If-Match: "+firstETag, "X-OC-Mtime: 5") }),
+		"If-Match: "+firstETag)
 	for _, method := range []string{"DELETE", "MOVE", "COPY"} {
-		f.request(412, method+" /a", "", "If-Match: "+first, "Destination: /b")
+		f.request(412, method+" /a", "", "If-Match: "+firstETag, "Destination: /b")
 	}
 	f.expectFile("a", "two")
-	second := f.request(200, "HEAD /a", "").Header().Get("ETag")
+	secondETag := f.request(200, "HEAD /a", "").Header().Get("ETag")
 
 	other, err := os.Open(f.path("a")) // as another server, in the midst of its replacement
 	f.must(err)
 	f.must(lockExclusive(other))
-	f.request(423, "PUT /a", "six", "If-Match: "+second)
+	f.request(423, "PUT /a", "six", "If-Match: "+secondETag)
 	other.Close()
 
 	f.requestWithBody(412, "PUT /a", bodyThenCall("six", func() { f.writeFile("a", "on the mount") }),
-		`If-Match: "x", `+second)
+		`If-Match: "x", `+secondETag)
 	f.requestWithBody(412, "PUT /b", bodyThenCall("six", func() { f.writeFile("b", "on the mount") }),
 		"If-None-Match: *")
 	f.expectFile("a", "on the mount")
@@ -227,9 +230,9 @@ func TestSweepRemovesOnlyRecordedNames(t *testing.T) {
 	f.expectBody(f.request(207, "PROPFIND /", "", "Depth: 1"), "!"+cluster.UploadPrefix)
 	f.request(403, "GET /"+foreign, "")
 
-	away := f.opts
-	away.Open = func() (*os.Root, error) { return nil, syscall.ENOTCONN }
-	New(away).sweepStaged()
+	unmountedOpts := f.opts
+	unmountedOpts.Open = func() (*os.Root, error) { return nil, syscall.ENOTCONN }
+	New(unmountedOpts).sweepStaged()
 	New(f.opts).sweepStaged()
 	f.expectTree(foreign, "dir")
 }
@@ -275,8 +278,8 @@ func TestNoRequestEscapesServedDirectory(t *testing.T) {
 	f.request(204, "DELETE /copy", "")
 
 	f.expectFile("../secret", "secret bytes")
-	if beside, _ := os.ReadDir(f.path("..")); len(beside) != 2 {
-		t.Errorf("beside the directory: %v", beside)
+	if siblings, _ := os.ReadDir(f.path("..")); len(siblings) != 2 {
+		t.Errorf("beside the directory: %v", siblings)
 	}
 }
 
@@ -332,9 +335,9 @@ func patchBody(properties string) string {
 // The requests with which Explorer and Finder store a file.
 func TestSaveSequencesOfExplorerAndFinderSucceed(t *testing.T) {
 	f := newFixture(t)
-	h := map[string][]string(f.request(200, "OPTIONS /", "").Header()) // the names in their exact case
-	if h["DAV"][0] != "1, 2" || h["MS-Author-Via"][0] != "DAV" {
-		t.Error(h)
+	header := map[string][]string(f.request(200, "OPTIONS /", "").Header()) // the names in their exact case
+	if header["DAV"][0] != "1, 2" || header["MS-Author-Via"][0] != "DAV" {
+		t.Error(header)
 	}
 
 	f.expectBody(f.request(207, "PROPFIND /",
@@ -371,15 +374,15 @@ func TestNegativePropertyCacheExpiresForNewFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	var bare propertyNegativeCache
+	var cache propertyNegativeCache
 	changed := time.Unix(0, versionOf(info).ctime)
 	later := changed.Add(time.Hour)
-	bare.add(info, changed)
-	if !bare.has(info, changed) || bare.has(info, later) {
+	cache.add(info, changed)
+	if !cache.has(info, changed) || cache.has(info, later) {
 		t.Error("the answer for a new file is not kept, or kept for ever")
 	}
-	bare.add(info, later)
-	if !bare.has(info, later) {
+	cache.add(info, later)
+	if !cache.has(info, later) {
 		t.Error("the answer for an old file is not kept")
 	}
 }
@@ -387,7 +390,7 @@ func TestNegativePropertyCacheExpiresForNewFiles(t *testing.T) {
 func TestLocksBlockWritesUntilTheyExpire(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("dir/other", "")
-	token := "If: (" + f.request(201, "LOCK /dir/a", lockBody("exclusive"), "Timeout: Second-60").Header().
+	ifHeader := "If: (" + f.request(201, "LOCK /dir/a", lockBody("exclusive"), "Timeout: Second-60").Header().
 		Get("Lock-Token") + ")"
 
 	f.request(423, "PUT /dir/a", "x")
@@ -398,18 +401,18 @@ func TestLocksBlockWritesUntilTheyExpire(t *testing.T) {
 	f.request(400, "PUT /dir/a", "x", "If: (")
 
 	f.now = f.now.Add(59 * time.Second)
-	f.request(200, "LOCK /dir/a", "", token, "Timeout: Second-60")
+	f.request(200, "LOCK /dir/a", "", ifHeader, "Timeout: Second-60")
 	f.now = f.now.Add(59 * time.Second)
-	f.request(204, "MOVE /dir/other", "", "Destination: /dir/a", token)
+	f.request(204, "MOVE /dir/other", "", "Destination: /dir/a", ifHeader)
 	f.request(423, "PUT /dir/a", "x")
 
 	f.now = f.now.Add(time.Second)
-	f.request(412, "LOCK /dir/a", "", token)
+	f.request(412, "LOCK /dir/a", "", ifHeader)
 	f.requestWithBody(423, "PUT /dir/a", bodyThenCall("x", func() { f.request(200, "LOCK /dir", lockBody("shared")) }))
 
-	shared := f.request(200, "LOCK /dir", lockBody("shared")).Header().Get("Lock-Token")
+	sharedToken := f.request(200, "LOCK /dir", lockBody("shared")).Header().Get("Lock-Token")
 	f.request(423, "MKCOL /dir/new", "")
-	f.request(204, "DELETE /dir", "", "If: ("+shared+")")
+	f.request(204, "DELETE /dir", "", "If: ("+sharedToken+")")
 	f.request(201, "MKCOL /dir", "")
 }
 
@@ -418,11 +421,12 @@ func TestUsersFilesNeverRunAsScript(t *testing.T) {
 	const hostile = `<img src=x onerror="alert(1)">&'` + "\n\xff"
 	for _, name := range []string{"a.html", "a.svg", "a.js", "a.xml", "a.pdf", "a"} {
 		f.writeFile(hostile+"/"+name, "<script>alert(1)</script>")
-		h := f.request(200, "GET "+href(hostile+"/"+name, false), "").Header()
-		if h.Get("Content-Type") != "application/octet-stream" || h.Get("X-Content-Type-Options") != "nosniff" ||
-			!strings.HasPrefix(h.Get("Content-Disposition"), "attachment") ||
-			!strings.HasPrefix(h.Get("Content-Security-Policy"), "sandbox") {
-			t.Errorf("%s: %v", name, h)
+		header := f.request(200, "GET "+href(hostile+"/"+name, false), "").Header()
+		if header.Get("Content-Type") != "application/octet-stream" ||
+			header.Get("X-Content-Type-Options") != "nosniff" ||
+			!strings.HasPrefix(header.Get("Content-Disposition"), "attachment") ||
+			!strings.HasPrefix(header.Get("Content-Security-Policy"), "sandbox") {
+			t.Errorf("%s: %v", name, header)
 		}
 	}
 
@@ -453,7 +457,7 @@ func TestReadOnlyOrMissingDriveRefusesRequests(t *testing.T) {
 
 func TestFailedResponseAbortsConnection(t *testing.T) {
 	f := newFixture(t)
-	q := &request{
+	req := &request{
 		Server: f.Server,
 		w:      &deadlineWriter{ResponseWriter: httptest.NewRecorder()},
 		r:      httptest.NewRequest("GET", "/", nil),
@@ -465,8 +469,8 @@ func TestFailedResponseAbortsConnection(t *testing.T) {
 		}
 	}()
 
-	_, err := q.w.ReadFrom(io.MultiReader(strings.NewReader("part"), iotest.ErrReader(syscall.EIO)))
-	q.fail(err)
+	_, err := req.w.ReadFrom(io.MultiReader(strings.NewReader("part"), iotest.ErrReader(syscall.EIO)))
+	req.fail(err)
 }
 
 // A client that closes its connection early, with a length or with chunks.
@@ -474,44 +478,44 @@ func TestTruncatedRequestKeepsOldFile(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("a", "old")
 
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	f.must(err)
 	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan error)
-	go func() { ended <- f.Serve(ctx, l) }()
+	serveErr := make(chan error)
+	go func() { serveErr <- f.Serve(ctx, listener) }()
 
 	for _, rest := range []string{"Content-Length: 9\r\n\r\nnew", "Transfer-Encoding: chunked\r\n\r\n3\r\nnew\r\n"} {
-		c, err := net.Dial("tcp", l.Addr().String())
+		conn, err := net.Dial("tcp", listener.Addr().String())
 		f.must(err)
-		fmt.Fprintf(c, "PUT /a HTTP/1.1\r\nHost: x\r\n%s\r\n%s", basicAuthHeader(password), rest)
-		f.must(c.(*net.TCPConn).CloseWrite())
-		answer, err := io.ReadAll(c)
-		c.Close()
-		if !bytes.HasPrefix(answer, []byte("HTTP/1.1 400")) {
-			t.Errorf("%q: %s, %v", rest, answer, err)
+		fmt.Fprintf(conn, "PUT /a HTTP/1.1\r\nHost: x\r\n%s\r\n%s", basicAuthHeader(password), rest)
+		f.must(conn.(*net.TCPConn).CloseWrite())
+		response, err := io.ReadAll(conn)
+		conn.Close()
+		if !bytes.HasPrefix(response, []byte("HTTP/1.1 400")) {
+			t.Errorf("%q: %s, %v", rest, response, err)
 		}
 	}
 
 	stop()
-	f.must(<-ended)
+	f.must(<-serveErr)
 	f.expectFile("a", "old")
 	f.expectTree("a")
 }
 
 func TestSubtreeLockBlocksAncestorsAndDescendants(t *testing.T) {
-	var all pathSubtreeLocks
-	release, _ := all.acquire(t.Context(), "a/b")
-	ended, cancel := context.WithCancel(t.Context())
+	var locks pathSubtreeLocks
+	release, _ := locks.acquire(t.Context(), "a/b")
+	canceledCtx, cancel := context.WithCancel(t.Context())
 	cancel()
 
 	for name, waits := range map[string]bool{".": true, "a": true, "a/b": true, "a/b/c": true, "a/bc": false} {
-		if _, err := all.acquire(ended, name); errors.Is(err, context.Canceled) != waits {
+		if _, err := locks.acquire(canceledCtx, name); errors.Is(err, context.Canceled) != waits {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 
 	go release()
-	if _, err := all.acquire(t.Context(), "a/b/c"); err != nil {
+	if _, err := locks.acquire(t.Context(), "a/b/c"); err != nil {
 		t.Error(err)
 	}
 }
@@ -531,10 +535,10 @@ func FuzzRequest(f *testing.F) {
 			strings.ContainsAny(href(name, false), `<>&"`)) {
 			t.Errorf("the name %q", name)
 		}
-		if top, _ := parseXML([]byte(text)); top != nil && len(text) < elementsMax {
-			again, err := parseXML(encodeProperties([]storedProperty{{xml: top.String()}}))
-			if err != nil || again.content() != top.String() {
-				t.Errorf("%s becomes %s, %v", top, again.content(), err)
+		if element, _ := parseXML([]byte(text)); element != nil && len(text) < elementsMax {
+			reparsed, err := parseXML(encodeProperties([]storedProperty{{xml: element.String()}}))
+			if err != nil || reparsed.content() != element.String() {
+				t.Errorf("%s becomes %s, %v", element, reparsed.content(), err)
 			}
 		}
 	})

@@ -11,8 +11,8 @@ func TestLinkPasswordsMatchAcrossGoVersions(t *testing.T) {
 	if got := normalizePassword(typed); got != want {
 		t.Errorf("%+q, want %+q", got, want)
 	}
-	earlier, err := hashWithPassword("secret", "salt", norm.NFC.String(want))
-	if err != nil || !(Credential{Hash: earlier}).MatchesPassword("secret", typed) {
+	oldHash, err := hashWithPassword("secret", "salt", norm.NFC.String(want))
+	if err != nil || !(Credential{Hash: oldHash}).MatchesPassword("secret", typed) {
 		t.Errorf("the link of an earlier release stays closed: %v", err)
 	}
 }
