@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// plainStore is no SyncPutter.
+// plainStore does not implement SyncPutter.
 type plainStore struct {
 	Store
 	putCount, syncedCount int

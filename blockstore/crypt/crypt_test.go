@@ -96,7 +96,7 @@ func TestForgeriesAreRefused(t *testing.T) {
 	}
 }
 
-// The format must not change: disks have it.
+// Extents in this format are stored on disks, so it must not change.
 func TestExtentCiphertextMatchesGolden(t *testing.T) {
 	sealed := make([]byte, blockstore.SealedBytes(1))
 	for n, want := range map[KeyNumber]string{2: golden2, 3: golden3} {

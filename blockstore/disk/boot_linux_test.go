@@ -8,7 +8,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// Only an id that is never reused tells a mount from a later one.
+// Only an id that is never reused distinguishes a mount from a later one.
 func TestMountIDIsUnknownWithoutUniqueKernelID(t *testing.T) {
 	idFromStatx := func(mask uint32, id uint64, err error) MountID {
 		return mountIDOf("/", nil, func(_ int, _ string, _, _ int, x *unix.Statx_t) error {

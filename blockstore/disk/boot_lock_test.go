@@ -21,7 +21,7 @@ func TestMountIDIsStableWhileLockIsHeld(t *testing.T) {
 		t.Error("a boot is known outside the pin's file system")
 	}
 
-	copyDir := t.TempDir() // the files as a disk has them that comes back
+	copyDir := t.TempDir() // a copy of the files, as on a disk that is plugged in again
 	for name, text := range map[string]string{"LOCK": "", pinToken: pin.Token} {
 		if err := os.WriteFile(filepath.Join(copyDir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -24,7 +24,7 @@ func TestDiskIsAwaitedWhileItsIndexIsRebuilt(t *testing.T) {
 	fx.moveStoreFolder(unmountedDir, fx.diskB)
 
 	reports := 0
-	fx.opened.Store(false) // so that the test hears of the progress
+	fx.opened.Store(false) // so that OnReplay is called
 	fx.Store.opts.First.OnReplay = func(segment.ReplayProgress) bool {
 		if info := fx.diskInfo(fx.diskB); !fx.IsAwaitingDisk() || fx.AllDisksInUse() ||
 			!strings.Contains(info.ProblemText(fx.diskB), "being rebuilt") {

@@ -58,7 +58,8 @@ func (fx *ssdFixture) putBatch(blocks ...int) (onB int) {
 	return onB
 }
 
-// checkExtentsOnB puts ten batches, and checks how many extents of each b gets. One batch may go there by room.
+// checkExtentsOnB puts ten batches, and checks how many extents of each go to disk B. One batch may go there
+// because B has room.
 func (fx *ssdFixture) checkExtentsOnB(what string, wantPerBatch int, blocks ...int) {
 	fx.t.Helper()
 	onB := 0

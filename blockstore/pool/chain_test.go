@@ -67,7 +67,7 @@ func (fx *chainFixture) startPeer(i int) {
 	}
 }
 
-// setRouteHook runs f before each request from one peer to another.
+// setRouteHook runs hook before each request from one peer to another.
 func (fx *chainFixture) setRouteHook(from, to int, hook func(context.Context, string) error) {
 	fx.beforeCall = func(ctx context.Context, caller, callee int, _ wire.UndecodedMessage) error {
 		if caller == from && callee == to {

@@ -104,7 +104,7 @@ func TestStrictWriteWaitsForCompaction(t *testing.T) {
 }
 
 // Until its first report, a peer seems to have only the capacity of its data directory. The report may arrive between
-// any two looks at the peers.
+// any two calls of View.
 func TestWriteAwaitsTheFirstReportOfASmallPeer(t *testing.T) {
 	for unreportedViews := range int32(12) {
 		clocktest.Run(t, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-// lendingStore is a store that lends its blocks from memory of its own, with one bit changed at each offset in rot.
+// lendingStore lends its blocks from memory of its own, with one bit changed at each of rotOffsets.
 type lendingStore struct {
 	*mem.Store
 	rotOffsets []int

@@ -26,7 +26,7 @@ func newKeyRing(generations uint32) KeySource {
 	})
 }
 
-// Stores and repair see only ciphertext. A replica that somebody has changed together with its sums is not believed,
+// Stores and repair see only ciphertext. A replica that was changed together with its sums is rejected,
 // and extents of an earlier key stay readable.
 func TestEncryptionHidesDataAndRejectsForgedReplica(t *testing.T) {
 	stores := map[cluster.PeerID]*mem.Store{}

@@ -18,7 +18,7 @@ import (
 	"dfs/net/fault"
 )
 
-// putExtentOn puts one extent of 8 blocks on the given stores and returns it with a layout that lists them.
+// putExtentOn puts one extent of 8 blocks on the given stores and returns it with a location that lists them.
 func putExtentOn(t *testing.T, fx *poolFixture, holders ...int) (WrittenExtent, []byte) {
 	t.Helper()
 	data := randomBlocks(8, 1)
@@ -106,7 +106,7 @@ func TestFailedReadDistinguishesDamagedFromUnreachable(t *testing.T) {
 	}
 }
 
-// TestHungReplicaIsHedgedAndThenAskedLast: a replica that does not answer delays a read by 50 ms, not by its deadline,
+// A replica that does not answer delays a read by 50 ms, not by its deadline,
 // and is asked last from then on.
 func TestHungReplicaIsHedgedAndThenAskedLast(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
@@ -130,7 +130,7 @@ func TestHungReplicaIsHedgedAndThenAskedLast(t *testing.T) {
 	})
 }
 
-// TestUsuallySlowReplicaIsNotHedged: where answers usually take long, no second request is sent. Of two slow answers
+// Where answers usually take long, no second request is sent. Of two slow answers
 // the first is used.
 func TestUsuallySlowReplicaIsNotHedged(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
@@ -242,7 +242,7 @@ func TestLargeCopyIsPulledByReceiver(t *testing.T) {
 	}
 }
 
-// TestConcurrentSyncsShareOneRequest: callers that arrive during a sync share the next one. A sync that began before a
+// Callers that arrive during a sync share the next one. A sync that began before a
 // call never serves it.
 func TestConcurrentSyncsShareOneRequest(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {

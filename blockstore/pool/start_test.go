@@ -67,7 +67,7 @@ func TestRestartedStoreIsDetected(t *testing.T) {
 		if err := pool.Sync(t.Context(), []cluster.PeerID{id}); err != nil {
 			t.Fatal(err)
 		}
-		// the answers do not show which of the two it was
+		// The replies do not show whether the restart came before or after the put.
 		if restarted := pool.RestartedSince(id, mark); restarted != (c.restartBefore || c.restartBetween) {
 			t.Errorf("round %d: started anew is %v", i, restarted)
 		}

@@ -17,7 +17,7 @@ import (
 
 var twoPlusOneLayout = placement.Layout{Data: 2, Parity: 1}
 
-// writeRandomStripe writes a stripe with n blocks in each data shard and returns its layout and the data.
+// writeRandomStripe writes a stripe with n blocks in each data shard, and returns it, its location and the data.
 func (fx *poolFixture) writeRandomStripe(
 	t *testing.T, layout placement.Layout, n int,
 ) (Stripe, placement.ExtentLocation, []byte) {

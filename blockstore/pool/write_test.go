@@ -207,7 +207,7 @@ func TestWriteRetriesFailedPeer(t *testing.T) {
 	}
 }
 
-// TestLatePutIsNotListedAndIsDeleted: a peer that does not answer in time is replaced and not listed. If it has stored
+// A peer that does not answer in time is replaced and not listed. If it has stored
 // the extent after all, the pool deletes it there.
 func TestLatePutIsNotListedAndIsDeleted(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
@@ -341,7 +341,7 @@ func TestWritesBeyondMemoryLimitWait(t *testing.T) {
 	})
 }
 
-// TestConcurrentWritersSpreadOverAllPeers: 40 writers use all peers evenly, though no report arrives meanwhile.
+// Forty writers use all peers evenly, though no report arrives meanwhile.
 func TestConcurrentWritersSpreadOverAllPeers(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		fx := newFixture(4, 1)
@@ -399,7 +399,7 @@ func TestBytesStayInFlightUntilReportOrTimeout(t *testing.T) {
 	})
 }
 
-// TestWriteKeepsInvariantsUnderRandomFailures: peers fail at random. Extents of a successful write are complete on
+// Peers fail at random. Extents of a successful write are complete on
 // every listed peer, and on as many distinct peers as requested unless degraded. Every extent that a failed write left
 // is queued for deletion.
 func TestWriteKeepsInvariantsUnderRandomFailures(t *testing.T) {

@@ -244,7 +244,7 @@ func FuzzHandler(f *testing.F) {
 
 	f.Fuzz(func(t *testing.T, kind uint16, fields, payload []byte) {
 		if len(payload) == 0 {
-			payload = nil // as travel gives it; DeepEqual tells the two apart
+			payload = nil // as encodeForWire gives it; DeepEqual tells the two apart
 		}
 
 		store := mem.New()

@@ -91,7 +91,7 @@ func (m *crashModel) recordSync() {
 	}
 }
 
-// readBlock reads block i of b and compares it. In a sealed extent it reads the run around it, if the block is alive.
+// readBlock reads and compares block i. In a sealed extent it reads the run around it, if the block is alive.
 func readBlock(s *Store, extent blockstore.Extent, i int) (matches bool, err error) {
 	span := blockstore.Span{Extent: extent.ID, First: uint32(i), Count: 1}
 	sealed := extent.Key != 0
@@ -410,7 +410,7 @@ func TestIndexFaultLosesNoConfirmedChange(t *testing.T) {
 	}
 }
 
-// runHistoryWithFault runs a history on a store of which one call fails with fail. endFaults ends the faults.
+// runHistoryWithFault runs a history on a store of which one call fails with injectedErr. endFaults ends the faults.
 func runHistoryWithFault(
 	t *testing.T, what string, d *faultyDisk, index *mem.Store, faultyIndex kv.Store, injectedErr error,
 	endFaults func(),

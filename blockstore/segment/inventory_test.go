@@ -88,7 +88,7 @@ func TestRestoredSegmentFilesBringBackExtents(t *testing.T) {
 	}
 }
 
-// The bytes of a removed file can be read until the process ends. An idle store must not hide that they go then.
+// The bytes of a removed file can be read until the process ends. An idle store must still report their coming loss.
 func TestRemovedSegmentFileFailsStore(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("Windows lets nobody remove a segment that the store has open")

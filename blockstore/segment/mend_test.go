@@ -15,7 +15,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// patchOf returns a patch with the blocks of b in set.
+// patchOf returns a patch with the blocks of extent in set.
 func patchOf(extent blockstore.Extent, set blockset.Set) blockstore.RepairPatch {
 	patch := blockstore.RepairPatch{
 		ID:     extent.ID,
@@ -31,7 +31,7 @@ func patchOf(extent blockstore.Extent, set blockset.Set) blockstore.RepairPatch 
 	return patch
 }
 
-// bytesOf returns the bytes of some blocks of b: whole runs if it is sealed.
+// bytesOf returns the bytes of some blocks of extent: whole runs if it is sealed.
 func bytesOf(extent blockstore.Extent, r blockset.Run) []byte {
 	return extent.Data[blockstore.BytesOf(r.First, extent.Key != 0):blockstore.BytesOf(r.End, extent.Key != 0)]
 }
@@ -118,7 +118,7 @@ func TestEveryFlippedBitIsMended(t *testing.T) {
 	}
 }
 
-// flipRandomBit inverts one bit in the live part of e's record and returns the blocks that it damages.
+// flipRandomBit inverts one bit in the live part of the entry's record and returns the blocks that it damages.
 func flipRandomBit(t *testing.T, rng *rand.Rand, d *disktest.Memory, entry *indexEntry) (bad blockset.Set) {
 	t.Helper()
 	header := entry.header()
@@ -246,7 +246,7 @@ func TestMendFreesStuckSegment(t *testing.T) {
 	})
 	extent, filler := storetest.Extent(1, 4), storetest.Extent(2, 20)
 	must(t, s.Put(ctx, extent, filler))
-	d.Flip(segmentName(1), 80, 0) // the header of b
+	d.Flip(segmentName(1), 80, 0) // the header of extent
 	must(t, s.Put(ctx, storetest.Extent(3, 1)))
 	must(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
 

@@ -28,7 +28,7 @@ type writebackDisk struct {
 
 	busyUntil    time.Time
 	doneAt       map[int64]time.Time // by offset
-	longestQueue time.Duration       // of the queue
+	longestQueue time.Duration       // the longest wait of a range
 	head         int64
 	seeks        int
 	syncCount    atomic.Int32

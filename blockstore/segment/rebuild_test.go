@@ -18,7 +18,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-const extentsPerSegment = 31 // extents of fillSegments
+const extentsPerSegment = 31 // as fillSegments writes them
 
 func rebuildOptions(d disk.Disk) Options {
 	return Options{Disk: d, KV: mem.New(), SegmentBytes: 250 << 10}
@@ -44,7 +44,7 @@ func readIndexAndClose(t *testing.T, s *Store) map[blockstore.ID]string {
 	return entries
 }
 
-// withoutLists is d for a version that knows no lists.
+// withoutLists returns d as a release without record lists sees it: every call on a list fails.
 func withoutLists(d disk.Disk) disk.Disk {
 	return disktest.Faulty(d, func(_ disktest.Op, name string) error {
 		if strings.HasSuffix(name, listSuffix) {

@@ -24,7 +24,7 @@ func WantBatchLikeGet(t *testing.T, s blockstore.Store, spans []blockstore.Store
 		want := make([]byte, spans[i].StoredBytes())
 		wantErr := s.Get(ctx, spans[i].Span, want)
 		if fault.KindOf(wantErr) == fault.Invalid && err != nil {
-			return // the answer of a peer does not tell this kind
+			return // a remote store does not report this kind in a batch
 		}
 		if (err == nil) != (wantErr == nil) || fault.KindOf(err) != fault.KindOf(wantErr) {
 			t.Fatalf("span %d, %v: error %v, want %v", i, spans[i], err, wantErr)
@@ -38,7 +38,7 @@ func WantBatchLikeGet(t *testing.T, s blockstore.Store, spans []blockstore.Store
 	}
 }
 
-// WholeSpan returns all blocks of b.
+// WholeSpan returns all blocks of extent.
 func WholeSpan(extent blockstore.Extent) blockstore.StoredSpan {
 	return blockstore.StoredSpan{Span: span(extent, 0, len(extent.Sums)), Sealed: extent.Key != 0}
 }

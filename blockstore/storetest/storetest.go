@@ -109,7 +109,7 @@ func requireKind(t *testing.T, err error, k fault.Kind) {
 	}
 }
 
-// requireBlocks checks blocks [first, first+count) of b byte by byte.
+// requireBlocks checks blocks [first, first+count) of extent byte by byte.
 func requireBlocks(t *testing.T, s blockstore.Store, extent blockstore.Extent, first, count int) {
 	t.Helper()
 	buf := make([]byte, count*blockstore.Size)

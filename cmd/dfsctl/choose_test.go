@@ -105,7 +105,7 @@ func TestPathOfATaskChoosesThePeer(t *testing.T) {
 	group.expectOutput(t, "no control plane runs on "+group[0].data, "run", inside)
 }
 
-// A link from outside stands for its target only where a shell would enter it, or if that is the whole drive.
+// A symlink from outside stands for its target only where a shell would enter it, or if the target is the whole drive.
 func TestMountOfResolvesSymlinksIntoDrive(t *testing.T) {
 	home, err := filepath.EvalSymlinks(t.TempDir())
 	point := filepath.Join(home, "mnt")

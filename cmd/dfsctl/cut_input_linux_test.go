@@ -47,7 +47,7 @@ func TestStdinReadErrorIsNotEndOfInput(t *testing.T) {
 	}
 }
 
-// Ctrl-C also ends the program before dfsctl in a pipeline. This task outlives TERM, so it would see a false end.
+// Ctrl-C also ends the program that feeds dfsctl in a pipeline. This task survives TERM, so it would see a false EOF.
 func TestCtrlCIsNotTheEndOfInput(t *testing.T) {
 	s := newSidecar(t)
 	s.skipWithoutSandbox()

@@ -26,7 +26,7 @@ func startFakePeer(t *testing.T) fakePeer {
 	return startCustomFakePeer(t, func(f *admintest.Fake) admin.ManagedPeer { return f })
 }
 
-// startCustomFakePeer is serve for a peer that adds methods to the fake.
+// startCustomFakePeer is startFakePeer for a peer that adds methods to the fake.
 func startCustomFakePeer(t *testing.T, wrapPeer func(*admintest.Fake) admin.ManagedPeer) fakePeer {
 	t.Helper()
 	t.Setenv("HOME", t.TempDir())

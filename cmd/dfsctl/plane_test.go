@@ -43,7 +43,7 @@ type sidecarFixture struct {
 
 func newSidecar(t *testing.T) sidecarFixture { return newSlowSidecar(t, "") }
 
-// newSlowSidecar returns a sidecar that is late in reading the requests of one verb.
+// newSlowSidecar returns a sidecar that delays the requests of one verb.
 func newSlowSidecar(t *testing.T, verb string) sidecarFixture {
 	t.Helper()
 	t.Setenv("HOME", t.TempDir())
@@ -246,7 +246,7 @@ func TestKVFailsWithoutControlPlane(t *testing.T) {
 	}
 }
 
-// waitUntil waits until ok returns true.
+// waitUntil waits until condition returns true.
 func waitUntil(t *testing.T, condition func() bool) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)

@@ -39,7 +39,7 @@ func TestClusterRecover(t *testing.T) {
 	}
 }
 
-// A machine with unsent changes is never told that it has nothing of its own.
+// A machine with unsent changes is never told that it has no changes.
 func TestRejoinListsUnsharedChanges(t *testing.T) {
 	const noChangesText = "this peer has no change that the other drive lacks"
 	for _, c := range []struct {

@@ -73,11 +73,11 @@ def main():
 		}
 
 		tc.end(proc)
-		io.Copy(io.Discard, proc.stdout) // an error: it is closed
+		io.Copy(io.Discard, proc.stdout) // fails if the pipe is closed
 		proc.Wait()
 
 		stderr := noPythonNote.ReplaceAllString(proc.stderr.text.String(), "")
-		wantLines := 3 // that it waits, that it fits no peer, and what the peer has
+		wantLines := 3 // that the task waits, that it fits no peer, and what the peer offers
 		if tc.args == nil {
 			stderr = withoutMachineNotes(stderr, start)
 			wantLines = 0

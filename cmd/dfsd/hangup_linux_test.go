@@ -18,7 +18,7 @@ import (
 	"dfs/cmd/internal/host/pidlock"
 )
 
-// openTerminal opens a pseudo-terminal, with one end for a person and one for a program.
+// openTerminal opens a pseudo-terminal. The master end plays the user, and the slave end is for the program.
 func openTerminal(t *testing.T) (master, slave *os.File) {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)

@@ -16,7 +16,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// A passphrase is set, asked for, changed, joined by a key file and taken away. Each mistake is named with a way out,
+// A passphrase is set, asked for, changed, joined by a key file and removed. Each mistake is reported with a next step,
 // and changes nothing.
 func TestLockSetsChangesAndRemovesPassphrase(t *testing.T) {
 	dir := installPrograms(t)
@@ -101,7 +101,7 @@ func TestLockSetsChangesAndRemovesPassphrase(t *testing.T) {
 
 	expectRun("second\n", cli.OK, "not locked any more", "lock", "--data", data, "--remove")
 	expectLocked(false)
-	removeExitCode = cli.Usage // there is none
+	removeExitCode = cli.Usage // the peer has no passphrase
 	startAndStop("", upArgs...)
 	expectRun("second\n", cli.Usage, "is not locked", unlockArgs...)
 	expectRun("", cli.Usage, "will not start by itself", "lock", "--data", data) // before it has read a passphrase
@@ -128,7 +128,7 @@ func TestLockSetsChangesAndRemovesPassphrase(t *testing.T) {
 	expectRun("new\n", cli.NotFound, "put lock.json back", "lock", "--data", data)
 }
 
-// A peer whose private key and secret are away is not taken for a new one: lock.json must still open them.
+// A peer whose private key and secret are missing is not taken for a new one: lock.json must still open them.
 func TestKeyLockSurvivesMissingSecretFiles(t *testing.T) {
 	testenv.NeedAll(t, "it derives keys from a passphrase")
 	data := t.TempDir()

@@ -33,8 +33,8 @@ import (
 	"dfs/sched/control"
 )
 
-// The test program also acts as the programs under test. Called dfsd it is dfsd with a peer in memory. Called dfsplane
-// it is a sidecar that only says that it runs programs, and that first crashes once if planeCrashEnv names a directory.
+// The test binary also acts as the programs under test. As dfsd, it runs a peer in memory. As dfsplane, it is a fake
+// sidecar that only reports a runtime, and that first crashes once if planeCrashEnv names a directory.
 func TestMain(m *testing.M) {
 	switch strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") {
 	case "dfsd":
@@ -238,7 +238,7 @@ func (proc *dfsdProcess) waitForExit(t *testing.T) int {
 	}
 }
 
-// eventually polls until ok; the test's deadline bounds it.
+// eventually polls until condition holds, for at most 30 seconds.
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)

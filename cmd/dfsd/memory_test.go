@@ -28,7 +28,7 @@ func TestHeapGrowthIsLimitedUnlessGOGCIsSet(t *testing.T) {
 	}
 }
 
-// The limit always leaves room for the collector. Buffers earn little room, and pointers the full growth.
+// The limit always leaves room for the collector. Buffers get little of it, and memory with pointers the full growth.
 func TestMemoryLimitFollowsLiveHeap(t *testing.T) {
 	for _, c := range []struct {
 		live, scanned, limit int64 // MiB

@@ -90,7 +90,7 @@ func TestServiceInstallsRollsBackAndRemoves(t *testing.T) {
 	runService(cli.OK, "active; starts with the machine", "status")
 	runService(cli.OK, `"starts_at_boot":true`, "status", "--json")
 
-	// Flags that cannot work are forgotten, and the peer goes on with those of before.
+	// Flags that cannot work are forgotten, and the peer continues with its previous flags.
 	file := filepath.Join(tools, "systemctl")
 	runService(cli.Failed, "is not a directory", "install", "--data", data, "--no-mount=false", "--mount", file)
 	runService(cli.OK, "active; starts with the machine", "status")

@@ -32,7 +32,7 @@ var _ disk.Disk = (*Memory)(nil)
 // NewMemory returns an empty disk.
 func NewMemory() *Memory { return &Memory{visible: map[string]*inode{}, synced: map[string]*inode{}} }
 
-// inode holds the bytes of a file. A sector that differs between now and disk is dirty, or a failed sync has lost it.
+// inode holds the bytes of a file. A sector that differs between cached and disk is dirty, or a failed sync lost it.
 type inode struct {
 	cached []byte // the bytes a process reads
 	disk   []byte // the bytes that were written out

@@ -17,7 +17,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// fixedMountID makes a store treat its directory as one that lies on mount b.
+// fixedMountID makes a store treat its directory as one that lies on the given mount.
 func fixedMountID(id disk.MountID) func(string) disk.MountID {
 	return func(string) disk.MountID { return id }
 }
@@ -36,7 +36,7 @@ func openStore(t *testing.T, dir string, opts Options) *Store {
 type reopenableStore struct {
 	*Store
 	dir          string
-	deadRangeMin int // gaps.min of the store
+	deadRangeMin int // deadRanges.minEntries of the store
 }
 
 func (r reopenableStore) Reopen(t *testing.T) kv.Store {

@@ -30,7 +30,7 @@ func TestTableLostInCompactionMakesStoreCorrupt(t *testing.T) {
 		for v := uint64(1); v <= 2; v++ {
 			txn := s.Begin(v)
 			err := errors.Join(txn.Set(fmt.Append(nil, v), nil), txn.Commit(), s.Flush(t.Context()))
-			// Before Flush has looked.
+			// The compaction may lose the table before Flush checks for that.
 			if lostEarly := blocked && v == 2 && errors.Is(err, errTableLost); err != nil && !lostEarly {
 				t.Fatal(err)
 			}

@@ -198,7 +198,7 @@ func TestDamagedFileGivesCorruptErrorOrWholeVersion(t *testing.T) {
 	})
 }
 
-// The checks before an opening find damage to every byte of a table, the manifest and the key registry.
+// verifyClosed finds damage to every byte of a table, the manifest and the key registry.
 func TestVerifyClosedFindsDamageInEveryByte(t *testing.T) {
 	runPlainAndEncrypted(t, func(t *testing.T, opts Options) {
 		files := killedImage(t, opts)

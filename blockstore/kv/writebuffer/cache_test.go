@@ -10,7 +10,7 @@ import (
 
 // Readers of several versions share the cache. Each must get the values of its own version.
 func TestCachedValuesBelongToTheirVersion(t *testing.T) {
-	s := New(mem.New(), Options{LargeBytes: 1}) // every transaction is written below at once
+	s := New(mem.New(), Options{LargeBytes: 1}) // every transaction is written to the base store at once
 	defer s.Close()
 	values := []string{"none", "a", "", "none", "b"} // by version
 	var readers []kv.Reader

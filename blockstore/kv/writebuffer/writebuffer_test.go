@@ -67,7 +67,7 @@ func readContents(t *testing.T, r kv.Reader) map[string]string {
 	return out
 }
 
-// At any moment the store below, which is all that a crash leaves, holds exactly one version. Readers see their
+// At any moment the base store, which is all that a crash leaves, holds exactly one version. Readers see their
 // version however the floor moves.
 func TestCrashLeavesOneWholeVersion(t *testing.T) {
 	for seed := range testenv.Seeds(t, 30) {
@@ -257,7 +257,7 @@ func BenchmarkCommit(b *testing.B) {
 }
 
 // A drain may come while a transaction is open, and again during the next one. What it has written stays written: the
-// merged transactions do not grow until the store below refuses them.
+// merged transactions do not grow until the base store refuses them.
 func TestDrainDuringTransactionsLosesNoKey(t *testing.T) {
 	s := openStore(t, t.TempDir(), Options{})
 	const versions = 100 // 3 MiB together

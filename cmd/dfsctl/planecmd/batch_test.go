@@ -124,7 +124,7 @@ func TestBatchAcceptsLocalAndDrivePaths(t *testing.T) {
 	}
 }
 
-// A task may take as long as it likes, unless its submitter sets a limit.
+// A task has no time limit unless its submitter sets one.
 func TestTasksHaveNoTimeLimitByDefault(t *testing.T) {
 	factory := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) { return nil, nil }}
 	for _, c := range []struct {

@@ -30,7 +30,7 @@ func TestTableWithHeaderEqualsPlainTrace(t *testing.T) {
 			"\tname\tcpu_burst_ms\tTime of arrival\n0\tP1\t10\t2\n1\tP2\t1\t0",
 			"Lab 3\nUnnamed: 0,job,duration,A.T.\n0,P1,10,2\n1,P2,1,0",
 			"S.No,Process,Burst,Arrival\n1,P1,10,2\n2,P2,1,0",
-			// Release 0.2.0 read these rightly.
+			// Release 0.2.0 read these correctly.
 			"id,arrival,duration,burst\nP1,2,99,10\nP2,0,99,1",
 			"Process,Arrival,Time\nP1,2,10\nP2,0,1",
 			"PID AT BT\nP1,2,10\nP2,0,1",
@@ -147,7 +147,7 @@ func TestUnknownSecondColumnIsReadAsArrival(t *testing.T) {
 	}
 }
 
-// Release 0.2.0 read these rightly.
+// Release 0.2.0 read these correctly.
 func TestColumnsWithoutAKnownHeaderCountByPlace(t *testing.T) {
 	const plain = "P1 2 10\nP2 0 1"
 	for table, equivalent := range map[string]string{

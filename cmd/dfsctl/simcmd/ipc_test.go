@@ -73,8 +73,8 @@ func TestSimQueuesWaitAndWake(t *testing.T) {
 	expectJSON(t, "state", []any{doc["messages"], doc["senders"], doc["receivers"]}, "[[],[],[]]")
 }
 
-// After a signal the signaller goes on (Mesa), or the signalled process runs at once and the signaller before all that
-// wait to enter (Hoare).
+// After a signal the signaller goes on (Mesa). Or the signalled process runs at once, and the signaller runs before all
+// processes that wait to enter (Hoare).
 func TestSimMonitorFollowsMesaOrHoareSemantics(t *testing.T) {
 	trace, _ := loadIPCExercise(t, "ipc-signal")
 	for signal, want := range map[string]string{

@@ -8,7 +8,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// A peer counts as finished only when it has said so, or has run for a day after the files were encrypted.
+// A peer counts as finished only when it has reported that, or has run for a day after the files were encrypted.
 func TestMayHavePlain(t *testing.T) {
 	const ended, hour = int64(100 * time.Hour), int64(time.Hour)
 	const clean, plain = cluster.SecrecyReported, cluster.SecrecyReported | cluster.PlainLeft

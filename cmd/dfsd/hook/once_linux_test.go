@@ -47,7 +47,7 @@ func TestSharedAddressGetsEachEventOnce(t *testing.T) {
 	}
 }
 
-// deliverEventToHooks shows an event to the hooks of several peers at the same moment. The first one soon goes off.
+// deliverEventToHooks gives an event to the hooks of several peers at the same moment. The first peer soon stops.
 func deliverEventToHooks(t *testing.T, targets []string) {
 	var hooks []*AlertNotifier
 	start := time.Now()

@@ -127,7 +127,7 @@ func TestMaintenancePostponesRepair(t *testing.T) {
 	})
 }
 
-// A machine that is about to be suspended says so. It takes that back when it is awake, and not before.
+// A machine that is about to be suspended announces a planned absence. It withdraws that only when it is awake.
 func TestSuspendIsRecordedAsPlannedAbsence(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		a := startPeer(t, filepath.Join(t.TempDir(), "a"))

@@ -21,8 +21,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// watchDisk returns a function that names a use of a further disk since its last call, or returns "". The page cache
-// answers for the stamp and the listing, but a new access time would be written.
+// watchDisk returns a function that names a file of an extra disk that was used since its last call, or returns "". The
+// page cache answers for the stamp and the listing, but a new access time would be written.
 func watchDisk(t *testing.T, dir string) func() string {
 	watchFor := func(mask uint32, names string) func() string {
 		fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
@@ -134,7 +134,7 @@ func TestIdleDiskIsAccessedOnlyInDailyBurst(t *testing.T) {
 	})
 }
 
-// The first sync after a rest takes more than ten seconds. The writer keeps that copy, and no fault is reported.
+// The first sync of a spun-down disk takes more than ten seconds. The writer keeps that copy, and no fault is reported.
 func TestSlowDiskSpinUpIsNotAFault(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	runOnFakeClock(t, func(t *testing.T) {

@@ -117,7 +117,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// A peer that has lived in a directory does not start from scratch when the directory is empty.
+// An existing peer does not start from scratch when its data directory is empty.
 func TestExistingPeerRefusesEmptyDataDir(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		node, err := Open(t.Context(), newConfig(t, t.TempDir(), func(c *Config) { c.Existing = true }))

@@ -68,7 +68,7 @@ func (f *handoverFixture) startPeerWithDisk(name string, size int64, options ...
 	return peer
 }
 
-// silentKeeperStores lets the keeper seem well while it does not answer for its copies.
+// silentKeeperStores lets the keeper seem healthy while it does not answer questions about its copies.
 type silentKeeperStores struct {
 	repair.PeerStores
 	fixture *handoverFixture
@@ -204,7 +204,7 @@ func (f *handoverFixture) setCopies(n uint8) {
 	must(f.t, err)
 }
 
-// waysToGiveUpCopies get the number of blocks of each file that must survive.
+// waysToGiveUpCopies are the commands that drop copies. Each gets the number of blocks per file that must survive.
 var waysToGiveUpCopies = map[string]func(f *handoverFixture, blocks uint32){
 	"leave": func(f *handoverFixture, blocks uint32) {
 		f.endMembership(blocks, func() error { return f.leaver.Leave(f.t.Context()) })
@@ -326,8 +326,8 @@ func TestLeaveHandsOverIntactBlocksOfDamagedExtents(t *testing.T) {
 	})
 }
 
-// A member that is switched off while it leaves is not removed on the word of the maps, nor by an ordinary request
-// once a bad copy is known.
+// A member that is switched off while it leaves is not removed only because the maps list other copies, nor by an
+// ordinary request once a bad copy is known.
 func TestDeadLeaverWithLastGoodCopiesNeedsForceLost(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {

@@ -54,7 +54,7 @@ func TestConvertTakesEachFileBelowTheDirectoryOnce(t *testing.T) {
 	})
 }
 
-// Another machine would write stripes and packs that it can neither commit nor delete.
+// A peer that is no admin would write stripes and packs that it can neither commit nor delete.
 func TestOnlyAdminsConvertFiles(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()

@@ -23,7 +23,7 @@ var hostsByTest sync.Map
 // socketsByDataDir has the address in memory that replaces the sidecar's socket, by data directory.
 var socketsByDataDir sync.Map
 
-// runOnFakeClock runs a test beside others. Its peers share one machine in memory, and their timers take no real time.
+// runOnFakeClock runs a test in parallel. Its peers share one machine in memory, and their timers take no real time.
 func runOnFakeClock(t *testing.T, test func(*testing.T)) { runOnFakeClockFor(t, clocktest.Limit, test) }
 
 func runOnFakeClockFor(t *testing.T, limit time.Duration, test func(*testing.T)) {

@@ -12,7 +12,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// A peer that joins gets its share by itself, unless somebody has stopped that; all stays readable.
+// A peer that joins gets its share by itself, unless rebalancing was stopped. All files stay readable.
 func TestRebalanceFillsNewPeerUnlessStopped(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {

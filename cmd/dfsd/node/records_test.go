@@ -33,7 +33,7 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	})
 }
 
-// expiredCertificate returns a copy of p's certificate that has just expired.
+// expiredCertificate returns a copy of the owner's certificate that has just expired.
 func (peer *testPeer) expiredCertificate(owner *testPeer) (leaf []byte) {
 	peer.t.Helper()
 	must(peer.t, peer.store.ReadFacts(func(v state.View) error {

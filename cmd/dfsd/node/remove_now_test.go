@@ -89,7 +89,7 @@ func TestRemoveNowKeepsLastCopies(t *testing.T) {
 	})
 }
 
-// The blocks were placed before the mark, and the log names them after it. No other peer can take them.
+// The blocks were placed before the member was marked, and are committed after that. No other peer can take them.
 func TestRemoveNowSeesALateLastCopy(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()

@@ -114,7 +114,7 @@ func (peer *testPeer) expectRefusedOnReturn() {
 	}
 }
 
-// A peer without a vote opens no connections by itself. After a refusal it must do so.
+// A peer without a vote opens no connections by itself. After a refusal it must open one, to learn of its removal.
 func TestRemovedLearnerIsRefusedOnReturn(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -143,7 +143,7 @@ func (peer *testPeer) placeSingleCopy(name string) (commit func()) {
 	return commit
 }
 
-// placeFile stores a file's bytes on the peers that w asks for. commit logs them.
+// placeFile stores a file's bytes on the peers that layout asks for. commit logs them.
 func (peer *testPeer) placeFile(name string, layout placement.Layout) (pieces []pool.WrittenExtent, commit func()) {
 	peer.t.Helper()
 	created, err := peer.store.Apply(peer.t.Context(),

@@ -25,7 +25,7 @@ func (peer *testPeer) withRoleToken(role string) func(*Config) {
 	return func(c *Config) { c.Token = token.Text }
 }
 
-// The log and the other peers decide, not the daemon that asks. So here nothing asks the daemon first.
+// The log and the other peers enforce roles, not the requesting daemon. So the test bypasses that daemon's own checks.
 func TestPeerRolesAreEnforcedChangedAndAudited(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -77,7 +77,7 @@ func TestPeerRolesAreEnforcedChangedAndAudited(t *testing.T) {
 			}
 		}
 
-		// A role that ends leaves no trace.
+		// A former role has no lasting effect.
 		for _, role := range []string{"reader", "user"} {
 			if _, err := a.SetRole(t.Context(), admin.PeerRole{Peer: "b", Role: role}); err != nil {
 				t.Fatal(role, err)

@@ -11,7 +11,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// The hour between two passes of the sweep goes on while the peer is off, and a restart does not shorten it.
+// The hour between two passes of the sweep also runs while the peer is off, and a restart does not shorten it.
 func TestSweepIntervalSpansRestarts(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {

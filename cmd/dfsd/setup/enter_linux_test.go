@@ -30,7 +30,7 @@ func planWithInput(t *testing.T, s machineState, flags map[*question]string, typ
 	return p, fmt.Sprint(&out, steps, err)
 }
 
-// expectDefaultsHarmless plays a state with Enter alone. No step may give up files, copies, members or protection.
+// expectDefaultsHarmless plans for a state with Enter alone. No step may give up files, copies, members or protection.
 func expectDefaultsHarmless(t *testing.T, name string, s machineState) {
 	t.Helper()
 	p, screen := planWithInput(t, s, nil)

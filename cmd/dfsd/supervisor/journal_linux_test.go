@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// A service writes no token into the journal. Whoever sends the output to a file finds it there.
+// A service writes no token into the journal. Output that is redirected to a file does contain it.
 func TestIsJournal(t *testing.T) {
 	f, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {

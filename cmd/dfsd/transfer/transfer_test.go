@@ -37,7 +37,7 @@ func newRequestVFS(t *testing.T) (requestScopedVFS, *fstest.Drive) {
 	return requestScopedVFS{FS: testDrive.Bare(vfs.Options{}), fsCtx: t.Context()}, testDrive
 }
 
-// newFileService returns the FileService of a serving peer. It has no cluster to visit.
+// newFileService returns the FileService of a serving peer. It is not connected to a cluster.
 func newFileService(t *testing.T, role cluster.Role) *FileService {
 	self := statetest.Member(0)
 	started := new(atomic.Bool)
@@ -76,7 +76,7 @@ func expectFileContent(t *testing.T, files requestScopedVFS, path, text string) 
 	}
 }
 
-// callbackReader is an empty source, which calls itself when it is read.
+// callbackReader is an empty source that calls its function when it is read.
 type callbackReader func()
 
 func (fn callbackReader) Read([]byte) (int, error) {

@@ -9,7 +9,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-// Each x is a probe that fails. A short silence is not worth a note, and a long one gets only one.
+// Each x is a probe that fails. A short stall gets no note, and a long one gets only one.
 func TestStallIsReportedOnce(t *testing.T) {
 	for probes, want := range map[string]string{"xx.xx.xx": "", ".xxxxxxx.xxx": "note: away\n"} {
 		clocktest.Run(t, func(t *testing.T) {

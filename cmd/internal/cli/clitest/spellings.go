@@ -1,4 +1,4 @@
-// Package clitest gives every spelling of a kind of value to every flag and setting of that kind. It finds them in the
+// Package clitest passes every spelling of a kind of value to every flag and setting of that kind. It finds them in the
 // tree of commands, so a new one is covered at once.
 package clitest
 

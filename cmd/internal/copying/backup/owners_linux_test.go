@@ -12,7 +12,7 @@ import (
 )
 
 // Two people have swapped their numbers, so a second translation would give the file to the wrong one. Only root can
-// change owners; the ACL shows the same to everybody else.
+// change owners; for other users the ACL shows the same mistake.
 func TestHardLinkIsTranslatedOnce(t *testing.T) {
 	const ann, bob = 1000, 1001
 	dir := t.TempDir()

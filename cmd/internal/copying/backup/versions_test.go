@@ -12,7 +12,7 @@ import (
 	"dfs/cluster/admin/admintest"
 )
 
-// standbyPeer is a peer with three snapshots. It counts the questions that would end its standby.
+// standbyPeer is a peer with three snapshots. It counts the requests that would end its standby.
 type standbyPeer struct {
 	admin.ManagedPeer
 	wakeUps atomic.Int64

@@ -94,7 +94,7 @@ func TestResolveMountPoint(t *testing.T) {
 	if got := ResolveMountPoint("/"); got != "/" {
 		t.Errorf("/: %s", got)
 	}
-	ResolveMountPoint(inDir("loop")) // ends
+	ResolveMountPoint(inDir("loop")) // must terminate
 }
 
 func TestPrintable(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// A peer that has a service is started as that, and not in the terminal.
+// A peer that has a service is started through that service, not in the terminal.
 func TestStartCommandUsesEnabledService(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
@@ -47,7 +47,7 @@ func TestStartCommandUsesEnabledService(t *testing.T) {
 	}
 }
 
-// A user without a peer means the machine's service, unless the user names a data directory.
+// For a user without a peer, commands use the machine's service, unless the user names a data directory.
 func TestExistingDataFallsBackToMachineService(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)

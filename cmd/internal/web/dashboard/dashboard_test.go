@@ -304,7 +304,7 @@ func TestFileRoutesCannotEscapeTheDrive(t *testing.T) {
 	}
 }
 
-// Names of files may be no text at all, and JSON carries only text.
+// File names may be invalid UTF-8, and JSON carries only text.
 func TestCommandGetsDecodedPathInsideDrive(t *testing.T) {
 	var gotArgs []string
 	p := startDashboard(t, Options{Command: func(_ context.Context, args []string, _ io.Reader, _, _ io.Writer) int {
@@ -394,7 +394,7 @@ func TestFeedTopicsTakeDirectoryOrKeyPrefix(t *testing.T) {
 	}
 }
 
-// The page shows no old document for long: not while the daemon hangs, and not after it has answered slowly once.
+// The page shows no stale document for long: not while the daemon hangs, and not after it has answered slowly once.
 func TestSlowDaemonLeavesNoStaleDocument(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var delay time.Duration

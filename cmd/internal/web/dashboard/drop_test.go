@@ -13,7 +13,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-// countingFiles counts its names. Its downloads break off.
+// countingFiles counts the names that exist in it. Its downloads fail halfway.
 type countingFiles struct{ names atomic.Int32 }
 
 func (f *countingFiles) add(n int32) error {

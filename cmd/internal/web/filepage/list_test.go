@@ -126,7 +126,7 @@ func TestLargeDirectoryIsSortedAcrossPages(t *testing.T) {
 	}
 
 	p.createFiles("a/")
-	if err := os.Chtimes(p.drive, time.Unix(1, 0), time.Unix(1, 0)); err != nil { // whatever the clock's tick
+	if err := os.Chtimes(p.drive, time.Unix(1, 0), time.Unix(1, 0)); err != nil { // the clock may be coarse
 		t.Fatal(err)
 	}
 	if _, paths := p.fetchListing("/list/"); paths[0] != "a" {

@@ -29,7 +29,7 @@ func TestDeflatedSizeIsExact(t *testing.T) {
 	}
 }
 
-// pipedResponse is an answer that goes into a pipe. Its last bytes can be read again.
+// pipedResponse is a response that goes into a pipe. Its last bytes can be read again.
 type pipedResponse struct {
 	http.ResponseWriter
 	pipe io.Writer

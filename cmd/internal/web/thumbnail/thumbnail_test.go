@@ -88,7 +88,7 @@ func TestThumbnailsAreUprightAndFollowTheirFile(t *testing.T) {
 		"abcd", "abcd", "badc", "dcba", "cdab", "acbd", "cadb", "dbca", "bdac", "abcd",
 	} {
 		for _, photo := range quadrantPhotos(t, byte(orientation)) {
-			// whatever the clock's tick
+			// the size changes even if the mtime does not
 			thumbnail, err := tileOfBytes(t, generator, name, append(photo, make([]byte, orientation)...))
 			must(t, err)
 			if quadrantOrder(t, thumbnail) != want {

@@ -26,7 +26,7 @@ func TestPasswordGuessingIsRateLimited(t *testing.T) {
 	}
 
 	for i := range perAddressLimit.burst - 1 {
-		f.request(200, "GET /", "") // does not forgive
+		f.request(200, "GET /", "") // a success does not reset the limit
 		f.request(401, "GET /", "", basicAuthHeader(fmt.Sprint("guess ", i)))
 	}
 	if w := f.request(429, "GET /", ""); w.Header().Get("Retry-After") != "60" {

@@ -34,7 +34,7 @@ func (f *fixture) addProtectedLink(kind access.GrantKind, name string) string {
 func TestLinkPasswordGuardsEveryRoute(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile("party/a", "cake")
-	ticket := "Cookie: " + ticketCookie + "=" // later that of the previous link
+	ticket := "Cookie: " + ticketCookie + "=" // holds the previous link's ticket in later rounds
 	for kind, name := range map[access.GrantKind]string{
 		access.Folder: "party",
 		access.File:   "party/a",

@@ -109,7 +109,7 @@ func (f *fixture) request(want int, line, body string, headers ...string) *httpt
 	return f.requestWithBody(want, line, strings.NewReader(body), headers...)
 }
 
-// expectBody checks that an answer has the texts, and lacks those that begin with "!".
+// expectBody checks that a response has the texts, and lacks those that begin with "!".
 func (f *fixture) expectBody(w *httptest.ResponseRecorder, texts ...string) {
 	f.Helper()
 	for _, text := range texts {
@@ -124,7 +124,7 @@ func (f *fixture) expectBody(w *httptest.ResponseRecorder, texts ...string) {
 	}
 }
 
-// bodyThenCall returns a body that calls act after its text, before it ends.
+// bodyThenCall returns a body that calls callback after its text, before it ends.
 func bodyThenCall(text string, callback func()) io.Reader {
 	return io.MultiReader(strings.NewReader(text), readerFunc(func([]byte) (int, error) {
 		callback()
