@@ -105,11 +105,13 @@ func Open(t *testing.T) *Browser {
 		ID string `json:"targetId"`
 	}
 	b.Call("", "Target.createTarget", map[string]any{"url": "about:blank"}, &target)
+
 	var session struct {
 		ID string `json:"sessionId"`
 	}
 	b.Call("", "Target.attachToTarget", map[string]any{"targetId": target.ID, "flatten": true}, &session)
 	b.session = session.ID
+
 	for _, domain := range []string{"Page", "Runtime", "Log"} {
 		b.Call(b.session, domain+".enable", nil, nil)
 	}
@@ -127,6 +129,7 @@ func (b *Browser) listen(from *os.File) {
 		if json.Unmarshal(text[:len(text)-1], &m) != nil {
 			continue
 		}
+
 		b.mu.Lock()
 		if c := b.waiting[m.ID]; c != nil {
 			delete(b.waiting, m.ID)

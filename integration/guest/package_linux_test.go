@@ -57,6 +57,7 @@ func providePackages(t *testing.T, dir string) {
 		harness.Shell(t, "../..", buildPackage)
 		builtPackage = strings.TrimSpace(harness.Shell(t, "../..", `echo "$PWD"/dist/*.deb`))
 	}
+
 	all := harness.Releases
 	noReload := slices.IndexFunc(all, func(r *harness.Release) bool { return r.Version == "0.3.0" })
 	harness.Shell(t, ".", `cp "$1" "$0/new.deb" && cp "$2" "$0/old.deb" && cp "$3" "$0/no-reload.deb" &&

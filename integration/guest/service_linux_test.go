@@ -122,6 +122,7 @@ const otherPeers = "test-peer@7002 test-peer@7003"
 
 func checkReboot(g guestSession) {
 	startThreePeers(g)
+
 	g.ShutDown(g.t)
 	g.Boot(g.t)
 	g.checkOutput("systemctl is-system-running --wait || systemctl --failed", "running")
@@ -186,6 +187,7 @@ func checkHardReset(g guestSession) {
 	startThreePeers(g)
 	g.run("sync && head -c 300k /dev/urandom >/dfs/last && sync /dfs/last /dfs")
 	sum := g.run("sha256sum /dfs/last")
+
 	g.CutPower()
 	g.Boot(g.t)
 	g.run("systemctl start dfs-ready && dfsctl wait healthy && " + verifyTestFiles)

@@ -15,8 +15,10 @@ func checkOpenFileSurvives(g guestSession, lines string) {
 	g.t.Helper()
 	const daemon = "cat /var/lib/dfs/serve.lock"
 	g.run("systemctl start dfs-ready")
+
 	units, old := g.run(showInvocationIDs), g.run(daemon)
 	g.run(openFile + inSubshell(lines) + stillOpen)
+
 	g.checkOutput(showInvocationIDs, units)
 	if g.run(daemon) == old {
 		g.t.Errorf("%s\nleaves the old daemon running", lines)

@@ -84,6 +84,7 @@ func (d *testDrive) run(rows []row, check func(*caseRun)) {
 func (d *testDrive) runTogether(rows []row, check func(*caseRun)) {
 	plays := make([]*caseRun, len(rows))
 	forEachParallel(rows, healthyMax, func(i int, r row) { plays[i] = d.prepare(r) })
+
 	if d.condition.full {
 		d.fill()
 	}
@@ -92,6 +93,7 @@ func (d *testDrive) runTogether(rows []row, check func(*caseRun)) {
 	} else {
 		forEachParallel(plays, batchMax, func(_ int, p *caseRun) { p.runAllSteps() })
 	}
+
 	forEachParallel(plays, batchMax, func(_ int, p *caseRun) { p.end() })
 	forEachParallel(plays, healthyMax, func(_ int, p *caseRun) { check(p) })
 }
@@ -120,6 +122,7 @@ func (d *testDrive) runStalled(plays []*caseRun) {
 	waits := func(p *caseRun) bool {
 		return p.handover.locks != "" && p.mount == otherMount && !p.folderIsUnvisited()
 	}
+
 	forEachParallel(plays, batchMax, func(_ int, p *caseRun) {
 		if waits(p) {
 			waiting.Go(p.receiveAndLook)

@@ -93,10 +93,12 @@ func prepareCase(t *testing.T, ps pythonPool, r row, at mountPoints) *caseRun {
 	if r.folderIsUnvisited() {
 		return p
 	}
+
 	p.mustRun(p.reader, `%s; %s; assert by_read(f) == OLD`, p.openLockCode(), p.openFileCode())
 	if r.look == mapping {
 		p.mustRun(p.reader, `assert by_map(f) == OLD`)
 	}
+
 	p.mustRun(p.reader, `os.fstat(f)`)
 	if r.descriptor == newDescriptor {
 		p.mustRun(p.reader, `unmap(); close(f)`)

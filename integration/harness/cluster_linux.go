@@ -368,6 +368,7 @@ func (p *Peer) AwaitExit() (code int, took time.Duration) {
 	p.mu.Lock()
 	cmd, ended := p.cmd, p.ended
 	p.mu.Unlock()
+
 	started := time.Now()
 	select {
 	case <-ended:

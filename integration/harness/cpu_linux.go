@@ -66,6 +66,7 @@ func HogCPU(t testing.TB, cpu int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		cmd.Process.Kill()
 		cmd.Wait()

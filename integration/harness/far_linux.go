@@ -38,6 +38,7 @@ func (n *Net) addDelayedCable(near netNamespace, nearName string, far netNamespa
 	length.Store(int64(n.delays[len(n.namespaces)]))
 	n.cableDelays[len(n.namespaces)] = length
 	own := func() time.Duration { return time.Duration(length.Load()) }
+
 	work.Go(func() { forwardPackets(a, b, func() (time.Duration, bool) { return own(), false }) })
 	work.Go(func() {
 		forwardPackets(b, a, func() (time.Duration, bool) {
@@ -59,6 +60,7 @@ func (n *Net) newTap(s netNamespace, name string) (f *os.File) {
 			return err
 		}
 		device.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI)
+
 		fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 		if err != nil {
 			return err

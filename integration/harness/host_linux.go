@@ -62,11 +62,13 @@ func (h Host) linkCounters(column int) (sent, received int64) {
 		table, err = os.ReadFile("/proc/thread-self/net/dev")
 		return err
 	})
+
 	_, rest, _ := strings.Cut(string(table), "eth0:")
 	counters := strings.Fields(rest)
 	if len(counters) < 16 {
 		h.net.t.Fatalf("no counters of eth0 in %q: %v", table, err)
 	}
+
 	received, _ = strconv.ParseInt(counters[column], 10, 64)
 	sent, _ = strconv.ParseInt(counters[8+column], 10, 64)
 	return sent, received

@@ -92,6 +92,7 @@ func (d *LoopDisk) Freeze(t testing.TB) (thaw func()) {
 	if err := unix.IoctlSetInt(int(f.Fd()), freezeIoctl, 0); err != nil {
 		t.Fatal(errors.Join(err, f.Close()))
 	}
+
 	thaw = sync.OnceFunc(func() {
 		if err := errors.Join(unix.IoctlSetInt(int(f.Fd()), thawIoctl, 0), f.Close()); err != nil {
 			t.Error(err)

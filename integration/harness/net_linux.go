@@ -200,6 +200,7 @@ func (c *Cluster) Isolate(group ...int) {
 	for _, i := range group {
 		in[i] = true
 	}
+
 	for a := range len(c.peers) {
 		for b := range len(c.peers) {
 			if in[a+1] != in[b+1] {

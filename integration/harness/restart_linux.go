@@ -70,6 +70,7 @@ func NewPython(t testing.TB, wrapper ...string) *Python {
 	if err := errors.Join(err, oerr, cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
+
 	y := &Python{cmd, json.NewEncoder(in), json.NewDecoder(bufio.NewReader(out))}
 	t.Cleanup(func() { cmd.Process.Kill(); go cmd.Wait() }) // it may not end before its mount does
 	return y

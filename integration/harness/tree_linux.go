@@ -110,11 +110,13 @@ func describeEntry(path string, d fs.DirEntry) (string, error) {
 	case !d.Type().IsRegular():
 		return info.Mode().String(), nil
 	}
+
 	f, err := os.Open(path)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
+
 	h := sha256.New()
 	n, err := io.Copy(h, f)
 	if err == nil && n != info.Size() {

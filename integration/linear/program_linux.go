@@ -101,6 +101,7 @@ func RunIfChild() {
 	if arg == "" {
 		return
 	}
+
 	var o programSpec
 	err := json.Unmarshal([]byte(arg), &o)
 	if err == nil {
@@ -369,6 +370,7 @@ func (w *worker) list(o Op) bool {
 	if err != nil {
 		return false
 	}
+
 	o.Return = monotonicNanos()
 	for _, name := range Names {
 		o.Name = name

@@ -49,6 +49,7 @@ func TestLaptopJoinsNewDriveAndSalvagesUnsentFile(t *testing.T) {
 		expect("Nothing was deleted", "").expect("/letter", "").answer("or a laptop? [sometimes off] laptop").
 		acceptDefaultsUntil("Done.").waitForExit(0)
 	laptop.run("cat /srv/drive/photo", "restored")
+
 	laptop.run("dfsd salvage /var/lib/dfs/old-drives/* --to /srv/saved || test $? = 6")
 	laptop.run("seq 999 | cmp - $(ls /srv/saved/*/letter | tail -1)")
 }

@@ -18,6 +18,7 @@ import (
 func TestBoundedBufferExampleWorksOnTwoPeers(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster")
 	c := harness.Start(t, 2, harness.Options{})
+
 	page := loadPage(t, "docs/tasks.md")
 	at := slices.IndexFunc(page.blocks, func(b block) bool { return b.file == "producer.sh" })
 	producer, consumer, create := page.blocks[at], page.blocks[at+1], page.blocks[at+2]

@@ -120,6 +120,7 @@ func TestContainersPageWorksWithPodman(t *testing.T) {
 		m.run("systemctl start container-viewer; podman exec viewer busybox cat /photos/1", "cat")
 		m.run("! journalctl | grep 'ordering cycle'")
 	}
+
 	checkAppsWithoutUnits(server)
 	checkOrderOfServices(server)
 }

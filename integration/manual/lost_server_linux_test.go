@@ -87,16 +87,19 @@ func recoverFromServerLoss(server, desktop, laptop machine) (token string) {
 	t := server.t
 	recovery := loadPage(server.t, "docs/recovery.md")
 	const morning = "systemctl start --no-block dfsd; until dfsctl peer list | grep desktop; do sleep 0.1; done"
+
 	laptop.run("systemctl stop dfsd")
 	desktop.run("systemctl stop dfsd")
 	server.cutPower()
 	desktop.run(morning)
+
 	command, dialogue, _ := strings.Cut(findOnPage(t, recovery, "desktop\\$ ([^`]*)"), "\n")
 	desktop.run("! "+command+" --yes", "...", "...First try to start server...", "...", "next: start server...")
 	screen := desktop.start(command).expect("would be lost", "").answer(dialogue).answer(`alerts go? [keep]
 		a test? [no]
 		backup go? [none]
 		join? [yes]`).expect("phone logins", "").answer("commands? [yes]").expect("removed server", "").waitForExit(0)
+
 	desktop.run("dfsctl backup list || true", "...", "...overdue...", "...")
 	laptop.run(morning + "; until dfsctl wait ready; do sleep 0.1; done; cmp /dfs/film /dfs/copy")
 	return tokenPattern.FindString(screen)

@@ -209,10 +209,12 @@ func (s *ptySession) answer(transcript string) *ptySession {
 // waitForExit waits for an exit code, and returns the screen.
 func (s *ptySession) waitForExit(code int) string {
 	s.t.Helper()
+
 	for s.read() == nil {
 	}
 	s.pty.Close()
 	s.cmd.Wait()
+
 	if s.cmd.ProcessState.ExitCode() != code {
 		s.check(fmt.Errorf("%v, want %d", s.cmd.ProcessState, code))
 	}

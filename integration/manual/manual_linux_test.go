@@ -65,6 +65,7 @@ func loadPages(t *testing.T) (all []page) {
 	for _, name := range []string{"README.md", "ARCHITECTURE.md", "CHANGELOG.md"} {
 		files = append(files, filepath.Join(top, name))
 	}
+
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -85,6 +86,7 @@ func TestCommandsPageIsCurrent(t *testing.T) {
 		}
 		return
 	}
+
 	got, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

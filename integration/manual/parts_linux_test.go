@@ -31,6 +31,7 @@ func TestReadmeListsEachPageOnce(t *testing.T) {
 			parts[m[1]] = append(parts[m[1]], title)
 		}
 	}
+
 	for _, p := range loadPages(t) {
 		if p.name != "README.md" && len(parts[p.name]) != 1 {
 			t.Errorf("README.md lists %s under %q, want one part", p.name, parts[p.name])
@@ -46,6 +47,7 @@ func TestSourcesNameExistingPages(t *testing.T) {
 	}
 	mention := regexp.MustCompile(`(docs/[a-z0-9-]+\.md)(?:#([a-z0-9_-]+))?`)
 	tree := os.DirFS(repoRoot(t))
+
 	// The top directory is not walked, because `make run` mounts drives there.
 	for _, top := range []string{".ci", ".package", "Makefile", "blockstore", "cluster", "cmd", "fs", "integration",
 		"net", "osmodel", "sched"} {

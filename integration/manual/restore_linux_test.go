@@ -31,6 +31,7 @@ func TestSetupRestoresBackupAfterLossOfAllMachines(t *testing.T) {
 		expect("3 files, 15 B", "").expect("right owners", "\r").expect("right owners", "no\r").waitForExit(1)
 	mapping, _, _ = strings.Cut(mapping, "Are these")
 	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
+
 	for line := range strings.Lines(mapping + "/dfs/ann ann (1001)") {
 		if !strings.Contains(words(screen), words(line)) {
 			t.Errorf("setup does not show %q", line)

@@ -187,6 +187,7 @@ func (l *fileState) checkAgainst(found map[uint64]uint64, present bool) error {
 		}
 		return fmt.Errorf("present is %v", present)
 	}
+
 	for at := range blocksMax + uint64(runMax) {
 		got, want := found[at], l.synced[at]
 		if _, late := l.unsynced[at][got]; got != want && !late {

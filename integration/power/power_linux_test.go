@@ -90,8 +90,10 @@ func runPowerCuts(t *testing.T, fs string, cuts int, layout string) *durabilityM
 		if !p.readOutput(t, a, nil) {
 			t.Fatalf("round %d: the storage does not open after the cut:\n%s", round, &p.stderr)
 		}
+
 		left := 1 + rng.IntN(1+rng.IntN(1200)) // lines of output until the power fails
 		p.readOutput(t, a, func() bool { left--; return left <= 0 })
+
 		d.CutPower(t)
 		p.kill()
 		p.readOutput(t, a, nil)

@@ -274,6 +274,7 @@ func (s *storageStack) verify(ctx context.Context) error {
 			return err
 		}
 	}
+
 	for _, h := range s.peers {
 		v := repair.StartupVerifier{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply}
 		if _, damaged, err := v.Run(ctx); err != nil || damaged > 0 {

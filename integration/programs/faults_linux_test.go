@@ -203,10 +203,12 @@ func (h *homeCluster) powerOff(killPeers func(), machines ...*machine) (stopped 
 	for _, m := range machines {
 		m.disk.CutPower(h.t)
 	}
+
 	stopped = h.writersOn(machines...)
 	for _, w := range stopped {
 		w.losePower()
 	}
+
 	for _, m := range machines {
 		h.remountDisk(m)
 	}

@@ -99,6 +99,7 @@ func needPrograms(t *testing.T) {
 	} {
 		harness.NeedProgram(t, program, pkg)
 	}
+
 	for _, module := range []string{"lmdb", "plyvel"} {
 		if exec.Command(python, "-c", "import "+module).Run() != nil {
 			harness.SkipOrFail(t, "Python's module "+module+" is missing: apt-get install python3-"+module)
@@ -127,6 +128,7 @@ func TestProgramsKeepConfirmedRecordsUnderFaults(t *testing.T) {
 	if *withFlag != "" && *faultCount != 0 && withDesktop.faultCount()+withLaptop.faultCount() == 0 {
 		t.Fatalf("no home with a %s runs these programs", *withFlag)
 	}
+
 	from := peerPrograms(t)
 
 	for _, k := range []homeKind{withDesktop, withLaptop} {

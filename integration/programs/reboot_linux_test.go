@@ -49,6 +49,7 @@ func (h *homeCluster) endPrograms(machines ...*machine) []*writer {
 				}
 				defer os.Remove(mark)
 			}
+
 			for _, w := range f.writers {
 				if !slices.Contains(stopped, w) {
 					continue

@@ -38,6 +38,7 @@ func TestSyncedFoldersKeepRecordsUnderLinkCuts(t *testing.T) {
 	for program, pkg := range map[string]string{python: "python3", "git": "git", "vim": "vim"} {
 		harness.NeedProgram(t, program, pkg)
 	}
+
 	if *releaseFlag != "" {
 		t.Skip("synced folders run only with the present version")
 	}

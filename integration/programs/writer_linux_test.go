@@ -90,6 +90,7 @@ func (w *writer) runOnce(ctx context.Context) error {
 	for lines := bufio.NewScanner(output); lines.Scan(); {
 		w.handleLine(lines.Text())
 	}
+
 	w.mu.Lock()
 	w.process = nil
 	w.mu.Unlock()
@@ -107,6 +108,7 @@ func (w *writer) launch(ctx context.Context) (*exec.Cmd, io.Reader, error) {
 	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
 		return nil, nil, err
 	}
+
 	w.process = cmd.Process
 	w.input = input
 	w.starts++

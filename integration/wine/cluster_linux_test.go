@@ -117,6 +117,7 @@ func (x *mixedCluster) checkJoin() {
 	if n := x.writer.Status().Cluster.Voters; n != 3 {
 		x.t.Errorf("the cluster is healthy with %d voters", n)
 	}
+
 	// That number comes from the log. The list of peers follows with the next refresh of the roster.
 	x.await("the Windows peer is listed as a voter", func() bool { return x.windowsSeenBy(x.writer).Voter })
 	if s := x.windowsSeenBy(x.writer); s.State != "alive" || s.CapacityBytes == 0 {
@@ -138,8 +139,10 @@ func (x *mixedCluster) checkDashboard() {
 	x.must(cmd.Start())
 	defer cmd.Wait()
 	defer cmd.Process.Kill()
+
 	link, err := bufio.NewReader(out).ReadString('\n')
 	x.must(err)
+
 	x.t.Run("page", func(t *testing.T) { // without a browser, only this part is skipped
 		b := browser.Open(t)
 		b.Navigate(strings.TrimSpace(link))
@@ -257,6 +260,7 @@ func (x *mixedCluster) checkRestartAfterKill() {
 	x.commitKey(x.writer, "without Windows")
 	x.windows.Restart()
 	x.waitHealthy()
+
 	if out := x.windows.Must("kv", "get", "without Windows"); strings.TrimSpace(out) != "set" {
 		x.t.Errorf("the change that it missed reads %q", out)
 	}

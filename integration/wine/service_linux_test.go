@@ -43,6 +43,7 @@ func TestWindowsServiceInstallsAndRemoves(t *testing.T) {
 	service(0, "runs as a service", "install", c.Peer(1).Token(), "--data", Path(w.Data), "--no-mount",
 		"--name", w.Name, "--listen", porttest.Reserve(t), "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")
 	w.Must("wait", "ready", "--timeout", WaitTimeout.String())
+
 	first := w.Status()
 	if len(first.Peers) != 2 {
 		t.Fatalf("the service has not joined: %+v", first.Peers)

@@ -34,6 +34,7 @@ func TestAnchorIsNotUsedAfterASuspend(t *testing.T) {
 	if boot, ok := a.extrapolate(5*ms, 5*ms+time.Microsecond); !ok || boot != time.Hour+5*ms {
 		t.Errorf("%v, %v", boot, ok)
 	}
+
 	for name, c := range map[string][2]time.Duration{
 		"a suspend":                      {5 * ms, 6 * ms},
 		"a wall clock that was set back": {5 * ms, -time.Hour},

@@ -81,6 +81,7 @@ func TestCanceledStoreCreatesNoFile(t *testing.T) {
 	defer root.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
+
 	_, err = Store(ctx, root, "f", strings.NewReader("half"), AtomicWriteOptions{})
 	names, _ := os.ReadDir(root.Name())
 	if err != context.Canceled || len(names) > 0 {

@@ -42,13 +42,16 @@ func TestDelayEstimatorIgnoresRareDelays(t *testing.T) {
 		observe(1, time.Minute)
 	}
 	want("after a few freezes", time.Millisecond)
+
 	observe(10*windowSeconds, time.Millisecond)
 	observe(minOccurrences, time.Second)
 	want("slow", time.Second)
+
 	observe(10*windowSeconds, time.Millisecond)
 	want("fast again", time.Millisecond)
 	observe(minOccurrences, time.Minute)
 	want("very slow", ScaleMax*Usual)
+
 	now += forgetAfter + 1
 	want("long after the last answer", 0)
 	observe(1, time.Second)

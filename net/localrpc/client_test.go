@@ -25,6 +25,7 @@ func newClientWithRawServer(t *testing.T, answer string) (c *Client, requests ch
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
+
 	go func() {
 		conn, err := l.Accept()
 		if err != nil {
@@ -38,6 +39,7 @@ func newClientWithRawServer(t *testing.T, answer string) (c *Client, requests ch
 		requests <- raw.String()
 		io.WriteString(conn, answer)
 	}()
+
 	return NewClient(Options{
 		Host:      "control",
 		Server:    "daemon",
@@ -50,6 +52,7 @@ func newClientWithRawServer(t *testing.T, answer string) (c *Client, requests ch
 func TestWireFormatIsStable(t *testing.T) {
 	const refused = `{"kind":%d,"op":"stat","detail":"/a: gone","next":"ls"}` + "\n"
 	sent := fault.Advise(&fault.Error{Op: "stat", Kind: fault.NotExist, Detail: "/a", Err: errors.New("gone")}, "ls")
+
 	w := httptest.NewRecorder()
 	WriteReply(w, nil, sent)
 	if want := fmt.Sprintf(refused, fault.NotExist); w.Code != 422 || w.Body.String() != want {
@@ -61,6 +64,7 @@ func TestWireFormatIsStable(t *testing.T) {
 	if !errors.Is(err, fault.NotExist) || fault.NextStep(err) != "ls" || !strings.Contains(err.Error(), "/a: gone") {
 		t.Errorf("got %v, want %v", err, sent)
 	}
+
 	const want = "POST /v1/stat HTTP/1.1\r\nHost: control\r\nUser-Agent: Go-http-client/1.1\r\nContent-Length: 13\r\n" +
 		"Dfs-Through: dashboard\r\n\r\n" + `{"path":"/a"}`
 	if got := <-requests; got != want {

@@ -72,6 +72,7 @@ func TestDialFindsPipeByAnyPathSpelling(t *testing.T) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	startGreeter(t, dir)
 	t.Chdir(parent)
 	for _, spelling := range []string{dir, strings.ToUpper(dir), filepath.ToSlash(dir) + "/", `\\?\` + dir, name} {
@@ -135,6 +136,7 @@ func TestNewServerStartsAfterKilledOne(t *testing.T) {
 	dir := t.TempDir()
 	wantNoConnection(t, dir, fault.NotExist, "no daemon runs")
 	wantNoConnection(t, filepath.Join(dir, "none"), fault.NotExist, "no daemon runs")
+
 	first := startGreeter(t, dir)
 	first.(*socketListener).Listener.Close() // the note stays
 	wantNoConnection(t, dir, fault.Unreachable, "no daemon answers")
@@ -160,6 +162,7 @@ func TestPipeOfAnotherUserIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	other := pipeNotePattern.ReplaceAll(note, []byte("dfs pipe $1 S-1-5-21-1-2-3-1234\n"))
 	if err := os.WriteFile(path, other, 0o600); err != nil {
 		t.Fatal(err)
@@ -174,6 +177,7 @@ func TestDialFailsOnCopiedOrDamagedPipeNote(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, text := range []string{string(note), "", string(note[:20]), "dfs pipe ..\\other S-1-5-18\n"} {
 		if err := os.WriteFile(filepath.Join(copied, testSocket), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -21,6 +21,7 @@ func TestDistanceIgnoresLoadAndFollowsAMove(t *testing.T) {
 			t.Fatalf("%v after %d pings on a busy machine", time.Duration(least), ping)
 		}
 	}
+
 	for range 600 { // a minute
 		least = nextMinRTT(least, far)
 	}
@@ -39,6 +40,7 @@ func TestNewConnectionMeasuresTheDistanceAnew(t *testing.T) {
 		b.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 		a.link(b.self).minRTT.Store(int64(600 * time.Microsecond)) // from a connection at home
 		runNets(t, nets...)
+
 		mustCall(t, a, b)
 		if got := a.Distance(b.self); got < 20*time.Millisecond {
 			t.Errorf("%v after a move", got)

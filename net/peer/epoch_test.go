@@ -77,6 +77,7 @@ func TestPeerWithoutEpochsIsRefusedAndRecognized(t *testing.T) {
 		}
 	})
 	runNets(t, nets[0])
+
 	c, err := tls.Dial("tcp", nets[0].Addr(), &tls.Config{
 		InsecureSkipVerify: true,
 		NextProtos:         []string{"dfs/1"},

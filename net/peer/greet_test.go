@@ -61,6 +61,7 @@ func TestEitherSideCanRefuseGreeting(t *testing.T) {
 			checkers[refuser].refuses.Store(false)
 			mustCall(t, caller, server)
 			mustCall(t, server, caller)
+
 			checkers[refuser].refuses.Store(true)
 			caller.Greet(server.self)
 			eventually(t, "the connection in the other direction ends", func() bool {

@@ -31,6 +31,7 @@ func TestOnlyIdleLinksSkipPings(t *testing.T) {
 		c := &conn{net: n, link: n.link(cluster.PeerID{1}), kind: Direct, outbound: true}
 		c.pingsSent.Store(initialPings)
 		c.lastPingAt.Store(now - int64(4*time.Second))
+
 		wake(c)
 		if c.isPingDue(now, 10) != (name != "") {
 			t.Errorf("%q: pinged: %v", name, name == "")

@@ -55,6 +55,7 @@ func TestProgressOfAHandlerReachesItsCaller(t *testing.T) {
 			return nil, nil
 		})
 	runNets(t, nets...)
+
 	var reports atomic.Int32
 	err := nets[0].Call(progress.Observe(t.Context(), func() { reports.Add(1) }), nets[1].self, adminRequest, nil)
 	if err != nil || reports.Load() != 1 {

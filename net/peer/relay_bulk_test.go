@@ -42,6 +42,7 @@ func newRelayFixture(t *testing.T) *relayFixture {
 		opts.Ping = 100 * time.Millisecond // each ping corrects the round-trip time a little
 	})
 	r.from, r.to = r.all[2], r.all[3]
+
 	r.to.Serve(wire.KindBlock, wire.KindBlock+100, func(ctx context.Context, _ cluster.PeerID, _ wire.Kind,
 		_ wire.UndecodedMessage) (wire.Message, error) {
 		select {
@@ -54,6 +55,7 @@ func newRelayFixture(t *testing.T) *relayFixture {
 		}
 		return nil, nil
 	})
+
 	runNets(t, r.all...)
 	for _, relay := range r.all[:2] {
 		awaitLink(t, r.from, relay)
@@ -143,12 +145,14 @@ func TestBulkConnectionByAnotherRelayIsKept(t *testing.T) {
 		relay := slices.IndexFunc(r.all, func(n *Net) bool { return n.self == pinged })
 		awaitLink(t, r.all[relay], r.from) // now it is also asked to dial back, and that request gets no answer
 		r.full[relay].Store(true)
+
 		bulk := &r.link.bulk[0]
 		var first *conn
 		eventually(t, "a bulk connection opens", func() bool {
 			first, _ = bulk.get(t.Context())
 			return first != nil
 		})
+
 		if first.relay == pinged {
 			t.Fatal("the closed relay took a connection")
 		}
@@ -165,6 +169,7 @@ func TestBulkConnectionStaysIfNoneCanReplaceIt(t *testing.T) {
 		r.changeRelay()
 		r.full[0].Store(true)
 		r.full[1].Store(true)
+
 		bulk := &r.link.bulk[0]
 		eventually(t, "the dial fails", func() bool {
 			if c, err := bulk.get(t.Context()); c != old {
@@ -172,6 +177,7 @@ func TestBulkConnectionStaysIfNoneCanReplaceIt(t *testing.T) {
 			}
 			return bulk.peek() == old
 		})
+
 		if err := r.from.Call(t.Context(), r.to.self, &blockRequest{}, nil); err != nil {
 			t.Fatal(err)
 		}

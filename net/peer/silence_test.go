@@ -28,6 +28,7 @@ func newFreezableProxy(t *testing.T, to *Net) *freezableProxy {
 	ln := listenBeside(t, to)
 	r := &freezableProxy{ln: ln, frozen: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
+
 	r.wg.Go(func() {
 		for {
 			c, err := ln.Accept()
@@ -44,6 +45,7 @@ func newFreezableProxy(t *testing.T, to *Net) *freezableProxy {
 			r.wg.Go(func() { r.copy(ctx, far, c) })
 		}
 	})
+
 	t.Cleanup(func() { cancel(); ln.Close(); r.wg.Wait() })
 	return r
 }

@@ -278,12 +278,14 @@ func TestSlowReadersUseLimitedMemory(t *testing.T) {
 func TestConnectionsOfOnePeerAreLimited(t *testing.T) {
 	nets := newGroup(t, 2, nil)
 	runNets(t, nets[1])
+
 	var all []*tls.Conn
 	for range connsPerPeer + 3 {
 		c := dialRaw(t, nets[0].opts.Identity, nets[1], protoBulk)
 		mustPing(t, c) // after the answer the connection is registered, in this order
 		all = append(all, c)
 	}
+
 	for _, c := range all[:3] {
 		wantClosedByPeer(t, c)
 	}

@@ -16,9 +16,11 @@ func TestIdleTimeoutFiresOnlyWithoutProgress(t *testing.T) {
 		defer cancel()
 		derived, cancel := context.WithCancel(inner)
 		defer cancel()
+
 		began := time.Now()
 		defer Follow(derived, func() uint64 { return uint64(min(time.Since(began), time.Hour)) })()
 		<-derived.Done()
+
 		if took := time.Since(began); took != time.Hour+time.Second {
 			t.Errorf("it ended after %v", took)
 		}
@@ -36,9 +38,11 @@ func TestProgressDoesNotExtendADeadline(t *testing.T) {
 		defer cancel()
 		ctx, cancel := WithIdleTimeout(fixed, time.Second)
 		defer cancel()
+
 		began := time.Now()
 		defer Follow(ctx, func() uint64 { return uint64(time.Since(began)) })()
 		<-ctx.Done()
+
 		if end, _ := ctx.Deadline(); time.Since(began) != time.Minute || !end.Equal(time.Now()) {
 			t.Errorf("it ended after %v, with the deadline %v", time.Since(began), end)
 		}

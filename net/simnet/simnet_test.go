@@ -45,6 +45,7 @@ func withRunningNet(t *testing.T, serve func(p *simnet.Endpoint, id cluster.Peer
 			ports[id] = p
 			wg.Go(func() { p.Run(ctx) })
 		}
+
 		synctest.Wait()
 		fn(loop, ports)
 		cancel()

@@ -70,6 +70,7 @@ func TestFragmentationMeasuresBeforeAndAfterCompaction(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if s := Measure(f.Blocks()); s.External != 0 || s.Free != 0 || s.Holes != 0 {
 		t.Errorf("full: %+v", s)
 	}
@@ -174,6 +175,7 @@ func TestReplayReportsErrorOfEachStep(t *testing.T) {
 			t.Errorf("%v: %v, want %v", op, s.Err, want[i])
 		}
 	}
+
 	if all, fragmented := r.Failed(); all != 2 || fragmented != 1 {
 		t.Errorf("failed %d, %d", all, fragmented)
 	}
@@ -215,6 +217,7 @@ func FuzzReadTrace(f *testing.F) {
 		for _, op := range ops {
 			r.Do(op)
 		}
+
 		var sum int64
 		for _, b := range r.Blocks() {
 			sum += b.Size

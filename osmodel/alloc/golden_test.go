@@ -22,6 +22,7 @@ func TestFitPoliciesMatchTextbookExample(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var got []int64
 		for _, size := range []int64{212, 417, 112, 426} {
 			g, err := f.Allocate(size)

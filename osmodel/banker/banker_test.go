@@ -257,6 +257,7 @@ func TestReadTrace(t *testing.T) {
 		!slices.Equal(p.Ops[0].Allocated, digits("010")) {
 		t.Errorf("%+v, %v", p, err)
 	}
+
 	for _, bad := range []string{"", "process P max 1 allocated 1", "total", "total 1\ntotal 1", "total x",
 		"total 1\nprocess P max 1 allocated", "total 1\nprocess P 1 1", "total 1\nrequest P", "total 1\nrequest P 1 1",
 		"total 1\nrequest", "total 1\nexit P 1", "total 1\njump P 1", "total 1\nrequest P -1"} {

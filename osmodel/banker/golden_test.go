@@ -87,6 +87,7 @@ func TestSafeSequenceMatchesTextbookExample(t *testing.T) {
 	if !slices.Equal(b.Available(), digits("332")) {
 		t.Errorf("available %v", b.Available())
 	}
+
 	checkSafeOrders(t, b, "P1,P3,P4,P2,P0", "P1,P3,P4,P0,P2")
 	if b.Verify([]string{"P0", "P1", "P2", "P3", "P4"}) == nil {
 		t.Error("P0 cannot be first")
@@ -121,6 +122,7 @@ func TestUnsafeRequestIsDeniedInTwelveUnitExample(t *testing.T) {
 	b := newTestBank(t, []int64{12}, processIDs("P", 0, 3), claims, held)
 	checkSafeOrders(t, b, "P1,P0,P2")
 	checkRequest(t, b, "P2", "1", Denied)
+
 	after := newTestBank(t, []int64{12}, processIDs("P", 0, 3), claims, [][]int64{{5}, {2}, {3}})
 	if order, safe := after.Safe(); safe {
 		t.Errorf("safe by %v", order)
@@ -157,6 +159,7 @@ func TestDetectFindsNoDeadlockInTextbookExample(t *testing.T) {
 	if len(deadlocked) != 0 || len(finished) != 5 {
 		t.Errorf("deadlocked %v, finished %v", deadlocked, finished)
 	}
+
 	work := digits("000") // the order of the book
 	for _, i := range []int{0, 2, 3, 1, 4} {
 		h := textbookHolders("000")[i]

@@ -46,6 +46,7 @@ func TestSnapshotAnalysisMatchesTextbookExample(t *testing.T) {
 	if deadlocked, behind, finish := s.Analyse(); deadlocked != nil || behind != nil || len(finish) != 5 {
 		t.Errorf("deadlocked %v, behind %v, finish %v", deadlocked, behind, finish)
 	}
+
 	deadlocked, behind, finish := mustReadSnapshot(t, textbookSnapshot+"P2 wants C\nP9 wants B 2\nP8 wants B").Analyse()
 	if !slices.Equal(deadlocked, processIDs("P", 1, 4)) || !slices.Equal(behind, []string{"P9"}) ||
 		!slices.Equal(finish, []string{"P0", "P8"}) {

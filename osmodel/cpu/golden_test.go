@@ -88,6 +88,7 @@ func TestSJFMatchesTextbookExample(t *testing.T) {
 	r := simulate(t, arrivingAtZero(1, 6, 8, 7, 3), d.Options{Name: d.SJF})
 	wantChart(t, r, "P4 0-3, P1 3-9, P3 9-16, P2 16-24")
 	wantWaits(t, r, 7, 3, 16, 9, 0)
+
 	if f := simulate(t, arrivingAtZero(1, 6, 8, 7, 3), d.Options{}); !almostEqual(f.Mean.Waiting, 10.25) {
 		t.Errorf("FCFS %v", f.Mean.Waiting)
 	}
@@ -140,6 +141,7 @@ func TestPriorityMatchesTextbookExample(t *testing.T) {
 	r := simulate(t, ps, d.Options{Name: d.Priority, LowerFirst: true})
 	wantChart(t, r, "P2 0-1, P5 1-6, P1 6-16, P3 16-18, P4 18-19")
 	wantWaits(t, r, 8.2, 6, 0, 16, 18, 1)
+
 	for i := range ps {
 		ps[i].Priority = -ps[i].Priority
 	}

@@ -379,6 +379,7 @@ func TestLotteryIsRepeatableAndProportional(t *testing.T) {
 	if !reflect.DeepEqual(a, b) {
 		t.Error("the same seed gives different schedules")
 	}
+
 	// A has three quarters of the tickets. When A completes, B has run about a third as long as A.
 	done := a.Processes[0].Completion
 	if had := float64(done - 3000); had < 850 || had > 1150 {
@@ -427,6 +428,7 @@ func TestAgingPreventsStarvation(t *testing.T) {
 	for i := range int64(200) {
 		ps = append(ps, Process{fmt.Sprintf("h%d", i), i * 5, []int64{5}, 9})
 	}
+
 	without := simulate(t, ps, d.Options{Name: d.Priority}).Processes[0].Waiting
 	with := simulate(t, ps, d.Options{Name: d.Priority, Aging: 10}).Processes[0].Waiting
 	if without != 1000 || with > 150 {
@@ -453,6 +455,7 @@ func TestIOOverlapsWithOthers(t *testing.T) {
 	if want := []Span{{ID: "A", Kind: IO, Start: 2, End: 5}}; !reflect.DeepEqual(r.Away, want) {
 		t.Errorf("away %v, want %v", r.Away, want)
 	}
+
 	alone := simulate(t, ps[:1], d.Options{})
 	wantChart(t, alone, "A 0-2, . 2-5, A 5-7")
 }

@@ -18,6 +18,7 @@ func TestReadTrace(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%v, %v", got, err)
 	}
+
 	for _, bad := range []string{"", "# nothing", "P1", "P1 0", "P1 0 1 2 3", "P1 x 1", "P1 0 0", "P1 -1 1", "P1 0 1,2",
 		"P1 0 1,,2", "P1 0 1\nP1 0 1", "P1 0 1 x", "P1 0 1 99999999999", "P1 0 99999999999999999999"} {
 		_, err := ReadTrace(strings.NewReader(bad))

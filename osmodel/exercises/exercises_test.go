@@ -93,6 +93,7 @@ func TestGeneratedBanksBeginSafe(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, op := range p.Ops {
 			s := b.Do(op)
 			if (op.Verb == "process" && s.Err != nil) || (op.Verb == "request" && s.Outcome == banker.Granted &&
@@ -104,6 +105,7 @@ func TestGeneratedBanksBeginSafe(t *testing.T) {
 			}
 		}
 	}
+
 	if seen[banker.Granted] == 0 || seen[banker.Waits] == 0 || seen[banker.Denied] == 0 {
 		t.Errorf("outcomes %v", seen)
 	}

@@ -101,6 +101,7 @@ func TestSemaphoreMatchesManPage(t *testing.T) {
 			t.Errorf("%s: %v, %v", who, blocked, err)
 		}
 	}
+
 	wakes, err := s.Post()
 	if err != nil || !slices.Equal(wokenNames(wakes), []string{"c"}) || s.Value() != 0 {
 		t.Errorf("%v, %v, value %d", wakes, err, s.Value())

@@ -33,6 +33,7 @@ func TestEntriesTrackVersionsAndRevisions(t *testing.T) {
 	if !ok || string(e.Value) != "2" || e.Created != 1 || e.Modified != 3 || e.Version != 2 {
 		t.Fatalf("%+v", e)
 	}
+
 	mustCommit(t, s, Txn{Then: []Step{{Do: Delete, Key: "a"}, {Do: Delete, Key: "none"}}})
 	mustCommit(t, s, Txn{Then: []Step{{Do: Get, Key: "b"}}}) // this makes no revision
 	mustCommit(t, s, setTxn("a", "3"))
@@ -79,6 +80,7 @@ func TestSinceReturnsWholeRevisionsUntilCompacted(t *testing.T) {
 	for i := range 4 {
 		mustCommit(t, s, setTxn(fmt.Sprint(i), ""))
 	}
+
 	if _, err := s.Since(1, 10); !errors.Is(err, ErrCompacted) {
 		t.Fatal("nothing was compacted", err)
 	}
@@ -111,6 +113,7 @@ func TestCommitRejectsTxnBeyondLimits(t *testing.T) {
 			t.Errorf("%v, want %v", err, x.want)
 		}
 	}
+
 	if s.Revision() != 2 || len(s.List("", "", 10)) != 2 || len(s.List("a", "a", 10)) != 0 {
 		t.Error("a refused transaction has left something")
 	}
@@ -123,6 +126,7 @@ func TestDropDeletesOnlyKeysOfItsLease(t *testing.T) {
 		{Do: Set, Key: "b", Lease: 7},
 		{Do: Set, Key: "c", Lease: 8},
 	}})
+
 	mustCommit(t, s, setTxn("b", "free"))
 	if es := s.Drop(7); len(es) != 1 || es[0].Key != "a" || !es[0].Deleted {
 		t.Fatalf("%+v", es)

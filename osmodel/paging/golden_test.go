@@ -81,11 +81,13 @@ func TestTranslationMatchesTextbookExample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for page, frame := range []int64{5, 6, 1, 2} {
 		if err := s.Map(int64(page), frame); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for logical, want := range map[int64]int64{0: 20, 3: 23, 4: 24, 13: 9} {
 		if w, err := s.Translate(logical); err != nil || w.Address != want || w.Accesses != 2 {
 			t.Errorf("logical %d: %+v, %v; want %d", logical, w, err, want)

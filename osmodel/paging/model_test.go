@@ -195,6 +195,7 @@ func TestDirtyPagesAreWrittenBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var back []int64
 	for _, s := range r.Steps {
 		if s.WriteBack {

@@ -15,12 +15,14 @@ func TestReadTrace(t *testing.T) {
 	if want := []Ref{{7, false}, {0, true}, {1, false}, {2, false}}; err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%v, %v", got, err)
 	}
+
 	for _, saved := range []string{"7,0,1", "7, 0, 1", "7;0;1", "Reference string\n7 0 1", "page\n7\n0\n1\n"} {
 		got, err := ReadTrace(strings.NewReader(saved))
 		if want := refs(7, 0, 1); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: %v, %v", saved, got, err)
 		}
 	}
+
 	for _, bad := range []string{"", "#", "1.5", "7,0\n0,0\n1,0", "a", "-1", "1ww", "w", "99999999999999999999"} {
 		_, err := ReadTrace(strings.NewReader(bad))
 		var e *trace.Error
@@ -35,6 +37,7 @@ func TestWriteTableShowsFramesAndFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var b bytes.Buffer
 	if err := r.WriteTable(&b, 80); err != nil {
 		t.Fatal(err)

@@ -140,6 +140,7 @@ func TestTerminateCascades(t *testing.T) {
 	if s := stateOf(t, w, other); s != New {
 		t.Errorf("the other one is %s", s)
 	}
+
 	_, err = w.Terminate(init)
 	wantError(t, err, ErrInit)
 }
@@ -207,6 +208,7 @@ func TestSignalGroupReachesOnlyItsMembers(t *testing.T) {
 	if s := stateOf(t, w, b); s != New {
 		t.Errorf("b left the group and is %s", s)
 	}
+
 	_, err = w.SignalGroup(leader, Kill)
 	wantError(t, err, ErrNoProcess)
 	wantError(t, w.SetGroup(b, 999), ErrNoProcess)
@@ -232,6 +234,7 @@ func TestRemoveNodeKillsOnlyItsProcesses(t *testing.T) {
 	if p, err := w.Find(back); err != nil || p.Parent != init || !p.Alive() {
 		t.Errorf("%+v %v", p, err)
 	}
+
 	_, err = w.Fork(here, "b", "late")
 	wantError(t, err, ErrNode)
 }
@@ -247,6 +250,7 @@ func TestTableIsLimited(t *testing.T) {
 	if n := len(w.List()); n != 3 { // init and two that are remembered
 		t.Errorf("%d entries", n)
 	}
+
 	mustFork(t, w, init, "p")
 	mustFork(t, w, init, "q")
 	_, err = w.Fork(init, "", "r")

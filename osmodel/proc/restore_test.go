@@ -53,6 +53,7 @@ func TestRestoreRejectsInconsistentTables(t *testing.T) {
 	w, init := newTestTable(t)
 	mustFork(t, w, init, "a")
 	good := w.List()
+
 	for _, spoil := range []func([]Process) []Process{
 		func(ps []Process) []Process { return append(ps, ps[0]) },
 		func(ps []Process) []Process { return ps[:1] },

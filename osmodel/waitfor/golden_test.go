@@ -56,6 +56,7 @@ func TestEdgeChasingFollowsChandyMisraHaas(t *testing.T) {
 	s.Wait("2", "3")
 	s.Wait("3", "1")
 	s.Chase("1")
+
 	if got, want := formatProbes(s.Run()), []string{"(1,1,2)", "(1,2,3)", "(1,3,1)"}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}

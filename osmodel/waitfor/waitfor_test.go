@@ -287,6 +287,7 @@ func TestPreventEndsDeadlocksAndSparesOldestProcess(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		for range r.IntN(3 * n) {
 			g.Wants(fmt.Sprint("P", r.IntN(n)), fmt.Sprint("R", r.IntN(n+2)))
 		}

@@ -47,6 +47,7 @@ func TestMembersGetFairShareOfSlots(t *testing.T) {
 		for _, task := range tasksOwnedBy(x.served) {
 			turns = append(turns, plane.Task{Owner: task.Owner, Token: task.ID})
 		}
+
 		var ready []plane.Ready
 		for _, task := range tasksOwnedBy(x.ready) {
 			ready = append(ready, task.Ready())

@@ -237,9 +237,11 @@ func TestIdleConnectionsDoNotLockOutClients(t *testing.T) {
 	if got := askForAnswerType(t, early, set); got != "MEM_RESPONSE" {
 		t.Fatal(got)
 	}
+
 	for range gateConnsMax {
 		d.connect()
 	}
+
 	for who, conn := range map[string]net.Conn{"early": early, "late": d.connect()} {
 		if got := askForAnswerType(t, conn, set); got != "MEM_RESPONSE" {
 			t.Errorf("%s: %s", who, got)

@@ -34,6 +34,7 @@ func TestShippedClientsMaySendLargeFirstMessage(t *testing.T) {
 			t.Errorf("%s: %v", token, err)
 		}
 	}
+
 	if err := (&client.Error{Text: "too big"}); err.Error() != "too big" {
 		t.Errorf("%q", err.Error())
 	}
@@ -124,6 +125,7 @@ func TestPythonClientFindsTheTokenOfAMovedService(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if out, err := runPython(t, "", "-c", "import dfs; print(dfs.read_token())"); out != "moved\n" {
 		t.Errorf("%q, %v", out, err)
 	}

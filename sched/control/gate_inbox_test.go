@@ -21,11 +21,13 @@ func readAllMessages(t testing.TB, text []byte) (all []string, err error) {
 		there.Close()
 	}()
 	defer here.Close()
+
 	box := &jsonRequestStreamReader{
 		conn:       here,
 		in:         bufio.NewReader(here),
 		largeSlots: make(chan struct{}, largeMessagesMax),
 	}
+
 	for {
 		x, err := box.read(true, false)
 		if err != nil {
@@ -166,6 +168,7 @@ func TestImpossibleLengthGetsFramedError(t *testing.T) {
 	if _, err := c.Write([]byte{0xFF, 0xFF, 0xFF, 0xFF}); err != nil {
 		t.Fatal(err)
 	}
+
 	var head [4]byte
 	if _, err := io.ReadFull(c, head[:]); err != nil {
 		t.Fatal(err)

@@ -53,6 +53,7 @@ func TestCPUResultIncludesOutputIfNothingIsReturned(t *testing.T) {
 		token := mustPropose(t, l,
 			&plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
 		mustPropose(t, l, &plane.Finish{ID: id, Token: token, NoRetry: true, Ending: x.ending})
+
 		answer := ask(`{"type": "CPU_RESULT", "id": "` + taskID(id) + `"}`)
 		_, output := answer["output"]
 		if errors := answer["stderr"] == "careful"; errors != output {

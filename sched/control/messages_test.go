@@ -38,12 +38,14 @@ func TestProtocolClientsShareOneQuota(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := s.log.propose(t.Context(), &plane.SetQuota{
 		Account: plane.UserAccount + protocolUser,
 		Limits:  []plane.Limit{{Of: plane.OfKeys}},
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, m := range []map[string]any{
 		{"type": "SET_MEM", "key": "k", "value": 1.0},
 		{"type": "REGISTER", "name": "n"},
@@ -114,6 +116,7 @@ func TestMessageFieldsAreValidatedAndNamedInErrors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, x := range []struct{ message, want string }{
 		{`{"type": "SET_MEM", "key": "n", "value": [12345678901234567890, 1.10]}`, `"key":"n"`},
 		{`{"type": "GET_MEM", "key": "n"}`, `"value":[12345678901234567890,1.10]`},
@@ -244,6 +247,7 @@ func TestFailedAnswerReturnsMessageAndGrant(t *testing.T) {
 		if _, err := there.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(text))), text...)); err != nil {
 			t.Error(err)
 		}
+
 		var head [4]byte
 		if _, err := io.ReadFull(there, head[:]); err == nil {
 			b := make([]byte, binary.BigEndian.Uint32(head[:]))
@@ -252,6 +256,7 @@ func TestFailedAnswerReturnsMessageAndGrant(t *testing.T) {
 			}
 			answer = parseObject(b)
 		}
+
 		there.Close()
 		<-ended
 		return answer
@@ -267,6 +272,7 @@ func TestFailedAnswerReturnsMessageAndGrant(t *testing.T) {
 			t.Errorf("shut %v: %v, %v", shut, message, grant)
 		}
 	}
+
 	if q := must[Queues](t)(s.queues.list(t.Context(), struct{}{})).Queues[0]; q.Ready+q.InFlight != 0 {
 		t.Errorf("received messages are still in the queue: %+v", q)
 	}

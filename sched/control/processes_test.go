@@ -119,6 +119,7 @@ func TestOrphanCheckLooksUpEachProcessOnce(t *testing.T) {
 	}
 	looks := 0
 	s.startStamp = func(pid int) string { looks++; return processStartStamp(pid) }
+
 	s.closeOrphanedSessions(t.Context())
 	if looks != 1 || len(s.sessionsByHome) != 1000 {
 		t.Errorf("%d looks, %d sessions are left", looks, len(s.sessionsByHome))
@@ -143,6 +144,7 @@ func TestInitOfDeadPeerEndsAfterItsOtherProcesses(t *testing.T) {
 	s.processes.peers = fakePeerStatus{
 		{Name: "host-a", State: "alive"}, {Name: "host-b", State: "dead"}, {Name: "host-c", State: "dead"},
 	}
+
 	doc := must[ProcessList](t)(s.processes.list(t.Context(), struct{}{}))
 	if want := "1 init (host-a) RUNNING\n└─ 2 p RUNNING\n5 init (host-c) RUNNING\n└─ 6 p RUNNING\n"; doc.Tree != want {
 		t.Errorf("%s\nwant %s", doc.Tree, want)

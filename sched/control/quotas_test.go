@@ -30,6 +30,7 @@ func TestQuotaChangesAreAudited(t *testing.T) {
 	if _, err := s.quotas.set(ctx, QuotaAsk{Account: "ann", Limits: limits}); err == nil {
 		t.Fatal("an account without a kind has a quota")
 	}
+
 	what := "quota set keys=none,tasks=5/1h0m0s"
 	if len(recorded) != 2 || recorded[0] != (admin.Act{Who: "4242", What: what, On: "user:ann", Result: admin.Done}) ||
 		recorded[1].What != what || recorded[1].Result == admin.Done {
@@ -43,10 +44,12 @@ func TestSchedulerChangesAreAudited(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	s.audit.recorder = &recorded
 	ctx := withIdentity(t.Context(), &plane.Identity{UID: 4242})
+
 	_, set := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "sjf"})
 	_, unknown := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "none"})
 	_, cache := s.schedule.setResultCache(ctx, Results{Most: 5, Fresh: time.Hour})
 	_, resume := s.deadlocks.resume(ctx, struct{}{})
+
 	want := auditRecorder{
 		{Who: "4242", What: "sched discipline set sjf", Result: admin.Done},
 		{Who: "4242", What: "sched discipline set none", Result: admin.ResultOf(unknown)},

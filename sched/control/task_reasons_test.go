@@ -97,9 +97,11 @@ func TestTaskInRetryBackoffListsOtherReasonsToo(t *testing.T) {
 			Why:     []string{""},
 		}).Tokens[0]
 	}
+
 	id, token := begin()
 	mustPropose(t, l, &plane.Finish{ID: id, Token: token, Ending: plane.Ending{Cause: plane.Exited, ExitCode: 1}})
 	begin()
+
 	got := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: taskID(id)})).Reasons
 	want := []string{"attempt 1 has failed; it rests 1s before the next",
 		"it claims 1 gpu, and 0 are free: dfsctl bank state",

@@ -15,10 +15,12 @@ func TestConfidentialSubmitSurvivesLostAnswer(t *testing.T) {
 	s := New(l, nil)
 	s.Work(worker.New(worker.Options{Daemon: l, Dir: t.TempDir()}))
 	ask := TaskAsk{Command: []string{"true"}, Confidential: true, Key: "k"}
+
 	l.LoseAnswers(1)
 	doc := must[Submitted](t)(s.submitter.submit(t.Context(), ask))
 	again := must[Submitted](t)(s.submitter.submit(t.Context(), ask))
 	info := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: doc.IDs[0]}))
+
 	if doc.Again || !again.Again || again.IDs[0] != doc.IDs[0] || info.Name != "true" {
 		t.Errorf("%+v, again %+v: %+v", doc, again, info)
 	}

@@ -20,6 +20,7 @@ func TestBatchWithLongPathsIsSubmittedWhole(t *testing.T) {
 	for i := range b.Tasks {
 		b.Tasks[i].TaskAsk = TaskAsk{Command: []string{"true"}, Dir: dir, Out: dir, Mount: dir}
 	}
+
 	doc, err := s.submitter.batch(t.Context(), b)
 	if err != nil || len(doc.IDs) != len(b.Tasks) {
 		t.Errorf("%d of %d, %v", len(doc.IDs), len(b.Tasks), err)
@@ -31,6 +32,7 @@ func TestBatchIsAllOrNothing(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	good := BatchTask{TaskAsk: TaskAsk{Command: []string{"true"}}}
 	bad := BatchTask{TaskAsk: TaskAsk{Command: []string{"true"}, Runtime: "java"}}
+
 	_, err := s.submitter.batch(t.Context(), Batch{Tasks: []BatchTask{good,
 		{TaskAsk: TaskAsk{Command: []string{"x"}, Key: "k"}}, bad}})
 	if fault.KindOf(err) != fault.Invalid || !strings.Contains(err.Error(), "task 3 of the batch") {

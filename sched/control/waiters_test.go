@@ -57,6 +57,7 @@ func TestCoalescedReadsAreNeverStale(t *testing.T) {
 	l := newTestPeer(t)
 	q := newReadCoalescer(stateClient{State: l})
 	mustPropose(t, l, &plane.CreateSemaphore{Name: "s"})
+
 	var wg sync.WaitGroup
 	for i := range 200 {
 		wg.Go(func() {
@@ -69,6 +70,7 @@ func TestCoalescedReadsAreNeverStale(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	eventually(t, func() bool { q.mu.Lock(); defer q.mu.Unlock(); return len(q.latestReads) == 0 })
 }

@@ -74,8 +74,10 @@ func TestUsedUpPermitReturnsOnlyBySignal(t *testing.T) {
 	ann := w.openSession("ann")
 	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1, Binary: true})
 	token := w.mustPropose(&Wait{Name: "s", Session: ann, Ask: 1, Permits: 1}).ID
+
 	w.mustPropose(&UseUp{Name: "s", Token: token})
 	w.requireRefused(fault.Stale, &UseUp{Name: "s", Token: token})
+
 	w.mustPropose(&Close{Session: ann})
 	if s, _ := w.view().Semaphore("s"); s.Permits != 0 {
 		t.Errorf("%+v", s)
@@ -92,6 +94,7 @@ func TestOnlyNamedPeerTakesTaskSubmittedToIt(t *testing.T) {
 		Program: []byte("x"),
 		Tasks:   []Spec{{Name: "p", Runtime: "auto", Home: "a"}},
 	}, Peer: "b"}).ID
+
 	for _, peer := range []string{"a", "b"} {
 		s := w.openSession("tasks of " + peer)
 		token := w.mustPropose(&Take{Session: s, Peer: peer, IDs: []uint64{id}, Why: []string{""}}).Tokens[0]

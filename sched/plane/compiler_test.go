@@ -34,6 +34,7 @@ func TestExistingNamesWithNewerUnicodeStayUsable(t *testing.T) {
 		}
 	}
 	m.saveCounters()
+
 	for _, op := range []Op{
 		&Send{Name: newUnicodeName}, &Receive{Name: newUnicodeName}, &DeleteQueue{Name: newUnicodeName, Force: true},
 		&Signal{Name: newUnicodeName, Permits: 1}, &DeleteSemaphore{Name: newUnicodeName},

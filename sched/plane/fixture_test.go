@@ -33,8 +33,10 @@ func newFixture(t testing.TB) *planeFixture {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	w.machine = m
 	m.Subscribe(w)
+
 	w.seq++
 	w.index++
 	if _, err := m.Apply(w.index, []raft.Proposal{{

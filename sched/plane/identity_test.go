@@ -13,6 +13,7 @@ func TestRunOptionsRoundTripThroughEnv(t *testing.T) {
 	if !reflect.DeepEqual(got, opts) || !reflect.DeepEqual(env, []string{"A=b"}) {
 		t.Errorf("%+v %q", got, env)
 	}
+
 	for _, text := range []string{"", "0", "x:0", "0:0:", "-1:0"} {
 		s := Spec{Env: []string{"DFS_TASK_AS=" + text}}
 		if got, _ := s.RunOptions(); got.As == nil || got.As.UID != 65534 {

@@ -16,6 +16,7 @@ func TestKeptRoomLastsWhileItsTaskIsReady(t *testing.T) {
 	spec := taskSpec("large")
 	spec.CPUs = 2
 	large := w.submit(spec, spec)
+
 	facts := func() RoomFacts {
 		reply, err := w.view().Answer(Ask{What: AskWork})
 		if err == nil {
@@ -26,6 +27,7 @@ func TestKeptRoomLastsWhileItsTaskIsReady(t *testing.T) {
 		}
 		return reply.Room
 	}
+
 	if got := facts(); got.Starts != nil {
 		t.Errorf("a sidecar of an earlier version cannot read %+v", got)
 	}

@@ -84,6 +84,7 @@ func TestKVListsCommitsAndEnforcesLimits(t *testing.T) {
 	for i := range 5 {
 		w.mustPropose(setKeyOp(fmt.Sprintf("k%d", i), "v"))
 	}
+
 	es, err := w.view().List("k", "k1", 2)
 	if err != nil || len(es) != 2 || es[0].Key != "k2" || es[1].Key != "k3" {
 		t.Fatalf("%+v %v", es, err)
@@ -113,6 +114,7 @@ func TestKVListsCommitsAndEnforcesLimits(t *testing.T) {
 	w.requireRefused(fault.Invalid, setKeyOp(string(make([]byte, KeyMax+1)), ""))
 	w.requireRefused(fault.TooBig, setKeyOp("k", string(make([]byte, ValueMax+1))))
 	w.requireRefused(fault.Stale, &Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "k", Lease: 999}}}})
+
 	big := &Commit{}
 	for i := range 3 {
 		w.mustPropose(setKeyOp(fmt.Sprint("big", i), string(make([]byte, ValueMax))))
@@ -126,6 +128,7 @@ func TestKVHistoryIsBounded(t *testing.T) {
 	for range HistoryMax + 10 {
 		w.mustPropose(setKeyOp("k", ""))
 	}
+
 	if _, err := w.view().Since(10, 1); !errors.Is(err, fault.Stale) {
 		t.Fatal(err)
 	}
@@ -133,6 +136,7 @@ func TestKVHistoryIsBounded(t *testing.T) {
 	if err != nil || len(es) != HistoryMax || es[0].Modified != 11 {
 		t.Fatalf("%d, %v", len(es), err)
 	}
+
 	c, _ := w.view().counters()
 	if c.Events != HistoryMax {
 		t.Fatalf("%+v", c)
@@ -147,6 +151,7 @@ func TestKVMatchesModel(t *testing.T) {
 	model := kv.NewStore(kv.Options{History: 1 << 20})
 	key := func() string { return fmt.Sprint("k", rng.IntN(6)) }
 	value := func() []byte { return fmt.Append(nil, rng.IntN(3)) }
+
 	for range 1500 {
 		var x kv.Txn
 		for range rng.IntN(3) {
@@ -164,6 +169,7 @@ func TestKVMatchesModel(t *testing.T) {
 				*steps = append(*steps, kv.Step{Do: kv.Action(rng.IntN(3)), Key: key(), Value: value()})
 			}
 		}
+
 		want, err := model.Commit(x)
 		if err != nil {
 			t.Fatal(err)
@@ -174,10 +180,12 @@ func TestKVMatchesModel(t *testing.T) {
 			t.Fatalf("%+v, want %+v", got.KV, want)
 		}
 	}
+
 	es, err := w.view().List("", "", 100)
 	if err != nil || fmt.Sprint(es) != fmt.Sprint(model.List("", "", 100)) {
 		t.Fatalf("%v, want %v", es, model.List("", "", 100))
 	}
+
 	all, err := w.view().Since(1, 1<<20)
 	mine, merr := model.Since(1, 1<<20)
 	if err != nil || merr != nil || fmt.Sprint(all) != fmt.Sprint(mine) {
@@ -267,6 +275,7 @@ func TestWaitArrivingAfterItsCancelIsRefused(t *testing.T) {
 	if r := w.mustPropose(&CancelWait{Name: "s", Session: s, Ask: 7}); r.Outcome != Waits {
 		t.Fatalf("%+v", r)
 	}
+
 	w.requireRefused(fault.Stale, &Wait{Name: "s", Session: s, Ask: 7, Permits: 1})
 	r := w.mustPropose(&Wait{Name: "s", Session: s, Ask: 8, Permits: 1})
 	if again := w.mustPropose(&Wait{Name: "s", Session: s, Ask: 8, Permits: 1}); again.ID != r.ID {

@@ -74,9 +74,11 @@ func TestWaitForInFlightMessageCanDeadlock(t *testing.T) {
 	for _, q := range []string{"printers", "scanners"} {
 		w.mustPropose(&Send{Name: q, Body: []byte("1")})
 	}
+
 	a, b := w.openSession("a"), w.openSession("b")
 	w.mustPropose(&Receive{Name: "printers", Session: a})
 	scanner := w.mustPropose(&Receive{Name: "scanners", Session: b})
+
 	w.mustPropose(&Listen{Name: "scanners", Session: a, Ask: 1})
 	w.mustPropose(&Listen{Name: "printers", Session: b, Ask: 1})
 

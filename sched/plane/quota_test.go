@@ -113,10 +113,12 @@ func TestIdleAccountMakesRoomAtAccountLimit(t *testing.T) {
 	submit := func(i int) *Submit {
 		return &Submit{Owner: fmt.Sprint(i), Program: []byte("x"), Tasks: []Spec{taskSpec("a")}}
 	}
+
 	w.mustPropose(submit(0))
 	for i := 1; i < AccountsMax-1; i++ {
 		w.mustPropose(&SetQuota{Account: fmt.Sprint("user:", i), Limits: []Limit{{Of: OfKeys}}})
 	}
+
 	w.requireRefused(fault.Quota, submit(AccountsMax))
 	w.index += 1_000_000 // one second
 	w.mustPropose(submit(AccountsMax))

@@ -20,6 +20,7 @@ func TestResultFromTheFutureIsNotUsed(t *testing.T) {
 		id := w.submit(spec)
 		w.mustPropose(finishOp(id, w.take(w.openSession("host-a"), id), 0))
 		w.clockAhead = 0
+
 		if x := w.task(w.submit(spec)); (x.ResultFrom == id) != used {
 			t.Errorf("level %d: %+v", now, x)
 		}

@@ -68,10 +68,12 @@ func TestRootsTasksOnTheDriveAvoidSquashedPeers(t *testing.T) {
 		spec := taskSpecWith(x.options)
 		spec.Dir = x.dir
 		id := w.submit(spec)
+
 		ready, _, err := w.view().Work(false)
 		if err != nil || admin.Lacks(ready[0]) != "" || (squashed.Lacks(ready[0]) != "") != x.avoids {
 			t.Errorf("%s: %+v, %v", name, ready, err)
 		}
+
 		w.raiseLevel(level.Everyday)
 		if w.take(w.openSession("host-a"), id) == 0 || len(w.readyTasks()) > 0 {
 			t.Errorf("%s: the task is still ready after a Take", name)
@@ -93,6 +95,7 @@ func TestLargeBatchForOnePeerHidesNoOtherMembersTask(t *testing.T) {
 	if !slices.Contains(w.readyTasks(), single) {
 		t.Error("the single task is not offered")
 	}
+
 	r, err := w.view().Answer(Ask{What: AskWork})
 	want := []Task{
 		{Owner: MemberOwner(1000), Token: token},

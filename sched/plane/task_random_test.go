@@ -30,6 +30,7 @@ func runRandomTaskHistory(t *testing.T, r *rand.Rand) {
 	if hasRequeue {
 		w.raiseLevel(level.TrueResults)
 	}
+
 	tokens := map[uint64]uint64{} // token of the running attempt, by task
 	old := map[uint64]uint64{}    // invalid tokens with their tasks
 	follows := map[uint64]Spec{}  // as submitted, by task; a Retry op removes the entry

@@ -46,6 +46,7 @@ func TestForgottenDependencyBlocksOnlyUnstartedTasks(t *testing.T) {
 	after.After = []uint64{part}
 	merge := w.submit(after, after, followerSpec(part))
 	w.mustPropose(finishOp(part, w.take(session, part), 0))
+
 	for range TasksRemembered / TasksAtOnce {
 		first := w.submit(slices.Repeat([]Spec{taskSpec("other")}, TasksAtOnce)...)
 		cancel := &CancelAll{}
@@ -54,6 +55,7 @@ func TestForgottenDependencyBlocksOnlyUnstartedTasks(t *testing.T) {
 		}
 		w.mustPropose(cancel)
 	}
+
 	w.mustPropose(finishOp(merge, w.take(session, merge), 1))
 	w.mustPropose(&CancelAll{IDs: []uint64{merge + 1, merge + 2}})
 

@@ -81,6 +81,7 @@ func TestLateAttemptIsRefused(t *testing.T) {
 	if x := w.task(id); x.State != TaskPending || x.Lost != 1 {
 		t.Fatalf("%+v", x)
 	}
+
 	token := w.take(b, id)
 	w.requireRefused(fault.Stale, finishOp(id, late, 0))
 	w.requireRefused(fault.Stale, &Keep{ID: id, Token: late, State: []byte("1")})
@@ -115,6 +116,7 @@ func TestRetriesBackOff(t *testing.T) {
 	if x := w.task(id); x.State != TaskFailed || x.ExitCode != 3 || x.Attempt != 3 {
 		t.Fatalf("%+v", x)
 	}
+
 	w.mustPropose(&Retry{ID: id})
 	w.mustPropose(finishOp(id, w.take(s, id), 0))
 	if retryBackoff(1) != time.Second || retryBackoff(3) != 4*time.Second || retryBackoff(100) != time.Minute {
@@ -166,6 +168,7 @@ func TestDependenciesAndArrayLimitGateReadiness(t *testing.T) {
 		next.After = chain[len(chain)-1:]
 		chain = append(chain, w.submit(next))
 	}
+
 	w.mustPropose(finishOp(chain[0], w.take(s, chain[0]), 1))
 	for _, id := range chain[:3] {
 		w.fireAlarm(id)
@@ -250,6 +253,7 @@ func TestMovedTaskOutlivesItsPeer(t *testing.T) {
 	if w.take(a, id) != 0 || w.mustPropose(takeB).Tokens[0] == 0 {
 		t.Fatal("it is host-b's alone")
 	}
+
 	w.mustPropose(&Close{Session: b})
 	token := w.take(a, id)
 	if token == 0 {
@@ -266,6 +270,7 @@ func TestMovedTaskOutlivesItsPeer(t *testing.T) {
 	if as, _ := w.view().Attempts(); as[0].Cancelled {
 		t.Error("the new attempt is to end for a move of the old one")
 	}
+
 	w.mustPropose(&Move{ID: id, Peer: "host-b"})
 	w.mustPropose(&Move{ID: id, Peer: "host-a"})
 	w.mustPropose(&Finish{ID: id, Token: token, Ending: Ending{Cause: "killed"}})
@@ -295,6 +300,7 @@ func TestRunningTasksAppearInProcessTable(t *testing.T) {
 	if as, _ := w.view().Attempts(); !as[0].Cancelled {
 		t.Fatalf("%+v", as)
 	}
+
 	w.mustPropose(&Finish{ID: id, Token: token, Ending: Ending{Cause: "killed"}})
 	if x := w.task(id); x.State != TaskCancelled {
 		t.Fatalf("%+v", x)
@@ -305,6 +311,7 @@ func TestRunningTasksAppearInProcessTable(t *testing.T) {
 	if r := w.mustPropose(&Processes{Do: ProcessWait, PID: parent}); r.Outcome != Waits {
 		t.Fatalf("%+v", r)
 	}
+
 	w.mustPropose(&Processes{Do: ProcessExit, PID: child, Status: 3})
 	if r := w.mustPropose(&Processes{Do: ProcessWait, PID: parent}); r.ID != child || r.Count != 3 {
 		t.Fatalf("%+v", r)
@@ -355,6 +362,7 @@ func TestUnrunnableTasksDoNotHideLaterOnes(t *testing.T) {
 		strange[i] = taskSpec("module")
 		strange[i].Runtime = "wasm"
 	}
+
 	w.submit(strange...)
 	id := w.submit(taskSpec("behind"))
 	all, more, err := w.view().Work(false)

@@ -43,6 +43,7 @@ func TestKillLeavesNoProcess(t *testing.T) {
 			if len(processesOfTask(p.job.ID)) == 0 {
 				t.Error("the test does not see the processes")
 			}
+
 			p.Kill()
 			if left := processesOfTask(p.job.ID); len(left) > 0 {
 				t.Errorf("%v are left", left)

@@ -202,8 +202,10 @@ func TestNetworkIsAvailableOnlyOnRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
+
 	connect := fmt.Sprintf("import socket\nsocket.create_connection(('127.0.0.1', %d), 5)",
 		l.Addr().(*net.TCPAddr).Port)
+
 	for _, network := range []bool{false, true} {
 		if out := runJob(t, r, Job{
 			Code:    Code{Program: []byte(connect)},
@@ -237,6 +239,7 @@ func TestIdleWorkerKeepsNoDirectoryOpen(t *testing.T) {
 				t.Errorf("%d: %s %+v", i, out.Result, out)
 			}
 		}
+
 		r.pool.mu.Lock()
 		if len(r.pool.idleWorkers) != 1 || r.pool.idleWorkers[0].taskCount != 2 {
 			t.Errorf("%d: %d workers", i, len(r.pool.idleWorkers))

@@ -27,6 +27,7 @@ func TestLogAppendsOutputOfEachAttempt(t *testing.T) {
 	for _, program := range []string{"print('one')", "print('two')\nfail('broken')"} {
 		out = runJob(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte(program)}, Log: log})
 	}
+
 	if want := "one\ntwo\n" + strings.TrimSuffix(out.Err, "\n") + "\n"; out.Err == "" || content() != want {
 		t.Errorf("%q, want %q", content(), want)
 	}
@@ -109,6 +110,7 @@ func TestLogPathMustBeRegularFileOnDrive(t *testing.T) {
 		if err := prepare(filepath.Join(log.Drive.Host, name)); err != nil {
 			t.Fatal(err)
 		}
+
 		var stdout syncBuffer
 		out := runJob(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("print(1)")}, Log: log, Stdout: &stdout})
 		made, _ := os.ReadDir(outside)
@@ -124,6 +126,7 @@ func TestLogIsWrittenWithTheRightsOfTheTask(t *testing.T) {
 	log, content := newLogFile(t, "job.log")
 	job := Job{Runtime: Starlark, Code: Code{Program: []byte("print(1)")}, Log: log}
 	job.As = &Identity{UID: 1000, GID: 1000}
+
 	for _, c := range []struct {
 		mode os.FileMode
 		want string

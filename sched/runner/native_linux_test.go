@@ -110,6 +110,7 @@ func TestBindsAppearAtTheirPathsWithTheirMode(t *testing.T) {
 	os.WriteFile(filepath.Join(inputs, "in"), []byte("data"), 0o644)
 	binds := []Bind{{Host: drive, Inside: "/home/ann/dfs/out", Writable: true}, {Host: inputs, Inside: "/home/ann/dfs"}}
 	os.Mkdir(filepath.Join(inputs, "out"), 0o755)
+
 	for _, runtime := range []string{Starlark, Native} {
 		program := "def main():\n  files.write('result', files.read('../in') + '!')\n  files.mkdir('d')\n" +
 			"  files.rename('result', 'd/r')\n  return [files.list(), files.exists('/home/ann/dfs/in')]"
@@ -256,6 +257,7 @@ func TestHostMountsAreReadOnlyInSandbox(t *testing.T) {
 	if out.ExitCode != 0 || !strings.Contains(text.String(), " /dev/null ") {
 		t.Fatalf("%+v %s", out, text.String())
 	}
+
 	for line := range strings.Lines(text.String()) {
 		f := strings.Fields(line)
 		if at, flags := f[4], f[5]; at != "/tmp" && at != jail.HomeDir && at != "/dev/pts" &&

@@ -71,6 +71,7 @@ func TestFilesDoNotReplaceModulesOfThePrelude(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	j := jobCallingMain("import own\ndef main(x): return x / own.zero")
 	j.Binds = []Bind{{Host: dir, Inside: "/dir"}}
 	if out := runJob(t, startSandboxRunner(t), j); out.ExitCode != 1 ||

@@ -17,6 +17,7 @@ func TestTaskOfUnknownUserGetsAccountAndDrive(t *testing.T) {
 	}
 	r := startSandboxRunner(t)
 	r.opts.Further = func() map[string]string { return map[string]string{"/srv": "/usr", "/srv/d": "/usr"} }
+
 	var text syncBuffer
 	out := runJob(t, r, Job{
 		Stdout:  &text,
@@ -27,6 +28,7 @@ func TestTaskOfUnknownUserGetsAccountAndDrive(t *testing.T) {
 			Binds: []Bind{{Host: drive, Inside: "/srv/dfs"}},
 		},
 	})
+
 	if text.String() != "user54321\nroot\n/srv/d/bin\n/srv/dfs/photos\n" {
 		t.Errorf("%+v\n%s", out, text.String())
 	}

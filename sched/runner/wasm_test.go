@@ -73,6 +73,7 @@ func TestWasmModuleRunsWithinLimits(t *testing.T) {
 	}); out.Cause != TimedOut {
 		t.Errorf("%+v", out)
 	}
+
 	if out := runJob(t, r, Job{Code: Code{Program: sampleModule[:60]}}); out.Cause != Exited ||
 		out.Err == "" {
 		t.Errorf("%+v", out)

@@ -232,6 +232,7 @@ func TestPushRefusesDuplicatesAndOverflow(t *testing.T) {
 	if err := q.Push(Task{ID: "c"}); !errors.Is(err, fault.Quota) {
 		t.Error(err)
 	}
+
 	q.Done("b")
 	if q.Push(Task{ID: "c"}) != nil {
 		t.Error("no room after one was done")

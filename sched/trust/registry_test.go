@@ -15,9 +15,11 @@ func TestMarkLookupWaitsForPendingSubmission(t *testing.T) {
 		own, foreign := make(chan bool), make(chan bool)
 		go func() { own <- r.awaitMark(Mark{1}) }()
 		go func() { foreign <- r.awaitMark(Mark{2}) }()
+
 		synctest.Wait()
 		r.grant([]Mark{{1}})
 		end()
+
 		if own, foreign := <-own, <-foreign; !own || foreign {
 			t.Errorf("the granted mark: %t; another: %t", own, foreign)
 		}

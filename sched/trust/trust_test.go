@@ -6,9 +6,11 @@ func TestInputMarkAdmitsNoOtherInput(t *testing.T) {
 	r := NewOwnTaskRegistry()
 	defer r.Close()
 	r.adjustLent(InputMark(1, 0, []byte("ls"), false), 1)
+
 	if !r.awaitMark(InputMark(1, 0, []byte("ls"), false)) {
 		t.Error("the user's input is refused")
 	}
+
 	for difference, m := range map[string]Mark{
 		"task":   InputMark(2, 0, []byte("ls"), false),
 		"offset": InputMark(1, 2, []byte("ls"), false),

@@ -208,6 +208,7 @@ func (h *workerHost) start() {
 	}
 	h.worker = New(opts)
 	h.worker.clock = func() time.Duration { return time.Since(begun) + 1 }
+
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)

@@ -160,6 +160,7 @@ func TestOnlyOldAttemptsWithoutGrantsAreExtended(t *testing.T) {
 		claimant.Claims = []plane.Amount{{Resource: "licence", N: 1}}
 		holder := sleepSpec(day)
 		holder.Name = "holder"
+
 		old := l.submit(sleepSpec(day), claimant, holder)
 		time.Sleep(10 * time.Minute)
 		young := l.submit(sleepOnceSpec(day))
@@ -209,8 +210,10 @@ func TestCancelledJobDoesNotWaitForItsExtension(t *testing.T) {
 		l, hosts := startOutageCluster(t, 1, day)
 		id := l.submit(sleepSpec(day))
 		time.Sleep(5 * time.Second)
+
 		hosts[0].daemon.Cut(true)
 		time.Sleep(time.Minute)
+
 		if _, err := l.state.Peer("client").Propose(t.Context(), &plane.Cancel{ID: id}); err != nil {
 			t.Fatal(err)
 		}

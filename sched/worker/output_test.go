@@ -58,9 +58,11 @@ func TestListOfSilentAttemptsIsBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.close()
+
 	for i := range 31 {
 		s.add(fmt.Sprintf("%02d", i))
 	}
+
 	info, err := os.Stat(path)
 	if err != nil || info.Size() > 3*2*10 || len(s.names) != 10 || s.has("01") || !s.has("30") {
 		t.Error(info.Size(), len(s.names), err)
@@ -74,6 +76,7 @@ func TestLostOutputIsNotReportedAsEmpty(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "output")); err != nil {
 		t.Fatal(err)
 	}
+
 	o := w.outputs.create(1, 1)
 	if _, err := fmt.Fprint(o.Writer(Stdout), "hello"); err == nil || o.Lost() == nil {
 		t.Error(err, o.Lost())

@@ -51,6 +51,7 @@ func TestTasksBehindLongOnesAreGivenBack(t *testing.T) {
 		for i := range short {
 			short[i] = sleepSpec(time.Millisecond)
 		}
+
 		first := l.submit(short...)
 		for i := range short {
 			l.waitForEnd(first + uint64(i))
@@ -239,9 +240,11 @@ func TestCancelEndsRunningTask(t *testing.T) {
 		for l.task(id).State != plane.TaskRunning {
 			time.Sleep(10 * time.Millisecond)
 		}
+
 		if _, err := l.hosts[0].daemon.Propose(t.Context(), &plane.Cancel{ID: id}); err != nil {
 			t.Fatal(err)
 		}
+
 		begun := time.Now()
 		if x := l.waitForEnd(id); x.State != plane.TaskCancelled || time.Since(begun) > time.Second {
 			t.Errorf("%+v after %v", x, time.Since(begun))

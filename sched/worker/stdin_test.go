@@ -57,6 +57,7 @@ func TestFeedEndsWithoutItsSubmitter(t *testing.T) {
 				t.Fatal(err, ctx.Err())
 			}
 		}
+
 		time.Sleep(feedIdleTimeout + time.Second)
 		if ctx.Err() == nil || f.Lost() == "" {
 			t.Error("it goes on")

@@ -12,8 +12,10 @@ func TestSummaryHasMediansOfHeadlines(t *testing.T) {
 	}
 	results.add("base", []measurement{{"flushes", 5, true}})
 	results.add("moosefs", []measurement{{"flushes", 0, true}})
+
 	var got strings.Builder
 	printSummary(&got, []*resultTable{results})
+
 	const want = `
 | | dfs | MooseFS |
 |---|--:|--:|

@@ -206,6 +206,7 @@ func (d driveFixture) checkExplorerOperations() {
 	if got := root.mustSend("volume"); got[1] == "" || got[2] != "has room" {
 		d.t.Errorf("the volume: %q", got)
 	}
+
 	d.checkOpenFails(notFound, "/Team/desktop.ini", "open", genericRead)
 	d.createDirectory("/team/New folder")
 	d.moveFile("rename", "/Team/New folder", "/Team/Übersicht")
@@ -221,6 +222,7 @@ func (d driveFixture) checkExplorerOperations() {
 	if got := team.mustSend("find", "übersicht"); got[0] != "Übersicht" {
 		d.t.Errorf("the folder is listed as %q", got)
 	}
+
 	d.deleteFile(notEmpty, "/Team/Übersicht")
 	d.deleteFile(0, "/Team/Übersicht/NOTES.TXT")
 	d.deleteFile(0, "/Team/Übersicht")
@@ -241,6 +243,7 @@ func (d driveFixture) checkChangeNotifications() {
 	window.waitForChange("modified Old.jpg")
 	d.writeOnLinux(dir+"/New.jpg", "new")
 	window.waitForChange("added New.jpg")
+
 	d.must(os.Mkdir(d.linuxPath(dir+"/More"), 0o755))
 	window.waitForChange("added More")
 	d.must(os.Remove(d.linuxPath(dir + "/Old.jpg")))
@@ -260,6 +263,7 @@ func (d driveFixture) checkCopy() {
 			d.t.Errorf("the copy was written at %v, want %v", got, lastYear)
 		}
 	}
+
 	d.writeOnLinux("Team/Back.mkv", string(film))
 	if d.read("/team/back.mkv", genericRead) != string(film) {
 		d.t.Error("the file from Linux has other bytes on Windows")
@@ -321,6 +325,7 @@ func (d driveFixture) checkReadOnlyFiles() {
 	d.checkOpenFails(denied, "/Team/Final.txt", "overwrite", genericWrite)
 	d.deleteFile(cannotDelete, "/Team/Final.txt")
 	d.checkContent("Team/Final.txt", "final")
+
 	h := d.open("/Team/Final.txt", writeAttributes)
 	defer h.close()
 	h.mustSend("basic", readOnly|hidden, 0)
@@ -339,6 +344,7 @@ func (d driveFixture) checkSymlinks() {
 func (d driveFixture) checkConcurrentAppend() {
 	d.writeOnLinux("Team/log", "1")
 	h := d.open("/Team/log", appendData)
+
 	var reply func() ([]string, int)
 	d.duringStage("write", func() { reply = h.send("write", h.number, -1, hex.EncodeToString([]byte("W"))) }, func() {
 		f, err := os.OpenFile(d.linuxPath("Team/log"), os.O_WRONLY|os.O_APPEND, 0)
@@ -346,6 +352,7 @@ func (d driveFixture) checkConcurrentAppend() {
 		_, err = f.WriteString("L")
 		d.must(errors.Join(err, f.Close()))
 	})
+
 	if _, result := reply(); result != 0 {
 		d.t.Errorf("append: result %d", result)
 	}
@@ -390,12 +397,14 @@ func (d driveFixture) checkRenameKeepsNewTarget() {
 	h, dir := d.open("/Team/mine", deleteAccess), d.open("/Team", readAttributes)
 	defer h.close()
 	defer dir.close()
+
 	var reply func() ([]string, int)
 	d.duringStage("rename", func() { reply = h.send("rename", h.number, dir.number, "target") },
 		func() { d.writeOnLinux("Team/target", "theirs") })
 	if _, result := reply(); result != collision {
 		d.t.Errorf("rename: result %d, want a collision", result)
 	}
+
 	d.checkContent("Team/target", "theirs")
 	h.mustSend("replace", dir.number, "target")
 	d.checkContent("Team/target", "mine")

@@ -118,6 +118,7 @@ func (s fakeWinFsp) send(verb string, handle int, args ...any) func() (values []
 	c, err := net.Dial("tcp", "127.0.0.1:"+string(port))
 	s.must(err)
 	s.must(c.SetDeadline(time.Now().Add(wine.WaitTimeout)))
+
 	line := fmt.Sprintf("%s\t%s\t%d", s.caller, verb, handle)
 	for _, a := range args {
 		line += fmt.Sprint("\t", a)
@@ -125,6 +126,7 @@ func (s fakeWinFsp) send(verb string, handle int, args ...any) func() (values []
 	_, err = io.WriteString(c, line)
 	s.must(err)
 	s.must(c.(*net.TCPConn).CloseWrite())
+
 	return func() ([]string, int) {
 		s.t.Helper()
 		defer c.Close()

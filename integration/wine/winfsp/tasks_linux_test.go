@@ -18,6 +18,7 @@ func TestTasksUseTheDrive(t *testing.T) {
 	s := newFakeWinFsp(t, w)
 	w.Env = append(w.Env, "DFS_DATA="+wine.Path(w.Data))
 	w.Join(linux.Token(), "--mount", "X:", "--weaker-sandbox")
+
 	letter := filepath.Join(wine.Machine.Dir, "dosdevices", "x:")
 	s.must(os.Symlink(linux.Mount, letter))
 	defer os.Remove(letter)

@@ -89,6 +89,7 @@ func (d driveFixture) checkVolumeStartup() {
 			d.t.Errorf("the peer is ready before its volume exists:\n%s", log())
 		}
 	})
+
 	defer d.stopPeer()
 	d.waitFor("dfsd up says that the drive is mounted", func() bool { return strings.Contains(log(), "mounted  X:") })
 	d.checkListing("Team/Shared", "Report.docx")

@@ -214,6 +214,7 @@ func testCall(t *testing.T, factory TransportFactory) {
 func testCallSelf(t *testing.T, factory TransportFactory) {
 	g := startGroup(t, factory, 1)
 	g.mustCall(0, 0)
+
 	sent := []byte("payload")
 	var got BlobMessage
 	if err := g.members[0].Call(g.ctx(), g.members[0].ID, &BlobMessage{Name: "x", Parts: [][]byte{sent}},
@@ -223,6 +224,7 @@ func testCallSelf(t *testing.T, factory TransportFactory) {
 	if string(got.Parts[0]) != "payload" || got.Name != "x!" || &got.Parts[0][0] == &sent[0] {
 		t.Errorf("%+v: want a copy of what was sent", got)
 	}
+
 	if _, err := g.call(0, 0, "fail gone", uint64(fault.Stale)); !errors.Is(err, fault.Stale) {
 		t.Errorf("%v, want Stale", err)
 	}
@@ -311,6 +313,7 @@ func testOutOfOrder(t *testing.T, factory TransportFactory) {
 	for range 20 {
 		g.await("the slow handlers begin", g.blocked)
 	}
+
 	g.mustCall(0, 1)
 	close(g.release)
 	for range 20 {
@@ -363,6 +366,7 @@ func testCancel(t *testing.T, factory TransportFactory) {
 	if err := <-done; !errors.Is(err, fault.Canceled) {
 		t.Errorf("%v, want Canceled", err)
 	}
+
 	select {
 	case <-g.ended:
 	case <-time.After(waitTimeout):
@@ -480,6 +484,7 @@ func testStoppedCaller(t *testing.T, factory TransportFactory) {
 	if err := <-done; err == nil {
 		t.Error("a call outlived its transport")
 	}
+
 	select {
 	case <-g.ended:
 	case <-time.After(waitTimeout):

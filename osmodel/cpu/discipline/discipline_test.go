@@ -84,6 +84,7 @@ func TestMLFQDemotesAfterAllotmentAndBoosts(t *testing.T) {
 	if q.Level("A") != 1 || q.Next(13) != 100 {
 		t.Error(q.Level("A"), q.Next(13))
 	}
+
 	q.Charge(100, "", 0)
 	if q.Level("A") != 0 {
 		t.Error("the boost left A below")

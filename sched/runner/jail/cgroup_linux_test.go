@@ -80,6 +80,7 @@ func TestFindHierarchyPicksUsableParentCgroup(t *testing.T) {
 			t.Errorf("%s: bounds %v", c.name, got.canLimit())
 		}
 	}
+
 	if text, _ := os.ReadFile(v2 + "/user.slice/free/cgroup.subtree_control"); string(text) != "+memory +pids" {
 		t.Errorf("the free group has %q", text)
 	}
@@ -161,6 +162,7 @@ func TestStartFailsIfCgroupIsMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
+
 	b := &Sandbox{group: &controlGroup{pidsDir: filepath.Join(t.TempDir(), "gone")}, done: make(chan struct{})}
 	err = b.start("/proc/self/exe", Spec{Argv: []string{"true"}, ProgramEnvironment: ProgramEnvironment{Dir: "/tmp"}},
 		Pipes{Stdin: null, Stdout: null, Stderr: null})
@@ -275,6 +277,7 @@ func TestSandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 	if lack := SandboxMissing(self, false); lack.Problem != "" {
 		testenv.Lacks(t, testenv.WholeSandbox, lack)
 	}
+
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)

@@ -25,6 +25,7 @@ func startShell(t *testing.T) *sandboxShell {
 	if lack := SandboxMissing("/proc/self/exe", true); lack.Problem != "" {
 		testenv.Lacks(t, testenv.Sandbox, lack)
 	}
+
 	in, to, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

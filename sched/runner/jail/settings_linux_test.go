@@ -73,9 +73,11 @@ func TestRootCannotReadSettingsThatBecomePrivateLater(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	write("/changed", 0o644)
 	write("/covered", 0o600)
 	usePatterns(t, []string{dir}, nil)
+
 	s := startShell(t)
 	s.requireOutput("cat "+dir+"/*; echo", "/changed\n")
 

@@ -85,6 +85,7 @@ func TestTinyMemoryLimitFailsProgramButNotStart(t *testing.T) {
 func TestInterruptedSetupStepIsRepeated(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+
 	s := newScript()
 	urgent, none := s.putBytes(bytesOf(uint64(1)<<(unix.SIGURG-1))), s.putBytes(bytesOf(uint64(0)))
 	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_BLOCK, urgent, 0, 8)
@@ -120,12 +121,14 @@ func TestWaitWorksIfProcess1IsNotOurChild(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b := &Sandbox{
 		pid1:   noChild,
 		socket: os.NewFile(uintptr(pair[0]), "sandbox"),
 		group:  &controlGroup{},
 		done:   make(chan struct{}),
 	}
+
 	go b.wait(&Spec{}, nil)
 	select {
 	case <-b.done:
