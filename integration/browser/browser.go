@@ -24,10 +24,10 @@ const waitTimeout = 90 * time.Second
 
 // Browser is a running Chromium with one page.
 type Browser struct {
-	t       *testing.T
-	to      *os.File
-	session string
-	ended   chan struct{} // closed when Chromium has closed its pipe
+	t           *testing.T
+	commandPipe *os.File
+	session     string
+	ended       chan struct{} // closed when Chromium has closed its pipe
 
 	mu      sync.Mutex
 	lastID  int
@@ -66,38 +66,38 @@ func Open(t *testing.T) *Browser {
 		args = append(args, "--no-sandbox")
 	}
 
-	theirIn, to, err := os.Pipe()
+	childIn, toChromium, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	from, theirOut, err := os.Pipe()
+	fromChromium, childOut, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	c := exec.Command(program, args...)
-	c.ExtraFiles = []*os.File{theirIn, theirOut} // descriptors 3 and 4
+	cmd := exec.Command(program, args...)
+	cmd.ExtraFiles = []*os.File{childIn, childOut} // descriptors 3 and 4
 	// Its helper processes inherit standard error. So Wait also waits for them, and none still writes into the
 	// directory when the test deletes it.
 	stderr := &strings.Builder{}
-	c.Stderr = stderr
-	c.WaitDelay = 10 * time.Second
-	if err := c.Start(); err != nil {
+	cmd.Stderr = stderr
+	cmd.WaitDelay = 10 * time.Second
+	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	theirIn.Close()
-	theirOut.Close()
+	childIn.Close()
+	childOut.Close()
 
-	b := &Browser{t: t, to: to, waiting: map[int]chan protocolMessage{}, ended: make(chan struct{})}
-	go func() { b.listen(from); close(b.ended) }()
+	b := &Browser{t: t, commandPipe: toChromium, waiting: map[int]chan protocolMessage{}, ended: make(chan struct{})}
+	go func() { b.listen(fromChromium); close(b.ended) }()
 	t.Cleanup(func() {
 		_ = b.tryCall("", "Browser.close", nil, nil) // it may end before it answers
-		to.Close()
-		defer time.AfterFunc(waitTimeout, func() { _ = c.Process.Kill() }).Stop()
-		if err := c.Wait(); err != nil && t.Failed() {
+		toChromium.Close()
+		defer time.AfterFunc(waitTimeout, func() { _ = cmd.Process.Kill() }).Stop()
+		if err := cmd.Wait(); err != nil && t.Failed() {
 			t.Logf("chromium: %v\n%s", err, stderr)
 		}
-		from.Close()
+		fromChromium.Close()
 		<-b.ended
 	})
 
@@ -118,8 +118,8 @@ func Open(t *testing.T) *Browser {
 	return b
 }
 
-func (b *Browser) listen(from *os.File) {
-	r := bufio.NewReaderSize(from, 1<<20)
+func (b *Browser) listen(replyPipe *os.File) {
+	r := bufio.NewReaderSize(replyPipe, 1<<20)
 	for {
 		text, err := r.ReadBytes(0)
 		if err != nil {
@@ -131,9 +131,9 @@ func (b *Browser) listen(from *os.File) {
 		}
 
 		b.mu.Lock()
-		if c := b.waiting[m.ID]; c != nil {
+		if reply := b.waiting[m.ID]; reply != nil {
 			delete(b.waiting, m.ID)
-			c <- m
+			reply <- m
 		}
 		switch m.Method {
 		case "Runtime.exceptionThrown", "Log.entryAdded":
@@ -144,9 +144,9 @@ func (b *Browser) listen(from *os.File) {
 }
 
 // Call sends one command of the protocol and decodes its result.
-func (b *Browser) Call(session, method string, params, into any) {
+func (b *Browser) Call(session, method string, params, result any) {
 	b.t.Helper()
-	if err := b.tryCall(session, method, params, into); err != nil {
+	if err := b.tryCall(session, method, params, result); err != nil {
 		b.t.Fatalf("%s: %v", method, err)
 	}
 }
@@ -156,22 +156,22 @@ type protocolError string
 
 func (e protocolError) Error() string { return string(e) }
 
-func (b *Browser) tryCall(session, method string, params, into any) error {
+func (b *Browser) tryCall(session, method string, params, result any) error {
 	if params == nil {
 		params = struct{}{}
 	}
 
 	b.mu.Lock()
 	b.lastID++
-	c := make(chan protocolMessage, 1)
-	b.waiting[b.lastID] = c
+	reply := make(chan protocolMessage, 1)
+	b.waiting[b.lastID] = reply
 	req := map[string]any{"id": b.lastID, "method": method, "params": params}
 	if session != "" {
 		req["sessionId"] = session
 	}
 	text, err := json.Marshal(req)
 	if err == nil {
-		_, err = b.to.Write(append(text, 0))
+		_, err = b.commandPipe.Write(append(text, 0))
 	}
 	b.mu.Unlock()
 	if err != nil {
@@ -179,14 +179,14 @@ func (b *Browser) tryCall(session, method string, params, into any) error {
 	}
 
 	select {
-	case m := <-c:
+	case m := <-reply:
 		if m.Error != nil {
 			return protocolError(m.Error.Message)
 		}
-		if into == nil {
+		if result == nil {
 			return nil
 		}
-		return json.Unmarshal(m.Result, into)
+		return json.Unmarshal(m.Result, result)
 	case <-b.ended:
 		return errors.New("chromium has ended")
 	case <-time.After(waitTimeout):
@@ -201,15 +201,15 @@ func (b *Browser) Navigate(url string) {
 }
 
 // Eval runs JavaScript in the page, waits for promises, and decodes the value.
-func (b *Browser) Eval(script string, into any) {
+func (b *Browser) Eval(script string, result any) {
 	b.t.Helper()
-	if err := b.eval(script, into); err != nil {
+	if err := b.eval(script, result); err != nil {
 		b.t.Fatalf("%s: %v", script, err)
 	}
 }
 
-func (b *Browser) eval(script string, into any) error {
-	var r struct {
+func (b *Browser) eval(script string, result any) error {
+	var reply struct {
 		Result struct {
 			Value json.RawMessage `json:"value"`
 		} `json:"result"`
@@ -221,14 +221,14 @@ func (b *Browser) eval(script string, into any) error {
 		} `json:"exceptionDetails"`
 	}
 	err := b.tryCall(b.session, "Runtime.evaluate",
-		map[string]any{"expression": script, "awaitPromise": true, "returnByValue": true, "userGesture": true}, &r)
+		map[string]any{"expression": script, "awaitPromise": true, "returnByValue": true, "userGesture": true}, &reply)
 	switch {
 	case err != nil:
 		return err
-	case r.Exception != nil:
-		return fmt.Errorf("%s %s", r.Exception.Text, r.Exception.Exception.Description)
-	case into != nil && len(r.Result.Value) > 0:
-		return json.Unmarshal(r.Result.Value, into)
+	case reply.Exception != nil:
+		return fmt.Errorf("%s %s", reply.Exception.Text, reply.Exception.Exception.Description)
+	case result != nil && len(reply.Result.Value) > 0:
+		return json.Unmarshal(reply.Result.Value, result)
 	}
 	return nil
 }
@@ -236,7 +236,7 @@ func (b *Browser) eval(script string, into any) error {
 // Wait waits until an expression is true in the page. It asks again if one page has just replaced another.
 func (b *Browser) Wait(what, expression string) {
 	b.t.Helper()
-	for end := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
 		ok := false
 		err := b.eval("!!("+expression+")", &ok)
 		if ok {
@@ -245,7 +245,7 @@ func (b *Browser) Wait(what, expression string) {
 		if _, refused := errors.AsType[protocolError](err); err != nil && !refused {
 			b.t.Fatalf("%s: %v", what, err)
 		}
-		if time.Now().After(end) {
+		if time.Now().After(deadline) {
 			text := ""
 			b.Eval("document.body.innerText", &text)
 			b.t.Fatalf("%s: not within %v; the page says:\n%s\n%s", what, waitTimeout, text,
@@ -287,12 +287,12 @@ func (b *Browser) ChooseFile(selector, path string) {
 // Drop drops a file or a folder of this machine on the middle of an element.
 func (b *Browser) Drop(selector, path string) {
 	b.t.Helper()
-	var at struct{ X, Y, Width, Height float64 }
-	b.Eval(fmt.Sprintf("document.querySelector(%q).getBoundingClientRect().toJSON()", selector), &at)
+	var rect struct{ X, Y, Width, Height float64 }
+	b.Eval(fmt.Sprintf("document.querySelector(%q).getBoundingClientRect().toJSON()", selector), &rect)
 	data := map[string]any{"items": []any{}, "files": []string{path}, "dragOperationsMask": 1}
 	for _, step := range []string{"dragEnter", "dragOver", "drop"} {
 		b.Call(b.session, "Input.dispatchDragEvent",
-			map[string]any{"type": step, "x": at.X + at.Width/2, "y": at.Y + at.Height/2, "data": data}, nil)
+			map[string]any{"type": step, "x": rect.X + rect.Width/2, "y": rect.Y + rect.Height/2, "data": data}, nil)
 	}
 }
 
@@ -323,14 +323,14 @@ func (b *Browser) Zoom(scale float64) {
 // Screenshot writes the page as it looks into a file.
 func (b *Browser) Screenshot(name string) {
 	b.t.Helper()
-	var r struct {
+	var reply struct {
 		Data string `json:"data"`
 	}
-	whole := false // of a very long page, only the window
+	wholePage := false // of a very long page, only the window
 	b.AwaitFrame()
-	b.Eval("document.body.scrollHeight < 5000", &whole)
-	b.Call(b.session, "Page.captureScreenshot", map[string]any{"format": "png", "captureBeyondViewport": whole}, &r)
-	data, err := base64.StdEncoding.DecodeString(r.Data)
+	b.Eval("document.body.scrollHeight < 5000", &wholePage)
+	b.Call(b.session, "Page.captureScreenshot", map[string]any{"format": "png", "captureBeyondViewport": wholePage}, &reply)
+	data, err := base64.StdEncoding.DecodeString(reply.Data)
 	if err == nil {
 		err = os.WriteFile(name, data, 0o644)
 	}

@@ -29,13 +29,13 @@ func forEachKernel(t *testing.T, test func(*testing.T, Kernel)) {
 
 // lazyMachine returns a function that returns a running machine. The first call creates it, so that scenarios that are
 // not selected cost nothing. give puts the files for /given into a directory. The machine lasts until t ends.
-func lazyMachine(t *testing.T, k Kernel, give func(t *testing.T, dir string)) func(*testing.T) *Machine {
+func lazyMachine(t *testing.T, k Kernel, provideFiles func(t *testing.T, dir string)) func(*testing.T) *Machine {
 	var m *Machine
 	return func(scenario *testing.T) *Machine {
 		if m == nil {
-			given := scenario.TempDir()
-			give(scenario, given)
-			m = New(parentScopedTest{scenario, t}, k, given)
+			givenDir := scenario.TempDir()
+			provideFiles(scenario, givenDir)
+			m = New(parentScopedTest{scenario, t}, k, givenDir)
 		}
 		if !m.IsOn() {
 			m.Boot(scenario)
@@ -50,5 +50,5 @@ type parentScopedTest struct {
 	parent *testing.T
 }
 
-func (o parentScopedTest) TempDir() string  { return o.parent.TempDir() }
-func (o parentScopedTest) Cleanup(f func()) { o.parent.Cleanup(f) }
+func (p parentScopedTest) TempDir() string  { return p.parent.TempDir() }
+func (p parentScopedTest) Cleanup(f func()) { p.parent.Cleanup(f) }

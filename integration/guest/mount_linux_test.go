@@ -23,25 +23,25 @@ func providePrograms(t *testing.T, dir string) {
 func TestMountWorksOnDebianKernels(t *testing.T) {
 	forEachKernel(t, func(t *testing.T, k Kernel) {
 		machine := lazyMachine(t, k, providePrograms)
-		run := func(name, lines string) {
+		runScenario := func(name, lines string) {
 			t.Run(name, func(t *testing.T) {
-				r := machine(t).Run(t, 10*time.Minute, "cd /given; PATH=$PATH:$DFS_PROGRAMS\n"+lines)
-				t.Log(r.Output)
-				if r.Code != 0 || strings.Contains(r.Output, "no tests to run") {
-					t.Errorf("exit code %d", r.Code)
+				result := machine(t).Run(t, 10*time.Minute, "cd /given; PATH=$PATH:$DFS_PROGRAMS\n"+lines)
+				t.Log(result.Output)
+				if result.Code != 0 || strings.Contains(result.Output, "no tests to run") {
+					t.Errorf("exit code %d", result.Code)
 				}
 			})
 		}
 
 		if lines := os.Getenv("COMMAND"); lines != "" {
-			run("command", lines)
+			runScenario("command", lines)
 			return
 		}
 
-		for _, s := range kernelTests {
-			run(s.scenario, "./integration.test -test.v -test.short -test.run '^"+s.test+"$/"+s.subtests+"'")
+		for _, test := range kernelTests {
+			runScenario(test.scenario, "./integration.test -test.v -test.short -test.run '^"+test.test+"$/"+test.subtests+"'")
 		}
-		run("thumbnails", thumbnailScript())
+		runScenario("thumbnails", thumbnailScript())
 	})
 }
 
@@ -76,9 +76,9 @@ func restartTest(test string) kernelTest {
 // This test needs no guest, so make test notices a renamed test.
 func TestKernelTestsExist(t *testing.T) {
 	declared := harness.Shell(t, "..", `grep -h '^func Test' *_test.go`)
-	for _, s := range kernelTests {
-		if !strings.Contains(declared, "func "+s.test+"(") {
-			t.Errorf("the package integration has no %s", s.test)
+	for _, test := range kernelTests {
+		if !strings.Contains(declared, "func "+test.test+"(") {
+			t.Errorf("the package integration has no %s", test.test)
 		}
 	}
 }

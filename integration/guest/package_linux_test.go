@@ -15,7 +15,7 @@ import (
 func TestPackageWorksUnderSystemd(t *testing.T) {
 	forEachKernel(t, func(t *testing.T, k Kernel) {
 		machine := lazyMachine(t, k, providePackages)
-		for _, s := range []struct {
+		for _, scenario := range []struct {
 			name string
 			run  func(guestSession)
 		}{
@@ -35,11 +35,11 @@ func TestPackageWorksUnderSystemd(t *testing.T) {
 			{"hard reset", checkHardReset},
 			{"updatedb and removal", checkUpdatedbAndRemoval},
 		} {
-			t.Run(s.name, func(t *testing.T) {
+			t.Run(scenario.name, func(t *testing.T) {
 				g := guestSession{t, machine(t)}
 				defer g.showLogsAfterFailure()
 				g.run(resetScript)
-				s.run(g)
+				scenario.run(g)
 			})
 		}
 	})
@@ -58,10 +58,10 @@ func providePackages(t *testing.T, dir string) {
 		builtPackage = strings.TrimSpace(harness.Shell(t, "../..", `echo "$PWD"/dist/*.deb`))
 	}
 
-	all := harness.Releases
-	noReload := slices.IndexFunc(all, func(r *harness.Release) bool { return r.Version == "0.3.0" })
+	releases := harness.Releases
+	noReload := slices.IndexFunc(releases, func(r *harness.Release) bool { return r.Version == "0.3.0" })
 	harness.Shell(t, ".", `cp "$1" "$0/new.deb" && cp "$2" "$0/old.deb" && cp "$3" "$0/no-reload.deb" &&
-		cp -r ../testdata "$0"`, dir, builtPackage, packageOf(t, all[len(all)-1]), packageOf(t, all[noReload]))
+		cp -r ../testdata "$0"`, dir, builtPackage, packageOf(t, releases[len(releases)-1]), packageOf(t, releases[noReload]))
 }
 
 // packageOf returns the path of a release's package, and builds it once.

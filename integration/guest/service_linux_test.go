@@ -31,11 +31,11 @@ func checkUserService(g guestSession) {
 	g.run(asUser("dfsd service install --mount ~/dfs && dfsd service status && systemctl --user start dfs-ready"))
 
 	// An update reloads the user's peer. Root cannot enter that mount, so the program runs beside the update.
-	const updated = `touch ~/.config/opened
+	const awaitUpdate = `touch ~/.config/opened
 		until [ -e /srv/updated ] && [ /proc/"$(cat ~/.local/share/dfs/serve.lock)"/exe -ef /usr/bin/dfsd ]; do
 			sleep 0.5
 		done`
-	g.run(asUser(openFile+inSubshell(updated)+stillOpen) + ` &
+	g.run(asUser(openFile+inSubshell(awaitUpdate)+checkStillOpen) + ` &
 		until [ -e /home/` + User + `/.config/opened ]; do sleep 0.5; done
 		dpkg -i /given/new.deb; touch /srv/updated; wait $!`)
 	g.await(asUser("systemctl --user is-active dfsd | grep -x active"))
@@ -51,12 +51,12 @@ func checkUserService(g guestSession) {
 }
 
 // runTasks checks that tasks run, that they can use the drive, and that the sandbox hides the peer's data from them.
-func runTasks(g guestSession, drive, data string, as func(lines string) string) {
-	g.checkOutput(as("cd "+drive+` && mkdir -m 777 work && cd work
+func runTasks(g guestSession, drive, dataDir string, asOwner func(lines string) string) {
+	g.checkOutput(asOwner("cd "+drive+` && mkdir -m 777 work && cd work
 		dfsctl run -- sh -c 'echo made >note' 2>~/waits && cat note`), "made")
-	g.checkOutput(as(`echo 'print(6 * 7)' >~/answer.py && dfsctl run ~/answer.py 2>~/waits`), "42")
+	g.checkOutput(asOwner(`echo 'print(6 * 7)' >~/answer.py && dfsctl run ~/answer.py 2>~/waits`), "42")
 	g.checkOutput(
-		as(`test -e `+data+`/flags.json && dfsctl run -- sh -c 'test -e "$0" || echo hidden' `+data+` 2>~/waits`),
+		asOwner(`test -e `+dataDir+`/flags.json && dfsctl run -- sh -c 'test -e "$0" || echo hidden' `+dataDir+` 2>~/waits`),
 		"hidden")
 }
 
@@ -79,15 +79,15 @@ func checkDaemonCrash(g guestSession) {
 	g.run(installService)
 
 	checkOpenFileSurvives(g, writeAndKill)
-	const lines = "cat /dfs/new/* | grep -c '^file'"
-	g.checkOutput(lines+" || :", "4000")
+	const countLines = "cat /dfs/new/* | grep -c '^file'"
+	g.checkOutput(countLines+" || :", "4000")
 	g.checkOutput("grep -c fuse.dfs /proc/mounts", "1")
 
 	g.run("systemctl kill --signal KILL dfsd")
 	g.await(`[ "$(systemctl show --value --property=NRestarts dfsd)" = 1 ]`)
 	g.run("dfsctl wait ready")
 	g.run("echo 'dfs /dfs dfs _netdev,nofail 0 0' >>/etc/fstab && umount /dfs && mount /dfs")
-	g.checkOutput(lines, "4000")
+	g.checkOutput(countLines, "4000")
 }
 
 // The script of the installation test runs two peers by hand, and mounts by /etc/fstab. Here that starts the service.
@@ -139,12 +139,12 @@ func checkSavesAtShutdown(g guestSession) {
 : >"$1"
 while :; do sleep 1; done
 `)
-	const edit = ` -p KillMode=mixed sh /srv/editor $file && until [ -e $file ]; do sleep 0.5; done`
+	const startEditor = ` -p KillMode=mixed sh /srv/editor $file && until [ -e $file ]; do sleep 0.5; done`
 
 	g.run("loginctl enable-linger " + User + " && systemctl start user@1000")
 	g.run(asUser("dfsd service install --mount ~/dfs --listen 127.0.0.1:7002 --http off --plane off"))
-	g.run("file=/dfs/work/service; systemd-run" + edit)
-	g.run(asUser("for file in /dfs/work/user ~/dfs/own; do systemd-run --user" + edit + "; done"))
+	g.run("file=/dfs/work/service; systemd-run" + startEditor)
+	g.run(asUser("for file in /dfs/work/user ~/dfs/own; do systemd-run --user" + startEditor + "; done"))
 
 	g.ShutDown(g.t)
 	g.Boot(g.t)

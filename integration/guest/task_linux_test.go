@@ -4,24 +4,24 @@ package guest
 // weight is low, and that of dfs stays.
 func checkTaskPriority(g guestSession) {
 	const (
-		ofTask = `cd /sys/fs/cgroup; grep -ow cpu cgroup.controllers; cat cpu.weight /proc/self/oom_score_adj`
-		ofDFS  = `cd /sys/fs/cgroup$(systemctl $manager show --value --property=ControlGroup dfsd)
+		showTaskLimits = `cd /sys/fs/cgroup; grep -ow cpu cgroup.controllers; cat cpu.weight /proc/self/oom_score_adj`
+		showDFSWeights = `cd /sys/fs/cgroup$(systemctl $manager show --value --property=ControlGroup dfsd)
 			cat cpu.weight dfs/cpu.weight`
 	)
-	check := func(as func(lines string) string) {
-		g.checkOutput(as("dfsctl run -- sh -c "+quote(ofTask)+" 2>~/waits"), "cpu\n10\n1000")
-		g.checkOutput(as(ofDFS), "100\n100")
+	checkWeights := func(asOwner func(lines string) string) {
+		g.checkOutput(asOwner("dfsctl run -- sh -c "+quote(showTaskLimits)+" 2>~/waits"), "cpu\n10\n1000")
+		g.checkOutput(asOwner(showDFSWeights), "100\n100")
 	}
 	g.install()
 
 	g.run(installService + " && systemctl start dfs-ready")
-	check(func(lines string) string { return lines })
+	checkWeights(func(lines string) string { return lines })
 	checkOOMKillsTask(g)
 	g.run("dfsd service remove")
 
 	g.run("loginctl enable-linger " + User + " && systemctl start user@1000")
 	g.run(asUser("dfsd service install --mount ~/dfs && systemctl --user start dfs-ready"))
-	check(func(lines string) string { return asUser("manager=--user\n" + lines) })
+	checkWeights(func(lines string) string { return asUser("manager=--user\n" + lines) })
 	g.run(asUser("dfsd service remove"))
 }
 

@@ -4,7 +4,7 @@ package guest
 // a guest has systemd with control groups of version 2, in which the decoder's sandbox must find a place.
 func thumbnailScript() string {
 	const serve = "/given/programs/dfsctl serve webdav /srv/drive "
-	try := func(port string) string {
+	checkOnPort := func(port string) string {
 		return "echo " + password + " >~/password\n" +
 			serve + "--install --no-tls --password-file ~/password --listen 127.0.0.1:" + port + `
 			curl -sS -u any:` + password + ` -o /dev/null -w '%{http_code} %{content_type}\n' \
@@ -17,5 +17,5 @@ func thumbnailScript() string {
 		systemctl start user@1000
 		until mountpoint -q /srv/drive; do sleep 1; done
 		cp testdata/grey.heic /srv/drive
-		` + try("7422") + asUser(try("7423"))
+		` + checkOnPort("7422") + asUser(checkOnPort("7423"))
 }

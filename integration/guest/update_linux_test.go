@@ -1,10 +1,10 @@
 package guest
 
 // openFile makes the shell a program that uses the drive: it has its working directory and a locked file there.
-// It begins above the mount point. stillOpen checks the directory, the file and the lock.
+// It begins above the mount point. checkStillOpen checks the directory, the file and the lock.
 const (
-	openFile  = "cd dfs; exec 3>open; flock 3; printf a >&3; sync open\n"
-	stillOpen = `
+	openFile       = "cd dfs; exec 3>open; flock 3; printf a >&3; sync open\n"
+	checkStillOpen = `
 		printf b >&3
 		[ "$(flock --nonblock --conflict-exit-code 9 open true || echo $?)" = 9 ] || { echo the lock is lost; exit 1; }
 		exec 3>&- && grep -qx ab open`
@@ -13,14 +13,14 @@ const (
 // checkOpenFileSurvives runs lines that must replace the daemon, and must disturb neither a program nor the units.
 func checkOpenFileSurvives(g guestSession, lines string) {
 	g.t.Helper()
-	const daemon = "cat /var/lib/dfs/serve.lock"
+	const showDaemonPID = "cat /var/lib/dfs/serve.lock"
 	g.run("systemctl start dfs-ready")
 
-	units, old := g.run(showInvocationIDs), g.run(daemon)
-	g.run(openFile + inSubshell(lines) + stillOpen)
+	invocationIDs, oldPID := g.run(showInvocationIDs), g.run(showDaemonPID)
+	g.run(openFile + inSubshell(lines) + checkStillOpen)
 
-	g.checkOutput(showInvocationIDs, units)
-	if g.run(daemon) == old {
+	g.checkOutput(showInvocationIDs, invocationIDs)
+	if g.run(showDaemonPID) == oldPID {
 		g.t.Errorf("%s\nleaves the old daemon running", lines)
 	}
 	g.await(unitStatus + " | grep -x 'serving /dfs'")
@@ -49,7 +49,7 @@ func checkUpdateWithWebDAV(g guestSession, update func()) {
 	g.run(`for lock in up serve; do [ /proc/"$(cat /var/lib/dfs/$lock.lock)"/exe -ef /usr/bin/dfsd ]; done`)
 	for home, port := range map[string]string{"/root": "7422", "/home/" + User: "7423"} {
 		g.await(`[ /proc/"$(cat ` + home + `/.config/dfs/webdav/*/lock)"/exe -ef /usr/bin/dfsctl ]`)
-		g.await(download + port + " | tail -c 300k | cmp - /dfs/random")
+		g.await(downloadCommand + port + " | tail -c 300k | cmp - /dfs/random")
 	}
 
 	g.run(serve + "--uninstall && " + asUser(serve+"--uninstall"))
@@ -57,8 +57,8 @@ func checkUpdateWithWebDAV(g guestSession, update func()) {
 }
 
 const (
-	password = "a-password-for-the-test"
-	download = `bash -c 'exec 3<>/dev/tcp/127.0.0.1/$0 && printf "%s\r\n" "GET /random HTTP/1.0" "Host: 127.0.0.1:$0" \
+	password        = "a-password-for-the-test"
+	downloadCommand = `bash -c 'exec 3<>/dev/tcp/127.0.0.1/$0 && printf "%s\r\n" "GET /random HTTP/1.0" "Host: 127.0.0.1:$0" \
 		"Authorization: Basic $(printf any:` + password + ` | base64)" "" >&3 && cat <&3' `
 )
 
@@ -92,7 +92,7 @@ func checkReload(g guestSession) {
 	defer g.run("cp /root/settings " + settings)
 
 	g.write(settings, `cache = "much"`)
-	g.run(openFile + inSubshell("if systemctl reload dfsd; then exit 1; fi") + stillOpen)
+	g.run(openFile + inSubshell("if systemctl reload dfsd; then exit 1; fi") + checkStillOpen)
 	g.await("journalctl --unit dfsd | grep 'runs on as before'")
 
 	g.write(settings, `zone = "attic"`)

@@ -22,16 +22,16 @@ const (
 
 // forEachParallel calls f for all items, for at most limit of them at once.
 func forEachParallel[T any](items []T, limit int, f func(i int, item T)) {
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	slots := make(chan struct{}, limit)
 	for i, item := range items {
 		slots <- struct{}{}
-		all.Go(func() {
+		wg.Go(func() {
 			defer func() { <-slots }()
 			f(i, item)
 		})
 	}
-	all.Wait()
+	wg.Wait()
 }
 
 // testDrive is a cluster of two peers. Readers use the one without a vote, so that the other goes on while it is
@@ -43,22 +43,22 @@ type testDrive struct {
 	voter, reader *harness.Peer
 }
 
-func newDrive(t *testing.T, ps pythonPool, tr driveCondition) *testDrive {
+func newDrive(t *testing.T, pool pythonPool, condition driveCondition) *testDrive {
 	var opts harness.Options
-	if tr.full {
+	if condition.full {
 		opts.Args = []string{"--capacity", "40M"}
 	}
 	c := harness.Start(t, 2, opts)
-	return &testDrive{t: t, pythons: ps, condition: tr, voter: c.Peer(1), reader: c.Peer(2)}
+	return &testDrive{t: t, pythons: pool, condition: condition, voter: c.Peer(1), reader: c.Peer(2)}
 }
 
 func (d *testDrive) prepare(r row) *caseRun {
-	at := mountPoints{writer: d.voter.Mount, reader: d.reader.Mount, visitor: d.reader.Mount}
+	mounts := mountPoints{writer: d.voter.Mount, reader: d.reader.Mount, visitor: d.reader.Mount}
 	if r.mount == sameMount {
-		at.writer = d.reader.Mount
-		at.visitor = d.voter.Mount
+		mounts.writer = d.reader.Mount
+		mounts.visitor = d.voter.Mount
 	}
-	return prepareCase(d.t, d.pythons, r, at)
+	return prepareCase(d.t, d.pythons, r, mounts)
 }
 
 // run runs the rows, and passes each to check.
@@ -66,10 +66,10 @@ func (d *testDrive) run(rows []row, check func(*caseRun)) {
 	switch d.condition {
 	case healthy:
 		forEachParallel(rows, healthyMax, func(_ int, r row) {
-			p := d.prepare(r)
-			p.runAllSteps()
-			p.end()
-			check(p)
+			c := d.prepare(r)
+			c.runAllSteps()
+			c.end()
+			check(c)
 		})
 	case stalled:
 		for batch := range slices.Chunk(rows, stallMax) {
@@ -82,100 +82,100 @@ func (d *testDrive) run(rows []row, check func(*caseRun)) {
 
 // runTogether prepares all rows before the drive is filled or stalled.
 func (d *testDrive) runTogether(rows []row, check func(*caseRun)) {
-	plays := make([]*caseRun, len(rows))
-	forEachParallel(rows, healthyMax, func(i int, r row) { plays[i] = d.prepare(r) })
+	cases := make([]*caseRun, len(rows))
+	forEachParallel(rows, healthyMax, func(i int, r row) { cases[i] = d.prepare(r) })
 
 	if d.condition.full {
 		d.fill()
 	}
 	if d.condition.stalled {
-		d.runStalled(plays)
+		d.runStalled(cases)
 	} else {
-		forEachParallel(plays, batchMax, func(_ int, p *caseRun) { p.runAllSteps() })
+		forEachParallel(cases, batchMax, func(_ int, c *caseRun) { c.runAllSteps() })
 	}
 
-	forEachParallel(plays, batchMax, func(_ int, p *caseRun) { p.end() })
-	forEachParallel(plays, healthyMax, func(_ int, p *caseRun) { check(p) })
+	forEachParallel(cases, batchMax, func(_ int, c *caseRun) { c.end() })
+	forEachParallel(cases, healthyMax, func(_ int, c *caseRun) { check(c) })
 }
 
-func (p *caseRun) runAllSteps() {
-	p.write()
-	p.handOver()
-	p.receiveAndLook()
+func (c *caseRun) runAllSteps() {
+	c.write()
+	c.handOver()
+	c.receiveAndRead()
 }
 
 // fill leaves no room on the drive.
 func (d *testDrive) fill() {
-	y := d.pythons.take()
-	defer d.pythons.put(y)
+	python := d.pythons.take()
+	defer d.pythons.put(python)
 	for size := 1 << 20; size >= 4<<10; size /= 4 { // few writes, because the last ones wait for reports
-		y.Must(d.t, fmt.Sprintf(`f = open_file(%q, os.O_WRONLY | os.O_CREAT)`, d.voter.Path(fmt.Sprint("film", size))))
-		y.Want(d.t, fmt.Sprintf(`while True: write(f, os.urandom(%d))`, size), "ENOSPC")
-		y.Must(d.t, "end_case()")
+		python.Must(d.t, fmt.Sprintf(`f = open_file(%q, os.O_WRONLY | os.O_CREAT)`, d.voter.Path(fmt.Sprint("film", size))))
+		python.Want(d.t, fmt.Sprintf(`while True: write(f, os.urandom(%d))`, size), "ENOSPC")
+		python.Must(d.t, "end_case()")
 	}
 }
 
 // runStalled runs cases around one stall. A writer on the other mount does all its steps during the stall. A writer on
 // the stalled mount writes before it, and hands over after it.
-func (d *testDrive) runStalled(plays []*caseRun) {
-	var waiting sync.WaitGroup
-	waits := func(p *caseRun) bool {
-		return p.handover.locks != "" && p.mount == otherMount && !p.folderIsUnvisited()
+func (d *testDrive) runStalled(cases []*caseRun) {
+	var waiters sync.WaitGroup
+	waitsForLock := func(c *caseRun) bool {
+		return c.handover.lockedFile != "" && c.mount == otherMount && !c.folderIsUnvisited()
 	}
 
-	forEachParallel(plays, batchMax, func(_ int, p *caseRun) {
-		if waits(p) {
-			waiting.Go(p.receiveAndLook)
-			d.awaitWaiter(p)
-		} else if p.mount == sameMount {
-			p.write()
+	forEachParallel(cases, batchMax, func(_ int, c *caseRun) {
+		if waitsForLock(c) {
+			waiters.Go(c.receiveAndRead)
+			d.awaitWaiter(c)
+		} else if c.mount == sameMount {
+			c.write()
 		}
 	})
 
 	d.reader.FreezeDaemon()
 	d.touchRoot(d.voter) // returns when the reader's lease has ended
-	forEachParallel(plays, batchMax, func(_ int, p *caseRun) {
-		if p.mount == otherMount {
-			p.write()
-			p.handOver()
+	forEachParallel(cases, batchMax, func(_ int, c *caseRun) {
+		if c.mount == otherMount {
+			c.write()
+			c.handOver()
 		}
 	})
 
 	d.reader.Thaw()
 	// docs/limits.md lets open files show old data for a moment longer. Locks and paths must wait by themselves.
 	awaitAnswer := sync.OnceFunc(func() { d.touchRoot(d.reader) })
-	forEachParallel(plays, batchMax, func(_ int, p *caseRun) {
+	forEachParallel(cases, batchMax, func(_ int, c *caseRun) {
 		switch {
-		case waits(p):
+		case waitsForLock(c):
 			return
-		case p.mount == sameMount:
-			p.handOver()
-		case p.descriptor == oldDescriptor && p.look.usesCachedSize: // only a lock waits until the old pages are gone
-			p.mustRun(p.reader, `lock = open_file(folder + "/lock", os.O_RDONLY); %s`, flock)
-		case p.descriptor == oldDescriptor:
+		case c.mount == sameMount:
+			c.handOver()
+		case c.descriptor == oldDescriptor && c.reading.usesCachedSize: // only a lock waits until the old pages are gone
+			c.mustRun(c.reader, `lock = open_file(folder + "/lock", os.O_RDONLY); %s`, flock)
+		case c.descriptor == oldDescriptor:
 			awaitAnswer()
 		}
-		p.receiveAndLook()
+		c.receiveAndRead()
 	})
-	waiting.Wait()
+	waiters.Wait()
 }
 
 // touchRoot changes the top of the drive through a mount, and reads the result.
-func (d *testDrive) touchRoot(through *harness.Peer) {
-	changeErr := os.Chtimes(through.Mount, time.Now(), time.Now())
-	if _, err := os.Stat(through.Mount); changeErr != nil || err != nil {
+func (d *testDrive) touchRoot(peer *harness.Peer) {
+	changeErr := os.Chtimes(peer.Mount, time.Now(), time.Now())
+	if _, err := os.Stat(peer.Mount); changeErr != nil || err != nil {
 		d.t.Error(errors.Join(changeErr, err))
 	}
 }
 
 // awaitWaiter returns when the log has the reader's request for the lock.
-func (d *testDrive) awaitWaiter(p *caseRun) {
+func (d *testDrive) awaitWaiter(c *caseRun) {
 	ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
 	defer cancel()
 	for range time.Tick(10 * time.Millisecond) {
-		locks, err := d.voter.Admin.Locks(ctx, path.Join("/", p.dir, p.handover.locks))
+		locks, err := d.voter.Admin.Locks(ctx, path.Join("/", c.dir, c.handover.lockedFile))
 		if err != nil {
-			d.t.Errorf("%v: the reader does not wait: %v", p.row, err)
+			d.t.Errorf("%v: the reader does not wait: %v", c.row, err)
 			return
 		}
 		if len(locks.Files) > 0 && len(locks.Files[0].Waiting) > 0 {

@@ -27,28 +27,28 @@ func TestHandoverMatchesExt4ForEveryPair(t *testing.T) {
 
 func TestHandoverMatchesExt4InCommonCases(t *testing.T) {
 	testenv.NeedAll(t, "it fills and stalls drives")
-	j := newExt4Checker(t)
+	checker := newExt4Checker(t)
 	for _, c := range namedCases {
-		t.Run(c.name, func(t *testing.T) { j.checkRows(t, c.trouble, slices.Repeat(c.rows, c.times)) })
+		t.Run(c.name, func(t *testing.T) { checker.checkRows(t, c.trouble, slices.Repeat(c.rows, c.times)) })
 	}
 }
 
 func TestHandoverMatchesExt4ForEveryCombination(t *testing.T) {
 	testenv.NeedAll(t, "it has thousands of cases")
-	j := newExt4Checker(t)
+	checker := newExt4Checker(t)
 	// Each handover gets its own drive, because an unlock also flushes the files of other cases.
 	for _, h := range handovers {
 		t.Run(h.name, func(t *testing.T) {
-			j.checkRows(t, healthy, slices.DeleteFunc(allRows(), func(r row) bool { return r.handover != h }))
+			checker.checkRows(t, healthy, slices.DeleteFunc(allRows(), func(r row) bool { return r.handover != h }))
 		})
 	}
 }
 
 func TestHandoverMatchesExt4OnFullOrStalledDrives(t *testing.T) {
 	testenv.NeedAll(t, "it fills and stalls drives")
-	j := newExt4Checker(t)
-	for _, tr := range []driveCondition{full, stalled} {
-		t.Run(tr.name, func(t *testing.T) { j.checkRows(t, tr, pairwiseRows(t)) })
+	checker := newExt4Checker(t)
+	for _, condition := range []driveCondition{full, stalled} {
+		t.Run(condition.name, func(t *testing.T) { checker.checkRows(t, condition, pairwiseRows(t)) })
 	}
-	t.Run(fullAndStalled.name, func(t *testing.T) { j.checkRows(t, fullAndStalled, pairwiseRows(t)[:batchMax]) })
+	t.Run(fullAndStalled.name, func(t *testing.T) { checker.checkRows(t, fullAndStalled, pairwiseRows(t)[:batchMax]) })
 }

@@ -18,63 +18,63 @@ import (
 // changeIsPromised reports whether docs/files.md promises the reader all of the change.
 func (r row) changeIsPromised() bool {
 	switch {
-	case r.mount == sameMount || r.writing.atOnce:
+	case r.mount == sameMount || r.writing.immediate:
 		return true
 	case r.handover == exit:
 		return !r.writing.closes // otherwise no close follows the change
 	}
-	return r.handover != none
+	return r.handover != noHandover
 }
 
 // keepsOldSize reports whether docs/limits.md, "Several machines, one file", lets the read method use the old size.
 func (r row) keepsOldSize() bool {
-	return r.look.usesCachedSize && r.mount == otherMount && r.descriptor == oldDescriptor &&
-		(r.handover.locks == "" || r.writing == shorten)
+	return r.reading.usesCachedSize && r.mount == otherMount && r.descriptor == oldDescriptor &&
+		(r.handover.lockedFile == "" || r.writing == shorten)
 }
 
 // atOldSize returns the part of the right result that the read method gets with the old size.
-func (l *readMethod) atOldSize(right string) string {
+func (m *readMethod) atOldSize(correct string) string {
 	size := 20_000
-	switch page := os.Getpagesize(); l {
+	switch page := os.Getpagesize(); m {
 	case offset:
 		return strings.Repeat("#", size+1)
 	case mapping:
 		size = (size + page - 1) / page * page
 	}
-	return right[:min(size, len(right))]
+	return correct[:min(size, len(correct))]
 }
 
 // allows reports whether the manual allows the outcome of p. On ext4 the outcome is want.
-func (j *ext4Checker) allows(p *caseRun, tr driveCondition, want outcome) bool {
+func (e *ext4Checker) allows(c *caseRun, condition driveCondition, want outcome) bool {
 	// A full drive may refuse any change but a save. It accepts the pages of a map, and only some calls report them.
-	refused := tr.full && p.writeErr == "ENOSPC" && p.writing != save
-	unreported := tr.full && p.writing.mapped && p.mount == otherMount && (p.handover == rename || p.handover == exit)
+	refused := condition.full && c.writeErr == "ENOSPC" && c.writing != save
+	unreported := condition.full && c.writing.mapped && c.mount == otherMount && (c.handover == rename || c.handover == exit)
 	switch {
-	case p.writeErr != "" && !refused:
+	case c.writeErr != "" && !refused:
 		return false
-	case p.lookErr == "ENOSPC":
-		return tr.full && p.look.writes
-	case p.lookErr == "EIO": // "Lost writes": the file was unlocked while its pages found no room
-		return refused && p.writing.mapped && p.handover.locks == "file" && p.mount == sameMount
-	case p.keepsOldSize() && p.lookErr == "" && p.seen == p.look.atOldSize(want.seen):
+	case c.readErr == "ENOSPC":
+		return condition.full && c.reading.writes
+	case c.readErr == "EIO": // "Lost writes": the file was unlocked while its pages found no room
+		return refused && c.writing.mapped && c.handover.lockedFile == "file" && c.mount == sameMount
+	case c.keepsOldSize() && c.readErr == "" && c.seen == c.reading.atOldSize(want.seen):
 		return true
-	case p.changeIsPromised() && !refused && !unreported:
+	case c.changeIsPromised() && !refused && !unreported:
 		return false
-	case p.lookErr != "":
-		return p.lookErr == want.lookErr || (p.lookErr == "ENOEXEC" && p.writing.empties)
+	case c.readErr != "":
+		return c.readErr == want.readErr || (c.readErr == "ENOEXEC" && c.writing.empties)
 	}
 
-	before, after := p.row, p.row
+	before, after := c.row, c.row
 	before.writing = untouched
 	before.mount = otherMount
 	after.mount = otherMount
-	return partOfChange(p.seen, j.onExt4(before).seen, j.onExt4(after).seen, p.writing.empties)
+	return isPartialChange(c.seen, e.outcomeOnExt4(before).seen, e.outcomeOnExt4(after).seen, c.writing.empties)
 }
 
 var untouched = &writeMethod{name: "nothing"}
 
-// partOfChange reports whether each byte of seen is that from before or after a change, or is not written yet.
-func partOfChange(seen, before, after string, emptied bool) bool {
+// isPartialChange reports whether each byte of seen is that from before or after a change, or is not written yet.
+func isPartialChange(seen, before, after string, emptied bool) bool {
 	if len(seen) > max(len(before), len(after)) || (!emptied && len(seen) < min(len(before), len(after))) {
 		return false
 	}
@@ -118,57 +118,57 @@ func ext4Dir(t *testing.T) string {
 	return harness.NewLoopDisk(t, "ext4", 1<<30).Dir
 }
 
-// onExt4 returns the outcome of a row on ext4, which has one kind of folder and one mount.
-func (j *ext4Checker) onExt4(r row) outcome {
+// outcomeOnExt4 returns the outcome of a row on ext4, which has one kind of folder and one mount.
+func (e *ext4Checker) outcomeOnExt4(r row) outcome {
 	r.folder = oldFolder
-	if r.look != execute {
+	if r.reading != execute {
 		r.mount = sameMount
 	}
-	once, _ := j.outcomes.LoadOrStore(r, sync.OnceValue(func() outcome {
-		p := prepareCase(j.t, j.pythons, r, mountPoints{j.ext4, j.ext4, j.ext4})
-		defer os.RemoveAll(filepath.Join(j.ext4, p.dir))
-		defer p.end()
+	once, _ := e.outcomes.LoadOrStore(r, sync.OnceValue(func() outcome {
+		c := prepareCase(e.t, e.pythons, r, mountPoints{e.ext4, e.ext4, e.ext4})
+		defer os.RemoveAll(filepath.Join(e.ext4, c.dir))
+		defer c.end()
 
-		p.write()
-		p.handOver()
+		c.write()
+		c.handOver()
 		if r.mount == otherMount { // only a writer on the same machine makes exec fail with ETXTBSY
-			p.mustRun(p.writer, `end_case()`)
+			c.mustRun(c.writer, `end_case()`)
 		}
-		p.receiveAndLook()
+		c.receiveAndRead()
 
-		if p.writeErr != "" || (p.seen == "" && p.lookErr != "ETXTBSY") {
-			j.t.Errorf("%v: ext4 gives %v", r, p.outcome)
+		if c.writeErr != "" || (c.seen == "" && c.readErr != "ETXTBSY") {
+			e.t.Errorf("%v: ext4 gives %v", r, c.outcome)
 		}
-		return p.outcome
+		return c.outcome
 	}))
 	return once.(func() outcome)()
 }
 
 // checkRows runs rows on new drives, and reports each outcome that the manual does not allow.
-func (j *ext4Checker) checkRows(t *testing.T, tr driveCondition, rows []row) {
-	size := batchMax
-	if !tr.full {
-		size = len(rows)
+func (e *ext4Checker) checkRows(t *testing.T, condition driveCondition, rows []row) {
+	batchSize := batchMax
+	if !condition.full {
+		batchSize = len(rows)
 	}
-	for batch := range slices.Chunk(rows, size) {
+	for batch := range slices.Chunk(rows, batchSize) {
 		t.Run("drive", func(t *testing.T) {
-			var same atomic.Int64
-			newDrive(t, j.pythons, tr).run(batch, func(p *caseRun) {
-				want := j.onExt4(p.row)
-				if p.outcome == want {
-					same.Add(1)
-				} else if !j.allows(p, tr, want) {
-					t.Errorf("%v: got %v, but ext4 gives %v", p.row, p.outcome, want)
+			var matches atomic.Int64
+			newDrive(t, e.pythons, condition).run(batch, func(c *caseRun) {
+				want := e.outcomeOnExt4(c.row)
+				if c.outcome == want {
+					matches.Add(1)
+				} else if !e.allows(c, condition, want) {
+					t.Errorf("%v: got %v, but ext4 gives %v", c.row, c.outcome, want)
 				}
 			})
-			t.Logf("%d of %d cases end as on ext4", same.Load(), len(batch))
+			t.Logf("%d of %d cases end as on ext4", matches.Load(), len(batch))
 		})
 	}
 }
 
 // String sums up the errors, and the bytes by their kinds.
 func (o outcome) String() string {
-	count := func(from, to byte) (n int) {
+	countBytes := func(from, to byte) (n int) {
 		for _, b := range []byte(o.seen[min(len(o.seen), programBytes):]) {
 			if from <= b && b <= to {
 				n++
@@ -178,9 +178,9 @@ func (o outcome) String() string {
 	}
 
 	text := fmt.Sprintf("%d bytes (%d old, %d new, %d zeros)",
-		len(o.seen), count('a', 'z'), count('A', 'Z'), count(0, 0))
-	if o.lookErr != "" {
-		text = o.lookErr
+		len(o.seen), countBytes('a', 'z'), countBytes('A', 'Z'), countBytes(0, 0))
+	if o.readErr != "" {
+		text = o.readErr
 	}
 	if o.writeErr != "" {
 		text += " after the writer's " + o.writeErr

@@ -27,28 +27,28 @@ func newPythonPool(t *testing.T) pythonPool {
 	return pythonPool{t, make(chan *harness.Python, 2*batchMax)}
 }
 
-func (ps pythonPool) take() *harness.Python {
+func (p pythonPool) take() *harness.Python {
 	select {
-	case y := <-ps.idle:
-		return y
+	case python := <-p.idle:
+		return python
 	default:
-		y := harness.NewPython(ps.t)
-		y.Must(ps.t, pythonHelpers+"from binascii import b2a_base64")
-		return y
+		python := harness.NewPython(p.t)
+		python.Must(p.t, pythonHelpers+"from binascii import b2a_base64")
+		return python
 	}
 }
 
 // put closes the files of an interpreter, and keeps it unless it has ended.
-func (ps pythonPool) put(y *harness.Python) {
-	if _, err := y.Run("end_case()"); err == nil {
-		ps.idle <- y
+func (p pythonPool) put(python *harness.Python) {
+	if _, err := python.Run("end_case()"); err == nil {
+		p.idle <- python
 	}
 }
 
 // outcome is the result of a case. Its errors are names such as ENOSPC.
 type outcome struct {
 	writeErr string // of the write or the handover
-	lookErr  string
+	readErr  string
 	seen     string
 }
 
@@ -71,99 +71,99 @@ type caseRun struct {
 var folderCount atomic.Int64
 
 // prepareCase creates the old file, lets the reader's kernel cache it, and gives the writer its lock.
-func prepareCase(t *testing.T, ps pythonPool, r row, at mountPoints) *caseRun {
-	p := &caseRun{row: r, t: t, pythons: ps, writer: ps.take(), reader: ps.take()}
-	p.dir = strconv.FormatInt(folderCount.Add(1), 10)
+func prepareCase(t *testing.T, pool pythonPool, r row, mounts mountPoints) *caseRun {
+	c := &caseRun{row: r, t: t, pythons: pool, writer: pool.take(), reader: pool.take()}
+	c.dir = strconv.FormatInt(folderCount.Add(1), 10)
 	if r.handover == exit { // the child takes the next steps, and the parent's late answer reports its end
-		p.mustRun(p.writer, `os.fork() and os.wait()`)
+		c.mustRun(c.writer, `os.fork() and os.wait()`)
 	}
 
-	p.mustRun(p.writer, `os.mkdir(%q); os.chdir(%[1]q); create("file", OLD); create("lock", b""); %s`,
-		filepath.Join(at.writer, p.dir), r.writing.prepare)
+	c.mustRun(c.writer, `os.mkdir(%q); os.chdir(%[1]q); create("file", OLD); create("lock", b""); %s`,
+		filepath.Join(mounts.writer, c.dir), r.writing.prepare)
 	if r.folder == oldFolder {
-		p.mustRun(p.reader, `[entry.stat() for entry in os.scandir(%q)]`, filepath.Join(at.visitor, p.dir))
+		c.mustRun(c.reader, `[entry.stat() for entry in os.scandir(%q)]`, filepath.Join(mounts.visitor, c.dir))
 	}
 
-	p.mustRun(p.writer, `f = open_file("file", os.O_RDWR %s)`, r.writing.flags)
-	if r.handover.locks != "" {
-		p.mustRun(p.writer, `lock = open_file(%q, os.O_RDWR); %s`, r.handover.locks, r.handover.acquire)
+	c.mustRun(c.writer, `f = open_file("file", os.O_RDWR %s)`, r.writing.flags)
+	if r.handover.lockedFile != "" {
+		c.mustRun(c.writer, `lock = open_file(%q, os.O_RDWR); %s`, r.handover.lockedFile, r.handover.acquire)
 	}
 
-	p.mustRun(p.reader, `folder = %q; name = folder + "/file"; %s`, filepath.Join(at.reader, p.dir), r.look.prepare)
+	c.mustRun(c.reader, `folder = %q; name = folder + "/file"; %s`, filepath.Join(mounts.reader, c.dir), r.reading.prepare)
 	if r.folderIsUnvisited() {
-		return p
+		return c
 	}
 
-	p.mustRun(p.reader, `%s; %s; assert by_read(f) == OLD`, p.openLockCode(), p.openFileCode())
-	if r.look == mapping {
-		p.mustRun(p.reader, `assert by_map(f) == OLD`)
+	c.mustRun(c.reader, `%s; %s; assert by_read(f) == OLD`, c.openLockCode(), c.openFileCode())
+	if r.reading == mapping {
+		c.mustRun(c.reader, `assert by_map(f) == OLD`)
 	}
 
-	p.mustRun(p.reader, `os.fstat(f)`)
+	c.mustRun(c.reader, `os.fstat(f)`)
 	if r.descriptor == newDescriptor {
-		p.mustRun(p.reader, `unmap(); close(f)`)
+		c.mustRun(c.reader, `unmap(); close(f)`)
 	}
-	return p
+	return c
 }
 
-func (p *caseRun) mustRun(y *harness.Python, format string, args ...any) {
+func (c *caseRun) mustRun(python *harness.Python, format string, args ...any) {
 	code := fmt.Sprintf(format, args...)
-	if _, err := y.Run(code); err != nil {
-		p.t.Errorf("%v: %s: %v", p.row, code, err)
+	if _, err := python.Run(code); err != nil {
+		c.t.Errorf("%v: %s: %v", c.row, code, err)
 	}
 }
 
-func (p *caseRun) openFileCode() string {
-	return fmt.Sprintf(`f = open_file(name, os.O_RDONLY %s)`, p.look.flags)
+func (c *caseRun) openFileCode() string {
+	return fmt.Sprintf(`f = open_file(name, os.O_RDONLY %s)`, c.reading.flags)
 }
 
-func (p *caseRun) openLockCode() string {
-	if p.handover.locks == "" {
+func (c *caseRun) openLockCode() string {
+	if c.handover.lockedFile == "" {
 		return "pass"
 	}
-	return fmt.Sprintf(`lock = open_file(folder + "/%s", os.O_RDONLY)`, p.handover.locks)
+	return fmt.Sprintf(`lock = open_file(folder + "/%s", os.O_RDONLY)`, c.handover.lockedFile)
 }
 
 // runWriterStep runs a step of the writer, and records its first error.
-func (p *caseRun) runWriterStep(code string) {
-	if _, err := p.writer.Run(code + "\npass"); err != nil && p.writeErr == "" {
-		p.writeErr = err.Error()
+func (c *caseRun) runWriterStep(code string) {
+	if _, err := c.writer.Run(code + "\npass"); err != nil && c.writeErr == "" {
+		c.writeErr = err.Error()
 	}
 }
 
-func (p *caseRun) write() { p.runWriterStep(p.writing.code) }
+func (c *caseRun) write() { c.runWriterStep(c.writing.code) }
 
-func (p *caseRun) handOver() {
-	p.runWriterStep(p.handover.code)
-	if p.writeErr != "" && p.handover.locks != "" { // a failed writer may still have its lock
-		p.writer.Kill()
+func (c *caseRun) handOver() {
+	c.runWriterStep(c.handover.code)
+	if c.writeErr != "" && c.handover.lockedFile != "" { // a failed writer may still have its lock
+		c.writer.Kill()
 	}
 }
 
-// receiveAndLook runs the reader's steps without a pause between them, in which a race could end.
-func (p *caseRun) receiveAndLook() {
+// receiveAndRead runs the reader's steps without a pause between them, in which a race could end.
+func (c *caseRun) receiveAndRead() {
 	var steps []string
-	if p.folderIsUnvisited() {
-		steps = append(steps, p.openLockCode())
+	if c.folderIsUnvisited() {
+		steps = append(steps, c.openLockCode())
 	}
-	if p.handover == rename {
+	if c.handover == rename {
 		steps = append(steps, `name = folder + "/renamed"`)
 	}
-	steps = append(steps, p.handover.receive)
-	if p.descriptor == newDescriptor && p.look != execute {
-		steps = append(steps, p.openFileCode())
+	steps = append(steps, c.handover.receive)
+	if c.descriptor == newDescriptor && c.reading != execute {
+		steps = append(steps, c.openFileCode())
 	}
-	steps = append(steps, "b2a_base64("+p.look.code+")")
+	steps = append(steps, "b2a_base64("+c.reading.code+")")
 
-	text, err := p.reader.Run(strings.Join(steps, "\n"))
+	text, err := c.reader.Run(strings.Join(steps, "\n"))
 	seen, decodeErr := base64.StdEncoding.DecodeString(text)
 	if err := errors.Join(err, decodeErr); err != nil {
-		p.lookErr = err.Error()
+		c.readErr = err.Error()
 	}
-	p.seen = string(seen)
+	c.seen = string(seen)
 }
 
-func (p *caseRun) end() {
-	p.pythons.put(p.writer)
-	p.pythons.put(p.reader)
+func (c *caseRun) end() {
+	c.pythons.put(c.writer)
+	c.pythons.put(c.reader)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func (r row) values() []string {
-	return []string{r.writing.name, "then " + r.handover.name, "seen by " + r.look.name, string(r.descriptor),
+	return []string{r.writing.name, "then " + r.handover.name, "seen by " + r.reading.name, string(r.descriptor),
 		string(r.mount), string(r.folder)}
 }
 
@@ -20,7 +20,7 @@ func allRows() []row {
 	rows := []row{{}}
 	rows = cross(rows, writeMethods, func(r *row, v *writeMethod) { r.writing = v })
 	rows = cross(rows, handovers, func(r *row, v *handover) { r.handover = v })
-	rows = cross(rows, readMethods, func(r *row, v *readMethod) { r.look = v })
+	rows = cross(rows, readMethods, func(r *row, v *readMethod) { r.reading = v })
 	rows = cross(rows, []descriptor{oldDescriptor, newDescriptor}, func(r *row, v descriptor) { r.descriptor = v })
 	rows = cross(rows, []mount{sameMount, otherMount}, func(r *row, v mount) { r.mount = v })
 	rows = cross(rows, []folder{oldFolder, newFolder}, func(r *row, v folder) { r.folder = v })
@@ -45,12 +45,12 @@ func pairwiseRows(t *testing.T) (chosen []row) {
 	covered := map[pair]bool{}
 	for gain := len(rows[0].pairs()); gain > 0; gain-- {
 		for _, r := range rows {
-			fresh := slices.DeleteFunc(r.pairs(), func(p pair) bool { return covered[p] })
-			if len(fresh) < gain {
+			uncovered := slices.DeleteFunc(r.pairs(), func(p pair) bool { return covered[p] })
+			if len(uncovered) < gain {
 				continue
 			}
 			chosen = append(chosen, r)
-			for _, p := range fresh {
+			for _, p := range uncovered {
 				covered[p] = true
 			}
 		}

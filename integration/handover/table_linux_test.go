@@ -10,10 +10,10 @@ type writeMethod struct {
 	flags   string // of f, besides O_RDWR
 	code    string
 
-	mapped  bool // the bytes stay in the kernel
-	closes  bool // f is closed before the bytes are written
-	empties bool // the old contents go first
-	atOnce  bool // it changes an attribute, and so needs no handover
+	mapped    bool // the bytes stay in the kernel
+	closes    bool // f is closed before the bytes are written
+	empties   bool // the old contents go first
+	immediate bool // it changes an attribute, and so needs no handover
 }
 
 var (
@@ -51,8 +51,8 @@ var (
 		prepare: `create("source", NEW[:1060000])`,
 		code:    copyIn.code,
 	}
-	shorten  = &writeMethod{name: "truncation", atOnce: true, code: `os.ftruncate(f, 9000)`}
-	lengthen = &writeMethod{name: "longer truncation", atOnce: true, code: `os.ftruncate(f, 30000)`}
+	shorten  = &writeMethod{name: "truncation", immediate: true, code: `os.ftruncate(f, 9000)`}
+	lengthen = &writeMethod{name: "longer truncation", immediate: true, code: `os.ftruncate(f, 30000)`}
 	punch    = &writeMethod{name: "punched hole", code: `punch(f, 3000, 10000)`}
 
 	writeMethods = []*writeMethod{
@@ -65,31 +65,31 @@ type handover struct {
 	name string
 	code string // the writer's last step
 
-	locks   string // the file that the variable lock has open
-	acquire string // the writer's first step
-	receive string // the reader's first step
+	lockedFile string // the file that the variable lock has open
+	acquire    string // the writer's first step
+	receive    string // the reader's first step
 }
 
 const flock, unflock = `fcntl.flock(lock, fcntl.LOCK_EX)`, `msync(); fcntl.flock(lock, fcntl.LOCK_UN)`
 
 var (
-	none      = &handover{name: "none"}
-	closing   = &handover{name: "close", code: `close(f)`}
-	fsync     = &handover{name: "fsync", code: `os.fsync(f or open_file("file", os.O_RDONLY))`}
-	msync     = &handover{name: "msync", code: `msync()`}
-	rename    = &handover{name: "rename", code: `unmap(); os.rename("file", "renamed")`}
-	exit      = &handover{name: "exit", code: `os._exit(0)`}
-	flockFile = &handover{name: "flock", locks: "file", acquire: flock, code: unflock, receive: flock}
-	fcntlFile = &handover{
-		name:    "fcntl",
-		locks:   "file",
-		acquire: `fcntl.lockf(lock, fcntl.LOCK_EX)`,
-		code:    `msync(); fcntl.lockf(lock, fcntl.LOCK_UN)`,
-		receive: `fcntl.lockf(lock, fcntl.LOCK_SH)`,
+	noHandover = &handover{name: "none"}
+	closing    = &handover{name: "close", code: `close(f)`}
+	fsync      = &handover{name: "fsync", code: `os.fsync(f or open_file("file", os.O_RDONLY))`}
+	msync      = &handover{name: "msync", code: `msync()`}
+	rename     = &handover{name: "rename", code: `unmap(); os.rename("file", "renamed")`}
+	exit       = &handover{name: "exit", code: `os._exit(0)`}
+	flockFile  = &handover{name: "flock", lockedFile: "file", acquire: flock, code: unflock, receive: flock}
+	fcntlFile  = &handover{
+		name:       "fcntl",
+		lockedFile: "file",
+		acquire:    `fcntl.lockf(lock, fcntl.LOCK_EX)`,
+		code:       `msync(); fcntl.lockf(lock, fcntl.LOCK_UN)`,
+		receive:    `fcntl.lockf(lock, fcntl.LOCK_SH)`,
 	}
-	flockOther = &handover{name: "flock on another file", locks: "lock", acquire: flock, code: unflock, receive: flock}
+	flockOther = &handover{name: "flock on another file", lockedFile: "lock", acquire: flock, code: unflock, receive: flock}
 
-	handovers = []*handover{none, closing, fsync, msync, rename, exit, flockFile, fcntlFile, flockOther}
+	handovers = []*handover{noHandover, closing, fsync, msync, rename, exit, flockFile, fcntlFile, flockOther}
 )
 
 // readMethod is a way to find out the file's bytes or size. It is the reader's first use of the file after the
@@ -150,7 +150,7 @@ const (
 type row struct {
 	writing    *writeMethod
 	handover   *handover
-	look       *readMethod
+	reading    *readMethod
 	descriptor descriptor
 	mount      mount
 	folder     folder
@@ -175,8 +175,8 @@ func (r row) isMeaningful() bool {
 	switch {
 	case r.handover == msync && !r.writing.mapped:
 	case r.writing.closes && (r.handover == closing || r.handover == fcntlFile): // a close ends fcntl's locks
-	case r.look == execute && r.descriptor == oldDescriptor: // exec always opens the file
-	case r.look == offset && !r.changeIsPromised(): // two unordered writers
+	case r.reading == execute && r.descriptor == oldDescriptor: // exec always opens the file
+	case r.reading == offset && !r.changeIsPromised(): // two unordered writers
 	case r.descriptor == oldDescriptor && r.folderIsUnvisited():
 	default:
 		return true
@@ -188,6 +188,7 @@ func (r row) isMeaningful() bool {
 func (r row) folderIsUnvisited() bool { return r.mount == otherMount && r.folder == newFolder }
 
 // namedCases lists cases that people meet. Those that are races run several times.
+
 var namedCases = []struct {
 	name    string
 	trouble driveCondition
@@ -204,9 +205,9 @@ var namedCases = []struct {
 		{appending, fcntlFile, stat, oldDescriptor, otherMount, oldFolder},
 	}},
 	{"cp and tar copy a mapped file", healthy, 1, []row{
-		{mapOpen, none, seek, newDescriptor, sameMount, oldFolder},
-		{mapClosed, none, seek, oldDescriptor, sameMount, newFolder},
-		{mapClosed, none, stat, newDescriptor, sameMount, oldFolder},
+		{mapOpen, noHandover, seek, newDescriptor, sameMount, oldFolder},
+		{mapClosed, noHandover, seek, oldDescriptor, sameMount, newFolder},
+		{mapClosed, noHandover, stat, newDescriptor, sameMount, oldFolder},
 	}},
 	{"cp copies a mapped file off a full drive", full, 1, []row{
 		{mapOpen, msync, seek, newDescriptor, sameMount, oldFolder},

@@ -78,13 +78,13 @@ type Peer struct {
 	Admin            *admin.Client // client of its control socket
 	From             string        // directory of its programs from the next start on; "": those of this tree
 
-	c      *Cluster
-	n      int
-	left   bool   // no longer a member
-	listen string // address given at its first start
-	mu     sync.Mutex
-	cmd    *exec.Cmd     // its latest `dfsd up`
-	ended  chan struct{} // closed when cmd has ended
+	cluster    *Cluster
+	number     int
+	removed    bool   // no longer a member
+	listenAddr string // address given at its first start
+	mu         sync.Mutex
+	cmd        *exec.Cmd     // its latest `dfsd up`
+	ended      chan struct{} // closed when cmd has ended
 }
 
 // Start runs a cluster of n peers and returns when it is healthy.
@@ -97,7 +97,7 @@ func Start(t testing.TB, n int, opts Options) *Cluster {
 	}
 	if opts.Net {
 		c.net = newNet(t)
-		c.net.far = opts.Far
+		c.net.lossyLinks = opts.Far
 		c.net.delays = opts.Delay
 	}
 
@@ -161,19 +161,19 @@ func (c *Cluster) startPeer(token, dir string) *Peer {
 	c.t.Helper()
 	n := len(c.peers) + 1
 	p := &Peer{
-		c:     c,
-		n:     n,
-		Data:  c.dataOf(n),
-		Mount: filepath.Join(c.dir, "mnt", strconv.Itoa(n)),
-		Log:   filepath.Join(c.dir, fmt.Sprintf("log.%d", n)),
-		From:  dir,
+		cluster: c,
+		number:  n,
+		Data:    c.dataOf(n),
+		Mount:   filepath.Join(c.dir, "mnt", strconv.Itoa(n)),
+		Log:     filepath.Join(c.dir, fmt.Sprintf("log.%d", n)),
+		From:    dir,
 	}
 	p.Admin = admin.NewClient(p.Data)
 
 	if c.net != nil {
-		p.listen = c.net.addHost(c.opts.Behind[n])
+		p.listenAddr = c.net.addHost(c.opts.Behind[n])
 	} else {
-		p.listen = porttest.Reserve(c.t) // the port stays the peer's while it is down
+		p.listenAddr = porttest.Reserve(c.t) // the port stays the peer's while it is down
 	}
 	c.peers = append(c.peers, p)
 	p.startFresh(token)
@@ -182,18 +182,18 @@ func (c *Cluster) startPeer(token, dir string) *Peer {
 
 // startFresh starts a peer with an empty data directory. With a token it joins, without one it creates a cluster.
 func (p *Peer) startFresh(token string) {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	args := []string{"up"}
 	if token != "" {
 		args = []string{"join", "-"}
 	}
 
-	args = append(args, "--data", p.Data, "--mount", p.Mount, "--name", fmt.Sprintf("peer-%d", p.n), "--listen",
-		p.listen, "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0", "--copies", strconv.Itoa(p.c.opts.Copies))
-	if zones := p.c.opts.Zones; p.n <= len(zones) {
-		args = append(args, "--zone", zones[p.n-1])
+	args = append(args, "--data", p.Data, "--mount", p.Mount, "--name", fmt.Sprintf("peer-%d", p.number), "--listen",
+		p.listenAddr, "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0", "--copies", strconv.Itoa(p.cluster.opts.Copies))
+	if zones := p.cluster.opts.Zones; p.number <= len(zones) {
+		args = append(args, "--zone", zones[p.number-1])
 	}
-	p.start(token, append(args, p.c.opts.Args...)...)
+	p.start(token, append(args, p.cluster.opts.Args...)...)
 }
 
 // Peer returns peer i, counted from 1.
@@ -204,27 +204,27 @@ func (c *Cluster) Peers() []*Peer { return c.peers }
 
 // start runs dfsd with args, and with the token as standard input. The log file gets its output.
 func (p *Peer) start(token string, args ...string) {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	log, err := os.OpenFile(p.Log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
-		p.c.t.Fatal(err)
+		p.cluster.t.Fatal(err)
 	}
 	defer log.Close()
 
 	cmd := exec.Command(p.program("dfsd"), args...)
-	cmd.Env = append(os.Environ(), p.c.opts.Env...)
-	if p.c.opts.NoTrash {
+	cmd.Env = append(os.Environ(), p.cluster.opts.Env...)
+	if p.cluster.opts.NoTrash {
 		cmd.Env = append(cmd.Env, "DFS_TRASH=off")
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(token+"\n"), log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 
-	begin := cmd.Start
-	if net := p.c.net; net != nil {
-		begin = func() error { return net.namespaces[p.n-1].run(cmd.Start) }
+	startCmd := cmd.Start
+	if net := p.cluster.net; net != nil {
+		startCmd = func() error { return net.namespaces[p.number-1].run(cmd.Start) }
 	}
-	if err := begin(); err != nil {
-		p.c.t.Fatal(err)
+	if err := startCmd(); err != nil {
+		p.cluster.t.Fatal(err)
 	}
 
 	ended := make(chan struct{})
@@ -252,10 +252,10 @@ func (p *Peer) Path(elem ...string) string {
 
 // WaitReady waits until the peer serves.
 func (p *Peer) WaitReady() {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	out, code := p.Ctl("wait", "ready", "--timeout", readyTimeout().String())
 	if code != 0 {
-		p.c.t.Fatalf("peer %d does not serve: %s", p.n, out)
+		p.cluster.t.Fatalf("peer %d does not serve: %s", p.number, out)
 	}
 }
 
@@ -264,7 +264,7 @@ func (c *Cluster) WaitHealthy() {
 	c.t.Helper()
 	for _, p := range c.members() {
 		if out, code := p.Ctl("wait", "healthy", "--timeout", healthyTimeout().String()); code != 0 {
-			c.t.Fatalf("peer %d does not find the cluster healthy: %s", p.n, out)
+			c.t.Fatalf("peer %d does not find the cluster healthy: %s", p.number, out)
 		}
 	}
 }
@@ -278,7 +278,7 @@ func (p *Peer) Kill() {
 		return
 	}
 
-	daemon, plane := p.pid("serve.lock"), p.pid("plane.lock")
+	daemon, plane := p.pidFromLock("serve.lock"), p.pidFromLock("plane.lock")
 	if daemon != 0 { // otherwise it could notice the end of `dfsd up`, and unmount before it is killed
 		syscall.Kill(daemon, syscall.SIGSTOP)
 	}
@@ -296,34 +296,34 @@ func (p *Peer) Kill() {
 }
 
 // Daemon returns the process id of the daemon, or 0 if none runs.
-func (p *Peer) Daemon() int { return p.pid("serve.lock") }
+func (p *Peer) Daemon() int { return p.pidFromLock("serve.lock") }
 
 // Sidecar returns the process id of the sidecar, or 0 if none runs.
-func (p *Peer) Sidecar() int { return p.pid("plane.lock") }
+func (p *Peer) Sidecar() int { return p.pidFromLock("plane.lock") }
 
-// pid returns the process id in a lock file, or 0 unless the process belongs to this peer.
-func (p *Peer) pid(lock string) int {
+// pidFromLock returns the process id in a lock file, or 0 unless the process belongs to this peer.
+func (p *Peer) pidFromLock(lock string) int {
 	text, err := os.ReadFile(filepath.Join(p.Data, lock))
 	if err != nil {
 		return 0
 	}
 	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
-	if err != nil || pid <= 1 || !p.owns(pid) {
+	if err != nil || pid <= 1 || !p.ownsProcess(pid) {
 		return 0
 	}
 	return pid
 }
 
-// owns reports whether a running process has this peer's data directory on its command line.
-func (p *Peer) owns(pid int) bool {
+// ownsProcess reports whether a running process has this peer's data directory on its command line.
+func (p *Peer) ownsProcess(pid int) bool {
 	cmdline, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	return err == nil && bytes.Contains(append(cmdline, 0), append([]byte(p.Data), 0))
 }
 
 // awaitExit waits until a killed process has released its files, and with them its locks, mounts and disk.
 func (p *Peer) awaitExit(pid int) {
-	end := time.Now().Add(stopTimeout)
-	for pid != 0 && isRunning(pid) && time.Now().Before(end) {
+	deadline := time.Now().Add(stopTimeout)
+	for pid != 0 && isRunning(pid) && time.Now().Before(deadline) {
 		<-time.After(5 * time.Millisecond)
 	}
 }
@@ -344,27 +344,27 @@ func isRunning(pid int) bool {
 
 // Terminate sends SIGTERM to `dfsd up`. It returns the exit code and the time until the process ended.
 func (p *Peer) Terminate() (code int, took time.Duration) {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	p.mu.Lock()
 	cmd, ended := p.cmd, p.ended
 	p.mu.Unlock()
 
 	started := time.Now()
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		p.c.t.Fatal(err)
+		p.cluster.t.Fatal(err)
 	}
 	select {
 	case <-ended:
 		return cmd.ProcessState.ExitCode(), time.Since(started)
 	case <-time.After(stopTimeout):
-		p.c.t.Fatalf("peer %d does not end", p.n)
+		p.cluster.t.Fatalf("peer %d does not end", p.number)
 		return -1, 0
 	}
 }
 
 // AwaitExit waits until `dfsd up` has ended by itself. It returns the exit code and the time that this took.
 func (p *Peer) AwaitExit() (code int, took time.Duration) {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	p.mu.Lock()
 	cmd, ended := p.cmd, p.ended
 	p.mu.Unlock()
@@ -374,31 +374,31 @@ func (p *Peer) AwaitExit() (code int, took time.Duration) {
 	case <-ended:
 		return cmd.ProcessState.ExitCode(), time.Since(started)
 	case <-time.After(exitTimeout):
-		p.c.t.Fatalf("peer %d does not end", p.n)
+		p.cluster.t.Fatalf("peer %d does not end", p.number)
 		return -1, 0
 	}
 }
 
 // Restart starts a peer that has ended. It gives it only its data directory, and returns when the peer serves.
 func (p *Peer) Restart() {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	p.Up()
 	p.WaitReady()
 }
 
 // Up is Restart without waiting, because a peer may need others before it serves. The peer remembers its earlier flags.
 func (p *Peer) Up(flags ...string) {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	p.start("", append([]string{"up", "--data", p.Data}, flags...)...)
 }
 
 // KillAll kills every peer at the same moment.
 func (c *Cluster) KillAll() {
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, p := range c.peers {
-		all.Go(p.Kill)
+		wg.Go(p.Kill)
 	}
-	all.Wait()
+	wg.Wait()
 }
 
 // RestartAll starts every peer again and returns when the cluster is healthy.
@@ -421,9 +421,9 @@ func Mounts(dir string) []string {
 	}
 	var points []string
 	for line := range strings.Lines(string(table)) {
-		f := strings.Fields(line)
-		if len(f) > 1 && (f[1] == dir || strings.HasPrefix(f[1], dir+"/")) {
-			points = append([]string{f[1]}, points...)
+		fields := strings.Fields(line)
+		if len(fields) > 1 && (fields[1] == dir || strings.HasPrefix(fields[1], dir+"/")) {
+			points = append([]string{fields[1]}, points...)
 		}
 	}
 	return points
@@ -464,7 +464,7 @@ func (c *Cluster) cleanup() {
 
 	if c.t.Failed() {
 		for _, p := range c.peers {
-			c.t.Logf("log of peer %d:\n%s", p.n, logTail(p.Log))
+			c.t.Logf("log of peer %d:\n%s", p.number, logTail(p.Log))
 		}
 	}
 }
@@ -481,12 +481,12 @@ func logTail(path string) string {
 
 // Status returns the peer's status report.
 func (p *Peer) Status() admin.Status {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	st, err := p.Admin.Status(ctx)
 	if err != nil {
-		p.c.t.Fatalf("status of peer %d: %v", p.n, err)
+		p.cluster.t.Fatalf("status of peer %d: %v", p.number, err)
 	}
 	return st
 }

@@ -34,22 +34,22 @@ func singleCPUSet(cpu int) *unix.CPUSet {
 // PinToCPU restricts the peer's sidecar, and the tasks that it starts from now on, to one CPU, as if the machine had no
 // other.
 func (p *Peer) PinToCPU(cpu int) {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	pid := p.Sidecar()
-	for confined := 0; ; { // repeat: threads that started meanwhile have the old set
+	for pinned := 0; ; { // repeat: threads that started meanwhile have the old set
 		threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 		if err != nil {
-			p.c.t.Fatal(err)
+			p.cluster.t.Fatal(err)
 		}
-		for _, x := range threads {
-			if tid, err := strconv.Atoi(x.Name()); err == nil {
+		for _, thread := range threads {
+			if tid, err := strconv.Atoi(thread.Name()); err == nil {
 				_ = unix.SchedSetaffinity(tid, singleCPUSet(cpu)) // the thread may have ended
 			}
 		}
-		if len(threads) == confined {
+		if len(threads) == pinned {
 			return
 		}
-		confined = len(threads)
+		pinned = len(threads)
 	}
 }
 

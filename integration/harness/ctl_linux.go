@@ -22,7 +22,7 @@ func ctlTimeout() time.Duration {
 
 // Ctl runs dfsctl against the peer and returns its output and exit code.
 func (p *Peer) Ctl(args ...string) (string, int) {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	var out bytes.Buffer
 	code := p.ctl(&out, &out, args)
 	return WithoutWaits(out.String()), code
@@ -36,18 +36,18 @@ func WithoutWaits(output string) string { return waitNotice.ReplaceAllString(out
 
 // CtlJSON runs dfsctl --json, decodes its output into doc, and returns its exit code.
 func (p *Peer) CtlJSON(doc any, args ...string) int {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	var out, stderr bytes.Buffer
 	code := p.ctl(&out, &stderr, append([]string{"--json"}, args...))
 	if err := json.Unmarshal(out.Bytes(), doc); err != nil {
-		p.c.t.Fatalf("dfsctl %v printed %q and %s: %v", args, &out, &stderr, err)
+		p.cluster.t.Fatalf("dfsctl %v printed %q and %s: %v", args, &out, &stderr, err)
 	}
 	return code
 }
 
 // ctl runs dfsctl and returns its exit code. If it hangs, the test fails with the stacks of dfsctl and of all peers.
 func (p *Peer) ctl(stdout io.Writer, stderr *bytes.Buffer, args []string) int {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), ctlTimeout())
 	defer cancel()
 
@@ -57,19 +57,19 @@ func (p *Peer) ctl(stdout io.Writer, stderr *bytes.Buffer, args []string) int {
 	cmd.WaitDelay = stopTimeout
 	cmd.Cancel = func() error {
 		err := cmd.Process.Signal(syscall.SIGQUIT)
-		for _, q := range p.c.peers {
-			q.logStacks("sidecar", q.Sidecar())
-			q.logStacks("daemon", q.Daemon())
+		for _, peer := range p.cluster.peers {
+			peer.logStacks("sidecar", peer.Sidecar())
+			peer.logStacks("daemon", peer.Daemon())
 		}
 		return err
 	}
 
 	err := cmd.Run()
 	if ctx.Err() != nil {
-		p.c.t.Fatalf("dfsctl %q on peer %d has not ended after %v:\n%s", args, p.n, ctlTimeout(), stderr)
+		p.cluster.t.Fatalf("dfsctl %q on peer %d has not ended after %v:\n%s", args, p.number, ctlTimeout(), stderr)
 	}
 	if cmd.ProcessState == nil {
-		p.c.t.Fatal(err)
+		p.cluster.t.Fatal(err)
 	}
 	return cmd.ProcessState.ExitCode()
 }
@@ -82,5 +82,5 @@ func (p *Peer) logStacks(name string, pid int) {
 	}
 	p.awaitExit(pid)
 	after, _ := os.ReadFile(p.Log)
-	p.c.t.Logf("stacks of the %s of peer %d:\n%s", name, p.n, bytes.TrimPrefix(after, before))
+	p.cluster.t.Logf("stacks of the %s of peer %d:\n%s", name, p.number, bytes.TrimPrefix(after, before))
 }

@@ -40,7 +40,7 @@ func (f *SyscallFaults) Hits() int { return int(f.hits.Load()) }
 // first skip of these calls. That lasts as long as the processes of this start. A seccomp filter passes their calls to
 // the test, which answers them.
 func (p *Peer) UpFailing(errno syscall.Errno, skip int, match func(path string) bool) *SyscallFaults {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	f := &SyscallFaults{errno: errno, match: match}
 	f.skip.Store(int64(skip))
 	p.upWith(f)
@@ -50,12 +50,12 @@ func (p *Peer) UpFailing(errno syscall.Errno, skip int, match func(path string) 
 // UpDelaying is Up on a machine where each write or sync of a path that matches begins only after a delay. A kill
 // meanwhile loses that write.
 func (p *Peer) UpDelaying(delay time.Duration, match func(path string) bool) {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	p.upWith(&SyscallFaults{errno: syscall.ENOSPC, match: match, delay: delay})
 }
 
 func (p *Peer) upWith(f *SyscallFaults) {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	done := make(chan error, 1)
 	go func() {
 		defer close(done)
@@ -69,7 +69,7 @@ func (p *Peer) upWith(f *SyscallFaults) {
 		p.Up()
 	}()
 	if err := <-done; err != nil {
-		SkipOrFail(p.c.t, "seccomp cannot pass system calls to the test: "+err.Error())
+		SkipOrFail(p.cluster.t, "seccomp cannot pass system calls to the test: "+err.Error())
 	}
 }
 
@@ -82,16 +82,16 @@ func installNotifyFilter(calls []uint32) (int, error) {
 
 	filter := []unix.SockFilter{{Code: load}}
 	for _, call := range calls {
-		then := []unix.SockFilter{notify}
+		action := []unix.SockFilter{notify}
 		if call == unix.SYS_MMAP { // only for files: Go's runtime maps memory while the test cannot answer
-			then = []unix.SockFilter{
+			action = []unix.SockFilter{
 				{Code: load, K: fourthArgument},
 				{Code: unix.BPF_JMP | unix.BPF_JSET, K: unix.MAP_SHARED, Jf: 1},
 				notify,
 				allow,
 			}
 		}
-		filter = append(append(filter, unix.SockFilter{Code: equal, K: call, Jf: uint8(len(then))}), then...)
+		filter = append(append(filter, unix.SockFilter{Code: equal, K: call, Jf: uint8(len(action))}), action...)
 	}
 	filter = append(filter, allow)
 
@@ -139,19 +139,19 @@ func (f *SyscallFaults) answerCalls(listener int) {
 			continue
 		}
 
-		var n seccompNotif
+		var request seccompNotif
 		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_RECV,
-			uintptr(unsafe.Pointer(&n)))
+			uintptr(unsafe.Pointer(&request)))
 		if errno != 0 {
 			continue // a signal has interrupted the call
 		}
 
-		v := seccompResponse{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
+		response := seccompResponse{id: request.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
 		send := func() {
-			unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&v)))
+			unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&response)))
 		}
 
-		if f.match(n.path()) && f.skip.Add(-1) < 0 {
+		if f.match(request.path()) && f.skip.Add(-1) < 0 {
 			if f.delay > 0 {
 				delayed.Go(func() {
 					<-time.After(f.delay)
@@ -159,8 +159,8 @@ func (f *SyscallFaults) answerCalls(listener int) {
 				})
 				continue
 			}
-			v.errno = -int32(f.errno)
-			v.flags = 0
+			response.errno = -int32(f.errno)
+			response.flags = 0
 			f.hits.Add(1)
 		}
 		send()

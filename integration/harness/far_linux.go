@@ -20,7 +20,7 @@ type linkConditions struct {
 // SetDelayAndLoss delays every packet between two peers, in each direction, and drops a share of them. It needs
 // Options.Far.
 func (c *Cluster) SetDelayAndLoss(delay time.Duration, loss float64) {
-	c.net.distance.Store(&linkConditions{delay, loss})
+	c.net.conditions.Store(&linkConditions{delay, loss})
 }
 
 // Delay changes the delay of the host's cable, in each direction. The cable must have begun with a delay.
@@ -29,32 +29,32 @@ func (h Host) Delay(d time.Duration) { h.net.cableDelays[h.n].Store(int64(d)) }
 // addDelayedCable is like cable, but this process carries the packets, because not every kernel can delay them (netem).
 func (n *Net) addDelayedCable(near netNamespace, nearName string, far netNamespace, farName, addr string) {
 	n.t.Helper()
-	var work sync.WaitGroup
-	n.t.Cleanup(work.Wait)
-	a, b := n.newTap(near, nearName), n.newTap(far, farName)
+	var wg sync.WaitGroup
+	n.t.Cleanup(wg.Wait)
+	nearTap, farTap := n.newTap(near, nearName), n.newTap(far, farName)
 
 	random := rand.New(rand.NewPCG(1, uint64(len(n.namespaces))))
-	length := new(atomic.Int64)
-	length.Store(int64(n.delays[len(n.namespaces)]))
-	n.cableDelays[len(n.namespaces)] = length
-	own := func() time.Duration { return time.Duration(length.Load()) }
+	cableDelay := new(atomic.Int64)
+	cableDelay.Store(int64(n.delays[len(n.namespaces)]))
+	n.cableDelays[len(n.namespaces)] = cableDelay
+	currentDelay := func() time.Duration { return time.Duration(cableDelay.Load()) }
 
-	work.Go(func() { forwardPackets(a, b, func() (time.Duration, bool) { return own(), false }) })
-	work.Go(func() {
-		forwardPackets(b, a, func() (time.Duration, bool) {
-			if d := n.distance.Load(); d != nil {
-				return own() + d.delay, random.Float64() < d.loss
+	wg.Go(func() { forwardPackets(nearTap, farTap, func() (time.Duration, bool) { return currentDelay(), false }) })
+	wg.Go(func() {
+		forwardPackets(farTap, nearTap, func() (time.Duration, bool) {
+			if conditions := n.conditions.Load(); conditions != nil {
+				return currentDelay() + conditions.delay, random.Float64() < conditions.loss
 			}
-			return own(), false
+			return currentDelay(), false
 		})
 	})
 	n.connect(near, nearName, far, farName, addr)
 }
 
 // newTap creates a network device whose packets are read from the returned file, and written to it.
-func (n *Net) newTap(s netNamespace, name string) (f *os.File) {
+func (n *Net) newTap(ns netNamespace, name string) (f *os.File) {
 	n.t.Helper()
-	err := s.run(func() error {
+	err := ns.run(func() error {
 		device, err := unix.NewIfreq(name)
 		if err != nil {
 			return err
@@ -80,18 +80,18 @@ func (n *Net) newTap(s netNamespace, name string) (f *os.File) {
 }
 
 // forwardPackets passes packets on in their order, until from is closed. fate decides on each.
-func forwardPackets(from, to *os.File, fate func() (delay time.Duration, lost bool)) {
+func forwardPackets(from, to *os.File, decideFate func() (delay time.Duration, lost bool)) {
 	type packet struct {
 		due   time.Time
 		bytes []byte
 	}
 
-	cable := make(chan packet, 1<<14)
-	var work sync.WaitGroup
-	defer work.Wait()
-	defer close(cable)
-	work.Go(func() {
-		for p := range cable {
+	queue := make(chan packet, 1<<14)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer close(queue)
+	wg.Go(func() {
+		for p := range queue {
 			if wait := time.Until(p.due); wait > 0 {
 				<-time.After(wait)
 			}
@@ -104,8 +104,8 @@ func forwardPackets(from, to *os.File, fate func() (delay time.Duration, lost bo
 		if err != nil {
 			return
 		}
-		if delay, lost := fate(); !lost {
-			cable <- packet{time.Now().Add(delay), slices.Clone(buf[:size])}
+		if delay, lost := decideFate(); !lost {
+			queue <- packet{time.Now().Add(delay), slices.Clone(buf[:size])}
 		}
 	}
 }

@@ -22,7 +22,7 @@ func (p *Peer) FreezeDaemon() { p.freeze(p.Daemon()) }
 
 func (p *Peer) freeze(pids ...int) {
 	frozen.set(p, true)
-	p.c.t.Cleanup(func() { frozen.set(p, false) })
+	p.cluster.t.Cleanup(func() { frozen.set(p, false) })
 	p.signal(syscall.SIGSTOP, pids...)
 
 	// One thread takes the signal and stops the others. They still answer while it waits for a processor or a disk.
@@ -48,9 +48,9 @@ func hasNoStoppedThread(pid int) bool {
 // child may close an inherited file of the frozen mount before exec, and then waits for the thaw. The forking thread
 // cannot be preempted until then. A collection would wait for that thread and stop all others, so no thaw would come.
 type frozenPeers struct {
-	mu      sync.Mutex
-	peers   map[*Peer]bool
-	percent int // of the collector, before the first peer froze
+	mu        sync.Mutex
+	peers     map[*Peer]bool
+	gcPercent int // of the collector, before the first peer froze
 }
 
 var frozen = frozenPeers{peers: map[*Peer]bool{}}
@@ -63,38 +63,38 @@ func (f *frozenPeers) set(p *Peer, isFrozen bool) {
 	case isFrozen:
 		f.peers[p] = true
 		if len(f.peers) == 1 {
-			f.percent = debug.SetGCPercent(-1)
+			f.gcPercent = debug.SetGCPercent(-1)
 		}
 	default:
 		delete(f.peers, p)
 		if len(f.peers) == 0 {
-			debug.SetGCPercent(f.percent)
+			debug.SetGCPercent(f.gcPercent)
 		}
 	}
 }
 
 // Thaw continues all processes of the peer.
 func (p *Peer) Thaw() {
-	all := p.processes()
-	slices.Reverse(all) // the daemon first, or its supervisor might find it silent
-	p.signal(syscall.SIGCONT, all...)
+	pids := p.processes()
+	slices.Reverse(pids) // the daemon first, or its supervisor might find it silent
+	p.signal(syscall.SIGCONT, pids...)
 	frozen.set(p, false)
 }
 
 func (p *Peer) processes() []int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return []int{p.cmd.Process.Pid, p.pid("plane.lock"), p.pid("serve.lock")}
+	return []int{p.cmd.Process.Pid, p.pidFromLock("plane.lock"), p.pidFromLock("serve.lock")}
 }
 
 func (p *Peer) signal(s syscall.Signal, pids ...int) {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	for _, pid := range pids {
 		if pid == 0 {
 			continue
 		}
 		if err := syscall.Kill(pid, s); err != nil {
-			p.c.t.Fatalf("signal to process %d of peer %d: %v", pid, p.n, err)
+			p.cluster.t.Fatalf("signal to process %d of peer %d: %v", pid, p.number, err)
 		}
 	}
 }
@@ -103,11 +103,11 @@ func (p *Peer) signal(s syscall.Signal, pids ...int) {
 func (c *Cluster) Leader(t testing.TB, p *Peer) *Peer {
 	t.Helper()
 	id := p.Status().Cluster.Leader
-	for _, q := range c.peers {
-		if id != "" && q.Status().Self.ID == id {
-			return q
+	for _, peer := range c.peers {
+		if id != "" && peer.Status().Self.ID == id {
+			return peer
 		}
 	}
-	t.Fatalf("peer %d knows no leader: %q", p.n, id)
+	t.Fatalf("peer %d knows no leader: %q", p.number, id)
 	return nil
 }

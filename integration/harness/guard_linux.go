@@ -23,8 +23,8 @@ func (p *Peer) Guard() int {
 		if err != nil || len(page) < 8 {
 			continue
 		}
-		var about struct{ PID int }
-		if json.NewDecoder(bytes.NewReader(page[8:])).Decode(&about) == nil && about.PID == daemon && daemon != 0 {
+		var header struct{ PID int }
+		if json.NewDecoder(bytes.NewReader(page[8:])).Decode(&header) == nil && header.PID == daemon && daemon != 0 {
 			return pid
 		}
 	}

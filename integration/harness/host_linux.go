@@ -28,7 +28,7 @@ func Hosts(t testing.TB, count int, delays map[int]time.Duration) (hosts []Host)
 }
 
 // Host returns the peer's machine. It needs Options.Net.
-func (p *Peer) Host() Host { return Host{p.c.net, p.n} }
+func (p *Peer) Host() Host { return Host{p.cluster.net, p.number} }
 
 // IP returns the address with which the host was plugged into the switch.
 func (h Host) IP() string { return fmt.Sprint("10.9.0.", h.n) }
@@ -42,8 +42,8 @@ func (h Host) LimitBandwidth(mbit int) {
 	n := h.net
 	n.t.Helper()
 	NeedProgram(n.t, "tc", "iproute2")
-	for device, s := range map[string]netNamespace{"eth0": n.uplinks[h.n-1], fmt.Sprint("p", h.n): n.switchNS} {
-		n.run(s, "tc", "qdisc", "replace", "dev", device, "root", "tbf", "rate", fmt.Sprint(mbit, "mbit"),
+	for device, ns := range map[string]netNamespace{"eth0": n.uplinks[h.n-1], fmt.Sprint("p", h.n): n.switchNS} {
+		n.run(ns, "tc", "qdisc", "replace", "dev", device, "root", "tbf", "rate", fmt.Sprint(mbit, "mbit"),
 			"burst", "75kb", "latency", "30ms")
 	}
 }

@@ -121,7 +121,7 @@ func (d *LoopDisk) Plug(t testing.TB) {
 // cut.
 func (d *LoopDisk) awaitLoopUnused(t testing.TB) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		out, err := exec.Command("losetup", "-j", d.image).Output()
 		if err != nil {
 			t.Fatalf("losetup: %v", err)
@@ -130,12 +130,12 @@ func (d *LoopDisk) awaitLoopUnused(t testing.TB) {
 			return
 		}
 		// Other tests keep such a namespace for long. Removing a mount point detaches its mounts in all of them.
-		if time.Until(end) < 19*time.Second && os.Remove(d.Dir) == nil {
+		if time.Until(deadline) < 19*time.Second && os.Remove(d.Dir) == nil {
 			if err := os.Mkdir(d.Dir, 0o700); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if time.Now().After(end) {
+		if time.Now().After(deadline) {
 			t.Fatalf("somebody has it still: %s", out)
 		}
 	}
@@ -157,8 +157,8 @@ func (d *LoopDisk) Unplug(t testing.TB) {
 	t.Helper()
 	err := errors.New("not tried")
 	// The kernel closes the files of killed processes with a delay.
-	for end := time.Now().Add(20 * time.Second); err != nil; {
-		if err = unix.Unmount(d.Dir, 0); err != nil && time.Now().After(end) {
+	for deadline := time.Now().Add(20 * time.Second); err != nil; {
+		if err = unix.Unmount(d.Dir, 0); err != nil && time.Now().After(deadline) {
 			t.Fatalf("umount: %v\n%s", err, openFilesBelow(d.Dir))
 		}
 	}
@@ -185,9 +185,9 @@ func mustRun(t testing.TB, name string, args ...string) {
 func openFilesBelow(dir string) string {
 	links, _ := filepath.Glob("/proc/[0-9]*/fd/*")
 	var found []string
-	for _, l := range links {
-		if to, err := os.Readlink(l); err == nil && strings.HasPrefix(to, dir) {
-			found = append(found, l+" -> "+to)
+	for _, link := range links {
+		if target, err := os.Readlink(link); err == nil && strings.HasPrefix(target, dir) {
+			found = append(found, link+" -> "+target)
 		}
 	}
 	return strings.Join(found, "\n")

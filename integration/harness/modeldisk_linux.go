@@ -39,13 +39,13 @@ type ModelDisk struct {
 	*LoopDisk
 	model DiskModel
 
-	mu     sync.Mutex // held during a request
-	head   int64
-	freeAt time.Time // end of the last paced request
-	paced  bool
-	began  time.Time
-	trace  io.Writer
-	work   DiskStats
+	mu      sync.Mutex // held during a request
+	head    int64
+	freeAt  time.Time // end of the last paced request
+	paced   bool
+	resetAt time.Time
+	trace   io.Writer
+	stats   DiskStats
 }
 
 // NewModelDisk creates and mounts a ModelDisk. It answers at once until Pace is called.
@@ -68,21 +68,21 @@ func (d *ModelDisk) Pace(on bool) {
 
 // Reset returns the work so far, and counts anew. Unless trace is nil, it gets a line for each further request: seconds
 // since Reset, kind, offset, bytes, milliseconds in the model, and "seek" or "-".
-func (d *ModelDisk) Reset(trace io.Writer) (work DiskStats) {
+func (d *ModelDisk) Reset(trace io.Writer) (stats DiskStats) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	work = d.work
-	d.work = DiskStats{}
+	stats = d.stats
+	d.stats = DiskStats{}
 	d.trace = trace
-	d.began = time.Now()
-	return work
+	d.resetAt = time.Now()
+	return stats
 }
 
 // Work returns the work since Reset.
 func (d *ModelDisk) Work() DiskStats {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.work
+	return d.stats
 }
 
 // paceSlack is the lateness that the next request makes up for. Timers and FUSE would otherwise lower the rate.
@@ -97,25 +97,25 @@ func (d *ModelDisk) serve(kind string, off, size int64) {
 	seek := "-"
 	switch kind {
 	case "read":
-		d.work.Read += size
+		d.stats.Read += size
 	case "write":
-		d.work.Written += size
+		d.stats.Written += size
 	case "flush":
-		d.work.Flushes++
+		d.stats.Flushes++
 		cost = d.model.Flush
 		off = d.head
 	}
 
 	if off != d.head {
-		d.work.Seeks++
+		d.stats.Seeks++
 		cost += d.model.Seek
 		seek = "seek"
 	}
 	d.head = off + size
-	d.work.Time += cost
+	d.stats.Time += cost
 
 	if d.trace != nil {
-		fmt.Fprintf(d.trace, "%.3f %s %d %d %.2f %s\n", time.Since(d.began).Seconds(), kind, off, size,
+		fmt.Fprintf(d.trace, "%.3f %s %d %d %.2f %s\n", time.Since(d.resetAt).Seconds(), kind, off, size,
 			cost.Seconds()*1000, seek)
 	}
 

@@ -28,10 +28,10 @@ type Net struct {
 	namespaces []netNamespace // one for each peer
 	uplinks    []netNamespace // for each peer, the one with the cable to the switch: its own, or that of its router
 
-	far         bool                  // the cables to the switch are long ones
+	lossyLinks  bool                  // the cables to the switch are long ones
 	delays      map[int]time.Duration // see Options.Delay
 	cableDelays map[int]*atomic.Int64 // the present delay of each long cable, see Host.Delay
-	distance    atomic.Pointer[linkConditions]
+	conditions  atomic.Pointer[linkConditions]
 }
 
 // DialBarrier keeps others from dialling a peer that can dial them.
@@ -87,42 +87,42 @@ func (n *Net) newNamespace() netNamespace {
 }
 
 // addHost creates the namespace and the cable of one more peer, and returns its address.
-func (n *Net) addHost(behind DialBarrier) string {
+func (n *Net) addHost(barrier DialBarrier) string {
 	n.t.Helper()
-	s := n.newNamespace()
-	n.namespaces = append(n.namespaces, s)
+	ns := n.newNamespace()
+	n.namespaces = append(n.namespaces, ns)
 	i := len(n.namespaces)
 
 	cable := fmt.Sprintf("p%d", i)
-	outer := s
-	if behind == NAT {
-		outer = n.newNamespace() // the router
+	uplink := ns
+	if barrier == NAT {
+		uplink = n.newNamespace() // the router
 	}
-	n.uplinks = append(n.uplinks, outer)
+	n.uplinks = append(n.uplinks, uplink)
 
 	addr := fmt.Sprintf("10.9.0.%d", i)
-	if n.far || n.delays[i] > 0 {
-		n.addDelayedCable(n.switchNS, cable, outer, "eth0", addr)
+	if n.lossyLinks || n.delays[i] > 0 {
+		n.addDelayedCable(n.switchNS, cable, uplink, "eth0", addr)
 	} else {
-		n.addCable(n.switchNS, cable, outer, "eth0", addr)
+		n.addCable(n.switchNS, cable, uplink, "eth0", addr)
 	}
 	n.run(n.switchNS, "ip", "link", "set", cable, "master", "switch")
 
-	switch behind {
+	switch barrier {
 	case Firewall:
-		n.run(s, "nft", `add table ip wall
+		n.run(ns, "nft", `add table ip wall
 			add chain ip wall in { type filter hook input priority 0; policy drop; }
 			add rule ip wall in iifname lo accept
 			add rule ip wall in ct state established,related accept`)
 	case NAT:
-		n.run(outer, "nft", `add table ip router
+		n.run(uplink, "nft", `add table ip router
 			add chain ip router out { type nat hook postrouting priority 100; }
 			add rule ip router out oifname eth0 masquerade`)
-		n.run(outer, "sysctl", "-qw", "net.ipv4.ip_forward=1")
+		n.run(uplink, "sysctl", "-qw", "net.ipv4.ip_forward=1")
 		addr = "192.168.7.2" // the same behind every router, as in many homes
-		n.addCable(outer, "home", s, "eth0", addr)
-		n.run(outer, "ip", "addr", "add", "192.168.7.1/24", "dev", "home")
-		n.run(s, "ip", "route", "add", "default", "via", "192.168.7.1")
+		n.addCable(uplink, "home", ns, "eth0", addr)
+		n.run(uplink, "ip", "addr", "add", "192.168.7.1/24", "dev", "home")
+		n.run(ns, "ip", "route", "add", "default", "via", "192.168.7.1")
 	}
 	return fmt.Sprintf("%s:%d", addr, peerPort)
 }
@@ -145,10 +145,10 @@ func (n *Net) connect(near netNamespace, nearName string, far netNamespace, farN
 }
 
 // run runs a program in a namespace.
-func (n *Net) run(s netNamespace, name string, args ...string) {
+func (n *Net) run(ns netNamespace, name string, args ...string) {
 	n.t.Helper()
 	var out []byte
-	err := s.run(func() (err error) {
+	err := ns.run(func() (err error) {
 		out, err = exec.Command(name, args...).CombinedOutput()
 		return err
 	})
@@ -196,14 +196,14 @@ func (c *Cluster) Cut(a, b int) {
 func (c *Cluster) Isolate(group ...int) {
 	c.t.Helper()
 	var pairs []string
-	in := map[int]bool{}
+	inGroup := map[int]bool{}
 	for _, i := range group {
-		in[i] = true
+		inGroup[i] = true
 	}
 
 	for a := range len(c.peers) {
 		for b := range len(c.peers) {
-			if in[a+1] != in[b+1] {
+			if inGroup[a+1] != inGroup[b+1] {
 				pairs = append(pairs, fmt.Sprintf("p%d . p%d", a+1, b+1))
 			}
 		}
@@ -231,19 +231,19 @@ func (c *Cluster) Route(networks ...int) {
 // Renumber moves all machines and routers at the switch to the network 10.9.N.0/24.
 func (c *Cluster) Renumber(network int) {
 	c.t.Helper()
-	for i, s := range c.net.uplinks {
-		c.net.run(s, "ip", "-4", "addr", "flush", "dev", "eth0")
-		c.net.run(s, "ip", "addr", "add", fmt.Sprintf("10.9.%d.%d/24", network, i+1), "dev", "eth0")
+	for i, ns := range c.net.uplinks {
+		c.net.run(ns, "ip", "-4", "addr", "flush", "dev", "eth0")
+		c.net.run(ns, "ip", "addr", "add", fmt.Sprintf("10.9.%d.%d/24", network, i+1), "dev", "eth0")
 	}
 }
 
 // Move gives a peer another address, in a network of Route, and returns it.
 func (p *Peer) Move(network int) string {
-	p.c.t.Helper()
-	addr := fmt.Sprintf("10.7.%d.%d", network, p.n)
-	s := p.c.net.namespaces[p.n-1]
-	p.c.net.run(s, "ip", "addr", "flush", "dev", "eth0")
-	p.c.net.run(s, "ip", "addr", "add", addr+"/24", "dev", "eth0")
-	p.c.net.run(s, "ip", "route", "add", "default", "via", fmt.Sprintf("10.7.%d.254", network))
+	p.cluster.t.Helper()
+	addr := fmt.Sprintf("10.7.%d.%d", network, p.number)
+	ns := p.cluster.net.namespaces[p.number-1]
+	p.cluster.net.run(ns, "ip", "addr", "flush", "dev", "eth0")
+	p.cluster.net.run(ns, "ip", "addr", "add", addr+"/24", "dev", "eth0")
+	p.cluster.net.run(ns, "ip", "route", "add", "default", "via", fmt.Sprintf("10.7.%d.254", network))
 	return addr
 }

@@ -80,8 +80,8 @@ func (r *Release) Programs(t testing.TB) string {
 	return r.programs
 }
 
-func buildArchive(archive []byte, prepare, to string) error {
-	src := to + "-src"
+func buildArchive(archive []byte, prepare, outDir string) error {
+	src := outDir + "-src"
 	if err := os.Mkdir(src, 0o755); err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func buildArchive(archive []byte, prepare, to string) error {
 	// With -trimpath, results in the build cache do not depend on the directory.
 	const script = `tar -x && eval "$1" &&
 		GOGC=400 go build -trimpath -ldflags=-w -o "$0/" ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl`
-	build := exec.Command("sh", "-c", script, to, prepare)
+	build := exec.Command("sh", "-c", script, outDir, prepare)
 	build.Dir = src
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	build.Stdin = bytes.NewReader(archive)

@@ -11,30 +11,30 @@ import (
 
 // Crash kills the daemon, and returns when it has ended. `dfsd up` starts the next one.
 func (p *Peer) Crash() {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	pid := p.Daemon()
 	if pid == 0 || syscall.Kill(pid, syscall.SIGKILL) != nil {
-		p.c.t.Fatalf("peer %d has no daemon", p.n)
+		p.cluster.t.Fatalf("peer %d has no daemon", p.number)
 	}
 	p.awaitExit(pid)
 }
 
 // CrashWithoutRestart is Crash, but `dfsd up` is frozen until the caller calls restart.
 func (p *Peer) CrashWithoutRestart() (restart func()) {
-	p.c.t.Helper()
-	up := p.pid("up.lock")
-	p.freeze(up)
-	restart = func() { syscall.Kill(up, syscall.SIGCONT) }
+	p.cluster.t.Helper()
+	supervisor := p.pidFromLock("up.lock")
+	p.freeze(supervisor)
+	restart = func() { syscall.Kill(supervisor, syscall.SIGCONT) }
 	p.Crash()
 	return restart
 }
 
 // Reload runs `dfsd reload`, which must succeed.
 func (p *Peer) Reload() {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	before := p.Daemon()
 	if out, code := p.Dfsd("reload"); code != 0 || p.Daemon() == before {
-		p.c.t.Fatalf("reload of peer %d: exit code %d, %s", p.n, code, out)
+		p.cluster.t.Fatalf("reload of peer %d: exit code %d, %s", p.number, code, out)
 	}
 }
 
@@ -66,26 +66,26 @@ func NewPython(t testing.TB, wrapper ...string) *Python {
 	args := append(wrapper, NeedProgram(t, "python3", "python3"), "-Ic", interpreterScript)
 	cmd := exec.Command(args[0], args[1:]...)
 	in, err := cmd.StdinPipe()
-	out, oerr := cmd.StdoutPipe()
-	if err := errors.Join(err, oerr, cmd.Start()); err != nil {
+	out, outErr := cmd.StdoutPipe()
+	if err := errors.Join(err, outErr, cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
 
-	y := &Python{cmd, json.NewEncoder(in), json.NewDecoder(bufio.NewReader(out))}
+	python := &Python{cmd, json.NewEncoder(in), json.NewDecoder(bufio.NewReader(out))}
 	t.Cleanup(func() { cmd.Process.Kill(); go cmd.Wait() }) // it may not end before its mount does
-	return y
+	return python
 }
 
 // Kill ends the interpreter, and returns when its files are closed.
-func (y *Python) Kill() {
-	y.cmd.Process.Kill()
-	y.cmd.Wait()
+func (p *Python) Kill() {
+	p.cmd.Process.Kill()
+	p.cmd.Wait()
 }
 
 // Run runs statements, and returns the value of the last one. The error of a system call is its name, such as EIO.
-func (y *Python) Run(statements string) (string, error) {
+func (p *Python) Run(statements string) (string, error) {
 	var answer struct{ Value, Error string }
-	if y.in.Encode(statements) != nil || y.out.Decode(&answer) != nil {
+	if p.in.Encode(statements) != nil || p.out.Decode(&answer) != nil {
 		return "", errors.New("python has died")
 	}
 	if answer.Error != "" {
@@ -95,9 +95,9 @@ func (y *Python) Run(statements string) (string, error) {
 }
 
 // Must is Run for statements that must succeed.
-func (y *Python) Must(t testing.TB, statements string) string {
+func (p *Python) Must(t testing.TB, statements string) string {
 	t.Helper()
-	value, err := y.Run(statements)
+	value, err := p.Run(statements)
 	if err != nil {
 		t.Fatalf("%s\n%v", statements, err)
 	}
@@ -105,9 +105,9 @@ func (y *Python) Must(t testing.TB, statements string) string {
 }
 
 // Want checks the value or the error of Run.
-func (y *Python) Want(t testing.TB, statements, want string) {
+func (p *Python) Want(t testing.TB, statements, want string) {
 	t.Helper()
-	got, err := y.Run(statements)
+	got, err := p.Run(statements)
 	if err != nil {
 		got = err.Error()
 	}

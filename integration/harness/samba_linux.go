@@ -16,11 +16,11 @@ func ConfigureSamba(t testing.TB, dir, user, lines string) string {
 		"interfaces = 127.0.0.1\nbind interfaces only = yes\n"
 	for _, kind := range []string{"private dir", "lock directory", "state directory", "cache directory",
 		"pid directory", "ncalrpc dir"} {
-		place := filepath.Join(dir, strings.Fields(kind)[0])
-		if err := os.Mkdir(place, 0o755); err != nil {
+		subdir := filepath.Join(dir, strings.Fields(kind)[0])
+		if err := os.Mkdir(subdir, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		global += kind + " = " + place + "\n"
+		global += kind + " = " + subdir + "\n"
 	}
 
 	if err := os.WriteFile(config, []byte(global+lines), 0o644); err != nil {

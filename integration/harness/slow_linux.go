@@ -19,18 +19,18 @@ const (
 
 // Throttle gives the peer's processes 1/parts of a core, until the returned function is called or the test
 // ends. Without the controller of cgroup v1 it stops them for the rest of the time, see Stutter.
-func (p *Peer) Throttle(parts int) (end func()) {
-	t := p.c.t
+func (p *Peer) Throttle(parts int) (stop func()) {
+	t := p.cluster.t
 	t.Helper()
 	group := filepath.Join(cpuGroups, fmt.Sprintf("dfs-test-%d-%d", os.Getpid(), p.Daemon()))
 	if _, err := os.Stat(filepath.Join(cpuGroups, "cpu.cfs_quota_us")); err != nil || os.Mkdir(group, 0o755) != nil {
 		return p.Stutter(parts, cpuPeriod)
 	}
 
-	set := func(group, file string, n int64) error {
+	writeValue := func(group, file string, n int64) error {
 		return os.WriteFile(filepath.Join(group, file), []byte(strconv.FormatInt(n, 10)), 0)
 	}
-	end = sync.OnceFunc(func() {
+	stop = sync.OnceFunc(func() {
 		pids, _ := os.ReadFile(filepath.Join(group, "cgroup.procs"))
 		for pid := range strings.FieldsSeq(string(pids)) {
 			_ = os.WriteFile(filepath.Join(cpuGroups, "cgroup.procs"), []byte(pid), 0) // it may have ended
@@ -39,29 +39,29 @@ func (p *Peer) Throttle(parts int) (end func()) {
 			t.Error(err)
 		}
 	})
-	t.Cleanup(end)
+	t.Cleanup(stop)
 
 	check := func(err error) {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	check(set(group, "cpu.cfs_period_us", cpuPeriod.Microseconds()))
-	check(set(group, "cpu.cfs_quota_us", cpuPeriod.Microseconds()/int64(parts)))
+	check(writeValue(group, "cpu.cfs_period_us", cpuPeriod.Microseconds()))
+	check(writeValue(group, "cpu.cfs_quota_us", cpuPeriod.Microseconds()/int64(parts)))
 	for _, pid := range p.processes() {
 		if pid != 0 {
-			check(set(group, "cgroup.procs", int64(pid)))
+			check(writeValue(group, "cgroup.procs", int64(pid)))
 		}
 	}
-	return end
+	return stop
 }
 
 // Stutter lets the peer's processes run for 1/parts of each period, and stops them for the rest. It ends
 // when the returned function is called or the test ends. Peers run at different moments of the period. The first
 // pause has begun when Stutter returns.
-func (p *Peer) Stutter(parts int, period time.Duration) (end func()) {
+func (p *Peer) Stutter(parts int, period time.Duration) (stop func()) {
 	pids := p.processes()
-	send := func(s syscall.Signal) {
+	signalAll := func(s syscall.Signal) {
 		for _, pid := range pids {
 			if pid != 0 {
 				_ = syscall.Kill(pid, s) // the test notices a process that has ended
@@ -70,22 +70,22 @@ func (p *Peer) Stutter(parts int, period time.Duration) (end func()) {
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	var work sync.WaitGroup
-	send(syscall.SIGSTOP)
-	work.Go(func() {
-		runs := period / time.Duration(parts)
-		<-time.After(period * time.Duration(p.n) / time.Duration(len(p.c.peers)))
-		for send(syscall.SIGCONT); ctx.Err() == nil; send(syscall.SIGCONT) {
-			<-time.After(runs)
-			send(syscall.SIGSTOP)
-			<-time.After(period - runs)
+	var wg sync.WaitGroup
+	signalAll(syscall.SIGSTOP)
+	wg.Go(func() {
+		runTime := period / time.Duration(parts)
+		<-time.After(period * time.Duration(p.number) / time.Duration(len(p.cluster.peers)))
+		for signalAll(syscall.SIGCONT); ctx.Err() == nil; signalAll(syscall.SIGCONT) {
+			<-time.After(runTime)
+			signalAll(syscall.SIGSTOP)
+			<-time.After(period - runTime)
 		}
 	})
 
-	end = func() {
+	stop = func() {
 		cancel()
-		work.Wait()
+		wg.Wait()
 	}
-	p.c.t.Cleanup(end)
-	return end
+	p.cluster.t.Cleanup(stop)
+	return stop
 }

@@ -89,7 +89,7 @@ func newServedDisk(t testing.TB, size int64, maxRequest int, serve func(diskImag
 func closeFUSEOnExec() {
 	links, _ := filepath.Glob("/proc/self/fd/*")
 	for _, link := range links {
-		if to, _ := os.Readlink(link); to == "/dev/fuse" {
+		if target, _ := os.Readlink(link); target == "/dev/fuse" {
 			fd, _ := strconv.Atoi(filepath.Base(link))
 			syscall.CloseOnExec(fd)
 		}

@@ -15,7 +15,7 @@ import (
 
 // CopyTree copies the tree at from to the new directory to, with its modes. After each file it calls each with the
 // number of files so far, unless each is nil.
-func CopyTree(t testing.TB, from, to string, each func(files int)) {
+func CopyTree(t testing.TB, from, to string, afterFile func(files int)) {
 	t.Helper()
 	files := 0
 	err := filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
@@ -49,8 +49,8 @@ func CopyTree(t testing.TB, from, to string, each func(files int)) {
 		if err := copyFile(path, dst, info.Mode()); err != nil {
 			return err
 		}
-		if each != nil {
-			each(files)
+		if afterFile != nil {
+			afterFile(files)
 		}
 		return nil
 	})
@@ -129,11 +129,11 @@ func describeEntry(path string, d fs.DirEntry) (string, error) {
 func WantSameTree(t testing.TB, what string, got, want TreeDigest) {
 	t.Helper()
 	var diffs []string
-	for name, w := range want {
-		if g, ok := got[name]; !ok {
+	for name, wantEntry := range want {
+		if gotEntry, ok := got[name]; !ok {
 			diffs = append(diffs, name+" is missing")
-		} else if g != w {
-			diffs = append(diffs, fmt.Sprintf("%s is %s, not %s", name, g, w))
+		} else if gotEntry != wantEntry {
+			diffs = append(diffs, fmt.Sprintf("%s is %s, not %s", name, gotEntry, wantEntry))
 		}
 	}
 	for name := range got {
@@ -161,12 +161,12 @@ func CheckCopies(t testing.TB, p *Peer, root string, copies int) (extents int) {
 		if err != nil {
 			return err
 		}
-		w, err := p.Admin.Where(t.Context(), "/"+filepath.ToSlash(rel))
+		placement, err := p.Admin.Where(t.Context(), "/"+filepath.ToSlash(rel))
 		if err != nil {
 			return err
 		}
 
-		for _, e := range w.Extents {
+		for _, e := range placement.Extents {
 			extents++
 			good := 0
 			for _, r := range e.Replicas {

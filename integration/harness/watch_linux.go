@@ -100,7 +100,7 @@ func (w *TreeWatch) read() {
 
 // InotifyChanges returns the number of changes that the peer's present daemon has repeated for inotify.
 func (p *Peer) InotifyChanges() uint64 {
-	p.c.t.Helper()
+	p.cluster.t.Helper()
 	if in := p.Status().Self.Inotify; in != nil {
 		return in.Changes
 	}

@@ -45,21 +45,21 @@ var Names = []string{"a", "b", "c"}
 // Op is one operation with its answer.
 type Op struct {
 	ID           int // unique within the program, from 1
-	Do           string
+	Verb         string
 	Name, To     string // from Names; To is the target of a rename
 	Text         string // the appended text, or the text that was read
 	Call, Return int64  // monotonic time of the machine; Return is 0 if the outcome is unknown
 
-	There bool   // the name existed; for a create: it did not exist
-	Ino   uint64 // inode number of the file
-	N     int64  // the size, or the new value of the counter
+	Existed bool   // the name existed; for a create: it did not exist
+	Ino     uint64 // inode number of the file
+	N       int64  // the size, or the new value of the counter
 }
 
-func (o Op) known() bool { return o.Return != 0 }
+func (o Op) hasKnownOutcome() bool { return o.Return != 0 }
 
 // object returns the object of the operation.
 func (o Op) object() string {
-	switch o.Do {
+	switch o.Verb {
 	case Append, Read, Size:
 		return "log"
 	case Add:
@@ -78,15 +78,15 @@ func (s dirState) step(o Op) (bool, dirState) {
 	exists := s[i] != 0
 	before := s
 
-	switch o.Do {
+	switch o.Verb {
 	case Create:
 		if !exists {
 			s[i] = int64(o.Ino)
-			if !o.known() {
+			if !o.hasKnownOutcome() {
 				s[i] = -int64(o.ID)
 			}
 		}
-		return !o.known() || o.There != exists, s
+		return !o.hasKnownOutcome() || o.Existed != exists, s
 	case Unlink:
 		s[i] = 0
 	case Rename:
@@ -96,19 +96,19 @@ func (s dirState) step(o Op) (bool, dirState) {
 			s[to] = before[i]
 		}
 	case List:
-		return exists == o.There, s
+		return exists == o.Existed, s
 	case Stat:
-		if exists && o.There && s[i] < 0 && !slices.Contains(s[:], int64(o.Ino)) {
+		if exists && o.Existed && s[i] < 0 && !slices.Contains(s[:], int64(o.Ino)) {
 			s[i] = int64(o.Ino) // this stat reveals the inode
 		}
 		return s[i] == int64(o.Ino), s
 	}
-	return !o.known() || o.There == exists, s
+	return !o.hasKnownOutcome() || o.Existed == exists, s
 }
 
 // stepLog is the same for the log.
 func stepLog(s string, o Op) (bool, string) {
-	switch o.Do {
+	switch o.Verb {
 	case Append:
 		return true, s + o.Text
 	case Size:
@@ -118,16 +118,16 @@ func stepLog(s string, o Op) (bool, string) {
 }
 
 // stepCounter is the same for the counter.
-func stepCounter(s int64, o Op) (bool, int64) { return !o.known() || o.N == s+1, s + 1 }
+func stepCounter(s int64, o Op) (bool, int64) { return !o.hasKnownOutcome() || o.N == s+1, s + 1 }
 
 var models = map[string]porcupine.Model{
-	"names":   model(dirState{}, dirState.step),
-	"log":     model("", stepLog),
-	"counter": model(int64(0), stepCounter),
+	"names":   newModel(dirState{}, dirState.step),
+	"log":     newModel("", stepLog),
+	"counter": newModel(int64(0), stepCounter),
 }
 
-// model returns a porcupine.Model with states of type S.
-func model[S comparable](init S, step func(S, Op) (bool, S)) porcupine.Model {
+// newModel returns a porcupine.Model with states of type S.
+func newModel[S comparable](init S, step func(S, Op) (bool, S)) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return init },
 		Step: func(s, in, _ any) (bool, any) { return step(s.(S), in.(Op)) },
@@ -137,24 +137,24 @@ func model[S comparable](init S, step func(S, Op) (bool, S)) porcupine.Model {
 // Check returns nil if one order explains the operations of all programs. programs has one list for each. For each
 // object the search takes at most the given time, and a search that did not finish is an error.
 func Check(timeout time.Duration, programs ...[]Op) error {
-	keys := map[string][]porcupine.Operation{}
+	opsByObject := map[string][]porcupine.Operation{}
 	for i, ops := range programs {
 		for _, o := range ops {
 			o.ID = o.ID*len(programs) + i // unique among all programs
 			returned := int64(math.MaxInt64)
-			if o.known() {
+			if o.hasKnownOutcome() {
 				returned = o.Return
 			}
-			keys[o.object()] = append(keys[o.object()],
+			opsByObject[o.object()] = append(opsByObject[o.object()],
 				porcupine.Operation{ClientId: i, Input: o, Call: o.Call, Return: returned})
 		}
 	}
 
 	var errs []error
-	for key, ops := range keys {
-		if r := porcupine.CheckOperationsTimeout(models[key], ops, timeout); r != porcupine.Ok {
-			_, info := porcupine.CheckOperationsVerbose(models[key], ops, timeout)
-			errs = append(errs, fmt.Errorf("%s: no order explains all answers (%s)\n%s", key, r,
+	for object, ops := range opsByObject {
+		if r := porcupine.CheckOperationsTimeout(models[object], ops, timeout); r != porcupine.Ok {
+			_, info := porcupine.CheckOperationsVerbose(models[object], ops, timeout)
+			errs = append(errs, fmt.Errorf("%s: no order explains all answers (%s)\n%s", object, r,
 				describeFailure(ops, info)))
 		}
 	}
@@ -188,13 +188,13 @@ func describeFailure(ops []porcupine.Operation, info porcupine.LinearizationInfo
 	}
 
 	b.WriteString("these have none:\n")
-	next := min(len(rest), contextOps)
-	for _, o := range rest[:next] {
+	shownCount := min(len(rest), contextOps)
+	for _, o := range rest[:shownCount] {
 		fmt.Fprintf(&b, "\tprogram %d: %+v\n", o.ClientId, o.Input)
 	}
 
 	b.WriteString("and these were under way:\n")
-	for _, o := range rest[next:] {
+	for _, o := range rest[shownCount:] {
 		if o.Call < rest[0].Return {
 			fmt.Fprintf(&b, "\tprogram %d: %+v\n", o.ClientId, o.Input)
 		}

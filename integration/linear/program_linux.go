@@ -30,10 +30,10 @@ func formatCounter(n int64) string { return fmt.Sprintf("%08d", n) }
 // Program is a process whose clients work on one mount. A test can stop it together with the peer, like a machine that
 // sleeps.
 type Program struct {
-	cmd  *exec.Cmd
-	stop io.Closer
-	done chan []Op
-	errs chan error
+	cmd   *exec.Cmd
+	stdin io.Closer
+	done  chan []Op
+	errs  chan error
 }
 
 // programSpec is the task of a program. It is passed in the environment.
@@ -55,7 +55,7 @@ func Start(dir string, clients int, seed uint64) (*Program, error) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), specVar+"="+string(arg))
 	cmd.Stderr = os.Stderr
-	stop, err := cmd.StdinPipe()
+	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func Start(dir string, clients int, seed uint64) (*Program, error) {
 		return nil, err
 	}
 
-	p := &Program{cmd: cmd, stop: stop, done: make(chan []Op, 1), errs: make(chan error, 1)}
+	p := &Program{cmd: cmd, stdin: stdin, done: make(chan []Op, 1), errs: make(chan error, 1)}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
@@ -86,10 +86,10 @@ func (p *Program) Thaw() error { return p.cmd.Process.Signal(syscall.SIGCONT) }
 // End lets the program finish its current operations, and returns all its operations. If the program does not end in
 // time, End kills it and returns an error.
 func (p *Program) End(timeout time.Duration) ([]Op, error) {
-	p.stop.Close()
-	late := time.AfterFunc(timeout, func() { p.cmd.Process.Kill() })
+	p.stdin.Close()
+	killTimer := time.AfterFunc(timeout, func() { p.cmd.Process.Kill() })
 	err := <-p.errs
-	if !late.Stop() {
+	if !killTimer.Stop() {
 		err = fmt.Errorf("a program does not end within %v: %w", timeout, err)
 	}
 	return <-p.done, err
@@ -102,11 +102,11 @@ func RunIfChild() {
 		return
 	}
 
-	var o programSpec
-	err := json.Unmarshal([]byte(arg), &o)
+	var spec programSpec
+	err := json.Unmarshal([]byte(arg), &spec)
 	if err == nil {
-		w := &worker{dir: o.Dir}
-		err = json.NewEncoder(os.Stdout).Encode(w.run(o))
+		w := &worker{dir: spec.Dir}
+		err = json.NewEncoder(os.Stdout).Encode(w.run(spec))
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -120,35 +120,35 @@ type worker struct {
 	dir   string
 	locks map[string]*sync.RWMutex // by object: one client changes it, or any number read it
 
-	mu  sync.Mutex
-	ops []Op
-	ids int
+	mu     sync.Mutex
+	ops    []Op
+	lastID int
 }
 
-func (w *worker) run(o programSpec) []Op {
+func (w *worker) run(spec programSpec) []Op {
 	w.locks = map[string]*sync.RWMutex{}
-	for key := range models {
-		w.locks[key] = &sync.RWMutex{}
+	for object := range models {
+		w.locks[object] = &sync.RWMutex{}
 	}
 
-	over := make(chan struct{})
+	stop := make(chan struct{})
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
-		close(over)
+		close(stop)
 	}()
 
 	var clients sync.WaitGroup
-	for i := range o.Clients {
-		r := rand.New(rand.NewPCG(o.Seed, uint64(i)))
+	for i := range spec.Clients {
+		r := rand.New(rand.NewPCG(spec.Seed, uint64(i)))
 		clients.Go(func() {
 			for {
 				select {
-				case <-over:
+				case <-stop:
 					return
-				case <-time.After(time.Duration(r.IntN(int(pause)))):
+				case <-time.After(time.Duration(r.IntN(int(pauseMax)))):
 				}
 				if !w.runRandomOp(r) {
-					w.awaitMount(over)
+					w.awaitMount(stop)
 				}
 			}
 		})
@@ -157,46 +157,46 @@ func (w *worker) run(o programSpec) []Op {
 	return w.ops
 }
 
-// pause is the longest pause between two operations of a client.
-const pause = 10 * time.Millisecond
+// pauseMax is the longest pause between two operations of a client.
+const pauseMax = 10 * time.Millisecond
 
 // awaitMount waits until the mount answers again. This limits the number of operations with unknown outcome, which make
 // the search long.
-func (w *worker) awaitMount(over <-chan struct{}) {
+func (w *worker) awaitMount(stop <-chan struct{}) {
 	for {
 		if _, err := os.Stat(filepath.Join(w.dir, "names")); err == nil {
 			return
 		}
 		select {
-		case <-over:
+		case <-stop:
 			return
-		case <-time.After(pause):
+		case <-time.After(pauseMax):
 		}
 	}
 }
 
 // runRandomOp makes a random operation, and reports whether its outcome is known.
 func (w *worker) runRandomOp(r *rand.Rand) bool {
-	do := []string{Create, Create, Create, Unlink, Rename, Rename, Stat, Stat, Stat, List, Append, Append, Read, Read,
+	verb := []string{Create, Create, Create, Unlink, Rename, Rename, Stat, Stat, Stat, List, Append, Append, Read, Read,
 		Size, Add, Add}[r.IntN(17)]
 	from := r.IntN(len(Names))
-	o := Op{Do: do, Name: Names[from], To: Names[(from+1+r.IntN(len(Names)-1))%len(Names)]}
+	o := Op{Verb: verb, Name: Names[from], To: Names[(from+1+r.IntN(len(Names)-1))%len(Names)]}
 
-	turn := w.locks[o.object()]
-	switch do {
+	objectLock := w.locks[o.object()]
+	switch verb {
 	case Stat, List, Read, Size:
-		turn.RLock()
-		defer turn.RUnlock()
+		objectLock.RLock()
+		defer objectLock.RUnlock()
 		return w.observe(o)
 	case Add: // the file lock keeps these apart
 	default:
-		turn.Lock()
-		defer turn.Unlock()
+		objectLock.Lock()
+		defer objectLock.Unlock()
 	}
 
 	w.mu.Lock()
-	w.ids++
-	o.ID = w.ids
+	w.lastID++
+	o.ID = w.lastID
 	w.mu.Unlock()
 	o.Text = fmt.Sprintf("%d.%d ", os.Getpid(), o.ID)
 
@@ -204,7 +204,7 @@ func (w *worker) runRandomOp(r *rand.Rand) bool {
 	known, happened := w.change(&o)
 	if known {
 		o.Return = monotonicNanos()
-	} else if do == Append {
+	} else if verb == Append {
 		w.flushLog()
 	}
 	if known || happened {
@@ -225,7 +225,7 @@ func (w *worker) flushLog() {
 		if err == nil || errors.Is(err, unix.ENOTCONN) {
 			return
 		}
-		time.Sleep(pause)
+		time.Sleep(pauseMax)
 	}
 }
 
@@ -234,8 +234,8 @@ func (w *worker) record(ops ...Op) {
 	defer w.mu.Unlock()
 	for _, o := range ops {
 		if o.ID == 0 {
-			w.ids++
-			o.ID = w.ids
+			w.lastID++
+			o.ID = w.lastID
 		}
 		w.ops = append(w.ops, o)
 	}
@@ -253,21 +253,21 @@ func monotonicNanos() int64 {
 // change makes an operation that changes an object. known reports whether its outcome is known. If not, happened
 // reports whether it may have taken effect.
 func (w *worker) change(o *Op) (known, happened bool) {
-	name := func(s string) string { return filepath.Join(w.dir, "names", s) }
-	switch o.Do {
+	pathOf := func(s string) string { return filepath.Join(w.dir, "names", s) }
+	switch o.Verb {
 	case Create:
-		f, err := os.OpenFile(name(o.Name), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+		f, err := os.OpenFile(pathOf(o.Name), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 		if err != nil {
 			return errors.Is(err, unix.EEXIST), true
 		}
 		defer f.Close()
-		o.There = true
-		o.Ino, err = inode(f.Stat())
+		o.Existed = true
+		o.Ino, err = inodeNumber(f.Stat())
 		return err == nil, true
 	case Unlink:
-		return w.recordExistence(o, unix.Unlink(name(o.Name)))
+		return w.recordExistence(o, unix.Unlink(pathOf(o.Name)))
 	case Rename:
-		return w.recordExistence(o, unix.Rename(name(o.Name), name(o.To)))
+		return w.recordExistence(o, unix.Rename(pathOf(o.Name), pathOf(o.To)))
 	case Append:
 		f, err := os.OpenFile(filepath.Join(w.dir, "log"), os.O_APPEND|os.O_WRONLY, 0)
 		if err != nil {
@@ -281,11 +281,11 @@ func (w *worker) change(o *Op) (known, happened bool) {
 
 // recordExistence records whether the name existed.
 func (w *worker) recordExistence(o *Op, err error) (known, happened bool) {
-	o.There = err == nil
+	o.Existed = err == nil
 	return err == nil || err == unix.ENOENT, true
 }
 
-func inode(fi os.FileInfo, err error) (uint64, error) {
+func inodeNumber(fi os.FileInfo, err error) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
@@ -300,13 +300,13 @@ func (w *worker) incrementCounter(o *Op) (known, happened bool) {
 	}
 	defer f.Close()
 
-	lock := func(typ int16) (err error) {
+	setLock := func(typ int16) (err error) {
 		for err = unix.EINTR; err == unix.EINTR; {
 			err = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLKW, &unix.Flock_t{Type: typ})
 		}
 		return err
 	}
-	if lock(unix.F_WRLCK) != nil {
+	if setLock(unix.F_WRLCK) != nil {
 		return false, false
 	}
 
@@ -323,17 +323,17 @@ func (w *worker) incrementCounter(o *Op) (known, happened bool) {
 	if _, err := f.WriteAt([]byte(formatCounter(o.N)), 0); err != nil {
 		return false, true
 	}
-	return lock(unix.F_UNLCK) == nil, true
+	return setLock(unix.F_UNLCK) == nil, true
 }
 
 // observe makes an operation that changes nothing. A failed one is not recorded.
 func (w *worker) observe(o Op) bool {
 	o.Call = monotonicNanos()
 	var err error
-	switch o.Do {
+	switch o.Verb {
 	case Stat:
-		o.Ino, err = inode(os.Lstat(filepath.Join(w.dir, "names", o.Name)))
-		o.There = err == nil
+		o.Ino, err = inodeNumber(os.Lstat(filepath.Join(w.dir, "names", o.Name)))
+		o.Existed = err == nil
 		if errors.Is(err, unix.ENOENT) {
 			err = nil
 		}
@@ -374,11 +374,11 @@ func (w *worker) list(o Op) bool {
 	o.Return = monotonicNanos()
 	for _, name := range Names {
 		o.Name = name
-		o.There = false
+		o.Existed = false
 		o.Ino = 0
 		for _, e := range entries {
 			if e.Name() == name {
-				o.There = true
+				o.Existed = true
 			}
 		}
 		w.record(o)

@@ -42,7 +42,7 @@ func collectAdvice(t *testing.T) map[string][]string {
 		})
 	}
 
-	all := map[string][]string{}
+	advice := map[string][]string{}
 	for _, f := range files {
 		if f.Test || strings.HasPrefix(f.Dir, "integration") {
 			continue
@@ -64,13 +64,13 @@ func collectAdvice(t *testing.T) map[string][]string {
 					if text == "%s" && len(n.Args) > i+1 {
 						text = joinLiterals(n.Args[i+1], lookup)
 					}
-					all[f.Path] = append(all[f.Path], text)
+					advice[f.Path] = append(advice[f.Path], text)
 				}
 			case *ast.FuncDecl:
 				if n.Name.Name == "defaultNextStep" {
 					ast.Inspect(n.Body, func(n ast.Node) bool {
 						if r, ok := n.(*ast.ReturnStmt); ok && len(r.Results) == 1 {
-							all[f.Path] = append(all[f.Path], joinLiterals(r.Results[0], lookup))
+							advice[f.Path] = append(advice[f.Path], joinLiterals(r.Results[0], lookup))
 						}
 						return true
 					})
@@ -79,7 +79,7 @@ func collectAdvice(t *testing.T) map[string][]string {
 			return true
 		})
 	}
-	return all
+	return advice
 }
 
 // joinLiterals joins the strings in an expression. lookup returns the text of a constant.
@@ -105,7 +105,7 @@ var formatVerbPattern = regexp.MustCompile(`%[a-z.0-9]*[a-z]`)
 // Each command in a next step exists, with its flags. What `dfsd doctor` advises are repairs: other commands advise
 // doctor as the last resort, so it must not send the user back to commands that only tell what is wrong.
 func TestAdviceNamesCommandsThatExist(t *testing.T) {
-	n := newCLINames(loadManuals(t))
+	names := newCLINames(loadManuals(t))
 	count := 0
 
 	for file, texts := range collectAdvice(t) {
@@ -116,14 +116,14 @@ func TestAdviceNamesCommandsThatExist(t *testing.T) {
 				if strings.Contains(part, "dfsctl ") || strings.Contains(part, "dfsd ") {
 					count++
 				}
-				for _, fault := range n.findUnknown(part) {
+				for _, fault := range names.findUnknown(part) {
 					t.Errorf("%s advises %q: %s", file, text, fault)
 				}
 			}
 			if path.Dir(file) == "cmd/dfsd" && strings.HasPrefix(path.Base(file), "doctor") {
-				for _, back := range []string{"dfsd doctor", "dfsctl status", "dfsctl wait", "dfsctl explain"} {
-					if strings.Contains(text, back) {
-						t.Errorf("dfsd doctor advises %s, which advises dfsd doctor", back)
+				for _, diagnostic := range []string{"dfsd doctor", "dfsctl status", "dfsctl wait", "dfsctl explain"} {
+					if strings.Contains(text, diagnostic) {
+						t.Errorf("dfsd doctor advises %s, which advises dfsd doctor", diagnostic)
 					}
 				}
 			}

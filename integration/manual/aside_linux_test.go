@@ -12,8 +12,8 @@ import (
 // stopWithUnsentLetter closes a file before the mount misses the network. A slow machine may need several tries.
 func (m machine) stopWithUnsentLetter() {
 	m.t.Helper()
-	m.enter = slices.Clone(m.enter)
-	m.enter[slices.Index(m.enter, "-c")+1] = `. "$0/machines.sh"
+	m.nsenterArgs = slices.Clone(m.nsenterArgs)
+	m.nsenterArgs[slices.Index(m.nsenterArgs, "-c")+1] = `. "$0/machines.sh"
 		for dir in /srv/drive/{1..5}; do
 			on $1 sh -c "mkdir $dir; echo sent >$dir/first; sync $dir/first"
 			ip -n $1 link set eth0 down
@@ -32,19 +32,19 @@ func TestLaptopJoinsNewDriveAndSalvagesUnsentFile(t *testing.T) {
 	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "laptop")
 	server, laptop := machines[0], machines[1]
 
-	create := func() string { return string(tokenPattern.Find(server.output("dfsd setup --yes"))) }
-	const script = " | dfsd setup --yes --token-file - --machine laptop --store no --mount /srv/drive"
-	laptop.run("echo " + create() + script)
+	createDrive := func() string { return string(tokenPattern.Find(server.output("dfsd setup --yes"))) }
+	const pipeToSetup = " | dfsd setup --yes --token-file - --machine laptop --store no --mount /srv/drive"
+	laptop.run("echo " + createDrive() + pipeToSetup)
 	laptop.stopWithUnsentLetter()
 
 	server.run("dfsd service remove; rm -r /var/lib/dfs")
-	token := create()
+	token := createDrive()
 	server.run("echo restored >/dfs/photo")
 
-	laptop.run("! echo "+token+script, "...", "next: ...type aside")
+	laptop.run("! echo "+token+pipeToSetup, "...", "next: ...type aside")
 	laptop.run("systemctl start --no-block dfsd; until dfsctl peer list | grep laptop; do sleep 0.1; done")
 	command, dialogue, _ := strings.Cut(findOnPage(t, loadPage(t, "docs/recovery.md"), "old\\$ ([^`]*)"), "\n")
-	laptop.start(command).reply(nil).waitForExit(4)
+	laptop.start(command).replyUntilExit(nil).waitForExit(4)
 	laptop.start(command).expect("/letter", "").answer(strings.Replace(dialogue, "TOKEN", token, 1)).
 		expect("Nothing was deleted", "").expect("/letter", "").answer("or a laptop? [sometimes off] laptop").
 		acceptDefaultsUntil("Done.").waitForExit(0)

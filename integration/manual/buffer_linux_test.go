@@ -20,13 +20,13 @@ func TestBoundedBufferExampleWorksOnTwoPeers(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
 
 	page := loadPage(t, "docs/tasks.md")
-	at := slices.IndexFunc(page.blocks, func(b block) bool { return b.file == "producer.sh" })
-	producer, consumer, create := page.blocks[at], page.blocks[at+1], page.blocks[at+2]
+	first := slices.IndexFunc(page.blocks, func(b block) bool { return b.file == "producer.sh" })
+	producer, consumer, create := page.blocks[first], page.blocks[first+1], page.blocks[first+2]
 	runStep(t, c, t.TempDir(), page.name, create.steps()[0])
 
 	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
-	run := func(p *harness.Peer, script block, want string) {
+	runScript := func(p *harness.Peer, script block, want string) {
 		cmd := exec.CommandContext(ctx, "sh", "-ec", strings.ReplaceAll(script.text, "~/dfs", p.Mount))
 		cmd.Env = append(os.Environ(), "DFS_DATA="+p.Data,
 			"PATH="+filepath.Dir(harness.Program("dfsctl"))+":"+os.Getenv("PATH"))
@@ -36,8 +36,8 @@ func TestBoundedBufferExampleWorksOnTwoPeers(t *testing.T) {
 		}
 	}
 
-	var both sync.WaitGroup
-	both.Go(func() { run(c.Peer(1), producer, "") })
-	both.Go(func() { run(c.Peer(2), consumer, "item 1\nitem 2\nitem 3\nitem 4\nitem 5\n") })
-	both.Wait()
+	var wg sync.WaitGroup
+	wg.Go(func() { runScript(c.Peer(1), producer, "") })
+	wg.Go(func() { runScript(c.Peer(2), consumer, "item 1\nitem 2\nitem 3\nitem 4\nitem 5\n") })
+	wg.Wait()
 }

@@ -22,36 +22,36 @@ import (
 // userProfile is a kind of user and machine.
 type userProfile struct {
 	uid       int
-	fuse      string   // the mode of /dev/fuse; "": there is none
+	fuseMode  string   // the mode of /dev/fuse; "": there is none
 	dropFlags []string // flags of setpriv that take rights away
 
 	inContainer bool // see containerFilter
 	oldKernel   bool // in the container, some newer calls are missing too
 }
 
-const nobody = 65534
+const nobodyUID = 65534
 
 // repoClone is a fresh clone after `make build`, in a mount namespace with its own /dev.
 type repoClone struct {
 	userProfile
-	t      *testing.T
-	dir    string
-	holder int // the process that keeps the namespace
+	t         *testing.T
+	dir       string
+	holderPID int // the process that keeps the namespace
 }
 
-func newRepoClone(t *testing.T, who userProfile) *repoClone {
+func newRepoClone(t *testing.T, profile userProfile) *repoClone {
 	t.Helper()
 	harness.NeedProgram(t, "make", "make")
 	harness.NeedFUSE(t)
 	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
-	if who.uid != 0 {
+	if profile.uid != 0 {
 		harness.NeedProgram(t, "fusermount3", "fuse3")
 	}
 
 	home := t.TempDir()
 	harness.Shell(t, home, `mkdir -p dfs/bin dev && cp "$0"/dfs* dfs/bin && cp "$1/Makefile" dfs &&
-		chown -R "$2" . && chmod 755 . ..`, harness.Program(""), repoRoot(t), fmt.Sprint(who.uid))
-	if who.inContainer {
+		chown -R "$2" . && chmod 755 . ..`, harness.Program(""), repoRoot(t), fmt.Sprint(profile.uid))
+	if profile.inContainer {
 		harness.NeedProgram(t, "/usr/bin/python3", "python3")
 	}
 
@@ -61,7 +61,7 @@ func newRepoClone(t *testing.T, who userProfile) *repoClone {
 		[ -z "$0" ] || mknod -m "$0" dev/fuse c 10 229
 		mount --move dev /dev
 		umount --all --lazy --no-canonicalize --types fuse.dfs || true # the copies would keep other tests' mounts alive
-		echo && exec cat`, who.fuse)
+		echo && exec cat`, profile.fuseMode)
 	holder.Dir = home
 	holder.Stderr = t.Output()
 	input, err := holder.StdinPipe()
@@ -76,7 +76,7 @@ func newRepoClone(t *testing.T, who userProfile) *repoClone {
 		holder.Wait()
 	})
 
-	c := &repoClone{who, t, filepath.Join(home, "dfs"), holder.Process.Pid}
+	c := &repoClone{profile, t, filepath.Join(home, "dfs"), holder.Process.Pid}
 	t.Cleanup(c.killBackground)
 	return c
 }
@@ -84,7 +84,7 @@ func newRepoClone(t *testing.T, who userProfile) *repoClone {
 // killBackground kills the processes that the shells have left in the clone's namespace. Some never end by themselves:
 // `dfsctl run` waits until its stopped peer returns.
 func (c *repoClone) killBackground() {
-	namespace, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", c.holder))
+	namespace, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", c.holderPID))
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -94,10 +94,10 @@ func (c *repoClone) killBackground() {
 	}
 	for _, entry := range entries {
 		pid, err := strconv.Atoi(entry.Name())
-		if err != nil || pid == c.holder {
+		if err != nil || pid == c.holderPID {
 			continue
 		}
-		if in, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", pid)); in == namespace {
+		if processNamespace, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", pid)); processNamespace == namespace {
 			c.t.Logf("killing background process %d", pid)
 			syscall.Kill(pid, syscall.SIGKILL)
 		}
@@ -121,7 +121,7 @@ func startLines(t *testing.T, cmd *exec.Cmd) *bufio.Scanner {
 func (c *repoClone) shell(ctx context.Context, lines string) *exec.Cmd {
 	id := fmt.Sprint(c.uid)
 	cmd := exec.CommandContext(ctx, "nsenter", slices.Concat(
-		[]string{"--mount", "--target", fmt.Sprint(c.holder)},
+		[]string{"--mount", "--target", fmt.Sprint(c.holderPID)},
 		[]string{"setpriv", "--reuid", id, "--regid", id, "--clear-groups"}, c.dropFlags, c.containerFilter(),
 		[]string{"bash", "-ec", `cd "$0"; ` + lines, c.dir})...)
 	cmd.Env = []string{"HOME=" + filepath.Dir(c.dir), "PATH=" + c.dir + "/bin:/usr/bin:/bin", "DFS_NO_BEACON=true"}

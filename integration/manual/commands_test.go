@@ -53,17 +53,17 @@ end with the exit code of their command, or with 128 + N if signal N has killed 
 func withBackquotes(s string) string { return strings.ReplaceAll(s, "'", "`") }
 
 // commandsPage returns the text of docs/commands.md.
-func commandsPage(all []programManual) string {
+func commandsPage(manuals []programManual) string {
 	var b strings.Builder
 	b.WriteString(withBackquotes(commandsHead))
-	for _, x := range all[0].ExitCodes {
-		fmt.Fprintf(&b, "| %d | %s |\n", x.Code, x.Meaning)
+	for _, exitCode := range manuals[0].ExitCodes {
+		fmt.Fprintf(&b, "| %d | %s |\n", exitCode.Code, exitCode.Meaning)
 	}
 	b.WriteString(withBackquotes(codesTail))
 
-	for _, p := range all {
-		w := pageWriter{&b, flattenCommands(p.Root)}
-		w.writeCommand(p.Root, 2)
+	for _, manual := range manuals {
+		w := pageWriter{&b, flattenCommands(manual.Root)}
+		w.writeCommand(manual.Root, 2)
 	}
 	return b.String()
 }
@@ -79,14 +79,14 @@ func flattenCommands(c command) []command {
 // pageWriter writes the sections of one program.
 type pageWriter struct {
 	*strings.Builder
-	all []command
+	commands []command
 }
 
 // writeCommand writes c and its subcommands. A command without details gets a line and no section.
 func (w *pageWriter) writeCommand(c command, level int) {
 	fmt.Fprintf(w, "\n%s %s\n\n", strings.Repeat("#", min(level, 4)), c.Path)
-	if len(c.Commands) == 0 && usage(c) != c.Path {
-		fmt.Fprintf(w, "`%s`\n\n", usage(c))
+	if len(c.Commands) == 0 && usageLine(c) != c.Path {
+		fmt.Fprintf(w, "`%s`\n\n", usageLine(c))
 	}
 
 	if c.Long == "" {
@@ -107,7 +107,7 @@ func (w *pageWriter) writeCommand(c command, level int) {
 	if len(c.Commands) > 0 {
 		w.WriteString("\n| command | |\n|---|---|\n")
 		for _, sub := range c.Commands {
-			fmt.Fprintf(w, "| `%s` | %s |\n", escapeCell(usage(sub)), escapeCell(sub.Short))
+			fmt.Fprintf(w, "| `%s` | %s |\n", escapeCell(usageLine(sub)), escapeCell(sub.Short))
 		}
 	}
 
@@ -118,24 +118,24 @@ func (w *pageWriter) writeCommand(c command, level int) {
 	}
 }
 
-func usage(c command) string { return strings.TrimSuffix(c.Usage, " [flags]") }
+func usageLine(c command) string { return strings.TrimSuffix(c.Usage, " [flags]") }
 
 // writeFlags writes the flags of c. If they include all flags of another command with many flags, it refers to that
 // command.
 func (w *pageWriter) writeFlags(c command) {
-	const many = 8
-	like := c
-	for _, x := range w.all {
-		if len(x.Flags) >= many && containsAll(c.Flags, x.Flags) &&
-			cmp.Or(cmp.Compare(len(x.Flags), len(like.Flags)), cmp.Compare(len(x.Path), len(like.Path))) < 0 {
-			like = x
+	const manyFlags = 8
+	similar := c
+	for _, other := range w.commands {
+		if len(other.Flags) >= manyFlags && containsAll(c.Flags, other.Flags) &&
+			cmp.Or(cmp.Compare(len(other.Flags), len(similar.Flags)), cmp.Compare(len(other.Path), len(similar.Path))) < 0 {
+			similar = other
 		}
 	}
 
 	flags := c.Flags
-	if like.Path != c.Path {
-		fmt.Fprintf(w, "\nIt takes the flags of `%s`", like.Path)
-		flags = slices.DeleteFunc(slices.Clone(flags), func(f flagInfo) bool { return slices.Contains(like.Flags, f) })
+	if similar.Path != c.Path {
+		fmt.Fprintf(w, "\nIt takes the flags of `%s`", similar.Path)
+		flags = slices.DeleteFunc(slices.Clone(flags), func(f flagInfo) bool { return slices.Contains(similar.Flags, f) })
 		if len(flags) == 0 {
 			w.WriteString(".\n")
 		} else {
@@ -147,8 +147,8 @@ func (w *pageWriter) writeFlags(c command) {
 	}
 }
 
-func containsAll(all, some []flagInfo) bool {
-	return !slices.ContainsFunc(some, func(f flagInfo) bool { return !slices.Contains(all, f) })
+func containsAll(all, subset []flagInfo) bool {
+	return !slices.ContainsFunc(subset, func(f flagInfo) bool { return !slices.Contains(all, f) })
 }
 
 func (w *pageWriter) writeFlagTable(flags []flagInfo) {
@@ -178,13 +178,13 @@ func (w *pageWriter) writeProse(text string) {
 				continue
 			}
 			if code != "" { // the text continues after an example
-				chunks = append(chunks, wrap(words), fencedBlock(code))
+				chunks = append(chunks, wrapWords(words), fencedBlock(code))
 				words = nil
 				code = ""
 			}
 			words = append(words, strings.Fields(strings.ReplaceAll(line, "<", `\<`))...)
 		}
-		chunks = append(chunks, wrap(words), fencedBlock(code))
+		chunks = append(chunks, wrapWords(words), fencedBlock(code))
 	}
 	w.WriteString(strings.Join(slices.DeleteFunc(chunks, func(s string) bool { return s == "" }), "\n"))
 }
@@ -198,8 +198,8 @@ func fencedBlock(code string) string {
 
 const lineMax = 120
 
-// wrap breaks a paragraph into lines.
-func wrap(words []string) string {
+// wrapWords breaks a paragraph into lines.
+func wrapWords(words []string) string {
 	text := ""
 	column := 0
 	for _, word := range words {

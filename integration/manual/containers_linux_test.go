@@ -8,9 +8,9 @@ import (
 	"dfs/net/testenv"
 )
 
-// prepareEngine fits podman to a machine that is itself a container, and makes the image of an app. The app notes its
+// prepareEngineScript fits podman to a machine that is itself a container, and makes the image of an app. The app notes its
 // starts and stops on the drive. make has nothing left to build.
-const prepareEngine = `cat >/etc/containers/containers.conf <<END
+const prepareEngineScript = `cat >/etc/containers/containers.conf <<END
 [containers]
 default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
 default_sysctls = []
@@ -44,8 +44,8 @@ sleep 9999 & wait
 END
 tar c . | podman import -q --change 'CMD ["/bin/sh", "/app"]' - localhost/notes`
 
-// neverOnline makes a machine wait for an unplugged port.
-const neverOnline = `cat >/etc/systemd/system/unplugged.service <<END
+// neverOnlineScript makes a machine wait for an unplugged port.
+const neverOnlineScript = `cat >/etc/systemd/system/unplugged.service <<END
 [Unit]
 Before=network-online.target
 [Service]
@@ -91,8 +91,8 @@ func TestContainersPageWorksWithPodman(t *testing.T) {
 	server.run("dfsd service install --listen 10.8.0.1:9001")
 	token := tokenPattern.FindString(server.start("dfsctl token create").waitForExit(0))
 
-	server.run(prepareEngine)
-	box.run(prepareEngine + "; cp /usr/local/bin/dfs* /src/bin")
+	server.run(prepareEngineScript)
+	box.run(prepareEngineScript + "; cp /usr/local/bin/dfs* /src/bin")
 	runBlock(box, 3, "TOKEN", token)
 
 	for _, m := range machines {
@@ -109,7 +109,7 @@ func TestContainersPageWorksWithPodman(t *testing.T) {
 	box.waitForAppNotes("started saved started")
 	checkProcessNamespace(box)
 
-	server.run(neverOnline)
+	server.run(neverOnlineScript)
 	server.rebootOffline()
 	server.eventually("systemctl show dfsd -p StatusText | grep 'waiting for the network'")
 	server.run("busybox ip addr add 10.8.0.1/24 dev eth0")

@@ -18,14 +18,14 @@ func TestDataDirectoryMovesAsDocumented(t *testing.T) {
 
 	m.run(`dfsd setup --yes; mkdir /srv/disk; seq 999999 >/dfs/film
 		dfsctl disk add /srv/disk:1G; seq 999999 >/dfs/other`)
-	pasted := "(" + strings.Join(steps, "\n") + "\n) || true; test -d /var/lib/dfs; cmp /dfs/film /dfs/other"
-	m.run(pasted) // without the disk
+	allSteps := "(" + strings.Join(steps, "\n") + "\n) || true; test -d /var/lib/dfs; cmp /dfs/film /dfs/other"
+	m.run(allSteps) // without the disk
 
 	m.run("mkdir /mnt/ssd; mount -t tmpfs none /mnt/ssd")
 	for _, step := range steps[:last] {
 		m.run(strings.TrimSuffix(step, " &&"))
 	}
-	m.run(pasted) // the old copy must not overwrite the new one
+	m.run(allSteps) // the old copy must not overwrite the new one
 
 	// No command may use the old copy.
 	m.run(`touch /tmp/moved; dfsd config set cache 50M; grep 50M /mnt/ssd/dfs/flags.json
@@ -48,23 +48,23 @@ func TestErrorAdviceSalvagesFilesOfExtraDisk(t *testing.T) {
 	server, desktop := machines[0], machines[1]
 	server.run("dfsd service install --mount /dfs")
 
-	join := func() string {
+	joinCommand := func() string {
 		return "dfsd service install --mount /dfs " + string(tokenPattern.Find(server.output("dfsctl token create")))
 	}
-	desktop.run("mkdir /srv/disk; " + join() + ` --capacity 1M --disk /srv/disk:1G
+	desktop.run("mkdir /srv/disk; " + joinCommand() + ` --capacity 1M --disk /srv/disk:1G
 		dfsctl layout set /dfs copies=1,policy=local-first; head -c 8M /dev/urandom | tee /srv/film >/dfs/film
 		dfsctl wait durable /dfs; dfsd service remove; rm -r /var/lib/dfs`)
 
 	server.await("dfsctl peer remove desktop --force-lost")
 	server.run("! dfsctl fsck")
-	desktop.run("! "+join()+" --disk /srv/disk", "...", "...any stopped member...")
-	desktop.run(join())
+	desktop.run("! "+joinCommand()+" --disk /srv/disk", "...", "...any stopped member...")
+	desktop.run(joinCommand())
 
-	for _, refused := range []string{"dfsctl disk add /srv/disk", "dfsd salvage /srv/disk --to ~/saved"} {
-		said := desktop.output("! " + refused + " 2>&1")
-		advice := regexp.MustCompile(`(dfsd stop .*); then start`).FindSubmatch(said)
+	for _, refusedCommand := range []string{"dfsctl disk add /srv/disk", "dfsd salvage /srv/disk --to ~/saved"} {
+		output := desktop.output("! " + refusedCommand + " 2>&1")
+		advice := regexp.MustCompile(`(dfsd stop .*); then start`).FindSubmatch(output)
 		if advice == nil {
-			t.Fatalf("%s: %s", refused, said)
+			t.Fatalf("%s: %s", refusedCommand, output)
 		}
 		desktop.run(string(advice[1]) + "; cmp ~/saved/film /srv/film; rm -r ~/saved; systemctl start dfsd")
 	}

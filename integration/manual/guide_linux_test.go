@@ -19,12 +19,12 @@ var tokenPattern = regexp.MustCompile(`dfs1\S+`)
 
 // startAlertReceiver receives the alerts of a host's machines. It returns its address, and a function that counts a
 // text in them.
-func startAlertReceiver(t *testing.T, host harness.Host) (address string, got func(text string) int) {
-	var l net.Listener
-	if err := host.Do(func() (err error) { l, err = net.Listen("tcp", switchAddress+":0"); return err }); err != nil {
+func startAlertReceiver(t *testing.T, host harness.Host) (address string, countAlerts func(text string) int) {
+	var listener net.Listener
+	if err := host.Do(func() (err error) { listener, err = net.Listen("tcp", switchAddress+":0"); return err }); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { l.Close() })
+	t.Cleanup(func() { listener.Close() })
 
 	var mu sync.Mutex
 	var messages string
@@ -34,14 +34,14 @@ func startAlertReceiver(t *testing.T, host harness.Host) (address string, got fu
 		t.Log("the phone shows:\n", messages)
 	})
 
-	go http.Serve(l, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	go http.Serve(listener, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		text, _ := io.ReadAll(r.Body)
 		mu.Lock()
 		defer mu.Unlock()
 		messages += string(text) + "\n"
 	}))
 
-	return "http://" + l.Addr().String(), func(text string) int {
+	return "http://" + listener.Addr().String(), func(text string) int {
 		mu.Lock()
 		defer mu.Unlock()
 		return strings.Count(messages, text)
@@ -61,7 +61,7 @@ func TestGuideWorksAsPrinted(t *testing.T) {
 	guide := loadPage(t, "docs/guide.md")
 	machines := bootMachines(t, host, "server", "desktop", "laptop", "new")
 	server, desktop, laptop := machines[0], machines[1], machines[2]
-	address, got := startAlertReceiver(t, host)
+	address, countAlerts := startAlertReceiver(t, host)
 	server.run("useradd -m ann; useradd -m bob; mkdir /mnt/usb; mount -t tmpfs none /mnt/usb")
 	desktop.run("useradd -m -u 1001 ann; useradd -m -u 1000 bob")
 
@@ -75,7 +75,7 @@ func TestGuideWorksAsPrinted(t *testing.T) {
 			strings.Contains(screen, "PASSWORD") {
 			t.Error("setup has repeated a secret")
 		}
-		if got(name+": this is a test of the alert\n") == 0 {
+		if countAlerts(name+": this is a test of the alert\n") == 0 {
 			t.Error("no alert from ", name)
 		}
 	}
@@ -107,14 +107,14 @@ func TestGuideWorksAsPrinted(t *testing.T) {
 	checkServerWorksAlone(machines[3], desktop, laptop)
 
 	desktop.run("dfsctl serve webdav /dfs/ann --listen 127.0.0.1:7422 --install")
-	const services = "; systemctl list-units --no-legend --state=running 'dfs*.service' | wc -l"
+	const countServices = "; systemctl list-units --no-legend --state=running 'dfs*.service' | wc -l"
 	for _, harmless := range []string{
 		uninstallCommand("PREFIX=/opt"),
 		uninstallCommand("PREFIX=/usr/local DESTDIR=/tmp"),
 	} {
-		desktop.run(harmless+services, "2")
+		desktop.run(harmless+countServices, "2")
 	}
-	desktop.run(uninstallCommand("PREFIX=/usr/local")+services, "...", "0")
+	desktop.run(uninstallCommand("PREFIX=/usr/local")+countServices, "...", "0")
 	desktop.run("test -d /var/lib/dfs/blocks; ! ls /etc/systemd/system/*.wants | grep dfs && ! mountpoint /dfs")
 }
 
@@ -179,9 +179,9 @@ func TestSetupChangesExistingOwnersOnlyWithFlags(t *testing.T) {
 	m.run("! sudo -u ann dfsd setup --yes", "...", "next: sudo dfsd setup...")
 
 	const setup = "cd /srv/our*; dfsd setup --yes --people 'Ann, Bob' --group home"
-	const rights = " >/dev/null; stat -c '%U:%G %a' ann bob shared/private"
-	m.run(setup+rights, "root:root 755", "bob:bob 700", "ann:root 600")
-	m.run(setup+" --change-owners yes --share-existing yes"+rights, "...", "ann:ann 755", "bob:bob 700", "ann:home 660")
+	const showRights = " >/dev/null; stat -c '%U:%G %a' ann bob shared/private"
+	m.run(setup+showRights, "root:root 755", "bob:bob 700", "ann:root 600")
+	m.run(setup+" --change-owners yes --share-existing yes"+showRights, "...", "ann:ann 755", "bob:bob 700", "ann:home 660")
 	m.run(setup+"; dfsctl snapshot schedule .", "...", "Nothing to change.", "...", "... weekly=9")
 
 	m.run("for word in upgrade 1; do /src/.package/before-remove $word; done; dfsd service status")

@@ -13,9 +13,9 @@ import (
 	"dfs/integration/harness"
 )
 
-// howTos are the pages whose examples need more than the cluster of TestExamplesWorkAsPrinted, and have their own
+// howToPages are the pages whose examples need more than the cluster of TestExamplesWorkAsPrinted, and have their own
 // tests.
-var howTos = []string{"README.md", "docs/guide.md", "docs/serve.md"}
+var howToPages = []string{"README.md", "docs/guide.md", "docs/serve.md"}
 
 // terminal runs the commands of a how-to, with the test's paths and addresses in place of those on the page.
 type terminal struct {
@@ -26,33 +26,33 @@ type terminal struct {
 	env      []string
 }
 
-func (x terminal) command(ctx context.Context, line string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "bash", "-eo", "pipefail", "-c", x.prelude+"\n"+x.replacer.Replace(line))
-	cmd.Dir = x.home
+func (term terminal) command(ctx context.Context, line string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "bash", "-eo", "pipefail", "-c", term.prelude+"\n"+term.replacer.Replace(line))
+	cmd.Dir = term.home
 	cmd.WaitDelay = time.Second
 	// The user's own variables could lead restic and rclone to real repositories.
-	cmd.Env = append([]string{"HOME=" + x.home,
-		"PATH=" + filepath.Dir(harness.Program("dfsd")) + ":" + os.Getenv("PATH")}, x.env...)
+	cmd.Env = append([]string{"HOME=" + term.home,
+		"PATH=" + filepath.Dir(harness.Program("dfsd")) + ":" + os.Getenv("PATH")}, term.env...)
 	return cmd
 }
 
 // run requires that a command succeeds, and that it prints want if that is given.
-func (x terminal) run(line string, want ...string) {
-	x.t.Helper()
-	ctx, cancel := context.WithTimeout(x.t.Context(), 3*stepTimeout)
+func (term terminal) run(line string, want ...string) {
+	term.t.Helper()
+	ctx, cancel := context.WithTimeout(term.t.Context(), 3*stepTimeout)
 	defer cancel()
-	if out, err := x.command(ctx, line).CombinedOutput(); err != nil || !matchesOutput(want, string(out)) {
-		x.t.Fatalf("%s: %v\n%s\nwant\n%s", line, err, out, strings.Join(want, "\n"))
+	if out, err := term.command(ctx, line).CombinedOutput(); err != nil || !matchesOutput(want, string(out)) {
+		term.t.Fatalf("%s: %v\n%s\nwant\n%s", line, err, out, strings.Join(want, "\n"))
 	}
 }
 
 // runPage runs the console blocks of a page.
-func (x terminal) runPage(p page) {
-	x.t.Helper()
+func (term terminal) runPage(p page) {
+	term.t.Helper()
 	for _, b := range p.blocks {
 		if b.lang == "console" {
 			for _, s := range b.steps() {
-				x.run(s.command, s.want...)
+				term.run(s.command, s.want...)
 			}
 		}
 	}
@@ -70,8 +70,8 @@ func findOnPage(t *testing.T, p page, expression string) string {
 
 func waitFor(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for end := time.Now().Add(2 * stepTimeout); !done(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(end) {
+	for deadline := time.Now().Add(2 * stepTimeout); !done(); time.Sleep(100 * time.Millisecond) {
+		if time.Now().After(deadline) {
 			t.Fatal("waited in vain for ", what)
 		}
 	}

@@ -24,8 +24,8 @@ func (m machine) cutPower() {
 // runOnSwitch runs a command beside the machine, at its switch. $1 is the machine's name.
 func (m machine) runOnSwitch(line string) {
 	m.t.Helper()
-	m.enter = slices.Clone(m.enter)
-	m.enter[slices.Index(m.enter, "-c")+1] = `. "$0/machines.sh"; ` + line
+	m.nsenterArgs = slices.Clone(m.nsenterArgs)
+	m.nsenterArgs[slices.Index(m.nsenterArgs, "-c")+1] = `. "$0/machines.sh"; ` + line
 	m.run("")
 }
 
@@ -43,7 +43,7 @@ func (m machine) switchOn() {
 }
 
 // addLaptop joins a laptop on which an earlier attempt has failed, with another data directory.
-func addLaptop(server, laptop machine, usedToken, alerts string) {
+func addLaptop(server, laptop machine, usedToken, alertURL string) {
 	token := tokenPattern.Find(server.output("dfsctl token create"))
 	laptop.run("useradd -m ann; useradd -m bob")
 	laptop.run("! echo " + usedToken + " | dfsd setup --yes --token-file - && test -e /var/lib/dfs/up.lock")
@@ -54,7 +54,7 @@ func addLaptop(server, laptop machine, usedToken, alerts string) {
 		commands? [yes]
 		as tasks? [no]
 		follow the other machines? [no]
-		alerts go? [none] ` + alerts + `
+		alerts go? [none] ` + alertURL + `
 		commands? [yes]`).waitForExit(0)
 	laptop.run("dfsd config no-store", "...", "no-store true ...")
 }
@@ -86,12 +86,12 @@ func moveBackupDisk(from, to machine) {
 func recoverFromServerLoss(server, desktop, laptop machine) (token string) {
 	t := server.t
 	recovery := loadPage(server.t, "docs/recovery.md")
-	const morning = "systemctl start --no-block dfsd; until dfsctl peer list | grep desktop; do sleep 0.1; done"
+	const startAndAwaitDesktop = "systemctl start --no-block dfsd; until dfsctl peer list | grep desktop; do sleep 0.1; done"
 
 	laptop.run("systemctl stop dfsd")
 	desktop.run("systemctl stop dfsd")
 	server.cutPower()
-	desktop.run(morning)
+	desktop.run(startAndAwaitDesktop)
 
 	command, dialogue, _ := strings.Cut(findOnPage(t, recovery, "desktop\\$ ([^`]*)"), "\n")
 	desktop.run("! "+command+" --yes", "...", "...First try to start server...", "...", "next: start server...")
@@ -101,12 +101,12 @@ func recoverFromServerLoss(server, desktop, laptop machine) (token string) {
 		join? [yes]`).expect("phone logins", "").answer("commands? [yes]").expect("removed server", "").waitForExit(0)
 
 	desktop.run("dfsctl backup list || true", "...", "...overdue...", "...")
-	laptop.run(morning + "; until dfsctl wait ready; do sleep 0.1; done; cmp /dfs/film /dfs/copy")
+	laptop.run(startAndAwaitDesktop + "; until dfsctl wait ready; do sleep 0.1; done; cmp /dfs/film /dfs/copy")
 	return tokenPattern.FindString(screen)
 }
 
 // replaceServer sets up a machine with the old name. Its usual data directory is taken, and some answers are wrong.
-func replaceServer(m machine, token, alerts string) {
+func replaceServer(m machine, token, alertURL string) {
 	m.run("hostname server; useradd -m ann; useradd -m bob; mkdir -p /var/lib/dfs/other")
 	m.start("dfsd setup").answer(`already? [no] yes
 		print there? `+token+`
@@ -118,7 +118,7 @@ func replaceServer(m machine, token, alerts string) {
 		appear? [/dfs]
 		commands? [yes]
 		as tasks? [no]
-		alerts go? [none] `+alerts+`
+		alerts go? [none] `+alertURL+`
 		backup go? [/mnt/usb/backup] /dfs/backup
 		backup go? [/mnt/usb/backup] /mnt/absent/backup
 		backup go? [/mnt/usb/backup]

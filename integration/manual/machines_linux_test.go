@@ -49,8 +49,8 @@ trap : INT
 
 // machine is a clean Debian that runs systemd, in namespaces of its own.
 type machine struct {
-	t     *testing.T
-	enter []string // precedes each command
+	t           *testing.T
+	nsenterArgs []string // precedes each command
 
 	rebootOffline func() // the machine comes back without an address
 }
@@ -62,7 +62,7 @@ func bootMachines(t *testing.T, host harness.Host, names ...string) []machine {
 }
 
 // bootMachinesWith is bootMachines for machines with further packages.
-func bootMachinesWith(t *testing.T, host harness.Host, packages []string, names ...string) (all []machine) {
+func bootMachinesWith(t *testing.T, host harness.Host, packages []string, names ...string) (machines []machine) {
 	t.Helper()
 	harness.NeedFUSE(t)
 	harness.NeedProgram(t, "make", "make")
@@ -70,18 +70,18 @@ func bootMachinesWith(t *testing.T, host harness.Host, packages []string, names 
 	debian := harness.DebianRoot(t, "fuse3", "mount", "systemd", "dbus", "libpam-systemd", "restic", "curl",
 		"libglib2.0-bin")
 	if len(packages) > 0 {
-		debian = layerWith(t, debian, packages) + ":" + debian
+		debian = packageLayer(t, debian, packages) + ":" + debian
 	}
 
-	made := t.TempDir()
+	installDir := t.TempDir()
 	scripts := filepath.Join(repoRoot(t), "integration", "testdata")
 	harness.Shell(t, repoRoot(t), `umask 022; chmod 755 "$0"; ln -s "$2"/dfs* "$1"; ln -s dfsd "$1/mount.dfs"
 		make -o build install BIN="$1" DESTDIR="$0"; mkdir "$0/src"
 		cp -r --parents .package $(.package/pages) "$0/src"`,
-		made, t.TempDir(), harness.Program(""))
+		installDir, t.TempDir(), harness.Program(""))
 
 	cmd := exec.Command("unshare", append([]string{"--mount", "--pid", "--kill-child", "--mount-proc", "bash", "-euc",
-		bootScript, "boot", made + ":" + debian, t.TempDir(), scripts}, names...)...)
+		bootScript, "boot", installDir + ":" + debian, t.TempDir(), scripts}, names...)...)
 	in, _ := cmd.StdinPipe() // without descriptors, Start fails too
 	out, _ := cmd.StdoutPipe()
 	cmd.Stderr = os.Stderr
@@ -97,17 +97,17 @@ func bootMachinesWith(t *testing.T, host harness.Host, packages []string, names 
 	}
 	awaitBoot()
 
-	spaces := fmt.Sprintf("/proc/%d/ns/", cmd.Process.Pid)
+	namespaceDir := fmt.Sprintf("/proc/%d/ns/", cmd.Process.Pid)
 	for _, name := range names {
-		all = append(all, machine{t, []string{"--mount=" + spaces + "mnt", "--pid=" + spaces + "pid_for_children",
-			"--net=" + spaces + "net", "bash", "-c", `. "$0/machines.sh"; on "$@"`, scripts, name},
+		machines = append(machines, machine{t, []string{"--mount=" + namespaceDir + "mnt", "--pid=" + namespaceDir + "pid_for_children",
+			"--net=" + namespaceDir + "net", "bash", "-c", `. "$0/machines.sh"; on "$@"`, scripts, name},
 			func() { fmt.Fprintln(in, name); awaitBoot() }})
 	}
-	return all
+	return machines
 }
 
-// layerWith returns a cached layer for overlayfs that adds packages to a Debian root.
-func layerWith(t *testing.T, debian string, packages []string) string {
+// packageLayer returns a cached layer for overlayfs that adds packages to a Debian root.
+func packageLayer(t *testing.T, debian string, packages []string) string {
 	t.Helper()
 	install := `mkdir layer work root; mount -t overlay -o "lowerdir=$0,upperdir=layer,workdir=work" none root
 		chroot root env -u TMPDIR DEBIAN_FRONTEND=noninteractive sh -ec 'apt-get update -o Acquire::Languages=none
@@ -120,7 +120,7 @@ func layerWith(t *testing.T, debian string, packages []string) string {
 func (m machine) command(line string, wrapper ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(m.t.Context(), 5*stepTimeout)
 	m.t.Cleanup(cancel)
-	cmd := exec.CommandContext(ctx, "nsenter", m.enter...)
+	cmd := exec.CommandContext(ctx, "nsenter", m.nsenterArgs...)
 	cmd.Args = append(append(cmd.Args, wrapper...), "bash", "-eo", "pipefail", "-c", sudoFunction+line)
 	cmd.WaitDelay = time.Second
 	return cmd
@@ -136,11 +136,11 @@ func (m machine) run(line string, want ...string) {
 
 // ptySession is a command with a real terminal.
 type ptySession struct {
-	t      *testing.T
-	cmd    *exec.Cmd
-	pty    *os.File
-	screen string
-	seen   int // bytes of the screen that expect has passed
+	t        *testing.T
+	cmd      *exec.Cmd
+	pty      *os.File
+	screen   string
+	consumed int // bytes of the screen that expect has passed
 }
 
 func (m machine) start(line string) *ptySession {
@@ -184,23 +184,23 @@ func (s *ptySession) read() error {
 // expect waits for a text, and then types keys.
 func (s *ptySession) expect(text, keys string) *ptySession {
 	s.t.Helper()
-	for !strings.Contains(s.screen[s.seen:], text) {
+	for !strings.Contains(s.screen[s.consumed:], text) {
 		if err := s.read(); err != nil {
 			s.check(fmt.Errorf("no %q: %w", text, err))
 		}
 	}
-	s.seen += strings.Index(s.screen[s.seen:], text) + len(text)
+	s.consumed += strings.Index(s.screen[s.consumed:], text) + len(text)
 	_, err := s.pty.WriteString(keys)
 	s.check(err)
 	return s
 }
 
-var questionAndAnswer = regexp.MustCompile(`(?m)^\s*(.*\?(?: \[.*\])?|.*:) ?(.*)$`)
+var questionAndAnswerPattern = regexp.MustCompile(`(?m)^\s*(.*\?(?: \[.*\])?|.*:) ?(.*)$`)
 
 // answer follows a transcript, whose lines have a question and the typed answer.
 func (s *ptySession) answer(transcript string) *ptySession {
 	s.t.Helper()
-	for _, m := range questionAndAnswer.FindAllStringSubmatch(transcript, -1) {
+	for _, m := range questionAndAnswerPattern.FindAllStringSubmatch(transcript, -1) {
 		s.expect(m[1], m[2]+"\r")
 	}
 	return s

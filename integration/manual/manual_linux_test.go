@@ -29,20 +29,20 @@ var update = flag.Bool("update", false, "write docs/commands.md anew")
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-func loadManuals(t *testing.T) (all []programManual) {
+func loadManuals(t *testing.T) (manuals []programManual) {
 	t.Helper()
 	for _, name := range programNames {
 		out, err := exec.Command(harness.Program(name), "manual").Output()
 		if err != nil {
 			t.Fatal(name, err)
 		}
-		var p programManual
-		if err := json.Unmarshal(out, &p); err != nil {
+		var manual programManual
+		if err := json.Unmarshal(out, &manual); err != nil {
 			t.Fatal(name, err)
 		}
-		all = append(all, p)
+		manuals = append(manuals, manual)
 	}
-	return all
+	return manuals
 }
 
 func repoRoot(t *testing.T) string {
@@ -55,15 +55,15 @@ func repoRoot(t *testing.T) string {
 }
 
 // loadPages returns the pages of the manual.
-func loadPages(t *testing.T) (all []page) {
+func loadPages(t *testing.T) (pages []page) {
 	t.Helper()
-	top := repoRoot(t)
-	files, err := filepath.Glob(filepath.Join(top, "docs", "*.md"))
+	root := repoRoot(t)
+	files, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"README.md", "ARCHITECTURE.md", "CHANGELOG.md"} {
-		files = append(files, filepath.Join(top, name))
+		files = append(files, filepath.Join(root, name))
 	}
 
 	for _, file := range files {
@@ -71,10 +71,10 @@ func loadPages(t *testing.T) (all []page) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		name, _ := filepath.Rel(top, file)
-		all = append(all, parsePage(name, string(text)))
+		name, _ := filepath.Rel(root, file)
+		pages = append(pages, parsePage(name, string(text)))
 	}
-	return all
+	return pages
 }
 
 func TestCommandsPageIsCurrent(t *testing.T) {
@@ -98,7 +98,7 @@ func TestCommandsPageIsCurrent(t *testing.T) {
 
 // Every command, flag, exit code, variable and make target on a page exists.
 func TestNamesOnPagesExist(t *testing.T) {
-	n := newCLINames(loadManuals(t))
+	names := newCLINames(loadManuals(t))
 	var source strings.Builder
 	files, err := rules.ParseTree(repoRoot(t))
 	if err != nil {
@@ -115,27 +115,27 @@ func TestNamesOnPagesExist(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	variable := regexp.MustCompile(`\bDFS_[A-Z_]*[A-Z]\b`)
-	target := regexp.MustCompile(`^(?:\$ )?make ([a-z]+)`)
+	variablePattern := regexp.MustCompile(`\bDFS_[A-Z_]*[A-Z]\b`)
+	targetPattern := regexp.MustCompile(`^(?:\$ )?make ([a-z]+)`)
 	for _, p := range loadPages(t) {
 		for _, line := range p.code() {
-			for _, fault := range n.findUnknown(line) {
+			for _, fault := range names.findUnknown(line) {
 				t.Errorf("%s: %s (%q)", p.name, fault, line)
 			}
-			if m := target.FindStringSubmatch(line); m != nil && !strings.Contains(string(makefile), "\n"+m[1]+":") {
+			if m := targetPattern.FindStringSubmatch(line); m != nil && !strings.Contains(string(makefile), "\n"+m[1]+":") {
 				t.Errorf("%s: there is no make %s", p.name, m[1])
 			}
 		}
 
 		for _, m := range exitCodePattern.FindAllStringSubmatch(p.text, -1) {
-			if !n.codes[m[1]] {
+			if !names.codes[m[1]] {
 				t.Errorf("%s: no program has exit code %s", p.name, m[1])
 			}
 		}
 
-		for _, v := range variable.FindAllString(p.text, -1) {
+		for _, v := range variablePattern.FindAllString(p.text, -1) {
 			setting := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(v, "DFS_"), "_", "-"))
-			if !n.flags[setting] && !strings.Contains(source.String(), v) {
+			if !names.flags[setting] && !strings.Contains(source.String(), v) {
 				t.Errorf("%s: nothing reads %s", p.name, v)
 			}
 		}
@@ -144,13 +144,15 @@ func TestNamesOnPagesExist(t *testing.T) {
 
 // Every setting is documented, and every message of the JSON protocol has an example.
 func TestPagesCoverAllSettingsAndMessages(t *testing.T) {
-	all := loadPages(t)
-	named := func(name string) page { return all[slices.IndexFunc(all, func(p page) bool { return p.name == name })] }
+	pages := loadPages(t)
+	pageNamed := func(name string) page {
+		return pages[slices.IndexFunc(pages, func(p page) bool { return p.name == name })]
+	}
 	commands := loadManuals(t)[0].Root.Commands
 	up := commands[slices.IndexFunc(commands, func(c command) bool { return c.Path == "dfsd up" })]
 	for _, f := range up.Flags {
 		variable := "DFS_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
-		if !strings.Contains(named("docs/configuration.md").text, "| `--"+f.Name+"` | `"+variable+"` |") {
+		if !strings.Contains(pageNamed("docs/configuration.md").text, "| `--"+f.Name+"` | `"+variable+"` |") {
 			t.Errorf("docs/configuration.md does not explain --%s and %s", f.Name, variable)
 		}
 	}
@@ -173,7 +175,7 @@ func TestPagesCoverAllSettingsAndMessages(t *testing.T) {
 		t.Fatalf("only %d messages found", len(types))
 	}
 	for _, m := range types {
-		if !strings.Contains(named("docs/json-protocol.md").text, fmt.Sprintf("\n> {\"type\": %q", m[1])) {
+		if !strings.Contains(pageNamed("docs/json-protocol.md").text, fmt.Sprintf("\n> {\"type\": %q", m[1])) {
 			t.Errorf("docs/json-protocol.md has no example of %s", m[1])
 		}
 	}
@@ -214,15 +216,15 @@ func TestPageLinksResolve(t *testing.T) {
 }
 
 // headingAnchors returns the link targets of a page's headings.
-func headingAnchors(p page) (all []string) {
-	drop := regexp.MustCompile(`[^a-z0-9 _-]`)
+func headingAnchors(p page) (anchors []string) {
+	punctuation := regexp.MustCompile(`[^a-z0-9 _-]`)
 	for line := range strings.Lines(p.prose) {
 		if head, ok := strings.CutPrefix(strings.TrimLeft(line, "#"), " "); ok && strings.HasPrefix(line, "#") {
-			all = append(all, strings.ReplaceAll(drop.ReplaceAllString(strings.ToLower(strings.TrimSpace(head)), ""),
+			anchors = append(anchors, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(strings.TrimSpace(head)), ""),
 				" ", "-"))
 		}
 	}
-	return all
+	return anchors
 }
 
 // The examples work on a real cluster as the pages show them.
@@ -232,7 +234,7 @@ func TestExamplesWorkAsPrinted(t *testing.T) {
 	// Convert files after a second instead of a minute.
 	c := harness.Start(t, 3, harness.Options{Env: []string{"DFS_STRIPE_AFTER=2s"}})
 	for _, p := range loadPages(t) {
-		if slices.Contains(howTos, p.name) {
+		if slices.Contains(howToPages, p.name) {
 			continue
 		}
 		if slices.ContainsFunc(p.blocks, func(b block) bool { return b.lang == "console" || b.lang == "protocol" }) {
@@ -257,7 +259,7 @@ func runPage(t *testing.T, c *harness.Cluster, p page) {
 	c.WaitHealthy() // copies of files from the last page may still be missing
 	dir := t.TempDir()
 	peer := c.Peer(1)
-	var gate *protocolClient
+	var client *protocolClient
 	for _, b := range p.blocks {
 		switch {
 		case b.file != "":
@@ -269,10 +271,10 @@ func runPage(t *testing.T, c *harness.Cluster, p page) {
 				runStep(t, c, dir, p.name, s)
 			}
 		case b.lang == "protocol":
-			if gate == nil {
-				gate = dialProtocol(t, peer)
+			if client == nil {
+				client = dialProtocol(t, peer)
 			}
-			gate.runBlock(t, p.name, b)
+			client.runBlock(t, p.name, b)
 		}
 	}
 }
@@ -315,25 +317,25 @@ func goCaches(t *testing.T) (env []string) {
 
 // dropExtraFields returns got without the fields that want does not have.
 func dropExtraFields(want, got any) any {
-	wants, ok := want.(map[string]any)
-	has, also := got.(map[string]any)
-	if !ok || !also {
+	wantFields, wantIsMap := want.(map[string]any)
+	gotFields, gotIsMap := got.(map[string]any)
+	if !wantIsMap || !gotIsMap {
 		return got
 	}
-	some := map[string]any{}
-	for name, value := range wants {
-		if x, there := has[name]; there {
-			some[name] = dropExtraFields(value, x)
+	filtered := map[string]any{}
+	for name, value := range wantFields {
+		if gotValue, found := gotFields[name]; found {
+			filtered[name] = dropExtraFields(value, gotValue)
 		}
 	}
-	return some
+	return filtered
 }
 
 // matchesOutput reports whether got matches the output on a page: a JSON document, or text.
 func matchesOutput(want []string, got string) bool {
-	var shown, said any
-	if json.Unmarshal([]byte(strings.Join(want, "\n")), &shown) == nil && json.Unmarshal([]byte(got), &said) == nil {
-		return numberMap(nil).matchValue(shown, said)
+	var wantJSON, gotJSON any
+	if json.Unmarshal([]byte(strings.Join(want, "\n")), &wantJSON) == nil && json.Unmarshal([]byte(got), &gotJSON) == nil {
+		return numberMap(nil).matchValue(wantJSON, gotJSON)
 	}
 	return len(want) == 0 || matchesLines(want, got)
 }
@@ -389,8 +391,8 @@ func (c *protocolClient) runBlock(t *testing.T, page string, b block) {
 			got = dropExtraFields(want, got)
 		}
 		if !c.numbers.matchValue(want, got) {
-			said, _ := json.Marshal(got)
-			t.Errorf("%s: %s\ngot %s", page, line, said)
+			gotJSON, _ := json.Marshal(got)
+			t.Errorf("%s: %s\ngot %s", page, line, gotJSON)
 		}
 	}
 }
@@ -445,7 +447,7 @@ func (n numberMap) matchValue(want, got any) bool {
 			return false
 		}
 		for name, value := range want {
-			if x, there := got[name]; !there || !n.matchValue(value, x) {
+			if element, found := got[name]; !found || !n.matchValue(value, element) {
 				return false
 			}
 		}
@@ -453,7 +455,7 @@ func (n numberMap) matchValue(want, got any) bool {
 	case []any:
 		got, ok := got.([]any)
 		if len(want) == 1 && len(got) > 1 {
-			return !slices.ContainsFunc(got, func(x any) bool { return !n.matchValue(want[0], x) })
+			return !slices.ContainsFunc(got, func(element any) bool { return !n.matchValue(want[0], element) })
 		}
 		return ok && slices.EqualFunc(want, got, n.matchValue)
 	}

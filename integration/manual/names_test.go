@@ -16,16 +16,16 @@ type cliNames struct {
 
 var exitCodePattern = regexp.MustCompile(`[Ee]xit\s+codes?\s+(\d+)`)
 
-func newCLINames(all []programManual) cliNames {
-	n := cliNames{map[string]command{}, map[string]bool{"help": true}, map[string]bool{}}
-	for _, p := range all {
-		n.roots[p.Root.Path] = p.Root
-		n.add(p.Root)
-		for _, x := range p.ExitCodes {
-			n.codes[fmt.Sprint(x.Code)] = true
+func newCLINames(manuals []programManual) cliNames {
+	names := cliNames{map[string]command{}, map[string]bool{"help": true}, map[string]bool{}}
+	for _, manual := range manuals {
+		names.roots[manual.Root.Path] = manual.Root
+		names.add(manual.Root)
+		for _, exitCode := range manual.ExitCodes {
+			names.codes[fmt.Sprint(exitCode.Code)] = true
 		}
 	}
-	return n
+	return names
 }
 
 func (n cliNames) add(c command) {
@@ -75,45 +75,45 @@ func (n cliNames) findUnknown(line string) (faults []string) {
 // checkWords follows the words of a command line, beginning at command c.
 func (n cliNames) checkWords(c command, words []string) (faults []string) {
 	flags := slices.Concat(c.Flags, c.Global, []flagInfo{{Name: "help"}})
-	value := false // the next word is the value of a flag
+	expectValue := false // the next word is the value of a flag
 	for _, word := range words {
-		end := strings.TrimRight(word, `;,.:)"'`)
+		trimmed := strings.TrimRight(word, `;,.:)"'`)
 		switch {
 		case slices.Contains(commandSeparators, word):
 			return faults
-		case value:
-			value = false
+		case expectValue:
+			expectValue = false
 		case strings.HasPrefix(word, "-") && word != "-":
-			name, _, given := strings.Cut(strings.TrimLeft(end, "-"), "=")
+			name, _, hasValue := strings.Cut(strings.TrimLeft(trimmed, "-"), "=")
 			i := slices.IndexFunc(flags, func(f flagInfo) bool {
 				return f.Name == name || (f.Letter != "" && strings.Contains(name, f.Letter))
 			})
 			if i < 0 {
-				return append(faults, fmt.Sprintf("%s has no flag %s", c.Path, end))
+				return append(faults, fmt.Sprintf("%s has no flag %s", c.Path, trimmed))
 			}
-			value = !given && flags[i].Value != ""
+			expectValue = !hasValue && flags[i].Value != ""
 		case len(c.Commands) == 0: // an argument
-		case strings.Contains(end, "|"): // alternatives in one word
-			for _, one := range strings.Split(end, "|") {
-				faults = append(faults, n.checkWords(c, []string{one})...)
+		case strings.Contains(trimmed, "|"): // alternatives in one word
+			for _, alternative := range strings.Split(trimmed, "|") {
+				faults = append(faults, n.checkWords(c, []string{alternative})...)
 			}
 			return faults
 		default:
-			i := slices.IndexFunc(c.Commands, func(x command) bool { return strings.HasSuffix(x.Path, " "+end) })
+			i := slices.IndexFunc(c.Commands, func(sub command) bool { return strings.HasSuffix(sub.Path, " "+trimmed) })
 			if i < 0 {
-				if end == "help" || end == "completion" || end == strings.ToUpper(end) {
+				if trimmed == "help" || trimmed == "completion" || trimmed == strings.ToUpper(trimmed) {
 					return faults
 				}
-				return append(faults, fmt.Sprintf("%s has no command %s", c.Path, end))
+				return append(faults, fmt.Sprintf("%s has no command %s", c.Path, trimmed))
 			}
 
-			own := c.Flags
+			parentFlags := c.Flags
 			c = c.Commands[i]
-			flags = slices.DeleteFunc(flags, func(f flagInfo) bool { return slices.Contains(own, f) })
+			flags = slices.DeleteFunc(flags, func(f flagInfo) bool { return slices.Contains(parentFlags, f) })
 			flags = slices.Concat(flags, c.Flags, c.Global)
 		}
 
-		if end != word && strings.ContainsAny(word[len(end):], `;)`) {
+		if trimmed != word && strings.ContainsAny(word[len(trimmed):], `;)`) {
 			return faults
 		}
 	}

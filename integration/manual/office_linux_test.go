@@ -99,19 +99,19 @@ func TestOfficePageTasksWorkAsPrinted(t *testing.T) {
 	harness.Shell(t, programs, `cp "$0"/dfsctl . && chmod 755 . ..`, harness.Program(""))
 	c := harness.Start(t, 1, harness.Options{})
 
-	on := func(p *harness.Peer) terminal {
+	terminalOn := func(p *harness.Peer) terminal {
 		return terminal{t: t, home: programs, env: []string{"DFS_DATA=" + p.Data}, replacer: strings.NewReplacer(
 			"/dfs", p.Mount, "sudo -u ann ", "env -u DFS_DATA setpriv --reuid 3000 --regid 3000 --groups 4000 ~/")}
 	}
 
-	server := on(c.Peer(1))
+	server := terminalOn(c.Peer(1))
 	desk := c.AddWithFlags("--no-store", "--task-group", "4000")
 	server.run("install -d -m 700 -o 3000 /dfs/ann; dfsctl peer role " + desk.Name() + " user")
 	waitFor(t, "the control plane", func() bool {
-		return on(desk).command(t.Context(), "cd /dfs; sudo -u ann dfsctl task list").Run() == nil
+		return terminalOn(desk).command(t.Context(), "cd /dfs; sudo -u ann dfsctl task list").Run() == nil
 	})
-	terminals := map[string]terminal{"server1": server, "desk1": on(desk)}
-	follow := func(title string) {
+	terminals := map[string]terminal{"server1": server, "desk1": terminalOn(desk)}
+	runSection := func(title string) {
 		t.Helper()
 		for line := range strings.Lines(findOnPage(t, loadPage(t, officePage),
 			"(?s)## "+title+"\n.*?```text\n(.*?)```")) {
@@ -120,12 +120,12 @@ func TestOfficePageTasksWorkAsPrinted(t *testing.T) {
 		}
 	}
 
-	follow("Tasks")
+	runSection("Tasks")
 	server.run("stat -c %u /dfs/ann/result; cat /dfs/ann/result", "3000", "done")
 
 	server.run("dfsctl run --detach -- sleep 3000 >/dev/null")
-	on(desk).run("cd /dfs; sudo -u ann dfsctl run --detach --array 1-6 -- sleep 1000 >/dev/null")
-	follow("When somebody leaves")
+	terminalOn(desk).run("cd /dfs; sudo -u ann dfsctl run --detach --array 1-6 -- sleep 1000 >/dev/null")
+	runSection("When somebody leaves")
 	server.run("dfsctl task list | head -1", "1 tasks wait or run")
-	on(desk).run("cd /dfs; ! sudo -u ann dfsctl run -- true", "...quota...", "...")
+	terminalOn(desk).run("cd /dfs; ! sudo -u ann dfsctl run -- true", "...quota...", "...")
 }

@@ -24,19 +24,19 @@ type page struct {
 func parsePage(name, text string) page {
 	p := page{name: name, text: text}
 	var prose strings.Builder
-	open := false
-	n := 0
+	inBlock := false
+	lineNumber := 0
 	for line := range strings.Lines(text) {
-		n++
-		if info, fence := strings.CutPrefix(strings.TrimSpace(line), "```"); fence {
-			if open = !open; open {
+		lineNumber++
+		if info, isFence := strings.CutPrefix(strings.TrimSpace(line), "```"); isFence {
+			if inBlock = !inBlock; inBlock {
 				words := append(strings.Fields(info), "", "")
-				p.blocks = append(p.blocks, block{line: n, lang: words[0], file: words[1]})
+				p.blocks = append(p.blocks, block{line: lineNumber, lang: words[0], file: words[1]})
 			}
 			prose.WriteString("\n")
 			continue
 		}
-		if open {
+		if inBlock {
 			p.blocks[len(p.blocks)-1].text += line
 			line = "\n"
 		}
@@ -71,21 +71,21 @@ type step struct {
 
 // steps returns the commands of a console block. A backslash at the end of a line continues the command.
 func (b block) steps() (steps []step) {
-	more := false
-	n := b.line
+	continued := false
+	lineNumber := b.line
 	for line := range strings.Lines(b.text) {
-		n++
+		lineNumber++
 		line = strings.TrimRight(line, "\n")
-		command, begins := strings.CutPrefix(line, "$ ")
+		command, isCommand := strings.CutPrefix(line, "$ ")
 		switch last := len(steps) - 1; {
-		case more:
+		case continued:
 			steps[last].command += "\n" + line
-		case begins:
-			steps = append(steps, step{line: n, command: command})
+		case isCommand:
+			steps = append(steps, step{line: lineNumber, command: command})
 		case last >= 0:
 			steps[last].want = append(steps[last].want, line)
 		}
-		more = (more || begins) && strings.HasSuffix(line, `\`)
+		continued = (continued || isCommand) && strings.HasSuffix(line, `\`)
 	}
 	return steps
 }

@@ -45,7 +45,7 @@ func TestSourcesNameExistingPages(t *testing.T) {
 	for _, p := range loadPages(t) {
 		headings[p.name] = append(headingAnchors(p), "")
 	}
-	mention := regexp.MustCompile(`(docs/[a-z0-9-]+\.md)(?:#([a-z0-9_-]+))?`)
+	mentionPattern := regexp.MustCompile(`(docs/[a-z0-9-]+\.md)(?:#([a-z0-9_-]+))?`)
 	tree := os.DirFS(repoRoot(t))
 
 	// The top directory is not walked, because `make run` mounts drives there.
@@ -56,7 +56,7 @@ func TestSourcesNameExistingPages(t *testing.T) {
 				return err
 			}
 			text, err := fs.ReadFile(tree, name)
-			for _, m := range mention.FindAllStringSubmatch(string(text), -1) {
+			for _, m := range mentionPattern.FindAllStringSubmatch(string(text), -1) {
 				if !slices.Contains(headings[m[1]], m[2]) {
 					t.Errorf("%s names %s, which does not exist", name, m[0])
 				}

@@ -17,26 +17,26 @@ import (
 )
 
 // serve runs a server until the test ends, and returns when it listens at addr.
-func (x terminal) serve(lines, addr string) {
-	x.t.Helper()
+func (term terminal) serve(lines, addr string) {
+	term.t.Helper()
 	var log strings.Builder
-	cmd := x.command(x.t.Context(), lines)
+	cmd := term.command(term.t.Context(), lines)
 	cmd.Stdout = &log
 	cmd.Stderr = &log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 
 	if err := cmd.Start(); err != nil {
-		x.t.Fatal(err)
+		term.t.Fatal(err)
 	}
-	x.t.Cleanup(func() {
+	term.t.Cleanup(func() {
 		cmd.Wait()
-		if x.t.Failed() {
-			x.t.Logf("%s\n%s", lines, &log)
+		if term.t.Failed() {
+			term.t.Logf("%s\n%s", lines, &log)
 		}
 	})
 
-	waitFor(x.t, lines, func() bool {
+	waitFor(term.t, lines, func() bool {
 		conn, err := net.Dial("tcp", addr)
 		return err == nil && conn.Close() == nil
 	})
@@ -65,9 +65,9 @@ func TestRcloneHowTosWorkAsPrinted(t *testing.T) {
 
 	howTo := loadPage(t, "docs/serve.md")
 	peer := harness.Start(t, 1, harness.Options{}).Peer(1)
-	block := func(start string) string { return findOnPage(t, howTo, "("+start+"[^`]*)```") }
+	blockStartingWith := func(start string) string { return findOnPage(t, howTo, "("+start+"[^`]*)```") }
 	webdav, s3 := porttest.Reserve(t), porttest.Reserve(t)
-	x := terminal{
+	term := terminal{
 		t:    t,
 		home: t.TempDir(),
 		env:  []string{"DFS_DATA=" + peer.Data, "RESTIC_PASSWORD=written down"},
@@ -75,36 +75,36 @@ func TestRcloneHowTosWorkAsPrinted(t *testing.T) {
 			findOnPage(t, howTo, `--addr (\S+)`), s3),
 	}
 
-	x.serve("exec dfsctl serve webdav ~/dfs --state state --listen "+webdav, webdav)
-	x.run("until test -s state/password -a -s state/certificate.crt; do sleep 0.1; done\n" +
+	term.serve("exec dfsctl serve webdav ~/dfs --state state --listen "+webdav, webdav)
+	term.run("until test -s state/password -a -s state/certificate.crt; do sleep 0.1; done\n" +
 		"cp state/password state/certificate.crt .")
-	x.prelude = x.replacer.Replace(block("export RCLONE_CONFIG_DRIVE_TYPE"))
-	x.runPage(howTo)
-	x.run("cmp letter ~/dfs/post/letter")
+	term.prelude = term.replacer.Replace(blockStartingWith("export RCLONE_CONFIG_DRIVE_TYPE"))
+	term.runPage(howTo)
+	term.run("cmp letter ~/dfs/post/letter")
 
 	t.Run("S3", func(t *testing.T) {
-		x.t = t
+		term.t = t
 		path := fmt.Sprintf("PATH=%q:$PATH\n", rcloneWithS3(t))
-		x.prelude = path + x.prelude
-		x.serve(block("export RCLONE_AUTH_KEY"), s3)
-		x.prelude = path + `s3() {
+		term.prelude = path + term.prelude
+		term.serve(blockStartingWith("export RCLONE_AUTH_KEY"), s3)
+		term.prelude = path + `s3() {
 			curl -fsS --aws-sigv4 aws:amz:us-east-1:s3 -u dfs:SECRET -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
 				"http://` + s3 + `/post/$1" "${@:2}"
 		}`
-		x.run("mkdir Documents; head -c 11M /dev/urandom > Documents/film")
-		x.run(block("export AWS_ACCESS_KEY_ID"))
-		x.run("s3 note -i -T letter | grep -i ^etag", fmt.Sprintf(`...: "%x"`, md5.Sum([]byte("hello\n"))))
-		x.run("s3 note -I | grep -i ^etag", `...: ""`)
+		term.run("mkdir Documents; head -c 11M /dev/urandom > Documents/film")
+		term.run(blockStartingWith("export AWS_ACCESS_KEY_ID"))
+		term.run("s3 note -i -T letter | grep -i ^etag", fmt.Sprintf(`...: "%x"`, md5.Sum([]byte("hello\n"))))
+		term.run("s3 note -I | grep -i ^etag", `...: ""`)
 
 		// An upload in three parts survives a kill right after its answer.
-		x.run("rclone copy Documents/film :s3:post --s3-provider Other --s3-endpoint http://" + s3 +
+		term.run("rclone copy Documents/film :s3:post --s3-provider Other --s3-endpoint http://" + s3 +
 			" --s3-access-key-id dfs --s3-secret-access-key SECRET --s3-upload-cutoff 5M --s3-chunk-size 5M")
 		peer.Kill()
 		peer.Restart()
-		x.run("cmp Documents/film ~/dfs/post/film; s3 film | cmp Documents/film")
+		term.run("cmp Documents/film ~/dfs/post/film; s3 film | cmp Documents/film")
 
 		// An upload whose client goes away costs the older object, but the trash has it.
-		x.run(`mkfifo pipe
+		term.run(`mkfifo pipe
 			s3 note -T - -H 'Transfer-Encoding:' -H 'Content-Length: 99000000' < pipe & client=$!
 			exec 3> pipe; head -c 50M /dev/zero >&3; kill $(pgrep -P $client)
 			while test -e ~/dfs/post/note; do sleep 0.1; done

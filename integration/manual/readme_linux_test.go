@@ -18,28 +18,28 @@ const noMountsNotice = "so the peers start without mounts"
 // README's examples work after `make run`. Only those that name a mount need FUSE.
 func TestReadme(t *testing.T) {
 	testenv.NeedAll(t, "starts six clusters")
-	for name, who := range map[string]userProfile{
-		"root":                     {fuse: "600"},
-		"user":                     {uid: nobody, fuse: "666"},
+	for name, profile := range map[string]userProfile{
+		"root":                     {fuseMode: "600"},
+		"user":                     {uid: nobodyUID, fuseMode: "666"},
 		"root without FUSE":        {},
-		"user without FUSE":        {uid: nobody},
+		"user without FUSE":        {uid: nobodyUID},
 		"root in a container":      {inContainer: true},
-		"user in an old container": {uid: nobody, inContainer: true, oldKernel: true},
+		"user in an old container": {uid: nobodyUID, inContainer: true, oldKernel: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Parallel(t)
-			c := newRepoClone(t, who)
+			c := newRepoClone(t, profile)
 			output, stop := c.startDev(makeRun)
-			if strings.Contains(output, "tasks run with little or no sandbox") != who.inContainer ||
-				strings.Contains(output, "note: your own tasks run") != (who.inContainer || who.uid != 0) {
+			if strings.Contains(output, "tasks run with little or no sandbox") != profile.inContainer ||
+				strings.Contains(output, "note: your own tasks run") != (profile.inContainer || profile.uid != 0) {
 				t.Error("the announcement is for another sandbox")
 			}
 
 			otherForm := "dfsctl file "
-			if who.fuse == "" {
+			if profile.fuseMode == "" {
 				otherForm = "/mnt"
 			}
-			if strings.Contains(output, otherForm) || strings.Contains(output, noMountsNotice) != (who.fuse == "") {
+			if strings.Contains(output, otherForm) || strings.Contains(output, noMountsNotice) != (profile.fuseMode == "") {
 				t.Error("the announcement is for another machine")
 			}
 
@@ -47,13 +47,13 @@ func TestReadme(t *testing.T) {
 			checkSamplePlacement(t, output)
 			exports := ""
 			for _, b := range loadPage(t, "README.md").blocks {
-				if b.lang == "console" && (who.fuse != "" || !strings.Contains(b.text, "/mnt")) {
+				if b.lang == "console" && (profile.fuseMode != "" || !strings.Contains(b.text, "/mnt")) {
 					exports = c.runBlock(b, exports)
 				}
 			}
-			c.checkDesignTable(exports, who.fuse != "")
+			c.checkDesignTable(exports, profile.fuseMode != "")
 
-			if who.fuse != "" {
+			if profile.fuseMode != "" {
 				harness.NeedProgram(t, "inotifywait", "inotify-tools")
 				c.run(`inotifywait -t 60 -e create run/2/mnt &
 					while kill -0 $!; do mktemp -p run/1/mnt; sleep 0.5; done; wait $!`)
@@ -66,17 +66,17 @@ func TestReadme(t *testing.T) {
 }
 
 var (
-	peerName    = regexp.MustCompile(`peer-\d`)
-	sandboxNote = regexp.MustCompile(`(?m)^note: this task runs .*\n`)
+	peerNamePattern    = regexp.MustCompile(`peer-\d`)
+	sandboxNotePattern = regexp.MustCompile(`(?m)^note: this task runs .*\n`)
 )
 
 // runBlock types the commands of a block after the exports of earlier ones, and returns all exports. Any peer may stand
 // where the page names one.
 func (c *repoClone) runBlock(b block, exports string) string {
 	for _, s := range b.steps() {
-		got := sandboxNote.ReplaceAllString(c.run(exports+s.command), "")
+		got := sandboxNotePattern.ReplaceAllString(c.run(exports+s.command), "")
 		for i, line := range s.want {
-			s.want[i] = peerName.ReplaceAllString(line, "peer-...")
+			s.want[i] = peerNamePattern.ReplaceAllString(line, "peer-...")
 		}
 		if !matchesOutput(s.want, got) {
 			c.t.Errorf("README.md:%d: %s:\n%s\nwant\n%s", s.line, s.command, got, strings.Join(s.want, "\n"))
@@ -91,13 +91,13 @@ func (c *repoClone) runBlock(b block, exports string) string {
 	return exports
 }
 
-// designRow matches the folders and the command of a row in README's table of the design.
-var designRow = regexp.MustCompile("(?m)^\\|[^|]+\\| `([^|]+)` \\| (?:`(.+)` )?\\|$")
+// designRowPattern matches the folders and the command of a row in README's table of the design.
+var designRowPattern = regexp.MustCompile("(?m)^\\|[^|]+\\| `([^|]+)` \\| (?:`(.+)` )?\\|$")
 
 // checkDesignTable checks that the table's folders exist, and that its commands succeed.
 func (c *repoClone) checkDesignTable(exports string, hasMounts bool) {
 	table := findOnPage(c.t, loadPage(c.t, "README.md"), "(?s)\n## The design\n(.*?)\n## ")
-	rows := designRow.FindAllStringSubmatch(table, -1)
+	rows := designRowPattern.FindAllStringSubmatch(table, -1)
 	if want := strings.Count(table, "\n| ") - 1; len(rows) != want {
 		c.t.Fatalf("%d of %d rows have folders and at most one command", len(rows), want)
 	}
@@ -161,14 +161,14 @@ func checkDashboardLink(t *testing.T, output string) {
 // /dev/fuse exists, as in some containers, but mounts are forbidden. The printed commands work, and `up` still refuses.
 func TestMakeRunSkipsForbiddenMounts(t *testing.T) {
 	testenv.NeedAll(t, "starts three clusters")
-	for name, who := range map[string]userProfile{
-		"device":     {uid: nobody, fuse: "600"},
-		"setuid":     {uid: nobody, fuse: "666", dropFlags: []string{"--no-new-privs"}},
-		"capability": {fuse: "666", dropFlags: []string{"--bounding-set=-sys_admin", "--inh-caps=-sys_admin"}},
+	for name, profile := range map[string]userProfile{
+		"device":     {uid: nobodyUID, fuseMode: "600"},
+		"setuid":     {uid: nobodyUID, fuseMode: "666", dropFlags: []string{"--no-new-privs"}},
+		"capability": {fuseMode: "666", dropFlags: []string{"--bounding-set=-sys_admin", "--inh-caps=-sys_admin"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Parallel(t)
-			c := newRepoClone(t, who)
+			c := newRepoClone(t, profile)
 
 			output, stop := c.startDev(makeRun + " PEERS=1")
 			if !strings.Contains(output, noMountsNotice) {
@@ -189,7 +189,7 @@ func TestMakeRunSkipsForbiddenMounts(t *testing.T) {
 func TestMakeRunSkipsMountsIfTrialMountHangs(t *testing.T) {
 	testenv.NeedAll(t, "waits for the limit of the trial mount")
 	harness.Parallel(t)
-	c := newRepoClone(t, userProfile{uid: nobody, fuse: "666"})
+	c := newRepoClone(t, userProfile{uid: nobodyUID, fuseMode: "666"})
 	c.run(`printf '#!/bin/sh\nexec sleep 600\n' > bin/fusermount3; chmod +x bin/fusermount3`)
 	output, _ := c.startDev(makeRun + " PEERS=1")
 	if !strings.Contains(output, noMountsNotice+" (") || !strings.Contains(output, "a trial mount did not end") {
@@ -201,7 +201,7 @@ func TestMakeRunSkipsMountsIfTrialMountHangs(t *testing.T) {
 func TestMakeRunStoresTheSampleAfterAnInterruptedStart(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster twice")
 	harness.Parallel(t)
-	c := newRepoClone(t, userProfile{uid: nobody})
+	c := newRepoClone(t, userProfile{uid: nobodyUID})
 	c.run("dfsd dev --sample >/dev/null & until test -e run/2/log; do sleep 0.02; done; kill $!; wait")
 
 	output, _ := c.startDev(makeRun)
@@ -212,7 +212,7 @@ func TestMakeRunStoresTheSampleAfterAnInterruptedStart(t *testing.T) {
 func TestMakeRunChoosesMountsAtEachStart(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster five times")
 	harness.Parallel(t)
-	c := newRepoClone(t, userProfile{fuse: "600"})
+	c := newRepoClone(t, userProfile{fuseMode: "600"})
 	_, stop := c.startDev("dfsd dev --peers 2 --no-mount")
 	stop()
 

@@ -23,36 +23,36 @@ func TestDriveSurvivesReinstallsAndServerRetirement(t *testing.T) {
 	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
 	server, desktop := machines[0], machines[1]
 	replies := append([]reply{{"this machine's numbers?", "yes"}}, backupReplies...)
-	join := func() string {
+	joinDesktop := func() string {
 		desktop.run("echo " + string(tokenPattern.Find(server.output("dfsctl token create"))) + " >/root/token")
-		return desktop.start("dfsd setup --token-file /root/token").reply(replies).waitForExit(0)
+		return desktop.start("dfsd setup --token-file /root/token").replyUntilExit(replies).waitForExit(0)
 	}
 
 	server.run("useradd ann; useradd bob; mkdir /mnt/usb; mount -t tmpfs none /mnt/usb")
 	desktop.run("useradd ann; useradd bob")
-	server.start("dfsd setup --data /srv/dfs-data --backup /mnt/usb/backup").reply(replies).waitForExit(0)
-	join()
+	server.start("dfsd setup --data /srv/dfs-data --backup /mnt/usb/backup").replyUntilExit(replies).waitForExit(0)
+	joinDesktop()
 	desktop.run("dfsd config when-cut-off", "...", "when-cut-off fail ...")
 	server.run("seq 99999 | sudo -u ann tee /dfs/ann/diary >/dev/null /dfs/shared/list; dfsctl wait durable /dfs")
-	const read = "seq 99999 | sudo -u ann cmp - /dfs/ann/diary; seq 99999 | sudo -u bob cmp - /dfs/shared/list"
+	const verifyFiles = "seq 99999 | sudo -u ann cmp - /dfs/ann/diary; seq 99999 | sudo -u bob cmp - /dfs/shared/list"
 
 	desktop.run("systemctl stop dfsd") // so that only the drive remembers the numbers of the accounts
 	server.reinstall()
 	server.run("! dfsd setup --yes", "...", "next: add --data /srv/dfs-data ...")
 	command, dialogue, _ := strings.Cut(findOnPage(t, loadPage(t, "docs/recovery.md"), "server\\$ ([^`]*)"), "\n")
-	server.start(command).answer(dialogue).reply(replies).waitForExit(0)
-	server.run(read + "; dfsctl backup run /dfs --to /mnt/usb/backup")
+	server.start(command).answer(dialogue).replyUntilExit(replies).waitForExit(0)
+	server.run(verifyFiles + "; dfsctl backup run /dfs --to /mnt/usb/backup")
 
 	desktop.reinstall()
-	removal := regexp.MustCompile(`dfsctl peer remove .*`).FindString(join())
+	removal := regexp.MustCompile(`dfsctl peer remove .*`).FindString(joinDesktop())
 	desktop.run(removal, "...", "removed desktop...", "...")
-	desktop.run(read + "; dfsctl wait durable /dfs")
+	desktop.run(verifyFiles + "; dfsctl wait durable /dfs")
 	checkOneDrive(server, desktop)
 
 	desktop.run("dfsd setup --yes --machine always-on")
 	server.run("dfsd leave", "...", "warning: backup ... stops; ...dfsd setup...", "...")
 	desktop.start("dfsd setup").acceptDefaultsUntil("warning: nobody makes the backup").waitForExit(0)
 	moveBackupDisk(server, desktop)
-	desktop.start("dfsd setup").reply(replies).waitForExit(0)
+	desktop.start("dfsd setup").replyUntilExit(replies).waitForExit(0)
 	desktop.run("dfsctl backup list") // it fails unless this machine's backup is good, and the only one
 }

@@ -119,11 +119,11 @@ func checkServerLossWith(t *testing.T, order string, useDefaults bool) {
 		f.spare.run("dfsctl snapshot create /dfs first-hour; dfsctl snapshot create /dfs second-hour")
 
 		_, resume, _ := strings.Cut(screen, "with the same answers: ")
-		empty := findOnPage(t, loadPage(t, "docs/recovery.md"), "`(sudo dfsctl trash empty FILE[^`]*)`")
+		emptyTrash := findOnPage(t, loadPage(t, "docs/recovery.md"), "`(sudo dfsctl trash empty FILE[^`]*)`")
 		for _, file := range append(givenUp, "/dfs"+budgetPath) {
-			f.spare.run("rm " + file + "; " + strings.ReplaceAll(empty, "FILE", file))
+			f.spare.run("rm " + file + "; " + strings.ReplaceAll(emptyTrash, "FILE", file))
 		}
-		f.spare.start(strings.TrimSpace(resume)).reply(backupReplies).waitForExit(0)
+		f.spare.start(strings.TrimSpace(resume)).replyUntilExit(backupReplies).waitForExit(0)
 		f.spare.run(`(($(find /dfs -maxdepth 1 -name 'from-backup-*' | wc -l) <= 1))`)
 		f.removeDamagedSnapshots(f.spare)
 	}
@@ -137,7 +137,7 @@ func (f *familyFixture) removeDamagedSnapshots(m machine) {
 	remove := findOnPage(f.t, loadPage(f.t, "docs/recovery.md"), "`(sudo dfsctl snapshot remove [^`]*)`")
 	for {
 		report := m.output("dfsctl fsck || (($? == 6))")
-		match := damagedSnapshot.FindSubmatch(report)
+		match := damagedSnapshotPattern.FindSubmatch(report)
 		if match == nil {
 			return
 		}
@@ -150,26 +150,26 @@ func (f *familyFixture) removeDamagedSnapshots(m machine) {
 	}
 }
 
-var damagedSnapshot = regexp.MustCompile(`"/\.snapshots/([^/"]+)/`)
+var damagedSnapshotPattern = regexp.MustCompile(`"/\.snapshots/([^/"]+)/`)
 
 // checkSurvivingFiles requires the newest form of each file that a survivor had whole.
 func (f *familyFixture) checkSurvivingFiles(lastDay map[string]int) {
 	// The laptop stores no copies. But it has the notes, because such small files are part of the metadata.
-	stored := max(lastDay["desktop"], lastDay["backup"])
-	known := max(lastDay["desktop"], lastDay["laptop"])
+	lastStoredDay := max(lastDay["desktop"], lastDay["backup"])
+	lastKnownDay := max(lastDay["desktop"], lastDay["laptop"])
 	for day := range len(lastDay) {
-		f.checkFile(f.spare, expectedFolder(day, known), notePath(day), day)
+		f.checkFile(f.spare, expectedFolder(day, lastKnownDay), notePath(day), day)
 	}
-	for day := range stored + 1 {
+	for day := range lastStoredDay + 1 {
 		f.checkFile(f.spare, expectedFolder(day, lastDay["desktop"]), photoPath(day), day)
 	}
-	if stored == lastDay["desktop"] && stored < known { // the newest save is lost, and the desktop has an earlier one
-		f.checkVersion(f.spare, budgetPath, stored)
+	if lastStoredDay == lastDay["desktop"] && lastStoredDay < lastKnownDay { // the newest save is lost, and the desktop has an earlier one
+		f.checkVersion(f.spare, budgetPath, lastStoredDay)
 	} else {
-		f.checkFile(f.spare, expectedFolder(stored, lastDay["desktop"]), budgetPath, stored)
+		f.checkFile(f.spare, expectedFolder(lastStoredDay, lastDay["desktop"]), budgetPath, lastStoredDay)
 	}
-	f.checkFile(f.spare, "/dfs", shoppingPath, known) // the backup has overwritten nothing
-	f.checkFile(f.spare, expectedFolder(len(lastDay)-1, known), shoppingPath, len(lastDay)-1)
+	f.checkFile(f.spare, "/dfs", shoppingPath, lastKnownDay) // the backup has overwritten nothing
+	f.checkFile(f.spare, expectedFolder(len(lastDay)-1, lastKnownDay), shoppingPath, len(lastDay)-1)
 	f.spare.run(`for dir in $(find /dfs -maxdepth 2 -name ann); do sudo -u bob test ! -x $dir; done`)
 }
 
@@ -212,8 +212,8 @@ type familyFixture struct {
 	t                              *testing.T
 	server, desktop, laptop, spare machine
 
-	alerts string
-	sums   map[fileVersion]string
+	alertURL string
+	sums     map[fileVersion]string
 }
 
 // fileVersion is a file as it was written on one day.
@@ -233,21 +233,21 @@ func newFamilyFixture(t *testing.T, spare ...string) *familyFixture {
 	testenv.NeedAll(t, "boots a home")
 	harness.Parallel(t)
 	host := harness.Hosts(t, 1, nil)[0]
-	all := bootMachines(t, host, append([]string{"server", "desktop", "laptop"}, spare...)...)
-	f := &familyFixture{t: t, server: all[0], desktop: all[1], laptop: all[2], sums: map[fileVersion]string{}}
+	machines := bootMachines(t, host, append([]string{"server", "desktop", "laptop"}, spare...)...)
+	f := &familyFixture{t: t, server: machines[0], desktop: machines[1], laptop: machines[2], sums: map[fileVersion]string{}}
 	if len(spare) > 0 {
-		f.spare = all[3]
+		f.spare = machines[3]
 	}
 
-	f.alerts, _ = startAlertReceiver(t, host)
-	for _, m := range all {
+	f.alertURL, _ = startAlertReceiver(t, host)
+	for _, m := range machines {
 		m.run("useradd ann; useradd bob")
 	}
 
 	f.server.run("mkdir /mnt/usb; mount -t tmpfs none /mnt/usb")
-	first := f.server.start("dfsd setup").reply(slices.Concat(backupReplies,
-		[]reply{{"alerts go?", f.alerts}, {"backup go?", "/mnt/usb/backup"}})).waitForExit(0)
-	f.runSetup(f.desktop, 0, f.joinReplies(tokenPattern.FindString(first), "sometimes off"))
+	screen := f.server.start("dfsd setup").replyUntilExit(slices.Concat(backupReplies,
+		[]reply{{"alerts go?", f.alertURL}, {"backup go?", "/mnt/usb/backup"}})).waitForExit(0)
+	f.runSetup(f.desktop, 0, f.joinReplies(tokenPattern.FindString(screen), "sometimes off"))
 	f.runSetup(f.laptop, 0, f.joinReplies(string(tokenPattern.Find(f.server.output("dfsctl token create"))), "laptop"))
 	return f
 }
@@ -260,24 +260,24 @@ var (
 	serverLostReplies = []reply{serverNameReply, {"Give these files up?", "yes"}}
 	backupReplies     = []reply{{"or forever?", "30"}, {"of the repository:", "PASSWORD"}, {"once more:", "PASSWORD"}}
 
-	openQuestion  = regexp.MustCompile(`.*(\?|\? \[.*\]|of the repository:|once more:) $`)
-	jargonPattern = regexp.MustCompile(`.*\b(epochs?|entry|entries|extents?)\b.*`)
+	openQuestionPattern = regexp.MustCompile(`.*(\?|\? \[.*\]|of the repository:|once more:) $`)
+	jargonPattern       = regexp.MustCompile(`.*\b(epochs?|entry|entries|extents?)\b.*`)
 )
 
 func (f *familyFixture) joinReplies(token, kind string) []reply {
-	return []reply{{"already?", "yes"}, {"print there?", token}, {"or a laptop?", kind}, {"alerts go?", f.alerts}}
+	return []reply{{"already?", "yes"}, {"print there?", token}, {"or a laptop?", kind}, {"alerts go?", f.alertURL}}
 }
 
 func (f *familyFixture) newServerReplies(token string) []reply {
 	return append(f.joinReplies(token, "always on"), backupReplies...)
 }
 
-// reply answers until the command ends, and presses Enter for all other questions.
-func (s *ptySession) reply(replies []reply) *ptySession {
+// replyUntilExit answers until the command ends, and presses Enter for all other questions.
+func (s *ptySession) replyUntilExit(replies []reply) *ptySession {
 	s.t.Helper()
 	const repeatsMax = 8
 	for s.read() == nil {
-		question := openQuestion.FindString(s.screen[s.seen:])
+		question := openQuestionPattern.FindString(s.screen[s.consumed:])
 		if question == "" {
 			continue
 		}
@@ -298,7 +298,7 @@ func (s *ptySession) reply(replies []reply) *ptySession {
 // runSetup runs dfsd setup, requires an exit code and plain words, and returns the screen.
 func (f *familyFixture) runSetup(m machine, code int, replies []reply) string {
 	f.t.Helper()
-	screen := m.start("dfsd setup").reply(replies).waitForExit(code)
+	screen := m.start("dfsd setup").replyUntilExit(replies).waitForExit(code)
 	for _, line := range jargonPattern.FindAllString(screen, -1) {
 		f.t.Errorf("a family cannot understand %q", line)
 	}
@@ -366,15 +366,15 @@ func (f *familyFixture) checkDays(m machine, dir string, days ...int) {
 }
 
 // checkOneDrive requires that each machine reads the writes of all others, and that the drive has no further member.
-func checkOneDrive(all ...machine) {
+func checkOneDrive(machines ...machine) {
 	var lines []string
-	for i, m := range all {
+	for i, m := range machines {
 		lines = append(lines, fmt.Sprint(i))
 		m.await("dfsctl wait ready --timeout 5s && test -d /dfs/shared")
 		m.run("echo " + lines[i] + " | sudo -u bob tee -a /dfs/shared/present")
 	}
-	for _, m := range all {
+	for _, m := range machines {
 		m.run("cat /dfs/shared/present", lines...)
-		m.run(`dfsctl peer list --json | grep -o '"voter"' | wc -l`, fmt.Sprint(len(all)))
+		m.run(`dfsctl peer list --json | grep -o '"voter"' | wc -l`, fmt.Sprint(len(machines)))
 	}
 }

@@ -30,14 +30,14 @@ const trustShell = `set -xo pipefail; export DFS_DATA=$PWD/run/1/data
 func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster three times")
 	harness.Parallel(t)
-	c := newRepoClone(t, userProfile{uid: nobody, inContainer: true})
-	step := func(lines string) {
+	c := newRepoClone(t, userProfile{uid: nobodyUID, inContainer: true})
+	runStep := func(lines string) {
 		t.Helper()
 		c.run(trustShell + lines)
 	}
 
 	_, stop := c.startDev(makeRun + " PEERS=2")
-	step(`ready; ready --data run/2/data
+	runStep(`ready; ready --data run/2/data
 		printf 'import math\nprint(math.isqrt(49))\n' >root.py
 		fails 0 dfsctl run root.py; grep -x 7 said; grep 'note: this task runs with little or no sandbox' said
 		grep 'ok .*your own commands run with little' <(dfsd doctor)
@@ -50,7 +50,7 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 		fails 127 dfsctl run -- absent
 		dfsctl run --detach -- sh -c 'exit 3' >own
 		fails 3 dfsctl task wait $(<own); dfsctl task retry $(<own); fails 3 dfsctl task wait $(<own)`)
-	step(`linger; dfsctl task cancel $task; ended
+	runStep(`linger; dfsctl task cancel $task; ended
 		linger --timeout 3s; fails 124 wait $!; ended`)
 
 	// Another user, whose task stays foreign after the owner's retry.
@@ -59,7 +59,7 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	step("id=" + string(id) + `fails 126 dfsctl task wait $id; dfsctl task retry $id; fails 126 dfsctl task wait $id`)
+	runStep("id=" + string(id) + `fails 126 dfsctl task wait $id; dfsctl task retry $id; fails 126 dfsctl task wait $id`)
 
 	// The JSON protocol, although its tasks have the same user.
 	token, err := protocol.Token(data)
@@ -67,41 +67,41 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	status := c.run(trustShell + `until dfsctl status --json | grep '"plane": *"127'; do sleep 0.2; done`)
-	gate, err := protocol.Dial(t.Context(), regexp.MustCompile(`"plane": *"([\d.]+:\d+)`).FindStringSubmatch(status)[1],
+	client, err := protocol.Dial(t.Context(), regexp.MustCompile(`"plane": *"([\d.]+:\d+)`).FindStringSubmatch(status)[1],
 		token)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer gate.Close()
+	defer client.Close()
 	for program, want := range map[string]string{"#!/bin/sh\necho ran": "sandbox", "import os": "gets python3"} {
-		r, err := gate.Run(t.Context(), protocol.Task{Program: program})
-		if r.Output != "" || !strings.Contains(fmt.Sprint(r, err), want) {
-			t.Errorf("%q by the JSON protocol: %+v, %v", program, r, err)
+		result, err := client.Run(t.Context(), protocol.Task{Program: program})
+		if result.Output != "" || !strings.Contains(fmt.Sprint(result, err), want) {
+			t.Errorf("%q by the JSON protocol: %+v, %v", program, result, err)
 		}
-		if !strings.Contains(fmt.Sprint(r, err), "dfsctl run") {
-			t.Errorf("the error of %q does not name dfsctl run: %+v, %v", program, r, err)
+		if !strings.Contains(fmt.Sprint(result, err), "dfsctl run") {
+			t.Errorf("the error of %q does not name dfsctl run: %+v, %v", program, result, err)
 		}
 	}
 
 	// A peer that the user has started again has the permission. Its tasks end with its sidecar.
-	step(`export DFS_DATA=$PWD/run/2/data
+	runStep(`export DFS_DATA=$PWD/run/2/data
 		dfsd stop; TMPDIR=$PWD dfsd up >>run/2/log 2>&1 & ready
 		linger --confidential --at-most-once; kill -KILL $(<$DFS_DATA/plane.lock); ended
 		ready; linger --confidential --at-most-once`)
 	// That peer outlives a killed dev, but the permission does not.
 	t.Cleanup(func() { c.shell(context.Background(), "dfsd stop --data run/2/data").Run() })
-	step(`kill -KILL $(<run/dev.lock); ended; dfsd stop --data run/2/data; flock run/1/data/up.lock true`)
+	runStep(`kill -KILL $(<run/dev.lock); ended; dfsd stop --data run/2/data; flock run/1/data/up.lock true`)
 	stop()
 
 	_, stop = c.startDev(makeRun + " PEERS=2")
-	step(`ready; dfsctl task retry $(<own); fails 126 dfsctl task wait $(<own); linger --at-most-once`)
+	runStep(`ready; dfsctl task retry $(<own); fails 126 dfsctl task wait $(<own); linger --at-most-once`)
 	stop()
-	step("ended")
+	runStep("ended")
 
 	if output, _ := c.startDev("dfsd dev --peers 2"); !strings.Contains(output, "--trust-own-tasks") {
 		t.Error("the start does not name the flag")
 	}
-	step(`ready; fails 126 dfsctl run -- true; test $(grep -c weaker-sandbox said) = 0
+	runStep(`ready; fails 126 dfsctl run -- true; test $(grep -c weaker-sandbox said) = 0
 		grep 'PROBLEM .*do not run here' <(dfsd doctor)
 		fails 1 dfsctl run root.py; grep -v ^note: said | sed -n 1p | grep 'to get python3'`)
 }
@@ -110,7 +110,7 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 func TestTaskWithoutNamespacesWritesToTheDrive(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster")
 	harness.Parallel(t)
-	c := newRepoClone(t, userProfile{fuse: "666"})
+	c := newRepoClone(t, userProfile{fuseMode: "666"})
 	c.run(`cat >steps <<'END'
 		` + trustShell + `
 		echo 0 >/proc/sys/user/max_user_namespaces

@@ -24,32 +24,32 @@ func newFileState() *fileState {
 	return &fileState{synced: map[uint64]uint64{}, unsynced: map[uint64]map[uint64]struct{}{}}
 }
 
-func (l *fileState) write(first, n, version uint64) {
-	for at := first; at < first+n; at++ {
-		if l.unsynced[at] == nil {
-			l.unsynced[at] = map[uint64]struct{}{}
+func (s *fileState) write(first, count, version uint64) {
+	for block := first; block < first+count; block++ {
+		if s.unsynced[block] == nil {
+			s.unsynced[block] = map[uint64]struct{}{}
 		}
-		l.unsynced[at][version] = struct{}{}
+		s.unsynced[block][version] = struct{}{}
 	}
 }
 
 // sync makes the newest version of every block safe.
-func (l *fileState) sync() {
-	for at, vs := range l.unsynced {
+func (s *fileState) sync() {
+	for block, versions := range s.unsynced {
 		newest := uint64(0)
-		for v := range vs {
+		for v := range versions {
 			newest = max(newest, v)
 		}
-		l.synced[at] = newest
+		s.synced[block] = newest
 	}
-	clear(l.unsynced)
+	clear(s.unsynced)
 }
 
 // durabilityModel records what the storage promised to a process, and which operations were in progress.
 type durabilityModel struct {
 	files map[string]*fileModel
 	// State of the process that runs.
-	listening    *storageProcess // the process whose output is read
+	process      *storageProcess // the process whose output is read
 	found        map[string]map[uint64]uint64
 	promises     int // number of promised fsyncs, renames and names
 	lostUnsynced int // number of unsynced blocks that were lost
@@ -58,79 +58,79 @@ type durabilityModel struct {
 
 func newDurabilityModel() *durabilityModel { return &durabilityModel{files: map[string]*fileModel{}} }
 
-func (a *durabilityModel) file(name string) *fileModel {
-	if a.files[name] == nil {
-		a.files[name] = &fileModel{candidates: []*fileState{nil}}
+func (m *durabilityModel) file(name string) *fileModel {
+	if m.files[name] == nil {
+		m.files[name] = &fileModel{candidates: []*fileState{nil}}
 	}
-	return a.files[name]
+	return m.files[name]
 }
 
 func (f *fileModel) current() *fileState { return f.candidates[len(f.candidates)-1] }
 
 // startRound prepares for the output of a new process.
-func (a *durabilityModel) startRound() { a.found = map[string]map[uint64]uint64{} }
+func (m *durabilityModel) startRound() { m.found = map[string]map[uint64]uint64{} }
 
 // handleLine processes a line of output. It reports whether the process is ready to work.
-func (a *durabilityModel) handleLine(line string) (ready bool, err error) {
-	w := strings.SplitN(line, " ", 5)
-	num := func(i int) uint64 {
-		n, e := strconv.ParseUint(w[i], 10, 64)
-		if e != nil {
+func (m *durabilityModel) handleLine(line string) (ready bool, err error) {
+	words := strings.SplitN(line, " ", 5)
+	parseNumber := func(i int) uint64 {
+		n, parseErr := strconv.ParseUint(words[i], 10, 64)
+		if parseErr != nil {
 			err = fmt.Errorf("line %q", line)
 		}
 		return n
 	}
 
-	switch w[0] {
+	switch words[0] {
 	case "absent":
-		delete(a.found, w[1])
+		delete(m.found, words[1])
 	case "present":
-		a.found[w[1]] = map[uint64]uint64{}
+		m.found[words[1]] = map[uint64]uint64{}
 	case "holds":
-		if strings.HasPrefix(w[4], "bad ") {
-			return false, fmt.Errorf("%s has, at block %s, %s", w[1], w[2], w[4][4:])
+		if strings.HasPrefix(words[4], "bad ") {
+			return false, fmt.Errorf("%s has, at block %s, %s", words[1], words[2], words[4][4:])
 		}
-		version := num(4)
-		for at := num(2); at < num(2)+num(3); at++ {
+		version := parseNumber(4)
+		for block := parseNumber(2); block < parseNumber(2)+parseNumber(3); block++ {
 			if version != 0 {
-				a.found[w[1]][at] = version
+				m.found[words[1]][block] = version
 			}
 		}
 	case "ready":
-		return true, a.verify()
+		return true, m.verify()
 	case "create?":
-		f := a.file(w[1])
+		f := m.file(words[1])
 		f.candidates = append(f.candidates, newFileState())
 	case "created":
-		f := a.file(w[1])
+		f := m.file(words[1])
 		f.candidates = []*fileState{f.current()}
-		a.promises++
+		m.promises++
 	case "write?":
-		if !strings.HasSuffix(w[1], ".new") {
-			a.file(w[1]).current().write(num(2), num(3), num(4))
+		if !strings.HasSuffix(words[1], ".new") {
+			m.file(words[1]).current().write(parseNumber(2), parseNumber(3), parseNumber(4))
 		}
 	case "synced":
-		a.file(w[1]).current().sync()
-		a.promises++
+		m.file(words[1]).current().sync()
+		m.promises++
 	case "rename?":
-		l := newFileState()
-		l.write(0, num(2), num(3))
-		l.sync()
-		f := a.file(w[1])
-		f.candidates = append(f.candidates, l)
+		state := newFileState()
+		state.write(0, parseNumber(2), parseNumber(3))
+		state.sync()
+		f := m.file(words[1])
+		f.candidates = append(f.candidates, state)
 	case "renamed":
-		f := a.file(w[1])
+		f := m.file(words[1])
 		f.candidates = []*fileState{f.current()}
-		a.promises++
+		m.promises++
 	case "remove?":
-		f := a.file(w[1])
+		f := m.file(words[1])
 		f.candidates = append(f.candidates, nil)
 	case "removed":
-		f := a.file(w[1])
+		f := m.file(words[1])
 		f.candidates = []*fileState{nil}
-		a.promises++
+		m.promises++
 	case "striped":
-		a.stripes += int(num(1))
+		m.stripes += int(parseNumber(1))
 	case "stopped":
 	default:
 		return false, fmt.Errorf("line %q", line)
@@ -140,39 +140,39 @@ func (a *durabilityModel) handleLine(line string) (ready bool, err error) {
 
 // verify compares the found state with the promises, and then takes the found state as the new truth: a process that
 // has opened its disk has synced everything that it found.
-func (a *durabilityModel) verify() error {
-	for _, name := range slices.Sorted(maps.Keys(a.files)) {
-		f := a.files[name]
-		found, present := a.found[name]
-		var why []string
-		is := slices.IndexFunc(f.candidates, func(l *fileState) bool {
-			err := l.checkAgainst(found, present)
+func (m *durabilityModel) verify() error {
+	for _, name := range slices.Sorted(maps.Keys(m.files)) {
+		f := m.files[name]
+		found, present := m.found[name]
+		var mismatches []string
+		match := slices.IndexFunc(f.candidates, func(state *fileState) bool {
+			err := state.checkAgainst(found, present)
 			if err != nil {
-				why = append(why, err.Error())
+				mismatches = append(mismatches, err.Error())
 			}
 			return err == nil
 		})
-		if is < 0 {
-			return fmt.Errorf("%s: %s", name, strings.Join(why, "; or "))
+		if match < 0 {
+			return fmt.Errorf("%s: %s", name, strings.Join(mismatches, "; or "))
 		}
 
-		old := f.candidates[is] // not always the last candidate: its replacement may not have happened
+		matched := f.candidates[match] // not always the last candidate: its replacement may not have happened
 		f.candidates = []*fileState{nil}
 		if present {
 			f.candidates = []*fileState{{synced: found, unsynced: map[uint64]map[uint64]struct{}{}}}
 		}
-		if old != nil {
-			old.sync()
-			for at, newest := range old.synced {
-				if found[at] != newest {
-					a.lostUnsynced++
+		if matched != nil {
+			matched.sync()
+			for block, newest := range matched.synced {
+				if found[block] != newest {
+					m.lostUnsynced++
 				}
 			}
 		}
 	}
 
-	for name := range a.found {
-		if a.files[name] == nil {
+	for name := range m.found {
+		if m.files[name] == nil {
 			return fmt.Errorf("%s is there, and nobody made it", name)
 		}
 	}
@@ -180,19 +180,19 @@ func (a *durabilityModel) verify() error {
 }
 
 // checkAgainst returns an error if the found state does not match this candidate.
-func (l *fileState) checkAgainst(found map[uint64]uint64, present bool) error {
-	if l == nil || !present {
-		if l == nil && !present {
+func (s *fileState) checkAgainst(found map[uint64]uint64, present bool) error {
+	if s == nil || !present {
+		if s == nil && !present {
 			return nil
 		}
 		return fmt.Errorf("present is %v", present)
 	}
 
-	for at := range blocksMax + uint64(runMax) {
-		got, want := found[at], l.synced[at]
-		if _, late := l.unsynced[at][got]; got != want && !late {
+	for block := range blocksMax + uint64(writeBlocksMax) {
+		got, want := found[block], s.synced[block]
+		if _, isUnsynced := s.unsynced[block][got]; got != want && !isUnsynced {
 			return fmt.Errorf("block %d is %s, promised %s, %d later",
-				at, describeVersion(got), describeVersion(want), len(l.unsynced[at]))
+				block, describeVersion(got), describeVersion(want), len(s.unsynced[block]))
 		}
 	}
 	return nil

@@ -73,46 +73,46 @@ func TestSyncedDataSurvivesPowerCutsOnXFS(t *testing.T) {
 
 // The power of all peers fails while files become stripes, and while stripes are overwritten and freed.
 func TestSyncedDataSurvivesPowerCutsWithStripes(t *testing.T) {
-	if a := runPowerCuts(t, "ext4", cutCount()/3, "ec=2+1"); a.stripes < cutCount()/3 {
-		t.Errorf("only %d stripes were made", a.stripes)
+	if model := runPowerCuts(t, "ext4", cutCount()/3, "ec=2+1"); model.stripes < cutCount()/3 {
+		t.Errorf("only %d stripes were made", model.stripes)
 	}
 }
 
 func runPowerCuts(t *testing.T, fs string, cuts int, layout string) *durabilityModel {
 	testenv.NeedAll(t, "cuts the power of disk images")
-	d := harness.NewLoopDisk(t, fs, 2<<30)
+	disk := harness.NewLoopDisk(t, fs, 2<<30)
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
-	a := newDurabilityModel()
+	model := newDurabilityModel()
 
 	for round := range cuts {
-		p := startStorageProcess(t, d.Dir, uint64(round+1)+seed<<16&0x7fff0000, layout, false)
-		if !p.readOutput(t, a, nil) {
+		p := startStorageProcess(t, disk.Dir, uint64(round+1)+seed<<16&0x7fff0000, layout, false)
+		if !p.readOutput(t, model, nil) {
 			t.Fatalf("round %d: the storage does not open after the cut:\n%s", round, &p.stderr)
 		}
 
-		left := 1 + rng.IntN(1+rng.IntN(1200)) // lines of output until the power fails
-		p.readOutput(t, a, func() bool { left--; return left <= 0 })
+		linesLeft := 1 + rng.IntN(1+rng.IntN(1200)) // lines of output until the power fails
+		p.readOutput(t, model, func() bool { linesLeft--; return linesLeft <= 0 })
 
-		d.CutPower(t)
+		disk.CutPower(t)
 		p.kill()
-		p.readOutput(t, a, nil)
-		d.Replug(t)
+		p.readOutput(t, model, nil)
+		disk.Replug(t)
 	}
 
-	p := startStorageProcess(t, d.Dir, 1<<31, layout, true)
-	if !p.readOutput(t, a, nil) {
+	p := startStorageProcess(t, disk.Dir, 1<<31, layout, true)
+	if !p.readOutput(t, model, nil) {
 		t.Fatalf("at the end:\n%s", &p.stderr)
 	}
 	p.kill()
-	d.Unplug(t)
+	disk.Unplug(t)
 
-	t.Logf("%d cuts, %d promises, %d unsynced blocks lost, %d stripes", cuts, a.promises, a.lostUnsynced,
-		a.stripes)
-	if a.promises < 20*cuts {
-		t.Errorf("only %d promises: the load is too small to prove anything", a.promises)
+	t.Logf("%d cuts, %d promises, %d unsynced blocks lost, %d stripes", cuts, model.promises, model.lostUnsynced,
+		model.stripes)
+	if model.promises < 20*cuts {
+		t.Errorf("only %d promises: the load is too small to prove anything", model.promises)
 	}
-	return a
+	return model
 }
 
 // storageProcess runs the storage until a power cut.
@@ -123,7 +123,7 @@ type storageProcess struct {
 	ended  chan struct{}
 }
 
-func startStorageProcess(t *testing.T, dir string, round uint64, layout string, read bool) *storageProcess {
+func startStorageProcess(t *testing.T, dir string, round uint64, layout string, readOnly bool) *storageProcess {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	t.Cleanup(cancel)
@@ -134,7 +134,7 @@ func startStorageProcess(t *testing.T, dir string, round uint64, layout string, 
 	}
 	p.cmd.Env = append(os.Environ(), dirEnv+"="+filepath.Join(dir, "peer"), roundEnv+"="+strconv.FormatUint(round, 10),
 		layoutEnv+"="+layout, "GOTRACEBACK=single")
-	if read {
+	if readOnly {
 		p.cmd.Env = append(p.cmd.Env, readOnlyEnv+"=1")
 	}
 
@@ -162,18 +162,18 @@ func (p *storageProcess) kill() { p.cmd.Process.Kill() }
 
 // readOutput passes the process's output to the model: until the process is ready, until enough returns true, or to
 // the end of the output. It reports whether the process became ready.
-func (p *storageProcess) readOutput(t *testing.T, a *durabilityModel, enough func() bool) bool {
+func (p *storageProcess) readOutput(t *testing.T, model *durabilityModel, shouldStop func() bool) bool {
 	t.Helper()
-	if enough == nil && p.cmd.ProcessState == nil && a.listening != p {
-		a.listening = p
-		a.startRound()
+	if shouldStop == nil && p.cmd.ProcessState == nil && model.process != p {
+		model.process = p
+		model.startRound()
 	}
 	for line := range p.lines {
-		ready, err := a.handleLine(line)
+		ready, err := model.handleLine(line)
 		if err != nil {
 			t.Fatalf("%v\n%s", err, &p.stderr)
 		}
-		if ready || (enough != nil && enough()) {
+		if ready || (shouldStop != nil && shouldStop()) {
 			return ready
 		}
 	}

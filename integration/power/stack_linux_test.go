@@ -53,8 +53,8 @@ type storageStack struct {
 type peerStore struct {
 	cluster.Member
 	blocks          *segment.Store
-	storer          repair.RaftLogExtentFlusher
-	dropper         repair.FreedBlockDeleter
+	flusher         repair.RaftLogExtentFlusher
+	deleter         repair.FreedBlockDeleter
 	synced, dropped uint64
 }
 
@@ -72,9 +72,9 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	}
 	s.self = s.peers[0].Member
 
-	var b [8]byte
-	rand.Read(b[:])
-	s.session = binary.BigEndian.Uint64(b[:]) | 1
+	var random [8]byte
+	rand.Read(random[:])
+	s.session = binary.BigEndian.Uint64(random[:]) | 1
 
 	var err error
 	key := crypt.Key{1}
@@ -95,13 +95,13 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		return nil, fmt.Errorf("state: %w", err)
 	}
 
-	port := simnet.NewRealTimeNet(1).NewEndpoint(s.self.ID)
+	endpoint := simnet.NewRealTimeNet(1).NewEndpoint(s.self.ID)
 	began := time.Now()
 	s.group, err = raft.Open(raft.Options{
 		Self:         s.self.ID,
 		Cluster:      "power",
 		Dir:          filepath.Join(dir, "log"),
-		Transport:    port,
+		Transport:    endpoint,
 		Machine:      s.machine,
 		Session:      s.session,
 		Bootstrap:    true,
@@ -118,8 +118,8 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 
 	stores := map[cluster.PeerID]blockstore.Store{}
 	members := []cluster.Peer{}
-	for i, h := range s.peers {
-		h.blocks, err = segment.Open(filepath.Join(dir, fmt.Sprint("blocks", i)), segment.Options{
+	for i, peer := range s.peers {
+		peer.blocks, err = segment.Open(filepath.Join(dir, fmt.Sprint("blocks", i)), segment.Options{
 			Cluster:      clusterID,
 			SegmentBytes: 1 << 20,
 			SyncEvery:    30 * time.Millisecond,
@@ -128,13 +128,13 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		if err != nil {
 			return nil, fmt.Errorf("blocks: %w", err)
 		}
-		h.storer = repair.RaftLogExtentFlusher{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply}
-		h.dropper = repair.FreedBlockDeleter{Self: h.ID, View: s.view, Store: h.blocks}
-		stores[h.ID] = h.blocks
-		members = append(members, cluster.Peer{Member: h.Member})
+		peer.flusher = repair.RaftLogExtentFlusher{Self: peer.ID, View: s.view, Store: peer.blocks, Propose: s.Apply}
+		peer.deleter = repair.FreedBlockDeleter{Self: peer.ID, View: s.view, Store: peer.blocks}
+		stores[peer.ID] = peer.blocks
+		members = append(members, cluster.Peer{Member: peer.Member})
 	}
 
-	p := pool.New(pool.Options{
+	blockPool := pool.New(pool.Options{
 		Self:  s.self.ID,
 		View:  func() cluster.View { return cluster.NewView(s.self.ID, 1, members) },
 		Store: func(id cluster.PeerID) blockstore.Store { return stores[id] },
@@ -147,26 +147,26 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		Session:      s.session,
 		View:         s.view,
 		Propose:      s.Apply,
-		Members:      p.View,
-		Pool:         p,
-		Pick:         p.Policy,
+		Members:      blockPool.View,
+		Pool:         blockPool,
+		Pick:         blockPool.Policy,
 		Log:          log,
 		ProposeUnder: func(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) { return s.Apply(ctx, op) },
 		Recall:       func(ctx context.Context, _ uint64, ino meta.Ino) error { return s.fs.AnswerRecall(ctx, ino) },
 	})
-	s.fs = fstest.NewFS(s.machine, s, poolAdapter{p}, coherencetest.SingleMount{Store: s}, vfs.Options{
+	s.fs = fstest.NewFS(s.machine, s, poolAdapter{blockPool}, coherencetest.SingleMount{Store: s}, vfs.Options{
 		Session: s.session,
 		Self:    s.self.ID,
 		Idle:    50 * time.Millisecond,
-		Carrier: poolAdapter{p},
+		Carrier: poolAdapter{blockPool},
 		Log:     log,
 	})
 
-	runs := []func(context.Context) error{port.Run, s.group.Run, p.Run, s.fs.Run}
-	for _, h := range s.peers {
-		runs = append(runs, h.blocks.Run)
+	loops := []func(context.Context) error{endpoint.Run, s.group.Run, blockPool.Run, s.fs.Run}
+	for _, peer := range s.peers {
+		loops = append(loops, peer.blocks.Run)
 	}
-	for _, run := range runs {
+	for _, run := range loops {
 		go func() { // belongs to the process, which ends by being killed
 			if err := run(ctx); err != nil {
 				log.Error("ended", "err", err)
@@ -177,14 +177,14 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 }
 
 func (s *storageStack) view() (*meta.MaintenanceQueryView, error) {
-	r, at := s.machine.At(0)
-	return meta.NewView(r, at), nil
+	r, viewIndex := s.machine.At(0)
+	return meta.NewView(r, viewIndex), nil
 }
 
 // At and Apply implement meta.Store.
 func (s *storageStack) At(index uint64) (meta.View, error) {
-	r, at := s.machine.At(index)
-	return meta.NewView(r, at), nil
+	r, viewIndex := s.machine.At(index)
+	return meta.NewView(r, viewIndex), nil
 }
 
 func (s *storageStack) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
@@ -240,12 +240,12 @@ func (s *storageStack) initialize(ctx context.Context, layout placement.Layout) 
 		state.RaiseFormatLevel{Level: level.Newest},
 		state.CreateJoinToken{Token: token},
 	}
-	for _, h := range s.peers[1:] {
-		facts = append(facts, state.AdmitMember{Token: token.ID, Member: h.Member})
+	for _, peer := range s.peers[1:] {
+		facts = append(facts, state.AdmitMember{Token: token.ID, Member: peer.Member})
 	}
-	for _, f := range facts {
-		if err := s.proposeFact(ctx, f); err != nil {
-			return fmt.Errorf("%T: %w", f, err)
+	for _, fact := range facts {
+		if err := s.proposeFact(ctx, fact); err != nil {
+			return fmt.Errorf("%T: %w", fact, err)
 		}
 	}
 
@@ -259,25 +259,25 @@ func (s *storageStack) initialize(ctx context.Context, layout placement.Layout) 
 
 // verify finds the replicas that the cut has lost, and shortens the files whose ends are gone.
 func (s *storageStack) verify(ctx context.Context) error {
-	for _, h := range slices.Repeat(s.peers, 2) { // a later peer may begin a check that waits for an earlier one
-		ends := repair.LostFileTailChecker{
-			Self:    h.ID,
+	for _, peer := range slices.Repeat(s.peers, 2) { // a later peer may begin a check that waits for an earlier one
+		tailChecker := repair.LostFileTailChecker{
+			Self:    peer.ID,
 			View:    s.view,
-			Store:   h.blocks,
+			Store:   peer.blocks,
 			Propose: s.Apply,
 			Whole:   func() bool { return true },
 		}
-		if err := ends.BeginChecks(ctx); err != nil {
+		if err := tailChecker.BeginChecks(ctx); err != nil {
 			return err
 		}
-		if _, err := ends.ContinueChecks(ctx); err != nil {
+		if _, err := tailChecker.ContinueChecks(ctx); err != nil {
 			return err
 		}
 	}
 
-	for _, h := range s.peers {
-		v := repair.StartupVerifier{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply}
-		if _, damaged, err := v.Run(ctx); err != nil || damaged > 0 {
+	for _, peer := range s.peers {
+		verifier := repair.StartupVerifier{Self: peer.ID, View: s.view, Store: peer.blocks, Propose: s.Apply}
+		if _, damaged, err := verifier.Run(ctx); err != nil || damaged > 0 {
 			return cmp.Or(err, fmt.Errorf("%d extents have no replica", damaged))
 		}
 	}
@@ -289,44 +289,44 @@ func (s *storageStack) Level() uint32 { return s.machine.Level() }
 
 // runMaintenance runs the background work of a peer and its leader at a high rate: it marks synced extents as stable
 // and deletes replaced ones. It also makes stripes, if the layout has parity, and says how many.
-func (s *storageStack) runMaintenance(ctx context.Context, l *progressLog) {
+func (s *storageStack) runMaintenance(ctx context.Context, progress *progressLog) {
 	for ctx.Err() == nil {
 		v, err := s.view()
 		if err != nil {
 			return
 		}
-		at := v.Index()
+		index := v.Index()
 		v.Close()
 
 		var watermarks []repair.PeerSyncWatermarks
-		for _, h := range s.peers {
-			if h.blocks.Sync(ctx) == nil {
-				h.synced = at
+		for _, peer := range s.peers {
+			if peer.blocks.Sync(ctx) == nil {
+				peer.synced = index
 			}
 			watermarks = append(watermarks, repair.PeerSyncWatermarks{
-				Peer:    h.ID,
-				Acked:   at,
-				Synced:  h.synced,
-				Dropped: h.dropped,
+				Peer:    peer.ID,
+				Acked:   index,
+				Synced:  peer.synced,
+				Dropped: peer.dropped,
 			})
 		}
 
 		watermarks[0].Session = s.session
 		_ = s.repairer.Settle(ctx, watermarks, nil)
 		_ = s.repairer.ReapOrphans(ctx, watermarks, []uint64{s.session})
-		for _, h := range s.peers {
-			deletable, _ := h.storer.StorePending(ctx)
-			if d, err := h.dropper.DeleteFreed(ctx, min(at, deletable)); err == nil {
-				h.dropped = d
+		for _, peer := range s.peers {
+			deletable, _ := peer.flusher.StorePending(ctx)
+			if dropped, err := peer.deleter.DeleteFreed(ctx, min(index, deletable)); err == nil {
+				peer.dropped = dropped
 			}
 		}
 
 		if len(s.peers) > 1 {
 			if n := s.convertToStripes(ctx); n > 0 {
-				l.printf("striped %d", n)
+				progress.printf("striped %d", n)
 			}
 		}
-		s.machine.SetFloor(at)
+		s.machine.SetFloor(index)
 		sleepContext(ctx, 25*time.Millisecond)
 	}
 }
@@ -340,15 +340,15 @@ func (s *storageStack) convertToStripes(ctx context.Context) int {
 	list, err := v.List(meta.Root, 0, 1000)
 	v.Close()
 	inos := []meta.Ino{}
-	for _, d := range list {
-		inos = append(inos, d.Inode.Ino)
+	for _, entry := range list {
+		inos = append(inos, entry.Inode.Ino)
 	}
 	if err != nil || len(inos) == 0 {
 		return 0
 	}
-	done, _ := rewrite.New(s.repairer).Convert(ctx,
+	result, _ := rewrite.New(s.repairer).Convert(ctx,
 		rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
-	return done.Stripes
+	return result.Stripes
 }
 
 func sleepContext(ctx context.Context, d time.Duration) {
@@ -361,50 +361,50 @@ func sleepContext(ctx context.Context, d time.Duration) {
 // poolAdapter adapts the pool for the file system.
 type poolAdapter struct{ *pool.Pool }
 
-func (d poolAdapter) Write(
-	ctx context.Context, p []byte, n blockstore.ExtentOwner, w placement.Layout, hard bool,
+func (a poolAdapter) Write(
+	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout, durable bool,
 ) ([]extent.Extent,
 	error) {
-	write := d.Pool.Write
-	if hard {
-		write = d.WriteSynced
+	write := a.Pool.Write
+	if durable {
+		write = a.WriteSynced
 	}
-	pieces, err := write(ctx, p, n, w)
+	pieces, err := write(ctx, data, owner, layout)
 	out := make([]extent.Extent, len(pieces))
-	for i, x := range pieces {
-		out[i] = extent.Extent{Off: x.Off, Span: x.Span, Location: x.Location}
+	for i, piece := range pieces {
+		out[i] = extent.Extent{Off: piece.Off, Span: piece.Span, Location: piece.Location}
 	}
 	return out, err
 }
 
-func (d poolAdapter) WriteAll(
-	ctx context.Context, p [][]byte, n []blockstore.ExtentOwner, w placement.Layout,
+func (a poolAdapter) WriteAll(
+	ctx context.Context, data [][]byte, owners []blockstore.ExtentOwner, layout placement.Layout,
 ) ([][]extent.Extent, error) {
-	all, err := d.Pool.WriteAll(ctx, p, n, w)
-	out := make([][]extent.Extent, len(all))
-	for i, pieces := range all {
-		for _, x := range pieces {
-			out[i] = append(out[i], extent.Extent{Off: x.Off, Span: x.Span, Location: x.Location})
+	written, err := a.Pool.WriteAll(ctx, data, owners, layout)
+	out := make([][]extent.Extent, len(written))
+	for i, pieces := range written {
+		for _, piece := range pieces {
+			out[i] = append(out[i], extent.Extent{Off: piece.Off, Span: piece.Span, Location: piece.Location})
 		}
 	}
 	return out, err
 }
 
-func (d poolAdapter) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
-	return d.Pool.Read(ctx, s, l, p)
+func (a poolAdapter) Read(ctx context.Context, span blockstore.Span, location placement.ExtentLocation, p []byte) error {
+	return a.Pool.Read(ctx, span, location, p)
 }
 
-func (d poolAdapter) Sync(ctx context.Context, at []placement.ExtentLocation, _ bool) ([]cluster.PeerID, error) {
-	return d.SyncLocations(ctx, at)
+func (a poolAdapter) Sync(ctx context.Context, locations []placement.ExtentLocation, _ bool) ([]cluster.PeerID, error) {
+	return a.SyncLocations(ctx, locations)
 }
 
 // Seal implements vfs.InlineLogWriter. Every second size is stored at the peers first, so that the cuts meet both ways.
-func (d poolAdapter) Seal(p []byte, n blockstore.ExtentOwner, w placement.Layout) (*blockstore.Extent, extent.Extent) {
-	if len(p)/blockstore.Size%2 == 1 {
+func (a poolAdapter) Seal(data []byte, owner blockstore.ExtentOwner, layout placement.Layout) (*blockstore.Extent, extent.Extent) {
+	if len(data)/blockstore.Size%2 == 1 {
 		return nil, extent.Extent{}
 	}
-	x, piece := d.Pool.SealForLog(p, n, w)
-	return x, extent.Extent{Span: piece.Span, Location: piece.Location}
+	sealed, piece := a.Pool.SealForLog(data, owner, layout)
+	return sealed, extent.Extent{Span: piece.Span, Location: piece.Location}
 }
 
 func (poolAdapter) Secure(context.Context, meta.Ino, placement.Layout) error { return nil }

@@ -20,9 +20,9 @@ func TestSyncNeverSucceedsForDataLostInPowerCut(t *testing.T) {
 	t.Parallel()
 	d := harness.NewLoopDisk(t, "ext4", 256<<20)
 	rng := rand.New(rand.NewPCG(testenv.Seed(t), 2))
-	const piece, most = 64 << 10, 1000
+	const pieceBytes, piecesMax = 64 << 10, 1000
 	for round := range 2 * cutCount() {
-		data := bytes.Repeat([]byte{byte(1 + round%255)}, piece)
+		data := bytes.Repeat([]byte{byte(1 + round%255)}, pieceBytes)
 		f, err := disk.Dir(d.Dir).Open("f", true)
 		if err != nil {
 			t.Fatal(err)
@@ -34,7 +34,7 @@ func TestSyncNeverSucceedsForDataLostInPowerCut(t *testing.T) {
 		done := make(chan int, 1)
 		go func() {
 			n := 1
-			for n < most && f.WriteAll(int64(n)*piece, data) == nil && f.Sync() == nil {
+			for n < piecesMax && f.WriteAll(int64(n)*pieceBytes, data) == nil && f.Sync() == nil {
 				n++
 			}
 			f.Close()

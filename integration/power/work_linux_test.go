@@ -20,21 +20,21 @@ import (
 )
 
 const (
-	blockBytes = 512
-	workers    = 3
-	filesEach  = 4
-	blocksMax  = 600 // of a file
-	runMax     = 48  // blocks in one write
+	blockBytes     = 512
+	workers        = 3
+	filesPerWorker = 4
+	blocksMax      = 600 // of a file
+	writeBlocksMax = 48  // blocks in one write
 )
 
 // fillBlock fills p with the content of a block in a version. The content names its file and place, so that no block
 // can pass for another.
-func fillBlock(p []byte, file string, version, at uint64) {
+func fillBlock(p []byte, file string, version, block uint64) {
 	clear(p)
 	copy(p, file)
 	binary.LittleEndian.PutUint64(p[32:], version)
-	binary.LittleEndian.PutUint64(p[40:], at)
-	rng := rand.NewPCG(version, at)
+	binary.LittleEndian.PutUint64(p[40:], block)
+	rng := rand.NewPCG(version, block)
 	for i := 48; i < blockBytes; i += 8 {
 		binary.LittleEndian.PutUint64(p[i:], rng.Uint64())
 	}
@@ -42,13 +42,13 @@ func fillBlock(p []byte, file string, version, at uint64) {
 
 // versionOf returns the version of a file's block with the content p, or 0 for zeros. If p is something else, the error
 // describes it.
-func versionOf(p []byte, file string, at uint64) (uint64, error) {
+func versionOf(p []byte, file string, block uint64) (uint64, error) {
 	if bytes.Equal(p, make([]byte, blockBytes)) {
 		return 0, nil
 	}
 	version := binary.LittleEndian.Uint64(p[32:])
 	want := make([]byte, blockBytes)
-	fillBlock(want, file, version, at)
+	fillBlock(want, file, version, block)
 	if !bytes.Equal(p, want) {
 		return 0, fmt.Errorf("bytes that say %q, version %d, block %d", strings.TrimRight(string(p[:32]), "\x00"),
 			version, binary.LittleEndian.Uint64(p[40:]))
@@ -60,7 +60,7 @@ func versionOf(p []byte, file string, at uint64) (uint64, error) {
 func runWorkload(dir string, round uint64, layout placement.Layout, readOnly bool) error {
 	ctx := context.Background()
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	l := &progressLog{writeLine: func(s string) { os.Stdout.WriteString(s + "\n") }}
+	progress := &progressLog{writeLine: func(s string) { os.Stdout.WriteString(s + "\n") }}
 	s, err := openStack(ctx, dir, layout, log)
 	if err != nil {
 		return err
@@ -69,15 +69,15 @@ func runWorkload(dir string, round uint64, layout placement.Layout, readOnly boo
 	if err := s.verify(ctx); err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}
-	for w := range workers {
-		for f := range filesEach {
-			if err := s.reportFile(ctx, l, fileName(w, f)); err != nil {
+	for id := range workers {
+		for f := range filesPerWorker {
+			if err := s.reportFile(ctx, progress, fileName(id, f)); err != nil {
 				return err
 			}
 		}
 	}
 
-	l.printf("ready")
+	progress.printf("ready")
 	if readOnly {
 		return nil
 	}
@@ -90,70 +90,70 @@ func runWorkload(dir string, round uint64, layout placement.Layout, readOnly boo
 		return err
 	}
 
-	go s.runMaintenance(ctx, l)
-	for w := range workers {
+	go s.runMaintenance(ctx, progress)
+	for id := range workers {
 		go func() {
-			k := worker{
-				s:       s,
-				l:       l,
-				witness: witness,
-				n:       w,
-				rng:     rand.New(rand.NewPCG(round, uint64(w))),
-				version: round << 32,
+			fileWorker := worker{
+				stack:    s,
+				progress: progress,
+				witness:  witness,
+				id:       id,
+				rng:      rand.New(rand.NewPCG(round, uint64(id))),
+				version:  round << 32,
 			}
-			err := k.run(ctx)
-			l.printf("stopped %q", err.Error()) // the disk has stopped
+			err := fileWorker.run(ctx)
+			progress.printf("stopped %q", err.Error()) // the disk has stopped
 		}()
 	}
 	select {}
 }
 
-func fileName(w, f int) string { return fmt.Sprintf("w%d-f%d", w, f) }
+func fileName(workerID, file int) string { return fmt.Sprintf("w%d-f%d", workerID, file) }
 
 // reportFile reports the content of a file as runs of blocks.
-func (s *storageStack) reportFile(ctx context.Context, l *progressLog, name string) error {
-	e, err := s.fs.Lookup(ctx, meta.Root, name, nil)
+func (s *storageStack) reportFile(ctx context.Context, progress *progressLog, name string) error {
+	entry, err := s.fs.Lookup(ctx, meta.Root, name, nil)
 	if err != nil {
 		return fmt.Errorf("lookup %s: %w", name, err)
 	}
-	if e.Inode.Ino == 0 {
-		l.printf("absent %s", name)
+	if entry.Inode.Ino == 0 {
+		progress.printf("absent %s", name)
 		return nil
 	}
 
-	o, err := s.fs.Open(ctx, e.Inode.Ino, vfs.OpenMode{Read: true})
+	opened, err := s.fs.Open(ctx, entry.Inode.Ino, vfs.OpenMode{Read: true})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", name, err)
 	}
-	defer s.fs.Release(o.Handle)
-	blocks := uint64(e.Inode.Size) / blockBytes
-	l.printf("present %s %d", name, blocks)
+	defer s.fs.Release(opened.Handle)
+	blocks := uint64(entry.Inode.Size) / blockBytes
+	progress.printf("present %s %d", name, blocks)
 
 	p := make([]byte, blockBytes)
 	last := ""
 	first := uint64(0)
-	for at := uint64(0); at <= blocks; at++ {
-		what := "end"
-		if at < blocks {
-			n, err := s.fs.Read(ctx, o.Handle, int64(at)*blockBytes, p)
+	for block := uint64(0); block <= blocks; block++ {
+		content := "end"
+		if block < blocks {
+			n, err := s.fs.Read(ctx, opened.Handle, int64(block)*blockBytes, p)
 			switch {
 			case err != nil || n != blockBytes:
-				return fmt.Errorf("read %s block %d: %d bytes, %w", name, at, n, err)
+				return fmt.Errorf("read %s block %d: %d bytes, %w", name, block, n, err)
 			default:
-				version, err := versionOf(p, name, at)
-				what = fmt.Sprint(version)
+				version, err := versionOf(p, name, block)
+				content = fmt.Sprint(version)
 				if err != nil {
-					what = "bad " + err.Error()
+					content = "bad " + err.Error()
 				}
 			}
 		}
 
-		if what != last {
+		if content != last {
 			if last != "" {
-				l.printf("holds %s %d %d %s", name, first, at-first, last)
+				progress.printf("holds %s %d %d %s", name, first, block-first, last)
 			}
-			last = what
-			first = at
+			last = content
+			first = block
 		}
 	}
 	return nil
@@ -161,34 +161,34 @@ func (s *storageStack) reportFile(ctx context.Context, l *progressLog, name stri
 
 // worker works on its own files. It reports each operation before it begins, and again after it succeeded.
 type worker struct {
-	s       *storageStack
-	l       *progressLog
-	witness *os.File // a file beside the storage that can be read until the cut
-	n       int
-	rng     *rand.Rand
-	version uint64
+	stack    *storageStack
+	progress *progressLog
+	witness  *os.File // a file beside the storage that can be read until the cut
+	id       int
+	rng      *rand.Rand
+	version  uint64
 }
 
 // reportSuccess reports a success, unless the power has failed. An fsync during the cut may return success, on ext4 and
 // on XFS, although nothing has reached the disk. A program on a machine without power never learns that, but here the
 // process is still alive. So it reads the witness, which fails after the cut. An fsync of the witness would show the
 // cut too, but it would also write data that others forgot to sync.
-func (w *worker) reportSuccess(what, name string) error {
+func (w *worker) reportSuccess(event, name string) error {
 	if _, err := w.witness.ReadAt(make([]byte, 1), 0); err != nil {
-		return fmt.Errorf("%s, but the power had failed: %w", what, err)
+		return fmt.Errorf("%s, but the power had failed: %w", event, err)
 	}
-	w.l.printf("%s %s", what, name)
+	w.progress.printf("%s %s", event, name)
 	return nil
 }
 
 func (w *worker) run(ctx context.Context) error {
 	for {
-		name := fileName(w.n, w.rng.IntN(filesEach))
+		name := fileName(w.id, w.rng.IntN(filesPerWorker))
 		var err error
-		switch d := w.rng.IntN(12); {
-		case d < 9:
+		switch roll := w.rng.IntN(12); {
+		case roll < 9:
 			err = w.change(ctx, name)
-		case d < 11:
+		case roll < 11:
 			err = w.replace(ctx, name)
 		default:
 			err = w.remove(ctx, name)
@@ -204,21 +204,21 @@ func (w *worker) run(ctx context.Context) error {
 
 // open opens a file for writing, and creates it if necessary.
 func (w *worker) open(ctx context.Context, name string) (vfs.Handle, error) {
-	e, err := w.s.fs.Lookup(ctx, meta.Root, name, nil)
+	entry, err := w.stack.fs.Lookup(ctx, meta.Root, name, nil)
 	if err != nil {
 		return 0, err
 	}
-	if e.Inode.Ino != 0 {
-		o, err := w.s.fs.Open(ctx, e.Inode.Ino, vfs.OpenMode{Read: true, Write: true})
-		return o.Handle, err
+	if entry.Inode.Ino != 0 {
+		opened, err := w.stack.fs.Open(ctx, entry.Inode.Ino, vfs.OpenMode{Read: true, Write: true})
+		return opened.Handle, err
 	}
 
-	w.l.printf("create? %s", name)
-	_, o, err := w.s.fs.Create(ctx, vfs.Caller{}, meta.Root, name, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
+	w.progress.printf("create? %s", name)
+	_, opened, err := w.stack.fs.Create(ctx, vfs.Caller{}, meta.Root, name, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 	if err == nil {
 		err = w.reportSuccess("created", name)
 	}
-	return o.Handle, err
+	return opened.Handle, err
 }
 
 // change writes some runs of blocks, and syncs after some of them.
@@ -227,15 +227,15 @@ func (w *worker) change(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	defer w.s.fs.Release(h)
+	defer w.stack.fs.Release(h)
 
 	for range 1 + w.rng.IntN(4) {
-		first, n := uint64(w.rng.IntN(blocksMax-runMax)), uint64(1+w.rng.IntN(runMax))
+		first, n := uint64(w.rng.IntN(blocksMax-writeBlocksMax)), uint64(1+w.rng.IntN(writeBlocksMax))
 		if err := w.write(ctx, h, name, name, first, n); err != nil {
 			return err
 		}
 		if w.rng.IntN(3) == 0 {
-			if err := w.s.fs.Fsync(ctx, h); err != nil {
+			if err := w.stack.fs.Fsync(ctx, h); err != nil {
 				return err
 			}
 			if err := w.reportSuccess("synced", name); err != nil {
@@ -243,61 +243,61 @@ func (w *worker) change(ctx context.Context, name string) error {
 			}
 		}
 	}
-	return w.s.fs.Flush(ctx, h)
+	return w.stack.fs.Flush(ctx, h)
 }
 
 // write writes blocks to a file. Their content names the file known, which the file will replace.
-func (w *worker) write(ctx context.Context, h vfs.Handle, name, known string, first, n uint64) error {
+func (w *worker) write(ctx context.Context, h vfs.Handle, name, finalName string, first, n uint64) error {
 	w.version++
 	p := make([]byte, n*blockBytes)
 	for i := range n {
-		fillBlock(p[i*blockBytes:(i+1)*blockBytes], known, w.version, first+i)
+		fillBlock(p[i*blockBytes:(i+1)*blockBytes], finalName, w.version, first+i)
 	}
-	w.l.printf("write? %s %d %d %d", name, first, n, w.version)
-	_, err := w.s.fs.Write(ctx, h, int64(first)*blockBytes, p, false)
+	w.progress.printf("write? %s %d %d %d", name, first, n, w.version)
+	_, err := w.stack.fs.Write(ctx, h, int64(first)*blockBytes, p, false)
 	return err
 }
 
 // replace writes a new file and renames it over the old one, without an fsync.
 func (w *worker) replace(ctx context.Context, name string) error {
-	e, err := w.s.fs.Lookup(ctx, meta.Root, name, nil)
-	if err != nil || e.Inode.Ino == 0 {
+	entry, err := w.stack.fs.Lookup(ctx, meta.Root, name, nil)
+	if err != nil || entry.Inode.Ino == 0 {
 		return err // only a rename over an existing file is a promise
 	}
 
 	tmp := name + ".new"
-	if err := w.s.fs.Unlink(ctx, meta.Root, tmp); err != nil && !errors.Is(err, fault.NotExist) {
+	if err := w.stack.fs.Unlink(ctx, meta.Root, tmp); err != nil && !errors.Is(err, fault.NotExist) {
 		return err
 	}
 
-	_, o, err := w.s.fs.Create(ctx, vfs.Caller{}, meta.Root, tmp, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
+	_, opened, err := w.stack.fs.Create(ctx, vfs.Caller{}, meta.Root, tmp, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 	if err != nil {
 		return err
 	}
 	n := uint64(1 + w.rng.IntN(100))
-	err = w.write(ctx, o.Handle, tmp, name, 0, n)
+	err = w.write(ctx, opened.Handle, tmp, name, 0, n)
 	if err == nil {
-		err = w.s.fs.Flush(ctx, o.Handle)
+		err = w.stack.fs.Flush(ctx, opened.Handle)
 	}
-	w.s.fs.Release(o.Handle)
+	w.stack.fs.Release(opened.Handle)
 	if err != nil {
 		return err
 	}
 
-	w.l.printf("rename? %s %d %d", name, n, w.version)
-	if err := w.s.fs.Rename(ctx, meta.Root, tmp, meta.Root, name, 0); err != nil {
+	w.progress.printf("rename? %s %d %d", name, n, w.version)
+	if err := w.stack.fs.Rename(ctx, meta.Root, tmp, meta.Root, name, 0); err != nil {
 		return err
 	}
 	return w.reportSuccess("renamed", name)
 }
 
 func (w *worker) remove(ctx context.Context, name string) error {
-	e, err := w.s.fs.Lookup(ctx, meta.Root, name, nil)
-	if err != nil || e.Inode.Ino == 0 {
+	entry, err := w.stack.fs.Lookup(ctx, meta.Root, name, nil)
+	if err != nil || entry.Inode.Ino == 0 {
 		return err
 	}
-	w.l.printf("remove? %s", name)
-	if err := w.s.fs.Unlink(ctx, meta.Root, name); err != nil {
+	w.progress.printf("remove? %s", name)
+	if err := w.stack.fs.Unlink(ctx, meta.Root, name); err != nil {
 		return err
 	}
 	return w.reportSuccess("removed", name)

@@ -27,9 +27,9 @@ type fault struct {
 // fault may find files with one copy.
 func (h *homeCluster) injectFault(f fault) {
 	h.faults++
-	busy := h.rng.Uint64()
+	busyMask := h.rng.Uint64()
 	for i, w := range h.writers {
-		if busy>>i&1 == 1 { // the fault meets these within a call, and the others between two
+		if busyMask>>i&1 == 1 { // the fault meets these within a call, and the others between two
 			w.setPace("hurry")
 		} else {
 			w.setPace("wake")
@@ -42,8 +42,8 @@ func (h *homeCluster) injectFault(f fault) {
 }
 
 // randomDuration draws a time. Its limits are in seconds.
-func (h *homeCluster) randomDuration(least, most float64) time.Duration {
-	return time.Duration(1000*(least+(most-least)*h.rng.Float64())) * time.Millisecond
+func (h *homeCluster) randomDuration(minSeconds, maxSeconds float64) time.Duration {
+	return time.Duration(1000*(minSeconds+(maxSeconds-minSeconds)*h.rng.Float64())) * time.Millisecond
 }
 
 func killDaemon(h *homeCluster, m *machine, _ time.Duration) {
@@ -61,25 +61,25 @@ func reloadPeer(h *homeCluster, m *machine, _ time.Duration) {
 	})
 }
 
-func freezeDaemon(h *homeCluster, m *machine, lasts time.Duration) {
-	h.logEvent("the daemon of the %s freezes for %v", m.name, lasts)
+func freezeDaemon(h *homeCluster, m *machine, duration time.Duration) {
+	h.logEvent("the daemon of the %s freezes for %v", m.name, duration)
 	m.FreezeDaemon()
-	time.Sleep(lasts)
+	time.Sleep(duration)
 	m.Thaw()
 }
 
-func cutLink(h *homeCluster, _ *machine, lasts time.Duration) {
-	h.logEvent("the link is cut for %v", lasts)
+func cutLink(h *homeCluster, _ *machine, duration time.Duration) {
+	h.logEvent("the link is cut for %v", duration)
 	h.cluster.Cut(1, 2)
-	time.Sleep(lasts)
+	time.Sleep(duration)
 	h.cluster.Heal()
 }
 
 // suspendMachine gives the peer no warning, so it falls asleep with its locks and unflushed bytes.
-func suspendMachine(h *homeCluster, m *machine, lasts time.Duration) {
-	h.logEvent("the %s sleeps for %v", m.name, lasts)
+func suspendMachine(h *homeCluster, m *machine, duration time.Duration) {
+	h.logEvent("the %s sleeps for %v", m.name, duration)
 	defer h.suspend(m)()
-	time.Sleep(lasts)
+	time.Sleep(duration)
 }
 
 func (h *homeCluster) suspend(m *machine) (wake func()) {
@@ -94,22 +94,22 @@ func (h *homeCluster) suspend(m *machine) (wake func()) {
 }
 
 // fillDrive copies a film to a nearly full drive. Writes could live on the trash for minutes, so fillDisks follows.
-func fillDrive(h *homeCluster, m *machine, lasts time.Duration) {
+func fillDrive(h *homeCluster, m *machine, duration time.Duration) {
 	h.logEvent("the %s fills the drive", m.name)
 	defer h.allocateDiskSpace(340 << 20)()
 	_ = h.writeLargeFile(m, 10*time.Second) // it runs out of either room or time
-	fillDisks(h, m, lasts)
+	fillDisks(h, m, duration)
 }
 
 // allocateDiskSpace allocates all but left bytes of both disks, which is cheaper than writing them.
-func (h *homeCluster) allocateDiskSpace(left int64) (release func()) {
-	take := func(d *harness.LoopDisk) *os.File {
+func (h *homeCluster) allocateDiskSpace(remaining int64) (release func()) {
+	allocate := func(d *harness.LoopDisk) *os.File {
 		f, err := os.Create(filepath.Join(d.Dir, "ballast"))
 		h.must(err)
-		h.must(os.Remove(f.Name()), unix.Fallocate(int(f.Fd()), 0, 0, max(1, d.Free(h.t)-left)))
+		h.must(os.Remove(f.Name()), unix.Fallocate(int(f.Fd()), 0, 0, max(1, d.Free(h.t)-remaining)))
 		return f
 	}
-	a, b := take(h.machines[0].disk), take(h.machines[1].disk)
+	a, b := allocate(h.machines[0].disk), allocate(h.machines[1].disk)
 	return func() { h.must(a.Close(), b.Close()) }
 }
 
@@ -119,8 +119,8 @@ func (h *homeCluster) writeLargeFile(m *machine, limit time.Duration) error {
 }
 
 // fillDisks leaves the peers less than their reserve.
-func fillDisks(h *homeCluster, m *machine, lasts time.Duration) {
-	h.logEvent("other files fill both disks for %v", lasts)
+func fillDisks(h *homeCluster, m *machine, duration time.Duration) {
+	h.logEvent("other files fill both disks for %v", duration)
 	defer h.allocateDiskSpace(230 << 20)()
 	h.retry(func() error {
 		err := h.writeLargeFile(m, waitTimeout)
@@ -129,13 +129,13 @@ func fillDisks(h *homeCluster, m *machine, lasts time.Duration) {
 		}
 		return errors.Join(errors.New("the drive is not full"), err)
 	})
-	time.Sleep(lasts)
+	time.Sleep(duration)
 	h.retry(func() error { return h.runCommand("rm", "-f", m.Path("film")) })
 }
 
 // moveVote stops the server's peer under its programs. The desktop has the vote until that peer is back.
-func moveVote(h *homeCluster, _ *machine, lasts time.Duration) {
-	h.logEvent("the server's peer stops, and the desktop has the vote for %v", lasts)
+func moveVote(h *homeCluster, _ *machine, duration time.Duration) {
+	h.logEvent("the server's peer stops, and the desktop has the vote for %v", duration)
 	server, desktop := h.machines[0], h.machines[1]
 	h.retry(func() error { // on a slow machine the stop may not wait for the move
 		if out, code := server.Dfsd("stop"); code != 0 {
@@ -144,7 +144,7 @@ func moveVote(h *homeCluster, _ *machine, lasts time.Duration) {
 		server.AwaitExit()
 		defer h.awaitPeers()
 		defer server.Up()
-		time.Sleep(lasts)
+		time.Sleep(duration)
 		if st := desktop.Status(); st.Cluster.Leader != st.Self.ID {
 			return errors.New("the vote has not moved")
 		}
@@ -152,17 +152,17 @@ func moveVote(h *homeCluster, _ *machine, lasts time.Duration) {
 	})
 }
 
-func cutPower(h *homeCluster, m *machine, lasts time.Duration) {
-	h.logEvent("the %s loses power for %v", m.name, lasts)
+func cutPower(h *homeCluster, m *machine, duration time.Duration) {
+	h.logEvent("the %s loses power for %v", m.name, duration)
 	stopped := h.powerOff(m.Kill, m)
-	move := h.rng.IntN(2) == 0
+	moveWriters := h.rng.IntN(2) == 0
 	for _, w := range stopped {
-		if move && !h.hasSlowLink() && len(w.workload.writers) == 1 {
+		if moveWriters && !h.hasSlowLink() && len(w.workload.writers) == 1 {
 			h.logEvent("%s moves to the %s", w.workload.name, m.other.name)
 			w.machine = m.other
 		}
 	}
-	time.Sleep(lasts)
+	time.Sleep(duration)
 	h.boot(stopped, m)
 }
 

@@ -13,101 +13,101 @@ import (
 	"time"
 )
 
-// nobody is the user of all programs.
-const nobody = 65534
+// nobodyUID is the user of all programs.
+const nobodyUID = 65534
 
 // workload is one program in one home, with its files and writers.
 type workload struct {
 	program
-	home    *homeCluster
-	local   string   // working directory of its scripts, outside the drive
-	log     *os.File // of all its processes
-	writers []*writer
-	rival   *writer // runs only while the machine of the writers is away; may be nil
-	failed  bool
+	home     *homeCluster
+	localDir string   // working directory of its scripts, outside the drive
+	log      *os.File // of all its processes
+	writers  []*writer
+	rival    *writer // runs only while the machine of the writers is away; may be nil
+	failed   bool
 }
 
 func (h *homeCluster) addProgram(p program, near *machine) {
-	f := &workload{program: p, home: h, local: filepath.Join(h.dir, p.name)}
+	load := &workload{program: p, home: h, localDir: filepath.Join(h.dir, p.name)}
 	var err error
-	f.log, err = os.OpenFile(f.local+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
-	h.must(err, os.Mkdir(f.local, 0o755), os.Chown(f.local, nobody, nobody))
-	h.t.Cleanup(func() { f.log.Close() })
+	load.log, err = os.OpenFile(load.localDir+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	h.must(err, os.Mkdir(load.localDir, 0o755), os.Chown(load.localDir, nobodyUID, nobodyUID))
+	h.t.Cleanup(func() { load.log.Close() })
 
-	for range p.near {
-		f.addWriter(near, false)
+	for range p.nearWriters {
+		load.addWriter(near, false)
 	}
-	for range p.far {
-		f.addWriter(near.other, false)
+	for range p.farWriters {
+		load.addWriter(near.other, false)
 	}
-	if p.idle {
-		f.addWriter(near, true)
+	if p.hasIdleWriter {
+		load.addWriter(near, true)
 	}
-	if p.locks {
-		f.rival = f.newWriter(near.other, false)
+	if p.hasRival {
+		load.rival = load.newWriter(near.other, false)
 	}
 
-	h.workloads = append(h.workloads, f)
-	h.writers = append(h.writers, f.writers...)
+	h.workloads = append(h.workloads, load)
+	h.writers = append(h.writers, load.writers...)
 }
 
 // allWriters returns the writers and the rival.
-func (f *workload) allWriters() []*writer {
-	if f.rival == nil {
-		return f.writers
+func (load *workload) allWriters() []*writer {
+	if load.rival == nil {
+		return load.writers
 	}
-	return append(slices.Clip(f.writers), f.rival)
+	return append(slices.Clip(load.writers), load.rival)
 }
 
-func (f *workload) dirOn(m *machine) string { return filepath.Join(m.folder, f.name) }
+func (load *workload) dirOn(m *machine) string { return filepath.Join(m.folder, load.name) }
 
 // command returns the program's script, for a verb of driver.py.
-func (f *workload) command(ctx context.Context, m *machine, verb string) *exec.Cmd {
-	args := []string{filepath.Join(f.home.dir, "scripts", f.script), verb, f.dirOn(m)}
-	cmd := exec.CommandContext(ctx, python, append(args, f.args...)...)
-	cmd.Dir = f.local
-	cmd.Stderr = f.log
-	cmd.Env = []string{"PATH=/usr/bin:/usr/sbin:" + os.Getenv("PATH"), "HOME=" + f.local, "TMPDIR=" + f.local,
-		"TZ=UTC", fmt.Sprint("WRITERS=", len(f.allWriters()))}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
-	if f.forks { // its processes and their shared memory end with the script
+func (load *workload) command(ctx context.Context, m *machine, verb string) *exec.Cmd {
+	args := []string{filepath.Join(load.home.dir, "scripts", load.script), verb, load.dirOn(m)}
+	cmd := exec.CommandContext(ctx, pythonPath, append(args, load.args...)...)
+	cmd.Dir = load.localDir
+	cmd.Stderr = load.log
+	cmd.Env = []string{"PATH=/usr/bin:/usr/sbin:" + os.Getenv("PATH"), "HOME=" + load.localDir, "TMPDIR=" + load.localDir,
+		"TZ=UTC", fmt.Sprint("WRITERS=", len(load.allWriters()))}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobodyUID, Gid: nobodyUID}}
+	if load.forks { // its processes and their shared memory end with the script
 		cmd.SysProcAttr.Cloneflags = syscall.CLONE_NEWPID | syscall.CLONE_NEWIPC
 	}
 	return cmd
 }
 
-func (f *workload) run(m *machine, verb string) (string, error) {
-	ctx, cancel := context.WithTimeout(f.home.t.Context(), waitTimeout)
+func (load *workload) run(m *machine, verb string) (string, error) {
+	ctx, cancel := context.WithTimeout(load.home.t.Context(), waitTimeout)
 	defer cancel()
-	f.logf("%s on the %s", verb, m.name)
-	out, err := f.command(ctx, m, verb).Output()
+	load.logf("%s on the %s", verb, m.name)
+	out, err := load.command(ctx, m, verb).Output()
 	if err != nil {
 		return "", fmt.Errorf("%s on the %s: %w", verb, m.name, err)
 	}
 	return string(out), nil
 }
 
-func (f *workload) create() error {
-	m := f.writers[0].machine
-	if err := f.home.runCommand("install", "-d", "-m", "700", "-o", strconv.Itoa(nobody), f.dirOn(m)); err != nil {
+func (load *workload) create() error {
+	m := load.writers[0].machine
+	if err := load.home.runCommand("install", "-d", "-m", "700", "-o", strconv.Itoa(nobodyUID), load.dirOn(m)); err != nil {
 		return err
 	}
-	_, err := f.run(m, "create")
+	_, err := load.run(m, "create")
 	return err
 }
 
 // check runs the program's own check, and compares the records that it finds with the confirmed ones. The writers must
 // have ended.
-func (f *workload) check() error {
-	found, err := f.readRecords(f.writers[0].machine.other)
+func (load *workload) check() error {
+	found, err := load.readRecords(load.writers[0].machine.other)
 	if err != nil {
 		return err
 	}
-	return f.compare(found)
+	return load.compare(found)
 }
 
-func (f *workload) readRecords(m *machine) (map[string]bool, error) {
-	out, err := f.run(m, "check")
+func (load *workload) readRecords(m *machine) (map[string]bool, error) {
+	out, err := load.run(m, "check")
 	found := map[string]bool{}
 	for n := range strings.FieldsSeq(out) {
 		if found[n] {
@@ -118,11 +118,11 @@ func (f *workload) readRecords(m *machine) (map[string]bool, error) {
 	return found, err
 }
 
-func (f *workload) compare(found map[string]bool) error {
+func (load *workload) compare(found map[string]bool) error {
 	var lost []string
 	confirmed := 0
 	starts := 0
-	for _, w := range f.allWriters() {
+	for _, w := range load.allWriters() {
 		confirmed += len(w.confirmed)
 		starts += w.starts
 		for n, c := range w.confirmed {
@@ -137,24 +137,24 @@ func (f *workload) compare(found map[string]bool) error {
 		return fmt.Errorf("%d of %d confirmed records are lost, first:\n%s", len(lost), confirmed,
 			strings.Join(lost[:min(len(lost), 10)], "\n"))
 	}
-	f.home.t.Logf("%s has all %d confirmed records, after %d starts", f.name, confirmed, starts)
+	load.home.t.Logf("%s has all %d confirmed records, after %d starts", load.name, confirmed, starts)
 	return nil
 }
 
 // fail reports a failure, and keeps a copy of the program's files beside its log. The other programs go on.
-func (f *workload) fail(err error) {
-	f.failed = true
-	for _, w := range f.allWriters() {
+func (load *workload) fail(err error) {
+	load.failed = true
+	for _, w := range load.allWriters() {
 		w.stop()
 	}
-	log, _ := os.ReadFile(f.log.Name())
-	f.home.t.Errorf("%s FAILS after fault %d: %v\nits log ends with:\n%s", f.name, f.home.faults, err,
+	log, _ := os.ReadFile(load.log.Name())
+	load.home.t.Errorf("%s FAILS after fault %d: %v\nits log ends with:\n%s", load.name, load.home.faults, err,
 		log[max(0, len(log)-1500):])
-	if err := f.home.runCommand("cp", "-aT", f.dirOn(f.writers[0].machine), f.local+".files"); err != nil {
-		f.home.t.Logf("copy of the files of %s: %.500v", f.name, err)
+	if err := load.home.runCommand("cp", "-aT", load.dirOn(load.writers[0].machine), load.localDir+".files"); err != nil {
+		load.home.t.Logf("copy of the files of %s: %.500v", load.name, err)
 	}
 }
 
-func (f *workload) logf(format string, args ...any) {
-	fmt.Fprintln(f.log, time.Now().UTC().Format(timeFormat), fmt.Sprintf(format, args...))
+func (load *workload) logf(format string, args ...any) {
+	fmt.Fprintln(load.log, time.Now().UTC().Format(timeFormat), fmt.Sprintf(format, args...))
 }

@@ -61,18 +61,18 @@ func newEmptyHomeCluster(t *testing.T, seed uint64, variables string) *homeClust
 	return h
 }
 
-func newHomeCluster(t *testing.T, k homeKind, seed uint64, from string) *homeCluster {
-	h := newEmptyHomeCluster(t, seed, "FAULTS=%d CUTS=0 WITH="+k.second)
-	h.homeKind = k
-	h.watched = (seed%2 == 1 || harness.InotifyEnabled()) && from == ""
-	h.startMachines(from)
+func newHomeCluster(t *testing.T, kind homeKind, seed uint64, programsDir string) *homeCluster {
+	h := newEmptyHomeCluster(t, seed, "FAULTS=%d CUTS=0 WITH="+kind.secondName)
+	h.homeKind = kind
+	h.watched = (seed%2 == 1 || harness.InotifyEnabled()) && programsDir == ""
+	h.startMachines(programsDir)
 
 	for _, p := range programs {
 		near := h.machines[h.rng.IntN(2)]
-		if k.hasSlowLink() {
+		if kind.hasSlowLink() {
 			near = h.machines[1]
 		}
-		if k.canRun(p) {
+		if kind.canRun(p) {
 			h.addProgram(p, near)
 		}
 	}
@@ -98,8 +98,8 @@ func newHomeCluster(t *testing.T, k homeKind, seed uint64, from string) *homeClu
 
 func (h *homeCluster) killAll() {
 	h.cluster.KillAll() // a program cannot end while it waits for a daemon
-	for _, f := range h.workloads {
-		for _, w := range f.allWriters() {
+	for _, load := range h.workloads {
+		for _, w := range load.allWriters() {
 			if w.ended != nil {
 				w.kill()
 			}
@@ -114,9 +114,9 @@ func (h *homeCluster) writersOn(machines ...*machine) []*writer {
 	})
 }
 
-func (h *homeCluster) startMachines(from string) {
+func (h *homeCluster) startMachines(programsDir string) {
 	server := &machine{name: "server", disk: harness.NewLoopDisk(h.t, "ext4", 2<<30)}
-	second := &machine{name: h.second, disk: harness.NewLoopDisk(h.t, "ext4", 2<<30), other: server}
+	second := &machine{name: h.secondName, disk: harness.NewLoopDisk(h.t, "ext4", 2<<30), other: server}
 	server.other, h.machines = second, []*machine{server, second}
 
 	var flags []string
@@ -125,7 +125,7 @@ func (h *homeCluster) startMachines(from string) {
 	}
 	h.cluster = harness.Start(h.t, 1, harness.Options{
 		Net:    true,
-		From:   from,
+		From:   programsDir,
 		Args:   flags,
 		DataOf: func(n int) string { return filepath.Join(h.machines[n-1].disk.Dir, "dfs") },
 	})
@@ -144,18 +144,18 @@ func (h *homeCluster) startMachines(from string) {
 
 // forEachProgram runs step at once for all programs that have not failed.
 func (h *homeCluster) forEachProgram(step func(*workload) error) {
-	var all sync.WaitGroup
-	for _, f := range h.workloads {
-		if f.failed {
+	var wg sync.WaitGroup
+	for _, load := range h.workloads {
+		if load.failed {
 			continue
 		}
-		all.Go(func() {
-			if err := step(f); err != nil {
-				f.fail(err)
+		wg.Go(func() {
+			if err := step(load); err != nil {
+				load.fail(err)
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 }
 
 // awaitPeers waits longer than the harness, because after a power cut a peer replays minutes of its log.
@@ -168,12 +168,12 @@ func (h *homeCluster) awaitPeers() {
 // awaitProgress waits until each busy writer has confirmed a record that it began after this call.
 func (h *homeCluster) awaitProgress() {
 	h.awaitPeers()
-	h.forEachProgram(func(f *workload) error {
-		for _, w := range f.writers {
+	h.forEachProgram(func(load *workload) error {
+		for _, w := range load.writers {
 			w.expectProgress()
 			w.setPace("wake")
 		}
-		for _, w := range f.writers {
+		for _, w := range load.writers {
 			if err := w.awaitProgress(startsMax); err != nil {
 				return err
 			}
@@ -186,13 +186,13 @@ func (h *homeCluster) awaitProgress() {
 // finishAndCheck ends the programs in the orderly way, and lets them check their files.
 func (h *homeCluster) finishAndCheck() {
 	h.logEvent("the programs end and check their files")
-	h.forEachProgram(func(f *workload) error {
-		for _, w := range f.writers {
+	h.forEachProgram(func(load *workload) error {
+		for _, w := range load.writers {
 			if err := w.finish(); err != nil {
 				return err
 			}
 		}
-		return f.check()
+		return load.check()
 	})
 }
 
@@ -213,9 +213,9 @@ func (h *homeCluster) report(seed uint64, variables string) {
 
 // retry repeats a step of a fault that the drive may refuse for a while.
 func (h *homeCluster) retry(step func() error) {
-	for end := time.Now().Add(waitTimeout); ; time.Sleep(time.Second) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(time.Second) {
 		err := step()
-		if err == nil || time.Now().After(end) {
+		if err == nil || time.Now().After(deadline) {
 			h.must(err)
 			return
 		}

@@ -8,17 +8,17 @@ import (
 
 // homeKind says which machine a home has beside its server, and which faults it suffers.
 type homeKind struct {
-	second string
-	flags  []string // of its peer
-	mbit   int      // of its link; 0: unlimited
+	secondName string
+	flags      []string // of its peer
+	mbit       int      // of its link; 0: unlimited
 
 	shortFaults []fault // all of the short form
 	longFaults  []fault // the long ones outlast --cut-off-after and the sessions
 }
 
-var withDesktop = homeKind{
-	second: "desktop",
-	flags:  []string{"--vote", "spare"},
+var desktopHome = homeKind{
+	secondName: "desktop",
+	flags:      []string{"--vote", "spare"},
 	shortFaults: []fault{
 		{killDaemon, 0, 0},
 		{reloadPeer, 0, 0},
@@ -35,8 +35,8 @@ var withDesktop = homeKind{
 	}),
 }
 
-var withLaptop = homeKind{
-	second:      "laptop",
+var laptopHome = homeKind{
+	secondName:  "laptop",
 	flags:       []string{"--no-store"},
 	mbit:        10,
 	shortFaults: []fault{{onSecondMachine(reboot), 0, 1}, {onSecondMachine(sleepAndTakeOver), 0, 0}},
@@ -71,8 +71,8 @@ var commonFaults = []fault{
 }
 
 // onSecondMachine makes a fault hit the second machine, never the server.
-func onSecondMachine(a faultFunc) faultFunc {
-	return func(h *homeCluster, _ *machine, lasts time.Duration) { a(h, h.machines[1], lasts) }
+func onSecondMachine(inject faultFunc) faultFunc {
+	return func(h *homeCluster, _ *machine, duration time.Duration) { inject(h, h.machines[1], duration) }
 }
 
 // hasSlowLink reports whether the link is limited. All near writers then stay behind it.
@@ -83,11 +83,11 @@ func (k homeKind) canRun(p program) bool { return p.isSelected() && !(p.large &&
 // faultCount returns the number of faults in all homes of this kind. Those with a laptop get a third.
 func (k homeKind) faultCount() int {
 	switch {
-	case *withFlag != "" && *withFlag != k.second, !slices.ContainsFunc(programs, k.canRun):
+	case *withFlag != "" && *withFlag != k.secondName, !slices.ContainsFunc(programs, k.canRun):
 		return 0
 	case *faultCount < 0:
 		return len(k.shortFaults)
-	case *withFlag != "" || !slices.ContainsFunc(programs, withLaptop.canRun):
+	case *withFlag != "" || !slices.ContainsFunc(programs, laptopHome.canRun):
 		return *faultCount
 	case k.hasSlowLink():
 		return *faultCount / 3
@@ -95,11 +95,11 @@ func (k homeKind) faultCount() int {
 	return *faultCount - *faultCount/3
 }
 
-func (k homeKind) drawFaults(rng *rand.Rand) (all []fault) {
+func (k homeKind) drawFaults(rng *rand.Rand) (drawn []fault) {
 	for _, faults := range [][]fault{k.shortFaults, k.longFaults} {
 		for _, i := range rng.Perm(len(faults)) {
-			all = append(all, faults[i])
+			drawn = append(drawn, faults[i])
 		}
 	}
-	return all
+	return drawn
 }

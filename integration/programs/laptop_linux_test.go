@@ -42,7 +42,7 @@ func newSyncedHome(t *testing.T, seed uint64) *syncedHome {
 
 	for _, m := range h.machines {
 		h.must(os.Link(m.Log, filepath.Join(h.dir, m.name+".log")),
-			h.runCommand("install", "-d", "-o", strconv.Itoa(nobody), h.userDir, m.folder))
+			h.runCommand("install", "-d", "-o", strconv.Itoa(nobodyUID), h.userDir, m.folder))
 	}
 
 	for _, p := range syncedPrograms {
@@ -66,7 +66,7 @@ func (h *syncedHome) syncCommand(ctx context.Context, args ...string) *exec.Cmd 
 	cmd := exec.CommandContext(ctx, filepath.Join(h.dir, "dfsctl"), append([]string{"sync"}, args...)...)
 	cmd.Dir = h.userDir
 	cmd.Env = []string{"HOME=" + h.userDir}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobodyUID, Gid: nobodyUID}}
 	return cmd
 }
 
@@ -105,8 +105,8 @@ func (h *syncedHome) awaitCopying() {
 		return sent + received
 	}
 	time.Sleep(time.Second) // nothing travels before it is quiet
-	enough := traffic() + 30_000 + h.rng.Int64N(150_000)
-	for end := time.Now().Add(5 * time.Second); traffic() < enough && time.Now().Before(end); {
+	targetTraffic := traffic() + 30_000 + h.rng.Int64N(150_000)
+	for deadline := time.Now().Add(5 * time.Second); traffic() < targetTraffic && time.Now().Before(deadline); {
 		time.Sleep(5 * time.Millisecond)
 	}
 }
@@ -114,7 +114,7 @@ func (h *syncedHome) awaitCopying() {
 // awaitRound waits until a new file has been synced. By then the service has handled all earlier changes of the laptop.
 func (h *syncedHome) awaitRound() {
 	name := "note" + strconv.Itoa(h.faults)
-	h.must(h.runCommand("install", "-o", strconv.Itoa(nobody), os.DevNull, filepath.Join(h.laptop.folder, name)))
+	h.must(h.runCommand("install", "-o", strconv.Itoa(nobodyUID), os.DevNull, filepath.Join(h.laptop.folder, name)))
 	h.await(name+" arrives", func() error { return h.runCommand("test", "-e", filepath.Join(h.server.folder, name)) })
 }
 
@@ -140,10 +140,10 @@ func (h *syncedHome) awaitEqual() {
 	h.logEvent("both sides are equal")
 }
 
-func (h *syncedHome) await(what string, try func() error) {
-	for end := time.Now().Add(waitTimeout); try() != nil; time.Sleep(500 * time.Millisecond) {
-		if time.Now().After(end) {
-			h.t.Fatalf("waited in vain until %s: %v\n%+v", what, try(), h.syncState())
+func (h *syncedHome) await(what string, check func() error) {
+	for deadline := time.Now().Add(waitTimeout); check() != nil; time.Sleep(500 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			h.t.Fatalf("waited in vain until %s: %v\n%+v", what, check(), h.syncState())
 		}
 	}
 }

@@ -37,38 +37,38 @@ type program struct {
 	script string   // in testdata
 	args   []string // for the script
 
-	near, far int  // writers on a machine that is drawn for the program, and on the other one
-	idle      bool // a further near writer keeps the files open, and seldom uses them
-	forks     bool // the script starts further processes
-	locks     bool // its locks keep a second machine out, so a rival may start there during an outage
-	large     bool // its files are too large for a slow link
-	last      bool // it ends last before a shutdown, and then writes much
+	nearWriters, farWriters int  // writers on a machine that is drawn for the program, and on the other one
+	hasIdleWriter           bool // a further near writer keeps the files open, and seldom uses them
+	forks                   bool // the script starts further processes
+	hasRival                bool // its locks keep a second machine out, so a rival may start there during an outage
+	large                   bool // its files are too large for a slow link
+	endsLast                bool // it ends last before a shutdown, and then writes much
 }
 
 var programs = []program{
-	{name: "postgresql", script: "use_postgresql.py", near: 1, forks: true, large: true},
-	{name: "mariadb", script: "use_mariadb.py", near: 1, forks: true, large: true, locks: true},
-	{name: "sqlite-delete-full", script: "use_sqlite.py", args: []string{"delete", "full"}, near: 2, far: 1},
-	{name: "sqlite-delete-normal", script: "use_sqlite.py", args: []string{"delete", "normal"}, near: 1, far: 1},
-	{name: "sqlite-wal-full", script: "use_sqlite.py", args: []string{"wal", "full"}, near: 2, locks: true},
+	{name: "postgresql", script: "use_postgresql.py", nearWriters: 1, forks: true, large: true},
+	{name: "mariadb", script: "use_mariadb.py", nearWriters: 1, forks: true, large: true, hasRival: true},
+	{name: "sqlite-delete-full", script: "use_sqlite.py", args: []string{"delete", "full"}, nearWriters: 2, farWriters: 1},
+	{name: "sqlite-delete-normal", script: "use_sqlite.py", args: []string{"delete", "normal"}, nearWriters: 1, farWriters: 1},
+	{name: "sqlite-wal-full", script: "use_sqlite.py", args: []string{"wal", "full"}, nearWriters: 2, hasRival: true},
 	{
-		name:   "sqlite-wal-normal",
-		script: "use_sqlite.py",
-		args:   []string{"wal", "normal"},
-		near:   1,
-		idle:   true,
-		locks:  true,
+		name:          "sqlite-wal-normal",
+		script:        "use_sqlite.py",
+		args:          []string{"wal", "normal"},
+		nearWriters:   1,
+		hasIdleWriter: true,
+		hasRival:      true,
 	},
-	{name: "sqlite-wal-turns", script: "use_sqlite.py", args: []string{"wal", "full", "turns"}, near: 1, far: 1},
-	{name: "lmdb", script: "use_lmdb.py", near: 2, locks: true},
-	{name: "git", script: "use_git.py", near: 1, forks: true},
-	{name: "qemu", script: "use_qemu.py", near: 1, forks: true, locks: true},
-	{name: "reopen", script: "use_reopen.py", near: 1, far: 1},
-	{name: "leveldb", script: "use_leveldb.py", near: 1, locks: true},
-	{name: "redis-always", script: "use_redis.py", args: []string{"always"}, near: 1, forks: true},
-	{name: "redis-everysec", script: "use_redis.py", args: []string{"everysec"}, near: 1, forks: true},
-	{name: "mv", script: "use_trees.py", args: []string{"mv"}, near: 1, forks: true, last: true},
-	{name: "rsync", script: "use_trees.py", args: []string{"rsync"}, near: 1, forks: true},
+	{name: "sqlite-wal-turns", script: "use_sqlite.py", args: []string{"wal", "full", "turns"}, nearWriters: 1, farWriters: 1},
+	{name: "lmdb", script: "use_lmdb.py", nearWriters: 2, hasRival: true},
+	{name: "git", script: "use_git.py", nearWriters: 1, forks: true},
+	{name: "qemu", script: "use_qemu.py", nearWriters: 1, forks: true, hasRival: true},
+	{name: "reopen", script: "use_reopen.py", nearWriters: 1, farWriters: 1},
+	{name: "leveldb", script: "use_leveldb.py", nearWriters: 1, hasRival: true},
+	{name: "redis-always", script: "use_redis.py", args: []string{"always"}, nearWriters: 1, forks: true},
+	{name: "redis-everysec", script: "use_redis.py", args: []string{"everysec"}, nearWriters: 1, forks: true},
+	{name: "mv", script: "use_trees.py", args: []string{"mv"}, nearWriters: 1, forks: true, endsLast: true},
+	{name: "rsync", script: "use_trees.py", args: []string{"rsync"}, nearWriters: 1, forks: true},
 }
 
 func (p program) isSelected() bool { return regexp.MustCompile(*onlyFlag).MatchString(p.name) }
@@ -83,8 +83,8 @@ func needSelected(t *testing.T, list []program) {
 	}
 }
 
-// python is Debian's interpreter. Another one in PATH would not find Debian's modules.
-const python = "/usr/bin/python3"
+// pythonPath is Debian's interpreter. Another one in PATH would not find Debian's modules.
+const pythonPath = "/usr/bin/python3"
 
 func needPrograms(t *testing.T) {
 	harness.NeedFUSE(t)
@@ -101,7 +101,7 @@ func needPrograms(t *testing.T) {
 	}
 
 	for _, module := range []string{"lmdb", "plyvel"} {
-		if exec.Command(python, "-c", "import "+module).Run() != nil {
+		if exec.Command(pythonPath, "-c", "import "+module).Run() != nil {
 			harness.SkipOrFail(t, "Python's module "+module+" is missing: apt-get install python3-"+module)
 		}
 	}
@@ -125,19 +125,19 @@ func TestProgramsKeepConfirmedRecordsUnderFaults(t *testing.T) {
 	testenv.NeedAll(t, "runs databases through faults")
 	needSelected(t, programs)
 	needPrograms(t)
-	if *withFlag != "" && *faultCount != 0 && withDesktop.faultCount()+withLaptop.faultCount() == 0 {
+	if *withFlag != "" && *faultCount != 0 && desktopHome.faultCount()+laptopHome.faultCount() == 0 {
 		t.Fatalf("no home with a %s runs these programs", *withFlag)
 	}
 
-	from := peerPrograms(t)
+	programsDir := peerPrograms(t)
 
-	for _, k := range []homeKind{withDesktop, withLaptop} {
-		perHome := len(k.shortFaults) + len(k.longFaults)
-		for left, seed := k.faultCount(), testenv.FirstSeed(); left > 0; left, seed = left-perHome, seed+1 {
-			t.Run(fmt.Sprint(k.second, "-seed=", seed), func(t *testing.T) {
+	for _, kind := range []homeKind{desktopHome, laptopHome} {
+		perHome := len(kind.shortFaults) + len(kind.longFaults)
+		for remaining, seed := kind.faultCount(), testenv.FirstSeed(); remaining > 0; remaining, seed = remaining-perHome, seed+1 {
+			t.Run(fmt.Sprint(kind.secondName, "-seed=", seed), func(t *testing.T) {
 				harness.Parallel(t)
-				h := newHomeCluster(t, k, seed, from)
-				for _, f := range k.drawFaults(h.rng)[:min(left, perHome)] {
+				h := newHomeCluster(t, kind, seed, programsDir)
+				for _, f := range kind.drawFaults(h.rng)[:min(remaining, perHome)] {
 					h.injectFault(f)
 				}
 				h.finishAndCheck()

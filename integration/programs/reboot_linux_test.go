@@ -7,21 +7,21 @@ import (
 	"time"
 )
 
-func reboot(h *homeCluster, m *machine, lasts time.Duration) {
-	h.logEvent("the %s shuts down for %v", m.name, lasts)
+func reboot(h *homeCluster, m *machine, duration time.Duration) {
+	h.logEvent("the %s shuts down for %v", m.name, duration)
 	stopped := h.endPrograms(m)
 	h.shutDown(m)
-	time.Sleep(lasts)
+	time.Sleep(duration)
 	h.boot(stopped, m)
 }
 
 // rebootOffline leaves the peer no chance to send the last files of its programs.
-func rebootOffline(h *homeCluster, m *machine, lasts time.Duration) {
-	h.logEvent("the %s loses its link, and shuts down for %v", m.name, lasts)
+func rebootOffline(h *homeCluster, m *machine, duration time.Duration) {
+	h.logEvent("the %s loses its link, and shuts down for %v", m.name, duration)
 	stopped := h.endPrograms(m)
 	h.cluster.Cut(1, 2)
 	h.shutDown(m)
-	time.Sleep(lasts)
+	time.Sleep(duration)
 	h.cluster.Heal()
 	h.boot(stopped, m)
 }
@@ -38,19 +38,19 @@ func rebootAll(h *homeCluster, first *machine, _ time.Duration) {
 func (h *homeCluster) endPrograms(machines ...*machine) []*writer {
 	stopped := h.writersOn(machines...)
 	for _, last := range []bool{false, true} {
-		h.forEachProgram(func(f *workload) error {
-			if f.last != last {
+		h.forEachProgram(func(load *workload) error {
+			if load.endsLast != last {
 				return nil
 			}
 			if last {
-				mark := filepath.Join(f.local, "shutdown")
-				if err := os.WriteFile(mark, nil, 0o644); err != nil {
+				marker := filepath.Join(load.localDir, "shutdown")
+				if err := os.WriteFile(marker, nil, 0o644); err != nil {
 					return err
 				}
-				defer os.Remove(mark)
+				defer os.Remove(marker)
 			}
 
-			for _, w := range f.writers {
+			for _, w := range load.writers {
 				if !slices.Contains(stopped, w) {
 					continue
 				}

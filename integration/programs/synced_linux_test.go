@@ -18,16 +18,16 @@ var cutCount = flag.Int("cuts", harness.SizeByTier(3, 50), "number of cuts under
 
 // Near writers work in the laptop's folder, and far ones on the server's mount.
 var syncedPrograms = []program{
-	{name: "synced-sqlite", script: "use_sqlite.py", args: []string{"wal", "full"}, near: 1},
-	{name: "synced-sqlite-wal-both", script: "use_sqlite.py", args: []string{"wal", "full"}, near: 1, far: 1},
-	{name: "synced-sqlite-delete-both", script: "use_sqlite.py", args: []string{"delete", "full"}, near: 1, far: 1},
-	{name: "synced-git", script: "use_git.py", near: 1, forks: true},
-	{name: "synced-git-both", script: "use_git.py", near: 1, far: 1, forks: true},
-	{name: "synced-vim", script: "use_editor.py", args: []string{"vim"}, near: 1, forks: true},
-	{name: "synced-vim-server", script: "use_editor.py", args: []string{"vim"}, far: 1, forks: true},
-	{name: "synced-editor-both", script: "use_editor.py", args: []string{"in-place"}, near: 1, far: 1},
-	{name: "synced-long", script: "use_editor.py", args: []string{"in-place", "1200"}, near: 1},
-	{name: "synced-long-both", script: "use_editor.py", args: []string{"in-place", "1200"}, near: 1, far: 1},
+	{name: "synced-sqlite", script: "use_sqlite.py", args: []string{"wal", "full"}, nearWriters: 1},
+	{name: "synced-sqlite-wal-both", script: "use_sqlite.py", args: []string{"wal", "full"}, nearWriters: 1, farWriters: 1},
+	{name: "synced-sqlite-delete-both", script: "use_sqlite.py", args: []string{"delete", "full"}, nearWriters: 1, farWriters: 1},
+	{name: "synced-git", script: "use_git.py", nearWriters: 1, forks: true},
+	{name: "synced-git-both", script: "use_git.py", nearWriters: 1, farWriters: 1, forks: true},
+	{name: "synced-vim", script: "use_editor.py", args: []string{"vim"}, nearWriters: 1, forks: true},
+	{name: "synced-vim-server", script: "use_editor.py", args: []string{"vim"}, farWriters: 1, forks: true},
+	{name: "synced-editor-both", script: "use_editor.py", args: []string{"in-place"}, nearWriters: 1, farWriters: 1},
+	{name: "synced-long", script: "use_editor.py", args: []string{"in-place", "1200"}, nearWriters: 1},
+	{name: "synced-long-both", script: "use_editor.py", args: []string{"in-place", "1200"}, nearWriters: 1, farWriters: 1},
 }
 
 func TestSyncedFoldersKeepRecordsUnderLinkCuts(t *testing.T) {
@@ -35,7 +35,7 @@ func TestSyncedFoldersKeepRecordsUnderLinkCuts(t *testing.T) {
 	needSelected(t, syncedPrograms)
 	harness.NeedFUSE(t)
 	harness.NeedNet(t)
-	for program, pkg := range map[string]string{python: "python3", "git": "git", "vim": "vim"} {
+	for program, pkg := range map[string]string{pythonPath: "python3", "git": "git", "vim": "vim"} {
 		harness.NeedProgram(t, program, pkg)
 	}
 
@@ -44,11 +44,11 @@ func TestSyncedFoldersKeepRecordsUnderLinkCuts(t *testing.T) {
 	}
 
 	const perHome = 17
-	for left, seed := *cutCount, testenv.FirstSeed(); left > 0; left, seed = left-perHome, seed+1 {
+	for remaining, seed := *cutCount, testenv.FirstSeed(); remaining > 0; remaining, seed = remaining-perHome, seed+1 {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			harness.Parallel(t)
 			h := newSyncedHome(t, seed)
-			for h.faults < min(left, perHome) && !t.Failed() {
+			for h.faults < min(remaining, perHome) && !t.Failed() {
 				h.cutLinkOnce()
 				if h.faults%4 == 0 {
 					h.awaitEqual()
@@ -63,26 +63,26 @@ func TestSyncedFoldersKeepRecordsUnderLinkCuts(t *testing.T) {
 // cutLinkOnce cuts the link once. Programs work before and during the cut, and some keep their files open beyond it. In
 // the first cut, all of them work, and those of the server stay.
 func (h *syncedHome) cutLinkOnce() {
-	first := h.faults == 0
+	isFirstCut := h.faults == 0
 	h.faults++
-	if !first {
+	if !isFirstCut {
 		h.finishWriters(h.startWriters(func(*writer) bool { return h.rng.IntN(3) == 0 }))
 		h.awaitCopying()
 	}
 
-	lasts := h.randomUpTo(4 * time.Second)
+	duration := h.randomUpTo(4 * time.Second)
 	if h.faults%5 == 0 {
-		lasts += 10*time.Second + h.randomUpTo(20*time.Second) // outlasts --cut-off-after and the sessions
+		duration += 10*time.Second + h.randomUpTo(20*time.Second) // outlasts --cut-off-after and the sessions
 	}
 
 	h.cluster.Cut(1, 2)
-	over := time.After(lasts)
-	r := h.syncState()
-	h.logEvent("the link is cut for at least %v: %s, %d of %d files", lasts, r.State, r.Done.Files, r.Total.Files)
+	cutEnds := time.After(duration)
+	state := h.syncState()
+	h.logEvent("the link is cut for at least %v: %s, %d of %d files", duration, state.State, state.Done.Files, state.Total.Files)
 
 	var closing, staying []*writer
-	for _, w := range h.startWriters(func(*writer) bool { return first || h.rng.IntN(2) == 0 }) {
-		if (first && w.machine == h.server) || (!first && h.rng.IntN(3) == 0) {
+	for _, w := range h.startWriters(func(*writer) bool { return isFirstCut || h.rng.IntN(2) == 0 }) {
+		if (isFirstCut && w.machine == h.server) || (!isFirstCut && h.rng.IntN(3) == 0) {
 			staying = append(staying, w)
 		} else {
 			closing = append(closing, w)
@@ -90,7 +90,7 @@ func (h *syncedHome) cutLinkOnce() {
 	}
 	h.finishWriters(closing)
 
-	<-over
+	<-cutEnds
 	h.cluster.Heal()
 	h.logEvent("the link is back, and %d programs have their files open", len(staying))
 	h.awaitPeers()
@@ -99,14 +99,14 @@ func (h *syncedHome) cutLinkOnce() {
 	h.finishWriters(staying)
 }
 
-func (h *syncedHome) randomUpTo(most time.Duration) time.Duration {
-	return time.Duration(h.rng.Int64N(int64(most))).Round(time.Millisecond)
+func (h *syncedHome) randomUpTo(limit time.Duration) time.Duration {
+	return time.Duration(h.rng.Int64N(int64(limit))).Round(time.Millisecond)
 }
 
 // startWriters starts some writers, and lets them confirm a record.
-func (h *syncedHome) startWriters(chosen func(*writer) bool) (started []*writer) {
+func (h *syncedHome) startWriters(isChosen func(*writer) bool) (started []*writer) {
 	for _, w := range h.writers {
-		if chosen(w) {
+		if isChosen(w) {
 			w.start()
 			started = append(started, w)
 		}
@@ -141,29 +141,29 @@ func (h *syncedHome) finishWriters(writers []*writer) {
 }
 
 // checkCopies runs the program's check on its files and on each conflict copy. Every confirmed record must be in one.
-func (h *syncedHome) checkCopies(f *workload) error {
-	top := filepath.Join(h.laptop.folder, f.name)
-	folders, _ := filepath.Glob(top + ".conflict-*")
-	single, _ := filepath.Glob(top + "/*.conflict-*")
-	if n := len(folders) + len(single); (n > 0) != (len(f.writers) > 1) {
-		return fmt.Errorf("%d writers have %d conflict copies: %q %q", len(f.writers), n, folders, single)
+func (h *syncedHome) checkCopies(load *workload) error {
+	top := filepath.Join(h.laptop.folder, load.name)
+	folderCopies, _ := filepath.Glob(top + ".conflict-*")
+	fileCopies, _ := filepath.Glob(top + "/*.conflict-*")
+	if n := len(folderCopies) + len(fileCopies); (n > 0) != (len(load.writers) > 1) {
+		return fmt.Errorf("%d writers have %d conflict copies: %q %q", len(load.writers), n, folderCopies, fileCopies)
 	}
 
 	found := map[string]bool{}
-	for _, version := range append(append(folders, single...), top) {
-		scratch := &machine{name: "copy of " + version, folder: filepath.Join(f.local, filepath.Base(version))}
-		if err := h.copyVersion(version, top, filepath.Join(scratch.folder, f.name)); err != nil {
+	for _, version := range append(append(folderCopies, fileCopies...), top) {
+		scratch := &machine{name: "copy of " + version, folder: filepath.Join(load.localDir, filepath.Base(version))}
+		if err := h.copyVersion(version, top, filepath.Join(scratch.folder, load.name)); err != nil {
 			return err
 		}
-		records, err := f.readRecords(scratch)
+		records, err := load.readRecords(scratch)
 		if err != nil {
 			return err
 		}
 		maps.Copy(found, records)
 	}
 
-	h.t.Logf("%s has %d conflict copies", f.name, len(folders)+len(single))
-	return f.compare(found)
+	h.t.Logf("%s has %d conflict copies", load.name, len(folderCopies)+len(fileCopies))
+	return load.compare(found)
 }
 
 // copyVersion copies a version of the folder top to a new directory. A conflict copy of one file takes that file's

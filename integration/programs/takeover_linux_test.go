@@ -18,23 +18,23 @@ func cutLinkAndTakeOver(h *homeCluster, m *machine, overlap time.Duration) {
 // takeOver starts the programs of an absent machine on the other one, while their first processes still run. It ends
 // the outage when all have confirmed a record. The rivals go on for the time overlap; with 0 they end before that.
 func (h *homeCluster) takeOver(absent *machine, endOutage func(), overlap time.Duration) {
-	eachRival := func(step func(*writer) error) {
-		h.forEachProgram(func(f *workload) error {
-			if f.rival == nil || f.writers[0].machine != absent {
+	forEachRival := func(step func(*writer) error) {
+		h.forEachProgram(func(load *workload) error {
+			if load.rival == nil || load.writers[0].machine != absent {
 				return nil
 			}
-			return step(f.rival)
+			return step(load.rival)
 		})
 	}
 
-	eachRival(func(w *writer) error {
+	forEachRival(func(w *writer) error {
 		w.machine = absent.other
 		w.expectProgress()
 		w.start()
 		return w.awaitProgress(startsMax)
 	})
 	if overlap == 0 {
-		eachRival((*writer).finish)
+		forEachRival((*writer).finish)
 	}
 
 	h.logEvent("the %s is back, and the rivals go on for %v", absent.name, overlap)
@@ -44,7 +44,7 @@ func (h *homeCluster) takeOver(absent *machine, endOutage func(), overlap time.D
 		w.setPace("hurry")
 	}
 
-	eachRival(func(w *writer) error {
+	forEachRival(func(w *writer) error {
 		w.setPace("hurry")
 		time.Sleep(overlap)
 		return w.finish()

@@ -29,14 +29,14 @@ type writer struct {
 	stop  context.CancelFunc // ends the restarts, and asks the process to end
 	ended chan struct{}
 
-	mu        sync.Mutex
-	process   *os.Process // nil between two starts
-	input     io.Writer
-	starts    int
-	next      int // the first record that it has not begun
-	expected  int // the first record that counts as progress
-	newest    int // of the confirmed records
-	confirmed map[int]confirmation
+	mu             sync.Mutex
+	process        *os.Process // nil between two starts
+	input          io.Writer
+	starts         int
+	nextRecord     int // the first record that it has not begun
+	expectedRecord int // the first record that counts as progress
+	newestRecord   int // of the confirmed records
+	confirmed      map[int]confirmation
 }
 
 type confirmation struct {
@@ -44,22 +44,22 @@ type confirmation struct {
 	durable bool // otherwise a power cut of the writer's machine may take the record
 }
 
-func (f *workload) newWriter(m *machine, idle bool) *writer {
-	id := len(f.writers)
+func (load *workload) newWriter(m *machine, idle bool) *writer {
+	id := len(load.writers)
 	return &writer{
-		workload:  f,
-		id:        id,
-		idle:      idle,
-		machine:   m,
-		next:      id,
-		newest:    -1,
-		confirmed: map[int]confirmation{},
-		stop:      func() {},
+		workload:     load,
+		id:           id,
+		idle:         idle,
+		machine:      m,
+		nextRecord:   id,
+		newestRecord: -1,
+		confirmed:    map[int]confirmation{},
+		stop:         func() {},
 	}
 }
 
-func (f *workload) addWriter(m *machine, idle bool) {
-	f.writers = append(f.writers, f.newWriter(m, idle))
+func (load *workload) addWriter(m *machine, idle bool) {
+	load.writers = append(load.writers, load.newWriter(m, idle))
 }
 
 func (w *writer) String() string { return fmt.Sprintf("writer %d on the %s", w.id, w.machine.name) }
@@ -72,10 +72,10 @@ func (w *writer) start() {
 		defer close(w.ended)
 		const pauseMin, pauseMax = 100 * time.Millisecond, 2 * time.Second
 		for pause := time.Duration(0); clock.Sleep(ctx, pause); pause = min(pauseMin+3*pause, pauseMax) {
-			before := w.newest
+			before := w.newestRecord
 			w.workload.logf("%v starts", w)
 			w.workload.logf("%v has ended: %v", w, w.runOnce(ctx))
-			if w.newest > before {
+			if w.newestRecord > before {
 				pause = 0
 			}
 		}
@@ -101,7 +101,7 @@ func (w *writer) launch(ctx context.Context) (*exec.Cmd, io.Reader, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	cmd := w.workload.command(ctx, w.machine, "work")
-	cmd.Env = append(cmd.Env, fmt.Sprint("FIRST=", w.next), fmt.Sprint("IDLE=", w.idle))
+	cmd.Env = append(cmd.Env, fmt.Sprint("FIRST=", w.nextRecord), fmt.Sprint("IDLE=", w.idle))
 	input, inErr := cmd.StdinPipe()
 	output, outErr := cmd.StdoutPipe()
 	cmd.Cancel = func() error { return input.Close() }
@@ -122,12 +122,12 @@ func (w *writer) handleLine(line string) {
 	word, number, _ := strings.Cut(line, " ")
 	switch n, err := strconv.Atoi(number); {
 	case err == nil && word == "begin":
-		w.next = n + len(w.workload.allWriters())
+		w.nextRecord = n + len(w.workload.allWriters())
 	case err == nil && word == "done":
-		w.newest = n
+		w.newestRecord = n
 	case err == nil && (word == "stored" || word == "durable"):
 		w.confirmed[n] = confirmation{time.Now(), word == "durable"}
-		w.newest = max(w.newest, n)
+		w.newestRecord = max(w.newestRecord, n)
 	default:
 		w.workload.home.t.Errorf("%s prints %q", w.workload.script, line)
 	}
@@ -136,15 +136,15 @@ func (w *writer) handleLine(line string) {
 func (w *writer) expectProgress() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.expected = w.next
+	w.expectedRecord = w.nextRecord
 }
 
 // awaitProgress waits for a record that was begun after expectProgress.
 func (w *writer) awaitProgress(startsMax int) error {
 	_, before := w.progress()
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		switch made, starts := w.progress(); {
-		case made || w.idle:
+		switch progressed, starts := w.progress(); {
+		case progressed || w.idle:
 			return nil
 		case starts-before > startsMax || time.Since(began) > waitTimeout:
 			return fmt.Errorf("%v has confirmed nothing in %v and %d starts", w, time.Since(began).Round(time.Second),
@@ -153,10 +153,10 @@ func (w *writer) awaitProgress(startsMax int) error {
 	}
 }
 
-func (w *writer) progress() (made bool, starts int) {
+func (w *writer) progress() (progressed bool, starts int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.newest >= w.expected, w.starts
+	return w.newestRecord >= w.expectedRecord, w.starts
 }
 
 // setPace sets the pace of a busy writer: see records in driver.py.
@@ -190,7 +190,7 @@ func (w *writer) kill() {
 func (w *writer) losePower() {
 	w.kill()
 	maps.DeleteFunc(w.confirmed, func(_ int, c confirmation) bool { return !c.durable })
-	w.workload.home.must(os.WriteFile(filepath.Join(w.workload.local, "power-cut"), nil, 0o644))
+	w.workload.home.must(os.WriteFile(filepath.Join(w.workload.localDir, "power-cut"), nil, 0o644))
 }
 
 // signal sends s to the process and its descendants.

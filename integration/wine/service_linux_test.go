@@ -15,77 +15,77 @@ import (
 func TestWindowsServiceInstallsAndRemoves(t *testing.T) {
 	Program(t, "dfsd") // build before the cluster runs
 	c := harness.Start(t, 1, harness.Options{})
-	w := NewPeer(t, "windows")
-	w.Log = filepath.Join(w.Data, "service.log")
+	windows := NewPeer(t, "windows")
+	windows.Log = filepath.Join(windows.Data, "service.log")
 
-	service := func(code int, want string, args ...string) {
+	runService := func(code int, want string, args ...string) {
 		t.Helper()
-		cmd := w.Command("dfsd", append([]string{"service"}, args...)...)
+		cmd := windows.Command("dfsd", append([]string{"service"}, args...)...)
 		out, _ := cmd.CombinedOutput()
 		if got := cmd.ProcessState.ExitCode(); got != code || !strings.Contains(string(out), want) {
 			t.Fatalf("dfsd.exe service %s: exit code %d, want %d and %q: %s", args[0], got, code, want, out)
 		}
 	}
-	t.Cleanup(func() { w.Command("dfsd", "service", "remove").Run() })
+	t.Cleanup(func() { windows.Command("dfsd", "service", "remove").Run() })
 
 	if os.Geteuid() == 0 { // only root can give a directory away
-		foreign := t.TempDir()
-		if err := os.Chown(foreign, 65534, 65534); err != nil {
+		foreignDir := t.TempDir()
+		if err := os.Chown(foreignDir, 65534, 65534); err != nil {
 			t.Fatal(err)
 		}
-		service(4, "belongs to another user", "install", "--data", Path(foreign),
+		runService(4, "belongs to another user", "install", "--data", Path(foreignDir),
 			"--no-mount", "--no-beacon", "--listen", "127.0.0.1:0")
 	}
-	service(1, "a token begins with", "install", "mistyped", "--data", Path(w.Data), "--no-mount", "--no-beacon",
+	runService(1, "a token begins with", "install", "mistyped", "--data", Path(windows.Data), "--no-mount", "--no-beacon",
 		"--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")
 
-	service(3, "not installed", "status")
-	service(0, "runs as a service", "install", c.Peer(1).Token(), "--data", Path(w.Data), "--no-mount",
-		"--name", w.Name, "--listen", porttest.Reserve(t), "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")
-	w.Must("wait", "ready", "--timeout", WaitTimeout.String())
+	runService(3, "not installed", "status")
+	runService(0, "runs as a service", "install", c.Peer(1).Token(), "--data", Path(windows.Data), "--no-mount",
+		"--name", windows.Name, "--listen", porttest.Reserve(t), "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")
+	windows.Must("wait", "ready", "--timeout", WaitTimeout.String())
 
-	first := w.Status()
-	if len(first.Peers) != 2 {
-		t.Fatalf("the service has not joined: %+v", first.Peers)
+	firstStatus := windows.Status()
+	if len(firstStatus.Peers) != 2 {
+		t.Fatalf("the service has not joined: %+v", firstStatus.Peers)
 	}
-	service(0, "active", "status")
+	runService(0, "active", "status")
 
-	wantOutput := func(want, program string, args ...string) { // without --data
+	checkOutput := func(want, program string, args ...string) { // without --data
 		t.Helper()
-		if out, _ := w.Command(program, args...).CombinedOutput(); !strings.Contains(string(out), want) {
+		if out, _ := windows.Command(program, args...).CombinedOutput(); !strings.Contains(string(out), want) {
 			t.Errorf("%s.exe %s does not say %q: %s", program, args[0], want, out)
 		}
 	}
 
-	wantOutput(first.Cluster.Name, "dfsctl", "status")
-	wantOutput("these run here: starlark, wasm;", "dfsd", "doctor")
-	wantOutput("stopped the peer", "dfsd", "stop")
-	wantOutput("next: sc.exe start dfsd", "dfsctl", "status")
-	if flags, err := os.ReadFile(filepath.Join(w.Data, "flags.json")); !strings.Contains(string(flags), `"S-1-5-21-`) {
+	checkOutput(firstStatus.Cluster.Name, "dfsctl", "status")
+	checkOutput("these run here: starlark, wasm;", "dfsd", "doctor")
+	checkOutput("stopped the peer", "dfsd", "stop")
+	checkOutput("next: sc.exe start dfsd", "dfsctl", "status")
+	if flags, err := os.ReadFile(filepath.Join(windows.Data, "flags.json")); !strings.Contains(string(flags), `"S-1-5-21-`) {
 		t.Errorf("the installing user is not stored as --mount-user: %s, %v", flags, err)
 	}
 
-	service(0, "runs as a service", "install", "--data", Path(w.Data)) // again, as after an update
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	runService(0, "runs as a service", "install", "--data", Path(windows.Data)) // again, as after an update
+	takenPort, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer taken.Close()
+	defer takenPort.Close()
 	// After flags that install or the peer refuses, the service runs as before.
-	service(3, "knows no account", "install", "--data", Path(w.Data), "--mount-user", "no such user")
-	w.Must("wait", "ready", "--timeout", WaitTimeout.String())
-	service(1, "choose another", "install", "--data", Path(w.Data), "--listen", taken.Addr().String())
-	w.Must("wait", "ready", "--timeout", WaitTimeout.String())
-	if id := w.Status().Self.ID; id != first.Self.ID {
-		t.Errorf("the peer was %s, and is %s", first.Self.ID, id)
+	runService(3, "knows no account", "install", "--data", Path(windows.Data), "--mount-user", "no such user")
+	windows.Must("wait", "ready", "--timeout", WaitTimeout.String())
+	runService(1, "choose another", "install", "--data", Path(windows.Data), "--listen", takenPort.Addr().String())
+	windows.Must("wait", "ready", "--timeout", WaitTimeout.String())
+	if id := windows.Status().Self.ID; id != firstStatus.Self.ID {
+		t.Errorf("the peer was %s, and is %s", firstStatus.Self.ID, id)
 	}
 
-	service(0, "stopped", "remove")
-	service(3, "not installed", "status")
-	if _, err := os.Stat(filepath.Join(w.Data, "state", "BOOT")); !os.IsNotExist(err) {
+	runService(0, "stopped", "remove")
+	runService(3, "not installed", "status")
+	if _, err := os.Stat(filepath.Join(windows.Data, "state", "BOOT")); !os.IsNotExist(err) {
 		t.Errorf("the state was not closed: %v", err)
 	}
-	if log, err := os.ReadFile(w.Log); err != nil || len(log) == 0 {
+	if log, err := os.ReadFile(windows.Log); err != nil || len(log) == 0 {
 		t.Errorf("the service has logged nothing: %v", err)
 	}
 }

@@ -12,11 +12,11 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func parseAddrs(text string) (all []netip.Addr) {
+func parseAddrs(text string) (addrs []netip.Addr) {
 	for _, s := range strings.Fields(text) {
-		all = append(all, netip.MustParseAddr(s))
+		addrs = append(addrs, netip.MustParseAddr(s))
 	}
-	return all
+	return addrs
 }
 
 func TestRankPutsContainerBridgesLast(t *testing.T) {
@@ -34,7 +34,7 @@ func TestRankPutsContainerBridgesLast(t *testing.T) {
 }
 
 func TestForListenerExpandsWildcardAddresses(t *testing.T) {
-	own := parseAddrs("192.168.1.5 2001:db8::5")
+	localAddrs := parseAddrs("192.168.1.5 2001:db8::5")
 	for listen, want := range map[string]string{
 		":9001":          "192.168.1.5:9001 [2001:db8::5]:9001",
 		"[::]:9001":      "192.168.1.5:9001 [2001:db8::5]:9001",
@@ -42,7 +42,7 @@ func TestForListenerExpandsWildcardAddresses(t *testing.T) {
 		"127.0.0.1:9001": "127.0.0.1:9001",
 		"host-a:9001":    "host-a:9001",
 	} {
-		if got := strings.Join(ForListener(listen, own), " "); got != want {
+		if got := strings.Join(ForListener(listen, localAddrs), " "); got != want {
 			t.Errorf("%s: %s, want %s", listen, got, want)
 		}
 	}
@@ -53,15 +53,15 @@ func TestForListenerExpandsWildcardAddresses(t *testing.T) {
 
 func TestFirstSkipsSilentAddressesAfterStagger(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		refused := errors.New("refused")
+		refusedErr := errors.New("refused")
 		var dropped []string
-		try := func(ctx context.Context, addr string) (string, error) {
+		dial := func(ctx context.Context, addr string) (string, error) {
 			switch addr {
 			case "silent":
 				<-ctx.Done()
 				return "", ctx.Err()
 			case "refuses":
-				return "", refused
+				return "", refusedErr
 			case "late": // answers although it was told to stop
 				<-ctx.Done()
 				return addr, nil
@@ -70,9 +70,9 @@ func TestFirstSkipsSilentAddressesAfterStagger(t *testing.T) {
 			return addr, nil
 		}
 
-		for _, c := range []struct {
+		for _, tc := range []struct {
 			addrs, want string
-			takes       time.Duration
+			wantTime    time.Duration
 		}{
 			{"good", "good", 50 * time.Millisecond},
 			{"refuses good", "good", 50 * time.Millisecond},
@@ -85,17 +85,17 @@ func TestFirstSkipsSilentAddressesAfterStagger(t *testing.T) {
 			dropped = nil
 			start := time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			got, at, errs := First(ctx, strings.Fields(c.addrs), try, func(s string) { dropped = append(dropped, s) })
+			got, winner, errs := First(ctx, strings.Fields(tc.addrs), dial, func(s string) { dropped = append(dropped, s) })
 			cancel()
 
-			if got != c.want || at != c.want || time.Since(start) != c.takes {
-				t.Errorf("%q: %q at %q after %v", c.addrs, got, at, time.Since(start))
+			if got != tc.want || winner != tc.want || time.Since(start) != tc.wantTime {
+				t.Errorf("%q: %q at %q after %v", tc.addrs, got, winner, time.Since(start))
 			}
-			if late := strings.HasPrefix(c.addrs, "late"); late != slices.Equal(dropped, []string{"late"}) {
-				t.Errorf("%q: dropped %q", c.addrs, dropped)
+			if late := strings.HasPrefix(tc.addrs, "late"); late != slices.Equal(dropped, []string{"late"}) {
+				t.Errorf("%q: dropped %q", tc.addrs, dropped)
 			}
-			if c.want == "" && (len(errs) != len(strings.Fields(c.addrs)) || slices.Contains(errs, nil)) {
-				t.Errorf("%q: %v", c.addrs, errs)
+			if tc.want == "" && (len(errs) != len(strings.Fields(tc.addrs)) || slices.Contains(errs, nil)) {
+				t.Errorf("%q: %v", tc.addrs, errs)
 			}
 		}
 	})

@@ -26,7 +26,7 @@ func TestBuffersAreReused(t *testing.T) {
 	for range 100 { // under the race detector a pool drops some
 		b := Get(1 << 20)
 		Put(b)
-		if again := TryGet(1<<20 - 100); again != nil && &again[0] == &b[0] {
+		if reused := TryGet(1<<20 - 100); reused != nil && &reused[0] == &b[0] {
 			return
 		}
 	}
@@ -34,9 +34,9 @@ func TestBuffersAreReused(t *testing.T) {
 }
 
 func TestPutIgnoresForeignSlices(t *testing.T) {
-	theirs := make([]byte, 100<<10)
-	Put(theirs)
-	if b := Get(len(theirs)); &b[0] == &theirs[0] {
+	foreign := make([]byte, 100<<10)
+	Put(foreign)
+	if b := Get(len(foreign)); &b[0] == &foreign[0] {
 		t.Error("a slice that Get did not return was kept")
 	}
 }

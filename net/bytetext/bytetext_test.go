@@ -7,25 +7,25 @@ import (
 )
 
 func TestAnyBytesSurviveJSON(t *testing.T) {
-	all := make([]byte, 256)
-	for i := range all {
-		all[i] = byte(i)
+	allBytes := make([]byte, 256)
+	for i := range allBytes {
+		allBytes[i] = byte(i)
 	}
-	words := BinarySafeStrings{
-		"", "café", "caf\xe9", "\xff\xfe", string(all), "a\\udce9\"b", "\U0001F600\xe9", "\xed\xb3\xa9", "\uFFFD",
+	texts := BinarySafeStrings{
+		"", "café", "caf\xe9", "\xff\xfe", string(allBytes), "a\\udce9\"b", "\U0001F600\xe9", "\xed\xb3\xa9", "\uFFFD",
 	}
 
-	b, err := json.Marshal(words)
+	encoded, err := json.Marshal(texts)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var back BinarySafeStrings
-	if err := json.Unmarshal(b, &back); err != nil || !slices.Equal(back, words) {
-		t.Errorf("%v\n%q\n%q", err, words, back)
+	var decoded BinarySafeStrings
+	if err := json.Unmarshal(encoded, &decoded); err != nil || !slices.Equal(decoded, texts) {
+		t.Errorf("%v\n%q\n%q", err, texts, decoded)
 	}
 
 	var plain []string // valid UTF-8 is encoded as usual
-	if err := json.Unmarshal(b, &plain); err != nil || plain[1] != "café" || plain[5] != words[5] {
+	if err := json.Unmarshal(encoded, &plain); err != nil || plain[1] != "café" || plain[5] != texts[5] {
 		t.Errorf("%v %q", err, plain)
 	}
 }
@@ -55,13 +55,13 @@ func TestTextDecodesJSONOfOtherEncoders(t *testing.T) {
 func FuzzText(f *testing.F) {
 	f.Add("caf\xe9")
 	f.Fuzz(func(t *testing.T, s string) {
-		b, err := json.Marshal(Text(s))
-		var back Text
+		encoded, err := json.Marshal(Text(s))
+		var decoded Text
 		if err == nil {
-			err = json.Unmarshal(b, &back)
+			err = json.Unmarshal(encoded, &decoded)
 		}
-		if err != nil || string(back) != s {
-			t.Errorf("%q became %q: %v", s, back, err)
+		if err != nil || string(decoded) != s {
+			t.Errorf("%q became %q: %v", s, decoded, err)
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestBootMatchesKernelBootTime(t *testing.T) {
-	kernel := func() time.Duration {
+	kernelBootTime := func() time.Duration {
 		var ts unix.Timespec
 		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
 			t.Fatal(err)
@@ -18,9 +18,9 @@ func TestBootMatchesKernelBootTime(t *testing.T) {
 
 	var last time.Duration
 	for range 100_000 {
-		before := kernel()
+		before := kernelBootTime()
 		got := Boot()
-		after := kernel()
+		after := kernelBootTime()
 		if got < last || got < before-driftMax || got > after+driftMax {
 			t.Fatalf("%v follows %v, between %v and %v", got, last, before, after)
 		}
@@ -30,18 +30,18 @@ func TestBootMatchesKernelBootTime(t *testing.T) {
 
 func TestAnchorIsNotUsedAfterASuspend(t *testing.T) {
 	const ms = time.Millisecond
-	a := bootAnchor{boot: time.Hour}
-	if boot, ok := a.extrapolate(5*ms, 5*ms+time.Microsecond); !ok || boot != time.Hour+5*ms {
+	anchor := bootAnchor{boot: time.Hour}
+	if boot, ok := anchor.extrapolate(5*ms, 5*ms+time.Microsecond); !ok || boot != time.Hour+5*ms {
 		t.Errorf("%v, %v", boot, ok)
 	}
 
-	for name, c := range map[string][2]time.Duration{
+	for name, elapsed := range map[string][2]time.Duration{
 		"a suspend":                      {5 * ms, 6 * ms},
 		"a wall clock that was set back": {5 * ms, -time.Hour},
 		"an old anchor":                  {time.Second, time.Second},
 		"an anchor from the future":      {-ms, -ms},
 	} {
-		if _, ok := a.extrapolate(c[0], c[1]); ok {
+		if _, ok := anchor.extrapolate(elapsed[0], elapsed[1]); ok {
 			t.Errorf("%s is not noticed", name)
 		}
 	}

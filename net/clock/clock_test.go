@@ -26,20 +26,20 @@ func TestSleep(t *testing.T) {
 }
 
 func TestChangeBroadcasterWakesAllWaiters(t *testing.T) {
-	var s ChangeBroadcaster
-	s.Send() // without a waiter
-	a, b := s.C(), s.C()
+	var broadcaster ChangeBroadcaster
+	broadcaster.Send() // without a waiter
+	firstWaiter, secondWaiter := broadcaster.C(), broadcaster.C()
 	select {
-	case <-a:
+	case <-firstWaiter:
 		t.Fatal("woken too early")
 	default:
 	}
 
-	s.Send()
-	<-a
-	<-b
+	broadcaster.Send()
+	<-firstWaiter
+	<-secondWaiter
 	select {
-	case <-s.C():
+	case <-broadcaster.C():
 		t.Fatal("the next wait has ended already")
 	default:
 	}
@@ -56,24 +56,24 @@ func TestBootTimeAdvances(t *testing.T) {
 // Tickers that begin at different moments tick together, and stop.
 func TestAlignedTickersTickTogether(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		const every = 50 * time.Millisecond
-		a := NewAlignedTicker(t.Context(), every)
-		defer a.Stop()
-		time.Sleep(every / 3)
-		b := NewAlignedTicker(t.Context(), 2*every)
+		const period = 50 * time.Millisecond
+		fast := NewAlignedTicker(t.Context(), period)
+		defer fast.Stop()
+		time.Sleep(period / 3)
+		slow := NewAlignedTicker(t.Context(), 2*period)
 
 		for range 10 {
-			<-a.C
-			x, y := <-a.C, <-b.C
-			if !x.Equal(y) || x.UnixNano()%int64(2*every) != 0 {
-				t.Fatalf("ticks at %v and %v", x, y)
+			<-fast.C
+			fastTick, slowTick := <-fast.C, <-slow.C
+			if !fastTick.Equal(slowTick) || fastTick.UnixNano()%int64(2*period) != 0 {
+				t.Fatalf("ticks at %v and %v", fastTick, slowTick)
 			}
 		}
 
-		b.Stop()
-		time.Sleep(10 * every)
+		slow.Stop()
+		time.Sleep(10 * period)
 		select {
-		case <-b.C:
+		case <-slow.C:
 			t.Error("a tick after Stop")
 		default:
 		}
@@ -82,14 +82,14 @@ func TestAlignedTickersTickTogether(t *testing.T) {
 
 func TestIdleTickerSkipsOddTicks(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		const every = 50 * time.Millisecond
+		const period = 50 * time.Millisecond
 		start := time.Now()
-		tick := NewAlignedTicker(t.Context(), every)
-		defer tick.Stop()
+		ticker := NewAlignedTicker(t.Context(), period)
+		defer ticker.Stop()
 
 		for _, step := range []struct {
 			after time.Duration // since the last tick
-			rest  bool
+			idle  bool
 			want  time.Duration
 		}{
 			{0, false, 50},
@@ -101,8 +101,8 @@ func TestIdleTickerSkipsOddTicks(t *testing.T) {
 			{0, false, 400},
 		} {
 			time.Sleep(step.after * time.Millisecond)
-			tick.SetIdle(step.rest)
-			if got := (<-tick.C).Sub(start); got != step.want*time.Millisecond {
+			ticker.SetIdle(step.idle)
+			if got := (<-ticker.C).Sub(start); got != step.want*time.Millisecond {
 				t.Fatalf("a tick at %v instead of %d ms", got, step.want)
 			}
 		}
@@ -111,19 +111,19 @@ func TestIdleTickerSkipsOddTicks(t *testing.T) {
 
 func TestStandbySlowsTickers(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var s StandbyThrottle
-		tick := NewAlignedTicker(WithStandby(t.Context(), &s), 100*time.Millisecond)
-		defer tick.Stop()
+		var throttle StandbyThrottle
+		ticker := NewAlignedTicker(WithStandby(t.Context(), &throttle), 100*time.Millisecond)
+		defer ticker.Stop()
 
-		s.Set(true)
-		if first := <-tick.C; (<-tick.C).Sub(first) != StandbyTick {
+		throttle.Set(true)
+		if first := <-ticker.C; (<-ticker.C).Sub(first) != StandbyTick {
 			t.Error("the ticker is not slow")
 		}
 
 		time.Sleep(time.Second / 4)
 		now := time.Now()
-		s.Set(false)
-		if !(<-tick.C).Equal(now) || !tick.Slowed() || tick.Slowed() {
+		throttle.Set(false)
+		if !(<-ticker.C).Equal(now) || !ticker.Slowed() || ticker.Slowed() {
 			t.Error("the end of the standby has not caused one late tick at once")
 		}
 	})

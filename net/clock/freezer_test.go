@@ -15,11 +15,11 @@ func TestSuspendSimulatorDelaysOnlyItsOwnWaits(t *testing.T) {
 	}
 	for name, wait := range waits {
 		clocktest.Run(t, func(t *testing.T) {
-			var f SuspendSimulator
+			var simulator SuspendSimulator
 			began := time.Now()
-			own := f.Context(t.Context())
+			suspendedCtx := simulator.Context(t.Context())
 
-			endsAt := func(ctx context.Context, want time.Duration) {
+			checkWaitEndsAt := func(ctx context.Context, want time.Duration) {
 				t.Helper()
 				wait(ctx)
 				if time.Since(began) != want {
@@ -27,11 +27,11 @@ func TestSuspendSimulatorDelaysOnlyItsOwnWaits(t *testing.T) {
 				}
 			}
 
-			f.Freeze()
-			time.AfterFunc(time.Hour, f.Thaw)
-			endsAt(t.Context(), time.Second)
-			endsAt(own, time.Hour)
-			endsAt(own, time.Hour+time.Second)
+			simulator.Freeze()
+			time.AfterFunc(time.Hour, simulator.Thaw)
+			checkWaitEndsAt(t.Context(), time.Second)
+			checkWaitEndsAt(suspendedCtx, time.Hour)
+			checkWaitEndsAt(suspendedCtx, time.Hour+time.Second)
 		})
 	}
 }

@@ -27,17 +27,17 @@ func TestDailyWindowBeginsOncePerDayAcrossDST(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, h := range []DailyWindow{{2 * time.Hour, time.Hour}, {0, time.Hour}} {
+		for _, window := range []DailyWindow{{2 * time.Hour, time.Hour}, {0, time.Hour}} {
 			days := map[time.Time]bool{}
 			for now := time.Date(2025, 1, 1, 3, 0, 0, 0, zone); now.Year() == 2025; now = now.Add(time.Hour) {
-				last, next := h.Around(now)
+				last, next := window.Around(now)
 				days[last] = true
 				if last.After(now) || !next.After(now) {
 					t.Fatalf("%v is not between %v and %v", now, last, next)
 				}
 			}
 			if len(days) != 365 {
-				t.Errorf("%s: %v began %d times", name, h, len(days))
+				t.Errorf("%s: %v began %d times", name, window, len(days))
 			}
 		}
 	}
@@ -45,8 +45,8 @@ func TestDailyWindowBeginsOncePerDayAcrossDST(t *testing.T) {
 
 func TestDailyWindowStringIsNormalized(t *testing.T) {
 	for text, want := range map[string]string{"2 - 5": "2:00-5:00", "22:30–1": "22:30-1:00", "0-24": "0:00-24:00"} {
-		if h, err := ParseHours(text); err != nil || h.String() != want {
-			t.Errorf("%q is %v (%v), want %s", text, h, err, want)
+		if window, err := ParseHours(text); err != nil || window.String() != want {
+			t.Errorf("%q is %v (%v), want %s", text, window, err, want)
 		}
 	}
 }
@@ -67,9 +67,9 @@ func TestParseTimeOfDay(t *testing.T) {
 func FuzzHours(f *testing.F) {
 	f.Add("11:30 pm to 5")
 	f.Fuzz(func(t *testing.T, text string) {
-		if h, err := ParseHours(text); err == nil {
-			if again, err := ParseHours(h.String()); err != nil || again != h {
-				t.Errorf("%q is %v, and that is %v: %v", text, h, again, err)
+		if window, err := ParseHours(text); err == nil {
+			if reparsed, err := ParseHours(window.String()); err != nil || reparsed != window {
+				t.Errorf("%q is %v, and that is %v: %v", text, window, reparsed, err)
 			}
 		}
 	})

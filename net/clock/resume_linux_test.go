@@ -20,31 +20,31 @@ func TestVMResumeAdvancesBootClock(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	write := func(at int64, text string) {
+	writePage := func(at int64, text string) {
 		if _, err := f.WriteAt([]byte(text), at); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	write(16, "marker 0")
+	writePage(16, "marker 0")
 	if countResumes(device) {
 		t.Fatal("a page of another format is used")
 	}
 
-	write(0, "VCLK")
+	writePage(0, "VCLK")
 	if !countResumes(device) {
 		t.Fatal("the device is not used")
 	}
-	write(12, "seq2") // the hypervisor also changes other fields, to correct the time
+	writePage(12, "seq2") // the hypervisor also changes other fields, to correct the time
 	if PausedTime() != 0 {
 		t.Errorf("paused for %v without a resume", PausedTime())
 	}
 
 	for i, marker := range []string{"marker 1", "marker 2"} {
 		before := Boot()
-		write(16, marker)
-		if passed := Boot() - before; passed < resumeJump {
-			t.Errorf("resume %d took %v", i+1, passed)
+		writePage(16, marker)
+		if elapsed := Boot() - before; elapsed < resumeJump {
+			t.Errorf("resume %d took %v", i+1, elapsed)
 		}
 		if want := time.Duration(i+1) * resumeJump; PausedTime() != want {
 			t.Errorf("paused for %v after %d resumes, want %v", PausedTime(), i+1, want)

@@ -39,8 +39,8 @@ func beaconOfPeer(n byte) Beacon {
 }
 
 func TestBeaconRoundTrip(t *testing.T) {
-	p := testBeacon.appendTo(nil, clusterKey)
-	got, proven, err := decode(p, clusterKey, testTime)
+	packet := testBeacon.appendTo(nil, clusterKey)
+	got, proven, err := decode(packet, clusterKey, testTime)
 	if err != nil || !proven || !reflect.DeepEqual(got, testBeacon) {
 		t.Errorf("%+v, %v, %v", got, proven, err)
 	}
@@ -49,7 +49,7 @@ func TestBeaconRoundTrip(t *testing.T) {
 		t.Errorf("it is looked for at %v", got.addresses(lanAddr.Addr()))
 	}
 
-	for what, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		key []byte
 		now time.Time
 	}{
@@ -57,32 +57,32 @@ func TestBeaconRoundTrip(t *testing.T) {
 		"no key":          {nil, testTime},
 		"repeated later":  {clusterKey, testTime.Add(ageMax)},
 	} {
-		if _, proven, err := decode(p, c.key, c.now); proven || err != nil {
-			t.Errorf("%s: proven %v, %v", what, proven, err)
+		if _, proven, err := decode(packet, tc.key, tc.now); proven || err != nil {
+			t.Errorf("%s: proven %v, %v", name, proven, err)
 		}
 	}
 
-	for i := range len(p) * 8 {
-		bad := slices.Clone(p)
-		bad[i/8] ^= 1 << (i % 8)
-		if _, proven, _ := decode(bad, clusterKey, testTime); proven {
+	for i := range len(packet) * 8 {
+		corrupted := slices.Clone(packet)
+		corrupted[i/8] ^= 1 << (i % 8)
+		if _, proven, _ := decode(corrupted, clusterKey, testTime); proven {
 			t.Fatalf("with bit %d changed it is still proven", i)
 		}
 	}
-	if _, _, err := decode(append(p, 0), clusterKey, testTime); !errors.Is(err, fault.Invalid) {
+	if _, _, err := decode(append(packet, 0), clusterKey, testTime); !errors.Is(err, fault.Invalid) {
 		t.Error("one byte more:", err)
 	}
 }
 
 func FuzzDecode(f *testing.F) {
 	f.Add(testBeacon.appendTo(nil, clusterKey))
-	f.Fuzz(func(t *testing.T, p []byte) {
-		b, _, err := decode(p, clusterKey, testTime)
+	f.Fuzz(func(t *testing.T, packet []byte) {
+		b, _, err := decode(packet, clusterKey, testTime)
 		if err != nil {
 			return
 		}
 		for _, a := range b.addresses(lanAddr.Addr()) {
-			if at, err := netip.ParseAddrPort(a); err != nil || at.Port() == 0 || !isUsable(at.Addr()) {
+			if addrPort, err := netip.ParseAddrPort(a); err != nil || addrPort.Port() == 0 || !isUsable(addrPort.Addr()) {
 				t.Errorf("%q", a)
 			}
 		}
@@ -92,7 +92,7 @@ func FuzzDecode(f *testing.F) {
 // Strangers can neither move a member nor displace one, and cause little work.
 func TestForgedBeaconsCannotDisplaceMembers(t *testing.T) {
 	var reported []string
-	d := New(Options{Key: clusterKey, OnPeer: func(h NearbyPeer) { reported = append(reported, h.At[0]) }})
+	d := New(Options{Key: clusterKey, OnPeer: func(peer NearbyPeer) { reported = append(reported, peer.At[0]) }})
 	now := testTime
 	d.handlePacket(beaconOfPeer(3).appendTo(nil, clusterKey), lanAddr, now)
 
@@ -102,9 +102,9 @@ func TestForgedBeaconsCannotDisplaceMembers(t *testing.T) {
 		if i%2 == 0 {
 			forged.Peer = cluster.PeerID{3}
 		}
-		if out := d.handlePacket(forged.appendTo(nil, []byte("guessed")), netip.MustParseAddrPort("10.6.6.6:1"),
-			now); out != nil {
-			t.Fatalf("it was answered: %+v", out)
+		if replies := d.handlePacket(forged.appendTo(nil, []byte("guessed")), netip.MustParseAddrPort("10.6.6.6:1"),
+			now); replies != nil {
+			t.Fatalf("it was answered: %+v", replies)
 		}
 	}
 
@@ -126,32 +126,32 @@ func TestForgedBeaconsCannotDisplaceMembers(t *testing.T) {
 // Members register with a tracker and learn of each other; each new address goes to all.
 func TestTrackerRelaysNewAddressesToMembers(t *testing.T) {
 	d := New(Options{Key: clusterKey, Beacon: func() Beacon { return beaconOfPeer(1) }})
-	from := func(n byte) netip.AddrPort { return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, n, 1}), 9050) }
+	addrOf := func(n byte) netip.AddrPort { return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, n, 1}), 9050) }
 
-	send := func(n byte, now time.Time) (out []string) {
+	register := func(n byte, now time.Time) (relayed []string) {
 		b := beaconOfPeer(n)
 		b.kind = kindRegister
 		b.Addrs = nil
 		b.Sent = now
-		for _, p := range d.handlePacket(b.appendTo(nil, clusterKey), from(n), now) {
-			if p.beacon.kind != kindRelayed {
-				t.Errorf("sent on as kind %d", p.beacon.kind)
+		for _, packet := range d.handlePacket(b.appendTo(nil, clusterKey), addrOf(n), now) {
+			if packet.beacon.kind != kindRelayed {
+				t.Errorf("sent on as kind %d", packet.beacon.kind)
 			}
-			out = append(out, p.to.Addr().String()+" learns of "+p.beacon.addresses(netip.Addr{})[0])
+			relayed = append(relayed, packet.to.Addr().String()+" learns of "+packet.beacon.addresses(netip.Addr{})[0])
 		}
-		return out
+		return relayed
 	}
 
 	now := testTime
-	if got := send(2, now); !slices.Equal(got, []string{"10.0.2.1 learns of 10.0.0.5:9001"}) {
+	if got := register(2, now); !slices.Equal(got, []string{"10.0.2.1 learns of 10.0.0.5:9001"}) {
 		t.Errorf("the first: %q", got)
 	}
-	got := send(3, now)
+	got := register(3, now)
 	if !slices.Contains(got, "10.0.2.1 learns of 10.0.3.1:9001") ||
 		!slices.Contains(got, "10.0.3.1 learns of 10.0.2.1:9001") {
 		t.Errorf("the second: %q", got)
 	}
-	if got := send(3, now.Add(5*time.Second)); slices.Contains(got, "10.0.2.1 learns of 10.0.3.1:9001") {
+	if got := register(3, now.Add(5*time.Second)); slices.Contains(got, "10.0.2.1 learns of 10.0.3.1:9001") {
 		t.Errorf("nothing has changed: %q", got)
 	}
 }
@@ -166,7 +166,7 @@ func TestPeersOnOneMachineDiscoverEachOther(t *testing.T) {
 	defer probe.Close()
 
 	ctx, cancel := context.WithCancel(t.Context())
-	type sighting struct{ by, of byte }
+	type sighting struct{ observer, peer byte }
 	sightings := make(chan sighting, 1000)
 	var wg sync.WaitGroup
 	for i := range byte(3) {
@@ -181,12 +181,12 @@ func TestPeersOnOneMachineDiscoverEachOther(t *testing.T) {
 					Broadcast: netip.MustParseAddr("127.255.255.255"),
 				}}
 			},
-			OnPeer: func(h NearbyPeer) {
-				if h.At[0] != "127.0.0.1:9001" {
-					t.Errorf("heard %+v", h)
+			OnPeer: func(peer NearbyPeer) {
+				if peer.At[0] != "127.0.0.1:9001" {
+					t.Errorf("heard %+v", peer)
 				}
 				select {
-				case sightings <- sighting{i + 1, h.Peer[0]}:
+				case sightings <- sighting{i + 1, peer.Peer[0]}:
 				default:
 				}
 			},
@@ -199,12 +199,12 @@ func TestPeersOnOneMachineDiscoverEachOther(t *testing.T) {
 	}
 
 	seen := map[sighting]bool{}
-	limit := time.After(20 * time.Second)
+	timeout := time.After(20 * time.Second)
 	for len(seen) < 6 {
 		select {
 		case s := <-sightings:
 			seen[s] = true
-		case <-limit:
+		case <-timeout:
 			t.Fatal("heard only", seen)
 		}
 	}

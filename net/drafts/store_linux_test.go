@@ -31,7 +31,7 @@ func newRootWithOldFile(t *testing.T) *os.Root {
 	return root
 }
 
-func wantOnlyFile(t *testing.T, root *os.Root, text string) {
+func checkOnlyFile(t *testing.T, root *os.Root, text string) {
 	t.Helper()
 	names, _ := fs.Glob(root.FS(), "*")
 	got, err := root.ReadFile("f")
@@ -46,7 +46,7 @@ func TestFailedSourceLeavesTheOldFile(t *testing.T) {
 	if _, err := Store(t.Context(), root, "f", src, AtomicWriteOptions{Replace: true}); err != io.ErrUnexpectedEOF {
 		t.Errorf("got %v", err)
 	}
-	wantOnlyFile(t, root, "old")
+	checkOnlyFile(t, root, "old")
 }
 
 func TestOnlyBestEffortChangesTheOwner(t *testing.T) {
@@ -64,13 +64,13 @@ func TestOnlyBestEffortChangesTheOwner(t *testing.T) {
 		AtomicWriteOptions{Replace: true}); err != ErrOwner {
 		t.Errorf("got %v", err)
 	}
-	wantOnlyFile(t, root, "old")
+	checkOnlyFile(t, root, "old")
 
-	lax := AtomicWriteOptions{Replace: true, BestEffort: true}
-	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), lax); err != nil {
+	bestEffort := AtomicWriteOptions{Replace: true, BestEffort: true}
+	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), bestEffort); err != nil {
 		t.Error(err)
 	}
-	wantOnlyFile(t, root, "new")
+	checkOnlyFile(t, root, "new")
 }
 
 func TestCanceledStoreCreatesNoFile(t *testing.T) {
@@ -89,7 +89,7 @@ func TestCanceledStoreCreatesNoFile(t *testing.T) {
 	}
 }
 
-func wantMode(t *testing.T, root *os.Root, want fs.FileMode) {
+func checkMode(t *testing.T, root *os.Root, want fs.FileMode) {
 	t.Helper()
 	info, err := root.Lstat("f")
 	if err != nil {
@@ -110,7 +110,7 @@ func TestReplacedSymlinkDoesNotPassOnItsMode(t *testing.T) {
 		if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), opts); err != nil {
 			t.Fatal(target, err)
 		}
-		wantMode(t, root, 0o600)
+		checkMode(t, root, 0o600)
 	}
 }
 
@@ -129,17 +129,17 @@ func TestUnreadableFileIsReplaced(t *testing.T) {
 	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), opts); err != nil {
 		t.Fatal(err)
 	}
-	wantMode(t, root, 0o200)
+	checkMode(t, root, 0o200)
 }
 
 func TestDefaultACLLimitsANewFile(t *testing.T) {
 	root := newRootWithOldFile(t)
 	const noID = "\xff\xff\xff\xff"
-	const list = "\x02\x00\x00\x00" + // the version
+	const acl = "\x02\x00\x00\x00" + // the version
 		"\x01\x00\x07\x00" + noID + // user::rwx
 		"\x04\x00\x05\x00" + noID + // group::r-x
 		"\x20\x00\x00\x00" + noID // other::---
-	err := unix.Setxattr(root.Name(), "system.posix_acl_default", []byte(list), 0)
+	err := unix.Setxattr(root.Name(), "system.posix_acl_default", []byte(acl), 0)
 	if errors.Is(err, errors.ErrUnsupported) {
 		t.Skip("the temporary directory has no ACLs")
 	}
@@ -150,7 +150,7 @@ func TestDefaultACLLimitsANewFile(t *testing.T) {
 	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), AtomicWriteOptions{Mode: 0o666}); err != nil {
 		t.Fatal(err)
 	}
-	wantMode(t, root, 0o640)
+	checkMode(t, root, 0o640)
 }
 
 // A kernel that does not know O_TMPFILE answers EISDIR. Here a seccomp filter does that, for one thread.
@@ -179,5 +179,5 @@ func TestStoreWorksWithoutTmpfileSupport(t *testing.T) {
 		AtomicWriteOptions{Replace: true}); err != nil {
 		t.Fatal(err)
 	}
-	wantOnlyFile(t, root, "new")
+	checkOnlyFile(t, root, "new")
 }

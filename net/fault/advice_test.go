@@ -9,11 +9,11 @@ import (
 // Advice changes only the next step of an error. The outermost advice wins.
 func TestAdviseChangesOnlyTheNextStep(t *testing.T) {
 	err := New("join", Refused, "no")
-	advised := Advise(Wrap("up", Advise(err, "ask")), "ask %s", "again")
-	if !errors.Is(advised, Refused) || KindOf(advised) != Refused || advised.Error() != Wrap("up", err).Error() {
-		t.Errorf("%v", advised)
+	advisedErr := Advise(Wrap("up", Advise(err, "ask")), "ask %s", "again")
+	if !errors.Is(advisedErr, Refused) || KindOf(advisedErr) != Refused || advisedErr.Error() != Wrap("up", err).Error() {
+		t.Errorf("%v", advisedErr)
 	}
-	if got := NextStep(fmt.Errorf("outside: %w", advised)); got != "ask again" {
+	if got := NextStep(fmt.Errorf("outside: %w", advisedErr)); got != "ask again" {
 		t.Errorf("next step %q", got)
 	}
 	if NextStep(err) != "" || NextStep(nil) != "" || Advise(nil, "x") != nil {

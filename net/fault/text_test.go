@@ -8,20 +8,20 @@ import (
 )
 
 func TestTextOmitsRedundantKind(t *testing.T) {
-	size := New("size", Invalid, "%q: write 512 or 64K", "x")
-	denied := &fs.PathError{Op: "mkdir", Path: "/m", Err: fs.ErrPermission}
+	sizeErr := New("size", Invalid, "%q: write 512 or 64K", "x")
+	deniedErr := &fs.PathError{Op: "mkdir", Path: "/m", Err: fs.ErrPermission}
 	for want, err := range map[string]error{
 		// The detail says it all.
-		`size: "x": write 512 or 64K`:                size,
-		`flag: size: "x": write 512 or 64K`:          fmt.Errorf("flag: %v", size),
-		`line 2: size: "x": write 512 or 64K`:        New("line 2", Refused, "%v", size),
+		`size: "x": write 512 or 64K`:                sizeErr,
+		`flag: size: "x": write 512 or 64K`:          fmt.Errorf("flag: %v", sizeErr),
+		`line 2: size: "x": write 512 or 64K`:        New("line 2", Refused, "%v", sizeErr),
 		`dfsctl: unknown command "x"`:                Advise(New("dfsctl", Invalid, "unknown command %q", "x"), "help"),
 		"watch: which path?":                         New("watch", Invalid, "which path?"),
 		"socket: no daemon runs on /d":               New("socket", NotExist, "no daemon runs on /d"),
 		"stop: the peer belongs to another user":     New("stop", Permission, "the peer belongs to another user"),
 		"open: /f is not a directory":                New("open", NotDir, "/f is not a directory"),
 		"path: too long":                             WrapKind("path", Invalid, errors.New("too long")),
-		"up: is bad: mkdir /m: permission denied":    New("up", Permission, "is bad: %v", denied),
+		"up: is bad: mkdir /m: permission denied":    New("up", Permission, "is bad: %v", deniedErr),
 		"up: /m is no use: stat: /m: is a directory": New("up", Refused, "/m is no use: %v", New("stat", IsDir, "/m")),
 
 		// The kind says something.

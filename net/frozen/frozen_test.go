@@ -10,8 +10,8 @@ import (
 
 func TestTablesNeverChange(t *testing.T) {
 	const want = 0x3440131b
-	all := fmt.Append(nil, assigned, unprintable, lettersAndDigits, folds, foldsAdded17)
-	if sum := crc32.ChecksumIEEE(all); sum != want {
+	tables := fmt.Append(nil, assigned, unprintable, lettersAndDigits, folds, foldsAdded17)
+	if sum := crc32.ChecksumIEEE(tables); sum != want {
 		t.Errorf("the sum is %#x, want %#x: the tables are part of the format", sum, want)
 	}
 }
@@ -60,8 +60,8 @@ func TestUnicodeSpacesAreUnchanged(t *testing.T) {
 }
 
 func TestNormalizeSkipsUnassignedRunes(t *testing.T) {
-	mark := func(s string) string { return "[" + s + "]" }
-	if got, want := Normalize(mark, "ä\xff\U000105d2\u0307"), "[ä\xff]\U000105d2[\u0307]"; got != want {
+	addBrackets := func(s string) string { return "[" + s + "]" }
+	if got, want := Normalize(addBrackets, "ä\xff\U000105d2\u0307"), "[ä\xff]\U000105d2[\u0307]"; got != want {
 		t.Errorf("%+q, want %+q", got, want)
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 // The results are those of bash's [[ name == pattern ]].
 func TestMatchAgreesWithAShell(t *testing.T) {
-	for _, c := range []struct{ pattern, matching, other string }{
+	for _, tc := range []struct{ pattern, matching, other string }{
 		{"[!0-9]*", "app.log", "2026.log"},
 		{"[^0-9]*", "app.log", "2026.log"},
 		{"*.[!o][!k]", "a.go", "a.ok"},
@@ -27,9 +27,9 @@ func TestMatchAgreesWithAShell(t *testing.T) {
 		{"a.[[:punct:]]", "a.]", "a.b"},
 		{"é[!é]", "ée", "éé"},
 	} {
-		for name, want := range map[string]bool{c.matching: true, c.other: false} {
-			if got, err := Match(c.pattern, name); got != want || err != nil {
-				t.Errorf("%q against %q: %v, %v", c.pattern, name, got, err)
+		for name, want := range map[string]bool{tc.matching: true, tc.other: false} {
+			if got, err := Match(tc.pattern, name); got != want || err != nil {
+				t.Errorf("%q against %q: %v, %v", tc.pattern, name, got, err)
 			}
 		}
 	}

@@ -22,18 +22,18 @@ func TestScaleTimeout(t *testing.T) {
 }
 
 func TestDelayEstimatorIgnoresRareDelays(t *testing.T) {
-	var d DelayEstimator
+	var estimator DelayEstimator
 	var now time.Duration
 	observe := func(n int, took time.Duration) {
 		for range n {
 			now += max(took, 100*time.Millisecond)
-			d.Observe(now, took)
+			estimator.Observe(now, took)
 		}
 	}
-	want := func(what string, delay time.Duration) {
+	checkEstimate := func(stage string, delay time.Duration) {
 		t.Helper()
-		if got := d.Estimate(now); got != delay {
-			t.Errorf("%s: %v instead of %v", what, got, delay)
+		if got := estimator.Estimate(now); got != delay {
+			t.Errorf("%s: %v instead of %v", stage, got, delay)
 		}
 	}
 
@@ -41,19 +41,19 @@ func TestDelayEstimatorIgnoresRareDelays(t *testing.T) {
 		observe(20, time.Millisecond)
 		observe(1, time.Minute)
 	}
-	want("after a few freezes", time.Millisecond)
+	checkEstimate("after a few freezes", time.Millisecond)
 
 	observe(10*windowSeconds, time.Millisecond)
 	observe(minOccurrences, time.Second)
-	want("slow", time.Second)
+	checkEstimate("slow", time.Second)
 
 	observe(10*windowSeconds, time.Millisecond)
-	want("fast again", time.Millisecond)
+	checkEstimate("fast again", time.Millisecond)
 	observe(minOccurrences, time.Minute)
-	want("very slow", ScaleMax*Usual)
+	checkEstimate("very slow", ScaleMax*Usual)
 
 	now += forgetAfter + 1
-	want("long after the last answer", 0)
+	checkEstimate("long after the last answer", 0)
 	observe(1, time.Second)
-	want("back", 0)
+	checkEstimate("back", 0)
 }

@@ -10,9 +10,9 @@ func TestHistogramCountsDurationsPerBucket(t *testing.T) {
 	for _, d := range []time.Duration{0, BucketBounds[0], BucketBounds[0] + 1, time.Second, time.Minute} {
 		h.Observe(d)
 	}
-	f := h.Stats()
-	if want := [len(BucketBounds) + 1]uint64{2, 1, 0, 0, 1, 0, 1}; f.Slots != want || f.Count() != 5 ||
-		f.Spent != 2*BucketBounds[0]+1+time.Second+time.Minute {
-		t.Errorf("%+v", f)
+	stats := h.Stats()
+	if want := [len(BucketBounds) + 1]uint64{2, 1, 0, 0, 1, 0, 1}; stats.Slots != want || stats.Count() != 5 ||
+		stats.Spent != 2*BucketBounds[0]+1+time.Second+time.Minute {
+		t.Errorf("%+v", stats)
 	}
 }

@@ -50,19 +50,19 @@ func newClientWithRawServer(t *testing.T, answer string) (c *Client, requests ch
 
 // Programs of different releases share the sockets.
 func TestWireFormatIsStable(t *testing.T) {
-	const refused = `{"kind":%d,"op":"stat","detail":"/a: gone","next":"ls"}` + "\n"
-	sent := fault.Advise(&fault.Error{Op: "stat", Kind: fault.NotExist, Detail: "/a", Err: errors.New("gone")}, "ls")
+	const refusalFormat = `{"kind":%d,"op":"stat","detail":"/a: gone","next":"ls"}` + "\n"
+	sentErr := fault.Advise(&fault.Error{Op: "stat", Kind: fault.NotExist, Detail: "/a", Err: errors.New("gone")}, "ls")
 
 	w := httptest.NewRecorder()
-	WriteReply(w, nil, sent)
-	if want := fmt.Sprintf(refused, fault.NotExist); w.Code != 422 || w.Body.String() != want {
+	WriteReply(w, nil, sentErr)
+	if want := fmt.Sprintf(refusalFormat, fault.NotExist); w.Code != 422 || w.Body.String() != want {
 		t.Errorf("refusal %d %s, want %s", w.Code, w.Body, want)
 	}
 
 	c, requests := newClientWithRawServer(t, "HTTP/1.1 422 No\r\n\r\n"+w.Body.String())
 	err := c.WithHeader("Dfs-Through", "dashboard").PostJSON(t.Context(), "stat", map[string]string{"path": "/a"}, nil)
 	if !errors.Is(err, fault.NotExist) || fault.NextStep(err) != "ls" || !strings.Contains(err.Error(), "/a: gone") {
-		t.Errorf("got %v, want %v", err, sent)
+		t.Errorf("got %v, want %v", err, sentErr)
 	}
 
 	const want = "POST /v1/stat HTTP/1.1\r\nHost: control\r\nUser-Agent: Go-http-client/1.1\r\nContent-Length: 13\r\n" +

@@ -10,29 +10,29 @@ import (
 // answered never are.
 func TestOldestIdleConnectionIsClosed(t *testing.T) {
 	type conn struct{ net.Conn }
-	c := &connLimiter{maxConns: connsMax}
-	asking := &conn{}
-	c.updateState(asking, http.StateNew)
-	c.updateState(asking, http.StateActive)
+	limiter := &connLimiter{maxConns: connsMax}
+	active := &conn{}
+	limiter.updateState(active, http.StateNew)
+	limiter.updateState(active, http.StateActive)
 
-	var all []net.Conn
+	var idle []net.Conn
 	for range connsMax - 1 {
-		all = append(all, &conn{})
-		if out := c.updateState(all[len(all)-1], http.StateNew); out != nil {
+		idle = append(idle, &conn{})
+		if evicted := limiter.updateState(idle[len(idle)-1], http.StateNew); evicted != nil {
 			t.Fatal("a connection was closed too early")
 		}
 	}
 
-	c.updateState(all[0], http.StateActive)
-	c.updateState(all[0], http.StateIdle) // now the newest
+	limiter.updateState(idle[0], http.StateActive)
+	limiter.updateState(idle[0], http.StateIdle) // now the newest
 	for i := range 5 {
-		if out := c.updateState(&conn{}, http.StateNew); out != all[1+i] {
+		if evicted := limiter.updateState(&conn{}, http.StateNew); evicted != idle[1+i] {
 			t.Fatalf("%d: not the oldest", i)
 		}
-		c.updateState(all[1+i], http.StateClosed)
+		limiter.updateState(idle[1+i], http.StateClosed)
 	}
 
-	if n := len(c.idleConns) + len(c.activeConns); n != connsMax || !c.activeConns[asking] {
+	if n := len(limiter.idleConns) + len(limiter.activeConns); n != connsMax || !limiter.activeConns[active] {
 		t.Errorf("%d connections", n)
 	}
 }

@@ -11,8 +11,8 @@ import (
 
 // A panic in a request ends the process, and shows where it happened. A handler may still abort its answer.
 func TestPanicInARequestEndsTheProcess(t *testing.T) {
-	const child = "DFS_TEST_PANIC"
-	if os.Getenv(child) != "" {
+	const childEnv = "DFS_TEST_PANIC"
+	if os.Getenv(childEnv) != "" {
 		s := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/abort" {
 				panic(http.ErrAbortHandler)
@@ -30,7 +30,7 @@ func TestPanicInARequestEndsTheProcess(t *testing.T) {
 	}
 
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-	cmd.Env = append(os.Environ(), child+"=1")
+	cmd.Env = append(os.Environ(), childEnv+"=1")
 	out, err := cmd.CombinedOutput()
 	if text := string(out); err == nil || !strings.Contains(text, `panic: a bug, in a request for "/bug"`) ||
 		!strings.Contains(text, "crash_test.go") {

@@ -42,7 +42,7 @@ func startGreeter(t *testing.T, dir string) net.Listener {
 	return l
 }
 
-func wantGreeting(t *testing.T, dir string) {
+func checkGreeting(t *testing.T, dir string) {
 	t.Helper()
 	c, err := Dial(t.Context(), dir, testSocket)
 	if err != nil {
@@ -54,7 +54,7 @@ func wantGreeting(t *testing.T, dir string) {
 	}
 }
 
-func wantNoConnection(t *testing.T, dir string, kind fault.Kind, text string) {
+func checkDialFails(t *testing.T, dir string, kind fault.Kind, text string) {
 	t.Helper()
 	c, err := Dial(t.Context(), dir, testSocket)
 	if err == nil {
@@ -76,7 +76,7 @@ func TestDialFindsPipeByAnyPathSpelling(t *testing.T) {
 	startGreeter(t, dir)
 	t.Chdir(parent)
 	for _, spelling := range []string{dir, strings.ToUpper(dir), filepath.ToSlash(dir) + "/", `\\?\` + dir, name} {
-		wantGreeting(t, spelling)
+		checkGreeting(t, spelling)
 	}
 }
 
@@ -98,15 +98,15 @@ func TestPipeIsOpenToItsUserAndAdministrators(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	served := <-accepted
-	defer served.Close()
+	serverConn := <-accepted
+	defer serverConn.Close()
 
-	me, err := user.Current()
+	currentUser, err := user.Current()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := Account(WithAccount(t.Context(), served)); got != me.Username {
-		t.Errorf("the client is %q, want %q", got, me.Username)
+	if got := Account(WithAccount(t.Context(), serverConn)); got != currentUser.Username {
+		t.Errorf("the client is %q, want %q", got, currentUser.Username)
 	}
 
 	sd, err := windows.GetSecurityInfo(windows.Handle(c.(interface{ Fd() uintptr }).Fd()), windows.SE_KERNEL_OBJECT,
@@ -114,43 +114,43 @@ func TestPipeIsOpenToItsUserAndAdministrators(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	list, _, err := sd.DACL()
-	if err != nil || list == nil {
+	acl, _, err := sd.DACL()
+	if err != nil || acl == nil {
 		t.Fatalf("no access list: %v", err)
 	}
 
 	var got []string
-	for i := range uint32(list.AceCount) {
+	for i := range uint32(acl.AceCount) {
 		var entry *windows.ACCESS_ALLOWED_ACE
-		if err := windows.GetAce(list, i, &entry); err != nil {
+		if err := windows.GetAce(acl, i, &entry); err != nil {
 			t.Fatal(err)
 		}
 		got = append(got, (*windows.SID)(unsafe.Pointer(&entry.SidStart)).String())
 	}
-	if want := []string{me.Uid, "S-1-5-32-544", "S-1-5-18"}; !slices.Equal(got, want) {
+	if want := []string{currentUser.Uid, "S-1-5-32-544", "S-1-5-18"}; !slices.Equal(got, want) {
 		t.Errorf("open to %v, want %v", got, want)
 	}
 }
 
 func TestNewServerStartsAfterKilledOne(t *testing.T) {
 	dir := t.TempDir()
-	wantNoConnection(t, dir, fault.NotExist, "no daemon runs")
-	wantNoConnection(t, filepath.Join(dir, "none"), fault.NotExist, "no daemon runs")
+	checkDialFails(t, dir, fault.NotExist, "no daemon runs")
+	checkDialFails(t, filepath.Join(dir, "none"), fault.NotExist, "no daemon runs")
 
 	first := startGreeter(t, dir)
 	first.(*socketListener).Listener.Close() // the note stays
-	wantNoConnection(t, dir, fault.Unreachable, "no daemon answers")
+	checkDialFails(t, dir, fault.Unreachable, "no daemon answers")
 
 	// A program that has taken the old name does not keep the next server from starting.
-	taken, err := winio.ListenPipe(first.Addr().String(), nil)
+	impostor, err := winio.ListenPipe(first.Addr().String(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer taken.Close()
+	defer impostor.Close()
 	second := startGreeter(t, dir)
-	wantGreeting(t, dir)
+	checkGreeting(t, dir)
 	second.Close()
-	wantNoConnection(t, dir, fault.NotExist, "no daemon runs")
+	checkDialFails(t, dir, fault.NotExist, "no daemon runs")
 }
 
 // A test has only one user. So the note names another one, and this user's pipe is the impostor's.
@@ -163,11 +163,11 @@ func TestPipeOfAnotherUserIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	other := pipeNotePattern.ReplaceAll(note, []byte("dfs pipe $1 S-1-5-21-1-2-3-1234\n"))
-	if err := os.WriteFile(path, other, 0o600); err != nil {
+	foreignNote := pipeNotePattern.ReplaceAll(note, []byte("dfs pipe $1 S-1-5-21-1-2-3-1234\n"))
+	if err := os.WriteFile(path, foreignNote, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	wantNoConnection(t, dir, fault.Unreachable, "has taken its pipe")
+	checkDialFails(t, dir, fault.Unreachable, "has taken its pipe")
 }
 
 func TestDialFailsOnCopiedOrDamagedPipeNote(t *testing.T) {
@@ -182,6 +182,6 @@ func TestDialFailsOnCopiedOrDamagedPipeNote(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(copied, testSocket), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		wantNoConnection(t, copied, fault.Unreachable, "no daemon answers")
+		checkDialFails(t, copied, fault.Unreachable, "no daemon answers")
 	}
 }

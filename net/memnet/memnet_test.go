@@ -45,38 +45,38 @@ func TestConnMeetsNetConnContract(t *testing.T) {
 
 func TestStreamsShareTheSlowerLink(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var n Network
-		slow := n.Add(Link{Rate: 8e6})
+		var network Network
+		slow := network.Add(Link{Rate: 8e6})
 		began := time.Now()
-		var all sync.WaitGroup
+		var wg sync.WaitGroup
 		for range 2 {
-			near, far := connect(t, n.Add(Link{Rate: 1e9}), slow)
-			all.Go(func() { near.Write(make([]byte, 1e6)); near.Close() })
-			all.Go(func() {
+			near, far := connect(t, network.Add(Link{Rate: 1e9}), slow)
+			wg.Go(func() { near.Write(make([]byte, 1e6)); near.Close() })
+			wg.Go(func() {
 				got, err := io.Copy(io.Discard, far)
 				if took := time.Since(began); got != 1e6 || err != nil || took.Round(time.Second/10) != 2*time.Second {
 					t.Errorf("%d bytes in %v: %v", got, took, err)
 				}
 			})
 		}
-		all.Wait()
+		wg.Wait()
 	})
 }
 
 func TestCutDelaysStreamsAndLosesPackets(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var n Network
-		a, b := n.Add(Link{}), n.Add(Link{})
+		var network Network
+		a, b := network.Add(Link{}), network.Add(Link{})
 		near, far := connect(t, a, b)
-		from, err := a.ListenPacket(a.Addr(1))
+		sender, err := a.ListenPacket(a.Addr(1))
 		must(t, err)
-		to, err := b.ListenPacket(b.Addr(1))
+		receiver, err := b.ListenPacket(b.Addr(1))
 		must(t, err)
 		got := make([]byte, 4)
 
 		b.Move(1)
 		near.Write([]byte("late"))
-		from.WriteTo([]byte("lost"), to.LocalAddr())
+		sender.WriteTo([]byte("lost"), receiver.LocalAddr())
 		far.SetDeadline(time.Now().Add(time.Hour))
 		if _, err := far.Read(got); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("a read across the cut: %v", err)
@@ -93,8 +93,8 @@ func TestCutDelaysStreamsAndLosesPackets(t *testing.T) {
 		if _, err := far.Read(got); err != nil || string(got) != "late" {
 			t.Errorf("the stream has %q: %v", got, err)
 		}
-		from.WriteTo([]byte("next"), to.LocalAddr())
-		if _, _, err := to.ReadFrom(got); err != nil || string(got) != "next" {
+		sender.WriteTo([]byte("next"), receiver.LocalAddr())
+		if _, _, err := receiver.ReadFrom(got); err != nil || string(got) != "next" {
 			t.Errorf("the first packet is %q: %v", got, err)
 		}
 

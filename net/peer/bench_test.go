@@ -70,13 +70,13 @@ func benchPut(b *testing.B, size int) {
 
 // BenchmarkWays compares calls to peers that cannot be dialled with direct ones.
 func BenchmarkWays(b *testing.B) {
-	all := newUndialableGroup(b, 3)
-	for _, n := range all {
+	nets := newUndialableGroup(b, 3)
+	for _, n := range nets {
 		n.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 		n.Serve(wire.KindBlock, wire.KindBlock, emptyHandler)
 	}
-	runNets(b, all...)
-	for _, pair := range [][2]*Net{{all[1], all[0]}, {all[0], all[1]}, {all[1], all[2]}} {
+	runNets(b, nets...)
+	for _, pair := range [][2]*Net{{nets[1], nets[0]}, {nets[0], nets[1]}, {nets[1], nets[2]}} {
 		from, to := pair[0], pair[1]
 		awaitLink(b, from, to)
 		for _, m := range []wire.Message{textMessage(make([]byte, 64)), blobMessage{make([]byte, 300<<10)}} {

@@ -9,24 +9,24 @@ import (
 	"dfs/net/peer/peertest"
 )
 
-func asMembers(nets []*peer.Net) (all []peertest.Member) {
+func asMembers(nets []*peer.Net) (members []peertest.Member) {
 	for _, net := range nets {
-		all = append(all, peertest.Member{ID: net.ID(), Transport: net})
+		members = append(members, peertest.Member{ID: net.ID(), Transport: net})
 	}
-	return all
+	return members
 }
 
 // asLinkedMembers is asMembers for peers that can call each other only once some of them have dialled others.
 func asLinkedMembers(t *testing.T, nets []*peer.Net) []peertest.Member {
-	all := asMembers(nets)
+	members := asMembers(nets)
 	for i, from := range nets {
-		all[i].Ready = func() {
+		members[i].Ready = func() {
 			for _, to := range nets {
 				peer.AwaitLink(t, from, to)
 			}
 		}
 	}
-	return all
+	return members
 }
 
 func TestNetMeetsTransportContract(t *testing.T) {
@@ -43,11 +43,11 @@ func TestNetMeetsTransportContractWithUndialablePeer(t *testing.T) {
 // The contract holds between peers that cannot dial each other.
 func TestNetMeetsTransportContractThroughRelay(t *testing.T) {
 	peertest.Run(t, func(t *testing.T, n int) []peertest.Member {
-		all := peer.NewUndialableGroup(t, n+1)
+		nets := peer.NewUndialableGroup(t, n+1)
 		ctx, cancel := context.WithCancel(context.Background())
-		var running sync.WaitGroup
-		running.Go(func() { all[0].Run(ctx) })
-		t.Cleanup(func() { cancel(); running.Wait() })
-		return asLinkedMembers(t, all[1:])
+		var wg sync.WaitGroup
+		wg.Go(func() { nets[0].Run(ctx) })
+		t.Cleanup(func() { cancel(); wg.Wait() })
+		return asLinkedMembers(t, nets[1:])
 	})
 }

@@ -8,8 +8,8 @@ import (
 // A link may be silent for longer if its pings are slow, if its last one was, and while its first ping is on the way.
 func TestSilenceTimeoutScalesWithPingDelay(t *testing.T) {
 	n := &Net{opts: Options{}.withDefaults()}
-	for _, test := range []struct {
-		last, delay, limit time.Duration
+	for _, tc := range []struct {
+		lastRTT, delay, limit time.Duration
 	}{
 		{time.Millisecond, time.Millisecond, time.Second},
 		{time.Millisecond, time.Second, 5 * time.Second},
@@ -24,10 +24,10 @@ func TestSilenceTimeoutScalesWithPingDelay(t *testing.T) {
 			link:     &outboundConnPool{control: redialingConnSlot{net: n}},
 		}
 		c.pendingPingAt.Store(1)
-		c.lastPingRTT.Store(int64(test.last))
-		c.delay.Store(int64(test.delay))
-		if end := 1 + int64(test.limit); c.checkTimeouts(end) != nil || !isSilenceError(c.checkTimeouts(end+1)) {
-			t.Errorf("%+v: the link does not end at the limit", test)
+		c.lastPingRTT.Store(int64(tc.lastRTT))
+		c.delay.Store(int64(tc.delay))
+		if end := 1 + int64(tc.limit); c.checkTimeouts(end) != nil || !isSilenceError(c.checkTimeouts(end+1)) {
+			t.Errorf("%+v: the link does not end at the limit", tc)
 		}
 	}
 }

@@ -24,12 +24,12 @@ func TestDialFindsAndRemembersWorkingAddress(t *testing.T) {
 	}
 	defer silent.Close()
 
-	good, other := nets[1].Addr(), nets[2].Addr()
+	workingAddr, wrongPeerAddr := nets[1].Addr(), nets[2].Addr()
 	nets[0].opts.Addrs = func(id cluster.PeerID) []string {
 		if id != nets[1].self {
 			return nil
 		}
-		return []string{silent.Addr().String(), other, good}
+		return []string{silent.Addr().String(), wrongPeerAddr, workingAddr}
 	}
 	runNets(t, nets...)
 
@@ -38,10 +38,10 @@ func TestDialFindsAndRemembersWorkingAddress(t *testing.T) {
 	if took := time.Since(start); took < addr.Stagger {
 		t.Errorf("the call took %v: the silent address was not tried", took)
 	}
-	if at := nets[0].DialledAddr(nets[1].self); at != good {
-		t.Errorf("it answers at %q, want %q", at, good)
+	if dialled := nets[0].DialledAddr(nets[1].self); dialled != workingAddr {
+		t.Errorf("it answers at %q, want %q", dialled, workingAddr)
 	}
-	if got := nets[0].addrs(nets[1].self); !slices.Equal(got, []string{good, silent.Addr().String(), other}) {
+	if got := nets[0].addrs(nets[1].self); !slices.Equal(got, []string{workingAddr, silent.Addr().String(), wrongPeerAddr}) {
 		t.Errorf("next time it is called at %q", got)
 	}
 }

@@ -11,22 +11,22 @@ import (
 
 func TestDistanceIgnoresLoadAndFollowsAMove(t *testing.T) {
 	const near, busy, far = int64(100 * time.Microsecond), int64(20 * time.Millisecond), int64(10 * time.Millisecond)
-	least := nextMinRTT(0, busy)
+	minRTT := nextMinRTT(0, busy)
 	for ping := range 1000 {
 		took := busy
 		if ping%50 == 0 {
 			took = near
 		}
-		if least = nextMinRTT(least, took); least > 2*near {
-			t.Fatalf("%v after %d pings on a busy machine", time.Duration(least), ping)
+		if minRTT = nextMinRTT(minRTT, took); minRTT > 2*near {
+			t.Fatalf("%v after %d pings on a busy machine", time.Duration(minRTT), ping)
 		}
 	}
 
 	for range 600 { // a minute
-		least = nextMinRTT(least, far)
+		minRTT = nextMinRTT(minRTT, far)
 	}
-	if least != far {
-		t.Errorf("%v after a move", time.Duration(least))
+	if minRTT != far {
+		t.Errorf("%v after a move", time.Duration(minRTT))
 	}
 }
 

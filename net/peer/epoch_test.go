@@ -51,14 +51,14 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 	}
 
 	for _, n := range nets {
-		all := n.OtherEpochPeers()
+		known := n.OtherEpochPeers()
 		for _, other := range nets {
 			knows := false
-			for _, a := range all {
-				knows = knows || (a.Peer == other.self && a.Epoch == other.opts.Epoch && a.Member && !a.Older)
+			for _, entry := range known {
+				knows = knows || (entry.Peer == other.self && entry.Epoch == other.opts.Epoch && entry.Member && !entry.Older)
 			}
 			if knows == n.opts.Epoch.Same(other.opts.Epoch) {
-				t.Errorf("%s knows of %s: %v; it knows %+v", n.opts.Epoch, other.opts.Epoch, knows, all)
+				t.Errorf("%s knows of %s: %v; it knows %+v", n.opts.Epoch, other.opts.Epoch, knows, known)
 			}
 		}
 	}
@@ -125,7 +125,7 @@ func TestPeerWithoutEpochsIsRefusedAndRecognized(t *testing.T) {
 	if err := nets[0].Call(t.Context(), nets[1].self, adminRequest, nil); !errors.Is(err, fault.Unreachable) {
 		t.Error(err)
 	}
-	if all := nets[0].OtherEpochPeers(); len(all) != 1 || !all[0].Older {
-		t.Errorf("%+v", all)
+	if known := nets[0].OtherEpochPeers(); len(known) != 1 || !known[0].Older {
+		t.Errorf("%+v", known)
 	}
 }

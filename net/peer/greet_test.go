@@ -19,11 +19,11 @@ type fakeChecker struct {
 
 func (*fakeChecker) Greeting() []byte { return []byte("greeting") }
 
-func (d *fakeChecker) Greeted(_ cluster.PeerID, g []byte) (answer []byte, err error) {
+func (c *fakeChecker) Greeted(_ cluster.PeerID, g []byte) (answer []byte, err error) {
 	if string(g) == "answer" {
-		d.answers.Add(1)
+		c.answers.Add(1)
 	}
-	if d.refuses.Load() {
+	if c.refuses.Load() {
 		err = fault.Refused
 	}
 	return []byte("answer"), err

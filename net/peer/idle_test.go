@@ -13,7 +13,7 @@ import (
 
 func TestOnlyIdleLinksSkipPings(t *testing.T) {
 	const now = int64(time.Hour)
-	for name, wake := range map[string]func(*conn){
+	for name, setUp := range map[string]func(*conn){
 		"":                    func(*conn) {},
 		"used":                func(c *conn) { c.link.usedSinceTick.Store(true) },
 		"a call waits":        func(c *conn) { c.link.activeCalls.Add(1) },
@@ -32,7 +32,7 @@ func TestOnlyIdleLinksSkipPings(t *testing.T) {
 		c.pingsSent.Store(initialPings)
 		c.lastPingAt.Store(now - int64(4*time.Second))
 
-		wake(c)
+		setUp(c)
 		if c.isPingDue(now, 10) != (name != "") {
 			t.Errorf("%q: pinged: %v", name, name == "")
 		}
@@ -43,8 +43,8 @@ func TestIdleLinksShareOnePingRate(t *testing.T) {
 	opts := Options{}.withDefaults()
 	for links := 1; links < 1000; links++ {
 		for _, bulk := range []bool{false, true} {
-			if rest := opts.idlePingInterval(bulk, links); rest+opts.Handshake >= opts.Idle {
-				t.Fatalf("%d links rest for %v, and are closed after %v", links, rest, opts.Idle)
+			if interval := opts.idlePingInterval(bulk, links); interval+opts.Handshake >= opts.Idle {
+				t.Fatalf("%d links rest for %v, and are closed after %v", links, interval, opts.Idle)
 			}
 		}
 		if rate := float64(links) / opts.idlePingInterval(false, links).Seconds(); links <= 40 && rate != 2 {
@@ -72,8 +72,8 @@ func TestIdleLinkDetectsFrozenPeer(t *testing.T) {
 
 				a.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 				b.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
-				r := newFreezableProxy(t, b)
-				a.opts.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
+				proxy := newFreezableProxy(t, b)
+				a.opts.Addrs = func(cluster.PeerID) []string { return []string{proxy.ln.Addr().String()} }
 				runNets(t, nets...)
 
 				mustCall(t, a, b)
@@ -83,7 +83,7 @@ func TestIdleLinkDetectsFrozenPeer(t *testing.T) {
 					return c.pendingPingAt.Load() == 0 && time.Duration(a.clock()-c.lastPingAt.Load()) > 10*a.opts.Ping
 				})
 
-				close(r.frozen)
+				close(proxy.frozen)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				switch event {

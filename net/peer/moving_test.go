@@ -19,8 +19,8 @@ import (
 // throttledRecorder is an Options.Record that slows its peer's reading to 256 KiB/s, until it is released.
 type throttledRecorder struct{ released atomic.Bool }
 
-func (b *throttledRecorder) Write(p []byte) (int, error) {
-	if !b.released.Load() {
+func (r *throttledRecorder) Write(p []byte) (int, error) {
+	if !r.released.Load() {
 		<-time.After(time.Duration(len(p)) * time.Second / (256 << 10))
 	}
 	return len(p), nil
@@ -67,8 +67,8 @@ func TestProgressOfAHandlerReachesItsCaller(t *testing.T) {
 // only the original bytes.
 func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 	const calls = 3 * bulkConns // more than the system buffers
-	b := &throttledRecorder{}
-	nets := newGroup(t, 2, func(_ int, opts *Options) { opts.Record = b })
+	recorder := &throttledRecorder{}
+	nets := newGroup(t, 2, func(_ int, opts *Options) { opts.Record = recorder })
 
 	var arrived atomic.Int32
 	nets[1].Serve(wire.KindBlock, wire.KindBlock,
@@ -82,9 +82,9 @@ func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 	runNets(t, nets...)
 
 	var conns []*conn
-	for _, p := range nets[0].link(nets[1].self).bulkSlots() {
-		eventually(t, "a bulk connection opens", func() bool { return p.peek() != nil })
-		conns = append(conns, p.peek())
+	for _, slot := range nets[0].link(nets[1].self).bulkSlots() {
+		eventually(t, "a bulk connection opens", func() bool { return slot.peek() != nil })
+		conns = append(conns, slot.peek())
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -106,10 +106,10 @@ func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 		}
 	}
 
-	b.released.Store(true)
+	recorder.released.Store(true)
 	for _, c := range conns {
-		if a := c.roundTrip(t.Context(), blobMessage{[]byte{1}}, time.Now().Add(waitTimeout)); a.err != nil {
-			t.Fatal(a.err)
+		if answer := c.roundTrip(t.Context(), blobMessage{[]byte{1}}, time.Now().Add(waitTimeout)); answer.err != nil {
+			t.Fatal(answer.err)
 		}
 	}
 	eventually(t, "the begun frames arrive", func() bool { return arrived.Load() > bulkConns })

@@ -59,7 +59,7 @@ func (i *testIdentity) Verify(chain []*x509.Certificate) (cluster.PeerID, error)
 
 // newGroup returns n Nets that listen on loopback and know each other's addresses. change adapts their options. On a
 // fake clock it must give each a memnet.Host.
-func newGroup(t testing.TB, n int, change func(i int, opts *Options)) []*Net {
+func newGroup(t testing.TB, n int, adjust func(i int, opts *Options)) []*Net {
 	group := map[cluster.PeerID]bool{}
 	addrs := map[cluster.PeerID][]string{}
 	var nets []*Net
@@ -70,18 +70,18 @@ func newGroup(t testing.TB, n int, change func(i int, opts *Options)) []*Net {
 			// A busy machine must not look like a dead peer. Tests of silence set their own limit.
 			Silence: 20 * time.Second,
 		}
-		if change != nil {
-			change(i, &opts)
+		if adjust != nil {
+			adjust(i, &opts)
 		}
 
-		var at string
+		var listenAddr string
 		if host, ok := opts.Network.(*memnet.Host); ok {
-			at = host.FreeAddr()
+			listenAddr = host.FreeAddr()
 		} else {
-			at = porttest.Reserve(t)
+			listenAddr = porttest.Reserve(t)
 		}
 		net := New(opts)
-		addr, err := net.Listen(at)
+		addr, err := net.Listen(listenAddr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -92,11 +92,11 @@ func newGroup(t testing.TB, n int, change func(i int, opts *Options)) []*Net {
 }
 
 // newGroupInMemory is newGroup for a fake clock.
-func newGroupInMemory(t testing.TB, n int, change func(i int, opts *Options)) []*Net {
+func newGroupInMemory(t testing.TB, n int, adjust func(i int, opts *Options)) []*Net {
 	var network memnet.Network
 	return newGroup(t, n, func(i int, opts *Options) {
 		opts.Network = network.Add(memnet.Link{Delay: 50 * time.Microsecond})
-		change(i, opts)
+		adjust(i, opts)
 	})
 }
 

@@ -19,11 +19,11 @@ import (
 // relayFixture is a link between two peers that nobody can dial, and two members that can relay it.
 type relayFixture struct {
 	*testing.T
-	all      []*Net // the relays, from, to
+	nets     []*Net // the relays, from, to
 	from, to *Net
 	link     *outboundConnPool
-	full     [2]atomic.Bool     // this relay takes no new connection
-	held     chan chan struct{} // a request that finds a channel here waits until that is closed
+	refuses  [2]atomic.Bool     // this relay takes no new connection
+	holdNext chan chan struct{} // a request that finds a channel here waits until that is closed
 }
 
 type blockRequest struct{}
@@ -33,20 +33,20 @@ func (*blockRequest) Append(b []byte) []byte { return b }
 func (*blockRequest) Decode([]byte) error    { return nil }
 
 func newRelayFixture(t *testing.T) *relayFixture {
-	r := &relayFixture{T: t, held: make(chan chan struct{}, 1)}
-	closed := restrictDialing(&r.all, func(_, to int) bool { return to < 2 && !r.full[to].Load() })
+	r := &relayFixture{T: t, holdNext: make(chan chan struct{}, 1)}
+	restrict := restrictDialing(&r.nets, func(_, to int) bool { return to < 2 && !r.refuses[to].Load() })
 	var network memnet.Network
-	r.all = newGroup(t, 4, func(i int, opts *Options) {
-		closed(i, opts)
+	r.nets = newGroup(t, 4, func(i int, opts *Options) {
+		restrict(i, opts)
 		opts.Network = network.Add(memnet.Link{Delay: 100 * time.Microsecond})
 		opts.Ping = 100 * time.Millisecond // each ping corrects the round-trip time a little
 	})
-	r.from, r.to = r.all[2], r.all[3]
+	r.from, r.to = r.nets[2], r.nets[3]
 
 	r.to.Serve(wire.KindBlock, wire.KindBlock+100, func(ctx context.Context, _ cluster.PeerID, _ wire.Kind,
 		_ wire.UndecodedMessage) (wire.Message, error) {
 		select {
-		case release := <-r.held:
+		case release := <-r.holdNext:
 			select {
 			case <-release:
 			case <-ctx.Done():
@@ -56,8 +56,8 @@ func newRelayFixture(t *testing.T) *relayFixture {
 		return nil, nil
 	})
 
-	runNets(t, r.all...)
-	for _, relay := range r.all[:2] {
+	runNets(t, r.nets...)
+	for _, relay := range r.nets[:2] {
 		awaitLink(t, r.from, relay)
 		awaitLink(t, r.to, relay)
 	}
@@ -68,15 +68,15 @@ func newRelayFixture(t *testing.T) *relayFixture {
 
 // controlRelay returns the relay of the control connection.
 func (r *relayFixture) controlRelay() cluster.PeerID {
-	_, by := r.link.control.connKind()
-	return by
+	_, relay := r.link.control.connKind()
+	return relay
 }
 
 // slowDownControlRelay makes the relay of the control connection seem slower than the other, and returns it.
 func (r *relayFixture) slowDownControlRelay() cluster.PeerID {
-	by := r.controlRelay()
-	r.from.link(by).rtt.Store(int64(1000 * time.Hour))
-	return by
+	relay := r.controlRelay()
+	r.from.link(relay).rtt.Store(int64(1000 * time.Hour))
+	return relay
 }
 
 // changeRelay ends the control connection until it has another relay.
@@ -93,17 +93,17 @@ func (r *relayFixture) changeRelay() {
 }
 
 // awaitBulkConns returns all bulk connections, once they have the relay of the control connection.
-func (r *relayFixture) awaitBulkConns() (all []*conn) {
+func (r *relayFixture) awaitBulkConns() (conns []*conn) {
 	r.Helper()
-	for _, p := range r.link.bulkSlots() {
+	for _, slot := range r.link.bulkSlots() {
 		var c *conn
 		eventually(r.T, "both connections have one relay", func() bool {
-			c, _ = p.get(r.Context())
+			c, _ = slot.get(r.Context())
 			return c != nil && c.relay == r.controlRelay()
 		})
-		all = append(all, c)
+		conns = append(conns, c)
 	}
-	return all
+	return conns
 }
 
 // A bulk connection takes the relay of the control connection, also if another one is faster, and follows it. The old
@@ -111,27 +111,27 @@ func (r *relayFixture) awaitBulkConns() (all []*conn) {
 func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRelayFixture(t)
-		first := r.slowDownControlRelay()
-		old := r.awaitBulkConns()
-		if old[0].relay != first {
+		firstRelay := r.slowDownControlRelay()
+		oldConns := r.awaitBulkConns()
+		if oldConns[0].relay != firstRelay {
 			t.Fatal("the control connection has changed its relay")
 		}
 
-		release, answer := make(chan struct{}), make(chan error, 1)
-		r.held <- release
+		release, callErr := make(chan struct{}), make(chan error, 1)
+		r.holdNext <- release
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		go func() { answer <- r.from.Call(ctx, r.to.self, &blockRequest{}, nil) }()
-		eventually(t, "the request arrives", func() bool { return len(r.held) == 0 })
+		go func() { callErr <- r.from.Call(ctx, r.to.self, &blockRequest{}, nil) }()
+		eventually(t, "the request arrives", func() bool { return len(r.holdNext) == 0 })
 
 		r.changeRelay()
 		r.awaitBulkConns()
 		time.Sleep(time.Second) // time for the old connection to close too early; no later step depends on it
 		close(release)
-		if err := <-answer; err != nil {
+		if err := <-callErr; err != nil {
 			t.Errorf("the call on the old connection: %v", err)
 		}
-		for _, c := range old {
+		for _, c := range oldConns {
 			eventually(t, "the old bulk connection ends", func() bool { return c.ctx.Err() != nil })
 		}
 	})
@@ -141,10 +141,10 @@ func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
 func TestBulkConnectionByAnotherRelayIsKept(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRelayFixture(t)
-		pinged := r.controlRelay()
-		relay := slices.IndexFunc(r.all, func(n *Net) bool { return n.self == pinged })
-		awaitLink(t, r.all[relay], r.from) // now it is also asked to dial back, and that request gets no answer
-		r.full[relay].Store(true)
+		controlRelay := r.controlRelay()
+		relay := slices.IndexFunc(r.nets, func(n *Net) bool { return n.self == controlRelay })
+		awaitLink(t, r.nets[relay], r.from) // now it is also asked to dial back, and that request gets no answer
+		r.refuses[relay].Store(true)
 
 		bulk := &r.link.bulk[0]
 		var first *conn
@@ -153,10 +153,10 @@ func TestBulkConnectionByAnotherRelayIsKept(t *testing.T) {
 			return first != nil
 		})
 
-		if first.relay == pinged {
+		if first.relay == controlRelay {
 			t.Fatal("the closed relay took a connection")
 		}
-		if again, err := bulk.get(t.Context()); again != first {
+		if second, err := bulk.get(t.Context()); second != first {
 			t.Fatalf("the next call dialled anew: %v", err)
 		}
 	})
@@ -167,8 +167,8 @@ func TestBulkConnectionStaysIfNoneCanReplaceIt(t *testing.T) {
 		r := newRelayFixture(t)
 		old := r.awaitBulkConns()[0]
 		r.changeRelay()
-		r.full[0].Store(true)
-		r.full[1].Store(true)
+		r.refuses[0].Store(true)
+		r.refuses[1].Store(true)
 
 		bulk := &r.link.bulk[0]
 		eventually(t, "the dial fails", func() bool {
@@ -186,24 +186,24 @@ func TestBulkConnectionStaysIfNoneCanReplaceIt(t *testing.T) {
 
 // No pings cover a bulk connection that was replaced. Its calls must end when the peer or the old relay falls silent.
 func TestReplacedBulkConnectionClosesOnSilence(t *testing.T) {
-	for _, who := range []string{"relay", "peer"} {
-		t.Run(who, func(t *testing.T) {
+	for _, silentSide := range []string{"relay", "peer"} {
+		t.Run(silentSide, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
 				r := newRelayFixture(t)
 				ids := map[string]cluster.PeerID{"relay": r.awaitBulkConns()[0].relay, "peer": r.to.self}
-				r.held <- make(chan struct{})
+				r.holdNext <- make(chan struct{})
 				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 				defer cancel()
-				answer := make(chan error, 1)
-				go func() { answer <- r.from.Call(ctx, r.to.self, &blockRequest{}, nil) }()
-				eventually(t, "the request arrives", func() bool { return len(r.held) == 0 })
+				callErr := make(chan error, 1)
+				go func() { callErr <- r.from.Call(ctx, r.to.self, &blockRequest{}, nil) }()
+				eventually(t, "the request arrives", func() bool { return len(r.holdNext) == 0 })
 
 				r.changeRelay()
 				current := r.awaitBulkConns()
 
-				r.from.link(ids[who]).control.closeConn(errSilent)
+				r.from.link(ids[silentSide]).control.closeConn(errSilent)
 				select {
-				case err := <-answer:
+				case err := <-callErr:
 					if !errors.Is(err, fault.Unreachable) {
 						t.Errorf("the call ends with %v", err)
 					}
@@ -211,7 +211,7 @@ func TestReplacedBulkConnectionClosesOnSilence(t *testing.T) {
 					t.Error("the call still waits")
 				}
 				synctest.Wait()
-				if who == "relay" && current[0].ctx.Err() != nil {
+				if silentSide == "relay" && current[0].ctx.Err() != nil {
 					t.Error("the connection by the other relay has ended")
 				}
 			})

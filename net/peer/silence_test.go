@@ -26,31 +26,31 @@ type freezableProxy struct {
 
 func newFreezableProxy(t *testing.T, to *Net) *freezableProxy {
 	ln := listenBeside(t, to)
-	r := &freezableProxy{ln: ln, frozen: make(chan struct{})}
+	proxy := &freezableProxy{ln: ln, frozen: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
 
-	r.wg.Go(func() {
+	proxy.wg.Go(func() {
 		for {
 			c, err := ln.Accept()
 			if err != nil {
 				return
 			}
-			far, err := to.opts.Network.Dial(ctx, to.Addr())
+			upstream, err := to.opts.Network.Dial(ctx, to.Addr())
 			if err != nil {
 				c.Close()
 				continue
 			}
-			context.AfterFunc(ctx, func() { c.Close(); far.Close() })
-			r.wg.Go(func() { r.copy(ctx, c, far) })
-			r.wg.Go(func() { r.copy(ctx, far, c) })
+			context.AfterFunc(ctx, func() { c.Close(); upstream.Close() })
+			proxy.wg.Go(func() { proxy.copy(ctx, c, upstream) })
+			proxy.wg.Go(func() { proxy.copy(ctx, upstream, c) })
 		}
 	})
 
-	t.Cleanup(func() { cancel(); ln.Close(); r.wg.Wait() })
-	return r
+	t.Cleanup(func() { cancel(); ln.Close(); proxy.wg.Wait() })
+	return proxy
 }
 
-func (r *freezableProxy) copy(ctx context.Context, to, from net.Conn) {
+func (p *freezableProxy) copy(ctx context.Context, to, from net.Conn) {
 	b := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(b)
@@ -59,7 +59,7 @@ func (r *freezableProxy) copy(ctx context.Context, to, from net.Conn) {
 			return
 		}
 		select {
-		case <-r.frozen:
+		case <-p.frozen:
 			<-ctx.Done()
 			return
 		default:
@@ -79,18 +79,18 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 			}
 		})
 
-		block :=
-			func(ctx context.Context, _ cluster.PeerID, k wire.Kind, b wire.UndecodedMessage) (wire.Message, error) {
-				if len(b.Fields) > 0 || k == wire.KindBlock {
+		blockingHandler :=
+			func(ctx context.Context, _ cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage) (wire.Message, error) {
+				if len(body.Fields) > 0 || kind == wire.KindBlock {
 					<-ctx.Done()
 				}
 				return nil, nil
 			}
-		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, block)
-		nets[1].Serve(wire.KindBlock, wire.KindBlock, block)
+		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, blockingHandler)
+		nets[1].Serve(wire.KindBlock, wire.KindBlock, blockingHandler)
 
-		r := newFreezableProxy(t, nets[1])
-		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
+		proxy := newFreezableProxy(t, nets[1])
+		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{proxy.ln.Addr().String()} }
 		runNets(t, nets...)
 		mustCall(t, nets[0], nets[1])
 		if nets[0].RTT(nets[1].self) <= 0 {
@@ -107,7 +107,7 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 		}
 		eventually(t, "the calls arrive", func() bool { return activeHandlers(nets[1]) == 2 })
 
-		close(r.frozen)
+		close(proxy.frozen)
 		for range 2 {
 			if err := <-done; !errors.Is(err, fault.Unreachable) || errors.Is(err, fault.Timeout) {
 				t.Errorf("%v, want Unreachable, and nothing else", err)
@@ -134,8 +134,8 @@ func TestBusyPeerIsNotDead(t *testing.T) {
 
 		release := make(chan struct{})
 		nets[1].Serve(wire.KindAdmin, wire.KindAdmin,
-			func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, b wire.UndecodedMessage) (wire.Message, error) {
-				if len(b.Fields) > 0 {
+			func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage) (wire.Message, error) {
+				if len(body.Fields) > 0 {
 					select {
 					case <-release:
 					case <-ctx.Done():
@@ -192,14 +192,14 @@ func TestRestartedPeerIsReachable(t *testing.T) {
 		t.Errorf("%v, want Unreachable", err)
 	}
 
-	again := New(nets[1].opts)
-	if _, err := again.Listen(addr); err != nil {
+	restarted := New(nets[1].opts)
+	if _, err := restarted.Listen(addr); err != nil {
 		t.Fatal(err)
 	}
-	again.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
-	runNets(t, again)
-	eventually(t, "it is not silent, although nobody calls it", func() bool { return !nets[0].IsSilent(again.self) })
-	mustCall(t, nets[0], again)
+	restarted.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	runNets(t, restarted)
+	eventually(t, "it is not silent, although nobody calls it", func() bool { return !nets[0].IsSilent(restarted.self) })
+	mustCall(t, nets[0], restarted)
 }
 
 // A bulk dial tries no worse way than that of its control link. When that link falls silent, the dial must end, too.
@@ -212,12 +212,12 @@ func TestBulkDialEndsWithItsSilentLink(t *testing.T) {
 			opts.Handshake = time.Hour
 		})
 		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
-		r := newFreezableProxy(t, nets[1])
-		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
+		proxy := newFreezableProxy(t, nets[1])
+		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{proxy.ln.Addr().String()} }
 		runNets(t, nets...)
 		mustCall(t, nets[0], nets[1])
 
-		close(r.frozen)
+		close(proxy.frozen)
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
 		if err := nets[0].Call(ctx, nets[1].self,
@@ -234,9 +234,9 @@ func TestHangingDialCountsAsSilence(t *testing.T) {
 			opts.Handshake = time.Minute
 			opts.Quiet = 50 * time.Millisecond
 		})
-		deaf := listenBeside(t, nets[1])
-		defer deaf.Close()
-		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{deaf.Addr().String()} }
+		mute := listenBeside(t, nets[1])
+		defer mute.Close()
+		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{mute.Addr().String()} }
 		runNets(t, nets...)
 
 		if nets[0].IsSilent(nets[1].self) {
@@ -265,10 +265,10 @@ func TestLinksAreReported(t *testing.T) {
 	if len(links) != 2 || links[0].Peer.Compare(links[1].Peer) >= 0 {
 		t.Fatalf("%+v", links)
 	}
-	for _, l := range links {
-		if up := l.Peer == nets[1].self; l.Up != up || (l.RTT > 0) != up || (l.Err == nil) != up ||
-			(l.Fails == 0) != up {
-			t.Errorf("%+v", l)
+	for _, link := range links {
+		if wantUp := link.Peer == nets[1].self; link.Up != wantUp || (link.RTT > 0) != wantUp || (link.Err == nil) != wantUp ||
+			(link.Fails == 0) != wantUp {
+			t.Errorf("%+v", link)
 		}
 	}
 }
@@ -322,10 +322,10 @@ func TestIncomingCallEndsBackoff(t *testing.T) {
 	}
 
 	addrs := nets[0].opts.Addrs
-	var hidden atomic.Bool
-	hidden.Store(true)
+	var addrsHidden atomic.Bool
+	addrsHidden.Store(true)
 	nets[0].opts.Addrs = func(id cluster.PeerID) []string {
-		if hidden.Load() {
+		if addrsHidden.Load() {
 			return nil
 		}
 		return addrs(id)
@@ -338,7 +338,7 @@ func TestIncomingCallEndsBackoff(t *testing.T) {
 		}
 	}
 
-	hidden.Store(false)
+	addrsHidden.Store(false)
 	if err := nets[0].Call(t.Context(), nets[1].self, adminRequest, nil); !errors.Is(err, fault.Unreachable) {
 		t.Fatalf("while backing off: %v, want Unreachable", err)
 	}

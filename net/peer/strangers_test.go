@@ -52,14 +52,14 @@ func TestOnlyMembersCanConnect(t *testing.T) {
 		c.Close()
 	}
 
-	old, err := tls.Dial("tcp", nets[1].Addr(), &tls.Config{
+	tls12Conn, err := tls.Dial("tcp", nets[1].Addr(), &tls.Config{
 		InsecureSkipVerify: true,
 		MaxVersion:         tls.VersionTLS12,
 		NextProtos:         []string{protoControl},
 		Certificates:       []tls.Certificate{*nets[0].opts.Identity.Certificate()},
 	})
 	if err == nil {
-		old.Close()
+		tls12Conn.Close()
 		t.Error("TLS 1.2 was accepted")
 	}
 	mustCall(t, nets[0], nets[1])
@@ -67,12 +67,12 @@ func TestOnlyMembersCanConnect(t *testing.T) {
 
 func TestWrongPeerAtAddressIsRefused(t *testing.T) {
 	nets := newGroup(t, 3, nil)
-	wrong := nets[0].opts.Addrs
+	realAddrs := nets[0].opts.Addrs
 	nets[0].opts.Addrs = func(id cluster.PeerID) []string {
 		if id == nets[1].self {
 			id = nets[2].self
 		}
-		return wrong(id)
+		return realAddrs(id)
 	}
 	for _, n := range nets[1:] {
 		n.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
@@ -86,16 +86,16 @@ func TestWrongPeerAtAddressIsRefused(t *testing.T) {
 }
 
 func TestCloseDisallowedEndsLiveLinks(t *testing.T) {
-	var gone atomic.Bool
+	var disallowed atomic.Bool
 	nets := newGroup(t, 2, func(i int, opts *Options) {
 		if i == 1 {
-			opts.Allowed = func(id cluster.PeerID) bool { return !gone.Load() }
+			opts.Allowed = func(id cluster.PeerID) bool { return !disallowed.Load() }
 		}
 	})
 
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin,
-		func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, b wire.UndecodedMessage) (wire.Message, error) {
-			if len(b.Fields) > 0 {
+		func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage) (wire.Message, error) {
+			if len(body.Fields) > 0 {
 				<-ctx.Done()
 			}
 			return nil, nil
@@ -120,7 +120,7 @@ func TestCloseDisallowedEndsLiveLinks(t *testing.T) {
 	}()
 	eventually(t, "the call arrives", func() bool { return activeHandlers(nets[1]) == 1 })
 
-	gone.Store(true)
+	disallowed.Store(true)
 	nets[1].CloseDisallowed()
 	if err := <-done; !errors.Is(err, fault.Unreachable) {
 		t.Errorf("call in flight: %v, want Unreachable", err)
@@ -128,9 +128,9 @@ func TestCloseDisallowedEndsLiveLinks(t *testing.T) {
 	if err := nets[0].Call(t.Context(), nets[1].self, adminRequest, nil); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("next call: %v, want Unreachable", err)
 	}
-	wantClosedByPeer(t, stream)
+	checkClosedByPeer(t, stream)
 
-	gone.Store(false)
+	disallowed.Store(false)
 	mustCall(t, nets[0], nets[1])
 }
 
@@ -141,35 +141,35 @@ func TestGarbageEndsOnlyItsConnection(t *testing.T) {
 	mustCall(t, nets[0], nets[1])
 	id := nets[2].opts.Identity
 
-	plain, err := net.Dial("tcp", nets[1].Addr())
+	plainConn, err := net.Dial("tcp", nets[1].Addr())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer plain.Close()
-	plain.Write(bytes.Repeat([]byte("no TLS at all "), 1000))
-	wantClosedByPeer(t, plain)
+	defer plainConn.Close()
+	plainConn.Write(bytes.Repeat([]byte("no TLS at all "), 1000))
+	checkClosedByPeer(t, plainConn)
 
-	frame := func(h wire.Header) []byte {
+	encodeFrame := func(h wire.Header) []byte {
 		b, _, err := wire.Encode(nil, h, textMessage("x"), wire.MessageSizeLimit{Fields: 10})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return b
 	}
-	huge := frame(wire.Header{Type: wire.Request, Kind: wire.KindBlock, ID: 1})
+	huge := encodeFrame(wire.Header{Type: wire.Request, Kind: wire.KindBlock, ID: 1})
 	binary.BigEndian.PutUint32(huge[24:], 1<<31)
 	for name, b := range map[string][]byte{
 		"noise":          bytes.Repeat([]byte{0xA7}, 1000),
 		"a huge payload": huge,
-		"a wrong sum": append(frame(wire.Header{Type: wire.Request, Kind: wire.KindAdmin})[:wire.HeaderBytes],
+		"a wrong sum": append(encodeFrame(wire.Header{Type: wire.Request, Kind: wire.KindAdmin})[:wire.HeaderBytes],
 			'y'),
-		"an answer":        frame(wire.Header{Type: wire.Reply, Kind: wire.KindAdmin, ID: 1}),
-		"an unknown kind":  frame(wire.Header{Type: wire.Request, Kind: 0x7fff, ID: 1}),
-		"a notice on bulk": frame(wire.Header{Type: wire.Notice, Kind: wire.KindAdmin}),
+		"an answer":        encodeFrame(wire.Header{Type: wire.Reply, Kind: wire.KindAdmin, ID: 1}),
+		"an unknown kind":  encodeFrame(wire.Header{Type: wire.Request, Kind: 0x7fff, ID: 1}),
+		"a notice on bulk": encodeFrame(wire.Header{Type: wire.Notice, Kind: wire.KindAdmin}),
 	} {
 		c := dialRaw(t, id, nets[1], protoBulk)
 		c.Write(b)
-		wantClosedByPeer(t, c)
+		checkClosedByPeer(t, c)
 		if t.Failed() {
 			t.Fatal(name)
 		}
@@ -178,7 +178,7 @@ func TestGarbageEndsOnlyItsConnection(t *testing.T) {
 }
 
 func TestSlowSendersTimeOut(t *testing.T) {
-	try := func(name string, send func(t *testing.T, from, to *Net) net.Conn) {
+	checkTimesOut := func(name string, send func(t *testing.T, from, to *Net) net.Conn) {
 		t.Run(name, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
 				nets := newGroupInMemory(t, 2, func(_ int, opts *Options) {
@@ -190,7 +190,7 @@ func TestSlowSendersTimeOut(t *testing.T) {
 				runNets(t, nets[1])
 				c := send(t, nets[0], nets[1])
 				defer c.Close()
-				wantClosedByPeer(t, c)
+				checkClosedByPeer(t, c)
 			})
 		})
 	}
@@ -201,14 +201,14 @@ func TestSlowSendersTimeOut(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for name, cut := range map[string]int{"in the header": 1, "in the fields": 100, "between frames": len(frame)} {
-		try(name, func(t *testing.T, from, to *Net) net.Conn {
+	for name, cutAt := range map[string]int{"in the header": 1, "in the fields": 100, "between frames": len(frame)} {
+		checkTimesOut(name, func(t *testing.T, from, to *Net) net.Conn {
 			c := dialRaw(t, from.opts.Identity, to, protoControl)
-			c.Write(frame[:cut])
+			c.Write(frame[:cutAt])
 			return c
 		})
 	}
-	try("in the handshake", func(t *testing.T, from, to *Net) net.Conn {
+	checkTimesOut("in the handshake", func(t *testing.T, from, to *Net) net.Conn {
 		c, err := from.opts.Network.Dial(t.Context(), to.Addr())
 		if err != nil {
 			t.Fatal(err)
@@ -279,17 +279,17 @@ func TestConnectionsOfOnePeerAreLimited(t *testing.T) {
 	nets := newGroup(t, 2, nil)
 	runNets(t, nets[1])
 
-	var all []*tls.Conn
+	var conns []*tls.Conn
 	for range connsPerPeer + 3 {
 		c := dialRaw(t, nets[0].opts.Identity, nets[1], protoBulk)
 		mustPing(t, c) // after the answer the connection is registered, in this order
-		all = append(all, c)
+		conns = append(conns, c)
 	}
 
-	for _, c := range all[:3] {
-		wantClosedByPeer(t, c)
+	for _, c := range conns[:3] {
+		checkClosedByPeer(t, c)
 	}
-	for _, c := range all[3:] {
+	for _, c := range conns[3:] {
 		mustPing(t, c)
 	}
 }
@@ -300,18 +300,18 @@ func TestStuckHandshakesDoNotBlockMembers(t *testing.T) {
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 	runNets(t, nets...)
 
-	var all []net.Conn
+	var conns []net.Conn
 	for range unidentifiedPerAddr + 3 {
 		c, err := net.Dial("tcp", nets[1].Addr())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		all = append(all, c)
+		conns = append(conns, c)
 	}
 
-	for _, c := range all[:3] {
-		wantClosedByPeer(t, c)
+	for _, c := range conns[:3] {
+		checkClosedByPeer(t, c)
 	}
 	mustCall(t, nets[0], nets[1])
 	nets[1].mu.Lock()
@@ -323,29 +323,29 @@ func TestStuckHandshakesDoNotBlockMembers(t *testing.T) {
 
 // One address cannot displace the connections of others, and the total is limited.
 func TestUnidentifiedConnsAreClosedFairly(t *testing.T) {
-	var c unidentifiedConns
+	var conns unidentifiedConns
 	var quiet []*unidentifiedConn
 	for i := range 10 {
-		s := &unidentifiedConn{host: fmt.Sprint("quiet ", i)}
-		quiet = append(quiet, s)
-		c.add(s)
+		conn := &unidentifiedConn{host: fmt.Sprint("quiet ", i)}
+		quiet = append(quiet, conn)
+		conns.add(conn)
 	}
 
 	for i := range 10 * unidentifiedMax {
-		c.add(&unidentifiedConn{host: fmt.Sprint("loud ", i%7)})
-		if len(c) > unidentifiedMax || c.count("loud 3") > unidentifiedPerAddr {
-			t.Fatalf("%d strangers, %d of one", len(c), c.count("loud 3"))
+		conns.add(&unidentifiedConn{host: fmt.Sprint("loud ", i%7)})
+		if len(conns) > unidentifiedMax || conns.count("loud 3") > unidentifiedPerAddr {
+			t.Fatalf("%d strangers, %d of one", len(conns), conns.count("loud 3"))
 		}
 	}
 
-	for _, s := range quiet {
-		if c.oldest(s.host) != s {
-			t.Errorf("%s was pushed out", s.host)
+	for _, conn := range quiet {
+		if conns.oldest(conn.host) != conn {
+			t.Errorf("%s was pushed out", conn.host)
 		}
-		c.remove(s)
-		c.remove(s)
+		conns.remove(conn)
+		conns.remove(conn)
 	}
-	if len(c) != unidentifiedMax-len(quiet) {
-		t.Errorf("%d left", len(c))
+	if len(conns) != unidentifiedMax-len(quiet) {
+		t.Errorf("%d left", len(conns))
 	}
 }

@@ -21,23 +21,23 @@ func TestPayloadOfNoticeIsCopied(t *testing.T) {
 	nets := newGroup(t, 2, nil)
 	got := make(chan string, 1)
 	nets[1].Serve(wire.KindRaft, wire.KindRaft,
-		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, b wire.UndecodedMessage) (wire.Message, error) {
-			got <- string(b.Payload)
+		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage) (wire.Message, error) {
+			got <- string(body.Payload)
 			return nil, nil
 		})
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 	runNets(t, nets...)
 	mustCall(t, nets[0], nets[1])
 
-	p := []byte("first")
-	m := &payloadMessage{[][]byte{p, []byte(" second")}}
+	payload := []byte("first")
+	m := &payloadMessage{[][]byte{payload, []byte(" second")}}
 	nets[0].Send(nets[1].self, m)
-	copy(p, "xxxxx")
+	copy(payload, "xxxxx")
 
 	if s := <-got; s != "first second" {
 		t.Errorf("%q", s)
 	}
-	if len(m.parts) != 2 || &m.parts[0][0] != &p[0] {
+	if len(m.parts) != 2 || &m.parts[0][0] != &payload[0] {
 		t.Error("the message was changed")
 	}
 }
@@ -55,14 +55,14 @@ func TestNoticesStayInOrderAcrossConnections(t *testing.T) {
 	nets := newGroup(t, 2, nil)
 	var mu sync.Mutex
 	var got []uint64
-	first := make(chan struct{})
-	begun := make(chan struct{})
+	releaseFirst := make(chan struct{})
+	firstBegun := make(chan struct{})
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin,
-		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, b wire.UndecodedMessage) (wire.Message, error) {
-			n := binary.BigEndian.Uint64(b.Fields)
+		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage) (wire.Message, error) {
+			n := binary.BigEndian.Uint64(body.Fields)
 			if n == 1 {
-				close(begun)
-				<-first
+				close(firstBegun)
+				<-releaseFirst
 			}
 			mu.Lock()
 			got = append(got, n)
@@ -71,25 +71,25 @@ func TestNoticesStayInOrderAcrossConnections(t *testing.T) {
 		})
 
 	runNets(t, nets[1])
-	notice := func(n uint64) []byte {
-		b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Notice, Kind: wire.KindAdmin},
+	encodeNotice := func(n uint64) []byte {
+		body, _, _ := wire.Encode(nil, wire.Header{Type: wire.Notice, Kind: wire.KindAdmin},
 			textMessage(binary.BigEndian.AppendUint64(nil, n)), wire.MessageSizeLimit{Fields: 8})
-		return b
+		return body
 	}
 
-	old := dialRaw(t, nets[0].opts.Identity, nets[1], protoControl)
+	oldConn := dialRaw(t, nets[0].opts.Identity, nets[1], protoControl)
 	for n := uint64(1); n <= 5; n++ {
-		old.Write(notice(n))
+		oldConn.Write(encodeNotice(n))
 	}
-	<-begun
-	mustPing(t, old) // the answer proves that all five have arrived
+	<-firstBegun
+	mustPing(t, oldConn) // the answer proves that all five have arrived
 
-	newer := dialRaw(t, nets[0].opts.Identity, nets[1], protoControl)
-	newer.Write(notice(6))
-	mustPing(t, newer)
-	wantClosedByPeer(t, old)
+	newConn := dialRaw(t, nets[0].opts.Identity, nets[1], protoControl)
+	newConn.Write(encodeNotice(6))
+	mustPing(t, newConn)
+	checkClosedByPeer(t, oldConn)
 
-	close(first)
+	close(releaseFirst)
 	eventually(t, "the newest notice is handled", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
@@ -113,16 +113,16 @@ func TestGossipStreamsCarryBytesBothWays(t *testing.T) {
 	})
 
 	stop := runNets(t, nets...)
-	a, err := nets[0].DialGossip(t.Context(), nets[1].self)
+	first, err := nets[0].DialGossip(t.Context(), nets[1].self)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := nets[0].DialGossip(t.Context(), nets[1].self)
+	second, err := nets[0].DialGossip(t.Context(), nets[1].self)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for _, c := range []net.Conn{a, b} {
+	for _, c := range []net.Conn{first, second} {
 		c.SetDeadline(time.Now().Add(waitTimeout))
 		c.Write([]byte("hello"))
 		echo := make([]byte, 5)
@@ -131,9 +131,9 @@ func TestGossipStreamsCarryBytesBothWays(t *testing.T) {
 		}
 	}
 
-	a.Close()
+	first.Close()
 	stop()
-	if _, err := b.Read(make([]byte, 1)); err == nil {
+	if _, err := second.Read(make([]byte, 1)); err == nil {
 		t.Error("a stream outlived its transport")
 	}
 	if _, err := nets[0].DialGossip(t.Context(), nets[1].self); !errors.Is(err, fault.Unreachable) {
@@ -161,7 +161,7 @@ func TestJoinConnectionsReachHandlerAndEnd(t *testing.T) {
 		t.Errorf("%q, %v", b, err)
 	}
 	<-ended
-	wantClosedByPeer(t, c)
+	checkClosedByPeer(t, c)
 }
 
 // To open a connection takes several round trips. Few bytes do not wait for that, and more bytes do not if another
@@ -172,17 +172,17 @@ func TestPayloadsDoNotWaitForBulkDial(t *testing.T) {
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 	runNets(t, nets...)
 	mustCall(t, nets[0], nets[1])
-	l := nets[0].link(nets[1].self)
+	link := nets[0].link(nets[1].self)
 
-	setDialling := func(p *redialingConnSlot, yes bool) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.dialDone = nil
-		if yes {
-			p.dialDone = make(chan struct{})
+	setDialling := func(slot *redialingConnSlot, dialling bool) {
+		slot.mu.Lock()
+		defer slot.mu.Unlock()
+		slot.dialDone = nil
+		if dialling {
+			slot.dialDone = make(chan struct{})
 		}
 	}
-	put := func(size int) {
+	sendPayload := func(size int) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
@@ -191,12 +191,12 @@ func TestPayloadsDoNotWaitForBulkDial(t *testing.T) {
 		}
 	}
 
-	for i := range l.bulk {
-		setDialling(&l.bulk[i], true)
+	for i := range link.bulk {
+		setDialling(&link.bulk[i], true)
 	}
-	put(inlineSendMax)
-	setDialling(&l.bulk[0], false)
-	eventually(t, "the other connection is open", func() bool { return l.bulk[0].peek() != nil })
-	put(1 << 20)
-	put(1 << 20)
+	sendPayload(inlineSendMax)
+	setDialling(&link.bulk[0], false)
+	eventually(t, "the other connection is open", func() bool { return link.bulk[0].peek() != nil })
+	sendPayload(1 << 20)
+	sendPayload(1 << 20)
 }

@@ -19,9 +19,9 @@ const waitTimeout = 20 * time.Second
 // emptyRequest is a request of any kind, without fields.
 type emptyRequest wire.Kind
 
-func (a emptyRequest) Kind() wire.Kind        { return wire.Kind(a) }
-func (a emptyRequest) Append(b []byte) []byte { return b }
-func (a emptyRequest) Decode([]byte) error    { return nil }
+func (r emptyRequest) Kind() wire.Kind        { return wire.Kind(r) }
+func (r emptyRequest) Append(b []byte) []byte { return b }
+func (r emptyRequest) Decode([]byte) error    { return nil }
 
 const adminRequest = emptyRequest(wire.KindAdmin)
 
@@ -63,12 +63,12 @@ func mustCall(t *testing.T, from, to *Net) {
 }
 
 // eventually waits until another goroutine makes ok true. It checks every millisecond.
-func eventually(t testing.TB, event string, ok func() bool) {
+func eventually(t testing.TB, event string, condition func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(waitTimeout); !ok(); <-tick.C {
-		if time.Now().After(end) {
+	for deadline := time.Now().Add(waitTimeout); !condition(); <-tick.C {
+		if time.Now().After(deadline) {
 			t.Fatalf("%s: did not happen", event)
 		}
 	}
@@ -94,8 +94,8 @@ func dialRaw(t *testing.T, id Identity, to *Net, proto string) *tls.Conn {
 	return c
 }
 
-// wantClosedByPeer fails unless the other side ends the connection.
-func wantClosedByPeer(t *testing.T, c net.Conn) {
+// checkClosedByPeer fails unless the other side ends the connection.
+func checkClosedByPeer(t *testing.T, c net.Conn) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(waitTimeout))
 	_, err := io.Copy(io.Discard, c)

@@ -18,13 +18,13 @@ func (m blockTextMessage) Append(b []byte) []byte { return append(b, m...) }
 func (m blockTextMessage) Decode([]byte) error    { return nil }
 
 // trafficStatsOf returns what from has counted for to.
-func trafficStatsOf(from, to *Net) (f TrafficStats) {
-	for _, f := range from.TrafficStats() {
-		if f.Peer == to.self {
-			return f
+func trafficStatsOf(from, to *Net) (stats TrafficStats) {
+	for _, stats := range from.TrafficStats() {
+		if stats.Peer == to.self {
+			return stats
 		}
 	}
-	return f
+	return stats
 }
 
 func TestTrafficBetweenPeersIsCounted(t *testing.T) {
@@ -38,18 +38,18 @@ func TestTrafficBetweenPeersIsCounted(t *testing.T) {
 	if err := nets[0].Call(t.Context(), nets[1].self, blockTextMessage(strings.Repeat("x", size)), nil); err != nil {
 		t.Fatal(err)
 	}
-	if f := trafficStatsOf(nets[0], nets[1]); f.Sent < size || f.Sent > 2*size || f.Received == 0 ||
-		f.Received > size || f.Relayed != 0 || f.Reconnects != 0 || f.Blocks.Count() != 1 || f.Unanswered != 0 {
-		t.Errorf("the asking side: %+v", f)
+	if stats := trafficStatsOf(nets[0], nets[1]); stats.Sent < size || stats.Sent > 2*size || stats.Received == 0 ||
+		stats.Received > size || stats.Relayed != 0 || stats.Reconnects != 0 || stats.Blocks.Count() != 1 || stats.Unanswered != 0 {
+		t.Errorf("the asking side: %+v", stats)
 	}
-	if f := trafficStatsOf(nets[1], nets[0]); f.Received < size || f.Received > 2*size || f.Blocks.Count() != 0 {
-		t.Errorf("the answering side: %+v", f)
+	if stats := trafficStatsOf(nets[1], nets[0]); stats.Received < size || stats.Received > 2*size || stats.Blocks.Count() != 0 {
+		t.Errorf("the answering side: %+v", stats)
 	}
 
 	nets[0].findLink(nets[1].self).control.closeConn(errors.New("the test cuts it"))
 	mustCall(t, nets[0], nets[1])
-	if f := trafficStatsOf(nets[0], nets[1]); f.Reconnects != 1 {
-		t.Errorf("after a cut: %+v", f)
+	if stats := trafficStatsOf(nets[0], nets[1]); stats.Reconnects != 1 {
+		t.Errorf("after a cut: %+v", stats)
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -58,29 +58,29 @@ func TestTrafficBetweenPeersIsCounted(t *testing.T) {
 	if err := nets[0].Call(t.Context(), cluster.PeerID{1}, blockTextMessage(""), nil); err == nil {
 		t.Fatal("a stranger answered")
 	}
-	if f := nets[0].TrafficStats()[0]; f.Unanswered != 1 || f.Blocks.Count() != 0 {
-		t.Errorf("a peer that does not answer: %+v", f)
+	if stats := nets[0].TrafficStats()[0]; stats.Unanswered != 1 || stats.Blocks.Count() != 0 {
+		t.Errorf("a peer that does not answer: %+v", stats)
 	}
 
 	nets[0].counters.forgetDisallowed(func(id cluster.PeerID) bool { return id != cluster.PeerID{1} })
-	if all := nets[0].TrafficStats(); len(all) != 1 || all[0].Blocks.Count() != 1 || all[0].Unanswered != 0 {
-		t.Errorf("after the stranger is no member: %+v", all)
+	if remaining := nets[0].TrafficStats(); len(remaining) != 1 || remaining[0].Blocks.Count() != 1 || remaining[0].Unanswered != 0 {
+		t.Errorf("after the stranger is no member: %+v", remaining)
 	}
 }
 
 func TestRelayedTrafficIsCounted(t *testing.T) {
-	all := newUndialableGroup(t, 3)
-	all[2].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
-	runNets(t, all...)
-	awaitLink(t, all[1], all[0])
-	awaitLink(t, all[2], all[0])
-	mustCall(t, all[1], all[2])
-	for _, f := range []TrafficStats{trafficStatsOf(all[1], all[2]), trafficStatsOf(all[2], all[1])} {
-		if f.Relayed == 0 || f.Relayed > f.Sent+f.Received {
-			t.Errorf("%+v", f)
+	nets := newUndialableGroup(t, 3)
+	nets[2].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	runNets(t, nets...)
+	awaitLink(t, nets[1], nets[0])
+	awaitLink(t, nets[2], nets[0])
+	mustCall(t, nets[1], nets[2])
+	for _, stats := range []TrafficStats{trafficStatsOf(nets[1], nets[2]), trafficStatsOf(nets[2], nets[1])} {
+		if stats.Relayed == 0 || stats.Relayed > stats.Sent+stats.Received {
+			t.Errorf("%+v", stats)
 		}
 	}
-	if f := trafficStatsOf(all[1], all[0]); f.Relayed != 0 || f.Sent == 0 {
-		t.Errorf("a direct link: %+v", f)
+	if stats := trafficStatsOf(nets[1], nets[0]); stats.Relayed != 0 || stats.Sent == 0 {
+		t.Errorf("a direct link: %+v", stats)
 	}
 }

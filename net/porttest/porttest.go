@@ -15,12 +15,12 @@ import (
 // connections are refused.
 func Reserve(t testing.TB) string {
 	t.Helper()
-	at, release, err := reserve()
+	addr, release, err := reserve()
 	if err != nil {
 		t.Fatalf("cannot reserve a port: %v", err)
 	}
 	t.Cleanup(release)
-	return at.String()
+	return addr.String()
 }
 
 // host is not 127.0.0.1, because only the TCP port can be held. Sockets that ask for any UDP port are all on 127.0.0.1,

@@ -8,24 +8,24 @@ import (
 )
 
 func TestReservedPortIsReusableAndRefusesWhenIdle(t *testing.T) {
-	at := Reserve(t)
+	addr := Reserve(t)
 	for range 2 {
-		if _, err := net.Dial("tcp", at); !errors.Is(err, syscall.ECONNREFUSED) {
+		if _, err := net.Dial("tcp", addr); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Fatalf("nobody listens: %v", err)
 		}
-		streams, err := net.Listen("tcp", at)
+		tcpListener, err := net.Listen("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		packets, err := net.ListenPacket("udp", at)
+		udpConn, err := net.ListenPacket("udp", addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		conn, err := net.Dial("tcp", at)
+		conn, err := net.Dial("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(conn.Close(), packets.Close(), streams.Close()); err != nil {
+		if err := errors.Join(conn.Close(), udpConn.Close(), tcpListener.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -35,10 +35,10 @@ func TestReservedPortIsReusableAndRefusesWhenIdle(t *testing.T) {
 func TestReserveNeverReturnsAPortTwice(t *testing.T) {
 	taken := map[string]bool{}
 	for range 500 {
-		at := Reserve(t)
-		if taken[at] {
-			t.Fatalf("%s was reserved twice", at)
+		addr := Reserve(t)
+		if taken[addr] {
+			t.Fatalf("%s was reserved twice", addr)
 		}
-		taken[at] = true
+		taken[addr] = true
 	}
 }

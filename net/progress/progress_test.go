@@ -34,17 +34,17 @@ func TestIdleTimeoutFiresOnlyWithoutProgress(t *testing.T) {
 
 func TestProgressDoesNotExtendADeadline(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		fixed, cancel := context.WithTimeout(t.Context(), time.Minute)
+		deadlineCtx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		ctx, cancel := WithIdleTimeout(fixed, time.Second)
+		ctx, cancel := WithIdleTimeout(deadlineCtx, time.Second)
 		defer cancel()
 
 		began := time.Now()
 		defer Follow(ctx, func() uint64 { return uint64(time.Since(began)) })()
 		<-ctx.Done()
 
-		if end, _ := ctx.Deadline(); time.Since(began) != time.Minute || !end.Equal(time.Now()) {
-			t.Errorf("it ended after %v, with the deadline %v", time.Since(began), end)
+		if deadline, _ := ctx.Deadline(); time.Since(began) != time.Minute || !deadline.Equal(time.Now()) {
+			t.Errorf("it ended after %v, with the deadline %v", time.Since(began), deadline)
 		}
 	})
 }

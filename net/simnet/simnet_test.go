@@ -32,30 +32,30 @@ func (m *numberMessage) Decode(b []byte) error {
 var peerA, peerB, peerC = cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 
 // withRunningNet runs fn with running ports, in a bubble of virtual time.
-func withRunningNet(t *testing.T, serve func(p *simnet.Endpoint, id cluster.PeerID),
-	fn func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint)) {
+func withRunningNet(t *testing.T, serve func(endpoint *simnet.Endpoint, id cluster.PeerID),
+	fn func(network *simnet.RealTimeNet, endpoints map[cluster.PeerID]*simnet.Endpoint)) {
 	clocktest.Run(t, func(t *testing.T) {
-		loop := simnet.NewRealTimeNet(1)
+		network := simnet.NewRealTimeNet(1)
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
-		ports := map[cluster.PeerID]*simnet.Endpoint{}
+		endpoints := map[cluster.PeerID]*simnet.Endpoint{}
 		for _, id := range []cluster.PeerID{peerA, peerB, peerC} {
-			p := loop.NewEndpoint(id)
-			serve(p, id)
-			ports[id] = p
-			wg.Go(func() { p.Run(ctx) })
+			endpoint := network.NewEndpoint(id)
+			serve(endpoint, id)
+			endpoints[id] = endpoint
+			wg.Go(func() { endpoint.Run(ctx) })
 		}
 
 		synctest.Wait()
-		fn(loop, ports)
+		fn(network, endpoints)
 		cancel()
 		wg.Wait()
 	})
 }
 
 func TestCallsGetRepliesOrLinkErrors(t *testing.T) {
-	double := func(p *simnet.Endpoint, id cluster.PeerID) {
-		p.Serve(wire.KindAdmin, wire.KindAdmin, func(
+	serveDoubling := func(endpoint *simnet.Endpoint, id cluster.PeerID) {
+		endpoint.Serve(wire.KindAdmin, wire.KindAdmin, func(
 			_ context.Context, from cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 		) (wire.Message, error) {
 			var m numberMessage
@@ -69,35 +69,35 @@ func TestCallsGetRepliesOrLinkErrors(t *testing.T) {
 		})
 	}
 
-	withRunningNet(t, double, func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint) {
+	withRunningNet(t, serveDoubling, func(network *simnet.RealTimeNet, endpoints map[cluster.PeerID]*simnet.Endpoint) {
 		ctx := context.Background()
-		l.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 3 * time.Millisecond})
+		network.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 3 * time.Millisecond})
 		var reply numberMessage
-		if err := ports[peerA].Call(ctx, peerB, &numberMessage{21}, &reply); err != nil || reply.n != 42 {
+		if err := endpoints[peerA].Call(ctx, peerB, &numberMessage{21}, &reply); err != nil || reply.n != 42 {
 			t.Fatal(reply, err)
 		}
-		if err := ports[peerA].Call(ctx, peerB, &numberMessage{13}, &reply); !errors.Is(err, fault.NoSpace) {
+		if err := endpoints[peerA].Call(ctx, peerB, &numberMessage{13}, &reply); !errors.Is(err, fault.NoSpace) {
 			t.Fatal("an error keeps its kind:", err)
 		}
 
-		l.Cut(peerB, peerA)
-		if err := ports[peerA].Call(ctx, peerB, &numberMessage{1}, &reply); !errors.Is(err, fault.Unreachable) {
+		network.Cut(peerB, peerA)
+		if err := endpoints[peerA].Call(ctx, peerB, &numberMessage{1}, &reply); !errors.Is(err, fault.Unreachable) {
 			t.Fatal("the answer's way is cut:", err)
 		}
-		if err := ports[peerA].Call(ctx, peerC, &numberMessage{1}, &reply); err != nil {
+		if err := endpoints[peerA].Call(ctx, peerC, &numberMessage{1}, &reply); err != nil {
 			t.Fatal("another link is not cut:", err)
 		}
 
-		l.Heal()
-		l.Isolate(peerB)
-		if err := ports[peerA].Call(ctx, peerB, &numberMessage{1}, &reply); !errors.Is(err, fault.Unreachable) {
+		network.Heal()
+		network.Isolate(peerB)
+		if err := endpoints[peerA].Call(ctx, peerB, &numberMessage{1}, &reply); !errors.Is(err, fault.Unreachable) {
 			t.Fatal(err)
 		}
 
-		l.Heal()
-		short, cancel := context.WithTimeout(ctx, time.Microsecond)
+		network.Heal()
+		shortCtx, cancel := context.WithTimeout(ctx, time.Microsecond)
 		defer cancel()
-		if err := ports[peerA].Call(short, peerB, &numberMessage{1}, &reply); !errors.Is(err, fault.Timeout) {
+		if err := endpoints[peerA].Call(shortCtx, peerB, &numberMessage{1}, &reply); !errors.Is(err, fault.Timeout) {
 			t.Fatal(err)
 		}
 	})
@@ -106,8 +106,8 @@ func TestCallsGetRepliesOrLinkErrors(t *testing.T) {
 func TestNoticesKeepTheirOrder(t *testing.T) {
 	got := map[string][]uint64{}
 	var mu sync.Mutex
-	recordNotices := func(p *simnet.Endpoint, id cluster.PeerID) {
-		p.Serve(wire.KindAdmin, wire.KindAdmin, func(
+	recordNotices := func(endpoint *simnet.Endpoint, id cluster.PeerID) {
+		endpoint.Serve(wire.KindAdmin, wire.KindAdmin, func(
 			_ context.Context, from cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 		) (wire.Message, error) {
 			var m numberMessage
@@ -116,29 +116,29 @@ func TestNoticesKeepTheirOrder(t *testing.T) {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			way := fmt.Sprint(from[0], ">", id[0])
-			got[way] = append(got[way], m.n)
+			route := fmt.Sprint(from[0], ">", id[0])
+			got[route] = append(got[route], m.n)
 			return nil, nil
 		})
 	}
 
-	withRunningNet(t, recordNotices, func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint) {
-		l.SetConditions(simnet.LinkConditions{Max: 5 * time.Millisecond, Loss: 0.1})
+	withRunningNet(t, recordNotices, func(network *simnet.RealTimeNet, endpoints map[cluster.PeerID]*simnet.Endpoint) {
+		network.SetConditions(simnet.LinkConditions{Max: 5 * time.Millisecond, Loss: 0.1})
 		for n := range uint64(500) {
-			ports[peerA].Send(peerB, &numberMessage{n})
-			ports[peerC].Send(peerB, &numberMessage{n})
+			endpoints[peerA].Send(peerB, &numberMessage{n})
+			endpoints[peerC].Send(peerB, &numberMessage{n})
 		}
 		time.Sleep(time.Second)
 
 		mu.Lock()
 		defer mu.Unlock()
-		for way, ns := range got {
-			if len(ns) < 400 || len(ns) == 500 {
-				t.Errorf("%s: %d of 500 arrived; a tenth should be lost", way, len(ns))
+		for route, numbers := range got {
+			if len(numbers) < 400 || len(numbers) == 500 {
+				t.Errorf("%s: %d of 500 arrived; a tenth should be lost", route, len(numbers))
 			}
-			for i := 1; i < len(ns); i++ {
-				if ns[i] <= ns[i-1] {
-					t.Errorf("%s: %d after %d", way, ns[i], ns[i-1])
+			for i := 1; i < len(numbers); i++ {
+				if numbers[i] <= numbers[i-1] {
+					t.Errorf("%s: %d after %d", route, numbers[i], numbers[i-1])
 				}
 			}
 		}
@@ -150,7 +150,7 @@ func TestNoticesKeepTheirOrder(t *testing.T) {
 
 // TestNetIsDeterministic sends the same notices through two nets with the same seed and compares every event.
 func TestNetIsDeterministic(t *testing.T) {
-	history := func() (events []string) {
+	recordEvents := func() (events []string) {
 		rng := rand.New(rand.NewPCG(7, 7))
 		net := simnet.NewVirtualNet(rng)
 		net.SetConditions(simnet.LinkConditions{Min: 1, Max: 100, Loss: 0.05})
@@ -177,9 +177,9 @@ func TestNetIsDeterministic(t *testing.T) {
 		return events
 	}
 
-	one, two := history(), history()
-	if fmt.Sprint(one) != fmt.Sprint(two) || len(one) < 1000 {
-		t.Fatal("two runs of one seed differ, or too few events:", len(one), len(two))
+	first, second := recordEvents(), recordEvents()
+	if fmt.Sprint(first) != fmt.Sprint(second) || len(first) < 1000 {
+		t.Fatal("two runs of one seed differ, or too few events:", len(first), len(second))
 	}
 }
 
@@ -187,12 +187,12 @@ var _ peer.Transport = (*simnet.Endpoint)(nil)
 
 func TestRealTimeNetMeetsTransportContract(t *testing.T) {
 	peertest.Run(t, func(t *testing.T, n int) []peertest.Member {
-		loop := simnet.NewRealTimeNet(1)
-		var all []peertest.Member
+		network := simnet.NewRealTimeNet(1)
+		var members []peertest.Member
 		for i := range n {
 			id := cluster.PeerID{byte(i + 1)}
-			all = append(all, peertest.Member{ID: id, Transport: loop.NewEndpoint(id)})
+			members = append(members, peertest.Member{ID: id, Transport: network.NewEndpoint(id)})
 		}
-		return all
+		return members
 	})
 }

@@ -25,9 +25,9 @@ func TestOwnProcessSharesNoMemory(t *testing.T) {
 }
 
 func TestOwnProcessPassesOnItsResult(t *testing.T) {
-	const endVar = "DFS_TEST_END"
-	ends := map[string]struct {
-		end            func(t *testing.T)
+	const outcomeVar = "DFS_TEST_END"
+	outcomes := map[string]struct {
+		finish         func(t *testing.T)
 		result, reason string
 	}{
 		"pass":       {func(t *testing.T) { t.Log("measured") }, "PASS", "measured"},
@@ -39,16 +39,16 @@ func TestOwnProcessPassesOnItsResult(t *testing.T) {
 			func(t *testing.T) { t.Run("part", func(t *testing.T) { t.Skip("no device") }) }, "SKIP", "no device",
 		},
 	}
-	if name := os.Getenv(endVar); name != "" {
+	if name := os.Getenv(outcomeVar); name != "" {
 		if !RanInOwnProcess(t) {
-			ends[name].end(t)
+			outcomes[name].finish(t)
 		}
 		return
 	}
 
-	for name, want := range ends {
+	for name, want := range outcomes {
 		parent := exec.Command(os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
-		parent.Env = append(os.Environ(), endVar+"="+name)
+		parent.Env = append(os.Environ(), outcomeVar+"="+name)
 
 		out, err := parent.CombinedOutput()
 

@@ -81,29 +81,29 @@ func TestFrameRoundTrip(t *testing.T) {
 	}
 
 	var stream []byte
-	for _, s := range sent {
-		stream = append(stream, encode(t, s.h, s.m)...)
+	for _, frame := range sent {
+		stream = append(stream, encode(t, frame.h, frame.m)...)
 	}
 
 	for name, r := range map[string]io.Reader{
 		"whole":  bytes.NewReader(stream),
 		"halves": iotest.HalfReader(bytes.NewReader(stream)),
 	} {
-		f := wire.NewFrameReader(r, nil)
-		for i, s := range sent {
-			h, err := f.Header()
+		frames := wire.NewFrameReader(r, nil)
+		for i, frame := range sent {
+			h, err := frames.Header()
 			if err != nil {
 				t.Fatalf("%s %d: %v", name, i, err)
 			}
-			if h.Type != s.h.Type || h.Kind != s.h.Kind || h.ID != s.h.ID || h.Wait != s.h.Wait {
-				t.Errorf("%s %d: header %+v, want %+v", name, i, h, s.h)
+			if h.Type != frame.h.Type || h.Kind != frame.h.Kind || h.ID != frame.h.ID || h.Wait != frame.h.Wait {
+				t.Errorf("%s %d: header %+v, want %+v", name, i, h, frame.h)
 			}
 
-			body, err := f.Body(h)
+			body, err := frames.Body(h)
 			if err != nil {
 				t.Fatalf("%s %d: %v", name, i, err)
 			}
-			switch want := s.m.(type) {
+			switch want := frame.m.(type) {
 			case *fieldsMessage:
 				var got fieldsMessage
 				if err := body.DecodeInto(&got); err != nil || fmt.Sprint(got) != fmt.Sprint(*want) {
@@ -118,41 +118,41 @@ func TestFrameRoundTrip(t *testing.T) {
 			}
 		}
 
-		if _, err := f.Header(); err != io.EOF {
+		if _, err := frames.Header(); err != io.EOF {
 			t.Errorf("%s: at the end: %v, want io.EOF", name, err)
 		}
 	}
 }
 
 func TestBadFrameIsRefused(t *testing.T) {
-	good := encode(t, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 7}, &fieldsMessage{S: "hello"})
-	change := func(at int, v byte) []byte {
-		b := bytes.Clone(good)
-		b[at] ^= v
+	valid := encode(t, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 7}, &fieldsMessage{S: "hello"})
+	flipBits := func(offset int, mask byte) []byte {
+		b := bytes.Clone(valid)
+		b[offset] ^= mask
 		return b
 	}
 
-	for name, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		b    []byte
 		want error
 	}{
-		"magic":        {change(0, 1), fault.Invalid},
-		"version":      {change(2, 3), fault.Unsupported},
-		"type":         {change(3, 0x70), fault.Invalid},
-		"flags":        {change(7, 1), fault.Unsupported},
-		"unknown kind": {change(4, 0x7f), fault.TooBig},
-		"wait":         {change(9, 1), fault.Corrupt},
-		"id":           {change(15, 1), fault.Corrupt},
-		"fields":       {change(20, 0x80), fault.TooBig},
-		"payload":      {change(24, 0x80), fault.TooBig},
-		"sum":          {change(31, 1), fault.Corrupt},
-		"a field":      {change(len(good)-1, 1), fault.Corrupt},
-		"cut header":   {good[:20], io.ErrUnexpectedEOF},
-		"cut fields":   {good[:len(good)-1], io.ErrUnexpectedEOF},
-		"only header":  {good[:wire.HeaderBytes], io.ErrUnexpectedEOF},
+		"magic":        {flipBits(0, 1), fault.Invalid},
+		"version":      {flipBits(2, 3), fault.Unsupported},
+		"type":         {flipBits(3, 0x70), fault.Invalid},
+		"flags":        {flipBits(7, 1), fault.Unsupported},
+		"unknown kind": {flipBits(4, 0x7f), fault.TooBig},
+		"wait":         {flipBits(9, 1), fault.Corrupt},
+		"id":           {flipBits(15, 1), fault.Corrupt},
+		"fields":       {flipBits(20, 0x80), fault.TooBig},
+		"payload":      {flipBits(24, 0x80), fault.TooBig},
+		"sum":          {flipBits(31, 1), fault.Corrupt},
+		"a field":      {flipBits(len(valid)-1, 1), fault.Corrupt},
+		"cut header":   {valid[:20], io.ErrUnexpectedEOF},
+		"cut fields":   {valid[:len(valid)-1], io.ErrUnexpectedEOF},
+		"only header":  {valid[:wire.HeaderBytes], io.ErrUnexpectedEOF},
 	} {
-		if _, err := readAllFrames(c.b); !errors.Is(err, c.want) {
-			t.Errorf("%s: %v, want %v", name, err, c.want)
+		if _, err := readAllFrames(tc.b); !errors.Is(err, tc.want) {
+			t.Errorf("%s: %v, want %v", name, err, tc.want)
 		}
 	}
 }
@@ -164,8 +164,8 @@ func TestHugeLengthCostsNoMemory(t *testing.T) {
 
 	whole := encode(t, wire.Header{Type: wire.Request, Kind: wire.KindBlock, ID: 1},
 		&blobMessage{Parts: [][]byte{make([]byte, 4<<20)}})
-	cut := whole[:wire.HeaderBytes+10]
-	if got := allocatedBytes(func() { readAllFrames(cut) }); got > 256<<10 {
+	truncated := whole[:wire.HeaderBytes+10]
+	if got := allocatedBytes(func() { readAllFrames(truncated) }); got > 256<<10 {
 		t.Errorf("a header alone made the reader allocate %d bytes", got)
 	}
 }
@@ -179,7 +179,7 @@ func TestSenderRefusesOversizedPayload(t *testing.T) {
 }
 
 func TestErrorsKeepKindOperationAndDetail(t *testing.T) {
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		err  error
 		kind fault.Kind
 		text string
@@ -192,11 +192,11 @@ func TestErrorsKeepKindOperationAndDetail(t *testing.T) {
 		{&fault.Error{Op: "future", Kind: 200}, 200, "future: fault kind 200"},
 	} {
 		var got wire.ErrorReply
-		if err := got.Decode((&wire.ErrorReply{Err: c.err}).Append(nil)); err != nil {
+		if err := got.Decode((&wire.ErrorReply{Err: tc.err}).Append(nil)); err != nil {
 			t.Fatal(err)
 		}
-		if !errors.Is(got.Err, c.kind) || got.Err.Error() != c.text {
-			t.Errorf("%v arrived as %q of kind %v", c.err, got.Err, fault.KindOf(got.Err))
+		if !errors.Is(got.Err, tc.kind) || got.Err.Error() != tc.text {
+			t.Errorf("%v arrived as %q of kind %v", tc.err, got.Err, fault.KindOf(got.Err))
 		}
 	}
 
@@ -264,10 +264,10 @@ func FuzzReader(f *testing.F) {
 		[]byte{0, 1, 2, 3, 4, 5, 6, 7, 8})
 	f.Fuzz(func(t *testing.T, b, script []byte) {
 		r := wire.NewReader(b)
-		left := len(b)
-		take := func(n int) {
-			left -= n
-			if left < 0 && r.Err() == nil {
+		remaining := len(b)
+		consume := func(n int) {
+			remaining -= n
+			if remaining < 0 && r.Err() == nil {
 				t.Fatal("more bytes came out than went in")
 			}
 		}
@@ -286,22 +286,22 @@ func FuzzReader(f *testing.F) {
 				r.Bool()
 			case 5:
 				if p := r.Fixed(int(op)); r.Err() == nil {
-					take(len(p))
+					consume(len(p))
 				}
 			case 6:
 				p := r.Bytes(int(op))
 				if len(p) > int(op) {
 					t.Fatal("limit passed")
 				}
-				take(len(p))
+				consume(len(p))
 			case 7:
-				take(len(r.String(int(op))))
+				consume(len(r.String(int(op))))
 			case 8:
 				if n := r.Count(int(op)); n > int(op) || n > len(b) {
 					t.Fatal("count passed its limit")
 				}
 			case 9:
-				take(len(r.Rest()))
+				consume(len(r.Rest()))
 			}
 		}
 
@@ -311,9 +311,9 @@ func FuzzReader(f *testing.F) {
 
 		var m fieldsMessage
 		if m.Decode(b) == nil {
-			var again fieldsMessage
-			if err := again.Decode(m.Append(nil)); err != nil || fmt.Sprint(again) != fmt.Sprint(m) {
-				t.Fatalf("%v came back as %v, %v", m, again, err)
+			var decoded fieldsMessage
+			if err := decoded.Decode(m.Append(nil)); err != nil || fmt.Sprint(decoded) != fmt.Sprint(m) {
+				t.Fatalf("%v came back as %v, %v", m, decoded, err)
 			}
 		}
 	})

@@ -18,9 +18,9 @@ func TestPayloadsReuseMemory(t *testing.T) {
 			if err != nil || !bytes.Equal(got, want) {
 				t.Fatalf("%d bytes: %d of them, %v", n, len(got), err)
 			}
-			b := UndecodedMessage{Payload: got, reusable: true}
-			b.Reuse()
-			if b.Payload != nil {
+			message := UndecodedMessage{Payload: got, reusable: true}
+			message.Reuse()
+			if message.Payload != nil {
 				t.Errorf("the memory of %d bytes was not kept for reuse", n)
 			}
 			if _, err := readPayload(bytes.NewReader(want[1:]), n); !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -29,10 +29,10 @@ func TestPayloadsReuseMemory(t *testing.T) {
 		}
 	}
 
-	theirs := make([]byte, bufpool.Max)
-	b := UndecodedMessage{Payload: theirs}
-	b.Reuse()
-	if b.Payload == nil {
+	foreign := make([]byte, bufpool.Max)
+	message := UndecodedMessage{Payload: foreign}
+	message.Reuse()
+	if message.Payload == nil {
 		t.Error("Reuse took memory that the reader did not allocate")
 	}
 }

@@ -17,39 +17,39 @@ func TestAllocatorsRejectInvalidRequests(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	all := map[Name]Allocator{"slab": slabs}
-	for _, n := range Names {
-		all[n], err = New(n, 64)
+	allocators := map[Name]Allocator{"slab": slabs}
+	for _, name := range Names {
+		allocators[name], err = New(name, 64)
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	for n, a := range all {
-		for _, c := range []struct {
+	for name, allocator := range allocators {
+		for _, tc := range []struct {
 			size int64
 			want error
 		}{{0, ErrZeroSize}, {-5, ErrZeroSize}, {65, ErrTooBig}, {1 << 62, ErrTooBig}} {
-			if _, err := a.Allocate(c.size); !errors.Is(err, c.want) {
-				t.Errorf("%s: %d: %v", n, c.size, err)
+			if _, err := allocator.Allocate(tc.size); !errors.Is(err, tc.want) {
+				t.Errorf("%s: %d: %v", name, tc.size, err)
 			}
 		}
 
-		g, err := a.Allocate(8)
+		grant, err := allocator.Allocate(8)
 		if err != nil {
-			t.Fatal(n, err)
+			t.Fatal(name, err)
 		}
-		for _, bad := range []int64{-1, g.Address + 1, 1 << 50} {
-			if _, err := a.Free(bad); !errors.Is(err, ErrBadAddress) {
-				t.Errorf("%s: free %d: %v", n, bad, err)
+		for _, badAddress := range []int64{-1, grant.Address + 1, 1 << 50} {
+			if _, err := allocator.Free(badAddress); !errors.Is(err, ErrBadAddress) {
+				t.Errorf("%s: free %d: %v", name, badAddress, err)
 			}
 		}
 
-		if size, err := a.Free(g.Address); err != nil || size != 8 {
-			t.Errorf("%s: %d, %v", n, size, err)
+		if size, err := allocator.Free(grant.Address); err != nil || size != 8 {
+			t.Errorf("%s: %d, %v", name, size, err)
 		}
-		if _, err := a.Free(g.Address); !errors.Is(err, ErrDoubleFree) {
-			t.Errorf("%s: twice: %v", n, err)
+		if _, err := allocator.Free(grant.Address); !errors.Is(err, ErrDoubleFree) {
+			t.Errorf("%s: twice: %v", name, err)
 		}
 	}
 
@@ -61,88 +61,88 @@ func TestAllocatorsRejectInvalidRequests(t *testing.T) {
 }
 
 func TestFragmentationMeasuresBeforeAndAfterCompaction(t *testing.T) {
-	f, err := NewFit(First, []int64{100}, Options{})
+	fit, err := NewFit(First, []int64{100}, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 10 {
-		if _, err := f.Allocate(10); err != nil {
+		if _, err := fit.Allocate(10); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	if s := Measure(f.Blocks()); s.External != 0 || s.Free != 0 || s.Holes != 0 {
-		t.Errorf("full: %+v", s)
+	if stats := Measure(fit.Blocks()); stats.External != 0 || stats.Free != 0 || stats.Holes != 0 {
+		t.Errorf("full: %+v", stats)
 	}
 
-	for _, at := range []int64{0, 20, 30, 60} {
-		if _, err := f.Free(at); err != nil {
+	for _, address := range []int64{0, 20, 30, 60} {
+		if _, err := fit.Free(address); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if s := Measure(f.Blocks()); s.Free != 40 || s.Holes != 3 || s.LargestHole != 20 || s.External != 0.5 {
-		t.Errorf("%+v", s)
+	if stats := Measure(fit.Blocks()); stats.Free != 40 || stats.Holes != 3 || stats.LargestHole != 20 || stats.External != 0.5 {
+		t.Errorf("%+v", stats)
 	}
 	for size, want := range map[int64]float64{5: 0, 10: 0, 11: 0.5, 21: 1} {
-		if got := Unusable(f.Blocks(), size); got != want {
+		if got := Unusable(fit.Blocks(), size); got != want {
 			t.Errorf("unusable for %d: %v, want %v", size, got, want)
 		}
 	}
 
-	moves := f.Compact()
-	if s := Measure(f.Blocks()); s.Holes != 1 || s.LargestHole != 40 || len(moves) != 6 ||
+	moves := fit.Compact()
+	if stats := Measure(fit.Blocks()); stats.Holes != 1 || stats.LargestHole != 40 || len(moves) != 6 ||
 		moves[0] != (Move{10, 0, 10}) {
-		t.Errorf("after compaction %+v, %v", s, moves)
+		t.Errorf("after compaction %+v, %v", stats, moves)
 	}
 }
 
 func TestSlabsMoveBetweenFullPartialAndEmptyLists(t *testing.T) {
-	s, err := NewSlab(100, 10, 3)
+	slab, err := NewSlab(100, 10, 3)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	lists := func(want ...int) {
+	checkLists := func(want ...int) {
 		t.Helper()
-		f, p, e := s.Lists()
-		if got := []int{f, p, e}; !reflect.DeepEqual(got, want) {
+		full, partial, empty := slab.Lists()
+		if got := []int{full, partial, empty}; !reflect.DeepEqual(got, want) {
 			t.Errorf("full, partial, empty: %v, want %v", got, want)
 		}
 	}
 
-	var at []int64
+	var addresses []int64
 	for range 9 {
-		g, err := s.Allocate(7)
+		grant, err := slab.Allocate(7)
 		if err != nil {
 			t.Fatal(err)
 		}
-		at = append(at, g.Address)
+		addresses = append(addresses, grant.Address)
 	}
-	lists(3, 0, 0)
+	checkLists(3, 0, 0)
 
-	if _, err := s.Allocate(7); !errors.Is(err, ErrNoSpace) {
+	if _, err := slab.Allocate(7); !errors.Is(err, ErrNoSpace) {
 		t.Error(err) // ten units are left, and a slab needs thirty
 	}
-	if m := Measure(s.Blocks()); m.Free != 10 || m.Holes != 1 || m.Internal != 0.3 {
-		t.Errorf("%+v", m)
+	if stats := Measure(slab.Blocks()); stats.Free != 10 || stats.Holes != 1 || stats.Internal != 0.3 {
+		t.Errorf("%+v", stats)
 	}
 
-	for _, a := range at[:4] {
-		if _, err := s.Free(a); err != nil {
+	for _, address := range addresses[:4] {
+		if _, err := slab.Free(address); err != nil {
 			t.Fatal(err)
 		}
 	}
-	lists(1, 1, 1)
-	if g, err := s.Allocate(10); err != nil || g.Address != 30 {
-		t.Errorf("not from the partial slab: %+v, %v", g, err)
+	checkLists(1, 1, 1)
+	if grant, err := slab.Allocate(10); err != nil || grant.Address != 30 {
+		t.Errorf("not from the partial slab: %+v, %v", grant, err)
 	}
 
-	if n := s.Reap(); n != 1 {
+	if n := slab.Reap(); n != 1 {
 		t.Errorf("reaped %d", n)
 	}
-	lists(2, 0, 0)
-	if g, err := s.Allocate(10); err != nil || g.Address != 0 {
-		t.Errorf("the reaped slab is not cut again: %+v, %v", g, err)
+	checkLists(2, 0, 0)
+	if grant, err := slab.Allocate(10); err != nil || grant.Address != 0 {
+		t.Errorf("the reaped slab is not cut again: %+v, %v", grant, err)
 	}
 }
 
@@ -164,24 +164,24 @@ func TestReplayReportsErrorOfEachStep(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	f, err := NewFit(First, []int64{100}, Options{})
+	fit, err := NewFit(First, []int64{100}, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := NewReplay(f)
+	replay := NewReplay(fit)
 	want := []error{nil, nil, ErrNameInUse, ErrNoSpace, nil, ErrDoubleFree, ErrUnknownName, ErrNoSpace, nil, nil, nil}
 	for i, op := range ops {
-		if s := r.Do(op); !errors.Is(s.Err, want[i]) {
-			t.Errorf("%v: %v, want %v", op, s.Err, want[i])
+		if step := replay.Do(op); !errors.Is(step.Err, want[i]) {
+			t.Errorf("%v: %v, want %v", op, step.Err, want[i])
 		}
 	}
 
-	if all, fragmented := r.Failed(); all != 2 || fragmented != 1 {
-		t.Errorf("failed %d, %d", all, fragmented)
+	if failed, fragmented := replay.Failed(); failed != 2 || fragmented != 1 {
+		t.Errorf("failed %d, %d", failed, fragmented)
 	}
 
 	var b bytes.Buffer
-	if err := r.WriteMap(&b, 60); err != nil {
+	if err := replay.WriteMap(&b, 60); err != nil {
 		t.Fatal(err)
 	}
 	if got := b.String(); !strings.Contains(got, "D") || !strings.HasPrefix(got, "| ...") {
@@ -190,12 +190,12 @@ func TestReplayReportsErrorOfEachStep(t *testing.T) {
 }
 
 func TestReadTraceRejectsMalformedInput(t *testing.T) {
-	for _, bad := range []string{"", "allocate A", "allocate A x", "allocate A -1", "free", "free A B", "grow A 1",
+	for _, text := range []string{"", "allocate A", "allocate A x", "allocate A -1", "free", "free A B", "grow A 1",
 		"compact now"} {
-		_, err := ReadTrace(strings.NewReader(bad))
-		var e *trace.Error
-		if !errors.As(err, &e) {
-			t.Errorf("%q: %v", bad, err)
+		_, err := ReadTrace(strings.NewReader(text))
+		var traceErr *trace.Error
+		if !errors.As(err, &traceErr) {
+			t.Errorf("%q: %v", text, err)
 		}
 	}
 }
@@ -203,29 +203,29 @@ func TestReadTraceRejectsMalformedInput(t *testing.T) {
 func FuzzReadTrace(f *testing.F) {
 	f.Add("allocate A 30\nfree A\ncompact\n", uint8(0), int64(100))
 	f.Add("allocate A 3 # c\nallocate B 999999999999\nfree B", uint8(4), int64(7))
-	f.Fuzz(func(t *testing.T, text string, n uint8, size int64) {
+	f.Fuzz(func(t *testing.T, text string, nameIndex uint8, size int64) {
 		ops, err := ReadTrace(strings.NewReader(text))
 		if err != nil || len(ops) > 1000 {
 			return
 		}
-		a, err := New(Names[int(n)%len(Names)], size)
+		allocator, err := New(Names[int(nameIndex)%len(Names)], size)
 		if err != nil {
 			return
 		}
 
-		r := NewReplay(a)
+		replay := NewReplay(allocator)
 		for _, op := range ops {
-			r.Do(op)
+			replay.Do(op)
 		}
 
 		var sum int64
-		for _, b := range r.Blocks() {
+		for _, b := range replay.Blocks() {
 			sum += b.Size
 		}
 		if sum != size {
 			t.Fatalf("%d of %d units", sum, size)
 		}
-		if _, err := SVG(NewReplay(a), ops, "fuzz").WriteTo(&bytes.Buffer{}); err != nil {
+		if _, err := SVG(NewReplay(allocator), ops, "fuzz").WriteTo(&bytes.Buffer{}); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -249,9 +249,9 @@ func ExampleNewFit() {
 }
 
 func BenchmarkAllocateFree(b *testing.B) {
-	for _, n := range Names {
-		b.Run(string(n), func(b *testing.B) {
-			a, err := New(n, 1<<20)
+	for _, name := range Names {
+		b.Run(string(name), func(b *testing.B) {
+			a, err := New(name, 1<<20)
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -261,17 +261,17 @@ func BenchmarkAllocateFree(b *testing.B) {
 			}
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
-				k := i % len(held)
-				if held[k] >= 0 {
-					if _, err := a.Free(held[k]); err != nil {
+				slot := i % len(held)
+				if held[slot] >= 0 {
+					if _, err := a.Free(held[slot]); err != nil {
 						b.Fatal(err)
 					}
 				}
-				g, err := a.Allocate(int64(i*7919%4000 + 1))
+				grant, err := a.Allocate(int64(i*7919%4000 + 1))
 				if err != nil {
 					b.Fatal(err)
 				}
-				held[k] = g.Address
+				held[slot] = grant.Address
 			}
 			b.ReportMetric(2*float64(b.N)/b.Elapsed().Seconds(), "steps/s")
 		})

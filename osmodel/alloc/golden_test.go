@@ -9,7 +9,7 @@ import (
 // Holes 100, 500, 200, 300, 600; requests 212, 417, 112, 426. OSC, older editions, an exercise with a published
 // solution; next fit is derived.
 func TestFitPoliciesMatchTextbookExample(t *testing.T) {
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		name Name
 		want []int64 // the chosen hole; 0: the request waits
 	}{
@@ -18,45 +18,45 @@ func TestFitPoliciesMatchTextbookExample(t *testing.T) {
 		{Worst, []int64{600, 500, 388, 0}},
 		{Next, []int64{500, 600, 183, 0}},
 	} {
-		f, err := NewFit(c.name, []int64{100, 500, 200, 300, 600}, Options{})
+		fit, err := NewFit(tc.name, []int64{100, 500, 200, 300, 600}, Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		var got []int64
 		for _, size := range []int64{212, 417, 112, 426} {
-			g, err := f.Allocate(size)
+			grant, err := fit.Allocate(size)
 			if err != nil && !errors.Is(err, ErrNoSpace) {
 				t.Fatal(err)
 			}
-			got = append(got, g.Hole)
+			got = append(got, grant.Hole)
 		}
-		if !reflect.DeepEqual(got, c.want) {
-			t.Errorf("%s fit: %v, want %v", c.name, got, c.want)
+		if !reflect.DeepEqual(got, tc.want) {
+			t.Errorf("%s fit: %v, want %v", tc.name, got, tc.want)
 		}
 	}
 }
 
 // Source: OSC, section 10.8.1, and OSTEP.
 func TestBuddySplitsMatchTextbookExamples(t *testing.T) {
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		memory, request, block int64
 		splits                 []int64
 	}{
 		{256, 21, 32, []int64{128, 64, 32}},
 		{64, 7, 8, []int64{32, 16, 8}},
 	} {
-		b, err := New(Buddy, c.memory)
+		buddy, err := New(Buddy, tc.memory)
 		if err != nil {
 			t.Fatal(err)
 		}
-		g, err := b.Allocate(c.request)
-		if err != nil || g.Block != c.block || !reflect.DeepEqual(g.Splits, c.splits) {
-			t.Errorf("%d of %d KB: %+v, %v", c.request, c.memory, g, err)
+		grant, err := buddy.Allocate(tc.request)
+		if err != nil || grant.Block != tc.block || !reflect.DeepEqual(grant.Splits, tc.splits) {
+			t.Errorf("%d of %d KB: %+v, %v", tc.request, tc.memory, grant, err)
 		}
-		s := Measure(b.Blocks())
-		if waste := g.Block - c.request; s.Internal != float64(waste)/float64(c.block) {
-			t.Errorf("internal fragmentation %v with %d KB", s.Internal, waste)
+		stats := Measure(buddy.Blocks())
+		if waste := grant.Block - tc.request; stats.Internal != float64(waste)/float64(tc.block) {
+			t.Errorf("internal fragmentation %v with %d KB", stats.Internal, waste)
 		}
 	}
 }

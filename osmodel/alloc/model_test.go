@@ -19,49 +19,49 @@ type byteMapModel []int
 type freeRun struct{ start, size int64 }
 
 // freeRuns returns the free runs of units.
-func (m byteMapModel) freeRuns() (rs []freeRun) {
+func (m byteMapModel) freeRuns() (runs []freeRun) {
 	for i := int64(0); i < int64(len(m)); i++ {
 		if m[i] != 0 {
 			continue
 		}
 		if i == 0 || m[i-1] != 0 {
-			rs = append(rs, freeRun{i, 0})
+			runs = append(runs, freeRun{i, 0})
 		}
-		rs[len(rs)-1].size++
+		runs[len(runs)-1].size++
 	}
-	return rs
+	return runs
 }
 
-func (m byteMapModel) fill(start, size int64, with int) bool {
+func (m byteMapModel) fill(start, size int64, value int) bool {
 	for i := start; i < start+size; i++ {
-		if with != 0 && m[i] != 0 {
+		if value != 0 && m[i] != 0 {
 			return false
 		}
-		m[i] = with
+		m[i] = value
 	}
 	return true
 }
 
 // expectedRun returns the run in which a fit must allocate; its start is -1 if there is none.
-func (m byteMapModel) expectedRun(n Name, size, rover int64) freeRun {
+func (m byteMapModel) expectedRun(name Name, size, rover int64) freeRun {
 	best := freeRun{-1, 0}
-	rs := m.freeRuns()
-	if n == Next {
-		var late, early []freeRun
-		for _, r := range rs {
+	runs := m.freeRuns()
+	if name == Next {
+		var fromRover, beforeRover []freeRun
+		for _, r := range runs {
 			if r.start+r.size > rover {
-				late = append(late, r)
+				fromRover = append(fromRover, r)
 			} else {
-				early = append(early, r)
+				beforeRover = append(beforeRover, r)
 			}
 		}
-		rs = append(late, early...)
+		runs = append(fromRover, beforeRover...)
 	}
 
-	for _, r := range rs {
+	for _, r := range runs {
 		switch {
 		case r.size < size:
-		case best.start < 0, n == Best && r.size < best.size, n == Worst && r.size > best.size:
+		case best.start < 0, name == Best && r.size < best.size, name == Worst && r.size > best.size:
 			best = r
 		}
 	}
@@ -70,20 +70,20 @@ func (m byteMapModel) expectedRun(n Name, size, rover int64) freeRun {
 
 // Every allocator behaves like the map in random histories.
 func TestAllocatorsMatchByteMapModel(t *testing.T) {
-	for s := *seed; s < *seed+400; s++ {
-		r := rand.New(rand.NewPCG(s, 1))
-		n := Names[r.IntN(len(Names))]
-		size := 1 + r.Int64N(300)
+	for runSeed := *seed; runSeed < *seed+400; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 1))
+		name := Names[rng.IntN(len(Names))]
+		size := 1 + rng.Int64N(300)
 		regions := []int64{size}
-		var a Allocator
+		var allocator Allocator
 		var err error
-		if n == Buddy || n == TLSF {
-			a, err = New(n, size)
+		if name == Buddy || name == TLSF {
+			allocator, err = New(name, size)
 		} else {
-			for range r.IntN(3) {
-				regions = append(regions, 1+r.Int64N(60))
+			for range rng.IntN(3) {
+				regions = append(regions, 1+rng.Int64N(60))
 			}
-			a, err = NewFit(n, regions, Options{})
+			allocator, err = NewFit(name, regions, Options{})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -98,96 +98,96 @@ func TestAllocatorsMatchByteMapModel(t *testing.T) {
 			model = append(model, make(byteMapModel, g)...)
 			limit = max(limit, g)
 		}
-		if n == Buddy {
+		if name == Buddy {
 			limit = 1 << (bits.Len64(uint64(size)) - 1)
 		}
 
 		blocks := map[int64]Grant{}
-		var order []int64
+		var addresses []int64
 		var rover int64
-		for k := 1; k < 200; k++ {
-			if r.IntN(5) < 3 || len(order) == 0 {
-				want := r.Int64N(40) - 1
-				g, err := a.Allocate(want)
-				place := model.expectedRun(n, want, rover)
+		for step := 1; step < 200; step++ {
+			if rng.IntN(5) < 3 || len(addresses) == 0 {
+				request := rng.Int64N(40) - 1
+				g, err := allocator.Allocate(request)
+				wantRun := model.expectedRun(name, request, rover)
 				switch {
-				case want <= 0:
+				case request <= 0:
 					if !errors.Is(err, ErrZeroSize) {
-						t.Fatalf("seed %d: size %d: %v", s, want, err)
+						t.Fatalf("seed %d: size %d: %v", runSeed, request, err)
 					}
 					continue
-				case want > limit:
+				case request > limit:
 					if !errors.Is(err, ErrTooBig) {
-						t.Fatalf("seed %d: size %d of %d: %v", s, want, limit, err)
+						t.Fatalf("seed %d: size %d of %d: %v", runSeed, request, limit, err)
 					}
 					continue
 				case err != nil:
-					if !errors.Is(err, ErrNoSpace) || (place.start >= 0 && n != Buddy && n != TLSF) {
-						t.Fatalf("seed %d: %s %d: %v, the model has %v", s, n, want, err, place)
+					if !errors.Is(err, ErrNoSpace) || (wantRun.start >= 0 && name != Buddy && name != TLSF) {
+						t.Fatalf("seed %d: %s %d: %v, the model has %v", runSeed, name, request, err, wantRun)
 					}
 					continue
 				}
 
-				if !model.fill(g.Address, g.Block, k) || g.Block < want || g.Hole < g.Block {
-					t.Fatalf("seed %d: %s %d: %+v overlaps", s, n, want, g)
+				if !model.fill(g.Address, g.Block, step) || g.Block < request || g.Hole < g.Block {
+					t.Fatalf("seed %d: %s %d: %+v overlaps", runSeed, name, request, g)
 				}
-				switch n {
+				switch name {
 				case Buddy:
-					if g.Address%g.Block != 0 || g.Block&(g.Block-1) != 0 || (g.Block >= 2*want && want > 1) {
-						t.Fatalf("seed %d: %d got %+v", s, want, g)
+					if g.Address%g.Block != 0 || g.Block&(g.Block-1) != 0 || (g.Block >= 2*request && request > 1) {
+						t.Fatalf("seed %d: %d got %+v", runSeed, request, g)
 					}
 				case TLSF:
 				default:
-					if g.Address != place.start || g.Hole != place.size || g.Block != want {
-						t.Fatalf("seed %d: %s %d: %+v, the model wants %v", s, n, want, g, place)
+					if g.Address != wantRun.start || g.Hole != wantRun.size || g.Block != request {
+						t.Fatalf("seed %d: %s %d: %+v, the model wants %v", runSeed, name, request, g, wantRun)
 					}
 				}
 
 				rover = g.Address + g.Block
 				blocks[g.Address] = g
-				order = append(order, g.Address)
+				addresses = append(addresses, g.Address)
 			} else {
-				i := r.IntN(len(order))
-				at := order[i]
-				order = append(order[:i], order[i+1:]...)
-				size, err := a.Free(at)
-				if err != nil || size != blocks[at].Block {
-					t.Fatalf("seed %d: free %d: %d, %v", s, at, size, err)
+				i := rng.IntN(len(addresses))
+				address := addresses[i]
+				addresses = append(addresses[:i], addresses[i+1:]...)
+				size, err := allocator.Free(address)
+				if err != nil || size != blocks[address].Block {
+					t.Fatalf("seed %d: free %d: %d, %v", runSeed, address, size, err)
 				}
 
-				model.fill(at, size, 0)
-				delete(blocks, at)
-				if _, err := a.Free(at); !errors.Is(err, ErrDoubleFree) {
-					t.Fatalf("seed %d: twice: %v", s, err)
+				model.fill(address, size, 0)
+				delete(blocks, address)
+				if _, err := allocator.Free(address); !errors.Is(err, ErrDoubleFree) {
+					t.Fatalf("seed %d: twice: %v", runSeed, err)
 				}
 			}
-			checkMatchesModel(t, s, n, a, model)
+			checkMatchesModel(t, runSeed, name, allocator, model)
 		}
 
-		for _, at := range order {
-			if _, err := a.Free(at); err != nil {
+		for _, address := range addresses {
+			if _, err := allocator.Free(address); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if got := Measure(a.Blocks()); (n != Buddy && got.Holes != len(regions)) || (n == Buddy &&
+		if got := Measure(allocator.Blocks()); (name != Buddy && got.Holes != len(regions)) || (name == Buddy &&
 			got.Holes != bits.OnesCount64(uint64(size))) {
-			t.Fatalf("seed %d: %s: all is free, in %d holes", s, n, got.Holes)
+			t.Fatalf("seed %d: %s: all is free, in %d holes", runSeed, name, got.Holes)
 		}
 	}
 }
 
-func checkMatchesModel(t *testing.T, seed uint64, n Name, a Allocator, model byteMapModel) {
+func checkMatchesModel(t *testing.T, seed uint64, name Name, a Allocator, model byteMapModel) {
 	t.Helper()
-	var at, free int64
+	var offset, free int64
 	for _, b := range a.Blocks() {
-		for ; at < int64(len(model)) && model[at] == -1; at++ { // between regions
+		for ; offset < int64(len(model)) && model[offset] == -1; offset++ { // between regions
 		}
-		if b.Start != at || b.Size < 1 {
-			t.Fatalf("seed %d: %s: block %+v, want one at %d", seed, n, b, at)
+		if b.Start != offset || b.Size < 1 {
+			t.Fatalf("seed %d: %s: block %+v, want one at %d", seed, name, b, offset)
 		}
-		for ; at < b.End(); at++ {
-			if (model[at] != 0) != b.Used {
-				t.Fatalf("seed %d: %s: unit %d", seed, n, at)
+		for ; offset < b.End(); offset++ {
+			if (model[offset] != 0) != b.Used {
+				t.Fatalf("seed %d: %s: unit %d", seed, name, offset)
 			}
 		}
 		if !b.Used {
@@ -195,33 +195,33 @@ func checkMatchesModel(t *testing.T, seed uint64, n Name, a Allocator, model byt
 		}
 	}
 
-	s := Measure(a.Blocks())
-	if at != int64(len(model)) || s.Free != free {
-		t.Fatalf("seed %d: %s: the blocks end at %d of %d", seed, n, at, len(model))
+	stats := Measure(a.Blocks())
+	if offset != int64(len(model)) || stats.Free != free {
+		t.Fatalf("seed %d: %s: the blocks end at %d of %d", seed, name, offset, len(model))
 	}
-	if n != Buddy && s.Holes != len(model.freeRuns()) {
-		t.Fatalf("seed %d: %s: %d holes, want %d: something was not merged", seed, n, s.Holes, len(model.freeRuns()))
+	if name != Buddy && stats.Holes != len(model.freeRuns()) {
+		t.Fatalf("seed %d: %s: %d holes, want %d: something was not merged", seed, name, stats.Holes, len(model.freeRuns()))
 	}
 }
 
 // A TLSF request fails only if every list above its class is empty: then every free block is smaller than the rounded
 // request.
 func TestTLSFFailsOnlyWithoutLargeEnoughHole(t *testing.T) {
-	r := rand.New(rand.NewPCG(*seed, 2))
+	rng := rand.New(rand.NewPCG(*seed, 2))
 	a := newTLSF(100_000)
 	var held []int64
 	for range 20_000 {
-		if r.IntN(2) == 0 || len(held) == 0 {
-			size := 1 + r.Int64N(1<<r.IntN(14))
-			g, err := a.Allocate(size)
+		if rng.IntN(2) == 0 || len(held) == 0 {
+			size := 1 + rng.Int64N(1<<rng.IntN(14))
+			grant, err := a.Allocate(size)
 			if err == nil {
-				held = append(held, g.Address)
+				held = append(held, grant.Address)
 			} else if Measure(a.Blocks()).LargestHole >= roundUp(size) {
 				t.Fatalf("%d: %v with a hole of %d", size, err, Measure(a.Blocks()).LargestHole)
 			}
 			continue
 		}
-		i := r.IntN(len(held))
+		i := rng.IntN(len(held))
 		if _, err := a.Free(held[i]); err != nil {
 			t.Fatal(err)
 		}
@@ -230,51 +230,51 @@ func TestTLSFFailsOnlyWithoutLargeEnoughHole(t *testing.T) {
 }
 
 func TestFitRespectsAlignmentAndHeaders(t *testing.T) {
-	for s := *seed; s < *seed+200; s++ {
-		r := rand.New(rand.NewPCG(s, 3))
-		opts := Options{Align: 1 << r.IntN(5), Header: r.Int64N(9)}
-		f, err := NewFit(Names[r.IntN(4)], []int64{100 + r.Int64N(200), 77}, opts)
+	for runSeed := *seed; runSeed < *seed+200; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 3))
+		opts := Options{Align: 1 << rng.IntN(5), Header: rng.Int64N(9)}
+		fit, err := NewFit(Names[rng.IntN(4)], []int64{100 + rng.Int64N(200), 77}, opts)
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		held := map[int64]int64{}
 		for range 60 {
-			if size := 1 + r.Int64N(20); r.IntN(3) > 0 {
-				if g, err := f.Allocate(size); err == nil {
-					held[g.Address] = size
-					if g.Address%opts.Align != 0 || g.Block < size+opts.Header {
-						t.Fatalf("seed %d: %+v for %d with %+v", s, g, size, opts)
+			if size := 1 + rng.Int64N(20); rng.IntN(3) > 0 {
+				if grant, err := fit.Allocate(size); err == nil {
+					held[grant.Address] = size
+					if grant.Address%opts.Align != 0 || grant.Block < size+opts.Header {
+						t.Fatalf("seed %d: %+v for %d with %+v", runSeed, grant, size, opts)
 					}
 				}
 			} else {
-				for at := range held {
-					if _, err := f.Free(at); err != nil {
+				for address := range held {
+					if _, err := fit.Free(address); err != nil {
 						t.Fatal(err)
 					}
-					delete(held, at)
+					delete(held, address)
 					break
 				}
 			}
 
-			if r.IntN(10) == 0 {
-				for _, m := range f.Compact() {
-					if m.To >= m.From || m.To%opts.Align != 0 {
-						t.Fatalf("seed %d: move %+v", s, m)
+			if rng.IntN(10) == 0 {
+				for _, move := range fit.Compact() {
+					if move.To >= move.From || move.To%opts.Align != 0 {
+						t.Fatalf("seed %d: move %+v", runSeed, move)
 					}
-					held[m.To] = held[m.From]
-					delete(held, m.From)
+					held[move.To] = held[move.From]
+					delete(held, move.From)
 				}
 			}
 
 			var end int64
-			for i, b := range f.Blocks() {
+			for i, b := range fit.Blocks() {
 				if i > 0 && b.Start != end && b.Start != end+1 {
-					t.Fatalf("seed %d: block %+v after %d", s, b, end)
+					t.Fatalf("seed %d: block %+v after %d", runSeed, b, end)
 				}
 				end = b.End()
 				if b.Used && held[b.Start+opts.Header] != b.Requested {
-					t.Fatalf("seed %d: block %+v, held %v", s, b, held)
+					t.Fatalf("seed %d: block %+v, held %v", runSeed, b, held)
 				}
 			}
 		}

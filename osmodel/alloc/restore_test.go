@@ -19,39 +19,39 @@ func usedBlocks(a Allocator) (used []Block) {
 func TestRestoredAllocatorMatchesOriginal(t *testing.T) {
 	t.Log("seed", *seed)
 	rng := rand.New(rand.NewPCG(*seed, 0))
-	for _, n := range Names {
+	for _, name := range Names {
 		for _, size := range []int64{1, 100, 256, 1000} {
-			original, err := New(n, size)
+			original, err := New(name, size)
 			if err != nil {
 				t.Fatal(err)
 			}
 			for range 500 {
-				restored, err := Restore(n, size, usedBlocks(original), Rover(original))
+				restored, err := Restore(name, size, usedBlocks(original), Rover(original))
 				if err != nil {
-					t.Fatal(n, err)
+					t.Fatal(name, err)
 				}
 				if !reflect.DeepEqual(restored.Blocks(), original.Blocks()) {
-					t.Fatalf("%s: %v, want %v", n, restored.Blocks(), original.Blocks())
+					t.Fatalf("%s: %v, want %v", name, restored.Blocks(), original.Blocks())
 				}
-				if n == TLSF {
+				if name == TLSF {
 					original = restored
 				}
 
 				used := usedBlocks(original)
 				if len(used) > 0 && rng.IntN(2) == 0 {
-					at := used[rng.IntN(len(used))].Start
-					original.Free(at)
-					restored.Free(at)
+					address := used[rng.IntN(len(used))].Start
+					original.Free(address)
+					restored.Free(address)
 					continue
 				}
 
-				want := 1 + rng.Int64N(size/3+1)
-				g, err := original.Allocate(want)
-				if n == TLSF {
+				request := 1 + rng.Int64N(size/3+1)
+				originalGrant, err := original.Allocate(request)
+				if name == TLSF {
 					continue
 				}
-				if h, aerr := restored.Allocate(want); aerr != err || !reflect.DeepEqual(g, h) {
-					t.Fatalf("%s: %+v %v, the whole one %+v %v", n, h, aerr, g, err)
+				if restoredGrant, restoredErr := restored.Allocate(request); restoredErr != err || !reflect.DeepEqual(originalGrant, restoredGrant) {
+					t.Fatalf("%s: %+v %v, the whole one %+v %v", name, restoredGrant, restoredErr, originalGrant, err)
 				}
 			}
 		}

@@ -15,39 +15,39 @@ import (
 
 var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
-func randomBank(t *testing.T, r *rand.Rand) *Bank {
+func randomBank(t *testing.T, rng *rand.Rand) *Bank {
 	t.Helper()
-	m := 1 + r.IntN(3)
-	total := make([]int64, m)
+	resourceCount := 1 + rng.IntN(3)
+	total := make([]int64, resourceCount)
 	for k := range total {
-		total[k] = r.Int64N(12)
+		total[k] = rng.Int64N(12)
 	}
-	b, err := New(total)
+	bank, err := New(total)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for i := range 1 + r.IntN(6) {
-		claim, held := make([]int64, m), make([]int64, m)
+	for i := range 1 + rng.IntN(6) {
+		claim, held := make([]int64, resourceCount), make([]int64, resourceCount)
 		for k := range claim {
-			claim[k] = r.Int64N(total[k] + 1)
-			held[k] = min(claim[k], r.Int64N(b.available[k]+1), r.Int64N(5))
+			claim[k] = rng.Int64N(total[k] + 1)
+			held[k] = min(claim[k], rng.Int64N(bank.available[k]+1), rng.Int64N(5))
 		}
-		if err := b.Register(fmt.Sprintf("P%d", i), claim, held); err != nil {
+		if err := bank.Register(fmt.Sprintf("P%d", i), claim, held); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return b
+	return bank
 }
 
 // isSafeByBruteForce tries every order of processes.
-func isSafeByBruteForce(work []int64, left []Process) bool {
-	if len(left) == 0 {
+func isSafeByBruteForce(work []int64, remaining []Process) bool {
+	if len(remaining) == 0 {
 		return true
 	}
-	for i, p := range left {
+	for i, p := range remaining {
 		if allAtMost(p.Need(), work) &&
-			isSafeByBruteForce(plus(work, p.Allocated), slices.Delete(slices.Clone(left), i, i+1)) {
+			isSafeByBruteForce(plus(work, p.Allocated), slices.Delete(slices.Clone(remaining), i, i+1)) {
 			return true
 		}
 	}
@@ -55,78 +55,78 @@ func isSafeByBruteForce(work []int64, left []Process) bool {
 }
 
 func TestSafeMatchesBruteForceSearch(t *testing.T) {
-	safe := 0
-	for s := *seed; s < *seed+3000; s++ {
-		b := randomBank(t, rand.New(rand.NewPCG(s, 1)))
-		order, ok := b.Safe()
-		if want := isSafeByBruteForce(b.available, b.processes); ok != want {
-			t.Fatalf("seed %d: safe %v, brute force says %v: %+v", s, ok, want, b)
+	safeCount := 0
+	for runSeed := *seed; runSeed < *seed+3000; runSeed++ {
+		bank := randomBank(t, rand.New(rand.NewPCG(runSeed, 1)))
+		order, ok := bank.Safe()
+		if want := isSafeByBruteForce(bank.available, bank.processes); ok != want {
+			t.Fatalf("seed %d: safe %v, brute force says %v: %+v", runSeed, ok, want, bank)
 		}
 		if ok {
-			safe++
-			if err := b.Verify(order); err != nil {
-				t.Fatalf("seed %d: %v: %v", s, order, err)
+			safeCount++
+			if err := bank.Verify(order); err != nil {
+				t.Fatalf("seed %d: %v: %v", runSeed, order, err)
 			}
 		}
 	}
-	if safe < 300 || safe > 2700 {
-		t.Errorf("%d of 3000 states are safe: the test tests one side only", safe)
+	if safeCount < 300 || safeCount > 2700 {
+		t.Errorf("%d of 3000 states are safe: the test tests one side only", safeCount)
 	}
 }
 
 // A safe state stays safe after any request and release. No unit is lost, and every process can finish.
 func TestSafeStateStaysSafeAfterAnyRequest(t *testing.T) {
-	for s := *seed; s < *seed+300; s++ {
-		r := rand.New(rand.NewPCG(s, 2))
-		b := randomBank(t, r)
-		if _, ok := b.Safe(); !ok {
+	for runSeed := *seed; runSeed < *seed+300; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 2))
+		bank := randomBank(t, rng)
+		if _, ok := bank.Safe(); !ok {
 			continue
 		}
 
 		for range 60 {
-			p := b.processes[r.IntN(len(b.processes))]
-			amount := make([]int64, len(b.total))
+			p := bank.processes[rng.IntN(len(bank.processes))]
+			amount := make([]int64, len(bank.total))
 			for k := range amount {
-				amount[k] = r.Int64N(5)
+				amount[k] = rng.Int64N(5)
 			}
 
 			var err error
-			if r.IntN(2) == 0 {
-				_, err = b.Request(p.ID, amount)
+			if rng.IntN(2) == 0 {
+				_, err = bank.Request(p.ID, amount)
 			} else {
-				_, err = b.Release(p.ID, amount)
+				_, err = bank.Release(p.ID, amount)
 			}
 			if err != nil && !errors.Is(err, ErrNeed) && !errors.Is(err, ErrNotHeld) && !errors.Is(err, ErrWaiting) {
-				t.Fatalf("seed %d: %v", s, err)
+				t.Fatalf("seed %d: %v", runSeed, err)
 			}
 
-			held := slices.Clone(b.available)
-			for _, p := range b.processes {
+			held := slices.Clone(bank.available)
+			for _, p := range bank.processes {
 				addInto(held, p.Allocated)
 				if !allAtMost(p.Allocated, p.Max) {
-					t.Fatalf("seed %d: %+v", s, p)
+					t.Fatalf("seed %d: %+v", runSeed, p)
 				}
 			}
-			if _, ok := b.Safe(); !ok || !slices.Equal(held, b.total) {
-				t.Fatalf("seed %d: safe %v, held %v of %v", s, ok, held, b.total)
+			if _, ok := bank.Safe(); !ok || !slices.Equal(held, bank.total) {
+				t.Fatalf("seed %d: safe %v, held %v of %v", runSeed, ok, held, bank.total)
 			}
 		}
 
-		for len(b.processes) > 0 { // all processes exit: no request may wait for ever
-			order, _ := b.Safe()
-			if _, err := b.Exit(order[0]); err != nil {
+		for len(bank.processes) > 0 { // all processes exit: no request may wait for ever
+			order, _ := bank.Safe()
+			if _, err := bank.Exit(order[0]); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if len(b.waitingRequests) != 0 || !slices.Equal(b.available, b.total) {
-			t.Fatalf("seed %d: %+v", s, b)
+		if len(bank.waitingRequests) != 0 || !slices.Equal(bank.available, bank.total) {
+			t.Fatalf("seed %d: %+v", runSeed, bank)
 		}
 	}
 }
 
 func TestBankRejectsInvalidCalls(t *testing.T) {
 	b := newTextbookBank(t)
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		err, want error
 	}{
 		{b.Register("P9", digits("999"), digits("000")), ErrClaim},
@@ -143,8 +143,8 @@ func TestBankRejectsInvalidCalls(t *testing.T) {
 		{errorOf(b.Exit("P9")), ErrUnknown},
 		{errorOf(b.Cancel("P1")), ErrUnknown},
 	} {
-		if !errors.Is(c.err, c.want) {
-			t.Errorf("%v, want %v", c.err, c.want)
+		if !errors.Is(tc.err, tc.want) {
+			t.Errorf("%v, want %v", tc.err, tc.want)
 		}
 	}
 	for _, total := range [][]int64{nil, {-1}, make([]int64, MaxTypes+1)} {
@@ -216,55 +216,55 @@ func TestHoldersMayOvertake(t *testing.T) {
 }
 
 func TestRecoverPicksVictimsAndEndsDeadlock(t *testing.T) {
-	hs := textbookHolders("001")
-	for i := range hs {
-		hs[i].Priority, hs[i].Started = 5, int64(i)
+	holders := textbookHolders("001")
+	for i := range holders {
+		holders[i].Priority, holders[i].Started = 5, int64(i)
 	}
-	hs[2].Priority = 1
-	if got := Recover(digits("000"), hs); !slices.Equal(got, []string{"P2"}) {
+	holders[2].Priority = 1
+	if got := Recover(digits("000"), holders); !slices.Equal(got, []string{"P2"}) {
 		t.Errorf("the least important: %v", got)
 	}
-	hs[2].Priority = 5
-	if got := Recover(digits("000"), hs); got[0] != "P4" {
+	holders[2].Priority = 5
+	if got := Recover(digits("000"), holders); got[0] != "P4" {
 		t.Errorf("the youngest: %v", got)
 	}
 
-	for s := *seed; s < *seed+200; s++ {
-		r := rand.New(rand.NewPCG(s, 3))
-		hs := make([]Holder, 1+r.IntN(6))
-		for i := range hs {
-			hs[i] = Holder{fmt.Sprint(i), []int64{r.Int64N(3), r.Int64N(3)}, []int64{r.Int64N(4), r.Int64N(4)},
-				r.IntN(3), r.Int64N(9)}
+	for runSeed := *seed; runSeed < *seed+200; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 3))
+		holders := make([]Holder, 1+rng.IntN(6))
+		for i := range holders {
+			holders[i] = Holder{fmt.Sprint(i), []int64{rng.Int64N(3), rng.Int64N(3)}, []int64{rng.Int64N(4), rng.Int64N(4)},
+				rng.IntN(3), rng.Int64N(9)}
 		}
 
-		free := []int64{r.Int64N(2), r.Int64N(2)}
-		victims := Recover(free, hs)
-		for _, v := range victims {
-			i := slices.IndexFunc(hs, func(h Holder) bool { return h.ID == v })
-			free = plus(free, hs[i].Allocated)
-			hs = slices.Delete(hs, i, i+1)
+		free := []int64{rng.Int64N(2), rng.Int64N(2)}
+		victims := Recover(free, holders)
+		for _, victim := range victims {
+			i := slices.IndexFunc(holders, func(h Holder) bool { return h.ID == victim })
+			free = plus(free, holders[i].Allocated)
+			holders = slices.Delete(holders, i, i+1)
 		}
-		if left, _ := Detect(free, hs); len(left) != 0 {
-			t.Fatalf("seed %d: %v are still deadlocked", s, left)
+		if deadlocked, _ := Detect(free, holders); len(deadlocked) != 0 {
+			t.Fatalf("seed %d: %v are still deadlocked", runSeed, deadlocked)
 		}
 	}
 }
 
 func TestReadTrace(t *testing.T) {
-	p, err := ReadTrace(strings.NewReader("total 10 5 7\n" +
+	problem, err := ReadTrace(strings.NewReader("total 10 5 7\n" +
 		"process P0 max 7 5 3 allocated 0 1 0\nrequest P0 0 2 0\nrelease P0 0 1 0\nexit P0"))
-	if err != nil || len(p.Ops) != 4 || !slices.Equal(p.Total, []int64{10, 5, 7}) ||
-		!slices.Equal(p.Ops[0].Allocated, digits("010")) {
-		t.Errorf("%+v, %v", p, err)
+	if err != nil || len(problem.Ops) != 4 || !slices.Equal(problem.Total, []int64{10, 5, 7}) ||
+		!slices.Equal(problem.Ops[0].Allocated, digits("010")) {
+		t.Errorf("%+v, %v", problem, err)
 	}
 
-	for _, bad := range []string{"", "process P max 1 allocated 1", "total", "total 1\ntotal 1", "total x",
+	for _, text := range []string{"", "process P max 1 allocated 1", "total", "total 1\ntotal 1", "total x",
 		"total 1\nprocess P max 1 allocated", "total 1\nprocess P 1 1", "total 1\nrequest P", "total 1\nrequest P 1 1",
 		"total 1\nrequest", "total 1\nexit P 1", "total 1\njump P 1", "total 1\nrequest P -1"} {
-		_, err := ReadTrace(strings.NewReader(bad))
-		var e *trace.Error
-		if !errors.As(err, &e) {
-			t.Errorf("%q: %v", bad, err)
+		_, err := ReadTrace(strings.NewReader(text))
+		var traceErr *trace.Error
+		if !errors.As(err, &traceErr) {
+			t.Errorf("%q: %v", text, err)
 		}
 	}
 }
@@ -274,19 +274,19 @@ func FuzzReadTrace(f *testing.F) {
 	f.Add("total 10 5 7\n" +
 		"process P0 max 7 5 3 allocated 0 1 0\nrequest P0 0 2 0\nrelease P0 0 1 0\nexit P0")
 	f.Fuzz(func(t *testing.T, text string) {
-		p, err := ReadTrace(strings.NewReader(text))
-		if err != nil || len(p.Ops) > 200 {
+		problem, err := ReadTrace(strings.NewReader(text))
+		if err != nil || len(problem.Ops) > 200 {
 			return
 		}
-		b, err := New(p.Total)
+		bank, err := New(problem.Total)
 		if err != nil {
 			return
 		}
-		for _, op := range p.Ops {
-			b.Do(op)
+		for _, op := range problem.Ops {
+			bank.Do(op)
 		}
-		if !allSatisfy(b.available, func(n int64) bool { return n >= 0 }) {
-			t.Fatal(b.available)
+		if !allSatisfy(bank.available, func(n int64) bool { return n >= 0 }) {
+			t.Fatal(bank.available)
 		}
 	})
 }

@@ -38,11 +38,11 @@ func newTestBank(t *testing.T, total []int64, ids []string, claims, held [][]int
 	return b
 }
 
-func digitVectors(vs ...string) (all [][]int64) {
-	for _, v := range vs {
-		all = append(all, digits(v))
+func digitVectors(texts ...string) (vectors [][]int64) {
+	for _, v := range texts {
+		vectors = append(vectors, digits(v))
 	}
-	return all
+	return vectors
 }
 
 // newTextbookBank returns the snapshot in OSC: Silberschatz, Galvin, Gagne, Operating System Concepts, 10th edition,
@@ -55,9 +55,9 @@ func newTextbookBank(t *testing.T) *Bank {
 
 func checkSafeOrders(t *testing.T, b *Bank, orders ...string) {
 	t.Helper()
-	for _, o := range orders {
-		if err := b.Verify(strings.Split(o, ",")); err != nil {
-			t.Errorf("%s: %v", o, err)
+	for _, order := range orders {
+		if err := b.Verify(strings.Split(order, ",")); err != nil {
+			t.Errorf("%s: %v", order, err)
 		}
 	}
 	found, safe := b.Safe()
@@ -69,10 +69,10 @@ func checkSafeOrders(t *testing.T, b *Bank, orders ...string) {
 	}
 }
 
-func checkRequest(t *testing.T, b *Bank, id, want string, outcome Outcome) {
+func checkRequest(t *testing.T, b *Bank, id, amount string, wantOutcome Outcome) {
 	t.Helper()
-	if got, err := b.Request(id, digits(want)); got != outcome || err != nil {
-		t.Errorf("%s requests %s: %v, %v; want %v", id, want, got, err, outcome)
+	if got, err := b.Request(id, digits(amount)); got != wantOutcome || err != nil {
+		t.Errorf("%s requests %s: %v, %v; want %v", id, amount, got, err, wantOutcome)
 	}
 }
 
@@ -143,14 +143,14 @@ func TestUnsafeRequestIsDeniedInTenUnitExample(t *testing.T) { // Tanenbaum, Mod
 }
 
 // textbookHolders is the snapshot of OSC 8.7.2 with the request of P2.
-func textbookHolders(p2 string) []Holder {
+func textbookHolders(requestOfP2 string) []Holder {
 	held := digitVectors("010", "200", "303", "211", "002")
-	want := digitVectors("000", "202", p2, "100", "002")
-	var hs []Holder
+	requests := digitVectors("000", "202", requestOfP2, "100", "002")
+	var holders []Holder
 	for i, id := range processIDs("P", 0, 5) {
-		hs = append(hs, Holder{ID: id, Allocated: held[i], Request: want[i]})
+		holders = append(holders, Holder{ID: id, Allocated: held[i], Request: requests[i]})
 	}
-	return hs
+	return holders
 }
 
 // Source: OSC, section 8.7.2.

@@ -18,28 +18,28 @@ func TestRestoredBankMatchesOriginal(t *testing.T) {
 	restored := original
 	for range 3000 {
 		id := fmt.Sprint(rng.IntN(5))
-		v := []int64{rng.Int64N(4), rng.Int64N(3)}
+		amounts := []int64{rng.Int64N(4), rng.Int64N(3)}
 		if restored, err = Restore(original.Total(), original.Processes(), original.Waiting()); err != nil {
 			t.Fatal(err)
 		}
 
-		do := func(b *Bank, what int) string {
-			switch what {
+		applyOp := func(b *Bank, op int) string {
+			switch op {
 			case 0:
-				return fmt.Sprint(b.Register(id, v, []int64{0, 0}))
+				return fmt.Sprint(b.Register(id, amounts, []int64{0, 0}))
 			case 1, 2:
-				return fmt.Sprint(b.Request(id, v))
+				return fmt.Sprint(b.Request(id, amounts))
 			case 3:
-				return fmt.Sprint(b.Release(id, v))
+				return fmt.Sprint(b.Release(id, amounts))
 			case 4:
 				return fmt.Sprint(b.Cancel(id))
 			}
 			return fmt.Sprint(b.Exit(id))
 		}
 
-		what := rng.IntN(6)
-		if a, w := do(restored, what), do(original, what); a != w {
-			t.Fatalf("%s, the whole one %s", a, w)
+		op := rng.IntN(6)
+		if got, want := applyOp(restored, op), applyOp(original, op); got != want {
+			t.Fatalf("%s, the whole one %s", got, want)
 		}
 		if !reflect.DeepEqual(restored.Processes(), original.Processes()) ||
 			!reflect.DeepEqual(restored.Available(), original.Available()) ||
@@ -51,10 +51,10 @@ func TestRestoredBankMatchesOriginal(t *testing.T) {
 
 func TestInvalidBanksAreNotRestored(t *testing.T) {
 	p := Process{"a", []int64{2}, []int64{1}}
-	for _, c := range []struct {
-		ps   []Process
-		w    []Request
-		want error
+	for _, tc := range []struct {
+		processes []Process
+		waiting   []Request
+		want      error
 	}{
 		{[]Process{p, p}, nil, ErrKnown},
 		{[]Process{p}, []Request{{ID: "b", Want: []int64{1}}}, ErrUnknown},
@@ -62,8 +62,8 @@ func TestInvalidBanksAreNotRestored(t *testing.T) {
 		{[]Process{p}, []Request{{ID: "a", Want: []int64{1, 1}}}, ErrShape},
 		{[]Process{p}, []Request{{ID: "a", Want: []int64{1}}, {ID: "a", Want: []int64{1}}}, ErrWaiting},
 	} {
-		if _, err := Restore([]int64{3}, c.ps, c.w); err != c.want {
-			t.Errorf("%v, want %v", err, c.want)
+		if _, err := Restore([]int64{3}, tc.processes, tc.waiting); err != tc.want {
+			t.Errorf("%v, want %v", err, tc.want)
 		}
 	}
 }

@@ -55,54 +55,54 @@ func TestSnapshotAnalysisMatchesTextbookExample(t *testing.T) {
 }
 
 func TestReadSnapshotRejectsMalformedInput(t *testing.T) {
-	for _, bad := range []string{"", "R has 2", "A holds", "R has x", "R has 1 2", "A eats R", "A holds R 2",
+	for _, text := range []string{"", "R has 2", "A holds", "R has x", "R has 1 2", "A eats R", "A holds R 2",
 		"A holds R\nB holds R", "A wants R -1", "A wants R 1000000000000\nA wants R 1", "A", "A holds R 1 2"} {
-		_, err := ReadSnapshot(strings.NewReader(bad))
-		var e *trace.Error
-		if !errors.As(err, &e) {
-			t.Errorf("%q: %v", bad, err)
+		_, err := ReadSnapshot(strings.NewReader(text))
+		var traceErr *trace.Error
+		if !errors.As(err, &traceErr) {
+			t.Errorf("%q: %v", text, err)
 		}
 	}
 }
 
 // Everybody is in exactly one of the three lists, and those that finish do so in their order.
 func TestAnalyseClassifiesEveryProcessOnce(t *testing.T) {
-	for n := *seed; n < *seed+500; n++ {
-		r := rand.New(rand.NewPCG(n, 9))
+	for runSeed := *seed; runSeed < *seed+500; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 9))
 		text := "R0 has 4\nR1 has 3\n"
 		free := []int{4, 3}
-		for p := range 1 + r.IntN(6) {
+		for p := range 1 + rng.IntN(6) {
 			for k := range 2 {
-				some := r.IntN(free[k] + 1)
-				free[k] -= some
-				text += fmt.Sprintf("P%d holds R%d %d\nP%d wants R%d %d\n", p, k, some, p, k, r.IntN(4))
+				held := rng.IntN(free[k] + 1)
+				free[k] -= held
+				text += fmt.Sprintf("P%d holds R%d %d\nP%d wants R%d %d\n", p, k, held, p, k, rng.IntN(4))
 			}
 		}
 
-		s := mustReadSnapshot(t, text)
-		deadlocked, behind, finish := s.Analyse()
-		all := slices.Sorted(slices.Values(slices.Concat(deadlocked, behind, finish)))
+		snapshot := mustReadSnapshot(t, text)
+		deadlocked, behind, finish := snapshot.Analyse()
+		classified := slices.Sorted(slices.Values(slices.Concat(deadlocked, behind, finish)))
 		var want []string
-		work := slices.Clone(s.Available)
-		for _, h := range s.Holders {
+		work := slices.Clone(snapshot.Available)
+		for _, h := range snapshot.Holders {
 			want = append(want, h.ID)
 		}
 
 		for _, id := range finish {
-			h := s.Holders[slices.Index(want, id)]
+			h := snapshot.Holders[slices.Index(want, id)]
 			if !allAtMost(h.Request, work) {
-				t.Fatalf("seed %d: %s cannot finish\n%s", n, id, text)
+				t.Fatalf("seed %d: %s cannot finish\n%s", runSeed, id, text)
 			}
 			addInto(work, h.Allocated)
 		}
 
 		for _, id := range slices.Concat(deadlocked, behind) {
-			if h := s.Holders[slices.Index(want, id)]; allAtMost(h.Request, work) {
-				t.Fatalf("seed %d: %s could finish\n%s", n, id, text)
+			if h := snapshot.Holders[slices.Index(want, id)]; allAtMost(h.Request, work) {
+				t.Fatalf("seed %d: %s could finish\n%s", runSeed, id, text)
 			}
 		}
-		if !slices.Equal(all, want) {
-			t.Fatalf("seed %d: %v of %v\n%s", n, all, want, text)
+		if !slices.Equal(classified, want) {
+			t.Fatalf("seed %d: %v of %v\n%s", runSeed, classified, want, text)
 		}
 	}
 }

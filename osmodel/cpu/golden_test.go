@@ -16,16 +16,16 @@ func arrivingAtZero(first int, bursts ...int64) []Process {
 }
 
 func arrivingAt(first int, arrivals []int64, bursts ...int64) []Process {
-	var ps []Process
-	for i, b := range bursts {
-		ps = append(ps, Process{ID: fmt.Sprintf("P%d", first+i), Arrival: arrivals[i], Bursts: []int64{b}})
+	var processes []Process
+	for i, burst := range bursts {
+		processes = append(processes, Process{ID: fmt.Sprintf("P%d", first+i), Arrival: arrivals[i], Bursts: []int64{burst}})
 	}
-	return ps
+	return processes
 }
 
-func simulate(t *testing.T, ps []Process, opts d.Options) Result {
+func simulate(t *testing.T, processes []Process, opts d.Options) Result {
 	t.Helper()
-	r, err := Simulate(ps, Options{Options: opts})
+	r, err := Simulate(processes, Options{Options: opts})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,14 +48,14 @@ func (r Result) chart() string {
 	return strings.Join(parts, ", ")
 }
 
-func wantWaits(t *testing.T, r Result, mean float64, waits ...int64) {
+func checkWaits(t *testing.T, r Result, mean float64, waits ...int64) {
 	t.Helper()
 	if !reflect.DeepEqual(r.waits(), waits) || !almostEqual(r.Mean.Waiting, mean) {
 		t.Errorf("waits %v, mean %v; want %v, %v\n%s", r.waits(), r.Mean.Waiting, waits, mean, r.chart())
 	}
 }
 
-func wantChart(t *testing.T, r Result, want string) {
+func checkChart(t *testing.T, r Result, want string) {
 	t.Helper()
 	if r.chart() != want {
 		t.Errorf("chart\n%s\nwant\n%s", r.chart(), want)
@@ -70,7 +70,7 @@ func almostEqual(a, b float64) bool { return math.Abs(a-b) < 1e-9*max(1, math.Ab
 // Source: OSC, section 5.3.1.
 func TestFCFSMatchesTextbookExample(t *testing.T) {
 	r := simulate(t, arrivingAtZero(1, 24, 3, 3), d.Options{Name: d.FCFS})
-	wantWaits(t, r, 17, 0, 24, 27)
+	checkWaits(t, r, 17, 0, 24, 27)
 	if !almostEqual(r.Mean.Turnaround, 27) {
 		t.Errorf("turnaround %v", r.Mean.Turnaround)
 	}
@@ -78,30 +78,30 @@ func TestFCFSMatchesTextbookExample(t *testing.T) {
 
 // Source: OSC, section 5.3.1.
 func TestFCFSWithShortJobsFirstMatchesTextbookExample(t *testing.T) {
-	ps := arrivingAtZero(1, 24, 3, 3)
-	r := simulate(t, []Process{ps[1], ps[2], ps[0]}, d.Options{})
-	wantWaits(t, r, 3, 0, 3, 6) // P2, P3, P1
+	processes := arrivingAtZero(1, 24, 3, 3)
+	r := simulate(t, []Process{processes[1], processes[2], processes[0]}, d.Options{})
+	checkWaits(t, r, 3, 0, 3, 6) // P2, P3, P1
 }
 
 // Source: OSC, section 5.3.2.
 func TestSJFMatchesTextbookExample(t *testing.T) {
 	r := simulate(t, arrivingAtZero(1, 6, 8, 7, 3), d.Options{Name: d.SJF})
-	wantChart(t, r, "P4 0-3, P1 3-9, P3 9-16, P2 16-24")
-	wantWaits(t, r, 7, 3, 16, 9, 0)
+	checkChart(t, r, "P4 0-3, P1 3-9, P3 9-16, P2 16-24")
+	checkWaits(t, r, 7, 3, 16, 9, 0)
 
-	if f := simulate(t, arrivingAtZero(1, 6, 8, 7, 3), d.Options{}); !almostEqual(f.Mean.Waiting, 10.25) {
-		t.Errorf("FCFS %v", f.Mean.Waiting)
+	if fcfs := simulate(t, arrivingAtZero(1, 6, 8, 7, 3), d.Options{}); !almostEqual(fcfs.Mean.Waiting, 10.25) {
+		t.Errorf("FCFS %v", fcfs.Mean.Waiting)
 	}
 }
 
 // Source: OSC, section 5.3.2.
 func TestSRTFMatchesTextbookExample(t *testing.T) {
-	ps := arrivingAt(1, []int64{0, 1, 2, 3}, 8, 4, 9, 5)
-	r := simulate(t, ps, d.Options{Name: d.SRTF})
-	wantChart(t, r, "P1 0-1, P2 1-5, P4 5-10, P1 10-17, P3 17-26")
-	wantWaits(t, r, 6.5, 9, 0, 15, 2)
-	if s := simulate(t, ps, d.Options{Name: d.SJF}); !almostEqual(s.Mean.Waiting, 7.75) {
-		t.Errorf("SJF %v", s.Mean.Waiting)
+	processes := arrivingAt(1, []int64{0, 1, 2, 3}, 8, 4, 9, 5)
+	r := simulate(t, processes, d.Options{Name: d.SRTF})
+	checkChart(t, r, "P1 0-1, P2 1-5, P4 5-10, P1 10-17, P3 17-26")
+	checkWaits(t, r, 6.5, 9, 0, 15, 2)
+	if sjf := simulate(t, processes, d.Options{Name: d.SJF}); !almostEqual(sjf.Mean.Waiting, 7.75) {
+		t.Errorf("SJF %v", sjf.Mean.Waiting)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestBurstPredictionMatchesTextbookExample(t *testing.T) {
 // Source: OSC, section 5.3.3.
 func TestRoundRobinMatchesTextbookExample(t *testing.T) {
 	r := simulate(t, arrivingAtZero(1, 24, 3, 3), d.Options{Name: d.RR, Quantum: 4})
-	wantWaits(t, r, 17./3, 6, 4, 7)
+	checkWaits(t, r, 17./3, 6, 4, 7)
 	if !almostEqual(r.Mean.Turnaround, 47./3) {
 		t.Errorf("turnaround %v", r.Mean.Turnaround)
 	}
@@ -134,39 +134,39 @@ func TestTurnaroundByQuantumMatchesTextbookExample(t *testing.T) {
 
 // Source: OSC, section 5.3.4.
 func TestPriorityMatchesTextbookExample(t *testing.T) {
-	ps := arrivingAtZero(1, 10, 1, 2, 1, 5)
-	for i, n := range []int{3, 1, 4, 5, 2} {
-		ps[i].Priority = n
+	processes := arrivingAtZero(1, 10, 1, 2, 1, 5)
+	for i, priority := range []int{3, 1, 4, 5, 2} {
+		processes[i].Priority = priority
 	}
-	r := simulate(t, ps, d.Options{Name: d.Priority, LowerFirst: true})
-	wantChart(t, r, "P2 0-1, P5 1-6, P1 6-16, P3 16-18, P4 18-19")
-	wantWaits(t, r, 8.2, 6, 0, 16, 18, 1)
+	r := simulate(t, processes, d.Options{Name: d.Priority, LowerFirst: true})
+	checkChart(t, r, "P2 0-1, P5 1-6, P1 6-16, P3 16-18, P4 18-19")
+	checkWaits(t, r, 8.2, 6, 0, 16, 18, 1)
 
-	for i := range ps {
-		ps[i].Priority = -ps[i].Priority
+	for i := range processes {
+		processes[i].Priority = -processes[i].Priority
 	}
-	wantWaits(t, simulate(t, ps, d.Options{Name: d.Priority}), 8.2, 6, 0, 16, 18, 1)
+	checkWaits(t, simulate(t, processes, d.Options{Name: d.Priority}), 8.2, 6, 0, 16, 18, 1)
 }
 
 // Source: OSC, section 5.3.4.
 func TestPriorityWithRoundRobinMatchesTextbookExample(t *testing.T) {
-	ps := arrivingAtZero(1, 4, 5, 8, 7, 3)
-	for i, n := range []int{3, 2, 2, 1, 3} {
-		ps[i].Priority = n
+	processes := arrivingAtZero(1, 4, 5, 8, 7, 3)
+	for i, priority := range []int{3, 2, 2, 1, 3} {
+		processes[i].Priority = priority
 	}
-	r := simulate(t, ps, d.Options{Name: d.Priority, LowerFirst: true, Quantum: 2})
-	wantChart(t, r,
+	r := simulate(t, processes, d.Options{Name: d.Priority, LowerFirst: true, Quantum: 2})
+	checkChart(t, r,
 		"P4 0-7, P2 7-9, P3 9-11, P2 11-13, P3 13-15, P2 15-16, P3 16-20, P1 20-22, P5 22-24, P1 24-26, P5 26-27")
 }
 
 // Source: OSTEP.
 func TestFIFOTurnaroundMatchesTextbookExample(t *testing.T) {
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		bursts []int64
 		want   float64
 	}{{[]int64{10, 10, 10}, 20}, {[]int64{100, 10, 10}, 110}} {
-		if r := simulate(t, arrivingAtZero(1, c.bursts...), d.Options{}); !almostEqual(r.Mean.Turnaround, c.want) {
-			t.Errorf("%v: %v, want %v", c.bursts, r.Mean.Turnaround, c.want)
+		if r := simulate(t, arrivingAtZero(1, tc.bursts...), d.Options{}); !almostEqual(r.Mean.Turnaround, tc.want) {
+			t.Errorf("%v: %v, want %v", tc.bursts, r.Mean.Turnaround, tc.want)
 		}
 	}
 }
@@ -204,8 +204,8 @@ func TestResponseTimeMatchesTextbookExample(t *testing.T) {
 
 // Source: OSTEP.
 func TestStrideMatchesTextbookExample(t *testing.T) {
-	ps := []Process{{"A", 0, []int64{20}, 100}, {"B", 0, []int64{20}, 50}, {"C", 0, []int64{20}, 250}}
-	r := simulate(t, ps, d.Options{Name: d.Stride})
+	processes := []Process{{"A", 0, []int64{20}, 100}, {"B", 0, []int64{20}, 50}, {"C", 0, []int64{20}, 250}}
+	r := simulate(t, processes, d.Options{Name: d.Stride})
 	if want := "A 0-1, B 1-2, C 2-5, A 5-6, C 6-8, "; !strings.HasPrefix(r.chart(), want) {
 		t.Errorf("%s, want %s", r.chart(), want)
 	}
@@ -218,20 +218,20 @@ func TestCFSSlicesMatchTextbookExample(t *testing.T) {
 		t.Fatalf("weights %d %d %d", heavy, light, d.Weight(5))
 	}
 
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		weight, total int64
 		want          float64
 	}{{heavy, heavy + light, 36.1}, {light, heavy + light, 11.9}, {light, 4 * light, 12}} {
-		if got := d.Slice(48, c.weight, c.total); math.Abs(got-c.want) > 0.05 {
-			t.Errorf("weight %d of %d: %v ms, want %v", c.weight, c.total, got, c.want)
+		if got := d.Slice(48, tc.weight, tc.total); math.Abs(got-tc.want) > 0.05 {
+			t.Errorf("weight %d of %d: %v ms, want %v", tc.weight, tc.total, got, tc.want)
 		}
 	}
 
 	r := simulate(t, []Process{{"A", 0, []int64{72}, -5}, {"B", 0, []int64{72}, 0}}, d.Options{Name: d.CFS})
-	wantChart(t, r, "A 0-36, B 36-48, A 48-84, B 84-144")
-	four := simulate(t, arrivingAtZero(1, 24, 24, 24, 24), d.Options{Name: d.CFS})
-	if !strings.HasPrefix(four.chart(), "P1 0-12, P2 12-24, P3 24-36, P4 36-48, P1 48-60") {
-		t.Errorf("%s", four.chart())
+	checkChart(t, r, "A 0-36, B 36-48, A 48-84, B 84-144")
+	equalWeights := simulate(t, arrivingAtZero(1, 24, 24, 24, 24), d.Options{Name: d.CFS})
+	if !strings.HasPrefix(equalWeights.chart(), "P1 0-12, P2 12-24, P3 24-36, P4 36-48, P1 48-60") {
+		t.Errorf("%s", equalWeights.chart())
 	}
 }
 

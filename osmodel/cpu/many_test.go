@@ -9,9 +9,9 @@ import (
 
 // On two CPUs with one queue, the third process runs on the CPU that is free first.
 func TestWaitingProcessRunsOnFirstFreeCPU(t *testing.T) {
-	ps := []Process{{"A", 0, []int64{5}, 0}, {"B", 0, []int64{2}, 0}, {"C", 1, []int64{4}, 0}, {"D", 1, []int64{1}, 0}}
+	processes := []Process{{"A", 0, []int64{5}, 0}, {"B", 0, []int64{2}, 0}, {"C", 1, []int64{4}, 0}, {"D", 1, []int64{1}, 0}}
 	for name, want := range map[d.Name][]int64{d.FCFS: {0, 0, 1, 4}, d.SJF: {0, 0, 2, 1}, d.SRTF: {1, 0, 1, 0}} {
-		r, err := Simulate(ps, Options{Options: d.Options{Name: name}, CPUs: 2})
+		r, err := Simulate(processes, Options{Options: d.Options{Name: name}, CPUs: 2})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -25,49 +25,49 @@ func TestWaitingProcessRunsOnFirstFreeCPU(t *testing.T) {
 
 // Under every discipline a process is on one CPU at a time, and no CPU is idle while a process waits.
 func TestMultiCPUSchedulesAreWorkConserving(t *testing.T) {
-	for s := *seed; s < *seed+2000; s++ {
-		r := rand.New(rand.NewPCG(s, 3))
-		ps := randomProcesses(r)
-		opts := Options{Options: randomOptions(r), CPUs: 1 + r.IntN(4)}
-		for i := range ps {
-			ps[i].Bursts = ps[i].Bursts[:1]
+	for runSeed := *seed; runSeed < *seed+2000; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 3))
+		processes := randomProcesses(rng)
+		opts := Options{Options: randomOptions(rng), CPUs: 1 + rng.IntN(4)}
+		for i := range processes {
+			processes[i].Bursts = processes[i].Bursts[:1]
 		}
 
-		opts.Name = d.Names[r.IntN(len(d.Names))]
-		got, err := Simulate(ps, opts)
+		opts.Name = d.Names[rng.IntN(len(d.Names))]
+		got, err := Simulate(processes, opts)
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		end := got.Gantt[0].Start + got.Makespan
-		runs := make([]map[string]bool, end)
+		runningAt := make([]map[string]bool, end)
 		covered := make([]int, end)
-		for i := range runs {
-			runs[i] = map[string]bool{}
+		for i := range runningAt {
+			runningAt[i] = map[string]bool{}
 		}
-		for _, g := range got.Gantt {
-			for tick := g.Start; tick < g.End; tick++ {
+		for _, span := range got.Gantt {
+			for tick := span.Start; tick < span.End; tick++ {
 				covered[tick]++
-				if g.Kind == Run && runs[tick][g.ID] {
-					t.Fatalf("seed %d: %s is on two CPUs at %d", s, g.ID, tick)
+				if span.Kind == Run && runningAt[tick][span.ID] {
+					t.Fatalf("seed %d: %s is on two CPUs at %d", runSeed, span.ID, tick)
 				}
-				runs[tick][g.ID] = g.Kind == Run
+				runningAt[tick][span.ID] = span.Kind == Run
 			}
 		}
 
 		for tick := got.Gantt[0].Start; tick < end; tick++ {
-			there := 0
+			present := 0
 			running := 0
-			for i, p := range ps {
+			for i, p := range processes {
 				if p.Arrival <= tick && tick < got.Processes[i].Completion {
-					there++
+					present++
 				}
-				if runs[tick][p.ID] {
+				if runningAt[tick][p.ID] {
 					running++
 				}
 			}
-			if running != min(there, opts.CPUs) || covered[tick] != opts.CPUs {
-				t.Fatalf("seed %d: %s runs %d of %d on %d of %d CPUs at %d\n%+v", s, opts.Name, running, there,
+			if running != min(present, opts.CPUs) || covered[tick] != opts.CPUs {
+				t.Fatalf("seed %d: %s runs %d of %d on %d of %d CPUs at %d\n%+v", runSeed, opts.Name, running, present,
 					covered[tick], opts.CPUs, tick, got.Gantt)
 			}
 		}

@@ -15,22 +15,22 @@ var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests
 
 // simulateByTicks is a slow and simple scheduler: it goes through every tick and states every rule again. It knows
 // fcfs, sjf, srtf, all forms of priority, rr and mlfq, with I/O and free context switches.
-func simulateByTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
+func simulateByTicks(processes []Process, opts d.Options) (waits []int64, chart []int) {
 	type state struct {
-		burst             int
-		rest, wake, since int64
-		raised            int64
-		level             int
-		used, ran, slice  int64 // ticks of the allotment and of the slice; the slice as it began
-		done              bool
+		burst                         int
+		remaining, wakeAt, readySince int64
+		agingBonus                    int64
+		level                         int
+		used, ran, slice              int64 // ticks of the allotment and of the slice; the slice as it began
+		done                          bool
 	}
 
-	st := make([]state, len(ps))
+	states := make([]state, len(processes))
 	var ready []int
-	left := len(ps)
+	unfinished := len(processes)
 	running := -1
-	for i, p := range ps {
-		st[i].rest, st[i].wake = p.Bursts[0], p.Arrival
+	for i, p := range processes {
+		states[i].remaining, states[i].wakeAt = p.Bursts[0], p.Arrival
 	}
 
 	quantum := max(opts.Quantum, 1)
@@ -43,58 +43,58 @@ func simulateByTicks(ps []Process, opts d.Options) (waits []int64, chart []int) 
 		levels = 3
 	}
 
-	base := func(i int) int64 {
+	basePriority := func(i int) int64 {
 		if opts.LowerFirst {
-			return -int64(ps[i].Priority)
+			return -int64(processes[i].Priority)
 		}
-		return int64(ps[i].Priority)
+		return int64(processes[i].Priority)
 	}
 
-	better := func(now int64, a, b int) bool { // a runs before b; the search goes from the front of ready
-		tie := ps[a].Arrival < ps[b].Arrival || (ps[a].Arrival == ps[b].Arrival && a < b)
+	runsBefore := func(now int64, a, b int) bool { // a runs before b; the search goes from the front of ready
+		winsTie := processes[a].Arrival < processes[b].Arrival || (processes[a].Arrival == processes[b].Arrival && a < b)
 		switch opts.Name {
 		case d.SJF, d.SRTF:
-			return st[a].rest < st[b].rest || (st[a].rest == st[b].rest && tie)
+			return states[a].remaining < states[b].remaining || (states[a].remaining == states[b].remaining && winsTie)
 		case d.Priority:
-			ra, rb := base(a), base(b)
+			rankA, rankB := basePriority(a), basePriority(b)
 			if opts.Aging > 0 {
-				ra += (now - st[a].since) / opts.Aging
-				rb += (now - st[b].since) / opts.Aging
+				rankA += (now - states[a].readySince) / opts.Aging
+				rankB += (now - states[b].readySince) / opts.Aging
 			}
-			return ra > rb || (ra == rb && opts.Quantum == 0 && tie)
+			return rankA > rankB || (rankA == rankB && opts.Quantum == 0 && winsTie)
 		case d.MLFQ:
-			return st[a].level < st[b].level
+			return states[a].level < states[b].level
 		}
 		return false
 	}
 
-	first := func(now int64) int {
+	bestReadyIndex := func(now int64) int {
 		best := 0
 		for k := range ready {
-			if better(now, ready[k], ready[best]) {
+			if runsBefore(now, ready[k], ready[best]) {
 				best = k
 			}
 		}
 		return best
 	}
 
-	waits = make([]int64, len(ps))
-	for now := int64(0); left > 0; now++ {
+	waits = make([]int64, len(processes))
+	for now := int64(0); unfinished > 0; now++ {
 		if opts.Name == d.MLFQ && opts.Boost > 0 && now > 0 && now%opts.Boost == 0 {
-			for i := range st {
-				st[i].level, st[i].used = 0, 0
+			for i := range states {
+				states[i].level, states[i].used = 0, 0
 			}
 		}
 
-		for i := range ps {
-			if !st[i].done && st[i].wake == now && i != running {
-				st[i].since = now
+		for i := range processes {
+			if !states[i].done && states[i].wakeAt == now && i != running {
+				states[i].readySince = now
 				ready = append(ready, i)
 			}
 		}
 
 		if running >= 0 {
-			s := &st[running]
+			s := &states[running]
 			expired := false
 			switch {
 			case opts.Name == d.RR, opts.Name == d.Priority && opts.Quantum > 0:
@@ -103,63 +103,63 @@ func simulateByTicks(ps []Process, opts d.Options) (waits []int64, chart []int) 
 				expired = s.ran >= s.slice
 			}
 
-			give := expired
-			if !give && s.rest > 0 && len(ready) > 0 {
-				b := ready[first(now)]
+			preempt := expired
+			if !preempt && s.remaining > 0 && len(ready) > 0 {
+				b := ready[bestReadyIndex(now)]
 				switch {
 				case opts.Name == d.SRTF:
-					give = st[b].rest < s.rest
+					preempt = states[b].remaining < s.remaining
 				case opts.Name == d.Priority && opts.Preemptive:
-					rank := base(b)
+					rank := basePriority(b)
 					if opts.Aging > 0 {
-						rank += (now - st[b].since) / opts.Aging
+						rank += (now - states[b].readySince) / opts.Aging
 					}
-					give = rank > base(running)+s.raised
+					preempt = rank > basePriority(running)+s.agingBonus
 				case opts.Name == d.MLFQ:
-					give = st[b].level < s.level
+					preempt = states[b].level < s.level
 				}
 			}
 
 			switch {
-			case s.rest == 0 && s.burst == len(ps[running].Bursts)-1:
+			case s.remaining == 0 && s.burst == len(processes[running].Bursts)-1:
 				s.done = true
-				left--
-				waits[running] = now - ps[running].Arrival
-				for _, b := range ps[running].Bursts {
+				unfinished--
+				waits[running] = now - processes[running].Arrival
+				for _, b := range processes[running].Bursts {
 					waits[running] -= b
 				}
 				running = -1
-			case s.rest == 0:
-				s.wake = now + ps[running].Bursts[s.burst+1]
+			case s.remaining == 0:
+				s.wakeAt = now + processes[running].Bursts[s.burst+1]
 				s.burst += 2
-				s.rest = ps[running].Bursts[s.burst]
+				s.remaining = processes[running].Bursts[s.burst]
 				running = -1
-			case give:
-				s.since = now
+			case preempt:
+				s.readySince = now
 				ready = append(ready, running)
 				running = -1
 			}
 		}
 
 		if running < 0 && len(ready) > 0 {
-			k := first(now)
+			k := bestReadyIndex(now)
 			running = ready[k]
 			ready = append(ready[:k:k], ready[k+1:]...)
-			s := &st[running]
+			s := &states[running]
 			s.ran = 0
 			s.slice = min(quantum, allotment-s.used)
-			s.raised = 0
+			s.agingBonus = 0
 			if opts.Aging > 0 {
-				s.raised = (now - s.since) / opts.Aging
+				s.agingBonus = (now - s.readySince) / opts.Aging
 			}
 		}
 
-		if left > 0 {
+		if unfinished > 0 {
 			chart = append(chart, running)
 		}
 		if running >= 0 {
-			s := &st[running]
-			s.rest--
+			s := &states[running]
+			s.remaining--
 			s.ran++
 			s.used++
 			if s.used >= allotment {
@@ -172,114 +172,114 @@ func simulateByTicks(ps []Process, opts d.Options) (waits []int64, chart []int) 
 }
 
 // ticks returns the chart of a result, with one entry for each tick from 0 on.
-func (r Result) ticks(ps []Process) (chart []int) {
+func (r Result) ticks(processes []Process) (chart []int) {
 	index := map[string]int{"": -1}
-	for i, p := range ps {
+	for i, p := range processes {
 		index[p.ID] = i
 	}
 	for range r.Gantt[0].Start {
 		chart = append(chart, -1)
 	}
-	for _, s := range r.Gantt {
-		for range s.End - s.Start {
-			chart = append(chart, index[s.ID])
+	for _, span := range r.Gantt {
+		for range span.End - span.Start {
+			chart = append(chart, index[span.ID])
 		}
 	}
 	return chart
 }
 
-func randomProcesses(r *rand.Rand) []Process {
-	ps := make([]Process, 1+r.IntN(7))
-	for i := range ps {
-		ps[i] = Process{ID: fmt.Sprintf("P%d", i), Arrival: r.Int64N(15), Priority: r.IntN(5)}
-		for k := range 1 + 2*r.IntN(3) {
+func randomProcesses(rng *rand.Rand) []Process {
+	processes := make([]Process, 1+rng.IntN(7))
+	for i := range processes {
+		processes[i] = Process{ID: fmt.Sprintf("P%d", i), Arrival: rng.Int64N(15), Priority: rng.IntN(5)}
+		for k := range 1 + 2*rng.IntN(3) {
 			_ = k
-			ps[i].Bursts = append(ps[i].Bursts, 1+r.Int64N(9))
+			processes[i].Bursts = append(processes[i].Bursts, 1+rng.Int64N(9))
 		}
 	}
-	return ps
+	return processes
 }
 
-func randomOptions(r *rand.Rand) d.Options {
+func randomOptions(rng *rand.Rand) d.Options {
 	names := []d.Name{d.FCFS, d.SJF, d.SRTF, d.Priority, d.RR, d.MLFQ}
 	return d.Options{
-		Name:       names[r.IntN(len(names))],
-		Quantum:    r.Int64N(5),
-		LowerFirst: r.IntN(2) == 0,
-		Preemptive: r.IntN(2) == 0,
-		Aging:      max(0, r.Int64N(8)-3),
-		Levels:     r.IntN(5),
-		Allotment:  r.Int64N(8),
-		Boost:      max(0, r.Int64N(40)-20),
+		Name:       names[rng.IntN(len(names))],
+		Quantum:    rng.Int64N(5),
+		LowerFirst: rng.IntN(2) == 0,
+		Preemptive: rng.IntN(2) == 0,
+		Aging:      max(0, rng.Int64N(8)-3),
+		Levels:     rng.IntN(5),
+		Allotment:  rng.Int64N(8),
+		Boost:      max(0, rng.Int64N(40)-20),
 	}
 }
 
 func TestSimulateMatchesTickByTickModel(t *testing.T) {
-	for s := *seed; s < *seed+4000; s++ {
-		r := rand.New(rand.NewPCG(s, 1))
-		ps := randomProcesses(r)
-		opts := randomOptions(r)
-		waits, chart := simulateByTicks(ps, opts)
-		got := simulate(t, ps, opts)
-		if !reflect.DeepEqual(got.waits(), waits) || !reflect.DeepEqual(got.ticks(ps), chart) {
-			t.Fatalf("seed %d: %+v\n%+v\ngot  %v %v\nwant %v %v", s, opts, ps, got.waits(), got.ticks(ps), waits, chart)
+	for runSeed := *seed; runSeed < *seed+4000; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 1))
+		processes := randomProcesses(rng)
+		opts := randomOptions(rng)
+		waits, chart := simulateByTicks(processes, opts)
+		got := simulate(t, processes, opts)
+		if !reflect.DeepEqual(got.waits(), waits) || !reflect.DeepEqual(got.ticks(processes), chart) {
+			t.Fatalf("seed %d: %+v\n%+v\ngot  %v %v\nwant %v %v", runSeed, opts, processes, got.waits(), got.ticks(processes), waits, chart)
 		}
 	}
 }
 
 func TestRandomSchedulesKeepInvariants(t *testing.T) {
-	for s := *seed; s < *seed+2000; s++ {
-		r := rand.New(rand.NewPCG(s, 2))
-		ps := randomProcesses(r)
-		opts := randomOptions(r)
-		opts.Name = d.Names[r.IntN(len(d.Names))]
-		cost := max(0, r.Int64N(4)-2)
-		got, err := Simulate(ps, Options{Options: opts, SwitchCost: cost, Predict: r.IntN(4) == 0})
+	for runSeed := *seed; runSeed < *seed+2000; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 2))
+		processes := randomProcesses(rng)
+		opts := randomOptions(rng)
+		opts.Name = d.Names[rng.IntN(len(d.Names))]
+		cost := max(0, rng.Int64N(4)-2)
+		got, err := Simulate(processes, Options{Options: opts, SwitchCost: cost, Predict: rng.IntN(4) == 0})
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		fail := func(what string) {
-			t.Fatalf("seed %d: %s\n%+v cost %d\n%+v\n%s", s, what, opts, cost, ps, got.chart())
+			t.Fatalf("seed %d: %s\n%+v cost %d\n%+v\n%s", runSeed, what, opts, cost, processes, got.chart())
 		}
 
-		var cpu, busy, idle, switching int64
+		var burstSum, busy, idle, switching int64
 		ran := map[string]int64{}
-		for i, g := range got.Gantt {
-			switch g.Kind {
+		for i, span := range got.Gantt {
+			switch span.Kind {
 			case Run:
-				busy += g.End - g.Start
-				ran[g.ID] += g.End - g.Start
+				busy += span.End - span.Start
+				ran[span.ID] += span.End - span.Start
 			case Idle:
-				idle += g.End - g.Start
+				idle += span.End - span.Start
 			case Switch:
-				switching += g.End - g.Start
+				switching += span.End - span.Start
 			}
-			if i > 0 && (g.Start != got.Gantt[i-1].End || (g.Kind == Run && got.Gantt[i-1].Kind == Run &&
-				g.ID == got.Gantt[i-1].ID)) {
+			if i > 0 && (span.Start != got.Gantt[i-1].End || (span.Kind == Run && got.Gantt[i-1].Kind == Run &&
+				span.ID == got.Gantt[i-1].ID)) {
 				fail("the chart has a gap, or slices that touch")
 			}
 		}
 
-		for i, p := range ps {
+		for i, p := range processes {
 			var want int64
 			for k, b := range p.Bursts {
 				if k%2 == 0 {
 					want += b
 				}
 			}
-			cpu += want
-			m := got.Processes[i]
-			if ran[p.ID] != want || m.Waiting < 0 || m.Response < 0 || m.Turnaround != m.Completion-p.Arrival {
+			burstSum += want
+			measures := got.Processes[i]
+			if ran[p.ID] != want || measures.Waiting < 0 || measures.Response < 0 || measures.Turnaround != measures.Completion-p.Arrival {
 				fail("the measures of " + p.ID)
 			}
 		}
 
-		if cpu != busy || busy != got.Busy || busy+idle+switching != got.Makespan ||
+		if burstSum != busy || busy != got.Busy || busy+idle+switching != got.Makespan ||
 			switching != int64(got.Switches)*cost {
 			fail("the sums")
 		}
-		if cost == 0 && !isWorkConserving(ps, got) {
+		if cost == 0 && !isWorkConserving(processes, got) {
 			fail("the CPU idles while a process is ready")
 		}
 	}
@@ -287,13 +287,13 @@ func TestRandomSchedulesKeepInvariants(t *testing.T) {
 
 // isWorkConserving reports whether no unfinished process waited while the CPU was idle. It holds for processes without
 // I/O.
-func isWorkConserving(ps []Process, r Result) bool {
-	for _, g := range r.Gantt {
-		if g.Kind != Idle {
+func isWorkConserving(processes []Process, r Result) bool {
+	for _, span := range r.Gantt {
+		if span.Kind != Idle {
 			continue
 		}
-		for i, p := range ps {
-			if len(p.Bursts) == 1 && p.Arrival < g.End && r.Processes[i].Completion > g.Start {
+		for i, p := range processes {
+			if len(p.Bursts) == 1 && p.Arrival < span.End && r.Processes[i].Completion > span.Start {
 				return false
 			}
 		}
@@ -302,137 +302,137 @@ func isWorkConserving(ps []Process, r Result) bool {
 }
 
 func TestSJFIsBestAtEqualArrivals(t *testing.T) {
-	for s := *seed; s < *seed+300; s++ {
-		r := rand.New(rand.NewPCG(s, 3))
-		bursts := make([]int64, 1+r.IntN(6))
+	for runSeed := *seed; runSeed < *seed+300; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 3))
+		bursts := make([]int64, 1+rng.IntN(6))
 		for i := range bursts {
-			bursts[i] = 1 + r.Int64N(20)
+			bursts[i] = 1 + rng.Int64N(20)
 		}
-		ps := arrivingAtZero(1, bursts...)
-		best := simulate(t, ps, d.Options{Name: d.SJF}).Mean.Waiting
+		processes := arrivingAtZero(1, bursts...)
+		best := simulate(t, processes, d.Options{Name: d.SJF}).Mean.Waiting
 
-		forEachPermutation(len(ps), func(order []int) {
-			var at, sum int64
+		forEachPermutation(len(processes), func(order []int) {
+			var start, sum int64
 			for _, i := range order {
-				sum += at
-				at += bursts[i]
+				sum += start
+				start += bursts[i]
 			}
-			if float64(sum)/float64(len(ps)) < best-1e-9 {
-				t.Fatalf("seed %d: bursts %v in order %v wait %v, SJF %v", s, bursts, order,
-					float64(sum)/float64(len(ps)), best)
+			if float64(sum)/float64(len(processes)) < best-1e-9 {
+				t.Fatalf("seed %d: bursts %v in order %v wait %v, SJF %v", runSeed, bursts, order,
+					float64(sum)/float64(len(processes)), best)
 			}
 		})
 	}
 }
 
-func forEachPermutation(n int, do func([]int)) {
+func forEachPermutation(n int, visit func([]int)) {
 	order := make([]int, n)
 	for i := range order {
 		order[i] = i
 	}
 
-	var rec func(int)
-	rec = func(k int) {
+	var permuteFrom func(int)
+	permuteFrom = func(k int) {
 		if k == n {
-			do(order)
+			visit(order)
 			return
 		}
 		for i := k; i < n; i++ {
 			order[k], order[i] = order[i], order[k]
-			rec(k + 1)
+			permuteFrom(k + 1)
 			order[k], order[i] = order[i], order[k]
 		}
 	}
-	rec(0)
+	permuteFrom(0)
 }
 
 // In round robin no process waits longer than (n-1) quanta for its next turn.
 func TestRoundRobinBoundsWaitBetweenTurns(t *testing.T) {
-	for s := *seed; s < *seed+500; s++ {
-		r := rand.New(rand.NewPCG(s, 4))
-		ps := randomProcesses(r)
-		for i := range ps {
-			ps[i].Bursts = ps[i].Bursts[:1]
+	for runSeed := *seed; runSeed < *seed+500; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 4))
+		processes := randomProcesses(rng)
+		for i := range processes {
+			processes[i].Bursts = processes[i].Bursts[:1]
 		}
 
-		quantum := 1 + r.Int64N(5)
-		got := simulate(t, ps, d.Options{Name: d.RR, Quantum: quantum})
-		last := map[string]int64{}
-		for _, p := range ps {
-			last[p.ID] = p.Arrival
+		quantum := 1 + rng.Int64N(5)
+		got := simulate(t, processes, d.Options{Name: d.RR, Quantum: quantum})
+		readySince := map[string]int64{}
+		for _, p := range processes {
+			readySince[p.ID] = p.Arrival
 		}
-		for _, g := range got.Gantt {
-			if g.Kind == Run {
-				if wait := g.Start - last[g.ID]; wait > int64(len(ps)-1)*quantum {
-					t.Fatalf("seed %d: %s waits %d with quantum %d\n%s", s, g.ID, wait, quantum, got.chart())
+		for _, span := range got.Gantt {
+			if span.Kind == Run {
+				if wait := span.Start - readySince[span.ID]; wait > int64(len(processes)-1)*quantum {
+					t.Fatalf("seed %d: %s waits %d with quantum %d\n%s", runSeed, span.ID, wait, quantum, got.chart())
 				}
-				last[g.ID] = g.End
+				readySince[span.ID] = span.End
 			}
 		}
 	}
 }
 
 func TestLotteryIsRepeatableAndProportional(t *testing.T) {
-	ps := []Process{{"A", 0, []int64{3000}, 3}, {"B", 0, []int64{3000}, 1}}
-	a := simulate(t, ps, d.Options{Name: d.Lottery, Seed: 5})
-	b := simulate(t, ps, d.Options{Name: d.Lottery, Seed: 5})
-	if !reflect.DeepEqual(a, b) {
+	processes := []Process{{"A", 0, []int64{3000}, 3}, {"B", 0, []int64{3000}, 1}}
+	first := simulate(t, processes, d.Options{Name: d.Lottery, Seed: 5})
+	second := simulate(t, processes, d.Options{Name: d.Lottery, Seed: 5})
+	if !reflect.DeepEqual(first, second) {
 		t.Error("the same seed gives different schedules")
 	}
 
 	// A has three quarters of the tickets. When A completes, B has run about a third as long as A.
-	done := a.Processes[0].Completion
-	if had := float64(done - 3000); had < 850 || had > 1150 {
-		t.Errorf("B had %v of 1000", had)
+	completionOfA := first.Processes[0].Completion
+	if ticksOfB := float64(completionOfA - 3000); ticksOfB < 850 || ticksOfB > 1150 {
+		t.Errorf("B had %v of 1000", ticksOfB)
 	}
 }
 
 // worstShareError returns the largest distance from the ideal share, in ticks, while all of ps want the CPU.
-func worstShareError(ps []Process, r Result, share func(p Process) float64) (worst float64) {
+func worstShareError(processes []Process, r Result, share func(p Process) float64) (worst float64) {
 	var total float64
-	for _, p := range ps {
+	for _, p := range processes {
 		total += share(p)
 	}
 	ran := map[string]float64{}
-	for _, g := range r.Gantt {
-		ran[g.ID] += float64(g.End - g.Start)
-		if g.End > 2000 {
+	for _, span := range r.Gantt {
+		ran[span.ID] += float64(span.End - span.Start)
+		if span.End > 2000 {
 			break
 		}
-		for _, p := range ps {
-			worst = max(worst, ran[p.ID]-float64(g.End)*share(p)/total, float64(g.End)*share(p)/total-ran[p.ID])
+		for _, p := range processes {
+			worst = max(worst, ran[p.ID]-float64(span.End)*share(p)/total, float64(span.End)*share(p)/total-ran[p.ID])
 		}
 	}
 	return worst
 }
 
 func TestProportionalSchedulersStayNearIdealShare(t *testing.T) {
-	ps := []Process{{"A", 0, []int64{5000}, 1}, {"B", 0, []int64{5000}, 2}, {"C", 0, []int64{5000}, 5}}
-	stride := simulate(t, ps, d.Options{Name: d.Stride})
-	if f := worstShareError(ps, stride, func(p Process) float64 { return float64(p.Priority) }); f > 2 {
-		t.Errorf("stride strays %v ticks", f)
+	processes := []Process{{"A", 0, []int64{5000}, 1}, {"B", 0, []int64{5000}, 2}, {"C", 0, []int64{5000}, 5}}
+	stride := simulate(t, processes, d.Options{Name: d.Stride})
+	if worst := worstShareError(processes, stride, func(p Process) float64 { return float64(p.Priority) }); worst > 2 {
+		t.Errorf("stride strays %v ticks", worst)
 	}
 
 	nice := []Process{{"A", 0, []int64{5000}, 0}, {"B", 0, []int64{5000}, 5}, {"C", 0, []int64{5000}, -5}}
 	weight := func(p Process) float64 { return float64(d.Weight(p.Priority)) }
-	if f := worstShareError(nice, simulate(t, nice, d.Options{Name: d.EEVDF, Quantum: 3}), weight); f > 6 {
-		t.Errorf("eevdf strays %v ticks", f)
+	if worst := worstShareError(nice, simulate(t, nice, d.Options{Name: d.EEVDF, Quantum: 3}), weight); worst > 6 {
+		t.Errorf("eevdf strays %v ticks", worst)
 	}
-	if f := worstShareError(nice, simulate(t, nice, d.Options{Name: d.CFS}), weight); f > 48 {
-		t.Errorf("cfs strays %v ticks", f)
+	if worst := worstShareError(nice, simulate(t, nice, d.Options{Name: d.CFS}), weight); worst > 48 {
+		t.Errorf("cfs strays %v ticks", worst)
 	}
 }
 
 func TestAgingPreventsStarvation(t *testing.T) {
-	ps := []Process{{"low", 0, []int64{5}, 0}}
+	processes := []Process{{"low", 0, []int64{5}, 0}}
 	for i := range int64(200) {
-		ps = append(ps, Process{fmt.Sprintf("h%d", i), i * 5, []int64{5}, 9})
+		processes = append(processes, Process{fmt.Sprintf("h%d", i), i * 5, []int64{5}, 9})
 	}
 
-	without := simulate(t, ps, d.Options{Name: d.Priority}).Processes[0].Waiting
-	with := simulate(t, ps, d.Options{Name: d.Priority, Aging: 10}).Processes[0].Waiting
-	if without != 1000 || with > 150 {
-		t.Errorf("waits %d without aging, %d with", without, with)
+	waitWithoutAging := simulate(t, processes, d.Options{Name: d.Priority}).Processes[0].Waiting
+	waitWithAging := simulate(t, processes, d.Options{Name: d.Priority, Aging: 10}).Processes[0].Waiting
+	if waitWithoutAging != 1000 || waitWithAging > 150 {
+		t.Errorf("waits %d without aging, %d with", waitWithoutAging, waitWithAging)
 	}
 }
 
@@ -441,31 +441,31 @@ func TestSwitchCostLowersUtilisation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantChart(t, r, "P1 0-2, * 2-3, P2 3-5, * 5-6, P1 6-8, * 8-9, P2 9-10")
+	checkChart(t, r, "P1 0-2, * 2-3, P2 3-5, * 5-6, P1 6-8, * 8-9, P2 9-10")
 	if r.Switches != 3 || !almostEqual(r.Utilisation, 0.7) || !almostEqual(r.Throughput, 0.2) {
 		t.Errorf("%+v", r)
 	}
 }
 
 func TestIOOverlapsWithOthers(t *testing.T) {
-	ps := []Process{{"A", 0, []int64{2, 3, 2}, 0}, {"B", 0, []int64{4}, 0}}
-	r := simulate(t, ps, d.Options{})
-	wantChart(t, r, "A 0-2, B 2-6, A 6-8")
-	wantWaits(t, r, 1.5, 1, 2)
+	processes := []Process{{"A", 0, []int64{2, 3, 2}, 0}, {"B", 0, []int64{4}, 0}}
+	r := simulate(t, processes, d.Options{})
+	checkChart(t, r, "A 0-2, B 2-6, A 6-8")
+	checkWaits(t, r, 1.5, 1, 2)
 	if want := []Span{{ID: "A", Kind: IO, Start: 2, End: 5}}; !reflect.DeepEqual(r.Away, want) {
 		t.Errorf("away %v, want %v", r.Away, want)
 	}
 
-	alone := simulate(t, ps[:1], d.Options{})
-	wantChart(t, alone, "A 0-2, . 2-5, A 5-7")
+	alone := simulate(t, processes[:1], d.Options{})
+	checkChart(t, alone, "A 0-2, . 2-5, A 5-7")
 }
 
 func TestCompare(t *testing.T) {
-	c := Compare([]Process{{"A", 0, []int64{4}, 30}, {"B", 0, []int64{2}, 1}}, Options{Options: d.Options{Quantum: 2}})
-	if len(c.Entries) != len(d.Names)-2 || len(c.Skipped) != 2 { // two disciplines cannot run nice 30
-		t.Errorf("%d disciplines, skipped: %v", len(c.Entries), c.Skipped)
+	comparison := Compare([]Process{{"A", 0, []int64{4}, 30}, {"B", 0, []int64{2}, 1}}, Options{Options: d.Options{Quantum: 2}})
+	if len(comparison.Entries) != len(d.Names)-2 || len(comparison.Skipped) != 2 { // two disciplines cannot run nice 30
+		t.Errorf("%d disciplines, skipped: %v", len(comparison.Entries), comparison.Skipped)
 	}
-	names, waiting := c.Best()
+	names, waiting := comparison.Best()
 	if waiting != 1 || !reflect.DeepEqual(names, []d.Name{d.SJF, d.SRTF}) {
 		t.Errorf("%v wait %v", names, waiting)
 	}

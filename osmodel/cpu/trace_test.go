@@ -19,20 +19,20 @@ func TestReadTrace(t *testing.T) {
 		t.Errorf("%v, %v", got, err)
 	}
 
-	for _, bad := range []string{"", "# nothing", "P1", "P1 0", "P1 0 1 2 3", "P1 x 1", "P1 0 0", "P1 -1 1", "P1 0 1,2",
+	for _, text := range []string{"", "# nothing", "P1", "P1 0", "P1 0 1 2 3", "P1 x 1", "P1 0 0", "P1 -1 1", "P1 0 1,2",
 		"P1 0 1,,2", "P1 0 1\nP1 0 1", "P1 0 1 x", "P1 0 1 99999999999", "P1 0 99999999999999999999"} {
-		_, err := ReadTrace(strings.NewReader(bad))
-		var e *trace.Error
-		if !errors.As(err, &e) {
-			t.Errorf("%q: %v", bad, err)
+		_, err := ReadTrace(strings.NewReader(text))
+		var traceErr *trace.Error
+		if !errors.As(err, &traceErr) {
+			t.Errorf("%q: %v", text, err)
 		}
 	}
 }
 
 func TestSimulateRejectsInvalidProcessesAndOptions(t *testing.T) {
-	for _, c := range []struct {
-		p    Process
-		opts Options
+	for _, tc := range []struct {
+		process Process
+		opts    Options
 	}{
 		{Process{"P", 0, []int64{1, 1}, 0}, Options{}},
 		{Process{"P", 0, []int64{0}, 0}, Options{}},
@@ -44,8 +44,8 @@ func TestSimulateRejectsInvalidProcessesAndOptions(t *testing.T) {
 		{Process{"P", 0, []int64{1}, -1}, Options{Options: d.Options{Name: d.Lottery}}},
 		{Process{"P", 0, []int64{1}, 0}, Options{Options: d.Options{Name: d.MLFQ, Levels: 5000}}},
 	} {
-		if _, err := Simulate([]Process{c.p}, c.opts); err == nil {
-			t.Errorf("%+v with %+v: no error", c.p, c.opts)
+		if _, err := Simulate([]Process{tc.process}, tc.opts); err == nil {
+			t.Errorf("%+v with %+v: no error", tc.process, tc.opts)
 		}
 	}
 	if _, err := Simulate(arrivingAtZero(1, 1<<30, 1<<30),
@@ -57,13 +57,13 @@ func TestSimulateRejectsInvalidProcessesAndOptions(t *testing.T) {
 func FuzzReadTrace(f *testing.F) {
 	f.Add("P1 0 24\nP2 1 3,10,2 -5\n", uint8(3))
 	f.Add("# c\nA 3 1 1\nB 3 7 19", uint8(8))
-	f.Fuzz(func(t *testing.T, text string, n uint8) {
-		ps, err := ReadTrace(strings.NewReader(text))
+	f.Fuzz(func(t *testing.T, text string, nameIndex uint8) {
+		processes, err := ReadTrace(strings.NewReader(text))
 		if err != nil {
 			return
 		}
-		opts := Options{Options: d.Options{Name: d.Names[int(n)%len(d.Names)], Quantum: 1 << 30}}
-		r, err := Simulate(ps, opts)
+		opts := Options{Options: d.Options{Name: d.Names[int(nameIndex)%len(d.Names)], Quantum: 1 << 30}}
+		r, err := Simulate(processes, opts)
 		if err != nil {
 			return
 		}

@@ -42,26 +42,26 @@ func checkParses(t *testing.T, kind, text string) {
 }
 
 func TestEveryExerciseIsWellFormed(t *testing.T) {
-	all, err := All()
-	if err != nil || len(all) < 20 {
-		t.Fatal(len(all), err)
+	exercises, err := All()
+	if err != nil || len(exercises) < 20 {
+		t.Fatal(len(exercises), err)
 	}
-	for _, e := range all {
-		if i := slices.Index(e.Flags, "--object"); i >= 0 {
-			e.Kind += "-" + e.Flags[i+1]
+	for _, exercise := range exercises {
+		if i := slices.Index(exercise.Flags, "--object"); i >= 0 {
+			exercise.Kind += "-" + exercise.Flags[i+1]
 		}
-		checkParses(t, e.Kind, e.Trace)
-		if e.Title == "" || e.Source == "" {
-			t.Errorf("%s does not say what it is", e.Name)
+		checkParses(t, exercise.Kind, exercise.Trace)
+		if exercise.Title == "" || exercise.Source == "" {
+			t.Errorf("%s does not say what it is", exercise.Name)
 		}
 	}
 
-	if e, err := Find("sched-rr"); err != nil || e == nil ||
-		strings.Join(e.Flags, " ") != "--discipline rr --quantum 4" {
-		t.Errorf("%+v, %v", e, err)
+	if exercise, err := Find("sched-rr"); err != nil || exercise == nil ||
+		strings.Join(exercise.Flags, " ") != "--discipline rr --quantum 4" {
+		t.Errorf("%+v, %v", exercise, err)
 	}
-	if e, err := Find("nothing"); e != nil || err != nil {
-		t.Error(e, err)
+	if exercise, err := Find("nothing"); exercise != nil || err != nil {
+		t.Error(exercise, err)
 	}
 }
 
@@ -85,23 +85,23 @@ func TestGeneratedProblemsParseAndFollowSeed(t *testing.T) {
 func TestGeneratedBanksBeginSafe(t *testing.T) {
 	seen := map[banker.Outcome]int{}
 	for seed := range uint64(200) {
-		p, err := banker.ReadTrace(strings.NewReader(Generate("banker", seed)))
+		problem, err := banker.ReadTrace(strings.NewReader(Generate("banker", seed)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		b, err := banker.New(p.Total)
+		bank, err := banker.New(problem.Total)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		for _, op := range p.Ops {
-			s := b.Do(op)
-			if (op.Verb == "process" && s.Err != nil) || (op.Verb == "request" && s.Outcome == banker.Granted &&
-				s.Safe == nil) {
-				t.Fatalf("seed %d: %+v", seed, s)
+		for _, op := range problem.Ops {
+			step := bank.Do(op)
+			if (op.Verb == "process" && step.Err != nil) || (op.Verb == "request" && step.Outcome == banker.Granted &&
+				step.Safe == nil) {
+				t.Fatalf("seed %d: %+v", seed, step)
 			}
 			if op.Verb == "request" {
-				seen[s.Outcome]++
+				seen[step.Outcome]++
 			}
 		}
 	}
@@ -112,17 +112,17 @@ func TestGeneratedBanksBeginSafe(t *testing.T) {
 }
 
 func TestSomeGeneratedGraphsAreDeadlocked(t *testing.T) {
-	dead := 0
+	deadlocked := 0
 	for seed := range uint64(200) {
-		g, err := waitfor.ReadTrace(strings.NewReader(Generate("deadlock", seed)))
+		graph, err := waitfor.ReadTrace(strings.NewReader(Generate("deadlock", seed)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(g.Analyse().Deadlocked) > 0 {
-			dead++
+		if len(graph.Analyse().Deadlocked) > 0 {
+			deadlocked++
 		}
 	}
-	if dead < 20 || dead > 180 {
-		t.Errorf("%d of 200", dead)
+	if deadlocked < 20 || deadlocked > 180 {
+		t.Errorf("%d of 200", deadlocked)
 	}
 }

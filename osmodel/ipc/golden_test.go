@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-func body(s string) []byte { return []byte(s) }
+func bodyOf(s string) []byte { return []byte(s) }
 
-func wantError(t *testing.T, got, want error) {
+func checkError(t *testing.T, got, want error) {
 	t.Helper()
 	if !errors.Is(got, want) {
 		t.Errorf("%v, want %v", got, want)
@@ -23,24 +23,24 @@ func TestPriorityQueueMatchesManPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, m := range []Message{
-		{Body: body("a"), Priority: 1},
-		{Body: body("b"), Priority: 5},
-		{Body: body("c"), Priority: 5},
-		{Body: body("d"), Priority: 0},
+		{Body: bodyOf("a"), Priority: 1},
+		{Body: bodyOf("b"), Priority: 5},
+		{Body: bodyOf("c"), Priority: 5},
+		{Body: bodyOf("d"), Priority: 0},
 	} {
 		if _, _, err := q.TrySend(m); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	_, _, err = q.TrySend(Message{Body: body("e")})
-	wantError(t, err, ErrAgain)
-	_, _, err = q.TrySend(Message{Body: body("too long!")})
-	wantError(t, err, ErrSize)
+	_, _, err = q.TrySend(Message{Body: bodyOf("e")})
+	checkError(t, err, ErrAgain)
+	_, _, err = q.TrySend(Message{Body: bodyOf("too long!")})
+	checkError(t, err, ErrSize)
 	_, _, err = q.TrySend(Message{Priority: MaxPriority + 1})
-	wantError(t, err, ErrInvalid)
+	checkError(t, err, ErrInvalid)
 	_, _, err = q.TryReceive(7)
-	wantError(t, err, ErrSize)
+	checkError(t, err, ErrSize)
 
 	var got []string
 	for range 4 {
@@ -55,10 +55,10 @@ func TestPriorityQueueMatchesManPage(t *testing.T) {
 	}
 
 	_, _, err = q.TryReceive(8)
-	wantError(t, err, ErrAgain)
-	standard, err := NewQueue(0, 0)
-	if err != nil || standard.maxMessages != 10 || standard.maxBytes != 8192 {
-		t.Errorf("defaults %+v, %v", standard, err)
+	checkError(t, err, ErrAgain)
+	defaults, err := NewQueue(0, 0)
+	if err != nil || defaults.maxMessages != 10 || defaults.maxBytes != 8192 {
+		t.Errorf("defaults %+v, %v", defaults, err)
 	}
 }
 
@@ -69,7 +69,7 @@ func TestTypedQueueMatchesManPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, kind := range []int64{3, 1, 2, 1} {
-		if _, _, err := q.Send("s", Message{Body: body("wxyz"[i : i+1]), Type: kind}, true); err != nil {
+		if _, _, err := q.Send("s", Message{Body: bodyOf("wxyz"[i : i+1]), Type: kind}, true); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -87,26 +87,26 @@ func TestTypedQueueMatchesManPage(t *testing.T) {
 	}
 
 	_, _, _, err = q.Receive("r", 0, 10, false, true)
-	wantError(t, err, ErrNoMsg)
+	checkError(t, err, ErrNoMsg)
 }
 
 // Source: sem_overview(7).
 func TestSemaphoreMatchesManPage(t *testing.T) {
-	s, err := NewSemaphore(2, 0)
+	semaphore, err := NewSemaphore(2, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, who := range []string{"a", "b", "c"} {
-		if blocked, err := s.Wait(who); blocked != (i == 2) || err != nil {
-			t.Errorf("%s: %v, %v", who, blocked, err)
+	for i, process := range []string{"a", "b", "c"} {
+		if blocked, err := semaphore.Wait(process); blocked != (i == 2) || err != nil {
+			t.Errorf("%s: %v, %v", process, blocked, err)
 		}
 	}
 
-	wakes, err := s.Post()
-	if err != nil || !slices.Equal(wokenNames(wakes), []string{"c"}) || s.Value() != 0 {
-		t.Errorf("%v, %v, value %d", wakes, err, s.Value())
+	wakes, err := semaphore.Post()
+	if err != nil || !slices.Equal(wokenNames(wakes), []string{"c"}) || semaphore.Value() != 0 {
+		t.Errorf("%v, %v, value %d", wakes, err, semaphore.Value())
 	}
-	wantError(t, s.TryWait(), ErrAgain)
+	checkError(t, semaphore.TryWait(), ErrAgain)
 }
 
 // Source: Kleppmann's example of fencing tokens.
@@ -117,7 +117,7 @@ func TestFenceRejectsStaleToken(t *testing.T) {
 	if err := storage.Admit(34); err != nil {
 		t.Error(err)
 	}
-	wantError(t, storage.Admit(33), ErrFenced)
+	checkError(t, storage.Admit(33), ErrFenced)
 	if err := storage.Admit(34); err != nil {
 		t.Errorf("the holder itself: %v", err)
 	}

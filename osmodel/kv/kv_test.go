@@ -13,13 +13,13 @@ import (
 
 var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
-func mustCommit(t *testing.T, s *Store, x Txn) Outcome {
+func mustCommit(t *testing.T, s *Store, txn Txn) Outcome {
 	t.Helper()
-	o, err := s.Commit(x)
+	outcome, err := s.Commit(txn)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return o
+	return outcome
 }
 
 func setTxn(k, v string) Txn { return Txn{Then: []Step{{Do: Set, Key: k, Value: []byte(v)}}} }
@@ -44,7 +44,7 @@ func TestEntriesTrackVersionsAndRevisions(t *testing.T) {
 
 func TestTxnConditionsCompareEntryFields(t *testing.T) {
 	s := NewStore(Options{})
-	swap := func(c Condition) bool {
+	conditionHolds := func(c Condition) bool {
 		return mustCommit(t, s, Txn{
 			If:   []Condition{c},
 			Then: []Step{{Do: Set, Key: "a", Value: []byte("x")}},
@@ -54,8 +54,8 @@ func TestTxnConditionsCompareEntryFields(t *testing.T) {
 	absent := Condition{Key: "a", Field: Value, Absent: true}
 
 	for i, c := range []struct {
-		c    Condition
-		want bool
+		condition Condition
+		want      bool
 	}{
 		{Condition{Key: "a", Field: Value, Value: nil}, false}, // a missing value is not an empty one
 		{Condition{Key: "a", Field: Version, Number: 0}, true},
@@ -69,8 +69,8 @@ func TestTxnConditionsCompareEntryFields(t *testing.T) {
 		{Condition{Key: "a", Field: Value, Is: Unequal, Value: []byte("x")}, false},
 		{Condition{Key: "b", Field: Value, Is: Unequal, Value: []byte("x")}, true},
 	} {
-		if got := swap(c.c); got != c.want {
-			t.Errorf("%d: %+v is %v", i, c.c, got)
+		if got := conditionHolds(c.condition); got != c.want {
+			t.Errorf("%d: %+v is %v", i, c.condition, got)
 		}
 	}
 }
@@ -84,16 +84,16 @@ func TestSinceReturnsWholeRevisionsUntilCompacted(t *testing.T) {
 	if _, err := s.Since(1, 10); !errors.Is(err, ErrCompacted) {
 		t.Fatal("nothing was compacted", err)
 	}
-	es, err := s.Since(2, 2)
-	if err != nil || len(es) != 2 || es[0].Modified != 2 {
-		t.Fatalf("%+v %v", es, err)
+	events, err := s.Since(2, 2)
+	if err != nil || len(events) != 2 || events[0].Modified != 2 {
+		t.Fatalf("%+v %v", events, err)
 	}
 
 	mustCommit(t, s, Txn{Then: []Step{{Do: Delete, Key: "0"}, {Do: Delete, Key: "1"}}})
-	if es, err = s.Since(5, 1); err != nil || len(es) != 2 || !es[0].Deleted {
-		t.Fatalf("a revision is whole: %+v %v", es, err)
+	if events, err = s.Since(5, 1); err != nil || len(events) != 2 || !events[0].Deleted {
+		t.Fatalf("a revision is whole: %+v %v", events, err)
 	}
-	if es, err = s.Since(6, 1); err != nil || es != nil {
+	if events, err = s.Since(6, 1); err != nil || events != nil {
 		t.Fatal("the future is empty")
 	}
 }
@@ -102,15 +102,15 @@ func TestCommitRejectsTxnBeyondLimits(t *testing.T) {
 	s := NewStore(Options{Keys: 2, Bytes: 10})
 	mustCommit(t, s, setTxn("a", "12"))
 	mustCommit(t, s, setTxn("b", "12"))
-	for _, x := range []struct {
-		t    Txn
+	for _, tc := range []struct {
+		txn  Txn
 		want error
 	}{
 		{setTxn("c", ""), ErrFull}, {setTxn("a", "12345678"), ErrFull}, {setTxn("", ""), ErrKey},
 		{setTxn(string(make([]byte, KeyMax+1)), ""), ErrKey}, {setTxn("a", string(make([]byte, ValueMax+1))), ErrValue},
 	} {
-		if _, err := s.Commit(x.t); err != x.want {
-			t.Errorf("%v, want %v", err, x.want)
+		if _, err := s.Commit(tc.txn); err != tc.want {
+			t.Errorf("%v, want %v", err, tc.want)
 		}
 	}
 
@@ -128,8 +128,8 @@ func TestDropDeletesOnlyKeysOfItsLease(t *testing.T) {
 	}})
 
 	mustCommit(t, s, setTxn("b", "free"))
-	if es := s.Drop(7); len(es) != 1 || es[0].Key != "a" || !es[0].Deleted {
-		t.Fatalf("%+v", es)
+	if events := s.Drop(7); len(events) != 1 || events[0].Key != "a" || !events[0].Deleted {
+		t.Fatalf("%+v", events)
 	}
 	if s.Drop(7) != nil || s.Drop(0) != nil || len(s.entries) != 2 {
 		t.Fatal("dropped twice")
@@ -142,29 +142,29 @@ func TestStoreMatchesMapModel(t *testing.T) {
 	rng := rand.New(rand.NewPCG(*seed, 0))
 	s := NewStore(Options{History: 100_000})
 	model := map[string]string{}
-	played := map[string]string{}
+	replayed := map[string]string{}
 
 	for range 2000 {
-		k, v := fmt.Sprint(rng.IntN(8)), fmt.Sprint(rng.IntN(4))
-		old, there := model[k]
+		key, value := fmt.Sprint(rng.IntN(8)), fmt.Sprint(rng.IntN(4))
+		old, exists := model[key]
 		switch rng.IntN(3) {
 		case 0:
-			mustCommit(t, s, setTxn(k, v))
-			model[k] = v
+			mustCommit(t, s, setTxn(key, value))
+			model[key] = value
 		case 1:
-			mustCommit(t, s, Txn{Then: []Step{{Do: Delete, Key: k}}})
-			delete(model, k)
+			mustCommit(t, s, Txn{Then: []Step{{Do: Delete, Key: key}}})
+			delete(model, key)
 		case 2:
 			want := fmt.Sprint(rng.IntN(4))
-			o := mustCommit(t, s, Txn{
-				If:   []Condition{{Key: k, Field: Value, Value: []byte(want)}},
-				Then: setTxn(k, v).Then,
+			outcome := mustCommit(t, s, Txn{
+				If:   []Condition{{Key: key, Field: Value, Value: []byte(want)}},
+				Then: setTxn(key, value).Then,
 			})
-			if o.Held != (there && old == want) {
+			if outcome.Held != (exists && old == want) {
 				t.Fatalf("cas of %q", old)
 			}
-			if o.Held {
-				model[k] = v
+			if outcome.Held {
+				model[key] = value
 			}
 		}
 	}
@@ -175,9 +175,9 @@ func TestStoreMatchesMapModel(t *testing.T) {
 	}
 	for _, e := range events {
 		if e.Deleted {
-			delete(played, e.Key)
+			delete(replayed, e.Key)
 		} else {
-			played[e.Key] = string(e.Value)
+			replayed[e.Key] = string(e.Value)
 		}
 	}
 
@@ -185,7 +185,7 @@ func TestStoreMatchesMapModel(t *testing.T) {
 	for _, e := range s.List("", "", 100) {
 		got[e.Key] = string(e.Value)
 	}
-	if !reflect.DeepEqual(got, model) || !reflect.DeepEqual(played, model) {
-		t.Fatalf("%v, want %v; history %v", got, model, played)
+	if !reflect.DeepEqual(got, model) || !reflect.DeepEqual(replayed, model) {
+		t.Fatalf("%v, want %v; history %v", got, model, replayed)
 	}
 }

@@ -7,16 +7,16 @@ import (
 )
 
 func refs(pages ...int64) []Ref {
-	rs := make([]Ref, len(pages))
+	list := make([]Ref, len(pages))
 	for i, p := range pages {
-		rs[i].Page = p
+		list[i].Page = p
 	}
-	return rs
+	return list
 }
 
-func countFaults(t *testing.T, rs []Ref, frames int, n Name) int {
+func countFaults(t *testing.T, trace []Ref, frames int, policy Name) int {
 	t.Helper()
-	r, err := Simulate(rs, frames, n)
+	r, err := Simulate(trace, frames, policy)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,31 +28,31 @@ func countFaults(t *testing.T, rs []Ref, frames int, n Name) int {
 
 // Source: OSC, section 10.4.
 func TestReplacementPoliciesMatchTextbookExample(t *testing.T) {
-	rs := refs(7, 0, 1, 2, 0, 3, 0, 4, 2, 3, 0, 3, 2, 1, 2, 0, 1, 7, 0, 1)
-	for n, want := range map[Name]int{FIFO: 15, LRU: 12, OPT: 9, Clock: 14} { // the value for Clock is derived
-		if got := countFaults(t, rs, 3, n); got != want {
-			t.Errorf("%s: %d faults, want %d", n, got, want)
+	trace := refs(7, 0, 1, 2, 0, 3, 0, 4, 2, 3, 0, 3, 2, 1, 2, 0, 1, 7, 0, 1)
+	for policy, want := range map[Name]int{FIFO: 15, LRU: 12, OPT: 9, Clock: 14} { // the value for Clock is derived
+		if got := countFaults(t, trace, 3, policy); got != want {
+			t.Errorf("%s: %d faults, want %d", policy, got, want)
 		}
 	}
 }
 
 // Source: OSC, section 10.4.2.
 func TestBeladysAnomalyMatchesTextbookExample(t *testing.T) {
-	rs := refs(1, 2, 3, 4, 1, 2, 5, 1, 2, 3, 4, 5)
-	for n, want := range map[Name][]int{FIFO: {12, 12, 9, 10, 5, 5, 5}, LRU: {12, 12, 10, 8, 5, 5, 5}} {
-		if got, err := FaultCurve(rs, 7, n); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %v, want %v; %v", n, got, want, err)
+	trace := refs(1, 2, 3, 4, 1, 2, 5, 1, 2, 3, 4, 5)
+	for policy, want := range map[Name][]int{FIFO: {12, 12, 9, 10, 5, 5, 5}, LRU: {12, 12, 10, 8, 5, 5, 5}} {
+		if got, err := FaultCurve(trace, 7, policy); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %v, want %v; %v", policy, got, want, err)
 		}
 	}
 }
 
 // Source: OSTEP.
 func TestHitRatesMatchTextbookExample(t *testing.T) {
-	rs := refs(0, 1, 2, 0, 1, 3, 0, 3, 1, 2, 1)
-	for n, want := range map[Name]int{OPT: 6, FIFO: 4, LRU: 6} {
-		r, err := Simulate(rs, 3, n)
+	trace := refs(0, 1, 2, 0, 1, 3, 0, 3, 1, 2, 1)
+	for policy, want := range map[Name]int{OPT: 6, FIFO: 4, LRU: 6} {
+		r, err := Simulate(trace, 3, policy)
 		if err != nil || r.Hits != want || math.Abs(r.HitRatio()-float64(want)/11) > 1e-12 {
-			t.Errorf("%s: %d hits, want %d; %v", n, r.Hits, want, err)
+			t.Errorf("%s: %d hits, want %d; %v", policy, r.Hits, want, err)
 		}
 	}
 }
@@ -77,20 +77,20 @@ func TestTLBAccessTimeMatchesTextbookExample(t *testing.T) {
 
 // Source: OSC, section 9.3.1.
 func TestTranslationMatchesTextbookExample(t *testing.T) {
-	s, err := NewSpace(2, []int{2}, 0)
+	space, err := NewSpace(2, []int{2}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	for page, frame := range []int64{5, 6, 1, 2} {
-		if err := s.Map(int64(page), frame); err != nil {
+		if err := space.Map(int64(page), frame); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	for logical, want := range map[int64]int64{0: 20, 3: 23, 4: 24, 13: 9} {
-		if w, err := s.Translate(logical); err != nil || w.Address != want || w.Accesses != 2 {
-			t.Errorf("logical %d: %+v, %v; want %d", logical, w, err, want)
+		if walk, err := space.Translate(logical); err != nil || walk.Address != want || walk.Accesses != 2 {
+			t.Errorf("logical %d: %+v, %v; want %d", logical, walk, err, want)
 		}
 	}
 }

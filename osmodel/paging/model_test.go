@@ -14,121 +14,121 @@ import (
 
 var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
-func randomRefs(r *rand.Rand, longest int) []Ref {
-	rs := make([]Ref, 1+r.IntN(longest))
-	pages := 1 + r.Int64N(8)
-	for i := range rs {
-		rs[i] = Ref{r.Int64N(pages), r.IntN(4) == 0}
+func randomRefs(rng *rand.Rand, lengthMax int) []Ref {
+	trace := make([]Ref, 1+rng.IntN(lengthMax))
+	pages := 1 + rng.Int64N(8)
+	for i := range trace {
+		trace[i] = Ref{rng.Int64N(pages), rng.IntN(4) == 0}
 	}
-	return rs
+	return trace
 }
 
 // simulateNaively follows the definitions of the policies: at each fault it searches the past or the future.
-func simulateNaively(rs []Ref, frames int, n Name) (count int, evicted []int64) {
-	var mem []int64 // by frame
-	var came []int
+func simulateNaively(trace []Ref, frames int, policy Name) (faults int, evicted []int64) {
+	var resident []int64 // by frame
+	var loadedAt []int
 	var uses []int
-	for i, r := range rs {
-		f := slices.Index(mem, r.Page)
-		if f >= 0 {
-			uses[f]++
+	for i, r := range trace {
+		frame := slices.Index(resident, r.Page)
+		if frame >= 0 {
+			uses[frame]++
 			continue
 		}
 
-		count++
-		if len(mem) < frames {
-			mem = append(mem, r.Page)
-			came = append(came, i)
+		faults++
+		if len(resident) < frames {
+			resident = append(resident, r.Page)
+			loadedAt = append(loadedAt, i)
 			uses = append(uses, 1)
 			continue
 		}
 
 		lastUse := func(page int64) int {
 			for k := i - 1; k >= 0; k-- {
-				if rs[k].Page == page {
+				if trace[k].Page == page {
 					return k
 				}
 			}
 			return -1
 		}
 		nextUse := func(page int64) int {
-			for k := i; k < len(rs); k++ {
-				if rs[k].Page == page {
+			for k := i; k < len(trace); k++ {
+				if trace[k].Page == page {
 					return k
 				}
 			}
 			return math.MaxInt
 		}
 
-		for k := range mem {
+		for k := range resident {
 			better := false
-			switch n {
+			switch policy {
 			case FIFO:
-				better = came[k] < came[max(f, 0)]
+				better = loadedAt[k] < loadedAt[max(frame, 0)]
 			case LRU:
-				better = lastUse(mem[k]) < lastUse(mem[max(f, 0)])
+				better = lastUse(resident[k]) < lastUse(resident[max(frame, 0)])
 			case OPT:
-				better = nextUse(mem[k]) > nextUse(mem[max(f, 0)])
+				better = nextUse(resident[k]) > nextUse(resident[max(frame, 0)])
 			case LFU:
-				a, b := uses[k], uses[max(f, 0)]
-				better = a < b || (a == b && lastUse(mem[k]) < lastUse(mem[max(f, 0)]))
+				a, b := uses[k], uses[max(frame, 0)]
+				better = a < b || (a == b && lastUse(resident[k]) < lastUse(resident[max(frame, 0)]))
 			}
-			if f < 0 || better {
-				f = k
+			if frame < 0 || better {
+				frame = k
 			}
 		}
 
-		evicted = append(evicted, mem[f])
-		mem[f] = r.Page
-		came[f] = i
-		uses[f] = 1
+		evicted = append(evicted, resident[frame])
+		resident[frame] = r.Page
+		loadedAt[frame] = i
+		uses[frame] = 1
 	}
-	return count, evicted
+	return faults, evicted
 }
 
 func TestPoliciesMatchNaiveModel(t *testing.T) {
-	for s := *seed; s < *seed+2000; s++ {
-		r := rand.New(rand.NewPCG(s, 1))
-		rs := randomRefs(r, 60)
-		frames := 1 + r.IntN(6)
-		for _, n := range []Name{FIFO, LRU, OPT, LFU} {
-			want, evicted := simulateNaively(rs, frames, n)
-			got, err := Simulate(rs, frames, n)
+	for runSeed := *seed; runSeed < *seed+2000; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 1))
+		trace := randomRefs(rng, 60)
+		frames := 1 + rng.IntN(6)
+		for _, policy := range []Name{FIFO, LRU, OPT, LFU} {
+			want, wantEvicted := simulateNaively(trace, frames, policy)
+			got, err := Simulate(trace, frames, policy)
 			if err != nil {
 				t.Fatal(err)
 			}
-			var gone []int64
-			for _, st := range got.Steps {
-				if st.Replaced {
-					gone = append(gone, st.Evicted)
+			var gotEvicted []int64
+			for _, step := range got.Steps {
+				if step.Replaced {
+					gotEvicted = append(gotEvicted, step.Evicted)
 				}
 			}
-			if got.Faults != want || !slices.Equal(gone, evicted) {
-				t.Fatalf("seed %d: %s with %d frames: %d faults, want %d\n%v\n%v", s, n, frames, got.Faults, want, gone,
-					evicted)
+			if got.Faults != want || !slices.Equal(gotEvicted, wantEvicted) {
+				t.Fatalf("seed %d: %s with %d frames: %d faults, want %d\n%v\n%v", runSeed, policy, frames, got.Faults, want, gotEvicted,
+					wantEvicted)
 			}
 		}
 
-		if a, b := countFaults(t, rs, frames, Clock), countFaults(t, rs, frames, SecondChance); a != b {
-			t.Fatalf("seed %d: clock %d, second chance %d", s, a, b)
+		if clockFaults, secondChanceFaults := countFaults(t, trace, frames, Clock), countFaults(t, trace, frames, SecondChance); clockFaults != secondChanceFaults {
+			t.Fatalf("seed %d: clock %d, second chance %d", runSeed, clockFaults, secondChanceFaults)
 		}
 	}
 }
 
 // fewestFaults tries every victim, and returns the least number of faults.
-func fewestFaults(rs []Ref, mem []int64, frames int) int {
-	for i, r := range rs {
-		if slices.Contains(mem, r.Page) {
+func fewestFaults(trace []Ref, resident []int64, frames int) int {
+	for i, r := range trace {
+		if slices.Contains(resident, r.Page) {
 			continue
 		}
-		if len(mem) < frames {
-			return 1 + fewestFaults(rs[i+1:], append(slices.Clone(mem), r.Page), frames)
+		if len(resident) < frames {
+			return 1 + fewestFaults(trace[i+1:], append(slices.Clone(resident), r.Page), frames)
 		}
 		best := math.MaxInt
-		for f := range mem {
-			next := slices.Clone(mem)
-			next[f] = r.Page
-			best = min(best, 1+fewestFaults(rs[i+1:], next, frames))
+		for frame := range resident {
+			next := slices.Clone(resident)
+			next[frame] = r.Page
+			best = min(best, 1+fewestFaults(trace[i+1:], next, frames))
 		}
 		return best
 	}
@@ -136,45 +136,45 @@ func fewestFaults(rs []Ref, mem []int64, frames int) int {
 }
 
 func TestOPTIsOptimal(t *testing.T) {
-	for s := *seed; s < *seed+300; s++ {
-		r := rand.New(rand.NewPCG(s, 2))
-		rs := randomRefs(r, 13)
-		frames := 1 + r.IntN(3)
-		if got, want := countFaults(t, rs, frames, OPT), fewestFaults(rs, nil, frames); got != want {
-			t.Fatalf("seed %d: %v with %d frames: %d faults, %d are possible", s, rs, frames, got, want)
+	for runSeed := *seed; runSeed < *seed+300; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 2))
+		trace := randomRefs(rng, 13)
+		frames := 1 + rng.IntN(3)
+		if got, want := countFaults(t, trace, frames, OPT), fewestFaults(trace, nil, frames); got != want {
+			t.Fatalf("seed %d: %v with %d frames: %d faults, %d are possible", runSeed, trace, frames, got, want)
 		}
 	}
 }
 
 // LRU and OPT are stack algorithms: n+1 frames contain the pages of n frames, so more frames never cause more faults.
 func TestLRUAndOPTHaveStackProperty(t *testing.T) {
-	for s := *seed; s < *seed+500; s++ {
-		r := rand.New(rand.NewPCG(s, 3))
-		rs := randomRefs(r, 80)
-		for _, n := range []Name{LRU, OPT} {
-			curve, err := FaultCurve(rs, 8, n)
+	for runSeed := *seed; runSeed < *seed+500; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 3))
+		trace := randomRefs(rng, 80)
+		for _, policy := range []Name{LRU, OPT} {
+			curve, err := FaultCurve(trace, 8, policy)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if !slices.IsSortedFunc(curve, func(a, b int) int { return b - a }) {
-				t.Fatalf("seed %d: %s %v", s, n, curve)
+				t.Fatalf("seed %d: %s %v", runSeed, policy, curve)
 			}
 		}
 
 		for frames := 1; frames < 7; frames++ {
-			small, err := Simulate(rs, frames, LRU)
+			small, err := Simulate(trace, frames, LRU)
 			if err != nil {
 				t.Fatal(err)
 			}
-			large, err := Simulate(rs, frames+1, LRU)
+			large, err := Simulate(trace, frames+1, LRU)
 			if err != nil {
 				t.Fatal(err)
 			}
-			a, okA := small.Contents(len(rs))
-			b, _ := large.Contents(len(rs))
-			for f := range a {
-				if okA[f] && !slices.Contains(b, a[f]) {
-					t.Fatalf("seed %d: %d frames hold %d, %d do not", s, frames, a[f], frames+1)
+			a, occupied := small.Contents(len(trace))
+			b, _ := large.Contents(len(trace))
+			for frame := range a {
+				if occupied[frame] && !slices.Contains(b, a[frame]) {
+					t.Fatalf("seed %d: %d frames hold %d, %d do not", runSeed, frames, a[frame], frames+1)
 				}
 			}
 		}
@@ -196,37 +196,37 @@ func TestDirtyPagesAreWrittenBack(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	var back []int64
-	for _, s := range r.Steps {
-		if s.WriteBack {
-			back = append(back, s.Evicted)
+	var writtenBack []int64
+	for _, step := range r.Steps {
+		if step.WriteBack {
+			writtenBack = append(writtenBack, step.Evicted)
 		}
 	}
-	if !slices.Equal(back, []int64{1, 2}) || r.WriteBacks != 2 {
-		t.Errorf("written back %v, %d", back, r.WriteBacks)
+	if !slices.Equal(writtenBack, []int64{1, 2}) || r.WriteBacks != 2 {
+		t.Errorf("written back %v, %d", writtenBack, r.WriteBacks)
 	}
 }
 
 func TestWorkingSetMatchesSlidingWindowModel(t *testing.T) {
-	for s := *seed; s < *seed+300; s++ {
-		r := rand.New(rand.NewPCG(s, 4))
-		rs := randomRefs(r, 40)
-		window := 1 + r.IntN(6)
-		got, err := WorkingSet(rs, window)
+	for runSeed := *seed; runSeed < *seed+300; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 4))
+		trace := randomRefs(rng, 40)
+		window := 1 + rng.IntN(6)
+		got, err := WorkingSet(trace, window)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range rs {
+		for i := range trace {
 			set := map[int64]bool{}
 			for k := max(0, i-window+1); k <= i; k++ {
-				set[rs[k].Page] = true
+				set[trace[k].Page] = true
 			}
 			before := map[int64]bool{}
 			for k := max(0, i-window); k < i; k++ {
-				before[rs[k].Page] = true
+				before[trace[k].Page] = true
 			}
-			if got[i].Size != len(set) || got[i].Fault == before[rs[i].Page] {
-				t.Fatalf("seed %d: step %d of %v with window %d: %+v", s, i, rs, window, got[i])
+			if got[i].Size != len(set) || got[i].Fault == before[trace[i].Page] {
+				t.Fatalf("seed %d: step %d of %v with window %d: %+v", runSeed, i, trace, window, got[i])
 			}
 		}
 	}
@@ -237,9 +237,9 @@ func TestWorkingSetMatchesSlidingWindowModel(t *testing.T) {
 }
 
 func TestMultiLevelTranslationMatchesMapModel(t *testing.T) {
-	for s := *seed; s < *seed+100; s++ {
-		r := rand.New(rand.NewPCG(s, 5))
-		space, err := NewSpace(r.IntN(6), []int{1 + r.IntN(4), 1 + r.IntN(4), 1 + r.IntN(4)}[:1+r.IntN(3)], r.IntN(4))
+	for runSeed := *seed; runSeed < *seed+100; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 5))
+		space, err := NewSpace(rng.IntN(6), []int{1 + rng.IntN(4), 1 + rng.IntN(4), 1 + rng.IntN(4)}[:1+rng.IntN(3)], rng.IntN(4))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -247,10 +247,10 @@ func TestMultiLevelTranslationMatchesMapModel(t *testing.T) {
 		model := map[int64]int64{}
 		pages := int64(1) << space.pageBits()
 		for range 300 {
-			page := r.Int64N(pages)
-			switch r.IntN(5) {
+			page := rng.Int64N(pages)
+			switch rng.IntN(5) {
 			case 0:
-				model[page] = r.Int64N(100)
+				model[page] = rng.Int64N(100)
 				if err := space.Map(page, model[page]); err != nil {
 					t.Fatal(err)
 				}
@@ -258,22 +258,22 @@ func TestMultiLevelTranslationMatchesMapModel(t *testing.T) {
 				delete(model, page)
 				space.Unmap(page)
 			default:
-				off := r.Int64N(1 << space.offsetBits)
-				w, err := space.Translate(page<<space.offsetBits | off)
+				off := rng.Int64N(1 << space.offsetBits)
+				walk, err := space.Translate(page<<space.offsetBits | off)
 				frame, mapped := model[page]
-				if mapped != (err == nil) || (mapped && w.Address != frame<<space.offsetBits|off) {
-					t.Fatalf("seed %d: page %d: %+v, %v, the model has %d %v", s, page, w, err, frame, mapped)
+				if mapped != (err == nil) || (mapped && walk.Address != frame<<space.offsetBits|off) {
+					t.Fatalf("seed %d: page %d: %+v, %v, the model has %d %v", runSeed, page, walk, err, frame, mapped)
 				}
-				if want := len(space.levelBits) + 1; (mapped && !w.TLBHit && w.Accesses != want) || (w.TLBHit &&
-					w.Accesses != 1) {
-					t.Fatalf("seed %d: %d accesses", s, w.Accesses)
+				if want := len(space.levelBits) + 1; (mapped && !walk.TLBHit && walk.Accesses != want) || (walk.TLBHit &&
+					walk.Accesses != 1) {
+					t.Fatalf("seed %d: %d accesses", runSeed, walk.Accesses)
 				}
 				if !mapped && !errors.Is(err, ErrNotMapped) {
 					t.Fatal(err)
 				}
 				if mapped && space.tlbSize > 0 {
 					if again, _ := space.Translate(page << space.offsetBits); !again.TLBHit {
-						t.Fatalf("seed %d: not in the TLB", s)
+						t.Fatalf("seed %d: not in the TLB", runSeed)
 					}
 				}
 			}
@@ -313,40 +313,40 @@ func ExampleSimulate() {
 
 // Every translation leads to the frame that the replacement policy chose: tables and TLB never have an evicted page.
 func TestTranslationsFollowThePolicy(t *testing.T) {
-	for s := *seed; s < *seed+500; s++ {
-		r := rand.New(rand.NewPCG(s, 5))
-		addresses := make([]Ref, 1+r.IntN(60))
+	for runSeed := *seed; runSeed < *seed+500; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 5))
+		addresses := make([]Ref, 1+rng.IntN(60))
 		for i := range addresses {
-			addresses[i] = Ref{r.Int64N(160), r.IntN(3) == 0}
+			addresses[i] = Ref{rng.Int64N(160), rng.IntN(3) == 0}
 		}
 
 		pages, err := Pages(addresses, 16)
 		if err != nil {
 			t.Fatal(err)
 		}
-		res, err := Simulate(pages, 1+r.IntN(5), Names[r.IntN(len(Names))])
+		result, err := Simulate(pages, 1+rng.IntN(5), Names[rng.IntN(len(Names))])
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		tlb := r.IntN(4)
-		all, space, err := res.Translate(addresses, 16, []int{2, 2}, tlb)
+		tlbSize := rng.IntN(4)
+		accesses, space, err := result.Translate(addresses, 16, []int{2, 2}, tlbSize)
 		if err != nil || space.Tables() > 4 {
 			t.Fatal(err, space.Tables())
 		}
 
 		var want float64
-		for i, a := range all {
-			if a.Physical != int64(a.Frame)*16+a.Logical%16 || (a.TLBHit && (a.Fault || tlb == 0 || a.Accesses != 1)) {
-				t.Fatalf("seed %d: access %d: %+v", s, i, a)
+		for i, access := range accesses {
+			if access.Physical != int64(access.Frame)*16+access.Logical%16 || (access.TLBHit && (access.Fault || tlbSize == 0 || access.Accesses != 1)) {
+				t.Fatalf("seed %d: access %d: %+v", runSeed, i, access)
 			}
-			if !a.TLBHit && !a.Fault && a.Accesses != 3 {
-				t.Fatalf("seed %d: access %d took %d", s, i, a.Accesses)
+			if !access.TLBHit && !access.Fault && access.Accesses != 3 {
+				t.Fatalf("seed %d: access %d took %d", runSeed, i, access.Accesses)
 			}
-			want += map[bool]float64{true: 1000, false: float64(a.Accesses)}[a.Fault]
+			want += map[bool]float64{true: 1000, false: float64(access.Accesses)}[access.Fault]
 		}
-		if got := MeanAccess(all, 1, 1000); math.Abs(got-want/float64(len(all))) > 1e-9 {
-			t.Fatalf("seed %d: mean %v", s, got)
+		if got := MeanAccess(accesses, 1, 1000); math.Abs(got-want/float64(len(accesses))) > 1e-9 {
+			t.Fatalf("seed %d: mean %v", runSeed, got)
 		}
 	}
 
@@ -356,8 +356,8 @@ func TestTranslationsFollowThePolicy(t *testing.T) {
 		}
 	}
 
-	res, _ := Simulate(refs(9), 1, FIFO)
-	if _, _, err := res.Translate([]Ref{{Page: 9 * 16}}, 16, []int{3}, 0); !errors.Is(err, ErrAddress) {
+	result, _ := Simulate(refs(9), 1, FIFO)
+	if _, _, err := result.Translate([]Ref{{Page: 9 * 16}}, 16, []int{3}, 0); !errors.Is(err, ErrAddress) {
 		t.Error(err)
 	}
 }

@@ -23,11 +23,11 @@ func TestReadTrace(t *testing.T) {
 		}
 	}
 
-	for _, bad := range []string{"", "#", "1.5", "7,0\n0,0\n1,0", "a", "-1", "1ww", "w", "99999999999999999999"} {
-		_, err := ReadTrace(strings.NewReader(bad))
-		var e *trace.Error
-		if !errors.As(err, &e) {
-			t.Errorf("%q: %v", bad, err)
+	for _, text := range []string{"", "#", "1.5", "7,0\n0,0\n1,0", "a", "-1", "1ww", "w", "99999999999999999999"} {
+		_, err := ReadTrace(strings.NewReader(text))
+		var traceErr *trace.Error
+		if !errors.As(err, &traceErr) {
+			t.Errorf("%q: %v", text, err)
 		}
 	}
 }
@@ -56,17 +56,17 @@ fault   * * * *
 func FuzzReadTrace(f *testing.F) {
 	f.Add("7 0 1 2 0 3 0 4 2 3 0 3 2", uint8(2), uint16(3))
 	f.Add("1w 2 1 #c\n3w", uint8(5), uint16(1))
-	f.Fuzz(func(t *testing.T, text string, n uint8, frames uint16) {
-		rs, err := ReadTrace(strings.NewReader(text))
-		if err != nil || len(rs) > 5000 {
+	f.Fuzz(func(t *testing.T, text string, policyIndex uint8, frames uint16) {
+		references, err := ReadTrace(strings.NewReader(text))
+		if err != nil || len(references) > 5000 {
 			return
 		}
-		r, err := Simulate(rs, int(frames), Names[int(n)%len(Names)])
+		r, err := Simulate(references, int(frames), Names[int(policyIndex)%len(Names)])
 		if err != nil {
 			return
 		}
-		if r.Faults+r.Hits != len(rs) {
-			t.Fatalf("%d + %d of %d", r.Faults, r.Hits, len(rs))
+		if r.Faults+r.Hits != len(references) {
+			t.Fatalf("%d + %d of %d", r.Faults, r.Hits, len(references))
 		}
 		if err := r.WriteTable(&bytes.Buffer{}, 80); err != nil {
 			t.Fatal(err)
@@ -78,21 +78,21 @@ func FuzzReadTrace(f *testing.F) {
 }
 
 func BenchmarkSimulate(b *testing.B) {
-	rs := make([]Ref, 100_000)
-	x := uint32(1)
-	for i := range rs {
-		x = x*1664525 + 1013904223
-		rs[i].Page = int64(x>>16) % 2000
+	references := make([]Ref, 100_000)
+	random := uint32(1)
+	for i := range references {
+		random = random*1664525 + 1013904223
+		references[i].Page = int64(random>>16) % 2000
 	}
-	for _, n := range Names {
-		b.Run(string(n), func(b *testing.B) {
+	for _, policy := range Names {
+		b.Run(string(policy), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				if _, err := Simulate(rs, 500, n); err != nil {
+				if _, err := Simulate(references, 500, policy); err != nil {
 					b.Fatal(err)
 				}
 			}
-			b.ReportMetric(float64(len(rs)*b.N)/b.Elapsed().Seconds(), "steps/s")
+			b.ReportMetric(float64(len(references)*b.N)/b.Elapsed().Seconds(), "steps/s")
 		})
 	}
 }

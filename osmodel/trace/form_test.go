@@ -13,7 +13,7 @@ var processForm = Form{Columns: []Column{
 	{Names: []string{"priority"}, Optional: true},
 }}
 
-func inUTF16(text string, order binary.AppendByteOrder) string {
+func encodeUTF16(text string, order binary.AppendByteOrder) string {
 	var b []byte
 	for _, u := range utf16.Encode([]rune(text)) {
 		b = order.AppendUint16(b, u)
@@ -33,9 +33,9 @@ func TestFormReadsTablesInAnySavedFormat(t *testing.T) {
 		"semicolons":       "P1;0;24;3\nP2; 1; 3; 1\n",
 		"header":           plain,
 		"byte order mark":  "\ufeff" + plain,
-		"UTF-16, Windows":  inUTF16("\ufeff"+plain, binary.LittleEndian),
-		"UTF-16, network":  inUTF16("\ufeff"+plain, binary.BigEndian),
-		"UTF-16, unmarked": inUTF16(plain, binary.LittleEndian),
+		"UTF-16, Windows":  encodeUTF16("\ufeff"+plain, binary.LittleEndian),
+		"UTF-16, network":  encodeUTF16("\ufeff"+plain, binary.BigEndian),
+		"UTF-16, unmarked": encodeUTF16(plain, binary.LittleEndian),
 		"Windows":          strings.ReplaceAll(plain, "\n", "\r\n"),
 		"old Mac":          strings.ReplaceAll(plain, "\n", "\r"),
 		"empty lines":      "\n" + strings.ReplaceAll(plain, "\n", "\n\n,,,\n \n"),
@@ -98,8 +98,8 @@ func TestSplitWords(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("%s: %q, want %q", line, got, want)
 		}
-		if again := splitWords(Line{Words: got}.String(), 0); !slices.Equal(again, got) {
-			t.Errorf("%s: %q, and read again %q", line, got, again)
+		if reread := splitWords(Line{Words: got}.String(), 0); !slices.Equal(reread, got) {
+			t.Errorf("%s: %q, and read again %q", line, got, reread)
 		}
 	}
 }

@@ -17,15 +17,15 @@ func TestLines(t *testing.T) {
 
 func TestLinesRejectsOversizedTrace(t *testing.T) {
 	_, err := Lines(strings.NewReader(strings.Repeat("a ", MaxBytes)))
-	var e *Error
-	if !errors.As(err, &e) || e.Line != 0 {
+	var traceErr *Error
+	if !errors.As(err, &traceErr) || traceErr.Line != 0 {
 		t.Errorf("%v", err)
 	}
 }
 
 func TestLineValidatesNumbersAndNames(t *testing.T) {
-	l := Line{Number: 7}
-	for _, c := range []struct {
+	line := Line{Number: 7}
+	for _, tc := range []struct {
 		word string
 		low  int64
 		want string
@@ -51,20 +51,20 @@ func TestLineValidatesNumbersAndNames(t *testing.T) {
 		{"12,345", 0, `trace: line 7: size "12,345" can be read in two ways: write it without separators`},
 		{"", 0, "trace: line 7: size is missing"},
 	} {
-		_, err := l.Number64(c.word, "size", c.low)
-		if got := errorText(err); got != c.want {
-			t.Errorf("%s: %q, want %q", c.word, got, c.want)
+		_, err := line.Number64(tc.word, "size", tc.low)
+		if got := errorText(err); got != tc.want {
+			t.Errorf("%s: %q, want %q", tc.word, got, tc.want)
 		}
 	}
 
-	for word, good := range map[string]bool{
+	for word, valid := range map[string]bool{
 		"P1":                    true,
 		"größer":                true,
 		"a\x00":                 false,
 		"\xff":                  false,
 		strings.Repeat("x", 65): false,
 	} {
-		if _, err := l.Name(word, "process"); (err == nil) != good {
+		if _, err := line.Name(word, "process"); (err == nil) != valid {
 			t.Errorf("%q: %v", word, err)
 		}
 	}

@@ -42,8 +42,8 @@ func TestCycleDetectionMatchesTextbookExample(t *testing.T) {
 	}
 }
 
-func formatProbes(ps []Probe) (text []string) {
-	for _, p := range ps {
+func formatProbes(probes []Probe) (text []string) {
+	for _, p := range probes {
 		text = append(text, fmt.Sprintf("(%s,%s,%s)", p.Initiator, p.From, p.To))
 	}
 	return text
@@ -51,28 +51,28 @@ func formatProbes(ps []Probe) (text []string) {
 
 // Source: Chandy, Misra and Haas, 1983.
 func TestEdgeChasingFollowsChandyMisraHaas(t *testing.T) {
-	s := NewSites()
-	s.Wait("1", "2")
-	s.Wait("2", "3")
-	s.Wait("3", "1")
-	s.Chase("1")
+	sites := NewSites()
+	sites.Wait("1", "2")
+	sites.Wait("2", "3")
+	sites.Wait("3", "1")
+	sites.Chase("1")
 
-	if got, want := formatProbes(s.Run()), []string{"(1,1,2)", "(1,2,3)", "(1,3,1)"}; !slices.Equal(got, want) {
+	if got, want := formatProbes(sites.Run()), []string{"(1,1,2)", "(1,2,3)", "(1,3,1)"}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
-	if !slices.Equal(s.Declared(), []string{"1"}) {
-		t.Errorf("declared by %v", s.Declared())
+	if !slices.Equal(sites.Declared(), []string{"1"}) {
+		t.Errorf("declared by %v", sites.Declared())
 	}
-	if cycle, real := s.Confirm("1"); !real || !slices.Equal(cycle, []string{"1", "2", "3"}) {
-		t.Errorf("%v %v", cycle, real)
+	if cycle, confirmed := sites.Confirm("1"); !confirmed || !slices.Equal(cycle, []string{"1", "2", "3"}) {
+		t.Errorf("%v %v", cycle, confirmed)
 	}
 
-	s = NewSites() // P3 is not blocked
-	s.Wait("1", "2")
-	s.Wait("2", "3")
-	s.Chase("1")
-	if got, want := formatProbes(s.Run()), []string{"(1,1,2)", "(1,2,3)"}; !slices.Equal(got, want) ||
-		len(s.Declared()) != 0 {
-		t.Errorf("%v, declared by %v", got, s.Declared())
+	sites = NewSites() // P3 is not blocked
+	sites.Wait("1", "2")
+	sites.Wait("2", "3")
+	sites.Chase("1")
+	if got, want := formatProbes(sites.Run()), []string{"(1,1,2)", "(1,2,3)"}; !slices.Equal(got, want) ||
+		len(sites.Declared()) != 0 {
+		t.Errorf("%v, declared by %v", got, sites.Declared())
 	}
 }

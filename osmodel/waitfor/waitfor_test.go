@@ -18,36 +18,36 @@ var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests
 
 // A wait that ends while its probe is on its way causes a phantom. Confirm recognizes it.
 func TestPhantomDeadlocksAreNotConfirmed(t *testing.T) {
-	s := NewSites()
-	s.Wait("1", "2")
-	s.Wait("2", "3")
-	s.Chase("1")
-	s.Deliver() // 2 passes it on to 3
-	s.Stop("2") // 2 gets what it wanted from 3, and only now 3 begins to wait
-	s.Wait("3", "1")
-	s.Run()
-	if !slices.Equal(s.Declared(), []string{"1"}) {
-		t.Fatalf("declared by %v: no phantom to test with", s.Declared())
+	sites := NewSites()
+	sites.Wait("1", "2")
+	sites.Wait("2", "3")
+	sites.Chase("1")
+	sites.Deliver() // 2 passes it on to 3
+	sites.Stop("2") // 2 gets what it wanted from 3, and only now 3 begins to wait
+	sites.Wait("3", "1")
+	sites.Run()
+	if !slices.Equal(sites.Declared(), []string{"1"}) {
+		t.Fatalf("declared by %v: no phantom to test with", sites.Declared())
 	}
-	if cycle, real := s.Confirm("1"); real {
+	if cycle, confirmed := sites.Confirm("1"); confirmed {
 		t.Errorf("confirmed %v", cycle)
 	}
 
-	s.Wait("2", "3") // a new wait along the same edge is a different wait
-	if _, real := s.Confirm("1"); real {
+	sites.Wait("2", "3") // a new wait along the same edge is a different wait
+	if _, confirmed := sites.Confirm("1"); confirmed {
 		t.Error("confirmed by a wait that began later")
 	}
 
-	s.Chase("1")
-	s.Run()
-	if _, real := s.Confirm("1"); !real {
+	sites.Chase("1")
+	sites.Run()
+	if _, confirmed := sites.Confirm("1"); !confirmed {
 		t.Error("a real deadlock is not confirmed")
 	}
 }
 
 // tarjan is another algorithm for strongly connected components.
-func tarjan(n int, out [][]int) (group []int) {
-	index, low, on := make([]int, n), make([]int, n), make([]bool, n)
+func tarjan(n int, successors [][]int) (group []int) {
+	index, low, onStack := make([]int, n), make([]int, n), make([]bool, n)
 	group = make([]int, n)
 	var stack []int
 	next := 1
@@ -57,15 +57,15 @@ func tarjan(n int, out [][]int) (group []int) {
 	visit = func(v int) {
 		index[v] = next
 		low[v] = next
-		on[v] = true
+		onStack[v] = true
 		next++
 		stack = append(stack, v)
 
-		for _, w := range out[v] {
+		for _, w := range successors[v] {
 			if index[w] == 0 {
 				visit(w)
 				low[v] = min(low[v], low[w])
-			} else if on[w] {
+			} else if onStack[w] {
 				low[v] = min(low[v], index[w])
 			}
 		}
@@ -74,7 +74,7 @@ func tarjan(n int, out [][]int) (group []int) {
 			for {
 				w := stack[len(stack)-1]
 				stack = stack[:len(stack)-1]
-				on[w] = false
+				onStack[w] = false
 				group[w] = groups
 				if w == v {
 					break
@@ -92,24 +92,24 @@ func tarjan(n int, out [][]int) (group []int) {
 	return group
 }
 
-func randomGraph(r *rand.Rand) (processes []string, edges []Edge, out [][]int) {
-	n := 1 + r.IntN(9)
-	out = make([][]int, n)
+func randomGraph(rng *rand.Rand) (processes []string, edges []Edge, successors [][]int) {
+	n := 1 + rng.IntN(9)
+	successors = make([][]int, n)
 	for i := range n {
 		processes = append(processes, fmt.Sprint(i))
 	}
-	for range r.IntN(2 * n) {
-		a, b := r.IntN(n), r.IntN(n)
+	for range rng.IntN(2 * n) {
+		a, b := rng.IntN(n), rng.IntN(n)
 		edges = append(edges, Edge{fmt.Sprint(a), fmt.Sprint(b), "r"})
-		out[a] = append(out[a], b)
+		successors[a] = append(successors[a], b)
 	}
-	return processes, edges, out
+	return processes, edges, successors
 }
 
 func TestAnalyseMatchesTarjansAlgorithm(t *testing.T) {
-	for s := *seed; s < *seed+5000; s++ {
-		processes, edges, out := randomGraph(rand.New(rand.NewPCG(s, 1)))
-		group := tarjan(len(processes), out)
+	for runSeed := *seed; runSeed < *seed+5000; runSeed++ {
+		processes, edges, successors := randomGraph(rand.New(rand.NewPCG(runSeed, 1)))
+		group := tarjan(len(processes), successors)
 		size := map[int]int{}
 		for _, g := range group {
 			size[g]++
@@ -118,7 +118,7 @@ func TestAnalyseMatchesTarjansAlgorithm(t *testing.T) {
 		var want []string
 		stuck := make([]bool, len(processes))
 		for i := range processes {
-			if size[group[i]] > 1 || slices.Contains(out[i], i) {
+			if size[group[i]] > 1 || slices.Contains(successors[i], i) {
 				want = append(want, processes[i])
 				stuck[i] = true
 			}
@@ -127,7 +127,7 @@ func TestAnalyseMatchesTarjansAlgorithm(t *testing.T) {
 		var behind []string
 		for range processes { // until nothing changes
 			for i := range processes {
-				for _, w := range out[i] {
+				for _, w := range successors[i] {
 					stuck[i] = stuck[i] || stuck[w]
 				}
 			}
@@ -140,14 +140,14 @@ func TestAnalyseMatchesTarjansAlgorithm(t *testing.T) {
 
 		got := Analyse(processes, edges)
 		if !slices.Equal(got.Deadlocked, want) || !slices.Equal(got.BlockedBehind, behind) {
-			t.Fatalf("seed %d: %v: %+v, want %v and %v", s, edges, got, want, behind)
+			t.Fatalf("seed %d: %v: %+v, want %v and %v", runSeed, edges, got, want, behind)
 		}
 
-		for _, c := range got.Cycles {
-			for i, id := range c {
-				next := c[(i+1)%len(c)]
+		for _, cycle := range got.Cycles {
+			for i, id := range cycle {
+				next := cycle[(i+1)%len(cycle)]
 				if !slices.ContainsFunc(edges, func(e Edge) bool { return e.From == id && e.To == next }) {
-					t.Fatalf("seed %d: %v is no cycle of %v", s, c, edges)
+					t.Fatalf("seed %d: %v is no cycle of %v", runSeed, cycle, edges)
 				}
 			}
 		}
@@ -156,8 +156,8 @@ func TestAnalyseMatchesTarjansAlgorithm(t *testing.T) {
 
 // Edge chasing is right about every initiator: a deadlock is declared and confirmed if and only if it is on a cycle.
 func TestEdgeChasingMatchesGlobalAnalysis(t *testing.T) {
-	for s := *seed; s < *seed+2000; s++ {
-		processes, edges, _ := randomGraph(rand.New(rand.NewPCG(s, 2)))
+	for runSeed := *seed; runSeed < *seed+2000; runSeed++ {
+		processes, edges, _ := randomGraph(rand.New(rand.NewPCG(runSeed, 2)))
 		sites := NewSites()
 		for _, e := range edges {
 			sites.Wait(e.From, e.To)
@@ -168,101 +168,101 @@ func TestEdgeChasingMatchesGlobalAnalysis(t *testing.T) {
 			before := len(sites.Declared())
 			sites.Chase(id)
 			sent := sites.Run()
-			_, real := sites.Confirm(id)
+			_, confirmed := sites.Confirm(id)
 			want := slices.Contains(report.Deadlocked, id)
-			if (len(sites.Declared()) > before) != want || real != want {
-				t.Fatalf("seed %d: %s in %v: declared %v, confirmed %v, want %v", s, id, edges, sites.Declared(), real,
+			if (len(sites.Declared()) > before) != want || confirmed != want {
+				t.Fatalf("seed %d: %s in %v: declared %v, confirmed %v, want %v", runSeed, id, edges, sites.Declared(), confirmed,
 					want)
 			}
 			if len(sent) > len(edges) {
-				t.Fatalf("seed %d: %d probes over %d edges", s, len(sent), len(edges))
+				t.Fatalf("seed %d: %d probes over %d edges", runSeed, len(sent), len(edges))
 			}
 		}
 	}
 }
 
 func TestORModelDeadlocksOnlyOnKnots(t *testing.T) {
-	ps := []string{"a", "b", "c", "d"}
+	processes := []string{"a", "b", "c", "d"}
 	ring := []Edge{{"a", "b", ""}, {"b", "c", ""}, {"c", "a", ""}}
-	if got := AnalyseAny(ps, ring); !slices.Equal(got, []string{"a", "b", "c"}) {
+	if got := AnalyseAny(processes, ring); !slices.Equal(got, []string{"a", "b", "c"}) {
 		t.Errorf("a knot: %v", got)
 	}
-	if got := AnalyseAny(ps, append(ring, Edge{"c", "d", ""})); len(got) != 0 {
+	if got := AnalyseAny(processes, append(ring, Edge{"c", "d", ""})); len(got) != 0 {
 		t.Errorf("a cycle with a way out: %v", got)
 	}
 }
 
 // Under either rule all waits point the same way in age, so no random history closes a cycle.
 func TestPreventionClosesNoCycle(t *testing.T) {
-	for s := *seed; s < *seed+300; s++ {
-		r := rand.New(rand.NewPCG(s, 3))
+	for runSeed := *seed; runSeed < *seed+300; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 3))
 		for _, rule := range []func(a, b Stamp) Verdict{WaitDie, WoundWait} {
 			const n = 6
 			stamps := make([]Stamp, n)
 			holder := map[int]int{}
 			waits := map[int]int{}
 			for i := range stamps {
-				stamps[i] = Stamp{r.Uint64N(4), fmt.Sprint(i)}
+				stamps[i] = Stamp{rng.Uint64N(4), fmt.Sprint(i)}
 			}
 
 			rollback := func(p int) {
-				for res, h := range holder {
+				for resource, h := range holder {
 					if h == p {
-						delete(holder, res)
+						delete(holder, resource)
 					}
 				}
 				delete(waits, p)
 			}
 
 			for range 100 {
-				p, res := r.IntN(n), r.IntN(5)
+				p, resource := rng.IntN(n), rng.IntN(5)
 				if _, waiting := waits[p]; waiting {
 					continue
 				}
-				h, held := holder[res]
+				h, held := holder[resource]
 				switch {
 				case !held:
-					holder[res] = p
+					holder[resource] = p
 				case h == p:
 				default:
 					switch rule(stamps[p], stamps[h]) {
 					case Wait:
-						waits[p] = res
+						waits[p] = resource
 					case Die:
 						rollback(p)
 					case Wound:
 						rollback(h)
-						holder[res] = p
+						holder[resource] = p
 					}
 				}
 
 				// A new holder of a resource is a new meeting for the requests that wait for it.
-				for q, res := range waits {
-					h, held := holder[res]
+				for waiter, resource := range waits {
+					h, held := holder[resource]
 					if !held {
-						holder[res] = q
-						delete(waits, q)
-					} else if v := rule(stamps[q], stamps[h]); v == Die {
-						rollback(q)
-					} else if v == Wound {
+						holder[resource] = waiter
+						delete(waits, waiter)
+					} else if verdict := rule(stamps[waiter], stamps[h]); verdict == Die {
+						rollback(waiter)
+					} else if verdict == Wound {
 						rollback(h)
-						holder[res] = q
-						delete(waits, q)
+						holder[resource] = waiter
+						delete(waits, waiter)
 					}
 				}
 
-				var ps []string
+				var processes []string
 				var edges []Edge
 				for i := range n {
-					ps = append(ps, fmt.Sprint(i))
-					if res, ok := waits[i]; ok {
-						if h, held := holder[res]; held {
+					processes = append(processes, fmt.Sprint(i))
+					if resource, ok := waits[i]; ok {
+						if h, held := holder[resource]; held {
 							edges = append(edges, Edge{fmt.Sprint(i), fmt.Sprint(h), ""})
 						}
 					}
 				}
-				if d := Analyse(ps, edges).Deadlocked; len(d) > 0 {
-					t.Fatalf("seed %d: %v are deadlocked: %v", s, d, edges)
+				if deadlocked := Analyse(processes, edges).Deadlocked; len(deadlocked) > 0 {
+					t.Fatalf("seed %d: %v are deadlocked: %v", runSeed, deadlocked, edges)
 				}
 			}
 		}
@@ -278,55 +278,55 @@ func TestPreventionClosesNoCycle(t *testing.T) {
 // In every graph, prevention leaves no deadlock, every wait points the way that the rule allows, and the oldest process
 // is never rolled back.
 func TestPreventEndsDeadlocksAndSparesOldestProcess(t *testing.T) {
-	for s := *seed; s < *seed+2000; s++ {
-		r := rand.New(rand.NewPCG(s, 6))
+	for runSeed := *seed; runSeed < *seed+2000; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 6))
 		g := NewGraph()
-		n := 1 + r.IntN(8)
+		n := 1 + rng.IntN(8)
 		for i := range n {
-			if err := g.Holds(fmt.Sprint("P", r.IntN(n)), fmt.Sprint("R", i)); err != nil {
+			if err := g.Holds(fmt.Sprint("P", rng.IntN(n)), fmt.Sprint("R", i)); err != nil {
 				t.Fatal(err)
 			}
 		}
 
-		for range r.IntN(3 * n) {
-			g.Wants(fmt.Sprint("P", r.IntN(n)), fmt.Sprint("R", r.IntN(n+2)))
+		for range rng.IntN(3 * n) {
+			g.Wants(fmt.Sprint("P", rng.IntN(n)), fmt.Sprint("R", rng.IntN(n+2)))
 		}
 
-		ps := g.Processes()
+		processes := g.Processes()
 		for _, rule := range []func(a, b Stamp) Verdict{WaitDie, WoundWait} {
-			p := g.Prevent(rule)
-			if d := Analyse(ps, p.Waiting).Deadlocked; d != nil {
-				t.Fatalf("seed %d: %v are deadlocked: %+v", s, d, p)
+			result := g.Prevent(rule)
+			if deadlocked := Analyse(processes, result.Waiting).Deadlocked; deadlocked != nil {
+				t.Fatalf("seed %d: %v are deadlocked: %+v", runSeed, deadlocked, result)
 			}
-			for _, e := range p.Waiting {
-				a, b := Stamp{Time: uint64(slices.Index(ps, e.From))}, Stamp{Time: uint64(slices.Index(ps, e.To))}
-				if e.To == "" || rule(a, b) != Wait || slices.Contains(p.RolledBack, e.From) ||
-					slices.Contains(p.RolledBack, e.To) {
-					t.Fatalf("seed %d: %v waits in %+v", s, e, p)
+			for _, e := range result.Waiting {
+				a, b := Stamp{Time: uint64(slices.Index(processes, e.From))}, Stamp{Time: uint64(slices.Index(processes, e.To))}
+				if e.To == "" || rule(a, b) != Wait || slices.Contains(result.RolledBack, e.From) ||
+					slices.Contains(result.RolledBack, e.To) {
+					t.Fatalf("seed %d: %v waits in %+v", runSeed, e, result)
 				}
 			}
-			if slices.Contains(p.RolledBack, ps[0]) ||
-				len(slices.Compact(slices.Sorted(slices.Values(p.RolledBack)))) != len(p.RolledBack) {
-				t.Fatalf("seed %d: rolled back %v", s, p.RolledBack)
+			if slices.Contains(result.RolledBack, processes[0]) ||
+				len(slices.Compact(slices.Sorted(slices.Values(result.RolledBack)))) != len(result.RolledBack) {
+				t.Fatalf("seed %d: rolled back %v", runSeed, result.RolledBack)
 			}
 		}
 	}
 
 	g := mustReadGraph(t, "A holds R\nB holds S\nA wants S\nB wants R")
-	if p := g.Prevent(WaitDie); !slices.Equal(p.RolledBack, []string{"B"}) ||
-		!slices.Equal(p.Meetings, []Meeting{{"A", "S", "B", Wait}, {"B", "R", "A", Die}, {"A", "S", "", ""}}) {
-		t.Errorf("wait-die: %+v", p)
+	if result := g.Prevent(WaitDie); !slices.Equal(result.RolledBack, []string{"B"}) ||
+		!slices.Equal(result.Meetings, []Meeting{{"A", "S", "B", Wait}, {"B", "R", "A", Die}, {"A", "S", "", ""}}) {
+		t.Errorf("wait-die: %+v", result)
 	}
-	if p := g.Prevent(WoundWait); !slices.Equal(p.RolledBack, []string{"B"}) ||
-		!slices.Equal(p.Meetings, []Meeting{{"A", "S", "B", Wound}, {"A", "S", "", ""}}) {
-		t.Errorf("wound-wait: %+v", p)
+	if result := g.Prevent(WoundWait); !slices.Equal(result.RolledBack, []string{"B"}) ||
+		!slices.Equal(result.Meetings, []Meeting{{"A", "S", "B", Wound}, {"A", "S", "", ""}}) {
+		t.Errorf("wound-wait: %+v", result)
 	}
 }
 
 func TestVictimAndDeciderFollowTieBreakRules(t *testing.T) {
-	ms := []Member{{"a", 5, 1, 1}, {"b", 2, 1, 3}, {"c", 2, 9, 2}, {"d", 2, 9, 1}, {"e", 2, 9, 1}}
+	members := []Member{{"a", 5, 1, 1}, {"b", 2, 1, 3}, {"c", 2, 9, 2}, {"d", 2, 9, 1}, {"e", 2, 9, 1}}
 	for n, want := range map[int]string{0: "", 1: "a", 2: "b", 3: "c", 4: "d", 5: "e"} {
-		if got := Victim(ms[:n]); got != want {
+		if got := Victim(members[:n]); got != want {
 			t.Errorf("of %d: %q, want %q", n, got, want)
 		}
 	}
@@ -341,28 +341,28 @@ func TestVictimsBreakEveryCycle(t *testing.T) {
 		t.Errorf("%v", got)
 	}
 
-	for s := *seed; s < *seed+1000; s++ {
-		r := rand.New(rand.NewPCG(s, 5))
+	for runSeed := *seed; runSeed < *seed+1000; runSeed++ {
+		rng := rand.New(rand.NewPCG(runSeed, 5))
 		g := NewGraph()
-		n := 1 + r.IntN(8)
+		n := 1 + rng.IntN(8)
 		for i := range n {
 			if err := g.Holds(fmt.Sprint("P", i), fmt.Sprint("R", i)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		for range r.IntN(2 * n) {
-			g.Wants(fmt.Sprint("P", r.IntN(n)), fmt.Sprint("R", r.IntN(n)))
+		for range rng.IntN(2 * n) {
+			g.Wants(fmt.Sprint("P", rng.IntN(n)), fmt.Sprint("R", rng.IntN(n)))
 		}
 
 		victims := g.Victims()
 		edges := slices.DeleteFunc(g.Edges(), func(e Edge) bool {
 			return slices.Contains(victims, e.From) || slices.Contains(victims, e.To)
 		})
-		if left := Analyse(g.Processes(), edges).Deadlocked; left != nil {
-			t.Fatalf("seed %d: %v are left without %v", s, left, victims)
+		if deadlocked := Analyse(g.Processes(), edges).Deadlocked; deadlocked != nil {
+			t.Fatalf("seed %d: %v are left without %v", runSeed, deadlocked, victims)
 		}
 		if (len(victims) == 0) != (len(g.Analyse().Deadlocked) == 0) {
-			t.Fatalf("seed %d: victims %v", s, victims)
+			t.Fatalf("seed %d: victims %v", runSeed, victims)
 		}
 	}
 }
@@ -376,11 +376,11 @@ func TestWouldDeadlock(t *testing.T) {
 }
 
 func TestReadTraceRejectsMalformedInput(t *testing.T) {
-	for _, bad := range []string{"", "A holds", "A has R", "A holds R S", "A holds R\nB holds R"} {
-		_, err := ReadTrace(strings.NewReader(bad))
-		var e *trace.Error
-		if !errors.As(err, &e) {
-			t.Errorf("%q: %v", bad, err)
+	for _, text := range []string{"", "A holds", "A has R", "A holds R S", "A holds R\nB holds R"} {
+		_, err := ReadTrace(strings.NewReader(text))
+		var traceErr *trace.Error
+		if !errors.As(err, &traceErr) {
+			t.Errorf("%q: %v", text, err)
 		}
 	}
 	if g := mustReadGraph(t, "A holds R\nA holds R\nA wants S\nA wants S"); len(g.Edges()) != 0 {

@@ -7,22 +7,22 @@ import (
 	"dfs/sched/plane"
 )
 
-func newCandidate(name string, running, busy uint64) CandidatePeer {
-	w := plane.Report{
+func newCandidate(name string, running, otherLoad uint64) CandidatePeer {
+	report := plane.Report{
 		Peer:      name,
 		Available: true,
 		Slots:     2,
 		Capacity:  2,
-		OtherLoad: busy,
+		OtherLoad: otherLoad,
 		Memory:    1 << 30,
 		Runtimes:  plane.RuntimesOf("auto", "native"),
 	}
-	return CandidatePeer{Report: w, Running: running}
+	return CandidatePeer{Report: report, Running: running}
 }
 
 func TestLeastLoadedPeerGetsTask(t *testing.T) {
-	one := []plane.Ready{{ID: 1, Runtime: "auto"}}
-	for _, x := range []struct {
+	work := []plane.Ready{{ID: 1, Runtime: "auto"}}
+	for _, tc := range []struct {
 		peers []CandidatePeer
 		want  string
 	}{
@@ -31,8 +31,8 @@ func TestLeastLoadedPeerGetsTask(t *testing.T) {
 		{[]CandidatePeer{newCandidate("a", 0, 2000), newCandidate("b", 1, 0)}, "b"}, // measured load counts like tasks
 		{[]CandidatePeer{newCandidate("a", 0, 2000), newCandidate("b", 2, 0)}, "a"}, // but a free slot comes first
 	} {
-		if plan := Plan(one, x.peers, nil); len(plan) != 1 || plan[0].Peer != x.want {
-			t.Errorf("%+v, want %s", plan, x.want)
+		if plan := Plan(work, tc.peers, nil); len(plan) != 1 || plan[0].Peer != tc.want {
+			t.Errorf("%+v, want %s", plan, tc.want)
 		}
 	}
 }
@@ -40,19 +40,19 @@ func TestLeastLoadedPeerGetsTask(t *testing.T) {
 func TestUnableOrBusyPeersGetNoTask(t *testing.T) {
 	away, full := newCandidate("a", 0, 0), newCandidate("a", 2, 0)
 	away.Available = false
-	for _, x := range []struct {
-		p CandidatePeer
-		t plane.Ready
+	for _, tc := range []struct {
+		peer CandidatePeer
+		task plane.Ready
 	}{
 		{away, plane.Ready{}}, {full, plane.Ready{}},
 		{newCandidate("a", 0, 0), plane.Ready{Runtime: "wasm"}},
 		{newCandidate("a", 0, 0), plane.Ready{Memory: 2 << 30}},
 		{newCandidate("a", 0, 0), plane.Ready{OnlyPeer: "b"}},
 	} {
-		if !x.p.Refuses(x.t) {
-			t.Errorf("%+v runs %+v", x.p, x.t)
+		if !tc.peer.Refuses(tc.task) {
+			t.Errorf("%+v runs %+v", tc.peer, tc.task)
 		}
-		if plan := Plan([]plane.Ready{x.t}, []CandidatePeer{x.p}, nil); len(plan) != 0 {
+		if plan := Plan([]plane.Ready{tc.task}, []CandidatePeer{tc.peer}, nil); len(plan) != 0 {
 			t.Errorf("%+v", plan)
 		}
 	}
@@ -72,12 +72,12 @@ func TestTerminalsTakeNoSlot(t *testing.T) {
 		{ID: 6},
 		{ID: 7, Terminal: true},
 	}
-	given := map[uint64]bool{}
-	for _, c := range Plan(work, []CandidatePeer{newCandidate("a", 0, 0)}, nil) {
-		given[c.Task] = true
+	assigned := map[uint64]bool{}
+	for _, choice := range Plan(work, []CandidatePeer{newCandidate("a", 0, 0)}, nil) {
+		assigned[choice.Task] = true
 	}
-	if len(given) != 6 || given[6] {
-		t.Errorf("%v", given)
+	if len(assigned) != 6 || assigned[6] {
+		t.Errorf("%v", assigned)
 	}
 
 	full := newCandidate("a", 0, 0)
@@ -96,10 +96,10 @@ func TestPlanFillsEveryFreeSlotInOrder(t *testing.T) {
 
 	count := map[string]int{}
 	plan := Plan(work, []CandidatePeer{newCandidate("a", 0, 0), newCandidate("b", 0, 0), newCandidate("c", 1, 0)}, nil)
-	for i, c := range plan {
-		count[c.Peer]++
-		if c.Task != uint64(i)+2 {
-			t.Errorf("%+v is out of order", c)
+	for i, choice := range plan {
+		count[choice.Peer]++
+		if choice.Task != uint64(i)+2 {
+			t.Errorf("%+v is out of order", choice)
 		}
 	}
 	if count["a"] != 2 || count["b"] != 2 || count["c"] != 1 {
@@ -124,7 +124,7 @@ func TestEqualPeersGetSimilarShares(t *testing.T) {
 // Among peers with similar load, the one that holds most of the input gets the task. A lower load comes first.
 func TestPeerWithMostInputGetsTask(t *testing.T) {
 	task := plane.Ready{ID: 1, Input: 100, Near: []plane.PeerBlocks{{Peer: "c", Blocks: 80}, {Peer: "b", Blocks: 20}}}
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		peers     []CandidatePeer
 		want, why string
 	}{
@@ -145,17 +145,17 @@ func TestPeerWithMostInputGetsTask(t *testing.T) {
 			"a", "0% of the input",
 		},
 	} {
-		if plan := Plan([]plane.Ready{task}, x.peers, nil); plan[0].Peer != x.want ||
-			!strings.Contains(plan[0].Why, x.why) {
-			t.Errorf("%+v, want %s", plan, x.want)
+		if plan := Plan([]plane.Ready{task}, tc.peers, nil); plan[0].Peer != tc.want ||
+			!strings.Contains(plan[0].Why, tc.why) {
+			t.Errorf("%+v, want %s", plan, tc.want)
 		}
 	}
 }
 
 // All claims of a task are met together or not at all. A task that waits for a claim does not hold up others.
 func TestUnmetClaimDoesNotBlockOtherTasks(t *testing.T) {
-	two := []plane.Amount{{Resource: "gpu", N: 2}}
-	work := []plane.Ready{{ID: 1, Claims: two}, {ID: 2, Claims: two}, {ID: 3}}
+	twoGPUs := []plane.Amount{{Resource: "gpu", N: 2}}
+	work := []plane.Ready{{ID: 1, Claims: twoGPUs}, {ID: 2, Claims: twoGPUs}, {ID: 3}}
 	plan := Plan(work, []CandidatePeer{newCandidate("a", 0, 0), newCandidate("b", 0, 0)}, map[string]int64{"gpu": 3})
 	if len(plan) != 2 || plan[0].Task != 1 || plan[1].Task != 3 {
 		t.Error(plan)

@@ -10,22 +10,22 @@ import (
 
 // tasksOwnedBy returns a task for each letter, with ids from 1. The letter is the owner: r is root, and the others are
 // members. The task of a capital letter fits no peer.
-func tasksOwnedBy(owners string) (all []plane.Task) {
+func tasksOwnedBy(owners string) (tasks []plane.Task) {
 	for i, letter := range owners {
-		t := plane.Task{ID: uint64(i + 1), Owner: "root", Spec: plane.Spec{Runtime: "native"}}
+		task := plane.Task{ID: uint64(i + 1), Owner: "root", Spec: plane.Spec{Runtime: "native"}}
 		if letter != 'r' {
-			t.Owner = plane.MemberOwner(uint32(unicode.ToLower(letter)))
+			task.Owner = plane.MemberOwner(uint32(unicode.ToLower(letter)))
 		}
 		if unicode.IsUpper(letter) {
-			t.Memory = 1 << 60
+			task.Memory = 1 << 60
 		}
-		all = append(all, t)
+		tasks = append(tasks, task)
 	}
-	return all
+	return tasks
 }
 
 func TestMembersGetFairShareOfSlots(t *testing.T) {
-	for name, x := range map[string]struct {
+	for name, tc := range map[string]struct {
 		served, running, ready string   // served has the order of the last turns
 		want                   []uint64 // one for each free slot
 	}{
@@ -40,29 +40,29 @@ func TestMembersGetFairShareOfSlots(t *testing.T) {
 		"tasks that cannot run do not count": {"", "a", "aBBb", []uint64{4, 1}},
 		"and keep no place":                  {"", "a", "Bra", []uint64{2, 3}},
 	} {
-		turns := tasksOwnedBy(x.running)
+		turns := tasksOwnedBy(tc.running)
 		for i := range turns {
 			turns[i].State = plane.TaskRunning
 		}
-		for _, task := range tasksOwnedBy(x.served) {
+		for _, task := range tasksOwnedBy(tc.served) {
 			turns = append(turns, plane.Task{Owner: task.Owner, Token: task.ID})
 		}
 
 		var ready []plane.Ready
-		for _, task := range tasksOwnedBy(x.ready) {
+		for _, task := range tasksOwnedBy(tc.ready) {
 			ready = append(ready, task.Ready())
 		}
 
-		p := newCandidate("host-a", 0, 0)
-		p.Runtimes |= plane.WholeSandbox
-		p.Capacity = uint64(len(x.want))
+		peer := newCandidate("host-a", 0, 0)
+		peer.Runtimes |= plane.WholeSandbox
+		peer.Capacity = uint64(len(tc.want))
 
 		var got []uint64
-		for _, c := range Plan(ready, []CandidatePeer{p}, nil, turns...) {
-			got = append(got, c.Task)
+		for _, choice := range Plan(ready, []CandidatePeer{peer}, nil, turns...) {
+			got = append(got, choice.Task)
 		}
-		if !slices.Equal(got, x.want) {
-			t.Errorf("%s: the slots go to %v, want %v", name, got, x.want)
+		if !slices.Equal(got, tc.want) {
+			t.Errorf("%s: the slots go to %v, want %v", name, got, tc.want)
 		}
 	}
 }

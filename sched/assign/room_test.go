@@ -9,25 +9,25 @@ import (
 )
 
 func TestRoomIsKeptForFirstLargeTask(t *testing.T) {
-	wide := plane.Ready{ID: 1, CPUs: 2}
+	large := plane.Ready{ID: 1, CPUs: 2}
 	small := plane.Ready{ID: 2}
-	for name, x := range map[string]struct {
+	for name, tc := range map[string]struct {
 		work    []plane.Ready
 		started []uint64
 		keptFor [2]uint64
 	}{
-		"on one peer": {[]plane.Ready{wide, small, {ID: 3}}, []uint64{2}, [2]uint64{1, 0}},
-		"for the first large task only": {[]plane.Ready{wide, {ID: 3, CPUs: 2}, small}, []uint64{2},
+		"on one peer": {[]plane.Ready{large, small, {ID: 3}}, []uint64{2}, [2]uint64{1, 0}},
+		"for the first large task only": {[]plane.Ready{large, {ID: 3, CPUs: 2}, small}, []uint64{2},
 			[2]uint64{1, 0}},
-		"not against earlier tasks": {[]plane.Ready{small, {ID: 3}, wide}, []uint64{2, 3}, [2]uint64{1, 0}},
+		"not against earlier tasks": {[]plane.Ready{small, {ID: 3}, large}, []uint64{2, 3}, [2]uint64{1, 0}},
 		"not for one that fits nowhere": {[]plane.Ready{{ID: 1, CPUs: 3}, small, {ID: 3}}, []uint64{2, 3},
 			[2]uint64{}},
-		"not against children": {[]plane.Ready{wide, small, {ID: 3, Parent: 7}}, []uint64{2, 3}, [2]uint64{1, 0}},
-		"but against orphans":  {[]plane.Ready{wide, small, {ID: 3, Parent: 8}}, []uint64{2}, [2]uint64{1, 0}},
-		"not against shells": {[]plane.Ready{wide, {ID: 2, Terminal: true, OnlyPeer: "a"}}, []uint64{2},
+		"not against children": {[]plane.Ready{large, small, {ID: 3, Parent: 7}}, []uint64{2, 3}, [2]uint64{1, 0}},
+		"but against orphans":  {[]plane.Ready{large, small, {ID: 3, Parent: 8}}, []uint64{2}, [2]uint64{1, 0}},
+		"not against shells": {[]plane.Ready{large, {ID: 2, Terminal: true, OnlyPeer: "a"}}, []uint64{2},
 			[2]uint64{1, 0}},
 		"not without a mount": {[]plane.Ready{{ID: 1, CPUs: 2, OnDrive: true}}, nil, [2]uint64{0, 1}},
-		"also beside a bound task": {[]plane.Ready{{ID: 3, CPUs: 2, OnlyPeer: "a"}, wide, small}, nil,
+		"also beside a bound task": {[]plane.Ready{{ID: 3, CPUs: 2, OnlyPeer: "a"}, large, small}, nil,
 			[2]uint64{3, 1}},
 	} {
 		reply := plane.Reply{
@@ -39,11 +39,11 @@ func TestRoomIsKeptForFirstLargeTask(t *testing.T) {
 		peers := Candidates(reply)
 
 		var started []uint64
-		for _, a := range Plan(x.work, peers, nil) {
-			started = append(started, a.Task)
+		for _, choice := range Plan(tc.work, peers, nil) {
+			started = append(started, choice.Task)
 		}
 		keptFor := [2]uint64{peers[0].KeepsRoomFor(), peers[1].KeepsRoomFor()}
-		if !slices.Equal(started, x.started) || keptFor != x.keptFor {
+		if !slices.Equal(started, tc.started) || keptFor != tc.keptFor {
 			t.Errorf("%s: %v start, and room is kept for %v", name, started, keptFor)
 		}
 	}
@@ -51,10 +51,10 @@ func TestRoomIsKeptForFirstLargeTask(t *testing.T) {
 
 func TestKeptRoomMovesOnlyToPeerWithMuchYoungerTasks(t *testing.T) {
 	const now = 1_000
-	for name, x := range map[string]struct {
-		ages           [2]int64 // of the task on a, and of that on b
-		recorded       string
-		keeper, record string
+	for name, tc := range map[string]struct {
+		ages                   [2]int64 // of the task on a, and of that on b
+		recorded               string
+		wantKeeper, wantRecord string
 	}{
 		"the first choice":      {[2]int64{30, 20}, "", "b", "b"},
 		"almost four times":     {[2]int64{79, 20}, "a", "a", ""},
@@ -67,24 +67,24 @@ func TestKeptRoomMovesOnlyToPeerWithMuchYoungerTasks(t *testing.T) {
 			Attempts: []plane.Attempt{{Peer: "a"}, {Peer: "b"}},
 			Schedule: plane.Schedule{Discipline: "fcfs"},
 			Room: plane.RoomFacts{
-				Starts: []int64{now - x.ages[0], now - x.ages[1]},
-				Kept:   []plane.KeptRoom{{ID: 1, Peer: x.recorded, Since: now}},
+				Starts: []int64{now - tc.ages[0], now - tc.ages[1]},
+				Kept:   []plane.KeptRoom{{ID: 1, Peer: tc.recorded, Since: now}},
 			},
 		})
 
 		Plan([]plane.Ready{{ID: 1, CPUs: 2}}, peers, nil)
 
-		var keeper, record string
+		var gotKeeper, gotRecord string
 		for _, p := range peers {
 			if p.KeepsRoomFor() == 1 {
-				keeper += p.Peer
+				gotKeeper += p.Peer
 			}
 			if op := p.RoomOp(time.Unix(0, now)); op != nil {
-				record += op.Peer
+				gotRecord += op.Peer
 			}
 		}
-		if keeper != x.keeper || record != x.record {
-			t.Errorf("%s: %q keeps the room, and %q is recorded", name, keeper, record)
+		if gotKeeper != tc.wantKeeper || gotRecord != tc.wantRecord {
+			t.Errorf("%s: %q keeps the room, and %q is recorded", name, gotKeeper, gotRecord)
 		}
 	}
 }
@@ -109,10 +109,10 @@ func TestFairShareCountsCPUsNotTasks(t *testing.T) {
 func TestPausingPeerGetsOnlyConfidentialTasks(t *testing.T) {
 	p := newCandidate("a", 0, 0)
 	p.Runtimes |= plane.OnlyConfidential
-	earlier := CandidatePeer{Report: p.ForEarlierVersions()}
-	earlier.Runtimes &^= plane.OnlyConfidential
+	legacy := CandidatePeer{Report: p.ForEarlierVersions()}
+	legacy.Runtimes &^= plane.OnlyConfidential
 
-	for _, p := range []CandidatePeer{p, earlier} {
+	for _, p := range []CandidatePeer{p, legacy} {
 		if !p.Refuses(plane.Ready{Runtime: "auto", OnlyPeer: "a"}) || p.Refuses(plane.Ready{OnlyPeer: "a"}) {
 			t.Errorf("%+v", p)
 		}

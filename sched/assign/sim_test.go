@@ -34,69 +34,69 @@ type simulatedCluster struct {
 func simTime(tick int) time.Time { return time.Unix(int64(tick), 0) }
 
 // daemonReply returns what a daemon would answer.
-func (c *simulatedCluster) daemonReply() (r plane.Reply) {
-	r.Schedule.Discipline = "fcfs"
-	for _, m := range c.machines {
-		for _, j := range c.running {
+func (c *simulatedCluster) daemonReply() (reply plane.Reply) {
+	reply.Schedule.Discipline = "fcfs"
+	for _, machine := range c.machines {
+		for _, task := range c.running {
 			switch {
-			case j.Peer != m.Peer:
+			case task.Peer != machine.Peer:
 				continue
-			case j.Memory > 0:
-				m.TaskMemory.UsedReserved += j.usedMemory
+			case task.Memory > 0:
+				machine.TaskMemory.UsedReserved += task.usedMemory
 			default:
-				m.TaskMemory.UsedByOthers += j.usedMemory
+				machine.TaskMemory.UsedByOthers += task.usedMemory
 			}
-			m.Memory -= min(m.Memory, j.usedMemory)
+			machine.Memory -= min(machine.Memory, task.usedMemory)
 		}
-		r.Reports = append(r.Reports, m)
+		reply.Reports = append(reply.Reports, machine)
 	}
 
-	for _, j := range c.running {
-		r.Attempts = append(r.Attempts, plane.Attempt{Peer: j.Peer, CPUs: j.CPUs, Memory: j.Memory})
-		r.Tasks = append(r.Tasks, plane.Task{Owner: j.Owner, State: plane.TaskRunning, Spec: j.Spec})
+	for _, task := range c.running {
+		reply.Attempts = append(reply.Attempts, plane.Attempt{Peer: task.Peer, CPUs: task.CPUs, Memory: task.Memory})
+		reply.Tasks = append(reply.Tasks, plane.Task{Owner: task.Owner, State: plane.TaskRunning, Spec: task.Spec})
 		if c.rooms != nil {
-			r.Room.Starts = append(r.Room.Starts, simTime(j.start).UnixNano())
+			reply.Room.Starts = append(reply.Room.Starts, simTime(task.start).UnixNano())
 		}
 	}
-	r.Room.Kept = slices.Collect(maps.Values(c.rooms))
+	reply.Room.Kept = slices.Collect(maps.Values(c.rooms))
 	for owner, turn := range c.lastTurns {
-		r.Tasks = append(r.Tasks, plane.Task{Owner: owner, Token: turn})
+		reply.Tasks = append(reply.Tasks, plane.Task{Owner: owner, Token: turn})
 	}
-	for _, j := range c.waiting {
-		r.Work = append(r.Work, j.Ready())
+	for _, task := range c.waiting {
+		reply.Work = append(reply.Work, task.Ready())
 	}
-	return r
+	return reply
 }
 
 // tick ends and starts tasks, and checks the machines.
 func (c *simulatedCluster) tick(now int) {
-	c.running = slices.DeleteFunc(c.running, func(j *simulatedTask) bool { return j.end <= now })
+	c.running = slices.DeleteFunc(c.running, func(task *simulatedTask) bool { return task.end <= now })
 	reply := c.daemonReply()
 	peers := Candidates(reply)
-	for _, a := range Plan(reply.Work, peers, nil, reply.Tasks...) {
-		i := slices.IndexFunc(c.waiting, func(j *simulatedTask) bool { return j.ID == a.Task })
-		j := c.waiting[i]
-		j.Peer = a.Peer
-		j.start = now
-		j.end = now + j.length
-		delete(c.rooms, j.ID)
+	for _, choice := range Plan(reply.Work, peers, nil, reply.Tasks...) {
+		i := slices.IndexFunc(c.waiting, func(task *simulatedTask) bool { return task.ID == choice.Task })
+		task := c.waiting[i]
+		task.Peer = choice.Peer
+		task.start = now
+		task.end = now + task.length
+		delete(c.rooms, task.ID)
 		c.turns++
-		c.lastTurns[j.Owner] = c.turns
-		c.running = append(c.running, j)
+		c.lastTurns[task.Owner] = c.turns
+		c.running = append(c.running, task)
 		c.waiting = slices.Delete(c.waiting, i, i+1)
 	}
 
 	keepers := 0
-	for i, m := range c.machines {
+	for i, machine := range c.machines {
 		var cpus, reserved uint64
-		for _, j := range c.running {
-			if j.Peer == m.Peer {
-				cpus += j.Slots()
-				reserved += uint64(j.Memory)
+		for _, task := range c.running {
+			if task.Peer == machine.Peer {
+				cpus += task.Slots()
+				reserved += uint64(task.Memory)
 			}
 		}
-		if cpus > m.Slots || reserved > m.Reservable() {
-			c.t.Fatalf("tick %d: %s has tasks with %d CPUs and %d MiB", now, m.Peer, cpus, reserved>>20)
+		if cpus > machine.Slots || reserved > machine.Reservable() {
+			c.t.Fatalf("tick %d: %s has tasks with %d CPUs and %d MiB", now, machine.Peer, cpus, reserved>>20)
 		}
 		if peers[i].KeepsRoomFor() != 0 {
 			keepers++
@@ -118,10 +118,10 @@ func (c *simulatedCluster) keepRoom(op *plane.KeepRoom, now int) {
 	}
 
 	oldest := map[string]int{}
-	for _, j := range c.running {
-		oldest[j.Peer] = max(oldest[j.Peer], now-j.start)
+	for _, task := range c.running {
+		oldest[task.Peer] = max(oldest[task.Peer], now-task.start)
 	}
-	large := c.waiting[slices.IndexFunc(c.waiting, func(j *simulatedTask) bool { return j.ID == op.ID })]
+	large := c.waiting[slices.IndexFunc(c.waiting, func(task *simulatedTask) bool { return task.ID == op.ID })]
 	allTasksBlock := !slices.ContainsFunc(c.machines, func(m plane.Report) bool { return m.Slots != large.CPUs })
 	if isMove && allTasksBlock && oldest[room.Peer] < 4*oldest[op.Peer] {
 		c.t.Fatalf("tick %d: the room moves from %s to %s, with ages %v", now, room.Peer, op.Peer, oldest)
@@ -173,20 +173,20 @@ func TestLargeTaskDoesNotStarveBehindEndlessTask(t *testing.T) {
 
 	for seed := range testenv.Seeds(t, testenv.ByTier(20, 200, 5_000)) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		length := func() int { return 1 + random.IntN(lengthMax) }
+		randomLength := func() int { return 1 + random.IntN(lengthMax) }
 		sim := newUniformCluster(t, 2+random.IntN(3), 2<<random.IntN(3))
 		notebookPeer := sim.machines[random.IntN(len(sim.machines))].Peer
 		sim.running = []*simulatedTask{
 			{Task: plane.Task{Peer: notebookPeer}, start: arrival >> (seed % 2), end: 2 * deadline},
 		}
-		for _, m := range sim.machines {
-			for i := uint64(0); i < m.Slots && m.Peer != notebookPeer; i++ {
+		for _, machine := range sim.machines {
+			for i := uint64(0); i < machine.Slots && machine.Peer != notebookPeer; i++ {
 				sim.running = append(sim.running,
-					&simulatedTask{Task: plane.Task{Peer: m.Peer}, start: arrival - length(), end: arrival + length()})
+					&simulatedTask{Task: plane.Task{Peer: machine.Peer}, start: arrival - randomLength(), end: arrival + randomLength()})
 			}
 		}
 
-		if sim.runUntilLargeStarts(arrival, deadline, length) == deadline {
+		if sim.runUntilLargeStarts(arrival, deadline, randomLength) == deadline {
 			t.Fatalf("seed %d: the large task starves, with room on %s", seed, sim.rooms[1].Peer)
 		}
 	}
@@ -256,8 +256,8 @@ func TestNoMachineIsOverbookedAndNoTaskStarves(t *testing.T) {
 			}
 			for _, owner := range owners {
 				queued := 0
-				for _, j := range sim.waiting {
-					if j.Owner == owner {
+				for _, task := range sim.waiting {
+					if task.Owner == owner {
 						queued++
 					}
 				}
@@ -270,9 +270,9 @@ func TestNoMachineIsOverbookedAndNoTaskStarves(t *testing.T) {
 			if now == 0 && len(sim.running) != 8+8+4 {
 				t.Fatalf("seed %d: only %d tasks start behind those that fit nowhere", seed, len(sim.running))
 			}
-			for _, j := range sim.waiting[neverFitting:] {
-				if now-j.arrival > waitMax {
-					t.Fatalf("seed %d: task %d with %d CPUs and %d MiB starves", seed, j.ID, j.CPUs, j.Memory>>20)
+			for _, task := range sim.waiting[neverFitting:] {
+				if now-task.arrival > waitMax {
+					t.Fatalf("seed %d: task %d with %d CPUs and %d MiB starves", seed, task.ID, task.CPUs, task.Memory>>20)
 				}
 			}
 		}

@@ -31,13 +31,13 @@ type gateFixture struct {
 }
 
 // connect returns a connection that ends with the test.
-func (d *gateFixture) connect() net.Conn {
-	d.t.Helper()
-	conn, err := net.Dial("tcp", d.addr)
+func (g *gateFixture) connect() net.Conn {
+	g.t.Helper()
+	conn, err := net.Dial("tcp", g.addr)
 	if err != nil {
-		d.t.Fatal(err)
+		g.t.Fatal(err)
 	}
-	d.t.Cleanup(func() { conn.Close() })
+	g.t.Cleanup(func() { conn.Close() })
 	return conn
 }
 
@@ -56,40 +56,40 @@ func startGate(t *testing.T, members func() []cluster.PeerID) *gateFixture {
 		t.Fatal(err)
 	}
 
-	d := &gateFixture{t: t}
-	lock := keylock.NewKey()
-	d.self, d.ca, err = identity.Create(key, nil)
+	gate := &gateFixture{t: t}
+	lockKey := keylock.NewKey()
+	gate.self, gate.ca, err = identity.Create(key, nil)
 	if err == nil {
-		err = identity.Dir{Path: filepath.Join(data, "identity"), Lock: lock}.Save(d.self)
+		err = identity.Dir{Path: filepath.Join(data, "identity"), Lock: lockKey}.Save(gate.self)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	d.service = startService(t, newTestPeer(t))
-	d.Gate, err = d.service.NewGate(data, false, func() string { return "" })
+	gate.service = startService(t, newTestPeer(t))
+	gate.Gate, err = gate.service.NewGate(data, false, func() string { return "" })
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.Lock = lock
-	d.listAdmins = func(context.Context) ([]cluster.PeerID, error) { return members(), nil }
+	gate.Lock = lockKey
+	gate.listAdmins = func(context.Context) ([]cluster.PeerID, error) { return members(), nil }
 
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.addr = l.Addr().String()
+	gate.addr = l.Addr().String()
 
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error)
-	go func() { ended <- d.Serve(ctx, l) }()
+	served := make(chan error)
+	go func() { served <- gate.Serve(ctx, l) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-served; err != nil {
 			t.Error(err)
 		}
 	})
-	return d
+	return gate
 }
 
 // issueCertificate returns a certificate that an authority issued for a new key.
@@ -108,31 +108,31 @@ func issueCertificate(t *testing.T, ca *identity.CA) (cluster.PeerID, *tls.Certi
 
 // dialTLS connects with TLS and verifies the certificate of the gate. Shown is the client's own certificate, nil for
 // none.
-func (d *gateFixture) dialTLS(shown *tls.Certificate) net.Conn {
-	d.t.Helper()
+func (g *gateFixture) dialTLS(clientCert *tls.Certificate) net.Conn {
+	g.t.Helper()
 	verify := func(s tls.ConnectionState) error {
 		roots := x509.NewCertPool()
-		roots.AddCert(d.ca.Cert)
+		roots.AddCert(g.ca.Cert)
 		_, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots})
 		return err
 	}
 	// The usual verification would ask for a host name, and the certificate names a peer.
 	config := &tls.Config{InsecureSkipVerify: true, VerifyConnection: verify}
-	if shown != nil {
-		config.Certificates = []tls.Certificate{*shown}
+	if clientCert != nil {
+		config.Certificates = []tls.Certificate{*clientCert}
 	}
-	conn, err := tls.Dial("tcp", d.addr, config)
+	conn, err := tls.Dial("tcp", g.addr, config)
 	if err != nil {
-		d.t.Fatal(err)
+		g.t.Fatal(err)
 	}
-	d.t.Cleanup(func() { conn.Close() })
+	g.t.Cleanup(func() { conn.Close() })
 	return conn
 }
 
 // askForAnswerType sends a message and returns the type of the answer, or the kind of the error.
-func askForAnswerType(t *testing.T, conn net.Conn, m map[string]any) string {
+func askForAnswerType(t *testing.T, conn net.Conn, message map[string]any) string {
 	t.Helper()
-	b, err := json.Marshal(m)
+	b, err := json.Marshal(message)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,20 +161,20 @@ func askForAnswerType(t *testing.T, conn net.Conn, m map[string]any) string {
 
 func TestGateAdmitsOnlyTokenOrMemberCertificate(t *testing.T) {
 	var members []cluster.PeerID
-	d := startGate(t, func() []cluster.PeerID { return members })
-	member, shown := issueCertificate(t, d.ca)
-	members = []cluster.PeerID{d.self.ID(), member}
-	_, removed := issueCertificate(t, d.ca)
-	_, foreign := issueCertificate(t, startGate(t, nil).ca)
+	gate := startGate(t, func() []cluster.PeerID { return members })
+	member, memberCert := issueCertificate(t, gate.ca)
+	members = []cluster.PeerID{gate.self.ID(), member}
+	_, removedCert := issueCertificate(t, gate.ca)
+	_, foreignCert := issueCertificate(t, startGate(t, nil).ca)
 
-	text, err := os.ReadFile(filepath.Join(d.dataDir, tokenFileName))
+	text, err := os.ReadFile(filepath.Join(gate.dataDir, tokenFileName))
 	if err != nil {
 		t.Fatal(err)
 	}
 	token := strings.TrimSpace(string(text))
 
 	dialPlain := func() net.Conn {
-		conn, err := net.Dial("tcp", d.addr)
+		conn, err := net.Dial("tcp", gate.addr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -182,28 +182,28 @@ func TestGateAdmitsOnlyTokenOrMemberCertificate(t *testing.T) {
 		return conn
 	}
 
-	for _, c := range []struct {
-		who   string
+	for _, tc := range []struct {
+		name  string
 		conn  net.Conn
 		token string
 		want  string
 	}{
 		{"a stranger", dialPlain(), "", "permission denied"},
 		{"a client with the token", dialPlain(), token, "MEM_RESPONSE"},
-		{"a stranger, by TLS", d.dialTLS(nil), "", "permission denied"},
-		{"a client with the token, by TLS", d.dialTLS(nil), token, "MEM_RESPONSE"},
-		{"a member", d.dialTLS(shown), "", "MEM_RESPONSE"},
-		{"this peer", d.dialTLS(d.self.Certificate()), "", "MEM_RESPONSE"},
-		{"a peer that was removed", d.dialTLS(removed), "", "refused"},
-		{"another cluster's peer", d.dialTLS(foreign), token, "refused"},
+		{"a stranger, by TLS", gate.dialTLS(nil), "", "permission denied"},
+		{"a client with the token, by TLS", gate.dialTLS(nil), token, "MEM_RESPONSE"},
+		{"a member", gate.dialTLS(memberCert), "", "MEM_RESPONSE"},
+		{"this peer", gate.dialTLS(gate.self.Certificate()), "", "MEM_RESPONSE"},
+		{"a peer that was removed", gate.dialTLS(removedCert), "", "refused"},
+		{"another cluster's peer", gate.dialTLS(foreignCert), token, "refused"},
 	} {
-		if got := askForAnswerType(t, c.conn, map[string]any{
+		if got := askForAnswerType(t, tc.conn, map[string]any{
 			"type":  "SET_MEM",
 			"key":   "k",
 			"value": 1,
-			"token": c.token,
-		}); got != c.want {
-			t.Errorf("%s: %s, want %s", c.who, got, c.want)
+			"token": tc.token,
+		}); got != tc.want {
+			t.Errorf("%s: %s, want %s", tc.name, got, tc.want)
 		}
 	}
 }
@@ -211,40 +211,40 @@ func TestGateAdmitsOnlyTokenOrMemberCertificate(t *testing.T) {
 // A peer that is removed from the cluster while it is connected may not ask any more.
 func TestRemovedPeerIsRefusedOnOpenConnection(t *testing.T) {
 	var members []cluster.PeerID
-	d := startGate(t, func() []cluster.PeerID { return members })
-	member, _ := issueCertificate(t, d.ca)
+	gate := startGate(t, func() []cluster.PeerID { return members })
+	member, _ := issueCertificate(t, gate.ca)
 	members = []cluster.PeerID{member}
-	who := &clientAuth{peer: member}
-	if err := d.admit(t.Context(), who, nil); err != nil {
+	auth := &clientAuth{peer: member}
+	if err := gate.admit(t.Context(), auth, nil); err != nil {
 		t.Fatal(err)
 	}
 
 	members = nil
-	if err := d.admit(t.Context(), who, nil); err != nil {
+	if err := gate.admit(t.Context(), auth, nil); err != nil {
 		t.Errorf("it was asked again at once: %v", err)
 	}
-	who.checkedAt = who.checkedAt.Add(-adminCheckTTL)
-	if err := d.admit(t.Context(), who, nil); err == nil {
+	auth.checkedAt = auth.checkedAt.Add(-adminCheckTTL)
+	if err := gate.admit(t.Context(), auth, nil); err == nil {
 		t.Error("it may still ask")
 	}
 }
 
 // Many idle strangers keep out neither a new client that has the token nor one that was admitted earlier.
 func TestIdleConnectionsDoNotLockOutClients(t *testing.T) {
-	d := startGate(t, nil)
-	set := map[string]any{"type": "SET_MEM", "key": "k", "value": 1, "token": d.token}
-	early := d.connect()
-	if got := askForAnswerType(t, early, set); got != "MEM_RESPONSE" {
+	gate := startGate(t, nil)
+	setMessage := map[string]any{"type": "SET_MEM", "key": "k", "value": 1, "token": gate.token}
+	earlyConn := gate.connect()
+	if got := askForAnswerType(t, earlyConn, setMessage); got != "MEM_RESPONSE" {
 		t.Fatal(got)
 	}
 
 	for range gateConnsMax {
-		d.connect()
+		gate.connect()
 	}
 
-	for who, conn := range map[string]net.Conn{"early": early, "late": d.connect()} {
-		if got := askForAnswerType(t, conn, set); got != "MEM_RESPONSE" {
-			t.Errorf("%s: %s", who, got)
+	for name, conn := range map[string]net.Conn{"early": earlyConn, "late": gate.connect()} {
+		if got := askForAnswerType(t, conn, setMessage); got != "MEM_RESPONSE" {
+			t.Errorf("%s: %s", name, got)
 		}
 	}
 }

@@ -35,36 +35,36 @@ func readFrame(t *testing.T, conn net.Conn) string {
 
 // A client whose first messages are wrong learns what is wrong with them, before it has shown the token.
 func TestMalformedFirstFramesAreExplained(t *testing.T) {
-	d := startGate(t, nil)
+	gate := startGate(t, nil)
 	frame := func(s string) string { return string(frameWithLength(len(s), s)) }
-	good := `{"type": "GET_MEM", "key": "é", "token": "` + d.token + `\r\n"}` // the token as it stands in its file
-	conn := d.connect()
+	validMessage := `{"type": "GET_MEM", "key": "é", "token": "` + gate.token + `\r\n"}` // the token as it stands in its file
+	conn := gate.connect()
 
-	for _, x := range []struct{ text, want string }{
+	for _, tc := range []struct{ text, want string }{
 		{frame(`{"type": "STATUS",}`), `not a JSON object: invalid character '}' looking for beginning of object key`},
 		{frame(`{"type": "STATUS",}`), `at byte 19`},
 		{frame(`[]`), `not a JSON object`},
 		{frame(``), `not a JSON object: it is empty`},
 		{frame(`{"type": "STATUS"}`), `permission denied`},
-		{frame(good), `"found":false`},
+		{frame(validMessage), `"found":false`},
 		{frame(`{"type": "GET_MEM", "key": "k"}`) + "\r\n", `"found":false`},
 		{frame(`{}`), `"next":"` + framingAdvice}, // the line break is no part of a frame
 	} {
-		if got := sendAndRead(t, conn, x.text); !strings.Contains(got, x.want) {
-			t.Errorf("%q: %s, want %s", x.text, got, x.want)
+		if got := sendAndRead(t, conn, tc.text); !strings.Contains(got, tc.want) {
+			t.Errorf("%q: %s, want %s", tc.text, got, tc.want)
 		}
 	}
 
-	characters := string(frameWithLength(len([]rune(good)), good))
-	if got := sendAndRead(t, d.connect(), characters); !strings.Contains(got, `it ends in the middle`) {
+	lengthInRunes := string(frameWithLength(len([]rune(validMessage)), validMessage))
+	if got := sendAndRead(t, gate.connect(), lengthInRunes); !strings.Contains(got, `it ends in the middle`) {
 		t.Error(got)
 	}
 
 	for _, size := range []uint32{100, 0x105} { // the first looks like a text, the second like a long frame
-		little := d.connect()
-		little.Write(binary.LittleEndian.AppendUint32(nil, size))
-		little.SetDeadline(time.Now().Add(time.Minute))
-		if got, _ := io.ReadAll(little); !strings.Contains(string(got), framingAdvice) {
+		littleEndianConn := gate.connect()
+		littleEndianConn.Write(binary.LittleEndian.AppendUint32(nil, size))
+		littleEndianConn.SetDeadline(time.Now().Add(time.Minute))
+		if got, _ := io.ReadAll(littleEndianConn); !strings.Contains(string(got), framingAdvice) {
 			t.Errorf("little-endian %d: %s", size, got)
 		}
 	}
@@ -72,10 +72,10 @@ func TestMalformedFirstFramesAreExplained(t *testing.T) {
 
 // A client that closes its sending half while it waits reads why it gets nothing.
 func TestHalfClosedClientGetsExplanation(t *testing.T) {
-	d := startGate(t, nil)
-	conn := d.connect()
+	gate := startGate(t, nil)
+	conn := gate.connect()
 	conn.SetDeadline(time.Now().Add(time.Minute))
-	text := `{"type": "CPU_TASK", "program": "x", "token": "` + d.token + `"}`
+	text := `{"type": "CPU_TASK", "program": "x", "token": "` + gate.token + `"}`
 	conn.Write(frameWithLength(len(text), text))
 	if err := conn.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)

@@ -18,19 +18,19 @@ import (
 
 // The first message of a client may be large, because the shipped clients show their token in a small one before it.
 func TestShippedClientsMaySendLargeFirstMessage(t *testing.T) {
-	d := startGate(t, nil)
+	gate := startGate(t, nil)
 	large := strings.Repeat("x", 2*unauthenticatedMax)
 	ctx := context.Background()
-	for _, token := range []string{d.token, "wrong"} {
-		c, err := client.Dial(ctx, d.addr, token)
+	for _, token := range []string{gate.token, "wrong"} {
+		c, err := client.Dial(ctx, gate.addr, token)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
 		err = c.Ask(ctx, "GET_MEM", client.Fields{"key": "k", "note": large}, nil)
-		refusal := (*client.Error)(nil)
-		if (token == d.token && err != nil) ||
-			(token != d.token && (!errors.As(err, &refusal) || refusal.Kind != "permission denied")) {
+		clientErr := (*client.Error)(nil)
+		if (token == gate.token && err != nil) ||
+			(token != gate.token && (!errors.As(err, &clientErr) || clientErr.Kind != "permission denied")) {
 			t.Errorf("%s: %v", token, err)
 		}
 	}
@@ -39,7 +39,7 @@ func TestShippedClientsMaySendLargeFirstMessage(t *testing.T) {
 		t.Errorf("%q", err.Error())
 	}
 
-	out, err := runPython(t, d.addr, "-c", `
+	out, err := runPython(t, gate.addr, "-c", `
 import sys, dfs
 with dfs.Client(token=sys.argv[1]) as c:
     c.ask("GET_MEM", key="k", note="x" * int(sys.argv[2]))
@@ -48,7 +48,7 @@ with dfs.Client(token="wrong") as c:
         c.ask("GET_MEM", key="k", note="x" * int(sys.argv[2]))
     except dfs.Error as error:
         print(error.kind)
-`, d.token, "200000")
+`, gate.token, "200000")
 	if out != "permission denied\n" || err != nil {
 		t.Errorf("%q, %v", out, err)
 	}
@@ -65,7 +65,7 @@ func TestPythonClientShowsFailedPrograms(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		answer map[string]any
 		out    string
 		code   int
@@ -92,15 +92,15 @@ func TestPythonClientShowsFailedPrograms(t *testing.T) {
 			"cancelled\n", 130},
 		{map[string]any{"state": "done", "exit_code": 0, "error": nil, "result": []int{25}}, "[25]\n", 0},
 	} {
-		out, err := runPython(t, startFakeGate(t, x.answer), script, "cpu", program)
+		out, err := runPython(t, startFakeGate(t, tc.answer), script, "cpu", program)
 		code := 0
-		if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
-			code = exit.ExitCode()
+		if exitErr := (*exec.ExitError)(nil); errors.As(err, &exitErr) {
+			code = exitErr.ExitCode()
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		if sortLines(out) != sortLines(x.out) || code != x.code {
-			t.Errorf("%v: %q, exit code %d", x.answer, out, code)
+		if sortLines(out) != sortLines(tc.out) || code != tc.code {
+			t.Errorf("%v: %q, exit code %d", tc.answer, out, code)
 		}
 	}
 }
@@ -154,8 +154,8 @@ func startFakeGate(t *testing.T, answer map[string]any) string {
 			return
 		}
 		defer conn.Close()
-		box := &jsonRequestStreamReader{conn: conn, in: bufio.NewReader(conn), largeSlots: make(chan struct{}, 1)}
-		if _, err := box.read(true, false); err == nil {
+		reader := &jsonRequestStreamReader{conn: conn, in: bufio.NewReader(conn), largeSlots: make(chan struct{}, 1)}
+		if _, err := reader.read(true, false); err == nil {
 			_ = writeAnswer(conn, answer, false) // the client checks it
 		}
 	}()
@@ -169,8 +169,8 @@ func runPython(t *testing.T, addr string, args ...string) (string, error) {
 	if err != nil {
 		t.Skip("no python3")
 	}
-	c := exec.Command(path, args...)
-	c.Env = append(os.Environ(), "PYTHONPATH=../client", "PYTHONDONTWRITEBYTECODE=1", "DFS_PLANE="+addr)
-	out, err := c.CombinedOutput()
+	cmd := exec.Command(path, args...)
+	cmd.Env = append(os.Environ(), "PYTHONPATH=../client", "PYTHONDONTWRITEBYTECODE=1", "DFS_PLANE="+addr)
+	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

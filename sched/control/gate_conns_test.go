@@ -21,12 +21,12 @@ type textClient struct {
 	in   *bufio.Reader
 }
 
-func (d *gateFixture) newTextClient() *textClient {
-	conn := d.connect()
+func (g *gateFixture) newTextClient() *textClient {
+	conn := g.connect()
 	conn.SetDeadline(time.Now().Add(time.Minute))
-	p := &textClient{d.t, conn, bufio.NewReader(conn)}
-	p.request(`{"type": "LIST_QUEUES", "token": "` + d.token + `"}`)
-	return p
+	client := &textClient{g.t, conn, bufio.NewReader(conn)}
+	client.request(`{"type": "LIST_QUEUES", "token": "` + g.token + `"}`)
+	return client
 }
 
 // readAnswer returns the next answer.
@@ -61,8 +61,8 @@ func (c *textClient) checkAnswer(message string, parts ...string) string {
 
 // A signal without a grant gives back the newest grant of its caller. A caller without one adds a permit.
 func TestSignalReturnsCallersGrantOrAddsPermit(t *testing.T) {
-	d := startGate(t, nil)
-	ann, bob := d.newTextClient(), d.newTextClient()
+	gate := startGate(t, nil)
+	ann, bob := gate.newTextClient(), gate.newTextClient()
 	ann.checkAnswer(`{"type": "CREATE_SEMAPHORE", "name": "s", "value": 1}`, `"existed":false`)
 	ann.checkAnswer(`{"type": "WAIT_SEMAPHORE", "name": "s"}`, `"grant":`)
 	bob.checkAnswer(`{"type": "SIGNAL_SEMAPHORE", "name": "s"}`, `"value":1`)
@@ -85,8 +85,8 @@ func TestSignalReturnsCallersGrantOrAddsPermit(t *testing.T) {
 
 // A consumer uses permits up: they do not come back when it ends.
 func TestConsumedPermitsAreNotReturnedOnDisconnect(t *testing.T) {
-	d := startGate(t, nil)
-	producer, consumer := d.newTextClient(), d.newTextClient()
+	gate := startGate(t, nil)
+	producer, consumer := gate.newTextClient(), gate.newTextClient()
 	producer.checkAnswer(`{"type": "CREATE_SEMAPHORE", "name": "full", "value": 0}`, `"existed":false`)
 	for range 3 {
 		producer.request(`{"type": "SIGNAL_SEMAPHORE", "name": "full"}`)
@@ -103,8 +103,8 @@ func TestConsumedPermitsAreNotReturnedOnDisconnect(t *testing.T) {
 
 // A client keeps its grant while it is connected, and gives it back when its connection ends.
 func TestGrantEndsWithConnectionUnlessTimed(t *testing.T) {
-	d := startGate(t, nil)
-	ann, bob := d.newTextClient(), d.newTextClient()
+	gate := startGate(t, nil)
+	ann, bob := gate.newTextClient(), gate.newTextClient()
 	ann.request(`{"type": "CREATE_SEMAPHORE", "name": "s"}`)
 	ann.checkAnswer(`{"type": "WAIT_SEMAPHORE", "name": "s"}`, `"grant":`)
 	bob.checkAnswer(`{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 0.1}`, `"kind":"timed out"`,
@@ -117,22 +117,22 @@ func TestGrantEndsWithConnectionUnlessTimed(t *testing.T) {
 	var grant struct{ Grant int64 }
 	json.Unmarshal([]byte(bob.request(`{"type": "WAIT_SEMAPHORE", "name": "s", "hold": 3600}`)), &grant)
 	bob.conn.Close()
-	carl := d.newTextClient()
+	carl := gate.newTextClient()
 	carl.checkAnswer(`{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 0.1}`, `"kind":"timed out"`)
 	carl.checkAnswer(fmt.Sprintf(`{"type": "SIGNAL_SEMAPHORE", "name": "s", "grant": %d}`, grant.Grant), `"value":1`)
 }
 
 // The waits and the holds of a caller are those of one process, over semaphores and the bank.
 func TestDeadlockAcrossSemaphoreAndBankIsDetected(t *testing.T) {
-	d := startGate(t, nil)
-	ann, bob := d.newTextClient(), d.newTextClient()
+	gate := startGate(t, nil)
+	ann, bob := gate.newTextClient(), gate.newTextClient()
 	ann.request(`{"type": "CREATE_SEMAPHORE", "name": "a"}`)
 	ann.request(`{"type": "SET_RESOURCE", "resource": "tape", "total": 1}`)
 	ann.checkAnswer(`{"type": "WAIT_SEMAPHORE", "name": "a", "process": "ann"}`, `"grant":`)
 	bob.checkAnswer(`{"type": "REQUEST_RESOURCE", "resource": "tape"}`, `"granted":true`)
 
 	ann.conn.Write([]byte(`{"type": "REQUEST_RESOURCE", "resource": "tape", "process": "ann", "wait": true}`))
-	carl := d.newTextClient()
+	carl := gate.newTextClient()
 	carl.checkAnswer(`{"type": "DEADLOCK_CHECK"}`, `"deadlock":false`)
 	bob.conn.Write([]byte(`{"type": "WAIT_SEMAPHORE", "name": "a"}`))
 	eventually(t, func() bool {
@@ -148,8 +148,8 @@ func TestDeadlockAcrossSemaphoreAndBankIsDetected(t *testing.T) {
 
 // A broadcast reaches everybody who receives from the queue, or from any queue, once.
 func TestBroadcastReachesEachReceiverOnce(t *testing.T) {
-	d := startGate(t, nil)
-	ann, bob, carl := d.newTextClient(), d.newTextClient(), d.newTextClient()
+	gate := startGate(t, nil)
+	ann, bob, carl := gate.newTextClient(), gate.newTextClient(), gate.newTextClient()
 	ann.request(`{"type": "CREATE_QUEUE", "name": "news"}`)
 	bob.checkAnswer(`{"type": "RECEIVE_MESSAGE", "queue": "news"}`, `"message":null`)
 	carl.checkAnswer(`{"type": "RECEIVE_MESSAGE", "receiver": "carl"}`, `"message":null`)
@@ -168,20 +168,20 @@ func TestBroadcastReachesEachReceiverOnce(t *testing.T) {
 
 // A named process gets the broadcasts that were sent between two of its connections.
 func TestNamedProcessGetsBroadcastAfterReconnect(t *testing.T) {
-	d := startGate(t, nil)
+	gate := startGate(t, nil)
 	const receive = `{"type": "RECEIVE_MESSAGE", "receiver": "bob", "process": "bob"}`
-	bob := d.newTextClient()
+	bob := gate.newTextClient()
 	bob.checkAnswer(receive, `"message":null`)
 	bob.conn.Close()
-	d.newTextClient().checkAnswer(`{"type": "SEND_MESSAGE", "receiver": "*", "message": "one"}`, `"copies":1`)
-	d.newTextClient().checkAnswer(receive, `"message":"one"`)
+	gate.newTextClient().checkAnswer(`{"type": "SEND_MESSAGE", "receiver": "*", "message": "one"}`, `"copies":1`)
+	gate.newTextClient().checkAnswer(receive, `"message":"one"`)
 }
 
 // signalRacingLog is a log in which the same signal of another client arrives just before each signal.
 type signalRacingLog struct{ *linktest.Peer }
 
 func (l signalRacingLog) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
-	if _, signal := op.(*plane.Signal); signal {
+	if _, isSignal := op.(*plane.Signal); isSignal {
 		if _, err := l.Peer.Propose(ctx, op); err != nil {
 			return plane.Result{}, err
 		}
@@ -191,16 +191,16 @@ func (l signalRacingLog) Propose(ctx context.Context, op plane.Op) (plane.Result
 
 // Concurrent signals of a binary semaphore both succeed, whether it is held or has no permit.
 func TestConcurrentSignalsOfBinarySemaphoreSucceed(t *testing.T) {
-	g := must[*Gate](t)(New(signalRacingLog{newTestPeer(t)}, nil).NewGate(t.TempDir(), true,
+	gate := must[*Gate](t)(New(signalRacingLog{newTestPeer(t)}, nil).NewGate(t.TempDir(), true,
 		func() string { return "" }))
 	request := func(text string) map[string]any {
 		t.Helper()
-		return must[map[string]any](t)(g.dispatch(t.Context(), parseRequest(g, text)))
+		return must[map[string]any](t)(gate.dispatch(t.Context(), parseRequest(gate, text)))
 	}
 	request(`{"type": "CREATE_SEMAPHORE", "name": "b", "binary": true, "value": 0}`)
 	for range 2 {
-		if a := request(`{"type": "SIGNAL_SEMAPHORE", "name": "b"}`); a["value"] != int64(1) {
-			t.Error(a)
+		if answer := request(`{"type": "SIGNAL_SEMAPHORE", "name": "b"}`); answer["value"] != int64(1) {
+			t.Error(answer)
 		}
 		request(`{"type": "WAIT_SEMAPHORE", "name": "b", "hold": 3600}`)
 	}
@@ -208,8 +208,8 @@ func TestConcurrentSignalsOfBinarySemaphoreSucceed(t *testing.T) {
 
 // A caller can claim several resources with its first request, as the banker's algorithm needs it.
 func TestFirstRequestMayClaimSeveralResources(t *testing.T) {
-	d := startGate(t, nil)
-	ann, bob := d.newTextClient(), d.newTextClient()
+	gate := startGate(t, nil)
+	ann, bob := gate.newTextClient(), gate.newTextClient()
 	ann.request(`{"type": "SET_RESOURCE", "resource": "tape"}`)
 	ann.request(`{"type": "SET_RESOURCE", "resource": "disk"}`)
 	ann.checkAnswer(`{"type": "REQUEST_RESOURCE", "resource": "tape", "max": {"disk": "one"}}`, `"invalid"`, "max.disk")

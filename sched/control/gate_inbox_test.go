@@ -14,65 +14,65 @@ import (
 )
 
 // readAllMessages returns the messages that the gate's reader finds in text, as JSON, and its last error.
-func readAllMessages(t testing.TB, text []byte) (all []string, err error) {
-	here, there := net.Pipe()
+func readAllMessages(t testing.TB, text []byte) (messages []string, err error) {
+	serverEnd, clientEnd := net.Pipe()
 	go func() {
-		there.Write(text)
-		there.Close()
+		clientEnd.Write(text)
+		clientEnd.Close()
 	}()
-	defer here.Close()
+	defer serverEnd.Close()
 
-	box := &jsonRequestStreamReader{
-		conn:       here,
-		in:         bufio.NewReader(here),
+	reader := &jsonRequestStreamReader{
+		conn:       serverEnd,
+		in:         bufio.NewReader(serverEnd),
 		largeSlots: make(chan struct{}, largeMessagesMax),
 	}
 
 	for {
-		x, err := box.read(true, false)
+		request, err := reader.read(true, false)
 		if err != nil {
-			return all, err
+			return messages, err
 		}
-		if x.parseErr != nil {
-			all = append(all, fault.KindOf(x.parseErr).String())
+		if request.parseErr != nil {
+			messages = append(messages, fault.KindOf(request.parseErr).String())
 			continue
 		}
-		all = append(all, string(compactJSON(x.values)))
+		messages = append(messages, string(compactJSON(request.values)))
 	}
 }
 
 // The reader accepts JSON as people type it: with or without frames, line breaks and a byte order mark.
 func TestReaderAcceptsFramedAndUnframedJSON(t *testing.T) {
 	frame := func(s string) string { return string(frameWithLength(len(s), s)) }
-	const mark = "\uFEFF"
-	for _, x := range []struct {
+	const byteOrderMark = "\uFEFF"
+	for _, tc := range []struct {
 		text string
 		want []string
 		kind fault.Kind
 	}{
 		{"{\"a\": 1}\r\n{\"b\": 2}\r\n", []string{`{"a":1}`, `{"b":2}`}, fault.Other},
-		{mark + `{"a": 1}{"b": 2} {"c": "}{\"\\"}`, []string{`{"a":1}`, `{"b":2}`, `{"c":"}{\"\\"}`}, fault.Other},
+		{byteOrderMark + `{"a": 1}{"b": 2} {"c": "}{\"\\"}`, []string{`{"a":1}`, `{"b":2}`, `{"c":"}{\"\\"}`}, fault.Other},
 		{"{\n  \"a\": [\n    {}\n  ]\n}\n", []string{`{"a":[{}]}`}, fault.Other},
 		{`{"a": }{"b": 1}`, []string{"unsupported", `{"b":1}`}, fault.Other},
 		{"POST / HTTP/1.1\r\n\r\n{\"type\": \"CPU_TASK\"}", nil, fault.Unsupported},
 		{`{"a": 1} [{"b": 2}]`, []string{`{"a":1}`}, fault.Unsupported},
 		{`{"a": 1`, nil, fault.Other},
-		{frame(mark+"{\"a\": 1}\r\n") + frame(`{"b": 2}{"c": 3}`),
+		{frame(byteOrderMark+"{\"a\": 1}\r\n") + frame(`{"b": 2}{"c": 3}`),
 			[]string{`{"a":1}`, `{"b":2}`, `{"c":3}`}, fault.Other},
 		{frame(`{"a": 1} x`) + frame(``) + frame(`[]`) + frame(`null`) + frame("{\"a\": \"\xe9\"}") + frame(`{}`),
 			[]string{"unsupported", "unsupported", "unsupported", "unsupported", "unsupported", `{}`}, fault.Other},
 	} {
-		got, err := readAllMessages(t, []byte(x.text))
-		if strings.Join(got, " ") != strings.Join(x.want, " ") || fault.KindOf(err) != x.kind {
-			t.Errorf("%q: %q, %v", x.text, got, err)
+		got, err := readAllMessages(t, []byte(tc.text))
+		if strings.Join(got, " ") != strings.Join(tc.want, " ") || fault.KindOf(err) != tc.kind {
+			t.Errorf("%q: %q, %v", tc.text, got, err)
 		}
 	}
 }
 
 // A client that sends text may end it and still get its answer. One that has gone does not wait any longer.
 func TestHalfClosedTextClientStillGetsAnswer(t *testing.T) {
-	d := startGate(t, nil)
-	ann, bob := d.newTextClient(), d.newTextClient()
+	gate := startGate(t, nil)
+	ann, bob := gate.newTextClient(), gate.newTextClient()
 	ann.request(`{"type": "CREATE_QUEUE", "name": "q"}`)
 	bob.conn.Write([]byte(`{"type": "RECEIVE_MESSAGE", "queue": "q", "timeout": 60}`))
 	if err := bob.conn.(*net.TCPConn).CloseWrite(); err != nil {
@@ -85,7 +85,7 @@ func TestHalfClosedTextClientStillGetsAnswer(t *testing.T) {
 		t.Error(got)
 	}
 
-	carl := d.newTextClient()
+	carl := gate.newTextClient()
 	carl.conn.Write([]byte(`{"type": "RECEIVE_MESSAGE", "queue": "q", "timeout": 600}`))
 	eventually(t, func() bool { return strings.Contains(ann.request(`{"type": "LIST_QUEUES"}`), `"subscribers":1`) })
 	carl.conn.Close()
@@ -94,8 +94,8 @@ func TestHalfClosedTextClientStillGetsAnswer(t *testing.T) {
 
 // An error names the wrong value, the allowed values and a next step.
 func TestErrorsNameBadValueAndNextStep(t *testing.T) {
-	p := startGate(t, nil).newTextClient()
-	for _, x := range []struct{ message, want string }{
+	client := startGate(t, nil).newTextClient()
+	for _, tc := range []struct{ message, want string }{
 		{`{"type": "GET_MEMORY", "key": "k"}`, `there are ALLOCATE_MEMORY, CPU_BATCH,`},
 		{`{"type": "GET_MEMORY", "key": "k"}`, `\"GET_MEMORY\"`},
 		{`{"kind": "GET_MEM"}`, `the message has no type`},
@@ -111,9 +111,9 @@ func TestErrorsNameBadValueAndNextStep(t *testing.T) {
 		{`{"type": "CPU_TASK", "program": "x", "args": {"a": 1}}`, `{\"a\":1} is not an array`},
 		{`{"type": "get-mem", "key": "none"}`, `"found":false`},
 	} {
-		if got := p.checkAnswer(x.message, x.want); strings.Contains(got, `"ERROR"`) &&
+		if got := client.checkAnswer(tc.message, tc.want); strings.Contains(got, `"ERROR"`) &&
 			!strings.Contains(got, `"next":"`) {
-			t.Errorf("%s: no next step: %s", x.message, got)
+			t.Errorf("%s: no next step: %s", tc.message, got)
 		}
 	}
 }
@@ -130,11 +130,11 @@ func FuzzMessages(f *testing.F) {
 		if len(text) == 0 || text[0] != '{' {
 			return
 		}
-		d := json.NewDecoder(bytes.NewReader(text))
-		d.UseNumber()
+		decoder := json.NewDecoder(bytes.NewReader(text))
+		decoder.UseNumber()
 		for i := 0; ; i++ {
 			var m map[string]any
-			if err := d.Decode(&m); err != nil || !bytes.Equal(bytes.ToValidUTF8(text, nil), text) {
+			if err := decoder.Decode(&m); err != nil || !bytes.Equal(bytes.ToValidUTF8(text, nil), text) {
 				return // the reader goes on after a wrong object
 			}
 			if i >= len(got) || got[i] != string(compactJSON(m)) {

@@ -15,18 +15,18 @@ import (
 // firstReleaseLog is the log of a cluster with members of the first release.
 type firstReleaseLog struct{ *linktest.Peer }
 
-func (e firstReleaseLog) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
-	if need := (plane.Part{}).LevelOf(plane.Encode(op)[1:]); need > level.First {
-		return plane.Result{}, fault.New("log", fault.Unsupported, "this needs format level %d", need)
+func (l firstReleaseLog) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+	if needed := (plane.Part{}).LevelOf(plane.Encode(op)[1:]); needed > level.First {
+		return plane.Result{}, fault.New("log", fault.Unsupported, "this needs format level %d", needed)
 	}
-	return e.Peer.Propose(ctx, op)
+	return l.Peer.Propose(ctx, op)
 }
 
-func (e firstReleaseLog) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+func (l firstReleaseLog) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
 	if a.What == plane.AskAbilities {
 		return plane.Reply{Ready: false}, 0, nil
 	}
-	return e.Peer.Ask(ctx, a, fresh)
+	return l.Peer.Ask(ctx, a, fresh)
 }
 
 // Beside members of the first release, everything that it could do works as it did.
@@ -36,9 +36,9 @@ func TestGateWorksAtFirstFormatLevel(t *testing.T) {
 	ended := make(chan error)
 	go func() { ended <- s.Run(ctx) }()
 	t.Cleanup(func() { cancel(); <-ended })
-	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
+	gate := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 
-	for _, x := range []struct{ message, want string }{
+	for _, tc := range []struct{ message, want string }{
 		{`{"type": "ALLOCATE_MEMORY", "process": "ann", "size": 100, "strategy": "best"}`, `"address":0`},
 		{`{"type": "ALLOCATE_MEMORY", "process": "bob", "size": 100}`, `"address":100`},
 		{`{"type": "ALLOCATE_MEMORY", "process": "bob", "size": 100}`, `exists`},
@@ -53,13 +53,13 @@ func TestGateWorksAtFirstFormatLevel(t *testing.T) {
 		{`{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 1}`, `"grant":`},
 		{`{"type": "CPU_TASK", "program": "x", "wait": false}`, `"state":"pending"`},
 	} {
-		answer, err := g.dispatch(ctx, parseRequest(g, x.message))
-		said := string(compactJSON(answer))
+		answer, err := gate.dispatch(ctx, parseRequest(gate, tc.message))
+		got := string(compactJSON(answer))
 		if err != nil {
-			said = err.Error()
+			got = err.Error()
 		}
-		if !strings.Contains(said, x.want) {
-			t.Errorf("%s: %s, want %s", x.message, said, x.want)
+		if !strings.Contains(got, tc.want) {
+			t.Errorf("%s: %s, want %s", tc.message, got, tc.want)
 		}
 	}
 }

@@ -22,37 +22,37 @@ func frameWithLength(size int, text string) []byte {
 
 // A client that stops in the middle of a message, or sends single bytes slowly, is disconnected in time.
 func TestSlowSendersAreDisconnected(t *testing.T) {
-	d := startGate(t, nil)
-	for _, x := range []struct {
-		what   string
-		first  []byte
-		within time.Duration
+	gate := startGate(t, nil)
+	for _, tc := range []struct {
+		name        string
+		first       []byte
+		wantTimeout time.Duration
 	}{
 		{"nothing", nil, gateIdleTimeout},
 		{"a part of a length", []byte{0}, partTimeout},
 		{"a part of a message", frameWithLength(unauthenticatedMax, "{"), partTimeout},
 		{"a part of a TLS hello", []byte{tlsHello, 3, 1, 1, 0}, handshakeTimeout},
 	} {
-		t.Run(x.what, func(t *testing.T) {
+		t.Run(tc.name, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
-				here, there := net.Pipe()
-				go d.serveConn(t.Context(), here, func() { t.Error("it was admitted") })
+				serverEnd, clientEnd := net.Pipe()
+				go gate.serveConn(t.Context(), serverEnd, func() { t.Error("it was admitted") })
 				began := time.Now()
 				var sender sync.WaitGroup
 				defer sender.Wait()
 				sender.Go(func() {
 					tick := time.NewTicker(25 * time.Second)
 					defer tick.Stop()
-					for said := x.first; len(said) > 0; said = []byte{'x'} {
-						if _, err := there.Write(said); err != nil {
+					for chunk := tc.first; len(chunk) > 0; chunk = []byte{'x'} {
+						if _, err := clientEnd.Write(chunk); err != nil {
 							return
 						}
 						<-tick.C
 					}
 				})
-				io.Copy(io.Discard, there)
-				if took := time.Since(began); took != x.within {
-					t.Errorf("disconnected after %v, want %v", took, x.within)
+				io.Copy(io.Discard, clientEnd)
+				if took := time.Since(began); took != tc.wantTimeout {
+					t.Errorf("disconnected after %v, want %v", took, tc.wantTimeout)
 				}
 			})
 		})
@@ -64,10 +64,10 @@ func TestLargeMessageTimesOutOnlyWithoutProgress(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const rate = 100 << 10 // bytes a second
 		text := `{"data": "` + strings.Repeat("x", 3*partBytes) + `"}`
-		here, there := net.Pipe()
-		box := &jsonRequestStreamReader{
-			conn:       here,
-			in:         bufio.NewReader(here),
+		serverEnd, clientEnd := net.Pipe()
+		reader := &jsonRequestStreamReader{
+			conn:       serverEnd,
+			in:         bufio.NewReader(serverEnd),
 			largeSlots: make(chan struct{}, largeMessagesMax),
 		}
 
@@ -77,17 +77,17 @@ func TestLargeMessageTimesOutOnlyWithoutProgress(t *testing.T) {
 			tick := time.NewTicker(time.Second)
 			defer tick.Stop()
 			for b := frameWithLength(len(text), text); len(b) > 0; <-tick.C {
-				n, _ := there.Write(b[:min(len(b), rate)])
+				n, _ := clientEnd.Write(b[:min(len(b), rate)])
 				b = b[n:]
 			}
 		})
-		if x, err := box.read(true, false); err != nil || len(x.values["data"].(string)) != 3*partBytes {
+		if request, err := reader.read(true, false); err != nil || len(request.values["data"].(string)) != 3*partBytes {
 			t.Error(err)
 		}
 
-		sender.Go(func() { there.Write(frameWithLength(len(text), text[:2*partBytes])) })
+		sender.Go(func() { clientEnd.Write(frameWithLength(len(text), text[:2*partBytes])) })
 		began := time.Now()
-		if _, err := box.read(true, false); fault.KindOf(err) != fault.Other || time.Since(began) != partTimeout {
+		if _, err := reader.read(true, false); fault.KindOf(err) != fault.Other || time.Since(began) != partTimeout {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 	})
@@ -96,16 +96,16 @@ func TestLargeMessageTimesOutOnlyWithoutProgress(t *testing.T) {
 // A client that has not shown the token may send short messages only. A client that announces more than a message can
 // hold is disconnected at once.
 func TestMessageSizeLimitDependsOnAuthentication(t *testing.T) {
-	d := startGate(t, nil)
-	message := func(token string, size int) map[string]any {
+	gate := startGate(t, nil)
+	messageOfSize := func(token string, size int) map[string]any {
 		m := map[string]any{"type": "SET_MEM", "key": "k", "value": 1, "token": token, "more": ""}
 		m["more"] = strings.Repeat("x", size-len(must[[]byte](t)(json.Marshal(m))))
 		return m
 	}
-	stranger, client := d.connect(), d.connect()
+	stranger, client := gate.connect(), gate.connect()
 
-	for _, x := range []struct {
-		who   string
+	for _, tc := range []struct {
+		name  string
 		conn  net.Conn
 		token string
 		size  int
@@ -113,19 +113,19 @@ func TestMessageSizeLimitDependsOnAuthentication(t *testing.T) {
 	}{
 		{"a stranger", stranger, "", unauthenticatedMax, fault.Permission.String()},
 		{"a stranger with more", stranger, "", unauthenticatedMax + 1, fault.TooBig.String()},
-		{"a client that shows the token too late", d.connect(), d.token, unauthenticatedMax + 1, fault.TooBig.String()},
-		{"a client that shows the token", client, d.token, unauthenticatedMax, "MEM_RESPONSE"},
+		{"a client that shows the token too late", gate.connect(), gate.token, unauthenticatedMax + 1, fault.TooBig.String()},
+		{"a client that shows the token", client, gate.token, unauthenticatedMax, "MEM_RESPONSE"},
 		{"a client that has shown the token", client, "", 10 * unauthenticatedMax, "MEM_RESPONSE"},
 	} {
-		if got := askForAnswerType(t, x.conn, message(x.token, x.size)); got != x.want {
-			t.Errorf("%s: %s, want %s", x.who, got, x.want)
+		if got := askForAnswerType(t, tc.conn, messageOfSize(tc.token, tc.size)); got != tc.want {
+			t.Errorf("%s: %s, want %s", tc.name, got, tc.want)
 		}
 	}
 
 	if _, err := client.Write(frameWithLength(frameMax+1, "")); err != nil {
 		t.Fatal(err)
 	}
-	if said, err := io.ReadAll(client); err != nil || !strings.Contains(string(said), fault.TooBig.String()) {
-		t.Errorf("%q, %v", said, err)
+	if answer, err := io.ReadAll(client); err != nil || !strings.Contains(string(answer), fault.TooBig.String()) {
+		t.Errorf("%q, %v", answer, err)
 	}
 }

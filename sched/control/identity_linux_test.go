@@ -37,10 +37,10 @@ func TestTasksRunAsCallingUser(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, x := range op.Tasks {
-		orders, env := x.RunOptions()
-		if orders.As == nil || int(orders.As.UID) != os.Getuid() || int(orders.As.GID) != os.Getgid() || len(env) != 2 {
-			t.Errorf("%+v %q", orders.As, env)
+	for _, task := range op.Tasks {
+		options, env := task.RunOptions()
+		if options.As == nil || int(options.As.UID) != os.Getuid() || int(options.As.GID) != os.Getgid() || len(env) != 2 {
+			t.Errorf("%+v %q", options.As, env)
 		}
 	}
 }
@@ -64,8 +64,8 @@ func TestProtocolTasksNeverRunAsRoot(t *testing.T) {
 	if id := protocolIdentity(data); id.UID != 1234 || id.GID != 1234 {
 		t.Errorf("%+v", id)
 	}
-	var none *plane.Identity
-	if got := identityOf(t.Context()); got != none {
+	var noIdentity *plane.Identity
+	if got := identityOf(t.Context()); got != noIdentity {
 		t.Errorf("%+v", got)
 	}
 }

@@ -4,8 +4,8 @@ import "testing"
 
 // The gate submits batches, cancels tasks and lists their history. No worker runs, so tasks stay pending.
 func TestGateSubmitsCancelsAndListsTasks(t *testing.T) {
-	p := startGate(t, nil).newTextClient()
-	for _, x := range []struct{ message, want string }{
+	client := startGate(t, nil).newTextClient()
+	for _, tc := range []struct{ message, want string }{
 		{`{"type": "CPU_BATCH", "wait": false, "tasks": [{"program": "a", "task_id": "one"}, {"program": "b"}]}`,
 			`"results":[{"id":`},
 		{`{"type": "CPU_BATCH", "tasks": [{"program": "a"}, {"function": "f"}]}`,
@@ -22,6 +22,6 @@ func TestGateSubmitsCancelsAndListsTasks(t *testing.T) {
 		{`{"type": "CPU_TASK", "program": "x", "peer": "nobody"}`, `no member is called \"nobody\"`},
 		{`{"type": "REQUEST_CPU"}`, `"address":"127.0.0.1:`},
 	} {
-		p.checkAnswer(x.message, x.want)
+		client.checkAnswer(tc.message, tc.want)
 	}
 }

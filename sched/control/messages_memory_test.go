@@ -4,8 +4,8 @@ import "testing"
 
 // A process allocates as often as it likes, by the strategy that it names, and frees by address.
 func TestAllocateMemoryFollowsNamedStrategy(t *testing.T) {
-	p := startGate(t, nil).newTextClient()
-	for _, x := range []struct{ message, want string }{
+	client := startGate(t, nil).newTextClient()
+	for _, tc := range []struct{ message, want string }{
 		// Holes of 100, 500, 200, 300 and 600 units, one unit apart.
 		{`{"type": "ALLOCATE_MEMORY", "process": "a", "size": 100, "units": 1704}`, `"address":0,`},
 		{`{"type": "ALLOCATE_MEMORY", "process": "wall", "size": 1}`, `"address":100,`},
@@ -32,6 +32,6 @@ func TestAllocateMemoryFollowsNamedStrategy(t *testing.T) {
 		{`{"type": "ALLOCATE_MEMORY", "process": "c", "size": 8, "strategy": "buddy", "memory": "m"}`,
 			`"strategy":"buddy"`},
 	} {
-		p.checkAnswer(x.message, x.want)
+		client.checkAnswer(tc.message, tc.want)
 	}
 }

@@ -27,16 +27,16 @@ func (printingTaskIO) Read(_ context.Context, _, _ uint64, from int64) ([]worker
 
 // A result says what a function printed that returned nothing, and names the field that gives a task more time.
 func TestCPUResultIncludesOutputIfNothingIsReturned(t *testing.T) {
-	l := newTestPeer(t)
-	s := startService(t, l)
+	peer := newTestPeer(t)
+	s := startService(t, peer)
 	s.outputs.taskIO = printingTaskIO{}
-	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
-	session := mustPropose(t, l, &plane.Open{TTL: int64(time.Hour)}).ID
+	gate := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
+	session := mustPropose(t, peer, &plane.Open{TTL: int64(time.Hour)}).ID
 
-	for _, x := range []struct {
-		ending plane.Ending
-		want   string
-		output bool
+	for _, tc := range []struct {
+		ending     plane.Ending
+		want       string
+		wantOutput bool
 	}{
 		{plane.Ending{Cause: plane.Exited, Result: []byte("null")}, `"output":"hello"`, true},
 		{plane.Ending{Cause: plane.Exited, Result: []byte("5")}, `"result":5`, false},
@@ -45,23 +45,23 @@ func TestCPUResultIncludesOutputIfNothingIsReturned(t *testing.T) {
 			`not done after 1s: the field timeout gives it more time`, true},
 	} {
 		ask := func(text string) map[string]any {
-			return must[map[string]any](t)(g.dispatch(t.Context(), parseRequest(g, text)))
+			return must[map[string]any](t)(gate.dispatch(t.Context(), parseRequest(gate, text)))
 		}
 		ask(`{"type": "CPU_TASK", "program": "x", "function": "f", "task_id": "t", "wait": false}`)
-		doc := must[Tasks](t)(s.tasks.list(t.Context(), TaskPage{}))
-		id := must[plane.Task](t)(s.tasks.find(t.Context(), doc.Tasks[0].ID)).ID
-		token := mustPropose(t, l,
+		list := must[Tasks](t)(s.tasks.list(t.Context(), TaskPage{}))
+		id := must[plane.Task](t)(s.tasks.find(t.Context(), list.Tasks[0].ID)).ID
+		token := mustPropose(t, peer,
 			&plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
-		mustPropose(t, l, &plane.Finish{ID: id, Token: token, NoRetry: true, Ending: x.ending})
+		mustPropose(t, peer, &plane.Finish{ID: id, Token: token, NoRetry: true, Ending: tc.ending})
 
 		answer := ask(`{"type": "CPU_RESULT", "id": "` + taskID(id) + `"}`)
-		_, output := answer["output"]
-		if errors := answer["stderr"] == "careful"; errors != output {
-			t.Errorf("%+v: standard error is %v", x.ending, answer["stderr"])
+		_, hasOutput := answer["output"]
+		if hasStderr := answer["stderr"] == "careful"; hasStderr != hasOutput {
+			t.Errorf("%+v: standard error is %v", tc.ending, answer["stderr"])
 		}
-		if got := string(compactJSON(answer)); !strings.Contains(got, x.want) || output != x.output ||
+		if got := string(compactJSON(answer)); !strings.Contains(got, tc.want) || hasOutput != tc.wantOutput ||
 			answer["task_id"] != "t" {
-			t.Errorf("%+v: %s, want %s", x.ending, got, x.want)
+			t.Errorf("%+v: %s, want %s", tc.ending, got, tc.want)
 		}
 	}
 }
@@ -69,12 +69,12 @@ func TestCPUResultIncludesOutputIfNothingIsReturned(t *testing.T) {
 // A task with a long timeout is not ended earlier by the default limit of CPU time.
 func TestLongTimeoutLiftsDefaultCPULimit(t *testing.T) {
 	s := startService(t, newTestPeer(t))
-	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
-	answer := must[map[string]any](t)(g.dispatch(t.Context(),
-		parseRequest(g, `{"type": "CPU_TASK", "program": "x", "timeout": 7200, "wait": false}`)))
-	x := must[plane.Task](t)(s.tasks.find(t.Context(), answer["id"].(string)))
-	if time.Duration(x.Timeout) != 2*time.Hour || time.Duration(x.CPU) != Unlimited {
-		t.Errorf("%+v", x.Spec)
+	gate := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
+	answer := must[map[string]any](t)(gate.dispatch(t.Context(),
+		parseRequest(gate, `{"type": "CPU_TASK", "program": "x", "timeout": 7200, "wait": false}`)))
+	task := must[plane.Task](t)(s.tasks.find(t.Context(), answer["id"].(string)))
+	if time.Duration(task.Timeout) != 2*time.Hour || time.Duration(task.CPU) != Unlimited {
+		t.Errorf("%+v", task.Spec)
 	}
 }
 
@@ -82,10 +82,10 @@ func TestProtocolTaskKeepsRequestedCPUsAndMemory(t *testing.T) {
 	cluster := linktest.New(t)
 	cluster.RaiseLevel(level.WayBack)
 	s := startService(t, cluster.Peer("host-a"))
-	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
+	gate := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 
-	request := parseRequest(g, `{"type": "CPU_TASK", "program": "x", "wait": false, "cpus": 3, "memory": 268435456}`)
-	answer := must[map[string]any](t)(g.dispatch(t.Context(), request))
+	request := parseRequest(gate, `{"type": "CPU_TASK", "program": "x", "wait": false, "cpus": 3, "memory": 268435456}`)
+	answer := must[map[string]any](t)(gate.dispatch(t.Context(), request))
 
 	task := must[plane.Task](t)(s.tasks.find(t.Context(), answer["id"].(string)))
 	if task.CPUs != 3 || task.Memory != 256<<20 {

@@ -17,24 +17,24 @@ import (
 
 // parseRequest returns the fields of a message from a connection of its own.
 func parseRequest(g *Gate, text string) *jsonRequestFieldReader {
-	x := parseMessages([]byte(text))[0]
+	message := parseMessages([]byte(text))[0]
 	return &jsonRequestFieldReader{
-		values: x.values,
-		body:   x.body,
-		err:    x.parseErr,
+		values: message.values,
+		body:   message.body,
+		err:    message.parseErr,
 		conn:   g.callers.newConnState("test", "gate:9000"),
 	}
 }
 
-func withTaskIDs(f *jsonRequestFieldReader, own map[string]string) *jsonRequestFieldReader {
-	f.taskIDs = own
-	return f
+func withTaskIDs(fields *jsonRequestFieldReader, ids map[string]string) *jsonRequestFieldReader {
+	fields.taskIDs = ids
+	return fields
 }
 
 // Everything that clients of the JSON protocol set counts for one user.
 func TestProtocolClientsShareOneQuota(t *testing.T) {
 	s := startService(t, newTestPeer(t))
-	g, err := s.NewGate(t.TempDir(), true, func() string { return "" })
+	gate, err := s.NewGate(t.TempDir(), true, func() string { return "" })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,25 +46,25 @@ func TestProtocolClientsShareOneQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, m := range []map[string]any{
+	for _, message := range []map[string]any{
 		{"type": "SET_MEM", "key": "k", "value": 1.0},
 		{"type": "REGISTER", "name": "n"},
 	} {
-		f := &jsonRequestFieldReader{values: m, conn: g.callers.newConnState("test", "")}
-		if _, err := g.dispatch(t.Context(), f); fault.KindOf(err) != fault.Quota {
-			t.Errorf("%v: %v", m, err)
+		fields := &jsonRequestFieldReader{values: message, conn: gate.callers.newConnState("test", "")}
+		if _, err := gate.dispatch(t.Context(), fields); fault.KindOf(err) != fault.Quota {
+			t.Errorf("%v: %v", message, err)
 		}
 	}
 }
 
 // A client that goes while it waits takes no message and no permit with it.
 func TestDisconnectedWaiterTakesNoMessageOrPermit(t *testing.T) {
-	g, err := startService(t, newTestPeer(t)).NewGate(t.TempDir(), true, func() string { return "" })
+	gate, err := startService(t, newTestPeer(t)).NewGate(t.TempDir(), true, func() string { return "" })
 	if err != nil {
 		t.Fatal(err)
 	}
 	request := func(text string) map[string]any {
-		answer, err := g.dispatch(t.Context(), parseRequest(g, text))
+		answer, err := gate.dispatch(t.Context(), parseRequest(gate, text))
 		if err != nil {
 			t.Errorf("%s: %v", text, err)
 		}
@@ -75,18 +75,18 @@ func TestDisconnectedWaiterTakesNoMessageOrPermit(t *testing.T) {
 	request(`{"type": "CREATE_SEMAPHORE", "name": "s", "value": 0}`)
 	for _, text := range []string{`{"type": "RECEIVE_MESSAGE", "queue": "q", "timeout": 3600}`,
 		`{"type": "WAIT_SEMAPHORE", "name": "s", "hold": 3600}`} {
-		here, there := net.Pipe()
-		there.Close()
-		answer, err := g.answerUntilClosed(t.Context(), &jsonRequestStreamReader{conn: here, in: bufio.NewReader(here)},
-			parseRequest(g, text))
+		serverEnd, clientEnd := net.Pipe()
+		clientEnd.Close()
+		answer, err := gate.answerUntilClosed(t.Context(), &jsonRequestStreamReader{conn: serverEnd, in: bufio.NewReader(serverEnd)},
+			parseRequest(gate, text))
 		if err == nil && (answer["message"] != nil || answer["grant"] != nil) {
 			t.Errorf("%s: %v", text, answer)
 		}
 	}
 
 	request(`{"type": "SEND_MESSAGE", "queue": "q", "message": "hello"}`)
-	if a := request(`{"type": "RECEIVE_MESSAGE", "queue": "q"}`); a["message"] != "hello" {
-		t.Error(a)
+	if answer := request(`{"type": "RECEIVE_MESSAGE", "queue": "q"}`); answer["message"] != "hello" {
+		t.Error(answer)
 	}
 	request(`{"type": "SIGNAL_SEMAPHORE", "name": "s"}`)
 	request(`{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 1}`)
@@ -102,22 +102,22 @@ func TestFileErrorsMapToKindsAndHideMountPath(t *testing.T) {
 		syscall.ENOENT:       fault.NotExist,
 		syscall.ENAMETOOLONG: fault.Invalid,
 	} {
-		a := errorAnswer(map[string]any{"type": "PUT_FILE"}, fileError("f", &os.LinkError{Old: "/mount/f", Err: errno}))
-		if said := string(compactJSON(a)); a["kind"] != kind.String() || strings.Contains(said, "token") ||
-			strings.Contains(said, "/mount") {
-			t.Errorf("%v: %s", errno, said)
+		answer := errorAnswer(map[string]any{"type": "PUT_FILE"}, fileError("f", &os.LinkError{Old: "/mount/f", Err: errno}))
+		if text := string(compactJSON(answer)); answer["kind"] != kind.String() || strings.Contains(text, "token") ||
+			strings.Contains(text, "/mount") {
+			t.Errorf("%v: %s", errno, text)
 		}
 	}
 }
 
 // Numbers keep their digits, fields may be null, and an error names the field that is missing or wrong.
 func TestMessageFieldsAreValidatedAndNamedInErrors(t *testing.T) {
-	g, err := startService(t, newTestPeer(t)).NewGate(t.TempDir(), true, func() string { return t.TempDir() })
+	gate, err := startService(t, newTestPeer(t)).NewGate(t.TempDir(), true, func() string { return t.TempDir() })
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for _, x := range []struct{ message, want string }{
+	for _, tc := range []struct{ message, want string }{
 		{`{"type": "SET_MEM", "key": "n", "value": [12345678901234567890, 1.10]}`, `"key":"n"`},
 		{`{"type": "GET_MEM", "key": "n"}`, `"value":[12345678901234567890,1.10]`},
 		{`{"type": "SET_MEM", "key": "n"}`, "the field value is missing"},
@@ -137,13 +137,13 @@ func TestMessageFieldsAreValidatedAndNamedInErrors(t *testing.T) {
 		{`{"type": "RELEASE_RESOURCE", "process": "p"}`, "there is none yet"},
 		{`{"type": "GET_FILE", "path": "/"}`, "the field path names no file"},
 	} {
-		answer, err := g.dispatch(t.Context(), parseRequest(g, x.message))
-		said, _ := json.Marshal(answer)
+		answer, err := gate.dispatch(t.Context(), parseRequest(gate, tc.message))
+		got, _ := json.Marshal(answer)
 		if err != nil {
-			said = []byte(err.Error())
+			got = []byte(err.Error())
 		}
-		if !strings.Contains(string(said), x.want) {
-			t.Errorf("%s: %s, want %s", x.message, said, x.want)
+		if !strings.Contains(string(got), tc.want) {
+			t.Errorf("%s: %s, want %s", tc.message, got, tc.want)
 		}
 	}
 }
@@ -152,37 +152,37 @@ func TestMessageFieldsAreValidatedAndNamedInErrors(t *testing.T) {
 // does not replace it.
 func TestClientFindsTaskByItsOwnTaskID(t *testing.T) {
 	s := startService(t, newTestPeer(t))
-	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
-	ask := func(own map[string]string, text string) map[string]any {
+	gate := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
+	ask := func(taskIDs map[string]string, text string) map[string]any {
 		t.Helper()
-		return must[map[string]any](t)(g.dispatch(t.Context(), withTaskIDs(parseRequest(g, text), own)))
+		return must[map[string]any](t)(gate.dispatch(t.Context(), withTaskIDs(parseRequest(gate, text), taskIDs)))
 	}
 
 	ann, bob := map[string]string{}, map[string]string{}
-	submit := func(own map[string]string, more string) string {
+	submit := func(taskIDs map[string]string, extraFields string) string {
 		t.Helper()
-		return ask(own, `{"type": "CPU_TASK", "program": "x", "wait": false`+more+`}`)["id"].(string)
+		return ask(taskIDs, `{"type": "CPU_TASK", "program": "x", "wait": false`+extraFields+`}`)["id"].(string)
 	}
 
 	first := submit(ann, `, "task_id": "job"`)
 	second := submit(bob, `, "task_id": "job"`)
 	third := submit(nil, `, "task_id": 7, "client": "carl"`)
 	fourth := submit(nil, ``)
-	secret := submit(nil, `, "task_id": "program"`) // its name is the usual one, so it has none
-	clash := submit(ann, `, "task_id": "`+third+`"`)
+	unnamed := submit(nil, `, "task_id": "program"`) // its name is the usual one, so it has none
+	clashing := submit(ann, `, "task_id": "`+third+`"`)
 
-	for _, x := range []struct {
-		own        map[string]string
+	for _, tc := range []struct {
+		taskIDs    map[string]string
 		text, want string
 	}{
 		{ann, `"task_id": "job"`, first}, {bob, `"task_id": "job"`, second}, {nil, `"task_id": "job"`, second},
 		{nil, `"task_id": 7, "client": "carl"`, third}, {nil, `"task_id": "7", "client": "carl"`, third},
 		{nil, `"task_id": "` + first + `"`, first},
-		{nil, `"task_id": ` + fourth, fourth}, {nil, `"id": ` + third, third}, {nil, `"id": "` + secret + `"`, secret},
-		{ann, `"task_id": "` + third + `"`, clash},
+		{nil, `"task_id": ` + fourth, fourth}, {nil, `"id": ` + third, third}, {nil, `"id": "` + unnamed + `"`, unnamed},
+		{ann, `"task_id": "` + third + `"`, clashing},
 	} {
-		if got := ask(x.own, `{"type": "CPU_RESULT", `+x.text+`}`)["id"]; got != x.want {
-			t.Errorf("%s is %v, want %s", x.text, got, x.want)
+		if got := ask(tc.taskIDs, `{"type": "CPU_RESULT", `+tc.text+`}`)["id"]; got != tc.want {
+			t.Errorf("%s is %v, want %s", tc.text, got, tc.want)
 		}
 	}
 
@@ -193,7 +193,7 @@ func TestClientFindsTaskByItsOwnTaskID(t *testing.T) {
 		`"task_id": []`:                             fault.Invalid,
 		`"task_id": "` + first[:len(first)-1] + `"`: fault.NotExist, // the beginning of an id is not enough
 	} {
-		if _, err := g.dispatch(t.Context(), parseRequest(g, `{"type": "CPU_RESULT", `+text+
+		if _, err := gate.dispatch(t.Context(), parseRequest(gate, `{"type": "CPU_RESULT", `+text+
 			`}`)); fault.KindOf(err) != want {
 			t.Errorf("%s: %v", text, err)
 		}
@@ -202,8 +202,8 @@ func TestClientFindsTaskByItsOwnTaskID(t *testing.T) {
 
 // An update changes the fields that it names and no others.
 func TestUpdateLoadKeepsOtherFields(t *testing.T) {
-	g := must[*Gate](t)(startService(t, newTestPeer(t)).NewGate(t.TempDir(), true, func() string { return "" }))
-	for _, x := range []struct{ say, want string }{
+	gate := must[*Gate](t)(startService(t, newTestPeer(t)).NewGate(t.TempDir(), true, func() string { return "" }))
+	for _, tc := range []struct{ message, want string }{
 		{`{"type": "UPDATE_LOAD", "name": "a", "load": 1}`, `[{"load":1,"name":"a","type":"UPDATE_LOAD"}]`},
 		{`{"type": "REGISTER", "name": "a", "cores": 8, "load": 0.5, "token": "t"}`,
 			`[{"cores":8,"load":0.5,"name":"a","type":"REGISTER"}]`},
@@ -211,11 +211,11 @@ func TestUpdateLoadKeepsOtherFields(t *testing.T) {
 			`[{"cores":8,"load":0.7,"name":"a","type":"REGISTER"}]`},
 		{`{"type": "REGISTER", "name": "a"}`, `[{"name":"a","type":"REGISTER"}]`},
 	} {
-		must[map[string]any](t)(g.dispatch(t.Context(), parseRequest(g, x.say)))
-		said, _ := json.Marshal(must[map[string]any](t)(g.dispatch(t.Context(),
-			parseRequest(g, `{"type": "REQUEST_CPU"}`)))["registered"])
-		if string(said) != x.want {
-			t.Errorf("%s: %s, want %s", x.say, said, x.want)
+		must[map[string]any](t)(gate.dispatch(t.Context(), parseRequest(gate, tc.message)))
+		got, _ := json.Marshal(must[map[string]any](t)(gate.dispatch(t.Context(),
+			parseRequest(gate, `{"type": "REQUEST_CPU"}`)))["registered"])
+		if string(got) != tc.want {
+			t.Errorf("%s: %s, want %s", tc.message, got, tc.want)
 		}
 	}
 }
@@ -226,38 +226,38 @@ type failingConn struct {
 	writesFail bool
 }
 
-func (d *failingConn) Write(b []byte) (int, error) {
-	if d.writesFail {
+func (c *failingConn) Write(b []byte) (int, error) {
+	if c.writesFail {
 		return 0, net.ErrClosed
 	}
-	return d.Conn.Write(b)
+	return c.Conn.Write(b)
 }
 
 // A message or a grant goes to another client if the answer that carries it cannot be written.
 func TestFailedAnswerReturnsMessageAndGrant(t *testing.T) {
 	s := startService(t, newTestPeer(t))
-	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
-	request := func(shut bool, text string) (answer map[string]any) {
-		here, there := net.Pipe()
+	gate := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
+	request := func(writesFail bool, text string) (answer map[string]any) {
+		serverEnd, clientEnd := net.Pipe()
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
-			g.serveConn(t.Context(), &failingConn{here, shut}, func() {})
+			gate.serveConn(t.Context(), &failingConn{serverEnd, writesFail}, func() {})
 		}()
-		if _, err := there.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(text))), text...)); err != nil {
+		if _, err := clientEnd.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(text))), text...)); err != nil {
 			t.Error(err)
 		}
 
 		var head [4]byte
-		if _, err := io.ReadFull(there, head[:]); err == nil {
+		if _, err := io.ReadFull(clientEnd, head[:]); err == nil {
 			b := make([]byte, binary.BigEndian.Uint32(head[:]))
-			if _, err := io.ReadFull(there, b); err != nil {
+			if _, err := io.ReadFull(clientEnd, b); err != nil {
 				t.Error(err)
 			}
 			answer = parseObject(b)
 		}
 
-		there.Close()
+		clientEnd.Close()
 		<-ended
 		return answer
 	}
@@ -265,11 +265,11 @@ func TestFailedAnswerReturnsMessageAndGrant(t *testing.T) {
 	request(false, `{"type": "CREATE_QUEUE", "name": "q"}`)
 	request(false, `{"type": "CREATE_SEMAPHORE", "name": "s"}`)
 	request(false, `{"type": "SEND_MESSAGE", "queue": "q", "message": "hello"}`)
-	for _, shut := range []bool{true, false} {
-		message := request(shut, `{"type": "RECEIVE_MESSAGE", "queue": "q"}`)
-		grant := request(shut, `{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 5, "hold": 3600}`)
-		if shut != (message == nil) || (!shut && (message["message"] != "hello" || grant["grant"] == nil)) {
-			t.Errorf("shut %v: %v, %v", shut, message, grant)
+	for _, writesFail := range []bool{true, false} {
+		message := request(writesFail, `{"type": "RECEIVE_MESSAGE", "queue": "q"}`)
+		grant := request(writesFail, `{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 5, "hold": 3600}`)
+		if writesFail != (message == nil) || (!writesFail && (message["message"] != "hello" || grant["grant"] == nil)) {
+			t.Errorf("shut %v: %v, %v", writesFail, message, grant)
 		}
 	}
 

@@ -13,16 +13,16 @@ import (
 
 // The states of processes occur where textbooks have them.
 func TestProcessTreeShowsTextbookStates(t *testing.T) {
-	d := startGate(t, nil)
-	ann, bob := d.newTextClient(), d.newTextClient()
-	treeContains := func(what string) func() bool {
-		return func() bool { return strings.Contains(ann.request(`{"type": "PROCESS_TREE"}`), what) }
+	gate := startGate(t, nil)
+	ann, bob := gate.newTextClient(), gate.newTextClient()
+	treeContains := func(text string) func() bool {
+		return func() bool { return strings.Contains(ann.request(`{"type": "PROCESS_TREE"}`), text) }
 	}
-	var pids struct{ PID uint64 }
+	var created struct{ PID uint64 }
 	create := func(text string) uint64 {
 		t.Helper()
-		mustUnmarshal(t, ann.checkAnswer(text, `"pid":`), &pids)
-		return pids.PID
+		mustUnmarshal(t, ann.checkAnswer(text, `"pid":`), &created)
+		return created.PID
 	}
 
 	parent := create(`{"type": "CREATE_PROCESS", "name": "parent"}`)
@@ -58,7 +58,7 @@ func TestProcessTreeShowsTextbookStates(t *testing.T) {
 	ann.checkAnswer(`{"type": "PROCESS_TREE"}`, `first READY`)
 	var task struct{ ID string }
 	mustUnmarshal(t, first, &task)
-	must[Submitted](t)(d.service.submitter.submit(t.Context(), TaskAsk{
+	must[Submitted](t)(gate.service.submitter.submit(t.Context(), TaskAsk{
 		Name:    "then",
 		Program: []byte("x"),
 		After:   []string{task.ID},
@@ -73,40 +73,40 @@ func TestProcessTreeShowsTextbookStates(t *testing.T) {
 
 // The session of a machine lasts while it has created processes, and its end is theirs.
 func TestProcessesEndWithMachineSession(t *testing.T) {
-	l := newTestPeer(t)
-	s := startService(t, l)
-	made := must[ProcessDone](t)(s.processes.change(t.Context(), plane.ProcessCreate, ProcessAsk{Name: "ann"}))
-	id := s.processes.machineSession()
-	if id == 0 {
+	peer := newTestPeer(t)
+	s := startService(t, peer)
+	created := must[ProcessDone](t)(s.processes.change(t.Context(), plane.ProcessCreate, ProcessAsk{Name: "ann"}))
+	session := s.processes.machineSession()
+	if session == 0 {
 		t.Fatal("there is no session")
 	}
 
 	s.processes.unbindIfUnused(t.Context())
-	if s.processes.machineSession() != id {
+	if s.processes.machineSession() != session {
 		t.Error("the session has ended before the process")
 	}
 
-	mustPropose(t, l, &plane.Close{Session: id}) // the machine was silent for too long
-	info := must[ProcessInfo](t)(s.processes.info(t.Context(), ProcessAsk{PID: made.PID}))
+	mustPropose(t, peer, &plane.Close{Session: session}) // the machine was silent for too long
+	info := must[ProcessInfo](t)(s.processes.info(t.Context(), ProcessAsk{PID: created.PID}))
 	if info.State != "TERMINATED" || info.Status != 137 {
 		t.Errorf("%+v", info)
 	}
 
 	s.sessions.renewAll(t.Context())
 	must[ProcessDone](t)(s.processes.change(t.Context(), plane.ProcessCreate, ProcessAsk{Name: "bob"}))
-	again := s.processes.machineSession()
-	if again == 0 || again == id {
+	newSession := s.processes.machineSession()
+	if newSession == 0 || newSession == session {
 		t.Error("the new process is not bound")
 	}
 
-	all := must[ProcessList](t)(s.processes.list(t.Context(), struct{}{}))
+	list := must[ProcessList](t)(s.processes.list(t.Context(), struct{}{}))
 	must[ProcessDone](t)(s.processes.change(t.Context(), plane.ProcessTerminate,
-		ProcessAsk{PID: all.Processes[len(all.Processes)-1].PID}))
+		ProcessAsk{PID: list.Processes[len(list.Processes)-1].PID}))
 	s.processes.unbindIfUnused(t.Context())
 	if s.processes.machineSession() != 0 {
 		t.Error("nothing needs the session")
 	}
-	if mine, alive := checkHome(sessionHome("host-a", 1, "machine"), "host-a"); !mine || !alive {
+	if isLocal, alive := checkHome(sessionHome("host-a", 1, "machine"), "host-a"); !isLocal || !alive {
 		t.Error("this machine does not run: ", os.Getpid())
 	}
 }
@@ -117,36 +117,36 @@ func TestOrphanCheckLooksUpEachProcessOnce(t *testing.T) {
 	for i := range 1000 {
 		s.sessionsByHome[sessionHome("host-a", os.Getpid(), fmt.Sprint("client ", i))] = uint64(i)
 	}
-	looks := 0
-	s.startStamp = func(pid int) string { looks++; return processStartStamp(pid) }
+	lookups := 0
+	s.startStamp = func(pid int) string { lookups++; return processStartStamp(pid) }
 
 	s.closeOrphanedSessions(t.Context())
-	if looks != 1 || len(s.sessionsByHome) != 1000 {
-		t.Errorf("%d looks, %d sessions are left", looks, len(s.sessionsByHome))
+	if lookups != 1 || len(s.sessionsByHome) != 1000 {
+		t.Errorf("%d looks, %d sessions are left", lookups, len(s.sessionsByHome))
 	}
 }
 
 // fakePeerStatus is a daemon that reports a fixed list of peers.
 type fakePeerStatus []admin.PeerStatus
 
-func (m fakePeerStatus) Status(context.Context) (admin.Status, error) {
-	return admin.Status{Peers: m}, nil
+func (f fakePeerStatus) Status(context.Context) (admin.Status, error) {
+	return admin.Status{Peers: f}, nil
 }
 
 // The first process of a dead peer has ended once all others there have.
 func TestInitOfDeadPeerEndsAfterItsOtherProcesses(t *testing.T) {
-	l := newTestPeer(t)
-	s := startService(t, l)
+	localPeer := newTestPeer(t)
+	s := startService(t, localPeer)
 	for _, peer := range []string{"host-a", "host-b", "host-c"} {
-		mustPropose(t, l, &plane.Processes{Do: plane.ProcessCreate, Node: peer, Name: "p"})
+		mustPropose(t, localPeer, &plane.Processes{Do: plane.ProcessCreate, Node: peer, Name: "p"})
 	}
-	mustPropose(t, l, &plane.Processes{Do: plane.ProcessExit, PID: 4})
+	mustPropose(t, localPeer, &plane.Processes{Do: plane.ProcessExit, PID: 4})
 	s.processes.peers = fakePeerStatus{
 		{Name: "host-a", State: "alive"}, {Name: "host-b", State: "dead"}, {Name: "host-c", State: "dead"},
 	}
 
-	doc := must[ProcessList](t)(s.processes.list(t.Context(), struct{}{}))
-	if want := "1 init (host-a) RUNNING\n└─ 2 p RUNNING\n5 init (host-c) RUNNING\n└─ 6 p RUNNING\n"; doc.Tree != want {
-		t.Errorf("%s\nwant %s", doc.Tree, want)
+	list := must[ProcessList](t)(s.processes.list(t.Context(), struct{}{}))
+	if want := "1 init (host-a) RUNNING\n└─ 2 p RUNNING\n5 init (host-c) RUNNING\n└─ 6 p RUNNING\n"; list.Tree != want {
+		t.Errorf("%s\nwant %s", list.Tree, want)
 	}
 }

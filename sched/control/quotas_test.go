@@ -31,9 +31,9 @@ func TestQuotaChangesAreAudited(t *testing.T) {
 		t.Fatal("an account without a kind has a quota")
 	}
 
-	what := "quota set keys=none,tasks=5/1h0m0s"
-	if len(recorded) != 2 || recorded[0] != (admin.Act{Who: "4242", What: what, On: "user:ann", Result: admin.Done}) ||
-		recorded[1].What != what || recorded[1].Result == admin.Done {
+	wantAction := "quota set keys=none,tasks=5/1h0m0s"
+	if len(recorded) != 2 || recorded[0] != (admin.Act{Who: "4242", What: wantAction, On: "user:ann", Result: admin.Done}) ||
+		recorded[1].What != wantAction || recorded[1].Result == admin.Done {
 		t.Errorf("%+v", recorded)
 	}
 }
@@ -45,18 +45,18 @@ func TestSchedulerChangesAreAudited(t *testing.T) {
 	s.audit.recorder = &recorded
 	ctx := withIdentity(t.Context(), &plane.Identity{UID: 4242})
 
-	_, set := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "sjf"})
-	_, unknown := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "none"})
-	_, cache := s.schedule.setResultCache(ctx, Results{Most: 5, Fresh: time.Hour})
-	_, resume := s.deadlocks.resume(ctx, struct{}{})
+	_, setErr := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "sjf"})
+	_, unknownErr := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "none"})
+	_, cacheErr := s.schedule.setResultCache(ctx, Results{Most: 5, Fresh: time.Hour})
+	_, resumeErr := s.deadlocks.resume(ctx, struct{}{})
 
 	want := auditRecorder{
 		{Who: "4242", What: "sched discipline set sjf", Result: admin.Done},
-		{Who: "4242", What: "sched discipline set none", Result: admin.ResultOf(unknown)},
+		{Who: "4242", What: "sched discipline set none", Result: admin.ResultOf(unknownErr)},
 		{Who: "4242", What: "sched cache set --entries 5 --keep 1h0m0s", Result: admin.Done},
-		{Who: "4242", What: "plane resume", Result: admin.ResultOf(resume)},
+		{Who: "4242", What: "plane resume", Result: admin.ResultOf(resumeErr)},
 	}
-	if set != nil || unknown == nil || cache != nil || !slices.Equal(recorded, want) {
-		t.Errorf("%+v; %v, %v, %v", recorded, set, unknown, cache)
+	if setErr != nil || unknownErr == nil || cacheErr != nil || !slices.Equal(recorded, want) {
+		t.Errorf("%+v; %v, %v, %v", recorded, setErr, unknownErr, cacheErr)
 	}
 }

@@ -10,13 +10,13 @@ import (
 
 // A peer that cannot run commands must not get any while another one can.
 func TestCommandsGoToPeersThatRunThem(t *testing.T) {
-	c := linktest.New(t)
-	windows, linux := c.Peer("windows"), c.Peer("linux")
+	cluster := linktest.New(t)
+	windows, linux := cluster.Peer("windows"), cluster.Peer("linux")
 
-	runtime := func(a TaskAsk) string {
+	runtimeFor := func(ask TaskAsk) string {
 		t.Helper()
 		s := startService(t, windows)
-		op, err := s.submitter.buildSubmitOp(t.Context(), a, s.submitter.newLanguageChooser())
+		op, err := s.submitter.buildSubmitOp(t.Context(), ask, s.submitter.newLanguageChooser())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -25,20 +25,20 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 
 	reportRuntimes := func(p *linktest.Peer, runtimes ...string) {
 		t.Helper()
-		w := plane.Report{Slots: 1, Capacity: 1, Runtimes: plane.RuntimesOf(runtimes...)}
-		if err := p.ReportCapacity(t.Context(), w); err != nil {
+		report := plane.Report{Slots: 1, Capacity: 1, Runtimes: plane.RuntimesOf(runtimes...)}
+		if err := p.ReportCapacity(t.Context(), report); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	command := TaskAsk{Command: []string{"true"}}
 	reportRuntimes(windows, "auto", "starlark", "wasm")
-	if got := runtime(command); got != "auto" {
+	if got := runtimeFor(command); got != "auto" {
 		t.Errorf("no peer runs commands, and a command waits for %s instead of being refused", got)
 	}
 
 	command.Runtime = "native"
-	if got := runtime(command); got != "auto" {
+	if got := runtimeFor(command); got != "auto" {
 		t.Errorf("the same with --runtime native: %s", got)
 	}
 	command.Runtime = ""
@@ -50,7 +50,7 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 	}
 
 	reportRuntimes(linux, "auto", "starlark", "wasm", "native", "python3")
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		ask  TaskAsk
 		want string
 	}{
@@ -59,8 +59,8 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 		{TaskAsk{Program: []byte("\x00asm")}, "wasm"},
 		{TaskAsk{Program: []byte("x = 1"), Runtime: "starlark"}, "starlark"},
 	} {
-		if got := runtime(x.ask); got != x.want {
-			t.Errorf("%+v needs %s, want %s", x.ask, got, x.want)
+		if got := runtimeFor(tc.ask); got != tc.want {
+			t.Errorf("%+v needs %s, want %s", tc.ask, got, tc.want)
 		}
 	}
 }

@@ -19,8 +19,8 @@ import (
 func newTestPeer(t testing.TB) *linktest.Peer { return linktest.New(t).Peer("host-a") }
 
 // startService runs a Service on l until the test ends.
-func startService(t *testing.T, l *linktest.Peer) *Service {
-	s := New(l, nil)
+func startService(t *testing.T, peer *linktest.Peer) *Service {
+	s := New(peer, nil)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx) }()
@@ -42,37 +42,37 @@ func must[D any](t *testing.T) func(D, error) D {
 	}
 }
 
-func mustPropose(t *testing.T, l *linktest.Peer, op plane.Op) plane.Result {
+func mustPropose(t *testing.T, peer *linktest.Peer, op plane.Op) plane.Result {
 	t.Helper()
-	return must[plane.Result](t)(l.Propose(t.Context(), op))
+	return must[plane.Result](t)(peer.Propose(t.Context(), op))
 }
 
 // A hundred clients of one semaphore never hold more than its permits, and each gets its turns.
 func TestSemaphoreNeverExceedsPermitsUnderContention(t *testing.T) {
 	const permits, turns = 3, 4
-	l := newTestPeer(t)
-	s := startService(t, l)
-	mustPropose(t, l, &plane.CreateSemaphore{Name: "s", Permits: permits})
+	peer := newTestPeer(t)
+	s := startService(t, peer)
+	mustPropose(t, peer, &plane.CreateSemaphore{Name: "s", Permits: permits})
 
-	var holding, most, newest atomic.Int64
+	var holding, maxHolding, newestToken atomic.Int64
 	var wg sync.WaitGroup
 	for i := range 100 {
 		hold := Hold{TTL: time.Hour, Owner: fmt.Sprint("client ", i)}
 		wg.Go(func() {
 			for range turns {
-				g, err := s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: hold, Timeout: time.Minute})
+				grant, err := s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: hold, Timeout: time.Minute})
 				if err != nil {
 					t.Error(err)
 					return
 				}
-				now := holding.Add(1)
-				most.Store(max(most.Load(), now))
-				if now > permits {
-					t.Errorf("%d hold %d permits", now, permits)
+				holders := holding.Add(1)
+				maxHolding.Store(max(maxHolding.Load(), holders))
+				if holders > permits {
+					t.Errorf("%d hold %d permits", holders, permits)
 				}
-				newest.Store(max(newest.Load(), int64(g.Token)))
+				newestToken.Store(max(newestToken.Load(), int64(grant.Token)))
 				holding.Add(-1)
-				if _, err := l.Propose(t.Context(), &plane.Signal{Name: "s", Token: g.Token}); err != nil {
+				if _, err := peer.Propose(t.Context(), &plane.Signal{Name: "s", Token: grant.Token}); err != nil {
 					t.Error(err)
 				}
 			}
@@ -81,35 +81,35 @@ func TestSemaphoreNeverExceedsPermitsUnderContention(t *testing.T) {
 
 	wg.Wait()
 	info := must[SemaphoreInfo](t)(s.semaphores.info(t.Context(), SemaphoreAsk{Name: "s"}))
-	if info.Free != permits || len(info.Waiters) > 0 || most.Load() < 1 {
+	if info.Free != permits || len(info.Waiters) > 0 || maxHolding.Load() < 1 {
 		t.Fatalf("%+v", info)
 	}
 }
 
 // A client that gives up waiting holds nothing afterwards, whatever made it give up.
 func TestAbandonedWaitHoldsNoPermit(t *testing.T) {
-	l := newTestPeer(t)
-	s := startService(t, l)
-	mustPropose(t, l, &plane.CreateSemaphore{Name: "s", Permits: 1})
+	peer := newTestPeer(t)
+	s := startService(t, peer)
+	mustPropose(t, peer, &plane.CreateSemaphore{Name: "s", Permits: 1})
 	first := must[Grant](t)(s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{TTL: time.Hour}}))
 
 	ctx, cancel := context.WithCancel(t.Context())
-	gone := make(chan error)
+	waitErr := make(chan error)
 	go func() {
 		_, err := s.semaphores.wait(ctx, SemaphoreAsk{Name: "s", Hold: Hold{PID: os.Getpid()}})
-		gone <- err
+		waitErr <- err
 	}()
-	waiters := func() int {
+	countWaiters := func() int {
 		info, _ := s.semaphores.info(t.Context(), SemaphoreAsk{Name: "s"})
 		return len(info.Waiters)
 	}
-	eventually(t, func() bool { return waiters() == 1 })
+	eventually(t, func() bool { return countWaiters() == 1 })
 
 	cancel()
-	if err := <-gone; !errors.Is(err, fault.Canceled) {
+	if err := <-waitErr; !errors.Is(err, fault.Canceled) {
 		t.Fatal(err)
 	}
-	if waiters() != 0 {
+	if countWaiters() != 0 {
 		t.Fatal("a client that has gone still waits")
 	}
 
@@ -121,33 +121,33 @@ func TestAbandonedWaitHoldsNoPermit(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	mustPropose(t, l, &plane.Signal{Name: "s", Token: first.Token})
-	l.LoseAnswers(2) // the op is carried out, its answer is lost, and it is repeated
-	g := must[Grant](t)(s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{PID: os.Getpid()}}))
+	mustPropose(t, peer, &plane.Signal{Name: "s", Token: first.Token})
+	peer.LoseAnswers(2) // the op is carried out, its answer is lost, and it is repeated
+	grant := must[Grant](t)(s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{PID: os.Getpid()}}))
 	info, _ := s.semaphores.info(t.Context(), SemaphoreAsk{Name: "s"})
-	if len(info.Holders) != 1 || info.Holders[0].Token != g.Token {
-		t.Fatalf("%+v, granted %d", info, g.Token)
+	if len(info.Holders) != 1 || info.Holders[0].Token != grant.Token {
+		t.Fatalf("%+v, granted %d", info, grant.Token)
 	}
 }
 
 // The grants of a process are given back when it ends, also by a sidecar that was started after the grant.
 func TestGrantsEndWithTheirProcess(t *testing.T) {
-	l := newTestPeer(t)
-	s := New(l, nil) // it does not run: this sidecar has died
-	mustPropose(t, l, &plane.CreateSemaphore{Name: "s", Permits: 1})
+	peer := newTestPeer(t)
+	s := New(peer, nil) // it does not run: this sidecar has died
+	mustPropose(t, peer, &plane.CreateSemaphore{Name: "s", Permits: 1})
 	child := exec.Command("sleep", "60")
 	if err := child.Start(); err != nil {
 		t.Skip("no sleep here: ", err)
 	}
 	must[Grant](t)(s.semaphores.wait(t.Context(), SemaphoreAsk{Name: "s", Hold: Hold{PID: child.Process.Pid}}))
 
-	again := startService(t, l)
+	restarted := startService(t, peer)
 	eventually(t, func() bool {
-		again.sessions.mu.Lock()
-		defer again.sessions.mu.Unlock()
-		return len(again.sessions.sessionsByHome) == 1
+		restarted.sessions.mu.Lock()
+		defer restarted.sessions.mu.Unlock()
+		return len(restarted.sessions.sessionsByHome) == 1
 	})
-	info, _ := again.semaphores.info(t.Context(), SemaphoreAsk{Name: "s"})
+	info, _ := restarted.semaphores.info(t.Context(), SemaphoreAsk{Name: "s"})
 	if len(info.Holders) != 1 || info.Holders[0].Process != fmt.Sprintf("host-a/%d", child.Process.Pid) {
 		t.Fatalf("%+v", info)
 	}
@@ -156,21 +156,21 @@ func TestGrantsEndWithTheirProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = child.Wait() // an error: it was killed
-	if g, err := again.semaphores.wait(t.Context(), SemaphoreAsk{
+	if grant, err := restarted.semaphores.wait(t.Context(), SemaphoreAsk{
 		Name:    "s",
 		Hold:    Hold{TTL: time.Hour},
 		Timeout: 30 * time.Second,
 	}); err != nil {
-		t.Fatal(g, err)
+		t.Fatal(grant, err)
 	}
 }
 
 // If a receiver dies before it acknowledged a message, the message goes to another receiver at once.
 func TestMessageOfCrashedReceiverIsRedelivered(t *testing.T) {
-	l := newTestPeer(t)
-	s := startService(t, l)
-	mustPropose(t, l, &plane.CreateQueue{Name: "q"})
-	mustPropose(t, l, &plane.Send{Name: "q", Body: []byte("work")})
+	peer := newTestPeer(t)
+	s := startService(t, peer)
+	mustPropose(t, peer, &plane.CreateQueue{Name: "q"})
+	mustPropose(t, peer, &plane.Send{Name: "q", Body: []byte("work")})
 	child := exec.Command("sleep", "60")
 	if err := child.Start(); err != nil {
 		t.Skip("no sleep here: ", err)
@@ -184,21 +184,21 @@ func TestMessageOfCrashedReceiverIsRedelivered(t *testing.T) {
 	if second.Value != "work" || second.Number != first.Number || second.Tries != 2 || second.Receipt <= first.Receipt {
 		t.Fatalf("%+v, first %+v", second, first)
 	}
-	if _, err := l.Propose(t.Context(), &plane.Settle{Name: "q", Receipt: first.Receipt}); !errors.Is(err,
+	if _, err := peer.Propose(t.Context(), &plane.Settle{Name: "q", Receipt: first.Receipt}); !errors.Is(err,
 		fault.Stale) {
 		t.Fatal("the late acknowledgement counted: ", err)
 	}
 }
 
-func eventually(t *testing.T, ok func() bool) {
+func eventually(t *testing.T, condition func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	late := time.After(30 * time.Second)
-	for !ok() {
+	timeout := time.After(30 * time.Second)
+	for !condition() {
 		select {
 		case <-tick.C:
-		case <-late:
+		case <-timeout:
 			t.Fatal("it did not happen within 30 s")
 		}
 	}

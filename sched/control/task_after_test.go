@@ -17,9 +17,9 @@ func TestAfterBatchWaitsForWholeBatch(t *testing.T) {
 	cluster.RaiseLevel(level.WayBack)
 	s := startService(t, cluster.Peer("host-a"))
 	ctx := t.Context()
-	var ringer sync.WaitGroup
-	ringer.Go(func() { cluster.RunAlarms(ctx) })
-	t.Cleanup(ringer.Wait)
+	var wg sync.WaitGroup
+	wg.Go(func() { cluster.RunAlarms(ctx) })
+	t.Cleanup(wg.Wait)
 
 	submitPart := func() []string {
 		env := plane.RunOptions{Batch: plane.BatchName{Random: 1, Size: 4}}.Variables(nil)
@@ -28,14 +28,14 @@ func TestAfterBatchWaitsForWholeBatch(t *testing.T) {
 	}
 	ids := submitPart()
 	merge := TaskAsk{Command: []string{"merge"}, AfterBatch: ids[1:]}
-	wantError := func(req TaskAsk, text string) {
+	checkSubmitFails := func(req TaskAsk, text string) {
 		t.Helper()
 		_, err := s.submitter.submit(ctx, req)
 		if err == nil || !strings.Contains(err.Error()+fault.NextStep(err), text) {
 			t.Errorf("%v; want %q", err, text)
 		}
 	}
-	wantError(merge, "2 of the batch's 4 tasks are not submitted")
+	checkSubmitFails(merge, "2 of the batch's 4 tasks are not submitted")
 
 	ids = append(ids, submitPart()...)
 	follower := TaskName{ID: must[Submitted](t)(s.submitter.submit(ctx, merge)).IDs[0]}
@@ -48,19 +48,19 @@ func TestAfterBatchWaitsForWholeBatch(t *testing.T) {
 	}
 
 	for count, notes := range map[int]int{1: 1, 2: 0} {
-		doc := must[Submitted](t)(s.submitter.submit(ctx, TaskAsk{Command: []string{"true"}, After: ids[:count]}))
-		if len(doc.Notes) != notes || (notes > 0 && !strings.Contains(doc.Notes[0], "--after-batch "+ids[0])) {
-			t.Errorf("--after with %d ids: %q", count, doc.Notes)
+		result := must[Submitted](t)(s.submitter.submit(ctx, TaskAsk{Command: []string{"true"}, After: ids[:count]}))
+		if len(result.Notes) != notes || (notes > 0 && !strings.Contains(result.Notes[0], "--after-batch "+ids[0])) {
+			t.Errorf("--after with %d ids: %q", count, result.Notes)
 		}
 	}
-	wantError(TaskAsk{Command: []string{"true"}, After: slices.Repeat(ids[:1], plane.AfterMax+1)}, "--after-batch")
+	checkSubmitFails(TaskAsk{Command: []string{"true"}, After: slices.Repeat(ids[:1], plane.AfterMax+1)}, "--after-batch")
 
 	must[TaskInfo](t)(s.tasks.cancel(ctx, TaskName{ID: ids[3]}))
 	if info := must[TaskInfo](t)(s.tasks.wait(ctx, follower)); info.State != "cancelled" {
 		t.Error(info)
 	}
-	if doc := must[Siblings](t)(s.tasks.siblings(ctx, follower)); doc.Tasks[0].Awaits == "" {
+	if result := must[Siblings](t)(s.tasks.siblings(ctx, follower)); result.Tasks[0].Awaits == "" {
 		t.Error("task retry --batch would start it early")
 	}
-	wantError(merge, "task retry --batch")
+	checkSubmitFails(merge, "task retry --batch")
 }

@@ -21,10 +21,10 @@ func TestHostTracksGrantsAndLostCalls(t *testing.T) {
 	host := New(peer, nil).NewHost(worker.Job{ID: "1.2"})
 	defer host.Close()
 
-	call := func(name, args string, holds, lost bool) []byte {
+	call := func(name, args string, wantHolds, wantLost bool) []byte {
 		t.Helper()
 		answer, err := host.Call(t.Context(), name, []byte(args))
-		if (err != nil) != lost || host.HoldsGrants() != holds || host.LostCall() != lost {
+		if (err != nil) != wantLost || host.HoldsGrants() != wantHolds || host.LostCall() != wantLost {
 			t.Fatalf("%s: %v; holds grants: %v, lost the call: %v", name, err, host.HoldsGrants(), host.LostCall())
 		}
 		return answer

@@ -11,35 +11,35 @@ import (
 // startServiceWithoutPython returns the Service of a peer without python3. The only peer with python3 is away, has no
 // mount, and takes no tasks of a task group.
 func startServiceWithoutPython(t *testing.T) *Service {
-	c := linktest.New(t)
+	cluster := linktest.New(t)
 	for name, runtimes := range map[string]uint64{
 		"server": plane.RuntimesOf("starlark", "native") | plane.WholeSandbox,
 		"laptop": plane.RuntimesOf("starlark", "native", plane.Python) | plane.Unmounted,
 	} {
-		if err := c.Peer(name).ReportCapacity(t.Context(), plane.Report{Runtimes: runtimes}); err != nil {
+		if err := cluster.Peer(name).ReportCapacity(t.Context(), plane.Report{Runtimes: runtimes}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c.Peer("laptop").Cut(true)
-	return startService(t, c.Peer("server"))
+	cluster.Peer("laptop").Cut(true)
+	return startService(t, cluster.Peer("server"))
 }
 
 func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 	s := startServiceWithoutPython(t)
 	python := taskLanguage{runtime: plane.Python}
-	standIn := taskLanguage{"starlark", plane.NoPython}
+	starlarkFallback := taskLanguage{"starlark", plane.NoPython}
 	refused := taskLanguage{}
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		ask  TaskAsk
 		peer string
 		want taskLanguage
 	}{
 		{TaskAsk{}, "", python},
 		{TaskAsk{}, "laptop", python},
-		{TaskAsk{}, "server", standIn},
-		{TaskAsk{Confidential: true}, "", standIn},
-		{TaskAsk{Dir: "/"}, "", standIn},
-		{TaskAsk{Owner: plane.MemberOwner(1000)}, "", standIn},
+		{TaskAsk{}, "server", starlarkFallback},
+		{TaskAsk{Confidential: true}, "", starlarkFallback},
+		{TaskAsk{Dir: "/"}, "", starlarkFallback},
+		{TaskAsk{Owner: plane.MemberOwner(1000)}, "", starlarkFallback},
 		{TaskAsk{Owner: plane.MemberOwner(1000), Network: true}, "", python}, // no peer takes it in any language
 		{TaskAsk{Runtime: "native"}, "", python},
 		{TaskAsk{Columns: 80}, "", python},
@@ -48,10 +48,10 @@ func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 		{TaskAsk{Runtime: "python3"}, "server", refused},
 	} {
 		languages := s.submitter.newLanguageChooser()
-		languages.onlyPeer = x.peer
-		x.ask.Program = []byte("x = 1")
-		if got, err := languages.choose(t.Context(), x.ask); got != x.want || (err != nil) != (x.want == refused) {
-			t.Errorf("%+v for %q: %v %v, want %v", x.ask, x.peer, got, err, x.want)
+		languages.onlyPeer = tc.peer
+		tc.ask.Program = []byte("x = 1")
+		if got, err := languages.choose(t.Context(), tc.ask); got != tc.want || (err != nil) != (tc.want == refused) {
+			t.Errorf("%+v for %q: %v %v, want %v", tc.ask, tc.peer, got, err, tc.want)
 		}
 	}
 }

@@ -8,13 +8,13 @@ import (
 )
 
 func TestListGroupsBatchesAndCountsOwners(t *testing.T) {
-	l := newTestPeer(t)
-	s := New(l, nil)
+	peer := newTestPeer(t)
+	s := New(peer, nil)
 	ann := plane.MemberOwner(1000)
 	batch := plane.RunOptions{Batch: plane.BatchName{Random: 7, Size: 9}}.Variables(nil)
 	submit := func(owner string, n int, env []string) string {
 		spec := plane.Spec{Name: "x", Runtime: "auto", Home: "host-a", Command: []string{"true"}, Env: env}
-		return taskID(mustPropose(t, l, &plane.Submit{Owner: owner, Tasks: slices.Repeat([]plane.Spec{spec}, n)}).ID)
+		return taskID(mustPropose(t, peer, &plane.Submit{Owner: owner, Tasks: slices.Repeat([]plane.Spec{spec}, n)}).ID)
 	}
 	named := submit("root", 1, batch)
 	unnamed := submit("root", 2, nil)
@@ -22,13 +22,13 @@ func TestListGroupsBatchesAndCountsOwners(t *testing.T) {
 	submit("root", 1, batch)
 
 	for caller, want := range map[string][]string{"": {named, unnamed, unnamed, copied, named}, ann: {copied}} {
-		doc := must[Tasks](t)(s.tasks.list(asMember(t.Context(), caller), TaskPage{}))
+		list := must[Tasks](t)(s.tasks.list(asMember(t.Context(), caller), TaskPage{}))
 		var got []string
-		for _, task := range doc.Tasks {
+		for _, task := range list.Tasks {
 			got = append(got, task.Batch)
 		}
-		if !slices.Equal(got, want) || !slices.Equal(doc.Owners, []OwnerTasks{{"1000", 1, 0}, {"root", 4, 0}}) {
-			t.Errorf("%q sees the batches %q, want %q, and the owners %v", caller, got, want, doc.Owners)
+		if !slices.Equal(got, want) || !slices.Equal(list.Owners, []OwnerTasks{{"1000", 1, 0}, {"root", 4, 0}}) {
+			t.Errorf("%q sees the batches %q, want %q, and the owners %v", caller, got, want, list.Owners)
 		}
 	}
 }

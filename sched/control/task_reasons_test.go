@@ -12,42 +12,42 @@ import (
 
 // The reasons name everything that a task waits for: earlier tasks, resources of the bank, and each peer's obstacles.
 func TestPendingTaskListsAllReasonsToWait(t *testing.T) {
-	c := linktest.New(t)
-	a, b := c.Peer("host-a"), c.Peer("host-b")
-	c.Peer("host-c") // has no sidecar
-	s := startService(t, a)
+	cluster := linktest.New(t)
+	hostA, hostB := cluster.Peer("host-a"), cluster.Peer("host-b")
+	cluster.Peer("host-c") // has no sidecar
+	s := startService(t, hostA)
 	native := plane.Report{Slots: 1, Capacity: 1, Memory: 8 << 20, Runtimes: plane.RuntimesOf("native")}
-	if a.ReportCapacity(t.Context(), native) != nil || b.ReportCapacity(t.Context(),
+	if hostA.ReportCapacity(t.Context(), native) != nil || hostB.ReportCapacity(t.Context(),
 		plane.Report{Capacity: 1, Memory: 1 << 40, Runtimes: plane.RuntimesOf("wasm") | plane.Unmounted}) != nil {
 		t.Fatal("peers cannot announce their capacity")
 	}
 
-	mustPropose(t, a, &plane.SetResource{Name: "gpu", Total: 2})
-	mustPropose(t, a, &plane.SetResource{Name: "licence", Total: 1})
-	session := mustPropose(t, a, &plane.Open{TTL: int64(plane.TTLMax)}).ID
+	mustPropose(t, hostA, &plane.SetResource{Name: "gpu", Total: 2})
+	mustPropose(t, hostA, &plane.SetResource{Name: "licence", Total: 1})
+	session := mustPropose(t, hostA, &plane.Open{TTL: int64(plane.TTLMax)}).ID
 
-	submit := func(o plane.Submit, specs ...plane.Spec) uint64 {
+	submit := func(op plane.Submit, specs ...plane.Spec) uint64 {
 		for i := range specs {
 			specs[i].Name, specs[i].Runtime, specs[i].Home, specs[i].Command = "x", "wasm", "host-a", []string{"x"}
 		}
-		o.Tasks = specs
-		return mustPropose(t, a, &o).ID
+		op.Tasks = specs
+		return mustPropose(t, hostA, &op).ID
 	}
 	take := func(id uint64) uint64 {
-		return mustPropose(t, a,
+		return mustPropose(t, hostA,
 			&plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
 	}
 
-	all := []plane.Amount{{Resource: "gpu", N: 2}, {Resource: "licence", N: 1}}
-	holder := submit(plane.Submit{}, plane.Spec{Claims: all})
+	allClaims := []plane.Amount{{Resource: "gpu", N: 2}, {Resource: "licence", N: 1}}
+	holder := submit(plane.Submit{}, plane.Spec{Claims: allClaims})
 	take(holder)
-	retrying := submit(plane.Submit{}, plane.Spec{Retries: 1, Claims: all[:1]})
+	retrying := submit(plane.Submit{}, plane.Spec{Retries: 1, Claims: allClaims[:1]})
 
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		id   uint64
 		want []string
 	}{
-		{submit(plane.Submit{}, plane.Spec{Claims: all, Memory: 16 << 20}),
+		{submit(plane.Submit{}, plane.Spec{Claims: allClaims, Memory: 16 << 20}),
 			[]string{"it claims 2 gpu, and 0 are free: dfsctl bank state",
 				"it claims 1 licence, and 0 are free: dfsctl bank state", "host-a: it cannot run wasm programs",
 				"host-a: it has 8 MiB of memory free, the task may need 16", "host-a: it has 1 tasks, and room for 1",
@@ -66,8 +66,8 @@ func TestPendingTaskListsAllReasonsToWait(t *testing.T) {
 			"host-a: it has 1 tasks, and room for 1",
 			"host-b: it is about to take it, or another that is before it"}},
 	} {
-		got := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: taskID(x.id)})).Reasons
-		want := append(x.want, "host-c: it does not answer, is being emptied, or its control plane takes no tasks")
+		got := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: taskID(tc.id)})).Reasons
+		want := append(tc.want, "host-c: it does not answer, is being emptied, or its control plane takes no tasks")
 		if !slices.EqualFunc(got, want, strings.HasSuffix) {
 			t.Errorf("%q,\nwant %q", got, want)
 		}
@@ -76,13 +76,13 @@ func TestPendingTaskListsAllReasonsToWait(t *testing.T) {
 
 // A task that pauses after a failed attempt also names what else it would wait for.
 func TestTaskInRetryBackoffListsOtherReasonsToo(t *testing.T) {
-	l := newTestPeer(t)
-	s := startService(t, l)
-	mustPropose(t, l, &plane.SetResource{Name: "gpu", Total: 1})
-	session := mustPropose(t, l, &plane.Open{TTL: int64(plane.TTLMax)}).ID
+	peer := newTestPeer(t)
+	s := startService(t, peer)
+	mustPropose(t, peer, &plane.SetResource{Name: "gpu", Total: 1})
+	session := mustPropose(t, peer, &plane.Open{TTL: int64(plane.TTLMax)}).ID
 	claims := []plane.Amount{{Resource: "gpu", N: 1}}
-	begin := func() (id, token uint64) {
-		id = mustPropose(t, l, &plane.Submit{Tasks: []plane.Spec{{
+	startAttempt := func() (id, token uint64) {
+		id = mustPropose(t, peer, &plane.Submit{Tasks: []plane.Spec{{
 			Name:    "x",
 			Runtime: "auto",
 			Home:    "host-a",
@@ -90,7 +90,7 @@ func TestTaskInRetryBackoffListsOtherReasonsToo(t *testing.T) {
 			Retries: 1,
 			Claims:  claims,
 		}}}).ID
-		return id, mustPropose(t, l, &plane.Take{
+		return id, mustPropose(t, peer, &plane.Take{
 			Session: session,
 			Peer:    "host-a",
 			IDs:     []uint64{id},
@@ -98,9 +98,9 @@ func TestTaskInRetryBackoffListsOtherReasonsToo(t *testing.T) {
 		}).Tokens[0]
 	}
 
-	id, token := begin()
-	mustPropose(t, l, &plane.Finish{ID: id, Token: token, Ending: plane.Ending{Cause: plane.Exited, ExitCode: 1}})
-	begin()
+	id, token := startAttempt()
+	mustPropose(t, peer, &plane.Finish{ID: id, Token: token, Ending: plane.Ending{Cause: plane.Exited, ExitCode: 1}})
+	startAttempt()
 
 	got := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: taskID(id)})).Reasons
 	want := []string{"attempt 1 has failed; it rests 1s before the next",
@@ -112,11 +112,11 @@ func TestTaskInRetryBackoffListsOtherReasonsToo(t *testing.T) {
 }
 
 func TestReasonsNameKeptRoom(t *testing.T) {
-	c := linktest.New(t)
-	c.RaiseLevel(level.WayBack)
-	a := c.Peer("host-a")
-	s := startService(t, a)
-	if err := a.ReportCapacity(t.Context(), plane.Report{Slots: 2, Capacity: 2, Runtimes: 1}); err != nil {
+	cluster := linktest.New(t)
+	cluster.RaiseLevel(level.WayBack)
+	peer := cluster.Peer("host-a")
+	s := startService(t, peer)
+	if err := peer.ReportCapacity(t.Context(), plane.Report{Slots: 2, Capacity: 2, Runtimes: 1}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -124,9 +124,9 @@ func TestReasonsNameKeptRoom(t *testing.T) {
 	for _, cpus := range []uint64{0, 3, 2, 0} {
 		specs = append(specs, plane.Spec{Name: "x", Runtime: "auto", Home: "a", Command: []string{"x"}, CPUs: cpus})
 	}
-	first := mustPropose(t, a, &plane.Submit{Tasks: specs}).ID
-	session := mustPropose(t, a, &plane.Open{TTL: int64(plane.TTLMax)}).ID
-	mustPropose(t, a, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{first}, Why: []string{""}})
+	first := mustPropose(t, peer, &plane.Submit{Tasks: specs}).ID
+	session := mustPropose(t, peer, &plane.Open{TTL: int64(plane.TTLMax)}).ID
+	mustPropose(t, peer, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{first}, Why: []string{""}})
 
 	for i, want := range []string{"it fits no peer", "host-a keeps room for it",
 		"it waits behind the large task " + taskID(first+2)} {

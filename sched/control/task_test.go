@@ -16,61 +16,61 @@ import (
 func TestBatchWithLongPathsIsSubmittedWhole(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	dir := "/" + strings.Repeat("d", 500)
-	b := Batch{Tasks: make([]BatchTask, plane.TasksAtOnce)}
-	for i := range b.Tasks {
-		b.Tasks[i].TaskAsk = TaskAsk{Command: []string{"true"}, Dir: dir, Out: dir, Mount: dir}
+	batch := Batch{Tasks: make([]BatchTask, plane.TasksAtOnce)}
+	for i := range batch.Tasks {
+		batch.Tasks[i].TaskAsk = TaskAsk{Command: []string{"true"}, Dir: dir, Out: dir, Mount: dir}
 	}
 
-	doc, err := s.submitter.batch(t.Context(), b)
-	if err != nil || len(doc.IDs) != len(b.Tasks) {
-		t.Errorf("%d of %d, %v", len(doc.IDs), len(b.Tasks), err)
+	submitted, err := s.submitter.batch(t.Context(), batch)
+	if err != nil || len(submitted.IDs) != len(batch.Tasks) {
+		t.Errorf("%d of %d, %v", len(submitted.IDs), len(batch.Tasks), err)
 	}
 }
 
 // If a task of a batch is invalid, none is submitted.
 func TestBatchIsAllOrNothing(t *testing.T) {
 	s := startService(t, newTestPeer(t))
-	good := BatchTask{TaskAsk: TaskAsk{Command: []string{"true"}}}
-	bad := BatchTask{TaskAsk: TaskAsk{Command: []string{"true"}, Runtime: "java"}}
+	valid := BatchTask{TaskAsk: TaskAsk{Command: []string{"true"}}}
+	invalid := BatchTask{TaskAsk: TaskAsk{Command: []string{"true"}, Runtime: "java"}}
 
-	_, err := s.submitter.batch(t.Context(), Batch{Tasks: []BatchTask{good,
-		{TaskAsk: TaskAsk{Command: []string{"x"}, Key: "k"}}, bad}})
+	_, err := s.submitter.batch(t.Context(), Batch{Tasks: []BatchTask{valid,
+		{TaskAsk: TaskAsk{Command: []string{"x"}, Key: "k"}}, invalid}})
 	if fault.KindOf(err) != fault.Invalid || !strings.Contains(err.Error(), "task 3 of the batch") {
 		t.Error(err)
 	}
-	if doc, err := s.tasks.list(t.Context(), TaskPage{}); err != nil || len(doc.Tasks) > 0 {
-		t.Error(doc, err)
+	if list, err := s.tasks.list(t.Context(), TaskPage{}); err != nil || len(list.Tasks) > 0 {
+		t.Error(list, err)
 	}
 }
 
 func TestTaskListHonorsLimit(t *testing.T) {
 	s := startService(t, newTestPeer(t))
-	one := BatchTask{TaskAsk: TaskAsk{Command: []string{"true"}}}
-	if _, err := s.submitter.batch(t.Context(), Batch{Tasks: []BatchTask{one, one, one}}); err != nil {
+	task := BatchTask{TaskAsk: TaskAsk{Command: []string{"true"}}}
+	if _, err := s.submitter.batch(t.Context(), Batch{Tasks: []BatchTask{task, task, task}}); err != nil {
 		t.Fatal(err)
 	}
 	for limit, want := range map[uint64]int{0: 3, 2: 2, 3: 3} {
-		doc, err := s.tasks.list(t.Context(), TaskPage{Limit: limit})
-		if err != nil || len(doc.Tasks) != want || doc.More != (want < 3) {
-			t.Errorf("limit %d: %d tasks, more %v, %v", limit, len(doc.Tasks), doc.More, err)
+		list, err := s.tasks.list(t.Context(), TaskPage{Limit: limit})
+		if err != nil || len(list.Tasks) != want || list.More != (want < 3) {
+			t.Errorf("limit %d: %d tasks, more %v, %v", limit, len(list.Tasks), list.More, err)
 		}
 	}
 }
 
 // The history finds the selected tasks even if many others have ended since.
 func TestHistoryFindsOldTasks(t *testing.T) {
-	l := newTestPeer(t)
-	s := startService(t, l)
-	session := mustPropose(t, l, &plane.Open{TTL: int64(plane.TTLMax)}).ID
-	run := func(name string, code int64) {
-		id := mustPropose(t, l, &plane.Submit{
+	peer := newTestPeer(t)
+	s := startService(t, peer)
+	session := mustPropose(t, peer, &plane.Open{TTL: int64(plane.TTLMax)}).ID
+	runTask := func(name string, code int64) {
+		id := mustPropose(t, peer, &plane.Submit{
 			Owner:   "ann",
 			Program: []byte("x"),
 			Tasks:   []plane.Spec{{Name: name, Runtime: "auto", Home: "host-a"}},
 		}).ID
-		token := mustPropose(t, l,
+		token := mustPropose(t, peer,
 			&plane.Take{Session: session, Peer: "host-a", IDs: []uint64{id}, Why: []string{""}}).Tokens[0]
-		mustPropose(t, l, &plane.Finish{
+		mustPropose(t, peer, &plane.Finish{
 			ID:      id,
 			Token:   token,
 			NoRetry: true,
@@ -78,26 +78,26 @@ func TestHistoryFindsOldTasks(t *testing.T) {
 		})
 	}
 
-	run("a", 1)
-	run("b", 1)
+	runTask("a", 1)
+	runTask("b", 1)
 	for range defaultHistoryLimit {
-		run("c", 0)
+		runTask("c", 0)
 	}
 
-	for _, x := range []struct {
-		f    TaskFilter
-		want string
+	for _, tc := range []struct {
+		filter TaskFilter
+		want   string
 	}{
 		{TaskFilter{State: "failed"}, "ab"}, {TaskFilter{State: "failed", Limit: 1}, "b"},
 		{TaskFilter{Limit: 3}, "ccc"}, {TaskFilter{Name: "a"}, "a"},
 	} {
 		got := ""
-		doc, err := s.tasks.history(t.Context(), x.f)
-		for _, t := range doc.Tasks {
+		history, err := s.tasks.history(t.Context(), tc.filter)
+		for _, t := range history.Tasks {
 			got += t.Name
 		}
-		if err != nil || got != x.want {
-			t.Errorf("%+v: %q, want %q: %v", x.f, got, x.want, err)
+		if err != nil || got != tc.want {
+			t.Errorf("%+v: %q, want %q: %v", tc.filter, got, tc.want, err)
 		}
 	}
 
@@ -109,57 +109,57 @@ func TestHistoryFindsOldTasks(t *testing.T) {
 // unreachableLog is a log whose cluster does not answer.
 type unreachableLog struct{ link.Daemon }
 
-func (c unreachableLog) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+func (l unreachableLog) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
 	if fresh {
 		return plane.Reply{}, 0, fault.New("plane", fault.Unreachable, "cut off")
 	}
-	return c.Daemon.Ask(ctx, a, false)
+	return l.Daemon.Ask(ctx, a, false)
 }
 
 // A task that has succeeded never runs again, so waiting for it costs no round through the cluster. One that has failed
 // may run again without this peer's knowledge.
 func TestWaitNeedsNoClusterOnlyForSucceededTask(t *testing.T) {
-	l := newTestPeer(t)
-	s := startService(t, l)
+	peer := newTestPeer(t)
+	s := startService(t, peer)
 	ids := must[Submitted](t)(s.submitter.batch(t.Context(), Batch{Tasks: []BatchTask{
 		{TaskAsk: TaskAsk{Command: []string{"true"}}},
 		{TaskAsk: TaskAsk{Command: []string{"false"}}},
 	}})).IDs
-	session := must[plane.Result](t)(l.Propose(t.Context(), &plane.Open{TTL: int64(time.Minute)})).ID
+	session := must[plane.Result](t)(peer.Propose(t.Context(), &plane.Open{TTL: int64(time.Minute)})).ID
 	for i, text := range ids {
 		id, _ := strconv.ParseUint(text, 10, 64)
-		taken := must[plane.Result](t)(l.Propose(t.Context(), &plane.Take{
+		taken := must[plane.Result](t)(peer.Propose(t.Context(), &plane.Take{
 			Session: session,
 			Peer:    "host-a",
 			IDs:     []uint64{id},
 			Why:     []string{""},
 		}))
-		must[plane.Result](t)(l.Propose(t.Context(), &plane.Finish{
+		must[plane.Result](t)(peer.Propose(t.Context(), &plane.Finish{
 			ID:     id,
 			Token:  taken.Tokens[0],
 			Ending: plane.Ending{Cause: plane.Exited, ExitCode: int64(i)},
 		}))
 	}
 
-	alone := taskHandler{log: stateClient{State: unreachableLog{l}}, topics: s.tasks.topics}
-	for _, w := range []*taskHandler{s.tasks, &alone} {
-		if x := must[TaskInfo](t)(w.wait(t.Context(), TaskName{ID: ids[0]})); x.State != "done" {
-			t.Error(x)
+	cutOff := taskHandler{log: stateClient{State: unreachableLog{peer}}, topics: s.tasks.topics}
+	for _, handler := range []*taskHandler{s.tasks, &cutOff} {
+		if info := must[TaskInfo](t)(handler.wait(t.Context(), TaskName{ID: ids[0]})); info.State != "done" {
+			t.Error(info)
 		}
 	}
-	if x := must[TaskInfo](t)(s.tasks.wait(t.Context(), TaskName{ID: ids[1]})); x.State != "failed" {
-		t.Error(x)
+	if info := must[TaskInfo](t)(s.tasks.wait(t.Context(), TaskName{ID: ids[1]})); info.State != "failed" {
+		t.Error(info)
 	}
-	if x, err := alone.wait(t.Context(), TaskName{ID: ids[1]}); fault.KindOf(err) != fault.Unreachable {
-		t.Error(x, err)
+	if info, err := cutOff.wait(t.Context(), TaskName{ID: ids[1]}); fault.KindOf(err) != fault.Unreachable {
+		t.Error(info, err)
 	}
 }
 
 // The error for a claim beyond the bank's total names the command that raises the total.
 func TestClaimBeyondBankSuggestsAddingResource(t *testing.T) {
-	l := newTestPeer(t)
-	s := startService(t, l)
-	mustPropose(t, l, &plane.SetResource{Name: "gpu", Total: 8})
+	peer := newTestPeer(t)
+	s := startService(t, peer)
+	mustPropose(t, peer, &plane.SetResource{Name: "gpu", Total: 8})
 	for _, resource := range []string{"gpu", "licence"} {
 		ask := TaskAsk{Command: []string{"true"}, Claims: map[string]int64{resource: 100}}
 		_, err := s.submitter.submit(t.Context(), ask)

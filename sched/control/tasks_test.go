@@ -8,11 +8,11 @@ import (
 )
 
 func TestIDPrefixMatchesNoTask(t *testing.T) {
-	l := newTestPeer(t)
-	s := startService(t, l)
+	peer := newTestPeer(t)
+	s := startService(t, peer)
 	ctx := t.Context()
 	for range 20 { // ids follow the index of the log
-		mustPropose(t, l, &plane.SetResource{Name: "gpu", Total: 1})
+		mustPropose(t, peer, &plane.SetResource{Name: "gpu", Total: 1})
 	}
 	id := must[Submitted](t)(s.submitter.submit(ctx, TaskAsk{Command: []string{"true"}})).IDs[0]
 

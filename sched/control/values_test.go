@@ -12,45 +12,45 @@ import (
 // A value comes back as it was set, even a string that looks like another JSON type.
 func TestValuesKeepTheirType(t *testing.T) {
 	s := startService(t, newTestPeer(t))
-	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
+	gate := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	request := func(text string) string {
 		t.Helper()
-		return string(compactJSON(must[map[string]any](t)(g.dispatch(t.Context(), parseRequest(g, text)))))
+		return string(compactJSON(must[map[string]any](t)(gate.dispatch(t.Context(), parseRequest(gate, text)))))
 	}
 
 	request(`{"type": "CREATE_QUEUE", "name": "q"}`)
-	for _, v := range []string{
+	for _, value := range []string{
 		`"90210"`, `"null"`, `"1e8"`, `"true"`, `""`, `" 5 "`, `"\"5\""`, `"{\"a\": 1}"`, `"hello"`,
 		`"<&>"`, `"5\t\r\t\r"`,
 		`90210`, `null`, `1e8`, `100000000.0`, `true`, `9007199254740993`, `12345678901234567890123`, `1.10`, `-0`,
 		`[]`, `{"b":1,"a":[2,"3"]}`, `{"tag":"<b>"}`,
 	} {
-		request(`{"type": "SET_MEM", "key": "k", "value": ` + v + `}`)
-		if got := request(`{"type": "GET_MEM", "key": "k"}`); !strings.Contains(got, `"value":`+v+`}`) {
-			t.Errorf("set %s, got %s", v, got)
+		request(`{"type": "SET_MEM", "key": "k", "value": ` + value + `}`)
+		if got := request(`{"type": "GET_MEM", "key": "k"}`); !strings.Contains(got, `"value":`+value+`}`) {
+			t.Errorf("set %s, got %s", value, got)
 		}
 
-		request(`{"type": "SEND_MESSAGE", "queue": "q", "message": ` + v + `}`)
-		if got := request(`{"type": "RECEIVE_MESSAGE", "queue": "q"}`); !strings.Contains(got, `"message":`+v+`,`) {
-			t.Errorf("sent %s, got %s", v, got)
+		request(`{"type": "SEND_MESSAGE", "queue": "q", "message": ` + value + `}`)
+		if got := request(`{"type": "RECEIVE_MESSAGE", "queue": "q"}`); !strings.Contains(got, `"message":`+value+`,`) {
+			t.Errorf("sent %s, got %s", value, got)
 		}
 
 		// Everything else sees the text itself.
 		var text string
-		if json.Unmarshal([]byte(v), &text) != nil || v == "null" {
-			text = v
+		if json.Unmarshal([]byte(value), &text) != nil || value == "null" {
+			text = value
 		}
-		doc := must[Entries](t)(s.keys.get(t.Context(), KVAsk{Key: "k"}))
-		if got := string(doc.Entries[0].Raw()); got != text {
-			t.Errorf("set %s, dfsctl kv get shows %q", v, got)
+		entries := must[Entries](t)(s.keys.get(t.Context(), KVAsk{Key: "k"}))
+		if got := string(entries.Entries[0].Raw()); got != text {
+			t.Errorf("set %s, dfsctl kv get shows %q", value, got)
 		}
 
 		swap := KVTxn{
 			If:   []KVIf{{Key: "k", Value: []byte(text)}},
 			Then: []KVStep{{Do: "set", Key: "k", Value: []byte("new")}},
 		}
-		if done := must[Committed](t)(s.keys.txn(t.Context(), swap)); !done.Succeeded {
-			t.Errorf("set %s, and dfsctl kv cas k %q fails", v, text)
+		if committed := must[Committed](t)(s.keys.txn(t.Context(), swap)); !committed.Succeeded {
+			t.Errorf("set %s, and dfsctl kv cas k %q fails", value, text)
 		}
 	}
 }
@@ -58,8 +58,8 @@ func TestValuesKeepTheirType(t *testing.T) {
 // Values that dfsctl or an earlier version have stored keep their meaning.
 func TestValuesStoredByEarlierVersionsKeepMeaning(t *testing.T) {
 	s := startService(t, newTestPeer(t))
-	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
-	for b, want := range map[string]string{
+	gate := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
+	for stored, want := range map[string]string{
 		`90210`:    `90210`,
 		`null`:     `null`,
 		`hello`:    `"hello"`,
@@ -68,12 +68,12 @@ func TestValuesStoredByEarlierVersionsKeepMeaning(t *testing.T) {
 		`{"a": 1}`: `{"a":1}`,
 		"\xff":     `"\ufffd"`,
 	} {
-		set := kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "k", Value: []byte(b)}}}
-		must[plane.Result](t)(s.log.propose(t.Context(), &plane.Commit{Txn: set}))
-		answer := must[map[string]any](t)(g.dispatch(t.Context(), parseRequest(g, `{"type": "GET_MEM", "key": "k"}`)))
+		txn := kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "k", Value: []byte(stored)}}}
+		must[plane.Result](t)(s.log.propose(t.Context(), &plane.Commit{Txn: txn}))
+		answer := must[map[string]any](t)(gate.dispatch(t.Context(), parseRequest(gate, `{"type": "GET_MEM", "key": "k"}`)))
 		// compilers differ in their escapes
 		if got := compactJSON(answer["value"]); !sameJSONValue(got, json.RawMessage(want)) {
-			t.Errorf("%q is %s, want %s", b, got, want)
+			t.Errorf("%q is %s, want %s", stored, got, want)
 		}
 	}
 }
@@ -83,11 +83,11 @@ func FuzzValues(f *testing.F) {
 		f.Add([]byte(v))
 	}
 	f.Fuzz(func(t *testing.T, v []byte) {
-		all := parseMessages([]byte(`{"v":` + string(v) + `}`))
-		if len(all) != 1 || all[0].parseErr != nil {
+		messages := parseMessages([]byte(`{"v":` + string(v) + `}`))
+		if len(messages) != 1 || messages[0].parseErr != nil {
 			t.Skip()
 		}
-		in := (&jsonRequestFieldReader{values: all[0].values, body: all[0].body}).raw("v")
+		in := (&jsonRequestFieldReader{values: messages[0].values, body: messages[0].body}).raw("v")
 		if out := compactJSON(decodeValue(encodeValue(in))); !sameJSONValue(in, out) {
 			t.Errorf("%s came back as %s", in, out)
 		}

@@ -11,10 +11,10 @@ import (
 // A message costs the log the same, however many calls wait for it, and each call gets its turn.
 func TestManyReceiversCostFewLogEntriesPerMessage(t *testing.T) {
 	const callers = 300
-	l := newTestPeer(t)
-	s := startService(t, l)
-	mustPropose(t, l, &plane.CreateQueue{Name: "q"})
-	entries := func() uint64 { return mustPropose(t, l, &plane.Open{TTL: int64(time.Hour)}).ID } // grows with the log
+	peer := newTestPeer(t)
+	s := startService(t, peer)
+	mustPropose(t, peer, &plane.CreateQueue{Name: "q"})
+	logIndex := func() uint64 { return mustPropose(t, peer, &plane.Open{TTL: int64(time.Hour)}).ID } // grows with the log
 
 	got := make(chan uint64, callers)
 	var wg sync.WaitGroup
@@ -34,13 +34,13 @@ func TestManyReceiversCostFewLogEntriesPerMessage(t *testing.T) {
 			s.queues.waitingReceivers.byName["q"].waiterCount == callers
 	})
 
-	before := entries()
+	before := logIndex()
 	for range callers {
-		mustPropose(t, l, &plane.Send{Name: "q", Body: []byte("x")})
+		mustPropose(t, peer, &plane.Send{Name: "q", Body: []byte("x")})
 	}
 	wg.Wait()
-	if took := entries() - before; took > 4*callers {
-		t.Errorf("%d entries for %d messages", took, callers)
+	if used := logIndex() - before; used > 4*callers {
+		t.Errorf("%d entries for %d messages", used, callers)
 	}
 
 	seen := map[uint64]bool{}
@@ -54,23 +54,23 @@ func TestManyReceiversCostFewLogEntriesPerMessage(t *testing.T) {
 
 // Calls with the same question share an answer that is newer than each of them.
 func TestCoalescedReadsAreNeverStale(t *testing.T) {
-	l := newTestPeer(t)
-	q := newReadCoalescer(stateClient{State: l})
-	mustPropose(t, l, &plane.CreateSemaphore{Name: "s"})
+	peer := newTestPeer(t)
+	coalescer := newReadCoalescer(stateClient{State: peer})
+	mustPropose(t, peer, &plane.CreateSemaphore{Name: "s"})
 
 	var wg sync.WaitGroup
 	for i := range 200 {
 		wg.Go(func() {
 			for range 20 {
-				r := mustPropose(t, l, &plane.Signal{Name: "s", Permits: 1})
-				is, err := q.ask(t.Context(), "s", plane.Ask{What: plane.AskSemaphore, Name: "s"})
-				if err != nil || int64(is.Semaphores[0].Permits) < r.Count {
-					t.Errorf("%d: %v permits after %d", i, is.Semaphores, r.Count)
+				result := mustPropose(t, peer, &plane.Signal{Name: "s", Permits: 1})
+				reply, err := coalescer.ask(t.Context(), "s", plane.Ask{What: plane.AskSemaphore, Name: "s"})
+				if err != nil || int64(reply.Semaphores[0].Permits) < result.Count {
+					t.Errorf("%d: %v permits after %d", i, reply.Semaphores, result.Count)
 				}
 			}
 		})
 	}
 
 	wg.Wait()
-	eventually(t, func() bool { q.mu.Lock(); defer q.mu.Unlock(); return len(q.latestReads) == 0 })
+	eventually(t, func() bool { coalescer.mu.Lock(); defer coalescer.mu.Unlock(); return len(coalescer.latestReads) == 0 })
 }

@@ -21,53 +21,53 @@ const goldenEncodings = "testdata/encodings.txt"
 
 // fillFields gives every exported field of v a value of its own, so that each shows in the encoding. It leaves out the
 // fields that a later level has added.
-func fillFields(v reflect.Value, n *int) {
-	*n++
+func fillFields(v reflect.Value, counter *int) {
+	*counter++
 	switch v.Kind() {
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		fillFields(v.Elem(), n)
+		fillFields(v.Elem(), counter)
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if field := v.Type().Field(i); field.IsExported() && field.Tag.Get("level") == "" {
-				fillFields(v.Field(i), n)
+				fillFields(v.Field(i), counter)
 			}
 		}
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
 		for i := range 2 {
-			fillFields(v.Index(i), n)
+			fillFields(v.Index(i), counter)
 		}
 	case reflect.String:
-		v.SetString(fmt.Sprint("s", *n))
+		v.SetString(fmt.Sprint("s", *counter))
 	case reflect.Bool:
 		v.SetBool(true)
 	case reflect.Uint8:
-		v.SetUint(uint64(*n%2 + 1))
+		v.SetUint(uint64(*counter%2 + 1))
 	case reflect.Uint64, reflect.Uint16, reflect.Uint32, reflect.Uint:
-		v.SetUint(uint64(*n))
+		v.SetUint(uint64(*counter))
 	case reflect.Int64, reflect.Int:
-		v.SetInt(int64(*n))
+		v.SetInt(int64(*counter))
 	}
 }
 
 // exampleEncodings returns an example of each type that is stored or sent.
 func exampleEncodings() map[string]string {
-	all := map[string]string{}
-	add := func(m encodable) {
+	encodings := map[string]string{}
+	addExample := func(m encodable) {
 		n := 0
 		fillFields(reflect.ValueOf(m).Elem(), &n)
 		if op, ok := m.(Op); ok {
-			all[fmt.Sprintf("op %T", m)] = hex.EncodeToString(Encode(op))
+			encodings[fmt.Sprintf("op %T", m)] = hex.EncodeToString(Encode(op))
 			return
 		}
 		name := fmt.Sprintf("%T", m)
-		all[cmp.Or(releasedTypeNames[name], name)] = hex.EncodeToString(encode(m))
+		encodings[cmp.Or(releasedTypeNames[name], name)] = hex.EncodeToString(encode(m))
 	}
 
-	for _, fresh := range opsByNumber {
-		if fresh != nil {
-			add(fresh())
+	for _, newOp := range opsByNumber {
+		if newOp != nil {
+			addExample(newOp())
 		}
 	}
 	for _, m := range []encodable{
@@ -78,9 +78,9 @@ func exampleEncodings() map[string]string {
 		&Limit{}, &Claimant{},
 		&Spec{}, &Ending{},
 	} {
-		add(m)
+		addExample(m)
 	}
-	return all
+	return encodings
 }
 
 // releasedTypeNames has the names under which the golden file knows some types.
@@ -95,12 +95,12 @@ var releasedTypeNames = map[string]string{
 
 // Stored and sent types keep the encoding of the released version, byte for byte.
 func TestEncodingsMatchGolden(t *testing.T) {
-	all := exampleEncodings()
+	encodings := exampleEncodings()
 
 	if *update {
 		var b bytes.Buffer
-		for _, name := range slices.Sorted(maps.Keys(all)) {
-			fmt.Fprintf(&b, "%s = %s\n", name, all[name])
+		for _, name := range slices.Sorted(maps.Keys(encodings)) {
+			fmt.Fprintf(&b, "%s = %s\n", name, encodings[name])
 		}
 		if err := os.MkdirAll("testdata", 0o755); err != nil {
 			t.Fatal(err)
@@ -120,11 +120,11 @@ func TestEncodingsMatchGolden(t *testing.T) {
 	seen := 0
 	for ; lines.Scan(); seen++ {
 		name, want, _ := strings.Cut(lines.Text(), " = ")
-		if got := all[name]; got != want {
+		if got := encodings[name]; got != want {
 			t.Errorf("%s is encoded as\n%s\nwant\n%s", name, got, want)
 		}
 	}
-	if seen != len(all) || lines.Err() != nil {
-		t.Errorf("%d golden encodings for %d types, %v", seen, len(all), lines.Err())
+	if seen != len(encodings) || lines.Err() != nil {
+		t.Errorf("%d golden encodings for %d types, %v", seen, len(encodings), lines.Err())
 	}
 }

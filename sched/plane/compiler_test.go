@@ -11,7 +11,7 @@ import (
 const newUnicodeName = "tired \U0001fae9" // printable since Go 1.27
 
 func TestNewNamesAreCheckedByFrozenUnicodeTable(t *testing.T) {
-	w := newFixture(t)
+	f := newFixture(t)
 	for _, op := range []Op{
 		&CreateQueue{Name: newUnicodeName},
 		&CreateSemaphore{Name: newUnicodeName},
@@ -20,20 +20,20 @@ func TestNewNamesAreCheckedByFrozenUnicodeTable(t *testing.T) {
 		&Allocate{Arena: "a", Name: newUnicodeName},
 		&Listen{Name: newUnicodeName, Stop: true},
 	} {
-		w.requireRefused(fault.Invalid, op)
+		f.requireRefused(fault.Invalid, op)
 	}
 }
 
 func TestExistingNamesWithNewerUnicodeStayUsable(t *testing.T) {
 	tx := newFixture(t).kv.Begin(1 << 20)
 	defer tx.Close()
-	m := &stateMutator{tx: tx}
+	mutator := &stateMutator{tx: tx}
 	for _, op := range []Op{&CreateQueue{Name: newUnicodeName}, &CreateSemaphore{Name: newUnicodeName}} {
-		if _, err := op.apply(m); err != nil { // without the check of the name
+		if _, err := op.apply(mutator); err != nil { // without the check of the name
 			t.Fatal(err)
 		}
 	}
-	m.saveCounters()
+	mutator.saveCounters()
 
 	for _, op := range []Op{
 		&Send{Name: newUnicodeName}, &Receive{Name: newUnicodeName}, &DeleteQueue{Name: newUnicodeName, Force: true},

@@ -27,100 +27,100 @@ type planeFixture struct {
 }
 
 func newFixture(t testing.TB) *planeFixture {
-	w := &planeFixture{kv: mem.New(), alarms: map[uint64]Alarm{}}
-	w.t, _ = t.(*testing.T)
-	m, err := state.New(w.kv, state.Options{Parts: map[byte]state.SubStateMachine{state.TagPlane: Part{}}})
+	f := &planeFixture{kv: mem.New(), alarms: map[uint64]Alarm{}}
+	f.t, _ = t.(*testing.T)
+	m, err := state.New(f.kv, state.Options{Parts: map[byte]state.SubStateMachine{state.TagPlane: Part{}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	w.machine = m
-	m.Subscribe(w)
+	f.machine = m
+	m.Subscribe(f)
 
-	w.seq++
-	w.index++
-	if _, err := m.Apply(w.index, []raft.Proposal{{
+	f.seq++
+	f.index++
+	if _, err := m.Apply(f.index, []raft.Proposal{{
 		Session: daemonSession,
-		Seq:     w.seq,
+		Seq:     f.seq,
 		Low:     1,
 		Body:    state.Encode(state.OpenSession{Peer: cluster.PeerID{1}}),
 	}}); err != nil {
 		t.Fatal(err)
 	}
-	return w
+	return f
 }
 
-func (w *planeFixture) Applied(a state.AppliedEntry) {
-	w.change = nil
-	for _, c := range a.Changes {
-		if ch, ok := c.What.(*Change); ok {
-			w.change = ch
-			for _, x := range ch.Armed {
-				w.alarms[x.ID] = x
+func (f *planeFixture) Applied(entry state.AppliedEntry) {
+	f.change = nil
+	for _, c := range entry.Changes {
+		if change, ok := c.What.(*Change); ok {
+			f.change = change
+			for _, alarm := range change.Armed {
+				f.alarms[alarm.ID] = alarm
 			}
-			for _, id := range ch.Disarmed {
-				delete(w.alarms, id)
+			for _, id := range change.Disarmed {
+				delete(f.alarms, id)
 			}
 		}
 	}
 }
 
-func (w *planeFixture) Reset(uint64) {}
+func (f *planeFixture) Reset(uint64) {}
 
 // proposeBody proposes a body.
-func (w *planeFixture) proposeBody(body []byte) (Result, error) {
-	w.seq++
-	w.index++
-	rs, err := w.machine.Apply(w.index, []raft.Proposal{{
+func (f *planeFixture) proposeBody(body []byte) (Result, error) {
+	f.seq++
+	f.index++
+	results, err := f.machine.Apply(f.index, []raft.Proposal{{
 		Session: daemonSession,
-		Seq:     w.seq,
-		Low:     w.seq,
-		Time:    int64(w.index)*1000 + int64(w.clockAhead),
+		Seq:     f.seq,
+		Low:     f.seq,
+		Time:    int64(f.index)*1000 + int64(f.clockAhead),
 		Body:    body,
 	}})
 	if err != nil {
 		panic(fmt.Sprintf("the replica stops: %v", err))
 	}
-	return ResultOf(rs[0])
+	return ResultOf(results[0])
 }
 
-func (w *planeFixture) propose(op Op) (Result, error) { return w.proposeBody(Encode(op)) }
+func (f *planeFixture) propose(op Op) (Result, error) { return f.proposeBody(Encode(op)) }
 
-func (w *planeFixture) mustPropose(op Op) Result {
-	w.t.Helper()
-	r, err := w.propose(op)
+func (f *planeFixture) mustPropose(op Op) Result {
+	f.t.Helper()
+	r, err := f.propose(op)
 	if err != nil {
-		w.t.Fatalf("%s: %v", opName(op), err)
+		f.t.Fatalf("%s: %v", opName(op), err)
 	}
 	return r
 }
 
-func (w *planeFixture) requireRefused(kind fault.Kind, op Op) {
-	w.t.Helper()
-	if r, err := w.propose(op); !errors.Is(err, kind) {
-		w.t.Fatalf("%s: %+v, %v; want %v", opName(op), r, err, kind)
+func (f *planeFixture) requireRefused(kind fault.Kind, op Op) {
+	f.t.Helper()
+	if r, err := f.propose(op); !errors.Is(err, kind) {
+		f.t.Fatalf("%s: %+v, %v; want %v", opName(op), r, err, kind)
 	}
 }
 
-func (w *planeFixture) openSession(owner string) uint64 {
-	w.t.Helper()
-	return w.mustPropose(&Open{TTL: nanos(time.Minute), Owner: owner}).ID
+func (f *planeFixture) openSession(owner string) uint64 {
+	f.t.Helper()
+	return f.mustPropose(&Open{TTL: nanos(time.Minute), Owner: owner}).ID
 }
 
 // fireAlarm proposes the op that an expired alarm causes.
-func (w *planeFixture) fireAlarm(id uint64) {
-	w.t.Helper()
-	a, ok := w.alarms[id]
+func (f *planeFixture) fireAlarm(id uint64) {
+	f.t.Helper()
+	a, ok := f.alarms[id]
 	if !ok {
-		w.t.Fatalf("no alarm %d", id)
+		f.t.Fatalf("no alarm %d", id)
 	}
-	w.mustPropose(&Ring{ID: id, Stamp: a.Stamp})
+	f.mustPropose(&Ring{ID: id, Stamp: a.Stamp})
 }
 
-func (w *planeFixture) view() View {
-	r, _ := w.machine.At(0)
-	if w.t != nil {
-		w.t.Cleanup(r.Close)
+func (f *planeFixture) view() View {
+	r, _ := f.machine.At(0)
+	if f.t != nil {
+		f.t.Cleanup(r.Close)
 	}
 	return NewView(r)
 }
@@ -129,11 +129,11 @@ func setKeyOp(k, v string) *Commit {
 	return &Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: k, Value: []byte(v)}}}}
 }
 
-func (w *planeFixture) valueOf(k string) string {
-	w.t.Helper()
-	e, ok, err := w.view().Get(k)
+func (f *planeFixture) valueOf(k string) string {
+	f.t.Helper()
+	e, ok, err := f.view().Get(k)
 	if err != nil {
-		w.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 	if !ok {
 		return "-"
@@ -142,9 +142,9 @@ func (w *planeFixture) valueOf(k string) string {
 }
 
 // dumpState returns the whole state of the plane.
-func (w *planeFixture) dumpState() []byte {
+func (f *planeFixture) dumpState() []byte {
 	var b []byte
-	r, _ := w.machine.At(0)
+	r, _ := f.machine.At(0)
 	defer r.Close()
 	if err := r.Scan([]byte{state.TagPlane}, nil, func(k, v []byte) bool {
 		b = fmt.Appendf(b, "%x=%x\n", k, v)
@@ -155,12 +155,12 @@ func (w *planeFixture) dumpState() []byte {
 	return b
 }
 
-func (w *planeFixture) countBroadcastCopies(queue string, session uint64) (int, error) {
-	return w.countRecords(key(keyMessage, queue, nameTerminator, session)), nil
+func (f *planeFixture) countBroadcastCopies(queue string, session uint64) (int, error) {
+	return f.countRecords(key(keyMessage, queue, nameTerminator, session)), nil
 }
 
-func (w *planeFixture) countRecords(prefix []byte) (n int) {
-	r, _ := w.machine.At(0)
+func (f *planeFixture) countRecords(prefix []byte) (n int) {
+	r, _ := f.machine.At(0)
 	defer r.Close()
 	if err := r.Scan(prefix, nil, func(_, _ []byte) bool { n++; return true }); err != nil {
 		panic(err)

@@ -8,17 +8,17 @@ import (
 )
 
 func TestKeptRoomLastsWhileItsTaskIsReady(t *testing.T) {
-	w := newFixture(t)
-	w.raiseLevel(level.WayBack)
-	session := w.openSession("peer")
-	running := w.submit(taskSpec("small"))
-	w.take(session, running)
+	f := newFixture(t)
+	f.raiseLevel(level.WayBack)
+	session := f.openSession("peer")
+	running := f.submit(taskSpec("small"))
+	f.take(session, running)
 	spec := taskSpec("large")
 	spec.CPUs = 2
-	large := w.submit(spec, spec)
+	large := f.submit(spec, spec)
 
-	facts := func() RoomFacts {
-		reply, err := w.view().Answer(Ask{What: AskWork})
+	roomFacts := func() RoomFacts {
+		reply, err := f.view().Answer(Ask{What: AskWork})
 		if err == nil {
 			reply, err = DecodeReply(EncodeReply(reply))
 		}
@@ -28,24 +28,24 @@ func TestKeptRoomLastsWhileItsTaskIsReady(t *testing.T) {
 		return reply.Room
 	}
 
-	if got := facts(); got.Starts != nil {
+	if got := roomFacts(); got.Starts != nil {
 		t.Errorf("a sidecar of an earlier version cannot read %+v", got)
 	}
 
-	w.raiseLevel(level.TrueResults)
-	w.mustPropose(&KeepRoom{ID: large, Peer: "host-a"})
-	since := facts().Kept[0].Since
-	w.mustPropose(&KeepRoom{ID: large, Peer: "host-b"})
-	want := RoomFacts{[]int64{w.task(running).Started}, []KeptRoom{{large, "host-b", since}}}
-	if got := facts(); !reflect.DeepEqual(got, want) {
+	f.raiseLevel(level.TrueResults)
+	f.mustPropose(&KeepRoom{ID: large, Peer: "host-a"})
+	since := roomFacts().Kept[0].Since
+	f.mustPropose(&KeepRoom{ID: large, Peer: "host-b"})
+	want := RoomFacts{[]int64{f.task(running).Started}, []KeptRoom{{large, "host-b", since}}}
+	if got := roomFacts(); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 
-	w.mustPropose(&KeepRoom{ID: large + 1, Peer: "host-a"})
-	w.take(session, large)
-	w.mustPropose(&Cancel{large + 1})
-	w.mustPropose(&KeepRoom{ID: large, Peer: "host-a"})
-	if n := w.countRecords(key(keyKeptRoom)); n > 0 {
+	f.mustPropose(&KeepRoom{ID: large + 1, Peer: "host-a"})
+	f.take(session, large)
+	f.mustPropose(&Cancel{large + 1})
+	f.mustPropose(&KeepRoom{ID: large, Peer: "host-a"})
+	if n := f.countRecords(key(keyKeptRoom)); n > 0 {
 		t.Errorf("%d records are left", n)
 	}
 }

@@ -97,22 +97,22 @@ func (c *raftCluster) retryUntilSuccess(what string, fn func(context.Context) er
 }
 
 // startReplica starts a replica from its disk; the log rebuilds its state.
-func (c *raftCluster) startReplica(r *replica, first bool) {
-	m, err := state.New(mem.New(), state.Options{Parts: map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}})
+func (c *raftCluster) startReplica(r *replica, bootstrap bool) {
+	machine, err := state.New(mem.New(), state.Options{Parts: map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}})
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	r.session++
 
-	port := c.net.NewEndpoint(r.id)
-	g, err := raft.Open(raft.Options{
+	endpoint := c.net.NewEndpoint(r.id)
+	group, err := raft.Open(raft.Options{
 		Self:         r.id,
 		Cluster:      "test",
 		Disk:         r.disk,
-		Transport:    port,
-		Machine:      m,
+		Transport:    endpoint,
+		Machine:      machine,
 		Session:      r.session,
-		Bootstrap:    first,
+		Bootstrap:    bootstrap,
 		Keep:         1 << 20,
 		SegmentBytes: 64 << 10,
 		Now:          func() time.Duration { return time.Since(r.boot) },
@@ -126,17 +126,17 @@ func (c *raftCluster) startReplica(r *replica, first bool) {
 	ctx, cancel := context.WithCancel(context.Background())
 	netCtx, netCancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	wg.Go(func() { port.Run(netCtx) })
+	wg.Go(func() { endpoint.Run(netCtx) })
 	ended := make(chan struct{})
 	wg.Go(func() {
-		g.Run(ctx)
+		group.Run(ctx)
 		close(ended)
 	})
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.group = g
-	r.machine = m
+	r.group = group
+	r.machine = machine
 	r.applied = make(chan struct{})
 	r.stop = sync.OnceFunc(func() {
 		cancel()
@@ -193,27 +193,27 @@ func (r *replica) Propose(ctx context.Context, op plane.Op) (plane.Result, error
 
 // Ask does the same as the daemon for a fresh question.
 func (r *replica) Ask(ctx context.Context, a plane.Ask, _ bool) (reply plane.Reply, age time.Duration, err error) {
-	g, m, _ := r.current()
-	index, err := g.ReadIndex(ctx)
+	group, machine, _ := r.current()
+	index, err := group.ReadIndex(ctx)
 	if err != nil {
 		return reply, 0, err
 	}
 
 	for {
-		_, _, next := r.current()
-		if g.Status().Applied >= index && m.Applied() > 0 {
+		_, _, applied := r.current()
+		if group.Status().Applied >= index && machine.Applied() > 0 {
 			break
 		}
 		select {
-		case <-next:
+		case <-applied:
 		case <-ctx.Done():
 			return reply, 0, ctx.Err()
 		}
 	}
 
-	rd, _ := m.At(0)
-	defer rd.Close()
-	reply, err = plane.NewView(rd).Answer(a)
+	reader, _ := machine.At(0)
+	defer reader.Close()
+	reply, err = plane.NewView(reader).Answer(a)
 	return reply, 0, err
 }
 
@@ -222,21 +222,21 @@ func (c *raftCluster) injectFaults(ctx context.Context, rng *rand.Rand) {
 	for ctx.Err() == nil {
 		time.Sleep(time.Duration(500+rng.IntN(1500)) * time.Millisecond)
 		r := c.replicas[rng.IntN(3)]
-		lasts := time.Duration(200+rng.IntN(3000)) * time.Millisecond
+		duration := time.Duration(200+rng.IntN(3000)) * time.Millisecond
 		switch rng.IntN(3) {
 		case 0: // it is cut off or paused: the others cannot tell the difference
 			c.net.Isolate(r.id)
-			time.Sleep(lasts)
+			time.Sleep(duration)
 			c.net.Heal()
 		case 1: // in one direction
 			c.net.Cut(r.id, c.replicas[rng.IntN(3)].id)
-			time.Sleep(lasts)
+			time.Sleep(duration)
 			c.net.Heal()
 		case 2:
 			c.net.Isolate(r.id)
 			r.stop()
 			r.disk.Cut(rng)
-			time.Sleep(lasts)
+			time.Sleep(duration)
 			c.net.Heal()
 			c.startReplica(r, false)
 			c.openSession(r)
@@ -249,7 +249,7 @@ func TestSemaphoresAreLinearizable(t *testing.T) { testLinearizable(t, linear.Se
 func TestQueuesAreLinearizable(t *testing.T)     { testLinearizable(t, linear.Queues) }
 
 // testLinearizable lets clients work on three peers under faults.
-func testLinearizable(t *testing.T, kind linear.Workload) {
+func testLinearizable(t *testing.T, workload linear.Workload) {
 	for range historyRounds() {
 		seed := testenv.Seed(t)
 		var ops []porcupine.Operation
@@ -259,9 +259,9 @@ func testLinearizable(t *testing.T, kind linear.Workload) {
 			defer cancel()
 			var wg sync.WaitGroup
 			wg.Go(func() { c.injectFaults(ctx, rand.New(rand.NewPCG(seed, 1<<32))) })
-			ops = kind.Run(ctx, t, []linear.PlanePeer{c.replicas[0], c.replicas[1], c.replicas[2]}, seed)
+			ops = workload.Run(ctx, t, []linear.PlanePeer{c.replicas[0], c.replicas[1], c.replicas[2]}, seed)
 			wg.Wait()
 		})
-		kind.Check(t, ops)
+		workload.Check(t, ops)
 	}
 }

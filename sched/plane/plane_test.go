@@ -20,80 +20,80 @@ import (
 const daemonSession = 77 // the session of all proposals
 
 func TestExpiredSessionReleasesEverythingItOwns(t *testing.T) {
-	w := newFixture(t)
-	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1})
-	w.mustPropose(&CreateQueue{Name: "q"})
-	w.mustPropose(&SetResource{Name: "cpu", Total: 4})
-	empty := w.dumpState()
+	f := newFixture(t)
+	f.mustPropose(&CreateSemaphore{Name: "s", Permits: 1})
+	f.mustPropose(&CreateQueue{Name: "q"})
+	f.mustPropose(&SetResource{Name: "cpu", Total: 4})
+	initialState := f.dumpState()
 
-	s := w.openSession("one")
-	w.mustPropose(&Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "mine", Lease: s}}}})
-	w.mustPropose(&Wait{Name: "s", Session: s, Ask: 1, Permits: 1})
-	w.mustPropose(&Wait{Name: "s", Session: s, Ask: 2, Permits: 1})
-	w.mustPropose(&Subscribe{Name: "q", Session: s})
-	w.mustPropose(&Broadcast{Name: "q", Body: []byte("copy")})
-	w.mustPropose(&Send{Name: "q", Body: []byte("work")})
-	w.mustPropose(&Receive{Name: "q", Session: s, Own: true})
-	w.mustPropose(&Receive{Name: "q", Session: s})
-	w.mustPropose(&Register{Name: "p", Session: s, Claim: []Amount{{"cpu", 2}}})
-	w.mustPropose(&RequestUnits{Name: "p", Want: []Amount{{"cpu", 1}}})
-	if ss, _ := w.view().Session(s); ss.Owned != 6 {
-		t.Fatalf("%+v", ss)
+	session := f.openSession("one")
+	f.mustPropose(&Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "mine", Lease: session}}}})
+	f.mustPropose(&Wait{Name: "s", Session: session, Ask: 1, Permits: 1})
+	f.mustPropose(&Wait{Name: "s", Session: session, Ask: 2, Permits: 1})
+	f.mustPropose(&Subscribe{Name: "q", Session: session})
+	f.mustPropose(&Broadcast{Name: "q", Body: []byte("copy")})
+	f.mustPropose(&Send{Name: "q", Body: []byte("work")})
+	f.mustPropose(&Receive{Name: "q", Session: session, Own: true})
+	f.mustPropose(&Receive{Name: "q", Session: session})
+	f.mustPropose(&Register{Name: "p", Session: session, Claim: []Amount{{"cpu", 2}}})
+	f.mustPropose(&RequestUnits{Name: "p", Want: []Amount{{"cpu", 1}}})
+	if record, _ := f.view().Session(session); record.Owned != 6 {
+		t.Fatalf("%+v", record)
 	}
 
-	stale := w.alarms[s]
-	w.mustPropose(&Renew{Sessions: []uint64{s}})
-	w.mustPropose(&Ring{ID: s, Stamp: stale.Stamp})
-	if _, err := w.view().Session(s); err != nil {
+	staleAlarm := f.alarms[session]
+	f.mustPropose(&Renew{Sessions: []uint64{session}})
+	f.mustPropose(&Ring{ID: session, Stamp: staleAlarm.Stamp})
+	if _, err := f.view().Session(session); err != nil {
 		t.Fatal("an alarm that was set anew rang: ", err)
 	}
 
-	w.fireAlarm(s)
-	if w.valueOf("mine") != "-" {
+	f.fireAlarm(session)
+	if f.valueOf("mine") != "-" {
 		t.Fatal("its key is left")
 	}
-	if sem, _ := w.view().Semaphore("s"); sem.Free() != 1 || len(sem.Waiters) != 0 {
+	if sem, _ := f.view().Semaphore("s"); sem.Free() != 1 || len(sem.Waiters) != 0 {
 		t.Fatalf("%+v", sem)
 	}
-	q, _ := w.view().Queue("q")
-	if q.Ready != 1 || q.InFlight != 0 || q.Bytes != 4 || len(q.Subscribers) != 0 {
-		t.Fatalf("%+v", q)
+	queue, _ := f.view().Queue("q")
+	if queue.Ready != 1 || queue.InFlight != 0 || queue.Bytes != 4 || len(queue.Subscribers) != 0 {
+		t.Fatalf("%+v", queue)
 	}
-	if b, _ := w.view().Bank(); len(b.Processes) != 0 {
-		t.Fatalf("%+v", b)
+	if bank, _ := f.view().Bank(); len(bank.Processes) != 0 {
+		t.Fatalf("%+v", bank)
 	}
 
-	r := w.mustPropose(&Receive{Name: "q"})
-	w.mustPropose(&Settle{Name: "q", Receipt: r.ID})
-	if r := w.mustPropose(&Renew{Sessions: []uint64{s}}); len(r.Gone) != 1 {
+	r := f.mustPropose(&Receive{Name: "q"})
+	f.mustPropose(&Settle{Name: "q", Receipt: r.ID})
+	if r := f.mustPropose(&Renew{Sessions: []uint64{session}}); len(r.Gone) != 1 {
 		t.Fatalf("%+v", r)
 	}
-	w.requireRefused(fault.Stale, &Wait{Name: "s", Session: s, Ask: 9, Permits: 1})
-	if len(w.alarms) != 0 {
-		t.Fatalf("alarms are left: %v", w.alarms)
+	f.requireRefused(fault.Stale, &Wait{Name: "s", Session: session, Ask: 9, Permits: 1})
+	if len(f.alarms) != 0 {
+		t.Fatalf("alarms are left: %v", f.alarms)
 	}
 
 	// Except for counters, the history and the numbers of the queue, everything is as before.
-	if n, before := bytes.Count(w.dumpState(), []byte("\n")), bytes.Count(empty, []byte("\n")); n != before+2 {
-		t.Fatalf("%d records, %d before:\n%s", n, before, w.dumpState())
+	if n, before := bytes.Count(f.dumpState(), []byte("\n")), bytes.Count(initialState, []byte("\n")); n != before+2 {
+		t.Fatalf("%d records, %d before:\n%s", n, before, f.dumpState())
 	}
 }
 
 func TestKVListsCommitsAndEnforcesLimits(t *testing.T) {
-	w := newFixture(t)
+	f := newFixture(t)
 	for i := range 5 {
-		w.mustPropose(setKeyOp(fmt.Sprintf("k%d", i), "v"))
+		f.mustPropose(setKeyOp(fmt.Sprintf("k%d", i), "v"))
 	}
 
-	es, err := w.view().List("k", "k1", 2)
-	if err != nil || len(es) != 2 || es[0].Key != "k2" || es[1].Key != "k3" {
-		t.Fatalf("%+v %v", es, err)
+	entries, err := f.view().List("k", "k1", 2)
+	if err != nil || len(entries) != 2 || entries[0].Key != "k2" || entries[1].Key != "k3" {
+		t.Fatalf("%+v %v", entries, err)
 	}
-	if es, _ := w.view().List("x", "", 2); es != nil {
-		t.Fatalf("%+v", es)
+	if entries, _ := f.view().List("x", "", 2); entries != nil {
+		t.Fatalf("%+v", entries)
 	}
 
-	r := w.mustPropose(&Commit{Txn: kv.Txn{
+	r := f.mustPropose(&Commit{Txn: kv.Txn{
 		If: []kv.Condition{{Key: "k0", Field: kv.Version, Number: 1}},
 		Then: []kv.Step{
 			{Do: kv.Set, Key: "k0", Value: []byte("w")},
@@ -105,41 +105,41 @@ func TestKVListsCommitsAndEnforcesLimits(t *testing.T) {
 		string(r.KV.Found[2].Value) != "v" {
 		t.Fatalf("%+v", r.KV)
 	}
-	events, err := w.view().Since(6, 1)
-	if err != nil || len(events) != 2 || !events[1].Deleted || w.change.Topics[0] != TopicKeys {
+	events, err := f.view().Since(6, 1)
+	if err != nil || len(events) != 2 || !events[1].Deleted || f.change.Topics[0] != TopicKeys {
 		t.Fatalf("%+v %v", events, err)
 	}
 
-	w.requireRefused(fault.Invalid, setKeyOp("", ""))
-	w.requireRefused(fault.Invalid, setKeyOp(string(make([]byte, KeyMax+1)), ""))
-	w.requireRefused(fault.TooBig, setKeyOp("k", string(make([]byte, ValueMax+1))))
-	w.requireRefused(fault.Stale, &Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "k", Lease: 999}}}})
+	f.requireRefused(fault.Invalid, setKeyOp("", ""))
+	f.requireRefused(fault.Invalid, setKeyOp(string(make([]byte, KeyMax+1)), ""))
+	f.requireRefused(fault.TooBig, setKeyOp("k", string(make([]byte, ValueMax+1))))
+	f.requireRefused(fault.Stale, &Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "k", Lease: 999}}}})
 
-	big := &Commit{}
+	bigTxn := &Commit{}
 	for i := range 3 {
-		w.mustPropose(setKeyOp(fmt.Sprint("big", i), string(make([]byte, ValueMax))))
-		big.Then = append(big.Then, kv.Step{Do: kv.Get, Key: fmt.Sprint("big", i)})
+		f.mustPropose(setKeyOp(fmt.Sprint("big", i), string(make([]byte, ValueMax))))
+		bigTxn.Then = append(bigTxn.Then, kv.Step{Do: kv.Get, Key: fmt.Sprint("big", i)})
 	}
-	w.requireRefused(fault.TooBig, big)
+	f.requireRefused(fault.TooBig, bigTxn)
 }
 
 func TestKVHistoryIsBounded(t *testing.T) {
-	w := newFixture(t)
+	f := newFixture(t)
 	for range HistoryMax + 10 {
-		w.mustPropose(setKeyOp("k", ""))
+		f.mustPropose(setKeyOp("k", ""))
 	}
 
-	if _, err := w.view().Since(10, 1); !errors.Is(err, fault.Stale) {
+	if _, err := f.view().Since(10, 1); !errors.Is(err, fault.Stale) {
 		t.Fatal(err)
 	}
-	es, err := w.view().Since(11, HistoryMax+1)
-	if err != nil || len(es) != HistoryMax || es[0].Modified != 11 {
-		t.Fatalf("%d, %v", len(es), err)
+	events, err := f.view().Since(11, HistoryMax+1)
+	if err != nil || len(events) != HistoryMax || events[0].Modified != 11 {
+		t.Fatalf("%d, %v", len(events), err)
 	}
 
-	c, _ := w.view().counters()
-	if c.Events != HistoryMax {
-		t.Fatalf("%+v", c)
+	counters, _ := f.view().counters()
+	if counters.Events != HistoryMax {
+		t.Fatalf("%+v", counters)
 	}
 }
 
@@ -147,49 +147,49 @@ func TestKVHistoryIsBounded(t *testing.T) {
 func TestKVMatchesModel(t *testing.T) {
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	w := newFixture(t)
+	f := newFixture(t)
 	model := kv.NewStore(kv.Options{History: 1 << 20})
-	key := func() string { return fmt.Sprint("k", rng.IntN(6)) }
-	value := func() []byte { return fmt.Append(nil, rng.IntN(3)) }
+	randomKey := func() string { return fmt.Sprint("k", rng.IntN(6)) }
+	randomValue := func() []byte { return fmt.Append(nil, rng.IntN(3)) }
 
 	for range 1500 {
-		var x kv.Txn
+		var txn kv.Txn
 		for range rng.IntN(3) {
-			x.If = append(x.If, kv.Condition{
-				Key:    key(),
+			txn.If = append(txn.If, kv.Condition{
+				Key:    randomKey(),
 				Field:  kv.Field(rng.IntN(4)),
 				Is:     kv.Relation(rng.IntN(4)),
 				Number: rng.Uint64N(4),
-				Value:  value(),
+				Value:  randomValue(),
 				Absent: rng.IntN(4) == 0,
 			})
 		}
-		for _, steps := range []*[]kv.Step{&x.Then, &x.Else} {
+		for _, steps := range []*[]kv.Step{&txn.Then, &txn.Else} {
 			for range rng.IntN(4) {
-				*steps = append(*steps, kv.Step{Do: kv.Action(rng.IntN(3)), Key: key(), Value: value()})
+				*steps = append(*steps, kv.Step{Do: kv.Action(rng.IntN(3)), Key: randomKey(), Value: randomValue()})
 			}
 		}
 
-		want, err := model.Commit(x)
+		want, err := model.Commit(txn)
 		if err != nil {
 			t.Fatal(err)
 		}
-		want.Events, want.Found = nil, answerEntries(x, want)
-		got := w.mustPropose(&Commit{Txn: x})
+		want.Events, want.Found = nil, answerEntries(txn, want)
+		got := f.mustPropose(&Commit{Txn: txn})
 		if !bytes.Equal(encode(&Result{KV: &want}), encode(&Result{KV: got.KV})) || got.Revision != model.Revision() {
 			t.Fatalf("%+v, want %+v", got.KV, want)
 		}
 	}
 
-	es, err := w.view().List("", "", 100)
-	if err != nil || fmt.Sprint(es) != fmt.Sprint(model.List("", "", 100)) {
-		t.Fatalf("%v, want %v", es, model.List("", "", 100))
+	entries, err := f.view().List("", "", 100)
+	if err != nil || fmt.Sprint(entries) != fmt.Sprint(model.List("", "", 100)) {
+		t.Fatalf("%v, want %v", entries, model.List("", "", 100))
 	}
 
-	all, err := w.view().Since(1, 1<<20)
-	mine, merr := model.Since(1, 1<<20)
-	if err != nil || merr != nil || fmt.Sprint(all) != fmt.Sprint(mine) {
-		t.Fatal("the histories differ", err, merr)
+	gotEvents, err := f.view().Since(1, 1<<20)
+	wantEvents, modelErr := model.Since(1, 1<<20)
+	if err != nil || modelErr != nil || fmt.Sprint(gotEvents) != fmt.Sprint(wantEvents) {
+		t.Fatal("the histories differ", err, modelErr)
 	}
 }
 
@@ -202,106 +202,106 @@ func (*panickingOp) apply(m *stateMutator) (Result, error) {
 }
 
 func TestPanicStopsPlaneButNotLog(t *testing.T) {
-	w := newFixture(t)
-	w.mustPropose(setKeyOp("k", "v"))
+	f := newFixture(t)
+	f.mustPropose(setKeyOp("k", "v"))
 	opsByNumber = append(opsByNumber, func() Op { return &panickingOp{} })
 	defer func() { opsByNumber = opsByNumber[:len(opsByNumber)-1] }()
 
-	w.requireRefused(fault.Closed, &panickingOp{})
-	if w.valueOf("half") != "-" || w.valueOf("k") != "v" {
+	f.requireRefused(fault.Closed, &panickingOp{})
+	if f.valueOf("half") != "-" || f.valueOf("k") != "v" {
 		t.Fatal("what the panic had written is kept")
 	}
-	if w.change == nil || w.change.Topics[0] != TopicPlane {
+	if f.change == nil || f.change.Topics[0] != TopicPlane {
 		t.Fatal("nobody is told")
 	}
 
-	w.requireRefused(fault.Closed, setKeyOp("k", "w"))
-	w.index++
-	w.seq++
-	if rs, err := w.machine.Apply(w.index, []raft.Proposal{{
+	f.requireRefused(fault.Closed, setKeyOp("k", "w"))
+	f.index++
+	f.seq++
+	if results, err := f.machine.Apply(f.index, []raft.Proposal{{
 		Session: 5,
 		Seq:     1,
 		Low:     1,
 		Body:    state.Encode(state.OpenSession{Peer: cluster.PeerID{2}}),
 	}}); err != nil {
 		t.Fatal("the log stopped: ", err)
-	} else if _, err := state.DecodeResult(rs[0]); err != nil {
+	} else if _, err := state.DecodeResult(results[0]); err != nil {
 		t.Fatal("the facts stopped: ", err)
 	}
 
-	w.mustPropose(&Resume{})
-	w.mustPropose(setKeyOp("k", "w"))
+	f.mustPropose(&Resume{})
+	f.mustPropose(setKeyOp("k", "w"))
 }
 
 // The write of a holder that was paused past the end of its session is refused, whoever holds the semaphore now.
 func TestFencingTokenRejectsWriteOfExpiredHolder(t *testing.T) {
-	w := newFixture(t)
-	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1, Binary: true})
-	paused, other := w.openSession("paused"), w.openSession("other")
+	f := newFixture(t)
+	f.mustPropose(&CreateSemaphore{Name: "s", Permits: 1, Binary: true})
+	paused, other := f.openSession("paused"), f.openSession("other")
 	fencedWrite := func(token uint64, v string) *Commit {
 		c := setKeyOp("file", v)
 		c.Fences = []Fence{{"s", token}}
 		return c
 	}
 
-	first := w.mustPropose(&Wait{Name: "s", Session: paused, Ask: 1, Permits: 1})
-	if r := w.mustPropose(fencedWrite(first.ID, "first")); !r.KV.Held {
+	first := f.mustPropose(&Wait{Name: "s", Session: paused, Ask: 1, Permits: 1})
+	if r := f.mustPropose(fencedWrite(first.ID, "first")); !r.KV.Held {
 		t.Fatal("the holder is fenced off")
 	}
-	if r := w.mustPropose(&Wait{Name: "s", Session: other, Ask: 1, Permits: 1}); r.Outcome != Waits {
+	if r := f.mustPropose(&Wait{Name: "s", Session: other, Ask: 1, Permits: 1}); r.Outcome != Waits {
 		t.Fatalf("%+v", r)
 	}
 
-	w.fireAlarm(paused)
-	second := w.mustPropose(&Wait{Name: "s", Session: other, Ask: 1, Permits: 1})
+	f.fireAlarm(paused)
+	second := f.mustPropose(&Wait{Name: "s", Session: other, Ask: 1, Permits: 1})
 	if second.Outcome != Done || second.ID <= first.ID {
 		t.Fatalf("%+v after %+v", second, first)
 	}
-	if r := w.mustPropose(fencedWrite(second.ID, "second")); !r.KV.Held {
+	if r := f.mustPropose(fencedWrite(second.ID, "second")); !r.KV.Held {
 		t.Fatal("the new holder is fenced off")
 	}
-	if r := w.mustPropose(fencedWrite(first.ID, "late")); r.KV.Held || w.valueOf("file") != "second" {
+	if r := f.mustPropose(fencedWrite(first.ID, "late")); r.KV.Held || f.valueOf("file") != "second" {
 		t.Fatal("a late write counted")
 	}
-	w.requireRefused(fault.Stale, &Signal{Name: "s", Token: first.ID})
-	w.requireRefused(fault.Stale, &Wait{Name: "s", Session: paused, Ask: 2, Permits: 1})
+	f.requireRefused(fault.Stale, &Signal{Name: "s", Token: first.ID})
+	f.requireRefused(fault.Stale, &Wait{Name: "s", Session: paused, Ask: 2, Permits: 1})
 }
 
 // A wait that arrives after it was cancelled is refused.
 func TestWaitArrivingAfterItsCancelIsRefused(t *testing.T) {
-	w := newFixture(t)
-	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1})
-	s := w.openSession("")
-	if r := w.mustPropose(&CancelWait{Name: "s", Session: s, Ask: 7}); r.Outcome != Waits {
+	f := newFixture(t)
+	f.mustPropose(&CreateSemaphore{Name: "s", Permits: 1})
+	session := f.openSession("")
+	if r := f.mustPropose(&CancelWait{Name: "s", Session: session, Ask: 7}); r.Outcome != Waits {
 		t.Fatalf("%+v", r)
 	}
 
-	w.requireRefused(fault.Stale, &Wait{Name: "s", Session: s, Ask: 7, Permits: 1})
-	r := w.mustPropose(&Wait{Name: "s", Session: s, Ask: 8, Permits: 1})
-	if again := w.mustPropose(&Wait{Name: "s", Session: s, Ask: 8, Permits: 1}); again.ID != r.ID {
+	f.requireRefused(fault.Stale, &Wait{Name: "s", Session: session, Ask: 7, Permits: 1})
+	r := f.mustPropose(&Wait{Name: "s", Session: session, Ask: 8, Permits: 1})
+	if again := f.mustPropose(&Wait{Name: "s", Session: session, Ask: 8, Permits: 1}); again.ID != r.ID {
 		t.Fatal("a repeated wait is another one")
 	}
 }
 
 func TestSemaphoreServesWaitersInOrder(t *testing.T) {
-	w := newFixture(t)
-	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 3})
-	s := w.openSession("")
-	first := w.mustPropose(&Wait{Name: "s", Session: s, Ask: 1, Permits: 2})
+	f := newFixture(t)
+	f.mustPropose(&CreateSemaphore{Name: "s", Permits: 3})
+	session := f.openSession("")
+	first := f.mustPropose(&Wait{Name: "s", Session: session, Ask: 1, Permits: 2})
 	for ask, n := range map[uint64]uint64{2: 3} {
-		w.mustPropose(&Wait{Name: "s", Session: s, Ask: ask, Permits: n})
+		f.mustPropose(&Wait{Name: "s", Session: session, Ask: ask, Permits: n})
 	}
-	if r := w.mustPropose(&Wait{Name: "s", Session: s, Ask: 3, Permits: 1}); r.Outcome != Waits {
+	if r := f.mustPropose(&Wait{Name: "s", Session: session, Ask: 3, Permits: 1}); r.Outcome != Waits {
 		t.Fatal("one that needs little overtakes")
 	}
 
-	w.mustPropose(&Signal{Name: "s", Token: first.ID})
-	sem, _ := w.view().Semaphore("s")
+	f.mustPropose(&Signal{Name: "s", Token: first.ID})
+	sem, _ := f.view().Semaphore("s")
 	if len(sem.Holders) != 1 || sem.Holders[0].Ask != 2 || len(sem.Waiters) != 1 {
 		t.Fatalf("%+v", sem)
 	}
-	w.mustPropose(&Signal{Name: "s", Permits: 1}) // one more permit
-	if sem, _ = w.view().Semaphore("s"); len(sem.Holders) != 2 || sem.Free() != 0 {
+	f.mustPropose(&Signal{Name: "s", Permits: 1}) // one more permit
+	if sem, _ = f.view().Semaphore("s"); len(sem.Holders) != 2 || sem.Free() != 0 {
 		t.Fatalf("%+v", sem)
 	}
 }
@@ -312,47 +312,47 @@ func TestDeadlockGraphMatchesMatrixAlgorithm(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	found := 0
 	for range 500 {
-		g := NewGraph()
+		graph := NewGraph()
 		free := make([]int64, 3)
-		for r := range free {
-			free[r] = rng.Int64N(2)
-			g.Resource(fmt.Sprint("r", r), free[r])
+		for resource := range free {
+			free[resource] = rng.Int64N(2)
+			graph.Resource(fmt.Sprint("r", resource), free[resource])
 		}
 
 		holders := make([]banker.Holder, 5)
 		for p := range holders {
 			h := &holders[p]
 			h.ID = fmt.Sprint("p", p)
-			for r := range free {
+			for resource := range free {
 				h.Allocated, h.Request = append(h.Allocated, rng.Int64N(2)), append(h.Request,
 					rng.Int64N(3)*rng.Int64N(2))
-				if h.Allocated[r] > 0 {
-					g.Holds(h.ID, fmt.Sprint("r", r), h.Allocated[r], uint64(p))
+				if h.Allocated[resource] > 0 {
+					graph.Holds(h.ID, fmt.Sprint("r", resource), h.Allocated[resource], uint64(p))
 				}
-				if h.Request[r] > 0 {
-					g.Wants(h.ID, fmt.Sprint("r", r), h.Request[r], uint64(p))
+				if h.Request[resource] > 0 {
+					graph.Wants(h.ID, fmt.Sprint("r", resource), h.Request[resource], uint64(p))
 				}
 			}
 		}
 
 		want, _ := banker.Detect(free, holders)
-		stuck, _ := g.findStuck()
-		got := g.namesOf(stuck)
+		stuck, _ := graph.findStuck()
+		got := graph.namesOf(stuck)
 		slices.Sort(got)
 		if !slices.Equal(got, want) {
 			t.Fatalf("%v, want %v", got, want)
 		}
 
-		d := g.Check()
-		for _, p := range d.Deadlocked {
+		deadlock := graph.Check()
+		for _, p := range deadlock.Deadlocked {
 			if !slices.Contains(want, p) {
-				t.Fatalf("%s is not deadlocked: %+v", p, d)
+				t.Fatalf("%s is not deadlocked: %+v", p, deadlock)
 			}
 		}
-		if len(d.Deadlocked) > 0 {
+		if len(deadlock.Deadlocked) > 0 {
 			found++
-			if len(d.Victims) == 0 || len(d.Cycles) == 0 {
-				t.Fatalf("%+v", d)
+			if len(deadlock.Victims) == 0 || len(deadlock.Cycles) == 0 {
+				t.Fatalf("%+v", deadlock)
 			}
 		}
 	}

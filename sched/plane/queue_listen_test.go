@@ -8,111 +8,111 @@ import (
 	"dfs/net/fault"
 )
 
-func (w *planeFixture) checkDeadlock() Deadlock {
-	w.t.Helper()
-	r, err := w.view().Answer(Ask{What: AskGraph})
+func (f *planeFixture) detectDeadlock() Deadlock {
+	f.t.Helper()
+	r, err := f.view().Answer(Ask{What: AskGraph})
 	if err != nil {
-		w.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 	return r.Graph().Check()
 }
 
 // A client waits for the answer of a server, and holds what the server needs to answer.
 func TestWaitForNamedSenderCanDeadlock(t *testing.T) {
-	w := newFixture(t)
-	w.mustPropose(&CreateQueue{Name: "answers"})
-	w.mustPropose(&CreateSemaphore{Name: "s", Permits: 1})
-	client, server := w.openSession("client"), w.openSession("server")
+	f := newFixture(t)
+	f.mustPropose(&CreateQueue{Name: "answers"})
+	f.mustPropose(&CreateSemaphore{Name: "s", Permits: 1})
+	client, server := f.openSession("client"), f.openSession("server")
 
-	held := w.mustPropose(&Wait{Name: "s", Session: client, Ask: 1, Permits: 1})
-	w.mustPropose(&Listen{Name: "answers", Session: client, Ask: 2, From: []string{"server"}})
-	if d := w.checkDeadlock(); len(d.Deadlocked) > 0 {
-		t.Fatalf("the server can still answer: %+v", d)
+	held := f.mustPropose(&Wait{Name: "s", Session: client, Ask: 1, Permits: 1})
+	f.mustPropose(&Listen{Name: "answers", Session: client, Ask: 2, From: []string{"server"}})
+	if deadlock := f.detectDeadlock(); len(deadlock.Deadlocked) > 0 {
+		t.Fatalf("the server can still answer: %+v", deadlock)
 	}
 
-	w.requireRefused(fault.Refused, &Wait{Name: "s", Session: server, Ask: 1, Permits: 1, Avoid: true})
-	w.mustPropose(&Wait{Name: "s", Session: server, Ask: 1, Permits: 1})
-	third := w.openSession("third")
-	w.mustPropose(&Wait{Name: "s", Session: third, Ask: 1, Permits: 1})
+	f.requireRefused(fault.Refused, &Wait{Name: "s", Session: server, Ask: 1, Permits: 1, Avoid: true})
+	f.mustPropose(&Wait{Name: "s", Session: server, Ask: 1, Permits: 1})
+	third := f.openSession("third")
+	f.mustPropose(&Wait{Name: "s", Session: third, Ask: 1, Permits: 1})
 
-	d := w.checkDeadlock()
-	slices.Sort(d.Deadlocked)
-	if !slices.Equal(d.Deadlocked, []string{"client", "server"}) || !slices.Equal(d.BlockedBehind, []string{"third"}) ||
-		!slices.Equal(d.Victims, []string{"server"}) {
-		t.Fatalf("%+v", d)
+	deadlock := f.detectDeadlock()
+	slices.Sort(deadlock.Deadlocked)
+	if !slices.Equal(deadlock.Deadlocked, []string{"client", "server"}) || !slices.Equal(deadlock.BlockedBehind, []string{"third"}) ||
+		!slices.Equal(deadlock.Victims, []string{"server"}) {
+		t.Fatalf("%+v", deadlock)
 	}
 
-	r, _ := w.view().Answer(Ask{What: AskGraph})
+	r, _ := f.view().Answer(Ask{What: AskGraph})
 	if dot := r.Graph().DOT(); !strings.Contains(dot, `"r:message of queue answers for client" -> "p:server"`) {
 		t.Error(dot)
 	}
 
 	// One more possible sender that does not wait is enough.
-	w.mustPropose(&Listen{Name: "answers", Session: client, Ask: 3, From: []string{"server", "deputy"}})
-	if d := w.checkDeadlock(); len(d.Deadlocked) > 0 {
-		t.Fatalf("the deputy can answer: %+v", d)
+	f.mustPropose(&Listen{Name: "answers", Session: client, Ask: 3, From: []string{"server", "deputy"}})
+	if deadlock := f.detectDeadlock(); len(deadlock.Deadlocked) > 0 {
+		t.Fatalf("the deputy can answer: %+v", deadlock)
 	}
 
-	w.mustPropose(&Listen{Name: "answers", Session: client, Ask: 4, From: []string{"server"}})
-	w.mustPropose(&Send{Name: "answers", Body: []byte("from nobody we know")})
-	if d := w.checkDeadlock(); len(d.Deadlocked) > 0 {
-		t.Fatalf("there is a message: %+v", d)
+	f.mustPropose(&Listen{Name: "answers", Session: client, Ask: 4, From: []string{"server"}})
+	f.mustPropose(&Send{Name: "answers", Body: []byte("from nobody we know")})
+	if deadlock := f.detectDeadlock(); len(deadlock.Deadlocked) > 0 {
+		t.Fatalf("there is a message: %+v", deadlock)
 	}
 
-	w.mustPropose(&Receive{Name: "answers", Session: client})
-	w.mustPropose(&Signal{Name: "s", Token: held.ID})
-	if r, _ := w.view().Answer(Ask{What: AskGraph}); len(r.Listeners) > 0 {
+	f.mustPropose(&Receive{Name: "answers", Session: client})
+	f.mustPropose(&Signal{Name: "s", Token: held.ID})
+	if r, _ := f.view().Answer(Ask{What: AskGraph}); len(r.Listeners) > 0 {
 		t.Fatalf("who has a message waits for none: %+v", r.Listeners)
 	}
 }
 
 // Messages represent things that are lent: the process that has the last one may give it back.
 func TestWaitForInFlightMessageCanDeadlock(t *testing.T) {
-	w := newFixture(t)
-	w.mustPropose(&CreateQueue{Name: "printers"})
-	w.mustPropose(&CreateQueue{Name: "scanners"})
+	f := newFixture(t)
+	f.mustPropose(&CreateQueue{Name: "printers"})
+	f.mustPropose(&CreateQueue{Name: "scanners"})
 	for _, q := range []string{"printers", "scanners"} {
-		w.mustPropose(&Send{Name: q, Body: []byte("1")})
+		f.mustPropose(&Send{Name: q, Body: []byte("1")})
 	}
 
-	a, b := w.openSession("a"), w.openSession("b")
-	w.mustPropose(&Receive{Name: "printers", Session: a})
-	scanner := w.mustPropose(&Receive{Name: "scanners", Session: b})
+	a, b := f.openSession("a"), f.openSession("b")
+	f.mustPropose(&Receive{Name: "printers", Session: a})
+	scanner := f.mustPropose(&Receive{Name: "scanners", Session: b})
 
-	w.mustPropose(&Listen{Name: "scanners", Session: a, Ask: 1})
-	w.mustPropose(&Listen{Name: "printers", Session: b, Ask: 1})
+	f.mustPropose(&Listen{Name: "scanners", Session: a, Ask: 1})
+	f.mustPropose(&Listen{Name: "printers", Session: b, Ask: 1})
 
-	if d := w.checkDeadlock(); len(d.Deadlocked) != 2 {
-		t.Fatalf("%+v", d)
+	if deadlock := f.detectDeadlock(); len(deadlock.Deadlocked) != 2 {
+		t.Fatalf("%+v", deadlock)
 	}
-	w.mustPropose(&Settle{Name: "scanners", Receipt: scanner.ID, How: Back})
-	if d := w.checkDeadlock(); len(d.Deadlocked) != 0 {
-		t.Fatalf("%+v", d)
+	f.mustPropose(&Settle{Name: "scanners", Receipt: scanner.ID, How: Back})
+	if deadlock := f.detectDeadlock(); len(deadlock.Deadlocked) != 0 {
+		t.Fatalf("%+v", deadlock)
 	}
 }
 
 func TestListenerEndsOnStopOrSessionClose(t *testing.T) {
-	w := newFixture(t)
-	w.mustPropose(&CreateQueue{Name: "q"})
-	s := w.openSession("p")
-	left := func() int { r, _ := w.view().Answer(Ask{What: AskGraph}); return len(r.Listeners) }
+	f := newFixture(t)
+	f.mustPropose(&CreateQueue{Name: "q"})
+	session := f.openSession("p")
+	countListeners := func() int { r, _ := f.view().Answer(Ask{What: AskGraph}); return len(r.Listeners) }
 
-	w.mustPropose(&Listen{Name: "q", Session: s, Ask: 1, From: []string{"x"}})
-	w.mustPropose(&Listen{Name: "q", Session: s, Ask: 1, Stop: true})
+	f.mustPropose(&Listen{Name: "q", Session: session, Ask: 1, From: []string{"x"}})
+	f.mustPropose(&Listen{Name: "q", Session: session, Ask: 1, Stop: true})
 	// The first Listen op arrives late.
-	w.requireRefused(fault.Stale, &Listen{Name: "q", Session: s, Ask: 1, From: []string{"x"}})
-	if left() != 0 {
+	f.requireRefused(fault.Stale, &Listen{Name: "q", Session: session, Ask: 1, From: []string{"x"}})
+	if countListeners() != 0 {
 		t.Fatal("it was taken back")
 	}
 
-	w.mustPropose(&Listen{Name: "q", Session: s, Ask: 2, From: []string{"x"}})
-	w.mustPropose(&Listen{Name: "q", Session: s, Ask: 1, Stop: true})
-	if left() != 1 {
+	f.mustPropose(&Listen{Name: "q", Session: session, Ask: 2, From: []string{"x"}})
+	f.mustPropose(&Listen{Name: "q", Session: session, Ask: 1, Stop: true})
+	if countListeners() != 1 {
 		t.Fatal("an older one was taken back")
 	}
-	w.mustPropose(&Close{Session: s})
-	if left() != 0 {
+	f.mustPropose(&Close{Session: session})
+	if countListeners() != 0 {
 		t.Fatal("its session has ended")
 	}
-	checkCounts(t, w)
+	checkCounts(t, f)
 }

@@ -19,10 +19,10 @@ func TestSameOpsProduceSameState(t *testing.T) {
 
 	for range 1200 {
 		body := Encode(randomOp(rng, a))
-		ra, ea := a.proposeBody(body)
-		rb, eb := b.proposeBody(body)
-		if !bytes.Equal(encode(&ra), encode(&rb)) || fmt.Sprint(ea) != fmt.Sprint(eb) {
-			t.Fatalf("%+v %v, and %+v %v", ra, ea, rb, eb)
+		resultA, errA := a.proposeBody(body)
+		resultB, errB := b.proposeBody(body)
+		if !bytes.Equal(encode(&resultA), encode(&resultB)) || fmt.Sprint(errA) != fmt.Sprint(errB) {
+			t.Fatalf("%+v %v, and %+v %v", resultA, errA, resultB, errB)
 		}
 	}
 	if !bytes.Equal(a.dumpState(), b.dumpState()) {
@@ -32,119 +32,119 @@ func TestSameOpsProduceSameState(t *testing.T) {
 }
 
 // randomOp returns an op that may succeed.
-func randomOp(rng *rand.Rand, w *planeFixture) Op {
-	name := func() string { return fmt.Sprint("n", rng.IntN(3)) }
-	sessions, _ := w.view().Sessions()
-	session := func() uint64 {
+func randomOp(rng *rand.Rand, f *planeFixture) Op {
+	randomName := func() string { return fmt.Sprint("n", rng.IntN(3)) }
+	sessions, _ := f.view().Sessions()
+	randomSession := func() uint64 {
 		if len(sessions) == 0 || rng.IntN(20) == 0 {
 			return 0
 		}
 		return sessions[rng.IntN(len(sessions))].ID
 	}
 
-	alarm := func() (a Alarm) {
-		all, _ := w.view().Alarms()
-		if len(all) > 0 {
-			a = all[rng.IntN(len(all))]
+	randomAlarm := func() (a Alarm) {
+		alarms, _ := f.view().Alarms()
+		if len(alarms) > 0 {
+			a = alarms[rng.IntN(len(alarms))]
 		}
 		return a
 	}
 
-	token := func() uint64 {
-		s, _ := w.view().Semaphore(name())
+	randomToken := func() uint64 {
+		s, _ := f.view().Semaphore(randomName())
 		if len(s.Holders) == 0 {
 			return 0
 		}
 		return s.Holders[rng.IntN(len(s.Holders))].Token
 	}
-	amounts := func() []Amount { return []Amount{{name(), rng.Int64N(4)}, {name(), rng.Int64N(3)}} }
+	randomAmounts := func() []Amount { return []Amount{{randomName(), rng.Int64N(4)}, {randomName(), rng.Int64N(3)}} }
 
 	n := rng.Uint64N(3)
-	a := alarm()
+	a := randomAlarm()
 	ops := []Op{
-		&Open{TTL: nanos(time.Second), Owner: name()}, &Renew{Sessions: []uint64{session(), session()}},
-		&Prolong{Session: session(), TTL: nanos(time.Minute)},
-		&ExtendAttempts{Prolong{session(), nanos(time.Second)}, []Extension{{rng.Uint64N(200), nanos(time.Minute)}}},
+		&Open{TTL: nanos(time.Second), Owner: randomName()}, &Renew{Sessions: []uint64{randomSession(), randomSession()}},
+		&Prolong{Session: randomSession(), TTL: nanos(time.Minute)},
+		&ExtendAttempts{Prolong{randomSession(), nanos(time.Second)}, []Extension{{rng.Uint64N(200), nanos(time.Minute)}}},
 		&Ring{ID: a.ID, Stamp: a.Stamp},
-		setKeyOp(name(), fmt.Sprint(n)),
+		setKeyOp(randomName(), fmt.Sprint(n)),
 		&Commit{
 			Txn: kv.Txn{Then: []kv.Step{
-				{Do: kv.Set, Key: name(), Lease: session()},
-				{Do: kv.Delete, Key: name()},
+				{Do: kv.Set, Key: randomName(), Lease: randomSession()},
+				{Do: kv.Delete, Key: randomName()},
 			}},
-			Fences: []Fence{{name(), token()}},
+			Fences: []Fence{{randomName(), randomToken()}},
 		},
-		&CreateSemaphore{Name: name(), Permits: n}, &DeleteSemaphore{Name: name(), Force: rng.IntN(20) == 0},
-		&Wait{Name: name(), Session: session(), Ask: n, Permits: 1 + n, Try: n == 0, Avoid: n == 1},
-		&Wait{Name: name(), Session: session(), Ask: n + 3, Permits: 1},
-		&CancelWait{Name: name(), Session: session(), Ask: n},
-		&Signal{Name: name(), Token: token(), Permits: n}, &Signal{Name: name(), Token: token()},
-		&CreateQueue{Name: name(), MessagesMax: 5, TriesMax: n, Dead: map[bool]string{true: name()}[n > 0]},
-		&DeleteQueue{Name: name(), Force: rng.IntN(30) == 0},
-		&Send{Name: name(), Body: []byte("m"), Key: map[bool]string{true: fmt.Sprint(rng.IntN(9))}[n > 0]},
-		&Send{Name: name(), Body: []byte("mm")}, &Broadcast{Name: name(), Body: []byte("b")},
-		&Subscribe{Name: name(), Session: session()},
-		&Listen{Name: name(), Session: session(), Ask: n, From: []string{name()}},
-		&Listen{Name: name(), Session: session(), Ask: n, Stop: true},
-		&Receive{Name: name(), Session: session(), Own: n == 0}, &Receive{Name: name()},
+		&CreateSemaphore{Name: randomName(), Permits: n}, &DeleteSemaphore{Name: randomName(), Force: rng.IntN(20) == 0},
+		&Wait{Name: randomName(), Session: randomSession(), Ask: n, Permits: 1 + n, Try: n == 0, Avoid: n == 1},
+		&Wait{Name: randomName(), Session: randomSession(), Ask: n + 3, Permits: 1},
+		&CancelWait{Name: randomName(), Session: randomSession(), Ask: n},
+		&Signal{Name: randomName(), Token: randomToken(), Permits: n}, &Signal{Name: randomName(), Token: randomToken()},
+		&CreateQueue{Name: randomName(), MessagesMax: 5, TriesMax: n, Dead: map[bool]string{true: randomName()}[n > 0]},
+		&DeleteQueue{Name: randomName(), Force: rng.IntN(30) == 0},
+		&Send{Name: randomName(), Body: []byte("m"), Key: map[bool]string{true: fmt.Sprint(rng.IntN(9))}[n > 0]},
+		&Send{Name: randomName(), Body: []byte("mm")}, &Broadcast{Name: randomName(), Body: []byte("b")},
+		&Subscribe{Name: randomName(), Session: randomSession()},
+		&Listen{Name: randomName(), Session: randomSession(), Ask: n, From: []string{randomName()}},
+		&Listen{Name: randomName(), Session: randomSession(), Ask: n, Stop: true},
+		&Receive{Name: randomName(), Session: randomSession(), Own: n == 0}, &Receive{Name: randomName()},
 		&Settle{Name: a.Queue + map[bool]string{true: "n0"}[a.Queue == ""], Receipt: a.ID, How: uint8(n)},
-		&SetResource{Name: name(), Total: rng.Int64N(9)}, &Register{Name: name(), Session: session(), Claim: amounts()},
-		&RequestUnits{Name: name(), Want: amounts()}, &ReleaseUnits{
-			Name: name(),
-			Give: amounts(),
+		&SetResource{Name: randomName(), Total: rng.Int64N(9)}, &Register{Name: randomName(), Session: randomSession(), Claim: randomAmounts()},
+		&RequestUnits{Name: randomName(), Want: randomAmounts()}, &ReleaseUnits{
+			Name: randomName(),
+			Give: randomAmounts(),
 			All:  rng.IntN(5) == 0,
-		}, &CancelRequest{Name: name()},
-		&CreateArena{Name: name(), Fit: "next", Size: 10}, &Allocate{Arena: name(), Name: name(), Size: rng.Int64N(5)},
-		&Free{Arena: name(), Name: name()},
-		&Compact{Arena: name()}, &DeleteArena{Name: name()},
+		}, &CancelRequest{Name: randomName()},
+		&CreateArena{Name: randomName(), Fit: "next", Size: 10}, &Allocate{Arena: randomName(), Name: randomName(), Size: rng.Int64N(5)},
+		&Free{Arena: randomName(), Name: randomName()},
+		&Compact{Arena: randomName()}, &DeleteArena{Name: randomName()},
 	}
 	return ops[rng.IntN(len(ops))]
 }
 
 // checkCounts compares the counters with the records.
-func checkCounts(t *testing.T, w *planeFixture) {
+func checkCounts(t *testing.T, f *planeFixture) {
 	t.Helper()
-	v := w.view()
-	c, _ := v.counters()
+	v := f.view()
+	counters, _ := v.counters()
 	entries, _ := v.List("", "", 1<<20)
 	sessions, _ := v.Sessions()
 	sems, _ := v.Semaphores()
 	queues, _ := v.Queues()
 	arenas, _ := v.Arenas()
 
-	bytes := 0
+	keyBytes := 0
 	for _, e := range entries {
-		bytes += len(e.Key) + len(e.Value)
+		keyBytes += len(e.Key) + len(e.Value)
 	}
-	got := []uint64{c.Keys, c.KeyBytes, c.Sessions, c.Semaphores, c.Queues, c.Arenas}
-	want := []uint64{uint64(len(entries)), uint64(bytes), uint64(len(sessions)), uint64(len(sems)), uint64(len(queues)),
+	got := []uint64{counters.Keys, counters.KeyBytes, counters.Sessions, counters.Semaphores, counters.Queues, counters.Arenas}
+	want := []uint64{uint64(len(entries)), uint64(keyBytes), uint64(len(sessions)), uint64(len(sems)), uint64(len(queues)),
 		uint64(len(arenas))}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("counted %v, there are %v", got, want)
 	}
 
-	flying := 0
+	totalInFlight := 0
 	for _, q := range queues {
 		ready, _ := v.Ready(q, 1<<20)
-		fly, _ := v.InFlight(q, 1<<20)
+		inFlight, _ := v.InFlight(q, 1<<20)
 		for _, s := range q.Subscribers {
-			if own, _ := w.countBroadcastCopies(q.Name, s); own > 0 {
-				ready = append(ready, make([]Message, own)...)
+			if copies, _ := f.countBroadcastCopies(q.Name, s); copies > 0 {
+				ready = append(ready, make([]Message, copies)...)
 			}
 		}
-		flying += len(fly)
-		if int(q.Ready) != len(ready) || int(q.InFlight) != len(fly) {
-			t.Errorf("%s: counted %d and %d, there are %d and %d", q.Name, q.Ready, q.InFlight, len(ready), len(fly))
+		totalInFlight += len(inFlight)
+		if int(q.Ready) != len(ready) || int(q.InFlight) != len(inFlight) {
+			t.Errorf("%s: counted %d and %d, there are %d and %d", q.Name, q.Ready, q.InFlight, len(ready), len(inFlight))
 		}
 	}
 
 	alarms, _ := v.Alarms()
-	if len(alarms) != flying+len(sessions) || len(alarms) != len(w.alarms) {
-		t.Errorf("%d alarms, %d told, %d sessions and %d messages in flight", len(alarms), len(w.alarms), len(sessions),
-			flying)
+	if len(alarms) != totalInFlight+len(sessions) || len(alarms) != len(f.alarms) {
+		t.Errorf("%d alarms, %d told, %d sessions and %d messages in flight", len(alarms), len(f.alarms), len(sessions),
+			totalInFlight)
 	}
 	for _, s := range sessions {
-		if int(s.Owned) != w.countRecords(key(keyOwned, s.ID)) {
+		if int(s.Owned) != f.countRecords(key(keyOwned, s.ID)) {
 			t.Errorf("session %d: counted %d things", s.ID, s.Owned)
 		}
 	}
@@ -153,10 +153,10 @@ func checkCounts(t *testing.T, w *planeFixture) {
 // A body from another peer is refused or carried out. It never stops the plane.
 func FuzzOps(f *testing.F) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	w := newFixture(f)
+	fixture := newFixture(f)
 	for range 200 {
-		op := randomOp(rng, w)
-		w.propose(op)
+		op := randomOp(rng, fixture)
+		fixture.propose(op)
 		f.Add(Encode(op))
 	}
 
@@ -167,11 +167,11 @@ func FuzzOps(f *testing.F) {
 				t.Fatalf("%+v is encoded as another: %+v, %v", op, again, err)
 			}
 		}
-		if !w.machine.Knows(body) {
+		if !fixture.machine.Knows(body) {
 			return // the leader does not let it into the log
 		}
-		w.proposeBody(body)
-		if why, stopped, err := w.view().Stopped(); stopped || err != nil {
+		fixture.proposeBody(body)
+		if why, stopped, err := fixture.view().Stopped(); stopped || err != nil {
 			t.Fatalf("the plane has stopped: %s %v", why, err)
 		}
 	})

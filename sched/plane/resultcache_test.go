@@ -10,19 +10,19 @@ import (
 
 // A result that was stored by a clock far ahead is not fresh until that time. Earlier levels keep their result.
 func TestResultFromTheFutureIsNotUsed(t *testing.T) {
-	for now, used := range map[uint32]bool{level.Packs: true, level.Safety: false} {
-		w := newFixture(t)
-		w.proposeBody(state.Encode(state.RaiseFormatLevel{Level: now}))
+	for format, wantUsed := range map[uint32]bool{level.Packs: true, level.Safety: false} {
+		f := newFixture(t)
+		f.proposeBody(state.Encode(state.RaiseFormatLevel{Level: format}))
 		spec := taskSpec("sq.py")
 		spec.Same = []byte("a")
 		spec.TrustCache = true
-		w.clockAhead = 30 * 24 * time.Hour
-		id := w.submit(spec)
-		w.mustPropose(finishOp(id, w.take(w.openSession("host-a"), id), 0))
-		w.clockAhead = 0
+		f.clockAhead = 30 * 24 * time.Hour
+		id := f.submit(spec)
+		f.mustPropose(finishOp(id, f.take(f.openSession("host-a"), id), 0))
+		f.clockAhead = 0
 
-		if x := w.task(w.submit(spec)); (x.ResultFrom == id) != used {
-			t.Errorf("level %d: %+v", now, x)
+		if task := f.task(f.submit(spec)); (task.ResultFrom == id) != wantUsed {
+			t.Errorf("level %d: %+v", format, task)
 		}
 	}
 }

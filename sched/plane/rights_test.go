@@ -9,14 +9,14 @@ import (
 	"dfs/net/fault"
 )
 
-func submitOpAs(as *Identity) *Submit {
-	return &Submit{Tasks: []Spec{{Env: RunOptions{As: as}.Variables([]string{"A=1"})}}}
+func submitOpAs(identity *Identity) *Submit {
+	return &Submit{Tasks: []Spec{{Env: RunOptions{As: identity}.Variables([]string{"A=1"})}}}
 }
 
 func TestRoleLimitsProposableOps(t *testing.T) {
 	const ok = fault.Kind(0)
 	user, root := &Identity{UID: 7, GID: 7}, &Identity{}
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		op   Op
 		want fault.Kind // for the role user
 	}{
@@ -30,34 +30,34 @@ func TestRoleLimitsProposableOps(t *testing.T) {
 	} {
 		for role, want := range map[cluster.Role]fault.Kind{
 			cluster.Admin:      ok,
-			cluster.User:       x.want,
+			cluster.User:       tc.want,
 			cluster.Reader:     fault.ReadOnly,
 			cluster.Reader + 1: fault.ReadOnly,
 		} {
-			if err := checkPermission(role, x.op); (want == ok && err != nil) || (want != ok && !errors.Is(err, want)) {
-				t.Errorf("%s by %v: %v, want %v", opName(x.op), role, err, want)
+			if err := checkPermission(role, tc.op); (want == ok && err != nil) || (want != ok && !errors.Is(err, want)) {
+				t.Errorf("%s by %v: %v, want %v", opName(tc.op), role, err, want)
 			}
 		}
-		Squash(x.op)
-		if err := checkPermission(cluster.User, x.op); err != nil && len(specsOf(x.op)) > 0 {
-			t.Errorf("%s after Squash: %v", opName(x.op), err)
+		Squash(tc.op)
+		if err := checkPermission(cluster.User, tc.op); err != nil && len(specsOf(tc.op)) > 0 {
+			t.Errorf("%s after Squash: %v", opName(tc.op), err)
 		}
 	}
 }
 
 func TestSquashKeepsOtherUsers(t *testing.T) {
-	for _, x := range []struct{ as, want *Identity }{
+	for _, tc := range []struct{ as, want *Identity }{
 		{&Identity{UID: 7, GID: 8, Groups: []uint32{9}}, &Identity{UID: 7, GID: 8, Groups: []uint32{9}}},
 		{&Identity{UID: 7, Groups: []uint32{0, 9}}, &Identity{UID: 7, GID: nobody, Groups: []uint32{9}}},
 		{&Identity{Groups: []uint32{9}}, &Identity{UID: nobody, GID: nobody}},
 		{nil, &Identity{UID: nobody, GID: nobody}},
 	} {
-		s := submitOpAs(x.as)
+		s := submitOpAs(tc.as)
 		Squash(s)
 		opts, env := s.Tasks[0].RunOptions()
-		if opts.As == nil || opts.As.UID != x.want.UID || opts.As.GID != x.want.GID ||
-			!slices.Equal(opts.As.Groups, x.want.Groups) || !slices.Equal(env, []string{"A=1"}) {
-			t.Errorf("%+v became %+v, with %q", x.as, opts.As, env)
+		if opts.As == nil || opts.As.UID != tc.want.UID || opts.As.GID != tc.want.GID ||
+			!slices.Equal(opts.As.Groups, tc.want.Groups) || !slices.Equal(env, []string{"A=1"}) {
+			t.Errorf("%+v became %+v, with %q", tc.as, opts.As, env)
 		}
 	}
 }

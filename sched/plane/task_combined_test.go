@@ -10,77 +10,77 @@ import (
 
 // The ends of many attempts in one op have the effect of one op each.
 func TestFinishAllEqualsSingleFinishes(t *testing.T) {
-	var after [2][]any
-	for i, together := range []bool{false, true} {
-		w := newFixture(t)
-		s := w.openSession("host-a")
-		late := w.submit(taskSpec("late"))
+	var states [2][]any
+	for i, combined := range []bool{false, true} {
+		f := newFixture(t)
+		session := f.openSession("host-a")
+		lateTask := f.submit(taskSpec("late"))
 		failing := taskSpec("fails")
 		failing.Retries = 1
-		first := w.submit(taskSpec("a"), failing, taskSpec("b"))
+		first := f.submit(taskSpec("a"), failing, taskSpec("b"))
 		next := taskSpec("next")
 		next.After = []uint64{first}
-		w.submit(next)
+		f.submit(next)
 
-		ids := []uint64{late, first, first + 1, first + 2}
-		tokens := w.mustPropose(&Take{Session: s, Peer: "host-a", IDs: ids, Why: make([]string, 4)}).Tokens
-		ends := []Finish{*finishOp(late, tokens[0]+100, 0), *finishOp(first, tokens[1], 0),
+		ids := []uint64{lateTask, first, first + 1, first + 2}
+		tokens := f.mustPropose(&Take{Session: session, Peer: "host-a", IDs: ids, Why: make([]string, 4)}).Tokens
+		ends := []Finish{*finishOp(lateTask, tokens[0]+100, 0), *finishOp(first, tokens[1], 0),
 			*finishOp(first+1, tokens[2], 3), *finishOp(first+2, tokens[3], 4)}
-		if together {
-			if res := w.mustPropose(&FinishAll{Ends: ends}); !slices.Equal(res.Gone, []uint64{late}) {
+		if combined {
+			if res := f.mustPropose(&FinishAll{Ends: ends}); !slices.Equal(res.Gone, []uint64{lateTask}) {
 				t.Error(res.Gone)
 			}
 		} else {
-			w.requireRefused(fault.Stale, &ends[0])
+			f.requireRefused(fault.Stale, &ends[0])
 			for i := range ends[1:] {
-				w.mustPropose(&ends[i+1])
+				f.mustPropose(&ends[i+1])
 			}
 		}
 
-		tasks, err := w.view().Tasks(0, 10)
+		tasks, err := f.view().Tasks(0, 10)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, x := range tasks {
-			after[i] = append(after[i], []any{x.ID, x.State, x.Waits, x.Failures, x.Ending})
+		for _, task := range tasks {
+			states[i] = append(states[i], []any{task.ID, task.State, task.Waits, task.Failures, task.Ending})
 		}
 
-		table, err := w.view().Processes()
+		table, err := f.view().Processes()
 		if err != nil {
 			t.Fatal(err)
 		}
-		schedule, err := w.view().Schedule()
+		schedule, err := f.view().Schedule()
 		if err != nil {
 			t.Fatal(err)
 		}
-		after[i] = append(after[i], table, schedule)
+		states[i] = append(states[i], table, schedule)
 	}
 
-	if !reflect.DeepEqual(after[0], after[1]) {
-		t.Errorf("one by one:\n%+v\ntogether:\n%+v", after[0], after[1])
+	if !reflect.DeepEqual(states[0], states[1]) {
+		t.Errorf("one by one:\n%+v\ntogether:\n%+v", states[0], states[1])
 	}
 }
 
 func TestSubmitAllIsAtomic(t *testing.T) {
-	w := newFixture(t)
-	one := Submit{Owner: "ann", Program: []byte("x"), Tasks: []Spec{taskSpec("a"), taskSpec("b")}}
-	two := Submit{Owner: "bob", Program: []byte("y"), Tasks: []Spec{taskSpec("c")}}
-	res := w.mustPropose(&SubmitAll{All: []Submit{one, two}})
+	f := newFixture(t)
+	annOp := Submit{Owner: "ann", Program: []byte("x"), Tasks: []Spec{taskSpec("a"), taskSpec("b")}}
+	bobOp := Submit{Owner: "bob", Program: []byte("y"), Tasks: []Spec{taskSpec("c")}}
+	res := f.mustPropose(&SubmitAll{All: []Submit{annOp, bobOp}})
 	if len(res.Tokens) != 2 || res.Tokens[1] != res.Tokens[0]+2 {
 		t.Fatal(res.Tokens)
 	}
 
-	r, err := w.view().Answer(Ask{What: AskTask, Number: res.Tokens[1], Variant: true})
+	r, err := f.view().Answer(Ask{What: AskTask, Number: res.Tokens[1], Variant: true})
 	if err != nil || r.Tasks[0].Name != "c" || r.Tasks[0].Owner != "bob" || string(r.Program) != "y" {
 		t.Error(r.Tasks, string(r.Program), err)
 	}
 
-	lost := taskSpec("d")
-	lost.After = []uint64{999}
-	w.requireRefused(fault.NotExist, &SubmitAll{All: []Submit{one, {Program: []byte("x"), Tasks: []Spec{lost}}}})
-	one.Key = "once"
-	w.requireRefused(fault.Invalid, &SubmitAll{All: []Submit{one}})
-	if all, err := w.view().Tasks(0, 10); err != nil || len(all) != 3 {
-		t.Error(len(all), err)
+	badDependency := taskSpec("d")
+	badDependency.After = []uint64{999}
+	f.requireRefused(fault.NotExist, &SubmitAll{All: []Submit{annOp, {Program: []byte("x"), Tasks: []Spec{badDependency}}}})
+	annOp.Key = "once"
+	f.requireRefused(fault.Invalid, &SubmitAll{All: []Submit{annOp}})
+	if tasks, err := f.view().Tasks(0, 10); err != nil || len(tasks) != 3 {
+		t.Error(len(tasks), err)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"dfs/cluster/state"
 )
 
-func (w *planeFixture) raiseLevel(format uint32) {
-	w.proposeBody(state.Encode(state.RaiseFormatLevel{Level: format})) // its result is not one of the plane
+func (f *planeFixture) raiseLevel(format uint32) {
+	f.proposeBody(state.Encode(state.RaiseFormatLevel{Level: format})) // its result is not one of the plane
 }
 
 func taskSpecWith(opts RunOptions) Spec {
@@ -22,24 +22,24 @@ func taskSpecWith(opts RunOptions) Spec {
 func TestTaskWaitsForItsChosenPeer(t *testing.T) {
 	// An earlier version passes the option on as a variable, and all replicas must agree with it.
 	for format, want := range map[uint32]string{level.NoSurprises: "", level.Everyday: "host-a"} {
-		w := newFixture(t)
-		w.raiseLevel(format)
-		id := w.submit(taskSpecWith(RunOptions{Peer: "host-a"}))
-		check := func(after string) {
+		f := newFixture(t)
+		f.raiseLevel(format)
+		id := f.submit(taskSpecWith(RunOptions{Peer: "host-a"}))
+		checkPending := func(stage string) {
 			t.Helper()
-			if x := w.task(id); x.State != TaskPending || x.OnlyPeer != want {
-				t.Errorf("level %d, after %s: %v for %q, want %q", format, after, x.State, x.OnlyPeer, want)
+			if task := f.task(id); task.State != TaskPending || task.OnlyPeer != want {
+				t.Errorf("level %d, after %s: %v for %q, want %q", format, stage, task.State, task.OnlyPeer, want)
 			}
 		}
 
-		check("the submission")
-		s := w.openSession("host-a")
-		w.take(s, id)
-		w.fireAlarm(s)
-		check("a lost attempt")
-		w.mustPropose(finishOp(id, w.take(w.openSession("host-a"), id), 1))
-		w.mustPropose(&Retry{ID: id})
-		check("a retry")
+		checkPending("the submission")
+		session := f.openSession("host-a")
+		f.take(session, id)
+		f.fireAlarm(session)
+		checkPending("a lost attempt")
+		f.mustPropose(finishOp(id, f.take(f.openSession("host-a"), id), 1))
+		f.mustPropose(&Retry{ID: id})
+		checkPending("a retry")
 	}
 
 	op := &Submit{Tasks: []Spec{taskSpec("any"), taskSpecWith(RunOptions{Peer: "host-a"})}}
@@ -51,7 +51,7 @@ func TestTaskWaitsForItsChosenPeer(t *testing.T) {
 func TestRootsTasksOnTheDriveAvoidSquashedPeers(t *testing.T) {
 	admin := Report{Runtimes: RuntimesOf("auto")}
 	squashed := Report{Runtimes: admin.Runtimes | RootSquashed}
-	for name, x := range map[string]struct {
+	for name, tc := range map[string]struct {
 		format  uint32
 		options RunOptions
 		dir     string
@@ -63,40 +63,40 @@ func TestRootsTasksOnTheDriveAvoidSquashedPeers(t *testing.T) {
 		"another user":     {level.Everyday, RunOptions{As: &Identity{UID: 1000}}, "/films", false},
 		"a chosen peer":    {level.Everyday, RunOptions{As: &Identity{}, Peer: "host-a"}, "/films", false},
 	} {
-		w := newFixture(t)
-		w.raiseLevel(x.format)
-		spec := taskSpecWith(x.options)
-		spec.Dir = x.dir
-		id := w.submit(spec)
+		f := newFixture(t)
+		f.raiseLevel(tc.format)
+		spec := taskSpecWith(tc.options)
+		spec.Dir = tc.dir
+		id := f.submit(spec)
 
-		ready, _, err := w.view().Work(false)
-		if err != nil || admin.Lacks(ready[0]) != "" || (squashed.Lacks(ready[0]) != "") != x.avoids {
+		ready, _, err := f.view().Work(false)
+		if err != nil || admin.Lacks(ready[0]) != "" || (squashed.Lacks(ready[0]) != "") != tc.avoids {
 			t.Errorf("%s: %+v, %v", name, ready, err)
 		}
 
-		w.raiseLevel(level.Everyday)
-		if w.take(w.openSession("host-a"), id) == 0 || len(w.readyTasks()) > 0 {
+		f.raiseLevel(level.Everyday)
+		if f.take(f.openSession("host-a"), id) == 0 || len(f.readyTasks()) > 0 {
 			t.Errorf("%s: the task is still ready after a Take", name)
 		}
 	}
 }
 
 func TestLargeBatchForOnePeerHidesNoOtherMembersTask(t *testing.T) {
-	w := newFixture(t)
-	w.raiseLevel(level.Everyday)
-	one := []Spec{taskSpecWith(RunOptions{Peer: "host-a"})}
-	batch := w.mustPropose(&Submit{
+	f := newFixture(t)
+	f.raiseLevel(level.Everyday)
+	specs := []Spec{taskSpecWith(RunOptions{Peer: "host-a"})}
+	batch := f.mustPropose(&Submit{
 		Owner:   MemberOwner(1000),
 		Program: []byte("x"),
-		Tasks:   slices.Repeat(one, 2*readyPerList),
+		Tasks:   slices.Repeat(specs, 2*readyPerList),
 	}).ID
-	single := w.mustPropose(&Submit{Owner: MemberOwner(1001), Program: []byte("x"), Tasks: one}).ID
-	token := w.take(w.openSession("host-a"), batch)
-	if !slices.Contains(w.readyTasks(), single) {
+	single := f.mustPropose(&Submit{Owner: MemberOwner(1001), Program: []byte("x"), Tasks: specs}).ID
+	token := f.take(f.openSession("host-a"), batch)
+	if !slices.Contains(f.readyTasks(), single) {
 		t.Error("the single task is not offered")
 	}
 
-	r, err := w.view().Answer(Ask{What: AskWork})
+	r, err := f.view().Answer(Ask{What: AskWork})
 	want := []Task{
 		{Owner: MemberOwner(1000), Token: token},
 		{Owner: MemberOwner(1001)},

@@ -20,164 +20,164 @@ func TestTaskInvariantsHoldInRandomHistories(t *testing.T) {
 	}
 }
 
-func runRandomTaskHistory(t *testing.T, r *rand.Rand) {
-	w := newFixture(t)
-	hasFollowers := r.IntN(4) > 0
+func runRandomTaskHistory(t *testing.T, rng *rand.Rand) {
+	f := newFixture(t)
+	hasFollowers := rng.IntN(4) > 0
 	if hasFollowers {
-		w.raiseLevel(level.WayBack)
+		f.raiseLevel(level.WayBack)
 	}
-	hasRequeue := hasFollowers && r.IntN(8) > 0
+	hasRequeue := hasFollowers && rng.IntN(8) > 0
 	if hasRequeue {
-		w.raiseLevel(level.TrueResults)
+		f.raiseLevel(level.TrueResults)
 	}
 
-	tokens := map[uint64]uint64{} // token of the running attempt, by task
-	old := map[uint64]uint64{}    // invalid tokens with their tasks
-	follows := map[uint64]Spec{}  // as submitted, by task; a Retry op removes the entry
+	tokens := map[uint64]uint64{}      // token of the running attempt, by task
+	staleTokens := map[uint64]uint64{} // invalid tokens with their tasks
+	specs := map[uint64]Spec{}         // as submitted, by task; a Retry op removes the entry
 	var ids, sessions []uint64
-	pick := func(from []uint64) uint64 { return from[r.IntN(len(from))] }
+	pick := func(from []uint64) uint64 { return from[rng.IntN(len(from))] }
 	for range 3 {
-		sessions = append(sessions, w.openSession("peer"))
+		sessions = append(sessions, f.openSession("peer"))
 	}
 
-	lose := func(id uint64) {
+	invalidateToken := func(id uint64) {
 		if token := tokens[id]; token != 0 {
-			old[token] = id
+			staleTokens[token] = id
 			delete(tokens, id)
 		}
 	}
 
-	step := func(submits bool) {
-		switch n := r.IntN(14); {
-		case n < 2 && submits:
-			op := &Submit{Program: []byte("x"), AtOnce: uint64(r.IntN(3)), Tasks: make([]Spec, 1+r.IntN(4))}
+	runRandomStep := func(maySubmit bool) {
+		switch n := rng.IntN(14); {
+		case n < 2 && maySubmit:
+			op := &Submit{Program: []byte("x"), AtOnce: uint64(rng.IntN(3)), Tasks: make([]Spec, 1+rng.IntN(4))}
 			for i := range op.Tasks {
 				s := taskSpec("x")
-				s.Retries = uint64(r.IntN(3))
-				s.Once = r.IntN(8) == 0
-				s.Priority = int64(r.IntN(3))
-				if len(ids) > 0 && r.IntN(3) == 0 {
+				s.Retries = uint64(rng.IntN(3))
+				s.Once = rng.IntN(8) == 0
+				s.Priority = int64(rng.IntN(3))
+				if len(ids) > 0 && rng.IntN(3) == 0 {
 					s.After = []uint64{pick(ids), pick(ids)}
-				} else if hasFollowers && len(ids) > 0 && r.IntN(3) == 0 {
-					s.AfterBatches = []uint64{w.task(pick(ids)).Batch, w.task(ids[len(ids)-1]).Batch}
-				} else if r.IntN(4) == 0 {
-					s.Same = []byte{byte(r.IntN(5))}
+				} else if hasFollowers && len(ids) > 0 && rng.IntN(3) == 0 {
+					s.AfterBatches = []uint64{f.task(pick(ids)).Batch, f.task(ids[len(ids)-1]).Batch}
+				} else if rng.IntN(4) == 0 {
+					s.Same = []byte{byte(rng.IntN(5))}
 					s.TrustCache = true
 				}
 				op.Tasks[i] = s
 			}
-			if res, err := w.propose(op); err == nil { // a task that it follows may have failed
+			if res, err := f.propose(op); err == nil { // a task that it follows may have failed
 				for i := range op.Tasks {
 					ids = append(ids, res.ID+uint64(i))
-					follows[res.ID+uint64(i)] = op.Tasks[i]
+					specs[res.ID+uint64(i)] = op.Tasks[i]
 				}
 			}
 		case n < 6:
-			ready := w.readyTasks()
+			ready := f.readyTasks()
 			if len(ready) == 0 {
 				return
 			}
 			id := pick(ready)
-			if awaited := w.unmetDependencies(follows[id]); len(awaited) > 0 {
+			if awaited := f.unmetDependencies(specs[id]); len(awaited) > 0 {
 				t.Fatalf("task %d is ready before task %d has succeeded", id, awaited[0].ID)
 			}
-			if token := w.take(pick(sessions), id); token != 0 {
+			if token := f.take(pick(sessions), id); token != 0 {
 				tokens[id] = token
 			}
 		case n < 9 && len(tokens) > 0:
 			id := pick(slices.Sorted(maps.Keys(tokens)))
-			w.mustPropose(finishOp(id, tokens[id], int64(r.IntN(2))))
-			lose(id)
-		case n == 9 && submits && len(ids) > 0:
-			w.mustPropose(&Cancel{pick(ids)})
-		case n == 10 && len(w.alarms) > 0 && r.IntN(4) == 0:
-			i := r.IntN(len(sessions))
+			f.mustPropose(finishOp(id, tokens[id], int64(rng.IntN(2))))
+			invalidateToken(id)
+		case n == 9 && maySubmit && len(ids) > 0:
+			f.mustPropose(&Cancel{pick(ids)})
+		case n == 10 && len(f.alarms) > 0 && rng.IntN(4) == 0:
+			i := rng.IntN(len(sessions))
 			for id := range tokens {
-				if w.task(id).Session == sessions[i] {
-					lose(id)
+				if f.task(id).Session == sessions[i] {
+					invalidateToken(id)
 				}
 			}
-			w.mustPropose(&Close{sessions[i]})
-			sessions[i] = w.openSession("peer")
-		case n > 11 && submits && len(ids) > 0:
+			f.mustPropose(&Close{sessions[i]})
+			sessions[i] = f.openSession("peer")
+		case n > 11 && maySubmit && len(ids) > 0:
 			// As a user would, retry a task that has not succeeded, often after those that it follows.
 			id := pick(ids[max(0, len(ids)-20):])
-			if r.IntN(2) == 0 {
-				w.mustPropose(&Cancel{id})
+			if rng.IntN(2) == 0 {
+				f.mustPropose(&Cancel{id})
 			}
-			if !hasRequeue || r.IntN(5) == 0 {
-				if _, err := w.propose(&Retry{id}); err == nil {
-					delete(follows, id)
+			if !hasRequeue || rng.IntN(5) == 0 {
+				if _, err := f.propose(&Retry{id}); err == nil {
+					delete(specs, id)
 				}
 				break
 			}
-			for _, earlier := range w.unmetDependencies(follows[id]) {
-				if r.IntN(3) > 0 {
-					w.requeue(earlier.ID, follows[earlier.ID])
+			for _, earlier := range f.unmetDependencies(specs[id]) {
+				if rng.IntN(3) > 0 {
+					f.requeue(earlier.ID, specs[earlier.ID])
 				}
 			}
-			w.requeue(id, follows[id])
+			f.requeue(id, specs[id])
 		default:
-			for _, id := range slices.Sorted(maps.Keys(w.alarms)) {
+			for _, id := range slices.Sorted(maps.Keys(f.alarms)) {
 				if !slices.Contains(sessions, id) {
-					w.fireAlarm(id)
+					f.fireAlarm(id)
 					break
 				}
 			}
 		}
 
-		if len(old) > 0 {
-			token := pick(slices.Sorted(maps.Keys(old)))
-			w.requireRefused(fault.Stale, finishOp(old[token], token, 0))
+		if len(staleTokens) > 0 {
+			token := pick(slices.Sorted(maps.Keys(staleTokens)))
+			f.requireRefused(fault.Stale, finishOp(staleTokens[token], token, 0))
 		}
-		if r.IntN(5) == 0 {
-			w.checkTaskInvariants(tokens)
+		if rng.IntN(5) == 0 {
+			f.checkTaskInvariants(tokens)
 		}
 	}
 
 	for range 300 {
-		step(true)
+		runRandomStep(true)
 	}
 	for range 3_000 {
-		if s, _ := w.view().Schedule(); s.Pending+s.Running == 0 {
+		if s, _ := f.view().Schedule(); s.Pending+s.Running == 0 {
 			return
 		}
-		step(false)
+		runRandomStep(false)
 	}
 
-	w.checkTaskInvariants(tokens)
-	all, _ := w.view().Tasks(0, noLimit)
-	for _, x := range all {
-		if !x.State.Ended() {
-			t.Errorf("it never ends: %+v", x)
+	f.checkTaskInvariants(tokens)
+	tasks, _ := f.view().Tasks(0, noLimit)
+	for _, task := range tasks {
+		if !task.State.Ended() {
+			t.Errorf("it never ends: %+v", task)
 		}
 	}
 }
 
 // unmetDependencies returns the tasks that spec follows, and that have not succeeded.
-func (w *planeFixture) unmetDependencies(spec Spec) []Task {
+func (f *planeFixture) unmetDependencies(spec Spec) []Task {
 	if len(spec.After)+len(spec.AfterBatches) == 0 {
 		return nil
 	}
-	all, _ := w.view().Tasks(0, noLimit)
-	return slices.DeleteFunc(all, func(t Task) bool {
+	tasks, _ := f.view().Tasks(0, noLimit)
+	return slices.DeleteFunc(tasks, func(t Task) bool {
 		isFollowed := slices.Contains(spec.After, t.ID) || slices.Contains(spec.AfterBatches, t.Batch)
 		return t.State == TaskDone || !isFollowed
 	})
 }
 
 // requeue proposes a Requeue op for a task that was submitted with spec, and checks the answer.
-func (w *planeFixture) requeue(id uint64, spec Spec) {
-	w.t.Helper()
-	switch state := w.task(id).State; {
+func (f *planeFixture) requeue(id uint64, spec Spec) {
+	f.t.Helper()
+	switch state := f.task(id).State; {
 	case state != TaskFailed && state != TaskCancelled:
-		w.requireRefused(fault.Conflict, &Requeue{id})
-	case slices.ContainsFunc(w.unmetDependencies(spec), func(t Task) bool { return t.State.Ended() }):
-		w.requireRefused(fault.Refused, &Requeue{id})
+		f.requireRefused(fault.Conflict, &Requeue{id})
+	case slices.ContainsFunc(f.unmetDependencies(spec), func(t Task) bool { return t.State.Ended() }):
+		f.requireRefused(fault.Refused, &Requeue{id})
 	default:
-		w.mustPropose(&Requeue{id})
-		if t := w.task(id); (t.Waits == ForDependency) != (len(w.unmetDependencies(spec)) > 0) {
-			w.t.Fatalf("after a retry: %+v", t)
+		f.mustPropose(&Requeue{id})
+		if t := f.task(id); (t.Waits == ForDependency) != (len(f.unmetDependencies(spec)) > 0) {
+			f.t.Fatalf("after a retry: %+v", t)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func TestNoProcessOrFileRemainsWithoutNamespaces(t *testing.T) {
 		daemon=$(setsid sh -c 'trap "" TERM; sleep 600 >&2 & echo $!')
 		echo /proc/$$ /proc/$daemon $HOME $0
 		read line`
-	for name, end := range map[string]func(*Process, io.Closer){
+	for name, endProcess := range map[string]func(*Process, io.Closer){
 		"exit": func(_ *Process, input io.Closer) { input.Close() },
 		"stop": func(p *Process, _ io.Closer) { p.Stop(100 * time.Millisecond) },
 		"kill": func(p *Process, _ io.Closer) { p.Kill() },
@@ -52,7 +52,7 @@ func TestNoProcessOrFileRemainsWithoutNamespaces(t *testing.T) {
 
 		line, _ := bufio.NewReader(output).ReadString('\n')
 		output.Close()
-		existing := func() (n int) {
+		countExisting := func() (n int) {
 			for path := range strings.FieldsSeq(line) {
 				if _, err := os.Stat(path); err == nil {
 					n++
@@ -61,10 +61,10 @@ func TestNoProcessOrFileRemainsWithoutNamespaces(t *testing.T) {
 			return n
 		}
 
-		before := existing()
-		end(p, input)
-		if out := p.Wait(); before != 4 || existing() != 0 {
-			t.Errorf("%s: of %q there were %d, and are %d: %+v", name, line, before, existing(), out)
+		before := countExisting()
+		endProcess(p, input)
+		if outcome := p.Wait(); before != 4 || countExisting() != 0 {
+			t.Errorf("%s: of %q there were %d, and are %d: %+v", name, line, before, countExisting(), outcome)
 		}
 	}
 }

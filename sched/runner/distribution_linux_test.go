@@ -49,25 +49,25 @@ gradle -g . --no-daemon --offline a`, "42"},
 func TestCommonDistributionProgramsRunInSandbox(t *testing.T) {
 	testenv.NeedAll(t, "it starts large programs")
 	r := startSandboxRunner(t)
-	view := ProgramEnvironment{Env: []string{"PATH=/usr/bin:/bin"}}
+	env := ProgramEnvironment{Env: []string{"PATH=/usr/bin:/bin"}}
 	if os.Getuid() == 0 {
-		view.As = &Identity{UID: 54321, GID: 54321} // its account is on another machine
+		env.As = &Identity{UID: 54321, GID: 54321} // its account is on another machine
 	}
-	for _, p := range commonPrograms {
-		t.Run(p.name, func(t *testing.T) {
-			if _, err := os.Stat("/usr/" + p.file); err != nil {
+	for _, program := range commonPrograms {
+		t.Run(program.name, func(t *testing.T) {
+			if _, err := os.Stat("/usr/" + program.file); err != nil {
 				t.Skip("it is not installed")
 			}
-			var text syncBuffer
-			out := runJob(t, r, Job{
-				Command:            []string{"sh", "-ec", p.script},
-				Stdout:             &text,
-				Stderr:             &text,
-				ProgramEnvironment: view,
+			var output syncBuffer
+			outcome := runJob(t, r, Job{
+				Command:            []string{"sh", "-ec", program.script},
+				Stdout:             &output,
+				Stderr:             &output,
+				ProgramEnvironment: env,
 				Limits:             Limits{Time: 5 * time.Minute},
 			})
-			if out.ExitCode != 0 || !strings.Contains(text.String(), p.want) {
-				t.Errorf("%+v\n%.1000s", out, text.String())
+			if outcome.ExitCode != 0 || !strings.Contains(output.String(), program.want) {
+				t.Errorf("%+v\n%.1000s", outcome, output.String())
 			}
 		})
 	}
@@ -78,12 +78,12 @@ func TestJavaFitsItsHeapToTheTask(t *testing.T) {
 	if _, err := os.Stat("/usr/bin/java"); err != nil {
 		t.Skip("it is not installed")
 	}
-	got, out := runForOutput(t, startWholeSandboxRunner(t), Job{
+	got, outcome := runForOutput(t, startWholeSandboxRunner(t), Job{
 		Limits:  Limits{Memory: 1 << 30},
 		Command: []string{"/usr/bin/java", "-XX:+PrintCommandLineFlags", "-XshowSettings:system", "-version"},
 	})
-	if !strings.Contains(got, "MaxHeapSize=268435456") || out.ExitCode != 0 {
-		t.Errorf("%+v\n%s", out, got)
+	if !strings.Contains(got, "MaxHeapSize=268435456") || outcome.ExitCode != 0 {
+		t.Errorf("%+v\n%s", outcome, got)
 	}
 }
 
@@ -100,13 +100,13 @@ func TestTaskSeesOnlyItsOwnCgroupLimits(t *testing.T) {
 	r := startWholeSandboxRunner(t)
 	online, _ := os.ReadFile("/sys/devices/system/cpu/online") // a container may lack it
 	for _, user := range []*Identity{nil, {UID: 1234, GID: 1234}} {
-		got, out := runForOutput(t, r, Job{
+		got, outcome := runForOutput(t, r, Job{
 			Command:            []string{"bash", "-c", script},
 			Limits:             Limits{Memory: 64 << 20},
 			ProgramEnvironment: ProgramEnvironment{As: user},
 		})
 		if got != "67108864\n"+string(online)+"67108864\n" {
-			t.Errorf("user %v: %+v\n%s", user, out, got)
+			t.Errorf("user %v: %+v\n%s", user, outcome, got)
 		}
 	}
 }
@@ -119,25 +119,25 @@ func TestTaskEnvironmentHasUserName(t *testing.T) {
 			users = append(users, &Identity{UID: 54321, GID: 54321})
 		}
 		for _, user := range users {
-			got, out := runForOutput(t, r, Job{
+			got, outcome := runForOutput(t, r, Job{
 				Command:            []string{"sh", "-c", script},
 				Trusted:            true,
 				ProgramEnvironment: ProgramEnvironment{As: user, Env: []string{"LOGNAME=given"}},
 			})
 			if got != "given\n" {
-				t.Errorf("user %v: %q %+v", user, got, out)
+				t.Errorf("user %v: %q %+v", user, got, outcome)
 			}
 		}
 	})
 }
 
 func TestSandboxHidesHostConfigAndState(t *testing.T) {
-	var text syncBuffer
+	var output syncBuffer
 	runJob(t, startSandboxRunner(t), Job{
-		Stdout:  &text,
+		Stdout:  &output,
 		Command: []string{"ls", "-d", "/etc/passwd", "/etc/shadow", "/etc/apt", "/var/lib/dpkg", "/var/log"},
 	})
-	if text.String() != "/etc/passwd\n" {
-		t.Error(text.String())
+	if output.String() != "/etc/passwd\n" {
+		t.Error(output.String())
 	}
 }

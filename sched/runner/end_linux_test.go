@@ -14,14 +14,14 @@ import (
 
 // processesOfTask returns the processes of an attempt, seen from outside.
 func processesOfTask(id string) []string {
-	var all []string
+	var pids []string
 	files, _ := filepath.Glob("/proc/[0-9]*/environ")
-	for _, f := range files {
-		if env, _ := os.ReadFile(f); bytes.Contains(env, []byte("DFS_TASK="+id+"\x00")) {
-			all = append(all, filepath.Dir(f))
+	for _, file := range files {
+		if env, _ := os.ReadFile(file); bytes.Contains(env, []byte("DFS_TASK="+id+"\x00")) {
+			pids = append(pids, filepath.Dir(file))
 		}
 	}
-	return all
+	return pids
 }
 
 func TestKillLeavesNoProcess(t *testing.T) {
@@ -36,20 +36,20 @@ func TestKillLeavesNoProcess(t *testing.T) {
 		"stopped":     "echo; kill -STOP $$",
 	} {
 		t.Run(name, func(t *testing.T) {
-			var text syncBuffer
+			var output syncBuffer
 			p := startJob(t, r,
-				Job{Command: []string{"sh", "-c", script}, Stdout: &text, Limits: Limits{Processes: 50}})
-			waitUntil(t, "its start", func() bool { return text.String() != "" })
+				Job{Command: []string{"sh", "-c", script}, Stdout: &output, Limits: Limits{Processes: 50}})
+			waitUntil(t, "its start", func() bool { return output.String() != "" })
 			if len(processesOfTask(p.job.ID)) == 0 {
 				t.Error("the test does not see the processes")
 			}
 
 			p.Kill()
-			if left := processesOfTask(p.job.ID); len(left) > 0 {
-				t.Errorf("%v are left", left)
+			if remaining := processesOfTask(p.job.ID); len(remaining) > 0 {
+				t.Errorf("%v are left", remaining)
 			}
-			if out := p.Wait(); out.Cause != Killed {
-				t.Errorf("%+v", out)
+			if outcome := p.Wait(); outcome.Cause != Killed {
+				t.Errorf("%+v", outcome)
 			}
 		})
 	}
@@ -58,7 +58,7 @@ func TestKillLeavesNoProcess(t *testing.T) {
 func TestResourceHogsAreStoppedAtTheirLimits(t *testing.T) {
 	r := startSandboxRunner(t)
 	const memory = 64 << 20
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		name, script string
 		limits       Limits
 		want         ExitCause
@@ -70,16 +70,16 @@ func TestResourceHogsAreStoppedAtTheirLimits(t *testing.T) {
 		{"CPU of many", "for i in 1 2 3; do sh -c 'while :; do :; done' & done; wait",
 			Limits{CPU: 300 * time.Millisecond}, OutOfCPU, 137},
 	} {
-		c.limits.Memory = memory
-		out := runJob(t, r, Job{Command: []string{"sh", "-c", c.script}, Limits: c.limits})
-		if c.name == "memory" && hasOnlyWeakSandbox(r) && out.ExitCode != 0 {
+		tc.limits.Memory = memory
+		outcome := runJob(t, r, Job{Command: []string{"sh", "-c", tc.script}, Limits: tc.limits})
+		if tc.name == "memory" && hasOnlyWeakSandbox(r) && outcome.ExitCode != 0 {
 			continue // the shell is told that there is no more input, and may end in several ways
 		}
-		if out.Cause != c.want || out.ExitCode != c.code {
-			t.Errorf("%s: %+v", c.name, out)
+		if outcome.Cause != tc.want || outcome.ExitCode != tc.code {
+			t.Errorf("%s: %+v", tc.name, outcome)
 		}
-		if out.MemoryPeak > memory+1<<20 { // a cgroup's usage may exceed its limit for a moment; see memory.max
-			t.Errorf("%s: all together had %d bytes", c.name, out.MemoryPeak)
+		if outcome.MemoryPeak > memory+1<<20 { // a cgroup's usage may exceed its limit for a moment; see memory.max
+			t.Errorf("%s: all together had %d bytes", tc.name, outcome.MemoryPeak)
 		}
 	}
 }
@@ -87,43 +87,43 @@ func TestResourceHogsAreStoppedAtTheirLimits(t *testing.T) {
 // A parent may go on after the kernel has killed its child, so the attempt says it.
 func TestOOMKillOfChildIsReported(t *testing.T) {
 	r := startWholeSandboxRunner(t)
-	child := `python3 -c 'x = bytearray(200 << 20)'; echo "child $?"; exit 0`
-	var text syncBuffer
-	out := runJob(t, r, Job{Command: []string{"sh", "-c", child}, Limits: Limits{Memory: 64 << 20}, Stdout: &text})
-	if !strings.Contains(out.Err, "64 MiB of memory") {
-		t.Errorf("%+v %s", out, text.String())
+	script := `python3 -c 'x = bytearray(200 << 20)'; echo "child $?"; exit 0`
+	var output syncBuffer
+	outcome := runJob(t, r, Job{Command: []string{"sh", "-c", script}, Limits: Limits{Memory: 64 << 20}, Stdout: &output})
+	if !strings.Contains(outcome.Err, "64 MiB of memory") {
+		t.Errorf("%+v %s", outcome, output.String())
 	}
 }
 
 func TestTermSignalRunsHandlerOfProgram(t *testing.T) {
 	r := startSandboxRunner(t)
-	var text syncBuffer
+	var output syncBuffer
 	p := startJob(t, r,
 		Job{
 			Command: []string{"sh", "-c", "trap 'echo bye; exit 5' TERM; echo hi; while :; do sleep 0.01; done"},
-			Stdout:  &text,
+			Stdout:  &output,
 		})
-	waitUntil(t, "its start", func() bool { return text.String() != "" })
+	waitUntil(t, "its start", func() bool { return output.String() != "" })
 	if err := p.Signal(TERM); err != nil {
 		t.Fatal(err)
 	}
-	if out := p.Wait(); out.Cause != Exited || out.ExitCode != 5 || text.String() != "hi\nbye\n" {
-		t.Errorf("%+v %q", out, text.String())
+	if outcome := p.Wait(); outcome.Cause != Exited || outcome.ExitCode != 5 || output.String() != "hi\nbye\n" {
+		t.Errorf("%+v %q", outcome, output.String())
 	}
 }
 
 func TestSignalsReachProgram(t *testing.T) {
 	r := startSandboxRunner(t)
 	for _, s := range []Signal{INT, HUP, USR1, USR2} {
-		var text syncBuffer
+		var output syncBuffer
 		p := startJob(t, r, Job{Command: []string{"sh", "-c",
-			"trap 'exit 6' " + s.String() + "; echo hi; while :; do sleep 0.01; done"}, Stdout: &text})
-		waitUntil(t, "its start", func() bool { return text.String() != "" })
+			"trap 'exit 6' " + s.String() + "; echo hi; while :; do sleep 0.01; done"}, Stdout: &output})
+		waitUntil(t, "its start", func() bool { return output.String() != "" })
 		if err := p.Signal(s); err != nil {
 			t.Fatal(err)
 		}
-		if out := p.Wait(); out.Cause != Exited || out.ExitCode != 6 {
-			t.Errorf("%v: %+v", s, out)
+		if outcome := p.Wait(); outcome.Cause != Exited || outcome.ExitCode != 6 {
+			t.Errorf("%v: %+v", s, outcome)
 		}
 	}
 }
@@ -141,39 +141,39 @@ func TestStopAllowsCleanupBeforeKill(t *testing.T) {
 	r := startSandboxRunner(t)
 	python := "import os, signal, sys, time\ndef bye(*_):\n  os.write(1, b'bye\\n')\n  sys.exit(5)\n" +
 		"signal.signal(signal.SIGTERM, bye)\nprint('hi', flush=True)\nwhile True: time.sleep(0.01)"
-	polite := []string{"sh", "-c", "trap 'echo bye; exit 5' TERM; echo hi; while :; do sleep 0.01; done"}
-	stubborn := []string{"sh", "-c", "trap '' TERM; echo hi; while :; do sleep 0.01; done"}
+	trapsTerm := []string{"sh", "-c", "trap 'echo bye; exit 5' TERM; echo hi; while :; do sleep 0.01; done"}
+	ignoresTerm := []string{"sh", "-c", "trap '' TERM; echo hi; while :; do sleep 0.01; done"}
 
-	for _, c := range []struct {
-		job   Job
-		stop  time.Duration // 0: it is stopped by its limit of time
-		cause ExitCause
-		code  int
-		out   string
+	for _, tc := range []struct {
+		job       Job
+		stopGrace time.Duration // 0: it is stopped by its limit of time
+		cause     ExitCause
+		code      int
+		out       string
 	}{
-		{Job{Command: polite}, time.Minute, Killed, 5, "hi\nbye\n"},
+		{Job{Command: trapsTerm}, time.Minute, Killed, 5, "hi\nbye\n"},
 		{Job{Code: Code{Program: []byte(python)}, Runtime: Native}, time.Minute, Killed, 5,
 			"hi\nbye\n"},
-		{Job{Command: polite, Limits: Limits{Time: time.Hour}}, 0, TimedOut, 5, "hi\nbye\n"},
-		{Job{Command: stubborn}, 50 * time.Millisecond, Killed, 137, "hi\n"},
-		{Job{Command: stubborn, Limits: Limits{Time: time.Hour}, Grace: 50 * time.Millisecond}, 0, TimedOut, 137,
+		{Job{Command: trapsTerm, Limits: Limits{Time: time.Hour}}, 0, TimedOut, 5, "hi\nbye\n"},
+		{Job{Command: ignoresTerm}, 50 * time.Millisecond, Killed, 137, "hi\n"},
+		{Job{Command: ignoresTerm, Limits: Limits{Time: time.Hour}, Grace: 50 * time.Millisecond}, 0, TimedOut, 137,
 			"hi\n"},
 	} {
-		var text syncBuffer
-		c.job.Stdout = &text
-		p := startJob(t, r, c.job)
-		waitUntil(t, "its start", func() bool { return text.String() != "" })
-		if c.stop > 0 {
-			p.Stop(c.stop)
+		var output syncBuffer
+		tc.job.Stdout = &output
+		p := startJob(t, r, tc.job)
+		waitUntil(t, "its start", func() bool { return output.String() != "" })
+		if tc.stopGrace > 0 {
+			p.Stop(tc.stopGrace)
 		} else {
-			advanceWallTime(p, c.job.Limits.Time)
+			advanceWallTime(p, tc.job.Limits.Time)
 		}
-		out := p.Wait()
-		if out.Cause != c.cause || out.ExitCode != c.code || text.String() != c.out {
-			t.Errorf("%s %s: %+v %q", c.job.Command, c.job.Program, out, text.String())
+		outcome := p.Wait()
+		if outcome.Cause != tc.cause || outcome.ExitCode != tc.code || output.String() != tc.out {
+			t.Errorf("%s %s: %+v %q", tc.job.Command, tc.job.Program, outcome, output.String())
 		}
-		if c.cause == TimedOut && !strings.Contains(out.Err, "--timeout") {
-			t.Errorf("a time-out says %q", out.Err)
+		if tc.cause == TimedOut && !strings.Contains(outcome.Err, "--timeout") {
+			t.Errorf("a time-out says %q", outcome.Err)
 		}
 	}
 }
@@ -182,21 +182,21 @@ func TestStopAllowsCleanupBeforeKill(t *testing.T) {
 func TestChildrenGetGraceAfterShellDies(t *testing.T) {
 	r := startSandboxRunner(t)
 	// The handler goes on only when the shell, whose pid is $0, has been reaped.
-	const polite = `trap 'while kill -0 $0; do :; done; sleep 0.1; echo bye; exit' TERM; echo hi; while :; do :; done`
-	for _, c := range []struct {
+	const trapsTerm = `trap 'while kill -0 $0; do :; done; sleep 0.1; echo bye; exit' TERM; echo hi; while :; do :; done`
+	for _, tc := range []struct {
 		child string
 		grace time.Duration
 		out   string
 	}{
-		{polite, time.Minute, "hi\nbye\n"},
+		{trapsTerm, time.Minute, "hi\nbye\n"},
 		{"trap '' TERM; echo hi; while :; do sleep 0.01; done", 2 * time.Second, "hi\n"},
 	} {
-		var text syncBuffer
-		p := startJob(t, r, Job{Command: []string{"sh", "-c", `sh -c "$0" $$; exit 1`, c.child}, Stdout: &text})
-		waitUntil(t, "its start", func() bool { return text.String() != "" })
-		p.Stop(c.grace)
-		if out := p.Wait(); out.Cause != Killed || out.ExitCode != 128+15 || text.String() != c.out {
-			t.Errorf("%s: %+v %q", c.child, out, text.String())
+		var output syncBuffer
+		p := startJob(t, r, Job{Command: []string{"sh", "-c", `sh -c "$0" $$; exit 1`, tc.child}, Stdout: &output})
+		waitUntil(t, "its start", func() bool { return output.String() != "" })
+		p.Stop(tc.grace)
+		if outcome := p.Wait(); outcome.Cause != Killed || outcome.ExitCode != 128+15 || output.String() != tc.out {
+			t.Errorf("%s: %+v %q", tc.child, outcome, output.String())
 		}
 	}
 }
@@ -213,18 +213,18 @@ func TestStopReachesEveryProcessGroup(t *testing.T) {
 
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
 		for _, launcher := range []string{"timeout 1h", "setsid", "set -m;"} {
-			var text syncBuffer
+			var output syncBuffer
 			p := startJob(t, r, Job{
 				Command: []string{"bash", "-c", launcher + ` bash -c "$0" $$ & wait`, child},
 				Trusted: true,
-				Stdout:  &text,
+				Stdout:  &output,
 			})
-			waitUntil(t, "its start", func() bool { return text.String() != "" })
+			waitUntil(t, "its start", func() bool { return output.String() != "" })
 
 			p.Stop(time.Hour)
 
-			if out := p.Wait(); out.Cause != Killed || out.ExitCode != 128+15 || text.String() != "hi\nbye\n" {
-				t.Errorf("%s: %+v %q", launcher, out, text.String())
+			if outcome := p.Wait(); outcome.Cause != Killed || outcome.ExitCode != 128+15 || output.String() != "hi\nbye\n" {
+				t.Errorf("%s: %+v %q", launcher, outcome, output.String())
 			}
 		}
 	})
@@ -232,21 +232,21 @@ func TestStopReachesEveryProcessGroup(t *testing.T) {
 
 func TestStopKillsOtherGroupsAfterTheGrace(t *testing.T) {
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
-		var text syncBuffer
+		var output syncBuffer
 		p := startJob(t, r,
 			Job{
 				Command: []string{"sh", "-c", `setsid sh -c 'trap "" TERM; echo; exec sleep 3600' & wait`},
 				Trusted: true,
-				Stdout:  &text,
+				Stdout:  &output,
 			})
-		waitUntil(t, "its start", func() bool { return text.String() != "" })
+		waitUntil(t, "its start", func() bool { return output.String() != "" })
 
 		p.Stop(time.Hour)
 		waitUntil(t, "the shell's end", func() bool { return len(processesOfTask(p.job.ID)) == 1 })
 		p.Stop(time.Millisecond)
 
-		if out, left := p.Wait(), processesOfTask(p.job.ID); out.Cause != Killed || len(left) > 0 {
-			t.Errorf("%+v; %v are left", out, left)
+		if outcome, remaining := p.Wait(), processesOfTask(p.job.ID); outcome.Cause != Killed || len(remaining) > 0 {
+			t.Errorf("%+v; %v are left", outcome, remaining)
 		}
 	})
 }
@@ -255,25 +255,25 @@ func TestStopKillsOtherGroupsAfterTheGrace(t *testing.T) {
 func TestFrozenProcessesUseLittleCPUBetweenTurns(t *testing.T) {
 	r := startSandboxRunner(t)
 	const quantum = 20 * time.Millisecond
-	var all []*Process
+	var processes []*Process
 	for range 3 {
 		p := startJob(t, r, Job{Command: []string{"sh", "-c", "while :; do :; done"}})
 		waitUntil(t, "work", func() bool { return p.CPU() > 0 })
 		if err := p.Freeze(); err != nil {
 			t.Fatal(err)
 		}
-		all = append(all, p)
+		processes = append(processes, p)
 	}
 
-	frozenAt := make([]time.Duration, len(all))
-	for i, p := range all {
+	frozenAt := make([]time.Duration, len(processes))
+	for i, p := range processes {
 		frozenAt[i] = p.CPU()
 	}
 
-	var stolen time.Duration // a turn may be long on a busy machine, so only the time between turns is checked
+	var usedWhileFrozen time.Duration // a turn may be long on a busy machine, so only the time between turns is checked
 	for range 5 {
-		for i, p := range all {
-			stolen += p.CPU() - frozenAt[i]
+		for i, p := range processes {
+			usedWhileFrozen += p.CPU() - frozenAt[i]
 			p.Thaw()
 			for end := p.CPU() + quantum; p.CPU() < end; {
 				time.Sleep(time.Millisecond)
@@ -283,10 +283,10 @@ func TestFrozenProcessesUseLittleCPUBetweenTurns(t *testing.T) {
 		}
 	}
 
-	for _, p := range all {
+	for _, p := range processes {
 		p.Kill()
 	}
-	if stolen > 5*quantum {
-		t.Errorf("the processes have used %v outside their turns", stolen)
+	if usedWhileFrozen > 5*quantum {
+		t.Errorf("the processes have used %v outside their turns", usedWhileFrozen)
 	}
 }

@@ -28,12 +28,12 @@ func TestSymlinksDoNotEscapeBoundDirectories(t *testing.T) {
 	r := startSandboxRunner(t)
 	drive, victim := t.TempDir(), t.TempDir()
 	os.WriteFile(filepath.Join(victim, "secret"), nil, 0o644)
-	for link, to := range map[string]string{
+	for link, target := range map[string]string{
 		"abs": victim,
 		"rel": "../../.." + victim,
 		"up":  "../../../../../../old" + victim,
 	} {
-		if err := os.Symlink(to, filepath.Join(drive, link)); err != nil {
+		if err := os.Symlink(target, filepath.Join(drive, link)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -44,7 +44,7 @@ func TestSymlinksDoNotEscapeBoundDirectories(t *testing.T) {
 			{{Host: filepath.Join(drive, "rel"), Inside: "/d"}},
 			{{Host: drive, Inside: "/d", Writable: true}, {Host: drive, Inside: "/d/up/made"}},
 		} {
-			out := runJob(t, r, Job{
+			outcome := runJob(t, r, Job{
 				Runtime: runtime,
 				Code: Code{
 					Program:  []byte("def main(): return files.list('/d')"),
@@ -52,8 +52,8 @@ func TestSymlinksDoNotEscapeBoundDirectories(t *testing.T) {
 				},
 				ProgramEnvironment: ProgramEnvironment{Binds: binds},
 			})
-			if strings.Contains(string(out.Result), "secret") || (runtime == Native && out.Cause != Refused) {
-				t.Errorf("%s %v: %s %+v", runtime, binds, out.Result, out)
+			if strings.Contains(string(outcome.Result), "secret") || (runtime == Native && outcome.Cause != Refused) {
+				t.Errorf("%s %v: %s %+v", runtime, binds, outcome.Result, outcome)
 			}
 			if entries, _ := os.ReadDir(victim); len(entries) != 1 {
 				t.Fatalf("%s %v: changed %v", runtime, binds, entries)
@@ -85,46 +85,46 @@ func TestProgramRunsWithRightsOfItsUser(t *testing.T) {
 	bind := Bind{Host: drive, Inside: "/root/dfs", Writable: true}
 	const script = "id -u; id -G; cat team; cat secret || echo >/dev/stderr refused; echo x >new || echo refused; " +
 		"echo x >ann/new"
-	for _, j := range []Job{
+	for _, job := range []Job{
 		{ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}}},
 		{ProgramEnvironment: ProgramEnvironment{Drive: &bind}},
 	} {
-		var text, errs syncBuffer
-		j.Command = []string{"sh", "-c", "cd /root/dfs; " + script}
-		j.As = ann
-		j.Stdout = &text
-		j.Stderr = &errs
-		out := runJob(t, r, j)
-		if text.String() != "1234\n1234 77\noursrefused\n" || (!strings.HasSuffix(errs.String(), "refused\n") &&
-			!strings.Contains(errs.String(), "refused\n")) || out.ExitCode != 0 {
-			t.Errorf("%+v %q %q", out, text.String(), errs.String())
+		var stdout, stderr syncBuffer
+		job.Command = []string{"sh", "-c", "cd /root/dfs; " + script}
+		job.As = ann
+		job.Stdout = &stdout
+		job.Stderr = &stderr
+		outcome := runJob(t, r, job)
+		if stdout.String() != "1234\n1234 77\noursrefused\n" || (!strings.HasSuffix(stderr.String(), "refused\n") &&
+			!strings.Contains(stderr.String(), "refused\n")) || outcome.ExitCode != 0 {
+			t.Errorf("%+v %q %q", outcome, stdout.String(), stderr.String())
 		}
-		if i, err := os.Stat(filepath.Join(drive, "ann", "new")); err != nil || i.Sys().(*syscall.Stat_t).Uid != 1234 {
-			t.Errorf("%v, %v", i, err)
+		if info, err := os.Stat(filepath.Join(drive, "ann", "new")); err != nil || info.Sys().(*syscall.Stat_t).Uid != 1234 {
+			t.Errorf("%v, %v", info, err)
 		}
 	}
 
 	for _, runtime := range []string{Starlark, Native} {
 		for _, file := range []string{"secret", "new"} {
-			out := runJob(t, r, Job{
+			outcome := runJob(t, r, Job{
 				Runtime:            runtime,
 				Code:               Code{Program: []byte("files.append('" + file + "', 'x')")},
 				ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}, As: ann},
 			})
-			if out.ExitCode != 1 || !strings.Contains(out.Err, "ermission") {
-				t.Errorf("%s changed %s: %+v", runtime, file, out)
+			if outcome.ExitCode != 1 || !strings.Contains(outcome.Err, "ermission") {
+				t.Errorf("%s changed %s: %+v", runtime, file, outcome)
 			}
 		}
 
-		out := runJob(t, r, Job{
+		outcome := runJob(t, r, Job{
 			Runtime: runtime,
 			Code: Code{Program: []byte("files.write('ann/" + runtime +
 				"', files.read('team'))")},
 			ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}, As: ann},
 		})
-		if i, err := os.Stat(filepath.Join(drive, "ann", runtime)); err != nil ||
-			i.Sys().(*syscall.Stat_t).Uid != 1234 {
-			t.Errorf("%s: %v, %v %+v", runtime, i, err, out)
+		if info, err := os.Stat(filepath.Join(drive, "ann", runtime)); err != nil ||
+			info.Sys().(*syscall.Stat_t).Uid != 1234 {
+			t.Errorf("%s: %v, %v %+v", runtime, info, err, outcome)
 		}
 	}
 }
@@ -133,17 +133,17 @@ func TestProgramRunsWithRightsOfItsUser(t *testing.T) {
 func TestTaskReachesOnlyItsOwnSockets(t *testing.T) {
 	r := startSandboxRunner(t)
 	dir := t.TempDir()
-	outside, err := net.Listen("unix", filepath.Join(dir, "outside"))
+	outsideSocket, err := net.Listen("unix", filepath.Join(dir, "outside"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer outside.Close()
+	defer outsideSocket.Close()
 
-	service, err := net.Listen("tcp", "127.0.0.1:0")
+	tcpService, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer service.Close()
+	defer tcpService.Close()
 
 	program := `import os, socket, threading, multiprocessing
 def serve(s):
@@ -180,18 +180,18 @@ def main(port):
         ask(socket.AF_INET, ("127.0.0.1", 0)), shared, refused("outside"), refused("/d/outside"),
         unreachable(port)]`
 
-	out := runJob(t, r, Job{
+	outcome := runJob(t, r, Job{
 		Runtime: Native,
 		Code: Code{
 			Program:  []byte(program),
 			Function: "main",
-			Args:     fmt.Appendf(nil, "[%d]", service.Addr().(*net.TCPAddr).Port),
+			Args:     fmt.Appendf(nil, "[%d]", tcpService.Addr().(*net.TCPAddr).Port),
 		},
 		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d", Writable: true}}},
 	})
 	want := `["HELLO","HELLO","HELLO","HELLO",[1,2],true,true,true]`
-	if got := strings.ReplaceAll(string(out.Result), " ", ""); got != want {
-		t.Errorf("%s, want %s: %+v", got, want, out)
+	if got := strings.ReplaceAll(string(outcome.Result), " ", ""); got != want {
+		t.Errorf("%s, want %s: %+v", got, want, outcome)
 	}
 }
 
@@ -207,11 +207,11 @@ func TestNetworkIsAvailableOnlyOnRequest(t *testing.T) {
 		l.Addr().(*net.TCPAddr).Port)
 
 	for _, network := range []bool{false, true} {
-		if out := runJob(t, r, Job{
+		if outcome := runJob(t, r, Job{
 			Code:    Code{Program: []byte(connect)},
 			Network: network,
-		}); (out.ExitCode == 0) != network {
-			t.Errorf("network %v: %+v", network, out)
+		}); (outcome.ExitCode == 0) != network {
+			t.Errorf("network %v: %+v", network, outcome)
 		}
 	}
 }
@@ -220,14 +220,14 @@ func TestNetworkIsAvailableOnlyOnRequest(t *testing.T) {
 func TestIdleWorkerKeepsNoDirectoryOpen(t *testing.T) {
 	r := startRunner(t, Options{Warm: -1})
 	dir := filepath.Join(t.TempDir(), "d")
-	j := Job{
+	job := Job{
 		Runtime:            Starlark,
 		Code:               Code{Program: []byte("def main(): return files.list()"), Function: "main"},
 		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d"}}},
 	}
 
-	if out := runJob(t, r, j); out.Cause != Refused {
-		t.Errorf("a directory that is not there: %+v", out)
+	if outcome := runJob(t, r, job); outcome.Cause != Refused {
+		t.Errorf("a directory that is not there: %+v", outcome)
 	}
 
 	for i := range 3 { // a different directory each time
@@ -235,8 +235,8 @@ func TestIdleWorkerKeepsNoDirectoryOpen(t *testing.T) {
 		os.Mkdir(dir, 0o755)
 		os.WriteFile(filepath.Join(dir, strconv.Itoa(i)), nil, 0o644)
 		for range 2 {
-			if out := runJob(t, r, j); string(out.Result) != fmt.Sprintf(`["%d"]`, i) {
-				t.Errorf("%d: %s %+v", i, out.Result, out)
+			if outcome := runJob(t, r, job); string(outcome.Result) != fmt.Sprintf(`["%d"]`, i) {
+				t.Errorf("%d: %s %+v", i, outcome.Result, outcome)
 			}
 		}
 
@@ -246,8 +246,8 @@ func TestIdleWorkerKeepsNoDirectoryOpen(t *testing.T) {
 		}
 		fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", r.pool.idleWorkers[0].cmd.Process.Pid))
 		for _, fd := range fds {
-			if to, _ := os.Readlink(fd); strings.HasPrefix(to, dir) {
-				t.Errorf("%s is %s", fd, to)
+			if target, _ := os.Readlink(fd); strings.HasPrefix(target, dir) {
+				t.Errorf("%s is %s", fd, target)
 			}
 		}
 		r.pool.mu.Unlock()
@@ -257,8 +257,8 @@ func TestIdleWorkerKeepsNoDirectoryOpen(t *testing.T) {
 	r.pool.idleWorkers[0].cmd.Process.Kill()
 	<-r.pool.idleWorkers[0].exited
 	r.pool.mu.Unlock()
-	if out := runJob(t, r, j); out.ExitCode != 0 {
-		t.Errorf("after its worker was killed: %+v", out)
+	if outcome := runJob(t, r, job); outcome.ExitCode != 0 {
+		t.Errorf("after its worker was killed: %+v", outcome)
 	}
 }
 
@@ -270,7 +270,7 @@ func TestSandboxBlocksEscapeAttempts(t *testing.T) {
 		return
 	}
 
-	if here, _ := os.Readlink("/proc/self/ns/mnt"); here == os.Getenv("DFS_OUTER_MOUNTS") {
+	if mountNS, _ := os.Readlink("/proc/self/ns/mnt"); mountNS == os.Getenv("DFS_OUTER_MOUNTS") {
 		t.Fatal("not in a mount namespace of its own")
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
@@ -290,14 +290,14 @@ func TestSandboxBlocksEscapeAttempts(t *testing.T) {
 	}
 
 	r := startSandboxRunner(t)
-	out := runJob(t, r, Job{
+	outcome := runJob(t, r, Job{
 		Runtime:            Native,
 		Code:               Code{Program: escapeProbes, Function: "main"},
 		ProgramEnvironment: ProgramEnvironment{Env: []string{"VICTIM=" + strconv.Itoa(victim.Process.Pid)}},
 	})
 	var got map[string]string
-	if err := json.Unmarshal(out.Result, &got); err != nil {
-		t.Fatalf("%v %+v", err, out)
+	if err := json.Unmarshal(outcome.Result, &got); err != nil {
+		t.Fatalf("%v %+v", err, outcome)
 	}
 
 	allowed := map[string][]string{
@@ -336,38 +336,38 @@ func TestRunnerWorksForUnprivilegedUser(t *testing.T) {
 		return
 	}
 
-	j := Job{Command: []string{"sh", "-c", "id -u; touch /usr/x"}}
+	job := Job{Command: []string{"sh", "-c", "id -u; touch /usr/x"}}
 	if missing := r.missingReason(Native); missing != "" {
 		if !strings.Contains(missing, "dfsd ") {
 			t.Error(missing)
 		}
-		j.ID = "refused"
-		if _, err := r.Start(t.Context(), j); !errors.Is(err, fault.Unsupported) {
+		job.ID = "refused"
+		if _, err := r.Start(t.Context(), job); !errors.Is(err, fault.Unsupported) {
 			t.Error(err)
 		}
-		j.Weaker = true
+		job.Weaker = true
 	}
 
-	var text syncBuffer
-	j.Stdout = &text
-	if out := runJob(t, r, j); out.ExitCode != 1 || text.String() != fmt.Sprintln(os.Getuid()) {
-		t.Errorf("%+v %q", out, text.String())
+	var output syncBuffer
+	job.Stdout = &output
+	if outcome := runJob(t, r, job); outcome.ExitCode != 1 || output.String() != fmt.Sprintln(os.Getuid()) {
+		t.Errorf("%+v %q", outcome, output.String())
 	}
 
-	j = Job{
+	job = Job{
 		Runtime: Native,
 		Code:    Code{Program: []byte("x = bytearray(1 << 30)")},
 		Limits:  Limits{Memory: 128 << 20},
 		Weaker:  true,
 	}
-	if out := runJob(t, r, j); out.Cause != OutOfMemory {
-		t.Errorf("%+v", out)
+	if outcome := runJob(t, r, job); outcome.Cause != OutOfMemory {
+		t.Errorf("%+v", outcome)
 	}
-	if out := runJob(t, r, Job{
+	if outcome := runJob(t, r, Job{
 		Runtime: Starlark,
 		Code:    Code{Program: []byte("exit(3)")},
-	}); out.ExitCode != 3 {
-		t.Errorf("%+v", out)
+	}); outcome.ExitCode != 3 {
+		t.Errorf("%+v", outcome)
 	}
 
 	p := startJob(t, r, Job{
@@ -382,8 +382,8 @@ func TestRunnerWorksForUnprivilegedUser(t *testing.T) {
 	p.Thaw()
 	waitUntil(t, "work after thaw", func() bool { return p.CPU() > before })
 	p.Kill()
-	if left := processesOfTask(p.job.ID); len(left) > 0 {
-		t.Errorf("%v are left", left)
+	if remaining := processesOfTask(p.job.ID); len(remaining) > 0 {
+		t.Errorf("%v are left", remaining)
 	}
 }
 
@@ -406,10 +406,10 @@ func rerunInChildProcess(t *testing.T, user *syscall.Credential, namespaces uint
 		t.Fatal(err)
 	}
 
-	here, _ := os.Readlink("/proc/self/ns/mnt")
+	mountNS, _ := os.Readlink("/proc/self/ns/mnt")
 	cmd := exec.Command(binary, "-test.run=^"+t.Name()+"$", "-test.v")
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "DFS_OUTER_MOUNTS="+here)
+	cmd.Env = append(os.Environ(), "DFS_OUTER_MOUNTS="+mountNS)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: namespaces, Credential: user, Pdeathsig: syscall.SIGKILL}
 	if os.Getuid() != 0 {
 		cmd.SysProcAttr.Cloneflags |= unix.CLONE_NEWUSER

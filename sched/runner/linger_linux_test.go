@@ -7,7 +7,7 @@ import (
 )
 
 // withAndWithoutNamespaces calls f twice. Its jobs must be trusted.
-func withAndWithoutNamespaces(t *testing.T, f func(t *testing.T, r *Runner)) {
+func withAndWithoutNamespaces(t *testing.T, test func(t *testing.T, r *Runner)) {
 	for name, newRunner := range map[string]func(testing.TB) *Runner{
 		"namespaces": startSandboxRunner,
 		"bare":       func(t testing.TB) *Runner { return startRunner(t, Options{Warm: -1}) },
@@ -16,38 +16,38 @@ func withAndWithoutNamespaces(t *testing.T, f func(t *testing.T, r *Runner)) {
 			r := newRunner(t)
 			r.noNamespaces = name == "bare"
 			r.trustedNote = ""
-			f(t, r)
+			test(t, r)
 		})
 	}
 }
 
 func TestTaskWaitsForItsProcessGroup(t *testing.T) {
 	const (
-		afterShell = `while kill -0 $$ 2>&-; do sleep 0.01; done`
-		killed     = "note: the program left processes behind, which were killed (sleep); let the program wait for them"
+		awaitShellExit = `while kill -0 $$ 2>&-; do sleep 0.01; done`
+		killedNote     = "note: the program left processes behind, which were killed (sleep); let the program wait for them"
 	)
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
-		for _, c := range []struct {
+		for _, tc := range []struct {
 			name, script string
 			grace        time.Duration
 			want         string
 		}{
-			{"tee", `exec > >(` + afterShell + `; tee /dev/null) 2>&1; echo hi`, time.Hour, "hi\n"},
+			{"tee", `exec > >(` + awaitShellExit + `; tee /dev/null) 2>&1; echo hi`, time.Hour, "hi\n"},
 			{"connector", `perl -MIO::Socket::UNIX -e 'IO::Socket::UNIX->new("none")'; echo hi`, time.Hour, "hi\n"},
-			{"grace", leaveSleeperScript(""), time.Millisecond, killed + ", or end them at once with --grace 0\n"},
-			{"no grace", leaveSleeperScript(""), -1, killed + "\n"},
-			{"daemon", leaveSleeperScript("setsid"), time.Hour, killed + "\n"},
+			{"grace", leaveSleeperScript(""), time.Millisecond, killedNote + ", or end them at once with --grace 0\n"},
+			{"no grace", leaveSleeperScript(""), -1, killedNote + "\n"},
+			{"daemon", leaveSleeperScript("setsid"), time.Hour, killedNote + "\n"},
 			{"late daemon", `perl -MPOSIX -e '$0 = "sleep"; select undef, undef, undef, 0.01 while kill 0, $ARGV[0];
-				setsid; sleep 3600' $$ &`, time.Hour, killed + "\n"},
+				setsid; sleep 3600' $$ &`, time.Hour, killedNote + "\n"},
 		} {
-			got, out := runForOutput(t, r, Job{
-				Command: []string{"bash", "-c", c.script + "\nexit 3"},
-				Grace:   c.grace,
+			got, outcome := runForOutput(t, r, Job{
+				Command: []string{"bash", "-c", tc.script + "\nexit 3"},
+				Grace:   tc.grace,
 				Trusted: true,
 				Notes:   true,
 			})
-			if got != c.want || out.Cause != Exited || out.ExitCode != 3 || out.Err != "" {
-				t.Errorf("%s: printed %q, want %q: %+v", c.name, got, c.want, out)
+			if got != tc.want || outcome.Cause != Exited || outcome.ExitCode != 3 || outcome.Err != "" {
+				t.Errorf("%s: printed %q, want %q: %+v", tc.name, got, tc.want, outcome)
 			}
 		}
 	})
@@ -60,14 +60,14 @@ func leaveSleeperScript(launcher string) string {
 
 func TestTimeoutWhileLingeringKeepsExitCode(t *testing.T) {
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
-		var text syncBuffer
+		var output syncBuffer
 		p := startJob(t, r, Job{
 			Command: []string{"bash", "-c", leaveSleeperScript("") + "; exit 0"},
 			Grace:   2 * time.Hour,
 			Limits:  Limits{Time: time.Hour},
 			Trusted: true,
 			Notes:   true,
-			Stderr:  &text,
+			Stderr:  &output,
 		})
 		waitUntil(t, "the program's end", func() bool {
 			p.mu.Lock()
@@ -76,11 +76,11 @@ func TestTimeoutWhileLingeringKeepsExitCode(t *testing.T) {
 		})
 
 		advanceWallTime(p, time.Hour)
-		if out := p.Wait(); out.Cause != Exited || out.ExitCode != 0 || !strings.Contains(text.String(), "(sleep)") {
-			t.Errorf("%+v %q", out, text.String())
+		if outcome := p.Wait(); outcome.Cause != Exited || outcome.ExitCode != 0 || !strings.Contains(output.String(), "(sleep)") {
+			t.Errorf("%+v %q", outcome, output.String())
 		}
-		if left := processesOfTask(p.job.ID); len(left) > 0 {
-			t.Errorf("%v are left", left)
+		if remaining := processesOfTask(p.job.ID); len(remaining) > 0 {
+			t.Errorf("%v are left", remaining)
 		}
 	})
 }

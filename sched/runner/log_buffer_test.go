@@ -69,7 +69,7 @@ func TestLogRetryTimeoutPausesWhileFrozen(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		p := newProcess(t.Context(), Job{Log: &LogFile{}})
 		retryFor := func(d time.Duration) (err error) {
-			for end := time.Now().Add(d); err == nil && time.Now().Before(end); {
+			for deadline := time.Now().Add(d); err == nil && time.Now().Before(deadline); {
 				err = p.log.awaitRetry(t.Context())
 			}
 			return err

@@ -12,7 +12,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func newLogFile(t *testing.T, name string) (log *LogFile, content func() string) {
+func newLogFile(t *testing.T, name string) (log *LogFile, readLog func() string) {
 	drive := t.TempDir()
 	return &LogFile{Drive: Bind{Host: drive, Inside: "/drive", Writable: true}, Path: "/drive/" + name}, func() string {
 		b, _ := os.ReadFile(filepath.Join(drive, name)) // a missing file is empty
@@ -22,29 +22,29 @@ func newLogFile(t *testing.T, name string) (log *LogFile, content func() string)
 
 func TestLogAppendsOutputOfEachAttempt(t *testing.T) {
 	r := startRunner(t, Options{Warm: -1})
-	log, content := newLogFile(t, "new/job.log")
-	var out Outcome
+	log, readLog := newLogFile(t, "new/job.log")
+	var outcome Outcome
 	for _, program := range []string{"print('one')", "print('two')\nfail('broken')"} {
-		out = runJob(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte(program)}, Log: log})
+		outcome = runJob(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte(program)}, Log: log})
 	}
 
-	if want := "one\ntwo\n" + strings.TrimSuffix(out.Err, "\n") + "\n"; out.Err == "" || content() != want {
-		t.Errorf("%q, want %q", content(), want)
+	if want := "one\ntwo\n" + strings.TrimSuffix(outcome.Err, "\n") + "\n"; outcome.Err == "" || readLog() != want {
+		t.Errorf("%q, want %q", readLog(), want)
 	}
 }
 
 func TestLogIsExemptFromOutputLimit(t *testing.T) {
-	log, content := newLogFile(t, "job.log")
+	log, readLog := newLogFile(t, "job.log")
 	var stdout, stderr syncBuffer
-	out := runJob(t, startSandboxRunner(t), Job{
+	outcome := runJob(t, startSandboxRunner(t), Job{
 		Command: []string{"head", "-c", "1000000", "/dev/zero"},
 		Log:     log,
 		Limits:  Limits{Output: 1000},
 		Stdout:  &stdout,
 		Stderr:  &stderr,
 	})
-	if out.Cause != Exited || out.Err != "" || len(content()) != 1000000 || len(stdout.String()) != 1000 {
-		t.Errorf("%+v; %d bytes in the log, %d beside it", out, len(content()), len(stdout.String()))
+	if outcome.Cause != Exited || outcome.Err != "" || len(readLog()) != 1000000 || len(stdout.String()) != 1000 {
+		t.Errorf("%+v; %d bytes in the log, %d beside it", outcome, len(readLog()), len(stdout.String()))
 	}
 	if strings.Count(stderr.String(), "is only in /drive/job.log") != 1 {
 		t.Error(stderr.String())
@@ -52,48 +52,48 @@ func TestLogIsExemptFromOutputLimit(t *testing.T) {
 }
 
 func TestLogKeepsOutputOfKilledProgram(t *testing.T) {
-	log, content := newLogFile(t, "job.log")
+	log, readLog := newLogFile(t, "job.log")
 	p := startJob(t, startSandboxRunner(t),
 		Job{Command: []string{"sh", "-c", "printf half >&2; exec sleep 1000"}, Log: log})
-	waitUntil(t, "output in the log", func() bool { return content() == "half" })
+	waitUntil(t, "output in the log", func() bool { return readLog() == "half" })
 	p.Kill()
-	if !strings.HasPrefix(content(), "half") || strings.Contains(p.Wait().Err, "cannot open") {
-		t.Errorf("%q, %+v", content(), p.Wait())
+	if !strings.HasPrefix(readLog(), "half") || strings.Contains(p.Wait().Err, "cannot open") {
+		t.Errorf("%q, %+v", readLog(), p.Wait())
 	}
 }
 
 // The runner cannot know whether the task is cancelled, or starts again after a reload.
 func TestLogNotesThatAttemptWasStopped(t *testing.T) {
-	log, content := newLogFile(t, "job.log")
+	log, readLog := newLogFile(t, "job.log")
 	p := startJob(t, startSandboxRunner(t),
 		Job{Command: []string{"sh", "-c", "printf half; exec sleep 1000"}, Log: log})
-	waitUntil(t, "output in the log", func() bool { return content() == "half" })
+	waitUntil(t, "output in the log", func() bool { return readLog() == "half" })
 	p.Stop(time.Minute)
-	if out := p.Wait(); content() != "half\nnote: this attempt was stopped\n" {
-		t.Errorf("%q, %+v", content(), out)
+	if outcome := p.Wait(); readLog() != "half\nnote: this attempt was stopped\n" {
+		t.Errorf("%q, %+v", readLog(), outcome)
 	}
 }
 
 func TestNotesReachTheLogAndTheOutcome(t *testing.T) {
-	log, content := newLogFile(t, "job.log")
-	stdin, keyboard := io.Pipe()
+	log, readLog := newLogFile(t, "job.log")
+	stdin, stdinWriter := io.Pipe()
 	p := startJob(t, startSandboxRunner(t),
 		Job{
 			Command: []string{"bash", "-c", "printf half; read; echo; " + leaveSleeperScript("setsid")},
 			Stdin:   stdin,
 			Log:     log,
 		})
-	waitUntil(t, "output in the log", func() bool { return content() == "half" })
+	waitUntil(t, "output in the log", func() bool { return readLog() == "half" })
 
 	p.AddNote("from\nthe worker")
-	keyboard.Close()
+	stdinWriter.Close()
 	notes := p.Wait().Notes
 
 	if len(notes) != 2 || notes[0] != "from\uFFFDthe worker" || !strings.Contains(notes[1], "(sleep)") {
 		t.Fatalf("%q", notes)
 	}
-	if want := "half\nnote: " + notes[0] + "\nnote: " + notes[1] + "\n"; content() != want {
-		t.Errorf("%q, want %q", content(), want)
+	if want := "half\nnote: " + notes[0] + "\nnote: " + notes[1] + "\n"; readLog() != want {
+		t.Errorf("%q, want %q", readLog(), want)
 	}
 }
 
@@ -112,10 +112,10 @@ func TestLogPathMustBeRegularFileOnDrive(t *testing.T) {
 		}
 
 		var stdout syncBuffer
-		out := runJob(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("print(1)")}, Log: log, Stdout: &stdout})
-		made, _ := os.ReadDir(outside)
-		if out.Cause != Refused || !strings.Contains(out.Err, log.Path) || stdout.String() != "" || len(made) > 0 {
-			t.Errorf("%s: %+v, %v", name, out, made)
+		outcome := runJob(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("print(1)")}, Log: log, Stdout: &stdout})
+		created, _ := os.ReadDir(outside)
+		if outcome.Cause != Refused || !strings.Contains(outcome.Err, log.Path) || stdout.String() != "" || len(created) > 0 {
+			t.Errorf("%s: %+v, %v", name, outcome, created)
 		}
 	}
 }
@@ -123,19 +123,19 @@ func TestLogPathMustBeRegularFileOnDrive(t *testing.T) {
 func TestLogIsWrittenWithTheRightsOfTheTask(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	r := startSandboxRunner(t)
-	log, content := newLogFile(t, "job.log")
+	log, readLog := newLogFile(t, "job.log")
 	job := Job{Runtime: Starlark, Code: Code{Program: []byte("print(1)")}, Log: log}
 	job.As = &Identity{UID: 1000, GID: 1000}
 
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		mode os.FileMode
 		want string
 	}{{0o755, ""}, {0o777, "1\n"}} {
-		if err := os.Chmod(log.Drive.Host, c.mode); err != nil {
+		if err := os.Chmod(log.Drive.Host, tc.mode); err != nil {
 			t.Fatal(err)
 		}
-		if out := runJob(t, r, job); content() != c.want || (out.Cause == Refused) != (c.want == "") {
-			t.Errorf("mode %o: %q, %+v", c.mode, content(), out)
+		if outcome := runJob(t, r, job); readLog() != tc.want || (outcome.Cause == Refused) != (tc.want == "") {
+			t.Errorf("mode %o: %q, %+v", tc.mode, readLog(), outcome)
 		}
 	}
 }

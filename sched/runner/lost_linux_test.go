@@ -13,9 +13,9 @@ func TestHomeIsEmptyAndApartFromTemporaryFiles(t *testing.T) {
 	const script = `mktemp >/dev/null; ls -A ~; stat -c %a ~; echo kept >~/.f; cat ~/.f; ls -A "$TMPDIR" | wc -l`
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
 		for range 2 {
-			got, out := runForOutput(t, r, Job{Command: []string{"sh", "-c", script}, Trusted: true})
+			got, outcome := runForOutput(t, r, Job{Command: []string{"sh", "-c", script}, Trusted: true})
 			if got != "700\nkept\n1\n" {
-				t.Errorf("%q %+v", got, out)
+				t.Errorf("%q %+v", got, outcome)
 			}
 		}
 	})
@@ -29,22 +29,22 @@ func TestPasswdEntryNamesHomeOfTask(t *testing.T) {
 			"HOME=/dfs/a":  "/dfs/a",
 			"HOME=/a:b\nc": jail.HomeDir,
 		} {
-			got, out := runForOutput(t, r, Job{
+			got, outcome := runForOutput(t, r, Job{
 				Command:            []string{"sh", "-c", "getent passwd $(id -u) | cut -d: -f6"},
 				ProgramEnvironment: ProgramEnvironment{As: user, Env: []string{variable}},
 			})
 			if got != want+"\n" {
-				t.Errorf("user %v with %q has the home %q: %+v", user, variable, got, out)
+				t.Errorf("user %v with %q has the home %q: %+v", user, variable, got, outcome)
 			}
 		}
 	}
 }
 
 func TestNoteNamesFilesLostWithSandbox(t *testing.T) {
-	inHome := func(files, advice string) []string {
+	homeNote := func(files, advice string) []string {
 		return []string{"files in the task's private home are lost (" + files + "); to keep them, " + advice}
 	}
-	inDir := func(files string) []string {
+	workDirNote := func(files string) []string {
 		return []string{"files in the task's temporary working directory are lost (" + files +
 			"); to keep them, start it from a directory of the drive"}
 	}
@@ -54,47 +54,47 @@ func TestNoteNamesFilesLostWithSandbox(t *testing.T) {
 	}
 
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
-		for _, c := range []struct {
+		for _, tc := range []struct {
 			script, homeFlag string
 			worksOnDrive     bool
 			want             []string
 		}{
 			{script: "mkdir -p .a empty ~/.m2 ~/empty; touch .a/b .c ~/.m2/d ~/empty/.e; mkfifo pipe"},
 			{script: "mktemp", worksOnDrive: true},
-			{script: "mkdir ~/r; touch ~/r/table", want: inHome("~/r/table", "write them to the drive")},
+			{script: "mkdir ~/r; touch ~/r/table", want: homeNote("~/r/table", "write them to the drive")},
 			{
 				script:       "touch ~/a; exit 1",
 				homeFlag:     "--env HOME",
 				worksOnDrive: true,
-				want:         inHome("~/a", "pass your home with --env HOME"),
+				want:         homeNote("~/a", "pass your home with --env HOME"),
 			},
-			{script: "ln -s /usr link", want: inDir("link")},
-			{script: "touch a b c d e f g", want: inDir("a, b, c, d, e, and more")},
-			{script: "touch " + strings.Repeat("x", 200), want: inDir("..." + strings.Repeat("x", 60))},
+			{script: "ln -s /usr link", want: workDirNote("link")},
+			{script: "touch a b c d e f g", want: workDirNote("a, b, c, d, e, and more")},
+			{script: "touch " + strings.Repeat("x", 200), want: workDirNote("..." + strings.Repeat("x", 60))},
 		} {
-			job := Job{Command: []string{"sh", "-c", c.script}, HomeFlag: c.homeFlag, Trusted: true}
+			job := Job{Command: []string{"sh", "-c", tc.script}, HomeFlag: tc.homeFlag, Trusted: true}
 			job.Drive = &Bind{Host: drive, Inside: drive}
-			if c.worksOnDrive {
+			if tc.worksOnDrive {
 				job.Binds = []Bind{*job.Drive}
 				job.Drive = nil
 			}
 
-			if out := runJob(t, r, job); !slices.Equal(out.Notes, c.want) {
-				t.Errorf("%s: %+v, want the notes %q", c.script, out, c.want)
+			if outcome := runJob(t, r, job); !slices.Equal(outcome.Notes, tc.want) {
+				t.Errorf("%s: %+v, want the notes %q", tc.script, outcome, tc.want)
 			}
 		}
 	})
 }
 
 func TestKilledTaskNamesItsLostFiles(t *testing.T) {
-	var text syncBuffer
+	var output syncBuffer
 	p := startJob(t, startSandboxRunner(t),
-		Job{Command: []string{"sh", "-c", "touch ~/state; echo; sleep 3600"}, Stdout: &text})
-	waitUntil(t, "its start", func() bool { return text.String() != "" })
+		Job{Command: []string{"sh", "-c", "touch ~/state; echo; sleep 3600"}, Stdout: &output})
+	waitUntil(t, "its start", func() bool { return output.String() != "" })
 
 	p.Kill()
 
-	if out := p.Wait(); !strings.Contains(strings.Join(out.Notes, ""), "~/state") {
-		t.Errorf("%+v", out)
+	if outcome := p.Wait(); !strings.Contains(strings.Join(outcome.Notes, ""), "~/state") {
+		t.Errorf("%+v", outcome)
 	}
 }

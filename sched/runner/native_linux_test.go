@@ -15,7 +15,7 @@ import (
 
 func TestCommandsGiveExpectedOutputAndExitCode(t *testing.T) {
 	r := startSandboxRunner(t)
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		job  Job
 		code int
 		out  string
@@ -38,11 +38,11 @@ func TestCommandsGiveExpectedOutputAndExitCode(t *testing.T) {
 		{Job{Command: []string{"sh", "-c", "mktemp -u | cut -c1-5; test -t 0 || echo no terminal"}}, 0,
 			"/tmp/\nno terminal\n"},
 	} {
-		var text syncBuffer
-		c.job.Stdout, c.job.Stderr = &text, &text
-		out := runJob(t, r, c.job)
-		if out.Cause != Exited || out.ExitCode != c.code || text.String() != c.out {
-			t.Errorf("%v: %+v\n%s", c.job.Command, out, text.String())
+		var output syncBuffer
+		tc.job.Stdout, tc.job.Stderr = &output, &output
+		outcome := runJob(t, r, tc.job)
+		if outcome.Cause != Exited || outcome.ExitCode != tc.code || output.String() != tc.out {
+			t.Errorf("%v: %+v\n%s", tc.job.Command, outcome, output.String())
 		}
 	}
 }
@@ -60,7 +60,7 @@ func TestUnstartableProgramGetsShellExitCode(t *testing.T) {
 		}
 	}
 
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		command, dir string
 		code         int
 		err          string
@@ -73,15 +73,15 @@ func TestUnstartableProgramGetsShellExitCode(t *testing.T) {
 		{"/usr", "", 126, "cannot start /usr: is a directory"},
 		{"true", "/nowhere", 126, "/nowhere"},
 	} {
-		out := runJob(t, r, Job{
-			Command: []string{c.command},
+		outcome := runJob(t, r, Job{
+			Command: []string{tc.command},
 			ProgramEnvironment: ProgramEnvironment{
-				Dir:   bytetext.Text(c.dir),
+				Dir:   bytetext.Text(tc.dir),
 				Binds: []Bind{{Host: dir, Inside: "/dir"}},
 			},
 		})
-		if out.Cause != Refused || out.ExitCode != c.code || !strings.Contains(out.Err, c.err) {
-			t.Errorf("%s: %+v", c.command, out)
+		if outcome.Cause != Refused || outcome.ExitCode != tc.code || !strings.Contains(outcome.Err, tc.err) {
+			t.Errorf("%s: %+v", tc.command, outcome)
 		}
 	}
 }
@@ -89,18 +89,18 @@ func TestUnstartableProgramGetsShellExitCode(t *testing.T) {
 // uncomparableWriter is a writer that is not comparable.
 type uncomparableWriter []*syncBuffer
 
-func (l uncomparableWriter) Write(b []byte) (int, error) { return l[0].Write(b) }
+func (w uncomparableWriter) Write(b []byte) (int, error) { return w[0].Write(b) }
 
 func TestStdoutAndStderrStaySeparate(t *testing.T) {
 	r := startSandboxRunner(t)
-	var text, errs syncBuffer
-	out := runJob(t, r, Job{
+	var stdout, stderr syncBuffer
+	outcome := runJob(t, r, Job{
 		Command: []string{"sh", "-c", "echo a; echo b >&2"},
-		Stdout:  uncomparableWriter{&text},
-		Stderr:  uncomparableWriter{&errs},
+		Stdout:  uncomparableWriter{&stdout},
+		Stderr:  uncomparableWriter{&stderr},
 	})
-	if out.ExitCode != 0 || text.String() != "a\n" || errs.String() != "b\n" {
-		t.Errorf("%q %q %+v", text.String(), errs.String(), out)
+	if outcome.ExitCode != 0 || stdout.String() != "a\n" || stderr.String() != "b\n" {
+		t.Errorf("%q %q %+v", stdout.String(), stderr.String(), outcome)
 	}
 }
 
@@ -114,26 +114,26 @@ func TestBindsAppearAtTheirPathsWithTheirMode(t *testing.T) {
 	for _, runtime := range []string{Starlark, Native} {
 		program := "def main():\n  files.write('result', files.read('../in') + '!')\n  files.mkdir('d')\n" +
 			"  files.rename('result', 'd/r')\n  return [files.list(), files.exists('/home/ann/dfs/in')]"
-		out := runJob(t, r, Job{
+		outcome := runJob(t, r, Job{
 			Runtime:            runtime,
 			Code:               Code{Program: []byte(program), Function: "main"},
 			ProgramEnvironment: ProgramEnvironment{Binds: binds},
 		})
-		if got := strings.ReplaceAll(string(out.Result), " ", ""); got != `[["d"],true]` {
-			t.Errorf("%s: %s %+v", runtime, got, out)
+		if got := strings.ReplaceAll(string(outcome.Result), " ", ""); got != `[["d"],true]` {
+			t.Errorf("%s: %s %+v", runtime, got, outcome)
 		}
 		if b, err := os.ReadFile(filepath.Join(drive, "d", "r")); string(b) != "data!" {
 			t.Errorf("%s: %q %v", runtime, b, err)
 		}
 		os.RemoveAll(filepath.Join(drive, "d"))
 
-		out = runJob(t, r, Job{
+		outcome = runJob(t, r, Job{
 			Runtime:            runtime,
 			Code:               Code{Program: []byte("files.write('/home/ann/dfs/in', 'x')")},
 			ProgramEnvironment: ProgramEnvironment{Binds: binds},
 		})
-		if b, _ := os.ReadFile(filepath.Join(inputs, "in")); out.ExitCode != 1 || string(b) != "data" {
-			t.Errorf("%s wrote to a read-only directory: %q %+v", runtime, b, out)
+		if b, _ := os.ReadFile(filepath.Join(inputs, "in")); outcome.ExitCode != 1 || string(b) != "data" {
+			t.Errorf("%s wrote to a read-only directory: %q %+v", runtime, b, outcome)
 		}
 	}
 }
@@ -141,18 +141,18 @@ func TestBindsAppearAtTheirPathsWithTheirMode(t *testing.T) {
 func TestPendingHostCallEndsWithProgram(t *testing.T) {
 	r := startSandboxRunner(t)
 	program := "import os, threading\nthreading.Timer(0.05, os._exit, [3]).start()\nsem.wait('s')"
-	out := runJob(t, r, Job{
+	outcome := runJob(t, r, Job{
 		Code: Code{Program: []byte(program)},
 		Host: &fakePlane{values: map[string]json.RawMessage{}},
 	})
-	if out.Cause != Exited || out.ExitCode != 3 {
-		t.Errorf("%+v", out)
+	if outcome.Cause != Exited || outcome.ExitCode != 3 {
+		t.Errorf("%+v", outcome)
 	}
 }
 
 func TestAutoRuntimeFallsBackFromStarlarkToPython(t *testing.T) {
 	r := startSandboxRunner(t)
-	for _, c := range []struct{ program, runtime, result string }{
+	for _, tc := range []struct{ program, runtime, result string }{
 		{"def main(x): return x * x", Starlark, "25"},
 		{"import math\ndef main(x): return math.factorial(x)", Native, "120"},
 		{"def main(x): return f'{x}'", Native, `"5"`},
@@ -163,43 +163,43 @@ func TestAutoRuntimeFallsBackFromStarlarkToPython(t *testing.T) {
 		{"def main(x): return 1 // 0", Native, ""},
 		{"def main(x): fail('no')", Starlark, ""},
 	} {
-		out := runJob(t, r, Job{Code: Code{
-			Program:  []byte(c.program),
+		outcome := runJob(t, r, Job{Code: Code{
+			Program:  []byte(tc.program),
 			Function: "main",
 			Args:     json.RawMessage("[5]"),
 		}})
-		if out.Runtime != c.runtime || string(out.Result) != c.result || (out.ExitCode == 0) != (c.result != "") {
-			t.Errorf("%s: %s %+v", c.program, out.Result, out)
+		if outcome.Runtime != tc.runtime || string(outcome.Result) != tc.result || (outcome.ExitCode == 0) != (tc.result != "") {
+			t.Errorf("%s: %s %+v", tc.program, outcome.Result, outcome)
 		}
 	}
 
 	r.python = ""
-	for program, unfit := range map[string]bool{
+	for program, wantLacked := range map[string]bool{
 		"import math":                true,
 		"print(1)\n[c for c in 'a']": false,
 		"fail('no')":                 false,
 	} {
-		if out := runJob(t, r, Job{Code: Code{Program: []byte(program)}}); out.ExitCode != 1 ||
-			out.LackedRuntime != unfit {
-			t.Errorf("without python3, %s: %+v", program, out)
+		if outcome := runJob(t, r, Job{Code: Code{Program: []byte(program)}}); outcome.ExitCode != 1 ||
+			outcome.LackedRuntime != wantLacked {
+			t.Errorf("without python3, %s: %+v", program, outcome)
 		}
 	}
 }
 
 func TestTerminalPassesSizeInputAndCtrlC(t *testing.T) {
 	r := startSandboxRunner(t)
-	keys, keyboard := io.Pipe()
+	stdin, keyboard := io.Pipe()
 	defer keyboard.Close()
 	var screen syncBuffer
 	p := startJob(t, r, Job{
 		Command:  []string{"sh", "-c", "stty size; exec 3</dev/tty; read x <&3; echo got $x; stty size; sleep 3600"},
 		Terminal: &TerminalSize{80, 25},
-		Stdin:    keys,
+		Stdin:    stdin,
 		Stdout:   &screen,
 	})
 	go func() { // nobody reads keys that are pressed later
 		<-p.done
-		keys.Close()
+		stdin.Close()
 	}()
 
 	waitUntil(t, "its size", func() bool { return strings.Contains(screen.String(), "25 80") })
@@ -218,8 +218,8 @@ func TestTerminalPassesSizeInputAndCtrlC(t *testing.T) {
 			return false
 		}
 	})
-	if out := p.Wait(); out.ExitCode != 130 {
-		t.Errorf("%+v", out)
+	if outcome := p.Wait(); outcome.ExitCode != 130 {
+		t.Errorf("%+v", outcome)
 	}
 }
 
@@ -228,7 +228,7 @@ var escapeProbes []byte
 
 func BenchmarkSandbox(b *testing.B) {
 	r := startSandboxRunner(b)
-	for name, c := range map[string]Job{
+	for name, job := range map[string]Job{
 		"command": {Command: []string{"true"}},
 		"python3": {
 			Runtime: Native,
@@ -241,8 +241,8 @@ func BenchmarkSandbox(b *testing.B) {
 	} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				if out := runJob(b, r, c); out.ExitCode != 0 {
-					b.Fatal(out)
+				if outcome := runJob(b, r, job); outcome.ExitCode != 0 {
+					b.Fatal(outcome)
 				}
 			}
 		})
@@ -251,18 +251,18 @@ func BenchmarkSandbox(b *testing.B) {
 
 // Everything that a sandbox shows of the machine is read-only, and the devices still work.
 func TestHostMountsAreReadOnlyInSandbox(t *testing.T) {
-	var text syncBuffer
-	out := runJob(t, startSandboxRunner(t),
-		Job{Command: []string{"sh", "-c", "echo >/dev/null && cat /proc/self/mountinfo"}, Stdout: &text})
-	if out.ExitCode != 0 || !strings.Contains(text.String(), " /dev/null ") {
-		t.Fatalf("%+v %s", out, text.String())
+	var output syncBuffer
+	outcome := runJob(t, startSandboxRunner(t),
+		Job{Command: []string{"sh", "-c", "echo >/dev/null && cat /proc/self/mountinfo"}, Stdout: &output})
+	if outcome.ExitCode != 0 || !strings.Contains(output.String(), " /dev/null ") {
+		t.Fatalf("%+v %s", outcome, output.String())
 	}
 
-	for line := range strings.Lines(text.String()) {
-		f := strings.Fields(line)
-		if at, flags := f[4], f[5]; at != "/tmp" && at != jail.HomeDir && at != "/dev/pts" &&
+	for line := range strings.Lines(output.String()) {
+		fields := strings.Fields(line)
+		if mountPoint, flags := fields[4], fields[5]; mountPoint != "/tmp" && mountPoint != jail.HomeDir && mountPoint != "/dev/pts" &&
 			!strings.HasPrefix(flags, "ro,nosuid") {
-			t.Errorf("%s is mounted with %s", at, flags)
+			t.Errorf("%s is mounted with %s", mountPoint, flags)
 		}
 	}
 }
@@ -276,14 +276,14 @@ if __name__ == "__main__":
         with multiprocessing.get_context(how).Pool(1) as pool:
             print(__file__, pool.map_async(square, [2, 3]).get(50))
 `
-	var text, errors syncBuffer
-	out := runJob(t, startSandboxRunner(t), Job{
+	var stdout, stderr syncBuffer
+	outcome := runJob(t, startSandboxRunner(t), Job{
 		Code:    Code{Name: "pool.py", Program: []byte(program)},
 		Runtime: Native,
-		Stdout:  &text,
-		Stderr:  &errors,
+		Stdout:  &stdout,
+		Stderr:  &stderr,
 	})
-	if out.ExitCode != 0 || text.String() != "pool.py [4, 9]\npool.py [4, 9]\n" {
-		t.Errorf("%+v %q %.500s", out, text.String(), errors.String())
+	if outcome.ExitCode != 0 || stdout.String() != "pool.py [4, 9]\npool.py [4, 9]\n" {
+		t.Errorf("%+v %q %.500s", outcome, stdout.String(), stderr.String())
 	}
 }

@@ -17,32 +17,32 @@ func jobCallingMain(program string) Job {
 
 func TestOnlyPurePythonIsRepeatable(t *testing.T) {
 	r := startSandboxRunner(t)
-	const main = "def main(x): return "
+	const defMain = "def main(x): return "
 	for pure, programs := range map[bool][]string{
 		true: {
-			main + "1 if x < 2 else x * main(x - 1)",
-			main + "f'{sum(i ** 2 for i in range(x))}'.upper()",
-			main + "sorted({'a': x}.items(), key=lambda pair: pair[1])",
+			defMain + "1 if x < 2 else x * main(x - 1)",
+			defMain + "f'{sum(i ** 2 for i in range(x))}'.upper()",
+			defMain + "sorted({'a': x}.items(), key=lambda pair: pair[1])",
 			"def main(x: int) -> list:\n  y = []\n  for i, c in enumerate('ab'): y.append(c * i)\n  return y",
-			main + "x\ndef unused(): print(1)",
+			defMain + "x\ndef unused(): print(1)",
 		},
 		false: {
-			"import os\n" + main + "x", main + "x\ndef unused(): import os", main + "__import__('os').getpid()",
-			"print(1)\n" + main + "x", main + "other()\ndef other(): print(1)", main + "x\ndef other(y=print(1)): pass",
-			main + "print(1)\ndef unused():\n  def print(x): pass", main + "sorted([1], key=print)",
-			main + "time.time()", main + "restored", main + "open('/dev/null').read()", main + "eval('1')",
+			"import os\n" + defMain + "x", defMain + "x\ndef unused(): import os", defMain + "__import__('os').getpid()",
+			"print(1)\n" + defMain + "x", defMain + "other()\ndef other(): print(1)", defMain + "x\ndef other(y=print(1)): pass",
+			defMain + "print(1)\ndef unused():\n  def print(x): pass", defMain + "sorted([1], key=print)",
+			defMain + "time.time()", defMain + "restored", defMain + "open('/dev/null').read()", defMain + "eval('1')",
 			// These depend on the seed of hashes.
-			main + "hash('a')", main + "list({'a', 'b'})", main + "list({'a': 1, 'b': 2}.keys() - [])",
+			defMain + "hash('a')", defMain + "list({'a', 'b'})", defMain + "list({'a': 1, 'b': 2}.keys() - [])",
 			// These contain addresses.
-			main + "id(x)", main + "str(main)", main + "str(zip())", main + "'%s' % ''.upper",
-			main + "'{0.upper}'.format('')", main + "str(i for i in [])", main + "str(lambda: 1)",
+			defMain + "id(x)", defMain + "str(main)", defMain + "str(zip())", defMain + "'%s' % ''.upper",
+			defMain + "'{0.upper}'.format('')", defMain + "str(i for i in [])", defMain + "str(lambda: 1)",
 		},
 	} {
 		for _, program := range programs {
-			j := jobCallingMain(program)
-			j.Reusable = true
-			if out := runJob(t, r, j); out.ExitCode != 0 || out.Repeatable != pure {
-				t.Errorf("%s\n%+v", program, out)
+			job := jobCallingMain(program)
+			job.Reusable = true
+			if outcome := runJob(t, r, job); outcome.ExitCode != 0 || outcome.Repeatable != pure {
+				t.Errorf("%s\n%+v", program, outcome)
 			}
 		}
 	}
@@ -57,9 +57,9 @@ def main(x):
 if __name__ == "__main__":
     exit(7)
 `
-	if out := runJob(t, startSandboxRunner(t), jobCallingMain(program)); out.ExitCode != 0 ||
-		string(out.Result) != "[9]" {
-		t.Errorf("%+v", out)
+	if outcome := runJob(t, startSandboxRunner(t), jobCallingMain(program)); outcome.ExitCode != 0 ||
+		string(outcome.Result) != "[9]" {
+		t.Errorf("%+v", outcome)
 	}
 }
 
@@ -72,10 +72,10 @@ func TestFilesDoNotReplaceModulesOfThePrelude(t *testing.T) {
 		}
 	}
 
-	j := jobCallingMain("import own\ndef main(x): return x / own.zero")
-	j.Binds = []Bind{{Host: dir, Inside: "/dir"}}
-	if out := runJob(t, startSandboxRunner(t), j); out.ExitCode != 1 ||
-		!strings.Contains(out.Err, "ZeroDivisionError") {
-		t.Errorf("%+v", out)
+	job := jobCallingMain("import own\ndef main(x): return x / own.zero")
+	job.Binds = []Bind{{Host: dir, Inside: "/dir"}}
+	if outcome := runJob(t, startSandboxRunner(t), job); outcome.ExitCode != 1 ||
+		!strings.Contains(outcome.Err, "ZeroDivisionError") {
+		t.Errorf("%+v", outcome)
 	}
 }

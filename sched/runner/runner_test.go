@@ -33,9 +33,9 @@ func startRunner(t testing.TB, opts Options) *Runner {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	ended := make(chan struct{})
-	go func() { defer close(ended); r.Run(ctx) }()
-	t.Cleanup(func() { stop(); <-ended })
+	stopped := make(chan struct{})
+	go func() { defer close(stopped); r.Run(ctx) }()
+	t.Cleanup(func() { stop(); <-stopped })
 	return r
 }
 
@@ -43,8 +43,8 @@ func startRunner(t testing.TB, opts Options) *Runner {
 // test.
 func startSandboxRunner(t testing.TB) *Runner {
 	t.Helper()
-	if lack := weakSandboxProblem(); lack.Problem != "" {
-		testenv.Lacks(t, testenv.Sandbox, lack)
+	if missing := weakSandboxProblem(); missing.Problem != "" {
+		testenv.Lacks(t, testenv.Sandbox, missing)
 	}
 	return startRunner(t, Options{Warm: -1})
 }
@@ -71,45 +71,45 @@ func hasOnlyWeakSandbox(r *Runner) bool {
 
 var lastJobID atomic.Int64
 
-func startJob(t testing.TB, r *Runner, j Job) *Process {
+func startJob(t testing.TB, r *Runner, job Job) *Process {
 	t.Helper()
-	j.ID = fmt.Sprint("test-", lastJobID.Add(1))
-	j.Weaker = j.Weaker || hasOnlyWeakSandbox(r)
-	p, err := r.Start(context.Background(), j)
+	job.ID = fmt.Sprint("test-", lastJobID.Add(1))
+	job.Weaker = job.Weaker || hasOnlyWeakSandbox(r)
+	p, err := r.Start(context.Background(), job)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return p
 }
 
-func runJob(t testing.TB, r *Runner, j Job) Outcome {
+func runJob(t testing.TB, r *Runner, job Job) Outcome {
 	t.Helper()
-	return startJob(t, r, j).Wait()
+	return startJob(t, r, job).Wait()
 }
 
 // syncBuffer can be read while a program writes to it.
 type syncBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
+	mu  sync.Mutex
+	buf bytes.Buffer
 }
 
 func (b *syncBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.b.Write(p)
+	return b.buf.Write(p)
 }
 
 func (b *syncBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.b.String()
+	return b.buf.String()
 }
 
 // waitUntil polls for something that a program in another process does.
-func waitUntil(t testing.TB, what string, ok func() bool) {
+func waitUntil(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
+	for deadline := time.Now().Add(20 * time.Second); !condition(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
 			t.Fatal("never happened: ", what)
 		}
 	}
@@ -126,21 +126,21 @@ func (p *fakePlane) Call(ctx context.Context, name string, args json.RawMessage)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.calls = append(p.calls, name+" "+string(args))
-	var a struct {
+	var fields struct {
 		Key          string
 		Value, State json.RawMessage
 	}
-	if err := json.Unmarshal(args, &a); err != nil {
+	if err := json.Unmarshal(args, &fields); err != nil {
 		return nil, err
 	}
 
 	switch name {
 	case "kv.set":
-		p.values[a.Key] = a.Value
+		p.values[fields.Key] = fields.Value
 	case "kv.get":
-		return p.values[a.Key], nil
+		return p.values[fields.Key], nil
 	case "checkpoint":
-		p.values["checkpoint"] = a.State
+		p.values["checkpoint"] = fields.State
 	case "sem.wait":
 		p.mu.Unlock()
 		<-ctx.Done()
@@ -153,14 +153,14 @@ func (p *fakePlane) Call(ctx context.Context, name string, args json.RawMessage)
 }
 
 // forEachPythonRuntime runs f for both runtimes of Python programs, which must behave alike.
-func forEachPythonRuntime(t *testing.T, f func(t *testing.T, r *Runner, runtime string)) {
-	t.Run(Starlark, func(t *testing.T) { f(t, startRunner(t, Options{}), Starlark) })
-	t.Run(Native, func(t *testing.T) { f(t, startSandboxRunner(t), Native) })
+func forEachPythonRuntime(t *testing.T, test func(t *testing.T, r *Runner, runtime string)) {
+	t.Run(Starlark, func(t *testing.T) { test(t, startRunner(t, Options{}), Starlark) })
+	t.Run(Native, func(t *testing.T) { test(t, startSandboxRunner(t), Native) })
 }
 
 func TestFunctionResultIsReturnedAsJSON(t *testing.T) {
 	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
-		for _, c := range []struct{ program, args, result string }{
+		for _, tc := range []struct{ program, args, result string }{
 			{"def main(x): return x * x", `[5]`, `25`},
 			{"def main(): return None", ``, `null`},
 			{"def main(a, b): return [a, b, {'text': 'é\\n', 'yes': True}]", `[{"k":[1.5]},"b"]`,
@@ -168,20 +168,20 @@ func TestFunctionResultIsReturnedAsJSON(t *testing.T) {
 			{"def main(): return json.loads(json.dumps([math.floor(2.5), hashing.crc32('a'), hashing.md5('a')]))", ``,
 				`[2,3904355907,"0cc175b9c0f1b6a831c399e269772661"]`},
 		} {
-			out := runJob(t, r, Job{
+			outcome := runJob(t, r, Job{
 				Runtime: runtime,
 				Code: Code{
-					Program:  []byte(c.program),
+					Program:  []byte(tc.program),
 					Function: "main",
-					Args:     json.RawMessage(c.args),
+					Args:     json.RawMessage(tc.args),
 				},
 			})
 			var got, want any
-			json.Unmarshal(out.Result, &got)
-			json.Unmarshal([]byte(c.result), &want)
-			if out.Cause != Exited || out.ExitCode != 0 || fmt.Sprint(got) != fmt.Sprint(want) || (got == nil &&
-				string(out.Result) != "null") {
-				t.Errorf("%s %s = %s, want %s (%+v)", c.program, c.args, out.Result, c.result, out)
+			json.Unmarshal(outcome.Result, &got)
+			json.Unmarshal([]byte(tc.result), &want)
+			if outcome.Cause != Exited || outcome.ExitCode != 0 || fmt.Sprint(got) != fmt.Sprint(want) || (got == nil &&
+				string(outcome.Result) != "null") {
+				t.Errorf("%s %s = %s, want %s (%+v)", tc.program, tc.args, outcome.Result, tc.result, outcome)
 			}
 		}
 	})
@@ -190,7 +190,7 @@ func TestFunctionResultIsReturnedAsJSON(t *testing.T) {
 func TestErrorsHaveATraceback(t *testing.T) {
 	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
 		program := "def inner(x):\n  return 1 // x\ndef main(x):\n  return inner(x)\n"
-		out := runJob(t, r, Job{
+		outcome := runJob(t, r, Job{
 			Runtime: runtime,
 			Code: Code{
 				Name:     "sums.py",
@@ -199,22 +199,22 @@ func TestErrorsHaveATraceback(t *testing.T) {
 				Args:     json.RawMessage(`[0]`),
 			},
 		})
-		if out.Cause != Exited || out.ExitCode != 1 {
-			t.Errorf("%+v", out)
+		if outcome.Cause != Exited || outcome.ExitCode != 1 {
+			t.Errorf("%+v", outcome)
 		}
 		for _, want := range []string{"Traceback", "sums.py", "inner", "by zero"} {
-			if !strings.Contains(out.Err, want) {
-				t.Errorf("%q is not in %s", want, out.Err)
+			if !strings.Contains(outcome.Err, want) {
+				t.Errorf("%q is not in %s", want, outcome.Err)
 			}
 		}
 
 		for _, program := range []string{"def main(: return 1", "x = 1", "def main(): return main"} {
-			out := runJob(t, r, Job{
+			outcome := runJob(t, r, Job{
 				Runtime: runtime,
 				Code:    Code{Program: []byte(program), Function: "main"},
 			})
-			if out.Cause != Exited || out.ExitCode != 1 || out.Err == "" {
-				t.Errorf("%s: %+v", program, out)
+			if outcome.Cause != Exited || outcome.ExitCode != 1 || outcome.Err == "" {
+				t.Errorf("%s: %+v", program, outcome)
 			}
 		}
 	})
@@ -222,34 +222,34 @@ func TestErrorsHaveATraceback(t *testing.T) {
 
 func TestOutputIsStreamedAndLimitedAndExitCodeKept(t *testing.T) {
 	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
-		var text syncBuffer
+		var output syncBuffer
 		p := startJob(t, r, Job{
 			Runtime: runtime,
 			Code:    Code{Program: []byte("print('one', 1)\ntime.sleep(3600)")},
-			Stdout:  &text,
+			Stdout:  &output,
 		})
-		waitUntil(t, "output while it runs", func() bool { return text.String() == "one 1\n" })
+		waitUntil(t, "output while it runs", func() bool { return output.String() == "one 1\n" })
 		p.Kill()
 
-		if out := runJob(t, r, Job{
+		if outcome := runJob(t, r, Job{
 			Runtime: runtime,
 			Code:    Code{Program: []byte("exit(7)")},
-		}); out.Cause != Exited ||
-			out.ExitCode != 7 {
-			t.Errorf("%+v", out)
+		}); outcome.Cause != Exited ||
+			outcome.ExitCode != 7 {
+			t.Errorf("%+v", outcome)
 		}
 
-		text = syncBuffer{}
+		output = syncBuffer{}
 		flood := "while True:\n  print('0123456789')\n"
-		out := runJob(t, r, Job{
+		outcome := runJob(t, r, Job{
 			Runtime: runtime,
 			Code:    Code{Program: []byte(flood)},
-			Stdout:  &text,
+			Stdout:  &output,
 			Limits:  Limits{Output: 100_000},
 		})
-		if out.Cause != TooMuchOutput || len(text.String()) != 100_000 ||
-			out.Err != "wrote more than 100000 bytes: --output allows more" {
-			t.Errorf("%d bytes came through; %+v", len(text.String()), out)
+		if outcome.Cause != TooMuchOutput || len(output.String()) != 100_000 ||
+			outcome.Err != "wrote more than 100000 bytes: --output allows more" {
+			t.Errorf("%d bytes came through; %+v", len(output.String()), outcome)
 		}
 	})
 }
@@ -270,7 +270,7 @@ func TestFormatSize(t *testing.T) {
 
 func TestTimeCPUAndMemoryLimitsEndProgram(t *testing.T) {
 	forEachPythonRuntime(t, func(t *testing.T, r *Runner, runtime string) {
-		for _, c := range []struct {
+		for _, tc := range []struct {
 			name, program string
 			limits        Limits
 			want          ExitCause
@@ -281,13 +281,13 @@ func TestTimeCPUAndMemoryLimitsEndProgram(t *testing.T) {
 			{"memory, at once", "x = [0] * (1 << 28)", Limits{Memory: 128 << 20}, OutOfMemory},
 			{"memory, by and by", "x = 'x'\nwhile True: x += x", Limits{Memory: 128 << 20}, OutOfMemory},
 		} {
-			out := runJob(t, r, Job{
+			outcome := runJob(t, r, Job{
 				Runtime: runtime,
-				Code:    Code{Program: []byte(c.program)},
-				Limits:  c.limits,
+				Code:    Code{Program: []byte(tc.program)},
+				Limits:  tc.limits,
 			})
-			if out.Cause != c.want || out.ExitCode == 0 || out.Err == "" {
-				t.Errorf("%s: %+v", c.name, out)
+			if outcome.Cause != tc.want || outcome.ExitCode == 0 || outcome.Err == "" {
+				t.Errorf("%s: %+v", tc.name, outcome)
 			}
 		}
 	})
@@ -299,7 +299,7 @@ func TestProgramCallsControlPlaneThroughHost(t *testing.T) {
 		program := "def main():\n  kv.set('k', {'n': 1})\n  checkpoint(state=[1, 2])\n" +
 			"  return [kv.get('k'), kv.get('none'), restored]"
 
-		out := runJob(t, r, Job{
+		outcome := runJob(t, r, Job{
 			Runtime: runtime,
 			Code: Code{
 				Program:  []byte(program),
@@ -308,29 +308,29 @@ func TestProgramCallsControlPlaneThroughHost(t *testing.T) {
 			},
 			Host: host,
 		})
-		if got := strings.ReplaceAll(string(out.Result), " ", ""); got != `[{"n":1},null,[1]]` {
-			t.Errorf("%s %+v", got, out)
+		if got := strings.ReplaceAll(string(outcome.Result), " ", ""); got != `[{"n":1},null,[1]]` {
+			t.Errorf("%s %+v", got, outcome)
 		}
 		if got := string(host.values["checkpoint"]); strings.ReplaceAll(got, " ", "") != "[1,2]" {
 			t.Errorf("the checkpoint kept %s", got)
 		}
 
 		for _, program := range []string{"queue.send('q', 1)", "kv.get('a', 'b')", "kv.get(nokey=1)"} {
-			if out := runJob(t, r, Job{
+			if outcome := runJob(t, r, Job{
 				Runtime: runtime,
 				Code:    Code{Program: []byte(program)},
 				Host:    host,
-			}); out.ExitCode != 1 {
-				t.Errorf("%s: %+v", program, out)
+			}); outcome.ExitCode != 1 {
+				t.Errorf("%s: %+v", program, outcome)
 			}
 		}
 
-		if out := runJob(t, r, Job{
+		if outcome := runJob(t, r, Job{
 			Runtime: runtime,
 			Code:    Code{Program: []byte("kv.get('k')")},
-		}); !strings.Contains(out.Err,
+		}); !strings.Contains(outcome.Err,
 			"no control plane") {
-			t.Errorf("%+v", out)
+			t.Errorf("%+v", outcome)
 		}
 
 		p := startJob(t, r, Job{
@@ -344,8 +344,8 @@ func TestProgramCallsControlPlaneThroughHost(t *testing.T) {
 			return strings.HasPrefix(host.calls[len(host.calls)-1], "sem.wait")
 		})
 		p.Kill()
-		if out := p.Wait(); out.Cause != Killed {
-			t.Errorf("%+v", out)
+		if outcome := p.Wait(); outcome.Cause != Killed {
+			t.Errorf("%+v", outcome)
 		}
 	})
 }
@@ -386,24 +386,24 @@ func TestFrozenProgramUsesNoCPUUntilThawed(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.Kill()
-		if out := p.Wait(); out.Cause != Killed {
-			t.Errorf("%+v", out)
+		if outcome := p.Wait(); outcome.Cause != Killed {
+			t.Errorf("%+v", outcome)
 		}
 	})
 }
 
 func TestFrozenTimeDoesNotCount(t *testing.T) {
-	l := Limits{Time: time.Second, CPU: time.Minute}
-	if wait, cause := checkLimits(l, 2*time.Second, 0, true); cause != Exited || wait < time.Minute {
+	limits := Limits{Time: time.Second, CPU: time.Minute}
+	if wait, cause := checkLimits(limits, 2*time.Second, 0, true); cause != Exited || wait < time.Minute {
 		t.Error(wait, cause)
 	}
-	if wait, cause := checkLimits(l, 400*time.Millisecond, 0, false); cause != Exited || wait != 600*time.Millisecond {
+	if wait, cause := checkLimits(limits, 400*time.Millisecond, 0, false); cause != Exited || wait != 600*time.Millisecond {
 		t.Error(wait, cause)
 	}
-	if _, cause := checkLimits(l, time.Second, 0, false); cause != TimedOut {
+	if _, cause := checkLimits(limits, time.Second, 0, false); cause != TimedOut {
 		t.Error(cause)
 	}
-	if _, cause := checkLimits(l, 0, time.Minute, true); cause != OutOfCPU {
+	if _, cause := checkLimits(limits, 0, time.Minute, true); cause != OutOfCPU {
 		t.Error(cause)
 	}
 }
@@ -414,19 +414,19 @@ func TestTermSignalKillsStarlarkProgram(t *testing.T) {
 	if err := p.Signal(TERM); err != nil {
 		t.Fatal(err)
 	}
-	if out := p.Wait(); out.Cause != Killed {
-		t.Errorf("%+v", out)
+	if outcome := p.Wait(); outcome.Cause != Killed {
+		t.Errorf("%+v", outcome)
 	}
 }
 
 func TestWorkersAreNotSharedBetweenUsers(t *testing.T) {
 	r := startRunner(t, Options{Warm: -1})
-	hello := func(user string) {
+	runAs := func(user string) {
 		runJob(t, r, Job{Runtime: Starlark, User: user, Code: Code{Program: []byte("1")}})
 	}
-	hello("ann")
-	hello("ann")
-	hello("bob")
+	runAs("ann")
+	runAs("ann")
+	runAs("bob")
 
 	r.pool.mu.Lock()
 	defer r.pool.mu.Unlock()
@@ -441,7 +441,7 @@ func TestWorkersAreNotSharedBetweenUsers(t *testing.T) {
 
 func TestInvalidAndDuplicateJobsAreRefused(t *testing.T) {
 	r := startRunner(t, Options{Warm: -1})
-	for _, j := range []Job{
+	for _, job := range []Job{
 		{}, {ID: "a"}, {ID: "a", Command: []string{"true"}, Runtime: "pascal"},
 		{ID: "a", Command: []string{"x"}, Runtime: Starlark},
 		{ID: "a", Code: Code{Program: []byte("1"), Args: json.RawMessage(`{}`)}},
@@ -451,8 +451,8 @@ func TestInvalidAndDuplicateJobsAreRefused(t *testing.T) {
 			ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: "/", Inside: "/"}}},
 		},
 	} {
-		if _, err := r.Start(t.Context(), j); !errors.Is(err, fault.Invalid) {
-			t.Errorf("%+v: %v", j, err)
+		if _, err := r.Start(t.Context(), job); !errors.Is(err, fault.Invalid) {
+			t.Errorf("%+v: %v", job, err)
 		}
 	}
 
@@ -477,7 +477,7 @@ func TestInvalidAndDuplicateJobsAreRefused(t *testing.T) {
 
 func BenchmarkStarlark(b *testing.B) {
 	r := startRunner(b, Options{})
-	j := Job{
+	job := Job{
 		Runtime: Starlark,
 		Code: Code{
 			Program:  []byte("def main(x): return x * x"),
@@ -485,11 +485,11 @@ func BenchmarkStarlark(b *testing.B) {
 			Args:     json.RawMessage(`[5]`),
 		},
 	}
-	runJob(b, r, j)
+	runJob(b, r, job)
 	b.ReportAllocs()
 	for b.Loop() {
-		if out := runJob(b, r, j); string(out.Result) != "25" {
-			b.Fatal(out)
+		if outcome := runJob(b, r, job); string(outcome.Result) != "25" {
+			b.Fatal(outcome)
 		}
 	}
 }

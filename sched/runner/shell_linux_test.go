@@ -12,12 +12,12 @@ import (
 )
 
 // runForOutput runs a job, and returns both of its outputs.
-func runForOutput(t *testing.T, r *Runner, j Job) (string, Outcome) {
+func runForOutput(t *testing.T, r *Runner, job Job) (string, Outcome) {
 	t.Helper()
-	var text syncBuffer
-	j.Stdout, j.Stderr = &text, &text
-	out := runJob(t, r, j)
-	return text.String(), out
+	var output syncBuffer
+	job.Stdout, job.Stderr = &output, &output
+	outcome := runJob(t, r, job)
+	return output.String(), outcome
 }
 
 func TestSubmittedScriptRunsUnderItsOriginalPath(t *testing.T) {
@@ -41,11 +41,11 @@ func TestSubmittedScriptRunsUnderItsOriginalPath(t *testing.T) {
 	const python = `import both, here, multiprocessing, sys
 def show(): print(__file__, both.at, here.at, *sys.argv)
 if __name__ == "__main__": multiprocessing.get_context("spawn").Process(target=show).start()`
-	const ofPython = "/d/src/x beside here src/x a b\n"
+	const pythonOutput = "/d/src/x beside here src/x a b\n"
 
-	for _, c := range [][2]string{
-		{python, ofPython},
-		{"#!/usr/bin/env -S A=b python3 -u\n" + python, ofPython},
+	for _, tc := range [][2]string{
+		{python, pythonOutput},
+		{"#!/usr/bin/env -S A=b python3 -u\n" + python, pythonOutput},
 		{"#!/bin/sh -\necho $0 $# $1; head -c 15 $0", "src/x 1 a b\n#!/usr/bin/perl"},
 		{"#! /bin/bash -eu\n. src/lib.sh\necho $0 $BASH_SOURCE $LINENO $1; printenv BASH_SOURCE || :",
 			"src/lib.sh src/x\nsrc/x src/x 3 a b\n"},
@@ -54,15 +54,15 @@ if __name__ == "__main__": multiprocessing.get_context("spawn").Process(target=s
 		{unchanged + ", 1",
 			"note: src/x has changed since it was submitted, so its earlier text runs as /run/x\n/run/x a b1\n"},
 	} {
-		got, out := runForOutput(t, r, Job{
+		got, outcome := runForOutput(t, r, Job{
 			Runtime:            Native,
-			Code:               Code{Name: "x", Program: []byte(c[0])},
+			Code:               Code{Name: "x", Program: []byte(tc[0])},
 			Path:               "src/x",
 			Command:            []string{"a b"},
 			ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d"}}},
 		})
-		if got != c[1] || out.Err != "" {
-			t.Errorf("%s\nprinted %q, want %q: %+v", c[0], got, c[1], out)
+		if got != tc[1] || outcome.Err != "" {
+			t.Errorf("%s\nprinted %q, want %q: %+v", tc[0], got, tc[1], outcome)
 		}
 	}
 }
@@ -75,7 +75,7 @@ func TestUnchangedProgramRunsFromItsOriginalFile(t *testing.T) {
 	const traced = "#!/bin/bash -ex\necho $0"
 
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
-		for _, c := range []struct {
+		for _, tc := range []struct {
 			submitted, stored string
 			mode              os.FileMode
 			want              string
@@ -86,23 +86,23 @@ func TestUnchangedProgramRunsFromItsOriginalFile(t *testing.T) {
 			{traced, traced, 0o644, `^\+ echo bin/readlink\nbin/readlink\n$`},
 		} {
 			dir := t.TempDir()
-			err := errors.Join(os.Mkdir(dir+"/bin", 0o755), os.WriteFile(dir+"/bin/readlink", []byte(c.stored), c.mode))
+			err := errors.Join(os.Mkdir(dir+"/bin", 0o755), os.WriteFile(dir+"/bin/readlink", []byte(tc.stored), tc.mode))
 			if err != nil {
 				t.Fatal(err)
 			}
 
-			got, out := runForOutput(t, r, Job{
-				Code:               Code{Name: "readlink", Program: []byte(c.submitted)},
+			got, outcome := runForOutput(t, r, Job{
+				Code:               Code{Name: "readlink", Program: []byte(tc.submitted)},
 				Path:               "bin/readlink",
 				Command:            []string{"/proc/self/exe"},
 				Trusted:            true,
 				ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: dir}}},
 			})
-			if !regexp.MustCompile(c.want).MatchString(got) {
-				t.Errorf("printed %q, want %s: %+v", got, c.want, out)
+			if !regexp.MustCompile(tc.want).MatchString(got) {
+				t.Errorf("printed %q, want %s: %+v", got, tc.want, outcome)
 			}
-			if strings.Contains(strings.Join(out.Notes, ""), "has changed") != (c.stored != c.submitted) {
-				t.Errorf("printed %q, and has the notes %q", got, out.Notes)
+			if strings.Contains(strings.Join(outcome.Notes, ""), "has changed") != (tc.stored != tc.submitted) {
+				t.Errorf("printed %q, and has the notes %q", got, outcome.Notes)
 			}
 		}
 	})
@@ -122,14 +122,14 @@ def main(): return 1
 `
 	const want = "kv.get: the script has closed descriptor 3 or 4, by which it talks with dfs\n[3, 4]\n"
 	r := startSandboxRunner(t)
-	got, out := runForOutput(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program)}})
-	if got != want+"0 bytes" || out.ExitCode != 0 {
-		t.Errorf("%q %+v", got, out)
+	got, outcome := runForOutput(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program)}})
+	if got != want+"0 bytes" || outcome.ExitCode != 0 {
+		t.Errorf("%q %+v", got, outcome)
 	}
 
-	got, out = runForOutput(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program), Function: "main"}})
-	if !strings.Contains(got, "the result is lost") || out.ExitCode != 1 {
-		t.Errorf("%q %+v", got, out)
+	got, outcome = runForOutput(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program), Function: "main"}})
+	if !strings.Contains(got, "the result is lost") || outcome.ExitCode != 1 {
+		t.Errorf("%q %+v", got, outcome)
 	}
 }
 
@@ -138,14 +138,14 @@ func TestSandboxesHaveDistinctPIDsAndHostnames(t *testing.T) {
 	var pids []int
 	for i, user := range []*Identity{nil, nil, {UID: 1234, GID: 1234}, {UID: 1234, GID: 1234}} {
 		name := fmt.Sprint("peer-task-", i)
-		text, out := runForOutput(t, r,
+		text, outcome := runForOutput(t, r,
 			Job{
 				Command:            []string{"sh", "-c", "sh -c 'echo $$'; getent ahostsv4 $(uname -n)"},
 				ProgramEnvironment: ProgramEnvironment{Hostname: name, Serial: uint64(i), As: user},
 			})
 		var pid int
 		if _, err := fmt.Sscan(text, &pid); err != nil || !strings.Contains(text, name) {
-			t.Fatalf("%q %+v", text, out)
+			t.Fatalf("%q %+v", text, outcome)
 		}
 		for _, other := range pids {
 			if max(pid-other, other-pid) < 2000 {
@@ -160,7 +160,7 @@ func TestFailureNamesExceededLimit(t *testing.T) {
 	r := startWholeSandboxRunner(t)
 	const threads = "import threading\n" +
 		"for _ in range(200): threading.Thread(target=time.sleep, args=[600], daemon=True).start()\n"
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		program   string
 		processes int
 		want      string
@@ -173,13 +173,13 @@ func TestFailureNamesExceededLimit(t *testing.T) {
 		{"#!/bin/sh\ncat /dev/zero >/tmp/x; rm /tmp/x; false", 0, "/tmp holds at most 32 MiB"},
 		{"import os\nwhile True: os.dup(0)", 0, "ulimit -n 4096"},
 	} {
-		out := runJob(t, r, Job{
+		outcome := runJob(t, r, Job{
 			Runtime: Native,
-			Code:    Code{Program: []byte(c.program)},
-			Limits:  Limits{Memory: 64 << 20, Processes: c.processes},
+			Code:    Code{Program: []byte(tc.program)},
+			Limits:  Limits{Memory: 64 << 20, Processes: tc.processes},
 		})
-		if out.ExitCode == 0 || !strings.Contains(out.Err, c.want) || (c.want == "") != (out.Err == "") {
-			t.Errorf("%s\n%+v", c.program, out)
+		if outcome.ExitCode == 0 || !strings.Contains(outcome.Err, tc.want) || (tc.want == "") != (outcome.Err == "") {
+			t.Errorf("%s\n%+v", tc.program, outcome)
 		}
 	}
 }
@@ -201,7 +201,7 @@ if __name__ == "__main__":
 		t.Fatal(err)
 	}
 	for _, network := range []bool{false, true} {
-		text, out := runForOutput(t, r, Job{
+		text, outcome := runForOutput(t, r, Job{
 			Runtime:            Python,
 			Code:               Code{Program: []byte(program)},
 			Network:            network,
@@ -210,7 +210,7 @@ if __name__ == "__main__":
 			ProgramEnvironment: ProgramEnvironment{As: &Identity{UID: 1234}},
 		})
 		if text != "{0}\n{0}\n{0}\n" {
-			t.Errorf("network %v: %s %+v", network, text, out)
+			t.Errorf("network %v: %s %+v", network, text, outcome)
 		}
 	}
 }

@@ -18,10 +18,10 @@ func TestTaskOfUnknownUserGetsAccountAndDrive(t *testing.T) {
 	r := startSandboxRunner(t)
 	r.opts.Further = func() map[string]string { return map[string]string{"/srv": "/usr", "/srv/d": "/usr"} }
 
-	var text syncBuffer
-	out := runJob(t, r, Job{
-		Stdout:  &text,
-		Stderr:  &text,
+	var output syncBuffer
+	outcome := runJob(t, r, Job{
+		Stdout:  &output,
+		Stderr:  &output,
 		Command: []string{"sh", "-c", "id -un; id -un 0; ls -d /srv/d/bin /srv/dfs/*"},
 		ProgramEnvironment: ProgramEnvironment{
 			As:    &Identity{UID: 54321, GID: 54321},
@@ -29,7 +29,7 @@ func TestTaskOfUnknownUserGetsAccountAndDrive(t *testing.T) {
 		},
 	})
 
-	if text.String() != "user54321\nroot\n/srv/d/bin\n/srv/dfs/photos\n" {
-		t.Errorf("%+v\n%s", out, text.String())
+	if output.String() != "user54321\nroot\n/srv/d/bin\n/srv/dfs/photos\n" {
+		t.Errorf("%+v\n%s", outcome, output.String())
 	}
 }

@@ -44,43 +44,43 @@ var sampleModule = func() []byte {
 
 func TestWasmModuleRunsWithinLimits(t *testing.T) {
 	r := startRunner(t, Options{Warm: -1})
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		function, args, result string
 		code                   int
 	}{
 		{"main", "[5]", "25", 0}, {"grow", "[1]", "1", 0}, {"grow", "[30000]", "-1", 0}, {"main", "[]", "", 1},
 		{"none", "[]", "", 1}, {"", "", "", 7},
 	} {
-		var text syncBuffer
-		out := runJob(t, r,
+		var output syncBuffer
+		outcome := runJob(t, r,
 			Job{
-				Code:   Code{Program: sampleModule, Function: c.function, Args: json.RawMessage(c.args)},
-				Stdout: &text,
+				Code:   Code{Program: sampleModule, Function: tc.function, Args: json.RawMessage(tc.args)},
+				Stdout: &output,
 				Limits: Limits{Memory: 128 << 20},
 			})
-		if out.Cause != Exited || out.Runtime != Wasm || string(out.Result) != c.result || out.ExitCode != c.code ||
-			(out.Err != "") != (c.code == 1) {
-			t.Errorf("%s%s = %s %+v", c.function, c.args, out.Result, out)
+		if outcome.Cause != Exited || outcome.Runtime != Wasm || string(outcome.Result) != tc.result || outcome.ExitCode != tc.code ||
+			(outcome.Err != "") != (tc.code == 1) {
+			t.Errorf("%s%s = %s %+v", tc.function, tc.args, outcome.Result, outcome)
 		}
-		if c.code == 7 && text.String() != "hello\n" {
-			t.Errorf("wrote %q", text.String())
+		if tc.code == 7 && output.String() != "hello\n" {
+			t.Errorf("wrote %q", output.String())
 		}
 	}
 
-	if out := runJob(t, r, Job{
+	if outcome := runJob(t, r, Job{
 		Code:   Code{Program: sampleModule, Function: "spin"},
 		Limits: Limits{Time: 50 * time.Millisecond},
-	}); out.Cause != TimedOut {
-		t.Errorf("%+v", out)
+	}); outcome.Cause != TimedOut {
+		t.Errorf("%+v", outcome)
 	}
 
-	if out := runJob(t, r, Job{Code: Code{Program: sampleModule[:60]}}); out.Cause != Exited ||
-		out.Err == "" {
-		t.Errorf("%+v", out)
+	if outcome := runJob(t, r, Job{Code: Code{Program: sampleModule[:60]}}); outcome.Cause != Exited ||
+		outcome.Err == "" {
+		t.Errorf("%+v", outcome)
 	}
 	library := []byte(strings.Replace(string(sampleModule), "_start", "_other", 1))
-	if out := runJob(t, r, Job{Code: Code{Program: library}}); out.ExitCode != 1 ||
-		!strings.Contains(out.Err, "_start") {
-		t.Errorf("a module without _start: %+v", out)
+	if outcome := runJob(t, r, Job{Code: Code{Program: library}}); outcome.ExitCode != 1 ||
+		!strings.Contains(outcome.Err, "_start") {
+		t.Errorf("a module without _start: %+v", outcome)
 	}
 }

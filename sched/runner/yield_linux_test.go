@@ -10,19 +10,19 @@ import (
 )
 
 func TestProgramsRunAtLowPriority(t *testing.T) {
-	own, err := os.ReadFile("/proc/self/autogroup")
+	autogroupBefore, err := os.ReadFile("/proc/self/autogroup")
 	script := `test $(nice) -ge 10`
-	if err == nil && len(own) > 0 && os.Getuid() == 0 { // other users are limited to ten changes a second
+	if err == nil && len(autogroupBefore) > 0 && os.Getuid() == 0 { // other users are limited to ten changes a second
 		script += ` && while grep -qv 'nice 10' /proc/self/autogroup; do sleep 0.1; done`
 	}
 
-	out := runJob(t, startWholeSandboxRunner(t),
+	outcome := runJob(t, startWholeSandboxRunner(t),
 		Job{Command: []string{"sh", "-c", script}, Limits: Limits{Time: time.Minute}})
-	if out.Cause != Exited || out.ExitCode != 0 {
-		t.Errorf("%+v", out)
+	if outcome.Cause != Exited || outcome.ExitCode != 0 {
+		t.Errorf("%+v", outcome)
 	}
-	if after, _ := os.ReadFile("/proc/self/autogroup"); string(after) != string(own) {
-		t.Errorf("the runner's own session has changed from %q to %q", own, after)
+	if after, _ := os.ReadFile("/proc/self/autogroup"); string(after) != string(autogroupBefore) {
+		t.Errorf("the runner's own session has changed from %q to %q", autogroupBefore, after)
 	}
 }
 
@@ -35,7 +35,7 @@ func TestMemoryInUseCountsTemporaryFiles(t *testing.T) {
 }
 
 func TestProgramGetsMaxOOMScoreButNotItsParent(t *testing.T) {
-	own, err := os.ReadFile("/proc/self/oom_score_adj")
+	ownScore, err := os.ReadFile("/proc/self/oom_score_adj")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,12 +44,12 @@ func TestProgramGetsMaxOOMScoreButNotItsParent(t *testing.T) {
 		// Process 1 takes its own score back after the program has started.
 		const script = `cat /proc/self/oom_score_adj
 			until [ "$(cat /proc/$PPID/oom_score_adj)" = $0 ]; do sleep 0.01; done`
-		got, out := runForOutput(t, r, Job{
-			Command: []string{"sh", "-c", script, strings.TrimSpace(string(own))},
+		got, outcome := runForOutput(t, r, Job{
+			Command: []string{"sh", "-c", script, strings.TrimSpace(string(ownScore))},
 			Trusted: true,
 		})
-		if got != "1000\n" || out.Cause != Exited {
-			t.Errorf("%q %+v", got, out)
+		if got != "1000\n" || outcome.Cause != Exited {
+			t.Errorf("%q %+v", got, outcome)
 		}
 	})
 }
@@ -67,12 +67,12 @@ func TestInterpreterWorkerGetsMaxOOMScore(t *testing.T) {
 }
 
 func TestProgramSeesRequestedCPUCount(t *testing.T) {
-	all := runtime.NumCPU()
+	numCPU := runtime.NumCPU()
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
-		for asked, want := range map[int]int{0: all, 1: 1, all + 1: all} {
-			got, out := runForOutput(t, r, Job{Command: []string{"nproc"}, CPUs: asked, Trusted: true})
+		for requested, want := range map[int]int{0: numCPU, 1: 1, numCPU + 1: numCPU} {
+			got, outcome := runForOutput(t, r, Job{Command: []string{"nproc"}, CPUs: requested, Trusted: true})
 			if got != fmt.Sprintln(want) {
-				t.Errorf("with %d CPUs it sees %q, want %d: %+v", asked, got, want, out)
+				t.Errorf("with %d CPUs it sees %q, want %d: %+v", requested, got, want, outcome)
 			}
 		}
 	})

@@ -28,8 +28,8 @@ func TestQueueAndSimulatorImportSameDisciplines(t *testing.T) {
 			t.Fatal(err)
 		}
 		var imports []string
-		for _, i := range f.Imports {
-			name, err := strconv.Unquote(i.Path.Value)
+		for _, spec := range f.Imports {
+			name, err := strconv.Unquote(spec.Path.Value)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -45,63 +45,63 @@ func TestQueueAndSimulatorImportSameDisciplines(t *testing.T) {
 // same times.
 func TestRealTasksRunInTheSimulatorsOrder(t *testing.T) {
 	for seed := range testenv.Seeds(t, 300) {
-		r := rand.New(rand.NewPCG(seed, 1))
+		rng := rand.New(rand.NewPCG(seed, 1))
 		names := []discipline.Name{discipline.FCFS, discipline.SJF, discipline.SRTF, discipline.Priority, discipline.RR,
 			discipline.MLFQ}
 		opts := discipline.Options{
-			Name:       names[r.IntN(len(names))],
-			Quantum:    1 + r.Int64N(4),
-			Preemptive: r.IntN(2) == 0,
+			Name:       names[rng.IntN(len(names))],
+			Quantum:    1 + rng.Int64N(4),
+			Preemptive: rng.IntN(2) == 0,
 		}
-		var ps []cpu.Process
-		var at int64
-		for i := range 1 + r.IntN(6) {
-			ps = append(ps, cpu.Process{
+		var processes []cpu.Process
+		var arrival int64
+		for i := range 1 + rng.IntN(6) {
+			processes = append(processes, cpu.Process{
 				ID:       strconv.Itoa(i),
-				Arrival:  at,
-				Bursts:   []int64{1 + r.Int64N(8)},
-				Priority: r.IntN(4),
+				Arrival:  arrival,
+				Bursts:   []int64{1 + rng.Int64N(8)},
+				Priority: rng.IntN(4),
 			})
-			at += r.Int64N(4)
+			arrival += rng.Int64N(4)
 		}
 
-		result, err := cpu.Simulate(ps, cpu.Options{Options: opts})
+		result, err := cpu.Simulate(processes, cpu.Options{Options: opts})
 		if err != nil {
 			t.Fatal(err)
 		}
 		var want []string // the task on the CPU, tick by tick
-		for _, s := range result.Gantt {
-			for range s.End - s.Start {
-				want = append(want, s.ID)
+		for _, span := range result.Gantt {
+			for range span.End - span.Start {
+				want = append(want, span.ID)
 			}
 		}
 
-		if got := runOnOneCPU(t, opts, ps); !slices.Equal(got, want) {
-			t.Fatalf("seed %d: %+v\n%+v\ngot  %q\nwant %q", seed, opts, ps, got, want)
+		if got := runOnOneCPU(t, opts, processes); !slices.Equal(got, want) {
+			t.Fatalf("seed %d: %+v\n%+v\ngot  %q\nwant %q", seed, opts, processes, got, want)
 		}
 	}
 }
 
 // runOnOneCPU runs ps on one CPU with a Queue, tick by tick.
-func runOnOneCPU(t *testing.T, opts discipline.Options, ps []cpu.Process) (chart []string) {
+func runOnOneCPU(t *testing.T, opts discipline.Options, processes []cpu.Process) (chart []string) {
 	t.Helper()
-	q, c := newQueue(t, Options{Discipline: opts})
-	start := c.now
-	left := map[string]int64{}
+	q, clock := newQueue(t, Options{Discipline: opts})
+	start := clock.now
+	remaining := map[string]int64{}
 	done := 0
 	running := ""
-	end := time.Time{}
+	sliceEnd := time.Time{}
 
 	for now := int64(0); ; now++ {
-		c.now = start.Add(time.Duration(now) * time.Millisecond)
+		clock.now = start.Add(time.Duration(now) * time.Millisecond)
 		if running != "" {
-			left[running]--
+			remaining[running]--
 			q.Charge(running, time.Millisecond)
 		}
 
-		for _, p := range ps {
+		for _, p := range processes {
 			if p.Arrival == now {
-				left[p.ID] = p.Bursts[0]
+				remaining[p.ID] = p.Bursts[0]
 				mustPush(t, q, Task{
 					ID:       p.ID,
 					Priority: p.Priority,
@@ -112,14 +112,14 @@ func runOnOneCPU(t *testing.T, opts discipline.Options, ps []cpu.Process) (chart
 
 		switch {
 		case running == "":
-		case left[running] == 0:
+		case remaining[running] == 0:
 			q.Done(running)
 			running = ""
 			done++
-			if done == len(ps) {
+			if done == len(processes) {
 				return chart
 			}
-		case !end.IsZero() && !c.now.Before(end), q.Preempts(running):
+		case !sliceEnd.IsZero() && !clock.now.Before(sliceEnd), q.Preempts(running):
 			q.Return(running)
 			running = ""
 		}
@@ -127,9 +127,9 @@ func runOnOneCPU(t *testing.T, opts discipline.Options, ps []cpu.Process) (chart
 		if running == "" {
 			id, slice, ok := q.Pop()
 			running = id
-			end = (time.Time{})
+			sliceEnd = (time.Time{})
 			if ok && slice > 0 {
-				end = c.now.Add(slice)
+				sliceEnd = clock.now.Add(slice)
 			}
 		}
 		chart = append(chart, running)
@@ -142,13 +142,13 @@ func (c *fakeClock) Now() time.Time { return c.now }
 
 func newQueue(t *testing.T, opts Options) (*Queue, *fakeClock) {
 	t.Helper()
-	c := &fakeClock{time.Unix(1_000_000, 0)}
-	opts.Now = c.Now
+	clock := &fakeClock{time.Unix(1_000_000, 0)}
+	opts.Now = clock.Now
 	q, err := New(opts)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return q, c
+	return q, clock
 }
 
 func mustPush(t *testing.T, q *Queue, tasks ...Task) {
@@ -161,7 +161,7 @@ func mustPush(t *testing.T, q *Queue, tasks ...Task) {
 }
 
 func TestRoundRobinRotatesTasks(t *testing.T) {
-	q, c := newQueue(t, Options{Discipline: discipline.Options{Name: discipline.RR, Quantum: 20}})
+	q, clock := newQueue(t, Options{Discipline: discipline.Options{Name: discipline.RR, Quantum: 20}})
 	mustPush(t, q, Task{ID: "a"}, Task{ID: "b"}, Task{ID: "c"})
 
 	var order []string
@@ -171,7 +171,7 @@ func TestRoundRobinRotatesTasks(t *testing.T) {
 			t.Fatal(id, slice, ok)
 		}
 		order = append(order, id)
-		c.now = c.now.Add(slice)
+		clock.now = clock.now.Add(slice)
 		q.Charge(id, slice)
 		q.Return(id)
 	}
@@ -195,7 +195,7 @@ func TestEstimatesOrderShortestFirst(t *testing.T) {
 }
 
 func TestDisciplineCanBeSwitchedWhileTasksRun(t *testing.T) {
-	q, c := newQueue(t, Options{})
+	q, clock := newQueue(t, Options{})
 	mustPush(t, q, Task{ID: "a", Priority: 1}, Task{ID: "b", Priority: 1}, Task{ID: "c", Priority: 9})
 	if id, _, _ := q.Pop(); id != "a" {
 		t.Fatal(id)
@@ -207,7 +207,7 @@ func TestDisciplineCanBeSwitchedWhileTasksRun(t *testing.T) {
 	if !q.Preempts("a") {
 		t.Error("c does not preempt a, which was running during the change")
 	}
-	c.now = c.now.Add(time.Millisecond)
+	clock.now = clock.now.Add(time.Millisecond)
 	q.Charge("a", time.Millisecond)
 	q.Return("a")
 	if id, _, _ := q.Pop(); id != "c" || q.Len() != 2 {
@@ -252,8 +252,8 @@ func TestConcurrentWorkersNeverShareTask(t *testing.T) {
 	}
 
 	var mu sync.Mutex
-	busy, had := map[string]bool{}, map[string]int{}
-	take := func(id string) { // one turn of a task
+	busy, turnsTaken := map[string]bool{}, map[string]int{}
+	beginTurn := func(id string) { // one turn of a task
 		mu.Lock()
 		defer mu.Unlock()
 		if busy[id] {
@@ -261,25 +261,25 @@ func TestConcurrentWorkersNeverShareTask(t *testing.T) {
 		}
 		busy[id] = true
 	}
-	give := func(id string) (done bool) {
+	endTurn := func(id string) (done bool) {
 		mu.Lock()
 		defer mu.Unlock()
 		busy[id] = false
-		had[id]++
-		return had[id] == turns
+		turnsTaken[id]++
+		return turnsTaken[id] == turns
 	}
 
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for range workers {
-		all.Go(func() {
+		wg.Go(func() {
 			for {
 				id, slice, ok := q.Pop()
 				if !ok {
 					return // the other workers finish their tasks
 				}
-				take(id)
+				beginTurn(id)
 				q.Charge(id, slice)
-				if give(id) {
+				if endTurn(id) {
 					q.Done(id)
 				} else {
 					q.Return(id)
@@ -287,10 +287,10 @@ func TestConcurrentWorkersNeverShareTask(t *testing.T) {
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 
 	for i := range tasks {
-		if n := had[strconv.Itoa(i)]; n != turns {
+		if n := turnsTaken[strconv.Itoa(i)]; n != turns {
 			t.Errorf("task %d had %d turns", i, n)
 		}
 	}

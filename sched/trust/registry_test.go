@@ -9,16 +9,16 @@ import (
 
 func TestMarkLookupWaitsForPendingSubmission(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := NewOwnTaskRegistry()
-		defer r.Close()
-		end := r.announce()
+		registry := NewOwnTaskRegistry()
+		defer registry.Close()
+		endSubmission := registry.announce()
 		own, foreign := make(chan bool), make(chan bool)
-		go func() { own <- r.awaitMark(Mark{1}) }()
-		go func() { foreign <- r.awaitMark(Mark{2}) }()
+		go func() { own <- registry.awaitMark(Mark{1}) }()
+		go func() { foreign <- registry.awaitMark(Mark{2}) }()
 
 		synctest.Wait()
-		r.grant([]Mark{{1}})
-		end()
+		registry.grant([]Mark{{1}})
+		endSubmission()
 
 		if own, foreign := <-own, <-foreign; !own || foreign {
 			t.Errorf("the granted mark: %t; another: %t", own, foreign)

@@ -3,21 +3,21 @@ package trust
 import "testing"
 
 func TestInputMarkAdmitsNoOtherInput(t *testing.T) {
-	r := NewOwnTaskRegistry()
-	defer r.Close()
-	r.adjustLent(InputMark(1, 0, []byte("ls"), false), 1)
+	registry := NewOwnTaskRegistry()
+	defer registry.Close()
+	registry.adjustLent(InputMark(1, 0, []byte("ls"), false), 1)
 
-	if !r.awaitMark(InputMark(1, 0, []byte("ls"), false)) {
+	if !registry.awaitMark(InputMark(1, 0, []byte("ls"), false)) {
 		t.Error("the user's input is refused")
 	}
 
-	for difference, m := range map[string]Mark{
+	for difference, mark := range map[string]Mark{
 		"task":   InputMark(2, 0, []byte("ls"), false),
 		"offset": InputMark(1, 2, []byte("ls"), false),
 		"text":   InputMark(1, 0, []byte("id"), false),
 		"end":    InputMark(1, 0, []byte("ls"), true),
 	} {
-		if r.awaitMark(m) {
+		if registry.awaitMark(mark) {
 			t.Errorf("input with another %s passes for the user's", difference)
 		}
 	}

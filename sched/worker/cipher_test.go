@@ -20,7 +20,7 @@ import (
 func TestOutputAndSecretsAreEncryptedOnceEnabled(t *testing.T) {
 	dir := t.TempDir()
 	cipher := crypt.NewLocalCipher(crypt.Key{1})
-	open := func(c *crypt.LocalCipher) *Worker {
+	openWorker := func(c *crypt.LocalCipher) *Worker {
 		t.Helper()
 		w := New(Options{Dir: dir, Cipher: func(context.Context) (*crypt.LocalCipher, error) { return c, nil }})
 		if err := w.outputs.open(); err != nil {
@@ -30,13 +30,13 @@ func TestOutputAndSecretsAreEncryptedOnceEnabled(t *testing.T) {
 		return w
 	}
 
-	w := open(cipher)
+	w := openWorker(cipher)
 	var names []string
 	for task, text := range []string{"an old text", "a new text"} {
-		o := w.outputs.create(uint64(task), 1)
-		fmt.Fprint(o.Writer(Stdout), text)
-		fmt.Fprint(o.Writer(Stderr), text)
-		if err := o.Close(); err != nil {
+		output := w.outputs.create(uint64(task), 1)
+		fmt.Fprint(output.Writer(Stdout), text)
+		fmt.Fprint(output.Writer(Stderr), text)
+		if err := output.Close(); err != nil {
 			t.Fatal(err)
 		}
 
@@ -48,39 +48,39 @@ func TestOutputAndSecretsAreEncryptedOnceEnabled(t *testing.T) {
 		cipher.Enable()
 	}
 
-	old := 0
-	found := false
+	oldTextFiles := 0
+	newTextFound := false
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
 		b, err := os.ReadFile(path)
-		found = found || bytes.Contains(b, []byte("a new text"))
+		newTextFound = newTextFound || bytes.Contains(b, []byte("a new text"))
 		if bytes.Contains(b, []byte("an old text")) {
-			old++
+			oldTextFiles++
 		}
 		return err
 	})
-	if err != nil || found || old != 2 {
-		t.Errorf("the new text is on the disk: %v; the old one is in %d files, %v", found, old, err)
+	if err != nil || newTextFound || oldTextFiles != 2 {
+		t.Errorf("the new text is on the disk: %v; the old one is in %d files, %v", newTextFound, oldTextFiles, err)
 	}
 
-	w = open(crypt.NewLocalCipher(crypt.Key{1})) // after a restart
+	w = openWorker(crypt.NewLocalCipher(crypt.Key{1})) // after a restart
 	for task, text := range []string{"an old text", "a new text"} {
-		ps, next, _, err := w.Read(t.Context(), uint64(task), 1, 0)
-		if err != nil || len(ps) != 2 || string(ps[0].Data) != text || ps[1].Stream != Stderr ||
-			string(ps[1].Data) != text {
-			t.Errorf("%s: %q, %v", text, ps, err)
+		pieces, next, _, err := w.Read(t.Context(), uint64(task), 1, 0)
+		if err != nil || len(pieces) != 2 || string(pieces[0].Data) != text || pieces[1].Stream != Stderr ||
+			string(pieces[1].Data) != text {
+			t.Errorf("%s: %q, %v", text, pieces, err)
 		}
-		if ps, _, ended, err := w.Read(t.Context(), uint64(task), 1, next); len(ps) > 0 || !ended || err != nil {
-			t.Errorf("%s: after the end: %q, %v, %v", text, ps, ended, err)
+		if pieces, _, ended, err := w.Read(t.Context(), uint64(task), 1, next); len(pieces) > 0 || !ended || err != nil {
+			t.Errorf("%s: after the end: %q, %v, %v", text, pieces, ended, err)
 		}
-		if s, err := w.Secret(names[task]); err != nil || s.Spec.Command[0] != text || string(s.Program) != text {
-			t.Errorf("%s: %+v, %v", text, s, err)
+		if secret, err := w.Secret(names[task]); err != nil || secret.Spec.Command[0] != text || string(secret.Program) != text {
+			t.Errorf("%s: %+v, %v", text, secret, err)
 		}
 	}
 
-	w = open(crypt.NewLocalCipher(crypt.Key{2}))
+	w = openWorker(crypt.NewLocalCipher(crypt.Key{2}))
 	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.Corrupt) {
 		t.Errorf("output, with another key: %v", err)
 	}

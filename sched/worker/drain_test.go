@@ -10,23 +10,23 @@ import (
 // A task that may run only once runs to its end on a drained peer. The other tasks do not wait for it.
 func TestDrainLetsAtMostOnceTasksFinish(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 2)
-		drained, other := l.hosts[0], l.hosts[1]
+		sim := startCluster(t, 2)
+		drained, other := sim.hosts[0], sim.hosts[1]
 		other.daemon.Drain(true)
 		time.Sleep(2 * time.Second)
-		once := l.submit(plane.Spec{Once: true, Estimate: int64(time.Minute)}, sleepSpec(10*time.Second))
+		onceTask := sim.submit(plane.Spec{Once: true, Estimate: int64(time.Minute)}, sleepSpec(10*time.Second))
 		time.Sleep(time.Second)
 
 		other.daemon.Drain(false)
 		drained.daemon.Drain(true)
-		if x := l.waitForEnd(once + 1); x.State != plane.TaskDone || x.Peer != other.machine.peer || x.Attempt != 2 {
-			t.Errorf("the other task: %v on %s, attempt %d", x.State, x.Peer, x.Attempt)
+		if task := sim.waitForEnd(onceTask + 1); task.State != plane.TaskDone || task.Peer != other.machine.peer || task.Attempt != 2 {
+			t.Errorf("the other task: %v on %s, attempt %d", task.State, task.Peer, task.Attempt)
 		}
-		if x := l.task(once); x.State != plane.TaskRunning {
-			t.Errorf("meanwhile: %v: %s", x.State, x.Error)
+		if task := sim.task(onceTask); task.State != plane.TaskRunning {
+			t.Errorf("meanwhile: %v: %s", task.State, task.Error)
 		}
-		if x := l.waitForEnd(once); x.State != plane.TaskDone || x.Peer != drained.machine.peer || x.Attempt != 1 {
-			t.Errorf("%v on %s, attempt %d", x.State, x.Peer, x.Attempt)
+		if task := sim.waitForEnd(onceTask); task.State != plane.TaskDone || task.Peer != drained.machine.peer || task.Attempt != 1 {
+			t.Errorf("%v on %s, attempt %d", task.State, task.Peer, task.Attempt)
 		}
 	})
 }
@@ -39,27 +39,27 @@ func TestUnstartedTasksAreGivenBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
-				l := startCluster(t, 2)
-				other, leaving := l.hosts[0], l.hosts[1]
+				sim := startCluster(t, 2)
+				other, leaving := sim.hosts[0], sim.hosts[1]
 				other.daemon.Drain(true)
 				for range 20 {
 					leaving.worker.recordDuration(10 * time.Millisecond)
 				}
 				time.Sleep(2 * time.Second)
 
-				l.submit(sleepSpec(time.Minute), sleepSpec(time.Minute)) // they fill its slots
+				sim.submit(sleepSpec(time.Minute), sleepSpec(time.Minute)) // they fill its slots
 				time.Sleep(giveBackAfter / 5)
-				id := l.submit(plane.Spec{Once: true, Estimate: int64(time.Second)})
+				id := sim.submit(plane.Spec{Once: true, Estimate: int64(time.Second)})
 				time.Sleep(giveBackAfter / 5)
-				if x := l.task(id); x.Peer != leaving.machine.peer {
-					t.Fatalf("not taken in advance: %+v", x)
+				if task := sim.task(id); task.Peer != leaving.machine.peer {
+					t.Fatalf("not taken in advance: %+v", task)
 				}
 
 				other.daemon.Drain(false)
 				leave(leaving)
 				leaving.worker.requestStep()
-				if x := l.waitForEnd(id); x.State != plane.TaskDone || x.Peer != other.machine.peer || x.Attempt != 1 {
-					t.Errorf("%v on %s, attempt %d: %s", x.State, x.Peer, x.Attempt, x.Error)
+				if task := sim.waitForEnd(id); task.State != plane.TaskDone || task.Peer != other.machine.peer || task.Attempt != 1 {
+					t.Errorf("%v on %s, attempt %d: %s", task.State, task.Peer, task.Attempt, task.Error)
 				}
 			})
 		})

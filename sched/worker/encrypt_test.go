@@ -33,12 +33,12 @@ func TestOldOutputAndSecretsAreEncryptedAfterwards(t *testing.T) {
 	must(w.outputs.open())
 	t.Cleanup(w.outputs.close)
 
-	write := func(o *Output, stream byte, b []byte) {
+	write := func(output *Output, stream byte, b []byte) {
 		t.Helper()
-		_, err := o.Writer(stream).Write(b)
+		_, err := output.Writer(stream).Write(b)
 		must(err)
 	}
-	plainFiles := func() (n int) {
+	countPlainFiles := func() (n int) {
 		must(filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() {
 				return err
@@ -52,15 +52,15 @@ func TestOldOutputAndSecretsAreEncryptedAfterwards(t *testing.T) {
 		return n
 	}
 	readAll := func(task uint64) map[int64][]Piece {
-		all := map[int64][]Piece{}
-		for at, ended := int64(0), false; !ended; {
-			ps, next, end, err := w.Read(t.Context(), task, 1, at)
+		piecesByOffset := map[int64][]Piece{}
+		for offset, ended := int64(0), false; !ended; {
+			pieces, next, end, err := w.Read(t.Context(), task, 1, offset)
 			must(err)
-			all[at] = ps
-			at = next
+			piecesByOffset[offset] = pieces
+			offset = next
 			ended = end
 		}
-		return all
+		return piecesByOffset
 	}
 
 	long, exact, running := w.outputs.create(1, 1), w.outputs.create(2, 1), w.outputs.create(3, 1)
@@ -73,29 +73,29 @@ func TestOldOutputAndSecretsAreEncryptedAfterwards(t *testing.T) {
 	name, err := w.SaveSecret(Secret{Spec: plane.Spec{Command: []string{string(text)}}})
 	must(err)
 	before := []map[int64][]Piece{readAll(1), readAll(2)}
-	if n := plainFiles(); n != 4 || len(before[0]) < 4 {
+	if n := countPlainFiles(); n != 4 || len(before[0]) < 4 {
 		t.Fatalf("%d plain files and %d reads: this test shows nothing", n, len(before[0]))
 	}
 
 	cipher.Enable()
-	if left, err := w.outputs.encryptAll(t.Context(), cipher); left != 1 || err != nil || plainFiles() != 2 {
-		t.Errorf("%d attempts are left, and %d plain files, %v", left, plainFiles(), err)
+	if remaining, err := w.outputs.encryptAll(t.Context(), cipher); remaining != 1 || err != nil || countPlainFiles() != 2 {
+		t.Errorf("%d attempts are left, and %d plain files, %v", remaining, countPlainFiles(), err)
 	}
 	write(running, Stderr, []byte("a new text"))
 	must(running.Close())
 	before = append(before, readAll(3))
 
 	w.encryptOldFiles(t.Context())
-	if _, err := os.Stat(filepath.Join(dir, link.EncryptedFile)); err != nil || plainFiles() != 0 {
-		t.Errorf("%d plain files, %v", plainFiles(), err)
+	if _, err := os.Stat(filepath.Join(dir, link.EncryptedFile)); err != nil || countPlainFiles() != 0 {
+		t.Errorf("%d plain files, %v", countPlainFiles(), err)
 	}
 	for i, want := range before {
 		if !reflect.DeepEqual(readAll(uint64(i+1)), want) {
 			t.Errorf("task %d has other output", i+1)
 		}
 	}
-	if s, err := w.Secret(name); err != nil || s.Spec.Command[0] != string(text) {
-		t.Errorf("the secret is %+v, %v", s, err)
+	if secret, err := w.Secret(name); err != nil || secret.Spec.Command[0] != string(text) {
+		t.Errorf("the secret is %+v, %v", secret, err)
 	}
 
 	cipher = crypt.NewLocalCipher(crypt.Key{2})

@@ -23,17 +23,17 @@ type attemptTracker struct {
 }
 
 // setRunning notes that an attempt, named by its peer and job, starts or stops running.
-func (m *attemptTracker) setRunning(task uint64, attempt string, is bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	other := m.active[task]
+func (a *attemptTracker) setRunning(task uint64, attempt string, running bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	other := a.active[task]
 	switch {
-	case !is && other == attempt:
-		delete(m.active, task)
-	case is && other != "" && other != attempt:
-		m.t.Errorf("task %d runs as %s and as %s", task, other, attempt)
-	case is:
-		m.active[task] = attempt
+	case !running && other == attempt:
+		delete(a.active, task)
+	case running && other != "" && other != attempt:
+		a.t.Errorf("task %d runs as %s and as %s", task, other, attempt)
+	case running:
+		a.active[task] = attempt
 	}
 }
 
@@ -51,18 +51,18 @@ func (m fakeMachine) Runtimes() []string { return []string{"auto"} }
 
 var errImpossible = errors.New("this machine cannot run it")
 
-func (m fakeMachine) Start(ctx context.Context, j Job) (Process, error) {
-	if j.Task.Name == "impossible" || (j.Task.OnDrive() && j.Mount == "") {
+func (m fakeMachine) Start(ctx context.Context, job Job) (Process, error) {
+	if job.Task.Name == "impossible" || (job.Task.OnDrive() && job.Mount == "") {
 		return nil, errImpossible
 	}
 	ctx, stop := context.WithCancel(ctx)
 	p := &fakeProcess{
 		machine:       m,
-		job:           j,
+		job:           job,
 		ctx:           ctx,
 		stop:          stop,
 		done:          make(chan struct{}),
-		since:         time.Now(),
+		runningSince:  time.Now(),
 		frozenChanged: make(chan struct{}, 1),
 	}
 	p.setRunning(true)
@@ -81,43 +81,43 @@ type fakeProcess struct {
 	ctx     context.Context
 	stop    context.CancelFunc
 	done    chan struct{}
-	end     plane.Ending
+	ending  plane.Ending
 
 	mu            sync.Mutex
 	ended         bool
 	frozen        bool
 	used          time.Duration // before since
-	since         time.Time
+	runningSince  time.Time
 	frozenChanged chan struct{} // one slot: frozen has changed
 }
 
-func (p *fakeProcess) setRunning(is bool) {
-	p.machine.tracker.setRunning(p.job.Task.ID, p.machine.peer+" "+p.job.ID, is)
+func (p *fakeProcess) setRunning(running bool) {
+	p.machine.tracker.setRunning(p.job.Task.ID, p.machine.peer+" "+p.job.ID, running)
 }
 
 func (p *fakeProcess) run() {
 	defer close(p.done)
 	fmt.Fprintf(p.job.Output.Writer(Stdout), "attempt %d\n", p.job.Task.Attempt)
-	p.end = plane.Ending{Cause: plane.Exited, Result: []byte(`"` + p.machine.peer + `"`)}
+	p.ending = plane.Ending{Cause: plane.Exited, Result: []byte(`"` + p.machine.peer + `"`)}
 	if p.job.Task.Name == "fail" || (p.job.Task.Name == "picky" && p.machine.peer != "host-b") {
-		p.end.ExitCode = 1
+		p.ending.ExitCode = 1
 	}
 
-	for left := p.timeLeft(); left > 0; left = p.timeLeft() {
-		t := time.NewTimer(left)
+	for remaining := p.timeLeft(); remaining > 0; remaining = p.timeLeft() {
+		timer := time.NewTimer(remaining)
 		select {
 		case <-p.ctx.Done():
-			p.end = plane.Ending{Cause: "killed", ExitCode: 137}
-		case <-t.C:
+			p.ending = plane.Ending{Cause: "killed", ExitCode: 137}
+		case <-timer.C:
 		case <-p.frozenChanged:
 		}
-		t.Stop()
+		timer.Stop()
 		if p.ctx.Err() != nil {
 			break
 		}
 	}
 
-	p.end.Used = int64(p.CPU())
+	p.ending.Used = int64(p.CPU())
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ended = true
@@ -129,8 +129,8 @@ func (p *fakeProcess) timeLeft() time.Duration {
 	used := p.CPU()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if left := time.Duration(p.job.Task.Estimate) - used; left <= 0 || !p.frozen {
-		return left
+	if remaining := time.Duration(p.job.Task.Estimate) - used; remaining <= 0 || !p.frozen {
+		return remaining
 	}
 	return time.Hour
 }
@@ -144,9 +144,9 @@ func (p *fakeProcess) freeze(frozen bool) error {
 	p.setRunning(!frozen)
 	p.frozen = frozen
 	if frozen {
-		p.used += time.Since(p.since)
+		p.used += time.Since(p.runningSince)
 	}
-	p.since = time.Now()
+	p.runningSince = time.Now()
 	select {
 	case p.frozenChanged <- struct{}{}:
 	default:
@@ -167,7 +167,7 @@ func (p *fakeProcess) LackedRuntime() bool {
 	return p.job.Task.Name == "picky" && p.machine.peer != "host-b"
 }
 
-func (p *fakeProcess) Wait() plane.Ending { <-p.done; return p.end }
+func (p *fakeProcess) Wait() plane.Ending { <-p.done; return p.ending }
 func (p *fakeProcess) Freeze() error      { return p.freeze(true) }
 func (p *fakeProcess) Thaw() error        { return p.freeze(false) }
 
@@ -177,7 +177,7 @@ func (p *fakeProcess) CPU() time.Duration {
 	if p.frozen {
 		return p.used
 	}
-	return p.used + time.Since(p.since)
+	return p.used + time.Since(p.runningSince)
 }
 
 // workerHost is a peer: its daemon and, while it runs, its worker.
@@ -189,12 +189,12 @@ type workerHost struct {
 	worker  *Worker
 	stop    func()
 
-	options func(*Options) // may be nil
+	adjustOptions func(*Options) // may be nil
 }
 
 func (h *workerHost) start() {
 	ctx, cancel := context.WithCancel(context.Background())
-	begun := time.Now()
+	start := time.Now()
 	opts := Options{
 		Daemon:   h.daemon,
 		Launcher: h.machine,
@@ -203,11 +203,11 @@ func (h *workerHost) start() {
 		Rest:     h.daemon.ReportWhileIdle,
 		Mount:    func() string { return h.mount },
 	}
-	if h.options != nil {
-		h.options(&opts)
+	if h.adjustOptions != nil {
+		h.adjustOptions(&opts)
 	}
 	h.worker = New(opts)
-	h.worker.clock = func() time.Duration { return time.Since(begun) + 1 }
+	h.worker.clock = func() time.Duration { return time.Since(start) + 1 }
 
 	ended := make(chan struct{})
 	go func() {
@@ -238,62 +238,62 @@ type simulatedCluster struct {
 }
 
 func startCluster(t *testing.T, n int) *simulatedCluster {
-	l := &simulatedCluster{t: t, state: linktest.New(t), tracker: newAttemptTracker(t)}
+	sim := &simulatedCluster{t: t, state: linktest.New(t), tracker: newAttemptTracker(t)}
 	ctx, cancel := context.WithCancel(context.Background())
-	rung := make(chan struct{})
-	go func() { defer close(rung); l.state.RunAlarms(ctx) }()
+	alarmsDone := make(chan struct{})
+	go func() { defer close(alarmsDone); sim.state.RunAlarms(ctx) }()
 
 	for i := range n {
 		name := fmt.Sprintf("host-%c", 'a'+i)
-		h := &workerHost{daemon: l.state.Peer(name), machine: fakeMachine{l.tracker, name}, dir: t.TempDir()}
+		h := &workerHost{daemon: sim.state.Peer(name), machine: fakeMachine{sim.tracker, name}, dir: t.TempDir()}
 		h.start()
-		l.hosts = append(l.hosts, h)
+		sim.hosts = append(sim.hosts, h)
 	}
 
 	t.Cleanup(func() {
-		for _, h := range l.hosts {
+		for _, h := range sim.hosts {
 			h.stop()
 		}
 		cancel()
-		<-rung
+		<-alarmsDone
 	})
-	return l
+	return sim
 }
 
-func (l *simulatedCluster) submit(specs ...plane.Spec) uint64 {
-	l.t.Helper()
+func (c *simulatedCluster) submit(specs ...plane.Spec) uint64 {
+	c.t.Helper()
 	for i := range specs {
 		specs[i].Runtime, specs[i].Home = "auto", "host-a"
 		if specs[i].Name == "" {
 			specs[i].Name = "sleep"
 		}
 	}
-	res, err := l.hosts[0].daemon.Propose(l.t.Context(), &plane.Submit{Program: []byte("x"), Tasks: specs})
+	res, err := c.hosts[0].daemon.Propose(c.t.Context(), &plane.Submit{Program: []byte("x"), Tasks: specs})
 	if err != nil {
-		l.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	return res.ID
 }
 
-func (l *simulatedCluster) task(id uint64) plane.Task {
-	l.t.Helper()
-	r, _, err := l.hosts[0].daemon.Ask(l.t.Context(), plane.Ask{What: plane.AskTask, Number: id}, false)
+func (c *simulatedCluster) task(id uint64) plane.Task {
+	c.t.Helper()
+	r, _, err := c.hosts[0].daemon.Ask(c.t.Context(), plane.Ask{What: plane.AskTask, Number: id}, false)
 	if err != nil {
-		l.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	return r.Tasks[0]
 }
 
 // waitForEnd lets time pass until a task has ended.
-func (l *simulatedCluster) waitForEnd(id uint64) plane.Task {
-	l.t.Helper()
+func (c *simulatedCluster) waitForEnd(id uint64) plane.Task {
+	c.t.Helper()
 	for range 5_000 {
-		if t := l.task(id); t.State.Ended() {
+		if t := c.task(id); t.State.Ended() {
 			return t
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	l.t.Fatalf("it never ends: %+v", l.task(id))
+	c.t.Fatalf("it never ends: %+v", c.task(id))
 	return plane.Task{}
 }
 
@@ -302,9 +302,9 @@ func sleepSpec(d time.Duration) plane.Spec { return plane.Spec{Estimate: int64(d
 // inVirtualTime runs a test in virtual time.
 func inVirtualTime(t *testing.T, fn func(t *testing.T)) { clocktest.Run(t, fn) }
 
-func (l *simulatedCluster) anyEnded(first, n uint64) bool {
+func (c *simulatedCluster) anyEnded(first, n uint64) bool {
 	for i := range n {
-		if l.task(first + i).State.Ended() {
+		if c.task(first + i).State.Ended() {
 			return true
 		}
 	}
@@ -312,17 +312,17 @@ func (l *simulatedCluster) anyEnded(first, n uint64) bool {
 }
 
 // submitViaClient submits through a peer that is never cut off.
-func (l *simulatedCluster) submitViaClient(s plane.Spec) uint64 {
-	l.t.Helper()
-	s.Runtime = "auto"
-	s.Home = "host-a"
-	if s.Name == "" {
-		s.Name = "sleep"
+func (c *simulatedCluster) submitViaClient(spec plane.Spec) uint64 {
+	c.t.Helper()
+	spec.Runtime = "auto"
+	spec.Home = "host-a"
+	if spec.Name == "" {
+		spec.Name = "sleep"
 	}
-	res, err := l.state.Peer("client").Propose(l.t.Context(),
-		&plane.Submit{Program: []byte("x"), Tasks: []plane.Spec{s}})
+	res, err := c.state.Peer("client").Propose(c.t.Context(),
+		&plane.Submit{Program: []byte("x"), Tasks: []plane.Spec{spec}})
 	if err != nil {
-		l.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	return res.ID
 }

@@ -16,35 +16,35 @@ type countingDaemon struct {
 	calls *atomic.Int64
 }
 
-func (c countingDaemon) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
-	c.calls.Add(1)
-	return c.Daemon.Ask(ctx, a, fresh)
+func (d countingDaemon) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+	d.calls.Add(1)
+	return d.Daemon.Ask(ctx, a, fresh)
 }
 
-func (c countingDaemon) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
-	c.calls.Add(1)
-	return c.Daemon.Propose(ctx, op)
+func (d countingDaemon) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+	d.calls.Add(1)
+	return d.Daemon.Propose(ctx, op)
 }
 
-func (c countingDaemon) ReportCapacity(ctx context.Context, w plane.Report) error {
-	c.calls.Add(1)
-	return c.Daemon.ReportCapacity(ctx, w)
+func (d countingDaemon) ReportCapacity(ctx context.Context, report plane.Report) error {
+	d.calls.Add(1)
+	return d.Daemon.ReportCapacity(ctx, report)
 }
 
 // A worker without tasks leaves its daemon alone. It stays available, reports a change, and starts a task at once.
 func TestIdleWorkerMakesNoDaemonCalls(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 1)
-		h := l.hosts[0]
-		h.stop()
+		sim := startCluster(t, 1)
+		host := sim.hosts[0]
+		host.stop()
 		var calls atomic.Int64
 		var gate atomic.Value
 		gate.Store("")
-		h.options = func(opts *Options) {
+		host.adjustOptions = func(opts *Options) {
 			opts.Daemon = countingDaemon{opts.Daemon, &calls}
 			opts.Gate = func() string { return gate.Load().(string) }
 		}
-		h.start()
+		host.start()
 
 		for _, address := range []string{"host-a:1", "host-a:2"} {
 			time.Sleep(sessionIdleTimeout + 10*time.Second)
@@ -55,20 +55,20 @@ func TestIdleWorkerMakesNoDaemonCalls(t *testing.T) {
 			}
 
 			gate.Store(address)
-			h.worker.Changed()
+			host.worker.Changed()
 			time.Sleep(time.Minute)
-			r, _, err := h.daemon.Ask(t.Context(), plane.Ask{What: plane.AskWork}, false)
+			r, _, err := host.daemon.Ask(t.Context(), plane.Ask{What: plane.AskWork}, false)
 			if err != nil || !r.Reports[0].Available || r.Reports[0].Gate != address {
 				t.Errorf("%+v, %v", r.Reports, err)
 			}
 
-			id := l.submit(sleepSpec(10 * time.Second)) // longer than a session without renewals
+			id := sim.submit(sleepSpec(10 * time.Second)) // longer than a session without renewals
 			time.Sleep(takeTimeout)
-			if x := l.task(id); x.State != plane.TaskRunning {
-				t.Errorf("after a rest: %v", x.State)
+			if task := sim.task(id); task.State != plane.TaskRunning {
+				t.Errorf("after a rest: %v", task.State)
 			}
-			if x := l.waitForEnd(id); x.State != plane.TaskDone || x.Attempt != 1 {
-				t.Errorf("%v, attempt %d: %s", x.State, x.Attempt, x.Error)
+			if task := sim.waitForEnd(id); task.State != plane.TaskDone || task.Attempt != 1 {
+				t.Errorf("%v, attempt %d: %s", task.State, task.Attempt, task.Error)
 			}
 		}
 	})

@@ -20,8 +20,8 @@ import (
 // outageHost gives a host a mount, and a daemon that may refuse extensions. Its attempts are as old as addedAge.
 type outageHost struct {
 	*workerHost
-	refuses atomic.Bool // as below the level, or before a sleep
-	stalls  atomic.Bool // proposals wait, as they do for a leader
+	refusesExtensions atomic.Bool // as below the level, or before a sleep
+	stalls            atomic.Bool // proposals wait, as they do for a leader
 
 	mu     sync.Mutex
 	health link.MountHealth
@@ -59,30 +59,30 @@ func (k slowKiller) Start(ctx context.Context, j Job) (Process, error) {
 	return k.Launcher.Start(lateCtx, j)
 }
 
-func startOutageCluster(t *testing.T, n int, addedAge time.Duration) (l *simulatedCluster, hosts []*outageHost) {
-	l = startCluster(t, n)
-	for _, h := range l.hosts {
-		o := &outageHost{workerHost: h, health: link.MountHealth{Daemon: 1, Serves: true}}
-		h.stop()
-		h.mount = "/dfs"
-		h.options = func(opts *Options) {
+func startOutageCluster(t *testing.T, n int, addedAge time.Duration) (sim *simulatedCluster, hosts []*outageHost) {
+	sim = startCluster(t, n)
+	for _, host := range sim.hosts {
+		outage := &outageHost{workerHost: host, health: link.MountHealth{Daemon: 1, Serves: true}}
+		host.stop()
+		host.mount = "/dfs"
+		host.adjustOptions = func(opts *Options) {
 			opts.Slots = 4
-			opts.Launcher = slowKiller{h.machine}
+			opts.Launcher = slowKiller{host.machine}
 			opts.AddedAge = addedAge
-			opts.Daemon = refusingDaemon{h.daemon, &o.refuses, &o.stalls}
+			opts.Daemon = refusingDaemon{host.daemon, &outage.refusesExtensions, &outage.stalls}
 			opts.MountHealth = func(context.Context, bool) (link.MountHealth, error) {
-				o.mu.Lock()
-				defer o.mu.Unlock()
-				health := o.health
+				outage.mu.Lock()
+				defer outage.mu.Unlock()
+				health := outage.health
 				health.Unflushed = append([]uint64(nil), health.Unflushed...)
 				return health, nil
 			}
 		}
-		h.start()
-		hosts = append(hosts, o)
+		host.start()
+		hosts = append(hosts, outage)
 	}
 	time.Sleep(2 * time.Second)
-	return l, hosts
+	return sim, hosts
 }
 
 func (h *outageHost) changeMount(change func(*link.MountHealth)) {
@@ -98,31 +98,31 @@ func (h *outageHost) cutFor(d time.Duration) {
 }
 
 // isRunning reports whether a program of the task runs anywhere, and is not frozen.
-func (l *simulatedCluster) isRunning(id uint64) bool {
-	l.tracker.mu.Lock()
-	defer l.tracker.mu.Unlock()
-	return l.tracker.active[id] != ""
+func (c *simulatedCluster) isRunning(id uint64) bool {
+	c.tracker.mu.Lock()
+	defer c.tracker.mu.Unlock()
+	return c.tracker.active[id] != ""
 }
 
-func (l *simulatedCluster) checkRunningAttempt(id, attempt uint64) {
-	l.t.Helper()
-	if x := l.task(id); x.State != plane.TaskRunning || x.Attempt != attempt || !l.isRunning(id) {
-		l.t.Errorf("task %d is %v in attempt %d, and its program runs: %v; want attempt %d", id, x.State, x.Attempt,
-			l.isRunning(id), attempt)
+func (c *simulatedCluster) checkRunningAttempt(id, attempt uint64) {
+	c.t.Helper()
+	if task := c.task(id); task.State != plane.TaskRunning || task.Attempt != attempt || !c.isRunning(id) {
+		c.t.Errorf("task %d is %v in attempt %d, and its program runs: %v; want attempt %d", id, task.State, task.Attempt,
+			c.isRunning(id), attempt)
 	}
 }
 
-func (l *simulatedCluster) checkState(id uint64, state plane.TaskState) {
-	l.t.Helper()
-	if x := l.task(id); x.State != state {
-		l.t.Errorf("task %d is %v, want %v", id, x.State, state)
+func (c *simulatedCluster) checkState(id uint64, state plane.TaskState) {
+	c.t.Helper()
+	if task := c.task(id); task.State != state {
+		c.t.Errorf("task %d is %v, want %v", id, task.State, state)
 	}
 }
 
 const day = 24 * time.Hour
 
 func TestJobSurvivesOutageUpToTwentiethOfItsAge(t *testing.T) {
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		age, outage time.Duration
 		attempt     uint64
 	}{
@@ -133,18 +133,18 @@ func TestJobSurvivesOutageUpToTwentiethOfItsAge(t *testing.T) {
 		{day, 5*time.Minute + 10*time.Second, 2},
 	} {
 		inVirtualTime(t, func(t *testing.T) {
-			l, hosts := startOutageCluster(t, 1, c.age)
-			id := l.submit(sleepSpec(day))
+			sim, hosts := startOutageCluster(t, 1, tc.age)
+			id := sim.submit(sleepSpec(day))
 			time.Sleep(3 * time.Second)
 
 			hosts[0].daemon.Cut(true)
 			time.Sleep(freezeMargin + time.Millisecond)
-			if l.isRunning(id) {
-				t.Errorf("%+v: the program is not frozen", c)
+			if sim.isRunning(id) {
+				t.Errorf("%+v: the program is not frozen", tc)
 			}
-			hosts[0].cutFor(c.outage - freezeMargin)
+			hosts[0].cutFor(tc.outage - freezeMargin)
 			time.Sleep(3 * time.Second)
-			l.checkRunningAttempt(id, c.attempt)
+			sim.checkRunningAttempt(id, tc.attempt)
 		})
 	}
 }
@@ -152,7 +152,7 @@ func TestJobSurvivesOutageUpToTwentiethOfItsAge(t *testing.T) {
 // Beside an old job, young attempts and holders are lost as soon as ever, and their programs never continue.
 func TestOnlyOldAttemptsWithoutGrantsAreExtended(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l, hosts := startOutageCluster(t, 1, 0)
+		sim, hosts := startOutageCluster(t, 1, 0)
 		if _, err := hosts[0].daemon.Propose(t.Context(), &plane.SetResource{Name: "licence", Total: 1}); err != nil {
 			t.Fatal(err)
 		}
@@ -161,140 +161,140 @@ func TestOnlyOldAttemptsWithoutGrantsAreExtended(t *testing.T) {
 		holder := sleepSpec(day)
 		holder.Name = "holder"
 
-		old := l.submit(sleepSpec(day), claimant, holder)
+		oldJob := sim.submit(sleepSpec(day), claimant, holder)
 		time.Sleep(10 * time.Minute)
-		young := l.submit(sleepOnceSpec(day))
+		youngJob := sim.submit(sleepOnceSpec(day))
 		time.Sleep(2 * time.Second)
 
 		hosts[0].daemon.Cut(true)
 		time.Sleep(sessionTTL + time.Second)
-		l.checkState(old, plane.TaskRunning)
-		l.checkState(old+1, plane.TaskPending)
-		l.checkState(old+2, plane.TaskPending)
-		l.checkState(young, plane.TaskFailed)
-		l.tracker.setRunning(young, "nobody", true)
+		sim.checkState(oldJob, plane.TaskRunning)
+		sim.checkState(oldJob+1, plane.TaskPending)
+		sim.checkState(oldJob+2, plane.TaskPending)
+		sim.checkState(youngJob, plane.TaskFailed)
+		sim.tracker.setRunning(youngJob, "nobody", true)
 
 		hosts[0].cutFor(10 * time.Second)
 		time.Sleep(3 * time.Second)
-		l.checkRunningAttempt(old, 1)
-		l.checkRunningAttempt(old+1, 2)
-		l.checkRunningAttempt(old+2, 2)
+		sim.checkRunningAttempt(oldJob, 1)
+		sim.checkRunningAttempt(oldJob+1, 2)
+		sim.checkRunningAttempt(oldJob+2, 2)
 	})
 }
 
 func TestJobsDoNotWaitForAPeerWithoutExtensions(t *testing.T) {
 	for _, sleeps := range []bool{false, true} {
 		inVirtualTime(t, func(t *testing.T) {
-			l, hosts := startOutageCluster(t, 1, day)
-			h := hosts[0]
-			h.refuses.Store(!sleeps)
-			id := l.submit(sleepSpec(day))
+			sim, hosts := startOutageCluster(t, 1, day)
+			host := hosts[0]
+			host.refusesExtensions.Store(!sleeps)
+			id := sim.submit(sleepSpec(day))
 			time.Sleep(5 * time.Second)
 			if sleeps {
-				h.refuses.Store(true)
-				h.worker.announceShutdown(t.Context())
+				host.refusesExtensions.Store(true)
+				host.worker.announceShutdown(t.Context())
 			}
 
-			h.daemon.Cut(true)
+			host.daemon.Cut(true)
 			time.Sleep(sessionTTL + time.Second)
-			l.checkState(id, plane.TaskPending)
-			h.daemon.Cut(false)
+			sim.checkState(id, plane.TaskPending)
+			host.daemon.Cut(false)
 			time.Sleep(3 * time.Second)
-			l.checkRunningAttempt(id, 2)
+			sim.checkRunningAttempt(id, 2)
 		})
 	}
 }
 
 func TestCancelledJobDoesNotWaitForItsExtension(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l, hosts := startOutageCluster(t, 1, day)
-		id := l.submit(sleepSpec(day))
+		sim, hosts := startOutageCluster(t, 1, day)
+		id := sim.submit(sleepSpec(day))
 		time.Sleep(5 * time.Second)
 
 		hosts[0].daemon.Cut(true)
 		time.Sleep(time.Minute)
 
-		if _, err := l.state.Peer("client").Propose(t.Context(), &plane.Cancel{ID: id}); err != nil {
+		if _, err := sim.state.Peer("client").Propose(t.Context(), &plane.Cancel{ID: id}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(11 * time.Second)
-		l.checkState(id, plane.TaskCancelled)
+		sim.checkState(id, plane.TaskCancelled)
 	})
 }
 
 // The loss shows only with a flush after the outage. No program that sees the drive runs before that.
 func TestJobsRestartIfMountLostWritesInOutage(t *testing.T) {
-	for name, harm := range map[string]func(*link.MountHealth){
+	for name, injectFault := range map[string]func(*link.MountHealth){
 		"none":       func(m *link.MountHealth) { m.Unflushed = []uint64{8} },
 		"loss":       func(m *link.MountHealth) { m.Unflushed, m.Failures = nil, 1 },
 		"new daemon": func(m *link.MountHealth) { m.Unflushed, m.Daemon = nil, 2 },
 		"no flush":   func(*link.MountHealth) {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) { runMountFaultScenario(t, harm, name != "none") })
+			inVirtualTime(t, func(t *testing.T) { runMountFaultScenario(t, injectFault, name != "none") })
 		})
 	}
 }
 
-func runMountFaultScenario(t *testing.T, harm func(*link.MountHealth), isHarmful bool) {
-	l, hosts := startOutageCluster(t, 1, day)
-	h := hosts[0]
-	blind := sleepSpec(day)
-	blind.TrustCache = true
-	caller := blind
+func runMountFaultScenario(t *testing.T, injectFault func(*link.MountHealth), isHarmful bool) {
+	sim, hosts := startOutageCluster(t, 1, day)
+	host := hosts[0]
+	withoutDrive := sleepSpec(day)
+	withoutDrive.TrustCache = true
+	caller := withoutDrive
 	caller.Name = "caller"
-	id := l.submit(sleepSpec(day), sleepOnceSpec(day), blind, caller)
+	id := sim.submit(sleepSpec(day), sleepOnceSpec(day), withoutDrive, caller)
 	time.Sleep(5 * time.Second)
 
-	h.changeMount(func(m *link.MountHealth) { m.Unflushed = []uint64{7} })
-	h.cutFor(20 * time.Second)
+	host.changeMount(func(m *link.MountHealth) { m.Unflushed = []uint64{7} })
+	host.cutFor(20 * time.Second)
 	time.Sleep(5 * time.Second)
-	if l.isRunning(id) {
+	if sim.isRunning(id) {
 		t.Error("the program runs before its bytes are flushed")
 	}
-	h.changeMount(harm)
+	host.changeMount(injectFault)
 	time.Sleep(mountWaitMax)
 
-	l.checkRunningAttempt(id, map[bool]uint64{false: 1, true: 2}[isHarmful])
-	l.checkRunningAttempt(id+1, 1)
-	l.checkRunningAttempt(id+2, 1)
-	l.checkRunningAttempt(id+3, 2)
-	if stderr := h.readStderr(t, id+1); strings.Contains(stderr, "was cut off") != isHarmful {
+	sim.checkRunningAttempt(id, map[bool]uint64{false: 1, true: 2}[isHarmful])
+	sim.checkRunningAttempt(id+1, 1)
+	sim.checkRunningAttempt(id+2, 1)
+	sim.checkRunningAttempt(id+3, 2)
+	if stderr := host.readStderr(t, id+1); strings.Contains(stderr, "was cut off") != isHarmful {
 		t.Errorf("standard error of the task that cannot start again: %q", stderr)
 	}
 }
 
 func TestAttemptStartsWhenItsMountServes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l, hosts := startOutageCluster(t, 1, 0)
+		sim, hosts := startOutageCluster(t, 1, 0)
 		hosts[0].changeMount(func(m *link.MountHealth) { m.Serves = false })
-		blind := sleepSpec(day)
-		blind.TrustCache = true
+		withoutDrive := sleepSpec(day)
+		withoutDrive.TrustCache = true
 
-		id := l.submit(sleepSpec(day), blind)
+		id := sim.submit(sleepSpec(day), withoutDrive)
 		time.Sleep(5 * time.Second)
 
-		l.checkRunningAttempt(id+1, 1)
-		if l.isRunning(id) {
+		sim.checkRunningAttempt(id+1, 1)
+		if sim.isRunning(id) {
 			t.Error("the program runs before its mount serves")
 		}
 
 		hosts[0].changeMount(func(m *link.MountHealth) { m.Serves = true })
 		time.Sleep(time.Second)
 
-		l.checkRunningAttempt(id, 1)
+		sim.checkRunningAttempt(id, 1)
 	})
 }
 
 func TestAttemptDoesNotWaitForMountForever(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l, hosts := startOutageCluster(t, 1, 0)
+		sim, hosts := startOutageCluster(t, 1, 0)
 		hosts[0].changeMount(func(m *link.MountHealth) { m.Serves = false })
 
-		id := l.submit(sleepSpec(day))
+		id := sim.submit(sleepSpec(day))
 		time.Sleep(mountWaitMax + 5*time.Second)
 
-		l.checkRunningAttempt(id, 1)
+		sim.checkRunningAttempt(id, 1)
 	})
 }
 
@@ -308,44 +308,44 @@ func TestEachOutageIsJudgedByItsOwnFailures(t *testing.T) {
 }
 
 func runRandomOutages(t *testing.T, seed uint64) {
-	r := rand.New(rand.NewPCG(seed, 2))
-	l, hosts := startOutageCluster(t, 1, day)
-	h := hosts[0]
-	id := l.submit(sleepSpec(day))
+	rng := rand.New(rand.NewPCG(seed, 2))
+	sim, hosts := startOutageCluster(t, 1, day)
+	host := hosts[0]
+	id := sim.submit(sleepSpec(day))
 	attempt := uint64(1)
 
 	for range 6 {
-		h.changeMount(func(m *link.MountHealth) { m.Failures += r.Uint64N(2) })
+		host.changeMount(func(m *link.MountHealth) { m.Failures += rng.Uint64N(2) })
 		time.Sleep(5 * time.Second)
 
-		h.daemon.Cut(true)
+		host.daemon.Cut(true)
 		time.Sleep(15 * time.Second)
-		failures := r.Uint64N(2)
-		h.changeMount(func(m *link.MountHealth) { m.Failures += failures })
-		h.cutFor(time.Duration(r.Int64N(int64(time.Minute))))
+		failures := rng.Uint64N(2)
+		host.changeMount(func(m *link.MountHealth) { m.Failures += failures })
+		host.cutFor(time.Duration(rng.Int64N(int64(time.Minute))))
 		time.Sleep(5 * time.Second)
 
 		attempt += failures
-		l.checkRunningAttempt(id, attempt)
+		sim.checkRunningAttempt(id, attempt)
 	}
 }
 
 // The renewal that ends an outage was often sent at its beginning, so its time is over when it is answered.
 func TestOneOutageGivesOneNote(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l, hosts := startOutageCluster(t, 1, day)
-		h := hosts[0]
-		id := l.submit(sleepOnceSpec(day))
+		sim, hosts := startOutageCluster(t, 1, day)
+		host := hosts[0]
+		id := sim.submit(sleepOnceSpec(day))
 		time.Sleep(5 * time.Second)
 
-		h.stalls.Store(true)
+		host.stalls.Store(true)
 		time.Sleep(20 * time.Second)
-		h.changeMount(func(m *link.MountHealth) { m.Failures++ })
-		h.stalls.Store(false)
+		host.changeMount(func(m *link.MountHealth) { m.Failures++ })
+		host.stalls.Store(false)
 		time.Sleep(5 * time.Second)
 
-		l.checkRunningAttempt(id, 1)
-		if stderr := h.readStderr(t, id); strings.Count(stderr, "was cut off") != 1 {
+		sim.checkRunningAttempt(id, 1)
+		if stderr := host.readStderr(t, id); strings.Count(stderr, "was cut off") != 1 {
 			t.Errorf("standard error: %q", stderr)
 		}
 	})
@@ -387,47 +387,47 @@ func TestAttemptsOfLongJobsNeverOverlap(t *testing.T) {
 }
 
 func runRandomLongJobs(t *testing.T, seed uint64) {
-	r := rand.New(rand.NewPCG(seed, 1))
-	l, hosts := startOutageCluster(t, 3, time.Duration(r.IntN(4))*20*time.Second)
-	upTo := func(d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }
+	rng := rand.New(rand.NewPCG(seed, 1))
+	sim, hosts := startOutageCluster(t, 3, time.Duration(rng.IntN(4))*20*time.Second)
+	randomUpTo := func(d time.Duration) time.Duration { return time.Duration(rng.Int64N(int64(d))) }
 	var ids []uint64
 
 	for range 50 {
-		switch h := hosts[r.IntN(3)]; r.IntN(14) {
+		switch host := hosts[rng.IntN(3)]; rng.IntN(14) {
 		case 0, 1, 2:
-			h.daemon.Cut(true)
-			if r.IntN(3) == 0 {
-				h.changeMount(func(m *link.MountHealth) { m.Failures++ })
+			host.daemon.Cut(true)
+			if rng.IntN(3) == 0 {
+				host.changeMount(func(m *link.MountHealth) { m.Failures++ })
 			}
-			h.cutFor(5*time.Second + upTo(15*time.Second))
-			h.daemon.LoseAnswers(r.IntN(3))
+			host.cutFor(5*time.Second + randomUpTo(15*time.Second))
+			host.daemon.LoseAnswers(rng.IntN(3))
 		case 3:
-			h.crash()
-			time.Sleep(upTo(15 * time.Second))
-			h.start()
+			host.crash()
+			time.Sleep(randomUpTo(15 * time.Second))
+			host.start()
 		case 4:
-			h.worker.StopForReload(t.Context())
-			h.stop()
-			h.start()
+			host.worker.StopForReload(t.Context())
+			host.stop()
+			host.start()
 		case 5:
-			h.refuses.Store(!h.refuses.Load())
+			host.refusesExtensions.Store(!host.refusesExtensions.Load())
 		case 6: // a sleep, of which the worker knows nothing
-			h.worker.announceShutdown(t.Context())
-			h.cutFor(upTo(15 * time.Second))
+			host.worker.announceShutdown(t.Context())
+			host.cutFor(randomUpTo(15 * time.Second))
 		default:
-			s := sleepSpec(upTo(5 * time.Minute))
-			s.Name = []string{"sleep", "sleep", "linger", "holder"}[r.IntN(4)]
-			s.Once = r.IntN(6) == 0
-			s.Env = plane.RunOptions{Grace: upTo(30 * time.Second)}.Variables(nil)
-			ids = append(ids, l.submitViaClient(s))
+			spec := sleepSpec(randomUpTo(5 * time.Minute))
+			spec.Name = []string{"sleep", "sleep", "linger", "holder"}[rng.IntN(4)]
+			spec.Once = rng.IntN(6) == 0
+			spec.Env = plane.RunOptions{Grace: randomUpTo(30 * time.Second)}.Variables(nil)
+			ids = append(ids, sim.submitViaClient(spec))
 		}
-		time.Sleep(upTo(10 * time.Second))
+		time.Sleep(randomUpTo(10 * time.Second))
 	}
 
 	for _, id := range ids {
-		x := l.waitForEnd(id)
-		if x.State != plane.TaskDone && !x.Once && x.Lost < plane.LostMax {
-			t.Errorf("%+v", x)
+		task := sim.waitForEnd(id)
+		if task.State != plane.TaskDone && !task.Once && task.Lost < plane.LostMax {
+			t.Errorf("%+v", task)
 		}
 	}
 }

@@ -26,46 +26,46 @@ func openOutputs(t *testing.T, dir string) *Worker {
 func TestSilentAttemptHasEmptyOutputAfterRestart(t *testing.T) {
 	dir := t.TempDir()
 	w := openOutputs(t, dir)
-	quiet, loud := w.outputs.create(1, 1), w.outputs.create(2, 1)
-	fmt.Fprint(loud.Writer(Stdout), "hello")
-	for _, o := range []*Output{quiet, loud} {
-		if err := o.Close(); err != nil {
+	silent, printing := w.outputs.create(1, 1), w.outputs.create(2, 1)
+	fmt.Fprint(printing.Writer(Stdout), "hello")
+	for _, output := range []*Output{silent, printing} {
+		if err := output.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	for range 2 {
-		if ps, _, ended, err := w.Read(t.Context(), 1, 1, 0); len(ps) > 0 || !ended || err != nil {
-			t.Error(ps, ended, err)
+		if pieces, _, ended, err := w.Read(t.Context(), 1, 1, 0); len(pieces) > 0 || !ended || err != nil {
+			t.Error(pieces, ended, err)
 		}
-		if ps, _, _, err := w.Read(t.Context(), 2, 1, 0); len(ps) != 1 || string(ps[0].Data) != "hello" || err != nil {
-			t.Error(ps, err)
+		if pieces, _, _, err := w.Read(t.Context(), 2, 1, 0); len(pieces) != 1 || string(pieces[0].Data) != "hello" || err != nil {
+			t.Error(pieces, err)
 		}
 		if _, _, _, err := w.Read(t.Context(), 3, 1, 0); !errors.Is(err, fault.NotExist) {
 			t.Error(err)
 		}
 		w = openOutputs(t, dir)
 	}
-	if all, err := os.ReadDir(filepath.Join(dir, "output")); err != nil || len(all) != 1 {
-		t.Error(all, err)
+	if files, err := os.ReadDir(filepath.Join(dir, "output")); err != nil || len(files) != 1 {
+		t.Error(files, err)
 	}
 }
 
 func TestListOfSilentAttemptsIsBounded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "silent")
-	s := attemptList{namesMax: 10}
-	if err := s.open(path); err != nil {
+	list := attemptList{namesMax: 10}
+	if err := list.open(path); err != nil {
 		t.Fatal(err)
 	}
-	defer s.close()
+	defer list.close()
 
 	for i := range 31 {
-		s.add(fmt.Sprintf("%02d", i))
+		list.add(fmt.Sprintf("%02d", i))
 	}
 
 	info, err := os.Stat(path)
-	if err != nil || info.Size() > 3*2*10 || len(s.names) != 10 || s.has("01") || !s.has("30") {
-		t.Error(info.Size(), len(s.names), err)
+	if err != nil || info.Size() > 3*2*10 || len(list.names) != 10 || list.has("01") || !list.has("30") {
+		t.Error(info.Size(), len(list.names), err)
 	}
 }
 
@@ -77,11 +77,11 @@ func TestLostOutputIsNotReportedAsEmpty(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	o := w.outputs.create(1, 1)
-	if _, err := fmt.Fprint(o.Writer(Stdout), "hello"); err == nil || o.Lost() == nil {
-		t.Error(err, o.Lost())
+	output := w.outputs.create(1, 1)
+	if _, err := fmt.Fprint(output.Writer(Stdout), "hello"); err == nil || output.Lost() == nil {
+		t.Error(err, output.Lost())
 	}
-	if err := o.Close(); err != nil {
+	if err := output.Close(); err != nil {
 		t.Error(err)
 	}
 	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.NotExist) {
@@ -91,10 +91,10 @@ func TestLostOutputIsNotReportedAsEmpty(t *testing.T) {
 
 // Failed tasks keep their output while newer tasks lose theirs, but take at most half of the files and of the bytes.
 func TestOutputOfFailedTasksStaysLonger(t *testing.T) {
-	for _, c := range []struct {
-		failed, done         int
-		size                 int64
-		keptFailed, keptDone int
+	for _, tc := range []struct {
+		failedCount, doneCount int
+		size                   int64
+		keptFailed, keptDone   int
 	}{
 		{1, 1100, 1, 1, 999},
 		{600, 600, 1, 500, 500},
@@ -104,25 +104,25 @@ func TestOutputOfFailedTasksStaysLonger(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		w := openOutputs(t, dir)
-		path := func(task int) string { return filepath.Join(w.outputs.dir, outputName(uint64(task), 1)) }
-		for task := range c.failed + c.done {
+		outputPath := func(task int) string { return filepath.Join(w.outputs.dir, outputName(uint64(task), 1)) }
+		for task := range tc.failedCount + tc.doneCount {
 			modTime := time.Unix(int64(1e9+task), 0)
-			err := errors.Join(os.WriteFile(path(task), nil, 0o600), os.Truncate(path(task), c.size),
-				os.Chtimes(path(task), modTime, modTime))
+			err := errors.Join(os.WriteFile(outputPath(task), nil, 0o600), os.Truncate(outputPath(task), tc.size),
+				os.Chtimes(outputPath(task), modTime, modTime))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if task < c.failed {
-				w.outputs.failures.add(filepath.Base(path(task)))
+			if task < tc.failedCount {
+				w.outputs.failures.add(filepath.Base(outputPath(task)))
 			}
 		}
 
 		w.outputs.close()
 		openOutputs(t, dir).outputs.pruneLocked() // after a restart
-		for task := range c.failed + c.done {
-			want := task >= c.failed+c.done-c.keptDone || (task < c.failed && task >= c.failed-c.keptFailed)
-			if _, err := os.Stat(path(task)); (err == nil) != want {
-				t.Fatalf("%+v: task %d: %v", c, task, err)
+		for task := range tc.failedCount + tc.doneCount {
+			want := task >= tc.failedCount+tc.doneCount-tc.keptDone || (task < tc.failedCount && task >= tc.failedCount-tc.keptFailed)
+			if _, err := os.Stat(outputPath(task)); (err == nil) != want {
+				t.Fatalf("%+v: task %d: %v", tc, task, err)
 			}
 		}
 	}

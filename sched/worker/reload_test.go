@@ -10,7 +10,7 @@ import (
 )
 
 func TestOnlyReloadHonoursGraceOfTask(t *testing.T) {
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		grace, want time.Duration
 		reloads     bool
 	}{
@@ -21,28 +21,28 @@ func TestOnlyReloadHonoursGraceOfTask(t *testing.T) {
 		{30 * time.Second, shutdownGrace, false},
 	} {
 		inVirtualTime(t, func(t *testing.T) {
-			l := startCluster(t, 1)
-			h := l.hosts[0]
-			env := plane.RunOptions{Grace: c.grace}.Variables(nil)
-			id := l.submit(plane.Spec{Name: "linger", Estimate: int64(day), Env: env})
+			sim := startCluster(t, 1)
+			host := sim.hosts[0]
+			env := plane.RunOptions{Grace: tc.grace}.Variables(nil)
+			id := sim.submit(plane.Spec{Name: "linger", Estimate: int64(day), Env: env})
 			time.Sleep(5 * time.Second)
 
-			begun := time.Now()
-			if c.reloads {
-				if jobs := h.worker.PauseTaking(); !slices.Equal(jobs, []string{fmt.Sprint(id, " (linger)")}) {
+			start := time.Now()
+			if tc.reloads {
+				if jobs := host.worker.PauseTaking(); !slices.Equal(jobs, []string{fmt.Sprint(id, " (linger)")}) {
 					t.Errorf("the jobs are %q", jobs)
 				}
-				h.worker.StopForReload(t.Context())
+				host.worker.StopForReload(t.Context())
 			}
-			h.stop()
-			if took := time.Since(begun).Round(time.Second); took != c.want {
-				t.Errorf("%+v: the program had %v", c, took)
+			host.stop()
+			if took := time.Since(start).Round(time.Second); took != tc.want {
+				t.Errorf("%+v: the program had %v", tc, took)
 			}
 
-			h.start()
+			host.start()
 			time.Sleep(2 * time.Second)
-			l.checkRunningAttempt(id, 2)
-			if lost := l.task(id).Lost; lost != 0 {
+			sim.checkRunningAttempt(id, 2)
+			if lost := sim.task(id).Lost; lost != 0 {
 				t.Errorf("%d attempts count as lost", lost)
 			}
 		})
@@ -51,20 +51,20 @@ func TestOnlyReloadHonoursGraceOfTask(t *testing.T) {
 
 func TestPauseLetsJobsFinishAndExpires(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 1)
-		w := l.hosts[0].worker
-		first := l.submit(sleepSpec(time.Minute))
+		sim := startCluster(t, 1)
+		w := sim.hosts[0].worker
+		first := sim.submit(sleepSpec(time.Minute))
 		time.Sleep(5 * time.Second)
 
 		w.PauseTaking()
-		second := l.submit(sleepSpec(day))
+		second := sim.submit(sleepSpec(day))
 		for len(w.PauseTaking()) > 0 {
 			time.Sleep(time.Second)
 		}
-		l.checkState(first, plane.TaskDone)
-		l.checkState(second, plane.TaskPending)
+		sim.checkState(first, plane.TaskDone)
+		sim.checkState(second, plane.TaskPending)
 
 		time.Sleep(pauseLength + 2*time.Second)
-		l.checkRunningAttempt(second, 1)
+		sim.checkRunningAttempt(second, 1)
 	})
 }

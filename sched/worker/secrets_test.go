@@ -24,10 +24,10 @@ func TestConfidentialCheckpointIsStoredLocally(t *testing.T) {
 	if err := w.saveSecretCheckpoint(name, &plane.Keep{State: []byte(`"half"`)}); err != nil {
 		t.Fatal(err)
 	}
-	j := Job{Task: plane.Task{Spec: plane.Spec{Private: name, Home: "host-a"}}}
-	if err := w.loadSecret(&j); err != nil || string(j.Restored) != `"half"` || j.Task.Name != "it" ||
-		j.Task.Home != "host-a" {
-		t.Errorf("%+v %v", j, err)
+	job := Job{Task: plane.Task{Spec: plane.Spec{Private: name, Home: "host-a"}}}
+	if err := w.loadSecret(&job); err != nil || string(job.Restored) != `"half"` || job.Task.Name != "it" ||
+		job.Task.Home != "host-a" {
+		t.Errorf("%+v %v", job, err)
 	}
 }
 

@@ -18,25 +18,25 @@ var simSeed = flag.Uint64("worker.seed", 0, "play this one history; 0: several")
 
 func TestTasksSpreadEvenlyOverPeers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 3)
+		sim := startCluster(t, 3)
 		time.Sleep(2 * time.Second)
 		specs := make([]plane.Spec, 30)
 		for i := range specs {
 			specs[i] = sleepSpec(time.Second)
 		}
 
-		first := l.submit(specs...)
-		begun := time.Now()
+		first := sim.submit(specs...)
+		start := time.Now()
 		for i := range specs {
-			l.waitForEnd(first + uint64(i))
+			sim.waitForEnd(first + uint64(i))
 		}
 
-		if took := time.Since(begun); took > 8*time.Second {
+		if took := time.Since(start); took > 8*time.Second {
 			t.Errorf("30 seconds of work on 6 slots took %v", took)
 		}
-		for _, h := range l.hosts {
-			if n := l.tracker.attemptsByPeer[h.machine.peer]; n < 8 || n > 12 {
-				t.Errorf("%s ran %d of 30", h.machine.peer, n)
+		for _, host := range sim.hosts {
+			if n := sim.tracker.attemptsByPeer[host.machine.peer]; n < 8 || n > 12 {
+				t.Errorf("%s ran %d of 30", host.machine.peer, n)
 			}
 		}
 	})
@@ -45,20 +45,20 @@ func TestTasksSpreadEvenlyOverPeers(t *testing.T) {
 // Short tasks are taken ahead. Tasks that turn out to be long are given back, and no peer is idle meanwhile.
 func TestTasksBehindLongOnesAreGivenBack(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 3)
+		sim := startCluster(t, 3)
 		time.Sleep(2 * time.Second)
 		short := make([]plane.Spec, 60)
 		for i := range short {
 			short[i] = sleepSpec(time.Millisecond)
 		}
 
-		first := l.submit(short...)
+		first := sim.submit(short...)
 		for i := range short {
-			l.waitForEnd(first + uint64(i))
+			sim.waitForEnd(first + uint64(i))
 		}
 
 		time.Sleep(2 * time.Second) // the other peers hear of it
-		if room := l.hosts[0].worker.capacity(); room != 2*(1+prefetchMax) {
+		if room := sim.hosts[0].worker.capacity(); room != 2*(1+prefetchMax) {
 			t.Errorf("room for %d", room)
 		}
 
@@ -66,14 +66,14 @@ func TestTasksBehindLongOnesAreGivenBack(t *testing.T) {
 		for i := range long {
 			long[i] = sleepSpec(10 * time.Second)
 		}
-		begun := time.Now()
-		first = l.submit(long...)
+		start := time.Now()
+		first = sim.submit(long...)
 		for i := range long {
-			if x := l.waitForEnd(first + uint64(i)); x.Failures+x.Lost > 0 || x.Attempt != 1 {
-				t.Errorf("%+v", x)
+			if task := sim.waitForEnd(first + uint64(i)); task.Failures+task.Lost > 0 || task.Attempt != 1 {
+				t.Errorf("%+v", task)
 			}
 		}
-		if took := time.Since(begun); took > 23*time.Second {
+		if took := time.Since(start); took > 23*time.Second {
 			t.Errorf("120 seconds of work on 6 slots took %v", took)
 		}
 	})
@@ -82,45 +82,45 @@ func TestTasksBehindLongOnesAreGivenBack(t *testing.T) {
 // If a peer counts as present but does not take its tasks, others take them after a moment.
 func TestTasksOfUnresponsivePeerAreTakenByOthers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 2)
+		sim := startCluster(t, 2)
 		time.Sleep(2 * time.Second)
-		l.hosts[1].crash() // its last report is valid for some seconds
+		sim.hosts[1].crash() // its last report is valid for some seconds
 
-		begun := time.Now()
-		first := l.submit(sleepSpec(0), sleepSpec(0), sleepSpec(0), sleepSpec(0))
+		start := time.Now()
+		first := sim.submit(sleepSpec(0), sleepSpec(0), sleepSpec(0), sleepSpec(0))
 		for i := range uint64(4) {
-			if x := l.waitForEnd(first + i); x.Peer != "host-a" {
-				t.Errorf("%+v", x)
+			if task := sim.waitForEnd(first + i); task.Peer != "host-a" {
+				t.Errorf("%+v", task)
 			}
 		}
-		if took := time.Since(begun); took > 2*time.Second {
+		if took := time.Since(start); took > 2*time.Second {
 			t.Errorf("took %v", took)
 		}
-		l.hosts[1].start()
+		sim.hosts[1].start()
 	})
 }
 
 // A program that needs what one peer lacks runs on another. If there is none, it fails.
 func TestTasksWithAMissingRuntimeGoToOtherPeers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 3)
+		sim := startCluster(t, 3)
 		time.Sleep(2 * time.Second)
 
-		picky := plane.Spec{Name: "picky"}
-		first := l.submit(picky, picky, picky, picky, picky, picky)
+		needsHostB := plane.Spec{Name: "picky"}
+		first := sim.submit(needsHostB, needsHostB, needsHostB, needsHostB, needsHostB, needsHostB)
 		for id := first; id < first+6; id++ {
-			if x := l.waitForEnd(id); x.State != plane.TaskDone || x.Peer != "host-b" || x.Attempt != 1 {
-				t.Errorf("%d: %v on %s in attempt %d", id, x.State, x.Peer, x.Attempt)
+			if task := sim.waitForEnd(id); task.State != plane.TaskDone || task.Peer != "host-b" || task.Attempt != 1 {
+				t.Errorf("%d: %v on %s in attempt %d", id, task.State, task.Peer, task.Attempt)
 			}
 		}
 
-		l.hosts[1].daemon.Drain(true)
+		sim.hosts[1].daemon.Drain(true)
 		time.Sleep(time.Second)
-		begun := time.Now()
-		x := l.waitForEnd(l.submit(picky))
-		if took := time.Since(begun); x.State != plane.TaskFailed || x.ExitCode != 1 ||
+		start := time.Now()
+		task := sim.waitForEnd(sim.submit(needsHostB))
+		if took := time.Since(start); task.State != plane.TaskFailed || task.ExitCode != 1 ||
 			took > avoidTaskFor+2*time.Second {
-			t.Errorf("%v after %v: %+v", x.State, took, x)
+			t.Errorf("%v after %v: %+v", task.State, took, task)
 		}
 	})
 }
@@ -128,52 +128,52 @@ func TestTasksWithAMissingRuntimeGoToOtherPeers(t *testing.T) {
 // Tasks that work on the drive run on peers that have mounted it. If there is none they wait, and hold up no others.
 func TestDriveTasksRunOnlyOnPeersWithMount(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 3)
-		b := l.hosts[1]
-		b.stop()
-		b.mount = "/home/ann/dfs"
-		b.start()
+		sim := startCluster(t, 3)
+		mountedHost := sim.hosts[1]
+		mountedHost.stop()
+		mountedHost.mount = "/home/ann/dfs"
+		mountedHost.start()
 		time.Sleep(2 * time.Second)
 
 		onDrive := plane.Spec{Dir: "/films"}
-		run := func(first uint64) {
+		checkRunOnHostB := func(first uint64) {
 			t.Helper()
 			for id := first; id < first+6; id++ {
-				if x := l.waitForEnd(id); x.State != plane.TaskDone || x.Peer != "host-b" || x.Attempt != 1 {
-					t.Errorf("%d: %v on %s in attempt %d: %s", id, x.State, x.Peer, x.Attempt, x.Error)
+				if task := sim.waitForEnd(id); task.State != plane.TaskDone || task.Peer != "host-b" || task.Attempt != 1 {
+					t.Errorf("%d: %v on %s in attempt %d: %s", id, task.State, task.Peer, task.Attempt, task.Error)
 				}
 			}
 		}
-		run(l.submit(onDrive, onDrive, onDrive, onDrive, onDrive, onDrive))
+		checkRunOnHostB(sim.submit(onDrive, onDrive, onDrive, onDrive, onDrive, onDrive))
 
-		b.stop()
+		mountedHost.stop()
 		time.Sleep(2 * time.Second)
-		waiting := l.submit(onDrive, onDrive, onDrive, onDrive, onDrive, onDrive)
-		if x := l.waitForEnd(l.submit(plane.Spec{})); x.State != plane.TaskDone || l.anyEnded(waiting, 6) {
-			t.Errorf("%v behind tasks that wait for a mount", x.State)
+		waiting := sim.submit(onDrive, onDrive, onDrive, onDrive, onDrive, onDrive)
+		if task := sim.waitForEnd(sim.submit(plane.Spec{})); task.State != plane.TaskDone || sim.anyEnded(waiting, 6) {
+			t.Errorf("%v behind tasks that wait for a mount", task.State)
 		}
-		b.start()
-		run(waiting)
+		mountedHost.start()
+		checkRunOnHostB(waiting)
 	})
 }
 
 // Many tasks that no peer can run now, because they need more memory than there is, keep no other task from running.
 func TestUnrunnableTasksDoNotBlockOthers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 2)
+		sim := startCluster(t, 2)
 		time.Sleep(2 * time.Second)
 		huge := make([]plane.Spec, 500)
 		for i := range huge {
 			huge[i].Memory = 1 << 60
 		}
-		l.submit(huge...)
+		sim.submit(huge...)
 
-		begun := time.Now()
-		first := l.submit(make([]plane.Spec, 40)...)
+		start := time.Now()
+		first := sim.submit(make([]plane.Spec, 40)...)
 		for id := first; id < first+40; id++ {
-			l.waitForEnd(id)
+			sim.waitForEnd(id)
 		}
-		if took := time.Since(begun); took > 5*time.Second {
+		if took := time.Since(start); took > 5*time.Second {
 			t.Errorf("after %v", took)
 		}
 	})
@@ -182,24 +182,24 @@ func TestUnrunnableTasksDoNotBlockOthers(t *testing.T) {
 // The tasks of a dead peer start elsewhere as soon as that is safe.
 func TestTasksOfADeadPeerRunElsewhere(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 2)
+		sim := startCluster(t, 2)
 		time.Sleep(2 * time.Second)
-		id := l.submit(sleepSpec(time.Minute))
+		id := sim.submit(sleepSpec(time.Minute))
 		time.Sleep(10 * time.Second)
 
-		dead := l.hosts[0]
+		dead := sim.hosts[0]
 		other := "host-b"
-		if l.task(id).Peer == other {
-			dead = l.hosts[1]
+		if sim.task(id).Peer == other {
+			dead = sim.hosts[1]
 			other = "host-a"
 		}
 
 		dead.crash()
-		begun := time.Now()
-		for l.task(id).Peer != other {
+		start := time.Now()
+		for sim.task(id).Peer != other {
 			time.Sleep(10 * time.Millisecond)
 		}
-		if took := time.Since(begun); took > sessionTTL+time.Second {
+		if took := time.Since(start); took > sessionTTL+time.Second {
 			t.Errorf("after %v", took)
 		} else {
 			t.Logf("after %v", took)
@@ -211,14 +211,14 @@ func TestTasksOfADeadPeerRunElsewhere(t *testing.T) {
 // If the cluster does not answer for some seconds, no work is lost: programs are frozen and then continue.
 func TestShortOutageCostsNoAttempt(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 1)
+		sim := startCluster(t, 1)
 		time.Sleep(2 * time.Second)
-		id := l.submit(sleepSpec(10 * time.Second))
+		id := sim.submit(sleepSpec(10 * time.Second))
 		time.Sleep(2 * time.Second)
 
-		l.hosts[0].daemon.Cut(true)
+		sim.hosts[0].daemon.Cut(true)
 		time.Sleep(sessionTTL - freezeMargin + time.Second)
-		w := l.hosts[0].worker
+		w := sim.hosts[0].worker
 		w.slots.mu.Lock()
 		halted := w.slots.halted
 		w.slots.mu.Unlock()
@@ -226,28 +226,28 @@ func TestShortOutageCostsNoAttempt(t *testing.T) {
 			t.Error("it goes on, and may soon be another's")
 		}
 
-		l.hosts[0].daemon.Cut(false)
-		if x := l.waitForEnd(id); x.State != plane.TaskDone || x.Attempt != 1 {
-			t.Errorf("%+v", x)
+		sim.hosts[0].daemon.Cut(false)
+		if task := sim.waitForEnd(id); task.State != plane.TaskDone || task.Attempt != 1 {
+			t.Errorf("%+v", task)
 		}
 	})
 }
 
 func TestCancelEndsRunningTask(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 1)
-		id := l.submit(sleepSpec(time.Hour))
-		for l.task(id).State != plane.TaskRunning {
+		sim := startCluster(t, 1)
+		id := sim.submit(sleepSpec(time.Hour))
+		for sim.task(id).State != plane.TaskRunning {
 			time.Sleep(10 * time.Millisecond)
 		}
 
-		if _, err := l.hosts[0].daemon.Propose(t.Context(), &plane.Cancel{ID: id}); err != nil {
+		if _, err := sim.hosts[0].daemon.Propose(t.Context(), &plane.Cancel{ID: id}); err != nil {
 			t.Fatal(err)
 		}
 
-		begun := time.Now()
-		if x := l.waitForEnd(id); x.State != plane.TaskCancelled || time.Since(begun) > time.Second {
-			t.Errorf("%+v after %v", x, time.Since(begun))
+		start := time.Now()
+		if task := sim.waitForEnd(id); task.State != plane.TaskCancelled || time.Since(start) > time.Second {
+			t.Errorf("%+v after %v", task, time.Since(start))
 		}
 	})
 }
@@ -256,57 +256,57 @@ func TestCancelEndsRunningTask(t *testing.T) {
 // elsewhere.
 func TestStoppingWorkerWaitsForItsPrograms(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 2)
+		sim := startCluster(t, 2)
 		time.Sleep(2 * time.Second)
-		id := l.submit(plane.Spec{Name: "linger", Estimate: int64(30 * time.Second)})
-		for l.task(id).State != plane.TaskRunning {
+		id := sim.submit(plane.Spec{Name: "linger", Estimate: int64(30 * time.Second)})
+		for sim.task(id).State != plane.TaskRunning {
 			time.Sleep(10 * time.Millisecond)
 		}
 		time.Sleep(time.Second)
 
-		for _, h := range l.hosts {
-			if h.machine.peer != l.task(id).Peer {
+		for _, host := range sim.hosts {
+			if host.machine.peer != sim.task(id).Peer {
 				continue
 			}
-			begun := time.Now()
-			h.stop()
-			if took := time.Since(begun); took < shutdownGrace || took > shutdownGrace+time.Second {
+			start := time.Now()
+			host.stop()
+			if took := time.Since(start); took < shutdownGrace || took > shutdownGrace+time.Second {
 				t.Errorf("a program that does not end holds the worker for %v", took)
 			}
 		}
 
-		if x := l.waitForEnd(id); x.State != plane.TaskDone || x.Attempt != 2 || x.Lost != 0 {
-			t.Errorf("%+v", x)
+		if task := sim.waitForEnd(id); task.State != plane.TaskDone || task.Attempt != 2 || task.Lost != 0 {
+			t.Errorf("%+v", task)
 		}
 	})
 }
 
 func TestOnlyCrashesCountAsLostAttempts(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 1)
-		h := l.hosts[0]
+		sim := startCluster(t, 1)
+		host := sim.hosts[0]
 		once := sleepSpec(time.Hour)
 		once.Once = true
-		id := l.submit(sleepSpec(time.Hour), once)
+		id := sim.submit(sleepSpec(time.Hour), once)
 
-		interrupt := func(end func()) plane.Task {
+		interruptRepeatedly := func(endWorker func()) plane.Task {
 			for range plane.LostMax {
 				time.Sleep(10 * time.Second)
-				end()
-				h.start()
+				endWorker()
+				host.start()
 			}
 			time.Sleep(10 * time.Second)
-			return l.task(id)
+			return sim.task(id)
 		}
 
-		if x := interrupt(func() { h.stop() }); x.State != plane.TaskRunning || x.Attempt != plane.LostMax+1 {
-			t.Errorf("after clean stops: %+v", x)
+		if task := interruptRepeatedly(func() { host.stop() }); task.State != plane.TaskRunning || task.Attempt != plane.LostMax+1 {
+			t.Errorf("after clean stops: %+v", task)
 		}
-		if x := l.task(id + 1); x.State != plane.TaskFailed || x.Attempt != 1 {
-			t.Errorf("a task that may run only once: %+v", x)
+		if task := sim.task(id + 1); task.State != plane.TaskFailed || task.Attempt != 1 {
+			t.Errorf("a task that may run only once: %+v", task)
 		}
-		if x := interrupt(h.crash); x.State != plane.TaskFailed || x.Attempt != 2*plane.LostMax {
-			t.Errorf("after crashes: %+v", x)
+		if task := interruptRepeatedly(host.crash); task.State != plane.TaskFailed || task.Attempt != 2*plane.LostMax {
+			t.Errorf("after crashes: %+v", task)
 		}
 	})
 }
@@ -314,33 +314,33 @@ func TestOnlyCrashesCountAsLostAttempts(t *testing.T) {
 // The programs of a drained peer are asked to end, and run elsewhere. After the draining the peer takes tasks again.
 func TestTasksOfADrainedPeerRunElsewhere(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 2)
+		sim := startCluster(t, 2)
 		time.Sleep(2 * time.Second)
-		lingers := plane.Spec{Name: "linger", Estimate: int64(30 * time.Second)}
-		first := l.submit(lingers, lingers, lingers, lingers)
+		lingering := plane.Spec{Name: "linger", Estimate: int64(30 * time.Second)}
+		first := sim.submit(lingering, lingering, lingering, lingering)
 		time.Sleep(time.Second)
 
-		drained, other := l.hosts[0], l.hosts[1]
-		before := map[uint64]string{}
+		drained, other := sim.hosts[0], sim.hosts[1]
+		firstPeer := map[uint64]string{}
 		for id := first; id < first+4; id++ {
-			before[id] = l.task(id).Peer
+			firstPeer[id] = sim.task(id).Peer
 		}
 
 		drained.daemon.Drain(true)
-		for id, peer := range before {
-			x := l.waitForEnd(id)
-			if x.State != plane.TaskDone || x.Peer != other.machine.peer {
-				t.Errorf("%d: %v on %s, attempt %d", id, x.State, x.Peer, x.Attempt)
+		for id, peer := range firstPeer {
+			task := sim.waitForEnd(id)
+			if task.State != plane.TaskDone || task.Peer != other.machine.peer {
+				t.Errorf("%d: %v on %s, attempt %d", id, task.State, task.Peer, task.Attempt)
 			}
-			if again := peer == drained.machine.peer; again != (x.Attempt == 2) {
-				t.Errorf("%d ran on %s first, and then in attempt %d", id, peer, x.Attempt)
+			if wasOnDrained := peer == drained.machine.peer; wasOnDrained != (task.Attempt == 2) {
+				t.Errorf("%d ran on %s first, and then in attempt %d", id, peer, task.Attempt)
 			}
 		}
 
 		drained.daemon.Drain(false)
 		other.daemon.Drain(true)
-		if x := l.waitForEnd(l.submit(sleepSpec(time.Second))); x.Peer != drained.machine.peer {
-			t.Errorf("undrained, and the task ran on %s", x.Peer)
+		if task := sim.waitForEnd(sim.submit(sleepSpec(time.Second))); task.Peer != drained.machine.peer {
+			t.Errorf("undrained, and the task ran on %s", task.Peer)
 		}
 	})
 }
@@ -348,46 +348,46 @@ func TestTasksOfADrainedPeerRunElsewhere(t *testing.T) {
 // Open shells, however many, keep no task from running.
 func TestOpenShellsTakeNoSlot(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 1)
+		sim := startCluster(t, 1)
 		shell := sleepSpec(time.Hour)
 		shell.Columns = 80
 		shell.Rows = 24
-		first := l.submit(shell, shell, shell, shell)
+		first := sim.submit(shell, shell, shell, shell)
 		for i := range uint64(4) {
-			for l.task(first+i).State != plane.TaskRunning {
+			for sim.task(first+i).State != plane.TaskRunning {
 				time.Sleep(10 * time.Millisecond)
 			}
 		}
 
-		begun := time.Now()
-		if x := l.waitForEnd(l.submit(sleepSpec(time.Second))); x.State != plane.TaskDone ||
-			time.Since(begun) > 3*time.Second {
-			t.Errorf("%+v after %v", x, time.Since(begun))
+		start := time.Now()
+		if task := sim.waitForEnd(sim.submit(sleepSpec(time.Second))); task.State != plane.TaskDone ||
+			time.Since(start) > 3*time.Second {
+			t.Errorf("%+v after %v", task, time.Since(start))
 		}
-		if _, err := l.hosts[0].daemon.Propose(t.Context(), &plane.Cancel{ID: first}); err != nil {
+		if _, err := sim.hosts[0].daemon.Propose(t.Context(), &plane.Cancel{ID: first}); err != nil {
 			t.Fatal(err)
 		}
-		l.waitForEnd(first)
+		sim.waitForEnd(first)
 	})
 }
 
 func TestOutputIsReadableWhileTaskRuns(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 1)
-		id := l.submit(sleepSpec(time.Minute))
-		for l.task(id).State != plane.TaskRunning {
+		sim := startCluster(t, 1)
+		id := sim.submit(sleepSpec(time.Minute))
+		for sim.task(id).State != plane.TaskRunning {
 			time.Sleep(10 * time.Millisecond)
 		}
 		time.Sleep(time.Second)
 
-		w := l.hosts[0].worker
-		ps, next, ended, err := w.Read(t.Context(), id, 1, 0)
-		if err != nil || ended || len(ps) != 1 || string(ps[0].Data) != "attempt 1\n" || ps[0].Stream != Stdout {
-			t.Fatal(ps, ended, err)
+		w := sim.hosts[0].worker
+		pieces, next, ended, err := w.Read(t.Context(), id, 1, 0)
+		if err != nil || ended || len(pieces) != 1 || string(pieces[0].Data) != "attempt 1\n" || pieces[0].Stream != Stdout {
+			t.Fatal(pieces, ended, err)
 		}
 		// it waits for the end
-		if ps, _, ended, err := w.Read(t.Context(), id, 1, next); err != nil || !ended || len(ps) != 0 {
-			t.Fatal(ps, ended, err)
+		if pieces, _, ended, err := w.Read(t.Context(), id, 1, next); err != nil || !ended || len(pieces) != 0 {
+			t.Fatal(pieces, ended, err)
 		}
 		if _, _, _, err := w.Read(t.Context(), id, 2, 0); !errors.Is(err, fault.NotExist) {
 			t.Fatal(err)
@@ -398,11 +398,11 @@ func TestOutputIsReadableWhileTaskRuns(t *testing.T) {
 // An idle peer starts a task in the same moment in which it takes it.
 func TestIdlePeerStartsTaskAtOnce(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 1)
+		sim := startCluster(t, 1)
 		time.Sleep(2*time.Second + reportInterval/2)
-		begun := time.Now()
-		for id := l.submit(sleepSpec(0)); !l.task(id).State.Ended(); time.Sleep(time.Microsecond) {
-			if time.Since(begun) >= stepPauseMin/2 {
+		start := time.Now()
+		for id := sim.submit(sleepSpec(0)); !sim.task(id).State.Ended(); time.Sleep(time.Microsecond) {
+			if time.Since(start) >= stepPauseMin/2 {
 				t.Fatal("it waits for the next look at the list of tasks")
 			}
 		}
@@ -412,11 +412,11 @@ func TestIdlePeerStartsTaskAtOnce(t *testing.T) {
 // The reason why a program cannot start is the error of its task, and not also its output.
 func TestRefusedTaskHasErrorButNoOutput(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l := startCluster(t, 1)
-		x := l.waitForEnd(l.submit(plane.Spec{Name: "impossible"}))
-		ps, _, ended, err := l.hosts[0].worker.Read(t.Context(), x.ID, x.Attempt, 0)
-		if !strings.Contains(x.Error, errImpossible.Error()) || len(ps) > 0 || !ended || err != nil {
-			t.Errorf("%q, output %v, %v %v", x.Error, ps, ended, err)
+		sim := startCluster(t, 1)
+		task := sim.waitForEnd(sim.submit(plane.Spec{Name: "impossible"}))
+		pieces, _, ended, err := sim.hosts[0].worker.Read(t.Context(), task.ID, task.Attempt, 0)
+		if !strings.Contains(task.Error, errImpossible.Error()) || len(pieces) > 0 || !ended || err != nil {
+			t.Errorf("%q, output %v, %v %v", task.Error, pieces, ended, err)
 		}
 	})
 }
@@ -429,8 +429,8 @@ func TestOnlyRoundRobinInterleavesTasks(t *testing.T) {
 		"priority": time.Second,
 	} {
 		inVirtualTime(t, func(t *testing.T) {
-			l := startCluster(t, 1)
-			if _, err := l.hosts[0].daemon.Propose(t.Context(),
+			sim := startCluster(t, 1)
+			if _, err := sim.hosts[0].daemon.Propose(t.Context(),
 				&plane.SetDiscipline{Discipline: discipline, Quantum: int64(50 * time.Millisecond)}); err != nil {
 				t.Fatal(err)
 			}
@@ -440,19 +440,19 @@ func TestOnlyRoundRobinInterleavesTasks(t *testing.T) {
 			for i := range specs {
 				specs[i] = sleepSpec(time.Second)
 			}
-			first := l.submit(specs...)
-			begun := time.Now()
-			for !l.anyEnded(first, 8) {
+			first := sim.submit(specs...)
+			start := time.Now()
+			for !sim.anyEnded(first, 8) {
 				time.Sleep(10 * time.Millisecond)
 			}
 
-			if took := time.Since(begun); took < want-300*time.Millisecond || took > want+300*time.Millisecond {
+			if took := time.Since(start); took < want-300*time.Millisecond || took > want+300*time.Millisecond {
 				t.Errorf("%s: the first ended after %v, want %v", discipline, took, want)
 			}
 			for i := range uint64(8) {
-				l.waitForEnd(first + i)
+				sim.waitForEnd(first + i)
 			}
-			if took := time.Since(begun); took > 4500*time.Millisecond {
+			if took := time.Since(start); took > 4500*time.Millisecond {
 				t.Errorf("%s: 8 seconds of work on 2 slots took %v", discipline, took)
 			}
 		})
@@ -475,44 +475,44 @@ func TestNoTaskIsLostUnderRandomFailures(t *testing.T) {
 }
 
 func runRandomFailures(t *testing.T, seed uint64) {
-	r := rand.New(rand.NewPCG(seed, 0))
-	l := startCluster(t, 3)
+	rng := rand.New(rand.NewPCG(seed, 0))
+	sim := startCluster(t, 3)
 	submitted := map[uint64]plane.Spec{}
 
 	for range 40 {
-		switch h := l.hosts[r.IntN(3)]; r.IntN(8) {
+		switch host := sim.hosts[rng.IntN(3)]; rng.IntN(8) {
 		case 0:
-			h.daemon.Cut(true)
-			time.Sleep(time.Duration(r.IntN(20_000)) * time.Millisecond)
-			h.daemon.Cut(false)
+			host.daemon.Cut(true)
+			time.Sleep(time.Duration(rng.IntN(20_000)) * time.Millisecond)
+			host.daemon.Cut(false)
 		case 1:
-			h.crash()
-			time.Sleep(time.Duration(r.IntN(15_000)) * time.Millisecond)
-			h.start()
+			host.crash()
+			time.Sleep(time.Duration(rng.IntN(15_000)) * time.Millisecond)
+			host.start()
 		case 2:
-			h.daemon.LoseAnswers(1 + r.IntN(3))
+			host.daemon.LoseAnswers(1 + rng.IntN(3))
 		default:
-			s := sleepSpec(time.Duration(r.IntN(30_000)) * time.Millisecond)
-			s.Retries = uint64(r.IntN(2))
-			if r.IntN(5) == 0 {
-				s.Name = "fail"
+			spec := sleepSpec(time.Duration(rng.IntN(30_000)) * time.Millisecond)
+			spec.Retries = uint64(rng.IntN(2))
+			if rng.IntN(5) == 0 {
+				spec.Name = "fail"
 			}
-			submitted[l.submitViaClient(s)] = s
+			submitted[sim.submitViaClient(spec)] = spec
 		}
-		time.Sleep(time.Duration(r.IntN(2_000)) * time.Millisecond)
+		time.Sleep(time.Duration(rng.IntN(2_000)) * time.Millisecond)
 	}
 
-	for id, s := range submitted {
-		x := l.waitForEnd(id)
+	for id, spec := range submitted {
+		task := sim.waitForEnd(id)
 		want := plane.TaskDone
-		if s.Name == "fail" || x.Lost >= plane.LostMax {
+		if spec.Name == "fail" || task.Lost >= plane.LostMax {
 			want = plane.TaskFailed
 		}
-		if x.State != want || (s.Name == "fail" && x.Cause == plane.Exited && x.Failures != s.Retries) {
-			t.Errorf("seed %d: %+v", seed, x)
+		if task.State != want || (spec.Name == "fail" && task.Cause == plane.Exited && task.Failures != spec.Retries) {
+			t.Errorf("seed %d: %+v", seed, task)
 		}
-		if want == plane.TaskDone && string(x.Result) != `"`+x.Peer+`"` {
-			t.Errorf("seed %d: %s published, and %s ran it last", seed, x.Result, x.Peer)
+		if want == plane.TaskDone && string(task.Result) != `"`+task.Peer+`"` {
+			t.Errorf("seed %d: %s published, and %s ran it last", seed, task.Result, task.Peer)
 		}
 	}
 }

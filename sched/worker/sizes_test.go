@@ -62,26 +62,26 @@ func (m *sizedMachine) load() (cpus uint64, memory int64) {
 
 // startSizedCluster returns a cluster at a format level. Its function lets time pass, and checks the machines
 // meanwhile.
-func startSizedCluster(t *testing.T, n int, format uint32) (l *simulatedCluster, pass func(time.Duration)) {
-	l = startCluster(t, n)
-	l.state.RaiseLevel(format)
+func startSizedCluster(t *testing.T, n int, format uint32) (sim *simulatedCluster, advanceTime func(time.Duration)) {
+	sim = startCluster(t, n)
+	sim.state.RaiseLevel(format)
 	var machines []*sizedMachine
-	for _, h := range l.hosts {
-		m := &sizedMachine{fakeMachine: h.machine}
+	for _, host := range sim.hosts {
+		m := &sizedMachine{fakeMachine: host.machine}
 		machines = append(machines, m)
-		h.stop()
-		h.options = func(o *Options) {
-			o.Launcher = m
-			o.Slots = sizedCPUs
-			o.MemoryFree = func() uint64 { return sizedMemory }
+		host.stop()
+		host.adjustOptions = func(opts *Options) {
+			opts.Launcher = m
+			opts.Slots = sizedCPUs
+			opts.MemoryFree = func() uint64 { return sizedMemory }
 		}
-		h.start()
+		host.start()
 	}
 	time.Sleep(2*time.Second + time.Microsecond) // checks fall between the moments at which turns change
 
-	return l, func(d time.Duration) {
+	return sim, func(d time.Duration) {
 		t.Helper()
-		for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		for deadline := time.Now().Add(d); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 			for _, m := range machines {
 				if cpus, memory := m.load(); cpus > sizedCPUs || (memory > sizedMemory && format >= level.WayBack) {
 					t.Fatalf("%s runs programs with %d CPUs and %d MiB", m.peer, cpus, memory>>20)
@@ -104,41 +104,41 @@ func TestSizedTasksOverbookNoMachine(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				random := rand.New(rand.NewPCG(seed, 0))
 				format := []uint32{level.WayBack, level.WayBack, level.Everyday}[seed%3]
-				l, pass := startSizedCluster(t, 3, format)
+				sim, advanceTime := startSizedCluster(t, 3, format)
 				discipline := &plane.SetDiscipline{Discipline: disciplines[seed%5], Quantum: int64(time.Second / 4)}
-				if _, err := l.hosts[0].daemon.Propose(t.Context(), discipline); err != nil {
+				if _, err := sim.hosts[0].daemon.Propose(t.Context(), discipline); err != nil {
 					t.Fatal(err)
 				}
 
 				var ids []uint64
 				for range 60 {
-					switch h := l.hosts[random.IntN(3)]; random.IntN(20) {
+					switch host := sim.hosts[random.IntN(3)]; random.IntN(20) {
 					case 0:
-						h.daemon.Cut(true)
-						pass(time.Duration(random.IntN(10)) * time.Second)
-						h.daemon.Cut(false)
+						host.daemon.Cut(true)
+						advanceTime(time.Duration(random.IntN(10)) * time.Second)
+						host.daemon.Cut(false)
 					case 1:
-						h.crash()
-						h.start()
+						host.crash()
+						host.start()
 					case 2:
-						h.daemon.LoseAnswers(2)
+						host.daemon.LoseAnswers(2)
 					default:
 						spec := sizedSpec(time.Duration(1+random.IntN(5_000))*time.Millisecond, 0, random.Int64N(7)<<30)
 						if format >= level.WayBack {
 							spec.CPUs = random.Uint64N(sizedCPUs + 1)
 						}
-						ids = append(ids, l.submitViaClient(spec))
+						ids = append(ids, sim.submitViaClient(spec))
 					}
-					pass(time.Duration(random.IntN(3)) * 100 * time.Millisecond)
+					advanceTime(time.Duration(random.IntN(3)) * 100 * time.Millisecond)
 				}
 
 				deadline := time.Now().Add(5 * time.Minute)
 				for _, id := range ids {
-					for !l.task(id).State.Ended() && time.Now().Before(deadline) {
-						pass(time.Second)
+					for !sim.task(id).State.Ended() && time.Now().Before(deadline) {
+						advanceTime(time.Second)
 					}
-					if x := l.task(id); x.State != plane.TaskDone && x.Lost < plane.LostMax {
-						t.Fatalf("%+v", x)
+					if task := sim.task(id); task.State != plane.TaskDone && task.Lost < plane.LostMax {
+						t.Fatalf("%+v", task)
 					}
 				}
 			})
@@ -150,19 +150,19 @@ func TestSizedTasksOverbookNoMachine(t *testing.T) {
 func TestLargeTaskIsNotStarvedByLaterSmallOnes(t *testing.T) {
 	for _, length := range []time.Duration{10 * time.Millisecond, time.Second} {
 		inVirtualTime(t, func(t *testing.T) {
-			l, pass := startSizedCluster(t, 2, level.WayBack)
+			sim, advanceTime := startSizedCluster(t, 2, level.WayBack)
 			specs := make([]plane.Spec, 300)
 			for i := range specs {
 				specs[i] = sleepSpec(length * time.Duration(1+i%7))
 			}
 			const large = 40
 			specs[large].CPUs = sizedCPUs
-			first := l.submit(specs...)
+			first := sim.submit(specs...)
 
-			for !l.task(first + large).State.Ended() {
-				pass(time.Second / 10)
+			for !sim.task(first + large).State.Ended() {
+				advanceTime(time.Second / 10)
 			}
-			if x := l.task(first + large + 100); x.Started != 0 && x.Started < l.task(first+large).Started {
+			if task := sim.task(first + large + 100); task.Started != 0 && task.Started < sim.task(first+large).Started {
 				t.Errorf("with tasks of %v, a hundred later ones have passed the large one", length)
 			}
 		})
@@ -171,25 +171,25 @@ func TestLargeTaskIsNotStarvedByLaterSmallOnes(t *testing.T) {
 
 func TestChangedLimitsApplyWithoutRestart(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l, pass := startSizedCluster(t, 1, level.WayBack)
-		w := l.hosts[0].worker
-		running := l.submit(sizedSpec(10*time.Second, sizedCPUs, 0))
-		pass(time.Second)
+		sim, advanceTime := startSizedCluster(t, 1, level.WayBack)
+		w := sim.hosts[0].worker
+		running := sim.submit(sizedSpec(10*time.Second, sizedCPUs, 0))
+		advanceTime(time.Second)
 
 		w.SetLimits(Limits{NoTasks: true})
-		later := l.submit(sizedSpec(time.Minute, 0, 1<<30), sizedSpec(time.Minute, 0, 1<<30), sleepSpec(time.Minute),
+		later := sim.submit(sizedSpec(time.Minute, 0, 1<<30), sizedSpec(time.Minute, 0, 1<<30), sleepSpec(time.Minute),
 			sleepSpec(time.Minute))
 		expectRunning := func(want ...bool) {
 			t.Helper()
-			pass(2 * time.Second)
+			advanceTime(2 * time.Second)
 			for i, want := range want {
-				if x := l.task(later + uint64(i)); (x.State == plane.TaskRunning) != want {
-					t.Errorf("with %+v, task %d is %v", *w.limits.Load(), i, x.State)
+				if task := sim.task(later + uint64(i)); (task.State == plane.TaskRunning) != want {
+					t.Errorf("with %+v, task %d is %v", *w.limits.Load(), i, task.State)
 				}
 			}
 		}
-		if x := l.waitForEnd(running); x.State != plane.TaskDone || x.Attempt != 1 {
-			t.Errorf("%+v", x)
+		if task := sim.waitForEnd(running); task.State != plane.TaskDone || task.Attempt != 1 {
+			t.Errorf("%+v", task)
 		}
 		expectRunning(false, false, false, false)
 
@@ -202,10 +202,10 @@ func TestChangedLimitsApplyWithoutRestart(t *testing.T) {
 
 func TestEvictedAttemptCountsAsLostNotFailed(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		l, _ := startSizedCluster(t, 1, level.WayBack)
-		x := l.waitForEnd(l.submit(plane.Spec{Name: "evicted"}))
-		if x.State != plane.TaskDone || x.Attempt != 2 || x.Lost != 1 || x.Failures != 0 {
-			t.Errorf("%+v", x)
+		sim, _ := startSizedCluster(t, 1, level.WayBack)
+		task := sim.waitForEnd(sim.submit(plane.Spec{Name: "evicted"}))
+		if task.State != plane.TaskDone || task.Attempt != 2 || task.Lost != 1 || task.Failures != 0 {
+			t.Errorf("%+v", task)
 		}
 	})
 }

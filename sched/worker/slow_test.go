@@ -19,16 +19,16 @@ type slowDaemon struct {
 }
 
 func (d *slowDaemon) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
-	renew, is := op.(*plane.Renew)
-	takes := time.Duration(d.renewDelay.Load())
-	if !is || takes == 0 {
+	renew, isRenewal := op.(*plane.Renew)
+	delay := time.Duration(d.renewDelay.Load())
+	if !isRenewal || delay == 0 {
 		return d.Daemon.Propose(ctx, op)
 	}
 	if d.slowRenewals.Add(1) > 1 {
 		op = &plane.Prolong{Session: renew.Sessions[0], TTL: int64(3 * sessionTTL)}
 	}
 	res, err := d.Daemon.Propose(ctx, op)
-	if !clock.Sleep(ctx, takes) {
+	if !clock.Sleep(ctx, delay) {
 		return plane.Result{}, fault.Timeout
 	}
 	return res, err
@@ -42,31 +42,31 @@ func sleepOnceSpec(d time.Duration) plane.Spec {
 
 // Renewals suddenly take so long that the worker cannot know whether its session lasts.
 func TestSlowRenewalsFailNoTask(t *testing.T) {
-	for takes, attempts := range map[time.Duration]uint64{2500 * time.Millisecond: 1, 5500 * time.Millisecond: 2} {
+	for delay, attempts := range map[time.Duration]uint64{2500 * time.Millisecond: 1, 5500 * time.Millisecond: 2} {
 		inVirtualTime(t, func(t *testing.T) {
-			l := startCluster(t, 1)
-			h := l.hosts[0]
-			d := &slowDaemon{Daemon: h.daemon}
-			kill := time.AfterFunc(time.Hour, func() { t.Error("the kernel kills the sidecar") })
-			defer kill.Stop()
-			h.stop()
-			h.options = func(opts *Options) {
-				opts.Daemon = d
+			sim := startCluster(t, 1)
+			host := sim.hosts[0]
+			daemon := &slowDaemon{Daemon: host.daemon}
+			killTimer := time.AfterFunc(time.Hour, func() { t.Error("the kernel kills the sidecar") })
+			defer killTimer.Stop()
+			host.stop()
+			host.adjustOptions = func(opts *Options) {
+				opts.Daemon = daemon
 				opts.Deadline = func(after time.Duration) {
-					kill.Stop()
+					killTimer.Stop()
 					if after > 0 {
-						kill.Reset(after)
+						killTimer.Reset(after)
 					}
 				}
 			}
-			h.start()
+			host.start()
 
-			id := l.submit(sleepOnceSpec(time.Minute), sleepSpec(time.Minute))
+			id := sim.submit(sleepOnceSpec(time.Minute), sleepSpec(time.Minute))
 			time.Sleep(5 * time.Second)
-			d.renewDelay.Store(int64(takes))
+			daemon.renewDelay.Store(int64(delay))
 			for i, want := range []uint64{1, attempts} {
-				if x := l.waitForEnd(id + uint64(i)); x.State != plane.TaskDone || x.Attempt != want {
-					t.Errorf("renewals of %v, once %v: %v in attempt %d", takes, x.Once, x.State, x.Attempt)
+				if task := sim.waitForEnd(id + uint64(i)); task.State != plane.TaskDone || task.Attempt != want {
+					t.Errorf("renewals of %v, once %v: %v in attempt %d", delay, task.Once, task.State, task.Attempt)
 				}
 			}
 		})
@@ -75,24 +75,24 @@ func TestSlowRenewalsFailNoTask(t *testing.T) {
 
 // The program of a task that has failed with its session does not continue, and ends even without an answer.
 func TestLostTaskNeverContinues(t *testing.T) {
-	for _, returns := range []bool{true, false} {
+	for _, reconnects := range []bool{true, false} {
 		inVirtualTime(t, func(t *testing.T) {
-			l := startCluster(t, 1)
-			h := l.hosts[0]
-			id := l.submit(sleepOnceSpec(time.Hour))
+			sim := startCluster(t, 1)
+			host := sim.hosts[0]
+			id := sim.submit(sleepOnceSpec(time.Hour))
 			time.Sleep(5 * time.Second)
 
-			h.daemon.Cut(true)
+			host.daemon.Cut(true)
 			time.Sleep(freezeMargin + renewInterval)
-			l.tracker.setRunning(id, "nobody", true) // fails the test if the program runs from now on
+			sim.tracker.setRunning(id, "nobody", true) // fails the test if the program runs from now on
 			time.Sleep(sessionTTL)
-			h.daemon.Cut(!returns)
+			host.daemon.Cut(!reconnects)
 			time.Sleep(frozenWaitMax)
 
-			if x := l.task(id); x.State != plane.TaskFailed || x.Attempt != 1 || h.worker.cpuTime() != 0 {
-				t.Errorf("%v in attempt %d; CPU time of programs: %v", x.State, x.Attempt, h.worker.cpuTime())
+			if task := sim.task(id); task.State != plane.TaskFailed || task.Attempt != 1 || host.worker.cpuTime() != 0 {
+				t.Errorf("%v in attempt %d; CPU time of programs: %v", task.State, task.Attempt, host.worker.cpuTime())
 			}
-			h.daemon.Cut(false)
+			host.daemon.Cut(false)
 		})
 	}
 }

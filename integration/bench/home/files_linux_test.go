@@ -9,7 +9,7 @@ import (
 
 func TestReadNoticesWrongBytes(t *testing.T) {
 	root := t.TempDir()
-	s := fileSet{"photos", 2, 2 * callSize}
+	files := fileSet{"photos", 2, 2 * callSize}
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -17,26 +17,26 @@ func TestReadNoticesWrongBytes(t *testing.T) {
 		}
 	}
 
-	check(s.write(root))
-	check(s.read(root))
+	check(files.write(root))
+	check(files.read(root))
 
-	other, err := os.ReadFile(filepath.Join(root, s.names()[0]))
+	otherFile, err := os.ReadFile(filepath.Join(root, files.names()[0]))
 	check(err)
-	path := filepath.Join(root, s.names()[1])
-	good, err := os.ReadFile(path)
+	path := filepath.Join(root, files.names()[1])
+	original, err := os.ReadFile(path)
 	check(err)
-	last := len(good) - 1
+	last := len(original) - 1
 
-	for what, content := range map[string][]byte{
-		"another file":   other,
-		"a missing byte": good[:last],
-		"a further byte": slices.Concat(good, []byte{0}),
-		"a flipped bit":  slices.Concat(good[:last], []byte{good[last] ^ 1}),
-		"swapped halves": slices.Concat(good[callSize:], good[:callSize]),
+	for damage, content := range map[string][]byte{
+		"another file":   otherFile,
+		"a missing byte": original[:last],
+		"a further byte": slices.Concat(original, []byte{0}),
+		"a flipped bit":  slices.Concat(original[:last], []byte{original[last] ^ 1}),
+		"swapped halves": slices.Concat(original[callSize:], original[:callSize]),
 	} {
 		check(os.WriteFile(path, content, 0o644))
-		if s.read(root) == nil {
-			t.Errorf("read accepts %s", what)
+		if files.read(root) == nil {
+			t.Errorf("read accepts %s", damage)
 		}
 	}
 }

@@ -35,7 +35,7 @@ const (
 	familyGroup          = 2000 // a further group of both users
 )
 
-var lastYear = time.Date(2020, 2, 3, 4, 5, 6, 0, time.UTC)
+var oldTime = time.Date(2020, 2, 3, 4, 5, 6, 0, time.UTC)
 
 func TestWindowsDriveServesFileOperations(t *testing.T) { runDriveScenarios(t, false) }
 
@@ -43,10 +43,10 @@ func TestWindowsDriveMountedAsUserServesOperations(t *testing.T) { runDriveScena
 
 func runDriveScenarios(t *testing.T, mountedAsUser bool) {
 	flags := []string{"--mount", "X:", "--cut-off-after", "5s"}
-	access := driveFixture.checkAccess
+	checkAccess := driveFixture.checkAccess
 	if mountedAsUser {
 		flags = append(flags, "--mount-as", fmt.Sprintf("%d:%d,%d", teamOwner, teamGroup, familyGroup))
-		access = driveFixture.checkAccessAsUser
+		checkAccess = driveFixture.checkAccessAsUser
 	}
 
 	wine.Program(t, "dfsd") // build before the cluster runs
@@ -62,7 +62,7 @@ func runDriveScenarios(t *testing.T, mountedAsUser bool) {
 		name string
 		run  func(driveFixture)
 	}{
-		{"who has access", access},
+		{"who has access", checkAccess},
 		{"Explorer", driveFixture.checkExplorerOperations},
 		{"Explorer refreshes", driveFixture.checkChangeNotifications},
 		{"copy", driveFixture.checkCopy},
@@ -152,7 +152,7 @@ func (d driveFixture) checkListing(dir string, want ...string) {
 	d.t.Helper()
 	h := d.open("/"+dir, readData)
 	defer h.close()
-	all := [][]string{slices.Sorted(slices.Values(h.mustSend("list")))}
+	listings := [][]string{slices.Sorted(slices.Values(h.mustSend("list")))}
 	for _, p := range d.linux {
 		entries, err := os.ReadDir(p.Path(dir))
 		d.must(err)
@@ -160,23 +160,23 @@ func (d driveFixture) checkListing(dir string, want ...string) {
 		for _, e := range entries {
 			names = append(names, e.Name())
 		}
-		all = append(all, names)
+		listings = append(listings, names)
 	}
-	if slices.ContainsFunc(all, func(names []string) bool { return !slices.Equal(names, want) }) {
-		d.t.Errorf("%s on Windows and Linux: %q, want %q", dir, all, want)
+	if slices.ContainsFunc(listings, func(names []string) bool { return !slices.Equal(names, want) }) {
+		d.t.Errorf("%s on Windows and Linux: %q, want %q", dir, listings, want)
 	}
 }
 
 func (d driveFixture) checkAccess() {
-	d.copyFile("/alice.txt", "a", lastYear)
-	d.as(administrator).copyFile("/administrator.txt", "b", lastYear)
+	d.copyFile("/alice.txt", "a", oldTime)
+	d.asCaller(administrator).copyFile("/administrator.txt", "b", oldTime)
 	d.checkContent("alice.txt", "a")
 	d.checkContent("administrator.txt", "b")
 	for _, stranger := range []string{bob, anonymous} {
-		d.as(stranger).checkOpenFails(denied, "/", "open", readData)
-		d.as(stranger).checkOpenFails(denied, "/alice.txt", "open", genericRead)
-		d.as(stranger).checkOpenFails(denied, "/alice.txt", "open", deleteAccess)
-		d.as(stranger).checkOpenFails(denied, "/bob.txt", "create", genericWrite)
+		d.asCaller(stranger).checkOpenFails(resultDenied, "/", "open", readData)
+		d.asCaller(stranger).checkOpenFails(resultDenied, "/alice.txt", "open", genericRead)
+		d.asCaller(stranger).checkOpenFails(resultDenied, "/alice.txt", "open", deleteAccess)
+		d.asCaller(stranger).checkOpenFails(resultDenied, "/bob.txt", "create", genericWrite)
 	}
 }
 
@@ -186,18 +186,18 @@ func (d driveFixture) checkAccessAsUser() {
 	d.writeAsColleague("diary", "private", 0o600)
 	d.writeAsColleague("letterbox", "private", 0o620)
 	d.writeAsColleague("news", "for the family", 0o440)
-	for _, caller := range []fakeWinFsp{d.as(alice), d.as(administrator)} {
-		caller.checkOpenFails(denied, "/new", "create", genericWrite)
-		caller.checkOpenFails(denied, "/diary", "open", genericRead)
-		caller.deleteFile(denied, "/diary")
+	for _, caller := range []fakeWinFsp{d.asCaller(alice), d.asCaller(administrator)} {
+		caller.checkOpenFails(resultDenied, "/new", "create", genericWrite)
+		caller.checkOpenFails(resultDenied, "/diary", "open", genericRead)
+		caller.deleteFile(resultDenied, "/diary")
 		caller.open("/letterbox", appendData).close()
-		caller.checkOpenFails(denied, "/letterbox", "open", readData|appendData)
-		caller.setAttributes(notOwner, "/news", normal)
+		caller.checkOpenFails(resultDenied, "/letterbox", "open", readData|appendData)
+		caller.setAttributes(resultNotOwner, "/news", normal)
 		if got := caller.read("/news", genericRead); got != "for the family" {
 			d.t.Errorf("the file of a further group holds %q", got)
 		}
 	}
-	d.as(bob).checkOpenFails(denied, "/news", "open", genericRead)
+	d.asCaller(bob).checkOpenFails(resultDenied, "/news", "open", genericRead)
 }
 
 func (d driveFixture) checkExplorerOperations() {
@@ -207,7 +207,7 @@ func (d driveFixture) checkExplorerOperations() {
 		d.t.Errorf("the volume: %q", got)
 	}
 
-	d.checkOpenFails(notFound, "/Team/desktop.ini", "open", genericRead)
+	d.checkOpenFails(resultNotFound, "/Team/desktop.ini", "open", genericRead)
 	d.createDirectory("/team/New folder")
 	d.moveFile("rename", "/Team/New folder", "/Team/Übersicht")
 	d.createFile("/TEAM/übersicht/New Text Document.txt", "create", genericWrite, 0, normal).close()
@@ -223,7 +223,7 @@ func (d driveFixture) checkExplorerOperations() {
 		d.t.Errorf("the folder is listed as %q", got)
 	}
 
-	d.deleteFile(notEmpty, "/Team/Übersicht")
+	d.deleteFile(resultNotEmpty, "/Team/Übersicht")
 	d.deleteFile(0, "/Team/Übersicht/NOTES.TXT")
 	d.deleteFile(0, "/Team/Übersicht")
 	d.checkListing("Team")
@@ -248,7 +248,7 @@ func (d driveFixture) checkChangeNotifications() {
 	window.waitForChange("added More")
 	d.must(os.Remove(d.linuxPath(dir + "/Old.jpg")))
 	window.waitForChange("removed Old.jpg")
-	d.copyFile("/"+dir+"/Local.jpg", "local", lastYear)
+	d.copyFile("/"+dir+"/Local.jpg", "local", oldTime)
 	window.waitForChange("added Local.jpg")
 	d.checkListing(dir, "Local.jpg", "More", "New.jpg")
 }
@@ -257,10 +257,10 @@ func (d driveFixture) checkCopy() {
 	film := make([]byte, 1<<20+123)
 	rand.NewChaCha8([32]byte{}).Read(film)
 	for _, text := range []string{string(film), "a shorter one"} {
-		d.copyFile("/Team/Film.mkv", text, lastYear)
+		d.copyFile("/Team/Film.mkv", text, oldTime)
 		d.checkContent("Team/Film.mkv", text)
-		if got := d.checkMode("Team/Film.mkv", 0o644).ModTime(); !got.Equal(lastYear) {
-			d.t.Errorf("the copy was written at %v, want %v", got, lastYear)
+		if got := d.checkMode("Team/Film.mkv", 0o644).ModTime(); !got.Equal(oldTime) {
+			d.t.Errorf("the copy was written at %v, want %v", got, oldTime)
 		}
 	}
 
@@ -277,8 +277,8 @@ func (d driveFixture) checkOfficeSave() {
 	d.must(os.Chmod(d.linuxPath("Team/Shared"), 0o775))
 	d.writeAsColleague("Team/Shared/Report.docx", "first", 0o660)
 
-	owner := d.createFile("/Team/Shared/~$Report.docx", "overwrite", genericWrite|deleteAccess, deleteOnClose, hidden)
-	owner.write(0, "alice")
+	ownerFile := d.createFile("/Team/Shared/~$Report.docx", "overwrite", genericWrite|deleteAccess, deleteOnClose, hidden)
+	ownerFile.write(0, "alice")
 	if d.mountedAsUser {
 		d.checkMode("Team/Shared/~$Report.docx", 0o644)
 	} else {
@@ -300,13 +300,13 @@ func (d driveFixture) checkOfficeSave() {
 		d.checkContent("Team/Shared/Report.docx", text)
 	}
 
-	owner.close()
+	ownerFile.close()
 	d.checkListing("Team/Shared", "Report.docx")
 	d.checkOwnerAndMode("Team/Shared/Report.docx", colleague, familyGroup, 0o660)
 }
 
 func (d driveFixture) checkProgramStart() {
-	d.copyFile("/Team/Setup.exe", "MZ from Windows", lastYear)
+	d.copyFile("/Team/Setup.exe", "MZ from Windows", oldTime)
 	d.checkMode("Team/Setup.exe", 0o644)
 	d.writeOnLinux("Team/Tool.exe", "MZ from Linux")
 	for _, name := range []string{"Setup.exe", "Tool.exe"} {
@@ -320,10 +320,10 @@ func (d driveFixture) checkProgramStart() {
 }
 
 func (d driveFixture) checkReadOnlyFiles() {
-	d.copyFile("/Team/Final.txt", "final", lastYear)
+	d.copyFile("/Team/Final.txt", "final", oldTime)
 	d.must(os.Chmod(d.linuxPath("Team/Final.txt"), 0o444))
-	d.checkOpenFails(denied, "/Team/Final.txt", "overwrite", genericWrite)
-	d.deleteFile(cannotDelete, "/Team/Final.txt")
+	d.checkOpenFails(resultDenied, "/Team/Final.txt", "overwrite", genericWrite)
+	d.deleteFile(resultCannotDelete, "/Team/Final.txt")
 	d.checkContent("Team/Final.txt", "final")
 
 	h := d.open("/Team/Final.txt", writeAttributes)
@@ -336,8 +336,8 @@ func (d driveFixture) checkReadOnlyFiles() {
 
 func (d driveFixture) checkSymlinks() {
 	d.must(os.Symlink("Team", d.linuxPath("Link")))
-	d.checkOpenFails(reparse, "/link/any/where.txt", "open", genericRead)
-	d.checkOpenFails(reparse, "/link/new.txt", "create", genericWrite)
+	d.checkOpenFails(resultReparse, "/link/any/where.txt", "open", genericRead)
+	d.checkOpenFails(resultReparse, "/link/new.txt", "create", genericWrite)
 }
 
 // checkConcurrentAppend lets Linux append after WinFsp has read the size.
@@ -345,15 +345,15 @@ func (d driveFixture) checkConcurrentAppend() {
 	d.writeOnLinux("Team/log", "1")
 	h := d.open("/Team/log", appendData)
 
-	var reply func() ([]string, int)
-	d.duringStage("write", func() { reply = h.send("write", h.number, -1, hex.EncodeToString([]byte("W"))) }, func() {
+	var awaitReply func() ([]string, int)
+	d.duringStage("write", func() { awaitReply = h.send("write", h.number, -1, hex.EncodeToString([]byte("W"))) }, func() {
 		f, err := os.OpenFile(d.linuxPath("Team/log"), os.O_WRONLY|os.O_APPEND, 0)
 		d.must(err)
 		_, err = f.WriteString("L")
 		d.must(errors.Join(err, f.Close()))
 	})
 
-	if _, result := reply(); result != 0 {
+	if _, result := awaitReply(); result != 0 {
 		d.t.Errorf("append: result %d", result)
 	}
 	h.close()
@@ -398,10 +398,10 @@ func (d driveFixture) checkRenameKeepsNewTarget() {
 	defer h.close()
 	defer dir.close()
 
-	var reply func() ([]string, int)
-	d.duringStage("rename", func() { reply = h.send("rename", h.number, dir.number, "target") },
+	var awaitReply func() ([]string, int)
+	d.duringStage("rename", func() { awaitReply = h.send("rename", h.number, dir.number, "target") },
 		func() { d.writeOnLinux("Team/target", "theirs") })
-	if _, result := reply(); result != collision {
+	if _, result := awaitReply(); result != resultCollision {
 		d.t.Errorf("rename: result %d, want a collision", result)
 	}
 
@@ -415,9 +415,9 @@ func (d driveFixture) checkHandlesFollowRenames() {
 	h := d.createFile("/Team/Moves/a", "create", genericWrite|deleteAccess, 0, 0)
 	h.rename("rename", "/Team/Moves/b")
 	d.writeOnLinux("Team/Moves/a", "another")
-	h.mustSend("basic", -1, lastYear.Unix())
-	if got := d.checkMode("Team/Moves/b", 0o644).ModTime(); !got.Equal(lastYear) {
-		d.t.Errorf("the renamed file was written at %v, want %v", got, lastYear)
+	h.mustSend("basic", -1, oldTime.Unix())
+	if got := d.checkMode("Team/Moves/b", 0o644).ModTime(); !got.Equal(oldTime) {
+		d.t.Errorf("the renamed file was written at %v, want %v", got, oldTime)
 	}
 
 	scanner := d.open("/Team/Moves/a", genericRead)
@@ -438,13 +438,13 @@ func (d driveFixture) checkSnapshotsAreReadOnly() {
 	if out, code := d.linux[0].Ctl("snapshot", "create", d.linuxPath("Team"), "before"); code != 0 {
 		d.t.Fatalf("dfsctl snapshot create: exit code %d: %s", code, out)
 	}
-	d.deleteFile(writeProtected, "/Team/.snapshots/before/kept")
+	d.deleteFile(resultWriteProtected, "/Team/.snapshots/before/kept")
 }
 
 func (d driveFixture) checkRootSquash() {
 	d.must(os.WriteFile(d.linuxPath("secret"), []byte("root's"), 0o600))
 	d.must(os.WriteFile(d.linuxPath("public"), []byte("root's"), 0o644))
-	role := func(name string) {
+	setRole := func(name string) {
 		if out, code := d.linux[0].Ctl("peer", "role", "windows", name); code != 0 {
 			d.t.Fatalf("dfsctl peer role: exit code %d: %s", code, out)
 		}
@@ -458,15 +458,15 @@ func (d driveFixture) checkRootSquash() {
 			if result == 0 {
 				h.close()
 			}
-			return (result == denied) == (name != "admin")
+			return (result == resultDenied) == (name != "admin")
 		})
 	}
 
-	role("user")
-	defer role("admin")
-	d.checkOpenFails(denied, "/secret", "open", genericRead)
-	d.checkOpenFails(denied, "/public", "open", genericWrite)
-	d.deleteFile(denied, "/public")
-	d.copyFile("/Team/By a user.txt", "text", lastYear)
+	setRole("user")
+	defer setRole("admin")
+	d.checkOpenFails(resultDenied, "/secret", "open", genericRead)
+	d.checkOpenFails(resultDenied, "/public", "open", genericWrite)
+	d.deleteFile(resultDenied, "/public")
+	d.copyFile("/Team/By a user.txt", "text", oldTime)
 	d.checkContent("Team/By a user.txt", "text")
 }

@@ -12,11 +12,11 @@ func (d driveFixture) checkRecycleBinRefused() {
 	d.must(os.Chmod(d.linuxPath(""), 0o777)) // so the person has the right to create the bin
 	defer os.Chmod(d.linuxPath(""), root.Mode())
 	d.createDirectory("/Team/Private")
-	d.copyFile("/Team/Private/Diary.txt", "secret", lastYear)
+	d.copyFile("/Team/Private/Diary.txt", "secret", oldTime)
 
 	for _, name := range []string{"$RECYCLE.BIN", "$Recycle.Bin"} {
-		if _, result := d.tryOpen("/"+name, "create", readData, directory, hidden); result != denied {
-			d.t.Fatalf("create the directory %s: result %d, want %d", name, result, denied)
+		if _, result := d.tryOpen("/"+name, "create", readData, directory, hidden); result != resultDenied {
+			d.t.Fatalf("create the directory %s: result %d, want %d", name, result, resultDenied)
 		}
 		d.checkMoveDenied("/Team/Private", "/", name)
 	}
@@ -29,7 +29,7 @@ func (d driveFixture) checkRecycleBinRefused() {
 	bin := "$RECYCLE.BIN/" + aliceSID
 	d.writeOnLinux(bin+"/$R1.txt", "recycled")
 
-	d.checkOpenFails(denied, "/"+bin+"/$I2.txt", "create", genericWrite)
+	d.checkOpenFails(resultDenied, "/"+bin+"/$I2.txt", "create", genericWrite)
 	d.checkMoveDenied("/Team/Private/Diary.txt", "/"+bin, "$R2.txt")
 	d.deleteFile(0, "/Team/Private/Diary.txt")
 
@@ -48,5 +48,5 @@ func (d driveFixture) checkMoveDenied(from, toDir, toName string) {
 	target := d.open(toDir, readAttributes)
 	defer target.close()
 
-	source.wantResult(denied, "rename", target.number, toName)
+	source.requireResult(resultDenied, "rename", target.number, toName)
 }

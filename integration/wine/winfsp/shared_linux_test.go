@@ -18,17 +18,17 @@ func (d driveFixture) checkMoveIntoSharedFolder() {
 	d.createSharedFolder("Family")
 	d.createDirectory("/Team/Trips")
 	d.createDirectory("/Team/Trips/Rome")
-	d.copyFile("/Team/Trips/Rome/Forum.jpg", "photo", lastYear)
+	d.copyFile("/Team/Trips/Rome/Forum.jpg", "photo", oldTime)
 
 	folder, target := d.open("/Team/Trips/Rome", deleteAccess), d.open("/Family", readAttributes)
-	folder.wantResult(notSameDevice, "rename", target.number, "Rome")
+	folder.requireResult(resultNotSameDevice, "rename", target.number, "Rome")
 	folder.close()
 	target.close()
 	d.checkListing("Family")
 	d.checkMode("Team/Trips/Rome/Forum.jpg", 0o644)
 
 	d.createDirectory("/Family/Rome")
-	d.copyFile("/Family/Rome/Forum.jpg", d.read("/Team/Trips/Rome/Forum.jpg", genericRead), lastYear)
+	d.copyFile("/Family/Rome/Forum.jpg", d.read("/Team/Trips/Rome/Forum.jpg", genericRead), oldTime)
 	d.deleteFile(0, "/Team/Trips/Rome/Forum.jpg")
 	d.deleteFile(0, "/Team/Trips/Rome")
 	d.checkListing("Team/Trips")
@@ -44,11 +44,11 @@ func (d driveFixture) checkMoveIntoSharedFolder() {
 func (d driveFixture) checkDeleteReadOnlyFile() {
 	d.createSharedFolder("Papers")
 	d.writeAsColleague("Papers/Scan.pdf", "scan", 0o444)
-	d.deleteFile(cannotDelete, "/Papers/Scan.pdf")
+	d.deleteFile(resultCannotDelete, "/Papers/Scan.pdf")
 	d.setAttributes(0, "/Papers/Scan.pdf", normal)
 	if d.mountedAsUser {
 		d.checkOwnerAndMode("Papers/Scan.pdf", colleague, familyGroup, 0o444)
-		d.checkOpenFails(denied, "/Papers/Scan.pdf", "open", genericWrite)
+		d.checkOpenFails(resultDenied, "/Papers/Scan.pdf", "open", genericWrite)
 	}
 	d.deleteFile(0, "/Papers/Scan.pdf")
 	d.checkListing("Papers")

@@ -19,16 +19,16 @@ import (
 
 // Results of requests: numbers of Microsoft's C library, and those of testdata/access.c.
 const (
-	notOwner       = -1
-	notFound       = -2
-	denied         = -13
-	collision      = -17
-	notSameDevice  = -18
-	writeProtected = -30
-	notEmpty       = -41
-	unreachable    = -110
-	reparse        = -1000
-	cannotDelete   = -1002
+	resultNotOwner       = -1
+	resultNotFound       = -2
+	resultDenied         = -13
+	resultCollision      = -17
+	resultNotSameDevice  = -18
+	resultWriteProtected = -30
+	resultNotEmpty       = -41
+	resultUnreachable    = -110
+	resultReparse        = -1000
+	resultCannotDelete   = -1002
 )
 
 // Rights, options and attributes of CreateFile.
@@ -55,86 +55,86 @@ const (
 
 // fakeWinFsp is the stand-in for WinFsp in a peer's daemon; see testdata/winfsp.c.
 type fakeWinFsp struct {
-	t      *testing.T
-	dir    string
-	caller string
-	used   map[int]bool // handles
+	t           *testing.T
+	dir         string
+	caller      string
+	usedHandles map[int]bool // handles
 }
 
 // newFakeWinFsp installs the stand-in for one peer.
 func newFakeWinFsp(t *testing.T, p *wine.Peer) fakeWinFsp {
 	t.Helper()
-	s := fakeWinFsp{t: t, dir: t.TempDir(), caller: alice, used: map[int]bool{}}
-	s.must(wine.CompileDLL(filepath.Join(s.dir, "winfsp-x64.dll"), `#include "winfsp.c"`, "-Itestdata", "-lws2_32",
+	fake := fakeWinFsp{t: t, dir: t.TempDir(), caller: alice, usedHandles: map[int]bool{}}
+	fake.must(wine.CompileDLL(filepath.Join(fake.dir, "winfsp-x64.dll"), `#include "winfsp.c"`, "-Itestdata", "-lws2_32",
 		"-lntdll"))
-	p.Env = append(p.Env, "WINEPATH="+wine.Path(s.dir), "STANDIN="+wine.Path(s.dir))
-	return s
+	p.Env = append(p.Env, "WINEPATH="+wine.Path(fake.dir), "STANDIN="+wine.Path(fake.dir))
+	return fake
 }
 
-func (s fakeWinFsp) as(caller string) fakeWinFsp {
-	s.caller = caller
-	return s
+func (f fakeWinFsp) asCaller(caller string) fakeWinFsp {
+	f.caller = caller
+	return f
 }
 
-func (s fakeWinFsp) must(err error) {
-	s.t.Helper()
+func (f fakeWinFsp) must(err error) {
+	f.t.Helper()
 	if err != nil {
-		s.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 }
 
-func (s fakeWinFsp) waitFor(what string, done func() bool) {
-	s.t.Helper()
-	for end := time.Now().Add(wine.WaitTimeout); !done(); <-time.After(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			s.t.Fatalf("waited in vain: %s", what)
+func (f fakeWinFsp) waitFor(what string, done func() bool) {
+	f.t.Helper()
+	for deadline := time.Now().Add(wine.WaitTimeout); !done(); <-time.After(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			f.t.Fatalf("waited in vain: %s", what)
 		}
 	}
 }
 
 // writeControlFile creates a file that controls the stand-in, and returns a function that removes it.
-func (s fakeWinFsp) writeControlFile(name, text string) (undo func()) {
-	s.t.Helper()
-	s.must(os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600))
-	return func() { os.Remove(filepath.Join(s.dir, name)) }
+func (f fakeWinFsp) writeControlFile(name, text string) (undo func()) {
+	f.t.Helper()
+	f.must(os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o600))
+	return func() { os.Remove(filepath.Join(f.dir, name)) }
 }
 
 // duringStage calls begin, which must not block, and runs meanwhile while the stand-in waits at a stage.
-func (s fakeWinFsp) duringStage(stage string, begin, meanwhile func()) {
-	s.t.Helper()
-	defer s.writeControlFile("hold-"+stage, "")()
+func (f fakeWinFsp) duringStage(stage string, begin, meanwhile func()) {
+	f.t.Helper()
+	defer f.writeControlFile("hold-"+stage, "")()
 	begin()
-	s.waitFor("the stand-in reaches the stage "+stage, func() bool {
-		return os.Remove(filepath.Join(s.dir, "at-"+stage)) == nil
+	f.waitFor("the stand-in reaches the stage "+stage, func() bool {
+		return os.Remove(filepath.Join(f.dir, "at-"+stage)) == nil
 	})
 	meanwhile()
 }
 
 // send sends a request, and returns a function that waits for its reply.
-func (s fakeWinFsp) send(verb string, handle int, args ...any) func() (values []string, result int) {
-	s.t.Helper()
-	port, err := os.ReadFile(filepath.Join(s.dir, "port"))
-	s.must(err)
+func (f fakeWinFsp) send(verb string, handle int, args ...any) func() (values []string, result int) {
+	f.t.Helper()
+	port, err := os.ReadFile(filepath.Join(f.dir, "port"))
+	f.must(err)
 	c, err := net.Dial("tcp", "127.0.0.1:"+string(port))
-	s.must(err)
-	s.must(c.SetDeadline(time.Now().Add(wine.WaitTimeout)))
+	f.must(err)
+	f.must(c.SetDeadline(time.Now().Add(wine.WaitTimeout)))
 
-	line := fmt.Sprintf("%s\t%s\t%d", s.caller, verb, handle)
+	line := fmt.Sprintf("%s\t%s\t%d", f.caller, verb, handle)
 	for _, a := range args {
 		line += fmt.Sprint("\t", a)
 	}
 	_, err = io.WriteString(c, line)
-	s.must(err)
-	s.must(c.(*net.TCPConn).CloseWrite())
+	f.must(err)
+	f.must(c.(*net.TCPConn).CloseWrite())
 
 	return func() ([]string, int) {
-		s.t.Helper()
+		f.t.Helper()
 		defer c.Close()
 		reply, err := io.ReadAll(c)
-		s.must(err)
+		f.must(err)
 		lines := strings.Split(strings.TrimSuffix(string(reply), "\n"), "\n")
 		result, err := strconv.Atoi(lines[len(lines)-1])
-		s.must(err)
+		f.must(err)
 		return lines[:len(lines)-1], result
 	}
 }
@@ -147,43 +147,43 @@ type handle struct {
 }
 
 // tryOpen is CreateFile; how is "open", "create" or "overwrite".
-func (s fakeWinFsp) tryOpen(file, how string, access, options, attributes int) (handle, int) {
-	s.t.Helper()
-	h := handle{fakeWinFsp: s}
-	for s.used[h.number] {
+func (f fakeWinFsp) tryOpen(file, disposition string, access, options, attributes int) (handle, int) {
+	f.t.Helper()
+	h := handle{fakeWinFsp: f}
+	for f.usedHandles[h.number] {
 		h.number++
 	}
-	values, result := s.send("open", h.number, file, how, access, options, attributes)()
+	values, result := f.send("open", h.number, file, disposition, access, options, attributes)()
 	if result == 0 {
-		s.used[h.number] = true
+		f.usedHandles[h.number] = true
 		h.node = values[0]
 	}
 	return h, result
 }
 
-func (s fakeWinFsp) createFile(file, how string, access, options, attributes int) handle {
-	s.t.Helper()
-	h, result := s.tryOpen(file, how, access, options, attributes)
+func (f fakeWinFsp) createFile(file, disposition string, access, options, attributes int) handle {
+	f.t.Helper()
+	h, result := f.tryOpen(file, disposition, access, options, attributes)
 	if result != 0 {
-		s.t.Fatalf("%s %s: result %d", how, file, result)
+		f.t.Fatalf("%s %s: result %d", disposition, file, result)
 	}
 	return h
 }
 
-func (s fakeWinFsp) open(file string, access int) handle {
-	s.t.Helper()
-	return s.createFile(file, "open", access, 0, 0)
+func (f fakeWinFsp) open(file string, access int) handle {
+	f.t.Helper()
+	return f.createFile(file, "open", access, 0, 0)
 }
 
-func (s fakeWinFsp) checkOpenFails(want int, file, how string, access int) {
-	s.t.Helper()
-	if _, result := s.tryOpen(file, how, access, 0, 0); result != want {
-		s.t.Errorf("%s %s with rights %#x by%s: result %d, want %d", how, file, access, s.caller, result, want)
+func (f fakeWinFsp) checkOpenFails(want int, file, disposition string, access int) {
+	f.t.Helper()
+	if _, result := f.tryOpen(file, disposition, access, 0, 0); result != want {
+		f.t.Errorf("%s %s with rights %#x by%s: result %d, want %d", disposition, file, access, f.caller, result, want)
 	}
 }
 
-// wantResult sends a request that must have the given result.
-func (h handle) wantResult(want int, verb string, args ...any) []string {
+// requireResult sends a request that must have the given result.
+func (h handle) requireResult(want int, verb string, args ...any) []string {
 	h.t.Helper()
 	values, result := h.send(verb, h.number, args...)()
 	if result != want {
@@ -194,20 +194,20 @@ func (h handle) wantResult(want int, verb string, args ...any) []string {
 
 func (h handle) mustSend(verb string, args ...any) []string {
 	h.t.Helper()
-	return h.wantResult(0, verb, args...)
+	return h.requireResult(0, verb, args...)
 }
 
 func (h handle) close() {
 	h.t.Helper()
 	h.mustSend("close")
-	delete(h.used, h.number)
+	delete(h.usedHandles, h.number)
 }
 
-func (h handle) write(at int, text string) {
+func (h handle) write(offset int, text string) {
 	h.t.Helper()
 	for piece := range slices.Chunk([]byte(text), 64<<10) {
-		h.mustSend("write", at, hex.EncodeToString(piece))
-		at += len(piece)
+		h.mustSend("write", offset, hex.EncodeToString(piece))
+		offset += len(piece)
 	}
 }
 
@@ -220,13 +220,13 @@ func (h handle) rename(verb, to string) {
 }
 
 // read returns the contents of a file that is opened with these rights.
-func (s fakeWinFsp) read(file string, access int) (text string) {
-	s.t.Helper()
-	h := s.open(file, access)
+func (f fakeWinFsp) read(file string, access int) (text string) {
+	f.t.Helper()
+	h := f.open(file, access)
 	defer h.close()
 	for {
 		piece, err := hex.DecodeString(h.mustSend("read", len(text))[0])
-		s.must(err)
+		f.must(err)
 		if len(piece) == 0 {
 			return text
 		}
@@ -235,38 +235,38 @@ func (s fakeWinFsp) read(file string, access int) (text string) {
 }
 
 // moveFile is MoveFile, or with the verb "replace" MoveFileEx.
-func (s fakeWinFsp) moveFile(verb, from, to string) {
-	s.t.Helper()
-	h := s.open(from, deleteAccess|readAttributes)
+func (f fakeWinFsp) moveFile(verb, from, to string) {
+	f.t.Helper()
+	h := f.open(from, deleteAccess|readAttributes)
 	defer h.close()
 	h.rename(verb, to)
 }
 
 // deleteFile is DeleteFile or RemoveDirectory.
-func (s fakeWinFsp) deleteFile(want int, file string) {
-	s.t.Helper()
-	h := s.open(file, deleteAccess|readAttributes)
+func (f fakeWinFsp) deleteFile(want int, file string) {
+	f.t.Helper()
+	h := f.open(file, deleteAccess|readAttributes)
 	defer h.close()
-	h.wantResult(want, "delete")
+	h.requireResult(want, "delete")
 }
 
 // setAttributes is SetFileAttributes.
-func (s fakeWinFsp) setAttributes(want int, file string, attributes int) {
-	s.t.Helper()
-	h := s.open(file, writeAttributes)
+func (f fakeWinFsp) setAttributes(want int, file string, attributes int) {
+	f.t.Helper()
+	h := f.open(file, writeAttributes)
 	defer h.close()
-	h.wantResult(want, "basic", attributes, 0)
+	h.requireResult(want, "basic", attributes, 0)
 }
 
-func (s fakeWinFsp) createDirectory(dir string) {
-	s.t.Helper()
-	s.createFile(dir, "create", readData, directory, normal).close()
+func (f fakeWinFsp) createDirectory(dir string) {
+	f.t.Helper()
+	f.createFile(dir, "create", readData, directory, normal).close()
 }
 
 // copyFile writes a file as CopyFile does: the size, the bytes, and the time of the original.
-func (s fakeWinFsp) copyFile(to, text string, written time.Time) {
-	s.t.Helper()
-	h := s.createFile(to, "overwrite", genericRead|genericWrite|deleteAccess, 0, archive)
+func (f fakeWinFsp) copyFile(to, text string, written time.Time) {
+	f.t.Helper()
+	h := f.createFile(to, "overwrite", genericRead|genericWrite|deleteAccess, 0, archive)
 	defer h.close()
 	h.mustSend("size", len(text))
 	h.write(0, text)

@@ -14,24 +14,24 @@ import (
 func TestTasksUseTheDrive(t *testing.T) {
 	wine.Program(t, "dfsd") // build before the cluster runs
 	linux := harness.Start(t, 1, harness.Options{Copies: 1}).Peer(1)
-	w := wine.NewPeer(t, "windows")
-	s := newFakeWinFsp(t, w)
-	w.Env = append(w.Env, "DFS_DATA="+wine.Path(w.Data))
-	w.Join(linux.Token(), "--mount", "X:", "--weaker-sandbox")
+	windows := wine.NewPeer(t, "windows")
+	winFsp := newFakeWinFsp(t, windows)
+	windows.Env = append(windows.Env, "DFS_DATA="+wine.Path(windows.Data))
+	windows.Join(linux.Token(), "--mount", "X:", "--weaker-sandbox")
 
-	letter := filepath.Join(wine.Machine.Dir, "dosdevices", "x:")
-	s.must(os.Symlink(linux.Mount, letter))
-	defer os.Remove(letter)
-	w.Must("peer", "drain", linux.Name(), "--wait", "--timeout", wine.WaitTimeout.String()) // it takes no tasks then
+	driveLink := filepath.Join(wine.Machine.Dir, "dosdevices", "x:")
+	winFsp.must(os.Symlink(linux.Mount, driveLink))
+	defer os.Remove(driveLink)
+	windows.Must("peer", "drain", linux.Name(), "--wait", "--timeout", wine.WaitTimeout.String()) // it takes no tasks then
 
-	s.must(os.Mkdir(linux.Path("work"), 0o777))
-	s.must(os.WriteFile(linux.Path("work/in"), []byte("from Linux"), 0o644))
+	winFsp.must(os.Mkdir(linux.Path("work"), 0o777))
+	winFsp.must(os.WriteFile(linux.Path("work/in"), []byte("from Linux"), 0o644))
 	script := filepath.Join(t.TempDir(), "read.py")
-	s.must(os.WriteFile(script, []byte("def main():\n    return files.read('in')\n"), 0o644))
+	winFsp.must(os.WriteFile(script, []byte("def main():\n    return files.read('in')\n"), 0o644))
 
-	run := func(args ...string) string {
+	runTask := func(args ...string) string {
 		t.Helper()
-		cmd := w.Command("dfsctl", append([]string{"run"}, args...)...)
+		cmd := windows.Command("dfsctl", append([]string{"run"}, args...)...)
 		cmd.Dir = linux.Path("work") // Wine calls it X:\work
 		out, err := cmd.CombinedOutput()
 		if err != nil {
@@ -40,10 +40,10 @@ func TestTasksUseTheDrive(t *testing.T) {
 		return string(out)
 	}
 
-	if out := run("--function", "main", wine.Path(script)); !strings.Contains(out, "from Linux") {
+	if out := runTask("--function", "main", wine.Path(script)); !strings.Contains(out, "from Linux") {
 		t.Errorf("the script printed %q", out)
 	}
-	run("--out", "result", "--", "cmd", "/c", `copy in %DFS_OUT%\copied`)
+	runTask("--out", "result", "--", "cmd", "/c", `copy in %DFS_OUT%\copied`)
 	if got, err := os.ReadFile(linux.Path("work/result/copied")); string(got) != "from Linux" {
 		t.Errorf("the command wrote %q: %v", got, err)
 	}

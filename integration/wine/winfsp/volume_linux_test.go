@@ -11,13 +11,13 @@ import (
 
 // captureLog returns a function that returns the Windows peer's output from now on.
 func (d driveFixture) captureLog() func() string {
-	read := func() string {
+	readLog := func() string {
 		text, err := os.ReadFile(d.windows.Log)
 		d.must(err)
 		return string(text)
 	}
-	before := len(read())
-	return func() string { return read()[before:] }
+	before := len(readLog())
+	return func() string { return readLog()[before:] }
 }
 
 // startPeer starts the peer, and does not wait until it serves.
@@ -48,7 +48,7 @@ func (d driveFixture) stopPeer() {
 // triggerNotifications makes changes on Linux of which Windows would be notified.
 func (d driveFixture) triggerNotifications() {
 	for range 3 {
-		d.must(os.Chtimes(d.linuxPath(""), lastYear, lastYear))
+		d.must(os.Chtimes(d.linuxPath(""), oldTime, oldTime))
 		d.writeOnLinux("stirred", "")
 		d.must(os.Remove(d.linuxPath("stirred")))
 	}
@@ -62,38 +62,38 @@ func (d driveFixture) checkNoCrash(log string) {
 }
 
 func (d driveFixture) checkVolumeShutdown() {
-	log := d.captureLog()
-	stop := d.windows.Command("dfsd", "stop", "--data", wine.Path(d.windows.Data))
-	d.duringStage("deleted", func() { d.must(stop.Start()) }, d.triggerNotifications)
-	d.must(stop.Wait())
+	newLog := d.captureLog()
+	stopCmd := d.windows.Command("dfsd", "stop", "--data", wine.Path(d.windows.Data))
+	d.duringStage("deleted", func() { d.must(stopCmd.Start()) }, d.triggerNotifications)
+	d.must(stopCmd.Wait())
 	d.waitForPeerExit()
-	d.checkNoCrash(log())
+	d.checkNoCrash(newLog())
 }
 
 func (d driveFixture) checkRefusedMount() {
 	defer d.writeControlFile("refuse", "")()
-	log := d.captureLog()
+	newLog := d.captureLog()
 	d.duringStage("probed", d.startPeer, func() {})
 	d.waitForPeerExit()
-	if got := log(); strings.Contains(got, "mounted  X:") || strings.Contains(got, "msg=serving") ||
+	if got := newLog(); strings.Contains(got, "mounted  X:") || strings.Contains(got, "msg=serving") ||
 		!strings.Contains(got, "Cannot set WinFsp-FUSE") || !strings.Contains(got, "the reason from WinFsp above") {
 		d.t.Errorf("dfsd up printed:\n%s", got)
 	}
 }
 
 func (d driveFixture) checkVolumeStartup() {
-	log := d.captureLog()
+	newLog := d.captureLog()
 	d.duringStage("probed", d.startPeer, func() {
 		d.triggerNotifications()
-		if d.windows.Status().Self.Ready || strings.Contains(log(), "mounted  X:") {
-			d.t.Errorf("the peer is ready before its volume exists:\n%s", log())
+		if d.windows.Status().Self.Ready || strings.Contains(newLog(), "mounted  X:") {
+			d.t.Errorf("the peer is ready before its volume exists:\n%s", newLog())
 		}
 	})
 
 	defer d.stopPeer()
-	d.waitFor("dfsd up says that the drive is mounted", func() bool { return strings.Contains(log(), "mounted  X:") })
+	d.waitFor("dfsd up says that the drive is mounted", func() bool { return strings.Contains(newLog(), "mounted  X:") })
 	d.checkListing("Team/Shared", "Report.docx")
-	d.checkNoCrash(log())
+	d.checkNoCrash(newLog())
 }
 
 // checkWithoutAccessList shows that the stand-in notices the faults of a mount that leaves access to owners and modes.
@@ -102,9 +102,9 @@ func (d driveFixture) checkWithoutAccessList() {
 	d.windows.Restart()
 	defer d.stopPeer()
 	d.read("/Team/Setup.exe", genericRead)
-	d.checkOpenFails(denied, "/Team/Setup.exe", "open", execute)
-	d.checkOpenFails(denied, "/Team/new", "create", genericWrite)
-	d.as(administrator).checkOpenFails(denied, "/Team/new", "create", genericWrite)
+	d.checkOpenFails(resultDenied, "/Team/Setup.exe", "open", execute)
+	d.checkOpenFails(resultDenied, "/Team/new", "create", genericWrite)
+	d.asCaller(administrator).checkOpenFails(resultDenied, "/Team/new", "create", genericWrite)
 }
 
 // checkWithoutMajority starts the peer alone. It also tries --allow-other.
@@ -113,7 +113,7 @@ func (d driveFixture) checkWithoutMajority() {
 		p.Terminate()
 	}
 	d.windows.Env = append(d.windows.Env, "DFS_ALLOW_OTHER=true")
-	log := d.captureLog()
+	newLog := d.captureLog()
 	d.duringStage("probed", d.startPeer, func() { d.must(os.Remove(d.dir + "/port")) })
 	defer d.stopPeer()
 	d.waitFor("the volume exists", func() bool {
@@ -121,17 +121,17 @@ func (d driveFixture) checkWithoutMajority() {
 		return len(port) > 0
 	})
 
-	d.checkOpenFails(unreachable, "/Team", "open", readData)
+	d.checkOpenFails(resultUnreachable, "/Team", "open", readData)
 	for _, p := range d.linux {
 		p.Up()
 	}
 
-	d.waitFor("dfsd up says that the drive is mounted", func() bool { return strings.Contains(log(), "mounted  X:") })
-	d.as(bob).copyFile("/Team/Later.txt", "later", lastYear)
-	d.as(anonymous).checkOpenFails(denied, "/Team/Later.txt", "open", genericRead)
+	d.waitFor("dfsd up says that the drive is mounted", func() bool { return strings.Contains(newLog(), "mounted  X:") })
+	d.asCaller(bob).copyFile("/Team/Later.txt", "later", oldTime)
+	d.asCaller(anonymous).checkOpenFails(resultDenied, "/Team/Later.txt", "open", genericRead)
 	for _, p := range d.linux {
 		p.WaitReady()
 	}
 	d.checkContent("Team/Later.txt", "later")
-	d.checkNoCrash(log())
+	d.checkNoCrash(newLog())
 }

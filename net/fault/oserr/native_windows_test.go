@@ -21,11 +21,11 @@ func TestSharingViolationIsEBUSY(t *testing.T) {
 func TestNativeErrnosMapToOneErrnoEach(t *testing.T) {
 	seen := map[syscall.Errno]bool{}
 	for _, numbers := range nativeErrnos {
-		for _, no := range numbers {
-			if seen[no] || os.IsNotExist(no) {
-				t.Errorf("error %d has two meanings", no)
+		for _, errno := range numbers {
+			if seen[errno] || os.IsNotExist(errno) {
+				t.Errorf("error %d has two meanings", errno)
 			}
-			seen[no] = true
+			seen[errno] = true
 		}
 	}
 	if !Is(&os.PathError{Op: "write", Err: windows.ERROR_DISK_FULL}, syscall.ENOSPC) {

@@ -10,10 +10,10 @@ import (
 )
 
 // checkErrno fails unless err, wrapped or as text, is the named error and not a full disk.
-func checkErrno(t *testing.T, err error, name syscall.Errno) {
+func checkErrno(t *testing.T, err error, want syscall.Errno) {
 	t.Helper()
-	if !Is(fmt.Errorf("wrapped: %w", err), syscall.ENOSPC, name) || !InText(fmt.Sprint(err), syscall.ENOSPC, name) {
-		t.Errorf("%v is not recognized as %q", err, name)
+	if !Is(fmt.Errorf("wrapped: %w", err), syscall.ENOSPC, want) || !InText(fmt.Sprint(err), syscall.ENOSPC, want) {
+		t.Errorf("%v is not recognized as %q", err, want)
 	}
 	if Is(err, syscall.ENOSPC) || InText(fmt.Sprint(err), syscall.ENOSPC) {
 		t.Errorf("%v is taken for a full disk", err)

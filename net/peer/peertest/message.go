@@ -4,10 +4,10 @@ import "dfs/net/wire"
 
 // Message kinds of the suite: requests and notices in a control range, payloads in the bulk one.
 const (
-	kindText = wire.KindRecall
-	kindLast = wire.KindRecall + 15
-	kindBlob = wire.KindBlock
-	blobLast = wire.KindBlock + 15
+	kindText     = wire.KindRecall
+	kindTextLast = wire.KindRecall + 15
+	kindBlob     = wire.KindBlock
+	kindBlobLast = wire.KindBlock + 15
 )
 
 // TextMessage is a small message.

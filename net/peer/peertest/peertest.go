@@ -64,28 +64,28 @@ type transportGroup struct {
 	members []Member
 	stop    []func() // ends one member and waits for its Run
 
-	blocked chan struct{} // gets a value when a "block" handler has started
-	ended   chan error    // gets a "block" handler's context error
-	release chan struct{} // closing it makes "wait" handlers answer
+	handlerStarted chan struct{} // gets a value when a "block" handler has started
+	handlerEnded   chan error    // gets a "block" handler's context error
+	release        chan struct{} // closing it makes "wait" handlers answer
 
-	mu      sync.Mutex
-	notices []uint64
-	arrived chan struct{}
+	mu            sync.Mutex
+	notices       []uint64
+	noticeArrived chan struct{}
 }
 
 func startGroup(t *testing.T, factory TransportFactory, n int) *transportGroup {
 	g := &transportGroup{
-		T:       t,
-		members: factory(t, n),
-		blocked: make(chan struct{}, 1000),
-		ended:   make(chan error, 1000),
-		release: make(chan struct{}),
-		arrived: make(chan struct{}, 1),
+		T:              t,
+		members:        factory(t, n),
+		handlerStarted: make(chan struct{}, 1000),
+		handlerEnded:   make(chan error, 1000),
+		release:        make(chan struct{}),
+		noticeArrived:  make(chan struct{}, 1),
 	}
 
 	for _, m := range g.members {
-		m.Serve(kindText, kindLast, g.handleText)
-		m.Serve(kindBlob, blobLast, g.handleBlob)
+		m.Serve(kindText, kindTextLast, g.handleText)
+		m.Serve(kindBlob, kindBlobLast, g.handleBlob)
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan error, 1)
 		go func() { done <- m.Run(ctx) }()
@@ -126,12 +126,12 @@ func (g *transportGroup) handleText(
 	case "fail":
 		return nil, fault.New("suite", fault.Kind(m.N), "%s", rest)
 	case "block":
-		g.blocked <- struct{}{}
+		g.handlerStarted <- struct{}{}
 		<-ctx.Done()
-		g.ended <- ctx.Err()
+		g.handlerEnded <- ctx.Err()
 		return nil, ctx.Err()
 	case "wait":
-		g.blocked <- struct{}{}
+		g.handlerStarted <- struct{}{}
 		select {
 		case <-g.release:
 			return &m, nil
@@ -139,18 +139,18 @@ func (g *transportGroup) handleText(
 			return nil, ctx.Err()
 		}
 	case "deadline":
-		left := time.Duration(0)
-		if d, ok := ctx.Deadline(); ok {
-			left = time.Until(d)
+		remaining := time.Duration(0)
+		if deadline, ok := ctx.Deadline(); ok {
+			remaining = time.Until(deadline)
 		}
-		return &TextMessage{N: uint64(max(left, 0))}, nil
+		return &TextMessage{N: uint64(max(remaining, 0))}, nil
 	case "blob":
 		return &BlobMessage{}, nil
 	case "notice":
 		g.mu.Lock()
 		g.notices = append(g.notices, m.N)
 		g.mu.Unlock()
-		clock.Wake(g.arrived)
+		clock.Wake(g.noticeArrived)
 		return nil, nil
 	}
 	return nil, fault.New("suite", fault.Unsupported, "%s", m.Verb)
@@ -303,21 +303,21 @@ func testConcurrent(t *testing.T, factory TransportFactory) {
 
 func testOutOfOrder(t *testing.T, factory TransportFactory) {
 	g := startGroup(t, factory, 2)
-	slow := make(chan error, 20)
+	slowErrs := make(chan error, 20)
 	for range 20 {
 		go func() {
 			_, err := g.call(0, 1, "wait", 0)
-			slow <- err
+			slowErrs <- err
 		}()
 	}
 	for range 20 {
-		g.await("the slow handlers begin", g.blocked)
+		g.await("the slow handlers begin", g.handlerStarted)
 	}
 
 	g.mustCall(0, 1)
 	close(g.release)
 	for range 20 {
-		if err := <-slow; err != nil {
+		if err := <-slowErrs; err != nil {
 			t.Error(err)
 		}
 	}
@@ -343,7 +343,7 @@ func testNotices(t *testing.T, factory TransportFactory) {
 			if n >= sent {
 				break
 			}
-			g.await(fmt.Sprintf("notice %d of %d", n, sent), g.arrived)
+			g.await(fmt.Sprintf("notice %d of %d", n, sent), g.noticeArrived)
 		}
 	}
 
@@ -361,14 +361,14 @@ func testCancel(t *testing.T, factory TransportFactory) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- g.members[0].Call(ctx, g.members[1].ID, &TextMessage{Verb: "block"}, &TextMessage{}) }()
-	g.await("the handler begins", g.blocked)
+	g.await("the handler begins", g.handlerStarted)
 	cancel()
 	if err := <-done; !errors.Is(err, fault.Canceled) {
 		t.Errorf("%v, want Canceled", err)
 	}
 
 	select {
-	case <-g.ended:
+	case <-g.handlerEnded:
 	case <-time.After(waitTimeout):
 		t.Error("the handler's context did not end")
 	}
@@ -393,7 +393,7 @@ func testDeadline(t *testing.T, factory TransportFactory) {
 		}
 		cancel()
 		select {
-		case <-g.ended:
+		case <-g.handlerEnded:
 		case <-time.After(waitTimeout):
 			t.Error("the handler's context did not end")
 		}
@@ -405,16 +405,16 @@ func testHandlersDeadline(t *testing.T, factory TransportFactory) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
 	for _, to := range g.members {
-		var left TextMessage
-		if err := g.members[0].Call(ctx, to.ID, &TextMessage{Verb: "deadline"}, &left); err != nil {
+		var reply TextMessage
+		if err := g.members[0].Call(ctx, to.ID, &TextMessage{Verb: "deadline"}, &reply); err != nil {
 			t.Fatal(err)
 		}
-		if d := time.Duration(left.N); d < 50*time.Minute || d > time.Hour {
+		if d := time.Duration(reply.N); d < 50*time.Minute || d > time.Hour {
 			t.Errorf("the handler was given %v of an hour", d)
 		}
-		if err := g.members[0].Call(context.Background(), to.ID, &TextMessage{Verb: "deadline"}, &left); err != nil ||
-			left.N == 0 {
-			t.Errorf("the handler was given no time limit by default: %d, %v", left.N, err)
+		if err := g.members[0].Call(context.Background(), to.ID, &TextMessage{Verb: "deadline"}, &reply); err != nil ||
+			reply.N == 0 {
+			t.Errorf("the handler was given no time limit by default: %d, %v", reply.N, err)
 		}
 	}
 }
@@ -455,7 +455,7 @@ func testStoppedPeer(t *testing.T, factory TransportFactory) {
 		_, err := g.call(0, 1, "block", 0)
 		done <- err
 	}()
-	g.await("the handler begins", g.blocked)
+	g.await("the handler begins", g.handlerStarted)
 	g.stop[1]()
 	// The handler may still have sent the error of its context.
 	if err := <-done; err == nil || errors.Is(err, fault.Timeout) {
@@ -479,14 +479,14 @@ func testStoppedCaller(t *testing.T, factory TransportFactory) {
 		_, err := g.call(0, 1, "block", 0)
 		done <- err
 	}()
-	g.await("the handler begins", g.blocked)
+	g.await("the handler begins", g.handlerStarted)
 	g.stop[0]()
 	if err := <-done; err == nil {
 		t.Error("a call outlived its transport")
 	}
 
 	select {
-	case <-g.ended:
+	case <-g.handlerEnded:
 	case <-time.After(waitTimeout):
 		t.Error("the handler's context did not end with the link")
 	}
@@ -499,10 +499,10 @@ func testStoppedCaller(t *testing.T, factory TransportFactory) {
 func testRunEndsHandlers(t *testing.T, factory TransportFactory) {
 	g := startGroup(t, factory, 2)
 	go g.call(0, 1, "block", 0)
-	g.await("the handler begins", g.blocked)
+	g.await("the handler begins", g.handlerStarted)
 	g.stop[1]()
 	select {
-	case <-g.ended:
+	case <-g.handlerEnded:
 	default:
 		t.Error("Run returned before its handlers")
 	}

@@ -19,32 +19,32 @@ func newTestQueue(t *testing.T, opts Options) *Queue {
 // The example of OSTEP: after A,B,C,C,C,A,C,C all three are at 200.
 func TestStridePassesMatchTextbookExample(t *testing.T) {
 	q := newTestQueue(t, Options{Name: Stride})
-	for i, it := range []Item{{ID: "A", Priority: 100}, {ID: "B", Priority: 50}, {ID: "C", Priority: 250}} {
-		it.Seq = i
-		it.Burst = 100
-		q.Push(0, it)
+	for i, item := range []Item{{ID: "A", Priority: 100}, {ID: "B", Priority: 50}, {ID: "C", Priority: 250}} {
+		item.Seq = i
+		item.Burst = 100
+		q.Push(0, item)
 	}
 
-	for i, e := range q.waiting {
-		if got, want := stride(e), []int64{100, 200, 40}[i]; got != want {
-			t.Errorf("stride of %s: %d, want %d", e.ID, got, want)
+	for i, entry := range q.waiting {
+		if got, want := stride(entry), []int64{100, 200, 40}[i]; got != want {
+			t.Errorf("stride of %s: %d, want %d", entry.ID, got, want)
 		}
 	}
 
 	var order []string
 	for now := range int64(8) {
-		it, slice, _ := q.Pop(now)
-		order = append(order, it.ID)
-		q.Charge(now+slice, it.ID, slice)
-		q.Return(now+slice, it.ID)
+		item, slice, _ := q.Pop(now)
+		order = append(order, item.ID)
+		q.Charge(now+slice, item.ID, slice)
+		q.Return(now+slice, item.ID)
 	}
 	if got := strings.Join(order, ""); got != "ABCCCACC" {
 		t.Error(got)
 	}
 
-	for _, e := range q.waiting {
-		if e.pass != 200 {
-			t.Errorf("%s has pass %d", e.ID, e.pass)
+	for _, entry := range q.waiting {
+		if entry.pass != 200 {
+			t.Errorf("%s has pass %d", entry.ID, entry.pass)
 		}
 	}
 }
@@ -52,30 +52,30 @@ func TestStridePassesMatchTextbookExample(t *testing.T) {
 func TestMLFQDemotesAfterAllotmentAndBoosts(t *testing.T) {
 	q := newTestQueue(t, Options{Name: MLFQ, Quantum: 2, Levels: 3, Allotment: 4, Boost: 100})
 	q.Push(0, Item{ID: "A", Burst: 50})
-	run := func(now, ticks int64) {
+	runA := func(now, ticks int64) {
 		t.Helper()
-		if it, _, ok := q.Pop(now); !ok || it.ID != "A" {
-			t.Fatal(it, ok)
+		if item, _, ok := q.Pop(now); !ok || item.ID != "A" {
+			t.Fatal(item, ok)
 		}
 		q.Charge(now+ticks, "A", ticks)
 	}
 
-	run(0, 2)
+	runA(0, 2)
 	q.Return(2, "A")
 	if q.Level("A") != 0 {
 		t.Error("half of the allotment is left")
 	}
 
-	run(2, 1) // gives up the CPU before its slice ends: its allotment keeps counting
+	runA(2, 1) // gives up the CPU before its slice ends: its allotment keeps counting
 	q.Leave(3, "A", true)
 	q.Push(10, Item{ID: "A", Burst: 40})
-	run(10, 1)
+	runA(10, 1)
 	q.Return(11, "A")
 	if q.Level("A") != 1 {
 		t.Error("the allotment is used up across the wait")
 	}
 
-	run(11, 2)
+	runA(11, 2)
 	q.Push(13, Item{ID: "B", Burst: 1})
 	if !q.Preempts(13, "A") {
 		t.Error("a new item at the top does not preempt level 1")
@@ -92,37 +92,37 @@ func TestMLFQDemotesAfterAllotmentAndBoosts(t *testing.T) {
 }
 
 func TestQueueNeitherLosesNorDuplicatesItems(t *testing.T) {
-	for _, n := range Names {
-		q := newTestQueue(t, Options{Name: n})
+	for _, name := range Names {
+		q := newTestQueue(t, Options{Name: name})
 		q.Push(0, Item{ID: "A", Burst: 3})
 		q.Push(0, Item{ID: "A", Burst: 3})
 		q.Push(0, Item{ID: "B", Seq: 1, Burst: 3})
 		if q.Len() != 2 || len(q.Waiting()) != 2 {
-			t.Fatalf("%s: %v", n, q.Waiting())
+			t.Fatalf("%s: %v", name, q.Waiting())
 		}
 
 		a, _, _ := q.Pop(0)
 		b, _, ok := q.Pop(0) // two CPUs
 		if !ok || a.ID == b.ID {
-			t.Fatalf("%s: %v %v", n, a, b)
+			t.Fatalf("%s: %v %v", name, a, b)
 		}
 		if _, _, ok := q.Pop(0); ok {
-			t.Fatalf("%s: something is left", n)
+			t.Fatalf("%s: something is left", name)
 		}
 
 		q.Charge(2, a.ID, 2)
 		q.Return(2, a.ID)
-		if w := q.Waiting(); len(w) != 1 || w[0].Burst != 1 {
-			t.Errorf("%s: %v", n, w)
+		if waiting := q.Waiting(); len(waiting) != 1 || waiting[0].Burst != 1 {
+			t.Errorf("%s: %v", name, waiting)
 		}
 
 		if !q.Remove(a.ID) || !q.Remove(b.ID) || q.Remove(b.ID) || q.Len() != 0 {
-			t.Errorf("%s: Remove", n)
+			t.Errorf("%s: Remove", name)
 		}
 		q.Return(3, b.ID) // it was removed meanwhile
 		q.Leave(3, b.ID, true)
 		if q.Len() != 0 {
-			t.Errorf("%s: a removed item came back", n)
+			t.Errorf("%s: a removed item came back", name)
 		}
 	}
 }
@@ -150,16 +150,16 @@ func TestVirtualTimeDoesNotOverflow(t *testing.T) {
 
 // For any numbers, some item is at or below the mean: EEVDF always finds an eligible item.
 func TestEEVDFAlwaysHasEligibleItem(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 1))
+	rng := rand.New(rand.NewPCG(1, 1))
 	for range 2000 {
-		es := make([]*queueEntry, 1+r.IntN(6))
-		low := int64(1 << 62)
-		for i := range es {
-			es[i] = &queueEntry{vruntime: r.Int64N(1 << r.IntN(60)), Item: Item{Priority: r.IntN(40) - 20}}
-			low = min(low, es[i].vruntime)
+		entries := make([]*queueEntry, 1+rng.IntN(6))
+		minVruntime := int64(1 << 62)
+		for i := range entries {
+			entries[i] = &queueEntry{vruntime: rng.Int64N(1 << rng.IntN(60)), Item: Item{Priority: rng.IntN(40) - 20}}
+			minVruntime = min(minVruntime, entries[i].vruntime)
 		}
-		if m, _ := meanVruntime(slices.Values(es)); m < low {
-			t.Fatalf("mean %d below %d", m, low)
+		if mean, _ := meanVruntime(slices.Values(entries)); mean < minVruntime {
+			t.Fatalf("mean %d below %d", mean, minVruntime)
 		}
 	}
 }

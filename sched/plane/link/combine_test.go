@@ -53,26 +53,26 @@ func submitOp(name string) *plane.Submit {
 }
 
 func TestCombinedOpsKeepIndividualResults(t *testing.T) {
-	for name, old := range map[string]bool{"of this level": false, "of an earlier level": true} {
+	for name, earlierLevel := range map[string]bool{"of this level": false, "of an earlier level": true} {
 		t.Run(name, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
-				s := &slowLog{Daemon: linktest.New(t).Peer("host-a"), earlierLevel: old}
-				log := link.CombineOps(s)
+				slow := &slowLog{Daemon: linktest.New(t).Peer("host-a"), earlierLevel: earlierLevel}
+				log := link.CombineOps(slow)
 
 				const n = 20
-				propose := func(op func(i int) plane.Op) (rs [n]plane.Result, errs [n]error) {
-					var all sync.WaitGroup
+				proposeAll := func(op func(i int) plane.Op) (results [n]plane.Result, errs [n]error) {
+					var wg sync.WaitGroup
 					for i := range n {
-						all.Go(func() { rs[i], errs[i] = log.Propose(t.Context(), op(i)) })
+						wg.Go(func() { results[i], errs[i] = log.Propose(t.Context(), op(i)) })
 						if i == 0 {
 							synctest.Wait() // the first op is under way alone; otherwise all might form one proposal
 						}
 					}
-					all.Wait()
-					return rs, errs
+					wg.Wait()
+					return results, errs
 				}
 
-				tasks, errs := propose(func(i int) plane.Op {
+				tasks, errs := proposeAll(func(i int) plane.Op {
 					op := submitOp("a")
 					if i == 5 {
 						op.Tasks[0].After = []uint64{1 << 40}
@@ -108,8 +108,8 @@ func TestCombinedOpsKeepIndividualResults(t *testing.T) {
 					t.Fatal(err)
 				}
 
-				before := s.opCount()
-				_, errs = propose(func(i int) plane.Op { // the last one is too late
+				before := slow.opCount()
+				_, errs = proposeAll(func(i int) plane.Op { // the last one is too late
 					i = min(i, len(ids)-1)
 					return &plane.Finish{ID: ids[i], Token: taken.Tokens[i], Ending: plane.Ending{Cause: plane.Exited}}
 				})
@@ -122,7 +122,7 @@ func TestCombinedOpsKeepIndividualResults(t *testing.T) {
 						t.Error(err)
 					}
 				}
-				if got := s.opCount() - before; late == 0 || (!old && got != 2) || (old && got < n) {
+				if got := slow.opCount() - before; late == 0 || (!earlierLevel && got != 2) || (earlierLevel && got < n) {
 					t.Errorf("%d late ends, %d proposals", late, got)
 				}
 
@@ -140,18 +140,18 @@ func TestCombinedOpsKeepIndividualResults(t *testing.T) {
 // An op is not proposed if its caller times out while it waits behind another op.
 func TestCombineOpsDropsOpsOfTimedOutCallers(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		s := &slowLog{Daemon: linktest.New(t).Peer("host-a")}
-		log := link.CombineOps(s)
-		short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		slow := &slowLog{Daemon: linktest.New(t).Peer("host-a")}
+		log := link.CombineOps(slow)
+		shortCtx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 
-		var all sync.WaitGroup
+		var wg sync.WaitGroup
 		for i := range 4 {
-			all.Go(func() {
+			wg.Go(func() {
 				ctx := t.Context()
 				if i > 0 { // it waits behind the first
 					time.Sleep(time.Microsecond)
-					ctx = short
+					ctx = shortCtx
 				}
 				if _, err := log.Propose(ctx, submitOp("a")); (i > 0) != (fault.KindOf(err) == fault.Timeout) {
 					t.Error(i, err)
@@ -159,7 +159,7 @@ func TestCombineOpsDropsOpsOfTimedOutCallers(t *testing.T) {
 			})
 		}
 
-		all.Wait()
+		wg.Wait()
 		synctest.Wait()
 		r, _, err := log.Ask(t.Context(), plane.Ask{What: plane.AskTasks}, false)
 		if err != nil || len(r.Tasks) != 1 {

@@ -12,30 +12,30 @@ import (
 // sidecar hangs.
 func TestIdleReportLastsUntilTasksChange(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var l LastReport
+		var last LastReport
 		var hub Hub
-		age := func() {
+		advanceAge := func() {
 			synctest.Wait()
-			l.reportedAt -= 2 * ReportTTL
-			l.meter.readAt -= 2 * ReportTTL
+			last.reportedAt -= 2 * ReportTTL
+			last.meter.readAt -= 2 * ReportTTL
 		}
 		const impossible = 1 << 60
 
-		go l.Rest(t.Context(), plane.Report{Slots: 2, OtherLoad: impossible, Memory: impossible}, &hub)
+		go last.Rest(t.Context(), plane.Report{Slots: 2, OtherLoad: impossible, Memory: impossible}, &hub)
 		synctest.Wait()
 		hub.Publish([]string{"another topic"})
-		age()
-		if r := l.Get(); r.Slots != 2 || r.OtherLoad == impossible || r.Memory == impossible {
+		advanceAge()
+		if r := last.Get(); r.Slots != 2 || r.OtherLoad == impossible || r.Memory == impossible {
 			t.Errorf("during the rest: %+v", r)
 		}
 
 		hub.Publish([]string{plane.TopicTasks})
 		synctest.Wait()
-		if r := l.Get(); r.Slots != 2 {
+		if r := last.Get(); r.Slots != 2 {
 			t.Errorf("just after the rest: %+v", r)
 		}
-		age()
-		if r := l.Get(); r.Slots != 0 {
+		advanceAge()
+		if r := last.Get(); r.Slots != 0 {
 			t.Errorf("long after the rest: %+v", r)
 		}
 	})

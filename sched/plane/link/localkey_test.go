@@ -15,35 +15,35 @@ type keyHoldingDaemon struct {
 	encrypts atomic.Bool
 }
 
-func (h *keyHoldingDaemon) LocalKey() ([32]byte, bool) { return [32]byte{7}, h.encrypts.Load() }
+func (d *keyHoldingDaemon) LocalKey() ([32]byte, bool) { return [32]byte{7}, d.encrypts.Load() }
 
 func TestLocalCipherUsesKeyOfDaemon(t *testing.T) {
-	for _, c := range []struct {
-		name   string
-		daemon Daemon
-		on     bool
+	for _, tc := range []struct {
+		name        string
+		daemon      Daemon
+		wantEnabled bool
 	}{
 		{"a daemon without a key", struct{ Daemon }{}, false},
 		{"plain", &keyHoldingDaemon{}, false},
 		{"encrypts", newEncryptingDaemon(), true},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		t.Run(tc.name, func(t *testing.T) {
 			dir := t.TempDir()
 			l, err := localrpc.Listen(dir, SocketName)
 			if err != nil {
 				t.Fatal(err)
 			}
-			s := &http.Server{Handler: Serve(c.daemon)}
+			server := &http.Server{Handler: Serve(tc.daemon)}
 			ended := make(chan struct{})
-			go func() { defer close(ended); s.Serve(l) }()
-			defer func() { s.Close(); <-ended }()
+			go func() { defer close(ended); server.Serve(l) }()
+			defer func() { server.Close(); <-ended }()
 
 			cipher := Dial(dir).Cipher()
 			local, err := cipher.Local(t.Context())
-			if err != nil || local.Enabled() != c.on {
+			if err != nil || local.Enabled() != tc.wantEnabled {
 				t.Fatalf("encrypts: %v, %v", local.Enabled(), err)
 			}
-			if _, has := c.daemon.(Holder); !has {
+			if _, holdsKey := tc.daemon.(Holder); !holdsKey {
 				if local != nil {
 					t.Error("a key from nowhere")
 				}
@@ -55,7 +55,7 @@ func TestLocalCipherUsesKeyOfDaemon(t *testing.T) {
 				t.Errorf("another key: %v", err)
 			}
 
-			s.Close()
+			server.Close()
 			if again, err := cipher.Local(t.Context()); err != nil || again != local {
 				t.Errorf("after the end of the daemon: %v", err)
 			}
@@ -64,7 +64,7 @@ func TestLocalCipherUsesKeyOfDaemon(t *testing.T) {
 }
 
 func newEncryptingDaemon() *keyHoldingDaemon {
-	h := &keyHoldingDaemon{}
-	h.encrypts.Store(true)
-	return h
+	daemon := &keyHoldingDaemon{}
+	daemon.encrypts.Store(true)
+	return daemon
 }

@@ -31,15 +31,15 @@ func TestMain(m *testing.M) {
 
 // A process that is alone in its group moves into a child. One that has company stays.
 func TestMoveIntoChildMovesOnlySoleProcess(t *testing.T) {
-	top := unifiedDir()
-	if top == "" {
+	ownGroup := unifiedDir()
+	if ownGroup == "" {
 		testenv.Lacks(t, testenv.UnifiedGroups, "none is mounted")
 	}
-	if err := unix.Access(filepath.Join(top, "cgroup.procs"), unix.W_OK); err != nil {
+	if err := unix.Access(filepath.Join(ownGroup, "cgroup.procs"), unix.W_OK); err != nil {
 		testenv.Lacks(t, testenv.UnifiedGroups, err)
 	}
 
-	group := filepath.Join(top, fmt.Sprintf("dfs-test.%d", os.Getpid()))
+	group := filepath.Join(ownGroup, fmt.Sprintf("dfs-test.%d", os.Getpid()))
 	if err := os.Mkdir(group, 0o755); err != nil {
 		testenv.Lacks(t, testenv.UnifiedGroups, err)
 	}
@@ -54,7 +54,7 @@ func TestMoveIntoChildMovesOnlySoleProcess(t *testing.T) {
 		t.Error("the group is still there")
 	})
 
-	start := func() (finish func() string) {
+	startChild := func() (finish func() string) {
 		cmd := exec.Command("/proc/self/exe")
 		cmd.Env = append(os.Environ(), childModeEnv+"=1")
 		in, err := cmd.StdinPipe()
@@ -76,11 +76,11 @@ func TestMoveIntoChildMovesOnlySoleProcess(t *testing.T) {
 		}
 	}
 
-	first, second := start(), start()
-	if got := first(); got != filepath.Base(group) {
+	finishFirst, finishSecond := startChild(), startChild()
+	if got := finishFirst(); got != filepath.Base(group) {
 		t.Errorf("with company it is in %s", got)
 	}
-	if got := second(); got != ownGroupName {
+	if got := finishSecond(); got != ownGroupName {
 		t.Errorf("alone it is in %s", got)
 	}
 }

@@ -26,10 +26,10 @@ type faultyDrive struct {
 
 type faultyHandle struct {
 	*os.File
-	drive      *faultyDrive
-	owesError  bool
-	isBroken   bool
-	closeCalls int
+	drive           *faultyDrive
+	hasPendingError bool
+	isBroken        bool
+	closeCalls      int
 }
 
 func (d *faultyDrive) open(flags int) (logHandle, fs.FileInfo, error) {
@@ -74,7 +74,7 @@ func (h *faultyHandle) Write(b []byte) (int, error) {
 	n, err := h.File.Write(b[:d.cutAfter-d.accepted])
 	d.accepted += n
 	d.isCutOff = true
-	h.owesError = true
+	h.hasPendingError = true
 	h.isBroken = d.losesBytes
 	if err == nil && n < len(b) {
 		err = d.errno
@@ -86,8 +86,8 @@ func (h *faultyHandle) Sync() error {
 	switch {
 	case h.drive.isCutOff:
 		return h.drive.errno
-	case h.owesError, h.isBroken:
-		h.owesError = false
+	case h.hasPendingError, h.isBroken:
+		h.hasPendingError = false
 		return syscall.EIO
 	}
 	return nil
@@ -131,30 +131,30 @@ func TestLogHasEachByteOnceAfterAnOutage(t *testing.T) {
 
 func TestIncompleteLogIsAnError(t *testing.T) {
 	dir := t.TempDir()
-	replace := func() {
+	replaceFile := func() {
 		os.Rename(filepath.Join(dir, "replaced"), filepath.Join(dir, "aside"))
 		os.WriteFile(filepath.Join(dir, "replaced"), nil, 0o666)
 	}
-	remove := func() { os.Remove(filepath.Join(dir, "removed")) }
+	removeFile := func() { os.Remove(filepath.Join(dir, "removed")) }
 
-	for name, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		drive faultyDrive
 		want  error
 	}{
 		"lost bytes":     {faultyDrive{errno: syscall.EIO, pausesLeft: 1, losesBytes: true}, errBytesLost},
-		"replaced":       {faultyDrive{errno: syscall.EIO, pausesLeft: 1, duringOutage: replace}, errReplaced},
-		"removed":        {faultyDrive{errno: syscall.EIO, pausesLeft: 1, duringOutage: remove}, fs.ErrNotExist},
+		"replaced":       {faultyDrive{errno: syscall.EIO, pausesLeft: 1, duringOutage: replaceFile}, errReplaced},
+		"removed":        {faultyDrive{errno: syscall.EIO, pausesLeft: 1, duringOutage: removeFile}, fs.ErrNotExist},
 		"endless outage": {faultyDrive{errno: syscall.EIO}, syscall.EIO},
 		"crashed daemon": {faultyDrive{errno: syscall.ECONNABORTED, pausesLeft: 1}, syscall.ECONNABORTED},
 		"full drive":     {faultyDrive{errno: syscall.ENOSPC, pausesLeft: 1}, syscall.ENOSPC},
 	} {
-		c.drive.path = filepath.Join(dir, name)
-		c.drive.cutAfter = 5
+		tc.drive.path = filepath.Join(dir, name)
+		tc.drive.cutAfter = 5
 
-		text, err := writeLogText(t, &c.drive)
+		text, err := writeLogText(t, &tc.drive)
 
-		if !errors.Is(err, c.want) || !strings.HasPrefix(logText[:5], text) {
-			t.Errorf("%s: %q, %v; want %v", name, text, err, c.want)
+		if !errors.Is(err, tc.want) || !strings.HasPrefix(logText[:5], text) {
+			t.Errorf("%s: %q, %v; want %v", name, text, err, tc.want)
 		}
 	}
 }

@@ -38,10 +38,10 @@ func TestPathsCannotEscapeBinds(t *testing.T) {
 		"/driver":           "",
 		"/drive/a\x00":      "",
 	} {
-		p, err := tree.Find(name)
+		resolved, err := tree.Find(name)
 		var got []byte
 		if err == nil {
-			got, err = p.Root.ReadFile(p.Name)
+			got, err = resolved.Root.ReadFile(resolved.Name)
 		}
 		if string(got) != want || (err == nil) != (want != "") {
 			t.Errorf("%q holds %q, %v; want %q", name, got, err, want)

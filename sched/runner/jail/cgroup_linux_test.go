@@ -24,16 +24,16 @@ import (
 // children. "busy" has processes, so it cannot have any.
 func makeCgroupTree(t *testing.T, groups map[string]string) string {
 	t.Helper()
-	top := t.TempDir()
-	for name, children := range groups {
-		dir := filepath.Join(top, name)
+	root := t.TempDir()
+	for name, subtreeControl := range groups {
+		dir := filepath.Join(root, name)
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
 		for file, text := range map[string]string{
 			"cgroup.procs":           "",
 			"cgroup.controllers":     "cpu memory pids",
-			"cgroup.subtree_control": children,
+			"cgroup.subtree_control": subtreeControl,
 		} {
 			if text == "busy" {
 				os.Mkdir(filepath.Join(dir, file), 0o755)
@@ -42,11 +42,11 @@ func makeCgroupTree(t *testing.T, groups map[string]string) string {
 			}
 		}
 	}
-	return top
+	return root
 }
 
 func TestFindHierarchyPicksUsableParentCgroup(t *testing.T) {
-	const mount = "30 20 0:26 %s %s rw,relatime shared:4 - %s cgroup %s\n"
+	const mountLineFormat = "30 20 0:26 %s %s rw,relatime shared:4 - %s cgroup %s\n"
 	v2 := makeCgroupTree(t, map[string]string{
 		"":                   "cpu memory pids",
 		"user.slice":         "memory pids",
@@ -57,27 +57,27 @@ func TestFindHierarchyPicksUsableParentCgroup(t *testing.T) {
 	os.WriteFile(filepath.Join(bare, "cgroup.controllers"), []byte("hugetlb"), 0o644)
 	memory, pids := makeCgroupTree(t, map[string]string{"own": ""}), makeCgroupTree(t, map[string]string{"": ""})
 
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		name, self, mounts string
 		want               cgroupHierarchy
 	}{
 		{"version 2, beside our own busy group", "0::/user.slice/a.scope\n",
-			fmt.Sprintf(mount, "/", v2, "cgroup2", "rw"),
+			fmt.Sprintf(mountLineFormat, "/", v2, "cgroup2", "rw"),
 			cgroupHierarchy{unifiedDir: v2 + "/user.slice", hasControllers: true}},
-		{"version 2, below a group that is free", "0::/user.slice/free\n", fmt.Sprintf(mount, "/", v2, "cgroup2", "rw"),
+		{"version 2, below a group that is free", "0::/user.slice/free\n", fmt.Sprintf(mountLineFormat, "/", v2, "cgroup2", "rw"),
 			cgroupHierarchy{unifiedDir: v2 + "/user.slice/free", hasControllers: true}},
 		{"both, in a container that sees its own part", "4:memory:/box/own\n3:pids:/\n0::/\n",
-			fmt.Sprintf(mount, "/", bare, "cgroup2", "rw") + fmt.Sprintf(mount, "/box", memory, "cgroup", "rw,memory") +
-				fmt.Sprintf(mount, "/", pids, "cgroup", "rw,pids"),
+			fmt.Sprintf(mountLineFormat, "/", bare, "cgroup2", "rw") + fmt.Sprintf(mountLineFormat, "/box", memory, "cgroup", "rw,memory") +
+				fmt.Sprintf(mountLineFormat, "/", pids, "cgroup", "rw,pids"),
 			cgroupHierarchy{unifiedDir: bare, memoryDir: memory + "/own", pidsDir: pids}},
 		{"none", "", "20 1 8:1 / / rw - ext4 /dev/sda1 rw\nnonsense\n", cgroupHierarchy{}},
 	} {
-		got := findHierarchy([]byte(c.self), []byte(c.mounts))
-		if got != c.want {
-			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
+		got := findHierarchy([]byte(tc.self), []byte(tc.mounts))
+		if got != tc.want {
+			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)
 		}
-		if got.canLimit() != (c.name != "none") {
-			t.Errorf("%s: bounds %v", c.name, got.canLimit())
+		if got.canLimit() != (tc.name != "none") {
+			t.Errorf("%s: bounds %v", tc.name, got.canLimit())
 		}
 	}
 
@@ -87,45 +87,45 @@ func TestFindHierarchyPicksUsableParentCgroup(t *testing.T) {
 }
 
 func TestOnlyADelegatedGroupGetsTheCPUController(t *testing.T) {
-	for _, c := range []struct{ own, neighbour, want string }{
+	for _, tc := range []struct{ own, neighbour, want string }{
 		{"dfs", ".control", "+cpu"},
 		{"dfs", groupPrefix + "1.a", "+cpu"},
 		{"dfs", "editor.scope", "memory pids"},
 		{"dfsd.service", groupPrefix + "1.a", "memory pids"},
 	} {
-		top := makeCgroupTree(t, map[string]string{"": "memory pids", c.own: "busy", c.neighbour: "busy"})
+		top := makeCgroupTree(t, map[string]string{"": "memory pids", tc.own: "busy", tc.neighbour: "busy"})
 
-		findHierarchy([]byte("0::/"+c.own+"\n"), []byte("30 20 0:26 / "+top+" rw - cgroup2 cgroup rw\n"))
+		findHierarchy([]byte("0::/"+tc.own+"\n"), []byte("30 20 0:26 / "+top+" rw - cgroup2 cgroup rw\n"))
 
-		if text, _ := os.ReadFile(top + "/cgroup.subtree_control"); !strings.HasPrefix(string(text), c.want) {
-			t.Errorf("%s beside %s: the parent has %q, want %q", c.own, c.neighbour, text, c.want)
+		if text, _ := os.ReadFile(top + "/cgroup.subtree_control"); !strings.HasPrefix(string(text), tc.want) {
+			t.Errorf("%s beside %s: the parent has %q, want %q", tc.own, tc.neighbour, text, tc.want)
 		}
 	}
 }
 
 func TestMemoryIsMeasuredWithoutControlGroups(t *testing.T) {
-	was := ownHierarchy
+	original := ownHierarchy
 	ownHierarchy = func() cgroupHierarchy { return cgroupHierarchy{} }
-	defer func() { ownHierarchy = was }()
-	s := startShell(t)
+	defer func() { ownHierarchy = original }()
+	shell := startShell(t)
 
-	fmt.Fprintln(s.in, "dd if=/dev/zero of=/dev/null bs=40M count=1; exit")
+	fmt.Fprintln(shell.in, "dd if=/dev/zero of=/dev/null bs=40M count=1; exit")
 
-	if exit := s.Wait(); exit.Peak < 40<<20 {
+	if exit := shell.Wait(); exit.Peak < 40<<20 {
 		t.Errorf("%+v", exit)
 	}
 }
 
 // With groups of version 2 alone, no process of a sandbox is ever outside of its group.
 func TestSandboxesBeginInTheirGroup(t *testing.T) {
-	h, was := ownHierarchy(), ownHierarchy
-	if h.unifiedDir == "" {
+	hierarchy, original := ownHierarchy(), ownHierarchy
+	if hierarchy.unifiedDir == "" {
 		testenv.Lacks(t, testenv.UnifiedGroups, "this user has no such group")
 	}
-	h.memoryDir = ""
-	h.pidsDir = ""
-	ownHierarchy = func() cgroupHierarchy { return h }
-	defer func() { ownHierarchy = was }()
+	hierarchy.memoryDir = ""
+	hierarchy.pidsDir = ""
+	ownHierarchy = func() cgroupHierarchy { return hierarchy }
+	defer func() { ownHierarchy = original }()
 
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -133,7 +133,7 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 	}
 	defer null.Close()
 
-	b, err := Start("/proc/self/exe", Spec{
+	sandbox, err := Start("/proc/self/exe", Spec{
 		Argv:               []string{"sleep", "1000"},
 		ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/tmp"},
 		Memory:             64 << 20,
@@ -144,14 +144,14 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in, err := os.ReadFile(filepath.Join(b.group.unifiedDir, "cgroup.procs"))
-	if !b.group.startedInside || err != nil || strings.Fields(string(in))[0] != strconv.Itoa(b.pid1.Pid) {
-		t.Errorf("born %v; the group has %q, want %d, %v", b.group.startedInside, in, b.pid1.Pid, err)
+	procs, err := os.ReadFile(filepath.Join(sandbox.group.unifiedDir, "cgroup.procs"))
+	if !sandbox.group.startedInside || err != nil || strings.Fields(string(procs))[0] != strconv.Itoa(sandbox.pid1.Pid) {
+		t.Errorf("born %v; the group has %q, want %d, %v", sandbox.group.startedInside, procs, sandbox.pid1.Pid, err)
 	}
 
-	b.Kill()
-	if end := b.Wait(); end.Refused != "" {
-		t.Error(end)
+	sandbox.Kill()
+	if exit := sandbox.Wait(); exit.Refused != "" {
+		t.Error(exit)
 	}
 }
 
@@ -163,8 +163,8 @@ func TestStartFailsIfCgroupIsMissing(t *testing.T) {
 	}
 	defer null.Close()
 
-	b := &Sandbox{group: &controlGroup{pidsDir: filepath.Join(t.TempDir(), "gone")}, done: make(chan struct{})}
-	err = b.start("/proc/self/exe", Spec{Argv: []string{"true"}, ProgramEnvironment: ProgramEnvironment{Dir: "/tmp"}},
+	sandbox := &Sandbox{group: &controlGroup{pidsDir: filepath.Join(t.TempDir(), "gone")}, done: make(chan struct{})}
+	err = sandbox.start("/proc/self/exe", Spec{Argv: []string{"true"}, ProgramEnvironment: ProgramEnvironment{Dir: "/tmp"}},
 		Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
@@ -173,8 +173,8 @@ func TestStartFailsIfCgroupIsMissing(t *testing.T) {
 
 // A runner in a container sees the groups of the machine, but not their runners, and removes one that is still empty.
 func TestCgroupRemovedDuringStartIsRecreated(t *testing.T) {
-	h := ownHierarchy()
-	if !h.canLimit() {
+	hierarchy := ownHierarchy()
+	if !hierarchy.canLimit() {
 		testenv.Lacks(t, testenv.ControlGroups, prereq.Groups(hostFeatureReader{}))
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
@@ -184,22 +184,22 @@ func TestCgroupRemovedDuringStartIsRecreated(t *testing.T) {
 	defer null.Close()
 
 	for removed := false; !removed; {
-		started, over := make(chan struct{}), make(chan struct{})
+		started, removerDone := make(chan struct{}), make(chan struct{})
 		go func() {
-			defer close(over)
+			defer close(removerDone)
 			for !removed {
 				select {
 				case <-started:
 					return
 				default:
 				}
-				all, _ := filepath.Glob(filepath.Join(cmp.Or(h.pidsDir, h.unifiedDir),
+				groups, _ := filepath.Glob(filepath.Join(cmp.Or(hierarchy.pidsDir, hierarchy.unifiedDir),
 					fmt.Sprint(groupPrefix, os.Getpid(), ".*")))
-				removed = len(all) > 0 && os.Remove(all[0]) == nil
+				removed = len(groups) > 0 && os.Remove(groups[0]) == nil
 			}
 		}()
 
-		b, err := Start("/proc/self/exe", Spec{
+		sandbox, err := Start("/proc/self/exe", Spec{
 			Argv:               []string{"true"},
 			ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/tmp"},
 			Memory:             64 << 20,
@@ -207,19 +207,19 @@ func TestCgroupRemovedDuringStartIsRecreated(t *testing.T) {
 			Processes:          8,
 		}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 		close(started)
-		<-over
+		<-removerDone
 		if err != nil {
 			t.Fatal(err)
 		}
-		if end := b.Wait(); end.Refused != "" || end.Code != 0 {
-			t.Fatalf("%+v", end)
+		if exit := sandbox.Wait(); exit.Refused != "" || exit.Code != 0 {
+			t.Fatalf("%+v", exit)
 		}
 	}
 }
 
 func TestLimitsAreSetInSpiteOfSignals(t *testing.T) {
-	h := ownHierarchy()
-	if !h.canLimit() {
+	hierarchy := ownHierarchy()
+	if !hierarchy.canLimit() {
 		testenv.Lacks(t, testenv.ControlGroups, prereq.Groups(hostFeatureReader{}))
 	}
 
@@ -238,7 +238,7 @@ func TestLimitsAreSetInSpiteOfSignals(t *testing.T) {
 	})
 
 	for range 100 {
-		group, err := h.newGroup(64<<20, 8)
+		group, err := hierarchy.newGroup(64<<20, 8)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -247,23 +247,23 @@ func TestLimitsAreSetInSpiteOfSignals(t *testing.T) {
 }
 
 func TestProcessShareFollowsLowestAncestorLimit(t *testing.T) {
-	machine := cgroupHierarchy{}.sandboxProcessMax()
-	for _, c := range []struct {
+	machineShare := cgroupHierarchy{}.sandboxProcessMax()
+	for _, tc := range []struct {
 		slice, service string
 		want           int
 	}{
-		{"max", "max", machine}, {"max", "1000", 250}, {"800", "1000", 200}, {"1000", "800", 200}, {"max", "200", 128},
+		{"max", "max", machineShare}, {"max", "1000", 250}, {"800", "1000", 200}, {"1000", "800", 200}, {"max", "200", 128},
 	} {
 		slice := makeCgroupTree(t, map[string]string{"service": "pids"})
 		service := filepath.Join(slice, "service")
-		for dir, limit := range map[string]string{slice: c.slice, service: c.service} {
+		for dir, limit := range map[string]string{slice: tc.slice, service: tc.service} {
 			if err := os.WriteFile(filepath.Join(dir, "pids.max"), []byte(limit+"\n"), 0o644); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for _, h := range []cgroupHierarchy{{unifiedDir: service}, {pidsDir: service, unifiedDir: t.TempDir()}} {
-			if got := h.sandboxProcessMax(); got != c.want {
-				t.Errorf("%+v in %+v: %d", c, h, got)
+			if got := h.sandboxProcessMax(); got != tc.want {
+				t.Errorf("%+v in %+v: %d", tc, h, got)
 			}
 		}
 	}
@@ -274,8 +274,8 @@ func TestSandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if lack := SandboxMissing(self, false); lack.Problem != "" {
-		testenv.Lacks(t, testenv.WholeSandbox, lack)
+	if missing := SandboxMissing(self, false); missing.Problem != "" {
+		testenv.Lacks(t, testenv.WholeSandbox, missing)
 	}
 
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
@@ -284,11 +284,11 @@ func TestSandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 	}
 	defer null.Close()
 
-	usual := sandboxProcessMax
-	defer func() { sandboxProcessMax = usual }()
-	for share, refused := range map[int]bool{8: true, 128: false} {
+	original := sandboxProcessMax
+	defer func() { sandboxProcessMax = original }()
+	for share, wantRefused := range map[int]bool{8: true, 128: false} {
 		sandboxProcessMax = func() int { return share }
-		b, err := Start(self, Spec{
+		sandbox, err := Start(self, Spec{
 			Argv:               []string{"sh", "-c", "for i in $(seq 64); do sleep 600 & done"},
 			ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/"},
 			Memory:             256 << 20,
@@ -299,20 +299,20 @@ func TestSandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if end := b.Wait(); end.Processes != share || end.OutOfProcesses != refused || (end.Code != 0) != refused {
-			t.Errorf("with a share of %d: %+v", share, end)
+		if exit := sandbox.Wait(); exit.Processes != share || exit.OutOfProcesses != wantRefused || (exit.Code != 0) != wantRefused {
+			t.Errorf("with a share of %d: %+v", share, exit)
 		}
 	}
 }
 
 func TestNewCgroupAvoidsNamesOfOtherRunners(t *testing.T) {
-	h := cgroupHierarchy{unifiedDir: t.TempDir()}
+	hierarchy := cgroupHierarchy{unifiedDir: t.TempDir()}
 	for i := range 200 {
-		if err := os.Mkdir(fmt.Sprintf("%s/%s%d.%d", h.unifiedDir, groupPrefix, os.Getpid(), i), 0o755); err != nil {
+		if err := os.Mkdir(fmt.Sprintf("%s/%s%d.%d", hierarchy.unifiedDir, groupPrefix, os.Getpid(), i), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := h.newGroup(1<<20, 1); err != nil {
+	if _, err := hierarchy.newGroup(1<<20, 1); err != nil {
 		t.Error(err)
 	}
 }

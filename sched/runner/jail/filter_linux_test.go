@@ -11,44 +11,44 @@ import (
 // The test runs the filter in a virtual machine that reads big-endian words, so it gets them in this form.
 func TestSeccompFilterBlocksDangerousCalls(t *testing.T) {
 	const arch = unix.AUDIT_ARCH_X86_64
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		network bool
 		arch    uint32
 		nr      int
 		args    [3]uint64
 		want    uint32
 	}{
-		{false, arch, unix.SYS_READ, [3]uint64{}, allowed},
+		{false, arch, unix.SYS_READ, [3]uint64{}, verdictAllow},
 		{false, arch + 1, unix.SYS_READ, [3]uint64{}, unix.SECCOMP_RET_KILL_PROCESS},
-		{false, arch, unix.SYS_MOUNT, [3]uint64{}, refused},
-		{false, arch, unix.SYS_PTRACE, [3]uint64{}, refused},
-		{false, arch, unix.SYS_UNSHARE, [3]uint64{}, refused},
-		{false, arch, unix.SYS_BPF, [3]uint64{}, refused},
-		{false, arch, unix.SYS_IO_URING_SETUP, [3]uint64{}, refused},
-		{false, arch, unix.SYS_CLONE, [3]uint64{unix.CLONE_VM | unix.CLONE_THREAD}, allowed},
-		{false, arch, unix.SYS_CLONE, [3]uint64{unix.CLONE_VM | unix.CLONE_NEWUSER}, refused},
-		{false, arch, unix.SYS_CLONE3, [3]uint64{}, absent},
-		{false, arch, 1000, [3]uint64{}, absent},
-		{false, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_INET}, allowed}, // in a network of its own
-		{false, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_UNIX, unix.SOCK_STREAM | unix.SOCK_CLOEXEC}, allowed},
-		{false, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_UNIX, unix.SOCK_DGRAM}, refused},
-		{false, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_PACKET}, refused},
+		{false, arch, unix.SYS_MOUNT, [3]uint64{}, verdictEPERM},
+		{false, arch, unix.SYS_PTRACE, [3]uint64{}, verdictEPERM},
+		{false, arch, unix.SYS_UNSHARE, [3]uint64{}, verdictEPERM},
+		{false, arch, unix.SYS_BPF, [3]uint64{}, verdictEPERM},
+		{false, arch, unix.SYS_IO_URING_SETUP, [3]uint64{}, verdictEPERM},
+		{false, arch, unix.SYS_CLONE, [3]uint64{unix.CLONE_VM | unix.CLONE_THREAD}, verdictAllow},
+		{false, arch, unix.SYS_CLONE, [3]uint64{unix.CLONE_VM | unix.CLONE_NEWUSER}, verdictEPERM},
+		{false, arch, unix.SYS_CLONE3, [3]uint64{}, verdictENOSYS},
+		{false, arch, 1000, [3]uint64{}, verdictENOSYS},
+		{false, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_INET}, verdictAllow}, // in a network of its own
+		{false, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_UNIX, unix.SOCK_STREAM | unix.SOCK_CLOEXEC}, verdictAllow},
+		{false, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_UNIX, unix.SOCK_DGRAM}, verdictEPERM},
+		{false, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_PACKET}, verdictEPERM},
 		{false, arch, unix.SYS_CONNECT, [3]uint64{}, unix.SECCOMP_RET_USER_NOTIF},
-		{true, arch, unix.SYS_CONNECT, [3]uint64{}, allowed},
-		{true, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_INET}, allowed},
-		{true, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_UNIX}, refused},
-		{true, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_PACKET}, refused},
-		{false, arch, unix.SYS_SOCKETPAIR, [3]uint64{unix.AF_UNIX}, allowed},
-		{false, arch, unix.SYS_IOCTL, [3]uint64{0, unix.TIOCGWINSZ}, allowed},
-		{false, arch, unix.SYS_IOCTL, [3]uint64{0, unix.TIOCSTI}, refused},
-		{false, arch, unix.SYS_IOCTL, [3]uint64{0, 1<<32 | unix.TIOCSTI}, refused},
+		{true, arch, unix.SYS_CONNECT, [3]uint64{}, verdictAllow},
+		{true, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_INET}, verdictAllow},
+		{true, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_UNIX}, verdictEPERM},
+		{true, arch, unix.SYS_SOCKET, [3]uint64{unix.AF_PACKET}, verdictEPERM},
+		{false, arch, unix.SYS_SOCKETPAIR, [3]uint64{unix.AF_UNIX}, verdictAllow},
+		{false, arch, unix.SYS_IOCTL, [3]uint64{0, unix.TIOCGWINSZ}, verdictAllow},
+		{false, arch, unix.SYS_IOCTL, [3]uint64{0, unix.TIOCSTI}, verdictEPERM},
+		{false, arch, unix.SYS_IOCTL, [3]uint64{0, 1<<32 | unix.TIOCSTI}, verdictEPERM},
 	} {
-		raw, err := assembleFilter(arch, sandboxCalls(c.network))
+		raw, err := assembleFilter(arch, sandboxCalls(tc.network))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := runFilter(t, raw, c.arch, c.nr, c.args); got != c.want {
-			t.Errorf("call %d%v, network %v: %#x, want %#x", c.nr, c.args, c.network, got, c.want)
+		if got := runFilter(t, raw, tc.arch, tc.nr, tc.args); got != tc.want {
+			t.Errorf("call %d%v, network %v: %#x, want %#x", tc.nr, tc.args, tc.network, got, tc.want)
 		}
 	}
 }
@@ -62,25 +62,25 @@ func TestSeccompFilterMatchesRulesForEverySyscall(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		want := map[int]uint32{unix.SYS_CLONE3: absent}
+		want := map[int]uint32{unix.SYS_CLONE3: verdictENOSYS}
 		args := map[int][3]uint64{}
-		for _, c := range calls {
-			nr := int(c.nr)
-			if _, twice := want[nr]; twice && !c.isUnconditional() {
+		for _, rule := range calls {
+			nr := int(rule.nr)
+			if _, seen := want[nr]; seen && !rule.isUnconditional() {
 				t.Errorf("call %d is listed twice", nr)
 			}
 			var forbidden [3]uint64
-			forbidden[c.arg] = uint64(c.mask)
+			forbidden[rule.arg] = uint64(rule.mask)
 			switch {
-			case c.viaConnector:
+			case rule.viaConnector:
 				want[nr] = unix.SECCOMP_RET_USER_NOTIF
-			case c.mask == 0:
-				want[nr] = allowed
-			case c.negated:
-				forbidden[c.arg] = uint64(c.values[0])
+			case rule.mask == 0:
+				want[nr] = verdictAllow
+			case rule.negated:
+				forbidden[rule.arg] = uint64(rule.values[0])
 				fallthrough
 			default:
-				want[nr] = refused
+				want[nr] = verdictEPERM
 				args[nr] = forbidden
 			}
 		}
@@ -88,9 +88,9 @@ func TestSeccompFilterMatchesRulesForEverySyscall(t *testing.T) {
 		for nr := range 2 * firstUnknownCall {
 			verdict, listed := want[nr]
 			if !listed {
-				verdict = refused
+				verdict = verdictEPERM
 				if nr >= firstUnknownCall {
-					verdict = absent
+					verdict = verdictENOSYS
 				}
 			}
 			if got := runFilter(t, raw, arch, nr, args[nr]); got != verdict {
@@ -101,9 +101,9 @@ func TestSeccompFilterMatchesRulesForEverySyscall(t *testing.T) {
 }
 
 const (
-	allowed = unix.SECCOMP_RET_ALLOW
-	refused = unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM)
-	absent  = unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)
+	verdictAllow  = unix.SECCOMP_RET_ALLOW
+	verdictEPERM  = unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM)
+	verdictENOSYS = unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)
 )
 
 func runFilter(t *testing.T, raw []bpf.RawInstruction, arch uint32, nr int, args [3]uint64) uint32 {

@@ -22,21 +22,21 @@ type sandboxShell struct {
 
 func startShell(t *testing.T) *sandboxShell {
 	t.Helper()
-	if lack := SandboxMissing("/proc/self/exe", true); lack.Problem != "" {
-		testenv.Lacks(t, testenv.Sandbox, lack)
+	if missing := SandboxMissing("/proc/self/exe", true); missing.Problem != "" {
+		testenv.Lacks(t, testenv.Sandbox, missing)
 	}
 
-	in, to, err := os.Pipe()
+	stdin, stdinWriter, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	from, out, err := os.Pipe()
+	stdoutReader, stdout, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	env := []string{"PATH=" + Path, "SHELL=/bin/sh", "HOME=/tmp"} // so that bash does not look up its user
-	b, err := Start("/proc/self/exe", Spec{
+	sandbox, err := Start("/proc/self/exe", Spec{
 		Argv:               []string{"bash", "--norc"},
 		ProgramEnvironment: ProgramEnvironment{Env: env, Dir: "/tmp"},
 		Memory:             64 << 20,
@@ -44,14 +44,14 @@ func startShell(t *testing.T) *sandboxShell {
 		Processes:          8,
 		Weaker:             true,
 	},
-		Pipes{Stdin: in, Stdout: out, Stderr: out})
-	in.Close()
-	out.Close()
+		Pipes{Stdin: stdin, Stdout: stdout, Stderr: stdout})
+	stdin.Close()
+	stdout.Close()
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { b.Kill(); b.Wait(); to.Close(); from.Close() })
-	return &sandboxShell{b, t, to, bufio.NewScanner(from)}
+	t.Cleanup(func() { sandbox.Kill(); sandbox.Wait(); stdinWriter.Close(); stdoutReader.Close() })
+	return &sandboxShell{sandbox, t, stdinWriter, bufio.NewScanner(stdoutReader)}
 }
 
 // requireOutput runs a command, and checks a part of its output.
@@ -73,55 +73,55 @@ const connectCommand = "true </dev/tcp/127.0.0.1/1"
 func TestConnectWorksWithEarlyOrLateConnector(t *testing.T) {
 	defer func() { forceEarlyConnector = false }()
 	for _, forceEarlyConnector = range []bool{false, true} {
-		s := startShell(t)
+		shell := startShell(t)
 		if forceEarlyConnector {
-			s.requireOutput("tr '\\0' ' ' </proc/2/cmdline; echo", connectorEntry)
+			shell.requireOutput("tr '\\0' ' ' </proc/2/cmdline; echo", connectorEntry)
 		}
-		s.requireOutput(connectCommand, "Connection refused")
-		s.requireOutput(connectCommand, "Connection refused")
+		shell.requireOutput(connectCommand, "Connection refused")
+		shell.requireOutput(connectCommand, "Connection refused")
 	}
 }
 
 // At the limit of processes, a connect call does not hang, and signals still arrive.
 func TestConnectFailsAndSignalsArriveAtProcessLimit(t *testing.T) {
-	s := startShell(t)
-	s.requireOutput("trap 'exit 5' TERM; echo ready", "ready")
-	if !s.group.hasLimits {
+	shell := startShell(t)
+	shell.requireOutput("trap 'exit 5' TERM; echo ready", "ready")
+	if !shell.group.hasLimits {
 		testenv.Lacks(t, testenv.ControlGroups, "the sandbox got none")
 	}
 
-	limit := func(processes int) {
-		dir := s.group.pidsDir
+	setProcessLimit := func(processes int) {
+		dir := shell.group.pidsDir
 		if dir == "" {
-			dir = s.group.unifiedDir
+			dir = shell.group.unifiedDir
 		}
 		if err := writeSetting(dir+"/pids.max", fmt.Sprint(processes)); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	if late := len(processTree(s.pid1.Pid)) == 2; late {
+	if connectorIsLate := len(processTree(shell.pid1.Pid)) == 2; connectorIsLate {
 		for _, processes := range []int{2, 3} { // no room for the connector, or for its threads
-			limit(processes)
-			s.requireOutput(connectCommand, "Resource temporarily unavailable")
+			setProcessLimit(processes)
+			shell.requireOutput(connectCommand, "Resource temporarily unavailable")
 		}
-		limit(100)
-		s.requireOutput(connectCommand, "Connection refused")
+		setProcessLimit(100)
+		shell.requireOutput(connectCommand, "Connection refused")
 	}
 
-	limit(1)
-	if err := s.Signal("TERM"); err != nil {
+	setProcessLimit(1)
+	if err := shell.Signal("TERM"); err != nil {
 		t.Fatal(err)
 	}
-	fmt.Fprintln(s.in, "while :; do read -t 0.01; done")
-	if end := s.Wait(); end.Code != 5 {
-		t.Errorf("%+v", end)
+	fmt.Fprintln(shell.in, "while :; do read -t 0.01; done")
+	if exit := shell.Wait(); exit.Code != 5 {
+		t.Errorf("%+v", exit)
 	}
 }
 
 // Sandboxes do not depend on their spawner, and the next one gets another spawner.
 func TestSandboxesSurviveEndOfSpawner(t *testing.T) {
-	s := startShell(t)
+	shell := startShell(t)
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -129,9 +129,9 @@ func TestSandboxesSurviveEndOfSpawner(t *testing.T) {
 	defer null.Close()
 
 	spawner := spawnerOf("/proc/self/exe")
-	for _, end := range []func(){func() { spawner.cmd.Process.Kill() }, spawner.stop} {
-		end()
-		b, err := Start("/proc/self/exe", Spec{
+	for _, endSpawner := range []func(){func() { spawner.cmd.Process.Kill() }, spawner.stop} {
+		endSpawner()
+		sandbox, err := Start("/proc/self/exe", Spec{
 			Argv:               []string{"/bin/true"},
 			ProgramEnvironment: ProgramEnvironment{Dir: "/tmp"},
 			Memory:             64 << 20,
@@ -142,10 +142,10 @@ func TestSandboxesSurviveEndOfSpawner(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if end := b.Wait(); end.Code != 0 {
-			t.Errorf("%+v", end)
+		if exit := sandbox.Wait(); exit.Code != 0 {
+			t.Errorf("%+v", exit)
 		}
-		s.requireOutput("echo alive", "alive")
+		shell.requireOutput("echo alive", "alive")
 	}
 }
 

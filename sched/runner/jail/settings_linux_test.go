@@ -37,21 +37,21 @@ func usePatterns(t *testing.T, settings, mixed []string) {
 
 func TestPrivateSettingsStayHidden(t *testing.T) {
 	dir := publicDir(t)
-	for _, f := range []struct {
+	for _, file := range []struct {
 		name string
 		mode os.FileMode
 	}{
 		{"key", 0o600}, {"closed/", 0o700}, {"closed/tool", 0o644}, {"tool-1/", 0o755},
 		{"tool-1/open", 0o644}, {"tool-1/key", 0o640}, {"tool-1/keys/", 0o750}, {"tool-1/keys/a", 0o644},
 	} {
-		name := filepath.Join(dir, f.name)
+		name := filepath.Join(dir, file.name)
 		var err error
-		if strings.HasSuffix(f.name, "/") {
+		if strings.HasSuffix(file.name, "/") {
 			err = os.MkdirAll(name, 0o700)
 		} else {
-			err = os.WriteFile(name, []byte(f.name+" "), 0o600)
+			err = os.WriteFile(name, []byte(file.name+" "), 0o600)
 		}
-		if err != nil || os.Chmod(name, f.mode) != nil {
+		if err != nil || os.Chmod(name, file.mode) != nil {
 			t.Fatal(name, err)
 		}
 	}
@@ -68,18 +68,18 @@ func TestPrivateSettingsStayHidden(t *testing.T) {
 func TestRootCannotReadSettingsThatBecomePrivateLater(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	dir := publicDir(t)
-	write := func(name string, mode os.FileMode) {
+	writeFile := func(name string, mode os.FileMode) {
 		if err := errors.Join(os.WriteFile(dir+name, []byte(name), 0o600), os.Chmod(dir+name, mode)); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	write("/changed", 0o644)
-	write("/covered", 0o600)
+	writeFile("/changed", 0o644)
+	writeFile("/covered", 0o600)
 	usePatterns(t, []string{dir}, nil)
 
-	s := startShell(t)
-	s.requireOutput("cat "+dir+"/*; echo", "/changed\n")
+	shell := startShell(t)
+	shell.requireOutput("cat "+dir+"/*; echo", "/changed\n")
 
 	trees := ownerless.openTrees("/proc/self/exe", []string{dir})
 	hostMounts{settingFDs: trees}.close()
@@ -87,11 +87,11 @@ func TestRootCannotReadSettingsThatBecomePrivateLater(t *testing.T) {
 		testenv.Lacks(t, testenv.WholeSandbox, "the file system has no idmapped mounts")
 	}
 
-	write("/changed", 0o600)
-	write("/key", 0o640)
-	write("/open", 0o644)
+	writeFile("/changed", 0o600)
+	writeFile("/key", 0o640)
+	writeFile("/open", 0o644)
 
-	s.requireOutput(`echo "<$(cat `+dir+`/* 2>&-)>"`, "</open>")
+	shell.requireOutput(`echo "<$(cat `+dir+`/* 2>&-)>"`, "</open>")
 	if text, err := os.ReadFile(dir + "/covered"); string(text) != "/covered" {
 		t.Errorf("the cover has reached the machine: %q %v", text, err)
 	}

@@ -24,24 +24,24 @@ func TestConnectFailsIfConnectorDies(t *testing.T) {
 	}
 	defer func() { forceEarlyConnector = false }()
 	for _, forceEarlyConnector = range []bool{false, true} {
-		s := startShell(t)
+		shell := startShell(t)
 		// The first connection fills the queue, so the second one waits.
-		s.requireOutput(`/usr/bin/python3 -I -S -u -c 'from _socket import *
+		shell.requireOutput(`/usr/bin/python3 -I -S -u -c 'from _socket import *
 l, a, b = (socket(AF_UNIX) for _ in "lab")
 l.bind("/tmp/s"); l.listen(0); a.connect("/tmp/s")
 print("full\nEND"); print("errno", b.connect_ex("/tmp/s"))'`, "full")
 
 		for began := time.Now(); ; time.Sleep(time.Millisecond) {
-			all := processTree(s.pid1.Pid)
-			if i := slices.IndexFunc(all, isConnectorInConnect); i >= 0 {
-				unix.Kill(all[i], unix.SIGKILL)
+			pids := processTree(shell.pid1.Pid)
+			if i := slices.IndexFunc(pids, isConnectorInConnect); i >= 0 {
+				unix.Kill(pids[i], unix.SIGKILL)
 				break
 			}
 			if time.Since(began) > 2*time.Minute {
 				t.Fatal("the connector has not taken the call")
 			}
 		}
-		s.requireOutput("true", fmt.Sprint("errno ", int(unix.EAGAIN)))
+		shell.requireOutput("true", fmt.Sprint("errno ", int(unix.EAGAIN)))
 	}
 }
 
@@ -57,8 +57,8 @@ func isConnectorInConnect(pid int) bool {
 
 // With a tiny limit of memory, the sandbox starts and is killed. The machine and the spawner are not to blame.
 func TestTinyMemoryLimitFailsProgramButNotStart(t *testing.T) {
-	if lack := SandboxMissing("/proc/self/exe", false); lack.Problem != "" {
-		testenv.Lacks(t, testenv.WholeSandbox, lack)
+	if missing := SandboxMissing("/proc/self/exe", false); missing.Problem != "" {
+		testenv.Lacks(t, testenv.WholeSandbox, missing)
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -66,7 +66,7 @@ func TestTinyMemoryLimitFailsProgramButNotStart(t *testing.T) {
 	}
 	defer null.Close()
 
-	b, err := Start("/proc/self/exe", Spec{
+	sandbox, err := Start("/proc/self/exe", Spec{
 		Argv:               []string{"/bin/true"},
 		ProgramEnvironment: ProgramEnvironment{Dir: "/tmp"},
 		Memory:             512,
@@ -76,8 +76,8 @@ func TestTinyMemoryLimitFailsProgramButNotStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if end := b.Wait(); end.Code == 0 {
-		t.Errorf("%+v", end)
+	if exit := sandbox.Wait(); exit.Code == 0 {
+		t.Errorf("%+v", exit)
 	}
 }
 
@@ -86,22 +86,22 @@ func TestInterruptedSetupStepIsRepeated(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 
-	s := newScript()
-	urgent, none := s.putBytes(bytesOf(uint64(1)<<(unix.SIGURG-1))), s.putBytes(bytesOf(uint64(0)))
-	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_BLOCK, urgent, 0, 8)
-	s.call(unix.SYS_TGKILL, os.Getpid(), unix.Gettid(), int(unix.SIGURG))
-	ready := s.call(unix.SYS_PPOLL, 0, 0, s.putBytes(bytesOf(unix.Timespec{})), none, 8).tolerate().result()
-	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_UNBLOCK, urgent, 0, 8)
-	s.call(stopStep)
-	steps := bytesOf(s.stepList...)
+	script := newScript()
+	urgentMask, emptyMask := script.putBytes(bytesOf(uint64(1)<<(unix.SIGURG-1))), script.putBytes(bytesOf(uint64(0)))
+	script.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_BLOCK, urgentMask, 0, 8)
+	script.call(unix.SYS_TGKILL, os.Getpid(), unix.Gettid(), int(unix.SIGURG))
+	ready := script.call(unix.SYS_PPOLL, 0, 0, script.putBytes(bytesOf(unix.Timespec{})), emptyMask, 8).tolerate().result()
+	script.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_UNBLOCK, urgentMask, 0, 8)
+	script.call(stopStep)
+	steps := bytesOf(script.stepList...)
 
-	memory, err := unix.Mmap(-1, 0, len(steps)+len(s.data), unix.PROT_READ|unix.PROT_WRITE,
+	memory, err := unix.Mmap(-1, 0, len(steps)+len(script.data), unix.PROT_READ|unix.PROT_WRITE,
 		unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer unix.Munmap(memory)
-	copy(memory, slices.Concat(steps, s.data))
+	copy(memory, slices.Concat(steps, script.data))
 	pid1.stepsAddr = uintptr(unsafe.Pointer(&memory[0]))
 	pid1.dataAddr = pid1.stepsAddr + uintptr(len(steps))
 
@@ -117,22 +117,22 @@ func TestWaitWorksIfProcess1IsNotOurChild(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	noChild, err := os.FindProcess(os.Getpid())
+	notOurChild, err := os.FindProcess(os.Getpid())
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	b := &Sandbox{
-		pid1:   noChild,
+	sandbox := &Sandbox{
+		pid1:   notOurChild,
 		socket: os.NewFile(uintptr(pair[0]), "sandbox"),
 		group:  &controlGroup{},
 		done:   make(chan struct{}),
 	}
 
-	go b.wait(&Spec{}, nil)
+	go sandbox.wait(&Spec{}, nil)
 	select {
-	case <-b.done:
-		t.Errorf("it has ended before its first process: %+v", b.exitInfo)
+	case <-sandbox.done:
+		t.Errorf("it has ended before its first process: %+v", sandbox.exitInfo)
 	case <-time.After(100 * time.Millisecond):
 	}
 
@@ -140,7 +140,7 @@ func TestWaitWorksIfProcess1IsNotOurChild(t *testing.T) {
 		t.Error(err)
 	}
 	unix.Close(pair[1])
-	if end := b.Wait(); end.Code != 3 {
-		t.Errorf("got %+v, want the program's exit code", end)
+	if exit := sandbox.Wait(); exit.Code != 3 {
+		t.Errorf("got %+v, want the program's exit code", exit)
 	}
 }

@@ -32,8 +32,8 @@ func TestOOMKillByOuterLimitIsDistinguished(t *testing.T) {
 			}
 		}
 
-		below := cgroupHierarchy{machine.unifiedDir, hierarchy.hasControllers, machine.memoryDir, machine.pidsDir}
-		task, err := below.newGroup(ownLimit, 10)
+		inner := cgroupHierarchy{machine.unifiedDir, hierarchy.hasControllers, machine.memoryDir, machine.pidsDir}
+		task, err := inner.newGroup(ownLimit, 10)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -64,12 +64,12 @@ func FuzzRead(f *testing.F) {
 			if m.fieldsSet() != 1 {
 				t.Fatalf("%+v", m)
 			}
-			var again bytes.Buffer
-			if err := New(nil, &again, 0).Write(m); err != nil {
+			var resent bytes.Buffer
+			if err := New(nil, &resent, 0).Write(m); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := New(&again, nil, 1<<20).Read(); err != nil {
-				t.Fatalf("%s: %v", again.Bytes(), err)
+			if _, err := New(&resent, nil, 1<<20).Read(); err != nil {
+				t.Fatalf("%s: %v", resent.Bytes(), err)
 			}
 		}
 	})

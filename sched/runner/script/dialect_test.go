@@ -39,7 +39,7 @@ func TestStarlarkOnlyNamesMatchPython3(t *testing.T) {
 	}
 
 	names := starlark.Universe.Keys()
-	for owner, v := range map[string]starlark.Value{
+	for owner, value := range map[string]starlark.Value{
 		"json":  sharedGlobals["json"],
 		"math":  sharedGlobals["math"],
 		"str":   starlark.String(""),
@@ -48,7 +48,7 @@ func TestStarlarkOnlyNamesMatchPython3(t *testing.T) {
 		"dict":  new(starlark.Dict),
 		"set":   new(starlark.Set),
 	} {
-		for _, member := range v.(starlark.HasAttrs).AttrNames() {
+		for _, member := range value.(starlark.HasAttrs).AttrNames() {
 			names = append(names, owner+"."+member)
 		}
 	}
@@ -61,8 +61,8 @@ for name in sys.argv[1:]:
         print(re.sub(r"^(str|bytes|list|dict|set)\.", ".", name))`
 
 	out, err := exec.Command(python, append([]string{"-c", program}, names...)...).Output()
-	lacked := slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
-	if err != nil || !slices.Equal(lacked, slices.Sorted(slices.Values(starlarkOnlyNames))) {
-		t.Errorf("python3 lacks %q: %v", lacked, err)
+	missing := slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
+	if err != nil || !slices.Equal(missing, slices.Sorted(slices.Values(starlarkOnlyNames))) {
+		t.Errorf("python3 lacks %q: %v", missing, err)
 	}
 }

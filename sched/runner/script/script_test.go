@@ -30,7 +30,7 @@ func TestRunReportsResultErrorAndExitCode(t *testing.T) {
 	}
 	defer tree.Close()
 
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		program, result, err string // err is a part of the error
 		end                  protocol.EndReason
 		code                 int
@@ -64,20 +64,20 @@ func TestRunReportsResultErrorAndExitCode(t *testing.T) {
 		{"def main(): return files.read('../../etc/passwd')", "", "does not exist", protocol.Exited, 1, true},
 		{"def main(): files.remove('log')", "null", "", protocol.Exited, 0, false},
 	} {
-		j := &protocol.RunRequest{Code: protocol.Code{
+		request := &protocol.RunRequest{Code: protocol.Code{
 			Name:     "program",
-			Program:  []byte(c.program),
+			Program:  []byte(tc.program),
 			Function: "main",
 			Args:     []byte("[]"),
 			Restored: []byte(`{"n":1}`),
 		}, Steps: 5_000_000}
-		d := Run(j, tree, &echoHost{})
-		if d.End != c.end || string(d.Result) != c.result || !strings.Contains(d.Err, c.err) ||
-			(d.Err == "") != (c.err == "") || d.ExitCode != c.code || d.Pure != c.pure {
-			t.Errorf("%s\n%s %+v", c.program, d.Result, d)
+		report := Run(request, tree, &echoHost{})
+		if report.End != tc.end || string(report.Result) != tc.result || !strings.Contains(report.Err, tc.err) ||
+			(report.Err == "") != (tc.err == "") || report.ExitCode != tc.code || report.Pure != tc.pure {
+			t.Errorf("%s\n%s %+v", tc.program, report.Result, report)
 		}
-		if len(d.Err) > tracebackMax+10 {
-			t.Errorf("%s: %d bytes of traceback", c.program, len(d.Err))
+		if len(report.Err) > tracebackMax+10 {
+			t.Errorf("%s: %d bytes of traceback", tc.program, len(report.Err))
 		}
 	}
 
@@ -94,7 +94,7 @@ func TestOnlyResultsWithoutEffectsAreRepeatable(t *testing.T) {
 	}
 	defer tree.Close()
 
-	for body, same := range map[string]bool{
+	for body, wantRepeatable := range map[string]bool{
 		"json.dumps([math.sqrt(2), hashing.sha256('a'), {'b': 4}])": true,
 		"time.time()":             false,
 		"time.sleep(0)":           false,
@@ -107,18 +107,18 @@ func TestOnlyResultsWithoutEffectsAreRepeatable(t *testing.T) {
 		"spawn(None, 'main', [])": false,
 		"exit(0)":                 false,
 	} {
-		j := &protocol.RunRequest{Code: protocol.Code{
+		request := &protocol.RunRequest{Code: protocol.Code{
 			Name:     "program",
 			Program:  []byte("def main(): return " + body),
 			Function: "main",
 			Args:     []byte("[]"),
 		}}
-		if d := Run(j, tree, &echoHost{}); d.Same != same || d.ExitCode != 0 {
-			t.Errorf("%s: %+v", body, d)
+		if report := Run(request, tree, &echoHost{}); report.Same != wantRepeatable || report.ExitCode != 0 {
+			t.Errorf("%s: %+v", body, report)
 		}
-		j.Restored = []byte("1")
-		if d := Run(j, tree, &echoHost{}); d.Same {
-			t.Errorf("%s after a checkpoint: %+v", body, d)
+		request.Restored = []byte("1")
+		if report := Run(request, tree, &echoHost{}); report.Same {
+			t.Errorf("%s after a checkpoint: %+v", body, report)
 		}
 	}
 }

@@ -66,31 +66,31 @@ func (c *Cluster) apply(body []byte) ([]byte, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.index++
-	rs, err := c.machine.Apply(c.index,
+	results, err := c.machine.Apply(c.index,
 		[]raft.Proposal{{Session: 1, Seq: c.index, Low: c.index, Time: time.Now().UnixNano(), Body: body}})
 	if err != nil {
 		return nil, err
 	}
 	c.machine.SetFloor(c.index)
-	return rs[0], nil
+	return results[0], nil
 }
 
 // Applied implements state.Subscriber. It is called with mu held.
 func (c *Cluster) Applied(a state.AppliedEntry) {
-	for _, x := range a.Changes {
-		ch, ok := x.What.(*plane.Change)
+	for _, change := range a.Changes {
+		planeChange, ok := change.What.(*plane.Change)
 		if !ok {
 			continue
 		}
-		for _, id := range ch.Disarmed {
+		for _, id := range planeChange.Disarmed {
 			delete(c.alarms, id)
 		}
-		for _, a := range ch.Armed {
+		for _, a := range planeChange.Armed {
 			c.alarms[a.ID] = armedAlarm{a, time.Now()}
 		}
 		for _, p := range c.peers {
-			if len(ch.Topics) > 0 && !p.cut {
-				p.hub.Publish(ch.Topics)
+			if len(planeChange.Topics) > 0 && !p.cutOff {
+				p.hub.Publish(planeChange.Topics)
 			}
 		}
 	}
@@ -117,15 +117,15 @@ func (c *Cluster) RunAlarms(ctx context.Context) {
 	}
 }
 
-func (c *Cluster) dueAlarms(now time.Time) (rings []plane.Alarm) {
+func (c *Cluster) dueAlarms(now time.Time) (due []plane.Alarm) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(c.alarms)) {
 		if a := c.alarms[id]; now.Sub(a.since) >= time.Duration(a.After) {
-			rings = append(rings, a.Alarm)
+			due = append(due, a.Alarm)
 		}
 	}
-	return rings
+	return due
 }
 
 // AddInput adds a file of the drive for tasks that have it as an input.
@@ -151,23 +151,23 @@ func (c *Cluster) Peer(name string) *Peer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.peers[name] == nil {
-		c.peers[name] = &Peer{c: c, name: name, local: plane.NewLocal()}
+		c.peers[name] = &Peer{cluster: c, name: name, local: plane.NewLocal()}
 	}
 	return c.peers[name]
 }
 
 // Peer is a daemon as its sidecar sees it.
 type Peer struct {
-	c     *Cluster
-	name  string
-	hub   link.Hub
-	local *plane.Local
+	cluster *Cluster
+	name    string
+	hub     link.Hub
+	local   *plane.Local
 
 	// RelayHandler answers the questions of other sidecars to this peer's; nil: there is no sidecar.
 	RelayHandler func(ctx context.Context, verb string, ask []byte) ([]byte, error)
 
 	// Guarded by the cluster's mu.
-	cut           bool
+	cutOff        bool
 	draining      bool
 	answersToLose int
 	report        plane.Report
@@ -179,9 +179,9 @@ var _ link.Daemon = (*Peer)(nil)
 
 // Cut cuts the peer off, or reconnects it.
 func (p *Peer) Cut(off bool) {
-	p.c.mu.Lock()
-	defer p.c.mu.Unlock()
-	p.cut = off
+	p.cluster.mu.Lock()
+	defer p.cluster.mu.Unlock()
+	p.cutOff = off
 	if !off {
 		p.hub.Publish(nil)
 	}
@@ -189,15 +189,15 @@ func (p *Peer) Cut(off bool) {
 
 // Drain begins or ends the draining of the peer.
 func (p *Peer) Drain(on bool) {
-	p.c.mu.Lock()
-	defer p.c.mu.Unlock()
+	p.cluster.mu.Lock()
+	defer p.cluster.mu.Unlock()
 	p.draining = on
 }
 
 // LoseAnswers carries out that many proposals without an answer.
 func (p *Peer) LoseAnswers(answers int) {
-	p.c.mu.Lock()
-	defer p.c.mu.Unlock()
+	p.cluster.mu.Lock()
+	defer p.cluster.mu.Unlock()
 	p.answersToLose = answers
 }
 
@@ -206,9 +206,9 @@ func (p *Peer) checkReachable(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return fault.WrapKind("log", fault.Timeout, err)
 	}
-	p.c.mu.Lock()
-	defer p.c.mu.Unlock()
-	if p.cut {
+	p.cluster.mu.Lock()
+	defer p.cluster.mu.Unlock()
+	if p.cutOff {
 		return fault.New("log", fault.Unreachable, "%s is cut off", p.name)
 	}
 	return nil
@@ -224,13 +224,13 @@ func (p *Peer) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	if len(body) > raft.BodyMax {
 		return plane.Result{}, fault.New("log", fault.TooBig, "an op of %d bytes", len(body))
 	}
-	raw, err := p.c.apply(body)
+	raw, err := p.cluster.apply(body)
 	if err != nil {
 		return plane.Result{}, err
 	}
 
-	p.c.mu.Lock()
-	defer p.c.mu.Unlock()
+	p.cluster.mu.Lock()
+	defer p.cluster.mu.Unlock()
 	if p.answersToLose > 0 {
 		p.answersToLose--
 		return plane.Result{}, fault.New("log", fault.Unreachable, "the answer is lost")
@@ -244,60 +244,60 @@ func (p *Peer) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, t
 		return plane.Reply{}, 0, err
 	}
 	if a.What == plane.AskInput {
-		r, err := p.c.input(a.Name)
+		r, err := p.cluster.input(a.Name)
 		return r, 0, err
 	}
 	if a.What == plane.AskAbilities {
-		return plane.Reply{Ready: true, Reports: p.c.reports()}, 0, nil
+		return plane.Reply{Ready: true, Reports: p.cluster.reports()}, 0, nil
 	}
 
-	r, _ := p.c.machine.At(0)
+	r, _ := p.cluster.machine.At(0)
 	defer r.Close()
 	reply, err := plane.NewView(r).Answer(a)
 	if a.What == plane.AskWork {
-		reply.Reports = p.c.reports()
+		reply.Reports = p.cluster.reports()
 	}
 	return reply, 0, err
 }
 
-func (c *Cluster) reports() (all []plane.Report) {
+func (c *Cluster) reports() (reports []plane.Report) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(c.peers)) {
 		p := c.peers[name]
-		w := p.report
-		w.Peer = name
-		w.Available = !p.cut && (p.idle || (!p.reportedAt.IsZero() && time.Since(p.reportedAt) < link.ReportTTL))
+		report := p.report
+		report.Peer = name
+		report.Available = !p.cutOff && (p.idle || (!p.reportedAt.IsZero() && time.Since(p.reportedAt) < link.ReportTTL))
 		if p.draining {
-			w.Available = false
-			w.Capacity = 0
+			report.Available = false
+			report.Capacity = 0
 		}
-		all = append(all, w)
+		reports = append(reports, report)
 	}
-	return all
+	return reports
 }
 
 // ReportCapacity implements link.Daemon.
-func (p *Peer) ReportCapacity(_ context.Context, w plane.Report) error {
-	p.c.mu.Lock()
-	defer p.c.mu.Unlock()
-	p.report = w
+func (p *Peer) ReportCapacity(_ context.Context, report plane.Report) error {
+	p.cluster.mu.Lock()
+	defer p.cluster.mu.Unlock()
+	p.report = report
 	p.reportedAt = time.Now()
 	return nil
 }
 
 // ReportWhileIdle implements link.Rester. It returns only when ctx ends.
-func (p *Peer) ReportWhileIdle(ctx context.Context, w plane.Report) error {
-	set := func(rests bool) {
-		p.c.mu.Lock()
-		defer p.c.mu.Unlock()
-		p.report = w
+func (p *Peer) ReportWhileIdle(ctx context.Context, report plane.Report) error {
+	setIdle := func(idle bool) {
+		p.cluster.mu.Lock()
+		defer p.cluster.mu.Unlock()
+		p.report = report
 		p.reportedAt = time.Now()
-		p.idle = rests
+		p.idle = idle
 	}
-	set(true)
+	setIdle(true)
 	<-ctx.Done()
-	set(false)
+	setIdle(false)
 	return nil
 }
 
@@ -308,17 +308,17 @@ func (p *Peer) Tell(ctx context.Context, w plane.Worker) error {
 
 // Relay implements link.Daemon.
 func (p *Peer) Relay(ctx context.Context, peer, verb string, ask []byte) ([]byte, error) {
-	to := p
+	target := p
 	if peer != "" && peer != p.name {
-		to = p.c.Peer(peer)
+		target = p.cluster.Peer(peer)
 	}
-	if err := cmp.Or(p.checkReachable(ctx), to.checkReachable(ctx)); err != nil {
+	if err := cmp.Or(p.checkReachable(ctx), target.checkReachable(ctx)); err != nil {
 		return nil, err
 	}
-	if to.RelayHandler == nil {
+	if target.RelayHandler == nil {
 		return nil, fault.New("relay", fault.Unreachable, "no control plane runs on %s", peer)
 	}
-	return to.RelayHandler(ctx, verb, ask)
+	return target.RelayHandler(ctx, verb, ask)
 }
 
 // Follow implements link.Daemon.
