@@ -260,7 +260,7 @@ func (b *Browser) AwaitFrame() {
 	b.Eval("new Promise(done => requestAnimationFrame(() => requestAnimationFrame(() => done())))", nil)
 }
 
-// SetViewport sets the size of the window, and whether its user likes it dark.
+// SetViewport sets the size of the window, and the dark or light color scheme.
 func (b *Browser) SetViewport(width, height int, dark bool) {
 	b.t.Helper()
 	b.Call(b.session, "Emulation.setDeviceMetricsOverride", map[string]any{
@@ -339,7 +339,7 @@ func (b *Browser) Screenshot(name string) {
 	}
 }
 
-// Errors returns what went wrong in the page since the last call.
+// Errors returns the page's exceptions and console errors since the last call.
 func (b *Browser) Errors() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -28,7 +28,7 @@ func forEachKernel(t *testing.T, test func(*testing.T, Kernel)) {
 }
 
 // lazyMachine returns a function that returns a running machine. The first call creates it, so that scenarios that are
-// not selected cost nothing. give puts the files for /given into a directory. The machine lasts until t ends.
+// not selected cost nothing. provideFiles puts the files for /given into a directory. The machine lasts until t ends.
 func lazyMachine(t *testing.T, k Kernel, provideFiles func(t *testing.T, dir string)) func(*testing.T) *Machine {
 	var m *Machine
 	return func(scenario *testing.T) *Machine {

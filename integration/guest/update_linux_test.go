@@ -1,7 +1,7 @@
 package guest
 
-// openFile makes the shell a program that uses the drive: it has its working directory and a locked file there.
-// It begins above the mount point. checkStillOpen checks the directory, the file and the lock.
+// openFile makes the shell a program that uses the drive: it has its working directory and a locked file there. It
+// begins above the mount point. checkStillOpen checks the directory, the file and the lock.
 const (
 	openFile       = "cd dfs; exec 3>open; flock 3; printf a >&3; sync open\n"
 	checkStillOpen = `

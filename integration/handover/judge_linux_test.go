@@ -44,7 +44,7 @@ func (m *readMethod) atOldSize(correct string) string {
 	return correct[:min(size, len(correct))]
 }
 
-// allows reports whether the manual allows the outcome of p. On ext4 the outcome is want.
+// allows reports whether the manual allows the outcome of c. On ext4 the outcome is want.
 func (e *ext4Checker) allows(c *caseRun, condition driveCondition, want outcome) bool {
 	// A full drive may refuse any change but a save. It accepts the pages of a map, and only some calls report them.
 	refused := condition.full && c.writeErr == "ENOSPC" && c.writing != save

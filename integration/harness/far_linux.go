@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// linkConditions is what long cables do to the packets that a peer sends.
+// linkConditions has the delay and loss of the packets that a peer sends.
 type linkConditions struct {
 	delay time.Duration
 	loss  float64 // share of the packets
@@ -26,7 +26,7 @@ func (c *Cluster) SetDelayAndLoss(delay time.Duration, loss float64) {
 // Delay changes the delay of the host's cable, in each direction. The cable must have begun with a delay.
 func (h Host) Delay(d time.Duration) { h.net.cableDelays[h.n].Store(int64(d)) }
 
-// addDelayedCable is like cable, but this process carries the packets, because not every kernel can delay them (netem).
+// addDelayedCable is like addCable, but this process carries the packets: not every kernel can delay them (netem).
 func (n *Net) addDelayedCable(near netNamespace, nearName string, far netNamespace, farName, addr string) {
 	n.t.Helper()
 	var wg sync.WaitGroup
@@ -79,7 +79,7 @@ func (n *Net) newTap(ns netNamespace, name string) (f *os.File) {
 	return f
 }
 
-// forwardPackets passes packets on in their order, until from is closed. fate decides on each.
+// forwardPackets passes packets on in their order, until from is closed. decideFate delays or drops each.
 func forwardPackets(from, to *os.File, decideFate func() (delay time.Duration, lost bool)) {
 	type packet struct {
 		due   time.Time

@@ -74,7 +74,7 @@ func (h Host) linkCounters(column int) (sent, received int64) {
 	return sent, received
 }
 
-// LimitBandwidth limits the peer's cable, see Host.Shape.
+// LimitBandwidth limits the peer's cable, see Host.LimitBandwidth.
 func (p *Peer) LimitBandwidth(mbit int) { p.Host().LimitBandwidth(mbit) }
 
 // Received returns the bytes that the peer's cable has brought since it was plugged in.

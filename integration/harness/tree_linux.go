@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// CopyTree copies the tree at from to the new directory to, with its modes. After each file it calls each with the
-// number of files so far, unless each is nil.
+// CopyTree copies the tree at from to the new directory to, with its modes. After each file it calls afterFile with the
+// number of files so far, unless afterFile is nil.
 func CopyTree(t testing.TB, from, to string, afterFile func(files int)) {
 	t.Helper()
 	files := 0

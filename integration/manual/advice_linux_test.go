@@ -102,8 +102,8 @@ func joinLiterals(e ast.Expr, lookup func(string) string) (text string) {
 
 var formatVerbPattern = regexp.MustCompile(`%[a-z.0-9]*[a-z]`)
 
-// Each command in a next step exists, with its flags. What `dfsd doctor` advises are repairs: other commands advise
-// doctor as the last resort, so it must not send the user back to commands that only tell what is wrong.
+// Each command in a next step exists, with its flags. Other commands advise `dfsd doctor` as the last resort, so doctor
+// must advise repairs, and must not send the user back to commands that only diagnose.
 func TestAdviceNamesCommandsThatExist(t *testing.T) {
 	names := newCLINames(loadManuals(t))
 	count := 0

@@ -20,7 +20,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// serveSMTP serves one connection as a provider's server does, and sends the subject and the text to got.
+// serveSMTP serves one connection as a provider's server does, and sends the subject and the text to received.
 func serveSMTP(conn net.Conn, received chan<- string) {
 	c := textproto.NewConn(conn)
 	loggedIn := false

@@ -7,7 +7,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// Bob gets his account on the desktop after its setup, and so with another number. Enter is all that he needs.
+// Bob gets his account on the desktop after its setup, and so with another number. The default answers map it.
 func TestSetupMapsAccountCreatedLater(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
 	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")

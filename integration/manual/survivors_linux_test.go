@@ -48,7 +48,8 @@ func TestServerLostWithDefaultsBackupDesktopLaptop(t *testing.T) {
 // each for one day longer than the one before.
 func checkServerLoss(t *testing.T, order string) { checkServerLossWith(t, order, false) }
 
-// checkServerLossWith can leave out all answers that the family does not need to get a new machine into the drive.
+// checkServerLossWith is checkServerLoss. With useDefaults, the family gives only the answers that are needed to get a
+// new machine into the drive.
 func checkServerLossWith(t *testing.T, order string, useDefaults bool) {
 	f := newFamilyFixture(t, "new")
 	lastDay := map[string]int{}

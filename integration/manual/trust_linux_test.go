@@ -14,7 +14,8 @@ import (
 	protocol "dfs/sched/client"
 )
 
-// trustShell begins each step of the next test. linger starts a task with a daemon, and ended waits for its end.
+// trustShell begins each step of the next test. Its function linger starts a task that leaves a daemon behind, and its
+// function ended waits for the end of that daemon.
 const trustShell = `set -xo pipefail; export DFS_DATA=$PWD/run/1/data
 	fails() { want=$1; shift; "$@" >said 2>&1 && code=0 || code=$?; cat said; test $code = $want; }
 	ready() { until dfsctl kv set a b "$@"; do sleep 0.2; done; }

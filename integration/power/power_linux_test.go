@@ -160,7 +160,7 @@ func startStorageProcess(t *testing.T, dir string, round uint64, layout string, 
 // kill ends the process like a power cut. Its output can still be read.
 func (p *storageProcess) kill() { p.cmd.Process.Kill() }
 
-// readOutput passes the process's output to the model: until the process is ready, until enough returns true, or to
+// readOutput passes the process's output to the model: until the process is ready, until shouldStop returns true, or to
 // the end of the output. It reports whether the process became ready.
 func (p *storageProcess) readOutput(t *testing.T, model *durabilityModel, shouldStop func() bool) bool {
 	t.Helper()

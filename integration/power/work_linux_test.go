@@ -246,7 +246,7 @@ func (w *worker) change(ctx context.Context, name string) error {
 	return w.stack.fs.Flush(ctx, h)
 }
 
-// write writes blocks to a file. Their content names the file known, which the file will replace.
+// write writes blocks to the file name. Their content has finalName, the name of the file that this one will replace.
 func (w *worker) write(ctx context.Context, h vfs.Handle, name, finalName string, first, n uint64) error {
 	w.version++
 	p := make([]byte, n*blockBytes)

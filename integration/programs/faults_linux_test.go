@@ -101,7 +101,7 @@ func fillDrive(h *homeCluster, m *machine, duration time.Duration) {
 	fillDisks(h, m, duration)
 }
 
-// allocateDiskSpace allocates all but left bytes of both disks, which is cheaper than writing them.
+// allocateDiskSpace allocates all but the remaining bytes of both disks, which is cheaper than writing them.
 func (h *homeCluster) allocateDiskSpace(remaining int64) (release func()) {
 	allocate := func(d *harness.LoopDisk) *os.File {
 		f, err := os.Create(filepath.Join(d.Dir, "ballast"))

@@ -20,7 +20,7 @@ func TestParseHours(t *testing.T) {
 	}
 }
 
-// Summer time skips or repeats the first of the hours.
+// Daylight saving time skips or repeats the first hour of each window.
 func TestDailyWindowBeginsOncePerDayAcrossDST(t *testing.T) {
 	for _, name := range []string{"Europe/Berlin", "America/New_York", "America/Santiago"} {
 		zone, err := time.LoadLocation(name)

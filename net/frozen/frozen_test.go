@@ -28,7 +28,7 @@ func compilerFold(r rune) rune {
 	return first
 }
 
-// Each compiler vouches for the part of the tables that it shares.
+// Each compiler checks the part of the tables that its Unicode version shares with them.
 func TestTablesAgreeWithTheCompiler(t *testing.T) {
 	fold := map[string]func(rune) rune{"15.0.0": Fold, "17.0.0": Fold17}[unicode.Version]
 	for r := range unicode.MaxRune + 1 {

@@ -15,8 +15,8 @@ import (
 	"dfs/net/wire"
 )
 
-// restrictDialing returns options for newGroup with which peer i can dial peer k only if open says so. Each peer still
-// finds out by itself that others cannot dial it.
+// restrictDialing returns options for newGroup with which one peer can dial another only if canDial says so. Each peer
+// still finds out by itself that others cannot dial it.
 func restrictDialing(nets *[]*Net, canDial func(from, to int) bool) func(int, *Options) {
 	return func(i int, opts *Options) {
 		addrs := opts.Addrs
@@ -58,7 +58,7 @@ func (n *Net) kindOfLinkTo(to *Net) ConnKind {
 	return kind
 }
 
-// A peer that nobody can dial is called over connections that it dials, and others like it by way of a third member.
+// A peer that nobody can dial is called over connections that it dials. Two such peers use a third member as a relay.
 func TestUndialablePeersAreCalledInboundOrByRelay(t *testing.T) {
 	nets := newUndialableGroup(t, 3)
 	callers := make(chan cluster.PeerID, 10)

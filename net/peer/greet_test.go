@@ -11,7 +11,7 @@ import (
 	"dfs/net/wire"
 )
 
-// fakeChecker is a CompatibilityChecker that refuses everybody on request.
+// fakeChecker is a CompatibilityChecker that refuses all peers while refuses is set.
 type fakeChecker struct {
 	refuses atomic.Bool
 	answers atomic.Int32 // received

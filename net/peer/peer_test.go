@@ -57,7 +57,7 @@ func (i *testIdentity) Verify(chain []*x509.Certificate) (cluster.PeerID, error)
 	return cluster.IDOf(key), nil
 }
 
-// newGroup returns n Nets that listen on loopback and know each other's addresses. change adapts their options. On a
+// newGroup returns n Nets that listen on loopback and know each other's addresses. adjust changes their options. On a
 // fake clock it must give each a memnet.Host.
 func newGroup(t testing.TB, n int, adjust func(i int, opts *Options)) []*Net {
 	group := map[cluster.PeerID]bool{}

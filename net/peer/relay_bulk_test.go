@@ -137,7 +137,7 @@ func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
 	})
 }
 
-// If the relay of the control connection takes no new connection, the bulk connection keeps the one that it got.
+// If the relay of the control connection refuses new connections, a bulk connection stays on the other relay.
 func TestBulkConnectionByAnotherRelayIsKept(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRelayFixture(t)

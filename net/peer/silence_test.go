@@ -202,8 +202,8 @@ func TestRestartedPeerIsReachable(t *testing.T) {
 	mustCall(t, nets[0], restarted)
 }
 
-// A bulk dial tries no worse way than that of its control link. When that link falls silent, the dial must end, too.
-// Otherwise calls would wait for it although a relay could serve them.
+// A bulk dial tries no worse kind of connection than its control connection has. When the link falls silent, the dial
+// must end, too. Otherwise calls would wait for it although a relay could serve them.
 func TestBulkDialEndsWithItsSilentLink(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		nets := newGroupInMemory(t, 2, func(_ int, opts *Options) {

@@ -164,8 +164,8 @@ func TestJoinConnectionsReachHandlerAndEnd(t *testing.T) {
 	checkClosedByPeer(t, c)
 }
 
-// To open a connection takes several round trips. Few bytes do not wait for that, and more bytes do not if another
-// connection is open.
+// Opening a connection takes several round trips. A small payload does not wait for that, and a large one does not if
+// another bulk connection is open.
 func TestPayloadsDoNotWaitForBulkDial(t *testing.T) {
 	nets := newGroup(t, 2, nil)
 	nets[1].Serve(wire.KindRaft, wire.KindRaft, emptyHandler)

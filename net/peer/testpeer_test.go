@@ -62,7 +62,7 @@ func mustCall(t *testing.T, from, to *Net) {
 	})
 }
 
-// eventually waits until another goroutine makes ok true. It checks every millisecond.
+// eventually waits until another goroutine makes the condition true. It checks every millisecond.
 func eventually(t testing.TB, event string, condition func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)

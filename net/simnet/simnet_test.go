@@ -31,7 +31,7 @@ func (m *numberMessage) Decode(b []byte) error {
 
 var peerA, peerB, peerC = cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 
-// withRunningNet runs fn with running ports, in a bubble of virtual time.
+// withRunningNet runs fn with running endpoints, in a bubble of virtual time.
 func withRunningNet(t *testing.T, serve func(endpoint *simnet.Endpoint, id cluster.PeerID),
 	fn func(network *simnet.RealTimeNet, endpoints map[cluster.PeerID]*simnet.Endpoint)) {
 	clocktest.Run(t, func(t *testing.T) {

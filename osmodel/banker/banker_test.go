@@ -204,7 +204,7 @@ func TestLargeRequestDoesNotStarve(t *testing.T) {
 	t.Error("the large request was never granted")
 }
 
-// A process that holds something may always overtake: the first request may wait for exactly that.
+// A process that holds resources may always overtake, because the first request may wait for exactly those.
 func TestHoldersMayOvertake(t *testing.T) {
 	b := newTestBank(t, []int64{4}, []string{"big", "holder"}, [][]int64{{4}, {2}}, [][]int64{{0}, {1}})
 	checkRequest(t, b, "big", "4", Waits)

@@ -65,7 +65,7 @@ func TestReadSnapshotRejectsMalformedInput(t *testing.T) {
 	}
 }
 
-// Everybody is in exactly one of the three lists, and those that finish do so in their order.
+// Each process is in exactly one of the three lists, and the listed order of finishing is possible.
 func TestAnalyseClassifiesEveryProcessOnce(t *testing.T) {
 	for runSeed := *seed; runSeed < *seed+500; runSeed++ {
 		rng := rand.New(rand.NewPCG(runSeed, 9))

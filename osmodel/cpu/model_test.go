@@ -387,7 +387,7 @@ func TestLotteryIsRepeatableAndProportional(t *testing.T) {
 	}
 }
 
-// worstShareError returns the largest distance from the ideal share, in ticks, while all of ps want the CPU.
+// worstShareError returns the largest distance from the ideal share, in ticks, while all processes want the CPU.
 func worstShareError(processes []Process, r Result, share func(p Process) float64) (worst float64) {
 	var total float64
 	for _, p := range processes {

@@ -115,7 +115,7 @@ func TestTypedQueueWaitsAndWakes(t *testing.T) {
 	_, _, _, err = q.Receive("r1", 1, 2, false, true)
 	checkError(t, err, ErrSize)
 
-	// truncated; this makes room for the message of s2, for which r2 waits
+	// The message is truncated. That makes room for the message of s2, for which r2 waits.
 	m, _, wakes, err := q.Receive("r1", 1, 2, true, true)
 	if string(m.Body) != "ab" || err != nil || !slices.Equal(wokenNames(wakes), []string{"s2", "r2"}) ||
 		string(wakes[1].Message.Body) != "de" {

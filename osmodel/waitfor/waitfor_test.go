@@ -236,7 +236,7 @@ func TestPreventionClosesNoCycle(t *testing.T) {
 					}
 				}
 
-				// A new holder of a resource is a new meeting for the requests that wait for it.
+				// When a resource has a new holder, the rule decides again on each request that waits for it.
 				for waiter, resource := range waits {
 					h, held := holder[resource]
 					if !held {

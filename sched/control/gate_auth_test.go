@@ -106,8 +106,7 @@ func issueCertificate(t *testing.T, ca *identity.CA) (cluster.PeerID, *tls.Certi
 	return cluster.IDOf(public), &tls.Certificate{Certificate: [][]byte{leaf}, PrivateKey: key}
 }
 
-// dialTLS connects with TLS and verifies the certificate of the gate. Shown is the client's own certificate, nil for
-// none.
+// dialTLS connects with TLS and verifies the certificate of the gate. clientCert may be nil.
 func (g *gateFixture) dialTLS(clientCert *tls.Certificate) net.Conn {
 	g.t.Helper()
 	verify := func(s tls.ConnectionState) error {

@@ -70,7 +70,7 @@ func TestMalformedFirstFramesAreExplained(t *testing.T) {
 	}
 }
 
-// A client that closes its sending half while it waits reads why it gets nothing.
+// A client that closes its sending half while it waits gets an error that says why.
 func TestHalfClosedClientGetsExplanation(t *testing.T) {
 	gate := startGate(t, nil)
 	conn := gate.connect()

@@ -112,7 +112,7 @@ func TestGrantEndsWithConnectionUnlessTimed(t *testing.T) {
 	ann.conn.Close()
 	bob.checkAnswer(`{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 30}`, `"grant":`)
 
-	// With a time of its own a grant belongs to no connection.
+	// A grant with a hold time belongs to no connection.
 	bob.request(`{"type": "SIGNAL_SEMAPHORE", "name": "s"}`)
 	var grant struct{ Grant int64 }
 	json.Unmarshal([]byte(bob.request(`{"type": "WAIT_SEMAPHORE", "name": "s", "hold": 3600}`)), &grant)
@@ -146,7 +146,7 @@ func TestDeadlockAcrossSemaphoreAndBankIsDetected(t *testing.T) {
 	}
 }
 
-// A broadcast reaches everybody who receives from the queue, or from any queue, once.
+// A broadcast reaches each receiver of the queue once. Without a queue, it reaches the receivers of all queues.
 func TestBroadcastReachesEachReceiverOnce(t *testing.T) {
 	gate := startGate(t, nil)
 	ann, bob, carl := gate.newTextClient(), gate.newTextClient(), gate.newTextClient()

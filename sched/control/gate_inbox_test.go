@@ -69,7 +69,7 @@ func TestReaderAcceptsFramedAndUnframedJSON(t *testing.T) {
 	}
 }
 
-// A client that sends text may end it and still get its answer. One that has gone does not wait any longer.
+// A text client that closes its sending half still gets its answer. The wait of a disconnected client ends.
 func TestHalfClosedTextClientStillGetsAnswer(t *testing.T) {
 	gate := startGate(t, nil)
 	ann, bob := gate.newTextClient(), gate.newTextClient()
@@ -162,7 +162,7 @@ func (endlessReader) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// A length that nothing can have is answered in a frame, because no text begins like that.
+// An impossible length is answered in a frame, because no text begins with such bytes.
 func TestImpossibleLengthGetsFramedError(t *testing.T) {
 	c := startGate(t, nil).connect()
 	if _, err := c.Write([]byte{0xFF, 0xFF, 0xFF, 0xFF}); err != nil {

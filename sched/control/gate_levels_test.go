@@ -29,7 +29,7 @@ func (l firstReleaseLog) Ask(ctx context.Context, a plane.Ask, fresh bool) (plan
 	return l.Peer.Ask(ctx, a, fresh)
 }
 
-// Beside members of the first release, everything that it could do works as it did.
+// In a cluster with members of the first release, all requests of that release work as before.
 func TestGateWorksAtFirstFormatLevel(t *testing.T) {
 	s := New(firstReleaseLog{newTestPeer(t)}, nil)
 	ctx, cancel := context.WithCancel(t.Context())

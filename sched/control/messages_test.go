@@ -31,7 +31,7 @@ func withTaskIDs(fields *jsonRequestFieldReader, ids map[string]string) *jsonReq
 	return fields
 }
 
-// Everything that clients of the JSON protocol set counts for one user.
+// All clients of the JSON protocol share the quota of one user.
 func TestProtocolClientsShareOneQuota(t *testing.T) {
 	s := startService(t, newTestPeer(t))
 	gate, err := s.NewGate(t.TempDir(), true, func() string { return "" })
@@ -57,7 +57,7 @@ func TestProtocolClientsShareOneQuota(t *testing.T) {
 	}
 }
 
-// A client that goes while it waits takes no message and no permit with it.
+// A client that disconnects while it waits takes no message and no permit with it.
 func TestDisconnectedWaiterTakesNoMessageOrPermit(t *testing.T) {
 	gate, err := startService(t, newTestPeer(t)).NewGate(t.TempDir(), true, func() string { return "" })
 	if err != nil {

@@ -71,7 +71,7 @@ func TestProcessTreeShowsTextbookStates(t *testing.T) {
 	ann.checkAnswer(`{"type": "CPU_RESULT", "task_id": "first"}`, `"state":"cancelled"`)
 }
 
-// The session of a machine lasts while it has created processes, and its end is theirs.
+// A machine's session lasts while processes that it has created are alive. When the session ends, they end too.
 func TestProcessesEndWithMachineSession(t *testing.T) {
 	peer := newTestPeer(t)
 	s := startService(t, peer)
@@ -133,7 +133,7 @@ func (f fakePeerStatus) Status(context.Context) (admin.Status, error) {
 	return admin.Status{Peers: f}, nil
 }
 
-// The first process of a dead peer has ended once all others there have.
+// The init process of a dead peer has ended once all other processes there have.
 func TestInitOfDeadPeerEndsAfterItsOtherProcesses(t *testing.T) {
 	localPeer := newTestPeer(t)
 	s := startService(t, localPeer)

@@ -18,7 +18,7 @@ import (
 
 func newTestPeer(t testing.TB) *linktest.Peer { return linktest.New(t).Peer("host-a") }
 
-// startService runs a Service on l until the test ends.
+// startService runs a Service on a peer until the test ends.
 func startService(t *testing.T, peer *linktest.Peer) *Service {
 	s := New(peer, nil)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -94,7 +94,7 @@ func FuzzValues(f *testing.F) {
 	})
 }
 
-// sameJSONValue compares texts by their meaning, and everything else by its bytes.
+// sameJSONValue compares JSON strings by their decoded value, and everything else by its bytes.
 func sameJSONValue(a, b json.RawMessage) bool {
 	var x, y string
 	if json.Unmarshal(a, &x) == nil && json.Unmarshal(b, &y) == nil && a[0] == b[0] {

@@ -23,8 +23,8 @@ func (f *planeFixture) processStates(node string) map[string]proc.State {
 	return states
 }
 
-// The processes that a peer has created end with its machine, and the first one after all others. Until then they wait
-// and go on.
+// The processes that a peer has created end with its machine, and init ends last. Until then they can be paused and
+// resumed.
 func TestProcessesEndWithTheirMachine(t *testing.T) {
 	f := newFixture(t)
 	machine := f.openSession("machine")
@@ -68,7 +68,7 @@ func TestProcessesEndWithTheirMachine(t *testing.T) {
 	f.mustPropose(&Processes{Do: ProcessTerminate, PID: other})
 }
 
-// A permit that is used up is gone, and a signal brings one.
+// A permit that is used up does not return when its session ends. A signal adds one.
 func TestUsedUpPermitReturnsOnlyBySignal(t *testing.T) {
 	f := newFixture(t)
 	ann := f.openSession("ann")

@@ -66,7 +66,7 @@ func TestWaitForNamedSenderCanDeadlock(t *testing.T) {
 	}
 }
 
-// Messages represent things that are lent: the process that has the last one may give it back.
+// Messages can stand for things that are lent: a process that holds one in flight may give it back.
 func TestWaitForInFlightMessageCanDeadlock(t *testing.T) {
 	f := newFixture(t)
 	f.mustPropose(&CreateQueue{Name: "printers"})

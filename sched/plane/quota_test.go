@@ -10,7 +10,7 @@ import (
 	"dfs/osmodel/kv"
 )
 
-// requireQuotaError wants a quota error that begins with words.
+// requireQuotaError requires that op fails with a quota error that begins with prefix.
 func (f *planeFixture) requireQuotaError(prefix string, op Op) {
 	f.t.Helper()
 	if _, err := f.propose(op); fault.KindOf(err) != fault.Quota || !strings.HasPrefix(err.Error(), prefix) {

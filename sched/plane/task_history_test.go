@@ -44,7 +44,8 @@ func TestSubmitWithKeyIsIdempotent(t *testing.T) {
 	}
 }
 
-// A result that depends on nothing else is used for later equal tasks, for a limited time, and only the newest results.
+// The result of a repeatable task is reused for later equal tasks. The cache keeps only the newest results, and only
+// for a limited time.
 func TestResultCacheReusesFreshRepeatableResults(t *testing.T) {
 	f := newFixture(t)
 	session := f.openSession("host-a")
@@ -103,7 +104,7 @@ func TestResultCacheReusesFreshRepeatableResults(t *testing.T) {
 	f.checkTaskInvariants(map[uint64]uint64{})
 }
 
-// Of a confidential task the log has id, owner, state and times. Only its own peer can take it.
+// The log has only the id, owner, state and times of a confidential task. Only its home peer can take it.
 func TestConfidentialTaskKeepsSecretsOutOfLog(t *testing.T) {
 	f := newFixture(t)
 	session := f.openSession("host-b")

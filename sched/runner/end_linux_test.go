@@ -84,7 +84,7 @@ func TestResourceHogsAreStoppedAtTheirLimits(t *testing.T) {
 	}
 }
 
-// A parent may go on after the kernel has killed its child, so the attempt says it.
+// A parent may go on after the kernel has killed its child, so the outcome of the attempt reports the kill.
 func TestOOMKillOfChildIsReported(t *testing.T) {
 	r := startWholeSandboxRunner(t)
 	script := `python3 -c 'x = bytearray(200 << 20)'; echo "child $?"; exit 0`
@@ -136,7 +136,7 @@ func advanceWallTime(p *Process, by time.Duration) {
 	clock.Wake(p.frozenChanged)
 }
 
-// A program that is to end can clean up, and its exit code counts. One that does not end is killed.
+// A program that is asked to stop can clean up, and its exit code counts. One that does not end is killed.
 func TestStopAllowsCleanupBeforeKill(t *testing.T) {
 	r := startSandboxRunner(t)
 	python := "import os, signal, sys, time\ndef bye(*_):\n  os.write(1, b'bye\\n')\n  sys.exit(5)\n" +

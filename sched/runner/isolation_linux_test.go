@@ -23,7 +23,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// The owner of a task's directory could put a link there to see or change more than his own files.
+// The owner of a task's directory could put a symlink there to see or change files outside it.
 func TestSymlinksDoNotEscapeBoundDirectories(t *testing.T) {
 	r := startSandboxRunner(t)
 	drive, victim := t.TempDir(), t.TempDir()
@@ -262,7 +262,7 @@ func TestIdleWorkerKeepsNoDirectoryOpen(t *testing.T) {
 	}
 }
 
-// The escape attempts run at two removes from this machine: in a sandbox, inside private namespaces.
+// The escape attempts are isolated twice from this machine: they run in a sandbox, inside private namespaces.
 func TestSandboxBlocksEscapeAttempts(t *testing.T) {
 	if os.Getenv("DFS_OUTER_MOUNTS") == "" {
 		startWholeSandboxRunner(t)
@@ -279,7 +279,7 @@ func TestSandboxBlocksEscapeAttempts(t *testing.T) {
 	if err := unix.Mount("proc", "/proc", "proc", 0, ""); err != nil {
 		t.Fatal(err)
 	}
-	// a number that no process inside has
+	// Give the victim a process id that no process in the sandbox has.
 	if err := os.WriteFile("/proc/sys/kernel/ns_last_pid", []byte("5000"), 0); err != nil {
 		t.Fatal(err)
 	}

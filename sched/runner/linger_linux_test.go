@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// withAndWithoutNamespaces calls f twice. Its jobs must be trusted.
+// withAndWithoutNamespaces calls test twice. Its jobs must be trusted.
 func withAndWithoutNamespaces(t *testing.T, test func(t *testing.T, r *Runner)) {
 	for name, newRunner := range map[string]func(testing.TB) *Runner{
 		"namespaces": startSandboxRunner,

@@ -152,7 +152,7 @@ func (p *fakePlane) Call(ctx context.Context, name string, args json.RawMessage)
 	return nil, nil
 }
 
-// forEachPythonRuntime runs f for both runtimes of Python programs, which must behave alike.
+// forEachPythonRuntime runs test for both runtimes of Python programs, which must behave alike.
 func forEachPythonRuntime(t *testing.T, test func(t *testing.T, r *Runner, runtime string)) {
 	t.Run(Starlark, func(t *testing.T) { test(t, startRunner(t, Options{}), Starlark) })
 	t.Run(Native, func(t *testing.T) { test(t, startSandboxRunner(t), Native) })

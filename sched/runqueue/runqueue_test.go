@@ -82,7 +82,7 @@ func TestRealTasksRunInTheSimulatorsOrder(t *testing.T) {
 	}
 }
 
-// runOnOneCPU runs ps on one CPU with a Queue, tick by tick.
+// runOnOneCPU runs the processes on one CPU with a Queue, tick by tick.
 func runOnOneCPU(t *testing.T, opts discipline.Options, processes []cpu.Process) (chart []string) {
 	t.Helper()
 	q, clock := newQueue(t, Options{Discipline: opts})

@@ -15,7 +15,7 @@ import (
 	"dfs/sched/plane"
 )
 
-// The sidecar encrypts output and confidential tasks from the moment when the peer begins with that, and still reads
+// The sidecar encrypts output and confidential tasks from the moment when the peer enables encryption, and still reads
 // what it stored before.
 func TestOutputAndSecretsAreEncryptedOnceEnabled(t *testing.T) {
 	dir := t.TempDir()

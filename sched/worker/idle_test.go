@@ -31,7 +31,7 @@ func (d countingDaemon) ReportCapacity(ctx context.Context, report plane.Report)
 	return d.Daemon.ReportCapacity(ctx, report)
 }
 
-// A worker without tasks leaves its daemon alone. It stays available, reports a change, and starts a task at once.
+// A worker without tasks makes no calls to its daemon. It stays available, reports a change, and starts a task at once.
 func TestIdleWorkerMakesNoDaemonCalls(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		sim := startCluster(t, 1)

@@ -149,7 +149,8 @@ func TestJobSurvivesOutageUpToTwentiethOfItsAge(t *testing.T) {
 	}
 }
 
-// Beside an old job, young attempts and holders are lost as soon as ever, and their programs never continue.
+// An outage extends the attempt of an old job. Young attempts and holders of grants are lost as early as without
+// extensions, and their programs never continue.
 func TestOnlyOldAttemptsWithoutGrantsAreExtended(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		sim, hosts := startOutageCluster(t, 1, 0)

@@ -69,7 +69,7 @@ func TestListOfSilentAttemptsIsBounded(t *testing.T) {
 	}
 }
 
-// Output that cannot be stored is not taken for silence.
+// Output that cannot be stored is not reported as empty output.
 func TestLostOutputIsNotReportedAsEmpty(t *testing.T) {
 	dir := t.TempDir()
 	w := openOutputs(t, dir)

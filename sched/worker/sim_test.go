@@ -100,7 +100,7 @@ func TestTasksOfUnresponsivePeerAreTakenByOthers(t *testing.T) {
 	})
 }
 
-// A program that needs what one peer lacks runs on another. If there is none, it fails.
+// A program whose runtime one peer lacks runs on another peer. If there is none, it fails.
 func TestTasksWithAMissingRuntimeGoToOtherPeers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		sim := startCluster(t, 3)
@@ -252,7 +252,7 @@ func TestCancelEndsRunningTask(t *testing.T) {
 	})
 }
 
-// While the programs of a worker that ends take their time, no other peer may run their tasks. Then these run
+// No other peer may run the tasks of a stopping worker while their programs are still ending. Afterwards the tasks run
 // elsewhere.
 func TestStoppingWorkerWaitsForItsPrograms(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
@@ -385,7 +385,7 @@ func TestOutputIsReadableWhileTaskRuns(t *testing.T) {
 		if err != nil || ended || len(pieces) != 1 || string(pieces[0].Data) != "attempt 1\n" || pieces[0].Stream != Stdout {
 			t.Fatal(pieces, ended, err)
 		}
-		// it waits for the end
+		// This read waits for the end of the attempt.
 		if pieces, _, ended, err := w.Read(t.Context(), id, 1, next); err != nil || !ended || len(pieces) != 0 {
 			t.Fatal(pieces, ended, err)
 		}

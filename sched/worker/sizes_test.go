@@ -95,8 +95,8 @@ func sizedSpec(d time.Duration, cpus uint64, memory int64) plane.Spec {
 	return plane.Spec{Estimate: int64(d), CPUs: cpus, Memory: memory}
 }
 
-// Random histories of tasks of all sizes, under each discipline, while peers are cut off and crash. Below the level, as
-// beside older peers, tasks have only limits of memory.
+// Random histories of tasks of all sizes, under each discipline, while peers are cut off and crash. Below
+// level.WayBack, as beside older peers, tasks have only limits of memory.
 func TestSizedTasksOverbookNoMachine(t *testing.T) {
 	disciplines := []string{"priority", "rr", "fcfs", "mlfq", "sjf"}
 	for seed := range testenv.Seeds(t, testenv.ByTier(3, 15, 300)) {
@@ -146,7 +146,7 @@ func TestSizedTasksOverbookNoMachine(t *testing.T) {
 	}
 }
 
-// Workers step in for each other, and take short tasks in advance. Neither uses the kept room.
+// Workers take the tasks of slow peers, and take short tasks in advance. Neither may use the kept room.
 func TestLargeTaskIsNotStarvedByLaterSmallOnes(t *testing.T) {
 	for _, length := range []time.Duration{10 * time.Millisecond, time.Second} {
 		inVirtualTime(t, func(t *testing.T) {

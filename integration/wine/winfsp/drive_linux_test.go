@@ -105,7 +105,7 @@ func (d driveFixture) writeOnLinux(name, text string) {
 	d.chownToMountUser(name)
 }
 
-// chownToMountUser does nothing without a person, because Windows may then change root's files, too.
+// chownToMountUser does nothing unless the drive is mounted as a user: Windows may otherwise change root's files, too.
 func (d driveFixture) chownToMountUser(name string) {
 	d.t.Helper()
 	if d.mountedAsUser {
@@ -180,7 +180,7 @@ func (d driveFixture) checkAccess() {
 	}
 }
 
-// checkAccessAsUser shows that the person's rights bind an administrator, too.
+// checkAccessAsUser shows that the rights of the mount's user bind an administrator, too.
 func (d driveFixture) checkAccessAsUser() {
 	d.must(os.Chmod(d.linuxPath(""), 0o755))
 	d.writeAsColleague("diary", "private", 0o600)

@@ -146,7 +146,7 @@ type handle struct {
 	node   string // the name under which the driver knows it
 }
 
-// tryOpen is CreateFile; how is "open", "create" or "overwrite".
+// tryOpen is CreateFile; disposition is "open", "create" or "overwrite".
 func (f fakeWinFsp) tryOpen(file, disposition string, access, options, attributes int) (handle, int) {
 	f.t.Helper()
 	h := handle{fakeWinFsp: f}

@@ -8,8 +8,8 @@ import (
 	"dfs/sched/plane"
 )
 
-// The report of a resting sidecar does not expire, and follows the machine. A change of tasks ends that, even if the
-// sidecar hangs.
+// The report of an idle sidecar does not expire, and follows the machine's load and memory. A change of tasks ends
+// that, even if the sidecar hangs.
 func TestIdleReportLastsUntilTasksChange(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var last LastReport

@@ -16,7 +16,7 @@ import (
 
 const childModeEnv = "CGROUP_TEST_SETTLES"
 
-// TestMain lets the test binary be a process that settles when its standard input ends.
+// TestMain lets the test binary be a process that calls MoveIntoChild when its standard input ends.
 func TestMain(m *testing.M) {
 	if os.Getenv(childModeEnv) == "" {
 		os.Exit(m.Run())
@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	os.Exit(0)
 }
 
-// A process that is alone in its group moves into a child. One that has company stays.
+// A process that is alone in its group moves into a child group. One that shares its group stays.
 func TestMoveIntoChildMovesOnlySoleProcess(t *testing.T) {
 	ownGroup := unifiedDir()
 	if ownGroup == "" {

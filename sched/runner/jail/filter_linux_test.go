@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The test runs the filter in a virtual machine that reads big-endian words, so it gets them in this form.
+// The test runs the filter in a virtual machine that reads big-endian words, so runFilter passes them in that form.
 func TestSeccompFilterBlocksDangerousCalls(t *testing.T) {
 	const arch = unix.AUDIT_ARCH_X86_64
 	for _, tc := range []struct {

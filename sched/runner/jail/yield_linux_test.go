@@ -10,7 +10,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// A group above stands for a machine that runs out of memory.
+// An outer control group stands for a machine that runs out of memory.
 func TestOOMKillByOuterLimitIsDistinguished(t *testing.T) {
 	self, _ := os.ReadFile("/proc/self/cgroup")
 	mounts, _ := os.ReadFile(mountinfo.Self)

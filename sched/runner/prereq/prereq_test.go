@@ -31,7 +31,7 @@ const (
 	controllersPath       = "/sys/fs/cgroup/cgroup.controllers"
 )
 
-// Each system gets the step that helps there.
+// Find suggests the fix that works on each distribution.
 func TestFindSuggestsFixForEachSystem(t *testing.T) {
 	raspberryPiFiles := func(cmdline string, overrides ...string) map[string]string {
 		files := map[string]string{
