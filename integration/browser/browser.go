@@ -329,7 +329,8 @@ func (b *Browser) Screenshot(name string) {
 	wholePage := false // of a very long page, only the window
 	b.AwaitFrame()
 	b.Eval("document.body.scrollHeight < 5000", &wholePage)
-	b.Call(b.session, "Page.captureScreenshot", map[string]any{"format": "png", "captureBeyondViewport": wholePage}, &reply)
+	b.Call(b.session, "Page.captureScreenshot", map[string]any{"format": "png", "captureBeyondViewport": wholePage},
+		&reply)
 	data, err := base64.StdEncoding.DecodeString(reply.Data)
 	if err == nil {
 		err = os.WriteFile(name, data, 0o644)

@@ -39,7 +39,8 @@ func TestMountWorksOnDebianKernels(t *testing.T) {
 		}
 
 		for _, test := range kernelTests {
-			runScenario(test.scenario, "./integration.test -test.v -test.short -test.run '^"+test.test+"$/"+test.subtests+"'")
+			runScenario(test.scenario,
+				"./integration.test -test.v -test.short -test.run '^"+test.test+"$/"+test.subtests+"'")
 		}
 		runScenario("thumbnails", thumbnailScript())
 	})

@@ -61,7 +61,8 @@ func providePackages(t *testing.T, dir string) {
 	releases := harness.Releases
 	noReload := slices.IndexFunc(releases, func(r *harness.Release) bool { return r.Version == "0.3.0" })
 	harness.Shell(t, ".", `cp "$1" "$0/new.deb" && cp "$2" "$0/old.deb" && cp "$3" "$0/no-reload.deb" &&
-		cp -r ../testdata "$0"`, dir, builtPackage, packageOf(t, releases[len(releases)-1]), packageOf(t, releases[noReload]))
+		cp -r ../testdata "$0"`,
+		dir, builtPackage, packageOf(t, releases[len(releases)-1]), packageOf(t, releases[noReload]))
 }
 
 // packageOf returns the path of a release's package, and builds it once.

@@ -56,7 +56,8 @@ func runTasks(g guestSession, drive, dataDir string, asOwner func(lines string) 
 		dfsctl run -- sh -c 'echo made >note' 2>~/waits && cat note`), "made")
 	g.checkOutput(asOwner(`echo 'print(6 * 7)' >~/answer.py && dfsctl run ~/answer.py 2>~/waits`), "42")
 	g.checkOutput(
-		asOwner(`test -e `+dataDir+`/flags.json && dfsctl run -- sh -c 'test -e "$0" || echo hidden' `+dataDir+` 2>~/waits`),
+		asOwner(`test -e `+dataDir+`/flags.json && dfsctl run -- sh -c 'test -e "$0" || echo hidden' `+
+			dataDir+` 2>~/waits`),
 		"hidden")
 }
 

@@ -49,7 +49,7 @@ func checkUpdateWithWebDAV(g guestSession, update func()) {
 	g.run(`for lock in up serve; do [ /proc/"$(cat /var/lib/dfs/$lock.lock)"/exe -ef /usr/bin/dfsd ]; done`)
 	for home, port := range map[string]string{"/root": "7422", "/home/" + User: "7423"} {
 		g.await(`[ /proc/"$(cat ` + home + `/.config/dfs/webdav/*/lock)"/exe -ef /usr/bin/dfsctl ]`)
-		g.await(downloadCommand + port + " | tail -c 300k | cmp - /dfs/random")
+		g.await(download + port + " | tail -c 300k | cmp - /dfs/random")
 	}
 
 	g.run(serve + "--uninstall && " + asUser(serve+"--uninstall"))
@@ -57,8 +57,8 @@ func checkUpdateWithWebDAV(g guestSession, update func()) {
 }
 
 const (
-	password        = "a-password-for-the-test"
-	downloadCommand = `bash -c 'exec 3<>/dev/tcp/127.0.0.1/$0 && printf "%s\r\n" "GET /random HTTP/1.0" "Host: 127.0.0.1:$0" \
+	password = "a-password-for-the-test"
+	download = `bash -c 'exec 3<>/dev/tcp/127.0.0.1/$0 && printf "%s\r\n" "GET /random HTTP/1.0" "Host: 127.0.0.1:$0" \
 		"Authorization: Basic $(printf any:` + password + ` | base64)" "" >&3 && cat <&3' `
 )
 

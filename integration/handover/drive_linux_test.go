@@ -109,7 +109,8 @@ func (d *testDrive) fill() {
 	python := d.pythons.take()
 	defer d.pythons.put(python)
 	for size := 1 << 20; size >= 4<<10; size /= 4 { // few writes, because the last ones wait for reports
-		python.Must(d.t, fmt.Sprintf(`f = open_file(%q, os.O_WRONLY | os.O_CREAT)`, d.voter.Path(fmt.Sprint("film", size))))
+		python.Must(d.t,
+			fmt.Sprintf(`f = open_file(%q, os.O_WRONLY | os.O_CREAT)`, d.voter.Path(fmt.Sprint("film", size))))
 		python.Want(d.t, fmt.Sprintf(`while True: write(f, os.urandom(%d))`, size), "ENOSPC")
 		python.Must(d.t, "end_case()")
 	}
@@ -150,7 +151,8 @@ func (d *testDrive) runStalled(cases []*caseRun) {
 			return
 		case c.mount == sameMount:
 			c.handOver()
-		case c.descriptor == oldDescriptor && c.reading.usesCachedSize: // only a lock waits until the old pages are gone
+		case c.descriptor == oldDescriptor && c.reading.usesCachedSize:
+			// Only a lock waits until the old pages are gone.
 			c.mustRun(c.reader, `lock = open_file(folder + "/lock", os.O_RDONLY); %s`, flock)
 		case c.descriptor == oldDescriptor:
 			awaitAnswer()

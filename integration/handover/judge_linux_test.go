@@ -48,7 +48,8 @@ func (m *readMethod) atOldSize(correct string) string {
 func (e *ext4Checker) allows(c *caseRun, condition driveCondition, want outcome) bool {
 	// A full drive may refuse any change but a save. It accepts the pages of a map, and only some calls report them.
 	refused := condition.full && c.writeErr == "ENOSPC" && c.writing != save
-	unreported := condition.full && c.writing.mapped && c.mount == otherMount && (c.handover == rename || c.handover == exit)
+	unreported := condition.full && c.writing.mapped && c.mount == otherMount &&
+		(c.handover == rename || c.handover == exit)
 	switch {
 	case c.writeErr != "" && !refused:
 		return false

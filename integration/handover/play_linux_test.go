@@ -89,7 +89,8 @@ func prepareCase(t *testing.T, pool pythonPool, r row, mounts mountPoints) *case
 		c.mustRun(c.writer, `lock = open_file(%q, os.O_RDWR); %s`, r.handover.lockedFile, r.handover.acquire)
 	}
 
-	c.mustRun(c.reader, `folder = %q; name = folder + "/file"; %s`, filepath.Join(mounts.reader, c.dir), r.reading.prepare)
+	c.mustRun(c.reader, `folder = %q; name = folder + "/file"; %s`, filepath.Join(mounts.reader, c.dir),
+		r.reading.prepare)
 	if r.folderIsUnvisited() {
 		return c
 	}

@@ -87,7 +87,13 @@ var (
 		code:       `msync(); fcntl.lockf(lock, fcntl.LOCK_UN)`,
 		receive:    `fcntl.lockf(lock, fcntl.LOCK_SH)`,
 	}
-	flockOther = &handover{name: "flock on another file", lockedFile: "lock", acquire: flock, code: unflock, receive: flock}
+	flockOther = &handover{
+		name:       "flock on another file",
+		lockedFile: "lock",
+		acquire:    flock,
+		code:       unflock,
+		receive:    flock,
+	}
 
 	handovers = []*handover{noHandover, closing, fsync, msync, rename, exit, flockFile, fcntlFile, flockOther}
 )

@@ -189,7 +189,8 @@ func (p *Peer) startFresh(token string) {
 	}
 
 	args = append(args, "--data", p.Data, "--mount", p.Mount, "--name", fmt.Sprintf("peer-%d", p.number), "--listen",
-		p.listenAddr, "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0", "--copies", strconv.Itoa(p.cluster.opts.Copies))
+		p.listenAddr, "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0", "--copies",
+		strconv.Itoa(p.cluster.opts.Copies))
 	if zones := p.cluster.opts.Zones; p.number <= len(zones) {
 		args = append(args, "--zone", zones[p.number-1])
 	}

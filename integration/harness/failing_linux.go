@@ -148,7 +148,8 @@ func (f *SyscallFaults) answerCalls(listener int) {
 
 		response := seccompResponse{id: request.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
 		send := func() {
-			unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&response)))
+			unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND,
+				uintptr(unsafe.Pointer(&response)))
 		}
 
 		if f.match(request.path()) && f.skip.Add(-1) < 0 {

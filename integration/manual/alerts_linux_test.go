@@ -109,7 +109,8 @@ func TestAlertScriptsDeliverByMailAndNtfy(t *testing.T) {
 		if len(received) > 0 {
 			arrived = <-received
 		}
-		if arrived != step.wantMessage || (code == 0) != (step.wantFailure == "") || !strings.Contains(out, step.wantFailure) {
+		if arrived != step.wantMessage || (code == 0) != (step.wantFailure == "") ||
+			!strings.Contains(out, step.wantFailure) {
 			t.Errorf("%+v: %q arrived, exit code %d\n%s", step, arrived, code, out)
 		}
 	}

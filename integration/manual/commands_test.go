@@ -127,7 +127,8 @@ func (w *pageWriter) writeFlags(c command) {
 	similar := c
 	for _, other := range w.commands {
 		if len(other.Flags) >= manyFlags && containsAll(c.Flags, other.Flags) &&
-			cmp.Or(cmp.Compare(len(other.Flags), len(similar.Flags)), cmp.Compare(len(other.Path), len(similar.Path))) < 0 {
+			cmp.Or(cmp.Compare(len(other.Flags), len(similar.Flags)),
+				cmp.Compare(len(other.Path), len(similar.Path))) < 0 {
 			similar = other
 		}
 	}
@@ -135,7 +136,8 @@ func (w *pageWriter) writeFlags(c command) {
 	flags := c.Flags
 	if similar.Path != c.Path {
 		fmt.Fprintf(w, "\nIt takes the flags of `%s`", similar.Path)
-		flags = slices.DeleteFunc(slices.Clone(flags), func(f flagInfo) bool { return slices.Contains(similar.Flags, f) })
+		flags = slices.DeleteFunc(slices.Clone(flags),
+			func(f flagInfo) bool { return slices.Contains(similar.Flags, f) })
 		if len(flags) == 0 {
 			w.WriteString(".\n")
 		} else {

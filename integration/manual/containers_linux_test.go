@@ -8,8 +8,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// prepareEngineScript fits podman to a machine that is itself a container, and makes the image of an app. The app notes its
-// starts and stops on the drive. make has nothing left to build.
+// prepareEngineScript fits podman to a machine that is itself a container, and makes the image of an app. The app
+// notes its starts and stops on the drive. make has nothing left to build.
 const prepareEngineScript = `cat >/etc/containers/containers.conf <<END
 [containers]
 default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]

@@ -21,7 +21,10 @@ var tokenPattern = regexp.MustCompile(`dfs1\S+`)
 // text in them.
 func startAlertReceiver(t *testing.T, host harness.Host) (address string, countAlerts func(text string) int) {
 	var listener net.Listener
-	if err := host.Do(func() (err error) { listener, err = net.Listen("tcp", switchAddress+":0"); return err }); err != nil {
+	if err := host.Do(func() (err error) {
+		listener, err = net.Listen("tcp", switchAddress+":0")
+		return err
+	}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { listener.Close() })
@@ -181,7 +184,8 @@ func TestSetupChangesExistingOwnersOnlyWithFlags(t *testing.T) {
 	const setup = "cd /srv/our*; dfsd setup --yes --people 'Ann, Bob' --group home"
 	const showRights = " >/dev/null; stat -c '%U:%G %a' ann bob shared/private"
 	m.run(setup+showRights, "root:root 755", "bob:bob 700", "ann:root 600")
-	m.run(setup+" --change-owners yes --share-existing yes"+showRights, "...", "ann:ann 755", "bob:bob 700", "ann:home 660")
+	m.run(setup+" --change-owners yes --share-existing yes"+showRights, "...", "ann:ann 755", "bob:bob 700",
+		"ann:home 660")
 	m.run(setup+"; dfsctl snapshot schedule .", "...", "Nothing to change.", "...", "... weekly=9")
 
 	m.run("for word in upgrade 1; do /src/.package/before-remove $word; done; dfsd service status")

@@ -20,5 +20,6 @@ func TestRemovedUsersFilesStayPrivateUntilReturn(t *testing.T) {
 
 	m.run("useradd carl; dfsd setup --yes --map-accounts yes; " + checkAccountsAgree)
 	m.run("sudo -u carl cat /dfs/carl/diary", "dear")
-	m.run("usermod -l anna ann; " + grepDoctor + "'was ann and is anna'; dfsctl people forget ann; " + checkAccountsAgree)
+	m.run("usermod -l anna ann; " + grepDoctor + "'was ann and is anna'; dfsctl people forget ann; " +
+		checkAccountsAgree)
 }

@@ -86,12 +86,12 @@ func moveBackupDisk(from, to machine) {
 func recoverFromServerLoss(server, desktop, laptop machine) (token string) {
 	t := server.t
 	recovery := loadPage(server.t, "docs/recovery.md")
-	const startAndAwaitDesktop = "systemctl start --no-block dfsd; until dfsctl peer list | grep desktop; do sleep 0.1; done"
+	const bootAndAwait = "systemctl start --no-block dfsd; until dfsctl peer list | grep desktop; do sleep 0.1; done"
 
 	laptop.run("systemctl stop dfsd")
 	desktop.run("systemctl stop dfsd")
 	server.cutPower()
-	desktop.run(startAndAwaitDesktop)
+	desktop.run(bootAndAwait)
 
 	command, dialogue, _ := strings.Cut(findOnPage(t, recovery, "desktop\\$ ([^`]*)"), "\n")
 	desktop.run("! "+command+" --yes", "...", "...First try to start server...", "...", "next: start server...")
@@ -101,7 +101,7 @@ func recoverFromServerLoss(server, desktop, laptop machine) (token string) {
 		join? [yes]`).expect("phone logins", "").answer("commands? [yes]").expect("removed server", "").waitForExit(0)
 
 	desktop.run("dfsctl backup list || true", "...", "...overdue...", "...")
-	laptop.run(startAndAwaitDesktop + "; until dfsctl wait ready; do sleep 0.1; done; cmp /dfs/film /dfs/copy")
+	laptop.run(bootAndAwait + "; until dfsctl wait ready; do sleep 0.1; done; cmp /dfs/film /dfs/copy")
 	return tokenPattern.FindString(screen)
 }
 

@@ -99,9 +99,10 @@ func bootMachinesWith(t *testing.T, host harness.Host, packages []string, names 
 
 	namespaceDir := fmt.Sprintf("/proc/%d/ns/", cmd.Process.Pid)
 	for _, name := range names {
-		machines = append(machines, machine{t, []string{"--mount=" + namespaceDir + "mnt", "--pid=" + namespaceDir + "pid_for_children",
-			"--net=" + namespaceDir + "net", "bash", "-c", `. "$0/machines.sh"; on "$@"`, scripts, name},
-			func() { fmt.Fprintln(in, name); awaitBoot() }})
+		machines = append(machines,
+			machine{t, []string{"--mount=" + namespaceDir + "mnt", "--pid=" + namespaceDir + "pid_for_children",
+				"--net=" + namespaceDir + "net", "bash", "-c", `. "$0/machines.sh"; on "$@"`, scripts, name},
+				func() { fmt.Fprintln(in, name); awaitBoot() }})
 	}
 	return machines
 }

@@ -122,7 +122,8 @@ func TestNamesOnPagesExist(t *testing.T) {
 			for _, fault := range names.findUnknown(line) {
 				t.Errorf("%s: %s (%q)", p.name, fault, line)
 			}
-			if m := targetPattern.FindStringSubmatch(line); m != nil && !strings.Contains(string(makefile), "\n"+m[1]+":") {
+			if m := targetPattern.FindStringSubmatch(line); m != nil &&
+				!strings.Contains(string(makefile), "\n"+m[1]+":") {
 				t.Errorf("%s: there is no make %s", p.name, m[1])
 			}
 		}
@@ -220,8 +221,8 @@ func headingAnchors(p page) (anchors []string) {
 	punctuation := regexp.MustCompile(`[^a-z0-9 _-]`)
 	for line := range strings.Lines(p.prose) {
 		if head, ok := strings.CutPrefix(strings.TrimLeft(line, "#"), " "); ok && strings.HasPrefix(line, "#") {
-			anchors = append(anchors, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(strings.TrimSpace(head)), ""),
-				" ", "-"))
+			anchors = append(anchors, strings.ReplaceAll(
+				punctuation.ReplaceAllString(strings.ToLower(strings.TrimSpace(head)), ""), " ", "-"))
 		}
 	}
 	return anchors
@@ -334,7 +335,8 @@ func dropExtraFields(want, got any) any {
 // matchesOutput reports whether got matches the output on a page: a JSON document, or text.
 func matchesOutput(want []string, got string) bool {
 	var wantJSON, gotJSON any
-	if json.Unmarshal([]byte(strings.Join(want, "\n")), &wantJSON) == nil && json.Unmarshal([]byte(got), &gotJSON) == nil {
+	if json.Unmarshal([]byte(strings.Join(want, "\n")), &wantJSON) == nil &&
+		json.Unmarshal([]byte(got), &gotJSON) == nil {
 		return numberMap(nil).matchValue(wantJSON, gotJSON)
 	}
 	return len(want) == 0 || matchesLines(want, got)

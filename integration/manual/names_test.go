@@ -99,7 +99,8 @@ func (n cliNames) checkWords(c command, words []string) (faults []string) {
 			}
 			return faults
 		default:
-			i := slices.IndexFunc(c.Commands, func(sub command) bool { return strings.HasSuffix(sub.Path, " "+trimmed) })
+			i := slices.IndexFunc(c.Commands,
+				func(sub command) bool { return strings.HasSuffix(sub.Path, " "+trimmed) })
 			if i < 0 {
 				if trimmed == "help" || trimmed == "completion" || trimmed == strings.ToUpper(trimmed) {
 					return faults

@@ -39,7 +39,8 @@ func TestReadme(t *testing.T) {
 			if profile.fuseMode == "" {
 				otherForm = "/mnt"
 			}
-			if strings.Contains(output, otherForm) || strings.Contains(output, noMountsNotice) != (profile.fuseMode == "") {
+			if strings.Contains(output, otherForm) ||
+				strings.Contains(output, noMountsNotice) != (profile.fuseMode == "") {
 				t.Error("the announcement is for another machine")
 			}
 

@@ -20,7 +20,8 @@ func TestSetupRestoresBackupAfterLossOfAllMachines(t *testing.T) {
 	)
 	m.run("useradd ann; useradd bob; useradd dora; mkdir /mnt/usb; mount -t tmpfs none /mnt/usb; dfsd setup --yes")
 	m.run("echo mine | sudo -u dora tee /dfs/dora/note; userdel dora")
-	m.run("echo dear | sudo -u ann tee /dfs/ann/diary /dfs/shared/list; dfsctl quota set /dfs/bob bytes=1G; " + setupCommand)
+	m.run("echo dear | sudo -u ann tee /dfs/ann/diary /dfs/shared/list; dfsctl quota set /dfs/bob bytes=1G; " +
+		setupCommand)
 	m.run(wipeMachine + "sed -i /^dfs-1002:/d /etc/passwd /etc/group; useradd bob; useradd ann; useradd carl")
 	m.run("! "+setupCommand, "...--restore is needed...", "...")
 

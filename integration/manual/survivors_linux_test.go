@@ -164,7 +164,8 @@ func (f *familyFixture) checkSurvivingFiles(lastDay map[string]int) {
 	for day := range lastStoredDay + 1 {
 		f.checkFile(f.spare, expectedFolder(day, lastDay["desktop"]), photoPath(day), day)
 	}
-	if lastStoredDay == lastDay["desktop"] && lastStoredDay < lastKnownDay { // the newest save is lost, and the desktop has an earlier one
+	if lastStoredDay == lastDay["desktop"] && lastStoredDay < lastKnownDay {
+		// The newest save is lost, and the desktop has an earlier one.
 		f.checkVersion(f.spare, budgetPath, lastStoredDay)
 	} else {
 		f.checkFile(f.spare, expectedFolder(lastStoredDay, lastDay["desktop"]), budgetPath, lastStoredDay)
@@ -235,7 +236,13 @@ func newFamilyFixture(t *testing.T, spare ...string) *familyFixture {
 	harness.Parallel(t)
 	host := harness.Hosts(t, 1, nil)[0]
 	machines := bootMachines(t, host, append([]string{"server", "desktop", "laptop"}, spare...)...)
-	f := &familyFixture{t: t, server: machines[0], desktop: machines[1], laptop: machines[2], sums: map[fileVersion]string{}}
+	f := &familyFixture{
+		t:       t,
+		server:  machines[0],
+		desktop: machines[1],
+		laptop:  machines[2],
+		sums:    map[fileVersion]string{},
+	}
 	if len(spare) > 0 {
 		f.spare = machines[3]
 	}

@@ -60,7 +60,8 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runStep("id=" + string(id) + `fails 126 dfsctl task wait $id; dfsctl task retry $id; fails 126 dfsctl task wait $id`)
+	runStep("id=" + string(id) +
+		`fails 126 dfsctl task wait $id; dfsctl task retry $id; fails 126 dfsctl task wait $id`)
 
 	// The JSON protocol, although its tasks have the same user.
 	token, err := protocol.Token(data)
@@ -68,8 +69,8 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	status := c.run(trustShell + `until dfsctl status --json | grep '"plane": *"127'; do sleep 0.2; done`)
-	client, err := protocol.Dial(t.Context(), regexp.MustCompile(`"plane": *"([\d.]+:\d+)`).FindStringSubmatch(status)[1],
-		token)
+	client, err := protocol.Dial(t.Context(),
+		regexp.MustCompile(`"plane": *"([\d.]+:\d+)`).FindStringSubmatch(status)[1], token)
 	if err != nil {
 		t.Fatal(err)
 	}

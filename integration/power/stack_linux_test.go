@@ -390,7 +390,9 @@ func (a poolAdapter) WriteAll(
 	return out, err
 }
 
-func (a poolAdapter) Read(ctx context.Context, span blockstore.Span, location placement.ExtentLocation, p []byte) error {
+func (a poolAdapter) Read(
+	ctx context.Context, span blockstore.Span, location placement.ExtentLocation, p []byte,
+) error {
 	return a.Pool.Read(ctx, span, location, p)
 }
 
@@ -399,7 +401,9 @@ func (a poolAdapter) Sync(ctx context.Context, locations []placement.ExtentLocat
 }
 
 // Seal implements vfs.InlineLogWriter. Every second size is stored at the peers first, so that the cuts meet both ways.
-func (a poolAdapter) Seal(data []byte, owner blockstore.ExtentOwner, layout placement.Layout) (*blockstore.Extent, extent.Extent) {
+func (a poolAdapter) Seal(
+	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
+) (*blockstore.Extent, extent.Extent) {
 	if len(data)/blockstore.Size%2 == 1 {
 		return nil, extent.Extent{}
 	}

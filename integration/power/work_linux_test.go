@@ -214,7 +214,8 @@ func (w *worker) open(ctx context.Context, name string) (vfs.Handle, error) {
 	}
 
 	w.progress.printf("create? %s", name)
-	_, opened, err := w.stack.fs.Create(ctx, vfs.Caller{}, meta.Root, name, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
+	_, opened, err := w.stack.fs.Create(ctx, vfs.Caller{}, meta.Root, name, 0o644,
+		vfs.OpenMode{Read: true, Write: true}, nil)
 	if err == nil {
 		err = w.reportSuccess("created", name)
 	}
@@ -270,7 +271,8 @@ func (w *worker) replace(ctx context.Context, name string) error {
 		return err
 	}
 
-	_, opened, err := w.stack.fs.Create(ctx, vfs.Caller{}, meta.Root, tmp, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
+	_, opened, err := w.stack.fs.Create(ctx, vfs.Caller{}, meta.Root, tmp, 0o644,
+		vfs.OpenMode{Read: true, Write: true}, nil)
 	if err != nil {
 		return err
 	}

@@ -67,8 +67,8 @@ func (load *workload) command(ctx context.Context, m *machine, verb string) *exe
 	cmd := exec.CommandContext(ctx, pythonPath, append(args, load.args...)...)
 	cmd.Dir = load.localDir
 	cmd.Stderr = load.log
-	cmd.Env = []string{"PATH=/usr/bin:/usr/sbin:" + os.Getenv("PATH"), "HOME=" + load.localDir, "TMPDIR=" + load.localDir,
-		"TZ=UTC", fmt.Sprint("WRITERS=", len(load.allWriters()))}
+	cmd.Env = []string{"PATH=/usr/bin:/usr/sbin:" + os.Getenv("PATH"), "HOME=" + load.localDir,
+		"TMPDIR=" + load.localDir, "TZ=UTC", fmt.Sprint("WRITERS=", len(load.allWriters()))}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobodyUID, Gid: nobodyUID}}
 	if load.forks { // its processes and their shared memory end with the script
 		cmd.SysProcAttr.Cloneflags = syscall.CLONE_NEWPID | syscall.CLONE_NEWIPC
@@ -89,7 +89,8 @@ func (load *workload) run(m *machine, verb string) (string, error) {
 
 func (load *workload) create() error {
 	m := load.writers[0].machine
-	if err := load.home.runCommand("install", "-d", "-m", "700", "-o", strconv.Itoa(nobodyUID), load.dirOn(m)); err != nil {
+	if err := load.home.runCommand("install", "-d", "-m", "700", "-o", strconv.Itoa(nobodyUID),
+		load.dirOn(m)); err != nil {
 		return err
 	}
 	_, err := load.run(m, "create")
@@ -150,7 +151,8 @@ func (load *workload) fail(err error) {
 	log, _ := os.ReadFile(load.log.Name())
 	load.home.t.Errorf("%s FAILS after fault %d: %v\nits log ends with:\n%s", load.name, load.home.faults, err,
 		log[max(0, len(log)-1500):])
-	if err := load.home.runCommand("cp", "-aT", load.dirOn(load.writers[0].machine), load.localDir+".files"); err != nil {
+	if err := load.home.runCommand("cp", "-aT", load.dirOn(load.writers[0].machine),
+		load.localDir+".files"); err != nil {
 		load.home.t.Logf("copy of the files of %s: %.500v", load.name, err)
 	}
 }

@@ -48,8 +48,20 @@ type program struct {
 var programs = []program{
 	{name: "postgresql", script: "use_postgresql.py", nearWriters: 1, forks: true, large: true},
 	{name: "mariadb", script: "use_mariadb.py", nearWriters: 1, forks: true, large: true, hasRival: true},
-	{name: "sqlite-delete-full", script: "use_sqlite.py", args: []string{"delete", "full"}, nearWriters: 2, farWriters: 1},
-	{name: "sqlite-delete-normal", script: "use_sqlite.py", args: []string{"delete", "normal"}, nearWriters: 1, farWriters: 1},
+	{
+		name:        "sqlite-delete-full",
+		script:      "use_sqlite.py",
+		args:        []string{"delete", "full"},
+		nearWriters: 2,
+		farWriters:  1,
+	},
+	{
+		name:        "sqlite-delete-normal",
+		script:      "use_sqlite.py",
+		args:        []string{"delete", "normal"},
+		nearWriters: 1,
+		farWriters:  1,
+	},
 	{name: "sqlite-wal-full", script: "use_sqlite.py", args: []string{"wal", "full"}, nearWriters: 2, hasRival: true},
 	{
 		name:          "sqlite-wal-normal",
@@ -59,7 +71,13 @@ var programs = []program{
 		hasIdleWriter: true,
 		hasRival:      true,
 	},
-	{name: "sqlite-wal-turns", script: "use_sqlite.py", args: []string{"wal", "full", "turns"}, nearWriters: 1, farWriters: 1},
+	{
+		name:        "sqlite-wal-turns",
+		script:      "use_sqlite.py",
+		args:        []string{"wal", "full", "turns"},
+		nearWriters: 1,
+		farWriters:  1,
+	},
 	{name: "lmdb", script: "use_lmdb.py", nearWriters: 2, hasRival: true},
 	{name: "git", script: "use_git.py", nearWriters: 1, forks: true},
 	{name: "qemu", script: "use_qemu.py", nearWriters: 1, forks: true, hasRival: true},
@@ -133,11 +151,11 @@ func TestProgramsKeepConfirmedRecordsUnderFaults(t *testing.T) {
 
 	for _, kind := range []homeKind{desktopHome, laptopHome} {
 		perHome := len(kind.shortFaults) + len(kind.longFaults)
-		for remaining, seed := kind.faultCount(), testenv.FirstSeed(); remaining > 0; remaining, seed = remaining-perHome, seed+1 {
+		for todo, seed := kind.faultCount(), testenv.FirstSeed(); todo > 0; todo, seed = todo-perHome, seed+1 {
 			t.Run(fmt.Sprint(kind.secondName, "-seed=", seed), func(t *testing.T) {
 				harness.Parallel(t)
 				h := newHomeCluster(t, kind, seed, programsDir)
-				for _, f := range kind.drawFaults(h.rng)[:min(remaining, perHome)] {
+				for _, f := range kind.drawFaults(h.rng)[:min(todo, perHome)] {
 					h.injectFault(f)
 				}
 				h.finishAndCheck()

@@ -19,15 +19,33 @@ var cutCount = flag.Int("cuts", harness.SizeByTier(3, 50), "number of cuts under
 // Near writers work in the laptop's folder, and far ones on the server's mount.
 var syncedPrograms = []program{
 	{name: "synced-sqlite", script: "use_sqlite.py", args: []string{"wal", "full"}, nearWriters: 1},
-	{name: "synced-sqlite-wal-both", script: "use_sqlite.py", args: []string{"wal", "full"}, nearWriters: 1, farWriters: 1},
-	{name: "synced-sqlite-delete-both", script: "use_sqlite.py", args: []string{"delete", "full"}, nearWriters: 1, farWriters: 1},
+	{
+		name:        "synced-sqlite-wal-both",
+		script:      "use_sqlite.py",
+		args:        []string{"wal", "full"},
+		nearWriters: 1,
+		farWriters:  1,
+	},
+	{
+		name:        "synced-sqlite-delete-both",
+		script:      "use_sqlite.py",
+		args:        []string{"delete", "full"},
+		nearWriters: 1,
+		farWriters:  1,
+	},
 	{name: "synced-git", script: "use_git.py", nearWriters: 1, forks: true},
 	{name: "synced-git-both", script: "use_git.py", nearWriters: 1, farWriters: 1, forks: true},
 	{name: "synced-vim", script: "use_editor.py", args: []string{"vim"}, nearWriters: 1, forks: true},
 	{name: "synced-vim-server", script: "use_editor.py", args: []string{"vim"}, farWriters: 1, forks: true},
 	{name: "synced-editor-both", script: "use_editor.py", args: []string{"in-place"}, nearWriters: 1, farWriters: 1},
 	{name: "synced-long", script: "use_editor.py", args: []string{"in-place", "1200"}, nearWriters: 1},
-	{name: "synced-long-both", script: "use_editor.py", args: []string{"in-place", "1200"}, nearWriters: 1, farWriters: 1},
+	{
+		name:        "synced-long-both",
+		script:      "use_editor.py",
+		args:        []string{"in-place", "1200"},
+		nearWriters: 1,
+		farWriters:  1,
+	},
 }
 
 func TestSyncedFoldersKeepRecordsUnderLinkCuts(t *testing.T) {
@@ -78,7 +96,8 @@ func (h *syncedHome) cutLinkOnce() {
 	h.cluster.Cut(1, 2)
 	cutEnds := time.After(duration)
 	state := h.syncState()
-	h.logEvent("the link is cut for at least %v: %s, %d of %d files", duration, state.State, state.Done.Files, state.Total.Files)
+	h.logEvent("the link is cut for at least %v: %s, %d of %d files", duration, state.State, state.Done.Files,
+		state.Total.Files)
 
 	var closing, staying []*writer
 	for _, w := range h.startWriters(func(*writer) bool { return isFirstCut || h.rng.IntN(2) == 0 }) {

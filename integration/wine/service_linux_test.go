@@ -36,8 +36,8 @@ func TestWindowsServiceInstallsAndRemoves(t *testing.T) {
 		runService(4, "belongs to another user", "install", "--data", Path(foreignDir),
 			"--no-mount", "--no-beacon", "--listen", "127.0.0.1:0")
 	}
-	runService(1, "a token begins with", "install", "mistyped", "--data", Path(windows.Data), "--no-mount", "--no-beacon",
-		"--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")
+	runService(1, "a token begins with", "install", "mistyped", "--data", Path(windows.Data), "--no-mount",
+		"--no-beacon", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")
 
 	runService(3, "not installed", "status")
 	runService(0, "runs as a service", "install", c.Peer(1).Token(), "--data", Path(windows.Data), "--no-mount",
@@ -61,7 +61,8 @@ func TestWindowsServiceInstallsAndRemoves(t *testing.T) {
 	checkOutput("these run here: starlark, wasm;", "dfsd", "doctor")
 	checkOutput("stopped the peer", "dfsd", "stop")
 	checkOutput("next: sc.exe start dfsd", "dfsctl", "status")
-	if flags, err := os.ReadFile(filepath.Join(windows.Data, "flags.json")); !strings.Contains(string(flags), `"S-1-5-21-`) {
+	if flags, err := os.ReadFile(filepath.Join(windows.Data, "flags.json")); !strings.Contains(
+		string(flags), `"S-1-5-21-`) {
 		t.Errorf("the installing user is not stored as --mount-user: %s, %v", flags, err)
 	}
 

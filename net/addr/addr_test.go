@@ -85,7 +85,8 @@ func TestFirstSkipsSilentAddressesAfterStagger(t *testing.T) {
 			dropped = nil
 			start := time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			got, winner, errs := First(ctx, strings.Fields(tc.addrs), dial, func(s string) { dropped = append(dropped, s) })
+			got, winner, errs := First(ctx, strings.Fields(tc.addrs), dial,
+				func(s string) { dropped = append(dropped, s) })
 			cancel()
 
 			if got != tc.want || winner != tc.want || time.Since(start) != tc.wantTime {

@@ -82,7 +82,8 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		for _, a := range b.addresses(lanAddr.Addr()) {
-			if addrPort, err := netip.ParseAddrPort(a); err != nil || addrPort.Port() == 0 || !isUsable(addrPort.Addr()) {
+			if addrPort, err := netip.ParseAddrPort(a); err != nil || addrPort.Port() == 0 ||
+				!isUsable(addrPort.Addr()) {
 				t.Errorf("%q", a)
 			}
 		}

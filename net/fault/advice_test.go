@@ -10,7 +10,8 @@ import (
 func TestAdviseChangesOnlyTheNextStep(t *testing.T) {
 	err := New("join", Refused, "no")
 	advisedErr := Advise(Wrap("up", Advise(err, "ask")), "ask %s", "again")
-	if !errors.Is(advisedErr, Refused) || KindOf(advisedErr) != Refused || advisedErr.Error() != Wrap("up", err).Error() {
+	if !errors.Is(advisedErr, Refused) || KindOf(advisedErr) != Refused ||
+		advisedErr.Error() != Wrap("up", err).Error() {
 		t.Errorf("%v", advisedErr)
 	}
 	if got := NextStep(fmt.Errorf("outside: %w", advisedErr)); got != "ask again" {

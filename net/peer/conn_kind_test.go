@@ -197,10 +197,11 @@ func TestAnotherRelayTakesOver(t *testing.T) {
 		}
 
 		stats := nets[1-relay].Relays() // at the start it may also have connected the other relay
-		carriesCall := func(stats RelayStats) bool {
-			return pairOf(stats.A, stats.B) == pairOf(nets[2].self, nets[3].self) && stats.Conns > 0
+		carriesCall := func(r RelayStats) bool {
+			return pairOf(r.A, r.B) == pairOf(nets[2].self, nets[3].self) && r.Conns > 0
 		}
-		if !slices.ContainsFunc(stats, carriesCall) || slices.ContainsFunc(stats, func(stats RelayStats) bool { return stats.Bytes == 0 }) {
+		if !slices.ContainsFunc(stats, carriesCall) ||
+			slices.ContainsFunc(stats, func(r RelayStats) bool { return r.Bytes == 0 }) {
 			t.Errorf("%+v", stats)
 		}
 	})

@@ -41,7 +41,8 @@ func TestDialFindsAndRemembersWorkingAddress(t *testing.T) {
 	if dialled := nets[0].DialledAddr(nets[1].self); dialled != workingAddr {
 		t.Errorf("it answers at %q, want %q", dialled, workingAddr)
 	}
-	if got := nets[0].addrs(nets[1].self); !slices.Equal(got, []string{workingAddr, silent.Addr().String(), wrongPeerAddr}) {
+	if got := nets[0].addrs(nets[1].self); !slices.Equal(got,
+		[]string{workingAddr, silent.Addr().String(), wrongPeerAddr}) {
 		t.Errorf("next time it is called at %q", got)
 	}
 }

@@ -55,7 +55,8 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 		for _, other := range nets {
 			knows := false
 			for _, entry := range known {
-				knows = knows || (entry.Peer == other.self && entry.Epoch == other.opts.Epoch && entry.Member && !entry.Older)
+				knows = knows ||
+					(entry.Peer == other.self && entry.Epoch == other.opts.Epoch && entry.Member && !entry.Older)
 			}
 			if knows == n.opts.Epoch.Same(other.opts.Epoch) {
 				t.Errorf("%s knows of %s: %v; it knows %+v", n.opts.Epoch, other.opts.Epoch, knows, known)

@@ -79,13 +79,14 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 			}
 		})
 
-		blockingHandler :=
-			func(ctx context.Context, _ cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage) (wire.Message, error) {
-				if len(body.Fields) > 0 || kind == wire.KindBlock {
-					<-ctx.Done()
-				}
-				return nil, nil
+		blockingHandler := func(
+			ctx context.Context, _ cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
+		) (wire.Message, error) {
+			if len(body.Fields) > 0 || kind == wire.KindBlock {
+				<-ctx.Done()
 			}
+			return nil, nil
+		}
 		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, blockingHandler)
 		nets[1].Serve(wire.KindBlock, wire.KindBlock, blockingHandler)
 
@@ -198,7 +199,8 @@ func TestRestartedPeerIsReachable(t *testing.T) {
 	}
 	restarted.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 	runNets(t, restarted)
-	eventually(t, "it is not silent, although nobody calls it", func() bool { return !nets[0].IsSilent(restarted.self) })
+	eventually(t, "it is not silent, although nobody calls it",
+		func() bool { return !nets[0].IsSilent(restarted.self) })
 	mustCall(t, nets[0], restarted)
 }
 
@@ -266,8 +268,8 @@ func TestLinksAreReported(t *testing.T) {
 		t.Fatalf("%+v", links)
 	}
 	for _, link := range links {
-		if wantUp := link.Peer == nets[1].self; link.Up != wantUp || (link.RTT > 0) != wantUp || (link.Err == nil) != wantUp ||
-			(link.Fails == 0) != wantUp {
+		if wantUp := link.Peer == nets[1].self; link.Up != wantUp || (link.RTT > 0) != wantUp ||
+			(link.Err == nil) != wantUp || (link.Fails == 0) != wantUp {
 			t.Errorf("%+v", link)
 		}
 	}

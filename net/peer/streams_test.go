@@ -72,9 +72,9 @@ func TestNoticesStayInOrderAcrossConnections(t *testing.T) {
 
 	runNets(t, nets[1])
 	encodeNotice := func(n uint64) []byte {
-		body, _, _ := wire.Encode(nil, wire.Header{Type: wire.Notice, Kind: wire.KindAdmin},
+		frame, _, _ := wire.Encode(nil, wire.Header{Type: wire.Notice, Kind: wire.KindAdmin},
 			textMessage(binary.BigEndian.AppendUint64(nil, n)), wire.MessageSizeLimit{Fields: 8})
-		return body
+		return frame
 	}
 
 	oldConn := dialRaw(t, nets[0].opts.Identity, nets[1], protoControl)

@@ -39,10 +39,12 @@ func TestTrafficBetweenPeersIsCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if stats := trafficStatsOf(nets[0], nets[1]); stats.Sent < size || stats.Sent > 2*size || stats.Received == 0 ||
-		stats.Received > size || stats.Relayed != 0 || stats.Reconnects != 0 || stats.Blocks.Count() != 1 || stats.Unanswered != 0 {
+		stats.Received > size || stats.Relayed != 0 || stats.Reconnects != 0 || stats.Blocks.Count() != 1 ||
+		stats.Unanswered != 0 {
 		t.Errorf("the asking side: %+v", stats)
 	}
-	if stats := trafficStatsOf(nets[1], nets[0]); stats.Received < size || stats.Received > 2*size || stats.Blocks.Count() != 0 {
+	if stats := trafficStatsOf(nets[1], nets[0]); stats.Received < size || stats.Received > 2*size ||
+		stats.Blocks.Count() != 0 {
 		t.Errorf("the answering side: %+v", stats)
 	}
 
@@ -63,7 +65,8 @@ func TestTrafficBetweenPeersIsCounted(t *testing.T) {
 	}
 
 	nets[0].counters.forgetDisallowed(func(id cluster.PeerID) bool { return id != cluster.PeerID{1} })
-	if remaining := nets[0].TrafficStats(); len(remaining) != 1 || remaining[0].Blocks.Count() != 1 || remaining[0].Unanswered != 0 {
+	if remaining := nets[0].TrafficStats(); len(remaining) != 1 || remaining[0].Blocks.Count() != 1 ||
+		remaining[0].Unanswered != 0 {
 		t.Errorf("after the stranger is no member: %+v", remaining)
 	}
 }

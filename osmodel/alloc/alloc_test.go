@@ -80,7 +80,8 @@ func TestFragmentationMeasuresBeforeAndAfterCompaction(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if stats := Measure(fit.Blocks()); stats.Free != 40 || stats.Holes != 3 || stats.LargestHole != 20 || stats.External != 0.5 {
+	if stats := Measure(fit.Blocks()); stats.Free != 40 || stats.Holes != 3 || stats.LargestHole != 20 ||
+		stats.External != 0.5 {
 		t.Errorf("%+v", stats)
 	}
 	for size, want := range map[int64]float64{5: 0, 10: 0, 11: 0.5, 21: 1} {

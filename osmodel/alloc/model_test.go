@@ -200,7 +200,8 @@ func checkMatchesModel(t *testing.T, seed uint64, name Name, a Allocator, model 
 		t.Fatalf("seed %d: %s: the blocks end at %d of %d", seed, name, offset, len(model))
 	}
 	if name != Buddy && stats.Holes != len(model.freeRuns()) {
-		t.Fatalf("seed %d: %s: %d holes, want %d: something was not merged", seed, name, stats.Holes, len(model.freeRuns()))
+		t.Fatalf("seed %d: %s: %d holes, want %d: something was not merged", seed, name, stats.Holes,
+			len(model.freeRuns()))
 	}
 }
 

@@ -50,7 +50,8 @@ func TestRestoredAllocatorMatchesOriginal(t *testing.T) {
 				if name == TLSF {
 					continue
 				}
-				if restoredGrant, restoredErr := restored.Allocate(request); restoredErr != err || !reflect.DeepEqual(originalGrant, restoredGrant) {
+				if restoredGrant, restoredErr := restored.Allocate(request); restoredErr != err ||
+					!reflect.DeepEqual(originalGrant, restoredGrant) {
 					t.Fatalf("%s: %+v %v, the whole one %+v %v", name, restoredGrant, restoredErr, originalGrant, err)
 				}
 			}

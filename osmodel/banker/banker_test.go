@@ -233,8 +233,8 @@ func TestRecoverPicksVictimsAndEndsDeadlock(t *testing.T) {
 		rng := rand.New(rand.NewPCG(runSeed, 3))
 		holders := make([]Holder, 1+rng.IntN(6))
 		for i := range holders {
-			holders[i] = Holder{fmt.Sprint(i), []int64{rng.Int64N(3), rng.Int64N(3)}, []int64{rng.Int64N(4), rng.Int64N(4)},
-				rng.IntN(3), rng.Int64N(9)}
+			holders[i] = Holder{fmt.Sprint(i), []int64{rng.Int64N(3), rng.Int64N(3)},
+				[]int64{rng.Int64N(4), rng.Int64N(4)}, rng.IntN(3), rng.Int64N(9)}
 		}
 
 		free := []int64{rng.Int64N(2), rng.Int64N(2)}

@@ -18,7 +18,8 @@ func arrivingAtZero(first int, bursts ...int64) []Process {
 func arrivingAt(first int, arrivals []int64, bursts ...int64) []Process {
 	var processes []Process
 	for i, burst := range bursts {
-		processes = append(processes, Process{ID: fmt.Sprintf("P%d", first+i), Arrival: arrivals[i], Bursts: []int64{burst}})
+		processes = append(processes,
+			Process{ID: fmt.Sprintf("P%d", first+i), Arrival: arrivals[i], Bursts: []int64{burst}})
 	}
 	return processes
 }

@@ -9,7 +9,8 @@ import (
 
 // On two CPUs with one queue, the third process runs on the CPU that is free first.
 func TestWaitingProcessRunsOnFirstFreeCPU(t *testing.T) {
-	processes := []Process{{"A", 0, []int64{5}, 0}, {"B", 0, []int64{2}, 0}, {"C", 1, []int64{4}, 0}, {"D", 1, []int64{1}, 0}}
+	processes := []Process{{"A", 0, []int64{5}, 0}, {"B", 0, []int64{2}, 0}, {"C", 1, []int64{4}, 0},
+		{"D", 1, []int64{1}, 0}}
 	for name, want := range map[d.Name][]int64{d.FCFS: {0, 0, 1, 4}, d.SJF: {0, 0, 2, 1}, d.SRTF: {1, 0, 1, 0}} {
 		r, err := Simulate(processes, Options{Options: d.Options{Name: name}, CPUs: 2})
 		if err != nil {

@@ -51,7 +51,8 @@ func simulateByTicks(processes []Process, opts d.Options) (waits []int64, chart 
 	}
 
 	runsBefore := func(now int64, a, b int) bool { // a runs before b; the search goes from the front of ready
-		winsTie := processes[a].Arrival < processes[b].Arrival || (processes[a].Arrival == processes[b].Arrival && a < b)
+		winsTie := processes[a].Arrival < processes[b].Arrival ||
+			(processes[a].Arrival == processes[b].Arrival && a < b)
 		switch opts.Name {
 		case d.SJF, d.SRTF:
 			return states[a].remaining < states[b].remaining || (states[a].remaining == states[b].remaining && winsTie)
@@ -222,7 +223,8 @@ func TestSimulateMatchesTickByTickModel(t *testing.T) {
 		waits, chart := simulateByTicks(processes, opts)
 		got := simulate(t, processes, opts)
 		if !reflect.DeepEqual(got.waits(), waits) || !reflect.DeepEqual(got.ticks(processes), chart) {
-			t.Fatalf("seed %d: %+v\n%+v\ngot  %v %v\nwant %v %v", runSeed, opts, processes, got.waits(), got.ticks(processes), waits, chart)
+			t.Fatalf("seed %d: %+v\n%+v\ngot  %v %v\nwant %v %v", runSeed, opts, processes, got.waits(),
+				got.ticks(processes), waits, chart)
 		}
 	}
 }
@@ -270,7 +272,8 @@ func TestRandomSchedulesKeepInvariants(t *testing.T) {
 			}
 			burstSum += want
 			measures := got.Processes[i]
-			if ran[p.ID] != want || measures.Waiting < 0 || measures.Response < 0 || measures.Turnaround != measures.Completion-p.Arrival {
+			if ran[p.ID] != want || measures.Waiting < 0 || measures.Response < 0 ||
+				measures.Turnaround != measures.Completion-p.Arrival {
 				fail("the measures of " + p.ID)
 			}
 		}
@@ -461,7 +464,8 @@ func TestIOOverlapsWithOthers(t *testing.T) {
 }
 
 func TestCompare(t *testing.T) {
-	comparison := Compare([]Process{{"A", 0, []int64{4}, 30}, {"B", 0, []int64{2}, 1}}, Options{Options: d.Options{Quantum: 2}})
+	comparison := Compare([]Process{{"A", 0, []int64{4}, 30}, {"B", 0, []int64{2}, 1}},
+		Options{Options: d.Options{Quantum: 2}})
 	if len(comparison.Entries) != len(d.Names)-2 || len(comparison.Skipped) != 2 { // two disciplines cannot run nice 30
 		t.Errorf("%d disciplines, skipped: %v", len(comparison.Entries), comparison.Skipped)
 	}

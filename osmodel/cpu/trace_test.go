@@ -19,8 +19,9 @@ func TestReadTrace(t *testing.T) {
 		t.Errorf("%v, %v", got, err)
 	}
 
-	for _, text := range []string{"", "# nothing", "P1", "P1 0", "P1 0 1 2 3", "P1 x 1", "P1 0 0", "P1 -1 1", "P1 0 1,2",
-		"P1 0 1,,2", "P1 0 1\nP1 0 1", "P1 0 1 x", "P1 0 1 99999999999", "P1 0 99999999999999999999"} {
+	for _, text := range []string{"", "# nothing", "P1", "P1 0", "P1 0 1 2 3", "P1 x 1", "P1 0 0", "P1 -1 1",
+		"P1 0 1,2", "P1 0 1,,2", "P1 0 1\nP1 0 1", "P1 0 1 x", "P1 0 1 99999999999",
+		"P1 0 99999999999999999999"} {
 		_, err := ReadTrace(strings.NewReader(text))
 		var traceErr *trace.Error
 		if !errors.As(err, &traceErr) {

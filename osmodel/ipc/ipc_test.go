@@ -454,7 +454,8 @@ func TestClassicProblemsDeadlockOnlyInWrongForm(t *testing.T) {
 	} {
 		deadlocks := 0
 		for runSeed := *seed; runSeed < *seed+300; runSeed++ {
-			if outcome := newStage(false).Play(rand.New(rand.NewPCG(runSeed, 3)), 10_000); len(outcome.Blocked) > 0 || outcome.Lines == 10_000 {
+			if outcome := newStage(false).Play(rand.New(rand.NewPCG(runSeed, 3)), 10_000); len(outcome.Blocked) > 0 ||
+				outcome.Lines == 10_000 {
 				t.Fatalf("%s, seed %d: %+v", name, runSeed, outcome)
 			}
 			if outcome := newStage(true).Play(rand.New(rand.NewPCG(runSeed, 3)), 10_000); len(outcome.Blocked) > 0 {

@@ -104,13 +104,13 @@ func TestPoliciesMatchNaiveModel(t *testing.T) {
 				}
 			}
 			if got.Faults != want || !slices.Equal(gotEvicted, wantEvicted) {
-				t.Fatalf("seed %d: %s with %d frames: %d faults, want %d\n%v\n%v", runSeed, policy, frames, got.Faults, want, gotEvicted,
-					wantEvicted)
+				t.Fatalf("seed %d: %s with %d frames: %d faults, want %d\n%v\n%v", runSeed, policy, frames, got.Faults,
+					want, gotEvicted, wantEvicted)
 			}
 		}
 
-		if clockFaults, secondChanceFaults := countFaults(t, trace, frames, Clock), countFaults(t, trace, frames, SecondChance); clockFaults != secondChanceFaults {
-			t.Fatalf("seed %d: clock %d, second chance %d", runSeed, clockFaults, secondChanceFaults)
+		if a, b := countFaults(t, trace, frames, Clock), countFaults(t, trace, frames, SecondChance); a != b {
+			t.Fatalf("seed %d: clock %d, second chance %d", runSeed, a, b)
 		}
 	}
 }
@@ -239,7 +239,8 @@ func TestWorkingSetMatchesSlidingWindowModel(t *testing.T) {
 func TestMultiLevelTranslationMatchesMapModel(t *testing.T) {
 	for runSeed := *seed; runSeed < *seed+100; runSeed++ {
 		rng := rand.New(rand.NewPCG(runSeed, 5))
-		space, err := NewSpace(rng.IntN(6), []int{1 + rng.IntN(4), 1 + rng.IntN(4), 1 + rng.IntN(4)}[:1+rng.IntN(3)], rng.IntN(4))
+		space, err := NewSpace(rng.IntN(6), []int{1 + rng.IntN(4), 1 + rng.IntN(4), 1 + rng.IntN(4)}[:1+rng.IntN(3)],
+			rng.IntN(4))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -264,8 +265,8 @@ func TestMultiLevelTranslationMatchesMapModel(t *testing.T) {
 				if mapped != (err == nil) || (mapped && walk.Address != frame<<space.offsetBits|off) {
 					t.Fatalf("seed %d: page %d: %+v, %v, the model has %d %v", runSeed, page, walk, err, frame, mapped)
 				}
-				if want := len(space.levelBits) + 1; (mapped && !walk.TLBHit && walk.Accesses != want) || (walk.TLBHit &&
-					walk.Accesses != 1) {
+				if want := len(space.levelBits) + 1; (mapped && !walk.TLBHit && walk.Accesses != want) ||
+					(walk.TLBHit && walk.Accesses != 1) {
 					t.Fatalf("seed %d: %d accesses", runSeed, walk.Accesses)
 				}
 				if !mapped && !errors.Is(err, ErrNotMapped) {
@@ -337,7 +338,8 @@ func TestTranslationsFollowThePolicy(t *testing.T) {
 
 		var want float64
 		for i, access := range accesses {
-			if access.Physical != int64(access.Frame)*16+access.Logical%16 || (access.TLBHit && (access.Fault || tlbSize == 0 || access.Accesses != 1)) {
+			if access.Physical != int64(access.Frame)*16+access.Logical%16 ||
+				(access.TLBHit && (access.Fault || tlbSize == 0 || access.Accesses != 1)) {
 				t.Fatalf("seed %d: access %d: %+v", runSeed, i, access)
 			}
 			if !access.TLBHit && !access.Fault && access.Accesses != 3 {

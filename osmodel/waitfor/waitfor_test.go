@@ -171,8 +171,8 @@ func TestEdgeChasingMatchesGlobalAnalysis(t *testing.T) {
 			_, confirmed := sites.Confirm(id)
 			want := slices.Contains(report.Deadlocked, id)
 			if (len(sites.Declared()) > before) != want || confirmed != want {
-				t.Fatalf("seed %d: %s in %v: declared %v, confirmed %v, want %v", runSeed, id, edges, sites.Declared(), confirmed,
-					want)
+				t.Fatalf("seed %d: %s in %v: declared %v, confirmed %v, want %v", runSeed, id, edges, sites.Declared(),
+					confirmed, want)
 			}
 			if len(sent) > len(edges) {
 				t.Fatalf("seed %d: %d probes over %d edges", runSeed, len(sent), len(edges))
@@ -299,7 +299,8 @@ func TestPreventEndsDeadlocksAndSparesOldestProcess(t *testing.T) {
 				t.Fatalf("seed %d: %v are deadlocked: %+v", runSeed, deadlocked, result)
 			}
 			for _, e := range result.Waiting {
-				a, b := Stamp{Time: uint64(slices.Index(processes, e.From))}, Stamp{Time: uint64(slices.Index(processes, e.To))}
+				a, b := Stamp{Time: uint64(slices.Index(processes, e.From))},
+					Stamp{Time: uint64(slices.Index(processes, e.To))}
 				if e.To == "" || rule(a, b) != Wait || slices.Contains(result.RolledBack, e.From) ||
 					slices.Contains(result.RolledBack, e.To) {
 					t.Fatalf("seed %d: %v waits in %+v", runSeed, e, result)

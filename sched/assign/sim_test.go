@@ -181,8 +181,11 @@ func TestLargeTaskDoesNotStarveBehindEndlessTask(t *testing.T) {
 		}
 		for _, machine := range sim.machines {
 			for i := uint64(0); i < machine.Slots && machine.Peer != notebookPeer; i++ {
-				sim.running = append(sim.running,
-					&simulatedTask{Task: plane.Task{Peer: machine.Peer}, start: arrival - randomLength(), end: arrival + randomLength()})
+				sim.running = append(sim.running, &simulatedTask{
+					Task:  plane.Task{Peer: machine.Peer},
+					start: arrival - randomLength(),
+					end:   arrival + randomLength(),
+				})
 			}
 		}
 
@@ -272,7 +275,8 @@ func TestNoMachineIsOverbookedAndNoTaskStarves(t *testing.T) {
 			}
 			for _, task := range sim.waiting[neverFitting:] {
 				if now-task.arrival > waitMax {
-					t.Fatalf("seed %d: task %d with %d CPUs and %d MiB starves", seed, task.ID, task.CPUs, task.Memory>>20)
+					t.Fatalf("seed %d: task %d with %d CPUs and %d MiB starves", seed, task.ID, task.CPUs,
+						task.Memory>>20)
 				}
 			}
 		}

@@ -37,7 +37,8 @@ func readFrame(t *testing.T, conn net.Conn) string {
 func TestMalformedFirstFramesAreExplained(t *testing.T) {
 	gate := startGate(t, nil)
 	frame := func(s string) string { return string(frameWithLength(len(s), s)) }
-	validMessage := `{"type": "GET_MEM", "key": "é", "token": "` + gate.token + `\r\n"}` // the token as it stands in its file
+	// The token ends with a line break, as it does in its file.
+	validMessage := `{"type": "GET_MEM", "key": "é", "token": "` + gate.token + `\r\n"}`
 	conn := gate.connect()
 
 	for _, tc := range []struct{ text, want string }{

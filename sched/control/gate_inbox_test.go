@@ -51,7 +51,8 @@ func TestReaderAcceptsFramedAndUnframedJSON(t *testing.T) {
 		kind fault.Kind
 	}{
 		{"{\"a\": 1}\r\n{\"b\": 2}\r\n", []string{`{"a":1}`, `{"b":2}`}, fault.Other},
-		{byteOrderMark + `{"a": 1}{"b": 2} {"c": "}{\"\\"}`, []string{`{"a":1}`, `{"b":2}`, `{"c":"}{\"\\"}`}, fault.Other},
+		{byteOrderMark + `{"a": 1}{"b": 2} {"c": "}{\"\\"}`, []string{`{"a":1}`, `{"b":2}`, `{"c":"}{\"\\"}`},
+			fault.Other},
 		{"{\n  \"a\": [\n    {}\n  ]\n}\n", []string{`{"a":[{}]}`}, fault.Other},
 		{`{"a": }{"b": 1}`, []string{"unsupported", `{"b":1}`}, fault.Other},
 		{"POST / HTTP/1.1\r\n\r\n{\"type\": \"CPU_TASK\"}", nil, fault.Unsupported},

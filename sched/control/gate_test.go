@@ -113,7 +113,8 @@ func TestMessageSizeLimitDependsOnAuthentication(t *testing.T) {
 	}{
 		{"a stranger", stranger, "", unauthenticatedMax, fault.Permission.String()},
 		{"a stranger with more", stranger, "", unauthenticatedMax + 1, fault.TooBig.String()},
-		{"a client that shows the token too late", gate.connect(), gate.token, unauthenticatedMax + 1, fault.TooBig.String()},
+		{"a client that shows the token too late", gate.connect(), gate.token, unauthenticatedMax + 1,
+			fault.TooBig.String()},
 		{"a client that shows the token", client, gate.token, unauthenticatedMax, "MEM_RESPONSE"},
 		{"a client that has shown the token", client, "", 10 * unauthenticatedMax, "MEM_RESPONSE"},
 	} {

@@ -39,7 +39,8 @@ func TestTasksRunAsCallingUser(t *testing.T) {
 
 	for _, task := range op.Tasks {
 		options, env := task.RunOptions()
-		if options.As == nil || int(options.As.UID) != os.Getuid() || int(options.As.GID) != os.Getgid() || len(env) != 2 {
+		if options.As == nil || int(options.As.UID) != os.Getuid() || int(options.As.GID) != os.Getgid() ||
+			len(env) != 2 {
 			t.Errorf("%+v %q", options.As, env)
 		}
 	}

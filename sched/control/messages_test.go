@@ -77,8 +77,8 @@ func TestDisconnectedWaiterTakesNoMessageOrPermit(t *testing.T) {
 		`{"type": "WAIT_SEMAPHORE", "name": "s", "hold": 3600}`} {
 		serverEnd, clientEnd := net.Pipe()
 		clientEnd.Close()
-		answer, err := gate.answerUntilClosed(t.Context(), &jsonRequestStreamReader{conn: serverEnd, in: bufio.NewReader(serverEnd)},
-			parseRequest(gate, text))
+		answer, err := gate.answerUntilClosed(t.Context(),
+			&jsonRequestStreamReader{conn: serverEnd, in: bufio.NewReader(serverEnd)}, parseRequest(gate, text))
 		if err == nil && (answer["message"] != nil || answer["grant"] != nil) {
 			t.Errorf("%s: %v", text, answer)
 		}
@@ -102,7 +102,8 @@ func TestFileErrorsMapToKindsAndHideMountPath(t *testing.T) {
 		syscall.ENOENT:       fault.NotExist,
 		syscall.ENAMETOOLONG: fault.Invalid,
 	} {
-		answer := errorAnswer(map[string]any{"type": "PUT_FILE"}, fileError("f", &os.LinkError{Old: "/mount/f", Err: errno}))
+		answer := errorAnswer(map[string]any{"type": "PUT_FILE"},
+			fileError("f", &os.LinkError{Old: "/mount/f", Err: errno}))
 		if text := string(compactJSON(answer)); answer["kind"] != kind.String() || strings.Contains(text, "token") ||
 			strings.Contains(text, "/mount") {
 			t.Errorf("%v: %s", errno, text)
@@ -178,7 +179,8 @@ func TestClientFindsTaskByItsOwnTaskID(t *testing.T) {
 		{ann, `"task_id": "job"`, first}, {bob, `"task_id": "job"`, second}, {nil, `"task_id": "job"`, second},
 		{nil, `"task_id": 7, "client": "carl"`, third}, {nil, `"task_id": "7", "client": "carl"`, third},
 		{nil, `"task_id": "` + first + `"`, first},
-		{nil, `"task_id": ` + fourth, fourth}, {nil, `"id": ` + third, third}, {nil, `"id": "` + unnamed + `"`, unnamed},
+		{nil, `"task_id": ` + fourth, fourth}, {nil, `"id": ` + third, third},
+		{nil, `"id": "` + unnamed + `"`, unnamed},
 		{ann, `"task_id": "` + third + `"`, clashing},
 	} {
 		if got := ask(tc.taskIDs, `{"type": "CPU_RESULT", `+tc.text+`}`)["id"]; got != tc.want {
@@ -244,7 +246,8 @@ func TestFailedAnswerReturnsMessageAndGrant(t *testing.T) {
 			defer close(ended)
 			gate.serveConn(t.Context(), &failingConn{serverEnd, writesFail}, func() {})
 		}()
-		if _, err := clientEnd.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(text))), text...)); err != nil {
+		if _, err := clientEnd.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(text))),
+			text...)); err != nil {
 			t.Error(err)
 		}
 

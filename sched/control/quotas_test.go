@@ -32,7 +32,8 @@ func TestQuotaChangesAreAudited(t *testing.T) {
 	}
 
 	wantAction := "quota set keys=none,tasks=5/1h0m0s"
-	if len(recorded) != 2 || recorded[0] != (admin.Act{Who: "4242", What: wantAction, On: "user:ann", Result: admin.Done}) ||
+	if len(recorded) != 2 ||
+		recorded[0] != (admin.Act{Who: "4242", What: wantAction, On: "user:ann", Result: admin.Done}) ||
 		recorded[1].What != wantAction || recorded[1].Result == admin.Done {
 		t.Errorf("%+v", recorded)
 	}

@@ -53,7 +53,8 @@ func TestAfterBatchWaitsForWholeBatch(t *testing.T) {
 			t.Errorf("--after with %d ids: %q", count, result.Notes)
 		}
 	}
-	checkSubmitFails(TaskAsk{Command: []string{"true"}, After: slices.Repeat(ids[:1], plane.AfterMax+1)}, "--after-batch")
+	checkSubmitFails(TaskAsk{Command: []string{"true"}, After: slices.Repeat(ids[:1], plane.AfterMax+1)},
+		"--after-batch")
 
 	must[TaskInfo](t)(s.tasks.cancel(ctx, TaskName{ID: ids[3]}))
 	if info := must[TaskInfo](t)(s.tasks.wait(ctx, follower)); info.State != "cancelled" {

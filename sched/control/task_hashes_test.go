@@ -38,7 +38,8 @@ func TestCacheKeyCoversAllInputsOfResult(t *testing.T) {
 		{modified(func(a *TaskAsk) { a.Cached, a.Inputs = &yes, []string{"/f"} }), []plane.Input{{Ino: 2, Written: 5}}},
 	} {
 		digest, err := cacheKey(tc.ask, noOptions, tc.inputs)
-		if repeated, _ := cacheKey(tc.ask, noOptions, tc.inputs); err != nil || len(digest) == 0 || !bytes.Equal(digest, repeated) {
+		if repeated, _ := cacheKey(tc.ask, noOptions, tc.inputs); err != nil || len(digest) == 0 ||
+			!bytes.Equal(digest, repeated) {
 			t.Errorf("%+v: %x %v", tc.ask, digest, err)
 		}
 		for i, other := range digests {

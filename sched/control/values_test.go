@@ -70,7 +70,8 @@ func TestValuesStoredByEarlierVersionsKeepMeaning(t *testing.T) {
 	} {
 		txn := kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "k", Value: []byte(stored)}}}
 		must[plane.Result](t)(s.log.propose(t.Context(), &plane.Commit{Txn: txn}))
-		answer := must[map[string]any](t)(gate.dispatch(t.Context(), parseRequest(gate, `{"type": "GET_MEM", "key": "k"}`)))
+		answer := must[map[string]any](t)(gate.dispatch(t.Context(),
+			parseRequest(gate, `{"type": "GET_MEM", "key": "k"}`)))
 		// compilers differ in their escapes
 		if got := compactJSON(answer["value"]); !sameJSONValue(got, json.RawMessage(want)) {
 			t.Errorf("%q is %s, want %s", stored, got, want)

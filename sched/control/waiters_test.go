@@ -14,7 +14,8 @@ func TestManyReceiversCostFewLogEntriesPerMessage(t *testing.T) {
 	peer := newTestPeer(t)
 	s := startService(t, peer)
 	mustPropose(t, peer, &plane.CreateQueue{Name: "q"})
-	logIndex := func() uint64 { return mustPropose(t, peer, &plane.Open{TTL: int64(time.Hour)}).ID } // grows with the log
+	// The id of a new session grows with the log.
+	logIndex := func() uint64 { return mustPropose(t, peer, &plane.Open{TTL: int64(time.Hour)}).ID }
 
 	got := make(chan uint64, callers)
 	var wg sync.WaitGroup
@@ -72,5 +73,9 @@ func TestCoalescedReadsAreNeverStale(t *testing.T) {
 	}
 
 	wg.Wait()
-	eventually(t, func() bool { coalescer.mu.Lock(); defer coalescer.mu.Unlock(); return len(coalescer.latestReads) == 0 })
+	eventually(t, func() bool {
+		coalescer.mu.Lock()
+		defer coalescer.mu.Unlock()
+		return len(coalescer.latestReads) == 0
+	})
 }

@@ -98,7 +98,8 @@ func (c *raftCluster) retryUntilSuccess(what string, fn func(context.Context) er
 
 // startReplica starts a replica from its disk; the log rebuilds its state.
 func (c *raftCluster) startReplica(r *replica, bootstrap bool) {
-	machine, err := state.New(mem.New(), state.Options{Parts: map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}})
+	machine, err := state.New(mem.New(),
+		state.Options{Parts: map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}})
 	if err != nil {
 		c.t.Fatal(err)
 	}

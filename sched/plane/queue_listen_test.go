@@ -37,7 +37,8 @@ func TestWaitForNamedSenderCanDeadlock(t *testing.T) {
 
 	deadlock := f.detectDeadlock()
 	slices.Sort(deadlock.Deadlocked)
-	if !slices.Equal(deadlock.Deadlocked, []string{"client", "server"}) || !slices.Equal(deadlock.BlockedBehind, []string{"third"}) ||
+	if !slices.Equal(deadlock.Deadlocked, []string{"client", "server"}) ||
+		!slices.Equal(deadlock.BlockedBehind, []string{"third"}) ||
 		!slices.Equal(deadlock.Victims, []string{"server"}) {
 		t.Fatalf("%+v", deadlock)
 	}

@@ -80,8 +80,8 @@ func TestKVQuotaChargesLastSetterOfKey(t *testing.T) {
 	f.requireQuotaError("quota user:ann bytes: ", setOpAs("ann", "a", "123456789"))
 	f.mustPropose(setOpAs("bob", "a", "123456789"))
 	f.mustPropose(setOpAs("ann", "c", "1"))
-	if ann, peer := f.account("user:ann"), f.account("peer:host-a"); ann.Keys != 2 || ann.Bytes != 4 || peer.Keys != 3 ||
-		peer.Bytes != 14 {
+	if ann, peer := f.account("user:ann"), f.account("peer:host-a"); ann.Keys != 2 || ann.Bytes != 4 ||
+		peer.Keys != 3 || peer.Bytes != 14 {
 		t.Fatalf("%+v %+v", ann, peer)
 	}
 

@@ -62,9 +62,11 @@ func randomOp(rng *rand.Rand, f *planeFixture) Op {
 	n := rng.Uint64N(3)
 	a := randomAlarm()
 	ops := []Op{
-		&Open{TTL: nanos(time.Second), Owner: randomName()}, &Renew{Sessions: []uint64{randomSession(), randomSession()}},
+		&Open{TTL: nanos(time.Second), Owner: randomName()},
+		&Renew{Sessions: []uint64{randomSession(), randomSession()}},
 		&Prolong{Session: randomSession(), TTL: nanos(time.Minute)},
-		&ExtendAttempts{Prolong{randomSession(), nanos(time.Second)}, []Extension{{rng.Uint64N(200), nanos(time.Minute)}}},
+		&ExtendAttempts{Prolong{randomSession(), nanos(time.Second)},
+			[]Extension{{rng.Uint64N(200), nanos(time.Minute)}}},
 		&Ring{ID: a.ID, Stamp: a.Stamp},
 		setKeyOp(randomName(), fmt.Sprint(n)),
 		&Commit{
@@ -74,11 +76,13 @@ func randomOp(rng *rand.Rand, f *planeFixture) Op {
 			}},
 			Fences: []Fence{{randomName(), randomToken()}},
 		},
-		&CreateSemaphore{Name: randomName(), Permits: n}, &DeleteSemaphore{Name: randomName(), Force: rng.IntN(20) == 0},
+		&CreateSemaphore{Name: randomName(), Permits: n},
+		&DeleteSemaphore{Name: randomName(), Force: rng.IntN(20) == 0},
 		&Wait{Name: randomName(), Session: randomSession(), Ask: n, Permits: 1 + n, Try: n == 0, Avoid: n == 1},
 		&Wait{Name: randomName(), Session: randomSession(), Ask: n + 3, Permits: 1},
 		&CancelWait{Name: randomName(), Session: randomSession(), Ask: n},
-		&Signal{Name: randomName(), Token: randomToken(), Permits: n}, &Signal{Name: randomName(), Token: randomToken()},
+		&Signal{Name: randomName(), Token: randomToken(), Permits: n},
+		&Signal{Name: randomName(), Token: randomToken()},
 		&CreateQueue{Name: randomName(), MessagesMax: 5, TriesMax: n, Dead: map[bool]string{true: randomName()}[n > 0]},
 		&DeleteQueue{Name: randomName(), Force: rng.IntN(30) == 0},
 		&Send{Name: randomName(), Body: []byte("m"), Key: map[bool]string{true: fmt.Sprint(rng.IntN(9))}[n > 0]},
@@ -88,13 +92,15 @@ func randomOp(rng *rand.Rand, f *planeFixture) Op {
 		&Listen{Name: randomName(), Session: randomSession(), Ask: n, Stop: true},
 		&Receive{Name: randomName(), Session: randomSession(), Own: n == 0}, &Receive{Name: randomName()},
 		&Settle{Name: a.Queue + map[bool]string{true: "n0"}[a.Queue == ""], Receipt: a.ID, How: uint8(n)},
-		&SetResource{Name: randomName(), Total: rng.Int64N(9)}, &Register{Name: randomName(), Session: randomSession(), Claim: randomAmounts()},
+		&SetResource{Name: randomName(), Total: rng.Int64N(9)},
+		&Register{Name: randomName(), Session: randomSession(), Claim: randomAmounts()},
 		&RequestUnits{Name: randomName(), Want: randomAmounts()}, &ReleaseUnits{
 			Name: randomName(),
 			Give: randomAmounts(),
 			All:  rng.IntN(5) == 0,
 		}, &CancelRequest{Name: randomName()},
-		&CreateArena{Name: randomName(), Fit: "next", Size: 10}, &Allocate{Arena: randomName(), Name: randomName(), Size: rng.Int64N(5)},
+		&CreateArena{Name: randomName(), Fit: "next", Size: 10},
+		&Allocate{Arena: randomName(), Name: randomName(), Size: rng.Int64N(5)},
 		&Free{Arena: randomName(), Name: randomName()},
 		&Compact{Arena: randomName()}, &DeleteArena{Name: randomName()},
 	}
@@ -116,9 +122,10 @@ func checkCounts(t *testing.T, f *planeFixture) {
 	for _, e := range entries {
 		keyBytes += len(e.Key) + len(e.Value)
 	}
-	got := []uint64{counters.Keys, counters.KeyBytes, counters.Sessions, counters.Semaphores, counters.Queues, counters.Arenas}
-	want := []uint64{uint64(len(entries)), uint64(keyBytes), uint64(len(sessions)), uint64(len(sems)), uint64(len(queues)),
-		uint64(len(arenas))}
+	got := []uint64{counters.Keys, counters.KeyBytes, counters.Sessions, counters.Semaphores, counters.Queues,
+		counters.Arenas}
+	want := []uint64{uint64(len(entries)), uint64(keyBytes), uint64(len(sessions)), uint64(len(sems)),
+		uint64(len(queues)), uint64(len(arenas))}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("counted %v, there are %v", got, want)
 	}
@@ -134,7 +141,8 @@ func checkCounts(t *testing.T, f *planeFixture) {
 		}
 		totalInFlight += len(inFlight)
 		if int(q.Ready) != len(ready) || int(q.InFlight) != len(inFlight) {
-			t.Errorf("%s: counted %d and %d, there are %d and %d", q.Name, q.Ready, q.InFlight, len(ready), len(inFlight))
+			t.Errorf("%s: counted %d and %d, there are %d and %d", q.Name, q.Ready, q.InFlight, len(ready),
+				len(inFlight))
 		}
 	}
 

@@ -34,7 +34,8 @@ func TestRoleLimitsProposableOps(t *testing.T) {
 			cluster.Reader:     fault.ReadOnly,
 			cluster.Reader + 1: fault.ReadOnly,
 		} {
-			if err := checkPermission(role, tc.op); (want == ok && err != nil) || (want != ok && !errors.Is(err, want)) {
+			if err := checkPermission(role, tc.op); (want == ok && err != nil) ||
+				(want != ok && !errors.Is(err, want)) {
 				t.Errorf("%s by %v: %v, want %v", opName(tc.op), role, err, want)
 			}
 		}

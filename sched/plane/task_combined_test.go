@@ -77,7 +77,8 @@ func TestSubmitAllIsAtomic(t *testing.T) {
 
 	badDependency := taskSpec("d")
 	badDependency.After = []uint64{999}
-	f.requireRefused(fault.NotExist, &SubmitAll{All: []Submit{annOp, {Program: []byte("x"), Tasks: []Spec{badDependency}}}})
+	f.requireRefused(fault.NotExist,
+		&SubmitAll{All: []Submit{annOp, {Program: []byte("x"), Tasks: []Spec{badDependency}}}})
 	annOp.Key = "once"
 	f.requireRefused(fault.Invalid, &SubmitAll{All: []Submit{annOp}})
 	if tasks, err := f.view().Tasks(0, 10); err != nil || len(tasks) != 3 {

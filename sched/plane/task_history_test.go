@@ -83,8 +83,8 @@ func TestResultCacheReusesFreshRepeatableResults(t *testing.T) {
 
 	first := f.submit(specWithDigest("a"), specWithDigest("c"), trusting)
 	for i, source := range []uint64{a, 0, b} {
-		if task := f.task(first + uint64(i)); task.ResultFrom != source || task.State.Ended() != (source > 0) || (source > 0 &&
-			string(task.Result) != fmt.Sprint(source)) {
+		if task := f.task(first + uint64(i)); task.ResultFrom != source || task.State.Ended() != (source > 0) ||
+			(source > 0 && string(task.Result) != fmt.Sprint(source)) {
 			t.Fatalf("%+v", task)
 		}
 	}

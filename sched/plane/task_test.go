@@ -60,7 +60,8 @@ func TestTaskRunsOnce(t *testing.T) {
 	finish := finishOp(id, token, 0)
 	finish.Result = []byte("25")
 	f.mustPropose(finish)
-	if task := f.task(id); task.State != TaskDone || string(task.Result) != "25" || task.Attempt != 1 || task.Peer != "host-a" {
+	if task := f.task(id); task.State != TaskDone || string(task.Result) != "25" || task.Attempt != 1 ||
+		task.Peer != "host-a" {
 		t.Fatalf("%+v", task)
 	}
 	f.requireRefused(fault.Stale, finish)
@@ -429,9 +430,10 @@ func (f *planeFixture) checkTaskInvariants(tokens map[uint64]uint64) {
 		}
 	}
 
-	if schedule.Pending != pending || schedule.Running != running || schedule.Remembered != remembered || uint64(len(ready)) != takeable ||
-		uint64(len(attempts)) != running {
-		f.t.Fatalf("%+v: %d pending, %d running, %d kept, %d takeable", schedule, pending, running, remembered, takeable)
+	if schedule.Pending != pending || schedule.Running != running || schedule.Remembered != remembered ||
+		uint64(len(ready)) != takeable || uint64(len(attempts)) != running {
+		f.t.Fatalf("%+v: %d pending, %d running, %d kept, %d takeable", schedule, pending, running, remembered,
+			takeable)
 	}
 }
 

@@ -89,7 +89,8 @@ func TestOOMKillOfChildIsReported(t *testing.T) {
 	r := startWholeSandboxRunner(t)
 	script := `python3 -c 'x = bytearray(200 << 20)'; echo "child $?"; exit 0`
 	var output syncBuffer
-	outcome := runJob(t, r, Job{Command: []string{"sh", "-c", script}, Limits: Limits{Memory: 64 << 20}, Stdout: &output})
+	outcome := runJob(t, r,
+		Job{Command: []string{"sh", "-c", script}, Limits: Limits{Memory: 64 << 20}, Stdout: &output})
 	if !strings.Contains(outcome.Err, "64 MiB of memory") {
 		t.Errorf("%+v %s", outcome, output.String())
 	}
@@ -141,7 +142,7 @@ func TestStopAllowsCleanupBeforeKill(t *testing.T) {
 	r := startSandboxRunner(t)
 	python := "import os, signal, sys, time\ndef bye(*_):\n  os.write(1, b'bye\\n')\n  sys.exit(5)\n" +
 		"signal.signal(signal.SIGTERM, bye)\nprint('hi', flush=True)\nwhile True: time.sleep(0.01)"
-	trapsTerm := []string{"sh", "-c", "trap 'echo bye; exit 5' TERM; echo hi; while :; do sleep 0.01; done"}
+	cleansUp := []string{"sh", "-c", "trap 'echo bye; exit 5' TERM; echo hi; while :; do sleep 0.01; done"}
 	ignoresTerm := []string{"sh", "-c", "trap '' TERM; echo hi; while :; do sleep 0.01; done"}
 
 	for _, tc := range []struct {
@@ -151,10 +152,10 @@ func TestStopAllowsCleanupBeforeKill(t *testing.T) {
 		code      int
 		out       string
 	}{
-		{Job{Command: trapsTerm}, time.Minute, Killed, 5, "hi\nbye\n"},
+		{Job{Command: cleansUp}, time.Minute, Killed, 5, "hi\nbye\n"},
 		{Job{Code: Code{Program: []byte(python)}, Runtime: Native}, time.Minute, Killed, 5,
 			"hi\nbye\n"},
-		{Job{Command: trapsTerm, Limits: Limits{Time: time.Hour}}, 0, TimedOut, 5, "hi\nbye\n"},
+		{Job{Command: cleansUp, Limits: Limits{Time: time.Hour}}, 0, TimedOut, 5, "hi\nbye\n"},
 		{Job{Command: ignoresTerm}, 50 * time.Millisecond, Killed, 137, "hi\n"},
 		{Job{Command: ignoresTerm, Limits: Limits{Time: time.Hour}, Grace: 50 * time.Millisecond}, 0, TimedOut, 137,
 			"hi\n"},
@@ -182,13 +183,13 @@ func TestStopAllowsCleanupBeforeKill(t *testing.T) {
 func TestChildrenGetGraceAfterShellDies(t *testing.T) {
 	r := startSandboxRunner(t)
 	// The handler goes on only when the shell, whose pid is $0, has been reaped.
-	const trapsTerm = `trap 'while kill -0 $0; do :; done; sleep 0.1; echo bye; exit' TERM; echo hi; while :; do :; done`
+	const cleansUp = `trap 'while kill -0 $0; do :; done; sleep 0.1; echo bye; exit' TERM; echo hi; while :; do :; done`
 	for _, tc := range []struct {
 		child string
 		grace time.Duration
 		out   string
 	}{
-		{trapsTerm, time.Minute, "hi\nbye\n"},
+		{cleansUp, time.Minute, "hi\nbye\n"},
 		{"trap '' TERM; echo hi; while :; do sleep 0.01; done", 2 * time.Second, "hi\n"},
 	} {
 		var output syncBuffer
@@ -223,7 +224,8 @@ func TestStopReachesEveryProcessGroup(t *testing.T) {
 
 			p.Stop(time.Hour)
 
-			if outcome := p.Wait(); outcome.Cause != Killed || outcome.ExitCode != 128+15 || output.String() != "hi\nbye\n" {
+			if outcome := p.Wait(); outcome.Cause != Killed || outcome.ExitCode != 128+15 ||
+				output.String() != "hi\nbye\n" {
 				t.Errorf("%s: %+v %q", launcher, outcome, output.String())
 			}
 		}

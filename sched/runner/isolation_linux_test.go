@@ -99,7 +99,8 @@ func TestProgramRunsWithRightsOfItsUser(t *testing.T) {
 			!strings.Contains(stderr.String(), "refused\n")) || outcome.ExitCode != 0 {
 			t.Errorf("%+v %q %q", outcome, stdout.String(), stderr.String())
 		}
-		if info, err := os.Stat(filepath.Join(drive, "ann", "new")); err != nil || info.Sys().(*syscall.Stat_t).Uid != 1234 {
+		if info, err := os.Stat(filepath.Join(drive, "ann", "new")); err != nil ||
+			info.Sys().(*syscall.Stat_t).Uid != 1234 {
 			t.Errorf("%v, %v", info, err)
 		}
 	}

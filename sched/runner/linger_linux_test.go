@@ -23,8 +23,8 @@ func withAndWithoutNamespaces(t *testing.T, test func(t *testing.T, r *Runner)) 
 
 func TestTaskWaitsForItsProcessGroup(t *testing.T) {
 	const (
-		awaitShellExit = `while kill -0 $$ 2>&-; do sleep 0.01; done`
-		killedNote     = "note: the program left processes behind, which were killed (sleep); let the program wait for them"
+		awaitShell = `while kill -0 $$ 2>&-; do sleep 0.01; done`
+		note       = "note: the program left processes behind, which were killed (sleep); let the program wait for them"
 	)
 	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
 		for _, tc := range []struct {
@@ -32,13 +32,13 @@ func TestTaskWaitsForItsProcessGroup(t *testing.T) {
 			grace        time.Duration
 			want         string
 		}{
-			{"tee", `exec > >(` + awaitShellExit + `; tee /dev/null) 2>&1; echo hi`, time.Hour, "hi\n"},
+			{"tee", `exec > >(` + awaitShell + `; tee /dev/null) 2>&1; echo hi`, time.Hour, "hi\n"},
 			{"connector", `perl -MIO::Socket::UNIX -e 'IO::Socket::UNIX->new("none")'; echo hi`, time.Hour, "hi\n"},
-			{"grace", leaveSleeperScript(""), time.Millisecond, killedNote + ", or end them at once with --grace 0\n"},
-			{"no grace", leaveSleeperScript(""), -1, killedNote + "\n"},
-			{"daemon", leaveSleeperScript("setsid"), time.Hour, killedNote + "\n"},
+			{"grace", leaveSleeperScript(""), time.Millisecond, note + ", or end them at once with --grace 0\n"},
+			{"no grace", leaveSleeperScript(""), -1, note + "\n"},
+			{"daemon", leaveSleeperScript("setsid"), time.Hour, note + "\n"},
 			{"late daemon", `perl -MPOSIX -e '$0 = "sleep"; select undef, undef, undef, 0.01 while kill 0, $ARGV[0];
-				setsid; sleep 3600' $$ &`, time.Hour, killedNote + "\n"},
+				setsid; sleep 3600' $$ &`, time.Hour, note + "\n"},
 		} {
 			got, outcome := runForOutput(t, r, Job{
 				Command: []string{"bash", "-c", tc.script + "\nexit 3"},
@@ -76,7 +76,8 @@ func TestTimeoutWhileLingeringKeepsExitCode(t *testing.T) {
 		})
 
 		advanceWallTime(p, time.Hour)
-		if outcome := p.Wait(); outcome.Cause != Exited || outcome.ExitCode != 0 || !strings.Contains(output.String(), "(sleep)") {
+		if outcome := p.Wait(); outcome.Cause != Exited || outcome.ExitCode != 0 ||
+			!strings.Contains(output.String(), "(sleep)") {
 			t.Errorf("%+v %q", outcome, output.String())
 		}
 		if remaining := processesOfTask(p.job.ID); len(remaining) > 0 {

@@ -112,9 +112,11 @@ func TestLogPathMustBeRegularFileOnDrive(t *testing.T) {
 		}
 
 		var stdout syncBuffer
-		outcome := runJob(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("print(1)")}, Log: log, Stdout: &stdout})
+		outcome := runJob(t, r,
+			Job{Runtime: Starlark, Code: Code{Program: []byte("print(1)")}, Log: log, Stdout: &stdout})
 		created, _ := os.ReadDir(outside)
-		if outcome.Cause != Refused || !strings.Contains(outcome.Err, log.Path) || stdout.String() != "" || len(created) > 0 {
+		if outcome.Cause != Refused || !strings.Contains(outcome.Err, log.Path) || stdout.String() != "" ||
+			len(created) > 0 {
 			t.Errorf("%s: %+v, %v", name, outcome, created)
 		}
 	}

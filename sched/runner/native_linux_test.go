@@ -168,7 +168,8 @@ func TestAutoRuntimeFallsBackFromStarlarkToPython(t *testing.T) {
 			Function: "main",
 			Args:     json.RawMessage("[5]"),
 		}})
-		if outcome.Runtime != tc.runtime || string(outcome.Result) != tc.result || (outcome.ExitCode == 0) != (tc.result != "") {
+		if outcome.Runtime != tc.runtime || string(outcome.Result) != tc.result ||
+			(outcome.ExitCode == 0) != (tc.result != "") {
 			t.Errorf("%s: %s %+v", tc.program, outcome.Result, outcome)
 		}
 	}
@@ -260,8 +261,8 @@ func TestHostMountsAreReadOnlyInSandbox(t *testing.T) {
 
 	for line := range strings.Lines(output.String()) {
 		fields := strings.Fields(line)
-		if mountPoint, flags := fields[4], fields[5]; mountPoint != "/tmp" && mountPoint != jail.HomeDir && mountPoint != "/dev/pts" &&
-			!strings.HasPrefix(flags, "ro,nosuid") {
+		if mountPoint, flags := fields[4], fields[5]; mountPoint != "/tmp" && mountPoint != jail.HomeDir &&
+			mountPoint != "/dev/pts" && !strings.HasPrefix(flags, "ro,nosuid") {
 			t.Errorf("%s is mounted with %s", mountPoint, flags)
 		}
 	}

@@ -27,8 +27,10 @@ func TestOnlyPurePythonIsRepeatable(t *testing.T) {
 			defMain + "x\ndef unused(): print(1)",
 		},
 		false: {
-			"import os\n" + defMain + "x", defMain + "x\ndef unused(): import os", defMain + "__import__('os').getpid()",
-			"print(1)\n" + defMain + "x", defMain + "other()\ndef other(): print(1)", defMain + "x\ndef other(y=print(1)): pass",
+			"import os\n" + defMain + "x", defMain + "x\ndef unused(): import os",
+			defMain + "__import__('os').getpid()",
+			"print(1)\n" + defMain + "x", defMain + "other()\ndef other(): print(1)",
+			defMain + "x\ndef other(y=print(1)): pass",
 			defMain + "print(1)\ndef unused():\n  def print(x): pass", defMain + "sorted([1], key=print)",
 			defMain + "time.time()", defMain + "restored", defMain + "open('/dev/null').read()", defMain + "eval('1')",
 			// These depend on the seed of hashes.

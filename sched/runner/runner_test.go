@@ -397,7 +397,8 @@ func TestFrozenTimeDoesNotCount(t *testing.T) {
 	if wait, cause := checkLimits(limits, 2*time.Second, 0, true); cause != Exited || wait < time.Minute {
 		t.Error(wait, cause)
 	}
-	if wait, cause := checkLimits(limits, 400*time.Millisecond, 0, false); cause != Exited || wait != 600*time.Millisecond {
+	if wait, cause := checkLimits(limits, 400*time.Millisecond, 0, false); cause != Exited ||
+		wait != 600*time.Millisecond {
 		t.Error(wait, cause)
 	}
 	if _, cause := checkLimits(limits, time.Second, 0, false); cause != TimedOut {

@@ -86,7 +86,8 @@ func TestUnchangedProgramRunsFromItsOriginalFile(t *testing.T) {
 			{traced, traced, 0o644, `^\+ echo bin/readlink\nbin/readlink\n$`},
 		} {
 			dir := t.TempDir()
-			err := errors.Join(os.Mkdir(dir+"/bin", 0o755), os.WriteFile(dir+"/bin/readlink", []byte(tc.stored), tc.mode))
+			err := errors.Join(os.Mkdir(dir+"/bin", 0o755),
+				os.WriteFile(dir+"/bin/readlink", []byte(tc.stored), tc.mode))
 			if err != nil {
 				t.Fatal(err)
 			}

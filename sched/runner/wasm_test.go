@@ -58,8 +58,8 @@ func TestWasmModuleRunsWithinLimits(t *testing.T) {
 				Stdout: &output,
 				Limits: Limits{Memory: 128 << 20},
 			})
-		if outcome.Cause != Exited || outcome.Runtime != Wasm || string(outcome.Result) != tc.result || outcome.ExitCode != tc.code ||
-			(outcome.Err != "") != (tc.code == 1) {
+		if outcome.Cause != Exited || outcome.Runtime != Wasm || string(outcome.Result) != tc.result ||
+			outcome.ExitCode != tc.code || (outcome.Err != "") != (tc.code == 1) {
 			t.Errorf("%s%s = %s %+v", tc.function, tc.args, outcome.Result, outcome)
 		}
 		if tc.code == 7 && output.String() != "hello\n" {

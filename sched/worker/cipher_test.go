@@ -72,10 +72,12 @@ func TestOutputAndSecretsAreEncryptedOnceEnabled(t *testing.T) {
 			string(pieces[1].Data) != text {
 			t.Errorf("%s: %q, %v", text, pieces, err)
 		}
-		if pieces, _, ended, err := w.Read(t.Context(), uint64(task), 1, next); len(pieces) > 0 || !ended || err != nil {
+		if pieces, _, ended, err := w.Read(t.Context(), uint64(task), 1, next); len(pieces) > 0 || !ended ||
+			err != nil {
 			t.Errorf("%s: after the end: %q, %v, %v", text, pieces, ended, err)
 		}
-		if secret, err := w.Secret(names[task]); err != nil || secret.Spec.Command[0] != text || string(secret.Program) != text {
+		if secret, err := w.Secret(names[task]); err != nil || secret.Spec.Command[0] != text ||
+			string(secret.Program) != text {
 			t.Errorf("%s: %+v, %v", text, secret, err)
 		}
 	}

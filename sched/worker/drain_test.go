@@ -19,13 +19,15 @@ func TestDrainLetsAtMostOnceTasksFinish(t *testing.T) {
 
 		other.daemon.Drain(false)
 		drained.daemon.Drain(true)
-		if task := sim.waitForEnd(onceTask + 1); task.State != plane.TaskDone || task.Peer != other.machine.peer || task.Attempt != 2 {
+		if task := sim.waitForEnd(onceTask + 1); task.State != plane.TaskDone || task.Peer != other.machine.peer ||
+			task.Attempt != 2 {
 			t.Errorf("the other task: %v on %s, attempt %d", task.State, task.Peer, task.Attempt)
 		}
 		if task := sim.task(onceTask); task.State != plane.TaskRunning {
 			t.Errorf("meanwhile: %v: %s", task.State, task.Error)
 		}
-		if task := sim.waitForEnd(onceTask); task.State != plane.TaskDone || task.Peer != drained.machine.peer || task.Attempt != 1 {
+		if task := sim.waitForEnd(onceTask); task.State != plane.TaskDone || task.Peer != drained.machine.peer ||
+			task.Attempt != 1 {
 			t.Errorf("%v on %s, attempt %d", task.State, task.Peer, task.Attempt)
 		}
 	})
@@ -58,7 +60,8 @@ func TestUnstartedTasksAreGivenBack(t *testing.T) {
 				other.daemon.Drain(false)
 				leave(leaving)
 				leaving.worker.requestStep()
-				if task := sim.waitForEnd(id); task.State != plane.TaskDone || task.Peer != other.machine.peer || task.Attempt != 1 {
+				if task := sim.waitForEnd(id); task.State != plane.TaskDone || task.Peer != other.machine.peer ||
+					task.Attempt != 1 {
 					t.Errorf("%v on %s, attempt %d: %s", task.State, task.Peer, task.Attempt, task.Error)
 				}
 			})

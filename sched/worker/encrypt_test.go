@@ -78,7 +78,8 @@ func TestOldOutputAndSecretsAreEncryptedAfterwards(t *testing.T) {
 	}
 
 	cipher.Enable()
-	if remaining, err := w.outputs.encryptAll(t.Context(), cipher); remaining != 1 || err != nil || countPlainFiles() != 2 {
+	if remaining, err := w.outputs.encryptAll(t.Context(), cipher); remaining != 1 || err != nil ||
+		countPlainFiles() != 2 {
 		t.Errorf("%d attempts are left, and %d plain files, %v", remaining, countPlainFiles(), err)
 	}
 	write(running, Stderr, []byte("a new text"))

@@ -107,8 +107,8 @@ func (c *simulatedCluster) isRunning(id uint64) bool {
 func (c *simulatedCluster) checkRunningAttempt(id, attempt uint64) {
 	c.t.Helper()
 	if task := c.task(id); task.State != plane.TaskRunning || task.Attempt != attempt || !c.isRunning(id) {
-		c.t.Errorf("task %d is %v in attempt %d, and its program runs: %v; want attempt %d", id, task.State, task.Attempt,
-			c.isRunning(id), attempt)
+		c.t.Errorf("task %d is %v in attempt %d, and its program runs: %v; want attempt %d",
+			id, task.State, task.Attempt, c.isRunning(id), attempt)
 	}
 }
 

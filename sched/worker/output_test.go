@@ -38,7 +38,8 @@ func TestSilentAttemptHasEmptyOutputAfterRestart(t *testing.T) {
 		if pieces, _, ended, err := w.Read(t.Context(), 1, 1, 0); len(pieces) > 0 || !ended || err != nil {
 			t.Error(pieces, ended, err)
 		}
-		if pieces, _, _, err := w.Read(t.Context(), 2, 1, 0); len(pieces) != 1 || string(pieces[0].Data) != "hello" || err != nil {
+		if pieces, _, _, err := w.Read(t.Context(), 2, 1, 0); len(pieces) != 1 || string(pieces[0].Data) != "hello" ||
+			err != nil {
 			t.Error(pieces, err)
 		}
 		if _, _, _, err := w.Read(t.Context(), 3, 1, 0); !errors.Is(err, fault.NotExist) {
@@ -120,7 +121,8 @@ func TestOutputOfFailedTasksStaysLonger(t *testing.T) {
 		w.outputs.close()
 		openOutputs(t, dir).outputs.pruneLocked() // after a restart
 		for task := range tc.failedCount + tc.doneCount {
-			want := task >= tc.failedCount+tc.doneCount-tc.keptDone || (task < tc.failedCount && task >= tc.failedCount-tc.keptFailed)
+			want := task >= tc.failedCount+tc.doneCount-tc.keptDone ||
+				(task < tc.failedCount && task >= tc.failedCount-tc.keptFailed)
 			if _, err := os.Stat(outputPath(task)); (err == nil) != want {
 				t.Fatalf("%+v: task %d: %v", tc, task, err)
 			}

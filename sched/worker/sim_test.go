@@ -139,7 +139,8 @@ func TestDriveTasksRunOnlyOnPeersWithMount(t *testing.T) {
 		checkRunOnHostB := func(first uint64) {
 			t.Helper()
 			for id := first; id < first+6; id++ {
-				if task := sim.waitForEnd(id); task.State != plane.TaskDone || task.Peer != "host-b" || task.Attempt != 1 {
+				if task := sim.waitForEnd(id); task.State != plane.TaskDone || task.Peer != "host-b" ||
+					task.Attempt != 1 {
 					t.Errorf("%d: %v on %s in attempt %d: %s", id, task.State, task.Peer, task.Attempt, task.Error)
 				}
 			}
@@ -299,7 +300,8 @@ func TestOnlyCrashesCountAsLostAttempts(t *testing.T) {
 			return sim.task(id)
 		}
 
-		if task := interruptRepeatedly(func() { host.stop() }); task.State != plane.TaskRunning || task.Attempt != plane.LostMax+1 {
+		if task := interruptRepeatedly(func() { host.stop() }); task.State != plane.TaskRunning ||
+			task.Attempt != plane.LostMax+1 {
 			t.Errorf("after clean stops: %+v", task)
 		}
 		if task := sim.task(id + 1); task.State != plane.TaskFailed || task.Attempt != 1 {
@@ -382,7 +384,8 @@ func TestOutputIsReadableWhileTaskRuns(t *testing.T) {
 
 		w := sim.hosts[0].worker
 		pieces, next, ended, err := w.Read(t.Context(), id, 1, 0)
-		if err != nil || ended || len(pieces) != 1 || string(pieces[0].Data) != "attempt 1\n" || pieces[0].Stream != Stdout {
+		if err != nil || ended || len(pieces) != 1 || string(pieces[0].Data) != "attempt 1\n" ||
+			pieces[0].Stream != Stdout {
 			t.Fatal(pieces, ended, err)
 		}
 		// This read waits for the end of the attempt.

@@ -162,7 +162,8 @@ func TestLargeTaskIsNotStarvedByLaterSmallOnes(t *testing.T) {
 			for !sim.task(first + large).State.Ended() {
 				advanceTime(time.Second / 10)
 			}
-			if task := sim.task(first + large + 100); task.Started != 0 && task.Started < sim.task(first+large).Started {
+			if task := sim.task(first + large + 100); task.Started != 0 &&
+				task.Started < sim.task(first+large).Started {
 				t.Errorf("with tasks of %v, a hundred later ones have passed the large one", length)
 			}
 		})

@@ -277,7 +277,8 @@ func (d driveFixture) checkOfficeSave() {
 	d.must(os.Chmod(d.linuxPath("Team/Shared"), 0o775))
 	d.writeAsColleague("Team/Shared/Report.docx", "first", 0o660)
 
-	ownerFile := d.createFile("/Team/Shared/~$Report.docx", "overwrite", genericWrite|deleteAccess, deleteOnClose, hidden)
+	ownerFile := d.createFile("/Team/Shared/~$Report.docx", "overwrite", genericWrite|deleteAccess, deleteOnClose,
+		hidden)
 	ownerFile.write(0, "alice")
 	if d.mountedAsUser {
 		d.checkMode("Team/Shared/~$Report.docx", 0o644)
@@ -346,12 +347,13 @@ func (d driveFixture) checkConcurrentAppend() {
 	h := d.open("/Team/log", appendData)
 
 	var awaitReply func() ([]string, int)
-	d.duringStage("write", func() { awaitReply = h.send("write", h.number, -1, hex.EncodeToString([]byte("W"))) }, func() {
-		f, err := os.OpenFile(d.linuxPath("Team/log"), os.O_WRONLY|os.O_APPEND, 0)
-		d.must(err)
-		_, err = f.WriteString("L")
-		d.must(errors.Join(err, f.Close()))
-	})
+	d.duringStage("write", func() { awaitReply = h.send("write", h.number, -1, hex.EncodeToString([]byte("W"))) },
+		func() {
+			f, err := os.OpenFile(d.linuxPath("Team/log"), os.O_WRONLY|os.O_APPEND, 0)
+			d.must(err)
+			_, err = f.WriteString("L")
+			d.must(errors.Join(err, f.Close()))
+		})
 
 	if _, result := awaitReply(); result != 0 {
 		d.t.Errorf("append: result %d", result)

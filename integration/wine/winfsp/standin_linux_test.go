@@ -65,8 +65,8 @@ type fakeWinFsp struct {
 func newFakeWinFsp(t *testing.T, p *wine.Peer) fakeWinFsp {
 	t.Helper()
 	fake := fakeWinFsp{t: t, dir: t.TempDir(), caller: alice, usedHandles: map[int]bool{}}
-	fake.must(wine.CompileDLL(filepath.Join(fake.dir, "winfsp-x64.dll"), `#include "winfsp.c"`, "-Itestdata", "-lws2_32",
-		"-lntdll"))
+	fake.must(wine.CompileDLL(filepath.Join(fake.dir, "winfsp-x64.dll"), `#include "winfsp.c"`,
+		"-Itestdata", "-lws2_32", "-lntdll"))
 	p.Env = append(p.Env, "WINEPATH="+wine.Path(fake.dir), "STANDIN="+wine.Path(fake.dir))
 	return fake
 }

@@ -22,7 +22,8 @@ func TestTasksUseTheDrive(t *testing.T) {
 	driveLink := filepath.Join(wine.Machine.Dir, "dosdevices", "x:")
 	winFsp.must(os.Symlink(linux.Mount, driveLink))
 	defer os.Remove(driveLink)
-	windows.Must("peer", "drain", linux.Name(), "--wait", "--timeout", wine.WaitTimeout.String()) // it takes no tasks then
+	// A drained peer takes no tasks.
+	windows.Must("peer", "drain", linux.Name(), "--wait", "--timeout", wine.WaitTimeout.String())
 
 	winFsp.must(os.Mkdir(linux.Path("work"), 0o777))
 	winFsp.must(os.WriteFile(linux.Path("work/in"), []byte("from Linux"), 0o644))

@@ -91,7 +91,8 @@ func (d driveFixture) checkVolumeStartup() {
 	})
 
 	defer d.stopPeer()
-	d.waitFor("dfsd up says that the drive is mounted", func() bool { return strings.Contains(newLog(), "mounted  X:") })
+	d.waitFor("dfsd up says that the drive is mounted",
+		func() bool { return strings.Contains(newLog(), "mounted  X:") })
 	d.checkListing("Team/Shared", "Report.docx")
 	d.checkNoCrash(newLog())
 }
@@ -126,7 +127,8 @@ func (d driveFixture) checkWithoutMajority() {
 		p.Up()
 	}
 
-	d.waitFor("dfsd up says that the drive is mounted", func() bool { return strings.Contains(newLog(), "mounted  X:") })
+	d.waitFor("dfsd up says that the drive is mounted",
+		func() bool { return strings.Contains(newLog(), "mounted  X:") })
 	d.asCaller(bob).copyFile("/Team/Later.txt", "later", oldTime)
 	d.asCaller(anonymous).checkOpenFails(resultDenied, "/Team/Later.txt", "open", genericRead)
 	for _, p := range d.linux {

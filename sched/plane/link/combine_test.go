@@ -122,7 +122,8 @@ func TestCombinedOpsKeepIndividualResults(t *testing.T) {
 						t.Error(err)
 					}
 				}
-				if got := slow.opCount() - before; late == 0 || (!earlierLevel && got != 2) || (earlierLevel && got < n) {
+				if got := slow.opCount() - before; late == 0 || (!earlierLevel && got != 2) ||
+					(earlierLevel && got < n) {
 					t.Errorf("%d late ends, %d proposals", late, got)
 				}
 

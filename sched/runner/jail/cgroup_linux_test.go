@@ -64,10 +64,12 @@ func TestFindHierarchyPicksUsableParentCgroup(t *testing.T) {
 		{"version 2, beside our own busy group", "0::/user.slice/a.scope\n",
 			fmt.Sprintf(mountLineFormat, "/", v2, "cgroup2", "rw"),
 			cgroupHierarchy{unifiedDir: v2 + "/user.slice", hasControllers: true}},
-		{"version 2, below a group that is free", "0::/user.slice/free\n", fmt.Sprintf(mountLineFormat, "/", v2, "cgroup2", "rw"),
+		{"version 2, below a group that is free", "0::/user.slice/free\n",
+			fmt.Sprintf(mountLineFormat, "/", v2, "cgroup2", "rw"),
 			cgroupHierarchy{unifiedDir: v2 + "/user.slice/free", hasControllers: true}},
 		{"both, in a container that sees its own part", "4:memory:/box/own\n3:pids:/\n0::/\n",
-			fmt.Sprintf(mountLineFormat, "/", bare, "cgroup2", "rw") + fmt.Sprintf(mountLineFormat, "/box", memory, "cgroup", "rw,memory") +
+			fmt.Sprintf(mountLineFormat, "/", bare, "cgroup2", "rw") +
+				fmt.Sprintf(mountLineFormat, "/box", memory, "cgroup", "rw,memory") +
 				fmt.Sprintf(mountLineFormat, "/", pids, "cgroup", "rw,pids"),
 			cgroupHierarchy{unifiedDir: bare, memoryDir: memory + "/own", pidsDir: pids}},
 		{"none", "", "20 1 8:1 / / rw - ext4 /dev/sda1 rw\nnonsense\n", cgroupHierarchy{}},
@@ -145,7 +147,8 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	procs, err := os.ReadFile(filepath.Join(sandbox.group.unifiedDir, "cgroup.procs"))
-	if !sandbox.group.startedInside || err != nil || strings.Fields(string(procs))[0] != strconv.Itoa(sandbox.pid1.Pid) {
+	if !sandbox.group.startedInside || err != nil ||
+		strings.Fields(string(procs))[0] != strconv.Itoa(sandbox.pid1.Pid) {
 		t.Errorf("born %v; the group has %q, want %d, %v", sandbox.group.startedInside, procs, sandbox.pid1.Pid, err)
 	}
 
@@ -164,7 +167,8 @@ func TestStartFailsIfCgroupIsMissing(t *testing.T) {
 	defer null.Close()
 
 	sandbox := &Sandbox{group: &controlGroup{pidsDir: filepath.Join(t.TempDir(), "gone")}, done: make(chan struct{})}
-	err = sandbox.start("/proc/self/exe", Spec{Argv: []string{"true"}, ProgramEnvironment: ProgramEnvironment{Dir: "/tmp"}},
+	err = sandbox.start("/proc/self/exe",
+		Spec{Argv: []string{"true"}, ProgramEnvironment: ProgramEnvironment{Dir: "/tmp"}},
 		Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
@@ -252,7 +256,8 @@ func TestProcessShareFollowsLowestAncestorLimit(t *testing.T) {
 		slice, service string
 		want           int
 	}{
-		{"max", "max", machineShare}, {"max", "1000", 250}, {"800", "1000", 200}, {"1000", "800", 200}, {"max", "200", 128},
+		{"max", "max", machineShare}, {"max", "1000", 250}, {"800", "1000", 200}, {"1000", "800", 200},
+		{"max", "200", 128},
 	} {
 		slice := makeCgroupTree(t, map[string]string{"service": "pids"})
 		service := filepath.Join(slice, "service")
@@ -299,7 +304,8 @@ func TestSandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if exit := sandbox.Wait(); exit.Processes != share || exit.OutOfProcesses != wantRefused || (exit.Code != 0) != wantRefused {
+		if exit := sandbox.Wait(); exit.Processes != share || exit.OutOfProcesses != wantRefused ||
+			(exit.Code != 0) != wantRefused {
 			t.Errorf("with a share of %d: %+v", share, exit)
 		}
 	}
@@ -308,7 +314,8 @@ func TestSandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 func TestNewCgroupAvoidsNamesOfOtherRunners(t *testing.T) {
 	hierarchy := cgroupHierarchy{unifiedDir: t.TempDir()}
 	for i := range 200 {
-		if err := os.Mkdir(fmt.Sprintf("%s/%s%d.%d", hierarchy.unifiedDir, groupPrefix, os.Getpid(), i), 0o755); err != nil {
+		if err := os.Mkdir(
+			fmt.Sprintf("%s/%s%d.%d", hierarchy.unifiedDir, groupPrefix, os.Getpid(), i), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}

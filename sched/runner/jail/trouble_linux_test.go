@@ -90,7 +90,8 @@ func TestInterruptedSetupStepIsRepeated(t *testing.T) {
 	urgentMask, emptyMask := script.putBytes(bytesOf(uint64(1)<<(unix.SIGURG-1))), script.putBytes(bytesOf(uint64(0)))
 	script.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_BLOCK, urgentMask, 0, 8)
 	script.call(unix.SYS_TGKILL, os.Getpid(), unix.Gettid(), int(unix.SIGURG))
-	ready := script.call(unix.SYS_PPOLL, 0, 0, script.putBytes(bytesOf(unix.Timespec{})), emptyMask, 8).tolerate().result()
+	ready := script.call(unix.SYS_PPOLL, 0, 0, script.putBytes(bytesOf(unix.Timespec{})), emptyMask, 8).
+		tolerate().result()
 	script.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_UNBLOCK, urgentMask, 0, 8)
 	script.call(stopStep)
 	steps := bytesOf(script.stepList...)

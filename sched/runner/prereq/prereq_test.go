@@ -77,7 +77,8 @@ func TestFindSuggestsFixForEachSystem(t *testing.T) {
 			"memory", "add cgroup_enable=memory at the end of the line in /boot/firmware/cmdline.txt, and reboot"},
 		{"Raspberry Pi OS with memory groups",
 			fakeMachine{
-				files:    raspberryPiFiles("cgroup_disable=memory cgroup_enable=memory", controllersPath, "cpu memory pids"),
+				files: raspberryPiFiles("cgroup_disable=memory cgroup_enable=memory", controllersPath,
+					"cpu memory pids"),
 				landlock: LandlockNone,
 			},
 			"Landlock", "dfsd config set weaker-sandbox true does without it"},
@@ -130,12 +131,14 @@ func TestMissingCgroupsGetSuitableFix(t *testing.T) {
 		fix     string
 	}{
 		"ssh": {
-			fakeMachine{files: files{ownCgroupPath: loginCgroup, controllersPath: "memory"}}, "dfsd service install, or systemd-run",
+			fakeMachine{files: files{ownCgroupPath: loginCgroup, controllersPath: "memory"}},
+			"dfsd service install, or systemd-run",
 		},
 		"version 1":  {fakeMachine{files: files{ownCgroupPath: loginCgroup}}, allowWeaker},
 		"no systemd": {fakeMachine{files: files{controllersPath: "memory"}}, allowWeaker},
 		"service": {
-			fakeMachine{files: files{ownCgroupPath: "0::/user.slice/dfsd.service", controllersPath: "memory"}}, allowWeaker,
+			fakeMachine{files: files{ownCgroupPath: "0::/user.slice/dfsd.service", controllersPath: "memory"}},
+			allowWeaker,
 		},
 		"root":        {fakeMachine{root: true}, allowWeaker},
 		"container":   {fakeMachine{files: files{"/.dockerenv": ""}}, "run dfsd outside of this container"},

@@ -267,7 +267,8 @@ func (c *Cluster) reports() (reports []plane.Report) {
 		p := c.peers[name]
 		report := p.report
 		report.Peer = name
-		report.Available = !p.cutOff && (p.idle || (!p.reportedAt.IsZero() && time.Since(p.reportedAt) < link.ReportTTL))
+		report.Available = !p.cutOff &&
+			(p.idle || (!p.reportedAt.IsZero() && time.Since(p.reportedAt) < link.ReportTTL))
 		if p.draining {
 			report.Available = false
 			report.Capacity = 0
