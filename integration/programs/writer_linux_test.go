@@ -22,7 +22,7 @@ import (
 // writer keeps one process of a program running, as a service manager would, and records its confirmations.
 type writer struct {
 	workload *workload
-	id       int // within its program. Its records have the numbers id, id+len(files.all()), ...
+	id       int // within its program. Its records have the numbers id, id+len(workload.allWriters()), ...
 	idle     bool
 	machine  *machine // changes only while the writer is stopped
 

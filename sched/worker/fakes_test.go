@@ -86,7 +86,7 @@ type fakeProcess struct {
 	mu            sync.Mutex
 	ended         bool
 	frozen        bool
-	used          time.Duration // before since
+	used          time.Duration // before runningSince
 	runningSince  time.Time
 	frozenChanged chan struct{} // one slot: frozen has changed
 }
