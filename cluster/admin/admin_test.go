@@ -30,6 +30,7 @@ func startServer(t *testing.T, data, httpAddr string) (*admintest.Fake, *admin.S
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx, fake) }()
@@ -133,6 +134,7 @@ func TestClientReportsMissingOrDeadSocket(t *testing.T) {
 	if _, err := c.Status(t.Context()); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("dead socket: %v", err)
 	}
+
 	_, _, c, _ = startServer(t, data, "off")
 	if _, err := c.Status(t.Context()); err != nil {
 		t.Error(err)
@@ -144,9 +146,11 @@ func TestControlSocketWorksInLongDataPath(t *testing.T) {
 	if err := os.MkdirAll(data, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	if runtime.GOOS != "linux" {
 		t.Skip("long socket paths need Linux")
 	}
+
 	_, _, c, _ := startServer(t, data, "off")
 	if _, err := c.Status(t.Context()); err != nil {
 		t.Error(err)
@@ -197,6 +201,7 @@ func TestMalformedRequestsAreRefused(t *testing.T) {
 	h := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return localrpc.Dial(ctx, data, admin.SocketName)
 	}}}
+
 	for body, want := range map[string]string{
 		`{"nobody":1}`: `"kind":1,`,
 		`{`:            `"kind":1,`,
@@ -225,6 +230,7 @@ func httpGet(t *testing.T, url string, set func(*http.Request)) (int, string, ht
 	if set != nil {
 		set(req)
 	}
+
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)

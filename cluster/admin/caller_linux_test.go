@@ -52,6 +52,7 @@ func TestCallerHasAllGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
+
 	got := CallerOf(withUser(t.Context(), c))
 	if want = append(want, uint32(os.Getegid())); got.UID != 0 || !slices.Equal(got.Groups, want) {
 		t.Errorf("%+v, want the groups %v", got, want)

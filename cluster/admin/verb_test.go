@@ -77,6 +77,7 @@ func askAs(t *testing.T, n admin.ManagedPeer, user uint32, question string) repl
 	_, public := admin.Handlers(n)
 	w := httptest.NewRecorder()
 	public.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/v1/"+verb, strings.NewReader(body)))
+
 	r := reply{code: w.Code}
 	if r.code != http.StatusOK {
 		if err := json.Unmarshal(w.Body.Bytes(), &r); err != nil {

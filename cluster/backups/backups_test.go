@@ -45,6 +45,7 @@ func TestBackupStateAndNextRunFollowHistory(t *testing.T) {
 			t.Errorf("%s: %s, next in %v; want %s, %v", name, s.State, s.Next.Sub(now), x.state, x.next)
 		}
 	}
+
 	s := statusOf(state.Backup{Good: ago(400 * day)}, admin.BackupRules{}, "a", now)
 	if s.State != admin.BackupGood || s.Next != nil || DescribeLastGood(s) != "the last good one is 400d old" {
 		t.Errorf("without a schedule: %+v", s)
@@ -135,11 +136,13 @@ func TestBackupLifecycleUpdatesStatusEventsAndSecrets(t *testing.T) {
 	if s := all.Backups[0]; err != nil || s.State != admin.BackupFailed || s.Failures != 2 || s.Detail != "" || s.Here {
 		t.Errorf("after two failures, elsewhere: %+v, %v", s, err)
 	}
+
 	must(b.reportOverdue(ctx, later), a.reportOverdue(ctx, later))
 	must(a.ReportBackup(ctx, admin.BackupReport{ID: id, Taken: time.Now()}))
 	if s := b.BackupStatus()[0]; s.State != admin.BackupGood || s.Failures != 0 || s.Cause != "" {
 		t.Errorf("after a good run: %+v", s)
 	}
+
 	must(b.reportOverdue(ctx, later))
 	want := []string{"backup failed", "backup overdue", "backup done", "backup overdue"}
 	if !slices.Equal(*events, want) {
@@ -150,6 +153,7 @@ func TestBackupLifecycleUpdatesStatusEventsAndSecrets(t *testing.T) {
 	if len(ScheduledIDs(a.Secrets.Data)) != 1 {
 		t.Error("the secrets of a schedule are gone")
 	}
+
 	must(b.RemoveBackup(ctx, id), a.eraseUnusedSecrets(t.Context()))
 	if len(ScheduledIDs(a.Secrets.Data)) != 0 {
 		t.Error("the secrets outlive the schedule")

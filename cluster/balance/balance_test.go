@@ -120,6 +120,7 @@ func TestPeersOfUnequalSizeReachEqualFill(t *testing.T) {
 	for i := range 600 {
 		c.addExtent(i%4, (i+1)%4)
 	}
+
 	for range 8 { // data of the small peer goes to peers that must give something away first
 		c.rebalanceOnce(t)
 	}
@@ -148,6 +149,7 @@ func TestUnavoidableImbalanceCausesNoMoreMoves(t *testing.T) {
 	for range 100 {
 		c.addExtent(0, 1)
 	}
+
 	c.rebalanceOnce(t)
 	if got := c.fillPercents(); got[0] != 20 || got[1] != 20 {
 		t.Errorf("%v %%: the small ones share the other replicas", got)
@@ -184,6 +186,7 @@ func TestUnsuitablePeerIsNoMoveTarget(t *testing.T) {
 
 		c.peers[0].Stored = 800 * mib
 		c.peers[1].Stored = 600 * mib
+
 		c.peers[2].Stored = 600 * mib
 		e := MoveCandidate{
 			Bytes:   400 * mib,
@@ -210,6 +213,7 @@ func TestMovesFillNoPeerBeyondNinetyPercent(t *testing.T) {
 	for range 222 {
 		c.addExtent(1)
 	}
+
 	for range 5 {
 		c.rebalanceOnce(t)
 	}
@@ -278,6 +282,7 @@ func TestTriggerFiresAfterLastingImbalance(t *testing.T) {
 	observe := func(minute int, apart, rest float64) bool {
 		return w.Observe(time.Unix(0, 0).Add(time.Duration(minute)*time.Minute), apart, rest, StartAfter)
 	}
+
 	for i, c := range []struct {
 		minute      int
 		apart, rest float64

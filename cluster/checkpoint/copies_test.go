@@ -153,6 +153,7 @@ func TestCanceledFinishKeepsOldCopy(t *testing.T) {
 	defer timeIsUp()
 	slow := &hangingDisk{d, timeIsUp}
 	r.opts.Disks = func() []CopyTargetDisk { return []CopyTargetDisk{slow} }
+
 	r.FinishCopies(ctx)
 	if head, err := Verify(Path(d.dir), r.opts.Cipher); err != nil || head.Index != 1 || ctx.Err() == nil {
 		t.Errorf("%+v, %v", head, err)
@@ -163,6 +164,7 @@ func TestCopyIsNotWrittenToEmptyMountPoint(t *testing.T) {
 	r, d := newFixtureWithDisk(t, t.TempDir()+"/dfs-blocks")
 	r.applyEntry(1)
 	r.RenewCopies(t.Context())
+
 	if _, err := os.Stat(d.dir); err == nil || r.CopyProblem() == nil {
 		t.Errorf("%v; problem: %v", err, r.CopyProblem())
 	}

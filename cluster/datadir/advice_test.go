@@ -29,6 +29,7 @@ func TestWrapDiskFailure(t *testing.T) {
 			t.Errorf("%v became %v", c.err, got)
 		}
 	}
+
 	if got := RootCause(fault.Wrap("a", fault.WrapKind("b", fault.ReadOnly, syscall.EIO))); got !=
 		"input/output error" {
 		t.Errorf("the cause is %q", got)

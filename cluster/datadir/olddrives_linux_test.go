@@ -63,6 +63,7 @@ func TestDriveStaysWholeIfAPartCannotMove(t *testing.T) {
 		}
 		return nil
 	})
+
 	if _, err := PutAside(data, "old", nil); err == nil || countParts(data) != len(oldParts) ||
 		RefuseIfHalfAside(data) != nil {
 		t.Errorf("%v, with %d parts in place", err, countParts(data))

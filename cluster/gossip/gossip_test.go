@@ -330,6 +330,7 @@ func TestRemovedMemberHasNoHint(t *testing.T) {
 	runInCluster(t, func(t *testing.T, w *testCluster) {
 		a, b := w.join(1), w.join(2)
 		a.waitForHint(t, "alive", b, seenAlive)
+
 		w.mu.Lock()
 		delete(w.members, b.id)
 		w.mu.Unlock()
@@ -364,6 +365,7 @@ func TestStreamsKeepPeerAliveWithoutPackets(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer hole.Close()
+
 		w.peersFile[cluster.PeerID{2}] = hole.LocalAddr().String()
 		a, b := w.join(1), w.join(2)
 		b.SetReport(PeerSelfReport{Addr: hole.LocalAddr().String()})
@@ -379,6 +381,7 @@ func TestStopFreesThePort(t *testing.T) {
 		a := w.join(1)
 		addr := a.Addr()
 		a.stop()
+
 		again, err := w.host.ListenPacket(addr)
 		if err != nil {
 			t.Fatal(err)

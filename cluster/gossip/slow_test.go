@@ -18,10 +18,12 @@ func TestSlowPeerStaysAlive(t *testing.T) {
 		a := w.join(1, func(opts *Options) { opts.Slow = func(cluster.PeerID) bool { return slow.Load() } })
 		b := w.join(2)
 		a.waitForHint(t, "known", b, func(PeerLivenessHint) bool { return a.isAlive(b.id) })
+
 		b.stop()
 		a.waitForHint(t, "alive by its link alone", b, func(h PeerLivenessHint) bool {
 			return !a.isAlive(b.id) && seenAlive(h)
 		})
+
 		slow.Store(false)
 		a.waitForHint(t, "dead without the link", b, seenDead)
 	})
@@ -39,6 +41,7 @@ func TestAcceptedStreamWaitsForSlowPeer(t *testing.T) {
 			g.Accept(near, cluster.PeerID{1})
 			stream := <-g.transport.StreamCh()
 			stream.SetDeadline(time.Now().Add(streamTimeout)) // as memberlist does
+
 			time.Sleep(streamTimeout + time.Second)
 			go far.Write([]byte{1})
 			if _, err := stream.Read(make([]byte, 1)); (err == nil) != slow {

@@ -22,6 +22,7 @@ func JoinFrameFor(c *tls.Conn, t Token, key []byte, req JoinRequest) ([]byte, er
 		return nil, err
 	}
 	req.TokenID = t.ID
+
 	frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: kindRequest},
 		signRequest(&req, t.Key(), key, binding), messageLimits(kindRequest))
 	return frame, err

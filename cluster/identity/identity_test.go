@@ -114,6 +114,7 @@ func TestCertificateIdentifiesPeer(t *testing.T) {
 			t.Errorf("%s: %v, want Refused", name, err)
 		}
 	}
+
 	if _, err := foreign.Verify([]*x509.Certificate{cert}); !errors.Is(err, fault.Refused) {
 		t.Errorf("ours, there: %v, want Refused", err)
 	}
@@ -150,6 +151,7 @@ func TestCertificatesStayValidAfterClockIsSetBack(t *testing.T) {
 	c := &fakeClock{t: noon.Add(30 * 24 * time.Hour)}
 	i, ca := createIdentity(t, c.now)
 	early := issueCert(t, ca, publicKeyOf(newKey(t)), c.now())
+
 	c.set(noon)
 	for _, leaf := range []*x509.Certificate{early, issueCert(t, ca, publicKeyOf(newKey(t)), noon)} {
 		if _, err := i.Verify([]*x509.Certificate{leaf}); err != nil {
@@ -187,6 +189,7 @@ func TestAuthoritySignsForItsClusterOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	liar.Cluster = identity.NewClusterID() // signs names of another cluster
 	if _, err := i.Verify([]*x509.Certificate{issueCert(t, liar, publicKeyOf(newKey(t)), noon)}); !errors.Is(err,
 		fault.Refused) {
@@ -413,6 +416,7 @@ func TestIdentitySurvivesSaveAndLoad(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		return
 	}
+
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		info, _ := e.Info()
@@ -507,6 +511,7 @@ func TestPasswordPersistsAndIsReplacedIfEmpty(t *testing.T) {
 	if again, err := identity.Password(dir, "s"); again != first || err != nil {
 		t.Fatalf("%q became %q, %v", first, again, err)
 	}
+
 	if err := os.Truncate(filepath.Join(dir, "s"), 0); err != nil {
 		t.Fatal(err)
 	}

@@ -410,6 +410,7 @@ func TestJoinRequiresProofOfPrivateKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	conn.Write(frame)
 	if _, err := identity.ReadJoinReply(conn); !errors.Is(err, fault.Permission) {
 		t.Errorf("%v, want Permission", err)
@@ -493,6 +494,7 @@ func TestForeignServerLearnsNothing(t *testing.T) {
 	if h.plain.Len() != 0 || h.err == nil {
 		t.Errorf("the foreign server read %d bytes after the handshake, %v", h.plain.Len(), h.err)
 	}
+
 	key := token.Key()
 	for _, secret := range [][]byte{token.Secret[:], key[:], token.ID[:], []byte(token.Text())} {
 		if bytes.Contains(h.raw.Bytes(), secret) {

@@ -15,6 +15,7 @@ func TestRelockLeavesNoPlainKeyAfterPowerCut(t *testing.T) {
 	if err := d.Save(newTestCluster(t).Identity); err != nil {
 		t.Fatal(err)
 	}
+
 	d.Lock = keylock.NewKey()
 	if err := d.Relock(true); err != nil {
 		t.Fatal(err)

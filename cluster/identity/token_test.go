@@ -21,6 +21,7 @@ func TestParseTokenIgnoresCaseAndWhiteSpace(t *testing.T) {
 		if !strings.HasPrefix(text, "dfs1") || len(text) > 400 {
 			t.Errorf("%q", text)
 		}
+
 		for name, s := range map[string]string{
 			"as printed":       text,
 			"in capitals":      strings.ToUpper(text),
@@ -48,6 +49,7 @@ func TestMistypedTokenIsInvalid(t *testing.T) {
 		"a foreign character": text[:20] + "!" + text[21:],
 		"huge":                strings.Repeat("dfs1", 10000),
 	}
+
 	for at := 4; at < len(text); at += 7 {
 		c := byte('a')
 		if text[at] == c {
@@ -55,6 +57,7 @@ func TestMistypedTokenIsInvalid(t *testing.T) {
 		}
 		bad["one character at "+text[at:]] = text[:at] + string(c) + text[at+1:]
 	}
+
 	for name, s := range bad {
 		if _, err := identity.ParseToken(s); !errors.Is(err, fault.Invalid) || errors.Is(err, fault.Refused) {
 			t.Errorf("%s: %v, want Invalid", name, err)

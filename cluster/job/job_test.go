@@ -70,6 +70,7 @@ func TestJobRunsOnlyWhenItsConditionsHold(t *testing.T) {
 		}
 
 		p := startRunner(t, jobs...)
+
 		expect := func(what, want string) {
 			t.Helper()
 			advanceMinute()
@@ -125,6 +126,7 @@ func TestStepIsCanceledWhenTermEnds(t *testing.T) {
 				t.Errorf("term %d: begun %d times, %d steps run", i, begun.Load(), running.Load())
 			}
 		}
+
 		p.stop()
 		if running.Load() != 0 || p.logged.Len() > 0 {
 			t.Errorf("at the end %d steps run, and the log has %q", running.Load(), &p.logged)

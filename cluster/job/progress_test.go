@@ -19,6 +19,7 @@ func TestProgressMeterEstimatesTimeLeft(t *testing.T) {
 			t.Errorf("%s: %d done, %v s left", what, did, got)
 		}
 	}
+
 	check("nothing to do", 0, -1)
 	p.Observe(now, 1000)
 	check("just begun", 0, -1)

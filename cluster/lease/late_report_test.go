@@ -24,6 +24,7 @@ func TestReportOfEarlierTermDoesNotEndHoldOff(t *testing.T) {
 			if released, _ := table.Released(); released.Has(6) {
 				t.Fatalf("%v is released, although the mount may have a lease", released)
 			}
+
 			table.HandleReport(0, id, HolderReport{
 				Lease:   1,
 				Seq:     3,

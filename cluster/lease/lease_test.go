@@ -35,10 +35,12 @@ func renewLease(
 	if !due {
 		t.Fatal("no report due after a change of leader")
 	}
+
 	tab.HandleReport(now, who, r)
 	if n, ok := tab.NextRound(now); ok {
 		tab.RoundConfirmed(now, n, commit)
 	}
+
 	grants := tab.TakeGrants()
 	for _, l := range grants {
 		h.HandleGrant(now, l.Grant)
@@ -108,6 +110,7 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 	renewLease(t, tab, h, peerID(1), 0, 1)
 
 	tab.Committed(0, 2, 1)
+
 	now := time.Duration(0)
 	for ; now < 2*(Length+ClockSlack+AckBudget); now += RenewInterval {
 		renewLease(t, tab, h, peerID(1), now, 2)
@@ -241,6 +244,7 @@ func TestGrantCountsFromSendingOfRenewal(t *testing.T) {
 	if h.Until() != halfLease+Length {
 		t.Fatalf("until %v", h.Until())
 	}
+
 	late := NewHolder(true, 7)
 	r, _ = late.NextReport(0)
 	late.HandleGrant(halfLease+Length, Grant{Lease: 7, Seq: r.Seq})
@@ -261,6 +265,7 @@ func TestMessagesRoundTrip(t *testing.T) {
 	if err := rep2.Decode(rep.Append(nil)); err != nil || !reflect.DeepEqual(rep, rep2) {
 		t.Fatalf("%+v, %v", rep2, err)
 	}
+
 	gr := Grant{Lease: 3, Seq: 9, Refused: true, Released: LogIndexSet{5, []uint64{9}}}
 	var gr2 Grant
 	if err := gr2.Decode(gr.Append(nil)); err != nil || !reflect.DeepEqual(gr, gr2) {
@@ -291,6 +296,7 @@ func TestDecodeSkipsLaterFields(t *testing.T) {
 			t.Errorf("%T: %+v, %v", m.sent, m.got, err)
 		}
 	}
+
 	unsorted := (&AllAckedChangesNotice{LogIndexSet{5, []uint64{7, 7}}}).Append(nil)
 	if err := (&AllAckedChangesNotice{}).Decode(unsorted); err == nil {
 		t.Error("a set that is not sorted")
@@ -563,6 +569,7 @@ func TestRenewalsAreAlignedWithTicks(t *testing.T) {
 	if r, due := h.NextReport(early); due {
 		t.Errorf("a report between two ticks: %+v", r)
 	}
+
 	h.Tick(early)
 	if r, _ := h.NextReport(early); r.Seq != 2 {
 		t.Errorf("no renewal at the tick: %+v", r)
@@ -587,6 +594,7 @@ func TestRepeatedNoteWaitsForRenewal(t *testing.T) {
 			t.Errorf("%+v: due %v, %+v", step, due, r)
 		}
 	}
+
 	if r, _ := h.NextReport(RenewInterval); string(r.Note) != "b" {
 		t.Errorf("the renewal lacks the note: %+v", r)
 	}

@@ -12,6 +12,7 @@ func TestFreeMemoryAndBusyTimeArePlausible(t *testing.T) {
 	if free := MemoryFree(); free == 0 || free > 1<<50 || free%memoryUnit != 0 {
 		t.Errorf("%d bytes are free", free)
 	}
+
 	before := BusyTime()
 	for end := time.Now().Add(time.Minute); BusyTime() <= before; { // this is work
 		if time.Now().After(end) {
@@ -27,6 +28,7 @@ func TestAverageFollowsTheLoad(t *testing.T) {
 	if load := a.add(now, busy); load != 0 {
 		t.Errorf("load %v from one reading", load)
 	}
+
 	for _, c := range []struct {
 		seconds, cpus int
 		want          float64

@@ -25,6 +25,7 @@ func TestBeaconsGoWhereOthersReachThePeer(t *testing.T) {
 			t.Errorf("%s: %v", listen, got)
 		}
 	}
+
 	for _, listen := range []string{"127.0.0.1:9001", "[::1]:9001", "localhost:0"} {
 		if !isLoopback(listen) || (len(reachableSubnets(listen, all)) > 0 && listen != "localhost:0") {
 			t.Errorf("%s is announced", listen)

@@ -15,6 +15,7 @@ func TestExplainNoQuorum(t *testing.T) {
 	}
 	laptop := peer("c", false, alive)
 	laptop.NoStore = true
+
 	for _, c := range []struct {
 		peers []cluster.Peer
 		want  string
@@ -46,6 +47,7 @@ func TestVoterWithLinkDownIsExplainedAsSilent(t *testing.T) {
 	v := cluster.NewView(a, 1, []cluster.Peer{
 		{Member: cluster.Member{ID: a, Name: "a"}}, {Member: cluster.Member{ID: b, Name: "b"}, Voter: true},
 	})
+
 	got := explainWithLeader(withSilentAsSuspect(v, func(id cluster.PeerID) bool { return id == b }), b, 0)
 	if !strings.HasPrefix(got, "b has the only vote and does not answer") || v.Find(b).Seen != cluster.Alive {
 		t.Errorf("said %q of %+v", got, v)

@@ -115,6 +115,7 @@ func TestSecondHandOverWaitsForCooldown(t *testing.T) {
 	silent := func(id cluster.PeerID) bool { return id == peerID(3) }
 	now := time.Unix(1000, 0)
 	l := &LeaderDuties{handedOverAt: now, noLeaderSince: map[cluster.PeerID]time.Time{peerID(3): now}}
+
 	if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverCooldown-1)); ok {
 		t.Errorf("handed over to %d", to[0])
 	}

@@ -13,6 +13,7 @@ import (
 func TestLeavingMemberMustAckAndFlushFirst(t *testing.T) {
 	now := time.Now()
 	f := leavingMember{noticedAt: now, stateIndex: 7}
+
 	for _, c := range []struct {
 		after time.Duration
 		acked uint64

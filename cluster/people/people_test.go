@@ -54,6 +54,7 @@ func newMachineLogins(t *testing.T, name, pairs string, users ...string) Machine
 	file := ""
 	for i, user := range users {
 		file += fmt.Sprintf("%s:x:%d:100::/:/bin/sh\n", user, 1000+i)
+
 		pairs = strings.ReplaceAll(pairs, user+"=", fmt.Sprint(1000+i, "="))
 	}
 	return MachineLogins{

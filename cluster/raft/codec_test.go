@@ -31,6 +31,7 @@ func FuzzMessages(f *testing.F) {
 				}
 			}
 		}
+
 		if c, err := readConfig(b); err == nil {
 			if _, err := readConfig(c.appendTo(nil)); err != nil {
 				t.Fatal(err)
@@ -47,6 +48,7 @@ func TestBootstrapEntryMakesItsConfiguration(t *testing.T) {
 	if err != nil || len(e.peers) != 1 || e.peers[0] != self {
 		t.Fatal(e, err)
 	}
+
 	c, err := readConfig(conf)
 	if err != nil || c.state.Voters[0] != self.Raft() || !bytes.Equal(c.appendTo(nil), conf) {
 		t.Fatal(c, err)

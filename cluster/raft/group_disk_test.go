@@ -92,6 +92,7 @@ func TestBrokenDiskStopsTheReplica(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
 		l := c.waitForLeader()
+
 		broken := errors.New("broken disk")
 		l.diskFault = func(op disktest.Op, _ string) error {
 			if op == disktest.Sync {
@@ -122,6 +123,7 @@ func TestLeaderWithHungDiskHandsOver(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
 		l := c.waitForLeader()
+
 		back := make(chan struct{})
 		resumeDisk := sync.OnceFunc(func() { close(back) })
 		defer resumeDisk()

@@ -38,6 +38,7 @@ func TestAbandonedProposalIsNotResent(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
+
 		ops := c.waitForAgreement()
 		slices.Sort(ops)
 		if !slices.Equal(ops, []string{"next"}) {
@@ -57,6 +58,7 @@ func TestLastingProposalIsResent(t *testing.T) {
 		c.setVoterCount(3)
 		f := c.replicas[(slices.Index(c.replicas, c.waitForLeader())+1)%3]
 		c.net.Isolate(f.id)
+
 		short := func() context.Context {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			t.Cleanup(cancel)
@@ -169,6 +171,7 @@ func TestRenewSessionKeepsResultOfAppliedProposal(t *testing.T) {
 		c := startCluster(t, 1)
 		c.setVoterCount(1)
 		r := c.replicas[0]
+
 		renewed := make(chan error, 1)
 		r.machine.onApplied = func(op string) {
 			if op != "just in time" {

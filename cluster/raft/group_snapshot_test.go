@@ -60,6 +60,7 @@ func TestLearnerCatchesUpBySnapshot(t *testing.T) {
 		if c.replicas[2].snapshotInstalls == 0 {
 			t.Fatal("no snapshot after the second gap")
 		}
+
 		resets := c.replicas[2].snapshotInstalls
 		c.replicas[2].start()
 		c.replicas[2].mustPropose("whole again")

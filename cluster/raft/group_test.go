@@ -152,6 +152,7 @@ func TestProposalsCommitSoonAfterLeaderDies(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
 		rng := rand.New(rand.NewPCG(3, 3))
+
 		for round := range 6 {
 			l := c.waitForLeader()
 			others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == l })
@@ -352,6 +353,7 @@ func TestReleaseWaitsForAcksOrLeaseExpiry(t *testing.T) {
 			r.KernelAcked(lease.NewLogIndexSet(index, nil))
 			r.SendNote([]byte("note"))
 		}
+
 		for i, r := range c.replicas {
 			if !r.waitForLease(held[i], func() { acked(r, r.Status().Applied) }) {
 				t.Fatal("no lease: ", r.Status())

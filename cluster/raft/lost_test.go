@@ -42,12 +42,14 @@ func (c *testCluster) readmit(ctx context.Context, returning *replica) (raft.Los
 		if r == returning || !st.Leading {
 			continue
 		}
+
 		out := func(ids []cluster.PeerID) []cluster.PeerID {
 			return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return id == returning.id })
 		}
 		if err := l.SetMembers(ctx, out(st.Voters), out(st.Learners)); err != nil {
 			return raft.LostLogRejoinGrant{}, err
 		}
+
 		at := l.Status()
 		if !at.Leading || slices.Contains(at.Voters, returning.id) {
 			return raft.LostLogRejoinGrant{}, fault.New("readmit", fault.NotLeader, "")

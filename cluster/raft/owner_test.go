@@ -54,6 +54,7 @@ func TestLeaderMessagesOfIneligiblePeerAreRefused(t *testing.T) {
 		opts: CoreOptions{MayLead: func(id cluster.PeerID) bool { return id == self }},
 		conf: groupConfig{state: &pb.ConfState{}},
 	}
+
 	for n := range pb.MessageType_name {
 		m := &pb.Message{Type: pb.MessageType(n).Enum(), From: new(peer.Raft()), To: new(self.Raft())}
 		if !isLeaderMessage(m) {

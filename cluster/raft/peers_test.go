@@ -97,6 +97,7 @@ func (m *listMachine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) 
 			return nil, err
 		}
 	}
+
 	results, err := m.appendOps(index, ps)
 	for _, p := range ps {
 		if m.onApplied != nil {
@@ -114,6 +115,7 @@ func (m *listMachine) appendOps(index uint64, ps []raft.Proposal) ([][]byte, err
 	}
 	m.applied = index
 	m.preparedIndex = 0
+
 	var out [][]byte
 	for _, p := range ps {
 		key := [2]uint64{p.Session, p.Seq}
@@ -322,6 +324,7 @@ func (r *replica) tryStart() error {
 	opts.Transport = port
 	opts.Machine = r.machine
 	opts.Session = r.session
+
 	if opts.Dir == "" {
 		opts.Disk = disktest.Faulty(r.disk, func(op disktest.Op, name string) error {
 			if r.diskFault == nil {
@@ -330,6 +333,7 @@ func (r *replica) tryStart() error {
 			return r.diskFault(op, name)
 		})
 	}
+
 	opts.Now = func() time.Duration { return time.Since(r.boot) }
 	opts.Wall = time.Now
 	opts.SegmentBytes = max(opts.SegmentBytes, 4<<10)
@@ -401,6 +405,7 @@ func (c *testCluster) setVoterCount(voters int) {
 			l = append(l, r.id)
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for {
@@ -438,6 +443,7 @@ func (c *testCluster) waitForAgreement() []string {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		index, err := ls.ReadIndex(ctx)
 		cancel()
+
 		if err == nil {
 			want = ls.machine.appliedOps()
 			same := true
@@ -450,6 +456,7 @@ func (c *testCluster) waitForAgreement() []string {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
+
 	for _, r := range c.replicas {
 		c.Logf("%v: %v, %d ops", r.id.Short(), r.Status(), len(r.machine.appliedOps()))
 	}

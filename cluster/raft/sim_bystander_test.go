@@ -41,6 +41,7 @@ func TestSimulationWithLateSyncsKeepsInvariants(t *testing.T) {
 			total.add(s)
 		})
 	}
+
 	t.Logf("%+v", total)
 	if *simRuns >= 12 && (total.LateWrites == 0 || total.LostTails == 0) {
 		t.Error("a state that must be reached was not")

@@ -54,6 +54,7 @@ func (r *simReplica) propose() {
 	if s.Quiet {
 		return
 	}
+
 	crowd := time.Duration(max(1, len(s.replicas)/5)) // it proposes as much as five replicas
 	r.After(s.Between(0, crowd*200*time.Millisecond), r.propose)
 	if r.leaseState() == lease.Idle && s.Rand.IntN(20) != 0 { // background work still proposes
@@ -62,6 +63,7 @@ func (r *simReplica) propose() {
 	if r.StoresNothing && r.N > 1 && s.Rand.IntN(10) != 0 { // a proposer syncs at once
 		return
 	}
+
 	s.counts.Proposed++
 	body := fmt.Sprintf("%d-%d", r.Session, s.counts.Proposed)
 	seq, err := r.Core.Propose(r.Clock(), int64(s.Now), []byte(body))
@@ -147,6 +149,7 @@ func (r *simReplica) onProposalApplied(index uint64) {
 	}) {
 		s.counts.Shortcuts++
 	}
+
 	if other := s.replicas[s.Rand.IntN(len(s.replicas))]; other.Core != nil && other.Epoch == r.Epoch {
 		if other.Core.TickInterval() != raft.Tick && (s.Quiet || s.Rand.IntN(10) != 0) { // each read ends a batch
 			return
@@ -163,6 +166,7 @@ func (r *simReplica) checkRelease(seq uint64) {
 	if r.Epoch == s.epoch {
 		s.acknowledged[r.bodies[seq]] = index
 	}
+
 	for _, other := range s.replicas {
 		if other.Core == nil || other.Epoch != r.Epoch {
 			continue

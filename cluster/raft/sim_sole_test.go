@@ -33,6 +33,7 @@ func TestSimulationOfSoleVoterKeepsInvariants(t *testing.T) {
 			s.checkConverged()
 		})
 	}
+
 	t.Logf("%d releases ahead of the voter, %d logs compared", ahead, matches)
 	if *simRuns >= 40 && (ahead == 0 || matches == 0) {
 		t.Error("a state that must be reached was not")

@@ -37,6 +37,7 @@ func TestSimulation(t *testing.T) {
 			total.add(s)
 		})
 	}
+
 	t.Logf("%+v", total)
 	if *simRuns >= 40 && (total.Snapshots == 0 || total.Cheaper == 0 || total.Cuts == 0 || total.Elections == 0 ||
 		total.Members == 0 || total.Early == 0 || total.Shortcuts == 0) {
@@ -147,6 +148,7 @@ func (s *simulation) requestMembers(peers map[int][]cluster.PeerID, wish int) {
 			continue
 		}
 		all := peers[r.Epoch]
+
 		voters := min(wish, len(all)-1+len(all)%2)
 		if _, err := r.Core.SetMembers(r.Clock(), all[:voters], all[voters:]); err == nil {
 			s.counts.Members++

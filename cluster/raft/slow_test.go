@@ -109,6 +109,7 @@ func TestNewLeaderOutwaitsLongLeases(t *testing.T) {
 		if (s.counts.Released == released) != slow {
 			t.Errorf("slow %v: %d changes were released within five seconds", slow, s.counts.Released-released)
 		}
+
 		s.RunUntil(s.Now + lease.LeaderWait(lease.LengthMax))
 		if s.counts.Released == released {
 			t.Error("no change is released")

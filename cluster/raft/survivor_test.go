@@ -49,6 +49,7 @@ func TestEntriesBeyondEpochAreCountedAfterCompaction(t *testing.T) {
 			time.Unix(0, 7))) {
 			t.Errorf("%s: %d entries, more %v, since %v", c.what, entries, more, since)
 		}
+
 		if err := log.Close(); err != nil {
 			t.Fatal(err)
 		}

@@ -111,6 +111,7 @@ func TestPeerStopsIfMajorityOfVotersDiverges(t *testing.T) {
 		}
 		return all
 	}
+
 	for _, c := range []struct {
 		voters, different string
 		want              bool

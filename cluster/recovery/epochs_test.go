@@ -95,6 +95,7 @@ func TestLongMajorityOutageIsReportedOnce(t *testing.T) {
 		}
 		return cluster.NewView(cluster.PeerID{1}, 1, peers)
 	}
+
 	const dead, alive = cluster.Dead, cluster.Alive
 	var a majorityOutage
 	now := time.Now()
@@ -137,6 +138,7 @@ func TestRestartRequestIsRefusedDuringStartup(t *testing.T) {
 	if err := e.restartAfter(ask); err != nil || asked != 1 || !errors.Is(why, ErrRestart) {
 		t.Errorf("%v, asked %d times, ended with %v", err, asked, why)
 	}
+
 	why = nil
 	if err := e.restartAfter(func() error { return fault.NoSpace }); !errors.Is(err, fault.NoSpace) || why != nil {
 		t.Errorf("%v, ended with %v", err, why)

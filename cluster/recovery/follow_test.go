@@ -19,6 +19,7 @@ func TestUnsentChangesBlockAutomaticRejoin(t *testing.T) {
 		ID:  id,
 		Net: &peer.Net{},
 	}}}
+
 	const lesser = "a doubt" // the last obstacle that needs no running log
 	for want, rejoins := range map[string][]admin.Rejoin{
 		"has not sent":          {{UnsentFiles: 1}, {UnsentChanges: 1}, {UnsentUnknown: true}},

@@ -26,6 +26,7 @@ func TestRejoinNeedsAnsweringMemberOfOtherEpoch(t *testing.T) {
 	}
 	removed := heard("b", one, 1)
 	removed.Member = false
+
 	for _, c := range []struct {
 		what    string
 		apart   []peer.OtherEpochPeer

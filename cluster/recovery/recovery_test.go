@@ -274,6 +274,7 @@ func TestPeerWithUserRoleCanRecover(t *testing.T) {
 		propose(state.RaiseFormatLevel{Level: level.Newest})
 		propose(state.SetRole{ID: h.id.ID(), Role: cluster.User})
 	})
+
 	last := h.lastLogIndex()
 	h.must(StoreRequest(h.data))
 	if done, err := h.offlinePeer(nil).Finish(); !done || err != nil {
@@ -403,6 +404,7 @@ func TestLogWithoutGenesisCannotBeRecovered(t *testing.T) {
 	h.runSession(3, func(propose func(state.ClusterFactOp)) {
 		propose(state.OpenSession{Peer: h.id.ID(), Incarnation: 1})
 	})
+
 	h.must(StoreRequest(h.data))
 	h.requireRequestDropped(h.offlinePeer(nil), cluster.Epoch{})
 }
@@ -454,6 +456,7 @@ func TestRejoinCanBeUndoneByHand(t *testing.T) {
 		h.must(identity.SaveEpoch(filepath.Join(h.data, "identity"), own))
 		aside, err := RequestRejoin(h.data, own, own.Next(7, 2, time.Now()))
 		h.must(err)
+
 		r := Rejoiner{
 			Data: h.data,
 			Lock: identityLock,

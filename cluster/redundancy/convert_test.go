@@ -14,6 +14,7 @@ func TestSmallDataStaysReplicatedUntilMoreArrives(t *testing.T) {
 	if r := simulateWithChecks(t, o); r.Traffic.Written != 3*part || r.Traffic.Converted != 0 {
 		t.Errorf("a little: %+v", r.Traffic)
 	}
+
 	o.Steps = append(o.Steps, ScenarioEvent{At: 2 * day, Verb: Write, Bytes: part})
 	if r := simulateWithChecks(t, o); r.Traffic.Written != 6*part || r.Traffic.Converted != 2*part*3/2 {
 		t.Errorf("more: %+v", r.Traffic)

@@ -186,6 +186,7 @@ func TestRepairLeavesATenthFree(t *testing.T) {
 	for i := range 4 {
 		o.Steps = append(o.Steps, ScenarioEvent{At: time.Duration(i) * 10 * day, Verb: Die, Peer: 1 + i})
 	}
+
 	r := simulateWithChecks(t, o)
 	if r.Lost > 0 || r.Most < 0.85 || !strings.Contains(formatLog(r), "find no room") {
 		t.Errorf("%.2f, %d bytes lost\n%s", r.Most, r.Lost, formatLog(r))

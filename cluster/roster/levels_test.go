@@ -80,6 +80,7 @@ func TestJoiningMemberRestartsLevelDelay(t *testing.T) {
 	now := fakeLevel(level.First)
 	l := &FormatLevelNegotiator{Roster: r, Now: &now}
 	propose := func(context.Context, state.ClusterFactOp) ([]byte, error) { t.Error("raised"); return nil, nil }
+
 	start := time.Unix(1e9, 0)
 	for i, ms := range [][]cluster.Member{{a}, {a, b}, {a}} {
 		r.SetMembers(uint64(i), ms)

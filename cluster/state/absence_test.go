@@ -27,6 +27,7 @@ func TestSetMemberDowntimeChangesOnlyMaskedFields(t *testing.T) {
 	set(5, SetAway, MemberDowntime{Since: 5, Planned: true}, MemberDowntime{Since: 5, Planned: true, Until: 9})
 	set(6, SetUntil, MemberDowntime{}, MemberDowntime{Since: 5, Planned: true})
 	set(7, SetAway, MemberDowntime{}, MemberDowntime{})
+
 	l.requireResults([]string{"does not exist"},
 		factProposal(1, 8, SetMemberDowntime{
 			Mask:           SetAway,

@@ -11,6 +11,7 @@ func TestDataKeysAreAddedInOrderAndNeverReplaced(t *testing.T) {
 	l.requireResults([]string{"conflict"}, factProposal(1, 3, add(2, "b")))
 	l.mustApply(factProposal(1, 4, add(1, "a")), factProposal(1, 5, add(2, "b")))
 	l.requireResults([]string{"conflict", "invalid"}, factProposal(1, 6, add(1, "c")), factProposal(1, 7, add(3, "")))
+
 	all, err := l.view().DataKeys()
 	if err != nil || len(all) != 2 || string(all[0].Wrapped) != "a" || string(all[1].Wrapped) != "b" ||
 		all[1].Generation != 2 {

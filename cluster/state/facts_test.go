@@ -157,6 +157,7 @@ func TestGenesisSucceedsOnce(t *testing.T) {
 	if err != nil || m.Name != "host-a" || m.Joined != 1 || m.State != cluster.Alive {
 		t.Fatalf("%+v %v", m, err)
 	}
+
 	l.requireResults([]string{"exists"}, factProposal(1, 3, newGenesis()))
 	if _, err := newFixture(t).view().Genesis(); !errors.Is(err, fault.NotExist) {
 		t.Fatal(err)

@@ -175,6 +175,7 @@ func TestBadChunksAreRefused(t *testing.T) {
 			t.Errorf("%s was taken", what)
 		}
 	}
+
 	if err := newFixture(t).machine.Restore(index-1, chunkSource(chunks)); !errors.Is(err, fault.Invalid) {
 		t.Error("a snapshot of a later index was taken:", err)
 	}
@@ -278,6 +279,7 @@ func TestRestoreCoversEntriesWithoutProposals(t *testing.T) {
 	if o.machine.Applied() != index+2 {
 		t.Fatal(o.machine.Applied())
 	}
+
 	again, err := New(o.kv, Options{})
 	if err != nil || again.Applied() != index+2 {
 		t.Fatal(again.Applied(), err)

@@ -102,6 +102,7 @@ func (l *machineFixture) applyEntry(ps ...raft.Proposal) []string {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	var out []string
 	for _, r := range rs {
 		if b, err := DecodeResult(r); err != nil {
@@ -179,11 +180,13 @@ func TestProposalsAreAppliedExactlyOnce(t *testing.T) {
 	l.requireResults([]string{"okfalse"}, scriptProposal(1, 3, 1, "gxsx"))
 	l.requireResults([]string{"oktrue2", "okfalse", "oktrue2"},
 		scriptProposal(1, 4, 1, "gx"), scriptProposal(1, 5, 1, "gysy"), scriptProposal(1, 4, 1, "gx"))
+
 	l.reopen() // the window survives a restart
 	l.requireResults([]string{"okfalse", "okfalse"}, scriptProposal(1, 3, 1, "gxsx"), scriptProposal(1, 5, 1, "gysy"))
 	l.requireResults([]string{"ok"}, scriptProposal(1, 6, 5, "dx"))
 	l.requireResults([]string{"stale", "stale", "okfalse"},
 		scriptProposal(1, 3, 1, "sx"), scriptProposal(1, 4, 4, "sx"), scriptProposal(1, 5, 5, "sx"))
+
 	l.requireResults([]string{"exists"}, scriptProposal(1, 7, 5, "f\x03"))
 	l.requireResults([]string{"exists"}, scriptProposal(1, 7, 5, "sx")) // results of failures are kept too
 	l.requireResults([]string{"okfalse"}, scriptProposal(1, 8, 8, "gx"))
@@ -211,6 +214,7 @@ func TestUnknownSessionsChangeNothing(t *testing.T) {
 	before := dumpStore(t, l.kv)
 	l.requireResults([]string{"the session has ended", "the session has ended"},
 		scriptProposal(77, 1, 1, "sx"), scriptProposal(0, 1, 1, "sx"))
+
 	strip := func(b []byte) string { // removes the applied index, which differs
 		_, rest, _ := strings.Cut(string(b), "\n")
 		return rest
@@ -347,6 +351,7 @@ func TestEncodedResultKeepsErrorKind(t *testing.T) {
 			t.Errorf("%v became %v", err, got)
 		}
 	}
+
 	if b, err := DecodeResult(EncodeResult([]byte("payload"), nil)); err != nil || string(b) != "payload" {
 		t.Fatal(b, err)
 	}

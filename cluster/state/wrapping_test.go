@@ -13,6 +13,7 @@ func (l *machineFixture) newRewrap(generation uint32, keys int, added bool, mark
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	f := RewrapKeys{Generation: generation}
 	for _, m := range members {
 		f.Holders = append(f.Holders, MemberWrappingKey{m.ID, []byte(mark)})

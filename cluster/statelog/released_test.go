@@ -40,6 +40,7 @@ func TestWaitReturnsOnlyForReleasedIndexes(t *testing.T) {
 		if g.WaitUpTo(ctx, 5) != nil || !errors.Is(g.WaitUpTo(ctx, 7), fault.Timeout) {
 			t.Fatal("all indexes up to 5 are released, but 6 is not")
 		}
+
 		synctest.Wait()
 		if !errors.Is(ended[9], fault.Timeout) {
 			t.Fatal(ended)

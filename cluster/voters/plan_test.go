@@ -338,6 +338,7 @@ func TestPlansKeepLiveMajorityAndLeader(t *testing.T) {
 		if len(voters) == 2 {
 			t.Fatalf("%015b: %v of %v", bits, voters, st.Voters)
 		}
+
 		away := func(id cluster.PeerID) bool { return id != st.Self && !st.Match[id].Recent }
 		if there := slices.DeleteFunc(slices.Clone(voters), away); !SameSet(voters, st.Voters) && len(voters) > 0 &&
 			2*len(there) <= len(voters) {

@@ -127,6 +127,7 @@ func TestVoterWithAStalledDiskIsReplacedAfterTheGrace(t *testing.T) {
 	l := newLeaderInZones("a a a a", 1, 1, 2, 3)
 	l.Peers[1].Stalled = true
 	l.advance(Grace / 2)
+
 	l.Began = l.Now // a new term
 	l.advance(Grace * 3 / 4)
 	l.checkVoters(t, "within the grace", 0, 1, 2, 3)

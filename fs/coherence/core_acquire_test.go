@@ -51,6 +51,7 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 	if m.Acked().Has(2) {
 		t.Fatal("acknowledged before the names have timed out")
 	}
+
 	m.Tick(NameValidity + DeliverySlack + 1)
 	if !m.Acked().Has(2) || len(m.notifies) > 0 {
 		t.Fatalf("acknowledged: %v, waiting: %v", m.Acked(), m.notifies)
@@ -105,6 +106,7 @@ func TestQuietDirectoryIsAcquiredAtOnce(t *testing.T) {
 		m.RecordCachedName(dirE, time.Duration(now+1)*11*time.Second)
 		m.Sweep(time.Duration(now+1) * 11 * time.Second)
 	}
+
 	m.Apply(acquireChange(1, otherSession))
 	if ns := completeDueNotifies(m); !m.Acked().Has(1) {
 		t.Errorf("%v; acknowledged: %v", ns, m.Acked())

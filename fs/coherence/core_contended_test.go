@@ -89,6 +89,7 @@ func TestConflictWaitsForNamesFromBeforeASnapshot(t *testing.T) {
 	m.RecordCachedName(dirD, NameValidity)
 	m.Reset(0)
 	m.Sweep(NameValidity)
+
 	m.Hold(dirD)
 	m.Apply(createChange(1, otherSession, "a"))
 	completeAllNotifies(m, dirD)

@@ -133,6 +133,7 @@ func TestRenameMovesTheValidity(t *testing.T) {
 	})
 	m.Apply(meta.Change{Index: 2, Session: otherSession, Names: []meta.NameChange{{Dir: dirE, Name: "a"}}})
 	completeAllNotifies(m, dirE)
+
 	m.Tick(0)
 	m.Tick(250 * time.Millisecond)
 	if m.Acked().Has(2) {
@@ -144,11 +145,13 @@ func TestNotifyThatDoesNotReturnIsGivenUp(t *testing.T) {
 	m := newLeasedCore(ownSession, 0)
 	m.Apply(createChange(1, otherSession, "a"))
 	completeAllNotifies(m, dirD)
+
 	m.Tick(0)
 	m.Tick(DeliverySlack)
 	if m.Acked().Has(1) {
 		t.Fatal("acknowledged while the reply to a listing may be in flight")
 	}
+
 	m.Tick(DeliverySlack + 1)
 	completeAllNotifies(m, dirD)
 	if !m.Acked().Has(1) {
@@ -278,6 +281,7 @@ func TestNoAnswerUntilAResetIsReleased(t *testing.T) {
 	if d := m.Read(Attr(fileF)); !d.Wait {
 		t.Fatalf("%+v", d)
 	}
+
 	m.Release(lease.NewLogIndexSet(9, nil))
 	if d := m.Read(Attr(fileF)); d.Wait || d.At != 9 {
 		t.Fatalf("%+v", d)
@@ -382,6 +386,7 @@ func TestUnprepareRemovesTheEntry(t *testing.T) {
 	if m.prepared != nil {
 		t.Fatal("prepared an entry that is not the next one")
 	}
+
 	m.Apply(createChange(5, otherSession, "b"))
 	completeAllNotifies(m)
 	if m.Acked().Prefix != 5 {

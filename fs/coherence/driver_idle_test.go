@@ -81,6 +81,7 @@ func TestLockPreventsIdleState(t *testing.T) {
 		if notifies := b.fakeKernel.takeNotifies(); len(notifies) > 0 {
 			t.Fatalf("the kernel was told %q", notifies)
 		}
+
 		b.locked.Store(false)
 		b.requireIdleAfter(time.Minute, true, "the lock has ended")
 	})
@@ -140,6 +141,7 @@ func TestBusyMappedFileBacksOffIdleState(t *testing.T) {
 				if minutes == 4 {
 					b.requireIdleAfter(time.Minute, true, "the program is idle")
 				}
+
 				ch := b.startRead(Attr(fileF), 0)
 				b.requirePending(ch, "there is no lease")
 				b.grantLease(time.Hour)

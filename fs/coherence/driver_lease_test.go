@@ -97,6 +97,7 @@ func TestRevokedLeaseEndsAtOnce(t *testing.T) {
 		b.grantLease(2 * time.Second)
 		time.Sleep(100 * time.Millisecond)
 		b.SetLease(0)
+
 		ch := b.startRead(Attr(fileF), 0)
 		b.requirePending(ch, "the lease was revoked")
 		time.Sleep(time.Second)
@@ -110,6 +111,7 @@ func TestCutOffModeWaitBlocksReads(t *testing.T) {
 	runWithDriver(t, Options{WhenCutOff: Wait, CutOffAfter: time.Second}, true, func(b *driverFixture) {
 		ch := b.startRead(Attr(fileF), 0)
 		time.Sleep(30 * time.Second)
+
 		b.requirePending(ch, "operations must wait for ever")
 		time.Sleep(31 * time.Second) // the asker's patience
 		if a := b.requireAnswer(ch); !errors.Is(a.err, fault.Timeout) || a.runs != 0 {
@@ -123,6 +125,7 @@ func TestCutOffReadsTheLastKnownState(t *testing.T) {
 		b.grantLease(2 * time.Second)
 		b.Applied(createChange(5, otherSession, "a")) // never released
 		synctest.Wait()
+
 		ch := b.startRead(Entry(dirD, "a"), 0)
 		time.Sleep(2900 * time.Millisecond)
 		b.requirePending(ch, "it was cut off for less than a second")

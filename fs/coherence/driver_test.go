@@ -15,6 +15,7 @@ func TestReadWaitsForLease(t *testing.T) {
 	runWithDriver(t, Options{}, true, func(b *driverFixture) {
 		ch := b.startRead(Attr(fileF), 0)
 		b.requirePending(ch, "answered without a lease")
+
 		time.Sleep(time.Second)
 		b.grantLease(2 * time.Second)
 		if a := b.requireAnswer(ch); a != (readResult{index: 4, valid: 2*time.Second - DeliverySlack, runs: 1}) {
@@ -57,6 +58,7 @@ func TestUnknownInodesNeedNoNotify(t *testing.T) {
 		if acked := b.Acked(); acked.Prefix != 5 || len(b.acked) == 0 || b.acked[len(b.acked)-1].Prefix != 5 {
 			t.Fatalf("acknowledged %+v, reported %+v: waited for a kernel that knows no inode", acked, b.acked)
 		}
+
 		synctest.Wait()
 		if len(b.fakeKernel.takeNotifies()) > 0 {
 			t.Fatal("the kernel got a notify about an inode that it does not know")

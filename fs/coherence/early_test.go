@@ -23,6 +23,7 @@ func TestNoLeaseCountsBeforeServe(t *testing.T) {
 		if _, held := b.LeaseUntil(); held {
 			t.Fatal("a lease counts before Serve")
 		}
+
 		b.Serve()
 		if a := b.requireAnswer(ch); a.err != nil || a.valid != 2*time.Second-DeliverySlack {
 			t.Fatalf("served: %+v", a)
@@ -38,6 +39,7 @@ func TestServeIgnoresEndedLeases(t *testing.T) {
 	} {
 		runWithDriver(t, Options{WhenCutOff: Wait, Early: true}, true, func(b *driverFixture) {
 			b.grantLease(2 * time.Second)
+
 			lose(b)
 			b.Serve()
 			ch := b.startRead(Attr(fileF), 0)
@@ -82,6 +84,7 @@ func TestServeMakesReadsWaitForLeaseAgain(t *testing.T) {
 		if a := b.requireAnswer(b.startRead(Attr(fileF), 0)); !errors.Is(a.err, fault.CutOff) {
 			t.Fatalf("%+v", a)
 		}
+
 		b.Serve()
 		ch := b.startRead(Attr(fileF), 0)
 		b.requirePending(ch, "the lease is on its way")

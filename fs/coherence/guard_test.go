@@ -101,6 +101,7 @@ func TestValidityOutlastsTheLeaseUnderAGuard(t *testing.T) {
 		if a := b.requireAnswer(b.startRead(List(dirD), 0)); a.valid != GuardMargin {
 			t.Errorf("a listing that may arrive after the guard has acted is valid for %v", a.valid)
 		}
+
 		time.Sleep(DeliverySlack)
 		if a := b.requireAnswer(b.startRead(Attr(fileF), 0)); a.valid != GuardMargin-DeliverySlack {
 			t.Errorf("valid for %v within the guard's margin", a.valid)
@@ -241,6 +242,7 @@ func TestInnerMountDisablesGuardAndLongValidity(t *testing.T) {
 		if a := b.requireAnswer(b.startRead(Attr(fileF), 0)); a.valid != time.Second-DeliverySlack {
 			t.Fatalf("valid for %v", a.valid)
 		}
+
 		synctest.Wait()
 		if notifies := b.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"attr 11"}) {
 			t.Fatalf("notifies: %q", notifies)
@@ -266,6 +268,7 @@ func TestInnerMountDelaysNextLease(t *testing.T) {
 		b.SetLease(0)
 		synctest.Wait()
 		b.fakeKernel.takeNotifies()
+
 		b.SetCanExpire(false)
 		for _, c := range []struct {
 			pause  time.Duration
@@ -292,11 +295,13 @@ func TestConflictsExpireNoNames(t *testing.T) {
 			b.fakeKernel.stuck["name 10 a"] = make(chan struct{})
 			defer close(b.fakeKernel.stuck["name 10 a"])
 			defer b.Hold(true, dirD)()
+
 			b.Applied(change)
 			time.Sleep(valid)
 			if b.Acked().Has(5) {
 				t.Error("acknowledged while the name is cached")
 			}
+
 			time.Sleep(DeliverySlack + 2*pollInterval)
 			if notifies := b.fakeKernel.takeNotifies(); !b.Acked().Has(5) || slices.Contains(notifies, "expire") {
 				t.Errorf("acknowledged %+v after the notifies %q", b.Acked(), notifies)

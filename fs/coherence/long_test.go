@@ -161,6 +161,7 @@ func TestExpiryIsTheLastResortOfAConflict(t *testing.T) {
 			b.Hold(true, dirD)
 			b.Applied(removalChange(otherSession))
 			advanceClock(EvictTimeout / 2)
+
 			if c.returns {
 				lock <- struct{}{}
 			}
@@ -198,6 +199,7 @@ func TestMarkOutlastsItsNameAndASuspension(t *testing.T) {
 		if !p.marks.Has(fileF) {
 			t.Error("the mark has ended before its name")
 		}
+
 		advanceClock(LongValidity)
 		if p.marks.Any() || len(p.marks.names) > 0 {
 			t.Error("the mark has not ended")

@@ -76,6 +76,7 @@ func TestOvertakenPushIsDropped(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				for _, what := range b.fakeKernel.takeNotifies() {
 					if what == "store 11 at 4096: page" {
 						t.Fatal("the kernel got old bytes")

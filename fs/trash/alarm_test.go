@@ -51,6 +51,7 @@ func TestSpaceAlarmFiresEarlyAndIsRateLimited(t *testing.T) {
 		expect(91, 24*60, 1)
 		expect(50, 15, 0)
 		expect(91, 5, 1)
+
 		r.createWithSize("/f", 50)
 		r.remove("/f")
 		expect(99, 25*60, 0) // the trash will give way

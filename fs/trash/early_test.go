@@ -198,6 +198,7 @@ func TestTrashIsEvictedForDrainOnlyIfItThenFits(t *testing.T) {
 		r.peer(1).State = cluster.Draining
 		r.stuck = true
 		r.leaveRoom(200, 200, room)
+
 		r.requestEviction(0, 1)
 		r.checkPurgeLeaves(want)
 	}
@@ -211,6 +212,7 @@ func TestOnlyFilesThatFreeBlocksAreEvicted(t *testing.T) {
 	for _, p := range []string{"/film", "/open", "/a", "/b", "/c"} {
 		r.createWithSize(p, 10)
 	}
+
 	r.clone("/film", "/copy")
 	r.clone("/a", "/a2")
 	r.mustApply(meta.Link{Ino: r.stat("/b").Ino, Dir: meta.Root, Name: "b2"})
@@ -241,6 +243,7 @@ func TestFileIsEvictedWithItsScheduledSnapshot(t *testing.T) {
 	r.checkPurgeLeaves("/f")
 
 	take("after")
+
 	r.causeShortage(5)
 	r.checkPurgeLeaves("")
 	if all, _ := r.view().Snapshots(); len(all) != 2 || all[0].Name != "before" || all[1].Name != "after" {
@@ -412,6 +415,7 @@ func TestNewNamesDoNotWaitForAnEarlierShortage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newTrashWithFiveFiles(t)
 			r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
+
 			r.cramped = true
 			r.peer(0).Voter = true
 			r.peer(0).StateFree = datadir.GrowReserve + metadataSlackBytes - 5*mib
@@ -419,6 +423,7 @@ func TestNewNamesDoNotWaitForAnEarlierShortage(t *testing.T) {
 			r.leaveRoom(0)
 			r.checkPurgeLeaves("/2 /3 /4 /5")
 			r.reapOrphans()
+
 			var pruner meta.HistoryPruner
 			for done := false; !done; {
 				op, last, err := pruner.Next(r.view())

@@ -106,6 +106,7 @@ func TestSaveAfterKilledSaveKeepsBothFallbacks(t *testing.T) {
 	r.createWithSize("/doc", 8)
 	r.beginSave("/doc")
 	r.endSave("/doc", mib, meta.SaveClosed)
+
 	r.beginSave("/doc")
 	r.causeShortage(4)
 	r.checkPurgeLeaves("/doc /doc")

@@ -94,6 +94,7 @@ func TestSizeCountsTheNewestEntriesAtOnce(t *testing.T) {
 	r.createWithSize("/photo", 20)
 	r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "old"})
 	r.remove("/photo")
+
 	for i, path := range []string{"/a", "/b", "/c"} {
 		r.createAndRemove(1, path)
 		if room := size.UpToDate(t.Context(), r.view()).RoomOn(r.Peers()[0]); room != int64(i+1)*mib {

@@ -200,6 +200,7 @@ func TestFurtherFailedSavesKeepTheFirstText(t *testing.T) {
 		r.write("/d/doc", 1)
 		r.failSave("/d/doc", 0)
 	}
+
 	r.write("/d/doc", 1)
 	r.beginSave("/d/doc")
 	r.endSave("/d/doc", 0, meta.SaveDoubtful) // its daemon has crashed

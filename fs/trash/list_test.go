@@ -46,6 +46,7 @@ func TestBriefListHidesTemporaryFilesAndOlderVersions(t *testing.T) {
 		r.createWithSize("/d/new", 1)
 		r.mustApply(meta.Rename{OldDir: dir, OldName: "new", NewDir: dir, NewName: "busy", Time: r.metaTime()})
 	}
+
 	remove("photo", 1, meta.Deliberate)
 	save()
 	save()

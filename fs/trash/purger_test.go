@@ -38,6 +38,7 @@ func newPurgerFixture(t *testing.T) *purgerFixture {
 			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 400 * mib},
 		})
 	}
+
 	r.members = cluster.NewView(cluster.PeerID{}, 0, r.members.Peers)
 	r.purger = &Purger{
 		View: func() (*meta.MaintenanceQueryView, error) {
@@ -54,6 +55,7 @@ func newPurgerFixture(t *testing.T) *purgerFixture {
 		Running: func() time.Duration { return r.running },
 		Event:   func(string, string, ...any) { r.events++ },
 	}
+
 	r.Machine().Subscribe(r.purger.Changes)
 	return r
 }

@@ -73,6 +73,7 @@ func TestRescuedFileWaitsForRoomInItsQuota(t *testing.T) {
 	limit := func(files int64) {
 		r.mustApply(meta.SetQuota{Dir: r.stat("/q").Ino, MaxBytes: meta.NoLimit, MaxFiles: files})
 	}
+
 	limit(10)
 	r.create(7, 0o700, "/q/p/", staged)
 	file := r.stat(staged).Ino
@@ -99,6 +100,7 @@ func TestFileThatWasDeletedByAnotherNameIsNotRescued(t *testing.T) {
 	file := r.stat(staged).Ino
 	r.growFile(file, 1)
 	r.mustApply(meta.Link{Ino: file, Dir: meta.Root, Name: "other"})
+
 	r.remove(staged)
 	r.growFile(file, 1)
 	r.remove("/other")

@@ -174,6 +174,7 @@ func TestVersionsThatSnapshotsHoldTakeNoRoom(t *testing.T) {
 	r.truncate("/doc")
 	r.write("/doc", 1)
 	r.truncate("/doc")
+
 	r.causeShortage(4)
 	r.checkPurgeLeaves(repeatPath(5, "/doc"))
 }
@@ -252,6 +253,7 @@ func (r *purgerFixture) overwriteTwice(files int, rename bool) (originals []meta
 		r.createWithSize(fmt.Sprint("/f", i), 5)
 	}
 	r.now = r.now.Add(time.Hour)
+
 	for pass := range 2 {
 		r.now = r.now.Add(time.Second)
 		for i := range files {
@@ -280,6 +282,7 @@ func (r *purgerFixture) checkPurgeKeeps(entries int, keys []meta.TrashKey) {
 		_, err := r.purger.Step(r.t.Context())
 		r.must(err)
 	}
+
 	left := r.entriesAt("/")
 	if len(left) != entries {
 		r.t.Errorf("%d entries are left, want %d", len(left), entries)

@@ -32,6 +32,7 @@ func TestTreeRestoreKeepsLinksOwnersAndModes(t *testing.T) {
 	if st := r.stat("/a/b"); st.UID != 7 || st.Mode != 0o750 {
 		t.Errorf("%+v", st)
 	}
+
 	r.mustApply(meta.Rename{OldDir: meta.Root, OldName: "a", NewDir: meta.Root, NewName: "moved"})
 	r.checkTrashPaths(root, "/moved", "/moved/g")
 }

@@ -136,6 +136,7 @@ func TestLaterChangeDecidesMtimeAfterFailedFlush(t *testing.T) {
 		l.file.Delegate(0)
 		c.first(l)
 		l.failFlush(func() { c.second(l) })
+
 		l.flushAll()
 		if op := l.ops[0]; (op.Attrs.Mask&meta.SetMtime != 0) != c.set || (op.Mtime == 0) != c.set {
 			t.Errorf("utimes is last: %v; the op is %+v", c.set, op)

@@ -64,6 +64,7 @@ func checkBuffer(t *testing.T, d *writeBuffer, model []byte, is []bool, base int
 			t.Errorf("run [%d, %d) after %d", r.off, r.end(), last)
 			return
 		}
+
 		for at := last; at < r.off; at++ {
 			if is[at] {
 				t.Errorf("byte %d was lost", at)

@@ -59,6 +59,7 @@ func (l *fileFixture) runFlush(fl *Flush) error {
 	if fl == nil {
 		l.Fatal("nothing to flush")
 	}
+
 	var a ActionResult
 	for range 100 {
 		action := l.file.Step(l.now(), fl, a)
@@ -243,6 +244,7 @@ func TestCommittedAppendWithLostAnswerIsNotRepeated(t *testing.T) {
 			t.Errorf("appended again: %+v", op)
 		}
 	}
+
 	over, ok := l.file.Overlay(4, meta.Inode{}, 0, 100)
 	if !ok || over.End != 4 || len(over.Committed) != 1 {
 		t.Errorf("a view without the append is covered by %+v, %v", over, ok)
@@ -492,6 +494,7 @@ func TestOnlyAppendsLoseOffsetWhenDelegationEnds(t *testing.T) {
 				event(l)
 			}
 			l.file.EndDelegation()
+
 			if n := len(l.file.buffered.tail); n != tc.tail {
 				t.Errorf("%d bytes have no offset, want %d", n, tc.tail)
 			}

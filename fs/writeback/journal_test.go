@@ -71,6 +71,7 @@ func TestJournalRecordEncodingIsUnchanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, number, _ := ReadNumbers(old)
+
 	f := File{Ino: r.Ino}
 	if !f.Replay(EventContext{Now: time.Unix(2000, 0), Session: r.Writer, Record: number}, r) {
 		t.Fatal("no record")

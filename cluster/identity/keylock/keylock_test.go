@@ -21,6 +21,7 @@ func TestEachUnlockMethodOpensSlots(t *testing.T) {
 	s = s.With(k, Passphrase, []byte("first"), cheapCost, now)
 	s = s.With(k, KeyFile, []byte{0, 1, 2, '\r', '\n', 3}, cheapCost, now)
 	s = s.With(k, Passphrase, []byte("second\n"), cheapCost, now)
+
 	s, err := Decode(s.Encode())
 	if err != nil || !slices.Equal(s.Methods(), []UnlockMethod{KeyFile, Passphrase}) {
 		t.Fatalf("the ways are %v, %v", s.Methods(), err)

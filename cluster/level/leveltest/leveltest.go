@@ -110,6 +110,7 @@ func readSamples(t *testing.T, n uint32) (all []*opSample) {
 		if strings.HasPrefix(lines.Text(), "#") {
 			continue
 		}
+
 		body, meaning, _ := strings.Cut(lines.Text(), " ")
 		s := &opSample{level: n, written: parseJSON(t, []byte(meaning))}
 		s.body, err = hex.DecodeString(body)

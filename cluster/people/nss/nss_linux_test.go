@@ -24,6 +24,7 @@ func TestLookupFindsNamesKnownOnlyToGetent(t *testing.T) {
 			t.Skip("needs libnss-extrausers")
 		}
 		self, _ := os.Executable()
+
 		again := exec.Command("unshare", "-m", "sh", "-ec", extraUsersScript, "sh", self, "-test.run="+t.Name())
 		if out, err := again.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
@@ -47,6 +48,7 @@ func TestLookupFindsNamesKnownOnlyToGetent(t *testing.T) {
 	if g, err := LookupGroupID("70002"); err != nil || g.Name != "choir" {
 		t.Errorf("70002 is %v: %v", g, err)
 	}
+
 	for _, name := range []string{"", "0", "+0", " 0", "-0", "--help", "absent"} {
 		u, _ := Lookup(name)
 		if g, _ := LookupGroup(name); u != nil || g != nil {

@@ -27,6 +27,7 @@ func (c *Cluster) VaryDelays() {
 	c.After(c.Between(time.Second, 8*time.Second), c.VaryDelays)
 	slow := c.Replicas[c.Rand.IntN(len(c.Replicas))]
 	calm := c.Rand.IntN(4) == 0
+
 	for _, r := range c.Replicas {
 		if state, until := r.lease(); state == lease.Held && until-r.Clock() > lease.Length {
 			c.Counts.LongLeases++

@@ -183,6 +183,7 @@ func (r *Replica) restore() bool {
 	if r.machine.Applied() == 0 && log.First() > 1 && !r.rebuild() {
 		return false
 	}
+
 	for i := max(r.machine.Applied()+1, log.First()); i <= log.Conf().Index && i <= log.Last(); i++ {
 		r.succeeded("replay", raft.Replay(log, i, r.machine))
 	}
@@ -411,6 +412,7 @@ func (r *Replica) apply(a *raft.ApplyBatch) {
 	for i := range a.Entries {
 		e := &a.Entries[i]
 		bodies := Bodies(e.Proposals)
+
 		if was, known := r.c.History[e.Index]; known && was != bodies {
 			r.c.failf("entry %d is %q on replica %d and %q elsewhere", e.Index, bodies, r.N, was)
 		}
@@ -443,11 +445,13 @@ func (r *Replica) Crash(power bool) {
 	if r.HasUnsynced() {
 		r.atRisk = r.Through
 	}
+
 	r.Core = nil
 	r.resting = false
 	r.tickDeferred = false
 	c.Net.Forget(r.ID)
 	c.Net.Down(r.ID)
+
 	if power {
 		c.Counts.Cuts++
 		r.Disk.Cut(c.Rand)

@@ -44,10 +44,12 @@ func checkPromisedEntries(l *Log, promised []Entry, term uint64) error {
 	if len(promised) == 0 {
 		return nil
 	}
+
 	last := promised[len(promised)-1].Index
 	if l.Last() < last || l.First() > last+1 {
 		return fmt.Errorf("promised up to %d, there is %d to %d", last, l.First(), l.Last())
 	}
+
 	for _, e := range promised {
 		if e.Index < l.First() {
 			continue

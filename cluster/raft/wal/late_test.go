@@ -64,6 +64,7 @@ func TestSegmentStaysOpenDuringItsSync(t *testing.T) {
 		clocktest.Run(t, func(t *testing.T) {
 			resume, results := make(chan error), make(chan error, 2)
 			l := openWithHook(t, func() error { return <-resume })
+
 			go func() { results <- l.Sync() }()
 			synctest.Wait()
 			go func() { results <- closes(l) }()
@@ -71,6 +72,7 @@ func TestSegmentStaysOpenDuringItsSync(t *testing.T) {
 			if len(results) > 0 {
 				t.Errorf("a %s does not wait for the sync", name)
 			}
+
 			close(resume)
 			for range 2 {
 				if err := <-results; err != nil {
@@ -87,6 +89,7 @@ func TestSyncedBatchAmongLateOnesSurvivesPowerCut(t *testing.T) {
 		batches := []Batch{lateSyncBatch(1), lateSyncBatch(2), lateSyncBatch(3)}
 		durable := 1 + seed%3
 		batches[durable-1].SyncLater = false
+
 		mustSave(t, mustOpen(t, d), batches...)
 		d.Cut(rand.New(rand.NewPCG(seed, 0)))
 		if last := mustOpen(t, d).Last(); last < durable {

@@ -393,6 +393,7 @@ func TestDiscardedLogIsEmptyAndKeepsOwner(t *testing.T) {
 	if err := Discard(d); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, name := range idNames {
 		d.Flip(name, 26, 3)
 		if id, err := Owner(d); id != "me" || err != nil {

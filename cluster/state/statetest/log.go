@@ -96,6 +96,7 @@ func (l *Log) Propose(body []byte) ([]byte, error) {
 	defer l.mu.Unlock()
 	l.index++
 	l.seq++
+
 	p := raft.Proposal{Session: l.session, Seq: l.seq, Low: l.seq, Time: l.now().UnixNano(), Body: body}
 	results, err := l.machine.Apply(l.index, []raft.Proposal{p})
 	if err != nil {
@@ -123,6 +124,7 @@ func (l *Log) Replay(kvs kv.Store) (err error) {
 	if err != nil {
 		return err
 	}
+
 	for _, e := range l.recorded {
 		if e.index <= l.machine.Applied() {
 			continue

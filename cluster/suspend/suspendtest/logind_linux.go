@@ -97,6 +97,7 @@ func (l *Logind) inhibit(what, who, why, mode string) (dbus.UnixFD, *dbus.Error)
 	if err != nil {
 		return 0, dbus.MakeFailedError(err)
 	}
+
 	fd := dbus.UnixFD(theirs.Fd()) // before the test may close the file
 	l.mu.Lock()
 	l.locks[InhibitorLock{ours, theirs}] = inhibitor{What: what, Who: who, Why: why, Mode: mode}

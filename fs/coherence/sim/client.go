@@ -391,6 +391,7 @@ func (c *client) write(at entryKey) {
 	for range 1 + c.rng.IntN(2) {
 		c.orders++
 		w := &blockWrite{mount: c.k.p.n, ino: ino, block: c.rng.IntN(blocks), order: c.orders}
+
 		mine = append(mine, w)
 		c.k.write(w)
 		c.checker.local[localKey{w.mount, blockKey{ino, w.block}}] = w
@@ -423,6 +424,7 @@ func (c *client) read(at entryKey) {
 	for b := range blocks {
 		mine[b] = c.checker.local[localKey{c.k.p.n, blockKey{ino, b}}]
 	}
+
 	if ino != 0 {
 		if got, ok := c.k.read(ino); ok {
 			for b, v := range got {

@@ -231,6 +231,7 @@ func (p *peer) attrs(ino meta.Ino, wait bool) (r attrReply) {
 		v := p.s.world.at(obj, p.applied)
 		return attrReply{version: v.index, mtime: v.mtime}
 	}
+
 	var v objectVersion
 	until := p.readVisible(obj, func(at uint64) { v = p.s.world.at(obj, at) })
 	return attrReply{v.index, v.mtime, p.timeLeft(until)}
@@ -409,6 +410,7 @@ func (p *peer) proposeAndReply(c *change) (r nameReply) {
 		p.lookups[a.ino]++
 		v := p.s.world.at(here, p.applied)
 		r.ino, r.version = a.ino, a.effect.Index
+
 		if v.index == a.effect.Index && !p.mayWaitForPages(a.ino) {
 			until = p.replyValidity(here)
 		}

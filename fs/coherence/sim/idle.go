@@ -74,6 +74,7 @@ func (c *client) keepOpen(l *systemCall, ino meta.Ino) *systemCall {
 	if !c.opts.Rests || n == nil || !c.chance(20) {
 		return l
 	}
+
 	n.used++
 	defer func() { n.used-- }()
 	c.end(l, nil)
@@ -98,6 +99,7 @@ func (p *peer) watchUse() {
 	if !p.s.opts.Rests {
 		return
 	}
+
 	r := &p.rests
 	now := p.clock()
 	if p.leader < 0 {

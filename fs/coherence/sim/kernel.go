@@ -275,6 +275,7 @@ func (k *kernel) evict(ino meta.Ino) {
 			}
 		}
 	}
+
 	delete(k.inodes, ino)
 	k.evicted++
 	k.forget(ino, n.lookups)
@@ -334,6 +335,7 @@ func (k *kernel) write(w *blockWrite) bool {
 	}
 	n.used++
 	defer func() { n.used-- }()
+
 	k.lock(&n.folio, true)
 	if n.page != nil {
 		n.page[w.block] = objectVersion{w: w}
@@ -342,6 +344,7 @@ func (k *kernel) write(w *blockWrite) bool {
 	k.p.write(w)
 	k.sleepInTransit()
 	k.unlock(&n.folio, true)
+
 	k.version++
 	n.taken = k.version
 	n.invalid = true

@@ -207,6 +207,7 @@ func (l *leader) sendLeaseMessages() {
 	if l.p.leads != l || l.p.inbox.frozen {
 		return
 	}
+
 	if n, wanted := l.table.NextRound(l.p.clock()); wanted {
 		l.startQuorumRound(n)
 	}

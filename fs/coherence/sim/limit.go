@@ -25,10 +25,12 @@ func (l *leader) varyLeases() {
 	if !s.opts.Long {
 		return
 	}
+
 	if s.chance(20) {
 		l.table.SetNeededLength(s.peers[s.rng.IntN(len(s.peers))].id,
 			s.between(0, lease.LengthMax)*time.Duration(s.rng.IntN(2)))
 	}
+
 	limit, wanted := l.table.NextLimit(l.p.clock())
 	if !wanted {
 		return

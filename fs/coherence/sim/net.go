@@ -28,10 +28,12 @@ func (n *network) send(from, to int, deliver func()) {
 	if n.cut[w] {
 		return
 	}
+
 	at := max(n.now+n.between(50*time.Microsecond, n.delayMax), n.last[w])
 	if from == to {
 		at = n.now
 	}
+
 	n.last[w] = at
 	n.after(at-n.now, func() {
 		if n.cut[w] {

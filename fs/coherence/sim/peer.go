@@ -255,11 +255,13 @@ func (p *peer) recordOutcome(a *logEntry) {
 func (p *peer) installSnapshot() {
 	p.behind = false
 	p.s.tracef("peer %d installs a snapshot of %d", p.n, p.known)
+
 	for _, a := range p.s.world.log[p.applied:p.known] {
 		if !p.s.opts.Machine { // with Machine, the peer proposes again
 			p.recordOutcome(a)
 		}
 	}
+
 	p.applied = p.known
 	p.holder.SnapshotInstalled(p.applied)
 	p.prepared = nil

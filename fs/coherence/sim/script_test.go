@@ -74,6 +74,7 @@ func runRaceScript(s *sim, play func(raceFixture)) {
 		entryKey{dir, "a"},
 		entryKey{dir, "b"},
 	}
+
 	c.other.create(c.first)
 	c.other.create(c.second)
 	s.sleep(time.Second)
@@ -128,10 +129,12 @@ func (c raceFixture) runBehindLockedPage(at entryKey, ask func()) {
 	c.here.write(at)
 	n := c.inodes[c.names[at].ino]
 	defer n.open()()
+
 	c.sleep(time.Second)
 	c.lock(&n.folio, true)
 	wait := c.startInBackground(ask)
 	c.sleep(coherence.DeliverySlack)
+
 	c.removeWhileCutOff()
 	c.waitUntil(func() bool { return c.p.losses > 0 && c.p.held })
 	c.unlock(&n.folio, true)

@@ -162,6 +162,7 @@ func (h *stateHistory) apply(c *change) *logEntry {
 			h.first[id] = a
 		}
 	}
+
 	if a.repeat == nil {
 		h.applyChange(a)
 	}

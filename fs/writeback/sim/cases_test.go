@@ -42,6 +42,7 @@ func TestSplitWriteSurvivesKillWholeOnlyIfClosed(t *testing.T) {
 		for x := m.flush(writeback.FlushOptions{}); !x.ended; {
 			m.stepFlush(x)
 		}
+
 		m.killAndCompare()
 		if got, _ := m.read(); s.fault != "" || got != want {
 			t.Errorf("closed %v: the next daemon finds %v, want %v; %s", closed, got, want, s.fault)

@@ -54,6 +54,7 @@ func (s *sim) setUpShared() {
 	first := s.mounts[0]
 	first.file.Write(s.eventContext(first), 0, make([]byte, s.size()))
 	first.finishFlushes()
+
 	s.cells = make([]cellVersions, s.size()/cellBytes)
 	l := first.log
 	l.Machine().Subscribe(s)
@@ -150,6 +151,7 @@ func (m *mount) notifyNext() bool {
 		}
 		return true
 	}
+
 	delete(m.begun, id)
 	m.sent = slices.Delete(m.sent, i, i+1)
 	m.core.NotifyDone(id)
@@ -221,6 +223,7 @@ func (m *mount) closeShared() pendingCall {
 			x = m.flushAll()
 			return false
 		}
+
 		if !m.allReleased() {
 			return false
 		}

@@ -96,6 +96,7 @@ func (d *daemon) Started() {
 		core:  coherence.NewCore(d.Session, d.machine.Applied()),
 		begun: map[uint64]bool{},
 	}
+
 	d.entry = nil
 	d.ended = nil
 	d.reported = lease.LogIndexSet{}
@@ -104,6 +105,7 @@ func (d *daemon) Started() {
 	d.proposals = map[uint64]*proposal{}
 	d.opening = nil
 	d.program = nil
+
 	m.heardFrom, m.heardTo = d.machine.Applied(), d.machine.Applied()
 	m.session = d.Session
 	m.markClosed()
@@ -248,6 +250,7 @@ func (d *daemon) Worked(e raft.PendingIOActions) {
 			p.result = state.EncodeResult(nil, fault.New("propose", fault.Ended, ""))
 		}
 	}
+
 	m.released = d.Core.Released()
 	m.core.Release(m.released)
 	m.releaseOverlays()
@@ -296,6 +299,7 @@ func (d *daemon) commit(x *runningFlush, a writeback.ProposeCommit) writeback.Ac
 	if !p.done && m.now < p.giveUp {
 		return nil
 	}
+
 	x.proposal = nil
 	if !p.done {
 		m.report.Unknown++

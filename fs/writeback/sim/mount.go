@@ -134,6 +134,7 @@ func (m *mount) stepFlush(x *runningFlush) {
 	if !ok {
 		return
 	}
+
 	x.ended = true
 	x.err = end.Err
 	if end.Err != nil {
@@ -141,6 +142,7 @@ func (m *mount) stepFlush(x *runningFlush) {
 	} else {
 		m.markFlushed()
 	}
+
 	m.flushes = slices.DeleteFunc(m.flushes, func(o *runningFlush) bool { return o == x })
 	m.disk.discard(end.Discard)
 	if !m.opts.Blackouts {

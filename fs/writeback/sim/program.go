@@ -180,6 +180,7 @@ func (m *mount) truncate(size, off int64) pendingCall {
 			before = m.trackFlush(fl)
 			return false
 		}
+
 		fn := func(c fileContent) fileContent { return c.truncate(off) }
 		if m.file.Truncate(m.eventContext(m), size) {
 			m.writeJournal()
@@ -307,6 +308,7 @@ func (s *sim) handOver(m *mount) *mount {
 			s.fail("end of the delegation: %v", err)
 		}
 	}
+
 	s.model.promise(s.model.newestNumber())
 	next := s.mounts[1-m.n]
 	next.refreshView()

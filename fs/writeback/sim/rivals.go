@@ -178,6 +178,7 @@ func (m *mount) truncateAsRival(slot int64) {
 	if op.Size >= m.stat().Size {
 		return
 	}
+
 	m.tracef("mount %d: truncates at slot %d", m.n, slot)
 	if _, err := m.log.Apply(bg, op); err != nil {
 		m.fail("truncate: %v", err)

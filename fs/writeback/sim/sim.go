@@ -152,6 +152,7 @@ func Run(opts Options) Report {
 	s := &sim{opts: opts, r: rand.New(rand.NewPCG(opts.Seed, 0x5eed)), disk: newDisk()}
 	h := fnv.New64a()
 	s.hash = func(line string) { h.Write([]byte(line)) }
+
 	if opts.Raft {
 		s.runWithRaft()
 		s.hash(s.cluster.Trace())
@@ -263,6 +264,7 @@ func (s *sim) step(programs []func()) {
 	if s.unlucky(10) {
 		s.defragment()
 	}
+
 	var ready []func()
 	ready = append(ready, programs...)
 	for _, m := range s.mounts {

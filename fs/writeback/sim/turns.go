@@ -102,6 +102,7 @@ func (d *daemon) setattr(op meta.SetAttr) (was meta.Inode, err error) {
 	if err != nil {
 		return was, err
 	}
+
 	p := d.propose(meta.Encode(op))
 	m.await("a change of attributes", nil, func() bool {
 		if d.Core != core {
